@@ -36,10 +36,10 @@ func (n *thisNode) clientsFail() bool {
 
 // failsItsBuckets reports whether this node has buckets that it cannot serve, or is about to leave.
 func (n *thisNode) failsItsBuckets() bool {
-	notReady, _ := n.ready.NotReady()
-	for service, why := range notReady {
+	faults, _ := n.ready.Faults()
+	for service, fault := range faults {
 		owns := func(slot cluster.Slot) bool { return slot.Owner == n.cfg.Node }
-		if cause.Of(why, false) != cause.NotInNodes && n.store.State().Services[service].Map.Any(owns) {
+		if fault.Cause != cause.NotInNodes && n.store.State().Services[service].Map.Any(owns) {
 			return true
 		}
 	}

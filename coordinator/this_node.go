@@ -152,7 +152,7 @@ func newThisNode(cfg Config, store Store, kernel Kernel, peers protocol.Peers, l
 func (n *thisNode) addFirewall() {
 	n.firewall = firewall.New(firewall.Config{
 		Node: n.cfg.Node, State: n.served, Addresses: n.handoff.Addresses, Firewall: n.cfg.Firewall,
-		Yield: n.ready.SetFirewall, Judged: n.holder.RenewNow, Peers: n.peers, Log: n.log,
+		Yield: n.ready.Report, Judged: n.holder.RenewNow, Peers: n.peers, Log: n.log,
 		AwaitsHook: n.ready.AwaitsHook,
 	})
 	n.holder.Unprepared = n.firewall.Pending

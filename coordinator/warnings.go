@@ -7,7 +7,6 @@ import (
 
 	"earshot/coordinator/internal/detect/machine"
 	"earshot/coordinator/services"
-	"earshot/internal/cause"
 	"earshot/internal/supervisor"
 	"earshot/internal/warning"
 )
@@ -24,10 +23,10 @@ func (n *thisNode) warnings() (all []warning.Warning) {
 func (n *thisNode) warningsOfParts() []warning.Warning {
 	st := n.store.State()
 	all := n.handoff.Warnings()
-	notReady, byCheck := n.ready.NotReady()
-	for _, service := range slices.Sorted(maps.Keys(notReady)) {
-		if why := notReady[service]; cause.Of(why, false).Row().Fault && !n.ready.Excused(st, service, byCheck) {
-			all = append(all, warning.Unfit(service, why))
+	faults, byCheck := n.ready.Faults()
+	for _, service := range slices.Sorted(maps.Keys(faults)) {
+		if faults.Cause(service).Row().Fault && !n.ready.Excused(st, service, byCheck) {
+			all = append(all, warning.Unfit(service, faults[service].Text))
 		}
 	}
 	if n.kernel != nil {

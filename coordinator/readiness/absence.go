@@ -32,7 +32,7 @@ func (n *Node) absenceWarnings(st *cluster.State) (all []warning.Warning) {
 	defer n.mu.Unlock()
 	for service, found := range n.found {
 		if n.inGrace(st, service) {
-			all = append(all, warning.Unfit(service, found.first(isAbsence)))
+			all = append(all, warning.Unfit(service, found.first(isAbsence).Text))
 		}
 	}
 	return all

@@ -33,7 +33,7 @@ type clusterChecks struct {
 	specs    map[string]specs
 	defined  map[string]cluster.Service // in the last state that was followed
 	passed   map[string]bool            // the service's last result was a pass, or it had no check
-	barred   map[string]string          // why the node cannot serve, whatever a check says; never written to
+	barred   cause.Faults               // why the node cannot serve, whatever a check says; never written to
 }
 
 func newClusterChecks(cfg Config) *clusterChecks {
@@ -90,22 +90,22 @@ func (c *clusterChecks) follow(st *cluster.State) {
 	}
 	checks, fallbacks := map[string][]health.Spec{}, map[string][]health.Spec{}
 	passed := c.passed
-	c.followed, c.barred, c.passed = st, map[string]string{}, map[string]bool{}
+	c.followed, c.barred, c.passed = st, cause.Faults{}, map[string]bool{}
 	c.defined = st.Services
 	c.locate()
 	c.followRoles(st)
 	for name, v := range st.Services {
 		switch from := c.origins.Counts(v.Definition).Checks; {
 		case !v.Allows(c.node):
-			c.barred[name] = cluster.NotInNodes
+			c.barred[name] = cause.Fault{Cause: cause.NotInNodes, Text: cause.NotInNodesText}
 		case from == origin.File:
 		case from == origin.Nowhere:
-			c.barred[name] = cause.LocalCheckText
+			c.barred[name] = cause.Fault{Cause: cause.NoCheck, Text: cause.LocalCheckText}
 		default:
 			if supervisor.Do("health check", func() { c.read(st, v) }) != nil && c.specs[name].checks == nil && v.OneActive() && len(v.Checks) > 0 {
-				c.barred[name] = cause.OddCheckText // it may be a replica. All others go on with the checks that they had
+				c.barred[name] = cause.Fault{Cause: cause.NoCheck, Text: cause.OddCheckText} // it may be a replica. All others go on with the checks that they had
 			}
-			if c.barred[name] == "" {
+			if c.barred.Cause(name) == cause.None {
 				checks[name], fallbacks[name] = c.specs[name].checks, c.specs[name].fallbacks
 				c.passed[name] = passed[name] || len(checks[name]) == 0
 			}
@@ -124,7 +124,7 @@ func (c *clusterChecks) read(st *cluster.State, v cluster.Service) {
 	checks, why := c.runnable(st, v.Checks)
 	c.specs[v.Name] = (specs{checks: checks})
 	if why != "" {
-		c.barred[v.Name] = why
+		c.barred[v.Name] = cause.Fault{Cause: cause.NoCheck, Text: why}
 	}
 	fallbacks, _ := c.runnable(st, v.FallbackChecks) // without them the node is no fallback
 	c.specs[v.Name] = specs{checks, fallbacks}

@@ -28,14 +28,19 @@ func (c condition) holds() bool {
 	return c.text != "" && (c.until.IsZero() || time.Now().Before(c.until))
 }
 
-// first returns the sentence of the first wanted cause that holds, or "".
-func (all *conditions) first(wanted func(cause.Cause) bool) string {
+// first returns the first wanted cause that holds. Without one, the fault has no text.
+func (all *conditions) first(wanted func(cause.Cause) bool) cause.Fault {
 	for c := range cause.None {
 		if all != nil && all.of[c].holds() && wanted(c) {
-			return all.of[c].text
+			return cause.Fault{Cause: c, Text: all.of[c].text}
 		}
 	}
-	return ""
+	return cause.Fault{Cause: cause.None}
+}
+
+// has reports whether a wanted cause holds.
+func (all *conditions) has(wanted func(cause.Cause) bool) bool {
+	return all.first(wanted).Cause != cause.None
 }
 
 func anyCause(cause.Cause) bool { return true }
@@ -52,7 +57,7 @@ func (n *Node) change(service string, edit func(*conditions)) {
 	all := cmp.Or(n.found[service], &conditions{})
 	edit(all)
 	switch {
-	case all.first(losesFlows) == "":
+	case !all.has(losesFlows):
 		all.unreachable = time.Time{}
 	case all.unreachable.IsZero() && all.of[cause.CutOff].holds():
 		all.unreachable = now.Add(-cutOffFor)
@@ -60,10 +65,10 @@ func (n *Node) change(service string, edit func(*conditions)) {
 		all.unreachable = now
 	}
 	all.absent = cmp.Or(all.absent, now)
-	if all.first(isAbsence) == "" {
+	if !all.has(isAbsence) {
 		all.absent = time.Time{}
 	}
-	was, is := all.logged, all.first(anyCause)
+	was, is := all.logged, all.first(anyCause).Text
 	n.found[service], all.logged = all, is
 	if *all == (conditions{}) {
 		delete(n.found, service)
@@ -80,13 +85,13 @@ func (n *Node) change(service string, edit func(*conditions)) {
 	n.changed(now)
 }
 
-// changeAll is change for each service that has conditions, or one of the reasons.
-func (n *Node) changeAll(edit func(service string, all *conditions), reasons ...map[string]string) {
+// changeAll calls change for each service that has conditions, or is named in one of the reports.
+func (n *Node) changeAll(edit func(service string, all *conditions), reports ...cause.Faults) {
 	n.mu.Lock()
 	services := slices.Collect(maps.Keys(n.found))
 	n.mu.Unlock()
-	for _, some := range reasons {
-		services = slices.AppendSeq(services, maps.Keys(some))
+	for _, faults := range reports {
+		services = slices.AppendSeq(services, maps.Keys(faults))
 	}
 	slices.Sort(services)
 	for _, service := range slices.Compact(services) {
@@ -94,32 +99,50 @@ func (n *Node) changeAll(edit func(service string, all *conditions), reasons ...
 	}
 }
 
-// SetUnreachable takes in which services this node's interfaces or rules cannot serve, and why.
-func (n *Node) SetUnreachable(reasons map[string]string) {
-	n.changeAll(func(service string, all *conditions) { all.of[cause.Link].text = reasons[service] }, reasons)
-}
+// Report replaces all faults of one source. Each fault must have a cause whose row names that source.
+func (n *Node) Report(source cause.Source, faults cause.Faults) { n.report(source, faults) }
 
-// SetSegment takes in the verdicts of the segment test, as reasons by service. No client reaches a
-// node that is cut off. One without a default route, or that only some nodes cannot relay to, keeps its flows.
-func (n *Node) SetSegment(cutOff, noRoute map[string]string) {
+func (n *Node) report(source cause.Source, reports ...cause.Faults) {
 	n.changeAll(func(service string, all *conditions) {
-		c := cause.Of(noRoute[service], false)
-		if c != cause.Relay && c != cause.MTU {
-			c = cause.Route
+		for c := range cause.None {
+			if c.Row().Source == source {
+				all.of[c].text = ""
+			}
 		}
-		all.of[cause.Route].text, all.of[cause.Relay].text, all.of[cause.MTU].text = "", "", ""
-		all.of[cause.CutOff].text, all.of[c].text = cutOff[service], noRoute[service]
-	}, cutOff, noRoute)
+		for _, faults := range reports {
+			if c := faults.Cause(service); c != cause.None {
+				all.of[c].text = faults[service].Text
+			}
+		}
+	}, reports...)
 }
 
-// SetHandshakes takes in the services whose handshakes fail here and complete on other nodes. Their flows drain.
+// SetUnreachable reports which services this node's interfaces or rules cannot serve, and why.
+func (n *Node) SetUnreachable(reasons map[string]string) {
+	n.Report(cause.FromInterfaces, cause.All(cause.Link, reasons))
+}
+
+// SetSegment is Report for a caller that has only the sentences of the segment test, by service. No client reaches a
+// node that is cut off. A node in noRoute keeps its flows: it lacks a default route, the relay, or large frames.
+func (n *Node) SetSegment(cutOff, noRoute map[string]string) {
+	draining := cause.All(cause.Route, noRoute)
+	for service, text := range noRoute {
+		if c := cause.Of(text, false); c == cause.Relay || c == cause.MTU {
+			draining[service] = cause.Fault{Cause: c, Text: text}
+		}
+	}
+	n.report(cause.FromSegment, cause.All(cause.CutOff, cutOff), draining)
+}
+
+// SetHandshakes reports the services whose handshakes fail here and complete on other nodes. Their flows drain.
 func (n *Node) SetHandshakes(reasons map[string]string) {
-	n.changeAll(func(service string, all *conditions) { all.of[cause.Handshakes] = condition{text: reasons[service]} }, reasons)
+	replace := func(service string, all *conditions) { all.of[cause.Handshakes] = condition{text: reasons[service]} }
+	n.changeAll(replace, cause.All(cause.Handshakes, reasons))
 }
 
-// SetFirewall takes in the services of which the firewall closes a port that a peer has open.
+// SetFirewall reports the services of which the firewall closes a port that a peer has open.
 func (n *Node) SetFirewall(reasons map[string]string) {
-	n.changeAll(func(service string, all *conditions) { all.of[cause.Firewall].text = reasons[service] }, reasons)
+	n.Report(cause.FromFirewall, cause.All(cause.Firewall, reasons))
 }
 
 // SetRoleFailed takes in whether the hook on_role has failed to make the node active (rule R5).

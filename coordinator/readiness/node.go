@@ -18,6 +18,7 @@ import (
 
 	"earshot/coordinator/health"
 	"earshot/coordinator/internal/role"
+	"earshot/internal/cause"
 	"earshot/internal/supervisor"
 	"earshot/internal/warning"
 	"earshot/raftstore/cluster"
@@ -76,7 +77,7 @@ type Node struct {
 
 	mu        sync.Mutex
 	found     map[string]*conditions // by service
-	leaving   string                 // why this node is to get no new flows any more; empty while it stays
+	leaving   cause.Fault            // why this node is to get no new flows any more; without a text while it stays
 	flowsLost bool
 	told      time.Time // when the last change was
 	// started: it is known whether the kernel was answering clients when this process, or its

@@ -16,59 +16,76 @@ import (
 // no TCP connection anything.
 const flowsLostAfter = 2 * time.Second
 
-// NotReady says, by service, why this node cannot serve it. fallback has those of these services
-// that the node can still answer for if no node serves them: true if it passes the check for that
-// case.
-//
-// A check that has no result yet changes nothing if the kernel is answering clients: a node whose
-// agent restarts keeps its buckets. Otherwise the check has to pass first.
+// NotReady is Faults with the sentences alone, as a renewal carries them.
 func (n *Node) NotReady() (reasons map[string]string, fallback map[string]bool) {
-	// They are read before the fields: a reload calls SetAnswering, and then replaces the checks.
+	faults, fallback := n.Faults()
+	return faults.Texts(), fallback
+}
+
+// Faults says, by service, why this node cannot serve it. fallback has the services among these that the node can
+// still serve if no other node does. Its value is true if the node passes the check for that case.
+//
+// A check that has no result yet changes nothing if the kernel is serving clients: a node whose
+// agent restarts keeps its buckets. Otherwise the check has to pass first.
+func (n *Node) Faults() (faults cause.Faults, fallback map[string]bool) {
+	// The verdicts are read before the fields: a reload calls SetAnswering, and then replaces the checks.
 	st, verdicts, fallbacks, barred := n.verdicts()
 	self := n.logged(st)
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	reasons, fallback = map[string]string{}, map[string]bool{}
-	maps.Copy(reasons, barred)
+	faults, fallback = cause.Faults{}, map[string]bool{}
+	maps.Copy(faults, barred)
 	addFound := func(before cause.Cause) {
 		for service, all := range n.found {
 			inGrace := n.inGrace(st, service)
 			reported := func(c cause.Cause) bool { return c < before && !(inGrace && isAbsence(c)) }
-			if why := all.first(reported); why != "" {
-				reasons[service] = cmp.Or(reasons[service], why)
-			}
+			addFault(faults, service, all.first(reported))
 		}
 	}
 	addFound(cause.Check)
 	for service, v := range verdicts {
-		why, logged := v.Reason, self.Cause(service)
+		logged := loggedFault(self, service)
+		fault := cause.Fault{Cause: cause.Check, Text: v.Reason}
 		switch {
-		case reasons[service] != "", v.State == health.Passing:
+		case faults.Cause(service) != cause.None, v.State == health.Passing:
 			continue
 		case st.Services[service].FollowsPrimary() && n.answerOf(st.Services[service], v) == role.Replica:
-			why = cause.ReplicaText
+			fault.Text = cause.ReplicaText
 		case v.State == health.Failing:
-		case logged == cause.AwaitsCheck, logged.Row().Planned: // the wait for the first result is no failure
-			reasons[service] = self.NotReady[service]
+		case logged.Cause == cause.AwaitsCheck, logged.Cause.Row().Planned: // the wait for the first result is no failure
+			faults[service] = logged
 			if passes, known := self.FallbackReady[service]; known {
 				fallback[service] = passes
 			}
 			continue
 		case n.started && !n.answering:
-			why = cause.UncheckedText
-		case logged == cause.None:
+			fault = cause.Fault{Cause: cause.Unchecked, Text: cause.UncheckedText}
+		case logged.Cause == cause.None:
 			continue
 		default:
-			why = self.NotReady[service]
+			fault = logged
 		}
-		reasons[service], fallback[service] = why, standsIn(st, service, v, fallbacks)
+		faults[service] = fault
+		fallback[service] = standsIn(st, service, v, fallbacks)
 	}
-	if n.leaving != "" {
-		markLeaving(st, n.leaving, reasons, fallback)
+	if n.leaving.Text != "" {
+		markLeaving(st, n.leaving, faults, fallback)
 	}
 	addFound(cause.None)
-	n.keepLogged(self, reasons)
-	return reasons, fallback
+	n.keepLogged(self, faults)
+	return faults, fallback
+}
+
+// addFault gives a service a fault, unless the service has one already.
+func addFault(faults cause.Faults, service string, fault cause.Fault) {
+	if fault.Text != "" && faults.Cause(service) == cause.None {
+		faults[service] = fault
+	}
+}
+
+// loggedFault is the fault that the log has for a node and a service.
+func loggedFault(self cluster.Node, service string) cause.Fault {
+	return cause.Fault{Cause: self.Cause(service), Text: self.NotReady[service]}
 }
 
 // logged is what the log says of this node. The faults in a replayed state may be long over.
@@ -83,14 +100,14 @@ func (n *Node) logged(st *cluster.State) cluster.Node {
 const firstLook = 3 * time.Second
 
 // keepLogged has such a fault outlast the agent that found it. The caller holds the lock.
-func (n *Node) keepLogged(self cluster.Node, reasons map[string]string) {
+func (n *Node) keepLogged(self cluster.Node, faults cause.Faults) {
 	if n.started && (!n.answering || time.Since(n.startedAt) > firstLook) {
 		return
 	}
-	for service, why := range self.NotReady {
-		logged := self.Cause(service)
-		if logged == cause.Firewall || logged == cause.Route {
-			reasons[service] = cmp.Or(reasons[service], why)
+	for service := range self.NotReady {
+		logged := loggedFault(self, service)
+		if logged.Cause == cause.Firewall || logged.Cause == cause.Route {
+			addFault(faults, service, logged)
 		}
 	}
 }
@@ -101,7 +118,7 @@ func (n *Node) FlowsAre(service string, fate cause.Flows) bool {
 	gives := func(c cause.Cause) bool { return c.Row().Flows == fate }
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	return verdicts[service].State == health.Failing && gives(cause.Check) || n.found[service].first(gives) != ""
+	return verdicts[service].State == health.Failing && gives(cause.Check) || n.found[service].has(gives)
 }
 
 // standsIn reports whether a node whose check fails is among the first to serve while all fail. A fallback check
@@ -115,23 +132,23 @@ func standsIn(st *cluster.State, service string, v health.Verdict, fallbacks map
 
 // markLeaving gives all services the reason of a planned absence. The kernel of a stopped agent still serves, so that
 // node stays a fallback: if all agents stop, none may refuse clients.
-func markLeaving(st *cluster.State, leaving string, reasons map[string]string, fallback map[string]bool) {
+func markLeaving(st *cluster.State, leaving cause.Fault, faults cause.Faults, fallback map[string]bool) {
 	for service := range st.Services {
-		switch other, c := cause.Of(reasons[service], false), cause.Of(leaving, false); {
+		switch other := faults.Cause(service); {
 		case other == cause.NotInNodes:
 			continue
-		case c == cause.Shutdown:
+		case leaving.Cause == cause.Shutdown:
 			delete(fallback, service)
 		case other == cause.None:
 			fallback[service] = true
 		}
-		reasons[service] = leaving
+		faults[service] = leaving
 	}
 }
 
 // verdicts are those of the file's checks and of the cluster's, under one state. barred says why the node
 // cannot serve services whatever a check says.
-func (n *Node) verdicts() (st *cluster.State, verdicts, fallbacks map[string]health.Verdict, barred map[string]string) {
+func (n *Node) verdicts() (st *cluster.State, verdicts, fallbacks map[string]health.Verdict, barred cause.Faults) {
 	n.stored.mu.Lock()
 	defer n.stored.mu.Unlock()
 	st, verdicts = n.allVerdicts()
@@ -201,12 +218,12 @@ func (n *Node) GiveUpFlows() {
 }
 
 // Retire says that this node serves nothing from now on, because its machine shuts down.
-func (n *Node) Retire() { n.leave(cause.ShutdownText) }
+func (n *Node) Retire() { n.leave(cause.Fault{Cause: cause.Shutdown, Text: cause.ShutdownText}) }
 
 // Stop says that this node is to get no new flows, because its agent is stopped.
-func (n *Node) Stop() { n.leave(cause.StopText) }
+func (n *Node) Stop() { n.leave(cause.Fault{Cause: cause.Stop, Text: cause.StopText}) }
 
-func (n *Node) leave(why string) {
+func (n *Node) leave(why cause.Fault) {
 	n.mu.Lock()
 	n.leaving = why
 	n.mu.Unlock()

@@ -35,12 +35,12 @@ const noResult = "its health check gives no result in time"
 func (n *Node) Try(ctx context.Context, d cluster.Definition, hasAddress bool) (t Trial) {
 	n.mu.Lock()
 	found := n.found[d.Name]
-	t.Fails = found.first(func(c cause.Cause) bool { return c != cause.Role })
+	t.Fails = found.first(func(c cause.Cause) bool { return c != cause.Role }).Text
 	// One active node needs no flooding and no relay, so that change may be the cure.
 	doubt := ""
 	if was, known := n.cfg.Store.State().Services[d.Name]; t.Fails != "" && known && !was.OneActive() && d.OneActive() {
 		fault, _, _ := strings.Cut(t.Fails, ": ") // the advice behind it is for equal peers
-		doubt, t.Fails = "with equal peers, "+fault, found.first(func(c cause.Cause) bool { return c == cause.Link || c == cause.Route || c == cause.MTU })
+		doubt, t.Fails = "with equal peers, "+fault, found.first(func(c cause.Cause) bool { return c == cause.Link || c == cause.Route || c == cause.MTU }).Text
 	}
 	n.mu.Unlock()
 	n.stored.mu.Lock()

@@ -1,6 +1,7 @@
 // Package cause has the table of why a node cannot serve a service.
 //
-// Nodes send and store a sentence for that, as all releases do. Of is its only reader: other code goes by the row.
+// Within a node, the reason is a [Fault]: a [Cause] to decide by, and a sentence for operators. Nodes send and store
+// only the sentence, as all releases do. [Of] recovers the cause from a sentence in the log or in a peer's message.
 package cause
 
 import "time"
@@ -54,6 +55,8 @@ type Row struct {
 	Probation bool
 	// HoldDown is for a cause whose end only clients can show.
 	HoldDown Ladder
+	// Source is the detector that reports the cause, or zero.
+	Source Source
 }
 
 // A Ladder is a wait that grows with each relapse.
@@ -80,15 +83,15 @@ var table = [None + 1]Row{
 		Code: "role", Meaning: "The hook `on_role` has failed, or the server that it started", Fault: true, Flows: AreDone, Probation: true,
 		HoldDown: Ladder{2 * time.Second, 64 * time.Second, 2},
 	},
-	Link:        {Code: "link", Meaning: "The interface is down or missing, or the kernel refuses the service", Fault: true, Flows: Lost, Probation: true},
-	CutOff:      {Code: "cut_off", Meaning: "Clients' frames do not reach the node", Fault: true, Flows: Lost, Probation: true},
-	Route:       {Code: "route", Meaning: "The default route is missing, or leads by another interface", Fault: true, Flows: MoveUDP, Probation: true},
-	Relay:       {Code: "relay", Meaning: "Relayed frames are lost. If those of the entry node are, flows go as for `cut_off`", Fault: true, Flows: Drain, Probation: true},
-	MTU:         {Code: "mtu", Meaning: "Full-size frames are lost", Fault: true, Flows: Drain, Probation: true},
+	Link:        {Code: "link", Meaning: "The interface is down or missing, or the kernel refuses the service", Fault: true, Flows: Lost, Probation: true, Source: FromInterfaces},
+	CutOff:      {Code: "cut_off", Meaning: "Clients' frames do not reach the node", Fault: true, Flows: Lost, Probation: true, Source: FromSegment},
+	Route:       {Code: "route", Meaning: "The default route is missing, or leads by another interface", Fault: true, Flows: MoveUDP, Probation: true, Source: FromSegment},
+	Relay:       {Code: "relay", Meaning: "Relayed frames are lost. If those of the entry node are, flows go as for `cut_off`", Fault: true, Flows: Drain, Probation: true, Source: FromSegment},
+	MTU:         {Code: "mtu", Meaning: "Full-size frames are lost", Fault: true, Flows: Drain, Probation: true, Source: FromSegment},
 	AwaitsCheck: {Code: "awaits_check", Meaning: "The health check of a new service has no result yet", Fault: true, Defined: true, Flows: Drain},
 	Unchecked:   {Code: "unchecked", Meaning: "The health check has no result since the node's start", Fault: true, Flows: Drain, Probation: true},
 	Check:       {Code: "check", Meaning: "The health check fails", Fault: true, Flows: OnFail, Probation: true},
-	Firewall:    {Code: "firewall", Meaning: "The node's firewall closes a port that is open on another node", Fault: true, Flows: MoveUDP, Probation: true},
+	Firewall:    {Code: "firewall", Meaning: "The node's firewall closes a port that is open on another node", Fault: true, Flows: MoveUDP, Probation: true, Source: FromFirewall},
 	Handshakes: {
 		Code: "handshakes", Meaning: "Clients fail here, and are served on another node", Fault: true, Flows: MoveUDP, Probation: true,
 		HoldDown: Ladder{30 * time.Second, 15 * time.Minute, 4},

@@ -23,7 +23,7 @@ func closed(ports ...string) (all []obstacle.Obstacle) {
 
 func summary(o outcome) string {
 	var words []string
-	if cause.Of(o.reasons["dns"], false) == cause.Firewall {
+	if o.faults.Cause("dns") == cause.Firewall && cause.Of(o.faults["dns"].Text, false) == cause.Firewall {
 		words = append(words, "yields")
 	}
 	for _, w := range o.warnings {

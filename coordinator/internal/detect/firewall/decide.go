@@ -32,7 +32,7 @@ type situation struct {
 }
 
 type outcome struct {
-	reasons  map[string]string // by service
+	faults   cause.Faults
 	warnings []warning.Warning
 	failing  bool
 }
@@ -42,7 +42,7 @@ func decide(s situation) (o outcome) {
 	if len(s.facts) == 0 {
 		return o
 	}
-	o.reasons = map[string]string{}
+	o.faults = cause.Faults{}
 	closed, untracked := map[string][]fact{}, map[string]bool{}
 	for _, f := range s.facts {
 		switch {
@@ -59,7 +59,8 @@ func decide(s situation) (o outcome) {
 		worse := slices.IndexFunc(facts, func(f fact) bool { return f.harms() && s.hasBetterPeer(f) })
 		switch {
 		case worse >= 0 && s.mayMove:
-			o.reasons[service] = cause.FirewallText + facts[worse].What() + ": " + facts[worse].Cure
+			text := cause.FirewallText + facts[worse].What() + ": " + facts[worse].Cure
+			o.faults[service] = cause.Fault{Cause: cause.Firewall, Text: text}
 		case len(facts) > 0 && s.peers != nil: // before they are asked, it is open whether this is an outage
 			o.warnings = append(o.warnings, s.warning(facts))
 		}

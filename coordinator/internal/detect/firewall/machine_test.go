@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"earshot/coordinator/coordtest"
+	"earshot/internal/cause"
 	"earshot/internal/obstacle"
 	"earshot/nft/spec"
 	"earshot/raftstore/cluster"
@@ -46,7 +47,7 @@ type machine struct {
 	notify   func() // nil while it does not watch
 	queries  []obstacle.Query
 	called   map[string]bool // by address
-	yielded  map[string]string
+	yielded  cause.Faults
 	yields   int
 	verdicts int
 	log      strings.Builder
@@ -148,7 +149,7 @@ func (m *machine) define(edit func(*cluster.Service)) {
 func (m *machine) shows() string {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	return summary(outcome{reasons: m.yielded, warnings: m.Warnings(), failing: m.Failing()})
+	return summary(outcome{faults: m.yielded, warnings: m.Warnings(), failing: m.Failing()})
 }
 
 // tells returns what a peer gets.
@@ -180,9 +181,10 @@ func (m *machine) addresses(st *cluster.State) []spec.Address {
 	return []spec.Address{a}
 }
 
-func (m *machine) yield(reasons map[string]string) {
+func (m *machine) yield(source cause.Source, faults cause.Faults) {
+	m.want("source", source, cause.FromFirewall)
 	m.with(func() {
-		m.yielded = reasons
+		m.yielded = faults
 		m.yields++
 	})
 }

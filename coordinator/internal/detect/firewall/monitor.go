@@ -35,7 +35,7 @@ type Config struct {
 	// AwaitsHook reports that the node stands by for a service, and has a hook that will make it active.
 	AwaitsHook func(service string) bool
 	// Yield takes the services that the node gives up, with the reasons.
-	Yield func(reasons map[string]string)
+	Yield func(cause.Source, cause.Faults)
 	// Judged is called once, after the first verdict.
 	Judged func()
 	Peers  protocol.Peers
@@ -235,7 +235,7 @@ func (m *Monitor) factOf(f *finding) (_ fact, holds bool) {
 // node is judged when it is active. One that has yielded then stays out until the port is open.
 func (m *Monitor) isUsed(p obstacle.Port) bool {
 	if m.AwaitsHook(p.Service) {
-		return m.shown.Load().reasons[p.Service] != ""
+		return m.shown.Load().faults.Cause(p.Service) != cause.None
 	}
 	return m.Firewall.HasServer(p)
 }
@@ -243,8 +243,8 @@ func (m *Monitor) isUsed(p obstacle.Port) bool {
 func (m *Monitor) show(facts []fact) {
 	next := decide(situation{state: m.state, node: m.Node, facts: facts, peers: m.answers, mayMove: m.Clients != nil})
 	before := m.shown.Swap(&next)
-	if len(before.reasons)+len(next.reasons) > 0 {
-		m.Yield(next.reasons)
+	if len(before.faults)+len(next.faults) > 0 {
+		m.Yield(cause.FromFirewall, next.faults)
 	}
 }
 

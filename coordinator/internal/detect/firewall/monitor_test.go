@@ -40,7 +40,7 @@ func TestANodeYieldsUntilItsFirewallIsRepairedF1F2(t *testing.T) {
 			pass(1500 * ms)
 			m.want("it may be a reload", m.shows(), "failing")
 			pass(100 * ms)
-			reasons := map[string]string{"dns": cause.FirewallText + "ufw blocks udp/53: allow it"}
+			reasons := cause.Faults{"dns": {Cause: cause.Firewall, Text: cause.FirewallText + "ufw blocks udp/53: allow it"}}
 			m.with(func() { m.want("reasons", m.yielded, reasons) })
 			pass(aWhile)
 			m.want("it lasts", m.shows(), "yields failing")

@@ -69,7 +69,7 @@ type Network interface {
 
 // Readiness knows which services this node can serve.
 type Readiness interface {
-	NotReady() (reasons map[string]string, fallback map[string]bool)
+	Faults() (faults cause.Faults, fallback map[string]bool)
 	Has(service string, c cause.Cause) bool
 	HoldDown(service string, c cause.Cause, text string, longest bool) time.Duration
 	EndHoldDown(service string, c cause.Cause, repaired bool)
@@ -167,7 +167,7 @@ func (m *Monitor) step(ctx context.Context) (busy bool) {
 	fresh := m.samples.sight(now, sightings)
 	m.replays.leaveOut(m.samples, fresh, m.Released())
 	ended := m.lookUp(now)
-	notReady, _ := m.Ready.NotReady()
+	faults, _ := m.Ready.Faults()
 	alone := m.Alone()
 	m.findGateways(now, questions)
 
@@ -186,7 +186,7 @@ func (m *Monitor) step(ctx context.Context) (busy bool) {
 	failing := false
 	for _, name := range slices.Sorted(maps.Keys(m.services)) {
 		s := m.services[name]
-		if cause.Of(notReady[name], false) < cause.Handshakes { // a health check or the segment test knows more
+		if faults.Cause(name) < cause.Handshakes { // a health check or the segment test knows more
 			m.endYield(s, true)
 			s.reset()
 			continue

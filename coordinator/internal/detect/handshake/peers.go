@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"earshot/coordinator/protocol"
+	"earshot/internal/cause"
 	"earshot/internal/supervisor"
 	"earshot/nft/spec"
 	"earshot/raftstore/cluster"
@@ -60,7 +61,7 @@ func (m *Monitor) Answer(ctx context.Context, q Request) (r Report, err error) {
 }
 
 func (m *Monitor) report(q Request, at spec.Port) (r Report, _ error) {
-	notReady, _ := m.Ready.NotReady()
+	faults, _ := m.Ready.Faults()
 	now := time.Now()
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -68,7 +69,7 @@ func (m *Monitor) report(q Request, at spec.Port) (r Report, _ error) {
 	if s == nil {
 		return r, fmt.Errorf("%w %.64q", cluster.ErrUnknownService, q.Service)
 	}
-	r.Troubled = notReady[s.name] != "" || s.troubled(now)
+	r.Troubled = faults.Cause(s.name) != cause.None || s.troubled(now)
 	if p := s.ports[at]; p != nil {
 		r.Completed, r.Failed = p.outcomes.tally(now.Add(-q.Since))
 		r.Crowded = p.outcomes.crowded(now)

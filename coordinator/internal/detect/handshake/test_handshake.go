@@ -200,13 +200,13 @@ func (m *Monitor) TestAll(ctx context.Context) (all []netcheck.Handshake) {
 // checkedPorts are those that a service names, and in its ranges the reserved ones with a server.
 func (m *Monitor) checkedPorts() (all []netcheck.Handshake) {
 	m.follow()
-	notReady, _ := m.Ready.NotReady()
+	faults, _ := m.Ready.Faults()
 	m.mu.Lock()
 	services := slices.Sorted(maps.Keys(m.services))
 	m.mu.Unlock()
 	for _, name := range services {
 		listening, _ := m.Network.Listening(m.State().Services[name].Address.Addr()) // then only named ports are tested
-		all = append(all, m.portsOf(name, listening, cause.Of(notReady[name], false) >= cause.Firewall)...)
+		all = append(all, m.portsOf(name, listening, faults.Cause(name) >= cause.Firewall)...)
 	}
 	return all
 }

@@ -13,8 +13,8 @@ import (
 )
 
 // decide judges all paths. It returns why the node cannot serve, by service.
-func (m *Monitor) decide(paths []*path, peers []peer) (cutOff, draining map[string]string) {
-	cutOff, draining = map[string]string{}, map[string]string{}
+func (m *Monitor) decide(paths []*path, peers []peer) cause.Faults {
+	faults := cause.Faults{}
 	var warnings []warning.Warning
 	now := time.Now()
 	m.mu.Lock()
@@ -24,29 +24,36 @@ func (m *Monitor) decide(paths []*path, peers []peer) (cutOff, draining map[stri
 		v, services := m.weigh(p, self, others, peers)
 		lost := lostWith(self, others)
 		p.settle(v, lost)
-		if p.reason == "" {
+		if !p.faulty() {
 			warnings = append(warnings, p.warnings(self, others)...)
 			if p.gateway.lost(now, m.pace) {
 				warnings = append(warnings, p.warning(warning.GatewaySilent, gatewayFault(p)))
 			}
-			reasons, large := m.judgeSize(now, p)
-			maps.Copy(draining, reasons)
+			tooSmall, large := m.judgeSize(now, p)
+			maps.Copy(faults, tooSmall)
 			warnings = append(warnings, large...)
 			continue
 		}
 		// The grace of this node's flows runs only while their clients can reach another one (rule G3).
 		allCutOff := !p.Single() && !slices.ContainsFunc(others, side.isReachable)
 		for _, s := range services {
-			if allCutOff || m.keepsFlows(p, s, lost) {
-				draining[s] = p.reason
-			} else {
-				cutOff[s] = p.reason
-			}
+			faults[s] = reported(p.fault, allCutOff || m.keepsFlows(p, s, lost))
 		}
 	}
 	warning.Sort(warnings)
 	m.warnings = slices.CompactFunc(warnings, func(a, b warning.Warning) bool { return a.Text == b.Text })
-	return cutOff, draining
+	return faults
+}
+
+// reported gives a path's fault the cause that has the right effect on this node's open flows. The text stays.
+func reported(fault cause.Fault, keepsFlows bool) cause.Fault {
+	switch {
+	case !keepsFlows:
+		fault.Cause = cause.CutOff
+	case fault.Cause == cause.CutOff:
+		fault.Cause = cause.Route
+	}
+	return fault
 }
 
 // sidesOf has the peers that test the address.
@@ -96,9 +103,9 @@ func (p *path) settle(v verdict, lost []string) {
 	p.verdict = v
 	switch {
 	case v == fine:
-		p.reason = ""
-	case before != fine && (p.reason == "" || v == routeLost || p.cause() == cause.Route):
-		p.reason = p.describe(v, lost)
+		p.fault = cause.Fault{}
+	case before != fine && (!p.faulty() || v == routeLost || p.fault.Cause == cause.Route):
+		p.fault = cause.Fault{Cause: v.cause(), Text: p.describe(v, lost)}
 	}
 }
 
@@ -132,8 +139,16 @@ func (p *path) describe(v verdict, lost []string) string {
 	return p.routeFault()
 }
 
-// cause is that of the verdict in effect.
-func (p *path) cause() cause.Cause { return cause.Of(p.reason, false) }
+// cause classifies a verdict other than fine.
+func (v verdict) cause() cause.Cause {
+	switch v {
+	case noRelay:
+		return cause.Relay
+	case routeLost:
+		return cause.Route
+	}
+	return cause.CutOff
+}
 
 // warnings describe the faults of a path for which no node gives up its buckets.
 func (p *path) warnings(self side, others []side) []warning.Warning {

@@ -18,6 +18,7 @@ import (
 	"time"
 
 	"earshot/coordinator/protocol"
+	"earshot/internal/cause"
 	"earshot/internal/grid"
 	"earshot/internal/incarnation"
 	"earshot/internal/warning"
@@ -105,8 +106,8 @@ type Readiness interface {
 	NotReady() (reasons map[string]string, fallback map[string]bool)
 	// LinkDown reports that the node's own interface or rules cannot serve the service.
 	LinkDown(service string) bool
-	// SetSegment takes the verdicts, as reasons by service.
-	SetSegment(cutOff, noRoute map[string]string)
+	// Report takes the faults for which the node gives up services.
+	Report(source cause.Source, faults cause.Faults)
 }
 
 // Part names the test for the supervisor.
@@ -169,7 +170,7 @@ func (m *Monitor) Run(ctx context.Context) error {
 		}
 		m.askGateways(paths)
 		m.ask(ctx)
-		m.Ready.SetSegment(m.decide(paths, peers))
+		m.Ready.Report(cause.FromSegment, m.decide(paths, peers))
 	}
 	return nil
 }

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"earshot/coordinator/protocol"
+	"earshot/internal/cause"
 	"earshot/nft/spec"
 )
 
@@ -32,9 +33,12 @@ type path struct {
 	troubled bool // beacons are lost
 	outside  outside
 	gateway  gateway
-	verdict  verdict // of the last step
-	reason   string  // of the verdict that is in effect
+	verdict  verdict     // of the last step
+	fault    cause.Fault // of the verdict that is in effect; zero without one
 }
+
+// faulty reports whether a verdict against this node is in effect.
+func (p *path) faulty() bool { return p.fault.Text != "" }
 
 // hearing is the last beacon of a peer.
 type hearing struct {

@@ -106,7 +106,7 @@ func (m *Monitor) Answer(_ context.Context, q Request) (Report, error) {
 // pathReport describes a path. The caller holds the lock.
 func (m *Monitor) pathReport(now time.Time, p *path) PathReport {
 	r := PathReport{
-		Sending: p.sending(now, m.pace), CutOff: p.reason != "" && p.cause() != cause.Route,
+		Sending: p.sending(now, m.pace), CutOff: p.faulty() && p.fault.Cause != cause.Route,
 		Route: p.route.present(), Way: p.route.last, Gateway: p.outside.gateway, Clients: p.outside.clients,
 	}
 	for name, h := range p.heard {

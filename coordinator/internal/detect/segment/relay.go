@@ -70,7 +70,7 @@ func (m *Monitor) reaches(now time.Time, p *path, hears []string) (n int) {
 // keepsFlows reports whether the open flows of a service go on under the path's verdict. Those of a unicast
 // address do while its entry reaches this node, if only with small frames. lost are the peers that do not.
 func (m *Monitor) keepsFlows(p *path, service string, lost []string) bool {
-	if p.cause() == cause.Route {
+	if p.fault.Cause == cause.Route {
 		return true
 	}
 	entry := m.entries[m.state.Services[service].Address.Addr()]

@@ -64,7 +64,7 @@ func (m *Monitor) judgeRoute(p *path, peers []peer) {
 	if m.Clients != nil && now.Sub(r.listed) >= listEvery {
 		r.connected, r.listed = m.Clients.Connected(p.Addr), now
 	}
-	hosts := r.witnesses(now, sampled, p.reason != "")
+	hosts := r.witnesses(now, sampled, p.faulty())
 	takers, err := m.takersAmong(p, hosts)
 	if err != nil {
 		m.Log.Debug("cannot look up the routes to clients", "address", p.Addr, "error", err)

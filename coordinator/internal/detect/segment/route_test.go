@@ -39,15 +39,15 @@ func (s *site) run(d time.Duration) {
 	peers := []peer{{report: Report{Paths: map[netip.Addr]PathReport{{}: directPeer.PathReport}}}}
 	for end := time.Now().Add(d); time.Now().Before(end); time.Sleep(s.monitor.pace.interval) {
 		s.monitor.lookUpRoute(s.path, peers)
-		s.path.reason = map[bool]string{true: "yields"}[s.path.hasWorseRoute(directPeer)]
+		s.path.fault.Text = map[bool]string{true: "yields"}[s.path.hasWorseRoute(directPeer)]
 	}
 }
 
 func (s *site) result() string {
 	for _, w := range s.path.routeWarnings([]side{directPeer}) {
-		return cmp.Or(s.path.reason, w.Code+" "+string(w.Clients))
+		return cmp.Or(s.path.fault.Text, w.Code+" "+string(w.Clients))
 	}
-	return s.path.reason
+	return s.path.fault.Text
 }
 
 func TestWhatClientsSayOfARouteF4N5(t *testing.T) {

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"earshot/coordinator/netcheck"
+	"earshot/internal/cause"
 	"earshot/internal/warning"
 )
 
@@ -119,20 +120,20 @@ func (p *path) fullLostFrom(now time.Time, pace pace) (names []string) {
 
 // judgeSize returns the services that the node gives up because it alone gets no full frames, or else a warning. Of
 // two nodes, either port may be the one. The caller holds the lock.
-func (m *Monitor) judgeSize(now time.Time, p *path) (reasons map[string]string, warnings []warning.Warning) {
+func (m *Monitor) judgeSize(now time.Time, p *path) (faults cause.Faults, warnings []warning.Warning) {
 	lost := p.fullLostFrom(now, m.pace)
 	if len(lost) == 0 {
 		return nil, nil
 	}
 	better := slices.DeleteFunc(slices.Clone(lost), func(name string) bool { return !p.heard[name].full.peerGets })
-	reasons = map[string]string{}
+	faults = cause.Faults{}
 	serves := func(service string) func(string) bool {
 		return func(name string) bool { return m.state.Nodes[name].Serves(service) }
 	}
 	var suspects []string
 	for _, s := range p.services {
 		if len(better) >= 2 && !p.size().gets && slices.ContainsFunc(better, serves(s)) {
-			reasons[s] = fmt.Sprintf("full-size frames do not reach its interface %s: raise the MTU of its switch port", p.Interface)
+			faults[s] = p.sizeFault()
 		} else {
 			suspects = append(suspects, slices.DeleteFunc(slices.Clone(lost), func(name string) bool { return !serves(s)(name) })...)
 		}
@@ -143,5 +144,10 @@ func (m *Monitor) judgeSize(now time.Time, p *path) (reasons map[string]string, 
 			"full-size frames from %s do not arrive on %s, so large requests or replies may hang: raise the MTU of the switch ports, or lower it on all nodes with `ip link set dev %s mtu SIZE`",
 			netcheck.Names(slices.Compact(suspects)), p.Interface, p.Interface)))
 	}
-	return reasons, warnings
+	return faults, warnings
+}
+
+func (p *path) sizeFault() cause.Fault {
+	text := fmt.Sprintf("full-size frames do not reach its interface %s: raise the MTU of its switch port", p.Interface)
+	return cause.Fault{Cause: cause.MTU, Text: text}
 }

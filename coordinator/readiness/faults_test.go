@@ -1,0 +1,40 @@
+package readiness
+
+import (
+	"maps"
+	"testing"
+
+	"earshot/coordinator/health"
+	"earshot/internal/cause"
+)
+
+func TestAReportReplacesOnlyTheFaultsOfItsSource(t *testing.T) {
+	n := newNode(t)
+	closed := cause.Fault{Cause: cause.Firewall, Text: "closed"}
+	small := cause.Fault{Cause: cause.MTU, Text: "small"}
+	n.Report(cause.FromFirewall, cause.Faults{"web": closed})
+	n.Report(cause.FromSegment, cause.All(cause.CutOff, map[string]string{"web": "deaf", "mail": "deaf"}))
+	n.Report(cause.FromSegment, cause.Faults{"mail": small})
+	if got, _ := n.Faults(); !maps.Equal(got, cause.Faults{"web": closed, "mail": small}) {
+		t.Errorf("the faults are %v", got)
+	}
+}
+
+// A program's check may print anything.
+func TestTheCauseOfAFaultDoesNotDependOnItsWords(t *testing.T) {
+	n := newNode(t)
+	n.cfg.Health = verdict{Verdict: health.Verdict{State: health.Failing, Reason: cause.NotInNodesText}}
+	if faults, _ := n.Faults(); faults.Cause("web") != cause.Check || faults.Cause("mail") != cause.None {
+		t.Errorf("the faults are %v", faults)
+	}
+}
+
+func TestSetSegmentFindsTheCausesOfItsSentences(t *testing.T) {
+	for text, want := range map[string]cause.Cause{"relayed frames fail": cause.Relay, "full-size frames fail": cause.MTU, "any other": cause.Route} {
+		n := newNode(t)
+		n.SetSegment(nil, map[string]string{"web": text})
+		if faults, _ := n.Faults(); faults["web"] != (cause.Fault{Cause: want, Text: text}) {
+			t.Errorf("%q becomes %v", text, faults)
+		}
+	}
+}
