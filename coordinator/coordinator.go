@@ -73,9 +73,12 @@ func New(cfg Config, store Store, kernel Kernel, peers protocol.Peers, log *slog
 		Node: cfg.Node, Witness: cfg.Witness, Timing: cfg.Timing, Store: store, Kernel: kernel, NetworkTest: cfg.NetworkTest,
 		Keys: cfg.Keys, Inviter: cfg.Inviter, Peers: peers, Log: log,
 		Progress: node.progress, Voter: node.voter, Holder: node.holder, Leader: node.leader, Client: node.client, Ready: node.ready,
-		Handoff: node.handoff, Survivor: node.survivor, Segment: node.segment, Handshakes: node.handshakes, Traffic: node.traffic,
+		Handoff: node.handoff, Survivor: node.survivor, Handshakes: node.handshakes, Traffic: node.traffic,
 		Resources: node.resources, Hooks: c.hooks, Events: &c.events, History: node.history, Reporter: status.Reporter{Config: reports},
 		File: node.file.services, ReloadFile: c.Reload, Load: node.Load, Removed: cfg.Removed, Firewall: node.firewall,
+	}
+	if cfg.Segment != nil {
+		c.server.Segment = node.segment
 	}
 	c.meter = &meter.Meter{
 		Node: cfg.Node, Version: cfg.Version, Witness: cfg.Witness, Checked: cfg.Health != nil, Timing: cfg.Timing,
@@ -124,7 +127,7 @@ func (c *Coordinator) Run(ctx context.Context, control net.Listener, ready func(
 	side := func(part string, run func(context.Context) error) {
 		g.Go(func() error { return supervisor.Keep(ctx, part, run) })
 	}
-	if c.node.segment != nil {
+	if c.node.cfg.Segment != nil {
 		g.Go(func() error { return c.node.promises.Run(ctx) })
 		side(segment.Part, c.node.segment.Run)
 	}

@@ -11,19 +11,23 @@ import (
 	"earshot/raftstore/cluster"
 )
 
-// addPromises has leases travel in the beacons of the segment test while no leader renews them.
+// addPromises has leases travel in beacons while no leader renews them.
 func (n *thisNode) addPromises() {
 	n.promises = promise.New(promise.Config{
-		Node: n.cfg.Node, Timing: n.cfg.Timing, Store: n.store, Wire: n.segment, Kernel: n.handoff, Lease: n.holder,
+		Node: n.cfg.Node, Timing: n.cfg.Timing, Store: n.store, Wire: n.bus, Kernel: n.handoff, Lease: n.holder,
 		Address: n.store.Listen, Progress: n.progress, Faulty: n.failsItsBuckets, Log: n.log,
 		HasLeader: func() bool { return n.store.Leadership().Addr != "" },
 		Claims:    func() bool { return n.survivor != nil && (n.survivor.ServesAsLastNode() || n.survivor.BeforeRenewal()) },
+		Overdue: func() {
+			if n.survivor != nil {
+				n.survivor.Wake()
+			}
+		},
 		Listen: func(at []spec.Address) {
 			n.beaconsAt.Store(&at)
 			protocol.Signal(n.learned)
 		},
 	})
-	n.segment.Promises = n.promises.Hear
 }
 
 func (n *thisNode) clientsFail() bool {
@@ -31,7 +35,7 @@ func (n *thisNode) clientsFail() bool {
 		return false
 	}
 	closed := n.firewall != nil && n.firewall.Failing()
-	return closed || n.handshakes.Failing() || n.segment != nil && n.segment.DropsConnections()
+	return closed || n.handshakes.Failing() || n.segment.DropsConnections()
 }
 
 // failsItsBuckets reports whether this node has buckets that it cannot serve, or is about to leave.

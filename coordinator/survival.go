@@ -5,41 +5,29 @@ import (
 	"slices"
 	"time"
 
-	"earshot/coordinator/internal/detect/segment"
 	"earshot/coordinator/internal/view"
 	"earshot/coordinator/plan"
 	"earshot/coordinator/protocol"
 	"earshot/coordinator/survivor"
 	"earshot/internal/cause"
-	"earshot/nft/spec"
 	"earshot/raftstore/cluster"
 )
 
-// survival is what operators see of a node that answers for the other one of two, too.
-
-// sharedBeacons has the survivor's messages travel in the beacons of the segment test.
-type sharedBeacons struct {
-	survivor.Wire
-	monitor *segment.Monitor
+// addSurvivor lets this node serve for all when it has lost its peers.
+func (n *thisNode) addSurvivor() {
+	cfg := survivor.Config{
+		Node: n.cfg.Node, Timing: n.cfg.Timing, Key: n.cfg.BeaconKey, Keys: n.cfg.BeaconKeys, Store: n.store, Wire: n.cfg.Wire, Peers: n.peers,
+		Lease: n.holder, Kernel: n.handoff, Ready: n.ready, Learned: func() { protocol.Signal(n.learned) }, Log: n.log,
+		Failing: n.clientsFail, PairEnded: func(st *cluster.State) bool { return n.promises != nil && n.promises.PairEnded(st) },
+		Lapsed: n.handoff.CutRoles, Unplugged: n.handoff.DoubtRoles, Roles: n.handoff, Process: n.process, PendingIn: n.store.PendingIn,
+	}
+	if n.cfg.Segment != nil {
+		cfg.Wire = sharedBeacons{n.cfg.Wire, n.bus}
+		cfg.Neighbours = neighbours{n.bus, n}
+	}
+	n.survivor = survivor.New(cfg)
+	n.holder.Abstains = n.survivor.ClaimsByPendingIn
 }
-
-func (b sharedBeacons) SendBeacon(to []spec.Address, message []byte) error {
-	return b.monitor.SendBeacon(to, message)
-}
-
-func (b sharedBeacons) Beacons() [][]byte { return b.monitor.Beacons() }
-
-// neighbours implements survivor.Neighbours.
-type neighbours struct {
-	*segment.Monitor
-	node *thisNode
-}
-
-func (b neighbours) Overheard() (served, repeated time.Time) { return b.node.successor.Overheard() }
-
-func (b neighbours) OrdinaryLeaseEnd() time.Time { return b.node.holder.OrdinaryLeaseEnd() }
-
-func (b neighbours) ServerID() string { return b.node.store.ServerID() }
 
 // servedStore has the state as this node serves it.
 type servedStore struct {

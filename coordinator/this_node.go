@@ -11,6 +11,7 @@ import (
 	"earshot/coordinator/event"
 	"earshot/coordinator/handoff"
 	"earshot/coordinator/hook"
+	"earshot/coordinator/internal/beacon"
 	"earshot/coordinator/internal/detect/firewall"
 	"earshot/coordinator/internal/detect/handshake"
 	"earshot/coordinator/internal/detect/machine"
@@ -54,7 +55,8 @@ type thisNode struct {
 	successor  *successor.Successor
 	survivor   *survivor.Survivor // nil on a witness
 	unarmed    unarmed
-	segment    *segment.Monitor               // nil on a witness
+	bus        *beacon.Bus                    // hears nobody on a witness
+	segment    *segment.Monitor               // does not run on a witness, and so finds nothing
 	promises   *promise.Exchange              // nil on a witness
 	beaconsAt  atomic.Pointer[[]spec.Address] // where the promises travel
 	handshakes *handshake.Monitor             // nil on a witness, and with watch_handshakes: false
@@ -99,6 +101,7 @@ func newThisNode(cfg Config, store Store, kernel Kernel, peers protocol.Peers, l
 		Node: cfg.Node, Store: viewStore{store, n.view}, Lease: n.holder, Health: cfg.Health, Fallback: cfg.Fallback, Weight: cfg.Weight,
 		Pace: cfg.Timing.Renew, File: cfg.Services, Witness: cfg.Witness, Memory: role.Recall(store, log), Leased: n.isCurrent, Log: log,
 	})
+	n.bus = n.newBus()
 	n.successor = successor.New(successor.Config{
 		Node: cfg.Node, Timing: cfg.Timing, Budget: cfg.KeepSYNs, Kernel: cfg.Successor, Lease: n.holder, Log: log,
 		PeerClaims: n.peerClaims, Doubts: n.doubts,
@@ -106,59 +109,18 @@ func newThisNode(cfg Config, store Store, kernel Kernel, peers protocol.Peers, l
 	n.handoff = handoff.New(handoff.Config{
 		Node: cfg.Node, Timing: cfg.Timing, Services: cfg.Services, Store: store, View: n.view, Kernel: kernel, Peers: peers,
 		Board: n.progress, Readiness: n.ready, Lease: n.holder, Leader: n.client, Successor: n.successor, Work: cfg.Work, Log: log,
-		Heard: n.lastBeacon, Stalled: n.stalled, CutOff: n.cutOff, Rejoined: n.rejoined, LastNode: n.LastNode, HasClaimed: n.hasClaimed,
+		Heard: n.bus.LastHeard, Stalled: n.stalled, CutOff: n.cutOff, Rejoined: n.bus.Rejoined, LastNode: n.LastNode, HasClaimed: n.hasClaimed,
 	})
 	n.handoff.SetInitial(cfg.Initial)
-	wire := cfg.Wire
-	if cfg.Segment != nil {
-		n.segment = segment.New(segment.Config{
-			Node: cfg.Node, Lease: cfg.Timing.Lease, Key: cfg.BeaconKey, Keys: cfg.BeaconKeys, Store: store, Network: cfg.Segment,
-			Kernel: n.handoff, Ready: n.ready, Peers: peers, Answers: n.Answers, Process: n.process, Log: log,
-		})
-		n.addPromises()
-		wire = sharedBeacons{cfg.Wire, n.segment}
-	}
+	n.addDetectors()
 	if cfg.Wire != nil {
-		n.survivor = survivor.New(survivor.Config{
-			Node: cfg.Node, Timing: cfg.Timing, Key: cfg.BeaconKey, Keys: cfg.BeaconKeys, Store: store, Wire: wire, Peers: peers,
-			Lease: n.holder, Kernel: n.handoff, Ready: n.ready, Learned: func() { protocol.Signal(n.learned) }, Log: log,
-			Failing: n.clientsFail, PairEnded: func(st *cluster.State) bool { return n.promises != nil && n.promises.PairEnded(st) },
-			Lapsed: n.handoff.CutRoles, Unplugged: n.handoff.DoubtRoles, Roles: n.handoff, Process: n.process, PendingIn: store.PendingIn,
-		})
-		n.holder.Abstains = n.survivor.ClaimsByPendingIn
-		if n.segment != nil {
-			n.survivor.Neighbours = neighbours{n.segment, n}
-			n.segment.Standings = n.survivor
-			n.promises.Overdue = n.survivor.Wake
-		}
+		n.addSurvivor()
 	}
-	if cfg.Handshakes != nil {
-		n.handshakes = handshake.New(handshake.Config{
-			Node: cfg.Node, State: n.served, Network: cfg.Handshakes, Addresses: n.handoff.Addresses, Ready: n.ready,
-			Answers: n.Answers, Alone: n.Alone, Peers: peers, Log: log,
-			Released: func() uint64 { released, _ := n.successor.Counts(); return released },
-		})
-	}
-	if n.segment != nil && n.handshakes != nil {
-		n.segment.Clients = n.handshakes
-	}
-	if cfg.Firewall != nil {
-		n.addFirewall()
+	if cfg.Segment != nil {
+		n.addPromises()
 	}
 	n.addWatchers()
 	return n
-}
-
-func (n *thisNode) addFirewall() {
-	n.firewall = firewall.New(firewall.Config{
-		Node: n.cfg.Node, State: n.served, Addresses: n.handoff.Addresses, Firewall: n.cfg.Firewall,
-		Yield: n.ready.Report, Judged: n.holder.RenewNow, Peers: n.peers, Log: n.log,
-		AwaitsHook: n.ready.AwaitsHook,
-	})
-	n.holder.Unprepared = n.firewall.Pending
-	if n.handshakes != nil {
-		n.firewall.Clients = n.handshakes
-	}
 }
 
 func (n *thisNode) addWatchers() {
@@ -336,9 +298,7 @@ func (n *thisNode) LeaseStatus(now time.Time) (granted, answers bool, reason err
 }
 
 // Hears implements status.Node.
-func (n *thisNode) Hears(serverID string) bool {
-	return n.segment != nil && n.segment.HeardLately(serverID)
-}
+func (n *thisNode) Hears(serverID string) bool { return n.bus.HeardLately(serverID) }
 
 // Report is what a leader would know of this node.
 func (n *thisNode) Report() leader.NodeReport {

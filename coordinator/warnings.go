@@ -60,9 +60,7 @@ func (n *thisNode) warningsOfParts() []warning.Warning {
 		return all
 	}
 	all = append(all, n.lateGrantWarnings(st)...)
-	if n.segment != nil {
-		all = append(all, n.segment.Warnings()...)
-	}
+	all = append(all, n.segment.Warnings()...)
 	if n.survivor != nil {
 		if p := n.survivor.Problem(); p != "" {
 			all = append(all, warning.PeerUnheard.New("%s", p))

@@ -128,7 +128,7 @@ func TestWiredEndOfAPartitionIsNotedG3(t *testing.T) {
 		time.Sleep(10 * lanLease)
 		repaired := time.Now()
 		b.suffer(faults{})
-		l.await("a has rejoined b", func() bool { return !a.facts().rejoined().Before(repaired) })
+		l.await("a has rejoined b", func() bool { return !a.facts().bus.Rejoined().Before(repaired) })
 	})
 }
 

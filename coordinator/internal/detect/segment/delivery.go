@@ -34,7 +34,7 @@ const undoTime = 10 * time.Second
 
 // stall is for how long after undoTime the node has dropped all segments, if it still does (rule G3).
 func (d delivery) stall(now time.Time, pace pace) time.Duration {
-	if now.Sub(d.last) >= pace.window() {
+	if now.Sub(d.last) >= pace.Window() {
 		return 0
 	}
 	return max(now.Sub(d.first)-undoTime, 0)
@@ -43,8 +43,9 @@ func (d delivery) stall(now time.Time, pace pace) time.Duration {
 // watchDelivery takes one look, while this node has all clients or no lease although it hears a peer.
 func (m *Monitor) watchDelivery(p *path) {
 	leased := m.Answers()
+	hearsPeer := m.Bus.HearsAny(p.Addr)
 	m.mu.Lock()
-	wanted := m.contactAt(p.Addr).hears(time.Now(), m.pace) && (!leased || len(m.peers) == 0)
+	wanted := hearsPeer && (!leased || len(m.peers) == 0)
 	m.mu.Unlock()
 	if !wanted || leased && !p.delivery.leased {
 		m.unwatchDelivery(p)
@@ -77,7 +78,7 @@ func (m *Monitor) DropsConnections() bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	for _, p := range m.paths {
-		if p.delivery.leased && time.Since(p.delivery.last) < m.pace.window() {
+		if p.delivery.leased && time.Since(p.delivery.last) < m.pace.Window() {
 			return true
 		}
 	}

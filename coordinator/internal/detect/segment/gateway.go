@@ -71,7 +71,7 @@ func (g *gateway) schedule(now time.Time, state spec.GatewayState, pace pace) {
 
 // lost reports whether the silence has outlasted the probe's quick retries. A lossy link passes one.
 func (g *gateway) lost(now time.Time, pace pace) bool {
-	return !g.silent.IsZero() && now.Sub(g.silent) >= pace.suspect()
+	return !g.silent.IsZero() && now.Sub(g.silent) >= pace.Suspect()
 }
 
 // askGateways follows the gateway of each network that this node answers for. When one is back, it may
@@ -102,7 +102,7 @@ func (m *Monitor) askGateways(paths []*path) {
 // hearsAll reports whether there are living peers, and the beacons of all of them arrive. The caller holds the lock.
 func (m *Monitor) hearsAll(p *path) bool {
 	for name := range m.peers {
-		if time.Since(p.heard[name].at) >= m.pace.suspect() {
+		if time.Since(p.heard[name].at) >= m.pace.Suspect() {
 			return false
 		}
 	}
@@ -125,7 +125,7 @@ func (m *Monitor) asksGateway(p *path) bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	for name, h := range p.heard {
-		if name < m.Node && h.route && time.Since(h.at) < m.pace.suspect() {
+		if name < m.Node && h.route && time.Since(h.at) < m.pace.Suspect() {
 			return false
 		}
 	}

@@ -19,10 +19,10 @@ func TestNoClientIsProbedWithoutAGraceG3(t *testing.T) {
 // The looks are an interval apart, and each may be a little late.
 func TestALateLookAtTheReplyToAProbeDoesNotRestartAGraceG3(t *testing.T) {
 	pace, began := paceOf(300*time.Millisecond), time.Now()
-	for late, restarts := range map[time.Duration]bool{pace.interval / 4: false, pace.interval: true} {
+	for late, restarts := range map[time.Duration]bool{pace.Interval / 4: false, pace.Interval: true} {
 		var r reach
 		r.note(began, spec.Outside{}, time.Minute, pace)
-		r.note(began.Add(pace.window()+late), spec.Outside{Clients: true}, time.Minute, pace)
+		r.note(began.Add(pace.Window()+late), spec.Outside{Clients: true}, time.Minute, pace)
 		if !r.shown || r.regained.After(began) != restarts {
 			t.Errorf("%v after the window: %+v", late, r)
 		}

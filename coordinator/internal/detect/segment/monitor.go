@@ -17,10 +17,10 @@ import (
 	"sync"
 	"time"
 
+	"earshot/coordinator/internal/beacon"
 	"earshot/coordinator/protocol"
 	"earshot/internal/cause"
 	"earshot/internal/grid"
-	"earshot/internal/incarnation"
 	"earshot/internal/warning"
 	"earshot/nft/spec"
 	"earshot/raftstore/cluster"
@@ -30,47 +30,25 @@ import (
 type Config struct {
 	Node    string
 	Lease   time.Duration
-	Keys    protocol.BeaconKeys
-	Key     []byte // signs beacons if Keys is nil
-	Process *incarnation.Number
+	Bus     *beacon.Bus
 	Store   Store
 	Network Network
 	Kernel  Kernel
 	Ready   Readiness
 	Peers   protocol.Peers
 	Answers func() bool // whether this node has a lease
-	// Promises takes the messages of SendPromises, each once. It must not block, and may be nil.
-	Promises  func(server string, message []byte)
-	Standings Standings // may be nil
-	Clients   Clients   // nil if the node watches none
-	Log       *slog.Logger
-}
-
-// Standings gives each beacon a part, and takes that of each new beacon of a peer. Neither method may block.
-type Standings interface {
-	Standing(leased bool) []byte
-	HearStanding(server string, part []byte)
+	Clients Clients     // nil if the node watches none
+	Log     *slog.Logger
 }
 
 // Store is the replicated state.
 type Store interface {
 	State() *cluster.State
-	ServerID() string
 }
 
 // Network is the clients' segment.
 type Network interface {
-	// SendBeacon sends a message as a client would. Its error means that none has left.
-	SendBeacon(to []spec.Address, message []byte) error
-	// SendFullBeacon pads it to the smallest MTU of the nodes.
-	SendFullBeacon(to spec.Address, message []byte) error
-	// Beacons reads all messages that have come by now. It does not block.
-	Beacons() [][]byte
-	// SendRelayTest and RelayTests are the same for messages that travel as relayed frames do.
-	SendRelayTest(to spec.Address, message []byte) error
-	RelayTests() [][]byte
-	// SendShortRelayTest sends one that is not padded to the MTU.
-	SendShortRelayTest(to spec.Address, message []byte) error
+	beacon.Network // for the Bus
 	// ReplyRoute says how replies from the address leave for other networks.
 	ReplyRoute(from spec.Address) (spec.ReplyRoute, error)
 	// RepliesBy returns the hosts to which replies leave by an interface; with an empty name, those that have no route.
@@ -120,14 +98,9 @@ type Monitor struct {
 
 	mu       sync.Mutex // guards what follows; whoever has it calls nothing that blocks
 	paths    map[netip.Addr]*path
-	contacts map[netip.Addr]*contact
-	peers    map[string]*peer      // the other living nodes that serve clients, by name
-	names    map[string]string     // of these, by server id
-	last     map[string]lastBeacon // of all nodes, by server id
-	rejoined time.Time             // see Rejoined
-	linkBack map[string]time.Time  // when a link that was down may have returned, by service
-	number   uint32                // of the last beacon
-	relayed  [][]byte              // messages for the survivor
+	peers    map[string]*peer     // the other living nodes that serve clients, by name
+	names    map[string]string    // of these, by server id
+	linkBack map[string]time.Time // when a link that was down may have returned, by service
 	warnings []warning.Warning
 
 	// Only Run uses these.
@@ -143,7 +116,7 @@ type Monitor struct {
 func New(c Config) *Monitor {
 	return &Monitor{
 		Config: c, pace: paceOf(c.Lease), paths: map[netip.Addr]*path{}, peers: map[string]*peer{},
-		known: map[netip.Addr]uint64{}, last: map[string]lastBeacon{}, contacts: map[netip.Addr]*contact{},
+		known:    map[netip.Addr]uint64{},
 		linkBack: map[string]time.Time{}, gateways: map[network]existence{},
 	}
 }
@@ -152,7 +125,7 @@ func New(c Config) *Monitor {
 func (m *Monitor) Run(ctx context.Context) error {
 	defer m.keepPaths(nil)
 	defer m.calls.Wait()
-	for protocol.Pause(ctx, grid.Near(m.pace.interval)) {
+	for protocol.Pause(ctx, grid.Near(m.pace.Interval)) {
 		m.follow()
 		m.noteLinks()
 		paths := m.allPaths()
@@ -163,7 +136,7 @@ func (m *Monitor) Run(ctx context.Context) error {
 			m.sendDue(p)
 			m.sendFull(p)
 		}
-		m.read()
+		m.Bus.Poll()
 		for _, p := range paths {
 			m.watch(p, peers)
 			m.watchDelivery(p)
@@ -183,19 +156,12 @@ func (m *Monitor) Warnings() []warning.Warning {
 }
 
 // pace has the times of the test.
-type pace struct{ interval time.Duration } // between two beacons
+type pace struct{ beacon.Pace }
 
-// paceOf slows the test down with a long lease, which stands for a slow site.
-func paceOf(lease time.Duration) pace { return pace{max(200*time.Millisecond, lease/5)} }
-
-// suspect is the silence after which a node asks its peer.
-func (p pace) suspect() time.Duration { return 3 * p.interval }
-
-// window is the silence that counts, if the peer has sent minSent beacons in it.
-func (p pace) window() time.Duration { return 5 * p.interval }
+func paceOf(lease time.Duration) pace { return pace{beacon.PaceOf(lease)} }
 
 // slow is the time between two requests to a peer in a lasting fault.
-func (p pace) slow() time.Duration { return 5 * p.interval }
+func (p pace) slow() time.Duration { return 5 * p.Interval }
 
 // stale is the age at which a report is dropped.
 func (p pace) stale() time.Duration { return 3 * p.slow() }
@@ -204,11 +170,11 @@ func (p pace) stale() time.Duration { return 3 * p.slow() }
 // report of it, and the next decision.
 func RepairTime(lease, age time.Duration) time.Duration {
 	p := paceOf(lease)
-	if age < quickCalls*p.interval {
-		return 3 * p.interval
+	if age < quickCalls*p.Interval {
+		return 3 * p.Interval
 	}
-	return 3*p.interval + p.slow()
+	return 3*p.Interval + p.slow()
 }
 
-// minSent is how many beacons in a row must be lost. At 1 % loss that happens once in 10^8 windows.
-const minSent = 4
+// minSent is how many beacons a node must have sent in a window for their loss to count.
+const minSent = beacon.MinLost

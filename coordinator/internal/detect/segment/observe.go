@@ -40,7 +40,7 @@ func (m *Monitor) watch(p *path, peers []peer) {
 func (m *Monitor) followGrace(p *path) (runs bool) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	runs = time.Since(p.reachAsked) < m.pace.window()
+	runs = time.Since(p.reachAsked) < m.pace.Window()
 	if !runs {
 		p.reach = reach{regained: p.reach.regained}
 	}
@@ -91,5 +91,5 @@ func (m *Monitor) troubled(p *path, peers []peer) bool {
 // hears reports whether a peer's beacons come, or are not due yet. The caller holds the lock.
 func (m *Monitor) hears(now time.Time, p *path, node string) bool {
 	of := m.peers[node]
-	return of != nil && now.Sub(p.silentSince(node, of)) < m.pace.suspect()
+	return of != nil && now.Sub(p.silentSince(node, of)) < m.pace.Suspect()
 }

@@ -4,6 +4,7 @@ import (
 	"net/netip"
 	"time"
 
+	"earshot/coordinator/internal/beacon"
 	"earshot/coordinator/protocol"
 	"earshot/internal/cause"
 	"earshot/nft/spec"
@@ -42,7 +43,7 @@ func (p *path) faulty() bool { return p.fault.Text != "" }
 
 // hearing is the last beacon of a peer.
 type hearing struct {
-	mark
+	mark   beacon.Mark
 	at     time.Time
 	route  bool
 	sent   uint8 // full beacons, by its own count
@@ -57,20 +58,20 @@ func (p *path) noteSent(at time.Time, left bool, pace pace) {
 	switch {
 	case !left: // the same socket hears
 		p.listens = at
-	case at.Sub(p.sent[minSent-1]) >= pace.interval/2:
+	case at.Sub(p.sent[minSent-1]) >= pace.Interval/2:
 		copy(p.sent[:], p.sent[1:])
 		p.sent[minSent-1] = at
 	}
 }
 
 // sending reports whether enough beacons left in the last window for their loss to count.
-func (p *path) sending(now time.Time, pace pace) bool { return now.Sub(p.sent[0]) < pace.window() }
+func (p *path) sending(now time.Time, pace pace) bool { return now.Sub(p.sent[0]) < pace.Window() }
 
-func (p *path) hear(now time.Time, node string, b beacon, pace pace) {
-	if was := p.heard[node]; b.newer(was.mark) {
+func (p *path) hear(now time.Time, node string, b beacon.Beacon, pace pace) {
+	if was := p.heard[node]; b.Newer(was.mark) {
 		// Full beacons are counted from 0 by a new process, and on a new path.
-		anew := b.process != was.process || now.Sub(was.at) >= pace.suspect() || (b.size.sent-was.sent)%fullModulus > 1
-		p.heard[node] = hearing{mark: b.mark, at: now, route: b.route, sent: b.size.sent, full: was.full.note(b.size, anew)}
+		anew := b.Process != was.mark.Process || now.Sub(was.at) >= pace.Suspect() || (b.Size.Sent-was.sent)%beacon.FullModulus > 1
+		p.heard[node] = hearing{mark: b.Mark, at: now, route: b.Route, sent: b.Size.Sent, full: was.full.note(b.Size, anew)}
 	}
 }
 
@@ -82,7 +83,7 @@ func (p *path) silentSince(node string, of *peer) time.Time {
 // confirm takes in a peer's word that it was sending at some time after asked. All beacons that
 // had come by the time of its answer are read.
 func (p *path) confirm(node string, of *peer, asked time.Time, pace pace) {
-	if asked.Sub(p.silentSince(node, of)) > pace.window() {
+	if asked.Sub(p.silentSince(node, of)) > pace.Window() {
 		h := p.heard[node]
 		h.missed = true
 		p.heard[node] = h

@@ -89,7 +89,7 @@ const (
 // Answer implements Path.
 func (m *Monitor) Answer(_ context.Context, q Request) (Report, error) {
 	notReady, _ := m.Ready.NotReady()
-	m.read()
+	m.Bus.Poll()
 	now := time.Now()
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -113,7 +113,7 @@ func (m *Monitor) pathReport(now time.Time, p *path) PathReport {
 		switch {
 		case h.missed:
 			r.Misses = append(r.Misses, name)
-		case now.Sub(h.at) < m.pace.suspect():
+		case now.Sub(h.at) < m.pace.Suspect():
 			r.Hears = append(r.Hears, name)
 		}
 	}
@@ -174,11 +174,11 @@ func (m *Monitor) wantsReport(now time.Time, name string, of *peer) (unheard, wa
 }
 
 func (m *Monitor) call(ctx context.Context, name string, of *peer, listen, via string, q Request) {
-	ctx, cancel := context.WithTimeout(ctx, m.pace.window())
+	ctx, cancel := context.WithTimeout(ctx, m.pace.Window())
 	defer cancel()
 	asked := time.Now()
 	r, err := m.fetch(ctx, name, listen, via, q)
-	m.read()
+	m.Bus.Poll()
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	of.calling = false

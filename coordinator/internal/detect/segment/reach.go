@@ -57,11 +57,11 @@ func (r *reach) note(now time.Time, got spec.Outside, patience time.Duration, pa
 
 // doubts reports that the gateway and the clients that send have had their time, and nothing has come.
 func (r reach) doubts(now time.Time, pace pace) bool {
-	return !r.shown && !r.watched.IsZero() && now.Sub(r.watched) >= pace.interval*3/2
+	return !r.shown && !r.watched.IsZero() && now.Sub(r.watched) >= pace.Interval*3/2
 }
 
 // firstSign is how long a node that is not cut off may take to show that. Its idle clients need a probe (rule K5).
-func (p pace) firstSign() time.Duration { return p.window() + p.interval/2 }
+func (p pace) firstSign() time.Duration { return p.Window() + p.Interval/2 }
 
 // patience is how long a path waits for a silent gateway. The caller holds the lock.
 func (m *Monitor) patience(p *path) time.Duration {
@@ -90,11 +90,11 @@ func (m *Monitor) hasClientsIn(in network) bool {
 // CutOff is when this node may last have been cut off from the clients of a service. The watch for them runs while
 // somebody asks this several times a second.
 func (m *Monitor) CutOff(service string) time.Time {
-	m.read()
+	rejoined := m.Bus.Rejoined()
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	now := time.Now()
-	last := protocol.Latest(m.rejoined, m.linkBack[service])
+	last := protocol.Latest(rejoined, m.linkBack[service])
 	if last.After(now) {
 		return now
 	}
@@ -116,7 +116,7 @@ func (m *Monitor) noteLinks() {
 	for service := range m.state.Services {
 		if m.Ready.LinkDown(service) {
 			m.mu.Lock()
-			m.linkBack[service] = time.Now().Add(m.pace.interval)
+			m.linkBack[service] = time.Now().Add(m.pace.Interval)
 			m.mu.Unlock()
 		}
 	}
@@ -137,19 +137,4 @@ func (m *Monitor) Doubts() bool {
 		}
 	}
 	return false
-}
-
-// Rejoined is when a partition has last ended. Either side may have been the one without clients.
-func (m *Monitor) Rejoined() time.Time {
-	m.read()
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	return m.rejoined
-}
-
-// endsPartition reports whether the network has lost the beacons between this one and a newer one. An agent that has
-// stood still has sent none, and one that has restarted has another process number.
-func (l lastBeacon) endsPartition(now time.Time, b mark, pace pace) bool {
-	lost := b.process == l.process && b.number-l.number > minSent
-	return lost && now.Sub(l.came) >= pace.window()
 }

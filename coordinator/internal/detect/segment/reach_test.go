@@ -24,8 +24,8 @@ func TestWhenClientsCanReachANodeG3(t *testing.T) {
 		looks []look
 		since time.Duration // when the grace begins
 	}{
-		"the gateway replies":             {[]look{{0, pending}, {pace.interval, answers}}, 0},
-		"it has not yet":                  {[]look{{0, pending}, {pace.interval, spec.Outside{Gateway: spec.GatewayPending, Clients: true}}}, never},
+		"the gateway replies":             {[]look{{0, pending}, {pace.Interval, answers}}, 0},
+		"it has not yet":                  {[]look{{0, pending}, {pace.Interval, spec.Outside{Gateway: spec.GatewayPending, Clients: true}}}, never},
 		"it replies late":                 {[]look{{0, pending}, {time.Second, silent}, {9 * time.Second, answers}}, 9 * time.Second},
 		"it falls silent":                 {[]look{{0, answers}, {2 * time.Second, silent}}, never},
 		"and replies again":               {[]look{{0, answers}, {2 * time.Second, silent}, {3 * time.Second, answers}}, 3 * time.Second},
@@ -52,28 +52,8 @@ func TestWhenClientsCanReachANodeG3(t *testing.T) {
 		if since != c.since {
 			t.Errorf("%s: the grace begins at %v, want %v", name, since, c.since)
 		}
-		if early, late := r.doubts(began.Add(pace.interval), pace), r.doubts(began.Add(2*pace.interval), pace); early || late != (c.since == never) {
+		if early, late := r.doubts(began.Add(pace.Interval), pace), r.doubts(began.Add(2*pace.Interval), pace); early || late != (c.since == never) {
 			t.Errorf("%s: clients are probed after one look: %v, after two: %v", name, early, late)
-		}
-	}
-}
-
-func TestWhichBeaconEndsAPartitionG3(t *testing.T) {
-	pace, now := paceOf(300*time.Millisecond), time.Now()
-	for name, c := range map[string]struct {
-		pause time.Duration
-		next  mark
-		want  bool
-	}{
-		"beacons were lost":       {pace.window(), mark{7, 100 + minSent + 1}, true},
-		"only a few":              {pace.window(), mark{7, 100 + minSent}, false},
-		"only for a moment":       {pace.window() - 1, mark{7, 200}, false},
-		"the agent stood still":   {time.Minute, mark{7, 101}, false},
-		"the agent has restarted": {time.Minute, mark{8, 200}, false},
-	} {
-		last := lastBeacon{mark: mark{7, 100}, came: now.Add(-c.pause)}
-		if got := last.endsPartition(now, c.next, pace); got != c.want {
-			t.Errorf("%s: %v", name, got)
 		}
 	}
 }

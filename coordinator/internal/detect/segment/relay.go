@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"earshot/coordinator/internal/beacon"
 	"earshot/coordinator/netcheck"
 	"earshot/internal/cause"
 	"earshot/nft/spec"
@@ -87,16 +88,11 @@ func (m *Monitor) asksAnybody() bool {
 	return false
 }
 
-// shortKey signs short relay tests. Older agents would take them for full ones, and cannot read them so.
-func shortKey(key []byte) []byte { return append(slices.Clip(key), "short"...) }
-
-// hearShort notes a short relay test. The caller holds the lock.
-func (m *Monitor) hearShort(message, key []byte) {
-	b, ok := decode(message, shortKey(key))
-	if name, p := m.names[b.server], m.paths[b.address]; ok && name != "" && p != nil && b.newer(p.heard[name].mark) {
-		h := p.heard[name]
-		h.short = time.Now()
-		p.heard[name] = h
+// hearShort notes a short relay test of a peer.
+func (p *path) hearShort(now time.Time, node string, b beacon.Beacon) {
+	if h := p.heard[node]; b.Newer(h.mark) {
+		h.short = now
+		p.heard[node] = h
 	}
 }
 
@@ -113,7 +109,7 @@ type Relayed struct {
 
 // Relayed has that for each unicast address.
 func (m *Monitor) Relayed() map[netip.Addr]Relayed {
-	m.read()
+	m.Bus.Poll()
 	now := time.Now()
 	m.mu.Lock()
 	defer m.mu.Unlock()

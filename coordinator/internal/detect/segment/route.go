@@ -63,7 +63,7 @@ func (r *route) present() bool { return r.Way > spec.WayNone }
 
 // lookUpRoute does so at every second step, unless the route is changing. A detour takes more requests to the kernel.
 func (m *Monitor) lookUpRoute(p *path, peers []peer) {
-	every := 2 * m.pace.interval
+	every := 2 * m.pace.Interval
 	if p.route.Way.Detour() {
 		every *= 2
 	}

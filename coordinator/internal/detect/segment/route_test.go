@@ -37,7 +37,7 @@ var directPeer = side{PathReport: PathReport{Way: spec.WayDirect}}
 // run takes the steps of some time, beside a peer with a direct route.
 func (s *site) run(d time.Duration) {
 	peers := []peer{{report: Report{Paths: map[netip.Addr]PathReport{{}: directPeer.PathReport}}}}
-	for end := time.Now().Add(d); time.Now().Before(end); time.Sleep(s.monitor.pace.interval) {
+	for end := time.Now().Add(d); time.Now().Before(end); time.Sleep(s.monitor.pace.Interval) {
 		s.monitor.lookUpRoute(s.path, peers)
 		s.path.fault.Text = map[bool]string{true: "yields"}[s.path.hasWorseRoute(directPeer)]
 	}

@@ -10,39 +10,16 @@ import (
 
 	"pgregory.net/rapid"
 
+	"earshot/coordinator/internal/beacon"
 	"earshot/nft/spec"
 	"earshot/raftstore/cluster"
 )
 
-func TestABeaconIsSignedWhole(t *testing.T) {
-	key := []byte("key")
-	for _, address := range []string{"192.0.2.20", "2001:db8::20"} {
-		b := beacon{server: "0123456789abcdef", address: netip.MustParseAddr(address), mark: mark{7, 9}, route: true}
-		m := b.encode(key, nil)
-		if got, ok := decode(append(m, 0, 0, 0), key); !ok || got != b {
-			t.Fatalf("with padding: %+v, %v", got, ok)
-		}
-		if _, ok := decode(m, []byte("other")); ok {
-			t.Error("another key is accepted")
-		}
-		for i := survivorSize; i < len(m); i++ {
-			changed := slices.Clone(m)
-			changed[i] ^= 0x40
-			if _, ok := decode(changed, key); ok {
-				t.Errorf("byte %d is not signed", i)
-			}
-			if _, ok := decode(m[:i], key); ok {
-				t.Errorf("%d bytes are accepted", i)
-			}
-		}
-	}
-}
-
 func TestARecordedBeaconProvesNothing(t *testing.T) {
 	p, start := &path{heard: map[string]hearing{}}, time.Unix(1000, 0)
-	p.hear(start, "n2", beacon{mark: mark{2, 5}}, paceOf(0))
-	for _, old := range []mark{{2, 5}, {2, 4}, {1, 99}} {
-		if p.hear(start.Add(time.Second), "n2", beacon{mark: old}, paceOf(0)); !p.heard["n2"].at.Equal(start) {
+	p.hear(start, "n2", beacon.Beacon{Mark: beacon.Mark{Process: 2, Number: 5}}, paceOf(0))
+	for _, old := range []beacon.Mark{{Process: 2, Number: 5}, {Process: 2, Number: 4}, {Process: 1, Number: 99}} {
+		if p.hear(start.Add(time.Second), "n2", beacon.Beacon{Mark: old}, paceOf(0)); !p.heard["n2"].at.Equal(start) {
 			t.Errorf("%v counts after {2 5}", old)
 		}
 	}

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"earshot/coordinator/internal/beacon"
 	"earshot/coordinator/netcheck"
 	"earshot/internal/cause"
 	"earshot/internal/warning"
@@ -13,32 +14,12 @@ import (
 // A port may pass small frames and drop large ones. Clients then connect, and hang. So each node also sends one
 // beacon of full size a second, and its small ones count those (rule N7). A unicast address has full ones alone.
 
-// size is what a beacon says about that. Agents of 0.3.0 and before send zeros, and take a full one like any other.
-type size struct {
-	full bool  // this beacon is
-	gets bool  // the sender gets the full beacons of some peer
-	sent uint8 // how many full ones it has sent, modulo fullModulus
-}
-
 const (
-	fullModulus = 32
 	// fullLost is how many in a row must be lost. At 5 % loss that happens once in 64 million.
 	fullLost = 6
 	// A link is lossy after lossyGaps gaps in their numbers, and until soundAfter have come in a row.
 	lossyGaps, soundAfter = 4, 20
 )
-
-func (s size) flags() (flags byte) {
-	if s.full {
-		flags |= 2
-	}
-	if s.gets {
-		flags |= 4
-	}
-	return flags | s.sent<<3
-}
-
-func sizeOf(flags byte) size { return size{full: flags&2 != 0, gets: flags&4 != 0, sent: flags >> 3} }
 
 // fullHearing is what came of a peer's full beacons.
 type fullHearing struct {
@@ -50,20 +31,20 @@ type fullHearing struct {
 }
 
 // note takes in a beacon. The count begins anew if none has come for a while, or the peer's has.
-func (h fullHearing) note(s size, anew bool) fullHearing {
-	h.peerGets = s.gets
+func (h fullHearing) note(s beacon.Size, anew bool) fullHearing {
+	h.peerGets = s.Gets
 	switch {
-	case s.full:
+	case s.Full:
 		h.inARow++
-		if !anew && (s.sent-h.last)%fullModulus > 1 {
+		if !anew && (s.Sent-h.last)%beacon.FullModulus > 1 {
 			h.gaps, h.inARow = h.gaps+1, 0
 		} else if h.inARow >= soundAfter {
 			h.gaps = 0
 		}
-		h.got, h.lost, h.last = true, false, s.sent
+		h.got, h.lost, h.last = true, false, s.Sent
 	case anew:
-		h.last = s.sent
-	case (s.sent-h.last)%fullModulus > fullLost:
+		h.last = s.Sent
+	case (s.Sent-h.last)%beacon.FullModulus > fullLost:
 		h.got, h.lost = false, true
 	}
 	return h
@@ -72,27 +53,26 @@ func (h fullHearing) note(s size, anew bool) fullHearing {
 // sendFull sends a full beacon if one is due.
 func (m *Monitor) sendFull(p *path) {
 	m.mu.Lock()
-	due := !p.unicast && len(m.peers) > 0 && time.Since(p.triedFull) >= m.pace.slow()-m.pace.interval/2
+	due := !p.unicast && len(m.peers) > 0 && time.Since(p.triedFull) >= m.pace.slow()-m.pace.Interval/2
 	m.mu.Unlock()
 	if !due {
 		return
 	}
-	b := m.nextBeacon(p.Address)
-	b.size.full, b.size.sent = true, (b.size.sent+1)%fullModulus
-	err := m.Network.SendFullBeacon(p.Address, b.encode(m.Keys.Or(m.Key)[0], nil))
+	count := (p.sentFull + 1) % beacon.FullModulus
+	err := m.Bus.SendFull(p.Address, count)
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	p.triedFull = time.Now()
-	if left(err) {
-		p.sentFull = b.size.sent
+	if err == nil {
+		p.sentFull = count
 	}
 }
 
 // size is for the next beacon.
-func (p *path) size() size {
-	s := size{sent: p.sentFull}
+func (p *path) size() beacon.Size {
+	s := beacon.Size{Sent: p.sentFull}
 	for _, h := range p.heard {
-		s.gets = s.gets || h.full.got
+		s.Gets = s.Gets || h.full.got
 	}
 	return s
 }
@@ -110,7 +90,7 @@ func (p *path) lossy() bool {
 // fullLostFrom names the peers of whose beacons only the small ones come.
 func (p *path) fullLostFrom(now time.Time, pace pace) (names []string) {
 	for name, h := range p.heard {
-		if h.full.lost && now.Sub(h.at) < pace.suspect() {
+		if h.full.lost && now.Sub(h.at) < pace.Suspect() {
 			names = append(names, name)
 		}
 	}
@@ -132,7 +112,7 @@ func (m *Monitor) judgeSize(now time.Time, p *path) (faults cause.Faults, warnin
 	}
 	var suspects []string
 	for _, s := range p.services {
-		if len(better) >= 2 && !p.size().gets && slices.ContainsFunc(better, serves(s)) {
+		if len(better) >= 2 && !p.size().Gets && slices.ContainsFunc(better, serves(s)) {
 			faults[s] = p.sizeFault()
 		} else {
 			suspects = append(suspects, slices.DeleteFunc(slices.Clone(lost), func(name string) bool { return !serves(s)(name) })...)

@@ -76,6 +76,7 @@ func (m *Monitor) follow() {
 		}
 		m.known, m.entries = known, st.Entries()
 		m.keepPeers(st)
+		m.Bus.Prune(st)
 		m.Network.SetNodes(len(st.Nodes))
 	}
 	// A node without the rules or the link hears nothing, and that is no fault of the segment.
@@ -91,10 +92,7 @@ func (m *Monitor) keepPeers(st *cluster.State) {
 	defer m.mu.Unlock()
 	before := m.peers
 	m.peers, m.names = map[string]*peer{}, map[string]string{}
-	last := m.last
-	m.last = map[string]lastBeacon{}
 	for name, n := range st.Nodes {
-		m.last[n.ServerID] = last[n.ServerID]
 		if name == m.Node || n.Witness || n.Failed {
 			continue
 		}
@@ -105,7 +103,6 @@ func (m *Monitor) keepPeers(st *cluster.State) {
 		p.listen, p.out = n.Listen, n.Out
 		m.peers[name], m.names[n.ServerID] = p, name
 	}
-	maps.DeleteFunc(m.contacts, func(_ netip.Addr, c *contact) bool { return !c.sends(time.Now(), m.pace) })
 	for _, p := range m.paths {
 		maps.DeleteFunc(p.heard, func(name string, _ hearing) bool { return m.peers[name] != before[name] })
 	}

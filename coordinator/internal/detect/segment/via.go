@@ -72,7 +72,7 @@ func (m *Monitor) fetch(ctx context.Context, name, listen, via string, q Request
 	}
 	m.calls.Go(func() { ask(listen, Path, q) })
 	m.calls.Go(func() {
-		if !protocol.Pause(ctx, m.pace.interval/4) {
+		if !protocol.Pause(ctx, m.pace.Interval/4) {
 			results <- result{err: ctx.Err()}
 			return
 		}

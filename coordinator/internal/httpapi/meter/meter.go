@@ -136,11 +136,7 @@ func (m *Meter) aboutMachine(t *metrics.Text) {
 	disk := m.Store.Disk()
 	t.Gauge("disk_write_seconds", "How long a write to the data directory takes: the last one, or the one that is still waiting.").SetTime(disk.WriteTime())
 	t.Gauge("disk_full", "1 while a write to the data directory waits for free space.").SetBool(disk.Full)
-	faults := 0
-	if m.Segment != nil {
-		faults = len(m.Segment.Warnings())
-	}
-	t.Gauge("segment_faults", "Faults of the clients' segment for which no buckets move.").Set(float64(faults))
+	t.Gauge("segment_faults", "Faults of the clients' segment for which no buckets move.").Set(float64(len(m.Segment.Warnings())))
 }
 
 func (m *Meter) aboutCluster(t *metrics.Text, st *cluster.State) {

@@ -1,8 +1,7 @@
-package segment
+package beacon
 
 import (
 	"net/netip"
-	"slices"
 	"time"
 
 	"earshot/coordinator/protocol"
@@ -22,21 +21,21 @@ type contact struct {
 type stall struct {
 	lasts time.Duration
 	told  time.Time
-	by    mark
+	by    Mark
 }
 
 // contactAt returns the contact of an address. The caller holds the lock.
-func (m *Monitor) contactAt(address netip.Addr) *contact {
-	if m.contacts[address] == nil {
-		m.contacts[address] = &contact{stalls: map[string]stall{}}
+func (bus *Bus) contactAt(address netip.Addr) *contact {
+	if bus.contacts[address] == nil {
+		bus.contacts[address] = &contact{stalls: map[string]stall{}}
 	}
-	return m.contacts[address]
+	return bus.contacts[address]
 }
 
-func (c *contact) sends(now time.Time, pace pace) bool { return now.Sub(c.sent) < pace.window() }
-func (c *contact) hears(now time.Time, pace pace) bool { return now.Sub(c.heard) < pace.window() }
+func (c *contact) sends(now time.Time, pace Pace) bool { return now.Sub(c.sent) < pace.Window() }
+func (c *contact) hears(now time.Time, pace Pace) bool { return now.Sub(c.heard) < pace.Window() }
 
-func (c *contact) noteSent(now time.Time, pace pace) {
+func (c *contact) noteSent(now time.Time, pace Pace) {
 	if !c.sends(now, pace) {
 		c.sendsSince = now
 	}
@@ -44,42 +43,44 @@ func (c *contact) noteSent(now time.Time, pace pace) {
 }
 
 // hear orders beacons by their address, because those to another one may overtake them.
-func (c *contact) hear(now time.Time, b beacon) {
-	if !b.newer(c.stalls[b.server].by) {
+func (c *contact) hear(now time.Time, b Beacon) {
+	if !b.Newer(c.stalls[b.Server].by) {
 		return
 	}
 	c.heard = now
-	c.stalls[b.server] = stall{b.stalled, now, b.mark}
+	c.stalls[b.Server] = stall{b.stalled, now, b.Mark}
 }
 
 // ownStall is for how long this node has heard no other one. A few lost beacons are no stall, and neither is the time in
 // which its agent stood still.
-func (c *contact) ownStall(now time.Time, pace pace) time.Duration {
+func (c *contact) ownStall(now time.Time, pace Pace) time.Duration {
 	deaf := now.Sub(protocol.Latest(c.heard, c.sendsSince))
-	if deaf < pace.suspect() {
+	if deaf < pace.Suspect() {
 		return 0
 	}
 	return deaf
 }
 
 // stallOf is that of another node. It counts only for as long as this one has given it something to hear.
-func (c *contact) stallOf(now time.Time, server string, pace pace) time.Duration {
+func (c *contact) stallOf(now time.Time, server string, pace Pace) time.Duration {
 	s := c.stalls[server]
-	if !c.sends(now, pace) || now.Sub(s.told) >= pace.window() {
+	if !c.sends(now, pace) || now.Sub(s.told) >= pace.Window() {
 		return 0
 	}
 	return min(s.lasts, now.Sub(c.sendsSince))
 }
 
-// Stalled is for how long nothing has reached a node's connections of a service, by its own beacons.
-func (m *Monitor) Stalled(serverID, service string) time.Duration {
-	m.read()
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	for address, p := range m.paths {
-		if slices.Contains(p.services, service) {
-			return m.contactAt(address).stallOf(time.Now(), serverID, m.pace)
-		}
-	}
-	return 0
+// Stalled is for how long nothing has reached a node's connections to a virtual IP, by that node's own beacons.
+func (bus *Bus) Stalled(serverID string, at netip.Addr) time.Duration {
+	bus.Poll()
+	bus.mu.Lock()
+	defer bus.mu.Unlock()
+	return bus.contactAt(at).stallOf(time.Now(), serverID, bus.pace)
+}
+
+// HearsAny reports whether beacons of any other node arrive at a virtual IP, even of a failed node.
+func (bus *Bus) HearsAny(at netip.Addr) bool {
+	bus.mu.Lock()
+	defer bus.mu.Unlock()
+	return bus.contactAt(at).hears(time.Now(), bus.pace)
 }

@@ -1,28 +1,23 @@
-package segment_test
+package beacon
 
 import (
 	"bytes"
 	"testing"
 	"testing/synctest"
 
-	"earshot/coordinator/internal/detect/segment"
 	"earshot/internal/devtools/beacontest"
-	"earshot/internal/incarnation"
 	"earshot/nft/spec"
 )
 
-// A releasedPeer surrounds a Monitor: it has recorded beacons for it, and keeps what the Monitor sends and hands on.
+// A releasedPeer surrounds a Bus: it has recorded beacons for it, and keeps what the Bus sends and hands on.
 type releasedPeer struct {
-	segment.Network
-	segment.Store
-	server   string
+	Network
 	waiting  [][]byte
 	sent     []byte
-	standing []byte            // for the Monitor's own beacons
+	standing []byte            // for the Bus's own beacons
 	parts    map[string][]byte // that it has handed on, by kind and server id
 }
 
-func (p *releasedPeer) ServerID() string     { return p.server }
 func (p *releasedPeer) RelayTests() [][]byte { return nil }
 func (p *releasedPeer) Standing(bool) []byte { return p.standing }
 
@@ -44,36 +39,36 @@ func (p *releasedPeer) Beacons() [][]byte {
 	return all
 }
 
-// monitorThatHears returns a Monitor for which these samples wait.
-func monitorThatHears(t *testing.T, server string, process int64, samples ...string) (*segment.Monitor, *releasedPeer) {
-	p := &releasedPeer{server: server, parts: map[string][]byte{}}
+// busThatHears returns a Bus for which these samples wait.
+func busThatHears(t *testing.T, server string, process int64, samples ...string) (*Bus, *releasedPeer) {
+	p := &releasedPeer{parts: map[string][]byte{}}
 	for _, name := range samples {
 		p.waiting = append(p.waiting, beacontest.Bytes(t, name))
 	}
-	return segment.New(segment.Config{
-		Key: beacontest.Key(t), Process: incarnation.New(process), Store: p, Network: p,
-		Answers: func() bool { return false }, Promises: p.hearPromises, Standings: p,
-	}), p
+	bus := busOf(server, process)
+	bus.cfg.Key, bus.cfg.Network = beacontest.Key(t), p
+	bus.cfg.Standing, bus.cfg.OnStanding, bus.cfg.OnPromises = p.Standing, p.HearStanding, p.hearPromises
+	return bus, p
 }
 
 var sampleAddresses = []spec.Address{{Addr: beacontest.VIP4, Interface: "eth1"}}
 
-func TestReleasedBeaconsAreWhatAMonitorSends(t *testing.T) {
+func TestReleasedBeaconsAreWhatABusSends(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		m, p := monitorThatHears(t, beacontest.Server1, beacontest.Process1)
+		m, p := busThatHears(t, beacontest.Server1, beacontest.Process1)
 		_ = m.SendBeacon(sampleAddresses, beacontest.Bytes(t, "survivor/everything"))
 		beacontest.CheckWritten(t, "segment/survivor", p.sent)
 
-		m, p = monitorThatHears(t, beacontest.Server1, beacontest.Process1)
+		m, p = busThatHears(t, beacontest.Server1, beacontest.Process1)
 		m.SendPromises(sampleAddresses, beacontest.Bytes(t, "promise/everything"))
 		beacontest.CheckWritten(t, "segment/promises", p.sent)
 
-		m, p = monitorThatHears(t, beacontest.Server1, beacontest.Process1)
+		m, p = busThatHears(t, beacontest.Server1, beacontest.Process1)
 		p.standing = beacontest.Bytes(t, "standing/everything")
 		_ = m.SendStanding(sampleAddresses)
 		beacontest.CheckWritten(t, "segment/standing", p.sent)
 
-		m, p = monitorThatHears(t, beacontest.Server2, beacontest.Process2, "segment/n1", "segment/n3", "segment/n1, too old", "segment/n3, too old")
+		m, p = busThatHears(t, beacontest.Server2, beacontest.Process2, "segment/n1", "segment/n3", "segment/n1, too old", "segment/n3, too old")
 		m.Poll()
 		_ = m.SendStanding(sampleAddresses)
 		beacontest.CheckWritten(t, "segment/reminders", p.sent)
@@ -81,7 +76,7 @@ func TestReleasedBeaconsAreWhatAMonitorSends(t *testing.T) {
 }
 
 func TestReleasedBeaconsHaveTheirPartsHandedOn(t *testing.T) {
-	m, p := monitorThatHears(t, beacontest.Server2, beacontest.Process2, "segment/everything")
+	m, p := busThatHears(t, beacontest.Server2, beacontest.Process2, "segment/everything")
 	relayed := m.Beacons()
 	if len(relayed) != 1 || !bytes.HasPrefix(relayed[0], beacontest.Bytes(t, "survivor/everything")) {
 		t.Errorf("the survivor gets %x", relayed)
@@ -108,12 +103,12 @@ func TestReleasedBeaconsRemindTheNodesThatTheyName(t *testing.T) {
 		"a beacon to come":    {server: beacontest.Server1, process: beacontest.Process1, sent: beacontest.RemindedOf - 1, passes: beacontest.Process1},
 		"a beacon of its own": {server: beacontest.Server1, process: beacontest.Process1, sent: beacontest.RemindedOf},
 	} {
-		m, _ := monitorThatHears(t, c.server, c.process, "segment/reminders")
+		m, _ := busThatHears(t, c.server, c.process, "segment/reminders")
 		for range c.sent {
 			_ = m.SendStanding(sampleAddresses)
 		}
 		m.Poll()
-		got := m.Process.Load()
+		got := m.cfg.Process.Load()
 		stays := c.passes == 0 && got == c.process
 		passes := c.passes > 0 && got > c.passes
 		if !stays && !passes {

@@ -1,6 +1,7 @@
-package segment
+package beacon
 
 import (
+	"net/netip"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -9,12 +10,12 @@ import (
 )
 
 func TestAStallCountsOnlyWhileThisNodeSendsG3(t *testing.T) {
-	pace, now := paceOf(0), time.Now()
+	pace, now := PaceOf(0), time.Now()
 	c := contact{stalls: map[string]stall{}}
 	sendFor := func(d time.Duration) {
 		c.noteSent(now, pace)
-		for range d / pace.interval {
-			now = now.Add(pace.interval)
+		for range d / pace.Interval {
+			now = now.Add(pace.Interval)
 			c.noteSent(now, pace)
 		}
 	}
@@ -27,25 +28,25 @@ func TestAStallCountsOnlyWhileThisNodeSendsG3(t *testing.T) {
 	}
 	sendFor(3 * time.Second)
 	want("nobody is heard", 3*time.Second, 0)
-	c.hear(now, beacon{mark: mark{process: uint64(now.UnixNano())}, server: "b", stalled: time.Second})
+	c.hear(now, Beacon{Mark: Mark{Process: uint64(now.UnixNano())}, Server: "b", stalled: time.Second})
 	want("the peer is deaf", 0, time.Second)
-	c.hear(now, beacon{mark: mark{process: uint64(now.UnixNano()), number: 1}, server: "b", stalled: time.Minute})
+	c.hear(now, Beacon{Mark: Mark{Process: uint64(now.UnixNano()), Number: 1}, Server: "b", stalled: time.Minute})
 	want("it had nothing to hear", 0, 3*time.Second)
 	sendFor(2 * time.Second)
 	want("its word is old", 2*time.Second, 0)
 	now = now.Add(time.Minute)
-	c.hear(now, beacon{mark: mark{process: uint64(now.UnixNano())}, server: "b", stalled: time.Minute})
+	c.hear(now, Beacon{Mark: Mark{Process: uint64(now.UnixNano())}, Server: "b", stalled: time.Minute})
 	want("this agent stood still", 0, 0)
-	sendFor(pace.interval)
-	want("it goes on", 0, pace.interval)
-	c.hear(now, beacon{mark: mark{process: uint64(now.UnixNano())}, server: "b"})
+	sendFor(pace.Interval)
+	want("it goes on", 0, pace.Interval)
+	c.hear(now, Beacon{Mark: Mark{Process: uint64(now.UnixNano())}, Server: "b"})
 	want("the peer hears again", 0, 0)
 }
 
 func TestAStallFollowsWhatOlderAgentsReadG3(t *testing.T) {
 	key := []byte("key")
 	for _, promises := range []string{"", "some"} {
-		b := beacon{mark: mark{process: 1}, server: "a", promises: promises}
+		b := Beacon{Mark: Mark{Process: 1}, Server: "a", promises: promises}
 		older := b.encode(key, nil)
 		b.stalled = 7 * time.Second
 		message := b.encode(key, nil)
@@ -72,13 +73,13 @@ func (closedSocket) SendBeacon([]spec.Address, []byte) error { return spec.NoInt
 
 func TestTheTimeWithoutASocketIsNoStallG3(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		m := monitorOf("a", 1)
-		m.Network = closedSocket{}
+		m := busOf("a", 1)
+		m.cfg.Network = closedSocket{}
 		for range 10 {
-			_ = m.send(spec.Address{}, nil)
-			time.Sleep(m.pace.interval)
+			_ = m.SendTest(spec.Address{})
+			time.Sleep(m.pace.Interval)
 		}
-		if b := m.nextBeacon(spec.Address{}); b.stalled > 0 {
+		if b := m.next(netip.Addr{}, Path{}); b.stalled > 0 {
 			t.Errorf("the first beacon tells of %v", b.stalled)
 		}
 	})

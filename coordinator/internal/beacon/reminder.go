@@ -1,4 +1,4 @@
-package segment
+package beacon
 
 import (
 	"encoding/binary"
@@ -16,17 +16,10 @@ const (
 	maxReminders = 255 / reminderSize
 )
 
-// lastBeacon is the newest one of a server.
-type lastBeacon struct {
-	mark
-	came      time.Time
-	lockedOut time.Time // when locksOut last held for another one
-}
-
 // locksOut reports whether a beacon is older than this one, and was not just overtaken on its way.
-func (l lastBeacon) locksOut(now time.Time, b mark, pace pace) bool {
-	overtaken := b.process == l.process && now.Sub(l.came) < pace.interval/2
-	return l.newer(b) && !overtaken
+func (l lastBeacon) locksOut(now time.Time, b Mark, pace Pace) bool {
+	overtaken := b.Process == l.Process && now.Sub(l.came) < pace.Interval/2
+	return l.Newer(b) && !overtaken
 }
 
 func serverHash(server string) uint64 {
@@ -36,15 +29,15 @@ func serverHash(server string) uint64 {
 }
 
 // reminders returns that part of the next beacon. The caller holds the lock.
-func (m *Monitor) reminders(now time.Time) string {
+func (bus *Bus) reminders(now time.Time) string {
 	var all []string
-	for server, last := range m.last {
-		if now.Sub(last.lockedOut) >= m.pace.suspect() {
+	for server, last := range bus.last {
+		if now.Sub(last.lockedOut) >= bus.pace.Suspect() {
 			continue
 		}
 		r := binary.BigEndian.AppendUint64(nil, serverHash(server))
-		r = binary.BigEndian.AppendUint64(r, last.process)
-		r = binary.BigEndian.AppendUint32(r, last.number)
+		r = binary.BigEndian.AppendUint64(r, last.Process)
+		r = binary.BigEndian.AppendUint32(r, last.Number)
 		all = append(all, string(r))
 	}
 	slices.Sort(all)
@@ -52,16 +45,23 @@ func (m *Monitor) reminders(now time.Time) string {
 }
 
 // hearReminders takes in any signed beacon, also an old one: two nodes may ignore each other. The caller holds the lock.
-func (m *Monitor) hearReminders(now time.Time, b beacon) {
-	last := m.last[b.server]
-	if last.locksOut(now, b.mark, m.pace) {
+func (bus *Bus) hearReminders(now time.Time, b Beacon) {
+	last := bus.last[b.Server]
+	if last.locksOut(now, b.Mark, bus.pace) {
 		last.lockedOut = now
-		m.last[b.server] = last
+		bus.last[b.Server] = last
 	}
 	order := binary.BigEndian
 	for r := range slices.Chunk([]byte(b.reminders), reminderSize) {
-		if len(r) == reminderSize && order.Uint64(r) == serverHash(m.Store.ServerID()) {
-			m.Process.Remembered(order.Uint64(r[8:]), order.Uint32(r[16:]), m.number)
+		if len(r) == reminderSize && order.Uint64(r) == serverHash(bus.cfg.ServerID()) {
+			bus.cfg.Process.Remembered(order.Uint64(r[8:]), order.Uint32(r[16:]), bus.number)
 		}
 	}
+}
+
+// Reminds reports whether the next beacon would have a reminder.
+func (bus *Bus) Reminds() bool {
+	bus.mu.Lock()
+	defer bus.mu.Unlock()
+	return bus.reminders(time.Now()) != ""
 }

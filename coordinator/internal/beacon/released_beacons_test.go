@@ -1,4 +1,4 @@
-package segment
+package beacon
 
 import (
 	"testing"
@@ -13,13 +13,13 @@ func TestReleasedBeaconsOfTheSegmentTest(t *testing.T) {
 			if s.Short {
 				key = shortKey(key)
 			}
-			b := beacon{
-				server: s.Server, address: s.Address, mark: mark{process: s.Process, number: s.Number}, route: s.Route,
-				size: size{full: s.Full, gets: s.GetsFull, sent: s.SentFull}, stalled: s.Stalled, reminders: s.Reminders,
+			b := Beacon{
+				Server: s.Server, Address: s.Address, Mark: Mark{Process: s.Process, Number: s.Number}, Route: s.Route,
+				Size: Size{Full: s.Full, Gets: s.GetsFull, Sent: s.SentFull}, stalled: s.Stalled, reminders: s.Reminders,
 				promises: string(beacontest.Bytes(t, s.Promise)), standing: string(beacontest.Bytes(t, s.Standing)),
 			}
 			beacontest.CheckWritten(t, name, b.encode(key, beacontest.Bytes(t, s.Survivor)))
-			beacontest.CheckRead(t, name, b, func(data []byte) (beacon, bool) { return decode(data, key) })
+			beacontest.CheckRead(t, name, b, func(data []byte) (Beacon, bool) { return decode(data, key) })
 		})
 	}
 }
