@@ -21,10 +21,7 @@ import (
 	"earshot/coordinator/event"
 	"earshot/coordinator/handoff"
 	"earshot/coordinator/hook"
-	"earshot/coordinator/internal/detect/firewall"
-	"earshot/coordinator/internal/detect/handshake"
 	"earshot/coordinator/internal/detect/machine"
-	"earshot/coordinator/internal/detect/segment"
 	"earshot/coordinator/internal/httpapi/handlers"
 	"earshot/coordinator/internal/httpapi/meter"
 	"earshot/coordinator/protocol"
@@ -75,7 +72,7 @@ func New(cfg Config, store Store, kernel Kernel, peers protocol.Peers, log *slog
 		Progress: node.progress, Voter: node.voter, Holder: node.holder, Leader: node.leader, Client: node.client, Ready: node.ready,
 		Handoff: node.handoff, Survivor: node.survivor, Handshakes: node.handshakes, Traffic: node.traffic,
 		Resources: node.resources, Hooks: c.hooks, Events: &c.events, History: node.history, Reporter: status.Reporter{Config: reports},
-		File: node.file.services, ReloadFile: c.Reload, Load: node.Load, Removed: cfg.Removed, Firewall: node.firewall,
+		File: node.file.services, ReloadFile: c.Reload, Load: node.Load, Removed: cfg.Removed, DetectorRoutes: node.detectorRoutes,
 	}
 	if cfg.Segment != nil {
 		c.server.Segment = node.segment
@@ -124,18 +121,14 @@ func (c *Coordinator) Run(ctx context.Context, control net.Listener, ready func(
 		g.Go(func() error { return c.node.survivor.Run(ctx) })
 		g.Go(func() error { return c.node.commitPendingIn(ctx) })
 	}
+	if c.node.promises != nil {
+		g.Go(func() error { return c.node.promises.Run(ctx) })
+	}
 	side := func(part string, run func(context.Context) error) {
 		g.Go(func() error { return supervisor.Keep(ctx, part, run) })
 	}
-	if c.node.cfg.Segment != nil {
-		g.Go(func() error { return c.node.promises.Run(ctx) })
-		side(segment.Part, c.node.segment.Run)
-	}
-	if c.node.handshakes != nil {
-		side(handshake.Part, c.node.handshakes.Run)
-	}
-	if c.node.firewall != nil {
-		side(firewall.Part, c.node.firewall.Run)
+	for _, d := range c.node.detectors {
+		side(d.part, d.Run)
 	}
 	side("resource watch", c.node.resources.Run)
 	side("disk watch", c.node.disk.Run)

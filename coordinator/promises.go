@@ -30,14 +30,6 @@ func (n *thisNode) addPromises() {
 	})
 }
 
-func (n *thisNode) clientsFail() bool {
-	if n.handshakes == nil {
-		return false
-	}
-	closed := n.firewall != nil && n.firewall.Failing()
-	return closed || n.handshakes.Failing() || n.segment.DropsConnections()
-}
-
 // failsItsBuckets reports whether this node has buckets that it cannot serve, or is about to leave.
 func (n *thisNode) failsItsBuckets() bool {
 	faults, _ := n.ready.Faults()

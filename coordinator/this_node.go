@@ -12,7 +12,6 @@ import (
 	"earshot/coordinator/handoff"
 	"earshot/coordinator/hook"
 	"earshot/coordinator/internal/beacon"
-	"earshot/coordinator/internal/detect/firewall"
 	"earshot/coordinator/internal/detect/handshake"
 	"earshot/coordinator/internal/detect/machine"
 	"earshot/coordinator/internal/detect/segment"
@@ -60,8 +59,8 @@ type thisNode struct {
 	promises   *promise.Exchange              // nil on a witness
 	beaconsAt  atomic.Pointer[[]spec.Address] // where the promises travel
 	handshakes *handshake.Monitor             // nil on a witness, and with watch_handshakes: false
-	firewall   *firewall.Monitor              // nil on a witness
-	learned    chan struct{}                  // beacons may be needed for other virtual IPs
+	detectors  []detector
+	learned    chan struct{} // beacons may be needed for other virtual IPs
 	prefer     atomic.Pointer[map[string]string]
 	file       *fileState
 	disk       *machine.Disk

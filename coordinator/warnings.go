@@ -47,12 +47,7 @@ func (n *thisNode) warningsOfParts() []warning.Warning {
 	all = append(all, warning.HTTPFailed.Each(n.web.Problems())...)
 	all = append(all, n.hooks.Warnings()...)
 	all = append(all, machine.LeaseWarnings(st, n.cfg.Node, n.cfg.Timing.Lease)...)
-	if n.firewall != nil {
-		all = append(all, n.firewall.Warnings()...)
-	}
-	if n.handshakes != nil {
-		all = append(all, n.handshakes.Warnings()...)
-	}
+	all = append(all, n.detectorWarnings(false)...)
 	all = append(all, n.others.Warnings()...)
 	all = append(all, machine.LossWarnings(st, n.store.Losses())...)
 	current, _, _ := n.holder.Status(time.Now())
@@ -60,7 +55,7 @@ func (n *thisNode) warningsOfParts() []warning.Warning {
 		return all
 	}
 	all = append(all, n.lateGrantWarnings(st)...)
-	all = append(all, n.segment.Warnings()...)
+	all = append(all, n.detectorWarnings(true)...)
 	if n.survivor != nil {
 		if p := n.survivor.Problem(); p != "" {
 			all = append(all, warning.PeerUnheard.New("%s", p))

@@ -3,10 +3,12 @@ package firewall
 import (
 	"context"
 	"errors"
+	"net/http"
 	"os"
 	"slices"
 	"time"
 
+	"earshot/coordinator/api"
 	"earshot/coordinator/protocol"
 	"earshot/internal/obstacle"
 )
@@ -31,6 +33,9 @@ func (r Report) closes(f fact) bool { return slices.Contains(r.Closed[f.Service]
 
 // callLimit is how long a peer may take to answer.
 const callLimit = time.Second
+
+// Routes adds the handler for the peers' requests.
+func (m *Monitor) Routes(mux *http.ServeMux) { mux.Handle("POST "+Path, api.Serve(m.Answer)) }
 
 // Answer implements Path.
 func (m *Monitor) Answer(context.Context, struct{}) (Report, error) { return *m.report.Load(), nil }

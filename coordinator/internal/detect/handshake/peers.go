@@ -3,9 +3,11 @@ package handshake
 import (
 	"context"
 	"fmt"
+	"net/http"
 	"slices"
 	"time"
 
+	"earshot/coordinator/api"
 	"earshot/coordinator/protocol"
 	"earshot/internal/cause"
 	"earshot/internal/supervisor"
@@ -46,6 +48,15 @@ const (
 	// callLimit is for a request that asks nothing of the network, and testLimit for one with test handshakes.
 	callLimit, testLimit = time.Second, 4 * time.Second
 )
+
+// Routes adds the handlers for the peers' requests.
+func (m *Monitor) Routes(mux *http.ServeMux) {
+	mux.Handle("POST "+ReportPath, api.Serve(m.Answer))
+	mux.Handle("POST "+SurveyPath, api.Serve(m.BusyPorts))
+	mux.Handle("POST "+ClientPath, api.Serve(m.Client))
+	mux.Handle("POST "+TestPath, api.Serve(m.Connect))
+	mux.Handle("POST "+DatagramPath, api.Serve(m.SendDatagram))
+}
 
 // Answer implements ReportPath.
 func (m *Monitor) Answer(ctx context.Context, q Request) (r Report, err error) {

@@ -73,8 +73,8 @@ func (m *Monitor) unwatchDelivery(p *path) {
 	p.delivery = delivery{}
 }
 
-// DropsConnections reports that this node drops the segments of its open connections (rule S21).
-func (m *Monitor) DropsConnections() bool {
+// Failing reports that this node drops the segments of its open connections (rule S21).
+func (m *Monitor) Failing() bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	for _, p := range m.paths {

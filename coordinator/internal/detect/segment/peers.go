@@ -3,11 +3,13 @@ package segment
 import (
 	"context"
 	"maps"
+	"net/http"
 	"net/netip"
 	"slices"
 	"strings"
 	"time"
 
+	"earshot/coordinator/api"
 	"earshot/internal/cause"
 	"earshot/internal/supervisor"
 	"earshot/nft/spec"
@@ -85,6 +87,9 @@ const (
 	// maxCalls limits the requests under way, so that a fault of a large cluster costs no lease.
 	maxCalls = 8
 )
+
+// Routes adds the handler for the peers' requests.
+func (m *Monitor) Routes(mux *http.ServeMux) { mux.Handle("POST "+Path, api.Serve(m.Answer)) }
 
 // Answer implements Path.
 func (m *Monitor) Answer(_ context.Context, q Request) (Report, error) {

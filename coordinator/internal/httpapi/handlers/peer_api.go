@@ -6,8 +6,6 @@ import (
 	"net/http"
 
 	"earshot/coordinator/api"
-	"earshot/coordinator/internal/detect/firewall"
-	"earshot/coordinator/internal/detect/handshake"
 	"earshot/coordinator/internal/detect/segment"
 	"earshot/coordinator/protocol"
 	"earshot/raftstore/cluster"
@@ -73,19 +71,7 @@ func (s *Server) PeerAPI() http.Handler {
 	mux.Handle("POST "+pathTry, api.Serve(s.try))
 	mux.Handle("POST "+pathSenders, api.Serve(s.senders))
 	mux.Handle("POST "+segment.ViaPath, api.Serve(segment.Via(s.Store.State, s.Peers)))
-	if s.Segment != nil {
-		mux.Handle("POST "+segment.Path, api.Serve(s.Segment.Answer))
-	}
-	if h := s.Handshakes; h != nil {
-		mux.Handle("POST "+handshake.ReportPath, api.Serve(h.Answer))
-		mux.Handle("POST "+handshake.SurveyPath, api.Serve(h.BusyPorts))
-		mux.Handle("POST "+handshake.ClientPath, api.Serve(h.Client))
-		mux.Handle("POST "+handshake.TestPath, api.Serve(h.Connect))
-		mux.Handle("POST "+handshake.DatagramPath, api.Serve(h.SendDatagram))
-	}
-	if s.Firewall != nil {
-		mux.Handle("POST "+firewall.Path, api.Serve(s.Firewall.Answer))
-	}
+	s.DetectorRoutes(mux)
 	if s.Survivor == nil {
 		return mux
 	}

@@ -16,7 +16,6 @@ import (
 	"earshot/coordinator/event"
 	"earshot/coordinator/handoff"
 	"earshot/coordinator/hook"
-	"earshot/coordinator/internal/detect/firewall"
 	"earshot/coordinator/internal/detect/handshake"
 	"earshot/coordinator/internal/detect/machine"
 	"earshot/coordinator/internal/detect/segment"
@@ -58,7 +57,6 @@ type Server struct {
 	Survivor   *survivor.Survivor
 	Segment    *segment.Monitor
 	Handshakes *handshake.Monitor
-	Firewall   *firewall.Monitor
 	Traffic    *machine.Traffic
 	Resources  *machine.Resources
 	Hooks      *hook.Hooks
@@ -70,6 +68,8 @@ type Server struct {
 	ReloadFile func() (api.Reloaded, error)
 	Load       func() (protocol.LoadAnswer, error)
 	Removed    func() error
+	// DetectorRoutes adds the handlers by which the detectors of different nodes compare their findings.
+	DetectorRoutes func(*http.ServeMux)
 
 	began   atomic.Pointer[time.Time] // when Serve was called
 	leaving sync.Mutex                // held while this node removes itself
