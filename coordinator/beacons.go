@@ -19,17 +19,8 @@ func (n *thisNode) newBus() *beacon.Bus {
 		OnSent:  func(to netip.Addr, began time.Time, left bool) { n.segment.NoteSent(to, began, left) },
 		OnHeard: func(b beacon.Beacon, kind beacon.Kind) { n.segment.Hear(b, kind) },
 
-		Standing: func(leased bool) []byte {
-			if n.survivor == nil {
-				return nil
-			}
-			return n.survivor.Standing(leased)
-		},
-		OnStanding: func(server string, part []byte) {
-			if n.survivor != nil {
-				n.survivor.HearStanding(server, part)
-			}
-		},
+		Standing:   func(leased bool) []byte { return n.survivor.Standing(leased) },
+		OnStanding: func(server string, part []byte) { n.survivor.HearStanding(server, part) },
 		OnPromises: func(server string, message []byte) { n.promises.Hear(server, message) },
 	})
 }

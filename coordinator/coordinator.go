@@ -27,6 +27,7 @@ import (
 	"earshot/coordinator/protocol"
 	"earshot/coordinator/services"
 	"earshot/coordinator/status"
+	"earshot/coordinator/survivor"
 	"earshot/coordinator/web"
 	"earshot/internal/secret"
 	"earshot/internal/supervisor"
@@ -60,9 +61,7 @@ func New(cfg Config, store Store, kernel Kernel, peers protocol.Peers, log *slog
 	reports := status.Config{
 		Name: cfg.Node, Timing: cfg.Timing, Node: node, Store: servedStore{store, node}, Progress: node.progress,
 		Leader: node.leader, Client: node.client, Peers: peers, Events: &c.events, Renewed: node.holder.Renewed, Log: log,
-	}
-	if node.survivor != nil {
-		reports.Survivor = node.survivor
+		Survivor: node.survivor,
 	}
 	c.observer = status.NewObserver(reports)
 	c.observer.Reclaims = node.reclaims
@@ -70,10 +69,11 @@ func New(cfg Config, store Store, kernel Kernel, peers protocol.Peers, log *slog
 		Node: cfg.Node, Witness: cfg.Witness, Timing: cfg.Timing, Store: store, Kernel: kernel, NetworkTest: cfg.NetworkTest,
 		Keys: cfg.Keys, Inviter: cfg.Inviter, Peers: peers, Log: log,
 		Progress: node.progress, Voter: node.voter, Holder: node.holder, Leader: node.leader, Client: node.client, Ready: node.ready,
-		Handoff: node.handoff, Survivor: node.survivor, Handshakes: node.handshakes, Traffic: node.traffic,
+		Handoff: node.handoff, Handshakes: node.handshakes, Traffic: node.traffic,
 		Resources: node.resources, Hooks: c.hooks, Events: &c.events, History: node.history, Reporter: status.Reporter{Config: reports},
 		File: node.file.services, ReloadFile: c.Reload, Load: node.Load, Removed: cfg.Removed, DetectorRoutes: node.detectorRoutes,
 	}
+	c.server.Survivor, _ = node.survivor.(*survivor.Survivor) // nil on a witness, which answers no beacon
 	if cfg.Segment != nil {
 		c.server.Segment = node.segment
 	}
@@ -117,8 +117,8 @@ func (c *Coordinator) Run(ctx context.Context, control net.Listener, ready func(
 	g.Go(func() error { return c.node.hearInterfaces(ctx) })
 	g.Go(func() error { return c.node.history.Run(ctx) })
 	g.Go(func() error { return c.hooks.Run(ctx, hooked) })
-	if c.node.survivor != nil {
-		g.Go(func() error { return c.node.survivor.Run(ctx) })
+	g.Go(func() error { return c.node.survivor.Run(ctx) })
+	if c.node.mayClaim() {
 		g.Go(func() error { return c.node.commitPendingIn(ctx) })
 	}
 	if c.node.promises != nil {

@@ -39,9 +39,7 @@ func (c *Coordinator) Answer(term uint64, leader string, message []byte) []byte 
 // Confirmed takes in a follower's answer. It also renews the leader's own lease, for which the next
 // answer is the confirmation.
 func (c *Coordinator) Confirmed(term uint64, server string, asked time.Time, message []byte) {
-	if c.node.survivor != nil {
-		c.node.survivor.Answered(asked)
-	}
+	c.node.survivor.Answered(asked)
 	l := c.node.leader
 	l.Confirmed(term, server, asked, message)
 	if r, due := c.node.holder.Exchange(l.GrantFor(c.node.store.ServerID(), term)); due {

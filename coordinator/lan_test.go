@@ -19,6 +19,7 @@ import (
 	"earshot/coordinator/coordtest"
 	"earshot/coordinator/health"
 	"earshot/coordinator/protocol"
+	"earshot/coordinator/survivor"
 	"earshot/internal/warning"
 	"earshot/nft/spec"
 	"earshot/raftstore/cluster"
@@ -420,3 +421,6 @@ func (m *lanMachine) wantView(want string) {
 		m.lan.t.Errorf("%s: %q, want %q", m.name, got, want)
 	}
 }
+
+// realSurvivor is for tests that call the functions of its config.
+func (n *thisNode) realSurvivor() *survivor.Survivor { return n.survivor.(*survivor.Survivor) }

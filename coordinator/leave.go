@@ -10,10 +10,8 @@ import (
 // Leave prepares the end of the agent before a restart: the kernel goes on answering under a
 // restart lease, and another node leads. Run must be running.
 func (c *Coordinator) Leave(ctx context.Context) {
-	if c.node.survivor != nil {
-		c.node.survivor.Leave()
-		c.await(ctx, func() bool { return !c.node.handoff.Guarded() })
-	}
+	c.node.survivor.Leave()
+	c.await(ctx, func() bool { return !c.node.handoff.Guarded() })
 	c.awaitReleases(ctx)
 	c.awaitRoles(ctx)
 	if c.node.cfg.Timing.RestartLease > 0 {

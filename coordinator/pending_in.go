@@ -70,7 +70,7 @@ func (n *thisNode) logSettledIn() {
 
 // withPendingIn is a state as the operator expects it.
 func (n *thisNode) withPendingIn(st *cluster.State) *cluster.State {
-	if n.survivor != nil && n.survivor.CountsAsIn() {
+	if n.survivor.CountsAsIn() {
 		return st.WithIn(n.cfg.Node)
 	}
 	return st

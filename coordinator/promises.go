@@ -17,12 +17,8 @@ func (n *thisNode) addPromises() {
 		Node: n.cfg.Node, Timing: n.cfg.Timing, Store: n.store, Wire: n.bus, Kernel: n.handoff, Lease: n.holder,
 		Address: n.store.Listen, Progress: n.progress, Faulty: n.failsItsBuckets, Log: n.log,
 		HasLeader: func() bool { return n.store.Leadership().Addr != "" },
-		Claims:    func() bool { return n.survivor != nil && (n.survivor.ServesAsLastNode() || n.survivor.BeforeRenewal()) },
-		Overdue: func() {
-			if n.survivor != nil {
-				n.survivor.Wake()
-			}
-		},
+		Claims:    func() bool { return n.survivor.ServesAsLastNode() || n.survivor.BeforeRenewal() },
+		Overdue:   n.survivor.Wake,
 		Listen: func(at []spec.Address) {
 			n.beaconsAt.Store(&at)
 			protocol.Signal(n.learned)

@@ -25,9 +25,13 @@ func (n *thisNode) addSurvivor() {
 		cfg.Wire = sharedBeacons{n.cfg.Wire, n.bus}
 		cfg.Neighbours = neighbours{n.bus, n}
 	}
-	n.survivor = survivor.New(cfg)
-	n.holder.Abstains = n.survivor.ClaimsByPendingIn
+	s := survivor.New(cfg)
+	n.survivor = s
+	n.holder.Abstains = s.ClaimsByPendingIn
 }
+
+// mayClaim reports whether this node has a real survivor. A witness has none.
+func (n *thisNode) mayClaim() bool { return n.cfg.Wire != nil }
 
 // servedStore has the state as this node serves it.
 type servedStore struct {
@@ -41,10 +45,8 @@ func (s servedStore) Newest() *cluster.State { return s.node.withPendingIn(s.Sto
 
 // served is the view's state. During a claim it has that claim, as if the log did.
 func (n *thisNode) served() *cluster.State {
-	if n.survivor != nil {
-		if st, _ := n.survivor.Serves(); st != nil {
-			return n.withOwnReadiness(n.withOwnRoles(st))
-		}
+	if st, _ := n.survivor.Serves(); st != nil {
+		return n.withOwnReadiness(n.withOwnRoles(st))
 	}
 	return n.withPendingIn(n.view.State())
 }
@@ -79,9 +81,6 @@ func (s viewStore) State() *cluster.State { return s.view.State() }
 // Survives names the node that is silent while this one answers for both, and says since when. The
 // name is empty while this node does not.
 func (n *thisNode) Survives() (silent string, since time.Time) {
-	if n.survivor == nil {
-		return "", since
-	}
 	st, since := n.survivor.Serves()
 	if st == nil {
 		return "", since
@@ -90,14 +89,14 @@ func (n *thisNode) Survives() (silent string, since time.Time) {
 }
 
 // HearsNobody implements status.Node.
-func (n *thisNode) HearsNobody() bool { return n.survivor != nil && n.survivor.HearsNobody() }
+func (n *thisNode) HearsNobody() bool { return n.survivor.HearsNobody() }
 
 // Armed implements status.Node.
 func (n *thisNode) Armed() bool { return n.store.Armed() }
 
 // LastNode names the peer that claims as the last node while this one has no lease; empty for none.
 func (n *thisNode) LastNode() string {
-	if n.survivor == nil || n.Answers() {
+	if n.Answers() {
 		return ""
 	}
 	return n.survivor.LastNode()
@@ -110,16 +109,14 @@ func (n *thisNode) isCurrent() bool {
 	return n.Answers() && (n.HasMap() || silent != "")
 }
 
-func (n *thisNode) hasClaimed(server string) bool {
-	return n.survivor != nil && n.survivor.HasClaimed(server)
-}
+func (n *thisNode) hasClaimed(server string) bool { return n.survivor.HasClaimed(server) }
 
-func (n *thisNode) reclaims() bool { return n.survivor != nil && n.survivor.Reclaims() }
+func (n *thisNode) reclaims() bool { return n.survivor.Reclaims() }
 
 // blocksOtherNode reports whether this one of two nodes keeps the other one from serving its clients. It has
 // the only vote, so no other node can move its buckets, and while it runs the other one does not claim.
 func (n *thisNode) blocksOtherNode() bool {
-	if n.survivor == nil || !n.survivor.OtherWouldClaim() || n.Alone() || n.Claimant() != "" {
+	if !n.survivor.OtherWouldClaim() || n.Alone() || n.Claimant() != "" {
 		return false
 	}
 	if !slices.ContainsFunc(cluster.Voters(n.store.Servers()), func(s cluster.Server) bool { return s.ID == n.store.ServerID() }) {

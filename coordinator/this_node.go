@@ -25,7 +25,6 @@ import (
 	"earshot/coordinator/protocol"
 	"earshot/coordinator/readiness"
 	"earshot/coordinator/status"
-	"earshot/coordinator/survivor"
 	"earshot/coordinator/web"
 	"earshot/internal/incarnation"
 	"earshot/internal/warning"
@@ -52,7 +51,7 @@ type thisNode struct {
 	ready      *readiness.Node
 	handoff    *handoff.Node
 	successor  *successor.Successor
-	survivor   *survivor.Survivor // nil on a witness
+	survivor   takeover // does nothing on a witness
 	unarmed    unarmed
 	bus        *beacon.Bus                    // hears nobody on a witness
 	segment    *segment.Monitor               // does not run on a witness, and so finds nothing
@@ -81,7 +80,7 @@ func newThisNode(cfg Config, store Store, kernel Kernel, peers protocol.Peers, l
 		cfg: cfg, store: store, view: view.New(store), kernel: kernel, peers: peers, log: log,
 		process: incarnation.New(store.Process()), progress: protocol.NewProgressBoard(), file: newFileState(cfg.Settings),
 		commits: metrics.NewTimes(), web: web.NewServer(cfg.HTTP, log), history: newHistory(cfg, log),
-		learned: make(chan struct{}, 1),
+		learned: make(chan struct{}, 1), survivor: noSurvivor{},
 	}
 	n.prefer.Store(&cfg.Prefer)
 	n.file.reject(cfg.FileError)
@@ -112,7 +111,7 @@ func newThisNode(cfg Config, store Store, kernel Kernel, peers protocol.Peers, l
 	})
 	n.handoff.SetInitial(cfg.Initial)
 	n.addDetectors()
-	if cfg.Wire != nil {
+	if n.mayClaim() {
 		n.addSurvivor()
 	}
 	if cfg.Segment != nil {
@@ -176,8 +175,8 @@ func (s timedStore) Propose(ctx context.Context, c cluster.Command) (uint64, err
 
 // Renewal is what this node tells the leader when it asks for a lease.
 func (n *thisNode) Renewal() protocol.Renewal {
-	lastNode := n.survivor != nil && n.survivor.ServesAsLastNode()
-	claims := lastNode || n.survivor != nil && n.survivor.BeforeRenewal()
+	lastNode := n.survivor.ServesAsLastNode()
+	claims := lastNode || n.survivor.BeforeRenewal()
 	number := n.renewals.Add(1)    // before the facts are read: a higher number has newer ones
 	writing := n.handoff.Writing() // before the progress: otherwise a map that is done meanwhile is in neither
 	knows := n.store.State().Index // before the readiness, which then has all services of that state
@@ -191,7 +190,7 @@ func (n *thisNode) Renewal() protocol.Renewal {
 		Foreign:  n.foreign.Report(),
 		State:    n.store.Digest(),
 		Settings: &protocol.NodeSettings{Weight: n.ready.Weight(), Prefer: *n.prefer.Load()},
-		LastNode: lastNode, HoldsBack: n.survivor != nil && n.survivor.HoldsBack(),
+		LastNode: lastNode, HoldsBack: n.survivor.HoldsBack(),
 		Claims: claims, Writing: writing, SlowMaps: n.handoff.SlowMaps(), Disk: n.disk.SlowWrite(), MACs: n.handoff.NewMACs(), Knows: knows,
 		Roles: n.ready.WithDatabases(n.handoff.Roles()), KnownRestarts: []int64{n.store.State().Nodes[n.cfg.Node].RestartProcess},
 	}
@@ -235,29 +234,24 @@ func (n *thisNode) Answers() bool { return n.holder.Left(time.Now()) > 0 }
 
 // MayBegin reports whether this node may begin to answer, as far as claims go.
 func (n *thisNode) MayBegin() bool {
-	return (n.survivor == nil || n.survivor.MayBegin()) && (n.promises == nil || n.promises.Noticed())
+	return n.survivor.MayBegin() && (n.promises == nil || n.promises.Noticed())
 }
 
 // Alone reports whether this is one of two nodes, and the other one does not run.
-func (n *thisNode) Alone() bool { return n.survivor != nil && n.survivor.Alone() }
+func (n *thisNode) Alone() bool { return n.survivor.Alone() }
 
 // OfTwo reports whether a peer may claim if this node is silent.
 func (n *thisNode) OfTwo() bool {
 	st := n.store.State()
-	return n.survivor != nil && (st.OfTwo(n.cfg.Node) || st.HasLastNode())
+	return n.mayClaim() && (st.OfTwo(n.cfg.Node) || st.HasLastNode())
 }
 
 // Claimant names the one of two nodes that answers for all without a leader; empty for none.
-func (n *thisNode) Claimant() string {
-	if n.survivor == nil {
-		return ""
-	}
-	return n.survivor.Claimant()
-}
+func (n *thisNode) Claimant() string { return n.survivor.Claimant() }
 
 // peerClaims reports whether the peer may have answered the packets that this node has kept for lack of a lease.
 func (n *thisNode) peerClaims() bool {
-	if n.survivor != nil && n.survivor.HeardClaim() {
+	if n.survivor.HeardClaim() {
 		return true
 	}
 	if n.Answers() {
@@ -268,12 +262,7 @@ func (n *thisNode) peerClaims() bool {
 }
 
 // Owed implements leader.Node.
-func (n *thisNode) Owed() *cluster.State {
-	if n.survivor == nil {
-		return nil
-	}
-	return n.survivor.Owed()
-}
+func (n *thisNode) Owed() *cluster.State { return n.survivor.Owed() }
 
 // CutRole implements leader.Node.
 func (n *thisNode) CutRole(service string) { n.handoff.CutRole(service) }

@@ -56,10 +56,10 @@ func (n *thisNode) warningsOfParts() []warning.Warning {
 	}
 	all = append(all, n.lateGrantWarnings(st)...)
 	all = append(all, n.detectorWarnings(true)...)
-	if n.survivor != nil {
-		if p := n.survivor.Problem(); p != "" {
-			all = append(all, warning.PeerUnheard.New("%s", p))
-		}
+	if p := n.survivor.Problem(); p != "" {
+		all = append(all, warning.PeerUnheard.New("%s", p))
+	}
+	if n.mayClaim() {
 		all = append(all, n.unarmed.warnings(time.Now(), n.cfg.Timing.Lease, n.awaitedPeers(st))...)
 	}
 	all = append(all, machine.RedirectWarnings(st, n.cfg.Node)...)

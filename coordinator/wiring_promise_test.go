@@ -66,7 +66,7 @@ func TestWiredAgentRestartsWithoutTCPQ5S23(t *testing.T) {
 		l.within(2*lanLease, "c serves again", func() bool { return l.shares("web") == "a2 b2 c2" })
 		for since, want := range map[uint64]bool{1: true, 2: false} {
 			pair := &cluster.State{Pair: cluster.Pair{Nodes: []string{"a", "c"}, Since: since}}
-			if got := c.facts().survivor.PairEnded(pair); got != want {
+			if got := c.facts().realSurvivor().PairEnded(pair); got != want {
 				t.Errorf("its peers know that the pair of index %d has ended: %v", since, got)
 			}
 		}

@@ -42,7 +42,7 @@ func TestWiredClaimedRoleOutlastsItsAgentO12(t *testing.T) {
 func TestWiredConnectionsEndIfThePeerMayHaveServedO11(t *testing.T) {
 	for name, tell := range map[string]func(*thisNode){
 		"by the leader":   func(n *thisNode) { n.CutRole("db") },
-		"by the survivor": func(n *thisNode) { n.survivor.Lapsed(2 * time.Second) },
+		"by the survivor": func(n *thisNode) { n.realSurvivor().Lapsed(2 * time.Second) },
 	} {
 		onLAN(t, "ab", dbWithRole(time.Second), func(t *testing.T, l *lan) {
 			l.start()

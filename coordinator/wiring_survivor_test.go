@@ -274,7 +274,7 @@ func TestWiredVoterThatFailsItsClientsStandsAsideS21(t *testing.T) {
 				l.awaitShares("web", "a6")
 				row.fault.noTCP = true
 				a.suffer(row.fault)
-				if a.facts().survivor.PairEnded(l.state()) {
+				if a.facts().realSurvivor().PairEnded(l.state()) {
 					t.Error("the pair has ended")
 				}
 				l.awaitShares("web", row.want)
