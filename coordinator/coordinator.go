@@ -124,20 +124,20 @@ func (c *Coordinator) Run(ctx context.Context, control net.Listener, ready func(
 	if c.node.promises != nil {
 		g.Go(func() error { return c.node.promises.Run(ctx) })
 	}
-	side := func(part string, run func(context.Context) error) {
+	supervise := func(part string, run func(context.Context) error) {
 		g.Go(func() error { return supervisor.Keep(ctx, part, run) })
 	}
 	for _, d := range c.node.detectors {
-		side(d.part, d.Run)
+		supervise(d.part, d.Run)
 	}
-	side("resource watch", c.node.resources.Run)
-	side("disk watch", c.node.disk.Run)
-	side("frame counter", c.node.foreign.Run)
-	side("traffic counter", c.node.traffic.Run)
-	side("watch for other clusters", c.node.others.Run)
-	side("service proposer", c.proposer.Run)
-	side("events", c.observer.Run)
-	side("status page", func(ctx context.Context) error { return c.node.web.Run(ctx, c.pages) })
+	supervise("resource watch", c.node.resources.Run)
+	supervise("disk watch", c.node.disk.Run)
+	supervise("frame counter", c.node.foreign.Run)
+	supervise("traffic counter", c.node.traffic.Run)
+	supervise("watch for other clusters", c.node.others.Run)
+	supervise("service proposer", c.proposer.Run)
+	supervise("events", c.observer.Run)
+	supervise("status page", func(ctx context.Context) error { return c.node.web.Run(ctx, c.pages) })
 	g.Go(func() error { return c.server.Serve(ctx, control) })
 	return g.Wait()
 }

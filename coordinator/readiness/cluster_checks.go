@@ -23,24 +23,24 @@ type clusterChecks struct {
 	connects          *health.Monitor // see connectCheck
 	others            []Health        // they run the file's checks
 
-	mu       sync.Mutex
-	file     []cluster.Definition
-	origins  origin.Files
-	hasHook  bool
-	started  map[string]bool // by that hook
-	sought   map[string]bool // by service since that start: true if no socket was found, false if one was
-	followed *cluster.State
-	specs    map[string]specs
-	defined  map[string]cluster.Service // in the last state that was followed
-	passed   map[string]bool            // the service's last result was a pass, or it had no check
-	barred   cause.Faults               // why the node cannot serve, whatever a check says; never written to
+	mu            sync.Mutex
+	file          []cluster.Definition
+	origins       origin.Files
+	hasHook       bool
+	started       map[string]bool // by that hook
+	socketMissing map[string]bool // by service since that start: true if no socket was found, false if one was
+	followed      *cluster.State
+	specs         map[string]specs
+	defined       map[string]cluster.Service // in the last state that was followed
+	passed        map[string]bool            // the service's last result was a pass, or it had no check
+	excluded      cause.Faults               // why the node cannot serve, whatever a check says; never written to
 }
 
 func newClusterChecks(cfg Config) *clusterChecks {
 	c := &clusterChecks{
 		node: cfg.Node, checks: health.NewMonitor(nil, cfg.Log), fallbacks: health.NewMonitor(nil, cfg.Log), others: []Health{cfg.Health, cfg.Fallback},
 		specs: map[string]specs{}, started: map[string]bool{}, listeners: health.NewMonitor(nil, slog.New(slog.DiscardHandler)),
-		sought: map[string]bool{}, connects: health.NewMonitor(nil, slog.New(slog.DiscardHandler)),
+		socketMissing: map[string]bool{}, connects: health.NewMonitor(nil, slog.New(slog.DiscardHandler)),
 	}
 	c.setFile(cfg.File)
 	return c
@@ -90,22 +90,22 @@ func (c *clusterChecks) follow(st *cluster.State) {
 	}
 	checks, fallbacks := map[string][]health.Spec{}, map[string][]health.Spec{}
 	passed := c.passed
-	c.followed, c.barred, c.passed = st, cause.Faults{}, map[string]bool{}
+	c.followed, c.excluded, c.passed = st, cause.Faults{}, map[string]bool{}
 	c.defined = st.Services
 	c.locate()
 	c.followRoles(st)
 	for name, v := range st.Services {
 		switch from := c.origins.Counts(v.Definition).Checks; {
 		case !v.Allows(c.node):
-			c.barred[name] = cause.Fault{Cause: cause.NotInNodes, Text: cause.NotInNodesText}
+			c.excluded[name] = cause.Fault{Cause: cause.NotInNodes, Text: cause.NotInNodesText}
 		case from == origin.File:
 		case from == origin.Nowhere:
-			c.barred[name] = cause.Fault{Cause: cause.NoCheck, Text: cause.LocalCheckText}
+			c.excluded[name] = cause.Fault{Cause: cause.NoCheck, Text: cause.LocalCheckText}
 		default:
 			if supervisor.Do("health check", func() { c.read(st, v) }) != nil && c.specs[name].checks == nil && v.OneActive() && len(v.Checks) > 0 {
-				c.barred[name] = cause.Fault{Cause: cause.NoCheck, Text: cause.OddCheckText} // it may be a replica. All others go on with the checks that they had
+				c.excluded[name] = cause.Fault{Cause: cause.NoCheck, Text: cause.OddCheckText} // it may be a replica. All others go on with the checks that they had
 			}
-			if c.barred.Cause(name) == cause.None {
+			if c.excluded.Cause(name) == cause.None {
 				checks[name], fallbacks[name] = c.specs[name].checks, c.specs[name].fallbacks
 				c.passed[name] = passed[name] || len(checks[name]) == 0
 			}
@@ -124,7 +124,7 @@ func (c *clusterChecks) read(st *cluster.State, v cluster.Service) {
 	checks, why := c.runnable(st, v.Checks)
 	c.specs[v.Name] = (specs{checks: checks})
 	if why != "" {
-		c.barred[v.Name] = cause.Fault{Cause: cause.NoCheck, Text: why}
+		c.excluded[v.Name] = cause.Fault{Cause: cause.NoCheck, Text: why}
 	}
 	fallbacks, _ := c.runnable(st, v.FallbackChecks) // without them the node is no fallback
 	c.specs[v.Name] = specs{checks, fallbacks}

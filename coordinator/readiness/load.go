@@ -31,9 +31,9 @@ type MachineLoad struct {
 	kernel Kernel
 	queue  runQueue
 
-	mu   sync.Mutex
-	last count
-	told map[string]map[hashmode.Bucket]float64 // by the last count; nil after the first
+	mu    sync.Mutex
+	last  count
+	loads map[string]map[hashmode.Bucket]float64 // by the last count; nil after the first
 }
 
 // NewMachineLoad returns the load of the machine with this kernel.
@@ -66,10 +66,10 @@ func (l *MachineLoad) Buckets(services []spec.Service) (map[string]map[hashmode.
 			return nil, err
 		}
 	}
-	if l.told == nil {
+	if l.loads == nil {
 		return nil, errFirstLook
 	}
-	return l.told, nil
+	return l.loads, nil
 }
 
 // count counts the flows anew. The caller holds the lock.
@@ -79,7 +79,7 @@ func (l *MachineLoad) count(services []spec.Service) error {
 		return err
 	}
 	before, elapsed := l.last, now.at.Sub(l.last.at)
-	l.last, l.told = now, map[string]map[hashmode.Bucket]float64{}
+	l.last, l.loads = now, map[string]map[hashmode.Bucket]float64{}
 	first := false
 	for service, flows := range now.services {
 		was, known := before.services[service]
@@ -87,12 +87,12 @@ func (l *MachineLoad) count(services []spec.Service) error {
 			first = true
 			continue
 		}
-		l.told[service] = flowsHad(was, flows, elapsed)
+		l.loads[service] = flowsHad(was, flows, elapsed)
 		flows.begun = withMissing(flows.begun, was.begun)
 		now.services[service] = flows
 	}
 	if first {
-		l.told = nil
+		l.loads = nil
 	}
 	return nil
 }

@@ -79,7 +79,7 @@ type Node struct {
 	found     map[string]*conditions // by service
 	leaving   cause.Fault            // why this node is to get no new flows any more; without a text while it stays
 	flowsLost bool
-	told      time.Time // when the last change was
+	renewedAt time.Time // when the last change was
 	// started: it is known whether the kernel was answering clients when this process, or its
 	// newest health checks, began. That is answering.
 	started, answering bool

@@ -29,12 +29,12 @@ func (n *Node) NotReady() (reasons map[string]string, fallback map[string]bool) 
 // agent restarts keeps its buckets. Otherwise the check has to pass first.
 func (n *Node) Faults() (faults cause.Faults, fallback map[string]bool) {
 	// The verdicts are read before the fields: a reload calls SetAnswering, and then replaces the checks.
-	st, verdicts, fallbacks, barred := n.verdicts()
+	st, verdicts, fallbacks, excluded := n.verdicts()
 	self := n.logged(st)
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	faults, fallback = cause.Faults{}, map[string]bool{}
-	maps.Copy(faults, barred)
+	maps.Copy(faults, excluded)
 	addFound := func(before cause.Cause) {
 		for service, all := range n.found {
 			inGrace := n.inGrace(st, service)
@@ -66,7 +66,7 @@ func (n *Node) Faults() (faults cause.Faults, fallback map[string]bool) {
 			fault = logged
 		}
 		faults[service] = fault
-		fallback[service] = standsIn(st, service, v, fallbacks)
+		fallback[service] = isPreferredFallback(st, service, v, fallbacks)
 	}
 	if n.leaving.Text != "" {
 		markLeaving(st, n.leaving, faults, fallback)
@@ -96,12 +96,12 @@ func (n *Node) logged(st *cluster.State) cluster.Node {
 	return st.Nodes[n.cfg.Node]
 }
 
-// firstLook is how long a restarted agent may take to judge its firewall and its routes.
-const firstLook = 3 * time.Second
+// firstVerdictTime is how long a restarted agent may take to judge its firewall and its routes.
+const firstVerdictTime = 3 * time.Second
 
 // keepLogged has such a fault outlast the agent that found it. The caller holds the lock.
 func (n *Node) keepLogged(self cluster.Node, faults cause.Faults) {
-	if n.started && (!n.answering || time.Since(n.startedAt) > firstLook) {
+	if n.started && (!n.answering || time.Since(n.startedAt) > firstVerdictTime) {
 		return
 	}
 	for service := range self.NotReady {
@@ -121,9 +121,9 @@ func (n *Node) FlowsAre(service string, fate cause.Flows) bool {
 	return verdicts[service].State == health.Failing && gives(cause.Check) || n.found[service].has(gives)
 }
 
-// standsIn reports whether a node whose check fails is among the first to serve while all fail. A fallback check
+// isPreferredFallback reports whether a node whose check fails is among the first to serve while all fail. A fallback check
 // decides that. Without one, a server that is alive comes before a dead one, unless clients are to be refused.
-func standsIn(st *cluster.State, service string, v health.Verdict, fallbacks map[string]health.Verdict) bool {
+func isPreferredFallback(st *cluster.State, service string, v health.Verdict, fallbacks map[string]health.Verdict) bool {
 	if lighter, has := fallbacks[service]; has {
 		return lighter.State == health.Passing
 	}
@@ -148,7 +148,7 @@ func markLeaving(st *cluster.State, leaving cause.Fault, faults cause.Faults, fa
 
 // verdicts are those of the file's checks and of the cluster's, under one state. barred says why the node
 // cannot serve services whatever a check says.
-func (n *Node) verdicts() (st *cluster.State, verdicts, fallbacks map[string]health.Verdict, barred cause.Faults) {
+func (n *Node) verdicts() (st *cluster.State, verdicts, fallbacks map[string]health.Verdict, excluded cause.Faults) {
 	n.stored.mu.Lock()
 	defer n.stored.mu.Unlock()
 	st, verdicts = n.allVerdicts()
@@ -159,7 +159,7 @@ func (n *Node) verdicts() (st *cluster.State, verdicts, fallbacks map[string]hea
 	if n.cfg.Fallback != nil {
 		maps.Copy(fallbacks, n.cfg.Fallback.Verdicts())
 	}
-	return st, verdicts, fallbacks, n.stored.barred
+	return st, verdicts, fallbacks, n.stored.excluded
 }
 
 // allVerdicts are those of the main checks. The caller holds the lock of the stored ones.
@@ -187,9 +187,9 @@ func (n *Node) SetAnswering(answering bool) {
 // changed has the leader told at once. If that was done a moment ago, the next renewal tells it.
 func (n *Node) changed(now time.Time) {
 	n.mu.Lock()
-	soon := now.Sub(n.told) < n.cfg.Pace
+	soon := now.Sub(n.renewedAt) < n.cfg.Pace
 	if !soon {
-		n.told = now
+		n.renewedAt = now
 	}
 	n.mu.Unlock()
 	if !soon {

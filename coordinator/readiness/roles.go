@@ -46,7 +46,7 @@ func (c *clusterChecks) followRoles(st *cluster.State) {
 		if v.Allows(c.node) && v.Follows == "" && (v.RoleBy == cluster.RoleByDatabase || v.RoleBy == cluster.RoleByHook) {
 			listeners[name] = listenerCheck(v.Definition)
 		}
-		if c.sought[name] {
+		if c.socketMissing[name] {
 			connects[name] = connectCheck(v.Definition)
 		}
 		paused[name] = c.startedByHook(v) && !c.started[st.Lead(name).Name]
@@ -72,10 +72,10 @@ func (c *clusterChecks) addHookless(st *cluster.State, verdicts map[string]healt
 // port is the verdict on the first port of a server that the hook has started. The caller holds the lock.
 func (c *clusterChecks) port(st *cluster.State, service string) (_ health.Verdict, known bool) {
 	socket, known := c.listeners.Verdicts()[service]
-	missing, decided := c.sought[service]
+	missing, decided := c.socketMissing[service]
 	found := socket.State == health.Passing
 	if found && (missing || !decided) || socket.State == health.Failing && !decided {
-		c.sought[service] = !found
+		c.socketMissing[service] = !found
 		c.followRoles(st)
 	}
 	if connect, runs := c.connects.Verdicts()[service]; runs && connect.State != health.Failing {
@@ -96,7 +96,7 @@ func (n *Node) SetStarted(service string, started bool) {
 	n.stored.mu.Lock()
 	defer n.stored.mu.Unlock()
 	n.stored.started[service] = started
-	delete(n.stored.sought, service)
+	delete(n.stored.socketMissing, service)
 	n.stored.followRoles(n.cfg.Store.State())
 }
 

@@ -90,7 +90,7 @@ func (bus *Bus) dispatch(b Beacon, kind Kind) {
 type lastBeacon struct {
 	Mark
 	came      time.Time
-	lockedOut time.Time // when a beacon of the server was last ignored as old; see locksOut
+	ignoredAt time.Time // when a beacon of the server was last ignored as old; see supersedes
 }
 
 // endsPartition reports whether the network has lost the beacons between l and the newer mark b. An agent that has

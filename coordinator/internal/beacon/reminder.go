@@ -16,8 +16,8 @@ const (
 	maxReminders = 255 / reminderSize
 )
 
-// locksOut reports whether a beacon is older than this one, and was not just overtaken on its way.
-func (l lastBeacon) locksOut(now time.Time, b Mark, pace Pace) bool {
+// supersedes reports whether a beacon is older than this one, and was not just overtaken on its way.
+func (l lastBeacon) supersedes(now time.Time, b Mark, pace Pace) bool {
 	overtaken := b.Process == l.Process && now.Sub(l.came) < pace.Interval/2
 	return l.Newer(b) && !overtaken
 }
@@ -32,7 +32,7 @@ func serverHash(server string) uint64 {
 func (bus *Bus) reminders(now time.Time) string {
 	var all []string
 	for server, last := range bus.last {
-		if now.Sub(last.lockedOut) >= bus.pace.Suspect() {
+		if now.Sub(last.ignoredAt) >= bus.pace.Suspect() {
 			continue
 		}
 		r := binary.BigEndian.AppendUint64(nil, serverHash(server))
@@ -47,8 +47,8 @@ func (bus *Bus) reminders(now time.Time) string {
 // hearReminders takes in any signed beacon, also an old one: two nodes may ignore each other. The caller holds the lock.
 func (bus *Bus) hearReminders(now time.Time, b Beacon) {
 	last := bus.last[b.Server]
-	if last.locksOut(now, b.Mark, bus.pace) {
-		last.lockedOut = now
+	if last.supersedes(now, b.Mark, bus.pace) {
+		last.ignoredAt = now
 		bus.last[b.Server] = last
 	}
 	order := binary.BigEndian

@@ -48,7 +48,7 @@ func TestANodeFromThePastIsRemindedV1(t *testing.T) {
 func TestWhichBeaconsNeedAReminderV1(t *testing.T) {
 	last, pace := lastBeacon{Mark: Mark{7, 5}, came: time.Now()}, PaceOf(0)
 	later := last.came.Add(pace.Interval / 2)
-	if last.locksOut(last.came, Mark{7, 4}, pace) || last.locksOut(later, Mark{7, 5}, pace) || !last.locksOut(later, Mark{7, 4}, pace) {
+	if last.supersedes(last.came, Mark{7, 4}, pace) || last.supersedes(later, Mark{7, 5}, pace) || !last.supersedes(later, Mark{7, 4}, pace) {
 		t.Error("only one that is neither overtaken nor doubled")
 	}
 	m := busOf("a", 1)
@@ -57,7 +57,7 @@ func TestWhichBeaconsNeedAReminderV1(t *testing.T) {
 		t.Error("a reminder without a reason")
 	}
 	for i := range 2 * maxReminders {
-		m.last[fmt.Sprint(i)] = lastBeacon{lockedOut: time.Now().Add(time.Hour)}
+		m.last[fmt.Sprint(i)] = lastBeacon{ignoredAt: time.Now().Add(time.Hour)}
 	}
 	b, _ := decode(m.frame(), m.cfg.Key)
 	if len(b.reminders) != maxReminders*reminderSize {

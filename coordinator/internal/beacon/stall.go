@@ -19,9 +19,9 @@ type contact struct {
 
 // A stall is what a node's last beacon has told.
 type stall struct {
-	lasts time.Duration
-	told  time.Time
-	by    Mark
+	lasts      time.Duration
+	reportedAt time.Time
+	by         Mark
 }
 
 // contactAt returns the contact of an address. The caller holds the lock.
@@ -64,7 +64,7 @@ func (c *contact) ownStall(now time.Time, pace Pace) time.Duration {
 // stallOf is that of another node. It counts only for as long as this one has given it something to hear.
 func (c *contact) stallOf(now time.Time, server string, pace Pace) time.Duration {
 	s := c.stalls[server]
-	if !c.sends(now, pace) || now.Sub(s.told) >= pace.Window() {
+	if !c.sends(now, pace) || now.Sub(s.reportedAt) >= pace.Window() {
 		return 0
 	}
 	return min(s.lasts, now.Sub(c.sendsSince))

@@ -36,58 +36,58 @@ func summary(o outcome) string {
 }
 
 func TestWhenAClosedPortMovesAShareF2F3(t *testing.T) {
-	peerCloses := func(ports ...string) func(*situation) {
-		return func(s *situation) { s.peers["b"] = Report{Read: true, Closed: map[string][]string{"dns": ports}} }
+	peerCloses := func(ports ...string) func(*decisionInput) {
+		return func(s *decisionInput) { s.peers["b"] = Report{Read: true, Closed: map[string][]string{"dns": ports}} }
 	}
 	alike := peerCloses("udp/53")
-	tcpToo := func(s *situation) {
+	tcpToo := func(s *decisionInput) {
 		s.facts = append(s.facts, fact{Obstacle: closed("tcp/53")[0], settled: true, used: true})
 	}
-	admitsNodes := func(s *situation) { s.facts[0].AdmitsNodes = true }
-	unknown := func(s *situation) { s.peers = map[string]Report{} }
-	yielded := func(s *situation) {
+	admitsNodes := func(s *decisionInput) { s.facts[0].AdmitsNodes = true }
+	unknown := func(s *decisionInput) { s.peers = map[string]Report{} }
+	yielded := func(s *decisionInput) {
 		s.state.Nodes["a"] = cluster.Node{NotReady: map[string]string{"dns": cause.FirewallText}}
 	}
-	third := func(r Report) func(*situation) {
-		return func(s *situation) { s.state.Nodes["c"], s.peers["c"] = cluster.Node{}, r }
+	third := func(r Report) func(*decisionInput) {
+		return func(s *decisionInput) { s.state.Nodes["c"], s.peers["c"] = cluster.Node{}, r }
 	}
-	untracked := func(port string, settled bool) func(*situation) {
-		return func(s *situation) {
+	untracked := func(port string, settled bool) func(*decisionInput) {
+		return func(s *decisionInput) {
 			f := fact{Obstacle: closed(port)[0], settled: settled}
 			f.Kind = obstacle.Untracked
 			s.facts = append(s.facts, f)
 		}
 	}
-	tcpOfAnother := func(s *situation) {
+	tcpOfAnother := func(s *decisionInput) {
 		f := fact{Obstacle: closed("tcp/53")[0], settled: true}
 		f.Service = "another"
 		s.facts = append(s.facts, f)
 	}
-	noBuckets := func(s *situation) {
+	noBuckets := func(s *decisionInput) {
 		dns := s.state.Services["dns"]
 		dns.Map = coordtest.MapOf(cluster.Slot{Owner: "b"})
 		s.state.Services["dns"] = dns
 	}
 	buckets := coordtest.MapOf(cluster.Slot{Owner: "a"})
-	type changes []func(*situation)
+	type changes []func(*decisionInput)
 	for name, c := range map[string]struct {
 		changes changes
 		want    string
 	}{
 		"the peer has it open":               {nil, "yields failing"},
-		"a reload":                           {changes{func(s *situation) { s.facts[0].settled = false }}, "failing"},
-		"no server":                          {changes{func(s *situation) { s.facts[0].used = false }}, ""},
-		"the peer is not asked yet":          {changes{func(s *situation) { s.peers = nil }}, "failing"},
-		"the peer is out":                    {changes{func(s *situation) { s.state.Nodes["b"] = cluster.Node{Out: true} }}, "port_closed some failing"},
-		"watch_handshakes: false":            {changes{func(s *situation) { s.mayMove = false }}, "port_closed some"},
+		"a reload":                           {changes{func(s *decisionInput) { s.facts[0].settled = false }}, "failing"},
+		"no server":                          {changes{func(s *decisionInput) { s.facts[0].used = false }}, ""},
+		"the peer is not asked yet":          {changes{func(s *decisionInput) { s.peers = nil }}, "failing"},
+		"the peer is out":                    {changes{func(s *decisionInput) { s.state.Nodes["b"] = cluster.Node{Out: true} }}, "port_closed some failing"},
+		"watch_handshakes: false":            {changes{func(s *decisionInput) { s.mayMove = false }}, "port_closed some"},
 		"closed on both":                     {changes{alike}, "port_closed some"},
 		"all ports closed on both":           {changes{tcpToo, peerCloses("tcp/53", "udp/53")}, "port_closed all"},
 		"the peer closes another":            {changes{peerCloses("tcp/53")}, "port_closed some failing"},
 		"the peer closes fewer":              {changes{tcpToo, alike}, "yields failing"},
 		"both admit only nodes":              {changes{alike, admitsNodes}, "port_restricted maybe"},
-		"and a client comes":                 {changes{alike, admitsNodes, func(s *situation) { s.facts[0].tried = true }}, "port_closed some"},
+		"and a client comes":                 {changes{alike, admitsNodes, func(s *decisionInput) { s.facts[0].tried = true }}, "port_closed some"},
 		"an older peer":                      {changes{unknown}, "port_closed some failing"},
-		"an older peer with clients":         {changes{func(s *situation) { s.peers["b"] = Report{serves: []obstacle.Port{s.facts[0].Port}} }}, "yields failing"},
+		"an older peer with clients":         {changes{func(s *decisionInput) { s.peers["b"] = Report{serves: []obstacle.Port{s.facts[0].Port}} }}, "yields failing"},
 		"a restart after the yield":          {changes{unknown, yielded}, "yields failing"},
 		"the peer closes it after the yield": {changes{alike, yielded}, "port_closed some"},
 		"the peer has the first port open":   {changes{tcpToo, peerCloses("tcp/53")}, "yields failing"},
@@ -99,7 +99,7 @@ func TestWhenAClosedPortMovesAShareF2F3(t *testing.T) {
 		"NOTRACK on two ports":               {changes{untracked("tcp/53", true), untracked("udp/53", true)}, "yields port_untracked none failing"},
 	} {
 		dns := cluster.Service{Definition: cluster.Definition{Ports: []string{"tcp/53", "udp/53"}}, Map: buckets}
-		s := situation{
+		s := decisionInput{
 			state: &cluster.State{Nodes: map[string]cluster.Node{"a": {}, "b": {}}, Services: map[string]cluster.Service{"dns": dns}},
 			node:  "a", facts: []fact{{Obstacle: closed("udp/53")[0], settled: true, used: true}},
 			peers: map[string]Report{"b": {Read: true}}, mayMove: true,

@@ -22,8 +22,8 @@ type fact struct {
 // harms reports that clients fail at the port, or will as soon as they come.
 func (f fact) harms() bool { return !f.spared && (f.settled || !f.Loading) }
 
-// A situation is all that decide goes by.
-type situation struct {
+// A decisionInput is all that decide goes by.
+type decisionInput struct {
 	state   *cluster.State
 	node    string
 	facts   []fact
@@ -38,7 +38,7 @@ type outcome struct {
 }
 
 // decide is rules F2 and F3.
-func decide(s situation) (o outcome) {
+func decide(s decisionInput) (o outcome) {
 	if len(s.facts) == 0 {
 		return o
 	}
@@ -70,7 +70,7 @@ func decide(s situation) (o outcome) {
 
 // hasBetterPeer reports whether a peer would serve the clients of a port, and all that this node serves. Two nodes are never
 // better than each other.
-func (s situation) hasBetterPeer(f fact) bool {
+func (s decisionInput) hasBetterPeer(f fact) bool {
 	for name, peer := range s.state.Nodes {
 		if name == s.node || !peer.Serves(f.Service) {
 			continue
@@ -88,13 +88,13 @@ func (s situation) hasBetterPeer(f fact) bool {
 	return false
 }
 
-func (s situation) closes(service, port string) bool {
+func (s decisionInput) closes(service, port string) bool {
 	return slices.ContainsFunc(s.facts, func(f fact) bool {
 		return f.Kind == obstacle.Closed && f.Service == service && f.Numbers.String() == port
 	})
 }
 
-func (s situation) closedOnAllPeers(f fact) bool {
+func (s decisionInput) closedOnAllPeers(f fact) bool {
 	for _, r := range s.peers {
 		if r.Read && !r.closes(f) {
 			return false
@@ -104,7 +104,7 @@ func (s situation) closedOnAllPeers(f fact) bool {
 }
 
 // warning is for the closed ports of one service.
-func (s situation) warning(facts []fact) warning.Warning {
+func (s decisionInput) warning(facts []fact) warning.Warning {
 	sure := slices.IndexFunc(facts, func(f fact) bool { return f.harms() && (!f.AdmitsNodes || f.tried) })
 	f := facts[max(sure, 0)]
 	v := s.state.Services[f.Service]

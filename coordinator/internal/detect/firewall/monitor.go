@@ -66,40 +66,40 @@ const Part = "firewall watch"
 const (
 	// idleStep is the time between two steps, and busyStep that time while a reading is due.
 	idleStep, busyStep = time.Second, 200 * time.Millisecond
-	// placesEvery is how often the interfaces are compared. They change without the state.
-	placesEvery = 10 * time.Second
+	// interfacesEvery is how often the interfaces are compared. They change without the state.
+	interfacesEvery = 10 * time.Second
 )
 
 // A Monitor watches the firewall of one node.
 type Monitor struct {
 	Config
-	changed atomic.Bool // since the last reading began
-	wake    chan struct{}
-	shown   atomic.Pointer[outcome]
-	report  atomic.Pointer[Report]
-	first   firstReading
+	changed   atomic.Bool // since the last reading began
+	wake      chan struct{}
+	published atomic.Pointer[outcome]
+	report    atomic.Pointer[Report]
+	first     firstReading
 
 	// Only Run uses these.
-	state    *cluster.State
-	followed time.Time
-	query    obstacle.Query
-	readings readings
-	answers  map[string]Report // the last of each peer
+	state       *cluster.State
+	followed    time.Time
+	query       obstacle.Query
+	readings    readings
+	peerReports map[string]Report // the last of each peer
 }
 
 // New returns the Monitor of a node. Nothing runs before Run.
 func New(c Config) *Monitor {
 	m := &Monitor{Config: c, wake: make(chan struct{}, 1)}
-	m.shown.Store(&outcome{})
+	m.published.Store(&outcome{})
 	m.report.Store(&Report{})
 	return m
 }
 
 // Warnings are the obstacles for which nothing moves.
-func (m *Monitor) Warnings() []warning.Warning { return m.shown.Load().warnings }
+func (m *Monitor) Warnings() []warning.Warning { return m.published.Load().warnings }
 
 // Failing reports that a port is closed here, and as far as is known not on all peers (rule S21).
-func (m *Monitor) Failing() bool { return m.shown.Load().failing }
+func (m *Monitor) Failing() bool { return m.published.Load().failing }
 
 // Run watches until ctx ends.
 func (m *Monitor) Run(ctx context.Context) error {
@@ -151,20 +151,20 @@ func (m *Monitor) step(ctx context.Context) {
 	}
 	facts := m.facts()
 	if len(facts) == 0 {
-		m.answers = nil
+		m.peerReports = nil
 	}
 	// First by the peers' last answers: a firewall that drops all input lets each request time out.
-	m.show(facts)
+	m.publish(facts)
 	if len(facts) > 0 {
 		m.askPeers(ctx, facts)
-		m.show(facts)
+		m.publish(facts)
 	}
 }
 
 // follow makes the query match the newest state.
 func (m *Monitor) follow() {
 	st := m.State()
-	if st == m.state && time.Since(m.followed) < placesEvery {
+	if st == m.state && time.Since(m.followed) < interfacesEvery {
 		return
 	}
 	m.state, m.followed = st, time.Now()
@@ -235,14 +235,14 @@ func (m *Monitor) factOf(f *finding) (_ fact, holds bool) {
 // node is judged when it is active. One that has yielded then stays out until the port is open.
 func (m *Monitor) isUsed(p obstacle.Port) bool {
 	if m.AwaitsHook(p.Service) {
-		return m.shown.Load().faults.Cause(p.Service) != cause.None
+		return m.published.Load().faults.Cause(p.Service) != cause.None
 	}
 	return m.Firewall.HasServer(p)
 }
 
-func (m *Monitor) show(facts []fact) {
-	next := decide(situation{state: m.state, node: m.Node, facts: facts, peers: m.answers, mayMove: m.Clients != nil})
-	before := m.shown.Swap(&next)
+func (m *Monitor) publish(facts []fact) {
+	next := decide(decisionInput{state: m.state, node: m.Node, facts: facts, peers: m.peerReports, mayMove: m.Clients != nil})
+	before := m.published.Swap(&next)
 	if len(before.faults)+len(next.faults) > 0 {
 		m.Yield(cause.FromFirewall, next.faults)
 	}

@@ -92,8 +92,8 @@ func TestWhatThePeersAnswersDecideF2F3(t *testing.T) {
 	)
 	const yields, stays, allAlike = "yields failing", "port_closed some failing", "port_closed some"
 	for name, c := range map[string]struct {
-		answers []peer // in turn
-		want    string
+		peerReports []peer // in turn
+		want        string
 	}{
 		"it opens its port":               {[]peer{closesUDP, open}, yields},
 		"it closes its port":              {[]peer{open, closesUDP}, allAlike},
@@ -108,9 +108,9 @@ func TestWhatThePeersAnswersDecideF2F3(t *testing.T) {
 		"it cannot read, but has clients": {[]peer{{serves: true}}, yields},
 	} {
 		onMachine(t, name, func(m *machine) {
-			m.obstacles, m.b = closed("udp/53"), c.answers[0]
+			m.obstacles, m.b = closed("udp/53"), c.peerReports[0]
 			m.start()
-			for _, answer := range c.answers {
+			for _, answer := range c.peerReports {
 				m.with(func() { m.b = answer })
 				pass(aWhile)
 			}

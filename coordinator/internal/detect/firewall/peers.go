@@ -47,26 +47,26 @@ func (m *Monitor) askPeers(ctx context.Context, facts []fact) {
 	st := m.state
 	facts = slices.DeleteFunc(slices.Clone(facts), func(f fact) bool { return !f.used })
 	if len(facts) == 0 {
-		m.answers = nil
+		m.peerReports = nil
 		return
 	}
 	names := slices.DeleteFunc(st.NodeNames(), func(name string) bool {
 		return name == m.Node || !slices.ContainsFunc(facts, func(f fact) bool { return st.Nodes[name].Serves(f.Service) })
 	})
-	if m.answers == nil {
-		m.answers = map[string]Report{}
+	if m.peerReports == nil {
+		m.peerReports = map[string]Report{}
 	}
 	for _, reply := range protocol.AskAll(ctx, names, func(name string) (Report, error) {
 		return m.ask(ctx, st.Nodes[name].Listen, facts)
 	}) {
-		last := m.answers[reply.Node]
+		last := m.peerReports[reply.Node]
 		switch {
 		case reply.Answer.Read, len(reply.Answer.serves) > 0:
 			last = reply.Answer
 		case !last.Read:
 			last.unreached = errors.Is(reply.Err, context.DeadlineExceeded) || errors.Is(reply.Err, os.ErrDeadlineExceeded)
 		}
-		m.answers[reply.Node] = last
+		m.peerReports[reply.Node] = last
 	}
 }
 

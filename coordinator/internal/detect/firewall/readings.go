@@ -27,10 +27,10 @@ const (
 
 // readings says what the firewall does, and when to read it again (rule F1). Its methods read no clock.
 type readings struct {
-	found  []finding
-	last   time.Time // when the last one began
-	failed bool      // the last one
-	rested time.Time // none begins before
+	found     []finding
+	last      time.Time // when the last one began
+	failed    bool      // the last one
+	notBefore time.Time // none begins before
 }
 
 type finding struct {
@@ -74,7 +74,7 @@ func (r *readings) unsettled() bool {
 
 func (r *readings) due(now time.Time, changed bool) bool {
 	confirm := slices.ContainsFunc(r.found, func(f finding) bool { return !f.settled && f.lasted(now) })
-	return (changed || confirm || r.failed) && !now.Before(r.rested)
+	return (changed || confirm || r.failed) && !now.Before(r.notBefore)
 }
 
 // note takes in a reading. The first one counts at once: a node that boots must not get clients that it would drop.
@@ -91,9 +91,9 @@ func (r *readings) note(began time.Time, cpu time.Duration, all []obstacle.Obsta
 		r.found = append(r.found, f)
 	}
 	r.last, r.failed = began, failed
-	r.rested = protocol.Latest(r.rested, began.Add(-readWindow)).Add(readShare * cpu)
+	r.notBefore = protocol.Latest(r.notBefore, began.Add(-readWindow)).Add(readShare * cpu)
 	if failed {
-		r.rested = protocol.Latest(r.rested, began.Add(retryAfter))
+		r.notBefore = protocol.Latest(r.notBefore, began.Add(retryAfter))
 	}
 }
 

@@ -25,19 +25,19 @@ type address struct {
 	shared   bool // other nodes have buckets of it
 	standsBy bool // another node is the active one, or none
 
-	arrived     map[[6]byte]time.Time // when a sample last came the right way, by sender
-	strays      trail                 // samples that came to this node's own MAC
-	straySender [6]byte
-	askers      map[netip.Addr]*asker
-	gateway     netip.Addr
-	gatewayAt   time.Time // the last look-up
-	probing     bool      // an asker is being probed
-	tests       gatewayTests
-	hosts       hosts
+	arrived       map[[6]byte]time.Time // when a sample last came the right way, by sender
+	misdirected   series                // samples that came to this node's own MAC
+	misdirectedBy [6]byte
+	askers        map[netip.Addr]*asker
+	gateway       netip.Addr
+	gatewayAt     time.Time // the last look-up
+	probing       bool      // an asker is being probed
+	tests         gatewayTests
+	hosts         hosts
 }
 
 type asker struct {
-	trail
+	series
 	mac      [6]byte
 	answered bool // its first request was, so the trail began anew
 	probed   time.Time
@@ -59,8 +59,8 @@ type hostProber interface {
 	RefusesClusterMAC(a spec.Address, host netip.Addr) (bool, error)
 }
 
-// A trail is a series of events without a long pause.
-type trail struct {
+// A series is a series of events without a long pause.
+type series struct {
 	first, last time.Time
 	count       int
 }
@@ -68,20 +68,20 @@ type trail struct {
 const (
 	// A host that gets no answer asks again within askPause: Linux every second, Cisco every two. One that gives up
 	// after three requests, as a scanner does, is not reported.
-	askPause  = 4 * time.Second
-	keepsFor  = 3500 * time.Millisecond
-	keepsAsks = 4
+	askPause      = 4 * time.Second
+	minAskingTime = 3500 * time.Millisecond
+	minRequests   = 4
 	// probeAgain is the time between two probes of a host that keeps asking.
 	probeAgain = 15 * time.Second
-	// minStrays is how many samples make a trail. A frame may have been under way during a change of the mode.
-	minStrays = 3
+	// minMisdirected is how many samples make a trail. A frame may have been under way during a change of the mode.
+	minMisdirected = 3
 	// maxHosts limits memory when a host forges frames.
 	maxHosts = 64
 )
 
-func (t *trail) add(at time.Time, pause time.Duration) {
+func (t *series) add(at time.Time, pause time.Duration) {
 	if at.Sub(t.last) > pause {
-		*t = trail{first: at}
+		*t = series{first: at}
 	}
 	t.last = at
 	t.count++
@@ -91,12 +91,12 @@ func (t *trail) add(at time.Time, pause time.Duration) {
 func (a *address) arrive(now time.Time, s spec.Sighting) {
 	// With relay rules, one node's MAC is as good as the cluster MAC (rule U9).
 	if !a.Relay().On() && !bytes.Equal(s.To[:], a.MAC) && s.To != [6]byte{} {
-		a.strays.add(now, window)
-		a.straySender = s.From
+		a.misdirected.add(now, window)
+		a.misdirectedBy = s.From
 		return
 	}
-	if s.From == a.straySender { // it has learned
-		a.strays = trail{}
+	if s.From == a.misdirectedBy { // it has learned
+		a.misdirected = series{}
 	}
 	if a.arrived == nil || len(a.arrived) >= maxHosts {
 		a.arrived = map[[6]byte]time.Time{}
@@ -117,27 +117,27 @@ func (a *address) hear(q spec.Question) {
 	h := a.askers[q.Asker]
 	if h.count == 1 && !h.answered && a.arrived[q.MAC].After(h.first) {
 		// Clients came after it. They must not hide a fault that begins a moment later.
-		h.trail, h.answered = trail{}, true
+		h.series, h.answered = series{}, true
 	}
 	h.mac = q.MAC
 	h.add(q.At, askPause)
 }
 
-// meanwhile reports whether a sample came while the host asked. It counts from when it was read, which is up to a
+// cameWhileAsking reports whether a sample came while the host asked. It counts from when it was read, which is up to a
 // step later.
-func (h *asker) meanwhile(now, arrived time.Time) bool {
+func (h *asker) cameWhileAsking(now, arrived time.Time) bool {
 	return arrived.Sub(h.first) > 2*idleStep && now.Sub(arrived) < longestQuiet
 }
 
-// asksInVain reports whether a host asks again and again, and sends nothing to the address.
-func (a *address) asksInVain(now time.Time, h *asker) bool {
-	return h.count >= keepsAsks && h.last.Sub(h.first) >= keepsFor && !h.meanwhile(now, a.arrived[h.mac])
+// goesUnanswered reports whether a host asks again and again, and sends nothing to the address.
+func (a *address) goesUnanswered(now time.Time, h *asker) bool {
+	return h.count >= minRequests && h.last.Sub(h.first) >= minAskingTime && !h.cameWhileAsking(now, a.arrived[h.mac])
 }
 
 // clientsCome reports whether any sample came while the host asked.
 func (a *address) clientsCome(now time.Time, h *asker) bool {
 	for _, arrived := range a.arrived {
-		if h.meanwhile(now, arrived) {
+		if h.cameWhileAsking(now, arrived) {
 			return true
 		}
 	}
@@ -152,7 +152,7 @@ func (a *address) keepsAsking(now time.Time) (host netip.Addr) {
 		h := a.askers[addr]
 		fails := h.verdict == macRefused || h.verdict == macUnknown && !a.clientsCome(now, h)
 		switch {
-		case !a.asksInVain(now, h):
+		case !a.goesUnanswered(now, h):
 		case addr == a.gateway:
 			return addr
 		case fails && !host.IsValid():
@@ -167,7 +167,7 @@ func (a *address) nextProbe(now time.Time) (host netip.Addr) {
 	oldest := now.Add(-probeAgain)
 	for _, addr := range slices.SortedFunc(maps.Keys(a.askers), netip.Addr.Compare) {
 		h := a.askers[addr]
-		due := addr != a.gateway && a.asksInVain(now, h) && h.probed.Before(oldest)
+		due := addr != a.gateway && a.goesUnanswered(now, h) && h.probed.Before(oldest)
 		if due {
 			host, oldest = addr, h.probed
 		}
@@ -243,10 +243,10 @@ func (m *Monitor) arrivalWarnings(now time.Time, blind bool) (all []warning.Warn
 			all = append(all, a.askerWarning(now, host))
 		}
 		m.probeAsker(now, a)
-		if a.shared && a.strays.count >= minStrays && now.Sub(a.strays.last) < window && !a.Relay().On() {
+		if a.shared && a.misdirected.count >= minMisdirected && now.Sub(a.misdirected.last) < window && !a.Relay().On() {
 			all = append(all, warning.WrongMAC.Of(a.Addr.String(),
 				"the host %s sends frames for %s to this node's MAC, so the other nodes' clients are not served: delete its ARP or neighbour entry for that address, or run `%s`",
-				net.HardwareAddr(a.straySender[:]), a.Addr, netcheck.UnicastCommand(a.Services[0].Name)))
+				net.HardwareAddr(a.misdirectedBy[:]), a.Addr, netcheck.UnicastCommand(a.Services[0].Name)))
 		}
 	}
 	if !blind {

@@ -29,7 +29,7 @@ func (m *Monitor) decide(ctx context.Context, now time.Time, s *service, alone b
 		m.endYield(s, false)
 	}
 	switch {
-	case s.inquiring || m.inquiries == maxInquiries:
+	case s.jobRunning || m.jobs == maxJobs:
 	case s.yield != nil && !now.Before(s.nextLook):
 		s.nextLook = now.Add(retest)
 		m.lookForRepair(ctx, s, s.yield)
@@ -41,26 +41,26 @@ func (m *Monitor) decide(ctx context.Context, now time.Time, s *service, alone b
 		})
 		for _, p := range ports {
 			m.examine(ctx, now, s, p)
-			if s.inquiring {
+			if s.jobRunning {
 				return
 			}
 		}
 	}
 }
 
-// inquire does some work for a service. The next step calls its result under the lock, with the newest samples. The
+// startJob does some work for a service. The next step calls its result under the lock, with the newest samples. The
 // caller holds the lock.
-func (m *Monitor) inquire(s *service, work func() (result func(now time.Time))) {
-	s.inquiring = true
-	m.inquiries++
+func (m *Monitor) startJob(s *service, work func() (result func(now time.Time))) {
+	s.jobRunning = true
+	m.jobs++
 	m.work.Go(func() {
 		result := func(time.Time) {}
 		_ = supervisor.Do(Part, func() { result = work() })
 		m.mu.Lock()
 		defer m.mu.Unlock()
 		m.results = append(m.results, func(now time.Time) {
-			s.inquiring = false
-			m.inquiries--
+			s.jobRunning = false
+			m.jobs--
 			if m.services[s.name] == s {
 				result(now)
 			}
@@ -72,7 +72,7 @@ func (m *Monitor) inquire(s *service, work func() (result func(now time.Time))) 
 func (m *Monitor) examine(ctx context.Context, now time.Time, s *service, p *port) {
 	e := p.evidence(now, s.ownsSince, nil)
 	calibrate := e.failures == 0 && p.needsCalibration(now)
-	due, whole := p.wantsTest(now, s.ownsSince, e.run)
+	due, whole := p.wantsTest(now, s.ownsSince, e.failureRun)
 	switch {
 	case !e.suspect || e.provesService():
 		m.conclude(now, s, p, e, comparison{})
@@ -82,7 +82,7 @@ func (m *Monitor) examine(ctx context.Context, now time.Time, s *service, p *por
 	default:
 		c := comparison{crowded: p.outcomes.crowded(now), entry: m.state.Entries()[s.at.Addr] == m.Node}
 		server := netip.AddrPortFrom(s.at.Addr, p.Number)
-		m.inquire(s, func() func(time.Time) {
+		m.startJob(s, func() func(time.Time) {
 			c = m.compare(ctx, s.name, p.Port, server, e, c)
 			return func(now time.Time) {
 				p.nextVerdict = now.Add(min(busyStep+now.Sub(cmp.Or(p.suspectSince, now))/4, retest))
@@ -96,7 +96,7 @@ func (m *Monitor) examine(ctx context.Context, now time.Time, s *service, p *por
 	if !s.testable(p.Port) || !due && !calibrate {
 		return
 	}
-	m.inquire(s, func() func(time.Time) {
+	m.startJob(s, func() func(time.Time) {
 		step := m.test(ctx, s.name, p.Port, whole, false)
 		return func(ended time.Time) {
 			p.noteTest(ended, step, whole)
@@ -175,7 +175,7 @@ func (m *Monitor) endYield(s *service, repaired bool) {
 func (m *Monitor) lookForRepair(ctx context.Context, s *service, y *yield) {
 	byTest := y.testFailed || !y.tested
 	byPeers := y.tested && !y.awaitsTest
-	m.inquire(s, func() func(time.Time) {
+	m.startJob(s, func() func(time.Time) {
 		var step spec.Step
 		if byTest {
 			step = m.test(ctx, s.name, y.port, y.step == spec.StepNoACK, false)

@@ -32,7 +32,7 @@ const (
 
 // evidence is all that is known for and against a port.
 type evidence struct {
-	run
+	failureRun
 	test    testResult
 	silence time.Duration // since a client was served, or could come
 	suspect bool
@@ -47,7 +47,7 @@ type evidence struct {
 
 // evidence takes the open connections, if they are known: by host, how long ago it has acknowledged data.
 func (p *port) evidence(now, ownsSince time.Time, open map[netip.Addr]time.Duration) (e evidence) {
-	e.run, e.silence = p.run(now), now.Sub(protocol.Latest(p.lastServed, ownsSince))
+	e.failureRun, e.silence = p.failureRun(now), now.Sub(protocol.Latest(p.lastServed, ownsSince))
 	if t := p.test; fails(t.step) && !t.unwanted && now.Sub(t.at) < 2*retest {
 		e.test = testFailsHere
 		if !t.arrived && now.Sub(p.lastSYNACK) >= shortestQuiet {
@@ -55,10 +55,10 @@ func (p *port) evidence(now, ownsSince time.Time, open map[netip.Addr]time.Durat
 		}
 	}
 	// A refusal counts at once, and a completion later.
-	mayComplete := now.Sub(p.lastSYNACK) < patience
+	mayComplete := now.Sub(p.lastSYNACK) < handshakeTimeout
 	over := e.step != spec.StepNoACK && (mayComplete || p.lastSYNACK.After(e.last))
 	lasting := e.failures >= suspectFailures && now.Sub(e.first) >= shortestFault && !over
-	goesOn := e.last.Sub(e.first) >= time.Second && now.Sub(e.last) < 2*patience
+	goesOn := e.last.Sub(e.first) >= time.Second && now.Sub(e.last) < 2*handshakeTimeout
 	confirmed := e.test == testFailsHere || e.sure() && goesOn
 	e.suspect = e.test == testIsLost || e.step == spec.StepWrongSource || lasting && confirmed
 	if e.suspect || e.failures >= suspectFailures {
@@ -128,7 +128,7 @@ func (p *port) failsWithoutPeer(now, ownsSince time.Time) bool {
 	answers := now.Sub(protocol.Latest(p.lastSYNACK, ownsSince)) < shortestQuiet && e.lostClients == 0
 	arrived, lost := e, e
 	arrived.test, lost.test = testFailsHere, testIsLost
-	goesOn := e.failures >= suspectFailures && e.last.Sub(e.first) >= shortestFault/3 && now.Sub(e.last) < 2*patience
+	goesOn := e.failures >= suspectFailures && e.last.Sub(e.first) >= shortestFault/3 && now.Sub(e.last) < 2*handshakeTimeout
 	fails := goesOn && !answers && e.proven > 0
 	servesEitherWay := arrived.provesService() && lost.provesService()
 	return fails && !servesEitherWay

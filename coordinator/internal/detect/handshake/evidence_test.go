@@ -121,7 +121,7 @@ func TestWhichPeerIsBetterH3(t *testing.T) {
 		{"ABCDEFGH", true, Report{Completed: 8}, false}, // a flood at this node
 		{"ABCDEFGH", true, Report{Completed: 20, Crowded: true}, true},
 	} {
-		if got := story(c.own).run(epoch).beatenBy(c.peer, c.crowded); got != c.better {
+		if got := story(c.own).failureRun(epoch).beatenBy(c.peer, c.crowded); got != c.better {
 			t.Errorf("%+v: %t", c, got)
 		}
 	}
@@ -134,7 +134,7 @@ const deferred = 4
 func counted(s *service, f spec.Flow, step spec.Step, later ...spec.Step) string {
 	all, now := samples{}, epoch
 	look := func(sightings ...spec.Sighting) {
-		all.sight(now, sightings)
+		all.noteSightings(now, sightings)
 		if len(all.due(now)) > 0 {
 			for _, r := range all.judge(now, []spec.Flow{f}, []spec.Step{step}, func(f spec.Flow) bool { return f.Client.Addr() != client(deferred, 0).Addr() }) {
 				s.record(r)
@@ -201,9 +201,9 @@ func TestAnEntryThatHasGoneIsNoDropH1(t *testing.T) {
 		{spec.StepDropped, spec.StepDropped, spec.StepDropped},
 	} {
 		all, flows := samples{}, []spec.Flow{{Protocol: spec.UDP, Client: client(1, 0), Server: netip.AddrPortFrom(vip, 53)}}
-		all.sight(epoch, []spec.Sighting{{Flow: flows[0]}})
+		all.noteSightings(epoch, []spec.Sighting{{Flow: flows[0]}})
 		all.judge(epoch, flows, []spec.Step{c.first}, nil)
-		if got := all.judge(epoch.Add(patience), flows, []spec.Step{c.second}, nil); len(got) != 1 || got[0].step != c.want {
+		if got := all.judge(epoch.Add(handshakeTimeout), flows, []spec.Step{c.second}, nil); len(got) != 1 || got[0].step != c.want {
 			t.Errorf("%+v: %+v", c, got)
 		}
 	}
@@ -275,7 +275,7 @@ func TestReleasedSYNsAreNoSamplesH1(t *testing.T) {
 		samples  int
 	}{{0, 1}, {12, 1}, {12, 1}, {12, 2}} {
 		syn := spec.Sighting{Flow: spec.Flow{Protocol: spec.TCP, Client: client(1, i), Server: netip.AddrPortFrom(vip, 80)}}
-		if r.leaveOut(all, all.sight(time.Now(), []spec.Sighting{syn}), c.released); len(all) != c.samples {
+		if r.leaveOut(all, all.noteSightings(time.Now(), []spec.Sighting{syn}), c.released); len(all) != c.samples {
 			t.Errorf("step %d: %d samples, want %d", i, len(all), c.samples)
 		}
 	}
@@ -346,7 +346,7 @@ func TestACalibrationIsRepeatedAfterAYieldH3(t *testing.T) {
 
 // A refusal counts at once, and a completion only after a while.
 func TestNoVerdictWhileAClientMayCompleteH2(t *testing.T) {
-	for ago, want := range map[time.Duration]bool{0: false, patience - time.Millisecond: false, patience: true} {
+	for ago, want := range map[time.Duration]bool{0: false, handshakeTimeout - time.Millisecond: false, handshakeTimeout: true} {
 		p := story("xyzxyzxyzxyz")
 		p.noteSYNACK(epoch.Add(-ago))
 		if got := p.evidence(epoch, epoch.Add(-time.Hour), nil).suspect; got != want {

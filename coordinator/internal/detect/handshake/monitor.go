@@ -81,8 +81,8 @@ const (
 	busyStep, idleStep = 200 * time.Millisecond, time.Second
 	// stalled is the pause of this process after which conntrack may have forgotten a sampled flow.
 	stalled = 3 * time.Second
-	// maxInquiries limits the work under way, so that a fault of many services costs no lease.
-	maxInquiries = 4
+	// maxJobs limits the work under way, so that a fault of many services costs no lease.
+	maxJobs = 4
 )
 
 // Part names the watch for the supervisor.
@@ -96,7 +96,7 @@ type Monitor struct {
 	state     *cluster.State
 	addresses map[netip.Addr]*address
 	services  map[string]*service
-	inquiries int
+	jobs      int
 	results   []func(now time.Time) // of inquiries that have ended
 	survey    survey
 	tests     uint16 // counts test handshakes, for their ports
@@ -121,9 +121,9 @@ func (m *Monitor) Run(ctx context.Context) error {
 	defer m.work.Wait()
 	defer m.failing.Store(false)
 	m.mu.Lock()
-	m.results, m.inquiries, m.survey.open = nil, 0, false // a panic may have lost some
+	m.results, m.jobs, m.survey.open = nil, 0, false // a panic may have lost some
 	for _, s := range m.services {
-		s.inquiring = false
+		s.jobRunning = false
 	}
 	m.mu.Unlock()
 	clear(m.samples)
@@ -164,7 +164,7 @@ func (m *Monitor) step(ctx context.Context) (busy bool) {
 		clear(m.samples)
 		sightings, questions = nil, nil
 	}
-	fresh := m.samples.sight(now, sightings)
+	fresh := m.samples.noteSightings(now, sightings)
 	m.replays.leaveOut(m.samples, fresh, m.Released())
 	ended := m.lookUp(now)
 	faults, _ := m.Ready.Faults()
@@ -173,7 +173,7 @@ func (m *Monitor) step(ctx context.Context) (busy bool) {
 
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	m.takeIn(now, fresh, ended, questions)
+	m.distribute(now, fresh, ended, questions)
 	for _, seen := range sightings {
 		if s := m.serviceOf(seen.Flow); seen.Test && s != nil && s.ports[portOf(seen.Flow)] != nil {
 			s.ports[portOf(seen.Flow)].lastTestSYN = now
@@ -195,7 +195,7 @@ func (m *Monitor) step(ctx context.Context) (busy bool) {
 		m.decide(ctx, now, s, alone)
 		warnings = append(warnings, s.warnings()...)
 		failing = failing || slices.ContainsFunc(s.allPorts(), func(p *port) bool { return p.failsWithoutPeer(now, s.ownsSince) })
-		busy = busy || s.yield != nil || s.inquiring || s.expectsClients(now)
+		busy = busy || s.yield != nil || s.jobRunning || s.expectsClients(now)
 	}
 	m.warnings = append(warnings, m.arrivalWarnings(now, blind)...)
 	m.surveyIfDue(ctx, now)
@@ -219,8 +219,8 @@ func (m *Monitor) lookUp(now time.Time) []result {
 	return m.samples.judge(now, flows, steps, m.Network.HalfOpen)
 }
 
-// takeIn gives the services and addresses what the step has found. The caller holds the lock.
-func (m *Monitor) takeIn(now time.Time, fresh []spec.Sighting, ended []result, questions []spec.Question) {
+// distribute gives the services and addresses what the step has found. The caller holds the lock.
+func (m *Monitor) distribute(now time.Time, fresh []spec.Sighting, ended []result, questions []spec.Question) {
 	for _, s := range fresh {
 		if a := m.addresses[s.Server.Addr()]; a != nil {
 			a.arrive(now, s)

@@ -47,8 +47,8 @@ func (all outcomes) add(o outcome) outcomes {
 	return append(all[max(len(all)+1-maxOutcomes, 0):], o)
 }
 
-// A run has the failures since a client was last served, without those of unwanted hosts.
-type run struct {
+// A failureRun has the failures since a client was last served, without those of unwanted hosts.
+type failureRun struct {
 	failures    int
 	proven      int // of these, the ones that are not silent
 	byHost      map[netip.Addr]int
@@ -56,9 +56,9 @@ type run struct {
 	step        spec.Step // of the newest
 }
 
-// run counts the silent handshakes of a host once, because a few hosts can leave any number: three times, if the port
+// failureRun counts the silent handshakes of a host once, because a few hosts can leave any number: three times, if the port
 // has never served a client.
-func (p *port) run(now time.Time) (r run) {
+func (p *port) failureRun(now time.Time) (r failureRun) {
 	silentPerHost := 1
 	if p.lastServed.IsZero() {
 		silentPerHost = 3
@@ -87,10 +87,10 @@ func (p *port) run(now time.Time) (r run) {
 }
 
 // sure reports that the run is no chance, and not the matter of one host.
-func (r run) sure() bool { return r.failures >= sureFailures && len(r.byHost) >= sureClients }
+func (r failureRun) sure() bool { return r.failures >= sureFailures && len(r.byHost) >= sureClients }
 
 // doubtful reports that the run is mostly silence, which a SYN flood has, too.
-func (r run) doubtful() bool { return r.proven < sureFailures }
+func (r failureRun) doubtful() bool { return r.proven < sureFailures }
 
 // tally counts the outcomes since a time.
 func (all outcomes) tally(since time.Time) (good, bad int) {
@@ -108,13 +108,13 @@ func (all outcomes) tally(since time.Time) (good, bad int) {
 
 // crowded reports that the sample is at its limit. A flood may then hide the clients.
 func (all outcomes) crowded(now time.Time) bool {
-	good, bad := all.tally(now.Add(-patience - time.Second))
+	good, bad := all.tally(now.Add(-handshakeTimeout - time.Second))
 	return good+bad >= spec.SampleRate*3/4
 }
 
 // beatenBy reports that a peer did so much better in the time of the run that it is no chance (rule H3). A flood
 // or a lossy network makes all nodes look alike. A flood that is aimed at one node fills that node's sample alone.
-func (r run) beatenBy(peer Report, crowded bool) bool {
+func (r failureRun) beatenBy(peer Report, crowded bool) bool {
 	odds := float64(peer.Failed+1) / float64(peer.Completed+1)
 	return r.sure() && peer.Completed >= sureFailures-1 && math.Pow(odds, float64(r.failures)) < chance && (!r.doubtful() || !crowded || peer.Crowded)
 }

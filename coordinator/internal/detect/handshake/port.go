@@ -183,7 +183,7 @@ func (p *port) needsCalibration(now time.Time) bool {
 }
 
 // wantsTest reports whether a test handshake is due, and whether a whole one.
-func (p *port) wantsTest(now, ownsSince time.Time, r run) (due, whole bool) {
+func (p *port) wantsTest(now, ownsSince time.Time, r failureRun) (due, whole bool) {
 	pause, suspect := retest, r.failures >= suspectFailures
 	whole = suspect && r.step == spec.StepNoACK
 	switch {

@@ -8,8 +8,8 @@ import (
 	"earshot/nft/spec"
 )
 
-// patience is how long a handshake may take. A client repeats a lost SYN after a second, and a server its SYN-ACK.
-const patience = 1200 * time.Millisecond
+// handshakeTimeout is how long a handshake may take. A client repeats a lost SYN after a second, and a server its SYN-ACK.
+const handshakeTimeout = 1200 * time.Millisecond
 
 // roundTrip is how long most clients take for a reply.
 const roundTrip = 350 * time.Millisecond
@@ -47,8 +47,8 @@ func (r result) answered() bool {
 // samples are those whose packets the rules may still log.
 type samples map[spec.Flow]*sample
 
-// sight takes in logged packets, and returns those that begin a sample.
-func (all samples) sight(now time.Time, sightings []spec.Sighting) (fresh []spec.Sighting) {
+// noteSightings takes in logged packets, and returns those that begin a sample.
+func (all samples) noteSightings(now time.Time, sightings []spec.Sighting) (fresh []spec.Sighting) {
 	maps.DeleteFunc(all, func(_ spec.Flow, s *sample) bool { return now.Sub(s.began) > spec.SampleTime })
 	for _, seen := range sightings {
 		switch s := all[seen.Flow]; {
@@ -68,7 +68,7 @@ func (all samples) sight(now time.Time, sightings []spec.Sighting) (fresh []spec
 // due lists the flows to look up: each when it is new, after news, and when its time is over.
 func (all samples) due(now time.Time) (flows []spec.Flow) {
 	for f, s := range all {
-		if !s.final && (s.due || !s.reported && now.Sub(s.began) >= patience) {
+		if !s.final && (s.due || !s.reported && now.Sub(s.began) >= handshakeTimeout) {
 			flows = append(flows, f)
 		}
 	}
@@ -85,7 +85,7 @@ func (all samples) judge(now time.Time, flows []spec.Flow, steps []spec.Step, ha
 			s.found = steps[i]
 		}
 		r := result{Flow: f, began: s.began, step: s.found, proven: s.repeated}
-		late := now.Sub(s.began) >= patience
+		late := now.Sub(s.began) >= handshakeTimeout
 		s.due = false
 		switch {
 		// A server with TCP_DEFER_ACCEPT repeats its SYN-ACK, too. But it takes the ACK for that one.

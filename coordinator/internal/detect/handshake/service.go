@@ -24,7 +24,7 @@ type service struct {
 	ownsSince     time.Time // the node has had buckets and a lease since then; zero: it has not
 	ports         map[spec.Port]*port
 	lastOtherPort time.Time // the last sample on a port that is not known to be in use
-	inquiring     bool
+	jobRunning    bool
 
 	yield    *yield
 	nextLook time.Time // for a repair

@@ -164,15 +164,15 @@ func (m *Monitor) testFrom(ctx context.Context, r route, peer cluster.Node, at s
 // sourcePort is above the ports that Linux gives its own clients. Two nodes that expected the same flow would both
 // answer, so each has ports of its own.
 func (m *Monitor) sourcePort() uint16 {
-	const first, perNode, places = 61000, 64, 70
+	const first, perNode, slots = 61000, 64, 70
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	place := slices.Index(m.state.NodeNames(), m.Node)
-	if place < 0 || place >= places {
-		place = int(crc32.ChecksumIEEE([]byte(m.Node)) % places)
+	slot := slices.Index(m.state.NodeNames(), m.Node)
+	if slot < 0 || slot >= slots {
+		slot = int(crc32.ChecksumIEEE([]byte(m.Node)) % slots)
 	}
 	m.tests++
-	return uint16(first+place*perNode) + m.tests%perNode
+	return uint16(first+slot*perNode) + m.tests%perNode
 }
 
 // checksAtOnce is how many ports TestAll tests at a time, and maxChecked how many of a service.
@@ -234,7 +234,7 @@ func (m *Monitor) portsOf(service string, listening map[uint16]int, ready bool) 
 			Serves: (ready || s.yield != nil) && m.state.Nodes[m.Node].In(),
 		}
 		if p := s.ports[at]; p != nil && !p.lastServed.IsZero() {
-			h.ClientsPass = p.fault == nil && s.yield == nil && (!p.test.hasPassed || time.Since(p.lastServed) < 2*patience)
+			h.ClientsPass = p.fault == nil && s.yield == nil && (!p.test.hasPassed || time.Since(p.lastServed) < 2*handshakeTimeout)
 		}
 		all = append(all, h)
 	}

@@ -50,17 +50,17 @@ type OtherClusters struct {
 	Log      *slog.Logger
 
 	mu     sync.Mutex
-	heard  map[rival]hearing
+	heard  map[conflictingNode]sighting
 	nonces []string
 }
 
-// A rival is what stays the same in the greetings of one machine.
-type rival struct {
+// A conflictingNode is what stays the same in the greetings of one machine.
+type conflictingNode struct {
 	spec.Greeting
 	changed uint64 // of a member: one that fails again and again has greeted before each death
 }
 
-type hearing struct {
+type sighting struct {
 	first, last time.Time
 	newest      spec.Greeting
 }
@@ -117,14 +117,14 @@ func (s *OtherClusters) note(now time.Time, own side, greetings []spec.Greeting)
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.heard == nil {
-		s.heard = map[rival]hearing{}
+		s.heard = map[conflictingNode]sighting{}
 	}
-	maps.DeleteFunc(s.heard, func(_ rival, h hearing) bool { return now.Sub(h.last) >= forgetAfter })
+	maps.DeleteFunc(s.heard, func(_ conflictingNode, h sighting) bool { return now.Sub(h.last) >= forgetAfter })
 	for _, g := range greetings {
-		if slices.Contains(s.nonces, g.Nonce) || !own.isRival(g) {
+		if slices.Contains(s.nonces, g.Nonce) || !own.conflictsWith(g) {
 			continue
 		}
-		r := rival{g, own.state.Nodes[g.Node].Changed}
+		r := conflictingNode{g, own.state.Nodes[g.Node].Changed}
 		r.Nonce, r.Rank = "", ""
 		h, known := s.heard[r]
 		if !known {
@@ -159,7 +159,7 @@ func (s *OtherClusters) At() map[netip.Addr][]spec.Greeting {
 	own := s.side()
 	all := map[netip.Addr][]spec.Greeting{}
 	for _, g := range confirmed {
-		if own.isRival(g) {
+		if own.conflictsWith(g) {
 			all[g.Address] = append(all[g.Address], g)
 		}
 	}
@@ -169,8 +169,8 @@ func (s *OtherClusters) At() map[netip.Addr][]spec.Greeting {
 // Warnings name the rivals, and the nodes to stop.
 func (s *OtherClusters) Warnings() []warning.Warning {
 	var all []warning.Warning
-	for address, rivals := range s.At() {
-		all = append(all, s.side().warning(address, rivals))
+	for address, conflicting := range s.At() {
+		all = append(all, s.side().warning(address, conflicting))
 	}
 	warning.Sort(all)
 	return all

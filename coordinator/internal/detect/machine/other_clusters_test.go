@@ -211,11 +211,11 @@ func TestOnlyNodesThatServeAreNamed(t *testing.T) {
 		"restarting": {ServerID: "r", RestartLease: 1},
 	}
 	stronger := own.rank() + "0"
-	for name, rivals := range map[string][]spec.Greeting{
+	for name, conflicting := range map[string][]spec.Greeting{
 		"the best rival counts":     {{Node: "x", Rank: stronger}, {Node: "y"}},
 		"a rival has the same name": {{Node: "a", ServerID: "A", Rank: stronger}},
 	} {
-		got := own.toStop(rivals)
+		got := own.toStop(conflicting)
 		if got != "a of this side" {
 			t.Errorf("%s: it names %q", name, got)
 		}

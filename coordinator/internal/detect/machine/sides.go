@@ -19,8 +19,8 @@ type side struct {
 	decides  bool
 }
 
-// isRival reports whether another machine's greeting shows that it answers for an address of this side, and should not.
-func (s side) isRival(g spec.Greeting) bool {
+// conflictsWith reports whether another machine's greeting shows that it answers for an address of this side, and should not.
+func (s side) conflictsWith(g spec.Greeting) bool {
 	n := s.state.Nodes[g.Node]
 	stranger, copied, dead := n.ServerID != g.ServerID, g.ServerID == s.serverID, n.Failed && s.decides
 	return (stranger || copied || dead) && s.has(g.Address)
@@ -58,10 +58,10 @@ func (s side) rank() string {
 
 // toStop names the machines that should give way. Both sides name the same ones. An older agent tells no rank, and
 // names none.
-func (s side) toStop(rivals []spec.Greeting) string {
+func (s side) toStop(conflicting []spec.Greeting) string {
 	var names []string
 	best := ""
-	for _, g := range rivals {
+	for _, g := range conflicting {
 		if g.ServerID == s.serverID { // only the operator knows the original
 			return "the machine that is a copy of " + g.Node
 		}
@@ -75,18 +75,18 @@ func (s side) toStop(rivals []spec.Greeting) string {
 }
 
 // without is running without the rivals, whose death a side that has just started has not declared yet.
-func (s side) without(rivals []string) []string {
+func (s side) without(conflicting []string) []string {
 	return slices.DeleteFunc(s.running(), func(name string) bool {
-		return slices.Contains(rivals, name) && s.state.Nodes[name].ServerID != s.serverID
+		return slices.Contains(conflicting, name) && s.state.Nodes[name].ServerID != s.serverID
 	})
 }
 
-func (s side) warning(address netip.Addr, rivals []spec.Greeting) warning.Warning {
+func (s side) warning(address netip.Addr, conflicting []spec.Greeting) warning.Warning {
 	var names []string
-	for _, g := range rivals {
+	for _, g := range conflicting {
 		names = append(names, fmt.Sprintf("%s (MAC %s on %s)", g.Node, g.MAC, g.Interface))
 	}
 	return warning.OtherCluster.Of(address.String(),
 		"another cluster serves %s, too: %s; to end this split brain, compare `earshot service list` on both sides, and run `systemctl disable --now earshot && earshot flush` on %s",
-		address, strings.Join(names, ", "), s.toStop(rivals))
+		address, strings.Join(names, ", "), s.toStop(conflicting))
 }

@@ -20,10 +20,10 @@ func (m *Monitor) decide(paths []*path, peers []peer) cause.Faults {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	for _, p := range paths {
-		self, others := sideOf(m.Node, m.pathReport(now, p), now, now), sidesOf(now, p.Addr, peers)
-		v, services := m.weigh(p, self, others, peers)
+		self, others := observationOf(m.Node, m.pathReport(now, p), now, now), observationsOf(now, p.Addr, peers)
+		v, services := m.compareWithPeers(p, self, others, peers)
 		lost := lostWith(self, others)
-		p.settle(v, lost)
+		p.applyVerdict(v, lost)
 		if !p.faulty() {
 			warnings = append(warnings, p.warnings(self, others)...)
 			if p.gateway.lost(now, m.pace) {
@@ -35,7 +35,7 @@ func (m *Monitor) decide(paths []*path, peers []peer) cause.Faults {
 			continue
 		}
 		// The grace of this node's flows runs only while their clients can reach another one (rule G3).
-		allCutOff := !p.Single() && !slices.ContainsFunc(others, side.isReachable)
+		allCutOff := !p.Single() && !slices.ContainsFunc(others, observation.isReachable)
 		for _, s := range services {
 			faults[s] = reported(p.fault, allCutOff || m.keepsFlows(p, s, lost))
 		}
@@ -56,20 +56,20 @@ func reported(fault cause.Fault, keepsFlows bool) cause.Fault {
 	return fault
 }
 
-// sidesOf has the peers that test the address.
-func sidesOf(now time.Time, addr netip.Addr, peers []peer) []side {
-	var all []side
+// observationsOf has the peers that test the address.
+func observationsOf(now time.Time, addr netip.Addr, peers []peer) []observation {
+	var all []observation
 	for _, p := range peers {
 		if r, tests := p.report.Paths[addr]; tests {
-			all = append(all, sideOf(p.name, r, p.asked, now))
+			all = append(all, observationOf(p.name, r, p.asked, now))
 		}
 	}
 	return all
 }
 
-// weigh returns the verdict on a path, and the services that a better peer is ready to take (rule
+// compareWithPeers returns the verdict on a path, and the services that a better peer is ready to take (rule
 // N4). The caller holds the lock.
-func (m *Monitor) weigh(p *path, self side, others []side, peers []peer) (v verdict, services []string) {
+func (m *Monitor) compareWithPeers(p *path, self observation, others []observation, peers []peer) (v verdict, services []string) {
 	for _, other := range others {
 		var found verdict
 		if p.unicast {
@@ -96,9 +96,9 @@ func (m *Monitor) weigh(p *path, self side, others []side, peers []peer) (v verd
 	return v, services
 }
 
-// settle puts a verdict into effect when two steps in a row find a fault. The reason keeps its
+// applyVerdict puts a verdict into effect when two steps in a row find a fault. The reason keeps its
 // words while the fault lasts, because each change is an entry in the log.
-func (p *path) settle(v verdict, lost []string) {
+func (p *path) applyVerdict(v verdict, lost []string) {
 	before := p.verdict
 	p.verdict = v
 	switch {
@@ -110,7 +110,7 @@ func (p *path) settle(v verdict, lost []string) {
 }
 
 // lostWith names the peers from or to which beacons are lost.
-func lostWith(self side, others []side) (names []string) {
+func lostWith(self observation, others []observation) (names []string) {
 	for _, other := range others {
 		if self.misses(other) || other.misses(self) {
 			names = append(names, other.name)
@@ -151,7 +151,7 @@ func (v verdict) cause() cause.Cause {
 }
 
 // warnings describe the faults of a path for which no node gives up its buckets.
-func (p *path) warnings(self side, others []side) []warning.Warning {
+func (p *path) warnings(self observation, others []observation) []warning.Warning {
 	var all []warning.Warning
 	var missed []string
 	for _, other := range others {

@@ -14,10 +14,10 @@ import (
 
 // gateway is what a path knows of the default gateway.
 type gateway struct {
-	asking bool      // the network probes it, although no beacon is lost
-	next   time.Time // no probe before it
-	found  time.Time // when the interface last had a default gateway
-	silent time.Time // since when it does not reply; zero: it does, or nothing is known
+	probing bool      // the network probes it, although no beacon is lost
+	next    time.Time // no probe before it
+	found   time.Time // when the interface last had a default gateway
+	silent  time.Time // since when it does not reply; zero: it does, or nothing is known
 }
 
 // A network has one default gateway.
@@ -28,15 +28,15 @@ type network struct {
 
 func (p *path) network() network { return network{p.Interface, p.Addr.Is6()} }
 
-// existence says whether the default route of a network names a real host.
-type existence struct {
+// gatewayHistory says whether the default route of a network names a real host.
+type gatewayHistory struct {
 	replied bool // ever, since the node has had a default route
 	// absent: it has never replied, although peers were heard. Its silence then says nothing about a fault (rule G3).
 	absent bool
 }
 
-// noteExistence takes in the state of a path's probe.
-func (m *Monitor) noteExistence(p *path, state spec.GatewayState) {
+// noteGatewayHistory takes in the state of a path's probe.
+func (m *Monitor) noteGatewayHistory(p *path, state spec.GatewayState) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	e := m.gateways[p.network()]
@@ -74,9 +74,9 @@ func (g *gateway) lost(now time.Time, pace pace) bool {
 	return !g.silent.IsZero() && now.Sub(g.silent) >= pace.Suspect()
 }
 
-// askGateways follows the gateway of each network that this node answers for. When one is back, it may
+// probeGateways follows the gateway of each network that this node answers for. When one is back, it may
 // have missed the MAC of a new entry node (rule U6).
-func (m *Monitor) askGateways(paths []*path) {
+func (m *Monitor) probeGateways(paths []*path) {
 	var asked []spec.Address
 	announce := false
 	for _, p := range paths {
@@ -85,14 +85,14 @@ func (m *Monitor) askGateways(paths []*path) {
 		switch {
 		case !p.outside.polled.IsZero():
 			state = p.outside.gateway
-		case first && m.asksGateway(p):
+		case first && m.probesGateway(p):
 			asked = append(asked, p.Address)
-			state = m.askGateway(p)
-		case p.gateway.asking:
+			state = m.probeGateway(p)
+		case p.gateway.probing:
 			m.unwatch(p)
 		}
 		announce = p.gateway.note(time.Now(), state) && (p.unicast || p.Single()) || announce
-		m.noteExistence(p, state)
+		m.noteGatewayHistory(p, state)
 	}
 	if announce {
 		m.Kernel.AnnounceAgain()
@@ -109,10 +109,10 @@ func (m *Monitor) hearsAll(p *path) bool {
 	return len(m.peers) > 0
 }
 
-// asksGateway reports whether this node asks for all that it hears: the first by name with a default
+// probesGateway reports whether this node asks for all that it hears: the first by name with a default
 // route. Requests are broadcasts, so their number must not grow with the cluster. An entry node asks, too, and so does
 // each node until its first reply.
-func (m *Monitor) asksGateway(p *path) bool {
+func (m *Monitor) probesGateway(p *path) bool {
 	if !p.route.present() {
 		return false
 	}
@@ -132,12 +132,12 @@ func (m *Monitor) asksGateway(p *path) bool {
 	return true
 }
 
-func (m *Monitor) askGateway(p *path) spec.GatewayState {
+func (m *Monitor) probeGateway(p *path) spec.GatewayState {
 	if time.Now().Before(p.gateway.next) {
 		return spec.GatewayNone
 	}
 	state, err := m.Network.Gateway(p.Address)
-	p.gateway.asking = true
+	p.gateway.probing = true
 	if err != nil {
 		m.Log.Debug("cannot probe the gateway", "address", p.Addr, "error", err)
 	}

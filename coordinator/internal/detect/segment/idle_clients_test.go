@@ -20,7 +20,7 @@ func TestNoClientIsProbedWithoutAGraceG3(t *testing.T) {
 func TestALateLookAtTheReplyToAProbeDoesNotRestartAGraceG3(t *testing.T) {
 	pace, began := paceOf(300*time.Millisecond), time.Now()
 	for late, restarts := range map[time.Duration]bool{pace.Interval / 4: false, pace.Interval: true} {
-		var r reach
+		var r clientContact
 		r.note(began, spec.Outside{}, time.Minute, pace)
 		r.note(began.Add(pace.Window()+late), spec.Outside{Clients: true}, time.Minute, pace)
 		if !r.shown || r.regained.After(began) != restarts {
@@ -32,7 +32,7 @@ func TestALateLookAtTheReplyToAProbeDoesNotRestartAGraceG3(t *testing.T) {
 // The time outlasts the watch, so it would count for the next grace.
 func TestAWatchWithoutAClientRegainsNothingG3(t *testing.T) {
 	pace, began := paceOf(300*time.Millisecond), time.Now()
-	var r reach
+	var r clientContact
 	r.note(began, spec.Outside{}, time.Minute, pace)
 	r.note(began.Add(time.Hour), spec.Outside{}, time.Minute, pace)
 	if !r.regained.IsZero() {

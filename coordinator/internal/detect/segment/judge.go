@@ -7,18 +7,18 @@ import (
 	"earshot/nft/spec"
 )
 
-// A side is what one node sees of a path, with times by this node's clock.
-type side struct {
+// An observation is what one node sees of a path, with times by this node's clock.
+type observation struct {
 	PathReport
 	name string
 	// Several client frames came after traffic, and none after quiet. Zero: not known.
 	traffic, quiet time.Time
 }
 
-// sideOf converts a report that was made after asked. It errs towards proving less: the traffic is
+// observationOf converts a report that was made after asked. It errs towards proving less: the traffic is
 // taken as early, and the quiet as late, as they can be.
-func sideOf(name string, r PathReport, asked, now time.Time) side {
-	s := side{PathReport: r, name: name}
+func observationOf(name string, r PathReport, asked, now time.Time) observation {
+	s := observation{PathReport: r, name: name}
 	if r.Traffic > 0 {
 		s.traffic = asked.Add(-r.Traffic)
 	}
@@ -28,17 +28,17 @@ func sideOf(name string, r PathReport, asked, now time.Time) side {
 	return s
 }
 
-func (s side) misses(other side) bool { return slices.Contains(s.Misses, other.name) }
+func (s observation) misses(other observation) bool { return slices.Contains(s.Misses, other.name) }
 
 // getsMoreThan reports whether client frames came here that did not come to the other node. All
 // nodes should get all of them.
-func (s side) getsMoreThan(other side) bool {
+func (s observation) getsMoreThan(other observation) bool {
 	return !s.traffic.IsZero() && !other.quiet.IsZero() && other.quiet.Before(s.traffic)
 }
 
 // heardByOneOf reports whether the node and one of the others hear each other.
-func (s side) heardByOneOf(others []side) bool {
-	return slices.ContainsFunc(others, func(o side) bool { return s.hears(o.name) && o.hears(s.name) })
+func (s observation) heardByOneOf(others []observation) bool {
+	return slices.ContainsFunc(others, func(o observation) bool { return s.hears(o.name) && o.hears(s.name) })
 }
 
 // A verdict says why a peer is better off than this node.
@@ -56,11 +56,11 @@ const (
 
 // judge compares this node with one peer (rules N2 and N3). peers are all that have answered. The
 // conditions exclude each other for the two nodes, so they never yield to each other.
-func judge(self, peer side, peers []side) verdict {
+func judge(self, peer observation, peers []observation) verdict {
 	if !self.misses(peer) && !peer.misses(self) {
 		return fine
 	}
-	gatewayAnswers := func(s side) bool { return s.Gateway == spec.GatewayAnswers }
+	gatewayAnswers := func(s observation) bool { return s.Gateway == spec.GatewayAnswers }
 	switch {
 	// Clients and gateway count first. A majority of nodes can be behind a dead uplink.
 	case peer.getsMoreThan(self):
@@ -81,7 +81,7 @@ func judge(self, peer side, peers []side) verdict {
 			return deaf
 		}
 	case self.hears(peer.name) && !gatewayAnswers(self) && peer.heardByOneOf(peers):
-		if !slices.ContainsFunc(peers, func(o side) bool { return !o.misses(self) }) {
+		if !slices.ContainsFunc(peers, func(o observation) bool { return !o.misses(self) }) {
 			return mute
 		}
 	}

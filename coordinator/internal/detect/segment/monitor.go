@@ -108,7 +108,7 @@ type Monitor struct {
 	targets  []target
 	entries  map[netip.Addr]string
 	known    map[netip.Addr]uint64 // the index of a state that has the address
-	gateways map[network]existence
+	gateways map[network]gatewayHistory
 	calls    sync.WaitGroup
 }
 
@@ -117,7 +117,7 @@ func New(c Config) *Monitor {
 	return &Monitor{
 		Config: c, pace: paceOf(c.Lease), paths: map[netip.Addr]*path{}, peers: map[string]*peer{},
 		known:    map[netip.Addr]uint64{},
-		linkBack: map[string]time.Time{}, gateways: map[network]existence{},
+		linkBack: map[string]time.Time{}, gateways: map[network]gatewayHistory{},
 	}
 }
 
@@ -141,7 +141,7 @@ func (m *Monitor) Run(ctx context.Context) error {
 			m.watch(p, peers)
 			m.watchDelivery(p)
 		}
-		m.askGateways(paths)
+		m.probeGateways(paths)
 		m.ask(ctx)
 		m.Ready.Report(cause.FromSegment, m.decide(paths, peers))
 	}

@@ -29,7 +29,7 @@ func (m *Monitor) watch(p *path, peers []peer) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if inGrace {
-		p.reach.note(time.Now(), got, m.patience(p), m.pace)
+		p.clientContact.note(time.Now(), got, m.gatewayTimeout(p), m.pace)
 	}
 	if err == nil {
 		p.outside.note(began, time.Now(), got)
@@ -40,9 +40,9 @@ func (m *Monitor) watch(p *path, peers []peer) {
 func (m *Monitor) followGrace(p *path) (runs bool) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	runs = time.Since(p.reachAsked) < m.pace.Window()
+	runs = time.Since(p.contactAsked) < m.pace.Window()
 	if !runs {
-		p.reach = reach{regained: p.reach.regained}
+		p.clientContact = clientContact{regained: p.clientContact.regained}
 	}
 	return runs
 }
@@ -57,7 +57,7 @@ func (m *Monitor) lookOutside(p *path) (got spec.Outside, err error) {
 		// A reply from before the fault would put this node on the right side. The probe is one for the whole network,
 		// so another path may have started it.
 		m.Network.Unwatch(p.Address)
-		p.gateway.asking = false
+		p.gateway.probing = false
 	}
 	got.Partial = true
 	got.Gateway, err = m.Network.Gateway(p.Address)
@@ -65,11 +65,11 @@ func (m *Monitor) lookOutside(p *path) (got spec.Outside, err error) {
 }
 
 func (m *Monitor) unwatch(p *path) {
-	if p.outside.polled.IsZero() && !p.gateway.asking {
+	if p.outside.polled.IsZero() && !p.gateway.probing {
 		return
 	}
 	m.Network.Unwatch(p.Address)
-	p.gateway.asking = false
+	p.gateway.probing = false
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	p.outside = outside{}

@@ -17,10 +17,10 @@ type path struct {
 	addresses []netip.Addr // that the verdict is for
 	unicast   bool
 
-	listens time.Time          // since when beacons can come
-	tried   time.Time          // when the last beacon was to leave
-	sent    [minSent]time.Time // the last ones that left, the oldest first
-	heard   map[string]hearing // by node
+	listens time.Time            // since when beacons can come
+	tried   time.Time            // when the last beacon was to leave
+	sent    [minSent]time.Time   // the last ones that left, the oldest first
+	heard   map[string]lastHeard // by node
 
 	triedFull time.Time
 	sentFull  uint8
@@ -28,8 +28,8 @@ type path struct {
 	route    route
 	delivery delivery
 
-	reach      reach
-	reachAsked time.Time // see CutOff
+	clientContact clientContact
+	contactAsked  time.Time // see CutOff
 
 	troubled bool // beacons are lost
 	outside  outside
@@ -41,13 +41,13 @@ type path struct {
 // faulty reports whether a verdict against this node is in effect.
 func (p *path) faulty() bool { return p.fault.Text != "" }
 
-// hearing is the last beacon of a peer.
-type hearing struct {
+// lastHeard is the last beacon of a peer.
+type lastHeard struct {
 	mark   beacon.Mark
 	at     time.Time
 	route  bool
 	sent   uint8 // full beacons, by its own count
-	full   fullHearing
+	full   fullBeacons
 	short  time.Time // when a short relay test last came, which counts for no verdict
 	missed bool      // the peer has sent beacons since then, and none came (rule N1)
 }
@@ -71,7 +71,7 @@ func (p *path) hear(now time.Time, node string, b beacon.Beacon, pace pace) {
 	if was := p.heard[node]; b.Newer(was.mark) {
 		// Full beacons are counted from 0 by a new process, and on a new path.
 		anew := b.Process != was.mark.Process || now.Sub(was.at) >= pace.Suspect() || (b.Size.Sent-was.sent)%beacon.FullModulus > 1
-		p.heard[node] = hearing{mark: b.Mark, at: now, route: b.Route, sent: b.Size.Sent, full: was.full.note(b.Size, anew)}
+		p.heard[node] = lastHeard{mark: b.Mark, at: now, route: b.Route, sent: b.Size.Sent, full: was.full.note(b.Size, anew)}
 	}
 }
 

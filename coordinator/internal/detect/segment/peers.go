@@ -156,7 +156,7 @@ func (m *Monitor) ask(ctx context.Context) {
 		case !p.calling && !now.Before(p.next) && open < maxCalls:
 			open++
 			p.calling = true
-			listen, via := p.listen, m.third(name, p.calls)
+			listen, via := p.listen, m.intermediary(name, p.calls)
 			m.calls.Go(func() {
 				if supervisor.Do(Part, func() { m.call(ctx, name, p, listen, via, Request{Node: m.Node, Unheard: unheard}) }) != nil {
 					m.mu.Lock()

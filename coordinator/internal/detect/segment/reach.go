@@ -24,8 +24,8 @@ const (
 	longestRoleWait = time.Minute
 )
 
-// reach is what a path has seen of the outside while a grace runs. Its methods read no clock.
-type reach struct {
+// clientContact is what a path has seen of the outside while a grace runs. Its methods read no clock.
+type clientContact struct {
 	watched time.Time // since when; zero: nothing is watched
 	silent  time.Time // since when the gateway does not reply
 	clients bool      // any frame of theirs has come
@@ -35,7 +35,7 @@ type reach struct {
 }
 
 // note takes in one look. patience is for a silent gateway.
-func (r *reach) note(now time.Time, got spec.Outside, patience time.Duration, pace pace) {
+func (r *clientContact) note(now time.Time, got spec.Outside, gatewayTimeout time.Duration, pace pace) {
 	r.watched = cmp.Or(r.watched, now)
 	r.clients = r.clients || got.Clients
 	if got.Gateway == spec.GatewayPending {
@@ -45,26 +45,26 @@ func (r *reach) note(now time.Time, got spec.Outside, patience time.Duration, pa
 	if got.Gateway != spec.GatewaySilent {
 		r.silent = time.Time{}
 	}
-	noGateway := got.Gateway == spec.GatewayNone || !r.silent.IsZero() && now.Sub(r.silent) >= patience
+	noGateway := got.Gateway == spec.GatewayNone || !r.silent.IsZero() && now.Sub(r.silent) >= gatewayTimeout
 	// A node that cannot see all clients must not wait for one.
 	shown := got.Gateway == spec.GatewayAnswers || noGateway && (r.clients || got.Partial)
-	late := now.Sub(r.watched) > pace.firstSign()
+	late := now.Sub(r.watched) > pace.contactTimeout()
 	if shown && !r.shown && late {
 		r.regained = now
 	}
 	r.shown = shown
 }
 
-// doubts reports that the gateway and the clients that send have had their time, and nothing has come.
-func (r reach) doubts(now time.Time, pace pace) bool {
+// awaitsClient reports that the gateway and the clients that send have had their time, and nothing has come.
+func (r clientContact) awaitsClient(now time.Time, pace pace) bool {
 	return !r.shown && !r.watched.IsZero() && now.Sub(r.watched) >= pace.Interval*3/2
 }
 
-// firstSign is how long a node that is not cut off may take to show that. Its idle clients need a probe (rule K5).
-func (p pace) firstSign() time.Duration { return p.Window() + p.Interval/2 }
+// contactTimeout is how long a node that is not cut off may take to show that. Its idle clients need a probe (rule K5).
+func (p pace) contactTimeout() time.Duration { return p.Window() + p.Interval/2 }
 
-// patience is how long a path waits for a silent gateway. The caller holds the lock.
-func (m *Monitor) patience(p *path) time.Duration {
+// gatewayTimeout is how long a path waits for a silent gateway. The caller holds the lock.
+func (m *Monitor) gatewayTimeout(p *path) time.Duration {
 	switch {
 	case m.gateways[p.network()].absent:
 		return 0
@@ -80,7 +80,7 @@ func (m *Monitor) patience(p *path) time.Duration {
 // hasClientsIn reports whether a client's frame has come in a network since a grace began. The caller holds the lock.
 func (m *Monitor) hasClientsIn(in network) bool {
 	for _, p := range m.paths {
-		if p.network() == in && p.reach.clients {
+		if p.network() == in && p.clientContact.clients {
 			return true
 		}
 	}
@@ -102,11 +102,11 @@ func (m *Monitor) CutOff(service string) time.Time {
 		if !slices.Contains(p.services, service) {
 			continue
 		}
-		p.reachAsked = now
-		if !p.reach.shown {
+		p.contactAsked = now
+		if !p.clientContact.shown {
 			return now
 		}
-		return protocol.Latest(last, p.reach.regained)
+		return protocol.Latest(last, p.clientContact.regained)
 	}
 	return last
 }
@@ -123,7 +123,7 @@ func (m *Monitor) noteLinks() {
 }
 
 // isReachable reports whether a peer's report shows that clients can reach it.
-func (s side) isReachable() bool {
+func (s observation) isReachable() bool {
 	return s.Gateway == spec.GatewayAnswers || s.Gateway == spec.GatewayNone && s.Clients
 }
 
@@ -132,7 +132,7 @@ func (m *Monitor) Doubts() bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	for _, p := range m.paths {
-		if p.reach.doubts(time.Now(), m.pace) {
+		if p.clientContact.awaitsClient(time.Now(), m.pace) {
 			return true
 		}
 	}

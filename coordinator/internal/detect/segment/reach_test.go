@@ -9,7 +9,7 @@ import (
 )
 
 func TestWhenClientsCanReachANodeG3(t *testing.T) {
-	const patience, never = time.Minute, time.Duration(-1)
+	const gatewayTimeout, never = time.Minute, time.Duration(-1)
 	pace := paceOf(300 * time.Millisecond)
 	var (
 		pending, answers = spec.Outside{Gateway: spec.GatewayPending}, spec.Outside{Gateway: spec.GatewayAnswers}
@@ -30,20 +30,20 @@ func TestWhenClientsCanReachANodeG3(t *testing.T) {
 		"it falls silent":                 {[]look{{0, answers}, {2 * time.Second, silent}}, never},
 		"and replies again":               {[]look{{0, answers}, {2 * time.Second, silent}, {3 * time.Second, answers}}, 3 * time.Second},
 		"a new probe changes nothing":     {[]look{{0, answers}, {2 * time.Second, pending}, {3 * time.Second, answers}}, 0},
-		"a guest is no uplink":            {[]look{{0, guest}, {patience - 1, guest}}, never},
-		"but the gateway may be dead":     {[]look{{0, guest}, {patience, silent}}, patience},
-		"each silence counts by itself":   {[]look{{0, guest}, {2 * time.Second, answers}, {patience, guest}}, never},
-		"that needs a client":             {[]look{{0, silent}, {patience, silent}}, never},
+		"a guest is no uplink":            {[]look{{0, guest}, {gatewayTimeout - 1, guest}}, never},
+		"but the gateway may be dead":     {[]look{{0, guest}, {gatewayTimeout, silent}}, gatewayTimeout},
+		"each silence counts by itself":   {[]look{{0, guest}, {2 * time.Second, answers}, {gatewayTimeout, guest}}, never},
+		"that needs a client":             {[]look{{0, silent}, {gatewayTimeout, silent}}, never},
 		"no gateway and no client":        {[]look{{0, quiet}, {time.Hour, quiet}}, never},
-		"a client replies to a probe":     {[]look{{0, quiet}, {pace.firstSign(), client}, {time.Hour, quiet}}, 0},
+		"a client replies to a probe":     {[]look{{0, quiet}, {pace.contactTimeout(), client}, {time.Hour, quiet}}, 0},
 		"the first client comes late":     {[]look{{0, quiet}, {9 * time.Second, client}}, 9 * time.Second},
 		"clients are not to be seen":      {[]look{{0, spec.Outside{Partial: true}}}, 0},
 		"the gateway counts all the same": {[]look{{0, spec.Outside{Partial: true, Gateway: spec.GatewaySilent}}}, never},
 	} {
-		var r reach
+		var r clientContact
 		began := time.Now()
 		for _, l := range c.looks {
-			r.note(began.Add(l.at), l.got, patience, pace)
+			r.note(began.Add(l.at), l.got, gatewayTimeout, pace)
 		}
 		since := never
 		if r.shown {
@@ -52,7 +52,7 @@ func TestWhenClientsCanReachANodeG3(t *testing.T) {
 		if since != c.since {
 			t.Errorf("%s: the grace begins at %v, want %v", name, since, c.since)
 		}
-		if early, late := r.doubts(began.Add(pace.Interval), pace), r.doubts(began.Add(2*pace.Interval), pace); early || late != (c.since == never) {
+		if early, late := r.awaitsClient(began.Add(pace.Interval), pace), r.awaitsClient(began.Add(2*pace.Interval), pace); early || late != (c.since == never) {
 			t.Errorf("%s: clients are probed after one look: %v, after two: %v", name, early, late)
 		}
 	}

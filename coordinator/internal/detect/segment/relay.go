@@ -17,7 +17,7 @@ import (
 
 // judgeRelay compares this node with one peer. Of two nodes with lost beacons exactly one yields, even
 // without evidence: one that serves alone needs no relay. The order of the cases is that of their weight.
-func judgeRelay(self, peer side, entry string) verdict {
+func judgeRelay(self, peer observation, entry string) verdict {
 	if !self.misses(peer) && !peer.misses(self) {
 		return fine
 	}
@@ -35,9 +35,9 @@ func judgeRelay(self, peer side, entry string) verdict {
 }
 
 // yields decides between two nodes that the gateway does not tell apart. It holds for exactly one of them.
-func yields(self, peer side, entry string) bool {
+func yields(self, peer observation, entry string) bool {
 	// Without a gateway, only clients show which side of a split network is the right one.
-	hasClients := func(s, other side) bool {
+	hasClients := func(s, other observation) bool {
 		return s.Gateway != spec.GatewayAnswers && s.Clients && !other.Clients && !s.hears(other.name)
 	}
 	switch {

@@ -34,8 +34,8 @@ const (
 	routeLookups = 4
 	// compareEvery is how often a node with a detour asks peers that have one, too. On many sites all have, for good.
 	compareEvery = time.Minute
-	// strandsAfter is the time in which a better peer takes over, so that there is no outage to report.
-	strandsAfter = 3 * time.Second
+	// takeoverTime is the time in which a better peer takes over, so that there is no outage to report.
+	takeoverTime = 3 * time.Second
 )
 
 // note takes in the result of a look-up.
@@ -105,7 +105,9 @@ func (p *path) wantsRouteOf(name string, of *peer) bool {
 func (r *route) suspect() bool { return r.Way == spec.WayTunnel || r.Overrides || r.Way < r.best }
 
 // hasWorseRoute reports whether the route harms clients, and a peer's is better.
-func (p *path) hasWorseRoute(than side) bool { return p.route.harms() && than.way() > p.route.Way }
+func (p *path) hasWorseRoute(than observation) bool {
+	return p.route.harms() && than.way() > p.route.Way
+}
 
 // routeFault is the reason of a node that yields.
 func (p *path) routeFault() string {
@@ -124,9 +126,9 @@ func (p *path) detourFault() string {
 }
 
 // routeWarnings are for a node that does not yield. Its route may do no harm, or a better peer is out or not ready.
-func (p *path) routeWarnings(others []side) []warning.Warning {
+func (p *path) routeWarnings(others []observation) []warning.Warning {
 	r := &p.route
-	betterPeer := p.verdict == fine && slices.ContainsFunc(others, func(o side) bool { return o.way() > r.Way })
+	betterPeer := p.verdict == fine && slices.ContainsFunc(others, func(o observation) bool { return o.way() > r.Way })
 	isTaken := r.effect == taken || r.effect == losesSome
 	takenDetour := r.Way.Detour() && isTaken && (betterPeer || r.suspect())
 	untriedTunnel := r.Way == spec.WayTunnel && r.effect == noClient
@@ -135,7 +137,7 @@ func (p *path) routeWarnings(others []side) []warning.Warning {
 	case r.Way == spec.WayNone && (r.best > spec.WayNone || betterPeer && r.effect != notTaken):
 		w = p.warning(warning.RouteLost,
 			"it has lost its default route, so clients in other networks get no replies: add the route, or restart the agent if that is intended")
-	case r.Way == spec.WayTunnel && isTaken && p.verdict == fine && r.at.Sub(r.since) > strandsAfter:
+	case r.Way == spec.WayTunnel && isTaken && p.verdict == fine && r.at.Sub(r.since) > takeoverTime:
 		w = p.warning(warning.RepliesLost, p.detourFault())
 	case takenDetour, untriedTunnel:
 		w = p.warning(warning.RouteDetour, p.detourFault())

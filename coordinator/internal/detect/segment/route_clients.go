@@ -42,10 +42,10 @@ const (
 
 // routeClients is what clients have shown of one route.
 type routeClients struct {
-	effect    effect
-	takers    []handshake.Host
-	connected []handshake.Host
-	listed    time.Time
+	effect     effect
+	routeUsers []handshake.Host
+	connected  []handshake.Host
+	listed     time.Time
 }
 
 // judgeRoute finds the effect of a route that is in doubt.
@@ -64,21 +64,21 @@ func (m *Monitor) judgeRoute(p *path, peers []peer) {
 	if m.Clients != nil && now.Sub(r.listed) >= listEvery {
 		r.connected, r.listed = m.Clients.Connected(p.Addr), now
 	}
-	hosts := r.witnesses(now, sampled, p.faulty())
-	takers, err := m.takersAmong(p, hosts)
+	hosts := r.relevantClients(now, sampled, p.faulty())
+	routeUsers, err := m.routeUsersAmong(p, hosts)
 	if err != nil {
 		m.Log.Debug("cannot look up the routes to clients", "address", p.Addr, "error", err)
 		return
 	}
-	r.judge(hosts, takers)
+	r.judge(hosts, routeUsers)
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	p.route.routeClients = r.routeClients
 }
 
-// witnesses are the hosts that count: the present clients, or else the former ones. A node that has yielded gets no
+// relevantClients are the hosts that count: the present clients, or else the former ones. A node that has yielded gets no
 // clients, so it keeps those for which it did.
-func (r *route) witnesses(now time.Time, sampled []handshake.Host, yielded bool) []handshake.Host {
+func (r *route) relevantClients(now time.Time, sampled []handshake.Host, yielded bool) []handshake.Host {
 	unwanted := func(h handshake.Host) bool { return !h.Admitted && !r.Filtered }
 	sampled = slices.DeleteFunc(sampled, unwanted)
 	present := slices.Clone(r.connected)
@@ -87,7 +87,7 @@ func (r *route) witnesses(now time.Time, sampled []handshake.Host, yielded bool)
 			present = append(present, h)
 		}
 	}
-	for _, h := range r.takers {
+	for _, h := range r.routeUsers {
 		known := slices.ContainsFunc(present, func(other handshake.Host) bool { return other.Addr == h.Addr })
 		if yielded && !known {
 			present = append(present, h)
@@ -99,8 +99,8 @@ func (r *route) witnesses(now time.Time, sampled []handshake.Host, yielded bool)
 	return present
 }
 
-// takersAmong returns the hosts whose replies take the path's route.
-func (m *Monitor) takersAmong(p *path, hosts []handshake.Host) ([]handshake.Host, error) {
+// routeUsersAmong returns the hosts whose replies take the path's route.
+func (m *Monitor) routeUsersAmong(p *path, hosts []handshake.Host) ([]handshake.Host, error) {
 	if len(hosts) == 0 {
 		return nil, nil
 	}
@@ -113,19 +113,19 @@ func (m *Monitor) takersAmong(p *path, hosts []handshake.Host) ([]handshake.Host
 }
 
 // judge takes the witnesses, and those among them whose replies take the route.
-func (r *route) judge(hosts, takers []handshake.Host) {
+func (r *route) judge(hosts, routeUsers []handshake.Host) {
 	receives := func(h handshake.Host) bool { return r.Way.Detour() && h.Received.Sub(r.since) > handshake.SampleDelay }
 	isLost := func(h handshake.Host) bool { return !h.Received.IsZero() && h.Missed.After(r.since) }
 	// A detour that the agent has found at its start may have served a host all along.
-	mayKnowIt := func(h handshake.Host) bool { return r.Way.Detour() && !r.changed && !h.Came.After(h.Received) }
-	delivered := slices.ContainsFunc(takers, receives)
-	r.takers = slices.DeleteFunc(takers, mayKnowIt)
+	mayBeServed := func(h handshake.Host) bool { return r.Way.Detour() && !r.changed && !h.Came.After(h.Received) }
+	delivered := slices.ContainsFunc(routeUsers, receives)
+	r.routeUsers = slices.DeleteFunc(routeUsers, mayBeServed)
 	switch {
 	case delivered:
 		r.effect = delivers
-	case slices.ContainsFunc(r.takers, isLost):
+	case slices.ContainsFunc(r.routeUsers, isLost):
 		r.effect = losesSome
-	case len(r.takers) > 0:
+	case len(r.routeUsers) > 0:
 		r.effect = taken
 	case len(hosts) > 0:
 		r.effect = notTaken

@@ -32,7 +32,7 @@ func (s *site) RepliesBy(_ spec.Address, ifname string, hosts []netip.Addr) ([]n
 	return slices.DeleteFunc(hosts, func(h netip.Addr) bool { return h != farHost || ifname != s.route.By }), nil
 }
 
-var directPeer = side{PathReport: PathReport{Way: spec.WayDirect}}
+var directPeer = observation{PathReport: PathReport{Way: spec.WayDirect}}
 
 // run takes the steps of some time, beside a peer with a direct route.
 func (s *site) run(d time.Duration) {
@@ -44,7 +44,7 @@ func (s *site) run(d time.Duration) {
 }
 
 func (s *site) result() string {
-	for _, w := range s.path.routeWarnings([]side{directPeer}) {
+	for _, w := range s.path.routeWarnings([]observation{directPeer}) {
 		return cmp.Or(s.path.fault.Text, w.Code+" "+string(w.Clients))
 	}
 	return s.path.fault.Text

@@ -16,7 +16,7 @@ import (
 )
 
 func TestARecordedBeaconProvesNothing(t *testing.T) {
-	p, start := &path{heard: map[string]hearing{}}, time.Unix(1000, 0)
+	p, start := &path{heard: map[string]lastHeard{}}, time.Unix(1000, 0)
 	p.hear(start, "n2", beacon.Beacon{Mark: beacon.Mark{Process: 2, Number: 5}}, paceOf(0))
 	for _, old := range []beacon.Mark{{Process: 2, Number: 5}, {Process: 2, Number: 4}, {Process: 1, Number: 99}} {
 		if p.hear(start.Add(time.Second), "n2", beacon.Beacon{Mark: old}, paceOf(0)); !p.heard["n2"].at.Equal(start) {
@@ -30,7 +30,7 @@ func TestTwoNodesNeverYieldToEachOther(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		names := []string{"a", "b", "c", "d"}[:rapid.IntRange(2, 4).Draw(t, "nodes")]
 		now := time.Unix(1000, 0)
-		var all []side
+		var all []observation
 		for _, name := range names {
 			r := PathReport{Gateway: spec.GatewayState(rapid.IntRange(0, 3).Draw(t, "gateway"))}
 			for _, other := range names {
@@ -46,10 +46,10 @@ func TestTwoNodesNeverYieldToEachOther(t *testing.T) {
 			if r.Clients = rapid.Bool().Draw(t, "clients"); r.Clients {
 				r.Traffic = r.Quiet + time.Second/2
 			}
-			all = append(all, sideOf(name, r, now, now))
+			all = append(all, observationOf(name, r, now, now))
 		}
 		a, b := all[0], all[1]
-		first, second := judge(a, b, all[1:]), judge(b, a, append([]side{a}, all[2:]...))
+		first, second := judge(a, b, all[1:]), judge(b, a, append([]observation{a}, all[2:]...))
 		if first != fine && second != fine {
 			t.Fatalf("verdicts %d and %d on %+v", first, second, all)
 		}

@@ -21,8 +21,8 @@ const (
 	lossyGaps, soundAfter = 4, 20
 )
 
-// fullHearing is what came of a peer's full beacons.
-type fullHearing struct {
+// fullBeacons is what came of a peer's full beacons.
+type fullBeacons struct {
 	got          bool  // the last one, or one before it that is not fullLost ago
 	lost         bool  // so many since then
 	last         uint8 // the number of the last one that came, or from which they are counted
@@ -31,7 +31,7 @@ type fullHearing struct {
 }
 
 // note takes in a beacon. The count begins anew if none has come for a while, or the peer's has.
-func (h fullHearing) note(s beacon.Size, anew bool) fullHearing {
+func (h fullBeacons) note(s beacon.Size, anew bool) fullBeacons {
 	h.peerGets = s.Gets
 	switch {
 	case s.Full:

@@ -104,7 +104,7 @@ func (m *Monitor) keepPeers(st *cluster.State) {
 		m.peers[name], m.names[n.ServerID] = p, name
 	}
 	for _, p := range m.paths {
-		maps.DeleteFunc(p.heard, func(name string, _ hearing) bool { return m.peers[name] != before[name] })
+		maps.DeleteFunc(p.heard, func(name string, _ lastHeard) bool { return m.peers[name] != before[name] })
 	}
 }
 
@@ -125,7 +125,7 @@ func (m *Monitor) replacePaths(targets []target, unknown map[string]string) map[
 	for _, t := range targets {
 		p := before[t.Addr]
 		if p == nil || p.Interface != t.Interface || !slices.Equal(p.MAC, t.MAC) || p.unicast != t.unicast || p.Single() != t.Single() {
-			p = &path{unicast: t.unicast, listens: time.Now(), heard: map[string]hearing{}}
+			p = &path{unicast: t.unicast, listens: time.Now(), heard: map[string]lastHeard{}}
 			if m.state.Nodes[m.Node].Cause(t.services[0]) == cause.Route { // it had some route before a restart
 				p.route.best, p.route.presumed = spec.WayTunnel, true
 			}

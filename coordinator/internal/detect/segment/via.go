@@ -34,9 +34,9 @@ func Via(state func() *cluster.State, peers protocol.Peers) func(context.Context
 	}
 }
 
-// third returns the address of another living node for a request to a peer, or "" if none is needed or
+// intermediary returns the address of another living node for a request to a peer, or "" if none is needed or
 // there. Each turn has another one. The caller holds the lock.
-func (m *Monitor) third(to string, turn int) string {
+func (m *Monitor) intermediary(to string, turn int) string {
 	if !slices.ContainsFunc(m.targets, func(t target) bool { return t.unicast }) {
 		return ""
 	}

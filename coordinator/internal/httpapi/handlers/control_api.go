@@ -99,9 +99,9 @@ func (s *Server) tooOld(unknown error) error {
 
 // execute has the leader commit an operator's command. It repeats one that only came too soon after a start.
 func (s *Server) execute(ctx context.Context, cmd cluster.Command) error {
-	patience, cancel := context.WithTimeout(ctx, commandTimeout)
+	waiting, cancel := context.WithTimeout(ctx, commandTimeout)
 	defer cancel()
-	if err := errors.Join(s.changeable(patience), checkNames(cmd)); err != nil {
+	if err := errors.Join(s.changeable(waiting), checkNames(cmd)); err != nil {
 		return err
 	}
 	accepts := func(st *cluster.State) bool { return leader.Accepts(st, cmd) }
@@ -111,10 +111,10 @@ func (s *Server) execute(ctx context.Context, cmd cluster.Command) error {
 		if !isRefusal(err) {
 			return err
 		}
-		s.catchUp(patience)
-		accepted := s.awaitStarts(patience, accepts)
+		s.catchUp(waiting)
+		accepted := s.awaitStarts(waiting, accepts)
 		// With the same state, the leader would give the same answer.
-		if !accepted || s.Store.State().Epoch == before || patience.Err() != nil {
+		if !accepted || s.Store.State().Epoch == before || waiting.Err() != nil {
 			return err
 		}
 	}
@@ -263,11 +263,11 @@ func (s *Server) forceMove(ctx context.Context, r api.MoveRequest) (struct{}, er
 	if lead := st.Lead(r.Service); err == nil && lead.OneActive() {
 		ctx, cancel := context.WithTimeout(ctx, commandTimeout)
 		defer cancel()
-		told := lead.Map.At(0).FormerOwners
+		toNotify := lead.Map.At(0).FormerOwners
 		if lead.RoleBy == cluster.RoleByHook { // it may wait for a former owner that the log has dropped
-			told = append([]string{lead.Map.At(0).Owner}, told...)
+			toNotify = append([]string{lead.Map.At(0).Owner}, toNotify...)
 		}
-		for _, name := range told {
+		for _, name := range toNotify {
 			if name == s.Node {
 				s.Handoff.WaiveStop(lead.Name)
 			} else {

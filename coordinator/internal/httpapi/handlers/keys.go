@@ -54,7 +54,7 @@ func (s *Server) rotateKey(ctx context.Context, _ struct{}) (api.Rotation, error
 	}
 	began := time.Now()
 	replaces, err := s.Keys.Rotate(ctx)
-	for err != nil && time.Since(began) < rotationPatience(err) && protocol.Pause(ctx, s.Timing.Renew) {
+	for err != nil && time.Since(began) < rotationTimeout(err) && protocol.Pause(ctx, s.Timing.Renew) {
 		replaces, err = s.Keys.Rotate(ctx)
 	}
 	if err == nil {
@@ -70,9 +70,9 @@ func (s *Server) rotateKey(ctx context.Context, _ struct{}) (api.Rotation, error
 	return api.Rotation{}, refusal
 }
 
-// rotationPatience is how long a reason against a rotation must last before the command is refused. An
+// rotationTimeout is how long a reason against a rotation must last before the command is refused. An
 // election or a join ends by itself, and a member may be restarting.
-func rotationPatience(err error) time.Duration {
+func rotationTimeout(err error) time.Duration {
 	switch {
 	case errors.Is(err, raftstore.ErrCannotRotate):
 		return 0

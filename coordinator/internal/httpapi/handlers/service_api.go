@@ -79,13 +79,13 @@ func (s *Server) planChange(ctx context.Context, r planRequest) (api.ApplyPlan, 
 
 // planned makes a plan as soon as the state is up to date, and has the nodes try it.
 func (s *Server) planned(ctx context.Context, plan func(*cluster.State) (api.ApplyPlan, error)) (api.ApplyPlan, error) {
-	patience, cancel := context.WithTimeout(ctx, commandTimeout)
+	waiting, cancel := context.WithTimeout(ctx, commandTimeout)
 	defer cancel()
-	s.catchUp(patience)
-	s.awaitVersions(patience)
+	s.catchUp(waiting)
+	s.awaitVersions(waiting)
 	p, err := plan(s.Store.State())
 	if p.Refused != "" {
-		s.awaitStarts(patience, func(st *cluster.State) bool {
+		s.awaitStarts(waiting, func(st *cluster.State) bool {
 			later, _ := plan(st) // an error ends the wait, and comes again below
 			return later.Refused == ""
 		})

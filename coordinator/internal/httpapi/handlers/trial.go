@@ -133,19 +133,19 @@ func withTrials(st *cluster.State, shown api.ServiceChange, c cluster.ServiceCha
 func (s *Server) try(ctx context.Context, wanted []cluster.Definition) (map[string]nodeTrial, error) {
 	ctx, cancel := context.WithTimeout(ctx, trialTime)
 	defer cancel()
-	st, places := s.Store.State(), map[netip.Addr]string{}
+	st, interfaces := s.Store.State(), map[netip.Addr]string{}
 	for _, v := range s.Handoff.Services() {
-		places[v.Address] = v.Interface
+		interfaces[v.Address] = v.Interface
 	}
 	for _, d := range s.File().Services {
-		places[d.Address.Addr()] = cmp.Or(places[d.Address.Addr()], d.Interface)
+		interfaces[d.Address.Addr()] = cmp.Or(interfaces[d.Address.Addr()], d.Interface)
 	}
 	found := make([]nodeTrial, len(wanted))
 	var trying errgroup.Group
 	trying.SetLimit(trialsAtOnce)
 	for i, d := range wanted {
 		trying.Go(func() error {
-			found[i].Crashed = supervisor.Do("trial", func() { found[i] = s.tryOne(ctx, st, d, places[d.Address.Addr()]) }) != nil
+			found[i].Crashed = supervisor.Do("trial", func() { found[i] = s.tryOne(ctx, st, d, interfaces[d.Address.Addr()]) }) != nil
 			if found[i].Crashed {
 				found[i].Fails = supervisor.ErrPanic.Error() // for an older agent that asks
 			}
