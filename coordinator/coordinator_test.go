@@ -135,7 +135,7 @@ func TestSilentNodesBucketsAreTakenAtOnce(t *testing.T) {
 const drainPoll = 1100 * time.Millisecond
 
 // TestDrainEndsWhenTwoLooksFindNoFlow is rule P16.
-func TestDrainEndsWhenTwoLooksFindNoFlow(t *testing.T) {
+func TestDrainEndsWhenTwoLooksFindNoFlowP16(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		h := coordtest.NewHistory(t)
 		h.Join("a", 1)

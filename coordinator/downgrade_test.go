@@ -51,7 +51,7 @@ func TestServicesOfAFileRaiseNoFormatAtAStart(t *testing.T) {
 	})
 }
 
-func TestTheLastTwoNodesAreAPairOnlyIfTheFormatHasPairs(t *testing.T) {
+func TestTheLastTwoNodesAreAPairOnlyIfTheFormatHasPairsS23(t *testing.T) {
 	for reads, grace := range map[int]time.Duration{9: 0, 10: time.Second} {
 		synctest.Test(t, func(t *testing.T) {
 			r := newReader(t)

@@ -266,7 +266,7 @@ func TestAFlappingServerIsHeardOnceInALease(t *testing.T) {
 }
 
 // While nobody serves, those who could answer all the same do.
-func TestFallbackWhileNobodyServes(t *testing.T) {
+func TestFallbackWhileNobodyServesP36(t *testing.T) {
 	h := coordtest.NewHistory(t)
 	for _, n := range []string{"a", "b", "c"} {
 		h.Join(n, 1)

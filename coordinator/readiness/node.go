@@ -1,9 +1,3 @@
-// Package readiness tells what this node can do now: which services it can serve, with what weight,
-// and under what load.
-//
-// A node is not ready for a service if no packet of the service's clients can reach it, if its
-// own server fails the health check, or if the machine shuts down. Each has a reason in words,
-// which the status shows. The leader then gives the service's buckets to other nodes.
 package readiness
 
 import (

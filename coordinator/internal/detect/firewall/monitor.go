@@ -1,7 +1,3 @@
-// Package firewall acts on what this node's own firewall does to the ports of its services. That needs no client.
-//
-// A node whose firewall closes a port gives the service up to a peer that has it open. Otherwise the status warns.
-// All that it changes is the node's readiness, so it cannot break I1. docs/internals/protocol.md has the rules F1 to F4.
 package firewall
 
 import (

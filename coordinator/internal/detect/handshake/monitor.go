@@ -1,10 +1,3 @@
-// Package handshake watches what happens to this node's clients, whatever the cause.
-//
-// The kernel logs a sample of new flows, and conntrack tells whether their handshakes complete. A node whose
-// handshakes fail gives the service up to nodes where they complete. Where the sample is too small to tell, or
-// nothing arrives at all, another node makes a test handshake with it. If no node is better, the status warns.
-//
-// All that it changes is the node's readiness, so it cannot break I1. docs/internals/protocol.md has the rules H1 to H8.
 package handshake
 
 import (

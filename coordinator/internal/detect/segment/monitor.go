@@ -1,13 +1,3 @@
-// Package segment tests all the time whether clients can reach this node.
-//
-// Every node sends signed beacons to the virtual IPs, as a client would. A node that misses a peer's
-// beacons asks the peer over TCP whether it sent any: a paused, restarting or older agent sends none,
-// and that says nothing about the network. While beacons are lost, both nodes also watch for client
-// traffic and ask their gateway. That tells which of them is on the wrong side. While beacons pass,
-// one node asks the gateway for all, because they may be cut off together.
-//
-// A node gives up a service only to a peer that is shown to be better off. Otherwise nothing moves,
-// and the status warns. docs/internals/protocol.md has the rules N1 to N8, and U10.
 package segment
 
 import (

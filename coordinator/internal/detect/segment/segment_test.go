@@ -26,7 +26,7 @@ func TestARecordedBeaconProvesNothing(t *testing.T) {
 }
 
 // Whatever two nodes have seen, at most one of them yields to the other.
-func TestTwoNodesNeverYieldToEachOther(t *testing.T) {
+func TestTwoNodesNeverYieldToEachOtherN2N3(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		names := []string{"a", "b", "c", "d"}[:rapid.IntRange(2, 4).Draw(t, "nodes")]
 		now := time.Unix(1000, 0)
