@@ -50,22 +50,22 @@ type Config struct {
 	KeyFile func() error
 	// Removed ends the agent after its node has left the cluster. Nil: it cannot leave.
 	Removed func() error
-	// Segment is the same network, for the running test of it. Nil: there is no test.
+	// Segment is the same network, for the beacons and the segment test. Nil: there is no test, and no promise.
 	Segment segment.Network
 	// Handshakes is the same network, for the watch over its clients. Nil: there is no watch.
 	Handshakes handshake.Network
-	// Firewall is that of the machine. Nil: it is not watched.
+	// Firewall reads the machine's firewall. Nil: it is not watched.
 	Firewall firewall.Firewall
 	// Successor has the packets that the kernel keeps for a failover, and KeepSYNs is their budget. Nil or 0: none are kept.
 	Successor successor.Kernel
 	KeepSYNs  int
-	// Health checks this node's own servers, and Fallback whether they can answer in need. Nil:
+	// Health checks this node's own servers, and Fallback whether they can serve in need. Nil:
 	// there are no checks.
 	Health, Fallback readiness.Health
-	// Settings are those of the start. File is read again by a reload; nil: there is none.
+	// Settings are the settings at the start. File is read again by a reload; nil: there is none.
 	Settings
 	File ConfigFile
-	// FileError is why the Settings are not those of the file; nil if they are.
+	// FileError is why the Settings do not come from the file; nil if they do.
 	FileError error
 	// Inviter lets other machines join. Nil: nobody can.
 	Inviter Inviter
@@ -79,7 +79,7 @@ type Config struct {
 	RoleHook handoff.RoleHook
 	// Page writes the status page.
 	Page web.Page
-	// Load measures this node's load. Nil: that of the machine.
+	// Load measures this node's load. Nil: the machine's load counts.
 	Load Load
 	// Work is called before the node begins to change many buckets. Nil: nobody wants to know.
 	Work func()
@@ -89,7 +89,7 @@ type Config struct {
 type Load interface {
 	// RunQueue is the length of the run queue per processor.
 	RunQueue(now time.Time) float64
-	// Buckets tells the work in each bucket of the services: any number that grows with it.
+	// Buckets reports the work in each bucket of the services: any number that grows with it.
 	Buckets(services []spec.Service) (map[string]map[hashmode.Bucket]float64, error)
 }
 
@@ -98,7 +98,7 @@ type Settings struct {
 	// Values has every key of the config, such as "services.web.hash".
 	Values   map[string]api.Setting
 	Services []cluster.Definition
-	// Initial are the services with `initial: true`: they only create one that the cluster has never had.
+	// Initial are the services with `initial: true`: they only create a service that the cluster has never had.
 	Initial []cluster.Definition
 	Hooks   hook.Config
 	// Damping is how patient the plan is while this node leads.
@@ -122,7 +122,7 @@ type Inviter interface {
 type ConfigFile interface {
 	// Read reads the file again.
 	Read() (Settings, error)
-	// StartChecks replaces the health checks by those that Read found last.
+	// StartChecks replaces the health checks by the checks that Read found last.
 	StartChecks()
 }
 
@@ -135,21 +135,22 @@ type Store interface {
 	promise.Store
 	role.Disk
 	lease.VoterStore
-	// Reach returns why this node cannot connect to the one at an address.
+	// Reach returns why this node cannot connect to the node at an address.
 	Reach(ctx context.Context, address string) error
 	// Reads asks a member's agent for the newest format that it reads.
 	Reads(ctx context.Context, n cluster.Node) (int, error)
-	// Outlook asks the other nodes why this one has no leader.
+	// Outlook asks the other nodes why this node has no leader.
 	Outlook(ctx context.Context) raftstore.Outlook
 	// Disk says how the disk of the data directory is doing, and TestDisk writes to it.
 	Disk() raftstore.DiskState
 	TestDisk(ctx context.Context) error
-	// Process is the first number of this process, and SaveProcess keeps a later one (rule V1).
+	// Process is the first number of this process, and SaveProcess keeps a later number (rule V1).
 	Process() int64
 	SaveProcess(process int64) error
 	// SharesHistory reports whether a living member has answered, and has the same history.
 	SharesHistory(ctx context.Context) bool
-	// Losses are what ended histories had, until ClearLosses says that an operator has seen them (rule P41).
+	// Losses are the changes that were lost with ended histories, until ClearLosses says that an operator has seen them
+	// (P41).
 	Losses() []raftstore.Loss
 	ClearLosses() error
 	// Listen is the address at which this process runs.
@@ -172,11 +173,11 @@ type Kernel interface {
 	AddressConflicts() []spec.Conflict
 	// LeaseProblem says why the lease depends on transactions, or nil if it does not.
 	LeaseProblem() error
-	// XDP reports whether interfaces drop other nodes' frames by XDP, and why one does not that should.
+	// XDP reports whether interfaces drop other nodes' frames by XDP, and why that fails where it should work.
 	XDP() (works bool, problem error)
 	// Repairs is how often the kernel was repaired after others had changed it.
 	Repairs() uint64
-	// Packets are those that the rules have dropped or queued.
+	// Packets counts the packets that the rules have dropped or queued.
 	Packets() (map[spec.Packets]uint64, error)
 }
 
@@ -188,8 +189,8 @@ type NetworkTest interface {
 	Exchange(ctx context.Context, q spec.TestRequest) []spec.TestResult
 	// Probe checks this node's kernel and settings.
 	Probe(services []spec.Service) []spec.Finding
-	// Greet tells the networks of the services that this node answers there, and Greetings returns what
-	// others have said since the last call.
+	// Greet announces on the networks of the services that this node serves there. Greetings returns what other nodes
+	// have announced since the last call.
 	Greet(services []spec.Service, node, serverID string) error
 	Greetings() []spec.Greeting
 	// SendGreeting is Greet with nonce and rank.

@@ -22,12 +22,12 @@ type fileState struct {
 	err     error                  // why the file could not be read again
 
 	compared *cluster.State    // with which the services were compared last
-	differs  []warning.Warning // what that has found
+	differs  []warning.Warning // what that comparison has found
 }
 
 func newFileState(s Settings) *fileState { return &fileState{now: s, active: s.Values} }
 
-// services are those of the file, as it was last read.
+// services are the file's services, as it was last read.
 func (f *fileState) services() services.File {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -69,7 +69,7 @@ func (f *fileState) reject(err error) {
 	f.err = err
 }
 
-// accept takes in new settings and returns what they change.
+// accept adopts new settings and returns what they change.
 func (f *fileState) accept(next Settings) api.Reloaded {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -81,7 +81,10 @@ func (f *fileState) accept(next Settings) api.Reloaded {
 			active[key] = before
 		}
 	}
-	f.now, f.active, f.restart, f.err, f.compared = next, active, changes.Restart, nil, nil
+	f.now = next
+	f.active, f.restart = active, changes.Restart
+	f.err = nil
+	f.compared = nil
 	return changes
 }
 

@@ -174,10 +174,10 @@ func (c *Coordinator) GiveUp(lost *cluster.State) (roles []byte) {
 	return c.node.ready.Memory().KeepBars(lost, c.node.cfg.Node)
 }
 
-// Answers reports whether this node answers clients. The store asks when its history ends.
+// Answers reports whether this node serves clients. The store asks when its history ends.
 func (c *Coordinator) Answers() bool { return c.node.Answers() }
 
-// AnnounceAgain tells the network where the addresses are. The store calls it when another machine has stopped serving them.
+// AnnounceAgain announces the virtual IPs on the network. The store calls it when another machine has stopped serving them.
 func (c *Coordinator) AnnounceAgain() { c.node.handoff.AnnounceAgain() }
 
 // Reload reads the config file again and puts into effect what needs no restart. If the file has an
@@ -201,7 +201,7 @@ func (c *Coordinator) Reload() (api.Reloaded, error) {
 		service := key[:max(strings.LastIndexByte(key, '.'), 0)]
 		return slices.Contains(changes.Apply, service) || slices.Contains(changes.Left, strings.TrimPrefix(service, "services."))
 	})
-	// New checks have no verdict yet. A node that answers keeps its buckets until they have one.
+	// New checks have no verdict yet. A node that serves keeps its buckets until they have one.
 	if n.holder.Left(time.Now()) > 0 {
 		n.ready.SetAnswering(true)
 	}

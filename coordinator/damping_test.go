@@ -15,7 +15,7 @@ import (
 	"earshot/raftstore/cluster"
 )
 
-// someDamping is that of the tests.
+// someDamping is the damping of the tests.
 func someDamping() plan.Damping {
 	return plan.Damping{Probation: 5 * time.Second, Round: time.Second, MovesPerRound: 8}
 }

@@ -16,7 +16,7 @@ func (c *Coordinator) Confirm(term uint64, leader string) bool {
 	return c.node.confirm(term, leader)
 }
 
-// Answer takes in a grant from the leader, and asks for the next lease.
+// Answer accepts a grant from the leader, and asks for the next lease.
 func (c *Coordinator) Answer(term uint64, leader string, message []byte) []byte {
 	var g protocol.HeartbeatGrant
 	if json.Unmarshal(message, &g) != nil {
@@ -36,18 +36,19 @@ func (c *Coordinator) Answer(term uint64, leader string, message []byte) []byte 
 	return request
 }
 
-// Confirmed takes in a follower's answer. It also renews the leader's own lease, for which the next
+// Confirmed records a follower's answer. It also renews the leader's own lease, for which the next
 // answer is the confirmation.
 func (c *Coordinator) Confirmed(term uint64, server string, asked time.Time, message []byte) {
 	c.node.survivor.Answered(asked)
 	l := c.node.leader
 	l.Confirmed(term, server, asked, message)
-	if r, due := c.node.holder.Exchange(l.GrantFor(c.node.store.ServerID(), term)); due {
+	r, due := c.node.holder.Exchange(l.GrantFor(c.node.store.ServerID(), term))
+	if due {
 		l.Ask(term, r)
 	}
 }
 
-// MessageTo is what this node, as the leader, tells a follower.
+// MessageTo is what this node, as the leader, sends to a follower.
 func (c *Coordinator) MessageTo(server string, term uint64) []byte {
 	g := c.node.leader.GrantFor(server, term)
 	if message, err := json.Marshal(g); err == nil && g.Number > 0 {

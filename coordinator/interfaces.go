@@ -13,8 +13,8 @@ import (
 // interfacesEvery is the time between two looks for services on further interfaces.
 const interfacesEvery = 2 * time.Second
 
-// hearInterfaces hears beacons and queriers on the services' interfaces until ctx ends. One of two nodes needs
-// them before it has applied any state: it may have to start alone.
+// hearInterfaces hears beacons and queriers on the services' interfaces until ctx ends. A node of a pair needs
+// beacons before it has applied any state: it may have to start alone.
 func (n *thisNode) hearInterfaces(ctx context.Context) error {
 	if n.cfg.NetworkTest == nil {
 		return nil

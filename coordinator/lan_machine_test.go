@@ -183,7 +183,7 @@ func (w *lanWire) WatchDelivery(at spec.Address, to []netip.Addr) (delivered, dr
 	return watches && !drops, watches && drops, nil
 }
 
-// Sightings are those of a few new clients of web, if the machine fails them.
+// Sightings has a few new clients of web, if the machine fails them.
 func (w *lanWire) Sightings() (all []spec.Sighting) {
 	server := netip.AddrPortFrom(service("web", "").Address.Addr(), 80)
 	w.m.lan.locked(func() {

@@ -72,7 +72,7 @@ type lanMachine struct {
 	roles    []string // the runs of on_role
 }
 
-// faults are those of one machine.
+// faults are what is wrong with one machine.
 type faults struct {
 	noTCP     bool
 	noBeacons bool // no frame passes between it and other nodes
@@ -390,7 +390,7 @@ func (m *lanMachine) warns(kind warning.Kind) (subjects []string) {
 	return subjects
 }
 
-// view names those of the facts that hold.
+// view names the facts that hold.
 func (m *lanMachine) view() string {
 	n := m.facts()
 	silent, _ := n.Survives()

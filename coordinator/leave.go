@@ -7,7 +7,7 @@ import (
 	"earshot/coordinator/protocol"
 )
 
-// Leave prepares the end of the agent before a restart: the kernel goes on answering under a
+// Leave prepares the end of the agent before a restart: the kernel goes on serving under a
 // restart lease, and another node leads. Run must be running.
 func (c *Coordinator) Leave(ctx context.Context) {
 	c.node.survivor.Leave()
@@ -34,7 +34,7 @@ func (c *Coordinator) Leave(ctx context.Context) {
 	c.node.holder.Depart(ctx)
 }
 
-// handOverLead has another node lead, if this one does.
+// handOverLead has another node lead, if this node leads.
 func (c *Coordinator) handOverLead(ctx context.Context) {
 	if err := c.node.leader.GiveUpLead(ctx); err != nil {
 		c.node.log.Warn("cannot transfer leadership", "error", err)
@@ -46,15 +46,15 @@ func (c *Coordinator) await(ctx context.Context, done func() bool) {
 	protocol.Await(ctx, c.node.cfg.Timing.Gather, done)
 }
 
-// awaitReleases waits until the new owners know which buckets this node has released. While the
-// others wait for this node, they would wait for that, too.
+// awaitReleases waits until the new owners know which buckets this node has released. Otherwise they would wait for
+// that news during the whole restart.
 func (c *Coordinator) awaitReleases(ctx context.Context) {
 	c.await(ctx, func() bool { return !c.node.handoff.Releasing() })
 }
 
-// awaitTakeovers waits until this node has taken over the buckets that it was given, because that
-// needs questions to other nodes, which end with the agent. It gets no new ones while it restarts.
-// If a former owner does not release a bucket in time, the agent ends all the same.
+// awaitTakeovers waits until this node has taken over the buckets that it was given. A takeover asks other nodes about
+// flows, which only the agent can do. The node gets no new buckets while it restarts. If a former owner does not
+// release a bucket in time, the agent ends all the same.
 func (c *Coordinator) awaitTakeovers(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, 2*c.node.cfg.Timing.Lease)
 	defer cancel()

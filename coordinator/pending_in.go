@@ -8,12 +8,12 @@ import (
 	"earshot/raftstore/cluster"
 )
 
-// A node that was brought in without a quorum has the next leader commit that (rule S24). It sends the operator's
-// ordinary command, so the leader may be of an older release.
+// A node that was brought in without a quorum has the next leader commit that `earshot in` (S24). It sends the
+// operator's ordinary command, so the leader may be of an older release.
 
 var errInSettled = errors.New("the log has a later command for this node")
 
-// commitPendingIn does so until ctx ends.
+// commitPendingIn proposes a saved `earshot in` whenever there is one, until ctx ends.
 func (n *thisNode) commitPendingIn(ctx context.Context) error {
 	changed, cancel := n.store.Changed()
 	defer cancel()
@@ -68,7 +68,7 @@ func (n *thisNode) logSettledIn() {
 	n.log.Info("the cluster has recorded that this node is in")
 }
 
-// withPendingIn is a state as the operator expects it.
+// withPendingIn returns a state in which this node is in, if it has saved an `earshot in` that the log lacks.
 func (n *thisNode) withPendingIn(st *cluster.State) *cluster.State {
 	if n.survivor.CountsAsIn() {
 		return st.WithIn(n.cfg.Node)

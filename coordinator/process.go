@@ -7,8 +7,9 @@ import (
 	"earshot/raftstore/cluster"
 )
 
-// saveProcess keeps each jump of the process number on disk, until ctx ends. Nothing waits for that: it only spares
-// the next process the same jump, which an older release cannot make (rule V1).
+// saveProcess keeps each jump of the process number on disk, until ctx ends. The number jumps when peers remember a
+// later process of this node (V1). Nothing waits for the write: it only spares the next process the same jump, which an
+// older release cannot make.
 func (n *thisNode) saveProcess(ctx context.Context) error {
 	logged := false
 	for {

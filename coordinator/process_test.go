@@ -14,7 +14,7 @@ import (
 	"earshot/raftstore/cluster"
 )
 
-// A pastStore is that of a leader which may come from a snapshot.
+// A pastStore is the store of a leader which may come from a snapshot.
 type pastStore struct {
 	*coordtest.Store
 	others []cluster.Server

@@ -46,8 +46,8 @@ func (n *thisNode) Promised() (faulty map[string]bool, promised bool) {
 	return n.promises.Serving()
 }
 
-// lateGrantWarnings are for a node that gets grants, but so late that promises renew its lease. Its leader takes it for
-// one that serves everything (rule Q7).
+// lateGrantWarnings are for a node that gets grants, but so late that promises renew its lease. Under promises,
+// services that need a quorum are closed, while the leader believes that the node serves them (Q7).
 func (n *thisNode) lateGrantWarnings(st *cluster.State) (all []warning.Warning) {
 	from, promised := n.holder.PromisedFrom()
 	if !promised || time.Now().Before(from) {

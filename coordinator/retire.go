@@ -13,7 +13,7 @@ import (
 )
 
 // A node whose agent is not expected back at once gives its buckets away before it ends. If the others waited
-// for it as after a restart, no node would answer its clients in the end.
+// for it as after a restart, no node would serve its clients in the end.
 
 const (
 	// LongestDrain is how long the requests of a machine that shuts down may take to end.
@@ -23,7 +23,7 @@ const (
 )
 
 // Retire prepares the end of the agent when the machine shuts down. New flows go to the other nodes. The
-// node keeps its own while its servers have requests, for LongestDrain at most. Run must be running.
+// node keeps its own flows while its servers have requests, for LongestDrain at most. Run must be running.
 func (c *Coordinator) Retire(ctx context.Context) {
 	c.node.log.Info("shutting down: moving this node's buckets to the other nodes", "reason", protocol.Shutdown)
 	c.node.ready.Retire()
@@ -31,7 +31,7 @@ func (c *Coordinator) Retire(ctx context.Context) {
 }
 
 // Stop prepares the end of an agent that is stopped while its machine runs on. New flows go to the other
-// nodes. The kernel keeps the open ones under a restart lease, in case the agent is started again. Run must
+// nodes. The kernel keeps the open flows under a restart lease, in case the agent is started again. Run must
 // be running.
 func (c *Coordinator) Stop(ctx context.Context) {
 	c.node.log.Info("stopping: moving this node's buckets to the other nodes", "reason", cause.StopText)
@@ -89,7 +89,7 @@ func (c *Coordinator) drain(ctx context.Context) {
 		})
 	}
 	requests := c.node.handoff.WatchRequests()
-	// Open connections need no quorum, so neither does this wait. If one returns meanwhile, the buckets move first.
+	// Open connections need no quorum, so neither does this wait. If a quorum returns meanwhile, the buckets move first.
 	c.await(draining, func() bool {
 		c.awaitWithQuorum(draining, c.all(c.gaveAway))
 		c.awaitQuestions(draining) // meanwhile the handshakes of the last connections end
@@ -134,7 +134,7 @@ func (c *Coordinator) gaveAway(s cluster.Slot) bool {
 	return s.Owner != c.node.cfg.Node && c.node.handoff.Released(s)
 }
 
-// all returns a test of all buckets that another node could serve. One that restarts can in a moment.
+// all returns a test of all buckets that another node could serve. A node that restarts counts: it can in a moment.
 func (c *Coordinator) all(condition func(cluster.Slot) bool) func() bool {
 	return func() bool { return c.allBuckets(c.node.store.State(), condition, anyNode) }
 }

@@ -43,7 +43,8 @@ func (s servedStore) State() *cluster.State { return s.node.served() }
 
 func (s servedStore) Newest() *cluster.State { return s.node.withPendingIn(s.Store.Newest()) }
 
-// served is the view's state. During a claim it has that claim, as if the log did.
+// served is the state by which this node serves. That is the view's state, or during a claim a state that has the claim
+// as if the log did.
 func (n *thisNode) served() *cluster.State {
 	if st, _ := n.survivor.Serves(); st != nil {
 		return n.withOwnReadiness(n.withOwnRoles(st))
@@ -51,17 +52,17 @@ func (n *thisNode) served() *cluster.State {
 	return n.withPendingIn(n.view.State())
 }
 
-// withOwnRoles enters those that the claim has taken since it began.
+// withOwnRoles enters the roles that the claim has taken since it began.
 func (n *thisNode) withOwnRoles(st *cluster.State) *cluster.State {
 	for _, service := range protocol.Claimed(n.handoff.Roles()) {
 		if c, needed := plan.EnterRoles(st, n.cfg.Node, []string{service}); needed {
-			st, _ = st.Apply(st.Index, 0, c) // a refused one changes nothing
+			st, _ = st.Apply(st.Index, 0, c) // a refused command changes nothing
 		}
 	}
 	return st
 }
 
-// withOwnReadiness enters what this node can serve now. No leader does that while it answers for all.
+// withOwnReadiness enters what this node can serve now. No leader does that while this node serves for all.
 func (n *thisNode) withOwnReadiness(st *cluster.State) *cluster.State {
 	now, self := *st, st.Nodes[n.cfg.Node]
 	self.NotReady, self.FallbackReady = n.ready.NotReady()
@@ -78,8 +79,8 @@ type viewStore struct {
 
 func (s viewStore) State() *cluster.State { return s.view.State() }
 
-// Survives names the node that is silent while this one answers for both, and says since when. The
-// name is empty while this node does not.
+// Survives names the node that is silent while this node serves for both, and says since when. The name is empty
+// without such a claim.
 func (n *thisNode) Survives() (silent string, since time.Time) {
 	st, since := n.survivor.Serves()
 	if st == nil {
@@ -94,7 +95,7 @@ func (n *thisNode) HearsNobody() bool { return n.survivor.HearsNobody() }
 // Armed implements status.Node.
 func (n *thisNode) Armed() bool { return n.store.Armed() }
 
-// LastNode names the peer that claims as the last node while this one has no lease; empty for none.
+// LastNode names the peer that claims as the last node while this node has no lease; empty for none.
 func (n *thisNode) LastNode() string {
 	if n.Answers() {
 		return ""
@@ -102,8 +103,8 @@ func (n *thisNode) LastNode() string {
 	return n.survivor.LastNode()
 }
 
-// isCurrent reports whether the node serves by its known state. A starting agent may get a lease for the map of the one
-// before, while it still applies old states.
+// isCurrent reports whether the node serves by its known state. A starting agent may get a lease for the previous
+// agent's map, while it still applies old states.
 func (n *thisNode) isCurrent() bool {
 	silent, _ := n.Survives()
 	return n.Answers() && (n.HasMap() || silent != "")
@@ -113,8 +114,8 @@ func (n *thisNode) hasClaimed(server string) bool { return n.survivor.HasClaimed
 
 func (n *thisNode) reclaims() bool { return n.survivor.Reclaims() }
 
-// blocksOtherNode reports whether this one of two nodes keeps the other one from serving its clients. It has
-// the only vote, so no other node can move its buckets, and while it runs the other one does not claim.
+// blocksOtherNode reports whether this node is one of two, and keeps its peer from serving the clients. It has the only
+// vote, so no other node can move its buckets. And while it runs, the peer does not claim.
 func (n *thisNode) blocksOtherNode() bool {
 	if !n.survivor.OtherWouldClaim() || n.Alone() || n.Claimant() != "" {
 		return false

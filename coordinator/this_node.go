@@ -173,11 +173,11 @@ func (s timedStore) Propose(ctx context.Context, c cluster.Command) (uint64, err
 	return index, err
 }
 
-// Renewal is what this node tells the leader when it asks for a lease.
+// Renewal is what this node reports to the leader when it asks for a lease.
 func (n *thisNode) Renewal() protocol.Renewal {
 	lastNode := n.survivor.ServesAsLastNode()
 	claims := lastNode || n.survivor.BeforeRenewal()
-	number := n.renewals.Add(1)    // before the facts are read: a higher number has newer ones
+	number := n.renewals.Add(1)    // before the facts are read: a higher number has newer facts
 	writing := n.handoff.Writing() // before the progress: otherwise a map that is done meanwhile is in neither
 	knows := n.store.State().Index // before the readiness, which then has all services of that state
 	notReady, fallback := n.ready.NotReady()
@@ -221,7 +221,7 @@ func (n *thisNode) Restarting() bool { return n.store.State().Nodes[n.cfg.Node].
 // HasMap reports whether this process has brought a map into the kernel.
 func (n *thisNode) HasMap() bool { return n.handoff.HasMap() }
 
-// Announce tells the network that this node has the virtual IPs.
+// Announce announces on the network that this node has the virtual IPs.
 func (n *thisNode) Announce() { n.handoff.Announce() }
 
 // FollowLeader says who leads.
@@ -229,15 +229,15 @@ func (n *thisNode) FollowLeader(lead cluster.Leadership, ready bool, nodes int) 
 	n.holder.FollowLeader(lead, ready, nodes)
 }
 
-// Answers reports whether this node answers clients.
+// Answers reports whether this node serves clients.
 func (n *thisNode) Answers() bool { return n.holder.Left(time.Now()) > 0 }
 
-// MayBegin reports whether this node may begin to answer, as far as claims go.
+// MayBegin reports whether this node may begin to serve, as far as claims go.
 func (n *thisNode) MayBegin() bool {
 	return n.survivor.MayBegin() && (n.promises == nil || n.promises.Noticed())
 }
 
-// Alone reports whether this is one of two nodes, and the other one does not run.
+// Alone reports whether this is one of two nodes, and its peer does not run.
 func (n *thisNode) Alone() bool { return n.survivor.Alone() }
 
 // OfTwo reports whether a peer may claim if this node is silent.
@@ -246,10 +246,10 @@ func (n *thisNode) OfTwo() bool {
 	return n.mayClaim() && (st.OfTwo(n.cfg.Node) || st.HasLastNode())
 }
 
-// Claimant names the one of two nodes that answers for all without a leader; empty for none.
+// Claimant names the node of a pair that serves for all without a leader; empty for none.
 func (n *thisNode) Claimant() string { return n.survivor.Claimant() }
 
-// peerClaims reports whether the peer may have answered the packets that this node has kept for lack of a lease.
+// peerClaims reports whether the peer may have served the packets that this node has kept for lack of a lease.
 func (n *thisNode) peerClaims() bool {
 	if n.survivor.HeardClaim() {
 		return true
@@ -275,7 +275,8 @@ func (n *thisNode) Load() (protocol.LoadAnswer, error) {
 
 // setPrefer says which buckets this node would rather have from now on.
 func (n *thisNode) setPrefer(prefer map[string]string) {
-	if before := n.prefer.Swap(&prefer); !maps.Equal(*before, prefer) {
+	before := n.prefer.Swap(&prefer)
+	if !maps.Equal(*before, prefer) {
 		n.holder.RenewNow()
 	}
 }
@@ -319,7 +320,7 @@ func (n *thisNode) listen() string {
 	return n.store.State().Nodes[n.cfg.Node].Listen
 }
 
-// hasRoleBy is hook.Hooks.Patient.
+// hasRoleBy reports whether a service has one active node and the key role_by. The empty name stands for any service.
 func (n *thisNode) hasRoleBy(service string) bool {
 	for name, v := range n.view.State().Services {
 		if v.OneActive() && v.RoleBy != "" && (name == service || service == "") {

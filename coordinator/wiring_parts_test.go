@@ -243,7 +243,7 @@ func TestWiredWarningsFollowTheState(t *testing.T) {
 	onLAN(t, "ab", services, func(t *testing.T, l *lan) {
 		l.start()
 		b := l.node("b")
-		b.check("db", ill) // that of a standby
+		b.check("db", ill) // as on a standby
 		st := b.suppose(func(st *cluster.State) {
 			st.Index++
 			servedOnlyBy("a")(st)

@@ -14,7 +14,7 @@ import (
 	"earshot/raftstore/cluster"
 )
 
-// greets has a machine hear that another one answers for web.
+// greets has a machine hear that another machine serves web.
 func (m *lanMachine) greets(to *lanMachine) {
 	g := spec.Greeting{Node: m.name, ServerID: "id-" + m.name, Address: service("web", "").Address.Addr()}
 	m.lan.locked(func() { to.agent.wire.greetings = []spec.Greeting{g} })
@@ -299,14 +299,14 @@ func TestWiredPeerGetsItsBucketsBackAtOnceS19(t *testing.T) {
 	})
 }
 
-// The voter has taken over while it was cut off, and hears its peer again before that one claims.
+// The voter has taken over while it was cut off, and hears its peer again before the peer claims.
 func TestWiredVoterGivesWayWithoutAClaimS18(t *testing.T) {
 	onLAN(t, "ab", webWith(cluster.QuorumLossSurvive), func(t *testing.T, l *lan) {
 		l.start()
 		a := l.node("a")
 		a.suffer(faults{noTCP: true, noBeacons: true, noClients: true})
 		l.await("b is dead", func() bool { return l.state().Nodes["b"].Failed })
-		time.Sleep(l.timing.Renew * 3 / 2) // b may need so much longer to count its clients as reached
+		time.Sleep(l.timing.Renew * 3 / 2) // b may need that much longer to count its clients as reached
 		a.suffer(faults{noTCP: true})
 		l.within(lanLease, "a gives way", func() bool { return !a.kernel.leased() })
 		a.wantView("waits peer-claims claimant=b")
@@ -344,7 +344,7 @@ func TestWiredVoterWhoseDiskHangsEndsOnlyIfThatHelpsP10(t *testing.T) {
 	for name, row := range map[string]struct {
 		before      func(*lan)
 		fault       faults
-		well, other bool // its server runs; the fault is that of b
+		well, other bool // its server runs; b has the fault
 		ends        bool
 	}{
 		"its server is dead":    {before: nothing, ends: true},

@@ -8,15 +8,16 @@ import (
 	"earshot/raftstore/cluster"
 )
 
-// Each move of a role resets all connections. So the active node reports a fault of its network only after the grace,
-// which it would also get if it were silent (rule O9).
+// Each move of a role resets all connections. So the active node reports a fault of its network only after the
+// service's grace. A node that is silent altogether gets the same time (O9).
 
-// isAbsence includes the default route, because that goes with its link.
+// isAbsence reports whether a cause is a fault of the node's network. The default route counts, because it goes with
+// its link.
 func isAbsence(c cause.Cause) bool {
 	return c == cause.Link || c == cause.CutOff || c == cause.Route || c == cause.Firewall
 }
 
-// inGrace reports whether the node keeps an absence to itself. The caller holds the lock.
+// inGrace reports whether the node still keeps such a fault from the leader. The caller holds the lock.
 func (n *Node) inGrace(st *cluster.State, service string) bool {
 	lead := st.Lead(service)
 	if !lead.OneActive() || isAbsence(st.Nodes[n.cfg.Node].Cause(service)) { // an earlier agent has reported it

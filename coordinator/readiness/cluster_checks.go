@@ -27,7 +27,7 @@ type clusterChecks struct {
 	file          []cluster.Definition
 	origins       origin.Files
 	hasHook       bool
-	started       map[string]bool // by that hook
+	started       map[string]bool // the services whose servers the hook on_role has started
 	socketMissing map[string]bool // by service since that start: true if no socket was found, false if one was
 	followed      *cluster.State
 	specs         map[string]specs
@@ -48,12 +48,13 @@ func newClusterChecks(cfg Config) *clusterChecks {
 
 // setFile says which services the config file has. The caller holds the lock.
 func (c *clusterChecks) setFile(file []cluster.Definition) {
-	c.file, c.origins, c.followed = file, origin.Of(file, nil), nil
+	c.file, c.origins = file, origin.Of(file, nil)
+	c.followed = nil
 	c.locate()
 }
 
-// locate tells all checks where the clients of each service arrive. The cluster's definition counts, and the
-// file's until there is one. The caller holds the lock.
+// locate gives all checks the address at which the clients of each service arrive. The cluster's definition counts, and
+// the file's until the cluster has one. The caller holds the lock.
 func (c *clusterChecks) locate() {
 	services := map[string]health.Service{}
 	for _, d := range c.file {
@@ -90,7 +91,9 @@ func (c *clusterChecks) follow(st *cluster.State) {
 	}
 	checks, fallbacks := map[string][]health.Spec{}, map[string][]health.Spec{}
 	passed := c.passed
-	c.followed, c.excluded, c.passed = st, cause.Faults{}, map[string]bool{}
+	c.followed = st
+	c.excluded = cause.Faults{}
+	c.passed = map[string]bool{}
 	c.defined = st.Services
 	c.locate()
 	c.followRoles(st)
@@ -102,8 +105,10 @@ func (c *clusterChecks) follow(st *cluster.State) {
 		case from == origin.Nowhere:
 			c.excluded[name] = cause.Fault{Cause: cause.NoCheck, Text: cause.LocalCheckText}
 		default:
-			if supervisor.Do("health check", func() { c.read(st, v) }) != nil && c.specs[name].checks == nil && v.OneActive() && len(v.Checks) > 0 {
-				c.excluded[name] = cause.Fault{Cause: cause.NoCheck, Text: cause.OddCheckText} // it may be a replica. All others go on with the checks that they had
+			err := supervisor.Do("health check", func() { c.read(st, v) })
+			// After a panic, a service goes on with the checks that it had. Without any, one active node may be a replica.
+			if err != nil && c.specs[name].checks == nil && v.OneActive() && len(v.Checks) > 0 {
+				c.excluded[name] = cause.Fault{Cause: cause.NoCheck, Text: cause.OddCheckText}
 			}
 			if c.excluded.Cause(name) == cause.None {
 				checks[name], fallbacks[name] = c.specs[name].checks, c.specs[name].fallbacks
@@ -112,14 +117,14 @@ func (c *clusterChecks) follow(st *cluster.State) {
 		}
 	}
 	maps.DeleteFunc(c.specs, func(name string, _ specs) bool { _, runs := checks[name]; return !runs })
-	// Both take them: runnable has left out what they would refuse.
+	// Neither fails: runnable has left out the checks that they would refuse.
 	_, _ = c.checks.Set(checks), c.fallbacks.Set(fallbacks)
 }
 
 // specs are the stored checks of a service, as this node runs them.
 type specs struct{ checks, fallbacks []health.Spec }
 
-// read takes in those of a state. The caller holds the lock.
+// read takes the specs of a service from a state. The caller holds the lock.
 func (c *clusterChecks) read(st *cluster.State, v cluster.Service) {
 	checks, why := c.runnable(st, v.Checks)
 	c.specs[v.Name] = (specs{checks: checks})
@@ -130,7 +135,7 @@ func (c *clusterChecks) read(st *cluster.State, v cluster.Service) {
 	c.specs[v.Name] = specs{checks, fallbacks}
 }
 
-// verdicts leaves out a service whose check was replaced and has no result yet, if the former one
+// verdicts leaves out a service whose check was replaced and has no result yet, if the former check
 // passed: a change of the check must move no bucket. The caller holds the lock.
 func (c *clusterChecks) verdicts(st *cluster.State) map[string]health.Verdict {
 	all := c.checks.Verdicts()

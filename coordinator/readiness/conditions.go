@@ -13,9 +13,9 @@ import (
 // conditions are what other parts have found of one service. The health checks keep their verdicts themselves.
 type conditions struct {
 	of          [cause.None]condition
-	logged      string
+	logged      string    // the fault that the agent's log has named last
 	unreachable time.Time // since when a cause holds under which flows are lost
-	absent      time.Time // and one for which isAbsence holds
+	absent      time.Time // since when a cause holds for which isAbsence is true
 }
 
 type condition struct {
@@ -50,7 +50,7 @@ func losesFlows(c cause.Cause) bool { return c.Row().Flows == cause.Lost }
 // cutOffFor is how long a node has been cut off at least when the segment test finds it.
 const cutOffFor = 1500 * time.Millisecond
 
-// change edits the conditions of a service, and tells of what is new.
+// change edits the conditions of a service. If that changes the first fault, it logs that and asks for a renewal.
 func (n *Node) change(service string, edit func(*conditions)) {
 	now := time.Now()
 	n.mu.Lock()
@@ -69,7 +69,8 @@ func (n *Node) change(service string, edit func(*conditions)) {
 		all.absent = time.Time{}
 	}
 	was, is := all.logged, all.first(anyCause).Text
-	n.found[service], all.logged = all, is
+	all.logged = is
+	n.found[service] = all
 	if *all == (conditions{}) {
 		delete(n.found, service)
 	}
@@ -145,7 +146,7 @@ func (n *Node) SetFirewall(reasons map[string]string) {
 	n.Report(cause.FromFirewall, cause.All(cause.Firewall, reasons))
 }
 
-// SetRoleFailed takes in whether the hook on_role has failed to make the node active (rule R5).
+// SetRoleFailed reports whether the hook on_role has failed to make the node active (R5).
 func (n *Node) SetRoleFailed(service string, failed bool) {
 	n.change(service, func(all *conditions) {
 		all.of[cause.Role] = (condition{})
@@ -158,7 +159,8 @@ func (n *Node) SetRoleFailed(service string, failed bool) {
 // relapseWithin is how long after a hold-down a failure counts as the same one.
 const relapseWithin = 10 * time.Minute
 
-// HoldDown has a cause hold for the time that it returns. longest is for a caller that will see the repair itself.
+// HoldDown reports a fault that ends by itself, after the time that it returns. That time grows with each relapse. A
+// caller that will see the repair itself sets longest, and gets the longest time at once.
 func (n *Node) HoldDown(service string, c cause.Cause, text string, longest bool) (wait time.Duration) {
 	n.change(service, func(all *conditions) {
 		one, ladder := &all.of[c], c.Row().HoldDown
@@ -175,7 +177,8 @@ func (n *Node) HoldDown(service string, c cause.Cause, text string, longest bool
 	return wait
 }
 
-// EndHoldDown ends one, or tells of its end. Unless the fault is known to be repaired, the next failure is a relapse.
+// EndHoldDown ends a hold-down, or logs that it has run out. Unless the fault is known to be repaired, the next failure
+// is a relapse.
 func (n *Node) EndHoldDown(service string, c cause.Cause, repaired bool) {
 	n.change(service, func(all *conditions) {
 		if one := &all.of[c]; repaired {
@@ -186,7 +189,7 @@ func (n *Node) EndHoldDown(service string, c cause.Cause, repaired bool) {
 	})
 }
 
-// EndHoldDowns ends all of them, because the operator trusts the node.
+// EndHoldDowns ends all hold-downs and this node's own bars, because the operator trusts the node.
 func (n *Node) EndHoldDowns() {
 	for service := range n.cfg.Memory.All() {
 		n.SetStartFailed(service, false)
@@ -229,7 +232,7 @@ func (n *Node) LinkDown(service string) bool { return n.Has(service, cause.Link)
 // Unreachable reports that no packet of the service's clients can reach this node.
 func (n *Node) Unreachable(service string) bool { return !n.UnreachableSince(service).IsZero() }
 
-// UnreachableSince is when that began, or zero.
+// UnreachableSince is since when Unreachable holds, or zero.
 func (n *Node) UnreachableSince(service string) (since time.Time) {
 	n.mu.Lock()
 	defer n.mu.Unlock()

@@ -12,7 +12,7 @@ import (
 	"earshot/raftstore/cluster"
 )
 
-// Where the database decides, a check says primary, replica or unknown. The leader gets that with the node's record.
+// Where the database decides, a check says primary, replica or unknown. The leader gets that answer, and what the node remembers of its past roles.
 
 // Memory is what this node remembers of its roles.
 func (n *Node) Memory() *role.Memory { return n.cfg.Memory }
@@ -23,7 +23,7 @@ func (n *Node) listens(service string) bool {
 	return v.State != health.Failing || v.Alive
 }
 
-// answerOf reads the verdict on a database.
+// answerOf turns a check's verdict into the role of the database.
 func (n *Node) answerOf(v cluster.Service, verdict health.Verdict) role.Answer {
 	switch {
 	case verdict.State == health.Passing:
@@ -111,7 +111,7 @@ func (n *Node) remember(st *cluster.State, v cluster.Service, answer role.Answer
 	})
 }
 
-// forgetDatabases drops the past of services that are gone, or whose role another one decides.
+// forgetDatabases drops the past of services that are gone, or whose role the database does not decide.
 func (n *Node) forgetDatabases() {
 	for name := range n.cfg.Memory.All() {
 		v := n.cfg.Store.State().Services[name]

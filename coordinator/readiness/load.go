@@ -33,7 +33,7 @@ type MachineLoad struct {
 
 	mu    sync.Mutex
 	last  count
-	loads map[string]map[hashmode.Bucket]float64 // by the last count; nil after the first
+	loads map[string]map[hashmode.Bucket]float64 // by the last count; nil if that was the first
 }
 
 // NewMachineLoad returns the load of the machine with this kernel.
@@ -56,8 +56,8 @@ type serviceFlows struct {
 	begun map[hashmode.Bucket]uint64
 }
 
-// Buckets tells the load of the services' buckets, but for those without any. If another leader asks
-// within half a round, it gets the same answer: so little time says nothing.
+// Buckets returns the load of the services' buckets, and leaves out idle buckets. A leader that asks again within half
+// a round gets the same answer, because a shorter time says nothing.
 func (l *MachineLoad) Buckets(services []spec.Service) (map[string]map[hashmode.Bucket]float64, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -146,7 +146,7 @@ func flowsHad(before, now serviceFlows, elapsed time.Duration) map[hashmode.Buck
 	return had
 }
 
-// begunSince is what a counter has counted since it was read last. One that is smaller than it was
+// begunSince is what a counter has counted since it was read last. A counter that has shrunk
 // has started anew.
 func begunSince(was, is uint64) float64 {
 	if is < was {
@@ -155,9 +155,9 @@ func begunSince(was, is uint64) float64 {
 	return float64(is - was)
 }
 
-// withMissing are the counters with those that are missing now. A counter is missing while the
-// rules change, or because its bucket is gone. If it was forgotten, all that it has ever counted
-// would be new when it is read again.
+// withMissing adds to the present counters the earlier ones that are missing. A counter is missing while the rules
+// change, or because its bucket is gone. If it were forgotten, all that it has ever counted would look new when it is
+// read again.
 func withMissing(now, before map[hashmode.Bucket]uint64) map[hashmode.Bucket]uint64 {
 	if now == nil {
 		return nil

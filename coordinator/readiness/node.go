@@ -23,7 +23,7 @@ type Config struct {
 	Node  string
 	Store Store
 	Lease Lease
-	// Health checks the node's servers, and Fallback checks whether they can answer at least when
+	// Health checks the node's servers, and Fallback checks whether they can serve at least when
 	// no node serves. Nil: nothing is checked.
 	Health, Fallback Health
 	// File has the services of the node's config file. All others get the checks that the cluster stores.
@@ -50,7 +50,7 @@ type Store interface {
 	SetWeight(weight int)
 }
 
-// Lease is this node's lease. A renewal tells the leader what the node can do.
+// Lease is this node's lease. A renewal reports to the leader what the node can do.
 type Lease interface{ RenewNow() }
 
 // Health checks this node's own servers, as package health does.
@@ -59,7 +59,7 @@ type Health interface {
 	Run(ctx context.Context, changed func()) error
 	// Verdicts are by service; one without checks has none.
 	Verdicts() map[string]health.Verdict
-	// Measure tells how the attempts went, by service.
+	// Measure reports how the attempts went, by service.
 	Measure() map[string]health.Measured
 }
 
@@ -73,9 +73,9 @@ type Node struct {
 	found     map[string]*conditions // by service
 	leaving   cause.Fault            // why this node is to get no new flows any more; without a text while it stays
 	flowsLost bool
-	renewedAt time.Time // when the last change was
-	// started: it is known whether the kernel was answering clients when this process, or its
-	// newest health checks, began. That is answering.
+	renewedAt time.Time // when a change last asked for a renewal
+	// answering says whether the kernel was serving clients when this process, or its newest health checks, began.
+	// started says that this is known.
 	started, answering bool
 	startedAt          time.Time
 }
@@ -110,7 +110,7 @@ func (n *Node) SetFile(file []cluster.Definition, start func()) {
 	start()
 }
 
-// Measure tells how the attempts of all health checks went, by service.
+// Measure reports how the attempts of all health checks went, by service.
 func (n *Node) Measure() map[string]health.Measured {
 	all := n.stored.checks.Measure()
 	if n.cfg.Health != nil {

@@ -99,7 +99,8 @@ func (n *Node) logged(st *cluster.State) cluster.Node {
 // firstVerdictTime is how long a restarted agent may take to judge its firewall and its routes.
 const firstVerdictTime = 3 * time.Second
 
-// keepLogged has such a fault outlast the agent that found it. The caller holds the lock.
+// keepLogged repeats a fault of the firewall or the route that the log has, until a restarted agent has had time to
+// find that fault again. The caller holds the lock.
 func (n *Node) keepLogged(self cluster.Node, faults cause.Faults) {
 	if n.started && (!n.answering || time.Since(n.startedAt) > firstVerdictTime) {
 		return
@@ -122,7 +123,7 @@ func (n *Node) FlowsAre(service string, fate cause.Flows) bool {
 }
 
 // isPreferredFallback reports whether a node whose check fails is among the first to serve while all fail. A fallback check
-// decides that. Without one, a server that is alive comes before a dead one, unless clients are to be refused.
+// decides that. Without such a check, a server that is alive comes before a dead one, unless clients are to be refused.
 func isPreferredFallback(st *cluster.State, service string, v health.Verdict, fallbacks map[string]health.Verdict) bool {
 	if lighter, has := fallbacks[service]; has {
 		return lighter.State == health.Passing
@@ -146,7 +147,7 @@ func markLeaving(st *cluster.State, leaving cause.Fault, faults cause.Faults, fa
 	}
 }
 
-// verdicts are those of the file's checks and of the cluster's, under one state. barred says why the node
+// verdicts returns the verdicts of the file's checks and of the cluster's, under one state. excluded says why the node
 // cannot serve services whatever a check says.
 func (n *Node) verdicts() (st *cluster.State, verdicts, fallbacks map[string]health.Verdict, excluded cause.Faults) {
 	n.stored.mu.Lock()
@@ -162,7 +163,7 @@ func (n *Node) verdicts() (st *cluster.State, verdicts, fallbacks map[string]hea
 	return st, verdicts, fallbacks, n.stored.excluded
 }
 
-// allVerdicts are those of the main checks. The caller holds the lock of the stored ones.
+// allVerdicts returns the verdicts of the main checks, without the fallback checks. The caller holds n.stored.mu.
 func (n *Node) allVerdicts() (st *cluster.State, verdicts map[string]health.Verdict) {
 	st = n.cfg.Store.State()
 	if !n.cfg.Witness {
@@ -175,7 +176,7 @@ func (n *Node) allVerdicts() (st *cluster.State, verdicts map[string]health.Verd
 	return st, verdicts
 }
 
-// SetAnswering says whether the kernel was answering clients when this process, or its newest
+// SetAnswering says whether the kernel was serving clients when this process, or its newest
 // health checks, began.
 func (n *Node) SetAnswering(answering bool) {
 	n.mu.Lock()
@@ -184,7 +185,8 @@ func (n *Node) SetAnswering(answering bool) {
 	n.startedAt = cmp.Or(n.startedAt, time.Now())
 }
 
-// changed has the leader told at once. If that was done a moment ago, the next renewal tells it.
+// changed asks for a renewal, so that the leader learns of a change at once. If it did so a moment ago, the next
+// regular renewal reports the change.
 func (n *Node) changed(now time.Time) {
 	n.mu.Lock()
 	soon := now.Sub(n.renewedAt) < n.cfg.Pace

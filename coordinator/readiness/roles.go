@@ -59,7 +59,8 @@ func (c *clusterChecks) followRoles(st *cluster.State) {
 	_, _ = c.listeners.Set(listeners), c.connects.Set(connects) // the ports have been validated
 }
 
-// addHookless has the socket stand for a missing check where no hook could start the server. The caller holds the lock.
+// addHookless is for a node without the hook on_role. If a service with role_by: hook has no check, its socket counts
+// as the check. The caller holds the lock.
 func (c *clusterChecks) addHookless(st *cluster.State, verdicts map[string]health.Verdict) {
 	for name, socket := range c.listeners.Verdicts() {
 		_, checked := verdicts[name]
@@ -88,7 +89,8 @@ func (c *clusterChecks) port(st *cluster.State, service string) (_ health.Verdic
 func (n *Node) SetHook(has bool) {
 	n.stored.mu.Lock()
 	defer n.stored.mu.Unlock()
-	n.stored.hasHook, n.stored.followed = has, nil
+	n.stored.hasHook = has
+	n.stored.followed = nil
 }
 
 // SetStarted says whether the hook has started a service's server.
@@ -100,7 +102,7 @@ func (n *Node) SetStarted(service string, started bool) {
 	n.stored.followRoles(n.cfg.Store.State())
 }
 
-// AwaitsHook reports that the node has the hook on_role, and that this has not made it active for a service.
+// AwaitsHook reports that the node has the hook on_role, and that the hook has not made it active for a service.
 func (n *Node) AwaitsHook(service string) bool {
 	st := n.cfg.Store.State()
 	n.stored.mu.Lock()
@@ -108,7 +110,7 @@ func (n *Node) AwaitsHook(service string) bool {
 	return n.stored.hasHook && st.Services[service].OneActive() && !n.stored.started[st.Lead(service).Name]
 }
 
-// Server is the verdict on a server that the hook has started. Any other passes. guessed: the service has no check, so
+// Server is the verdict on a server that the hook has started. Any other server passes. guessed: the service has no check, so
 // the verdict is about its first port.
 func (n *Node) Server(service string) (v health.Verdict, guessed bool) {
 	n.stored.mu.Lock()
@@ -126,7 +128,7 @@ func (n *Node) Server(service string) (v health.Verdict, guessed bool) {
 	return v, true
 }
 
-// Follower is the verdict on a further address of such a server.
+// Follower is the verdict on a service that follows another, if the hook starts their server.
 func (n *Node) Follower(service string) (v health.Verdict, checked bool) {
 	n.stored.mu.Lock()
 	defer n.stored.mu.Unlock()
@@ -134,7 +136,7 @@ func (n *Node) Follower(service string) (v health.Verdict, checked bool) {
 	return v, checked
 }
 
-// ofHook is the verdict of a service's own check, if the hook starts its server. The caller holds the lock of the stored ones.
+// ofHook is the verdict of a service's own check, if the hook starts its server. The caller holds n.stored.mu.
 func (n *Node) ofHook(service string) (_ *cluster.State, v health.Verdict, checked bool) {
 	st, verdicts := n.allVerdicts()
 	if n.stored.startedByHook(st.Services[service]) {
@@ -144,7 +146,7 @@ func (n *Node) ofHook(service string) (_ *cluster.State, v health.Verdict, check
 	return st, v, checked
 }
 
-// Listens reports whether clients can connect to such a server, although it fails its check.
+// Listens reports whether clients can connect to a server that the hook has started, although it fails its check.
 func (n *Node) Listens(service string, check health.Verdict) bool {
 	if check.State != health.Failing {
 		return false
@@ -184,7 +186,7 @@ func (n *Node) SetStartFailed(service string, failed bool) {
 	n.cfg.Memory.Change(service, func(r *role.Record) { r.StartFailed = failed })
 }
 
-// pastRoleFailure is one whose hold-down is over, while nothing has shown a repair.
+// pastRoleFailure describes a failure of the hook whose hold-down is over, while nothing has shown a repair.
 func (n *Node) pastRoleFailure(service string) string {
 	n.mu.Lock()
 	defer n.mu.Unlock()

@@ -19,12 +19,12 @@ import (
 
 // Trial is what a node finds when it tries a definition that the cluster does not have yet.
 type Trial struct {
-	// Fails is why the node could not serve. Unknown is why that cannot be told.
+	// Fails is why the node could not serve. Unknown is why the trial has no result.
 	Fails   string `json:"fails,omitempty"`
 	Unknown string `json:"unknown,omitempty"`
 	// FallbackFails is why it could not stand in while all nodes fail.
 	FallbackFails string `json:"fallback_fails,omitempty"`
-	// OwnChecks: the node goes by other health checks, those of its config file.
+	// OwnChecks: the node goes by other health checks, which are in its config file.
 	OwnChecks bool `json:"own_checks,omitempty"`
 }
 
@@ -40,7 +40,8 @@ func (n *Node) Try(ctx context.Context, d cluster.Definition, hasAddress bool) (
 	doubt := ""
 	if was, known := n.cfg.Store.State().Services[d.Name]; t.Fails != "" && known && !was.OneActive() && d.OneActive() {
 		fault, _, _ := strings.Cut(t.Fails, ": ") // the advice behind it is for equal peers
-		doubt, t.Fails = "with equal peers, "+fault, found.first(func(c cause.Cause) bool { return c == cause.Link || c == cause.Route || c == cause.MTU }).Text
+		doubt = "with equal peers, " + fault
+		t.Fails = found.first(func(c cause.Cause) bool { return c == cause.Link || c == cause.Route || c == cause.MTU }).Text
 	}
 	n.mu.Unlock()
 	n.stored.mu.Lock()

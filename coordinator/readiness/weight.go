@@ -51,14 +51,15 @@ func (w *weight) run(ctx context.Context) error {
 	}
 }
 
-// look reads the weight once. If it cannot be read, the last one stays.
+// look reads the weight once. If it cannot be read, the last weight stays.
 func (w *weight) look() {
 	read := w.read.Load()
 	if read == nil {
 		return
 	}
 	next, err := (*read)()
-	if news := w.trouble.Note(err); err != nil {
+	news := w.trouble.Note(err)
+	if err != nil {
 		if news {
 			w.log.Warn("cannot read the weight: it stays as it was", "error", err)
 		}

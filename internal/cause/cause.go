@@ -32,7 +32,7 @@ const (
 // Flows is what becomes of a node's open flows, in the words of the manual.
 type Flows string
 
-// What can become of them.
+// What can become of the flows.
 const (
 	Drain   Flows = "stay for `drain`"
 	MoveUDP Flows = "stay for `drain`, but UDP flows move unless `on_fail` is `drain`"
@@ -65,7 +65,7 @@ type Ladder struct {
 	Factor         int
 }
 
-// After returns the wait after so many relapses.
+// After returns the wait after a number of relapses.
 func (l Ladder) After(relapses int) time.Duration {
 	wait := l.First
 	for ; relapses > 0 && wait < l.Longest; relapses-- {
@@ -98,5 +98,5 @@ var table = [None + 1]Row{
 	},
 }
 
-// Row returns the cause's row. That of None is empty.
+// Row returns the cause's row. The row of None is empty.
 func (c Cause) Row() Row { return table[c] }

@@ -26,8 +26,8 @@ var sentences = map[string]Cause{
 	ReplicaText: Check,
 }
 
-// Of returns the cause of a sentence. Those of Check and Link are any error, so checked tells them apart: the node
-// has ranked itself for the fallback.
+// Of returns the cause of a sentence from the log or from a peer. The sentence of a Check or a Link fault is any error
+// text, so checked tells the two apart: it says that the node has an entry for the service in FallbackReady.
 func Of(sentence string, checked bool) Cause {
 	c, fixed := sentences[sentence]
 	begins := func(words string) bool { return strings.HasPrefix(sentence, words) }

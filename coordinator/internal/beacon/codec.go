@@ -70,8 +70,8 @@ func (b Beacon) flags() byte {
 }
 
 const (
-	// survivorSize is the length of the survivor's message, with which each frame begins. One frame
-	// serves both. Released agents read that part alone, and ignore it if it is all zeros.
+	// survivorSize is the length of the survivor's message, with which each frame begins. The oldest agents read only
+	// that part, and ignore it if it is all zeros.
 	survivorSize = 42
 
 	beaconVersion = 1

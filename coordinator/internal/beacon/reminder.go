@@ -8,15 +8,15 @@ import (
 	"time"
 )
 
-// A node that ignores a peer's beacons as old says in its own which one it remembers. If that peer runs, it takes a
-// higher process number (rule V1). This needs no TCP, as the promises need none.
+// A node that ignores a peer's beacons as old names, in its own beacons, the newest beacon that it remembers. If that
+// peer runs, it takes a higher process number (V1). Like the promises, this needs no TCP.
 
 const (
 	reminderSize = 8 + 8 + 4 // a hash of the server id, and a mark
 	maxReminders = 255 / reminderSize
 )
 
-// supersedes reports whether a beacon is older than this one, and was not just overtaken on its way.
+// supersedes reports whether l makes the mark b old. A beacon that was merely overtaken on its way is not.
 func (l lastBeacon) supersedes(now time.Time, b Mark, pace Pace) bool {
 	overtaken := b.Process == l.Process && now.Sub(l.came) < pace.Interval/2
 	return l.Newer(b) && !overtaken
@@ -28,7 +28,7 @@ func serverHash(server string) uint64 {
 	return h.Sum64()
 }
 
-// reminders returns that part of the next beacon. The caller holds the lock.
+// reminders encodes the reminders for the next beacon. The caller holds the lock.
 func (bus *Bus) reminders(now time.Time) string {
 	var all []string
 	for server, last := range bus.last {
@@ -44,7 +44,8 @@ func (bus *Bus) reminders(now time.Time) string {
 	return strings.Join(all[:min(len(all), maxReminders)], "")
 }
 
-// hearReminders takes in any signed beacon, also an old one: two nodes may ignore each other. The caller holds the lock.
+// hearReminders notes whether the sender needs a reminder, and reads the beacon's reminders. It takes any signed
+// beacon, even an old one, because two nodes may ignore each other. The caller holds the lock.
 func (bus *Bus) hearReminders(now time.Time, b Beacon) {
 	last := bus.last[b.Server]
 	if last.supersedes(now, b.Mark, bus.pace) {

@@ -7,17 +7,18 @@ import (
 	"earshot/coordinator/protocol"
 )
 
-// A beacon shows that an agent runs and that its frames leave. Its connections also need the other direction. So each
-// beacon says for how long nothing has reached them, and that time counts against the sender's grace (rule G3).
+// A beacon shows that an agent runs and that its frames leave. The node's connections also need frames to arrive. So
+// each beacon reports a stall: for how long nothing has reached the sender. That time counts against the sender's grace
+// (G3).
 
-// A contact has the beacons to one address. Unlike a path, it includes failed nodes, and needs no map in the kernel.
+// A contact is the record of the beacons to one virtual IP. It includes failed nodes, and needs no map in the kernel.
 type contact struct {
-	sendsSince, sent time.Time        // this node has sent without a break from one to the other
+	sendsSince, sent time.Time        // this node has sent without a break between these times
 	heard            time.Time        // the last beacon of any other node
 	stalls           map[string]stall // by server id
 }
 
-// A stall is what a node's last beacon has told.
+// A stall is what a node's last beacon has reported.
 type stall struct {
 	lasts      time.Duration
 	reportedAt time.Time
@@ -42,7 +43,7 @@ func (c *contact) noteSent(now time.Time, pace Pace) {
 	c.sent = now
 }
 
-// hear orders beacons by their address, because those to another one may overtake them.
+// hear records a beacon if it is its sender's newest to this address. Beacons to other addresses may overtake it.
 func (c *contact) hear(now time.Time, b Beacon) {
 	if !b.Newer(c.stalls[b.Server].by) {
 		return
@@ -51,8 +52,8 @@ func (c *contact) hear(now time.Time, b Beacon) {
 	c.stalls[b.Server] = stall{b.stalled, now, b.Mark}
 }
 
-// ownStall is for how long this node has heard no other one. A few lost beacons are no stall, and neither is the time in
-// which its agent stood still.
+// ownStall is for how long this node has heard no peer. A few lost beacons are no stall, and neither is the time in
+// which this node's agent stood still.
 func (c *contact) ownStall(now time.Time, pace Pace) time.Duration {
 	deaf := now.Sub(protocol.Latest(c.heard, c.sendsSince))
 	if deaf < pace.Suspect() {
@@ -61,7 +62,8 @@ func (c *contact) ownStall(now time.Time, pace Pace) time.Duration {
 	return deaf
 }
 
-// stallOf is that of another node. It counts only for as long as this one has given it something to hear.
+// stallOf is the stall of a peer. It counts only for as long as this node has been sending beacons for the peer to
+// hear.
 func (c *contact) stallOf(now time.Time, server string, pace Pace) time.Duration {
 	s := c.stalls[server]
 	if !c.sends(now, pace) || now.Sub(s.reportedAt) >= pace.Window() {

@@ -32,13 +32,13 @@ var (
 	MAC2 = net.HardwareAddr{2, 0xea, 0, 0, 0, 2}
 )
 
-// A Survivor is the message of one of two nodes to the other.
+// A Survivor is the message of one of two nodes to its peer.
 type Survivor struct {
 	Sender                      string
 	Process, HeardProcess       uint64
 	Number, HeardNumber         uint32
 	Answers, Claims, Leads, Fit bool
-	Reach                       string // "none", "earlier" or "now"; empty if it is untold
+	Reach                       string // "none", "earlier" or "now"; empty if the sender does not say
 }
 
 // Survivors returns the samples by name.
@@ -106,7 +106,7 @@ func Promises() map[string]Promise {
 	}
 }
 
-// A Segment is the message of the segment test, in which the others travel.
+// A Segment is a whole beacon of package beacon, in which the other messages travel.
 type Segment struct {
 	Server                string
 	Address               netip.Addr
@@ -181,7 +181,7 @@ type Frame struct {
 	MTU      int
 	Unicast  bool
 	Message  string
-	// Nonce and Rank are those of a greeting.
+	// Only a greeting has a Nonce and a Rank.
 	Nonce, Rank string
 }
 

@@ -13,7 +13,7 @@ import (
 // A fact is an obstacle, with what else is known of its port.
 type fact struct {
 	obstacle.Obstacle
-	settled bool // it is no reload
+	settled bool // it has lasted longer than a reload
 	used    bool // the port is closed, and has a server
 	tried   bool // a client has come since it is closed
 	spared  bool // its clients have connections that go on, and no new one has failed
@@ -37,7 +37,7 @@ type outcome struct {
 	failing  bool
 }
 
-// decide is rules F2 and F3.
+// decide yields each service with a closed port that a peer has open (F2), and warns of all other obstacles (F3).
 func decide(s decisionInput) (o outcome) {
 	if len(s.facts) == 0 {
 		return o
@@ -61,7 +61,7 @@ func decide(s decisionInput) (o outcome) {
 		case worse >= 0 && s.mayMove:
 			text := cause.FirewallText + facts[worse].What() + ": " + facts[worse].Cure
 			o.faults[service] = cause.Fault{Cause: cause.Firewall, Text: text}
-		case len(facts) > 0 && s.peers != nil: // before they are asked, it is open whether this is an outage
+		case len(facts) > 0 && s.peers != nil: // until the peers are asked, it is unknown whether this is an outage
 			o.warnings = append(o.warnings, s.warning(facts))
 		}
 	}

@@ -16,8 +16,8 @@ type firstReading struct {
 	awaited atomic.Pointer[time.Time]
 }
 
-// Pending reports that the node has services, and no verdict on their ports yet. It then asks for no first lease, because
-// buckets come with that (rule F1). Pending does not block.
+// Pending reports that the node has services, and no verdict on their ports yet. The node then asks for no first
+// lease, because buckets come with the lease (F1). Pending does not block.
 func (m *Monitor) Pending() bool {
 	if m.first.done.Load() || len(m.State().Services) == 0 {
 		return false

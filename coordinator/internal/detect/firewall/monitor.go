@@ -26,7 +26,7 @@ type Config struct {
 	// Addresses are the virtual IPs of a state, as this node has them.
 	Addresses func(*cluster.State) []spec.Address
 	Firewall  Firewall
-	// Clients is nil if the node watches none. Then nothing can disprove a reading, so nothing moves.
+	// Clients is nil with `watch_handshakes: false`. Then nothing can disprove a reading, so nothing moves.
 	Clients Clients
 	// AwaitsHook reports that the node stands by for a service, and has a hook that will make it active.
 	AwaitsHook func(service string) bool
@@ -38,7 +38,7 @@ type Config struct {
 	Log    *slog.Logger
 }
 
-// Firewall is that of this machine.
+// Firewall reads the firewall of this machine.
 type Firewall interface {
 	// Watch calls changed whenever Obstacles may have another result, until ctx ends.
 	Watch(ctx context.Context, changed func())
@@ -48,7 +48,7 @@ type Firewall interface {
 
 // Clients is the watch over handshakes.
 type Clients interface {
-	// LastClient says when the last sampled flow to a port began, and the last one that was served.
+	// LastClient says when the last sampled flow to a port began, and when the last served flow did.
 	LastClient(service, port string) (came, served time.Time)
 	// HasConnections reports whether clients are connected to a port.
 	HasConnections(to netip.Addr, port string) bool
@@ -94,7 +94,8 @@ func New(c Config) *Monitor {
 // Warnings are the obstacles for which nothing moves.
 func (m *Monitor) Warnings() []warning.Warning { return m.published.Load().warnings }
 
-// Failing reports that a port is closed here, and as far as is known not on all peers (rule S21).
+// Failing reports that a port is closed here, and as far as is known not on all peers. The survivor then lets the peer
+// serve (S21).
 func (m *Monitor) Failing() bool { return m.published.Load().failing }
 
 // Run watches until ctx ends.
@@ -149,7 +150,7 @@ func (m *Monitor) step(ctx context.Context) {
 	if len(facts) == 0 {
 		m.peerReports = nil
 	}
-	// First by the peers' last answers: a firewall that drops all input lets each request time out.
+	// Decide first by the peers' last reports: behind a firewall that drops all input, each request times out.
 	m.publish(facts)
 	if len(facts) > 0 {
 		m.askPeers(ctx, facts)
@@ -186,7 +187,7 @@ func (m *Monitor) read(ctx context.Context) {
 	m.readings.note(began, cpu, found, err != nil)
 }
 
-// facts adds to the obstacles what servers and clients say of them, and has the peers told.
+// facts adds to the obstacles what servers and clients say of them, and renews the report for the peers.
 func (m *Monitor) facts() (all []fact) {
 	report := Report{Read: m.readings.known(), Closed: map[string][]string{}}
 	for i := range m.readings.found {
@@ -204,7 +205,7 @@ func (m *Monitor) facts() (all []fact) {
 	return all
 }
 
-// factOf is rule F4 for one finding.
+// factOf weighs a finding against what clients have shown (F4). The finding does not hold if clients pass all the same.
 func (m *Monitor) factOf(f *finding) (_ fact, holds bool) {
 	yielded := hasYielded(m.state, m.Node, f.Service)
 	if f.Kind != obstacle.Closed {
@@ -227,8 +228,8 @@ func (m *Monitor) factOf(f *finding) (_ fact, holds bool) {
 	return one, true
 }
 
-// isUsed reports whether clients lose by a closed port. The hook may start a standby's server, or open its port, so that
-// node is judged when it is active. One that has yielded then stays out until the port is open.
+// isUsed reports whether clients lose by a closed port. The hook on_role may start a standby's server, or open its
+// port, so a standby is judged only when it is active. A node that has yielded then stays out until the port is open.
 func (m *Monitor) isUsed(p obstacle.Port) bool {
 	if m.AwaitsHook(p.Service) {
 		return m.published.Load().faults.Cause(p.Service) != cause.None
@@ -244,7 +245,7 @@ func (m *Monitor) publish(facts []fact) {
 	}
 }
 
-// hasYielded reports that the log has this node's yield, perhaps from the agent before.
+// hasYielded reports that the log has this node's yield, perhaps from its previous agent.
 func hasYielded(st *cluster.State, node, service string) bool {
 	return st.Nodes[node].Cause(service) == cause.Firewall
 }

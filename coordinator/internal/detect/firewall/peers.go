@@ -13,7 +13,7 @@ import (
 	"earshot/internal/obstacle"
 )
 
-// Path is where an agent gives its Report. One of 0.5.0 or before answers 404.
+// Path is where an agent gives its Report. An agent of 0.5.0 or before answers 404.
 const Path = "/v1/firewall"
 
 // A Report says which ports a node's firewall closes.
@@ -23,7 +23,7 @@ type Report struct {
 	// Closed has ports such as "udp/53", by service.
 	Closed map[string][]string `json:"closed,omitempty"`
 
-	// serves are ports at which a peer that cannot tell has served clients.
+	// serves are the ports at which the peer has served clients. They count if the peer cannot report its firewall.
 	serves []obstacle.Port
 	// unreached: the peer has never answered. This node's firewall may drop the replies to its own requests, too.
 	unreached bool
@@ -40,7 +40,7 @@ func (m *Monitor) Routes(mux *http.ServeMux) { mux.Handle("POST "+Path, api.Serv
 // Answer implements Path.
 func (m *Monitor) Answer(context.Context, struct{}) (Report, error) { return *m.report.Load(), nil }
 
-// askPeers asks the peers that could take a service with a closed port. One that does not answer keeps its last report.
+// askPeers asks the peers that could take a service with a closed port. A peer that does not answer keeps its last report.
 func (m *Monitor) askPeers(ctx context.Context, facts []fact) {
 	ctx, cancel := context.WithTimeout(ctx, callLimit)
 	defer cancel()

@@ -14,10 +14,10 @@ import (
 const (
 	// settleTime is how long an obstacle must last. A script may drop everything while it loads its rules.
 	settleTime = 1500 * time.Millisecond
-	// roleSettleTime is that time for an active node whose open connections pass. A move would reset them all, so a script
-	// gets as long as the 5 s for a closed port allow.
+	// roleSettleTime replaces settleTime on an active node whose open connections pass. A move would reset them all, so
+	// a script gets as much time as the bound of 5 s for a closed port allows.
 	roleSettleTime = 3500 * time.Millisecond
-	// longestReload is that time for a firewall that shows its reload. One that takes longer has failed.
+	// longestReload replaces settleTime for a firewall that shows its reload. A reload that takes longer has failed.
 	longestReload = 30 * time.Second
 	// Readings take one part in readShare of one CPU, over readWindow. Container engines change rules all day.
 	readShare, readWindow = 50, 5 * time.Minute
@@ -28,9 +28,9 @@ const (
 // readings says what the firewall does, and when to read it again (rule F1). Its methods read no clock.
 type readings struct {
 	found     []finding
-	last      time.Time // when the last one began
-	failed    bool      // the last one
-	notBefore time.Time // none begins before
+	last      time.Time // when the last reading began
+	failed    bool      // the last reading has failed
+	notBefore time.Time // no reading begins before this time
 }
 
 type finding struct {
@@ -41,7 +41,7 @@ type finding struct {
 	ofRole  bool // its service has one active node
 }
 
-// lasted reports that the finding is no reload.
+// lasted reports that the finding has outlasted a reload.
 func (f finding) lasted(now time.Time) bool {
 	if f.Loading {
 		return now.Sub(f.since) >= longestReload
@@ -77,7 +77,7 @@ func (r *readings) due(now time.Time, changed bool) bool {
 	return (changed || confirm || r.failed) && !now.Before(r.notBefore)
 }
 
-// note takes in a reading. The first one counts at once: a node that boots must not get clients that it would drop.
+// note records a reading. The first reading counts at once: a node that boots must not get clients that it would drop.
 func (r *readings) note(began time.Time, cpu time.Duration, all []obstacle.Obstacle, failed bool) {
 	before := r.found
 	r.found = nil

@@ -16,14 +16,15 @@ import (
 	"earshot/nft/spec"
 )
 
-// No sample shows frames that never come. But their sender gives itself away: it keeps asking for the virtual IP
-// (rule H7), or it sends to one node's MAC (rule H8). No other node is better off then, so the status warns.
+// No sample shows frames that never come. But their sender gives itself away: it keeps asking for the virtual IP by ARP
+// or neighbour discovery (H7), or it sends to one node's own MAC (H8). No other node is better off then, so the status
+// warns.
 
 // An address is what this node has seen of the way to a virtual IP. Its methods read no clock.
 type address struct {
 	spec.Address
 	shared   bool // other nodes have buckets of it
-	standsBy bool // another node is the active one, or none
+	standsBy bool // the address has one active node, and that is not this node
 
 	arrived       map[[6]byte]time.Time // when a sample last came the right way, by sender
 	misdirected   series                // samples that came to this node's own MAC
@@ -36,15 +37,16 @@ type address struct {
 	hosts         hosts
 }
 
+// An asker is a host that asks for the virtual IP's MAC.
 type asker struct {
 	series
 	mac      [6]byte
-	answered bool // its first request was, so the trail began anew
+	answered bool // its first request was answered, so the series began anew
 	probed   time.Time
 	verdict  macVerdict
 }
 
-// A macVerdict says whether a host accepts the cluster MAC. One that does asks only to watch the address.
+// A macVerdict says whether a host accepts the cluster MAC. A host that does asks only to watch the address.
 type macVerdict int
 
 const (
@@ -54,7 +56,7 @@ const (
 	macUnknown // no probe can tell
 )
 
-// A hostProber is a Network that can ask a host from the cluster MAC. That takes up to half a second.
+// A hostProber is a Network that can probe a host from the cluster MAC. That takes up to half a second.
 type hostProber interface {
 	RefusesClusterMAC(a spec.Address, host netip.Addr) (bool, error)
 }
@@ -66,14 +68,14 @@ type series struct {
 }
 
 const (
-	// A host that gets no answer asks again within askPause: Linux every second, Cisco every two. One that gives up
+	// A host that gets no answer asks again within askPause: Linux every second, Cisco every two. A host that gives up
 	// after three requests, as a scanner does, is not reported.
 	askPause      = 4 * time.Second
 	minAskingTime = 3500 * time.Millisecond
 	minRequests   = 4
 	// probeAgain is the time between two probes of a host that keeps asking.
 	probeAgain = 15 * time.Second
-	// minMisdirected is how many samples make a trail. A frame may have been under way during a change of the mode.
+	// minMisdirected is how many samples give a warning. A frame may have been under way during a change of the mode.
 	minMisdirected = 3
 	// maxHosts limits memory when a host forges frames.
 	maxHosts = 64
@@ -87,7 +89,7 @@ func (t *series) add(at time.Time, pause time.Duration) {
 	t.count++
 }
 
-// arrive takes in the first packet of a sample.
+// arrive records the first packet of a sample.
 func (a *address) arrive(now time.Time, s spec.Sighting) {
 	// With relay rules, one node's MAC is as good as the cluster MAC (rule U9).
 	if !a.Relay().On() && !bytes.Equal(s.To[:], a.MAC) && s.To != [6]byte{} {
@@ -116,15 +118,15 @@ func (a *address) hear(q spec.Question) {
 	}
 	h := a.askers[q.Asker]
 	if h.count == 1 && !h.answered && a.arrived[q.MAC].After(h.first) {
-		// Clients came after it. They must not hide a fault that begins a moment later.
+		// Clients came after the first request. They must not hide a fault that begins a moment later.
 		h.series, h.answered = series{}, true
 	}
 	h.mac = q.MAC
 	h.add(q.At, askPause)
 }
 
-// cameWhileAsking reports whether a sample came while the host asked. It counts from when it was read, which is up to a
-// step later.
+// cameWhileAsking reports whether a sample came while the host asked. A sample is dated when it is read, which is up to
+// a step late.
 func (h *asker) cameWhileAsking(now, arrived time.Time) bool {
 	return arrived.Sub(h.first) > 2*idleStep && now.Sub(arrived) < longestQuiet
 }
@@ -182,13 +184,15 @@ func (m *Monitor) probeAsker(now time.Time, a *address) {
 		return
 	}
 	h, at := a.askers[host], a.Address
-	a.probing, h.probed = true, now
+	a.probing = true
+	h.probed = now
 	m.work.Go(func() {
 		verdict := macUnknown
 		_ = supervisor.Do(Part, func() { verdict = m.probeHost(at, host) })
 		m.mu.Lock()
 		defer m.mu.Unlock()
-		a.probing, h.verdict = false, verdict
+		a.probing = false
+		h.verdict = verdict
 	})
 }
 
@@ -215,7 +219,8 @@ func (m *Monitor) findGateways(now time.Time, questions []spec.Question) {
 		due := a != nil && a.askers[q.Asker] != nil && now.Sub(a.gatewayAt) > window
 		var at spec.Address
 		if due {
-			at, a.gatewayAt = a.Address, now
+			at = a.Address
+			a.gatewayAt = now
 		}
 		m.mu.Unlock()
 		if due {
@@ -227,7 +232,8 @@ func (m *Monitor) findGateways(now time.Time, questions []spec.Question) {
 	}
 }
 
-// arrivalWarnings are those of all addresses. Nobody gets an answer without a lease. The caller holds the lock.
+// arrivalWarnings returns the warnings of all addresses, and starts the probes that are due. blind says that the node
+// has no lease or has stood still, so that no host got an answer. The caller holds the lock.
 func (m *Monitor) arrivalWarnings(now time.Time, blind bool) (all []warning.Warning) {
 	for _, a := range m.addresses {
 		if blind || a.standsBy {

@@ -13,9 +13,9 @@ import (
 // SampleDelay is how late the watch may date a flow.
 const SampleDelay = 1200 * time.Millisecond
 
-// These tell the watch over the firewall what clients have shown.
+// The methods in this file report to package firewall what clients have shown.
 
-// LastClient says when the last sampled flow to a port or a range began, and the last one that was served.
+// LastClient says when the last sampled flow to a port or a range began, and when the last served flow did.
 func (m *Monitor) LastClient(service, port string) (came, served time.Time) {
 	at, err := spec.ParsePort(port)
 	m.mu.Lock()

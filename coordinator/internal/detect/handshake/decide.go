@@ -13,19 +13,20 @@ import (
 	"earshot/nft/spec"
 )
 
-// A yield is a service that the node has given up. The readiness keeps its hold-down (rule H5).
+// A yield is the record of a service that the node has given up. Package readiness keeps its hold-down (H5).
 type yield struct {
 	port        spec.Port
 	step        spec.Step
 	lastFailure time.Time
-	tested      bool // since the failure began
-	testFailed  bool // so the next test handshake that passes shows the repair
-	awaitsTest  bool // one is sure to pass then. Otherwise clients get a trial
+	tested      bool // a test handshake was made since the failure began
+	testFailed  bool // a test has failed, so the next test that passes shows the repair
+	awaitsTest  bool // a test is sure to pass after the repair. Otherwise clients get a trial
 }
 
 // decide begins what a service needs next. The caller holds the lock.
 func (m *Monitor) decide(ctx context.Context, now time.Time, s *service, alone bool) {
-	if s.yield != nil && (alone || len(m.readyPeers(s.name, true)) == 0 || !m.Ready.Has(s.name, cause.Handshakes)) {
+	noPeerServes := func() bool { return alone || len(m.readyPeers(s.name, true)) == 0 }
+	if s.yield != nil && (noPeerServes() || !m.Ready.Has(s.name, cause.Handshakes)) {
 		m.endYield(s, false)
 	}
 	switch {
@@ -48,8 +49,8 @@ func (m *Monitor) decide(ctx context.Context, now time.Time, s *service, alone b
 	}
 }
 
-// startJob does some work for a service. The next step calls its result under the lock, with the newest samples. The
-// caller holds the lock.
+// startJob runs slow work for a service in a goroutine. The next step calls the work's result under the lock, with the
+// newest samples. The caller holds the lock.
 func (m *Monitor) startJob(s *service, work func() (result func(now time.Time))) {
 	s.jobRunning = true
 	m.jobs++
@@ -108,7 +109,7 @@ func (m *Monitor) examine(ctx context.Context, now time.Time, s *service, p *por
 	})
 }
 
-// compare completes a comparison.
+// compare fills in the parts of a comparison that need the kernel or the peers.
 func (m *Monitor) compare(ctx context.Context, service string, at spec.Port, server netip.AddrPort, e evidence, c comparison) comparison {
 	if at.Protocol == spec.TCP {
 		waiting, _ := m.Network.Listening(server.Addr()) // unknown counts as none
@@ -159,7 +160,8 @@ func (m *Monitor) conclude(now time.Time, s *service, p *port, e evidence, c com
 	}
 }
 
-// holdDown tells the readiness of a yield. Even one that a test can end has a limit: the repair may admit clients alone.
+// holdDown reports a yield to package readiness. Even a yield that a test can end has a time limit, because the repair
+// may admit clients and not the nodes.
 func (m *Monitor) holdDown(s *service) {
 	m.Ready.HoldDown(s.name, cause.Handshakes, describe(s.at.Addr, s.yield.port, s.yield.step), s.yield.awaitsTest)
 }
@@ -171,7 +173,8 @@ func (m *Monitor) endYield(s *service, repaired bool) {
 	}
 }
 
-// lookForRepair ends a yield whose test passes again. One that waits for a trial also ends when clients fail on the peers, too.
+// lookForRepair ends a yield whose test passes again. A yield that waits for a trial also ends when clients fail on the
+// peers, too.
 func (m *Monitor) lookForRepair(ctx context.Context, s *service, y *yield) {
 	byTest := y.testFailed || !y.tested
 	byPeers := y.tested && !y.awaitsTest

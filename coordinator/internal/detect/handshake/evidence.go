@@ -16,9 +16,9 @@ import (
 type testResult int
 
 const (
-	testSaysNothing testResult = iota // it has passed, is old, or is not admitted
-	testFailsHere                     // it has reached this node, so clients that fail are in the sample
-	testIsLost                        // it has not, so they are not
+	testSaysNothing testResult = iota // the test has passed, is old, or is not admitted
+	testFailsHere                     // the test has reached this node, so clients that fail are in the sample
+	testIsLost                        // the test has not arrived, so clients that fail are not sampled either
 )
 
 const (
@@ -26,7 +26,8 @@ const (
 	shortestFault = 1500 * time.Millisecond
 	// A served client's proof holds for proofLasts against other served clients or a test, and always against strangers.
 	proofLasts = 3 * time.Minute
-	// Served clients stay away if so many visits, or so many hosts, came in as long a time before their silence.
+	// Served clients count as staying away if missedVisits visits, or missedHosts hosts, came in a time as long as the
+	// present silence.
 	missedVisits, missedHosts = 8, 20
 )
 
@@ -39,13 +40,15 @@ type evidence struct {
 
 	lostClients   int // were served, and fail in the run
 	servedClients int // were served, and have not failed since
-	// Of the latter, those that were to be expected again by now.
+	// The visits and hosts of served clients that should have come again by now.
 	expectedVisits, expectedHosts int
-	// Hosts that have an open connection and have not failed; those among them that have got data during the run.
+	// connected counts the hosts that have an open connection and have not failed. receiving counts the ones among them
+	// that have got data during the run of failures.
 	connected, receiving int
 }
 
-// evidence takes the open connections, if they are known: by host, how long ago it has acknowledged data.
+// evidence weighs the port's record. open has the connected hosts, each with the time since it last acknowledged data.
+// It is nil if the connections are not known.
 func (p *port) evidence(now, ownsSince time.Time, open map[netip.Addr]time.Duration) (e evidence) {
 	e.failureRun, e.silence = p.failureRun(now), now.Sub(protocol.Latest(p.lastServed, ownsSince))
 	if t := p.test; fails(t.step) && !t.unwanted && now.Sub(t.at) < 2*retest {
@@ -93,7 +96,8 @@ func (e *evidence) countClients(p *port, now, ownsSince time.Time, open map[neti
 			expectedFrom = v.at.Add(-now.Sub(protocol.Latest(v.at, ownsSince)))
 		}
 		if v.at.After(expectedFrom) {
-			e.expectedVisits, expected[host] = e.expectedVisits+1, true
+			e.expectedVisits++
+			expected[host] = true
 		}
 		if now.Sub(v.at) < proofLasts || e.lostClients == 0 && e.test == testSaysNothing {
 			served[host] = true
@@ -149,15 +153,17 @@ type verdict int
 const (
 	serves  verdict = iota
 	inDoubt         // a warning that is not critical
-	outage          // a critical one
+	outage          // a critical warning
 	yields          // a peer is better
 )
 
-// judge is rule H3. hasPassed: a test handshake with this port has.
+// judge decides whether the node serves, warns or yields. It yields only without a proof of service, and to a peer that
+// does better (H3). hasPassed says that some test handshake with this port has passed.
 func (e evidence) judge(c comparison, hasPassed bool) verdict {
 	tested := e.test != testSaysNothing
 	fine := func(peer Report) bool { return !peer.Troubled && (!tested || peer.Test == spec.StepComplete) }
-	// Sampled clients have arrived. A test that has not fails for another reason, perhaps on the peer that made it.
+	// Sampled clients have arrived. A test that has not arrived fails for another reason, perhaps on the peer that made
+	// it.
 	failsAsTest := e.failures >= suspectFailures && e.test == testFailsHere
 	better := func(peer Report) bool {
 		if tested && fine(peer) && (failsAsTest || peer.Completed >= sureClients || c.entry) {
@@ -167,7 +173,7 @@ func (e evidence) judge(c comparison, hasPassed bool) verdict {
 		return !peer.Troubled && (tested || e.step != spec.StepReset) && e.beatenBy(peer, c.crowded)
 	}
 	serving := func(peer Report) bool { return peer.Completed > 0 || peer.Failed == 0 }
-	admitted := (e.step == spec.StepNoACK || e.step == spec.StepNoReply) && !e.doubtful() // by the firewall, so they are wanted
+	admitted := (e.step == spec.StepNoACK || e.step == spec.StepNoReply) && !e.doubtful() // the firewall lets them in, so they are wanted
 	lost := e.lostClients >= sureClients && !e.doubtful()
 	switch proof := e.provesService(); {
 	case !e.suspect, proof && !lost && e.test != testFailsHere && e.step != spec.StepNoACK:

@@ -16,31 +16,31 @@ import (
 	"earshot/nft/spec"
 )
 
-// Behind a port that drops all frames from the virtual IP, the node may see neither clients nor requests. So the
-// active node asks the gateway from that address (rule H7). A standby must not: it would attract the clients.
+// Behind a switch port that drops all frames from the virtual IP, the node may see neither clients nor ARP requests. So
+// the active node probes the gateway from that address (H7). A standby must not: it would attract the clients.
 
-// A gatewayProber is a Network that can do so. That takes up to 1.2 s.
+// A gatewayProber is a Network that can probe the gateway from the virtual IP. That takes up to 1.2 s.
 type gatewayProber interface {
 	GatewayIgnores(a spec.Address, gateway netip.Addr, active func() bool) (bool, error)
 }
 
 const (
-	// gatewayAgain is the time between two tests of an address, and gatewaySoon that after a failed one.
+	// gatewayAgain is the time between two tests of an address. gatewaySoon replaces it after a failed test.
 	gatewayAgain, gatewaySoon = time.Minute, 3 * time.Second
-	// gatewayGap is the least time between any two, because switches limit ARP.
+	// gatewayGap is the least time between any two tests, because switches limit ARP.
 	gatewayGap = time.Second
 	// minIgnored is how many tests in a row must fail. A platform may need a moment to follow a move.
 	minIgnored = 3
 )
 
-// gatewayTests are those of one address, since this node has become active.
+// gatewayTests is the record of one address's tests, since this node has become active.
 type gatewayTests struct {
 	due     time.Time
 	ignored int // in a row
 	gateway netip.Addr
 }
 
-// note takes in the gateway that has ignored the address, or the zero Addr.
+// note records the gateway that has ignored the address, or the zero Addr.
 func (g *gatewayTests) note(now time.Time, ignorer netip.Addr) {
 	if !ignorer.IsValid() {
 		*g = gatewayTests{due: now.Add(gatewayAgain)}
@@ -49,7 +49,7 @@ func (g *gatewayTests) note(now time.Time, ignorer netip.Addr) {
 	*g = gatewayTests{due: now.Add(gatewaySoon), ignored: g.ignored + 1, gateway: ignorer}
 }
 
-// activeAddresses are those whose only active node is this one. The caller holds the lock.
+// activeAddresses are the addresses for which this node is the only active node. The caller holds the lock.
 func (m *Monitor) activeAddresses() []*address {
 	all := slices.SortedFunc(maps.Values(m.addresses), func(a, b *address) int { return a.Addr.Compare(b.Addr) })
 	return slices.DeleteFunc(all, func(a *address) bool { return !a.Single() || a.standsBy })
@@ -66,13 +66,14 @@ func (m *Monitor) testGatewayIfDue(now time.Time) {
 		return
 	}
 	a := slices.MinFunc(due, func(a, b *address) int { return a.tests.due.Compare(b.tests.due) })
-	m.gatewayTested, a.tests.due = now, now.Add(gatewayAgain)
+	m.gatewayTested = now
+	a.tests.due = now.Add(gatewayAgain)
 	m.work.Go(func() {
 		_ = supervisor.Do(Part, func() { m.testGateway(a) })
 	})
 }
 
-// testGateway has no Gateway in its result unless that ignores the address.
+// testGateway makes one test. The result names the gateway only if the gateway ignores the address.
 func (m *Monitor) testGateway(a *address) netcheck.IgnoredAddress {
 	m.mu.Lock()
 	at := a.Address
@@ -102,7 +103,7 @@ func (m *Monitor) ignoringGateway(at spec.Address) netip.Addr {
 	return gateway
 }
 
-// TestGateways makes the test at once, for each address whose only active node is this one.
+// TestGateways makes the test at once, for each address for which this node is the only active node.
 func (m *Monitor) TestGateways(ctx context.Context) (ignored []netcheck.IgnoredAddress) {
 	m.follow()
 	byService := map[string]*address{}
@@ -131,7 +132,7 @@ func (a *address) hasClients(now time.Time) bool {
 
 func (a *address) ignoredWarning(now time.Time) warning.Warning {
 	w := warning.Unresolved.Of(a.Addr.String(), "the gateway %s answers this node, but not %s: %s", a.tests.gateway, a.Addr, platform.AllowAddress(a.Addr))
-	if a.hasClients(now) { // they may have another way
+	if a.hasClients(now) { // the clients may have another way
 		w.Severity, w.Clients = warning.Warn, warning.MaybeClients
 	}
 	return w

@@ -15,8 +15,8 @@ type Host struct {
 	Addr netip.Addr
 	// Came is when its last sampled flow began.
 	Came time.Time
-	// Received is when it last showed that it gets this node's replies, and Missed when its last handshake began that
-	// had no answer. Only TCP shows either.
+	// Received is when the host last showed that it gets this node's replies. Missed is when its last unanswered
+	// handshake began. Only TCP shows either.
 	Received, Missed time.Time
 	// Admitted: one of its flows has got as far as a server. Banned hosts and most scanners are not.
 	Admitted bool
@@ -25,7 +25,7 @@ type Host struct {
 // keptHosts limits what is kept of each virtual IP.
 const keptHosts = 128
 
-// hosts are the last ones that were sampled, the oldest first. Its methods read no clock.
+// hosts are the most recently sampled hosts, the oldest first. Its methods read no clock.
 type hosts []Host
 
 func (all hosts) note(r result) hosts {

@@ -27,7 +27,8 @@ type Config struct {
 	// Addresses are the virtual IPs of a state, as this node has them.
 	Addresses func(*cluster.State) []spec.Address
 	Ready     Readiness
-	// Answers reports that the node has a lease, and Alone that the other one of two does not run.
+	// Answers reports that the node has a lease. Alone reports that it is one of two nodes, and that its peer does not
+	// run.
 	Answers, Alone func() bool
 	// Released counts the kept packets that the node has let pass (rule K4).
 	Released func() uint64
@@ -37,10 +38,11 @@ type Config struct {
 
 // Network is the kernel and the clients' segment.
 type Network interface {
-	// Sightings and Questions return what has come since the last call. They do not block.
+	// Sightings returns the logged packets since the last call. Questions returns the ARP requests and neighbour
+	// solicitations for virtual IPs. Neither blocks.
 	Sightings() []spec.Sighting
 	Questions() []spec.Question
-	// Steps tells how far the handshake of each flow has got.
+	// Steps reports how far the handshake of each flow has got.
 	Steps(flows []spec.Flow) ([]spec.Step, error)
 	// Listening has the TCP ports with a server, and how many connections wait for each.
 	Listening(addr netip.Addr) (queued map[uint16]int, err error)
@@ -54,8 +56,8 @@ type Network interface {
 	TestClient(a spec.Address) (spec.TestClient, error)
 	TestHandshake(a spec.Address, test spec.HandshakeTest) (spec.Step, error)
 	ExpectHandshake(a spec.Address, client netip.AddrPort) error
-	// SendTestDatagram is the client's part in the test of a UDP port. TestDatagramPassed reports whether one has passed
-	// this node's firewall since the last call.
+	// SendTestDatagram is the client's part in the test of a UDP port. TestDatagramPassed reports whether such a
+	// datagram has passed this node's firewall since the last call.
 	SendTestDatagram(a spec.Address, test spec.HandshakeTest) error
 	TestDatagramPassed(a spec.Address, client netip.AddrPort) (bool, error)
 }
@@ -90,7 +92,7 @@ type Monitor struct {
 	addresses map[netip.Addr]*address
 	services  map[string]*service
 	jobs      int
-	results   []func(now time.Time) // of inquiries that have ended
+	results   []func(now time.Time) // of jobs that have ended
 	survey    survey
 	tests     uint16 // counts test handshakes, for their ports
 	warnings  []warning.Warning
@@ -103,7 +105,7 @@ type Monitor struct {
 	replays replays
 	work    sync.WaitGroup
 
-	gatewayTested time.Time // when Run last began such a test
+	gatewayTested time.Time // when Run last began a test of a gateway
 }
 
 // New returns the Monitor of a node. Nothing runs before Run.
@@ -114,7 +116,8 @@ func (m *Monitor) Run(ctx context.Context) error {
 	defer m.work.Wait()
 	defer m.failing.Store(false)
 	m.mu.Lock()
-	m.results, m.jobs, m.survey.open = nil, 0, false // a panic may have lost some
+	m.results, m.jobs = nil, 0 // a panic may have lost some jobs
+	m.survey.open = false
 	for _, s := range m.services {
 		s.jobRunning = false
 	}
@@ -137,11 +140,11 @@ func (m *Monitor) Warnings() []warning.Warning {
 	return m.warnings
 }
 
-// Failing reports that clients fail, and that a failed test would end all proof of service. For a node that has lost its
-// peer's TCP, that loss is the test (rule S21).
+// Failing reports that clients fail, and that a failed test would end all proof of service. A node that has no TCP to
+// its peer cannot ask for a test, so the survivor takes that loss for the failed test (S21).
 func (m *Monitor) Failing() bool { return m.failing.Load() }
 
-// step reports whether the next one should come soon.
+// step takes in the new samples and judges each service. It reports whether the next step should come soon.
 func (m *Monitor) step(ctx context.Context) (busy bool) {
 	m.follow()
 	m.mu.Lock()
@@ -150,7 +153,8 @@ func (m *Monitor) step(ctx context.Context) (busy bool) {
 	m.mu.Unlock()
 	sightings, questions := m.Network.Sightings(), m.Network.Questions()
 	now := time.Now()
-	// Without a lease clients fail, and that is known. The others have forgotten nothing meanwhile.
+	// Without a lease, clients fail for a known reason. After a long pause of this process, conntrack may have
+	// forgotten the sampled flows. Either way the samples show nothing.
 	blind := !m.Answers() || now.Sub(m.stepped) > stalled
 	m.stepped = now
 	if blind {
@@ -262,7 +266,9 @@ func (m *Monitor) follow() {
 		if a == nil || a.Relay().Unicast != at.Relay().Unicast {
 			a = &address{}
 		}
-		a.Address, a.shared, addresses[at.Addr] = at, false, a
+		a.Address = at
+		a.shared = false
+		addresses[at.Addr] = a
 		a.standsBy = at.Single() && active.Node(st, at.Services[0].Name) != m.Node
 		for _, v := range at.Services {
 			if !st.Services[v.Name].Allows(m.Node) || a.standsBy {

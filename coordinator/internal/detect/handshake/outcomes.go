@@ -23,7 +23,7 @@ type kind int
 const (
 	completed kind = iota
 	failed
-	// silent: a stranger has not answered the SYN-ACK, nor tried again. So does a spoofed address.
+	// silent: a stranger has neither answered the SYN-ACK nor tried again. A forged address behaves like that.
 	silent
 )
 
@@ -32,13 +32,14 @@ const (
 	window      = 15 * time.Second
 	maxOutcomes = 64
 
-	// From suspectFailures in a row on, a test handshake is made. sureFailures of sureClients need none.
+	// A test handshake is made after suspectFailures in a row. sureFailures from sureClients hosts need no test.
 	suspectFailures, sureFailures, sureClients = 3, 8, 3
-	// chance is how seldom a peer's own rate of failures may give this node's run.
+	// chance is the highest probability with which a peer's own rate of failures may explain this node's run of
+	// failures.
 	chance = 1e-7
 )
 
-// outcomes are the newest of a port, in the order of their results.
+// outcomes are a port's newest, in the order of their results.
 type outcomes []outcome
 
 // add replaces the former result of the same sample.
@@ -47,17 +48,17 @@ func (all outcomes) add(o outcome) outcomes {
 	return append(all[max(len(all)+1-maxOutcomes, 0):], o)
 }
 
-// A failureRun has the failures since a client was last served, without those of unwanted hosts.
+// A failureRun has the failures since a client was last served, apart from the failures of unwanted hosts.
 type failureRun struct {
 	failures    int
-	proven      int // of these, the ones that are not silent
+	proven      int // the failures that are not silent
 	byHost      map[netip.Addr]int
-	first, last time.Time // when one began
-	step        spec.Step // of the newest
+	first, last time.Time // when the first and the last failure began
+	step        spec.Step // of the newest proven failure, or else of the newest
 }
 
-// failureRun counts the silent handshakes of a host once, because a few hosts can leave any number: three times, if the port
-// has never served a client.
+// failureRun counts the silent handshakes of a host only once, because a few hosts can leave any number. If the port
+// has never served a client, it counts up to three.
 func (p *port) failureRun(now time.Time) (r failureRun) {
 	silentPerHost := 1
 	if p.lastServed.IsZero() {
@@ -65,7 +66,9 @@ func (p *port) failureRun(now time.Time) (r failureRun) {
 	}
 	for _, o := range slices.Backward(p.outcomes) {
 		host := o.client.Addr()
-		if o.kind == completed || o.began.Before(p.lastServed) || now.Sub(o.began) > window || p.unwanted(host) || o.kind == silent && r.byHost[host] >= silentPerHost {
+		old := o.began.Before(p.lastServed) || now.Sub(o.began) > window
+		repeatedSilence := o.kind == silent && r.byHost[host] >= silentPerHost
+		if o.kind == completed || old || p.unwanted(host) || repeatedSilence {
 			continue
 		}
 		if r.failures == 0 {
@@ -74,7 +77,8 @@ func (p *port) failureRun(now time.Time) (r failureRun) {
 		if o.began.Before(r.first) {
 			r.first = o.began
 		}
-		r.failures, r.last = r.failures+1, protocol.Latest(r.last, o.began)
+		r.failures++
+		r.last = protocol.Latest(r.last, o.began)
 		r.byHost[host]++
 		if o.kind == failed {
 			r.proven++
@@ -112,9 +116,10 @@ func (all outcomes) crowded(now time.Time) bool {
 	return good+bad >= spec.SampleRate*3/4
 }
 
-// beatenBy reports that a peer did so much better in the time of the run that it is no chance (rule H3). A flood
-// or a lossy network makes all nodes look alike. A flood that is aimed at one node fills that node's sample alone.
+// beatenBy reports that a peer did too well in the time of the run for chance to explain it (H3). A flood or a lossy
+// network makes all nodes look alike. A flood that is aimed at one node fills only that node's sample.
 func (r failureRun) beatenBy(peer Report, crowded bool) bool {
 	odds := float64(peer.Failed+1) / float64(peer.Completed+1)
-	return r.sure() && peer.Completed >= sureFailures-1 && math.Pow(odds, float64(r.failures)) < chance && (!r.doubtful() || !crowded || peer.Crowded)
+	floodedAlone := r.doubtful() && crowded && !peer.Crowded
+	return r.sure() && peer.Completed >= sureFailures-1 && math.Pow(odds, float64(r.failures)) < chance && !floodedAlone
 }

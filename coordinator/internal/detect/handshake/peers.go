@@ -15,7 +15,7 @@ import (
 	"earshot/raftstore/cluster"
 )
 
-// Where an agent answers other nodes. One of 0.3.0 or before answers 404, and so takes no part.
+// Where an agent answers other nodes. An agent of 0.3.0 or before answers 404, and so takes no part.
 const (
 	ReportPath = "/v1/handshakes"
 	SurveyPath = "/v1/handshake-ports"
@@ -25,8 +25,8 @@ const (
 type Request struct {
 	Service string        `json:"service"`
 	Port    string        `json:"port"`
-	Since   time.Duration `json:"since,omitempty"` // count the samples of this last time
-	// Test asks for a test handshake with the peer. Direct leaves the entry node out of it, because that is in doubt.
+	Since   time.Duration `json:"since,omitempty"` // count the samples that are not older
+	// Test asks for a test handshake with the peer. Direct leaves the entry node out of it, because the entry is in doubt.
 	Test   bool `json:"test,omitempty"`
 	Whole  bool `json:"whole,omitempty"`
 	Direct bool `json:"direct,omitempty"`
@@ -88,7 +88,7 @@ func (m *Monitor) report(q Request, at spec.Port) (r Report, _ error) {
 	return r, nil
 }
 
-// reports has the answers of those peers that give one.
+// reports asks peers for their reports, and returns those that arrive.
 func (m *Monitor) reports(ctx context.Context, peers []string, q Request) (all []Report) {
 	limit := callLimit
 	if q.Test {
@@ -114,8 +114,8 @@ func (m *Monitor) allTroubled(ctx context.Context, service string, at spec.Port)
 	return len(all) > 0 && len(all) == len(peers) && !slices.ContainsFunc(all, func(r Report) bool { return !r.Troubled })
 }
 
-// others are the other living nodes with a kernel. They begin behind this one, so that all get the same work. The
-// caller holds the lock.
+// others are the other living nodes with a kernel. The list begins after this node, so that all nodes get the
+// same work. The caller holds the lock.
 func (m *Monitor) others() (all []cluster.Node) {
 	names := m.state.NodeNames()
 	at, _ := slices.BinarySearch(names, m.Node)
@@ -127,8 +127,8 @@ func (m *Monitor) others() (all []cluster.Node) {
 	return all
 }
 
-// readyPeers are the other nodes that serve a service. The kernel of one that restarts does, but takes no buckets. The
-// caller holds the lock.
+// readyPeers are the other nodes that serve a service. A node whose agent restarts still serves, but takes no buckets,
+// so it counts only if restarting is set. The caller holds the lock.
 func (m *Monitor) readyPeers(service string, restarting bool) []cluster.Node {
 	return slices.DeleteFunc(m.others(), func(n cluster.Node) bool { return !n.Serves(service) || n.Restarting() && !restarting })
 }
@@ -144,8 +144,8 @@ func (m *Monitor) somePeers(service string) (listen []string) {
 	return listen
 }
 
-// A node that has never had a client on a port cannot know that it misses them. So it asks one peer after
-// another which ports are in use (rule H4).
+// A survey asks one peer after another which ports are in use. A node that has never had a client on a port cannot
+// otherwise know that it misses them (H4).
 type survey struct {
 	last time.Time
 	open bool
@@ -195,7 +195,7 @@ func (m *Monitor) surveyIfDue(ctx context.Context, now time.Time) {
 		ctx, cancel := context.WithTimeout(ctx, callLimit)
 		defer cancel()
 		var busy map[string][]string
-		_ = m.Peers.Call(ctx, listen, SurveyPath, struct{}{}, &busy) // another peer tells next time
+		_ = m.Peers.Call(ctx, listen, SurveyPath, struct{}{}, &busy) // the next survey asks another peer
 		m.mu.Lock()
 		defer m.mu.Unlock()
 		m.survey.open = false
@@ -203,7 +203,7 @@ func (m *Monitor) surveyIfDue(ctx context.Context, now time.Time) {
 	})
 }
 
-// noteBusy takes in the ports on which a peer has clients. The caller holds the lock.
+// noteBusy records the ports on which a peer has clients. The caller holds the lock.
 func (m *Monitor) noteBusy(busy map[string][]string) {
 	for name, ports := range busy {
 		for _, text := range ports {

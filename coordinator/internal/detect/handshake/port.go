@@ -9,12 +9,12 @@ import (
 	"earshot/nft/spec"
 )
 
-// A port is one that clients use. On others, only scanners fail. Its methods read no clock.
+// A port is the record of a port that clients use. On other ports, only scanners fail. Its methods read no clock.
 type port struct {
 	spec.Port
 	outcomes     outcomes
 	visits       []visit                  // the oldest first
-	forgotten    time.Time                // the last visit of a host for which they had no room
+	forgotten    time.Time                // the last visit of a host that was dropped from visits
 	failingSince map[netip.Addr]time.Time // hosts whose last handshake has failed
 	replies      bool                     // its server has replied to some client
 	lastSample   time.Time
@@ -22,7 +22,7 @@ type port struct {
 	lastServed   time.Time
 	lastSYNACK   time.Time
 	usualGap     time.Duration // between two SYN-ACKs
-	busyOnPeer   time.Time     // a peer has last told of completions
+	busyOnPeer   time.Time     // when a peer last reported completed handshakes
 	lastTestSYN  time.Time
 	suspectSince time.Time
 	nextVerdict  time.Time // the peers are asked less often while a suspicion lasts
@@ -40,11 +40,11 @@ type visit struct {
 // A testRecord is what test handshakes have shown of a port.
 type testRecord struct {
 	at        time.Time
-	step      spec.Step // of the last one
-	arrived   bool      // its SYN, at this node's rules
-	hasPassed bool      // some test has
+	step      spec.Step // of the last test
+	arrived   bool      // its SYN has reached this node's rules
+	hasPassed bool      // some test has passed
 	unwanted  bool      // tests fail while clients are served, so a firewall does not admit the nodes
-	presumed  time.Time // when that was concluded from the clients before a test alone
+	presumed  time.Time // when unwanted was concluded only from clients that came before the test
 
 	wholePause time.Duration // after a whole test that passed
 	nextWhole  time.Time
@@ -56,7 +56,7 @@ const (
 
 	// retest is the usual time between two test handshakes of a port. A server that restarts is asked more often.
 	retest, retestReset = 2 * time.Second, 300 * time.Millisecond
-	// idleTestPause is that time while there is no news.
+	// idleTestPause replaces retest while there is no news.
 	idleTestPause = time.Minute
 	// A port is quiet after quietGaps of its usual gaps without a SYN-ACK, within these limits (rule H4).
 	quietGaps                   = 6
@@ -73,7 +73,7 @@ func (p *port) noteSYNACK(at time.Time) {
 	p.lastSYNACK = at
 }
 
-// note takes in the outcome of a sample.
+// note records the outcome of a sample.
 func (p *port) note(o outcome) {
 	host := o.client.Addr()
 	since, failing := p.failingSince[host]
@@ -112,7 +112,7 @@ func (p *port) failsWithFirstTest(o outcome) bool {
 	return unconfirmed && o.kind == failed && p.hasServed(o.client.Addr())
 }
 
-// noteVisit keeps only a few visits of each host, so that a busy one cannot push out the others.
+// noteVisit keeps only a few visits of each host, so that a busy host cannot push out the others.
 func (p *port) noteVisit(v visit) {
 	same := 0
 	for i, was := range slices.Backward(p.visits) {
@@ -127,9 +127,10 @@ func (p *port) noteVisit(v visit) {
 			break
 		}
 	}
-	p.visits, p.lastServed = append(p.visits, v), protocol.Latest(p.lastServed, v.at)
+	p.visits = append(p.visits, v)
+	p.lastServed = protocol.Latest(p.lastServed, v.at)
 	p.fault, p.suspectSince = nil, time.Time{}
-	if fails(p.test.step) && !p.test.unwanted && v.at.After(p.test.at) { // the next test tells if it was a repair
+	if fails(p.test.step) && !p.test.unwanted && v.at.After(p.test.at) { // the next test shows whether this was a repair
 		p.test = testRecord{unwanted: true}
 	}
 }
@@ -147,7 +148,7 @@ func (p *port) unwanted(host netip.Addr) bool {
 	return failing && since.Before(p.lastServed)
 }
 
-// noteTest takes in the result of a test handshake, which is "" if none could be made.
+// noteTest records the result of a test handshake, which is "" if none could be made.
 func (p *port) noteTest(now time.Time, step spec.Step, whole bool) {
 	t := &p.test
 	// Whatever has stopped the tests so far does not send resets. Other failures can alternate: ICMP has a rate limit.
@@ -164,7 +165,7 @@ func (p *port) noteTest(now time.Time, step spec.Step, whole bool) {
 		t.wholePause = min(max(2*t.wholePause, firstWholePause), longestWholePause)
 		t.nextWhole = now.Add(t.wholePause)
 	}
-	// A reset says that no server listens, and one does.
+	// The resets meant that no server listened. The test has just found one.
 	p.outcomes = slices.DeleteFunc(p.outcomes, func(o outcome) bool {
 		if o.step == spec.StepReset {
 			delete(p.failingSince, o.client.Addr())
@@ -176,13 +177,13 @@ func (p *port) noteTest(now time.Time, step spec.Step, whole bool) {
 // needsCalibration reports that clients are served, so that a test would show whether a firewall admits the nodes.
 func (p *port) needsCalibration(now time.Time) bool {
 	pause := idleTestPause
-	if p.test.unwanted && p.test.step == "" { // a fault that is over may have failed the last one
+	if p.test.unwanted && p.test.step == "" { // a fault that is over may have failed the last test
 		pause = retest
 	}
 	return now.Sub(p.lastServed) < spec.SampleTime && now.Sub(p.test.at) >= pause
 }
 
-// wantsTest reports whether a test handshake is due, and whether a whole one.
+// wantsTest reports whether a test handshake is due, and whether it is a whole test, which completes the connection.
 func (p *port) wantsTest(now, ownsSince time.Time, r failureRun) (due, whole bool) {
 	pause, suspect := retest, r.failures >= suspectFailures
 	whole = suspect && r.step == spec.StepNoACK

@@ -20,10 +20,10 @@ type sample struct {
 	refusal  spec.Step
 	refused  time.Time
 	found    spec.Step // in conntrack
-	repeated bool      // its SYN
+	repeated bool      // the client has repeated its SYN
 	due      bool      // for a look into conntrack before its time is over
-	reported bool      // its result
-	final    bool      // which no later packet changes
+	reported bool      // its result was passed on
+	final    bool      // no later packet changes the result
 }
 
 // A result says how the handshake of a sample has ended.
@@ -44,20 +44,22 @@ func (r result) answered() bool {
 	return r.step == spec.StepComplete || r.step == spec.StepNoACK || r.step == spec.StepAborted
 }
 
-// samples are those whose packets the rules may still log.
+// samples are the flows whose packets the rules may still log.
 type samples map[spec.Flow]*sample
 
-// noteSightings takes in logged packets, and returns those that begin a sample.
+// noteSightings records logged packets, and returns the packets that begin a sample.
 func (all samples) noteSightings(now time.Time, sightings []spec.Sighting) (fresh []spec.Sighting) {
 	maps.DeleteFunc(all, func(_ spec.Flow, s *sample) bool { return now.Sub(s.began) > spec.SampleTime })
 	for _, seen := range sightings {
 		switch s := all[seen.Flow]; {
 		case seen.Test:
 		case s == nil && seen.Refusal == "":
-			all[seen.Flow], fresh = &sample{began: now, due: true}, append(fresh, seen)
+			all[seen.Flow] = &sample{began: now, due: true}
+			fresh = append(fresh, seen)
 		case s == nil:
 		case seen.Refusal != "":
-			s.refusal, s.refused, s.due = seen.Refusal, now, true
+			s.refusal, s.refused = seen.Refusal, now
+			s.due = true
 		case now.Sub(s.began) >= busyStep: // a network may double a frame
 			s.repeated, s.due = true, true
 		}
@@ -76,7 +78,7 @@ func (all samples) due(now time.Time) (flows []spec.Flow) {
 	return flows
 }
 
-// judge takes in what conntrack says, and returns the new results. One without proof may get it later.
+// judge records what conntrack says, and returns the new results. A result that is not proven may come again as proven.
 func (all samples) judge(now time.Time, flows []spec.Flow, steps []spec.Step, halfOpen func(spec.Flow) bool) (ended []result) {
 	for i, f := range flows {
 		s := all[f]
@@ -88,14 +90,15 @@ func (all samples) judge(now time.Time, flows []spec.Flow, steps []spec.Step, ha
 		late := now.Sub(s.began) >= handshakeTimeout
 		s.due = false
 		switch {
-		// A server with TCP_DEFER_ACCEPT repeats its SYN-ACK, too. But it takes the ACK for that one.
+		// A server with TCP_DEFER_ACCEPT repeats its SYN-ACK, too. But it accepts the ACK for the repeated SYN-ACK.
 		case s.refusal == spec.StepNoACK && now.Sub(s.refused) < roundTrip:
 			s.due = true
 			continue
 		case r.step == spec.StepComplete && s.refusal == spec.StepNoACK && halfOpen(f):
 			r.step, r.proven = s.refusal, true
 		case r.step == spec.StepComplete, r.step == spec.StepAborted:
-			r.proven, s.final = false, late
+			r.proven = false
+			s.final = late
 		case r.step == spec.StepWrongSource:
 			r.proven = true
 		case s.refusal != "":
@@ -112,14 +115,14 @@ func (all samples) judge(now time.Time, flows []spec.Flow, steps []spec.Step, ha
 	return ended
 }
 
-// replays keeps released SYNs out of the samples. Their clients reset a handshake that the dead node has completed,
-// which says nothing about this one (rule H1).
+// replays keeps the SYNs that were kept for a failover out of the samples. Their clients reset a handshake that the
+// dead node has completed already, which says nothing about this node (H1).
 type replays struct {
 	count  uint64
 	recent bool // the count rose in the last step, perhaps before the kernel had the packets
 }
 
-// leaveOut drops the fresh samples of a step in which the count has risen, and those of the next one.
+// leaveOut drops the fresh samples of a step in which the count has risen, and of the next step.
 func (r *replays) leaveOut(all samples, fresh []spec.Sighting, count uint64) {
 	if rose := count != r.count; rose || r.recent {
 		for _, seen := range fresh {

@@ -12,12 +12,12 @@ import (
 	"earshot/raftstore/cluster"
 )
 
-// A service is what this node has seen of the clients of one. Its methods read no clock.
+// A service is what this node has seen of one service's clients. Its methods read no clock.
 type service struct {
 	name  string
 	at    *address
 	named []spec.Port // none: all
-	owns  bool        // any bucket
+	owns  bool        // this node owns a bucket
 	// repliesToAll: each datagram is a request, as udp_repeat says.
 	repliesToAll bool
 
@@ -27,8 +27,8 @@ type service struct {
 	jobRunning    bool
 
 	yield    *yield
-	nextLook time.Time // for a repair
-	resumed  time.Time // after the last yield
+	nextLook time.Time // when to look for a repair
+	resumed  time.Time // when the last yield ended
 }
 
 // A fault is a failure that no other node can cure.
@@ -88,7 +88,7 @@ func (s *service) allPorts() []*port {
 	})
 }
 
-// record takes in the result of a sample (rule H1).
+// record classifies the result of a sample as completed, failed or silent, or drops it (H1).
 func (s *service) record(r result) {
 	at, client := portOf(r.Flow), r.Client.Addr()
 	exists := r.step == spec.StepComplete || r.step == spec.StepWrongSource
@@ -190,7 +190,7 @@ func (s *service) servedSince(since time.Time) bool {
 	return slices.ContainsFunc(s.allPorts(), func(p *port) bool { return p.lastServed.After(since) })
 }
 
-// troubled reports that the node cannot take another one's clients.
+// troubled reports that the node cannot take a peer's clients.
 func (s *service) troubled(now time.Time) bool {
 	return s.yield != nil || slices.ContainsFunc(s.allPorts(), func(p *port) bool {
 		e := p.evidence(now, s.ownsSince, nil)
@@ -204,7 +204,7 @@ func (s *service) expectsClients(now time.Time) bool {
 	return !s.ownsSince.IsZero() && (now.Sub(s.ownsSince) < spec.SampleTime || slices.ContainsFunc(s.allPorts(), lately))
 }
 
-// warnings has one for the service at most: the first fault that is not in doubt.
+// warnings returns at most one warning for the service: the first fault that is not in doubt.
 func (s *service) warnings() (found []warning.Warning) {
 	for _, p := range s.allPorts() {
 		if f := p.fault; f != nil && (found == nil || !f.doubtful) {

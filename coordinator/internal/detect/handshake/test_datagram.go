@@ -12,7 +12,7 @@ import (
 
 // The test of a UDP port needs no reply: the node under test sees whether the datagram passes its firewall (rule H6).
 
-// A node looks for a test datagram datagramLooks times. It may be slower than the peer's answer.
+// A node looks for a test datagram datagramLooks times. The datagram may be slower than the peer's answer.
 const datagramLooks, datagramPause = 6, 50 * time.Millisecond
 
 // SendDatagram implements DatagramPath.

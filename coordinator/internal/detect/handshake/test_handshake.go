@@ -16,8 +16,8 @@ import (
 	"earshot/raftstore/cluster"
 )
 
-// The node under test leads its test handshake (rule H6). It asks a peer for that one's address, has its own
-// kernel expect the flow, and asks the peer to connect.
+// The node under test leads its test handshake (H6). It asks a peer from which address the peer would connect, has its
+// own kernel expect that flow, and asks the peer to connect.
 
 // Where an agent is the client of a test handshake.
 const (
@@ -98,8 +98,8 @@ func (m *Monitor) routeTo(service string, at spec.Port, direct bool) (r route, o
 	return r, len(r.clients) > 0
 }
 
-// test returns how far test handshakes with this node get, or "" if none can be made. One that fails is repeated:
-// by another peer if there was no reply, because the first one may be the node with the fault.
+// test returns how far test handshakes with this node get, or "" if none can be made. A test that fails is repeated. If
+// there was no reply, another peer repeats it, because the first peer may be the node with the fault.
 func (m *Monitor) test(ctx context.Context, service string, at spec.Port, whole, direct bool) (step spec.Step) {
 	r, ok := m.routeTo(service, at, direct)
 	if !ok {
@@ -197,7 +197,7 @@ func (m *Monitor) TestAll(ctx context.Context) (all []netcheck.Handshake) {
 	return all
 }
 
-// checkedPorts are those that a service names, and in its ranges the reserved ones with a server.
+// checkedPorts are the ports that a service names, and in its ranges the reserved ports with a server.
 func (m *Monitor) checkedPorts() (all []netcheck.Handshake) {
 	m.follow()
 	faults, _ := m.Ready.Faults()
@@ -241,8 +241,8 @@ func (m *Monitor) portsOf(service string, listening map[uint16]int, ready bool) 
 	return all
 }
 
-// check tries twice from the same peer: with a relay, only the way from the best one is the clients' way. Without one,
-// silence may be the fault of the peer, so the next one tries.
+// check tests one port, twice from the same peer. With a relay, only the first peer's way is the clients' way. Without
+// a relay, silence may be the fault of the peer, so the next peer tries.
 func (m *Monitor) check(ctx context.Context, h netcheck.Handshake) netcheck.Handshake {
 	at, _ := spec.ParsePort(h.Port) // portsOf wrote it
 	r, _ := m.routeTo(h.Service, at, false)
@@ -255,7 +255,7 @@ func (m *Monitor) check(ctx context.Context, h netcheck.Handshake) netcheck.Hand
 			m.Log.Debug("no test handshake", "service", h.Service, "from", client.Name, "error", err)
 			continue
 		}
-		if h.From == "" || !isSilence(step) { // if none gets a reply, the first one is named
+		if h.From == "" || !isSilence(step) { // if none gets a reply, the first peer is named
 			h.From, h.Step, h.Causes = client.Name, step, causes(r.Addr, at, step)
 		}
 		if !isSilence(step) || r.Relay().Unicast {

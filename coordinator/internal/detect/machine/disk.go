@@ -20,7 +20,7 @@ type Disk struct {
 		Disk() raftstore.DiskState
 		TestDisk(ctx context.Context) error
 	}
-	// BlocksOther reports whether this one of two nodes keeps the other one from serving its clients.
+	// BlocksOther reports whether this node is one of two, and keeps its peer from serving the clients.
 	BlocksOther func() bool
 }
 
@@ -57,7 +57,7 @@ func (w *Disk) Warnings() []warning.Warning {
 	return []warning.Warning{kind.New("the disk of %s %s: failovers and other changes may wait for it", w.Dir, problem)}
 }
 
-// errDiskBlocks ends the agent of one of two nodes, so that the other one answers for both.
+// errDiskBlocks ends the agent of one of two nodes, so that its peer serves for both.
 var errDiskBlocks = errors.New("this node has the only vote, cannot serve, and cannot write to its disk: exiting, so that the other node takes over")
 
 // Run measures a slow disk again and again, until ctx ends. At rest there is only one write a minute,

@@ -47,7 +47,7 @@ func (f *ForeignFrames) Run(ctx context.Context) error {
 	}
 }
 
-// Report is what the leader is told.
+// Report is the measurement for the leader.
 func (f *ForeignFrames) Report() protocol.ForeignFrames {
 	if f.Kernel == nil {
 		return protocol.ForeignFrames{}

@@ -13,7 +13,7 @@ import (
 // shownChanges is how many changes of one history a warning names. Each renewal of the lease carries its text.
 const shownChanges = 12
 
-// LossWarnings has one warning for all that ended histories had.
+// LossWarnings has one warning for all changes that were lost when a history of the cluster was given up (P41).
 func LossWarnings(st *cluster.State, losses []raftstore.Loss) []warning.Warning {
 	if len(losses) == 0 {
 		return nil
@@ -47,7 +47,7 @@ func describeLoss(st *cluster.State, loss raftstore.Loss) string {
 	return text
 }
 
-// LostServices are those that the cluster is to take along, the newest loss first.
+// LostServices are the services of such histories, which the cluster is to define again. The newest loss comes first.
 func LostServices(losses []raftstore.Loss) (all []cluster.Definition) {
 	for _, loss := range slices.Backward(losses) {
 		all = append(all, loss.Services...)

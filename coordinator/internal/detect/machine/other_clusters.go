@@ -19,21 +19,21 @@ import (
 )
 
 const (
-	// greetEvery is the time between two greetings of a node that answers clients.
+	// greetEvery is the time between two greetings of a node that serves clients.
 	greetEvery = 5 * time.Second
-	// greetSoon replaces it while a node waits for its lease, or has heard a rival.
+	// greetSoon replaces it while a node waits for its lease, or has heard a conflicting node.
 	greetSoon = time.Second
-	// confirmAfter is how long a rival must have been heard. The log may bring a new node after its first greeting.
+	// confirmAfter is how long a conflict must have lasted. The log may bring a new node after its first greeting.
 	confirmAfter = 5 * greetSoon / 2
-	// forgetAfter is how long a rival is remembered.
+	// forgetAfter is how long a conflicting node is remembered.
 	forgetAfter = 3 * greetEvery
 	// keptNonces is how many of its own greetings a node recognizes. A second interface or a switch may bring them back.
 	keptNonces = 16
 )
 
-// OtherClusters knows rivals: nodes that answer for a virtual IP without this cluster's consent. Each client then gets
-// two answers. That happens when two groups of nodes do not list each other, or when two histories of one cluster
-// cannot talk.
+// OtherClusters finds conflicting nodes: machines that serve a virtual IP without this cluster's consent. Each client
+// then gets two answers. That happens when two groups of nodes do not list each other, or when two histories of one
+// cluster cannot talk.
 type OtherClusters struct {
 	Node  string
 	Store interface {
@@ -44,7 +44,7 @@ type OtherClusters struct {
 		SendGreeting(services []spec.Service, g spec.Greeting) error
 		Greetings() []spec.Greeting
 	}
-	Answers  func() bool // the node answers clients
+	Answers  func() bool // the node serves clients
 	Decides  func() bool // it leads or claims, so no other node knows better who is dead
 	Services func() []spec.Service
 	Log      *slog.Logger
@@ -57,7 +57,7 @@ type OtherClusters struct {
 // A conflictingNode is what stays the same in the greetings of one machine.
 type conflictingNode struct {
 	spec.Greeting
-	changed uint64 // of a member: one that fails again and again has greeted before each death
+	changed uint64 // a member's cluster.Node.Changed, so that its greetings from before each death do not add up
 }
 
 type sighting struct {
@@ -77,7 +77,7 @@ func (s *OtherClusters) Run(ctx context.Context) error {
 	return nil
 }
 
-// round returns the time until the next one.
+// round hears and sends greetings once. It returns the time until the next round.
 func (s *OtherClusters) round(now time.Time) time.Duration {
 	greetings := s.Network.Greetings()
 	if !s.Answers() { // its state may be old
@@ -112,7 +112,7 @@ func (s *OtherClusters) newNonce() string {
 	return nonce
 }
 
-// note takes in the greetings since the last time, and reports whether it remembers a rival.
+// note records the greetings since the last round, and reports whether it remembers a conflicting node.
 func (s *OtherClusters) note(now time.Time, own side, greetings []spec.Greeting) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -136,7 +136,7 @@ func (s *OtherClusters) note(now time.Time, own side, greetings []spec.Greeting)
 	return len(s.heard) > 0
 }
 
-// confirmed has the newest greeting of each rival that was heard for long enough.
+// confirmed has the newest greeting of each conflicting node that was heard for long enough.
 func (s *OtherClusters) confirmed() []spec.Greeting {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -149,7 +149,8 @@ func (s *OtherClusters) confirmed() []spec.Greeting {
 	return all
 }
 
-// At lists the rivals by the address. A node that does not serve has none: it must not advise to stop those that do.
+// At lists the conflicting nodes by address. A node that does not serve lists none: it must not advise to stop nodes
+// that do.
 func (s *OtherClusters) At() map[netip.Addr][]spec.Greeting {
 	confirmed := s.confirmed()
 	if len(confirmed) == 0 || !s.Answers() {
@@ -166,7 +167,7 @@ func (s *OtherClusters) At() map[netip.Addr][]spec.Greeting {
 	return all
 }
 
-// Warnings name the rivals, and the nodes to stop.
+// Warnings name the conflicting nodes, and the nodes to stop.
 func (s *OtherClusters) Warnings() []warning.Warning {
 	var all []warning.Warning
 	for address, conflicting := range s.At() {

@@ -172,7 +172,7 @@ func TestACopyIsARivalAndAnEchoIsNone(t *testing.T) {
 	clone.advises(t, "the machine that is a copy of a")
 }
 
-// After a rollback, both nodes have the same members, and each has declared the other one dead.
+// After a rollback, both nodes have the same members, and each has declared its peer dead.
 func TestADeadMemberThatServesIsARival(t *testing.T) {
 	var w greetingWire
 	a, b := w.add(t, "a", "b"), w.add(t, "b", "a")

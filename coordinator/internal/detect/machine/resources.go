@@ -29,7 +29,7 @@ type Resources struct {
 	use     atomic.Pointer[spec.ConntrackUse] // at the last look
 }
 
-// flowTable tells how full the kernel's table of flows is.
+// flowTable reports how full the kernel's table of flows is.
 type flowTable interface {
 	Conntrack() (spec.ConntrackUse, error)
 }
@@ -47,7 +47,7 @@ func (r *Resources) Run(ctx context.Context) error {
 	}
 }
 
-// Look looks now.
+// Look examines the machine at once.
 func (r *Resources) Look() {
 	found := lostAddress(r.Listen())
 	if free, size, err := raftstore.DiskSpace(r.DataDir); err == nil && free < min(enoughSpace, size/10) {
@@ -55,7 +55,8 @@ func (r *Resources) Look() {
 	}
 	if r.Table != nil {
 		if use, err := r.Table.Conntrack(); err == nil {
-			found = append(found, conntrackWarnings(r.use.Swap(&use), use)...)
+			before := r.use.Swap(&use)
+			found = append(found, conntrackWarnings(before, use)...)
 		}
 	}
 	if r.KeyFile != nil {
@@ -105,7 +106,7 @@ func lostAddress(listen string) []warning.Warning {
 // enoughSpace is what a large file system must have left. It is enough to warn in time.
 const enoughSpace = 64 << 20
 
-// Warnings are those of the last look.
+// Warnings are the findings of the last look.
 func (r *Resources) Warnings() []warning.Warning {
 	if found := r.found.Load(); found != nil {
 		return *found

@@ -19,7 +19,7 @@ type side struct {
 	decides  bool
 }
 
-// conflictsWith reports whether another machine's greeting shows that it answers for an address of this side, and should not.
+// conflictsWith reports whether another machine's greeting shows that it serves an address of this side, and should not.
 func (s side) conflictsWith(g spec.Greeting) bool {
 	n := s.state.Nodes[g.Node]
 	stranger, copied, dead := n.ServerID != g.ServerID, g.ServerID == s.serverID, n.Failed && s.decides
@@ -56,8 +56,8 @@ func (s side) rank() string {
 	return fmt.Sprintf("%08x%04x%016x%08x", s.state.Index/cluster.RecoveryGap, len(running), s.state.Epoch, crc32.ChecksumIEEE(ids))
 }
 
-// toStop names the machines that should give way. Both sides name the same ones. An older agent tells no rank, and
-// names none.
+// toStop names the machines that should give way. Both sides name the same machines. An older agent reports no rank,
+// and names none.
 func (s side) toStop(conflicting []spec.Greeting) string {
 	var names []string
 	best := ""
@@ -74,7 +74,7 @@ func (s side) toStop(conflicting []spec.Greeting) string {
 	return strings.Join(slices.Compact(names), ", ") + " of the other side"
 }
 
-// without is running without the rivals, whose death a side that has just started has not declared yet.
+// without is running without the conflicting nodes. A side that has just started has not declared them dead yet.
 func (s side) without(conflicting []string) []string {
 	return slices.DeleteFunc(s.running(), func(name string) bool {
 		return slices.Contains(conflicting, name) && s.state.Nodes[name].ServerID != s.serverID

@@ -14,7 +14,7 @@ import (
 
 const (
 	// A node without traffic pauses for idlePause per service between two readings of its counters. The kernel
-	// lists all rules for one, which takes milliseconds with hundreds of services.
+	// lists all rules for a reading, which takes milliseconds with hundreds of services.
 	idlePause    = 200 * time.Millisecond
 	maxIdlePause = 30 * time.Second
 )
@@ -72,8 +72,8 @@ func (t *Traffic) Run(ctx context.Context) error {
 	}
 }
 
-// report tells the leader this node's news, and returns those of all nodes. Without a leader, or with one of an
-// older version, the others' reports run out.
+// report sends this node's news to the leader, and returns the news of all nodes. Without a leader, or with a leader of
+// an older version, the other nodes' reports expire.
 func (t *Traffic) report(ctx context.Context, own protocol.TrafficNews) protocol.TrafficNews {
 	ctx, cancel := context.WithTimeout(ctx, trafficStep/2)
 	defer cancel()

@@ -33,7 +33,7 @@ type trafficReport struct {
 
 type seriesID struct{ service, node string }
 
-// exchange takes in the reports that are newer than those it has, and returns all that count.
+// exchange keeps the newest report of each node, and returns all reports that still count.
 func (c *trafficChart) exchange(news protocol.TrafficNews, now time.Time) protocol.TrafficNews {
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -49,7 +49,7 @@ func (u *unevenLoad) note(now time.Time, st *cluster.State, news protocol.Traffi
 }
 
 // busiestOf compares each node's connections with its part of the buckets, or of the weights if that is more: pins and
-// weights are the operator's wish, and balance: load takes buckets from a busy node. A watched node is the only one to count.
+// weights are the operator's wish, and balance: load takes buckets from a busy node. If watched names a node, only that node counts.
 func busiestOf(st *cluster.State, v cluster.Service, news protocol.TrafficNews, watched string) (b busiest) {
 	total, weights := 0.0, 0
 	for _, n := range news {

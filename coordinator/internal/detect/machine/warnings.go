@@ -8,7 +8,7 @@ import (
 	"earshot/raftstore/cluster"
 )
 
-// RedirectWarnings name services whose local clients other nodes could not send to this one.
+// RedirectWarnings name services whose local clients other nodes could not send to this node.
 func RedirectWarnings(st *cluster.State, node string) []warning.Warning {
 	var all []warning.Warning
 	for name, v := range st.Services {
@@ -20,14 +20,14 @@ func RedirectWarnings(st *cluster.State, node string) []warning.Warning {
 	return all
 }
 
-// kernelFaults is a kernel that tells of its faults without waiting.
+// kernelFaults is a kernel that reports its faults without waiting.
 type kernelFaults interface {
 	LeaseProblem() error
 	XDP() (works bool, problem error)
 	AddressConflicts() []spec.Conflict
 }
 
-// KernelWarnings are those that the kernel tells of.
+// KernelWarnings are the faults that the kernel reports.
 func KernelWarnings(kernel kernelFaults) []warning.Warning {
 	var all []warning.Warning
 	if err := kernel.LeaseProblem(); err != nil {

@@ -9,12 +9,12 @@ import (
 	"earshot/nft/spec"
 )
 
-// A node that hears nothing of a peer may be cut off itself, as all nodes are while their switch reboots. The clients of
-// that peer then reach no other node, and would gain nothing from a reset. So a grace counts only the time in which
-// clients can reach the node that counts it (rule G3).
+// A node that hears nothing of a peer may be cut off itself, as all nodes are while their switch reboots. The peer's
+// clients then reach no other node, and would gain nothing from a reset. So a grace counts only the time in which
+// clients can reach the node that counts it (G3).
 //
-// The gateway's replies show that best, because a guest on the node's own hypervisor is a client, too. Without a gateway,
-// any client counts.
+// The gateway's replies are the best sign of that. Clients show less, because a guest on the node's own hypervisor is a
+// client, too. Without a gateway, any client counts.
 
 // The gateway may have died with the peer. So it counts as absent after a silence of this length.
 const (
@@ -28,13 +28,13 @@ const (
 type clientContact struct {
 	watched time.Time // since when; zero: nothing is watched
 	silent  time.Time // since when the gateway does not reply
-	clients bool      // any frame of theirs has come
+	clients bool      // a client's frame has come
 	shown   bool      // clients can reach this node
-	// regained is when that was shown after a time in which it was not.
+	// regained is when shown last became true, if that took longer than contactTimeout.
 	regained time.Time
 }
 
-// note takes in one look. patience is for a silent gateway.
+// note records one look at the network. gatewayTimeout is the silence after which the gateway counts as absent.
 func (r *clientContact) note(now time.Time, got spec.Outside, gatewayTimeout time.Duration, pace pace) {
 	r.watched = cmp.Or(r.watched, now)
 	r.clients = r.clients || got.Clients
@@ -60,7 +60,8 @@ func (r clientContact) awaitsClient(now time.Time, pace pace) bool {
 	return !r.shown && !r.watched.IsZero() && now.Sub(r.watched) >= pace.Interval*3/2
 }
 
-// contactTimeout is how long a node that is not cut off may take to show that. Its idle clients need a probe (rule K5).
+// contactTimeout is how long a node that is not cut off may take to see a client. Idle clients send nothing until they
+// are tickled (K5).
 func (p pace) contactTimeout() time.Duration { return p.Window() + p.Interval/2 }
 
 // gatewayTimeout is how long a path waits for a silent gateway. The caller holds the lock.
@@ -87,8 +88,8 @@ func (m *Monitor) hasClientsIn(in network) bool {
 	return false
 }
 
-// CutOff is when this node may last have been cut off from the clients of a service. The watch for them runs while
-// somebody asks this several times a second.
+// CutOff is when this node may last have been cut off from the clients of a service. The node watches for these clients
+// only while CutOff is called several times a second.
 func (m *Monitor) CutOff(service string) time.Time {
 	rejoined := m.Bus.Rejoined()
 	m.mu.Lock()
@@ -111,7 +112,7 @@ func (m *Monitor) CutOff(service string) time.Time {
 	return last
 }
 
-// noteLinks takes in which services have no link. That holds until the next look.
+// noteLinks records which services have no link. They count as cut off until the next step.
 func (m *Monitor) noteLinks() {
 	for service := range m.state.Services {
 		if m.Ready.LinkDown(service) {

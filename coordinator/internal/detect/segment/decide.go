@@ -12,7 +12,7 @@ import (
 	"earshot/internal/warning"
 )
 
-// decide judges all paths. It returns why the node cannot serve, by service.
+// decide judges all paths, and renews the warnings. It returns the faults for which the node gives up services.
 func (m *Monitor) decide(paths []*path, peers []peer) cause.Faults {
 	faults := cause.Faults{}
 	var warnings []warning.Warning
@@ -34,7 +34,7 @@ func (m *Monitor) decide(paths []*path, peers []peer) cause.Faults {
 			warnings = append(warnings, large...)
 			continue
 		}
-		// The grace of this node's flows runs only while their clients can reach another one (rule G3).
+		// This node gives up its flows only if their clients can reach another node (G3).
 		allCutOff := !p.Single() && !slices.ContainsFunc(others, observation.isReachable)
 		for _, s := range services {
 			faults[s] = reported(p.fault, allCutOff || m.keepsFlows(p, s, lost))
@@ -56,7 +56,7 @@ func reported(fault cause.Fault, keepsFlows bool) cause.Fault {
 	return fault
 }
 
-// observationsOf has the peers that test the address.
+// observationsOf returns the observations of the peers that test the address.
 func observationsOf(now time.Time, addr netip.Addr, peers []peer) []observation {
 	var all []observation
 	for _, p := range peers {
@@ -96,8 +96,8 @@ func (m *Monitor) compareWithPeers(p *path, self observation, others []observati
 	return v, services
 }
 
-// applyVerdict puts a verdict into effect when two steps in a row find a fault. The reason keeps its
-// words while the fault lasts, because each change is an entry in the log.
+// applyVerdict puts a verdict into effect when two steps in a row find a fault. The fault keeps its text while it
+// lasts, because each change is an entry in the log. The exception is a change from or to a fault of the route.
 func (p *path) applyVerdict(v verdict, lost []string) {
 	before := p.verdict
 	p.verdict = v
@@ -156,7 +156,8 @@ func (p *path) warnings(self observation, others []observation) []warning.Warnin
 	var missed []string
 	for _, other := range others {
 		// With one active node, the nodes may be in different networks: then they have never heard each other.
-		if self.misses(other) && !other.CutOff && !(p.Single() && p.heard[other.name].at.IsZero()) {
+		neverHeard := p.Single() && p.heard[other.name].at.IsZero()
+		if self.misses(other) && !other.CutOff && !neverHeard {
 			missed = append(missed, other.name)
 		}
 	}

@@ -2,10 +2,10 @@ package segment
 
 import "time"
 
-// Beacons pass the node's firewall. So when they are all that is left between it and its peers, the node watches whether
-// its clients' segments reach their sockets.
+// Beacons bypass the node's firewall. So when only beacons still pass between the node and its peers, the node watches
+// whether its clients' TCP segments reach their sockets.
 
-// delivery is what that watch has found on a path.
+// delivery is what the watch over segments has found on a path.
 type delivery struct {
 	watched bool
 	leased  bool // without a lease, Earshot's own rules drop the connections that have no grace
@@ -13,7 +13,7 @@ type delivery struct {
 	first, last time.Time
 }
 
-// note takes in one look.
+// note records one look.
 func (d *delivery) note(now time.Time, delivered, dropped bool) {
 	d.watched = true
 	switch {
@@ -32,7 +32,8 @@ const dropsApart = 15 * time.Second
 // undoTime lets a firewall finish loading, or iptables-apply undo it. The connections are whole then.
 const undoTime = 10 * time.Second
 
-// stall is for how long after undoTime the node has dropped all segments, if it still does (rule G3).
+// stall is for how long beyond undoTime the node has dropped all segments, if it still does. Its beacons report that
+// time, so that they do not renew its grace for ever (G3).
 func (d delivery) stall(now time.Time, pace pace) time.Duration {
 	if now.Sub(d.last) >= pace.Window() {
 		return 0
@@ -40,7 +41,8 @@ func (d delivery) stall(now time.Time, pace pace) time.Duration {
 	return max(now.Sub(d.first)-undoTime, 0)
 }
 
-// watchDelivery takes one look, while this node has all clients or no lease although it hears a peer.
+// watchDelivery takes one look at the delivery of segments. It does so only while the node hears a peer's beacons, and
+// either has no lease or has no living peer in its state.
 func (m *Monitor) watchDelivery(p *path) {
 	leased := m.Answers()
 	hearsPeer := m.Bus.HearsAny(p.Addr)
@@ -73,7 +75,8 @@ func (m *Monitor) unwatchDelivery(p *path) {
 	p.delivery = delivery{}
 }
 
-// Failing reports that this node drops the segments of its open connections (rule S21).
+// Failing reports that this node has a lease, but drops the segments of its open connections. The survivor then lets
+// the peer serve (S21).
 func (m *Monitor) Failing() bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()

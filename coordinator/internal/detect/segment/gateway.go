@@ -9,13 +9,13 @@ import (
 	"earshot/nft/spec"
 )
 
-// Nodes that lose the clients together still hear each other, so beacons do not show it. The default
-// gateway stands for all that is beyond their switch (rule N6).
+// Nodes that lose the clients together still hear each other, so beacons do not show that fault. The default gateway
+// stands for all that is beyond the nodes' switch (N6).
 
 // gateway is what a path knows of the default gateway.
 type gateway struct {
-	probing bool      // the network probes it, although no beacon is lost
-	next    time.Time // no probe before it
+	probing bool      // Network.Gateway sends probes, although no beacon is lost
+	next    time.Time // no probe before this time
 	found   time.Time // when the interface last had a default gateway
 	silent  time.Time // since when it does not reply; zero: it does, or nothing is known
 }
@@ -31,11 +31,12 @@ func (p *path) network() network { return network{p.Interface, p.Addr.Is6()} }
 // gatewayHistory says whether the default route of a network names a real host.
 type gatewayHistory struct {
 	replied bool // ever, since the node has had a default route
-	// absent: it has never replied, although peers were heard. Its silence then says nothing about a fault (rule G3).
+	// absent says that the gateway has never replied, although peers were heard. A grace then does not wait for it
+	// (G3).
 	absent bool
 }
 
-// noteGatewayHistory takes in the state of a path's probe.
+// noteGatewayHistory records the state of a path's probe for the whole network.
 func (m *Monitor) noteGatewayHistory(p *path, state spec.GatewayState) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -46,7 +47,7 @@ func (m *Monitor) noteGatewayHistory(p *path, state spec.GatewayState) {
 	m.gateways[p.network()] = e
 }
 
-// note takes in the state of the probe, and reports whether the gateway is back.
+// note records the state of the probe, and reports whether the gateway is back.
 func (g *gateway) note(now time.Time, state spec.GatewayState) (back bool) {
 	switch {
 	case state == spec.GatewayPending: // a new probe knows no better than the last one
@@ -59,7 +60,7 @@ func (g *gateway) note(now time.Time, state spec.GatewayState) (back bool) {
 }
 
 // schedule pauses the probes if the default route uses another interface, which seldom changes. A route that has
-// just gone may be back in a moment, and no peer asks meanwhile.
+// just gone may be back in a moment, and no peer probes meanwhile.
 func (g *gateway) schedule(now time.Time, state spec.GatewayState, pace pace) {
 	switch {
 	case state != spec.GatewayNone:
@@ -74,8 +75,8 @@ func (g *gateway) lost(now time.Time, pace pace) bool {
 	return !g.silent.IsZero() && now.Sub(g.silent) >= pace.Suspect()
 }
 
-// probeGateways follows the gateway of each network that this node answers for. When one is back, it may
-// have missed the MAC of a new entry node (rule U6).
+// probeGateways probes the gateway of each network in which that is this node's job. A gateway that is back may have
+// missed the MAC of a new entry node, so the node then announces its addresses (U6).
 func (m *Monitor) probeGateways(paths []*path) {
 	var asked []spec.Address
 	announce := false
@@ -91,7 +92,8 @@ func (m *Monitor) probeGateways(paths []*path) {
 		case p.gateway.probing:
 			m.unwatch(p)
 		}
-		announce = p.gateway.note(time.Now(), state) && (p.unicast || p.Single()) || announce
+		back := p.gateway.note(time.Now(), state)
+		announce = announce || back && (p.unicast || p.Single())
 		m.noteGatewayHistory(p, state)
 	}
 	if announce {
@@ -109,9 +111,9 @@ func (m *Monitor) hearsAll(p *path) bool {
 	return len(m.peers) > 0
 }
 
-// probesGateway reports whether this node asks for all that it hears: the first by name with a default
-// route. Requests are broadcasts, so their number must not grow with the cluster. An entry node asks, too, and so does
-// each node until its first reply.
+// probesGateway reports whether this node probes the gateway. Of the nodes that hear each other and have a default
+// route, the first by name does: probes are broadcasts, so their number must not grow with the cluster. An entry node
+// probes, too, and so does each node until its first reply.
 func (m *Monitor) probesGateway(p *path) bool {
 	if !p.route.present() {
 		return false

@@ -30,8 +30,8 @@ func observationOf(name string, r PathReport, asked, now time.Time) observation 
 
 func (s observation) misses(other observation) bool { return slices.Contains(s.Misses, other.name) }
 
-// getsMoreThan reports whether client frames came here that did not come to the other node. All
-// nodes should get all of them.
+// getsMoreThan reports whether client frames came to s that did not come to the other node. All nodes should get all
+// client frames.
 func (s observation) getsMoreThan(other observation) bool {
 	return !s.traffic.IsZero() && !other.quiet.IsZero() && other.quiet.Before(s.traffic)
 }
@@ -45,17 +45,17 @@ func (s observation) heardByOneOf(others []observation) bool {
 type verdict int
 
 const (
-	fine verdict = iota
-	noClients
-	noGateway
-	deaf
-	mute
-	noRelay
-	routeLost
+	fine      verdict = iota
+	noClients         // client traffic reaches only the peer
+	noGateway         // the gateway replies only to the peer
+	deaf              // this node hears no node
+	mute              // no node hears this node
+	noRelay           // relayed frames are lost between the two
+	routeLost         // the peer has a better default route
 )
 
-// judge compares this node with one peer (rules N2 and N3). peers are all that have answered. The
-// conditions exclude each other for the two nodes, so they never yield to each other.
+// judge compares this node with one peer, first by clients and gateway (N2), then by who hears whom (N3). peers are all
+// that have sent a report. The conditions exclude each other for the two nodes, so they never yield to each other.
 func judge(self, peer observation, peers []observation) verdict {
 	if !self.misses(peer) && !peer.misses(self) {
 		return fine

@@ -38,10 +38,12 @@ type Store interface {
 
 // Network is the clients' segment.
 type Network interface {
-	beacon.Network // for the Bus
+	// Only the Bus uses these methods. They are here because the agent passes one value for both.
+	beacon.Network
 	// ReplyRoute says how replies from the address leave for other networks.
 	ReplyRoute(from spec.Address) (spec.ReplyRoute, error)
-	// RepliesBy returns the hosts to which replies leave by an interface; with an empty name, those that have no route.
+	// RepliesBy returns the hosts whose replies leave by an interface. With an empty name, it returns the hosts without
+	// a route.
 	RepliesBy(from spec.Address, ifname string, hosts []netip.Addr) ([]netip.Addr, error)
 	// Gateway reports whether the default gateway replies. It sends a request a second until Unwatch is called.
 	Gateway(a spec.Address) (spec.GatewayState, error)
@@ -60,7 +62,7 @@ type Network interface {
 type Kernel interface {
 	// Addresses are the virtual IPs of a state, as this node has them.
 	Addresses(st *cluster.State) []spec.Address
-	// HasMap and Applied tell whether the kernel has the rules of a state. Beacons need them.
+	// HasMap and Applied show whether the kernel has the rules of a state. Without those rules no beacon arrives.
 	HasMap() bool
 	Applied() uint64
 	// NewMACs are the MACs of this node that the state lacks, by address.
@@ -86,10 +88,10 @@ type Monitor struct {
 	Config
 	pace pace
 
-	mu       sync.Mutex // guards what follows; whoever has it calls nothing that blocks
+	mu       sync.Mutex // guards what follows; whoever has it calls neither the Bus nor anything that blocks
 	paths    map[netip.Addr]*path
 	peers    map[string]*peer     // the other living nodes that serve clients, by name
-	names    map[string]string    // of these, by server id
+	names    map[string]string    // the peers' names, by server id
 	linkBack map[string]time.Time // when a link that was down may have returned, by service
 	warnings []warning.Warning
 
@@ -97,7 +99,7 @@ type Monitor struct {
 	state    *cluster.State
 	targets  []target
 	entries  map[netip.Addr]string
-	known    map[netip.Addr]uint64 // the index of a state that has the address
+	known    map[netip.Addr]uint64 // the index of the first state that had the address
 	gateways map[network]gatewayHistory
 	calls    sync.WaitGroup
 }
@@ -106,8 +108,7 @@ type Monitor struct {
 func New(c Config) *Monitor {
 	return &Monitor{
 		Config: c, pace: paceOf(c.Lease), paths: map[netip.Addr]*path{}, peers: map[string]*peer{},
-		known:    map[netip.Addr]uint64{},
-		linkBack: map[string]time.Time{}, gateways: map[network]gatewayHistory{},
+		known: map[netip.Addr]uint64{}, linkBack: map[string]time.Time{}, gateways: map[network]gatewayHistory{},
 	}
 }
 
@@ -156,8 +157,8 @@ func (p pace) slow() time.Duration { return 5 * p.Interval }
 // stale is the age at which a report is dropped.
 func (p pace) stale() time.Duration { return 3 * p.slow() }
 
-// RepairTime is how long a node may take to notice the end of a fault of some age: a beacon, the peer's
-// report of it, and the next decision.
+// RepairTime is how long a node may take to notice the end of a fault of some age: a beacon, the peer's report of that
+// beacon, and the next decision. A node keeps its flows for that long (N8).
 func RepairTime(lease, age time.Duration) time.Duration {
 	p := paceOf(lease)
 	if age < quickCalls*p.Interval {

@@ -10,7 +10,7 @@ import (
 func (m *Monitor) watch(p *path, peers []peer) {
 	troubled, inGrace := m.troubled(p, peers), m.followGrace(p)
 	wanted := troubled || inGrace
-	// What has come before a fault would put this node on the right side.
+	// Traffic from before a fault would wrongly show that clients reach this node.
 	newFault := troubled && !p.troubled
 	p.troubled = troubled
 	if (!wanted || newFault) && !p.outside.polled.IsZero() {
@@ -36,7 +36,7 @@ func (m *Monitor) watch(p *path, peers []peer) {
 	}
 }
 
-// followGrace reports whether a grace runs, and forgets what an earlier one has seen.
+// followGrace reports whether a grace runs, and forgets what was seen during an earlier grace.
 func (m *Monitor) followGrace(p *path) (runs bool) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -47,15 +47,15 @@ func (m *Monitor) followGrace(p *path) (runs bool) {
 	return runs
 }
 
-// lookOutside asks only the gateway for an address with one active node. Clients come to that node alone, so they say
-// nothing about the others.
+// lookOutside looks for clients and the gateway. For an address with one active node it only probes the gateway:
+// clients come to that node alone, so they say nothing about the others.
 func (m *Monitor) lookOutside(p *path) (got spec.Outside, err error) {
 	if !p.Single() {
 		return m.Network.Watch(p.Address)
 	}
 	if p.outside.polled.IsZero() {
-		// A reply from before the fault would put this node on the right side. The probe is one for the whole network,
-		// so another path may have started it.
+		// A reply from before the fault must not count. The whole network shares one probe, so another path may have
+		// started it.
 		m.Network.Unwatch(p.Address)
 		p.gateway.probing = false
 	}

@@ -14,12 +14,12 @@ import (
 type path struct {
 	spec.Address
 	services  []string
-	addresses []netip.Addr // that the verdict is for
+	addresses []netip.Addr // that share this path's verdict
 	unicast   bool
 
 	listens time.Time            // since when beacons can come
 	tried   time.Time            // when the last beacon was to leave
-	sent    [minSent]time.Time   // the last ones that left, the oldest first
+	sent    [minSent]time.Time   // when the last beacons left, the oldest first
 	heard   map[string]lastHeard // by node
 
 	triedFull time.Time
@@ -29,7 +29,7 @@ type path struct {
 	delivery delivery
 
 	clientContact clientContact
-	contactAsked  time.Time // see CutOff
+	contactAsked  time.Time // the last call of CutOff for this path
 
 	troubled bool // beacons are lost
 	outside  outside
@@ -80,8 +80,8 @@ func (p *path) silentSince(node string, of *peer) time.Time {
 	return protocol.Latest(protocol.Latest(p.listens, of.since), p.heard[node].at)
 }
 
-// confirm takes in a peer's word that it was sending at some time after asked. All beacons that
-// had come by the time of its answer are read.
+// confirm records a peer's report that it was sending at some time after asked. If nothing came for a window before
+// that time, its beacons are lost (N1). The caller has read all beacons that came before the report.
 func (p *path) confirm(node string, of *peer, asked time.Time, pace pace) {
 	if asked.Sub(p.silentSince(node, of)) > pace.Window() {
 		h := p.heard[node]
@@ -96,18 +96,21 @@ type outside struct {
 	quiet   time.Time    // no client frame came after it
 	traffic [3]time.Time // client frames came after each of these times, the oldest first
 	gateway spec.GatewayState
-	clients bool // any frame of theirs has come
+	clients bool // a client's frame has come
 	partial bool // XDP hides the frames of other nodes' clients
 }
 
-// note takes in a poll that ran between two times.
+// note records a poll that ran between two times.
 func (o *outside) note(began, ended time.Time, got spec.Outside) {
 	if o.polled.IsZero() {
 		o.polled, o.quiet = began, ended
 	}
 	if got.Clients {
 		copy(o.traffic[:], o.traffic[1:])
-		o.traffic[len(o.traffic)-1], o.quiet, o.clients = o.polled, ended, true
+		o.traffic[len(o.traffic)-1] = o.polled
+		o.quiet = ended
+		o.clients = true
 	}
-	o.polled, o.gateway, o.partial = began, got.Gateway, got.Partial
+	o.polled = began
+	o.gateway, o.partial = got.Gateway, got.Partial
 }

@@ -15,13 +15,13 @@ import (
 	"earshot/nft/spec"
 )
 
-// Path is where an agent answers a Request. A released agent answers 404, and so takes no part.
+// Path is where an agent answers a Request. An agent without the segment test answers 404, and so takes no part.
 const Path = "/v1/segment"
 
 // A Request asks a peer for its Report.
 type Request struct {
 	Node string `json:"node"`
-	// Unheard: the asking node misses beacons of this one, which should look into it, too.
+	// Unheard says that the asking node misses the receiver's beacons. The receiver should then investigate, too.
 	Unheard bool `json:"unheard,omitempty"`
 }
 
@@ -45,8 +45,7 @@ type PathReport struct {
 	Gateway spec.GatewayState `json:"gateway,omitempty"`
 	// Clients: a client frame has come since beacons are lost.
 	Clients bool `json:"clients,omitempty"`
-	// Traffic is a time within which several client frames came, and Quiet one in which none came.
-	// Zero: not known.
+	// Several client frames came within the last Traffic, and none within the last Quiet. Zero means unknown.
 	Traffic time.Duration `json:"traffic,omitempty"`
 	Quiet   time.Duration `json:"quiet,omitempty"`
 	// Reaches is the number of peers with which relayed frames pass in both directions.
@@ -69,14 +68,14 @@ func (r Report) hearsAll(node string) bool {
 type peer struct {
 	name, server, listen string
 	out                  bool
-	since                time.Time // it has been alive
+	since                time.Time // since when it has been alive
 
 	unheard  time.Time // when it last said that it misses this node's beacons
 	silent   bool      // this node misses its beacons
 	calling  bool
 	calls    int       // since the trouble began or changed
-	next     time.Time // no call before it
-	asked    time.Time // for the report
+	next     time.Time // no call before this time
+	asked    time.Time // when the request for the report left
 	answered time.Time
 	report   Report
 }
@@ -148,17 +147,20 @@ func (m *Monitor) ask(ctx context.Context) {
 	for name, p := range m.peers {
 		unheard, wanted := m.wantsReport(now, name, p)
 		if unheard != p.silent {
-			p.silent, p.calls, p.next = unheard, 0, time.Time{}
+			p.silent = unheard
+			p.calls, p.next = 0, time.Time{}
 		}
 		switch {
 		case !wanted:
-			p.calls, p.next, p.answered = 0, time.Time{}, time.Time{}
+			p.calls, p.next = 0, time.Time{}
+			p.answered = time.Time{}
 		case !p.calling && !now.Before(p.next) && open < maxCalls:
 			open++
 			p.calling = true
 			listen, via := p.listen, m.intermediary(name, p.calls)
 			m.calls.Go(func() {
-				if supervisor.Do(Part, func() { m.call(ctx, name, p, listen, via, Request{Node: m.Node, Unheard: unheard}) }) != nil {
+				err := supervisor.Do(Part, func() { m.call(ctx, name, p, listen, via, Request{Node: m.Node, Unheard: unheard}) })
+				if err != nil { // it has panicked
 					m.mu.Lock()
 					defer m.mu.Unlock()
 					p.calling = false
@@ -197,7 +199,8 @@ func (m *Monitor) call(ctx context.Context, name string, of *peer, listen, via s
 	if r.hearsAll(m.Node) != of.report.hearsAll(m.Node) { // a fault has ended, and the next one may begin
 		of.calls, of.next = 0, time.Time{}
 	}
-	of.asked, of.answered, of.report = asked, time.Now(), r
+	of.asked, of.answered = asked, time.Now()
+	of.report = r
 	for addr, p := range m.paths {
 		if r.Paths[addr].Sending {
 			p.confirm(name, of, asked, m.pace)

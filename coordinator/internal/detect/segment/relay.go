@@ -15,8 +15,8 @@ import (
 // The clients of a unicast address reach a node through other nodes. So its beacons travel as relayed
 // frames do, and all nodes that serve it must reach each other (rule U10).
 
-// judgeRelay compares this node with one peer. Of two nodes with lost beacons exactly one yields, even
-// without evidence: one that serves alone needs no relay. The order of the cases is that of their weight.
+// judgeRelay compares this node with one peer. Of two nodes with lost beacons exactly one yields, even without
+// evidence, because a node that serves alone needs no relay. The strongest evidence comes first.
 func judgeRelay(self, peer observation, entry string) verdict {
 	if !self.misses(peer) && !peer.misses(self) {
 		return fine
@@ -68,8 +68,8 @@ func (m *Monitor) reaches(now time.Time, p *path, hears []string) (n int) {
 	return n
 }
 
-// keepsFlows reports whether the open flows of a service go on under the path's verdict. Those of a unicast
-// address do while its entry reaches this node, if only with small frames. lost are the peers that do not.
+// keepsFlows reports whether the open flows of a service go on under the path's verdict. Flows of a unicast address do
+// while its entry reaches this node, if only with small frames. lost are the peers with which beacons are lost.
 func (m *Monitor) keepsFlows(p *path, service string, lost []string) bool {
 	if p.fault.Cause == cause.Route {
 		return true
@@ -101,13 +101,13 @@ func (p *path) relayFault(peers []string) string {
 		"If the filters must stay, `earshot check` prints the way out", p.Interface, netcheck.Names(peers))
 }
 
-// A Relayed is what the test knows of the frames that other nodes relay to this one.
+// A Relayed is what the test knows of the frames that other nodes relay to this node.
 type Relayed struct {
 	// Hears are the nodes whose frames arrive, and Misses those whose frames are known to be lost.
 	Hears, Misses []string
 }
 
-// Relayed has that for each unicast address.
+// Relayed returns what is known for each unicast address.
 func (m *Monitor) Relayed() map[netip.Addr]Relayed {
 	m.Bus.Poll()
 	now := time.Now()

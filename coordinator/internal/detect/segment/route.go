@@ -13,17 +13,17 @@ import (
 
 // Replies to clients behind a router need a default route, best by the network on which the requests come (rule N5).
 
-// route is that of a path's replies.
+// route is the default route that a path's replies take.
 type route struct {
 	spec.ReplyRoute
-	best     spec.Way  // that the node has had
+	best     spec.Way  // the best way that the node has had
 	last     spec.Way  // by the last look-up. Peers go by it, so that a change on all nodes moves nothing
 	at       time.Time // the last look-up
 	worse    int       // look-ups in a row that found a worse way
-	doubted  time.Time // the first of these
+	doubted  time.Time // the first such look-up
 	since    time.Time // when it was first seen this way
 	changed  bool      // it was another way before
-	presumed bool      // it does harm unless clients show otherwise: it was lost, or the last agent has yielded for it
+	presumed bool      // harmful unless clients show otherwise: it was lost, or the previous agent had yielded for it
 	compared time.Time // when the node last began to ask its peers about a detour
 	routeClients
 }
@@ -32,13 +32,14 @@ const (
 	// routeLookups is how often in a row the route must be worse. A DHCP client or an admin replaces a
 	// route by deleting it first.
 	routeLookups = 4
-	// compareEvery is how often a node with a detour asks peers that have one, too. On many sites all have, for good.
+	// compareEvery is how often a node with a detour asks the peers that have a detour, too. On many sites all nodes
+	// do.
 	compareEvery = time.Minute
 	// takeoverTime is the time in which a better peer takes over, so that there is no outage to report.
 	takeoverTime = 3 * time.Second
 )
 
-// note takes in the result of a look-up.
+// note records the result of a look-up.
 func (r *route) note(now time.Time, found spec.ReplyRoute) {
 	r.at, r.last = now, found.Way
 	inDoubt := found.Way < r.Way || found.Way == spec.WayNone && r.Way == spec.WayUnknown
@@ -53,15 +54,20 @@ func (r *route) note(now time.Time, found spec.ReplyRoute) {
 		r.compared = now
 	}
 	if found.Way != r.Way || found.By != r.By {
-		r.since, r.changed, r.routeClients = r.doubted, r.Way != spec.WayUnknown, routeClients{}
+		r.since = r.doubted
+		r.changed = r.Way != spec.WayUnknown
+		r.routeClients = routeClients{}
 		r.presumed = r.changed && found.Way == spec.WayNone || !r.changed && r.presumed
 	}
-	r.ReplyRoute, r.best, r.worse = found, max(r.best, found.Way), 0
+	r.ReplyRoute = found
+	r.best = max(r.best, found.Way)
+	r.worse = 0
 }
 
 func (r *route) present() bool { return r.Way > spec.WayNone }
 
-// lookUpRoute does so at every second step, unless the route is changing. A detour takes more requests to the kernel.
+// lookUpRoute looks up the default route at every second step, and at each step while the route is getting worse. A
+// detour is looked up half as often, because that takes more requests to the kernel.
 func (m *Monitor) lookUpRoute(p *path, peers []peer) {
 	every := 2 * m.pace.Interval
 	if p.route.Way.Detour() {
@@ -81,7 +87,7 @@ func (m *Monitor) lookUpRoute(p *path, peers []peer) {
 	m.judgeRoute(p, peers)
 }
 
-// way is that of a peer. One of 0.5.0 or before tells only whether it has a route.
+// way is the way of a peer's replies. An agent of 0.5.0 or before reports only whether it has a route.
 func (r PathReport) way() spec.Way {
 	if r.Way == spec.WayUnknown && r.Route {
 		return spec.WayOtherNetwork
@@ -101,7 +107,7 @@ func (p *path) wantsRouteOf(name string, of *peer) bool {
 	return p.route.Way == spec.WayNone
 }
 
-// suspect reports that a route is no mere matter of a node with two networks, or of a network without a router.
+// suspect reports that the route looks like a fault. A plain second network, or a network without a router, does not.
 func (r *route) suspect() bool { return r.Way == spec.WayTunnel || r.Overrides || r.Way < r.best }
 
 // hasWorseRoute reports whether the route harms clients, and a peer's is better.

@@ -9,12 +9,13 @@ import (
 	"earshot/nft/spec"
 )
 
-// A route is a fact about this node, so it moves nothing while the node's clients are served (rule F4). They may all be
-// on its own network, or have routes of their own, and a detour may reach them.
+// A route that looks wrong moves nothing while the node's clients are served (F4). The clients may all be on the node's
+// own network or have routes of their own, and a detour may reach them.
 
 // Clients is the watch over handshakes.
 type Clients interface {
-	// Sampled has the last hosts that came to a virtual IP, and Connected those with a connection. That takes longer.
+	// Sampled returns the last hosts that came to a virtual IP. Connected returns the hosts with a connection, and is
+	// slower.
 	Sampled(to netip.Addr) []handshake.Host
 	Connected(to netip.Addr) []handshake.Host
 }
@@ -24,17 +25,17 @@ type effect int
 
 const (
 	unjudged  effect = iota
-	noClient         // none is known
-	notTaken         // the replies to all of them have other routes
+	noClient         // no client is known
+	notTaken         // the replies to all clients have other routes
 	delivers         // a client has got replies by it
 	taken            // replies take it, and no client has shown that they arrive
-	losesSome        // and a client fails that was served before
+	losesSome        // replies take it, and a client fails that was served before
 )
 
 const (
 	// confirmTime is how long clients get to show that a new detour reaches them.
 	confirmTime = 2200 * time.Millisecond
-	// A host is a present client for so long after its last flow.
+	// presentFor is how long a host counts as a present client after its last flow.
 	presentFor = 3 * time.Minute
 	// listEvery is the time between two lists of the open connections.
 	listEvery = time.Minute
@@ -76,8 +77,8 @@ func (m *Monitor) judgeRoute(p *path, peers []peer) {
 	p.route.routeClients = r.routeClients
 }
 
-// relevantClients are the hosts that count: the present clients, or else the former ones. A node that has yielded gets no
-// clients, so it keeps those for which it did.
+// relevantClients are the hosts by which the route is judged: the present clients, or else the former ones. A node that
+// has yielded gets no clients, so it remembers the clients for which it yielded.
 func (r *route) relevantClients(now time.Time, sampled []handshake.Host, yielded bool) []handshake.Host {
 	unwanted := func(h handshake.Host) bool { return !h.Admitted && !r.Filtered }
 	sampled = slices.DeleteFunc(sampled, unwanted)
@@ -112,7 +113,7 @@ func (m *Monitor) routeUsersAmong(p *path, hosts []handshake.Host) ([]handshake.
 	return slices.DeleteFunc(slices.Clone(hosts), func(h handshake.Host) bool { return !slices.Contains(found, h.Addr) }), err
 }
 
-// judge takes the witnesses, and those among them whose replies take the route.
+// judge sets the route's effect. routeUsers are the hosts whose replies take the route.
 func (r *route) judge(hosts, routeUsers []handshake.Host) {
 	receives := func(h handshake.Host) bool { return r.Way.Detour() && h.Received.Sub(r.since) > handshake.SampleDelay }
 	isLost := func(h handshake.Host) bool { return !h.Received.IsZero() && h.Missed.After(r.since) }

@@ -11,26 +11,27 @@ import (
 	"earshot/internal/warning"
 )
 
-// A port may pass small frames and drop large ones. Clients then connect, and hang. So each node also sends one
-// beacon of full size a second, and its small ones count those (rule N7). A unicast address has full ones alone.
+// A switch port may pass small frames and drop large ones. Clients then connect, and hang. So each node also sends one
+// beacon of full size a second, and its small beacons count the full ones (N7). A unicast address needs no extra
+// beacons: its relay tests all have the full size.
 
 const (
 	// fullLost is how many in a row must be lost. At 5 % loss that happens once in 64 million.
 	fullLost = 6
-	// A link is lossy after lossyGaps gaps in their numbers, and until soundAfter have come in a row.
+	// A link is lossy after lossyGaps gaps in the count of full beacons, until soundAfter have come in a row.
 	lossyGaps, soundAfter = 4, 20
 )
 
 // fullBeacons is what came of a peer's full beacons.
 type fullBeacons struct {
-	got          bool  // the last one, or one before it that is not fullLost ago
-	lost         bool  // so many since then
-	last         uint8 // the number of the last one that came, or from which they are counted
+	got          bool  // one of the last fullLost has come
+	lost         bool  // more than fullLost in a row have not
+	last         uint8 // the count of the last full beacon that came, or at which counting began
 	peerGets     bool
 	gaps, inARow int
 }
 
-// note takes in a beacon. The count begins anew if none has come for a while, or the peer's has.
+// note records a beacon. anew restarts the count: no beacon has come for a while, or the peer has restarted its count.
 func (h fullBeacons) note(s beacon.Size, anew bool) fullBeacons {
 	h.peerGets = s.Gets
 	switch {
@@ -41,7 +42,8 @@ func (h fullBeacons) note(s beacon.Size, anew bool) fullBeacons {
 		} else if h.inARow >= soundAfter {
 			h.gaps = 0
 		}
-		h.got, h.lost, h.last = true, false, s.Sent
+		h.got, h.lost = true, false
+		h.last = s.Sent
 	case anew:
 		h.last = s.Sent
 	case (s.Sent-h.last)%beacon.FullModulus > fullLost:
@@ -99,7 +101,7 @@ func (p *path) fullLostFrom(now time.Time, pace pace) (names []string) {
 }
 
 // judgeSize returns the services that the node gives up because it alone gets no full frames, or else a warning. Of
-// two nodes, either port may be the one. The caller holds the lock.
+// two nodes, either port may be the faulty one. The caller holds the lock.
 func (m *Monitor) judgeSize(now time.Time, p *path) (faults cause.Faults, warnings []warning.Warning) {
 	lost := p.fullLostFrom(now, m.pace)
 	if len(lost) == 0 {

@@ -24,7 +24,7 @@ const (
 	// maxTargets is how many addresses are tested, besides one in each network. A switch may drop
 	// one cluster MAC and deliver the others.
 	maxTargets = 8
-	// maxBeacons limits the addresses in large clusters: so many beacons come in one interval.
+	// maxBeacons is how many beacons a node may receive in one interval. It limits the addresses in large clusters.
 	maxBeacons = 64
 )
 
@@ -53,7 +53,8 @@ func targetsOf(st *cluster.State, addresses []spec.Address) []target {
 			first[in] = len(all)
 		}
 		if !known || len(all) < limit && !direct { // all unicast addresses of a network have the same way
-			i, all = len(all), append(all, target{Address: a, unicast: direct && !a.Single()})
+			i = len(all)
+			all = append(all, target{Address: a, unicast: direct && !a.Single()})
 		}
 		all[i].addresses = append(all[i].addresses, a.Addr)
 		for _, s := range a.Services {
@@ -101,7 +102,8 @@ func (m *Monitor) keepPeers(st *cluster.State) {
 			p = &peer{server: n.ServerID, since: time.Now()}
 		}
 		p.listen, p.out = n.Listen, n.Out
-		m.peers[name], m.names[n.ServerID] = p, name
+		m.peers[name] = p
+		m.names[n.ServerID] = name
 	}
 	for _, p := range m.paths {
 		maps.DeleteFunc(p.heard, func(name string, _ lastHeard) bool { return m.peers[name] != before[name] })
@@ -124,7 +126,8 @@ func (m *Monitor) replacePaths(targets []target, unknown map[string]string) map[
 	m.paths = make(map[netip.Addr]*path, len(targets))
 	for _, t := range targets {
 		p := before[t.Addr]
-		if p == nil || p.Interface != t.Interface || !slices.Equal(p.MAC, t.MAC) || p.unicast != t.unicast || p.Single() != t.Single() {
+		sameWay := p != nil && p.Interface == t.Interface && slices.Equal(p.MAC, t.MAC) && p.unicast == t.unicast && p.Single() == t.Single()
+		if !sameWay {
 			p = &path{unicast: t.unicast, listens: time.Now(), heard: map[string]lastHeard{}}
 			if m.state.Nodes[m.Node].Cause(t.services[0]) == cause.Route { // it had some route before a restart
 				p.route.best, p.route.presumed = spec.WayTunnel, true
@@ -133,11 +136,13 @@ func (m *Monitor) replacePaths(targets []target, unknown map[string]string) map[
 			delete(before, t.Addr)
 		}
 		if (t.unicast || t.Single()) && unknown[t.Addr.String()] != "" {
-			// The others do not know its MAC yet. A leader that could move its buckets commits that first.
+			// The peers do not know this node's MAC yet, so their beacons cannot arrive. A leader that could move this
+			// node's buckets commits the MAC first.
 			p.listens = time.Now()
 			clear(p.heard)
 		}
-		p.Address, p.services, p.addresses, m.paths[t.Addr] = t.Address, t.services, t.addresses, p
+		p.Address, p.services, p.addresses = t.Address, t.services, t.addresses
+		m.paths[t.Addr] = p
 	}
 	return before
 }

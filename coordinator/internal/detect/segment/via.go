@@ -34,8 +34,8 @@ func Via(state func() *cluster.State, peers protocol.Peers) func(context.Context
 	}
 }
 
-// intermediary returns the address of another living node for a request to a peer, or "" if none is needed or
-// there. Each turn has another one. The caller holds the lock.
+// intermediary returns the address of a third living node that can pass a request on to a peer. It is empty if none is
+// needed or available. Each turn picks another node. The caller holds the lock.
 func (m *Monitor) intermediary(to string, turn int) string {
 	if !slices.ContainsFunc(m.targets, func(t target) bool { return t.unicast }) {
 		return ""

@@ -17,7 +17,7 @@ import (
 )
 
 // A node that cannot relay serves no unicast service. Its connections would break with the change of the
-// mode, and the cause is mostly the same on all nodes. So each is asked first.
+// mode, and the cause is mostly the same on all nodes. So each node is asked first.
 
 const PathCanRelay = "/v1/can-relay"
 

@@ -11,7 +11,7 @@ import (
 	"earshot/raftstore/cluster"
 )
 
-// The status is the leader's, but a command begins with this node's own state. That lags after a start, so the
+// The status is the leader's, but a command begins with this node's own state. That state lags after a start, so the
 // command waits for it. If the wait ends in vain, the command goes on, and its own error says what is wrong.
 
 const (
@@ -91,7 +91,7 @@ func (s *Server) joining(st *cluster.State) bool {
 }
 
 // awaitVersions waits until the state has the format that each running agent reads. An agent reports that a moment
-// after its start. It decides which keys are refused, and which defaults a new service gets.
+// after its start. The formats decide which keys are refused, and which defaults a new service gets.
 func (s *Server) awaitVersions(ctx context.Context) {
 	st := s.Store.State()
 	asked := slices.DeleteFunc(st.NodeNames(), func(name string) bool {
@@ -103,7 +103,7 @@ func (s *Server) awaitVersions(ctx context.Context) {
 	}
 }
 
-// runningAgents has those of the named nodes whose agents answer, each with the format that it reads.
+// runningAgents returns the named nodes whose agents answer, each with the format that it reads.
 func (s *Server) runningAgents(ctx context.Context, st *cluster.State, names []string) map[string]int {
 	ctx, cancel := context.WithTimeout(ctx, contactTimeout)
 	defer cancel()

@@ -16,7 +16,7 @@ import (
 	"earshot/raftstore/cluster"
 )
 
-// restarted is the store of a node that has just started, and its leader. It has applied nothing until that one is ready.
+// restarted is the store of a node that has just started, and its leader. It has applied nothing until the leader is ready.
 type restarted struct {
 	*coordtest.Store
 	ready time.Time

@@ -14,7 +14,8 @@ import (
 	"earshot/raftstore/cluster"
 )
 
-// `earshot in` needs no quorum on a node that could then serve alone (rule S24).
+// `earshot in` needs no quorum on a node that could then serve alone. The node saves the command, and the next leader
+// commits it (S24).
 
 var errNoQuorum = errors.New("most voters are unreachable")
 

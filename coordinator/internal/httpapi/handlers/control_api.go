@@ -75,7 +75,7 @@ func stacks(context.Context, struct{}) (string, error) {
 	return text.String(), err
 }
 
-// which says which node answers a client. That may be none, whatever the map says.
+// which says which node serves a client. That may be none, whatever the map says.
 func (s *Server) which(ctx context.Context, service, client, port string) (api.Which, error) {
 	w, err := status.Which(s.Reporter.Store.State(), service, client, port)
 	if err != nil {
@@ -97,7 +97,7 @@ func (s *Server) tooOld(unknown error) error {
 	return fmt.Errorf("the %s %s %w (%w)", who, s.Node, protocol.ErrOldVersion, unknown)
 }
 
-// execute has the leader commit an operator's command. It repeats one that only came too soon after a start.
+// execute has the leader commit an operator's command. It repeats a command that only came too soon after a start.
 func (s *Server) execute(ctx context.Context, cmd cluster.Command) error {
 	waiting, cancel := context.WithTimeout(ctx, commandTimeout)
 	defer cancel()
@@ -138,7 +138,7 @@ func isRefusal(err error) bool {
 	return !strings.Contains(err.Error(), protocol.ErrWaitsForDisk.Error())
 }
 
-// changeable refuses an operator's command while one node answers for all: only the silent nodes can
+// changeable refuses an operator's command while one node serves for all: only the silent nodes can
 // change the cluster's log. If they have just started again, it waits for the end of the claim.
 func (s *Server) changeable(ctx context.Context) error {
 	claimant := s.claimant()
@@ -176,7 +176,7 @@ func (s *Server) unlessCutOff(hint string) string {
 	return hint
 }
 
-// claimant names the node that answers for all; empty for none.
+// claimant names the node that serves for all; empty for none.
 func (s *Server) claimant() string {
 	if silent, _ := s.Reporter.Node.Survives(); silent != "" {
 		return s.Reporter.Name

@@ -11,7 +11,7 @@ import (
 // pathClearLosses is for `earshot status --seen`.
 const pathClearLosses = "/v1/clear-losses"
 
-// seen has a node drop its notes of what ended histories had.
+// seen has a node drop its warning of the changes that were lost with an ended history (P41).
 func (s *Server) seen(ctx context.Context, r api.SeenRequest) (struct{}, error) {
 	if r.Node == s.Node {
 		return s.clearLosses(ctx, struct{}{})

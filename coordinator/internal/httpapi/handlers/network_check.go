@@ -21,7 +21,7 @@ const (
 	testWindow = 1200 * time.Millisecond
 	// probeTimeout is how long a node may take beyond that, to check itself.
 	probeTimeout = 8 * time.Second
-	// handshakesTimeout is how long it makes test handshakes.
+	// handshakesTimeout is how long a node makes test handshakes.
 	handshakesTimeout = 5 * time.Second
 	// TestsAtOnce is how many tests a node takes part in at the same time.
 	TestsAtOnce = 4
@@ -31,7 +31,7 @@ const (
 type TestRequest struct {
 	Nonce  uint64        `json:"nonce"`
 	Window time.Duration `json:"window"`
-	// NoHandshakes saves the seconds that lost ones take.
+	// NoHandshakes saves the seconds that lost test handshakes take.
 	NoHandshakes bool `json:"no_handshakes,omitempty"`
 }
 
@@ -75,8 +75,9 @@ func (s *Server) TakePart(ctx context.Context, r TestRequest) (netcheck.Report, 
 	if s.NetworkTest == nil {
 		return netcheck.Report{}, ErrWitness
 	}
+	running := s.tests.Add(1)
 	defer s.tests.Add(-1)
-	if s.tests.Add(1) > TestsAtOnce {
+	if running > TestsAtOnce {
 		return netcheck.Report{}, ErrBusy
 	}
 	s.Resources.Look() // the command reads the status afterwards

@@ -14,8 +14,9 @@ import (
 	"earshot/raftstore/cluster"
 )
 
-// oneActiveAdvice is the way out of a network that does not carry equal peers, by one service of each
-// address. It can quote health checks, so it is not for the status or the log.
+// oneActiveAdvice says how to change to one active node, for a network that does not carry equal peers. It has one
+// entry for each address, under the name of one of its services. It can quote health checks, so it is not for the
+// status or the log.
 func oneActiveAdvice(st *cluster.State) map[string]string {
 	advice := map[string]string{}
 	for _, all := range peersByAddress(st) {
@@ -24,7 +25,7 @@ func oneActiveAdvice(st *cluster.State) map[string]string {
 	return advice
 }
 
-// peersByAddress has the services with equal peers, each address's main one first.
+// peersByAddress has the services with equal peers, by address and with the main service first.
 func peersByAddress(st *cluster.State) map[netip.Addr][]cluster.Definition {
 	byAddress := map[netip.Addr][]cluster.Definition{}
 	for _, name := range st.ServiceNames() {

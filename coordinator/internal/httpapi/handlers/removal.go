@@ -55,7 +55,7 @@ func (s *Server) leave(ctx context.Context, _ struct{}) (struct{}, error) {
 	if _, err := s.planLeave(ctx, struct{}{}); err != nil {
 		return struct{}{}, err
 	}
-	// It goes on if the command is interrupted: the next one has less to do.
+	// It goes on if the command is interrupted: the next attempt has less to do.
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), removalTimeout+10*s.Timing.Lease)
 	defer cancel()
 	s.Log.Info("leaving the cluster")

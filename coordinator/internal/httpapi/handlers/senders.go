@@ -45,7 +45,7 @@ func (s *Server) askSenders(ctx context.Context, r api.SendersRequest) (found []
 	return found, err
 }
 
-// senders answers pathSenders.
+// senders lists the hosts that send frames for a relayed address to this node's own MAC.
 func (s *Server) senders(ctx context.Context, _ struct{}) (all []api.Sender, _ error) {
 	watch, sees := s.NetworkTest.(senderWatch)
 	addresses, _ := spec.Addresses(s.Handoff.Services()) // the cluster has accepted them

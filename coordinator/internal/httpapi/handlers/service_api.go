@@ -11,7 +11,7 @@ import (
 	"earshot/raftstore/cluster"
 )
 
-// listServices returns the definitions that this node has of the cluster.
+// listServices returns the definitions of the cluster's services, as this node knows them.
 func (s *Server) listServices(w http.ResponseWriter, r *http.Request) {
 	api.Serve(func(ctx context.Context, _ struct{}) (api.Services, error) {
 		if r.URL.Query().Get("wait") == "false" {

@@ -19,11 +19,11 @@ const (
 	// of the state: the nodes' problems are not in it.
 	summaryPace = time.Second
 	summaryIdle = 5 * time.Second
-	// costlyIdle is that time while the leader is of 0.3.0 or earlier, which has only the whole status.
+	// costlyIdle replaces summaryIdle while the leader is of 0.3.0 or earlier, which has only the whole status.
 	costlyIdle = time.Minute
 )
 
-// WatchStatus implements the method of the Coordinator.
+// WatchStatus calls show with the status, soon after each change and every few seconds, until ctx ends.
 func (s *Server) WatchStatus(ctx context.Context, show func(api.Status)) {
 	changed, cancel := s.Store.Changed()
 	defer cancel()
@@ -86,7 +86,8 @@ func (s *Server) Summary() func(context.Context, struct{}) (api.Status, error) {
 		}
 		if time.Since(made) > summaryPace/2 {
 			last = s.reporterFor(true).LeaderStatus(context.WithoutCancel(ctx))
-			last.Services, made = nil, time.Now()
+			last.Services = nil
+			made = time.Now()
 		}
 		return last, nil
 	}

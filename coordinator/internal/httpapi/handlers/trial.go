@@ -129,7 +129,7 @@ func withTrials(st *cluster.State, shown api.ServiceChange, c cluster.ServiceCha
 	return shown, nil
 }
 
-// try answers pathTry.
+// try tries definitions on this node, and changes nothing. The result is by service.
 func (s *Server) try(ctx context.Context, wanted []cluster.Definition) (map[string]nodeTrial, error) {
 	ctx, cancel := context.WithTimeout(ctx, trialTime)
 	defer cancel()

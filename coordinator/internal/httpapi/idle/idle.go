@@ -55,7 +55,8 @@ func (s *Conns) Note(c net.Conn, state http.ConnState) {
 	}
 }
 
-// evict closes what is too many. It returns how long the oldest of those has to be spared, or 0.
+// evict closes the oldest connections while there are too many. If the oldest is still within its grace, evict returns
+// the rest of that time. Otherwise it returns 0.
 func (s *Conns) evict() time.Duration {
 	s.mu.Lock()
 	defer s.mu.Unlock()

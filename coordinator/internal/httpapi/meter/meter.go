@@ -1,4 +1,5 @@
-// Package meter has the metrics of a node, and what else its web pages tell. For the metrics it asks no other node.
+// Package meter has the metrics of a node, and the other data of its web pages. For the metrics it asks no
+// other node.
 package meter
 
 import (

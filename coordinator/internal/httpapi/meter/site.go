@@ -17,7 +17,7 @@ import (
 // Status asks all nodes how the cluster is.
 func (m *Meter) Status(ctx context.Context) api.Status { return m.Reporter.Status(ctx) }
 
-// Metrics are those of this node.
+// Metrics returns this node's metrics in the text format of Prometheus.
 func (m *Meter) Metrics() []byte { return m.page(time.Now()) }
 
 // Answers returns nil if this node has a lease, else why it has none.
@@ -65,7 +65,7 @@ func (m *Meter) Ready() error {
 	return errors.Join(all...)
 }
 
-// Names are those of the config file, as it was last read.
+// Names are the further host names of the status page, from the config file as it was last read.
 func (m *Meter) Names() []string { return m.HTTPNames() }
 
 // Exposed reports whether an address is a virtual IP. A port that a service lists by its number does not
@@ -83,8 +83,8 @@ func (m *Meter) Exposed(local netip.AddrPort) bool {
 	return exposed
 }
 
-// Which says by service which node answers a client. Services that the client cannot reach are left
-// out, for example those of IPv6 if it has an IPv4 address.
+// Which says by service which node serves a client. Services that the client cannot reach are left
+// out, for example IPv6 services if it has an IPv4 address.
 func (m *Meter) Which(client netip.Addr) map[string]web.You {
 	st, all := m.served(), map[string]web.You{}
 	for name, v := range st.Services {
@@ -102,7 +102,7 @@ func (m *Meter) Which(client netip.Addr) map[string]web.You {
 	return all
 }
 
-// pageEvents is how many events the page gets. It sums up those that concern many services.
+// pageEvents is how many events the page gets. The page sums up events that concern many services.
 const pageEvents = 1000
 
 // History has the latest events, and the traffic of the last minutes.
