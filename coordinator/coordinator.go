@@ -1,5 +1,3 @@
-// Package coordinator is one node's part in the cluster. It joins the parts of the protocol, each of
-// which is a package below this one. DESIGN.md says which part calls which.
 package coordinator
 
 import (
