@@ -102,6 +102,31 @@ func TestOneDeathOfANodeAtATimeP4(t *testing.T) {
 	})
 }
 
+func TestTheClaimantsPeerIsGrantedNothingP4S12(t *testing.T) {
+	inScene(t, "while its death is committed", func(s *scene) {
+		_, _, err := s.leases.declareSilent(time.Now(), s.b())
+		s.wantError("claim", err, nil)
+		s.wantError("grant", s.renew(s.request("b")), errDeclaredDead)
+	})
+}
+
+func TestADeathThatHasEndedLeavesNoMarkP4(t *testing.T) {
+	inScene(t, "of an unknown outcome", func(s *scene) {
+		s.wantDeathAfter(sceneWait)
+		s.leases.endDeath(sceneTerm, death{node: "b"}, s.history.State.Epoch, cluster.ErrOutcomeUnknown)
+		s.leases.endDeath(sceneTerm, death{node: "b", again: true}, s.history.State.Epoch, nil)
+		s.want("the next death", s.declaresB(), true)
+		s.want("it is repeated while under way", s.declaresB(), false)
+	})
+	inScene(t, "of a replacement", func(s *scene) {
+		s.history.Die("b")
+		s.wantError("replace", s.BeginReplacement(sceneTerm, s.b()), nil)
+		s.leases.endDeath(sceneTerm, death{node: "b"}, s.history.State.Epoch, nil)
+		s.wantError("grant", s.renew(s.request("b")), nil)
+		s.wantError("replace it beside its lease", s.BeginReplacement(sceneTerm, s.b()), protocol.ErrMayLive)
+	})
+}
+
 func TestAClaimWaitsForARestartLeaseWithoutAnAgentS15(t *testing.T) {
 	for name, c := range map[string]struct {
 		silence time.Duration

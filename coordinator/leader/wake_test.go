@@ -23,6 +23,7 @@ func TestWhichNewsDoesNotWaitForTheLeadersTimer(t *testing.T) {
 	}{
 		"a plain renewal":       {renewal(func(*scene, *protocol.Renewal) {}), false},
 		"a node fails a check":  {renewal(func(_ *scene, r *protocol.Renewal) { r.NotReady = map[string]string{"web": "refused"} }), true},
+		"it passes a fallback":  {renewal(func(_ *scene, r *protocol.Renewal) { r.FallbackReady = map[string]bool{"web": true} }), true},
 		"it has a full plan":    {renewal(func(s *scene, r *protocol.Renewal) { s.installing.Store(r.Applied) }), true},
 		"it answers heartbeats": {func(s *scene) { s.Confirmed(sceneTerm, "id-b", time.Now(), nil) }, true},
 		"two nodes have another state": {renewal(func(s *scene, r *protocol.Renewal) {
