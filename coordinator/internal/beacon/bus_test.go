@@ -151,3 +151,19 @@ func TestABusWithoutANetworkHearsNobodyG3(t *testing.T) {
 		t.Error("a witness hears a beacon")
 	}
 }
+
+// A switch may send a frame back.
+func TestANodesOwnBeaconsAreNoContactG3(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		bus := busOf("a", 1)
+		bus.receive(bus.frame(), Direct)
+		for range MinLost {
+			bus.frame()
+		}
+		time.Sleep(bus.pace.Window())
+		bus.receive(bus.frame(), Direct)
+		if bus.HearsAny(vip.Addr) || !bus.Rejoined().IsZero() {
+			t.Errorf("it hears a peer, or has rejoined one at %v", bus.Rejoined())
+		}
+	})
+}
