@@ -10,16 +10,16 @@
 //   - key_*.go rotate the cluster key.
 //   - promises.go, catch_up.go, survivor.go, pending_in.go and roles.go keep what a node needs without a leader.
 //
-// Run has one goroutine each for the port, the membership, key rotations and comparisons of histories, beside Raft's own.
-// Readers of the state take no lock. Store.applying orders its writers, and Store.mu guards the running Raft and the
-// listeners. Most locks that are held during a disk write or a call are channels: a goroutine that waits for a mutex stops
-// the clock of testing/synctest, and the simulation would hang.
+// Run has one goroutine each for the port, the membership, key rotations and comparisons of histories, beside Raft's
+// own. Readers of the state take no lock. Store.applying orders its writers, and Store.mu guards the running Raft and
+// the listeners. Most locks that are held during a disk write or a call are channels: a goroutine that waits for a
+// mutex stops the clock of testing/synctest, and the simulation would hang.
 //
 // Be aware:
 //   - A State from [Store.State] is shared. Nobody may write to it.
 //   - A proposal that fails with ErrOutcomeUnknown may still be carried out, later.
-//   - [Store.Leadership] says what this node believes. Another node may lead already. What two nodes must not do at once
-//     needs a fresh quorum (P2).
+//   - [Store.Leadership] says what this node believes. Another node may lead already. What two nodes must not do at
+//     once needs a fresh quorum (P2).
 //   - The cluster key is the only proof of identity. A program that has it can take any name.
 //
 // # The first start
@@ -37,9 +37,9 @@
 //
 // # A new cluster on the machines of an old one
 //
-// A kernel keeps its map when the data directory is emptied or recovered. The index of that map means nothing in the new
-// log. So a node takes no lease for a map that its own log does not reach. And `earshot recover` raises the index by
-// 2^20, so that no old kernel has a map that looks newer. See [Recovery.Commit].
+// A kernel keeps its map when the data directory is emptied or recovered. The index of that map means nothing in the
+// new log. So a node takes no lease for a map that its own log does not reach. And `earshot recover` raises the index
+// by 2^20, so that no old kernel has a map that looks newer. See [Recovery.Commit].
 //
 // # P9: A node with an empty disk is a new server
 //
@@ -47,8 +47,8 @@
 // this rule, it would vote for n2 in the same term, and the term would have two leaders.
 //
 // So Raft knows a server by a random id, and not by its name. The id lies in raft.db beside term and vote, so a node
-// cannot lose these and keep the id. Each call names the id that it is meant for, and the TLS handshake refuses any other.
-// A node with a new id has to join again. See [record] and [decideAdmission].
+// cannot lose these and keep the id. Each call names the id that it is meant for, and the TLS handshake refuses any
+// other. A node with a new id has to join again. See [record] and [decideAdmission].
 //
 // # P39: Of two histories, one goes on
 //
@@ -59,28 +59,28 @@
 // So nodes compare their histories over TCP. Two nodes have different histories in these cases:
 //
 //   - Neither has the other as a member.
-//   - One is a leader, or the only voter by either log, and lacks an entry that the other has committed. A follower that
-//     only lags keeps its log.
+//   - One is a leader, or the only voter by either log, and lacks an entry that the other has committed. A follower
+//     that only lags keeps its log.
 //
 // Each node then asks [history.losesTo] whether its own history ends. The first case that fits decides:
 //
-//  1. The two share no server id, even from before a recovery, and no hash seed of a service. They are different clusters
-//     with the same key, and both go on.
-//  2. One side has a leader, the higher index, and a later disk of the other node at that node's address. The other node
-//     runs from an old image. It loses if it has no leader or is its own only voter.
+//  1. The two share no server id, even from before a recovery, and no hash seed of a service. They are different
+//     clusters with the same key, and both go on.
+//  2. One side has a leader, the higher index, and a later disk of the other node at that node's address. The other
+//     node runs from an old image. It loses if it has no leader or is its own only voter.
 //  3. They are one Raft cluster. If each node has the only vote, the side whose voters changed earlier loses. Otherwise
-//     the side with fewer changes loses, by the epoch of its state. An only voter's first 16 changes do not count, because
-//     it makes some just by running alone. See [history.losesFork].
-//  4. One side had forgotten or replaced the node on which the other was recovered. That node loses. So does a node whose
-//     key a rotation has retired.
-//  5. One side was recovered from the other. The old history loses. The recovered node knows the former server ids, so it
-//     does not end several voters that were set up anew with the same names.
+//     the side with fewer changes loses, by the epoch of its state. An only voter's first 16 changes do not count,
+//     because it makes some just by running alone. See [history.losesFork].
+//  4. One side had forgotten or replaced the node on which the other was recovered. That node loses. So does a node
+//     whose key a rotation has retired.
+//  5. One side was recovered from the other. The old history loses. The recovered node knows the former server ids, so
+//     it does not end several voters that were set up anew with the same names.
 //  6. Both were recovered. The side with fewer changes loses.
 //  7. They share only a seed. An only voter with the lower index loses to a side with a leader. Otherwise both go on,
 //     because an operator may have given another cluster that seed.
 //
-// Raft does not store how much of a log is committed. So each command carries the index that its leader had applied, and
-// a node that has just started goes by that. See [stamp].
+// Raft does not store how much of a log is committed. So each command carries the index that its leader had applied,
+// and a node that has just started goes by that. See [stamp].
 //
 // The rule has limits:
 //
@@ -89,8 +89,8 @@
 //   - An image of the first node from before any join knows no peer. It serves until a peer calls it, within about 2 s.
 //   - An image counts as another cluster if all disks and all seeds have changed since. A node without a leader that
 //     reaches only another cluster is refused, and its agent ends.
-//   - Only the disk on which the recovery ran can prove it. If that disk is gone, and most voters boot from older images,
-//     their history goes on.
+//   - Only the disk on which the recovery ran can prove it. If that disk is gone, and most voters boot from older
+//     images, their history goes on.
 //   - A node whose key is retired cannot compare. Its agent ends, and no status names what it had.
 //
 // # P40: Nodes compare histories before they rely on each other
@@ -103,14 +103,14 @@
 //
 //   - A leader compares with all members before its first grant, unless it has just followed another leader. See
 //     [Store.ConfirmVote]. A first lease by promises waits up to two leases for that.
-//   - A leader compares with a server before Raft sends it entries over a new connection. A vote in an ordinary election
-//     stands in for the first such comparison. See [Store.approve].
+//   - A leader compares with a server before Raft sends it entries over a new connection. A vote in an ordinary
+//     election stands in for the first such comparison. See [Store.approve].
 //   - A leader looks once a second for the nodes that a recovery has given up. Raft does not call them.
-//   - The only voter compares when a heartbeat gets no reply. If it learns that it was rolled back (V1), it grants nothing
-//     until it has compared, for at most four leases.
+//   - The only voter compares when a heartbeat gets no reply. If it learns that it was rolled back (V1), it grants
+//     nothing until it has compared, for at most four leases.
 //   - A node compares while it has no leader, and when the cluster refuses it.
-//   - A node that starts at a new address first calls its old address. If the same server id replies there, the node is a
-//     clone, and ends before its Raft runs. See [Store.checkOriginal].
+//   - A node that starts at a new address first calls its old address. If the same server id replies there, the node is
+//     a clone, and ends before its Raft runs. See [Store.checkOriginal].
 //
 // # P41: The losing node stops, keeps a copy, and joins the winner
 //
@@ -131,11 +131,12 @@
 // The node also notes how its history differed, as a [Loss]. The status warns with history_lost until
 // `earshot status --seen`. See [Store.lossBy]:
 //
-//   - No note is made if the winner has all services of the node, and its last entry that came from an operator's command
-//     or a config file.
+//   - No note is made if the winner has all services of the node, and its last entry that came from an operator's
+//     command or a config file.
 //   - A node whose agent ends leaves the note with the winner, if it had a service that the winner has never had.
 //   - If the node served clients until then, such services are proposed again, like the services of a config file. A
-//     rollback on purpose stops all agents first, so it brings none back. Nor does a database service with a bar return.
+//     rollback on purpose stops all agents first, so it brings none back. Nor does a database service with a bar
+//     return.
 //   - A database that was barred in the lost history fails its check until the new log has the bar, or it is a replica.
 //
 // # Keys
@@ -144,14 +145,15 @@
 // any crash, and then closes all connections of the old key. key_state.go has the steps.
 //
 // The agent keeps the new key in data_dir/keys.json, and never writes key_file. At a start, the rotated key counts if
-// key_file has that key or one that a rotation on this node has replaced. Any other key in key_file counts instead, also
-// with --last-good. So a node with an old key and an empty data directory is locked out. See [loadKeys].
+// key_file has that key or one that a rotation on this node has replaced. Any other key in key_file counts instead,
+// also with --last-good. So a node with an old key and an empty data directory is locked out. See [loadKeys].
 //
 // # Formats
 //
 // A command is written in the oldest format that can express it, so nodes of several releases work together until
 // somebody asks for something new. Each node reports in its Join which format it reads, and [Store.Propose] refuses a
-// command that one of them cannot read. An older leader cannot store that report, so the node repeats it every two seconds.
+// command that one of them cannot read. An older leader cannot store that report, so the node repeats it every two
+// seconds.
 //
 // raft.db has the format of raft-boltdb v2, which 0.1.0 used. The files in testdata are released formats. A line in
 // messages.txt may grow, but nothing in it may change or go. The files format-*.txt never change.
@@ -163,8 +165,8 @@
 //
 //   - Raft panics if the disk refuses a term. [stableStore] ends the goroutine instead.
 //   - A leader steps down if the disk refuses an entry. So [watchedDisk] waits for free space on a full disk.
-//   - Raft's main goroutine writes to the disk itself. While the disk hangs, it cannot hand over, step down or vote, but
-//     its heartbeats go on.
+//   - Raft's main goroutine writes to the disk itself. While the disk hangs, it cannot hand over, step down or vote,
+//     but its heartbeats go on.
 //   - Some calls never return when Raft stops. So proposals end first, and [Store.Transfer] looks at the effect.
 //   - Raft's last index counts entries that the state never sees. [logStore] keeps the index of the last command (P3).
 //   - A vote comes in two writes, the term and then the candidate. [database] puts both on the disk with the second.

@@ -90,7 +90,8 @@ func (h history) hasGivenUp(other history) bool {
 	return named && n.ServerID == ""
 }
 
-// hasLaterDiskOf reports that the other node runs with an image from before its machine joined this working cluster anew.
+// hasLaterDiskOf reports that the other node runs with an image from before its machine joined this working cluster
+// anew.
 func (h history) hasLaterDiskOf(other history) bool {
 	alone := other.votesAlone() || other.Leaderless && !h.lagsBehind(other)
 	return h.hasOtherDiskOf(other) && alone && !h.Leaderless && h.state.Index > other.state.Index

@@ -17,7 +17,8 @@ import (
 // When a history has lost, the operator gets a copy of its files, and a list of how it differed from the winner.
 
 const (
-	// copyPrefix begins the name of such a copy. It lies in the data directory, because the agent can write nowhere else.
+	// copyPrefix begins the name of such a copy. It lies in the data directory, because the agent can write nowhere
+	// else.
 	copyPrefix = "replaced-"
 	copiesKept = 3
 )

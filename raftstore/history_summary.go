@@ -70,8 +70,8 @@ func isOnlyVoter(servers []cluster.Server, id string) bool {
 	return len(voters) == 1 && voters[0].ID == id
 }
 
-// Raft does not store how much of the log is committed. So each command has a stamp: the index that its leader had applied.
-// All releases store that with the entry, and ignore it.
+// Raft does not store how much of the log is committed. So each command has a stamp: the index that its leader had
+// applied. All releases store that with the entry, and ignore it.
 
 func stamp(index uint64) []byte { return binary.AppendUvarint(nil, index) }
 
@@ -98,7 +98,8 @@ func (s *Store) stamped() uint64 {
 
 func (s *Store) sumOf(index uint64) entrySum {
 	var entry raft.Log
-	// Raft keeps the old log when it gets a snapshot from the leader. The end of that log may never have been committed.
+	// Raft keeps the old log when it gets a snapshot from the leader. The end of that log may never have been
+	// committed.
 	gap := s.logs.GetLog(max(index, s.logs.floor.Load()), &raft.Log{})
 	err := s.logs.GetLog(index, &entry)
 	if cmp.Or(gap, err) != nil {

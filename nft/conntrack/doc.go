@@ -24,13 +24,14 @@
 // # G8: Missing entries are restored from the sockets
 //
 // In a bucket that two nodes share, and without a lease, the rules know a connection only by its conntrack entry.
-// Somebody flushes conntrack, as some firewalls do when they reload. Without this rule, each such connection would hang.
+// Somebody flushes conntrack, as some firewalls do when they reload. Without this rule, each such connection would
+// hang.
 //
 // So the agent makes the missing entries anew from the sockets. See [Table.Restore]. The entry depends on the socket:
 //
 //   - A socket that a program holds, or that waits in the accept queue, gets an established entry.
-//   - A closed socket with something left to deliver gets an ended entry. An established entry could outlive the socket,
-//     and match a later connection from the same port, against G9.
+//   - A closed socket with something left to deliver gets an ended entry. An established entry could outlive the
+//     socket, and match a later connection from the same port, against G9.
 //   - A closed socket that has delivered everything gets no entry.
 //
 // Restored entries ignore TCP windows, which are not known. A container's sockets are not restored, so a move breaks
@@ -44,13 +45,13 @@
 //
 // So the node makes one end reveal the numbers. See [Table.abort] and [tcpreset.Aborter]:
 //
-//  1. In the client's name, it sends the server up to four FINs outside of the window, and then a SYN. A conntrack in the
-//     container passes at least one of these, and the server replies with an ACK.
+//  1. In the client's name, it sends the server up to four FINs outside of the window, and then a SYN. A conntrack in
+//     the container passes at least one of these, and the server replies with an ACK.
 //  2. With the numbers of that ACK, the node resets the server and then the client. Firewalls pass an exact reset.
 //  3. A client that has missed up to 1 MiB of data refuses the reset with an ACK, and gets a second one.
 //
-// If the server is silent for 100 ms, the node probes the client with bare ACKs instead. It does not with `active: one`,
-// where the next active node would have to wait for that.
+// If the server is silent for 100 ms, the node probes the client with bare ACKs instead. It does not with `active:
+// one`, where the next active node would have to wait for that.
 //
 // The server comes first because its numbers cannot hit a later connection from the same port. The client's numbers
 // can, if this node has missed the end of the earlier connection.

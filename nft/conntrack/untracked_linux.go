@@ -1,6 +1,7 @@
 package conntrack
 
-// Conntrack may lose a connection behind DNAT, as by a flush. Then only the container's socket knows the client (rule K11).
+// Conntrack may lose a connection behind DNAT, as by a flush. Then only the container's socket knows the client (rule
+// K11).
 
 import (
 	"context"

@@ -16,8 +16,8 @@
 //
 // # Announcements
 //
-// The clients of a unicast address miss the announcement of a new entry node if the network is down just then. They fail
-// until the entry repeats it: when its gateway replies again, or after 10 s (U6).
+// The clients of a unicast address miss the announcement of a new entry node if the network is down just then. They
+// fail until the entry repeats it: when its gateway replies again, or after 10 s (U6).
 //
 // Switches with ARP inspection shut a port down at some 15 ARP packets a second. So a node sends fewer than 10 in any
 // lasting state; see [pacer]. A start or a takeover brings a burst of up to four packets for each address.
@@ -35,11 +35,11 @@
 //   - `init`, `join` and `check` send both. See [findHolder].
 //   - The agent sends requests only if the default gateway replies to a request but not to a probe. It tests that once
 //     a minute. See [testPort].
-//   - If only the gateway replies for the virtual IP, it gets a ping for that address with TTL 1. A holder replies, and a
-//     proxy reports the expiry. If it does neither, `init` and `check` warn, and the agent reports no conflict. See
+//   - If only the gateway replies for the virtual IP, it gets a ping for that address with TTL 1. A holder replies, and
+//     a proxy reports the expiry. If it does neither, `init` and `check` warn, and the agent reports no conflict. See
 //     [portTest.gatewayHolds].
-//   - An exchange of test frames includes broadcasts from 198.18.74.40 or 2001:2::7440. If only these are lost, the ports
-//     check source addresses, and would drop relayed frames. Earshot then does not choose `mac_mode: unicast`.
+//   - An exchange of test frames includes broadcasts from 198.18.74.40 or 2001:2::7440. If only these are lost, the
+//     ports check source addresses, and would drop relayed frames. Earshot then does not choose `mac_mode: unicast`.
 //   - Without a default gateway, `init` keeps the cluster MAC. `join` and `check` test between the nodes whether the
 //     ports pass ARP replies with that MAC. See [peerReplyTest].
 //

@@ -108,7 +108,8 @@ func (t *Tester) GatewayOf(a spec.Address) (gateway netip.Addr) {
 	return gateway
 }
 
-// TestHandshake makes a handshake with the node that expects it, and resets the connection. It takes less than a second.
+// TestHandshake makes a handshake with the node that expects it, and resets the connection. It takes less than a
+// second.
 func (t *Tester) TestHandshake(a spec.Address, test spec.HandshakeTest) (spec.Step, error) {
 	if a.Single() && test.Whole {
 		return t.connect(a, test.Port)

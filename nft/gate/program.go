@@ -122,7 +122,8 @@ func longEnough(bytes int32) asm.Instructions {
 	return asm.Instructions{asm.Mov.Reg(r2, frame), asm.Add.Imm(r2, bytes), asm.JGT.Reg(r2, end, "pass")}
 }
 
-// readFlags reads the byte in which TCP has its flags, if the frame is that long. Other protocols go by anyPacket alone.
+// readFlags reads the byte in which TCP has its flags, if the frame is that long. Other protocols go by anyPacket
+// alone.
 func readFlags(transport int16) asm.Instructions {
 	const at = 13
 	short := asm.Instruction{OpCode: asm.JGT.Op(asm.RegSource), Dst: r2, Src: end, Offset: 2}

@@ -12,7 +12,8 @@
 //
 // A change takes three steps. [render] turns a [spec.Ruleset] into tables, [Tables.Read] reads the kernel's tables, and
 // [build] and [fill] write the difference. The files clause*.go and match.go have the parts of a rule, and rules_*.go
-// have the chains. lease*_linux.go renews the lease, and steps_linux.go splits a large change into several transactions.
+// have the chains. lease*_linux.go renews the lease, and steps_linux.go splits a large change into several
+// transactions.
 //
 // The package starts no goroutine. [Tables] and [KernelLease] each have a mutex and a netlink socket of their own, so a
 // renewal does not wait for a large map. Only one process may write the tables of a network namespace.
@@ -38,8 +39,8 @@
 //  4. It reads the clock again. If it was too slow for the window, it starts over.
 //
 // A pause before step 2 is part of the computed length, and a pause after step 2 lets the window close. The kernel
-// itself may be paused between its look at the window and the renewal. So the rules look again, and end the lease if the
-// window has closed.
+// itself may be paused between its look at the window and the renewal. So the rules look again, and end the lease if
+// the window has closed.
 //
 // Where transactions renew the lease, they first fill a set that no rule uses, which starts the kernel's timer. They
 // switch the rules to that set only if the clock shows that the timer started in time. See [slots.install].
@@ -73,8 +74,8 @@
 // # P19: Without a packet queue, flows other than TCP move at once
 //
 // No flag marks a datagram as the first of its flow. With a packet queue, the new owner of a bucket holds the datagram
-// and asks the former owner (P24). Without a queue it cannot ask. If the former owner kept its UDP flows then, both nodes
-// would serve them.
+// and asks the former owner (P24). Without a queue it cannot ask. If the former owner kept its UDP flows then, both
+// nodes would serve them.
 //
 // So without a queue, the former owner drops all incoming packets but TCP, and the new owner accepts them. See
 // [drainChain] and [inheritChain].
@@ -114,20 +115,20 @@
 // A virtual machine is paused together with its clock. Its peers take over and accept connections. The machine wakes up
 // with its old map and the rest of its lease. Without this rule, its kernel would reset each of those connections.
 //
-// So with a grace, the rules drop the reset for an unknown connection at first. They let it leave if the same client and
-// port have sent before, at least L ago: a stale lease has ended by then. The reset also leaves if this node has tickled
-// the client (K5). See [table.addResetDelay].
+// So with a grace, the rules drop the reset for an unknown connection at first. They let it leave if the same client
+// and port have sent before, at least L ago: a stale lease has ended by then. The reset also leaves if this node has
+// tickled the client (K5). See [table.addResetDelay].
 //
 // The kernel remembers 16,383 such connections, each for 130 s. Further clients get their reset at once.
 //
 // # G9: An ended connection does not reset a later one from the same port
 //
 // A client closes its connection to n1. While n1 is away, the client connects to n2 from the same port. n1 returns, and
-// has missed that SYN. Its conntrack matches the new segments to the old entry and lets them in. Without this rule, n1's
-// kernel would find no socket, and reset n2's connection.
+// has missed that SYN. Its conntrack matches the new segments to the old entry and lets them in. Without this rule,
+// n1's kernel would find no socket, and reset n2's connection.
 //
-// So the rules drop the reset for a segment whose conntrack entry has ended. They do so while the node has no lease, and
-// in each bucket that it shares with another node. No rule can read the TCP state of an entry, so they go by its
+// So the rules drop the reset for a segment whose conntrack entry has ended. They do so while the node has no lease,
+// and in each bucket that it shares with another node. No rule can read the TCP state of an entry, so they go by its
 // timeout: at most two minutes are left of an ended entry. See [endedConnectionRule] and [reuseChain].
 //
 // A client that writes to a half-closed connection does need its reset. Such a client makes no progress, while a client
@@ -137,11 +138,11 @@
 // The rule has limits:
 //
 //   - Each of its sets has 16,383 places. Further clients get their reset at once.
-//   - The node may still reset the new connection if it was paused with its clock, or if its old socket times out before
-//     it can send a FIN.
+//   - The node may still reset the new connection if it was paused with its clock, or if its old socket times out
+//     before it can send a FIN.
 //   - It may also if only the server had closed, and conntrack ignores the windows of the entry.
-//   - nf_conntrack_tcp_timeout_close_wait and _fin_wait above 120 s hide half-closed entries from the rule. A close_wait
-//     of exactly 10 or 120 s makes ended entries look half closed.
+//   - nf_conntrack_tcp_timeout_close_wait and _fin_wait above 120 s hide half-closed entries from the rule. A
+//     close_wait of exactly 10 or 120 s makes ended entries look half closed.
 //   - A client that ignores the server's FIN during a drain and writes gets its reset up to three retransmissions late.
 //     After a minute of silence, it gets the reset only when the drain ends.
 //   - If a server aborts a connection during a drain and that reset is lost, the next one comes after the drain.
@@ -151,22 +152,24 @@
 // A node dies, and its clients' SYNs go unanswered until the failover. Without this rule, each of these clients would
 // wait a second for its own retransmission.
 //
-// So the rules put SYNs, FINs and RSTs that they would drop into a second packet queue. The agent releases the SYNs when
-// the node takes over. The rules queue such packets:
+// So the rules put SYNs, FINs and RSTs that they would drop into a second packet queue. The agent releases the SYNs
+// when the node takes over. The rules queue such packets:
 //
 //   - in the buckets that this node would get at the death of their owner, as its successor (K1)
 //   - in draining buckets, because a former owner is often the successor
-//   - while the node has no lease, together with its own SYN-ACKs: in a cluster of two, the survivor's clients wait, too
+//   - while the node has no lease, together with its own SYN-ACKs: in a cluster of two, the survivor's clients wait,
+//     too
 //
 // In a bucket that the node takes over, the rules queue only FINs and RSTs, which show the clients that need no tickle.
 //
-// Each kind of packet has its own rate limit, so a SYN flood hides no end of a connection. A successor applies the limit
-// at ingress, so the excess never reaches conntrack. See [successorRules], [serviceRules] and [table.keepUnleased].
+// Each kind of packet has its own rate limit, so a SYN flood hides no end of a connection. A successor applies the
+// limit at ingress, so the excess never reaches conntrack. See [successorRules], [serviceRules] and
+// [table.keepUnleased].
 //
 // # K9: Connections fall back from MPTCP to TCP
 //
-// A node dies, and its successor resets the clients. For MPTCP, a reset ends only one subflow, and the client waits 60 s
-// for another. To end the whole connection takes a key that has died with the node.
+// A node dies, and its successor resets the clients. For MPTCP, a reset ends only one subflow, and the client waits 60
+// s for another. To end the whole connection takes a key that has died with the node.
 //
 // So the rules overwrite the option MP_CAPABLE in each SYN-ACK from a virtual IP, and both ends use plain TCP. See
 // [noMPTCPChain]. They cannot do so where the kernel forbids writes into packets, as in a user namespace.
@@ -178,8 +181,9 @@
 // relays each frame by a relay map from buckets to the MACs of nodes. A frame whose bucket is not in that map is copied
 // to all nodes. So are fragments, up to 20,000 a second, and ICMP errors, up to 1,000.
 //
-// The receiver checks bucket and lease as for any frame. So a wrong relay map can lose frames, but never makes two nodes
-// serve one client (I1). The cluster's state has the MAC of each node, and a node gets no bucket before its MAC is known.
+// The receiver checks bucket and lease as for any frame. So a wrong relay map can lose frames, but never makes two
+// nodes serve one client (I1). The cluster's state has the MAC of each node, and a node gets no bucket before its MAC
+// is known.
 //
 // Servers and firewalls see the MAC of the relaying node. Copies have the TTL 170, which breaks GTSM. The interface may
 // be a bridge, also with br_netfilter. See [table.addRelay].
@@ -189,8 +193,8 @@
 // The entry copies a frame to the MAC of each node. Without this rule, each node would take its copy for a client's
 // frame and copy it again, for ever.
 //
-// So a node relays no frame whose source is the MAC of a node. Nor does it relay a frame with the TTL that marks a copy,
-// in case it does not know the sender's MAC. See [fromClient] and [relay.copyChain].
+// So a node relays no frame whose source is the MAC of a node. Nor does it relay a frame with the TTL that marks a
+// copy, in case it does not know the sender's MAC. See [fromClient] and [relay.copyChain].
 //
 // # U3: A node without an ordinary lease relays to all nodes
 //
@@ -213,11 +217,12 @@
 // # U8: Two nodes can watch each other without a cluster MAC
 //
 // One of two nodes takes over from its silent peer only if it has heard the peer's beacons before (S7), and if the
-// peer's kernel replies to no ARP probe (S15). With unicast, frames to the virtual IP reach only the entry, and only the
-// entry replies to ARP. Without this rule, a node would never take over, or do so beside a peer that still serves.
+// peer's kernel replies to no ARP probe (S15). With unicast, frames to the virtual IP reach only the entry, and only
+// the entry replies to ARP. Without this rule, a node would never take over, or do so beside a peer that still serves.
 //
-// So beacons go to the peer's own MAC. Every kernel with a lease replies to the ARP and NDP probes of another node, even
-// if it is not the entry. See [entryChain]. A node that has taken over by a claim is the entry, and relays nothing.
+// So beacons go to the peer's own MAC. Every kernel with a lease replies to the ARP and NDP probes of another node,
+// even if it is not the entry. See [entryChain]. A node that has taken over by a claim is the entry, and relays
+// nothing.
 //
 // # O3: One active node needs no relay and no write into packets
 //
@@ -226,6 +231,6 @@
 //
 // So an address with one active node has the rules of a unicast address, without any that relay or rewrite. The agent
 // sends no frame from a foreign address for it, except to tickle clients that conntrack has lost (K11). Packets are
-// queued only while the node is on guard (S17). The segment test goes by beacons, gateway and route alone, and no kernel
-// returns a peer's lease probe (S20). See [singleOutputRules].
+// queued only while the node is on guard (S17). The segment test goes by beacons, gateway and route alone, and no
+// kernel returns a peer's lease probe (S20). See [singleOutputRules].
 package rules

@@ -130,8 +130,8 @@ const (
 	maxStrays = 1<<14 - 1
 )
 
-// addResetDelay holds back the reset for an unknown connection until a lease has passed (rule G7). A machine that was paused
-// with its clock still has the rest of its lease, and would reset what other nodes have accepted meanwhile.
+// addResetDelay holds back the reset for an unknown connection until a lease has passed (rule G7). A machine that was
+// paused with its clock still has the rest of its lease, and would reset what other nodes have accepted meanwhile.
 func (t *table) addResetDelay(lease time.Duration) {
 	const why = "doubt: another node may have the connection"
 	rules := []rule{when(ctStatusAssured(), back()), when(jump(chainLease)), when(ctOriginal(), back()).because("this node has tickled the client")}

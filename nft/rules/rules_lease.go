@@ -182,7 +182,8 @@ func toPort(port uint16) clause {
 	}}
 }
 
-// asksAtLeast matches renewals of a length or more. An agent with a shorter lease may meet the rules of the agent before.
+// asksAtLeast matches renewals of a length or more. An agent with a shorter lease may meet the rules of the agent
+// before.
 func asksAtLeast(length time.Duration) clause {
 	port := uint16(length.Milliseconds())
 	return clause{fmt.Sprintf("th dport >= %d", port), []expr.Any{

@@ -26,8 +26,8 @@ func declineMPTCP() rule {
 	return when(isTCP(), isSYNACK(), offered, jump(chainNoMPTCP))
 }
 
-// noMPTCPChain turns MP_CAPABLE into an unassigned option, which the client ignores. Its kind gains what its version loses,
-// so the checksum stays right. Kernels before 5.18 cannot remove an option.
+// noMPTCPChain turns MP_CAPABLE into an unassigned option, which the client ignores. Its kind gains what its version
+// loses, so the checksum stays right. Kernels before 5.18 cannot remove an option.
 func noMPTCPChain() chain {
 	const shortestHeader, longestHeader = 36, 60
 	capable := []byte{optionMPTCP, mpCapableSize, 1}

@@ -10,35 +10,35 @@
 //
 // Be aware:
 //   - States share their maps and slices. Copy one before you write to it.
-//   - The JSON names are on the disks of old versions and in their messages. They never change, and some differ from the
-//     names in Go.
+//   - The JSON names are on the disks of old versions and in their messages. They never change, and some differ from
+//     the names in Go.
 //   - A new field or command needs a new format. Otherwise older nodes would apply the same log to another state.
 //
 // # P7: A command that rests on a leader's clock names its term
 //
 // A leader finds that n2's lease has expired, and is paused before it proposes n2's death. Another leader renews n2's
-// lease. The first leader wakes up, and is elected again. Without this rule, its old decision would give away the buckets
-// of a node that still serves them.
+// lease. The first leader wakes up, and is elected again. Without this rule, its old decision would give away the
+// buckets of a node that still serves them.
 //
 // So such a command names the term in which it was decided. In a log entry of any other term, it does nothing. See
 // [sameTerm].
 //
 // # P12: A move makes the old owner a former owner
 //
-// Bucket 7 moves from n1 to n2, and soon on to n3. n1 still has connections in it. If the map had only the last move, n3
-// would know nothing of n1, and reset these connections.
+// Bucket 7 moves from n1 to n2, and soon on to n3. n1 still has connections in it. If the map had only the last move,
+// n3 would know nothing of n1, and reset these connections.
 //
-// So each move adds the old owner to the bucket's former owners. See [Slot.moved]. A node leaves that list only when its
-// drain ends, when it dies, or when it gets the bucket back. A new owner opens the bucket only after all former owners
-// have released it (P13).
+// So each move adds the old owner to the bucket's former owners. See [Slot.moved]. A node leaves that list only when
+// its drain ends, when it dies, or when it gets the bucket back. A new owner opens the bucket only after all former
+// owners have released it (P13).
 //
-// [EndDrain] names the state in which the node found no flows. It leaves out each bucket that has moved since, because the
-// node may have got new flows there.
+// [EndDrain] names the state in which the node found no flows. It leaves out each bucket that has moved since, because
+// the node may have got new flows there.
 //
 // # P14: One entry declares a node dead
 //
-// A death has several effects. If they were separate entries, the leader could fail between two of them. The next leader
-// would know only half of the death, and buckets would wait for the release of a dead node.
+// A death has several effects. If they were separate entries, the leader could fail between two of them. The next
+// leader would know only half of the death, and buckets would wait for the release of a dead node.
 //
 // So [NodeDead] does it all at once. It marks the node as failed, moves its buckets, and removes it from the former
 // owners of all buckets. With a grace, the node stays there as a fenced former owner, for which nobody waits (G1).
@@ -56,9 +56,9 @@
 // Several services can share a virtual IP, each with its own ports and its own map. A ping, or a SYN to any other port,
 // belongs to none of them. Without this rule, all nodes would reply to it, or none.
 //
-// So each address has a main service. Its map decides about such packets, by the client's address alone. The main service
-// is the first by name, unless the leader has named another. See [State.At]. The leader does so in two cases, if the
-// state's format allows it:
+// So each address has a main service. Its map decides about such packets, by the client's address alone. The main
+// service is the first by name, unless the leader has named another. See [State.At]. The leader does so in two cases,
+// if the state's format allows it:
 //
 //   - A new service comes first by name. The service that was there before stays the main one.
 //   - No node can serve the main service. Another one takes over, so that the address still replies.

@@ -5,8 +5,8 @@ import "github.com/hashicorp/raft"
 // SetRestored names the last index of the snapshot that the node's state is from. Call it before Start.
 func (t *Transport) SetRestored(index func() uint64) { t.restored = index }
 
-// afterSnapshot leaves out what a snapshot has already. A node that has taken a peer's state is ahead of what its leader
-// sends next. hashicorp/raft would refuse that, and go back until it replays the voters of long ago.
+// afterSnapshot leaves out what a snapshot has already. A node that has taken a peer's state is ahead of what its
+// leader sends next. hashicorp/raft would refuse that, and go back until it replays the voters of long ago.
 func afterSnapshot(q *raft.AppendEntriesRequest, index uint64) *raft.AppendEntriesRequest {
 	if q.PrevLogEntry > index || index == 0 {
 		return q

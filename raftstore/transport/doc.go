@@ -16,6 +16,6 @@
 // Beacons on the clients' network are numbered, and signed by HMAC-SHA-256 with [Key.ForBeacons]. So no other host can
 // forge one, and a replayed beacon counts for a moment at most.
 //
-// The code of an invitation is a secret, too. It gives the key to one machine. Until that machine has joined, it can ask
-// again with a random [Ticket], which `earshot join` keeps in /run/earshot.ticket.
+// The code of an invitation is a secret, too. It gives the key to one machine. Until that machine has joined, it can
+// ask again with a random [Ticket], which `earshot join` keeps in /run/earshot.ticket.
 package transport
