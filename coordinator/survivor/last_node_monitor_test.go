@@ -287,3 +287,15 @@ func TestALongClaimTakesNoMoreMemoryG6(t *testing.T) {
 		t.Errorf("%d claimants", len(w.claimants))
 	}
 }
+
+// The port may have been blocked between the two claims.
+func TestTheClientsOfAnEarlierClaimDoNotCountL7(t *testing.T) {
+	w := newWatcher()
+	w.hearClients(w.now(), true)
+	later := w.now().Add(w.maxGap())
+	before := w.reachesClients(later)
+	w.announce(later, true)
+	if after := w.reachesClients(later); !before || after {
+		t.Errorf("it reaches clients before the new claim: %t, after it: %t", before, after)
+	}
+}

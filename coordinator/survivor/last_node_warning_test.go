@@ -44,5 +44,7 @@ func TestOfWhichPeersAnUnarmedNodeWarnsS7(t *testing.T) {
 		"it serves nothing shared": {do(cIsSilent, nodeIs("c", notReady), wait(6100)), never},
 		"no service has last_node": {do(cIsSilent, serviceIs("web", surviving), wait(6100)), never},
 		"the node is one of two":   {do(serviceIs("web", lastNodeServes), unarmed, wait(6100)), never},
+		"it is one of a pair":      {do(isOfPair, unarmed, wait(6100)), never},
+		"it was forgotten":         {do(cIsSilent, edits(func(st *cluster.State) { delete(st.Nodes, "a") }), wait(6100)), never},
 	}.check(t, "Unheard")
 }

@@ -67,9 +67,12 @@ func TestATimeWithoutALinkIsReportedUntilThePeerIsBackO11(t *testing.T) {
 	const whileUnplugged = `287.5 unplugged 67.5; 300 unplugged 80; 350 unplugged 130; 400 unplugged 180; 450 unplugged 230`
 	unplugged := do(follower, leaderDies, fails("beacon"), wait(400), works("beacon"))
 	stories{
-		"the peer stays silent": {do(unplugged, wait(2000)), whileUnplugged},
-		"it leads again":        {do(unplugged, wait(100), peerSays(leading), tcpWorks, granted, wait(1000)), whileUnplugged + `; 600 unplugged 0`},
-		"nobody listens":        {do(bare, unplugged), ``},
+		"the peer stays silent":  {do(unplugged, wait(2000)), whileUnplugged},
+		"it leads again":         {do(unplugged, wait(100), peerSays(leading), tcpWorks, granted, wait(1000)), whileUnplugged + `; 600 unplugged 0`},
+		"nobody listens":         {do(bare, unplugged), ``},
+		"this node claims":       {do(unplugged, wait(2000), peerSays(flags{leads: true}), wait(300)), whileUnplugged},
+		"it has a lease alone":   {do(unplugged, wait(100), restartLease(200), wait(200)), whileUnplugged},
+		"it only lacked a lease": {do(follower, notGranted, wait(500), granted, wait(300)), ``},
 	}.check(t, "unplugged")
 }
 
