@@ -33,8 +33,8 @@
 // [Survivor.Run] takes all steps. It starts a short goroutine to write the kernel's rules, to call the peer, and to
 // save the armed flag. The other exported methods run in their callers' goroutines, and some of them read the network.
 //
-// The claim and each protocol have a mutex. The claim's may be taken under the mutex of twoNodes. No other two are
-// nested.
+// The claim and each protocol have a mutex. The holder of the mutex of twoNodes may take either of the others: it reads
+// the claim's state, and its reading of the network may call [Survivor.HearStanding]. No other order occurs.
 //
 // # Two nodes
 //
