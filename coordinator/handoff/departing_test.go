@@ -79,7 +79,7 @@ func TestABucketThatMovesOnAtOnceIsAskedAboutUntilItsNewOwnerHasTheMap(t *testin
 	}
 }
 
-// A new owner waits for the nodes that had the bucket before it. A later owner waits for this one,
+// A new owner waits for the nodes that had the bucket before it. A later owner waits for that new owner,
 // even if it had the bucket before, too, and still has it open.
 func TestANewOwnerWaitsOnlyForEarlierOwners(t *testing.T) {
 	for name, tc := range map[string]struct {

@@ -12,7 +12,7 @@ import (
 
 const tenure = 5
 
-// mapOf stands in for coordtest.MapOf, whose package imports this one.
+// mapOf stands in for coordtest.MapOf, whose package imports package role.
 func mapOf(t *testing.T, slot cluster.Slot) (m cluster.Map) {
 	runs, _ := json.Marshal([]struct {
 		Count int `json:"n"`

@@ -42,7 +42,7 @@ func (d *disk) SetRoles(data []byte) error {
 
 func (d *disk) warnings() int { return strings.Count(d.log.String(), "level=WARN") }
 
-// start is that of an agent.
+// start does what a starting agent does.
 func (d *disk) start(t *testing.T) *Memory {
 	log := slog.New(slog.NewTextHandler(&d.log, nil))
 	m := Recall(d, log)
