@@ -35,6 +35,8 @@ func TestTheFenceIsDoneOnlyWhenTheKernelHasItQ7(t *testing.T) {
 		}
 		return done
 	}
+	n.Fence(false)
+	expect(t, "writes for a fence that stays off", len(n.shared.guard.changed), 0)
 	older := write("0-3")
 	for range 100 { // the order of a map must not matter
 		expect(t, "done before a write", n.Fence(true), false)

@@ -105,3 +105,13 @@ func TestAClaimTakesARoleThroughItsStagesO11O12(t *testing.T) {
 		expect(s.t, "open after the cut", s.kernel.Service("db").Own.String(), "0")
 	})
 }
+
+func TestARestartedAgentResetsNoRoleThatTheKernelHasOpenO2P11(t *testing.T) {
+	live(t, "a map has opened it", func(s *liveScene) {
+		s.defineDB("a")
+		s.kernel.inherit(s.store.State().Index, "db", 0)
+		s.start()
+		expect(s.t, "open", s.kernel.Service("db").Own.String(), "0")
+		s.kernel.set(func() { expect(s.t, "resets", len(s.kernel.Resets), 0) })
+	})
+}

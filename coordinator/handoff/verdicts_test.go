@@ -227,3 +227,14 @@ func TestWhichPacketsADeadNodeMayHaveAnsweredP24(t *testing.T) {
 		expect(t, "read later, and the death moved its bucket", a.mayHaveServed(q.State, *p, stepPass, time.Now()), true)
 	})
 }
+
+// Deaths are counted from that state, also of a node that is back by the time of the verdict.
+func TestAPacketRemembersTheFirstStateWithAFormerOwnerP24(t *testing.T) {
+	_, first := oneActive(t, cluster.Slot{Owner: "a", FormerOwners: []string{"b"}})
+	_, later := oneActive(t, cluster.Slot{Owner: "a", FormerOwners: []string{"b", "c"}})
+	p := queuedPacket{QueuedPacket: spec.QueuedPacket{Service: "db"}}
+	p.noteOthers(first, "a")
+	p.noteOthers(later, "a")
+	expect(t, "others", p.others, []string{"b", "c"})
+	expect(t, "since the first state", p.since == first, true)
+}

@@ -127,6 +127,16 @@ func TestAFailedStopIsRepeatedWithLongerPausesR8(t *testing.T) {
 		s.pass(time.Minute)
 		expect(s.t, "reported after a success", s.report().StopFails, false)
 	})
+	withHook(t, "a start resets the pauses", nil, func(s *hookScene) {
+		for range 2 {
+			s.hookFails = false
+			s.become(true)
+			s.hookFails = true
+			s.become(false)
+			s.pass(2 * time.Second)
+			s.wantRuns("after the first pause", "active standby standby")
+		}
+	})
 	withHook(t, "a start ends a forced stop", nil, func(s *hookScene) {
 		for range 2 {
 			s.hookFails = false

@@ -269,3 +269,30 @@ func TestAClaimRemembersThatItHasServedO11(t *testing.T) {
 		expect(t, c.name, table.get("db").servedByClaim, c.served)
 	}
 }
+
+func TestWhichRolesADoubtSuspendsO11(t *testing.T) {
+	type outcome struct {
+		stage   stage
+		address bool
+	}
+	suspended, resets := outcome{stage: serving}, outcome{closed, true}
+	for name, c := range map[string]struct {
+		steps    steps
+		outdated bool
+		want     outcome
+	}{
+		"its own by the map":     {nil, false, suspended},
+		"its own by a claim":     {steps{peerOwns, claims}, false, suspended},
+		"the log has moved it":   {steps{peerOwns}, false, resets},
+		"the peer has served it": {nil, true, resets},
+	} {
+		built := append(steps{withSurvive}, c.steps...).build(t)
+		r := built.node.table.get("db")
+		r.kernelState = kernelState{stage: serving, hasVIP: true}
+		r.doubted, r.outdated = true, c.outdated
+		db := spec.Service{Name: "db", Single: true, Own: hashmode.Range(0, 0)}
+		_, done := built.node.table.over(spec.Ruleset{Claim: built.claim, Services: []spec.Service{db}}, built.input())
+		done()
+		expect(t, name, outcome{r.stage, r.hasVIP}, c.want)
+	}
+}
