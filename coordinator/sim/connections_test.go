@@ -82,7 +82,8 @@ func (v *traffic) lose(n *node, f flow, by *node) {
 	v.table(n).flows[f.flow] = f
 	e, harm := v.excuseFor(n, f, by), ""
 	hasGrace := f.tcp() && f.mask()&roleBuckets == 0 && v.world.grace > 0
-	if hasGrace && e != drainLimit { // the drains here are shorter than a grace
+	drainIsOver := e == drainLimit || v.world.grace < v.world.drain && v.world.outlastsDrain(n)
+	if hasGrace && !drainIsOver { // the drains here are shorter than the default grace
 		harm = v.world.harm(n, v.world.grace)
 	}
 	if !v.world.excusedIf(e != noExcuse && harm == "", e) {

@@ -68,7 +68,7 @@ func (w *world) beaconDelay() time.Duration {
 	switch {
 	case stalled, time.Since(a.lost) < w.nextBeacon():
 		return w.timing.Lease
-	case a.silence < w.survived(), a.silence > time.Minute:
+	case a.silence < w.survived(), a.silence > time.Minute, w.mayBeLast(): // a last node has no fast beacons
 		return w.nextBeacon()
 	}
 	return 0
