@@ -37,9 +37,15 @@ func Hypervisors(d time.Duration) Disturbance {
 		visits, leave := context.WithCancel(ctx)
 		var local, outward strings.Builder
 		var hosts []*lab.Namespace
+		var ports []*lab.Port
+		// A guest that is unplugged with an open connection would keep a drain open in the next rows.
 		defer func() {
 			leave()
 			guests.Wait()
+			err = errors.Join(err, lab.Wait(ctx, busyEvery))
+			for _, port := range ports {
+				err = errors.Join(err, port.Detach())
+			}
 			for _, host := range hosts {
 				host.Close()
 			}
@@ -50,7 +56,7 @@ func Hypervisors(d time.Duration) Disturbance {
 				return failed
 			}
 			hosts = append(hosts, guest)
-			defer func() { err = errors.Join(err, port.Detach()) }()
+			ports = append(ports, port)
 			guests.Go(func() { r.visit(visits, guest) })
 			fmt.Fprintf(&local, "iifname %[1]q oifname %[2]q accept; iifname %[2]q oifname %[1]q accept; ", port.SwitchPort(), n.Port.SwitchPort())
 			fmt.Fprintf(&outward, "iifname %[1]q drop; oifname %[1]q drop; ", port.SwitchPort())
