@@ -68,6 +68,9 @@ func (c *duellist) suffer(ctx context.Context, d duel.Disturbance) (result duel.
 	if result, err = c.site.Suffer(ctx, d); err != nil {
 		err = errors.Join(fmt.Errorf("%w%s", err, c.site.LogTails(10)), c.close())
 	}
+	if d.Litters {
+		err = errors.Join(err, c.close())
+	}
 	return result, err
 }
 

@@ -19,6 +19,8 @@ type Disturbance struct {
 	Name  string
 	Nodes int  // that a site needs for it
 	Heavy bool // it takes so much CPU time that other sites would feel it
+	// Litters: servers keep connections that their clients have forgotten. Later drains would wait for them, and delay resets.
+	Litters bool
 
 	follower bool
 	stays    bool                                // the connections are checked before the site is made whole
@@ -212,7 +214,7 @@ func FlushInDrain() Disturbance {
 
 // ReloadFirewalls loads a file with a list of countries on all nodes. Until a kernel has it, no agent can write a rule.
 func ReloadFirewalls() Disturbance {
-	return Disturbance{Name: "flush ruleset and 60,000 networks on all", Heavy: true, do: func(ctx context.Context, r *round) error {
+	return Disturbance{Name: "flush ruleset and 60,000 networks on all", Heavy: true, Litters: true, do: func(ctx context.Context, r *round) error {
 		var file strings.Builder
 		file.WriteString("flush ruleset\ntable inet countries { set blocked { type ipv4_addr; flags interval; elements = {\n")
 		for i := range 60000 {
