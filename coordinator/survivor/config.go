@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"earshot/coordinator/protocol"
+	"earshot/internal/cause"
 	"earshot/internal/incarnation"
 	"earshot/nft/spec"
 	"earshot/raftstore/cluster"
@@ -123,6 +124,8 @@ type Kernel interface {
 // Readiness says which services this node cannot serve, and why.
 type Readiness interface {
 	NotReady() (reasons map[string]string, fallback map[string]bool)
+	// Faults is NotReady with the causes.
+	Faults() (faults cause.Faults, fallback map[string]bool)
 }
 
 // Roles are the services with `active: one` for which a claim has made this node the active one, while the log still

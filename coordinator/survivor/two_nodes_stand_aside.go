@@ -18,26 +18,26 @@ func (t *twoNodes) fitness() (fit, unfit bool) {
 	if st.Nodes[t.Node].Out || t.Failing != nil && t.Failing() {
 		return false, true
 	}
-	notReady, _ := t.Ready.NotReady()
-	ready, unfit := fitnessBy(st, notReady, t.claim.claims())
+	faults, _ := t.Ready.Faults()
+	ready, unfit := fitnessBy(st, faults, t.claim.claims())
 	return ready && t.Store.Armed(), unfit
 }
 
 // fitnessBy is the part of fitness that depends on the node's readiness. A node is never unfit while it runs a service
 // that its peer cannot take over.
-func fitnessBy(st *cluster.State, notReady map[string]string, claims bool) (fit, unfit bool) {
+func fitnessBy(st *cluster.State, faults cause.Faults, claims bool) (fit, unfit bool) {
 	indispensable := false
 	fit = true
 	onlyDatabases := !slices.ContainsFunc(st.ServiceNames(), func(name string) bool {
 		return st.Claimable(st.Services[name]) && !st.Lead(name).FollowsPrimary()
 	})
 	for name, v := range st.Services {
-		why := cause.Of(notReady[name], false)
+		why := faults.Cause(name)
 		switch {
 		case !st.Claimable(v):
 			indispensable = indispensable || why == cause.None && !claims
 		case st.Lead(name).FollowsPrimary() && !onlyDatabases: // a replica can take all other services over
-			indispensable = indispensable || notReady[st.Lead(name).Name] == ""
+			indispensable = indispensable || faults.Cause(st.Lead(name).Name) == cause.None
 		default:
 			fit = fit && why == cause.None
 			unfit = unfit || why.Row().Fault

@@ -111,10 +111,24 @@ func TestOneServiceDecidesTheFitnessS21(t *testing.T) {
 			if c.allFail {
 				notReady["web"] = "its check fails"
 			}
-			fit, unfit := fitnessBy(st, notReady, false)
+			fit, unfit := fitnessBy(st, faultsOf(notReady), false)
 			if fit != c.fit || unfit != c.unfit {
 				t.Errorf("not ready for %v: fit %v, unfit %v", notReady, fit, unfit)
 			}
 		}
 	}
+}
+
+// faultsOf gives each sentence the cause that it has in the log.
+func faultsOf(notReady map[string]string) cause.Faults {
+	faults := cause.Faults{}
+	for service, text := range notReady {
+		faults[service] = cause.Fault{Cause: cause.Of(text, false), Text: text}
+	}
+	return faults
+}
+
+func (w *world) Faults() (cause.Faults, map[string]bool) {
+	notReady, fallback := w.NotReady()
+	return faultsOf(notReady), fallback
 }
