@@ -1,7 +1,6 @@
 package coordinator
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -17,9 +16,9 @@ import (
 
 	"earshot/coordinator/api"
 	"earshot/coordinator/event"
-	"earshot/coordinator/handoff"
 	"earshot/coordinator/hook"
 	"earshot/coordinator/internal/detect/machine"
+	"earshot/coordinator/internal/detect/segment"
 	"earshot/coordinator/internal/httpapi/handlers"
 	"earshot/coordinator/internal/httpapi/meter"
 	"earshot/coordinator/protocol"
@@ -49,31 +48,27 @@ type Coordinator struct {
 // New joins the parts. Nothing runs before Run.
 func New(cfg Config, store Store, kernel Kernel, peers protocol.Peers, log *slog.Logger) *Coordinator {
 	node := newThisNode(cfg, store, kernel, peers, log)
-	c := &Coordinator{node: node}
+	c := &Coordinator{node: node, hooks: node.hooks}
 	c.events.Record(node.history)
-	c.hooks = hook.New(cfg.Node, cfg.Socket, cfg.Children, log)
-	c.hooks.Patient = node.hasRoleBy
-	c.hooks.Set(cfg.Hooks)
-	node.hooks = c.hooks
-	node.handoff.OnRole(cmp.Or[handoff.RoleHook](cfg.RoleHook, c.hooks), store.Newest)
 	reports := status.Config{
 		Name: cfg.Node, Timing: cfg.Timing, Node: node, Store: servedStore{store, node}, Progress: node.progress,
 		Leader: node.leader, Client: node.client, Peers: peers, Events: &c.events, Renewed: node.holder.Renewed, Log: log,
 		Survivor: node.survivor,
 	}
-	c.observer = status.NewObserver(reports)
-	c.observer.Reclaims = node.reclaims
+	c.observer = status.NewObserverWithReclaims(reports, node.reclaims)
+	// A witness has neither, and answers no peer's request for them.
+	survivorAPI, _ := node.survivor.(*survivor.Survivor)
+	var segmentAPI *segment.Monitor
+	if cfg.Segment != nil {
+		segmentAPI = node.segment
+	}
 	c.server = &handlers.Server{
 		Node: cfg.Node, Witness: cfg.Witness, Timing: cfg.Timing, Store: store, Kernel: kernel, NetworkTest: cfg.NetworkTest,
 		Keys: cfg.Keys, Inviter: cfg.Inviter, Peers: peers, Log: log,
 		Progress: node.progress, Voter: node.voter, Holder: node.holder, Leader: node.leader, Client: node.client, Ready: node.ready,
-		Handoff: node.handoff, Handshakes: node.handshakes, Traffic: node.traffic,
+		Handoff: node.handoff, Survivor: survivorAPI, Segment: segmentAPI, Handshakes: node.handshakes, Traffic: node.traffic,
 		Resources: node.resources, Hooks: c.hooks, Events: &c.events, History: node.history, Reporter: status.Reporter{Config: reports},
 		File: node.file.services, ReloadFile: c.Reload, Load: node.Load, Removed: cfg.Removed, DetectorRoutes: node.detectorRoutes,
-	}
-	c.server.Survivor, _ = node.survivor.(*survivor.Survivor) // nil on a witness, which answers no beacon
-	if cfg.Segment != nil {
-		c.server.Segment = node.segment
 	}
 	c.meter = &meter.Meter{
 		Node: cfg.Node, Version: cfg.Version, Witness: cfg.Witness, Checked: cfg.Health != nil, Timing: cfg.Timing,
@@ -82,8 +77,8 @@ func New(cfg Config, store Store, kernel Kernel, peers protocol.Peers, log *slog
 		Segment: node.segment, Traffic: node.traffic, Others: node.others, Commits: node.commits, Events: node.history,
 		Observer: c.observer, Reporter: c.server.Reporter, ConfigOK: node.configOK, HTTPNames: node.file.httpNames,
 	}
-	c.proposer = services.NewProposer(cfg.Node, cfg.all(), store, node.client, log)
-	c.proposer.Lost = func() []cluster.Definition { return machine.LostServices(store.Losses()) }
+	lost := func() []cluster.Definition { return machine.LostServices(store.Losses()) }
+	c.proposer = services.NewProposerWithLost(cfg.Node, cfg.all(), lost, store, node.client, log)
 	c.pages = web.Pages(cfg.Node, c.meter, cfg.Page)
 	return c
 }

@@ -46,13 +46,12 @@ func (n *thisNode) addDetectors() {
 		n.detectors = append(n.detectors, detector{monitor: n.handshakes, part: handshake.Part})
 	}
 	if cfg.Firewall != nil {
-		watch := firewall.New(firewall.Config{
+		n.firewall = firewall.New(firewall.Config{
 			Node: cfg.Node, State: n.served, Addresses: n.handoff.Addresses, Firewall: cfg.Firewall, Clients: portClients,
 			AwaitsHook: n.ready.AwaitsHook, Yield: n.ready.Report, Judged: n.holder.RenewNow, Peers: n.peers, Log: n.log,
 		})
-		n.holder.Unprepared = watch.Pending
 		// Its warnings come first: a closed port explains handshakes that fail.
-		n.detectors = slices.Insert(n.detectors, 0, detector{monitor: watch, part: firewall.Part})
+		n.detectors = slices.Insert(n.detectors, 0, detector{monitor: n.firewall, part: firewall.Part})
 	}
 	n.segment = segment.New(segment.Config{
 		Node: cfg.Node, Lease: cfg.Timing.Lease, Bus: n.bus, Store: n.store, Network: cfg.Segment, Clients: routeClients,
@@ -62,6 +61,9 @@ func (n *thisNode) addDetectors() {
 		n.detectors = append(n.detectors, detector{monitor: n.segment, part: segment.Part, needsNewState: true})
 	}
 }
+
+// awaitsFirewall reports that the firewall has not been read yet. The node asks for no first lease meanwhile (F1).
+func (n *thisNode) awaitsFirewall() bool { return n.firewall != nil && n.firewall.Pending() }
 
 // clientsFail reports whether any detector sees clients fail. With `watch_handshakes: false`, no such finding counts.
 func (n *thisNode) clientsFail() bool {

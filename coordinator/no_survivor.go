@@ -4,6 +4,7 @@ import (
 	"context"
 	"time"
 
+	"earshot/internal/warning"
 	"earshot/nft/spec"
 	"earshot/raftstore/cluster"
 )
@@ -27,6 +28,7 @@ type takeover interface {
 	HearsNobody() bool
 	Owed() *cluster.State
 	CountsAsIn() bool
+	ClaimsByPendingIn() bool
 
 	// What it knows of its peers.
 	MayBegin() bool
@@ -38,6 +40,7 @@ type takeover interface {
 	Claimant() string
 	LastNode() string
 	Problem() string
+	UnarmedWarnings(*cluster.State) []warning.Warning
 }
 
 // noSurvivor is the takeover of a witness: it never claims, and knows of no claim.
@@ -58,6 +61,7 @@ func (noSurvivor) HoldsBack() bool                         { return false }
 func (noSurvivor) HearsNobody() bool                       { return false }
 func (noSurvivor) Owed() *cluster.State                    { return nil }
 func (noSurvivor) CountsAsIn() bool                        { return false }
+func (noSurvivor) ClaimsByPendingIn() bool                 { return false }
 func (noSurvivor) MayBegin() bool                          { return true }
 func (noSurvivor) Alone() bool                             { return false }
 func (noSurvivor) Isolated() bool                          { return false }
@@ -67,3 +71,5 @@ func (noSurvivor) HasClaimed(string) bool                  { return false }
 func (noSurvivor) Claimant() string                        { return "" }
 func (noSurvivor) LastNode() string                        { return "" }
 func (noSurvivor) Problem() string                         { return "" }
+
+func (noSurvivor) UnarmedWarnings(*cluster.State) []warning.Warning { return nil }

@@ -25,9 +25,7 @@ func (n *thisNode) addSurvivor() {
 		cfg.Wire = sharedBeacons{n.cfg.Wire, n.bus}
 		cfg.Neighbours = neighbours{n.bus, n}
 	}
-	s := survivor.New(cfg)
-	n.survivor = s
-	n.holder.Abstains = s.ClaimsByPendingIn
+	n.survivor = survivor.New(cfg)
 }
 
 // mayClaim reports whether this node has a real survivor. A witness has none.

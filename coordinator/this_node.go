@@ -1,6 +1,7 @@
 package coordinator
 
 import (
+	"cmp"
 	"context"
 	"log/slog"
 	"maps"
@@ -12,6 +13,7 @@ import (
 	"earshot/coordinator/handoff"
 	"earshot/coordinator/hook"
 	"earshot/coordinator/internal/beacon"
+	"earshot/coordinator/internal/detect/firewall"
 	"earshot/coordinator/internal/detect/handshake"
 	"earshot/coordinator/internal/detect/machine"
 	"earshot/coordinator/internal/detect/segment"
@@ -51,13 +53,13 @@ type thisNode struct {
 	ready      *readiness.Node
 	handoff    *handoff.Node
 	successor  *successor.Successor
-	survivor   takeover // does nothing on a witness
-	unarmed    unarmed
+	survivor   takeover                       // does nothing on a witness
 	bus        *beacon.Bus                    // hears nobody on a witness
 	segment    *segment.Monitor               // does not run on a witness, and so finds nothing
 	promises   *promise.Exchange              // nil on a witness
 	beaconsAt  atomic.Pointer[[]spec.Address] // where the promises travel
 	handshakes *handshake.Monitor             // nil on a witness, and with watch_handshakes: false
+	firewall   *firewall.Monitor              // nil on a witness
 	detectors  []detector
 	learned    chan struct{} // beacons may be needed for other virtual IPs
 	prefer     atomic.Pointer[map[string]string]
@@ -93,8 +95,10 @@ func newThisNode(cfg Config, store Store, kernel Kernel, peers protocol.Peers, l
 		Voter: n.voter, Progress: n.progress, Damping: cfg.Damping, Log: log,
 	})
 	n.client = leader.NewClient(n.leader, peers)
-	n.holder = lease.NewHolder(cfg.Timing, kernel, n.client, n, n.progress, log)
-	n.holder.Process = n.process
+	n.holder = lease.New(lease.Config{
+		Timing: cfg.Timing, Kernel: kernel, Leader: n.client, Node: n, Progress: n.progress, Process: n.process, Log: log,
+		Unprepared: n.awaitsFirewall, Abstains: func() bool { return n.survivor.ClaimsByPendingIn() },
+	})
 	n.ready = readiness.New(readiness.Config{
 		Node: cfg.Node, Store: viewStore{store, n.view}, Lease: n.holder, Health: cfg.Health, Fallback: cfg.Fallback, Weight: cfg.Weight,
 		Pace: cfg.Timing.Renew, File: cfg.Services, Witness: cfg.Witness, Memory: role.Recall(store, log), Leased: n.isCurrent, Log: log,
@@ -104,12 +108,14 @@ func newThisNode(cfg Config, store Store, kernel Kernel, peers protocol.Peers, l
 		Node: cfg.Node, Timing: cfg.Timing, Budget: cfg.KeepSYNs, Kernel: cfg.Successor, Lease: n.holder, Log: log,
 		PeerClaims: n.peerClaims, Doubts: n.doubts,
 	})
+	n.hooks = hook.NewWithRoleBy(cfg.Node, cfg.Socket, cfg.Children, n.hasRoleBy, log)
+	n.hooks.Set(cfg.Hooks)
 	n.handoff = handoff.New(handoff.Config{
 		Node: cfg.Node, Timing: cfg.Timing, Services: cfg.Services, Store: store, View: n.view, Kernel: kernel, Peers: peers,
 		Board: n.progress, Readiness: n.ready, Lease: n.holder, Leader: n.client, Successor: n.successor, Work: cfg.Work, Log: log,
 		Heard: n.bus.LastHeard, Stalled: n.stalled, CutOff: n.cutOff, Rejoined: n.bus.Rejoined, LastNode: n.LastNode, HasClaimed: n.hasClaimed,
+		RoleHook: cmp.Or[handoff.RoleHook](cfg.RoleHook, n.hooks), Newest: store.Newest, Initial: cfg.Initial,
 	})
-	n.handoff.SetInitial(cfg.Initial)
 	n.addDetectors()
 	if n.mayClaim() {
 		n.addSurvivor()

@@ -59,9 +59,7 @@ func (n *thisNode) warningsOfParts() []warning.Warning {
 	if p := n.survivor.Problem(); p != "" {
 		all = append(all, warning.PeerUnheard.New("%s", p))
 	}
-	if n.mayClaim() {
-		all = append(all, n.unarmed.warnings(time.Now(), n.cfg.Timing.Lease, n.awaitedPeers(st))...)
-	}
+	all = append(all, n.survivor.UnarmedWarnings(st)...)
 	all = append(all, machine.RedirectWarnings(st, n.cfg.Node)...)
 	all = append(all, services.PreferWarnings(st, *n.prefer.Load())...)
 	return append(all, n.file.differences(n.cfg.Node, st)...)

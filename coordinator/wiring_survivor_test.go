@@ -4,7 +4,6 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"earshot/coordinator/event"
@@ -140,33 +139,6 @@ func TestWiredNodesThatHearNoBeaconsWarnS7(t *testing.T) {
 			l.await("the warning ends", func() bool { return !warns() })
 		})
 	}
-}
-
-func TestWiredLastNodeAwaitsThePeersThatShareAServiceS7(t *testing.T) {
-	services := []cluster.Definition{service("web", cluster.QuorumLossLastNode), service("dns", cluster.QuorumLossFence)}
-	onLAN(t, "abc", services, func(t *testing.T, l *lan) {
-		a := l.node("a")
-		l.node("b").noBeacons = true
-		l.start()
-		for name, row := range map[string]struct {
-			change func(*cluster.State)
-			want   string
-		}{
-			"b is unheard":        {func(*cluster.State) {}, "b"},
-			"a is armed":          {func(*cluster.State) { a.armed = true }, ""},
-			"a and b are a pair":  {func(st *cluster.State) { st.Pair.Nodes = []string{"a", "b"} }, ""},
-			"only two are left":   {func(st *cluster.State) { delete(st.Nodes, "a") }, ""},
-			"b restarts":          {changeNode("b", func(b *cluster.Node) { b.RestartLease = time.Second }), ""},
-			"b serves only dns":   {changeNode("b", func(b *cluster.Node) { b.NotReady = map[string]string{"web": "ill"} }), ""},
-			"a may not serve web": {servedOnlyBy("b", "c"), ""},
-		} {
-			synctest.Wait()
-			a.armed = false
-			if got := strings.Join(a.facts().awaitedPeers(a.suppose(row.change)), " "); got != row.want {
-				t.Errorf("%s: it awaits %q", name, got)
-			}
-		}
-	})
 }
 
 // claimsInTime is for the last node, whose peers have just died.

@@ -42,6 +42,7 @@ func TestOfWhichPeersAnUnarmedNodeWarnsS7(t *testing.T) {
 		"the node is armed":        {do(ofThree, serves("b"), wait(6100)), never},
 		"the peer restarts":        {do(cIsSilent, nodeIs("c", restarting), wait(6100)), never},
 		"it serves nothing shared": {do(cIsSilent, nodeIs("c", notReady), wait(6100)), never},
+		"the node may not serve":   {do(cIsSilent, serviceIs("web", func(v *cluster.Service) { v.Nodes = []string{"b", "c"} }), wait(6100)), never},
 		"no service has last_node": {do(cIsSilent, serviceIs("web", surviving), wait(6100)), never},
 		"the node is one of two":   {do(serviceIs("web", lastNodeServes), unarmed, wait(6100)), never},
 		"it is one of a pair":      {do(isOfPair, unarmed, wait(6100)), never},
