@@ -40,19 +40,22 @@
 // An operator's command, such as `earshot out`, goes from api.Client over the control socket to package handlers, and
 // from there through leader.Client into the log.
 //
-// # Large maps
+// # The end of an agent
 //
-// A service has up to 65,536 buckets, and each log entry makes a new map. So the work for an entry must not grow with
-// the number of buckets:
+// The agent asks systemd why it ends. For a restart, [Coordinator.Leave] takes a restart lease, and no bucket moves.
+// For a stop, [Coordinator.Stop] gives the buckets away first, and leaves the open connections to the kernel under a
+// restart lease. Neither a stop nor a shutdown counts as a failure of the node.
 //
-//   - cluster.Map keeps runs of equal slots, and sets of buckets are bits. Code goes through a map by runs, and keeps
-//     its notes by sets of buckets.
-//   - A large map moves in steps, each of which a kernel installs in a quarter of a lease. The leader makes the next
-//     step when all nodes have the last one, so a death need not wait for a large step. Only the first buckets of a new
-//     cluster are dealt at once, when its founders have joined. Nodes that join later share one plan, when the joins
-//     have stopped.
-//   - Another hash changes all buckets at once, which can take seconds. Meanwhile the node goes on under its old map
-//     (P3), and reports to the leader how much it is writing (P5).
-//   - Only services whose buckets have changed are written to the kernel.
-//   - A comparison with the kernel reads rules and sets only if another process has changed any.
+// At a shutdown, [Coordinator.Retire] gives the buckets away, waits for the servers' requests, and then resets the
+// connections that are left in those buckets. The wait ends after [LongestDrain], or the service's `drain`:
+//
+//   - A TCP connection counts as a request while data is under way, while the client has spoken last, and for 5 s after
+//     its last data. So idle keep-alive connections do not hold up a reboot, except a container's, whose sockets the
+//     agent cannot see.
+//   - The kernel records these times in ticks of 1 to 10 ms. A request in the same tick as the previous reply looks
+//     answered.
+//   - UDP flows count until the service has had no packet on this node for 5 s.
+//
+// Without a quorum no bucket moves, and the agent resets nothing. The node still waits for its requests, but
+// connections that begin after the last of them are lost. The last node that can serve does not wait for requests.
 package coordinator

@@ -4,7 +4,7 @@
 //
 // # github.com/hashicorp/raft v1.7.3
 //
-// Run `go test ./raftstore/... ./coordinator/sim`. raftstore/DESIGN.md has the reasons.
+// Run `go test ./raftstore/... ./coordinator/sim`. raftstore/doc.go has the reasons.
 //
 //   - raftstore/transport/heartbeat.go: leases ride on heartbeats. Raft must not read Leader of a
 //     request whose Addr is set, Addr of the response, or NoRetryBackoff after a success.
@@ -17,6 +17,7 @@
 //   - raftstore/transport/commit_notifier.go: an AppendEntries without entries advances the commit index.
 //   - raftstore/transport/calls.go: Raft backs off exponentially after a failed call with entries.
 //   - raftstore/transport/rpc_client.go: it speaks the wire format of the library's net_transport.go.
+//   - raftstore/transport/slow_election.go: Raft restarts a candidate's timer when the timeout changes.
 //   - raftstore/database.go: a vote is two writes with known keys, first the term and then the candidate.
 //   - raftstore/log.go: Raft panics if it cannot store the term.
 //   - raftstore/datadir.go: the file snapshot store leaves an unfinished snapshot behind after a crash.

@@ -1,5 +1,3 @@
-// Package boot finds what would go wrong at this machine's next shutdown or boot, or behind its firewall, and
-// names the cure. It changes nothing.
 package boot
 
 import (

@@ -1,5 +1,3 @@
-// Package units knows the systemd units of a node's servers and of its agent. It orders
-// them so that the agent stops first.
 package units
 
 import (
