@@ -18,7 +18,7 @@ import (
 // pages are the pages of the manual, by path, with their text.
 func pages(t *testing.T) map[string]string {
 	t.Helper()
-	return readPages(t, "../../*.md", "../../docs/*.md", "../../docs/internals/*.md", "../../*/*/DESIGN.md", "../../*/DESIGN.md")
+	return readPages(t, "../../*.md", "../../docs/*.md", "../../docs/internals/*.md", "../../*/DESIGN.md")
 }
 
 func readPages(t *testing.T, patterns ...string) map[string]string {
@@ -151,7 +151,7 @@ func TestTheReadmeLinksTheUsualTasks(t *testing.T) {
 func TestOlderReleasesHaveOnePage(t *testing.T) {
 	version := regexp.MustCompile(`\s0\.[1-9]\d*\.0\b`)
 	for file, text := range pages(t) {
-		if !slices.Contains([]string{"upgrading.md", "CHANGELOG.md", "DESIGN.md", "edge-cases.md"}, filepath.Base(file)) && version.MatchString(text) {
+		if !slices.Contains([]string{"upgrading.md", "CHANGELOG.md", "DESIGN.md"}, filepath.Base(file)) && version.MatchString(text) {
 			t.Errorf("%s names %q: move that to upgrading.md", file, version.FindAllString(text, -1))
 		}
 	}
@@ -272,15 +272,33 @@ func TestGoNamesOfTheManualExist(t *testing.T) {
 	}
 }
 
+// foldersOfTheTree reads the tree of packages. A line begins with folders, and its indentation gives their parent.
+func foldersOfTheTree(page string) map[string]bool {
+	all, parents := map[string]bool{}, []string{""}
+	for _, m := range regexp.MustCompile(`(?m)^( *)((?:\w+/ ?)+)(?: |$)`).FindAllStringSubmatch(page, -1) {
+		depth := len(m[1]) / 2
+		for _, name := range strings.Fields(m[2]) {
+			parents = append(parents[:depth+1], filepath.Join(parents[depth], name))
+			all[parents[depth+1]] = true
+		}
+	}
+	return all
+}
+
 func TestThePackagesAreDocumented(t *testing.T) {
-	page := pages(t)["../../docs/internals/architecture.md"]
+	tree := foldersOfTheTree(pages(t)["../../docs/internals/architecture.md"])
 	for file := range sources(t) {
 		dir := strings.TrimPrefix(filepath.Dir(file), "../../")
 		if strings.HasSuffix(file, "_test.go") || strings.HasPrefix(dir, "e2e/") || strings.HasPrefix(dir, "internal/") {
 			continue
 		}
-		if !strings.Contains(page, "`"+dir+"`") {
+		if !tree[dir] {
 			t.Errorf("docs/internals/architecture.md: package %s is missing", dir)
+		}
+	}
+	for dir := range tree {
+		if _, err := os.Stat(filepath.Join("../..", dir)); err != nil {
+			t.Errorf("docs/internals/architecture.md: %v", err)
 		}
 	}
 }

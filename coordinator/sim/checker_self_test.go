@@ -1,8 +1,10 @@
 package sim
 
 import (
+	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -68,12 +70,28 @@ func TestTheManualStatesEachExcuse(t *testing.T) {
 		}
 		words = append(words, strings.Fields(string(text))...)
 	}
-	manual := strings.Join(words, " ")
+	manual := strings.Join(slices.Concat(words, wordsOfPackageComments(t)), " ")
 	for _, e := range excuses[noExcuse+1:] {
 		if e.manual == "" || !strings.Contains(manual, e.manual) {
 			t.Errorf("the excuse %q rests on %q, which the manual does not say", e.text, e.manual)
 		}
 	}
+}
+
+// wordsOfPackageComments has the text of the product's doc.go files, which explain the rules and their limits.
+func wordsOfPackageComments(t *testing.T) (words []string) {
+	err := filepath.WalkDir("../..", func(file string, entry fs.DirEntry, err error) error {
+		if err != nil || entry.Name() != "doc.go" || filepath.Base(filepath.Dir(file)) == "sim" {
+			return err
+		}
+		text, err := os.ReadFile(file)
+		words = append(words, strings.Fields(strings.ReplaceAll(string(text), "//", ""))...)
+		return err
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	return words
 }
 
 // wantViolation demands a violation of an invariant, or none if that is empty.

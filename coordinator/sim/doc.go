@@ -40,7 +40,7 @@
 //
 // Machines also come from the past: with an older disk, as a clone, or after a recovery (past_faults_test.go).
 //
-// docs/internals/protocol.md has the rules, and the test that fails without each.
+// The name of a scripted test ends with the codes of the rules without which it fails.
 //
 // Be aware:
 //   - A seed repeats a run only under internal/devtools/seeded: see docs/internals/contributing.md. With plain go test,

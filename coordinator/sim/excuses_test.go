@@ -88,7 +88,7 @@ var excuses = [excuseCount]struct{ text, manual string }{
 	},
 	trialAwaited: {
 		"I2: the cluster comes to rest late, because a node waits for a trial",
-		"four times as late after each failed trial",
+		"Each failed trial makes that four times as long",
 	},
 	machineOff: {
 		"I3: the connection's machine went off",
@@ -128,11 +128,11 @@ var excuses = [excuseCount]struct{ text, manual string }{
 	},
 	claimUnknown: {
 		"I3: it began in a claim, and a fault kept that from the log for over a lease",
-		"Its connections in the voter's buckets break if that takes over a lease",
+		"its connections in the voter's buckets break if that commit takes more than L",
 	},
 	udpServerFailed: {
 		"I3: a UDP flow left a failed server",
-		"A former owner gives up UDP flows to a port without a socket",
+		"a former owner gives up each UDP flow to a port without a socket",
 	},
 	udpClientsFailed: {
 		"I3: a UDP flow left a node whose route or firewall failed its clients",
@@ -148,7 +148,7 @@ var excuses = [excuseCount]struct{ text, manual string }{
 	},
 	udpClaimEnded: {
 		"I3: a UDP flow left a claimant that yielded",
-		"If it yields, it has the leader fence it in all buckets",
+		"A claimant that yields has the leader fence it in all buckets",
 	},
 	activeMoved: {
 		"I3: the active node changed, which is a cut (I8)",
@@ -160,7 +160,7 @@ var excuses = [excuseCount]struct{ text, manual string }{
 	},
 	nodeForgotten: {
 		"I5: a setting was forgotten with its node",
-		"Its pins and its `out` are forgotten with it",
+		"forgotten node's pins and its `out` go with it",
 	},
 	splitWriters: {
 		"I8: two nodes are active for a service with survive, in or just after a partition",
@@ -180,11 +180,11 @@ var excuses = [excuseCount]struct{ text, manual string }{
 	},
 	failedStop: {
 		"R8: two servers run, because one refused to stop in a failover",
-		"unless the node has a fault or the move is forced",
+		"not wait if the node has a fault, or if the operator forces it",
 	},
 	promotionUnseen: {
 		"O8: a promoted replica lacks the writes of its first moments, or of a time with several faults",
-		"A bar needs a lease, two checks and a commit",
+		"a bar needs a lease, two checks and a commit",
 	},
 	voterAlone: {
 		"O8: a primary of two nodes with survive lacks writes, amid several faults",
@@ -200,7 +200,7 @@ var excuses = [excuseCount]struct{ text, manual string }{
 	},
 	sessionLimit: {
 		"P32: a session loses its bucket at the limit",
-		"when they have no flows or at the limit",
+		"buckets that have no flows or have reached their limit",
 	},
 	statusLate: {
 		"status: healthy for some seconds of an outage, amid several faults",
