@@ -110,7 +110,7 @@ func (w serverPath) whoCounts(ctx context.Context, among []namespace, network st
 	}
 }
 
-// counter reads one of a protocol's statistics. Those of TCP are for both families.
+// counter reads one of a protocol's statistics. The statistics of TCP count both families.
 func (n namespace) counter(network string, family netip.Addr, name string) string {
 	if network == "udp" && family.Is6() {
 		_, rest, _ := strings.Cut(readFile(n.process.Net("snmp6")), "Udp6"+name)

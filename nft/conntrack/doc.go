@@ -35,7 +35,7 @@
 //   - A closed socket that has delivered everything gets no entry.
 //
 // Restored entries ignore TCP windows, which are not known. A container's sockets are not restored, so a move breaks
-// those of its connections that conntrack has lost. `earshot check` warns of a nearly full table and of short timeouts.
+// the connections that conntrack has lost. `earshot check` warns of a nearly full table and of short timeouts.
 //
 // # K7: Both ends of a connection behind DNAT are reset
 //

@@ -9,7 +9,7 @@
 // Raw frames bypass Earshot's rules. So the caller must hold a lease for any frame that attracts clients.
 //
 // [Tester.Run], [ConflictWatcher.Run] and [Taps.ReadLog] keep a goroutine for each socket. Each part of a Tester has
-// its own mutex. Frames are parsed on the goroutine of the socket, or on that of a caller who drains it.
+// its own mutex. Frames are parsed by the socket's goroutine, or by a caller who drains the socket.
 //
 // The nodes' own frames have the socket priority 6. The qdiscs pfifo_fast, prio, fq (from Linux 6.7) and cake send them
 // first, and fq_codel keeps them out of the queues of bulk flows. A plain FIFO does neither.

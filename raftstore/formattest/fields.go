@@ -14,7 +14,7 @@ type Field struct {
 	Alone any    // a value in which only this field is set
 }
 
-// Fields lists all fields of T, those of its parts too.
+// Fields lists all fields of T and of its parts.
 func Fields[T any](t testing.TB) []Field {
 	t.Helper()
 	return fieldsOf(t, reflect.TypeFor[T](), "", func(v reflect.Value) any { return v.Interface() })

@@ -256,8 +256,8 @@ func OnlyFailing(s api.Status, service api.ServiceStatus, node string) bool {
 		slices.ContainsFunc(service.Nodes, func(share api.ShareStatus) bool { return share.Name == node && ready(share) })
 }
 
-// Delayed says which buckets a node keeps because no other one can have them, or because another one restarts: that
-// one has them, or may have flows in them. It returns "" if there are none.
+// Delayed says which buckets a node keeps because no other node can have them, or because a node restarts that
+// has them, or may have flows in them. It returns "" if there are none.
 func Delayed(s api.Status, service api.ServiceStatus, node string) string {
 	shares := map[string]api.ShareStatus{}
 	for _, n := range service.Nodes {

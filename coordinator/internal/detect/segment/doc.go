@@ -1,7 +1,7 @@
 // Package segment tests all the time whether clients can reach this node. A port can have a carrier and still reach no
 // client, and a health check cannot see that: it asks the server from the same machine.
 //
-// Each node sends a beacon to the virtual IP once per interval, as a client would, and listens for those of its peers.
+// Each node sends a beacon to the virtual IP once per interval, as a client would, and listens for its peers' beacons.
 // The interval is 200 ms, or a fifth of the lease if that is longer. Times in seconds below are for 200 ms. A node that
 // misses a peer's beacons asks that peer for a [Report] over TCP. Both then watch for client traffic and probe their
 // default gateway, to find out which of them is on the wrong side. That node yields: it reports a fault to package
