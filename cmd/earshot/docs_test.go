@@ -48,6 +48,9 @@ var (
 	codeSpan = regexp.MustCompile("`[^`\n]+`")
 	heading  = regexp.MustCompile(`(?m)^#+ (.+)$`)
 	link     = regexp.MustCompile(`\]\(([^)\s]+)\)`)
+
+	// A heading that a release has linked to keeps its anchor when it is renamed.
+	formerHeading = regexp.MustCompile(`(?m)^<a id="([a-z-]+)"></a>$`)
 )
 
 // anchors are what links to the page's headings can name, made as GitHub makes them.
@@ -64,6 +67,9 @@ func anchors(page string) []string {
 			return -1
 		}, strings.ToLower(m[1]))
 		all = append(all, anchor)
+	}
+	for _, m := range formerHeading.FindAllStringSubmatch(page, -1) {
+		all = append(all, m[1])
 	}
 	return all
 }

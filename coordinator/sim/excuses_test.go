@@ -152,7 +152,7 @@ var excuses = [excuseCount]struct{ text, manual string }{
 	},
 	activeMoved: {
 		"I3: the active node changed, which is a cut (I8)",
-		"Every move is a cut",
+		"A switchover resets connections",
 	},
 	outcomeUnknown: {
 		"I5: a value at rest is from a command of unknown outcome",

@@ -112,7 +112,7 @@ func measureDuel(ctx context.Context, r *environment) (t table, err error) {
 		fmt.Sprintf("%d clients each hold an idle and a busy TCP connection. Broken: it answers no request in the end, also if its machine is dead.", duel.Connections/2),
 		fmt.Sprintf("Each client opens a new connection every %v, and gives it up after %v. Unserved: the time in which the average client's got no answer within %v.", duel.NewEvery, duel.ConnectLimit, duel.Prompt),
 		fmt.Sprintf("A site is watched until it is whole again, or for %v after machines are lost. The time of resets is missing unless all came by then.", duel.Watched),
-		"One is the only server, the master or the leader. A stun stops the processes and loses the frames. keepalived has three nodes. Sites of three have five where a row says so. All settings are defaults.",
+		"One is the only server, the master or the leader. A pause stops the processes and loses the frames. keepalived has three nodes. Sites of three have five where a row says so. All settings are defaults.",
 	}
 	if _, err := lab.FindProgram(keepalived); err != nil {
 		all = slices.DeleteFunc(all, func(c *duellist) bool { return c.name == keepalived })

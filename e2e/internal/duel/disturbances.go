@@ -53,12 +53,12 @@ func lasting(what string, d time.Duration, do func(context.Context, *round) erro
 
 // Stun stops a machine's processes and loses its frames, as a snapshot does. Its kernel's clock goes on.
 func Stun(d time.Duration) Disturbance {
-	return lasting("stun of one", d, func(ctx context.Context, r *round) error { return r.stun(ctx, d, r.victim) })
+	return lasting("pause of one", d, func(ctx context.Context, r *round) error { return r.stun(ctx, d, r.victim) })
 }
 
 // StunAll is a Stun of the host that has all machines.
 func StunAll(d time.Duration) Disturbance {
-	return lasting("stun of all", d, func(ctx context.Context, r *round) error { return r.stun(ctx, d, r.Nodes...) })
+	return lasting("pause of all", d, func(ctx context.Context, r *round) error { return r.stun(ctx, d, r.Nodes...) })
 }
 
 func (r *round) stun(ctx context.Context, d time.Duration, nodes ...*lab.Node) error {
