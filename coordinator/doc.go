@@ -40,6 +40,13 @@
 // An operator's command, such as `earshot out`, goes from api.Client over the control socket to package handlers, and
 // from there through leader.Client into the log.
 //
+// # The path of a failover
+//
+// The leader's loop finds an expired lease in leader/deaths.go. Package plan chooses the new owners, and the leader
+// commits them with the death in one cluster.NodeDead. On each node, the applier of package handoff writes the new map
+// into the kernel. Package successor then lets the SYNs pass that it has kept. When the grace is over, each new owner
+// has the dead node's drain ended (handoff/grace.go), and the dead node's clients are reset.
+//
 // # The end of an agent
 //
 // The agent asks systemd why it ends. For a restart, [Coordinator.Leave] takes a restart lease, and no bucket moves.

@@ -21,6 +21,7 @@
 // # Parts
 //
 // [Node.Run] gives each of these parts a goroutine. The packet queue has a second goroutine, which reads the packets.
+// Run also starts the packages successor and switchover, and the watch for foreign changes in the kernel.
 //
 //	applier           apply.go, apply_loop.go, claim.go   the only writer of maps; desired.go computes the ruleset
 //	progress          progress.go, released.go            waits for barriers; reports what is applied and released
@@ -40,8 +41,8 @@
 // other part guards its own fields with its own mutex. A part wakes another part through a channel with room for one
 // signal.
 //
-// Just before a write, [applier.install] passes the ruleset through the successor, the fence (Q7), the guard (S17) and
-// the removals (K10). No other part sees their changes.
+// Just before a write, [applier.install] passes the ruleset through the successor, the [fence] (Q7), the [guard] (S17)
+// and the removals (K10). No other part sees their changes.
 //
 // # P11: The kernel never goes back to an older map
 //
@@ -263,7 +264,7 @@
 // end, and the node whose port opens first resets the connections of all others.
 //
 // So while a grace runs, the node that counts it probes its default gateway and watches for clients. Package segment
-// gathers that evidence (reach.go), and [Config.CutOff] delivers it. The grace starts again when:
+// gathers that evidence in its client_contact.go, and [Config.CutOff] delivers it. The grace starts again when:
 //
 //   - the node gets its carrier back;
 //   - the gateway replies after a silence. Clients prove less, because a guest on the node's own hypervisor is a

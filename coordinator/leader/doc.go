@@ -17,9 +17,10 @@
 //   - Grants: heartbeats.go and grant.go receive renewals, quorum.go confirms the leader, and lease_table.go decides.
 //     It uses sender.go, states.go, lag.go, slow_disks.go and restarts.go.
 //   - The loop: leader.go and term.go. Each step commits deaths (deaths.go, former_leases.go), what nodes report
-//     (node_reports.go, macs.go, probation.go, roles.go) and moves (moves.go, load_moves.go).
+//     (node_reports.go, macs.go, probation.go, roles.go) and moves (moves.go, load_moves.go, load_survey.go).
+//     give_way.go steps down when a commit hangs.
 //   - Claims: claim.go, last_node.go, lockouts.go and pair.go.
-//   - Voters: voters.go and leaving.go.
+//   - Voters: voters.go, leaving.go and stay.go.
 //   - Commands of operators and other agents: client.go, propose.go, tokens.go and forget.go.
 //
 // A renewal normally travels with the reply to a Raft heartbeat, and its grant with the next heartbeat: see

@@ -9,9 +9,11 @@
 //   - grants.go: the leader grants it. That is the ordinary case.
 //   - restart_lease.go: the leader commits a long one, under which the kernel serves while the agent restarts.
 //   - promised.go: a majority of the voters promises it while no leader does. Package promise collects the promises.
-//   - claim.go: the node gives it to itself when its peers are gone. Package survivor decides that.
+//   - claim.go: the node gives it to itself when its peers are gone. Package survivor has two protocols that decide
+//     that: for one of two nodes, and for the last node of a larger cluster.
 //
-// held.go has the state of the kernel's lease, and [Holder.setLease], the only function that changes it.
+// held.go has the state of the kernel's lease, and [Holder.setLease], the only function that changes it. A process
+// that starts may also inherit the lease of the previous process.
 //
 // # Parts
 //

@@ -7,7 +7,7 @@
 // # Times
 //
 // L is the configured lease, 300 ms by default. [Timing] derives most of these times. Package transport paces Raft's
-// heartbeats and elections.
+// heartbeats and elections, and package survivor has the times of beacons and claims.
 //
 //	L/7       the leader sends a heartbeat, with which the nodes renew their leases
 //	L/6       a node that gets no heartbeats renews its lease

@@ -81,9 +81,9 @@
 // ([Controller.ClaimsRole]). Nobody serves meanwhile. The grace runs only while clients can reach the node that counts
 // it (G3).
 //
-// An owner reports a fault of its link, segment, route or firewall only after the grace. Where Earshot decides, a
-// standby then gets the role only when the leader has heard it ready for that long, because the switch may have failed
-// for both. An owner that dies after such a report keeps its grace.
+// An owner reports a fault of its link, route or firewall only after the grace, and likewise that it is cut off (N2).
+// Where Earshot decides, a standby then gets the role only when the leader has heard it ready for that long, because
+// the switch may have failed for both. An owner that dies after such a report keeps its grace.
 //
 // A former owner may also be declared dead while its hook stops the server. The log then drops it, although the server
 // may still run. So with `role_by: hook`, the next owner asks it directly, until it reports the stop or has been silent
@@ -129,11 +129,11 @@
 // survivor acts on that record:
 //
 //   - The node goes on announcing a claim, also if the claim has expired. So the peer waits (S9) and commits it (S12).
-//   - If the peer has heard that for the claim timeout and serves nobody, the claim begins again.
+//   - If the peer has heard that for the claim timeout of 5/3 L and serves nobody, the claim begins again.
 //   - A claimed primary does not stand aside (S21).
 //   - A voter that starts alone cannot know of the claim. If the log has its peer alive, and it has heard the peer
-//     never or last with a claim, it waits for the grace, at most 10 s, before it takes its old role. A claimant that
-//     returns later yields.
+//     never or last with a claim, it waits before it takes its old role: for the claim timeout, and then for the grace,
+//     at most 10 s. A claimant that returns later yields.
 //
 // Limit: a node that has missed its own failover and then boots alone is active again. When the voter returns, the role
 // goes back to the voter, and either database may have writes that the other lacks. The status says so.

@@ -97,7 +97,7 @@
 //
 // So a port is quiet if no SYN-ACK has left for six of its usual gaps, at least 1.2 s and at most a minute, although
 // it had clients or a peer has some. A quiet port gets a test handshake. If tests then fail on all nodes, the status
-// warns, provided that one has passed before: a firewall that admits only clients fails every test. A port with
+// warns, provided that a test has passed before: a firewall that admits only clients fails every test. A port with
 // clients is also tested once a minute, to learn whether the firewall admits the nodes. See [port.quiet] and
 // [port.wantsTest].
 //
