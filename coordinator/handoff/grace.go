@@ -11,15 +11,16 @@ import (
 	"earshot/raftstore/cluster"
 )
 
-// graces ends the drains of dead nodes, which cannot do that themselves (G3). Each owner decides about its own buckets:
-// it hears the beacons on their network, and no election restarts its clock.
+// graces ends the drains of dead nodes, which cannot do that themselves (G3). A node that is declared dead stays in its
+// buckets as a fenced former owner, so that nobody resets its TCP connections before the service's grace is over. Each
+// owner decides about its own buckets: it hears the beacons on their network, and no election restarts its clock.
 type graces struct {
 	*shared
 	wake    chan struct{}
 	rewrite chan struct{} // wakes the applier
 
 	mu     sync.Mutex
-	silent map[string]silence
+	silent map[string]silence  // by node
 	claim  *cluster.State      // the state by which this node claims; nil if it does not
 	ended  map[string][]string // by service, the peers whose grace has ended in a claim, until the log has that
 	// rejoined is the end of the last partition for which ended was cleared.
@@ -33,7 +34,7 @@ type graces struct {
 
 // A silence begins when this node learns of a death, or claims.
 type silence struct {
-	died  uint64
+	died  uint64 // the index of the death; 0 in a claim
 	since time.Time
 }
 
@@ -101,9 +102,9 @@ func (g *graces) look() (due []cluster.Command, waits bool) {
 		for node, buckets := range fenced {
 			n, end := st.Nodes[node], cluster.EndDrain{Node: node, Service: name, Seen: st.Index}
 			switch {
-			case slices.Contains(g.ended[name], node), v.Grace <= 0:
+			case slices.Contains(g.ended[name], node), v.Grace <= 0: // no grace is left to wait for
 			case n.Failed && (n.DropFlows || g.expired(v, n) && sure):
-				end.Died = n.Changed
+				end.Died = n.Changed // the command does nothing if the node returns first
 			default:
 				waits = waits || n.Failed
 				continue
@@ -130,9 +131,12 @@ func (g *graces) noteDeaths(st *cluster.State) {
 	}
 }
 
-// expired reports whether a dead node's grace is over. Its beacons renew the grace up to the drain time, as long as
-// clients reach its connections. The grace starts again when this node has been cut off. Call expired also while this
-// node has no lease or is on guard: the call keeps the watch for clients running. The caller holds the lock.
+// expired reports whether a dead node's grace is over. A node that has only lost TCP to its peers still sends beacons,
+// which renew the grace up to the drain time. They also report its stall: for how long nothing has reached its
+// connections. A stall of one grace ends the grace. All times start again when this node has been cut off.
+//
+// Call expired also while this node has no lease or is on guard: the call keeps the watch for clients running. The
+// caller holds the lock.
 func (g *graces) expired(v cluster.Service, n cluster.Node) bool {
 	var stall time.Duration
 	if g.Stalled != nil {
@@ -142,7 +146,7 @@ func (g *graces) expired(v cluster.Service, n cluster.Node) bool {
 	inReach := time.Since(g.cutOff(v.Name))
 	age := min(time.Since(g.silent[n.Name].since), inReach)
 	stall = min(stall, inReach)
-	if age < v.Grace { // a deaf voter may be declared dead seconds late
+	if age < v.Grace { // a voter that receives nothing may have stalled for seconds before its death
 		return stall >= v.Grace+time.Second
 	}
 	unheard := g.Heard == nil || time.Since(g.Heard(n.ServerID)) >= v.Grace

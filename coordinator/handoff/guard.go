@@ -10,11 +10,14 @@ import (
 	"earshot/nft/spec"
 )
 
-// guard keeps a node that has lost contact from acting on clients that may be its peer's (S17). The kernel has the
-// node's buckets as if it were taking them over: known flows go on, new flows are queued, and nothing is reset. All
-// other parts of this package go by the ruleset without the guard.
+// guard keeps a node from resetting its peer's connections (S17). A node that has lost its peer and hears no client may
+// be cut off itself, while the peer serves its buckets. Package survivor then turns the guard on.
+//
+// On guard, the kernel has the node's buckets as if it were taking them over: known flows go on, nothing is reset, and
+// new flows are queued. Without a packet queue they are accepted. All other parts of this package go by the ruleset
+// without the guard.
 type guard struct {
-	changed chan struct{} // the kernel is to go on guard, or off it
+	changed chan struct{} // wakes the applier: the guard, the fence or a removal has changed
 	held    chan struct{} // a packet that came while the nodes were apart waits because of the guard
 
 	mu        sync.Mutex
@@ -52,6 +55,7 @@ func (n *Node) Held() <-chan struct{} { return n.shared.guard.held }
 // Guarded reports whether the kernel is on guard.
 func (n *Node) Guarded() bool { return n.shared.guard.active() }
 
+// active reports whether the guard is wanted, or is still in the kernel.
 func (g *guard) active() bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -97,6 +101,7 @@ func (g *guard) stepFor(p queuedPacket, leased bool) (next step, ok bool) {
 	case len(p.others) > 0: // a drain has queued it
 		return stepDrop, false
 	case !g.own.has(bucketOf(p.QueuedPacket)) || !g.applied && p.came.Sub(g.lifted) > queueRetry:
+		// The guard does not cover the bucket, or was off when the packet came.
 		return stepDrop, false
 	case !leased:
 		return stepDrop, true

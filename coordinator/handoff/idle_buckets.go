@@ -12,9 +12,9 @@ import (
 	"earshot/raftstore/cluster"
 )
 
-// idleMover hands over this node's buckets of services with move_when: idle (P32). The leader
-// cannot know when a bucket has no flows. So the owner makes the same plan as the leader would, for
-// its idle buckets alone.
+// idleMover hands over this node's buckets of services with `move_when: idle`, whose buckets move only while they have
+// no flows (P32). The leader cannot know when that is. So the owner makes the same plan as the leader would, for its
+// idle buckets alone.
 type idleMover struct {
 	*shared
 	progress *progress
@@ -109,7 +109,7 @@ func (m *idleMover) busy(st *cluster.State) (bucketSets, error) {
 func (m *idleMover) handOver(ctx context.Context, counted *cluster.State, busy bucketSets) {
 	st, opened := m.Store.State(), m.openBuckets()
 	for name, v := range st.Services {
-		if v.Remapped != counted.Services[name].Remapped {
+		if v.Remapped != counted.Services[name].Remapped { // the count was made with another hash
 			return
 		}
 		busy.add(name, v.Map.Buckets().Minus(opened.of(v, opened.open))) // its last move is not complete (P15)
@@ -178,8 +178,9 @@ func (m *idleMover) takeBack(ctx context.Context, given bucketSets) {
 	m.await(ctx, func() bool { return !onTheirWayBack(m.Store.State(), m.Board.All(), committed) })
 }
 
-// onTheirWayBack reports whether one of these buckets has yet to return, or to be released. A committed command may have
-// had no effect, as after a failed check. Then the new owner's clients must not wait.
+// onTheirWayBack reports whether a bucket that was taken back has yet to return to this node, or to be released by the
+// other node. A committed TakeBack may have had no effect, as after a failed check. Its buckets do not count, because
+// the new owner's clients must not wait.
 func onTheirWayBack(st *cluster.State, known protocol.ProgressOfAll, committed map[cluster.TakeBack]hashmode.Set) bool {
 	for c, buckets := range committed {
 		for run := range st.Services[c.Service].Map.Of(buckets) {

@@ -21,8 +21,8 @@ type openBuckets struct {
 	// decidable are the queued buckets that all their earlier owners have released: after a query about its flow, a
 	// packet can be accepted.
 	decidable bucketSets
-	// slots has a map for each service, in which the queued buckets have the slots of the moment when this node became
-	// their owner.
+	// slots has a map for each service. A slot is a bucket's owner with its former owners. The queued buckets have the
+	// slots of the moment when this node became their owner.
 	slots map[string]cluster.Map
 	// refuses are the services whose new flows the kernel refuses. Only this process' maps are known.
 	refuses map[string]bool
@@ -56,8 +56,9 @@ func (o openBuckets) slotsIn(st *cluster.State, node string, rs spec.Ruleset) ma
 	return all
 }
 
-// slotsOf has the slots under which the node takes buckets over, or was about to when they moved on. The node waits for
-// the former owners in those slots. A later owner waits for this node, even if it had the bucket before, too.
+// slotsOf returns the map that says for whose releases this node waits. That is the service's map, except for queued
+// buckets that have moved on to another node: these keep their earlier slots. So this node waits only for the nodes
+// that had a bucket before it. A later owner waits for this node, even if it had the bucket before, too.
 func (o openBuckets) slotsOf(v cluster.Service, node string) cluster.Map {
 	former, known := o.slots[v.Name]
 	if !known || !o.sameHash(v) {
@@ -87,8 +88,8 @@ func (o openBuckets) openOrQueued(v cluster.Service) hashmode.Set {
 // decides reports whether this node may accept new flows in a bucket, if only after a query.
 func (o openBuckets) decides(id bucketID) bool { return o.open.has(id) || o.decidable.has(id) }
 
-// outdated reports whether a service's packets have changed since the kernel's map, while the
-// kernel accepts new flows: some of them may now be in another bucket, or another service's.
+// outdated reports whether the kernel accepts new flows by a map from before a change of a service's hash or ports.
+// Some of these flows may belong to another bucket, or to another service.
 func (o openBuckets) outdated(st *cluster.State) bool {
 	if !o.open.any() {
 		return false

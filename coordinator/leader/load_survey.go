@@ -24,7 +24,7 @@ type loadSurvey struct {
 
 // survey is the load of each bucket, by service, wherever its flows are.
 type survey struct {
-	number int
+	number int // counts the surveys of this process
 	term   uint64
 	load   map[string][]float64
 }

@@ -36,7 +36,7 @@ type quorum struct {
 	voters []string
 	since  time.Time // the voters have been these since then, or longer
 
-	heartbeats heartbeats
+	heartbeats heartbeats // their replies confirm most renewals, which then need no probe
 }
 
 // round is one probe of all voters. All requests that waited for it share the result.
@@ -106,7 +106,7 @@ func (q *quorum) lastConfirmation(term uint64) (last time.Time, err error) {
 // a change and its opposite would go unseen.
 func (l *Leader) NoteVoters() { l.quorum.votersSince() }
 
-// votersSince is when this node saw the voters change for the last time.
+// votersSince notes the present voters, and returns when this node last saw them change.
 func (q *quorum) votersSince() time.Time {
 	var now []string
 	for _, s := range cluster.Voters(q.store.Servers()) {

@@ -69,6 +69,6 @@ func (h *Holder) Depart(ctx context.Context) {
 			return time.Since(answered) > h.timing.Tick
 		}
 		answered = time.Now()
-		return !grant.Uncovered
+		return !grant.Uncovered // no running node lacks a restart lease that it needs
 	})
 }

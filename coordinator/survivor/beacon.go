@@ -7,7 +7,8 @@ import (
 	"errors"
 )
 
-// A beacon is what one of two nodes says of itself on the clients' network, several times in a lease.
+// A beacon is what one of two nodes says of itself on the clients' network, several times in a lease. This file has
+// only that message. Package beacon puts it into a frame, beside the messages of other parts.
 type beacon struct {
 	process uint64   // the number of the agent's process
 	number  uint32   // counts the beacons of the process
@@ -28,10 +29,11 @@ func (m beaconID) newer(than beaconID) bool {
 
 // flags are the facts in a beacon.
 type flags struct {
-	serves        bool // the node serves clients by a lease that is no claim
-	claims        bool // it claims, or holds a role from a claim
-	leads         bool // it leads
-	fit           bool // it could take over all clients (S21)
+	serves bool // the node serves clients by a lease that is no claim
+	claims bool // it claims, or holds a role from a claim
+	leads  bool // it leads
+	fit    bool // it could take over all clients (S21)
+	// clientContact says whether it has reached clients while the two nodes were apart (S18).
 	clientContact clientContact
 }
 
@@ -48,7 +50,7 @@ var errBeacon = errors.New("not a beacon of the other node")
 // encode returns the message, signed by its sender. A later version may only add to it.
 func (b beacon) encode(key []byte, sender string) []byte {
 	m := []byte{beaconVersion, byte(b.clientContact) << clientContactBit}
-	for i, is := range []bool{b.serves, b.claims, b.leads, fitBit: b.fit} {
+	for i, is := range []bool{b.serves, b.claims, b.leads, fitBit: b.fit} { // the index is the bit
 		if is {
 			m[1] |= 1 << i
 		}

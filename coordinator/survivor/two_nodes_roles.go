@@ -10,7 +10,7 @@ import (
 // peer's data is stale. Until the log has the role, the node's beacons go on announcing a claim (O12). So the peer does
 // not begin to serve (S9), and commits the role (S12).
 
-// judgeRoles gives up the roles of a claim that has ended, in the cases in which a running claim would yield.
+// judgeRoles gives up the roles of a claim that has ended, if a running claim would yield to the peer (S13, S18).
 func (t *twoNodes) judgeRoles(now time.Time) {
 	if !t.holdsRoles() {
 		return
@@ -28,9 +28,9 @@ func (t *twoNodes) judgeRoles(now time.Time) {
 // longestAwait limits the wait of awaitsSurvivor, because all services wait with it.
 const longestAwait = 10 * time.Second
 
-// awaitsSurvivor reports whether this node must wait longer before it serves, because the peer may have claimed a role
-// from it and still be in its grace (O9, O12). That is possible if the peer has never been heard, or was last heard
-// with a claim. The caller holds the lock.
+// awaitsSurvivor reports whether this node must wait before it serves a role that the log gives it. Its peer may have
+// claimed that role and have newer data, if it has never been heard or was last heard with a claim (O12). The silent
+// peer then gets the grace of an active node (O9). The caller holds the lock.
 func (t *twoNodes) awaitsSurvivor(now time.Time) bool {
 	st := t.view.Load().state
 	mayHaveClaimed := t.monitor.lastSignOfLife.IsZero() || !t.monitor.peerClaimsAt.IsZero()
