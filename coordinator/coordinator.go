@@ -162,7 +162,7 @@ func (c *Coordinator) ConfirmedBy(term uint64, voters []cluster.Server) error {
 func (c *Coordinator) GiveUp(lost *cluster.State) (roles []byte) {
 	err := c.node.holder.Quit()
 	if err != nil {
-		c.node.log.Warn("cannot end the lease: it expires by itself", "error", err)
+		c.node.log.Debug("cannot end the lease: it expires by itself", "error", err)
 	}
 	return c.node.ready.Memory().KeepBars(lost, c.node.cfg.Node)
 }
@@ -211,7 +211,7 @@ func (c *Coordinator) Reload() (api.Reloaded, error) {
 	n.leader.SetDamping(next.Damping)
 	n.web.Follow(next.HTTP)
 	n.resources.Look()
-	n.log.Info("config read again", "changed", changes.Changed, "needs_restart", changes.Restart, "needs_apply", changes.Apply)
+	n.log.Info("config reloaded: " + changes.String())
 	c.events.Publish(time.Now(), []event.Event{{Type: event.Reload, By: n.cfg.Node, Node: n.cfg.Node, Reason: changes.String()}})
 	return changes, nil
 }

@@ -2,6 +2,7 @@ package coordinator
 
 import (
 	"context"
+	"fmt"
 	"time"
 
 	"earshot/coordinator/protocol"
@@ -16,9 +17,10 @@ func (c *Coordinator) Leave(ctx context.Context) {
 	c.awaitRoles(ctx)
 	if c.node.cfg.Timing.RestartLease > 0 {
 		if err := c.node.holder.TakeRestartLease(ctx); err != nil {
-			c.node.log.Warn("stopping without a restart lease: this node stops serving", "error", err)
+			c.node.log.Warn(c.node.cfg.Node+" stops serving with its agent: it cannot get a restart lease", "error", err)
 		} else {
-			c.node.log.Info("stopping: the kernel keeps serving", "for", c.node.holder.Left(time.Now()).Round(100*time.Millisecond))
+			left := c.node.holder.Left(time.Now()).Round(100 * time.Millisecond)
+			c.node.log.Info(fmt.Sprintf("%s keeps serving for %v without its agent", c.node.cfg.Node, left))
 		}
 	}
 	c.handOverLead(ctx)
@@ -37,7 +39,7 @@ func (c *Coordinator) Leave(ctx context.Context) {
 // handOverLead has another node lead, if this node leads.
 func (c *Coordinator) handOverLead(ctx context.Context) {
 	if err := c.node.leader.GiveUpLead(ctx); err != nil {
-		c.node.log.Warn("cannot transfer leadership", "error", err)
+		c.node.log.Warn("cannot transfer leadership before stopping", "error", err)
 	}
 }
 

@@ -62,10 +62,10 @@ func (n *thisNode) stillPending(ctx context.Context) error {
 
 func (n *thisNode) logSettledIn() {
 	if n.store.Newest().Nodes[n.cfg.Node].Out {
-		n.log.Warn("this node is out again: the cluster may have an `earshot out` that is later than its `earshot in` without a quorum; run `earshot in` again if it is to serve")
+		n.log.Warn(n.cfg.Node + " is out again, because it may have missed an `earshot out`: run `earshot in` if it is to serve")
 		return
 	}
-	n.log.Info("the cluster has recorded that this node is in")
+	n.log.Info("the cluster has recorded that " + n.cfg.Node + " is in")
 }
 
 // withPendingIn returns a state in which this node is in, if it has saved an `earshot in` that the log lacks.

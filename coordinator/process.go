@@ -19,7 +19,7 @@ func (n *thisNode) saveProcess(ctx context.Context) error {
 		case <-n.process.Passed:
 		}
 		if !logged {
-			n.log.Warn("peers remember a later process of this node, so this one takes a higher number: a clone has run, or this machine was restored from an image or a snapshot")
+			n.log.Warn(n.cfg.Node + " was restored from an image or a snapshot, or a clone of it has run")
 			logged = true
 		}
 		n.confirmHistory(ctx)

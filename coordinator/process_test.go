@@ -55,7 +55,7 @@ func TestEachJumpIsSavedAndTheFirstIsLoggedV1(t *testing.T) {
 			if store.saved.Load() != n.process.Load() {
 				t.Errorf("saved %d, want %d", store.saved.Load(), n.process.Load())
 			}
-			if strings.Count(log.String(), "a later process") != 1 {
+			if strings.Count(log.String(), "a clone of it has run") != 1 {
 				t.Errorf("want one warning: %q", log.String())
 			}
 		}

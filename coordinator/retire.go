@@ -2,6 +2,7 @@ package coordinator
 
 import (
 	"context"
+	"fmt"
 	"slices"
 	"time"
 
@@ -25,7 +26,7 @@ const (
 // Retire prepares the end of the agent when the machine shuts down. New flows go to the other nodes. The
 // node keeps its own flows while its servers have requests, for LongestDrain at most. Run must be running.
 func (c *Coordinator) Retire(ctx context.Context) {
-	c.node.log.Info("shutting down: moving this node's buckets to the other nodes", "reason", protocol.Shutdown)
+	c.node.log.Info("draining " + c.node.cfg.Node + ": " + protocol.Shutdown)
 	c.node.ready.Retire()
 	c.drain(ctx)
 }
@@ -34,7 +35,7 @@ func (c *Coordinator) Retire(ctx context.Context) {
 // nodes. The kernel keeps the open flows under a restart lease, in case the agent is started again. Run must
 // be running.
 func (c *Coordinator) Stop(ctx context.Context) {
-	c.node.log.Info("stopping: moving this node's buckets to the other nodes", "reason", cause.StopText)
+	c.node.log.Info("draining " + c.node.cfg.Node + ": " + cause.StopText)
 	c.node.ready.Stop()
 	if c.node.cfg.Timing.RestartLease == 0 {
 		c.drain(ctx)
@@ -96,7 +97,7 @@ func (c *Coordinator) drain(ctx context.Context) {
 		return drained() || !requests.Open(c.drainable(c.node.store.State()))
 	})
 	if draining.Err() != nil {
-		c.node.log.Warn("the drain is over, and connections that are still busy are reset", "after", LongestDrain)
+		c.node.log.Warn(fmt.Sprintf("the drain has timed out after %v: resetting the remaining connections", LongestDrain))
 	}
 	c.node.handoff.GiveUpFlows()
 	ending, cancel := context.WithTimeout(ctx, stepTime)

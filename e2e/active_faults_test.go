@@ -46,13 +46,13 @@ func TestASurvivorKeepsItsServerO12(t *testing.T) {
 	voter, survivor := c.survivorOfTwo(func(n *lab.Node) { command(t, n, "move", "db", n.Name) }, func(*lab.Node) {})
 	c.logs(survivor, "event=survive", 1)
 	lines()
-	began, logged := time.Now(), len(survivor.Log())
+	began, logged := time.Now(), len(survivor.DebugLog())
 
 	c.must(survivor.Pause())
 	time.Sleep(3 * time.Second) // the fault, which outlasts the patience of R6
 	c.must(survivor.Resume())
 	c.undisturbed(survivor, began)
-	mustNotSay(t, survivor.Log()[logged:], voter.Name+" is back", voter.Name+" failed", "the peer serves", "event=survived")
+	mustNotSay(t, survivor.DebugLog()[logged:], voter.Name+" is back", voter.Name+" failed", "the peer serves", "event=survived")
 
 	for _, end := range []func() error{survivor.Stop, survivor.Kill} {
 		mustDo(t, end(), survivor.Start())

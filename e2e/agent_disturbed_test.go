@@ -20,8 +20,8 @@ type disturbance struct {
 }
 
 const (
-	rulesRepaired = "rules changed by others: repaired"
-	repaired      = "changed by others: repaired"
+	rulesRepaired = "rules changed by another program: repaired"
+	repaired      = "changed by another program: repaired"
 )
 
 func disturbances() []disturbance {
@@ -83,7 +83,7 @@ func TestWhatOthersDoIsRepaired(t *testing.T) {
 			if err := news.Await(100, moveLimit); err != nil {
 				t.Fatal(err)
 			}
-			before, logged := lastingLines(t, n), len(n.Log())
+			before, logged := lastingLines(t, n), len(n.DebugLog())
 			if err := d.do(t, l, n); err != nil {
 				t.Fatal(err)
 			}
@@ -103,7 +103,7 @@ func TestWhatOthersDoIsRepaired(t *testing.T) {
 			}
 			t.Logf("meanwhile: %v", records.Summary())
 			allAnswered(t, l, oneRequestEach(l, load.HTTP, webPort))
-			loggedOnce(t, n.Log()[logged:], d.logs)
+			loggedOnce(t, n.DebugLog()[logged:], d.logs)
 		})
 	}
 }
@@ -153,7 +153,7 @@ func TestOtherRulesetsBesideOurs(t *testing.T) {
 	t.Parallel()
 	l := newCluster(t, lab.Options{Nodes: 3, Services: map[string]lab.Service{"web": web("sourceip-sourceport", "tcp/80")}})
 	n := l.Node("n2")
-	before, logged := lastingLines(t, n), len(n.Log())
+	before, logged := lastingLines(t, n), len(n.DebugLog())
 	w := watch(t, l)
 	news, old := generate(t, l, newConnections(l)), generate(t, l, openConnections(l))
 	for _, add := range []func() error{
@@ -180,7 +180,7 @@ func TestOtherRulesetsBesideOurs(t *testing.T) {
 	noFailure(t, "new connections", finish(t, "new connections", news))
 	noFailure(t, "held connections", finish(t, "held connections", old))
 	answeredOnce(t, w, load.TCP)
-	if log := n.Log()[logged:]; strings.Contains(log, "repaired") {
+	if log := n.DebugLog()[logged:]; strings.Contains(log, "repaired") {
 		t.Errorf("others' rules are taken for damage to ours:\n%s", log)
 	}
 	if lost := missing(before, lastingLines(t, n)); len(lost) > 0 {

@@ -113,7 +113,7 @@ func TestFirewallsOfOthers(t *testing.T) {
 			noFailure(t, "open connections", finish(t, "open connections", open))
 			answeredOnce(t, w, load.TCP)
 			if !other.repairs {
-				if log := n.Log()[logged:]; strings.Contains(log, "changed by others") {
+				if log := n.Log()[logged:]; strings.Contains(log, "changed by another program") {
 					t.Errorf("others' rules are taken for damage to ours:\n%s", log)
 				}
 				return

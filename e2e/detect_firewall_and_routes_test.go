@@ -188,10 +188,10 @@ func TestANodeThatBootsWithAClosedPortGetsNoBucketF1(t *testing.T) {
 	hasPower(t, l, n)
 	givesUp(t, l, n, "nftables blocks udp/7000")
 	mustDo(t, n.Stop())
-	restarted := len(n.Log())
+	restarted := len(n.DebugLog())
 	mustDo(t, n.Start())
 	lab.Eventually(t, moveLimit, "the next agent finds it, too", func() error {
-		if !strings.Contains(n.Log()[restarted:], `msg="cannot serve"`) {
+		if !strings.Contains(n.DebugLog()[restarted:], `msg="cannot serve"`) {
 			return errors.New("not yet")
 		}
 		return nil

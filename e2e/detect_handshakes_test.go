@@ -266,7 +266,7 @@ func TestALastingFaultFailsFewClients(t *testing.T) {
 			s.letRun(run)
 			later := run.Records().Since(began.Add(5 * time.Second))
 			t.Logf("after the first 5 s, %d of %d connections failed", len(later.Failed()), len(later))
-			trials := strings.Count(s.Nodes[1].Log(), `msg="can serve again"`)
+			trials := strings.Count(s.Nodes[1].DebugLog(), `msg="can serve again"`)
 			if causes()[name].routed != (trials > 0) || trials > 2 || len(later.Failed()) > 29*trials {
 				t.Errorf("%d trials", trials)
 			}

@@ -27,19 +27,19 @@ func TestARestartDoesNotRepeatAnOldFault(t *testing.T) {
 			return nil
 		})
 	}
-	logs("server fails its check", 0)
+	logs("health check failed", 0)
 	for i := range 150 {
 		command(t, first, "move", "web", fmt.Sprint(i), first.Name)
 	}
 	mustDo(t, os.Remove(n.Path("down")))
 	logs("event=gain", len(n.Log()))
-	faults := func() int { return strings.Count(first.Log()+l.Nodes[1].Log(), `not_ready="map[web:`) }
+	faults := func() int { return strings.Count(first.DebugLog()+l.Nodes[1].DebugLog(), `not_ready="map[web:`) }
 	before := faults()
 	for range 15 {
 		mustDo(t, n.Stop())
 		stopped := len(n.Log())
 		mustDo(t, n.Start())
-		logs("server passes its check", stopped)
+		logs("health check passed", stopped)
 	}
 	if again := faults() - before; again > 0 {
 		t.Errorf("the leader has committed the fault %d more times", again)

@@ -61,7 +61,7 @@ func warnsOf(t *testing.T, l *lab.Lab, words string) {
 func neverGaveUp(t *testing.T, nodes ...*lab.Node) {
 	t.Helper()
 	for _, n := range nodes {
-		for line := range strings.Lines(n.Log()) {
+		for line := range strings.Lines(n.DebugLog()) {
 			if strings.Contains(line, `msg="cannot serve"`) {
 				t.Errorf("%s: %s", n.Name, line)
 			}

@@ -305,7 +305,7 @@ func TestAPanicInEachSidePartCostsNoClient(t *testing.T) {
 	unharmed(t, r)
 	for _, n := range site.Nodes {
 		log := strings.TrimPrefix(n.Log(), before[n])
-		if t.Logf("%s: %d parts crashed, %d leases lost", n.Name, strings.Count(log, "has crashed, and starts again"), strings.Count(log, lease.LogLost)); strings.Contains(log, "msg=ready") {
+		if t.Logf("%s: %d parts crashed, %d leases lost", n.Name, strings.Count(log, "has crashed, and starts again"), strings.Count(log, lease.LogLost)); strings.Contains(log, n.Name+" is ready") {
 			t.Errorf("the agent of %s has ended", n.Name)
 		}
 	}

@@ -90,8 +90,8 @@ func (m *machine) awaitVerdict(text string) {
 	m.t.Helper()
 	lab.Eventually(m.t, formLimit, "the check says: "+text, func() error {
 		var last string
-		for line := range strings.Lines(m.file("/run/agent.log")) {
-			if strings.Contains(line, "s its check") || strings.Contains(line, "too busy") {
+		for line := range strings.Lines(lab.WithoutDebug(m.file("/run/agent.log"))) {
+			if strings.Contains(line, "health check") && !strings.Contains(line, " event=") {
 				last = line
 			}
 		}
@@ -123,7 +123,7 @@ func (h containerHost) initAndLoseServer(network, address, settings string) {
 		go func() { _ = http.Serve(ln, http.NotFoundHandler()) }()
 	}
 	mustSay(h.t, h.sh(fmt.Sprintf("earshot init %s %s/3000 %s", h.vip, network, settings)), "the container listens and takes its clients")
-	h.awaitVerdict("passes")
+	h.awaitVerdict("check passed")
 	server.Close()
 	h.awaitVerdict("which leads to")
 }
@@ -154,7 +154,7 @@ func TestTheSocketCheckSeesIntoAContainer(t *testing.T) {
 			inhabit(t, h.container)
 			h.initAndLoseServer(tt.network, ":80", tt.more)
 			h.listen(tt.network, ":80")
-			h.awaitVerdict("passes")
+			h.awaitVerdict("check passed")
 			h.sh(fmt.Sprintf("bash -c 'until echo > /dev/%s/%s/3000; do sleep 0.1; done'", tt.network, tt.vip))
 			h.awaitVerdict("hangs")
 		})
@@ -167,7 +167,7 @@ func TestABusyServerInAContainerKeepsItsClients(t *testing.T) {
 	inhabit(t, h.container)
 	h.initAndLoseServer("tcp", ":80", "")
 	server := h.listen("tcp", ":80").(net.Listener)
-	h.awaitVerdict("passes")
+	h.awaitVerdict("check passed")
 	awaitShares(t, "it serves", h.machine)
 	h.visit()
 	conn, err := server.Accept()
@@ -190,7 +190,7 @@ func TestAServerThatCannotBeSeenPassesItsCheck(t *testing.T) {
 	mustSay(t, h.sh(command+" --dry-run"), "cannot be seen", "socket: tcp/3000", "socket: udp/3000")
 	inhabit(t, h.container)
 	mustNotSay(t, h.sh(command), "unchecked")
-	h.awaitVerdict("passes")
+	h.awaitVerdict("check passed")
 	h.awaitStatus("cannot see the server behind udp/3000") // that of TCP is heard
 	server.Close()
 	h.awaitVerdict("no server listens on tcp/3000")
@@ -233,7 +233,7 @@ func TestTheSocketCheckSeesThroughPasta(t *testing.T) {
 	h.serve("pasta -f -4 --runas 0 --config-net -t 3000-3000:3917-3917 -u none -T none -U none --no-netns-quit --netns /run/netns/container", 3000)
 	h.initAndLoseServer("tcp", ":3917", "")
 	h.listen("tcp", ":3917")
-	h.awaitVerdict("passes")
+	h.awaitVerdict("check passed")
 	h.visit()
 	h.awaitVerdict("hangs")
 }

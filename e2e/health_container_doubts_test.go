@@ -23,7 +23,7 @@ func TestAContainerThatStartsDoesNotPassItsCheck(t *testing.T) {
 	first, err := h.container.Start(lab.Command{Path: "sleep", Args: []string{"infinity"}})
 	mustDo(t, err)
 	h.sh(fmt.Sprintf("earshot init %s udp/3000", h.vip))
-	h.awaitVerdict("passes")
+	h.awaitVerdict("check passed")
 	server.Close()
 	h.awaitVerdict("no server listens")
 	before := h.file("/run/agent.log")
@@ -31,8 +31,8 @@ func TestAContainerThatStartsDoesNotPassItsCheck(t *testing.T) {
 	h.sh(fmt.Sprint("kill ", first.Pid()))
 	h.filterOutput("udp dport 80 counter")
 	h.sh("until nft list table inet wall | grep -qE 'packets ([4-9]|[0-9]{2})'; do sleep 0.1; done") // more attempts than rise
-	mustNotSay(t, h.file("/run/agent.log")[len(before):], "passes its check")
-	h.awaitVerdict("passes") // it may be a server that cannot be seen
+	mustNotSay(t, h.file("/run/agent.log")[len(before):], "health check passed")
+	h.awaitVerdict("check passed") // it may be a server that cannot be seen
 }
 
 func TestARuleForTheNodesOwnPacketsDoesNotFailItsServer(t *testing.T) {
@@ -44,7 +44,7 @@ func TestARuleForTheNodesOwnPacketsDoesNotFailItsServer(t *testing.T) {
 	inhabit(t, h.lab.Nodes[1].Namespace)
 	h.sh("nft add rule inet engine output udp dport 3000 dnat ip to 192.168.56.12:9")
 	mustNotSay(t, h.sh(fmt.Sprintf("earshot init %s udp/3000", h.vip)), "the container", "unchecked", "cannot be seen")
-	h.awaitVerdict("passes")
+	h.awaitVerdict("check passed")
 }
 
 func TestAQuietConnectionDoesNotMakeAContainerBusy(t *testing.T) {
@@ -56,7 +56,7 @@ func TestAQuietConnectionDoesNotMakeAContainerBusy(t *testing.T) {
 			inhabit(t, h.container)
 			h.initAndLoseServer("tcp", ":80", "")
 			server := h.listen("tcp", ":80").(net.Listener)
-			h.awaitVerdict("passes")
+			h.awaitVerdict("check passed")
 			awaitShares(t, "it serves", h.machine)
 			client, err := h.lab.Clients[0].Dial(t.Context(), "tcp", dialed+":3000")
 			mustDo(t, err)
@@ -91,7 +91,7 @@ func TestAContainerIsCheckedBehindTheNodesFirewall(t *testing.T) {
 			h.initAndLoseServer(tt.network, ":80", "")
 			h.filterOutput(tt.rule)
 			server := h.listen(tt.network, ":80")
-			h.awaitVerdict("passes")
+			h.awaitVerdict("check passed")
 			server.Close()
 			h.awaitVerdict("no server listens")
 		})
@@ -104,7 +104,7 @@ func TestTheSocketCheckFollowsAChangedRule(t *testing.T) {
 	inhabit(t, h.container)
 	h.listen("udp", ":80")
 	h.sh(fmt.Sprintf("earshot init %s udp/3000", h.vip))
-	h.awaitVerdict("passes")
+	h.awaitVerdict("check passed")
 	h.filterOutput("udp dport 80 counter")
 	for searches := range 10 { // by then, pauses that went on doubling would take minutes
 		lab.Eventually(t, formLimit, "the check searches again", func() error {

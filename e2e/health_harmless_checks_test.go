@@ -130,7 +130,7 @@ func TestChecksDoNoHarmUnderLoad(t *testing.T) {
 			}
 			busy := strings.Contains(command(t, operator, "status"), "its server for web is overloaded")
 			for _, n := range l.Nodes {
-				if strings.Contains(n.Log(), "server fails its check") {
+				if strings.Contains(n.Log(), "health check failed") {
 					t.Errorf("%s failed its check", n.Name)
 				}
 			}
@@ -223,12 +223,12 @@ func TestChecksAreNeverRedirected(t *testing.T) {
 	}
 	startAgents(t, w.Lab)
 	ill := w.Nodes[0]
-	passes := strings.Count(ill.Log(), "server passes its check")
+	passes := strings.Count(ill.Log(), "health check passed")
 	w.setAlive(ill, false)
 	for range 10 { // each takes longer than an interval
 		awaitAnswers(t, ill.Namespace, serviceAddr, load.HTTP, netip.AddrPortFrom(serviceAddr, webPort), w.Nodes[1].Name)
 	}
-	if strings.Count(ill.Log(), "server passes its check") > passes {
+	if strings.Count(ill.Log(), "health check passed") > passes {
 		t.Error("the other node's server has passed the check")
 	}
 	w.setAlive(ill, true)

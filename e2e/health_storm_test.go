@@ -86,7 +86,7 @@ func changeFiles(ctx context.Context, l *lab.Lab, anchor *lab.Node) error {
 // changesSeen counts in a node's log how often a service could or could not be served any more.
 func changesSeen(n *lab.Node) int {
 	log := n.Log()
-	return strings.Count(log, `msg="server fails its check"`) + strings.Count(log, `msg="server passes its check"`)
+	return strings.Count(log, "health check failed") + strings.Count(log, "health check passed")
 }
 
 // mostFalls is how often a node can lose its buckets of a service in a time. After each loss the

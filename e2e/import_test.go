@@ -45,7 +45,7 @@ func TestAnImportedConfigAnswers(t *testing.T) {
 		t.Fatal(err)
 	}
 	lab.Eventually(t, formLimit, "the address answers", func() error {
-		if !strings.Contains(n.Log(), "server passes its check") {
+		if !strings.Contains(n.Log(), "health check passed") {
 			return errors.New("the check has not passed")
 		}
 		_, _, err := get(t.Context(), l.Clients[0].Namespace, "http://"+serviceAddr.String()+"/")

@@ -251,11 +251,11 @@ func TestAServerThatIgnoresItsAddressLosesTheRoleOnce(t *testing.T) {
 	n1.awaitWords("n2: cannot serve s", "at "+serviceAddr.String()+", only at", "restart")
 	awaitStatus(t, n1.Node, "n1 is active again", activeIs("n1"))
 	n2.serveMetrics()
-	passes := strings.Count(n2.Log(), "server passes its check")
+	passes := strings.Count(n2.Log(), "health check passed")
 	awaitRise(t, "n2 goes on failing", 10, func() string {
 		return n2.sh("curl -s http://127.0.0.1:7441/metrics | sed -n 's/^earshot_check_failures_total.* //p'")
 	})
-	if strings.Count(n2.Log(), "server passes its check") > passes {
+	if strings.Count(n2.Log(), "health check passed") > passes {
 		t.Error("n2 passes its check as soon as it lacks the address")
 	}
 	allServed(t, "by n1", visitorsOf(l), resolves)

@@ -206,5 +206,5 @@ func TestFTPSessionsSurviveOut(t *testing.T) {
 	t.Log(command(t, stays, "out", leaves.Name, "--wait"))
 	command(t, stays, "in", leaves.Name)
 	shareBecomes(t, stays, leaves.Name, func(own int) bool { return own == service.Buckets/2 })
-	t.Logf("buckets were taken back %d times", strings.Count(stays.Log()+leaves.Log(), "taking back"))
+	t.Logf("buckets were taken back %d times", strings.Count(stays.DebugLog()+leaves.DebugLog(), "taking back"))
 }

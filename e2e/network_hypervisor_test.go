@@ -96,7 +96,7 @@ func TestTwoNodesBehindASwitchThatAnswersFromItsCacheS20(t *testing.T) {
 			t.Logf("it took over after %v, at a lease of %v", time.Since(died), testLease)
 			plan.Rate = 50 // for longer than a claim takes to yield
 			allAnswered(t, l, plan)
-			if strings.Contains(survivor.Log(), "withdraws its claim") {
+			if strings.Contains(survivor.DebugLog(), "withdraws its claim") {
 				t.Error("it took the switch for its peer")
 			}
 		})

@@ -82,7 +82,7 @@ func TestAKernelShowsItsLeaseBehindPortFiltersS15(t *testing.T) {
 			g.must(err)
 			_, err = run.Wait()
 			g.must(err)
-			mustNotSay(t, other.Log(), "taking over all buckets")
+			mustNotSay(t, other.DebugLog(), "taking over all buckets")
 			voter.KillUnit()
 			survives(t, other.Node)
 			g.served("without the voter's agent")

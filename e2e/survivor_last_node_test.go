@@ -225,7 +225,7 @@ func TestTheLastNodeBehindASwitchThatAnswersFromItsCacheS20(t *testing.T) {
 	mustDo(t, restarts.Stop())
 	mustDo(t, s.PowerOff(entry))
 	mustDo(t, lab.Wait(t.Context(), claimLeases**labLease))
-	if strings.Contains(last.Log(), "taking over all buckets") {
+	if strings.Contains(last.DebugLog(), "taking over all buckets") {
 		t.Error("it claims beside a restart lease")
 	}
 	mustDo(t, s.PowerOff(restarts))

@@ -309,7 +309,7 @@ func flowsTaken(t *testing.T, flows load.Records, stays, away *lab.Node) load.Re
 func lastLogged(t *testing.T, n *lab.Node, message string, about *lab.Node) time.Time {
 	t.Helper()
 	line := regexp.MustCompile(`(?m)^time=(\S+) .*msg="` + regexp.QuoteMeta(message) + `" node=` + about.Name + `\b`)
-	all := line.FindAllStringSubmatch(n.Log(), -1)
+	all := line.FindAllStringSubmatch(n.DebugLog(), -1)
 	if len(all) == 0 {
 		return time.Time{}
 	}

@@ -87,7 +87,7 @@ func TestOneOfTwoNodesSurvivesTheVoter(t *testing.T) {
 		noFailure(t, "connections to the survivor", finish(t, "connections to the survivor", open))
 		records := finish(t, "new connections", news)
 		noFailure(t, "new connections since then", records.Since(since))
-		if strings.Contains(survivor.Log(), "the claim expired") {
+		if strings.Contains(survivor.DebugLog(), "the claim expired") {
 			t.Log("the machine was so busy that the claim ran out")
 		}
 		for _, r := range records {

@@ -12,6 +12,7 @@ import (
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
 
+	"earshot/internal/oplog"
 	"earshot/nft/conn"
 	"earshot/nft/conntrack"
 	"earshot/nft/frames"
@@ -47,6 +48,7 @@ type Plane struct {
 
 	repairs  atomic.Uint64
 	firewall atomic.Pointer[func(set string)] // see WatchFirewall
+	repeats  oplog.Repeats
 }
 
 // Open returns the plane of the current network namespace. It adopts what an earlier process left there, and changes

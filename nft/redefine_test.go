@@ -55,7 +55,7 @@ func TestLargeServicesChangeTheirHashInSteps(t *testing.T) {
 	var p *Plane
 	w.Node.Do(func() {
 		var err error
-		p, err = Open(slog.New(slog.NewTextHandler(&log, nil)), 300*time.Millisecond, 0)
+		p, err = Open(slog.New(slog.NewTextHandler(&log, &slog.HandlerOptions{Level: slog.LevelDebug})), 300*time.Millisecond, 0)
 		nfttest.Must(t, err)
 	})
 	defer p.Close()

@@ -44,7 +44,7 @@ func (r *restorer) look() {
 	}
 	restored, err := p.flows.Restore(services, buckets)
 	if err != nil && !r.failed {
-		p.log.Warn("a flush of conntrack would stop draining connections", "error", err)
+		p.log.Warn("cannot restore conntrack entries: a flush of conntrack would break draining connections", "error", err)
 	}
 	if restored > 0 {
 		p.log.Info("restored conntrack entries of open connections", "connections", restored)

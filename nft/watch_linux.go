@@ -96,7 +96,7 @@ func (p *Plane) guardLeftovers() {
 		return
 	}
 	if err := p.removeUnguarded(); err != nil {
-		p.log.Warn("cannot check whether the virtual IPs have their rules", "error", err)
+		p.repeats.Warn(p.log, "cannot check whether the virtual IPs have their rules", "error", err)
 	}
 }
 

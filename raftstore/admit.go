@@ -159,7 +159,7 @@ func (s *Store) admit(ctx context.Context, r joinRequest) error {
 		if joined != nil {
 			return joined
 		}
-		s.log.Info("node joined", "node", r.Name, "listen", r.Listen, "voter", a.vote, "witness", r.Witness)
+		s.log.Debug("node joined", "node", r.Name, "listen", r.Listen, "voter", a.vote, "witness", r.Witness)
 	}
 	return nil
 }

@@ -57,7 +57,7 @@ func (s *Store) FetchState(ctx context.Context) error {
 	if err := s.adopt(state); err != nil {
 		return fmt.Errorf("adopt the leader's state: %w", err)
 	}
-	s.log.Warn("this node's state differed from the leader's, and was replaced by it", "index", state.Index)
+	s.log.Warn("this node's state differed from the leader's, and was replaced by it")
 	if r := s.raft(); r != nil {
 		// Otherwise a restart would read the wrong state again. An error means that Raft is
 		// stopping or has nothing new: the next snapshot will do.

@@ -84,7 +84,7 @@ func (s *Store) compare(ctx context.Context, address string, doubt bool) (id str
 	defer cancel()
 	err = s.endIfLoser(ctx, address, s.mustHaveAll)
 	if errors.Is(err, errApart) { // asked to compare, 0.6.0 might give way
-		s.limit.Log(slog.LevelWarn, "apart "+address, "a node belongs to another cluster with the same key", "node", peer.Name, "listen", address)
+		s.limit.Log(slog.LevelWarn, "apart "+address, peer.Name+" belongs to another cluster with the same key", "node", peer.Name, "listen", address)
 		return peer.ServerID, err
 	}
 	if !errors.Is(err, errUnsettled) {
@@ -94,7 +94,7 @@ func (s *Store) compare(ctx context.Context, address string, doubt bool) (id str
 	if err != nil {
 		return peer.ServerID, errUnsettled
 	}
-	s.log.Warn("a node had an older history of the cluster, and gives it up", "node", peer.Name, "listen", address)
+	s.log.Warn(peer.Name+" had an outdated copy of the cluster's state, and replaces it", "node", peer.Name, "listen", address)
 	return peer.ServerID, errPeerYields
 }
 

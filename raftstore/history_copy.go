@@ -37,7 +37,7 @@ func (s *Store) keepCopy() string {
 			os.CopyFS(filepath.Join(to, "snapshots"), os.DirFS(filepath.Join(dir, "snapshots"))))
 	}
 	if err != nil {
-		s.log.Error("cannot keep a copy of the old history", "error", errors.Join(err, os.RemoveAll(to)))
+		s.log.Error("cannot back up the outdated state of the cluster", "error", errors.Join(err, os.RemoveAll(to)))
 		return "none"
 	}
 	for _, name := range old[:max(len(old)+1-copiesKept, 0)] {

@@ -93,7 +93,7 @@ func TestACopyEndsAtItsFirstErrorP41(t *testing.T) {
 		v.want("log", log.String(), "")
 		v.options.DataDir = filepath.Join(v.t.TempDir(), "missing")
 		v.want("a copy without a place", v.keepCopy(), "none")
-		v.want("it says so", strings.Contains(log.String(), "cannot keep a copy"), true)
+		v.want("it says so", strings.Contains(log.String(), "cannot back up"), true)
 		v.want("it has tried a file", strings.Contains(log.String(), "raft.db"), false)
 	})
 	asVoter(t, "of a file", func(v *loneVoter) {

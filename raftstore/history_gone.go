@@ -51,7 +51,7 @@ func (s *Store) announceEnd(ctx context.Context, e ending) *Loss {
 
 // handOver leaves a loss with the winner, because no status will show this node again.
 func (s *Store) handOver(ctx context.Context, winner string, loss *Loss) {
-	s.log.Warn("this node's history had services that its cluster lacks", "lost", inWords(loss.Changes))
+	s.log.Warn("this node had services that its cluster lacks", "lost", inWords(loss.Changes))
 	err := s.post(ctx, winner, pathGone, goneRequest{Loss: loss}, &struct{}{})
 	if err != nil {
 		s.log.Error("cannot tell the cluster of these services", "listen", winner, "error", err)

@@ -35,7 +35,7 @@ type rejoin struct {
 
 // replaceHistory runs when Raft has stopped.
 func (s *Store) replaceHistory(e ending) error {
-	s.log.Warn(ErrRolledBack.Error()+": going on with the history of another node. Repeat the lost changes that you still want",
+	s.log.Warn(ErrRolledBack.Error()+": continuing with the state of "+e.winner.Name+". Repeat the lost changes that you still want",
 		"node", e.winner.Name, "lost", inWords(lostChanges(s.Newest(), e.winner.state)), "copy", s.keepCopy())
 	err := errors.Join(s.noteLoss(e.loss), s.SetRoles(e.roles))
 	if err != nil {

@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"net/url"
 	"os"
 	"path/filepath"
 	"slices"
@@ -96,7 +97,7 @@ func (s *Store) becomeMember(ctx context.Context) error {
 		case doGiveUp:
 			return fmt.Errorf("%w: %s has no state", ErrNobodyToJoin, s.options.DataDir)
 		case doWait:
-			s.limit.Log(slog.LevelInfo, fmt.Sprint("wait ", next.nodes), "waiting for other nodes to form a cluster",
+			s.limit.Log(slog.LevelInfo, fmt.Sprint("wait ", next.nodes), "waiting for "+strings.Join(next.nodes, ", ")+" to form a cluster",
 				"nodes", strings.Join(next.nodes, " "), "reason", next.why)
 		}
 		if err != nil {
@@ -177,6 +178,7 @@ func (s *Store) join(ctx context.Context, members []string) error {
 	}
 	r := s.ownJoin()
 	var err error
+	var unreachable []string
 	for i, address := range members {
 		if i >= quickJoins {
 			select {
@@ -190,9 +192,46 @@ func (s *Store) join(ctx context.Context, members []string) error {
 		if err == nil || isRefusal(err) {
 			return err
 		}
+		if isUnreachable(err) {
+			unreachable = append(unreachable, address)
+		}
 	}
-	s.limit.Log(slog.LevelInfo, "join", "waiting to join the cluster", "nodes", strings.Join(members, " "), "error", err)
+	if ctx.Err() == nil {
+		s.logWaiting(members, unreachable, err)
+	}
 	return err
+}
+
+// isUnreachable reports whether a request has got no reply at all.
+func isUnreachable(err error) bool {
+	_, failed := errors.AsType[*url.Error](err)
+	return failed && !errors.Is(err, transport.ErrWrongKey)
+}
+
+// logWaiting says why a join has failed. A member asks to join, too, whenever it has no leader. It names its missing
+// peers instead.
+func (s *Store) logWaiting(asked, unreachable []string, err error) {
+	st := s.Newest()
+	var missing []string
+	for _, name := range st.NodeNames() {
+		if slices.Contains(unreachable, st.Nodes[name].Listen) {
+			missing = append(missing, name)
+		}
+	}
+	_, isMember := st.Nodes[s.options.Name]
+	switch {
+	case !isMember:
+		s.limit.Log(slog.LevelInfo, "join", "waiting to join the cluster", "nodes", strings.Join(asked, " "), "error", err)
+	case len(missing) == 0:
+		s.limit.Log(slog.LevelInfo, "rejoin", s.options.Name+" is waiting for the cluster's leader", "error", err)
+	default:
+		verb := " is"
+		if len(missing) > 1 {
+			verb = " are"
+		}
+		text := strings.Join(missing, ", ") + verb + " still unreachable"
+		s.limit.Log(slog.LevelInfo, text, text)
+	}
 }
 
 // ownJoin describes this node as it is now. A node that has just created the cluster first reports no newer format than

@@ -7,6 +7,8 @@ import (
 	"slices"
 
 	"github.com/hashicorp/go-hclog"
+
+	"earshot/internal/oplog"
 )
 
 // raftLog writes the log of hashicorp/raft to a slog.Logger. hclog.InterceptLogger does the same,
@@ -15,9 +17,12 @@ type raftLog struct {
 	hclog.Logger // for the methods that Raft does not call
 	log          *slog.Logger
 	args         []any
+	repeats      *oplog.Repeats
 }
 
-func newRaftLog(log *slog.Logger) *raftLog { return &raftLog{Logger: hclog.NewNullLogger(), log: log} }
+func newRaftLog(log *slog.Logger) *raftLog {
+	return &raftLog{Logger: hclog.NewNullLogger(), log: log, repeats: new(oplog.Repeats)}
+}
 
 // level returns the level for a message. Most of Raft's warnings are about normal elections, and
 // earshot itself reports a node that is down.
@@ -32,6 +37,11 @@ func level(from hclog.Level, message string) slog.Level {
 		"failed to decode incoming command",
 		"failed to flush response",
 		"failed to accept connection",
+		"failed to pipeline appendEntries",
+		"failed to start pipeline replication to",
+		"peer has newer term, stopping replication",
+		"target does not support pre-vote RPC, treating as granted",
+		"failed to receive whole snapshot",
 		"failed to install snapshot",
 		"failed to send snapshot to":
 		return slog.LevelDebug
@@ -51,7 +61,11 @@ func (l *raftLog) Log(from hclog.Level, message string, args ...any) {
 			all[i] = fmt.Sprintf(fmt.Sprint(f[0]), f[1:]...)
 		}
 	}
-	l.log.Log(ctx, at, "raft: "+message, all...)
+	if at == slog.LevelDebug {
+		l.log.Debug("raft: "+message, all...)
+		return
+	}
+	l.repeats.Warn(l.log, "raft: "+message, all...) // Raft retries a write that has failed
 }
 
 func (l *raftLog) Trace(message string, args ...any) { l.Log(hclog.Trace, message, args...) }
@@ -61,7 +75,7 @@ func (l *raftLog) Warn(message string, args ...any)  { l.Log(hclog.Warn, message
 func (l *raftLog) Error(message string, args ...any) { l.Log(hclog.Error, message, args...) }
 
 func (l *raftLog) With(args ...any) hclog.Logger {
-	return &raftLog{Logger: l.Logger, log: l.log, args: slices.Concat(l.args, args)}
+	return &raftLog{Logger: l.Logger, log: l.log, args: slices.Concat(l.args, args), repeats: l.repeats}
 }
 
 func (l *raftLog) Named(string) hclog.Logger      { return l }

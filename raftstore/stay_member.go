@@ -202,7 +202,7 @@ func (s *Store) findMoved(ctx context.Context) {
 		}
 		e.transport.Found(server.ID, server.Addr, address)
 		if address != server.Addr {
-			s.limit.Log(slog.LevelInfo, "moved "+server.ID, "a node has another address than the cluster knows", "known", server.Addr, "now", address)
+			s.limit.Log(slog.LevelInfo, "moved "+server.ID, "the node at "+server.Addr+" has moved to "+address)
 		}
 	}
 }

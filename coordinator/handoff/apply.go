@@ -252,7 +252,7 @@ func (a *applier) catchUp(index uint64) error {
 	if err := a.Kernel.ForgetMapIndex(); err != nil {
 		return err
 	}
-	a.Log.Warn("forgot the kernel's map: it was of another cluster", "map", index)
+	a.Log.Warn("replacing nftables rules that were left by another cluster")
 	a.progress.applied.Store(0)
 	a.inSync, a.opened = false, openBuckets{}
 	return a.apply()

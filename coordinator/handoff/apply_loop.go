@@ -169,8 +169,8 @@ func (a *applier) note(err error) {
 		return
 	}
 	if err == nil {
-		a.Log.Info("the kernel has the newest map again", "map", a.progress.applied.Load())
+		a.Log.Info("the nftables rules are up to date again")
 		return
 	}
-	a.Log.Error("cannot apply the map to the kernel", "error", err)
+	a.Log.Error("cannot update the nftables rules", "error", err)
 }

@@ -182,7 +182,7 @@ func (c *conntrackCleaner) cleanUp() (next time.Time) {
 	if err != nil {
 		c.due.merge(buckets)
 		if news {
-			c.log.Warn("cannot delete conntrack entries of buckets that moved away: if one returns, two nodes may serve the same flow", "error", err)
+			c.log.Warn("cannot delete conntrack entries of clients that have moved away: if they move back, two nodes may answer them", "error", err)
 		}
 		return time.Now().Add(cleanupRetry)
 	}

@@ -225,7 +225,7 @@ func (d *drainer) count(memory bucketsBy[drain]) bucketsBy[drain] {
 		next = bucketsBy[drain]{}
 		flows, err := d.Kernel.Flows(rs.Services)
 		if err != nil {
-			d.Log.Warn("cannot count flows: drains end only at their limit", "error", err)
+			d.repeats.Warn(d.Log, "cannot count connections: drains last until their time limit", "error", err)
 			flows = nil
 		}
 		now, due := time.Now(), d.askedUntil()

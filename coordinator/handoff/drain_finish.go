@@ -25,7 +25,7 @@ func (d *drainer) closed(buckets bucketSets) {
 func (d *drainer) finish(ctx context.Context) (next time.Time) {
 	if closed, open := d.ends.closed(); len(closed) > 0 {
 		if err := d.Kernel.Barrier(); err != nil {
-			d.Log.Error("cannot end drains: retrying", "error", err)
+			d.repeats.Error(d.Log, "cannot end drains: retrying", "error", err)
 			return time.Time{}
 		}
 		for service, buckets := range open {
@@ -62,7 +62,7 @@ func (d *drainer) finish(ctx context.Context) (next time.Time) {
 func (d *drainer) resetIn(services []spec.Service, service string, buckets hashmode.Set) {
 	n, err := d.Kernel.ResetFlows(services, service, buckets)
 	if err != nil {
-		d.Log.Warn("cannot reset connections: the new owner will, when their clients send something", "service", service, "error", err)
+		d.repeats.Warn(d.Log, "cannot reset the connections of "+service+": their clients notice when they send", "service", service, "error", err)
 	}
 	d.noteResets(service, n)
 }
@@ -72,7 +72,7 @@ func (d *drainer) noteResets(service string, n int) {
 		d.mu.Lock()
 		d.cut[service] += uint64(n)
 		d.mu.Unlock()
-		d.Log.Info("connections reset", "service", service, "connections", n)
+		d.Log.Info(service+": open connections reset", "service", service, "connections", n)
 	}
 }
 

@@ -3,6 +3,7 @@ package handoff
 import (
 	"context"
 	"encoding/binary"
+	"fmt"
 	"hash/fnv"
 	"maps"
 	"slices"
@@ -59,8 +60,11 @@ func (n *Node) ListFlows(ctx context.Context) {
 	}
 	flows, err := s.Kernel.OtherFlows(s.byMap(st).Services, draining)
 	flows = append(flows, n.udp.leavingFlows()...)
-	if err != nil || len(flows) > maxListedFlows {
-		s.Log.Warn("new UDP flows in this node's draining buckets are dropped until its agent is back", "flows", len(flows), "limit", maxListedFlows, "error", err)
+	if len(flows) > maxListedFlows {
+		err = fmt.Errorf("it drains %d flows, and can list only %d", len(flows), maxListedFlows)
+	}
+	if err != nil {
+		s.Log.Warn("some new UDP flows are dropped until the agent of "+s.Node+" is back", "error", err)
 		return
 	}
 	list := protocol.FlowList{Node: s.Node, Index: st.Index, Released: released}

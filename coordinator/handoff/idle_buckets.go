@@ -52,7 +52,7 @@ func (m *idleMover) run(ctx context.Context) error {
 		busy, err := m.busy(st)
 		restUntil = time.Now().Add(restAfter(time.Since(began)))
 		if err != nil {
-			m.Log.Warn("cannot count flows: buckets move only at their limit", "error", err)
+			m.repeats.Warn(m.Log, "cannot count connections: with move_when: idle, clients move only when `drain` is over", "error", err)
 		}
 		m.handOver(ctx, st, busy)
 		again = time.After(drainPoll)
@@ -124,7 +124,7 @@ func (m *idleMover) handOver(ctx context.Context, counted *cluster.State, busy b
 	}
 	release := m.progress.withhold(st.Epoch, given)
 	defer release()
-	m.Log.Info("handing over idle buckets", "epoch", st.Epoch, "moves", moves)
+	m.Log.Debug("handing over idle buckets", "epoch", st.Epoch, "moves", moves)
 	committed := m.commit(ctx, cluster.Command{HandOver: &cluster.HandOver{Node: m.Node, Epoch: st.Epoch, Moves: moves}})
 	if !committed {
 		return
@@ -167,7 +167,7 @@ func (m *idleMover) takeBack(ctx context.Context, given bucketSets) {
 	committed := map[cluster.TakeBack]hashmode.Set{}
 	for _, service := range slices.Sorted(maps.Keys(given)) {
 		for since, buckets := range byMove(st.Services[service].Map, given[service].Intersect(busy[service])) {
-			m.Log.Info("taking back buckets in which a client has just connected", "service", service, "buckets", buckets.String())
+			m.Log.Debug("taking back buckets in which a client has just connected", "service", service, "buckets", buckets.String())
 			c := cluster.TakeBack{Node: m.Node, Service: service, Buckets: buckets.String(), Since: since}
 			done := m.commit(soon, cluster.Command{TakeBack: &c})
 			if done {

@@ -85,7 +85,7 @@ func (q *packetQueue) read(ctx context.Context) error {
 func (q *packetQueue) note(err error) {
 	news := q.trouble.Note(err)
 	if news && err != nil {
-		q.Log.Error("cannot queue packets: new flows wait while buckets move", "error", err)
+		q.Log.Error("cannot queue packets: new connections are delayed while clients move between nodes", "error", err)
 	}
 }
 
@@ -201,7 +201,7 @@ func (q *packetQueue) followDeaths(st *cluster.State, now time.Time) {
 		return
 	}
 	if err := q.Kernel.ForgetPeerFlows(); err != nil {
-		q.Log.Warn("flows of a node that has died or ended its drain get no answer for some seconds", "error", err)
+		q.repeats.Warn(q.Log, "cannot take over the flows of a failed or drained node at once: they get no answer for some seconds", "error", err)
 	}
 }
 
@@ -227,7 +227,7 @@ func (q *packetQueue) decide(decisions []spec.Decision) {
 		return
 	}
 	if err := q.Kernel.Decide(decisions); err != nil {
-		q.Log.Warn("verdicts for queued packets were lost", "error", err)
+		q.repeats.Warn(q.Log, "cannot release queued packets: their clients have to retransmit", "error", err)
 	}
 	q.mu.Lock()
 	defer q.mu.Unlock()

@@ -207,7 +207,7 @@ func (p *progress) run(ctx context.Context) error {
 			if err == nil {
 				continue
 			}
-			p.Log.Error("cannot release buckets: their new owners wait", "error", err)
+			p.repeats.Error(p.Log, "cannot hand clients over to other nodes: their new connections wait", "error", err)
 			select {
 			case <-ctx.Done():
 				return nil

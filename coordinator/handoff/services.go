@@ -10,6 +10,7 @@ import (
 
 	"earshot/coordinator/internal/successor"
 	"earshot/coordinator/internal/view"
+	"earshot/internal/oplog"
 	"earshot/nft/spec"
 	"earshot/raftstore/cluster"
 )
@@ -24,6 +25,7 @@ type shared struct {
 	guard         guard
 	fence         fence
 	published     atomic.Pointer[openBuckets] // applier.opened, for other goroutines; nil before the first map
+	repeats       oplog.Repeats
 }
 
 func newShared(c Config, wakeQueue chan struct{}) *shared {
@@ -131,7 +133,7 @@ func (s *shared) announceSome(wanted func(spec.Service) bool) {
 		return
 	}
 	if err := s.Kernel.Announce(services); err != nil {
-		s.Log.Warn("cannot send gratuitous ARP or unsolicited NA", "error", err)
+		s.repeats.Warn(s.Log, "cannot send gratuitous ARP or unsolicited NA", "error", err)
 	}
 }
 

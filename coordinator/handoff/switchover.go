@@ -56,7 +56,7 @@ func (a switchoverApplier) LeaseLeft() time.Duration {
 func (a switchoverApplier) ResetConnections(service string, addressGone bool) bool {
 	if !addressGone {
 		if err := a.Kernel.Barrier(); err != nil {
-			a.Log.Error("cannot end drains: retrying", "error", err)
+			a.repeats.Error(a.Log, "cannot finish the switchover of "+service+": retrying", "error", err)
 			return false
 		}
 	}

@@ -84,7 +84,7 @@ func (m *udpMover) run(ctx context.Context) error {
 		leaving, err := m.giveUp(st, draining, failing)
 		restUntil = time.Now().Add(restAfter(time.Since(began)))
 		if err != nil {
-			m.Log.Warn("cannot move UDP flows: they may stay on this node", "error", err)
+			m.repeats.Warn(m.Log, "cannot move UDP flows: they may stay on this node", "error", err)
 		}
 		if leaving != nil {
 			announcing.Go(func() { m.announceEnd(ctx, st, leaving) })
@@ -147,7 +147,7 @@ func (m *udpMover) giveUp(st *cluster.State, draining, failing map[string]hashmo
 	m.mu.Lock()
 	m.leaving = append(m.leaving, l)
 	m.mu.Unlock()
-	m.Log.Info("moving UDP flows to the new owners of their buckets", "flows", len(l.flows))
+	m.Log.Debug("moving UDP flows to the new owners of their buckets", "flows", len(l.flows))
 	return l, m.Kernel.RemoveFlows(slices.SortedFunc(maps.Keys(l.flows), spec.Flow.Compare))
 }
 

@@ -48,7 +48,7 @@ func (m *Monitor) noteBusy(s *service, c *check) {
 	defer m.mu.Unlock()
 	now := time.Now()
 	if now.After(s.busyTill) {
-		m.log.Warn("server is too busy for its check; it keeps its clients", "service", s.name, "check", c.name)
+		m.log.Warn(s.name+": the server is too busy for its health check, and keeps its clients", "service", s.name, "check", c.name)
 	}
 	if till := now.Add(longestRequest + c.interval); till.After(s.busyTill) {
 		s.busyTill = till

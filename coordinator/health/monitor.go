@@ -247,11 +247,11 @@ func (m *Monitor) enter(s *service, i int, v Verdict) {
 	m.mu.Unlock()
 	switch {
 	case now.Replica:
-		m.log.Info("server is a replica", "service", s.name)
+		m.log.Info(s.name+": the server is a replica", "service", s.name)
 	case now.State == Failing && !now.awaitsRise:
-		m.log.Warn("server fails its check", "service", s.name, "reason", now.Reason)
+		m.log.Warn(s.name+": health check failed", "service", s.name, "reason", now.Reason)
 	case now.State == Passing:
-		m.log.Info("server passes its check", "service", s.name)
+		m.log.Info(s.name+": health check passed", "service", s.name)
 	}
 	changed()
 }

@@ -50,7 +50,7 @@ func (l *Leader) enterClaim(ctx context.Context) bool {
 			l.log.Debug("claim not entered", "error", err)
 			return true
 		}
-		l.log.Warn("committed a step of the claim of a node that has taken over all buckets", "node", claimant)
+		l.log.Debug("committed a step of the claim of a node that has taken over all buckets", "node", claimant)
 	}
 	return true
 }
@@ -135,7 +135,7 @@ func (l *Leader) giveBack(ctx context.Context) bool {
 	st := l.store.State()
 	other := st.Other(l.quorum.node).Name
 	if moves := plan.GiveBack(before, st, other); len(moves) > 0 {
-		l.log.Info("neither node has reached a client while they were apart: the peer gets its buckets back", "node", other)
+		l.log.Debug("neither node has reached a client while they were apart: the peer gets its buckets back", "node", other)
 		l.tryCommit(ctx, cluster.Command{Assign: &cluster.Assign{Epoch: st.Epoch, Moves: moves}})
 	}
 	return true

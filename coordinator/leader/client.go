@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"earshot/coordinator/protocol"
+	"earshot/internal/oplog"
 	"earshot/raftstore/cluster"
 )
 
@@ -19,6 +20,7 @@ type Client struct {
 	peers      protocol.Peers
 	lastLeader atomic.Pointer[string] // the address of the last other leader
 	fetching   sync.Mutex             // held while the leader's state is fetched
+	repeats    oplog.Repeats
 }
 
 // NewClient returns the client of a node. self handles the requests while that node leads.
@@ -80,7 +82,7 @@ func (c *Client) fetchState(ctx context.Context) {
 	}
 	defer c.fetching.Unlock()
 	if err := c.self.store.FetchState(ctx); err != nil {
-		c.self.log.Warn("this node's state differs from the leader's, and cannot be replaced yet", "error", err)
+		c.repeats.Warn(c.self.log, "this node's state differs from the leader's, and cannot be replaced yet", "error", err)
 	}
 }
 

@@ -26,9 +26,9 @@ func (l *Leader) commitDeaths(ctx context.Context, now time.Time) {
 		switch why := absence.Reason(st.Nodes[d.node]); {
 		case d.again:
 		case why != "":
-			l.log.Info("node has stopped", "node", d.node, "reason", why, "term", l.term)
+			l.log.Debug("node has stopped", "node", d.node, "reason", why, "term", l.term)
 		default:
-			l.log.Warn(LogDead, "node", d.node, "term", l.term)
+			l.log.Debug(LogDead, "node", d.node, "term", l.term)
 		}
 		moves, _ := l.exemptLockedOut(st.WithFailed(d.node), plan.AfterDeathInClaim(st, d.node, l.claimant()))
 		command := cluster.Command{NodeDead: &cluster.NodeDead{Node: d.node, Term: l.term, Epoch: st.Epoch, Moves: moves}}
@@ -41,7 +41,7 @@ func (l *Leader) commitDeaths(ctx context.Context, now time.Time) {
 		}
 		err := l.commit(ctx, command)
 		if err != nil {
-			l.log.Warn("death not committed", "node", d.node, "error", err)
+			l.repeats.Warn(l.log, "the failover from "+d.node+" is delayed: cannot store it", "node", d.node, "error", err)
 		}
 		l.leases.endDeath(l.term, d, st.Epoch, err)
 		protocol.Signal(l.voters.wake) // the vote of a node that is out moves at once

@@ -45,12 +45,12 @@ func (l *Leader) forgetOnce(ctx context.Context, node string) error {
 	if err != nil {
 		return err
 	}
-	l.log.Info("node is forgotten", "node", node)
+	l.log.Debug("node is forgotten", "node", node)
 	if n.ServerID == "" {
 		return nil // `earshot recover` has removed its Raft server already
 	}
 	if err := l.store.Expel(ctx, n.ServerID); err != nil {
-		l.log.Warn("the forgotten node's server is removed later", "node", node, "error", err)
+		l.log.Debug("the forgotten node's server is removed later", "node", node, "error", err)
 	}
 	return nil
 }

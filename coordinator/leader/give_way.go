@@ -55,7 +55,7 @@ func (l *Leader) watchCommit(ctx context.Context) {
 		othersAreFaster := l.othersCanWrite(ctx, max(l.timing.Lease/2, waited/8))
 		stillStuck := l.leadsIn(term) && l.leases.commitTimes().waiting.Equal(since)
 		if othersAreFaster && stillStuck {
-			l.log.Error(LogGivesWay, "waited", waited)
+			l.log.Error(LogGivesWay, "waited", waited.Round(time.Millisecond), "hint", "check this node's disk")
 			l.store.Resign()
 			return
 		}

@@ -14,6 +14,7 @@ import (
 	"earshot/coordinator/lease"
 	"earshot/coordinator/plan"
 	"earshot/coordinator/protocol"
+	"earshot/internal/oplog"
 	"earshot/raftstore/cluster"
 )
 
@@ -138,6 +139,7 @@ type Leader struct {
 	formation      formation
 	roles          roleTracker
 	moves          moveState
+	repeats        oplog.Repeats
 }
 
 // New returns the leader that this node is when it is elected.
@@ -234,7 +236,7 @@ func (l *Leader) step(ctx context.Context) error {
 	lead := l.store.Leadership()
 	if !lead.Self {
 		if l.term != 0 {
-			l.log.Info("no longer the leader", "term", l.term)
+			l.log.Debug("no longer the leader", "term", l.term)
 			l.term = 0
 		}
 		l.leases.endBefore(lead.Term)
@@ -249,7 +251,7 @@ func (l *Leader) step(ctx context.Context) error {
 	l.lastStep = now
 	outvoted := l.outvoted.Swap(false)
 	if outvoted {
-		l.transferLeadership(ctx, "this node's state is wrong", errOutvoted)
+		l.transferLeadership(ctx, "this node's copy of the cluster's state is wrong", errOutvoted)
 		return nil
 	}
 	canCommit := l.proveCommit(ctx, now)

@@ -36,7 +36,7 @@ func (l *Leader) balanceLoad(ctx context.Context, now time.Time) {
 	if len(assign.Moves) == 0 {
 		return
 	}
-	l.log.Info("moving buckets because of the load", "epoch", st.Epoch, "moves", assign.Moves)
+	l.log.Debug("moving buckets because of the load", "epoch", st.Epoch, "moves", assign.Moves)
 	l.tryCommit(ctx, cluster.Command{Assign: &assign})
 	m.limiter.SpendLoad(time.Now(), st, assign.Moves)
 }

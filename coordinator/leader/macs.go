@@ -10,7 +10,7 @@ import (
 // commitMACs commits the MACs that nodes report for unicast addresses.
 func (l *Leader) commitMACs(ctx context.Context, now time.Time) {
 	if news := l.leases.newMACs(now, l.store.State()); len(news) > 0 {
-		l.log.Info("nodes have new MACs", "macs", news)
+		l.log.Debug("nodes have new MACs", "macs", news)
 		l.tryCommit(ctx, cluster.Command{SetMACs: &cluster.SetMACs{Nodes: news}})
 	}
 }

@@ -62,7 +62,7 @@ func (l *Leader) planMoves(ctx context.Context, now time.Time) {
 	planned, all := l.permitted(st, plan.Plan(st, busy, budget))
 	switch {
 	case len(planned) > 0:
-		l.log.Info("moving buckets", "epoch", st.Epoch, "moves", planned)
+		l.log.Debug("moving buckets", "epoch", st.Epoch, "moves", planned)
 		l.tryCommit(ctx, cluster.Command{Assign: &cluster.Assign{Epoch: st.Epoch, Moves: planned}})
 		m.limiter.Spend(time.Now(), st, planned)
 		if plan.Full(st, planned) {
@@ -100,7 +100,7 @@ func (l *Leader) replaceMains(ctx context.Context) {
 		return
 	}
 	if _, err := st.After(*c.ChangeServices); err == nil { // not while a node restarts
-		l.log.Info("other services take over ping and the ports that none names", "services", c.ChangeServices.Main)
+		l.log.Debug("other services take over ping and the ports that none names", "services", c.ChangeServices.Main)
 		m.mains = nil // a commit that fails leaves the same state
 		l.tryCommit(ctx, c)
 	}

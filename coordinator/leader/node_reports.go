@@ -3,7 +3,6 @@ package leader
 import (
 	"context"
 	"errors"
-	"log/slog"
 	"maps"
 	"time"
 
@@ -27,18 +26,14 @@ func (l *Leader) commitReports(ctx context.Context, now time.Time) {
 	st = l.store.State()
 	r, found := l.leases.changedReadiness(now, st, *l.damping.Load())
 	if found {
-		level := slog.LevelWarn
-		if len(r.NotReady) == 0 || absence.Reason(cluster.Node{NotReady: r.NotReady}) != "" {
-			level = slog.LevelInfo
-		}
-		l.log.Log(ctx, level, "node's readiness changed", "node", r.Node, "not_ready", r.NotReady)
+		l.log.Debug("node's readiness changed", "node", r.Node, "not_ready", r.NotReady)
 		if err := l.commit(ctx, cluster.Command{SetReadiness: &r}); errors.Is(err, cluster.ErrOldNode) {
 			r.FallbackReady = nil // a node of an older release cannot read this field
 			l.tryCommit(ctx, cluster.Command{SetReadiness: &r})
 		}
 	}
 	for _, name := range l.leases.returned(now, st) {
-		l.log.Info("node is back", "node", name)
+		l.log.Debug("node is back", "node", name)
 		l.tryCommit(ctx, cluster.Command{NodeBack: &cluster.NodeBack{Node: name, Term: l.term}})
 	}
 }
@@ -132,7 +127,7 @@ func (l *Leader) commitSettings(ctx context.Context, now time.Time) {
 			}
 		}
 		if err == nil {
-			l.log.Info("node has another weight, preference or lease", "node", s.Node, "weight", s.Weight, "prefer", s.Prefer, "lease", s.Lease)
+			l.log.Debug("node has another weight, preference or lease", "node", s.Node, "weight", s.Weight, "prefer", s.Prefer, "lease", s.Lease)
 		}
 	}
 }

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"maps"
 	"slices"
+	"strings"
 
 	"earshot/raftstore/cluster"
 )
@@ -31,7 +32,7 @@ func (l *Leader) commitPair(ctx context.Context) {
 	}
 	err := l.commit(ctx, c)
 	if err == nil && len(pair.Nodes) > 0 {
-		l.log.Info("only two nodes are left: either takes over if the other one fails", "nodes", pair.Nodes)
+		l.log.Info("only " + strings.Join(pair.Nodes, " and ") + " are left: either takes over if the other one fails")
 	}
 }
 

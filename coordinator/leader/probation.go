@@ -186,7 +186,7 @@ func (l *Leader) endProbations(ctx context.Context, now time.Time) {
 		return
 	}
 	for _, c := range l.leases.probationsOver(now, st, *l.damping.Load()) {
-		l.log.Info("node has been reliable", "node", c.Node, "trusted", c.Trust, "forgiven", c.Forgive)
+		l.log.Debug("node has been reliable", "node", c.Node, "trusted", c.Trust, "forgiven", c.Forgive)
 		l.tryCommit(ctx, cluster.Command{EndProbation: &c})
 	}
 }

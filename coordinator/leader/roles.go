@@ -128,7 +128,7 @@ func (l *Leader) commitBars(ctx context.Context, c cluster.SetRole) {
 	if len(c.Bar)+len(c.Clear) == 0 {
 		return
 	}
-	l.log.Info("roles of a database have changed", "service", c.Service, "barred", c.Bar, "cleared", c.Clear)
+	l.log.Debug("roles of a database have changed", "service", c.Service, "barred", c.Bar, "cleared", c.Clear)
 	l.tryCommit(ctx, cluster.Command{SetRole: &c})
 }
 
@@ -139,7 +139,7 @@ func (l *Leader) endGraces(ctx context.Context, services []string) {
 	st := l.store.State()
 	moves, _ := l.permitted(st, plan.AfterGrace(st, services))
 	if len(moves) > 0 {
-		l.log.Warn("the active node's grace is over", "moves", moves)
+		l.log.Debug("the active node's grace is over", "moves", moves)
 		l.tryCommit(ctx, cluster.Command{Assign: &cluster.Assign{Epoch: st.Epoch, Moves: moves}})
 	}
 }

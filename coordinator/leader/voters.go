@@ -97,7 +97,14 @@ func (v *voterManager) step(ctx context.Context, now time.Time) bool {
 		v.log.Debug("change of the voters not committed", "change", change, "node", server.Node, "server", server.ID, "error", err)
 		return false
 	}
-	v.log.Info("changed the voters", "change", change, "node", server.Node, "server", server.ID)
+	v.log.Debug("changed the voters", "change", change, "node", server.Node, "server", server.ID)
+	switch {
+	case server.Node == "":
+	case change == plan.Promote:
+		v.log.Info(server.Node + " counts for the quorum")
+	case change == plan.Demote:
+		v.log.Info(server.Node + " does not count for the quorum any more")
+	}
 	return true
 }
 

@@ -102,7 +102,7 @@ func TestALossIsLoggedWhileHeartbeatsBringLeases(t *testing.T) {
 			time.Sleep(25 * time.Millisecond)
 		}
 		synctest.Wait()
-		expect(t, "losses in the log", u.logged(LogLost+`" waits_for_map=8 applied=7`), 1)
+		expect(t, "losses in the log", u.logged(LogLost+`" error="its nftables rules were not updated in time"`), 1)
 		expect(t, "overdue", signalled(u.Overdue), true)
 	})
 }

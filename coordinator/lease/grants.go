@@ -106,7 +106,7 @@ func (h *Holder) install(applied uint64) {
 	h.margins.renewed(before, time.Now(), h.timing.HoldFor(h.timing.Lease))
 	h.grants.dropUpTo(longest.until)
 	if !time.Now().Before(before) {
-		h.log.Info("lease gained: this node answers for its buckets", "map", applied)
+		h.log.Info("lease gained: this node may serve clients")
 		h.node.Announce()
 		h.RenewNow() // the leader waits to hear that this node has a lease
 	}

@@ -45,10 +45,10 @@ func (h *Holder) takeWantedRestartLease(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, h.restartLeaseWait())
 	defer cancel()
 	if err := h.restartLease(ctx, false); err != nil {
-		h.log.Warn("restarts of other nodes take the quorum away, and this node has no restart lease", "error", err)
+		h.log.Warn("too many agents restart for a quorum: this node may stop serving until they are back", "error", err)
 		return
 	}
-	h.log.Info("restarts of other nodes take the quorum away: this node serves on under a restart lease", "for", h.timing.RestartLease)
+	h.log.Info("too many agents restart for a quorum: this node keeps serving", "for", h.timing.RestartLease)
 	h.RenewNow()
 }
 

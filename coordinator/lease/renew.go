@@ -125,7 +125,7 @@ func (h *Holder) logLoss(now time.Time) {
 		log = log.With("served_by", "promises")
 	}
 	if applied := h.node.Applied(); applied < h.grants.newest.mapIndex {
-		log.Warn(LogLost, "waits_for_map", h.grants.newest.mapIndex, "applied", applied)
+		log.Warn(LogLost, "error", "its nftables rules were not updated in time")
 		return
 	}
 	log.Warn(LogLost, "error", cmp.Or(h.trouble.Err(), errors.New("no renewal came in time")))

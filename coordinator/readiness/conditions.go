@@ -79,9 +79,9 @@ func (n *Node) change(service string, edit func(*conditions)) {
 	case was:
 		return
 	case "":
-		n.cfg.Log.Info("can serve again", "service", service)
+		n.cfg.Log.Debug("can serve again", "service", service)
 	default:
-		n.cfg.Log.Warn("cannot serve", "service", service, "reason", is)
+		n.cfg.Log.Debug("cannot serve", "service", service, "reason", is)
 	}
 	n.changed(now)
 }

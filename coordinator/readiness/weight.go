@@ -2,6 +2,7 @@ package readiness
 
 import (
 	"context"
+	"fmt"
 	"log/slog"
 	"sync/atomic"
 	"time"
@@ -61,13 +62,15 @@ func (w *weight) look() {
 	news := w.trouble.Note(err)
 	if err != nil {
 		if news {
-			w.log.Warn("cannot read the weight: it stays as it was", "error", err)
+			w.log.Warn("cannot read the weight: the previous one stays active", "error", err)
 		}
 		return
 	}
 	if before := w.now.Load(); before == nil || *before != next {
 		w.now.Store(&next)
-		w.log.Info("weight", "weight", next)
+		if before != nil {
+			w.log.Info(fmt.Sprintf("this node's weight has changed from %v to %v", *before, next))
+		}
 		w.store.SetWeight(next)
 		w.lease.RenewNow()
 	}

@@ -104,7 +104,7 @@ func (c *claim) review(ctx context.Context, now time.Time) {
 	facts := c.asClaimant(now)
 	switch facts.next() {
 	case expireClaim:
-		c.Log.Warn("the claim expired: this node probes its peer again before it takes over")
+		c.Log.Debug("the claim expired: this node probes its peer again before it takes over")
 		c.noteExpiry(now)
 		c.protocols.listenAnew()
 		c.withdraw(ctx)
@@ -142,7 +142,7 @@ func (c *claim) noteExpiry(now time.Time) {
 // yield withdraws the claim together with the roles that it has taken (S13, L7).
 func (c *claim) yield(ctx context.Context, served bool) {
 	if served {
-		c.Log.Warn("the peer serves again: this node withdraws its claim")
+		c.Log.Debug("the peer serves again: this node withdraws its claim")
 	}
 	c.yields = true
 	c.withdraw(ctx)
@@ -152,14 +152,14 @@ func (c *claim) yield(ctx context.Context, served bool) {
 func (c *claim) renew(now time.Time, begins bool) {
 	c.protocols.rules().beforeRenewal()
 	if err := c.Lease.Claim(now.Add(c.Timing.HoldFor(c.Timing.Lease))); err != nil {
-		c.note("cannot renew the claim", err)
+		c.note("cannot keep serving without a quorum", err)
 		return
 	}
 	c.renewedAt = now
 	if begins {
 		c.failedAt = time.Time{} // the new claim will show whether the old fault is over
 		st := c.view.Load().state
-		c.Log.Warn("peer unreachable: taking over all buckets", "silent", Silent(st, c.Node))
+		c.Log.Debug("peer unreachable: taking over all buckets", "silent", Silent(st, c.Node))
 		served := asIfCommitted(st, c.Node)
 		c.mu.Lock()
 		defer c.mu.Unlock()
@@ -175,11 +175,11 @@ func (c *claim) replaceByGrant(ctx context.Context) {
 		err = c.writeRules(ctx, nil)
 	}
 	if err != nil {
-		c.note("cannot follow the map again", err)
+		c.note("cannot restore the nftables rules after the takeover", err)
 		return
 	}
 	c.endClaim()
-	c.Log.Info("the leader is back, and has committed this node's claim")
+	c.Log.Debug("the leader is back, and has committed this node's claim")
 }
 
 // endWithGrant cuts the claim's lease to the end of the leader's grant. A grant that came late may end sooner than the
@@ -221,7 +221,7 @@ func (c *claim) prolong() {
 	left := c.Lease.Left(now)
 	runsOn := left > 0 && granted.Sub(now) > left
 	if runsOn && st.ClaimEntered(c.Node) {
-		c.note("cannot renew the claim", c.Lease.Claim(granted))
+		c.note("cannot keep serving without a quorum", c.Lease.Claim(granted))
 	}
 }
 
@@ -230,11 +230,11 @@ func (c *claim) prolong() {
 func (c *claim) withdraw(ctx context.Context) {
 	c.withdraws = true
 	if err := c.Lease.Revoke(); err != nil {
-		c.note("cannot end the lease", err)
+		c.note("cannot stop serving", err)
 		return
 	}
 	if err := c.Kernel.AnswerAll(ctx, nil); err != nil {
-		c.note("cannot follow the map again", err)
+		c.note("cannot restore the nftables rules after the takeover", err)
 		return
 	}
 	// The roles go last: until the kernel follows the map, the claim could take them again.

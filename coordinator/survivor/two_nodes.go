@@ -123,13 +123,13 @@ func (t *twoNodes) stepWithoutClaim(ctx context.Context, now time.Time) {
 	case standAside:
 		t.stopServing()
 	case giveWay:
-		t.Log.Warn("this node was cut off, and its peer has served the clients: it stops serving, so that their connections go on")
+		t.Log.Warn(t.Node + " stops serving: it was cut off, and " + t.peerName() + " has taken over its clients")
 		t.stopServing()
 	case endSplitBrain:
-		t.Log.Warn("split brain: another node is leader, too; this node stops serving")
+		t.Log.Warn(t.Node + " stops serving to end a split brain: " + t.peerName() + " is the leader, too")
 		t.stopServing()
 	case stopCutOff:
-		t.Log.Warn("this node reaches neither clients nor its peer: it stops serving, so that the peer can take over")
+		t.Log.Warn(t.Node + " stops serving: it reaches neither clients nor " + t.peerName())
 		t.stopServing()
 	case callPeer:
 		t.call(ctx)
@@ -139,7 +139,7 @@ func (t *twoNodes) stepWithoutClaim(ctx context.Context, now time.Time) {
 	}
 }
 
-func (t *twoNodes) stopServing() { t.note("cannot end the lease", t.Lease.Revoke()) }
+func (t *twoNodes) stopServing() { t.note("cannot stop serving", t.Lease.Revoke()) }
 
 // asMember collects the facts of a node without a claim. hears reports whether beacons pass in both directions.
 func (t *twoNodes) asMember(now time.Time) (m member, hears bool) {
@@ -167,13 +167,15 @@ func (t *twoNodes) arm(hears bool) {
 	if !hears && t.bothVote() {
 		return
 	}
-	other := t.view.Load().state.Other(t.Node).Name
+	other := t.peerName()
 	message := other + " is reachable on the clients' network: this node takes over if it fails"
 	if !hears {
 		message = other + " is unreachable on the clients' network: this node will not take over from it"
 	}
 	t.saveArmed(hears, message)
 }
+
+func (t *twoNodes) peerName() string { return t.view.Load().state.Other(t.Node).Name }
 
 // bothVote reports whether the vote is being handed over. Then this node must stay armed: if the peer goes meanwhile,
 // no quorum is left, and only a claim can serve.

@@ -51,7 +51,7 @@ func (t *twoNodes) updateGuard(now time.Time) {
 	t.mu.Unlock()
 	t.Kernel.Guard(guarded, apart, passes)
 	if guarded && !was && never {
-		t.Log.Info("this node has reached no client since it lost its peer: it resets no connection until it does")
+		t.Log.Debug("this node has reached no client since it lost its peer: it resets no connection until it does")
 	}
 	// A peer whose link only sends takes over, and draws the clients of a unicast address to itself. Win them back.
 	if peerIsDeaf && announceDue && t.hasUnicast() {

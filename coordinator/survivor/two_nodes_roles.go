@@ -20,7 +20,7 @@ func (t *twoNodes) judgeRoles(now time.Time) {
 	yields := !t.claim.claims() && t.monitor.yields(now, t.ownContact())
 	t.mu.Unlock()
 	if yields {
-		t.Log.Warn("the peer serves: this node gives up the roles of its last claim", "services", t.Roles.ClaimedRoles())
+		t.Log.Debug("the peer serves: this node gives up the roles of its last claim", "services", t.Roles.ClaimedRoles())
 		t.yieldRoles()
 	}
 }

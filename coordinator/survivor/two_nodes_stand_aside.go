@@ -67,7 +67,7 @@ func (t *twoNodes) judgeFitness(now time.Time) {
 	case !blocked:
 		t.stoodAside = time.Time{}
 	case failsAll && peerIsBetter && !t.standsAside(now):
-		t.Log.Warn("this node cannot serve, and has no TCP connection to its peer: it stops serving, so that the peer can take over")
+		t.Log.Warn(t.Node + " lets " + t.peerName() + " take over: it cannot serve, and TCP between them is blocked")
 		t.stoodAside = now
 		t.clientsFailed = t.Failing != nil && t.Failing()
 	}

@@ -280,7 +280,8 @@ func TestANodeTellsWhenOnlyItsBeaconsAreLostS7(t *testing.T) {
 	}.check(t, "Problem")
 }
 
-func TestWhatANodeLogs(t *testing.T) {
+// The tests with real agents read these steps from the log.
+func TestWhatANodeLogsAtTheDebugLevel(t *testing.T) {
 	stories{
 		"a takeover and its end": {
 			do(follower, leaderDies, wait(1000), peerSays(leading), wait(200)),
@@ -291,10 +292,17 @@ func TestWhatANodeLogs(t *testing.T) {
 			`300 this node has reached no client since it lost its peer`,
 		},
 		"a pause of the clients": {do(clientsCome, claimer, clientsPause, wait(6000)), ``},
-		"no lease for the claim": {do(wait(450), fromHere, fails("serve"), wait(200)), `50 cannot renew the claim`},
+	}.check(t, "log", "debug")
+}
+
+func TestWhatANodeLogs(t *testing.T) {
+	stories{
+		"a takeover and its end are events": {do(follower, leaderDies, wait(1000), peerSays(leading), wait(200)), ``},
+
+		"no lease for the claim": {do(wait(450), fromHere, fails("serve"), wait(200)), `50 cannot keep serving without a quorum`},
 		"no rules for it":        {do(wait(450), fromHere, fails("open"), wait(200)), `50 cannot take over from the peer`},
-		"its lease stays":        {do(claimer, fails("revoke"), serviceIs("web", fenced), wait(200)), `0 cannot end the lease`},
-		"its rules stay":         {do(claimer, fails("close"), serviceIs("web", fenced), wait(200)), `0 cannot follow the map again`},
-		"the map is refused":     {do(claimer, fails("close"), loggedDead("b"), granted, wait(200)), `55 cannot follow the map again`},
+		"its lease stays":        {do(claimer, fails("revoke"), serviceIs("web", fenced), wait(200)), `0 cannot stop serving`},
+		"its rules stay":         {do(claimer, fails("close"), serviceIs("web", fenced), wait(200)), `0 cannot restore the nftables rules after the takeover`},
+		"the map is refused":     {do(claimer, fails("close"), loggedDead("b"), granted, wait(200)), `55 cannot restore the nftables rules after the takeover`},
 	}.check(t, "log")
 }

@@ -185,11 +185,15 @@ type logEvents struct {
 	w *world
 }
 
-func (logEvents) Enabled(_ context.Context, l slog.Level) bool { return l >= slog.LevelInfo }
+func (logEvents) Enabled(context.Context, slog.Level) bool { return true }
 
 func (l logEvents) Handle(_ context.Context, r slog.Record) error {
 	beginning, _, _ := strings.Cut(r.Message, ":")
-	l.w.note("log", beginning)
+	kind := "log"
+	if r.Level < slog.LevelInfo {
+		kind = "debug"
+	}
+	l.w.note(kind, beginning)
 	return nil
 }
 

@@ -75,7 +75,7 @@ func (s *Server) Run(ctx context.Context, pages http.Handler) error {
 		var err error
 		now, err = s.follow(now, pages)
 		if s.trouble.Note(err) && err != nil {
-			s.log.Warn("no status page and no metrics: retrying", "error", err)
+			s.log.Warn("cannot serve the status page and metrics: retrying", "error", err)
 		}
 		var retry <-chan time.Time
 		if err != nil {
@@ -142,12 +142,12 @@ func (s *Server) listen(address string, pages http.Handler) (serving, error) {
 	}
 	// Browsers keep connections open. A hundred tabs would leave no connection for other clients.
 	server.SetKeepAlivesEnabled(false)
-	s.log.Info("status page and metrics", "url", "http://"+listener.Addr().String()+"/")
+	s.log.Info("serving the status page and metrics", "url", "http://"+listener.Addr().String()+"/")
 	now := serving{address: address, server: server, ended: make(chan struct{})}
 	go func() {
 		defer close(now.ended)
 		if err := server.Serve(netutil.LimitListener(listener, maxConnections)); !errors.Is(err, http.ErrServerClosed) {
-			s.log.Warn("status page and metrics ended", "error", err)
+			s.log.Warn("the server of the status page and metrics has failed", "error", err)
 		}
 	}()
 	return now, nil

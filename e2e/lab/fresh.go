@@ -16,7 +16,7 @@ import (
 // a zombie while others still hold its sockets.
 const standIn = `#!/bin/sh
 case "$1 $2" in
-start*) setsid BIN agent >>/run/agent.log 2>&1 </dev/null & echo $! >/run/agent.pid ;;
+start*) setsid BIN agent --log-level debug >>/run/agent.log 2>&1 </dev/null & echo $! >/run/agent.pid ;;
 disable*) kill "$(cat /run/agent.pid)" && while grep -q '^State:.[^Z]' "/proc/$(cat /run/agent.pid)"/task/*/status; do sleep 0.05; done ;;
 esac 2>/dev/null
 exit 0
@@ -69,7 +69,7 @@ func (n *Node) Refresh() error {
 		if err := os.MkdirAll("/run/systemd/system", 0o755); err != nil {
 			return err
 		}
-		if err := os.WriteFile("/run/journalctl", []byte("#!/bin/sh\ntail -5 /run/agent.log\n"), 0o755); err != nil {
+		if err := os.WriteFile("/run/journalctl", []byte("#!/bin/sh\ngrep -v level=DEBUG /run/agent.log | tail -5\n"), 0o755); err != nil {
 			return err
 		}
 		return os.WriteFile("/run/systemctl", []byte(strings.Replace(standIn, "BIN", bin, 1)), 0o755)

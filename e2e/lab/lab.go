@@ -244,7 +244,7 @@ func Start(t TestingT, o Options) *Lab {
 		if t.Failed() {
 			for _, n := range l.Nodes {
 				counters, err := n.Counters()
-				t.Logf("rules of %s: %v\n%slog of %s:\n%s", n.Name, err, counters, n.Name, n.Log())
+				t.Logf("rules of %s: %v\n%slog of %s:\n%s", n.Name, err, counters, n.Name, n.DebugLog())
 			}
 		}
 		if err := l.Close(); err != nil {

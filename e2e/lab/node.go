@@ -121,7 +121,7 @@ func (n *Node) Start() error {
 	return n.StartAgent("--config", n.ConfigFile())
 }
 
-// StartAgent starts the agent with these arguments, and does not write the config.
+// StartAgent starts the agent with these arguments, and does not write the config. It logs at the debug level.
 func (n *Node) StartAgent(args ...string) error {
 	if n.agent != nil && n.agent.Alive() {
 		return fmt.Errorf("start agent of %s: already running", n.Name)
@@ -130,7 +130,7 @@ func (n *Node) StartAgent(args ...string) error {
 		return fmt.Errorf("start agent of %s: %w", n.Name, err)
 	}
 	agent, err := n.Namespace.Start(Command{
-		Path: n.bin, Args: append([]string{"agent"}, args...),
+		Path: n.bin, Args: append([]string{"agent", "--log-level", "debug"}, args...),
 		Env: append([]string{"NOTIFY_SOCKET=" + n.Path("notify"), "PATH=" + n.Path("bin") + ":" + os.Getenv("PATH")}, n.Env...),
 		Log: n.Path("log"),
 	})
@@ -280,8 +280,23 @@ func (n *Node) Flush() error {
 	return err
 }
 
-// Log is the output of all agents of the node so far.
-func (n *Node) Log() string {
+// Log is what an operator would see of the output of all agents of the node so far.
+func (n *Node) Log() string { return WithoutDebug(n.DebugLog()) }
+
+// WithoutDebug returns a log as the default level has it.
+func WithoutDebug(log string) string {
+	var b strings.Builder
+	for line := range strings.Lines(log) {
+		_, afterTime, _ := strings.Cut(line, " ")
+		if !strings.HasPrefix(afterTime, "level=DEBUG ") {
+			b.WriteString(line)
+		}
+	}
+	return b.String()
+}
+
+// DebugLog is Log with the steps of the protocol.
+func (n *Node) DebugLog() string {
 	text, err := os.ReadFile(n.Path("log"))
 	if err != nil && !errors.Is(err, os.ErrNotExist) {
 		return err.Error()

@@ -32,7 +32,7 @@ func deathsIn(l *lab.Lab) (declared, claimed deaths) {
 	declared, claimed = deaths{}, deaths{}
 	logs := map[string]string{}
 	for _, n := range l.Nodes {
-		log := n.Log()
+		log := n.DebugLog()
 		logs[n.Name] = log
 		declared.read(deathLine, log)
 		declared.addEntered(log)

@@ -6,8 +6,8 @@ import (
 )
 
 func TestADeathInAClaimCountsFromTheLeadersStepK4(t *testing.T) {
-	const log = `time=2027-01-02T22:04:05.878Z level=WARN msg="committed a step of the claim of a node that has taken over all buckets" node=n2
-time=2027-01-02T22:04:06.160Z level=WARN msg="committed a step of the claim of a node that has taken over all buckets" node=n2
+	const log = `time=2027-01-02T22:04:05.878Z level=DEBUG msg="committed a step of the claim of a node that has taken over all buckets" node=n2
+time=2027-01-02T22:04:06.160Z level=DEBUG msg="committed a step of the claim of a node that has taken over all buckets" node=n2
 time=2027-01-02T22:04:06.183Z level=WARN msg="n1 failed" event=fail node=n1
 time=2027-01-02T22:04:09.000Z level=WARN msg="n3 failed" event=fail node=n3
 `

@@ -118,7 +118,7 @@ func TestEarshotInDocker(t *testing.T) {
 		l.AwaitShares()
 		clients.Stop()
 		log := voter.Run("docker logs --since " + since + " earshot")
-		if !strings.Contains(log, "moving this node's buckets") {
+		if !strings.Contains(log, `msg="draining `) {
 			t.Errorf("the node has kept its buckets:\n%s", log)
 		}
 	})

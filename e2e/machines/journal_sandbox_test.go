@@ -101,7 +101,7 @@ func sandboxIsNamed(t *testing.T, suite Suite) {
 		m.Run("touch /run/missing")
 		reload(services(outside))
 		dropIn("PrivateTmp=no\nProtectHome=no\nCapabilityBoundingSet=CAP_DAC_OVERRIDE")
-		m.Await("journalctl -o cat _SYSTEMD_INVOCATION_ID=$(" + unitProperty("InvocationID") + ") | grep -c 'passes its check.* service=s' | grep -x " + fmt.Sprint(len(checks)))
+		m.Await("journalctl -o cat _SYSTEMD_INVOCATION_ID=$(" + unitProperty("InvocationID") + ") | grep -c 'health check passed.* service=s' | grep -x " + fmt.Sprint(len(checks)))
 		reload("")
 	})
 

@@ -35,7 +35,7 @@ func TestWhatSystemdShows(t *testing.T) {
 	l.Step("a rolling restart waits for each node", func(t *testing.T) {
 		for _, m := range l.Nodes {
 			m.Run("systemctl restart earshot; ip address show " + Device + " | grep -F " + VIP)
-			m.Run("journalctl --sync; journalctl -o cat _SYSTEMD_INVOCATION_ID=$(" + unitProperty("InvocationID") + ") | grep 'msg=ready'")
+			m.Run("journalctl --sync; journalctl -o cat _SYSTEMD_INVOCATION_ID=$(" + unitProperty("InvocationID") + ") | grep '" + m.Name + " is ready'")
 		}
 		l.Each(func(m *Machine) { awaitSameLine(m, "healthy: 3 nodes") })
 	})

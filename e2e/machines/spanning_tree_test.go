@@ -19,6 +19,7 @@ func TestARebootBehindSpanningTree(t *testing.T) {
 			l.restore()
 			m, others := l.Leader()
 			others[0].Await("journalctl --unit=earshot | grep 'on the clients. network' | tail -1 | grep 'takes over if it fails'")
+			m.Run(debugLog)
 			end(m)
 			l.AwaitServed(others...)
 			clients := l.Load(Traffic{Open: true})
@@ -31,3 +32,8 @@ func TestARebootBehindSpanningTree(t *testing.T) {
 		})
 	}
 }
+
+// debugLog has the next agent log the steps of the protocol.
+const debugLog = `mkdir -p /etc/systemd/system/earshot.service.d &&
+	{ echo '[Service]'; echo ExecStart=; systemctl cat earshot | grep -m 1 '^ExecStart=' | sed 's/$/ --log-level debug/'; } >/run/debug.conf &&
+	cp /run/debug.conf /etc/systemd/system/earshot.service.d/debug.conf && sync`

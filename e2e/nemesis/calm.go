@@ -83,7 +83,7 @@ func calm(ctx context.Context, o options, out io.Writer) (err error) {
 func (c *campaign) logged(texts []string) []string {
 	var all []string
 	for _, n := range c.Nodes {
-		for line := range strings.Lines(n.Log()) {
+		for line := range strings.Lines(n.DebugLog()) {
 			for _, a := range texts {
 				if strings.Contains(line, a) {
 					all = append(all, n.Name+" "+strings.TrimSpace(line))

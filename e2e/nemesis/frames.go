@@ -145,7 +145,7 @@ func (j *frameJudge) logsAbout(v api.ServiceStatus, bucket hashmode.Bucket, at t
 	named := regexp.MustCompile(`\b` + v.Name + `(?: buckets=| )([0-9,-]+)`)
 	var lines []string
 	for _, n := range j.Nodes {
-		for line := range strings.Lines(n.Log()) {
+		for line := range strings.Lines(n.DebugLog()) {
 			stamp, rest, _ := strings.Cut(strings.TrimPrefix(line, "time="), " ")
 			logged, err := time.Parse(time.RFC3339, stamp)
 			if err != nil || logged.Before(at.Add(-3*time.Second)) || logged.After(at.Add(time.Second)) {

@@ -23,7 +23,7 @@ func (c *campaign) logsAround(around kernelwatch.Interval) string {
 	stamped := regexp.MustCompile(`^time=(\S+) `)
 	var lines []string
 	for _, n := range c.Nodes {
-		for line := range strings.Lines(n.Log()) {
+		for line := range strings.Lines(n.DebugLog()) {
 			m := stamped.FindStringSubmatch(line)
 			if m == nil {
 				continue

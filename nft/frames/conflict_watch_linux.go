@@ -87,7 +87,7 @@ func (w *ConflictWatcher) forget(watched map[watchKey]bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	for _, c := range w.seen.forget(watched, time.Now(), max(probeEvery, time.Duration(len(watched))*w.gap())) {
-		w.log.Info("address conflict has ended", "address", c.Address.String(), "interface", c.Interface, "mac", c.MAC.String())
+		w.log.Info("the address conflict for "+c.Address.String()+" has ended", "address", c.Address.String(), "interface", c.Interface, "mac", c.MAC.String())
 	}
 }
 

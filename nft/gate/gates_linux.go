@@ -74,7 +74,7 @@ func (g *Gates) Fit(services []spec.Service, noted []uint32, note func([]uint32)
 	g.setState()
 	for _, ifname := range slices.Sorted(maps.Keys(g.failed)) {
 		if err := g.failed[ifname]; before[ifname] == nil || before[ifname].Error() != err.Error() {
-			g.log.Warn("no XDP: the rules drop all foreign frames", "interface", ifname, "error", err)
+			g.log.Warn("cannot use XDP on "+ifname+": filtering other nodes' traffic takes more CPU time", "interface", ifname, "error", err)
 		}
 	}
 }

@@ -14,6 +14,7 @@ import (
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
 
+	"earshot/internal/oplog"
 	"earshot/nft/conn"
 	"earshot/nft/spec"
 )
@@ -38,6 +39,7 @@ type Addresses struct {
 	had       map[side]bool       // an address of the node's own
 	waits     map[netip.Addr]wait // of the last Put
 	lookAgain time.Time           // when one of them needs a Put; zero for none
+	repeats   oplog.Repeats
 }
 
 // New returns the virtual IPs of a namespace, as an earlier process left them. They outlast
@@ -142,7 +144,7 @@ func (s *Addresses) removeBut(placed map[netip.Addr]spec.Place, keep []spec.Addr
 			return err
 		}
 		for _, ifname := range removed {
-			s.log.Info("address removed", "address", addr.String(), "interface", ifname)
+			s.log.Info("removed the virtual IP "+addr.String()+" from "+ifname, "address", addr.String(), "interface", ifname)
 		}
 		delete(s.placed, addr)
 		delete(s.labels, addr)
@@ -213,7 +215,7 @@ func (s *Addresses) Put(all []spec.Address) (added int, failed map[netip.Addr]er
 		}
 		was, known := s.placed[a.Addr]
 		if known && was.String() == placeOf(a).String() && len(missing) > 0 {
-			s.log.Warn("changed by others: repaired", "address", a.Addr.String(), "interface", a.Interface, "what", strings.Join(missing, ", "))
+			s.log.Warn("virtual IP changed by another program: repaired", "address", a.Addr.String(), "interface", a.Interface, "what", strings.Join(missing, ", "))
 		}
 		switch {
 		case a.Absent():

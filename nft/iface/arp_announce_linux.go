@@ -77,7 +77,7 @@ func (s *Addresses) raiseARPAnnounce(ifname string) bool {
 		}
 	}
 	if err != nil {
-		s.log.Warn("cannot set arp_announce to 2: strict routers may ignore ARP requests of this node", "interface", ifname, "error", err)
+		s.repeats.Warn(s.log, "cannot set arp_announce to 2: strict routers may ignore ARP requests of this node", "interface", ifname, "error", err)
 	}
 	return false
 }

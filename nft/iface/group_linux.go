@@ -141,7 +141,7 @@ func (s *Addresses) join6(link netlink.Link, a spec.Address, here []assigned) {
 // warnNoGroup logs that the node cannot join a group. That is no reason to give up the service, which works where no
 // switch snoops.
 func (s *Addresses) warnNoGroup(a spec.Address, err error) {
-	s.log.Warn("cannot join the multicast group: switches with IGMP or MLD snooping may not deliver frames to this node",
+	s.repeats.Warn(s.log, "cannot join the multicast group: switches with IGMP or MLD snooping may not deliver frames to this node",
 		"interface", a.Interface, "group", spec.GroupOf(a.MAC).String(), "error", err)
 }
 

@@ -50,7 +50,7 @@ func (s *Addresses) keepingRoutes(link *netlink.LinkAttrs, remove func() error) 
 	for _, r := range routes {
 		r.Flags &= unix.RTNH_F_ONLINK // the other flags are the kernel's remarks
 		if err := s.links.RouteAdd(&r); err != nil && !errors.Is(err, unix.EEXIST) {
-			s.log.Warn("the kernel deleted a route with the last address of its interface", "interface", link.Name, "route", r.String(), "error", err)
+			s.log.Warn("cannot restore a route that the kernel deleted with the last address of "+link.Name, "interface", link.Name, "route", r.String(), "error", err)
 		}
 	}
 	return nil

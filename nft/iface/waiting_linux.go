@@ -152,7 +152,7 @@ func (s *Addresses) hold(link netlink.Link, a spec.Address, here []assigned, bef
 		return false, nil
 	}
 	if was.why == nil {
-		s.log.Info("address waits for its interface", "address", a.Addr.String(), "interface", a.Interface, "reason", now.why.Error())
+		s.log.Info("the virtual IP "+a.Addr.String()+" waits for "+a.Interface, "address", a.Addr.String(), "interface", a.Interface, "reason", now.why.Error())
 	}
 	for _, have := range here {
 		if u.had && have.shared() && (have.ip == a.Addr || have.ip == spec.GroupOf(a.MAC)) {

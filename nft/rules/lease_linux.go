@@ -315,11 +315,11 @@ func (l *KernelLease) note(problem error) {
 	case problem == nil && before == nil, errors.Is(problem, errLong):
 	case problem == nil:
 		l.problem.Store(nil)
-		l.log.Info("packets renew the lease again")
+		l.log.Info("loading a large firewall cannot cause a failover any more")
 	default:
 		l.problem.Store(&problem)
 		if before == nil {
-			l.log.Warn("the lease depends on transactions: a program that loads a large firewall may cost this node its lease", "error", problem)
+			l.log.Warn("loading a large firewall on this node may cause a failover", "error", problem)
 		}
 	}
 }

@@ -202,9 +202,9 @@ func (t *Tables) Write(rs spec.Ruleset, missing map[string]error, arpAnnounce ma
 	stands := t.found.has(tables)
 	switch {
 	case !stands && again:
-		t.log.Warn("rules changed by others: repaired", "tables_left", len(t.found.tables))
+		t.log.Warn("nftables rules changed by another program: repaired")
 	case !stands && len(t.found.tables) > 0 && (t.structure == "" || rs.Index != t.newest): // no step on the way to a map
-		t.log.Info("rules rewritten")
+		t.log.Debug("rules rewritten")
 	}
 	if !stands {
 		if err := t.rewrite(rs, env, missing, tables, want); err != nil {
@@ -353,5 +353,5 @@ func (w *Watch) logProcess(ad *netlink.AttributeDecoder) {
 			name = ad.String()
 		}
 	}
-	w.tables.log.Warn("rules changed by others", "by", name, "pid", pid)
+	w.tables.log.Warn("nftables rules changed by another program", "by", name, "pid", pid)
 }

@@ -245,7 +245,7 @@ func (p *Port) logRefused(ctx context.Context, from netip.Addr, err error) {
 	switch {
 	case errors.Is(ctx.Err(), context.Canceled):
 	case errors.Is(err, ErrWrongKey):
-		p.limit.Log(slog.LevelWarn, "key "+from.String(), "refused a node", "error", err)
+		p.limit.Log(slog.LevelWarn, "key "+from.String(), "refused the node at "+from.String(), "error", err)
 	case errors.Is(err, errOtherServer):
 		p.limit.Log(slog.LevelDebug, "other", "refused a node", "from", from, "error", err)
 	default:

@@ -13,6 +13,7 @@ import (
 	"syscall"
 
 	"earshot/cmd/earshot/config"
+	"earshot/internal/oplog"
 	"earshot/raftstore"
 )
 
@@ -26,6 +27,7 @@ var (
 // Run runs the node until it fails or a signal stops it.
 func Run(ctx context.Context, cfg config.Config, log *slog.Logger) error {
 	prepareCrash()
+	log = oplog.WithPlainErrors(log)
 	signals := make(chan os.Signal, 2)
 	signal.Notify(signals, syscall.SIGTERM, syscall.SIGINT, syscall.SIGPWR)
 	defer signal.Stop(signals)
@@ -89,7 +91,7 @@ func supervise(ctx context.Context, signals <-chan os.Signal, log *slog.Logger, 
 	case err := <-done:
 		return err
 	case s := <-signals:
-		log.Info("stopping", "signal", s.String())
+		log.Info("the agent is stopping", "signal", s.String())
 		notifySystemd(log, notifyStopping)
 		stop(causeOf(s))
 	}

@@ -52,7 +52,7 @@ func openKernel(cfg config.Config, log *slog.Logger) (kernel, error) {
 		return kernel{}, err
 	}
 	for _, f := range later {
-		log.Warn("cannot serve yet", "service", f.Service, "reason", f.Text(), "hint", f.Fix)
+		log.Warn("cannot serve "+f.Service+" yet", "service", f.Service, "reason", f.Text(), "hint", f.Fix)
 	}
 	return kernel{plane, plane, lock}, nil
 }

@@ -11,7 +11,7 @@ import (
 // from disk can take longer than a lease.
 func keepMemory(log *slog.Logger) {
 	if err := lockMemory(); err != nil {
-		log.Warn("cannot lock the agent's memory: if this machine runs short of memory, the node may lose its lease",
+		log.Warn("cannot lock the agent's memory: a shortage of memory may cause a needless failover",
 			"error", err, "hint", "set LimitMEMLOCK=infinity in the systemd unit, or give the container the capability ipc_lock")
 	}
 }

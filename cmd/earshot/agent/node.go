@@ -137,7 +137,7 @@ func (n *node) run(ctx context.Context, whenReady func()) error {
 	g, running := errgroup.WithContext(member)
 	g.Go(func() error { return n.store.Run(running, n.coordinator) })
 	ready := sync.OnceFunc(func() {
-		n.log.Info("ready")
+		n.log.Info(n.cfg.Node + " is ready")
 		if n.good.Load() == nil { // no reload has come first
 			n.worked(n.cfg)
 		}

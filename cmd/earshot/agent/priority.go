@@ -26,7 +26,7 @@ const agentNice = -20
 // raisePriority gives all threads the agent's priority. New threads inherit it.
 func raisePriority(log *slog.Logger) {
 	if err := eachThread(func(id int) error { return unix.Setpriority(unix.PRIO_PROCESS, id, agentNice) }); err != nil {
-		log.Warn("cannot raise the agent's priority: if this machine is busy, the node may lose its lease", "error", err)
+		log.Warn("cannot raise the agent's priority: a busy machine may cause a needless failover", "error", err)
 		return
 	}
 	// If the kernel divides CPU time among sessions, nice values count only within one.
@@ -35,7 +35,7 @@ func raisePriority(log *slog.Logger) {
 	case sid == os.Getpid():
 		go raiseSession()
 	case grouped():
-		log.Info("the agent shares its CPU time with the session that started it: if that is busy, the node may lose its lease",
+		log.Info("the agent shares its CPU time with the session that started it: a busy session may cause a needless failover",
 			"hint", "start the agent from its systemd unit, or with setsid")
 	}
 }

@@ -41,7 +41,7 @@ func (f *configFile) Read() (coordinator.Settings, error) {
 // StartChecks replaces the health checks with the file's checks.
 func (f *configFile) StartChecks() {
 	if err := f.setChecks(); err != nil {
-		f.log.Error("health checks stay as they were", "error", err)
+		f.log.Error("cannot start the new health checks: the previous ones stay active", "error", err)
 	} else if f.worked != nil {
 		f.worked(f.last)
 	}

@@ -137,7 +137,7 @@ func (x *Exchange) take(asked time.Time) {
 func (x *Exchange) logServing(fenced, promised bool) {
 	serves := fenced && promised
 	if serves && !x.logged {
-		x.Log.Warn("no leader renews the lease: this node serves by its peers' promises, and cannot follow any change")
+		x.Log.Warn("the leader is unreachable: this node keeps serving its clients, but nothing can fail over")
 	}
 	x.logged = serves
 }

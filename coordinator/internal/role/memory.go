@@ -36,7 +36,7 @@ func Recall(disk Disk, log *slog.Logger) *Memory {
 		return m
 	}
 	if err := json.Unmarshal(saved, &m.records); err != nil {
-		log.Warn("cannot read this node's saved roles", "error", err)
+		log.Warn("cannot read for which services this node was active", "error", err)
 		m.records = nil
 	}
 	return m
@@ -117,7 +117,7 @@ func (m *Memory) Run(ctx context.Context, disk Disk, log *slog.Logger) error {
 		}
 		retry = time.After(saveRetry)
 		if isNew {
-			log.Warn("cannot save this node's roles", "error", err)
+			log.Warn("cannot save for which services this node is active", "error", err)
 		}
 	}
 	return nil

@@ -12,6 +12,7 @@ import (
 
 	"earshot/coordinator/protocol"
 	"earshot/internal/grid"
+	"earshot/internal/oplog"
 	"earshot/internal/supervisor"
 	"earshot/internal/warning"
 	"earshot/nft/spec"
@@ -82,6 +83,7 @@ type Successor struct {
 	tickled  atomic.Uint64
 
 	overheard overheard
+	repeats   oplog.Repeats
 }
 
 // New returns a Successor that does not run yet.
@@ -258,7 +260,7 @@ func (s *Successor) issueVerdicts(l *ledger) (more bool, err error) {
 		return false, nil
 	}
 	if err := s.Kernel.Tickle(all, l.view.interfaces()); err != nil {
-		s.Log.Warn("cannot reset connections of another node: their clients notice when they send", "error", err)
+		s.repeats.Warn(s.Log, "cannot reset the connections of a failed node: their clients notice when they send", "error", err)
 	} else {
 		s.tickled.Add(uint64(len(lost)))
 	}

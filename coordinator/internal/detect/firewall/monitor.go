@@ -182,7 +182,7 @@ func (m *Monitor) read(ctx context.Context) {
 	found, cpu, err := m.Firewall.Obstacles(ctx, m.query)
 	firstFailure := err != nil && !m.readings.failed
 	if firstFailure && ctx.Err() == nil {
-		m.Log.Warn("cannot read the firewall: only clients can show a closed port", "error", err)
+		m.Log.Warn("cannot read the firewall: a closed port is noticed only when clients fail", "error", err)
 	}
 	m.readings.note(began, cpu, found, err != nil)
 }

@@ -73,7 +73,7 @@ func (s *Server) comeInAlone(ctx context.Context) (notes []string, err error) {
 	if err != nil {
 		return nil, fmt.Errorf("bring %s in without a quorum: %w", s.Node, err)
 	}
-	s.Log.Warn("brought in without a quorum: this node takes over if no other one serves")
+	s.Log.Warn(s.Node + " was brought in without a quorum: it takes over if no other node serves")
 	return s.notesAlone(), nil
 }
 

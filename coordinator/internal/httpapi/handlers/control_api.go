@@ -242,7 +242,7 @@ func (s *Server) SetOut(ctx context.Context, r api.WishRequest) (map[string]stri
 		ctx, cancel := context.WithTimeout(ctx, time.Second)
 		defer cancel()
 		if err := s.Peers.Call(ctx, n.Listen, pathEndHoldDowns, struct{}{}, &struct{}{}); err != nil { // the node is in all the same
-			s.Log.Warn("cannot end the hold-downs of a node: a restart of its agent does", "node", r.Node, "error", err)
+			s.Log.Warn(r.Node+" is in, but may still wait before it serves: restart its agent to end the wait", "node", r.Node, "error", err)
 		}
 	}
 	return answer, err
@@ -343,7 +343,7 @@ func (s *Server) Apply(ctx context.Context, r cluster.ChangeServices) (struct{},
 	if err != nil && !services.Applied(s.Store.State(), r) { // the answer to an earlier try may have been lost
 		return struct{}{}, err
 	}
-	s.Log.Info("services changed", "changes", r.String())
+	s.Log.Debug("services changed", "changes", r.String())
 	s.awaitApplied(ctx, r)
 	return struct{}{}, nil
 }

@@ -58,7 +58,7 @@ func (s *Server) leave(ctx context.Context, _ struct{}) (struct{}, error) {
 	// It goes on if the command is interrupted: the next attempt has less to do.
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), removalTimeout+10*s.Timing.Lease)
 	defer cancel()
-	s.Log.Info("leaving the cluster")
+	s.Log.Info(s.Node + " is leaving the cluster")
 	err := s.removalStep(ctx)
 	for err != nil && protocol.Pause(ctx, s.Timing.Renew) {
 		err = s.removalStep(ctx)
@@ -66,7 +66,7 @@ func (s *Server) leave(ctx context.Context, _ struct{}) (struct{}, error) {
 	if err != nil {
 		s.Holder.Suspend(false)
 		s.Leader.Stay()
-		s.Log.Warn("cannot leave the cluster", "error", err)
+		s.Log.Warn(s.Node+" cannot leave the cluster", "error", err)
 		return struct{}{}, &api.RemoteError{
 			Message: fmt.Sprintf("%s has not left: %v", s.Node, err),
 			Hint:    fmt.Sprintf("run `earshot leave` again, or `earshot in %s` to stay", s.Node),

@@ -21,6 +21,7 @@ import (
 	"earshot/coordinator/readiness"
 	"earshot/coordinator/status"
 	"earshot/hashmode"
+	"earshot/internal/oplog"
 	"earshot/internal/warning"
 	"earshot/nft/spec"
 	"earshot/raftstore"
@@ -57,6 +58,7 @@ type Meter struct {
 	mu        sync.Mutex // guards packets
 	packetsAt time.Time
 	packets   map[spec.Packets]uint64
+	repeats   oplog.Repeats
 }
 
 // Store is the replicated state.
@@ -97,7 +99,7 @@ func (m *Meter) page(now time.Time) []byte {
 	t.Process()
 	page, err := t.Encode()
 	if err != nil {
-		m.Log.Warn("some metrics are left out", "error", err)
+		m.repeats.Warn(m.Log, "some metrics are left out", "error", err)
 	}
 	return page
 }
