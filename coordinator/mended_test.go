@@ -98,7 +98,7 @@ func TestStrangersAreWarnedOf(t *testing.T) {
 }
 
 func TestLeaseByTransactionsIsWarnedOf(t *testing.T) {
-	warnsOf(t, "a: a program that loads a large firewall on this node may stall its lease for as long: lo is down", func(k *coordtest.ModelKernel) {
+	warnsOf(t, "a: loading a large firewall on this node may cause a failover: lo is down", func(k *coordtest.ModelKernel) {
 		k.LeaseTrouble = errors.New("lo is down")
 	})
 }

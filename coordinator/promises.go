@@ -57,7 +57,7 @@ func (n *thisNode) lateGrantWarnings(st *cluster.State) (all []warning.Warning) 
 		v := st.Services[name]
 		owns := v.Map.Any(func(slot cluster.Slot) bool { return slot.Owner == n.cfg.Node })
 		if owns && v.NeedsQuorum() {
-			all = append(all, warning.Fenced.Of(name, "service %s: it has quorum_loss: fence, and the leader's grants come too late: repair the slow network of `listen`, or raise `lease`", name))
+			all = append(all, warning.Fenced.Of(name, "service %s: the leader replies too slowly for quorum_loss: fence: repair the slow network of `listen`, or raise `lease`", name))
 		}
 	}
 	return all

@@ -69,7 +69,7 @@ func (n *thisNode) blindCheckWarnings() (all []warning.Warning) {
 	for service, m := range n.ready.Measure() {
 		if m.BlindPort != "" {
 			all = append(all, warning.CheckBlind.Of(service,
-				"its check of %s cannot see the server behind %s, and would miss its death: add a check in the server's protocol", service, m.BlindPort))
+				"its check of %s cannot see the server behind %s, and would not notice its failure: add a check in the server's protocol", service, m.BlindPort))
 		}
 	}
 	warning.Sort(all)

@@ -49,7 +49,7 @@ func TestAConntrackTableFullOfQueries(t *testing.T) {
 		if err != nil {
 			return err
 		}
-		if !slices.ContainsFunc(s.Warnings, func(w string) bool { return strings.Contains(w, "evicts short flows, and has dropped no new one") }) {
+		if !slices.ContainsFunc(s.Warnings, func(w string) bool { return strings.Contains(w, "but no client has been dropped yet") }) {
 			return fmt.Errorf("%q", s.Warnings)
 		}
 		if share := s.Services[0].Nodes[0]; share.Flows == 0 && !share.Uncounted {

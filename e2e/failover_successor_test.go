@@ -176,7 +176,7 @@ func TestAFailoverWithoutKeptSYNs(t *testing.T) {
 		}
 	})
 	defer reader.Close()
-	awaitWarning(t, p.Nodes[0], "n3: this node keeps no SYNs for a failover: bind queue 7441: the queue is taken", true)
+	awaitWarning(t, p.Nodes[0], "n3: it cannot keep SYNs, so clients that connect during a failover have to retransmit: bind queue 7441: the queue is taken", true)
 	f := p.hits(p.Nodes[0])
 	if _, resets := f.idle.Of("n1"); len(resets) > 0 || len(f.connections.Failed()) == 0 || reader.Accepted() > 0 {
 		t.Errorf("%d resets, %d failed connections, and the other program got %d packets", len(resets), len(f.connections.Failed()), reader.Accepted())

@@ -84,7 +84,7 @@ func TestARecoveryTakesAWorkingServiceAlong(t *testing.T) {
 	l, recovered := recoveredInTheWrongVLAN(t)
 	n := l.Nodes[0]
 	mustDo(t, l.Heal())
-	statusSays(t, recovered, append([]string{"n1 gave up a history", "n2 gave up a history"}, newIsTakenAlong...)...)
+	statusSays(t, recovered, append([]string{"n1 discarded its own cluster state", "n2 discarded its own cluster state"}, newIsTakenAlong...)...)
 	newIsServed(t, l)
 	whole(t, l, rejoinLimit)
 
@@ -96,7 +96,7 @@ func TestARecoveryTakesAWorkingServiceAlong(t *testing.T) {
 		whole(t, l, formLimit)
 	}
 	command(t, n, "reload")
-	statusSays(t, recovered, "n1 gave up a history", "n2 gave up a history")
+	statusSays(t, recovered, "n1 discarded its own cluster state", "n2 discarded its own cluster state")
 	mustSay(t, command(t, n, "status", "--seen"), "[history_lost]")
 	allHealthy(t, 2, l.Nodes...)
 	mustDo(t, n.Stop(), n.Start())

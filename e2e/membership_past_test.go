@@ -342,7 +342,7 @@ func TestAWholeClusterIsRolledBackOnPurpose(t *testing.T) {
 	mustDo(t, n.Wipe(), os.CopyFS(n.Config.DataDir, os.DirFS(image)))
 	command(t, n, "recover", "--config", n.ConfigFile(), "--yes")
 	mustDo(t, n.Start(), n.AwaitReady(formLimit), l.StartAll())
-	statusSays(t, n, "n2 gave up a history", "n3 gave up a history", "service new existed")
+	statusSays(t, n, "n2 discarded its own cluster state", "n3 discarded its own cluster state", "service new existed")
 	command(t, n, "status", "--seen")
 	allHealthy(t, 1, l.Nodes...)
 

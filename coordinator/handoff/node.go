@@ -264,10 +264,10 @@ func (n *Node) Problems() []string { return warning.Texts(n.Warnings()) }
 func (n *Node) Warnings() []warning.Warning {
 	all := n.roles.Warnings()
 	if err := n.applier.trouble.Err(); err != nil {
-		all = append(all, warning.MapNotApplied.New("%v", err))
+		all = append(all, warning.MapNotApplied.New("it cannot update its nftables rules: %v", err))
 	}
 	if err := n.queue.trouble.Err(); err != nil {
-		all = append(all, warning.QueueFailed.New("%v", err))
+		all = append(all, warning.QueueFailed.New("it cannot queue packets, so new connections are delayed while clients move: %v", err))
 	}
 	return append(all, n.shared.Successor.Warnings()...)
 }

@@ -81,7 +81,7 @@ func (t *leaseTable) report(now time.Time, st *cluster.State, d plan.Damping) ma
 		} else if awaited && longSilent {
 			// The commit of the node's claim has ended its restart in the log, but its kernel may have the restart
 			// lease.
-			r.warn(warning.Restarting.New("it is silent after it asked for a restart lease: there is no failover before `restart_lease` ends"))
+			r.warn(warning.Restarting.New("its agent has not returned from a restart: there is no failover before `restart_lease` ends"))
 		}
 		if now.Before(e.until) && t.staysFailed(st, n, e) {
 			r.warn(warning.TooSlow.New("%s", tooSlowProblem(t.leaseOf(n))))
@@ -109,7 +109,7 @@ func (t *leaseTable) noteClaimant(now time.Time, n cluster.Node, e *nodeLease, r
 	r.LeaseLeft = max(r.LeaseLeft, t.leaseOf(n)/2)
 	r.NoLease = false
 	if now.Sub(e.lastHeard) > 2*t.leaseOf(n) {
-		r.warn(warning.ControlPathBlocked.New("it has taken over, but TCP between it (%s) and the leader is blocked: it can follow no change", n.Listen))
+		r.warn(warning.ControlPathBlocked.New("it has taken over, but TCP between it (%s) and the leader is blocked: open that port", n.Listen))
 	}
 }
 

@@ -75,7 +75,7 @@ func (t *leaseTable) staysFailed(st *cluster.State, n cluster.Node, e *nodeLease
 
 // tooSlowProblem is the warning about a node that stays failed.
 func tooSlowProblem(lease time.Duration) string {
-	return fmt.Sprintf("too slow to follow the bucket map (an update takes it more than %v), so it stays failed until it is faster: give it more CPU time, or raise `lease`",
+	return fmt.Sprintf("too slow to update its nftables rules (that takes more than %v), so it stays failed until it is faster: give it more CPU time, or raise `lease`",
 		protocol.SlowMap(lease).Round(time.Millisecond))
 }
 

@@ -39,8 +39,8 @@ func (n *Node) Try(ctx context.Context, d cluster.Definition, hasAddress bool) (
 	// One active node needs no flooding and no relay, so that change may be the cure.
 	doubt := ""
 	if was, known := n.cfg.Store.State().Services[d.Name]; t.Fails != "" && known && !was.OneActive() && d.OneActive() {
-		fault, _, _ := strings.Cut(t.Fails, ": ") // the advice behind it is for equal peers
-		doubt = "with equal peers, " + fault
+		fault, _, _ := strings.Cut(t.Fails, ": ") // the advice behind it is for active: all
+		doubt = "while all nodes are active, " + fault
 		t.Fails = found.first(func(c cause.Cause) bool { return c == cause.Link || c == cause.Route || c == cause.MTU }).Text
 	}
 	n.mu.Unlock()

@@ -30,7 +30,7 @@ func TestATrialOfOneActiveNodeDoubtsWhatFailsForEqualPeers(t *testing.T) {
 
 	n.SetSegment(map[string]string{"web": "no relay"}, nil)
 	expect(peers, Trial{Fails: "no relay"})
-	expect(one, Trial{Unknown: "with equal peers, no relay"})
+	expect(one, Trial{Unknown: "while all nodes are active, no relay"})
 	n.SetUnreachable(map[string]string{"web": "no carrier"})
 	expect(one, Trial{Fails: "no carrier"})
 }

@@ -29,8 +29,8 @@ func (u *unarmedTimer) warnings(now time.Time, lease time.Duration, awaited []st
 	if now.Sub(u.since) < armsWithin*lease {
 		return nil
 	}
-	return []warning.Warning{warning.PeerUnheard.New("it does not hear %s on the clients' network, so it would not take over as the last node: "+
-		"filters must pass IP protocol 253, and `earshot check` names the reason", warning.Some(awaited, 8))}
+	return []warning.Warning{warning.PeerUnheard.New("it gets no heartbeats from %s on the clients' network, so it would not take over as the last node: "+
+		"allow IP protocol 253, and run `earshot check`", warning.Some(awaited, 8))}
 }
 
 // awaitedPeers names the peers that this node has yet to hear before it may claim as the last one.

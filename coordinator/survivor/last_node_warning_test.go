@@ -26,7 +26,7 @@ func TestOnlyANodeThatStaysUnarmedWarnsS7(t *testing.T) {
 // unheardPeers are those that the node's warning names.
 func unheardPeers(w *world) any {
 	for _, warning := range w.s.UnarmedWarnings(w.State()) {
-		names, _, _ := strings.Cut(strings.TrimPrefix(warning.Text, "it does not hear "), " on ")
+		names, _, _ := strings.Cut(strings.TrimPrefix(warning.Text, "it gets no heartbeats from "), " on ")
 		return "[" + names + "]"
 	}
 	return "[]"

@@ -153,7 +153,7 @@ func (t *twoNodes) problem() string {
 	if t.monitor.beaconsPass(now) || !peerLives || tooEarly {
 		return ""
 	}
-	return "it does not reach its peer on the clients' network, so neither takes over from the other: filters must pass IP protocol 253, and `earshot check` names the reason"
+	return "heartbeats do not pass between it and " + other.Name + " on the clients' network, so neither takes over from the other: allow IP protocol 253, and run `earshot check`"
 }
 
 // settleLeases is how many leases the nodes may take to hear each other before the status warns.

@@ -142,7 +142,7 @@ func (s *Successor) Counts() (released, tickled uint64) { return s.released.Load
 func (s *Successor) Warnings() []warning.Warning {
 	var unsupported *spec.UnsupportedError
 	if err := s.trouble.Err(); err != nil && !errors.As(err, &unsupported) {
-		return []warning.Warning{warning.KeepFailed.New("this node keeps no SYNs for a failover: %v", err)}
+		return []warning.Warning{warning.KeepFailed.New("it cannot keep SYNs, so clients that connect during a failover have to retransmit: %v", err)}
 	}
 	return nil
 }

@@ -148,7 +148,7 @@ func (c *Controller) Warnings() (all []warning.Warning) {
 		mayRun := r.reached.active || r.stopFails
 		stops := hasServer && mayRun && !r.target.active
 		if next := active.Node(st, name); stops && next != "" && next != c.Node {
-			all = append(all, warning.StopPending.Of(name, "its server for %s has not stopped, and %s has the role", name, next))
+			all = append(all, warning.StopPending.Of(name, "its server for %s has not stopped, although %s is active", name, next))
 		}
 	}
 	warning.Sort(all)

@@ -29,7 +29,7 @@ func LossWarnings(st *cluster.State, losses []raftstore.Loss) []warning.Warning 
 
 func describeLoss(st *cluster.State, loss raftstore.Loss) string {
 	shown := loss.Changes[:min(len(loss.Changes), shownChanges)]
-	text := fmt.Sprintf("%s gave up a history on %s, in which %s", loss.Node, loss.Time.UTC().Format("2006-01-02 at 15:04 UTC"), strings.Join(shown, "; "))
+	text := fmt.Sprintf("%s discarded its own cluster state on %s, in which %s", loss.Node, loss.Time.UTC().Format("2006-01-02 at 15:04 UTC"), strings.Join(shown, "; "))
 	more := len(loss.Changes) - len(shown)
 	if more > 0 {
 		text += fmt.Sprintf("; the log of %s has %d more changes", loss.Node, more)

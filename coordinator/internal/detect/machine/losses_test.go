@@ -25,8 +25,8 @@ func TestOneWarningNamesAllLosses(t *testing.T) {
 		second.Changes = append(second.Changes, fmt.Sprint(i))
 	}
 	losses := []raftstore.Loss{first, second}
-	want := "a gave up a history on 2026-05-04 at 03:02 UTC, in which service web existed; service mail existed. The cluster has taken along: web. " +
-		"Later, b gave up a history on 2026-05-04 at 04:02 UTC, in which 0; 1; 2; 3; 4; 5; 6; 7; 8; 9; 10; 11; the log of b has 2 more changes. " +
+	want := "a discarded its own cluster state on 2026-05-04 at 03:02 UTC, in which service web existed; service mail existed. The cluster has taken along: web. " +
+		"Later, b discarded its own cluster state on 2026-05-04 at 04:02 UTC, in which 0; 1; 2; 3; 4; 5; 6; 7; 8; 9; 10; 11; the log of b has 2 more changes. " +
 		"Repeat what you still want, and run `earshot status --seen`"
 	got := LossWarnings(st, losses)
 	if len(got) != 1 || !got[0].Is(warning.HistoryLost) || got[0].Text != want {

@@ -51,7 +51,7 @@ func (r *Resources) Run(ctx context.Context) error {
 func (r *Resources) Look() {
 	found := lostAddress(r.Listen())
 	if free, size, err := raftstore.DiskSpace(r.DataDir); err == nil && free < min(enoughSpace, size/10) {
-		found = append(found, warning.DiskLow.New("the file system of %s has only %d MiB left: make room, because changes wait when it is full and the reserve of raft.db is spent", r.DataDir, free>>20))
+		found = append(found, warning.DiskLow.New("the file system of %s has only %d MiB left: make room, because a full disk can block failovers", r.DataDir, free>>20))
 	}
 	if r.Table != nil {
 		if use, err := r.Table.Conntrack(); err == nil {
@@ -82,9 +82,9 @@ func conntrackWarnings(before *spec.ConntrackUse, use spec.ConntrackUse) []warni
 	case dropped > 0:
 		return []warning.Warning{warning.ConntrackFull.New("%s, and has just dropped %d packets: %s", size, dropped, room)}
 	case evicted > 0:
-		return []warning.Warning{warning.ConntrackEvicts.New("%s: it evicts short flows, and has dropped no new one; %s, and so does `udp_timeout` for DNS", size, room)}
+		return []warning.Warning{warning.ConntrackEvicts.New("%s, but no client has been dropped yet: %s, and so does `udp_timeout` for DNS", size, room)}
 	}
-	return []warning.Warning{warning.ConntrackFull.New("%s: when it is full of established flows, new ones are dropped; %s", size, room)}
+	return []warning.Warning{warning.ConntrackFull.New("%s, and may soon drop new connections: %s", size, room)}
 }
 
 // lostAddress says that the machine has given up the address at which the agent listens.
@@ -100,7 +100,7 @@ func lostAddress(listen string) []warning.Warning {
 	}) {
 		return nil
 	}
-	return []warning.Warning{warning.ListenLost.New("the agent listens on %s, which this machine does not have any more: restart the agent", at.Addr())}
+	return []warning.Warning{warning.ListenLost.New("its address %s is gone, so other nodes cannot reach it: check its link. If the machine has a new address, restart the agent", at.Addr())}
 }
 
 // enoughSpace is what a large file system must have left. It is enough to warn in time.

@@ -94,7 +94,7 @@ func (u *unevenLoad) text(now time.Time, v cluster.Service) string {
 		text += fmt.Sprintf(". If a client may use several nodes: `earshot service set %s hash=%s`", v.Name, hashmode.SourceIPSourcePort)
 	}
 	if v.Balance != cluster.BalanceLoad {
-		text += fmt.Sprintf(". To move buckets instead: `earshot service set %s balance=load`", v.Name)
+		text += fmt.Sprintf(". To balance by load instead: `earshot service set %s balance=load`", v.Name)
 	}
 	return text
 }

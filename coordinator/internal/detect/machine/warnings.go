@@ -31,10 +31,10 @@ type kernelFaults interface {
 func KernelWarnings(kernel kernelFaults) []warning.Warning {
 	var all []warning.Warning
 	if err := kernel.LeaseProblem(); err != nil {
-		all = append(all, warning.LeaseMayStall.New("a program that loads a large firewall on this node may stall its lease for as long: %v", err))
+		all = append(all, warning.LeaseMayStall.New("loading a large firewall on this node may cause a failover: %v", err))
 	}
 	if _, err := kernel.XDP(); err != nil {
-		all = append(all, warning.XDPFailed.New("xdp does not work, so the rules drop all frames of other nodes' clients: %v", err))
+		all = append(all, warning.XDPFailed.New("xdp does not work, so filtering other nodes' traffic takes more CPU time: %v", err))
 	}
 	for _, c := range kernel.AddressConflicts() {
 		all = append(all, warning.AddressConflict.Of(c.Address.String(), "the host with MAC %s on %s has %s: take the address from it, or choose another", c.MAC, c.Interface, c.Address))
@@ -55,7 +55,7 @@ func LeaseWarnings(st *cluster.State, node string, lease time.Duration) []warnin
 		n := st.Nodes[name]
 		alone := cluster.State{Nodes: map[string]cluster.Node{name: n}}
 		if n.Failed && alone.CheckReadable(settings, nil) != nil {
-			all = append(all, warning.LeaseNotStored.New("the cluster cannot keep the length of this node's lease because of %s, which has failed and has an older version: do not change `lease` on any node before it runs a newer one, or `earshot forget %s`", name, name))
+			all = append(all, warning.LeaseNotStored.New("do not change `lease` on any node while %s is down with an older version: upgrade it, or run `earshot forget %s`", name, name))
 		}
 	}
 	return all

@@ -170,7 +170,7 @@ func (p *path) warnings(self observation, others []observation) []warning.Warnin
 		all = append(all, p.warning(warning.FramesLost, fmt.Sprintf("frames from %s to the cluster MAC do not arrive on %s, so clients may not reach every node: run `earshot check`",
 			netcheck.Names(missed), p.Interface)))
 	} else if !p.Single() && p.lossy() {
-		all = append(all, p.warning(warning.FramesLost, fmt.Sprintf("some frames to the cluster MAC are lost on %s, so clients have to repeat theirs: on Wi-Fi or with storm control, run `%s`",
+		all = append(all, p.warning(warning.FramesLost, fmt.Sprintf("some frames to the cluster MAC are lost on %s, so clients have to retransmit: on Wi-Fi or with storm control, run `%s`",
 			p.Interface, netcheck.UnicastCommand(p.services[0]))))
 	}
 	return append(all, p.routeWarnings(others)...)
