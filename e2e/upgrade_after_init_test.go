@@ -15,7 +15,7 @@ func (m *machine) upgrade(bin string) {
 	m.t.Helper()
 	m.sh("systemctl disable --now earshot")
 	m.SetBin(bin)
-	m.sh(`setsid "$BIN" agent >>/run/agent.log 2>&1 </dev/null & echo $! >/run/agent.pid`)
+	m.sh(`setsid "$BIN" agent --log-level debug >>/run/agent.log 2>&1 </dev/null & echo $! >/run/agent.pid`)
 }
 
 // allServe waits until each machine has a share, and reports a cluster of all of them, with no warning

@@ -5,6 +5,7 @@ import (
 	"crypto/tls"
 	"errors"
 	"fmt"
+	"io"
 	"log/slog"
 	"net"
 	"net/http"
@@ -12,6 +13,7 @@ import (
 	"slices"
 	"sync"
 	"sync/atomic"
+	"syscall"
 	"time"
 )
 
@@ -248,6 +250,9 @@ func (p *Port) logRefused(ctx context.Context, from netip.Addr, err error) {
 		p.limit.Log(slog.LevelWarn, "key "+from.String(), "refused the node at "+from.String(), "error", err)
 	case errors.Is(err, errOtherServer):
 		p.limit.Log(slog.LevelDebug, "other", "refused a node", "from", from, "error", err)
+	case errors.Is(err, io.EOF), errors.Is(err, syscall.ECONNRESET), errors.Is(err, syscall.EPIPE):
+		// A peer gives up while this node is paused, and a monitoring system only connects.
+		p.limit.Log(slog.LevelDebug, "closed", "a connection was closed before its handshake", "from", from, "error", err)
 	default:
 		p.limit.Log(slog.LevelInfo, "handshake", "refused a connection", "from", from, "error", err)
 	}
