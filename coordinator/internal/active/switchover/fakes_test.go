@@ -32,8 +32,13 @@ type countedLease struct{ renewals *int }
 
 func (l countedLease) RenewNow() { *l.renewals++ }
 
+// idleLease is for the readiness, whose checks ask for renewals from their own goroutines.
+type idleLease struct{}
+
+func (idleLease) RenewNow() {}
+
 func newReadiness(store *coordtest.Store, c readiness.Config) *readiness.Node {
-	c.Node, c.Store, c.Lease, c.Log = "a", store, countedLease{new(int)}, slog.New(slog.DiscardHandler)
+	c.Node, c.Store, c.Lease, c.Log = "a", store, idleLease{}, slog.New(slog.DiscardHandler)
 	return readiness.New(c)
 }
 
