@@ -134,7 +134,9 @@ func (a *applier) applyMap(st *cluster.State) error {
 	a.announcer.note(st, want) // before a lease may come, with which the node announces
 	a.progress.mapApplied(st.Index)
 	if changes {
-		a.progress.releasedUnder(st, releasedBy(st, a.Node, a.opened), opened.outdated(st) || closes(opened, a.opened))
+		// The previous agent may have closed a bucket, and ended before its barrier had passed.
+		inherited := before.Index == 0 && opened.index > 0
+		a.progress.releasedUnder(st, releasedBy(st, a.Node, a.opened), inherited || opened.outdated(st) || closes(opened, a.opened))
 	}
 	a.drains.closed(ended)
 	if newAddress(before, want) {

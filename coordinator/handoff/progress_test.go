@@ -42,6 +42,29 @@ func TestAReleaseWaitsForABarrierThatBeganAfterItP24(t *testing.T) {
 	expect(t, "a barrier releases what has closed during it", p.endBarrier(true), false)
 }
 
+// The previous agent has closed a bucket, and was killed before its barrier had passed.
+func TestANewProcessReleasesOnlyAfterABarrierP24(t *testing.T) {
+	h := coordtest.NewHistory(t)
+	h.Join("a", 1)
+	h.Define("web", 4)
+	h.Replan()
+	kernel := &coordtest.ModelKernel{}
+	start := func() *applier {
+		a := newNode("a", protocol.Timing{}, h, kernel, &surroundings{}).applier
+		a.opened.index = kernel.Index
+		if err := a.apply(); err != nil {
+			t.Fatal(err)
+		}
+		return a
+	}
+	expect(t, "released over an empty kernel", start().progress.own().Released, h.State.Index)
+	p := start().progress
+	expect(t, "released over an inherited map", p.own().Released, 0)
+	expect(t, "a barrier is due", p.beginBarrier(), true)
+	p.endBarrier(true)
+	expect(t, "released after it", p.own().Released, h.State.Index)
+}
+
 func TestWhichChangesNeedABarrierP24(t *testing.T) {
 	bucket := bucketSets{"web": hashmode.Range(0, 0)}
 	rising := []openBuckets{{}, {queued: bucket}, {open: bucket}}
