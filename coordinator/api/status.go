@@ -82,6 +82,8 @@ type Trouble struct {
 	Why []string `json:"why"`
 	// Next is what somebody can do; empty if waiting is enough.
 	Next string `json:"next,omitempty"`
+	// Offline: the node has lost its link to the clients, too. So the other nodes may be well.
+	Offline bool `json:"offline,omitempty"`
 }
 
 // The kinds of trouble.
@@ -138,6 +140,8 @@ type NodeStatus struct {
 	XDP     bool `json:"xdp,omitempty"`
 	// Problems are what the node says is wrong with it.
 	Problems []string `json:"problems,omitempty"`
+	// DownSince is when the asked node or the leader saw the node fail or stop, as RFC 3339. It is empty if that is unknown.
+	DownSince string `json:"down_since,omitempty"`
 	// Losses is how often the node failed lately. Time without a failure reduces it.
 	Losses int `json:"losses,omitempty"`
 	// HeldUntil is when the node's probation ends and it gets buckets again, as RFC 3339 by the
@@ -160,6 +164,8 @@ type ServiceStatus struct {
 	Balance string `json:"balance,omitempty"`
 	// Refuses: no node can serve the service, and new flows are refused.
 	Refuses bool `json:"refuses,omitempty"`
+	// ServedAlone: a node that is left without a quorum takes the service over.
+	ServedAlone bool `json:"served_alone,omitempty"`
 	// Ports are those that the service names. None: it has all ports.
 	Ports []string `json:"ports"`
 	// Nodes has every node, also those without a bucket.
@@ -211,7 +217,8 @@ type ShareStatus struct {
 	Traffic *protocol.Rates `json:"traffic,omitempty"`
 	// OldestMS is the age of the oldest flow, if the kernel keeps it (nf_conntrack_timestamp).
 	OldestMS int64 `json:"oldest_ms,omitempty"`
-	// DrainLeftMS is the time until the last of the node's drains ends, at the latest.
+	// DrainLeftMS is the time until the last of the node's drains ends, at the latest. For a failed node, it is
+	// the rest of the grace.
 	DrainLeftMS int64 `json:"drain_left_ms,omitempty"`
 	// HeldUntil and HeldMS apply to the whole node, or to the node with this service.
 	HeldUntil string `json:"held_until,omitempty"`

@@ -51,8 +51,11 @@ type Kind struct {
 	About    About
 	Severity Severity
 	Clients  Impact
+	// Headline names the fault in the first line of the status. {node} and {subject} may each stand for several names.
+	Headline string
 	Meaning  string
-	Remedy   string
+	// Remedy begins with the next step. The status shows only that sentence.
+	Remedy string
 }
 
 // A Tag is what a node tells the leader beside a warning's text. It repeats parts of the row, because an
@@ -98,6 +101,16 @@ func (w Warning) Is(k Kind) bool { return w.Code == k.Code }
 func (w Warning) On(node string) Warning {
 	w.Node, w.Text = node, node+": "+w.Text
 	return w
+}
+
+// NextStep is the first sentence of the remedy, as a clause.
+func (w Warning) NextStep() string {
+	step, _, _ := strings.Cut(w.Remedy, ". ")
+	step = strings.TrimSuffix(step, ".")
+	if step == "" {
+		return ""
+	}
+	return strings.ToLower(step[:1]) + step[1:]
 }
 
 // Service is the service that the warning is about, or "".

@@ -17,6 +17,10 @@ func TestEveryRowIsComplete(t *testing.T) {
 		if !strings.HasSuffix(k.Meaning, ".") || !strings.HasSuffix(k.Remedy, ".") {
 			t.Errorf("%s lacks its meaning or remedy", k.Code)
 		}
+		step := k.New("").NextStep()
+		if k.Headline == "" || len(k.Headline) > 45 || step == "" || strings.HasPrefix(step, "the warning") {
+			t.Errorf("%s has the headline %q and the next step %q", k.Code, k.Headline, step)
+		}
 		if (k.Clients == SomeClients || k.Clients == AllClients) && k.Severity != Critical {
 			t.Errorf("%s fails clients, but is not critical", k.Code)
 		}

@@ -1,0 +1,98 @@
+package summary
+
+import (
+	"testing"
+	"time"
+
+	"earshot/coordinator/api"
+	"earshot/internal/warning"
+)
+
+type change func(*api.Status)
+
+func state(node int, state string) change {
+	return func(s *api.Status) { s.Nodes[node].State = state }
+}
+
+func warns(all ...warning.Warning) change {
+	return func(s *api.Status) { s.Details = append(s.Details, all...) }
+}
+
+// served gives the verdicts of the cluster, of db and of web.
+func served(cluster, db, web string) change {
+	return func(s *api.Status) {
+		s.Cluster.Served, s.Services[0].Verdict.Served, s.Services[1].Verdict.Served = cluster, db, web
+	}
+}
+
+func TestTheFirstLine(t *testing.T) {
+	since := time.Now().Add(-time.Minute)
+	trouble := func(kind, why string) change {
+		return func(s *api.Status) {
+			s.Cluster.Quorum = false
+			s.Cluster.Trouble = &api.Trouble{Kind: kind, Since: since.Format(time.RFC3339), Why: []string{why}}
+		}
+	}
+	survivor := func(node string) change {
+		return func(s *api.Status) { s.Cluster.Quorum, s.Cluster.Survivor = false, node }
+	}
+	clock, dead := since.Format(time.TimeOnly), warning.NodeFailed.New("")
+	unfit := func(node string) warning.Warning { return warning.Unfit("web", "refused").On(node) }
+	for want, changes := range map[string][]change{
+		"healthy: 3 nodes, all clients are served":                    nil,
+		"healthy: 3 nodes, n2 and n3 are out, all clients are served": {state(1, api.StateOut), state(2, api.StateDraining)},
+		"DEGRADED: n3 is down, n2 is out, all clients are served": {
+			state(1, api.StateOut), state(2, api.StateFailed), warns(dead, warning.NoSpareVoter.New("")),
+		},
+		"DEGRADED: n2 and n3 are down, n1 serves all clients": {
+			state(1, api.StateFailed), state(2, api.StateFailed), survivor("n1"), warns(dead, warning.Survivor.New("")),
+		},
+		"DEGRADED: n2 is stopped, all clients are served":              {warns(warning.NodeStopped.New("").On("n2"))},
+		"WARNING: a slow disk on n1 and n2, all clients are served":    {warns(warning.DiskSlow.New("").On("n2"), warning.DiskSlow.New("").On("n1"))},
+		"WARNING: a_newer_code, all clients are served":                {warns(warning.Kind{Code: "a_newer_code"}.New(""))},
+		"WARNING: the gateway does not reply, clients may be affected": {served("unknown", "all", "unknown"), warns(warning.GatewaySilent.Of("eth0", "").On("n1"))},
+		"DEGRADED: n2 cannot serve web, 3 more warnings, all clients are served": {
+			warns(warning.MixedVersions.New(""), warning.DiskSlow.New("").On("n1"), unfit("n2"), warning.DiskLow.New("").On("n1")),
+		},
+		"PARTIAL OUTAGE: web is down, n1 and n2 cannot serve web, n3 is out": {
+			served("some", "all", "none"), state(2, api.StateOut), warns(unfit("n1"), unfit("n2"), warning.NoReadyNode.Of("web", "")),
+		},
+		"PARTIAL OUTAGE: db is down, web is partly down": {served("some", "none", "some")},
+		"OUTAGE: db and web are down":                    {served("none", "none", "none")},
+		"OUTAGE: no client is served, no node can serve web": { // the summary of an older leader
+			served("none", "none", "none"), warns(warning.NoReadyNode.Of("web", "")), func(s *api.Status) { s.Services = nil },
+		},
+		"OUTAGE since " + clock + ": n2 is unreachable, n1 is out":            {state(0, api.StateOut), trouble(api.NoQuorum, "n2 is unreachable")},
+		"OUTAGE since " + clock + ": n2 is unreachable, n1 serves no clients": {trouble(api.NoQuorum, "n2 is unreachable")},
+		"UNKNOWN since " + clock + ": n1 has lost its link and serves no clients, other nodes may": {
+			trouble(api.NoQuorum, "n2 is unreachable"), func(s *api.Status) { s.Cluster.Trouble.Offline = true },
+		},
+		"UNKNOWN since " + clock + ": this node has just started": {trouble(api.Starting, "this node has just started")},
+		"DEGRADED since " + clock + ": n3 is unreachable; n2 serves": {
+			trouble(api.NoQuorum, "n3 is unreachable; n2 serves"), survivor("n2"), served("unknown", "unknown", "unknown"), warns(warning.Survivor.New("")),
+		},
+		"UNKNOWN: n1 hears no client, and may be cut off": {survivor("n1"), func(s *api.Status) { s.Cluster.HearsNobody = true }},
+	} {
+		s := api.Status{
+			Cluster:  api.ClusterStatus{Node: "n1", Quorum: true},
+			Nodes:    []api.NodeStatus{{Name: "n1"}, {Name: "n2"}, {Name: "n3"}},
+			Services: []api.ServiceStatus{{Name: "db"}, {Name: "web"}},
+		}
+		served("all", "all", "all")(&s)
+		for _, apply := range changes {
+			apply(&s)
+		}
+		if got := Of(s).String(); got != want {
+			t.Errorf("got  %s\nwant %s", got, want)
+		}
+	}
+}
+
+func TestATimeOfAnotherDayHasItsDate(t *testing.T) {
+	at := time.Date(2026, 11, 21, 2, 20, 41, 0, time.UTC)
+	for after, want := range map[time.Duration]string{8 * time.Hour: "02:20:41", 30 * time.Hour: "2026-11-21 02:20:41"} {
+		if got := Clock(at.Format(time.RFC3339), at.Add(after)); got != want {
+			t.Errorf("after %v: %s", after, got)
+		}
+	}
+}
