@@ -9,6 +9,7 @@ import (
 
 	"earshot/coordinator/internal/absence"
 	"earshot/hashmode"
+	"earshot/internal/oplog"
 	"earshot/internal/servicetext"
 	"earshot/internal/warning"
 	"earshot/raftstore/cluster"
@@ -43,7 +44,7 @@ type derivation struct {
 }
 
 func (d *derivation) add(e Event) {
-	e.By, e.Epoch, e.Reason = d.after.Self, d.after.Epoch, plain(e.Reason)
+	e.By, e.Epoch, e.Reason = d.after.Self, d.after.Epoch, oplog.Plain(e.Reason)
 	d.events = append(d.events, e)
 }
 
@@ -117,7 +118,7 @@ func (d *derivation) nodes() {
 		case was.ServerID != is.ServerID:
 			d.add(Event{Type: Join, Node: name, Reason: "with an empty disk"})
 		}
-		gone := Event{Type: Fail, Node: name}
+		gone := Event{Type: Fail, Node: name, Reason: stoppedResponding}
 		if absence.Away(is) {
 			gone = Event{Type: Stop, Node: name, Reason: absence.Reason(is)}
 		}
@@ -239,9 +240,9 @@ func (d *derivation) self() {
 	node, was, is := d.after.Self, d.before, d.after
 	d.addTurn(was.Quorum, is.Quorum, Event{Type: Quorum, Node: node}, Event{Type: NoQuorum, Node: node, Reason: is.WhyNoLease})
 	d.addTurn(was.Lease, is.Lease, Event{Type: Lease, Node: node}, Event{Type: NoLease, Node: node, Reason: is.WhyNoLease})
-	why := is.Silent + " is silent"
+	why := is.Silent + " is unreachable"
 	if is.LastNode { // some of the others may run
-		why = "most voters are silent"
+		why = "it reaches no quorum"
 	}
 	if is.HearsNobody {
 		why += ", and it hears no client either"

@@ -85,7 +85,7 @@ func TestDerive(t *testing.T) {
 			web(v, func(s *Service) {
 				s.Shares = map[string]Share{"a": {Open: set(t, "0-1,4")}, "b": {Open: set(t, "2-3,5")}}
 			})
-		}, want: "fail c; lose c web 4-5 (the node failed); gain a web 4; gain b web 5"},
+		}, want: "fail c (it stopped responding); lose c web 4-5 (the node failed); gain a web 4; gain b web 5"},
 		{name: "back", before: func(v *View) { node(v, "c", func(n *cluster.Node) { n.Failed = true }) }, want: "back c"},
 		{name: "out, with a handoff", after: func(v *View) {
 			node(v, "c", func(n *cluster.Node) { n.Out = true })

@@ -118,6 +118,10 @@ type Event struct {
 	// Buckets are sorted ranges, and Count is their number.
 	Buckets string `json:"buckets,omitempty"`
 	Count   int    `json:"count,omitempty"`
+	// Percent is the part of the service's buckets that Count is.
+	Percent float64 `json:"percent,omitempty"`
+	// From names the nodes that had the buckets or the role before, separated by ", ".
+	From string `json:"from,omitempty"`
 	// Reason is a text for people.
 	Reason string `json:"reason,omitempty"`
 	// Epoch numbers the state that brought the event.

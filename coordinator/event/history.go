@@ -41,6 +41,7 @@ type History struct {
 	saved   uint64  // how many of these need not be written any more
 	lastSeq uint64  // of this process
 	failure error   // of the last write
+	away    absences
 }
 
 // entry is an event and the length of its line.
@@ -51,8 +52,9 @@ type entry struct {
 
 // NewHistory returns a history that Run keeps in a file. With an empty path it is only in memory.
 func NewHistory(path string, log *slog.Logger) *History {
-	h := &History{log: log, added: make(chan struct{}, 1), loaded: make(chan struct{})}
+	h := &History{log: log, added: make(chan struct{}, 1), loaded: make(chan struct{}), away: newAbsences(time.Now())}
 	if path == "" {
+		close(h.loaded)
 	} else {
 		h.file = &historyFile{path: path}
 	}
@@ -65,6 +67,7 @@ func (h *History) Add(e Event) {
 	h.mu.Lock()
 	h.entries, h.size, h.count = append(h.entries, next), h.size+next.size, h.count+1
 	h.lastSeq = max(h.lastSeq, e.Seq)
+	h.away.note(e)
 	h.trim()
 	h.mu.Unlock()
 	select {
@@ -171,6 +174,10 @@ func (h *History) load() {
 		h.size += e.size
 	}
 	h.entries = append(old, h.entries...)
+	h.away = newAbsences(h.away.began)
+	for _, e := range h.entries {
+		h.away.note(e.Event)
+	}
 	h.trim()
 	h.mu.Unlock()
 	switch {

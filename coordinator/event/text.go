@@ -1,8 +1,8 @@
 package event
 
 import (
+	"cmp"
 	"fmt"
-	"regexp"
 	"strconv"
 	"strings"
 	"unicode"
@@ -12,7 +12,7 @@ import (
 var texts = map[Type]string{
 	Join:     "{node} joined the cluster",
 	Leave:    "{node} was removed from the cluster",
-	Fail:     "{node} failed",
+	Fail:     "{node} is down",
 	Stop:     "{node} stopped",
 	Back:     "{node} is back",
 	Hiccup:   "{node} had a hiccup",
@@ -23,53 +23,72 @@ var texts = map[Type]string{
 	Leader:   "{node} is the leader",
 	Quorum:   "{node} has quorum",
 	NoQuorum: "{node} lost quorum",
-	Lease:    "{node} has a lease",
-	NoLease:  "{node} lost its lease and serves no clients",
+	Lease:    "{node} is up",
+	NoLease:  "{node} accepts no new connections",
 	Define:   "service {service} was added",
 	Change:   "service {service} was changed",
 	Remove:   "service {service} was removed",
-	Gain:     "{node} took over {buckets}",
-	Lose:     "{node} gave up {buckets}",
-	Drain:    "{node} is draining {buckets}",
-	Drained:  "{node} finished draining {buckets}",
+	Gain:     "{service}: {node} took over {share}",
+	Lose:     "{service}: {node} gave up {share}",
+	Drain:    "{service}: {node} is draining {share}",
+	Drained:  "{service}: {node} finished draining {share}",
 	Entry:    "{node} is the entry node of {subject}",
 	Active:   "{node} is the active node of {service}",
 	Standby:  "{node} is no longer active for {service}",
 	Repair:   "{node} repaired rules or addresses that another program had changed",
 	Warning:  "warning",
 	Cleared:  "resolved",
-	Survive:  "{node} took over all buckets",
-	Survived: "{node} ended its takeover of all buckets",
+	Survive:  "{node} serves alone",
+	Survived: "{node} stopped serving alone",
 	Reload:   "{node} reloaded its config",
 	Missed:   "{missed} missed: too many came at once",
 	Start:    "the agent of {node} started",
 }
 
-// Summary says what happened, without the reason and the numbers of the buckets.
+// movesFrom replaces texts for an event that names the former nodes.
+var movesFrom = map[Type]string{
+	Gain:   "{service}: {share} moved from {from} to {node}",
+	Active: "{node} is the active node of {service} in place of {from}",
+}
+
+const stoppedResponding = "it stopped responding"
+
+// Summary says what happened, without the reason.
 func (e Event) Summary() string {
 	text, known := texts[e.Type]
 	if !known { // from a newer agent
 		return strings.Join(strings.Fields(string(e.Type)+" "+e.Node+" "+e.Service), " ")
 	}
+	if e.From != "" {
+		text = cmp.Or(movesFrom[e.Type], text)
+	}
 	return strings.NewReplacer(
-		"{node}", e.Node, "{service}", e.Service, "{subject}", e.Subject,
-		"{buckets}", plural(uint64(e.Count), "bucket")+" of "+e.Service, "{missed}", plural(e.Missed, "event"),
+		"{node}", e.Node, "{service}", e.Service, "{subject}", e.Subject, "{from}", e.From,
+		"{share}", e.share(), "{missed}", plural(e.Missed, "event"),
 	).Replace(text)
+}
+
+// share is the part of the clients that an event is about. Agents up to 0.6.0 have counted only buckets.
+func (e Event) share() string {
+	switch {
+	case e.Percent == 0:
+		return plural(uint64(e.Count), "bucket")
+	case e.Percent < 1:
+		return "under 1% of the clients"
+	}
+	return fmt.Sprintf("%.0f%% of the clients", e.Percent)
 }
 
 // Describe says what happened and why.
 func (e Event) Describe() string {
 	text := e.Summary()
-	if e.Buckets != "" {
-		text += " (" + e.Buckets + ")"
-	}
 	switch {
 	case strings.ContainsFunc(e.Reason, unicode.IsControl): // it has users' text, which must not steer a terminal
 		text += ": " + strconv.Quote(e.Reason)
 	case e.Reason != "":
 		text += ": " + e.Reason
-	case e.Type == Fail:
-		text += ": it did not renew its lease"
+	case e.Type == Fail: // agents up to 0.6.0 give no reason
+		text += ": " + stoppedResponding
 	}
 	return text
 }
@@ -79,17 +98,4 @@ func plural(n uint64, thing string) string {
 		return "1 " + thing
 	}
 	return fmt.Sprintf("%d %ss", n, thing)
-}
-
-var (
-	goRequest = regexp.MustCompile(`(?:ask peer: )?(?:Post|Get) "https?://([^/"]*)[^"]*": (?:(?:dial|read|write) tcp \S+ )?`)
-	goCall    = regexp.MustCompile(`\b(?:(?:dial|read|write) (?:tcp|udp)[46]? (?:\S+->)?|net/http: |http2: )`)
-	goWords   = strings.NewReplacer("context deadline exceeded", "no answer in time", "i/o timeout", "no answer in time", "context canceled", "given up",
-		": connect: ", ": ", ": read: ", ": ", ": write: ", ": ", "unexpected EOF", "connection closed", ": EOF", ": connection closed",
-		"use of closed network connection", "connection closed")
-)
-
-// plain rewords the errors of Go's library in a reason. It goes by the text, because peers send no more.
-func plain(reason string) string {
-	return goWords.Replace(goCall.ReplaceAllString(goRequest.ReplaceAllString(reason, "$1: "), ""))
 }
