@@ -88,7 +88,7 @@ groups:
         # The codes that are left out have rules of their own.
         expr: >-
           max by (job, code) (earshot_warnings_by_code{severity="warning",
-            code!~"survivor|node_failed|no_spare_voter|cannot_serve|disk_(slow|hung|full)|config_invalid|restart_needed|service_differs|.*frames_lost|relay_lost|route_lost|gateway_silent"}) > 0
+            code!~"survivor|node_failed|node_out|no_spare_voter|cannot_serve|disk_(slow|hung|full)|config_invalid|restart_needed|service_differs|.*frames_lost|relay_lost|route_lost|gateway_silent"}) > 0
         for: 10m
         labels: {severity: warn}
         annotations:
@@ -123,6 +123,13 @@ groups:
         annotations:
           summary: "{{ $value }} nodes of {{ $labels.job }} have failed or are stopped."
           next_step: Start them, or `earshot forget` those that never come back.
+      - alert: EarshotNodeOut
+        expr: max by (job) (sum by (job, instance) (earshot_members{state=~"out|draining"})) > 0
+        for: 2h
+        labels: {severity: warn}
+        annotations:
+          summary: "{{ $value }} nodes of {{ $labels.job }} have been out for hours, and would not take over."
+          next_step: "`earshot in NODE` brings one back."
       - alert: EarshotNoSpareVoter
         # One voter is no cluster yet.
         expr: >-

@@ -68,6 +68,9 @@ func (a *app) run(ctx context.Context, args []string) int {
 	}
 	root.SetArgs(args)
 	err := root.ExecuteContext(ctx)
+	if state, isPlugin := errors.AsType[pluginState](err); isPlugin {
+		return int(state)
+	}
 	if err != nil && !a.understood {
 		err = hint.Add(hint.Misuse(err), usageHint(root, args))
 	}

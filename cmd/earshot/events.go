@@ -2,7 +2,6 @@ package main
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"os/signal"
@@ -23,9 +22,9 @@ func (a *app) eventsCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "events",
 		Short: "Show what happens in the cluster, or what happened",
-		Long: `Show the events of nodes, services and buckets as this node sees them, until you
-interrupt it. With --since, print the recorded events and exit. Each node keeps the
-latest 1 MiB (about 6,000 events), also across restarts.`,
+		Long: `Show the events of nodes and services as this node sees them, until you interrupt it.
+With --since, print the recorded events and exit. Each node keeps about the latest 6,000,
+also across restarts. A move is one line; --json has each of its steps, with the buckets.`,
 		Example: `  earshot events --since 12h
   earshot events --since "2026-11-21 03:00" --follow`,
 		Args: byUse,
@@ -38,7 +37,7 @@ latest 1 MiB (about 6,000 events), also across restarts.`,
 		defer stop()
 		var err error
 		if since.text == "" {
-			err = c.Events(ctx, nil, a.eventPrinter(asJSON, "15:04:05.000"))
+			err = a.printEvents(asJSON, "15:04:05.000", func(show func(event.Event) error) error { return c.Events(ctx, nil, show) })
 		} else {
 			err = a.printHistory(ctx, c, api.HistoryRequest{Since: since.time, Follow: follow}, asJSON)
 		}
@@ -54,10 +53,12 @@ latest 1 MiB (about 6,000 events), also across restarts.`,
 
 // printHistory prints the recorded events. What is no event goes to standard error.
 func (a *app) printHistory(ctx context.Context, c *api.Client, r api.HistoryRequest, asJSON bool) error {
-	show, none := a.eventPrinter(asJSON, time.DateTime+".000"), true
-	err := c.History(ctx, r, func(note string) { fmt.Fprintln(a.stderr, "note:", note) }, func(e event.Event) error {
-		none = false
-		return show(e)
+	none := true
+	err := a.printEvents(asJSON, time.DateTime+".000", func(show func(event.Event) error) error {
+		return c.History(ctx, r, func(note string) { fmt.Fprintln(a.stderr, "note:", note) }, func(e event.Event) error {
+			none = false
+			return show(e)
+		})
 	})
 	switch {
 	case errors.Is(err, protocol.ErrOldVersion):
@@ -67,18 +68,4 @@ func (a *app) printHistory(ctx context.Context, c *api.Client, r api.HistoryRequ
 		fmt.Fprintln(a.stderr, "no events since", r.Since.Local().Format(time.DateTime))
 	}
 	return err
-}
-
-func (a *app) eventPrinter(asJSON bool, layout string) func(event.Event) error {
-	enc := json.NewEncoder(a.stdout)
-	return func(e event.Event) error {
-		if asJSON {
-			return enc.Encode(e)
-		}
-		_, err := fmt.Fprintf(a.stdout, "%s  %s\n", e.Time.Local().Format(layout), e.Describe())
-		if err == nil && e.Undo != nil {
-			_, err = fmt.Fprintf(a.stdout, "%*s  to undo: %s\n", len(layout), "", a.commandLine(*e.Undo))
-		}
-		return err
-	}
 }

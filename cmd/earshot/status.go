@@ -17,6 +17,7 @@ import (
 	"earshot/cmd/earshot/render"
 	"earshot/coordinator/api"
 	"earshot/coordinator/status"
+	"earshot/internal/summary"
 	"earshot/internal/warning"
 )
 
@@ -24,34 +25,52 @@ import (
 const watchInterval = time.Second
 
 func (a *app) statusCommand() *cobra.Command {
-	var asJSON, watch, all, seen bool
+	var asJSON, watch, all, verbose, seen, nagios bool
 	cmd := &cobra.Command{
 		Use:   "status [SERVICE]",
-		Short: "Show the nodes, and which share of the clients each one serves",
-		Long: `Show the nodes, and which share of the clients each one serves. With SERVICE, leave out the
-other services and their warnings.
+		Short: "Show whether clients are served, what is wrong, and each node's share",
+		Long: `Show whether clients are served, what is wrong, and each node's share. With SERVICE, leave
+out the other services and their warnings.
 
-A hash divides the clients of a service into buckets, and each bucket has one node that
-serves it. Warnings are at the top, marked with a "!". Each ends with its code:
-"earshot help CODE" explains it, and "earshot help warnings" lists all. The columns:
+The first line begins with one of these words:
+
+  healthy                 all clients are served, and there is no warning
+  WARNING                 something needs attention, but no client is known to fail
+  DEGRADED                the same, and a node is missing or cannot serve
+  PARTIAL OUTAGE, OUTAGE  some or all clients are not served
+  UNKNOWN                 this node cannot tell: ask another one
+
+Each fault follows with a "!", its code and the next step. "earshot help CODE" explains a
+code, and "earshot help warnings" lists all. The columns:
 
   STATE    in: the node serves; draining, out: it was taken out; stopped: it was shut down;
            restarting: its kernel serves while its agent restarts;
-           no lease: a failover is about to begin; failed: others have taken over
+           silent: it does not respond; failed: it is down, and others have taken over
+  SHARE    the part of the clients that it serves
+  CONNS    its open connections
+  CONN/S   its new connections per second
+
+With --verbose:
+
   LEASE    how much longer the node serves if it loses contact with the leader
   VOTE     leader or voter: the node counts for the quorum; -: it has no vote
-  SHARE    the part of the clients that it serves
-  FLOWS    its open connections
-  CONN/S   its new connections per second`,
+  BUCKETS  its share, in the parts into which a hash divides the clients`,
 		Args:              byUse,
 		ValidArgsFunction: a.completeServices,
 	}
 	cmd.Flags().BoolVar(&asJSON, "json", false, "print JSON (docs/cli-json.md); with --watch one line each time")
 	cmd.Flags().BoolVar(&watch, "watch", false, "keep showing the status until interrupted")
 	cmd.Flags().BoolVar(&all, "all", false, "list every node, also in a large cluster")
+	cmd.Flags().BoolVarP(&verbose, "verbose", "v", false, "add the leader, leases, votes and buckets")
+	cmd.Flags().BoolVar(&nagios, "nagios", false, "print one line, and exit with 0 (OK), 1 (WARNING), 2 (CRITICAL) or 3 (UNKNOWN)")
 	cmd.Flags().BoolVar(&seen, "seen", false, "show the warning history_lost for the last time, and clear it")
 	return a.clientCommand(cmd, func(cmd *cobra.Command, c *api.Client, args []string) error {
-		if seen && watch {
+		switch {
+		case nagios && (asJSON || watch || seen):
+			return reportAsPlugin(a.stdout, pluginUnknown, "--nagios does not go with --json, --watch or --seen")
+		case nagios:
+			return a.statusAsPlugin(cmd.Context(), c, args)
+		case seen && watch:
 			return hint.Misusef("--seen and --watch do not go together")
 		}
 		show := func(w io.Writer, s api.Status) (err error) {
@@ -64,7 +83,7 @@ serves it. Warnings are at the top, marked with a "!". Each ends with its code:
 			if asJSON {
 				return writeStatusJSON(w, s, !watch)
 			}
-			_, err = io.WriteString(w, render.Status(s, render.View{Terminal: a.terminal, All: all}))
+			_, err = io.WriteString(w, render.Status(s, render.View{Terminal: a.terminal, All: all, Verbose: verbose}))
 			return err
 		}
 		if !watch {
@@ -87,6 +106,19 @@ serves it. Warnings are at the top, marked with a "!". Each ends with its code:
 		}
 		return watchStatus(ctx, c.Status, out, away, show)
 	})
+}
+
+// statusAsPlugin is the status for Nagios and its relatives. They read only standard output.
+func (a *app) statusAsPlugin(ctx context.Context, c *api.Client, args []string) error {
+	s, err := c.Status(ctx)
+	if err == nil && len(args) > 0 {
+		s, err = statusOf(s, args[0])
+	}
+	if err != nil {
+		return reportAsPlugin(a.stdout, pluginUnknown, err.Error())
+	}
+	s = status.Complete(s)
+	return reportAsPlugin(a.stdout, pluginStateOf(s), summary.Of(s).String())
 }
 
 // clearLosses ends the warnings history_lost of a status that the operator has seen.

@@ -279,7 +279,7 @@ func TestAClusterShrinksToOneNode(t *testing.T) {
 				off = append(off, n)
 				w.servedWithin(2 * time.Second)
 				w.wantGone(n)
-				if len(off) >= c.nodes-2 && !w.hasWarning("has the only vote") {
+				if len(off) >= c.nodes-2 && !w.hasWarning("will not fail over if") {
 					w.checker.fail("the status does not warn of the only vote, with %d nodes off", len(off))
 				}
 			}

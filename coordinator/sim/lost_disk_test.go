@@ -16,7 +16,7 @@ func (w *world) shrink() (voter, other, off *node, ok bool) {
 	}
 	reboot(w, off, 0)
 	time.Sleep(5 * time.Second)
-	if voter = w.leader(); voter == nil || !w.hasWarning(voter.name+" has the only vote") {
+	if voter = w.leader(); voter == nil || !w.hasWarning("will not fail over if "+voter.name+" fails") {
 		w.checker.fail("the status does not warn of the only vote")
 		return nil, nil, nil, false
 	}

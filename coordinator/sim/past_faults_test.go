@@ -169,7 +169,7 @@ func (w *world) unhealthy() string {
 // isStanding reports whether a warning has another cause: an earlier fault, or a service with fence on two nodes.
 func (w *world) isStanding(warning string) bool {
 	fenced := len(w.all()) == 2 && w.survivingBuckets() != allBuckets
-	ofVoter := strings.Contains(warning, "has the only vote") || strings.Contains(warning, "stops if the voter fails")
+	ofVoter := strings.Contains(warning, "will not fail over if") || strings.Contains(warning, "stops if the leader fails")
 	ofCrash := w.roles() && strings.Contains(warning, "may fail to take db") // a disk keeps it until `earshot in`, and so does a backup
 	return fenced && ofVoter || ofCrash || slices.Contains(w.warnedBefore, warning)
 }

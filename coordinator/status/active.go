@@ -70,7 +70,7 @@ func standbyWarning(st *cluster.State, v cluster.Service) []warning.Warning {
 		if v.FollowsPrimary() { // a former primary that boots alone would serve old data
 			advice = "add a witness"
 		}
-		return []warning.Warning{warning.FailoverAtRisk.Of(v.Name, "service %s stops if the voter fails: %s", v.Name, advice)}
+		return []warning.Warning{warning.FailoverAtRisk.Of(v.Name, "service %s stops if the leader fails: %s", v.Name, advice)}
 	}
 	return nil
 }

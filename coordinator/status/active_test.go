@@ -41,7 +41,9 @@ func TestNoWarningOffersSurviveForADatabaseO12(t *testing.T) {
 			Nodes:    []api.NodeStatus{{Name: "a", Voter: true}, {Name: "b"}},
 			Services: []api.ServiceStatus{{Active: db.Active, RoleBy: roleBy}},
 		})
-		texts["event"] = textOf(observerOf(h.State).warnings(h.State))
+		observer := observerOf(h.State)
+		observer.mapped = readMap(h.State, nil, byLeader)
+		texts["event"] = textOf(observer.warnings(h.State))
 		h.State.Services["web"] = cluster.Service{Definition: cluster.Definition{QuorumLoss: cluster.QuorumLossSurvive}}
 		texts["beside a service that has it"] = textOf(standbyWarning(h.State, db))
 		for name, text := range texts {

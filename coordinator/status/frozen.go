@@ -7,6 +7,7 @@ import (
 
 	"earshot/coordinator/api"
 	"earshot/coordinator/leader"
+	"earshot/coordinator/protocol"
 	"earshot/internal/warning"
 	"earshot/raftstore"
 	"earshot/raftstore/cluster"
@@ -62,7 +63,7 @@ func (r Reporter) Fenced(v cluster.Service) bool { return r.mode().fences(r.Stor
 
 // frozen is the status of a node that serves by promises. There is no leader, so the map cannot change. Its peers'
 // beacons show whether they serve.
-func (r Reporter) frozen(peers map[string]bool, o raftstore.Outlook) api.Status {
+func (r Reporter) frozen(peers map[string]bool, o raftstore.Outlook, flows map[string]map[string]protocol.FlowsOf) api.Status {
 	st := r.Store.State()
 	nodes := r.own()
 	var silent []warning.Warning
@@ -73,14 +74,14 @@ func (r Reporter) frozen(peers map[string]bool, o raftstore.Outlook) api.Status 
 		case !serves:
 			silent = append(silent, noLease(name))
 		case faulty:
-			w := warning.ControlPathBlocked.New("it fails clients, and keeps its buckets: `earshot status` there has the reason")
+			w := warning.ControlPathBlocked.New("it fails clients, and keeps its share: `earshot status` there has the reason")
 			w.Clients = warning.SomeClients
 			nodes[name] = leader.NodeReport{LeaseLeft: n.Lease / 2, Warnings: []warning.Warning{w}}
 		default:
 			nodes[name] = leader.NodeReport{LeaseLeft: n.Lease / 2}
 		}
 	}
-	s, all := r.build(facts{state: st, nodes: nodes, mode: r.mode()})
+	s, all := r.build(facts{state: st, nodes: nodes, flows: flows, mode: r.mode()})
 	var blocked []string
 	for _, c := range o.Contacts {
 		i := slices.IndexFunc(s.Nodes, func(n api.NodeStatus) bool { return n.Listen == c.Address && n.Alive })
@@ -90,7 +91,7 @@ func (r Reporter) frozen(peers map[string]bool, o raftstore.Outlook) api.Status 
 			blocked = append(blocked, fmt.Sprintf("from %s: %v", c.Name, c.Unreached))
 		}
 	}
-	why := "the nodes serve by the last bucket map, but nothing can fail over or change"
+	why := "the nodes keep serving their shares, but nothing can fail over or change"
 	if len(blocked) > 0 {
 		why += ": TCP is blocked " + warning.Some(blocked, 4)
 	}

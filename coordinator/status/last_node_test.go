@@ -73,7 +73,7 @@ func expectVerdicts(t *testing.T, s api.Status, ofLastNode string, warnings ...s
 
 func TestTheStatusOfTheLastNode(t *testing.T) {
 	r := Reporter{Config: ofThree(t, &claimant{hasLease: true}, "b", "c")}
-	expectVerdicts(t, r.Status(t.Context()), api.ServedAll, "most voters have been unreachable", "has quorum_loss: fence", "lacks quorum_loss: last_node")
+	expectVerdicts(t, r.Status(t.Context()), api.ServedAll, "a serves alone, and nothing can be changed until the quorum is back", "has quorum_loss: fence", "lacks quorum_loss: last_node")
 }
 
 func TestANodeBesideTheLastOneNamesIt(t *testing.T) {
@@ -117,7 +117,7 @@ func TestVoteWarningsWithLastNode(t *testing.T) {
 	after := func(dead ...string) string {
 		return VoteWarning(Reporter{Config: ofThree(t, &slowNode{}, dead...)}.Local())
 	}
-	if got := after("b"); !strings.Contains(got, "only services with quorum_loss: last_node go on") {
+	if got := after("b"); !strings.Contains(got, "last_node would survive another failure; fence and survive would not") {
 		t.Errorf("one has failed: %q", got)
 	}
 	if got := after("b", "c"); got != "" {
@@ -147,7 +147,7 @@ func TestTheLastNodeSaysOnceWhyAServiceIsNotServed(t *testing.T) {
 			got = append(got, w.Text)
 		}
 	}
-	if len(got) != 1 || !strings.Contains(got[0], "no node serves it") {
+	if len(got) != 1 || !strings.Contains(got[0], "is down: it has quorum_loss: fence") {
 		t.Errorf("the warnings are %q", got)
 	}
 }

@@ -23,7 +23,7 @@ func TestTheStatusSaysWhyANodeDoesNotTakeOver(t *testing.T) {
 		why, next          string
 	}{
 		"isolated":         {"a", cluster.QuorumLossLastNode, true, false, "is isolated", "repair the network between the nodes, and look for port isolation on the switch"},
-		"out":              {"b", cluster.QuorumLossLastNode, false, false, "is out", inLetsItServe + "; for the missing voters: start them"},
+		"out":              {"b", cluster.QuorumLossLastNode, false, false, "is out", inLetsItServe + "; then start them"},
 		"out beside peers": {"b", cluster.QuorumLossLastNode, false, true, "is out", "start them" + orRecover},
 		"out with fence":   {"b", cluster.QuorumLossFence, false, false, "only after `earshot in`", "start them" + orRecover},
 		"any other":        {"a", cluster.QuorumLossLastNode, false, false, "are missing", "start them" + orRecover},

@@ -18,7 +18,7 @@ import (
 func (c Config) hearsNobody(st *cluster.State) warning.Warning {
 	hears := "no peer and no client"
 	if slices.ContainsFunc(st.Rivals(c.Name), func(n cluster.Node) bool { return c.Node.Hears(n.ServerID) }) {
-		hears = "no client, and too few voters"
+		hears = "no client, and too few nodes for a quorum"
 	}
 	w := warning.Survivor.New("%s hears %s, so it may be cut off while other nodes serve: check its switch port", c.Name, hears)
 	w.Clients = warning.MaybeClients

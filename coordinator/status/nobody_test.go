@@ -52,7 +52,7 @@ func claimOfA(t *testing.T) claimedStore {
 }
 
 func TestAClaimantWithoutClientsSaysNothingOfTheOthers(t *testing.T) {
-	for hears, want := range map[bool]string{false: "a hears no peer and no client", true: "a hears no client, and too few voters"} {
+	for hears, want := range map[bool]string{false: "a hears no peer and no client", true: "a hears no client, and too few nodes"} {
 		node := &lonelyNode{claimingNode: claimingNode{silent: "b, c"}, lonely: true, hears: hears}
 		r := Reporter{Config: Config{Name: "a", Node: node, Store: claimOfA(t), Progress: protocol.NewProgressBoard()}}
 		s := r.Status(t.Context())

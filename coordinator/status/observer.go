@@ -2,7 +2,6 @@ package status
 
 import (
 	"context"
-	"log/slog"
 	"slices"
 	"time"
 
@@ -10,6 +9,7 @@ import (
 	"earshot/coordinator/event"
 	"earshot/coordinator/handoff"
 	"earshot/coordinator/protocol"
+	"earshot/internal/timeline"
 	"earshot/internal/warning"
 	"earshot/raftstore/cluster"
 )
@@ -28,10 +28,12 @@ type Observer struct {
 	last      event.View
 	mapped    mapSummary
 	hiccups   hiccups
+	moves     moves
+	timeline  timeline.Timeline
 }
 
 // NewObserver returns an Observer that has seen nothing yet.
-func NewObserver(c Config) *Observer { return &Observer{Config: c, hiccups: hiccups{}} }
+func NewObserver(c Config) *Observer { return &Observer{Config: c, hiccups: hiccups{}, moves: moves{}} }
 
 // NewObserverWithReclaims is [NewObserver] for a node that may claim. reclaims becomes [Observer.Reclaims].
 func NewObserverWithReclaims(c Config, reclaims func() bool) *Observer {
@@ -129,41 +131,11 @@ func (o *Observer) observe(now time.Time) {
 		o.last.Details = slices.DeleteFunc(o.last.Details, func(w warning.Warning) bool { return w.Node != "" && w.Node != o.Name })
 	}
 	events := append(event.Derive(o.last, next), o.hiccups.observe(now, o.mapped.state, next, o.Timing.Lease)...)
+	o.moves.complete(events, o.last, next)
 	o.last = next
-	for _, e := range events {
-		o.Log.Log(context.Background(), o.levelOf(e), e.Summary(), attributes(e)...)
-	}
+	o.log(now, events)
 	o.counter.add(o.Name, events)
 	o.Events.Publish(now, events)
-}
-
-// levelOf is how important an event is in this node's log. Other nodes log what happens to their
-// own buckets. What this node logs elsewhere is not repeated.
-func (o *Observer) levelOf(e event.Event) slog.Level {
-	switch e.Type {
-	case event.Lease, event.NoLease, event.Sick, event.Well, event.Repair, event.Reload:
-		return slog.LevelDebug
-	case event.Fail, event.NoQuorum, event.Warning:
-		return slog.LevelWarn
-	}
-	if e.Type.OfNode() && e.Node != o.Name {
-		return slog.LevelDebug
-	}
-	return slog.LevelInfo
-}
-
-// attributes are the parts of an event for the log.
-func attributes(e event.Event) []any {
-	all := []any{"event", e.Type}
-	for _, part := range [][2]string{{"node", e.Node}, {"service", e.Service}, {"buckets", e.Buckets}, {"reason", e.Reason}, {"code", e.Code}} {
-		if e.Type == event.Cleared && part[0] == "reason" {
-			part[1] = "over: " + part[1]
-		}
-		if part[1] != "" {
-			all = append(all, part[0], part[1])
-		}
-	}
-	return all
 }
 
 // view is the cluster as this node knows it now.
@@ -209,7 +181,8 @@ type mapSummary struct {
 	state    *cluster.State
 	services map[string]event.Service
 	entries  map[string]string
-	warnings []warning.Warning // of the services
+	warnings []warning.Warning   // of the services
+	outlines []api.ServiceStatus // what the warnings about votes need of the services
 	mode     mode
 	waiting  bool // some owner waits for a release, so its share can change without a new map
 }
@@ -232,6 +205,10 @@ func readMap(st *cluster.State, known protocol.ProgressOfAll, by mode) mapSummar
 	m := mapSummary{state: st, services: map[string]event.Service{}, entries: map[string]string{}}
 	for address, node := range st.Entries() {
 		m.entries[address.String()] = node
+	}
+	for _, name := range st.ServiceNames() {
+		v := st.Services[name]
+		m.outlines = append(m.outlines, api.ServiceStatus{Name: name, Active: v.Active, RoleBy: v.RoleBy, ServedAlone: servedAlone(st, v)})
 	}
 	inEffect := st.InEffect()
 	for name, v := range st.Services {
@@ -271,11 +248,7 @@ func (o *Observer) warnings(st *cluster.State) []warning.Warning {
 	known := o.Leader.Report() // of the other nodes, if this node leads
 	known[o.Name] = o.Node.Report()
 	s := api.Status{Cluster: api.ClusterStatus{Survives: st.Survives(), LastNode: st.HasLastNode()}}
-	for _, v := range st.Services {
-		if v.FollowsPrimary() {
-			s.Services = append(s.Services, api.ServiceStatus{Active: v.Active, RoleBy: v.RoleBy})
-		}
-	}
+	s.Services = o.mapped.outlines
 	names := st.NodeNames()
 	for _, name := range names {
 		n := api.NodeStatus{Name: name, Voter: voters[st.Nodes[name].ServerID], State: api.StateIn}
@@ -284,5 +257,5 @@ func (o *Observer) warnings(st *cluster.State) []warning.Warning {
 		}
 		s.Nodes = append(s.Nodes, n)
 	}
-	return slices.Concat(nodeWarnings(names, known), o.mapped.mode.voteWarning(s), o.mapped.warnings)
+	return slices.Concat(nodeWarnings(names, known), o.mapped.mode.voteWarning(s), o.mapped.warnings, outWarnings(st, o.Past, time.Now()))
 }

@@ -2,7 +2,6 @@ package status
 
 import (
 	"context"
-	"fmt"
 	"log/slog"
 	"slices"
 	"sync"
@@ -37,29 +36,6 @@ func TestGainWaitsForTheRelease(t *testing.T) {
 	}
 	if share := taken.services["web"].Shares["a"]; share.Open.String() != "2-3" || share.Drain.String() != "0-1" {
 		t.Errorf("a opens %q and drains %q", share.Open, share.Drain)
-	}
-}
-
-// The log of any node tells last night's story, each thing once: what others do
-// with their buckets is in theirs.
-func TestTheLogTellsWhatHappened(t *testing.T) {
-	o := Observer{Config: Config{Name: "a"}}
-	for _, tc := range []struct {
-		event event.Event
-		want  slog.Level
-	}{
-		{event.Event{Type: event.Fail, Node: "b"}, slog.LevelWarn},
-		{event.Event{Type: event.Out, Node: "b"}, slog.LevelInfo},
-		{event.Event{Type: event.Gain, Node: "a"}, slog.LevelInfo},
-		{event.Event{Type: event.Gain, Node: "b"}, slog.LevelDebug},
-		{event.Event{Type: event.Lease, Node: "a"}, slog.LevelDebug}, // the lease holder logs it
-	} {
-		if got := o.levelOf(tc.event); got != tc.want {
-			t.Errorf("%s of %s is logged at %v, want %v", tc.event.Type, tc.event.Node, got, tc.want)
-		}
-	}
-	if got := fmt.Sprint(attributes(event.Event{Type: event.Fail, Node: "b", Reason: "silent"})); got != "[event fail node b reason silent]" {
-		t.Errorf("logged as %s", got)
 	}
 }
 

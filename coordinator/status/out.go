@@ -3,14 +3,31 @@ package status
 import (
 	"fmt"
 	"slices"
+	"time"
 
 	"earshot/internal/warning"
 	"earshot/raftstore/cluster"
 )
 
-// An outage that `earshot in` would end names that command.
+// outTooLong is more than the usual work on a node takes. The table of warnings and the alert rules name this time.
+const outTooLong = 2 * time.Hour
 
-// namingIn adds that advice to the warnings of services that no node serves, if a node that is out could.
+// outWarnings name the nodes that somebody may have forgotten to bring back in.
+func outWarnings(st *cluster.State, past Past, now time.Time) (all []warning.Warning) {
+	for _, name := range st.NodeNames() {
+		if past == nil || !st.Nodes[name].Out || now.Sub(past.OutSince(name)) < outTooLong {
+			continue
+		}
+		w := warning.NodeOut.New("%s has been out for more than %d hours, and serves no client even if all other nodes fail",
+			name, int(now.Sub(past.OutSince(name)).Hours()))
+		w.Node = name
+		w.Remedy = fmt.Sprintf("Run `earshot in %s`, or `earshot leave` on %[1]s if it is not needed.", name)
+		all = append(all, w)
+	}
+	return all
+}
+
+// namingIn adds the advice `earshot in` to the warnings of services that no node serves, if a node that is out could.
 func namingIn(st *cluster.State, all []warning.Warning) []warning.Warning {
 	outages := []warning.Kind{warning.NoOwner, warning.NoEntry, warning.NoReadyNode, warning.FallbackOnly, warning.Refusing}
 	for i, w := range all {
@@ -19,6 +36,7 @@ func namingIn(st *cluster.State, all []warning.Warning) []warning.Warning {
 		}
 		if node := couldServeIfIn(st, w.Subject); node != "" {
 			all[i].Text += fmt.Sprintf("; %s is out, and serves after `earshot in %s`", node, node)
+			all[i].Remedy = fmt.Sprintf("Run `earshot in %s`. %s", node, w.Remedy)
 		}
 	}
 	return all

@@ -9,6 +9,7 @@ import (
 
 	"earshot/coordinator/api"
 	"earshot/coordinator/netcheck"
+	"earshot/internal/summary"
 	"earshot/internal/warning"
 	"earshot/raftstore"
 	"earshot/raftstore/cluster"
@@ -55,6 +56,10 @@ func (r Reporter) withoutClaim(t diagnosis, peersRun bool) api.Trouble {
 	isolated := st.HasLastNode() && r.Survivor != nil && r.Survivor.Isolated()
 	switch {
 	case t.Kind != api.NoQuorum:
+	case r.Offline != nil && r.Offline():
+		t.Offline = true
+		t.Next = "check this node's cable, switch port and interface"
+		t.offersRecover = false
 	case isolated:
 		t.Why = append(t.Why, "this node is isolated: it has heard clients that other nodes served, and takes over only when a TCP client repeats its SYN")
 		t.Next = "repair the network between the nodes, and look for port isolation on the switch"
@@ -62,7 +67,7 @@ func (r Reporter) withoutClaim(t diagnosis, peersRun bool) api.Trouble {
 	case r.claimsIfIn(st):
 		t.Why = append(t.Why, "this node is out, so it does not take over")
 		if !peersRun && r.Node.LastNode() == "" {
-			t.Next = inLetsItServe + "; for the missing voters: " + t.Next
+			t.Next = inLetsItServe + "; then " + t.Next
 			t.offersRecover = false
 		}
 	case st.Nodes[r.Name].Out:
@@ -71,7 +76,7 @@ func (r Reporter) withoutClaim(t diagnosis, peersRun bool) api.Trouble {
 	return t.complete()
 }
 
-const orRecover = "; only if they are gone for good, make this node the only voter: systemctl stop earshot && earshot recover && systemctl start earshot"
+const orRecover = "; only if the missing nodes are gone for good: systemctl stop earshot && earshot recover && systemctl start earshot"
 
 func trouble(kind, next, format string, args ...any) diagnosis {
 	return diagnosis{Trouble: api.Trouble{Kind: kind, Next: next, Why: []string{fmt.Sprintf(format, args...)}}}
@@ -111,7 +116,7 @@ func explainFirstStart(o raftstore.Outlook) diagnosis {
 // explainMember is for a node of a cluster whose leader it does not hear.
 func explainMember(o raftstore.Outlook, servers []cluster.Server, nodes []api.NodeStatus, blocked []string, now time.Time) diagnosis {
 	voters := 0
-	var missing []string
+	var missing, names []string
 	for _, s := range servers {
 		if !s.Voter {
 			continue
@@ -120,8 +125,14 @@ func explainMember(o raftstore.Outlook, servers []cluster.Server, nodes []api.No
 		for _, c := range o.Contacts {
 			if c.Address == s.Addr && c.Err != nil {
 				missing = append(missing, fmt.Sprintf("%s: %v", nameAt(nodes, s.Addr), c.Err))
+				names = append(names, nameOrAddress(nodes, s.Addr))
 			}
 		}
+	}
+	who := summary.Names(names, "node")
+	unreachable := who + " are unreachable"
+	if len(names) == 1 {
+		unreachable = who + " is unreachable"
 	}
 	led := slices.ContainsFunc(o.Contacts, func(c raftstore.Contact) bool { return c.Leads != "" })
 	noMajority := voters-len(missing) < cluster.Majority(voters)
@@ -129,23 +140,23 @@ func explainMember(o raftstore.Outlook, servers []cluster.Server, nodes []api.No
 	switch {
 	case noMajority && slices.ContainsFunc(o.Contacts, func(c raftstore.Contact) bool { return errors.Is(c.Err, transport.ErrWrongKey) }):
 		t = trouble(api.NoQuorum, "give all nodes the same key: ssh NODE sudo earshot key show | sudo earshot key save --stdin, and restart the agent",
-			"%d of %d voters are missing, and the nodes have different keys", len(missing), voters)
+			"%s, and the nodes have different keys", unreachable)
 	case noMajority && o.Former != "":
 		t = trouble(api.NoQuorum, "if their addresses have changed, too: write all new addresses into `peers` on every node, and restart the agents; otherwise start them",
-			"this node's address has changed from %s to %s, and %d of %d voters are unreachable at their known addresses", o.Former, o.Listen, len(missing), voters)
+			"this node's address has changed from %s to %s, and %s", o.Former, o.Listen, unreachable)
 	case noMajority && len(blocked) > 0:
-		t = trouble(api.NoQuorum, "open TCP port "+portOf(o.Listen)+" between the nodes, or repair the network of `listen`; start any voter that is down",
-			"this node hears %s on the clients' network, but TCP does not reach %d of %d voters", warning.Some(blocked, 8), len(missing), voters)
+		t = trouble(api.NoQuorum, "open TCP port "+portOf(o.Listen)+" between the nodes, or repair the network of `listen`; start any node that is down",
+			"this node hears %s on the clients' network, but TCP does not reach %s", warning.Some(blocked, 8), who)
 	case noMajority:
 		// A witness sends no beacons, and neither does a node that has just started and has only services with `fence`.
-		t = trouble(api.NoQuorum, "start them, or open TCP port "+portOf(o.Listen)+" if they run", "%d of %d voters are missing", len(missing), voters)
+		t = trouble(api.NoQuorum, "start "+who+", or repair the network and open TCP port "+portOf(o.Listen), "%s", unreachable)
 		t.offersRecover = true
 	case now.Sub(o.Since) < startTime:
 		t = trouble(api.Starting, "", "this node has just started, or lost its leader, and looks for one")
 	case led:
 		t = trouble(api.Electing, "look into the log: journalctl -u earshot", "other nodes have a leader, and this one does not hear it")
 	default:
-		t = trouble(api.Electing, "", "%d of %d voters are there, and elect a leader", voters-len(missing), voters)
+		t = trouble(api.Electing, "", "the nodes are electing a leader")
 	}
 	t.Why = append(t.Why, missing...)
 	return t
@@ -182,6 +193,13 @@ func nameAt(nodes []api.NodeStatus, address string) string {
 	return address
 }
 
+func nameOrAddress(nodes []api.NodeStatus, address string) string {
+	if i := slices.IndexFunc(nodes, func(n api.NodeStatus) bool { return n.Listen == address }); i >= 0 {
+		return nodes[i].Name
+	}
+	return address
+}
+
 // contact says how this node reaches another one.
 func contact(o raftstore.Outlook, n api.NodeStatus) string {
 	for _, c := range o.Contacts {
@@ -190,4 +208,15 @@ func contact(o raftstore.Outlook, n api.NodeStatus) string {
 		}
 	}
 	return "answers"
+}
+
+// withoutLeader is the kind of warning of a node that has no quorum.
+func withoutLeader(c api.ClusterStatus) warning.Kind {
+	switch {
+	case c.Survivor != "":
+		return warning.Survivor
+	case c.Trouble == nil, c.Trouble.Kind == api.NoQuorum:
+		return warning.NoQuorum
+	}
+	return warning.NoLeader
 }

@@ -29,10 +29,10 @@ func TestExplain(t *testing.T) {
 		"name taken":    {raftstore.Outlook{Refusal: raftstore.ErrNameTaken, Final: true}, api.Refused, "with this name", "another name"},
 		"port closed":   {raftstore.Outlook{Member: true, Contacts: []raftstore.Contact{{Name: "b", Member: true, Unreached: silent}}}, api.CutOff, "b cannot reach this node: no answer", "open TCP port 7440"},
 		"another port":  {raftstore.Outlook{Member: true, Listen: "a:1", Contacts: []raftstore.Contact{{Name: "b", Member: true, Unreached: silent}}}, api.CutOff, "b cannot", "open TCP port 1 "},
-		"majority gone": {raftstore.Outlook{Member: true, Contacts: []raftstore.Contact{{Address: "b:1", Err: refused}, {Address: "c:1", Err: silent}}}, api.NoQuorum, "2 of 3 voters are missing; b (b:1): connection refused; c:1: no answer", "earshot recover"},
-		"new addresses": {raftstore.Outlook{Member: true, Listen: "x:1", Former: "a:1", Contacts: []raftstore.Contact{{Address: "b:1", Err: silent}, {Address: "c:1", Err: silent}}}, api.NoQuorum, "has changed from a:1 to x:1, and 2 of 3", "into `peers`"},
+		"majority gone": {raftstore.Outlook{Member: true, Contacts: []raftstore.Contact{{Address: "b:1", Err: refused}, {Address: "c:1", Err: silent}}}, api.NoQuorum, "b and c:1 are unreachable; b (b:1): connection refused; c:1: no answer", "earshot recover"},
+		"new addresses": {raftstore.Outlook{Member: true, Listen: "x:1", Former: "a:1", Contacts: []raftstore.Contact{{Address: "b:1", Err: silent}, {Address: "c:1", Err: silent}}}, api.NoQuorum, "has changed from a:1 to x:1, and b and c:1 are unreachable", "into `peers`"},
 		"just started":  {raftstore.Outlook{Member: true, Since: now, Contacts: []raftstore.Contact{{Address: "b:1", Err: refused}}}, api.Starting, "just started", ""},
-		"slow election": {raftstore.Outlook{Member: true, Contacts: []raftstore.Contact{{Address: "d:1", Err: refused}}}, api.Electing, "3 of 3 voters are there", ""},
+		"slow election": {raftstore.Outlook{Member: true, Contacts: []raftstore.Contact{{Address: "d:1", Err: refused}}}, api.Electing, "electing a leader", ""},
 		"leads unheard": {raftstore.Outlook{Member: true, Contacts: []raftstore.Contact{{Address: "b:1", Leads: "b:1"}}}, api.Electing, "does not hear it", "journalctl"},
 	} {
 		got := explain(tt.outlook, servers, nodes, nil, now).complete()

@@ -32,7 +32,17 @@ type Config struct {
 	Renewed  <-chan struct{} // signals when a heartbeat has renewed this node's lease
 	// Survivor reports whether this node hears clients that other nodes serve, but no node. It may be nil.
 	Survivor interface{ Isolated() bool }
-	Log      *slog.Logger
+	// Offline reports that this node has lost its link to the clients of all services. It may be nil.
+	Offline func() bool
+	// Past may be nil.
+	Past Past
+	Log  *slog.Logger
+}
+
+// Past knows since when nodes have been away. It is the node's [event.History].
+type Past interface {
+	DownSince(node string) time.Time
+	OutSince(node string) time.Time
 }
 
 // Store is the replicated state.
@@ -89,10 +99,10 @@ const flowsTimeout = time.Second
 // Status asks the leader. If none replies, this node reports what it knows itself.
 func (r Reporter) Status(ctx context.Context) api.Status {
 	if silent, _ := r.Node.Survives(); silent != "" {
-		return r.Local()
+		return r.local(r.ownFlows())
 	}
 	if peers, promised := r.Node.Promised(); promised {
-		return r.frozen(peers, r.Store.Outlook(ctx))
+		return r.frozen(peers, r.Store.Outlook(ctx), r.ownFlows())
 	}
 	asking, cancel := context.WithTimeout(ctx, flowsTimeout+max(2*r.Timing.Lease, time.Second))
 	defer cancel()
@@ -144,9 +154,25 @@ func (r Reporter) besideLastNode(s api.Status, peer string) api.Status {
 
 // Local is the cluster as this node knows it without asking another. It lacks flows, and the other nodes' leases
 // and warnings.
-func (r Reporter) Local() api.Status {
+func (r Reporter) Local() api.Status { return r.local(nil) }
+
+// ownFlows counts the flows of this node alone. Without a leader, no node asks another for them.
+func (r Reporter) ownFlows() map[string]map[string]protocol.FlowsOf {
+	if r.NoFlows {
+		return nil
+	}
+	counted, err := r.Node.Flows()
+	if err != nil {
+		return nil
+	}
+	own := map[string]protocol.FlowsOf{}
+	maps.Copy(own, counted.Services)
+	return map[string]map[string]protocol.FlowsOf{r.Name: own}
+}
+
+func (r Reporter) local(flows map[string]map[string]protocol.FlowsOf) api.Status {
 	if peers, promised := r.Node.Promised(); promised {
-		return r.frozen(peers, raftstore.Outlook{})
+		return r.frozen(peers, raftstore.Outlook{}, flows)
 	}
 	silent, since := r.Node.Survives()
 	st := r.Store.State()
@@ -158,7 +184,7 @@ func (r Reporter) Local() api.Status {
 	if peer != "" {
 		by = asLastNode
 	}
-	s, all := r.build(facts{state: st, nodes: r.own(), mode: by})
+	s, all := r.build(facts{state: st, nodes: r.own(), flows: flows, mode: by})
 	self := slices.IndexFunc(s.Nodes, func(n api.NodeStatus) bool { return n.Name == r.Name })
 	switch granted, serves, _ := r.Node.LeaseStatus(time.Now()); {
 	case silent != "":
@@ -169,12 +195,12 @@ func (r Reporter) Local() api.Status {
 		if !serves {
 			all = append(all, noLease(r.Name))
 		}
-		all = slices.Insert(all, 0, by.survives(silent, r.Name, since, conclude(s, all).Cluster.Served))
+		all = slices.Insert(all, 0, by.survives(silent, r.Name, conclude(s, all).Cluster.Served))
 	case peer != "":
 		all = slices.Insert(all, 0, peerSurvives(peer))
 		all = append(all, closedTo(st, peer)...)
 	case !granted:
-		all = slices.Insert(all, 0, warning.NoLeader.New("no leader grants leases to %s", r.Name))
+		all = slices.Insert(all, 0, warning.NoLeader.New("%s reaches no leader", r.Name))
 	case !serves && self >= 0 && s.Nodes[self].Role != api.RoleWitness:
 		all = append(all, noLease(r.Name))
 	}
@@ -207,13 +233,13 @@ func (r Reporter) LeaderStatus(ctx context.Context) api.Status {
 	s.Cluster.Leader = r.Name
 	all = slices.Concat(all, restartWarnings(s.Nodes), stopWarnings(s.Nodes))
 	if len(s.Nodes) == 0 { // it was elected right after its start, and has committed nothing since
-		all = append(all, warning.NoLeader.New("%s leads, but has not read its log yet: no node gets a lease", r.Name))
+		all = append(all, warning.NoLeader.New("%s leads, but has not read its log yet: no node serves", r.Name))
 	}
 	ctx, cancel := context.WithTimeout(ctx, r.Timing.Lease)
 	defer cancel()
 	s.Cluster.Quorum = r.Leader.Confirm(ctx) == nil
 	if !s.Cluster.Quorum {
-		all = slices.Insert(all, 0, warning.NoQuorum.New("no quorum: most voters are unreachable, so nothing can be changed"))
+		all = slices.Insert(all, 0, warning.NoQuorum.New("there is no quorum: too many nodes are unreachable, so nothing can be changed"))
 	}
 	return conclude(s, all)
 }
@@ -222,6 +248,7 @@ func (r Reporter) LeaderStatus(ctx context.Context) api.Status {
 func (r Reporter) build(f facts) (api.Status, []warning.Warning) {
 	f.servers = r.Store.Servers()
 	f.progress = r.Progress.All()
+	f.past, f.now = r.Past, time.Now()
 	if f.flows == nil && !r.NoFlows { // only a leader has the nodes count
 		f.flows = map[string]map[string]protocol.FlowsOf{}
 	}

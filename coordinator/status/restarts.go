@@ -37,7 +37,7 @@ func stopWarnings(nodes []api.NodeStatus) []warning.Warning {
 		}
 		text := "it was shut down or stopped, and rejoins when it starts"
 		if n.Voter && cluster.ToleratedFailures(voters, living) <= 0 {
-			text += "; until then, the quorum needs all other voters"
+			text += "; until then, one more failure ends the quorum"
 		}
 		all = append(all, warning.NodeStopped.New("%s", text).On(n.Name))
 	}

@@ -20,6 +20,7 @@ func (f facts) service(name string) api.ServiceStatus {
 		Balance: cluster.BalanceEven, Refuses: f.state.RejectsFlows(name), Ownerless: Ownerless(f.state, name).String(),
 	}
 	s.MACMode = v.MACMode
+	s.ServedAlone = servedAlone(f.state, v)
 	s.Entry = f.entries[v.Address.Addr()]
 	if f.mode.fences(f.state, v) || lacksEntry(v, f.entries) { // the map does not show that
 		s.Ownerless = everyBucket(s.Buckets).String()
@@ -53,6 +54,9 @@ func (f facts) share(v cluster.Service, node string, share handoff.Share) api.Sh
 		Drain: share[handoff.Draining].String(), Pinned: pinned.String(), Unfit: n.NotReady[v.Name], Flows: flows.Active,
 		Closing: flows.Closing, OldestMS: flows.Oldest.Milliseconds(), DrainLeftMS: flows.DrainLeft.Milliseconds(),
 		Traffic: flows.Traffic, PassesFallback: passesFallback(v, n), Cause: n.Cause(v.Name).Row().Code,
+	}
+	if since := f.downSince(n); !since.IsZero() && s.Drain != "" {
+		s.DrainLeftMS = max(v.Grace-f.now.Sub(since), 0).Milliseconds()
 	}
 	counts, asked := f.flows[node]
 	mayHaveFlows := !n.Witness && (!n.Failed || s.Drain != "")

@@ -25,6 +25,8 @@ type facts struct {
 	flows   map[string]map[string]protocol.FlowsOf
 	entries map[netip.Addr]string // of the state
 	mode    mode
+	past    Past // may be nil
+	now     time.Time
 }
 
 func (f facts) status() api.Status {
@@ -45,7 +47,8 @@ func (f facts) status() api.Status {
 
 // warnings returns the warnings that are also published as events.
 func (f facts) warnings(s api.Status) []warning.Warning {
-	return slices.Concat(nodeWarnings(f.state.NodeNames(), f.nodes), f.mode.voteWarning(s), serviceWarnings(f.state, f.mode))
+	return slices.Concat(nodeWarnings(f.state.NodeNames(), f.nodes), f.mode.voteWarning(s), serviceWarnings(f.state, f.mode),
+		outWarnings(f.state, f.past, f.now))
 }
 
 func (f facts) node(name string) api.NodeStatus {
@@ -68,8 +71,19 @@ func (f facts) node(name string) api.NodeStatus {
 		s.Role = api.RoleWitness
 		s.LeaseMS = 0
 	}
+	if since := f.downSince(n); !since.IsZero() {
+		s.DownSince = since.Format(time.RFC3339)
+	}
 	s.HeldUntil, s.HeldMS = f.probation(name, "")
 	return s
+}
+
+// downSince is when a node failed or stopped. It is zero for a node that runs, and if the time is unknown.
+func (f facts) downSince(n cluster.Node) time.Time {
+	if !n.Failed || f.past == nil {
+		return time.Time{}
+	}
+	return f.past.DownSince(n.Name)
 }
 
 // probation is until when the node gets no buckets of the service, or of any for "", as text and in

@@ -118,7 +118,7 @@ func conclude(s api.Status, all []warning.Warning) api.Status {
 	all = withoutContraryAdvice(all)
 	s.Warnings = append([]string{}, warning.Texts(all)...)
 	// These three were never among the strings, and scripts take an empty list of those for health.
-	s.Details = append([]warning.Warning{}, slices.Concat(failedWarning(s.Nodes), all, leaseWarnings(s), versionWarning(s.Nodes))...)
+	s.Details = append([]warning.Warning{}, slices.Concat(failedWarning(s), all, leaseWarnings(s), versionWarning(s.Nodes))...)
 	s.Services = slices.Clone(s.Services)
 	for i, v := range s.Services {
 		s.Services[i].Verdict = judge(v, s.Details)
@@ -133,47 +133,4 @@ func withoutContraryAdvice(all []warning.Warning) []warning.Warning {
 		return all
 	}
 	return slices.DeleteFunc(slices.Clone(all), func(w warning.Warning) bool { return w.Is(warning.OnlyVote) || w.Is(warning.NoSpareVoter) })
-}
-
-// Complete adds typed warnings and verdicts to the status of an agent of 0.3.0 or earlier. Any other status stays as it
-// is.
-func Complete(s api.Status) api.Status {
-	if s.Cluster.Served != "" {
-		return s
-	}
-	known := slices.Concat(voteWarning(s), restartWarnings(s.Nodes), stopWarnings(s.Nodes))
-	var texts []string
-	for _, n := range s.Nodes {
-		for _, w := range warning.Untyped.Each(n.Problems) {
-			known = append(known, w.On(n.Name))
-			texts = append(texts, w.On(n.Name).Text)
-		}
-	}
-	for _, v := range s.Services {
-		known = append(known, noOwner(v.Name, v.Ownerless), refusing(v.Name))
-		for _, n := range v.Nodes {
-			if n.Unfit != "" {
-				known = append(known, warning.Unfit(v.Name, n.Unfit).On(n.Name))
-			}
-		}
-	}
-	if !s.Cluster.Quorum && len(s.Warnings) > 0 { // the first one says why
-		known = append(known, withoutLeader(s.Cluster).New("%s", s.Warnings[0]))
-	}
-	released := s.Warnings
-	texts = slices.DeleteFunc(texts, func(text string) bool { return slices.Contains(released, text) })
-	s = conclude(s, warning.Recognize(slices.Concat(released, texts), known))
-	s.Warnings = released
-	return s
-}
-
-// withoutLeader is the kind of warning of a node that has no quorum.
-func withoutLeader(c api.ClusterStatus) warning.Kind {
-	switch {
-	case c.Survivor != "":
-		return warning.Survivor
-	case c.Trouble == nil, c.Trouble.Kind == api.NoQuorum:
-		return warning.NoQuorum
-	}
-	return warning.NoLeader
 }

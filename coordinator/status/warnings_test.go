@@ -8,34 +8,59 @@ import (
 	"earshot/coordinator/api"
 )
 
-// The nodes of a case: V is a voter, n a node without a vote; ! marks one that has failed.
+// The nodes of a case: V is a voter, n a node without a vote; ! marks one that has failed. A service that ends with + goes
+// on without a quorum.
 func TestVoteWarnings(t *testing.T) {
-	for _, c := range []struct{ nodes, want string }{
-		{"V", ""},
-		{"V n", "n0 has the only vote"},
-		{"n V n!", "n1 has the only vote: if that node fails, the others stop serving, too; start n2 again"},
-		{"V n n", "n0 has the only vote: if that node fails, the others stop serving, too; another node gets a vote"},
-		{"V V", ""}, // for a moment, until one of them loses its vote
-		{"V V V", ""},
-		{"V V V n", ""},
-		{"V V V V V", ""},
-		{"V V V V V n", ""},
-		{"V V V!", "1 of 3 voters has failed (n2): one more failure stops the cluster; start n2 again"},
-		{"V V V V!", "1 of 4 voters has failed (n3): one more failure stops the cluster"},
-		{"V V V V V!", ""},
-		{"V V V V! V!", "2 of 5 voters have failed (n3, n4): one more failure stops the cluster"},
-		{"V V! V!", "2 of 3 voters have failed (n1, n2): nothing can be changed"},
+	for _, c := range []struct{ nodes, services, want string }{
+		{"V", "db", ""},
+		{"V n", "db", "db will not fail over if n0 fails; quorum_loss: survive prevents that"},
+		{"V n", "", "services will not fail over if n0 fails"},
+		{"n V n!", "db web+", "db will not fail over if n1 fails: start n2,"},
+		{"n V n!", "dns+ web+", ""},
+		{"V n n", "db dns", "db and dns will not fail over if n0 fails: wait"},
+		{"V V", "db", ""}, // for a moment, until one of them loses its vote
+		{"V V V", "db", ""},
+		{"V V V n", "db", ""},
+		{"V V V V V", "db", ""},
+		{"V V V V V n", "db", ""},
+		{"V V V!", "db", "without n2, another failure stops all services"},
+		{"V V V!", "db web+", "without n2, web would survive another failure; db would not"},
+		{"V V V!", "web+", "without n2, all services would survive another failure"},
+		{"V V V V!", "db", "without n3, another failure stops all services"},
+		{"V V V V V!", "db", ""},
+		{"V V V V! V!", "db", "without n3 and n4, another failure stops all services"},
+		{"V V! V!", "db", "without n1 and n2 there is no quorum: nothing can be changed"},
 	} {
-		var nodes []api.NodeStatus
+		var s api.Status
 		for i, word := range strings.Fields(c.nodes) {
 			n := api.NodeStatus{Name: fmt.Sprint("n", i), State: api.StateIn, Voter: word[0] == 'V'}
 			if strings.HasSuffix(word, "!") {
 				n.State = api.StateFailed
 			}
-			nodes = append(nodes, n)
+			s.Nodes = append(s.Nodes, n)
 		}
-		if got := VoteWarning(api.Status{Nodes: nodes}); !strings.HasPrefix(got, c.want) || (got == "") != (c.want == "") {
-			t.Errorf("%s: %q, want %q", c.nodes, got, c.want)
+		for _, word := range strings.Fields(c.services) {
+			name, alone := strings.CutSuffix(word, "+")
+			s.Services = append(s.Services, api.ServiceStatus{Name: name, ServedAlone: alone})
+			s.Cluster.LastNode = s.Cluster.LastNode || alone
 		}
+		got := ""
+		for _, w := range voteWarning(s) {
+			got += w.Text + ": " + w.NextStep()
+		}
+		if !strings.HasPrefix(got, c.want) || (got == "") != (c.want == "") {
+			t.Errorf("%s with %s: %q, want %q", c.nodes, c.services, got, c.want)
+		}
+	}
+}
+
+// A leader of 0.6.0 does not say which services go on without a quorum.
+func TestTheVoteWarningBesideAnOlderLeaderNamesNoService(t *testing.T) {
+	s := api.Status{
+		Cluster: api.ClusterStatus{LastNode: true}, Services: []api.ServiceStatus{{Name: "web"}},
+		Nodes: []api.NodeStatus{{Name: "a", Voter: true}, {Name: "b", Voter: true}, {Name: "c", Voter: true, State: api.StateFailed}},
+	}
+	if got := VoteWarning(s); got != "without c, another failure stops the services that need a quorum" {
+		t.Error(got)
 	}
 }

@@ -220,3 +220,15 @@ tests:
         exp_samples:
           - {labels: '{alertname="EarshotSlowDisk",severity="warn"}', value: 2}
           - {labels: '{alertname="EarshotSegmentFault",severity="warn"}', value: 1}
+  - name: a node of one cluster is out for an hour, and a node of another was forgotten
+    interval: 1m
+    input_series:
+      - {series: 'earshot_members{job="earshot",instance="n1",state="out"}', values: 1x60 0x90}
+      - {series: 'earshot_members{job="earshot-b",instance="m1",state="draining"}', values: 1x10 0x140}
+      - {series: 'earshot_members{job="earshot-b",instance="m1",state="out"}', values: 0x10 1x140}
+    promql_expr_test:
+      - {expr: 'count by (alertname) (ALERTS{alertstate="firing"})', eval_time: 59m, exp_samples: []}
+      - expr: count by (alertname, severity, job) (ALERTS{alertstate="firing"})
+        eval_time: 2h2m
+        exp_samples:
+          - {labels: '{alertname="EarshotNodeOut",severity="warn",job="earshot-b"}', value: 1}

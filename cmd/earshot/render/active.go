@@ -3,7 +3,6 @@ package render
 import (
 	"fmt"
 	"slices"
-	"strings"
 
 	"earshot/coordinator/api"
 	"earshot/internal/cause"
@@ -14,11 +13,6 @@ import (
 
 func oneActive(s api.ServiceStatus) bool { return s.Active == cluster.ActiveOne }
 
-// changesNode reports that a service is between two active nodes.
-func changesNode(s api.ServiceStatus) bool {
-	return slices.ContainsFunc(s.Nodes, func(n api.ShareStatus) bool { return n.Role == api.RoleStopping || n.Role == api.RoleStarting })
-}
-
 // roles writes the table of such a service. In a large cluster it sums up the standbys without news.
 func (r *statusText) roles(s api.ServiceStatus, ports string) {
 	r.line("")
@@ -27,7 +21,7 @@ func (r *statusText) roles(s api.ServiceStatus, ports string) {
 		r.line("  %s", r.paint(yellow, s.Verdict.Why))
 		return
 	}
-	r.line("%s", r.paint(dim, fmt.Sprintf("%-*s  %-8s  %5s  %6s", r.nameWidth(), "NODE", "ROLE", "FLOWS", "CONN/S")))
+	r.line("%s", r.paint(dim, fmt.Sprintf("%-*s  %-8s  %5s  %6s", r.nameWidth(), "NODE", "ROLE", "CONNS", "CONN/S")))
 	shares, rest := r.sharesOf(s), 0
 	for _, n := range shares {
 		if r.crowded() && n.Role == api.RoleStandby && n.Why == "" && n.HeldUntil == "" {
@@ -44,7 +38,7 @@ func (r *statusText) roles(s api.ServiceStatus, ports string) {
 	if text := r.noneActive(s); text != "" {
 		r.line("  %s", r.paint(red, text))
 	}
-	for _, text := range r.standbyNotes(shares) {
+	for _, text := range r.standbyNotes(s, shares) {
 		for _, l := range wrap(text, 76) {
 			r.line("  %s", r.paint(dim, l))
 		}
@@ -96,19 +90,14 @@ func (r *statusText) noneActive(s api.ServiceStatus) string {
 }
 
 // standbyNotes say why nodes that are in would not become active now.
-func (r *statusText) standbyNotes(shares []share) (lines []string) {
-	words := strings.NewReplacer(" has no buckets", " cannot take over", " gets no buckets until", " is not preferred until")
+func (r *statusText) standbyNotes(v api.ServiceStatus, shares []share) (lines []string) {
 	for _, s := range shares {
-		for _, line := range r.withoutBuckets([]share{s}) {
-			head, why, _ := strings.Cut(line, ": ")
-			if s.Unfit == "" && s.HeldUntil == "" && cause.Of(s.Why, false) != cause.NotInNodes { // it can, if no other one does
-				head = s.Name + " is not preferred"
-			}
-			why = strings.TrimPrefix(why, "it cannot serve: ")
-			if why != "" {
-				why = ": " + why
-			}
-			lines = append(lines, words.Replace(head)+why)
+		what := "is not preferred" // it takes over if no other node does
+		if s.HeldUntil == "" && (s.Unfit != "" || cause.Of(s.Why, false) == cause.NotInNodes) {
+			what = "cannot take over"
+		}
+		if line := r.whyNoClients(v, s, what); line != "" {
+			lines = append(lines, line)
 		}
 	}
 	return lines
@@ -117,11 +106,11 @@ func (r *statusText) standbyNotes(shares []share) (lines []string) {
 // roleSection is section for such a service.
 func (p *page) roleSection(s api.ServiceStatus) serviceData {
 	shares := p.sharesOf(s)
-	d := serviceData{ServiceStatus: s, OneActive: true, Notes: p.standbyNotes(shares)}
+	d := serviceData{ServiceStatus: s, OneActive: true, Notes: p.standbyNotes(s, shares)}
 	if text := p.noneActive(s); text != "" {
 		d.NoneActive = "N" + text[1:]
 	}
-	t := pageTable{Name: "Roles in " + s.Name, Head: []string{"Node", "Role", "Open flows", "New conn/s", "In", "Out"}}
+	t := pageTable{Name: "Roles in " + s.Name, Head: []string{"Node", "Role", "Connections", "New conn/s", "In", "Out"}}
 	colors := map[string]string{}
 	for i, n := range shares {
 		colors[n.Name] = fmt.Sprintf("n%d", i%8)

@@ -117,13 +117,13 @@ func (d *DrainWatch) fate(s api.Status) string {
 	case d.most == 0 && slices.ContainsFunc(s.Services, oneActive): // connections were reset, perhaps before the first look
 		return "it is active for no service"
 	case d.most == 0:
-		return "it had no flows"
+		return "it had no connections"
 	case d.Dropped:
-		return Plural(d.most, "flow") + " dropped"
+		return Plural(d.most, "connection") + " dropped"
 	case dropped > 0:
-		return fmt.Sprintf("%s finished, %d dropped at the drain timeout", Plural(max(d.most-dropped, 0), "flow"), dropped)
+		return fmt.Sprintf("%s finished, %d dropped at the drain timeout", Plural(max(d.most-dropped, 0), "connection"), dropped)
 	}
-	return Plural(d.most, "flow") + " finished, none dropped"
+	return Plural(d.most, "connection") + " finished, none dropped"
 }
 
 // show writes a line. On a terminal it replaces the one before. Elsewhere it is written
@@ -168,9 +168,9 @@ func remainingOf(s api.Status, node string) (remaining, error) {
 	case i < 0:
 		return remaining{}, fmt.Errorf("%s %w: it is no longer a node of the cluster", node, errGone)
 	case s.Nodes[i].State == api.StateFailed:
-		return remaining{}, fmt.Errorf("%s %w: it has failed, and its flows are lost", node, errGone)
+		return remaining{}, fmt.Errorf("%s %w: it has failed, and its connections are lost", node, errGone)
 	case s.Nodes[i].State == api.StateStopped:
-		return remaining{}, fmt.Errorf("%s %w: it was stopped, and its flows have ended", node, errGone)
+		return remaining{}, fmt.Errorf("%s %w: it was stopped, and its connections have ended", node, errGone)
 	case s.Nodes[i].State == api.StateIn: // or this agent has not heard of the command yet
 		return remaining{}, fmt.Errorf("%s is in: somebody has brought it back", node)
 	}
@@ -214,28 +214,25 @@ func describeShare(n api.ShareStatus) string {
 		if n.Uncounted {
 			return "it is " + n.Role
 		}
-		return "it is " + n.Role + ", " + Plural(n.Flows, "flow") + " to reset"
+		return "it is " + n.Role + ", " + Plural(n.Flows, "connection") + " to reset"
 	case api.RoleStandby: // it may keep the bucket while no node can serve
 		return ""
 	}
-	var parts []string
-	if own := bucketsIn(n.Own).Union(bucketsIn(n.Waiting)).Len(); own > 0 {
-		parts = append(parts, Plural(own, "bucket")+" to move")
-	}
-	if drain := bucketsIn(n.Drain).Len(); drain > 0 {
-		parts = append(parts, Plural(drain, "bucket")+" to drain")
-	}
-	if len(parts) == 0 {
+	moving := !bucketsIn(n.Own).Union(bucketsIn(n.Waiting)).Empty()
+	if !moving && n.Drain == "" {
 		return ""
 	}
-	flows := Plural(n.Flows, "flow") + " left"
+	text := Plural(n.Flows, "connection") + " left"
 	if n.Uncounted {
-		flows = "flows not counted yet"
+		text = "connections not counted yet"
 	}
 	if n.Closing > 0 {
-		flows += fmt.Sprintf(" and %d closing", n.Closing)
+		text += fmt.Sprintf(" and %d closing", n.Closing)
 	}
-	return strings.Join(append(parts, flows), ", ")
+	if moving {
+		text = "new clients still come, " + text
+	}
+	return text
 }
 
 // successors are the shares of the other nodes that are in, and among the service's nodes.
@@ -268,7 +265,7 @@ func Delayed(s api.Status, service api.ServiceStatus, node string) string {
 	}
 	own, stay := bucketsIn(shares[node].Own), hashmode.Set{}
 	if !own.Empty() && len(service.Nodes) > 1 && len(successors(s, service, node)) == 0 {
-		return fmt.Sprintf("%s keeps its buckets until another of the service's nodes is in", node)
+		return fmt.Sprintf("%s keeps its share until another of the service's nodes is in", node)
 	}
 	var names []string
 	for _, n := range s.Nodes {
@@ -284,6 +281,5 @@ func Delayed(s api.Status, service api.ServiceStatus, node string) string {
 	if stay.Empty() {
 		return ""
 	}
-	buckets := Plural(stay.Len(), "bucket")
-	return fmt.Sprintf("%s keeps %s until %s has restarted", node, buckets, netcheck.Names(names))
+	return fmt.Sprintf("%s keeps %s of the clients until %s has restarted", node, percent(stay.Len(), service.Buckets), netcheck.Names(names))
 }

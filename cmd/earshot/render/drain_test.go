@@ -38,7 +38,7 @@ func TestDrainWatchEnds(t *testing.T) {
 		want   string
 		after  time.Duration
 	}{
-		{"node failed", withState(api.StateFailed), nil, "n2 cannot drain: it has failed, and its flows are lost", 0},
+		{"node failed", withState(api.StateFailed), nil, "n2 cannot drain: it has failed, and its connections are lost", 0},
 		{"node removed", api.Status{}, nil, "n2 cannot drain: it is no longer a node of the cluster", 0},
 		{"node back in", withState(api.StateIn), nil, "n2 is in: somebody has brought it back", drainPatience},
 		{"agent away for long", api.Status{}, away, "no agent", drainPatience},
@@ -83,7 +83,7 @@ func TestDrainWatchIsPatient(t *testing.T) {
 		if err := d.Run(t.Context()); err != nil {
 			t.Fatal(err)
 		}
-		if want := "web: 1 bucket to drain, 3 flows left\nn2 has drained: 3 flows finished, none dropped. You can switch it off.\n"; out.String() != want {
+		if want := "web: 3 connections left\nn2 has drained: 3 connections finished, none dropped. You can switch it off.\n"; out.String() != want {
 			t.Errorf("got %q\nwant %q", out.String(), want)
 		}
 	})
@@ -109,7 +109,7 @@ func TestEachServiceHasItsOwnDrainTimeout(t *testing.T) {
 		}
 		var out bytes.Buffer
 		d := DrainWatch{Node: "n2", W: &out, Ask: ask}
-		if err := d.Run(t.Context()); err != nil || !strings.Contains(out.String(), "3 flows finished, 2 dropped at the drain timeout") {
+		if err := d.Run(t.Context()); err != nil || !strings.Contains(out.String(), "3 connections finished, 2 dropped at the drain timeout") {
 			t.Errorf("%v, got\n%s", err, &out)
 		}
 	})
@@ -121,13 +121,13 @@ func TestWhatBecameOfTheFlows(t *testing.T) {
 		cut   bool
 		want  string
 	}{
-		"they ended":              {[]api.ShareStatus{{Drain: "1", Flows: 3, Closing: 1, DrainLeftMS: 60_000, OldestMS: 7_200_000}, {Drain: "1", Closing: 1, DrainLeftMS: 59_000}}, false, "web: 1 bucket to drain, 3 flows left and 1 closing (the oldest is 2h0m old, 1m until the drain timeout)\nweb: 1 bucket to drain, 0 flows left and 1 closing (59s until the drain timeout)\nn2 has drained: 4 flows finished, none dropped. You can switch it off.\n"},
-		"the limit was over":      {[]api.ShareStatus{{Drain: "1", Flows: 3, DrainLeftMS: 1_400}, {Drain: "1", Flows: 3, DrainLeftMS: 900}, {Drain: "1", Flows: 2, DrainLeftMS: 400}}, false, "web: 1 bucket to drain, 3 flows left (1s until the drain timeout)\nweb: 1 bucket to drain, 2 flows left (0s until the drain timeout)\nn2 has drained: 1 flow finished, 2 dropped at the drain timeout. You can switch it off.\n"},
-		"its end was seen late":   {[]api.ShareStatus{{Drain: "1", Flows: 2, DrainLeftMS: 400}, {Drain: "1", Flows: 2}, {Drain: "1"}}, false, "web: 1 bucket to drain, 2 flows left (0s until the drain timeout)\nweb: 1 bucket to drain, 0 flows left\nn2 has drained: 0 flows finished, 2 dropped at the drain timeout. You can switch it off.\n"},
-		"they ended just in time": {[]api.ShareStatus{{Drain: "1", Flows: 2, DrainLeftMS: 900}}, false, "web: 1 bucket to drain, 2 flows left (1s until the drain timeout)\nn2 has drained: 2 flows finished, none dropped. You can switch it off.\n"},
-		"nobody waits":            {[]api.ShareStatus{{Drain: "1", Flows: 3}}, true, "web: 1 bucket to drain, 3 flows left\nn2 has drained: 3 flows dropped. You can switch it off.\n"},
-		"there were none":         {[]api.ShareStatus{{Drain: "1"}}, false, "web: 1 bucket to drain, 0 flows left\nn2 has drained: it had no flows. You can switch it off.\n"},
-		"nothing to be waited":    {nil, false, "n2 has drained: it had no flows. You can switch it off.\n"},
+		"they ended":              {[]api.ShareStatus{{Drain: "1", Flows: 3, Closing: 1, DrainLeftMS: 60_000, OldestMS: 7_200_000}, {Drain: "1", Closing: 1, DrainLeftMS: 59_000}}, false, "web: 3 connections left and 1 closing (the oldest is 2h0m old, 1m until the drain timeout)\nweb: 0 connections left and 1 closing (59s until the drain timeout)\nn2 has drained: 4 connections finished, none dropped. You can switch it off.\n"},
+		"the limit was over":      {[]api.ShareStatus{{Drain: "1", Flows: 3, DrainLeftMS: 1_400}, {Drain: "1", Flows: 3, DrainLeftMS: 900}, {Drain: "1", Flows: 2, DrainLeftMS: 400}}, false, "web: 3 connections left (1s until the drain timeout)\nweb: 2 connections left (0s until the drain timeout)\nn2 has drained: 1 connection finished, 2 dropped at the drain timeout. You can switch it off.\n"},
+		"its end was seen late":   {[]api.ShareStatus{{Drain: "1", Flows: 2, DrainLeftMS: 400}, {Drain: "1", Flows: 2}, {Drain: "1"}}, false, "web: 2 connections left (0s until the drain timeout)\nweb: 0 connections left\nn2 has drained: 0 connections finished, 2 dropped at the drain timeout. You can switch it off.\n"},
+		"they ended just in time": {[]api.ShareStatus{{Drain: "1", Flows: 2, DrainLeftMS: 900}}, false, "web: 2 connections left (1s until the drain timeout)\nn2 has drained: 2 connections finished, none dropped. You can switch it off.\n"},
+		"nobody waits":            {[]api.ShareStatus{{Drain: "1", Flows: 3}}, true, "web: 3 connections left\nn2 has drained: 3 connections dropped. You can switch it off.\n"},
+		"there were none":         {[]api.ShareStatus{{Drain: "1"}}, false, "web: 0 connections left\nn2 has drained: it had no connections. You can switch it off.\n"},
+		"nothing to be waited":    {nil, false, "n2 has drained: it had no connections. You can switch it off.\n"},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			ask := func(context.Context) (api.Status, error) {
@@ -160,7 +160,7 @@ func TestDrainWatchInterrupted(t *testing.T) {
 			t.Errorf("got %v, hint %q", err, hint.For(err))
 		}
 		// One line, which ends before the error is printed.
-		if want := "\rweb: 1 bucket to drain, 3 flows left\x1b[K\n"; out.String() != want {
+		if want := "\rweb: 3 connections left\x1b[K\n"; out.String() != want {
 			t.Errorf("got %q", out.String())
 		}
 	})

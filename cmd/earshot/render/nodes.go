@@ -3,6 +3,7 @@ package render
 import (
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"earshot/coordinator/api"
@@ -17,10 +18,17 @@ func (r *statusText) nodes() {
 	}
 	weighted := slices.ContainsFunc(r.Nodes, func(n api.NodeStatus) bool { return n.Weight != 1 })
 	row := func(name, state, lease, weight, vote, address string) string {
-		if weighted {
-			lease += fmt.Sprintf("  %6s", weight)
+		cells := []string{fmt.Sprintf("%-*s", r.nameWidth(), name), state}
+		if r.view.Verbose {
+			cells = append(cells, lease)
 		}
-		return fmt.Sprintf("%-*s  %s  %s  %-6s  %s", r.nameWidth(), name, state, lease, vote, address)
+		if weighted {
+			cells = append(cells, fmt.Sprintf("%6s", weight))
+		}
+		if r.view.Verbose {
+			cells = append(cells, fmt.Sprintf("%-6s", vote))
+		}
+		return strings.Join(append(cells, address), "  ")
 	}
 	r.line("")
 	r.line("%s", r.paint(dim, row("NODE", "STATE     ", " LEASE", "WEIGHT", "VOTE", "ADDRESS")))
@@ -35,7 +43,7 @@ func (r *statusText) nodes() {
 		r.line("%s", row(n.Name, state, fmt.Sprintf("%6s", r.lease(n)), fmt.Sprint(n.Weight), r.vote(n), n.Listen))
 	}
 	if quiet > 0 {
-		r.line("%s", r.paint(dim, "and "+Plural(quiet, "more node")+", in and with a lease (--all lists them)"))
+		r.line("%s", r.paint(dim, "and "+Plural(quiet, "more node")+", all in (--all lists them)"))
 	}
 	r.foreign()
 }
@@ -69,7 +77,7 @@ func (r *statusText) crowded() bool { return len(r.Nodes) > crowd && !r.view.All
 // quiet reports a node without news.
 func (r *statusText) quiet(n api.NodeStatus) bool {
 	return n.State == api.StateIn && n.Alive && (n.LeaseMS > 0 || isWitness(n)) && !n.Restarting &&
-		n.HeldUntil == "" && len(n.Problems) == 0 && n.Name != r.Cluster.Leader
+		n.HeldUntil == "" && len(n.Problems) == 0 && !(r.view.Verbose && n.Name == r.Cluster.Leader)
 }
 
 // find returns the node of that name. An unknown one has no state.
@@ -97,7 +105,7 @@ func (r *statusText) state(n api.NodeStatus) (string, color) {
 	case isWitness(n) && n.Alive:
 		return api.RoleWitness, green
 	case n.LeaseMS == 0:
-		return "no lease", red
+		return "silent", red
 	}
 	return n.State, green
 }

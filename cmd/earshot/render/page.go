@@ -41,7 +41,7 @@ var policy = sync.OnceValue(func() string {
 
 // pageTemplate is parsed at the first request: most commands never need it.
 var pageTemplate = sync.OnceValue(func() *template.Template {
-	functions := template.FuncMap{"plural": Plural, "join": strings.Join, "spans": spans}
+	functions := template.FuncMap{"join": strings.Join, "spans": spans}
 	return template.Must(template.New("page").Funcs(functions).Parse(pageHTML))
 })
 

@@ -9,6 +9,7 @@ import (
 
 	"earshot/coordinator/api"
 	"earshot/coordinator/web"
+	"earshot/internal/summary"
 	"earshot/internal/warning"
 )
 
@@ -26,16 +27,17 @@ type pageData struct {
 	Mark, Verdict, Tone string
 	Stale               bool // no node is known to serve by this state
 	Cluster             api.ClusterStatus
-	NodeCount           int
 	Time                string
 	Warnings            []warningRow
-	Next                string
 	Nodes               foldingTable
 	Services            []serviceData
 	Events, OlderEvents []eventRow
 }
 
-type warningRow struct{ Text, Code, Remedy, Tone string }
+type warningRow struct {
+	Text, Code, Next, More, Tone string
+	Consequences                 []warningRow
+}
 
 type serviceData struct {
 	api.ServiceStatus
@@ -43,7 +45,7 @@ type serviceData struct {
 	LastKnownBy  string // this node, if it has no quorum and its state may be stale
 	You          web.You
 	Bars         []shareBar
-	Lost         int // buckets whose clients are not served
+	Lost         string // the share of the clients that are not served
 	Chart        *chartData
 	Shares       foldingTable
 	Notes        []string
@@ -86,10 +88,10 @@ type pageCell struct {
 func (p *page) data(now time.Time) pageData {
 	d := pageData{
 		Style: template.CSS(pageStyle), Script: template.JS(pageScript), // our own files
-		Cluster: p.Cluster, NodeCount: len(p.Nodes), Time: now.Format(time.TimeOnly), Nodes: p.members(), Stale: p.stale(),
+		Cluster: p.Cluster, Time: now.Format(time.TimeOnly), Nodes: p.members(), Stale: p.stale(),
 	}
 	d.Mark, d.Verdict, d.Tone = p.verdict()
-	d.Warnings, d.Next = p.warningList()
+	d.Warnings = p.warningList()
 	d.Events, d.OlderEvents = eventRows(p.past.Events, now)
 	for _, s := range p.Services {
 		card := p.section(s)
@@ -118,76 +120,43 @@ func (p *page) served(v api.Verdict) (text, tone string) {
 	return "Clients may be affected", "warn"
 }
 
-// verdict says whether all is well, with a mark for the title and a class.
+// verdict is the first line of the status, with a mark for the title and a class.
 func (p *page) verdict() (mark, text, tone string) {
-	warnings := len(p.together(p.Details))
+	l := summary.Of(p.Status)
+	text = l.String()
 	switch {
-	case p.stale():
-		return p.withoutQuorum()
-	case p.Cluster.HearsNobody:
-		return "! ", p.Cluster.Survivor + " hears no client: it may be cut off", "warn"
-	case p.Cluster.Served == api.ServedNone:
-		return "!! ", "No clients are served", "bad"
-	case p.Cluster.Served == api.ServedSome:
-		return "!! ", "Some clients are not served", "bad"
-	case p.Cluster.Survivor != "" && p.Cluster.Served == api.ServedAll && p.Cluster.LastNode:
-		return "! ", p.Cluster.Survivor + " serves alone: there is no quorum", "warn"
-	case p.Cluster.Survivor != "" && p.Cluster.Served == api.ServedAll:
-		return "! ", p.Cluster.Survivor + " serves alone: its peer is unreachable", "warn"
-	case p.Cluster.Frozen && p.Cluster.Served == api.ServedAll:
-		return "!! ", "All clients are served, but there is no quorum", "warn"
-	case p.Cluster.Served != api.ServedAll:
-		return "! ", "Clients may be affected. " + Plural(warnings, "warning"), "warn"
-	case warnings > 0:
-		return "! ", "All clients are served. " + Plural(warnings, "warning"), "warn"
+	case l.Word == summary.Healthy:
+		text = "H" + text[1:]
+	case l.Word.IsOutage(), p.Cluster.Frozen:
+		mark = "!! "
+	default:
+		mark = "! "
 	}
-	return "", "Healthy", "good"
-}
-
-// withoutQuorum is the verdict of a node that follows no leader. Often the others are well.
-func (p *page) withoutQuorum() (mark, text, tone string) {
-	if p.Cluster.Survivor != "" {
-		return "! ", "No quorum: " + p.Cluster.Survivor + " serves as the last node", "warn"
-	}
-	if t := p.Cluster.Trouble; t != nil {
-		text = map[string]string{
-			api.Starting: "This node is starting",
-			api.Waiting:  "Waiting for peers to form the cluster",
-			api.Refused:  "The cluster refuses this node",
-			api.CutOff:   "This node is cut off from the cluster",
-			api.Electing: "Leader election in progress",
-		}[t.Kind]
-	}
-	if text != "" {
-		return "! ", text, "warn"
-	}
-	return "!! ", "No quorum: this node serves no clients", "bad"
+	return mark, text, tones(colorOfWord(l.Word))
 }
 
 // tones are the classes of the colours of a terminal.
 func tones(c color) string { return map[color]string{red: "bad", yellow: "warn", green: "good"}[c] }
 
-// warningList returns the warnings, and the next step if this node has no leader.
-func (p *page) warningList() (rows []warningRow, next string) {
-	all := p.together(p.Details)
-	if t := p.Cluster.Trouble; t != nil && p.stale() {
-		all, next = append(warning.Untyped.Each(t.Why), p.besideTrouble()...), t.Next
-	}
-	for _, w := range all {
-		row := warningRow{Text: w.Text, Code: codeOf(w)}
-		if row.Code != "" {
-			row.Remedy = w.Remedy
+func (p *page) warningList() (rows []warningRow) {
+	for _, f := range p.faults() {
+		row := warningRow{Text: f.Text, Code: codeOf(f.Warning), Next: f.Next}
+		for _, w := range f.Consequences {
+			row.Consequences = append(row.Consequences, warningRow{Text: w.Text, Code: codeOf(w)})
 		}
-		if w.Severity == warning.Critical {
+		if kind, known := warning.Lookup(row.Code); known {
+			row.More = kind.Meaning + " " + kind.Remedy
+		}
+		if f.Severity == warning.Critical {
 			row.Tone = tones(red)
 		}
 		rows = append(rows, row)
 	}
-	return rows, next
+	return rows
 }
 
 func (p *page) members() foldingTable {
-	t := pageTable{Name: "Nodes", Head: []string{"Node", "State", "Vote", "Address"}}
+	t := pageTable{Name: "Nodes", Head: []string{"Node", "State", "Address"}}
 	weighted := slices.ContainsFunc(p.Nodes, func(n api.NodeStatus) bool { return n.Weight != 1 })
 	if weighted {
 		t.Head = append(t.Head, "Weight")
@@ -197,24 +166,13 @@ func (p *page) members() foldingTable {
 		if p.Cluster.Trouble != nil && p.stale() { // the states are outdated
 			state, c = p.contact(n)
 		}
-		cells := []pageCell{{state, tones(c)}, {Value: p.vote(n)}, {Value: n.Listen}}
+		cells := []pageCell{{state, tones(c)}, {Value: n.Listen}}
 		if weighted {
 			cells = append(cells, pageCell{Value: n.Weight})
 		}
 		t.Rows = append(t.Rows, pageRow{Node: n.Name, Cells: cells, quiet: p.quiet(n)})
 	}
 	return t.folded("%s in normal state")
-}
-
-// contact says whether this node reaches another one.
-func (p *page) contact(n api.NodeStatus) (string, color) {
-	switch {
-	case n.Name == p.Cluster.Node:
-		return "this node", ""
-	case n.Contact == "answers":
-		return n.Contact, green
-	}
-	return n.Contact, red
 }
 
 // pageCrowd is the number of rows above which a table folds those without news.
@@ -240,8 +198,11 @@ func (p *page) section(s api.ServiceStatus) serviceData {
 	}
 	shares := p.sharesOf(s)
 	lost := p.unserved(s)
-	d := serviceData{ServiceStatus: s, You: p.you[s.Name], Lost: lost.Len(), Notes: append(p.withoutBuckets(shares), p.moves(shares)...)}
-	t := pageTable{Name: "Shares of " + s.Name, Head: []string{"Node", "Share", "Buckets", "Open flows", "New conn/s", "In", "Out"}}
+	d := serviceData{ServiceStatus: s, You: p.you[s.Name], Notes: p.withoutClients(s, shares)}
+	if !lost.Empty() {
+		d.Lost = percent(lost.Len(), s.Buckets)
+	}
+	t := pageTable{Name: "Shares of " + s.Name, Head: []string{"Node", "Share", "Connections", "New conn/s", "In", "Out"}}
 	colors := map[string]string{}
 	x := 0
 	for i, one := range shares {
@@ -251,15 +212,11 @@ func (p *page) section(s api.ServiceStatus) serviceData {
 			d.Bars = append(d.Bars, shareBar{Node: one.Name, Color: color, Percent: percent(n, s.Buckets), X: x, Width: n})
 			x += n
 		}
-		notes := one.notes()
+		notes := p.notes(s, one)
 		row := pageRow{Node: one.Name, Color: color, quiet: len(notes) == 0}
-		if one.Unfit != "" {
-			notes = append(notes, one.Unfit)
-		}
 		row.Note = strings.Join(notes, ", ")
-		own := one.own.Len()
 		connections, in, out := traffic(one.Traffic)
-		for _, value := range []any{percent(own, s.Buckets), own, flowsOf(one.ShareStatus), connections, in, out} {
+		for _, value := range []any{percent(one.given.Len(), s.Buckets), flowsOf(one.ShareStatus), connections, in, out} {
 			row.Cells = append(row.Cells, pageCell{Value: value})
 		}
 		t.Rows = append(t.Rows, row)

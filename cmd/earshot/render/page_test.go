@@ -46,19 +46,19 @@ func TestThePageBeginsWithTheVerdict(t *testing.T) {
 		status api.Status
 		want   []string
 	}{
-		{cmdtest.ThreeNodes(), []string{"<title>Earshot<", ">Healthy<", "3 nodes, leader n1"}},
-		{nodeOut(), []string{"<title>Earshot<", "taking over 24, 10 pinned", "n3 hands over to n1 (171), n2 (171)"}},
-		{nodeIll(), []string{"<title>! Earshot<", ">All clients are served. 1 warning<", "status is 404"}},
-		{allIll(), []string{"<title>!! Earshot<", ">Some clients are not served<", "No node serves 1024 buckets of 1024", "[cannot_serve]", "<tr class=note>"}},
-		{doubtful, []string{"<title>! Earshot<", ">Clients may be affected. 1 warning<"}},
-		{nodeFailed(), []string{"<title>!! Earshot<", ">Some clients are not served<", ">failed: n3 <", "No node serves 342 buckets of 1024"}},
-		{leaderLost(), []string{"<title>!! Earshot<", ">No quorum: this node serves no clients<", "<body class=\"old\">", ", last known state on n2<"}},
+		{cmdtest.ThreeNodes(), []string{"<title>Earshot<", ">Healthy: 3 nodes, all clients are served<"}},
+		{nodeOut(), []string{"<title>Earshot<", ">Healthy: 3 nodes, n3 is out,", "1.0% pinned", "draining 1 connection"}},
+		{nodeIll(), []string{"<title>! Earshot<", ">DEGRADED: n3 cannot serve web, all clients are served<", "status is 404", "Next:</strong> repair the server"}},
+		{allIll(), []string{"<title>!! Earshot<", ">PARTIAL OUTAGE: web is down,", "No node serves 100% of the clients", "[cannot_serve]", "<tr class=note>"}},
+		{doubtful, []string{"<title>! Earshot<", ", clients may be affected<"}},
+		{nodeFailed(), []string{"<title>!! Earshot<", ">PARTIAL OUTAGE: web is partly down,", ">n3 is down <", "No node serves 33.4% of the clients"}},
+		{leaderLost(), []string{"<title>!! Earshot<", ">OUTAGE: there is no quorum<", "<body class=\"old\">", ", last known state on n2<"}},
 		{majorityLost(), []string{
-			"<title>!! Earshot<", ">No quorum: this node serves no clients<", ">n1 (192.168.56.11:7440): connection refused<", "</strong> start them;",
+			"<title>!! Earshot<", ": n1 and n3 are unreachable, n2 serves no clients<", `>n1</th><td class="bad">connection refused<`, "</strong> start them;",
 			`>n3</th><td class="bad">no answer<`, ">this node<",
 		}},
-		{cutOff(), []string{"<title>! Earshot<", ">This node is cut off from the cluster<"}},
-		{alone(), []string{"<title>! Earshot<", ">n2 serves alone: its peer is unreachable<"}},
+		{cutOff(), []string{"<title>! Earshot<", ">UNKNOWN since "}},
+		{alone(), []string{"<title>! Earshot<", ">DEGRADED: one node serves alone, n2 serves all clients<"}},
 	} {
 		page := pageOf(tt.status, nil)
 		for _, want := range tt.want {
@@ -116,7 +116,7 @@ func TestManyNodesAreFolded(t *testing.T) {
 	}
 	s.Nodes[7].State = api.StateOut
 	page := pageOf(s, nil)
-	before, after, folded := strings.Cut(page, "<summary>22 nodes in normal state</summary>")
+	before, after, folded := strings.Cut(page, "<summary>23 nodes in normal state</summary>")
 	if !folded || !strings.Contains(before, ">out<") || strings.Contains(after, ">out<") {
 		t.Errorf("the page is\n%s", page[strings.Index(page, "<body"):])
 	}

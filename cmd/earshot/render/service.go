@@ -1,7 +1,6 @@
 package render
 
 import (
-	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -9,6 +8,7 @@ import (
 
 	"earshot/coordinator/api"
 	"earshot/hashmode"
+	"earshot/internal/summary"
 	"earshot/internal/warning"
 )
 
@@ -59,27 +59,14 @@ func (r *statusText) service(s api.ServiceStatus) {
 		r.roles(s, ports)
 		return
 	}
-	hash := s.Hash
-	if s.Prefix > 0 {
-		hash += fmt.Sprintf(" /%d", s.Prefix)
-	}
-	if s.Entry != "" {
-		hash += ", entry " + s.Entry
-	}
 	r.line("")
-	r.line("%s  %s  %s  %s, hash %s", r.paint(bold, s.Name), s.Address, ports, Plural(s.Buckets, "bucket"), hash)
+	r.line("%s  %s  %s%s", r.paint(bold, s.Name), s.Address, ports, r.division(s))
 	if r.Cluster.HearsNobody { // its shares would say that it serves all clients
 		r.line("  %s", r.paint(yellow, s.Verdict.Why))
 		return
 	}
-	r.shares(shares, s.Buckets)
-	if lost := r.unserved(s); !lost.Empty() && !s.Refuses {
-		r.line("  %s", r.paint(red, "no node serves "+Plural(lost.Len(), "bucket")))
-	}
-	if s.Refuses {
-		r.line("  %s", r.paint(red, "no node can serve it: new flows are refused"))
-	}
-	notes := append(r.withoutBuckets(shares), r.moves(shares)...)
+	r.shares(s, shares)
+	notes := r.withoutClients(s, shares)
 	if s.Uneven != "" {
 		notes = append(notes, s.Uneven)
 	}
@@ -88,6 +75,22 @@ func (r *statusText) service(s api.ServiceStatus) {
 			r.line("  %s", r.paint(yellow, l))
 		}
 	}
+}
+
+// division ends the heading of a service with how its clients get to their nodes.
+func (r *statusText) division(s api.ServiceStatus) string {
+	var parts []string
+	if r.view.Verbose {
+		hash := "hash " + s.Hash
+		if s.Prefix > 0 {
+			hash += fmt.Sprintf(" /%d", s.Prefix)
+		}
+		parts = append(parts, Plural(s.Buckets, "bucket"), hash)
+	}
+	if s.Entry != "" {
+		parts = append(parts, "entry "+s.Entry)
+	}
+	return "  " + strings.Join(parts, ", ")
 }
 
 // unserved are the buckets whose clients fail. A node without a quorum shows the last state that it knew.
@@ -100,14 +103,21 @@ func (r *statusText) unserved(s api.ServiceStatus) hashmode.Set {
 
 // shares writes the table of a service's nodes. In a large cluster it sums up those
 // without news.
-func (r *statusText) shares(all []share, buckets int) {
+func (r *statusText) shares(v api.ServiceStatus, all []share) {
 	width := r.nameWidth()
 	bar := min(18, max(10, 26-width))
-	rate := func(string) string { return "" }
-	if slices.ContainsFunc(all, func(s share) bool { return s.Traffic != nil }) { // older agents do not measure it
-		rate = func(text string) string { return fmt.Sprintf("  %6s", text) }
+	measured := slices.ContainsFunc(all, func(s share) bool { return s.Traffic != nil }) // older agents do not measure it
+	figures := func(buckets, connections, rate string) string {
+		text := fmt.Sprintf("%5s", connections)
+		if r.view.Verbose {
+			text = fmt.Sprintf("%7s  %s", buckets, text)
+		}
+		if measured {
+			text += fmt.Sprintf("  %6s", rate)
+		}
+		return text
 	}
-	r.line("%s", r.paint(dim, fmt.Sprintf("%-*s  %-*s  %7s  %5s%s", width, "NODE", bar+7, "SHARE", "BUCKETS", "FLOWS", rate("CONN/S"))))
+	r.line("%s", r.paint(dim, fmt.Sprintf("%-*s  %-*s  %s", width, "NODE", bar+7, "SHARE", figures("BUCKETS", "CONNS", "CONN/S"))))
 	var rest []share
 	for _, s := range all {
 		n := r.find(s.Name)
@@ -116,52 +126,56 @@ func (r *statusText) shares(all []share, buckets int) {
 			rest = append(rest, s)
 			continue
 		}
-		own := s.own.Len()
-		connections, _, _ := traffic(s.Traffic)
-		r.line("%-*s  %s %6s  %7d  %5s%s  %s", width, s.Name, r.bar(own, buckets, bar), percent(own, buckets),
-			own, flowsOf(s.ShareStatus), rate(connections), strings.Join(s.notes(), ", "))
+		own := s.given.Len()
+		rate, _, _ := traffic(s.Traffic)
+		r.line("%-*s  %s %6s  %s  %s", width, s.Name, r.bar(own, v.Buckets, bar), percent(own, v.Buckets),
+			figures(fmt.Sprint(own), flowsOf(s.ShareStatus), rate), strings.Join(r.notes(v, s), ", "))
 	}
-	if len(rest) == 0 {
-		return
+	if len(rest) > 0 {
+		r.line("%s", summedUp(rest, v.Buckets))
 	}
-	least, most, flows, connections := buckets, 0, 0, 0.0
-	for _, s := range rest {
-		if s.Traffic != nil {
-			connections += s.Traffic.Connections
-		}
-		least, most, flows = min(least, s.own.Len()), max(most, s.own.Len()), flows+s.Flows
-	}
-	each, part := fmt.Sprint(least), percent(least, buckets)
-	if most > least {
-		each, part = fmt.Sprintf("%d to %d", least, most), part+" to "+percent(most, buckets)
-	}
-	total := Plural(flows, "flow")
-	if slices.ContainsFunc(rest, func(s share) bool { return s.Uncounted }) {
-		total = "at least " + total
-	}
-	if connections > 0 {
-		total += " and " + short(connections) + " conn/s"
-	}
-	r.line("%s: %s buckets each (%s), %s together", Plural(len(rest), "node"), each, part, total)
 }
 
-// notes says what is special about a share.
-func (s share) notes() []string {
+// summedUp is one line for many shares.
+func summedUp(shares []share, buckets int) string {
+	least, most, flows, rate := buckets, 0, 0, 0.0
+	for _, s := range shares {
+		if s.Traffic != nil {
+			rate += s.Traffic.Connections
+		}
+		least, most, flows = min(least, s.given.Len()), max(most, s.given.Len()), flows+s.Flows
+	}
+	each := percent(least, buckets)
+	if most > least {
+		each += " to " + percent(most, buckets)
+	}
+	total := Plural(flows, "connection")
+	if slices.ContainsFunc(shares, func(s share) bool { return s.Uncounted }) {
+		total = "at least " + total
+	}
+	if rate > 0 {
+		total += " and " + short(rate) + " conn/s"
+	}
+	return fmt.Sprintf("%s: %s each, %s together", Plural(len(shares), "node"), each, total)
+}
+
+// notes says what is special about a share. The connections that a failed node keeps are among the faults.
+func (r *statusText) notes(v api.ServiceStatus, s share) []string {
 	var notes []string
-	if n := s.given.Len() - s.own.Len(); n > 0 {
+	if n := s.given.Len() - s.own.Len(); n > 0 && r.view.Verbose {
 		notes = append(notes, fmt.Sprintf("taking over %d", n))
 	}
-	if n := s.drain.Len(); n > 0 {
-		notes = append(notes, fmt.Sprintf("draining %d", n))
-		if s.Closing > 0 {
-			notes = append(notes, fmt.Sprintf("%d closing", s.Closing))
-		}
+	if !s.drain.Empty() && !r.find(s.Name).Gone() {
+		notes = append(notes, r.draining(s))
 		if s.DrainLeftMS > 0 {
 			notes = append(notes, roughly(s.DrainLeftMS)+" at most")
 		}
 	}
-	if n := bucketsIn(s.Pinned).Len(); n > 0 {
-		notes = append(notes, fmt.Sprintf("%d pinned", n))
+	switch pinned := bucketsIn(s.Pinned).Len(); {
+	case pinned > 0 && r.view.Verbose:
+		notes = append(notes, fmt.Sprintf("%d pinned", pinned))
+	case pinned > 0:
+		notes = append(notes, percent(pinned, v.Buckets)+" pinned")
 	}
 	if s.Unfit != "" && s.HeldUntil == "" { // else it can serve again
 		notes = append(notes, "cannot serve")
@@ -169,58 +183,48 @@ func (s share) notes() []string {
 	return notes
 }
 
-// withoutBuckets says why nodes that are in have no buckets, or get none for some time.
-func (r *statusText) withoutBuckets(shares []share) []string {
-	var lines []string
+// draining counts the connections only if all of the node's are in the drain.
+func (r *statusText) draining(s share) string {
+	switch {
+	case r.view.Verbose && s.Closing > 0:
+		return fmt.Sprintf("draining %d, %d closing", s.drain.Len(), s.Closing)
+	case r.view.Verbose:
+		return fmt.Sprintf("draining %d", s.drain.Len())
+	case s.given.Empty() && s.Flows+s.Closing > 0:
+		return "draining " + Plural(s.Flows+s.Closing, "connection")
+	}
+	return "draining"
+}
+
+// withoutClients says why nodes that are in get no clients, unless a fault has said it.
+func (r *statusText) withoutClients(v api.ServiceStatus, shares []share) (lines []string) {
 	for _, s := range shares {
-		if state := r.find(s.Name).State; state != "" && state != api.StateIn || s.HeldUntil == "" && s.Why == "" {
-			continue // the table of nodes shows the state
+		if line := r.whyNoClients(v, s, "gets no clients"); line != "" {
+			lines = append(lines, line)
 		}
-		text := s.Name + " has no buckets"
-		if s.HeldUntil != "" {
-			at := s.HeldUntil
-			if t, err := time.Parse(time.RFC3339, s.HeldUntil); err == nil {
-				at = t.Format(time.TimeOnly)
-			}
-			left := (time.Duration(s.HeldMS) * time.Millisecond).Round(time.Second)
-			text = fmt.Sprintf("%s gets no buckets until %s (%v)", s.Name, at, left)
-		}
-		if s.Why != "" {
-			text += ": " + s.Why
-		}
-		lines = append(lines, text)
 	}
 	return lines
 }
 
-// moves says where the buckets go that a node drains.
-func (r *statusText) moves(shares []share) []string {
-	type target struct {
-		name string
-		n    int
+// whyNoClients is a node's name, what holds for it, and the reason. It is empty if there is nothing to say.
+func (r *statusText) whyNoClients(v api.ServiceStatus, s share, what string) string {
+	state, warned := r.find(s.Name).State, r.warnsOf(s.Name, v.Name)
+	isAway := state != "" && state != api.StateIn // the table of nodes shows that
+	if isAway || s.HeldUntil == "" && (s.Why == "" || warned) {
+		return ""
 	}
-	var lines []string
-	for _, from := range shares {
-		if from.drain.Empty() {
-			continue
-		}
-		var targets []target
-		for _, to := range shares {
-			if n := from.drain.Intersect(to.given).Len(); n > 0 {
-				targets = append(targets, target{to.Name, n})
-			}
-		}
-		slices.SortStableFunc(targets, func(a, b target) int { return cmp.Compare(b.n, a.n) })
-		var names []string
-		for _, t := range targets {
-			names = append(names, fmt.Sprintf("%s (%d)", t.name, t.n))
-		}
-		if len(names) == 0 {
-			names = []string{"no node"}
-		}
-		lines = append(lines, from.Name+" hands over to "+warning.Some(names, 3)+": new flows go there, old ones stay until they end")
+	text := s.Name + " " + what
+	if s.HeldUntil != "" {
+		left := (time.Duration(s.HeldMS) * time.Millisecond).Round(time.Second)
+		text += fmt.Sprintf(" until %s (%v)", summary.Clock(s.HeldUntil, time.Time{}), left)
 	}
-	return lines
+	switch {
+	case warned:
+		text += fmt.Sprintf("; after a repair, `earshot in %s` ends this hold-down", s.Name)
+	case s.Why != "":
+		text += ": " + strings.TrimPrefix(s.Why, "it cannot serve: ")
+	}
+	return text
 }
 
 // flowsOf is the number of a node's flows, if it has told it.

@@ -40,7 +40,7 @@ func majorityLost() api.Status {
 	s := leaderLost()
 	s.Cluster.Trouble = &api.Trouble{
 		Kind: api.NoQuorum, Since: "2026-11-21T02:20:41Z", Next: "start them; if they are permanently lost: earshot recover",
-		Why: []string{"2 of 3 voters are missing", "n1 (192.168.56.11:7440): connection refused", "n3 (192.168.56.13:7440): no answer"},
+		Why: []string{"n1 and n3 are unreachable", "n1 (192.168.56.11:7440): connection refused", "n3 (192.168.56.13:7440): no answer"},
 	}
 	s.Warnings = []string{"2 of 3 voters are missing; …", "n2: the file system of /var/lib/earshot has only 3 MiB left"}
 	s.Nodes[0].Contact, s.Nodes[1].Contact, s.Nodes[2].Contact = "connection refused", "answers", "no answer"
@@ -77,10 +77,19 @@ func nodeIll() api.Status {
 func inTheManual() api.Status {
 	s := nodeIll()
 	web := s.Services[1].Nodes
-	web[1].Waiting, web[2].Drain, web[2].Flows = "", "", 0
+	web[1].Waiting, web[2].Drain, web[2].Flows, web[2].Cause = "", "", 0, "check"
 	for i, rate := range []float64{12, 14, 0} {
 		web[i].Inherit, web[i].Traffic = "", &protocol.Rates{Connections: rate}
 	}
+	return s
+}
+
+// duringGrace is the cluster two seconds after the death of n3.
+func duringGrace() api.Status {
+	s := nodeOut()
+	s.Nodes[2].State, s.Nodes[2].Alive, s.Nodes[2].LeaseMS = api.StateFailed, false, 0
+	s.Services = s.Services[1:]
+	s.Services[0].Nodes[2].DrainLeftMS, s.Services[0].Nodes[2].Uncounted = 4000, true
 	return s
 }
 
@@ -147,6 +156,8 @@ func TestStatusText(t *testing.T) {
 		{"three", cmdtest.ThreeNodes(), plain},
 		{"three-pretty", cmdtest.ThreeNodes(), pretty},
 		{"out", nodeOut(), plain},
+		{"out-verbose", nodeOut(), View{Verbose: true}},
+		{"grace", duringGrace(), plain},
 		{"out-pretty", nodeOut(), pretty},
 		{"ill", nodeIll(), plain},
 		{"manual", inTheManual(), plain},
@@ -168,7 +179,8 @@ func TestStatusText(t *testing.T) {
 			if tt.view.Color {
 				return
 			}
-			for line := range strings.Lines(got) {
+			_, rest, _ := strings.Cut(got, "\n") // the first line must stay one
+			for line := range strings.Lines(rest) {
 				if n := utf8.RuneCountInString(strings.TrimSuffix(line, "\n")); n > 80 {
 					t.Errorf("line has %d columns:\n%s", n, line)
 				}
@@ -205,7 +217,19 @@ func TestAWarningOfSeveralNodesIsOne(t *testing.T) {
 	s := cmdtest.ThreeNodes()
 	s.Nodes[1].Problems, s.Nodes[2].Problems = []string{"service web: old"}, []string{"service web: old", "new"}
 	s.Warnings = []string{"n2: service web: old", "n3: service web: old", "n3: new", "service web: old"}
-	if text := Status(s, View{}); !strings.Contains(text, "3 warnings:") || !strings.Contains(text, "  ! n2, n3: service web: old\n  ! n3: new\n  ! service web: old\n") {
+	if text := Status(s, View{}); !strings.Contains(text, "  ! n2, n3: service web: old\n  ! n3: new\n  ! service web: old\n") {
+		t.Error(text)
+	}
+}
+
+// A link that is down is one fault, however many services it has.
+func TestOneReasonForSeveralServicesIsOneFault(t *testing.T) {
+	s := cmdtest.ThreeNodes()
+	for _, v := range s.Services {
+		v.Nodes[2] = api.ShareStatus{Name: "n3", Unfit: "eth1 has no carrier", Why: "it cannot serve: eth1 has no carrier"}
+		s.Nodes[2].Problems = append(s.Nodes[2].Problems, "cannot serve "+v.Name+": eth1 has no carrier")
+	}
+	if text := Status(s, View{}); strings.Count(text, "no carrier") != 1 || !strings.Contains(text, "! n3: cannot serve dns, web: eth1") {
 		t.Error(text)
 	}
 }
@@ -223,7 +247,7 @@ func TestOnProbationTheServerCanServe(t *testing.T) {
 func TestNobodyTakesOverBucketsWithoutAnOwner(t *testing.T) {
 	s := nodeFailed()
 	s.Services[1].Nodes[2].Own = s.Services[1].Ownerless
-	text := Status(s, View{})
+	text := Status(s, View{Verbose: true})
 	if strings.Contains(text, "taking over") {
 		t.Error(text)
 	}

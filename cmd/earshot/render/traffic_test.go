@@ -1,6 +1,7 @@
 package render
 
 import (
+	"fmt"
 	"strings"
 	"testing"
 	"time"
@@ -39,7 +40,7 @@ func TestRatesAreShort(t *testing.T) {
 }
 
 func TestStatusAndPageShowTraffic(t *testing.T) {
-	wantAll(t, Status(busy(), View{}), "FLOWS  CONN/S\n", "    0   12.3k\n", "   17     0.4\n", "   34       -\n")
+	wantAll(t, Status(busy(), View{}), "CONNS  CONN/S\n", "    0   12.3k\n", "   17     0.4\n", "   34       -\n")
 	past := web.History{Charts: map[string]web.Chart{"web": {Step: time.Minute, Points: 10, Nodes: map[string][]float64{
 		"n1": {10, 20, 40}, "n3": {10, 20, 0},
 	}}}}
@@ -55,17 +56,17 @@ func TestStatusAndPageShowTraffic(t *testing.T) {
 func TestThePageShowsTheLatestEvents(t *testing.T) {
 	at := time.Date(2026, 11, 21, 3, 4, 5, 0, time.UTC)
 	var past web.History
-	for range 100 {
-		past.Events = append(past.Events, event.Event{Time: at.Add(-time.Hour), Type: event.Sick, Node: "n1", Service: "web", Reason: "<script>"})
+	for i := range 100 {
+		past.Events = append(past.Events, event.Event{Time: at.Add(-time.Hour), Type: event.Sick, Node: fmt.Sprint("n", 100-i), Service: "web", Reason: "<script>"})
 	}
 	past.Events = append(past.Events, event.Event{Time: at, Type: event.Fail, Node: "n3"})
 	for _, service := range strings.Fields("a b c d e f g h i j") {
-		past.Events = append(past.Events, event.Event{Time: at, Type: event.Gain, Node: "n1", Service: service, Buckets: "0-4", Count: 5})
+		past.Events = append(past.Events, event.Event{Time: at, Type: event.Gain, Node: "n1", Service: service, Buckets: "0-4", Count: 5, Percent: 17, From: "n3"})
 	}
 	page := string(Page{}.HTMLWithHistory(busy(), nil, past, at))
 	open, _, _ := strings.Cut(page, "Earlier events")
-	wantAll(t, open, "<span>n1 took over 50 buckets of 10 services</span></li>\n"+
-		`<li><time class=soft>Nov 21 03:04:05</time> <span class="bad">n3 failed: `, "n1 cannot serve web: &lt;script&gt;")
+	wantAll(t, open, "<span>a, b, c, d and 6 more: 17% of the clients moved from n3 to n1</span></li>\n"+
+		`<li><time class=soft>Nov 21 03:04:05</time> <span class="bad">n3 is down: `, "n1 cannot serve web: &lt;script&gt;")
 	if shown, all := strings.Count(open, "<time"), strings.Count(page, "<time"); shown != openEvents || all != openEvents+foldedEvents {
 		t.Errorf("%d of %d events are open", shown, all)
 	}

@@ -13,7 +13,7 @@ import (
 )
 
 const (
-	// PathSummary asks the leader for its status without services. No node counts flows for it.
+	// PathSummary asks the leader for its status without the services' shares. No node counts flows for it.
 	PathSummary = "/v1/summary"
 	// summaryPace is the shortest time between two summaries, and summaryIdle the time without a change
 	// of the state: the nodes' problems are not in it.
@@ -86,11 +86,25 @@ func (s *Server) Summary() func(context.Context, struct{}) (api.Status, error) {
 		}
 		if time.Since(made) > summaryPace/2 {
 			last = s.reporterFor(true).LeaderStatus(context.WithoutCancel(ctx))
-			last.Services = nil
+			last.Services = outlines(last.Services)
 			made = time.Now()
 		}
 		return last, nil
 	}
+}
+
+// outlines are the services as far as the first line of the status needs them.
+func outlines(services []api.ServiceStatus) (all []api.ServiceStatus) {
+	for _, v := range services {
+		outline := api.ServiceStatus{Name: v.Name, Verdict: v.Verdict}
+		for _, n := range v.Nodes {
+			if n.Role == api.RoleStopping || n.Role == api.RoleStarting {
+				outline.Nodes = append(outline.Nodes, api.ShareStatus{Name: n.Name, Role: n.Role})
+			}
+		}
+		all = append(all, outline)
+	}
+	return all
 }
 
 func (s *Server) reporterFor(noFlows bool) status.Reporter {

@@ -224,7 +224,7 @@ func (m *Meter) aboutClients(t *metrics.Text, s api.Status) {
 	}
 	count := map[string]int{}
 	for _, w := range s.Details {
-		if w.Node == "" || w.Node == m.Node {
+		if w.Node == "" || w.Node == m.Node || w.Is(warning.NodeOut) { // a node that is out may be off
 			count[w.Code]++
 		}
 	}

@@ -1,0 +1,184 @@
+package render
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"earshot/coordinator/api"
+	"earshot/internal/cause"
+	"earshot/internal/summary"
+	"earshot/internal/warning"
+)
+
+// A fault is one thing that is wrong, however many warnings it has brought. The status and the page show each once.
+type fault struct {
+	warning.Warning
+	// Consequences say what it means for this cluster. One that is no warning of its own has only a text.
+	Consequences []warning.Warning
+	Next         string
+}
+
+func (f fault) color() color {
+	if f.Severity == warning.Critical || f.Is(warning.NodeFailed) {
+		return red
+	}
+	return yellow
+}
+
+func (f fault) lines() (all []string) {
+	for _, w := range slices.Insert(slices.Clone(f.Consequences), 0, f.Warning) {
+		if code := codeOf(w); code != "" {
+			w.Text += " [" + code + "]"
+		}
+		all = append(all, w.Text)
+	}
+	if f.Next != "" {
+		all = append(all, "next: "+f.Next)
+	}
+	return all
+}
+
+// codeOf is the code that is shown beside a warning, for `earshot help`.
+func codeOf(w warning.Warning) string {
+	if w.Is(warning.Untyped) {
+		return ""
+	}
+	return w.Code
+}
+
+func remark(format string, args ...any) warning.Warning {
+	return warning.Warning{Text: fmt.Sprintf(format, args...)}
+}
+
+// faults lists what is wrong, the most urgent first. A next step stands only under the first fault that has it.
+func (r *statusText) faults() (all []fault) {
+	warnings := r.Details
+	if r.hasTrouble() {
+		all = append(all, r.trouble())
+		warnings = r.besideTrouble()
+	}
+	var advised []string
+	for _, w := range together(summary.ByUrgency(r.withCauses(warnings))) {
+		if summary.FollowsFromDeath(r.Status, w) {
+			continue
+		}
+		f := fault{Warning: w, Consequences: r.consequences(w)}
+		if step := w.NextStep(); codeOf(w) != "" && !slices.Contains(advised, step) {
+			f.Next = step
+			advised = append(advised, step)
+		}
+		all = append(all, f)
+	}
+	return all
+}
+
+// consequences says what a warning means for the clients, if its text does not.
+func (r *statusText) consequences(w warning.Warning) (all []warning.Warning) {
+	switch {
+	case w.Is(warning.NodeFailed):
+		all = r.graces()
+		for _, other := range r.Details {
+			if summary.FollowsFromDeath(r.Status, other) {
+				all = append(all, other)
+			}
+		}
+	case w.Is(warning.CannotServe) && r.Cluster.Served == api.ServedAll:
+		all = append(all, remark("other nodes serve its clients"))
+	}
+	return all
+}
+
+// graces says when the connections of failed nodes will be reset.
+func (r *statusText) graces() (all []warning.Warning) {
+	for _, n := range r.Nodes {
+		keeps, left := false, int64(0)
+		for _, v := range r.Services {
+			s := shareOfNode(v, n.Name)
+			keeps = keeps || n.State == api.StateFailed && s.Drain != "" && !oneActive(v)
+			left = max(left, s.DrainLeftMS)
+		}
+		when := "soon"
+		if left >= 1000 {
+			when = "in " + roughly(left)
+		}
+		if keeps {
+			all = append(all, remark("the connections of %s are reset %s, unless it returns", n.Name, when))
+		}
+	}
+	return all
+}
+
+func shareOfNode(v api.ServiceStatus, node string) api.ShareStatus {
+	if i := slices.IndexFunc(v.Nodes, func(n api.ShareStatus) bool { return n.Name == node }); i >= 0 {
+		return v.Nodes[i]
+	}
+	return api.ShareStatus{}
+}
+
+// withCauses rewords the warnings cannot_serve: one for the services that a node cannot serve for the same reason, and a
+// check's error with what it is. The agents' own sentence cannot change, because all releases send it.
+func (r *statusText) withCauses(warnings []warning.Warning) (all []warning.Warning) {
+	type reason struct{ node, why string }
+	services, at := map[reason][]string{}, map[reason]int{}
+	for _, w := range warnings {
+		why, isUnfit := strings.CutPrefix(w.Text, warning.Unfit(w.Subject, "").On(w.Node).Text)
+		if !isUnfit {
+			all = append(all, w)
+			continue
+		}
+		if r.failsCheck(w.Node, w.Subject) {
+			why = "health check failed: " + why
+		}
+		k := reason{w.Node, why}
+		if services[k] == nil {
+			at[k] = len(all)
+			all = append(all, w)
+		}
+		services[k] = append(services[k], w.Subject)
+		all[at[k]].Text = warning.Unfit(warning.Some(services[k], 8), why).On(w.Node).Text
+	}
+	return all
+}
+
+func (r *statusText) failsCheck(node, service string) bool {
+	return slices.ContainsFunc(r.Services, func(v api.ServiceStatus) bool {
+		return v.Name == service && shareOfNode(v, node).Cause == cause.Check.Row().Code
+	})
+}
+
+// warnsOf reports whether a fault says why a node cannot serve a service.
+func (r *statusText) warnsOf(node, service string) bool {
+	return slices.ContainsFunc(r.Details, func(w warning.Warning) bool {
+		return w.Is(warning.CannotServe) && w.Node == node && w.Subject == service
+	})
+}
+
+// together makes one warning of those that several nodes have alike.
+func together(all []warning.Warning) []warning.Warning {
+	type alike struct {
+		code, text string
+		ofNode     bool
+	}
+	var once []warning.Warning
+	nodes := map[alike][]string{}
+	key := func(w warning.Warning) alike {
+		text, ofNode := strings.CutPrefix(w.Text, w.Node+": ")
+		return alike{w.Code, text, ofNode}
+	}
+	for _, w := range all {
+		k := key(w)
+		if nodes[k] == nil {
+			once = append(once, w)
+		}
+		if !slices.Contains(nodes[k], w.Node) {
+			nodes[k] = append(nodes[k], w.Node)
+		}
+	}
+	for i, w := range once {
+		if k := key(w); k.ofNode {
+			once[i].Text = strings.Join(nodes[k], ", ") + ": " + k.text
+		}
+	}
+	return once
+}

@@ -1,0 +1,50 @@
+package main
+
+import (
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+	"unicode"
+
+	"earshot/coordinator/api"
+	"earshot/internal/summary"
+	"earshot/internal/warning"
+)
+
+// A pluginState is the exit status of a monitoring plugin. As an error, it ends the command without a message.
+type pluginState int
+
+const (
+	pluginOK pluginState = iota
+	pluginWarning
+	pluginCritical
+	pluginUnknown
+)
+
+func (p pluginState) Error() string { return [...]string{"OK", "WARNING", "CRITICAL", "UNKNOWN"}[p] }
+
+// pluginStateOf is critical where the alert rules page.
+func pluginStateOf(s api.Status) pluginState {
+	word := summary.Of(s).Word
+	pages := func(w api.Warning) bool { return w.Severity == warning.Critical && !w.Is(warning.ControlPathBlocked) }
+	switch {
+	case word == summary.Healthy:
+		return pluginOK
+	case word == summary.Unknown:
+		return pluginUnknown
+	case word.IsOutage(), slices.ContainsFunc(s.Details, pages):
+		return pluginCritical
+	}
+	return pluginWarning
+}
+
+// reportAsPlugin writes one line. Nagios takes what follows a "|" for performance data.
+func reportAsPlugin(w io.Writer, state pluginState, text string) error {
+	words := strings.FieldsFunc(text, func(r rune) bool { return r == '|' || unicode.IsSpace(r) || unicode.IsControl(r) })
+	fmt.Fprintf(w, "EARSHOT %s - %s\n", state, strings.Join(words, " "))
+	if state == pluginOK {
+		return nil
+	}
+	return state
+}
