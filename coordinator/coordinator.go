@@ -21,6 +21,7 @@ import (
 	"earshot/coordinator/internal/detect/segment"
 	"earshot/coordinator/internal/httpapi/handlers"
 	"earshot/coordinator/internal/httpapi/meter"
+	"earshot/coordinator/internal/pager"
 	"earshot/coordinator/protocol"
 	"earshot/coordinator/services"
 	"earshot/coordinator/status"
@@ -35,7 +36,7 @@ import (
 // Coordinator is one node's part in the cluster.
 type Coordinator struct {
 	node      *thisNode
-	events    event.Hub
+	events    *event.Hub
 	hooks     *hook.Hooks
 	server    *handlers.Server
 	meter     *meter.Meter
@@ -48,13 +49,8 @@ type Coordinator struct {
 // New joins the parts. Nothing runs before Run.
 func New(cfg Config, store Store, kernel Kernel, peers protocol.Peers, log *slog.Logger) *Coordinator {
 	node := newThisNode(cfg, store, kernel, peers, log)
-	c := &Coordinator{node: node, hooks: node.hooks}
-	c.events.Record(node.history)
-	reports := status.Config{
-		Name: cfg.Node, Timing: cfg.Timing, Node: node, Store: servedStore{store, node}, Progress: node.progress,
-		Leader: node.leader, Client: node.client, Peers: peers, Events: &c.events, Renewed: node.holder.Renewed, Log: log,
-		Survivor: node.survivor,
-	}
+	c := &Coordinator{node: node, events: &node.events, hooks: node.hooks}
+	reports := node.reports()
 	c.observer = status.NewObserverWithReclaims(reports, node.reclaims)
 	// A witness has neither, and answers no peer's request for them.
 	survivorAPI, _ := node.survivor.(*survivor.Survivor)
@@ -67,7 +63,7 @@ func New(cfg Config, store Store, kernel Kernel, peers protocol.Peers, log *slog
 		Keys: cfg.Keys, Inviter: cfg.Inviter, Peers: peers, Log: log,
 		Progress: node.progress, Voter: node.voter, Holder: node.holder, Leader: node.leader, Client: node.client, Ready: node.ready,
 		Handoff: node.handoff, Survivor: survivorAPI, Segment: segmentAPI, Handshakes: node.handshakes, Traffic: node.traffic,
-		Resources: node.resources, Hooks: c.hooks, Events: &c.events, History: node.history, Reporter: status.Reporter{Config: reports},
+		Resources: node.resources, Hooks: c.hooks, Events: c.events, History: node.history, Reporter: status.Reporter{Config: reports},
 		File: node.file.services, ReloadFile: c.Reload, Load: node.Load, Removed: cfg.Removed, DetectorRoutes: node.detectorRoutes,
 	}
 	c.meter = &meter.Meter{
@@ -87,7 +83,7 @@ func New(cfg Config, store Store, kernel Kernel, peers protocol.Peers, log *slog
 func (c *Coordinator) PeerAPI() http.Handler { return c.server.PeerAPI() }
 
 // WatchStatus calls show with the status, soon after each change and every few seconds, until ctx ends.
-// The status may lack services and flows, so that it costs next to nothing.
+// The status may lack shares and flows, so that it costs next to nothing.
 func (c *Coordinator) WatchStatus(ctx context.Context, show func(api.Status)) {
 	c.server.WatchStatus(ctx, show)
 }
@@ -130,6 +126,7 @@ func (c *Coordinator) Run(ctx context.Context, control net.Listener, ready func(
 	supervise("watch for other clusters", c.node.others.Run)
 	supervise("service proposer", c.proposer.Run)
 	supervise("events", c.observer.Run)
+	supervise("pager", func(ctx context.Context) error { return pager.Run(ctx, c.node.cfg.Node, c.hooks, c.WatchStatus) })
 	supervise("status page", func(ctx context.Context) error { return c.node.web.Run(ctx, c.pages) })
 	g.Go(func() error { return c.server.Serve(ctx, control) })
 	return g.Wait()

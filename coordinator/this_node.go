@@ -6,6 +6,7 @@ import (
 	"log/slog"
 	"maps"
 	"path/filepath"
+	"slices"
 	"sync/atomic"
 	"time"
 
@@ -28,6 +29,7 @@ import (
 	"earshot/coordinator/readiness"
 	"earshot/coordinator/status"
 	"earshot/coordinator/web"
+	"earshot/internal/cause"
 	"earshot/internal/incarnation"
 	"earshot/internal/warning"
 	"earshot/nft/spec"
@@ -69,6 +71,7 @@ type thisNode struct {
 	foreign    *machine.ForeignFrames
 	traffic    *machine.Traffic
 	others     *machine.OtherClusters
+	events     event.Hub
 	history    *event.History
 	web        *web.Server
 	hooks      *hook.Hooks
@@ -84,6 +87,7 @@ func newThisNode(cfg Config, store Store, kernel Kernel, peers protocol.Peers, l
 		commits: metrics.NewTimes(), web: web.NewServer(cfg.HTTP, log), history: newHistory(cfg, log),
 		learned: make(chan struct{}, 1), survivor: noSurvivor{},
 	}
+	n.events.Record(n.history)
 	n.prefer.Store(&cfg.Prefer)
 	n.file.reject(cfg.FileError)
 	if n.cfg.Load == nil {
@@ -108,7 +112,7 @@ func newThisNode(cfg Config, store Store, kernel Kernel, peers protocol.Peers, l
 		Node: cfg.Node, Timing: cfg.Timing, Budget: cfg.KeepSYNs, Kernel: cfg.Successor, Lease: n.holder, Log: log,
 		PeerClaims: n.peerClaims, Doubts: n.doubts,
 	})
-	n.hooks = hook.NewWithRoleBy(cfg.Node, cfg.Socket, cfg.Children, n.hasRoleBy, log)
+	n.hooks = hook.NewForAgent(cfg.Node, cfg.Socket, cfg.Children, hook.Agent{HasRoleBy: n.hasRoleBy, Verdict: n.verdict}, log)
 	n.hooks.Set(cfg.Hooks)
 	n.handoff = handoff.New(handoff.Config{
 		Node: cfg.Node, Timing: cfg.Timing, Services: cfg.Services, Store: store, View: n.view, Kernel: kernel, Peers: peers,
@@ -138,6 +142,28 @@ func (n *thisNode) addWatchers() {
 		Node: n.cfg.Node, Store: servedStore{n.store, n}, Network: n.cfg.NetworkTest, Answers: n.Answers, Decides: n.leadsOrClaims,
 		Services: n.handoff.Services, Log: n.log,
 	}
+}
+
+// reports is what the status and the events are made of.
+func (n *thisNode) reports() status.Config {
+	return status.Config{
+		Name: n.cfg.Node, Timing: n.cfg.Timing, Node: n, Store: servedStore{n.store, n}, Progress: n.progress,
+		Leader: n.leader, Client: n.client, Peers: n.peers, Events: &n.events, Renewed: n.holder.Renewed, Log: n.log,
+		Survivor: n.survivor, Past: n.history, Offline: n.offline,
+	}
+}
+
+// offline reports that the link of each service is down.
+func (n *thisNode) offline() bool {
+	faults, _ := n.ready.Faults()
+	services := n.view.State().ServiceNames()
+	hasLink := func(service string) bool { return faults.Cause(service) != cause.Link }
+	return len(services) > 0 && !slices.ContainsFunc(services, hasLink)
+}
+
+// verdict says whether clients are served, as far as this node knows without asking another.
+func (n *thisNode) verdict() string {
+	return status.Reporter{Config: n.reports(), NoFlows: true}.Local().Cluster.Served
 }
 
 func (n *thisNode) leadsOrClaims() bool {

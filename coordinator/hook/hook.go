@@ -3,6 +3,9 @@
 // Hooks takes events from a listener. Each type of event is a hook with a queue of its own: its
 // programs run one after another, in the order of the events. So a slow program delays no other
 // hook, and never the agent.
+//
+// In an agent, on_warning and on_cleared do not run for the listener's events. They page people, so they run for the
+// warnings that have lasted: see [Hooks.Page].
 package hook
 
 import (
@@ -47,6 +50,9 @@ type Hooks struct {
 	// and stops its server, and gets more time by default: see Limit. It may be nil.
 	Patient func(service string) bool
 
+	verdict      func() string // nil outside an agent
+	pages        chan Page
+	pagingSet    chan struct{} // closed when a config has had on_warning or on_cleared
 	node, socket string
 	runner       *subprocess.Runner
 	log          *slog.Logger
@@ -59,20 +65,32 @@ type Hooks struct {
 
 // queue has the events that wait for one hook.
 type queue struct {
-	events []event.Event
+	events []Page
 	missed uint64 // events that were dropped, because the queue was full
 	busy   bool   // a goroutine works on it
 }
 
 // New returns the hooks of a node. Programs find its agent at the socket.
 func New(node, socket string, runner *subprocess.Runner, log *slog.Logger) *Hooks {
-	return &Hooks{node: node, socket: socket, runner: runner, log: log, failed: failures{}, queues: map[event.Type]*queue{}}
+	return &Hooks{
+		node: node, socket: socket, runner: runner, log: log, failed: failures{}, queues: map[event.Type]*queue{},
+		pages: make(chan Page), pagingSet: make(chan struct{}),
+	}
 }
 
-// NewWithRoleBy is [New] for a node whose services may have role_by. hasRoleBy becomes [Hooks.Patient].
-func NewWithRoleBy(node, socket string, runner *subprocess.Runner, hasRoleBy func(service string) bool, log *slog.Logger) *Hooks {
+// Agent is what the hooks of an agent know of its cluster.
+type Agent struct {
+	// HasRoleBy becomes [Hooks.Patient].
+	HasRoleBy func(service string) bool
+	// Verdict says whether clients are served, in the words of the status. It asks no other node.
+	Verdict func() string
+}
+
+// NewForAgent is [New] for the hooks of an agent.
+func NewForAgent(node, socket string, runner *subprocess.Runner, a Agent, log *slog.Logger) *Hooks {
 	h := New(node, socket, runner, log)
-	h.Patient = hasRoleBy
+	h.Patient = a.HasRoleBy
+	h.verdict = a.Verdict
 	return h
 }
 
@@ -82,29 +100,40 @@ func (h *Hooks) Set(c Config) {
 	defer h.mu.Unlock()
 	h.config = c
 	h.failed = failures{}
+	h.notePaging(c)
 }
 
 // Run runs hooks for the events of the listener until ctx ends. Then it ends the programs, too.
 func (h *Hooks) Run(ctx context.Context, events *event.Listener) error {
 	var working sync.WaitGroup
 	defer working.Wait()
+	enqueue := func(p Page) {
+		needsWorker := h.put(p)
+		if needsWorker {
+			working.Go(func() { h.work(ctx, p.Type) })
+		}
+	}
+	var seq uint64
 	for {
 		select {
 		case <-ctx.Done():
 			return nil
+		case p := <-h.pages:
+			p.Seq = seq
+			enqueue(p)
 		case <-events.Wake():
-		}
-		for _, e := range events.Take() {
-			needsWorker := h.put(e)
-			if needsWorker {
-				working.Go(func() { h.work(ctx, e.Type) })
+			for _, e := range events.Take() {
+				seq = e.Seq
+				if h.verdict == nil || !isPage(e.Type) {
+					enqueue(Page{Event: e})
+				}
 			}
 		}
 	}
 }
 
 // put queues the event, and reports whether a goroutine must begin to work on the queue.
-func (h *Hooks) put(e event.Event) (begin bool) {
+func (h *Hooks) put(e Page) (begin bool) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	ofOther := e.Type.OfNode() && e.Node != h.node
@@ -139,20 +168,20 @@ func (h *Hooks) work(ctx context.Context, t event.Type) {
 		if len(c.Commands[t]) > 0 {
 			why := h.run(ctx, c, e)
 			h.mu.Lock()
-			failed.note(e, why) // after a Set, nobody reads this map
+			failed.note(e.Event, why) // after a Set, nobody reads this map
 			h.mu.Unlock()
 		}
 	}
 }
 
 // next takes the next event. The last one also says how many are missing after it.
-func (h *Hooks) next(ctx context.Context, t event.Type) (event.Event, Config, failures, bool) {
+func (h *Hooks) next(ctx context.Context, t event.Type) (Page, Config, failures, bool) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	q := h.queues[t]
 	if len(q.events) == 0 || ctx.Err() != nil {
 		q.busy = false
-		return event.Event{}, Config{}, nil, false
+		return Page{}, Config{}, nil, false
 	}
 	e := q.events[0]
 	q.events = q.events[1:]
@@ -163,15 +192,18 @@ func (h *Hooks) next(ctx context.Context, t event.Type) (event.Event, Config, fa
 }
 
 // run returns why the program has failed, or "".
-func (h *Hooks) run(ctx context.Context, c Config, e event.Event) (why string) {
+func (h *Hooks) run(ctx context.Context, c Config, e Page) (why string) {
 	if err := supervisor.Do("hook", func() { why = h.runProgram(ctx, c, e) }); err != nil {
 		return err.Error()
 	}
 	return why
 }
 
-func (h *Hooks) runProgram(ctx context.Context, c Config, e event.Event) string {
-	stdin, err := json.Marshal(e)
+func (h *Hooks) runProgram(ctx context.Context, c Config, e Page) string {
+	if e.Verdict == "" && h.verdict != nil {
+		e.Verdict = h.verdict()
+	}
+	stdin, err := json.Marshal(e.Event)
 	if err != nil {
 		h.log.Error("cannot run hook", "hook", configKey(e.Type), "error", err)
 		return err.Error()
@@ -213,10 +245,15 @@ func (h *Hooks) runProgram(ctx context.Context, c Config, e event.Event) string 
 }
 
 // environ has the event for the program; docs/config.md lists the variables.
-func (h *Hooks) environ(e event.Event) []string {
+func (h *Hooks) environ(e Page) []string {
 	env := []string{"EARSHOT_SOCKET=" + h.socket, "EARSHOT_SELF=" + h.node}
+	message := e.Describe()
 	if e.Type == role { // other hooks keep the agent's own variable of that name
 		env = append(env, "EARSHOT_ROLE="+e.Role)
+		message = fmt.Sprintf("%s is %s for %s", e.Node, e.Role, e.Service)
+	}
+	if e.Status != "" {
+		env = append(env, "EARSHOT_STATUS="+e.Status, fmt.Sprintf("EARSHOT_STATUS_CHANGED=%t", e.StatusChanged))
 	}
 	for _, v := range []struct {
 		name  string
@@ -224,7 +261,7 @@ func (h *Hooks) environ(e event.Event) []string {
 	}{
 		{"EVENT", e.Type}, {"SEQ", e.Seq}, {"TIME", e.Time.Format(time.RFC3339Nano)}, {"NODE", e.Node}, {"SERVICE", e.Service},
 		{"BUCKETS", e.Buckets}, {"COUNT", e.Count}, {"REASON", e.Reason}, {"EPOCH", e.Epoch}, {"MISSED", e.Missed},
-		{"CODE", e.Code}, {"SEVERITY", e.Severity}, {"SUBJECT", e.Subject},
+		{"CODE", e.Code}, {"SEVERITY", e.Severity}, {"SUBJECT", e.Subject}, {"MESSAGE", message}, {"VERDICT", e.Verdict},
 	} {
 		// The kernel takes no variable with a zero byte.
 		env = append(env, "EARSHOT_"+v.name+"="+strings.ReplaceAll(fmt.Sprint(v.value), "\x00", ""))

@@ -117,6 +117,7 @@ EARSHOT_CODE=
 EARSHOT_COUNT=3
 EARSHOT_EPOCH=9
 EARSHOT_EVENT=gain
+EARSHOT_MESSAGE=web: n1 took over 3 buckets: "two\nlines, and a zero\x00 byte"
 EARSHOT_MISSED=0
 EARSHOT_NODE=n1
 EARSHOT_REASON=two
@@ -127,6 +128,7 @@ EARSHOT_SEVERITY=
 EARSHOT_SOCKET=/run/x.sock
 EARSHOT_SUBJECT=
 EARSHOT_TIME=1970-01-01T00:00:01Z
+EARSHOT_VERDICT=
 `
 	if got := s.file("done"); got != want {
 		t.Errorf("environment\n%s\nwant\n%s", got, want)

@@ -27,7 +27,7 @@ func (h *Hooks) Role(ctx context.Context, service string, active bool) bool {
 		e.Role = string(event.Active)
 	}
 	c.Timeout = h.Limit(service)
-	why := h.run(ctx, c, e)
+	why := h.run(ctx, c, Page{Event: e})
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	// A failed start is followed by a stop, whose success must not clear the warning.

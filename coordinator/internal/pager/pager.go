@@ -1,0 +1,156 @@
+// Package pager decides when on_warning and on_cleared run.
+//
+// Routine work brings warnings for a few seconds: a new service awaits its first check, and a link flaps. Nobody should be
+// woken for those. So one rule holds for all codes: on_warning runs when a warning has been in the status for [Patience],
+// and on_cleared when such a warning has been gone for as long. A fault that comes and goes adds up its times, so it
+// pages once. Warnings of the severity info are routine however long they last.
+//
+// The pager goes by the status and not by events. So it also works on a node that has never had a quorum, and each run
+// has the words that an operator would see.
+package pager
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"earshot/coordinator/api"
+	"earshot/coordinator/event"
+	"earshot/coordinator/hook"
+	"earshot/internal/summary"
+	"earshot/internal/warning"
+)
+
+// Patience is longer than a flap of a link takes with its address and the nodes' TCP connections.
+const Patience = 15 * time.Second
+
+// Hooks runs the programs.
+type Hooks interface {
+	PagingSet() <-chan struct{}
+	Page(context.Context, hook.Page)
+}
+
+// Run pages until ctx ends. watch calls its function with the status every few seconds. A node without such hooks never
+// calls watch.
+func Run(ctx context.Context, node string, hooks Hooks, watch func(context.Context, func(api.Status))) error {
+	select {
+	case <-ctx.Done():
+		return nil
+	case <-hooks.PagingSet():
+	}
+	p := pager{node: node}
+	watch(ctx, func(s api.Status) {
+		for _, page := range p.look(s, time.Now()) {
+			hooks.Page(ctx, page)
+		}
+	})
+	return nil
+}
+
+type pager struct {
+	node     string
+	faults   []*fault // in the order in which they began
+	lastLook time.Time
+	lastLine string // of the latest page
+}
+
+// A fault is a warning from its first appearance until it has been gone for Patience.
+type fault struct {
+	warning.Warning
+	lasted    time.Duration
+	goneSince time.Time // zero while the status has it
+	paged     bool
+}
+
+// look returns the pages that are due.
+func (p *pager) look(s api.Status, now time.Time) (pages []hook.Page) {
+	p.note(pageable(s), now)
+	for _, f := range p.faults {
+		due := f.goneSince.IsZero() && f.lasted >= Patience
+		if due && !f.paged && p.reports(f.Warning, s) {
+			f.paged = true
+			pages = append(pages, p.page(event.Warning, f.Warning, s, now))
+		}
+	}
+	isOver := func(f *fault) bool { return !f.goneSince.IsZero() && now.Sub(f.goneSince) >= Patience }
+	for _, f := range p.faults {
+		if f.paged && isOver(f) {
+			pages = append(pages, p.page(event.Cleared, f.Warning, s, now))
+		}
+	}
+	p.faults = slices.DeleteFunc(p.faults, isOver)
+	return pages
+}
+
+// note takes in the warnings of a status. The time between two looks counts only if both have the warning.
+func (p *pager) note(warnings []warning.Warning, now time.Time) {
+	fresh := map[warning.ID]warning.Warning{}
+	for _, w := range slices.Backward(warnings) {
+		fresh[w.ID()] = w
+	}
+	for _, f := range p.faults {
+		w, present := fresh[f.ID()]
+		delete(fresh, f.ID())
+		switch {
+		case present && f.goneSince.IsZero():
+			f.Warning = w
+			f.lasted += now.Sub(p.lastLook)
+		case present:
+			f.Warning = w
+			f.goneSince = time.Time{}
+		case f.goneSince.IsZero():
+			f.goneSince = now
+		}
+	}
+	for _, w := range warnings {
+		if _, isNew := fresh[w.ID()]; isNew {
+			delete(fresh, w.ID())
+			p.faults = append(p.faults, &fault{Warning: w})
+		}
+	}
+	p.lastLook = now
+}
+
+// pageable are the warnings that may page. The status names all failed nodes in one warning, but each death and each
+// return is news.
+func pageable(s api.Status) (all []warning.Warning) {
+	for _, w := range summary.ByUrgency(s.Details) {
+		switch {
+		case w.Severity == warning.Info:
+		case w.Is(warning.NodeFailed):
+			all = append(all, eachDeath(s)...)
+		default:
+			all = append(all, w)
+		}
+	}
+	return all
+}
+
+func eachDeath(s api.Status) (all []warning.Warning) {
+	for _, n := range s.Nodes {
+		if n.State == api.StateFailed {
+			w := warning.NodeFailed.New("%s is down", n.Name)
+			w.Node = n.Name
+			all = append(all, w)
+		}
+	}
+	return all
+}
+
+// reports says whether this node pages for a warning. What one node says of itself is left to that node and the leader.
+func (p *pager) reports(w warning.Warning, s api.Status) bool {
+	return w.Node == "" || w.Node == p.node || w.Is(warning.NodeFailed) || s.Cluster.Leader == p.node
+}
+
+func (p *pager) page(t event.Type, w warning.Warning, s api.Status, now time.Time) hook.Page {
+	line := summary.Of(s).String()
+	changed := line != p.lastLine
+	p.lastLine = line
+	return hook.Page{
+		Event: event.Event{
+			Type: t, Time: now, By: p.node, Epoch: s.Cluster.Epoch, Node: w.Node, Service: w.Service(),
+			Reason: w.Text, Code: w.Code, Severity: string(w.Severity), Subject: w.Subject,
+		},
+		Verdict: s.Cluster.Served, Status: line, StatusChanged: changed,
+	}
+}

@@ -1,0 +1,98 @@
+package pager
+
+import (
+	"context"
+	"fmt"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"earshot/coordinator/api"
+	"earshot/coordinator/hook"
+	"earshot/internal/warning"
+)
+
+// statusOf is the status of n1, which follows n2, with a warning for each letter.
+func statusOf(letters string) api.Status {
+	s := api.Status{Cluster: api.ClusterStatus{Node: "n1", Leader: "n2", Quorum: true, Served: api.ServedAll}}
+	for _, letter := range letters {
+		switch letter {
+		case 'd':
+			s.Details = append(s.Details, warning.DiskSlow.New("slow").On("n1"))
+		case 'p':
+			s.Details = append(s.Details, warning.DiskSlow.New("slow").On("n3"))
+		case 'i':
+			s.Details = append(s.Details, warning.MixedVersions.New("mixed"))
+		case 'v':
+			s.Details = append(s.Details, warning.NoSpareVoter.New("no spare"))
+		case '3', '4':
+			s.Details = append(s.Details, warning.NodeFailed.New("down"))
+			s.Nodes = append(s.Nodes, api.NodeStatus{Name: "n" + string(letter), State: api.StateFailed})
+		case 'L':
+			s.Cluster.Leader = "n1"
+		}
+	}
+	return s
+}
+
+// Each word is a look, and 5 s lie between two. A page has its second, and * if its status has changed.
+func TestWhatPages(t *testing.T) {
+	for name, tt := range map[string]struct{ looks, want string }{
+		"routine":                       {"d d d - - - - d d d - - - -", ""},
+		"a warning that lasts":          {"d d d d d - - - - -", "15* warning disk_slow n1, 40* cleared disk_slow n1"},
+		"info":                          {"i i i i i i - - - -", ""},
+		"a fault that comes and goes":   {"d d - d d - d d - d - - - -", "35* warning disk_slow n1, 65* cleared disk_slow n1"},
+		"a death has two warnings":      {"3v 3v 3v 3v - - - -", "15* warning node_failed n3, 15 warning no_spare_voter, 35* cleared node_failed n3, 35 cleared no_spare_voter"},
+		"each death counts":             {"3 34 34 34 34 4 4 4 4", "15* warning node_failed n3, 20 warning node_failed n4, 40* cleared node_failed n3"},
+		"a follower leaves a peer's":    {"p p p p p - - - -", ""},
+		"the leader does not":           {"pL pL pL pL", "15* warning disk_slow n3"},
+		"a former leader ends its page": {"pL pL pL pL p p p p - - - -", "15* warning disk_slow n3, 55* cleared disk_slow n3"},
+	} {
+		p := pager{node: "n1"}
+		var got []string
+		for i, letters := range strings.Fields(tt.looks) {
+			for _, page := range p.look(statusOf(letters), time.Unix(int64(5*i), 0)) {
+				mark := map[bool]string{true: "*"}[page.StatusChanged]
+				got = append(got, strings.TrimSpace(fmt.Sprintf("%d%s %s %s %s", 5*i, mark, page.Type, page.Code, page.Node)))
+			}
+		}
+		if strings.Join(got, ", ") != tt.want {
+			t.Errorf("%s:\ngot  %s\nwant %s", name, strings.Join(got, ", "), tt.want)
+		}
+	}
+}
+
+type recordedHooks struct {
+	set   chan struct{}
+	pages []hook.Page
+}
+
+func (h *recordedHooks) PagingSet() <-chan struct{} { return h.set }
+
+func (h *recordedHooks) Page(_ context.Context, p hook.Page) { h.pages = append(h.pages, p) }
+
+func TestTheStatusIsAskedForOnlyWithAHook(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		hooks, asked, done := &recordedHooks{set: make(chan struct{})}, false, make(chan error)
+		go func() {
+			done <- Run(t.Context(), "n1", hooks, func(_ context.Context, show func(api.Status)) {
+				asked = true
+				show(statusOf("3"))
+				time.Sleep(Patience)
+				show(statusOf("3"))
+			})
+		}()
+		synctest.Wait()
+		if asked {
+			t.Error("it asks without a hook")
+		}
+		close(hooks.set)
+		if err := <-done; err != nil || len(hooks.pages) != 1 {
+			t.Fatalf("%v, %+v", err, hooks.pages)
+		}
+		if p := hooks.pages[0]; p.Describe() != "warning: n3 is down" || p.Verdict != "all" || p.Status != "DEGRADED: n3 is down, all clients are served" {
+			t.Errorf("%+v", p)
+		}
+	})
+}
