@@ -26,7 +26,7 @@ func (c *oneActive) survivorOfTwo(activate, promote func(*lab.Node)) (voter, sur
 	losesPower(c.t, c.Lab, voter)
 	promote(survivor)
 	c.served(voter)
-	statusSays(c.t, survivor, "ALONE", survivor.Name+" active")
+	statusSays(c.t, survivor, "serves alone", survivor.Name+" active")
 	return voter, survivor
 }
 
@@ -56,7 +56,7 @@ func TestASurvivorKeepsItsServerO12(t *testing.T) {
 
 	for _, end := range []func() error{survivor.Stop, survivor.Kill} {
 		mustDo(t, end(), survivor.Start())
-		statusSays(t, survivor, "ALONE", survivor.Name+" active")
+		statusSays(t, survivor, "serves alone", survivor.Name+" active")
 		c.undisturbed(survivor, began)
 	}
 	if got := lines(); slices.Contains(got, survivor.Name+" db standby begins") {

@@ -125,7 +125,7 @@ func TestAWorkingServerIsNotStoppedR6(t *testing.T) {
 
 	c.must(lab.Armed(t.Context(), c.Nodes))
 	losesPower(t, c.Lab, voter)
-	statusSays(t, active, "ALONE")
+	statusSays(t, active, "serves alone")
 	c.undisturbed(active, began)
 	hasPower(t, c.Lab, voter)
 	statusSays(t, voter, voter.Name+" standby", active.Name+" active")

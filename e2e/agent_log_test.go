@@ -33,8 +33,7 @@ func TestTheLogOfOrdinaryIncidents(t *testing.T) {
 			for _, n := range l.Nodes {
 				t.Logf("log of %s, of %d lines at the debug level:\n%s", n.Name, strings.Count(n.DebugLog(), "\n"), n.Log())
 				for line := range strings.Lines(n.Log()) {
-					isEvent := strings.Contains(line, " event=") // package status tests these
-					if word := dialect.FindString(line); word != "" && !isEvent {
+					if word := dialect.FindString(line); word != "" {
 						t.Errorf("%s logs %q: %s", n.Name, word, line)
 					}
 				}

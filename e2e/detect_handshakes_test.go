@@ -50,7 +50,7 @@ func (s routedSite) yields(run *load.Run, name string, n *lab.Node) {
 	s.t.Logf("%s: %d connections failed, the last one began after %v", name, len(failures), last.Start.Sub(began).Round(time.Millisecond))
 	s.says(api.ServedAll, "cannot_serve", n.Name)
 	if repair(); c.routed { // no test handshake can show the repair
-		mustSay(s.t, strings.Join(strings.Fields(command(s.t, s.Nodes[0], "status")), " "), n.Name+" gets no buckets until", "`earshot in "+n.Name+"` ends this hold-down")
+		mustSay(s.t, strings.Join(strings.Fields(command(s.t, s.Nodes[0], "status")), " "), n.Name+" gets no clients until", "`earshot in "+n.Name+"` ends this hold-down")
 		command(s.t, s.Nodes[0], "in", n.Name)
 		if took := s.says(api.ServedAll, "", ""); took > 15*time.Second {
 			s.t.Errorf("the hold-down of 30 s has gone on for %v", took)

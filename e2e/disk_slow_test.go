@@ -221,7 +221,7 @@ func TestBucketsMoveBackToANodeWhoseDiskHangs(t *testing.T) {
 	before := len(leader.Log())
 	moveAll(leader)
 	lab.Eventually(t, moveLimit, "the release", func() error {
-		if !strings.Contains(leader.Log()[before:], "took over 1024 buckets of web") {
+		if !strings.Contains(leader.Log()[before:], "web: 100% of the clients moved") {
 			return errors.New("the leader has not taken over")
 		}
 		return nil

@@ -98,11 +98,11 @@ func TestTheManagementNetworkDiesQ1Q5Q7(t *testing.T) {
 		mustDo(t, n.Cluster.Unplug())
 	}
 	for _, n := range l.Nodes[:2] {
-		statusSays(t, n, "NO QUORUM", "nothing can fail over or change", "to n3 (192.168.57.13:7440)", "service echo: no node serves it")
+		statusSays(t, n, "[control_path_blocked]", "nothing can fail over or change", "to n3 (192.168.57.13:7440)", "echo is down")
 		mustDo(t, errors.Join(n.Kill(), n.Flush(), n.Start()))
 		servedSoon(t, l, load.HTTP, webPort)
 	}
-	if text := command(t, l.Nodes[2], "status", "web"); !strings.HasPrefix(text, "NO QUORUM, all clients are served") {
+	if text := command(t, l.Nodes[2], "status", "web"); !strings.HasPrefix(text, "DEGRADED: no failover without a quorum, all clients are served") {
 		t.Errorf("status of the service that survives:\n%s", text)
 	}
 	plan := oneRequestEach(l, load.UDP, echoPort)

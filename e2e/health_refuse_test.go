@@ -34,7 +34,7 @@ func TestAllNodesAreIllAndRefuse(t *testing.T) {
 		})
 	}
 	refuses(true)
-	if text := command(t, w.Nodes[0], "status"); !strings.Contains(text, "new flows are refused") {
+	if text := command(t, w.Nodes[0], "status"); !strings.Contains(text, "connections are refused") {
 		t.Errorf("the status does not say so:\n%s", text)
 	}
 	allRefused(t, w)

@@ -15,7 +15,6 @@ import (
 // The sh blocks of these pages have commands for a running cluster. Each must succeed, in the page's order.
 func TestTheCommandsOfTheManualRun(t *testing.T) {
 	longTest(t)
-	testenv.Tool(t, "jq")
 	testenv.Tool(t, "tcpdump")
 	for page, before := range map[string]string{
 		"operations.md":      "earshot service add 192.168.56.22 80 name=db active=one quorum_loss=survive --yes",

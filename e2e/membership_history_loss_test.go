@@ -73,7 +73,7 @@ func recoveredInTheWrongVLAN(t *testing.T) (l *lab.Lab, recovered *lab.Node) {
 	mustDo(t, recovered.Kill())
 	command(t, recovered, "recover", "--config", recovered.ConfigFile(), "--yes")
 	mustDo(t, recovered.Start())
-	statusSays(t, recovered, "failed: n1, n2")
+	statusSays(t, recovered, "n1 and n2 are down")
 	return l, recovered
 }
 

@@ -85,8 +85,13 @@ func awaitEvents(t *testing.T, events func() []eventLine, words ...string) {
 // awaitLine waits until a file has the line, and returns the whole file.
 func awaitLine(t *testing.T, file, line string) string {
 	t.Helper()
+	return awaitLineWithin(t, moveLimit, file, line)
+}
+
+func awaitLineWithin(t *testing.T, limit time.Duration, file, line string) string {
+	t.Helper()
 	var text []byte
-	lab.Eventually(t, moveLimit, "line "+line+" in "+filepath.Base(file), func() error {
+	lab.Eventually(t, limit, "line "+line+" in "+filepath.Base(file), func() error {
 		text, _ = os.ReadFile(file)
 		if !slices.Contains(strings.Split(string(text), "\n"), line) {
 			return fmt.Errorf("it has %q", text)

@@ -177,7 +177,7 @@ func TestTheStatusPage(t *testing.T) {
 	if err := n3.Kill(); err != nil {
 		t.Fatal(err)
 	}
-	t.Logf("the page shows a death after %v", b.await("failed: n3"))
+	t.Logf("the page shows a death after %v", b.await("n3 is down"))
 	if b.eval("kept.isConnected") != "true" {
 		t.Error("the table was made anew")
 	}
@@ -191,10 +191,10 @@ func TestTheStatusPage(t *testing.T) {
 	if err := n1.Start(); err != nil {
 		t.Fatal(err)
 	}
-	b.await("1 of 3 voters")
+	b.await("another failure")
 	b.call("Emulation.setScriptExecutionDisabled", map[string]any{"value": true})
 	b.call("Page.reload", nil)
-	b.await("failed: n3")
+	b.await("n3 is down")
 	if len(b.hosts) != 1 || !b.hosts[home] {
 		t.Errorf("the browser asked %v", b.hosts)
 	}

@@ -197,8 +197,8 @@ func TestThePageShowsAFailover(t *testing.T) {
 	if err := n3.Kill(); err != nil {
 		t.Fatal(err)
 	}
-	b.await("n3 failed: it did not renew its lease")
-	b.await("n2 took over")
+	b.await("n3 is down: it stopped responding")
+	b.await("of the clients moved from n3 to n")
 	shows("n1", "n2")
 	band("n3's traffic ends in the chart", func(h []int) bool { return len(h) > points && slices.Max(h) > 0 && slices.Max(h[len(h)-points:]) == 0 })
 	if picture != "" {

@@ -42,7 +42,7 @@ func TestEachTroubleHasItsWords(t *testing.T) {
 		t.Fatal(err)
 	}
 	says(t, n1, "a node of the first start is missing",
-		"waiting since", "waits for 192.168.56.13:7440 to form the first cluster: connection refused", "next: start its agent")
+		"UNKNOWN since", "waits for 192.168.56.13:7440 to form the first cluster: connection refused", "next: start its agent")
 	if err := n3.Start(); err != nil {
 		t.Fatal(err)
 	}
@@ -53,10 +53,10 @@ func TestEachTroubleHasItsWords(t *testing.T) {
 	}
 	lab.Eventually(t, formLimit, "the end of a restart", func() error {
 		r, err := n2.Run("status")
-		if err == nil && strings.Contains(r.Stdout, "NO QUORUM") {
+		if err == nil && strings.Contains(r.Stdout, "no_quorum") {
 			t.Errorf("a node that starts says\n%s", r.Stdout)
 		}
-		if err == nil && !strings.Contains(r.Stdout, "leads") {
+		if err == nil && !strings.Contains(r.Stdout, "all clients are served") {
 			err = errors.New(r.Stdout)
 		}
 		return err
@@ -65,7 +65,7 @@ func TestEachTroubleHasItsWords(t *testing.T) {
 	if err := errors.Join(n3.Stop(), n3.Firewall(22, 80), n3.Start()); err != nil {
 		t.Fatal(err)
 	}
-	says(t, n3, "its own firewall closes the port", "cut off since", "cannot reach this node", "next: open TCP port 7440 on this machine")
+	says(t, n3, "its own firewall closes the port", "UNKNOWN since", "cannot reach this node", "next: open TCP port 7440 on this machine")
 	for n, words := range map[*lab.Node]string{n1: "cannot reach n3 at 192.168.56.13:7440: no answer", n3: "cannot reach this node: no answer"} {
 		r, err := n.Run("check", "--config", n.ConfigFile())
 		if err != nil || r.Code != failed || !strings.Contains(r.Stdout, words) {
@@ -85,7 +85,7 @@ func TestEachTroubleHasItsWords(t *testing.T) {
 	if err := same.Start(); err != nil {
 		t.Fatal(err)
 	}
-	says(t, same, "another node has its name", "refused since", "a node with this name is already in the cluster: n2", "next: give one of the two another name")
+	says(t, same, "another node has its name", "does not let this node in", "a node with this name is already in the cluster: n2", "next: give one of the two another name")
 	if err := same.Kill(); err != nil {
 		t.Fatal(err)
 	}
@@ -103,7 +103,7 @@ func TestTroubleOfThoseWhoWereMembers(t *testing.T) {
 	if err := n3.Start(); err != nil {
 		t.Fatal(err)
 	}
-	says(t, n3, "a dead node has its address", "refused since", "another node of the cluster has this address: n3", "earshot forget NODE")
+	says(t, n3, "a dead node has its address", "does not let this node in", "another node of the cluster has this address: n3", "earshot forget NODE")
 	dead := func(name string) {
 		t.Helper()
 		becomes(t, moveLimit, n1, "death of "+name, func(s status) error {
@@ -140,6 +140,6 @@ func TestALostMajorityIsNamed(t *testing.T) {
 	if err := errors.Join(n2.Kill(), n3.Kill()); err != nil {
 		t.Fatal(err)
 	}
-	says(t, n1, "the majority is gone", "NO QUORUM since", "2 of 3 voters are missing",
-		"n2 (192.168.56.12:7440): connection refused", "n3 (192.168.56.13:7440): connection refused", "earshot recover")
+	says(t, n1, "the majority is gone", "OUTAGE since", "n2 and n3 are unreachable",
+		"connection refused 192.168.56.12:7440", "connection refused 192.168.56.13:7440", "earshot recover")
 }

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"maps"
 	"net/http"
-	"os"
 	"slices"
 	"strings"
 	"testing"
@@ -57,16 +56,13 @@ func TestNoReportSaysServedWhileAllServersFail(t *testing.T) {
 		pageHas(t, l, n, "/metrics", http.StatusOK, fmt.Sprintf("earshot_clients_served{service=\"web2\",verdict=%q} 1", served))
 	}
 	reports(api.ServedAll, "healthy", "<title>Earshot<", 0)
-	if err := os.WriteFile(n.Path("hooks"), nil, 0o600); err != nil { // services that begin have warnings, too
-		t.Fatal(err)
-	}
 
 	for _, n := range l.Nodes {
 		w.setAlive(n, false)
 	}
 	for _, service := range []string{"web1", "web2"} {
-		awaitLine(t, n.Path("hooks"), "warning cannot_serve "+service+" "+n.Name)
-		awaitLine(t, n.Path("hooks"), "warning no_ready_node "+service)
+		awaitLineWithin(t, pageLimit, n.Path("hooks"), "warning cannot_serve "+service+" "+n.Name)
+		awaitLineWithin(t, pageLimit, n.Path("hooks"), "warning no_ready_node "+service)
 	}
 	reports(api.ServedNone, "OUTAGE", "<title>!! Earshot<", failed)
 	pageHas(t, l, n, "/metrics", http.StatusOK, `earshot_warnings_by_code{code="no_ready_node",severity="critical"} 2`)
@@ -81,7 +77,7 @@ func TestNoReportSaysServedWhileAllServersFail(t *testing.T) {
 	for _, n := range l.Nodes {
 		w.setAlive(n, true)
 	}
-	awaitLine(t, n.Path("hooks"), "cleared no_ready_node web2")
+	awaitLineWithin(t, pageLimit, n.Path("hooks"), "cleared no_ready_node web2")
 	reports(api.ServedAll, "healthy", "<title>Earshot<", 0)
 }
 

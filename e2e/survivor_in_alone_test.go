@@ -17,7 +17,7 @@ func outAndAlone(t *testing.T, l *lab.Lab) (voter, left *lab.Node) {
 	voter, left = leaderOf(t, l)
 	command(t, left, "out", "--wait")
 	losesPower(t, l, voter)
-	statusSays(t, left, "NO QUORUM", "this node is out", "next: `earshot in` lets this node serve alone")
+	statusSays(t, left, "OUTAGE", "this node is out", "next: `earshot in` lets this node serve alone")
 	return voter, left
 }
 
@@ -33,7 +33,7 @@ func comesIn(t *testing.T, l *lab.Lab, voter, left *lab.Node) {
 	news := generate(t, l, p)
 	wait(t, news)
 	t.Logf("clients were served %v after the start of `earshot in`", time.Since(began))
-	statusSays(t, left, "ALONE", left.Name+" serves all clients")
+	statusSays(t, left, "DEGRADED", left.Name+" serves all clients")
 	open := generate(t, l, openConnections(l))
 	wait(t, open)
 	hasPower(t, l, voter)
@@ -92,7 +92,7 @@ func TestRecoverOnANodeThatIsOutAndCutOff(t *testing.T) {
 	explains("run `earshot in`, and it serves these without a recovery: web", true)
 	statusSays(t, left, "this node is out")
 	command(t, left, "in")
-	statusSays(t, left, "ALONE, and hears no client", left.Name+" hears no peer and no client")
+	statusSays(t, left, "UNKNOWN", left.Name+" hears no peer and no client")
 	logs := func(text string, times int) {
 		t.Helper()
 		lab.Eventually(t, moveLimit, "the log has "+text, func() error {

@@ -3,6 +3,7 @@ package e2e
 import (
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 
@@ -25,8 +26,11 @@ func allServe(t *testing.T, machines ...*machine) {
 	for _, m := range machines {
 		lab.Eventually(t, formLimit, m.Name+" is healthy", func() error {
 			text, _ := m.try("earshot status")
-			mixed := strings.Contains(text, "nodes run different versions")
-			if want := fmt.Sprintf("%s: %d nodes", map[bool]string{false: "healthy", true: "1 warning"}[mixed], len(machines)); !strings.HasPrefix(text, want) {
+			want := []string{fmt.Sprintf("healthy: %d nodes", len(machines))}
+			if strings.Contains(text, "nodes run different versions") { // in the words of today, or of a release
+				want = []string{"WARNING: mixed versions, all clients are served", fmt.Sprintf("1 warning: %d nodes", len(machines))}
+			}
+			if !slices.ContainsFunc(want, func(begin string) bool { return strings.HasPrefix(text, begin) }) {
 				return errors.New(text)
 			}
 			return nil

@@ -60,7 +60,7 @@ func (s *presentation) steps() []step {
 		{
 			phase: phase{name: drained + " has a hiccup", hitsOpen: true, mustNotFail: true},
 			marks: map[string]string{drained: "hiccup"},
-			words: fmt.Sprintf("%s stands still for %.0f s, as in a snapshot. Its open connections survive.", drained, hiccup.Seconds()),
+			words: fmt.Sprintf("%s freezes for %.0f s, as in a snapshot. Its open connections survive.", drained, hiccup.Seconds()),
 			do:    func() error { return standStill(s.drained) },
 			later: func() error { return goOn(s.drained) },
 			until: s.answering(s.Nodes...), result: s.survivors, lasts: hiccup + settled,

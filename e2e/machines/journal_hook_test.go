@@ -12,7 +12,7 @@ func TestAFailedHookIsAWarning(t *testing.T) {
 	reload("hook_timeout: 3s\nhooks: {on_reload: /usr/sbin/sendmail root, on_warning: /bin/false}\n")
 	awaitWarning(m, "hook on_reload failed: /usr/sbin/sendmail: timed out after 3s; "+namesSandbox)
 	awaitWarning(m, "hook on_warning failed: exit status 1")
-	awaitUnitSays(m, "2 warnings")
+	awaitUnitSays(m, "a failed hook on n1")
 	reload("")
 	awaitUnitSays(m, "healthy")
 	// Once for each of the two warnings.

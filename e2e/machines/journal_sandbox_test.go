@@ -116,7 +116,7 @@ func sandboxIsNamed(t *testing.T, suite Suite) {
 		m.Await("earshot status 2>&1 | grep -A1 /srv/earshot/raft.db | grep 'ReadWritePaths=/srv/earshot '")
 		m.Run("! journalctl -u earshot | grep -E 'has to be replaced|sudo$'")
 		dropIn("Environment=EARSHOT_DATA_DIR=/srv/earshot\nReadWritePaths=/srv/earshot")
-		awaitUnitSays(m, "n1 leads")
+		awaitUnitSays(m, "healthy")
 	})
 }
 
@@ -131,7 +131,7 @@ func TestHooksSendMail(t *testing.T) {
 		reload(documentedBlock(t, "monitoring.md", "on_warning"))
 		m.Append(Config, "mature: nonsense\n")
 		m.Run("! earshot reload")
-		m.Await("grep '^Subject: Earshot on n1: warning' /var/mail/root && grep mature /var/mail/root")
+		m.Await("grep '^Subject: WARNING: a config error on n1' /var/mail/root && grep mature /var/mail/root")
 	})
 
 	l.Step("a reason stays text", func(t *testing.T) {

@@ -45,7 +45,7 @@ func TestWhatSystemdShows(t *testing.T) {
 		config := others[0].Read(Config)
 		others[0].Append(Config, "nonsense: 1\n")
 		others[0].Run("! systemctl reload earshot")
-		awaitSameLine(others[1], "1 warning")
+		awaitSameLine(others[1], "WARNING: a config error")
 		others[0].Write(Config, config)
 		others[0].Run("systemctl reload earshot")
 		others[0].Await("journalctl -u earshot -p info..info -o cat | grep -x 'no changes'")
@@ -66,7 +66,7 @@ func TestWhatSystemdShows(t *testing.T) {
 		l.Each((*Machine).CutPower)
 		n1.Boot()
 		n1.Run("systemctl is-active earshot multi-user.target; test $(" + unitProperty("NRestarts") + ") = 0")
-		awaitSameLine(n1, "NO QUORUM")
+		awaitSameLine(n1, "OUTAGE since")
 		n1.Run("systemctl restart earshot")
 	})
 

@@ -57,13 +57,13 @@ func TestTheGuideToALostLeaderOfTwo(t *testing.T) {
 	l.RunAll("systemctl start postfix")
 	r.follow("monitoring.md#Get paged")
 	lost.Run("systemctl stop nginx")
-	lost.Await("grep '^Subject: Earshot on n1: warning' /var/mail/root")
+	lost.Await("grep '^Subject: DEGRADED: n1 cannot serve web, all clients are served' /var/mail/root")
 	lost.Run("systemctl start nginx")
 	l.AwaitShares()
 
 	lost.CutPower()
-	left.Await("earshot status | grep ALONE")
-	left.Await("grep '^Subject: Earshot on n2: survive' /var/mail/root")
+	left.Await("earshot status | grep 'serves alone'")
+	left.Await("grep '^Subject: DEGRADED: n1 is down, n2 serves all clients' /var/mail/root")
 	r.follow("recovery.md#When the majority is lost for good")
 	l.AwaitServed(left)
 

@@ -34,7 +34,7 @@ func TestTheReadme(t *testing.T) {
 
 	l.Nodes[2].CutPower()
 	l.AwaitServed(l.Nodes[:2]...)
-	n1.Await("earshot events --since 12h | grep 'n3 failed'")
+	n1.Await("earshot events --since 12h | grep 'n3 is down'")
 	l.Nodes[2].Boot()
 	l.AwaitServed()
 

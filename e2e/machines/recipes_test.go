@@ -78,7 +78,7 @@ func TestTheRecipeForPostgreSQL(t *testing.T) {
 			n1.Run("kill -STOP $(psql -d postgres -Atc 'select pid from pg_stat_replication')")
 			w.Run(query(VIP, "insert into log values (-1)"))
 			n1.CutPower()
-			n2.Await("earshot status | grep 'failed: n1'")
+			n2.Await("earshot status | grep 'n1 is down'")
 			nobodyServes()
 		},
 		"n2 takes writes, and n1 returns": func() {
@@ -123,7 +123,7 @@ func bootAndRecoverSlowly(m *Machine) {
 	m.must(err)
 	m.PowerOn()
 	m.Await("psql -d postgres -c '' 2>&1 | grep 'is starting up'")
-	m.Await("earshot status | grep 'failed: n2'")
+	m.Await("earshot status | grep 'n2 is down'")
 	m.lab.Lasts(5 * time.Second)
 	m.Run(there + "exec 3>$file; mv kept $file; cat $file >&3")
 }

@@ -43,7 +43,6 @@ func tools() map[string]tool {
 		"haproxy":               {"haproxy", Long},
 		"redis-server":          {"redis-server", Long},
 		"tcpdump":               {"tcpdump", Long},
-		"jq":                    {"jq", Long},
 		"dig":                   {"bind9-dnsutils", Long},
 		"curl":                  {"curl", Long},
 		"wrk":                   {"wrk", Long},
