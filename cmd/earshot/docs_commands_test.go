@@ -19,6 +19,9 @@ var singledOut = map[string]struct {
 	"recipes.md#Kubernetes":          {7, []string{"TestKubernetes"}},
 	"recipes.md#Scale out with ECMP": {3, []string{"TestECMPWithStaticRoutes"}},
 
+	"recipes.md#Caddy":                  {2, []string{"TestTheRecipeForCaddy"}},
+	"recipes.md#MariaDB with a replica": {3, []string{"TestTheRecipeForMariaDB"}},
+
 	"network.md#Firewalls of hypervisors": {2, nil}, // the page says that those for OpenStack are not tried
 }
 

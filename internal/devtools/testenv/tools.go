@@ -64,6 +64,9 @@ func tools() map[string]tool {
 		"bird":           {"bird2", Long},
 		"kamailio":       {"kamailio", Long},
 		"mariadbd":       {"mariadb-server", Long},
+		"caddy":          {"caddy", Long},
+		"pebble":         {"pebble", Long},
+		"openssl":        {"openssl", Long},
 		"named":          {"bind9", Long},
 		"ntpd":           {"ntpsec", Long},
 
