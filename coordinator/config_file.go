@@ -1,12 +1,14 @@
 package coordinator
 
 import (
+	"log/slog"
 	"maps"
 	"slices"
 	"strings"
 	"sync"
 
 	"earshot/coordinator/api"
+	"earshot/coordinator/internal/initial"
 	"earshot/coordinator/services"
 	"earshot/internal/secret"
 	"earshot/internal/warning"
@@ -15,6 +17,8 @@ import (
 
 // fileState is what this node's config file says.
 type fileState struct {
+	unedited *initial.Record
+
 	mu      sync.Mutex
 	now     Settings
 	active  map[string]api.Setting // the values in effect
@@ -25,7 +29,9 @@ type fileState struct {
 	differs  []warning.Warning // what that comparison has found
 }
 
-func newFileState(s Settings) *fileState { return &fileState{now: s, active: s.Values} }
+func newFileState(cfg Config, log *slog.Logger) *fileState {
+	return &fileState{now: cfg.Settings, active: cfg.Values, unedited: initial.Open(cfg.DataDir, cfg.Initial, log)}
+}
 
 // services are the file's services, as it was last read.
 func (f *fileState) services() services.File {
@@ -39,7 +45,8 @@ func (f *fileState) differences(node string, st *cluster.State) []warning.Warnin
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if f.compared != st {
-		f.compared, f.differs = st, services.WarningsOf(node, st, f.now.file())
+		f.compared = st
+		f.differs = append(services.WarningsOf(node, st, f.now.file()), f.unedited.Ignored(f.now.Initial, st)...)
 	}
 	return f.differs
 }
@@ -81,6 +88,7 @@ func (f *fileState) accept(next Settings) api.Reloaded {
 			active[key] = before
 		}
 	}
+	changes.Changed = slices.DeleteFunc(changes.Changed, func(key string) bool { return isOfDeletedEntry(key, f.now.Initial, next) })
 	f.now = next
 	f.active, f.restart = active, changes.Restart
 	f.err = nil
@@ -88,12 +96,19 @@ func (f *fileState) accept(next Settings) api.Reloaded {
 	return changes
 }
 
+// isOfDeletedEntry reports a key that has gone with its initial entry. The cluster keeps the service as it is.
+func isOfDeletedEntry(key string, entries []cluster.Definition, next Settings) bool {
+	service := key[:max(strings.LastIndexByte(key, '.'), 0)]
+	hasKey := func(d cluster.Definition) bool { return "services."+d.Name == service }
+	return key != service+".prefer" && slices.ContainsFunc(entries, hasKey) && !slices.ContainsFunc(next.all(), hasKey)
+}
+
 // withoutInitial sets apart the changed keys of initial services that have no effect.
-func withoutInitial(r api.Reloaded, initial []cluster.Definition) api.Reloaded {
+func withoutInitial(r api.Reloaded, entries []cluster.Definition) api.Reloaded {
 	ignored := func(key string) bool {
 		dot := strings.LastIndexByte(key, '.')
 		return dot > 0 && !slices.Contains([]string{"interface", "prefer", "initial"}, key[dot+1:]) &&
-			slices.ContainsFunc(initial, func(d cluster.Definition) bool { return "services."+d.Name == key[:dot] })
+			slices.ContainsFunc(entries, func(d cluster.Definition) bool { return "services."+d.Name == key[:dot] })
 	}
 	for _, key := range slices.Concat(r.Changed, r.Apply) {
 		if ignored(key) {

@@ -124,6 +124,7 @@ func (c *Coordinator) Run(ctx context.Context, control net.Listener, ready func(
 	supervise("frame counter", c.node.foreign.Run)
 	supervise("traffic counter", c.node.traffic.Run)
 	supervise("watch for other clusters", c.node.others.Run)
+	supervise("record of initial services", c.node.file.unedited.Run)
 	supervise("service proposer", c.proposer.Run)
 	supervise("events", c.observer.Run)
 	supervise("pager", func(ctx context.Context) error { return pager.Run(ctx, c.node.cfg.Node, c.hooks, c.WatchStatus) })

@@ -130,8 +130,8 @@ func TestInitJoinAndCheckNameWhatIsWrong(t *testing.T) {
 		t.Errorf("%d SNAT rules are named", got)
 	}
 
-	n1.sh("sed -i /initial:/d /etc/earshot/earshot.yaml") // from here on the file is kept by hand
-	n1.add("/etc/earshot/earshot.yaml", "      - {http: \"http://mon:secret@192.168.56.11/\"}\nrestart_lease: 20s\nhooks: {on_gain: /bin/true}\n")
+	n1.sh("earshot service export | grep -v ' check:' >>/etc/earshot/earshot.yaml") // from here on the file is kept by hand
+	n1.add("/etc/earshot/earshot.yaml", "    check: {http: \"http://mon:secret@192.168.56.11/\"}\nrestart_lease: 20s\nhooks: {on_gain: /bin/true}\n")
 	mustSay(t, n2.sh("earshot join --no-start "+n1.sh("earshot invite -q")), "tests the server of n1 (192.168.56.11)", "n1 also sets hooks")
 	mustSay(t, n2.file("/etc/earshot/earshot.yaml"), "restart_lease: 20s", "secret")
 	if info, err := os.Stat(n2.root + "/etc/earshot/earshot.yaml"); err != nil || info.Mode().Perm() != 0o600 {

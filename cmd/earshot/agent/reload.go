@@ -8,12 +8,16 @@ import (
 	"net/netip"
 	"os"
 	"os/signal"
+	"slices"
+	"strings"
 	"syscall"
 
 	"golang.org/x/sync/errgroup"
 
 	"earshot/cmd/earshot/config"
+	"earshot/cmd/earshot/hint"
 	"earshot/coordinator"
+	"earshot/coordinator/api"
 	"earshot/coordinator/health"
 	"earshot/internal/sandbox"
 	"earshot/internal/supervisor"
@@ -32,10 +36,30 @@ type configFile struct {
 func (f *configFile) Read() (coordinator.Settings, error) {
 	next, err := loadConfig(f.last.File)
 	if err != nil {
-		return coordinator.Settings{}, err
+		return coordinator.Settings{}, faultyFile{err}
 	}
 	f.last = next
 	return settingsOf(next), nil
+}
+
+// faultyFile is the error of a config file that was read again.
+type faultyFile struct{ error }
+
+// Unwrap also has the hints of all faults, in the form in which an answer carries them to a command.
+func (f faultyFile) Unwrap() []error {
+	faults := []error{f.error}
+	var all *config.Error
+	if errors.As(f.error, &all) {
+		faults = all.Unwrap()
+	}
+	var hints []string
+	for _, fault := range faults {
+		next := hint.For(fault)
+		if next != "" && !slices.Contains(hints, next) {
+			hints = append(hints, next)
+		}
+	}
+	return []error{f.error, &api.RemoteError{Message: f.Error(), Hint: strings.Join(hints, "\nhint: ")}}
 }
 
 // StartChecks replaces the health checks with the file's checks.

@@ -16,6 +16,9 @@ import (
 // it does not keep the agent from starting.
 const forgottenMark = "forgotten"
 
+// initialFile is the coordinator's record of the config's initial services.
+const initialFile = "initial.json"
+
 // errLeft ends the agent with the exit status after which systemd does not restart it.
 var errLeft = hint.Add(hint.Misusef("this node has left its cluster"),
 	"`earshot leave` finishes the cleanup; to become a node again, run `earshot join`, or empty data_dir and start the agent")
@@ -53,7 +56,8 @@ func (r Removal) Seal() error { return r.mark(setup.LeftMark) }
 // Erase deletes what the node had of the cluster. No agent may run.
 func (r Removal) Erase() error {
 	startsIn(r.DataDir).end()
-	return errors.Join(raftstore.Erase(r.DataDir), os.RemoveAll(r.path(forgottenMark)), os.RemoveAll(r.path(lastGoodFile)))
+	return errors.Join(raftstore.Erase(r.DataDir), os.RemoveAll(r.path(forgottenMark)), os.RemoveAll(r.path(lastGoodFile)),
+		os.RemoveAll(r.path(initialFile)))
 }
 
 // guard runs an agent, unless the node has left, and notes if the cluster has forgotten it.

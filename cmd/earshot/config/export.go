@@ -78,7 +78,7 @@ func (l *loader) onlyServices(data []byte) (_ []cluster.Definition, warnings []s
 		ofNode = append(ofNode, serviceKey(d.Name, "prefer"), serviceKey(d.Name, "initial"))
 		if d.LocalCheck {
 			why := l.whyLocal(service{Definition: d, check: cfg.Checks[d.Name], fallbackCheck: cfg.FallbackChecks[d.Name]})
-			l.advise("use a network check, or add the service to each node's config file", serviceKey(d.Name, "check"), "the cluster cannot store it: %s", why)
+			l.advise("use a network check, or move the service into each node's config file, and run `earshot reload` there", serviceKey(d.Name, "check"), "the cluster cannot store it: %s", why)
 		}
 	}
 	for _, key := range ofNode {

@@ -9,8 +9,11 @@ import (
 	"go.yaml.in/yaml/v3"
 
 	"earshot/cmd/earshot/hint"
+	"earshot/cmd/earshot/internal/entry"
 	"earshot/cmd/earshot/typed"
+	"earshot/coordinator/api"
 	"earshot/coordinator/readiness"
+	"earshot/internal/servicetext"
 	"earshot/raftstore/cluster"
 )
 
@@ -30,8 +33,10 @@ func ParseService(name string, lines []string) (_ cluster.Definition, warnings [
 	if len(l.problems) == 0 {
 		assign(l, &s, serviceKeys(), prefix)
 	}
-	if why := l.whyLocal(s); why != "" && len(l.problems) == 0 {
-		l.advise("use a network check, or add the service to each node's config file", prefix+"check", "the cluster cannot store it: %s", why)
+	why := l.whyLocal(s)
+	if why != "" && len(l.problems) == 0 {
+		needed := entry.Needed{Service: name, Why: why, Lines: l.entryLines(s)}
+		return l.stored(s), nil, entry.Advise(hint.Misuse(needed), "run `earshot reload` there")
 	}
 	for i, p := range l.problems { // there is no file
 		l.problems[i].where, l.problems[i].key = "service "+name, strings.TrimPrefix(p.key, prefix)
@@ -41,6 +46,16 @@ func ParseService(name string, lines []string) (_ cluster.Definition, warnings [
 		warnings = append(warnings, text)
 	}
 	return l.stored(s), warnings, l.err()
+}
+
+// entryLines are the keys of a service for the config file of any node. They name the interface only if the address
+// does not lead to it, because each node may have another name for it.
+func (l *loader) entryLines(s service) []string {
+	lines := Lines(s.Definition, s.check, s.fallbackCheck)
+	if s.Interface != l.networks().interfaceOf(s.Address.Addr()) {
+		lines = append(lines, "interface: "+servicetext.YAML(s.Interface))
+	}
+	return lines
 }
 
 // mappingOf reads each line by itself, so no value can add a key.
@@ -118,6 +133,15 @@ func namesOf[T any](keys []key[T]) (names []string) {
 	return names
 }
 
+// toTakeEffect is the step after which a node uses the new value of one of its keys.
+func toTakeEffect(nodeKey string) string {
+	k, _, _ := findKey(nodeKeys(), nodeKey)
+	if k.effect == api.AfterReload {
+		return "run `earshot reload` there"
+	}
+	return "restart the agents one by one"
+}
+
 // settable refuses keys that a command cannot give to the cluster.
 func settable(key string, hasValue bool, set map[string]bool) error {
 	known := namesOf(serviceKeys())
@@ -125,7 +149,7 @@ func settable(key string, hasValue bool, set map[string]bool) error {
 	case !hasValue:
 		return hint.Add(hint.Misusef("%.40q is not KEY=VALUE", key), "as in hash=sourceip-sourceport; KEY= sets the default")
 	case key != "node" && slices.Contains(namesOf(nodeKeys()), key): // node is a slip for nodes
-		return hint.Add(hint.Misusef("%s is a key of a node, not of a service", key), "set it in each node's config file, and run `earshot reload` there")
+		return hint.Add(hint.Misusef("%s is a key of a node, not of a service", key), "set it in each node's config file, and "+toTakeEffect(key))
 	case !slices.Contains(known, key) && slices.Contains(namesOf(checkKeys()), strings.TrimPrefix(key, "check.")):
 		return hint.Add(hint.Misusef("unknown key %.40q", key), "a health check is one value: copy it from `earshot service list`, edit it, and write check='[{…}]'")
 	case !slices.Contains(known, key):

@@ -77,3 +77,12 @@ func TestAKeyOfAnotherPlaceIsSentThere(t *testing.T) {
 		}
 	}
 }
+
+func TestAKeyOfANodeSaysHowItTakesEffect(t *testing.T) {
+	for key, want := range map[string]string{"lease": "restart the agents", "xdp": "restart the agents", "weight": "`earshot reload`"} {
+		got := hint.Of(settable(key, true, nil))
+		if !strings.Contains(got, want) {
+			t.Errorf("%s: %q", key, got)
+		}
+	}
+}

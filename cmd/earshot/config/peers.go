@@ -32,7 +32,7 @@ func (v value) peers() []string {
 		peers = append(peers, peer)
 	}
 	if len(peers) == 0 {
-		v.advise("list the listen addresses of all nodes; a cluster of one node lists its own", "missing")
+		v.advise("list the listen addresses of all nodes, or of any member if the cluster runs; a cluster of one node lists its own", "missing")
 	}
 	return peers
 }

@@ -21,9 +21,11 @@ func (l *loader) stored(s service) cluster.Definition {
 		d.Checks, d.FallbackChecks = readiness.StoredChecks(s.check), readiness.StoredChecks(s.fallbackCheck)
 	}
 	if s.initial && d.LocalCheck {
-		l.advise("remove `initial: true`, and give each node's file the service", serviceKey(d.Name, "check"), "the cluster cannot store it: %s", l.whyLocal(s))
+		l.advise("delete the line `initial: true`, copy the service into each node's config file, and run `earshot reload` there", serviceKey(d.Name, "check"), "the cluster cannot store it: %s", l.whyLocal(s))
 	}
-	d.Managed = s.initial && d.Checked() // alone it is no reason to keep older agents from joining
+	// The mark alone is no reason to keep older agents from joining.
+	barsOldAgents := d.Checked() || d.OneActive() || d.QuorumLoss == cluster.QuorumLossLastNode
+	d.Managed = s.initial && barsOldAgents
 	return d
 }
 

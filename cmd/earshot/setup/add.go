@@ -12,6 +12,7 @@ import (
 	"earshot/cmd/earshot/config"
 	"earshot/cmd/earshot/hint"
 	"earshot/cmd/earshot/internal/boot"
+	"earshot/cmd/earshot/internal/entry"
 	"earshot/cmd/earshot/typed"
 	"earshot/coordinator/api"
 	"earshot/nft/spec"
@@ -100,9 +101,12 @@ func (m Machine) Draft(ctx context.Context, agent *api.Client, first First, chec
 	if err != nil {
 		return NewService{}, err
 	}
+	if !s.Definition.OneActive() { // so that the entry for a config file has it, too
+		s.Definition.QuorumLoss = cluster.QuorumLossLastNode
+	}
 	s.Definition, err = m.withSettings(s.Definition, checks, settings)
 	if err != nil {
-		return NewService{}, err
+		return NewService{}, entry.Advise(err, "run `earshot reload` there. Then run `earshot apply` on one node")
 	}
 	s.Definition.RoleBy = d.roleBy(s.Definition)
 	if !d.sets("role_by") && s.Definition.RoleBy != "" && tooNew(ctx, agent, s.Definition, "role_by") {
@@ -118,6 +122,7 @@ func (m Machine) Draft(ctx context.Context, agent *api.Client, first First, chec
 	}
 	if err == nil {
 		m.sayChecks(s.choices)
+		m.sayWhereChecksEnd(d.name, s.choices)
 		s.sayPending()
 		m.adviseActive(d, s.Definition, len(checks) == 0 && !d.sets("check"), len(status.Nodes), addActive)
 	}
@@ -281,6 +286,9 @@ func (s NewService) addChecks(ctx context.Context, agent *api.Client) {
 		return
 	}
 	s.m.sayChecks(again)
+	if len(checksOf(s.choices)) == 0 {
+		s.m.sayWhereChecksEnd(s.draft.name, again)
+	}
 }
 
 // setChecks gives a service of the cluster other health checks.

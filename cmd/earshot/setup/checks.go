@@ -163,17 +163,31 @@ func try(ctx context.Context, c health.Spec) error {
 
 // sayChecks reports what is checked on each port, and what is not.
 func (m Machine) sayChecks(choices []choice) {
-	asksDNS := false
 	for _, c := range choices {
 		what := "check"
 		if len(c.checks) == 0 {
 			what = "unchecked"
 		}
 		m.say(what, "%s: %s", c.port, c.about)
-		asksDNS = asksDNS || slices.ContainsFunc(c.checks, func(s health.Spec) bool { return s.Kind == "dns" })
 	}
-	if asksDNS {
-		m.note("the DNS check asks for localhost, so it misses a dead upstream server",
-			"if each node forwards to a resolver of its own, check that one, too: docs/recipes.md has the command")
+}
+
+// sayWhereChecksEnd is for chosen checks. Only the operator knows the application, and so what a deeper one must ask.
+func (m Machine) sayWhereChecksEnd(service string, choices []choice) {
+	checks := checksOf(choices)
+	if len(checks) == 0 {
+		return
 	}
+	asks := func(kinds ...health.Kind) bool {
+		return slices.ContainsFunc(checks, func(c health.Spec) bool { return slices.Contains(kinds, c.Kind) })
+	}
+	missed, deeper := "a server that listens, but fails its requests", "{exec: /PATH/TO/SCRIPT}"
+	switch {
+	case asks("http", "https"):
+		missed, deeper = "a dead application behind another site or path than the default one", "{http: URL, host: SITE}"
+	case asks("dns"):
+		missed, deeper = "a dead upstream server or a missing zone", "{dns: 127.0.0.1, name: NAME}"
+	}
+	m.note("the check misses "+missed,
+		fmt.Sprintf("for a deeper one: `earshot service set %s check='%s'`; see \"Health checks\" in docs/config.md", service, deeper))
 }

@@ -71,7 +71,7 @@ func (f file) text() []byte {
 		return []byte(out.String())
 	}
 	if len(f.services) == 0 {
-		line(0, "# The cluster has the services: `earshot service list`.", "")
+		line(0, "# The cluster stores the services: `earshot service list` shows them, and `earshot service set` changes them.", "")
 		return []byte(out.String())
 	}
 	line(0, "services:", "")

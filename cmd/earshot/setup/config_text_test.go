@@ -83,7 +83,7 @@ func TestFTPClientsStayOnTheirNode(t *testing.T) {
 	own := netip.MustParsePrefix("192.0.2.11/24")
 	for ports, want := range map[string]bool{"tcp/21": true, "tcp/80 tcp/20-21": true, "tcp/80 udp/21": false} {
 		d := draft{name: "s", address: netip.MustParsePrefix("192.0.2.20/24"), ports: strings.Fields(ports), at: place{"eth0", own}, listen: "eth0"}
-		cfg, err := config.Parse("earshot.yaml", Machine{Node: "n1", Config: config.DefaultFile}.firstFile(d, nil))
+		cfg, err := config.Parse("earshot.yaml", Machine{Node: "n1", Config: config.DefaultFile}.first(d, nil).text())
 		if err != nil || (cfg.Services[0].MoveWhen == cluster.MoveWhenIdle) != want {
 			t.Errorf("%s: %+v, %v", ports, cfg.Services, err)
 		}

@@ -130,13 +130,14 @@ func (m Machine) found(ctx context.Context, d draft) error {
 	if err != nil {
 		return err
 	}
-	text := m.firstFile(d, choices)
+	text := m.first(d, choices).text()
 	cfg, err := m.check(text, d.answered, m.unsuitable)
 	if err != nil {
 		return err
 	}
 	advise := func(choices []choice) {
 		m.sayChecks(choices)
+		m.sayWhereChecksEnd(d.name, choices)
 		how := "run: sudo earshot service set " + d.name + " active=one"
 		if m.DryRun {
 			how = addActive
@@ -167,29 +168,46 @@ func (m Machine) found(ctx context.Context, d draft) error {
 	if d.oneActive() {
 		m.warnOfIgnored(examine(ctx, m.agent()))
 	}
-	d.unicast = !d.sets("mac_mode") && !d.oneActive() && m.chooseMACMode(ctx, d, choices)
+	d.unicast = !d.sets("mac_mode") && !d.oneActive() && m.tryUnicast(ctx, m.agent(), d, examine(ctx, m.agent()))
 	if more, err := m.addChecks(ctx, d, choices); err != nil {
 		m.say("warning", "cannot add health checks at %s: %v", d.address.Addr(), err)
 	} else {
 		choices = more
 	}
+	err = m.leaveToCluster(ctx, d, choices)
+	if err != nil {
+		m.say("warning", "cannot update %s: %v", m.Config, err)
+	}
 	advise(choices)
 	return m.invite(ctx)
+}
+
+// leaveToCluster takes the service out of the file, once the cluster has it: an edit there would have no effect. As with
+// join, the entry stays if it has to name the interface.
+func (m Machine) leaveToCluster(ctx context.Context, d draft, choices []choice) error {
+	have, err := m.agent().Services(ctx)
+	if err != nil {
+		return err
+	}
+	f := m.first(d, choices)
+	isStored := slices.ContainsFunc(have.Services, func(s cluster.Definition) bool { return s.Name == d.name })
+	if isStored && d.at.own.Contains(d.address.Addr()) {
+		f.services = nil
+	}
+	err = replace(m.Config, f.text(), configMode)
+	if err != nil {
+		return err
+	}
+	_, err = m.agent().Reload(ctx)
+	return err
 }
 
 // addChecks is for servers that listen on the virtual IP itself. Their checks cannot be tried before the
 // agent has put that address on this machine.
 func (m Machine) addChecks(ctx context.Context, d draft, choices []choice) ([]choice, error) {
 	again := chooseAgain(ctx, d, choices)
-	text := m.firstFile(d, again)
-	if bytes.Equal(text, m.firstFile(d, choices)) {
+	if checkLine(checksOf(again)) == checkLine(checksOf(choices)) {
 		return again, nil
-	}
-	if err := replace(m.Config, text, configMode); err != nil {
-		return nil, err
-	}
-	if _, err := m.agent().Reload(ctx); err != nil {
-		return nil, err
 	}
 	return again, setChecks(ctx, m.agent(), d, again)
 }
@@ -253,8 +271,8 @@ func portsInOrder(typedPorts []string) ([]string, error) {
 	return ports, nil
 }
 
-// firstFile is the config of the first node.
-func (m Machine) firstFile(d draft, choices []choice) []byte {
+// first is the config with which the first node starts.
+func (m Machine) first(d draft, choices []choice) file {
 	lines := append([]string{initialLine}, d.lines(choices)...)
 	if !d.oneActive() {
 		lines = append(lines, lastNodeLine)
@@ -263,11 +281,11 @@ func (m Machine) firstFile(d draft, choices []choice) []byte {
 	return file{
 		by: "init", node: m.Node, listen: d.listen, peers: []string{d.at.own.Addr().String()}, keyFile: m.keyFile(),
 		services: []service{{name: d.name, iface: d.at.iface, lines: d.overridden(lines)}},
-	}.text()
+	}
 }
 
 // initialLine leaves a service to the cluster, so that no file must be edited when it changes.
-const initialLine = "initial: true    # the cluster's definition counts: `earshot service list`, `earshot service set`"
+const initialLine = "initial: true    # only creates the service. To change it, do not edit here: earshot service set"
 
 const lastNodeLine = "quorum_loss: " + cluster.QuorumLossLastNode + "    # any node that is left serves all clients"
 
@@ -277,7 +295,7 @@ func (d draft) lines(choices []choice) []string {
 	if len(d.ports) > 0 {
 		lines = append(lines, "ports: ["+strings.Join(d.ports, ", ")+"]")
 	}
-	if d.oneActive() { // the keys below are for equal peers
+	if d.oneActive() { // the keys below are for active-active
 		return append(lines, "active: "+cluster.ActiveOne)
 	}
 	if d.unicast {

@@ -17,7 +17,6 @@ import (
 	"earshot/cmd/earshot/config"
 	"earshot/cmd/earshot/hint"
 	"earshot/cmd/earshot/internal/boot"
-	"earshot/cmd/earshot/render"
 	"earshot/coordinator/api"
 	"earshot/coordinator/health"
 	"earshot/coordinator/netcheck"
@@ -274,7 +273,7 @@ func (m Machine) servicesHere(w Welcome, all []link, own netip.Addr) ([]service,
 		here = append(here, entry)
 	}
 	if len(here) == 0 && last != nil {
-		return nil, hint.Add(fmt.Errorf("this machine can serve nothing: %w", last), "as a node that only votes: earshot join --witness")
+		return nil, hint.Add(fmt.Errorf("this machine can serve nothing: %w", last), "to join only for the quorum: earshot join --witness")
 	}
 	return here, nil
 }
@@ -300,7 +299,7 @@ func (m Machine) welcomed(ctx context.Context, witness bool) {
 	own, of := share(s)
 	switch {
 	case witness:
-		m.say("started", "%s: %s votes", unit, m.Node)
+		m.say("started", "%s: %s is a witness", unit, m.Node)
 	case of == 0 && slices.ContainsFunc(s.Services, func(v api.ServiceStatus) bool { return v.RoleBy == cluster.RoleByDatabase }):
 		m.say("started", "%s: %s is a member, and is active while its database is the primary", unit, m.Node)
 	case of == 0 && len(s.Services) > 0:
@@ -310,11 +309,7 @@ func (m Machine) welcomed(ctx context.Context, witness bool) {
 		m.say("started", "%s: %s is a member and has no clients yet", unit, m.Node)
 		m.sayWhatIsMissing(s)
 	default:
-		total := render.Plural(of, "bucket")
-		if shared := len(slices.DeleteFunc(s.Services, func(v api.ServiceStatus) bool { return v.Active == cluster.ActiveOne })); shared > 1 {
-			total = fmt.Sprintf("the %s of %d services", total, shared)
-		}
-		m.say("started", "%s: %s has its first %d of %s", unit, m.Node, own, total)
+		m.say("started", "%s: %s is serving", unit, m.Node)
 	}
 }
 

@@ -1,11 +1,13 @@
 package setup
 
 import (
+	"errors"
 	"slices"
 	"strings"
 
 	"earshot/cmd/earshot/config"
 	"earshot/cmd/earshot/hint"
+	"earshot/cmd/earshot/internal/entry"
 	"earshot/cmd/earshot/typed"
 )
 
@@ -59,6 +61,9 @@ func (m Machine) settled(d draft, choices []choice) (draft, error) {
 	service, err := d.definition(choices)
 	if err == nil {
 		service, err = m.withSettings(service, nil, d.settings)
+	}
+	if errors.As(err, new(entry.Needed)) {
+		return d, hint.Add(err, "run this command without the check; then `earshot service set "+d.name+" check=...` says how to add it")
 	}
 	if err != nil {
 		return d, err

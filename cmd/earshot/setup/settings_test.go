@@ -24,7 +24,7 @@ func TestInitWritesTheKeysThatItIsGiven(t *testing.T) {
 		if d, err = m.settled(d, nil); err != nil {
 			return "", err
 		}
-		cfg, err := config.Parse("f", m.firstFile(d, nil))
+		cfg, err := config.Parse("f", m.first(d, nil).text())
 		if err != nil {
 			t.Fatalf("%s: %v", words, err)
 		}

@@ -18,19 +18,6 @@ import (
 
 const unicastLine = "mac_mode: " + cluster.MACModeUnicast + "    # this network does not carry the cluster MAC"
 
-// chooseMACMode is tryUnicast for the first service, whose mode is in the file, too.
-func (m Machine) chooseMACMode(ctx context.Context, d draft, choices []choice) (unicast bool) {
-	e := examine(ctx, m.agent())
-	d.unicast = m.tryUnicast(ctx, m.agent(), d, e)
-	if !d.unicast {
-		return false
-	}
-	if err := replace(m.Config, m.firstFile(d, choices), configMode); err != nil {
-		m.say("warning", "cannot write that into the file, but the cluster's definition counts: %v", err)
-	}
-	return true
-}
-
 // tryUnicast makes a new service unicast if the gateway answers this machine, but not the virtual
 // IP. The gateway may just filter pings, so the mode stays only if it helps, or if ARP fails as well.
 func (m Machine) tryUnicast(ctx context.Context, agent *api.Client, d draft, e api.Examination) (unicast bool) {

@@ -319,9 +319,18 @@ func (s *Server) invite(ctx context.Context, r api.InviteRequest) (api.Invitatio
 func (s *Server) Reload(context.Context, struct{}) (api.Reloaded, error) {
 	changes, err := s.ReloadFile()
 	if err != nil {
-		err = &api.RemoteError{Message: err.Error(), Hint: "nothing was changed; fix the file and run it again", Misuse: !errors.Is(err, ErrNoFile)}
+		err = &api.RemoteError{Message: err.Error(), Hint: "nothing was changed; " + configHint(err), Misuse: !errors.Is(err, ErrNoFile)}
 	}
 	return changes, err
+}
+
+// configHint is the advice that the faults of a config file bring along, or else a general one.
+func configHint(err error) string {
+	var advised *api.RemoteError
+	if errors.As(err, &advised) && advised.Hint != "" {
+		return advised.Hint
+	}
+	return "fix the file and run it again"
 }
 
 // PlanApply says what `earshot apply` would change. It reads the config file again first.

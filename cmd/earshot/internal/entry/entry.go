@@ -1,0 +1,33 @@
+// Package entry says how to add a health check that the cluster does not store, such as a script: each node's config
+// file needs an entry for the service.
+package entry
+
+import (
+	"errors"
+	"fmt"
+	"strings"
+
+	"earshot/cmd/earshot/hint"
+	"earshot/internal/servicetext"
+)
+
+// Needed refuses a command that gives a service such a check.
+type Needed struct {
+	Service string
+	Why     string   // the cluster does not store it
+	Lines   []string // the keys of the service, with that check
+}
+
+func (n Needed) Error() string {
+	return fmt.Sprintf("service %s: check: the cluster cannot store it: %s", n.Service, n.Why)
+}
+
+// Advise gives a Needed the hint with the whole entry. then is the step after the edit. Other errors stay as they are.
+func Advise(err error, then string) error {
+	var n Needed
+	if !errors.As(err, &n) {
+		return err
+	}
+	return hint.Add(err, fmt.Sprintf("put this into the config file of each node, in place of any entry for %s, and %s:\nservices:\n  %s:\n    %s",
+		n.Service, then, servicetext.YAML(n.Service), strings.Join(n.Lines, "\n    ")))
+}

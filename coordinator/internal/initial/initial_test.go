@@ -1,0 +1,114 @@
+package initial
+
+import (
+	"log/slog"
+	"net/netip"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"earshot/internal/warning"
+	"earshot/raftstore/cluster"
+)
+
+type change func(*cluster.Definition)
+
+// web is the entry that `earshot init` writes, after some changes.
+func web(changes ...change) cluster.Definition {
+	d := cluster.Definition{
+		Name: "web", Address: netip.MustParsePrefix("192.0.2.20/24"), Interface: "eth1", Hash: "sourceip", Ports: []string{"tcp/80"},
+		Buckets: 1024, MAC: "01:00:5e:00:02:14", MACMode: "multicast", Drain: 10 * time.Minute, QuorumLoss: cluster.QuorumLossLastNode,
+		Checks: []cluster.Check{{Kind: "socket", Target: "tcp/80"}, {Kind: "http", Target: "http://127.0.0.1/", Interval: 10 * time.Second}},
+	}
+	for _, c := range changes {
+		c(&d)
+	}
+	return d
+}
+
+// stateWith is a cluster that has filled in what the entry leaves to it.
+func stateWith(changes ...change) *cluster.State {
+	d := web(append([]change{func(d *cluster.Definition) { d.Grace, d.OnFail = cluster.DefaultGrace, cluster.OnFailMoveUDP }}, changes...)...)
+	return &cluster.State{Services: map[string]cluster.Service{d.Name: {Definition: d}}}
+}
+
+func ports(all ...string) change { return func(d *cluster.Definition) { d.Ports = all } }
+
+func open(dir string, entries ...cluster.Definition) *Record {
+	return Open(dir, entries, slog.New(slog.DiscardHandler))
+}
+
+// expect demands one warning that has the text, or none for an empty text.
+func expect(t *testing.T, when string, got []warning.Warning, want string) {
+	t.Helper()
+	texts := warning.Texts(got)
+	if want == "" && len(texts) > 0 || want != "" && (len(texts) != 1 || !strings.Contains(texts[0], want)) {
+		t.Errorf("%s: %q, want %q", when, texts, want)
+	}
+}
+
+func TestOnlyAnIgnoredEditWarns(t *testing.T) {
+	tls, rename := ports("tcp/443", "tcp/80"), func(d *cluster.Definition) { d.Name = "shop" }
+	for name, c := range map[string]struct {
+		entry cluster.Definition
+		st    *cluster.State
+		want  string
+	}{
+		"no change":                     {web(), stateWith(), ""},
+		"a command changed the cluster": {web(), stateWith(tls), ""},
+		"a command removed the service": {web(), &cluster.State{}, ""},
+		"both have the change":          {web(tls), stateWith(tls), ""},
+		"the interface takes effect":    {web(func(d *cluster.Definition) { d.Interface = "eth2" }), stateWith(), ""},
+		"a key is left to the cluster":  {web(func(d *cluster.Definition) { d.QuorumLoss = "" }), stateWith(), ""},
+		"a port":                        {web(tls), stateWith(), "`earshot service set web ports=tcp/443,tcp/80`"},
+		"a check":                       {web(func(d *cluster.Definition) { d.Checks = d.Checks[:1] }), stateWith(), "web 'check=[{socket: tcp/80}]'`"},
+		"no grace":                      {web(func(d *cluster.Definition) { d.Grace = cluster.NoGrace }), stateWith(), "web grace=0s`"},
+		"beside a command's change":     {web(func(d *cluster.Definition) { d.Drain = time.Minute }), stateWith(tls), "web drain=1m0s`"},
+		"a mode with its own MAC":       {web(func(d *cluster.Definition) { d.MACMode, d.MAC = "stealth", "02:00:c0:00:02:14" }), stateWith(), "web mac_mode=stealth`"},
+		"another name":                  {web(rename), stateWith(), "service shop of this node's config is ignored"},
+		"of a removed service":          {web(tls), &cluster.State{}, "service web of this node's config is ignored"},
+	} {
+		r := open("", web())
+		for range 2 { // a warning lasts
+			expect(t, name, r.Ignored([]cluster.Definition{c.entry}, c.st), c.want)
+		}
+	}
+}
+
+func TestAnEditThatTheClusterHasTakenIsForgotten(t *testing.T) {
+	tls := ports("tcp/443")
+	r, file := open("", web()), []cluster.Definition{web(tls)}
+	expect(t, "edited", r.Ignored(file, stateWith()), "ports")
+	expect(t, "applied", r.Ignored(file, stateWith(tls)), "")
+	expect(t, "changed by a command", r.Ignored(file, stateWith(ports("tcp/8080"))), "")
+}
+
+func TestTheRecordOutlastsARestart(t *testing.T) {
+	dir, st := t.TempDir(), stateWith(ports("tcp/8080"))
+	start := func(entries ...cluster.Definition) []warning.Warning {
+		r := open(dir, entries...)
+		ignored := r.Ignored(entries, st)
+		err := r.save()
+		if err != nil {
+			t.Fatal(err)
+		}
+		return ignored
+	}
+	expect(t, "the first start after an upgrade", start(web()), "")
+	expect(t, "a restart", start(web()), "")
+	expect(t, "an edit", start(web(ports("tcp/443"))), "ports=tcp/443")
+	expect(t, "another restart", start(web(ports("tcp/443"))), "ports=tcp/443")
+	expect(t, "the edit is undone", start(web()), "")
+	err := os.WriteFile(filepath.Join(dir, recordFile), []byte(`{"web": {"na`), 0o600)
+	if err != nil {
+		t.Fatal(err)
+	}
+	expect(t, "a damaged record", start(web(ports("tcp/443"))), "")
+	expect(t, "the entry is deleted", start(), "")
+	left, _ := os.ReadDir(dir)
+	if len(left) > 0 {
+		t.Errorf("the data directory keeps %v", left)
+	}
+}
