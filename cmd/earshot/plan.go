@@ -61,7 +61,7 @@ func describeApply(w io.Writer, p api.ApplyPlan) {
 			strings.Join(p.NoWayBack, ", "))
 	}
 	switch {
-	case len(p.Services) > 0:
+	case len(p.Services) > 0, p.Refused != "":
 	case len(p.Left)+len(p.Initial) > 0:
 		fmt.Fprintln(w, "nothing else to change")
 	default:

@@ -42,6 +42,10 @@ func judged(st *cluster.State, p api.ApplyPlan, kernel Kernel) api.ApplyPlan {
 	if len(p.Changes) == 0 {
 		return p
 	}
+	refusal, refused := overCapacity(st, p.Changes)
+	if refused {
+		return refusal
+	}
 	for _, c := range p.Changes {
 		if c.Definition != nil && c.Definition.Interface == "" {
 			p.Refused = fmt.Sprintf("service %s: %s", c.Service, noInterface(*c.Definition))

@@ -113,6 +113,9 @@ func Parse(file string, data []byte) (Config, error) {
 	l.readEnviron(os.Environ())
 	cfg := Config{File: file}
 	assign(l, &cfg, nodeKeys(), "")
+	if l.refused("services") { // they may be very many
+		return cfg, l.err()
+	}
 	cfg.Values, cfg.Warnings = l.settings(), l.warnings
 	return cfg, l.err()
 }

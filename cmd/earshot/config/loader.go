@@ -27,9 +27,11 @@ type loader struct {
 	vars  map[string]string
 	// services are the names of the services, in no order.
 	services []string
-	problems []problem
-	faulty   map[string]bool // the keys of the problems
-	warnings []string
+	// serviceKeys is the table of that name, built once for all services.
+	serviceKeys []key[service]
+	problems    []problem
+	faulty      map[string]bool // the keys of the problems
+	warnings    []string
 	// networks are this machine's, read when they are first needed.
 	networks func() ownNetworks
 }
@@ -41,7 +43,7 @@ func newLoader(file string) *loader {
 	return &loader{
 		file: file, viper: viper.NewWithOptions(viper.KeyDelimiter(noDelimiter)),
 		lines: map[string]int{}, vars: map[string]string{}, faulty: map[string]bool{},
-		networks: sync.OnceValue(findNetworks),
+		networks: sync.OnceValue(findNetworks), serviceKeys: serviceKeys(),
 	}
 }
 
@@ -90,7 +92,7 @@ func (l *loader) settings() map[string]api.Setting {
 		all["hooks"] = api.Setting{Text: strings.Join(commands, "\n"), Effect: api.AfterReload}
 	}
 	for _, name := range l.services {
-		for _, k := range serviceKeys() {
+		for _, k := range l.serviceKeys {
 			if v := valueOf(l, k, serviceKey(name, "")); v.given() {
 				all[v.key] = api.Setting{Text: v.text(), Effect: k.effect}
 			}

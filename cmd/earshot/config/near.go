@@ -7,10 +7,12 @@ import (
 	"earshot/cmd/earshot/typed"
 )
 
+var underscores = strings.NewReplacer("-", "_", " ", "_")
+
 // findKey returns the key of that name, written with or without capitals and with - or _. Of an
 // unknown name it returns the one that was probably meant.
 func findKey[T any](keys []key[T], name string) (k key[T], found bool, meant string) {
-	folded := strings.NewReplacer("-", "_", " ", "_").Replace(typed.Word(name))
+	folded := underscores.Replace(typed.Word(name))
 	if i := slices.IndexFunc(keys, func(k key[T]) bool { return k.name == folded }); i >= 0 {
 		return keys[i], true, ""
 	}

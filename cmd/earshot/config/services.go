@@ -15,6 +15,10 @@ import (
 // services reads all services, by name. A file needs none: the cluster has them.
 func (v value) services(c *Config) {
 	l := v.loader
+	tooMany := l.refuseTooMany(*c)
+	if tooMany {
+		return
+	}
 	c.Prefer = map[string]string{}
 	c.Checks, c.FallbackChecks = map[string][]health.Spec{}, map[string][]health.Spec{}
 	taken, owners := takenPorts{}, ownAddresses(c)
@@ -24,7 +28,7 @@ func (v value) services(c *Config) {
 		}
 		s := service{Definition: cluster.Definition{Name: name}}
 		before := len(l.problems)
-		assign(l, &s, serviceKeys(), serviceKey(name, ""))
+		assign(l, &s, l.serviceKeys, serviceKey(name, ""))
 		if len(l.problems) == before {
 			l.checkBeside(s.Definition, taken.rivals(s.Definition))
 		}
@@ -171,6 +175,6 @@ func (v value) checkSwitch(name string, d cluster.Definition) {
 	case name == "move_when" && d.Hash.SourcePort():
 		v.advise("use hash: sourceip", "idle keeps the connections of a client on one node, but hash %s spreads them", d.Hash)
 	case name == "move_when" && d.Balance == cluster.BalanceLoad:
-		v.advise("use balance: even", "idle moves only buckets without flows, but balance: load moves busy ones")
+		v.advise("use balance: even", "idle moves only idle clients, but balance: load moves busy ones")
 	}
 }

@@ -9,7 +9,7 @@ import (
 )
 
 const (
-	// maxSize is the size limit of a config file, in bytes. It is enough for 5,000 services with checks.
+	// maxSize is the size limit of a config file, in bytes. It is enough for the most services that a cluster can have.
 	maxSize = 1 << 20
 	// maxExpanded is the limit with all YAML aliases written out.
 	maxExpanded = 4 * maxSize

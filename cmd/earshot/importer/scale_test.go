@@ -17,6 +17,9 @@ func repeat(n int, text string) string {
 	return all.String()
 }
 
+// largeSize is the highest n for the configs of large, in which n is a part of their addresses.
+const largeSize = 250
+
 // large makes configs of n services, or of as many other things.
 func large() map[string]func(n int) string {
 	return map[string]func(int) string{
@@ -52,7 +55,7 @@ func allocated(t *testing.T, text string) uint64 {
 func TestWorkGrowsLinearly(t *testing.T) {
 	for name, config := range large() {
 		t.Run(name, func(t *testing.T) {
-			if few, all := allocated(t, config(mostServices/10)), allocated(t, config(mostServices)); all > 20*few {
+			if few, all := allocated(t, config(largeSize/10)), allocated(t, config(largeSize)); all > 20*few {
 				t.Errorf("ten times the input allocates %d times as much", all/few)
 			}
 		})
@@ -65,7 +68,7 @@ func TestLimits(t *testing.T) {
 		doubling += fmt.Sprintf("$V%d=${V%d}${V%[2]d}\n", i+1, i)
 	}
 	runRows(t, []row{
-		{"services", in(repeat(mostServices+9, director("8N", ""))), in("tcp/8250", "more than 250 services"), in("tcp/8251")},
+		{"services", in(repeat(mostServices+9, director("3N", ""))), in("tcp/31000", "more than 1000 services"), in("tcp/31001")},
 		{"parameters that double", in(doubling + instance("$V30")), in("expand to more than 8 MiB"), nil},
 		{"a long loop", in(instance("~SEQ(I, 2000000000) priority $I")), in("expand to more than 8 MiB"), nil},
 	})
@@ -73,7 +76,7 @@ func TestLimits(t *testing.T) {
 
 func BenchmarkImport(b *testing.B) {
 	for name, config := range large() {
-		files := []File{{"f", config(mostServices)}}
+		files := []File{{"f", config(largeSize)}}
 		b.Run(name, func(b *testing.B) {
 			for b.Loop() {
 				if _, _, err := Import(files, ""); err != nil {

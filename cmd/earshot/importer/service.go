@@ -11,10 +11,11 @@ import (
 
 	"earshot/cmd/earshot/typed"
 	"earshot/hashmode"
+	"earshot/internal/capacity"
 )
 
 const (
-	mostServices = 250
+	mostServices = capacity.Services
 	mostPorts    = 256 // ports and ranges of one service
 	mostChecks   = 32  // of one service
 	mostNodes    = 256 // in peers, and in a range of real servers

@@ -1,0 +1,50 @@
+package config
+
+import (
+	"encoding/json"
+	"fmt"
+	"net"
+	"net/http"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"earshot/cmd/earshot/cmdtest"
+	"earshot/coordinator/api"
+	"earshot/internal/capacity"
+	"earshot/raftstore/cluster"
+)
+
+func TestAFileMayHaveAsManyServicesAsItsCluster(t *testing.T) {
+	cmdtest.ClearEnv(t)
+	dir := t.TempDir()
+	socket := filepath.Join(dir, "s")
+	t.Setenv("EARSHOT_SOCKET", socket)
+	t.Setenv("EARSHOT_DATA_DIR", dir)
+	expect := func(count int, refused bool) {
+		t.Helper()
+		services := "services:\n" + repeated(count, func(i int) string {
+			return fmt.Sprintf("  s%d: {address: 10.1.%d.%d, interface: eth1}\n", i, i/200, 1+i%200)
+		})
+		_, ofNode := Parse("f", []byte(largeHead+services))
+		_, _, ofServices := newLoader("f").onlyServices([]byte(services))
+		for _, err := range []error{ofNode, ofServices} {
+			if (err != nil) != refused || refused && !strings.Contains(err.Error(), "too many") {
+				t.Errorf("%d services: %.200v", count, err)
+			}
+		}
+	}
+	expect(capacity.Services+1, true)
+
+	agent, err := net.Listen("unix", socket)
+	if err != nil {
+		t.Fatal(err)
+	}
+	server := &http.Server{Handler: http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		_ = json.NewEncoder(w).Encode(api.Services{Services: make([]cluster.Definition, capacity.Services+1)})
+	})}
+	go func() { _ = server.Serve(agent) }()
+	defer server.Close()
+	expect(capacity.Services+1, false)
+	expect(capacity.Services+2, true)
+}

@@ -1,0 +1,56 @@
+package services
+
+import (
+	"fmt"
+	"net/netip"
+	"strings"
+	"testing"
+
+	"earshot/coordinator/api"
+	"earshot/coordinator/coordtest"
+	"earshot/internal/capacity"
+	"earshot/raftstore/cluster"
+)
+
+// numbered are services with an address each.
+func numbered(count int) (all []cluster.Definition) {
+	for i := range count {
+		d := coordtest.Definition("web", 1)
+		d.Name, d.Address = fmt.Sprint("s", i), netip.PrefixFrom(netip.AddrFrom4([4]byte{10, 1, byte(i / 200), byte(1 + i%200)}), 16)
+		all = append(all, d)
+	}
+	return all
+}
+
+func TestAClusterCannotGrowBeyondItsCapacity(t *testing.T) {
+	const most = capacity.Services
+	for _, c := range []struct {
+		have, want int
+		refused    bool
+	}{
+		{most - 1, most, false}, {most, most + 1, true}, {0, 18000, true},
+		{most + 2, most + 2, false}, {most + 2, most + 1, false}, {most + 2, most + 3, true},
+	} {
+		st := &cluster.State{Services: map[string]cluster.Service{}}
+		for _, d := range numbered(c.have) {
+			st.Services[d.Name] = cluster.Service{Definition: d}
+		}
+		wanted := numbered(c.want)
+		wanted[0].Drain++
+		bySet, err := PlanSet(st, api.ServiceSet{Services: wanted, Prune: true}, nil)
+		if err != nil {
+			t.Fatal(err)
+		}
+		plans := []api.ApplyPlan{bySet, PlanApply(st, wanted, true, nil)}
+		if c.want == c.have+1 {
+			added := wanted[c.have]
+			byCommand, _ := PlanChange(st, cluster.ServiceChange{Service: added.Name, Definition: &added}, nil)
+			plans = append(plans, byCommand)
+		}
+		for i, p := range plans {
+			if strings.Contains(p.Refused, "too many") != c.refused || (len(p.Changes) == 0) != c.refused {
+				t.Errorf("%d to %d, plan %d: %d changes, refused: %q", c.have, c.want, i, len(p.Changes), p.Refused)
+			}
+		}
+	}
+}

@@ -1,0 +1,18 @@
+// Package capacity has the limit on the number of services. Commands, plans and the import share it.
+package capacity
+
+import "fmt"
+
+// Services is how many services a cluster can have. Each one costs every agent CPU time, also at rest.
+const Services = 1000
+
+// Hint is the way out for an error of Check.
+const Hint = "give the ports of one address to one service, or spread the services over several clusters"
+
+// Check refuses to go from have services to want. A cluster that an older release has let grow larger may stay so.
+func Check(have, want int) error {
+	if want <= max(have, Services) {
+		return nil
+	}
+	return fmt.Errorf("%d services are too many: a cluster can have %d", want, Services)
+}
