@@ -39,7 +39,7 @@ func (s shape) completeTODOs(t *testing.T, config string, m *machine, all []*mac
 		"before you start Earshot", "this server was a standby", "any node that passes the check can be active", "nodes lacks the machines",
 		"this may be a router's address", "one node serves at a time", "make sure that only the primary passes", "it has no statusurl",
 		"with direct routing", "with NAT", "this is the load balancer's interface", "the old check went to", "Earshot replaces HAProxy",
-		"not imported: start it on every node at boot", "this differs between servers", "this agent is taken for IPaddr2", "checks have no weight",
+		"not imported: start it on every node at boot", "this differs between servers", "this agent is taken for IPaddr2",
 	}, "|")+")", func() {})
 	if open := regexp.MustCompile("TODO:.*").FindAllString(l.config, -1); open != nil {
 		t.Fatalf("the test cannot complete %q", open)

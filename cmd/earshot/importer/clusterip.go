@@ -58,14 +58,33 @@ func readClusterIP(d *draft, files []File) error {
 			d.routes(l, cmp.Or(after(l, "via"), after(l, "src")))
 		}
 	}
+	forwarding := forwardingRules(lines, rules)
 	for _, ip := range addresses {
-		d.clusterService(ip, rules[ip], added[ip])
+		d.clusterService(ip, rules[ip], added[ip], forwarding[rules[ip][0].options["-i"]])
 	}
 	d.sweep(lines, vocabulary{}.
 		harmless("not needed: it is part of the format of iptables-save", "COMMIT|*filter|*nat|*mangle|*raw|*security").
 		explained("not imported: `earshot out` and `earshot in` move a node's share", "echo").
 		explained("not imported: it is no CLUSTERIP rule, and stays in your firewall as it is", "iptables -A -I :INPUT :OUTPUT :FORWARD :PREROUTING :POSTROUTING"))
 	return nil
+}
+
+// forwardingRules has, by interface, a rule that forwards between two interfaces with CLUSTERIP, as on an IPsec gateway.
+func forwardingRules(lines []*line, rules map[netip.Addr][]clusterRule) map[string]*line {
+	shared := map[string]bool{}
+	for _, all := range rules {
+		iface := all[0].options["-i"]
+		shared[iface] = iface != ""
+	}
+	found := map[string]*line{}
+	for _, l := range lines {
+		from := cmp.Or(after(l, "-i"), after(l, "--in-interface"))
+		to := cmp.Or(after(l, "-o"), after(l, "--out-interface"))
+		if slices.Contains(l.words, "FORWARD") && from != to && shared[from] && shared[to] {
+			found[from], found[to] = l, l
+		}
+	}
+	return found
 }
 
 // after returns the word that follows another, or "".
@@ -149,8 +168,8 @@ func (d *draft) clusterRule(l *line) (ip netip.Addr, rule clusterRule, ok bool) 
 }
 
 // clusterService makes one service of all rules for an address: they have the same MAC and hash.
-// added is the command that adds the address, or nil.
-func (d *draft) clusterService(ip netip.Addr, rules []clusterRule, added *line) {
+// added is the command that adds the address, and forwarding a rule that routes by its interface. Both may be nil.
+func (d *draft) clusterService(ip netip.Addr, rules []clusterRule, added, forwarding *line) {
 	var ports []string
 	for _, r := range rules {
 		ports = append(ports, r.ports...)
@@ -173,6 +192,9 @@ func (d *draft) clusterService(ip netip.Addr, rules []clusterRule, added *line) 
 	}
 	if s.value("hash") == "" {
 		s.set(s.from, "hash", string(hashmode.SourceIP))
+	}
+	if forwarding != nil {
+		s.note(forwarding, forwarding.String(), maybeGateway)
 	}
 	if added != nil {
 		_, length, _ := d.address(added, added.word(3))

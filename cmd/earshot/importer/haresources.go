@@ -23,11 +23,13 @@ func readHaresources(d *draft, files []File) error {
 }
 
 // looksLikeHaresources reports a file in which each statement has a node and, among its resources, an address.
+// A line with options is a command, such as ucarp.
 func looksLikeHaresources(f File) bool {
 	for _, l := range shellSyntax().lines(f) {
 		isNode := hostName.MatchString(l.key()) && !isAddress(l.key()) && !noNode.MatchString(l.key())
 		hasAddress := slices.ContainsFunc(l.from(1), func(w string) bool { return isAddress(strings.Split(w, "/")[0]) })
-		if !isNode || !hasAddress || strings.ContainsAny(l.String(), "={};") {
+		hasOption := slices.ContainsFunc(l.words, func(w string) bool { return strings.HasPrefix(w, "-") })
+		if !isNode || !hasAddress || hasOption || strings.ContainsAny(l.String(), "={};") {
 			return false
 		}
 	}

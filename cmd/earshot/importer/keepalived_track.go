@@ -64,12 +64,18 @@ func (k *keepalived) trackItem(list string, item *line) string {
 	}
 	item.use(0)
 	command := def.useWords(0, 2).get(isText, key)
-	reversed := k.reversed(item, 1, k.reversed(def.last("weight"), 0, false))
+	reversed := isReversed(item, 1, isReversed(def.last("weight"), 0, false))
 	switch {
 	case command == "":
 		k.explain(def, "TODO: no check is written for this, because it has no "+key)
+		return ""
 	case aboutKeepalived.MatchString(command):
 		k.explain(def, "left out: it tests keepalived itself, which will be stopped")
+		return ""
+	}
+	k.noteWeight(def.last("weight"), 0)
+	k.noteWeight(item, 1)
+	switch {
 	case key == "process" && reversed:
 		return "{" + k.commandTest(def, "pidof "+path.Base(command), true) + "}"
 	case key == "process":
@@ -81,34 +87,43 @@ func (k *keepalived) trackItem(list string, item *line) string {
 			fall: number(def.get(isCount, "fall"), 1), rise: number(def.get(isCount, "rise"), 1),
 		}.check(k.commandTest(def, command, reversed))
 	}
-	return ""
 }
 
-// reversed reads "weight N [reverse|noreverse]" at the i-th word. It reports whether a success
+// isReversed reads "weight N [reverse|noreverse]" at the i-th word. It reports whether a success
 // counts against the machine. The sign of the weight does not change that.
-func (k *keepalived) reversed(l *line, i int, inherited bool) bool {
-	if l.word(i) != "weight" || !isBetween(l.word(i+1), -254, 254) {
+func isReversed(l *line, i int, inherited bool) bool {
+	if !hasWeight(l, i) {
 		return inherited
 	}
-	if l.useWords(i, 2).word(i+1) != "0" {
-		k.note(l, l.String(), "TODO: checks have no weight. A node that fails one gives up its clients, and does not take over. "+
-			"Remove this check if it only chose the preferred node")
-	}
+	l.useWords(i, 2)
 	if isOneOf("reverse", "noreverse", "no_reverse")(l.word(i + 2)) {
 		return l.use(i+2) == "reverse"
 	}
 	return inherited
 }
 
+func hasWeight(l *line, i int) bool {
+	return l.word(i) == "weight" && isBetween(l.word(i+1), -254, 254)
+}
+
+// noteWeight is for a check that is written, and may have had a weight at the i-th word.
+func (k *keepalived) noteWeight(l *line, i int) {
+	if hasWeight(l, i) && l.word(i+1) != "0" {
+		k.note(l, l.String(), "left out: checks have no weight, so a node that fails this one gives up its clients. "+
+			"Remove the check if it only chose the preferred node")
+	}
+}
+
 // checksFor returns the checks of an address on an interface.
 func (k *keepalived) checksFor(t tracking, iface string) []string {
 	checks := slices.Clone(t.checks)
 	for _, item := range t.interfaces {
-		name, reversed := item.use(0), k.reversed(item, 1, false)
+		name, reversed := item.use(0), isReversed(item, 1, false)
 		if name == iface && !reversed {
 			item.ignore(clean("track_interface "+name), "not needed: the agent watches the service's own interface")
 			continue
 		}
+		k.noteWeight(item, 1)
 		states := map[bool]string{false: "/^(up|unknown)/", true: "/down|dormant|notpresent/"}[reversed]
 		checks = append(checks, "{file: "+quoted("/sys/class/net/"+name+"/operstate")+option("expect", states)+"}")
 	}

@@ -16,7 +16,7 @@ import (
 // This file has what makes an address unfit for sharing: a single writer, or routing.
 
 const (
-	oneMachine   = "one machine at a time had this address, and with Earshot all nodes serve it: if your server cannot run on all at once, it needs active: one"
+	oneMachine   = "active-active: all nodes serve it. For active/passive, set active: one"
 	singleWriter = "only one machine at a time may write this data, and Earshot cannot fence a disk: keep the old cluster for it"
 	noGateway    = "A virtual IP of Earshot is no gateway and no SNAT source: nothing is routed through it, and outgoing connections " +
 		"from it fail. Keep the old cluster for an address that is used so"

@@ -68,8 +68,6 @@ func TestANeededStepIsATODO(t *testing.T) {
 		{"direct routing", in(lvs), in("TODO: with direct routing"), in(oneServer)},
 		{"NAT", in(virtual("80", "lb_kind NAT", "")), in("TODO: with NAT"), nil},
 		{"a check script", in(tracked("/etc/keepalived/check_mysql.sh")), in("TODO: make sure that this tests", "stop keepalived instead"), nil},
-		{"a script with a weight", in(script("script \"test -f /etc/prefer\"\n weight 50")), in("TODO: checks have no weight"), nil},
-		{"an interface with a weight", in(instance("track_interface {\n eth2 weight 5\n}")), in("TODO: checks have no weight"), nil},
 		{"a disk below equal peers", in(instance(`notify_master "/bin/mount /dev/sdb1 /srv"`)), in(shared, maybeDisk), nil},
 		{"no check", in(instance("")), in("TODO: it has no health check"), nil},
 		{"a script that starts the server", in(instance("notify_master /bin/up")), in("TODO: not imported: every node is active"), nil},
@@ -79,6 +77,33 @@ func TestANeededStepIsATODO(t *testing.T) {
 		{"a floating IP before HAProxy", in(floating, "listen w\n bind *:80\n server a 10.77.0.1\n server b 10.77.0.2\n"),
 			in("floating IP", "active: one", "keep HAProxy running"), in("!", "replaces HAProxy")},
 	})
+}
+
+func TestAWeightIsANoteOfTheCheckThatIsWritten(t *testing.T) {
+	note := in("left out: checks have no weight")
+	runRows(t, []row{
+		{"a script", in(script("script \"test -f /etc/prefer\"\n weight 50")), note, nil},
+		{"an interface", in(instance("track_interface {\n eth2 weight 5\n}")), note, nil},
+		{"a script that is left out", in(script("script \"pidof keepalived\"\n weight 50")), in("it tests keepalived itself"), note},
+	})
+}
+
+func TestCLUSTERIPOnARouterGetsATODO(t *testing.T) {
+	const outer, inner = "-A INPUT -d 10.77.0.50 -i eth0 -j CLUSTERIP\n", "-A INPUT -d 10.78.0.50 -i eth1 -j CLUSTERIP\n"
+	const forward = "-A FORWARD -i eth0 -o eth1 -j ACCEPT\n"
+	runRows(t, []row{
+		{"forwarding between its interfaces", in(outer + inner + forward), in(maybeGateway, "address: 10.78.0.50"), nil},
+		{"no forwarding", in(outer + inner), nil, in(maybeGateway)},
+		{"one interface", in(outer + forward), nil, in(maybeGateway)},
+		{"forwarding for containers", in(outer + inner + "-A FORWARD -i docker0 -o eth0 -j ACCEPT\n"), nil, in(maybeGateway)},
+	})
+}
+
+func TestACommandLineIsNoHaresources(t *testing.T) {
+	config, _, err := Import([]File{{"start", "ucarp -i eth0 -s 10.77.0.1 -v 1 -a 10.77.0.50 -u /etc/up -d /etc/down\n"}}, "")
+	if err == nil || !strings.Contains(err.Error(), "no known config") {
+		t.Errorf("%v\n%s", err, config)
+	}
 }
 
 func TestHAProxyStaysUnlessItsServersCanBeACluster(t *testing.T) {
