@@ -36,6 +36,8 @@ var (
 		`timeout|timed out|too many|down|stopped|not running|starting|recovering|loading|loading:1)[:,.!)]*(?:\s|$)`)
 	// decoration matches what psql and mysql print around a result.
 	decoration = regexp.MustCompile(`^(?:[-+]*|\(1 row\)|\*+ 1\. row \*+|-\[ record 1 \][-+]*|warning: .*|\S+: (?:\[warning\]|deprecated) .*)$`)
+	// verticalVariable matches the labels of a variable and its value, as mysql prints them for \G.
+	verticalVariable = regexp.MustCompile(`^variable_name: (\S+)\nvalue: `)
 	// truthValue matches a result of one value, below a heading or after the name of its variable.
 	truthValue = regexp.MustCompile(`^(?:.*\n)?(?:\S*(?:read_only|recovery|standby)[\s:|]+)?(t|f|0|1|on|off|true|false|yes|no)$`)
 )
@@ -81,7 +83,7 @@ func undecorated(text string) string {
 			lines = append(lines, line)
 		}
 	}
-	return strings.Join(lines, "\n")
+	return verticalVariable.ReplaceAllString(strings.Join(lines, "\n"), "$1 ")
 }
 
 // rejects reports whether a value is the wrong one. A primary's value fails, too, if a warning precedes it.
