@@ -61,8 +61,8 @@ uninstall: ## remove what install brought; config, key and state stay
 	  $(SHARE)/man/man5/earshot.yaml.5.gz $(SHARE)/man/man8/earshot.8.gz $(SHARE)/man/man8/earshot-*.8.gz \
 	  $(SHARE)/bash-completion/completions/earshot $(SHARE)/fish/vendor_completions.d/earshot.fish
 
-packages: bin ## build deb and rpm packages for amd64, arm64 and armhf (VERSION)
-	cmd/earshot/package/build $(VERSION)
+packages: bin ## build deb and rpm packages for amd64, arm64 and armhf (VERSION, ARCHS)
+	cmd/earshot/package/build $(VERSION) $(ARCHS)
 
 help: ## list the targets
 	@sed -n 's/^\([a-z]*\):.* ## \(.*\)/\1	\2/p' $(MAKEFILE_LIST) | expand -t 13

@@ -57,6 +57,7 @@ func TestTheDebianPackage(t *testing.T) {
 	last.Run("earshot in")
 	l.AwaitShares()
 
+	last.Run("cp -a /var/lib/earshot /var/lib/earshot.before-recover-20260101T000000Z")
 	last.apt("purge earshot")
 	l.AwaitShares(l.Nodes[:2]...)
 	last.lacksEarshot()
