@@ -18,7 +18,7 @@ import (
 
 var (
 	errCheck   = errors.New("this machine cannot run the node as configured")
-	errNetwork = errors.New("some nodes do not get all frames, or have another fault")
+	errNetwork = errors.New("check failed")
 	errService = errors.New("a service cannot work: its clients are not served")
 )
 
@@ -77,12 +77,11 @@ func (a *app) check(ctx context.Context, file string, format checkFormat) error 
 		return err
 	}
 	leads := missingLeads(ctx, cfg)
+	warnings := configWarnings(ctx, cfg)
 	cfg, stored := withClusterServices(ctx, cfg)
 	r := checkup{Findings: []netcheck.Finding{checkedConfig(cfg)}}
 	r.add(leads)
-	for _, warning := range cfg.Warnings {
-		r.Findings = append(r.Findings, netcheck.Finding{Severity: spec.Warn, What: warning})
-	}
+	r.Findings = append(r.Findings, warnings...)
 	r.add(checkHost(cfg))
 	r.add(unchecked(ctx, cfg, stored))
 	r.add(withoutGrace(ctx, cfg))

@@ -29,6 +29,27 @@ func checkedConfig(cfg config.Config) netcheck.Finding {
 	return netcheck.Finding{Severity: spec.OK, What: fmt.Sprintf("%s: node %s, %s", cfg.File, cfg.Node, does)}
 }
 
+// configWarnings are the findings for a config's warnings. A service without an interface fails, as one with a mistyped
+// interface does, unless the agent has found one by the cluster's definition.
+func configWarnings(ctx context.Context, cfg config.Config) (findings []netcheck.Finding) {
+	if len(cfg.Warnings) == 0 {
+		return nil
+	}
+	have, _ := api.NewClient(cfg.Socket).KnownServices(ctx)
+	for _, text := range cfg.Warnings {
+		unserved := slices.ContainsFunc(cfg.Services, func(d cluster.Definition) bool {
+			isAbout := strings.Contains(text, ": services."+d.Name+".interface: ")
+			return isAbout && d.Interface == "" && have.Interfaces[d.Name] == "" && d.Allows(cfg.Node)
+		})
+		f := netcheck.Finding{Severity: spec.Warn, What: text}
+		if unserved && !cfg.Witness {
+			f.Severity, f.Mend = spec.Fail, "if the address is mistyped, correct it: `ip address` lists this machine's networks"
+		}
+		findings = append(findings, f)
+	}
+	return findings
+}
+
 // checkHost checks what the config names on this machine.
 func checkHost(cfg config.Config) []spec.Finding {
 	key := spec.Finding{What: "key file " + cfg.KeyFile, Severity: spec.OK}
@@ -139,7 +160,7 @@ func withoutGrace(ctx context.Context, cfg config.Config) (findings []spec.Findi
 		tcp := len(d.Ports) == 0 || slices.ContainsFunc(d.Ports, func(port string) bool { return strings.HasPrefix(port, "tcp/") })
 		if d.Grace == 0 && tcp && !chosen && !d.OneActive() {
 			findings = append(findings, spec.Finding{
-				Service: d.Name, What: "grace is 0s: a node that stands still for one lease loses its connections", Severity: spec.Warn,
+				Service: d.Name, What: "grace is 0s: a node that freezes for a moment loses its connections", Severity: spec.Warn,
 				Fix: fmt.Sprintf("earshot service set %s grace=%v", d.Name, cluster.DefaultGrace),
 			})
 		}

@@ -77,7 +77,7 @@ func apartFindings(s api.Status) (all []netcheck.Finding) {
 		}
 		all = append(all, netcheck.Finding{
 			Severity: spec.Warn, Service: v.Name, What: fmt.Sprintf("a client may get another node than for %s, which has the same address", like.Name),
-			Mend: mend, Note: "open flows stay where they are",
+			Mend: mend, Note: "open connections stay on their nodes",
 		})
 	}
 	return all

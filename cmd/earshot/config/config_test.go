@@ -70,6 +70,7 @@ func TestExampleConfig(t *testing.T) {
 	want.Listen = "eth1:7440"
 	want.Peers = append(want.Peers, "192.168.56.13:7440")
 	want.Services[0].Ports = []string{"tcp/443", "tcp/80"}
+	want.Services[0].QuorumLoss = cluster.QuorumLossLastNode
 	got.Values = nil // TestValues
 	if !reflect.DeepEqual(got, want) {
 		t.Errorf("got  %+v\nwant %+v", got, want)

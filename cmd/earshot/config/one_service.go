@@ -153,7 +153,7 @@ func settable(key string, hasValue bool, set map[string]bool) error {
 	case !slices.Contains(known, key) && slices.Contains(namesOf(checkKeys()), strings.TrimPrefix(key, "check.")):
 		return hint.Add(hint.Misusef("unknown key %.40q", key), "a health check is one value: copy it from `earshot service list`, edit it, and write check='[{…}]'")
 	case !slices.Contains(known, key):
-		return hint.Add(hint.Misusef("unknown key %.40q", key), cmp.Or(didYouMean(key, known), "the keys are "+strings.Join(known, ", ")))
+		return hint.Add(hint.Misusef("unknown key %.40q", key), cmp.Or(keepalivedHint(key), didYouMean(key, known), "the keys are "+strings.Join(known, ", ")))
 	case key == "interface" || key == "prefer" || key == "initial":
 		return hint.Add(hint.Misuse(fmt.Errorf("%s is a key of one node, not of the cluster", key)), "set it in that node's config file")
 	case set[key]:

@@ -133,7 +133,7 @@ func (v value) lease() time.Duration {
 		v.refuse("%v is too short (%v to %v): clocks and kernel timers need %v of it, and renewals must fit into the rest",
 			lease, protocol.MinLease, protocol.MaxLease, timerMargin)
 	case lease > protocol.MaxLease:
-		v.refuse("%v is too long (%v to %v): the buckets of a dead node have no owner for that time",
+		v.refuse("%v is too long (%v to %v): the clients of a dead node wait that long",
 			lease, protocol.MinLease, protocol.MaxLease)
 	}
 	return lease

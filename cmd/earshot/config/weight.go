@@ -39,7 +39,7 @@ func (v value) weight() Weight {
 	n, err := parseWeight(v.text())
 	if err != nil {
 		v.advise("write a number, cores or file:PATH; "+
-			"a node with weight 0 gets buckets only while no other node can take them", "%v", err)
+			"a node with weight 0 gets clients only while no other node can take them", "%v", err)
 	}
 	return Weight{fixed: n}
 }

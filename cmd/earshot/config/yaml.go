@@ -91,6 +91,8 @@ func readMapping[T any](l *loader, n *yaml.Node, keys []key[T], prefix string) {
 			l.readValue(prefix+name, k.kind, resolve(n))
 		case name == "<<":
 			l.advise("write the keys themselves", prefix+name, "YAML merge keys are not supported")
+		case keepalivedHint(name) != "":
+			l.advise(keepalivedHint(name), prefix+name, "unknown key")
 		case meant != "":
 			l.advise(fmt.Sprintf("did you mean %s?", prefix+meant), prefix+name, "unknown key")
 		default:
@@ -124,6 +126,8 @@ func (l *loader) readValue(path string, want kind, n *yaml.Node) {
 		l.refuse(path, "has no value; give it one, or leave the key out")
 	case want == checks:
 		l.fromFile(path, l.readChecks(path, n))
+	case want == services && n.Kind == yaml.SequenceNode:
+		l.refuse(path, `is a list; write each service as "web:", not as "- name: web"`)
 	case !want.fits(n):
 		is := describe(n)
 		if n.Kind == yaml.SequenceNode {
@@ -135,7 +139,7 @@ func (l *loader) readValue(path string, want kind, n *yaml.Node) {
 	case want == services:
 		l.readServices(n)
 	case want == oneService:
-		readMapping(l, n, serviceKeys(), path+".")
+		readMapping(l, n, l.serviceKeys, path+".")
 	case n.Kind == yaml.SequenceNode:
 		items := []string{}
 		for _, item := range n.Content {

@@ -1,0 +1,28 @@
+package config
+
+import (
+	"os"
+	"strings"
+	"testing"
+
+	"earshot/cmd/earshot/hint"
+)
+
+func TestAKeywordOfKeepalivedLeadsToItsPage(t *testing.T) {
+	page, err := os.ReadFile("../../../docs/from-keepalived.md")
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, word := range strings.Fields(keepalivedWords) {
+		if !strings.Contains(string(page), "`"+word+"`") {
+			t.Errorf("the page lacks %s", word)
+		}
+		_, ofNode := Parse("f", []byte(largeHead+word+": 1\n"))
+		_, ofService := Parse("f", []byte(largeHead+"services: {web: {address: 192.0.2.20, "+word+": 1}}\n"))
+		for _, err := range []error{ofNode, ofService, settable(word, true, nil)} {
+			if !strings.Contains(hint.Of(err), "docs/from-keepalived.md") {
+				t.Errorf("%v; hint: %s", err, hint.Of(err))
+			}
+		}
+	}
+}
