@@ -257,7 +257,7 @@ func TestApplySaysWhyNot(t *testing.T) {
 	old.MAC = "01:00:5e:00:00:99"
 	r.next.Services = []cluster.Definition{old}
 	p, err := r.server.PlanApply(t.Context(), api.ApplyRequest{})
-	if err != nil || !strings.Contains(p.Refused, "mac 01:00:5e:00:02:14 to 01:00:5e:00:00:99") || p.Hint == "" {
+	if err != nil || !strings.Contains(p.Refused, "the mac of web cannot be changed from 01:00:5e:00:02:14 to 01:00:5e:00:00:99") || p.Hint == "" {
 		t.Errorf("%+v, %v", p, err)
 	}
 	// The only member reads format 1, by what the state says of it.

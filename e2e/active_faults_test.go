@@ -106,7 +106,7 @@ func TestAServerThatNeverCameUpGivesTheRoleAwayR7(t *testing.T) {
 	statusSays(t, good, good.Name+" active", hookless.Name+": cannot serve db")
 	command(t, good, "in", broken.Name)
 
-	c.refuses(good, "cannot be given", "move", "db", hookless.Name)
+	c.refuses(good, "cannot take clients", "move", "db", hookless.Name)
 	c.refuses(good, "the server that on_role started has failed", "move", "db", broken.Name)
 	statusSays(t, good, good.Name+" active", broken.Name+": it may fail to take db over")
 	c.served(broken)

@@ -41,7 +41,7 @@ func TestInitAndJoinWithOneActiveNode(t *testing.T) {
 		m.serveNginx("listen " + vip + ":80;")
 	}
 	said := n1.sh("earshot init " + vip + " 80 21 active=one")
-	mustSay(t, said, "nobody serves web while that one is down", "earshot join --witness")
+	mustSay(t, said, "web does not fail over if the leader dies", "earshot join --witness")
 	if text, code := n2.try("earshot init " + vip + " 80 active=one"); code == 0 || !strings.Contains(text, "another cluster serves") {
 		t.Fatalf("a second cluster: exit status %d\n%s", code, text)
 	}
@@ -60,7 +60,7 @@ func TestInitAndJoinWithOneActiveNode(t *testing.T) {
 	mustSay(t, add("udp/5060"), "SIP", advice)
 	mustNotSay(t, add("5432 active=all"), advice)
 	mustNotSay(t, add("8080"), advice, "unicast") // that of web says nothing about the network
-	mustSay(t, add("5432 active=one"), "a replica of PostgreSQL", "nobody serves other", "active: one")
+	mustSay(t, add("5432 active=one"), "a replica of PostgreSQL", "other does not fail over", "active: one")
 	mustSay(t, add("5432 active=one quorum_loss=survive"), "a partition between them makes both active")
 	mustNotSay(t, add("5432 active=one --check tcp://127.0.0.1:8008"), "replica")
 	if text, code := n1.try("earshot service add " + vip + " 53 --yes"); code == 0 || !strings.Contains(text, "an address has one service") {

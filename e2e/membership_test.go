@@ -143,7 +143,7 @@ func TestWitnessKeepsTwoNodesACluster(t *testing.T) {
 		t.Errorf("no witness in the status:\n%s", text)
 	}
 	for _, args := range [][]string{{"out", witness.Name}, {"in", witness.Name}, {"move", "web", "0", witness.Name}} {
-		if text := refusedCommand(t, n1, args...); !strings.Contains(text, "a witness only votes and has no buckets") {
+		if text := refusedCommand(t, n1, args...); !strings.Contains(text, "a witness serves no clients") {
 			t.Errorf("earshot %q: %s", args, text)
 		}
 	}

@@ -53,7 +53,7 @@ func TestAnAddressOutlivesItsServices(t *testing.T) {
 	if web, dns := nodesOf(t, l, load.HTTP, webPort), nodesOf(t, l, load.UDP, echoPort); !maps.Equal(web, dns) {
 		t.Errorf("clients have these nodes for web:\n%v\nand these for dns:\n%v", web, dns)
 	}
-	mustSay(t, refusedCommand(t, n1, "out", "n3"), "service api: no other of the service's nodes is in")
+	mustSay(t, refusedCommand(t, n1, "out", "n3"), "n3 is the last node in service for api")
 
 	losesPower(t, l, n3)
 	lab.Eventually(t, moveLimit, "ping is answered without n3", func() error {

@@ -118,7 +118,7 @@ func TestApplyRefusesAndRemoves(t *testing.T) {
 		t.Fatal(err)
 	}
 	r, err := n1.Run("apply", "--yes")
-	if err != nil || r.Code != 1 || !strings.Contains(r.Stderr, "cannot change while the service is there") || !strings.Contains(r.Stderr, "hint: ") {
+	if err != nil || r.Code != 1 || !strings.Contains(r.Stderr, "cannot be changed") || !strings.Contains(r.Stderr, "hint: ") {
 		t.Errorf("another address: %+v, %v", r, err)
 	}
 	n1.Config.Services["web"] = n2.Config.Services["web"]

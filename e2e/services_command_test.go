@@ -180,7 +180,7 @@ func TestServiceCommands(t *testing.T) {
 		"it has a password":          {"set", "api", "check=http://u:secret@127.0.0.1/"},
 		"write this-node":            {"set", "api", "check=tcp://" + n1.Cluster.Addr.String() + ":80"},
 		"cannot read":                {"set", "api", "drain=1s\n hash: [x"},
-		"cannot apply":               {"set", "api", "address=192.168.56.99"},
+		"cannot be changed":          {"set", "api", "address=192.168.56.99"},
 		"did you mean api?":          {"remove", "apj"},
 		"has a service api":          {"add", "192.168.56.22", "80", "--name", "api"},
 		"both answer":                {"add", secondAddr.String(), fmt.Sprint(apiPort), "--name", "twin", "--check", "none"},

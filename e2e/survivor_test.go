@@ -78,7 +78,7 @@ func TestOneOfTwoNodesSurvivesTheVoter(t *testing.T) {
 		since := time.Now()
 		wait(t, news)
 		open := generate(t, l, openConnections(l))
-		if text := refusedCommand(t, survivor, "out"); !strings.Contains(text, voter.Name+" has the only vote and is unreachable") {
+		if text := refusedCommand(t, survivor, "out"); !strings.Contains(text, voter.Name+" is unreachable: nothing can be changed") {
 			t.Errorf("out: %s", text)
 		}
 		hasPower(t, l, voter)

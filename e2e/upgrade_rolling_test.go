@@ -127,7 +127,7 @@ func rollingUpgrade(t *testing.T, l *lab.Lab, old, current string) {
 		if report, _ := runCheck(t, l.Nodes[0]); !report.says("warn", "grace is 0s") {
 			t.Errorf("check: %+v", report.Findings)
 		}
-		mustSay(t, command(t, l.Nodes[0], "service", "set", "web", "grace=6s", "--yes"), "cannot go back to", "0.4.0")
+		mustSay(t, command(t, l.Nodes[0], "service", "set", "web", "grace=6s", "--yes"), "prevents a downgrade to 0.4.0")
 		whole(t, l, moveLimit)
 	}
 	noFailure(t, "new connections", finish(t, "new connections", news))

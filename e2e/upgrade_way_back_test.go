@@ -74,12 +74,12 @@ func TestAPlanNamesTheReleasesThatItRulesOut(t *testing.T) {
 	rulesOut("active=one", "0.2.0", "0.3.0")
 	mustNotSay(t, command(t, n, "key", "rotate", "--yes"), "go back")
 
-	const lastWay = "cannot go back to 0.4.0, even"
+	const lastWay = "prevents a downgrade to 0.4.0 or earlier"
 	service.Grace = "3s"
 	n.Config.Services["web"] = service
 	mustDo(t, n.WriteConfig())
 	mustSay(t, command(t, n, "apply", "--dry-run"), lastWay)
 	mustSay(t, command(t, n, "service", "add", fmt.Sprint(secondAddr), "25", "quorum_loss=survive", "--yes"), lastWay)
-	mustNotSay(t, command(t, n, "apply", "--dry-run"), "go back")
-	mustSay(t, command(t, n, "service", "add", fmt.Sprint(secondAddr), "26", "--name", "last", "--yes"), "cannot go back to 0.5.0")
+	mustNotSay(t, command(t, n, "apply", "--dry-run"), "downgrade")
+	mustSay(t, command(t, n, "service", "add", fmt.Sprint(secondAddr), "26", "--name", "last", "--yes"), "prevents a downgrade to 0.5.0")
 }

@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"errors"
 	"fmt"
 
 	"github.com/spf13/cobra"
@@ -22,14 +23,14 @@ agent reads the file again. The command shows the changes and asks before it mak
 FILE takes the place of the config file. It has only services, as "earshot service export"
 prints them; "-" is standard input.
 
-Open flows stay on their nodes for up to the drain limit, unless their service is removed
-or has "active: one" and moves. After a new hash or number of buckets, new flows wait until
-all nodes have the change. The address and the MAC of a service cannot change.`,
+Open connections stay on their nodes for up to the drain limit, unless their service is
+removed, or has "active: one" and moves. After a change of hash or buckets, new connections
+wait until all nodes have it. The address and the MAC of a service cannot change.`,
 		Args: byUse,
 	}
 	cmd.Flags().BoolVar(&dryRun, "dry-run", false, "show the changes and make none")
 	yesFlag(cmd, &yes)
-	cmd.Flags().BoolVar(&prune, "prune", false, "remove services that the file does not have; their open flows break")
+	cmd.Flags().BoolVar(&prune, "prune", false, "remove services that the file does not have; their open connections break")
 	return a.clientCommand(cmd, func(cmd *cobra.Command, c *api.Client, args []string) error {
 		plan, err := a.planApply(cmd.Context(), c, args, prune)
 		if err != nil {
@@ -67,7 +68,7 @@ func (a *app) planApply(ctx context.Context, c *api.Client, args []string, prune
 func (a *app) carryOut(ctx context.Context, c *api.Client, plan api.ApplyPlan, flags changeFlags) (bool, error) {
 	switch {
 	case plan.Refused != "":
-		return false, hint.Add(fmt.Errorf("cannot apply: %s", plan.Refused), plan.Hint)
+		return false, hint.Add(errors.New(plan.Refused), plan.Hint)
 	case len(plan.Services) == 0 || flags.dryRun:
 		return false, nil
 	}

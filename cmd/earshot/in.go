@@ -15,8 +15,8 @@ func (a *app) inCommand() *cobra.Command {
 		Use:   "in [NODE]",
 		Short: "Bring a node back in (default: this one)",
 		Long: `Bring a node back in that was taken out. Without NODE it is this node. It gets its
-share of the clients again. Open flows stay on their nodes. It also ends the node's
-probation and hold-downs, so run it after a repair.
+share of the clients again. Open connections stay on their nodes. It also ends the
+node's probation and hold-downs, so run it after a repair.
 
 It also works without a quorum, if you run it on the node itself, and that node may then
 serve alone: see quorum_loss.`,

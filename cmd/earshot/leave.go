@@ -138,7 +138,7 @@ func (l leaving) remove(ctx context.Context, plan api.LeavePlan) error {
 		}
 	}
 	if err == nil {
-		fmt.Fprintf(l.stdout, "removing %s and its vote from the cluster\n", plan.Node)
+		fmt.Fprintf(l.stdout, "removing %s from the cluster\n", plan.Node)
 		err = l.agent.Leave(ctx)
 	}
 	var refused *api.RemoteError

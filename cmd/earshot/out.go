@@ -17,19 +17,19 @@ func (a *app) outCommand() *cobra.Command {
 	var wait, now bool
 	cmd := &cobra.Command{
 		Use:   "out [NODE]",
-		Short: "Take a node out (default: this one); its open flows may finish",
-		Long: `Take a node out. Without NODE it is this node. New flows go to the other nodes at once.
-Open flows stay until they end, or until the drain limit of their service. Those of a
+		Short: "Take a node out (default: this one); its connections may finish",
+		Long: `Take a node out. Without NODE it is this node. New connections go to the other nodes at
+once. Open ones stay until they end, or until the drain limit of their service. Those of a
 service with "active: one" are reset at once.
 
-With --wait the command returns when the last flow has ended. Then you can switch the
+With --wait the command returns when the last one has ended. Then you can switch the
 node off. If you interrupt the command, the node stays out; run it again to go on
 watching. "earshot in" brings the node back.`,
 		Args:              byUse,
 		ValidArgsFunction: a.completeNodes(0),
 	}
-	cmd.Flags().BoolVar(&wait, "wait", false, "show the progress until the last flow has ended")
-	cmd.Flags().BoolVar(&now, "now", false, "do not wait for open flows: reset them")
+	cmd.Flags().BoolVar(&wait, "wait", false, "show the progress until the last connection has ended")
+	cmd.Flags().BoolVar(&now, "now", false, "do not wait for open connections: reset them")
 	return a.clientCommand(cmd, func(cmd *cobra.Command, c *api.Client, args []string) error {
 		node, err := c.Wish(cmd.Context(), api.WishRequest{Node: typed.Word(optional(args)), Out: true, Cut: now})
 		if err != nil {

@@ -1,13 +1,13 @@
 package main
 
 import (
-	"cmp"
 	"fmt"
 	"io"
 	"maps"
 	"slices"
 	"strings"
 
+	"earshot/cmd/earshot/config"
 	"earshot/coordinator"
 	"earshot/coordinator/api"
 	"earshot/internal/servicetext"
@@ -24,23 +24,24 @@ func describeApply(w io.Writer, p api.ApplyPlan) {
 	for _, s := range p.Services {
 		fmt.Fprintf(w, "%s: %s\n", s.Name, s.Change)
 		from, to := valuesOf(p, s)
+		listed := listedKeys(p, s)
 		for _, k := range s.Keys {
 			switch s.Change {
 			case coordinator.ChangeChanged:
 				fmt.Fprintf(w, "  %s: %s → %s\n", k.Key, from[k.Key], to[k.Key])
 			case api.ChangeNew:
-				if key := cluster.KeyOf(k.Key); !key.Rare || to[k.Key] != cmp.Or(key.None, key.Default) {
+				if listed[k.Key] {
 					fmt.Fprintf(w, "  %s: %s\n", k.Key, to[k.Key])
 				}
 			}
 		}
 		switch {
 		case s.Change == coordinator.ChangeRemoved:
-			fmt.Fprintln(w, "  its open flows break")
+			fmt.Fprintln(w, "  its open connections break")
 		case s.Moves && slices.Contains(s.Keys, api.KeyChange{Key: "active", From: cluster.ActiveAll, To: cluster.ActiveOne}):
 			fmt.Fprintln(w, "  one node becomes the active one; all open connections are reset")
 		case s.Moves:
-			fmt.Fprintln(w, "  all its buckets are handed over; open flows stay where they are")
+			fmt.Fprintln(w, "  its clients are spread anew; open connections stay on their nodes")
 		}
 		if why := p.Unserved[s.Name]; why != "" && s.Nodes == nil {
 			fmt.Fprintf(w, "  this node could not serve it: %s\n", why)
@@ -57,8 +58,7 @@ func describeApply(w io.Writer, p api.ApplyPlan) {
 		fmt.Fprintf(w, "%s: has `initial: true`, so the file does not change it; use `earshot service set`, or remove that line\n", name)
 	}
 	if len(p.NoWayBack) > 0 {
-		fmt.Fprintf(w, "after this change, the cluster cannot go back to %s, even after an undo\n",
-			strings.Join(p.NoWayBack, ", "))
+		fmt.Fprintf(w, "this prevents a downgrade to %s or earlier, even after an undo\n", p.NoWayBack[len(p.NoWayBack)-1])
 	}
 	switch {
 	case len(p.Services) > 0, p.Refused != "":
@@ -67,6 +67,22 @@ func describeApply(w io.Writer, p api.ApplyPlan) {
 	default:
 		fmt.Fprintln(w, "nothing to change: the cluster's services match the file")
 	}
+}
+
+// listedKeys are the keys of a new service that `earshot service list` will show: those without their defaults.
+func listedKeys(p api.ApplyPlan, s api.ServiceChange) map[string]bool {
+	listed := map[string]bool{}
+	for _, c := range effectsOf(p) {
+		if c.Service != s.Name || c.Was != nil || c.Definition == nil {
+			continue
+		}
+		listed["check"] = c.Definition.LocalCheck
+		for _, line := range config.StoredLines(*c.Definition) {
+			key, _, _ := strings.Cut(line, ":")
+			listed[key] = true
+		}
+	}
+	return listed
 }
 
 // valuesOf has the values of a service before and after a plan, as they are typed. The plan's own texts

@@ -29,11 +29,11 @@ func HintFor(err error) string {
 	case errors.Is(err, cluster.ErrTooOld), errors.Is(err, cluster.ErrVersion):
 		return "install the same version of earshot on all nodes, on the oldest ones first"
 	case errors.Is(err, cluster.ErrLastNode):
-		return "bring another node in first, or stop the agent: systemctl stop earshot"
+		return "bring another node in first: earshot in NODE"
 	case errors.Is(err, plan.ErrOnlyNode):
 		return "bring another of its nodes in first, or give it more: earshot service set SERVICE nodes=..."
 	case errors.Is(err, plan.ErrOnlyServer):
-		return "switch the database over first, or repair a standby; to end the service, stop the agent: systemctl stop earshot"
+		return "switch the database over first, or repair a standby; if an outage is acceptable, stop the agent: systemctl stop earshot"
 	case errors.Is(err, cluster.ErrSecondPrimary):
 		return "compare the copies first: query the newest rows at each node's own address. If this node has the right data, add --force"
 	case errors.Is(err, plan.ErrNodeAddress):
@@ -55,7 +55,7 @@ func HintFor(err error) string {
 	case errors.Is(err, cluster.ErrOldNode):
 		return "`earshot status` shows the nodes' versions; upgrade the older ones first, and wait until they are in"
 	case errors.Is(err, cluster.ErrFixed):
-		return "clients and routers know it: define a service under another name, and remove this one when no client uses it any more"
+		return "add a service under another name, and remove this one when its clients have moved"
 	case errors.Is(err, cluster.ErrRestarting):
 		return "try again when `earshot status` does not show it as restarting any more"
 	case errors.Is(err, protocol.ErrMayStillAnswer):

@@ -13,7 +13,7 @@ import (
 
 var (
 	// ErrOnlyNode refuses to take out the last node that a service's `nodes` allow.
-	ErrOnlyNode = errors.New("no other of the service's nodes is in, so its buckets would have no owner")
+	ErrOnlyNode = errors.New("the last node in service")
 	// ErrNodeAddress refuses a virtual IP that is a member's own address.
 	ErrNodeAddress = errors.New("a virtual IP cannot be a node's own address")
 )
@@ -31,7 +31,7 @@ func CheckOut(st *cluster.State, node string) error {
 		})
 	})
 	if len(needs) > 0 {
-		return fmt.Errorf("take out %s: service %s: %w", node, strings.Join(needs, ", "), ErrOnlyNode)
+		return fmt.Errorf("%s is %w for %s", node, ErrOnlyNode, strings.Join(needs, ", "))
 	}
 	return checkRolesWithout(st, node)
 }

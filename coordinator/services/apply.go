@@ -64,7 +64,7 @@ func judged(st *cluster.State, p api.ApplyPlan, kernel Kernel) api.ApplyPlan {
 		p.Refused = err.Error()
 		p.Hint = api.HintFor(err)
 	} else {
-		p.NoWayBack = downgrade.RuledOut(st, command)
+		p.NoWayBack = downgrade.Announced(st, command)
 	}
 	for i, s := range p.Services {
 		p.Services[i].Moves = slices.Contains(moving, s.Name)

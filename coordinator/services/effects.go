@@ -83,7 +83,7 @@ func addressNotes(st, after *cluster.State, addresses map[netip.Addr][]cluster.S
 	address := cmp.Or(c.Definition, c.Was).Address.Addr()
 	there := addresses[address]
 	if len(there) > 0 && there[0].Name != c.Service && slices.Contains(moving, there[0].Name) {
-		notes = append(notes, fmt.Sprintf("%s decides about the ports that no service names, so its buckets are handed over; open flows stay where they are", there[0].Name))
+		notes = append(notes, fmt.Sprintf("%s decides about the ports that no service names, so its clients are spread anew; open connections stay on their nodes", there[0].Name))
 	}
 	if !stays {
 		return notes

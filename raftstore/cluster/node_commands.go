@@ -109,7 +109,7 @@ func (s *State) setOut(c SetOut) (bool, error) {
 	}
 	changed := s.setNode(c.Node, n)
 	if changed && c.Out && !s.anyIn() {
-		return false, fmt.Errorf("take out %s: %w", c.Node, ErrLastNode)
+		return false, fmt.Errorf("%s is %w", c.Node, ErrLastNode)
 	}
 	return changed, nil
 }

@@ -178,7 +178,7 @@ func (d Definition) Fixed(e Definition) error {
 	}
 	for _, f := range [][3]any{{"address", d.Address.Addr(), e.Address.Addr()}, {"mac", d.MAC, e.MAC}, {"mac_mode", d.MACMode, e.MACMode}} {
 		if f[1] != f[2] {
-			return fmt.Errorf("%w: service %s: %s %v to %v", ErrFixed, d.Name, f[0], f[1], f[2])
+			return fmt.Errorf("the %s of %s %w from %v to %v", f[0], d.Name, ErrFixed, f[1], f[2])
 		}
 	}
 	return nil

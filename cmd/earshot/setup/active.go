@@ -110,12 +110,12 @@ func (m Machine) adviseWitness(service cluster.Definition, members int) {
 	case service.FollowsPrimary() && service.QuorumLoss == cluster.QuorumLossSurvive:
 		m.note("with two nodes and quorum_loss: survive, a partition between them makes both active, and a former primary that boots alone serves old data", witness)
 	case service.FollowsPrimary():
-		m.note("of two nodes only one votes, and nobody serves "+service.Name+" while that one is down", witness)
+		m.note("with two nodes, "+service.Name+" does not fail over if the leader dies", witness)
 	case service.QuorumLoss == cluster.QuorumLossSurvive:
 		m.note("with two nodes and quorum_loss: survive, a partition between them makes both active", witness)
 	default:
-		m.note("of two nodes only one votes, and nobody serves "+service.Name+" while that one is down. "+
-			"quorum_loss=survive would fail over, but a partition would make both nodes active", witness)
+		m.note("with two nodes, "+service.Name+" does not fail over if the leader dies. "+
+			"With quorum_loss=survive it does, at the risk of a split brain", witness)
 	}
 }
 
@@ -130,7 +130,7 @@ func (m Machine) unsuitable(f spec.Finding, only []cluster.Definition) error {
 	if service := only[0]; errors.Is(f.Err, fs.ErrPermission) && !service.OneActive() {
 		service.Active = cluster.ActiveOne
 		if !slices.ContainsFunc(m.Kernel.Probe([]cluster.Definition{service.Settled()}), fails) {
-			f.Fix = addActive + ": one node then serves at a time, which works here. For equal peers, " + f.Fix
+			f.Fix = addActive + ": one node then serves at a time, which works here. For active-active, " + f.Fix
 		}
 	}
 	return asFound(f, only)

@@ -42,6 +42,14 @@ func RuledOut(st *cluster.State, c cluster.Command) (names []string) {
 	return names
 }
 
+// Announced names the releases that a plan rules out. A cluster that never had a service has nothing to go back to.
+func Announced(st *cluster.State, c cluster.Command) []string {
+	if len(st.Services)+len(st.Removed) == 0 {
+		return nil
+	}
+	return RuledOut(st, c)
+}
+
 // NeedKeyFile names the releases that read the state, but no rotated key.
 func NeedKeyFile(st *cluster.State) (names []string) {
 	for _, r := range possible(st) {

@@ -78,3 +78,12 @@ func TestOnlyTheFirstServicesOfAClusterNeedNoPlan(t *testing.T) {
 		}
 	}
 }
+
+func TestThePlanOfANewClusterNamesNoRelease(t *testing.T) {
+	define := cluster.Command{Define: &cluster.Define{Definition: cluster.Definition{Name: "web", Grace: 1}}}
+	first := Announced(&cluster.State{Formed: true}, define)
+	second := Announced(&cluster.State{Services: map[string]cluster.Service{"dns": {}}}, define)
+	if len(first) > 0 || len(second) == 0 {
+		t.Errorf("the first service rules out %v, and the second %v", first, second)
+	}
+}

@@ -79,7 +79,7 @@ func (s *Server) comeInAlone(ctx context.Context) (notes []string, err error) {
 
 // checkInAlone refuses a node that would serve nobody without a quorum.
 func (s *Server) checkInAlone(node string) error {
-	const startVoters = "start the missing voters, or repair the network, and run it again; `earshot status` has the next step"
+	const startVoters = "start the missing nodes, or repair the network, and run it again; `earshot status` has the next step"
 	refuse := func(hint, format string, args ...any) error {
 		why := fmt.Sprintf(format, args...)
 		return &api.RemoteError{Message: fmt.Sprintf("cannot bring %s in: there is no quorum, and %s", node, why), Hint: hint}
@@ -119,7 +119,7 @@ func (s *Server) notesAlone() []string {
 	served := st.ServedAloneBy(s.Node)
 	notes := []string{
 		fmt.Sprintf("there is no quorum: %s takes over %s if no other node serves", s.Node, netcheck.Names(served)),
-		"the cluster records this when its voters are back; an `earshot out` that this node has missed wins",
+		"the cluster records this when it has a quorum again; an `earshot out` that this node has missed wins",
 	}
 	notReady, _ := s.Ready.NotReady()
 	for _, name := range st.ServiceNames() {

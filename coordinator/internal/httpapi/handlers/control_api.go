@@ -154,7 +154,7 @@ func (s *Server) changeable(ctx context.Context) error {
 			return nil
 		}
 		return &api.RemoteError{
-			Message: fmt.Sprintf("most voters are unreachable, and %s serves as the last node: nothing can be changed until they are back", claimant),
+			Message: fmt.Sprintf("there is no quorum, and %s serves alone: nothing can be changed until the other nodes are back", claimant),
 			Hint:    s.unlessCutOff("start them again, or repair the network; only if they are gone for good, see `earshot recover`"),
 		}
 	}
@@ -163,7 +163,7 @@ func (s *Server) changeable(ctx context.Context) error {
 		return nil
 	}
 	return &api.RemoteError{
-		Message: fmt.Sprintf("%s has the only vote and is unreachable: nothing can be changed until it is back", silent),
+		Message: fmt.Sprintf("%s is unreachable: nothing can be changed until it is back", silent),
 		Hint:    s.unlessCutOff(fmt.Sprintf("start %s again, or repair the network; only if it is gone for good, see `earshot recover`", silent)),
 	}
 }
