@@ -45,6 +45,9 @@ func (s *Survivor) Run(ctx context.Context) error {
 		news, held := s.Wire.News(), s.Kernel.Held()
 		var standings <-chan struct{}
 		wasOfTwo, ofTwo := s.updateView()
+		if !ofTwo && !s.claim.claims() {
+			s.twoNodes.retire()
+		}
 		mayBeLast := s.node.view.Load().mayBeLast
 		claimsAsLast, _ := s.lastNode.ownClaim()
 		// A claim cannot go on under another protocol than it began with.

@@ -54,6 +54,14 @@ func (t *twoNodes) resetPeer() {
 	t.endPartition()
 }
 
+// retire ends a partition when the node stops being one of two. No further step would end it, and the leader plans no
+// move while it owes the peer its buckets.
+func (t *twoNodes) retire() {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.endPartition()
+}
+
 // listenAnew has the peer's silence count from now.
 func (t *twoNodes) listenAnew() {
 	other := t.view.Load().state.Other(t.Node)

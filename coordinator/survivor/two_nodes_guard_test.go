@@ -221,6 +221,7 @@ func TestAVoterGivesBucketsBackIfNeitherHasReachedAClientS19(t *testing.T) {
 			do(meets, released(false), loggedBack("b"), givesBack, wait(200), released(true), wait(100)),
 			`50 guard on, Owed web=aabb; 450 guard off, Owed nothing`,
 		},
+		"a third node joins":     {do(meets, joins("c"), wait(100)), `50 guard on, Owed web=aabb; 200 guard off; 210 Owed nothing`},
 		"the log has it dead":    {do(meets, wait(1000)), `50 guard on, Owed web=aabb; 1050 guard off, Owed nothing`},
 		"the peer is lost again": {do(meets, peerDies, wait(300)), `50 guard on, Owed web=aabb; 375 guard on apart; 380 Owed nothing`},
 		"it waits long for its lease": {
