@@ -247,7 +247,7 @@ var (
 		"Run `systemctl restart earshot`, or undo the changes and run `earshot reload`.")
 	ServiceDiffers = row("service_differs", Service, Warn, NoClients, "a config that is not in effect on {node}",
 		"The node's config file and the cluster disagree about the service. The cluster's definition counts.",
-		"Fix the file and run `earshot reload`, or change the cluster with `earshot apply`.")
+		"Fix the file and run `earshot reload`, or change the cluster with the command that the warning names.")
 	PreferInvalid = row("prefer_invalid", Service, Warn, NoClients, "a config error on {node}",
 		"The node's `prefer` names buckets that the service does not have.",
 		"Fix `prefer` in the config file, and run `earshot reload`.")
