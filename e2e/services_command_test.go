@@ -100,7 +100,7 @@ func warns(text string) func(api.Status) error {
 
 // everOwned reports whether the node's log has it gain buckets of the service.
 func everOwned(n *lab.Node, service string) bool {
-	return strings.Contains(n.Log(), fmt.Sprintf("event=gain node=%s service=%s ", n.Name, service))
+	return strings.Contains(n.DebugLog(), fmt.Sprintf("step=gain node=%s service=%s ", n.Name, service))
 }
 
 // neverOwned demands that only the first node has had buckets of the service.
