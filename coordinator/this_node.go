@@ -149,12 +149,12 @@ func (n *thisNode) reports() status.Config {
 	return status.Config{
 		Name: n.cfg.Node, Timing: n.cfg.Timing, Node: n, Store: servedStore{n.store, n}, Progress: n.progress,
 		Leader: n.leader, Client: n.client, Peers: n.peers, Events: &n.events, Renewed: n.holder.Renewed, Log: n.log,
-		Survivor: n.survivor, Past: n.history, Offline: n.offline,
+		Survivor: n.survivor, Past: n.history, Link: n,
 	}
 }
 
-// offline reports that the link of each service is down.
-func (n *thisNode) offline() bool {
+// Offline reports that the link of each service is down.
+func (n *thisNode) Offline() bool {
 	faults, _ := n.ready.Faults()
 	services := n.view.State().ServiceNames()
 	hasLink := func(service string) bool { return faults.Cause(service) != cause.Link }

@@ -20,12 +20,12 @@ type Client struct {
 	peers      protocol.Peers
 	lastLeader atomic.Pointer[string] // the address of the last other leader
 	fetching   sync.Mutex             // held while the leader's state is fetched
-	repeats    oplog.Repeats
+	repeats    *oplog.Repeats         // a pointer, because the released type is comparable
 }
 
 // NewClient returns the client of a node. self handles the requests while that node leads.
 func NewClient(self *Leader, peers protocol.Peers) *Client {
-	return &Client{self: self, peers: peers}
+	return &Client{self: self, peers: peers, repeats: new(oplog.Repeats)}
 }
 
 // Ask sends a request to the leader. If this node leads, Ask calls here instead. Otherwise it posts the request to

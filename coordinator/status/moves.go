@@ -32,7 +32,7 @@ func (m moves) complete(events []event.Event, before, after event.View) {
 			e.From = m.gain(e.Service, e.Node, everyBucket(1))
 		}
 		if e.Count > 0 {
-			e.Percent = percent(e.Count, max(int(size), e.Count))
+			e.Percent = percent(e.Count, max(size, e.Count))
 		}
 	}
 	maps.DeleteFunc(m, func(service string, _ map[string]hashmode.Set) bool {

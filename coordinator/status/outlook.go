@@ -56,7 +56,7 @@ func (r Reporter) withoutClaim(t diagnosis, peersRun bool) api.Trouble {
 	isolated := st.HasLastNode() && r.Survivor != nil && r.Survivor.Isolated()
 	switch {
 	case t.Kind != api.NoQuorum:
-	case r.Offline != nil && r.Offline():
+	case r.Link != nil && r.Link.Offline():
 		t.Offline = true
 		t.Next = "check this node's cable, switch port and interface"
 		t.offersRecover = false

@@ -32,8 +32,8 @@ type Config struct {
 	Renewed  <-chan struct{} // signals when a heartbeat has renewed this node's lease
 	// Survivor reports whether this node hears clients that other nodes serve, but no node. It may be nil.
 	Survivor interface{ Isolated() bool }
-	// Offline reports that this node has lost its link to the clients of all services. It may be nil.
-	Offline func() bool
+	// Link reports whether this node has lost its link to the clients of all services. It may be nil.
+	Link interface{ Offline() bool }
 	// Past may be nil.
 	Past Past
 	Log  *slog.Logger
