@@ -184,7 +184,7 @@ func TestANodeThatBootsWithAClosedPortGetsNoBucketF1(t *testing.T) {
 	})
 	closeUDP, openUDP := filter("inet", "site", "type filter hook input priority 0", "udp dport 7000 drop")
 	shell(t, n, closeUDP)
-	logged := len(n.Log())
+	logged := len(n.DebugLog())
 	hasPower(t, l, n)
 	givesUp(t, l, n, "nftables blocks udp/7000")
 	mustDo(t, n.Stop())
@@ -196,7 +196,7 @@ func TestANodeThatBootsWithAClosedPortGetsNoBucketF1(t *testing.T) {
 		}
 		return nil
 	})
-	if log := n.Log()[logged:]; strings.Contains(log, "event=gain") {
+	if log := n.DebugLog()[logged:]; strings.Contains(log, "step=gain node="+n.Name) {
 		t.Errorf("it has had buckets:\n%s", log)
 	}
 	shell(t, n, openUDP)

@@ -32,7 +32,7 @@ func TestARestartDoesNotRepeatAnOldFault(t *testing.T) {
 		command(t, first, "move", "web", fmt.Sprint(i), first.Name)
 	}
 	mustDo(t, os.Remove(n.Path("down")))
-	logs("event=gain", len(n.Log()))
+	logs("event=gain node="+n.Name, len(n.Log()))
 	faults := func() int { return strings.Count(first.DebugLog()+l.Nodes[1].DebugLog(), `not_ready="map[web:`) }
 	before := faults()
 	for range 15 {
