@@ -324,6 +324,19 @@ func TestWhenANodeWithoutItsPeerFailsClientsS21(t *testing.T) {
 	}
 }
 
+// Otherwise the best of the last nodes announces its claim, ranks itself lower, and makes the next one start again.
+func TestNoFaultBeginsWithoutALeaseS21(t *testing.T) {
+	m := New(Config{})
+	for i, step := range []struct{ failing, blind, want bool }{
+		{true, true, false}, {true, false, true}, {true, true, true}, {false, true, false},
+	} {
+		m.noteFailing(step.failing, step.blind)
+		if m.Failing() != step.want {
+			t.Errorf("step %d: failing: %t", i, m.Failing())
+		}
+	}
+}
+
 // A fault that begins during a calibration looks like a firewall that does not admit the nodes.
 func TestACalibrationIsRepeatedAfterAYieldH3(t *testing.T) {
 	s := newService(spec.Service{Ports: []spec.Port{tcp80}}, nil)

@@ -196,9 +196,15 @@ func (m *Monitor) step(ctx context.Context) (busy bool) {
 	}
 	m.warnings = append(warnings, m.arrivalWarnings(now, blind)...)
 	m.surveyIfDue(ctx, now)
-	m.failing.Store(failing)
+	m.noteFailing(failing, blind)
 
 	return busy || len(m.samples) > 0
+}
+
+// noteFailing keeps the result for [Monitor.Failing]. A node without a lease sends no SYN-ACK, which would make a few
+// earlier failures look like a fault. So no fault begins while the node is blind, but one that has begun stays.
+func (m *Monitor) noteFailing(failing, blind bool) {
+	m.failing.Store(failing && (!blind || m.Failing()))
 }
 
 // lookUp asks conntrack about the samples that are due, and returns those with a new result.
