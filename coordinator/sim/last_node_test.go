@@ -42,6 +42,9 @@ func (w *world) faultsOfTheLastNode(thenBurst bool) bool {
 	if len(w.all()) >= 5 {
 		stay = append(stay, w.pickNode())
 	}
+	// A switch reboot beside a management network disarms the nodes until they hear each other again.
+	unarmed := func(n *node) bool { return n.running() != nil && w.checker.canServe(n) && !n.running().store.Armed() }
+	w.within(10*w.timing.Lease, "the nodes that stay are armed", func() bool { return !slices.ContainsFunc(stay, unarmed) })
 	firstReturn := w.loseAllBut(stay...)
 	pause := w.faultRandom.upTo(14 * w.timing.Lease)
 	bounded := firstReturn // a node that returns makes the claim start again
