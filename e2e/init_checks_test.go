@@ -110,8 +110,9 @@ func (m *machine) awaitWords(texts ...string) {
 	m.t.Helper()
 	lab.Eventually(m.t, formLimit, fmt.Sprintf("the status of %s has %q", m.Name, texts), func() error {
 		status, _ := m.try("earshot status")
+		unwrapped := strings.Join(strings.Fields(status), " ")
 		for _, text := range texts {
-			if !strings.Contains(status, text) {
+			if !strings.Contains(unwrapped, text) {
 				return errors.New(status)
 			}
 		}

@@ -40,7 +40,7 @@ func TestAnotherProgramHasTheQueue(t *testing.T) {
 		defer reader.Close()
 		c.must(c.next.Start())
 		whole(t, c.lab, formLimit)
-		words := c.next.Name + ": read the packet queue: bind queue 7440: the queue is taken by"
+		words := c.next.Name + ": it cannot queue packets, so new connections are delayed while clients move: read the packet queue: bind queue 7440: the queue is taken by"
 		awaitWarning(t, c.third, words, true)
 		checkTells(t, c.third, c.next.Name)
 		checkTells(t, c.next, c.next.Name)

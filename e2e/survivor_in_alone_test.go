@@ -106,7 +106,7 @@ func TestRecoverOnANodeThatIsOutAndCutOff(t *testing.T) {
 	explains("the other nodes may be alive", true)
 	logs("hears no peer and no client", 2)
 	news := generate(t, l, newConnections(l))
-	logs("over: "+left.Name+" hears no peer", 1)
+	logs("resolved: "+left.Name+" hears no peer", 1)
 	finish(t, "new connections", news)
 	explains("the other nodes may be alive", false)
 }
