@@ -156,7 +156,7 @@ func TestThePageShowsAFailover(t *testing.T) {
 	shows := func(serving ...string) {
 		t.Helper()
 		lab.Eventually(t, time.Minute, fmt.Sprint("the page shows the traffic on ", serving), func() error {
-			text := b.eval(`JSON.stringify(Object.fromEntries([...document.querySelectorAll('.shares tbody tr:not(.note)')].map(r => [r.cells[0].innerText.trim(), +r.cells[4].innerText || 0])))`)
+			text := b.eval(`JSON.stringify(Object.fromEntries([...document.querySelectorAll('.shares tbody tr:not(.note)')].map(r => [r.cells[0].innerText.trim(), +r.cells[3].innerText || 0])))`)
 			var rates map[string]float64
 			if err := json.Unmarshal([]byte(text), &rates); err != nil || len(rates) != 3 {
 				return fmt.Errorf("rates %s: %w", text, err)
