@@ -14,6 +14,7 @@ import (
 	"earshot/cmd/earshot/cmdtest"
 	"earshot/e2e/lab"
 	"earshot/e2e/load"
+	"earshot/internal/devtools/testenv"
 )
 
 // An incident is an ordinary fault and its repair, as the operator of one node reads them.
@@ -41,8 +42,20 @@ func each(do func(*mailingSite, *machine), nodes ...int) func(*mailingSite, []*m
 	}
 }
 
+func atSwitch(line string) func(*mailingSite, []*machine) {
+	return func(s *mailingSite, _ []*machine) {
+		testenv.Tool(s.t, "nft")
+		shellBy(s.t, s.Service.Run, line)
+	}
+}
+
 func incidents() map[string]incident {
 	boot, start, stop := (*mailingSite).boot, (*mailingSite).startServer, (*mailingSite).stopServer
+	unblock := func(_ *mailingSite, m *machine) {
+		m.sh("nft delete table inet blockin; nft delete table inet blockout")
+	}
+	// One rule hits all nodes at once. Otherwise the first one would be declared dead.
+	block, open := filter("bridge", "block", "type filter hook forward priority 0", "tcp dport 7440 drop; add rule bridge block c tcp sport 7440 drop")
 	return map[string]incident{
 		"2-the-follower-dies": {2, 1, loses(2), each(boot, 2), 1},
 		"2-the-leader-dies":   {2, 2, loses(1), each(boot, 1), 1},
@@ -71,16 +84,15 @@ func incidents() map[string]incident {
 		}, func(s *mailingSite, n []*machine) {
 			mustDo(s.t, s.SetLink(n[2].Node, true))
 		}, 3},
-		"3-a-firewall-blocks-the-agents": {3, 2, func(s *mailingSite, _ []*machine) {
-			blockAgents(s.t, s.Nodes...)
-		}, each(func(_ *mailingSite, m *machine) {
-			m.sh("nft delete table inet blockin; nft delete table inet blockout")
-		}, 1, 2, 3), 1},
+		"3-a-firewall-blocks-one-agent": {3, 3, func(s *mailingSite, _ []*machine) {
+			blockAgents(s.t, s.Nodes[2])
+		}, each(unblock, 3), 3},
+		"3-a-firewall-blocks-the-agents": {3, 2, atSwitch(block), atSwitch(open), 1},
 	}
 }
 
 // testdata/incidents has the status, the mails and the log of each incident. -update writes them.
-func TestTheTextsOfTenIncidents(t *testing.T) {
+func TestTheTextsOfOrdinaryIncidents(t *testing.T) {
 	full := inFull(t)
 	for name, in := range incidents() {
 		if !full && name != "2-the-leader-dies" {
@@ -100,7 +112,7 @@ func TestTheTextsOfTenIncidents(t *testing.T) {
 			}
 			in.repair(s, s.machines)
 			reader.awaitMail("healthy")
-			got := incidentTexts{status, masked(strings.Join(reader.subjects(), "\n")) + "\n", logForPeople(reader.Name, reader.file("/run/agent.log")[logged:])}
+			got := incidentTexts{status, masked(strings.Join(reader.subjects(), "\n")) + "\n", logForPeople(reader.file("/run/agent.log")[logged:], strings.Contains(name, "-die"))}
 			got.compare(t, name, want)
 			if mails := masked(reader.file("/run/mails")); !strings.Contains(mails, "\n\nwarning: ") || !strings.Contains(mails, "next: ") {
 				t.Errorf("the mails lack the warning or the next step:\n%s", mails)
@@ -147,7 +159,7 @@ var (
 	figures = regexp.MustCompile(`(?m)(%|active |standby) +[\d?]+ +[\d.-]+( .*)?$`)
 	logLine = regexp.MustCompile(`^time=\S+ level=(\w+) msg=(.*)`)
 	// alwaysLogged are the events that do not depend on the order in which the nodes notice something.
-	alwaysLogged = regexp.MustCompile(` event=(fail|out|in)\b| code=(config_invalid|no_ready_node)`)
+	alwaysLogged = regexp.MustCompile(` event=(out|in)\b| code=(config_invalid|no_ready_node)`)
 )
 
 func masked(text string) string { return clockTime.ReplaceAllString(text, "HH:MM:SS") }
@@ -166,7 +178,7 @@ func (m *machine) awaitStatusText(want string) (got string) {
 }
 
 // logForPeople has the levels and messages of a log. A ? marks the lines that may differ between runs.
-func logForPeople(node, log string) string {
+func logForPeople(log string, nodesDie bool) string {
 	var out strings.Builder
 	for line := range strings.Lines(log) {
 		parts := logLine.FindStringSubmatch(line)
@@ -174,8 +186,7 @@ func logForPeople(node, log string) string {
 			continue
 		}
 		mark := "?"
-		ownDeath := strings.Contains(line, "event=fail node="+node) // it may learn of that and of its return at once
-		if alwaysLogged.MatchString(line) && !ownDeath {
+		if alwaysLogged.MatchString(line) || nodesDie && strings.Contains(line, " event=fail ") {
 			mark = " "
 		}
 		fmt.Fprintf(&out, "%s %-5s %s\n", mark, parts[1], masked(parts[2]))

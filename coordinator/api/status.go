@@ -82,8 +82,8 @@ type Trouble struct {
 	Why []string `json:"why"`
 	// Next is what somebody can do; empty if waiting is enough.
 	Next string `json:"next,omitempty"`
-	// Offline: the node has lost its link to the clients, too. So the other nodes may be well.
-	Offline bool `json:"offline,omitempty"`
+	// OthersMayServe: the node hears that other nodes run, or has lost its own link. So it may be the only one in trouble.
+	OthersMayServe bool `json:"others_may_serve,omitempty"`
 }
 
 // The kinds of trouble.
@@ -184,6 +184,8 @@ type ServiceStatus struct {
 	Follows string `json:"follows,omitempty"`
 	// Uneven is a note for people: one node has far more than its share of new connections.
 	Uneven string `json:"uneven,omitempty"`
+	// Ignored is a note for people: the asked node's config file differs from the service, without effect.
+	Ignored string `json:"ignored,omitempty"`
 	// Verdict says whether its clients are served.
 	Verdict Verdict `json:"verdict,omitzero"`
 }

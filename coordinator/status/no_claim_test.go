@@ -34,7 +34,7 @@ func TestTheStatusSaysWhyANodeDoesNotTakeOver(t *testing.T) {
 		}
 		r := Reporter{Config: Config{Name: c.node, Node: &slowNode{}, Store: still{st}, Survivor: isolation(c.isolated)}}
 		got := r.withoutClaim(lost, c.peersRun)
-		if got.Next != c.next || !strings.Contains(got.Why[len(got.Why)-1], c.why) {
+		if got.OthersMayServe != (c.isolated || c.peersRun) || got.Next != c.next || !strings.Contains(got.Why[len(got.Why)-1], c.why) {
 			t.Errorf("%s: %+v", name, got)
 		}
 	}

@@ -20,9 +20,9 @@ func (c Config) hearsNobody(st *cluster.State) warning.Warning {
 	if slices.ContainsFunc(st.Rivals(c.Name), func(n cluster.Node) bool { return c.Node.Hears(n.ServerID) }) {
 		hears = "no client, and too few nodes for a quorum"
 	}
-	w := warning.Survivor.New("%s hears %s, so it may be cut off while other nodes serve: check its switch port", c.Name, hears)
+	w := warning.Survivor.New("%s hears %s, so it may be cut off while other nodes serve", c.Name, hears)
 	w.Clients = warning.MaybeClients
-	w.Remedy = "Run `earshot status` on another node, and check this node's switch port and VLAN. " +
+	w.Remedy = "Start the other nodes if they are down; otherwise run `earshot status` there, and check this node's switch port and VLAN. " +
 		"If the other nodes are down, this one serves the first client that comes."
 	return w
 }

@@ -54,10 +54,12 @@ func explain(o raftstore.Outlook, servers []cluster.Server, nodes []api.NodeStat
 func (r Reporter) withoutClaim(t diagnosis, peersRun bool) api.Trouble {
 	st := r.Store.Newest()
 	isolated := st.HasLastNode() && r.Survivor != nil && r.Survivor.Isolated()
+	t.OthersMayServe = peersRun || isolated
 	switch {
 	case t.Kind != api.NoQuorum:
 	case r.Link != nil && r.Link.Offline():
-		t.Offline = true
+		t.Why = slices.Insert(t.Why, 0, "this node has lost its link")
+		t.OthersMayServe = true
 		t.Next = "check this node's cable, switch port and interface"
 		t.offersRecover = false
 	case isolated:

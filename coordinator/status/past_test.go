@@ -50,6 +50,11 @@ func TestAFailedNodeHasItsTimeAndTheRestOfItsGrace(t *testing.T) {
 	if want := "b is down since " + died.Format(time.TimeOnly); s.Details[0].Text != want {
 		t.Errorf("the warning is %q, want %q", s.Details[0].Text, want)
 	}
+	claimed := died.Add(-time.Minute)
+	late := facts{past: pastWith(event.Event{Type: event.Fail, Node: "b", Time: died}), claimed: claimed}
+	if since := late.downSince(h.State.Nodes["b"]); !since.Equal(claimed) {
+		t.Errorf("for a claimant whose first client came late, it is down since %v", since)
+	}
 	if left := shareOf(s.Services[0], "b").DrainLeftMS; left != 4000 {
 		t.Errorf("its connections have %d ms", left)
 	}

@@ -176,15 +176,17 @@ func (r Reporter) local(flows map[string]map[string]protocol.FlowsOf) api.Status
 	}
 	silent, since := r.Node.Survives()
 	st := r.Store.State()
+	var claimed time.Time
 	if silent != "" {
 		st = afterGraces(st, time.Since(since))
+		claimed = since
 	}
 	by := r.mode()
 	peer := r.Node.LastNode()
 	if peer != "" {
 		by = asLastNode
 	}
-	s, all := r.build(facts{state: st, nodes: r.own(), flows: flows, mode: by})
+	s, all := r.build(facts{state: st, nodes: r.own(), flows: flows, mode: by, claimed: claimed})
 	self := slices.IndexFunc(s.Nodes, func(n api.NodeStatus) bool { return n.Name == r.Name })
 	switch granted, serves, _ := r.Node.LeaseStatus(time.Now()); {
 	case silent != "":

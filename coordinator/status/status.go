@@ -25,7 +25,8 @@ type facts struct {
 	flows   map[string]map[string]protocol.FlowsOf
 	entries map[netip.Addr]string // of the state
 	mode    mode
-	past    Past // may be nil
+	past    Past      // may be nil
+	claimed time.Time // when this node's claim began; zero without one
 	now     time.Time
 }
 
@@ -83,7 +84,11 @@ func (f facts) downSince(n cluster.Node) time.Time {
 	if !n.Failed || f.past == nil {
 		return time.Time{}
 	}
-	return f.past.DownSince(n.Name)
+	seen := f.past.DownSince(n.Name)
+	if !f.claimed.IsZero() && seen.After(f.claimed) { // a claimant holds the event back until its first client comes
+		return f.claimed
+	}
+	return seen
 }
 
 // probation is until when the node gets no buckets of the service, or of any for "", as text and in

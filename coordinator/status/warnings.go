@@ -51,7 +51,7 @@ func failedWarning(s api.Status) []warning.Warning {
 	case s.Cluster.Survivor != "": // `earshot forget` needs a quorum
 		w.Remedy = fmt.Sprintf("Start %s, or repair the network: nodes rejoin by themselves. `earshot recover` is only for nodes that are gone for good.", names)
 	case len(failed) == 1:
-		w.Remedy = fmt.Sprintf("Start %s or its agent, and it rejoins by itself; if it is gone for good, run `earshot forget %[1]s`.", names)
+		w.Remedy = fmt.Sprintf("Start %s or its agent, or repair its network, and it rejoins by itself; if it is gone for good, run `earshot forget %[1]s`.", names)
 	}
 	return []warning.Warning{w}
 }

@@ -12,7 +12,7 @@ var (
 	goCall    = regexp.MustCompile(`\b(?:(?:dial|read|write) (?:tcp|udp)[46]? (?:\S+->)?|net/http: |http2: )`)
 	goWords   = strings.NewReplacer("context deadline exceeded", "no answer in time", "i/o timeout", "no answer in time", "context canceled", "given up",
 		": connect: ", ": ", ": read: ", ": ", ": write: ", ": ", "unexpected EOF", "connection closed", ": EOF", ": connection closed",
-		"use of closed network connection", "connection closed")
+		"use of closed network connection", "connection closed", "leadership lost while committing log", "the leader has changed")
 )
 
 // Plain rewords the errors of Go's library in a text. It goes by the text, because peers send no more.

@@ -45,7 +45,7 @@ const width = 80
 func Of(s api.Status) Line {
 	switch {
 	case s.Cluster.HearsNobody:
-		return line(Unknown, s.Cluster.Survivor+" hears no client, and may be cut off")
+		return line(Unknown, are(nodesIn(s, api.StateFailed), "node", "unreachable"), s.Cluster.Survivor+" hears no client and may be cut off")
 	case IsStale(s):
 		return withoutLeader(s)
 	}
@@ -69,7 +69,14 @@ func IsStale(s api.Status) bool {
 	return !s.Cluster.Quorum && !claims && !s.Cluster.Frozen
 }
 
-func line(word Word, parts ...string) Line { return Line{word, ": " + strings.Join(parts, ", ")} }
+// line joins the parts by commas, or by semicolons if one has a comma itself.
+func line(word Word, parts ...string) Line {
+	separator := ", "
+	if slices.ContainsFunc(parts, func(part string) bool { return strings.Contains(part, separator) }) {
+		separator = "; "
+	}
+	return Line{word, ": " + strings.Join(parts, separator)}
+}
 
 // withFaults puts first what matters most: in an outage the clients, and otherwise the fault.
 func withFaults(word Word, s api.Status, faults []string) Line {
@@ -170,8 +177,8 @@ func withoutLeader(s api.Status) Line {
 		if word.IsOutage() {
 			parts = slices.Insert(parts, 0, clients(s))
 		}
-	case t.Offline:
-		parts = []string{s.Cluster.Node + " has lost its link and serves no clients", "other nodes may"}
+	case t.OthersMayServe:
+		parts = append(parts, s.Cluster.Node+" serves no clients, but other nodes may")
 	case t.Kind == api.NoQuorum && slices.Equal(nodesIn(s, api.StateOut, api.StateDraining), []string{s.Cluster.Node}):
 		word = Outage // who is out says the rest
 	case t.Kind == api.NoQuorum:

@@ -64,14 +64,14 @@ func TestTheFirstLine(t *testing.T) {
 		},
 		"OUTAGE since " + clock + ": n2 is unreachable, n1 is out":            {state(0, api.StateOut), trouble(api.NoQuorum, "n2 is unreachable")},
 		"OUTAGE since " + clock + ": n2 is unreachable, n1 serves no clients": {trouble(api.NoQuorum, "n2 is unreachable")},
-		"UNKNOWN since " + clock + ": n1 has lost its link and serves no clients, other nodes may": {
-			trouble(api.NoQuorum, "n2 is unreachable"), func(s *api.Status) { s.Cluster.Trouble.Offline = true },
+		"UNKNOWN since " + clock + ": n2 is unreachable; n1 serves no clients, but other nodes may": {
+			trouble(api.NoQuorum, "n2 is unreachable"), func(s *api.Status) { s.Cluster.Trouble.OthersMayServe = true },
 		},
 		"UNKNOWN since " + clock + ": this node has just started": {trouble(api.Starting, "this node has just started")},
 		"DEGRADED since " + clock + ": n3 is unreachable; n2 serves": {
 			trouble(api.NoQuorum, "n3 is unreachable; n2 serves"), survivor("n2"), served("unknown", "unknown", "unknown"), warns(warning.Survivor.New("")),
 		},
-		"UNKNOWN: n1 hears no client, and may be cut off": {survivor("n1"), func(s *api.Status) { s.Cluster.HearsNobody = true }},
+		"UNKNOWN: n2 is unreachable, n1 hears no client and may be cut off": {state(1, api.StateFailed), survivor("n1"), func(s *api.Status) { s.Cluster.HearsNobody = true }},
 	} {
 		s := api.Status{
 			Cluster:  api.ClusterStatus{Node: "n1", Quorum: true},

@@ -7,6 +7,7 @@ import (
 	"earshot/cmd/earshot/cmdtest"
 	"earshot/coordinator/api"
 	"earshot/coordinator/web"
+	"earshot/internal/warning"
 )
 
 // withRoles is a cluster whose service has one active node. n3 is a replica that fails the check.
@@ -33,6 +34,17 @@ func TestThePageShowsRolesInPlaceOfBuckets(t *testing.T) {
 		if !strings.Contains(page, want) || !strings.Contains(page, ">standby<") || strings.Contains(strings.ToLower(page), "bucket") ||
 			strings.Contains(page, "serves you") { // the owner does not while it waits
 			t.Errorf("no %q, or words of equal peers, in\n%s", want, page)
+		}
+	}
+}
+
+func TestAStandbyThatCannotServeSaysWhetherOneIsLeft(t *testing.T) {
+	for unfit, want := range map[string]string{"": "    n1 is active\n", "refused": "    n1 is active, and no standby can take db over\n"} {
+		s := withRoles(api.RoleActive, api.RoleStandby)
+		s.Services[0].Nodes[1].Unfit = unfit
+		s.Details = []api.Warning{warning.Unfit("db", "status is 503").On("n3")}
+		if text := Status(s, View{}); !strings.Contains(text, want) {
+			t.Error(text)
 		}
 	}
 }

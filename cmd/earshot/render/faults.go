@@ -64,7 +64,8 @@ func (r *statusText) faults() (all []fault) {
 			continue
 		}
 		f := fault{Warning: w, Consequences: r.consequences(w)}
-		if step := w.NextStep(); codeOf(w) != "" && !slices.Contains(advised, step) {
+		namesCommand := strings.Contains(w.Text, "`earshot ") // then its text has the step
+		if step := w.NextStep(); codeOf(w) != "" && !namesCommand && !slices.Contains(advised, step) {
 			f.Next = step
 			advised = append(advised, step)
 		}
@@ -84,9 +85,29 @@ func (r *statusText) consequences(w warning.Warning) (all []warning.Warning) {
 			}
 		}
 	case w.Is(warning.CannotServe) && r.Cluster.Served == api.ServedAll:
-		all = append(all, remark("other nodes serve its clients"))
+		all = append(all, r.withoutServer(w.Subject))
 	}
 	return all
+}
+
+// withoutServer says what it means for a service that a node cannot serve it.
+func (r *statusText) withoutServer(service string) warning.Warning {
+	v := r.serviceNamed(service)
+	mayTakeOver := func(n api.ShareStatus) bool { return n.Role == api.RoleStandby && n.Unfit == "" }
+	switch {
+	case !oneActive(v):
+		return remark("other nodes serve its clients")
+	case v.RoleBy == "" && !slices.ContainsFunc(v.Nodes, mayTakeOver): // with role_by, a standby's check may fail by design
+		return remark("%s is active, and no standby can take %s over", v.ActiveNode, service)
+	}
+	return remark("%s is active", v.ActiveNode)
+}
+
+func (r *statusText) serviceNamed(name string) api.ServiceStatus {
+	if i := slices.IndexFunc(r.Services, func(v api.ServiceStatus) bool { return v.Name == name }); i >= 0 {
+		return r.Services[i]
+	}
+	return api.ServiceStatus{}
 }
 
 // graces says when the connections of failed nodes will be reset.
@@ -98,12 +119,12 @@ func (r *statusText) graces() (all []warning.Warning) {
 			keeps = keeps || n.State == api.StateFailed && s.Drain != "" && !oneActive(v)
 			left = max(left, s.DrainLeftMS)
 		}
-		when := "soon"
-		if left >= 1000 {
-			when = "in " + roughly(left)
-		}
-		if keeps {
-			all = append(all, remark("the connections of %s are reset %s, unless it returns", n.Name, when))
+		switch {
+		case !keeps:
+		case left >= 1000:
+			all = append(all, remark("the connections of %s are reset in %s, unless it returns", n.Name, roughly(left)))
+		default: // a grace waits while no client comes
+			all = append(all, remark("the connections of %s are not reset yet, in case it returns", n.Name))
 		}
 	}
 	return all
@@ -127,8 +148,12 @@ func (r *statusText) withCauses(warnings []warning.Warning) (all []warning.Warni
 			all = append(all, w)
 			continue
 		}
-		if r.failsCheck(w.Node, w.Subject) {
+		switch shareOfNode(r.serviceNamed(w.Subject), w.Node).Cause {
+		case cause.Check.Row().Code:
 			why = "health check failed: " + why
+			w.Remedy = "Start or repair the server, and the node returns by itself."
+		case cause.Link.Row().Code:
+			w.Remedy = "Repair the link or the interface, and the node returns by itself."
 		}
 		k := reason{w.Node, why}
 		if services[k] == nil {
@@ -139,12 +164,6 @@ func (r *statusText) withCauses(warnings []warning.Warning) (all []warning.Warni
 		all[at[k]].Text = warning.Unfit(warning.Some(services[k], 8), why).On(w.Node).Text
 	}
 	return all
-}
-
-func (r *statusText) failsCheck(node, service string) bool {
-	return slices.ContainsFunc(r.Services, func(v api.ServiceStatus) bool {
-		return v.Name == service && shareOfNode(v, node).Cause == cause.Check.Row().Code
-	})
 }
 
 // warnsOf reports whether a fault says why a node cannot serve a service.

@@ -49,7 +49,7 @@ func TestThePageBeginsWithTheVerdict(t *testing.T) {
 		{cmdtest.ThreeNodes(), []string{"<title>Earshot<", ">Healthy: 3 nodes, all clients are served<"}},
 		{nodeOut(), []string{"<title>Earshot<", ">Healthy: 3 nodes, n3 is out,", "1.0% pinned", "draining 1 connection"}},
 		{nodeIll(), []string{"<title>! Earshot<", ">DEGRADED: n3 cannot serve web, all clients are served<", "status is 404", "Next:</strong> repair the server"}},
-		{allIll(), []string{"<title>!! Earshot<", ">PARTIAL OUTAGE: web is down,", "No node serves 100% of the clients", "[cannot_serve]", "<tr class=note>"}},
+		{allIll(), []string{"<title>!! Earshot<", ">PARTIAL OUTAGE: web is down;", "No node serves 100% of the clients", "[cannot_serve]", "<tr class=note>"}},
 		{doubtful, []string{"<title>! Earshot<", ", clients may be affected<"}},
 		{nodeFailed(), []string{"<title>!! Earshot<", ">PARTIAL OUTAGE: web is partly down,", ">n3 is down <", "No node serves 33.4% of the clients"}},
 		{leaderLost(), []string{"<title>!! Earshot<", ">OUTAGE: there is no quorum<", "<body class=\"old\">", ", last known state on n2<"}},

@@ -4,12 +4,14 @@ package render
 import (
 	"cmp"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
 	"earshot/coordinator/api"
 	"earshot/coordinator/status"
 	"earshot/internal/summary"
+	"earshot/internal/warning"
 )
 
 // View is how the status is shown.
@@ -35,6 +37,7 @@ func Status(s api.Status, view View) string {
 	r.nodes()
 	for _, service := range r.Services {
 		r.service(service)
+		r.ignored(service)
 	}
 	if len(s.Services) == 0 {
 		r.line("\nno services")
@@ -78,6 +81,19 @@ func colorOfWord(w summary.Word) color {
 		return red
 	}
 	return yellow
+}
+
+// ignored writes the note about this node's config file, unless a warning has that.
+func (r *statusText) ignored(v api.ServiceStatus) {
+	warned := slices.ContainsFunc(r.Details, func(w warning.Warning) bool {
+		return w.Is(warning.ServiceDiffers) && w.Node == r.Cluster.Node && w.Subject == v.Name
+	})
+	if v.Ignored == "" || warned {
+		return
+	}
+	for _, l := range wrap(v.Ignored, 76) {
+		r.line("  %s", r.paint(dim, l))
+	}
 }
 
 // writeFaults writes each fault with its consequences and the next step.

@@ -9,7 +9,9 @@ import (
 	"earshot/cmd/earshot/cmdtest"
 	"earshot/coordinator/api"
 	"earshot/coordinator/protocol"
+	"earshot/coordinator/status"
 	"earshot/hashmode"
+	"earshot/internal/warning"
 )
 
 // nodeOut is the cluster just after `earshot out n3`.
@@ -218,6 +220,18 @@ func TestAWarningOfSeveralNodesIsOne(t *testing.T) {
 	s.Nodes[1].Problems, s.Nodes[2].Problems = []string{"service web: old"}, []string{"service web: old", "new"}
 	s.Warnings = []string{"n2: service web: old", "n3: service web: old", "n3: new", "service web: old"}
 	if text := Status(s, View{}); !strings.Contains(text, "  ! n2, n3: service web: old\n  ! n3: new\n  ! service web: old\n") {
+		t.Error(text)
+	}
+}
+
+func TestAnIgnoredConfigEntryIsNamedOnce(t *testing.T) {
+	s := status.Complete(cmdtest.ThreeNodes())
+	s.Services[1].Ignored = "the file has other ports"
+	if text := Status(s, View{}); !strings.HasPrefix(text, "healthy") || !strings.HasSuffix(text, "\n  the file has other ports\n") {
+		t.Error(text)
+	}
+	s.Details = []api.Warning{warning.ServiceDiffers.Of("web", "the edit is ignored: run `earshot service set`").On(s.Cluster.Node)}
+	if text := Status(s, View{}); strings.Contains(text, "other ports") || strings.Contains(text, "next:") {
 		t.Error(text)
 	}
 }

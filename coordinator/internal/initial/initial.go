@@ -2,10 +2,11 @@
 //
 // Such an entry only creates its service. A difference from the cluster proves no edit, because `earshot service set`
 // leaves one, too. So a node remembers each entry as it first saw it, and a key counts as edited if it differs from
-// both that and the cluster. An edit from before the first start of an agent with this package is not found.
+// both that and the cluster. An edit from before the first start of an agent with this package gets only a [Note].
 package initial
 
 import (
+	"fmt"
 	"slices"
 	"strings"
 
@@ -53,6 +54,22 @@ func editedKeys(was, entry, have cluster.Definition) []string {
 	return slices.DeleteFunc(changed, func(key string) bool {
 		return !slices.Contains(differing, key) || !cluster.KeyOf(key).Applies(entry) || key == "mac" && macIsDerived
 	})
+}
+
+// Note says in which keys an entry differs from the cluster's service, whatever the reason. It is empty if in none. That
+// is no warning, but it also shows an edit from before the record began.
+func Note(node string, entries []cluster.Definition, st *cluster.State, service string) string {
+	i := slices.IndexFunc(entries, func(d cluster.Definition) bool { return d.Name == service })
+	if _, defined := st.Services[service]; i < 0 || !defined {
+		return ""
+	}
+	have := st.InEffect()[service]
+	keys := editedKeys(have, entries[i], have)
+	if len(keys) == 0 {
+		return ""
+	}
+	return fmt.Sprintf("the config file of %s has other values for %s, which `initial: true` ignores: `earshot service list` has those that count",
+		node, strings.Join(keys, ", "))
 }
 
 // completed gives an entry the cluster's values of the keys that a file may leave to it.

@@ -112,3 +112,13 @@ func TestTheRecordOutlastsARestart(t *testing.T) {
 		t.Errorf("the data directory keeps %v", left)
 	}
 }
+
+func TestANoteShowsAnEditFromBeforeTheRecord(t *testing.T) {
+	entries := []cluster.Definition{web(ports("tcp/443", "tcp/80"))}
+	if note := Note("n1", entries, stateWith(), "web"); !strings.Contains(note, "of n1 has other values for ports,") {
+		t.Errorf("the note is %q", note)
+	}
+	if note := Note("n1", []cluster.Definition{web()}, stateWith(), "web") + Note("n1", entries, stateWith(), "dns"); note != "" {
+		t.Errorf("without a difference, the note is %q", note)
+	}
+}

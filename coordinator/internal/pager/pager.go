@@ -51,7 +51,7 @@ type pager struct {
 	node     string
 	faults   []*fault // in the order in which they began
 	lastLook time.Time
-	lastLine string // of the latest page
+	lastLine summary.Line // of the latest page
 }
 
 // A fault is a warning from its first appearance until it has been gone for Patience.
@@ -65,14 +65,22 @@ type fault struct {
 // look returns the pages that are due.
 func (p *pager) look(s api.Status, now time.Time) (pages []hook.Page) {
 	p.note(pageable(s), now)
+	// One fault may have ended because a worse one has begun. Then the news is the worse one.
+	nextIsComing := false
 	for _, f := range p.faults {
-		due := f.goneSince.IsZero() && f.lasted >= Patience
-		if due && !f.paged && p.reports(f.Warning, s) {
+		switch {
+		case f.paged, !f.goneSince.IsZero(), !p.reports(f.Warning, s):
+		case f.lasted < Patience:
+			nextIsComing = true
+		default:
 			f.paged = true
 			pages = append(pages, p.page(event.Warning, f.Warning, s, now))
 		}
 	}
-	isOver := func(f *fault) bool { return !f.goneSince.IsZero() && now.Sub(f.goneSince) >= Patience }
+	isOver := func(f *fault) bool {
+		waits := f.paged && nextIsComing
+		return !f.goneSince.IsZero() && now.Sub(f.goneSince) >= Patience && !waits
+	}
 	for _, f := range p.faults {
 		if f.paged && isOver(f) {
 			pages = append(pages, p.page(event.Cleared, f.Warning, s, now))
@@ -138,12 +146,14 @@ func eachDeath(s api.Status) (all []warning.Warning) {
 }
 
 // reports says whether this node pages for a warning. What one node says of itself is left to that node and the leader.
+// But a node whose last page has told of trouble follows all warnings, so that it can tell when all is well.
 func (p *pager) reports(w warning.Warning, s api.Status) bool {
-	return w.Node == "" || w.Node == p.node || w.Is(warning.NodeFailed) || s.Cluster.Leader == p.node
+	owesAllClear := p.lastLine.Word != "" && p.lastLine.Word != summary.Healthy
+	return w.Node == "" || w.Node == p.node || w.Is(warning.NodeFailed) || s.Cluster.Leader == p.node || owesAllClear
 }
 
 func (p *pager) page(t event.Type, w warning.Warning, s api.Status, now time.Time) hook.Page {
-	line := summary.Of(s).String()
+	line := summary.Of(s)
 	changed := line != p.lastLine
 	p.lastLine = line
 	return hook.Page{
@@ -151,6 +161,6 @@ func (p *pager) page(t event.Type, w warning.Warning, s api.Status, now time.Tim
 			Type: t, Time: now, By: p.node, Epoch: s.Cluster.Epoch, Node: w.Node, Service: w.Service(),
 			Reason: w.Text, Code: w.Code, Severity: string(w.Severity), Subject: w.Subject,
 		},
-		Verdict: s.Cluster.Served, Status: line, StatusChanged: changed,
+		Verdict: s.Cluster.Served, Status: line.String(), StatusChanged: changed,
 	}
 }

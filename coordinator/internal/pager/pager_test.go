@@ -39,13 +39,17 @@ func statusOf(letters string) api.Status {
 // Each word is a look, and 5 s lie between two. A page has its second, and * if its status has changed.
 func TestWhatPages(t *testing.T) {
 	for name, tt := range map[string]struct{ looks, want string }{
-		"routine":                       {"d d d - - - - d d d - - - -", ""},
-		"a warning that lasts":          {"d d d d d - - - - -", "15* warning disk_slow n1, 40* cleared disk_slow n1"},
-		"info":                          {"i i i i i i - - - -", ""},
-		"a fault that comes and goes":   {"d d - d d - d d - d - - - -", "35* warning disk_slow n1, 65* cleared disk_slow n1"},
-		"a death has two warnings":      {"3v 3v 3v 3v - - - -", "15* warning node_failed n3, 15 warning no_spare_voter, 35* cleared node_failed n3, 35 cleared no_spare_voter"},
-		"each death counts":             {"3 34 34 34 34 4 4 4 4", "15* warning node_failed n3, 20 warning node_failed n4, 40* cleared node_failed n3"},
-		"a follower leaves a peer's":    {"p p p p p - - - -", ""},
+		"routine":                     {"d d d - - - - d d d - - - -", ""},
+		"a warning that lasts":        {"d d d d d - - - - -", "15* warning disk_slow n1, 40* cleared disk_slow n1"},
+		"info":                        {"i i i i i i - - - -", ""},
+		"a fault that comes and goes": {"d d - d d - d d - d - - - -", "35* warning disk_slow n1, 65* cleared disk_slow n1"},
+		"a death has two warnings":    {"3v 3v 3v 3v - - - -", "15* warning node_failed n3, 15 warning no_spare_voter, 35* cleared node_failed n3, 35 cleared no_spare_voter"},
+		"each death counts":           {"3 34 34 34 34 4 4 4 4", "15* warning node_failed n3, 20 warning node_failed n4, 40* cleared node_failed n3"},
+		"a follower leaves a peer's":  {"p p p p p - - - -", ""},
+		"unless it owes the all-clear": {
+			"dp dp dp dp p p p p - - - -", "15* warning disk_slow n1, 15 warning disk_slow n3, 35* cleared disk_slow n1, 55* cleared disk_slow n3",
+		},
+		"a worse fault comes first":     {"v v v v - 3 3 3 3", "15* warning no_spare_voter, 40* warning node_failed n3, 40 cleared no_spare_voter"},
 		"the leader does not":           {"pL pL pL pL", "15* warning disk_slow n3"},
 		"a former leader ends its page": {"pL pL pL pL p p p p - - - -", "15* warning disk_slow n3, 55* cleared disk_slow n3"},
 	} {

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"earshot/coordinator/api"
+	"earshot/coordinator/internal/initial"
 	"earshot/coordinator/leader"
 	"earshot/coordinator/protocol"
 	"earshot/coordinator/services"
@@ -34,6 +35,7 @@ func (s *Server) ControlAPI() http.Handler {
 			all := s.reporterFor(r.URL.Query().Get("flows") == "false").Status(ctx)
 			for i, v := range all.Services {
 				all.Services[i].Uneven = s.Traffic.Uneven(v.Name)
+				all.Services[i].Ignored = initial.Note(s.Node, s.File().Initial, s.Store.State(), v.Name)
 			}
 			return all, nil
 		})(w, r)
