@@ -59,7 +59,7 @@ func troubles() map[string]trouble {
 			"cannot serve", "`earshot check` on that node", firewall("tcp dport 80 drop"), followCheck("blocks tcp/80"),
 		},
 		"a firewall closes the nodes' port": {
-			"cut off", "`earshot check` on that node", firewall("tcp dport 7440 drop"), followCheck("blocks tcp/7440"),
+			"cannot reach this node", "`earshot check` on that node", firewall("tcp dport 7440 drop"), followCheck("blocks tcp/7440"),
 		},
 	}
 }

@@ -165,7 +165,7 @@ func inBothFamilies(t *testing.T, story func(*testing.T, *ovn)) {
 func TestOVNPlain(t *testing.T) {
 	inBothFamilies(t, func(t *testing.T, o *ovn) {
 		said := o.n1.sh(o.initCommand())
-		mustNotSay(t, said+o.n2.join(said), "service set web")
+		mustNotSay(t, said+o.n2.join(said), "active=one", "mac_mode=")
 		o.works()
 	})
 }
