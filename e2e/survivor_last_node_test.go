@@ -66,11 +66,11 @@ func TestTheLastNodeKeepsALargeMapAndItsLeaseL6(t *testing.T) {
 		if status.Cluster.Served != api.ServedAll {
 			t.Errorf("it serves all clients, and says %q", status.Warnings)
 		}
-		before := len(last.Log())
+		before := len(last.DebugLog())
 		open, news := s.connect(), generate(t, s.Lab, s.plan(load.HTTP))
 		mustDo(t, site.Each(others, s.PowerOn))
 		lab.Eventually(t, moveLimit, "buckets begin to move back", func() error { // even shares take a minute
-			if !strings.Contains(last.Log()[before:], last.Name+" gave up") {
+			if !strings.Contains(last.DebugLog()[before:], "step=lose node="+last.Name) {
 				return errors.New("not yet")
 			}
 			return nil
