@@ -98,7 +98,7 @@ func TestAliveHTMLDisappearsAndComesBack(t *testing.T) {
 	silent := shareBecomes(t, operator, n.Name, func(own int) bool { return own == 0 })
 	onlyMoved(t, before, ownersOf(t, operator, "web"), func(old, _ string) bool { return old == n.Name })
 	w.awaitStatus(n, "status is 404")
-	if text := command(t, operator, "status"); !strings.Contains(text, "cannot serve web: status is 404") {
+	if text := command(t, operator, "status"); !strings.Contains(text, "cannot serve web: health check failed: status is 404") {
 		t.Errorf("status does not say why:\n%s", text)
 	}
 	wait(t, news)
