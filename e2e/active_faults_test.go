@@ -52,7 +52,7 @@ func TestASurvivorKeepsItsServerO12(t *testing.T) {
 	time.Sleep(3 * time.Second) // the fault, which outlasts the patience of R6
 	c.must(survivor.Resume())
 	c.undisturbed(survivor, began)
-	mustNotSay(t, survivor.DebugLog()[logged:], voter.Name+" is back", voter.Name+" failed", "the peer serves", "event=survived")
+	mustNotSay(t, survivor.DebugLog()[logged:], voter.Name+" is back", voter.Name+" is down", "the peer serves", "event=survived")
 
 	for _, end := range []func() error{survivor.Stop, survivor.Kill} {
 		mustDo(t, end(), survivor.Start())
@@ -167,7 +167,7 @@ func TestAGraceCoversTheLinkAndAMoveO9(t *testing.T) {
 	command(t, next, "out", active.Name)
 	lines(active.Name + " db standby begins")
 	c.must(active.Pause())
-	c.logs(next, active.Name+" failed", 1)
+	c.logs(next, active.Name+" is down", 1)
 	c.must(active.Resume())
 	statusSays(t, next, "[stop_pending]")
 	if got := lines(); len(got) > 0 {
