@@ -58,7 +58,7 @@ func TestEventsOutliveARestart(t *testing.T) {
 	if err := n.Start(); err != nil {
 		t.Fatal(err)
 	}
-	want := regexp.MustCompile(`(?s)^[0-9-]+ [0-9:.]+  the agent of n1 started.* n1 cannot serve web: .*the agent of n1 started.* n1 has a lease`)
+	want := regexp.MustCompile(`(?s)^[0-9-]+ [0-9:.]+  the agent of n1 started.* n1 cannot serve web: .*the agent of n1 started.* n1 is up`)
 	lab.Eventually(t, moveLimit, "the history has both runs", func() error {
 		r, err := n.Run("events", "--since", "12h")
 		if err == nil && (r.Code != 0 || !want.MatchString(r.Stdout)) {

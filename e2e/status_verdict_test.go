@@ -97,7 +97,7 @@ func TestASurvivorsVerdictFollowsItsServer(t *testing.T) {
 		w.setAlive(survivor, want == api.ServedAll)
 		lab.Eventually(t, moveLimit, "the verdict is "+want, func() error {
 			s, err := survivor.API.Status(t.Context())
-			if err != nil || s.Cluster.Served != want || strings.Contains(s.Warnings[0], "serves all clients") != (want == api.ServedAll) {
+			if err != nil || s.Cluster.Served != want || strings.Contains(s.Warnings[0], "serves alone") != (want == api.ServedAll) {
 				return fmt.Errorf("%+v, %q: %w", s.Cluster, s.Warnings, err)
 			}
 			if want == api.ServedNone && !strings.Contains(command(t, survivor, "events", "--since", "1h"), "no node can serve it") {

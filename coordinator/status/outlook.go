@@ -131,6 +131,7 @@ func explainMember(o raftstore.Outlook, servers []cluster.Server, nodes []api.No
 			}
 		}
 	}
+	slices.Sort(names)
 	who := summary.Names(names, "node")
 	unreachable := who + " are unreachable"
 	if len(names) == 1 {
