@@ -78,7 +78,7 @@ func TestApplyBreaksNoConnection(t *testing.T) {
 			step.change(s)
 		})
 		l.Nodes[0].Config.Services = l.Nodes[i%len(l.Nodes)].Config.Services
-		if handed := strings.Contains(out, "handed over"); handed != step.moves {
+		if handed := strings.Contains(out, "spread anew"); handed != step.moves {
 			t.Errorf("%s: handed over %v:\n%s", step.what, handed, out)
 		}
 		settled(t, l, step.seen)
