@@ -9,6 +9,7 @@ import (
 
 	"earshot/coordinator/api"
 	"earshot/hashmode"
+	"earshot/internal/warning"
 )
 
 func TestAClaimantThatIsCutOffSaysJustThat(t *testing.T) {
@@ -50,7 +51,7 @@ func TestTheFirstClientConfirmsAClaim(t *testing.T) {
 			w.connect(hashmode.Range(0, webBuckets-1), time.Second)
 			time.Sleep(w.timing.Lease)
 			s := w.statusOf(n)
-			failed := slices.ContainsFunc(s.Details, func(d api.Warning) bool { return strings.HasPrefix(d.Text, "failed: ") })
+			failed := slices.ContainsFunc(s.Details, func(d api.Warning) bool { return d.Is(warning.NodeFailed) })
 			if s.Cluster.HearsNobody || s.Cluster.Served != api.ServedAll || !failed {
 				w.checker.fail("with clients: %+v, %q", s.Cluster, s.Warnings)
 			}

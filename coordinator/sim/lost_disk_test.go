@@ -1,13 +1,17 @@
 package sim
 
 import (
+	"slices"
 	"testing"
 	"time"
+
+	"earshot/coordinator/api"
 )
 
 // The random faults lose no disk while a cluster has shrunk (mayShrink). These scripts do.
 
-// shrink takes one of three nodes out and switches it off. That leaves one vote, and the status warns of it.
+// shrink takes one of three nodes out and switches it off. That leaves one vote. The status warns of it, unless the
+// other node would take all services over.
 func (w *world) shrink() (voter, other, off *node, ok bool) {
 	off = w.followers()[0]
 	w.checker.expect("out and off", bounded(4)(w))
@@ -16,8 +20,17 @@ func (w *world) shrink() (voter, other, off *node, ok bool) {
 	}
 	reboot(w, off, 0)
 	time.Sleep(5 * time.Second)
-	if voter = w.leader(); voter == nil || !w.hasWarning("will not fail over if "+voter.name+" fails") {
-		w.checker.fail("the status does not warn of the only vote")
+	voter = w.leader()
+	if voter == nil {
+		w.checker.fail("no leader")
+		return nil, nil, nil, false
+	}
+	s := w.statusOf(voter)
+	secondVote := slices.ContainsFunc(s.Nodes, func(n api.NodeStatus) bool { return n.Voter && n.Name != voter.name })
+	needsVote := slices.ContainsFunc(s.Services, func(v api.ServiceStatus) bool { return !v.ServedAlone })
+	warns := w.hasWarning("will not fail over if " + voter.name + " fails")
+	if secondVote || warns != needsVote {
+		w.checker.fail("with the only vote: %+v, %q", s.Nodes, s.Warnings)
 		return nil, nil, nil, false
 	}
 	return voter, w.all()[3-voter.i-off.i], off, true
