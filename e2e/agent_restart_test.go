@@ -121,13 +121,6 @@ func TestNobodyNoticesACrashAtTheDefaultLease(t *testing.T) {
 	nobodyNoticesACrash(t, 300*time.Millisecond, true)
 }
 
-// prioritize does what the unit's Nice does: the agent has its priority while it starts, before it can raise it
-// itself. On a machine that does not allow that, it is only slower.
-func prioritize(agent *lab.Process) {
-	_ = os.WriteFile(fmt.Sprintf("/proc/%d/autogroup", agent.Pid()), []byte("-20"), 0)
-	_ = unix.Setpriority(unix.PRIO_PGRP, agent.Pid(), -20)
-}
-
 // packetsWithoutLease is how many packets have met a node's kernel without a lease.
 func packetsWithoutLease(t *testing.T, n *lab.Node) (sum int) {
 	t.Helper()
@@ -163,7 +156,7 @@ func nobodyNoticesACrash(t *testing.T, lease time.Duration, leaseMayEnd bool) {
 				if err := errors.Join(leader.Kill(), leader.Start()); err != nil {
 					t.Fatal(err)
 				}
-				prioritize(leader.Agent())
+				leader.Agent().Prioritize()
 				whole(t, l, formLimit)
 				wait(t, news)
 				records := finish(t, "new connections", news)

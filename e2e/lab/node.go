@@ -138,6 +138,9 @@ func (n *Node) StartAgent(args ...string) error {
 		return err
 	}
 	n.agent = agent
+	if n.owner.user != nil { // it cannot raise its priority, and the agents of parallel tests would starve it
+		agent.Prioritize()
+	}
 	return nil
 }
 

@@ -119,6 +119,13 @@ func (p *Process) closeLog() {
 // Pid is the process id inside the lab.
 func (p *Process) Pid() int { return p.cmd.Process.Pid }
 
+// Prioritize does what the unit's Nice does: an agent has its priority while it starts, and where it may not raise it
+// itself. On a machine that does not allow that, the agent is only slower.
+func (p *Process) Prioritize() {
+	_ = os.WriteFile(fmt.Sprintf("/proc/%d/autogroup", p.Pid()), fmt.Append(nil, agentNice), 0)
+	_ = unix.Setpriority(unix.PRIO_PGRP, p.Pid(), agentNice)
+}
+
 // Done is closed when the process has ended.
 func (p *Process) Done() <-chan struct{} { return p.done }
 
