@@ -183,6 +183,8 @@
 // Limits:
 //
 //   - If the messages fail, as with an agent of 0.2.0, timeouts take their place, and the flows move within 14 s.
+//   - A node that yields while the cluster has no leader loses its buckets later. Its UDP flows then move, even if the
+//     fault has ended in between.
 //   - Behind DNAT the node sees no socket, so only a health check shows a dead server.
 //   - A server without a socket on its port (TPROXY, sk_lookup) looks dead, so its flows move with their bucket.
 //

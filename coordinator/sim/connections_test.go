@@ -165,6 +165,7 @@ type outage struct {
 	looked      time.Time
 	unreachable time.Time // when it last lacked its port
 	cutOff      time.Time // when it last lacked its port or its peer
+	unreported  time.Time // when its end was last followed by a time without a leader
 	tooLong     time.Time // when one had last outlasted the grace
 	pending     bool      // the cluster may not know that it is over
 }
@@ -189,6 +190,9 @@ func (j *checker) noteOutage(i int, now time.Time) {
 	if began.Before(now) {
 		a.extend(began, now)
 	}
+	if now.Sub(a.unmoved()) <= sameOutage && w.leader() == nil {
+		a.unreported = now
+	}
 	if !a.pending {
 		return
 	}
@@ -208,6 +212,9 @@ func (a *outage) untested() time.Time {
 	}
 	return a.to
 }
+
+// unmoved is until when the cluster could not move the buckets of a node that has yielded for the outage.
+func (a *outage) unmoved() time.Time { return protocol.Latest(a.untested(), a.unreported) }
 
 // extend adds a time to the outage, or begins another one with it.
 func (a *outage) extend(from, to time.Time) {

@@ -28,7 +28,7 @@ func (v *traffic) excuseForUDP(n *node, f flow) excuse {
 	failed := server.failing || n.mayActOn(server.failedUntil, f)
 	blamed := n.newestState(t.state).Nodes[n.name].Cause(f.service).Row().Flows == cause.MoveUDP
 	away := v.world.checker.outageOf(n.i)
-	unreachable := away.untested().After(f.began.Add(-sameOutage))
+	unreachable := away.unmoved().After(f.began.Add(-sameOutage))
 	idle := min(t.idle[f.service], time.Since(f.seen))
 	yielded := !t.claims && time.Since(t.claimEnded) < v.world.timing.Lease
 	switch {
