@@ -36,7 +36,7 @@ func (f *facts) change(do func(*factsNow)) {
 }
 
 var (
-	bySecondUplink = spec.ReplyRoute{Way: spec.WayOtherNetwork, By: "eth2", Overrides: true}
+	bySecondUplink = spec.ReplyRoute{Way: spec.WayOtherNetwork, By: "wan0", Overrides: true}
 	byTunnel       = spec.ReplyRoute{Way: spec.WayTunnel, By: "wg0", Overrides: true}
 	byNoRoute      = spec.ReplyRoute{Way: spec.WayNone}
 )

@@ -71,7 +71,8 @@
 //
 //   - No route, or a tunnel: the node yields as soon as one client's replies take that way.
 //   - Another card: most sites deliver such replies, so the status only warns. The node yields when a client fails that
-//     it had served before the change.
+//     it had served before the change. That failure may have another cause, so the node returns for a trial after the
+//     hold-down of H5. It yields again if a client fails before one is served.
 //   - While no client is known, the node yields only for a route that it has lost, or for a missing route or a tunnel
 //     for which its previous agent had yielded.
 //

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"earshot/coordinator/internal/detect/handshake"
+	"earshot/internal/cause"
 	"earshot/nft/spec"
 )
 
@@ -47,6 +48,10 @@ type routeClients struct {
 	routeUsers []handshake.Host
 	connected  []handshake.Host
 	listed     time.Time
+
+	lostSince  time.Time // when the effect last became losesSome
+	trialBegan time.Time
+	trials     int
 }
 
 // judgeRoute finds the effect of a route that is in doubt.
@@ -71,7 +76,11 @@ func (m *Monitor) judgeRoute(p *path, peers []peer) {
 		m.Log.Debug("cannot look up the routes to clients", "address", p.Addr, "error", err)
 		return
 	}
-	r.judge(hosts, routeUsers)
+	if p.faulty() && r.trialIsDue(now) {
+		r.trialBegan = now
+		r.trials++
+	}
+	r.judge(now, hosts, routeUsers)
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	p.route.routeClients = r.routeClients
@@ -113,10 +122,24 @@ func (m *Monitor) routeUsersAmong(p *path, hosts []handshake.Host) ([]handshake.
 	return slices.DeleteFunc(slices.Clone(hosts), func(h handshake.Host) bool { return !slices.Contains(found, h.Addr) }), err
 }
 
+// trialIsDue reports that clients should try another card again. They may have failed for another cause, and a node that
+// has yielded gets no client that could show it.
+func (r *route) trialIsDue(now time.Time) bool {
+	holdDown := cause.Handshakes.Row().HoldDown.After(r.trials)
+	return r.Way == spec.WayOtherNetwork && r.effect == losesSome && now.Sub(r.lostSince) >= holdDown
+}
+
+// hasLost reports that a client fails by the route. In a trial any client counts, because the route is under suspicion.
+func (r *route) hasLost(h handshake.Host) bool {
+	if r.trials > 0 {
+		return h.Missed.After(r.trialBegan)
+	}
+	return !h.Received.IsZero() && h.Missed.After(r.since)
+}
+
 // judge sets the route's effect. routeUsers are the hosts whose replies take the route.
-func (r *route) judge(hosts, routeUsers []handshake.Host) {
+func (r *route) judge(now time.Time, hosts, routeUsers []handshake.Host) {
 	receives := func(h handshake.Host) bool { return r.Way.Detour() && h.Received.Sub(r.since) > handshake.SampleDelay }
-	isLost := func(h handshake.Host) bool { return !h.Received.IsZero() && h.Missed.After(r.since) }
 	// A detour that the agent has found at its start may have served a host all along.
 	mayBeServed := func(h handshake.Host) bool { return r.Way.Detour() && !r.changed && !h.Came.After(h.Received) }
 	delivered := slices.ContainsFunc(routeUsers, receives)
@@ -124,7 +147,10 @@ func (r *route) judge(hosts, routeUsers []handshake.Host) {
 	switch {
 	case delivered:
 		r.effect = delivers
-	case slices.ContainsFunc(r.routeUsers, isLost):
+	case slices.ContainsFunc(r.routeUsers, r.hasLost):
+		if r.effect != losesSome {
+			r.lostSince = now
+		}
 		r.effect = losesSome
 	case len(r.routeUsers) > 0:
 		r.effect = taken

@@ -79,10 +79,12 @@ func TestWhatClientsSayOfARouteF4N5(t *testing.T) {
 			s.connected = append(s.connected, handshake.Host{Addr: addr, Admitted: true, Received: time.Now()})
 		}
 	}
+	forgets := func(s *site) { s.sampled = nil }
 	filtered := func(s *site) { s.route.Filtered = true }
 	pause := func(s *site) { s.run(presentFor) }
 	both := func(a, b step) step { return func(s *site) { a(s); s.run(400 * time.Millisecond); b(s) } }
 	hasYielded := func(s *site) { s.path.route.presumed = true }
+	waits := func(d time.Duration) step { return func(s *site) { s.run(d) } }
 	unwatched := func(s *site) { s.monitor.Clients = nil }
 	type steps []step
 	for name, c := range map[string]struct {
@@ -113,6 +115,12 @@ func TestWhatClientsSayOfARouteF4N5(t *testing.T) {
 		"UDP cannot show that":                   {steps{direct, card, farUDP}, "route_detour maybe"},
 		"a stranger fails":                       {steps{direct, card, farFails}, "route_detour maybe"},
 		"a served client fails":                  {steps{direct, far, card, farFails}, "yields"},
+		"it gets a trial":                        {steps{direct, far, card, farFails, waits(30 * time.Second)}, "route_detour maybe"},
+		"and passes it":                          {steps{direct, far, card, farFails, waits(30 * time.Second), far, farFails}, ""},
+		"or fails it":                            {steps{direct, far, card, farFails, waits(30 * time.Second), farFails, waits(time.Minute)}, "yields"},
+		"with a new client":                      {steps{direct, far, card, farFails, waits(30 * time.Second), forgets, farFails}, "yields"},
+		"the next trial comes later":             {steps{direct, far, card, farFails, waits(30 * time.Second), farFails, waits(2 * time.Minute)}, "route_detour maybe"},
+		"a tunnel gets no trial":                 {steps{direct, far, tunnel, farFails, waits(time.Hour)}, "yields"},
 		"the route is lost without clients":      {steps{direct, none}, "yields"},
 		"or where nobody watches them":           {steps{unwatched, direct, none}, "yields"},
 		"beside local clients":                   {steps{direct, near, none}, "route_lost none"},
