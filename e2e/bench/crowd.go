@@ -74,15 +74,8 @@ func measureCrowd(ctx context.Context, r *environment, inContainer bool) (t tabl
 			return t, err
 		}
 	}
-	// The server accepts nothing, and the clients leave in silence, so neither needs 100,000 descriptors.
-	if err := host.Sysctl("net/core/somaxconn", fmt.Sprint(2*crowd)); err != nil {
-		return t, err
-	}
-	var server int
-	if err := host.Do(func() (err error) {
-		server, err = unix.Socket(unix.AF_INET, unix.SOCK_STREAM|unix.SOCK_CLOEXEC, 0)
-		return errors.Join(err, unix.Bind(server, &unix.SockaddrInet4{Port: 80}), unix.Listen(server, 2*crowd))
-	}); err != nil {
+	server, err := holdConnections(host, 80, crowd)
+	if err != nil {
 		return t, err
 	}
 	defer unix.Close(server)
@@ -111,6 +104,20 @@ func measureCrowd(ctx context.Context, r *environment, inContainer bool) (t tabl
 	return t, err
 }
 
+// holdConnections opens a listener that accepts nothing, and has room for so many connections. With connectAndLeave,
+// neither side needs a descriptor for each of them.
+func holdConnections(host *lab.Namespace, port, count int) (server int, err error) {
+	err = host.Sysctl("net/core/somaxconn", fmt.Sprint(2*count))
+	if err != nil {
+		return 0, err
+	}
+	err = host.Do(func() (err error) {
+		server, err = unix.Socket(unix.AF_INET, unix.SOCK_STREAM|unix.SOCK_CLOEXEC, 0)
+		return errors.Join(err, unix.Bind(server, &unix.SockaddrInet4{Port: port}), unix.Listen(server, 2*count))
+	})
+	return server, err
+}
+
 // gather gives all buckets and the crowd to a node.
 func (c *cluster) gather(ctx context.Context, n *lab.Node) error {
 	if _, err := n.Command("move", service, fmt.Sprint("0-", buckets-1), n.Name); err != nil {
@@ -119,22 +126,32 @@ func (c *cluster) gather(ctx context.Context, n *lab.Node) error {
 	if err := c.ownsAll(ctx); err != nil {
 		return err
 	}
+	clients := c.Clients[0].SourceList(crowdClients)
 	return c.Clients[0].Do(func() (err error) {
 		for i := 0; i < crowd && err == nil; i++ {
-			err = errors.Join(ctx.Err(), connectAndLeave(c.Clients[0].Source(i%crowdClients), 20_000+i/crowdClients))
+			err = errors.Join(ctx.Err(), connectAndLeave(nthClient(clients, i), netip.AddrPortFrom(shared, 80)))
 		}
 		return err
 	})
 }
 
-func connectAndLeave(from netip.Addr, port int) error {
+// nthClient takes the addresses in turn, with another port in each turn.
+func nthClient(addresses []netip.Addr, n int) netip.AddrPort {
+	return netip.AddrPortFrom(addresses[n%len(addresses)], uint16(20_000+n/len(addresses)))
+}
+
+// connectAndLeave opens a connection, and closes its socket without a packet.
+func connectAndLeave(from, to netip.AddrPort) error {
 	fd, err := unix.Socket(unix.AF_INET, unix.SOCK_STREAM|unix.SOCK_CLOEXEC, 0)
 	if err != nil {
 		return err
 	}
 	defer unix.Close(fd)
-	return errors.Join(unix.Bind(fd, &unix.SockaddrInet4{Addr: from.As4(), Port: port}), unix.Connect(fd, &unix.SockaddrInet4{Addr: shared.As4(), Port: 80}),
-		unix.SetsockoptInt(fd, unix.IPPROTO_TCP, unix.TCP_REPAIR, 1))
+	return errors.Join(unix.Bind(fd, sockaddr(from)), unix.Connect(fd, sockaddr(to)), unix.SetsockoptInt(fd, unix.IPPROTO_TCP, unix.TCP_REPAIR, 1))
+}
+
+func sockaddr(a netip.AddrPort) *unix.SockaddrInet4 {
+	return &unix.SockaddrInet4{Addr: a.Addr().As4(), Port: int(a.Port())}
 }
 
 func (c *cluster) ownsAll(ctx context.Context) error {

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"regexp"
 	"slices"
 	"strings"
 	"sync"
@@ -27,21 +26,14 @@ func duelPart() part {
 			}
 		},
 		run:   measureDuel,
-		limit: func(o options) time.Duration { return time.Duration(len(o.rows)+5) * time.Minute },
+		rows:  func(f rowFilter) int { return len(duelRows(f)) },
+		limit: func(o options) time.Duration { return time.Duration(len(duelRows(o.rows))+5) * time.Minute },
 	}
 }
 
-// duelRows are the disturbances whose names match.
-func duelRows(pattern string) ([]duel.Disturbance, error) {
-	re, err := regexp.Compile(pattern)
-	if err != nil {
-		return nil, err
-	}
-	rows := slices.DeleteFunc(duel.All(), func(d duel.Disturbance) bool { return !re.MatchString(d.Name) })
-	if len(rows) == 0 {
-		return nil, errors.New("no row of the duel matches")
-	}
-	return rows, nil
+// duelRows are the chosen disturbances.
+func duelRows(rows rowFilter) []duel.Disturbance {
+	return slices.DeleteFunc(duel.All(), func(d duel.Disturbance) bool { return !rows.has(d.Name) })
 }
 
 // duellist is a column. It keeps its site from row to row, because a set-up takes longer than most rows.
@@ -93,10 +85,10 @@ func (r *environment) duellists() ([]*duellist, error) {
 		{name: "plain", options: duel.Options{Kind: site.Plain, Nodes: 1}},
 		{name: keepalived, options: duel.Options{Kind: site.Keepalived, Nodes: 3}},
 	}
-	if r.rematch {
+	if r.release {
 		old := r.latestRelease()
 		if old == nil {
-			return nil, errors.New(released + " cannot be built: -release needs a clone with Git's history")
+			return nil, errNoRelease
 		}
 		others = earshot(released+", ", old.bin)
 	}
@@ -127,7 +119,7 @@ func measureDuel(ctx context.Context, r *environment) (t table, err error) {
 			t.Columns = append(t.Columns, figure)
 		}
 	}
-	for _, d := range r.rows {
+	for _, d := range duelRows(r.rows) {
 		values, failures := duelRow(ctx, r.log, all, d)
 		if ctx.Err() != nil {
 			return t, ctx.Err()

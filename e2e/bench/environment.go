@@ -11,7 +11,6 @@ import (
 	"time"
 
 	"earshot/coordinator/api"
-	"earshot/e2e/internal/duel"
 	"earshot/e2e/lab"
 	"earshot/hashmode"
 	"earshot/internal/devtools/release"
@@ -23,6 +22,8 @@ const (
 	lease     = 300 * time.Millisecond // Earshot's default
 	formLimit = 20 * time.Second
 	service   = "web"
+	// logLevel is Earshot's default. The debug level costs CPU time, and not the same in each release.
+	logLevel = "info"
 	// clusterMAC is in the config, so that clients need no ARP.
 	clusterMAC = "01:00:5e:28:38:14"
 )
@@ -37,9 +38,10 @@ type environment struct {
 	log io.Writer // progress, for people
 	// runs of each failure in the failover and pair parts
 	runs int
-	rows []duel.Disturbance // of the duel
+	rows rowFilter
 
-	rematch bool   // see options
+	repeats int    // see options
+	release bool   // see options
 	plot    string // the file for the plot of capacity
 }
 
@@ -57,6 +59,20 @@ func (r *environment) latestRelease() *environment {
 	old.bin = bin
 	return &old
 }
+
+// versions returns this program, and with -release also the latest release.
+func (r *environment) versions() ([]*environment, error) {
+	if !r.release {
+		return []*environment{r}, nil
+	}
+	old := r.latestRelease()
+	if old == nil {
+		return nil, errNoRelease
+	}
+	return []*environment{r, old}, nil
+}
+
+var errNoRelease = errors.New(released + " cannot be built: the comparison needs a clone with Git's history")
 
 // needLatestRelease builds the program of the latest release, if it can.
 func needLatestRelease(log io.Writer) {
@@ -86,6 +102,7 @@ func (r *environment) clusterOf(count int, lease time.Duration, mode hashmode.Mo
 // clusterIn does the same with any lab.
 func (r *environment) clusterIn(o lab.Options) (*cluster, error) {
 	o.Bin, o.Mature = r.bin, "0s" // a node that came back gets buckets at once
+	o.LogLevel = logLevel
 	l, err := lab.New(o)
 	return &cluster{l}, err
 }

@@ -200,36 +200,6 @@ func (c *cluster) measureIdle(ctx context.Context, s *idleState) error {
 	return nil
 }
 
-// pages is where agents have their page and their metrics, if they have any.
-const pages = "127.0.0.1:7441"
-
-// scrape asks each agent for its metrics, as Prometheus does.
-func (c *cluster) scrape(ctx context.Context) error {
-	for _, n := range c.Nodes {
-		if _, err := metricsOf(ctx, n); err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
-// metricsOf returns the metrics of a node that answers its clients.
-func metricsOf(ctx context.Context, n *lab.Node) (string, error) {
-	conn, err := n.Dial(ctx, "tcp", pages)
-	if err != nil {
-		return "", err
-	}
-	_, err = fmt.Fprint(conn, "GET /metrics HTTP/1.0\r\nHost: localhost\r\n\r\n")
-	text, readErr := io.ReadAll(conn)
-	if err := errors.Join(err, readErr, conn.Close()); err != nil {
-		return "", err
-	}
-	if !strings.Contains(string(text), "earshot_answering 1") {
-		return "", fmt.Errorf("metrics of %s: %.200q", n.Name, text)
-	}
-	return string(text), nil
-}
-
 // measureRound adds what the agents take in one span.
 func (c *cluster) measureRound(ctx context.Context, s *idleState) error {
 	leader := c.lastLeader()

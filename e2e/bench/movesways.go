@@ -29,7 +29,7 @@ func (r *environment) movesLab() (*lab.Lab, error) {
 		}
 	}
 	return lab.New(lab.Options{
-		Nodes: nodes, Clients: 2, Bin: r.bin, Dir: r.dir, Lease: movesLease,
+		Nodes: nodes, Clients: 2, Bin: r.bin, Dir: r.dir, Lease: movesLease, LogLevel: logLevel,
 		Services: map[string]lab.Service{service: of("tcp/80", "tcp/22"), "echo": of("udp/7000")},
 	})
 }

@@ -170,6 +170,18 @@ func sourcePerBucket(c *lab.Client, spec hashmode.Spec) ([]netip.Addr, error) {
 
 // clientsOf finds source addresses in different buckets of a node.
 func clientsOf(c *lab.Client, s api.ServiceStatus, node string) ([]netip.Addr, error) {
+	clients, err := allClientsOf(c, s, node)
+	if err != nil {
+		return nil, err
+	}
+	if len(clients) < probed {
+		return nil, fmt.Errorf("%s owns only %d buckets", node, len(clients))
+	}
+	return clients[:probed], nil
+}
+
+// allClientsOf returns one client for each bucket of a node.
+func allClientsOf(c *lab.Client, s api.ServiceStatus, node string) ([]netip.Addr, error) {
 	sources, err := sourcePerBucket(c, hashmode.Spec{Mode: hashmode.Mode(s.Hash), Buckets: s.Buckets, Seed: s.Seed})
 	if err != nil {
 		return nil, err
@@ -187,10 +199,7 @@ func clientsOf(c *lab.Client, s api.ServiceStatus, node string) ([]netip.Addr, e
 			clients = append(clients, sources[b])
 		}
 	}
-	if len(clients) < probed {
-		return nil, fmt.Errorf("%s owns only %d buckets", node, len(clients))
-	}
-	return clients[:probed], nil
+	return clients, nil
 }
 
 // setClusterMAC gives the current namespace a permanent neighbour entry of the virtual IP.

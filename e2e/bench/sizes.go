@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"net/netip"
 	"strconv"
 	"strings"
 	"time"
@@ -22,6 +23,8 @@ const (
 	sizesLook = 50 * time.Millisecond
 	// sizesAsk is how many buckets move one by one.
 	sizesAsk = 20
+	// countForgotten is the time after which an agent counts its flows anew for a status.
+	countForgotten = 6 * time.Second
 	// sizesLimit is the time limit for one cluster.
 	sizesLimit = 2 * time.Minute
 )
@@ -41,9 +44,9 @@ func (s size) String() string {
 	return text
 }
 
-// config has the services, each with an address of its own.
-func (s size) config() map[string]lab.Service {
-	all, address := map[string]lab.Service{}, shared
+// config has the services, each with an address of its own, counted from the first.
+func (s size) config(first netip.Addr) map[string]lab.Service {
+	all, address := map[string]lab.Service{}, first
 	for i := range s.services {
 		one := lab.Service{Address: address.String() + "/24", Interface: "eth1", Hash: string(hashmode.SourceIP), Buckets: s.buckets}
 		for port := range s.ports {
@@ -92,7 +95,7 @@ func measureSizes(ctx context.Context, r *environment) (table, error) {
 func (r *environment) measureSize(ctx context.Context, s size) (line row, err error) {
 	ctx, cancel := context.WithTimeout(ctx, sizesLimit)
 	defer cancel()
-	c, err := r.clusterIn(lab.Options{Nodes: nodes, Lease: lease, Services: s.config()})
+	c, err := r.clusterIn(lab.Options{Nodes: nodes, Lease: lease, Services: s.config(shared)})
 	if err != nil {
 		return line, err
 	}
@@ -187,10 +190,10 @@ func (c *cluster) leasesLost() (lines []string) {
 // costOfStatus is the processor time that all agents take for one status, in milliseconds. Each time they have
 // to count their flows anew.
 func (c *cluster) costOfStatus(ctx context.Context) (float64, error) {
-	const asked, forgotten = 5, 6 * time.Second
+	const asked = 5
 	var took time.Duration
 	for range asked {
-		if err := lab.Wait(ctx, forgotten); err != nil {
+		if err := lab.Wait(ctx, countForgotten); err != nil {
 			return 0, err
 		}
 		before, err := c.taken()
@@ -238,16 +241,8 @@ func (c *cluster) installed(ctx context.Context) (count, seconds float64, err er
 		if err != nil {
 			return 0, 0, err
 		}
-		for line := range strings.Lines(text) {
-			name, value, _ := strings.Cut(strings.TrimSpace(line), " ")
-			number, _ := strconv.ParseFloat(value, 64)
-			switch name {
-			case "earshot_map_install_seconds_count":
-				count += number
-			case "earshot_map_install_seconds_sum":
-				seconds += number
-			}
-		}
+		count += metric(text, "earshot_map_install_seconds_count")
+		seconds += metric(text, "earshot_map_install_seconds_sum")
 	}
 	return count, seconds, nil
 }

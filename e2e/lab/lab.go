@@ -27,6 +27,8 @@ type Options struct {
 	Lease time.Duration
 	// Mature of every node's config: how long a node that came back gets no buckets.
 	Mature string
+	// LogLevel of the agents; default: debug.
+	LogLevel string
 	// Bin is the earshot program. Without it, nodes cannot run agents.
 	Bin string
 	// Dir has the nodes' files; default: a private tmpfs.

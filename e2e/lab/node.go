@@ -1,6 +1,7 @@
 package lab
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -37,7 +38,8 @@ type Node struct {
 
 	dir   string // has all files of the node
 	bin   string
-	fresh bool // it has its own /run
+	level string // of the agent's log
+	fresh bool   // it has its own /run
 	agent *Process
 	ready net.PacketConn // receives the agent's sd_notify messages
 	began chan struct{}  // closed when it has said that it is ready
@@ -46,7 +48,7 @@ type Node struct {
 // newNode builds a node; number counts from 0.
 func newNode(l *Lab, number int) (*Node, error) {
 	name := fmt.Sprintf("n%d", number+1)
-	n := &Node{dir: filepath.Join(l.dir, name), bin: l.options.Bin}
+	n := &Node{dir: filepath.Join(l.dir, name), bin: l.options.Bin, level: cmp.Or(l.options.LogLevel, "debug")}
 	n.API = api.NewClient(n.Path("sock"))
 	if err := os.Mkdir(n.dir, 0o755); err != nil {
 		return nil, err
@@ -121,7 +123,7 @@ func (n *Node) Start() error {
 	return n.StartAgent("--config", n.ConfigFile())
 }
 
-// StartAgent starts the agent with these arguments, and does not write the config. It logs at the debug level.
+// StartAgent starts the agent with these arguments, and does not write the config. It logs at Options.LogLevel.
 func (n *Node) StartAgent(args ...string) error {
 	if n.agent != nil && n.agent.Alive() {
 		return fmt.Errorf("start agent of %s: already running", n.Name)
@@ -130,7 +132,7 @@ func (n *Node) StartAgent(args ...string) error {
 		return fmt.Errorf("start agent of %s: %w", n.Name, err)
 	}
 	agent, err := n.Namespace.Start(Command{
-		Path: n.bin, Args: append([]string{"agent", "--log-level", "debug"}, args...),
+		Path: n.bin, Args: append([]string{"agent", "--log-level", n.level}, args...),
 		Env: append([]string{"NOTIFY_SOCKET=" + n.Path("notify"), "PATH=" + n.Path("bin") + ":" + os.Getenv("PATH")}, n.Env...),
 		Log: n.Path("log"),
 	})

@@ -39,26 +39,26 @@ func (p Plan) connect(r *Record) (net.Conn, error) {
 		return nil, err
 	}
 	r.Client, r.Opened = conn.LocalAddr().(*net.TCPAddr).AddrPort(), time.Since(r.Start)
-	if r.Resent, err = retransmissions(conn.(*net.TCPConn)); err != nil {
+	info, err := tcpInfo(conn.(*net.TCPConn))
+	if err != nil {
 		conn.Close()
 		return nil, err
 	}
+	// No data was sent yet, so both figures are those of the handshake.
+	r.Resent, r.RTT = int(info.Total_retrans), time.Duration(info.Rtt)*time.Microsecond
 	return conn, nil
 }
 
-// retransmissions is the kernel's count for a connection. Unlike a timer, it ignores a busy machine.
-func retransmissions(conn *net.TCPConn) (int, error) {
+// tcpInfo has the kernel's figures for a connection. Unlike a timer, they ignore a busy machine.
+func tcpInfo(conn *net.TCPConn) (*unix.TCPInfo, error) {
 	raw, err := conn.SyscallConn()
 	if err != nil {
-		return 0, err
+		return nil, err
 	}
 	var info *unix.TCPInfo
 	var infoErr error
 	err = raw.Control(func(fd uintptr) { info, infoErr = unix.GetsockoptTCPInfo(int(fd), unix.IPPROTO_TCP, unix.TCP_INFO) })
-	if err := errors.Join(err, infoErr); err != nil {
-		return 0, err
-	}
-	return int(info.Total_retrans), nil
+	return info, errors.Join(err, infoErr)
 }
 
 // exchange sends one request and reads the whole answer.

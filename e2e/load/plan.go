@@ -122,6 +122,19 @@ type Record struct {
 	Resent  int     `json:",omitempty"` // TCP: how often the SYN was sent again
 
 	Opened time.Duration `json:",omitempty"` // TCP: how long the handshake took
+	RTT    time.Duration `json:",omitempty"` // TCP: from a SYN to the SYN-ACK, by the client's kernel
+}
+
+// Connect is how long the client waited for its connection. The kernel's time leaves out the client's own wait for a
+// CPU. After a repeated SYN it may cover only the last one, so the client's clock counts then.
+func (r Record) Connect() time.Duration {
+	switch {
+	case r.Opened == 0:
+		return r.Latency // until the client gave up
+	case r.Resent > 0:
+		return r.Opened
+	}
+	return r.RTT
 }
 
 func (r *Record) fail(err error) {
