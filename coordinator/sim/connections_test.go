@@ -165,7 +165,7 @@ type outage struct {
 	looked      time.Time
 	unreachable time.Time // when it last lacked its port
 	cutOff      time.Time // when it last lacked its port or its peer
-	unreported  time.Time // when its end was last followed by a time without a leader
+	unreported  time.Time // the end of the time without a leader that followed one
 	tooLong     time.Time // when one had last outlasted the grace
 	pending     bool      // the cluster may not know that it is over
 }
@@ -190,8 +190,8 @@ func (j *checker) noteOutage(i int, now time.Time) {
 	if began.Before(now) {
 		a.extend(began, now)
 	}
-	if now.Sub(a.unmoved()) <= sameOutage && w.leader() == nil {
-		a.unreported = now
+	if n := w.machine(i); n != nil { // nil while the world is made
+		a.noteLeaderless(time.Unix(0, n.leaderless.Load()))
 	}
 	if !a.pending {
 		return
@@ -215,6 +215,12 @@ func (a *outage) untested() time.Time {
 
 // unmoved is until when the cluster could not move the buckets of a node that has yielded for the outage.
 func (a *outage) unmoved() time.Time { return protocol.Latest(a.untested(), a.unreported) }
+
+func (a *outage) noteLeaderless(last time.Time) {
+	if last.Sub(a.unmoved()) <= sameOutage {
+		a.unreported = last
+	}
+}
 
 // extend adds a time to the outage, or begins another one with it.
 func (a *outage) extend(from, to time.Time) {

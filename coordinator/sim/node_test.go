@@ -43,6 +43,8 @@ type node struct {
 	maybeForgotten atomic.Bool
 	// wiped: its disk was emptied, and it has got no lease since.
 	wiped atomic.Bool
+	// leaderless is when its agent last knew of no leader.
+	leaderless atomic.Int64
 
 	mu         sync.Mutex
 	proc       *process

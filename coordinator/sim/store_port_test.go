@@ -35,7 +35,11 @@ func (s storePort) Propose(ctx context.Context, c cluster.Command) (uint64, erro
 
 func (s storePort) Leadership() cluster.Leadership {
 	s.pass()
-	return s.store.Leadership()
+	l := s.store.Leadership()
+	if l.Addr == "" {
+		s.node.leaderless.Store(time.Now().UnixNano())
+	}
+	return l
 }
 
 // Term is called under a lock, so it must not wait.
