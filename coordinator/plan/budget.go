@@ -15,6 +15,8 @@ type MoveBudget struct {
 	Even bool
 	// max is how many buckets of each service may move, including the spent ones; 0 means no limit.
 	max int
+	// scales is Damping.ScaleMoves.
+	scales bool
 	// spent has, by service, the buckets that moved lately. They stay.
 	spent map[string]hashmode.Set
 	// byLoad has, by service, the buckets that moved lately because of the load. LoadMoves leaves
@@ -26,15 +28,22 @@ type MoveBudget struct {
 	Until time.Time
 }
 
+// scaleFrom is the size of a map up to which Damping.ScaleMoves has no effect.
+const scaleFrom = 1024
+
 // movesLeft is how many buckets of the service may still move; below zero means no limit.
-func (b MoveBudget) movesLeft(service string) int {
+func (b MoveBudget) movesLeft(v cluster.Service) int {
 	switch {
 	case !b.Even:
 		return 0
 	case b.max == 0:
 		return -1
 	}
-	return max(b.max-b.spent[service].Len(), 0)
+	most := b.max
+	if b.scales {
+		most = max(most, most*v.Map.Len()/scaleFrom)
+	}
+	return max(most-b.spent[v.Name].Len(), 0)
 }
 
 // MoveLimiter remembers the latest moves, and makes budgets that keep to the Damping.
@@ -52,7 +61,7 @@ type pastMoves struct {
 
 // Budget returns what is left of the round.
 func (l *MoveLimiter) Budget(now time.Time) MoveBudget {
-	b := MoveBudget{Even: true, max: l.MovesPerRound}
+	b := MoveBudget{Even: true, max: l.MovesPerRound, scales: l.ScaleMoves}
 	l.even, b.spent = pruneMoves(now.Add(-l.Round), l.even)
 	l.byLoad, b.byLoad = pruneMoves(now.Add(-loadCooldown), l.byLoad)
 	if len(l.even) > 0 {

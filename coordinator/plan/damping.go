@@ -14,6 +14,9 @@ type Damping struct {
 	Round time.Duration
 	// MovesPerRound is that number; 0 means no limit.
 	MovesPerRound int
+	// ScaleMoves makes MovesPerRound count for each 1,024 buckets of a larger service. Then a node gets its share of any
+	// service in the same number of rounds.
+	ScaleMoves bool
 }
 
 const (

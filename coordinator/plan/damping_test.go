@@ -112,6 +112,34 @@ func TestSpentBucketsStay(t *testing.T) {
 	}
 }
 
+func TestOnlyTheDefaultLimitGrowsWithTheMap(t *testing.T) {
+	for _, c := range []struct {
+		buckets int
+		scales  bool
+		rounds  int
+	}{{256, true, 1}, {1024, true, 2}, {1536, true, 2}, {16384, true, 2}, {1024, false, 2}, {16384, false, 32}} {
+		h := newHistory(t)
+		h.Join("a", 1)
+		h.Define("web", c.buckets)
+		for h.counts("web")["a"] < c.buckets {
+			h.Replan()
+		}
+		h.Join("b", 1)
+		limiter := plan.MoveLimiter{Damping: plan.Damping{Round: time.Second, MovesPerRound: 256, ScaleMoves: c.scales}}
+		rounds := 0
+		for now := time.Now(); h.counts("web")["b"] < c.buckets/2; now = now.Add(time.Minute) {
+			rounds++
+			for moves := plan.Plan(h.State, nil, limiter.Budget(now)); len(moves) > 0; moves = plan.Plan(h.State, nil, limiter.Budget(now)) {
+				limiter.Spend(now, h.State, moves)
+				h.Must(cluster.Command{Assign: &cluster.Assign{Epoch: h.State.Epoch, Moves: moves}})
+			}
+		}
+		if rounds != c.rounds {
+			t.Errorf("%+v: a node has its share after %d rounds", c, rounds)
+		}
+	}
+}
+
 func TestProbationsDoubleUpToALimit(t *testing.T) {
 	d := plan.Damping{Probation: 5 * time.Second}
 	for failures, want := range []time.Duration{5, 5, 10, 20, 40, 80, 160, 320, 320} {

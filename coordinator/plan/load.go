@@ -42,7 +42,7 @@ func LoadMoves(st *cluster.State, service string, load []float64, runQueues map[
 		nodes: receivers(st, takers(st, service)), weight: map[string]float64{}, runQueue: runQueues, load: load,
 		fixed: budget.spent[service].Union(budget.byLoad[service]), maxMoves: maxLoadMoves(v.Map.Len()),
 	}
-	if left := budget.movesLeft(service); left >= 0 {
+	if left := budget.movesLeft(v); left >= 0 {
 		s.maxMoves = min(s.maxMoves, left)
 	}
 	prefers := map[string]hashmode.Set{}

@@ -104,7 +104,7 @@ func newServicePlan(st *cluster.State, name string, takers []string, busy hashmo
 	p := &servicePlan{
 		state: st, service: st.Services[name], eligible: st.Eligible(name),
 		takers: takers, receivers: receivers(st, takers),
-		budget: budget, left: budget.movesLeft(name),
+		budget: budget, left: budget.movesLeft(st.Services[name]),
 		have: map[string]int{}, given: map[string]*hashmode.Set{},
 	}
 	for _, node := range takers {

@@ -84,7 +84,7 @@ func defaults() Config {
 		Form: true, KeepSYNs: 2000, KeyFile: "/etc/earshot/key", DataDir: "/var/lib/earshot", Socket: "/run/earshot.sock",
 		Lease: 300 * time.Millisecond, RestartLease: 10 * time.Second, Weight: Weight{fixed: 1},
 		Hooks:   hook.Config{Timeout: hook.DefaultTimeout, Commands: map[event.Type][]string{}},
-		Damping: plan.Damping{Probation: 5 * time.Second, Round: time.Second, MovesPerRound: 256},
+		Damping: plan.Damping{Probation: 5 * time.Second, Round: time.Second, MovesPerRound: 256, ScaleMoves: true},
 		Prefer:  map[string]string{}, Checks: map[string][]health.Spec{}, FallbackChecks: map[string][]health.Spec{},
 		Services: []cluster.Definition{{
 			Name: "web", Address: mustPrefix("192.168.56.20/24"), Interface: "eth1", Hash: hashmode.SourceIP,

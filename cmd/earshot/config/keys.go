@@ -71,10 +71,19 @@ func nodeKeys() []key[Config] {
 			set: func(c *Config, v value) { c.Damping.Probation = v.between(0, 10*time.Minute) }},
 		{name: "round", kind: duration, fallback: "1s", effect: api.AfterReload,
 			set: func(c *Config, v value) { c.Damping.Round = v.between(0, time.Hour) }},
-		{name: "moves_per_round", kind: number, fallback: "256", effect: api.AfterReload,
-			set: func(c *Config, v value) { c.Damping.MovesPerRound = v.number(0, hashmode.MaxBuckets) }},
+		{name: "moves_per_round", kind: number, effect: api.AfterReload,
+			set: func(c *Config, v value) { c.Damping.MovesPerRound, c.Damping.ScaleMoves = v.movesPerRound() }},
 		{name: "services", kind: services, set: func(c *Config, v value) { v.services(c) }},
 	}
+}
+
+// movesPerRound returns the limit, and whether it grows with the map. Only the default does.
+func (v value) movesPerRound() (moves int, scales bool) {
+	const defaultMoves = 256
+	if !v.given() {
+		return defaultMoves, true
+	}
+	return v.number(0, hashmode.MaxBuckets), false
 }
 
 // hookKeys are the keys below hooks.
