@@ -96,7 +96,7 @@ func (w *ConflictWatcher) forget(watched map[watchKey]bool) {
 func (w *ConflictWatcher) listen(ctx context.Context, a spec.Address) {
 	heard, byGateway := make(chan struct{}, 1), make(chan struct{}, 1)
 	p := prober{Address: a, marked: true}
-	tap, err := w.taps.listen(a.Interface, protocolAbout(a.Addr), aboutFilter(a.Addr), func(frame []byte) {
+	tap, err := w.taps.listen(a.Interface, protocolAbout(a.Addr), forAddress, aboutFilter(a.Addr), func(frame []byte) {
 		if q, asks := parseQuestion(a.Addr, frame); asks && !w.isNode(a, q.MAC[:]) { // a node may be probing its peer's lease
 			w.taps.questions.put(q)
 		}

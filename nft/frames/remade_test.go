@@ -28,7 +28,7 @@ func TestATapEndsWithItsInterfaceWhoeverReadsFirst(t *testing.T) {
 	node, client := nfttest.New(t), nfttest.New(t)
 	nfttest.Veth(node, "eth1", client, "c1")
 	taps := NewTaps(node.Conn())
-	one, err := taps.listen("eth1", unix.ETH_P_IP, tapFilter(false), func([]byte) {})
+	one, err := taps.listen("eth1", unix.ETH_P_IP, forNetwork, tapFilter(false), func([]byte) {})
 	nfttest.Must(t, err)
 	defer taps.close(one)
 	remake(t, node, client)

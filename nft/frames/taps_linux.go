@@ -32,24 +32,32 @@ type Taps struct {
 	passed    lastFlows // of test datagrams, behind the firewall
 
 	mu     sync.Mutex // guards what follows
-	open   map[*rawsock.Tap]bool
+	open   map[*rawsock.Tap]scope
 	logged map[string]bool // interfaces whose rules log
 	log    *rawsock.Reader // nil while nobody reads it
 }
 
 // NewTaps returns the taps of a namespace.
 func NewTaps(ns *conn.Namespace) *Taps {
-	return &Taps{ns: ns, changed: make(chan struct{}, 1), open: map[*rawsock.Tap]bool{}}
+	return &Taps{ns: ns, changed: make(chan struct{}, 1), open: map[*rawsock.Tap]scope{}}
 }
 
+// A scope says what a tap is for.
+type scope int
+
+const (
+	forNetwork scope = iota // the beacons and test frames of an interface
+	forAddress              // the ARP or neighbour discovery of one virtual IP
+)
+
 // listen opens a tap. Frames of the log may come to take at the same time as others.
-func (t *Taps) listen(ifname string, protocol int, filter []bpf.Instruction, take func(frame []byte)) (*rawsock.Tap, error) {
+func (t *Taps) listen(ifname string, protocol int, use scope, filter []bpf.Instruction, take func(frame []byte)) (*rawsock.Tap, error) {
 	one, err := rawsock.OpenTap(t.ns, ifname, protocol, t.coveredByLog(ifname, protocol), filter, take)
 	if err != nil {
 		return nil, err
 	}
 	t.mu.Lock()
-	t.open[one] = true
+	t.open[one] = use
 	t.mu.Unlock()
 	t.change()
 	return one, nil
@@ -146,15 +154,21 @@ func (t *Taps) all() []*rawsock.Tap {
 	return slices.Collect(maps.Keys(t.open))
 }
 
-// drain reads all that has come.
+// drain reads all beacons and test frames that have come. It is called often, so it leaves out the taps of the virtual IPs.
 func (t *Taps) drain() {
+	var taps []*rawsock.Tap
 	t.mu.Lock()
 	log := t.log
+	for one, use := range t.open {
+		if use == forNetwork {
+			taps = append(taps, one)
+		}
+	}
 	t.mu.Unlock()
 	if log != nil {
 		log.Drain()
 	}
-	for _, one := range t.all() {
+	for _, one := range taps {
 		one.Drain()
 	}
 }

@@ -71,7 +71,7 @@ func (t *Tester) listen(ctx context.Context, in network) {
 	if in.v6 {
 		protocol = unix.ETH_P_IPV6
 	}
-	tap, err := t.taps.listen(in.ifname, protocol, tapFilter(in.v6), func(frame []byte) { t.hear(in.ifname, frame) })
+	tap, err := t.taps.listen(in.ifname, protocol, forNetwork, tapFilter(in.v6), func(frame []byte) { t.hear(in.ifname, frame) })
 	if err != nil {
 		return
 	}
