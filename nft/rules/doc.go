@@ -15,6 +15,10 @@
 // have the chains. lease*_linux.go renews the lease, and steps_linux.go splits a large change into several
 // transactions.
 //
+// The kernel counts the transactions of all programs, as its generation. While that count shows only this process's
+// changes of sets, Read does not read the rules again, and Write neither renders nor compares them. One change has no
+// transaction: some kernels remove a chain with its interface. So each Read lists the chains.
+//
 // The package starts no goroutine. [Tables] and [KernelLease] each have a mutex and a netlink socket of their own, so a
 // renewal does not wait for a large map. Only one process may write the tables of a network namespace.
 //

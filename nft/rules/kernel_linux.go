@@ -2,6 +2,7 @@ package rules
 
 import (
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 
@@ -17,6 +18,8 @@ type kernel struct {
 	tables     map[nftables.TableFamily]kernelTable
 	contents   contents
 	generation uint32 // of all rules; 0 if it changed meanwhile
+	// verified describes the rules that a comparison has found in these tables; empty for none.
+	verified string
 }
 
 type kernelTable struct {
@@ -79,9 +82,20 @@ func (t *Tables) readKernel(before kernel) (kernel, error) {
 		if t.lists.Generation() != k.generation {
 			k.generation = 0
 		}
+		if unchanged && k.hasChainsOf(before) {
+			k.verified = before.verified
+		}
 		return nil
 	})
 	return k, err
+}
+
+// hasChainsOf reports whether two readings have the same tables and chains, by name. A chain can go without a
+// transaction: see readChains.
+func (k kernel) hasChainsOf(other kernel) bool {
+	return maps.EqualFunc(k.tables, other.tables, func(a, b kernelTable) bool {
+		return maps.EqualFunc(a.chains, b.chains, func(_, _ kernelChain) bool { return true })
+	})
 }
 
 // listOurs lists our tables.

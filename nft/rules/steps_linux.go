@@ -135,7 +135,7 @@ func (t *Tables) refill(rs spec.Ruleset, env environment, missing map[string]err
 		return err
 	}
 	var err error
-	t.found, err = t.readKernel(kernel{t.found.written().tables, t.have, t.seen})
+	t.found, err = t.readKernel(kernel{tables: t.found.written().tables, contents: t.have, generation: t.seen})
 	return err
 }
 

@@ -209,3 +209,58 @@ func TestTheRulesOfOthersStay(t *testing.T) {
 		t.Error("something was repaired")
 	}
 }
+
+// The regular comparison renders no rule while the kernel's rules are known to be right. It still finds what another
+// program has changed, and a chain that has gone with its interface, for which the kernel counts no transaction.
+func TestRulesAreComparedOnlyAfterAChange(t *testing.T) {
+	t.Parallel()
+	w := nfttest.NewWorld(t)
+	tables := open(w)
+	rs := spec.Ruleset{Index: 1, Services: []spec.Service{ownAll(), other()}}
+	verified := func() bool {
+		write(t, tables, rs)
+		write(t, tables, rs)
+		_, err := tables.Read()
+		nfttest.Must(t, err)
+		return tables.found.verified != ""
+	}
+	repairs := func() bool {
+		_, err := tables.Read()
+		nfttest.Must(t, err)
+		_, repaired, err := tables.Write(rs, nil, nil)
+		nfttest.Must(t, err)
+		return repaired
+	}
+	if !verified() {
+		t.Fatal("rules that nobody has touched are compared again")
+	}
+	rs.Index++
+	nfttest.Must(t, tables.Update(rs))
+	tables.found.tables[inet].chains[chainService(rs.Services[0].Name)] = kernelChain{} // only a comparison sees that
+	if repairs() {
+		t.Error("rules are compared again after a new map")
+	}
+
+	nfttest.Must(t, tables.marks.Transact(func(c *nftables.Conn) error {
+		c.FlushChain(&nftables.Chain{Table: tableOf(inet), Name: chainService(rs.Services[1].Name)})
+		return nil
+	}))
+	if !repairs() || !verified() {
+		t.Error("a flushed chain is not repaired")
+	}
+
+	nfttest.Must(t, tables.marks.Transact(func(c *nftables.Conn) error {
+		for _, ch := range tables.found.tables[netdev].chains {
+			if ch.chain.Hooknum != nil {
+				gone := &nftables.Chain{Table: tableOf(netdev), Name: ch.chain.Name}
+				c.FlushChain(gone)
+				c.DelChain(gone)
+			}
+		}
+		return nil
+	}))
+	tables.seen = tables.generation() // as if the kernel had removed them, which only some versions do
+	if !repairs() {
+		t.Error("a chain that has gone without a transaction is not repaired")
+	}
+}

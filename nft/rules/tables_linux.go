@@ -90,7 +90,7 @@ func (t *Tables) Close() {
 func (t *Tables) Read() (Record, error) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	k, err := t.readKernel(kernel{t.found.tables, t.have, t.seen})
+	k, err := t.readKernel(kernel{tables: t.found.tables, contents: t.have, generation: t.seen, verified: t.found.verified})
 	if err != nil {
 		return Record{}, fmt.Errorf("read nf_tables: %w", err)
 	}
@@ -189,17 +189,15 @@ func (t *Tables) Write(rs spec.Ruleset, missing map[string]error, arpAnnounce ma
 	rs = t.can.supported(rs)
 	env := environment{queue: t.can.queue, egress: t.can.egress && t.forwards(rs.Services), log: t.can.log, renewals: t.lengths, timeouts: t.timeoutsNow(),
 		cannotWrite: !t.can.write, lease: t.usual, sample: t.can.sample, links: t.links, bridges: t.bridges, cannotRelay: t.cannotRelay}
-	tables, err := render(rs, env)
-	if err != nil {
-		return false, false, err
-	}
-	leaveOut(tables, missing)
 	undo := arpAnnounceNotes(arpAnnounce)
 	maps.Copy(undo, t.have.notes[setUndoByFlush].aboutPrograms())
 	want := contentsOf(rs, undo)
 	structure := fmt.Sprint(rs.Structure(), slices.Sorted(maps.Keys(missing)), env.egress, env.timeouts, env.links, env.bridges, env.cannotRelay)
 	again = structure == t.structure
-	stands := t.found.has(tables)
+	tables, stands, err := t.compareRules(rs, env, missing, structure)
+	if err != nil {
+		return false, false, err
+	}
 	switch {
 	case !stands && again:
 		t.log.Warn("nftables rules changed by another program: repaired")
@@ -219,6 +217,26 @@ func (t *Tables) Write(rs spec.Ruleset, missing map[string]error, arpAnnounce ma
 	}
 	t.wrote(rs)
 	return again, again && (!stands || t.changed), nil
+}
+
+// compareRules reports whether the kernel has the rules of a ruleset, and returns them if it has not. To render and
+// compare the rules of many services takes long. So a result holds until the rules that are wanted change, or Read finds
+// that the kernel's may have changed.
+func (t *Tables) compareRules(rs spec.Ruleset, env environment, missing map[string]error, structure string) (_ []table, stands bool, _ error) {
+	wanted := fmt.Sprint(structure, env)
+	if t.found.verified == wanted {
+		return nil, true, rs.Check()
+	}
+	tables, err := render(rs, env)
+	if err != nil {
+		return nil, false, err
+	}
+	leaveOut(tables, missing)
+	if !t.found.has(tables) {
+		return tables, false, nil
+	}
+	t.found.verified = wanted
+	return nil, true, nil
 }
 
 // NotePrograms keeps the numbers of XDP programs that Earshot has on interfaces, or is about to put
