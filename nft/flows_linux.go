@@ -35,6 +35,11 @@ func (p *Plane) ResetFlows(services []spec.Service, service string, buckets hash
 	return p.flows.Reset(services, service, buckets)
 }
 
+// ResetAllFlows is ResetFlows for buckets of several services. See [conntrack.Table.ResetAll].
+func (p *Plane) ResetAllFlows(services []spec.Service, buckets map[string]hashmode.Set) (map[string]int, error) {
+	return p.flows.ResetAll(services, buckets)
+}
+
 // TickleUntracked tickles the clients of containers that conntrack has lost. See [conntrack.Table.TickleUntracked].
 func (p *Plane) TickleUntracked(ctx context.Context, services []spec.Service, buckets map[string]hashmode.Set) (found bool, err error) {
 	return p.flows.TickleUntracked(ctx, services, buckets)

@@ -38,7 +38,7 @@ func (s *Store) Propose(ctx context.Context, c cluster.Command) (uint64, error) 
 	err = s.callRaft(ctx, func(r *runningRaft) error {
 		term := r.raft.CurrentTerm()
 		var err error
-		future, err = s.enqueue(ctx, r, data)
+		future, err = s.enqueue(ctx, r, data, weightOf(c))
 		if err != nil {
 			return err
 		}
@@ -61,14 +61,25 @@ func (s *Store) tryCommand(data []byte) {
 	_, _ = s.State().Apply(s.LastCommand()+1, s.Term(), c)
 }
 
+// mostAtOnce is how many commands may enter Raft's queue at the same time.
+const mostAtOnce = 256
+
+// weightOf is how much of mostAtOnce a command takes. Ends of drains have the same effect in any order, so they may
+// overtake each other, and Raft writes those that wait in one batch. Any other command enters alone.
+func weightOf(c cluster.Command) int64 {
+	if c.EndDrain != nil {
+		return 1
+	}
+	return mostAtOnce
+}
+
 // enqueue puts a command into Raft's queue, unless its proposer has given up. A goroutine that was
 // stopped until then would let an old command follow a newer one.
-func (s *Store) enqueue(ctx context.Context, r *runningRaft, data []byte) (raft.ApplyFuture, error) {
-	select {
-	case s.enqueuing <- struct{}{}:
-		defer func() { <-s.enqueuing }()
-	case <-ctx.Done():
+func (s *Store) enqueue(ctx context.Context, r *runningRaft, data []byte, weight int64) (raft.ApplyFuture, error) {
+	if err := s.enqueuing.Acquire(ctx, weight); err != nil {
+		return nil, raft.ErrEnqueueTimeout
 	}
+	defer s.enqueuing.Release(weight)
 	if ctx.Err() != nil {
 		return nil, raft.ErrEnqueueTimeout
 	}

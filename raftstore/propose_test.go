@@ -10,6 +10,7 @@ import (
 
 	"github.com/hashicorp/raft"
 	"golang.org/x/sync/errgroup"
+	"golang.org/x/sync/semaphore"
 
 	"earshot/internal/devtools/testenv"
 	"earshot/raftstore/cluster"
@@ -238,12 +239,34 @@ func TestACommandIsOneEntry(t *testing.T) {
 // The proposer gives up while its goroutine waits for a processor. The command must not enter the log
 // after a newer one.
 func TestACommandThatWasGivenUpDoesNotEnterTheLogP25(t *testing.T) {
-	s := &Store{enqueuing: make(chan struct{}, 1)}
+	s := &Store{enqueuing: semaphore.NewWeighted(mostAtOnce)}
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
 	for range 20 { // a choice between two channels is random
-		if _, err := s.enqueue(ctx, nil, nil); !errors.Is(err, raft.ErrEnqueueTimeout) {
+		if _, err := s.enqueue(ctx, nil, nil, mostAtOnce); !errors.Is(err, raft.ErrEnqueueTimeout) {
 			t.Fatal(err)
 		}
+	}
+}
+
+// While Raft writes, the end of a drain waits to enter its queue. Further ends wait beside it, so that Raft takes them in
+// one batch. Any other command waits behind it.
+func TestOnlyEndsOfDrainsEnterTheLogTogetherP25(t *testing.T) {
+	t.Parallel()
+	_, leader := newCluster(t, 1)
+	end := cluster.Command{EndDrain: &cluster.EndDrain{Node: "n", Service: "none", Buckets: "0"}}
+	if err := leader.enqueuing.Acquire(t.Context(), weightOf(end)); err != nil {
+		t.Fatal(err)
+	}
+	defer leader.enqueuing.Release(weightOf(end))
+	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
+	defer cancel()
+	if index, err := leader.Propose(ctx, end); index == 0 {
+		t.Errorf("an end has waited for another: %v", err)
+	}
+	ctx, cancel = context.WithTimeout(t.Context(), 200*time.Millisecond)
+	defer cancel()
+	if index, _ := leader.Propose(ctx, cluster.Command{NoOp: &cluster.NoOp{}}); index != 0 {
+		t.Error("another command has overtaken an end")
 	}
 }

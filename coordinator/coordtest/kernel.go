@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"maps"
 	"net/netip"
+	"slices"
 	"sync"
 	"time"
 
@@ -285,11 +286,20 @@ func (k *ModelKernel) AddressConflicts() []spec.Conflict {
 	return k.Conflicts
 }
 
-func (k *ModelKernel) ResetFlows(_ []spec.Service, service string, buckets hashmode.Set) (int, error) {
+func (k *ModelKernel) ResetFlows(services []spec.Service, service string, buckets hashmode.Set) (int, error) {
+	ended, err := k.ResetAllFlows(services, map[string]hashmode.Set{service: buckets})
+	return ended[service], err
+}
+
+func (k *ModelKernel) ResetAllFlows(_ []spec.Service, buckets map[string]hashmode.Set) (map[string]int, error) {
 	k.Mu.Lock()
 	defer k.Mu.Unlock()
-	k.Resets = append(k.Resets, service+" "+buckets.String())
-	return buckets.Len(), nil
+	ended := map[string]int{}
+	for _, service := range slices.Sorted(maps.Keys(buckets)) {
+		k.Resets = append(k.Resets, service+" "+buckets[service].String())
+		ended[service] = buckets[service].Len()
+	}
+	return ended, nil
 }
 
 func (*ModelKernel) TickleUntracked(context.Context, []spec.Service, map[string]hashmode.Set) (found bool, err error) {

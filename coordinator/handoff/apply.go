@@ -55,8 +55,8 @@ type applier struct {
 	claimedLog uint64
 }
 
-// manyBuckets take the agent and its kernel more than some milliseconds.
-const manyBuckets = 1000
+// fewServices take some milliseconds when their rules are read and compared.
+const fewServices = 8
 
 // errBehind: the kernel may still serve by a map that this node's log does not have yet.
 var errBehind = errors.New("the kernel has a newer map than this node's log: waiting to catch up")
@@ -157,7 +157,7 @@ func (a *applier) write(st *cluster.State, drained, want spec.Ruleset) error {
 	a.cleaner.await(want, a.Timing.Lease/4)
 	changed := changedBuckets(a.last, want)
 	a.writing.Store(int64(changed))
-	if changed > manyBuckets && a.Work != nil {
+	if changed > 0 || len(want.Services) > fewServices {
 		a.Work()
 	}
 	began := time.Now()

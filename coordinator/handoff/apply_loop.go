@@ -1,6 +1,7 @@
 package handoff
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -144,19 +145,30 @@ func (a *applier) untilNext(began time.Time, err error) time.Duration {
 // unreachable says, by service, why no packet of its clients can reach this node. A node may well
 // be connected to the other nodes, and not to a service's clients.
 func (a *applier) unreachable() map[string]string {
-	all := map[string]string{}
+	all, byInterface := map[string]string{}, map[string]string{}
 	for _, s := range a.last.Services {
-		connected, err := a.Kernel.Carrier(s.Interface)
-		switch why := a.unsupported[s.Name]; {
-		case why != "":
+		fault, known := byInterface[s.Interface]
+		if !known {
+			fault = a.faultOf(s.Interface)
+			byInterface[s.Interface] = fault
+		}
+		if why := cmp.Or(a.unsupported[s.Name], fault); why != "" {
 			all[s.Name] = why
-		case err != nil:
-			all[s.Name] = err.Error()
-		case !connected:
-			all[s.Name] = fmt.Sprintf("interface %s has no carrier", s.Interface)
 		}
 	}
 	return all
+}
+
+// faultOf says why no packet can arrive at an interface; empty if it is connected.
+func (a *applier) faultOf(ifname string) string {
+	connected, err := a.Kernel.Carrier(ifname)
+	switch {
+	case err != nil:
+		return err.Error()
+	case !connected:
+		return fmt.Sprintf("interface %s has no carrier", ifname)
+	}
+	return ""
 }
 
 // note keeps an error for the status, and logs it once. errBehind is no fault: every restart is behind for a moment.

@@ -139,10 +139,11 @@
 //
 //  1. It closes the bucket to all flows, and waits for a barrier.
 //  2. If flows may be left, it resets the connections, at the client and at the server, also behind DNAT. A client that
-//     only reads would otherwise wait for ever. Then it waits L/2, because the last datagram that it accepted may reach
-//     the other kernels late.
+//     only reads would otherwise wait for ever. One listing of the connections serves all services. Then it waits L/2,
+//     because the last datagram that it accepted may reach the other kernels late.
 //  3. It has the leader commit the end, but no earlier than 1.5 L after its last release, by the longest lease in the
 //     cluster. For so long, new owners ask about queued SYNs, and drop them if there is nobody to ask.
+//     The ends of all services go in one request: for each request, every node computes all services.
 //  4. It deletes the bucket's conntrack entries, other than TCP. Conntrack knows a UDP flow for up to two minutes, and
 //     would accept the flow again if the bucket came back. See [conntrackCleaner].
 //

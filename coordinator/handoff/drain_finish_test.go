@@ -92,7 +92,7 @@ type stampedLeader struct {
 	at time.Time
 }
 
-func (l *stampedLeader) Execute(context.Context, cluster.Command) error {
+func (l *stampedLeader) EndDrains(context.Context, []cluster.EndDrain) error {
 	l.at = time.Now()
 	return nil
 }
@@ -122,6 +122,10 @@ func TestADrainThatCutsFlowsIsReportedAfterHalfALeaseP30(t *testing.T) {
 type stalledLeader struct {
 	surroundings
 	got cluster.Command
+}
+
+func (l *stalledLeader) EndDrains(ctx context.Context, ends []cluster.EndDrain) error {
+	return l.Execute(ctx, cluster.Command{EndDrain: &ends[0]})
 }
 
 func (l *stalledLeader) Execute(ctx context.Context, c cluster.Command) error {

@@ -59,6 +59,7 @@ func (c *flowCounter) count(maxAge time.Duration) (flowCounts, error) {
 			return last.counts, nil
 		}
 	}
+	c.Work() // on one processor, each message of a handoff would wait for the count's time slice
 	counts, err := c.Kernel.Flows(c.byMap(st).Services)
 	if err != nil {
 		return nil, fmt.Errorf("count flows: %w", err)

@@ -55,12 +55,7 @@ func (g *graces) run(ctx context.Context) error {
 		case <-poll:
 		}
 		due, waits := g.look()
-		for _, c := range due {
-			committed := g.commit(ctx, c)
-			if !committed {
-				break
-			}
-		}
+		g.commitDue(ctx, due)
 		poll = nil
 		if waits {
 			poll = time.After(gracePoll)
@@ -69,6 +64,22 @@ func (g *graces) run(ctx context.Context) error {
 			protocol.Pause(ctx, gracePoll)
 		}
 	}
+}
+
+// commitDue has the leader commit the result of look. The ends of graces come last, and in one request.
+func (g *graces) commitDue(ctx context.Context, due []cluster.Command) {
+	var ends []cluster.EndDrain
+	for _, c := range due {
+		if c.EndDrain != nil {
+			ends = append(ends, *c.EndDrain)
+			continue
+		}
+		committed := g.commit(ctx, c)
+		if !committed {
+			return
+		}
+	}
+	g.commitEnds(ctx, ends)
 }
 
 // look returns the commands that are due, and whether more may become due without a change of the state.

@@ -17,8 +17,9 @@ import (
 
 // surroundings are what a node under test works with.
 type surroundings struct {
-	granted bool
-	told    []string // the ends of drains that the leader was told, by buckets
+	granted  bool
+	told     []string // the ends of drains that the leader was told, by buckets
+	requests int      // in which it was told them
 	// hasFlows answers for the other nodes; nil: they have none.
 	hasFlows func(node string, flows []spec.Flow) ([]bool, error)
 	uncut    bool // they say that they have cut no drain short
@@ -64,4 +65,12 @@ func expect[T any](t *testing.T, what string, got, want T) {
 	if !reflect.DeepEqual(got, want) {
 		t.Errorf("%s: %+v, want %+v", what, got, want)
 	}
+}
+
+func (s *surroundings) EndDrains(_ context.Context, ends []cluster.EndDrain) error {
+	s.requests++
+	for _, end := range ends {
+		s.told = append(s.told, end.Buckets)
+	}
+	return nil
 }

@@ -66,7 +66,9 @@ type conntrack interface {
 	HasFlows([]spec.Flow) ([]bool, error)
 	// DeleteFlows forgets the flows in buckets, but for TCP's.
 	DeleteFlows(services []spec.Service, buckets map[string]hashmode.Set) error
-	// ResetFlows resets the TCP connections in buckets of one of the services, at the client and at the server.
+	// ResetAllFlows resets the TCP connections in buckets, at the client and at the server, and counts them by service.
+	ResetAllFlows(services []spec.Service, buckets map[string]hashmode.Set) (map[string]int, error)
+	// ResetFlows is part of the released API. The node does not call it.
 	ResetFlows(services []spec.Service, service string, buckets hashmode.Set) (int, error)
 	// TickleUntracked tickles the clients in buckets that only the sockets of a container know.
 	TickleUntracked(ctx context.Context, services []spec.Service, buckets map[string]hashmode.Set) (found bool, err error)

@@ -121,6 +121,7 @@ func (*liveScene) ProgressChanged()  {}
 func (*liveScene) Granted() bool     { return true }
 
 func (*liveScene) Execute(context.Context, cluster.Command) error       { return nil }
+func (*liveScene) EndDrains(context.Context, []cluster.EndDrain) error  { return nil }
 func (*liveScene) Call(context.Context, string, string, any, any) error { return nil }
 
 func (s *liveScene) Left(now time.Time) time.Duration {

@@ -52,7 +52,7 @@ func TestFlowsInBucketsThatWereGivenAwayAreCounted(t *testing.T) {
 		"web": {0: {Active: 3, Closing: 9}, 1: {Active: 2, Other: 1}},
 	}}
 	n := newNode("a", protocol.Timing{}, h, kernel, &surroundings{})
-	n.drains.resetIn(nil, "web", hashmode.NewSet(1, 2))
+	n.drains.resetIn(nil, bucketSets{"web": hashmode.NewSet(1, 2)})
 	got, err := n.Measure()
 	if want := (Measured{Open: 6, Draining: 3, Cut: 2}); err != nil || got["web"] != want {
 		t.Errorf("measured %+v, %v; want %+v", got["web"], err, want)

@@ -40,7 +40,7 @@ type Config struct {
 	Lease     Lease
 	Leader    Leader
 	Successor *successor.Successor // keeps SYNs for failovers; may be nil
-	Work      func()               // is called before many buckets change; may be nil
+	Work      func()               // is called before buckets change, and before flows are counted; may be nil
 	// Heard returns when the last beacon of a server came; may be nil.
 	Heard func(serverID string) time.Time
 	// Stalled returns for how long nothing has reached a server's connections, as its beacons report; may be nil.
@@ -86,6 +86,8 @@ type Lease interface {
 type Leader interface {
 	// Execute has the leader commit a command. It waits for a leader until ctx ends.
 	Execute(ctx context.Context, c cluster.Command) error
+	// EndDrains is Execute for the ends of several drains. After an error, some of them may be committed.
+	EndDrains(ctx context.Context, ends []cluster.EndDrain) error
 	// ProgressChanged says that this node's kernel is further than it was.
 	ProgressChanged()
 }

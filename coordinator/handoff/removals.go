@@ -77,7 +77,7 @@ func (r *removals) run(ctx context.Context) error {
 		}
 		_ = r.Kernel.Barrier() // without it, only a connection of the last moment is missed
 		for s, some := r.next(); some; s, some = r.next() {
-			r.drains.resetIn([]spec.Service{s}, s.Name, hashmode.Set{})
+			r.drains.resetIn([]spec.Service{s}, bucketSets{s.Name: hashmode.Set{}})
 			r.tickle(ctx, s)
 			r.release(s)
 		}

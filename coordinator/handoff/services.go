@@ -32,6 +32,9 @@ func newShared(c Config, wakeQueue chan struct{}) *shared {
 	if c.Successor == nil {
 		c.Successor = successor.New(successor.Config{})
 	}
+	if c.Work == nil {
+		c.Work = func() {}
+	}
 	if c.View == nil {
 		c.View = view.New(appliedLog{c.Store})
 	}

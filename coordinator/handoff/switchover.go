@@ -63,14 +63,15 @@ func (a switchoverApplier) ResetConnections(service string, addressGone bool) bo
 	for _, s := range a.byMap(a.served()).Services {
 		s.Absent = addressGone
 		if s.Name == service && s.Single {
-			a.drains.resetIn([]spec.Service{s}, service, hashmode.Range(0, 0))
+			a.drains.resetIn([]spec.Service{s}, bucketSets{service: hashmode.Range(0, 0)})
 		}
 	}
 	return true
 }
 
 func (a switchoverApplier) EndDrain(ctx context.Context, service string, index uint64) bool {
-	return a.drains.commitEnd(ctx, service, hashmode.Range(0, 0), index)
+	end := cluster.EndDrain{Node: a.Node, Service: service, Buckets: hashmode.Range(0, 0).String(), Seen: index}
+	return a.commit(ctx, cluster.Command{EndDrain: &end})
 }
 
 // A RoleHook runs the operator's program on_role.

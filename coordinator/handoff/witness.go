@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"earshot/coordinator/protocol"
+	"earshot/raftstore/cluster"
 )
 
 // follow is all that a witness does here. It owns no bucket and needs no kernel, so it has applied
@@ -19,11 +20,7 @@ func (n *Node) follow(ctx context.Context, ready func()) error {
 			n.progress.released(protocol.Progress{Released: st.Index}, false)
 			ready()
 			// The witness may have taken the name of a node that died with buckets.
-			for service, v := range st.Services {
-				if left := shareOf(v.Map, n.shared.Node, nil)[Draining]; !left.Empty() {
-					n.drains.commitEnd(ctx, service, left, st.Index)
-				}
-			}
+			n.shared.commitEnds(ctx, leftovers(st, n.shared.Node))
 		}
 		select {
 		case <-ctx.Done():
@@ -31,4 +28,14 @@ func (n *Node) follow(ctx context.Context, ready func()) error {
 		case <-changed:
 		}
 	}
+}
+
+// leftovers returns the ends of all drains that a state has for a node.
+func leftovers(st *cluster.State, node string) (ends []cluster.EndDrain) {
+	for service, v := range st.Services {
+		if left := shareOf(v.Map, node, nil)[Draining]; !left.Empty() {
+			ends = append(ends, cluster.EndDrain{Node: node, Service: service, Buckets: left.String(), Seen: st.Index})
+		}
+	}
+	return ends
 }

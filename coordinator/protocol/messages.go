@@ -36,6 +36,8 @@ const (
 	PathPropose2 = "/v2/propose"
 	// PathProposeFenced is for commands of operators.
 	PathProposeFenced = "/v3/propose"
+	// PathEndDrains takes the ends of several drains. A leader up to 0.6.0 answers 404.
+	PathEndDrains = "/v1/end-drains"
 	// ReleasedFormat is the newest format of commands that the first release reads.
 	ReleasedFormat = 4
 )

@@ -106,6 +106,18 @@ func (ws *writers) follow(n *node, rs spec.Ruleset) {
 	ws.change(n, func(w *writer) { w.holds = holds })
 }
 
+func (k kernelPort) ResetAllFlows(services []spec.Service, buckets map[string]hashmode.Set) (map[string]int, error) {
+	ended := map[string]int{}
+	for service, some := range buckets {
+		n, err := k.ResetFlows(services, service, some)
+		if err != nil {
+			return ended, err
+		}
+		ended[service] = n
+	}
+	return ended, nil
+}
+
 // ResetFlows knows only the connections of db. It takes as long as a large table may.
 func (k kernelPort) ResetFlows(_ []spec.Service, service string, buckets hashmode.Set) (int, error) {
 	n := k.node()

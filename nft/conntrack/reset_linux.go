@@ -1,8 +1,11 @@
 package conntrack
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
+	"iter"
+	"maps"
 	"net/netip"
 	"slices"
 
@@ -18,29 +21,76 @@ import (
 // hears their client. services must be all services of the node. The error is an UnsupportedError if the kernel cannot
 // end connections.
 func (t *Table) Reset(services []spec.Service, service string, buckets hashmode.Set) (int, error) {
+	ended, err := t.ResetAll(services, map[string]hashmode.Set{service: buckets})
+	return ended[service], err
+}
+
+// ResetAll is Reset for buckets of several services, and counts by service. It lists the sockets once, and conntrack
+// once for all services with several active nodes.
+func (t *Table) ResetAll(services []spec.Service, buckets map[string]hashmode.Set) (map[string]int, error) {
 	vips, err := spec.ByAddress(services)
 	if err != nil {
-		return 0, err
+		return nil, err
 	}
 	open, err := t.sockets(sockets.Open)
 	if err != nil {
-		return 0, err
+		return nil, err
 	}
-	s, known := named(services, service)
-	if !known {
-		return 0, nil
+	ended := map[string]int{}
+	var shared []spec.Service
+	var failed []error
+	for _, s := range services {
+		switch _, asked := buckets[s.Name]; {
+		case !asked:
+		case s.Single:
+			ended[s.Name], err = t.resetSingle(s, open)
+			failed = append(failed, err)
+		default:
+			shared = append(shared, s)
+		}
 	}
-	if s.Single {
-		return t.resetSingle(s, open)
+	if len(shared) == 0 {
+		return ended, errors.Join(failed...)
 	}
-	translated, err := t.openTranslations(s.Address) // after the sockets, so that it has all of them
+	counts, err := t.resetShared(shared, vips, buckets, open)
+	maps.Copy(ended, counts)
+	return ended, errors.Join(append(failed, err)...)
+}
+
+// resetShared is ResetAll for services with several active nodes. It looks at each connection once.
+func (t *Table) resetShared(services []spec.Service, vips addresses, buckets map[string]hashmode.Set, open []sockets.ID) (map[string]int, error) {
+	var to []netip.Addr
+	for _, s := range services {
+		to = append(to, s.Address)
+	}
+	translated, err := t.openTranslations(to...) // after the sockets, so that it has all of them
 	if err != nil {
-		return 0, err
+		return nil, err
 	}
-	given := t.inBuckets(vips, map[string]hashmode.Set{service: buckets})
-	destroyed, err := t.destroy(open, translated, func(_ sockets.ID, flow tuple) bool { return given(flow) })
-	aborted, abortErr := t.abort(translated.natFlows(open, given), s.Interface, probeBothEnds)
-	return destroyed + aborted, errors.Join(err, abortErr)
+	given := t.inBuckets(vips, buckets)
+	local, forwarded := map[string][]sockets.ID{}, map[string][]natFlow{}
+	for _, s := range open {
+		if flow := translated.flowOf(tupleByID(s)); given(flow) {
+			service, _, _ := vips.bucketOf(unix.IPPROTO_TCP, flow)
+			local[service] = append(local[service], s)
+		}
+	}
+	for _, flow := range translated.natFlows(open, given) {
+		service, _, _ := vips.bucketOf(unix.IPPROTO_TCP, flow.atClient.tuple())
+		forwarded[service] = append(forwarded[service], flow)
+	}
+	ended := map[string]int{}
+	var failed []error
+	for _, s := range services {
+		ended[s.Name], err = t.destroyAll(slices.Values(local[s.Name]))
+		failed = append(failed, err)
+	}
+	for _, s := range services { // last, because these resets take far longer
+		aborted, err := t.abort(forwarded[s.Name], s.Interface, probeBothEnds)
+		ended[s.Name] += aborted
+		failed = append(failed, err)
+	}
+	return ended, cmp.Or(failed...) // the services mostly fail for the same reason
 }
 
 func named(services []spec.Service, name string) (spec.Service, bool) {
@@ -51,11 +101,15 @@ func named(services []spec.Service, name string) (spec.Service, bool) {
 	return services[i], true
 }
 
-// openTranslations returns the translations of the open connections to an address, before or after their translation.
-func (t *Table) openTranslations(to netip.Addr) (translations, error) {
+// openTranslations returns the translations of the open connections to some addresses, before or after their translation.
+func (t *Table) openTranslations(to ...netip.Addr) (translations, error) {
+	wanted := map[netip.Addr]bool{}
+	for _, address := range to {
+		wanted[address] = true
+	}
 	translated := translations{}
 	err := t.list(func(e entry, _ []byte) {
-		concerned := e.original.server.Addr() == to || e.socket().server.Addr() == to
+		concerned := wanted[e.original.server.Addr()] || wanted[e.socket().server.Addr()]
 		if concerned && !e.ended() {
 			translated.note(e)
 		}
@@ -115,14 +169,19 @@ func (t *Table) inBuckets(vips addresses, buckets map[string]hashmode.Set) func(
 
 // destroy ends the sockets that are chosen, and counts them. flow is a socket's tuple as its client sees it.
 func (t *Table) destroy(all []sockets.ID, translated translations, chosen func(s sockets.ID, flow tuple) bool) (ended int, err error) {
-	err = t.ns.Do(func() (err error) {
-		ended, err = sockets.Destroy(func(yield func(sockets.ID) bool) {
-			for _, s := range all {
-				if chosen(s, translated.flowOf(tupleByID(s))) && !yield(s) {
-					return
-				}
+	return t.destroyAll(func(yield func(sockets.ID) bool) {
+		for _, s := range all {
+			if chosen(s, translated.flowOf(tupleByID(s))) && !yield(s) {
+				return
 			}
-		})
+		}
+	})
+}
+
+// destroyAll ends sockets, and counts them.
+func (t *Table) destroyAll(all iter.Seq[sockets.ID]) (ended int, err error) {
+	err = t.ns.Do(func() (err error) {
+		ended, err = sockets.Destroy(all)
 		return err
 	})
 	switch {

@@ -2,6 +2,7 @@ package conntrack
 
 import (
 	"errors"
+	"maps"
 	"net"
 	"net/netip"
 	"slices"
@@ -67,6 +68,42 @@ func TestHalfClosedConnectionsStopNoReset(t *testing.T) {
 		if !errors.Is(err, unix.ECONNRESET) {
 			t.Fatalf("a client gets no reset: %v", err)
 		}
+	}
+}
+
+func TestOneResetEndsAndCountsTheConnectionsOfSeveralServices(t *testing.T) {
+	w := newTracked(t)
+	var services []spec.Service
+	for i, name := range []string{"one", "two", "spared"} {
+		at := netip.AddrPortFrom(nfttest.NodeAddr(false), uint16(8001+i))
+		s := nfttest.Web(false, hashmode.Range(0, 15), hashmode.Set{}, hashmode.Set{})
+		s.Name, s.Address, s.Ports = name, at.Addr(), []spec.Port{{Protocol: spec.TCP, Number: at.Port()}}
+		services = append(services, s)
+		var listener net.Listener
+		var err error
+		w.Node.Do(func() { listener, err = net.Listen("tcp", at.String()) })
+		nfttest.Must(t, err)
+		defer listener.Close()
+		for range i + 1 {
+			var client net.Conn
+			w.Client.Do(func() { client, err = net.Dial("tcp", at.String()) })
+			nfttest.Must(t, err)
+			defer client.Close()
+			server, err := listener.Accept()
+			nfttest.Must(t, err)
+			defer server.Close()
+		}
+	}
+	ended, err := w.table.ResetAll(services, map[string]hashmode.Set{"one": hashmode.Range(0, 15), "two": hashmode.Range(0, 15)})
+	if errors.Is(err, errors.ErrUnsupported) && errors.Is(w.table.CanReset(), errors.ErrUnsupported) {
+		t.Skip(err)
+	}
+	if want := map[string]int{"one": 1, "two": 2}; err != nil || !maps.Equal(ended, want) {
+		t.Errorf("ended %v, want %v: %v", ended, want, err)
+	}
+	open, err := w.table.sockets(sockets.Open)
+	if err != nil || len(open) != 3 {
+		t.Errorf("%d connections of the third service are left: %v", len(open), err)
 	}
 }
 

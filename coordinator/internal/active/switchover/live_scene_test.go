@@ -217,6 +217,13 @@ func (s *liveScene) Execute(_ context.Context, c cluster.Command) error {
 	return nil
 }
 
+func (s *liveScene) EndDrains(ctx context.Context, ends []cluster.EndDrain) error {
+	for _, end := range ends {
+		_ = s.Execute(ctx, cluster.Command{EndDrain: &end})
+	}
+	return nil
+}
+
 func (s *liveScene) Call(_ context.Context, addr, path string, request, answer any) error {
 	if path == protocol.PathServerStopped {
 		expect(s.t, "asked for a stop", fmt.Sprint(addr, " ", request), "b:7440 db")
@@ -265,11 +272,11 @@ func stageOf(s spec.Service) string {
 	return "open"
 }
 
-func (k *watchedKernel) ResetFlows(services []spec.Service, service string, buckets hashmode.Set) (int, error) {
-	if service == "db" && buckets.Has(0) {
+func (k *watchedKernel) ResetAllFlows(services []spec.Service, buckets map[string]hashmode.Set) (map[string]int, error) {
+	if buckets["db"].Has(0) {
 		k.scene.note(dbInKernel, "reset")
 	}
-	return k.ModelKernel.ResetFlows(services, service, buckets)
+	return k.ModelKernel.ResetAllFlows(services, buckets)
 }
 
 // set reads or changes the fields.

@@ -39,6 +39,7 @@ func (s *Server) PeerAPI() http.Handler {
 	mux.Handle("POST "+protocol.PathPropose, api.ServeChange(s.tooOldToLead, s.propose))
 	mux.Handle("POST "+protocol.PathPropose2, api.ServeChange(s.tooOldToLead, s.propose))
 	mux.Handle("POST "+protocol.PathProposeFenced, api.ServeChange(s.tooOldToLead, s.proposeFenced))
+	mux.Handle("POST "+protocol.PathEndDrains, api.ServeChange(s.tooOldToLead, s.Leader.EndDrains))
 	mux.Handle("POST "+protocol.PathForget, api.ServeChange(s.tooOldToLead, func(ctx context.Context, r protocol.ForgetRequest) (struct{}, error) {
 		return struct{}{}, s.Leader.Forget(ctx, r.Node)
 	}))

@@ -1,0 +1,129 @@
+package handoff
+
+import (
+	"fmt"
+	"net/netip"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"earshot/coordinator/coordtest"
+	"earshot/coordinator/protocol"
+	"earshot/hashmode"
+	"earshot/nft/spec"
+	"earshot/raftstore/cluster"
+)
+
+const manyServices = 20
+
+// A countingKernel counts the calls that cost the same for one service as for all.
+type countingKernel struct {
+	coordtest.ModelKernel
+	listings, carriers int
+}
+
+func (k *countingKernel) ResetAllFlows(services []spec.Service, buckets map[string]hashmode.Set) (map[string]int, error) {
+	k.listings++
+	return k.ModelKernel.ResetAllFlows(services, buckets)
+}
+
+func (k *countingKernel) Carrier(iface string) (bool, error) {
+	k.carriers++
+	return k.ModelKernel.Carrier(iface)
+}
+
+// A crowdedScene is node a of two, with many services of one bucket. The node has a lease.
+type crowdedScene struct {
+	*Node
+	surroundings
+	history *coordtest.History
+	kernel  countingKernel
+	work    int // how often the node has asked for all processors
+}
+
+func (*crowdedScene) Left(time.Time) time.Duration { return drainLease }
+
+// withManyServices gives each service's bucket to the owners in turn, and applies the map.
+func withManyServices(t *testing.T, owners []string, test func(*testing.T, *crowdedScene)) {
+	synctest.Test(t, func(t *testing.T) {
+		h := coordtest.NewHistory(t)
+		h.Join("a", 1)
+		h.Join("b", 1)
+		for i := range manyServices {
+			d := coordtest.Definition(fmt.Sprint("web", i), 1)
+			d.Address, d.Grace = netip.MustParsePrefix(fmt.Sprintf("192.0.2.%d/24", 100+i)), time.Second
+			h.Must(cluster.Command{Define: &cluster.Define{Seed: 7, Definition: d}})
+			for _, owner := range owners {
+				h.Must(cluster.Command{Pin: &cluster.Pin{Service: d.Name, Buckets: "0", Node: owner}})
+			}
+		}
+		s := &crowdedScene{history: h}
+		s.kernel.FlowCounts = flowCounts{}
+		s.Node = newNode("a", protocol.Timing{Lease: drainLease, Renew: drainLease / 7}, h, &s.kernel, &s.surroundings)
+		s.shared.Lease, s.shared.Work = s, func() { s.work++ }
+		runCleaner(t, s.cleaner)
+		expect(t, "error", s.applier.apply(), nil)
+		test(t, s)
+	})
+}
+
+func TestTheDrainsOfAllServicesEndWithOneListingAndOneRequest(t *testing.T) {
+	withManyServices(t, []string{"a", "b"}, func(t *testing.T, s *crowdedScene) {
+		st := s.history.State
+		for _, v := range st.Services {
+			s.drains.ends.add(v, hashmode.NewSet(0), drainEnd{seen: st.Index, open: true})
+		}
+		expect(t, "error", s.applier.apply(), nil)
+		s.drains.finish(t.Context())
+		s.drains.finish(t.Context())
+		expect(t, "services with resets", len(s.drains.cut), manyServices)
+		expect(t, "listings", s.kernel.listings, 1)
+		expect(t, "ends", len(s.told), manyServices)
+		expect(t, "requests", s.requests, 1)
+	})
+}
+
+func TestTheGracesOfAllServicesEndWithOneRequestG3(t *testing.T) {
+	withManyServices(t, []string{"b"}, func(t *testing.T, s *crowdedScene) {
+		s.history.Die("b")
+		s.graces.look()
+		time.Sleep(time.Second)
+		due, _ := s.graces.look()
+		s.graces.commitDue(t.Context(), due)
+		expect(t, "ends", len(s.told), manyServices)
+		expect(t, "requests", s.requests, 1)
+	})
+}
+
+func TestALateReturnListsTheConnectionsOnceG4(t *testing.T) {
+	withManyServices(t, []string{"b"}, func(t *testing.T, s *crowdedScene) {
+		for service := range s.history.State.Services {
+			s.drains.lost(service)
+		}
+		s.drains.dropStale()
+		s.drains.dropStale()
+		expect(t, "services with resets", len(s.drains.cut), manyServices)
+		expect(t, "listings", s.kernel.listings, 1)
+	})
+}
+
+func TestTheCarrierOfAnInterfaceIsReadOnce(t *testing.T) {
+	withManyServices(t, []string{"a"}, func(t *testing.T, s *crowdedScene) {
+		s.kernel.MissingInterface = s.applier.last.Services[0].Interface
+		expect(t, "unreachable services", len(s.applier.unreachable()), manyServices)
+		expect(t, "reads", s.kernel.carriers, 1)
+	})
+}
+
+// On one processor, a handoff's messages would wait behind the write or the count.
+func TestAMoveAndACountGetAllProcessors(t *testing.T) {
+	withManyServices(t, []string{"a"}, func(t *testing.T, s *crowdedScene) {
+		expect(t, "for a small map", s.work, 1)
+		s.applier.resync()
+		expect(t, "error", s.applier.apply(), nil)
+		expect(t, "after a comparison", s.work, 1)
+		_, err := s.counter.count(maxAgeForStatus)
+		expect(t, "error", err, nil)
+		expect(t, "after a count", s.work, 2)
+	})
+}

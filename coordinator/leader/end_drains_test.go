@@ -1,0 +1,95 @@
+package leader
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"earshot/coordinator/coordtest"
+	"earshot/coordinator/protocol"
+	"earshot/raftstore/cluster"
+)
+
+// A remoteLeader takes a follower's requests, and counts them by path.
+type remoteLeader struct {
+	*Leader
+	old      bool // it does not know PathEndDrains
+	requests map[string]int
+}
+
+func (l *remoteLeader) Call(ctx context.Context, _, path string, request, _ any) (err error) {
+	l.requests[path]++
+	switch {
+	case path != protocol.PathEndDrains:
+		_, err = l.Propose(ctx, request.(cluster.Command))
+	case l.old:
+		err = protocol.ErrOldVersion
+	default:
+		_, err = l.EndDrains(ctx, request.([]cluster.EndDrain))
+	}
+	return err
+}
+
+func TestTheEndsOfDrainsReachALeaderOfAnyRelease(t *testing.T) {
+	const drains = 8
+	for name, c := range map[string]struct {
+		old, refused bool
+		requests     map[string]int
+	}{
+		"this release":           {false, false, map[string]int{protocol.PathEndDrains: 1}},
+		"which refuses one":      {false, true, map[string]int{protocol.PathEndDrains: 1}},
+		"an older one":           {true, false, map[string]int{protocol.PathEndDrains: 1, protocol.PathPropose: drains}},
+		"which refuses one, too": {true, true, map[string]int{protocol.PathEndDrains: 1, protocol.PathPropose: drains + 1}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			h := coordtest.NewHistory(t)
+			h.Join("a", 1)
+			h.Join("b", 1)
+			h.Define("web", drains)
+			h.Pin("0-7", "b")
+			h.Pin("0-7", "a")
+			var ends []cluster.EndDrain
+			if c.refused {
+				ends = append(ends, cluster.EndDrain{Node: "b", Service: "removed", Buckets: "0"})
+			}
+			for bucket := range drains {
+				ends = append(ends, cluster.EndDrain{Node: "b", Service: "web", Buckets: fmt.Sprint(bucket), Seen: h.State.Index})
+			}
+			follower := coordtest.NewStore(coordtest.NewHistory(t))
+			follower.Lead = cluster.Leadership{Term: coordtest.Term, Addr: "a:7440"}
+			leader := &remoteLeader{newLeader(t, 300*time.Millisecond, coordtest.NewLeader(h)), c.old, map[string]int{}}
+
+			err := NewClient(newLeader(t, 300*time.Millisecond, follower), leader).EndDrains(t.Context(), ends)
+			if (err != nil) != c.refused {
+				t.Errorf("error %v", err)
+			}
+			if !maps.Equal(leader.requests, c.requests) {
+				t.Errorf("requests %v, want %v", leader.requests, c.requests)
+			}
+			if h.State.Services["web"].Map.Any(func(slot cluster.Slot) bool { return slot.Names("b") }) {
+				t.Error("a drain goes on")
+			}
+		})
+	}
+}
+
+// Every other bucket of the largest map is the longest text that an end can have.
+func TestEachRequestWithEndsFitsAPeersLimit(t *testing.T) {
+	end := cluster.EndDrain{Node: "b", Service: "web", Buckets: strings.Repeat("65534,", 1<<15)}
+	ends := slices.Repeat([]cluster.EndDrain{end}, 20)
+	requests := splitEnds(ends)
+	if !slices.Equal(slices.Concat(requests...), ends) {
+		t.Error("the requests have other ends")
+	}
+	for _, request := range requests {
+		body, err := json.Marshal(request)
+		if err != nil || len(body) > 1<<20 {
+			t.Errorf("a request of %d bytes: %v", len(body), err)
+		}
+	}
+}
