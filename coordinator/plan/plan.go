@@ -98,6 +98,7 @@ type servicePlan struct {
 	followed  hashmode.Set // the buckets whose node another service decides
 	free      hashmode.Set // the buckets that need a new owner
 	given     map[string]*hashmode.Set
+	sated     int // so many of the first receivers have their share. Only assign counts them, and it takes no bucket away
 }
 
 func newServicePlan(st *cluster.State, name string, takers []string, busy hashmode.Set, budget MoveBudget) *servicePlan {
@@ -294,8 +295,12 @@ func (p *servicePlan) giveSome(first, last hashmode.Bucket, node string) (next h
 // neediest is the first receiver by name that has less than its share, or the one that has least
 // above it.
 func (p *servicePlan) neediest() string {
+	for ; p.sated < len(p.receivers); p.sated++ {
+		if node := p.receivers[p.sated]; p.have[node] < p.target[node] {
+			return node
+		}
+	}
 	return slices.MinFunc(p.receivers, func(a, b string) int {
-		above := func(node string) int { return max(p.have[node]-p.target[node], -1) }
-		return cmp.Compare(above(a), above(b))
+		return cmp.Compare(p.have[a]-p.target[a], p.have[b]-p.target[b])
 	})
 }

@@ -3,6 +3,7 @@ package successor
 import (
 	"context"
 	"maps"
+	"reflect"
 	"time"
 
 	"earshot/coordinator/plan"
@@ -27,29 +28,51 @@ const (
 // buckets has a set of buckets for each service. A service without any is missing.
 type buckets map[layout]hashmode.Set
 
-// bucketsOf returns the buckets that a node gets if their owner dies (K1). A wrong guess costs only the wait. It calls
-// rest after each plan, with the time that it took.
-func bucketsOf(st *cluster.State, node string, rest func(took time.Duration)) buckets {
-	all := buckets{}
+// A planner finds the buckets that a node gets if their owner dies (K1). A wrong guess costs only the wait.
+type planner struct {
+	node string
+	rest func(took time.Duration) // is called after each plan
+
+	// settled is the last state without a drain that was planned, and inherited the result. The end of a drain leads
+	// to the very state that was planned during the drain.
+	settled   *cluster.State
+	inherited buckets
+}
+
+// bucketsOf returns the node's buckets in a state. Nobody may write to them.
+func (p *planner) bucketsOf(st *cluster.State) buckets {
 	if st.HasLastNode() { // a node that is out may be brought in without a quorum, and must know whether others serve (L2)
-		st = st.WithIn(node)
+		st = st.WithIn(p.node)
 	}
-	if !st.Nodes[node].In() {
-		return all
+	if !st.Nodes[p.node].In() {
+		return buckets{}
 	}
-	all.addInherited(st, node, rest)
+	later := st.Drained()
+	if later == nil {
+		return p.settledBuckets(st)
+	}
 	// A draining bucket would go back to its former owner, but its new connections outlast the drain. So the node
 	// that is the successor afterwards must hear them, too.
-	if later := st.Drained(); later != nil {
-		all.addInherited(later, node, rest)
-	}
+	all := maps.Clone(p.settledBuckets(later))
+	all.addInherited(st, p.node, p.rest)
 	return all
 }
 
-// addInherited adds what the plans for the deaths of the others give a node.
+// settledBuckets is bucketsOf for a state without a drain.
+func (p *planner) settledBuckets(st *cluster.State) buckets {
+	timeless := *st
+	timeless.Index, timeless.Epoch = 0, 0
+	if !reflect.DeepEqual(&timeless, p.settled) {
+		p.settled, p.inherited = &timeless, buckets{}
+		p.inherited.addInherited(st, p.node, p.rest)
+	}
+	return p.inherited
+}
+
+// addInherited adds what the plans for the deaths of the others give a node. It leaves out the nodes without a bucket.
 func (b buckets) addInherited(st *cluster.State, node string, rest func(took time.Duration)) {
-	for name, n := range st.Nodes {
-		if name == node || n.Failed || n.Witness {
+	for name := range ownersIn(st) {
+		if n, known := st.Nodes[name]; !known || name == node || n.Failed || n.Witness {
 			continue
 		}
 		began := time.Now()
@@ -68,6 +91,16 @@ func (b buckets) addInherited(st *cluster.State, node string, rest func(took tim
 			}
 		}
 	}
+}
+
+func ownersIn(st *cluster.State) map[string]bool {
+	owners := map[string]bool{}
+	for _, v := range st.Services {
+		for run := range v.Map.Runs() {
+			owners[run.Owner] = true
+		}
+	}
+	return owners
 }
 
 // towards returns one step from b to want, in which no more than most buckets change.
@@ -102,11 +135,12 @@ func (s *Successor) planBuckets(ctx context.Context) {
 			protocol.Pause(ctx, min(9*took, time.Second))
 		}
 	}
+	plans := planner{node: s.Node, rest: rest}
 	for s.awaitStableState(ctx) {
 		v := s.view.Load()
 		want := buckets{}
 		if len(v.services) > 0 {
-			want = bucketsOf(v.state, s.Node, rest)
+			want = plans.bucketsOf(v.state)
 		}
 		for have := *s.buckets.Load(); !maps.EqualFunc(have, want, hashmode.Set.Equal); {
 			next := have.towards(want, mostAtOnce)

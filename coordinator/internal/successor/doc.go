@@ -21,10 +21,11 @@
 //
 // So a node keeps packets for the buckets that the plan would give it at their owner's death. Of N nodes, each does so
 // for one Nth of all clients. During a drain it adds the buckets that it would get after the drain, because connections
-// outlast the drain in which they begin. See [bucketsOf].
+// outlast the drain in which they begin. See [planner].
 //
 // A failover must not wait for this work. So the node plans when the map has come to rest, and writes the result apart
-// from any map. A bucket may get another successor whenever a node joins, leaves or returns.
+// from any map. A bucket may get another successor whenever a node joins, leaves or returns. Each state takes one plan
+// for each other owner. The plans for the time after a drain are made once, however many entries end that drain.
 //
 // # K3: A SYN is kept for a few seconds, unless it could run a request twice
 //

@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"earshot/coordinator/coordtest"
 	"earshot/coordinator/plan"
 	"earshot/hashmode"
 	"earshot/nft/spec"
@@ -56,6 +57,45 @@ func TestEachBucketHasOneSuccessorK1(t *testing.T) {
 			}
 		}
 	}
+}
+
+func bucketsOf(st *cluster.State, node string, rest func(time.Duration)) buckets {
+	return (&planner{node: node, rest: rest}).bucketsOf(st)
+}
+
+func TestTheEndOfADrainTakesNoPlanK1(t *testing.T) {
+	const others = 5
+	h := coordtest.NewHistory(t)
+	for i := range others + 1 {
+		h.Join(fmt.Sprint("n", i), 1)
+	}
+	h.Define("web", 64)
+	h.Replan()
+	h.Join("new", 1)
+	plans := 0
+	p := planner{node: "n0", rest: func(time.Duration) { plans++ }}
+	check := func(when string, want int) {
+		plans = 0
+		got := p.bucketsOf(h.State)
+		if plans != want {
+			t.Errorf("%s: %d plans, want %d", when, plans, want)
+		}
+		if fresh := bucketsOf(h.State, "n0", func(time.Duration) {}); !maps.EqualFunc(got, fresh, hashmode.Set.Equal) {
+			t.Errorf("%s: buckets %v, want %v", when, got, fresh)
+		}
+	}
+	end := func(node string) {
+		h.Must(cluster.Command{EndDrain: &cluster.EndDrain{Node: node, Service: "web", Buckets: "0-63", Seen: h.State.Index}})
+	}
+	check("beside a node without buckets", others)
+	h.Replan()
+	check("during the drain", 2*(others+1))
+	end("n0")
+	check("after its first end", others+1)
+	for i := range others {
+		end(fmt.Sprint("n", i+1))
+	}
+	check("after its last end", 0)
 }
 
 func BenchmarkBucketsOf(b *testing.B) {
