@@ -81,7 +81,7 @@ type Config struct {
 	Page web.Page
 	// Load measures this node's load. Nil: the machine's load counts.
 	Load Load
-	// Work is called before the node changes buckets or counts flows. Nil: nobody wants to know.
+	// Work is called before the node changes buckets, counts flows, or compares many rules. Nil: nobody wants to know.
 	Work func()
 }
 

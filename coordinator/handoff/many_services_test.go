@@ -38,7 +38,6 @@ type crowdedScene struct {
 	surroundings
 	history *coordtest.History
 	kernel  countingKernel
-	work    int // how often the node has asked for all processors
 }
 
 func (*crowdedScene) Left(time.Time) time.Duration { return drainLease }
@@ -60,7 +59,7 @@ func withManyServices(t *testing.T, owners []string, test func(*testing.T, *crow
 		s := &crowdedScene{history: h}
 		s.kernel.FlowCounts = flowCounts{}
 		s.Node = newNode("a", protocol.Timing{Lease: drainLease, Renew: drainLease / 7}, h, &s.kernel, &s.surroundings)
-		s.shared.Lease, s.shared.Work = s, func() { s.work++ }
+		s.shared.Lease = s
 		runCleaner(t, s.cleaner)
 		expect(t, "error", s.applier.apply(), nil)
 		test(t, s)
@@ -115,15 +114,28 @@ func TestTheCarrierOfAnInterfaceIsReadOnce(t *testing.T) {
 	})
 }
 
-// On one processor, a handoff's messages would wait behind the write or the count.
-func TestAMoveAndACountGetAllProcessors(t *testing.T) {
-	withManyServices(t, []string{"a"}, func(t *testing.T, s *crowdedScene) {
-		expect(t, "for a small map", s.work, 1)
-		s.applier.resync()
-		expect(t, "error", s.applier.apply(), nil)
-		expect(t, "after a comparison", s.work, 1)
+// On one processor, renewals and a handoff's messages would wait behind the work.
+func TestAllButASmallComparisonGetsAllProcessors(t *testing.T) {
+	compare := func(t *testing.T, n *Node) {
+		n.applier.resync()
+		expect(t, "error", n.applier.apply(), nil)
+	}
+	withDrain(t, "one service", func(s *drainScene) {
+		work := 0
+		s.shared.Work = func() { work++ }
+		compare(s.t, s.Node)
+		expect(s.t, "after a comparison", work, 0)
+		s.history.Pin("0", "a")
+		s.apply()
+		expect(s.t, "after the move of a bucket", work, 1)
 		_, err := s.counter.count(maxAgeForStatus)
-		expect(t, "error", err, nil)
-		expect(t, "after a count", s.work, 2)
+		expect(s.t, "error", err, nil)
+		expect(s.t, "after a count", work, 2)
+	})
+	withManyServices(t, []string{"a"}, func(t *testing.T, s *crowdedScene) {
+		work := 0
+		s.shared.Work = func() { work++ }
+		compare(t, s.Node)
+		expect(t, "after a comparison of many services", work, 1)
 	})
 }

@@ -40,7 +40,7 @@ type Config struct {
 	Lease     Lease
 	Leader    Leader
 	Successor *successor.Successor // keeps SYNs for failovers; may be nil
-	Work      func()               // is called before buckets change, and before flows are counted; may be nil
+	Work      func()               // is called before work that may take some milliseconds; may be nil
 	// Heard returns when the last beacon of a server came; may be nil.
 	Heard func(serverID string) time.Time
 	// Stalled returns for how long nothing has reached a server's connections, as its beacons report; may be nil.

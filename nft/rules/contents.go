@@ -105,7 +105,7 @@ func (c contents) fill(rs spec.Ruleset) {
 
 // part returns the contents of only those sets that others names.
 func (c contents) part(others contents) contents {
-	p := contents{map[setID]hashmode.Set{}, map[string]notes{}}
+	p := contents{make(map[setID]hashmode.Set, len(others.buckets)), map[string]notes{}}
 	for id := range others.buckets {
 		p.buckets[id] = c.buckets[id]
 	}
@@ -153,7 +153,17 @@ func (c contents) equal(d contents) bool {
 			return false
 		}
 	}
-	return maps.EqualFunc(c.filled(), d.filled(), hashmode.Set.Equal)
+	return c.within(d) && d.within(c)
+}
+
+// within reports whether others has each bucket in each set that c has it in.
+func (c contents) within(others contents) bool {
+	for id, buckets := range c.buckets {
+		if !buckets.Within(others.buckets[id]) {
+			return false
+		}
+	}
+	return true
 }
 
 func (c contents) filled() map[setID]hashmode.Set {
@@ -197,7 +207,7 @@ func (c contents) stepTowards(want contents, elements int) contents {
 		some.AddRange(first, last)
 		left -= int(last-first) + 1
 	}
-	next := contents{map[setID]hashmode.Set{}, c.notes}
+	next := contents{make(map[setID]hashmode.Set, len(want.buckets)), c.notes}
 	for id, buckets := range want.buckets {
 		next.buckets[id] = c.buckets[id]
 		if !buckets.Equal(c.buckets[id]) {

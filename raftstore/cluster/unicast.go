@@ -146,6 +146,9 @@ func (v Service) LacksMAC(n Node) bool { return v.Relay.Unicast && n.MAC(v.Addre
 // address has one while any of its services has a living owner.
 func (s *State) Entries() map[netip.Addr]string {
 	entries := map[netip.Addr]string{}
+	if !s.hasUnicast() { // several parts ask after each command
+		return entries
+	}
 	// Older agents look at the first service alone, and all nodes must find the same entry.
 	fittest := s.allRead(8)
 	for address, there := range s.Addresses() {
@@ -209,4 +212,13 @@ func (s *State) entryFitness(service, node string) int {
 		fitness++
 	}
 	return fitness
+}
+
+func (s *State) hasUnicast() bool {
+	for _, v := range s.Services {
+		if v.Relay.Unicast {
+			return true
+		}
+	}
+	return false
 }

@@ -81,7 +81,7 @@ func (m *Monitor) examine(ctx context.Context, now time.Time, s *service, p *por
 	case e.test != testSaysNothing && now.Sub(p.test.at) > retest/2: // the fault may be over
 		due = true
 	default:
-		c := comparison{crowded: p.outcomes.crowded(now), entry: m.state.Entries()[s.at.Addr] == m.Node}
+		c := comparison{crowded: p.outcomes.crowded(now), entry: m.entries[s.at.Addr] == m.Node}
 		server := netip.AddrPortFrom(s.at.Addr, p.Number)
 		m.startJob(s, func() func(time.Time) {
 			c = m.compare(ctx, s.name, p.Port, server, e, c)

@@ -89,6 +89,7 @@ type Monitor struct {
 
 	mu        sync.Mutex // guards what follows and all in it; whoever has it calls nothing that blocks
 	state     *cluster.State
+	entries   map[netip.Addr]string // by the state
 	addresses map[netip.Addr]*address
 	services  map[string]*service
 	jobs      int
@@ -296,4 +297,5 @@ func (m *Monitor) follow() {
 		}
 	}
 	m.state, m.addresses, m.services = st, addresses, services
+	m.entries = st.Entries()
 }

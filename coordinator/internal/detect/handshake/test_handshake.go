@@ -79,7 +79,7 @@ func (m *Monitor) routeTo(service string, at spec.Port, direct bool) (r route, o
 		return r, false
 	}
 	r.Address = s.at.Address
-	entry := m.state.Entries()[r.Addr]
+	entry := m.entries[r.Addr]
 	var last []cluster.Node
 	for _, n := range m.others() {
 		if n.Name == entry && !direct {
