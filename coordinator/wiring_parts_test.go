@@ -18,6 +18,7 @@ import (
 	"earshot/coordinator/health"
 	"earshot/coordinator/hook"
 	"earshot/coordinator/internal/httpapi/handlers"
+	"earshot/coordinator/internal/pager"
 	"earshot/coordinator/subprocess"
 	"earshot/coordinator/web"
 	"earshot/internal/warning"
@@ -101,6 +102,44 @@ func TestWiredEachPartRuns(t *testing.T) {
 		if !strings.Contains(string(history), "version v-a") || !strings.Contains(string(history), `"lease"`) {
 			t.Errorf("the history has %s (%v)", history, err)
 		}
+		record, err := os.ReadFile(filepath.Join(dir, "initial.json"))
+		if !strings.Contains(string(record), `"dns"`) {
+			t.Errorf("the record of initial services has %s (%v)", record, err)
+		}
+	})
+}
+
+// The hook cannot start, so its failure shows when it has run.
+func TestWiredLastingWarningPages(t *testing.T) {
+	onLAN(t, "a", webWith(cluster.QuorumLossFence), func(t *testing.T, l *lan) {
+		a := l.node("a")
+		a.configure = func(c *Config) {
+			c.Hooks.Commands = map[event.Type][]string{event.Warning: {"/nonexistent"}}
+			c.Children, c.FileError = &subprocess.Runner{}, errors.New("line 3")
+		}
+		l.start()
+		hasRun := func() bool { return a.warns(warning.HookFailed) != nil }
+		l.throughout(pager.Patience/2, "nobody is paged", func() bool { return !hasRun() })
+		l.within(2*pager.Patience, "on_warning runs", hasRun)
+	})
+}
+
+func TestWiredNodeIsOfflineWithoutACarrier(t *testing.T) {
+	onLAN(t, "ab", webWith(cluster.QuorumLossFence), func(t *testing.T, l *lan) {
+		b := l.node("b")
+		l.start()
+		l.awaitShares("web", "a3 b3")
+		l.throughout(lanLease, "b is online", func() bool { return !b.facts().Offline() })
+		b.kernel.Mu.Lock()
+		b.kernel.NoCarrier = true
+		b.kernel.Mu.Unlock()
+		b.kernel.Drift()
+		l.await("b is offline", b.facts().Offline)
+	})
+	onLAN(t, "a", nil, func(t *testing.T, l *lan) {
+		a := l.node("a")
+		a.start()
+		l.throughout(lanLease, "a node without services is online", func() bool { return !a.facts().Offline() })
 	})
 }
 
