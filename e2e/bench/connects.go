@@ -173,9 +173,8 @@ func forgetSockets(ctx context.Context, n *lab.Node) error {
 func (f *feeling) add(connections, datagrams load.Records) {
 	longest := 0.0
 	for _, r := range connections {
-		took := r.Opened
-		if took == 0 {
-			took = r.Latency
+		took := r.Connect()
+		if r.Opened == 0 {
 			f.unconnected++
 		}
 		f.connects, longest = append(f.connects, milliseconds(took)), max(longest, milliseconds(took))

@@ -99,7 +99,7 @@ func measureCrowd(ctx context.Context, r *environment, inContainer bool) (t tabl
 	}
 	peak, err := peakMemory(n.Agent().Pid())
 	t.Columns = []column{{Name: "peak RSS", Unit: "MiB"}, {Name: "leases lost"}, {Name: fmt.Sprintf("the end of drain: %v", crowdDrain), Unit: "s", digits: 1}}
-	t.Rows = []row{{Name: "this program", Values: []figure{peak, figure(lost + len(c.leasesLost())), figure(took.Seconds())}}}
+	t.Rows = []row{{Name: thisProgram, Values: []figure{peak, figure(lost + len(c.leasesLost())), figure(took.Seconds())}}}
 	t.Notes = []string{fmt.Sprintf("%d clients. Leases are those of all nodes during the count and the drain. The hiccup stops the agent for 2 s.", crowdClients)}
 	return t, err
 }

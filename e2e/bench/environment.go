@@ -45,8 +45,11 @@ type environment struct {
 	plot    string // the file for the plot of capacity
 }
 
-// released is the name of the latest release in tables.
-const released = "release " + release.Latest
+// The names of the versions in tables.
+const (
+	thisProgram = "this program"
+	released    = "release " + release.Latest
+)
 
 // latestRelease is the same with the program of the latest release. It is nil if that one cannot be
 // built.

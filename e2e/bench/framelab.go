@@ -125,6 +125,15 @@ func (f *frameLab) plug(w *frameWay, kind frameKind, cable string) error {
 			return err
 		}
 	}
+	err := f.senders.Do(func() error { return w.openSocket(kind, cable, packets) })
+	if err != nil {
+		return err
+	}
+	return f.check(w, kind)
+}
+
+// openSocket prepares the sending of packets at a cable of the current namespace.
+func (w *frameWay) openSocket(kind frameKind, cable string, packets []nfttest.Packet) error {
 	mac, err := net.ParseMAC(clusterMAC)
 	if err != nil {
 		return err
@@ -136,14 +145,8 @@ func (f *frameLab) plug(w *frameWay, kind frameKind, cable string) error {
 	for _, p := range packets {
 		frames = append(frames, p.Frames(net.HardwareAddr{2, 0xea, 9, 0, 0, 2}, mac)...)
 	}
-	err = f.senders.Do(func() (err error) {
-		w.sends[kind], err = newFrameSend(cable, frames)
-		return err
-	})
-	if err != nil {
-		return err
-	}
-	return f.check(w, kind)
+	w.sends[kind], err = newFrameSend(cable, frames)
+	return err
 }
 
 // check sends each frame of a kind once. All own ones and no foreign one must reach the node's input

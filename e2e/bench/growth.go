@@ -16,6 +16,8 @@ const (
 	growthOpen = 10_000
 	// growthLimit is the time limit for a cluster to settle.
 	growthLimit = 2 * time.Minute
+	// growthRowLimit is enough for ten hiccups of both versions on a busy machine.
+	growthRowLimit = 15 * time.Minute
 )
 
 func growthPart() part {
@@ -25,7 +27,7 @@ func growthPart() part {
 		run:  measureGrowth,
 		rows: func(f rowFilter) int { return len(chosenScenarios(f)) },
 		limit: func(o options) time.Duration {
-			return time.Duration(2*o.repeats*len(chosenScenarios(o.rows))) * growthLimit
+			return time.Duration(o.repeats*len(chosenScenarios(o.rows))) * growthRowLimit
 		},
 	}
 }
@@ -97,7 +99,7 @@ func measureGrowth(ctx context.Context, r *environment) (table, error) {
 		return table{}, err
 	}
 	chosen := chosenScenarios(r.rows)
-	names, results := [...]string{"this program", released}, [...]costs{{}, {}}
+	names, results := [...]string{thisProgram, released}, [...]costs{{}, {}}
 	var failures []string
 	for _, group := range byShape(chosen) {
 		for turn := range r.repeats * len(versions) {
@@ -152,7 +154,7 @@ func growthNotes(repeats int) []string {
 
 func growthTable(chosen []scenario, own, old costs) table {
 	t := table{Columns: []column{
-		{Name: "this program", digits: 2}, {Name: released, digits: 2}, {Name: "÷ release", digits: 2},
+		{Name: thisProgram, digits: 2}, {Name: released, digits: 2}, {Name: "÷ release", digits: 2},
 		{Name: "leases lost"}, {Name: "by the release"}, {Name: "log entries"}, {Name: "of the release"},
 		{Name: "took", Unit: "s", digits: 1}, {Name: "the release", Unit: "s", digits: 1},
 	}}

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"runtime"
+	"slices"
 	"strings"
 	"time"
 
@@ -24,7 +25,8 @@ const (
 	// leaders still commit for some seconds that nodes are reliable.
 	restFor     = 3 * time.Second
 	idleRestFor = 15 * time.Second
-	idleLimit   = 15 * time.Minute
+	// idleLimit is the time limit for one state, with the latest release.
+	idleLimit = 4 * time.Minute
 	// blockedNetworks is the size of a firewall's list of countries.
 	blockedNetworks = 60_000
 )
@@ -33,20 +35,48 @@ func idlePart() part {
 	return part{
 		name:    "idle",
 		doc:     "what an agent without traffic takes, beside the latest release and keepalived",
-		prepare: func(log io.Writer) { needLatestRelease(log); needKeepalived(log) },
+		prepare: func(log io.Writer) { needLatestRelease(log); needKeepalived(log); needCurl(log) },
 		run:     measureIdle,
-		limit:   func(options) time.Duration { return idleLimit },
+		rows:    func(f rowFilter) int { return len(idleStates(f)) },
+		limit:   func(o options) time.Duration { return time.Duration(len(idleStates(o.rows))) * idleLimit },
+	}
+}
+
+func needCurl(log io.Writer) {
+	err := need(log, "curl")
+	if err != nil {
+		fmt.Fprintf(log, "bench: WARNING: keepalived gets no check script, because curl cannot be installed: %v\n", err)
 	}
 }
 
 // idleState is a state in which agents without traffic are measured.
 type idleState struct {
 	name            string
+	nodes           int
 	env             []string   // of the agents
 	scraped         bool       // metrics are read once in each span
 	firewall        bool       // each node drops blockedNetworks, and all ports that it does not need
-	base            *idleState // the latest release at the same site; may be nil
+	vrrp            bool       // keepalived runs in place of Earshot
+	script          bool       // keepalived runs curl each second
+	compared        bool       // the latest release is measured, too
+	base            *idleState // that measurement; may be nil
 	leader, follows spent
+}
+
+// idleStates returns the chosen states.
+func idleStates(rows rowFilter) []*idleState {
+	vrrp := fmt.Sprintf("keepalived, adverts every %v", quickAdvert)
+	all := []*idleState{
+		{name: "two nodes", nodes: 2, compared: true},
+		{name: "three nodes", nodes: nodes, compared: true},
+		{name: "beside a firewall", nodes: nodes, firewall: true, compared: true},
+		// With GOMAXPROCS set, the agent does not fall back to one CPU at rest.
+		{name: "with GOMAXPROCS", nodes: nodes, env: []string{fmt.Sprint("GOMAXPROCS=", runtime.NumCPU())}},
+		{name: "with metrics that are read", nodes: nodes, scraped: true},
+		{name: vrrp, nodes: nodes, vrrp: true},
+		{name: vrrp + ", with a check script", nodes: nodes, vrrp: true, script: true},
+	}
+	return slices.DeleteFunc(all, func(s *idleState) bool { return !rows.has(s.name) })
 }
 
 func (s *idleState) of(leader bool) *spent {
@@ -72,60 +102,60 @@ func (s *spent) add(before, after process.Usage) {
 
 // measureIdle measures one cluster after the other, because an agent takes more while another cluster
 // runs on the same processors.
-func measureIdle(ctx context.Context, r *environment) (t table, err error) {
+func measureIdle(ctx context.Context, r *environment) (table, error) {
 	var all []*idleState
-	measure := func(r *environment, http string, state *idleState) (err error) {
-		var ports []string
-		if state.firewall {
-			ports = []string{"tcp/80"}
-		}
-		c, err := r.cluster(hashmode.SourceIP, 0, ports...)
-		if err != nil {
-			return err
-		}
-		for _, n := range c.Nodes {
-			n.Config.HTTP, n.Env = http, state.env
-		}
-		all = append(all, state)
-		defer c.closeWith(&err)
-		return c.measureIdle(ctx, state)
-	}
+	var skipped []string
 	old := r.latestRelease()
-	for _, site := range []idleState{{}, {name: " beside a firewall", firewall: true}} {
-		state := &idleState{name: "this program" + site.name, firewall: site.firewall}
-		if old != nil {
-			state.base = &idleState{name: released + site.name, firewall: site.firewall}
-			err = measure(old, "", state.base)
+	for _, s := range idleStates(r.rows) {
+		if s.compared && old != nil {
+			base := *s
+			base.name = released + ", " + s.name
+			err := old.measureIdleState(ctx, &base)
 			if err != nil {
-				return t, err
+				return table{}, fmt.Errorf("%s: %w", base.name, err)
 			}
+			s.base = &base
+			all = append(all, &base)
 		}
-		err = measure(r, "", state)
-		if err != nil {
-			return t, err
+		err := r.measureIdleState(ctx, s)
+		switch {
+		case errors.Is(err, errNoKeepalived), errors.Is(err, errNoCurl):
+			skipped = append(skipped, fmt.Sprintf("SKIPPED: %s: %v.", s.name, err))
+		case err != nil:
+			return table{}, fmt.Errorf("%s: %w", s.name, err)
+		default:
+			all = append(all, s)
 		}
 	}
-	// With GOMAXPROCS set, the agent does not fall back to one CPU at rest.
-	allCPUs := &idleState{name: "with GOMAXPROCS", env: []string{fmt.Sprint("GOMAXPROCS=", runtime.NumCPU())}}
-	if err := measure(r, "", allCPUs); err != nil {
-		return t, err
-	}
-	if err := measure(r, pages, &idleState{name: "with metrics that are read", scraped: true}); err != nil {
-		return t, err
-	}
-	vrrp, err := r.idleKeepalived(ctx)
-	if err != nil && !errors.Is(err, errNoKeepalived) {
-		return t, fmt.Errorf("keepalived: %w", err)
-	}
-	if vrrp != nil {
-		return idleTable(append(all, vrrp))
-	}
-	t, err = idleTable(all)
-	t.Notes = append(t.Notes, "SKIPPED: keepalived is not installed, so there is no comparison with it.")
+	t, err := idleTable(all)
+	t.Notes = append(t.Notes, skipped...)
 	return t, err
 }
 
-// taken is what all processes of each node's agent have taken since their start.
+func (r *environment) measureIdleState(ctx context.Context, s *idleState) (err error) {
+	if s.vrrp {
+		return r.idleKeepalived(ctx, s)
+	}
+	var ports []string
+	if s.firewall {
+		ports = []string{"tcp/80"}
+	}
+	c, err := r.clusterOf(s.nodes, lease, hashmode.SourceIP, 0, ports...)
+	if err != nil {
+		return err
+	}
+	defer c.closeWith(&err)
+	for _, n := range c.Nodes {
+		n.Env = s.env
+		if s.scraped {
+			n.Config.HTTP = pages
+		}
+	}
+	return c.measureIdle(ctx, s)
+}
+
+// taken is what all processes of each node's agent have taken since their start. The CPU time includes that
+// of the scripts that they run.
 func (s webSite) taken() ([]process.Usage, error) {
 	all := make([]process.Usage, len(s.Nodes))
 	for i, n := range s.Nodes {
@@ -140,41 +170,55 @@ func (s webSite) taken() ([]process.Usage, error) {
 			}
 			sum := all[i]
 			all[i] = process.Usage{
-				At: u.At, CPU: sum.CPU + u.CPU, Threads: sum.Threads + u.Threads, RSS: sum.RSS + u.RSS,
+				At: u.At, Threads: sum.Threads + u.Threads, RSS: sum.RSS + u.RSS,
 				PSS: sum.PSS + u.PSS, Switches: sum.Switches + u.Switches, Written: sum.Written + u.Written,
 			}
 		}
+		cpu, err := process.FamilyCPU(pids[0]) // the parent of the others
+		if err != nil {
+			return nil, fmt.Errorf("agent of %s: %w", n.Name, err)
+		}
+		all[i].CPU = cpu
 	}
 	return all, nil
 }
 
+var errNoCurl = errors.New("curl is not installed")
+
 // idleKeepalived counts the master as the leader.
-func (r *environment) idleKeepalived(ctx context.Context) (_ *idleState, err error) {
-	s, err := r.vrrpSite(ctx, nodes, 0, quickAdvert)
+func (r *environment) idleKeepalived(ctx context.Context, state *idleState) (err error) {
+	var script string
+	if state.script {
+		curl, err := lab.FindProgram("curl")
+		if err != nil {
+			return errNoCurl
+		}
+		script = curl + " -q --fail --silent --noproxy 127.0.0.1 --output /dev/null http://127.0.0.1/"
+	}
+	s, err := r.vrrpSiteWithScript(ctx, state.nodes, 0, quickAdvert, script)
 	if err != nil {
-		return nil, err
+		return err
 	}
 	defer func() { err = errors.Join(err, s.Close()) }()
 	if err := s.settle(ctx); err != nil {
-		return nil, err
+		return err
 	}
 	before, err := s.taken()
 	if err := errors.Join(err, lab.Wait(ctx, idleRounds*idleSpan)); err != nil {
-		return nil, err
+		return err
 	}
 	after, err := s.taken()
 	if err != nil {
-		return nil, err
+		return err
 	}
 	master, err := s.Victim(ctx, false)
 	if err != nil {
-		return nil, err
+		return err
 	}
-	state := &idleState{name: fmt.Sprintf("keepalived, adverts every %v", quickAdvert)}
 	for i, n := range s.Nodes {
 		state.of(n == master).add(before[i], after[i])
 	}
-	return state, nil
+	return nil
 }
 
 func (c *cluster) measureIdle(ctx context.Context, s *idleState) error {
@@ -238,11 +282,11 @@ func idleTable(all []*idleState) (table, error) {
 			{Name: "CPU ÷ " + released, digits: 2},
 		},
 		Notes: []string{
-			fmt.Sprintf("%d nodes, one service of %d buckets, lease %v; each row is over %v.", nodes, buckets, lease, idleRounds*idleSpan),
+			fmt.Sprintf("%d nodes unless a row says two, one service of %d buckets without a check, lease %v; each row is over %v.", nodes, buckets, lease, idleRounds*idleSpan),
 			fmt.Sprintf("Metrics are read every %v.", idleSpan),
 			"An agent's CPU time includes that of the programs that it runs.",
 			fmt.Sprintf("The firewall drops a set of %d networks, and all ports but those of the service and the agents.", blockedNetworks),
-			"keepalived is its two processes together. Its master counts as the leader.",
+			"keepalived is its two processes together. Its master counts as the leader. Its check script is curl, once a second, and counts only in the CPU time.",
 			"PSS divides the pages that the agents share on this machine. On a machine of its own, an agent needs the RSS.",
 		},
 	}

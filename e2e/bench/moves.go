@@ -52,10 +52,10 @@ type mover interface {
 func measureMoves(ctx context.Context, r *environment) (table, error) {
 	notes := []string{
 		fmt.Sprintf("Each of %d nodes is taken out and brought back %d times. Meanwhile clients open %d new connections a second, and keep %d flows of each kind open: busy and idle HTTP, WebSocket, interactive, download, half-closed, UDP.", nodes, moveRounds, moveNews, moveOpen),
-		fmt.Sprintf("Wait: the time from the SYN to the whole answer, for connections that began within %v after a command.", moveWindow),
+		fmt.Sprintf("Connect: from the SYN to the SYN-ACK by the client's kernel, or from the first SYN by the client's clock if it was repeated. For connections that began within %v after a command.", moveWindow),
 		fmt.Sprintf("To open: the time from the moment when the former owner accepts no new flow of a bucket until the new owner accepts all, read from their kernels. For most of it, about a lease of %v, the new owner accepts flows after it has asked the former one. Unqueued: the part in which no node even queued packets.", movesLease),
 		"At once: the same rules without agents. The sets of buckets are changed on one node after the other, as CLUSTERIP and Pacemaker's IPaddr2 do. There is no drain, and no node asks another.",
-		"HAProxy: one more host in front, in TCP mode, with `set server … state drain` and `ready`. It does not serve UDP. Its own failure is not measured.",
+		"HAProxy: one more host in front, in TCP mode, with `set server … state drain` and `ready`. A connect ends at that host. It does not serve UDP. Its own failure is not measured.",
 		"SYN again: SYNs that the client had to repeat. Twice: questions that two nodes answered, or one node in two ways. Both are counted on the client's wire.",
 	}
 	agents := func() (mover, error) { return &earshotMover{}, nil }
@@ -167,7 +167,7 @@ type moveResult struct {
 	opened, broken, refused, reset     int // TCP
 	timeouts, late, again, twice       int
 	flows, flowsMoved, unanswered, udp int // UDP
-	waits                              []float64
+	connects                           []float64
 	hasUDP                             bool
 	gaps, unqueued                     []float64 // for each bucket that moved, in ms
 	precision                          string
@@ -184,7 +184,7 @@ func movesTable(all []moveResult) table {
 		{Name: "new TCP"}, {Name: "refused"}, {Name: "reset"}, {Name: "no answer"}, {Name: "SYN again"},
 		{Name: fmt.Sprintf("> %d ms", moveLate.Milliseconds())}, {Name: "open TCP"}, {Name: "broken"},
 		{Name: "UDP flows"}, {Name: "moved"}, {Name: "datagrams lost"}, {Name: "twice"},
-		{Name: "wait p50", Unit: "ms", digits: 1}, {Name: "p99", Unit: "ms", digits: 1}, {Name: "max", Unit: "ms", digits: 1},
+		{Name: "connect p50", Unit: "ms", digits: 1}, {Name: "p99", Unit: "ms", digits: 1}, {Name: "max", Unit: "ms", digits: 1},
 		{Name: "moves"}, {Name: "unqueued p50", Unit: "ms", digits: 1}, {Name: "p99", Unit: "ms", digits: 1},
 		{Name: "to open p50", Unit: "ms", digits: 1}, {Name: "p99", Unit: "ms", digits: 1},
 		{Name: "p50", Unit: "leases", digits: 2}, {Name: "p99", Unit: "leases", digits: 2},
@@ -197,7 +197,7 @@ func movesTable(all []moveResult) table {
 		values := []figure{
 			figure(n.opened), figure(n.refused), figure(n.reset), figure(n.timeouts), figure(n.again), figure(n.late),
 			figure(6 * moveOpen), figure(n.broken), flows, moved, lost, figure(n.twice),
-			figure(quantileOf(n.waits, 0.5)), figure(quantileOf(n.waits, 0.99)), figure(quantileOf(n.waits, 1)),
+			figure(quantileOf(n.connects, 0.5)), figure(quantileOf(n.connects, 0.99)), figure(quantileOf(n.connects, 1)),
 		}
 		t.Rows = append(t.Rows, row{Name: n.name, Values: append(values, n.gapFigures()...)})
 	}

@@ -92,7 +92,7 @@ func (c moveClients) stop(wire *load.Capture, commands []time.Time) (n moveResul
 	n.refused, n.reset, n.timeouts = failures[load.Refused], failures[load.Reset], failures[load.Timeout]+failures[load.Other]
 	for _, r := range records {
 		if slices.ContainsFunc(commands, func(at time.Time) bool { return r.Start.After(at) && r.Start.Before(at.Add(moveWindow)) }) {
-			n.waits = append(n.waits, milliseconds(r.Latency))
+			n.connects = append(n.connects, milliseconds(r.Connect()))
 		}
 	}
 	v, err := wire.Answers(load.TCP)

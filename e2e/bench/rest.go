@@ -2,8 +2,8 @@ package main
 
 import (
 	"context"
-	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"earshot/e2e/lab"
@@ -14,10 +14,18 @@ const restRounds, restSpan = 7, 10 * time.Second
 
 func restPart() part {
 	return part{
-		name: "rest", doc: "idle clusters of 3 and 8 nodes, beside the latest release", prepare: needLatestRelease, run: measureRest,
-		limit: func(options) time.Duration { return 5 * time.Minute },
+		name: "rest", doc: "idle clusters of 2, 3 and 8 nodes, beside the latest release", prepare: needLatestRelease, run: measureRest,
+		rows:  func(f rowFilter) int { return len(restSizes(f)) },
+		limit: func(o options) time.Duration { return time.Duration(len(restSizes(o.rows))) * 150 * time.Second },
 	}
 }
+
+// restSizes returns the numbers of nodes of the chosen rows.
+func restSizes(rows rowFilter) []int {
+	return slices.DeleteFunc([]int{2, 3, 8}, func(count int) bool { return !rows.has(restRow(count)) })
+}
+
+func restRow(count int) string { return fmt.Sprint(count, " nodes") }
 
 func measureRest(ctx context.Context, r *environment) (table, error) {
 	t := table{
@@ -29,14 +37,14 @@ func measureRest(ctx context.Context, r *environment) (table, error) {
 	}
 	old := r.latestRelease()
 	if old == nil {
-		return t, errors.New("the latest release cannot be built")
+		return t, errNoRelease
 	}
-	for _, count := range []int{3, 8} {
+	for _, count := range restSizes(r.rows) {
 		values, err := restOf(ctx, count, r, old)
 		if err != nil {
 			return t, err
 		}
-		t.Rows = append(t.Rows, row{Name: fmt.Sprint(count, " nodes"), Values: values})
+		t.Rows = append(t.Rows, row{Name: restRow(count), Values: values})
 	}
 	return t, nil
 }

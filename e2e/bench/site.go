@@ -50,6 +50,11 @@ func startSite(ctx context.Context, c *cluster) (webSite, error) {
 
 // vrrpSite builds and starts so many nodes with keepalived, and hosts of clients. Close it at the end.
 func (r *environment) vrrpSite(ctx context.Context, count, clients int, advert time.Duration) (webSite, error) {
+	return r.vrrpSiteWithScript(ctx, count, clients, advert, "")
+}
+
+// vrrpSiteWithScript does the same with a check script, unless that is empty.
+func (r *environment) vrrpSiteWithScript(ctx context.Context, count, clients int, advert time.Duration, script string) (webSite, error) {
 	if _, err := lab.FindProgram(keepalived); err != nil {
 		return webSite{}, errNoKeepalived
 	}
@@ -57,7 +62,7 @@ func (r *environment) vrrpSite(ctx context.Context, count, clients int, advert t
 	if err != nil {
 		return webSite{}, err
 	}
-	s := site.New(l, site.Options{Kind: site.Keepalived, Address: shared, Servers: webService(), Advert: advert})
+	s := site.New(l, site.Options{Kind: site.Keepalived, Address: shared, Servers: webService(), Advert: advert, Script: script})
 	if err := s.SetUp(ctx); err != nil {
 		return webSite{}, errors.Join(err, s.Close())
 	}

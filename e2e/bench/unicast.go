@@ -99,6 +99,10 @@ type cpuSite struct {
 	agents map[string][]float64 // their part of it
 }
 
+func newCPUSite(c *cluster, name string) *cpuSite {
+	return &cpuSite{cluster: c, name: name, took: map[string][]float64{}, agents: map[string][]float64{}}
+}
+
 func measureUnicast(ctx context.Context, r *environment) (t table, err error) {
 	var sites []*cpuSite
 	var notes []string
@@ -108,7 +112,7 @@ func measureUnicast(ctx context.Context, r *environment) (t table, err error) {
 			return table{}, buildErr
 		}
 		defer c.closeWith(&err)
-		site := &cpuSite{cluster: c, name: s.name, took: map[string][]float64{}, agents: map[string][]float64{}}
+		site := newCPUSite(c, s.name)
 		if _, buildErr = c.serve(ctx); buildErr == nil {
 			buildErr = c.startSinks(ctx)
 		}
@@ -124,21 +128,28 @@ func measureUnicast(ctx context.Context, r *environment) (t table, err error) {
 			sites = append(sites, site)
 		}
 	}
-	for round := range cpuRounds {
-		for _, w := range workloads() {
-			for i := range sites {
-				if s := sites[(i+round)%len(sites)]; err == nil {
-					err = s.measure(ctx, w)
-				}
-			}
-		}
-	}
+	err = measureInTurn(ctx, sites, workloads(), cpuRounds)
 	if err != nil {
 		return table{}, err
 	}
 	t = cpuTable(sites)
 	t.Notes = append(t.Notes, notes...)
 	return t, nil
+}
+
+// measureInTurn begins each round with another site.
+func measureInTurn(ctx context.Context, sites []*cpuSite, all []workload, rounds int) error {
+	for round := range rounds {
+		for _, w := range all {
+			for i := range sites {
+				err := sites[(i+round)%len(sites)].measure(ctx, w)
+				if err != nil {
+					return err
+				}
+			}
+		}
+	}
+	return nil
 }
 
 // cpu is the CPU time of all processes of the site but the load client.

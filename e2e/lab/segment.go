@@ -225,5 +225,8 @@ func ipNet(p netip.Prefix) *net.IPNet {
 	return &net.IPNet{IP: p.Addr().AsSlice(), Mask: net.CIDRMask(p.Bits(), p.Addr().BitLen())}
 }
 
+// Do calls f in the namespace of the switch.
+func (s *Segment) Do(f func() error) error { return s.switches.Do(f) }
+
 // Run runs a command in the switches' namespace.
 func (s *Segment) Run(ctx context.Context, c Command) (Result, error) { return s.switches.Run(ctx, c) }

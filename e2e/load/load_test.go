@@ -36,6 +36,9 @@ func TestEveryKindIsAnswered(t *testing.T) {
 			sources := map[netip.Addr]int{}
 			for _, r := range records {
 				sources[r.Client.Addr()]++
+				if c.proto == TCP && (r.RTT <= 0 || r.RTT > r.Opened) {
+					t.Errorf("the kernel's time of the handshake is %v, and the client's %v", r.RTT, r.Opened)
+				}
 				if who, ok := w.Answerer(c.proto, r.Client, netip.AddrPortFrom(l.Nodes[0].Port.Addr, c.port)); !ok || who != "n1" {
 					t.Errorf("%s answered by %q", r.Client, who)
 				}
@@ -44,6 +47,22 @@ func TestEveryKindIsAnswered(t *testing.T) {
 				t.Errorf("asked from %d sources", len(sources))
 			}
 		})
+	}
+}
+
+func TestConnectTime(t *testing.T) {
+	for name, c := range map[string]struct {
+		record Record
+		want   time.Duration
+	}{
+		"the client waited for a CPU": {Record{RTT: 2, Opened: 50, Latency: 60}, 2},
+		"the SYN was repeated":        {Record{RTT: 2, Opened: 1002, Latency: 1010, Resent: 1}, 1002},
+		"no connection":               {Record{Latency: 5000, Failure: Timeout}, 5000},
+		"no answer on the connection": {Record{RTT: 2, Opened: 3, Latency: 5000, Failure: Timeout}, 2},
+	} {
+		if got := c.record.Connect(); got != c.want {
+			t.Errorf("%s: %v, want %v", name, got, c.want)
+		}
 	}
 }
 

@@ -26,6 +26,16 @@ const vrrpConfig = `vrrp_instance web {
 %s}
 `
 
+const scriptConfig = `global_defs {
+  enable_script_security
+  script_user root
+}
+vrrp_script check {
+  script "%s"
+  interval 1
+}
+`
+
 // keepalived gives the first node the highest priority.
 type keepalived struct {
 	site    *Site
@@ -41,7 +51,12 @@ func (k *keepalived) config(n *lab.Node, device string) []byte {
 			tuning += "  version 3\n" // version 2 counts in whole seconds
 		}
 	}
-	return fmt.Appendf(nil, vrrpConfig, device, k.priority(n), k.site.Address, tuning)
+	var script []byte
+	if k.site.Script != "" {
+		script = fmt.Appendf(nil, scriptConfig, k.site.Script)
+		tuning += "  track_script {\n    check\n  }\n"
+	}
+	return fmt.Appendf(script, vrrpConfig, device, k.priority(n), k.site.Address, tuning)
 }
 
 // priority also decides how long a backup waits. Nodes that take turns as master get nearly the same.
@@ -57,8 +72,13 @@ func (k *keepalived) setUp(context.Context) error { return Each(k.site.Nodes, k.
 
 func (k *keepalived) whole(ctx context.Context) error {
 	for _, n := range k.site.Nodes {
-		if log := n.Log()[k.logged[n]:]; !strings.Contains(log, "Entering BACKUP STATE") {
+		log := n.Log()[k.logged[n]:]
+		if !strings.Contains(log, "Entering BACKUP STATE") {
 			return fmt.Errorf("keepalived of %s has not started: %s", n.Name, lab.LastLine([]byte(log)))
+		}
+		// keepalived also starts if it refuses to run the script.
+		if k.site.Script != "" && !strings.Contains(log, "VRRP_Script(check) succeeded") {
+			return fmt.Errorf("the check script of %s has not passed: %s", n.Name, lab.LastLine([]byte(log)))
 		}
 	}
 	master, err := k.leader(ctx)

@@ -51,6 +51,8 @@ type Options struct {
 	// Advert is keepalived's interval. With one, a master stays until it fails. Without, keepalived has its
 	// defaults: an advert each second, and the first node takes the address back.
 	Advert time.Duration
+	// Script is a command that keepalived runs each second as its health check.
+	Script string
 }
 
 // Agents are the programs that keep a site's address.
