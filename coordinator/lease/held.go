@@ -22,8 +22,8 @@ type heldLease struct {
 	source source
 	// until is the end of the lease. It is zero if the lease was revoked.
 	until time.Time
-	// restartOpen says that the leader may still count a restart lease of this node. Requests repeat that, until a
-	// granted or promised lease has taken its place. A claim leaves it as it is.
+	// restartOpen says that the leader may still count a restart lease of this node. Requests repeat that, until the
+	// lease expires, or a granted or promised one takes its place. A claim leaves it as it is.
 	restartOpen bool
 	// installedAt is when a restart lease went into the kernel. A grant that was requested earlier does not replace it.
 	installedAt time.Time
@@ -48,6 +48,12 @@ func (l heldLease) restartUntil() time.Time {
 		return time.Time{}
 	}
 	return l.until
+}
+
+// reportsRestart says whether requests tell of a restart lease. After its end they must not: a leader that grants nothing
+// would wait for that lease again, from its election on (L6).
+func (l heldLease) reportsRestart(now time.Time) bool {
+	return l.restartOpen && (l.source == claimed || l.runs(now))
 }
 
 // continues reports whether a further lease would only prolong the running lease. The rest of an ordinary lease of the

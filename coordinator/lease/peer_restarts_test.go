@@ -56,6 +56,16 @@ func TestARunningNodeCoversTheRestartsOfOthersP33(t *testing.T) {
 		expect(t, "lease", u.kernelLeft(), held)
 		expect(t, "warnings", u.logged("level=WARN"), 0)
 	})
+	withHolder(t, "the restart lease expires", func(t *testing.T, u *holding) {
+		u.leaderReplies(reply{Grant: uncovered})
+		u.start(t)
+		u.until(200 * ms)
+		u.leaderReplies(reply{err: protocol.ErrNotReady})
+		u.until(restartHeld - 100*ms)
+		expect(t, "restarting while it runs", u.lastRequest().Restarting, true)
+		u.until(restartHeld + 400*ms)
+		expect(t, "restarting after its end", u.lastRequest().Restarting, false)
+	})
 	withHolder(t, "the commit fails", func(t *testing.T, u *holding) {
 		u.leaderReplies(reply{Grant: uncovered, commits: never})
 		u.start(t)

@@ -20,7 +20,7 @@ func (h *Holder) requestState(now time.Time) requestState {
 	return requestState{
 		process:          h.Process.Load(),
 		askedAs:          h.restart.process,
-		restarting:       h.held.restartOpen || h.restart.open || h.stopping,
+		restarting:       h.held.reportsRestart(now) || h.restart.open || h.stopping,
 		noLease:          !now.Before(h.held.ownUntil()),
 		goesOn:           h.mapConfirmed(),
 		leaving:          h.leaving,
