@@ -332,6 +332,7 @@ func (w *world) recoverForgotten(n *node) {
 		leader := w.leader()
 		return leader != nil && w.operator.forgetOnce(leader, n)
 	})
+	n.maybeForgotten.Store(false) // this operator does not empty the disk when the agent ends
 	w.within(w.healingTime(), "the others serve", func() bool { return w.checker.findGaps()&w.servable() == 0 })
 	defer w.expectNoSplit()()
 	w.connectFor(20 * w.timing.Lease)
