@@ -129,13 +129,20 @@ func databaseFaults() []fault {
 }
 
 // needsForce reports whether a primary is barred, and may stay so until an operator acts. After a single promotion
-// that must not be needed, unless its agent or server was away.
+// that must not be needed, unless its agent or server was away, or the incumbent was forgotten before it stepped down.
 func (w *world) needsForce(primary *node) bool {
 	w.database.mu.Lock()
 	unproven := w.database.promotions > 1 || w.database.wasAway[primary.i]
 	w.database.mu.Unlock()
 	severalFaults := w.burst.Load() || w.olderDisks.Load()
-	return severalFaults && unproven && w.checker.isBarred(primary)
+	return severalFaults && (unproven || w.checker.lostIncumbent()) && w.checker.isBarred(primary)
+}
+
+// lostIncumbent reports that the node which had the clients of db last has left the cluster.
+func (j *checker) lostIncumbent() bool {
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	return j.log.Services["db"].Map.At(0).Owner == ""
 }
 
 // isBarred reports whether the log bars a node from db.

@@ -191,7 +191,7 @@ var excuses = [excuseCount]struct{ text, manual string }{
 		"A voter that starts alone cannot know",
 	},
 	primaryUnproven: {
-		"O8, I2: a primary needs move --force amid several faults, after several promotions or its own absence",
+		"O8, I2: a primary needs move --force amid several faults, after several promotions, its own absence or a forget",
 		"If it is promoted before that",
 	},
 	splitReset: {

@@ -29,7 +29,7 @@
 //   - A former active node is barred until it has been a replica while the incumbent passed two checks. If it had
 //     stepped down before the takeover, it need not wait.
 //   - A node that was promoted beside the incumbent, as Sentinel does it, takes over if the incumbent becomes a replica
-//     within five minutes and no third node is a primary.
+//     within five minutes and no third node is a primary. If the incumbent is forgotten first, it needs `move --force`.
 //   - Any other second primary is barred like a former active node.
 //   - So is a replica that was off or unknown while the incumbent served. If its server and its agent have run all the
 //     time, one answer as a replica clears the bar.
