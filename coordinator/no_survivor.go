@@ -36,6 +36,7 @@ type takeover interface {
 	Isolated() bool
 	OtherWouldClaim() bool
 	HeardClaim() bool
+	MayMissClaim() bool
 	HasClaimed(server string) bool
 	Claimant() string
 	LastNode() string
@@ -67,6 +68,7 @@ func (noSurvivor) Alone() bool                             { return false }
 func (noSurvivor) Isolated() bool                          { return false }
 func (noSurvivor) OtherWouldClaim() bool                   { return false }
 func (noSurvivor) HeardClaim() bool                        { return false }
+func (noSurvivor) MayMissClaim() bool                      { return false }
 func (noSurvivor) HasClaimed(string) bool                  { return false }
 func (noSurvivor) Claimant() string                        { return "" }
 func (noSurvivor) LastNode() string                        { return "" }

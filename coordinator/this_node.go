@@ -289,6 +289,9 @@ func (n *thisNode) peerClaims() bool {
 	if n.Answers() {
 		return false
 	}
+	if n.survivor.MayMissClaim() {
+		return true
+	}
 	claimant := n.Claimant()
 	return claimant != "" && claimant != n.cfg.Node
 }

@@ -125,6 +125,19 @@ func TestWiredOneOfTwoStartsAloneS8(t *testing.T) {
 	})
 }
 
+func TestWiredNodeThatHasJustStartedReleasesNoKeptSYNK4(t *testing.T) {
+	onLAN(t, "ab", webWith(cluster.QuorumLossSurvive), func(t *testing.T, l *lan) {
+		a, b := l.node("a"), l.node("b")
+		l.start()
+		l.awaitShares("web", "a3 b3")
+		a.powerOff()
+		b.powerOff()
+		a.start()
+		l.within(lanLease/2, "the kernel of b may serve by a claim", a.facts().peerClaims)
+		l.within(lanLease, "such a claim has expired", func() bool { return !a.facts().peerClaims() })
+	})
+}
+
 func TestWiredNodesThatHearNoBeaconsWarnS7(t *testing.T) {
 	for names, quorumLoss := range map[string]string{"ab": cluster.QuorumLossSurvive, "abc": cluster.QuorumLossLastNode} {
 		onLAN(t, names, webWith(quorumLoss), func(t *testing.T, l *lan) {

@@ -54,6 +54,10 @@ func (s *Survivor) HeardClaim() bool {
 	return s.twoNodes.heardClaim()
 }
 
+// MayMissClaim reports that one of two nodes has just started, and has not heard its peer. The peer's agent may have
+// ended during a claim, and its kernel then serves for the rest of a lease without a beacon (K4).
+func (s *Survivor) MayMissClaim() bool { return s.twoNodes.mayMissClaim() }
+
 // Reclaims reports whether this node's claim has expired, and the peer has given no sign of life since.
 func (s *Survivor) Reclaims() bool {
 	if s.node.view.Load().mayBeLast && !s.lastNode.isLast.Load() {

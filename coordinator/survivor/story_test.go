@@ -52,6 +52,7 @@ var questions = map[string]func(*world) any{
 	"Reclaims":          func(w *world) any { return w.s.Reclaims() },
 	"Isolated":          func(w *world) any { return w.s.Isolated() },
 	"HeardClaim":        func(w *world) any { return w.s.HeardClaim() },
+	"MayMissClaim":      func(w *world) any { return w.s.MayMissClaim() },
 	"OtherWouldClaim":   func(w *world) any { return w.s.OtherWouldClaim() },
 	"ServesAsLastNode":  func(w *world) any { return w.s.ServesAsLastNode() },
 	"CountsAsIn":        func(w *world) any { return w.s.CountsAsIn() },

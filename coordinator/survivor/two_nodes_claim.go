@@ -96,6 +96,13 @@ func (t *twoNodes) heardClaim() bool {
 	return t.monitor.within(time.Now(), t.monitor.claimHeard)
 }
 
+// mayMissClaim implements [Survivor.MayMissClaim].
+func (t *twoNodes) mayMissClaim() bool {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return t.monitor.lastSignOfLife.IsZero() && time.Since(t.monitor.begun) < t.Timing.Lease
+}
+
 // claimant implements [Survivor.Claimant].
 func (t *twoNodes) claimant() string {
 	v := t.view.Load()

@@ -84,3 +84,10 @@ func TestAClaimThatHasEndedWasHeardK4(t *testing.T) {
 		},
 	}.check(t, "HeardClaim")
 }
+
+func TestAClaimWithoutAnAgentIsNotHeardK4(t *testing.T) {
+	stories{
+		"the peer is silent": {wait(400), `10 MayMissClaim true; 300 MayMissClaim false`},
+		"it is heard":        {do(wait(100), peerSays(following), wait(100)), `10 MayMissClaim true; 150 MayMissClaim false`},
+	}.check(t, "MayMissClaim")
+}

@@ -55,7 +55,8 @@
 //
 //   - It has a lease and owns the bucket, with no former owner left but fenced ones.
 //   - The node that owned the bucket when the packet came has died since, by the log or by this node's claim. If that
-//     was this node itself, it has neither died nor heard its peer claim: it has only lacked the lease.
+//     was this node itself, it has neither died nor heard its peer claim: it has only lacked the lease. One of two
+//     nodes that has just started must have heard its peer, or have listened for a lease.
 //   - No third node has had the bucket then or in between.
 //   - The packet did not come during the claim of a last node, which serves all buckets.
 //   - The node is not on guard, that is, in doubt whether clients reach it (S17). A released packet would count as a
