@@ -66,6 +66,7 @@ func TestAScriptCheckIsAddedByOneHint(t *testing.T) {
 		mustNotSay(t, m.sh("earshot reload"), "earshot apply", "ignored")
 	}
 	awaitShares(t, "both pass the script", n1, n2)
+	mustSay(t, n1.sh("earshot service list"), "# check: ", "# not used on this node", "# this node's health check is in its config file")
 	n1.sh("touch /run/broken")
 	awaitShares(t, "the script fails on n1", n2)
 	n1.sh("rm /run/broken")

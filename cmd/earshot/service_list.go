@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"io"
+	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -72,17 +73,29 @@ func writeServices(w io.Writer, have api.Services) {
 	}
 	for _, d := range have.Services {
 		fmt.Fprintf(w, "%s:\n", d.Name)
+		replaced := slices.Contains(have.LocalChecks, d.Name)
 		for _, line := range config.StoredLines(d) {
+			if replaced && isCheck(line) {
+				line = "# " + line + "    # not used on this node"
+			}
 			fmt.Fprintln(w, " ", line)
 		}
 		fmt.Fprintln(w, "  interface:", cmp.Or(have.Interfaces[d.Name], d.Interface), "   # on this node; its config file can name another")
 		switch {
 		case d.LocalCheck:
 			fmt.Fprintln(w, "  # the health check is in each node's config file")
+		case replaced:
+			fmt.Fprintln(w, "  # this node's health check is in its config file")
 		case !d.Checked():
 			fmt.Fprintln(w, "  # the cluster has no health check for it")
 		}
 	}
+}
+
+// isCheck reports whether a line of a service has its check or fallback_check.
+func isCheck(line string) bool {
+	key, _, _ := strings.Cut(line, ":")
+	return strings.HasSuffix(key, "check")
 }
 
 // writeServicesJSON writes every key of each service, with the names and values of the config file.
@@ -102,7 +115,7 @@ func writeServicesJSON(w io.Writer, services []cluster.Definition) error {
 		}
 		keys["name"], keys["local_check"], keys["check"], keys["fallback_check"] = d.Name, d.LocalCheck, []any{}, []any{}
 		for _, line := range config.StoredLines(d) {
-			if key, _, _ := strings.Cut(line, ":"); strings.HasSuffix(key, "check") {
+			if isCheck(line) {
 				if err := yaml.Unmarshal([]byte(line), &keys); err != nil {
 					return fmt.Errorf("service %s: %w", d.Name, err)
 				}

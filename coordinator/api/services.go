@@ -14,6 +14,8 @@ type Services struct {
 	Services []cluster.Definition `json:"services"`
 	// InFile names those that the agent's config file keeps by hand.
 	InFile []string `json:"in_file"`
+	// LocalChecks names those whose health check in the agent's config file is none that the cluster can store.
+	LocalChecks []string `json:"local_checks,omitempty"`
 	// Interfaces has the interface of each service that this node serves.
 	Interfaces map[string]string `json:"interfaces"`
 	// Reads is the newest stored format that the agent reads. It is 0 up to release 0.5.0.

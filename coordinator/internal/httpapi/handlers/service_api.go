@@ -33,6 +33,9 @@ func (s *Server) servicesIn(st *cluster.State) (api.Services, error) {
 	}
 	for _, d := range s.File().Services {
 		all.InFile = append(all.InFile, d.Name)
+		if d.LocalCheck {
+			all.LocalChecks = append(all.LocalChecks, d.Name)
+		}
 	}
 	if s.Witness {
 		return all, nil
