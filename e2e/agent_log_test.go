@@ -82,7 +82,10 @@ func causeOrdinaryIncidents(t *testing.T, l *lab.Lab) {
 	incident(n, "event=out", runs("out", "--now"), runs("in"))
 	incident(n, "web: health check failed", func() error { return os.Remove(n.Path("up")) }, func() error { return os.WriteFile(n.Path("up"), nil, 0o600) })
 	incident(leader, "event=fail node="+n.Name, link(false), link(true))
+	before := len(n.Log())
 	incident(n, n.Name+" keeps serving for ", n.Stop, n.Start)
+	_, restart, _ := strings.Cut(n.Log()[before:], "the agent is stopping")
+	mustNotSay(t, restart, "event=no_quorum")
 	incident(n, "draining "+n.Name+": its machine is shutting down", n.ShutDown, n.Start)
 	incident(n, "config reloaded: nothing has changed", runs("reload"), func() error { return nil })
 }

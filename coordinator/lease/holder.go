@@ -168,6 +168,6 @@ func (h *Holder) Left(now time.Time) time.Duration {
 func (h *Holder) Status(now time.Time) (granted, answers bool, reason error) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	// A node that asks for no lease has not lost the quorum.
-	return now.Before(h.grants.newest.until) || h.suspended.Load(), now.Before(h.held.ownUntil()), h.trouble.Err()
+	needsNone := h.suspended.Load() || h.stopping // such a node has not lost the quorum
+	return now.Before(h.grants.newest.until) || needsNone, now.Before(h.held.ownUntil()), h.trouble.Err()
 }

@@ -126,6 +126,7 @@ func TestWhatANodeReportsOfALostLease(t *testing.T) {
 		expect(t, "error", u.TakeRestartLease(t.Context()), nil)
 		u.until(restartHeld + time.Second)
 		expect(t, "losses", u.logged(LogLost), 0)
+		expect(t, "it keeps the quorum", u.status().granted, true)
 		expect(t, "counted", u.Margins(time.Now()).Losses, 0)
 	})
 }
