@@ -6,6 +6,8 @@ import (
 	"strconv"
 	"strings"
 	"unicode"
+
+	"earshot/internal/words"
 )
 
 // texts has the words for each type of event.
@@ -64,7 +66,7 @@ func (e Event) Summary() string {
 	}
 	return strings.NewReplacer(
 		"{node}", e.Node, "{service}", e.Service, "{subject}", e.Subject, "{from}", e.From,
-		"{share}", e.share(), "{missed}", plural(e.Missed, "event"),
+		"{share}", e.share(), "{missed}", words.Plural(e.Missed, "event"),
 	).Replace(text)
 }
 
@@ -72,7 +74,7 @@ func (e Event) Summary() string {
 func (e Event) share() string {
 	switch {
 	case e.Percent == 0:
-		return plural(uint64(e.Count), "bucket")
+		return words.Plural(uint64(e.Count), "bucket")
 	case e.Percent < 1:
 		return "under 1% of the clients"
 	}
@@ -91,11 +93,4 @@ func (e Event) Describe() string {
 		text += ": " + stoppedResponding
 	}
 	return text
-}
-
-func plural(n uint64, thing string) string {
-	if n == 1 {
-		return "1 " + thing
-	}
-	return fmt.Sprintf("%d %ss", n, thing)
 }

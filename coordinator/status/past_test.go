@@ -55,7 +55,7 @@ func TestAFailedNodeHasItsTimeAndTheRestOfItsGrace(t *testing.T) {
 	if since := late.downSince(h.State.Nodes["b"]); !since.Equal(claimed) {
 		t.Errorf("for a claimant whose first client came late, it is down since %v", since)
 	}
-	if left := shareOf(s.Services[0], "b").DrainLeftMS; left != 4000 {
+	if left := summary.ShareOf(s.Services[0], "b").DrainLeftMS; left != 4000 {
 		t.Errorf("its connections have %d ms", left)
 	}
 }

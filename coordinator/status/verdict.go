@@ -7,6 +7,7 @@ import (
 	"earshot/coordinator/api"
 	"earshot/hashmode"
 	"earshot/internal/cause"
+	"earshot/internal/summary"
 	"earshot/internal/warning"
 )
 
@@ -18,7 +19,7 @@ func judge(v api.ServiceStatus, warnings []warning.Warning) api.Verdict {
 	var why, partly, doubt string
 	unserved := bucketsIn(v.Ownerless)
 	for _, w := range warnings {
-		if w.Is(warning.CannotServe) && w.Subject == v.Name && shareOf(v, w.Node).Unfit == "" {
+		if w.Is(warning.CannotServe) && w.Subject == v.Name && summary.ShareOf(v, w.Node).Unfit == "" {
 			w.Clients = warning.AllClients // the log lacks it, so no other node takes over: a disk may hang
 		}
 		if w.Clients == warning.NoClients {
@@ -77,14 +78,7 @@ func affectedBuckets(w warning.Warning, v api.ServiceStatus) hashmode.Set {
 	case w.Node == "", w.About == warning.Address:
 		return everyBucket(v.Buckets)
 	}
-	return bucketsIn(shareOf(v, w.Node).Own)
-}
-
-func shareOf(v api.ServiceStatus, node string) api.ShareStatus {
-	if i := slices.IndexFunc(v.Nodes, func(n api.ShareStatus) bool { return n.Name == node }); i >= 0 {
-		return v.Nodes[i]
-	}
-	return api.ShareStatus{}
+	return bucketsIn(summary.ShareOf(v, w.Node).Own)
 }
 
 // bucketsIn reads a set of the status.

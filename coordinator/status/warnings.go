@@ -76,7 +76,7 @@ func leaseWarnings(s api.Status) []warning.Warning {
 	var all []warning.Warning
 	for _, n := range s.Nodes {
 		needsLease := !n.Gone() && !n.Restarting && n.Role != api.RoleWitness
-		owns := func(v api.ServiceStatus) bool { return shareOf(v, n.Name).Own != "" }
+		owns := func(v api.ServiceStatus) bool { return summary.ShareOf(v, n.Name).Own != "" }
 		joins := n.Alive && !slices.ContainsFunc(s.Services, owns) // its first grant waits for the map
 		if s.Cluster.Quorum && needsLease && n.LeaseMS == 0 && !joins {
 			all = append(all, noLease(n.Name))

@@ -4,13 +4,14 @@ package summary
 
 import (
 	"cmp"
-	"fmt"
 	"slices"
 	"strings"
 	"time"
 
 	"earshot/coordinator/api"
+	"earshot/coordinator/netcheck"
 	"earshot/internal/warning"
+	"earshot/internal/words"
 )
 
 // A Word begins the line. Scripts look for Healthy and Outage.
@@ -51,7 +52,7 @@ func Of(s api.Status) Line {
 	}
 	word, faults := wordFor(s), headlines(s)
 	if word == Healthy {
-		return line(word, slices.Concat([]string{count(len(s.Nodes), "node")}, whoIsOut(s), []string{clients(s)})...)
+		return line(word, slices.Concat([]string{words.Plural(len(s.Nodes), "node")}, whoIsOut(s), []string{clients(s)})...)
 	}
 	var l Line
 	for shown := len(faults); shown >= min(1, len(faults)); shown-- {
@@ -90,7 +91,7 @@ func abridged(faults []string, shown int) []string {
 	if shown == len(faults) {
 		return faults
 	}
-	return append(slices.Clone(faults[:shown]), count(len(faults)-shown, "more warning"))
+	return append(slices.Clone(faults[:shown]), words.Plural(len(faults)-shown, "more warning"))
 }
 
 // degrading are the warnings under which the cluster works with less than all its nodes, or cannot fail over.
@@ -204,14 +205,10 @@ func Clock(rfc3339 string, now time.Time) string {
 
 // Names lists up to three names, and counts more.
 func Names(names []string, thing string) string {
-	last := len(names) - 1
-	switch {
-	case last < 1:
-		return strings.Join(names, "")
-	case last > 2:
-		return count(len(names), thing)
+	if len(names) > 3 {
+		return words.Plural(len(names), thing)
 	}
-	return strings.Join(names[:last], ", ") + " and " + names[last]
+	return netcheck.Names(names)
 }
 
 // are says that some things are in a state.
@@ -222,11 +219,12 @@ func are(names []string, thing, state string) string {
 	return Names(names, thing) + " are " + state
 }
 
-func count(n int, thing string) string {
-	if n == 1 {
-		return "1 " + thing
+// ShareOf is a node's part in a service. It is empty if the status has none.
+func ShareOf(v api.ServiceStatus, node string) api.ShareStatus {
+	if i := slices.IndexFunc(v.Nodes, func(n api.ShareStatus) bool { return n.Name == node }); i >= 0 {
+		return v.Nodes[i]
 	}
-	return fmt.Sprintf("%d %ss", n, thing)
+	return api.ShareStatus{}
 }
 
 // ByUrgency orders warnings: what fails clients comes first, and routine last.

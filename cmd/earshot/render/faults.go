@@ -115,7 +115,7 @@ func (r *statusText) graces() (all []warning.Warning) {
 	for _, n := range r.Nodes {
 		keeps, left := false, int64(0)
 		for _, v := range r.Services {
-			s := shareOfNode(v, n.Name)
+			s := summary.ShareOf(v, n.Name)
 			keeps = keeps || n.State == api.StateFailed && s.Drain != "" && !oneActive(v)
 			left = max(left, s.DrainLeftMS)
 		}
@@ -130,13 +130,6 @@ func (r *statusText) graces() (all []warning.Warning) {
 	return all
 }
 
-func shareOfNode(v api.ServiceStatus, node string) api.ShareStatus {
-	if i := slices.IndexFunc(v.Nodes, func(n api.ShareStatus) bool { return n.Name == node }); i >= 0 {
-		return v.Nodes[i]
-	}
-	return api.ShareStatus{}
-}
-
 // withCauses rewords the warnings cannot_serve: one for the services that a node cannot serve for the same reason, and a
 // check's error with what it is. The agents' own sentence cannot change, because all releases send it.
 func (r *statusText) withCauses(warnings []warning.Warning) (all []warning.Warning) {
@@ -148,7 +141,7 @@ func (r *statusText) withCauses(warnings []warning.Warning) (all []warning.Warni
 			all = append(all, w)
 			continue
 		}
-		switch shareOfNode(r.serviceNamed(w.Subject), w.Node).Cause {
+		switch summary.ShareOf(r.serviceNamed(w.Subject), w.Node).Cause {
 		case cause.Check.Row().Code:
 			why = "health check failed: " + why
 			w.Remedy = "Start or repair the server, and the node returns by itself."

@@ -5,6 +5,8 @@ import (
 	"strings"
 	"time"
 	"unicode/utf8"
+
+	"earshot/internal/words"
 )
 
 // color is the parameter of an SGR control sequence (ECMA-48).
@@ -51,12 +53,7 @@ func percent(n, total int) string {
 }
 
 // Plural counts things.
-func Plural(n int, thing string) string {
-	if n == 1 {
-		return "1 " + thing
-	}
-	return fmt.Sprintf("%d %ss", n, thing)
-}
+func Plural(n int, thing string) string { return words.Plural(n, thing) }
 
 // roughly writes a time in milliseconds: in seconds below an hour, else in minutes.
 func roughly(ms int64) string {
