@@ -162,9 +162,12 @@ func (l line) isContinuedBy(e event.Event) bool {
 		both := l.all.with(e)
 		fansOut := len(both.from) == 1
 		fansIn := len(both.to) == 1 && !slices.Contains(both.from, "")
-		return e.Percent > 0 && l.Percent > 0 && (fansOut || fansIn) && pause <= betweenRounds
+		haveShares := e.Percent > 0 && l.Percent > 0
+		oneMove := fansOut || fansIn
+		return haveShares && oneMove && pause <= betweenRounds
 	case event.Sick, event.Well:
-		return e.Node == l.Node && e.Reason == l.Reason && pause <= together
+		sameFault := e.Node == l.Node && e.Reason == l.Reason
+		return sameFault && pause <= together
 	}
 	return false
 }

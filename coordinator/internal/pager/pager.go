@@ -149,7 +149,10 @@ func eachDeath(s api.Status) (all []warning.Warning) {
 // But a node whose last page has told of trouble follows all warnings, so that it can tell when all is well.
 func (p *pager) reports(w warning.Warning, s api.Status) bool {
 	owesAllClear := p.lastLine.Word != "" && p.lastLine.Word != summary.Healthy
-	return w.Node == "" || w.Node == p.node || w.Is(warning.NodeFailed) || s.Cluster.Leader == p.node || owesAllClear
+	concernsAll := w.Node == "" || w.Is(warning.NodeFailed)
+	isOwn := w.Node == p.node
+	leads := s.Cluster.Leader == p.node
+	return concernsAll || isOwn || leads || owesAllClear
 }
 
 func (p *pager) page(t event.Type, w warning.Warning, s api.Status, now time.Time) hook.Page {

@@ -188,10 +188,13 @@ func (in applyInput) facts(was kernelState, req request) roleFacts {
 	awaitsLog := !claimed && (keepsRole && away || claimHolds)
 	awaitsPeer := req.doubted && (claimed || unmoved)
 
+	underClaim := claimed || was.claimed
+	neverDead := aliveSinceClaim || aliveSinceMap
+
 	return roleFacts{
 		claimed:       claimed,
 		claimHolds:    claimHolds,
-		uninterrupted: claimed || was.claimed || aliveSinceClaim || aliveSinceMap || keepsRole,
+		uninterrupted: underClaim || neverDead || keepsRole,
 		suspended:     awaitsLog || awaitsPeer,
 	}
 }

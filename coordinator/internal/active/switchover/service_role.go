@@ -158,5 +158,7 @@ func (r *serviceRole) setActive(is bool) {
 // stopped reports that neither a connection nor a server is left on this node, so the next node may start (R4). The
 // caller holds the lock.
 func (r *serviceRole) stopped() bool {
-	return r.stage == idle && !r.target.active && r.leaseLostAt.IsZero() && (r.reached == r.target || r.stopWaived)
+	isStandby := !r.target.active && r.leaseLostAt.IsZero()
+	serverIsDone := r.reached == r.target || r.stopWaived
+	return r.stage == idle && isStandby && serverIsDone
 }
