@@ -19,4 +19,12 @@
 //   - Somebody else's changes in our tables are undone. Other tables are left alone.
 //   - A UDP server that listens on all addresses replies from the node's own address. It must
 //     listen on the virtual IP, or use IP_PKTINFO.
+//
+// # S11: The rules of a claim are no map
+//
+// A node serves by a claim (package survivor), and its agent crashes. The next process finds rules that accept all
+// buckets, and would take these for its own.
+//
+// So the rules of a claim have no map index, and a process that finds such rules ends the kernel's lease. Clients
+// therefore wait about two leases when a claimant's agent restarts.
 package nft

@@ -62,6 +62,14 @@
 // has flows, because it could not release the bucket. The next process inherits the kernel's lease, and replaces it
 // with an ordinary one when it has written its first map.
 //
-// A node whose peer may claim installs a restart lease only while its old lease still runs (S2). If restarts take the
-// quorum away, the nodes that keep running take restart leases, too (P33, peer_restarts.go).
+// If restarts take the quorum away, the nodes that keep running take restart leases, too (P33, peer_restarts.go).
+//
+// # S2: A restart lease only replaces a lease that still runs
+//
+// One of two nodes gets a restart lease granted, and its agent is suspended before it installs that lease. Its ordinary
+// lease ends, and the peer claims (package survivor). The agent goes on and installs the restart lease, which is long
+// enough to be still valid. Both nodes serve.
+//
+// So a node whose peer may claim installs a restart lease in a kernel transaction that fails unless the old lease still
+// runs.
 package lease

@@ -18,12 +18,11 @@
 //	G  4 B, within which a last node hears a peer       200 ms
 //
 // They assume that a working network loses all beacons for at most 3 B. Some rules build on rules of other packages:
-// lease (P1, P3), leader (S12, L6, P4), handoff (G6) and switchover (O11, O12).
+// lease (P1, P3, S2), leader (S12, L6, P4), handoff (G6), switchover (O11, O12), nft (S11) and frames (S20).
 //
 // # Parts
 //
-// Begin with decide.go, which has the decisions as pure functions.
-//
+//   - decide.go has the decisions as pure functions. Begin there.
 //   - [Survivor] runs the loop, chooses the protocol, and has all exported methods (inputs.go, queries.go).
 //   - [claim] announces a claim, writes its rules, renews it and withdraws it. It asks the protocol by [takeoverRules].
 //   - [twoNodes] (two_nodes*.go) collects facts and acts. Its [peerMonitor] keeps the times, and reads no clock.
@@ -42,9 +41,7 @@
 // fails, the voter declares it dead, as any leader would. If the voter fails, the non-voter cannot be elected, so it
 // claims. A service with `quorum_loss: fence` is not claimed, and is down until the voter is back.
 //
-// A sign of life is anything that shows that the peer's agent ran: a beacon, a request, or a message of Raft.
-//
-// Invariant I1 holds for two reasons:
+// A sign of life shows that the peer's agent ran: a beacon, a request, or a message of Raft. I1 holds for two reasons:
 //
 //   - A claim begins beside no lease. The peer sends a beacon before it asks for a lease (S4), and the lease lasts less
 //     than L. So after a silence of T that lease has ended, also if the last beacons were lost (S8). Only a restart
@@ -58,27 +55,16 @@
 // If only the beacons are lost and TCP works, nobody claims. The segment test then moves the buckets, and the nodes
 // exchange by TCP the beacons that they need to start serving (S9).
 //
-// # S2: A restart lease only replaces a lease that still runs
-//
-// An agent gets a restart lease granted, and its process is suspended before it installs that lease. Its ordinary lease
-// ends, and the peer claims. The process goes on and installs the restart lease, which is long enough to be still
-// valid. Both nodes serve.
-//
-// So a node whose peer may claim installs a restart lease in a kernel transaction that fails unless the old lease still
-// runs. Package lease does that.
-//
 // # S4: A beacon precedes each lease
 //
 // A node could renew its lease without being heard, just before its peer claims. And when a partition heals, both nodes
 // serve until the next beacon arrives.
 //
-// So a node sends a beacon:
+// So a node sends a beacon every B, and also:
 //
-//   - every B;
 //   - before it asks for a lease, unless it has sent one in the last B/2 ([Survivor.BeforeRenewal]);
 //   - before each renewal of its claim;
-//   - every B/10 after a silence of T, for one minute ([peerMonitor.beaconInterval]);
-//   - at the first sign of life after such a silence.
+//   - every B/10 after a silence of T, for one minute ([peerMonitor.beaconInterval]), and at the next sign of life.
 //
 // A beacon that goes by TCP replaces none of these, because it proves nothing about the clients' network.
 //
@@ -90,8 +76,7 @@
 // So each beacon has a number, and acknowledges the newest beacon that its sender has read. See [peerMonitor.hear].
 //
 //   - A beacon that is no newer than the last one from the peer is ignored.
-//   - Beacons that acknowledge none of this node's last T count for T at most. A peer that has just started needs so
-//     long.
+//   - Beacons that acknowledge none of this node's last T count for T at most, which a peer needs after its start.
 //   - The signature includes the sender's name, and only the peer's is accepted. The higher numbers of a third node
 //     that joins or has just left would otherwise make the peer's beacons look old.
 //
@@ -160,13 +145,6 @@
 //
 // If the lease has expired between two renewals, the peer may have returned unnoticed. The node then withdraws, and
 // needs a new silence (S8).
-//
-// # S11: The rules of a claim are no map
-//
-// A claimant's agent crashes. The next process finds rules that accept all buckets, and would take these for its own.
-//
-// So the rules of a claim have no map index, and a process that finds such rules ends the kernel's lease. Package nft
-// does that. Clients therefore wait about two leases when a claimant's agent restarts.
 //
 // # S13: A claimant yields to a node that serves
 //
@@ -238,8 +216,7 @@
 // claimant yield, and all its connections would break.
 //
 // So beacons report the sender's [clientContact] during the partition: never, earlier or now. When the nodes meet, the
-// one with less yields. A node that could not take over, because it is out, unarmed or not ready, reports at most
-// "never".
+// one with less yields. A node that is out, unarmed or not ready could not take over, and reports at most "never".
 //
 // A node that yields also ends a restart lease that its previous agent has left. A voter yields by committing its own
 // death (S12), also if the log has its peer back already. The peer reports its clients only until it has a lease. So
@@ -254,8 +231,7 @@
 // Limits: a voter whose disk has written nothing after 20 B serves again, and resets the peer's connections. If its
 // death is being written, it must not serve (P4), and its agent ends instead. A container or virtual machine on a
 // node's own bridge counts as a client; a local process or a routed container does not. If the voter returns before its
-// peer has claimed, that counts as a hiccup of the peer: the peer's UDP flows may move, and its connections need a
-// grace.
+// peer has claimed, that counts as a hiccup of the peer, whose UDP flows may move and whose connections need a grace.
 //
 // # S19: If neither node has reached a client, each keeps its buckets
 //
@@ -264,24 +240,6 @@
 //
 // So if both nodes report "never" when they meet, the voter gives the peer its buckets back. It stays on guard until
 // its kernel has closed them, for at most 20 B. See [twoNodes.settlePartition] and [Survivor.Owed].
-//
-// # S20: A reply from a switch's cache shows no lease
-//
-// The voter is dead, but an EVPN or OVN switch answers ARP for a unicast address from its cache. By S15 the peer would
-// never claim.
-//
-// So for a unicast address, each probe comes with a test frame to each peer, which a kernel with a lease sends back. A
-// filter may drop that frame, so an ARP reply still counts until it is shown to be the switch's. Package frames does
-// that:
-//
-//   - If only ARP or neighbour discovery is answered, the node sends a marked probe once a second. Nodes ignore those.
-//   - After two replies to marked probes, only the test frame counts, until three marked probes go unanswered.
-//   - A reply with the node's own MAC never counts.
-//
-// With `active: one`, marked probes find such a cache, too.
-//
-// Limit: unless the beacons of all peers say that their kernels return the test frame, S15 applies unchanged. Older
-// agents say so only if they have a single peer.
 //
 // # S21: A node that fails its clients stands aside for its peer
 //
@@ -324,8 +282,7 @@
 //
 // So on a node that could claim, that command saves the end of the node's log on disk. The node then counts as in,
 // until a later entry takes it in or out, also one that changes nothing, or a snapshot hides the later entries. No
-// clock orders the two commands, and the operator relies on `out`, so the log wins. Invariants I1 and I8 do not depend
-// on `out`.
+// clock orders the two commands, and the operator relies on `out`, so the log wins. I1 and I8 do not depend on `out`.
 //
 //   - The node sends the ordinary command to the next leader, with a token (P25). It does so only when its log has all
 //     of the leader's entries, and none of them settles the command.
@@ -348,8 +305,7 @@
 //     was taken earlier ends within L. If it is renewed, its node's beacons or kernel show that within G. So after
 //     L + 2 G no other lease runs, or the claimant has seen it (L4).
 //   - No lease begins beside a claim. Each renewal of a claim follows a beacon, and lasts less than L. So a claim ends
-//     at most 2 L + G after the last beacon that a node has heard, also if its agent stalls. That node waits so long
-//     (L5).
+//     at most 2 L + G after the last beacon that a node has heard, even in a stall. That node waits so long (L5).
 //   - Two claims exclude each other, because each announcement ends the other node's quiet period (L1).
 //
 // The exception is a switch that begins to isolate nodes from each other, but not from the clients. L2 covers some of

@@ -47,4 +47,21 @@
 // filter that lacks the virtual IP. The agent finds an address conflict only when the other host speaks. And one of two
 // nodes may take over while its peer's agent restarts. That last limit also holds for IPv6 with a cluster MAC, if the
 // filter drops duplicate address detection.
+//
+// # S20: A reply from a switch's cache shows no lease
+//
+// The voter of two nodes is dead, but an EVPN or OVN switch answers ARP for a unicast address from its cache. By S15
+// (package survivor) the peer would never claim.
+//
+// So for a unicast address, each probe comes with a test frame to each peer, which a kernel with a lease sends back. A
+// filter may drop that frame, so an ARP reply still counts until it is shown to be the switch's:
+//
+//   - If only ARP or neighbour discovery is answered, the node sends a marked probe once a second. Nodes ignore those.
+//   - After two replies to marked probes, only the test frame counts, until three marked probes go unanswered.
+//   - A reply with the node's own MAC never counts.
+//
+// With `active: one`, marked probes find such a cache, too.
+//
+// Limit: unless the beacons of all peers say that their kernels return the test frame, S15 applies unchanged. Older
+// agents say so only if they have a single peer.
 package frames
