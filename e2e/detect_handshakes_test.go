@@ -129,6 +129,7 @@ func TestNothingMovesIfClientsFailOnAllNodes(t *testing.T) {
 	t.Parallel()
 	s := newRoutedSite(t, lab.Options{Nodes: 3, Mature: "0s"}, web("sourceip", "tcp/80"))
 	run := s.clients()
+	judged := map[*lab.Node]int{} // how much of the log
 	for _, name := range someCauses() {
 		began := time.Now()
 		var repairs []func()
@@ -139,13 +140,23 @@ func TestNothingMovesIfClientsFailOnAllNodes(t *testing.T) {
 		t.Logf("%s: not healthy after %v", name, time.Since(began).Round(time.Millisecond))
 		s.says(api.ServedNone, "handshakes_fail", "")
 		s.checkFails("no clients are served")
+		for _, n := range s.Nodes {
+			if log := n.DebugLog()[judged[n]:]; strings.Contains(log, gaveUp) {
+				t.Errorf("%s: %s has given up:\n%s", name, n.Name, log)
+			}
+		}
 		for _, repair := range repairs {
 			repair()
 		}
 		s.says(api.ServedAll, "", "")
+		whole(t, s.Lab, formLimit)
 		s.served(run)
+		// The repairs come in turn. If that is slow, the other nodes are right to yield to the first one.
+		for _, n := range s.Nodes[1:] {
+			judged[n] = len(n.DebugLog())
+		}
 	}
-	neverGaveUp(t, s.Nodes...)
+	neverGaveUp(t, s.Nodes[0])
 }
 
 // No client is needed, and the node need not own the bucket of the peer that asks.

@@ -57,12 +57,15 @@ func warnsOf(t *testing.T, l *lab.Lab, words string) {
 	})
 }
 
+// gaveUp is in the debug log of a node that has taken itself for unable to serve.
+const gaveUp = `msg="cannot serve"`
+
 // neverGaveUp demands that no node has ever taken itself for unable to serve.
 func neverGaveUp(t *testing.T, nodes ...*lab.Node) {
 	t.Helper()
 	for _, n := range nodes {
 		for line := range strings.Lines(n.DebugLog()) {
-			if strings.Contains(line, `msg="cannot serve"`) {
+			if strings.Contains(line, gaveUp) {
 				t.Errorf("%s: %s", n.Name, line)
 			}
 		}
