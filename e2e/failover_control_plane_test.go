@@ -21,8 +21,8 @@ import (
 
 func noneFailed(t *testing.T, r duel.Result) {
 	t.Helper()
-	if r.Failed > 0 {
-		t.Errorf("%d new connections failed", r.Failed)
+	if r.Failed > r.Caught {
+		t.Errorf("%d new connections failed, of which the victim had accepted %d", r.Failed, r.Caught)
 	}
 }
 

@@ -38,6 +38,7 @@ type clients struct {
 	unserved time.Duration
 	slowest  time.Duration
 	failed   int
+	silent   []time.Time // when those failed connections began whose handshake was complete
 }
 
 // startClients returns when all lasting connections are open.
@@ -89,6 +90,9 @@ func (all *clients) work(ctx context.Context, s *Site) {
 			}
 			if err != nil {
 				all.failed++
+			}
+			if errors.Is(err, errNoGreeting) {
+				all.silent = append(all.silent, began)
 			}
 		})
 	}

@@ -69,6 +69,9 @@ func sockaddr(a netip.Addr, port int) unix.Sockaddr {
 	return &unix.SockaddrInet6{Addr: a.As16(), Port: port}
 }
 
+// errNoGreeting says that the handshake was complete, and the server was silent afterwards.
+var errNoGreeting = errors.New("the server does not answer the first request")
+
 func (c *connection) greet(limit time.Duration) error {
 	if err := c.socket.SetDeadline(time.Now().Add(limit)); err != nil {
 		return err
@@ -78,6 +81,9 @@ func (c *connection) greet(limit time.Duration) error {
 	}
 	line, err := bufio.NewReader(c.socket).ReadString('\n')
 	c.node = strings.TrimSpace(line)
+	if errors.Is(err, os.ErrDeadlineExceeded) {
+		return errNoGreeting
+	}
 	return errors.Join(err, c.socket.SetDeadline(time.Time{}))
 }
 

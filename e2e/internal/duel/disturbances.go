@@ -252,5 +252,7 @@ func oneBoots() Disturbance {
 
 func (r *round) die(nodes ...*lab.Node) error {
 	r.died = time.Now()
-	return r.PowerOff(nodes...)
+	err := r.PowerOff(nodes...)
+	r.off = time.Now()
+	return err
 }

@@ -31,6 +31,8 @@ type Result struct {
 	Failed   int           // new connections without an answer within ConnectLimit
 	Stall    time.Duration // the longest wait of a busy connection, unless it ended by an error
 	Connect  time.Duration // the slowest new connection, until its first answer or its failure
+	// Caught are those of Failed that the victim had accepted when it lost its power. They are open connections.
+	Caught int
 	// Stood are the busy connections that got no answer in the second half of KillAgents.
 	Stood int
 	// Twice are the SYNs that two nodes answered during Isolate.
@@ -67,6 +69,7 @@ type round struct {
 	victim  *lab.Node
 	clients *clients
 	died    time.Time    // when the victim lost its power, or its clients
+	off     time.Time    // when the power was certainly gone
 	repair  func() error // ends a fault that lasts for the whole round; may be nil
 	result  Result
 }
@@ -93,6 +96,11 @@ func (s *Site) Suffer(ctx context.Context, d Disturbance) (Result, error) {
 	}
 	r.clients.close()
 	r.result.Unserved, r.result.Connect, r.result.Failed = r.clients.unserved, r.clients.slowest, r.clients.failed
+	for _, began := range r.clients.silent {
+		if began.Before(r.off) && r.died.Sub(began) < Prompt {
+			r.result.Caught++
+		}
+	}
 	return r.result, errors.Join(err, context.Cause(ctx))
 }
 
