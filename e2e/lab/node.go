@@ -13,6 +13,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"syscall"
 	"time"
 
 	"golang.org/x/sys/unix"
@@ -233,7 +234,11 @@ func (n *Node) ShutDown() error {
 	}
 	defer root.Close()
 	bin := "." + n.Path("bin")
-	if err := errors.Join(root.MkdirAll(bin, 0o755), root.WriteFile(filepath.Join(bin, "systemctl"), []byte(stopping), 0o755)); err != nil {
+	// A child of a parallel test would hold the file open for writing until its exec, and the agent could not run it.
+	syscall.ForkLock.RLock()
+	err = errors.Join(root.MkdirAll(bin, 0o755), root.WriteFile(filepath.Join(bin, "systemctl"), []byte(stopping), 0o755))
+	syscall.ForkLock.RUnlock()
+	if err != nil {
 		return err
 	}
 	err = n.stop(drainLimit)
