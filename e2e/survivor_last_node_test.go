@@ -78,7 +78,7 @@ func TestTheLastNodeKeepsALargeMapAndItsLeaseL6(t *testing.T) {
 		s.serveFor(3)
 		noFailure(t, "new connections", finish(t, "new connections", news))
 		s.keptBy(open, last)
-		if strings.Contains(last.Log()[before:], "lease lost") {
+		if strings.Contains(last.DebugLog()[before:], "lease lost") {
 			t.Error("it has lost its lease when the others returned")
 		}
 	})

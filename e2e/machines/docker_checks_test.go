@@ -77,7 +77,7 @@ func TestDockerServersAreCheckedFromAContainer(t *testing.T) {
 	l.Form(Joined)
 	startAgent := func(options string) {
 		n2.Run(run + options + " -d --name agent server /earshot agent")
-		n2.Await("docker logs agent 2>&1 | grep 'passes its check'")
+		n2.Await("docker logs agent 2>&1 | grep 'health check passed'")
 		l.AwaitShares()
 	}
 	n2.Run("systemctl stop earshot")

@@ -165,7 +165,7 @@ func TestOneOfTwoNodesCrashes(t *testing.T) {
 				return nil
 			})
 			survivor.Await("earshot events --since 1h --json | grep '\"survive\"' && test -e /run/survives")
-			if out, err := survivor.Try("earshot out"); err == nil || !strings.Contains(out, voter.Name+" has the only vote") {
+			if out, err := survivor.Try("earshot out"); err == nil || !strings.Contains(out, voter.Name+" is unreachable: nothing can be changed") {
 				t.Errorf("a change without the voter: %v\n%s", err, out)
 			}
 
