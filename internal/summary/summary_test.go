@@ -1,6 +1,7 @@
 package summary
 
 import (
+	"slices"
 	"testing"
 	"time"
 
@@ -71,6 +72,15 @@ func TestTheFirstLine(t *testing.T) {
 		"DEGRADED since " + clock + ": n3 is unreachable; n2 serves": {
 			trouble(api.NoQuorum, "n3 is unreachable; n2 serves"), survivor("n2"), served("unknown", "unknown", "unknown"), warns(warning.Survivor.New("")),
 		},
+		"OUTAGE since " + clock + ": db and web are down, n2 is unreachable": {
+			trouble(api.NoQuorum, "n2 is unreachable"), survivor("n2"), served("none", "none", "none"),
+		},
+		"OUTAGE: there is no quorum": {func(s *api.Status) { s.Cluster.Quorum = false }},
+		"DEGRADED: " + warning.ControlPathBlocked.Headline + ", all clients are served": {
+			trouble(api.NoQuorum, "n2 is unreachable"), warns(warning.ControlPathBlocked.New("")), func(s *api.Status) { s.Cluster.Frozen = true },
+		},
+		"WARNING: clients may be affected":                                  {served("unknown", "all", "unknown")},
+		"DEGRADED: n2 is still out, all clients are served":                 {state(1, api.StateOut), warns(warning.NodeOut.New("").On("n2"))},
 		"UNKNOWN: n2 is unreachable, n1 hears no client and may be cut off": {state(1, api.StateFailed), survivor("n1"), func(s *api.Status) { s.Cluster.HearsNobody = true }},
 	} {
 		s := api.Status{
@@ -84,6 +94,23 @@ func TestTheFirstLine(t *testing.T) {
 		}
 		if got := Of(s).String(); got != want {
 			t.Errorf("got  %s\nwant %s", got, want)
+		}
+	}
+}
+
+func TestWhatFailsClientsComesFirst(t *testing.T) {
+	want := []warning.Warning{warning.NoReadyNode.New(""), warning.NodeFailed.New(""), warning.DiskSlow.New(""), warning.MixedVersions.New("")}
+	reversed := slices.Clone(want)
+	slices.Reverse(reversed)
+	if got := ByUrgency(reversed); !slices.Equal(got, want) {
+		t.Errorf("%+v", got)
+	}
+}
+
+func TestMoreThanThreeNamesAreCounted(t *testing.T) {
+	for count, want := range []string{"", "a", "a and b", "a, b and c", "4 nodes"} {
+		if got := Names([]string{"a", "b", "c", "d"}[:count], "node"); got != want {
+			t.Errorf("got %q, want %q", got, want)
 		}
 	}
 }

@@ -49,6 +49,7 @@ func TestWhatPages(t *testing.T) {
 		"unless it owes the all-clear": {
 			"dp dp dp dp p p p p - - - -", "15* warning disk_slow n1, 15 warning disk_slow n3, 35* cleared disk_slow n1, 55* cleared disk_slow n3",
 		},
+		"which it owes only once":       {"d d d d - - - - p p p p p", "15* warning disk_slow n1, 35* cleared disk_slow n1"},
 		"a worse fault comes first":     {"v v v v - 3 3 3 3", "15* warning no_spare_voter, 40* warning node_failed n3, 40 cleared no_spare_voter"},
 		"the leader does not":           {"pL pL pL pL", "15* warning disk_slow n3"},
 		"a former leader ends its page": {"pL pL pL pL p p p p - - - -", "15* warning disk_slow n3, 55* cleared disk_slow n3"},
@@ -64,6 +65,16 @@ func TestWhatPages(t *testing.T) {
 		if strings.Join(got, ", ") != tt.want {
 			t.Errorf("%s:\ngot  %s\nwant %s", name, strings.Join(got, ", "), tt.want)
 		}
+	}
+}
+
+func TestAPageHasTheNewestTextAndVerdict(t *testing.T) {
+	p, later := pager{node: "n1"}, statusOf("d")
+	later.Details[0].Text, later.Cluster.Served = "slower", api.ServedNone
+	p.look(statusOf("d"), time.Unix(0, 0))
+	pages := p.look(later, time.Unix(0, 0).Add(Patience))
+	if len(pages) != 1 || pages[0].Reason != "slower" || pages[0].Verdict != api.ServedNone {
+		t.Errorf("%+v", pages)
 	}
 }
 
