@@ -32,6 +32,7 @@ type exchange struct {
 	ticklers     []string             // nodes whose first reply was a tickle
 	lateTickler  string               // the last node that tickled after the end
 	ended        bool                 // by a FIN or a reset
+	intruder     segment              // the first frame of a second node
 	trace        trace
 }
 
@@ -124,6 +125,9 @@ func (l *answerLog) addReceived(f frame, node string) {
 	if tickle && len(x.replies) == 0 {
 		return
 	}
+	if len(x.senders) == 1 && !x.senders[node] {
+		x.intruder = segment{f.at, node, f.flags, f.sequence, f.acked}
+	}
 	x.senders[node] = true
 	// A successor does not know who has accepted a SYN that it released. After the grace it tickles what it has answered second.
 	// And its kernel may accept a repeated SYN between its look at conntrack and the tickle (rule K5).
@@ -178,6 +182,14 @@ func (x *exchange) whyTwice(key questionKey) string {
 		return fmt.Sprintf("asked %d times, answered %d times by %s", x.times, total(x.replies), join(x.replies))
 	}
 	return ""
+}
+
+// mixture has the segments of a connection on which several nodes sent frames.
+func (x *exchange) mixture(key questionKey) string {
+	if key.proto != TCP {
+		return ""
+	}
+	return fmt.Sprintf(" (at %s, %s; the first of a second node: %s)", x.first.Format(time.StampMilli), x.trace, x.intruder.since(x.first))
 }
 
 // isExcused reports whether the last node that answered did so in a time that is excused.
@@ -262,7 +274,7 @@ func (l *answerLog) answers(proto Proto) Answers {
 			}
 			v.Twice = append(v.Twice, fmt.Sprintf("%s: %s; asked %d times, at first %s", key, why, x.times, x.first.Format(time.StampMilli)))
 		} else if len(x.senders) > 1 {
-			v.Mixed = append(v.Mixed, key.String()+": frames came from "+join(x.senders))
+			v.Mixed = append(v.Mixed, key.String()+": frames came from "+join(x.senders)+x.mixture(key))
 		}
 	}
 	slices.Sort(v.Twice)

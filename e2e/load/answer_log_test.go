@@ -228,6 +228,17 @@ func TestWaits(t *testing.T) {
 	}
 }
 
+func TestTheReportOfASecondNodeHasItsFirstSegment(t *testing.T) {
+	l := newAnswerLog(clientMAC, map[[6]byte]string{nodeMACs["n1"]: "n1", nodeMACs["n2"]: "n2"})
+	for _, f := range []frame{asks(TCP, flagSYN, 1), answers("n1", TCP, flagSYN|flagACK, 7), answers("n2", TCP, flagACK, 8), answers("n2", TCP, flagACK, 9)} {
+		l.add(f)
+	}
+	const want = "0s n1 SYN seq 7 ack 0; the first of a second node: 0s n2 ACK seq 8 ack 0)"
+	if mixed := l.answers(TCP).Mixed; len(mixed) != 1 || !strings.HasSuffix(mixed[0], want) {
+		t.Errorf("%q", mixed)
+	}
+}
+
 func TestATraceHasTheSegmentsThatOpenAndClose(t *testing.T) {
 	var segments trace
 	for i, flags := range []uint8{flagSYN, flagACK, flagFIN | flagACK, flagRST} {

@@ -29,9 +29,13 @@ func (t *trace) add(f frame, sender string) {
 func (t trace) String() string {
 	var all []string
 	for _, s := range t {
-		all = append(all, fmt.Sprintf("%v %s %s seq %d ack %d", s.at.Sub(t[0].at), s.sender, s.kind(), s.sequence, s.acked))
+		all = append(all, s.since(t[0].at))
 	}
 	return strings.Join(all, ", ")
+}
+
+func (s segment) since(begin time.Time) string {
+	return fmt.Sprintf("%v %s %s seq %d ack %d", s.at.Sub(begin), s.sender, s.kind(), s.sequence, s.acked)
 }
 
 func (s segment) kind() string {
@@ -40,6 +44,8 @@ func (s segment) kind() string {
 		return "RST"
 	case s.flags&flagFIN != 0:
 		return "FIN"
+	case s.flags&flagSYN != 0:
+		return "SYN"
 	}
-	return "SYN"
+	return "ACK"
 }

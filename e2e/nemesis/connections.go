@@ -74,6 +74,7 @@ func (c *campaign) findResets(w *load.Capture, mixed []string) error {
 	var broken []string
 	for _, line := range mixed {
 		ports, senders, _ := strings.Cut(line, ": frames came from ")
+		senders, _, _ = strings.Cut(senders, " (")
 		if strings.HasSuffix(ports, " to "+writerAt.String()) { // each move of the role is a cut, and the writer has its own judge
 			continue
 		}
