@@ -35,6 +35,7 @@ type Addresses struct {
 	former map[string]int            // arp_announce before it was raised, by interface
 	labels map[netip.Addr]string     // of addresses that came from the first release (see Park)
 	known  []assigned                // all addresses of the node, while a method works and changes none
+	macs   map[string]bool           // the result of multicastMACs, while Put works; nil before it is read
 
 	had       map[side]bool       // an address of the node's own
 	waits     map[netip.Addr]wait // of the last Put
@@ -205,7 +206,7 @@ func (s *Addresses) Put(all []spec.Address) (added int, failed map[netip.Addr]er
 	s.waits = map[netip.Addr]wait{}
 	s.lookAgain = time.Time{}
 	failed = map[netip.Addr]error{}
-	defer func() { s.known, s.placed = nil, placed }()
+	defer func() { s.known, s.macs, s.placed = nil, nil, placed }()
 	var unread []error
 	found := map[netip.Addr]spec.Place{} // left by an earlier process: their life may be nearly over
 	for _, a := range all {
@@ -247,7 +248,7 @@ func (s *Addresses) putTwice(a spec.Address, waits map[netip.Addr]wait) (missing
 	if err == nil || errors.Is(err, spec.ErrNoInterface) || s.waits[a.Addr].why != nil {
 		return missing, err
 	}
-	s.known = nil
+	s.known, s.macs = nil, nil
 	more, err := s.put(a, waits)
 	return append(missing, more...), err
 }

@@ -31,13 +31,7 @@ type ifreq struct {
 // addMAC has an interface take frames to the cluster MAC, and reports whether it did not before.
 func (s *Addresses) addMAC(at spec.Place) (bool, error) {
 	if !spec.Stealth(at.MAC) {
-		if there, err := s.multicastMACs(); err == nil && there[at.String()] {
-			return false, nil
-		}
-		if err := s.changeMulticast(unix.SIOCADDMULTI, at); err != nil {
-			return false, fmt.Errorf("add MAC %s to %s: %w", at.MAC, at.Interface, err)
-		}
-		return true, nil
+		return s.addMulticast(at)
 	}
 	err := s.changeStealth(at, s.links.NeighAdd)
 	switch {
@@ -48,6 +42,21 @@ func (s *Addresses) addMAC(at spec.Place) (bool, error) {
 	case err != nil:
 		return false, fmt.Errorf("add MAC %s to %s: %w", at.MAC, at.Interface, err)
 	}
+	return true, nil
+}
+
+// addMulticast is addMAC for a multicast MAC. The kernel's list has a line for each address, so one Put reads it once.
+func (s *Addresses) addMulticast(at spec.Place) (bool, error) {
+	if s.macs == nil {
+		s.macs, _ = s.multicastMACs() // to add a MAC again does no harm
+	}
+	if s.macs[at.String()] {
+		return false, nil
+	}
+	if err := s.changeMulticast(unix.SIOCADDMULTI, at); err != nil {
+		return false, fmt.Errorf("add MAC %s to %s: %w", at.MAC, at.Interface, err)
+	}
+	s.macs[at.String()] = true
 	return true, nil
 }
 
