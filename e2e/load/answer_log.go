@@ -33,6 +33,8 @@ type exchange struct {
 	lateTickler  string               // the last node that tickled after the end
 	ended        bool                 // by a FIN or a reset
 	intruder     segment              // the first frame of a second node
+	lastAcked    map[string]uint32    // by each node, in its newest segment
+	earlier      *exchange            // the connection that had these ports before
 	trace        trace
 }
 
@@ -80,16 +82,21 @@ func (l *answerLog) addSent(f frame) {
 		}
 		return
 	}
+	ports := key
+	ports.id = 0
 	x := l.exchanges[key]
 	if x == nil {
 		x = &exchange{first: f.at, replies: map[string]int{}, firstReplies: map[string]time.Time{}, sequences: map[uint32]bool{}, senders: map[string]bool{}}
+		if f.proto == TCP {
+			earlier := ports
+			earlier.id = l.current[ports]
+			x.earlier, x.lastAcked = l.exchanges[earlier], map[string]uint32{}
+		}
 		l.exchanges[key] = x
 	}
 	x.times++
 	x.trace.add(f, "client")
-	id := key.id
-	key.id = 0
-	l.current[key] = id
+	l.current[ports] = key.id
 }
 
 // addReceived adds a frame of a node if it belongs to a question.
@@ -118,6 +125,12 @@ func (l *answerLog) addReceived(f frame, node string) {
 	}
 	if x.ended && x.lateTickler == node && f.flags&flagRST != 0 { // a client in TIME-WAIT has replied
 		return
+	}
+	if x.comesFromTimeWait(f, node) {
+		return
+	}
+	if f.proto == TCP && f.flags&flagACK != 0 {
+		x.lastAcked[node] = f.acked
 	}
 	synAck := f.proto == TCP && f.flags&(flagSYN|flagACK) == flagSYN|flagACK
 	// A tickle (rule K5) does not acknowledge the SYN. It does nothing to a client that still connects.
@@ -164,6 +177,20 @@ func (l *answerLog) ticklesEnded(f frame, current questionKey) bool {
 	}
 	x := l.exchanges[key]
 	return x != nil && (x.ended || key != current)
+}
+
+// comesFromTimeWait reports whether a frame repeats a node's last ACK of an earlier connection with the same ports. A
+// client in TIME-WAIT replies to a tickle. The tickler resets that, unless it has an old socket in TIME-WAIT itself.
+func (x *exchange) comesFromTimeWait(f frame, node string) bool {
+	if !x.ended || x.lateTickler != node || f.flags != flagACK {
+		return false
+	}
+	for old := x.earlier; old != nil; old = old.earlier {
+		if old.ended && old.replies[node] > 0 && old.lastAcked[node] == f.acked {
+			return true
+		}
+	}
+	return false
 }
 
 // onlyTickled reports that one node has answered, and others have tickled. That counts as their reset does.

@@ -57,6 +57,15 @@ func TestSecondAnswers(t *testing.T) {
 		f.at = f.at.Add(tickleDelay)
 		return f
 	}
+	acks := func(node string, flags byte, acked uint32) frame {
+		f := answers(node, TCP, flags, 8)
+		f.acked = acked
+		return f
+	}
+	// After a connection to n1, the client has used its port again with n2.
+	reused := func(then ...frame) []frame {
+		return append([]frame{syn, taken, fin, acks("n1", flagACK, 3), asks(TCP, flagSYN, 50), answers("n2", TCP, synAck, 90)}, then...)
+	}
 	for name, c := range map[string]struct {
 		proto                           Proto
 		frames                          []frame
@@ -93,6 +102,11 @@ func TestSecondAnswers(t *testing.T) {
 		"tickle of a closed connection":        {TCP, []frame{syn, taken, fin, tickle("n2"), answers("n2", TCP, flagRST, 8)}, 1, 0, 0, 0},
 		"a tickler takes the connection":       {TCP, []frame{syn, taken, tickle("n2"), answers("n2", TCP, synAck, 5)}, 1, 0, 1, 0},
 		"a closed connection is taken again":   {TCP, []frame{syn, taken, fin, answers("n1", TCP, synAck, 9)}, 1, 0, 1, 0},
+
+		"a tickler's TIME-WAIT replies":   {TCP, reused(fin, tickle("n1"), acks("n1", flagACK, 3)), 2, 0, 0, 0},
+		"the same without a tickle":       {TCP, reused(fin, acks("n1", flagACK, 3)), 2, 0, 0, 1},
+		"the same to an open connection":  {TCP, reused(tickle("n1"), acks("n1", flagACK, 3)), 2, 0, 0, 1},
+		"a tickler acknowledges new data": {TCP, reused(fin, tickle("n1"), acks("n1", flagACK, 60)), 2, 0, 0, 1},
 	} {
 		t.Run(name, func(t *testing.T) {
 			names := map[[6]byte]string{}
