@@ -189,6 +189,7 @@ func (h roleHook) Role(_ context.Context, _ string, active bool) bool {
 func (ws *writers) begin(p *process, active bool) (broken string) {
 	n, st := p.node, p.store.State()
 	claims := n.kernel.answersAll() && n.world.claimable(dbBucket)
+	deadClaimants := slices.DeleteFunc(n.world.allBut(n), func(other *node) bool { return !other.diedInClaim() })
 	ws.mu.Lock()
 	defer ws.mu.Unlock()
 	me := &ws.nodes[n.i]
@@ -203,7 +204,7 @@ func (ws *writers) begin(p *process, active bool) (broken string) {
 	for _, other := range n.world.all() {
 		switch o := ws.nodes[other.i]; {
 		case other == n || !o.started && !o.holds:
-		case declaredDead(st, other, other.servedDB.Load()), claims:
+		case declaredDead(st, other, other.servedDB.Load()), claims, slices.Contains(deadClaimants, other):
 			n.world.excuse(deadRole)
 		case o.failed && !o.holds:
 			n.world.excuse(failedStop)
@@ -216,6 +217,11 @@ func (ws *writers) begin(p *process, active bool) (broken string) {
 		}
 	}
 	return ""
+}
+
+// diedInClaim reports that the node's agent has ended during a claim, and that its lease is over. No log has that claim.
+func (n *node) diedInClaim() bool {
+	return n.kernel.answersAll() && n.running() == nil && n.world.checker.leaseLeft(n.i) == 0
 }
 
 // unsettled says what is not as it must be at rest.

@@ -175,7 +175,7 @@ var excuses = [excuseCount]struct{ text, manual string }{
 		"The lease fences the address, not a server or a disk",
 	},
 	deadRole: {
-		"R4: two servers run, one on a node that was declared dead or whose peer claims",
+		"R4: two servers run, one on a node that was declared dead, has died in a claim, or whose peer claims",
 		"Nor does a failover",
 	},
 	failedStop: {
