@@ -65,7 +65,7 @@ func (v *traffic) opens(n *node, p packet) bool {
 	}
 	first, answered := f.first[p.flow]
 	t := v.table(n)
-	switch died := t.claims || answered && first.diedIn(t.state); {
+	switch died := t.claims || p.amidClaim || answered && first.diedIn(t.state); {
 	case !answered:
 		f.first[p.flow] = acceptance{delivery{n, time.Now()}, t.index(n)}
 	case !p.released || first.node == n:
