@@ -272,8 +272,8 @@
 //   - the node gets its carrier back;
 //   - the gateway replies after a silence. Clients prove less, because a guest on the node's own hypervisor is a
 //     client, too;
-//   - there is no gateway, and the first client comes after more than 5.5 beacon intervals. Idle clients are tickled
-//     meanwhile (K5), which makes them send;
+//   - there is no gateway, and the first client of any service in that network comes after more than 5.5 beacon
+//     intervals. Idle clients are tickled meanwhile (K5), which makes them send;
 //   - a peer is heard whose beacons were lost for five intervals. Either side of a partition may have had no clients.
 //
 // The gateway may have died with the peer, so it counts as absent after five minutes of silence. A gateway that never

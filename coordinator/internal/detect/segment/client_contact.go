@@ -64,6 +64,13 @@ func (r clientContact) awaitsClient(now time.Time, pace pace) bool {
 // are tickled (K5).
 func (p pace) contactTimeout() time.Duration { return p.Window() + p.Interval/2 }
 
+// noteContact records a path's look at the network. A client of any virtual IP in that network counts, because a service
+// may have none of its own. The caller holds the lock.
+func (m *Monitor) noteContact(p *path, got spec.Outside) {
+	got.Clients = got.Clients || m.hasClientsIn(p.network())
+	p.clientContact.note(time.Now(), got, m.gatewayTimeout(p), m.pace)
+}
+
 // gatewayTimeout is how long a path waits for a silent gateway. The caller holds the lock.
 func (m *Monitor) gatewayTimeout(p *path) time.Duration {
 	switch {

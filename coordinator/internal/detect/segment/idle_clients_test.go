@@ -39,3 +39,18 @@ func TestAWatchWithoutAClientRegainsNothingG3(t *testing.T) {
 		t.Errorf("clients have reached it after %v", r.regained.Sub(began))
 	}
 }
+
+func TestAClientOfAnotherServiceLetsAGraceRunG3(t *testing.T) {
+	at := func(addr, ifname string) *path {
+		return &path{Address: spec.Address{Addr: netip.MustParseAddr(addr), Interface: ifname}}
+	}
+	busy, idle, elsewhere := at("192.0.2.20", "eth1"), at("192.0.2.21", "eth1"), at("198.51.100.20", "eth2")
+	m := New(Config{Node: "a"})
+	m.paths = map[netip.Addr]*path{busy.Addr: busy, idle.Addr: idle, elsewhere.Addr: elsewhere}
+	m.noteContact(busy, spec.Outside{Gateway: spec.GatewayNone, Clients: true})
+	m.noteContact(idle, spec.Outside{Gateway: spec.GatewayNone})
+	m.noteContact(elsewhere, spec.Outside{Gateway: spec.GatewayNone})
+	if !idle.clientContact.shown || elsewhere.clientContact.shown {
+		t.Errorf("in the client's network: %+v; in another: %+v", idle.clientContact, elsewhere.clientContact)
+	}
+}

@@ -29,7 +29,7 @@ func (m *Monitor) watch(p *path, peers []peer) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if inGrace {
-		p.clientContact.note(time.Now(), got, m.gatewayTimeout(p), m.pace)
+		m.noteContact(p, got)
 	}
 	if err == nil {
 		p.outside.note(began, time.Now(), got)
