@@ -151,6 +151,18 @@ func (c *Coordinator) Admit(_ context.Context, j cluster.Join) (settled func(err
 	}, nil
 }
 
+var errClaimUnsettled = errors.New("one of the two nodes may serve alone: a third one joins when the log has that")
+
+// MayGrow implements raftstore.Coordinator. A third node ends the protocol of two nodes, and with it the wait for a
+// claim (S9).
+func (c *Coordinator) MayGrow() error {
+	mayBeClaimed := c.node.store.State().OfTwo(c.node.cfg.Node) && !c.node.Answers() && !c.node.survivor.MayBegin()
+	if mayBeClaimed || c.node.Claimant() != "" {
+		return errClaimUnsettled
+	}
+	return nil
+}
+
 // ConfirmedBy implements raftstore.Coordinator.
 func (c *Coordinator) ConfirmedBy(term uint64, voters []cluster.Server) error {
 	return c.node.leader.ConfirmedBy(term, voters)

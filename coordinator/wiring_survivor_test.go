@@ -138,6 +138,34 @@ func TestWiredNodeThatHasJustStartedReleasesNoKeptSYNK4(t *testing.T) {
 	})
 }
 
+func TestWiredThirdNodeDoesNotJoinBesideAClaimS9(t *testing.T) {
+	onLAN(t, "ab", webWith(cluster.QuorumLossSurvive), func(t *testing.T, l *lan) {
+		l.start()
+		a, b := l.node("a"), l.node("b")
+		mayGrow := func() bool { return a.agent.MayGrow() == nil }
+		l.throughout(lanLease, "a node may join at rest", mayGrow)
+		a.powerOff()
+		l.awaitShares("web", "b6")
+		if b.agent.MayGrow() == nil {
+			t.Error("the claimant lets a node join")
+		}
+		b.suffer(faults{noTCP: true, noBeacons: true})
+		a.start()
+		l.await("a has the state", func() bool { return a.facts().store.State().OfTwo("a") })
+		l.throughout(lanLease/2, "no node joins before a has listened", func() bool { return !mayGrow() })
+		b.suffer(faults{})
+		l.awaitShares("web", "a3 b3")
+		l.throughout(lanLease, "a node may join after the claim", mayGrow)
+	})
+	onLAN(t, "ab", webWith(cluster.QuorumLossSurvive), func(t *testing.T, l *lan) {
+		a := l.node("a")
+		a.noLeases = true
+		a.start()
+		l.node("b").start()
+		l.await("a leader without a lease lets a node join", func() bool { return a.agent.MayGrow() == nil })
+	})
+}
+
 func TestWiredNodesThatHearNoBeaconsWarnS7(t *testing.T) {
 	for names, quorumLoss := range map[string]string{"ab": cluster.QuorumLossSurvive, "abc": cluster.QuorumLossLastNode} {
 		onLAN(t, names, webWith(quorumLoss), func(t *testing.T, l *lan) {

@@ -139,6 +139,11 @@ func (s *Store) admit(ctx context.Context, r joinRequest) error {
 	if err != nil {
 		return err
 	}
+	if _, known := s.State().Nodes[r.Name]; !known && s.agent != nil {
+		if err := s.agent.MayGrow(); err != nil {
+			return err
+		}
+	}
 	var joined error
 	if a.ask && s.agent != nil {
 		r.Join.Term = s.Leadership().Term

@@ -7,6 +7,7 @@ import (
 	"path/filepath"
 	"reflect"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -105,6 +106,30 @@ func TestTwoNodesOfOneName(t *testing.T) {
 		}
 		if n := len(nodes[0].Servers()); n != 3 {
 			t.Errorf("%d servers", n)
+		}
+	})
+}
+
+func TestANewNodeWaitsUntilTheClusterMayGrow(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		nodes, _ := newCluster(t, 1)
+		first := nodes[0]
+		var refusals atomic.Int32
+		first.stop()
+		first.agent.grows = func() error {
+			if len(first.Servers()) > 1 {
+				t.Error("a node was added before the agent agreed")
+			}
+			if refusals.Add(1) <= 3 {
+				return errors.New("not yet")
+			}
+			return nil
+		}
+		first.start()
+		second := newNode(t, first.options.Key, "n2", freeAddress(t), first.options.Listen).start()
+		settle(t, append(nodes, second))
+		if asked := refusals.Load(); asked != 4 {
+			t.Errorf("the agent was asked %d times", asked)
 		}
 	})
 }

@@ -75,6 +75,7 @@ type testAgent struct {
 	answers bool                                                // its node serves clients
 	refuses error                                               // what Admit returns
 	admits  func(cluster.Join) (settled func(error), err error) // if set, it is Admit
+	grows   func() error                                        // if set, it is MayGrow
 	// confirms is ConfirmedBy. Nil: all voters confirm.
 	confirms func(term uint64, voters []cluster.Server) error
 }
@@ -91,6 +92,13 @@ func (a testAgent) Admit(_ context.Context, j cluster.Join) (func(error), error)
 		return a.admits(j)
 	}
 	return func(error) {}, a.refuses
+}
+
+func (a testAgent) MayGrow() error {
+	if a.grows == nil {
+		return nil
+	}
+	return a.grows()
 }
 
 func (a testAgent) ConfirmedBy(term uint64, voters []cluster.Server) error {

@@ -128,7 +128,7 @@
 //   - The peer has been silent for T.
 //
 // While neither holds, the node also exchanges beacons by TCP ([twoNodes.call]). After `earshot recover`, both nodes
-// may lead and serve. Then the second by name ends its lease.
+// may lead and serve. Then the second by name ends its lease. No third node joins until the leader may serve.
 //
 // # S10: A claim is announced for as long as the kernel may serve by it
 //
