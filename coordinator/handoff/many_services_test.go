@@ -62,6 +62,7 @@ func withManyServices(t *testing.T, owners []string, test func(*testing.T, *crow
 		s.shared.Lease = s
 		runCleaner(t, s.cleaner)
 		expect(t, "error", s.applier.apply(), nil)
+		synctest.Wait() // the announcement reads the history in the background
 		test(t, s)
 	})
 }
