@@ -335,7 +335,9 @@ func (v *traffic) mayAnswerTwice(n, o *node, p packet) bool {
 	// that its peer has answered: opens judges that (rule K4).
 	beacon := w.timing.Renew * 5 / 4
 	unheard := w.air.excuses(time.Now(), beacon) && w.air.wereSeparated(n.i, o.i, beacon)
-	return (!p.tcp() || p.released && t.claims) && w.claimable(p.mask()) && unheard
+	// With unicast, the entry's copy of a SYN may pass the repaired network before the first beacon does.
+	relayedFirst := w.unicast && !w.air.excuses(time.Now(), 0)
+	return (!p.tcp() || p.released && t.claims || relayedFirst) && w.claimable(p.mask()) && unheard
 }
 
 func (t *table) index(n *node) uint64 { return n.world.checker.mapOf(n.i) }
