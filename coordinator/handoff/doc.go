@@ -143,7 +143,6 @@
 //     because the last datagram that it accepted may reach the other kernels late.
 //  3. It has the leader commit the end, but no earlier than 1.5 L after its last release, by the longest lease in the
 //     cluster. For so long, new owners ask about queued SYNs, and drop them if there is nobody to ask.
-//     The ends of all services go in one request: for each request, every node computes all services.
 //  4. It deletes the bucket's conntrack entries, other than TCP. Conntrack knows a UDP flow for up to two minutes, and
 //     would accept the flow again if the bucket came back. See [conntrackCleaner].
 //
@@ -184,8 +183,7 @@
 // Limits:
 //
 //   - If the messages fail, as with an agent of 0.2.0, timeouts take their place, and the flows move within 14 s.
-//   - A node that yields while the cluster has no leader loses its buckets later. Its UDP flows then move, even if the
-//     fault has ended in between.
+//   - If a node yields while there is no leader, its UDP flows move later, even if the fault has ended by then.
 //   - Behind DNAT the node sees no socket, so only a health check shows a dead server.
 //   - A server without a socket on its port (TPROXY, sk_lookup) looks dead, so its flows move with their bucket.
 //
