@@ -13,9 +13,8 @@ var singledOut = map[string]struct {
 	commands int
 	tests    []string
 }{
-	"README.md#":                     {2, []string{"TestMakeDemo"}}, // CI runs make test
-	"README.md#Set up a cluster":     {3, []string{"TestMakeInstall", "TestTheReadme"}},
-	"tutorial.md#Install":            {1, nil}, // CI runs make packages
+	"README.md#":                     {5, []string{"TestTheReadme", "TestMakeInstall", "TestMakeDemo"}}, // CI runs make test
+	"tutorial.md#Install":            {1, nil},                                                          // CI runs make packages
 	"recipes.md#Kubernetes":          {7, []string{"TestKubernetes"}},
 	"recipes.md#Scale out with ECMP": {3, []string{"TestECMPWithStaticRoutes"}},
 

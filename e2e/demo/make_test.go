@@ -7,7 +7,7 @@ import (
 	"testing"
 )
 
-// The README's first command. The demo itself fails if a request fails that should not.
+// The README's demo. The demo itself fails if a request fails that should not.
 func TestMakeDemo(t *testing.T) {
 	if testing.Short() || os.Geteuid() != 0 {
 		t.Skip("a long test: run it with make stories")
