@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"io"
 	"net/netip"
-	"os"
 	"slices"
 	"strings"
 	"time"
@@ -63,10 +62,7 @@ func measureCapacity(ctx context.Context, r *environment) (t table, err error) {
 		fmt.Sprintf("Goodput in servers, over %v. Each takes %v for a request, and refuses while %d wait. Clients offer %v of all capacity.", capacitySpan, requestTime, mostWaiting, offered),
 		"2,000 equal clients, or 1,000 by Zipf's law. HAProxy has leastconn, on a host of its own. Earshot has a lease of 1 s.",
 	}
-	if r.plot != "" {
-		err = os.WriteFile(r.plot, []byte(capacityPlot(t.Rows)), 0o644)
-	}
-	return t, err
+	return t, nil
 }
 
 // withLimitedServers runs them on all nodes meanwhile.

@@ -40,9 +40,8 @@ type environment struct {
 	runs int
 	rows rowFilter
 
-	repeats int    // see options
-	release bool   // see options
-	plot    string // the file for the plot of capacity
+	repeats int  // see options
+	release bool // see options
 }
 
 // The names of the versions in tables.

@@ -19,6 +19,8 @@ const (
 	// connectMoves is how often a node goes out while clients make growthRate connects a second.
 	connectMoves = 5
 	growthRate   = 500
+	// connectMovesApart is the least time between two of these moves, so that one does not slow the next.
+	connectMovesApart = 6 * time.Second
 	// heldPort is the port of the open connections.
 	heldPort = 81
 )
@@ -153,9 +155,8 @@ func (c *meteredCluster) longestConnect(ctx context.Context) (cost, error) {
 	return c.costOf(ctx, func() (float64, time.Duration, error) {
 		began := time.Now()
 		var longest []float64
-		for counted := began; len(longest) < connectMoves; {
-			// `earshot out` asks for a status, and the count of flows for it competes with the move.
-			err := lab.Wait(ctx, time.Until(counted.Add(countForgotten)))
+		for moved := began; len(longest) < connectMoves; {
+			err := lab.Wait(ctx, time.Until(moved.Add(connectMovesApart)))
 			if err != nil {
 				return 0, 0, err
 			}
@@ -163,7 +164,7 @@ func (c *meteredCluster) longestConnect(ctx context.Context) (cost, error) {
 			if err != nil {
 				return 0, 0, err
 			}
-			counted = time.Now().Add(-moveWindow)
+			moved = time.Now().Add(-moveWindow)
 			longest = append(longest, slices.Max(connectTimes(records)))
 			err = c.bringBack(ctx, n)
 			if err != nil {
