@@ -145,6 +145,11 @@ func TestThePageShowsAFailover(t *testing.T) {
 	longTest(t)
 	takePlaces(t, heavyLab)
 	l := watchedCluster(t, 3)
+	for _, n := range l.Nodes {
+		service := n.Config.Services["web"]
+		service.QuorumLoss = "last_node" // as after init, because the picture stands in the README
+		n.Config.Services["web"] = service
+	}
 	b := startBrowser(t, l.Clients[0])
 	startAgents(t, l)
 	n1, n3 := l.Nodes[0], l.Nodes[2]
