@@ -189,11 +189,19 @@ func TestECMPWithStaticRoutes(t *testing.T) {
 	s.served()
 }
 
-// birdConfigs returns the configurations of the recipe for a node and for the router.
-func birdConfigs(t *testing.T) (node, router string) {
-	t.Helper()
-	return guide.BlockWith(t, ecmpRecipe, "bird.conf of a node").Text, guide.BlockWith(t, ecmpRecipe, "bird.conf of the router").Text
+// birdOfRouter has what the recipe demands of the router.
+const birdOfRouter = `router id 192.168.56.1;
+protocol device {}
+protocol bfd { interface "eth1" { interval 200 ms; multiplier 5; }; }
+protocol kernel { merge paths on; ipv4 { export all; }; }
+template bgp node {
+  local as 65000; bfd on; error wait time 1, 2;
+  ipv4 { import where net = 10.79.0.50/32; export none; };
 }
+protocol bgp n1 from node { neighbor 192.168.56.11 as 65001; }
+protocol bgp n2 from node { neighbor 192.168.56.12 as 65001; }
+protocol bgp n3 from node { neighbor 192.168.56.13 as 65001; }
+`
 
 func (s ecmpSite) startBIRD(host *lab.Namespace, config string) *lab.Process {
 	s.t.Helper()
@@ -232,9 +240,9 @@ func TestECMPWithBIRD(t *testing.T) {
 	takePlaces(t, heavyLab)
 	testenv.Tool(t, "bird")
 	s := newECMPSite(t, 3, map[string]lab.Service{})
-	ofNode, ofRouter := birdConfigs(t)
+	ofNode := guide.BlockWith(t, ecmpRecipe, "bird.conf of a node").Text
 	own := strings.NewReplacer("192.168.56.1;", s.router.Port.Addr.String()+";", "192.168.56.1 ", s.router.Port.Addr.String()+" ")
-	s.startBIRD(s.router.Namespace, own.Replace(ofRouter))
+	s.startBIRD(s.router.Namespace, own.Replace(birdOfRouter))
 	birds := map[*lab.Node]*lab.Process{}
 	startBIRD := func(n *lab.Node) {
 		birds[n] = s.startBIRD(n.Namespace, strings.ReplaceAll(own.Replace(ofNode), "192.168.56.11", n.Port.Addr.String()))

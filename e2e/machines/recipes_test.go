@@ -3,6 +3,7 @@
 package machines
 
 import (
+	_ "embed"
 	"encoding/pem"
 	"fmt"
 	"io"
@@ -51,6 +52,41 @@ func shareKey(l *Lab) {
 	}
 }
 
+// The recipes leave the set-up of a database to its own manual.
+var (
+	//go:embed testdata/patroni.sh
+	patroniSetup string
+	//go:embed testdata/sentinel.sh
+	sentinelSetup string
+)
+
+func runScript(m *Machine, script string) {
+	m.t().Helper()
+	m.Write(home+"/setup.sh", script)
+	m.Run("sh -e " + home + "/setup.sh")
+}
+
+// installPostgreSQL sets up a primary with the database app, and a streaming standby.
+func installPostgreSQL(primary, standby *Machine) {
+	primary.t().Helper()
+	for _, m := range []*Machine{primary, standby} {
+		m.Run("apt-get install -y postgresql")
+		m.Run("pg_conftool set listen_addresses '*'")
+		m.Run(`printf 'host %s samenet scram-sha-256\n' 'app app' 'replication copier' | tee -a /etc/postgresql/*/main/pg_hba.conf`)
+	}
+	primary.Run(`sudo -u postgres psql -c "create user app password 'secret'" -c 'create database app owner app'`)
+	primary.Run(`sudo -u postgres psql -c "create user copier replication password 'secret'"`)
+	primary.Run("systemctl restart postgresql")
+	rebuildStandby(primary, standby)
+}
+
+func rebuildStandby(primary, standby *Machine) {
+	primary.t().Helper()
+	standby.Run("systemctl stop 'postgresql@*'")
+	standby.Run(`sudo -u postgres sh -c 'cd ~/*/main && rm -r ./* && pg_basebackup -R -c fast -D . -d "host=` + primary.Addr + ` user=copier password=secret"'`)
+	standby.Run("systemctl restart postgresql")
+}
+
 func TestTheRecipeForPostgreSQL(t *testing.T) {
 	t.Parallel()
 	l, r, n1, n2, w := recipeLab(t)
@@ -69,7 +105,9 @@ func TestTheRecipeForPostgreSQL(t *testing.T) {
 		}
 	}
 	r.hands = map[string]func(){
-		"all have the key": func() { shareKey(l) },
+		"n2 replicates from n1": func() { installPostgreSQL(n1, n2) },
+		"n1 replicates from n2": func() { rebuildStandby(n2, n1) },
+		"all have the key":      func() { shareKey(l) },
 		"n1 takes writes, and loses power": func() {
 			awaitActive(n1)
 			w.Await(query(VIP, "create table log as select 1 as n"))
@@ -164,6 +202,15 @@ func TestTheRecipeForSentinel(t *testing.T) {
 		settled(next)
 	}
 	r.hands = map[string]func(){
+		"Redis and Sentinel run": func() {
+			for _, m := range l.Nodes {
+				m.Run("apt-get install -y redis-server redis-sentinel")
+			}
+			for _, m := range l.Nodes {
+				m.Append("/etc/redis/redis.conf", documentedBlock(t, "recipes.md", "user check on"))
+				runScript(m, sentinelSetup)
+			}
+		},
 		"all have the key": func() { shareKey(l) },
 		"n1 takes writes": func() {
 			n3.Run(cli + "config set replica-priority 200") // it is the client, so Sentinel shall choose the others
@@ -376,6 +423,12 @@ func TestTheRecipeForPatroni(t *testing.T) {
 		return r.machines[strings.TrimSpace(n3.Await("curl -s localhost:8008/cluster | grep -o 'n[1-3]., .role.: ."+role+"' | grep -o '^n.'"))]
 	}
 	r.hands = map[string]func(){"Patroni has a primary and two replicas": func() {
+		for _, m := range l.Nodes {
+			m.Run("apt-get install -y postgresql etcd-server python3-etcd patroni")
+		}
+		for _, m := range l.Nodes {
+			runScript(m, patroniSetup)
+		}
 		for _, m := range l.Nodes {
 			m.Await("curl -f localhost:8008/health")
 		}
