@@ -3,7 +3,6 @@ package coordinator
 import (
 	"log/slog"
 	"net/netip"
-	"os"
 	"regexp"
 	"slices"
 	"strings"
@@ -13,6 +12,7 @@ import (
 
 	"earshot/coordinator/coordtest"
 	"earshot/hashmode"
+	"earshot/internal/devtools/guide"
 	"earshot/nft/spec"
 	"earshot/raftstore/cluster"
 )
@@ -74,26 +74,33 @@ func TestMetricsTellOfThisNode(t *testing.T) {
 	}
 }
 
-// The table of docs/monitoring.md has every metric with its type, and no other.
-func TestEveryMetricIsDocumented(t *testing.T) {
-	page, err := os.ReadFile("../docs/monitoring.md")
-	if err != nil {
-		t.Fatal(err)
+// metricsIn returns the names of the metrics in a text, sorted. A histogram's series count as the histogram.
+func metricsIn(text string) []string {
+	var names []string
+	for _, name := range regexp.MustCompile(`\bearshot_[a-z_]+`).FindAllString(text, -1) {
+		names = append(names, strings.TrimSuffix(name, "_bucket"))
 	}
-	_, table, _ := strings.Cut(string(page), "## Metrics")
-	var documented, written []string
-	for _, m := range regexp.MustCompile("`(earshot_[a-z_]+)`").FindAllStringSubmatch(table, -1) {
-		documented = append(documented, m[1])
-	}
+	slices.Sort(names)
+	return slices.Compact(names)
+}
+
+// Released metrics keep their names, and the manual leaves their meaning to /metrics.
+func TestEveryMetricIsListedAndExplainsItself(t *testing.T) {
 	// A metric without a sample is not on the page.
 	text := measured(t, &coordtest.ModelKernel{Counted: map[spec.Packets]uint64{{Reason: spec.Foreign}: 1}})
-	for _, m := range regexp.MustCompile(`(?m)^# TYPE (earshot_\S+)`).FindAllStringSubmatch(text, -1) {
-		written = append(written, m[1])
+	explained := metricsIn(strings.Join(regexp.MustCompile(`(?m)^# HELP \S+ \S`).FindAllString(text, -1), "\n"))
+	written := metricsIn(strings.Join(regexp.MustCompile(`(?m)^# TYPE \S+`).FindAllString(text, -1), "\n"))
+	listed := metricsIn(guide.Read(t, "testdata/metrics.txt"))
+	if !slices.Equal(written, listed) || !slices.Equal(explained, listed) {
+		t.Errorf("in testdata/metrics.txt: %v\nwritten: %v\nexplained: %v", listed, written, explained)
 	}
-	slices.Sort(documented)
-	slices.Sort(written)
-	if !slices.Equal(documented, written) {
-		t.Errorf("documented: %v\nwritten: %v", documented, written)
+}
+
+func TestTheManualHasTheMetricsOfTheAlerts(t *testing.T) {
+	documented := metricsIn(guide.Read(t, "../docs/monitoring.md#Metrics"))
+	used := metricsIn(guide.Read(t, "../docs/earshot-alerts.yaml"))
+	if len(used) == 0 || !slices.Equal(documented, used) {
+		t.Errorf("documented: %v\nused: %v", documented, used)
 	}
 }
 

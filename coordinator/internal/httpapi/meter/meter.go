@@ -241,7 +241,7 @@ func (m *Meter) aboutFlows(t *metrics.Text) {
 		return
 	}
 	names := m.Store.State().ServiceNames()
-	t.Gauge("flows", "Open flows.")
+	t.Gauge("flows", "Open flows, as counted up to 10 s ago, or 20 s on a busy node.")
 	for _, name := range names {
 		t.Set(float64(measured[name].Open), "service", name)
 	}
@@ -283,7 +283,9 @@ func (m *Meter) aboutPackets(t *metrics.Text, now time.Time) {
 		}
 	}
 	slices.SortFunc(kinds, spec.Packets.Compare)
-	t.Counter("frames_dropped_total", "Packets that the rules or XDP have dropped, by reason. The service is empty where all share a rule.")
+	t.Counter("frames_dropped_total", "Packets that the rules or XDP have dropped, by reason: foreign, another node's client; no_lease; "+
+		"old_flow, another node's flow; overload, the queue is full; refused, no node can serve; closed, by other_ports; "+
+		"copy_limit, too many fragments or ICMP errors to copy to all nodes. The service is empty where all share a rule.")
 	for _, kind := range kinds {
 		t.Set(float64(packets[kind]), "service", kind.Service, "reason", string(kind.Reason))
 	}
@@ -292,7 +294,7 @@ func (m *Meter) aboutPackets(t *metrics.Text, now time.Time) {
 	t.Set(float64(packets[spec.Packets{Reason: spec.Copied}]), "to", "all")
 	t.Counter("frames_held_total", "Packets that have waited for the agent's decision.").Set(float64(queued))
 	released, tickled := m.Successor.Counts()
-	t.Counter("frames_kept_total", "Packets that this node has kept for a failover.").Set(float64(packets[spec.Packets{Reason: spec.Kept}]))
+	t.Counter("frames_kept_total", "Packets that this node has kept for a failover. They count as dropped, too.").Set(float64(packets[spec.Packets{Reason: spec.Kept}]))
 	t.Counter("frames_released_total", "Kept packets that this node has served after a failover.").Set(float64(released))
 	t.Counter("connections_tickled_total", "Connections of dead or drained nodes whose clients this node has made ask for a reset.").Set(float64(tickled))
 }
@@ -329,7 +331,7 @@ func (m *Meter) aboutServers(t *metrics.Text, st *cluster.State) {
 	}
 	names := st.ServiceNames()
 	notReady, byCheck := m.Readiness.NotReady()
-	t.Gauge("serving", "1 while the node can serve the service.")
+	t.Gauge("serving", "1 while the node can serve the service. A standby that fails its check while another node passes has no value.")
 	for _, name := range names {
 		if st.Services[name].Allows(m.Node) && !m.Readiness.Excused(st, name, byCheck) { // an alert would take these for faults
 			t.SetBool(notReady[name] == "", "service", name)
