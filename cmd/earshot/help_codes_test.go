@@ -20,7 +20,11 @@ func TestThePageOfWarningsIsCurrent(t *testing.T) {
 	intro, _, _ := strings.Cut(string(page), mark)
 	want := intro + mark
 	for _, k := range warning.Kinds() {
-		want += fmt.Sprintf("\n### `%s`\n\nAbout: %s. Severity: %s. Clients affected: %s.\n\n%s\n\n%s\n", k.Code, k.About, k.Severity, k.Clients, k.Meaning, k.Remedy)
+		affected := ""
+		if k.Clients != warning.NoClients {
+			affected = fmt.Sprintf(" Clients affected: %s.", k.Clients)
+		}
+		want += fmt.Sprintf("\n### `%s`\n\nSeverity: %s.%s\n\n%s\n\n%s\n", k.Code, k.Severity, affected, k.Meaning, k.Remedy)
 	}
 	if *cmdtest.Updating {
 		if err := os.WriteFile(file, []byte(want), 0o644); err != nil {

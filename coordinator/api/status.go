@@ -204,7 +204,7 @@ type ShareStatus struct {
 	// Unfit is why the node cannot serve the service: its check fails, the interface is missing or
 	// not connected, or the kernel refuses the address or MAC. It is empty if the node can.
 	Unfit string `json:"unfit,omitempty"`
-	// Cause is the code of why it cannot serve, as docs/warnings.md lists them.
+	// Cause is the code of why it cannot serve, as docs/cli-json.md lists them.
 	Cause string `json:"cause,omitempty"`
 	// PassesFallback: the node is unfit, but passes the service's fallback check. If the checks are only in the
 	// nodes' files, a server that is alive may count, too.

@@ -42,7 +42,7 @@ func TestAHoldDownGrowsUpToItsLimit(t *testing.T) {
 }
 
 func TestTheManualHasTheTable(t *testing.T) {
-	const file, mark = "../../docs/warnings.md", "<!-- Generated: go test ./internal/cause -update -->\n\n"
+	const file, mark = "../../docs/internals/protocol.md", "<!-- Generated: go test ./internal/cause -update -->\n\n"
 	page, err := os.ReadFile(file)
 	if err != nil {
 		t.Fatal(err)
@@ -64,5 +64,20 @@ func TestTheManualHasTheTable(t *testing.T) {
 		}
 	} else if got != want {
 		t.Errorf("%s differs from the table: go test ./internal/cause -update", file)
+	}
+}
+
+// The packages do not install the page with the table.
+func TestThePageForProgramsHasEachCode(t *testing.T) {
+	page, err := os.ReadFile("../../docs/cli-json.md")
+	if err != nil {
+		t.Fatal(err)
+	}
+	_, row, _ := strings.Cut(string(page), "\n| `cause`? |")
+	row, _, _ = strings.Cut(row, "\n")
+	for c := range None {
+		if !strings.Contains(row, "`"+c.Row().Code+"`") {
+			t.Errorf("docs/cli-json.md lacks the cause %s", c.Row().Code)
+		}
 	}
 }
