@@ -21,6 +21,8 @@ const (
 	weakerCheck = "Earshot has no such check, so it only tests that the port accepts connections: write an exec check for more"
 	scriptCheck = "TODO: make sure that this tests the node's own server, and fails by its exit status. Many scripts stop keepalived instead " +
 		"and exit with 0: then nothing fails over. It runs as root, within the limits of Earshot's systemd unit (docs/config.md)"
+	partOfName = "TODO: pgrep also matches a part of a name: check that process has the whole name"
+	noSignals  = "TODO: a check may not signal the processes of other users: use pidof, or a process check"
 )
 
 // timing is how often a check runs. The old programs have other defaults than Earshot, so a reader
@@ -115,13 +117,13 @@ func (d *draft) commandTest(at *line, command string, reversed bool) string {
 		return execTest("pidof "+name) + option("status", "1-255")
 	case name != "":
 		if strings.Contains(command, "pgrep") && !strings.Contains(command, " -x ") {
-			d.note(at, clean(command), "TODO: pgrep also matches a part of a name: check that process has the whole name")
+			d.note(at, clean(command), partOfName)
 		}
 		return "process: " + quoted(name)
 	case port != nil && !reversed:
 		return tcpTest(local, port[1])
 	case signalZero.MatchString(command):
-		d.note(at, clean(command), "TODO: a check may not signal the processes of other users: use pidof, or a process check")
+		d.note(at, clean(command), noSignals)
 	}
 	d.note(at, clean(command), scriptCheck)
 	if reversed {

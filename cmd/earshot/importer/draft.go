@@ -4,11 +4,14 @@ import (
 	"fmt"
 	"net/netip"
 	"strings"
+
+	"earshot/raftstore/cluster"
 )
 
 // draft is the config that the readers fill.
 type draft struct {
-	quorumLoss string // of the services on which all nodes are active
+	quorumLoss string   // of the services on which all nodes are active
+	includer   Includer // nil if the given files are taken for the includes
 
 	services []*service
 	byPorts  map[string]*service // the same, by address and ports
@@ -32,7 +35,8 @@ type draft struct {
 
 func newDraft() *draft {
 	return &draft{
-		byPorts: map[string]*service{}, exclusive: map[netip.Addr]bool{}, machines: map[netip.Addr]bool{},
+		quorumLoss: cluster.QuorumLossLastNode,
+		byPorts:    map[string]*service{}, exclusive: map[netip.Addr]bool{}, machines: map[netip.Addr]bool{},
 		routing: map[netip.Addr]*remark{}, reported: map[string]bool{},
 	}
 }

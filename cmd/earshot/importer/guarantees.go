@@ -14,6 +14,8 @@ const (
 	closedNote = "only these ports reached the real servers, so all others of the address are closed, sshd's too"
 	openNote   = "TODO: every port of the real servers is open at this address, sshd's too. Name all ports that clients need, and write other_ports: closed"
 	joinedNote = "a client had the same server on all these ports, so they are one service. A node that fails one check gives up all of them"
+
+	localClients = "programs on each machine reached a working server at this address. With local_clients they reach a ready node's listen address while their own server fails"
 )
 
 // joinAffine makes one service of those that sent a client to the same server. Each service has a map of its own.
@@ -83,7 +85,7 @@ func (s *service) noteChecks() {
 
 func (s *service) noteLocalClients() {
 	if s.value("local_clients") != "" {
-		s.note(s.from, "", "programs on each machine reached a working server at this address. With local_clients they reach a ready node's listen address while their own server fails")
+		s.note(s.from, "", localClients)
 	}
 }
 

@@ -96,20 +96,29 @@ func ImportWith(files []File, as, quorumLoss string) (config string, refused []e
 			return "", nil, hint.Misuse(err)
 		}
 	}
-	d.combine()
-	if !d.spend(0) {
-		return "", nil, hint.Misuse(fmt.Errorf("%s: %w", files[0].Name, errExpands))
+	err = d.complete(files[0].Name)
+	if err != nil {
+		return "", nil, err
 	}
-	d.spent = 0 // the notes of examine must not be lost
-	d.examine()
 	if len(d.services) > 0 {
-		d.assignRoles()
 		return d.text(found), d.refused, nil
 	}
 	if len(d.missing) > 0 || len(d.refused) == 0 {
 		d.refused = append(d.refused, d.nothingFound(files[0].Name, found[0].name))
 	}
 	return "", d.refused, nil
+}
+
+// complete makes valid services of what the readers have found in a file and those beside it.
+func (d *draft) complete(file string) error {
+	d.combine()
+	if !d.spend(0) {
+		return hint.Misuse(fmt.Errorf("%s: %w", file, errExpands))
+	}
+	d.spent = 0 // the notes of examine must not be lost
+	d.examine()
+	d.assignRoles()
+	return nil
 }
 
 // nothingFound is the error for files without an address.

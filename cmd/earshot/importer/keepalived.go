@@ -19,25 +19,33 @@ type keepalived struct {
 // merge like the files of several nodes.
 func readKeepalived(d *draft, files []File) error {
 	for _, host := range configIDs(files) {
-		lines, err := d.expandKeepalived(files, host)
-		if err != nil {
+		if _, err := d.readKeepalivedOf(files, host); err != nil {
 			return err
 		}
-		k := keepalived{draft: d, scripts: named{}, processes: named{}, groups: named{}, syncGroups: named{}}
-		for _, l := range lines {
-			k.define(l)
-		}
-		for _, l := range lines {
-			switch l.key() {
-			case "virtual_server":
-				k.virtualServer(l)
-			case "vrrp_instance":
-				k.instance(l)
-			}
-		}
-		d.sweep(lines, keepalivedWords())
 	}
 	return nil
+}
+
+// readKeepalivedOf reads the config of one host, and returns its statements.
+func (d *draft) readKeepalivedOf(files []File, host string) ([]*line, error) {
+	lines, err := d.expandKeepalived(files, host)
+	if err != nil {
+		return nil, err
+	}
+	k := keepalived{draft: d, scripts: named{}, processes: named{}, groups: named{}, syncGroups: named{}}
+	for _, l := range lines {
+		k.define(l)
+	}
+	for _, l := range lines {
+		switch l.key() {
+		case "virtual_server":
+			k.virtualServer(l)
+		case "vrrp_instance":
+			k.instance(l)
+		}
+	}
+	d.sweep(lines, keepalivedWords())
+	return lines, nil
 }
 
 // define records what other blocks refer to.
@@ -170,6 +178,13 @@ func vrrpNodes(l *line) []*line {
 var addressWords = vocabulary{}.harmless("not needed: the agent adds the address itself",
 	"brd|broadcast|label _; scope global|site|link|host; preferred_lft #|forever; home|-nodad|nodad|mngtmpaddr|noprefixroute|no_track|use_vmac")
 
+const (
+	ownMAC           = "not imported: Earshot has a cluster MAC of its own, so update static ARP entries and filters"
+	noMail           = "not imported: Earshot sends no mail, but a hook can (docs/config.md)"
+	asRoot           = "not imported: checks run as root, within the limits of Earshot's systemd unit"
+	unusedDefinition = "not imported: nothing tracks or uses it"
+)
+
 // keepalivedWords are the statements of keepalived.conf(5) that are not translated.
 func keepalivedWords() vocabulary {
 	const yes = " on|off|true|false|yes|no?"
@@ -193,8 +208,8 @@ func keepalivedWords() vocabulary {
 		harmless("not needed: open connections drain by default, see on_fail", "inhibit_on_failure"+yes).
 		harmless(noDirector, "sh-fallback|mh-fallback|sorry_server_inhibit; ip_family inet|inet6; nat_mask|net_mask _; quorum 1; hysteresis 0").
 		explained("not imported: Earshot replicates no connection state, so the connections of a dead node break", "lvs_sync_daemon lvs_sync_daemon_interface").
-		explained("not imported: Earshot has a cluster MAC of its own, so update static ARP entries and filters", "use_vmac use_vmac_addr use_ipvlan").
-		explained("not imported: Earshot sends no mail, but a hook can (docs/config.md)", "notification_email notification_email_from smtp_server "+
+		explained(ownMAC, "use_vmac use_vmac_addr use_ipvlan").
+		explained(noMail, "notification_email notification_email_from smtp_server "+
 			"smtp_connect_timeout smtp_helo_name smtp_alert smtp_alert_vrrp smtp_alert_checker no_email_faults no_checker_emails").
 		explained("TODO: not imported: every node is active, so what these scripts start must run on all nodes. If it cannot, or if they move a provider's address, "+
 			"take active: one, and the hook on_role", "notify notify_master quorum_up").
@@ -202,8 +217,8 @@ func keepalivedWords() vocabulary {
 			"notify_backup notify_fault notify_stop notify_deleted notify_up notify_down quorum_down").
 		explained("TODO: not imported: Earshot sets no routes or rules. Move those that replies need into the machines' network configuration", "virtual_routes virtual_rules").
 		explained("TODO: not imported: keepalived set these up. Move them into the machines' network configuration before you stop it", "static_ipaddress static_routes static_rules").
-		explained("not imported: checks run as root, within the limits of Earshot's systemd unit", "user script_user").
-		explained("not imported: nothing tracks or uses it", "vrrp_script vrrp_track_process virtual_server_group").
+		explained(asRoot, "user script_user").
+		explained(unusedDefinition, "vrrp_script vrrp_track_process virtual_server_group").
 		explained("TODO: not imported: write a file check for it (docs/config.md)", "track_file vrrp_track_file FILE_CHECK").
 		explained("not imported: a failed check is repeated after interval, so failover may take longer", "delay_before_retry").
 		explained("not imported: the check does not compare the page. Write expect for that", "digest").

@@ -8,6 +8,8 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+
+	"earshot/cmd/earshot/typed"
 )
 
 // expansion does what keepalived does before it parses: conditions (@HOST), parameters ($NAME),
@@ -29,6 +31,11 @@ type parameter struct {
 	value string
 	used  bool
 }
+
+const (
+	someHosts       = "only some hosts have these lines. Where the hosts differ, the one that the file names first is used"
+	unusedParameter = "ignored: nothing uses this parameter"
+)
 
 var (
 	condition  = regexp.MustCompile(`(?m)^[ \t]*(?:\$\w+=)?@(\^?)(\S+)`)
@@ -82,7 +89,7 @@ func (d *draft) expandKeepalived(files []File, host string) ([]*line, error) {
 	}
 	for _, p := range e.all {
 		if !p.used {
-			d.explain(p.at, "ignored: nothing uses this parameter")
+			d.explain(p.at, unusedParameter)
 		}
 	}
 	return all, nil
@@ -199,7 +206,7 @@ func withoutComment(text string) string {
 // conditional expands "@HOST STATEMENT" and "@^HOST STATEMENT".
 func (e *expansion) conditional(at *line, text string, depth int) {
 	word := strings.Fields(text)[0]
-	e.note(at, clean(word), "only some hosts have these lines. Where the hosts differ, the one that the file names first is used")
+	e.note(at, clean(word), someHosts)
 	if id, negated := strings.CutPrefix(word[1:], "^"); (id == e.host) != negated {
 		e.statement(at, text[len(word):], depth+1)
 	}
@@ -292,6 +299,10 @@ func (e *expansion) sequence(arguments []string, hex bool) []string {
 
 // include reads the given files that a statement names, at its place.
 func (e *expansion) include(l *line, depth int) {
+	if e.includer != nil {
+		e.includeFromDisk(l, depth)
+		return
+	}
 	files := e.matching(l.word(1))
 	if len(files) == 0 {
 		e.missing = append(e.missing, l.word(1))
@@ -300,6 +311,18 @@ func (e *expansion) include(l *line, depth int) {
 	}
 	for _, f := range files {
 		e.note(l, l.String()+": "+clean(f.Name), "these files are taken for the includes: check that none is missing")
+		e.file(f, depth+1)
+	}
+}
+
+// includeFromDisk reads the files that a statement names on this machine.
+func (e *expansion) includeFromDisk(l *line, depth int) {
+	files, err := e.includer(l.file, l.word(1))
+	if err != nil {
+		e.err = fmt.Errorf("%s: %w", l.at(), err)
+	}
+	for _, f := range files {
+		f.Text = string(typed.Clean([]byte(f.Text)))
 		e.file(f, depth+1)
 	}
 }

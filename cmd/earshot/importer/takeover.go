@@ -1,0 +1,131 @@
+package importer
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"maps"
+	"net/netip"
+	"slices"
+	"strings"
+	"time"
+
+	"earshot/cmd/earshot/config"
+	"earshot/cmd/earshot/hint"
+	"earshot/cmd/earshot/typed"
+)
+
+// A Takeover is what Earshot must do to replace the keepalived of one machine.
+type Takeover struct {
+	// Config has the services and their checks. Its other keys mean nothing.
+	Config config.Config
+	// TODO has what only the operator can settle. Notes are changes that need no decision.
+	TODO, Notes []string
+	// Machines are the own addresses of the VRRP routers, if the config names them.
+	Machines []netip.Addr
+	// Advert is the longest advert_int.
+	Advert time.Duration
+}
+
+// An Includer returns the files that an include statement of a file names.
+type Includer func(from, pattern string) ([]File, error)
+
+// TakeOver reads keepalived.conf as the host with a config id does.
+func TakeOver(main File, host string, includer Includer) (Takeover, error) {
+	if len(main.Text) > MaxSize {
+		return Takeover{}, hint.Misuse(fmt.Errorf("%s: %w", main.Name, errTooLarge))
+	}
+	main.Text = string(typed.Clean([]byte(main.Text)))
+	d := newDraft()
+	d.includer = includer
+	lines, err := d.readKeepalivedOf([]File{main}, host)
+	if err != nil {
+		return Takeover{}, hint.Misuse(err)
+	}
+	director := slices.IndexFunc(lines, func(l *line) bool { return l.key() == "virtual_server" })
+	if director >= 0 {
+		return Takeover{}, hint.Add(fmt.Errorf("%s: this keepalived is an LVS director, so its real servers become the nodes", lines[director].at()),
+			`follow "By hand" in docs/from-keepalived.md`)
+	}
+	err = d.complete(main.Name)
+	if err != nil {
+		return Takeover{}, err
+	}
+	d.services = slices.DeleteFunc(d.services, func(s *service) bool { return s.address.IsUnspecified() })
+	if len(d.services) == 0 {
+		return Takeover{}, errors.Join(append(d.refused, hint.Misusef("%s has no virtual IP that Earshot can take over", main.Name))...)
+	}
+	t := Takeover{Machines: slices.SortedFunc(maps.Keys(d.machines), netip.Addr.Compare), Advert: longestAdvert(lines)}
+	t.judge(d)
+	t.Config, err = d.parsed()
+	return t, err
+}
+
+// parsed has all services of the draft, also those that import would comment out. Their doubts are TODOs.
+func (d *draft) parsed() (config.Config, error) {
+	var text strings.Builder
+	text.WriteString("listen: lo\npeers: [127.0.0.1]\nservices:\n")
+	for _, s := range d.services {
+		s.write(&text)
+	}
+	return config.Parse("", []byte(text.String()))
+}
+
+func longestAdvert(lines []*line) time.Duration {
+	var longest time.Duration
+	for _, l := range lines {
+		if l.key() == "vrrp_instance" {
+			longest = max(longest, cmp.Or(duration(l.get(isSeconds, "advert_int"), "s"), time.Second))
+		}
+	}
+	return longest
+}
+
+// judge sorts the draft's remarks into those that stop the takeover, and those that it only shows.
+func (t *Takeover) judge(d *draft) {
+	for _, err := range d.refused {
+		t.TODO = append(t.TODO, err.Error())
+	}
+	remarks := slices.Clone(d.notes.list)
+	for _, s := range d.services {
+		remarks = append(remarks, s.notes.list...)
+		if s.doubt != "" {
+			doubt, _, _ := strings.Cut(strings.Replace(s.doubt, "Not shared, because", "cannot be shared if", 1), " TODO: ")
+			t.TODO = append(t.TODO, fmt.Sprintf("%s: %s %s", s.from.at(), s.address, doubt))
+		}
+		if s.iface == "" {
+			t.TODO = append(t.TODO, fmt.Sprintf("%s: %s has no interface: write the one towards the clients", s.from.at(), s.address))
+		}
+	}
+	for _, r := range remarks {
+		switch {
+		case r.isSettled():
+		case r.isLoss():
+			t.TODO = append(t.TODO, r.sentence())
+		default:
+			t.Notes = append(t.Notes, r.sentence())
+		}
+	}
+}
+
+// isSettled reports a remark that the takeover answers itself, by a look at the machine or by a trial of the checks.
+func (r remark) isSettled() bool {
+	sendsNoMail := r.why == noMail && !strings.HasPrefix(r.what, "smtp_alert")
+	return sendsNoMail || slices.Contains([]string{
+		noCheck, scriptCheck, partOfName, noSignals, oneMachine, localClients, someHosts, unusedDefinition, unusedParameter, overriddenLine,
+	}, r.why)
+}
+
+// isLoss reports a TODO, and anything that keepalived does and Earshot would not.
+func (r remark) isLoss() bool {
+	replaced := r.why == ownMAC || r.why == asRoot
+	return strings.HasPrefix(r.why, "TODO") || strings.HasPrefix(r.why, "not imported") && !replaced
+}
+
+func (r remark) sentence() string {
+	why := strings.TrimPrefix(r.why, "TODO: ")
+	if r.what != "" {
+		why = r.what + ": " + why
+	}
+	return printable(fmt.Sprintf("%s:%s: %s", clean(r.file), r.span, why))
+}
