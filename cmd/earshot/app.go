@@ -147,6 +147,8 @@ func yesFlag(cmd *cobra.Command, yes *bool) {
 	cmd.Flags().BoolVarP(yes, "yes", "y", false, "do not ask")
 }
 
+var errNothingDone = errors.New("nothing done")
+
 // confirm returns nil if the answer to a question is yes.
 func (a *app) confirm(question string) error {
 	answer, asked := a.question(question + " [y/N] ")
@@ -155,7 +157,7 @@ func (a *app) confirm(question string) error {
 		return hint.Add(hint.Misusef("nothing done: there is no terminal to ask on"),
 			"read the text above, then run the command with --yes")
 	case typed.Word(answer) != "yes" && typed.Word(answer) != "y":
-		return errors.New("nothing done")
+		return errNothingDone
 	}
 	return nil
 }

@@ -16,6 +16,8 @@ import (
 func (a *app) initCommand() *cobra.Command {
 	m := setup.Machine{Out: a.stdout, Kernel: a.kernel}
 	var first setup.First
+	var from setup.From
+	var yes bool
 	cmd := &cobra.Command{
 		Use:   "init ADDRESS [PORT...] [KEY=VALUE...]",
 		Short: "Make this machine the first node of a new cluster",
@@ -27,16 +29,31 @@ interrupt the command, all steps are undone. The same command again does no harm
 Start your servers first: each PORT that has one gets a health check. A number alone means
 TCP, but 53 means TCP and UDP. For an ADDRESS outside this machine's networks, name the
 interface with --interface. KEY=VALUE sets any other key of the service (man earshot.yaml).
-With active=one, one node serves at a time and the others stand by, as a database needs it.`,
+With active=one, one node serves at a time and the others stand by, as a database needs it.
+
+With --from in place of ADDRESS, run it on keepalived's master. It imports the config, shows
+its plan, and prints a line for each backup. When these have joined, the cluster takes the
+virtual IPs over from keepalived, and no connection breaks. If a test fails, or you interrupt
+a command, keepalived serves again. See docs/from-keepalived.md.`,
 		Example: `  earshot init 192.168.56.20 80 443
   earshot init 192.168.56.20 http mac_mode=stealth --dry-run
-  earshot init 192.168.56.20 5432 name=db active=one check=http://127.0.0.1:8008/primary`,
+  earshot init 192.168.56.20 5432 name=db active=one check=http://127.0.0.1:8008/primary
+  earshot init --from /etc/keepalived/keepalived.conf`,
 		Args: cobra.ArbitraryArgs,
 	}
 	a.machineFlags(cmd, &m)
 	cmd.Flags().StringVar(&first.Name, "name", "", "the name of the service; by default web, dns, mail, db or service")
 	cmd.Flags().StringVar(&first.Interface, "interface", "", "the interface towards the clients; by default the one whose network has ADDRESS")
+	fromFlags(cmd, &from)
+	cmd.Flags().IntVar(&from.Nodes, "nodes", 0, "with --from: how many machines run keepalived; by default those of unicast_peer, or else two")
+	cmd.Flags().BoolVarP(&yes, "yes", "y", false, "with --from: do not ask")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		if err := checkFromFlags(cmd, "name", "interface"); err != nil {
+			return err
+		}
+		if from.File != "" {
+			return a.initFrom(cmd.Context(), m, from, args, yes)
+		}
 		if len(args) == 0 {
 			return fmt.Errorf("ADDRESS is missing: earshot %s", cmd.Use)
 		}

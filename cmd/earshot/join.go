@@ -20,6 +20,7 @@ import (
 func (a *app) joinCommand() *cobra.Command {
 	m := setup.Machine{Out: a.stdout, Kernel: a.kernel}
 	var witness bool
+	var from setup.From
 	cmd := &cobra.Command{
 		Use:   "join HOST[:PORT] CODE",
 		Short: "Make this machine a node of a running cluster",
@@ -29,14 +30,20 @@ there, writes the files and starts the agent. If a step fails, or you interrupt 
 command, all steps are undone, and this machine can use the code again.
 
 With - in place of the arguments, it reads them from standard input. So the code appears
-in no shell's history.`,
+in no shell's history.
+
+--from is for a backup of keepalived: "earshot init --from" prints that line on the master.`,
 		Example: `  earshot join 192.168.56.11 XIUG-H56S-PO2H-3PTV-RKTF-2F7E-VY
   ssh n1 sudo earshot invite -q | sudo earshot join -`,
 		Args: cobra.ArbitraryArgs,
 	}
 	a.machineFlags(cmd, &m)
 	cmd.Flags().BoolVar(&witness, "witness", false, "the node votes, and serves no clients")
+	fromFlags(cmd, &from)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		if err := checkFromFlags(cmd, "witness"); err != nil {
+			return err
+		}
 		if len(args) == 1 && args[0] == "-" {
 			line, err := bufio.NewReader(cmd.InOrStdin()).ReadString('\n')
 			args = strings.Fields(line)
@@ -48,9 +55,11 @@ in no shell's history.`,
 			return fmt.Errorf("CODE is missing: earshot %s", cmd.Use)
 		}
 		a.understood = true
-		return setUp(cmd.Context(), m.DryRun, func(ctx context.Context) error {
-			return m.Join(ctx, args[0], strings.Join(args[1:], ""), witness)
-		})
+		host, code := args[0], strings.Join(args[1:], "")
+		if from.File != "" {
+			return migrate(cmd.Context(), from, func(ctx context.Context, from setup.From) error { return m.JoinFrom(ctx, host, code, from) })
+		}
+		return setUp(cmd.Context(), m.DryRun, func(ctx context.Context) error { return m.Join(ctx, host, code, witness) })
 	}
 	return cmd
 }

@@ -35,7 +35,7 @@ const (
 )
 
 func (a *app) leaveCommand() *cobra.Command {
-	var file string
+	var file, to string
 	var yes, now bool
 	cmd := &cobra.Command{
 		Use:   "leave",
@@ -46,12 +46,18 @@ The config and the key file stay. "earshot join" makes the machine a node again.
 
 It refuses if a service or the quorum depends on this node. If it is interrupted, run it
 again. For maintenance, use "earshot out". For a node that is dead, run "earshot forget"
-on another one.`,
+on another one.
+
+With --to the whole cluster goes back to keepalived, as after "earshot init --from". Run it
+on each node, keepalived's master first. That node gets all clients, waits until the others
+are drained, and hands the virtual IPs to its keepalived.`,
 		Args: byUse,
 	}
 	a.configFlag(cmd, &file)
 	yesFlag(cmd, &yes)
 	cmd.Flags().BoolVar(&now, "now", false, "do not wait for open connections: reset them")
+	cmd.Flags().StringVar(&to, "to", "", "give the virtual IPs back to keepalived, whose config is this `file`")
+	_ = cmd.MarkFlagFilename("to") // fails only for a flag that is not there
 	cmd.RunE = a.does(func(cmd *cobra.Command, _ []string) error {
 		cfg, err := config.Load(file)
 		if err != nil {
@@ -61,6 +67,9 @@ on another one.`,
 			return err
 		}
 		l := leaving{app: a, cfg: cfg, agent: api.NewClient(cfg.Socket), removal: agent.Removal{DataDir: cfg.DataDir}, yes: yes, now: now}
+		if to != "" {
+			return l.returnTo(cmd.Context(), to)
+		}
 		return agent.LastWords{Socket: cfg.Socket}.Add(l.run(cmd.Context()))
 	})
 	return cmd

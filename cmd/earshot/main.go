@@ -11,7 +11,9 @@ import (
 	"earshot/cmd/earshot/agent"
 	"earshot/cmd/earshot/config"
 	"earshot/cmd/earshot/internal/boot"
+	"earshot/cmd/earshot/internal/cutover"
 	"earshot/cmd/earshot/internal/firewall"
+	"earshot/cmd/earshot/internal/rollback"
 	"earshot/cmd/earshot/render"
 	"earshot/coordinator/subprocess"
 )
@@ -22,6 +24,9 @@ func main() {
 	}
 	if firewall.IsReader(os.Args) {
 		os.Exit(firewall.RunReader(context.Background(), os.Stdin, os.Stdout))
+	}
+	if cutover.IsGuard(os.Args) {
+		os.Exit(rollback.Guard(context.Background(), os.Stdin, os.Stdout, os.Stderr))
 	}
 	a := app{
 		stdout:    os.Stdout,

@@ -31,9 +31,9 @@ const callLimit = 5 * time.Second
 
 // Join makes this machine a node of the cluster that gave out the code. A witness only votes.
 func (m Machine) Join(ctx context.Context, host, code string, witness bool) error {
-	secret, err := transport.ParseCode(code)
+	secret, err := parseCode(code)
 	if err != nil {
-		return hint.Add(hint.Misuse(err), "copy the whole line that `earshot invite` prints")
+		return err
 	}
 	host = withPort(host)
 	s, err := m.agent().Status(ctx)
@@ -52,22 +52,13 @@ func (m Machine) Join(ctx context.Context, host, code string, witness bool) erro
 	if !m.DryRun && !waits && m.hasState() {
 		return errHasState
 	}
-	calling, cancel := context.WithTimeout(ctx, callLimit)
-	defer cancel()
-	visit, err := secret.Call(calling, host)
-	switch {
-	case ctx.Err() != nil:
-		return errInterrupted
-	case errors.Is(err, transport.ErrCode):
-		return hint.Add(fmt.Errorf("%s does not take this code", host), "codes work once, for 30 minutes: run `earshot invite` there")
-	case err != nil:
-		return hint.Add(fmt.Errorf("%s does not answer: %w", host, err),
-			"is its agent running, TCP port 7440 open, and this its own address, not the virtual IP? `earshot check` there tells how to open the port")
+	visit, w, err := call(ctx, secret, host)
+	if err != nil {
+		return err
 	}
 	defer visit.Close()
-	var w Welcome
-	if err := json.Unmarshal(visit.Greeting, &w); err != nil {
-		return fmt.Errorf("read the answer of %s: %w", host, err)
+	if w.takesOver() {
+		return hint.Add(fmt.Errorf("%s waits for the backups of its keepalived", w.Node), "copy the whole line that it has printed, with --from")
 	}
 	resume := func() {}
 	defer func() { resume() }()
@@ -121,6 +112,28 @@ func (m Machine) Join(ctx context.Context, host, code string, witness bool) erro
 	return m.invite(ctx)
 }
 
+// call connects to the inviting node, and reads its description of the cluster.
+func call(ctx context.Context, secret transport.Code, host string) (_ *transport.Visit, w Welcome, _ error) {
+	calling, cancel := context.WithTimeout(ctx, callLimit)
+	defer cancel()
+	visit, err := secret.Call(calling, host)
+	switch {
+	case ctx.Err() != nil:
+		return nil, w, errInterrupted
+	case errors.Is(err, transport.ErrCode):
+		return nil, w, hint.Add(fmt.Errorf("%s does not take this code", host), "codes work once, for 30 minutes: run `earshot invite` there")
+	case err != nil:
+		return nil, w, hint.Add(fmt.Errorf("%s does not answer: %w", host, err),
+			"is its agent running, TCP port 7440 open, and this its own address, not the virtual IP? `earshot check` there tells how to open the port")
+	}
+	err = json.Unmarshal(visit.Greeting, &w)
+	if err != nil {
+		visit.Close()
+		return nil, w, fmt.Errorf("read the answer of %s: %w", host, err)
+	}
+	return visit, w, nil
+}
+
 // ticketFile lets this machine use its code again after a join that has failed.
 const ticketFile = "/run/earshot.ticket"
 
@@ -160,26 +173,21 @@ func (m Machine) joined(s api.Status, host string) error {
 // textFor is the config of this machine in the cluster. whole also has the services that it leaves to the
 // cluster.
 func (m Machine) textFor(w Welcome, local net.Addr, witness bool) (text, whole []byte, _ error) {
-	if slices.ContainsFunc(w.Nodes, func(n member) bool { return n.Name == m.Node && !n.Failed }) {
-		return nil, nil, hint.Add(fmt.Errorf("the cluster has a node %s already", m.Node), "--node NAME gives this one another name")
-	}
-	var at []string
-	for _, s := range w.Services {
-		at = append(at, fmt.Sprintf("%s at %s", s.Name, s.Address))
-	}
-	m.say("cluster", "of %s; services: %s", w.Node, strings.Join(at, ", "))
 	all, err := links()
 	if err != nil {
 		return nil, nil, err
 	}
 	own := lasting(all, netip.MustParseAddrPort(local.String()).Addr().Unmap())
-	f := file{by: "join", node: m.Node, listen: listenOn(all, own), witness: witness, keyFile: m.keyFile(), tuning: w.Tuning.Shared}
-	if w.Lease != "300ms" {
-		f.lease = w.Lease
+	f, err := m.fileFor(w, listenOn(all, own))
+	if err != nil {
+		return nil, nil, err
 	}
-	for _, n := range w.Nodes {
-		f.peers = append(f.peers, WithoutPort(n.Listen))
+	f.witness = witness
+	var at []string
+	for _, s := range w.Services {
+		at = append(at, fmt.Sprintf("%s at %s", s.Name, s.Address))
 	}
+	m.say("cluster", "of %s; services: %s", w.Node, strings.Join(at, ", "))
 	if !witness {
 		f.services, err = m.servicesHere(w, all, own)
 		if err != nil {
@@ -193,6 +201,21 @@ func (m Machine) textFor(w Welcome, local net.Addr, witness bool) (text, whole [
 	m.sayWhatDiffers(w, whole)
 	f.services = slices.DeleteFunc(f.services, func(s service) bool { return s.stored })
 	return m.keeping(w, f.text()), whole, nil
+}
+
+// fileFor is the config of this machine in the cluster, without services.
+func (m Machine) fileFor(w Welcome, listen string) (file, error) {
+	if slices.ContainsFunc(w.Nodes, func(n member) bool { return n.Name == m.Node && !n.Failed }) {
+		return file{}, hint.Add(fmt.Errorf("the cluster has a node %s already", m.Node), "--node NAME gives this one another name")
+	}
+	f := file{by: "join", node: m.Node, listen: listen, keyFile: m.keyFile(), tuning: w.Tuning.Shared}
+	if w.Lease != "300ms" {
+		f.lease = w.Lease
+	}
+	for _, n := range w.Nodes {
+		f.peers = append(f.peers, WithoutPort(n.Listen))
+	}
+	return f, nil
 }
 
 // sayWhatDiffers names what the user may have to edit, because it belongs to the inviting node.

@@ -34,6 +34,8 @@ type Machine struct {
 	DryRun bool   // the file is shown, and nothing changes
 	Idle   bool   // the agent is not started
 	Kernel Kernel
+
+	onTrial bool // the agent must not start at boot yet
 }
 
 // Kernel is this machine's kernel for commands that need no agent.

@@ -38,13 +38,17 @@ func systemctl(ctx context.Context, args ...string) error {
 	return err
 }
 
-// start starts the agent, now and at each boot, and waits until the status is as it should be.
+// start starts the agent, also at each boot unless it is on trial, and waits until the status is as it should be.
 func (m Machine) start(ctx context.Context, c *changes, wanted func(api.Status) bool) error {
 	c.steps = append(c.steps, func() {
 		_ = disable(context.WithoutCancel(ctx))
 		_, _ = m.Kernel.Flush()
 	})
-	if err := systemctl(ctx, "enable", unit); err != nil {
+	atBoot := "enable"
+	if m.onTrial {
+		atBoot = "disable"
+	}
+	if err := systemctl(ctx, atBoot, unit); err != nil {
 		return err
 	}
 	// This returns at once. If it were interrupted, its request could take effect after the undo.

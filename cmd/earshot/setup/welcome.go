@@ -1,5 +1,5 @@
 // Package setup makes a machine a node: it writes its files and starts its agent, for a new cluster
-// (Init) or for one that has invited the machine (Join).
+// (Init) or for one that has invited the machine (Join). InitFrom and JoinFrom do that in place of a running keepalived.
 package setup
 
 import (
@@ -9,6 +9,7 @@ import (
 	"slices"
 
 	"earshot/cmd/earshot/config"
+	"earshot/cmd/earshot/internal/cutover"
 	"earshot/raftstore/cluster"
 )
 
@@ -107,6 +108,11 @@ func ownAddresses(all []link, st *cluster.State, iface string) (own []netip.Addr
 		own = slices.DeleteFunc(own, func(ip netip.Addr) bool { return v.Address.Addr() == ip })
 	}
 	return own
+}
+
+// takesOver reports whether the cluster waits for keepalived's backups.
+func (w Welcome) takesOver() bool {
+	return slices.ContainsFunc(w.Services, func(s offer) bool { return cutover.Pending(s.Nodes) })
 }
 
 // host is the address at which the inviting node listens, or else its name.

@@ -1,0 +1,106 @@
+package keepalived
+
+import (
+	"fmt"
+	"net"
+	"net/netip"
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"syscall"
+
+	"earshot/cmd/earshot/config"
+	"earshot/coordinator/health"
+	"earshot/nft"
+	"earshot/nft/spec"
+	"earshot/raftstore/cluster"
+)
+
+// Duties finds what depends on this keepalived although its config does not say so. Each is a TODO. cfg has the
+// imported services.
+func (d Daemon) Duties(cfg config.Config) (todo []string) {
+	for _, unit := range d.dependents {
+		todo = append(todo, unit+" stops with keepalived, or starts it: remove that dependency")
+	}
+	var vips []netip.Addr
+	for _, service := range cfg.Services {
+		vips = append(vips, service.Address.Addr())
+		todo = append(todo, routing(service)...)
+		for _, check := range cfg.Checks[service.Name] {
+			todo = append(todo, scriptFaults(check)...)
+		}
+	}
+	for _, f := range nft.ProbeSNAT(vips) {
+		if f.Severity != spec.OK && f.Err == nil {
+			todo = append(todo, f.What)
+		}
+	}
+	slices.Sort(todo)
+	return slices.Compact(todo)
+}
+
+// forContainers matches the interfaces that container engines and their networks make.
+var forContainers = regexp.MustCompile(`^(docker|br-[0-9a-f]{12}$|veth|cni|podman|virbr|lxcbr|lxdbr|incusbr|flannel|cali|cilium|kube-|nodelocaldns|tunl0|vxlan|vrrp)`)
+
+// routing reports an address that may be a gateway: the machine forwards what comes in there to another network.
+func routing(service cluster.Definition) []string {
+	vip := service.Address.Addr()
+	if !forwards(service.Interface, vip) {
+		return nil
+	}
+	all, _ := net.Interfaces() // the caller has listed them, too
+	for _, other := range all {
+		isOwn := other.Name == service.Interface || other.Flags&net.FlagLoopback != 0
+		if !isOwn && !forContainers.MatchString(other.Name) && hasAddressLike(other, vip) {
+			return []string{fmt.Sprintf("this machine routes between %s and %s, so %s may be a gateway. Earshot cannot move a gateway: keep keepalived, unless clients only connect to the address",
+				service.Interface, other.Name, vip)}
+		}
+	}
+	return nil
+}
+
+func forwards(ifname string, family netip.Addr) bool {
+	setting := "/proc/sys/net/ipv4/conf/" + ifname + "/forwarding"
+	if family.Is6() {
+		setting = "/proc/sys/net/ipv6/conf/all/forwarding"
+	}
+	value, _ := os.ReadFile(setting) // a missing interface is reported elsewhere
+	return strings.TrimSpace(string(value)) == "1"
+}
+
+func hasAddressLike(i net.Interface, family netip.Addr) bool {
+	addresses, _ := i.Addrs() // it may be gone
+	return slices.ContainsFunc(addresses, func(a net.Addr) bool {
+		p, err := netip.ParsePrefix(a.String())
+		return err == nil && p.Addr().IsGlobalUnicast() && p.Addr().Is4() == family.Is4()
+	})
+}
+
+// aboutKeepalived matches a line of a script that starts, stops or tests keepalived, or reads its state.
+var aboutKeepalived = regexp.MustCompile(`(?m)^[^#\n]*(\b(systemctl|service|killall|pkill|pidof|pgrep)\b[^#\n;|&]*\s|init\.d/|/run/)keepalived\b`)
+
+// scriptFaults reads the scripts that an exec check names.
+func scriptFaults(check health.Spec) (todo []string) {
+	if check.Kind != "exec" {
+		return nil
+	}
+	for word := range strings.FieldsSeq(check.Target + " " + strings.Join(check.Command, " ")) {
+		info, err := os.Stat(word)
+		if !filepath.IsAbs(word) || err != nil || !info.Mode().IsRegular() {
+			continue
+		}
+		script, _ := read(word) // a program is too large, or has no such line
+		isScript := strings.HasPrefix(script.Text, "#!") || strings.HasSuffix(word, ".sh")
+		if isScript && aboutKeepalived.MatchString(script.Text) {
+			todo = append(todo, word+" controls or tests keepalived, which will be stopped: write a check that only fails by its exit status")
+		}
+		// keepalived may have run it as another user.
+		othersMayWrite := info.Sys().(*syscall.Stat_t).Uid != 0 || info.Mode()&0o002 != 0
+		if othersMayWrite && (isScript || info.Mode()&0o111 != 0) {
+			todo = append(todo, word+" will run as root, but another user can change it: give it to root")
+		}
+	}
+	return todo
+}

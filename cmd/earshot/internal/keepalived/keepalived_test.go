@@ -1,0 +1,82 @@
+package keepalived
+
+import (
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+
+	"earshot/coordinator/health"
+)
+
+func write(t *testing.T, name, text string) string {
+	t.Helper()
+	err := os.MkdirAll(filepath.Dir(name), 0o755)
+	if err == nil {
+		err = os.WriteFile(name, []byte(text), 0o755)
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	return name
+}
+
+func instance(name, address string) string {
+	return "vrrp_instance " + name + " {\ninterface eth1\nvirtual_ipaddress {\n" + address + "\n}\n}\n"
+}
+
+func TestImportReadsWhatTheRunningKeepalivedReads(t *testing.T) {
+	dir := t.TempDir()
+	main := write(t, dir+"/keepalived.conf", "include conf.d/*\n@lb7 include "+dir+"/lb7.conf\n@^lb7 include other.conf\n")
+	write(t, dir+"/conf.d/a", "include ../more/b.conf\n")
+	write(t, dir+"/conf.d/.hidden", instance("hidden", "192.168.56.23"))
+	write(t, dir+"/conf.d/folder/c", instance("folder", "192.168.56.24"))
+	write(t, dir+"/more/b.conf", instance("nested", "192.168.56.20"))
+	write(t, dir+"/lb7.conf", instance("own", "192.168.56.21"))
+	write(t, dir+"/other.conf", instance("other", "192.168.56.22"))
+	for _, arguments := range [][]string{{"-i", "lb7", "-f", main}, {"--config-id=lb7"}, {"-ilb7", "--use-file", main}} {
+		got, err := Daemon{arguments: arguments}.Import(main)
+		var names []string
+		for _, d := range got.Config.Services {
+			names = append(names, d.Name)
+		}
+		if err != nil || !slices.Equal(names, []string{"nested", "own"}) {
+			t.Errorf("%q: %v: %v", arguments, names, err)
+		}
+	}
+	_, err := Daemon{arguments: []string{"-f", dir + "/other.conf"}}.Import(main)
+	if err == nil || !strings.Contains(err.Error(), "does not read") {
+		t.Errorf("another file: %v", err)
+	}
+}
+
+func TestAScriptThatNeedsKeepalivedIsATODO(t *testing.T) {
+	for line, needs := range map[string]bool{
+		"pidof nginx || systemctl stop keepalived":  true,
+		"  killall -9 keepalived":                   true,
+		"/etc/init.d/keepalived restart":            true,
+		"kill $(cat /run/keepalived.pid)":           true,
+		"# systemctl stop keepalived":               false,
+		"pidof nginx >/var/log/keepalived.log":      false,
+		"systemctl is-active nginx; logger -t keep": false,
+		". /etc/keepalived/settings":                false,
+	} {
+		script := write(t, t.TempDir()+"/check", "#!/bin/sh\n"+line+"\n")
+		todo := strings.Join(scriptFaults(health.Spec{Kind: "exec", Target: "/bin/sh " + script}), "\n")
+		if strings.Contains(todo, "controls or tests keepalived") != needs {
+			t.Errorf("%s: %q", line, todo)
+		}
+	}
+}
+
+func TestAScriptThatOthersCanChangeIsATODO(t *testing.T) {
+	script := write(t, t.TempDir()+"/check", "#!/bin/sh\n")
+	if err := os.Chmod(script, 0o777); err != nil {
+		t.Fatal(err)
+	}
+	todo := scriptFaults(health.Spec{Kind: "exec", Command: []string{script}})
+	if len(todo) != 1 || !strings.Contains(todo[0], "another user can change it") {
+		t.Errorf("%q", todo)
+	}
+}

@@ -1,0 +1,193 @@
+package rollback
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"net/netip"
+	"slices"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	"earshot/cmd/earshot/hint"
+	"earshot/cmd/earshot/internal/keepalived"
+	"earshot/cmd/earshot/setup"
+	"earshot/coordinator/protocol"
+	"earshot/nft"
+	"earshot/nft/spec"
+	"earshot/raftstore/cluster"
+)
+
+const (
+	// masterDown is how many adverts keepalived listens before it becomes the master, with the longest skew.
+	masterDown = 4
+	// startLimit is the time for keepalived's start and the first run of its scripts.
+	startLimit = 30 * time.Second
+	// The kernel answers no neighbour solicitation for an address on lo, so new IPv6 clients wait for an announcement.
+	// ARP is announced less often, because switches limit its rate.
+	announceIPv4, announceIPv6 = 500 * time.Millisecond, 200 * time.Millisecond
+)
+
+// handBack removes Earshot from the machine, and has keepalived run as before.
+func (g *guard) handBack(ctx context.Context) error {
+	standIns, err := g.standIn(g.Serves)
+	defer func() {
+		for _, s := range standIns {
+			s.Close()
+		}
+	}()
+	// Nothing stands between these two, because the kernel serves only for the rest of the lease.
+	g.killAgent(ctx)
+	err = errors.Join(err, g.flush(ctx))
+	if g.Stopped && len(g.Serves) == 0 {
+		var orphans []netip.Addr
+		orphans, err = g.awaitMaster(ctx)
+		if err != nil {
+			return errors.Join(err, disable(ctx))
+		}
+		standIns, err = g.standIn(orphans)
+	}
+	if g.Stopped {
+		err = errors.Join(err, g.startKeepalived(ctx, standIns))
+	}
+	return errors.Join(err, disable(ctx))
+}
+
+func disable(ctx context.Context) error {
+	_, err := setup.Disable(ctx)
+	return err
+}
+
+func (g *guard) limit() time.Duration { return startLimit + masterDown*g.Advert }
+
+// A standIn serves an address until keepalived has it.
+type standIn struct {
+	*nft.StandIn
+	service cluster.Definition
+}
+
+// standIn draws the clients of some addresses to this machine's own MAC.
+func (g *guard) standIn(addresses []netip.Addr) (all []standIn, err error) {
+	for _, d := range g.Services {
+		if !slices.Contains(addresses, d.Address.Addr()) {
+			continue
+		}
+		s, failed := nft.NewStandIn(d.Interface, d.Address.Addr(), g.limit()+agentLimit)
+		if failed != nil {
+			err = errors.Join(err, failed)
+			continue
+		}
+		_ = s.Announce() // it is repeated
+		all = append(all, standIn{s, d})
+	}
+	return all, err
+}
+
+// awaitMaster is for a machine without clients. It gives the keepalived beside the clients a head start, or this one
+// could win the election. It returns early with the addresses for which nobody answers, as when that machine is dead.
+func (g *guard) awaitMaster(ctx context.Context) (orphans []netip.Addr, _ error) {
+	deadline := time.Now().Add(masterDown * g.Advert)
+	silences := map[netip.Addr]int{}
+	for time.Now().Before(deadline) && protocol.Pause(ctx, 100*time.Millisecond) {
+		for _, d := range g.Services {
+			vip := d.Address.Addr()
+			silences[vip]++
+			if g.isAnswered(d) {
+				silences[vip] = 0
+			}
+			if silences[vip] > 1 { // the first one may be the change to a stand-in
+				orphans = append(orphans, vip)
+			}
+		}
+		if len(orphans) > 0 {
+			return orphans, nil
+		}
+	}
+	for _, d := range g.Services {
+		if g.isAnswered(d) && !g.hasRival(d) {
+			return nil, hint.Add(fmt.Errorf("other nodes still serve %s, so keepalived is not started here", d.Address.Addr()),
+				"run `earshot status` on one of them; start keepalived here only after they have gone back")
+		}
+	}
+	return nil, nil
+}
+
+// isAnswered reports whether anybody answers for an address.
+func (g *guard) isAnswered(d cluster.Definition) bool {
+	mac, _ := g.kernel.WhoHas(d.Interface, d.Address.Addr()) // without a link, nobody does
+	return mac != nil
+}
+
+// hasRival reports whether a host answers for an address that is no node. Nodes ignore this probe.
+func (g *guard) hasRival(d cluster.Definition) bool {
+	return slices.ContainsFunc(g.kernel.Probe([]cluster.Definition{d}), func(f spec.Finding) bool { return errors.Is(f.Err, spec.ErrAddressInUse) })
+}
+
+// startKeepalived returns when a keepalived has each address of the stand-ins.
+func (g *guard) startKeepalived(ctx context.Context, standIns []standIn) error {
+	ctx, cancel := context.WithTimeout(ctx, g.limit())
+	defer cancel()
+	steps, ctx := errgroup.WithContext(ctx)
+	started := make(chan struct{})
+	for _, s := range standIns {
+		steps.Go(func() error { return g.serve(ctx, s, started) })
+	}
+	steps.Go(func() error {
+		defer close(started)
+		return keepalived.Start(ctx)
+	})
+	if err := steps.Wait(); err != nil {
+		return hint.Add(err, "`journalctl -u keepalived` tells why")
+	}
+	g.say("started", "%s", keepalived.Unit)
+	for _, s := range standIns {
+		g.say("address", "%s is keepalived's again", s.service.Address.Addr())
+	}
+	return nil
+}
+
+// serve announces a stand-in until this machine's keepalived has its address, or another machine has.
+func (g *guard) serve(ctx context.Context, s standIn, started <-chan struct{}) error {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	vip, every := s.service.Address.Addr(), announceIPv4
+	if vip.Is6() {
+		every = announceIPv6
+	}
+	rival := make(chan struct{})
+	go func() {
+		if g.awaitRival(ctx, s.service) {
+			close(rival)
+		}
+	}()
+	for {
+		select {
+		case <-started: // before that, the address may be the one of a keepalived that is still stopping
+			if s.Relieved() {
+				return nil
+			}
+		default:
+		}
+		_ = s.Announce() // the next one may work
+		select {
+		case <-rival:
+			return nil
+		case <-ctx.Done():
+			return fmt.Errorf("keepalived has not taken %s", vip)
+		case <-time.After(every):
+		}
+	}
+}
+
+// awaitRival reports whether a host outside the cluster answers for an address.
+func (g *guard) awaitRival(ctx context.Context, d cluster.Definition) bool {
+	for protocol.Pause(ctx, announceIPv4) {
+		mac, _ := g.kernel.WhoHas(d.Interface, d.Address.Addr()) // the next question may work
+		if mac != nil && !bytes.Equal(mac, d.HardwareAddr()) {
+			return true
+		}
+	}
+	return false
+}

@@ -1,0 +1,159 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"earshot/cmd/earshot/config"
+	"earshot/cmd/earshot/hint"
+	"earshot/cmd/earshot/internal/cutover"
+	"earshot/cmd/earshot/internal/keepalived"
+	"earshot/cmd/earshot/render"
+	"earshot/coordinator/api"
+	"earshot/raftstore/cluster"
+)
+
+// returning is one run of `earshot leave --to`.
+type returning struct {
+	leaving
+	cluster cutover.Cluster
+	order   cutover.Order
+}
+
+// returnTo gives the virtual IPs back to the keepalived that has a config file.
+func (l leaving) returnTo(ctx context.Context, file string) error {
+	if l.cfg.File != config.DefaultFile {
+		return hint.Misusef("--to stops earshot.service, so it does not go with --config")
+	}
+	daemon, err := keepalived.Find(ctx)
+	if err != nil {
+		return err
+	}
+	old, err := daemon.Import(file)
+	if err != nil {
+		return err
+	}
+	r := returning{leaving: l, cluster: cutover.Cluster{Agent: l.agent, Node: l.cfg.Node}, order: cutover.Order{
+		Node: l.cfg.Node, Config: l.cfg.File, Socket: l.cfg.Socket, DataDir: l.cfg.DataDir,
+		Services: old.Config.Services, Advert: old.Advert, Stopped: !daemon.Runs, Rollback: true,
+	}}
+	have, _ := l.agent.KnownServices(ctx) // without an agent, this node has no clients
+	status, _ := l.agent.Status(ctx)
+	leads := !daemon.Runs && status.Cluster.Quorum && len(have.Services) > 0 && !r.follows(have.Services)
+	err = r.plan(have.Services, status, leads)
+	if err == nil && !l.yes {
+		err = l.confirm("Go on?")
+	}
+	if err != nil {
+		return err
+	}
+	ctx, stop := holdSignals(ctx)
+	defer stop()
+	first := cutover.First(have.Services)
+	if leads {
+		first, err = r.gather(ctx, have.Services, status)
+	}
+	if err == nil && first != "" && first != l.cfg.Node {
+		err = r.cluster.AwaitEnd(ctx, first)
+	}
+	if err != nil {
+		return err
+	}
+	isAlone := status.Cluster.Survivor == l.cfg.Node && !r.follows(have.Services)
+	return r.handBack(leads && first == l.cfg.Node || isAlone)
+}
+
+// follows reports whether another node has begun.
+func (r *returning) follows(services []cluster.Definition) bool {
+	first := cutover.First(services)
+	return first != "" && first != r.cfg.Node
+}
+
+// plan says what will happen, or why clients would suffer from it.
+func (r *returning) plan(services []cluster.Definition, status api.Status, leads bool) error {
+	for _, d := range services {
+		if !slices.ContainsFunc(r.order.Services, func(k cluster.Definition) bool { return k.Address.Addr() == d.Address.Addr() }) {
+			return hint.Add(fmt.Errorf("keepalived would not serve %s, the address of %s", d.Address.Addr(), d.Name),
+				"add the address to keepalived's config, or run `earshot service remove "+d.Name+"`")
+		}
+	}
+	if !leads {
+		fmt.Fprintf(r.stdout, "%s will run keepalived again. Its agent will be stopped, and its state in %s erased.\n", r.cfg.Node, r.cfg.DataDir)
+		return nil
+	}
+	if err := r.cluster.Unfit(status); err != nil {
+		return hint.Add(err, "begin on another node")
+	}
+	fmt.Fprintf(r.stdout, "%s will get all clients, and hand the virtual IPs to its keepalived. Its agent will be stopped, and its state in %s erased.\n",
+		r.cfg.Node, r.cfg.DataDir)
+	if !r.now {
+		fmt.Fprintln(r.stdout, "First it waits for the connections of the other nodes, up to the drain limit. A running ping counts as one. --now resets them.")
+	}
+	for _, n := range status.Nodes {
+		if n.Gone() {
+			fmt.Fprintf(r.stdout, "warning: %s is down. Its agent may take the virtual IPs when it returns, so disable it first.\n", n.Name)
+		}
+	}
+	return nil
+}
+
+// gather drains the other nodes, unless one of them is faster with the same command. It returns the node that goes first.
+func (r *returning) gather(ctx context.Context, services []cluster.Definition, status api.Status) (first string, err error) {
+	first, err = r.cluster.Gather(ctx)
+	if first != r.cfg.Node {
+		return first, err
+	}
+	r.order.Before = services
+	if err == nil && !r.now {
+		err = r.cluster.AwaitDrained(ctx, r.sayLeft())
+	}
+	for _, n := range status.Nodes {
+		if err == nil && r.now && n.Name != first && n.Role != api.RoleWitness {
+			_, err = r.agent.Wish(ctx, api.WishRequest{Node: n.Name, Out: true, Cut: true})
+		}
+	}
+	if err == nil && r.now {
+		err = r.cluster.AwaitDrained(ctx, func(int) {})
+	}
+	if err != nil && ctx.Err() != nil {
+		err = hint.Add(errors.New("interrupted: Earshot serves as before"), "with --now, the command resets the connections of the other nodes")
+	}
+	if err != nil {
+		err = errors.Join(err, r.cluster.Scatter(context.WithoutCancel(ctx), services))
+	}
+	return first, err
+}
+
+// sayLeft reports a count of connections whenever it has halved.
+func (r *returning) sayLeft() func(int) {
+	said := 0
+	return func(connections int) {
+		if connections > 0 && (said == 0 || connections <= said/2) {
+			fmt.Fprintf(r.stdout, "waiting for %s on the other nodes\n", render.Plural(connections, "connection"))
+			said = connections
+		}
+	}
+}
+
+// handBack has a guard do the rest, which must not be interrupted.
+func (r *returning) handBack(hasClients bool) error {
+	for _, d := range r.order.Services {
+		if hasClients {
+			r.order.Serves = append(r.order.Serves, d.Address.Addr())
+		}
+	}
+	guard, err := cutover.StartGuard(r.order, r.stdout)
+	if err == nil {
+		err = guard.Release()
+	}
+	if err != nil {
+		return err
+	}
+	fmt.Fprintf(r.stdout, "%s is back with keepalived.\n", r.cfg.Node)
+	if hasClients {
+		fmt.Fprintln(r.stdout, "There is no failover until you have run the same command on the other nodes.")
+	}
+	return nil
+}

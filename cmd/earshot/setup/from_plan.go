@@ -1,0 +1,233 @@
+package setup
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"net/netip"
+	"reflect"
+	"slices"
+	"strings"
+
+	"earshot/cmd/earshot/config"
+	"earshot/cmd/earshot/hint"
+	"earshot/cmd/earshot/internal/boot"
+	"earshot/coordinator/health"
+	"earshot/nft/spec"
+	"earshot/raftstore/cluster"
+)
+
+// This file makes the config of a node that replaces a keepalived.
+
+// planFirst plans for the master, whose config gives the services their keys.
+func (g *migration) planFirst() error {
+	all, err := links()
+	if err != nil {
+		return err
+	}
+	own, err := g.ownAddress(all)
+	if err != nil {
+		return err
+	}
+	g.node = file{by: "init", node: g.Node, listen: listenOn(all, own), peers: []string{own.String()}, keyFile: g.keyFile()}
+	for _, d := range g.old.Config.Services {
+		if mac, err := g.Kernel.WhoHas(d.Interface, d.Address.Addr()); err == nil && mac == nil && !isLocal(d.Address.Addr()) {
+			return hint.Add(fmt.Errorf("no machine has %s", d.Address.Addr()), "repair keepalived first, or remove the address from its config")
+		}
+	}
+	if g.edited != nil {
+		return nil
+	}
+	f, servers := g.node, findListening(g.addresses())
+	for _, d := range g.old.Config.Services {
+		entry, todo := servers.complete(d, g.old.Config.Checks[d.Name])
+		f.services, g.todo = append(f.services, entry), append(g.todo, todo...)
+	}
+	g.cfg, err = config.Parse(g.Config, f.text())
+	return err
+}
+
+// ownAddress is where the master listens for the other nodes: beside a virtual IP, or else where VRRP does.
+func (g migration) ownAddress(all []link) (netip.Addr, error) {
+	if g.edited != nil {
+		listen, err := g.cfg.ResolveListen()
+		return cluster.Node{Listen: listen}.Address(), err
+	}
+	var found []netip.Addr
+	for _, d := range g.old.Config.Services {
+		for _, p := range g.ownNetworks(all, d.Interface) {
+			found = append(found, p.Addr())
+		}
+	}
+	found = append(found, slices.DeleteFunc(slices.Clone(g.old.Machines), func(ip netip.Addr) bool { return !isLocal(ip) })...)
+	if len(found) == 0 {
+		return netip.Addr{}, hint.Add(errors.New("this machine has no address of its own beside the virtual IPs"), "give each machine one")
+	}
+	return found[max(slices.IndexFunc(found, netip.Addr.Is4), 0)], nil
+}
+
+// ownNetworks are the addresses of an interface, without keepalived's.
+func (g migration) ownNetworks(all []link, iface string) (own []netip.Prefix) {
+	for _, l := range all {
+		if l.name == iface {
+			own = slices.Concat(l.networks, l.lone)
+		}
+	}
+	return slices.DeleteFunc(own, func(p netip.Prefix) bool { return slices.Contains(g.addresses(), p.Addr()) })
+}
+
+// planBackup takes the services from the master, and their interfaces and scripts from this machine's own files.
+func (g *migration) planBackup(w Welcome, local net.Addr) error {
+	all, err := links()
+	if err != nil {
+		return err
+	}
+	own := lasting(all, netip.MustParseAddrPort(local.String()).Addr().Unmap())
+	if slices.Contains(g.addresses(), own) {
+		own, err = g.ownAddress(all)
+	}
+	if err == nil {
+		g.node, err = g.fileFor(w, listenOn(all, own))
+	}
+	if err != nil {
+		return err
+	}
+	offered, err := g.offered(w)
+	if err != nil {
+		return err
+	}
+	if theirs := addressesOf(offered); !slices.Equal(theirs, g.addresses()) {
+		return hint.Add(fmt.Errorf("keepalived has %s here, but %s on %s", listed(g.addresses()), listed(theirs), w.Node),
+			"give all machines the same virtual IPs, reload keepalived, and begin again")
+	}
+	mine := g.old.Config
+	if g.edited != nil {
+		mine = g.cfg
+	}
+	g.cfg = adopted(offered, mine)
+	return nil
+}
+
+// offered reads the master's services. It leaves out each check that the cluster would not store, so that no other
+// machine names a program or a file on this one.
+func (g migration) offered(w Welcome) (config.Config, error) {
+	f := g.node
+	for _, s := range w.Services {
+		if strings.Contains(strings.Join(s.Lines, ""), "\n") {
+			return config.Config{}, fmt.Errorf("service %s: a line of its config has a line end", s.Name)
+		}
+		f.services = append(f.services, service{name: s.Name, iface: g.old.Config.Services[0].Interface, lines: s.Lines})
+	}
+	cfg, err := config.Parse(g.Config, f.text())
+	for _, checks := range []map[string][]health.Spec{cfg.Checks, cfg.FallbackChecks} {
+		for name := range checks {
+			checks[name] = slices.DeleteFunc(checks[name], func(c health.Spec) bool {
+				return c.WhyLocal() != "" || testedHost([]health.Spec{c}, []string{w.Node, w.host()}) != ""
+			})
+		}
+	}
+	return cfg, err
+}
+
+// adopted has the offered services, each with the interface and the checks of the own service at its address.
+func adopted(offered, own config.Config) config.Config {
+	for i, d := range offered.Services {
+		atAddress := slices.DeleteFunc(slices.Clone(own.Services), func(o cluster.Definition) bool { return o.Address.Addr() != d.Address.Addr() })
+		match := atAddress[max(slices.IndexFunc(atAddress, func(o cluster.Definition) bool { return o.Name == d.Name }), 0)]
+		offered.Services[i].Interface, offered.Services[i].Nodes = match.Interface, nil
+		offered.Checks[d.Name] = joinChecks(own.Checks[match.Name], offered.Checks[d.Name])
+		offered.FallbackChecks[d.Name] = joinChecks(own.FallbackChecks[match.Name], offered.FallbackChecks[d.Name])
+		offered.Prefer[d.Name] = own.Prefer[match.Name]
+	}
+	return offered
+}
+
+func joinChecks(own, offered []health.Spec) []health.Spec {
+	all := slices.Clone(own)
+	for _, c := range offered {
+		if !slices.ContainsFunc(own, func(o health.Spec) bool { return reflect.DeepEqual(o, c) }) {
+			all = append(all, c)
+		}
+	}
+	return all
+}
+
+// text is the config file with the services of cfg. It keeps the keys that the operator has added.
+func (g migration) text(cfg config.Config) []byte {
+	f := g.node
+	for _, d := range cfg.Services {
+		lines := config.Lines(d, cfg.Checks[d.Name], cfg.FallbackChecks[d.Name])
+		if cfg.Prefer[d.Name] != "" {
+			lines = append(lines, "prefer: "+scalar(cfg.Prefer[d.Name]))
+		}
+		f.services = append(f.services, service{name: d.Name, iface: d.Interface, lines: lines})
+	}
+	merged, _, _ := mergeConfig(g.edited, f.text(), nil)
+	return merged
+}
+
+// review shows the plan, and stops at whatever the operator must settle first.
+func (g migration) review(ctx context.Context) error {
+	if len(g.held()) > 0 {
+		g.say("keepalived", "has %s on this machine", listed(g.held()))
+	} else {
+		g.say("keepalived", "is a backup on this machine")
+	}
+	for _, d := range g.cfg.Services {
+		g.sayService(d)
+	}
+	for _, note := range g.old.Notes {
+		g.say("note", "%s", note)
+	}
+	err := g.stopAtTODO()
+	if err != nil {
+		return err
+	}
+	cfg, err := config.Parse(g.Config, g.text(g.cfg))
+	if err != nil {
+		return err
+	}
+	for _, f := range g.Kernel.Probe(cfg.Services) {
+		isKeepalived := errors.Is(f.Err, spec.ErrOwnAddress) || errors.Is(f.Err, spec.ErrAddressInUse)
+		if fails(f) && !isKeepalived {
+			return asFound(f, nil)
+		}
+	}
+	err = g.trySockets(ctx)
+	if err != nil {
+		return err
+	}
+	g.report("", boot.Foresee(ctx, cfg))
+	return boot.Reachable(ctx, cfg)
+}
+
+func (g migration) sayService(d cluster.Definition) {
+	mode := "all nodes will serve it"
+	if d.OneActive() {
+		mode = "one node will serve at a time, and the takeover may reset its connections"
+	}
+	g.say("service", "%s at %s on %s, %s: %s", d.Name, d.Address.Addr(), d.Interface, cmp.Or(strings.Join(d.Ports, " "), "all ports"), mode)
+	for _, c := range g.cfg.Checks[d.Name] {
+		g.say("check", "%s", c.Label())
+	}
+}
+
+// trySockets finds a backup whose server does not run: keepalived gave it no clients, but Earshot will.
+func (g migration) trySockets(ctx context.Context) error {
+	for _, d := range g.cfg.Services {
+		at := health.Service{Address: d.Address.Addr(), Has: func(string, uint16) bool { return true }, OneActive: !isLocal(d.Address.Addr())}
+		for _, c := range g.cfg.Checks[d.Name] {
+			if !isSocket(c) || g.cfg.StartedByRole(d) {
+				continue
+			}
+			if err := c.TryAt(ctx, at); err != nil {
+				return hint.Add(fmt.Errorf("%s could not serve %s: %w", g.Node, d.Name, err), "start the server here, and run this command again")
+			}
+		}
+	}
+	return nil
+}
+
+func isSocket(c health.Spec) bool { return c.Kind == "socket" }

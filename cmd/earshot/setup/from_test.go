@@ -1,0 +1,76 @@
+package setup
+
+import (
+	"fmt"
+	"net/netip"
+	"strings"
+	"testing"
+
+	"earshot/cmd/earshot/config"
+	"earshot/cmd/earshot/importer"
+	"earshot/cmd/earshot/internal/units"
+	"earshot/internal/sockets"
+)
+
+// listeners makes a machine of items such as "haproxy tcp 0.0.0.0:80". A fourth word means that a client is connected.
+func listeners(items string) listening {
+	l := listening{programs: map[uint32]string{}, inUse: map[netip.AddrPort]bool{}}
+	for i, item := range strings.Split(items, ", ") {
+		words := strings.Fields(item)
+		at := netip.MustParseAddrPort(words[2])
+		l.programs[uint32(i)] = words[0]
+		l.sockets = append(l.sockets, units.Socket{Protocol: words[1], Listener: sockets.Listener{Address: at, Inode: uint32(i)}})
+		l.inUse[netip.AddrPortFrom(netip.MustParseAddr("10.0.0.20"), at.Port())] = len(words) > 3
+	}
+	return l
+}
+
+func TestTheServersOfAVirtualIP(t *testing.T) {
+	vip := netip.MustParseAddr("10.0.0.20")
+	for _, c := range []struct {
+		machine, ports string
+		writers        int
+	}{
+		{"haproxy tcp 0.0.0.0:8404, master tcp 0.0.0.0:25, sshd tcp 0.0.0.0:22 used, exporter tcp 0.0.0.0:9100", "[tcp/8404]", 0},
+		{"app tcp 10.0.0.20:9000, ntpd udp 10.0.0.20:123, nginx tcp 10.0.0.21:80", "[tcp/9000]", 0},
+		{"app tcp 0.0.0.0:9000 used, master tcp 0.0.0.0:25", "[tcp/9000]", 0},
+		{"master tcp 0.0.0.0:25, exporter tcp 0.0.0.0:9100", "[tcp/25]", 0},
+		{"dnsmasq udp 0.0.0.0:53, dnsmasq tcp 0.0.0.0:53, dnsmasq udp 0.0.0.0:40123", "[tcp/53 udp/53]", 0},
+		{"sshd tcp 0.0.0.0:22", "[]", 0},
+		{"postgres tcp 0.0.0.0:5432", "[tcp/5432]", 1},
+		{"haproxy tcp 10.0.0.20:5432, redis tcp 127.0.0.1:6379", "[tcp/5432]", 0},
+	} {
+		l := listeners(c.machine)
+		if ports := fmt.Sprint(l.ports(vip)); ports != c.ports || len(l.writers(vip)) != c.writers {
+			t.Errorf("%s: ports %s, writers %q", c.machine, ports, l.writers(vip))
+		}
+	}
+}
+
+func TestABackupRunsNoProgramOfTheMaster(t *testing.T) {
+	own, err := config.Parse("", []byte("listen: lo\npeers: [127.0.0.1]\nservices:\n  mine:\n    address: 10.0.0.20\n    interface: lan\n"+
+		"    check: [{exec: /own/script}, {tcp: \"127.0.0.1:80\"}]\n"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	g := migration{old: importer.Takeover{Config: own}, node: file{node: "n2", listen: "lo", peers: []string{"10.0.0.11"}, keyFile: config.DefaultKeyFile}}
+	offered, err := g.offered(Welcome{Node: "n1", Nodes: []member{{Name: "n1", Listen: "10.0.0.11:7440"}}, Services: []offer{{Name: "web", Lines: []string{
+		"address: 10.0.0.20", "nodes: [keepalived]", "fallback_check: {exec: /their/other}",
+		`check: [{exec: /their/script}, {file: /their/file}, {process: their}, {tcp: "10.0.0.11:80"}, {tcp: "127.0.0.1:80"}, {socket: tcp/80}]`,
+	}}}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	_, got, _ := strings.Cut(string(g.text(adopted(offered, own))), "services:\n")
+	const want = `  web:
+    interface: lan
+    address: 10.0.0.20/32
+    check:
+      - {exec: /own/script}
+      - {tcp: "127.0.0.1:80"}
+      - {socket: tcp/80}
+`
+	if got != want {
+		t.Errorf("got\n%s\nwant\n%s", got, want)
+	}
+}

@@ -1,0 +1,99 @@
+package setup
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+
+	"earshot/cmd/earshot/config"
+	"earshot/cmd/earshot/hint"
+	"earshot/cmd/earshot/typed"
+	"earshot/internal/shell"
+)
+
+// This file stops a migration at what only the operator can settle, and goes on with the file in which that is done.
+
+// todoComment matches a TODO that is still in the file.
+var todoComment = regexp.MustCompile(`(?m)(^|\s)#\s*TODO\b`)
+
+// readEdited reads the operator's file. If it is missing, stopAtTODO writes it.
+func (g *migration) readEdited() error {
+	if _, err := os.Stat(g.from.Edited); g.from.Edited == "" || errors.Is(err, fs.ErrNotExist) {
+		return nil
+	}
+	cfg, err := config.LoadWithText(g.from.Edited)
+	if err != nil {
+		return err
+	}
+	text := typed.Clean([]byte(cfg.Text))
+	if at := todoComment.FindIndex(text); at != nil {
+		line := 1 + strings.Count(string(text[:at[1]]), "\n")
+		return hint.Add(fmt.Errorf("%s:%d: a TODO is left", g.from.Edited, line), "settle it, and delete its line")
+	}
+	if have := addressesOf(cfg); !slices.Equal(have, g.addresses()) {
+		return hint.Add(fmt.Errorf("%s must have the virtual IPs of keepalived: %s", g.from.Edited, listed(g.addresses())),
+			"keepalived will be stopped, so each one needs a service. Add other services after the migration")
+	}
+	if len(cfg.Initial) > 0 {
+		return hint.Misusef("%s: remove the key initial: this file becomes the node's config", g.from.Edited)
+	}
+	g.cfg, g.edited = cfg, text
+	return nil
+}
+
+// stopAtTODO writes the imported config for the operator to edit, if it has a TODO or the operator has asked for it.
+func (g migration) stopAtTODO() error {
+	if g.edited != nil {
+		return nil
+	}
+	todo := slices.Concat(g.old.TODO, g.daemon.Duties(g.old.Config), g.onlyRoutes(), g.todo)
+	if len(todo) == 0 && g.from.Edited == "" {
+		return nil
+	}
+	var text strings.Builder
+	for _, one := range todo {
+		g.say("TODO", "%s", one)
+		fmt.Fprintf(&text, "# TODO: %s\n", strings.Join(strings.Fields(one), " "))
+	}
+	text.Write(g.text(g.cfg))
+	if g.DryRun {
+		fmt.Fprintf(g.Out, "\n%s", text.String())
+		return errors.New("the migration would stop here")
+	}
+	path, again := g.from.Edited, "run this command again"
+	if path == "" {
+		path = filepath.Join(filepath.Dir(g.Config), "imported.yaml")
+		again += " with --edited " + shell.Quote(path)
+	}
+	var c changes
+	if err := c.write(path, []byte(text.String()), configMode); err != nil {
+		return err
+	}
+	g.say("wrote", "%s", path)
+	for _, old := range c.kept {
+		g.say("kept", "the old file as %s", old)
+	}
+	return hint.Add(errors.New("nothing has changed: the imported config needs your decision"),
+		"edit "+path+", delete each TODO that you have settled, and "+again)
+}
+
+// onlyRoutes finds virtual IPs whose network the machine reaches only through them. Earshot's addresses make no route.
+func (g migration) onlyRoutes() (todo []string) {
+	all, _ := links() // the plan has listed them
+	for _, d := range g.old.Config.Services {
+		hasRoute := d.Address.IsSingleIP()
+		for _, own := range g.ownNetworks(all, d.Interface) {
+			hasRoute = hasRoute || own.Contains(d.Address.Addr())
+		}
+		if !hasRoute {
+			todo = append(todo, fmt.Sprintf("only the virtual IP gives %s a route to %s, and Earshot adds none: add that route or an own address on each machine",
+				d.Interface, d.Address.Masked()))
+		}
+	}
+	return todo
+}

@@ -1,0 +1,200 @@
+//go:build machines
+
+package machines
+
+import (
+	"fmt"
+	"net/netip"
+	"strings"
+	"testing"
+
+	"earshot/internal/shell"
+)
+
+// The ways in which a command ends early. A lost SSH connection takes the terminal away.
+const (
+	ctrlC  = `printf '\003' >"$log.keys"`
+	hangUp = `pkill -KILL -x script`
+	kill   = `pkill -KILL -f '^earshot (init|join)'`
+)
+
+// endAt ends a command as soon as it prints a line.
+func (s session) endAt(line, how string) {
+	s.m.Run(fmt.Sprintf(`log=%s; (until grep -q %s "$log"; do sleep 0.005; done; %s) >/dev/null 2>&1 &`, s.log, shell.Quote(line+" "), how))
+}
+
+func TestAnInterruptedMigrationLeavesKeepalivedServing(t *testing.T) {
+	t.Parallel()
+	l := Start(t, Options{Nodes: 2})
+	n1, n2 := l.Nodes[0], l.Nodes[1]
+	startKeepalived(l, plainConfig)
+	for _, c := range []struct {
+		on        *Machine
+		at, how   string
+		needsJoin bool
+	}{
+		{n1, "wrote", ctrlC, false},
+		{n1, "Leave this", hangUp, false},
+		{n2, "wrote", ctrlC, true},
+		{n2, "started", kill, true},
+		{n2, "waiting", hangUp, true},
+		{n1, "joined", ctrlC, true},
+		{n1, "joined", kill, true},
+		{n1, "serving", hangUp, true},
+		{n1, "testing", ctrlC, true},
+		{n1, "testing", kill, true},
+	} {
+		name := fmt.Sprintf("%s at %s by %.11s", c.on.Name, c.at, c.how)
+		l.Step(name, func(t *testing.T) {
+			underLoad(l, name, true, func() {
+				sessions := map[*Machine]session{n1: typeIn(n1, initFrom)}
+				if c.on == n1 {
+					sessions[n1].endAt(c.at, c.how)
+				}
+				if c.needsJoin {
+					sessions[n2] = typeIn(n2, sessions[n1].line())
+				}
+				if c.on == n2 {
+					sessions[n2].endAt(c.at, c.how)
+				}
+				sessions[c.on].await(ended.String())
+				if c.how == ctrlC {
+					mustPrint(t, sessions[c.on].end(1), "interrupted", "this machine is as it was")
+				}
+				if c.on == n2 && c.at == "wrote" { // the master may not have seen it, and waits on
+					sessions[n1].endAt("Leave this", ctrlC)
+				}
+				for m, s := range sessions {
+					if m != c.on {
+						mustPrint(t, s.end(1), "keepalived runs")
+					}
+				}
+				awaitAsBefore(l)
+			})
+		})
+	}
+	l.Step("the master loses power while the backup has stopped keepalived", func(t *testing.T) {
+		master := typeIn(n1, initFrom+" --nodes 3")
+		backup := typeIn(n2, master.line())
+		backup.await("waiting")
+		gaps := startGauge(l, netip.MustParseAddr(VIP), sources(1))
+		n1.CutPower()
+		backup.end(1)
+		awaitAsBefore(l, n2)
+		gaps.report("the master loses power")
+		n1.Boot()
+		l.AwaitServed(n1)
+		mustPrint(t, typeIn(n1, initFrom).end(1), leaveTo)
+		typeIn(n1, leaveTo).end(0)
+		awaitAsBefore(l)
+	})
+}
+
+func TestAMigrationStopsAtWhatItCannotSettle(t *testing.T) {
+	t.Parallel()
+	l := Start(t, Options{Nodes: 2})
+	n1, n2 := l.Nodes[0], l.Nodes[1]
+	startKeepalived(l, plainConfig)
+	const imported = "/etc/earshot/imported.yaml"
+	pid := func(m *Machine) string { return m.Run("systemctl show --property=MainPID keepalived") }
+	stops := func(m *Machine, command string, parts ...string) {
+		l.t.Helper()
+		before := pid(m)
+		mustPrint(l.t, typeIn(m, command).end(1), parts...)
+		m.Run("test ! -e " + Config + " -a ! -e /var/lib/earshot/raft.db")
+		if pid(m) != before {
+			l.t.Errorf("the keepalived of %s was restarted", m.Name)
+		}
+	}
+	l.Step("on a backup", func(*testing.T) { stops(n2, initFrom, "on the master") })
+	l.Step("a gateway", func(*testing.T) {
+		n1.Run("ip link add wan0 type veth peer name wan1 && ip address add 10.9.0.2/24 dev wan0 && sysctl -w net.ipv4.ip_forward=1")
+		stops(n1, initFrom, "may be a gateway")
+		n1.Run("ip link delete wan0")
+		n1.Run("nft 'add table nat; add chain nat out { type nat hook postrouting priority 100; }; add rule nat out ip saddr 10.9.0.0/24 snat to " + VIP + "'")
+		stops(n1, initFrom, "SNAT")
+		n1.Run("nft delete table nat")
+	})
+	l.Step("a database", func(*testing.T) {
+		n1.Run("systemd-run --unit=db systemd-socket-activate --listen=0.0.0.0:5432 /bin/true")
+		n1.Await("ss -ltn | grep :5432")
+		stops(n1, initFrom, "PostgreSQL listens")
+		n1.Run("systemctl stop db")
+	})
+	l.Step("a server that stops with keepalived", func(*testing.T) {
+		n1.Write("/etc/systemd/system/nginx.service.d/tie.conf", "[Unit]\nPartOf=keepalived.service\n")
+		n1.Run("systemctl daemon-reload")
+		stops(n1, initFrom, "nginx.service stops with keepalived")
+		n1.Run("rm /etc/systemd/system/nginx.service.d/tie.conf && systemctl daemon-reload")
+	})
+	l.Step("the backup's server is stopped, or its firewall is closed", func(t *testing.T) {
+		underLoad(l, "a failed test", true, func() {
+			master := typeIn(n1, initFrom)
+			n2.Run("systemctl stop nginx")
+			stops(n2, master.line(), "could not serve web")
+			stops(n2, JoinCommand(master.line()), "with --from")
+			n2.Run("systemctl start nginx && nft 'add table inet wall; add chain inet wall in { type filter hook input priority 0; }; add rule inet wall in tcp dport 80 drop'")
+			backup := typeIn(n2, master.line())
+			mustPrint(t, master.end(1), "n2", "tcp/80")
+			backup.end(1)
+			awaitAsBefore(l)
+		})
+		n2.Run("nft delete table inet wall")
+	})
+	l.Step("a notify script, which the edited file replaces by a hook", func(t *testing.T) {
+		l.Each(func(m *Machine) {
+			m.Write(keepalivedConf, instance("web", 51, priorityOf(m), VIP+"/24", " notify_fault /bin/true\n"))
+		})
+		edit := func(m *Machine) {
+			m.Run("sed -i '/^# TODO/d' " + imported)
+			m.Append(imported, "hooks:\n  on_sick: /bin/true\n")
+		}
+		stops(n1, initFrom, "notify_fault", "--edited "+imported)
+		stops(n1, initFrom+" --edited "+imported, "a TODO is left")
+		edit(n1)
+		master := typeIn(n1, initFrom+" --edited "+imported)
+		stops(n2, master.line(), "notify_fault")
+		edit(n2)
+		backup := typeIn(n2, master.line()+" --edited "+imported)
+		master.end(0)
+		backup.end(0)
+		l.AwaitShares()
+		l.RunAll("grep on_sick " + Config)
+	})
+	l.Step("a rollback to a keepalived that cannot start leaves Earshot serving", func(t *testing.T) {
+		n1.Write("/etc/systemd/system/keepalived.service.d/broken.conf", "[Service]\nExecStartPre=/bin/false\n")
+		n1.Run("systemctl daemon-reload")
+		mustPrint(t, typeIn(n1, leaveTo).end(1), "journalctl -u keepalived")
+		l.AwaitShares()
+		l.AwaitServed()
+	})
+}
+
+func TestAMigrationTakesUnicastIfTheSwitchDoesNotFlood(t *testing.T) {
+	t.Parallel()
+	l := Start(t, Options{Nodes: 2})
+	n1, n2 := l.Nodes[0], l.Nodes[1]
+	for _, m := range l.Nodes {
+		l.must(m.Port.SetPort("multicast_flood", "0"))
+	}
+	startKeepalived(l, func(m *Machine) string {
+		peer := map[*Machine]*Machine{n1: n2, n2: n1}[m]
+		return instance("web", 51, priorityOf(m), VIP+"/24", " unicast_peer {\n  "+peer.Addr+"\n }\n")
+	})
+	clients := l.Load(Traffic{Open: true})
+	gaps := startGauge(l, netip.MustParseAddr(VIP), sources(1))
+	mustPrint(t, migrate(l, ""), "mac_mode: unicast")
+	l.AwaitShares()
+	l.AwaitServed()
+	gaps.report("no flooding")
+	if seen := clients.Stop(); len(seen.Broken) > 0 {
+		t.Errorf("clients saw %v", seen)
+	}
+	for _, m := range l.Nodes {
+		if !strings.Contains(m.Read(Config), "mac_mode: unicast") {
+			t.Errorf("the config of %s lacks the mode:\n%s", m.Name, m.Read(Config))
+		}
+	}
+	n1.Await("earshot status --nagios")
+	underLoad(l, "back from unicast", false, func() { goBack(l) })
+}
