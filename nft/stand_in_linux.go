@@ -26,7 +26,7 @@ type StandIn struct {
 	service spec.Service
 }
 
-// loopbackIndex is that of lo in every network namespace.
+// loopbackIndex is the index of lo in every network namespace.
 const loopbackIndex = 1
 
 // NewStandIn adds an address whose clients are on an interface. The kernel removes it after its life, should the

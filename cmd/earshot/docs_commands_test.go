@@ -18,6 +18,9 @@ var singledOut = map[string]struct {
 	"recipes.md#Kubernetes":          {7, []string{"TestKubernetes"}},
 	"recipes.md#Scale out with ECMP": {3, []string{"TestECMPWithStaticRoutes"}},
 
+	"from-keepalived.md#Migrate":  {2, []string{"TestFromKeepalivedWithHAProxy"}},
+	"from-keepalived.md#Rollback": {2, []string{"TestFromKeepalivedWithHAProxy"}},
+
 	"recipes.md#Caddy":                  {2, []string{"TestTheRecipeForCaddy"}},
 	"recipes.md#MariaDB with a replica": {3, []string{"TestTheRecipeForMariaDB"}},
 

@@ -53,7 +53,7 @@ func (l leaving) returnTo(ctx context.Context, file string) error {
 	defer stop()
 	first := cutover.First(have.Services)
 	if leads {
-		first, err = r.gather(ctx, have.Services, status)
+		first, err = r.gather(ctx, have.Services)
 	}
 	if err == nil && first != "" && first != l.cfg.Node {
 		err = r.cluster.AwaitEnd(ctx, first)
@@ -100,22 +100,14 @@ func (r *returning) plan(services []cluster.Definition, status api.Status, leads
 }
 
 // gather drains the other nodes, unless one of them is faster with the same command. It returns the node that goes first.
-func (r *returning) gather(ctx context.Context, services []cluster.Definition, status api.Status) (first string, err error) {
-	first, err = r.cluster.Gather(ctx)
+func (r *returning) gather(ctx context.Context, services []cluster.Definition) (first string, err error) {
+	first, err = r.cluster.Gather(ctx, r.now)
 	if first != r.cfg.Node {
 		return first, err
 	}
 	r.order.Before = services
-	if err == nil && !r.now {
+	if err == nil {
 		err = r.cluster.AwaitDrained(ctx, r.sayLeft())
-	}
-	for _, n := range status.Nodes {
-		if err == nil && r.now && n.Name != first && n.Role != api.RoleWitness {
-			_, err = r.agent.Wish(ctx, api.WishRequest{Node: n.Name, Out: true, Cut: true})
-		}
-	}
-	if err == nil && r.now {
-		err = r.cluster.AwaitDrained(ctx, func(int) {})
 	}
 	if err != nil && ctx.Err() != nil {
 		err = hint.Add(errors.New("interrupted: Earshot serves as before"), "with --now, the command resets the connections of the other nodes")

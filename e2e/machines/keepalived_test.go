@@ -250,4 +250,17 @@ func TestFromKeepalivedWithThreeNodesAndIPv6(t *testing.T) {
 			})
 		})
 	})
+	l.Step("back without a drain", func(t *testing.T) {
+		clients := l.Load(Traffic{Open: true})
+		typeIn(n1, leaveTo+" --now").end(0)
+		seen := clients.Stop()
+		onFirst := slices.ContainsFunc(seen.Broken, func(r load.Record) bool { return r.Node == n1.Name })
+		if len(seen.Broken) == 0 || onFirst {
+			t.Errorf("only the connections of the other nodes must break: %v", seen)
+		}
+		for _, m := range l.Nodes[1:] {
+			typeIn(m, leaveTo).end(0)
+		}
+		awaitAsBefore(l)
+	})
 }

@@ -111,7 +111,7 @@ func (g *migration) planBackup(w Welcome, local net.Addr) error {
 }
 
 // offered reads the master's services. It leaves out each check that the cluster would not store, so that no other
-// machine names a program or a file on this one.
+// machine names a program or a file here.
 func (g migration) offered(w Welcome) (config.Config, error) {
 	f := g.node
 	for _, s := range w.Services {

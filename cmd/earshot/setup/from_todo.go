@@ -60,6 +60,7 @@ func (g migration) stopAtTODO() error {
 		g.say("TODO", "%s", one)
 		fmt.Fprintf(&text, "# TODO: %s\n", strings.Join(strings.Fields(one), " "))
 	}
+	text.WriteString("# Edit the services, or add keys such as hooks. The command itself sets node, peers and all paths.\n")
 	text.Write(g.text(g.cfg))
 	if g.DryRun {
 		fmt.Fprintf(g.Out, "\n%s", text.String())

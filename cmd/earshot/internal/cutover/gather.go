@@ -27,8 +27,9 @@ func First(services []cluster.Definition) string {
 	return ""
 }
 
-// Gather gives all new clients to this node, unless another node has begun. It returns the one that has.
-func (c Cluster) Gather(ctx context.Context) (first string, err error) {
+// Gather gives all new clients to this node, unless another node has begun. It returns the one that has. With
+// cut, the others reset their connections.
+func (c Cluster) Gather(ctx context.Context, cut bool) (first string, err error) {
 	first = c.Node
 	err = c.change(ctx, func(d *cluster.Definition) error {
 		if other := First([]cluster.Definition{*d}); other != "" && other != c.Node {
@@ -36,6 +37,9 @@ func (c Cluster) Gather(ctx context.Context) (first string, err error) {
 			return errFollows
 		}
 		d.Nodes = marked(withdrawn, c.Node)
+		if cut && !d.OneActive() {
+			d.Drain = 0
+		}
 		return nil
 	})
 	if errors.Is(err, errFollows) {
@@ -52,7 +56,7 @@ func (c Cluster) Scatter(ctx context.Context, before []cluster.Definition) error
 	return c.change(ctx, func(d *cluster.Definition) error {
 		d.Nodes = nil
 		if i := slices.IndexFunc(before, func(was cluster.Definition) bool { return was.Name == d.Name }); i >= 0 && !isWithdrawn(before[i]) {
-			d.Nodes = before[i].Nodes
+			d.Nodes, d.Drain = before[i].Nodes, before[i].Drain
 		}
 		return nil
 	})

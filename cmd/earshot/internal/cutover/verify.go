@@ -21,7 +21,7 @@ const slowTest = 2500 * time.Millisecond
 
 // A Test is the master's test of the cluster, after the addresses have moved.
 type Test struct {
-	// Services are those of the config.
+	// Services are the config's services.
 	Services []cluster.Definition
 	// Advert is keepalived's interval. A backup that has not joined takes an address within that time.
 	Advert time.Duration

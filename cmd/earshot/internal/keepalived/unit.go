@@ -23,7 +23,7 @@ const ByHand = `follow "By hand" in docs/from-keepalived.md`
 // A Daemon is what systemd says about keepalived.
 type Daemon struct {
 	Runs bool
-	// arguments are those of the running process.
+	// arguments is the command line of the running process.
 	arguments []string
 	// dependents are units that stop with keepalived, or start it.
 	dependents []string

@@ -1,7 +1,7 @@
 // Package rollback hands the virtual IPs of one machine back to its keepalived. It runs in the guard of package cutover:
 // after a migration that has failed, and for `earshot leave --to`.
 //
-// An agent that stops, or loses a service, resets its connections. So this one is killed, and its rules are flushed.
+// An agent that stops, or loses a service, resets its connections. So the agent is killed, and its rules are flushed.
 // keepalived listens for three adverts before it adds an address. Meanwhile a stand-in on lo serves the clients.
 package rollback
 

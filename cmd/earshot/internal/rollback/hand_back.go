@@ -85,8 +85,8 @@ func (g *guard) standIn(addresses []netip.Addr) (all []standIn, err error) {
 	return all, err
 }
 
-// awaitMaster is for a machine without clients. It gives the keepalived beside the clients a head start, or this one
-// could win the election. It returns early with the addresses for which nobody answers, as when that machine is dead.
+// awaitMaster is for a machine without clients. It gives the keepalived beside the clients a head start, or the local
+// one could win the election. It returns early with the addresses for which nobody answers, as when that machine is dead.
 func (g *guard) awaitMaster(ctx context.Context) (orphans []netip.Addr, _ error) {
 	deadline := time.Now().Add(masterDown * g.Advert)
 	silences := map[netip.Addr]int{}
