@@ -11,16 +11,19 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"earshot/cmd/earshot/hint"
 	"earshot/cmd/earshot/setup"
+	"earshot/cmd/earshot/typed"
 )
 
 // mostNodes is as many as one invitation takes.
 const mostNodes = 100
 
 // fromFlags adds the flags with which init and join replace a running keepalived.
-func fromFlags(cmd *cobra.Command, from *setup.From) {
+func fromFlags(cmd *cobra.Command, from *setup.From, yes *bool) {
 	cmd.Flags().StringVar(&from.File, "from", "", "take the virtual IPs over from the running keepalived, whose config is this `file`")
 	cmd.Flags().StringVar(&from.Edited, "edited", "", "with --from: your version of the imported config. If this `file` is missing, it is written")
+	cmd.Flags().BoolVarP(yes, "yes", "y", false, "with --from: do not ask")
 	_ = cmd.MarkFlagFilename("from") // fails only for a flag that is not there
 	_ = cmd.MarkFlagFilename("edited", "yaml", "yml")
 }
@@ -28,7 +31,7 @@ func fromFlags(cmd *cobra.Command, from *setup.From) {
 // checkFromFlags refuses flags that would have no effect. others are those that do not go with --from.
 func checkFromFlags(cmd *cobra.Command, others ...string) error {
 	given := cmd.Flags().Changed
-	for _, name := range []string{"edited", "nodes", "yes"} {
+	for _, name := range []string{"edited", "nodes", "servers", "yes"} {
 		if given(name) && !given("from") {
 			return fmt.Errorf("--%s needs --from", name)
 		}
@@ -49,15 +52,15 @@ func (a *app) initFrom(ctx context.Context, m setup.Machine, from setup.From, ar
 		return fmt.Errorf("--nodes: must be 1 to %d", mostNodes)
 	}
 	a.understood = true
-	return migrate(ctx, from, func(ctx context.Context, from setup.From) error {
-		from.Confirm = func() error {
-			if yes {
-				return nil
-			}
-			return a.confirmUntil(ctx, "Go on?")
-		}
-		return m.InitFrom(ctx, from)
-	})
+	return a.migrate(ctx, from, yes, m.InitFrom)
+}
+
+func (a *app) joinFrom(ctx context.Context, m setup.Machine, from setup.From, host, code string, yes bool) (err error) {
+	from.Servers, err = typed.Ports(from.Servers)
+	if err != nil {
+		return hint.Misuse(fmt.Errorf("--servers: %w", err))
+	}
+	return a.migrate(ctx, from, yes, func(ctx context.Context, from setup.From) error { return m.JoinFrom(ctx, host, code, from) })
 }
 
 // confirmUntil is confirm for a command that catches Ctrl-C.
@@ -74,7 +77,7 @@ func (a *app) confirmUntil(ctx context.Context, question string) error {
 }
 
 // migrate replaces this machine's keepalived. Even a dry run needs root, to see the servers.
-func migrate(ctx context.Context, from setup.From, f func(context.Context, setup.From) error) (err error) {
+func (a *app) migrate(ctx context.Context, from setup.From, yes bool, f func(context.Context, setup.From) error) (err error) {
 	if os.Geteuid() != 0 {
 		return fs.ErrPermission
 	}
@@ -84,6 +87,12 @@ func migrate(ctx context.Context, from setup.From, f func(context.Context, setup
 	}
 	ctx, stop := holdSignals(ctx)
 	defer stop()
+	from.Confirm = func() error {
+		if yes {
+			return nil
+		}
+		return a.confirmUntil(ctx, "Go on?")
+	}
 	return f(ctx, from)
 }
 

@@ -33,8 +33,8 @@ With active=one, one node serves at a time and the others stand by, as a databas
 
 With --from in place of ADDRESS, run it on keepalived's master. It imports the config, shows
 its plan, and prints a line for each backup. When these have joined, the cluster takes the
-virtual IPs over from keepalived, and no connection breaks. If a test fails, or you interrupt
-a command, keepalived serves again. See docs/from-keepalived.md.`,
+virtual IPs over from keepalived, under load. If a test fails, or you interrupt a command,
+keepalived serves again. See docs/from-keepalived.md.`,
 		Example: `  earshot init 192.168.56.20 80 443
   earshot init 192.168.56.20 http mac_mode=stealth --dry-run
   earshot init 192.168.56.20 5432 name=db active=one check=http://127.0.0.1:8008/primary
@@ -44,9 +44,8 @@ a command, keepalived serves again. See docs/from-keepalived.md.`,
 	a.machineFlags(cmd, &m)
 	cmd.Flags().StringVar(&first.Name, "name", "", "the name of the service; by default web, dns, mail, db or service")
 	cmd.Flags().StringVar(&first.Interface, "interface", "", "the interface towards the clients; by default the one whose network has ADDRESS")
-	fromFlags(cmd, &from)
+	fromFlags(cmd, &from, &yes)
 	cmd.Flags().IntVar(&from.Nodes, "nodes", 0, "with --from: how many machines run keepalived; by default those of unicast_peer, or else two")
-	cmd.Flags().BoolVarP(&yes, "yes", "y", false, "with --from: do not ask")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		if err := checkFromFlags(cmd, "name", "interface"); err != nil {
 			return err

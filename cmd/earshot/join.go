@@ -19,7 +19,7 @@ import (
 
 func (a *app) joinCommand() *cobra.Command {
 	m := setup.Machine{Out: a.stdout, Kernel: a.kernel}
-	var witness bool
+	var witness, yes bool
 	var from setup.From
 	cmd := &cobra.Command{
 		Use:   "join HOST[:PORT] CODE",
@@ -39,7 +39,8 @@ in no shell's history.
 	}
 	a.machineFlags(cmd, &m)
 	cmd.Flags().BoolVar(&witness, "witness", false, "the node votes, and serves no clients")
-	fromFlags(cmd, &from)
+	fromFlags(cmd, &from, &yes)
+	cmd.Flags().StringSliceVar(&from.Servers, "servers", nil, "with --from: further `ports` on which this machine must have a server, as the master has")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		if err := checkFromFlags(cmd, "witness"); err != nil {
 			return err
@@ -57,7 +58,7 @@ in no shell's history.
 		a.understood = true
 		host, code := args[0], strings.Join(args[1:], "")
 		if from.File != "" {
-			return migrate(cmd.Context(), from, func(ctx context.Context, from setup.From) error { return m.JoinFrom(ctx, host, code, from) })
+			return a.joinFrom(cmd.Context(), m, from, host, code, yes)
 		}
 		return setUp(cmd.Context(), m.DryRun, func(ctx context.Context) error { return m.Join(ctx, host, code, witness) })
 	}

@@ -59,6 +59,10 @@ are drained, and hands the virtual IPs to its keepalived.`,
 	cmd.Flags().StringVar(&to, "to", "", "give the virtual IPs back to keepalived, whose config is this `file`")
 	_ = cmd.MarkFlagFilename("to") // fails only for a flag that is not there
 	cmd.RunE = a.does(func(cmd *cobra.Command, _ []string) error {
+		if _, err := os.Stat(file); to != "" && errors.Is(err, os.ErrNotExist) {
+			fmt.Fprintf(a.stdout, "nothing to do: this machine has no %s, so it is no node\n", file)
+			return nil
+		}
 		cfg, err := config.Load(file)
 		if err != nil {
 			return err

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io/fs"
 	"slices"
 
 	"earshot/cmd/earshot/config"
@@ -27,21 +28,18 @@ func (l leaving) returnTo(ctx context.Context, file string) error {
 	if l.cfg.File != config.DefaultFile {
 		return hint.Misusef("--to stops earshot.service, so it does not go with --config")
 	}
-	daemon, err := keepalived.Find(ctx)
-	if err != nil {
-		return err
-	}
-	old, err := daemon.Import(file)
-	if err != nil {
-		return err
-	}
 	r := returning{leaving: l, cluster: cutover.Cluster{Agent: l.agent, Node: l.cfg.Node}, order: cutover.Order{
-		Node: l.cfg.Node, Config: l.cfg.File, Socket: l.cfg.Socket, DataDir: l.cfg.DataDir,
-		Services: old.Config.Services, Advert: old.Advert, Stopped: !daemon.Runs, Rollback: true,
+		Node: l.cfg.Node, Config: l.cfg.File, Socket: l.cfg.Socket, DataDir: l.cfg.DataDir, Rollback: true,
 	}}
 	have, _ := l.agent.KnownServices(ctx) // without an agent, this node has no clients
+	err := r.findKeepalived(ctx, file)
+	// A node that joined later may have no keepalived. It only leaves.
+	hasNone := errors.Is(err, keepalived.ErrMissing) || errors.Is(err, fs.ErrNotExist)
+	if err != nil && (!hasNone || !r.follows(have.Services)) {
+		return err
+	}
 	status, _ := l.agent.Status(ctx)
-	leads := !daemon.Runs && status.Cluster.Quorum && len(have.Services) > 0 && !r.follows(have.Services)
+	leads := r.order.Stopped && status.Cluster.Quorum && len(have.Services) > 0 && !r.follows(have.Services)
 	err = r.plan(have.Services, status, leads)
 	if err == nil && !l.yes {
 		err = l.confirm("Go on?")
@@ -65,6 +63,20 @@ func (l leaving) returnTo(ctx context.Context, file string) error {
 	return r.handBack(leads && first == l.cfg.Node || isAlone)
 }
 
+// findKeepalived adds what keepalived will serve to the order.
+func (r *returning) findKeepalived(ctx context.Context, file string) error {
+	daemon, err := keepalived.Find(ctx)
+	if err != nil {
+		return err
+	}
+	old, err := daemon.Import(file)
+	if err != nil {
+		return err
+	}
+	r.order.Services, r.order.Advert, r.order.Stopped = old.Config.Services, old.Advert, !daemon.Runs
+	return nil
+}
+
 // follows reports whether another node has begun.
 func (r *returning) follows(services []cluster.Definition) bool {
 	first := cutover.First(services)
@@ -73,6 +85,10 @@ func (r *returning) follows(services []cluster.Definition) bool {
 
 // plan says what will happen, or why clients would suffer from it.
 func (r *returning) plan(services []cluster.Definition, status api.Status, leads bool) error {
+	if len(r.order.Services) == 0 {
+		fmt.Fprintf(r.stdout, "%s has no keepalived, and will serve nothing. Its agent will be stopped, and its state in %s erased.\n", r.cfg.Node, r.cfg.DataDir)
+		return nil
+	}
 	for _, d := range services {
 		if !slices.ContainsFunc(r.order.Services, func(k cluster.Definition) bool { return k.Address.Addr() == d.Address.Addr() }) {
 			return hint.Add(fmt.Errorf("keepalived would not serve %s, the address of %s", d.Address.Addr(), d.Name),
@@ -93,7 +109,7 @@ func (r *returning) plan(services []cluster.Definition, status api.Status, leads
 	}
 	for _, n := range status.Nodes {
 		if n.Gone() {
-			fmt.Fprintf(r.stdout, "warning: %s is down. Its agent may take the virtual IPs when it returns, so disable it first.\n", n.Name)
+			fmt.Fprintf(r.stdout, "warning: %s is down. When it returns, its agent may serve beside keepalived: run this command there at once.\n", n.Name)
 		}
 	}
 	return nil
@@ -143,7 +159,7 @@ func (r *returning) handBack(hasClients bool) error {
 	if err != nil {
 		return err
 	}
-	fmt.Fprintf(r.stdout, "%s is back with keepalived.\n", r.cfg.Node)
+	fmt.Fprintf(r.stdout, "%s has left the cluster.\n", r.cfg.Node)
 	if hasClients {
 		fmt.Fprintln(r.stdout, "There is no failover until you have run the same command on the other nodes.")
 	}

@@ -127,6 +127,29 @@ func TestAMigrationStopsAtWhatItCannotSettle(t *testing.T) {
 		stops(n1, initFrom, "nginx.service stops with keepalived")
 		n1.Run("rm /etc/systemd/system/nginx.service.d/tie.conf && systemctl daemon-reload")
 	})
+	l.Step("a check that reads /tmp", func(*testing.T) {
+		n1.Write("/etc/keepalived/check.sh", "#!/bin/sh\n[ ! -e /tmp/down ]\n")
+		n1.Write(keepalivedConf, "vrrp_script up {\n script /etc/keepalived/check.sh\n}\n"+instance("web", 51, 200, VIP+"/24", " track_script {\n  up\n }\n"))
+		stops(n1, initFrom, "/tmp/down")
+		n1.Write(keepalivedConf, plainConfig(n1))
+	})
+	l.Step("a server that only the master has, and a client on the backup", func(t *testing.T) {
+		n1.Run("systemd-run --unit=app systemd-socket-activate --listen=0.0.0.0:7001 /bin/sleep infinity")
+		n1.Await("ss -ltn | grep :7001")
+		master := typeIn(n1, initFrom)
+		stops(n2, master.line(), "n1 has a server on tcp/7001")
+		n2.Run("systemd-run --unit=client bash -c 'exec sleep infinity </dev/tcp/" + VIP + "/7001'")
+		n2.Await("ss -tn | grep :7001")
+		out, err := n2.Try(strings.TrimSuffix(master.line(), " --servers tcp/7001"))
+		if err == nil {
+			t.Error("the backup has not asked")
+		}
+		mustPrint(t, out, "The takeover resets them", "--yes")
+		master.endAt("Leave this", ctrlC)
+		master.end(1)
+		n1.Run("systemctl stop app")
+		n2.Run("systemctl stop client")
+	})
 	l.Step("the backup's server is stopped, or its firewall is closed", func(t *testing.T) {
 		underLoad(l, "a failed test", true, func() {
 			master := typeIn(n1, initFrom)
@@ -167,6 +190,16 @@ func TestAMigrationStopsAtWhatItCannotSettle(t *testing.T) {
 		mustPrint(t, typeIn(n1, leaveTo).end(1), "journalctl -u keepalived")
 		l.AwaitShares()
 		l.AwaitServed()
+	})
+	l.Step("a node without keepalived leaves, too", func(t *testing.T) {
+		n1.Run("rm /etc/systemd/system/keepalived.service.d/broken.conf && systemctl daemon-reload")
+		n2.Run("dpkg --purge keepalived")
+		mustPrint(t, typeIn(n2, leaveTo).end(1), "has no keepalived")
+		typeIn(n1, leaveTo).end(0)
+		mustPrint(t, typeIn(n2, leaveTo).end(0), "will serve nothing")
+		n2.Run("! systemctl is-active earshot && ! systemctl is-enabled earshot")
+		mustPrint(t, typeIn(n2, leaveTo).end(0), "nothing to do")
+		awaitAsBefore(l, n1)
 	})
 }
 

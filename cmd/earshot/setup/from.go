@@ -28,6 +28,8 @@ type From struct {
 	Edited string
 	// Nodes counts the machines that run keepalived; 0 for those that File names, or else two.
 	Nodes int
+	// Servers are ports at which the master has further servers. A backup must have them, too.
+	Servers []string
 	// Confirm asks the operator whether to go on.
 	Confirm func() error
 }
@@ -44,6 +46,8 @@ type migration struct {
 	// edited is the text of From.Edited. The operator has settled all TODOs in it.
 	edited []byte
 	todo   []string
+	// unchecked are the master's servers that no service names. All nodes will get their clients, too.
+	unchecked []string
 }
 
 // InitFrom makes keepalived's master the first node of a new cluster. It returns when the backups have joined, and the
@@ -63,6 +67,7 @@ func (m Machine) InitFrom(ctx context.Context, from From) error {
 	if err != nil {
 		return err
 	}
+	g.warnOfOwnClients()
 	backups := g.countBackups()
 	if m.DryRun {
 		fmt.Fprintf(m.Out, "\n%s", g.text(g.cfg))
@@ -91,25 +96,40 @@ func (m Machine) JoinFrom(ctx context.Context, host, code string, from From) err
 	if err != nil {
 		return err
 	}
-	visit, w, err := call(ctx, secret, withPort(host))
+	look, w, err := call(ctx, secret, withPort(host))
 	if err != nil {
 		return err
 	}
-	defer visit.Close()
+	look.Close()
 	if !w.takesOver() {
 		return hint.Add(fmt.Errorf("the cluster of %s does not wait for a keepalived", w.Node), "stop keepalived here, and join without --from")
 	}
-	err = g.planBackup(w, visit.Local())
+	err = g.planBackup(w, look.Local())
 	if err == nil {
 		err = g.review(ctx)
+	}
+	if err == nil {
+		err = g.checkServers(w.Node)
 	}
 	if err != nil {
 		return err
 	}
+	ownClients := g.warnOfOwnClients()
 	if m.DryRun {
 		fmt.Fprintf(m.Out, "\n%s", g.text(g.cfg))
 		return nil
 	}
+	if ownClients > 0 {
+		err = from.Confirm()
+	}
+	if err != nil {
+		return err
+	}
+	visit, _, err := call(ctx, secret, withPort(host)) // the answer may have taken longer than a visit lasts
+	if err != nil {
+		return err
+	}
+	defer visit.Close()
 	return g.guarded(ctx, func(c changeover) error { return c.follow(ctx, visit) })
 }
 
@@ -240,6 +260,9 @@ func (g migration) invitation(ctx context.Context, backups int) error {
 		return err
 	}
 	line := strings.Join([]string{"sudo earshot join", i.Host, i.Code, "--from", shell.Quote(g.from.File)}, " ")
+	if len(g.unchecked) > 0 {
+		line += " --servers " + strings.Join(g.unchecked, ",")
+	}
 	fmt.Fprintf(g.Out, "\nLeave this command running. On each backup, within 30 minutes:\n  %s\n\n", line)
 	return nil
 }

@@ -37,15 +37,15 @@ func (g *migration) planFirst() error {
 			return hint.Add(fmt.Errorf("no machine has %s", d.Address.Addr()), "repair keepalived first, or remove the address from its config")
 		}
 	}
-	if g.edited != nil {
-		return nil
-	}
 	f, servers := g.node, findListening(g.addresses())
-	for _, d := range g.old.Config.Services {
-		entry, todo := servers.complete(d, g.old.Config.Checks[d.Name])
-		f.services, g.todo = append(f.services, entry), append(g.todo, todo...)
+	if g.edited == nil {
+		for _, d := range g.old.Config.Services {
+			entry, todo := servers.complete(d, g.old.Config.Checks[d.Name])
+			f.services, g.todo = append(f.services, entry), append(g.todo, todo...)
+		}
+		g.cfg, err = config.Parse(g.Config, f.text())
 	}
-	g.cfg, err = config.Parse(g.Config, f.text())
+	g.unchecked = servers.others(g.cfg.Services)
 	return err
 }
 
@@ -178,6 +178,9 @@ func (g migration) review(ctx context.Context) error {
 	for _, d := range g.cfg.Services {
 		g.sayService(d)
 	}
+	if len(g.unchecked) > 0 {
+		g.say("unchecked", "%s: these servers also listen at a virtual IP. Their clients will be spread, too", strings.Join(g.unchecked, " "))
+	}
 	for _, note := range g.old.Notes {
 		g.say("note", "%s", note)
 	}
@@ -206,11 +209,14 @@ func (g migration) review(ctx context.Context) error {
 func (g migration) sayService(d cluster.Definition) {
 	mode := "all nodes will serve it"
 	if d.OneActive() {
-		mode = "one node will serve at a time, and the takeover may reset its connections"
+		mode = "one node will serve at a time, and the takeover resets its connections"
 	}
 	g.say("service", "%s at %s on %s, %s: %s", d.Name, d.Address.Addr(), d.Interface, cmp.Or(strings.Join(d.Ports, " "), "all ports"), mode)
 	for _, c := range g.cfg.Checks[d.Name] {
 		g.say("check", "%s", c.Label())
+	}
+	if d.EarshotDecides() && d.Follows == "" {
+		g.say("note", "the active node stays until it fails. For preemption, give the master a higher weight in its config")
 	}
 }
 

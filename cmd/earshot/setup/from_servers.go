@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"earshot/cmd/earshot/config"
+	"earshot/cmd/earshot/hint"
 	"earshot/cmd/earshot/internal/stateful"
 	"earshot/cmd/earshot/internal/units"
 	"earshot/coordinator/health"
@@ -61,9 +62,9 @@ func (l listening) ports(vip netip.Addr) []string {
 		isFrontend := slices.Contains(frontends, l.programs[s.Inode]) && (s.Protocol == "tcp" || isUsual)
 		switch {
 		case !s.Takes(vip) || port == "tcp/22":
-		case isBound || isUsed || isFrontend:
+		case isBound || isUsed || isFrontend || l.writerAt(s) != "":
 			sure = append(sure, port)
-		case isUsual || stateful.At(port).Kind != stateful.None:
+		case isUsual:
 			likely = append(likely, port)
 		}
 	}
@@ -74,13 +75,74 @@ func (l listening) ports(vip netip.Addr) []string {
 	return slices.Compact(sure)
 }
 
+// ofTheMachine are ports of SSH, DHCP, RPC and name discovery, which no client asks at a virtual IP for the sake of a service.
+var ofTheMachine = strings.Fields("tcp/22 udp/68 udp/546 tcp/111 udp/111 udp/5353 tcp/5355 udp/5355")
+
+// firstDynamicPort is where the ports begin that the kernel hands out. They differ between machines.
+const firstDynamicPort = 32768
+
+// others lists the ports with a server that active-active services spread, but do not name.
+func (l listening) others(services []cluster.Definition) (ports []string) {
+	for _, s := range l.sockets {
+		isSpread := slices.ContainsFunc(services, func(d cluster.Definition) bool {
+			return s.Takes(d.Address.Addr()) && !d.OneActive() && d.OtherPorts != cluster.OtherPortsClosed
+		})
+		isNamed := slices.ContainsFunc(services, func(d cluster.Definition) bool { return len(d.Ports) > 0 && s.Serves(d) })
+		isOwn := slices.Contains(ofTheMachine, s.Port().String()) || s.Address.Port() >= firstDynamicPort || strings.HasPrefix(l.programs[s.Inode], "rpc")
+		if isSpread && !isNamed && !isOwn {
+			ports = append(ports, s.Port().String())
+		}
+	}
+	slices.Sort(ports)
+	return slices.Compact(ports)
+}
+
+// checkServers refuses a backup that lacks one of the master's unchecked servers. Its share of their clients would be refused.
+func (g migration) checkServers(master string) error {
+	ports, _ := singlePorts(g.from.Servers)
+	for _, s := range findServers(ports) {
+		if len(s.public()) == 0 {
+			return hint.Add(fmt.Errorf("%s has a server on %s, and this machine has none", master, s.port),
+				"start it here. If no client uses it at a virtual IP, remove the port from --servers")
+		}
+	}
+	return nil
+}
+
+// warnOfOwnClients counts this machine's connections to virtual IPs that it does not have. They end when it gets these.
+func (g migration) warnOfOwnClients() (count int) {
+	elsewhere := slices.DeleteFunc(g.addresses(), isLocal)
+	_ = sockets.Query{States: sockets.Established}.Each(func(c sockets.Connection) { // it only refines the plan
+		if slices.Contains(elsewhere, c.Peer.Addr()) {
+			count++
+		}
+	})
+	if count > 0 {
+		g.say("warning", "programs on this machine have connections to %s: %d. The takeover resets them", listed(elsewhere), count)
+	}
+	return count
+}
+
+// writerAt names the server of a socket if it is a database, a file server or a broker.
+func (l listening) writerAt(s units.Socket) string {
+	program := l.programs[s.Inode]
+	switch {
+	case slices.Contains(proxies, program):
+		return ""
+	case stateful.At(s.Port().String()).Kind != stateful.None:
+		return stateful.At(s.Port().String()).Name
+	case stateful.Named(program, stateful.Database, stateful.Disk, stateful.Broker) != "":
+		return program
+	}
+	return ""
+}
+
 // writers are TODOs for servers that seldom can serve on all nodes at once.
 func (l listening) writers(vip netip.Addr) (todo []string) {
 	for _, s := range l.sockets {
-		server := stateful.At(s.Port().String())
-		if s.Takes(vip) && server.Kind != stateful.None && !slices.Contains(proxies, l.programs[s.Inode]) {
+		if server := l.writerAt(s); s.Takes(vip) && server != "" {
 			todo = append(todo, fmt.Sprintf("%s listens on %s at %s, and all nodes would serve its clients. If those need one server, write active: one (docs/active-one.md)",
-				server.Name, s.Port(), vip))
+				server, s.Port(), vip))
 		}
 	}
 	return slices.Compact(todo)

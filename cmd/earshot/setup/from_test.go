@@ -10,6 +10,7 @@ import (
 	"earshot/cmd/earshot/importer"
 	"earshot/cmd/earshot/internal/units"
 	"earshot/internal/sockets"
+	"earshot/raftstore/cluster"
 )
 
 // listeners makes a machine of items such as "haproxy tcp 0.0.0.0:80". A fourth word means that a client is connected.
@@ -37,12 +38,29 @@ func TestTheServersOfAVirtualIP(t *testing.T) {
 		{"master tcp 0.0.0.0:25, exporter tcp 0.0.0.0:9100", "[tcp/25]", 0},
 		{"dnsmasq udp 0.0.0.0:53, dnsmasq tcp 0.0.0.0:53, dnsmasq udp 0.0.0.0:40123", "[tcp/53 udp/53]", 0},
 		{"sshd tcp 0.0.0.0:22", "[]", 0},
+		{"nginx tcp 0.0.0.0:80, redis-server tcp 0.0.0.0:7001", "[tcp/7001 tcp/80]", 1},
 		{"postgres tcp 0.0.0.0:5432", "[tcp/5432]", 1},
 		{"haproxy tcp 10.0.0.20:5432, redis tcp 127.0.0.1:6379", "[tcp/5432]", 0},
 	} {
 		l := listeners(c.machine)
 		if ports := fmt.Sprint(l.ports(vip)); ports != c.ports || len(l.writers(vip)) != c.writers {
 			t.Errorf("%s: ports %s, writers %q", c.machine, ports, l.writers(vip))
+		}
+	}
+}
+
+func TestTheServersThatNoServiceNames(t *testing.T) {
+	l := listeners("nginx tcp 0.0.0.0:80, app tcp 0.0.0.0:7001, app udp 0.0.0.0:7002, app tcp 127.0.0.1:7003, sshd tcp 0.0.0.0:22, " +
+		"rpc.statd udp 0.0.0.0:662, dnsmasq udp 0.0.0.0:40123")
+	web := cluster.Definition{Address: netip.MustParsePrefix("10.0.0.20/24"), Ports: []string{"tcp/80"}}
+	closed, one := web, web
+	closed.OtherPorts, one.Active = cluster.OtherPortsClosed, cluster.ActiveOne
+	for _, c := range []struct {
+		service cluster.Definition
+		want    string
+	}{{web, "[tcp/7001 udp/7002]"}, {closed, "[]"}, {one, "[]"}} {
+		if got := fmt.Sprint(l.others([]cluster.Definition{c.service})); got != c.want {
+			t.Errorf("%+v: %s, want %s", c.service, got, c.want)
 		}
 	}
 }

@@ -81,12 +81,18 @@ func hasAddressLike(i net.Interface, family netip.Addr) bool {
 // aboutKeepalived matches a line of a script that starts, stops or tests keepalived, or reads its state.
 var aboutKeepalived = regexp.MustCompile(`(?m)^[^#\n]*(\b(systemctl|service|killall|pkill|pidof|pgrep)\b[^#\n;|&]*\s|init\.d/|/run/)keepalived\b`)
 
+// hiddenFile matches a path that the agent's sandbox hides, unless only output goes there. A test of such a file would
+// pass or fail for ever.
+var hiddenFile = regexp.MustCompile(`(?m)^(?:[^#\n]*[^>\s]\s+|[^#\n]*[=<("'])?\s*(/(?:tmp|var/tmp|home|root)/[\w./-]*)`)
+
 // scriptFaults reads the scripts that an exec check names.
 func scriptFaults(check health.Spec) (todo []string) {
 	if check.Kind != "exec" {
 		return nil
 	}
-	for word := range strings.FieldsSeq(check.Target + " " + strings.Join(check.Command, " ")) {
+	command := check.Target + " " + strings.Join(check.Command, " ")
+	todo = hiddenFiles(command)
+	for word := range strings.FieldsSeq(command) {
 		info, err := os.Stat(word)
 		if !filepath.IsAbs(word) || err != nil || !info.Mode().IsRegular() {
 			continue
@@ -96,11 +102,21 @@ func scriptFaults(check health.Spec) (todo []string) {
 		if isScript && aboutKeepalived.MatchString(script.Text) {
 			todo = append(todo, word+" controls or tests keepalived, which will be stopped: write a check that only fails by its exit status")
 		}
+		if isScript {
+			todo = append(todo, hiddenFiles(script.Text)...)
+		}
 		// keepalived may have run it as another user.
 		othersMayWrite := info.Sys().(*syscall.Stat_t).Uid != 0 || info.Mode()&0o002 != 0
 		if othersMayWrite && (isScript || info.Mode()&0o111 != 0) {
 			todo = append(todo, word+" will run as root, but another user can change it: give it to root")
 		}
+	}
+	return todo
+}
+
+func hiddenFiles(script string) (todo []string) {
+	for _, match := range hiddenFile.FindAllStringSubmatch(script, -1) {
+		todo = append(todo, "a check uses "+match[1]+", which the agent's sandbox hides: move the file to /run or /etc")
 	}
 	return todo
 }

@@ -76,7 +76,24 @@ func TestAScriptThatOthersCanChangeIsATODO(t *testing.T) {
 		t.Fatal(err)
 	}
 	todo := scriptFaults(health.Spec{Kind: "exec", Command: []string{script}})
-	if len(todo) != 1 || !strings.Contains(todo[0], "another user can change it") {
+	if !strings.Contains(strings.Join(todo, "\n"), "another user can change it") {
 		t.Errorf("%q", todo)
+	}
+}
+
+func TestAFileThatTheSandboxHidesIsATODO(t *testing.T) {
+	for line, hidden := range map[string]bool{
+		"[ ! -e /tmp/down ]":             true,
+		`FLAG="/var/tmp/down"`:           true,
+		"/root/check.sh --quick":         true,
+		"pidof nginx >>/tmp/check.log":   false,
+		"pidof nginx > /tmp/check.log":   false,
+		"# touch /tmp/down":              false,
+		"curl http://127.0.0.1/home/now": false,
+		"test -e /run/tmp/down":          false,
+	} {
+		if todo := hiddenFiles(line); len(todo) > 0 != hidden {
+			t.Errorf("%s: %q", line, todo)
+		}
 	}
 }

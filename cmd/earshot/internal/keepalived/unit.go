@@ -20,6 +20,9 @@ const Unit = "keepalived.service"
 // ByHand is the hint for a site that the commands cannot move.
 const ByHand = `follow "By hand" in docs/from-keepalived.md`
 
+// ErrMissing is the error of Find on a machine without keepalived.
+var ErrMissing = errors.New("this machine has no keepalived")
+
 // A Daemon is what systemd says about keepalived.
 type Daemon struct {
 	Runs bool
@@ -41,7 +44,7 @@ func Find(ctx context.Context) (Daemon, error) {
 		return Daemon{}, err
 	}
 	if unit["LoadState"] != "loaded" {
-		return Daemon{}, hint.Add(fmt.Errorf("%s is %s", Unit, unit["LoadState"]), "keepalived must be installed, and not masked")
+		return Daemon{}, hint.Add(fmt.Errorf("%w: %s is %s", ErrMissing, Unit, unit["LoadState"]), "it must be installed, and not masked")
 	}
 	d := Daemon{Runs: unit["MainPID"] != "0"}
 	line, _ := os.ReadFile("/proc/" + unit["MainPID"] + "/cmdline") // there is none unless it runs

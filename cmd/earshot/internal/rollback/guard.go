@@ -90,6 +90,9 @@ func (g *guard) rollBack(ctx context.Context) error {
 	if err != nil {
 		return errors.Join(err, g.resume(ctx))
 	}
+	if len(g.Services) == 0 { // this machine has no keepalived
+		return g.cleanUp()
+	}
 	err = keepalived.Enable(ctx)
 	if err != nil {
 		return err
