@@ -18,7 +18,7 @@ const (
 	kill   = `pkill -KILL -f '^earshot (init|join)'`
 )
 
-// endAt ends a command as soon as it prints a line.
+// endAt runs a shell command that ends the session's command, as soon as that prints a line.
 func (s session) endAt(line, how string) {
 	s.m.Run(fmt.Sprintf(`log=%s; (until grep -q %s "$log"; do sleep 0.005; done; %s) >/dev/null 2>&1 &`, s.log, shell.Quote(line+" "), how))
 }
@@ -73,6 +73,23 @@ func TestAnInterruptedMigrationLeavesKeepalivedServing(t *testing.T) {
 			})
 		})
 	}
+	l.Step("the nodes lose each other during the test, and the adverts are fast", func(t *testing.T) {
+		fast := func(m *Machine) string {
+			return instance("web", 51, priorityOf(m), VIP+"/24", " advert_int 0.2\n version 3\n")
+		}
+		startKeepalived(l, fast)
+		gaps := startGauge(l, netip.MustParseAddr(VIP), sources(1))
+		master := typeIn(n1, initFrom)
+		master.endAt("testing", `nft 'add table inet cut; add chain inet cut in { type filter hook input priority 0; }; `+
+			`add rule inet cut in tcp dport 7440 drop; add rule inet cut in tcp sport 7440 drop'`)
+		backup := typeIn(n2, master.line())
+		mustPrint(t, master.end(1), "keepalived runs")
+		mustPrint(t, backup.end(1), "keepalived runs")
+		awaitAsBefore(l)
+		gaps.report("a partition")
+		n1.Run("nft delete table inet cut")
+		startKeepalived(l, plainConfig)
+	})
 	l.Step("the master loses power while the backup has stopped keepalived", func(t *testing.T) {
 		master := typeIn(n1, initFrom+" --nodes 3")
 		backup := typeIn(n2, master.line())

@@ -42,12 +42,12 @@ func (g *guard) handBack(ctx context.Context) error {
 	g.killAgent(ctx)
 	err = errors.Join(err, g.flush(ctx))
 	if g.Stopped && len(g.Serves) == 0 {
-		var orphans []netip.Addr
-		orphans, err = g.awaitMaster(ctx)
-		if err != nil {
-			return errors.Join(err, disable(ctx))
+		orphans, failed := g.awaitMaster(ctx)
+		if failed != nil {
+			return errors.Join(err, failed, disable(ctx))
 		}
-		standIns, err = g.standIn(orphans)
+		standIns, failed = g.standIn(orphans)
+		err = errors.Join(err, failed)
 	}
 	if g.Stopped {
 		err = errors.Join(err, g.startKeepalived(ctx, standIns))
@@ -105,13 +105,21 @@ func (g *guard) awaitMaster(ctx context.Context) (orphans []netip.Addr, _ error)
 			return orphans, nil
 		}
 	}
+	return nil, g.awaitClusterEnd(ctx)
+}
+
+// awaitClusterEnd waits until no node answers for an address. Without a quorum, the others need seconds to give up.
+func (g *guard) awaitClusterEnd(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, agentLimit)
+	defer cancel()
 	for _, d := range g.Services {
-		if g.isAnswered(d) && !g.hasRival(d) {
-			return nil, hint.Add(fmt.Errorf("other nodes still serve %s, so keepalived is not started here", d.Address.Addr()),
+		ended := protocol.Await(ctx, 100*time.Millisecond, func() bool { return !g.isAnswered(d) || g.hasRival(d) })
+		if !ended {
+			return hint.Add(fmt.Errorf("other nodes still serve %s, so keepalived is not started here", d.Address.Addr()),
 				"run `earshot status` on one of them; start keepalived here only after they have gone back")
 		}
 	}
-	return nil, nil
+	return nil
 }
 
 // isAnswered reports whether anybody answers for an address.
