@@ -193,7 +193,7 @@ func TestFromKeepalivedWithThreeNodesAndIPv6(t *testing.T) {
 		return func(m *Machine) string {
 			priority6 := priorityOf(m)
 			if m == master6 {
-				priority6 = 220 + slices.Index(l.Nodes, m)
+				priority6 = 253 + slices.Index(l.Nodes, m) // such a backup takes an address 12 ms after its master has stopped
 			}
 			return plainConfig(m) + instance("web6", 61, priority6, vip6.String()+"/64", "")
 		}
@@ -245,6 +245,7 @@ func TestFromKeepalivedWithThreeNodesAndIPv6(t *testing.T) {
 		underLoad6("two masters", n2, func() {
 			underLoad(l, "two masters", true, func() {
 				migrate(l, " --nodes 3")
+				l.RunAll("! nft list tables | grep vrrp")
 				l.AwaitShares()
 				l.AwaitServed()
 			})

@@ -18,6 +18,7 @@ import (
 	"earshot/cmd/earshot/internal/keepalived"
 	"earshot/coordinator/netcheck"
 	wait "earshot/coordinator/protocol"
+	"earshot/nft"
 	"earshot/raftstore/cluster"
 	"earshot/raftstore/transport"
 )
@@ -40,6 +41,9 @@ func (c changeover) lead(ctx context.Context, key []byte, backups int) error {
 	}
 	if err == nil {
 		err = c.tryChecks(ctx)
+	}
+	if err == nil {
+		err = c.holdStill()
 	}
 	if err == nil && backups > 0 {
 		err = c.invitation(ctx, backups)
@@ -124,10 +128,19 @@ func (c changeover) configure(ctx context.Context, cfg config.Config) error {
 	return err
 }
 
+// holdStill is for a keepalived that is the master of some addresses, and a backup for others. Their masters stop at about
+// the same time, and it must not take their addresses if it is a moment late.
+func (c changeover) holdStill() error {
+	if len(c.held()) == len(c.addresses()) {
+		return nil
+	}
+	return nft.IgnoreVRRPStops(true)
+}
+
 // stopBackup stops a keepalived that has no address, because it would take the master's.
 func (c changeover) stopBackup(ctx context.Context) error {
 	if len(c.held()) > 0 {
-		return nil
+		return c.holdStill()
 	}
 	c.guard.Stopped = true
 	err := c.guard.Update()

@@ -19,7 +19,7 @@ const (
 )
 
 const (
-	// pause is short, because all machines that have an address must stop their keepalived at about the same time.
+	// pause is short, because all machines that have an address must stop their keepalived within two adverts.
 	pause = 25 * time.Millisecond
 	// patience is how long a node or the quorum may be missing before the migration is given up.
 	patience = 2 * time.Second

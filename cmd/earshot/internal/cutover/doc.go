@@ -17,7 +17,8 @@
 // A keepalived that stops makes the next backup its successor. So a machine without a virtual IP stops its keepalived
 // first, and then takes its node out to say that it is ready. When all are, the master brings them in. That is the signal
 // for each machine that has an address to stop its keepalived, and to take the address the moment that it is gone. Clients
-// stay on that machine until the commit, so neither the cutover nor its undoing breaks a connection.
+// stay on that machine until the commit, so neither the cutover nor its undoing breaks a connection. If several
+// machines have addresses, each drops the others' last advert, or its keepalived could win the race against its own stop.
 //
 // # The guard
 //

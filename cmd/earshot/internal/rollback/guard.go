@@ -25,6 +25,7 @@ import (
 	"earshot/cmd/earshot/setup"
 	"earshot/coordinator/api"
 	"earshot/coordinator/protocol"
+	"earshot/nft"
 )
 
 // agentLimit is how long an agent may take to end, or to start.
@@ -38,6 +39,9 @@ func Guard(ctx context.Context, orders io.Reader, stdout, stderr io.Writer) int 
 	return cutover.Serve(orders, stderr, func(order cutover.Order) error {
 		g := &guard{Order: order, cluster: cutover.Cluster{Agent: api.NewClient(order.Socket), Node: order.Node}, state: agent.Removal{DataDir: order.DataDir}}
 		err := g.run(ctx)
+		if left := nft.IgnoreVRRPStops(false); left != nil {
+			g.say("warning", "%v", left)
+		}
 		_, _ = g.report.WriteTo(stdout) // only at the end, because a terminal may block
 		return err
 	})
