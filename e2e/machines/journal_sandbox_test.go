@@ -103,6 +103,9 @@ func sandboxIsNamed(t *testing.T, suite Suite) {
 		dropIn("PrivateTmp=no\nProtectHome=no\nCapabilityBoundingSet=CAP_DAC_OVERRIDE")
 		m.Await("journalctl -o cat _SYSTEMD_INVOCATION_ID=$(" + unitProperty("InvocationID") + ") | grep -c 'health check passed.* service=s' | grep -x " + fmt.Sprint(len(checks)))
 		reload("")
+		for i := range checks { // without their checks they would be down
+			m.Run(fmt.Sprintf("earshot service remove s%d --yes", i))
+		}
 	})
 
 	l.Step("files of the agent", func(t *testing.T) {

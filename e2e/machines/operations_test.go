@@ -62,7 +62,8 @@ func TestTheGuideToALostLeaderOfTwo(t *testing.T) {
 	l.AwaitShares()
 
 	lost.CutPower()
-	left.Await("earshot status | grep 'serves alone'")
+	l.AwaitServed(left) // until a client comes, the node cannot tell that it is not cut off
+	left.Await("earshot status | grep 'n2 serves all clients'")
 	left.Await("grep '^Subject: DEGRADED: n1 is down, n2 serves all clients' /var/mail/root")
 	r.follow("recovery.md#When the majority is lost for good")
 	l.AwaitServed(left)
