@@ -70,6 +70,8 @@ func (c connected) closeByClient(t *testing.T) {
 // closeAndExpire has only the server close a connection, and waits until its socket is gone.
 func (w *world) closeAndExpire(c connected) {
 	w.Node.Do(func() { nfttest.Must(w.T, sysctl.Write("net/ipv4/tcp_max_tw_buckets", 0)) }) // it expires at once
+	// If the client's ACK meets the socket while it is locked, the socket stays whole until this timeout.
+	w.Node.Do(func() { nfttest.Must(w.T, sysctl.Write("net/ipv4/tcp_fin_timeout", 1)) })
 	nfttest.Must(w.T, c.server.Close())
 	w.awaitSocket(c, 0)
 }
