@@ -58,7 +58,8 @@ func TestEventsOutliveARestart(t *testing.T) {
 	if err := n.Start(); err != nil {
 		t.Fatal(err)
 	}
-	want := regexp.MustCompile(`(?s)^[0-9-]+ [0-9:.]+  the agent of n1 started.* n1 cannot serve web: .*the agent of n1 started.* n1 is up`)
+	// The fault is both an event and a warning, and the history tells the one that came first.
+	want := regexp.MustCompile(`(?s)^[0-9-]+ [0-9:.]+  the agent of n1 started.* n1:? cannot serve web: .*the agent of n1 started.* n1 is up`)
 	lab.Eventually(t, moveLimit, "the history has both runs", func() error {
 		r, err := n.Run("events", "--since", "12h")
 		if err == nil && (r.Code != 0 || !want.MatchString(r.Stdout)) {
@@ -66,7 +67,7 @@ func TestEventsOutliveARestart(t *testing.T) {
 		}
 		return err
 	})
-	homePageHas(t, l, n, ">n1 cannot serve web: ")
+	homePageHas(t, l, n, " cannot serve web: ")
 
 	events := listen(t, n, "--since", "12h", "--follow")
 	awaitEvents(t, events, "sick n1 web")
