@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"net"
 	"net/netip"
 	"os"
 	"slices"
@@ -189,7 +190,8 @@ func addressesOf(cfg config.Config) (all []netip.Addr) {
 
 // held are the virtual IPs that this machine has at present.
 func (g migration) held() []netip.Addr {
-	return slices.DeleteFunc(g.addresses(), func(vip netip.Addr) bool { return !isLocal(vip) })
+	local, _ := net.InterfaceAddrs() // as in isLocal, but once for all: the takeover asks while clients wait
+	return slices.DeleteFunc(g.addresses(), func(vip netip.Addr) bool { return !hasIP(local, vip) })
 }
 
 func listed(addresses []netip.Addr) string {

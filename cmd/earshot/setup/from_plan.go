@@ -33,7 +33,10 @@ func (g *migration) planFirst() error {
 	}
 	g.node = file{by: "init", node: g.Node, listen: listenOn(all, own), peers: []string{own.String()}, keyFile: g.keyFile()}
 	for _, d := range g.old.Config.Services {
-		if mac, err := g.Kernel.WhoHas(d.Interface, d.Address.Addr()); err == nil && mac == nil && !isLocal(d.Address.Addr()) {
+		if isLocal(d.Address.Addr()) {
+			continue
+		}
+		if mac, err := g.Kernel.WhoHas(d.Interface, d.Address.Addr()); err == nil && mac == nil {
 			return hint.Add(fmt.Errorf("no machine has %s", d.Address.Addr()), "repair keepalived first, or remove the address from its config")
 		}
 	}
@@ -115,8 +118,8 @@ func (g *migration) planBackup(w Welcome, local net.Addr) error {
 func (g migration) offered(w Welcome) (config.Config, error) {
 	f := g.node
 	for _, s := range w.Services {
-		if strings.Contains(strings.Join(s.Lines, ""), "\n") {
-			return config.Config{}, fmt.Errorf("service %s: a line of its config has a line end", s.Name)
+		if err := s.checkLines(); err != nil {
+			return config.Config{}, err
 		}
 		f.services = append(f.services, service{name: s.Name, iface: g.old.Config.Services[0].Interface, lines: s.Lines})
 	}

@@ -285,8 +285,8 @@ func (m Machine) servicesHere(w Welcome, all []link, own netip.Addr) ([]service,
 			m.say("warning", "cannot serve %s: %v", s.Name, err)
 			continue
 		}
-		if strings.Contains(strings.Join(s.Lines, ""), "\n") {
-			return nil, fmt.Errorf("service %s: a line of its config has a line end", s.Name)
+		if err := s.checkLines(); err != nil {
+			return nil, err
 		}
 		m.say("interface", "%s, on which this machine is %s", at.iface, at.own.Addr())
 		entry := service{name: s.Name, iface: at.iface, lines: s.Lines}

@@ -4,9 +4,11 @@ package setup
 
 import (
 	"cmp"
+	"fmt"
 	"net"
 	"net/netip"
 	"slices"
+	"strings"
 
 	"earshot/cmd/earshot/config"
 	"earshot/cmd/earshot/internal/cutover"
@@ -69,6 +71,14 @@ type offer struct {
 	// Own are the inviting node's own addresses on the service's interface. They lead a new node to its
 	// interface if the virtual IP is in none of its networks.
 	Own []netip.Addr `json:"own,omitempty"`
+}
+
+// checkLines refuses a line that could add other keys to the new node's config.
+func (o offer) checkLines() error {
+	if strings.Contains(strings.Join(o.Lines, ""), "\n") {
+		return fmt.Errorf("service %s: a line of its config has a line end", o.Name)
+	}
+	return nil
 }
 
 // NewWelcome describes the cluster. A service that the inviting node's config keeps by hand has

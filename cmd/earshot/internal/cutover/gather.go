@@ -63,9 +63,8 @@ func (c Cluster) Scatter(ctx context.Context, before []cluster.Definition) error
 }
 
 // AwaitDrained waits until this node has all clients, and the others have no connection left. The drain limit of each
-// service ends that wait. It calls left with each new count.
+// service ends that wait. It calls left with each count.
 func (c Cluster) AwaitDrained(ctx context.Context, left func(connections int)) error {
-	said := 0
 	for protocol.Pause(ctx, 10*pause) {
 		s, err := c.Agent.Status(ctx)
 		if err != nil {
@@ -78,10 +77,7 @@ func (c Cluster) AwaitDrained(ctx context.Context, left func(connections int)) e
 		if err := c.Unfit(s); err != nil {
 			return err
 		}
-		if connections != said {
-			left(connections)
-			said = connections
-		}
+		left(connections)
 	}
 	return ctx.Err()
 }

@@ -15,6 +15,7 @@ import (
 	"earshot/coordinator/health"
 	"earshot/nft"
 	"earshot/nft/spec"
+	"earshot/nft/sysctl"
 	"earshot/raftstore/cluster"
 )
 
@@ -62,12 +63,12 @@ func routing(service cluster.Definition) []string {
 }
 
 func forwards(ifname string, family netip.Addr) bool {
-	setting := "/proc/sys/net/ipv4/conf/" + ifname + "/forwarding"
+	setting := "net/ipv4/conf/" + ifname + "/forwarding"
 	if family.Is6() {
-		setting = "/proc/sys/net/ipv6/conf/all/forwarding"
+		setting = "net/ipv6/conf/all/forwarding"
 	}
-	value, _ := os.ReadFile(setting) // a missing interface is reported elsewhere
-	return strings.TrimSpace(string(value)) == "1"
+	value, _ := sysctl.Read(setting) // a missing interface is reported elsewhere
+	return value == 1
 }
 
 func hasAddressLike(i net.Interface, family netip.Addr) bool {
