@@ -59,15 +59,17 @@ func TestEventsOutliveARestart(t *testing.T) {
 		t.Fatal(err)
 	}
 	// The fault is both an event and a warning, and the history tells the one that came first.
-	want := regexp.MustCompile(`(?s)^[0-9-]+ [0-9:.]+  the agent of n1 started.* n1:? cannot serve web: .*the agent of n1 started.* n1 is up`)
+	want := regexp.MustCompile(`(?s)^[0-9-]+ [0-9:.]+  the agent of n1 started.* (n1:? cannot serve web: ).*the agent of n1 started.* n1 is up`)
+	var history string
 	lab.Eventually(t, moveLimit, "the history has both runs", func() error {
 		r, err := n.Run("events", "--since", "12h")
+		history = r.Stdout
 		if err == nil && (r.Code != 0 || !want.MatchString(r.Stdout)) {
 			err = fmt.Errorf("status %d: %s%s", r.Code, r.Stdout, r.Stderr)
 		}
 		return err
 	})
-	homePageHas(t, l, n, " cannot serve web: ")
+	homePageHas(t, l, n, want.FindStringSubmatch(history)[1])
 
 	events := listen(t, n, "--since", "12h", "--follow")
 	awaitEvents(t, events, "sick n1 web")
