@@ -82,7 +82,8 @@ func search(ctx context.Context, p Port, last destination, since time.Time, sett
 	case d.direct():
 		return d
 	case !d.at.IsValid():
-		return d.byPort(censusSince(ctx, since), p.Network)
+		recount := func() census { return censusSince(ctx, time.Now()) }
+		return d.byPort(censusSince(ctx, since), recount, p.Network)
 	case d.barsProxy(ctx, p):
 		d.cutOff = true
 		return d
@@ -135,17 +136,34 @@ func (d destination) verified(ctx context.Context, network string) destination {
 
 // byPort finds a container without an address that this machine can reach. If only one container listens on the port, a
 // working server must be in it.
-func (d destination) byPort(c census, network string) destination {
+func (d destination) byPort(c census, recount func() census, network string) destination {
 	var found []namespace
-	for _, n := range c.namespaces {
-		all, err := n.listeners(network, d.at)
-		if err != nil {
-			d.unsure = true
-			return d
+	read := map[uint64]bool{}
+	readAll := func(c census) (complete bool) {
+		complete = true
+		for _, n := range c.namespaces {
+			if read[n.id] {
+				continue
+			}
+			all, err := n.listeners(network, d.at)
+			if err != nil {
+				complete = false
+				continue
+			}
+			read[n.id] = true
+			if len(all) > 0 {
+				found = append(found, n)
+			}
 		}
-		if len(all) > 0 {
-			found = append(found, n)
-		}
+		return complete
+	}
+	complete := readAll(c)
+	if !complete { // A process has ended. Only a new census tells whether its container has, too.
+		complete = readAll(recount())
+	}
+	if !complete {
+		d.unsure = true
+		return d
 	}
 	if len(found) == 1 {
 		d.inside = found[0]
