@@ -48,7 +48,15 @@ func (k *Kept) Open(syns int) error {
 	if err != nil {
 		return err
 	}
-	defer s.Close()
+	if err := k.adopt(s); err != nil {
+		return errors.Join(err, s.Close())
+	}
+	_ = s.Netfilter.Close() // without an unbind, because the copy keeps the queue
+	return nil
+}
+
+// adopt waits until the queue is bound, and takes a copy of the socket.
+func (k *Kept) adopt(s *socket) error {
 	if err := s.InterruptAt(time.Now().Add(conn.RequestTimeout)); err != nil {
 		return err
 	}
@@ -58,14 +66,15 @@ func (k *Kept) Open(syns int) error {
 		}
 	}
 	var failed error
-	err = s.Raw().Control(func(fd uintptr) { k.fd, failed = unix.FcntlInt(fd, unix.F_DUPFD_CLOEXEC, 0) }) // the copy is in no poller
+	err := s.Raw().Control(func(fd uintptr) { k.fd, failed = unix.FcntlInt(fd, unix.F_DUPFD_CLOEXEC, 0) }) // the copy is in no poller
 	return errors.Join(err, failed)
 }
 
 // Close lets go of the queue. The kernel drops what waits in it.
 func (k *Kept) Close() {
 	if k.fd >= 0 {
-		_ = unix.Close(k.fd) // nothing was written that could be lost
+		_ = k.send(unbind(spec.KeepQueueNumber)) // if this fails, closing frees the queue
+		_ = unix.Close(k.fd)                     // nothing was written that could be lost
 		k.fd = -1
 	}
 }

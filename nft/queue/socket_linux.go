@@ -41,6 +41,7 @@ const (
 	attrFlags       = 5
 
 	commandBind         = 1
+	commandUnbind       = 2
 	commandUnbindFamily = 4
 	copyPacket          = 2
 	// flagWhole gives us packets that the network card or the kernel has joined (GSO) as one.
@@ -81,6 +82,21 @@ func bind(ns *conn.Namespace, number uint16, l limits) (*socket, error) {
 		return nil, errors.Join(fmt.Errorf("bind queue %d: %w", number, err), s.Close())
 	}
 	return s, nil
+}
+
+// Close unbinds the queue and closes the socket.
+func (s *socket) Close() error {
+	_ = s.Send(unbind(s.number)) // if this fails, closing frees the queue
+	return s.Netfilter.Close()
+}
+
+// unbind returns the message that frees a queue at once. A close frees it only with the last copy of the socket, and
+// a child process has one between fork and exec. The kernel refuses the message if another socket has the queue.
+func unbind(number uint16) []byte {
+	m := conn.StartMessage(nil, messageConfig, 0, 0, unix.AF_UNSPEC, number)
+	m = conn.AppendAttribute(m, attrCommand, commandUnbind, 0, 0, 0)
+	conn.EndMessage(m, 0)
+	return m
 }
 
 // A packet is one that the kernel has queued.

@@ -1,0 +1,36 @@
+package queue
+
+import (
+	"testing"
+
+	"golang.org/x/sys/unix"
+
+	"earshot/nft/nfttest"
+)
+
+// A child process has a copy of every socket between fork and exec. The queues are free after a close all the same.
+func TestACopyOfTheSocketKeepsNoQueue(t *testing.T) {
+	t.Parallel()
+	holdCopy := func(t *testing.T, fd uintptr) {
+		t.Helper()
+		copied, err := unix.FcntlInt(fd, unix.F_DUPFD_CLOEXEC, 0)
+		nfttest.Must(t, err)
+		t.Cleanup(func() { nfttest.Must(t, unix.Close(copied)) })
+	}
+	t.Run("queued", func(t *testing.T) {
+		w := nfttest.NewWorld(t)
+		r := open(w)
+		k := w.Keep(r)
+		nfttest.Must(t, r.socket.Raw().Control(func(fd uintptr) { holdCopy(t, fd) }))
+		nfttest.Must(t, k.Stop())
+		w.Keep(r)
+	})
+	t.Run("kept", func(t *testing.T) {
+		kept := open(nfttest.NewWorld(t)).Kept()
+		defer kept.Close()
+		nfttest.Must(t, kept.Open(100))
+		holdCopy(t, uintptr(kept.fd))
+		kept.Close()
+		nfttest.Must(t, kept.Open(100))
+	})
+}
