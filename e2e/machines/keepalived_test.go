@@ -181,7 +181,7 @@ func askOnce(l *Lab, network string, from netip.Addr) (node string, _ error) {
 func TestFromKeepalivedWithThreeNodesAndIPv6(t *testing.T) {
 	t.Parallel()
 	l := Start(t, Options{Nodes: 3})
-	n1, n2 := l.Nodes[0], l.Nodes[1]
+	n1, n2, n3 := l.Nodes[0], l.Nodes[1], l.Nodes[2]
 	vip6 := netip.MustParseAddr("fd00:56::20")
 	var from []netip.Addr
 	for i := range 24 {
@@ -239,9 +239,36 @@ func TestFromKeepalivedWithThreeNodesAndIPv6(t *testing.T) {
 			thereAndBack(l, func() { migrate(l, " --nodes 3") }, func() { goBack(l) })
 		})
 	})
+	n2.Write(keepalivedConf, config(n2)(n2))
+	n2.Run("systemctl restart keepalived")
+	for late, address := range map[*Machine]string{n1: VIP, n2: vip6.String()} {
+		l.Step("two masters undo, and the keepalived of "+late.Name+" starts late", func(t *testing.T) {
+			n2.Await("ip address | grep " + vip6.String())
+			const dropIn = "/etc/systemd/system/keepalived.service.d/late.conf"
+			late.Write(dropIn, "[Service]\nExecStartPre=/bin/sleep 2\n")
+			late.Run("systemctl daemon-reload")
+			plan := load.Plan{Kind: load.KeepAlive, Rate: 4 * rate, Interval: 500 * time.Millisecond, Timeout: 30 * time.Second}
+			plan.Target = netip.AddrPortFrom(netip.MustParseAddr(address), 80)
+			plan.Sources = map[*Machine][]netip.Addr{n1: sources(1), n2: from}[late]
+			held, err := load.Start(l.Wire.Clients[1].Namespace, plan)
+			l.must(err)
+			l.must(held.Await(2*len(plan.Sources), Patience))
+			master := typeIn(n1, initFrom+" --nodes 3")
+			master.endAt("testing", ctrlC)
+			for _, s := range []session{typeIn(n2, master.line()), typeIn(n3, master.line()), master} {
+				mustPrint(t, s.end(1), "keepalived runs")
+			}
+			awaitAsBefore(l)
+			stalled := held.AwaitMore(len(plan.Sources), plan.Timeout)
+			records, err := held.Stop()
+			l.must(err)
+			if broken := records.Failed(); len(broken) > 0 || stalled != nil {
+				t.Errorf("the clients of %s saw %s: %v", address, describe("broken", broken), stalled)
+			}
+			late.Run("rm " + dropIn + " && systemctl daemon-reload")
+		})
+	}
 	l.Step("each address has its own master", func(*testing.T) {
-		n2.Write(keepalivedConf, config(n2)(n2))
-		n2.Run("systemctl restart keepalived")
 		underLoad6("two masters", n2, func() {
 			underLoad(l, "two masters", true, func() {
 				migrate(l, " --nodes 3")

@@ -134,7 +134,7 @@ func (c changeover) holdStill() error {
 	if len(c.held()) == len(c.addresses()) {
 		return nil
 	}
-	return nft.IgnoreVRRPStops(true)
+	return nft.IgnoreVRRPStops()
 }
 
 // stopBackup stops a keepalived that has no address, because it would take the master's.

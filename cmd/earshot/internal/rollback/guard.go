@@ -39,7 +39,7 @@ func Guard(ctx context.Context, orders io.Reader, stdout, stderr io.Writer) int 
 	return cutover.Serve(orders, stderr, func(order cutover.Order) error {
 		g := &guard{Order: order, cluster: cutover.Cluster{Agent: api.NewClient(order.Socket), Node: order.Node}, state: agent.Removal{DataDir: order.DataDir}}
 		err := g.run(ctx)
-		if left := nft.IgnoreVRRPStops(false); left != nil {
+		if left := nft.RemoveVRRPRules(); left != nil {
 			g.say("warning", "%v", left)
 		}
 		_, _ = g.report.WriteTo(stdout) // only at the end, because a terminal may block
@@ -68,6 +68,7 @@ func (g *guard) run(ctx context.Context) error {
 	}
 	committed := g.cluster.Withdraw(ctx)
 	if !committed {
+		defer g.awaitOtherMasters(ctx)
 		return errors.Join(g.handBack(ctx), g.cleanUp())
 	}
 	if err := g.complete(ctx); err != nil {

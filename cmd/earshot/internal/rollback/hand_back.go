@@ -50,9 +50,35 @@ func (g *guard) handBack(ctx context.Context) error {
 		err = errors.Join(err, failed)
 	}
 	if g.Stopped {
-		err = errors.Join(err, g.startKeepalived(ctx, standIns))
+		err = errors.Join(err, g.spareOtherMasters(), g.startKeepalived(ctx, standIns))
 	}
 	return errors.Join(err, disable(ctx))
+}
+
+// servedElsewhere are the addresses of other masters, if this machine is a master, too.
+func (g *guard) servedElsewhere() (addresses []netip.Addr) {
+	for _, d := range g.Services {
+		if len(g.Serves) > 0 && !slices.Contains(g.Serves, d.Address.Addr()) {
+			addresses = append(addresses, d.Address.Addr())
+		}
+	}
+	return addresses
+}
+
+// spareOtherMasters protects their connections. All masters start keepalived at once, and the first one takes every
+// address until the others preempt it.
+func (g *guard) spareOtherMasters() error {
+	if len(g.servedElsewhere()) == 0 {
+		return nil
+	}
+	return nft.DropResets(g.servedElsewhere())
+}
+
+// awaitOtherMasters keeps that protection until their keepalived has had the time to preempt.
+func (g *guard) awaitOtherMasters(ctx context.Context) {
+	if len(g.servedElsewhere()) > 0 {
+		protocol.Pause(ctx, masterDown*g.Advert)
+	}
 }
 
 func disable(ctx context.Context) error {
