@@ -32,15 +32,17 @@ func (l leaving) returnTo(ctx context.Context, file string) error {
 		Node: l.cfg.Node, Config: l.cfg.File, Socket: l.cfg.Socket, DataDir: l.cfg.DataDir, Rollback: true,
 	}}
 	have, _ := l.agent.KnownServices(ctx) // without an agent, this node has no clients
+	status, _ := l.agent.Status(ctx)
+	isAlone := status.Cluster.Survivor == l.cfg.Node && !r.follows(have.Services)
+	isNeeded := isAlone || status.Cluster.Quorum && !r.follows(have.Services)
 	err := r.findKeepalived(ctx, file)
-	// A node that joined later may have no keepalived. It only leaves.
+	// A node that joined later may have no keepalived. It only leaves: after another node has begun, or the cluster is gone.
 	hasNone := errors.Is(err, keepalived.ErrMissing) || errors.Is(err, fs.ErrNotExist)
-	if err != nil && (!hasNone || !r.follows(have.Services)) {
+	if err != nil && (!hasNone || isNeeded) {
 		return err
 	}
-	status, _ := l.agent.Status(ctx)
 	leads := r.order.Stopped && status.Cluster.Quorum && len(have.Services) > 0 && !r.follows(have.Services)
-	err = r.plan(have.Services, status, leads)
+	err = r.plan(file, have.Services, status, leads)
 	if err == nil && !l.yes {
 		err = l.confirm("Go on?")
 	}
@@ -59,7 +61,6 @@ func (l leaving) returnTo(ctx context.Context, file string) error {
 	if err != nil {
 		return err
 	}
-	isAlone := status.Cluster.Survivor == l.cfg.Node && !r.follows(have.Services)
 	return r.handBack(leads && first == l.cfg.Node || isAlone)
 }
 
@@ -84,9 +85,10 @@ func (r *returning) follows(services []cluster.Definition) bool {
 }
 
 // plan says what will happen, or why clients would suffer from it.
-func (r *returning) plan(services []cluster.Definition, status api.Status, leads bool) error {
+func (r *returning) plan(file string, services []cluster.Definition, status api.Status, leads bool) error {
 	if len(r.order.Services) == 0 {
-		fmt.Fprintf(r.stdout, "%s has no keepalived, and will serve nothing. Its agent will be stopped, and its state in %s erased.\n", r.cfg.Node, r.cfg.DataDir)
+		fmt.Fprintf(r.stdout, "%s has no keepalived with %s, and will serve nothing. Its agent will be stopped, and its state in %s erased.\n",
+			r.cfg.Node, file, r.cfg.DataDir)
 		return nil
 	}
 	for _, d := range services {

@@ -278,17 +278,24 @@ func TestFromKeepalivedWithThreeNodesAndIPv6(t *testing.T) {
 			})
 		})
 	})
+	n3.Run("dpkg --purge keepalived && sync")
+	n3.CutPower()
+	l.AwaitServed(n1, n2)
 	l.Step("back without a drain", func(t *testing.T) {
 		clients := l.Load(Traffic{Open: true})
-		typeIn(n1, leaveTo+" --now").end(0)
+		mustPrint(t, typeIn(n1, leaveTo+" --now").end(0), "n3 is down")
 		seen := clients.Stop()
 		onFirst := slices.ContainsFunc(seen.Broken, func(r load.Record) bool { return r.Node == n1.Name })
 		if len(seen.Broken) == 0 || onFirst {
 			t.Errorf("only the connections of the other nodes must break: %v", seen)
 		}
-		for _, m := range l.Nodes[1:] {
-			typeIn(m, leaveTo).end(0)
-		}
-		awaitAsBefore(l)
+		typeIn(n2, leaveTo).end(0)
+		awaitAsBefore(l, n1, n2)
+	})
+	l.Step("a node without keepalived was down meanwhile", func(t *testing.T) {
+		n3.Boot()
+		mustPrint(t, typeIn(n3, leaveTo).end(0), "will serve nothing")
+		n3.Run("! systemctl is-active earshot && ! systemctl is-enabled earshot")
+		l.AwaitServed(n1)
 	})
 }
