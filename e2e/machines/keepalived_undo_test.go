@@ -144,6 +144,15 @@ func TestAMigrationStopsAtWhatItCannotSettle(t *testing.T) {
 		stops(n1, initFrom, "nginx.service stops with keepalived")
 		n1.Run("rm /etc/systemd/system/nginx.service.d/tie.conf && systemctl daemon-reload")
 	})
+	l.Step("a unit that delays the stop", func(*testing.T) {
+		const dropIn = "/etc/systemd/system/keepalived.service.d/stop.conf"
+		n1.Write(dropIn, "[Service]\nExecStop=/bin/kill -0 $MAINPID\n")
+		n1.Run("systemctl daemon-reload && " + initFrom + " --dry-run")
+		n1.Append(dropIn, "ExecStop=/bin/sleep 12\n")
+		n1.Run("systemctl daemon-reload")
+		stops(n1, initFrom, "runs /bin/sleep before it stops")
+		n1.Run("rm " + dropIn + " && systemctl daemon-reload")
+	})
 	l.Step("a check that reads /tmp", func(*testing.T) {
 		n1.Write("/etc/keepalived/check.sh", "#!/bin/sh\n[ ! -e /tmp/down ]\n")
 		n1.Write(keepalivedConf, "vrrp_script up {\n script /etc/keepalived/check.sh\n}\n"+instance("web", 51, 200, VIP+"/24", " track_script {\n  up\n }\n"))

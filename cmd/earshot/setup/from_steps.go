@@ -169,7 +169,8 @@ func (c changeover) takeOver(ctx context.Context) error {
 	defer cancel()
 	released := wait.Await(releasing, time.Millisecond, func() bool { return len(c.held()) == 0 })
 	if !released {
-		return hint.Add(fmt.Errorf("keepalived has not given up %s", listed(c.held())), "it must not run with --dont-release-vrrp, and no other program may add the address")
+		return hint.Add(fmt.Errorf("keepalived has not given up %s within %v", listed(c.held()), releaseLimit),
+			"its unit must have no slow ExecStop, it must not run with --dont-release-vrrp, and no other program may add the address")
 	}
 	err = c.cluster.Take(ctx, held)
 	if err != nil {

@@ -25,6 +25,7 @@ func (d Daemon) Duties(cfg config.Config) (todo []string) {
 	for _, unit := range d.dependents {
 		todo = append(todo, unit+" stops with keepalived, or starts it: remove that dependency")
 	}
+	todo = append(todo, slowStops(d.execStop)...)
 	var vips []netip.Addr
 	for _, service := range cfg.Services {
 		vips = append(vips, service.Address.Addr())
@@ -40,6 +41,21 @@ func (d Daemon) Duties(cfg config.Config) (todo []string) {
 	}
 	slices.Sort(todo)
 	return slices.Compact(todo)
+}
+
+// stopProgram matches the program of each command in systemd's property ExecStop.
+var stopProgram = regexp.MustCompile(`(?m)^\{ path=(\S+)`)
+
+// slowStops finds commands that systemd runs before it ends keepalived. Meanwhile keepalived keeps its addresses, and
+// takes those of a master that has stopped.
+func slowStops(execStop string) (todo []string) {
+	for _, match := range stopProgram.FindAllStringSubmatch(execStop, -1) {
+		onlySignals := strings.Contains(filepath.Base(match[1]), "kill")
+		if !onlySignals {
+			todo = append(todo, Unit+" runs "+match[1]+" before it stops: if that can take more than a second, remove this ExecStop")
+		}
+	}
+	return todo
 }
 
 // forContainers matches the interfaces that container engines and their networks make.

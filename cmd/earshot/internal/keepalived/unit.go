@@ -30,6 +30,8 @@ type Daemon struct {
 	arguments []string
 	// dependents are units that stop with keepalived, or start it.
 	dependents []string
+	// execStop is that property of the unit.
+	execStop string
 }
 
 // Find asks systemd.
@@ -39,14 +41,14 @@ func Find(ctx context.Context) (Daemon, error) {
 		return Daemon{}, hint.Add(errors.New("this machine has no systemd, which must stop and start keepalived"), ByHand)
 	}
 	ties := []string{"RequiredBy", "BoundBy", "ConsistsOf", "WantedBy", "UpheldBy"}
-	unit, err := systemd.ShowOne(ctx, "LoadState,MainPID,"+strings.Join(ties, ","), Unit)
+	unit, err := systemd.ShowOne(ctx, "LoadState,MainPID,ExecStop,"+strings.Join(ties, ","), Unit)
 	if err != nil {
 		return Daemon{}, err
 	}
 	if unit["LoadState"] != "loaded" {
 		return Daemon{}, hint.Add(fmt.Errorf("%w: %s is %s", ErrMissing, Unit, unit["LoadState"]), "it must be installed, and not masked")
 	}
-	d := Daemon{Runs: unit["MainPID"] != "0"}
+	d := Daemon{Runs: unit["MainPID"] != "0", execStop: unit["ExecStop"]}
 	line, _ := os.ReadFile("/proc/" + unit["MainPID"] + "/cmdline") // there is none unless it runs
 	d.arguments = strings.Split(string(line), "\x00")
 	for _, tie := range ties {
