@@ -222,5 +222,6 @@ func (c changeover) conclude(ctx context.Context) {
 		nodes = append(nodes, n.Name)
 	}
 	fmt.Fprintf(c.Out, "\nEarshot serves %s on %s. Try it from a client behind your router.\n", listed(c.addresses()), netcheck.Names(nodes))
+	fmt.Fprintln(c.Out, "If Ansible or Puppet starts keepalived, change that: it would conflict with Earshot.")
 	fmt.Fprintf(c.Out, "To go back to keepalived, run on each node, the master first:\n  %s\n", rollbackCommand(c.from.File))
 }
