@@ -3,6 +3,7 @@ package nft
 import (
 	"errors"
 	"fmt"
+	"io"
 	"net"
 	"net/netip"
 	"slices"
@@ -24,6 +25,8 @@ type StandIn struct {
 	lo      netlink.Link
 	address netlink.Addr
 	service spec.Service
+	// arp replies for an IPv4 address. With arp_ignore, which keepalived's use_vmac sets, the kernel does not reply for one on lo.
+	arp io.Closer
 }
 
 // loopbackIndex is the index of lo in every network namespace.
@@ -51,6 +54,9 @@ func NewStandIn(ifname string, address netip.Addr, life time.Duration) (*StandIn
 		links.Close()
 		return nil, errors.Join(fmt.Errorf("add address %s to lo: %w", address, err), ns.Close())
 	}
+	if address.Is4() {
+		s.arp, _ = frames.AnswerARP(ns, ifname, address) // without it, the announcements still reach the clients
+	}
 	return s, nil
 }
 
@@ -65,6 +71,9 @@ func (s *StandIn) Relieved() bool {
 
 // Close removes the address.
 func (s *StandIn) Close() error {
+	if s.arp != nil {
+		s.arp.Close()
+	}
 	err := s.links.AddrDel(s.lo, &s.address)
 	s.links.Close()
 	return errors.Join(err, s.ns.Close())

@@ -73,6 +73,19 @@ func TestAnInterruptedMigrationLeavesKeepalivedServing(t *testing.T) {
 			})
 		})
 	}
+	l.Step("use_vmac, with which the kernel ignores ARP for the stand-in", func(t *testing.T) {
+		startKeepalived(l, func(m *Machine) string { return instance("web", 51, priorityOf(m), VIP+"/24", " use_vmac\n") })
+		underLoad(l, "use_vmac", true, func() {
+			master := typeIn(n1, initFrom)
+			master.endAt("testing", "while pgrep -x keepalived; do sleep 0.005; done; "+ctrlC) // it starts again at once
+			backup := typeIn(n2, master.line())
+			master.end(1)
+			if strings.Contains(backup.end(1), "is keepalived's again") {
+				t.Error("the backup has taken the address")
+			}
+			awaitAsBefore(l)
+		})
+	})
 	l.Step("the nodes lose each other during the test, and the adverts are fast", func(t *testing.T) {
 		fast := func(m *Machine) string {
 			return instance("web", 51, priorityOf(m), VIP+"/24", " advert_int 0.2\n version 3\n")

@@ -1,6 +1,7 @@
 // Package frames sends and reads raw Ethernet frames on the clients' network.
 //
 //   - [Announce] sends gratuitous ARP and neighbour advertisements for the virtual IPs.
+//   - [AnswerARP] replies for an address that passes back to keepalived.
 //   - [ProbeConflict] and [ConflictWatcher] find other hosts that have a virtual IP.
 //   - A [Tester] carries the nodes' beacons, probes a peer's kernel for its lease, and tests the network with test
 //     frames, test handshakes and probes of the gateway.

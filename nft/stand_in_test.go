@@ -1,0 +1,38 @@
+package nft
+
+import (
+	"bytes"
+	"net"
+	"os"
+	"testing"
+	"time"
+
+	"earshot/nft/nfttest"
+)
+
+// keepalived's use_vmac sets arp_ignore. Without a reply, a backup would take the address for an orphan.
+func TestAStandInAnswersDespiteARPIgnore(t *testing.T) {
+	t.Parallel()
+	w := nfttest.NewWorld(t)
+	vip := nfttest.SharedIP(false)
+	holder := func() (mac net.HardwareAddr) {
+		w.Client.Do(func() {
+			var err error
+			mac, err = WhoHas("c1", vip)
+			nfttest.Must(t, err)
+		})
+		return mac
+	}
+	var s *StandIn
+	w.Node.Do(func() {
+		err := os.WriteFile("/proc/sys/net/ipv4/conf/eth1/arp_ignore", []byte("1"), 0)
+		nfttest.Must(t, err)
+		s, err = NewStandIn("eth1", vip, time.Minute)
+		nfttest.Must(t, err)
+	})
+	nfttest.Eventually(t, "the node's MAC", func() bool { return bytes.Equal(holder(), w.NodeMAC) })
+	nfttest.Must(t, s.Close())
+	if mac := holder(); mac != nil {
+		t.Errorf("%s answers after the close", mac)
+	}
+}
