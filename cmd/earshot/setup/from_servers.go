@@ -44,6 +44,9 @@ var (
 	proxies = strings.Fields("haproxy nginx envoy traefik caddy")
 	// frontends are what keepalived usually makes redundant.
 	frontends = append(strings.Fields("apache2 httpd lighttpd varnishd cache-main squid dnsmasq unbound named pihole-FTL dnsdist pdns_server pdns_recursor coredns"), proxies...)
+	// webServers are often the backend of another frontend on their machine, and then have none of the webPorts.
+	webServers = strings.Fields("nginx caddy apache2 httpd lighttpd varnishd cache-main")
+	webPorts   = []uint16{80, 443}
 	// usualPorts count if nothing else shows what the clients use.
 	usualPorts = strings.Fields("tcp/21 tcp/25 tcp/53 tcp/80 tcp/143 tcp/389 tcp/443 tcp/465 tcp/587 tcp/636 tcp/993 tcp/3128 tcp/6443 tcp/8080 tcp/8443 " +
 		"udp/53 udp/123 udp/443 udp/514 udp/1812 udp/1813")
@@ -52,7 +55,7 @@ var (
 // ports lists what the clients of a virtual IP use. Each gets a check, so a server that merely listens on all
 // addresses must not be among them: its failure would drain the node.
 func (l listening) ports(vip netip.Addr) []string {
-	var sure, likely []string
+	var sure, backends, likely []string
 	for _, s := range l.sockets {
 		port := s.Port().String()
 		isUsual := slices.Contains(usualPorts, port)
@@ -60,13 +63,19 @@ func (l listening) ports(vip netip.Addr) []string {
 		isUsed := s.Protocol == "tcp" && l.inUse[netip.AddrPortFrom(vip, s.Address.Port())]
 		// A resolver has further UDP sockets for its own queries.
 		isFrontend := slices.Contains(frontends, l.programs[s.Inode]) && (s.Protocol == "tcp" || isUsual)
+		mayBeBackend := slices.Contains(webServers, l.programs[s.Inode]) && !slices.Contains(webPorts, s.Address.Port())
 		switch {
 		case !s.Takes(vip) || port == "tcp/22":
-		case isBound || isUsed || isFrontend || l.writerAt(s) != "":
+		case isBound || isUsed || isFrontend && !mayBeBackend || l.writerAt(s) != "":
 			sure = append(sure, port)
+		case isFrontend:
+			backends = append(backends, port)
 		case isUsual:
 			likely = append(likely, port)
 		}
+	}
+	if len(sure) == 0 {
+		sure = backends
 	}
 	if len(sure) == 0 {
 		sure = likely
