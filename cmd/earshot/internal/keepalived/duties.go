@@ -100,7 +100,7 @@ var aboutKeepalived = regexp.MustCompile(`(?m)^[^#\n]*(\b(systemctl|service|kill
 
 // hiddenFile matches a path that the agent's sandbox hides, unless only output goes there. A test of such a file would
 // pass or fail for ever.
-var hiddenFile = regexp.MustCompile(`(?m)^(?:[^#\n]*[^>\s]\s+|[^#\n]*[=<("'])?\s*(/(?:tmp|var/tmp|home|root)/[\w./-]*)`)
+var hiddenFile = regexp.MustCompile(`(?m)^(?:[^#\n]*[^>\s]\s+|[^#\n]*[=<("'])?\s*(/(?:tmp|var/tmp|home|root)\b[\w./-]*)`)
 
 // scriptFaults reads the scripts that an exec check names.
 func scriptFaults(check health.Spec) (todo []string) {

@@ -86,6 +86,8 @@ func TestAFileThatTheSandboxHidesIsATODO(t *testing.T) {
 		"[ ! -e /tmp/down ]":             true,
 		`FLAG="/var/tmp/down"`:           true,
 		"/root/check.sh --quick":         true,
+		"cd /tmp; [ ! -e down ]":         true,
+		"test -e /tmpfs/down":            false,
 		"pidof nginx >>/tmp/check.log":   false,
 		"pidof nginx > /tmp/check.log":   false,
 		"# touch /tmp/down":              false,
