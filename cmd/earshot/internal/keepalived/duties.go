@@ -47,7 +47,7 @@ func (d Daemon) Duties(cfg config.Config) (todo []string) {
 var stopProgram = regexp.MustCompile(`(?m)^\{ path=(\S+)`)
 
 // slowStops finds commands that systemd runs before it ends keepalived. Meanwhile keepalived keeps its addresses, and
-// takes those of a master that has stopped.
+// takes over from any master that has stopped.
 func slowStops(execStop string) (todo []string) {
 	for _, match := range stopProgram.FindAllStringSubmatch(execStop, -1) {
 		onlySignals := strings.Contains(filepath.Base(match[1]), "kill")
