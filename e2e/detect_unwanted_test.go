@@ -32,16 +32,21 @@ type webSite struct {
 
 const wantedHosts = 12
 
-func newWebSite(t *testing.T, listen, prefix string) *webSite {
+func newWebSite(t *testing.T, listen string, mptcp bool) *webSite {
 	t.Helper()
 	testenv.Tool(t, "nginx")
 	testenv.Tool(t, "nft")
 	s := &webSite{t: t, hosts: map[string][]visitor{}}
 	s.Lab, s.n1, s.n2 = newMachines(t)
+	unit := nginxUnit
+	if mptcp {
+		s.enableMPTCP()
+		unit = "mptcpize run " + unit
+	}
 	for _, m := range []*machine{s.n1, s.n2} {
 		m.sh(nginxPrepare + "; rm -f /etc/nginx/sites-enabled/*")
 		m.add("/etc/nginx/sites-enabled/test", "server { listen 80 "+listen+"; return 200 nginx; }\n")
-		m.serve(prefix+nginxUnit, 80)
+		m.serve(unit, 80)
 	}
 	s.n2.join(s.n1.sh(fmt.Sprintf("earshot init %s 80", serviceAddr)))
 	awaitShares(t, "joined", s.n1, s.n2)
@@ -55,6 +60,16 @@ func newWebSite(t *testing.T, listen, prefix string) *webSite {
 		s.hosts[which.Node] = append(s.hosts[which.Node], visitor{s.Clients[0], from, serviceAddr})
 	}
 	return s
+}
+
+// enableMPTCP must come before nginx listens, because some kernels start each namespace with MPTCP off.
+func (s *webSite) enableMPTCP() {
+	testenv.Tool(s.t, "mptcpize")
+	const enabled = "net/mptcp/enabled"
+	err := errors.Join(s.n1.Sysctl(enabled, "1"), s.n2.Sysctl(enabled, "1"), s.Clients[0].Sysctl(enabled, "1"))
+	if err != nil {
+		s.t.Fatal(err)
+	}
 }
 
 // wanted has the clients of both nodes in turn.
@@ -184,11 +199,12 @@ func (s *webSite) calm(since time.Time) {
 
 // An everydaySite serves all clients that it wants.
 type everydaySite struct {
-	listen, prefix string
-	wanted         visit // nil: a plain request
-	kept           bool  // the wanted clients keep their connections
-	pauses         bool  // they come for 4 s, and pause for 4 s
-	begin          func(*webSite)
+	listen string
+	mptcp  bool  // nginx accepts MPTCP
+	wanted visit // nil: a plain request
+	kept   bool  // the wanted clients keep their connections
+	pauses bool  // they come for 4 s, and pause for 4 s
+	begin  func(*webSite)
 }
 
 func everydaySites() map[string]everydaySite {
@@ -216,7 +232,7 @@ func everydaySites() map[string]everydaySite {
 		}},
 		"an allow-list for proxies": {kept: true, begin: allowList(true, 6, 500*time.Millisecond)},
 		"deferred":                  {listen: "deferred", wanted: asksAfter(1500*time.Millisecond, "/"), begin: func(*webSite) {}},
-		"MPTCP": {prefix: "mptcpize run ", wanted: byMPTCP, begin: func(s *webSite) {
+		"MPTCP": {mptcp: true, wanted: byMPTCP, begin: func(s *webSite) {
 			shellBy(s.t, s.Clients[0].Run, "ip mptcp limits set subflows 8")
 			for _, addr := range addressesOf(s.strangers("n2", 3)) {
 				shellBy(s.t, s.Clients[0].Run, "ip mptcp endpoint add "+addr+" subflow")
@@ -262,10 +278,8 @@ func TestUnwantedClientsMoveNothingH2(t *testing.T) {
 				if name != "deferred" || pause > time.Second { // the unit tests have the others' kind
 					onlyInStories(t)
 				}
-				if t.Parallel(); site.prefix != "" {
-					testenv.Tool(t, "mptcpize")
-				}
-				site.run(newWebSite(t, site.listen, site.prefix), pause)
+				t.Parallel()
+				site.run(newWebSite(t, site.listen, site.mptcp), pause)
 			})
 		}
 	}
@@ -318,7 +332,7 @@ func (site everydaySite) run(s *webSite, pause time.Duration) {
 // Each time all clients are refused at once, and are served when they try again.
 func TestRestartsOfAServerMoveNothingH2(t *testing.T) {
 	t.Parallel()
-	s, page := newWebSite(t, "", ""), asksAfter(0, "/")
+	s, page := newWebSite(t, "", false), asksAfter(0, "/")
 	began := time.Now()
 	ctx, stop := context.WithCancel(t.Context())
 	var others sync.WaitGroup

@@ -257,15 +257,23 @@ func TestRedirectedConnectionsStayWhileTheirTargetAnswersK8(t *testing.T) {
 	})
 }
 
-// dialMPTCP connects to port 80, and skips the test on a kernel without MPTCP.
+// enableMPTCP must come before a server listens, because some kernels start each namespace with MPTCP off. It skips
+// the test on a kernel without MPTCP.
+func (w *world) enableMPTCP(server *nfttest.Namespace) {
+	for _, host := range []*nfttest.Namespace{w.Client, server} {
+		var err error
+		host.Do(func() { err = sysctl.Write("net/mptcp/enabled", 1) })
+		if err != nil {
+			w.T.Skip("the kernel has no MPTCP: ", err)
+		}
+	}
+}
+
+// dialMPTCP connects to port 80.
 func (w *world) dialMPTCP(to netip.Addr) (client net.Conn, multipath bool) {
 	var dialer net.Dialer
 	var err error
 	dialer.SetMultipathTCP(true)
-	w.Client.Do(func() { err = sysctl.Write("net/mptcp/enabled", 1) })
-	if err != nil {
-		w.T.Skip("the kernel has no MPTCP: ", err)
-	}
 	w.Client.Do(func() { client, err = dialer.Dial("tcp", netip.AddrPortFrom(to, 80).String()) })
 	nfttest.Must(w.T, err)
 	w.T.Cleanup(func() { client.Close() })
@@ -281,6 +289,7 @@ func TestClientsThatOfferMPTCPAreResetK9(t *testing.T) {
 		w := newWorld(t)
 		p, s := w.plane(), nfttest.Web(v6, all16(), hashmode.Set{}, hashmode.Set{})
 		leased(t, p, 1, s)
+		w.enableMPTCP(w.Node)
 		w.serveEcho()
 		if _, multipath := w.dialMPTCP(nfttest.NodeAddr(v6)); !multipath {
 			t.Error("the node's own address has no MPTCP")
@@ -300,6 +309,12 @@ func TestClientsThatOfferMPTCPAreResetK9(t *testing.T) {
 func TestClientsThatOfferMPTCPToAContainerAreResetK9(t *testing.T) {
 	t.Parallel()
 	p := newPublished(t, false, ownAll())
+	p.enableMPTCP(p.inside)
+	err := p.listener.Close() // it may be older than the setting
+	nfttest.Must(t, err)
+	p.inside.Do(func() { p.listener, err = net.Listen("tcp", ":8080") })
+	nfttest.Must(t, err)
+	defer p.listener.Close()
 	client, _ := p.dialMPTCP(p.service.Address)
 	server, err := p.listener.Accept()
 	nfttest.Must(t, err)
