@@ -3,11 +3,11 @@ package nft
 import (
 	"bytes"
 	"net"
-	"os"
 	"testing"
 	"time"
 
 	"earshot/nft/nfttest"
+	"earshot/nft/sysctl"
 )
 
 // keepalived's use_vmac sets arp_ignore. Without a reply, a backup would take the address for an orphan.
@@ -25,7 +25,7 @@ func TestAStandInAnswersDespiteARPIgnore(t *testing.T) {
 	}
 	var s *StandIn
 	w.Node.Do(func() {
-		err := os.WriteFile("/proc/sys/net/ipv4/conf/eth1/arp_ignore", []byte("1"), 0)
+		err := sysctl.Write("net/ipv4/conf/eth1/arp_ignore", 1)
 		nfttest.Must(t, err)
 		s, err = NewStandIn("eth1", vip, time.Minute)
 		nfttest.Must(t, err)

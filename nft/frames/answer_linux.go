@@ -58,11 +58,8 @@ func (p prober) answer(data []byte) error {
 	if request.Operation != arp.OperationRequest || isGratuitous || isReflected {
 		return nil
 	}
-	reply, err := arp.NewPacket(arp.OperationReply, p.ifi.HardwareAddr, p.Addr, request.SenderHardwareAddr, request.SenderIP)
-	if err != nil {
-		return err
-	}
-	payload, err := reply.MarshalBinary()
+	self, asker := neighbour{p.ifi.HardwareAddr, p.Addr}, neighbour{request.SenderHardwareAddr, request.SenderIP}
+	payload, err := replyAbout(self, asker)
 	if err != nil {
 		return err
 	}
