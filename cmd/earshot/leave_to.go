@@ -33,15 +33,17 @@ func (l leaving) returnTo(ctx context.Context, file string) error {
 	}}
 	have, _ := l.agent.KnownServices(ctx) // without an agent, this node has no clients
 	status, _ := l.agent.Status(ctx)
-	isAlone := status.Cluster.Survivor == l.cfg.Node && !r.follows(have.Services)
-	isNeeded := isAlone || status.Cluster.Quorum && !r.follows(have.Services)
+	follows := r.follows(have.Services)
+	isAlone := status.Cluster.Survivor == l.cfg.Node && !follows
+	mayLead := status.Cluster.Quorum && !follows
+	isNeeded := isAlone || mayLead
 	err := r.findKeepalived(ctx, file)
 	// A node that joined later may have no keepalived. It only leaves: after another node has begun, or the cluster is gone.
 	hasNone := errors.Is(err, keepalived.ErrMissing) || errors.Is(err, fs.ErrNotExist)
 	if err != nil && (!hasNone || isNeeded) {
 		return err
 	}
-	leads := r.order.Stopped && status.Cluster.Quorum && len(have.Services) > 0 && !r.follows(have.Services)
+	leads := mayLead && r.order.Stopped && len(have.Services) > 0
 	err = r.plan(file, have.Services, status, leads)
 	if err == nil && !l.yes {
 		err = l.confirm("Go on?")

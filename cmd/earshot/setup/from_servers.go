@@ -64,9 +64,11 @@ func (l listening) ports(vip netip.Addr) []string {
 		// A resolver has further UDP sockets for its own queries.
 		isFrontend := slices.Contains(frontends, l.programs[s.Inode]) && (s.Protocol == "tcp" || isUsual)
 		mayBeBackend := slices.Contains(webServers, l.programs[s.Inode]) && !slices.Contains(webPorts, s.Address.Port())
+		facesClients := isFrontend && !mayBeBackend
+		isWriter := l.writerAt(s) != ""
 		switch {
 		case !s.Takes(vip) || port == "tcp/22":
-		case isBound || isUsed || isFrontend && !mayBeBackend || l.writerAt(s) != "":
+		case isBound, isUsed, facesClients, isWriter:
 			sure = append(sure, port)
 		case isFrontend:
 			backends = append(backends, port)
