@@ -89,11 +89,22 @@ func (c Cluster) elsewhere(s api.Status) (connections int, busy bool) {
 		for _, n := range v.Nodes {
 			if n.Name != c.Node {
 				connections += n.Flows
-				busy = busy || n.Own != "" || n.Drain != ""
+				busy = busy || n.Own != "" || drains(s, n)
 			}
 		}
 	}
 	return connections, busy
+}
+
+// drains reports whether a node's connections are worth waiting for. A failed node counts only for the length
+// of its grace, which the cluster extends without limit while the service has no clients.
+func drains(s api.Status, share api.ShareStatus) bool {
+	isGivenUp := isGone(s, share.Name) && share.DrainLeftMS == 0
+	return share.Drain != "" && !isGivenUp
+}
+
+func isGone(s api.Status, node string) bool {
+	return slices.ContainsFunc(s.Nodes, func(n api.NodeStatus) bool { return n.Name == node && n.Gone() })
 }
 
 // Unfit returns an error if this node's server fails, so that it must not get all clients.
@@ -112,11 +123,10 @@ func (c Cluster) Unfit(s api.Status) error {
 func (c Cluster) AwaitEnd(ctx context.Context, first string) error {
 	for {
 		v, err := c.look(ctx)
-		isGone := slices.ContainsFunc(v.Nodes, func(n api.NodeStatus) bool { return n.Name == first && n.Gone() })
 		switch {
 		case len(v.defined) > 0 && First(v.defined) == "":
 			return fmt.Errorf("the rollback was given up on %s", first)
-		case err != nil || isGone || !v.Cluster.Quorum || !protocol.Pause(ctx, 10*pause):
+		case err != nil || isGone(v.Status, first) || !v.Cluster.Quorum || !protocol.Pause(ctx, 10*pause):
 			return ctx.Err()
 		}
 	}
