@@ -278,19 +278,30 @@ func TestFromKeepalivedWithThreeNodesAndIPv6(t *testing.T) {
 			})
 		})
 	})
-	n3.Run("dpkg --purge keepalived && sync")
-	n3.CutPower()
-	l.AwaitServed(n1, n2)
-	l.Step("back without a drain", func(t *testing.T) {
+	backNow := func(t *testing.T, others ...*Machine) string {
+		t.Helper()
 		clients := l.Load(Traffic{Open: true})
-		mustPrint(t, typeIn(n1, leaveTo+" --now").end(0), "n3 is down")
+		printed := typeIn(n1, leaveTo+" --now").end(0)
 		seen := clients.Stop()
 		onFirst := slices.ContainsFunc(seen.Broken, func(r load.Record) bool { return r.Node == n1.Name })
 		if len(seen.Broken) == 0 || onFirst {
 			t.Errorf("only the connections of the other nodes must break: %v", seen)
 		}
-		typeIn(n2, leaveTo).end(0)
-		awaitAsBefore(l, n1, n2)
+		for _, m := range others {
+			typeIn(m, leaveTo).end(0)
+		}
+		awaitAsBefore(l, append([]*Machine{n1}, others...)...)
+		return printed
+	}
+	l.Step("back without a drain", func(t *testing.T) { backNow(t, n2, n3) })
+	l.Step("back while a node is down", func(t *testing.T) {
+		n2.Await("ip address | grep " + vip6.String())
+		migrate(l, " --nodes 3")
+		l.AwaitShares()
+		n3.Run("dpkg --purge keepalived && sync")
+		n3.CutPower()
+		l.AwaitServed(n1, n2)
+		mustPrint(t, backNow(t, n2), "n3 is down")
 	})
 	l.Step("a node without keepalived was down meanwhile", func(t *testing.T) {
 		n3.Boot()
