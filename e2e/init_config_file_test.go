@@ -75,9 +75,9 @@ func TestAScriptCheckIsAddedByOneHint(t *testing.T) {
 	n1.awaitDiffers("the files match the cluster", "")
 }
 
-// The init of the latest release left an entry with `initial: true`. The status tells its edits from a command's changes.
+// The init of 0.6.0 left an entry with `initial: true`. The status tells its edits from a command's changes.
 func TestAnIgnoredEditOfAnOldConfigWarns(t *testing.T) {
-	t.Parallel()
+	longTest(t)
 	n := newEmptyLab(t, lab.Options{Nodes: 1}).Nodes[0]
 	current := n.Bin()
 	n.SetBin(releasedProgram(t, release.Sixth))

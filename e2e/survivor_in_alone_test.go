@@ -58,9 +58,10 @@ func TestInEndsTheOutageOfTwoNodes(t *testing.T) {
 	}
 }
 
-func TestInWithoutAQuorumBesideTheLatestRelease(t *testing.T) {
+// 0.6.0 is the last release that does not know `earshot in` without a quorum.
+func TestInWithoutAQuorumBesideTheSixthRelease(t *testing.T) {
 	longTest(t)
-	old := releasedProgram(t, release.Latest)
+	old := releasedProgram(t, release.Sixth)
 	l := survivors(t, lab.Options{})
 	voter, left := outAndAlone(t, l)
 	voter.SetBin(old)
