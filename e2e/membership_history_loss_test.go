@@ -88,8 +88,8 @@ func TestARecoveryTakesAWorkingServiceAlong(t *testing.T) {
 	newIsServed(t, l)
 	whole(t, l, rejoinLimit)
 
-	// The latest release opens the directory, and leaves the note in it.
-	for _, program := range []string{releasedProgram(t, release.Latest), n.Bin()} {
+	// 0.6.0 does not know the note, and the latest release does. Both open the directory, and leave the note in it.
+	for _, program := range []string{releasedProgram(t, release.Sixth), releasedProgram(t, release.Latest), n.Bin()} {
 		mustDo(t, n.Stop())
 		n.SetBin(program)
 		mustDo(t, n.Start())

@@ -115,7 +115,7 @@ func refusesWhatIsNew(t *testing.T, l *lab.Lab, old string) {
 // TestMixedClusters: agents of two versions form one cluster, with the leader on either side.
 func TestMixedClusters(t *testing.T) {
 	t.Parallel()
-	for _, commit := range []string{release.First, release.Fifth, release.Latest} {
+	for _, commit := range []string{release.First, release.Fifth, release.Sixth, release.Latest} {
 		t.Run(commit, func(t *testing.T) { mixedClusters(t, commit) })
 	}
 }

@@ -60,7 +60,7 @@ func buildReleasedDebs() error {
 	upgrades := err != nil || chosen.MatchString("TestUpgradeFromTheRelease")
 	switch {
 	case upgrades:
-		return errors.Join(buildReleasedDeb(release.Fifth), buildReleasedDeb(release.Latest))
+		return errors.Join(buildReleasedDeb(release.Fifth), buildReleasedDeb(release.Sixth), buildReleasedDeb(release.Latest))
 	case chosen.MatchString("TestGoingBackWithAnOutage"):
 		return buildReleasedDeb(release.Fifth)
 	}

@@ -66,6 +66,8 @@ func TestUpgradeFromTheRelease(t *testing.T) {
 	}{
 		{release.Latest, "3 nodes from files", 3, FromFiles, Debian13},
 		{release.Latest, "2 nodes joined", 2, Joined, Debian12},
+		{release.Sixth, "3 nodes from files", 3, FromFiles, Debian13},
+		{release.Sixth, "2 nodes joined", 2, Joined, Debian12},
 		{release.Fifth, "3 nodes from files", 3, FromFiles, Debian13},
 		{release.Fifth, "2 nodes joined", 2, Joined, Debian12},
 	} {

@@ -17,6 +17,7 @@ func Releases() []Release {
 		{Name: "0.4.0", Reads: 9, RotatedKey: true},
 		{Name: "0.5.0", Reads: 10, RotatedKey: true},
 		{Name: "0.6.0", Reads: 11, RotatedKey: true},
+		{Name: "0.7.0", Reads: 11, RotatedKey: true},
 	}
 }
 

@@ -15,20 +15,21 @@ import (
 
 // The commits of the releases.
 const (
-	First  = "d316618"
-	Second = "07c8e8b"
-	Third  = "12bdaf1"
-	Fourth = "72d0f63a"
-	Fifth  = "5d485982"
-	Sixth  = "be82485f"
+	First   = "d316618"
+	Second  = "07c8e8b"
+	Third   = "12bdaf1"
+	Fourth  = "72d0f63a"
+	Fifth   = "5d485982"
+	Sixth   = "be82485f"
+	Seventh = "526aa80e"
 
 	// Latest is the release from which users upgrade.
-	Latest = Sixth
+	Latest = Seventh
 )
 
 // All lists the releases, the oldest first. Their agents work in one cluster with the agents of every
 // later version.
-func All() []string { return []string{First, Second, Third, Fourth, Fifth, Sixth} }
+func All() []string { return []string{First, Second, Third, Fourth, Fifth, Sixth, Seventh} }
 
 // Before reports whether a release is older than another one.
 func Before(commit, other string) bool {
