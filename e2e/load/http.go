@@ -70,19 +70,25 @@ func (p Plan) exchange(conn net.Conn, in *bufio.Reader, r *Record, connection st
 	if err != nil {
 		return err
 	}
+	r.Node, err = ReadHTTP(in)
+	return err
+}
+
+// ReadHTTP reads a whole answer. It returns the node's name, also beside an error.
+func ReadHTTP(in *bufio.Reader) (node string, err error) {
 	answer, err := http.ReadResponse(in, nil)
 	if err != nil {
-		return err
+		return "", err
 	}
 	defer answer.Body.Close()
-	r.Node = answer.Header.Get(nodeHeader)
+	node = answer.Header.Get(nodeHeader)
 	if _, err := io.Copy(io.Discard, answer.Body); err != nil {
-		return err
+		return node, err
 	}
 	if answer.StatusCode != http.StatusOK {
-		return fmt.Errorf("answer: %s", answer.Status)
+		return node, fmt.Errorf("answer: %s", answer.Status)
 	}
-	return nil
+	return node, nil
 }
 
 // finish notes the result, and the time unless it was noted when the answer came.

@@ -11,6 +11,7 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/miekg/dns"
 	"golang.org/x/sync/errgroup"
 
 	"earshot/e2e/lab"
@@ -24,6 +25,10 @@ type Service struct {
 	Name string   // the name that it answers with
 	HTTP []string // addresses to listen at, ":80"
 	UDP  []string // addresses for datagrams, ":7000"
+	// MySQL and DNS are addresses for servers that pass the health checks of these protocols. DNS is over UDP.
+	MySQL, DNS []string
+	// Defect is the one with which it starts.
+	Defect Defect
 	// Alive is the file that is served as /alive.html. If it is empty, the page always exists.
 	Alive string
 	Talk  []string      // addresses for Interactive, Download and HalfClosed, ":22"
@@ -62,7 +67,9 @@ func serve(s Service, parent io.Reader, out *json.Encoder) error {
 	ctx, cancel := context.WithCancel(context.Background())
 	defer cancel()
 	group, ctx := errgroup.WithContext(ctx)
-	server := &http.Server{Handler: handler(s), ReadHeaderTimeout: time.Minute}
+	var d defects
+	d.current.Store(int32(s.Defect))
+	server := &http.Server{Handler: d.spoil(handler(s)), ReadHeaderTimeout: time.Minute}
 	for _, address := range s.HTTP {
 		ln, err := net.Listen("tcp", address)
 		if err != nil {
@@ -78,6 +85,22 @@ func serve(s Service, parent io.Reader, out *json.Encoder) error {
 		group.Go(func() error { return talk(ctx, ln, s.Name) })
 		context.AfterFunc(ctx, func() { ln.Close() })
 	}
+	for _, address := range s.MySQL {
+		ln, err := net.Listen("tcp", address)
+		if err != nil {
+			return err
+		}
+		group.Go(func() error { return acceptAll(ln, func(conn net.Conn) { greetAsMySQL(conn, s.Name, &d) }) })
+		context.AfterFunc(ctx, func() { ln.Close() })
+	}
+	for _, address := range s.DNS {
+		conn, err := net.ListenPacket("udp4", address)
+		if err != nil {
+			return err
+		}
+		group.Go((&dns.Server{PacketConn: conn, Handler: answerDNS(s.Name, &d)}).ActivateAndServe)
+		context.AfterFunc(ctx, func() { _ = conn.Close() })
+	}
 	for _, address := range s.UDP {
 		conns, err := listenEcho(address)
 		if err != nil {
@@ -89,7 +112,7 @@ func serve(s Service, parent io.Reader, out *json.Encoder) error {
 		}
 	}
 	go func() {
-		_, _ = io.Copy(io.Discard, parent) // until the parent closes the pipe
+		d.follow(parent)
 		cancel()
 	}()
 	context.AfterFunc(ctx, func() { server.Close() })
@@ -101,6 +124,20 @@ func serve(s Service, parent io.Reader, out *json.Encoder) error {
 		return err
 	}
 	return nil
+}
+
+// acceptAll serves each connection of a listener in a goroutine, until the listener is closed.
+func acceptAll(ln net.Listener, serve func(net.Conn)) error {
+	for {
+		conn, err := ln.Accept()
+		if err != nil {
+			return err
+		}
+		go func() {
+			defer conn.Close()
+			serve(conn)
+		}()
+	}
 }
 
 // handler answers with the node's name in a header and in the body.
@@ -123,6 +160,7 @@ func handler(s Service) http.Handler {
 	mux.HandleFunc(socketPath, answerSocket(s.Name))
 	// The page for health checks.
 	mux.HandleFunc("/alive.html", func(w http.ResponseWriter, r *http.Request) {
+		w.Header().Set(nodeHeader, name)
 		if s.Alive != "" {
 			http.ServeFile(w, r, s.Alive)
 			return

@@ -30,19 +30,11 @@ func piece(offset uint64, size int) []byte {
 
 // talk serves connections until the listener is closed.
 func talk(ctx context.Context, ln net.Listener, name string) error {
-	for {
-		conn, err := ln.Accept()
-		if err != nil {
-			return err
-		}
-		stop := context.AfterFunc(ctx, func() { conn.Close() })
-		go func() {
-			defer stop()
-			defer conn.Close()
-			// The client has gone: ignore the error.
-			_ = talkOn(ctx, conn, name)
-		}()
-	}
+	return acceptAll(ln, func(conn net.Conn) {
+		defer context.AfterFunc(ctx, func() { conn.Close() })()
+		// The client has gone: ignore the error.
+		_ = talkOn(ctx, conn, name)
+	})
 }
 
 func talkOn(ctx context.Context, conn net.Conn, name string) error {
