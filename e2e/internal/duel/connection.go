@@ -33,40 +33,18 @@ type history struct {
 	err      error
 }
 
-// connect returns when the server has said its name. Unlike Namespace.Dial, it holds no thread while it
-// waits, as hundreds do in an outage, and the connection sends no keepalives that would find a dead node.
+// connect returns when the server has said its name.
 func (s *Site) connect(source netip.Addr, limit time.Duration) (*connection, error) {
-	family := unix.AF_INET
-	if source.Is6() {
-		family = unix.AF_INET6
-	}
-	var fd int
-	err := s.Clients[0].Do(func() (err error) {
-		fd, err = unix.Socket(family, unix.SOCK_STREAM|unix.SOCK_NONBLOCK|unix.SOCK_CLOEXEC, 0)
-		return err
-	})
+	socket, err := s.Clients[0].Connect(unix.SOCK_STREAM, source, netip.AddrPortFrom(s.Address, port))
 	if err != nil {
 		return nil, err
 	}
-	if err = unix.Bind(fd, sockaddr(source, 0)); err == nil {
-		err = unix.Connect(fd, sockaddr(s.Address, port))
-	}
-	c := &connection{socket: os.NewFile(uintptr(fd), source.String()), source: source}
-	if err == nil || errors.Is(err, unix.EINPROGRESS) {
-		err = c.greet(limit)
-	}
-	if err != nil {
-		c.socket.Close()
+	c := &connection{socket: socket, source: source}
+	if err := c.greet(limit); err != nil {
+		socket.Close()
 		return nil, err
 	}
 	return c, nil
-}
-
-func sockaddr(a netip.Addr, port int) unix.Sockaddr {
-	if a.Is4() {
-		return &unix.SockaddrInet4{Addr: a.As4(), Port: port}
-	}
-	return &unix.SockaddrInet6{Addr: a.As16(), Port: port}
 }
 
 // errNoGreeting says that the handshake was complete, and the server was silent afterwards.

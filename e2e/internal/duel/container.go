@@ -24,9 +24,9 @@ func (s *Site) addContainer(ctx context.Context, n *lab.Node) error {
 	return errors.Join(
 		n.Do(func() error { return netlink.LinkAdd(veth) }),
 		n.Sysctl("net/ipv4/ip_forward", "1"),
-		ip(ctx, n.Namespace, "address add 172.17.0.1/16 dev docker0\nlink set docker0 up"),
-		ip(ctx, c, "address add "+containerAddress+"/16 dev eth0\nlink set eth0 up\nroute add default via 172.17.0.1"),
-		nft(ctx, n.Namespace, fmt.Sprintf(`table ip docker {
+		lab.IP(ctx, n.Namespace, "address add 172.17.0.1/16 dev docker0\nlink set docker0 up"),
+		lab.IP(ctx, c, "address add "+containerAddress+"/16 dev eth0\nlink set eth0 up\nroute add default via 172.17.0.1"),
+		lab.Nft(ctx, n.Namespace, fmt.Sprintf(`table ip docker {
 			chain publish { type nat hook prerouting priority dstnat; ip daddr %s tcp dport %d dnat to %s; }
 		}`, s.Address, port, containerAddress)),
 	)

@@ -4,11 +4,10 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"strings"
+	"slices"
 	"time"
 
-	"golang.org/x/sys/unix"
-
+	"earshot/e2e/internal/fault"
 	"earshot/e2e/internal/site"
 	"earshot/e2e/lab"
 	"earshot/e2e/load"
@@ -47,117 +46,106 @@ func (d Disturbance) OfFollower() Disturbance {
 	return d
 }
 
-func lasting(what string, d time.Duration, do func(context.Context, *round) error) Disturbance {
-	return Disturbance{Name: fmt.Sprintf("%s, %g s", what, d.Seconds()), do: do}
+// whom chooses the nodes that a fault hits.
+type whom func(*round) []*lab.Node
+
+func one(r *round) []*lab.Node { return []*lab.Node{r.victim} }
+
+// everyNode begins with the victim.
+func everyNode(r *round) []*lab.Node {
+	i := slices.Index(r.Nodes, r.victim)
+	return slices.Concat(r.Nodes[i:], r.Nodes[:i])
 }
 
-// Stun stops a machine's processes and loses its frames, as a snapshot does. Its kernel's clock goes on.
-func Stun(d time.Duration) Disturbance {
-	return lasting("pause of one", d, func(ctx context.Context, r *round) error { return r.stun(ctx, d, r.victim) })
-}
-
-// StunAll is a Stun of the host that has all machines.
-func StunAll(d time.Duration) Disturbance {
-	return lasting("pause of all", d, func(ctx context.Context, r *round) error { return r.stun(ctx, d, r.Nodes...) })
-}
-
-func (r *round) stun(ctx context.Context, d time.Duration, nodes ...*lab.Node) error {
-	signal := func(s unix.Signal) error {
-		return site.Each(nodes, func(n *lab.Node) error { return r.Signal(n, s) })
-	}
-	end := time.Now().Add(d)
-	return errors.Join(signal(unix.SIGSTOP), site.Each(nodes, r.CutOffClients), lab.Wait(ctx, time.Until(end)), r.Heal(), signal(unix.SIGCONT))
-}
-
-// Stall stops an agent, as swap does. Kernel and server go on.
-func Stall(d time.Duration) Disturbance {
-	return lasting("one agent stalls", d, func(ctx context.Context, r *round) error { return r.stall(ctx, d, r.victim) })
-}
-
-// StallAll is a Stall on all nodes.
-func StallAll(d time.Duration) Disturbance {
-	return lasting("all agents stall", d, func(ctx context.Context, r *round) error { return r.stall(ctx, d, r.Nodes...) })
-}
-
-func (r *round) stall(ctx context.Context, d time.Duration, nodes ...*lab.Node) error {
-	signal := func(s unix.Signal) error {
-		return site.Each(nodes, func(n *lab.Node) error { return r.Agents.Signal(n, s) })
-	}
-	return errors.Join(signal(unix.SIGSTOP), lab.Wait(ctx, d), signal(unix.SIGCONT))
-}
-
-// Flap takes a node's carrier.
-func Flap(d time.Duration) Disturbance {
-	return lasting("link flap", d, func(ctx context.Context, r *round) error {
-		return errors.Join(r.victim.Port.Unplug(), lab.Wait(ctx, d), r.victim.Port.Replug())
-	})
-}
-
-// Loss loses a part of all frames.
-func Loss(percent int, d time.Duration) Disturbance {
-	return dropping(fmt.Sprintf("%d %% loss", percent), d, fmt.Sprintf("numgen random mod 100 < %d drop", percent))
-}
-
-// BlockTCP is like a dead management network: beacons and adverts still pass.
-func BlockTCP(d time.Duration) Disturbance {
-	return dropping("no TCP between nodes", d, "tcp dport 7440 drop; tcp sport 7440 drop")
-}
-
-// BlockAgents is a firewall whose author forgot the cluster.
-func BlockAgents(d time.Duration) Disturbance {
-	return dropping("port 7440 or VRRP blocked", d,
-		"meta l4proto {tcp, udp} th dport 7440 drop; meta l4proto {tcp, udp} th sport 7440 drop; ip protocol 112 drop")
-}
-
-// dropping gives rules to the switch.
-func dropping(what string, d time.Duration, rules string) Disturbance {
-	table := "table bridge duel { chain frames { type filter hook forward priority 0; " + rules + "; }; }"
-	return lasting(what, d, func(ctx context.Context, r *round) error {
-		return errors.Join(nft(ctx, r.Service, table), lab.Wait(ctx, d), nft(ctx, r.Service, "delete table bridge duel"))
-	})
-}
-
-// DropInput is a firewall that was flushed with the policy drop.
-func DropInput(d time.Duration) Disturbance {
-	return lasting("one drops all input", d, func(ctx context.Context, r *round) error {
-		table := inputPolicyDrop("")
-		return errors.Join(nft(ctx, r.victim.Namespace, table), lab.Wait(ctx, d), nft(ctx, r.victim.Namespace, "delete table inet duel"))
-	})
-}
-
-// Deafen has the switch deliver no frame to a node for the rest of the round. Its own frames pass.
-func Deafen() Disturbance {
-	return Disturbance{Name: "one receives no frames", do: func(ctx context.Context, r *round) error {
-		r.died = time.Now()
-		r.repair = func() error { return nft(ctx, r.Service, "delete table bridge duel") }
-		const table = "table bridge duel { chain frames { type filter hook forward priority 0; oifname %q drop; }; }"
-		return nft(ctx, r.Service, fmt.Sprintf(table, r.victim.Port.SwitchPort()))
+func lasting(what string, d time.Duration, f fault.Fault, hit whom) Disturbance {
+	return Disturbance{Name: fmt.Sprintf("%s, %g s", what, d.Seconds()), do: func(ctx context.Context, r *round) error {
+		until := time.Now().Add(d)
+		end, err := f(ctx, r.Site.Site, hit(r)...)
+		return errors.Join(err, lab.Wait(ctx, time.Until(until)), end())
 	}}
 }
 
-// KeepDroppingInput is DropInput for the rest of the round. It spares the loopback interface, so health checks pass.
+// Stun pauses a machine.
+func Stun(d time.Duration) Disturbance { return lasting("pause of one", d, fault.Pause(), one) }
+
+// StunAll is a Stun of the host that has all machines.
+func StunAll(d time.Duration) Disturbance {
+	return lasting("pause of all", d, fault.Pause(), everyNode)
+}
+
+// Stall stops an agent.
+func Stall(d time.Duration) Disturbance { return lasting("one agent stalls", d, fault.Stall(), one) }
+
+// StallAll is a Stall on all nodes.
+func StallAll(d time.Duration) Disturbance {
+	return lasting("all agents stall", d, fault.Stall(), everyNode)
+}
+
+// Flap takes a node's carrier.
+func Flap(d time.Duration) Disturbance { return lasting("link flap", d, fault.Unplug(), one) }
+
+// Loss loses a part of all frames.
+func Loss(percent int, d time.Duration) Disturbance {
+	return lasting(fmt.Sprintf("%d %% loss", percent), d, fault.Loss(percent), everyNode)
+}
+
+// BlockTCP passes no TCP between the agents.
+func BlockTCP(d time.Duration) Disturbance {
+	return lasting("no TCP between nodes", d, fault.BlockTCP(), everyNode)
+}
+
+// BlockAgents passes neither their TCP nor their UDP or VRRP.
+func BlockAgents(d time.Duration) Disturbance {
+	return lasting("port 7440 or VRRP blocked", d, fault.BlockAgents(), everyNode)
+}
+
+// DropInput has a node's firewall drop everything.
+func DropInput(d time.Duration) Disturbance {
+	return lasting("one drops all input", d, fault.DropInput(), one)
+}
+
+// KeepOnlyConnections has a node's firewall pass only the open connections of clients.
+func KeepOnlyConnections(d time.Duration) Disturbance {
+	return lasting("one passes only its clients' connections", d, fault.KeepOnlyConnections(), one)
+}
+
+// BadConfig restarts all agents with a typo.
+func BadConfig(d time.Duration) Disturbance {
+	return lasting("bad config and restart on all", d, fault.BadConfig(), everyNode)
+}
+
+// SwitchReboot blocks all ports. Then they open one after another, the victim's first.
+func SwitchReboot(d, apart time.Duration) Disturbance {
+	return lasting("the switch reboots", d, fault.SwitchReboot(apart), everyNode)
+}
+
+// Hypervisors cuts off the hosts of three nodes.
+func Hypervisors(d time.Duration) Disturbance {
+	cut := lasting("three hypervisors with guests lose their uplinks", d, fault.Hypervisors, everyNode)
+	cut.Nodes = 3
+	return cut
+}
+
+// Deafen has the switch deliver no frame to a node for the rest of the round.
+func Deafen() Disturbance {
+	return Disturbance{Name: "one receives no frames", do: func(ctx context.Context, r *round) error { return r.keep(ctx, fault.Deafen()) }}
+}
+
+// KeepDroppingInput has a node's firewall drop all but loopback for the rest of the round.
 func KeepDroppingInput() Disturbance {
 	return Disturbance{Name: "one keeps dropping all input", do: func(ctx context.Context, r *round) error {
-		r.died = time.Now()
-		r.repair = func() error { return nft(ctx, r.victim.Namespace, "delete table inet duel") }
-		err := nft(ctx, r.victim.Namespace, inputPolicyDrop("iif lo accept;"))
-		if err != nil {
+		if err := r.keep(ctx, fault.DropForeignInput()); err != nil {
 			return err
 		}
 		return lab.Wait(ctx, 10*time.Second) // the grace begins after that
 	}}
 }
 
-// KeepOnlyConnections is a firewall that passes open connections, but none between the agents.
-func KeepOnlyConnections(d time.Duration) Disturbance {
-	return lasting("one passes only its clients' connections", d, func(ctx context.Context, r *round) error {
-		table := inputPolicyDrop("tcp dport 7440 drop; tcp sport 7440 drop; ct state established accept; meta l4proto ipv6-icmp accept;")
-		return errors.Join(nft(ctx, r.victim.Namespace, table), lab.Wait(ctx, d), nft(ctx, r.victim.Namespace, "delete table inet duel"))
-	})
-}
-
-func inputPolicyDrop(rules string) string {
-	return "table inet duel { chain in { type filter hook input priority 0; policy drop; " + rules + " }; }"
+// keep takes the victim's clients away until the round ends.
+func (r *round) keep(ctx context.Context, f fault.Fault) (err error) {
+	r.died = time.Now()
+	r.repair, err = f(ctx, r.Site.Site, r.victim)
+	return err
 }
 
 // Custom is a disturbance that a test makes itself.
@@ -167,42 +155,33 @@ func Custom(name string, do func() error) Disturbance {
 
 // Isolate loses the frames between one node and the others. Of two nodes, both then serve all clients.
 func Isolate(d time.Duration) Disturbance {
-	isolate := lasting("one reaches clients but no peer", d, func(ctx context.Context, r *round) error {
+	isolate := lasting("one reaches clients but no peer", d, fault.Isolate(), one)
+	isolate.Nodes = 3
+	cut := isolate.do
+	isolate.do = func(ctx context.Context, r *round) error {
 		wire, err := load.StartCapture(r.Lab, r.Clients[0])
 		if err != nil {
 			return err
 		}
-		err = errors.Join(r.Isolate(r.victim), lab.Wait(ctx, d), r.Heal())
+		err = cut(ctx, r)
 		answers, unread := wire.Answers(load.TCP)
 		r.result.Twice = len(answers.Twice)
 		return errors.Join(err, unread, wire.Close())
-	})
-	isolate.Nodes = 3
+	}
 	return isolate
 }
 
 // KillAgents leaves the kernels alone with their clients, who forget the address's MAC half way.
 func KillAgents(d time.Duration) Disturbance {
-	return lasting("all agents killed", d, func(ctx context.Context, r *round) error {
+	return Disturbance{Name: fmt.Sprintf("all agents killed, %g s", d.Seconds()), do: func(ctx context.Context, r *round) error {
 		client := r.Clients[0]
-		// All stop first, so that none sees another one die.
-		err := errors.Join(site.Each(r.Nodes, func(n *lab.Node) error { return r.Agents.Signal(n, unix.SIGSTOP) }),
-			site.Each(r.Nodes, r.Agents.Kill), lab.Wait(ctx, d/2), ip(ctx, client, "neighbour flush dev "+client.Port.Device))
+		restart, err := fault.KillAgent()(ctx, r.Site.Site, r.Nodes...)
+		err = errors.Join(err, lab.Wait(ctx, d/2), lab.IP(ctx, client, "neighbour flush dev "+client.Port.Device))
 		flushed := time.Now()
 		err = errors.Join(err, lab.Wait(ctx, d/2))
 		r.result.Stood = r.clients.count(func(c *connection) bool { return c.busy && c.history().answered.Before(flushed) })
-		return errors.Join(err, site.Each(r.Nodes, r.Agents.Start))
-	})
-}
-
-// BadConfig restarts all agents with a typo, and again when somebody has found it.
-func BadConfig(d time.Duration) Disturbance {
-	return lasting("bad config and restart on all", d, func(ctx context.Context, r *round) error {
-		restart := func(typo bool) error {
-			return site.Each(r.Nodes, func(n *lab.Node) error { return r.Agents.Restart(n, typo) })
-		}
-		return errors.Join(restart(true), lab.Wait(ctx, d), restart(false))
-	})
+		return errors.Join(err, restart())
+	}}
 }
 
 // FlushInDrain flushes conntrack on a node that is out. It stays out: getting its buckets back would hide the harm.
@@ -212,16 +191,11 @@ func FlushInDrain() Disturbance {
 	}}
 }
 
-// ReloadFirewalls loads a file with a list of countries on all nodes. Until a kernel has it, no agent can write a rule.
+// ReloadFirewalls loads a long list of countries on all nodes.
 func ReloadFirewalls() Disturbance {
 	return Disturbance{Name: "flush ruleset and 60,000 networks on all", Heavy: true, Litters: true, do: func(ctx context.Context, r *round) error {
-		var file strings.Builder
-		file.WriteString("flush ruleset\ntable inet countries { set blocked { type ipv4_addr; flags interval; elements = {\n")
-		for i := range 60000 {
-			fmt.Fprintf(&file, "%d.%d.%d.0/24,\n", 11+i>>15, byte(i>>7), byte(i<<1))
-		}
-		file.WriteString("}; }; }")
-		return atOnce(r.Nodes, func(n *lab.Node) error { return nft(ctx, n.Namespace, file.String()) })
+		_, err := fault.FlushRuleset(60000)(ctx, r.Site.Site, r.Nodes...)
+		return err
 	}}
 }
 

@@ -3,7 +3,6 @@ package duel
 import (
 	"context"
 	"errors"
-	"slices"
 	"time"
 
 	"earshot/e2e/internal/site"
@@ -24,8 +23,7 @@ func ofMost() []Disturbance {
 
 // most is a bare majority with the victim.
 func (r *round) most() []*lab.Node {
-	i := slices.Index(r.Nodes, r.victim)
-	return slices.Concat(r.Nodes[i:], r.Nodes[:i])[:len(r.Nodes)/2+1]
+	return everyNode(r)[:len(r.Nodes)/2+1]
 }
 
 func mostDie(_ context.Context, r *round) error { return r.die(r.most()...) }

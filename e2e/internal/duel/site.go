@@ -7,10 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"net/netip"
-	"strings"
 	"time"
-
-	"golang.org/x/sync/errgroup"
 
 	"earshot/e2e/internal/site"
 	"earshot/e2e/lab"
@@ -66,10 +63,13 @@ func (o Options) ofSite() site.Options {
 	s := site.Options{
 		Kind:       o.Kind,
 		Address:    netip.MustParseAddr("192.168.56.20"),
+		Port:       port,
 		Servers:    load.Service{Talk: []string{fmt.Sprint(":", port)}},
 		Containers: map[*lab.Node]*lab.Namespace{},
 		Init:       []string{fmt.Sprint(port)},
-		XDP:        o.XDP,
+	}
+	if o.XDP {
+		s.Config = "xdp: true\n"
 	}
 	if o.IPv6 {
 		s.Address = netip.MustParseAddr("fd00:38::20")
@@ -98,36 +98,4 @@ func (s *Site) build(ctx context.Context) (err error) {
 		}
 	}
 	return s.SetUp(ctx)
-}
-
-func atOnce(nodes []*lab.Node, f func(*lab.Node) error) error {
-	var group errgroup.Group
-	for _, n := range nodes {
-		group.Go(func() error { return f(n) })
-	}
-	return group.Wait()
-}
-
-// host is a namespace or a switch.
-type host interface {
-	Run(context.Context, lab.Command) (lab.Result, error)
-}
-
-func nft(ctx context.Context, h host, script string) error {
-	return feed(ctx, h, script, "nft", "-f", "-")
-}
-func ip(ctx context.Context, h host, script string) error {
-	return feed(ctx, h, script, "ip", "-batch", "-")
-}
-
-func feed(ctx context.Context, h host, script, program string, args ...string) error {
-	path, err := lab.FindProgram(program)
-	if err != nil {
-		return err
-	}
-	r, err := h.Run(ctx, lab.Command{Path: path, Args: args, Stdin: strings.NewReader(script + "\n")})
-	if err == nil && r.Code != 0 {
-		err = fmt.Errorf("%s: exit status %d: %.500s", program, r.Code, r.Stderr)
-	}
-	return err
 }

@@ -4,10 +4,12 @@ import (
 	"context"
 	"errors"
 	"os"
+	"slices"
 	"strings"
 
 	"golang.org/x/sys/unix"
 
+	"earshot/coordinator/api"
 	"earshot/e2e/lab"
 )
 
@@ -17,13 +19,22 @@ type earshot struct{ site *Site }
 func (e earshot) setUp(context.Context) error { return e.site.StartAll() }
 
 func (e earshot) whole(ctx context.Context) error {
-	if err := e.site.AllReport(ctx, lab.Even); err != nil {
+	if err := e.site.AllReport(ctx, e.even); err != nil {
 		return err
 	}
-	if len(e.site.Nodes) == 2 {
+	isFenced := slices.Contains(e.site.Init, "active=one") && !slices.Contains(e.site.Init, "quorum_loss=survive")
+	if len(e.site.Nodes) == 2 && !isFenced {
 		return lab.Armed(ctx, e.site.Nodes)
 	}
 	return nil
+}
+
+// even is lab.Even, but a witness has a vote in place of a share.
+func (e earshot) even(s api.Status, names ...string) error {
+	if e.site.Witness && slices.ContainsFunc(s.Nodes, func(n api.NodeStatus) bool { return !n.Voter }) {
+		return errors.New("not all nodes vote")
+	}
+	return lab.Even(s, names[:len(e.site.Serving())]...)
 }
 
 func (e earshot) leader(ctx context.Context) (*lab.Node, error) {

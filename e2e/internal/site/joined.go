@@ -8,6 +8,8 @@ import (
 	"slices"
 	"strings"
 
+	"golang.org/x/sys/unix"
+
 	"earshot/coordinator/api"
 	"earshot/e2e/lab"
 )
@@ -31,7 +33,11 @@ func (e joined) setUp(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		if err := e.enrol(ctx, n, strings.Fields("join "+code)); err != nil {
+		join := strings.Fields("join " + code)
+		if !slices.Contains(e.site.Serving(), n) {
+			join = append(join, "--witness")
+		}
+		if err := e.enrol(ctx, n, join); err != nil {
 			return err
 		}
 	}
@@ -47,18 +53,17 @@ func (e joined) enrol(ctx context.Context, n *lab.Node, args []string) error {
 	if r.Code != 0 {
 		return fmt.Errorf("earshot %s on %s: %s%s", args[0], n.Name, r.Stdout, r.Stderr)
 	}
-	more := "socket: " + n.Path("sock") + "\n" // where Node.Command looks
-	if e.site.XDP {
-		more += "xdp: true\n"
-	}
+	more := "socket: " + n.Path("sock") + "\n" + e.site.Config                                 // the socket is where Node.Command looks
 	n.Env = []string{"NOTIFY_SOCKET=", "PATH=" + n.Path("bin") + ":/run:" + os.Getenv("PATH")} // the stand-ins for systemctl
 	addMore := func(text string) string { return text + more }
-	if err := errors.Join(editFile(n.Path(joinedConfig), addMore), e.Start(n)); err != nil {
+	if err := errors.Join(EditConfig(n, addMore), e.Start(n)); err != nil {
 		return err
 	}
 	return lab.Poll(ctx, SettleLimit, func() error { // as the commands would
 		s, err := n.API.StatusWithoutFlows(ctx)
-		if len(s.Services) == 0 || !slices.ContainsFunc(s.Nodes, func(o api.NodeStatus) bool { return o.Name == n.Name && o.LeaseMS > 0 }) {
+		takesPart := func(o api.NodeStatus) bool { return o.Name == n.Name && (o.LeaseMS > 0 || o.Role == api.RoleWitness) }
+		lacksEntry := func(v api.ServiceStatus) bool { return v.MACMode == "unicast" && v.Entry == "" }
+		if len(s.Services) == 0 || !slices.ContainsFunc(s.Nodes, takesPart) || slices.ContainsFunc(s.Services, lacksEntry) {
 			return errors.Join(fmt.Errorf("%s does not serve", n.Name), err)
 		}
 		return nil
@@ -75,6 +80,28 @@ func (e joined) revive(ctx context.Context, n *lab.Node) error {
 	}
 	return e.Start(n)
 }
+
+// Revive starts the agents of init and join again that have ended by themselves.
+func (s *Site) Revive(ctx context.Context) error {
+	const killed = 128 + int(unix.SIGKILL)
+	return Each(s.Nodes, func(n *lab.Node) error {
+		if s.off[n] || n.Running() {
+			return nil
+		}
+		if status, _ := n.Agent().Wait(ctx); status == killed { // revive reports an error
+			return nil
+		}
+		return joined{earshot{s}}.revive(ctx, n)
+	})
+}
+
+// EditConfig changes the file that init or join has written.
+func EditConfig(n *lab.Node, edit func(string) string) error {
+	return editFile(n.Path(joinedConfig), edit)
+}
+
+// WipeData deletes the data of an agent from init or join.
+func WipeData(n *lab.Node) error { return os.RemoveAll(n.Path("var-lib/earshot")) }
 
 // whole helps as systemd and an operator would.
 func (e joined) whole(ctx context.Context) error {

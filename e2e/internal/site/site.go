@@ -39,14 +39,19 @@ const (
 type Options struct {
 	Kind    Kind
 	Address netip.Addr
+	Port    uint16 // for faults that concern the service's port
 	// Servers run on each node, or in its container if it has one.
 	Servers    load.Service
 	Containers map[*lab.Node]*lab.Namespace
 
 	// Init has the arguments of `earshot init` that follow the address. Without any, the agents get the lab's configs.
 	Init []string
-	// XDP is added to the configs that init and join write.
-	XDP bool
+	// Config is added to the files that init and join write.
+	Config string
+	// Witness: the last node joins as a witness, and has no servers.
+	Witness bool
+	// ByHook: servers do not start at a boot, but by RunServers.
+	ByHook bool
 
 	// Advert is keepalived's interval. With one, a master stays until it fails. Without, keepalived has its
 	// defaults: an advert each second, and the first node takes the address back.
@@ -82,9 +87,10 @@ type Agents interface {
 type Site struct {
 	*lab.Lab
 	Options
-	Agents Agents
+	Agents  Agents
+	Gateway *lab.Router // nil before AddGateway
 
-	servers map[*lab.Node]*load.Server
+	servers map[*lab.Node]*server
 	off     map[*lab.Node]bool
 	booted  map[*lab.Node]time.Time
 	turn    int // counts the followers that were victims
@@ -94,7 +100,7 @@ type Site struct {
 func New(l *lab.Lab, o Options) *Site {
 	s := &Site{
 		Lab: l, Options: o,
-		servers: map[*lab.Node]*load.Server{}, off: map[*lab.Node]bool{}, booted: map[*lab.Node]time.Time{},
+		servers: map[*lab.Node]*server{}, off: map[*lab.Node]bool{}, booted: map[*lab.Node]time.Time{},
 	}
 	switch {
 	case o.Kind == Plain:
@@ -111,7 +117,14 @@ func New(l *lab.Lab, o Options) *Site {
 
 // SetUp starts the servers and the agents.
 func (s *Site) SetUp(ctx context.Context) error {
-	if err := Each(s.Nodes, s.serve); err != nil {
+	for _, n := range s.Nodes {
+		service := s.Servers
+		service.Name = n.Name
+		s.servers[n] = &server{host: cmp.Or(s.Containers[n], n.Namespace), service: service}
+		s.booted[n] = time.Now()
+	}
+	// init chooses its checks by the servers that run, so these start here also if a hook is to manage them.
+	if err := Each(s.Serving(), func(n *lab.Node) error { return s.RunServers(n, true) }); err != nil {
 		return err
 	}
 	return s.Agents.setUp(ctx)
@@ -126,12 +139,17 @@ func (s *Site) Close() error {
 }
 
 // serve starts a node's servers, which is the first step of its boot.
-func (s *Site) serve(n *lab.Node) (err error) {
+func (s *Site) serve(n *lab.Node) error {
 	s.booted[n] = time.Now()
-	service := s.Servers
-	service.Name = n.Name
-	s.servers[n], err = load.Serve(cmp.Or(s.Containers[n], n.Namespace), service)
-	return err
+	return s.RunServers(n, !s.ByHook && slices.Contains(s.Serving(), n))
+}
+
+// Serving are the nodes without the witness.
+func (s *Site) Serving() []*lab.Node {
+	if s.Witness {
+		return s.Nodes[:len(s.Nodes)-1]
+	}
+	return s.Nodes
 }
 
 // Booted is when a node last began to boot.
@@ -174,7 +192,7 @@ func (s *Site) After(n *lab.Node) *lab.Node {
 
 // Signal sends a signal to a node's agent and servers.
 func (s *Site) Signal(n *lab.Node, signal unix.Signal) error {
-	return errors.Join(s.Agents.Signal(n, signal), s.servers[n].Signal(signal))
+	return errors.Join(s.Agents.Signal(n, signal), s.servers[n].signal(signal))
 }
 
 // PowerOff unplugs all the nodes first, so that no process can tell anybody that it ends.
@@ -182,18 +200,14 @@ func (s *Site) PowerOff(nodes ...*lab.Node) error {
 	err := Each(nodes, func(n *lab.Node) error { return n.Port.Unplug() })
 	for _, n := range nodes {
 		s.off[n] = true
-		err = errors.Join(err, s.Agents.Kill(n), s.servers[n].Close())
+		err = errors.Join(err, s.Agents.Kill(n), s.RunServers(n, false))
 	}
 	return err
 }
 
 // ShutDown shuts machines down at the same time, as their hypervisor does.
 func (s *Site) ShutDown(nodes ...*lab.Node) error {
-	var group errgroup.Group
-	for _, n := range nodes {
-		group.Go(func() error { return s.Agents.ShutDown(n) })
-	}
-	return errors.Join(group.Wait(), s.PowerOff(nodes...))
+	return errors.Join(AtOnce(nodes, s.Agents.ShutDown), s.PowerOff(nodes...))
 }
 
 // PowerOn boots a node if it is off.
@@ -207,12 +221,21 @@ func (s *Site) PowerOn(n *lab.Node) error {
 
 // Reboot ends a node's agent and servers in order, and starts them again.
 func (s *Site) Reboot(n *lab.Node) error {
-	return errors.Join(s.Agents.ShutDown(n), s.servers[n].Close(), s.serve(n), s.Agents.Start(n))
+	return errors.Join(s.Agents.ShutDown(n), s.RunServers(n, false), s.serve(n), s.Agents.Start(n))
 }
 
 // FlushConntrack makes a node's kernel forget all flows.
 func FlushConntrack(n *lab.Node) error {
 	return n.Do(func() error { return netlink.ConntrackTableFlush(netlink.ConntrackTable) })
+}
+
+// AtOnce calls f for all nodes at the same time.
+func AtOnce(nodes []*lab.Node, f func(*lab.Node) error) error {
+	var group errgroup.Group
+	for _, n := range nodes {
+		group.Go(func() error { return f(n) })
+	}
+	return group.Wait()
 }
 
 // Each calls f for all nodes, also after an error.
