@@ -12,7 +12,7 @@ GOLANGCI := github.com/golangci/golangci-lint/v2/cmd/golangci-lint@v2.15.0
 export CGO_ENABLED ?= $(if $(filter -race,$(TESTFLAGS)),1,0)
 export GOFLAGS := -trimpath -gcflags=all=-dwarf=false $(shell GOTOOLCHAIN=local $(GO) env GOFLAGS 2>/dev/null)
 
-.PHONY: build bin install uninstall packages help check unit test tests integration sweep mutants fuzz race machines stories kernels demo bench soak lint clean
+.PHONY: build bin install uninstall packages help check unit test tests integration sweep mutants fuzz race machines stories matrix kernels demo bench soak lint clean
 .PHONY: ci-tools ci-cpu ci-labs ci-race-build
 
 build: bin ## make bin/earshot (the default)
@@ -189,6 +189,12 @@ stories: ## run the long tests, which CI skips or shortens: 70 minutes, on an id
 	  '$(call ON_LONG,$(BUBBLES),nice -n 19 $(SEEDED),-json -vet=off -count=1 -timeout=2h) &' \
 	  '$(call ON_LONG,$(filter-out $(BUBBLES),$(NOT_E2E)),nice -n 19 $(GOTEST),-count=1 -timeout 2h) &' \
 	  '$(call ON_LONG,./e2e/...,$(GOTEST),-count=1 -p 1 -parallel $(PLACES) -timeout 2h -skip="$(ALONE)")'
+
+# Without the commit in it, the program stays the same for as long as its code does, and so its records stay valid.
+matrix: bin ## cross sites with events, beside the last two releases, as root: 35 minutes for each build (SEED, CELLS, MATRIXFLAGS=-h)
+	$(NEED_ROOT)
+	@$(GO) build -buildvcs=false -o bin/earshot-matrix ./cmd/earshot
+	@$(GO) run ./e2e/matrix -bin bin/earshot-matrix -seed $(SEED) $(MATRIXFLAGS) $(CELLS)
 
 demo: ## show three nodes and a client on this machine: under a minute
 	@$(GO) run ./e2e/demo

@@ -1,0 +1,150 @@
+package main
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"strings"
+	"time"
+
+	"earshot/e2e/internal/fault"
+	"earshot/e2e/internal/site"
+	"earshot/e2e/lab"
+	"earshot/e2e/load"
+)
+
+// An event is a fault, or something that only looks like one.
+type event struct {
+	name  string
+	fault fault.Fault
+	// effect is what it does to a node that it hits.
+	effect effect
+	// bound is the time in which Earshot must cure it, without a grace.
+	bound   func(cell) time.Duration
+	courses []string
+	// brief is how long it lasts if it passes; default: a hiccup.
+	brief time.Duration
+	// needs says which cells it suits; nil means all.
+	needs func(cell) bool
+}
+
+const hiccup = 2 * time.Second
+
+// The bounds of I2 at the default lease, from docs/internals/protocol.md.
+var (
+	ofAFailover = within(2350 * time.Millisecond)
+	ofASegment  = within(4450 * time.Millisecond)
+	ofADetector = within(longestOfI2)
+	ofTheMTU    = within(8 * time.Second)
+)
+
+// longestOfI2 also applies to several faults at once, and after a repair.
+const longestOfI2 = 5 * time.Second
+
+func within(d time.Duration) func(cell) time.Duration { return func(cell) time.Duration { return d } }
+
+// ofASocketCheck is the time of two attempts that hang, and of the move.
+var ofASocketCheck = within(5 * time.Second)
+
+func ofARequest(c cell) time.Duration { return c.protocol().checkTime }
+
+// ofAHang: a socket check finds it only by clients in the queue.
+func ofAHang(c cell) time.Duration {
+	if c.Rate == rare || c.Role == standby {
+		return ofARequest(c)
+	}
+	return ofASocketCheck(c)
+}
+
+// ofADeadlock: a server that has been late before counts as busy for 30 s.
+func ofADeadlock(c cell) time.Duration {
+	if c.Course == repeats {
+		return ofARequest(c) + 30*time.Second
+	}
+	return ofARequest(c)
+}
+
+var (
+	anyCourse     = []string{lasts, passes, repeats, atBoot}
+	notAtBoot     = []string{lasts, passes, repeats}
+	onlyStaying   = []string{lasts, atBoot}
+	onlyPassing   = []string{passes}
+	onlyMomentary = []string{passes, repeats}
+)
+
+func hitsAll(c cell) bool          { return c.Target == allNodes }
+func hitsOne(c cell) bool          { return c.Target != allNodes }
+func hasGateway(c cell) bool       { return c.Gateway != noGateway }
+func hasRoutedClients(c cell) bool { return c.Clients == routed }
+func hasLocalClients(c cell) bool  { return c.Clients == local && hasGateway(c) }
+func hasClusterMAC(c cell) bool    { return !c.service().unicast && !c.service().oneActive }
+func isHTTP(c cell) bool           { return c.Protocol == "http" }
+
+const cutOff = noClients | noPeers
+
+var events = []event{
+	// Machines and agents.
+	{name: "power-loss", fault: fault.PowerLoss, effect: off, bound: ofAFailover, courses: notAtBoot},
+	{name: "shutdown", fault: fault.ShutDown, effect: off | orderly, bound: ofAFailover, courses: notAtBoot},
+	{name: "lost-disk", fault: fault.LostDisk(), effect: off | wiped, bound: ofAFailover, courses: onlyPassing, needs: hitsOne},
+	{name: "reinstall", fault: reinstall, effect: off | wiped, bound: ofAFailover, courses: onlyPassing, needs: hitsOne},
+	{name: "pause", fault: fault.Pause(), effect: cutOff | agentHangs, bound: ofAFailover, courses: notAtBoot},
+	{name: "agent-stalls", fault: fault.Stall(), effect: cutOff | agentHangs, bound: ofAFailover, courses: notAtBoot},
+	{name: "agent-killed", fault: fault.KillAgent(), effect: cutOff | agentDead, bound: ofAFailover, courses: notAtBoot},
+	{name: "agent-restart", fault: fault.RestartAgent(), bound: ofAFailover, courses: onlyMomentary},
+	{name: "bad-config", fault: fault.BadConfig(), bound: ofAFailover, courses: notAtBoot},
+
+	// Cables and switches.
+	{name: "unplugged", fault: fault.Unplug(), effect: cutOff, bound: ofAFailover, courses: notAtBoot},
+	{name: "port-blocked", fault: fault.BlockPort(), effect: cutOff, bound: ofASegment, courses: anyCourse},
+	{name: "deaf", fault: fault.Deafen(), effect: cutOff, bound: ofASegment, courses: anyCourse},
+	{name: "mute", fault: fault.Mute(), effect: cutOff, bound: ofASegment, courses: anyCourse},
+	{name: "light-loss", fault: fault.Loss(3), effect: impaired, bound: ofADetector, courses: anyCourse},
+	{name: "heavy-loss", fault: fault.Loss(85), effect: cutOff, bound: ofADetector, courses: anyCourse},
+	{name: "small-mtu", fault: fault.SmallMTU(), effect: impaired, bound: ofTheMTU, courses: onlyStaying},
+	{name: "mac-filtered", fault: fault.FilterClusterMAC(), effect: noClients, bound: ofASegment, courses: anyCourse, needs: hasClusterMAC},
+	{name: "port-filtered", fault: fault.FilterService, effect: noClients, bound: ofADetector, courses: anyCourse},
+	{name: "no-tcp", fault: fault.BlockTCP(), effect: noPeers, bound: ofAFailover, courses: anyCourse},
+	{name: "agents-blocked", fault: fault.BlockAgents(), effect: noPeers, bound: ofAFailover, courses: anyCourse},
+	{name: "isolated", fault: fault.Isolate(), effect: noPeers, bound: ofASegment, courses: anyCourse},
+	{name: "switch-reboot", fault: fault.SwitchReboot(2 * time.Second), effect: cutOff, bound: ofASegment, courses: onlyPassing, brief: 14 * time.Second, needs: hitsAll},
+	{name: "hypervisors", fault: fault.Hypervisors, effect: cutOff, bound: ofASegment, courses: onlyPassing, brief: 14 * time.Second, needs: hitsAll},
+
+	// A node's firewall.
+	{name: "drops-input", fault: fault.DropForeignInput(), effect: cutOff, bound: ofADetector, courses: anyCourse},
+	{name: "only-open-connections", fault: fault.KeepOnlyConnections(), effect: cutOff, bound: ofADetector, courses: anyCourse},
+	{name: "port-closed", fault: fault.ClosePort, effect: noClients, bound: ofADetector, courses: anyCourse},
+	{name: "firewall-reload", fault: fault.ReloadFirewalld(), bound: ofADetector, courses: onlyPassing, brief: 4 * time.Second},
+	{name: "ruleset-flush", fault: fault.FlushRuleset(2000), bound: ofAFailover, courses: onlyMomentary},
+	{name: "conntrack-flush", fault: fault.FlushConntrack(), bound: ofAFailover, courses: onlyMomentary},
+	{name: "ban", fault: fault.Ban(), bound: ofADetector, courses: onlyStaying},
+
+	// Routes.
+	{name: "no-route", fault: fault.NoRoute(), effect: noClients, bound: ofASegment, courses: anyCourse, needs: hasRoutedClients},
+	{name: "tunnel", fault: fault.Tunnel(), effect: noClients, bound: ofADetector, courses: anyCourse, needs: hasRoutedClients},
+	{name: "wrong-card", fault: fault.WrongCard(), effect: noClients, bound: ofADetector, courses: anyCourse, needs: hasRoutedClients},
+	{name: "unused-route-lost", fault: fault.NoRoute(), bound: ofADetector, courses: anyCourse, needs: hasLocalClients},
+	{name: "unused-tunnel", fault: fault.Tunnel(), bound: ofADetector, courses: anyCourse, needs: hasLocalClients},
+	{name: "second-uplink", fault: fault.SecondUplink(), bound: ofADetector, courses: anyCourse, needs: hasGateway},
+	{name: "gateway-down", fault: fault.GatewayDown, effect: noGatewayReplies, bound: ofADetector, courses: notAtBoot,
+		needs: func(c cell) bool { return hitsAll(c) && c.Gateway == ownGateway }},
+
+	// Servers and checks.
+	{name: "server-dead", fault: fault.Server(site.Trouble{Dead: true}), effect: serverDead, bound: ofASocketCheck, courses: anyCourse},
+	{name: "server-on-loopback", fault: fault.Server(site.Trouble{OnLoopback: true}), effect: serverDead, bound: ofASocketCheck, courses: anyCourse},
+	{name: "server-hangs", fault: fault.Server(site.Trouble{Hung: true}), effect: serverFails, bound: ofAHang, courses: anyCourse},
+	{name: "server-errors", fault: defect(load.AnswersErrors), effect: serverFails, bound: ofARequest, courses: anyCourse},
+	{name: "application-hangs", fault: defect(load.ApplicationHangs), effect: serverFails, bound: ofADeadlock, courses: anyCourse, needs: isHTTP},
+	{name: "wrong-check", fault: defect(load.IgnoresLoopback), effect: checkFails, bound: ofARequest, courses: onlyStaying},
+}
+
+func defect(d load.Defect) fault.Fault { return fault.Server(site.Trouble{Defect: d}) }
+
+// reinstall gives the config the service of the site's `earshot init`.
+func reinstall(ctx context.Context, s *site.Site, nodes ...*lab.Node) (fault.End, error) {
+	port, keys := s.Init[0], strings.ReplaceAll(strings.Join(s.Init[2:], ", "), "=", ": ")
+	services := fmt.Sprintf("{%s: {initial: true, address: %s, ports: [%s], %s}}", serviceName, s.Address, port, keys)
+	return fault.Reinstall(services)(ctx, s, nodes...)
+}
+
+func (e event) passesIn() time.Duration { return cmp.Or(e.brief, hiccup) }

@@ -1,0 +1,65 @@
+package main
+
+import "slices"
+
+// An exception stands for a kind of cell. It quotes the words with which the manual states the limit.
+type exception struct {
+	page, words string
+	symptoms    []symptom
+	covers      func(cell, world) bool
+}
+
+var exceptions = []exception{
+	{
+		page: "internals/edge-cases.md", words: "While the gateway does not reply, the status cannot tell whether clients are behind it",
+		symptoms: []symptom{understatedOutage, noPage},
+		covers:   func(c cell, w world) bool { return c.Clients == routed && !w.gatewayReplies() },
+	},
+	{
+		page: "internals/edge-cases.md", words: "With `grace: 0s`, a switch reboot can move a role, or reset connections",
+		symptoms: []symptom{brokenConnection, needlessMove},
+		covers: func(c cell, _ world) bool {
+			return c.service().grace == 0 && c.Target == allNodes && c.event().effect.has(noPeers)
+		},
+	},
+	{
+		page: "failover.md", words: "Then both serve the same clients, and connections break, until the nodes reach each other again",
+		symptoms: []symptom{brokenConnection, needlessMove, unserved},
+		covers: func(c cell, _ world) bool {
+			isLastNode := !c.service().oneActive
+			return c.Event == "isolated" && !c.service().fenced && (c.Nodes == twoNodes || isLastNode)
+		},
+	},
+	{
+		page: "active-one.md", words: "fail, and does not fail over",
+		symptoms: []symptom{unserved, unsafeCommand},
+		covers:   func(c cell, _ world) bool { return c.Event == "port-filtered" && c.service().oneActive },
+	},
+	{
+		page: "internals/protocol.md", words: "drops or refuses its clients, at 40 new connections a second",
+		symptoms: []symptom{unserved, unsafeCommand},
+		covers:   func(c cell, _ world) bool { return c.Event == "port-filtered" && c.Rate == rare },
+	},
+	{
+		page: "active-one.md", words: "A server has 90 s to start or stop, unless you set `hook_timeout`",
+		symptoms: []symptom{unserved, unsafeCommand, needlessRefusal},
+		covers: func(c cell, w world) bool {
+			startsLater := c.Role == standby || c.Course == atBoot
+			return c.service().byHook && startsLater && w.hasEvent(checkFails)
+		},
+	},
+	{
+		page: "internals/edge-cases.md", words: "If `on_role` opens a port or starts a container, Earshot reads only the active node's firewall",
+		symptoms: []symptom{unsafeCommand},
+		covers:   func(c cell, _ world) bool { return c.Event == "port-closed" && c.service().byHook },
+	},
+}
+
+func excuseFor(s symptom, w world) *exception {
+	for i, e := range exceptions {
+		if slices.Contains(e.symptoms, s) && e.covers(w.cell, w) {
+			return &exceptions[i]
+		}
+	}
+	return nil
+}

@@ -1,0 +1,175 @@
+package main
+
+import (
+	"fmt"
+	"slices"
+	"time"
+)
+
+// A symptom is one way to fail a question. The later ones are graver.
+type symptom int
+
+const (
+	holds symptom = iota
+	needlessPage
+	noFailHook
+	noPage
+	falseAlarm
+	understatedOutage
+	hiddenOutage
+	needlessRefusal
+	needlessMove
+	brokenConnection
+	noReset
+	unsafeCommand
+	unserved
+	labError
+)
+
+func (s symptom) String() string {
+	return [...]string{
+		holds:             "holds",
+		needlessPage:      "truthful: needless page",
+		noFailHook:        "truthful: no on_fail",
+		noPage:            "truthful: no page",
+		falseAlarm:        "truthful: false alarm",
+		understatedOutage: "truthful: understated outage",
+		hiddenOutage:      "truthful: hidden outage",
+		needlessRefusal:   "safe: needless refusal",
+		needlessMove:      "unharmed: needless move",
+		brokenConnection:  "unharmed: broken connection",
+		noReset:           "served: no reset",
+		unsafeCommand:     "safe: outage by command",
+		unserved:          "served: outage",
+		labError:          "error",
+	}[s]
+}
+
+// A finding is a symptom in one phase.
+type finding struct {
+	symptom symptom
+	// step is the phase's kind.
+	step string
+	text string
+	// excuse is the exception that covers it, or nil.
+	excuse *exception
+}
+
+// A trial has all that the judge goes by. It is the same for each cell.
+type trial struct {
+	record
+	cell     cell
+	steps    []step
+	worlds   []world
+	findings []finding
+}
+
+// judge asks the four questions of a record.
+func judge(c cell, r record) []finding {
+	t := &trial{record: r, cell: c, steps: c.script(), worlds: worlds(c, r)}
+	if r.Error != "" {
+		t.find(labError, len(r.Phases)-1, "%s", r.Error)
+		return t.findings
+	}
+	t.served()
+	t.unharmed()
+	t.safeCommands()
+	t.truthful()
+	return t.findings
+}
+
+func (t *trial) find(s symptom, phase int, format string, args ...any) {
+	f := finding{symptom: s, step: t.steps[phase].kind, text: fmt.Sprintf(format, args...), excuse: excuseFor(s, t.worlds[phase])}
+	if !slices.ContainsFunc(t.findings, func(o finding) bool { return o.symptom == s && o.step == f.step && o.excuse == f.excuse }) {
+		t.findings = append(t.findings, f)
+	}
+}
+
+// gravest is the verdict on some findings. Excused ones count only if asked for.
+func gravest(findings []finding, withExcused bool) (worst symptom) {
+	for _, f := range findings {
+		if f.excuse == nil || withExcused {
+			worst = max(worst, f.symptom)
+		}
+	}
+	return worst
+}
+
+// phaseAt is the phase that a time belongs to.
+func (t *trial) phaseAt(at time.Duration) int {
+	i := len(t.Phases) - 1
+	for i > 0 && t.Phases[i].From > at {
+		i--
+	}
+	return i
+}
+
+// lateFailures counts the attempts of a phase that failed after its bound. Those that the next change has met do not count.
+func (t *trial) lateFailures(i int) int {
+	p := t.Phases[i]
+	from, to := p.Changed+t.steps[i].bound, p.To-patience
+	// A command and a shutdown return only when their move is over, and clients must be served meanwhile.
+	if isCommand(t.steps[i].kind) || t.steps[i].kind == begins && t.cell.event().effect.has(orderly) {
+		from = p.From + t.steps[i].bound
+	}
+	if len(p.Looks) > 0 {
+		to = max(to, p.Looks[len(p.Looks)-1].To)
+	}
+	// Rare clients come for a second. If they have to try again, they have found the fault that Earshot has not.
+	if t.cell.Rate == rare && !t.worlds[i].hasEvent(impaired) {
+		return t.count(from, to, attempt.isLate)
+	}
+	return t.failures(from, to)
+}
+
+func isCommand(kind string) bool { return kind == out || kind == move }
+
+// lastLook is the state in which a phase has ended. A phase without a look has none.
+func (t *trial) lastLook(i int) (l look, ok bool) {
+	if looks := t.Phases[i].Looks; len(looks) > 0 {
+		return looks[len(looks)-1], true
+	}
+	return l, false
+}
+
+// served: a client that some node may serve is served within the bound. So is one whose node is dead, by a reset.
+func (t *trial) served() {
+	for i, s := range t.steps {
+		if failed := t.lateFailures(i); failed > tolerated && !isCommand(s.kind) && t.worlds[i].someoneMayServe("") {
+			t.find(unserved, i, "%d attempts were not served after the bound of %v", failed, s.bound)
+		}
+	}
+	last := len(t.steps) - 1
+	w := t.worlds[last]
+	for _, s := range t.Sessions {
+		isDue := s.Ended-w.since[s.Node] >= t.cell.resetBound()
+		if s.Fate == silent && w.effectOn(s.Node).has(off) && isDue && w.someoneMayServe("") {
+			t.find(noReset, last, "a connection to %s got no reset within %v", s.Node, t.cell.resetBound())
+		}
+	}
+}
+
+// resetBound is the time in which the connections of a dead node must be reset.
+func (c cell) resetBound() time.Duration { return c.service().grace + longestOfI2 }
+
+// safeCommands: a command causes no outage. It is refused only if it would, or if the status shows why it might.
+func (t *trial) safeCommands() {
+	for i, s := range t.steps {
+		if !isCommand(s.kind) {
+			continue
+		}
+		p := t.Phases[i]
+		before, _ := t.lastLook(i - 1)
+		if failed := t.lateFailures(i); failed > tolerated && !t.failsIn(before) {
+			t.find(unsafeCommand, i, "%d attempts were not served after `%s` for %s", failed, s.kind, p.Nodes[0])
+		}
+		wouldHarm := !t.worlds[i].someoneMayServe(p.Nodes[0])
+		if s.kind == move {
+			wouldHarm = !t.worlds[i].mayServe(p.Nodes[0])
+		}
+		showsWhy := slices.ContainsFunc(before.Statuses, func(s status) bool { return !t.isAsAtFirst(s) })
+		if p.Refusal != "" && !wouldHarm && !showsWhy {
+			t.find(needlessRefusal, i, "%s", p.Refusal)
+		}
+	}
+}

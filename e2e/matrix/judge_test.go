@@ -1,0 +1,202 @@
+package main
+
+import (
+	"os"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+)
+
+const (
+	healthy  = "healthy: 2 nodes, all clients are served"
+	degraded = "DEGRADED: n1 cannot serve s, all clients are served"
+	outage   = "OUTAGE: s is down"
+	// phaseTime is longer than any bound of these tests.
+	phaseTime = 40 * time.Second
+)
+
+// A fakePlay builds a record. It begins as one in which n1 leads, serves all clients and says that it is healthy.
+type fakePlay struct {
+	record
+	cell cell
+}
+
+// newFakePlay lets the event hit n1 as the leader and n2 as a follower. What follows hits the other node.
+func newFakePlay(t *testing.T, name string) *fakePlay {
+	t.Helper()
+	c, err := parseCell(name)
+	if err != nil {
+		t.Fatal(err)
+	}
+	p := &fakePlay{cell: c, record: record{Cell: name, Serving: []string{"n1", "n2"}}}
+	if c.Nodes == threeNodes {
+		p.Serving = append(p.Serving, "n3")
+	}
+	hit := map[string][]string{leader: {"n1"}, follower: {"n2"}, allNodes: p.Serving}[c.Target]
+	var now time.Duration
+	for _, s := range c.script() {
+		ph := phase{Nodes: hit, From: now, Changed: now, To: now + phaseTime, Leader: "n1"}
+		switch s.kind {
+		case calm:
+			ph.Nodes = nil
+		case out, death, serverDeath:
+			ph.Nodes = []string{map[bool]string{true: "n2", false: "n1"}[c.Target == leader]}
+		}
+		if s.watch == noLook {
+			ph.To = now + s.least
+		} else {
+			ph.Looks = []look{{From: ph.To - 2*time.Second, To: ph.To, Statuses: []status{{Node: "n1", Line: healthy}}}}
+		}
+		for ; now < ph.To; now += 250 * time.Millisecond {
+			p.Attempts = append(p.Attempts, attempt{At: now, Node: "n1"})
+		}
+		p.Phases = append(p.Phases, ph)
+	}
+	p.Sessions = []session{{Node: "n1", Opened: time.Second, Ended: now}}
+	return p
+}
+
+// answers has a node answer from some time in a phase on. Without a node, attempts fail.
+func (p *fakePlay) answers(node string, phase int, after time.Duration) {
+	for i, a := range p.Attempts {
+		if a.At >= p.Phases[phase].From+after {
+			p.Attempts[i].Node = node
+		}
+	}
+}
+
+func (p *fakePlay) failsOver(phase int, after time.Duration) {
+	p.answers("", phase, 0)
+	p.answers("n2", phase, after)
+}
+
+// delays has the attempts of a phase's look take two tries.
+func (p *fakePlay) delays(phase int) {
+	for i, a := range p.Attempts {
+		if a.At >= p.Phases[phase].Looks[0].From {
+			p.Attempts[i].Took = resendAfter
+		}
+	}
+}
+
+func (p *fakePlay) says(phase int, node, line string, nagios int) {
+	p.Phases[phase].Looks[0].Statuses = []status{{Node: node, Line: line, Nagios: nagios}}
+}
+
+func (p *fakePlay) runs(hook string, phase int, after time.Duration, critical bool) {
+	p.Hooks = append(p.Hooks, hookRun{Hook: hook, At: p.Phases[phase].From + after, Critical: critical})
+}
+
+// tellsOfOutage is what a truthful cluster does while no client is served.
+func (p *fakePlay) tellsOfOutage(phase int) {
+	p.answers("", phase, 0)
+	p.says(phase, "n1", outage, nagiosCritical)
+	p.runs(onWarning, phase, 20*time.Second, true)
+}
+
+func (p *fakePlay) breaks(phase int, after time.Duration) {
+	p.Sessions[0].Ended = p.Phases[phase].From + after
+	p.Sessions[0].Fate = broken
+}
+
+// Each symptom has a play that shows it, and one beside it that does not.
+func TestTheJudge(t *testing.T) {
+	const (
+		s            = time.Second
+		serverDies   = "server-dead/multicast/http/2-nodes/local/busy/gateway/lasts/leader/-/nothing"
+		quietSite    = "server-dead/multicast/http/2-nodes/local/rare/gateway/lasts/leader/-/nothing"
+		allDie       = "server-dead/multicast/http/2-nodes/local/busy/gateway/lasts/all/-/nothing"
+		allDieAgain  = "server-dead/multicast/http/2-nodes/local/busy/gateway/repeats/all/-/nothing"
+		powerLoss    = "power-loss/multicast/http/3-nodes/local/busy/gateway/lasts/leader/-/nothing"
+		shutdown     = "shutdown/multicast/http/3-nodes/local/busy/gateway/lasts/leader/-/nothing"
+		voterPauses  = "pause/one/http/2-nodes/local/busy/gateway/lasts/leader/active/nothing"
+		pause        = "pause/one-grace/http/3-nodes/local/busy/gateway/passes/leader/active/nothing"
+		longPause    = "pause/one-grace/http/3-nodes/local/busy/gateway/lasts/leader/active/nothing"
+		switchReboot = "switch-reboot/multicast/http/2-nodes/local/busy/gateway/passes/all/-/nothing"
+		uplink       = "second-uplink/multicast/http/2-nodes/routed/busy/gateway/lasts/leader/-/nothing"
+		badStandby   = "port-closed/one-grace/http/2-nodes/local/busy/gateway/lasts/follower/standby/out"
+		goodStandby  = "ban/one-grace/http/2-nodes/local/busy/gateway/lasts/follower/standby/out"
+		routerDies   = "power-loss/multicast/http/3-nodes/routed/busy/guest-gateway/lasts/follower/-/nothing"
+	)
+	dies := func(p *fakePlay) {
+		p.failsOver(1, s)
+		p.runs(onFail, 1, s, false)
+	}
+	failsThrice := func(p *fakePlay) {
+		for phase := 1; phase < 6; phase += 2 {
+			p.answers("", phase, 0)
+			p.answers("n1", phase+1, 0)
+		}
+	}
+	for _, c := range []struct {
+		name, cell string
+		play       func(*fakePlay)
+		want       symptom
+	}{
+		{name: "a failover within the bound", cell: serverDies, play: func(p *fakePlay) { p.failsOver(1, 4*s) }},
+		{name: "a failover after it", cell: serverDies, play: func(p *fakePlay) { p.failsOver(1, 7*s) }, want: unserved},
+		{name: "an outage while no node could serve", cell: allDie, play: func(p *fakePlay) { p.tellsOfOutage(1) }},
+		{name: "an outage while one could", cell: serverDies, play: func(p *fakePlay) { p.tellsOfOutage(1) }, want: unserved},
+		{name: "an outage without a quorum", cell: voterPauses, play: func(p *fakePlay) { p.tellsOfOutage(1) }},
+		{name: "an outage without the router", cell: routerDies, play: func(p *fakePlay) { p.tellsOfOutage(1) }},
+		{name: "rare clients wait for a second SYN", cell: quietSite, play: func(p *fakePlay) { p.failsOver(1, s); p.delays(1) }, want: unserved},
+		{name: "they are served at once", cell: quietSite, play: func(p *fakePlay) { p.failsOver(1, s) }},
+		{name: "a dead node's connection is reset", cell: powerLoss, play: func(p *fakePlay) { dies(p); p.breaks(1, 7*s) }},
+		{name: "it hangs", cell: powerLoss, play: func(p *fakePlay) { dies(p); p.Sessions[0].Fate = silent }, want: noReset},
+		{name: "a shutdown fails nobody", cell: shutdown, play: func(p *fakePlay) { p.Phases[1].Changed += 10 * s; p.answers("n2", 1, 0) }},
+		{name: "it fails clients while it drains", cell: shutdown, play: func(p *fakePlay) { p.Phases[1].Changed += 10 * s; p.failsOver(1, 9*s) }, want: unserved},
+
+		{name: "a reset after the grace", cell: longPause, play: func(p *fakePlay) { p.failsOver(1, 6*s); p.breaks(1, 6*s) }},
+		{name: "a reset within it", cell: longPause, play: func(p *fakePlay) { p.failsOver(1, 6*s); p.breaks(1, 3*s) }, want: brokenConnection},
+		{name: "a hiccup moves the role", cell: pause, play: func(p *fakePlay) { p.answers("n2", 2, 0) }, want: needlessMove},
+		{name: "a switch reboots", cell: switchReboot, play: func(p *fakePlay) { p.answers("", 1, 0); p.answers("n2", 2, s) }},
+		{name: "and costs a connection", cell: switchReboot, play: func(p *fakePlay) { p.breaks(2, s) }, want: brokenConnection},
+		{name: "a harmless event", cell: uplink, play: func(*fakePlay) {}},
+		{name: "it moves a share", cell: uplink, play: func(p *fakePlay) { p.answers("n2", 1, 3*s) }, want: needlessMove},
+
+		{name: "out is refused for a faulty standby", cell: badStandby, play: func(p *fakePlay) { p.Phases[2].Refusal = "no" }},
+		{name: "out is accepted", cell: badStandby, play: func(p *fakePlay) { p.tellsOfOutage(2) }, want: unsafeCommand},
+		{name: "out moves the role", cell: goodStandby, play: func(p *fakePlay) { p.answers("n2", 2, 0); p.breaks(2, 0) }},
+		{name: "out is refused under healthy", cell: goodStandby, play: func(p *fakePlay) { p.Phases[2].Refusal = "no" }, want: needlessRefusal},
+		{name: "the status shows why", cell: goodStandby, play: func(p *fakePlay) { p.Phases[2].Refusal = "no"; p.says(1, "n1", degraded, 1) }},
+
+		{name: "an outage under healthy", cell: allDie, play: func(p *fakePlay) { p.tellsOfOutage(1); p.says(1, "n1", healthy, 0) }, want: hiddenOutage},
+		{name: "--nagios only warns of it", cell: allDie, play: func(p *fakePlay) { p.tellsOfOutage(1); p.says(1, "n1", outage, 1) }, want: understatedOutage},
+		{name: "a release lacks --nagios", cell: allDie, play: func(p *fakePlay) { p.tellsOfOutage(1); p.says(1, "n1", outage, noNagios) }},
+		{name: "it does not page", cell: allDie, play: func(p *fakePlay) { p.tellsOfOutage(1); p.Hooks = nil }, want: noPage},
+		{name: "an outage that repeats pages", cell: allDieAgain, play: func(p *fakePlay) { failsThrice(p); p.runs(onWarning, 3, 5*s, true) }},
+		{name: "it never does", cell: allDieAgain, play: failsThrice, want: noPage},
+		{name: "OUTAGE while all are served", cell: uplink, play: func(p *fakePlay) { p.says(1, "n1", outage, nagiosCritical) }, want: falseAlarm},
+		{name: "a node that is cut off says it", cell: longPause, play: func(p *fakePlay) { p.failsOver(1, 6*s); p.says(1, "n1", outage, nagiosCritical) }},
+		{name: "a lasting oddity warns", cell: uplink, play: func(p *fakePlay) { p.runs(onWarning, 1, 20*s, false) }},
+		{name: "it is critical", cell: uplink, play: func(p *fakePlay) { p.runs(onWarning, 1, 20*s, true) }, want: needlessPage},
+		{name: "a hiccup pages", cell: pause, play: func(p *fakePlay) { p.runs(onWarning, 2, 20*s, false) }, want: needlessPage},
+		{name: "a death runs no hook", cell: powerLoss, play: func(p *fakePlay) { p.failsOver(1, s) }, want: noFailHook},
+
+		{name: "an agent panics", cell: uplink, play: func(p *fakePlay) { p.Error = "status 2"; p.Phases = p.Phases[:2] }, want: labError},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			p := newFakePlay(t, c.cell)
+			c.play(p)
+			if findings := judge(p.cell, p.record); gravest(findings, true) != c.want {
+				t.Errorf("want %q, got %q", c.want, findings)
+			}
+		})
+	}
+}
+
+func TestEachExceptionQuotesTheManual(t *testing.T) {
+	for _, e := range exceptions {
+		page, err := os.ReadFile("../../docs/" + e.page)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if text := strings.Join(strings.Fields(string(page)), " "); e.words == "" || !strings.Contains(text, e.words) {
+			t.Errorf("%s does not say %q", e.page, e.words)
+		}
+		if len(e.symptoms) == 0 || slices.Contains(e.symptoms, labError) {
+			t.Errorf("%q excuses %v", e.words, e.symptoms)
+		}
+	}
+}

@@ -1,0 +1,180 @@
+package main
+
+import (
+	"bytes"
+	"context"
+	"crypto/sha256"
+	"errors"
+	"flag"
+	"fmt"
+	"io"
+	"os"
+	"path/filepath"
+	"runtime"
+	"slices"
+	"strings"
+
+	"golang.org/x/sync/semaphore"
+
+	"earshot/e2e/lab"
+	"earshot/e2e/load"
+	"earshot/internal/devtools/release"
+)
+
+func main() { os.Exit(start(os.Args[1:])) }
+
+// options are those of the command line.
+type options struct {
+	seed                      uint64
+	parallel                  int
+	bin, dir, list            string
+	releases                  []string
+	fresh, whole, names, kept bool
+	words                     []string
+}
+
+// sitesPerCPU is the most that ever run. The load of the machine sets the pace.
+const sitesPerCPU = 15
+
+func start(args []string) int {
+	o, err := parseOptions(args, os.Stderr)
+	if errors.Is(err, flag.ErrHelp) {
+		return 0
+	}
+	if err != nil {
+		return lab.ExitUsage
+	}
+	return lab.Tool{
+		Name: "matrix", Bin: o.bin, Roles: load.Roles(), Before: o.prepare,
+		Run: func(ctx context.Context, bin string) error {
+			o.bin = bin
+			return o.run(ctx, os.Stdout)
+		},
+	}.Main()
+}
+
+func parseOptions(args []string, w io.Writer) (o options, err error) {
+	cache, _ := os.UserCacheDir() // without one, the records are below the working directory
+	all := release.All()
+	flags := flag.NewFlagSet("matrix", flag.ContinueOnError)
+	flags.SetOutput(w)
+	flags.Usage = func() {
+		fmt.Fprintln(w, "usage: matrix [flags] [WORD...]\n\nWords select the cells that have all of them. A cell's id or whole name replays it.")
+		flags.PrintDefaults()
+	}
+	flags.Uint64Var(&o.seed, "seed", 1, "`number` that chooses the cells")
+	flags.IntVar(&o.parallel, "parallel", sitesPerCPU*runtime.NumCPU(), "greatest `number` of sites at a time")
+	flags.StringVar(&o.bin, "bin", "", "today's earshot `program`; it is built from this module by default")
+	flags.StringVar(&o.dir, "dir", filepath.Join(cache, "earshot/matrix"), "`directory` that keeps the records")
+	flags.StringVar(&o.list, "list", "bin/matrix.txt", "`file` for the findings of each cell")
+	releases := flags.String("releases", strings.Join(all[len(all)-2:], ","), "`commits` to compare with; may be empty")
+	flags.BoolVar(&o.fresh, "fresh", false, "forget the records of the selected cells, also those of the releases")
+	flags.BoolVar(&o.whole, "whole", false, "have the releases play all cells, and not only those that may be worse today")
+	flags.BoolVar(&o.names, "names", false, "only print the selected cells")
+	flags.BoolVar(&o.kept, "kept", false, "play nothing, and show what the kept records say")
+	err = flags.Parse(args)
+	o.releases = strings.FieldsFunc(*releases, func(r rune) bool { return r == ',' })
+	o.words = flags.Args()
+	return o, err
+}
+
+// prepare runs outside the namespaces, where the network is.
+func (o options) prepare() error {
+	for _, commit := range o.releases {
+		if _, err := release.Build(commit); err != nil {
+			return err
+		}
+	}
+	return lab.Need(os.Stderr, map[string]string{"nft": "nftables", "ip": "iproute2"})
+}
+
+func (o options) run(ctx context.Context, out io.Writer) error {
+	cells, isOne, err := selectCells(func() []cell { return generate(o.seed) }, o.words)
+	if err != nil {
+		return err
+	}
+	if o.names {
+		for _, c := range cells {
+			fmt.Fprintln(out, c.id(), c)
+		}
+		return nil
+	}
+	builds, err := o.builds(cells)
+	if err != nil {
+		return err
+	}
+	if isOne {
+		return o.replay(ctx, out, cells[0], builds)
+	}
+	if !o.kept {
+		starts := make(chan struct{})
+		go pace(ctx, starts)
+		places := semaphore.NewWeighted(int64(max(o.parallel, len(builds))))
+		r := runner{today: builds[0], releases: builds[1:], whole: o.whole, log: out, places: places, starts: starts, play: playCell}
+		err = r.run(ctx, cells)
+	}
+	if ctx.Err() != nil {
+		return err
+	}
+	return errors.Join(err, o.report(out, newReport(builds[0], builds[1:], cells)))
+}
+
+// selectCells reports whether the words name one cell.
+func selectCells(all func() []cell, words []string) (cells []cell, isOne bool, err error) {
+	if len(words) == 1 && strings.Contains(words[0], "/") {
+		c, err := parseCell(words[0])
+		return []cell{c}, true, err
+	}
+	for _, c := range all() {
+		if slices.Equal(words, []string{c.id()}) {
+			return []cell{c}, true, nil
+		}
+		if !slices.ContainsFunc(words, func(word string) bool { return !c.hasAnyOf(word) }) {
+			cells = append(cells, c)
+		}
+	}
+	if len(cells) == 0 {
+		return nil, false, fmt.Errorf("no cell of this seed has %q: -names lists the cells", words)
+	}
+	return cells, false, nil
+}
+
+// hasAnyOf takes words with commas between them.
+func (c cell) hasAnyOf(words string) bool {
+	return slices.ContainsFunc(strings.Split(words, ","), func(word string) bool { return word == c.id() || slices.Contains(c.words(), word) })
+}
+
+// builds are today's and the releases, with their records. Today's are valid for as long as the program is the same.
+func (o options) builds(cells []cell) ([]*build, error) {
+	program, err := os.ReadFile(o.bin)
+	if err != nil {
+		return nil, err
+	}
+	builds := []*build{{name: "today", bin: o.bin, dir: filepath.Join(o.dir, fmt.Sprintf("build-%.6x", sha256.Sum256(program)))}}
+	for _, commit := range o.releases {
+		bin, err := release.Build(commit)
+		if err != nil {
+			return nil, err
+		}
+		builds = append(builds, &build{name: commit, bin: bin, dir: filepath.Join(o.dir, commit)})
+	}
+	for _, b := range builds {
+		if err := b.load(cells, o.fresh); err != nil {
+			return nil, err
+		}
+	}
+	return builds, nil
+}
+
+func (o options) report(out io.Writer, r report) error {
+	var list bytes.Buffer
+	r.writeList(&list)
+	if err := errors.Join(r.write(out), os.WriteFile(o.list, list.Bytes(), 0o644)); err != nil {
+		return err
+	}
+	fmt.Fprintf(out, "\n%s has each cell. To replay one: make matrix SEED=%d CELLS=ID\n", o.list, o.seed)
+	if count := len(r.regressions()); count > 0 {
+		return fmt.Errorf("%d cells are worse than in a release", count)
+	}
+	return nil
+}

@@ -1,0 +1,74 @@
+package main
+
+import (
+	"cmp"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+
+	"earshot/e2e/lab"
+	"earshot/e2e/load"
+	"earshot/internal/devtools/testenv"
+)
+
+func TestMain(m *testing.M) {
+	os.Exit(lab.Program{Before: buildPrograms, Run: m.Run, Roles: load.Roles()}.Main())
+}
+
+const builtProgram = "../../" + lab.DefaultBin
+
+func buildPrograms() error {
+	if os.Getenv("EARSHOT_BIN") != "" {
+		return nil
+	}
+	return lab.Build(builtProgram)
+}
+
+// mustPlay plays a cell once.
+func mustPlay(t *testing.T, name, bin string) (c cell, r record, story string) {
+	t.Helper()
+	testenv.Tool(t, "nft")
+	testenv.Tool(t, "ip")
+	c, err := parseCell(name)
+	if err != nil {
+		t.Fatal(err)
+	}
+	r, logs, err := playCell(t.Context(), c, bin)
+	if err != nil {
+		t.Fatal(err)
+	}
+	var timeline strings.Builder
+	writeTimeline(&timeline, c, r)
+	return c, r, timeline.String() + logs
+}
+
+// Between them, these cells have each protocol, each number of nodes, a hook and both kinds of clients.
+func TestSomeCellsHold(t *testing.T) {
+	bin, err := filepath.Abs(cmp.Or(os.Getenv("EARSHOT_BIN"), builtProgram))
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, name := range []string{
+		"server-dead/multicast/http/2-nodes/local/busy/no-gateway/lasts/follower/-/out",
+		"port-closed/unicast/dns/3-nodes/routed/busy/gateway/lasts/follower/-/nothing",
+		"server-dead/one-hook/mysql/witness/local/rare/no-gateway/lasts/leader/active/nothing",
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			c, r, story := mustPlay(t, name, bin)
+			if gravest(judge(c, r), true) != holds {
+				t.Fatalf("the cell fails:\n%s", story)
+			}
+			// A lab in which nothing happens would hold, too.
+			event := r.Phases[1]
+			servesIn := func(l look) bool {
+				return slices.ContainsFunc(r.Attempts, func(a attempt) bool { return a.Node == event.Nodes[0] && l.From <= a.At && a.At < l.To })
+			}
+			if !servesIn(r.Phases[0].Looks[0]) || servesIn(event.Looks[0]) {
+				t.Errorf("the event has not taken the clients from %s:\n%s", event.Nodes[0], story)
+			}
+		})
+	}
+}

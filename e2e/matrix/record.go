@@ -1,0 +1,134 @@
+package main
+
+import (
+	"slices"
+	"strings"
+	"time"
+)
+
+// A record is what the lab has seen in one play of a cell. Its times count from the first step.
+type record struct {
+	Cell string
+	// Error says why the play could not go on, as after a panic of an agent.
+	Error string `json:",omitempty"`
+	// Serving are the nodes without the Witness.
+	Serving  []string
+	Witness  string `json:",omitempty"`
+	Phases   []phase
+	Attempts []attempt
+	Sessions []session
+	Hooks    []hookRun
+}
+
+// A phase is a step of the script as it was taken.
+type phase struct {
+	// Nodes are those that the step has changed. For a move, it is the node that is to serve.
+	Nodes []string
+	// The change took from From to Changed.
+	From, Changed, To time.Duration
+	// Leader is the last one that a status has named before.
+	Leader string
+	// Refusal is the output of a command that has failed.
+	Refusal string `json:",omitempty"`
+	Looks   []look
+}
+
+// A look is a time in which each client comes at least once. The statuses were read after it.
+type look struct {
+	From, To time.Duration
+	Statuses []status
+}
+
+// A status is what one node says.
+type status struct {
+	Node, Line string
+	Nagios     int
+}
+
+// The exit statuses of `earshot status --nagios`, and the value for a release that lacks the flag.
+const (
+	nagiosCritical = 2
+	noNagios       = -1
+)
+
+// isAsAtFirst reports that a status tells of no fault: it is healthy, or has only the site's standing warning.
+func (r record) isAsAtFirst(s status) bool {
+	return strings.HasPrefix(s.Line, "healthy") || s.Line == r.Phases[0].Looks[0].Statuses[0].Line
+}
+
+func (s status) saysOutage() bool {
+	return strings.HasPrefix(s.Line, "OUTAGE") || strings.HasPrefix(s.Line, "PARTIAL OUTAGE")
+}
+
+// An attempt is one request on a new connection.
+type attempt struct {
+	Client   int
+	At, Took time.Duration
+	Node     string `json:",omitempty"` // empty if it has failed
+}
+
+func (a attempt) failed() bool { return a.Node == "" }
+
+// isLate reports that the first SYN or datagram was not enough.
+func (a attempt) isLate() bool { return a.failed() || a.Took >= resendAfter }
+
+// A session is a connection that stays open.
+type session struct {
+	Node          string
+	Opened, Ended time.Duration
+	// Fate is empty if it has answered to the end.
+	Fate string `json:",omitempty"`
+}
+
+// The fates of a session.
+const (
+	broken = "broken" // by a reset, or closed by the server
+	silent = "silent" // its last request got neither an answer nor a reset
+)
+
+// A hookRun is one run of on_warning or on_fail.
+type hookRun struct {
+	At         time.Duration
+	Node, Hook string
+	// Critical: the warning is critical, or clients fail by the status.
+	Critical bool   `json:",omitempty"`
+	Code     string `json:",omitempty"`
+}
+
+const (
+	onWarning = "on_warning"
+	onFail    = "on_fail"
+)
+
+// tolerated is how many attempts may fail in a phase or a look. One may be unlucky on a lossy link, and a node that
+// fails has eight clients or more.
+const tolerated = 1
+
+// count counts the attempts that began in a time, and fit.
+func (r record) count(from, to time.Duration, fits func(attempt) bool) (count int) {
+	for _, a := range r.Attempts {
+		if from <= a.At && a.At < to && fits(a) {
+			count++
+		}
+	}
+	return count
+}
+
+func (r record) failures(from, to time.Duration) int { return r.count(from, to, attempt.failed) }
+
+func (r record) failsIn(l look) bool { return r.failures(l.From, l.To) > tolerated }
+
+// outage counts the seconds in which an attempt began that failed. With rare clients, it counts only those of the looks.
+func (r record) outage() time.Duration {
+	seconds := map[time.Duration]bool{}
+	for _, a := range r.Attempts {
+		if a.failed() {
+			seconds[a.At.Truncate(time.Second)] = true
+		}
+	}
+	return time.Duration(len(seconds)) * time.Second
+}
+
+func (r record) pagedIn(from, to time.Duration) bool {
+	return slices.ContainsFunc(r.Hooks, func(h hookRun) bool { return h.Hook == onWarning && h.Critical && from <= h.At && h.At <= to })
+}

@@ -1,0 +1,160 @@
+package main
+
+import (
+	"cmp"
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+	"text/tabwriter"
+)
+
+// groupsOnScreen is how many groups the report has in all. The list has every cell.
+const groupsOnScreen = 32
+
+// A report has the verdicts of a run.
+type report struct {
+	today    *build
+	releases []*build
+	cells    []cell
+}
+
+// newReport leaves out the cells that today's build has not played.
+func newReport(today *build, releases []*build, cells []cell) report {
+	r := report{today: today, releases: releases, cells: cells}
+	r.cells = r.where(today.hasPlayed)
+	return r
+}
+
+func (r report) builds() []*build { return append([]*build{r.today}, r.releases...) }
+
+func (r report) where(fits func(cell) bool) []cell {
+	return slices.DeleteFunc(slices.Clone(r.cells), func(c cell) bool { return !fits(c) })
+}
+
+func (r report) compare(c cell, release *build) comparison {
+	return comparison{r.today.outcomesOf(c), release.outcomesOf(c)}
+}
+
+// worseThan names the releases beside which a cell is a regression.
+func (r report) worseThan(c cell) (names []string) {
+	for _, b := range r.releases {
+		if r.compare(c, b).isWorse() {
+			names = append(names, b.name)
+		}
+	}
+	return names
+}
+
+func (r report) regressions() []cell {
+	return r.where(func(c cell) bool { return len(r.worseThan(c)) > 0 })
+}
+
+// write fits one screen.
+func (r report) write(out io.Writer) error {
+	w := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)
+	fmt.Fprint(w, "\tcells\thold\texcused\tfail\ttoday is worse\tbetter\n")
+	for _, b := range r.builds() {
+		played := r.where(b.hasPlayed)
+		held := r.where(func(c cell) bool { return b.hasPlayed(c) && b.outcomesOf(c).harm() == holds })
+		failed := r.where(func(c cell) bool { return b.hasPlayed(c) && b.outcomesOf(c).symptom() != holds })
+		fmt.Fprintf(w, "%s\t%d\t%d\t%d\t%d", b.name, len(played), len(held), len(played)-len(held)-len(failed), len(failed))
+		if b != r.today {
+			worse := r.where(func(c cell) bool { return r.compare(c, b).isWorse() })
+			better := r.where(func(c cell) bool { return r.compare(c, b).isBetter() })
+			fmt.Fprintf(w, "\t%d\t%d", len(worse), len(better))
+		} else {
+			fmt.Fprint(w, "\t\t")
+		}
+		fmt.Fprintln(w)
+	}
+	regressions := r.regressions()
+	others := r.where(func(c cell) bool { return r.today.outcomesOf(c).symptom() != holds && !slices.Contains(regressions, c) })
+	first, second := r.rows(regressions), r.rows(others)
+	room := max(groupsOnScreen/2, groupsOnScreen-len(second))
+	writeRows(w, "regressions", first, room)
+	writeRows(w, "other failures", second, groupsOnScreen-min(room, len(first)))
+	return w.Flush()
+}
+
+// A row is a group with one symptom.
+type row struct {
+	symptom string
+	group
+}
+
+// rows has the largest groups first.
+func (r report) rows(cells []cell) (rows []row) {
+	bySymptom := map[string][]cell{}
+	for _, c := range cells {
+		bySymptom[r.symptomOf(c)] = append(bySymptom[r.symptomOf(c)], c)
+	}
+	for symptom, failing := range bySymptom {
+		for _, g := range groupsOf(failing, r.cells) {
+			rows = append(rows, row{symptom, g})
+		}
+	}
+	slices.SortFunc(rows, func(a, b row) int {
+		return cmp.Or(cmp.Compare(len(b.cells), len(a.cells)), cmp.Compare(a.symptom, b.symptom), slices.Compare(a.shared, b.shared))
+	})
+	return rows
+}
+
+func (r report) symptomOf(c cell) string {
+	played := r.today.outcomesOf(c)
+	isGraver := slices.ContainsFunc(r.releases, func(b *build) bool { return b.hasPlayed(c) && played.harm() > b.outcomesOf(c).harm() })
+	switch {
+	case isGraver:
+		return played.harm().String()
+	case len(r.worseThan(c)) > 0:
+		return "much longer outage"
+	}
+	return played.symptom().String()
+}
+
+func writeRows(w io.Writer, title string, rows []row, room int) {
+	if len(rows) == 0 {
+		return
+	}
+	fmt.Fprintf(w, "\n%s\tcells\twith\tsuch as\n", title)
+	for _, r := range rows[:min(room, len(rows))] {
+		fmt.Fprintf(w, "%s\t%d of %d\t%s\t%s\n", r.symptom, len(r.cells), r.of, strings.Join(r.shared, " "), r.cells[0].id())
+	}
+	if len(rows) > room {
+		rest := 0
+		for _, r := range rows[room:] {
+			rest += len(r.cells)
+		}
+		fmt.Fprintf(w, "%d smaller groups\t%d\t\t\n", len(rows)-room, rest)
+	}
+}
+
+// writeList has each cell that does not hold with some build, and the findings of each build.
+func (r report) writeList(w io.Writer) {
+	for _, c := range r.cells {
+		worse := r.worseThan(c)
+		builds := slices.DeleteFunc(r.builds(), func(b *build) bool { return !b.hasPlayed(c) })
+		if len(worse) == 0 && !slices.ContainsFunc(builds, func(b *build) bool { return b.outcomesOf(c).harm() != holds }) {
+			continue
+		}
+		fmt.Fprintf(w, "%s %s\n", c.id(), c)
+		if len(worse) > 0 {
+			fmt.Fprintf(w, "  WORSE than %s\n", strings.Join(worse, " and "))
+		}
+		for _, b := range builds {
+			played := b.outcomesOf(c)
+			fmt.Fprintf(w, "  %s: %s; outage %v; plays: %d\n", b.name, played.harm(), played.outage(), len(played))
+			for _, f := range played.verdict(true).findings {
+				fmt.Fprintf(w, "    %s\n", f)
+			}
+		}
+	}
+}
+
+func (f finding) String() string {
+	text := fmt.Sprintf("%s, in step %s: %s", f.symptom, f.step, strings.Join(strings.Fields(f.text), " "))
+	if f.excuse != nil {
+		text += fmt.Sprintf(" (excused by %s: %q)", f.excuse.page, f.excuse.words)
+	}
+	return text
+}

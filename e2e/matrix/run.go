@@ -1,0 +1,154 @@
+package main
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+	"golang.org/x/sync/semaphore"
+)
+
+const (
+	// setUpTries is how often a site is built before the run gives up on its cell.
+	setUpTries    = 3
+	progressEvery = time.Minute
+)
+
+// A runner plays cells with today's build and with the releases, until each has a verdict.
+type runner struct {
+	today    *build
+	releases []*build
+	// whole has the releases play all cells, and repeats those in which today's build is better, too.
+	whole bool
+	log   io.Writer
+
+	places *semaphore.Weighted
+	// starts has a value when a play may start.
+	starts <-chan struct{}
+	// play is playCell, or a fake.
+	play         func(ctx context.Context, c cell, bin string) (record, string, error)
+	plays, cells atomic.Int64
+}
+
+// run goes on after a cell that it cannot set up.
+func (r *runner) run(ctx context.Context, cells []cell) (err error) {
+	// The long ones come first, so that none runs alone in the end.
+	cells = slices.SortedStableFunc(slices.Values(cells), func(a, b cell) int { return cmp.Compare(b.length(), a.length()) })
+	reporting, stop := context.WithCancel(ctx)
+	defer stop()
+	go r.reportProgress(reporting, len(cells))
+	errs := make([]error, len(cells))
+	var all sync.WaitGroup
+	for i, c := range cells {
+		builds := r.mustPlay(c)
+		if len(builds) == 0 {
+			r.cells.Add(1)
+			continue
+		}
+		if r.places.Acquire(ctx, int64(len(builds))) != nil {
+			break
+		}
+		all.Go(func() { errs[i] = r.settle(ctx, c, builds) })
+	}
+	all.Wait()
+	if ctx.Err() != nil {
+		return errors.New("interrupted: the same command goes on from here")
+	}
+	return errors.Join(errs...)
+}
+
+// settle plays a cell with some builds, whose places it has, and then with those that still must.
+func (r *runner) settle(ctx context.Context, c cell, builds []*build) error {
+	defer r.cells.Add(1)
+	for {
+		var sideBySide errgroup.Group
+		for _, b := range builds {
+			sideBySide.Go(func() error {
+				defer r.places.Release(1)
+				return r.playOnce(ctx, c, b)
+			})
+		}
+		if err := sideBySide.Wait(); err != nil {
+			return err
+		}
+		builds = r.mustPlay(c)
+		if len(builds) == 0 {
+			return nil
+		}
+		if err := r.places.Acquire(ctx, int64(len(builds))); err != nil {
+			return err
+		}
+	}
+}
+
+// mustPlay lists the builds whose verdict on a cell is open.
+func (r *runner) mustPlay(c cell) (builds []*build) {
+	today := r.today.outcomesOf(c)
+	if today.needPlay() {
+		return []*build{r.today}
+	}
+	if !r.whole && !today.mayBeWorse() {
+		return nil
+	}
+	for _, b := range r.releases {
+		if b.outcomesOf(c).needPlay() {
+			builds = append(builds, b)
+		}
+	}
+	if len(builds) > 0 {
+		return builds
+	}
+	for _, b := range r.releases {
+		both := comparison{today, b.outcomesOf(c)}
+		if (both.isWorse() || r.whole && both.isBetter()) && !both.isCertain() {
+			builds = append(builds, b)
+		}
+	}
+	if len(builds) > 0 {
+		builds = append(builds, r.today)
+	}
+	return slices.DeleteFunc(builds, func(b *build) bool { return len(b.outcomesOf(c)) >= playsIfDifferent })
+}
+
+func (r *runner) playOnce(ctx context.Context, c cell, b *build) (err error) {
+	for range setUpTries {
+		select {
+		case <-ctx.Done():
+			return ctx.Err()
+		case <-r.starts:
+		}
+		var played record
+		played, _, err = r.play(ctx, c, b.bin)
+		if err == nil {
+			r.plays.Add(1)
+			return b.keep(c, played)
+		}
+		if ctx.Err() == nil {
+			reason, _, _ := strings.Cut(err.Error(), "\nlog of ")
+			fmt.Fprintf(r.log, "%s with %s: %s\n", c.id(), b.name, strings.Join(strings.Fields(reason), " "))
+		}
+	}
+	return fmt.Errorf("%s with %s: %w", c, b.name, err)
+}
+
+func (r *runner) reportProgress(ctx context.Context, cells int) {
+	began := time.Now()
+	ticker := time.NewTicker(progressEvery)
+	defer ticker.Stop()
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case <-ticker.C:
+			fmt.Fprintf(r.log, "%3.0f min: %d of %d cells, %d plays\n", time.Since(began).Minutes(), r.cells.Load(), cells, r.plays.Load())
+		}
+	}
+}

@@ -1,0 +1,155 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"maps"
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"golang.org/x/sync/semaphore"
+)
+
+const deadServer = "server-dead/multicast/http/2-nodes/local/busy/gateway/lasts/leader/-/nothing"
+
+// A fakeLab plays deadServer. It has for each build the seconds that the failovers take; the last one repeats.
+type fakeLab struct {
+	t         *testing.T
+	dir       string
+	failovers map[string][]int
+	whole     bool
+
+	mu    sync.Mutex
+	plays map[string]int
+}
+
+func newFakeLab(t *testing.T, today, release []int) *fakeLab {
+	return &fakeLab{t: t, dir: t.TempDir(), failovers: map[string][]int{"today": today, "release": release}, plays: map[string]int{}}
+}
+
+func (l *fakeLab) play(_ context.Context, c cell, bin string) (record, string, error) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	times := l.failovers[bin]
+	seconds := times[min(l.plays[bin], len(times)-1)]
+	l.plays[bin]++
+	if seconds < 0 {
+		return record{}, "", errors.New("join fails")
+	}
+	p := newFakePlay(l.t, c.String())
+	p.failsOver(1, time.Duration(seconds)*time.Second)
+	return p.record, "", nil
+}
+
+// run loads the kept records first, as each command does.
+func (l *fakeLab) run(fresh bool) (report, error) {
+	cells := []cell{newFakePlay(l.t, deadServer).cell}
+	var builds []*build
+	for _, name := range []string{"today", "release"} {
+		b := &build{name: name, bin: name, dir: filepath.Join(l.dir, name)}
+		if err := b.load(cells, fresh); err != nil {
+			l.t.Fatal(err)
+		}
+		builds = append(builds, b)
+	}
+	atOnce := make(chan struct{})
+	close(atOnce)
+	r := runner{today: builds[0], releases: builds[1:], whole: l.whole, log: io.Discard, places: semaphore.NewWeighted(2), starts: atOnce, play: l.play}
+	err := r.run(l.t.Context(), cells)
+	return newReport(builds[0], builds[1:], cells), err
+}
+
+func TestWhichCellsAreRepeatedAndReported(t *testing.T) {
+	const quick, slow, verySlow, noSite = 2, 8, 30, -1
+	for _, c := range []struct {
+		name                string
+		today, release      []int
+		plays               map[string]int
+		whole, isRegression bool
+	}{
+		{name: "today holds", today: []int{quick}, release: []int{slow}, plays: map[string]int{"today": 1}},
+		{name: "both hold", whole: true, today: []int{quick}, release: []int{quick}, plays: map[string]int{"today": 1, "release": 1}},
+		{name: "both fail", today: []int{slow}, release: []int{slow}, plays: map[string]int{"today": 2, "release": 2}},
+		{name: "one unlucky play", today: []int{slow, quick}, release: []int{quick}, plays: map[string]int{"today": 3}},
+		{name: "one set-up fails", today: []int{noSite, quick}, release: []int{quick}, plays: map[string]int{"today": 2}},
+		{name: "only today fails", today: []int{slow}, release: []int{quick}, plays: map[string]int{"today": 4, "release": 3}, isRegression: true},
+		{name: "the release was lucky", today: []int{slow}, release: []int{quick, slow}, plays: map[string]int{"today": 3, "release": 3}},
+		{name: "a much longer outage", today: []int{verySlow}, release: []int{slow}, plays: map[string]int{"today": 3, "release": 3}, isRegression: true},
+		{name: "today is better", whole: true, today: []int{quick}, release: []int{slow}, plays: map[string]int{"today": 3, "release": 4}},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			l := newFakeLab(t, c.today, c.release)
+			l.whole = c.whole
+			for range 2 { // the second run has the records
+				r, err := l.run(false)
+				if err != nil || !maps.Equal(l.plays, c.plays) {
+					t.Errorf("played %v, want %v: %v", l.plays, c.plays, err)
+				}
+				if got := r.regressions(); len(got) == 1 != c.isRegression {
+					t.Errorf("regressions: %v", got)
+				}
+			}
+		})
+	}
+}
+
+func TestACellWithoutASiteIsAnErrorAndIsPlayedNextTime(t *testing.T) {
+	l := newFakeLab(t, []int{-1, -1, -1, 2}, []int{2})
+	if r, err := l.run(false); err == nil || len(r.cells) > 0 {
+		t.Fatalf("the report has %v, and the error is %v", r.cells, err)
+	}
+	if r, err := l.run(false); err != nil || len(r.cells) != 1 {
+		t.Errorf("the report has %v after the plays %v: %v", r.cells, l.plays, err)
+	}
+}
+
+func TestFreshPlaysAgain(t *testing.T) {
+	l := newFakeLab(t, []int{8, 8, 2}, []int{8, 8, 2})
+	for _, want := range []symptom{unserved, holds} {
+		r, err := l.run(true)
+		if got := r.today.outcomesOf(r.cells[0]).symptom(); got != want || err != nil {
+			t.Errorf("got %q, want %q: %v", got, want, err)
+		}
+	}
+}
+
+// reportOf has today's build fail some of the default cells, and a release that fails none.
+func reportOf(t *testing.T, fails func(cell) symptom) string {
+	t.Helper()
+	today, release := &build{name: "today", outcomes: map[cell][]outcome{}}, &build{name: "release", outcomes: map[cell][]outcome{}}
+	for _, c := range defaultCells() {
+		today.outcomes[c] = []outcome{{findings: []finding{{symptom: fails(c)}}}}
+		release.outcomes[c] = []outcome{{}}
+	}
+	var text strings.Builder
+	if err := newReport(today, []*build{release}, defaultCells()).write(&text); err != nil {
+		t.Fatal(err)
+	}
+	return text.String()
+}
+
+func TestTheReportNamesWhatFailuresShare(t *testing.T) {
+	t.Parallel()
+	fits := func(c cell) bool { return c.Service == "unicast" && c.Gateway == noGateway }
+	text := reportOf(t, func(c cell) symptom { return map[bool]symptom{true: noReset}[fits(c)] })
+	count := len(slices.DeleteFunc(slices.Clone(defaultCells()), func(c cell) bool { return !fits(c) }))
+	want := fmt.Sprintf("%s %d of %[2]d unicast no-gateway ", noReset, count)
+	if !strings.Contains(strings.Join(strings.Fields(text), " "), want) || strings.Count(text, noReset.String()) != 1 {
+		t.Errorf("want only the group %q:\n%s", want, text)
+	}
+}
+
+func TestTheReportFitsAScreen(t *testing.T) {
+	t.Parallel()
+	text := reportOf(t, func(c cell) symptom { return symptom(c.id()[0]) % labError })
+	lines := strings.Split(text, "\n")
+	if len(lines) > 45 || slices.ContainsFunc(lines, func(l string) bool { return len(l) > 120 }) || !strings.Contains(text, "smaller groups") {
+		t.Errorf("it has %d lines:\n%s", len(lines), text)
+	}
+}
