@@ -58,19 +58,29 @@ func everyNode(r *round) []*lab.Node {
 }
 
 func lasting(what string, d time.Duration, f fault.Fault, hit whom) Disturbance {
-	return Disturbance{Name: fmt.Sprintf("%s, %g s", what, d.Seconds()), do: func(ctx context.Context, r *round) error {
-		until := time.Now().Add(d)
+	return timed(what, d, func(ctx context.Context, r *round) error {
 		end, err := f(ctx, r.Site.Site, hit(r)...)
-		return errors.Join(err, lab.Wait(ctx, time.Until(until)), end())
-	}}
+		return errors.Join(err, lab.Wait(ctx, d), end())
+	})
+}
+
+func timed(what string, d time.Duration, do func(context.Context, *round) error) Disturbance {
+	return Disturbance{Name: fmt.Sprintf("%s, %g s", what, d.Seconds()), do: do}
 }
 
 // Stun pauses a machine.
-func Stun(d time.Duration) Disturbance { return lasting("pause of one", d, fault.Pause(), one) }
+func Stun(d time.Duration) Disturbance { return pausing("pause of one", d, one) }
 
 // StunAll is a Stun of the host that has all machines.
-func StunAll(d time.Duration) Disturbance {
-	return lasting("pause of all", d, fault.Pause(), everyNode)
+func StunAll(d time.Duration) Disturbance { return pausing("pause of all", d, everyNode) }
+
+// pausing counts from the fault's first step, because the shortest pause is shorter than a lease.
+func pausing(what string, d time.Duration, hit whom) Disturbance {
+	return timed(what, d, func(ctx context.Context, r *round) error {
+		until := time.Now().Add(d)
+		resume, err := fault.Pause()(ctx, r.Site.Site, hit(r)...)
+		return errors.Join(err, lab.Wait(ctx, time.Until(until)), resume())
+	})
 }
 
 // Stall stops an agent.
@@ -173,7 +183,7 @@ func Isolate(d time.Duration) Disturbance {
 
 // KillAgents leaves the kernels alone with their clients, who forget the address's MAC half way.
 func KillAgents(d time.Duration) Disturbance {
-	return Disturbance{Name: fmt.Sprintf("all agents killed, %g s", d.Seconds()), do: func(ctx context.Context, r *round) error {
+	return timed("all agents killed", d, func(ctx context.Context, r *round) error {
 		client := r.Clients[0]
 		restart, err := fault.KillAgent()(ctx, r.Site.Site, r.Nodes...)
 		err = errors.Join(err, lab.Wait(ctx, d/2), lab.IP(ctx, client, "neighbour flush dev "+client.Port.Device))
@@ -181,7 +191,7 @@ func KillAgents(d time.Duration) Disturbance {
 		err = errors.Join(err, lab.Wait(ctx, d/2))
 		r.result.Stood = r.clients.count(func(c *connection) bool { return c.busy && c.history().answered.Before(flushed) })
 		return errors.Join(err, restart())
-	}}
+	})
 }
 
 // FlushInDrain flushes conntrack on a node that is out. It stays out: getting its buckets back would hide the harm.

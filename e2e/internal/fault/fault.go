@@ -16,9 +16,6 @@ type Fault func(ctx context.Context, s *site.Site, nodes ...*lab.Node) (End, err
 // An End repairs a fault.
 type End func() error
 
-// None changes nothing.
-func None(context.Context, *site.Site, ...*lab.Node) (End, error) { return nothingToRepair, nil }
-
 func nothingToRepair() error { return nil }
 
 // A change is one half of a fault, on one node.
