@@ -128,16 +128,15 @@ func (c cell) isPossible() bool {
 	losesPower := e.effect.has(off) || c.Course == atBoot || c.Follows == death
 	noneIsHealthy := c.stays() && c.Target == allNodes && e.effect != harmless
 	switch {
-	case hasRole == (c.Role == anyRole):
-	case c.Clients == routed && c.Gateway == noGateway:
-	case c.Gateway == guestGateway && !losesPower:
-	case !slices.Contains(e.courses, c.Course):
-	case e.needs != nil && !e.needs(c):
-	case c.Follows == repair && !c.stays():
-	case noneIsHealthy && c.Follows != nothing && c.Follows != repair:
-	case c.Course == repeats && c.bound() > longestRepeated:
-	default:
-		return true
+	case hasRole == (c.Role == anyRole),
+		c.Clients == routed && c.Gateway == noGateway,
+		c.Gateway == guestGateway && !losesPower,
+		!slices.Contains(e.courses, c.Course),
+		e.needs != nil && !e.needs(c),
+		c.Follows == repair && !c.stays(),
+		noneIsHealthy && c.Follows != nothing && c.Follows != repair,
+		c.Course == repeats && c.bound() > longestRepeated:
+		return false
 	}
-	return false
+	return true
 }

@@ -2,6 +2,7 @@ package main
 
 import (
 	"cmp"
+	"math/bits"
 	"slices"
 	"time"
 )
@@ -15,18 +16,29 @@ const (
 	playsIfDifferent = 5
 )
 
-// verdict is the median play's, so one unlucky play does not count. Of two, it is the milder one's.
-func (all outcomes) verdict(withExcused bool) outcome {
-	sorted := slices.SortedStableFunc(slices.Values(all), func(a, b outcome) int {
-		return cmp.Compare(gravest(a.findings, withExcused), gravest(b.findings, withExcused))
-	})
+// A weight orders plays by their gravest symptom, then by the next one, and so on. An excused symptom counts, too,
+// just below the same without an excuse: a limit that a release did not have is a regression.
+type weight uint
+
+func (o outcome) weight() (w weight) {
+	for _, f := range o.findings {
+		if f.excuse == nil {
+			w |= 2 << (2 * f.symptom)
+		}
+		w |= 1 << (2 * f.symptom)
+	}
+	return w
+}
+
+// verdict is the median play, so an unlucky one does not count. Of two, it is the milder one.
+func (all outcomes) verdict() outcome {
+	sorted := slices.SortedStableFunc(slices.Values(all), func(a, b outcome) int { return cmp.Compare(a.weight(), b.weight()) })
 	return sorted[(len(sorted)-1)/2]
 }
 
-func (all outcomes) symptom() symptom { return gravest(all.verdict(false).findings, false) }
-
-// harm includes what an exception excuses: a limit that a release did not have is a regression.
-func (all outcomes) harm() symptom { return gravest(all.verdict(true).findings, true) }
+// holds reports a verdict without any finding, and fails one with a finding that no exception excuses.
+func (all outcomes) holds() bool { return len(all.verdict().findings) == 0 }
+func (all outcomes) fails() bool { return gravestUnexcused(all.verdict().findings) != holds }
 
 func (all outcomes) outage() time.Duration {
 	var lengths []time.Duration
@@ -37,9 +49,9 @@ func (all outcomes) outage() time.Duration {
 	return lengths[(len(lengths)-1)/2]
 }
 
-// agree reports that all plays have the same gravest symptom.
+// agree reports that all plays have the same symptoms.
 func (all outcomes) agree() bool {
-	return !slices.ContainsFunc(all, func(o outcome) bool { return gravest(o.findings, true) != gravest(all[0].findings, true) })
+	return !slices.ContainsFunc(all, func(o outcome) bool { return o.weight() != all[0].weight() })
 }
 
 // needPlay: a cell that holds is played once. A failure must come again.
@@ -48,7 +60,7 @@ func (all outcomes) needPlay() bool {
 	case 0:
 		return true
 	case 1:
-		return all.symptom() != holds
+		return all.fails()
 	}
 	return !all.agree() && len(all) < playsIfUnsteady
 }
@@ -62,14 +74,23 @@ const slackOfOutage = 5 * time.Second
 func isMuchLonger(outage, than time.Duration) bool { return outage > max(2*than, than+slackOfOutage) }
 
 // mayBeWorse reports that a release could do better.
-func (all outcomes) mayBeWorse() bool { return all.harm() != holds || isMuchLonger(all.outage(), 0) }
+func (all outcomes) mayBeWorse() bool { return !all.holds() || isMuchLonger(all.outage(), 0) }
 
-// isWorse reports a graver symptom, or a much longer outage.
+// newSymptom is the gravest symptom by which the verdicts differ, if today's has it.
+func (c comparison) newSymptom() symptom {
+	today, release := c.today.verdict().weight(), c.release.verdict().weight()
+	if today <= release {
+		return holds
+	}
+	return symptom((bits.Len(uint(today^release)) - 1) / 2)
+}
+
+// isWorse reports a new symptom that cures no graver one, or a much longer outage.
 func (c comparison) isWorse() bool {
 	if len(c.today) == 0 || len(c.release) == 0 {
 		return false
 	}
-	return c.today.harm() > c.release.harm() || isMuchLonger(c.today.outage(), c.release.outage())
+	return c.newSymptom() != holds || isMuchLonger(c.today.outage(), c.release.outage())
 }
 
 func (c comparison) isBetter() bool { return !c.isWorse() && comparison{c.release, c.today}.isWorse() }

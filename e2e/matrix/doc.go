@@ -9,11 +9,11 @@
 //   - The result is a [record], which store.go keeps. It has observations, and no verdict.
 //   - world.go derives from the steps which nodes could serve. judge.go compares that with the record, and
 //     exceptions.go has the limits that the manual states.
-//   - run.go decides which cells to play and to repeat, and report.go groups the failures.
+//   - run.go and compare.go decide which cells to play and to repeat, and report.go groups the failures.
 //
 // Be aware:
 //
 //   - No cell has an expectation of its own. An event says what it does to a node, and the judge does the rest.
-//   - A change of the judge applies to the kept records, too. After a change of an event or of the script, play the
-//     cells again that it concerns: -fresh.
+//   - A change of the judge applies to the kept records, too, and a changed script is played anew. After a change
+//     of a fault or of the play, give -fresh to the cells that it concerns.
 package main

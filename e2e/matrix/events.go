@@ -17,13 +17,15 @@ import (
 type event struct {
 	name  string
 	fault fault.Fault
-	// effect is what it does to a node that it hits.
+	// effect is what it does to a node that it hits, whatever Earshot makes of that. world.go has the effects.
 	effect effect
 	// bound is the time in which Earshot must cure it, without a grace.
 	bound   func(cell) time.Duration
 	courses []string
 	// brief is how long it lasts if it passes; default: a hiccup.
 	brief time.Duration
+	// delaysClients: it is harmless, but new clients have to try again while it lasts.
+	delaysClients bool
 	// needs says which cells it suits; nil means all.
 	needs func(cell) bool
 }
@@ -114,7 +116,7 @@ var events = []event{
 	{name: "drops-input", fault: fault.DropForeignInput(), effect: cutOff, bound: ofADetector, courses: anyCourse},
 	{name: "only-open-connections", fault: fault.KeepOnlyConnections(), effect: cutOff, bound: ofADetector, courses: anyCourse},
 	{name: "port-closed", fault: fault.ClosePort, effect: noClients, bound: ofADetector, courses: anyCourse},
-	{name: "firewall-reload", fault: fault.ReloadFirewalld(), bound: ofADetector, courses: onlyPassing, brief: 4 * time.Second},
+	{name: "firewall-reload", fault: fault.ReloadFirewalld(), bound: ofADetector, courses: onlyPassing, brief: 4 * time.Second, delaysClients: true},
 	{name: "ruleset-flush", fault: fault.FlushRuleset(2000), bound: ofAFailover, courses: onlyMomentary},
 	{name: "conntrack-flush", fault: fault.FlushConntrack(), bound: ofAFailover, courses: onlyMomentary},
 	{name: "ban", fault: fault.Ban(), bound: ofADetector, courses: onlyStaying},

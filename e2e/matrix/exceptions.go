@@ -16,7 +16,7 @@ var exceptions = []exception{
 		covers:   func(c cell, w world) bool { return c.Clients == routed && !w.gatewayReplies() },
 	},
 	{
-		page: "internals/edge-cases.md", words: "With `grace: 0s`, a switch reboot can move a role, or reset connections",
+		page: "failover.md", words: "A hiccup counts as a failure, unless you set `grace`",
 		symptoms: []symptom{brokenConnection, needlessMove},
 		covers: func(c cell, _ world) bool {
 			return c.service().grace == 0 && c.Target == allNodes && c.event().effect.has(noPeers)
@@ -24,25 +24,32 @@ var exceptions = []exception{
 	},
 	{
 		page: "failover.md", words: "Then both serve the same clients, and connections break, until the nodes reach each other again",
-		symptoms: []symptom{brokenConnection, needlessMove, unserved},
-		covers: func(c cell, _ world) bool {
-			isLastNode := !c.service().oneActive
-			return c.Event == "isolated" && !c.service().fenced && (c.Nodes == twoNodes || isLastNode)
-		},
+		symptoms: []symptom{unserved},
+		covers:   func(c cell, w world) bool { return maySplit(c) && w.hasEvent(noPeers) },
+	},
+	{
+		page: "internals/edge-cases.md", words: "Then the voter goes on, and connections across the partition break",
+		symptoms: []symptom{brokenConnection, needlessMove},
+		covers:   func(c cell, _ world) bool { return maySplit(c) },
 	},
 	{
 		page: "active-one.md", words: "fail, and does not fail over",
-		symptoms: []symptom{unserved, unsafeCommand},
-		covers:   func(c cell, _ world) bool { return c.Event == "port-filtered" && c.service().oneActive },
+		symptoms: []symptom{unserved},
+		covers:   func(c cell, w world) bool { return isFiltered(c, w) && c.service().oneActive },
+	},
+	{
+		page: "internals/edge-cases.md", words: "a standby's switch port is not tested for a filter that lacks the virtual IP",
+		symptoms: []symptom{unsafeCommand},
+		covers:   func(c cell, w world) bool { return isFiltered(c, w) && c.Role == standby },
 	},
 	{
 		page: "internals/protocol.md", words: "drops or refuses its clients, at 40 new connections a second",
-		symptoms: []symptom{unserved, unsafeCommand},
-		covers:   func(c cell, _ world) bool { return c.Event == "port-filtered" && c.Rate == rare },
+		symptoms: []symptom{unserved},
+		covers:   func(c cell, w world) bool { return isFiltered(c, w) && c.Rate == rare },
 	},
 	{
 		page: "active-one.md", words: "A server has 90 s to start or stop, unless you set `hook_timeout`",
-		symptoms: []symptom{unserved, unsafeCommand, needlessRefusal},
+		symptoms: []symptom{unserved, unsafeCommand},
 		covers: func(c cell, w world) bool {
 			startsLater := c.Role == standby || c.Course == atBoot
 			return c.service().byHook && startsLater && w.hasEvent(checkFails)
@@ -51,9 +58,19 @@ var exceptions = []exception{
 	{
 		page: "internals/edge-cases.md", words: "If `on_role` opens a port or starts a container, Earshot reads only the active node's firewall",
 		symptoms: []symptom{unsafeCommand},
-		covers:   func(c cell, _ world) bool { return c.Event == "port-closed" && c.service().byHook },
+		covers: func(c cell, w world) bool {
+			return c.Event == "port-closed" && w.hasEvent(noClients) && c.service().byHook
+		},
 	},
 }
+
+// maySplit reports a partition in which a node may serve without a quorum.
+func maySplit(c cell) bool {
+	isLastNode := !c.service().oneActive
+	return c.Event == "isolated" && !c.service().fenced && (c.Nodes == twoNodes || isLastNode)
+}
+
+func isFiltered(c cell, w world) bool { return c.Event == "port-filtered" && w.hasEvent(noClients) }
 
 func excuseFor(s symptom, w world) *exception {
 	for i, e := range exceptions {

@@ -130,7 +130,7 @@ func TestWordsSelectCells(t *testing.T) {
 		t.Errorf("got %v, want %v: %v", got, want, err)
 	}
 	for _, wrong := range []string{
-		"tunel",
+		"tunel,no-route",
 		"pause/one",
 		"pause/one/smtp/2-nodes/local/busy/gateway/lasts/leader/active/nothing",
 		"pause/one/http/2-nodes/routed/busy/no-gateway/lasts/leader/active/nothing",

@@ -85,10 +85,9 @@ func (t *trial) find(s symptom, phase int, format string, args ...any) {
 	}
 }
 
-// gravest is the verdict on some findings. Excused ones count only if asked for.
-func gravest(findings []finding, withExcused bool) (worst symptom) {
+func gravestUnexcused(findings []finding) (worst symptom) {
 	for _, f := range findings {
-		if f.excuse == nil || withExcused {
+		if f.excuse == nil {
 			worst = max(worst, f.symptom)
 		}
 	}
@@ -104,17 +103,38 @@ func (t *trial) phaseAt(at time.Duration) int {
 	return i
 }
 
-// lateFailures counts the attempts of a phase that failed after its bound. Those that the next change has met do not count.
+// due is the time of a phase in which new clients must be served. It leaves out those that the next fault may meet.
+func (t *trial) due(i int) (from, to time.Duration) {
+	p, s := t.Phases[i], t.steps[i]
+	from, to = p.Changed+s.bound, p.To-patience
+	if l, ok := t.lastLook(i); ok {
+		to = max(to, l.To)
+	}
+	switch {
+	case t.harmsNobody(i) && s.kind == begins && s.watch == noLook:
+		return p.From, p.To
+	case t.harmsNobody(i):
+		return p.From, to
+	case isCommand(s.kind), s.kind == begins && t.cell.event().effect.has(orderly):
+		// These return only when their move is over, and clients must be served meanwhile.
+		return p.From + s.bound, to
+	}
+	return from, to
+}
+
+// harmsNobody reports that a harmless event begins or ends. No bound applies to that.
+func (t *trial) harmsNobody(i int) bool {
+	kind := t.steps[i].kind
+	if kind != begins && kind != ends || t.cell.event().delaysClients {
+		return false
+	}
+	isCalm := func(w world) bool { return !w.isDisturbed() && w.someoneMayServe("") }
+	return isCalm(t.worlds[i-1]) && isCalm(t.worlds[i])
+}
+
+// lateFailures counts the attempts of a phase that were due, and were not served.
 func (t *trial) lateFailures(i int) int {
-	p := t.Phases[i]
-	from, to := p.Changed+t.steps[i].bound, p.To-patience
-	// A command and a shutdown return only when their move is over, and clients must be served meanwhile.
-	if isCommand(t.steps[i].kind) || t.steps[i].kind == begins && t.cell.event().effect.has(orderly) {
-		from = p.From + t.steps[i].bound
-	}
-	if len(p.Looks) > 0 {
-		to = max(to, p.Looks[len(p.Looks)-1].To)
-	}
+	from, to := t.due(i)
 	// Rare clients come for a second. If they have to try again, they have found the fault that Earshot has not.
 	if t.cell.Rate == rare && !t.worlds[i].hasEvent(impaired) {
 		return t.count(from, to, attempt.isLate)
@@ -136,7 +156,8 @@ func (t *trial) lastLook(i int) (l look, ok bool) {
 func (t *trial) served() {
 	for i, s := range t.steps {
 		if failed := t.lateFailures(i); failed > tolerated && !isCommand(s.kind) && t.worlds[i].someoneMayServe("") {
-			t.find(unserved, i, "%d attempts were not served after the bound of %v", failed, s.bound)
+			from, _ := t.due(i)
+			t.find(unserved, i, "%d attempts were not served from %.1f s on", failed, from.Seconds())
 		}
 	}
 	last := len(t.steps) - 1
@@ -168,7 +189,7 @@ func (t *trial) safeCommands() {
 			wouldHarm = !t.worlds[i].mayServe(p.Nodes[0])
 		}
 		showsWhy := slices.ContainsFunc(before.Statuses, func(s status) bool { return !t.isAsAtFirst(s) })
-		if p.Refusal != "" && !wouldHarm && !showsWhy {
+		if p.isRefused() && !wouldHarm && !showsWhy {
 			t.find(needlessRefusal, i, "%s", p.Refusal)
 		}
 	}

@@ -11,7 +11,9 @@ import (
 const (
 	healthy  = "healthy: 2 nodes, all clients are served"
 	degraded = "DEGRADED: n1 cannot serve s, all clients are served"
+	unsure   = "DEGRADED: n2 is down, clients may be affected"
 	outage   = "OUTAGE: s is down"
+	refusal  = "earshot out on n1: exit status 1"
 	// phaseTime is longer than any bound of these tests.
 	phaseTime = 40 * time.Second
 )
@@ -117,6 +119,9 @@ func TestTheJudge(t *testing.T) {
 		uplink       = "second-uplink/multicast/http/2-nodes/routed/busy/gateway/lasts/leader/-/nothing"
 		badStandby   = "port-closed/one-grace/http/2-nodes/local/busy/gateway/lasts/follower/standby/out"
 		goodStandby  = "ban/one-grace/http/2-nodes/local/busy/gateway/lasts/follower/standby/out"
+		filtered     = "port-filtered/one/http/3-nodes/local/busy/gateway/lasts/leader/active/repair"
+		lightLoss    = "light-loss/multicast/http/3-nodes/local/busy/gateway/lasts/leader/-/nothing"
+		wrongCheck   = "wrong-check/multicast/http/3-nodes/local/busy/gateway/lasts/leader/-/nothing"
 		routerDies   = "power-loss/multicast/http/3-nodes/routed/busy/guest-gateway/lasts/follower/-/nothing"
 	)
 	dies := func(p *fakePlay) {
@@ -133,6 +138,7 @@ func TestTheJudge(t *testing.T) {
 		name, cell string
 		play       func(*fakePlay)
 		want       symptom
+		excused    bool
 	}{
 		{name: "a failover within the bound", cell: serverDies, play: func(p *fakePlay) { p.failsOver(1, 4*s) }},
 		{name: "a failover after it", cell: serverDies, play: func(p *fakePlay) { p.failsOver(1, 7*s) }, want: unserved},
@@ -140,6 +146,10 @@ func TestTheJudge(t *testing.T) {
 		{name: "an outage while one could", cell: serverDies, play: func(p *fakePlay) { p.tellsOfOutage(1) }, want: unserved},
 		{name: "an outage without a quorum", cell: voterPauses, play: func(p *fakePlay) { p.tellsOfOutage(1) }},
 		{name: "an outage without the router", cell: routerDies, play: func(p *fakePlay) { p.tellsOfOutage(1) }},
+		{name: "the status cannot tell of it", cell: routerDies, play: func(p *fakePlay) { p.tellsOfOutage(1); p.says(1, "n1", unsure, 1) }, excused: true},
+		{name: "a harmless event has no bound", cell: uplink, play: func(p *fakePlay) { p.answers("", 1, 0); p.answers("n1", 1, 2*s) }, want: unserved},
+		{name: "a filter keeps the active node's clients", cell: filtered, play: func(p *fakePlay) { p.tellsOfOutage(1); p.answers("n1", 2, 0) }, excused: true},
+		{name: "the outage outlasts the filter", cell: filtered, play: func(p *fakePlay) { p.tellsOfOutage(1); p.tellsOfOutage(2) }, want: unserved, excused: true},
 		{name: "rare clients wait for a second SYN", cell: quietSite, play: func(p *fakePlay) { p.failsOver(1, s); p.delays(1) }, want: unserved},
 		{name: "they are served at once", cell: quietSite, play: func(p *fakePlay) { p.failsOver(1, s) }},
 		{name: "a dead node's connection is reset", cell: powerLoss, play: func(p *fakePlay) { dies(p); p.breaks(1, 7*s) }},
@@ -154,12 +164,17 @@ func TestTheJudge(t *testing.T) {
 		{name: "and costs a connection", cell: switchReboot, play: func(p *fakePlay) { p.breaks(2, s) }, want: brokenConnection},
 		{name: "a harmless event", cell: uplink, play: func(*fakePlay) {}},
 		{name: "it moves a share", cell: uplink, play: func(p *fakePlay) { p.answers("n2", 1, 3*s) }, want: needlessMove},
+		{name: "the move delays a client", cell: uplink, play: func(p *fakePlay) { p.Attempts[170].Took = s; p.answers("n2", 1, 5*s) }, want: needlessMove},
+		{name: "light loss costs a connection", cell: lightLoss, play: func(p *fakePlay) { p.breaks(1, 9*s) }, want: brokenConnection},
+		{name: "a wrong check moves a share", cell: wrongCheck, play: func(p *fakePlay) { p.answers("n2", 1, 9*s) }},
+		{name: "it costs a connection", cell: wrongCheck, play: func(p *fakePlay) { p.breaks(1, 9*s) }, want: brokenConnection},
+		{name: "a refused command does", cell: badStandby, play: func(p *fakePlay) { p.Phases[2].Refusal = refusal; p.breaks(2, s) }, want: brokenConnection},
 
-		{name: "out is refused for a faulty standby", cell: badStandby, play: func(p *fakePlay) { p.Phases[2].Refusal = "no" }},
+		{name: "out is refused for a faulty standby", cell: badStandby, play: func(p *fakePlay) { p.Phases[2].Refusal = refusal }},
 		{name: "out is accepted", cell: badStandby, play: func(p *fakePlay) { p.tellsOfOutage(2) }, want: unsafeCommand},
 		{name: "out moves the role", cell: goodStandby, play: func(p *fakePlay) { p.answers("n2", 2, 0); p.breaks(2, 0) }},
-		{name: "out is refused under healthy", cell: goodStandby, play: func(p *fakePlay) { p.Phases[2].Refusal = "no" }, want: needlessRefusal},
-		{name: "the status shows why", cell: goodStandby, play: func(p *fakePlay) { p.Phases[2].Refusal = "no"; p.says(1, "n1", degraded, 1) }},
+		{name: "out is refused under healthy", cell: goodStandby, play: func(p *fakePlay) { p.Phases[2].Refusal = refusal }, want: needlessRefusal},
+		{name: "the status shows why", cell: goodStandby, play: func(p *fakePlay) { p.Phases[2].Refusal = refusal; p.says(1, "n1", degraded, 1) }},
 
 		{name: "an outage under healthy", cell: allDie, play: func(p *fakePlay) { p.tellsOfOutage(1); p.says(1, "n1", healthy, 0) }, want: hiddenOutage},
 		{name: "--nagios only warns of it", cell: allDie, play: func(p *fakePlay) { p.tellsOfOutage(1); p.says(1, "n1", outage, 1) }, want: understatedOutage},
@@ -179,8 +194,10 @@ func TestTheJudge(t *testing.T) {
 		t.Run(c.name, func(t *testing.T) {
 			p := newFakePlay(t, c.cell)
 			c.play(p)
-			if findings := judge(p.cell, p.record); gravest(findings, true) != c.want {
-				t.Errorf("want %q, got %q", c.want, findings)
+			findings := judge(p.cell, p.record)
+			isExcused := slices.ContainsFunc(findings, func(f finding) bool { return f.excuse != nil })
+			if gravestUnexcused(findings) != c.want || isExcused != c.excused {
+				t.Errorf("want %q, and an excuse: %t; got %q", c.want, c.excused, findings)
 			}
 		})
 	}

@@ -58,33 +58,45 @@ func (t *trial) hasReasonToMove(at time.Duration) bool {
 			return true
 		}
 	}
-	return t.count(0, at, attempt.isLate) > 0
+	return t.cell.event().delaysClients && t.count(0, at, attempt.isLate) > 0
 }
 
 // mayLose reports whether I3 lets a node lose its connections, or its role, between two times.
 func (t *trial) mayLose(node string, from, to time.Duration) bool {
-	service := t.cell.service()
 	for i := t.phaseAt(from); i <= t.phaseAt(to); i++ {
-		w := t.worlds[i]
-		e := w.effectOn(node) &^ noGatewayReplies
-		away := to - w.since[node]
-		if i+1 < len(t.Phases) { // the fault lasts until its repair is complete
-			away = min(t.Phases[i+1].Changed, to) - w.since[node]
+		e := t.worlds[i].effectOn(node)
+		if e.has(losesSockets) || e.has(serverFails) || e.any(cutOff) && t.outlastsGrace(i, node, to) {
+			return true
 		}
-		// A grace does not run while all nodes have the same fault.
-		isAlone := t.cell.Target != allNodes || w.someoneMayServe(node)
-		switch {
-		case e.has(losesSockets):
-			return true
-		case service.oneActive && (isCommand(t.steps[i].kind) || t.isPinnedBack(i, node)):
-			return true
-		case e.has(checkFails), t.awaitsCheck(i, node, from):
-			return true
-		case e != harmless && isAlone && away >= service.grace:
+		if t.cell.service().oneActive && t.mayLoseRole(i, node, from, to) {
 			return true
 		}
 	}
 	return false
+}
+
+// mayLoseRole has the further reasons of an active node, whose connections end with each move.
+func (t *trial) mayLoseRole(i int, node string, from, to time.Duration) bool {
+	e := t.worlds[i].effectOn(node)
+	switch {
+	case isCommand(t.steps[i].kind) && !t.Phases[i].isRefused(), t.isPinnedBack(i, node):
+		return true
+	case e.has(checkFails), t.awaitsCheck(i, node, from):
+		return true
+	}
+	// Without a grace, one lost lease moves the role.
+	return e.has(impaired) && (t.cell.service().grace == 0 || t.cell.Target != allNodes && t.outlastsGrace(i, node, to))
+}
+
+// outlastsGrace reports that a node's fault has lasted for the grace by some time. A grace does not run while all nodes
+// have the same fault.
+func (t *trial) outlastsGrace(i int, node string, by time.Duration) bool {
+	w := t.worlds[i]
+	if i+1 < len(t.Phases) { // the fault lasts until its repair is complete
+		by = min(by, t.Phases[i+1].Changed)
+	}
+	isAlone := t.cell.Target != allNodes || w.someoneMayServe(node)
+	return isAlone && by-w.since[node] >= t.cell.service().grace
 }
 
 // awaitsCheck reports that a node's server has been repaired so shortly before a time that its check may still fail.

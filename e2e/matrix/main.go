@@ -72,10 +72,33 @@ func parseOptions(args []string, w io.Writer) (o options, err error) {
 	flags.BoolVar(&o.whole, "whole", false, "have the releases play all cells, and not only those that may be worse today")
 	flags.BoolVar(&o.names, "names", false, "only print the selected cells")
 	flags.BoolVar(&o.kept, "kept", false, "play nothing, and show what the kept records say")
-	err = flags.Parse(args)
+	if err := flags.Parse(args); err != nil {
+		return o, err
+	}
 	o.releases = strings.FieldsFunc(*releases, func(r rune) bool { return r == ',' })
 	o.words = flags.Args()
-	return o, err
+	if err := o.validate(); err != nil {
+		fmt.Fprintln(w, "matrix:", err)
+		return o, err
+	}
+	return o, nil
+}
+
+func (o options) validate() error {
+	if o.fresh && (o.kept || o.names) {
+		return errors.New("-fresh does not go with -kept or -names")
+	}
+	for _, commit := range o.releases {
+		if !slices.Contains(release.All(), commit) {
+			return fmt.Errorf("%s is not the commit of a release: take %s", commit, strings.Join(release.All(), ", "))
+		}
+	}
+	for _, e := range events {
+		if e.fault == nil || e.bound == nil || len(e.courses) == 0 {
+			return fmt.Errorf("the event %s needs a fault, a bound and courses", e.name)
+		}
+	}
+	return nil
 }
 
 // prepare runs outside the namespaces, where the network is.
@@ -88,14 +111,14 @@ func (o options) prepare() error {
 	return lab.Need(os.Stderr, map[string]string{"nft": "nftables", "ip": "iproute2"})
 }
 
-func (o options) run(ctx context.Context, out io.Writer) error {
+func (o options) run(ctx context.Context, w io.Writer) error {
 	cells, isOne, err := selectCells(func() []cell { return generate(o.seed) }, o.words)
 	if err != nil {
 		return err
 	}
 	if o.names {
 		for _, c := range cells {
-			fmt.Fprintln(out, c.id(), c)
+			fmt.Fprintln(w, c.id(), c)
 		}
 		return nil
 	}
@@ -104,44 +127,19 @@ func (o options) run(ctx context.Context, out io.Writer) error {
 		return err
 	}
 	if isOne {
-		return o.replay(ctx, out, cells[0], builds)
+		return o.replay(ctx, w, cells[0], builds)
 	}
 	if !o.kept {
 		starts := make(chan struct{})
 		go pace(ctx, starts)
 		places := semaphore.NewWeighted(int64(max(o.parallel, len(builds))))
-		r := runner{today: builds[0], releases: builds[1:], whole: o.whole, log: out, places: places, starts: starts, play: playCell}
+		r := runner{today: builds[0], releases: builds[1:], whole: o.whole, log: w, places: places, starts: starts, play: playCell}
 		err = r.run(ctx, cells)
 	}
 	if ctx.Err() != nil {
 		return err
 	}
-	return errors.Join(err, o.report(out, newReport(builds[0], builds[1:], cells)))
-}
-
-// selectCells reports whether the words name one cell.
-func selectCells(all func() []cell, words []string) (cells []cell, isOne bool, err error) {
-	if len(words) == 1 && strings.Contains(words[0], "/") {
-		c, err := parseCell(words[0])
-		return []cell{c}, true, err
-	}
-	for _, c := range all() {
-		if slices.Equal(words, []string{c.id()}) {
-			return []cell{c}, true, nil
-		}
-		if !slices.ContainsFunc(words, func(word string) bool { return !c.hasAnyOf(word) }) {
-			cells = append(cells, c)
-		}
-	}
-	if len(cells) == 0 {
-		return nil, false, fmt.Errorf("no cell of this seed has %q: -names lists the cells", words)
-	}
-	return cells, false, nil
-}
-
-// hasAnyOf takes words with commas between them.
-func (c cell) hasAnyOf(words string) bool {
-	return slices.ContainsFunc(strings.Split(words, ","), func(word string) bool { return word == c.id() || slices.Contains(c.words(), word) })
+	return errors.Join(err, o.report(w, newReport(builds[0], builds[1:], cells)))
 }
 
 // builds are today's and the releases, with their records. Today's are valid for as long as the program is the same.
@@ -166,13 +164,13 @@ func (o options) builds(cells []cell) ([]*build, error) {
 	return builds, nil
 }
 
-func (o options) report(out io.Writer, r report) error {
+func (o options) report(w io.Writer, r report) error {
 	var list bytes.Buffer
 	r.writeList(&list)
-	if err := errors.Join(r.write(out), os.WriteFile(o.list, list.Bytes(), 0o644)); err != nil {
+	if err := errors.Join(r.write(w), os.WriteFile(o.list, list.Bytes(), 0o644)); err != nil {
 		return err
 	}
-	fmt.Fprintf(out, "\n%s has each cell. To replay one: make matrix SEED=%d CELLS=ID\n", o.list, o.seed)
+	fmt.Fprintf(w, "\n%s has each cell. To replay one: make matrix SEED=%d CELLS=ID\n", o.list, o.seed)
 	if count := len(r.regressions()); count > 0 {
 		return fmt.Errorf("%d cells are worse than in a release", count)
 	}

@@ -58,7 +58,7 @@ func TestSomeCellsHold(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			c, r, story := mustPlay(t, name, bin)
-			if gravest(judge(c, r), true) != holds {
+			if len(judge(c, r)) > 0 {
 				t.Fatalf("the cell fails:\n%s", story)
 			}
 			// A lab in which nothing happens would hold, too.

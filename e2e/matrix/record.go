@@ -33,6 +33,9 @@ type phase struct {
 	Looks   []look
 }
 
+// isRefused tells a refusal from a command that was still waiting for its move when the lab ended it.
+func (p phase) isRefused() bool { return strings.Contains(p.Refusal, "exit status") }
+
 // A look is a time in which each client comes at least once. The statuses were read after it.
 type look struct {
 	From, To time.Duration

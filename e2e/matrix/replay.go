@@ -7,13 +7,17 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+	"slices"
 
 	"golang.org/x/sync/errgroup"
 )
 
 // replay plays one cell with all builds side by side, and tells each play. It keeps no record.
-func (o options) replay(ctx context.Context, out io.Writer, c cell, builds []*build) error {
-	fmt.Fprintln(out, c.id(), c)
+func (o options) replay(ctx context.Context, w io.Writer, c cell, builds []*build) error {
+	fmt.Fprintln(w, c.id(), c)
+	if o.kept {
+		builds = slices.DeleteFunc(builds, func(b *build) bool { return !b.hasPlayed(c) && b != builds[0] })
+	}
 	records := make([]record, len(builds))
 	var sideBySide errgroup.Group
 	for i, b := range builds {
@@ -31,13 +35,13 @@ func (o options) replay(ctx context.Context, out io.Writer, c cell, builds []*bu
 		return err
 	}
 	for i, b := range builds {
-		fmt.Fprintf(out, "\n== %s\n", b.name)
-		writeTimeline(out, c, records[i])
+		fmt.Fprintf(w, "\n== %s\n", b.name)
+		writeTimeline(w, c, records[i])
 		if !o.kept {
-			fmt.Fprintf(out, "the agents' logs: %s\n", o.logOf(b))
+			fmt.Fprintf(w, "the agents' logs: %s\n", o.logOf(b))
 		}
 	}
-	if s := gravest(judge(c, records[0]), false); s != holds {
+	if s := gravestUnexcused(judge(c, records[0])); s != holds {
 		return fmt.Errorf("the cell fails today: %s", s)
 	}
 	return nil

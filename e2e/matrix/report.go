@@ -51,13 +51,13 @@ func (r report) regressions() []cell {
 }
 
 // write fits one screen.
-func (r report) write(out io.Writer) error {
-	w := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)
+func (r report) write(screen io.Writer) error {
+	w := tabwriter.NewWriter(screen, 0, 0, 2, ' ', 0)
 	fmt.Fprint(w, "\tcells\thold\texcused\tfail\ttoday is worse\tbetter\n")
 	for _, b := range r.builds() {
 		played := r.where(b.hasPlayed)
-		held := r.where(func(c cell) bool { return b.hasPlayed(c) && b.outcomesOf(c).harm() == holds })
-		failed := r.where(func(c cell) bool { return b.hasPlayed(c) && b.outcomesOf(c).symptom() != holds })
+		held := r.where(func(c cell) bool { return b.hasPlayed(c) && b.outcomesOf(c).holds() })
+		failed := r.where(func(c cell) bool { return b.hasPlayed(c) && b.outcomesOf(c).fails() })
 		fmt.Fprintf(w, "%s\t%d\t%d\t%d\t%d", b.name, len(played), len(held), len(played)-len(held)-len(failed), len(failed))
 		if b != r.today {
 			worse := r.where(func(c cell) bool { return r.compare(c, b).isWorse() })
@@ -69,7 +69,7 @@ func (r report) write(out io.Writer) error {
 		fmt.Fprintln(w)
 	}
 	regressions := r.regressions()
-	others := r.where(func(c cell) bool { return r.today.outcomesOf(c).symptom() != holds && !slices.Contains(regressions, c) })
+	others := r.where(func(c cell) bool { return r.today.outcomesOf(c).fails() && !slices.Contains(regressions, c) })
 	first, second := r.rows(regressions), r.rows(others)
 	room := max(groupsOnScreen/2, groupsOnScreen-len(second))
 	writeRows(w, "regressions", first, room)
@@ -100,16 +100,21 @@ func (r report) rows(cells []cell) (rows []row) {
 	return rows
 }
 
+// symptomOf is what makes a cell a regression, or else its gravest symptom.
 func (r report) symptomOf(c cell) string {
-	played := r.today.outcomesOf(c)
-	isGraver := slices.ContainsFunc(r.releases, func(b *build) bool { return b.hasPlayed(c) && played.harm() > b.outcomesOf(c).harm() })
-	switch {
-	case isGraver:
-		return played.harm().String()
-	case len(r.worseThan(c)) > 0:
+	if len(r.worseThan(c)) == 0 {
+		return gravestUnexcused(r.today.outcomesOf(c).verdict().findings).String()
+	}
+	gravest := holds
+	for _, b := range r.releases {
+		if b.hasPlayed(c) {
+			gravest = max(gravest, r.compare(c, b).newSymptom())
+		}
+	}
+	if gravest == holds {
 		return "much longer outage"
 	}
-	return played.symptom().String()
+	return gravest.String()
 }
 
 func writeRows(w io.Writer, title string, rows []row, room int) {
@@ -134,7 +139,7 @@ func (r report) writeList(w io.Writer) {
 	for _, c := range r.cells {
 		worse := r.worseThan(c)
 		builds := slices.DeleteFunc(r.builds(), func(b *build) bool { return !b.hasPlayed(c) })
-		if len(worse) == 0 && !slices.ContainsFunc(builds, func(b *build) bool { return b.outcomesOf(c).harm() != holds }) {
+		if len(worse) == 0 && !slices.ContainsFunc(builds, func(b *build) bool { return !b.outcomesOf(c).holds() }) {
 			continue
 		}
 		fmt.Fprintf(w, "%s %s\n", c.id(), c)
@@ -143,8 +148,8 @@ func (r report) writeList(w io.Writer) {
 		}
 		for _, b := range builds {
 			played := b.outcomesOf(c)
-			fmt.Fprintf(w, "  %s: %s; outage %v; plays: %d\n", b.name, played.harm(), played.outage(), len(played))
-			for _, f := range played.verdict(true).findings {
+			fmt.Fprintf(w, "  %s: outage %v; plays: %d\n", b.name, played.outage(), len(played))
+			for _, f := range played.verdict().findings {
 				fmt.Fprintf(w, "    %s\n", f)
 			}
 		}

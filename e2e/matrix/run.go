@@ -60,7 +60,7 @@ func (r *runner) run(ctx context.Context, cells []cell) (err error) {
 	}
 	all.Wait()
 	if ctx.Err() != nil {
-		return errors.New("interrupted: the same command goes on from here")
+		return errors.New("interrupted: the same command goes on from here, if it has no -fresh")
 	}
 	return errors.Join(errs...)
 }

@@ -14,6 +14,8 @@ import (
 	"time"
 
 	"golang.org/x/sync/semaphore"
+
+	"earshot/internal/devtools/release"
 )
 
 const deadServer = "server-dead/multicast/http/2-nodes/local/busy/gateway/lasts/leader/-/nothing"
@@ -99,6 +101,38 @@ func TestWhichCellsAreRepeatedAndReported(t *testing.T) {
 	}
 }
 
+func TestWhichSymptomIsNew(t *testing.T) {
+	outage, excusedOutage := finding{symptom: unserved}, finding{symptom: unserved, excuse: &exceptions[0]}
+	reset, alarm := finding{symptom: brokenConnection}, finding{symptom: falseAlarm}
+	for _, c := range []struct {
+		name           string
+		today, release []finding
+		want           symptom
+	}{
+		{name: "the same", today: []finding{outage, alarm}, release: []finding{alarm, outage}},
+		{name: "one more, and milder", today: []finding{outage, reset}, release: []finding{outage}, want: brokenConnection},
+		{name: "a milder one in place of a graver", today: []finding{alarm}, release: []finding{outage}},
+		{name: "a graver one in place of a milder", today: []finding{outage}, release: []finding{alarm}, want: unserved},
+		{name: "a new limit", today: []finding{excusedOutage}, want: unserved},
+		{name: "beyond the limit", today: []finding{outage}, release: []finding{excusedOutage}, want: unserved},
+	} {
+		if got := (comparison{outcomes{{findings: c.today}}, outcomes{{findings: c.release}}}).newSymptom(); got != c.want {
+			t.Errorf("%s: got %q, want %q", c.name, got, c.want)
+		}
+	}
+}
+
+func TestWrongFlagsAreRefused(t *testing.T) {
+	for _, args := range [][]string{{"-kept", "-fresh"}, {"-releases", "0.6.0"}} {
+		if _, err := parseOptions(args, io.Discard); err == nil {
+			t.Errorf("%q is accepted", args)
+		}
+	}
+	if o, err := parseOptions(nil, io.Discard); err != nil || len(o.releases) != 2 || o.releases[1] != release.Latest {
+		t.Errorf("the default releases are %v: %v", o.releases, err)
+	}
+}
+
 func TestACellWithoutASiteIsAnErrorAndIsPlayedNextTime(t *testing.T) {
 	l := newFakeLab(t, []int{-1, -1, -1, 2}, []int{2})
 	if r, err := l.run(false); err == nil || len(r.cells) > 0 {
@@ -113,7 +147,7 @@ func TestFreshPlaysAgain(t *testing.T) {
 	l := newFakeLab(t, []int{8, 8, 2}, []int{8, 8, 2})
 	for _, want := range []symptom{unserved, holds} {
 		r, err := l.run(true)
-		if got := r.today.outcomesOf(r.cells[0]).symptom(); got != want || err != nil {
+		if got := gravestUnexcused(r.today.outcomesOf(r.cells[0]).verdict().findings); got != want || err != nil {
 			t.Errorf("got %q, want %q: %v", got, want, err)
 		}
 	}
@@ -122,13 +156,16 @@ func TestFreshPlaysAgain(t *testing.T) {
 // reportOf has today's build fail some of the default cells, and a release that fails none.
 func reportOf(t *testing.T, fails func(cell) symptom) string {
 	t.Helper()
-	today, release := &build{name: "today", outcomes: map[cell][]outcome{}}, &build{name: "release", outcomes: map[cell][]outcome{}}
+	today, old := &build{name: "today", outcomes: map[cell][]outcome{}}, &build{name: "release", outcomes: map[cell][]outcome{}}
 	for _, c := range defaultCells() {
-		today.outcomes[c] = []outcome{{findings: []finding{{symptom: fails(c)}}}}
-		release.outcomes[c] = []outcome{{}}
+		today.outcomes[c] = []outcome{{}}
+		if s := fails(c); s != holds {
+			today.outcomes[c][0].findings = []finding{{symptom: s}}
+		}
+		old.outcomes[c] = []outcome{{}}
 	}
 	var text strings.Builder
-	if err := newReport(today, []*build{release}, defaultCells()).write(&text); err != nil {
+	if err := newReport(today, []*build{old}, defaultCells()).write(&text); err != nil {
 		t.Fatal(err)
 	}
 	return text.String()

@@ -2,6 +2,7 @@ package main
 
 import (
 	"compress/gzip"
+	"crypto/sha256"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -26,8 +27,10 @@ type outcome struct {
 	outage   time.Duration
 }
 
+// path has a hash of the cell's script and keys, so the records of other ones are not found.
 func (b *build) path(c cell, play int) string {
-	return filepath.Join(b.dir, fmt.Sprintf("%s-%s.%d.json.gz", c.Event, c.id(), play))
+	script := sha256.Sum256(fmt.Append(nil, c.script(), c.siteOptions().Init))
+	return filepath.Join(b.dir, fmt.Sprintf("%s-%s-%.3x.%d.json.gz", c.Event, c.id(), script, play))
 }
 
 // load reads and judges the kept records of some cells. With fresh, it deletes them.
@@ -45,7 +48,7 @@ func (b *build) load(cells []cell, fresh bool) error {
 				b.note(c, r)
 			}
 			if err != nil {
-				return fmt.Errorf("%w: play the cell again with -fresh %s", err, c)
+				return fmt.Errorf("%w: delete that file", err)
 			}
 		}
 	}
@@ -61,9 +64,6 @@ func (b *build) read(c cell, play int) (r record, err error) {
 	unpacked, err := gzip.NewReader(file)
 	if err == nil {
 		err = json.NewDecoder(unpacked).Decode(&r)
-	}
-	if err == nil && (r.Cell != c.String() || r.Error == "" && len(r.Phases) != len(c.script())) {
-		err = errors.New("it is of another script")
 	}
 	if err != nil {
 		return r, fmt.Errorf("read %s: %w", file.Name(), err)

@@ -74,6 +74,10 @@ func (p *play) hasSettled(l look, ph phase) bool {
 		hasTold := alarms && p.record.pagedIn(ph.From, p.now())
 		return !p.world.someoneMayServe("") && (hasTold || !p.world.canPage())
 	}
+	// A harmless event that stays may page, or cost a node its clients, long after its bound.
+	if p.cell.isHarmless() && p.cell.stays() && p.cell.Follows == nothing {
+		return false
+	}
 	// A warning that stays would page.
 	warns := slices.ContainsFunc(l.Statuses, func(s status) bool { return !p.record.isAsAtFirst(s) })
 	return !alarms && (!warns || !p.cell.isRoutine())

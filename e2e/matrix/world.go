@@ -73,7 +73,7 @@ func (w world) after(kind string, p phase) world {
 	maps.Copy(next.byEvent, w.byEvent)
 	maps.Copy(next.byOthers, w.byOthers)
 	for _, n := range p.Nodes {
-		next.change(kind, n, p.Refusal == "", w)
+		next.change(kind, n, !p.isRefused(), w)
 	}
 	for _, n := range w.members() {
 		next.since[n] = p.From
