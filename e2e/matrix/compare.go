@@ -93,7 +93,32 @@ func (c comparison) isWorse() bool {
 	return c.newSymptom() != holds || isMuchLonger(c.today.outage(), c.release.outage())
 }
 
-func (c comparison) isBetter() bool { return !c.isWorse() && comparison{c.release, c.today}.isWorse() }
+func (c comparison) reversed() comparison { return comparison{c.release, c.today} }
+
+// isClearlyWorse lets each build have one play that goes against its verdict. With more, the cell is a race, and two
+// runs of one build would differ, too.
+func (c comparison) isClearlyWorse() bool {
+	worse := 0
+	for _, today := range c.today {
+		if (comparison{outcomes{today}, c.release}).isWorse() {
+			worse++
+		}
+	}
+	better := 0
+	for _, release := range c.release {
+		if (comparison{c.today, outcomes{release}}).isWorse() {
+			better++
+		}
+	}
+	return c.isWorse() && worse >= len(c.today)-1 && better >= len(c.release)-1
+}
+
+func (c comparison) isClearlyBetter() bool { return !c.isWorse() && c.reversed().isClearlyWorse() }
+
+// isUnsteady reports verdicts that differ, and plays that do not bear that out.
+func (c comparison) isUnsteady() bool {
+	return (c.isWorse() || c.reversed().isWorse()) && !c.isClearlyWorse() && !c.isClearlyBetter()
+}
 
 // isCertain: builds that differ play side by side, until each has agreed with itself three times, or has played five times.
 func (c comparison) isCertain() bool {

@@ -23,7 +23,7 @@ const (
 	noReset
 	unsafeCommand
 	unserved
-	labError
+	agentEnds
 )
 
 func (s symptom) String() string {
@@ -41,7 +41,7 @@ func (s symptom) String() string {
 		noReset:           "served: no reset",
 		unsafeCommand:     "safe: outage by command",
 		unserved:          "served: outage",
-		labError:          "error",
+		agentEnds:         "served: an agent ends",
 	}[s]
 }
 
@@ -68,7 +68,7 @@ type trial struct {
 func judge(c cell, r record) []finding {
 	t := &trial{record: r, cell: c, steps: c.script(), worlds: worlds(c, r)}
 	if r.Error != "" {
-		t.find(labError, len(r.Phases)-1, "%s", r.Error)
+		t.find(agentEnds, len(r.Phases)-1, "%s", r.Error)
 		return t.findings
 	}
 	t.served()

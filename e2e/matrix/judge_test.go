@@ -189,7 +189,7 @@ func TestTheJudge(t *testing.T) {
 		{name: "a hiccup pages", cell: pause, play: func(p *fakePlay) { p.runs(onWarning, 2, 20*s, false) }, want: needlessPage},
 		{name: "a death runs no hook", cell: powerLoss, play: func(p *fakePlay) { p.failsOver(1, s) }, want: noFailHook},
 
-		{name: "an agent panics", cell: uplink, play: func(p *fakePlay) { p.Error = "status 2"; p.Phases = p.Phases[:2] }, want: labError},
+		{name: "an agent panics", cell: uplink, play: func(p *fakePlay) { p.Error = "status 2"; p.Phases = p.Phases[:2] }, want: agentEnds},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			p := newFakePlay(t, c.cell)
@@ -212,7 +212,7 @@ func TestEachExceptionQuotesTheManual(t *testing.T) {
 		if text := strings.Join(strings.Fields(string(page)), " "); e.words == "" || !strings.Contains(text, e.words) {
 			t.Errorf("%s does not say %q", e.page, e.words)
 		}
-		if len(e.symptoms) == 0 || slices.Contains(e.symptoms, labError) {
+		if len(e.symptoms) == 0 || slices.Contains(e.symptoms, agentEnds) {
 			t.Errorf("%q excuses %v", e.words, e.symptoms)
 		}
 	}

@@ -29,7 +29,7 @@ type play struct {
 	leader, active string
 }
 
-// playCell returns an error if it cannot set the site up, or ctx ends. Later errors are part of the record.
+// playCell returns an error if the lab cannot do its part, or ctx ends.
 func playCell(ctx context.Context, c cell, bin string) (r record, logs string, err error) {
 	s, err := newStage(ctx, c, bin)
 	if err != nil {
@@ -42,10 +42,10 @@ func playCell(ctx context.Context, c cell, bin string) (r record, logs string, e
 	switch {
 	case ctx.Err() != nil:
 		return r, "", context.Cause(ctx)
-	case len(p.record.Phases) < 2:
-		return r, "", fmt.Errorf("before the event: %w%s", err, logs)
-	case err != nil:
+	case errors.Is(err, site.ErrEnded):
 		p.record.Error = err.Error()
+	case err != nil:
+		return r, "", fmt.Errorf("%w%s", err, logs)
 	}
 	return p.record, logs, nil
 }
@@ -209,9 +209,14 @@ func (p *play) awaitResets(ctx context.Context) error {
 // waitUntil does the job of systemd meanwhile.
 func (p *play) waitUntil(ctx context.Context, t time.Duration) error {
 	for p.now() < t {
-		if err := errors.Join(p.Revive(ctx), lab.Wait(ctx, min(pollEvery, t-p.now()))); err != nil {
+		if err := p.Revive(ctx); err != nil {
 			return err
 		}
+		due := min(t, p.now()+pollEvery)
+		if err := lab.Wait(ctx, due-p.now()); err != nil {
+			return err
+		}
+		p.record.Lag = max(p.record.Lag, p.now()-due)
 	}
 	return nil
 }

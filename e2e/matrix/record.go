@@ -9,8 +9,10 @@ import (
 // A record is what the lab has seen in one play of a cell. Its times count from the first step.
 type record struct {
 	Cell string
-	// Error says why the play could not go on, as after a panic of an agent.
+	// Error names an agent that has ended for good, as after a panic. The play stops there.
 	Error string `json:",omitempty"`
+	// Lag is the longest time by which the lab itself was late.
+	Lag time.Duration
 	// Serving are the nodes without the Witness.
 	Serving  []string
 	Witness  string `json:",omitempty"`

@@ -39,7 +39,7 @@ func (r report) compare(c cell, release *build) comparison {
 // worseThan names the releases beside which a cell is a regression.
 func (r report) worseThan(c cell) (names []string) {
 	for _, b := range r.releases {
-		if r.compare(c, b).isWorse() {
+		if r.compare(c, b).isClearlyWorse() {
 			names = append(names, b.name)
 		}
 	}
@@ -53,18 +53,19 @@ func (r report) regressions() []cell {
 // write fits one screen.
 func (r report) write(screen io.Writer) error {
 	w := tabwriter.NewWriter(screen, 0, 0, 2, ' ', 0)
-	fmt.Fprint(w, "\tcells\thold\texcused\tfail\ttoday is worse\tbetter\n")
+	fmt.Fprint(w, "\tcells\thold\texcused\tfail\ttoday is worse\tbetter\tunsteady\n")
 	for _, b := range r.builds() {
 		played := r.where(b.hasPlayed)
 		held := r.where(func(c cell) bool { return b.hasPlayed(c) && b.outcomesOf(c).holds() })
 		failed := r.where(func(c cell) bool { return b.hasPlayed(c) && b.outcomesOf(c).fails() })
 		fmt.Fprintf(w, "%s\t%d\t%d\t%d\t%d", b.name, len(played), len(held), len(played)-len(held)-len(failed), len(failed))
 		if b != r.today {
-			worse := r.where(func(c cell) bool { return r.compare(c, b).isWorse() })
-			better := r.where(func(c cell) bool { return r.compare(c, b).isBetter() })
-			fmt.Fprintf(w, "\t%d\t%d", len(worse), len(better))
+			worse := r.where(func(c cell) bool { return r.compare(c, b).isClearlyWorse() })
+			better := r.where(func(c cell) bool { return r.compare(c, b).isClearlyBetter() })
+			unsteady := r.where(func(c cell) bool { return r.compare(c, b).isUnsteady() })
+			fmt.Fprintf(w, "\t%d\t%d\t%d", len(worse), len(better), len(unsteady))
 		} else {
-			fmt.Fprint(w, "\t\t")
+			fmt.Fprint(w, "\t\t\t")
 		}
 		fmt.Fprintln(w)
 	}
@@ -107,7 +108,7 @@ func (r report) symptomOf(c cell) string {
 	}
 	gravest := holds
 	for _, b := range r.releases {
-		if b.hasPlayed(c) {
+		if r.compare(c, b).isClearlyWorse() {
 			gravest = max(gravest, r.compare(c, b).newSymptom())
 		}
 	}
@@ -149,6 +150,9 @@ func (r report) writeList(w io.Writer) {
 		for _, b := range builds {
 			played := b.outcomesOf(c)
 			fmt.Fprintf(w, "  %s: outage %v; plays: %d\n", b.name, played.outage(), len(played))
+			if b != r.today && r.compare(c, b).isUnsteady() {
+				fmt.Fprintln(w, "    UNSTEADY: the plays of one build differ among themselves")
+			}
 			for _, f := range played.verdict().findings {
 				fmt.Fprintf(w, "    %s\n", f)
 			}

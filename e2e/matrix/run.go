@@ -17,8 +17,10 @@ import (
 )
 
 const (
-	// setUpTries is how often a site is built before the run gives up on its cell.
-	setUpTries    = 3
+	// tries is how often the lab may fail in a cell, before the run gives up on it.
+	tries = 3
+	// longestLag is about the time after which the lab's own clients and servers would spoil a play.
+	longestLag    = 500 * time.Millisecond
 	progressEvery = time.Minute
 )
 
@@ -108,7 +110,7 @@ func (r *runner) mustPlay(c cell) (builds []*build) {
 	}
 	for _, b := range r.releases {
 		both := comparison{today, b.outcomesOf(c)}
-		if (both.isWorse() || r.whole && both.isBetter()) && !both.isCertain() {
+		if (both.isWorse() || r.whole && both.reversed().isWorse()) && !both.isCertain() {
 			builds = append(builds, b)
 		}
 	}
@@ -119,7 +121,7 @@ func (r *runner) mustPlay(c cell) (builds []*build) {
 }
 
 func (r *runner) playOnce(ctx context.Context, c cell, b *build) (err error) {
-	for range setUpTries {
+	for range tries {
 		select {
 		case <-ctx.Done():
 			return ctx.Err()
@@ -127,6 +129,9 @@ func (r *runner) playOnce(ctx context.Context, c cell, b *build) (err error) {
 		}
 		var played record
 		played, _, err = r.play(ctx, c, b.bin)
+		if err == nil && played.Lag > longestLag && len(judge(c, played)) > 0 {
+			err = fmt.Errorf("not judged: the machine is so busy that the lab was %v late", played.Lag)
+		}
 		if err == nil {
 			r.plays.Add(1)
 			return b.keep(c, played)

@@ -20,6 +20,9 @@ import (
 
 const deadServer = "server-dead/multicast/http/2-nodes/local/busy/gateway/lasts/leader/-/nothing"
 
+// lagging is the time of a slow failover on a machine that is too busy.
+const lagging = 9
+
 // A fakeLab plays deadServer. It has for each build the seconds that the failovers take; the last one repeats.
 type fakeLab struct {
 	t         *testing.T
@@ -46,6 +49,9 @@ func (l *fakeLab) play(_ context.Context, c cell, bin string) (record, string, e
 	}
 	p := newFakePlay(l.t, c.String())
 	p.failsOver(1, time.Duration(seconds)*time.Second)
+	if seconds == lagging {
+		p.Lag = time.Second
+	}
 	return p.record, "", nil
 }
 
@@ -82,6 +88,9 @@ func TestWhichCellsAreRepeatedAndReported(t *testing.T) {
 		{name: "one set-up fails", today: []int{noSite, quick}, release: []int{quick}, plays: map[string]int{"today": 2}},
 		{name: "only today fails", today: []int{slow}, release: []int{quick}, plays: map[string]int{"today": 4, "release": 3}, isRegression: true},
 		{name: "the release was lucky", today: []int{slow}, release: []int{quick, slow}, plays: map[string]int{"today": 3, "release": 3}},
+		{name: "one lucky play today", today: []int{slow, slow, quick, slow}, release: []int{quick}, plays: map[string]int{"today": 5, "release": 5}, isRegression: true},
+		{name: "a race", today: []int{slow, slow, quick, slow, quick}, release: []int{quick}, plays: map[string]int{"today": 5, "release": 5}},
+		{name: "the lab is late", today: []int{lagging, quick}, release: []int{quick}, plays: map[string]int{"today": 2}},
 		{name: "a much longer outage", today: []int{verySlow}, release: []int{slow}, plays: map[string]int{"today": 3, "release": 3}, isRegression: true},
 		{name: "today is better", whole: true, today: []int{quick}, release: []int{slow}, plays: map[string]int{"today": 3, "release": 4}},
 	} {
@@ -184,7 +193,7 @@ func TestTheReportNamesWhatFailuresShare(t *testing.T) {
 
 func TestTheReportFitsAScreen(t *testing.T) {
 	t.Parallel()
-	text := reportOf(t, func(c cell) symptom { return symptom(c.id()[0]) % labError })
+	text := reportOf(t, func(c cell) symptom { return symptom(c.id()[0]) % agentEnds })
 	lines := strings.Split(text, "\n")
 	if len(lines) > 45 || slices.ContainsFunc(lines, func(l string) bool { return len(l) > 120 }) || !strings.Contains(text, "smaller groups") {
 		t.Errorf("it has %d lines:\n%s", len(lines), text)

@@ -70,13 +70,16 @@ func (e joined) enrol(ctx context.Context, n *lab.Node, args []string) error {
 	})
 }
 
+// ErrEnded is the error for an agent that its unit would not start again.
+var ErrEnded = errors.New("has ended")
+
 // revive does what the unit does: an agent may exit on purpose. A panic has status 2, and so is not hidden.
 func (e joined) revive(ctx context.Context, n *lab.Node) error {
 	if n.Running() {
 		return nil
 	}
 	if status, err := n.Agent().Wait(ctx); err != nil || status == 2 {
-		return errors.Join(fmt.Errorf("the agent of %s has ended with status %d", n.Name, status), err)
+		return errors.Join(fmt.Errorf("the agent of %s %w with status %d", n.Name, ErrEnded, status), err)
 	}
 	return e.Start(n)
 }
