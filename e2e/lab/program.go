@@ -39,6 +39,8 @@ type Program struct {
 	Roles map[string]Role
 	// NoAgents says that the program loads none of Earshot's rules, so a user namespace is enough.
 	NoAgents bool
+	// ManyLabs says that the program does the work of many labs at a time, as tests do.
+	ManyLabs bool
 }
 
 // Main runs the program and returns its exit status. Call it first in main.
@@ -51,8 +53,8 @@ func (p Program) Main() int {
 		if err := mountOwn(); err != nil {
 			return printError("set up namespaces", err)
 		}
-		if testing.Testing() {
-			// One process reads the captures of all parallel tests. Where the kernel divides CPU time
+		if p.hasOwnShare() {
+			// One process reads the captures of all parallel labs. Where the kernel divides CPU time
 			// among sessions, it needs more than the share of one generator.
 			_ = os.WriteFile("/proc/self/autogroup", []byte("-10"), 0)
 		}
@@ -64,6 +66,8 @@ func (p Program) Main() int {
 	}
 	return p.Roles[role](os.Args[1:])
 }
+
+func (p Program) hasOwnShare() bool { return p.ManyLabs || testing.Testing() }
 
 // enter starts this executable again inside new namespaces, forwards signals to it, and returns its
 // exit status.
@@ -85,6 +89,9 @@ func (p Program) enter() int {
 	cmd.Args[0] = rolePrefix + inside
 	cmd.Stdin, cmd.Stdout, cmd.Stderr = os.Stdin, os.Stdout, os.Stderr
 	cmd.SysProcAttr = namespaceAttr()
+	if p.hasOwnShare() { // see Main
+		cmd.SysProcAttr.Setpgid, cmd.SysProcAttr.Setsid = false, true
+	}
 
 	signals := make(chan os.Signal, 8)
 	signal.Notify(signals, unix.SIGINT, unix.SIGTERM, unix.SIGHUP, unix.SIGQUIT)
@@ -107,9 +114,6 @@ func namespaceAttr() *syscall.SysProcAttr {
 		Cloneflags: unix.CLONE_NEWNET | unix.CLONE_NEWNS | unix.CLONE_NEWPID,
 		Pdeathsig:  unix.SIGKILL,
 		Setpgid:    true,
-	}
-	if testing.Testing() {
-		attr.Setpgid, attr.Setsid = false, true // for a CPU share of its own, see Main
 	}
 	if os.Geteuid() != 0 {
 		attr.Cloneflags |= unix.CLONE_NEWUSER

@@ -23,11 +23,13 @@ type Tool struct {
 	// Run runs inside the namespaces. A signal ends ctx.
 	Run   func(ctx context.Context, bin string) error
 	Roles map[string]Role
+	// ManyLabs: see Program.
+	ManyLabs bool
 }
 
 // Main runs the tool and returns its exit status.
 func (t Tool) Main() int {
-	return Program{Before: t.prepare, Run: t.run, Roles: t.Roles}.Main()
+	return Program{Before: t.prepare, Run: t.run, Roles: t.Roles, ManyLabs: t.ManyLabs}.Main()
 }
 
 func (t Tool) prepare() error {

@@ -45,7 +45,7 @@ func start(args []string) int {
 		return lab.ExitUsage
 	}
 	return lab.Tool{
-		Name: "matrix", Bin: o.bin, Roles: load.Roles(), Before: o.prepare,
+		Name: "matrix", Bin: o.bin, Roles: load.Roles(), Before: o.prepare, ManyLabs: true,
 		Run: func(ctx context.Context, bin string) error {
 			o.bin = bin
 			return o.run(ctx, os.Stdout)
