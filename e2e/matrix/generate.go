@@ -89,13 +89,20 @@ func demandsOfEvent(c cell) []demand {
 	return met
 }
 
-// demandsOfGrace: a role with a grace must also fail over by a quorum. Of two nodes, the survivor decides alone.
+// demandsOfGrace are for both sides of a grace.
 func demandsOfGrace(c cell) []demand {
+	grace := c.service().grace
 	losesRole := c.Course == lasts && c.Role == active && c.event().effect.has(noClients)
-	if !losesRole || c.service().grace == 0 || c.Nodes == twoNodes {
+	allAreAway := c.Course == passes && c.Target == allNodes && c.event().passesIn() > grace
+	switch {
+	case grace == 0:
 		return nil
+	case losesRole && c.Nodes != twoNodes: // it must end by a quorum, too. Of two nodes, the survivor decides alone
+		return []demand{{Service: c.Service}}
+	case allAreAway && c.Rate == busy && !c.protocol().isUDP(): // it must not run, which only open connections show
+		return []demand{{Service: c.Service, Nodes: c.Nodes}}
 	}
-	return []demand{{Service: c.Service}}
+	return nil
 }
 
 // cover chooses candidates until they and the given cells meet each demand that any candidate meets. It always takes
