@@ -191,7 +191,7 @@ stories: ## run the long tests, which CI skips or shortens: 70 minutes, on an id
 	  '$(call ON_LONG,./e2e/...,$(GOTEST),-count=1 -p 1 -parallel $(PLACES) -timeout 2h -skip="$(ALONE)")'
 
 # Without the commit in it, the program stays the same for as long as its code does, and so its records stay valid.
-matrix: bin ## cross sites with events, beside the last two releases, as root: 35 minutes for each build (SEED, CELLS, MATRIXFLAGS=-h)
+matrix: bin ## cross sites with events, beside the last two releases, as root: 35 minutes, and more the first time (SEED, CELLS, MATRIXFLAGS=-h)
 	$(NEED_ROOT)
 	@$(GO) build -buildvcs=false -o bin/earshot-matrix ./cmd/earshot
 	@$(GO) run ./e2e/matrix -bin bin/earshot-matrix -seed $(SEED) $(MATRIXFLAGS) $(CELLS)

@@ -42,7 +42,7 @@ func groupsOf(failing, all []cell) (groups []group) {
 		}
 		score := func(d string) float64 {
 			purity := float64(fails[d]) / float64(sizes[d])
-			return float64(len(members[d])) * purity * purity
+			return float64(len(members[d])) * purity
 		}
 		best := slices.MaxFunc(slices.Sorted(maps.Keys(members)), func(a, b string) int {
 			return cmp.Or(cmp.Compare(score(a), score(b)), cmp.Compare(strings.Count(b, " "), strings.Count(a, " ")))
