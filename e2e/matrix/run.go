@@ -17,8 +17,9 @@ import (
 )
 
 const (
-	// tries is how often the lab may fail in a cell, before the run gives up on it.
-	tries = 3
+	// tries is how often the lab may fail in a cell, before the run gives up on it. Above all, join may take the active
+	// node's probe of the gateway for an address conflict.
+	tries = 5
 	// longestLag is about the time after which the lab's own clients and servers would spoil a play.
 	longestLag    = 500 * time.Millisecond
 	progressEvery = time.Minute

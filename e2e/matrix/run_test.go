@@ -143,7 +143,7 @@ func TestWrongFlagsAreRefused(t *testing.T) {
 }
 
 func TestACellWithoutASiteIsAnErrorAndIsPlayedNextTime(t *testing.T) {
-	l := newFakeLab(t, []int{-1, -1, -1, 2}, []int{2})
+	l := newFakeLab(t, append(slices.Repeat([]int{-1}, tries), 2), []int{2})
 	if r, err := l.run(false); err == nil || len(r.cells) > 0 {
 		t.Fatalf("the report has %v, and the error is %v", r.cells, err)
 	}
