@@ -51,8 +51,8 @@ func TestSomeCellsHold(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, name := range []string{
-		"server-dead/multicast/http/2-nodes/local/busy/no-gateway/lasts/follower/-/out",
-		"port-closed/unicast/dns/3-nodes/routed/busy/gateway/lasts/follower/-/nothing",
+		"server-dead/multicast/http/2-nodes/local/busy/no-gateway/lasts/follower/-/nothing",
+		"port-closed/unicast/dns/3-nodes/routed/busy/gateway/lasts/follower/-/out",
 		"server-dead/one-hook/mysql/witness/local/rare/no-gateway/lasts/leader/active/nothing",
 	} {
 		t.Run(name, func(t *testing.T) {
