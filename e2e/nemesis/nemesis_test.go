@@ -111,9 +111,6 @@ func TestKillingEverything(t *testing.T) {
 // answerInAllBuckets makes a node's kernel accept new flows of all buckets, which its agent would
 // never do.
 func answerInAllBuckets(n *lab.Node) error {
-	if err := n.Pause(); err != nil { // otherwise the agent repairs it
-		return err
-	}
 	return n.Do(func() error {
 		c, err := nftables.New()
 		if err != nil {
@@ -139,6 +136,10 @@ func answerInAllBuckets(n *lab.Node) error {
 			if err := errors.Join(c.SetAddElements(ownSet, all), c.SetAddElements(heardSet, all)); err != nil {
 				return err
 			}
+		}
+		// Otherwise the agent repairs it. The pause comes last, because the write must fall within the rest of the lease.
+		if err := n.Pause(); err != nil {
+			return err
 		}
 		return c.Flush()
 	})
