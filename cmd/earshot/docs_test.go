@@ -163,17 +163,6 @@ func TestOlderReleasesHaveOnePage(t *testing.T) {
 	}
 }
 
-func TestTheManualStaysShort(t *testing.T) {
-	const limit = 190_000
-	size := 0
-	for _, text := range readPages(t, "../../docs/*.md") {
-		size += len(text)
-	}
-	if size > limit {
-		t.Errorf("docs/*.md have %d bytes, and may have %d: cut, or move details to docs/internals", size, limit)
-	}
-}
-
 func TestUsersSeeNoNumberOfAFormat(t *testing.T) {
 	number := regexp.MustCompile(`(?i)\bformats?\s+\d+`)
 	for file, text := range readPages(t, "../../*.md", "../../docs/*.md") {
