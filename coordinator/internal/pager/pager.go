@@ -2,8 +2,9 @@
 //
 // Routine work brings warnings for a few seconds: a new service awaits its first check, and a link flaps. Nobody should be
 // woken for those. So one rule holds for all codes: on_warning runs when a warning has been in the status for [Patience],
-// and on_cleared when such a warning has been gone for as long. A fault that comes and goes adds up its times, so it
-// pages once. Warnings of the severity info are routine however long they last.
+// and on_cleared when such a warning has been gone for as long. A fault that comes again within five minutes adds up
+// its times, because routine work does not repeat itself. Warnings of the severity info are routine however long
+// they last.
 //
 // The pager goes by the status and not by events. So it also works on a node that has never had a quorum, and each run
 // has the words that an operator would see.
@@ -23,6 +24,9 @@ import (
 
 // Patience is longer than a flap of a link takes with its address and the nodes' TCP connections.
 const Patience = 15 * time.Second
+
+// memory is how long a fault that has not paged must be gone to be forgotten.
+const memory = 5 * time.Minute
 
 // Hooks runs the programs.
 type Hooks interface {
@@ -54,12 +58,16 @@ type pager struct {
 	lastLine summary.Line // of the latest page
 }
 
-// A fault is a warning from its first appearance until it has been gone for Patience.
+// A fault is a warning from its first appearance until it is over.
 type fault struct {
 	warning.Warning
 	lasted    time.Duration
 	goneSince time.Time // zero while the status has it
 	paged     bool
+}
+
+func (f *fault) isGoneFor(d time.Duration, now time.Time) bool {
+	return !f.goneSince.IsZero() && now.Sub(f.goneSince) >= d
 }
 
 // look returns the pages that are due.
@@ -78,8 +86,10 @@ func (p *pager) look(s api.Status, now time.Time) (pages []hook.Page) {
 		}
 	}
 	isOver := func(f *fault) bool {
-		waits := f.paged && nextIsComing
-		return !f.goneSince.IsZero() && now.Sub(f.goneSince) >= Patience && !waits
+		if !f.paged {
+			return f.isGoneFor(memory, now)
+		}
+		return f.isGoneFor(Patience, now) && !nextIsComing
 	}
 	for _, f := range p.faults {
 		if f.paged && isOver(f) {
@@ -90,7 +100,8 @@ func (p *pager) look(s api.Status, now time.Time) (pages []hook.Page) {
 	return pages
 }
 
-// note takes in the warnings of a status. The time between two looks counts only if both have the warning.
+// note takes in the warnings of a status. The time between two looks counts if the first has the warning, so
+// that short faults are not all rounded down.
 func (p *pager) note(warnings []warning.Warning, now time.Time) {
 	fresh := map[warning.ID]warning.Warning{}
 	for _, w := range slices.Backward(warnings) {
@@ -99,10 +110,10 @@ func (p *pager) note(warnings []warning.Warning, now time.Time) {
 	for _, f := range p.faults {
 		w, present := fresh[f.ID()]
 		delete(fresh, f.ID())
-		switch {
-		case present && f.goneSince.IsZero():
-			f.Warning = w
+		if f.goneSince.IsZero() {
 			f.lasted += now.Sub(p.lastLook)
+		}
+		switch {
 		case present:
 			f.Warning = w
 			f.goneSince = time.Time{}

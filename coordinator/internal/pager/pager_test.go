@@ -39,10 +39,12 @@ func statusOf(letters string) api.Status {
 // Each word is a look, and 5 s lie between two. A page has its second, and * if its status has changed.
 func TestWhatPages(t *testing.T) {
 	for name, tt := range map[string]struct{ looks, want string }{
-		"routine":                     {"d d d - - - - d d d - - - -", ""},
+		"routine":                     {"d d d" + strings.Repeat(" -", 61) + " d d d - - - -", ""},
+		"a fault that comes again":    {"d d - - - - - d d - - - - - d d", "40* warning disk_slow n1, 60* cleared disk_slow n1"},
+		"a fault in every other look": {"d - d - d - d", "30* warning disk_slow n1"},
 		"a warning that lasts":        {"d d d d d - - - - -", "15* warning disk_slow n1, 40* cleared disk_slow n1"},
 		"info":                        {"i i i i i i - - - -", ""},
-		"a fault that comes and goes": {"d d - d d - d d - d - - - -", "35* warning disk_slow n1, 65* cleared disk_slow n1"},
+		"a fault that comes and goes": {"d d - d d - d d - d - - - -", "20* warning disk_slow n1, 65* cleared disk_slow n1"},
 		"a death has two warnings":    {"3v 3v 3v 3v - - - -", "15* warning node_failed n3, 15 warning no_spare_voter, 35* cleared node_failed n3, 35 cleared no_spare_voter"},
 		"each death counts":           {"3 34 34 34 34 4 4 4 4", "15* warning node_failed n3, 20 warning node_failed n4, 40* cleared node_failed n3"},
 		"a follower leaves a peer's":  {"p p p p p - - - -", ""},
