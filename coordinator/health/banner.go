@@ -127,11 +127,9 @@ var (
 	errNoPostgres = errors.New("does not answer like a PostgreSQL server")
 )
 
-// The errors of a healthy server that refuses only this host.
-const (
-	mysqlBlocked   = 1129 // the check itself causes that, because it does not log in
-	mysqlNoAccount = 1130
-)
+// mysqlNoAccount is the error of a healthy server that has no account for this host. Error 1129, a blocked host, is a
+// failure: the server never blocks loopback, so the check has come by a proxy, whose clients are blocked, too.
+const mysqlNoAccount = 1130
 
 // mysqlGreeting reads the first packet of a MySQL or MariaDB server: a length of 3 bytes,
 // a number, and the protocol's version or an error.
@@ -157,7 +155,7 @@ func mysqlGreeting(r *bufio.Reader) ([]byte, error) {
 		return version, nil
 	case 0xff:
 		number := binary.LittleEndian.Uint16(packet[1:3])
-		if number == mysqlBlocked || number == mysqlNoAccount {
+		if number == mysqlNoAccount {
 			return packet[3:], nil
 		}
 		return nil, fmt.Errorf("refuses: error %d: %s", number, shorten(string(packet[3:])))

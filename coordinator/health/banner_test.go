@@ -58,7 +58,7 @@ func TestGreetings(t *testing.T) {
 		{"mysql", stops(mysqlPacket("\x0a8.0.36\x00abcdefgh")), ""},
 		{"mysql", stops(mysqlPacket("\xff\x10\x04Too many connections")), "error 1040: Too many connections"},
 		{"mysql", stops(mysqlPacket("\xff\x6a\x04Host '10.0.0.1' is not allowed to connect")), ""},
-		{"mysql", stops(mysqlPacket("\xff\x69\x04Host '10.0.0.1' is blocked because of many connection errors")), ""},
+		{"mysql", stops(mysqlPacket("\xff\x69\x04Host '10.0.0.1' is blocked because of many connection errors")), "error 1129"},
 		{"mysql", stops(mysqlPacket("what else")), "like a MySQL server"},
 		{"mysql", stops("HTTP/1.1 400 Bad Request\r\n\r\n"), "like a MySQL server"},
 		{"postgres", answersTo(startup, postgresMessage('R', "\x00\x00\x00\x0aSCRAM-SHA-256\x00\x00")), ""},

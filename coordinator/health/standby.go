@@ -14,6 +14,10 @@ import (
 // bindLimit is how long such a server may take to notice the virtual IP. ntpd takes two or three seconds.
 const bindLimit = 5 * time.Second
 
+// bindsLate reports whether a port is one of DNS or NTP, whose servers do that. Any other server that listens only on
+// loopback, or on the node's own address, would serve no client.
+func (p port) bindsLate() bool { return p.number == 53 || p.number == 853 || p.number == 123 }
+
 // standby is what a socket check remembers of a service with one active node.
 type standby struct {
 	mu      sync.Mutex
@@ -37,7 +41,7 @@ func (s *standby) acceptingSockets(all []Listener, p port, address netip.Addr, h
 		s.unrelated = inodes(slices.DeleteFunc(all, func(l Listener) bool { return l.Cgroup == taking[0].Cgroup }))
 		return taking, nil
 	}
-	others := slices.DeleteFunc(all, func(l Listener) bool { return !mayWaitFor(l, address) })
+	others := slices.DeleteFunc(all, func(l Listener) bool { return !mayWaitFor(l, p, address) })
 	if len(others) == 0 {
 		return nil, err
 	}
@@ -66,15 +70,15 @@ func (s *standby) follow(address netip.Addr, has bool) {
 }
 
 // mayWaitFor reports whether a socket that does not take an address may be of a server that will.
-func mayWaitFor(l Listener, address netip.Addr) bool {
+func mayWaitFor(l Listener, p port, address netip.Addr) bool {
 	own := l.Address.Addr()
 	switch {
-	case own.IsLoopback(): // systemd-resolved has 127.0.0.53
-		return own.Is6() || own == loopbackFor(own)
 	case own.IsUnspecified(): // one that is bound to an interface takes the address when that has it
 		return own.Is4() == address.Is4() || l.DualStack
+	case own.IsLoopback(): // systemd-resolved has 127.0.0.53
+		return p.bindsLate() && (own.Is6() || own == loopbackFor(own))
 	}
-	return true
+	return p.bindsLate()
 }
 
 func inodes(all []Listener) (numbers []uint32) {

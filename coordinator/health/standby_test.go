@@ -2,9 +2,7 @@ package health
 
 import (
 	"errors"
-	"fmt"
 	"hash/crc32"
-	"net"
 	"net/netip"
 	"strings"
 	"testing"
@@ -85,13 +83,19 @@ func TestASocketCheckOnAStandbyO13(t *testing.T) {
 	}
 }
 
-func TestOnlyAStandbyNeedsNoSocketAtTheAddress(t *testing.T) {
-	ln, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
+func TestOnlyDNSAndNTPServersMayWaitForTheAddressO13(t *testing.T) {
+	for number, passes := range map[uint16]bool{53: true, 123: true, 853: true, 80: false, 3306: false, 5432: false} {
+		for _, sockets := range []string{"127.0.0.1", "127.0.0.1 192.0.2.11", "192.0.2.11"} {
+			var s standby
+			_, err := s.acceptingSockets(socketsAt(sockets), port{"tcp", number}, netip.MustParseAddr("192.0.2.20"), false)
+			if (err == nil) != passes {
+				t.Errorf("port %d at %s: %v", number, sockets, err)
+			}
+		}
 	}
-	defer ln.Close()
-	spec := Spec{Kind: kindSocket, Target: fmt.Sprint("tcp/", portOf(ln.Addr()))}
+}
+
+func TestOnlyAStandbyNeedsNoSocketAtTheAddress(t *testing.T) {
 	for _, tt := range []struct {
 		address           string
 		oneActive, passes bool
@@ -100,7 +104,9 @@ func TestOnlyAStandbyNeedsNoSocketAtTheAddress(t *testing.T) {
 		if address.IsLoopback() && !ownAddresses()[address] {
 			continue // this machine has no IPv6
 		}
-		err := spec.TryAt(t.Context(), Service{Address: address, OneActive: tt.oneActive, Has: func(string, uint16) bool { return true }})
+		service := Service{Address: address, OneActive: tt.oneActive, Has: func(string, uint16) bool { return true }}
+		c := &check{port: port{"udp", 53}, locate: func() Service { return service }}
+		_, err := c.direct(socketsAt("127.0.0.1"))
 		if (err == nil) != tt.passes {
 			t.Errorf("%+v: %v", tt, err)
 		}

@@ -1,11 +1,13 @@
 package readiness
 
 import (
+	"errors"
 	"fmt"
 	"log/slog"
 	"net"
 	"net/netip"
 	"strings"
+	"syscall"
 	"testing"
 
 	"earshot/coordinator/coordtest"
@@ -35,9 +37,12 @@ func TestATrialOfOneActiveNodeDoubtsWhatFailsForEqualPeers(t *testing.T) {
 	expect(one, Trial{Fails: "no carrier"})
 }
 
-// BIND opens its socket when the node gets the address, which a new service does not have yet.
+// A socket that is bound to an interface takes the address when the node gets that, and a new service does not have it yet.
 func TestATrialAllowsForAServerThatWaitsForItsAddress(t *testing.T) {
-	ln, err := net.Listen("tcp", "127.0.0.1:0")
+	onLoopback := net.ListenConfig{Control: func(_, _ string, c syscall.RawConn) (err error) {
+		return errors.Join(c.Control(func(fd uintptr) { err = syscall.BindToDevice(int(fd), "lo") }), err)
+	}}
+	ln, err := onLoopback.Listen(t.Context(), "tcp4", ":0")
 	if err != nil {
 		t.Fatal(err)
 	}
