@@ -33,7 +33,7 @@ func HintFor(err error) string {
 	case errors.Is(err, plan.ErrOnlyNode):
 		return "bring another of its nodes in first, or give it more: earshot service set SERVICE nodes=..."
 	case errors.Is(err, plan.ErrOnlyServer):
-		return "switch the database over first, or repair a standby; if an outage is acceptable, stop the agent: systemctl stop earshot"
+		return "repair another node first, as `earshot status` says, or switch the database over; if an outage is acceptable, stop the agent: systemctl stop earshot"
 	case errors.Is(err, cluster.ErrSecondPrimary):
 		return "compare the copies first: query the newest rows at each node's own address. If this node has the right data, add --force"
 	case errors.Is(err, plan.ErrNodeAddress):

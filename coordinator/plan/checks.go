@@ -1,6 +1,7 @@
 package plan
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"slices"
@@ -33,7 +34,33 @@ func CheckOut(st *cluster.State, node string) error {
 	if len(needs) > 0 {
 		return fmt.Errorf("%s is %w for %s", node, ErrOnlyNode, strings.Join(needs, ", "))
 	}
-	return checkRolesWithout(st, node)
+	return cmp.Or(checkRolesWithout(st, node), checkSharesWithout(st, node))
+}
+
+// checkSharesWithout refuses to take out a node whose clients could go only to nodes that are worse off. A node that
+// passes a fallback check will do.
+func checkSharesWithout(st *cluster.State, node string) error {
+	for _, name := range st.ServiceNames() {
+		v, self := st.Services[name], st.Nodes[node]
+		serves := self.Serves(name) || self.FallbackReady[name]
+		if v.OneActive() || !serves {
+			continue
+		}
+		// The state ranks a server that is merely alive as if it passed a fallback check.
+		mayHaveFallbackCheck := len(v.FallbackChecks) > 0 || len(v.Checks) == 0
+		var faulty, fit bool
+		for _, other := range st.Nodes {
+			if other.Name == node || !other.In() {
+				continue
+			}
+			faulty = faulty || other.Cause(name).Row().Fault
+			fit = fit || other.Serves(name) || other.FallbackReady[name] && (mayHaveFallbackCheck || !self.Serves(name))
+		}
+		if faulty && !fit {
+			return fmt.Errorf("take out %s: service %s: %w", node, name, ErrOnlyServer)
+		}
+	}
+	return nil
 }
 
 // CheckAddresses refuses a new service at the address of a member. That node could not come back.

@@ -9,7 +9,7 @@ import (
 	"earshot/raftstore/cluster"
 )
 
-// ErrOnlyServer refuses to take out an active node that no other node can replace.
+// ErrOnlyServer refuses to take out a node that no other node can replace.
 var ErrOnlyServer = errors.New("no other node can serve it, so its clients would fail")
 
 // InGrace reports whether the service's active node is dead, and keeps its role until the grace is over (O9).
