@@ -35,8 +35,8 @@ type busyTolerance struct {
 }
 
 // judge returns whether an attempt is excused, and what it counts as. failing says that the check has failed already:
-// then only an answer in time helps. look reports what the server does.
-func (p *busyTolerance) judge(now time.Time, answer error, failing bool, look func() work) (excused bool, _ error) {
+// then only an answer in time helps. look reports what the server does, and peersBusy that no peer would do better.
+func (p *busyTolerance) judge(now time.Time, answer error, failing bool, look func() work, peersBusy func() bool) (excused bool, _ error) {
 	if !late(answer) {
 		if answer == nil {
 			p.passed = now
@@ -57,8 +57,9 @@ func (p *busyTolerance) judge(now time.Time, answer error, failing bool, look fu
 		works := w.owed > 0 || w.sending && !queue.partial
 		excused = now.Sub(p.passed) < longestRequest && (works || p.recentlyRecovered(now))
 	} else {
-		progress := now.Sub(p.passed) < longestRequest || w.answered
-		excused = w.crowded || p.recentlyRecovered(now) && w.owed+w.abandoned > 0 && progress
+		works := !failing && p.recentlyRecovered(now) && w.owed+w.abandoned > 0
+		// Answers prove little: a web server still has its files when its application hangs.
+		excused = w.crowded || works && (now.Sub(p.passed) < longestRequest || w.answered && peersBusy())
 	}
 	if !excused || failing {
 		return false, answer

@@ -34,16 +34,19 @@ func TestWhichLateAttemptsAreExcused(t *testing.T) {
 		{"a lesson ends", idle, "+q" + strings.Repeat("+", 61) + "q", "+F" + strings.Repeat("+", 61) + "F"},
 		{"the check waits in the queue", work{crowded: true}, "+ttttt", "+eeeee"},
 		{"a proxy whose backend hangs", work{held: 9, owed: 9, answered: true}, "+ttttt", "+FFFFF"},
-		{"one whose backend was overloaded", work{held: 9, owed: 9, answered: true}, "+t+ttttt", "+F+eeeee"},
-		{"and then answers nobody", owes, "+t+tttt", "+F+eeFF"},
+		{"one whose backend was overloaded", work{held: 9, owed: 9, answered: true}, "+t+TTTTT", "+F+eeeee"},
+		{"until a peer does better", work{held: 9, owed: 9, answered: true}, "+t+TTTTt", "+F+eeeeF"},
+		{"an application hangs twice behind its files", work{held: 9, owed: 9, answered: true}, "+t+tttt", "+F+eeFF"},
+		{"and then answers nobody", owes, "+t+TTTT", "+F+eeFF"},
 		{"a slow page without clients", work{}, "+t+t", "+F+F"},
 	} {
 		now, got := time.Unix(0, 0), ""
 		var p busyTolerance
 		for _, letter := range tt.answers {
 			now = now.Add(10 * time.Second)
-			raw := map[rune]error{'-': errNoListener, 'q': stalledQueue{}, 'p': stalledQueue{partial: true}, 't': errNoAnswer}[letter]
-			switch excused, answer := p.judge(now, raw, strings.HasSuffix(got, "F"), func() work { return tt.work }); {
+			raw := map[rune]error{'-': errNoListener, 'q': stalledQueue{}, 'p': stalledQueue{partial: true}, 't': errNoAnswer, 'T': errNoAnswer}[letter]
+			peersBusy := func() bool { return letter == 'T' }
+			switch excused, answer := p.judge(now, raw, strings.HasSuffix(got, "F"), func() work { return tt.work }, peersBusy); {
 			case excused:
 				got += "e"
 			case answer == nil:
@@ -80,7 +83,12 @@ func TestWhatAConnectionShowsOfItsServer(t *testing.T) {
 		"an unread request":  {open(80, 1, s, 5*s), work{neglected: true, answered: true}},
 	} {
 		var got work
-		if got.add(tt.c, s); got != tt.want {
+		got.add(tt.c, s)
+		if got.lastSent.IsZero() == (tt.c.Data.Out > 0) {
+			t.Errorf("%s: it has sent at %v", name, got.lastSent)
+		}
+		got.lastSent = time.Time{}
+		if got != tt.want {
 			t.Errorf("%s: %+v, want %+v", name, got, tt.want)
 		}
 	}

@@ -23,8 +23,9 @@
 // With `active: one`, only the active node has the virtual IP. BIND opens its socket for an address when the address
 // appears. Without this rule, BIND fails its check on every standby, and none ever takes over.
 //
-// So a node that lacks the address passes a `socket` check by the other sockets of the port. Of loopback, only
-// 127.0.0.1 and ::1 count. A node that gets the address waits 5 s for a socket there.
+// So at the ports of DNS and NTP, a node that lacks the address passes a `socket` check by the other sockets of the
+// port. Of loopback, only 127.0.0.1 and ::1 count. At any port, so does a socket that is bound to an interface. A node
+// that gets the address waits 5 s for a socket there.
 //
 // A server that ignores the address must not get the role again and again. So a socket does not count if it was there
 // when the check failed with the address, or if another cgroup had the socket of the address. See
@@ -42,7 +43,8 @@
 //   - A network check that times out is excused while clients wait in a queue that a `socket` check of the service
 //     watches. That check then decides.
 //   - For 10 minutes after the server has recovered from being late, either is excused if the server still holds
-//     connections or requests, and has made progress in the last 30 s.
+//     connections or requests, and has passed the check in the last 30 s. Beyond that time, a network check is excused
+//     only while the server answers some clients and all other nodes that serve are overloaded, too.
 //
 // So a server that accepts every connection, such as a proxy, is taken out the first time that it is overloaded. If it
 // recovers without its clients, it keeps them the next time. Limits:
@@ -52,6 +54,16 @@
 //   - In a container, so does a request that was answered late, and TCP keepalives prolong that time. All connections
 //     through an engine's proxy count.
 //   - UDP servers show no such evidence.
+//
+// # A check that fails on all nodes
+//
+// Such a check may be wrong, and must not hide what the others find. So a server counts as alive if its port passes a
+// `socket` check, whatever a request to that port gets. Among living servers, the leader prefers those that fail the
+// fewest checks.
+//
+// A check is a [Suspect] if the server turns it away: it refuses or closes the connection, ignores a DNS query, or
+// answers with a TLS alert or a status from 300 to 499. If that server answers clients, the status warns with
+// `check_suspect` in place of an outage. A server's own error, such as status 502, is an outage.
 //
 // # Servers in containers
 //

@@ -91,6 +91,9 @@ func plainHTTPError(err error) error {
 	if dead(err) || late(err) {
 		return err
 	}
+	if isAlert(err) {
+		return tlsAlert{err}
+	}
 	text := err.Error()
 	for _, part := range []string{"HTTP/1.x transport connection broken: ", "Transport failed to read from server: ", "net/http: "} {
 		text = strings.ReplaceAll(text, part, "")
@@ -136,7 +139,11 @@ func (q httpCheck) judge(ctx context.Context, answer *http.Response) error {
 // wrongStatus waits for the body only if that may tell a role.
 func (q httpCheck) wrongStatus(answer *http.Response) error {
 	err := fmt.Errorf("status is %d, not %s", answer.StatusCode, q.statuses)
-	if !q.served().AsksRole {
+	switch {
+	case q.served().AsksRole:
+	case rejectsRequest(answer.StatusCode):
+		return rejectedRequest{err}
+	default:
 		return err
 	}
 	body, _ := readBounded(answer.Body, maxContent, "the answer") // a broken body tells nothing

@@ -1,6 +1,7 @@
 package health
 
 import (
+	"maps"
 	"slices"
 	"time"
 )
@@ -17,6 +18,10 @@ type Measured struct {
 	Passes uint64
 	// Recovered is when the last check whose attempt had failed passed again.
 	Recovered time.Time
+	// Failing is the number of checks that fail. Late: one of them runs out of time, as under load.
+	Failing int
+	Late    bool
+	Suspect Suspect
 }
 
 // measure notes one attempt of a check.
@@ -63,6 +68,9 @@ func (m *Monitor) Measure() map[string]Measured {
 	for name, s := range m.services {
 		s.measured.Busy = s.verdict.State != Failing && time.Now().Before(s.busyTill)
 		s.measured.BlindPort = s.blindPort(m.located[name])
+		s.measured.Failing = len(s.failures)
+		s.measured.Late = slices.ContainsFunc(slices.Collect(maps.Values(s.failures)), func(f *failure) bool { return f.late })
+		s.measured.Suspect = s.suspect()
 		all[name] = s.measured
 	}
 	return all

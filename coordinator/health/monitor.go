@@ -40,7 +40,8 @@ type service struct {
 	failing     []int     // the checks whose last attempt has failed
 	measured    Measured
 	busyTill    time.Time
-	blindPasses map[int]int // in a row, by check
+	blindPasses map[int]int      // in a row, by check
+	failures    map[int]*failure // of the checks that are Failing
 }
 
 // NewMonitor returns a monitor without checks. The runner starts their programs.
@@ -167,7 +168,9 @@ func (m *Monitor) watch(ctx context.Context, s *service, i int, check *check, v 
 		started := time.Now()
 		raw := asked.once(ctx)
 		took := time.Since(started)
-		excused, answer := tolerance.judge(time.Now(), raw, v.State == Failing, func() work { return check.work(ctx, s.checks) })
+		look := func() work { return check.work(ctx, s.checks) }
+		peersBusy := func() bool { return check.served().peersBusy(ctx) }
+		excused, answer := tolerance.judge(time.Now(), raw, v.State == Failing, look, peersBusy)
 		if ctx.Err() != nil {
 			return // the end of the context may have caused the answer
 		}
@@ -197,7 +200,11 @@ func (m *Monitor) watch(ctx context.Context, s *service, i int, check *check, v 
 		} else if counts || v.Replica {
 			*v = v.next(answer, time.Since(began), check.thresholds)
 		}
+		m.noteFailure(s, i, *v, answer)
 		m.enter(s, i, *v)
+		if raw == nil {
+			m.lookForClients(ctx, s, check)
+		}
 		if v.State == Failing {
 			tolerance.failed(answer)
 		}
@@ -234,7 +241,7 @@ func absent(err error) bool {
 func (m *Monitor) enter(s *service, i int, v Verdict) {
 	m.mu.Lock()
 	s.verdicts[i] = v
-	now := all(s.verdicts)
+	now := all(s.weighed(m.located[s.name]))
 	changed := m.changed
 	// While the state stays, so does the reason, which comes from the first check to fail or to find the server dead.
 	// Only a vague reason is replaced.

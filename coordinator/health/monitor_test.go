@@ -206,7 +206,7 @@ func TestAttemptsAreMeasured(t *testing.T) {
 		})}})
 		defer stop()
 		after(2*time.Second + 100*time.Millisecond)
-		if got, want := m.Measure()["web"], (Measured{Took: 20 * time.Millisecond, Failures: 3}); got != want {
+		if got, want := m.Measure()["web"], (Measured{Took: 20 * time.Millisecond, Failures: 3, Failing: 1}); got != want {
 			t.Errorf("measured %+v, want %+v", got, want)
 		}
 	})

@@ -1,6 +1,9 @@
 package health
 
-import "net/netip"
+import (
+	"context"
+	"net/netip"
+)
 
 // A Service says where the clients of a service arrive. The zero value knows nothing.
 type Service struct {
@@ -11,7 +14,11 @@ type Service struct {
 	AsksRole bool
 	// OneActive: a standby does not have the address, so its server may have no socket there.
 	OneActive bool
+	// PeersBusy reports that no other node serves the service without being overloaded. Nil: one does.
+	PeersBusy func(context.Context) bool
 }
+
+func (s Service) peersBusy(ctx context.Context) bool { return s.PeersBusy != nil && s.PeersBusy(ctx) }
 
 func (s Service) has(p port) bool { return s.Has != nil && s.Has(p.network, p.number) }
 

@@ -86,7 +86,8 @@ func (s Spec) try(ctx context.Context, service Service) error {
 	if errors.Is(answer, errUnsure) { // one attempt cannot tell more
 		return nil
 	}
-	if _, err := p.judge(time.Now(), answer, false, func() work { return c.work(ctx, nil) }); err != nil {
+	look := func() work { return c.work(ctx, nil) }
+	if _, err := p.judge(time.Now(), answer, false, look, func() bool { return false }); err != nil {
 		return errors.New(shorten(err.Error()))
 	}
 	return nil

@@ -73,6 +73,7 @@ type nodeLease struct {
 	tags       []warning.Tag
 	notReady   map[string]string
 	fallback   map[string]bool
+	failed     map[string]protocol.FailedChecks
 	holdDowns  map[string]time.Duration
 	roles      map[string]protocol.Role
 	stateIndex uint64 // the index of the state whose services notReady covers
@@ -299,6 +300,7 @@ func (e *nodeLease) observe(now time.Time, r protocol.Renewal, st *cluster.State
 		e.tags = r.Tags
 		e.notReady = r.NotReady
 		e.fallback = r.FallbackReady
+		e.failed = r.FailedChecks
 		e.holdDowns = r.HoldDowns
 		e.roles = r.Roles
 		e.settings = r.Settings

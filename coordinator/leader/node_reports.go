@@ -87,7 +87,7 @@ func (t *leaseTable) changedReadiness(now time.Time, st *cluster.State, d plan.D
 		if _, unpardoned := absence.Pardon(n, t.term); unpardoned || absence.Away(n) {
 			continue // a planned stop stays in the state until its failures are forgiven (P35)
 		}
-		reported := st.Readiness(cluster.SetReadiness{Node: n.Name, NotReady: e.notReady, FallbackReady: e.fallback}, e.stateIndex)
+		reported := st.Readiness(cluster.SetReadiness{Node: n.Name, NotReady: e.notReady, FallbackReady: t.fallbackOf(now, st, e)}, e.stateIndex)
 		notReady, fallback := e.probation.readiness(now, st, n, reported.NotReady, reported.FallbackReady, d)
 		if maps.Equal(n.NotReady, notReady) && maps.Equal(n.FallbackReady, fallback) {
 			continue
@@ -104,6 +104,22 @@ func (t *leaseTable) changedReadiness(now time.Time, st *cluster.State, d plan.D
 		next.readinessAt = now
 	}
 	return r, next != nil
+}
+
+// recovered returns the readiness of the nodes that are on probation for a service, as they report it.
+func (t *leaseTable) recovered(now time.Time, st *cluster.State) (all []cluster.SetReadiness) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	for n, e := range t.entries(st) {
+		if !now.Before(e.until) || e.process == 0 || e.hasNoLease() || absence.Reason(n) != "" {
+			continue
+		}
+		r := st.Readiness(cluster.SetReadiness{Node: n.Name, NotReady: e.notReady, FallbackReady: t.fallbackOf(now, st, e)}, e.stateIndex)
+		if recovers(n, r.NotReady) {
+			all = append(all, r)
+		}
+	}
+	return all
 }
 
 // recovers reports whether the node can serve a service that it could not serve before.

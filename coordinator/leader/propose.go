@@ -20,6 +20,7 @@ func (l *Leader) propose(ctx context.Context, c cluster.Command) error {
 	if (c.Pin != nil || c.SetOut != nil) && l.replays() {
 		return protocol.ErrNotLeader // the client asks again
 	}
+	l.endProbationsFor(ctx, c)
 	if err := checkCommand(l.store.State(), c); err != nil {
 		return err
 	}
@@ -48,6 +49,28 @@ func (l *Leader) propose(ctx context.Context, c cluster.Command) error {
 		l.awaitCopy(ctx, index)
 	}
 	return err
+}
+
+// endProbationsFor commits that nodes can serve again, if a move or a drain needs them. The log keeps a fault during
+// its probation, and would refuse the command for a reason that is over.
+func (l *Leader) endProbationsFor(ctx context.Context, c cluster.Command) {
+	st := l.store.State()
+	if c.Pin == nil && c.SetOut == nil || Accepts(st, c) {
+		return
+	}
+	var needed []cluster.SetReadiness
+	for _, r := range l.leases.recovered(time.Now(), st) {
+		if c.Pin == nil || c.Pin.Node == r.Node {
+			st, _ = st.Apply(st.Index+1, 0, cluster.Command{SetReadiness: &r}) // a refused command changes nothing
+			needed = append(needed, r)
+		}
+	}
+	if !Accepts(st, c) {
+		return
+	}
+	for _, r := range needed {
+		l.tryCommit(ctx, cluster.Command{SetReadiness: &r})
+	}
 }
 
 // replays reports whether this node has yet to apply the log of earlier leaders.

@@ -21,6 +21,13 @@ type roleTracker struct {
 	// election must not restart a grace.
 	deaths    map[uint64]time.Time
 	nodeRoles map[nodeRoleKey]nodeRole
+	absences  map[string]absenceOf // by service
+}
+
+// absenceOf is how much of its grace the last active node of a service has used.
+type absenceOf struct {
+	node string
+	role.Absence
 }
 
 type nodeRoleKey struct{ service, node string }
@@ -48,8 +55,19 @@ func (l *Leader) graceOver(now time.Time, st *cluster.State, v cluster.Service) 
 	if !role.Awaited(st, v) {
 		return false
 	}
-	died := l.roles.deaths[st.Nodes[v.Map.At(0).Owner].Changed]
-	return now.Sub(protocol.Latest(died, l.node.CutOff(v.Name))) >= v.Grace
+	owner := st.Nodes[v.Map.At(0).Owner]
+	died, cutOff := l.roles.deaths[owner.Changed], l.node.CutOff(v.Name)
+	used := l.roles.absences[v.Name]
+	if used.node != owner.Name {
+		used = absenceOf{node: owner.Name}
+	}
+	used.Note(died, now, min(now.Sub(protocol.Latest(died, cutOff)), v.Grace))
+	if l.roles.absences == nil {
+		l.roles.absences = map[string]absenceOf{}
+	}
+	l.roles.absences[v.Name] = used
+	inReach := now.Sub(cutOff) >= v.Grace
+	return inReach && used.Sum() >= v.Grace
 }
 
 // commitRoles commits what [role.Decide] demands. It bars the nodes whose database may lack writes from becoming

@@ -80,6 +80,8 @@ type Renewal struct {
 	// FallbackReady has the services among these that the node checks for a fallback. True: the node may stand in if no
 	// node is ready for the service.
 	FallbackReady map[string]bool `json:"spare,omitempty"`
+	// FailedChecks has the services whose checks fail; none from an older version.
+	FailedChecks map[string]FailedChecks `json:"failed_checks,omitempty"`
 	// HoldDowns has, by service, the time until the node tries again.
 	HoldDowns map[string]time.Duration `json:"hold_downs,omitempty"`
 	// Knows is the index of a state whose services NotReady covers; 0 from an older version.
@@ -304,4 +306,11 @@ func (s NodeSettings) Of(n cluster.Node) cluster.NodeSettings {
 		entry.Weight = *s.Weight
 	}
 	return entry
+}
+
+// FailedChecks is how the checks of a service fail on one node.
+type FailedChecks struct {
+	Count int `json:"count"`
+	// Late: one of them runs out of time, as under load.
+	Late bool `json:"late,omitempty"`
 }

@@ -1,6 +1,7 @@
 package readiness
 
 import (
+	"fmt"
 	"time"
 
 	"earshot/internal/cause"
@@ -24,7 +25,14 @@ func (n *Node) inGrace(st *cluster.State, service string) bool {
 		return false
 	}
 	active := lead.Map.At(0).Owner == n.cfg.Node || n.cfg.Memory.Of(lead.Name).Holds(lead)
-	return active && time.Since(n.found[service].absent) < lead.Grace
+	found, now := n.found[service], time.Now()
+	if !active || found.absent.IsZero() {
+		return false
+	}
+	spent := n.absences[service]
+	spent.Note(found.absent, now, min(now.Sub(found.absent), lead.Grace))
+	n.absences[service] = spent
+	return spent.Sum() < lead.Grace
 }
 
 // absenceWarnings keep the status from saying that clients are served meanwhile.
@@ -33,7 +41,8 @@ func (n *Node) absenceWarnings(st *cluster.State) (all []warning.Warning) {
 	defer n.mu.Unlock()
 	for service, found := range n.found {
 		if n.inGrace(st, service) {
-			all = append(all, warning.Unfit(service, found.first(isAbsence).Text))
+			why := fmt.Sprintf("%s; it stays active for the grace of %v, unless you run `earshot move`", found.first(isAbsence).Text, st.Lead(service).Grace)
+			all = append(all, warning.Unfit(service, why))
 		}
 	}
 	return all

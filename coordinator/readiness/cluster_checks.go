@@ -1,6 +1,7 @@
 package readiness
 
 import (
+	"context"
 	"log/slog"
 	"maps"
 	"slices"
@@ -22,6 +23,7 @@ type clusterChecks struct {
 	listeners         *health.Monitor // see listenerCheck
 	connects          *health.Monitor // see connectCheck
 	others            []Health        // they run the file's checks
+	peersBusy         func(ctx context.Context, service string) bool
 
 	mu            sync.Mutex
 	file          []cluster.Definition
@@ -40,7 +42,7 @@ func newClusterChecks(cfg Config) *clusterChecks {
 	c := &clusterChecks{
 		node: cfg.Node, checks: health.NewMonitor(nil, cfg.Log), fallbacks: health.NewMonitor(nil, cfg.Log), others: []Health{cfg.Health, cfg.Fallback},
 		specs: map[string]specs{}, started: map[string]bool{}, listeners: health.NewMonitor(nil, slog.New(slog.DiscardHandler)),
-		socketMissing: map[string]bool{}, connects: health.NewMonitor(nil, slog.New(slog.DiscardHandler)),
+		socketMissing: map[string]bool{}, connects: health.NewMonitor(nil, slog.New(slog.DiscardHandler)), peersBusy: cfg.PeersBusy,
 	}
 	c.setFile(cfg.File)
 	return c
@@ -61,7 +63,9 @@ func (c *clusterChecks) locate() {
 		services[d.Name] = located(d)
 	}
 	for name, v := range c.defined {
-		services[name] = located(v.Definition)
+		s := located(v.Definition)
+		s.PeersBusy = func(ctx context.Context) bool { return c.peersBusy != nil && c.peersBusy(ctx, name) }
+		services[name] = s
 	}
 	for _, h := range append([]Health{c.checks, c.fallbacks, c.listeners}, c.others...) {
 		if m, real := h.(*health.Monitor); real {

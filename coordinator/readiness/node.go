@@ -12,6 +12,7 @@ import (
 
 	"earshot/coordinator/health"
 	"earshot/coordinator/internal/role"
+	"earshot/coordinator/protocol"
 	"earshot/internal/cause"
 	"earshot/internal/supervisor"
 	"earshot/internal/warning"
@@ -40,7 +41,9 @@ type Config struct {
 	// Replays reports that a state is older than the log was when this process started. It is nil if Store
 	// has no such states, as in the agent.
 	Replays func(*cluster.State) bool
-	Log     *slog.Logger
+	// PeersBusy reports that no other node serves a service without being overloaded. It may be nil.
+	PeersBusy func(ctx context.Context, service string) bool
+	Log       *slog.Logger
 }
 
 // Store is the replicated state.
@@ -70,8 +73,9 @@ type Node struct {
 	stored *clusterChecks
 
 	mu        sync.Mutex
-	found     map[string]*conditions // by service
-	leaving   cause.Fault            // why this node is to get no new flows any more; without a text while it stays
+	found     map[string]*conditions  // by service
+	absences  map[string]role.Absence // by service, of this node while it was active
+	leaving   cause.Fault             // why this node is to get no new flows any more; without a text while it stays
 	flowsLost bool
 	renewedAt time.Time // when a change last asked for a renewal
 	// answering says whether the kernel was serving clients when this process, or its newest health checks, began.
@@ -83,7 +87,7 @@ type Node struct {
 // New returns the readiness of this node. Nothing runs before Run.
 func New(c Config) *Node {
 	c.Memory = cmp.Or(c.Memory, &role.Memory{})
-	n := &Node{cfg: c, stored: newClusterChecks(c), found: map[string]*conditions{}}
+	n := &Node{cfg: c, stored: newClusterChecks(c), found: map[string]*conditions{}, absences: map[string]role.Absence{}}
 	n.weight = weight{store: c.Store, lease: c.Lease, log: c.Log, wake: make(chan struct{}, 1)}
 	n.weight.follow(c.Weight)
 	return n
@@ -143,6 +147,25 @@ func (n *Node) Problems() []string {
 		return []string{"weight: " + err.Error()}
 	}
 	return nil
+}
+
+// WasServing reports whether the kernel was serving clients when this process began. Otherwise the machine has booted,
+// or its agent was away for long.
+func (n *Node) WasServing() bool {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	return n.answering
+}
+
+// FailedChecks says how the checks of each service fail, if any do.
+func (n *Node) FailedChecks() map[string]protocol.FailedChecks {
+	all := map[string]protocol.FailedChecks{}
+	for service, m := range n.Measure() {
+		if m.Failing > 0 {
+			all[service] = protocol.FailedChecks{Count: m.Failing, Late: m.Late}
+		}
+	}
+	return all
 }
 
 // Recovered is when the health check of a service last passed after a failed attempt, or zero.

@@ -102,12 +102,12 @@ func (n *Node) SetStarted(service string, started bool) {
 	n.stored.followRoles(n.cfg.Store.State())
 }
 
-// AwaitsHook reports that the node has the hook on_role, and that the hook has not made it active for a service.
+// AwaitsHook reports that the hook on_role starts a service's server, and has not done so on this node.
 func (n *Node) AwaitsHook(service string) bool {
 	st := n.cfg.Store.State()
 	n.stored.mu.Lock()
 	defer n.stored.mu.Unlock()
-	return n.stored.hasHook && st.Services[service].OneActive() && !n.stored.started[st.Lead(service).Name]
+	return n.stored.startedByHook(st.Services[service]) && !n.stored.started[st.Lead(service).Name]
 }
 
 // Server is the verdict on a server that the hook has started. Any other server passes. guessed: the service has no check, so

@@ -1,0 +1,59 @@
+package health
+
+import (
+	"context"
+	"errors"
+	"net/http"
+	"net/http/httptest"
+	"syscall"
+	"testing"
+	"testing/synctest"
+	"time"
+)
+
+func TestWhichFailuresMayBeTheChecksOwn(t *testing.T) {
+	const web, backend = "http://127.0.0.1/", "http://127.0.0.1:9000/"
+	for name, tt := range map[string]struct {
+		url             string
+		request, socket error
+		asksRole        bool
+		alive, suspect  bool
+	}{
+		"the server has left loopback":  {url: web, request: syscall.ECONNREFUSED, alive: true, suspect: true},
+		"its default site closes":       {url: web, request: errClosed, alive: true, suspect: true},
+		"it forbids the request":        {url: web, request: rejectedRequest{errors.New("403")}, alive: true, suspect: true},
+		"it answers with its own error": {url: web, request: errors.New("502"), alive: true},
+		"it does not answer":            {url: web, request: errNoAnswer, alive: true},
+		"it is dead":                    {url: web, request: syscall.ECONNREFUSED, socket: errNoListener},
+		"its backend is dead":           {url: backend, request: syscall.ECONNREFUSED},
+		"a database's proxy closes":     {url: web, request: errClosed, asksRole: true, suspect: true},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			socket := fake(func(context.Context) error { return tt.socket })
+			socket.port = port{"tcp", 80}
+			services := checked(map[string][]*check{"web": {fake(func(context.Context) error { return tt.request }), socket}})
+			services["web"].specs[0] = Spec{Kind: kindHTTP, Target: tt.url}
+			m, _, stop := watched(nil)
+			defer stop()
+			m.Locate(map[string]Service{"web": {AsksRole: tt.asksRole}})
+			m.replace(services)
+			after(5 * time.Second)
+			v, suspect := m.Verdicts()["web"], m.Measure()["web"].Suspect
+			if v.State != Failing || v.Alive != tt.alive || (suspect.Port == "tcp/80") != tt.suspect || suspect.Answers {
+				t.Errorf("%s: %+v, %+v", name, v, suspect)
+			}
+		})
+	}
+}
+
+func TestWhichAnswersOfAWebServerAreRejections(t *testing.T) {
+	for status, rejects := range map[int]bool{301: true, 403: true, 404: true, 500: false, 502: false} {
+		server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(status) }))
+		spec := Spec{Kind: kindHTTP, Target: server.URL}
+		c, _ := newCheck(spec, nil)
+		if answer := c.probe(t.Context()); answer == nil || isRejection(answer, spec) != rejects {
+			t.Errorf("status %d: %v", status, answer)
+		}
+		server.Close()
+	}
+}

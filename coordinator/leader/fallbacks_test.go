@@ -1,0 +1,59 @@
+package leader
+
+import (
+	"testing"
+	"time"
+
+	"earshot/coordinator/plan"
+	"earshot/coordinator/protocol"
+	"earshot/raftstore/cluster"
+)
+
+func TestTheOtherChecksTellFailingNodesApart(t *testing.T) {
+	for name, tt := range map[string]struct {
+		a, b       protocol.FailedChecks
+		isFallback bool // b
+	}{
+		"both fail the wrong check": {a: protocol.FailedChecks{Count: 1}, b: protocol.FailedChecks{Count: 1}, isFallback: true},
+		"b fails another one":       {a: protocol.FailedChecks{Count: 1}, b: protocol.FailedChecks{Count: 2}},
+		"that one is late":          {a: protocol.FailedChecks{Count: 1}, b: protocol.FailedChecks{Count: 2, Late: true}},
+		"both are overloaded":       {a: protocol.FailedChecks{Count: 1, Late: true}, b: protocol.FailedChecks{Count: 2, Late: true}, isFallback: true},
+		"a is of an older release":  {b: protocol.FailedChecks{Count: 2}, isFallback: true},
+	} {
+		inScene(t, name, func(s *scene) {
+			for node, failed := range map[string]protocol.FailedChecks{"a": tt.a, "b": tt.b} {
+				r := s.request(node)
+				r.NotReady, r.FallbackReady = map[string]string{"web": "it fails"}, map[string]bool{"web": true}
+				if failed.Count > 0 {
+					r.FailedChecks = map[string]protocol.FailedChecks{"web": failed}
+				}
+				s.wantError("renewal", s.renew(r), nil)
+			}
+			for range 2 {
+				s.commitReports(s.t.Context(), time.Now())
+			}
+			s.want("a is a fallback", s.raft.State().Nodes["a"].FallbackReady["web"], true)
+			s.want("b is one", s.raft.State().Nodes["b"].FallbackReady["web"], tt.isFallback)
+		})
+	}
+}
+
+func TestACommandEndsAProbationThatWouldRefuseIt(t *testing.T) {
+	for name, c := range map[string]cluster.Command{
+		"out":  {SetOut: &cluster.SetOut{Node: "a", Out: true}},
+		"move": {Pin: &cluster.Pin{Service: "web", Buckets: "0", Node: "b"}},
+	} {
+		inScene(t, name, func(s *scene) {
+			s.damping.Store(&plan.Damping{Probation: time.Hour})
+			failing := s.request("b")
+			failing.NotReady = map[string]string{"web": "no carrier"}
+			s.wantError("renewal", s.renew(failing), nil)
+			s.commitReports(s.t.Context(), time.Now())
+			s.want("refused while b fails", s.propose(s.t.Context(), c) != nil, true)
+			repaired := s.request("b")
+			repaired.Number++
+			s.wantError("renewal", s.renew(repaired), nil)
+			s.wantError("after the repair", s.propose(s.t.Context(), c), nil)
+		})
+	}
+}
