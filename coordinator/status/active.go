@@ -1,10 +1,12 @@
 package status
 
 import (
+	"fmt"
 	"slices"
 
 	"earshot/coordinator/api"
 	"earshot/coordinator/internal/active"
+	"earshot/coordinator/internal/role"
 	"earshot/internal/warning"
 	"earshot/raftstore/cluster"
 )
@@ -56,6 +58,47 @@ func (f facts) withRoles(v cluster.Service, s api.ServiceStatus) api.ServiceStat
 	return s
 }
 
+// noActiveNode is the warning of a service whose role has no living owner. It says if a grace keeps the role there.
+func noActiveNode(st *cluster.State, v cluster.Service, m mode) warning.Warning {
+	w := warning.NoOwner.Of(v.Name, "%s is down: no node is active", v.Name)
+	lead := st.Lead(v.Name)
+	if !role.Awaited(st, lead) {
+		return w
+	}
+	owner := lead.Map.At(0).Owner
+	w.Text += fmt.Sprintf(" until %s returns, or its grace of %v is over", owner, lead.Grace)
+	const runs = "The grace runs while the gateway replies or a client asks for the virtual IP, and otherwise begins after a minute."
+	w.Remedy = fmt.Sprintf("Wait, or end the grace with `earshot out %s`. %s", owner, runs)
+	if m != byLeader { // no command works without a quorum
+		w.Remedy = "Wait, or try the service from a client on the nodes' network. " + runs
+	}
+	return w
+}
+
+// switchoverWarnings say what a service waits for that is between two active nodes. A hook may take minutes, and only a
+// warning pages.
+func switchoverWarnings(s api.Status, known []warning.Warning) (all []warning.Warning) {
+	for _, v := range s.Services {
+		explains := func(w warning.Warning) bool { return w.Severity == warning.Critical && w.Service() == v.Name }
+		if v.Active == "" || v.ActiveNode != "" || slices.ContainsFunc(known, explains) {
+			continue
+		}
+		with := func(role string) int {
+			return slices.IndexFunc(v.Nodes, func(n api.ShareStatus) bool { return n.Role == role })
+		}
+		if i := with(api.RoleStopping); i >= 0 {
+			w := warning.NoOwner.Of(v.Name, "%s is down: no node is active until its server has stopped on %s", v.Name, v.Nodes[i].Name)
+			w.Remedy = "Wait, or see that node's log for the hook `on_role`. `earshot move --force` does not wait for it."
+			all = append(all, w)
+		} else if i := with(api.RoleStarting); i >= 0 {
+			w := warning.NoOwner.Of(v.Name, "%s is down: no node is active until its server has started on %s", v.Name, v.Nodes[i].Name)
+			w.Remedy = "Wait, or choose another node with `earshot move`. The next node tries when `hook_timeout` is over."
+			all = append(all, w)
+		}
+	}
+	return all
+}
+
 // standbyWarning says why no standby would take over, unless each warns of that itself.
 func standbyWarning(st *cluster.State, v cluster.Service) []warning.Warning {
 	if !v.OneActive() || v.RoleBy == "" || v.Follows != "" || len(st.Nodes) < 2 {
@@ -63,6 +106,7 @@ func standbyWarning(st *cluster.State, v cluster.Service) []warning.Warning {
 	}
 	able := slices.DeleteFunc(st.NodeNames(), func(name string) bool { return !st.Nodes[name].In() || !v.Allows(name) })
 	switch {
+	case len(able) == 1 && role.Awaited(st, v): // that node is about to take over
 	case len(able) < 2:
 		return []warning.Warning{warning.FailoverAtRisk.Of(v.Name, "service %s has no standby: no other of its nodes is in", v.Name)}
 	case len(st.Nodes) == 2 && st.Survives() && !st.Claimable(v): // otherwise only_vote says so

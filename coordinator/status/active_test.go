@@ -2,12 +2,15 @@ package status
 
 import (
 	"log/slog"
+	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"earshot/coordinator/api"
 	"earshot/coordinator/coordtest"
 	"earshot/coordinator/leader"
+	"earshot/coordinator/protocol"
 	"earshot/internal/cause"
 	"earshot/internal/warning"
 	"earshot/raftstore/cluster"
@@ -98,4 +101,34 @@ func observerOf(st *cluster.State) *Observer {
 		Name: "a", Node: &slowNode{}, Store: onlyVoter{still{st}}, Log: log,
 		Leader: leader.New(leader.Config{Name: "a", Store: noLeader{state: st}, Log: log}),
 	})
+}
+
+func TestTheStatusSaysWhatARoleWaitsForO9(t *testing.T) {
+	for name, tt := range map[string]struct {
+		change       func(*coordtest.History, *facts)
+		text, remedy string
+	}{
+		"the grace": {
+			change: func(h *coordtest.History, _ *facts) { strand(h, "a") },
+			text:   "until a returns, or its grace of 5s is over", remedy: "earshot out a",
+		},
+		"the start of the server": {
+			change: func(_ *coordtest.History, f *facts) {
+				f.nodes = map[string]leader.NodeReport{"a": {Roles: map[string]protocol.Role{"db": {Pending: true}}}}
+			},
+			text: "until its server has started on a", remedy: "earshot move",
+		},
+	} {
+		h := activePair(t, cluster.RoleByHook)
+		db := h.State.Services["db"]
+		db.Grace = 5 * time.Second
+		h.State.Services["db"] = db
+		f := facts{state: h.State}
+		tt.change(h, &f)
+		all := concluded(f).Details
+		i := slices.IndexFunc(all, func(w warning.Warning) bool { return w.Is(warning.NoOwner) })
+		if i < 0 || !strings.Contains(all[i].Text, tt.text) || !strings.Contains(all[i].NextStep(), tt.remedy) || strings.Contains(textOf(all), "no standby") {
+			t.Errorf("%s: %+v", name, all)
+		}
+	}
 }

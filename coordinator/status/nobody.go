@@ -11,8 +11,8 @@ import (
 	"earshot/raftstore/cluster"
 )
 
-// A claimant serves all buckets without a quorum. One that has heard no client may be the node that is cut off, while
-// the others serve all clients. So its status says nothing about them.
+// A claimant serves all buckets without a quorum. One that has heard neither a client nor its gateway may be the node
+// that is cut off, while the others serve all clients. So its status says nothing about them.
 
 // hearsNobody is the warning of such a node.
 func (c Config) hearsNobody(st *cluster.State) warning.Warning {
@@ -67,10 +67,13 @@ func (o *Observer) ownPart(v event.View) event.View {
 	return v
 }
 
+// gatewayTime is how long a claimant takes to hear its gateway: three steps of the segment test.
+const gatewayTime = 600 * time.Millisecond
+
 // awaitsClients reports that a claim is too young to say that it hears none. A last node hears its first ones only
 // after it has begun.
 func (o *Observer) awaitsClients(now, claimed time.Time) bool {
-	return o.Node.HearsNobody() && now.Sub(claimed) < o.Timing.Lease
+	return o.Node.HearsNobody() && now.Sub(claimed) < max(o.Timing.Lease, gatewayTime)
 }
 
 // HeardNobody reports whether the agent that last ran with this event history had that warning at its end.

@@ -257,5 +257,6 @@ func (o *Observer) warnings(st *cluster.State) []warning.Warning {
 		}
 		s.Nodes = append(s.Nodes, n)
 	}
-	return slices.Concat(nodeWarnings(names, known), o.mapped.mode.voteWarning(s), o.mapped.warnings, outWarnings(st, o.Past, time.Now()))
+	all := slices.Concat(nodeWarnings(names, known), o.mapped.mode.voteWarning(s), o.mapped.warnings, outWarnings(st, o.Past, time.Now()))
+	return withoutDisproved(all)
 }

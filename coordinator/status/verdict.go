@@ -18,6 +18,7 @@ import (
 func judge(v api.ServiceStatus, warnings []warning.Warning) api.Verdict {
 	var why, partly, doubt string
 	unserved := bucketsIn(v.Ownerless)
+	suspect := checkIsSuspect(v.Name, warnings)
 	for _, w := range warnings {
 		if w.Is(warning.CannotServe) && w.Subject == v.Name && summary.ShareOf(v, w.Node).Unfit == "" {
 			w.Clients = warning.AllClients // the log lacks it, so no other node takes over: a disk may hang
@@ -41,7 +42,7 @@ func judge(v api.ServiceStatus, warnings []warning.Warning) api.Verdict {
 		if n.Own == "" || !cause.Of(n.Unfit, false).Row().Fault {
 			continue
 		}
-		if text := warning.Unfit(v.Name, n.Unfit).On(n.Name).Text; n.PassesFallback {
+		if text := warning.Unfit(v.Name, n.Unfit).On(n.Name).Text; n.PassesFallback || suspect && n.Cause == cause.Check.Row().Code {
 			doubt = cmp.Or(doubt, text)
 		} else {
 			unserved = unserved.Union(bucketsIn(n.Own))
@@ -109,10 +110,10 @@ func overall(services []api.ServiceStatus) string {
 
 // conclude gives a status its warnings, and the verdicts that follow.
 func conclude(s api.Status, all []warning.Warning) api.Status {
-	all = withoutContraryAdvice(all)
+	all = withoutDisproved(withoutContraryAdvice(all))
 	s.Warnings = append([]string{}, warning.Texts(all)...)
-	// These three were never among the strings, and scripts take an empty list of those for health.
-	s.Details = append([]warning.Warning{}, slices.Concat(failedWarning(s), all, leaseWarnings(s), versionWarning(s.Nodes))...)
+	// These were never among the strings, and scripts take an empty list of those for health.
+	s.Details = append([]warning.Warning{}, slices.Concat(failedWarning(s), all, switchoverWarnings(s, all), leaseWarnings(s), versionWarning(s.Nodes))...)
 	s.Services = slices.Clone(s.Services)
 	for i, v := range s.Services {
 		s.Services[i].Verdict = judge(v, s.Details)
@@ -127,4 +128,17 @@ func withoutContraryAdvice(all []warning.Warning) []warning.Warning {
 		return all
 	}
 	return slices.DeleteFunc(slices.Clone(all), func(w warning.Warning) bool { return w.Is(warning.OnlyVote) || w.Is(warning.NoSpareVoter) })
+}
+
+// checkIsSuspect reports that a server answers clients, although all nodes fail the service's check. The nodes that have
+// buckets then have the same rank, so one speaks for all.
+func checkIsSuspect(service string, all []warning.Warning) bool {
+	return slices.ContainsFunc(all, func(w warning.Warning) bool { return w.Is(warning.CheckSuspect) && w.Subject == service })
+}
+
+// withoutDisproved leaves out that a service is down, if only a suspect check says so.
+func withoutDisproved(all []warning.Warning) []warning.Warning {
+	return slices.DeleteFunc(slices.Clone(all), func(w warning.Warning) bool {
+		return w.Is(warning.NoReadyNode) && checkIsSuspect(w.Subject, all)
+	})
 }

@@ -146,3 +146,20 @@ func TestAnOlderLeadersStatusGetsCodesAndVerdicts(t *testing.T) {
 		t.Errorf("%+v", s)
 	}
 }
+
+func TestACheckThatClientsContradictIsNoOutage(t *testing.T) {
+	h := halves(t)
+	web := h.State.Services["web"]
+	web.Checks = []cluster.Check{{Kind: "http", Target: "http://127.0.0.1/"}}
+	h.State.Services["web"] = web
+	failing(h, "it closed the connection", true, "a", "b", "c")
+	f := facts{state: h.State}
+	if s := concluded(f); s.Cluster.Served != api.ServedNone {
+		t.Errorf("without a served client: %+v", s.Services[0].Verdict)
+	}
+	f.nodes = map[string]leader.NodeReport{"a": {Warnings: []warning.Warning{warning.CheckSuspect.Of("web", "it may be wrong")}}}
+	s := concluded(f)
+	if s.Cluster.Served != api.ServedUnknown || strings.Contains(textOf(s.Details), "is down") {
+		t.Errorf("with one: %+v, %s", s.Services[0].Verdict, textOf(s.Details))
+	}
+}

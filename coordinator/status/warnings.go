@@ -109,7 +109,7 @@ func serviceWarnings(st *cluster.State, m mode) []warning.Warning {
 			continue
 		}
 		if !ownerless.Empty() && v.OneActive() {
-			all = append(all, warning.NoOwner.Of(name, "%s is down: no node is active", name))
+			all = append(all, noActiveNode(st, v, m))
 		} else if !ownerless.Empty() {
 			all = append(all, noOwner(name, ownerless.Len(), v.Map.Len()))
 		}
