@@ -48,14 +48,14 @@ func (n *thisNode) addDetectors() {
 	if cfg.Firewall != nil {
 		n.firewall = firewall.New(firewall.Config{
 			Node: cfg.Node, State: n.served, Addresses: n.handoff.Addresses, Firewall: cfg.Firewall, Clients: portClients,
-			AwaitsHook: n.ready.AwaitsHook, Yield: n.ready.Report, Judged: n.holder.RenewNow, Peers: n.peers, Log: n.log,
+			AwaitsHook: n.ready.AwaitsHook, Alone: n.Alone, Yield: n.ready.Report, Judged: n.holder.RenewNow, Peers: n.peers, Log: n.log,
 		})
 		// Its warnings come first: a closed port explains handshakes that fail.
 		n.detectors = slices.Insert(n.detectors, 0, detector{monitor: n.firewall, part: firewall.Part})
 	}
 	n.segment = segment.New(segment.Config{
 		Node: cfg.Node, Lease: cfg.Timing.Lease, Bus: n.bus, Store: n.store, Network: cfg.Segment, Clients: routeClients,
-		Kernel: n.handoff, Ready: n.ready, Peers: n.peers, Answers: n.Answers, Log: n.log,
+		Kernel: n.handoff, Ready: n.ready, Peers: n.peers, Answers: n.Answers, Alone: n.Alone, HearsNoClient: n.hearsNoClient, Log: n.log,
 	})
 	if cfg.Segment != nil {
 		n.detectors = append(n.detectors, detector{monitor: n.segment, part: segment.Part, needsNewState: true})

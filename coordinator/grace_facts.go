@@ -11,6 +11,8 @@ func (n *thisNode) stalled(serverID, service string) time.Duration {
 
 func (n *thisNode) cutOff(service string) time.Time { return n.segment.CutOff(service) }
 
+func (n *thisNode) unasked(service string) time.Time { return n.segment.Unasked(service) }
+
 func (n *thisNode) doubts() bool { return n.segment.Doubts() }
 
 // CutOff implements leader.Node. A leader that is known to be cut off says nothing about the node that would take over.

@@ -87,8 +87,13 @@ func (n *thisNode) Survives() (silent string, since time.Time) {
 	return survivor.Silent(st, n.cfg.Node), since
 }
 
-// HearsNobody implements status.Node.
-func (n *thisNode) HearsNobody() bool { return n.survivor.HearsNobody() }
+// HearsNobody implements status.Node. A reply of the gateway shows as well as a client that the node is not cut off.
+func (n *thisNode) HearsNobody() bool {
+	_, claimed := n.survivor.Serves()
+	return n.hearsNoClient() && !n.segment.GatewayReplied(claimed)
+}
+
+func (n *thisNode) hearsNoClient() bool { return n.survivor.HearsNobody() }
 
 // Armed implements status.Node.
 func (n *thisNode) Armed() bool { return n.store.Armed() }

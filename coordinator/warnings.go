@@ -7,6 +7,7 @@ import (
 
 	"earshot/coordinator/internal/detect/machine"
 	"earshot/coordinator/services"
+	"earshot/internal/cause"
 	"earshot/internal/supervisor"
 	"earshot/internal/warning"
 )
@@ -25,8 +26,12 @@ func (n *thisNode) warningsOfParts() []warning.Warning {
 	all := n.handoff.Warnings()
 	faults, byCheck := n.ready.Faults()
 	for _, service := range slices.Sorted(maps.Keys(faults)) {
-		if faults.Cause(service).Row().Fault && !n.ready.Excused(st, service, byCheck) {
-			all = append(all, warning.Unfit(service, faults[service].Text))
+		switch fault := faults[service]; {
+		case !faults.Cause(service).Row().Fault, n.ready.Excused(st, service, byCheck):
+		case fault.Cause == cause.Check && n.checkMayBeWrong(service):
+			all = append(all, warning.CheckSuspect.Of(service, "its server answers clients, so the check of %s may be wrong: %s", service, fault.Text))
+		default:
+			all = append(all, warning.Unfit(service, fault.Text))
 		}
 	}
 	if n.kernel != nil {

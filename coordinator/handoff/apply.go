@@ -103,7 +103,7 @@ func (a *applier) applyMap(st *cluster.State) error {
 		fresh: a.newBuckets.look(st, a.Node, known, a.opened, now),
 		busy:  busy,
 	})
-	drained, entered := a.overRoles(st, drained)
+	drained, entered := a.overRoles(st, a.graces.withoutWaived(st, drained))
 	ended, lost := a.drains.ends.of(st, a.Node)
 	if lost.any() {
 		a.cleaner.lose(drained, lost)

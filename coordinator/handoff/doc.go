@@ -273,11 +273,16 @@
 //   - there is no gateway, and the first client of any service in that network comes after more than 5.5 beacon
 //     intervals. Idle clients are tickled meanwhile (K5), which makes them send;
 //   - a peer is heard whose beacons were lost for five intervals. Either side of a partition may have had no clients.
+//     That counts once in a grace, and for a role not at all if the gateway has replied throughout.
 //
-// The gateway may have died with the peer, so it counts as absent after five minutes of silence. A gateway that never
-// replied while the peers were heard counts as absent at once. The grace of an active node (O9) waits only one minute,
-// because nobody serves meanwhile, and needs no client, because a standby sees none. It does not wait at all while the
-// node hears all living peers and a client of another service.
+// The gateway may have died with the peer. So when clients have come for a grace while it is silent, the node waives
+// the grace: its kernel resets the unknown connections that reach it, but the log keeps the peer's drain. The waiver
+// ends when the gateway or the peer is heard. See [graces.withoutWaived]. After five minutes of silence, the gateway
+// counts as absent. One that never replied while the peers were heard counts as absent at once.
+//
+// The grace of an active node (O9) runs as soon as a client of any service in that network comes, and otherwise after
+// one minute. A standby sees the role's own clients by their ARP requests or neighbour solicitations, and by the frames
+// that the switch floods and its card passes.
 //
 // A node that is cut off but has a lease gives up its own flows only when the log has had another reachable node for
 // the grace ([drainer.awaitsOthers]). A verdict of the segment test counts only while a peer has the gateway, or has
@@ -288,6 +293,7 @@
 //   - With `grace: 0s`, the voter of two nodes, or a majority that stays together, takes connections and roles also
 //     while it is cut off. With a management network, a role then also moves if all nodes lose their carriers and the
 //     active node reports that first.
+//   - While a switch reboots, a guest on a standby's hypervisor can draw a role to that node.
 //   - Without a gateway, a guest on the node's hypervisor passes for the clients, and the grace of an active node
 //     always runs. With unicast, or if the cut-off node keeps its lease, the grace then begins with the first client
 //     that sends.

@@ -2,12 +2,14 @@ package handoff
 
 import (
 	"context"
+	"maps"
 	"slices"
 	"sync"
 	"time"
 
 	"earshot/coordinator/protocol"
 	"earshot/hashmode"
+	"earshot/nft/spec"
 	"earshot/raftstore/cluster"
 )
 
@@ -23,6 +25,9 @@ type graces struct {
 	silent map[string]silence  // by node
 	claim  *cluster.State      // the state by which this node claims; nil if it does not
 	ended  map[string][]string // by service, the peers whose grace has ended in a claim, until the log has that
+	// waived has, by service, the peers whose grace has ended only for the clients that reach this node. The log never
+	// gets that, so the peer keeps all other connections.
+	waived map[string][]string
 	// rejoined is the end of the last partition for which ended was cleared.
 	rejoined time.Time
 	// unlogged: the node has accepted connections in a claim, and the log may not say so (G6).
@@ -91,8 +96,10 @@ func (g *graces) look() (due []cluster.Command, waits bool) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	g.followPartitions()
+	waived := map[string][]string{}
+	defer g.setWaived(waived)
 	if g.claim != nil {
-		g.lookInClaim(sure)
+		g.lookInClaim(sure, waived)
 		return nil, true // a peer may be heard again
 	}
 	st := g.Store.State()
@@ -114,9 +121,12 @@ func (g *graces) look() (due []cluster.Command, waits bool) {
 			n, end := st.Nodes[node], cluster.EndDrain{Node: node, Service: name, Seen: st.Index}
 			switch {
 			case slices.Contains(g.ended[name], node), v.Grace <= 0: // no grace is left to wait for
-			case n.Failed && (n.DropFlows || g.expired(v, n) && sure):
+			case n.Failed && (n.DropFlows || g.expired(v, n, g.CutOff) && sure):
 				end.Died = n.Changed // the command does nothing if the node returns first
 			default:
+				if n.Failed && sure && g.expiredForAskers(v, n) {
+					waived[name] = append(waived[name], node)
+				}
 				waits = waits || n.Failed
 				continue
 			}
@@ -144,17 +154,17 @@ func (g *graces) noteDeaths(st *cluster.State) {
 
 // expired reports whether a dead node's grace is over. A node that has only lost TCP to its peers still sends beacons,
 // which renew the grace up to the drain time. They also report its stall: for how long nothing has reached its
-// connections. A stall of one grace ends the grace. All times start again when this node has been cut off.
+// connections. A stall of one grace ends the grace. All times start again at cutOff, which may be nil.
 //
 // Call expired also while this node has no lease or is on guard: the call keeps the watch for clients running. The
 // caller holds the lock.
-func (g *graces) expired(v cluster.Service, n cluster.Node) bool {
+func (g *graces) expired(v cluster.Service, n cluster.Node, cutOff func(service string) time.Time) bool {
 	var stall time.Duration
 	if g.Stalled != nil {
 		stall = g.Stalled(n.ServerID, v.Name)
 	}
 	// cutOff comes second: the beacon that has reported the stall may have ended a partition.
-	inReach := time.Since(g.cutOff(v.Name))
+	inReach := time.Since(timeOf(cutOff, v.Name))
 	age := min(time.Since(g.silent[n.Name].since), inReach)
 	stall = min(stall, inReach)
 	if age < v.Grace { // a voter that receives nothing may have stalled for seconds before its death
@@ -164,12 +174,48 @@ func (g *graces) expired(v cluster.Service, n cluster.Node) bool {
 	return age >= v.Drain || unheard || stall >= v.Grace
 }
 
+// expiredForAskers reports that clients have asked this node for a grace, while the gateway is silent. It may have died
+// with the peer. The caller holds the lock.
+func (g *graces) expiredForAskers(v cluster.Service, n cluster.Node) bool {
+	return g.Unasked != nil && g.expired(v, n, g.Unasked)
+}
+
+// setWaived has the rules follow a change. The caller holds the lock.
+func (g *graces) setWaived(waived map[string][]string) {
+	for _, peers := range waived {
+		slices.Sort(peers)
+	}
+	if !maps.EqualFunc(g.waived, waived, slices.Equal) {
+		protocol.Signal(g.rewrite)
+	}
+	g.waived = waived
+}
+
+// withoutWaived lets the kernel reset unknown connections in the buckets whose graces are all waived.
+func (g *graces) withoutWaived(st *cluster.State, rs spec.Ruleset) spec.Ruleset {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	for i, s := range rs.Services {
+		waived := g.waived[s.Name]
+		if len(waived) == 0 {
+			continue
+		}
+		runs := func(peer string) bool { return !slices.Contains(waived, peer) }
+		rs.Services[i].Spared = st.Services[s.Name].Map.Where(s.Spared, func(slot cluster.Slot) bool {
+			return slot.Owner != g.Node || slices.ContainsFunc(slot.Fenced, runs)
+		})
+	}
+	return rs
+}
+
 // cutOff is Config.CutOff, or zero.
-func (s *shared) cutOff(service string) time.Time {
-	if s.CutOff == nil {
+func (s *shared) cutOff(service string) time.Time { return timeOf(s.CutOff, service) }
+
+func timeOf(optional func(service string) time.Time, service string) time.Time {
+	if optional == nil {
 		return time.Time{}
 	}
-	return s.CutOff(service)
+	return optional(service)
 }
 
 // fencedIn groups the buckets of an owner by the nodes that are fenced there.

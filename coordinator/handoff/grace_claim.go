@@ -54,18 +54,21 @@ func (g *graces) followPartitions() {
 	g.rejoined = rejoined
 }
 
-// lookInClaim ends the graces that are over. The caller holds the lock.
-func (g *graces) lookInClaim(sure bool) {
+// lookInClaim ends the graces that are over, and notes those that are waived. The caller holds the lock.
+func (g *graces) lookInClaim(sure bool, waived map[string][]string) {
 	peers := g.claim.Rivals(g.Node)
 	for name, v := range g.claim.Services {
 		if v.Grace <= 0 || !g.claim.ClaimableBy(g.Node, v) {
 			continue
 		}
 		for _, peer := range peers {
-			runs := !slices.Contains(g.ended[name], peer.Name)
-			if runs && g.expired(v, peer) && sure {
+			switch {
+			case slices.Contains(g.ended[name], peer.Name):
+			case g.expired(v, peer, g.CutOff) && sure:
 				g.ended[name] = append(g.ended[name], peer.Name)
 				protocol.Signal(g.rewrite)
+			case sure && g.expiredForAskers(v, peer):
+				waived[name] = append(waived[name], peer.Name)
 			}
 		}
 	}
@@ -76,7 +79,7 @@ func (g *graces) lookInClaim(sure bool) {
 func (g *graces) spared(v cluster.Service, claimed hashmode.Set) hashmode.Set {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	ended := g.ended[v.Name]
+	ended := slices.Concat(g.ended[v.Name], g.waived[v.Name])
 	if len(ended) == 0 || g.sparesClaimant(ended) {
 		return claimed
 	}

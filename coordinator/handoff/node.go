@@ -49,6 +49,8 @@ type Config struct {
 	// last ended. Both may be nil.
 	CutOff   func(service string) time.Time
 	Rejoined func() time.Time
+	// Unasked is CutOff for the clients that reach this node while its gateway is silent. It may be nil.
+	Unasked func(service string) time.Time
 	// LastNode names the peer that serves as the last node, by a claim, while this node has no lease; may be nil.
 	LastNode func() string
 	// HasClaimed reports whether a server has claimed as the last node since its last ordinary lease; may be nil.

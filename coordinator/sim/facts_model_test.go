@@ -2,8 +2,10 @@ package sim
 
 import (
 	"context"
+	"fmt"
 	"net/netip"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -23,8 +25,10 @@ type factsNow struct {
 	routes []*spec.ReplyRoute // that have taken the default route's place, the newest last
 	closed int                // rules that close all ports of the services
 	loads  int                // reloads of the firewall
-	// connected: a client has an idle connection to each server.
-	connected bool
+	// connected: a client has a connection to each server. It is idle, unless inUse.
+	connected, inUse bool
+	// hasRules: the operator has routed the replies of the virtual IPs by their own interface.
+	hasRules bool
 	// read is what an agent has read since the last look of its watch.
 	read *firewallRules
 }
@@ -53,15 +57,30 @@ func (w *world) hookOpensPort() bool { return w.asInit && w.roles() && w.seed%3 
 
 func (n *node) defaultRoute() spec.ReplyRoute {
 	r := spec.ReplyRoute{Way: spec.WayDirect}
-	if n.hasSecondUplink() {
-		r = bySecondUplink
-	}
 	n.facts.change(func(f *factsNow) {
+		if n.hasSecondUplink() && !f.hasRules {
+			r = bySecondUplink
+		}
 		if len(f.routes) > 0 {
 			r = *f.routes[len(f.routes)-1]
 		}
 	})
 	return r
+}
+
+// followRouteHints adds the routing rules that the status prints for a second uplink. A node needs them if it has booted
+// beside a peer with a direct route, and no peer remembers that the uplink works.
+func (w *world) followRouteHints() {
+	leader := w.leader()
+	if leader == nil || w.active.Load() > 0 {
+		return
+	}
+	st := leader.running().store.State()
+	for _, n := range w.all() {
+		if n.hasSecondUplink() && strings.Contains(fmt.Sprint(st.Nodes[n.name].NotReady), cause.DetourText) {
+			n.facts.change(func(f *factsNow) { f.hasRules = true })
+		}
+	}
 }
 
 // RepliesBy takes all hosts for routed, unless the clients are local. Banned hosts never are.
@@ -82,6 +101,9 @@ func (p *wirePort) OpenConnections(netip.AddrPort) (idle map[netip.Addr]time.Dur
 	p.node.facts.change(func(f *factsNow) {
 		if f.connected {
 			idle = map[netip.Addr]time.Duration{netip.MustParseAddr("198.19.0.0"): time.Hour}
+		}
+		if f.inUse {
+			idle[netip.MustParseAddr("198.19.0.0")] = 0
 		}
 	})
 	return idle

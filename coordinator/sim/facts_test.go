@@ -87,17 +87,40 @@ func TestARouteMovesNothingWhileClientsAreServedF4(t *testing.T) {
 	})
 }
 
-// The node has had no client that could speak for it.
+// The node has had no client since its boot. Its peer has local clients, or remembers that the detour works.
 func TestANodeThatBootsWithAHarmlessRouteGetsClientsF4(t *testing.T) {
 	eachChange(t, harmlessRoutes, func(w *world, do factChange, _, n *node) {
 		w.clientsCome(20)
-		boot := reboot(w, n, 0)
 		do(w, n, 0)
+		time.Sleep(10 * time.Second)
+		boot := reboot(w, n, 0)
 		time.Sleep(3 * time.Second)
 		boot()
 		w.settle("the boot", time.Minute)
 		w.makeActive(n)
 		w.keepsAll(n, 10*time.Second)
+	})
+}
+
+// Nothing tells whether a new detour reaches the clients. All of these routes may lose them.
+func TestANodeThatBootsWithADoubtfulRouteTakesOverOnlyFromADeadNodeN5(t *testing.T) {
+	routes := map[string]factChange{"a second uplink": reroute(bySecondUplink), "a tunnel": reroute(byTunnel), "no route": reroute(byNoRoute)}
+	eachChange(t, routes, func(w *world, do factChange, active, n *node) {
+		w.clientsCome(20)
+		boot := reboot(w, n, 0)
+		do(w, n, 0)
+		time.Sleep(5 * time.Second)
+		w.clientsCome(0)
+		time.Sleep(5 * time.Second)
+		boot()
+		time.Sleep(10 * time.Second)
+		w.warns(n.name + ": cannot serve db")
+		if w.wish(active, true) == nil {
+			w.checker.fail("%s could be taken out", active.name)
+		}
+		w.checker.expect("the active node dies", 0)
+		defer reboot(w, active, 0)()
+		w.within(2*time.Second, n.name+" takes over", func() bool { return w.serves(n)&dbBucket != 0 })
 	})
 }
 
@@ -199,12 +222,33 @@ func TestAClosedPortWaitsForAClientWhileConnectionsGoOnF4(t *testing.T) {
 		time.Sleep(3 * time.Second)
 		w.clientsCome(0)
 		time.Sleep(3 * time.Second)
-		active.facts.change(func(f *factsNow) { f.connected = true })
+		active.facts.change(func(f *factsNow) { f.connected, f.inUse = true, true })
 		closingRule(w, active, 0)
 		w.staysActive(active, func() { time.Sleep(5 * time.Second) }) // dns has UDP clients, and moves
 		w.warns("only open connections are served")
 		synsDropped(w, active, 0)
 		w.clientsCome(20)
 		w.yieldsAll(active, standby, "its firewall is closed")
+	})
+}
+
+// The next client would have to find the fault.
+func TestIdleConnectionsDoNotOutweighAClosedPortF4(t *testing.T) {
+	onSite(t, plainPair, func(w *world, active, standby *node) {
+		active.facts.change(func(f *factsNow) { f.connected = true })
+		portClosed(w, active, 0)
+		w.yieldsAll(active, standby, "its firewall is closed")
+	})
+}
+
+// The hook only notifies, so it opens no port.
+func TestAStandbyIsJudgedByItsFirewallUnlessItsHookStartsTheServerF4(t *testing.T) {
+	onSite(t, plainPair, func(w *world, active, standby *node) {
+		portClosed(w, standby, 0)
+		time.Sleep(noticeBound)
+		w.warns(standby.name + ": cannot serve db")
+		if w.wish(active, true) == nil {
+			w.checker.fail("%s could be taken out", active.name)
+		}
 	})
 }

@@ -41,7 +41,7 @@ func TestTheFirstClientConfirmsAClaim(t *testing.T) {
 		surviving(t, setting{nodes: nodes, lastNode: true, noClients: true}, func(w *world) {
 			n := w.followers()[0]
 			w.checker.expect("the others lose power", 0)
-			w.air.change(func(a *air) { a.outside.idle = true })
+			w.air.change(func(a *air) { a.outside.idle, a.outside.noGateway = true, true })
 			defer w.onEach(w.allBut(n), reboot)()
 			time.Sleep(2 * w.lastNodeBound())
 			if s := w.statusOf(n); !s.Cluster.HearsNobody {
@@ -54,6 +54,23 @@ func TestTheFirstClientConfirmsAClaim(t *testing.T) {
 			failed := slices.ContainsFunc(s.Details, func(d api.Warning) bool { return d.Is(warning.NodeFailed) })
 			if s.Cluster.HearsNobody || s.Cluster.Served != api.ServedAll || !failed {
 				w.checker.fail("with clients: %+v, %q", s.Cluster, s.Warnings)
+			}
+		})
+	}
+}
+
+func TestTheGatewayConfirmsAClaim(t *testing.T) {
+	for _, nodes := range []int{2, 3} {
+		surviving(t, setting{nodes: nodes, lastNode: true, noClients: true}, func(w *world) {
+			n := w.followers()[0]
+			w.checker.expect("the others lose power", 0)
+			w.air.change(func(a *air) { a.outside.idle = true })
+			defer w.onEach(w.allBut(n), reboot)()
+			time.Sleep(2 * w.lastNodeBound())
+			s := w.statusOf(n)
+			failed := slices.ContainsFunc(s.Details, func(d api.Warning) bool { return d.Is(warning.NodeFailed) })
+			if s.Cluster.HearsNobody || !failed {
+				w.checker.fail("the status is %+v, %q", s.Cluster, s.Warnings)
 			}
 		})
 	}

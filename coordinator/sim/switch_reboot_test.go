@@ -232,8 +232,9 @@ func TestAPrimaryWithoutACarrierKeepsItsConnectionsO4(t *testing.T) {
 	throughReboot(t, s, outside{}, 14*time.Second, func(*world) switchReboot { return switchReboot{carrier: true, management: true} })
 }
 
-// The router has run on the machine that has died. Clients on the nodes' own network must get their resets in the end.
-func TestASilentGatewayDelaysAGraceForALimitedTimeG3(t *testing.T) {
+// The router has run on the machine that has died. Clients on the nodes' own network get their resets in time, but
+// the log keeps the grace for those that a switch may keep away.
+func TestASilentGatewayDelaysOnlyTheEndOfAGraceInTheLogG3(t *testing.T) {
 	bubble(t, setting{nodes: 3, lease: time.Second}, func(w *world) {
 		w.drain = time.Hour
 		if !w.startCluster() {
@@ -246,10 +247,13 @@ func TestASilentGatewayDelaysAGraceForALimitedTimeG3(t *testing.T) {
 		w.checker.expect("a node and the gateway die", 0)
 		w.air.change(func(a *air) { a.outside.silentGateway = true })
 		defer stop(w, dead, 0)()
-		time.Sleep(5 * time.Minute)
+		time.Sleep(w.grace)
 		w.wantConnections(dead, had, 0)
-		time.Sleep(w.grace + 4*time.Second)
+		time.Sleep(4 * time.Second)
 		w.wantConnections(dead, had, had)
+		time.Sleep(4 * time.Minute)
+		w.within(0, "the log has the grace", func() bool { return w.draining(dead).Len() == had })
+		w.within(time.Minute+w.grace, "it ends there, too", func() bool { return w.draining(dead).Empty() })
 	}).report(t)
 }
 
@@ -274,18 +278,60 @@ func TestAGatewayThatHasNeverRepliedDelaysNoGraceG3(t *testing.T) {
 
 // The router has run beside the active node. Hosts on the nodes' own network still reach the others.
 func TestARoleDoesNotWaitForADeadGatewayWhileClientsComeO9(t *testing.T) {
-	s := setting{seed: seedWithHook, nodes: 3, lease: 300 * time.Millisecond, one: true, dbGrace: cluster.DefaultGrace}
-	bubble(t, s, func(w *world) {
-		if !w.startCluster() {
-			return
-		}
-		dead := w.followers()[0]
-		w.activeOn(dead)
-		w.site.disturb()
-		w.checker.expect("the active node and the gateway die", 0)
-		w.air.change(func(a *air) { a.outside.silentGateway = true })
-		defer reboot(w, dead, 0)()
-		isActive := func(n *node) bool { return w.serves(n)&dbBucket != 0 }
-		w.within(s.dbGrace+3*time.Second, "another node is active", func() bool { return slices.ContainsFunc(w.allBut(dead), isActive) })
-	}).report(t)
+	for _, s := range []setting{{nodes: 3}, {nodes: 2, quorumLoss: cluster.QuorumLossSurvive}} {
+		s.seed, s.lease, s.one, s.dbGrace = seedWithHook, 300*time.Millisecond, true, cluster.DefaultGrace
+		bubble(t, s, func(w *world) {
+			if !w.startCluster() {
+				return
+			}
+			dead := w.leader()
+			w.activeOn(dead)
+			w.site.disturb()
+			w.checker.expect("the active node and the gateway die", 0)
+			w.air.change(func(a *air) { a.outside.silentGateway = true })
+			defer reboot(w, dead, 0)()
+			w.awaitOtherActive(dead, s.dbGrace+3*time.Second)
+		}).report(t)
+	}
+}
+
+func (w *world) awaitOtherActive(than *node, limit time.Duration) {
+	isActive := func(n *node) bool { return w.serves(n)&dbBucket != 0 }
+	w.within(limit, "another node is active", func() bool { return slices.ContainsFunc(w.allBut(than), isActive) })
+}
+
+// Each time, the node is back before its grace is over.
+func TestAFaultThatComesAgainDoesNotRenewTheGraceOfARoleO9(t *testing.T) {
+	for name, c := range map[string]struct {
+		fault      func(*world, *node, time.Duration) func()
+		away, back time.Duration
+		// withoutTCP: only beacons pass in between.
+		withoutTCP bool
+	}{
+		"a bad cable":    {fault: wrongVLAN, away: 1500 * time.Millisecond, back: 300 * time.Millisecond, withoutTCP: true},
+		"a carrier":      {fault: noCarrier, away: 4 * time.Second, back: time.Second},
+		"frequent stops": {fault: stop, away: 4 * time.Second, back: 2 * time.Second},
+	} {
+		t.Run(name, func(t *testing.T) {
+			s := setting{seed: seedWithHook, nodes: 3, lease: 300 * time.Millisecond, one: true, dbGrace: cluster.DefaultGrace}
+			bubble(t, s, func(w *world) {
+				if !w.startCluster() {
+					return
+				}
+				active := w.followers()[0]
+				w.activeOn(active)
+				w.site.disturb()
+				w.checker.expect(name, 0)
+				if c.withoutTCP {
+					defer cutOff(w, active, 0)()
+				}
+				for began := time.Now(); time.Since(began) < 2*s.dbGrace; time.Sleep(c.back) {
+					repair := c.fault(w, active, c.away)
+					time.Sleep(c.away)
+					repair()
+				}
+				w.awaitOtherActive(active, time.Second)
+			}).report(t)
+		})
+	}
 }

@@ -275,6 +275,7 @@ func (w *world) settle(after string, limit time.Duration) bool {
 	for w.checker.ok() {
 		synctest.Wait()
 		w.judgeRecovery()
+		w.followRouteHints()
 		why := w.unsettled()
 		if why == "" {
 			w.air.change(func(a *air) { a.survive = w.twoSurvive() })

@@ -56,7 +56,7 @@ var exceptions = []exception{
 		},
 	},
 	{
-		page: "internals/edge-cases.md", words: "If `on_role` opens a port or starts a container, Earshot reads only the active node's firewall",
+		page: "internals/edge-cases.md", words: "With `role_by: hook`, Earshot reads only the active node's firewall",
 		symptoms: []symptom{unsafeCommand},
 		covers: func(c cell, w world) bool {
 			return c.Event == "port-closed" && w.hasEvent(noClients) && c.service().byHook

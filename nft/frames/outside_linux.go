@@ -7,8 +7,10 @@ import (
 	"slices"
 	"sync"
 
+	"github.com/mdlayher/arp"
 	"github.com/mdlayher/packet"
 	"golang.org/x/net/bpf"
+	"golang.org/x/net/ipv6"
 	"golang.org/x/sys/unix"
 
 	"earshot/nft/internal/rawsock"
@@ -83,7 +85,11 @@ func (t *Tester) Watch(a spec.Address) (got spec.Outside, err error) {
 			if !w.watchesClients(in) {
 				w.forgetGateway(in) // a reply from before the fault would put this node on the right side
 			}
-			c, err = newCounter(link.Interface, in, unix.ETH_P_ALL, clientFilter(a))
+			filter := clientFilter(a)
+			if a.Single() {
+				filter = askerFilter(a.Addr)
+			}
+			c, err = newCounter(link.Interface, in, unix.ETH_P_ALL, filter)
 			if err != nil {
 				return err
 			}
@@ -128,15 +134,41 @@ func (w *watches) watchesClients(in network) bool {
 // clientFilter accepts frames to the cluster MAC and the address, except the nodes' test frames. For a unicast address,
 // the node's own MAC counts, too.
 func clientFilter(a spec.Address) []bpf.Instruction {
-	protocolAt := uint32(14 + 9)
-	fields := append(rawsock.AddressAt(14+16, a.Addr), rawsock.Uint16(12, unix.ETH_P_IP))
-	if a.Addr.Is6() {
-		protocolAt = 14 + 6
-		fields = append(rawsock.AddressAt(14+24, a.Addr), rawsock.Uint16(12, unix.ETH_P_IPV6))
-	}
+	fields := toAddress(a.Addr)
 	wanted := rawsock.AllOf(slices.Concat(fields, rawsock.ToMAC(a.MAC))...)
 	if r := a.Relay(); r.Unicast { // the other fields take the place of the instruction that refuses
 		wanted = append(wanted[:len(wanted)-1], rawsock.AllOf(slices.Concat(fields, rawsock.ToMAC(r.Self[:]))...)...)
+	}
+	return withoutTests(a.Addr, wanted)
+}
+
+// askerFilter accepts what a standby sees of the clients of a dead active node: the frames that the switch floods, and
+// their ARP requests or neighbour solicitations.
+func askerFilter(addr netip.Addr) []bpf.Instruction {
+	asks := append(rawsock.AddressAt(14+24, addr), rawsock.Uint16(12, unix.ETH_P_ARP), rawsock.Uint16(14+6, uint32(arp.OperationRequest)))
+	if addr.Is6() {
+		const message = 14 + 40
+		asks = append([]rawsock.Field{
+			rawsock.Uint16(12, unix.ETH_P_IPV6), rawsock.Byte(14+6, unix.IPPROTO_ICMPV6), rawsock.Byte(message, uint32(ipv6.ICMPTypeNeighborSolicitation)),
+		}, rawsock.AddressAt(message+8, addr)...)
+	}
+	filter := rawsock.AllOf(asks...)
+	// The other fields take the place of the instruction that refuses.
+	return append(filter[:len(filter)-1], withoutTests(addr, rawsock.AllOf(toAddress(addr)...))...)
+}
+
+func toAddress(addr netip.Addr) []rawsock.Field {
+	if addr.Is6() {
+		return append(rawsock.AddressAt(14+24, addr), rawsock.Uint16(12, unix.ETH_P_IPV6))
+	}
+	return append(rawsock.AddressAt(14+16, addr), rawsock.Uint16(12, unix.ETH_P_IP))
+}
+
+// withoutTests makes a filter refuse the nodes' test frames and beacons.
+func withoutTests(addr netip.Addr, wanted []bpf.Instruction) []bpf.Instruction {
+	protocolAt := uint32(14 + 9)
+	if addr.Is6() {
+		protocolAt = 14 + 6
 	}
 	return append([]bpf.Instruction{
 		bpf.LoadAbsolute{Off: protocolAt, Size: 1},

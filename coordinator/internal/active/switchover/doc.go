@@ -79,7 +79,8 @@
 //
 // So with `role_by`, a dead owner keeps the role for the service's `grace`, against the leader and against a claim
 // ([Controller.ClaimsRole]). Nobody serves meanwhile. The grace runs only while clients can reach the node that counts
-// it (G3).
+// it (G3). A node that returns earns its grace back at a quarter of the rate, so a link that flaps costs the role in
+// the end. See [role.Absence]. That does not hold against a claim, because O11 relies on a whole grace.
 //
 // An owner reports a fault of its link, route or firewall only after the grace, and likewise that it is cut off (N2).
 // Where Earshot decides, a standby then gets the role only when the leader has heard it ready for that long, because

@@ -46,7 +46,7 @@
 //   - It is ready, and its answers time out. This node's firewall may be what drops them.
 //   - The log already has this node's yield.
 //
-// See [decisionInput.hasBetterPeer].
+// A node whose peers are gone yields to none, so that it may claim. See [decisionInput.hasBetterPeer].
 //
 // # F3: Without a better peer, the status warns
 //
@@ -66,8 +66,9 @@
 //
 //   - A client that is served at the port voids the finding. For routes, package segment does the same (N5): a client
 //     that gets replies by the detour voids it, and so do clients of which none takes the route.
-//   - If the rules pass open connections and the node has some, it keeps the service until a new client fails.
-//   - A standby with the hook on_role is judged only after the hook has made it active, because the hook may start a
+//   - If the rules pass open connections, and one of them has got data since, the node keeps the service until a new
+//     client fails. An idle connection shows nothing.
+//   - With `role_by: hook`, a standby is judged only after the hook has made it active, because the hook may start a
 //     container or open the port. If the node yields then, it stays out until the port is open.
 //
 // See [Monitor.factOf] and [Monitor.isUsed].

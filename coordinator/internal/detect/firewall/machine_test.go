@@ -40,8 +40,9 @@ type machine struct {
 	readCPU      time.Duration
 	servers      []obstacle.Obstacle // at their ports
 	came, served time.Time           // the last clients of port 53
-	connected    bool                // clients have connections to tcp/53
+	connected    bool                // clients use their connections to tcp/53
 	awaitsHook   bool
+	alone        bool
 	b            peer
 	// What it has done.
 	notify   func() // nil while it does not watch
@@ -78,7 +79,7 @@ func newMachine(t *testing.T) *machine {
 	}
 	m.Monitor = New(Config{
 		Node: "a", State: m.currentState, Addresses: m.addresses, Firewall: m, Clients: m, Peers: m, AwaitsHook: m.standsBy,
-		Yield: m.yield, Judged: func() { m.with(func() { m.verdicts++ }) },
+		Alone: m.isAlone, Yield: m.yield, Judged: func() { m.with(func() { m.verdicts++ }) },
 		Log: slog.New(slog.NewTextHandler(&m.log, nil)),
 	})
 	return m
@@ -223,9 +224,14 @@ func (m *machine) LastClient(service, port string) (came, served time.Time) {
 	return came, served
 }
 
-func (m *machine) HasConnections(to netip.Addr, port string) (has bool) {
+func (m *machine) UsedSince(_ time.Time, to netip.Addr, port string) (has bool) {
 	m.with(func() { has = m.connected && to == closed(port)[0].Address && port == "tcp/53" })
 	return has
+}
+
+func (m *machine) isAlone() (alone bool) {
+	m.with(func() { alone = m.alone })
+	return alone
 }
 
 func (m *machine) standsBy(service string) (awaits bool) {

@@ -28,8 +28,10 @@ type Config struct {
 	Firewall  Firewall
 	// Clients is nil with `watch_handshakes: false`. Then nothing can disprove a reading, so nothing moves.
 	Clients Clients
-	// AwaitsHook reports that the node stands by for a service, and has a hook that will make it active.
+	// AwaitsHook reports that the node stands by for a service, and has a hook that will start its server.
 	AwaitsHook func(service string) bool
+	// Alone reports that the peers are gone, although no leader can say so.
+	Alone func() bool
 	// Yield takes the services that the node gives up, with the reasons.
 	Yield func(cause.Source, cause.Faults)
 	// Judged is called once, after the first verdict.
@@ -50,8 +52,8 @@ type Firewall interface {
 type Clients interface {
 	// LastClient says when the last sampled flow to a port began, and when the last served flow did.
 	LastClient(service, port string) (came, served time.Time)
-	// HasConnections reports whether clients are connected to a port.
-	HasConnections(to netip.Addr, port string) bool
+	// UsedSince reports whether a client of a port has got data on an open connection since some time.
+	UsedSince(since time.Time, to netip.Addr, port string) bool
 	// ServedBy reports whether the peer at an address has served clients of a port lately.
 	ServedBy(ctx context.Context, listen, service, port string) bool
 }
@@ -224,7 +226,7 @@ func (m *Monitor) factOf(f *finding) (_ fact, holds bool) {
 	one := fact{Obstacle: f.Obstacle, settled: f.settled || yielded, used: used, tried: came.After(f.since)}
 	failed := came.After(served) && f.since.Sub(came) < handshake.SampleDelay // the rules are a little older than their reading
 	stillServes := used && f.SparesOpen && !failed && !yielded
-	one.spared = stillServes && m.Clients != nil && m.Clients.HasConnections(f.Address, f.Numbers.String())
+	one.spared = stillServes && m.Clients != nil && m.Clients.UsedSince(f.since, f.Address, f.Numbers.String())
 	return one, true
 }
 
@@ -238,7 +240,7 @@ func (m *Monitor) isUsed(p obstacle.Port) bool {
 }
 
 func (m *Monitor) publish(facts []fact) {
-	next := decide(decisionInput{state: m.state, node: m.Node, facts: facts, peers: m.peerReports, mayMove: m.Clients != nil})
+	next := decide(decisionInput{state: m.state, node: m.Node, facts: facts, peers: m.peerReports, mayMove: m.Clients != nil && !m.Alone()})
 	before := m.published.Swap(&next)
 	if len(before.faults)+len(next.faults) > 0 {
 		m.Yield(cause.FromFirewall, next.faults)

@@ -177,6 +177,19 @@ func TestWhatServersAndClientsSayOfAnObstacleF2F3(t *testing.T) {
 	}
 }
 
+// Its hook may open the port, and a node that is not ready does not claim.
+func TestANodeDoesNotYieldToAPeerThatIsGoneF2(t *testing.T) {
+	onMachine(t, "the voter of two dies", func(m *machine) {
+		m.obstacles = closed("udp/53")
+		m.start()
+		pass(aWhile)
+		m.want("beside its peer", len(m.yielded), 1)
+		m.with(func() { m.alone = true })
+		pass(aWhile)
+		m.want("alone", len(m.yielded), 0)
+	})
+}
+
 func TestANodeWithAHookIsJudgedWhenItIsActiveF4(t *testing.T) {
 	for name, begin := range map[string]func(*machine, bool){
 		"the hook ends":     func(m *machine, on bool) { m.awaitsHook = !on },

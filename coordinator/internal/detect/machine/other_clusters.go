@@ -44,10 +44,12 @@ type OtherClusters struct {
 		SendGreeting(services []spec.Service, g spec.Greeting) error
 		Greetings() []spec.Greeting
 	}
-	Answers  func() bool // the node serves clients
-	Decides  func() bool // it leads or claims, so no other node knows better who is dead
-	Services func() []spec.Service
-	Log      *slog.Logger
+	Answers func() bool // the node serves clients
+	Decides func() bool // it leads or claims, so no other node knows better who is dead
+	// HearsNobody: it claims, and may be cut off. A node that receives nothing gives no client a second answer.
+	HearsNobody func() bool
+	Services    func() []spec.Service
+	Log         *slog.Logger
 
 	mu     sync.Mutex
 	heard  map[conflictingNode]sighting
@@ -85,6 +87,9 @@ func (s *OtherClusters) round(now time.Time) time.Duration {
 	}
 	own := s.side()
 	suspects := s.note(now, own, greetings)
+	if !suspects && s.HearsNobody != nil && s.HearsNobody() {
+		return greetSoon
+	}
 	g := spec.Greeting{Node: s.Node, ServerID: own.serverID, Nonce: s.newNonce(), Rank: own.rank()}
 	err := s.Network.SendGreeting(s.Services(), g)
 	if err != nil {

@@ -238,3 +238,21 @@ func TestOnlyARecentEchoIsNoRival(t *testing.T) {
 		t.Error("it remembers greetings without a limit")
 	}
 }
+
+// A node that receives nothing claims, and its frames still reach the others.
+func TestAClaimantThatHearsNobodyIsNoSplitBrain(t *testing.T) {
+	var wire greetingWire
+	a, deaf := wire.add(t, "a"), wire.add(t, "b")
+	hearsNobody := true
+	deaf.HearsNobody = func() bool { return hearsNobody }
+	wire.nodes = []*greeter{a}
+	for _, hearsNobody = range []bool{true, false} {
+		for range 5 {
+			deaf.round(wire.now)
+			wire.rounds(1)
+		}
+		if warns := len(a.Warnings()) > 0; warns == hearsNobody {
+			t.Errorf("it hears nobody: %v, and the other node has %v", hearsNobody, a.Warnings())
+		}
+	}
+}

@@ -14,9 +14,10 @@ import (
 // clients can reach the node that counts it (G3).
 //
 // The gateway's replies are the best sign of that. Clients show less, because a guest on the node's own hypervisor is a
-// client, too. Without a gateway, any client counts.
+// client, too. But the gateway may have died with the peer. Nothing tells these cases apart, so the clients that ask
+// come first: a role follows them, and they get their resets. Only the end of all other connections waits.
 
-// The gateway may have died with the peer. So it counts as absent after a silence of this length.
+// The gateway counts as absent after a silence of this length.
 const (
 	// longestBoot covers the boot of a switch. New connections are served meanwhile.
 	longestBoot = 5 * time.Minute
@@ -28,31 +29,53 @@ const (
 type clientContact struct {
 	watched time.Time // since when; zero: nothing is watched
 	silent  time.Time // since when the gateway does not reply
-	clients bool      // a client's frame has come
+	replied time.Time // when it last did
+	lapsed  bool      // it has been silent
+	clients bool      // a client's frame has come since its last reply
 	shown   bool      // clients can reach this node
-	// regained is when shown last became true, if that took longer than contactTimeout.
-	regained time.Time
+	// asked and regained are when clients and shown last became true, if that took longer than contactTimeout.
+	asked, regained time.Time
+	// rejoined is the end of the last partition that counts.
+	rejoined time.Time
 }
 
 // note records one look at the network. gatewayTimeout is the silence after which the gateway counts as absent.
 func (r *clientContact) note(now time.Time, got spec.Outside, gatewayTimeout time.Duration, pace pace) {
 	r.watched = cmp.Or(r.watched, now)
-	r.clients = r.clients || got.Clients
-	if got.Gateway == spec.GatewayPending {
-		return
+	late := now.Sub(r.watched) > pace.contactTimeout()
+	if got.Clients && !r.clients && late {
+		r.asked = now
 	}
-	r.silent = cmp.Or(r.silent, now)
-	if got.Gateway != spec.GatewaySilent {
+	r.clients = r.clients || got.Clients
+	switch got.Gateway {
+	case spec.GatewayPending:
+		return
+	case spec.GatewaySilent:
+		r.silent, r.lapsed = cmp.Or(r.silent, now), true
+	case spec.GatewayAnswers:
+		r.silent, r.replied, r.clients = time.Time{}, now, false
+	case spec.GatewayNone:
 		r.silent = time.Time{}
 	}
 	noGateway := got.Gateway == spec.GatewayNone || !r.silent.IsZero() && now.Sub(r.silent) >= gatewayTimeout
 	// A node that cannot see all clients must not wait for one.
 	shown := got.Gateway == spec.GatewayAnswers || noGateway && (r.clients || got.Partial)
-	late := now.Sub(r.watched) > pace.contactTimeout()
 	if shown && !r.shown && late {
 		r.regained = now
 	}
 	r.shown = shown
+}
+
+// noteRejoined records when a peer was last heard after a partition. Either side may have been without clients, so that
+// restarts a grace. But a bad cable ends a partition every few seconds, so it does only once. For a role it does
+// not at all if the gateway has replied throughout, because nobody serves meanwhile.
+func (r *clientContact) noteRejoined(at time.Time, ofRole bool) {
+	duringWatch := func(t time.Time) bool { return !r.watched.IsZero() && t.After(protocol.Latest(r.watched, r.regained)) }
+	neverCutOff := !r.replied.IsZero() && !r.lapsed
+	ignored := duringWatch(r.rejoined) || ofRole && neverCutOff && duringWatch(at)
+	if !ignored {
+		r.rejoined = at
+	}
 }
 
 // awaitsClient reports that the gateway and the clients that send have had their time, and nothing has come.
@@ -68,18 +91,17 @@ func (p pace) contactTimeout() time.Duration { return p.Window() + p.Interval/2 
 // may have none of its own. The caller holds the lock.
 func (m *Monitor) noteContact(p *path, got spec.Outside) {
 	got.Clients = got.Clients || m.hasClientsIn(p.network())
-	p.clientContact.note(time.Now(), got, m.gatewayTimeout(p), m.pace)
+	p.clientContact.note(time.Now(), got, m.gatewayTimeout(p, got.Clients), m.pace)
 }
 
 // gatewayTimeout is how long a path waits for a silent gateway. The caller holds the lock.
-func (m *Monitor) gatewayTimeout(p *path) time.Duration {
+func (m *Monitor) gatewayTimeout(p *path, clients bool) time.Duration {
 	switch {
 	case m.gateways[p.network()].absent:
 		return 0
 	case !p.Single():
 		return longestBoot
-	case m.hearsAll(p) && m.hasClientsIn(p.network()):
-		// The switch works, and hosts on it wait for the role. A standby sees only the clients of other services.
+	case clients:
 		return 0
 	}
 	return longestRoleWait
@@ -98,12 +120,21 @@ func (m *Monitor) hasClientsIn(in network) bool {
 // CutOff is when this node may last have been cut off from the clients of a service. The node watches for these clients
 // only while CutOff is called several times a second.
 func (m *Monitor) CutOff(service string) time.Time {
+	return m.lastWithout(service, func(r clientContact) (time.Time, bool) { return r.regained, r.shown })
+}
+
+// Unasked is CutOff for the clients that reach this node while the gateway is silent. Without such clients it is now.
+func (m *Monitor) Unasked(service string) time.Time {
+	return m.lastWithout(service, func(r clientContact) (time.Time, bool) { return r.asked, r.clients && !r.silent.IsZero() })
+}
+
+// lastWithout is when some kind of contact last began, a link came back or a partition ended.
+func (m *Monitor) lastWithout(service string, contact func(clientContact) (since time.Time, holds bool)) time.Time {
 	rejoined := m.Bus.Rejoined()
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	now := time.Now()
-	last := protocol.Latest(rejoined, m.linkBack[service])
-	if last.After(now) {
+	now, linkBack := time.Now(), m.linkBack[service]
+	if linkBack.After(now) {
 		return now
 	}
 	for _, p := range m.paths {
@@ -111,12 +142,27 @@ func (m *Monitor) CutOff(service string) time.Time {
 			continue
 		}
 		p.contactAsked = now
-		if !p.clientContact.shown {
+		p.clientContact.noteRejoined(rejoined, p.Single())
+		since, holds := contact(p.clientContact)
+		if !holds {
 			return now
 		}
-		return protocol.Latest(last, p.clientContact.regained)
+		return protocol.Latest(since, protocol.Latest(linkBack, p.clientContact.rejoined))
 	}
-	return last
+	return protocol.Latest(linkBack, rejoined)
+}
+
+// GatewayReplied reports whether a gateway has replied since some time. It knows that only while a grace runs, or this
+// node's claim is unconfirmed.
+func (m *Monitor) GatewayReplied(since time.Time) bool {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	for _, p := range m.paths {
+		if p.clientContact.replied.After(since) {
+			return true
+		}
+	}
+	return false
 }
 
 // noteLinks records which services have no link. They count as cut off until the next step.

@@ -33,6 +33,7 @@ func TestWhenClientsCanReachANodeG3(t *testing.T) {
 		"a guest is no uplink":            {[]look{{0, guest}, {gatewayTimeout - 1, guest}}, never},
 		"but the gateway may be dead":     {[]look{{0, guest}, {gatewayTimeout, silent}}, gatewayTimeout},
 		"each silence counts by itself":   {[]look{{0, guest}, {2 * time.Second, answers}, {gatewayTimeout, guest}}, never},
+		"a client from before is none":    {[]look{{0, guest}, {time.Second, answers}, {2 * time.Second, silent}, {time.Hour, silent}}, never},
 		"that needs a client":             {[]look{{0, silent}, {gatewayTimeout, silent}}, never},
 		"no gateway and no client":        {[]look{{0, quiet}, {time.Hour, quiet}}, never},
 		"a client replies to a probe":     {[]look{{0, quiet}, {pace.contactTimeout(), client}, {time.Hour, quiet}}, 0},
@@ -58,6 +59,34 @@ func TestWhenClientsCanReachANodeG3(t *testing.T) {
 	}
 }
 
+// A bad cable loses most beacons, so it ends a partition every few seconds.
+func TestPartitionsRestartAGraceOnceAtMostG3(t *testing.T) {
+	pace, began := paceOf(300*time.Millisecond), time.Now()
+	answers, silent := spec.Outside{Gateway: spec.GatewayAnswers}, spec.Outside{Gateway: spec.GatewaySilent}
+	for name, c := range map[string]struct {
+		looks  []spec.Outside
+		ofRole bool
+		want   time.Duration
+	}{
+		"a role, and the gateway replies": {looks: []spec.Outside{answers}, ofRole: true, want: -time.Hour},
+		"after it was silent":             {looks: []spec.Outside{silent, answers}, ofRole: true, want: 2 * time.Second},
+		"a role without a gateway":        {looks: []spec.Outside{{Partial: true}}, ofRole: true, want: 2 * time.Second},
+		"connections":                     {looks: []spec.Outside{answers}, want: 2 * time.Second},
+	} {
+		var r clientContact
+		r.noteRejoined(began.Add(-time.Hour), c.ofRole)
+		for _, got := range c.looks {
+			r.note(began, got, time.Minute, pace)
+		}
+		for _, at := range []time.Duration{2 * time.Second, 4 * time.Second, 6 * time.Second} {
+			r.noteRejoined(began.Add(at), c.ofRole)
+		}
+		if got := r.rejoined.Sub(began); got != c.want {
+			t.Errorf("%s: the grace begins at %v, want %v", name, got, c.want)
+		}
+	}
+}
+
 // sharedProbe is a network whose one probe of the gateway remembers a reply until it is ended.
 type sharedProbe struct {
 	Network
@@ -73,12 +102,12 @@ func TestAReplyOfTheGatewayFromBeforeAFaultDoesNotCountN2(t *testing.T) {
 	m := New(Config{Node: "a", Network: network})
 	p := &path{Address: spec.Address{Services: []spec.Service{{Single: true}}}}
 	deafPeer := []peer{{name: "b", report: Report{Paths: map[netip.Addr]PathReport{p.Addr: {}}}}}
-	m.watch(p, deafPeer)
+	m.watch(p, deafPeer, false)
 	if p.outside.gateway != spec.GatewayPending {
 		t.Errorf("at the fault the gateway has the state %v, want pending", p.outside.gateway)
 	}
 	network.state = spec.GatewayAnswers
-	m.watch(p, deafPeer)
+	m.watch(p, deafPeer, false)
 	if p.outside.gateway != spec.GatewayAnswers {
 		t.Errorf("after a new reply the gateway has the state %v", p.outside.gateway)
 	}

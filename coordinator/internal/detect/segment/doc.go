@@ -13,6 +13,7 @@
 //   - monitor.go has the loop, targets.go picks the addresses, and beacons.go is the side towards package beacon.
 //   - peers.go and via.go exchange reports. observe.go and gateway.go look for clients and the gateway.
 //   - judge.go, relay.go, size.go, route.go and route_clients.go find faults, and decide.go acts on them.
+//     route_peers.go has what peers tell each other of their clients.
 //   - client_contact.go and delivery.go move nothing. They tell a grace whether clients can reach this node (G3, O9),
 //     and the survivor whether this node drops the segments of its connections (S21).
 //
@@ -64,25 +65,25 @@
 // card, and the virtual IP's own interface. A worse way must be seen in four look-ups in a row, because tools replace a
 // route by deleting it first. The node's open TCP connections drain.
 //
-// The route must also harm clients (F4). The node looks up the route to each of them: the hosts that were sampled in
-// the last 3 minutes and those with a connection, or else older ones. Nothing moves if no client's replies take the
-// default route. Nor does anything move if a client completes a TCP handshake or acknowledges data over the detour.
-// Otherwise:
+// Served clients outweigh that fact (F4). The node looks up the route to each of them: the hosts that were sampled in
+// the last 3 minutes and those with a connection. Without any, it takes older ones and the clients of its peers.
+// Nothing moves if no client's replies take the default route. Nor does anything move if a client completes a TCP
+// handshake or acknowledges data over a detour within 2.2 s, or 3.4 s on an active node. Otherwise the node yields,
+// also if nobody knows a client.
 //
-//   - No route, or a tunnel: the node yields as soon as one client's replies take that way.
-//   - Another card: most sites deliver such replies, so the status only warns. The node yields when a client fails that
-//     it had served before the change. That failure may have another cause, so the node returns for a trial after the
-//     hold-down of H5. It yields again if a client fails before one is served.
-//   - While no client is known, the node yields only for a route that it has lost, or for a missing route or a tunnel
-//     for which its previous agent had yielded.
+// A detour that has served before needs no new proof. That is one which the agent has found at its start beside a
+// serving kernel or in a new cluster, one by which another virtual IP of the network is served, or one that a peer
+// remembers as proven. The node then yields for a tunnel as soon as a client's replies take it. For another card it
+// yields when a client repeats its SYN before one is served. That failure may have another cause, so the node returns
+// for a trial after the hold-down of H5.
 //
-// The node returns when the route changes, or when those clients get a route of their own. Without a better peer, a
-// lost route warns, and a tunnel that takes clients' replies is critical. See [route.harms] and [path.routeWarnings].
+// The node returns when the route changes, when those clients get a route of their own, or when no better peer is
+// left. It then has a warning, which is critical for a tunnel that takes clients' replies. See [route.harms] and
+// [path.routeWarnings].
 //
 // Limits:
 //
-//   - UDP cannot show that replies arrive. A site with only UDP clients keeps the warning for another card, and yields
-//     for a tunnel that works.
+//   - UDP and idle connections cannot show that replies arrive, so their node yields for a new detour that works.
 //   - If a detour breaks after it has worked, only package handshake finds that.
 //   - Hosts that the firewall refuses are no clients. They do count where rp_filter would drop them, because nothing
 //     tells the two cases apart.

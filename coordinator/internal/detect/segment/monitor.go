@@ -27,8 +27,12 @@ type Config struct {
 	Ready   Readiness
 	Peers   protocol.Peers
 	Answers func() bool // whether this node has a lease
-	Clients Clients     // nil if the node watches none
-	Log     *slog.Logger
+	// Alone reports that the peers are gone, although no leader can say so.
+	Alone func() bool
+	// HearsNoClient reports that this node claims, and has heard no client.
+	HearsNoClient func() bool
+	Clients       Clients // nil if the node watches none
+	Log           *slog.Logger
 }
 
 // Store is the replicated state.
@@ -76,6 +80,8 @@ type Readiness interface {
 	NotReady() (reasons map[string]string, fallback map[string]bool)
 	// LinkDown reports that the node's own interface or rules cannot serve the service.
 	LinkDown(service string) bool
+	// WasServing reports that the kernel was serving clients when the agent began.
+	WasServing() bool
 	// Report takes the faults for which the node gives up services.
 	Report(source cause.Source, faults cause.Faults)
 }
@@ -93,6 +99,7 @@ type Monitor struct {
 	peers    map[string]*peer     // the other living nodes that serve clients, by name
 	names    map[string]string    // the peers' names, by server id
 	linkBack map[string]time.Time // when a link that was down may have returned, by service
+	proven   map[detourOf]string  // the interfaces by which peers have served clients
 	warnings []warning.Warning
 
 	// Only Run uses these.
@@ -109,6 +116,7 @@ func New(c Config) *Monitor {
 	return &Monitor{
 		Config: c, pace: paceOf(c.Lease), paths: map[netip.Addr]*path{}, peers: map[string]*peer{},
 		known: map[netip.Addr]uint64{}, linkBack: map[string]time.Time{}, gateways: map[network]gatewayHistory{},
+		proven: map[detourOf]string{},
 	}
 }
 
@@ -122,14 +130,19 @@ func (m *Monitor) Run(ctx context.Context) error {
 		paths := m.allPaths()
 		// The reports are older than the observations that they are compared with.
 		peers := m.reports(time.Now())
+		if len(peers) > 0 && m.Alone() { // this node must be ready to claim
+			peers = nil
+		}
 		for _, p := range paths {
 			m.lookUpRoute(p, peers)
 			m.sendDue(p)
 			m.sendFull(p)
 		}
+		m.shareProofs(paths)
 		m.Bus.Poll()
+		unconfirmed := m.HearsNoClient()
 		for _, p := range paths {
-			m.watch(p, peers)
+			m.watch(p, peers, unconfirmed)
 			m.watchDelivery(p)
 		}
 		m.probeGateways(paths)

@@ -6,9 +6,10 @@ import (
 	"earshot/nft/spec"
 )
 
-// watch looks for clients and gateway as long as beacons between this node and a peer are lost, or a grace runs.
-func (m *Monitor) watch(p *path, peers []peer) {
-	troubled, inGrace := m.troubled(p, peers), m.followGrace(p)
+// watch looks for clients and gateway as long as beacons between this node and a peer are lost, a grace runs, or
+// this node's claim is unconfirmed.
+func (m *Monitor) watch(p *path, peers []peer, unconfirmed bool) {
+	troubled, inGrace := m.troubled(p, peers), m.followGrace(p, unconfirmed)
 	wanted := troubled || inGrace
 	// Traffic from before a fault would wrongly show that clients reach this node.
 	newFault := troubled && !p.troubled
@@ -20,7 +21,7 @@ func (m *Monitor) watch(p *path, peers []peer) {
 		return
 	}
 	began := time.Now()
-	got, err := m.lookOutside(p)
+	got, err := m.lookOutside(p, inGrace)
 	if err != nil {
 		m.Log.Debug("cannot watch for client traffic", "address", p.Addr, "error", err)
 		m.unwatch(p)
@@ -31,25 +32,27 @@ func (m *Monitor) watch(p *path, peers []peer) {
 	if inGrace {
 		m.noteContact(p, got)
 	}
+	if p.Single() { // clients come to the active node alone, so they say nothing about the others (N2)
+		got.Clients = false
+	}
 	if err == nil {
 		p.outside.note(began, time.Now(), got)
 	}
 }
 
 // followGrace reports whether a grace runs, and forgets what was seen during an earlier grace.
-func (m *Monitor) followGrace(p *path) (runs bool) {
+func (m *Monitor) followGrace(p *path, unconfirmed bool) (runs bool) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	runs = time.Since(p.contactAsked) < m.pace.Window()
+	runs = unconfirmed || time.Since(p.contactAsked) < m.pace.Window()
 	if !runs {
 		p.clientContact = clientContact{regained: p.clientContact.regained}
 	}
 	return runs
 }
 
-// lookOutside looks for clients and the gateway. For an address with one active node it only probes the gateway:
-// clients come to that node alone, so they say nothing about the others.
-func (m *Monitor) lookOutside(p *path) (got spec.Outside, err error) {
+// lookOutside looks for clients and the gateway. The clients of an address with one active node matter only to a grace.
+func (m *Monitor) lookOutside(p *path, inGrace bool) (got spec.Outside, err error) {
 	if !p.Single() {
 		return m.Network.Watch(p.Address)
 	}
@@ -59,8 +62,12 @@ func (m *Monitor) lookOutside(p *path) (got spec.Outside, err error) {
 		m.Network.Unwatch(p.Address)
 		p.gateway.probing = false
 	}
-	got.Partial = true
-	got.Gateway, err = m.Network.Gateway(p.Address)
+	if inGrace {
+		got, err = m.Network.Watch(p.Address)
+	} else {
+		got.Gateway, err = m.Network.Gateway(p.Address)
+	}
+	got.Partial = true // a standby sees few of them
 	return got, err
 }
 

@@ -16,6 +16,7 @@ type path struct {
 	services  []string
 	addresses []netip.Addr // that share this path's verdict
 	unicast   bool
+	founding  bool // it is as old as the cluster
 
 	listens time.Time            // since when beacons can come
 	tried   time.Time            // when the last beacon was to leave
@@ -27,6 +28,8 @@ type path struct {
 
 	route    route
 	delivery delivery
+	// connected are the hosts with a connection, as listed for a peer.
+	connected connections
 
 	clientContact clientContact
 	contactAsked  time.Time // the last call of CutOff for this path

@@ -23,6 +23,8 @@ type Request struct {
 	Node string `json:"node"`
 	// Unheard says that the asking node misses the receiver's beacons. The receiver should then investigate, too.
 	Unheard bool `json:"unheard,omitempty"`
+	// Routes has the asking node's default routes that are missing or take a detour.
+	Routes map[netip.Addr]Route `json:"routes,omitempty"`
 }
 
 // A Report is what a node sees of the segment. Times are ages, which need no common clock.
@@ -50,6 +52,10 @@ type PathReport struct {
 	Quiet   time.Duration `json:"quiet,omitempty"`
 	// Reaches is the number of peers with which relayed frames pass in both directions.
 	Reaches int `json:"reaches,omitempty"`
+	// Hosts are clients of the node, and Proven is the last Route.Proven of the asking node. Only a node with a worse
+	// route gets them.
+	Hosts  []netip.Addr `json:"hosts,omitempty"`
+	Proven string       `json:"proven,omitempty"`
 }
 
 func (r PathReport) hears(node string) bool { return slices.Contains(r.Hears, node) }
@@ -92,6 +98,12 @@ func (m *Monitor) Routes(mux *http.ServeMux) { mux.Handle("POST "+Path, api.Serv
 
 // Answer implements Path.
 func (m *Monitor) Answer(_ context.Context, q Request) (Report, error) {
+	r := m.reportFor(q)
+	m.addRouteFacts(r, q)
+	return r, nil
+}
+
+func (m *Monitor) reportFor(q Request) Report {
 	notReady, _ := m.Ready.NotReady()
 	m.Bus.Poll()
 	now := time.Now()
@@ -104,7 +116,7 @@ func (m *Monitor) Answer(_ context.Context, q Request) (Report, error) {
 	for addr, p := range m.paths {
 		r.Paths[addr] = m.pathReport(now, p)
 	}
-	return r, nil
+	return r
 }
 
 // pathReport describes a path. The caller holds the lock.
@@ -158,8 +170,9 @@ func (m *Monitor) ask(ctx context.Context) {
 			open++
 			p.calling = true
 			listen, via := p.listen, m.intermediary(name, p.calls)
+			q := Request{Node: m.Node, Unheard: unheard, Routes: m.doubtfulRoutes()}
 			m.calls.Go(func() {
-				err := supervisor.Do(Part, func() { m.call(ctx, name, p, listen, via, Request{Node: m.Node, Unheard: unheard}) })
+				err := supervisor.Do(Part, func() { m.call(ctx, name, p, listen, via, q) })
 				if err != nil { // it has panicked
 					m.mu.Lock()
 					defer m.mu.Unlock()

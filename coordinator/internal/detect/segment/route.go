@@ -23,7 +23,6 @@ type route struct {
 	doubted  time.Time // the first such look-up
 	since    time.Time // when it was first seen this way
 	changed  bool      // it was another way before
-	presumed bool      // harmful unless clients show otherwise: it was lost, or the previous agent had yielded for it
 	compared time.Time // when the node last began to ask its peers about a detour
 	routeClients
 }
@@ -57,7 +56,6 @@ func (r *route) note(now time.Time, found spec.ReplyRoute) {
 		r.since = r.doubted
 		r.changed = r.Way != spec.WayUnknown
 		r.routeClients = routeClients{}
-		r.presumed = r.changed && found.Way == spec.WayNone || !r.changed && r.presumed
 	}
 	r.ReplyRoute = found
 	r.best = max(r.best, found.Way)

@@ -6,12 +6,15 @@ import (
 	"time"
 
 	"earshot/coordinator/internal/detect/handshake"
+	"earshot/coordinator/protocol"
 	"earshot/internal/cause"
 	"earshot/nft/spec"
+	"earshot/raftstore/cluster"
 )
 
 // A route that looks wrong moves nothing while the node's clients are served (F4). The clients may all be on the node's
-// own network or have routes of their own, and a detour may reach them.
+// own network or have routes of their own, and a detour may reach them. A node without clients goes by those of its
+// peers. If no client speaks for the route, it counts as a fault.
 
 // Clients is the watch over handshakes.
 type Clients interface {
@@ -30,12 +33,15 @@ const (
 	notTaken         // the replies to all clients have other routes
 	delivers         // a client has got replies by it
 	taken            // replies take it, and no client has shown that they arrive
-	losesSome        // replies take it, and a client fails that was served before
+	losesSome        // replies take it, and a client fails
 )
 
 const (
 	// confirmTime is how long clients get to show that a new detour reaches them.
 	confirmTime = 2200 * time.Millisecond
+	// roleConfirmTime replaces it on an active node, whose move resets all connections. It is as long as the bound of 5 s
+	// allows.
+	roleConfirmTime = 3400 * time.Millisecond
 	// presentFor is how long a host counts as a present client after its last flow.
 	presentFor = 3 * time.Minute
 	// listEvery is the time between two lists of the open connections.
@@ -46,31 +52,43 @@ const (
 type routeClients struct {
 	effect     effect
 	routeUsers []handshake.Host
-	connected  []handshake.Host
-	listed     time.Time
+	connections
+	// inService: the node has served by this detour before, so only clients that fail count against it.
+	inService bool
+	// counts: a peer has a better route, and this one is a fault until a client speaks for it.
+	counts bool
 
 	lostSince  time.Time // when the effect last became losesSome
 	trialBegan time.Time
 	trials     int
 }
 
+// connections are the hosts that had a connection at some time.
+type connections struct {
+	connected []handshake.Host
+	listed    time.Time
+}
+
 // judgeRoute finds the effect of a route that is in doubt.
 func (m *Monitor) judgeRoute(p *path, peers []peer) {
 	r, now := p.route, time.Now()
-	betterPeer := slices.ContainsFunc(peers, func(of peer) bool { return of.report.Paths[p.Addr].way() > r.Way })
-	inDoubt := r.Way != spec.WayUnknown && (r.suspect() || betterPeer)
-	tooEarly := r.Way.Detour() && now.Sub(r.since) < confirmTime
+	better := reportsWithBetterRoute(peers, p.Addr, r.Way)
+	inDoubt := r.Way != spec.WayUnknown && (r.suspect() || len(better) > 0)
+	age, hasBuckets := now.Sub(r.since), m.hasBuckets(p)
+	tooEarly := r.Way.Detour() && hasBuckets && age < confirmTime
 	if !inDoubt || tooEarly || r.effect == delivers {
 		return
 	}
-	var sampled []handshake.Host
-	if m.Clients != nil {
-		sampled = m.Clients.Sampled(p.Addr)
+	// The detour is older than this agent, or than the cluster.
+	inherited := r.effect == unjudged && !r.changed && hasBuckets && (m.Ready.WasServing() || p.founding)
+	remembered := slices.ContainsFunc(better, func(of PathReport) bool { return of.Proven == r.By })
+	if r.Way.Detour() && (inherited || remembered) {
+		r.trust()
 	}
-	if m.Clients != nil && now.Sub(r.listed) >= listEvery {
-		r.connected, r.listed = m.Clients.Connected(p.Addr), now
-	}
-	hosts := r.relevantClients(now, sampled, p.faulty())
+	awaitsClients := r.Way.Detour() && p.Single() && hasBuckets && age < roleConfirmTime
+	lost := r.Way == spec.WayNone && r.best > spec.WayNone
+	r.counts = len(better) > 0 && !r.inService && !awaitsClients && (m.Clients != nil || lost)
+	hosts := m.clientsOf(p, &r, better, now)
 	routeUsers, err := m.routeUsersAmong(p, hosts)
 	if err != nil {
 		m.Log.Debug("cannot look up the routes to clients", "address", p.Addr, "error", err)
@@ -86,25 +104,71 @@ func (m *Monitor) judgeRoute(p *path, peers []peer) {
 	p.route.routeClients = r.routeClients
 }
 
-// relevantClients are the hosts by which the route is judged: the present clients, or else the former ones. A node that
-// has yielded gets no clients, so it remembers the clients for which it yielded.
-func (r *route) relevantClients(now time.Time, sampled []handshake.Host, yielded bool) []handshake.Host {
+// trust notes that the detour has served clients. A yield for the clients of the peers then ends.
+func (r *route) trust() {
+	if !r.inService && r.effect == taken {
+		r.effect, r.routeUsers = unjudged, nil
+	}
+	r.inService, r.counts = true, false
+}
+
+// shareProofs lets a detour that has served the clients of one virtual IP count for the others of that network.
+func (m *Monitor) shareProofs(paths []*path) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	for _, proof := range paths {
+		if proof.route.effect != delivers && !proof.route.inService {
+			continue
+		}
+		for _, p := range paths {
+			if p.network() == proof.network() && p.route.By == proof.route.By {
+				p.route.trust()
+			}
+		}
+	}
+}
+
+func (m *Monitor) hasBuckets(p *path) bool {
+	isOwn := func(slot cluster.Slot) bool { return slot.Owner == m.Node }
+	return slices.ContainsFunc(p.services, func(name string) bool { return m.state.Services[name].Map.Any(isOwn) })
+}
+
+// clientsOf returns the hosts by which a route is judged: the node's present clients, or else its former ones and those
+// of the better peers. A node that has yielded gets no clients, so it remembers the clients for which it yielded.
+func (m *Monitor) clientsOf(p *path, r *route, better []PathReport, now time.Time) []handshake.Host {
+	if m.Clients == nil {
+		return nil
+	}
+	// Until the node has yielded, any open connection may yet speak for the detour.
+	undecided := now.Sub(r.since) < 2*roleConfirmTime
+	if undecided || now.Sub(r.listed) >= listEvery {
+		r.connections = connections{m.Clients.Connected(p.Addr), now}
+	}
 	unwanted := func(h handshake.Host) bool { return !h.Admitted && !r.Filtered }
-	sampled = slices.DeleteFunc(sampled, unwanted)
-	present := slices.Clone(r.connected)
+	sampled := slices.DeleteFunc(m.Clients.Sampled(p.Addr), unwanted)
+	present := presentAmong(now, r.connected, sampled)
+	for _, h := range r.routeUsers {
+		known := slices.ContainsFunc(present, func(other handshake.Host) bool { return other.Addr == h.Addr })
+		if p.faulty() && !known {
+			present = append(present, h)
+		}
+	}
+	switch {
+	case len(present) > 0:
+		return present
+	case r.inService:
+		return sampled
+	}
+	return append(sampled, peersClients(better, now)...)
+}
+
+// presentAmong returns the connected hosts, and those that were sampled lately.
+func presentAmong(now time.Time, connected, sampled []handshake.Host) []handshake.Host {
+	present := slices.Clone(connected)
 	for _, h := range sampled {
 		if now.Sub(h.Came) < presentFor {
 			present = append(present, h)
 		}
-	}
-	for _, h := range r.routeUsers {
-		known := slices.ContainsFunc(present, func(other handshake.Host) bool { return other.Addr == h.Addr })
-		if yielded && !known {
-			present = append(present, h)
-		}
-	}
-	if len(present) == 0 {
-		return sampled
 	}
 	return present
 }
@@ -129,12 +193,9 @@ func (r *route) trialIsDue(now time.Time) bool {
 	return r.Way == spec.WayOtherNetwork && r.effect == losesSome && now.Sub(r.lostSince) >= holdDown
 }
 
-// hasLost reports that a client fails by the route. In a trial any client counts, because the route is under suspicion.
+// hasLost reports that a client fails by the route.
 func (r *route) hasLost(h handshake.Host) bool {
-	if r.trials > 0 {
-		return h.Missed.After(r.trialBegan)
-	}
-	return !h.Received.IsZero() && h.Missed.After(r.since)
+	return h.Missed.After(protocol.Latest(r.since, r.trialBegan))
 }
 
 // judge sets the route's effect. routeUsers are the hosts whose replies take the route.
@@ -161,14 +222,14 @@ func (r *route) judge(now time.Time, hosts, routeUsers []handshake.Host) {
 	}
 }
 
-// harms reports whether the node should yield for its route. Most sites deliver what leaves by another network, and few
-// what goes into a tunnel.
+// harms reports whether the node should yield for its route. Replies that leave by another network often arrive, so
+// such a route that has served before is a fault only when a client fails.
 func (r *route) harms() bool {
 	switch r.effect {
 	case noClient:
-		return r.presumed && r.Way != spec.WayOtherNetwork
+		return r.counts
 	case taken:
-		return r.Way != spec.WayOtherNetwork
+		return r.counts || r.Way != spec.WayOtherNetwork
 	}
 	return r.effect == losesSome
 }

@@ -9,8 +9,10 @@ import (
 	"testing/synctest"
 	"time"
 
+	"earshot/coordinator/coordtest"
 	"earshot/coordinator/internal/detect/handshake"
 	"earshot/nft/spec"
+	"earshot/raftstore/cluster"
 )
 
 var nearHost, farHost = netip.MustParseAddr("192.0.2.7"), netip.MustParseAddr("198.51.100.7")
@@ -18,6 +20,9 @@ var nearHost, farHost = netip.MustParseAddr("192.0.2.7"), netip.MustParseAddr("1
 // A site is a node's routes and clients. Only farHost takes the default route.
 type site struct {
 	Network
+	Readiness
+	booted             bool
+	peer               PathReport
 	route              spec.ReplyRoute
 	sampled, connected []handshake.Host
 	monitor            *Monitor
@@ -25,6 +30,7 @@ type site struct {
 }
 
 func (s *site) ReplyRoute(spec.Address) (spec.ReplyRoute, error) { return s.route, nil }
+func (s *site) WasServing() bool                                 { return !s.booted }
 func (s *site) Sampled(netip.Addr) []handshake.Host              { return slices.Clone(s.sampled) }
 func (s *site) Connected(netip.Addr) []handshake.Host            { return slices.Clone(s.connected) }
 
@@ -32,11 +38,15 @@ func (s *site) RepliesBy(_ spec.Address, ifname string, hosts []netip.Addr) ([]n
 	return slices.DeleteFunc(hosts, func(h netip.Addr) bool { return h != farHost || ifname != s.route.By }), nil
 }
 
+func ownedBy(node string) *cluster.State {
+	return &cluster.State{Services: map[string]cluster.Service{"web": {Map: coordtest.MapOf(cluster.Slot{Owner: node})}}}
+}
+
 var directPeer = observation{PathReport: PathReport{Way: spec.WayDirect}}
 
 // run takes the steps of some time, beside a peer with a direct route.
 func (s *site) run(d time.Duration) {
-	peers := []peer{{report: Report{Paths: map[netip.Addr]PathReport{{}: directPeer.PathReport}}}}
+	peers := []peer{{report: Report{Paths: map[netip.Addr]PathReport{{}: s.peer}}}}
 	for end := time.Now().Add(d); time.Now().Before(end); time.Sleep(s.monitor.pace.Interval) {
 		s.monitor.lookUpRoute(s.path, peers)
 		s.path.fault.Text = map[bool]string{true: "yields"}[s.path.hasWorseRoute(directPeer)]
@@ -83,7 +93,10 @@ func TestWhatClientsSayOfARouteF4N5(t *testing.T) {
 	filtered := func(s *site) { s.route.Filtered = true }
 	pause := func(s *site) { s.run(presentFor) }
 	both := func(a, b step) step { return func(s *site) { a(s); s.run(400 * time.Millisecond); b(s) } }
-	hasYielded := func(s *site) { s.path.route.presumed = true }
+	standsBy := func(s *site) { s.monitor.state = ownedBy("b") }
+	booted := func(s *site) { s.booted = true }
+	peerServes := func(hosts ...netip.Addr) step { return func(s *site) { s.peer.Hosts = hosts } }
+	peerRemembers := func(s *site) { s.peer.Proven = "eth2" }
 	waits := func(d time.Duration) step { return func(s *site) { s.run(d) } }
 	unwatched := func(s *site) { s.monitor.Clients = nil }
 	type steps []step
@@ -91,46 +104,55 @@ func TestWhatClientsSayOfARouteF4N5(t *testing.T) {
 		steps steps
 		want  string
 	}{
-		"a tunnel without clients":               {steps{direct, tunnel}, "route_detour none"},
-		"nobody watches them":                    {steps{unwatched, direct, tunnel}, "route_detour maybe"},
-		"local clients":                          {steps{direct, near, tunnel}, ""},
-		"local connections":                      {steps{direct, holds(nearHost), tunnel}, ""},
-		"a routed client":                        {steps{direct, near, far, tunnel}, "yields"},
-		"its sample is late":                     {steps{direct, both(tunnel, far)}, "yields"},
-		"a routed connection":                    {steps{direct, near, holds(farHost), tunnel}, "yields"},
-		"a routed client of long ago":            {steps{direct, far, pause, near, tunnel}, ""},
-		"and none since":                         {steps{direct, far, pause, tunnel}, "yields"},
-		"the yield outlasts the client":          {steps{direct, holds(nearHost), far, tunnel, pause}, "yields"},
-		"a banned host":                          {steps{tunnel, near, farBanned}, ""},
-		"and no other":                           {steps{tunnel, farBanned}, "route_detour none"},
-		"rp_filter drops it":                     {steps{tunnel, filtered, near, farBanned}, "yields"},
-		"the tunnel delivers":                    {steps{tunnel, far, farFails}, ""},
-		"another one takes its place":            {steps{tunnel, far, way(spec.WayTunnel, "wg1")}, "yields"},
-		"the agent starts beside connections":    {steps{both(holds(farHost), tunnel)}, ""},
-		"the last agent has yielded":             {steps{hasYielded, tunnel}, "yields"},
-		"for a second card":                      {steps{hasYielded, card}, ""},
-		"and the next tunnel has to do harm":     {steps{hasYielded, tunnel, direct, tunnel}, "route_detour none"},
-		"a second card":                          {steps{direct, card}, ""},
-		"it delivers":                            {steps{direct, far, card, far}, ""},
-		"UDP cannot show that":                   {steps{direct, card, farUDP}, "route_detour maybe"},
-		"a stranger fails":                       {steps{direct, card, farFails}, "route_detour maybe"},
-		"a served client fails":                  {steps{direct, far, card, farFails}, "yields"},
-		"it gets a trial":                        {steps{direct, far, card, farFails, waits(30 * time.Second)}, "route_detour maybe"},
-		"and passes it":                          {steps{direct, far, card, farFails, waits(30 * time.Second), far, farFails}, ""},
-		"or fails it":                            {steps{direct, far, card, farFails, waits(30 * time.Second), farFails, waits(time.Minute)}, "yields"},
-		"with a new client":                      {steps{direct, far, card, farFails, waits(30 * time.Second), forgets, farFails}, "yields"},
-		"the next trial comes later":             {steps{direct, far, card, farFails, waits(30 * time.Second), farFails, waits(2 * time.Minute)}, "route_detour maybe"},
-		"a tunnel gets no trial":                 {steps{direct, far, tunnel, farFails, waits(time.Hour)}, "yields"},
-		"the route is lost without clients":      {steps{direct, none}, "yields"},
-		"or where nobody watches them":           {steps{unwatched, direct, none}, "yields"},
-		"beside local clients":                   {steps{direct, near, none}, "route_lost none"},
-		"it has never had one":                   {steps{none}, "route_lost none"},
-		"and needs none":                         {steps{none, near}, ""},
-		"until rp_filter drops a routed request": {steps{none, filtered, near, farBanned}, "yields"},
+		"a tunnel without clients":                     {steps{direct, tunnel}, "yields"},
+		"nobody watches them":                          {steps{unwatched, direct, tunnel}, "route_detour maybe"},
+		"local clients":                                {steps{direct, near, tunnel}, ""},
+		"local connections":                            {steps{direct, holds(nearHost), tunnel}, ""},
+		"a routed client":                              {steps{direct, near, far, tunnel}, "yields"},
+		"its sample is late":                           {steps{direct, both(tunnel, far)}, "yields"},
+		"a routed connection":                          {steps{direct, near, holds(farHost), tunnel}, "yields"},
+		"a routed client of long ago":                  {steps{direct, far, pause, near, tunnel}, ""},
+		"and none since":                               {steps{direct, far, pause, tunnel}, "yields"},
+		"the yield outlasts the client":                {steps{direct, holds(nearHost), far, tunnel, pause}, "yields"},
+		"a banned host":                                {steps{tunnel, near, farBanned}, ""},
+		"and no other":                                 {steps{tunnel, farBanned}, "route_detour none"},
+		"rp_filter drops it":                           {steps{tunnel, filtered, near, farBanned}, "yields"},
+		"the tunnel delivers":                          {steps{tunnel, far, farFails}, ""},
+		"another one takes its place":                  {steps{tunnel, far, way(spec.WayTunnel, "wg1")}, "yields"},
+		"the agent starts beside connections":          {steps{both(holds(farHost), tunnel)}, ""},
+		"the last agent has yielded":                   {steps{standsBy, tunnel}, "yields"},
+		"a second card without clients":                {steps{direct, card}, "yields"},
+		"beside a local client":                        {steps{direct, near, card}, ""},
+		"it delivers":                                  {steps{direct, far, card, far}, ""},
+		"UDP cannot show that":                         {steps{direct, card, farUDP}, "yields"},
+		"unless the card was there before":             {steps{card, farUDP}, "route_detour maybe"},
+		"and not only since the boot":                  {steps{booted, card, farUDP}, "yields"},
+		"a new client fails by it":                     {steps{card, farFails}, "yields"},
+		"it gets a trial":                              {steps{card, farFails, waits(30 * time.Second)}, "route_detour maybe"},
+		"and passes it":                                {steps{card, farFails, waits(30 * time.Second), far, farFails}, ""},
+		"or fails it":                                  {steps{card, farFails, waits(30 * time.Second), farFails, waits(time.Minute)}, "yields"},
+		"with a new client":                            {steps{card, farFails, waits(30 * time.Second), forgets, farFails}, "yields"},
+		"the next trial comes later":                   {steps{card, farFails, waits(30 * time.Second), farFails, waits(2 * time.Minute)}, "route_detour maybe"},
+		"a card that has never served gets none":       {steps{direct, far, card, farFails, waits(time.Hour)}, "yields"},
+		"nor does a tunnel":                            {steps{direct, far, tunnel, farFails, waits(time.Hour)}, "yields"},
+		"a standby has no route to its peer's clients": {steps{standsBy, peerServes(nearHost, farHost), none}, "yields"},
+		"these are local":                              {steps{standsBy, peerServes(nearHost), none}, ""},
+		"the first one comes later":                    {steps{standsBy, none, peerServes(nearHost)}, ""},
+		"a standby has a second card":                  {steps{standsBy, peerServes(farHost), card}, "yields"},
+		"by which it has served":                       {steps{standsBy, peerServes(farHost), peerRemembers, card}, ""},
+		"but not by this tunnel":                       {steps{standsBy, peerServes(farHost), peerRemembers, tunnel}, "yields"},
+		"the route is lost without clients":            {steps{direct, none}, "yields"},
+		"or where nobody watches them":                 {steps{unwatched, direct, none}, "yields"},
+		"beside local clients":                         {steps{direct, near, none}, "route_lost none"},
+		"it has never had one":                         {steps{none}, "yields"},
+		"where nobody watches":                         {steps{unwatched, none}, "route_lost maybe"},
+		"and needs none":                               {steps{none, near}, ""},
+		"until rp_filter drops a routed request":       {steps{none, filtered, near, farBanned}, "yields"},
 	} {
 		synctest.Test(t, func(t *testing.T) {
-			s := &site{path: &path{}}
-			s.monitor = New(Config{Network: s, Clients: s, Log: slog.New(slog.DiscardHandler)})
+			s := &site{path: &path{services: []string{"web"}}, peer: directPeer.PathReport}
+			s.monitor = New(Config{Node: "a", Network: s, Clients: s, Ready: s, Log: slog.New(slog.DiscardHandler)})
+			s.monitor.state = ownedBy("a")
 			for _, do := range c.steps {
 				do(s)
 				s.run(4 * time.Second)
