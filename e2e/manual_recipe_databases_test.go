@@ -119,21 +119,52 @@ func (m *machine) awaitChecks() {
 	})
 }
 
-func TestTheRecipeForMariaDB(t *testing.T) {
-	longTest(t)
-	const page = recipeSection("MariaDB with a replica")
-	l, n1, n2, w := threeMachines(t, "mariadbd")
-	clients := visitorsOf(l)[:2]
+const mariaDBRecipe = recipeSection("MariaDB with a replica")
+
+// mariaDBPair sets up a primary, its replica and a witness as the recipe says. Both servers get some lines of config.
+func mariaDBPair(t *testing.T, lines string) (l *lab.Lab, n1, n2, w *machine) {
+	t.Helper()
+	l, n1, n2, w = threeMachines(t, "mariadbd")
 	for i, m := range []*machine{n1, n2} {
-		m.installMariaDB(fmt.Sprintf("server_id=%d\nlog_bin=binlog\nlog_slave_updates\nread_only=1\n", i+1))
+		m.installMariaDB(fmt.Sprintf("server_id=%d\nlog_bin=binlog\nlog_slave_updates\nread_only=ON\n%s", i+1, lines))
 		m.startMariaDB("")
 		m.sql("reset master")
 		m.sh("mount -t tmpfs tmpfs /usr/local/sbin")
 	}
-	promote := func(m *machine) { m.sh(page.command(t, "read_only=0")) }
-	replicate := func(m, primary *machine) {
-		m.sh(strings.Replace(page.command(t, "change master"), n2.Port.Addr.String(), primary.Port.Addr.String(), 1))
-	}
+	mariaDBRecipe.install(t, "sbin/db-role\n", n1, n2)
+	mariaDBRecipe.install(t, "sbin/db-promote\n", n1, n2)
+	mariaDBRecipe.install(t, "services:", n1, n2)
+	recipeSection("PostgreSQL with a standby").install(t, "role: witness", w)
+	n1.sh(promotion(t, ""))
+	n1.sql(appSchema + "; create user copier identified by 'secret'; grant replication slave on *.* to copier")
+	n2.replicate(n1)
+	startByFiles(n1, n2, w)
+	w.awaitDatabase("n1")
+	return l, n1, n2, w
+}
+
+// promotion returns the recipe's command that promotes a replica. The position is empty in a failover.
+func promotion(t *testing.T, position string) string {
+	t.Helper()
+	return "/usr/local/sbin/" + strings.Replace(mariaDBRecipe.command(t, "sudo db-promote"), "0-1-42", position, 1)
+}
+
+// stopWrites begins a switchover, and returns the primary's position.
+func (m *machine) stopWrites() string {
+	m.t.Helper()
+	return strings.TrimSpace(m.sh(mariaDBRecipe.command(m.t, "read_only=ON")))
+}
+
+func (m *machine) replicate(primary *machine) {
+	m.t.Helper()
+	m.sh(strings.Replace(mariaDBRecipe.command(m.t, "change master"), "192.168.56.12", primary.Port.Addr.String(), 1))
+}
+
+func TestTheRecipeForMariaDB(t *testing.T) {
+	longTest(t)
+	l, n1, n2, w := mariaDBPair(t, "")
+	clients := visitorsOf(l)[:2]
+	promote := func(m *machine) { m.sh(promotion(t, "")) }
 	catchUp := func(m, primary *machine) {
 		m.awaitSuccess(fmt.Sprintf(`mariadb -Nse 'select @@gtid_current_pos' | grep -x %s`, primary.sql("select @@gtid_binlog_pos")))
 	}
@@ -149,22 +180,12 @@ func TestTheRecipeForMariaDB(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	promote(n1)
-	n1.sql(appSchema + "; create user copier identified by 'secret'; grant replication slave on *.* to copier")
-	replicate(n2, n1)
-	page.install(t, "#!/bin/sh", n1, n2)
-	page.install(t, "services:", n1, n2)
-	recipeSection("PostgreSQL with a standby").install(t, "role: witness", w)
-	startByFiles(n1, n2, w)
-	w.awaitDatabase("n1")
 	takesWrites(n1)
 
 	t.Log("a switchover")
-	n1.sh(page.command(t, "read_only=1"))
-	catchUp(n2, n1)
-	promote(n2)
+	n2.sh(promotion(t, n1.stopWrites()))
 	takesWrites(n2)
-	replicate(n1, n2)
+	n1.replicate(n2)
 	w.awaitDatabase("n2")
 
 	t.Log("a failover")
@@ -185,13 +206,13 @@ func TestTheRecipeForMariaDB(t *testing.T) {
 	w.awaitDatabase("n1", warning.Barred)
 
 	t.Log("its replication has a wrong password")
-	n2.sh(strings.NewReplacer("secret", "wrong", n2.Port.Addr.String(), n1.Port.Addr.String()).Replace(page.command(t, "change master")))
+	n2.sh(strings.NewReplacer("secret", "wrong", n2.Port.Addr.String(), n1.Port.Addr.String()).Replace(mariaDBRecipe.command(t, "change master")))
 	n2.awaitChecks()
 	w.awaitDatabase("n1", warning.Barred)
 
 	t.Log("it is promoted with its stale data")
 	n1.stopServer()
-	promote(n2)
+	n2.sh("tail -n 1 /usr/local/sbin/db-promote | sh")
 	w.awaitDatabase("", warning.SecondPrimary, warning.CannotServe, warning.NoReadyNode)
 	err = insertsRow(clients[0])
 	if err == nil {
@@ -199,10 +220,10 @@ func TestTheRecipeForMariaDB(t *testing.T) {
 	}
 
 	t.Log("as a replica, it can take over again")
-	n2.sh(page.command(t, "read_only=1"))
+	n2.stopWrites()
 	n1.startMariaDB("")
 	promote(n1)
-	replicate(n2, n1)
+	n2.replicate(n1)
 	w.awaitDatabase("n1")
 	takesWrites(n1)
 	catchUp(n2, n1)

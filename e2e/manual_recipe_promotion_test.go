@@ -1,0 +1,180 @@
+package e2e
+
+import (
+	"errors"
+	"net"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strconv"
+	"strings"
+	"testing"
+	"time"
+)
+
+// These tests promote a replica that lacks writes which the primary has acknowledged.
+
+// A laggingPair is the recipe for MariaDB with semi-synchronous replication. So n2 has received each acknowledged write.
+type laggingPair struct {
+	t      *testing.T
+	n1, n2 *machine
+	client visitor
+}
+
+const acknowledgedRows = 500
+
+func newLaggingPair(t *testing.T) laggingPair {
+	t.Helper()
+	l, n1, n2, _ := mariaDBPair(t, "rpl_semi_sync_master_enabled=ON\nrpl_semi_sync_slave_enabled=ON\nrpl_semi_sync_master_wait_no_slave=OFF\n")
+	n1.awaitSuccess(`mariadb -Nse "show status like 'rpl_semi_sync_master_status'" | grep ON`)
+	n2.awaitSuccess("mariadb -e 'select * from app.log'")
+	n2.sh("sed -i 's/, 60)/, 2)/' /usr/local/sbin/db-promote") // or each refusal would take a minute
+	return laggingPair{t, n1, n2, visitorsOf(l)[0]}
+}
+
+// write inserts the rows through the virtual IP.
+func (p laggingPair) write() {
+	p.t.Helper()
+	mustDo(p.t, p.client.with("tcp", 3306, func(conn net.Conn) error {
+		err := errors.Join(conn.SetDeadline(time.Now().Add(recipeLimit)), mysqlLogIn(conn))
+		for i := 0; i < acknowledgedRows && err == nil; i++ {
+			err = mysqlInsert(conn)
+		}
+		return err
+	}))
+}
+
+// lock keeps n2 from applying writes, as a backup does.
+func (p laggingPair) lock() (unlock func()) {
+	p.t.Helper()
+	_, err := p.n2.Namespace.Start(p.n2.command("exec mariadb -e 'flush tables with read lock; do sleep(3600)'"))
+	mustDo(p.t, err)
+	const backup = "select id from information_schema.processlist where info like 'do sleep%'"
+	p.n2.awaitSuccess(`mariadb -Nse "` + backup + `" | grep .`)
+	return func() { p.n2.sql("kill " + p.n2.sql(backup)) }
+}
+
+// refuses requires that a promotion fails for a reason, and leaves n2 read-only.
+func (p laggingPair) refuses(position, reason string) {
+	p.t.Helper()
+	output, code := p.n2.try(promotion(p.t, position))
+	if code == 0 || !strings.Contains(output, reason) {
+		p.t.Fatalf("exit status %d with %s rows, want a refusal with %q: %s", code, p.rows(), reason, output)
+	}
+	p.n2.sh(`mariadb -Nse "show variables like 'read_only'" | grep ON`)
+}
+
+func (p laggingPair) rows() string {
+	p.t.Helper()
+	return p.n2.sql("select count(*) from app.log")
+}
+
+// promotes repeats the promotion until it succeeds. Then n2 must have all rows, and get the clients.
+func (p laggingPair) promotes(position string) {
+	p.t.Helper()
+	p.n2.awaitSuccess(promotion(p.t, position))
+	rows := p.rows()
+	if rows != strconv.Itoa(acknowledgedRows) {
+		p.t.Fatalf("n2 has %s of %d rows", rows, acknowledgedRows)
+	}
+	allServed(p.t, "n2 takes writes", []visitor{p.client}, insertsRow)
+	p.n2.sh(promotion(p.t, position)) // it is safe to repeat
+}
+
+// restartPrimary brings n1's server back, read-only, and spares n2 the minute until its next attempt to connect.
+func (p laggingPair) restartPrimary() {
+	p.t.Helper()
+	mustDo(p.t, p.n1.Port.Replug())
+	p.n1.startMariaDB("")
+	p.n2.sql("stop replica; start replica")
+}
+
+func TestTheRecipeForMariaDBLosesNoWrite(t *testing.T) {
+	longTest(t)
+	for name, play := range map[string]func(p laggingPair){
+		"a backup holds the replica up": func(p laggingPair) {
+			unlock := p.lock()
+			p.write()
+			p.n1.losePower()
+			p.refuses("", "is not applied")
+			p.n2.sh("! timeout 1 " + promotion(p.t, "")) // as a caller with a time limit ends it
+			unlock()
+			p.promotes("")
+		},
+		"the SQL thread is stopped": func(p laggingPair) {
+			p.n2.sql("stop replica sql_thread")
+			p.write()
+			p.n1.losePower()
+			p.promotes("")
+		},
+		"the SQL thread has failed": func(p laggingPair) {
+			p.n2.sql("set sql_log_bin=0; insert into app.log values (1, 'in the way')")
+			p.write()
+			p.n1.losePower()
+			p.refuses("", "is not applied")
+			p.n2.sql("set sql_log_bin=0; delete from app.log")
+			p.promotes("")
+		},
+		"both threads are stopped, and started again": func(p laggingPair) {
+			p.n2.sql("stop replica sql_thread")
+			p.write()
+			p.n1.losePower()
+			p.n2.sql("stop replica")
+			p.refuses("", "is not applied")
+			p.n2.sh("mariadb-binlog /var/lib/mysql/*relay-bin.0* | grep -q 'insert into app.log'")
+			p.n2.sql("start replica")
+			p.refuses("", "the relay log was deleted")
+			p.restartPrimary()
+			p.promotes(p.n1.stopWrites())
+		},
+		"the replica restarts": func(p laggingPair) {
+			p.n2.sql("stop replica sql_thread")
+			p.write()
+			p.n1.losePower()
+			p.n2.stopServer()
+			p.n2.startMariaDB("--skip-slave-start")
+			p.refuses("", "no GTID position")
+			p.n2.stopServer()
+			p.n2.startMariaDB("")
+			p.refuses("", "the relay log was deleted")
+			p.restartPrimary()
+			p.n1.startAgent()
+			p.promotes(p.n1.stopWrites())
+		},
+		"the replica uses no GTID": func(p laggingPair) {
+			p.n2.sql("stop replica; change master to master_use_gtid=no; start replica io_thread")
+			p.write()
+			p.n1.losePower()
+			p.refuses("", "no GTID position")
+		},
+		"a switchover before the replica has received the writes": func(p laggingPair) {
+			p.n1.sql("set global rpl_semi_sync_master_enabled=OFF")
+			p.n2.sql("stop replica io_thread")
+			p.write()
+			position := p.n1.stopWrites()
+			p.refuses(position, "is not applied")
+			p.n2.sql("start replica io_thread")
+			p.promotes(position)
+		},
+	} {
+		t.Run(name, func(t *testing.T) { play(newLaggingPair(t)) })
+	}
+}
+
+// MariaDB 12 has words for read_only, where Debian's server has numbers. So a script stands in for the client.
+func TestTheRecipeForMariaDBKnowsEachValueOfReadOnly(t *testing.T) {
+	t.Parallel()
+	_, script := mariaDBRecipe.file(t, "sbin/db-role\n")
+	dir := t.TempDir()
+	mustDo(t, os.WriteFile(filepath.Join(dir, "role"), []byte(`mariadb() { echo "$READ_ONLY"; }`+"\n"+script), 0o600))
+	for value, isPrimary := range map[string]bool{
+		"0": true, "OFF": true, "1": false, "ON": false, "NO_LOCK": false, "NO_LOCK_NO_ADMIN": false, "": false,
+	} {
+		check := exec.CommandContext(t.Context(), "sh", filepath.Join(dir, "role"))
+		check.Env = append(os.Environ(), "READ_ONLY="+value)
+		err := check.Run()
+		if (err == nil) != isPrimary {
+			t.Errorf("read_only is %q, and the check's error is %v", value, err)
+		}
+	}
+}
