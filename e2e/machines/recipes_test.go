@@ -139,7 +139,8 @@ func TestTheRecipeForPostgreSQL(t *testing.T) {
 		},
 		"it lists the row that n2 never got": func() {
 			timelines := strings.Contains(r.printed, "00000001\n00000002\n")
-			if !timelines || strings.Count(r.last, "INSERT") != 1 || !strings.Contains(r.last, "(-1)") {
+			onlyTheRow := strings.Count(r.last, "\n") == 1 && strings.Contains(r.last, "(-1)")
+			if !timelines || !onlyTheRow {
 				t.Errorf("the commands print\n%s", r.printed)
 			}
 		},
