@@ -1,15 +1,22 @@
 package e2e
 
 import (
+	"bufio"
 	"errors"
+	"fmt"
 	"net"
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"strconv"
 	"strings"
+	"syscall"
 	"testing"
 	"time"
+
+	"earshot/e2e/lab"
+	"earshot/internal/devtools/guide"
 )
 
 // These tests promote a replica that lacks writes which the primary has acknowledged.
@@ -177,4 +184,84 @@ func TestTheRecipeForMariaDBKnowsEachValueOfReadOnly(t *testing.T) {
 			t.Errorf("read_only is %q, and the check's error is %v", value, err)
 		}
 	}
+}
+
+// redisCounts adds one to a counter, and returns an error unless Redis has acknowledged that.
+func redisCounts(v visitor) error {
+	return v.with("tcp", 6379, func(conn net.Conn) error {
+		_, err := conn.Write([]byte("incr counter\r\n"))
+		if err != nil {
+			return err
+		}
+		answer, err := bufio.NewReader(conn).ReadString('\n')
+		if !strings.HasPrefix(answer, ":") {
+			return errors.Join(fmt.Errorf("the answer is %q", answer), err)
+		}
+		return nil
+	})
+}
+
+// The old primary keeps the virtual IP for some seconds after Sentinel has promoted a replica.
+func TestTheRecipeForSentinelLosesNoWriteInASwitchover(t *testing.T) {
+	longTest(t)
+	const page = recipeSection("Redis with Sentinel")
+	l, n1, n2, n3 := threeMachines(t, "redis-server")
+	client := visitorsOf(l)[0]
+	withoutPassword := regexp.MustCompile(`REDISCLI_AUTH=\w+ `)
+	run := func(words string) (code int) {
+		for _, command := range guide.BlockWith(t, page.path(), words).Commands() {
+			_, code = n1.try(withoutPassword.ReplaceAllString(command, ""))
+		}
+		return code
+	}
+	config := guide.BlockWith(t, page.path(), "user check").Text + "dir /run\nprotected-mode no\nrepl-diskless-sync-delay 0\n"
+	n1.write("/run/redis.conf", config)
+	n2.write("/run/redis.conf", config+"replicaof 192.168.56.11 6379\n")
+	n3.write("/run/redis.conf", config+"replicaof 192.168.56.11 6379\nreplica-priority 200\n")
+	for _, m := range []*machine{n1, n2, n3} {
+		m.serve("redis-server /run/redis.conf", 6379)
+	}
+	n1.awaitSuccess("redis-cli info replication | grep -c state=online | grep -x 2")
+	n1.write("/run/sentinel.conf", "dir /run\nsentinel monitor db 192.168.56.11 6379 1\n")
+	_, err := n1.Namespace.Start(n1.command("exec redis-server /run/sentinel.conf --sentinel"))
+	mustDo(t, err)
+	n1.awaitSuccess("redis-cli -p 26379 sentinel replicas db | grep -cx ok | grep -x 2")
+	page.install(t, "services:", n1, n2, n3)
+	startByFiles(n1, n2, n3)
+	n3.awaitDatabase("n1")
+
+	t.Log("no failover begins while a replica lags")
+	n2.signal(syscall.SIGSTOP)
+	lab.Eventually(t, recipeLimit, "n1 takes a write", func() error { return redisCounts(client) })
+	if run("sentinel failover") == 0 {
+		t.Error("a failover has begun")
+	}
+	n2.signal(syscall.SIGCONT)
+	run("config rewrite")
+	n3.awaitDatabase("n1")
+
+	t.Log("a client writes during the switchover")
+	mustDo(t, redisCounts(client))
+	acknowledged := 2
+	if run("sentinel failover") != 0 {
+		t.Fatal("no failover has begun")
+	}
+	lab.Eventually(t, recipeLimit, "n1 is a replica", func() error {
+		if redisCounts(client) == nil {
+			acknowledged++
+		}
+		role := n1.sh("redis-cli role")
+		if !strings.HasPrefix(role, "slave") {
+			return errors.New(role)
+		}
+		return nil
+	})
+	run("config rewrite")
+	n1.sh("grep -x 'min-replicas-to-write 1' /run/redis.conf")
+	n3.awaitDatabase("n2")
+	kept := strings.TrimSpace(n2.sh("redis-cli get counter"))
+	if kept != strconv.Itoa(acknowledged) {
+		t.Errorf("n2 has %s of %d writes", kept, acknowledged)
+	}
+	allServed(t, "n2 takes writes", []visitor{client}, redisCounts)
 }
