@@ -1,12 +1,16 @@
 package e2e
 
 import (
+	"context"
 	"crypto/rand"
 	"crypto/rsa"
+	"crypto/tls"
 	"crypto/x509"
 	"encoding/pem"
 	"errors"
 	"fmt"
+	"net"
+	"net/http"
 	"net/netip"
 	"strings"
 	"syscall"
@@ -110,6 +114,45 @@ func newKubeNode(t *testing.T, m *machine, pod string, key []byte) kubeNode {
 	return k
 }
 
+// A kubeClient has one HTTP/2 connection, as those of Kubernetes do. It keeps that after a request has timed out.
+type kubeClient struct{ http.Client }
+
+func newKubeClient(t *testing.T, v visitor) *kubeClient {
+	t.Helper()
+	dialer := net.Dialer{LocalAddr: net.TCPAddrFromAddrPort(netip.AddrPortFrom(v.from, 0))}
+	transport := &http.Transport{
+		ForceAttemptHTTP2: true,
+		TLSClientConfig:   &tls.Config{InsecureSkipVerify: true}, // each server has signed its own certificate
+		DialContext: func(ctx context.Context, network, address string) (conn net.Conn, err error) {
+			err = v.host.Do(func() error {
+				conn, err = dialer.DialContext(ctx, network, address)
+				return err
+			})
+			return conn, err
+		},
+	}
+	t.Cleanup(transport.CloseIdleConnections)
+	return &kubeClient{http.Client{Transport: transport, Timeout: visitLimit}}
+}
+
+// get asks for an object, which the API server reads from etcd.
+func (c *kubeClient) get() error {
+	request, err := http.NewRequestWithContext(context.Background(), http.MethodGet, "https://192.168.56.20:6443/api/v1/namespaces/default", nil)
+	if err != nil {
+		return err
+	}
+	request.Header.Set("Authorization", "Bearer lab")
+	answer, err := c.Do(request)
+	if err != nil {
+		return err
+	}
+	defer answer.Body.Close()
+	if answer.StatusCode != http.StatusOK || answer.ProtoMajor != 2 {
+		return fmt.Errorf("%s %s", answer.Proto, answer.Status)
+	}
+	return nil
+}
+
 // kubernetesCommands are the lines of the code blocks of the recipe.
 func kubernetesCommands(t *testing.T) (apiServer, ingress, reboot []string) {
 	t.Helper()
@@ -158,6 +201,15 @@ func TestKubernetes(t *testing.T) {
 			return owners(service, nodes...)(s)
 		})
 	}
+	served("api", "n1", "n2")
+
+	t.Log("n1's API server loses etcd, while a client has its only connection to it")
+	kubelet := newKubeClient(t, visitorOf(t, m1, "api", l.Clients[0]))
+	lab.Eventually(t, kubeLimit, "the client is served", kubelet.get)
+	n1.sh("nft 'table ip cut { chain out { type filter hook output priority 0; tcp dport 2379 drop; }; }'")
+	served("api", "n2")
+	lab.Eventually(t, recipeLimit, "the client has moved to n2", kubelet.get)
+	n1.sh("nft delete table ip cut")
 	served("api", "n1", "n2")
 
 	n1.apply(ingressService)

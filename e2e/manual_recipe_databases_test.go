@@ -256,7 +256,7 @@ func TestTheRecipeForGalera(t *testing.T) {
 	allServed(t, "at the start", clients, insertsRow)
 
 	t.Log("n3 loses the primary component, while a pool has a connection to it")
-	pool := visitorOf(t, n3, l.Clients[0])
+	pool := visitorOf(t, n3, "db", l.Clients[0])
 	err := pool.with("tcp", 3306, func(conn net.Conn) error {
 		err := errors.Join(mysqlLogIn(conn), mysqlInsert(conn))
 		if err != nil {
@@ -285,12 +285,12 @@ func TestTheRecipeForGalera(t *testing.T) {
 	allServed(t, "power loss", clients, insertsRow)
 }
 
-// visitorOf returns a client that a machine serves in the service db.
-func visitorOf(t *testing.T, m *machine, host *lab.Client) (found visitor) {
+// visitorOf returns a client that a machine serves in a service.
+func visitorOf(t *testing.T, m *machine, service string, host *lab.Client) (found visitor) {
 	t.Helper()
 	lab.Eventually(t, formLimit, m.Name+" has a client", func() error {
 		for _, from := range host.SourceList(visitors) {
-			which, err := m.API.Which(t.Context(), "db", from.String(), "")
+			which, err := m.API.Which(t.Context(), service, from.String(), "")
 			if err == nil && which.Node == m.Name {
 				found = visitor{host, from, serviceAddr}
 				return nil
