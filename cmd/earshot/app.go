@@ -74,6 +74,12 @@ func (a *app) run(ctx context.Context, args []string) int {
 	if err != nil && !a.understood {
 		err = hint.Add(hint.Misuse(err), usageHint(root, args))
 	}
+	if asksForPlugin(args) { // the status was not reached, and a monitor must not take the help's 0 for OK
+		if err != nil {
+			_ = reportAsPlugin(a.stdout, pluginUnknown, err.Error())
+		}
+		return int(pluginUnknown)
+	}
 	if err != nil {
 		report(a.stderr, err)
 	}
@@ -116,6 +122,16 @@ func (a *app) does(f func(*cobra.Command, []string) error) func(*cobra.Command, 
 
 // clientCommand is a command that talks to an agent.
 func (a *app) clientCommand(cmd *cobra.Command, f func(*cobra.Command, *api.Client, []string) error) *cobra.Command {
+	return a.timedClientCommand(cmd, func(cmd *cobra.Command, c *api.Client, args []string) error {
+		if err := checkAnswers(a.socket); err != nil {
+			return err
+		}
+		return f(cmd, c, args)
+	})
+}
+
+// timedClientCommand is a clientCommand that itself limits the wait for an agent that does not answer.
+func (a *app) timedClientCommand(cmd *cobra.Command, f func(*cobra.Command, *api.Client, []string) error) *cobra.Command {
 	cmd.Flags().StringVar(&a.socket, "socket", a.socket, "the agent's socket; also "+config.EnvSocket)
 	_ = cmd.MarkFlagFilename("socket") // fails only for a flag that is not there
 	cmd.RunE = a.does(func(cmd *cobra.Command, args []string) error {

@@ -76,6 +76,9 @@ func (a *app) check(ctx context.Context, file string, format checkFormat) error 
 	if err != nil {
 		return err
 	}
+	if err := checkAnswers(cfg.Socket); err != nil {
+		return err
+	}
 	leads := missingLeads(ctx, cfg)
 	warnings := configWarnings(ctx, cfg)
 	cfg, stored := withClusterServices(ctx, cfg)

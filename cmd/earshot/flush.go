@@ -21,7 +21,7 @@ MAC memberships. arp_announce gets back its former value. Rules of other program
 the data directory stay. Stop the agent first: it would put everything back.`,
 		Args: byUse,
 	}
-	return a.clientCommand(cmd, func(cmd *cobra.Command, c *api.Client, _ []string) error {
+	return a.timedClientCommand(cmd, func(cmd *cobra.Command, c *api.Client, _ []string) error {
 		if agentRuns(cmd.Context(), c) {
 			return hint.Add(fmt.Errorf("an agent runs here (%s)", a.socket), "stop it first: systemctl stop earshot")
 		}

@@ -11,6 +11,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"earshot/cmd/earshot/config"
 	"earshot/cmd/earshot/hint"
 	"earshot/cmd/earshot/setup"
 	"earshot/cmd/earshot/typed"
@@ -83,6 +84,9 @@ func (a *app) migrate(ctx context.Context, from setup.From, yes bool, f func(con
 	}
 	from.File, err = filepath.Abs(from.File) // the printed commands run elsewhere
 	if err != nil {
+		return err
+	}
+	if err := checkAnswers(config.AgentSocket()); err != nil {
 		return err
 	}
 	ctx, stop := holdSignals(ctx)

@@ -10,6 +10,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"earshot/cmd/earshot/config"
 	"earshot/cmd/earshot/setup"
 )
 
@@ -76,6 +77,9 @@ func (a *app) machineFlags(cmd *cobra.Command, m *setup.Machine) {
 func setUp(ctx context.Context, dryRun bool, f func(context.Context) error) error {
 	if os.Geteuid() != 0 && !dryRun {
 		return fs.ErrPermission
+	}
+	if err := checkAnswers(config.AgentSocket()); err != nil {
+		return err
 	}
 	ctx, stop := signal.NotifyContext(ctx, syscall.SIGINT, syscall.SIGTERM)
 	defer stop()

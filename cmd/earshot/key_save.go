@@ -34,14 +34,18 @@ or locked out, --stdin takes the key of another node.`,
 	}
 	a.configFlag(cmd, &file)
 	cmd.Flags().BoolVar(&stdin, "stdin", false, "read the key from standard input")
-	return a.clientCommand(cmd, func(cmd *cobra.Command, c *api.Client, _ []string) error {
+	return a.timedClientCommand(cmd, func(cmd *cobra.Command, _ *api.Client, _ []string) error {
 		cfg, err := config.Load(file)
 		if err != nil {
 			return err
 		}
 		if cmd.Flags().Changed("config") && !cmd.Flags().Changed("socket") { // the key of that config's agent
-			c = api.NewClient(cfg.Socket)
+			a.socket = cfg.Socket
 		}
+		if err := checkAnswers(a.socket); err != nil {
+			return err
+		}
+		c := api.NewClient(a.socket)
 		var given api.ClusterKey
 		if stdin {
 			var text []byte

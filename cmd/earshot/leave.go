@@ -70,6 +70,9 @@ are drained, and hands the virtual IPs to its keepalived.`,
 		if _, err := os.ReadDir(cfg.DataDir); errors.Is(err, os.ErrPermission) {
 			return err
 		}
+		if err := checkAnswers(cfg.Socket); err != nil {
+			return err
+		}
 		l := leaving{app: a, cfg: cfg, agent: api.NewClient(cfg.Socket), removal: agent.Removal{DataDir: cfg.DataDir}, yes: yes, now: now}
 		if to != "" {
 			return l.returnTo(cmd.Context(), to)

@@ -55,7 +55,7 @@ FILE is earshot-report-HOST-TIME.tar.gz by default, and - is standard output.`,
 		Args: byUse,
 	}
 	a.configFlag(cmd, &file)
-	return a.clientCommand(cmd, func(cmd *cobra.Command, c *api.Client, args []string) error {
+	return a.timedClientCommand(cmd, func(cmd *cobra.Command, c *api.Client, args []string) error {
 		if cfg, _ := config.Load(file); cmd.Flags().Changed("config") && !cmd.Flags().Changed("socket") && filepath.IsAbs(cfg.Socket) {
 			c = api.NewClient(cfg.Socket)
 		}

@@ -13,6 +13,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"earshot/cmd/earshot/agent"
 	"earshot/cmd/earshot/hint"
 	"earshot/cmd/earshot/render"
 	"earshot/coordinator/api"
@@ -64,7 +65,7 @@ With --verbose:
 	cmd.Flags().BoolVarP(&verbose, "verbose", "v", false, "add the leader, leases, votes and buckets")
 	cmd.Flags().BoolVar(&nagios, "nagios", false, "print one line, and exit with 0 (OK), 1 (WARNING), 2 (CRITICAL) or 3 (UNKNOWN)")
 	cmd.Flags().BoolVar(&seen, "seen", false, "show the warning history_lost for the last time, and clear it")
-	return a.clientCommand(cmd, func(cmd *cobra.Command, c *api.Client, args []string) error {
+	return a.timedClientCommand(cmd, func(cmd *cobra.Command, c *api.Client, args []string) error {
 		switch {
 		case nagios && (asJSON || watch || seen):
 			return reportAsPlugin(a.stdout, pluginUnknown, "--nagios does not go with --json, --watch or --seen")
@@ -87,7 +88,7 @@ With --verbose:
 			return err
 		}
 		if !watch {
-			s, err := c.Status(cmd.Context())
+			s, err := askStatus(cmd.Context(), c)
 			if err != nil {
 				return err
 			}
@@ -104,13 +105,18 @@ With --verbose:
 		if asJSON {
 			away = &render.Screen{W: a.stderr} // a program that reads JSON can read nothing else
 		}
-		return watchStatus(ctx, c.Status, out, away, show)
+		ask := func(ctx context.Context) (api.Status, error) { return askStatus(ctx, c) }
+		return watchStatus(ctx, ask, out, away, show)
 	})
 }
 
 // statusAsPlugin is the status for Nagios and its relatives. They read only standard output.
 func (a *app) statusAsPlugin(ctx context.Context, c *api.Client, args []string) error {
-	s, err := c.Status(ctx)
+	s, err := askStatus(ctx, c)
+	err = agent.LastWords{Socket: a.socket}.Add(err)
+	if errors.Is(err, api.ErrNoAgent) || errors.Is(err, errNoAnswer) {
+		return reportAsPlugin(a.stdout, pluginCritical, err.Error())
+	}
 	if err == nil && len(args) > 0 {
 		s, err = statusOf(s, args[0])
 	}

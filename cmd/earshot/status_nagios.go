@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"io"
 	"slices"
+	"strconv"
 	"strings"
 	"unicode"
 
@@ -11,6 +12,20 @@ import (
 	"earshot/internal/summary"
 	"earshot/internal/warning"
 )
+
+// asksForPlugin finds --nagios also in a command line that cannot be parsed.
+func asksForPlugin(args []string) (asks bool) {
+	for _, arg := range args {
+		if arg == "--" {
+			break
+		}
+		if name, value, _ := strings.Cut(arg, "="); name == "--nagios" {
+			on, err := strconv.ParseBool(value)
+			asks = on || err != nil
+		}
+	}
+	return asks
+}
 
 // A pluginState is the exit status of a monitoring plugin. As an error, it ends the command without a message.
 type pluginState int
@@ -43,8 +58,5 @@ func pluginStateOf(s api.Status) pluginState {
 func reportAsPlugin(w io.Writer, state pluginState, text string) error {
 	words := strings.FieldsFunc(text, func(r rune) bool { return r == '|' || unicode.IsSpace(r) || unicode.IsControl(r) })
 	fmt.Fprintf(w, "EARSHOT %s - %s\n", state, strings.Join(words, " "))
-	if state == pluginOK {
-		return nil
-	}
 	return state
 }
