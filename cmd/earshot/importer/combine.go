@@ -169,7 +169,7 @@ func (s *service) complete(v *vip) {
 	}
 	s.addNodes(v)
 	// A test of HAProxy's port also finds that it has ended. Unlike a process check, the cluster can store it.
-	testsPort := len(s.checks) > 0 && strings.HasPrefix(s.checks[0], "{tcp:")
+	testsPort := len(s.checks) > 0 && (strings.HasPrefix(s.checks[0], "{tcp:") || strings.HasPrefix(s.checks[0], "{socket:"))
 	for _, check := range v.checks {
 		if test, _, _ := strings.Cut(strings.Trim(check, "{}"), ","); testsPort && test == "process: haproxy" {
 			s.note(v.at, check, "left out: the check of HAProxy's port covers this")

@@ -2,6 +2,7 @@ package importer
 
 import (
 	"cmp"
+	"net"
 	"net/netip"
 	"slices"
 	"strings"
@@ -231,6 +232,14 @@ func (h *haproxy) subnetsAt(bound netip.Addr) (subnets []netip.Prefix) {
 	return subnets
 }
 
+// proxyTest tests HAProxy's own port. It does not connect if the server behind it would lock HAProxy out for that.
+func proxyTest(host, port string) string {
+	if (health.Spec{Kind: "tcp", Target: net.JoinHostPort(host, port)}).RisksLockout() {
+		return "socket: tcp/" + port
+	}
+	return tcpTest(host, port)
+}
+
 // keep makes a service whose server is HAProxy itself.
 func (h *haproxy) keep(s *service, obstacle *line, back *section) {
 	h.proxies, s.bound = true, !s.address.IsUnspecified()
@@ -241,7 +250,7 @@ func (h *haproxy) keep(s *service, obstacle *line, back *section) {
 	}
 	for _, p := range s.portNames() {
 		if port, isTCP := strings.CutPrefix(p, "tcp/"); isTCP {
-			s.setChecks(s.from, "{"+tcpTest(host, firstOf(port))+"}")
+			s.setChecks(s.from, "{"+proxyTest(host, firstOf(port))+"}")
 			break
 		}
 	}

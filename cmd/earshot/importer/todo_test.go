@@ -115,3 +115,12 @@ func TestHAProxyStaysUnlessItsServersCanBeACluster(t *testing.T) {
 		{"a larger subnet", in(strings.Replace(instance(""), "/24", "/16", 1), far), replaced, kept},
 	})
 }
+
+// MariaDB would count each connection of the check against HAProxy's address.
+func TestTheCheckOfHAProxyDoesNotLockItOut(t *testing.T) {
+	const kept = "listen a\n bind 10.77.0.50:PORT\n mode tcp\n server a 10.77.0.1:3307 send-proxy\n"
+	runRows(t, []row{
+		{"MariaDB", in(strings.Replace(kept, "PORT", "3306", 1)), in("socket: tcp/3306"), in("tcp: ")},
+		{"another server", in(strings.Replace(kept, "PORT", "25", 1)), in("10.77.0.50:25"), in("socket: ")},
+	})
+}
