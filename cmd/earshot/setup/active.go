@@ -1,6 +1,7 @@
 package setup
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -10,6 +11,7 @@ import (
 	"earshot/cmd/earshot/internal/stateful"
 	"earshot/cmd/earshot/typed"
 	"earshot/coordinator/health"
+	"earshot/coordinator/readiness"
 	"earshot/hashmode"
 	"earshot/nft/spec"
 	"earshot/raftstore/cluster"
@@ -27,22 +29,67 @@ func (d draft) oneActive() bool {
 // adviseActive is for a new service, whose checks are chosen unless the operator has given them. members counts the
 // cluster's nodes and witnesses, and how says how to get one active node.
 func (m Machine) adviseActive(d draft, service cluster.Definition, chosen bool, members int, how string) {
-	server := stateful.At(d.ports...)
+	server := d.statefulServer()
 	m.sayRole(service)
 	switch {
 	case service.Follows != "":
 	case service.OneActive():
 		if server.Kind == stateful.Database && chosen && (service.RoleBy != cluster.RoleByHook || !d.sets("role_by")) {
 			m.note("a replica of "+server.Name+" can become the active node, too",
-				"set a check that only the primary passes, with role_by=database, or have the hook on_role start the server, with role_by=hook: docs/recipes.md has both")
+				followPrimary(server)+". Or have the hook on_role start the server, with role_by=hook")
 		}
 		m.adviseWitness(service, members)
 	case d.sets("active"), service.RoleBy != "":
-	case server.Kind == stateful.Database, server.Kind == stateful.Disk:
+	case server.Kind == stateful.Database:
+		next := followPrimary(server) // only the operator knows how to ask for the primary, so there is no command
+		if how == addActive {
+			next = addActive + ", and " + next
+		}
+		m.note("all nodes will serve clients, but "+server.Name+" usually has one writer", "unless all nodes may write at once, "+next)
+		m.say("", "without such a check, a replica can become the active node, too")
+	case server.Kind == stateful.Disk:
 		m.note("all nodes will serve clients, but "+server.Name+" usually has one writer", "unless all nodes may write at once, "+how)
 	case server.Kind == stateful.Broker:
 		m.note("all nodes will serve clients, but "+server.Name+" usually knows only its own "+server.Knows, "unless the servers share those, "+how)
 	}
+}
+
+// statefulServer is what usually has the service's ports. A proxy there is not that server, and chooses one itself.
+func (d draft) statefulServer() stateful.Server {
+	single, _ := singlePorts(d.ports)
+	ports := slices.Clone(d.ports)
+	for _, s := range findServers(single) {
+		if slices.Contains(proxies, s.at(d.address.Addr()).program) {
+			ports = slices.DeleteFunc(ports, func(port string) bool { return port == s.port.String() })
+		}
+	}
+	return stateful.At(ports...)
+}
+
+// followPrimary names the recipe for a database, or one to go by.
+func followPrimary(database stateful.Server) string {
+	recipe := map[string]string{"MySQL": "MariaDB with a replica", "Redis": "Redis with Sentinel"}[database.Name]
+	return fmt.Sprintf("let the address follow the primary, with role_by=database and a check that only the primary passes: see %q in docs/recipes.md",
+		cmp.Or(recipe, "PostgreSQL with a standby"))
+}
+
+// oneActiveAdvice has the command that gives a new service one active node, and its price. active=one alone would end the
+// failover of two nodes, and leave a standby with checks that it cannot pass.
+func oneActiveAdvice(service cluster.Definition, choices []choice) string {
+	settings := []string{"active=" + cluster.ActiveOne, "role_by=" + cluster.RoleByEarshot}
+	price := "Two nodes then need a witness to fail over"
+	if !service.NeedsQuorum() && stateful.At(service.Ports...).Kind != stateful.Disk { // two writers would ruin a disk
+		settings = append(settings, "quorum_loss="+cluster.QuorumLossSurvive)
+		price = "A partition of two nodes then makes both active"
+	}
+	checks := checksOf(choices)
+	if len(checks) == 0 {
+		checks = readiness.CheckSpecs(service.Checks)
+	}
+	if suited := forStandby(checks, service.Address.Addr()); checkList(suited) != checkList(checks) {
+		settings = append(settings, checkSetting(suited...))
+	}
+	return fmt.Sprintf("run `%s`. %s", setCommand(service.Name, settings...), price)
 }
 
 // roleBy is the operator's value, or a guess.
@@ -104,7 +151,7 @@ func (m Machine) sayStarted(service cluster.Definition) {
 
 // adviseWitness says what rule O5 means for two nodes.
 func (m Machine) adviseWitness(service cluster.Definition, members int) {
-	const witness = "add a third node, or a witness on any small machine: `earshot invite`, then `earshot join --witness` there"
+	const witness = "add a third node, or a witness on any small machine: `earshot invite`, then `earshot join --witness HOST CODE` there"
 	switch {
 	case members > 2:
 	case service.FollowsPrimary() && service.QuorumLoss == cluster.QuorumLossSurvive:

@@ -122,8 +122,10 @@ func (m Machine) Draft(ctx context.Context, agent *api.Client, first First, chec
 	}
 	if err == nil {
 		m.sayChecks(s.choices)
-		m.sayWhereChecksEnd(d.name, s.choices)
 		s.sayPending()
+		if !d.choosesAgain(s.choices) { // otherwise the hint would lack the checks that Finish adds
+			m.adviseChecks(d.name, s.choices)
+		}
 		m.adviseActive(d, s.Definition, len(checks) == 0 && !d.sets("check"), len(status.Nodes), addActive)
 	}
 	return s, err
@@ -151,8 +153,7 @@ func (s NewService) sayPending() {
 	for _, c := range s.choices {
 		switch {
 		case c.tooOldTo != "":
-			s.m.note("a node is too old to "+c.tooOldTo,
-				"after the upgrade, add the check {socket: "+c.port+"} with `earshot service set`")
+			s.m.say("note", "a node is too old to %s", c.tooOldTo)
 		case c.later && len(c.checks) == 0 && !s.draft.oneActive():
 			s.m.say("", "%s is tried again when this node has %s", c.port, s.draft.address.Addr())
 		}
@@ -277,18 +278,18 @@ func (s NewService) Finish(ctx context.Context, agent *api.Client) {
 }
 
 func (s NewService) addChecks(ctx context.Context, agent *api.Client) {
-	again := chooseAgain(ctx, s.draft, s.choices)
-	if checkLine(checksOf(again)) == checkLine(checksOf(s.choices)) {
+	if !s.draft.choosesAgain(s.choices) {
 		return
 	}
-	if err := setChecks(ctx, agent, s.draft, again); err != nil {
+	choices, err := addChecks(ctx, agent, s.draft, s.choices)
+	switch {
+	case err != nil:
 		s.m.say("warning", "cannot add health checks at %s: %v", s.draft.address.Addr(), err)
-		return
+		choices = s.choices
+	case checkLine(checksOf(choices)) != checkLine(checksOf(s.choices)):
+		s.m.sayChecks(choices)
 	}
-	s.m.sayChecks(again)
-	if len(checksOf(s.choices)) == 0 {
-		s.m.sayWhereChecksEnd(s.draft.name, again)
-	}
+	s.m.adviseChecks(s.draft.name, choices)
 }
 
 // setChecks gives a service of the cluster other health checks.

@@ -3,9 +3,9 @@ package setup
 import (
 	"context"
 	"fmt"
+	"net/netip"
 	"slices"
 
-	"earshot/coordinator/health"
 	"earshot/hashmode"
 	"earshot/raftstore/cluster"
 )
@@ -22,14 +22,18 @@ func AdvisedCheck(ctx context.Context, d cluster.Definition) (check, caveat stri
 	}
 	connect := fmt.Sprintf("tcp://127.0.0.1:%d", port.First)
 	socket := fmt.Sprintf("{socket: %s/%d}", port.Protocol, port.First)
-	own, err := health.Listeners(port.Protocol, port.First)
-	if err != nil {
+	vip := d.Address.Addr()
+	s := findServers([]hashmode.Ports{port})[0]
+	if s.err != nil {
 		return connect, ""
 	}
-	vip := d.Address.Addr()
-	s := server{port: port, sockets: own}.followed(ctx, vip)
+	s = s.followed(ctx, vip)
 	switch {
 	case s.published(): // an engine's proxy accepts each connection
+		return socket, ""
+	case s.isProxy(): // it would pass each connection on to a server, which may lock it out
+		return socket, ""
+	case s.takes(vip) && !s.takes(loopback(netip.IPv4Unspecified())):
 		return socket, ""
 	case port.Protocol == "tcp":
 		return connect, ""

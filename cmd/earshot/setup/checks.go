@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"net/netip"
-	"slices"
 	"sync"
 	"time"
 
@@ -30,6 +29,10 @@ type choice struct {
 	later bool
 	// tooOldTo is what an older node cannot do, if the port lacks a socket check because of that.
 	tooOldTo string
+	// lacksServer: a socket check would pass once the server is there.
+	lacksServer bool
+	// request shows where each node can ask its server, and in which protocol. It need not pass.
+	request health.Spec
 }
 
 // chooseChecks finds the health checks for the ports of a service.
@@ -92,6 +95,9 @@ func (s server) choose(ctx context.Context, d draft) choice {
 		return c
 	}
 	request, err := firstThatPasses(ctx, p.checks)
+	if err == nil || p.any.Kind != "dns" { // a web server may refuse all but its own sites
+		c.request = p.any
+	}
 	if err != nil {
 		c.about += fmt.Sprintf("; its %s answers are not checked: %v", p.name, err)
 		return c
@@ -102,9 +108,9 @@ func (s server) choose(ctx context.Context, d draft) choice {
 }
 
 // mayAsk reports whether the server takes regular requests at an address. One that locks hosts out exempts its own
-// loopback, from which no request reaches a container.
+// loopback, from which no request reaches a container. Behind a proxy it would lock out the proxy, with all its clients.
 func (s server) mayAsk(at netip.Addr) bool {
-	return !protocolOf(s, at).any.RisksLockout() || at.IsLoopback() && !s.published()
+	return !protocolOf(s, at).any.RisksLockout() || at.IsLoopback() && !s.published() && !s.isProxy()
 }
 
 // paced sets how often a request is sent. watched: a socket check beside it finds a hung server.
@@ -123,20 +129,34 @@ func (s server) whyNone(vip netip.Addr) string {
 	case s.err != nil:
 		return s.err.Error()
 	case s.behind.CutOff:
-		return fmt.Sprintf("this node's firewall keeps the proxy from the container; allow outgoing packets to %s, and add the check {socket: %s} with `earshot service set`", s.behind.At, s.port)
+		return fmt.Sprintf("this node's firewall keeps the proxy from the container; allow outgoing packets to %s", s.behind.At)
 	case s.behind.Sight == container.Gone:
-		return fmt.Sprintf("no server listens in the container; when one does, add the check {socket: %s} with `earshot service set`", s.port)
+		return "no server listens in the container"
 	case s.publishedElsewhere(vip):
-		return fmt.Sprintf("the container's port is not published at %s; publish it on all addresses, and add the check {socket: %s} with `earshot service set`", vip, s.port)
+		return fmt.Sprintf("the container's port is not published at %s; publish it on all addresses", vip)
 	case s.published():
 		return "the container behind it answers no request that Earshot knows; add an `exec` check"
 	case len(s.sockets) > 0:
 		return "its server listens on loopback only"
 	}
-	if udp, _ := health.Listeners("udp", s.port.First); s.port.Protocol == "tcp" && len(server{sockets: udp}.public()) > 0 {
+	if s.isOnUDP() {
 		return fmt.Sprintf("no server listens, but one does on udp/%d; a number alone means TCP", s.port.First)
 	}
-	return fmt.Sprintf("no server listens; when one does, add the check {socket: %s} with `earshot service set`", s.port)
+	return "no server listens"
+}
+
+// isOnUDP reports that a TCP port has a server only for UDP.
+func (s server) isOnUDP() bool {
+	udp, _ := health.Listeners("udp", s.port.First)
+	return s.port.Protocol == "tcp" && len(s.sockets) == 0 && len(server{sockets: udp}.public()) > 0
+}
+
+// isAbsent reports whether a port without a check only lacks a server that clients can reach.
+func (s server) isAbsent(vip netip.Addr) bool {
+	if s.published() {
+		return s.behind.CutOff || s.behind.Sight == container.Gone || s.publishedElsewhere(vip)
+	}
+	return s.err == nil && !s.isOnUDP()
 }
 
 // firstThatPasses tries checks in their order. The error comes from the last check tried.
@@ -170,24 +190,4 @@ func (m Machine) sayChecks(choices []choice) {
 		}
 		m.say(what, "%s: %s", c.port, c.about)
 	}
-}
-
-// sayWhereChecksEnd is for chosen checks. Only the operator knows the application, and so what a deeper one must ask.
-func (m Machine) sayWhereChecksEnd(service string, choices []choice) {
-	checks := checksOf(choices)
-	if len(checks) == 0 {
-		return
-	}
-	asks := func(kinds ...health.Kind) bool {
-		return slices.ContainsFunc(checks, func(c health.Spec) bool { return slices.Contains(kinds, c.Kind) })
-	}
-	missed, deeper := "a server that listens, but fails its requests", "{exec: /PATH/TO/SCRIPT}"
-	switch {
-	case asks("http", "https"):
-		missed, deeper = "a dead application behind another site or path than the default one", "{http: URL, host: SITE}"
-	case asks("dns"):
-		missed, deeper = "a dead upstream server or a missing zone", "{dns: 127.0.0.1, name: NAME}"
-	}
-	m.note("the check misses "+missed,
-		fmt.Sprintf("for a deeper one: `earshot service set %s check='%s'`; see \"Health checks\" in docs/config.md", service, deeper))
 }

@@ -13,6 +13,7 @@ import (
 	"earshot/coordinator/health"
 	"earshot/hashmode"
 	"earshot/internal/container"
+	"earshot/raftstore/cluster"
 )
 
 func TestPort53MeansBothProtocols(t *testing.T) {
@@ -184,5 +185,69 @@ func TestNoRequestRisksALockout(t *testing.T) {
 	contained.behind.Sight = container.Seen
 	if contained.mayAsk(loopback(vip)) {
 		t.Error("a container is asked, to which no request comes from loopback")
+	}
+}
+
+func TestNoRequestGoesThroughAProxyToAServerThatLocksOut(t *testing.T) {
+	at := netip.MustParseAddr("127.0.0.1")
+	for program, want := range map[string]bool{
+		"mariadbd": true, "mysqld": true, "haproxy": false, "haproxy-2.8": false, "nginx": false, "proxysql": false, "systemd-socket-": false,
+	} {
+		s := serverAt(3306, "0.0.0.0")
+		s.program = program
+		if got := s.mayAsk(at); got != want {
+			t.Errorf("%s: %v", program, got)
+		}
+	}
+	mail := serverAt(25, "0.0.0.0")
+	mail.program = "haproxy"
+	if !mail.mayAsk(at) {
+		t.Error("a proxy of a server that locks nobody out is not asked")
+	}
+}
+
+func TestWhichSocketsAreOneServer(t *testing.T) {
+	vip, own := netip.MustParseAddr("192.0.2.20"), netip.MustParseAddr("192.0.2.11")
+	for _, tt := range []struct {
+		port    uint16
+		sockets string // each with the processes that hold it
+		both    bool
+		program string
+	}{
+		{80, "0.0.0.0=", true, ""},
+		{80, "192.0.2.20=master 192.0.2.11=worker,master", true, "master"},
+		{80, "192.0.2.20=proxy 192.0.2.11=backend", false, "proxy"},
+		{80, "192.0.2.20=proxy 0.0.0.0=backend", false, "proxy"},
+		{80, "0.0.0.0=proxy 192.0.2.11=backend", false, "proxy"},
+		{80, "192.0.2.20= 192.0.2.11=", false, ""},
+		{80, "192.0.2.11=backend", false, ""},
+		{53, "192.0.2.11=named", true, ""},
+	} {
+		s := server{port: hashmode.Ports{Protocol: "tcp", First: tt.port}, holders: map[uint32][]process{}}
+		for i, socket := range strings.Fields(tt.sockets) {
+			at, names, _ := strings.Cut(socket, "=")
+			s.sockets = append(s.sockets, health.Listener{Address: netip.AddrPortFrom(netip.MustParseAddr(at), tt.port), Inode: uint32(i)})
+			for name := range strings.FieldsSeq(strings.ReplaceAll(names, ",", " ")) {
+				s.holders[uint32(i)] = append(s.holders[uint32(i)], process{name: name})
+			}
+		}
+		if both, program := s.hasBoth(own, vip), s.at(vip).program; both != tt.both || program != tt.program {
+			t.Errorf("%+v: %v, %q", tt, both, program)
+		}
+	}
+}
+
+func TestTheAdvisedCheckGoesWhereTheServerListens(t *testing.T) {
+	for at, want := range map[string]string{"0.0.0.0": "tcp://127.0.0.1:", "127.0.0.20": "{socket: tcp/"} {
+		ln, err := net.Listen("tcp4", at+":0")
+		if err != nil {
+			t.Fatal(err)
+		}
+		port := netip.MustParseAddrPort(ln.Addr().String()).Port()
+		d := cluster.Definition{Address: netip.MustParsePrefix("127.0.0.20/8"), Ports: []string{fmt.Sprint("tcp/", port)}}
+		if got, _ := AdvisedCheck(t.Context(), d); !strings.HasPrefix(got, want) {
+			t.Errorf("a server at %s: %s", at, got)
+		}
+		ln.Close()
 	}
 }

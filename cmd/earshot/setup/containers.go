@@ -19,7 +19,7 @@ func (s server) followed(ctx context.Context, vip netip.Addr) server {
 		port.Own = append(port.Own, sockets.Listener(l))
 	}
 	s.behind = new(container.Finder).Look(ctx, port)
-	return s
+	return s.at(vip)
 }
 
 // published reports whether the port leads to a container. Its socket on this machine is then the engine's.
@@ -40,7 +40,8 @@ func (s server) listensBehind() bool {
 // chooseBehind is for a port whose server has no socket on this machine. blind: a node's socket check cannot follow the port.
 func (s server) chooseBehind(ctx context.Context, vip netip.Addr, blind bool) choice {
 	c := choice{port: s.port.String(), about: s.whyNone(vip), later: true} // a server may wait for the virtual IP
-	onLoopback := len(s.sockets) > 0 && !s.published()                     // that is not what clients reach
+	c.lacksServer = s.isAbsent(vip)
+	onLoopback := len(s.sockets) > 0 && !s.published() // that is not what clients reach
 	if onLoopback || s.publishedElsewhere(vip) || s.behind.Sight == container.Gone {
 		return c
 	}
@@ -63,6 +64,7 @@ func (s server) chooseBehind(ctx context.Context, vip netip.Addr, blind bool) ch
 		p := protocolOf(s, at)
 		request, err := firstThatPasses(ctx, p.checks)
 		if err == nil && p.name != "" {
+			c.request = p.any
 			c.checks, c.about = append(c.checks, paced(request, watched)), s.name()+" listens and answers "+p.name
 			return c
 		}

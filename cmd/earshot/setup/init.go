@@ -15,6 +15,7 @@ import (
 	"earshot/cmd/earshot/hint"
 	"earshot/cmd/earshot/internal/stateful"
 	"earshot/cmd/earshot/typed"
+	"earshot/coordinator/api"
 	"earshot/coordinator/health"
 	"earshot/hashmode"
 	"earshot/nft/spec"
@@ -137,10 +138,10 @@ func (m Machine) found(ctx context.Context, d draft) error {
 	}
 	advise := func(choices []choice) {
 		m.sayChecks(choices)
-		m.sayWhereChecksEnd(d.name, choices)
-		how := "run: sudo earshot service set " + d.name + " active=one"
-		if m.DryRun {
-			how = addActive
+		m.adviseChecks(d.name, choices)
+		how := addActive
+		if !m.DryRun {
+			how = oneActiveAdvice(cfg.Services[0], choices)
 		}
 		m.adviseActive(d, cfg.Services[0], !d.sets("check"), 1, how)
 	}
@@ -169,7 +170,7 @@ func (m Machine) found(ctx context.Context, d draft) error {
 		m.warnOfIgnored(examine(ctx, m.agent()))
 	}
 	d.unicast = !d.sets("mac_mode") && !d.oneActive() && m.tryUnicast(ctx, m.agent(), d, examine(ctx, m.agent()))
-	if more, err := m.addChecks(ctx, d, choices); err != nil {
+	if more, err := addChecks(ctx, m.agent(), d, choices); err != nil {
 		m.say("warning", "cannot add health checks at %s: %v", d.address.Addr(), err)
 	} else {
 		choices = more
@@ -204,18 +205,23 @@ func (m Machine) leaveToCluster(ctx context.Context, d draft, choices []choice) 
 
 // addChecks is for servers that listen on the virtual IP itself. Their checks cannot be tried before the
 // agent has put that address on this machine.
-func (m Machine) addChecks(ctx context.Context, d draft, choices []choice) ([]choice, error) {
+func addChecks(ctx context.Context, agent *api.Client, d draft, choices []choice) ([]choice, error) {
 	again := chooseAgain(ctx, d, choices)
 	if checkLine(checksOf(again)) == checkLine(checksOf(choices)) {
 		return again, nil
 	}
-	return again, setChecks(ctx, m.agent(), d, again)
+	return again, setChecks(ctx, agent, d, again)
+}
+
+// choosesAgain reports whether a check needs the virtual IP. With one active node such a check would never pass: a node
+// gets the address only after that.
+func (d draft) choosesAgain(choices []choice) bool {
+	return !d.oneActive() && slices.ContainsFunc(choices, func(c choice) bool { return c.later })
 }
 
 // chooseAgain tries the checks again that needed the virtual IP. A port keeps the checks that it has.
-// With one active node such a check would never pass: a node gets the address only after that.
 func chooseAgain(ctx context.Context, d draft, choices []choice) []choice {
-	if d.oneActive() || !slices.ContainsFunc(choices, func(c choice) bool { return c.later }) {
+	if !d.choosesAgain(choices) {
 		return choices
 	}
 	again := d.chooseChecks(ctx)
@@ -323,16 +329,26 @@ func checksOf(choices []choice) (checks []health.Spec) {
 func listensAt(own, vip netip.Addr, ports []string) bool {
 	single, _ := singlePorts(ports)
 	found := false
-	for _, p := range single {
-		sockets, _ := health.Listeners(p.Protocol, p.First)
-		if s := (server{sockets: sockets}); len(s.public()) > 0 {
-			found = true
-			if !s.takes(own) {
-				return false
-			}
+	for _, s := range findServers(single) {
+		if len(s.public()) == 0 {
+			continue
 		}
+		if !s.hasBoth(own, vip) {
+			return false
+		}
+		found = true
 	}
 	return found && own.Is4() == vip.Is4()
+}
+
+// hasBoth reports whether one server gets the clients of both addresses. Otherwise the node's own address may lead past
+// a proxy to its backend.
+func (s server) hasBoth(own, vip netip.Addr) bool {
+	front := s.receivers(vip)
+	if len(front) == 0 { // only servers of DNS and NTP open a socket when the address appears
+		return s.takes(own) && (s.port.First == 53 || s.port.First == 123)
+	}
+	return slices.ContainsFunc(s.receivers(own), func(l health.Listener) bool { return s.sharesProcess(l, front) })
 }
 
 // again answers if this machine is a node already, as when the same command is typed a second time.
@@ -395,5 +411,5 @@ func checkLine(checks []health.Spec) string {
 			return line
 		}
 	}
-	return "# Without a health check, a dead server keeps its clients: earshot service set NAME check=http://127.0.0.1/"
+	return "# Without a health check, a dead server keeps its clients: `earshot check` proposes one"
 }

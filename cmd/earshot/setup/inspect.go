@@ -57,6 +57,8 @@ func (s server) ask(ctx context.Context, vip netip.Addr) spec.Finding {
 	target := netip.AddrPortFrom(vip, s.port.First)
 	var err error
 	switch p, request := protocolOf(s, vip), datagramFor(s.port.First); {
+	case s.isProxy() && p.any.RisksLockout(): // each request would count against the proxy
+		return s.listening(vip, s.err)
 	case s.port.Protocol == "tcp" && p.name != "":
 		err = try(ctx, p.any)
 		if err != nil && s.takes(vip) && !s.speaks(ctx, vip) {
@@ -68,7 +70,7 @@ func (s server) ask(ctx context.Context, vip netip.Addr) spec.Finding {
 		return s.listening(vip, s.err)
 	default:
 		var from netip.Addr
-		from, err = replySource(ctx, target, request)
+		from, err = s.replySource(ctx, target, request)
 		if err == nil {
 			return s.judgeReply(ctx, vip, from)
 		}
@@ -78,6 +80,8 @@ func (s server) ask(ctx context.Context, vip netip.Addr) spec.Finding {
 		return s.answering(vip)
 	case !s.takes(vip) && !s.listensBehind():
 		return s.listening(vip, s.err)
+	case s.program == "chronyd": // it listens only if it allows some clients, and this machine need not be among them
+		return s.listening(vip, nil)
 	}
 	return spec.Finding{
 		Severity: spec.Warn, What: fmt.Sprintf("%s listens, but does not answer at %s: %v", s.name(), vip, err),

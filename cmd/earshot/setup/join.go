@@ -22,6 +22,8 @@ import (
 	"earshot/coordinator/netcheck"
 	"earshot/hashmode"
 	"earshot/internal/cause"
+	"earshot/internal/servicetext"
+	"earshot/internal/shell"
 	"earshot/raftstore/cluster"
 	"earshot/raftstore/transport"
 )
@@ -276,7 +278,8 @@ func (m Machine) servicesHere(w Welcome, all []link, own netip.Addr) ([]service,
 	var last error
 	for _, s := range w.Services {
 		if !(cluster.Definition{Nodes: s.Nodes}).Allows(m.Node) {
-			m.say("service", "%s is for %s only; `earshot service set %s nodes=...` changes that", s.Name, netcheck.Names(s.Nodes), s.Name)
+			nodes := servicetext.Values(cluster.Definition{Nodes: append(slices.Clone(s.Nodes), m.Node)})["nodes"]
+			m.say("service", "%s is for %s only; `%s` adds this node", s.Name, netcheck.Names(s.Nodes), setCommand(s.Name, "nodes="+shell.Quote(nodes)))
 			continue
 		}
 		at, err := placeFor(all, s, w.host(), own)
@@ -296,7 +299,7 @@ func (m Machine) servicesHere(w Welcome, all []link, own netip.Addr) ([]service,
 		here = append(here, entry)
 	}
 	if len(here) == 0 && last != nil {
-		return nil, hint.Add(fmt.Errorf("this machine can serve nothing: %w", last), "to join only for the quorum: earshot join --witness")
+		return nil, hint.Add(fmt.Errorf("this machine can serve nothing: %w", last), "to join only for the quorum, add --witness to this command")
 	}
 	return here, nil
 }

@@ -1,6 +1,7 @@
 package setup
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -58,14 +59,39 @@ func (s server) sourceCure(vip netip.Addr) string {
 
 // replySource sends a datagram and returns the address that the reply comes from. It is sent from
 // loopback: the reply to a request from the virtual IP would get the right source by chance.
-func replySource(ctx context.Context, target netip.AddrPort, request []byte) (netip.Addr, error) {
+func (s server) replySource(ctx context.Context, target netip.AddrPort, request []byte) (netip.Addr, error) {
 	from, err := replyTo(ctx, loopback(target.Addr()), target, request)
 	// If DNAT leads to a container, no packet from loopback gets there. IPv4 says so, and IPv6 loses it.
 	maybeTranslated := errors.Is(err, syscall.EINVAL) || err != nil && target.Addr().Is6()
-	if maybeTranslated {
-		return replyTo(ctx, netip.Addr{}, target, request)
+	// A server may ignore all but its clients' network, as chronyd does.
+	maybeIgnored := err != nil && s.takes(target.Addr())
+	if maybeTranslated || maybeIgnored {
+		return replyTo(ctx, addressBeside(target.Addr()), target, request)
 	}
 	return from, err
+}
+
+// addressBeside is another address of this machine in the network of a virtual IP, or else on its interface. It is the
+// zero Addr if there is none.
+func addressBeside(vip netip.Addr) (beside netip.Addr) {
+	interfaces, _ := net.Interfaces() // the kernel can choose
+	for _, ifi := range interfaces {
+		all, _ := ifi.Addrs()
+		if !hasIP(all, vip) {
+			continue
+		}
+		for _, a := range all {
+			p, _ := netip.ParsePrefix(a.String())
+			switch own := p.Addr(); {
+			case own == vip || own.Is4() != vip.Is4() || !own.IsGlobalUnicast():
+			case p.Contains(vip):
+				return own
+			default:
+				beside = cmp.Or(beside, own)
+			}
+		}
+	}
+	return beside
 }
 
 // replyTo sends from an address. With the zero Addr the kernel chooses one.

@@ -1,13 +1,10 @@
 package setup
 
 import (
-	"fmt"
+	"cmp"
 	"net"
 	"net/netip"
-	"os"
-	"path/filepath"
 	"slices"
-	"strings"
 
 	"earshot/coordinator/health"
 	"earshot/hashmode"
@@ -25,6 +22,7 @@ type server struct {
 	program string // "" if it is unknown
 	err     error  // why the sockets are unknown
 	behind  container.View
+	holders map[uint32][]process // of each socket, by inode
 }
 
 // singlePorts lists the ports one by one. Of a long range it has the first.
@@ -52,55 +50,63 @@ func findServers(ports []hashmode.Ports) []server {
 	if len(ports) == 0 {
 		return nil
 	}
-	programs := programsBySocket()
+	holders := holdersBySocket()
 	var all []server
 	for _, p := range ports {
-		s := server{port: p}
+		s := server{port: p, holders: holders}
 		s.sockets, s.err = health.Listeners(p.Protocol, p.First)
 		own := s.public()
 		if len(own) == 0 {
 			own = s.onLoopback()
 		}
-		for _, l := range own {
-			if name := programs[l.Inode]; name != "" {
-				s.program = name
-			}
-		}
+		s.program = s.programOf(own)
 		all = append(all, s)
 	}
 	return all
 }
 
-// programsBySocket has the name of the program that holds each socket, by inode. Only root sees all.
-func programsBySocket() map[uint32]string {
-	programs := map[uint32]string{}
-	processes, _ := filepath.Glob("/proc/[0-9]*") // the pattern is valid
-	for _, dir := range processes {
-		comm, _ := os.ReadFile(dir + "/comm")
-		name := strings.TrimSpace(string(comm))
-		for _, fd := range firstFiles(dir + "/fd") {
-			var inode uint32
-			target, _ := os.Readlink(dir + "/fd/" + fd)
-			// With socket activation, systemd holds the socket as well.
-			if _, err := fmt.Sscanf(target, "socket:[%d]", &inode); err == nil && (programs[inode] == "" || programs[inode] == "systemd") {
-				programs[inode] = name
-			}
-		}
+// at is the server that gets the clients of a virtual IP. A proxy there may have a backend at another address with
+// the same port, whose sockets are left out.
+func (s server) at(vip netip.Addr) server {
+	front := s.receivers(vip)
+	if len(front) == 0 {
+		return s
 	}
-	return programs
+	s.program = cmp.Or(s.programOf(front), s.program)
+	if container.OfEngine(s.program) { // it has a process for each address
+		return s
+	}
+	s.sockets = slices.DeleteFunc(slices.Clone(s.sockets), func(l health.Listener) bool { return !s.sharesProcess(l, front) })
+	return s
 }
 
-// firstFiles names the first descriptors of a process. A server opens its listeners early, and a busy
-// one has a hundred thousand connections behind them.
-func firstFiles(dir string) []string {
-	f, err := os.Open(dir)
-	if err != nil {
-		return nil
-	}
-	defer f.Close()
-	names, _ := f.Readdirnames(512)
-	return names
+// receivers are the sockets that get the packets to an address. The kernel prefers the very address to a wildcard.
+func (s server) receivers(address netip.Addr) []health.Listener {
+	exact := slices.ContainsFunc(s.sockets, func(l health.Listener) bool { return l.Address.Addr() == address })
+	return slices.DeleteFunc(slices.Clone(s.sockets), func(l health.Listener) bool {
+		return !l.Takes(address) || exact && l.Address.Addr() != address
+	})
 }
+
+// sharesProcess reports whether a socket is one of some others, or is held by a process that holds one of them.
+func (s server) sharesProcess(l health.Listener, others []health.Listener) bool {
+	holds := func(p process) bool { return slices.Contains(s.holders[l.Inode], p) }
+	return slices.ContainsFunc(others, func(o health.Listener) bool {
+		return o.Inode == l.Inode || slices.ContainsFunc(s.holders[o.Inode], holds)
+	})
+}
+
+func (s server) programOf(sockets []health.Listener) (name string) {
+	for _, l := range sockets {
+		if holders := s.holders[l.Inode]; len(holders) > 0 {
+			name = holders[0].name
+		}
+	}
+	return name
+}
+
+// isProxy reports whether the server passes its clients on to another one. A container's server is unknown.
+func (s server) isProxy() bool { return !s.published() && passesOn(s.program) }
 
 func (s server) name() string {
 	if s.published() {
