@@ -40,7 +40,12 @@ func (t *trial) judgeOutage(i int, l look) {
 	if len(l.Statuses) == 0 || slices.ContainsFunc(t.Phases[i].Looks, func(l look) bool { return !t.failsIn(l) }) {
 		return
 	}
-	tells := func(s status) bool { return s.saysOutage() && (s.Nagios == nagiosCritical || s.Nagios == noNagios) }
+	tells := func(s status) bool {
+		if w.effectOn(s.Node).has(agentDead) { // it cannot know what clients get
+			return s.Nagios == nagiosCritical
+		}
+		return s.saysOutage() && (s.Nagios == nagiosCritical || s.Nagios == noNagios)
+	}
 	denies := func(s status) bool {
 		return w.isInformed(s.Node) && (t.isAsAtFirst(s) || strings.Contains(s.Line, " all clients"))
 	}
@@ -49,7 +54,7 @@ func (t *trial) judgeOutage(i int, l look) {
 		t.find(hiddenOutage, i, "clients fail, and %s", l.Statuses[at])
 	case !slices.ContainsFunc(l.Statuses, tells):
 		t.find(understatedOutage, i, "clients fail, and %s", l.Statuses[0])
-	case !t.pagedIn(0, t.Phases[i].To):
+	case w.canPage() && !t.pagedIn(0, t.Phases[i].To):
 		t.find(noPage, i, "an outage of %v ran no critical %s", pageTime, onWarning)
 	}
 }
