@@ -32,6 +32,7 @@ const (
 	claimUnknown
 	udpServerFailed
 	udpClientsFailed
+	udpUnprovenDetour
 	udpIdleAtShutdown
 	udpNodeDied
 	udpClaimEnded
@@ -137,6 +138,10 @@ var excuses = [excuseCount]struct{ text, manual string }{
 	udpClientsFailed: {
 		"I3: a UDP flow left a node whose route or firewall failed its clients",
 		"UDP flows move unless `on_fail` is `drain`",
+	},
+	udpUnprovenDetour: {
+		"I3: a UDP flow left a node whose second uplink no client had proven",
+		"The node yields, unless a TCP client shows within seconds that replies arrive",
 	},
 	udpIdleAtShutdown: {
 		"I3: an idle UDP flow left a node that shut down",

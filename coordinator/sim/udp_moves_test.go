@@ -36,6 +36,8 @@ func (v *traffic) excuseForUDP(n *node, f flow) excuse {
 		return udpServerFailed
 	case movesUDP && blamed && unreachable:
 		return udpClientsFailed
+	case movesUDP && blamed && n.hasSecondUplink():
+		return udpUnprovenDetour
 	case n.shutsDown.Load() && idle >= 5*time.Second:
 		return udpIdleAtShutdown
 	case v.world.isCalm():

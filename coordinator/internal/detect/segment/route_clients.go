@@ -79,8 +79,9 @@ func (m *Monitor) judgeRoute(p *path, peers []peer) {
 	if !inDoubt || tooEarly || r.effect == delivers {
 		return
 	}
-	// The detour is older than this agent, or than the cluster.
-	inherited := r.effect == unjudged && !r.changed && hasBuckets && (m.Ready.WasServing() || p.founding)
+	// The node has served by the detour under an earlier agent, or gets a share with it in a new cluster.
+	served := hasBuckets && m.Ready.WasServing() || p.founding && !p.Single()
+	inherited := r.effect == unjudged && !r.changed && served
 	remembered := slices.ContainsFunc(better, func(of PathReport) bool { return of.Proven == r.By })
 	if r.Way.Detour() && (inherited || remembered) {
 		r.trust()
