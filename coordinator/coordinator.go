@@ -180,6 +180,10 @@ func (c *Coordinator) GiveUp(lost *cluster.State) (roles []byte) {
 // Answers reports whether this node serves clients. The store asks when its history ends.
 func (c *Coordinator) Answers() bool { return c.node.Answers() }
 
+// FileServices are the services that the config file gives to a new cluster. The store asks whether its node may have
+// been reinstalled.
+func (c *Coordinator) FileServices() []cluster.Definition { return c.proposer.OfNewCluster() }
+
 // AnnounceAgain announces the virtual IPs on the network. The store calls it when another machine has stopped serving them.
 func (c *Coordinator) AnnounceAgain() { c.node.handoff.AnnounceAgain() }
 

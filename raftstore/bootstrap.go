@@ -146,6 +146,7 @@ const (
 	doBootstrap               // create the cluster
 	doQuit                    // the node in step.nodes has a copy of this node's disk
 	doGiveUp                  // the node may only join, and knows nobody else
+	doListen                  // for a call from a former cluster; see Store.awaitsCallers
 )
 
 // step is a decision.

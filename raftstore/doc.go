@@ -6,7 +6,7 @@
 //   - bootstrap.go, membership.go, admit.go and stay_member.go form the cluster and join it.
 //   - raft.go, fsm.go, log.go, propose.go and servers.go connect hashicorp/raft.
 //   - datadir.go, database.go and disk_watch.go keep the disk.
-//   - history*.go and recover.go handle restored disks and `earshot recover`.
+//   - history*.go and recover.go handle restored disks, reinstalled nodes and `earshot recover`.
 //   - key_*.go rotate the cluster key.
 //   - promises.go, catch_up.go, survivor.go, pending_in.go and roles.go keep what a node needs without a leader.
 //
@@ -30,8 +30,7 @@
 // has the steps. They cannot help in these cases:
 //
 //   - The configs of two groups of nodes do not name each other. Then two clusters form.
-//   - A node's disk was wiped, and its config names no other node. It forms a cluster of its own, unless it has
-//     `form: false`.
+//   - A node's disk was wiped, and its config names no other node. Its cluster has to call it: see P39.
 //   - The candidate never comes back. The others wait and log for whom, until somebody empties their data directories.
 //   - One of two voters was wiped. The remaining voter has no quorum, so nobody can admit the wiped node.
 //
@@ -65,7 +64,8 @@
 // Each node then asks [history.losesTo] whether its own history ends. The first case that fits decides:
 //
 //  1. The two share no server id, even from before a recovery, and no hash seed of a service. They are different
-//     clusters with the same key, and both go on.
+//     clusters with the same key, and both go on. Neither takes the other's refusal of a member as a removal. Only a
+//     reinstalled node gives way: see below.
 //  2. One side has a leader, the higher index, and a later disk of the other node at that node's address. The other
 //     node runs from an old image. It loses if it has no leader or is its own only voter.
 //  3. They are one Raft cluster. If each node has the only vote, the side whose voters changed earlier loses. Otherwise
@@ -79,6 +79,17 @@
 //  7. They share only a seed. An only voter with the lower index loses to a side with a leader. Otherwise both go on,
 //     because an operator may have given another cluster that seed.
 //
+// A reinstalled node has an empty disk, and its config names no other node. It would create a second cluster. But its
+// former cluster keeps calling its address. So a node that knows no other node fetches the history of each caller. It
+// goes back if that has its name at its address, and it has no service or setting of its own. A setting of its config
+// file does not count, because the file keeps it. See [Store.meetsOtherCluster] and [addsTo].
+//
+//   - Before it creates a cluster with a service, it waits 2 s for such a call, or a second and two leases if that is
+//     longer. After a call, it joins as if its config named the caller. `earshot init` does not wait.
+//   - If it has created a cluster, it gives that up as soon as the former one has a leader (P41).
+//   - If it had the only vote of two nodes, nobody can admit it. It takes the peer's state and its former server id, as
+//     an old image of it does. It does not if it would stay the primary of a database: see [keepsDataRole].
+//
 // Raft does not store how much of a log is committed. So each command carries the index that its leader had applied,
 // and a node that has just started goes by that. See [stamp].
 //
@@ -87,8 +98,10 @@
 //   - Until two sides can compare, only the nodes within each side exclude each other (I1, I8). The losing side's
 //     acknowledged commands are lost, despite I5.
 //   - An image of the first node from before any join knows no peer. It serves until a peer calls it, within about 2 s.
-//   - An image counts as another cluster if all disks and all seeds have changed since. A node without a leader that
-//     reaches only another cluster is refused, and its agent ends.
+//   - An image counts as another cluster if all disks and all seeds have changed since.
+//   - A reinstalled node that no call reaches in time serves beside its former cluster until one does. A leader of
+//     0.7.0 does not name its address, so the node finds it only if both listen at the same port.
+//   - A command that only the voter of two nodes had is lost with its disk, and no warning names it.
 //   - Only the disk on which the recovery ran can prove it. If that disk is gone, and most voters boot from older
 //     images, their history goes on.
 //   - A node whose key is retired cannot compare. Its agent ends, and no status names what it had.
@@ -109,6 +122,7 @@
 //   - The only voter compares when a heartbeat gets no reply. If it learns that it was rolled back (V1), it grants
 //     nothing until it has compared, for at most four leases.
 //   - A node compares while it has no leader, and when the cluster refuses it.
+//   - A node that knows no other node looks at each node that compares with it, or asks it for a leader.
 //   - A node that starts at a new address first calls its old address. If the same server id replies there, the node is
 //     a clone, and ends before its Raft runs. See [Store.checkOriginal].
 //

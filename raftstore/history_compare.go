@@ -51,6 +51,8 @@ type ending struct {
 	roles  []byte
 	served bool // the node served clients until then
 	loss   *Loss
+	// reinstalled: the node had lost its disk, and its new cluster has nothing of its own.
+	reinstalled bool
 }
 
 // isRefusal reports that the node cannot go on in the winner's history.
@@ -61,7 +63,7 @@ func (e ending) isRefusal() bool { return !errors.Is(e.err, ErrRolledBack) }
 // doubt is set.
 func (s *Store) compare(ctx context.Context, address string, doubt bool) (id string, err error) {
 	var peer summary
-	err = s.post(ctx, address, pathLog, logRequest{}, &peer)
+	err = s.post(ctx, address, pathLog, logRequest{Listen: s.addr()}, &peer)
 	switch {
 	case errors.Is(err, errNoSuchPath):
 		return "", s.compareOlderRelease(ctx, address)
@@ -215,6 +217,7 @@ func (s *Store) serveCompare(w http.ResponseWriter, r *http.Request) {
 	var q compareRequest
 	err := jsonhttp.ReadRequest(w, r, &q)
 	if err == nil {
+		s.checkCaller(r, q.Address)
 		err = s.endIfLoser(ctx, q.Address, func(peer summary) bool { return q.showsFork(s.Leadership()) || s.mustHaveAll(peer) })
 	}
 	if !s.histories.ended.Load() {

@@ -86,6 +86,9 @@ func (s *Store) lossBy(ctx context.Context, e ending) *Loss {
 		return nil
 	}
 	lost := s.Newest()
+	if e.reinstalled && !hasPrimary(lost) {
+		return nil
+	}
 	changes := lostChanges(lost, e.winner.state)
 	missing := neverHad(e.winner.state, lost)
 	// The cluster that has removed a node wants none of its settings.

@@ -35,8 +35,12 @@ type rejoin struct {
 
 // replaceHistory runs when Raft has stopped.
 func (s *Store) replaceHistory(e ending) error {
-	s.log.Warn(ErrRolledBack.Error()+": continuing with the state of "+e.winner.Name+". Repeat the lost changes that you still want",
-		"node", e.winner.Name, "lost", inWords(lostChanges(s.Newest(), e.winner.state)), "copy", s.keepCopy())
+	if e.reinstalled {
+		s.log.Warn("this node has lost its data directory: continuing with the state of "+e.winner.Name, "node", e.winner.Name, "copy", s.keepCopy())
+	} else {
+		s.log.Warn(ErrRolledBack.Error()+": continuing with the state of "+e.winner.Name+". Repeat the lost changes that you still want",
+			"node", e.winner.Name, "lost", inWords(lostChanges(s.Newest(), e.winner.state)), "copy", s.keepCopy())
+	}
 	err := errors.Join(s.noteLoss(e.loss), s.SetRoles(e.roles))
 	if err != nil {
 		return err
@@ -58,6 +62,9 @@ func (s *Store) replaceHistory(e ending) error {
 func (s *Store) takeState(winner history) error {
 	last, errLast := s.disk.db.LastIndex()
 	term, errTerm := s.disk.db.GetUint64(keyCurrentTerm)
+	if errors.Is(errTerm, ErrKeyNotFound) { // Raft has never run on this disk
+		errTerm = nil
+	}
 	err := errors.Join(errLast, errTerm)
 	if err != nil {
 		return fmt.Errorf("take over a peer's state: %w", err)

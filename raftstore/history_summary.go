@@ -20,7 +20,8 @@ const pathLog = "/form/log"
 
 type logRequest struct {
 	WithState       bool     `json:"with_state,omitempty"`
-	OperatorCommand entrySum `json:"order,omitzero"` // the sender's last operator's command, if its history has ended
+	OperatorCommand entrySum `json:"order,omitzero"`   // the sender's last operator's command, if its history has ended
+	Listen          string   `json:"listen,omitempty"` // the sender's address, if it begins a comparison
 }
 
 // A summary is what a node reports of its history.
@@ -156,6 +157,10 @@ func (s *Store) serveLog(w http.ResponseWriter, r *http.Request) {
 	var q logRequest
 	var own history
 	err := jsonhttp.ReadRequest(w, r, &q)
+	beginsComparison := err == nil && !q.WithState && q.OperatorCommand == entrySum{}
+	if beginsComparison {
+		s.checkCaller(r, q.Listen)
+	}
 	if err == nil {
 		own, err = s.ownHistory(q.WithState)
 		own.HasOperatorCommand = s.hasOperatorCommand(q.OperatorCommand)

@@ -20,6 +20,8 @@ type historyWatch struct {
 	origins  []origin
 	running  context.Context // of Run
 	original atomic.Value    // the address of the node of which this node is a clone
+	former   atomic.Value    // see Store.formerMembers
+	looks    sync.Map        // a lastLook for each address
 
 	// mayBeStale: the node has started, or has lacked a leader for long, and has not followed a leader since.
 	mayBeStale atomic.Bool

@@ -65,7 +65,7 @@ func (s *Store) resume(ctx context.Context) error {
 func (s *Store) becomeMember(ctx context.Context) error {
 	var wrongKey, refused stopwatch
 	for {
-		v := s.askAll(ctx)
+		v := s.askAll(ctx, s.formerMembers()...)
 		// The log is in use if the reply to a join was lost, but not the join.
 		if ctx.Err() != nil || s.logs.used.Load() {
 			return nil
@@ -76,7 +76,13 @@ func (s *Store) becomeMember(ctx context.Context) error {
 			return fmt.Errorf("find cluster: %w", keyErr)
 		}
 		var err error
-		switch next := decide(v); next.do {
+		next := decide(v)
+		if (next.do == doBootstrap || next.do == doGiveUp) && s.awaitsCallers(v) {
+			next = step{do: doListen}
+		}
+		switch next.do {
+		case doListen:
+			s.limit.Log(slog.LevelInfo, "listen", "peers names no other node: waiting a moment for a call from a former cluster")
 		case doJoin:
 			err := s.join(ctx, next.nodes)
 			refused.observe(isRefusal(err))
@@ -188,6 +194,9 @@ func (s *Store) join(ctx context.Context, members []string) error {
 			}
 		}
 		err = s.sendJoin(ctx, address, r, false)
+		if r.Resumed && isRefusal(err) && s.meetsOtherCluster(address) { // only its own cluster can remove a member
+			err = errApart
+		}
 		s.refusal.Store(new(err)) // a copy: the next attempt writes err while others read this
 		if err == nil || isRefusal(err) {
 			return err

@@ -58,7 +58,7 @@ func (s *Store) Outlook(ctx context.Context) Outlook {
 	if refusal := s.refusal.Load(); refusal != nil && *refusal != nil {
 		o.Refusal, o.Final = *refusal, isRefusal(*refusal)
 	}
-	var servers []string
+	servers := slices.Clone(s.formerMembers())
 	for _, server := range s.Servers() {
 		if server.ID == s.ServerID() && server.Addr != s.addr() {
 			o.Former = server.Addr

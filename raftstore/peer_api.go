@@ -111,6 +111,9 @@ func (s *Store) serveJoin(w http.ResponseWriter, r *http.Request) {
 		jsonhttp.Respond(w, http.StatusBadRequest, refusal{Text: fmt.Sprintf("read join request: %v", err)})
 		return
 	}
+	if join.Resumed {
+		s.checkCaller(r, join.Listen)
+	}
 	ctx, cancel := context.WithTimeout(r.Context(), joinTimeout)
 	defer cancel()
 	var err error
@@ -122,6 +125,9 @@ func (s *Store) serveJoin(w http.ResponseWriter, r *http.Request) {
 		err = errNoLeader
 	default:
 		err = s.sendJoin(ctx, leader.Addr, join, true)
+	}
+	if join.Resumed && isRefusal(err) && s.meetsOtherCluster(join.Listen) { // up to 0.7.0, a refusal would end that agent
+		err = errApart
 	}
 	if err != nil {
 		jsonhttp.Respond(w, http.StatusConflict, toRefusal(err))

@@ -73,6 +73,7 @@ func TestMain(m *testing.M) {
 type testAgent struct {
 	api     http.Handler
 	answers bool                                                // its node serves clients
+	file    []cluster.Definition                                // the services of its config file
 	refuses error                                               // what Admit returns
 	admits  func(cluster.Join) (settled func(error), err error) // if set, it is Admit
 	grows   func() error                                        // if set, it is MayGrow
@@ -109,6 +110,8 @@ func (a testAgent) ConfirmedBy(term uint64, voters []cluster.Server) error {
 }
 
 func (a testAgent) Answers() bool { return a.answers }
+
+func (a testAgent) FileServices() []cluster.Definition { return a.file }
 
 func (a testAgent) GiveUp(*cluster.State) []byte { return nil }
 

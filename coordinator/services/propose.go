@@ -83,6 +83,9 @@ func (p *Proposer) Run(ctx context.Context) error {
 	}
 }
 
+// OfNewCluster returns the services of the file as a new cluster stores them.
+func (p *Proposer) OfNewCluster() []cluster.Definition { return filled(cluster.NewState(), p.file) }
+
 // own are the services of the file and the lost ones, each name once.
 func (p *Proposer) own() []cluster.Definition {
 	if p.Lost == nil {

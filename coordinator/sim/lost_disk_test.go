@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"earshot/coordinator/api"
+	"earshot/internal/devtools/testenv"
 )
 
 // The random faults lose no disk while a cluster has shrunk (mayShrink). These scripts do.
@@ -102,4 +103,28 @@ func TestAForgetThatTimesOutLocksNobodyOutP4(t *testing.T) {
 		n.wipe()
 		n.start()
 	})
+}
+
+// The node's config names no other node. The checker would notice if it served beside its former cluster.
+func TestAReinstalledNodeRejoinsP39(t *testing.T) {
+	for _, m := range testenv.Repeats(member{2, 0}, member{3, 0}, member{2, 1}, member{3, 1}) {
+		t.Run(m.String(), func(t *testing.T) {
+			surviving(t, setting{nodes: m.nodes, clients: true, one: true}, func(w *world) {
+				n := w.all()[m.i]
+				w.pinSome(w.all()[1-m.i])
+				w.comeToRest()
+				w.checker.expect("a reinstall", bounded(7)(w))
+				w.checker.waive(w.awaitRepair(fault{name: "reboot"}, n))
+				boot := reboot(w, n, 0)
+				n.wipe()
+				n.listsItself.Store(true)
+				time.Sleep(w.length())
+				boot()
+				w.awaitHealthy()
+				if w.lossesSeen.Load() > 0 {
+					w.checker.fail("a warning has named a loss")
+				}
+			})
+		})
+	}
 }

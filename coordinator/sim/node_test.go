@@ -43,6 +43,8 @@ type node struct {
 	maybeForgotten atomic.Bool
 	// wiped: its disk was emptied, and it has got no lease since.
 	wiped atomic.Bool
+	// listsItself: its config names no other node.
+	listsItself atomic.Bool
 	// leaderless is when its agent last knew of no leader.
 	leaderless atomic.Int64
 
@@ -130,6 +132,13 @@ func giveInitsKeys(all []cluster.Definition) {
 	}
 }
 
+func (n *node) peers() []string {
+	if n.listsItself.Load() {
+		return []string{n.addr}
+	}
+	return n.world.peers()
+}
+
 // start starts the agent, unless it runs.
 func (n *node) start() {
 	n.mu.Lock()
@@ -144,7 +153,7 @@ func (n *node) start() {
 	p.disk = &diskPort{process: p, disk: n.disk}
 	var err error
 	p.store, err = raftstore.Assemble(raftstore.Options{
-		Name: n.name, Listen: n.addr, Peers: w.peers(), Weight: 1, Witness: n.witness, Lease: w.timing.Lease,
+		Name: n.name, Listen: n.addr, Peers: n.peers(), Weight: 1, Witness: n.witness, Lease: w.timing.Lease,
 		Log: slog.New(gatedLog{w.log.logOf(n, w.logLevel+4).Handler(), p}),
 	}, raftstore.Parts{
 		Disk: p.disk, Snapshots: snapshots{p.disk}, Network: storeNetwork{p}, ClockError: n.clockError,

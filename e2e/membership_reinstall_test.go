@@ -1,0 +1,66 @@
+package e2e
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+
+	"earshot/coordinator/api"
+	"earshot/e2e/lab"
+	"earshot/internal/devtools/release"
+)
+
+// The leader loses its disk, and its config names no other node. The cluster has changed the service since.
+func TestAReinstalledLeaderRejoins(t *testing.T) {
+	t.Parallel()
+	for _, c := range []struct {
+		nodes  int
+		others string // their release
+		late   bool   // it serves before it reaches them
+	}{
+		{nodes: 2}, {nodes: 3}, {nodes: 2, late: true}, {nodes: 3, late: true},
+		{nodes: 2, others: release.Seventh}, {nodes: 3, others: release.Seventh}, {nodes: 3, others: release.Seventh, late: true},
+		{nodes: 2, others: release.Sixth}, {nodes: 3, others: release.Sixth},
+	} {
+		t.Run(fmt.Sprintf("%+v", c), func(t *testing.T) {
+			longTest(t)
+			l := newCluster(t, lab.Options{Nodes: c.nodes, Services: map[string]lab.Service{"web": web("sourceip", "tcp/80")}})
+			if c.nodes == 2 {
+				singleVote(t, l)
+				armed(t, l)
+			}
+			n, other := leaderOf(t, l)
+			addsNew(t, n)
+			newIsServed(t, l)
+			for _, o := range l.Nodes {
+				if o != n && c.others != "" {
+					o.SetBin(releasedProgram(t, c.others))
+					mustDo(t, o.Kill(), o.Start(), o.AwaitReady(formLimit))
+					whole(t, l, formLimit)
+				}
+			}
+			losesPower(t, l, n)
+			n.Config.Peers = []string{n.Address()}
+			mustDo(t, n.Wipe(), n.WriteConfig())
+			before := len(n.Log())
+			if c.late {
+				blockAgents(t, n)
+			}
+			hasPower(t, l, n)
+			if c.late {
+				mustDo(t, n.AwaitReady(formLimit))
+				awaitStatus(t, n, "it serves alone", func(s api.Status) error { return lab.Whole(s, n.Name) })
+				shellBy(t, n.Namespace.Run, "nft delete table inet blockin; nft delete table inet blockout")
+			}
+			t.Logf("whole again after %v", whole(t, l, rejoinLimit))
+			if c.others == "" { // otherwise the status warns of the versions
+				allHealthy(t, 2, l.Nodes...)
+			}
+			newIsServed(t, l)
+			created := strings.Contains(n.Log()[before:], "created a cluster")
+			if created != c.late {
+				t.Errorf("%s has created a cluster beside %s: %v", n.Name, other.Name, created)
+			}
+		})
+	}
+}

@@ -1,0 +1,313 @@
+package raftstore
+
+import (
+	"errors"
+	"fmt"
+	"net/http"
+	"net/http/httptest"
+	"net/netip"
+	"os"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/hashicorp/raft"
+
+	"earshot/internal/devtools/testenv"
+	"earshot/raftstore/cluster"
+)
+
+func definitionOf(name string, address uint32) cluster.Definition {
+	return addService(name, address).Define.Definition
+}
+
+// webAnew is the service web with another seed, as a config file gives it to a new cluster.
+func webAnew() cluster.Command {
+	return cluster.Command{Define: &cluster.Define{Seed: 9, Definition: definitionOf("web", 1)}}
+}
+
+// clusterWithWeb has the leader first.
+func clusterWithWeb(t *testing.T, size int) []*node {
+	t.Helper()
+	nodes := usualCluster(t, size)
+	first := slices.Index(nodes, leaderOf(t, nodes))
+	nodes[0], nodes[first] = nodes[first], nodes[0]
+	commitOn(t, nodes[0], nodes, addService("web", 1), takeOut(nodes[1].options.Name))
+	return nodes
+}
+
+// reinstall leaves the node stopped. Its config has the service web, and names no other node.
+func (n *node) reinstall() *node {
+	n.t.Helper()
+	n.stop()
+	err := os.RemoveAll(n.options.DataDir)
+	if err != nil {
+		n.t.Fatal(err)
+	}
+	n.options.Peers, n.agent.file = []string{n.options.Listen}, []cluster.Definition{definitionOf("web", 1)}
+	return n
+}
+
+// keepCalling has each leader commit, as an agent does while a node is silent.
+func keepCalling(t *testing.T, nodes []*node) {
+	t.Helper()
+	for range 10 {
+		for _, n := range nodes {
+			_, _ = n.Propose(t.Context(), cluster.Command{NoOp: &cluster.NoOp{}}) // only a leader can
+		}
+		time.Sleep(testLease / 4)
+	}
+}
+
+// wantFormerState demands that all nodes are one cluster with the state of clusterWithWeb.
+func wantFormerState(t *testing.T, nodes []*node) {
+	t.Helper()
+	staysUp(t, nodes...)
+	for _, n := range nodes {
+		st := n.State()
+		if !n.isKnown() || st.Services["web"].Seed != 1 || !st.Nodes[nodes[1].options.Name].Out {
+			t.Errorf("%s is no member, or has the state %+v", n.options.Name, st)
+		}
+		n.wantLosses("")
+	}
+}
+
+func onEachMember(t *testing.T, test func(t *testing.T, nodes []*node, n *node, others []*node)) {
+	for _, m := range []struct{ size, i int }{{2, 0}, {2, 1}, {3, 0}, {3, 1}} {
+		t.Run(fmt.Sprintf("node %d of %d", m.i+1, m.size), func(t *testing.T) {
+			inBubble(t, func(t *testing.T) {
+				nodes := clusterWithWeb(t, m.size)
+				test(t, nodes, nodes[m.i], slices.Delete(slices.Clone(nodes), m.i, m.i+1))
+			})
+		})
+	}
+}
+
+func TestAReinstalledNodeCreatesNoCluster(t *testing.T) {
+	for _, joinOnly := range []bool{false, true} {
+		onEachMember(t, func(t *testing.T, nodes []*node, n *node, others []*node) {
+			hadOnlyVote := n.votesAlone()
+			n.reinstall().options.JoinOnly = joinOnly
+			keepCalling(t, others)
+			n.start()
+			keepCalling(t, others)
+			if n.formationFormat.Load() > 0 {
+				t.Error("it has created a cluster")
+			}
+			if hadOnlyVote {
+				n.endsWith(ErrRolledBack).start()
+			}
+			wantFormerState(t, nodes)
+		})
+	}
+}
+
+// The others are off at first, so the node creates a cluster. That gets the higher index.
+func TestAReinstalledNodeGivesItsClusterUp(t *testing.T) {
+	onEachMember(t, func(t *testing.T, nodes []*node, n *node, others []*node) {
+		stopAll(nodes)
+		settle(t, []*node{n.reinstall().start()})
+		commitOn(t, n, nil, append(noOps(50), webAnew())...)
+		startAll(others)
+		n.endsWith(ErrRolledBack).start()
+		wantFormerState(t, nodes)
+	})
+}
+
+// No agent ends, although the new cluster does not know the nodes that ask it for a leader.
+func TestANewClusterWithAServiceOfItsOwnStaysApart(t *testing.T) {
+	onEachMember(t, func(t *testing.T, nodes []*node, n *node, others []*node) {
+		n.reinstall().agent.file = []cluster.Definition{definitionOf("new", 2)}
+		n.start()
+		keepCalling(t, others)
+		staysUp(t, nodes...)
+		if !n.Leadership().Self || len(n.State().Nodes) != 1 {
+			t.Errorf("it has no cluster of its own: %+v", n.State())
+		}
+	})
+}
+
+// One of three nodes cannot admit anybody, and the reinstalled node must not take the vote of its former disk (P9).
+func TestAReinstalledNodeAndAClusterWithoutAQuorum(t *testing.T) {
+	for _, hasCluster := range []bool{false, true} {
+		t.Run(fmt.Sprint(hasCluster), func(t *testing.T) {
+			inBubble(t, func(t *testing.T) {
+				nodes := clusterWithWeb(t, 3)
+				stopAll(nodes)
+				n := nodes[0].reinstall()
+				if hasCluster {
+					settle(t, []*node{n.start()})
+				}
+				nodes[1].start()
+				if !hasCluster {
+					n.start()
+				}
+				staysUp(t, nodes[:2]...)
+				if n.Leadership().Self != hasCluster || nodes[1].Leadership().Addr != "" {
+					t.Errorf("the leaders are %+v and %+v", n.Leadership(), nodes[1].Leadership())
+				}
+				nodes[2].start()
+				if hasCluster {
+					n.endsWith(ErrRolledBack).start()
+				}
+				wantFormerState(t, nodes)
+			})
+		})
+	}
+}
+
+// Either side may run 0.7.0, which takes the refusal of any cluster for its own cluster's.
+func TestAnotherClusterForgetsNobody(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		nodes := clusterWithWeb(t, 2)
+		anew, old := nodes[0].reinstall(), nodes[1]
+		anew.agent.file = []cluster.Definition{definitionOf("new", 2)}
+		settle(t, []*node{anew.start()})
+		err := old.sendJoin(t.Context(), anew.addr(), old.ownJoin(), false)
+		if err == nil || isRefusal(err) {
+			t.Errorf("the new cluster replies: %v", err)
+		}
+		anew.histories.looks.Store(old.addr(), lastLook{until: time.Now().Add(time.Hour)}) // so it refuses
+		staysUp(t, nodes...)
+	})
+}
+
+// Up to 0.7.0, a leader that compares does not name its address.
+func TestACallerWithoutAnAddressIsAskedAtTheSamePort(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		n := testCluster(t, 1)[0].start()
+		settle(t, []*node{n})
+		q := httptest.NewRequest(http.MethodPost, pathLog, strings.NewReader("{}"))
+		q.RemoteAddr = "127.0.0.2:1"
+		n.serveLog(httptest.NewRecorder(), q)
+		_, asked := n.histories.looks.Load(strings.Replace(n.addr(), "127.0.0.1", "127.0.0.2", 1))
+		if !asked {
+			t.Error("the caller was not asked")
+		}
+	})
+}
+
+func TestOnlyANodeThatMayBeReinstalledWaitsForACall(t *testing.T) {
+	for name, c := range map[string]struct {
+		file          []cluster.Definition
+		byInit, waits bool
+	}{
+		"a config by hand": {[]cluster.Definition{definitionOf("web", 1)}, false, true},
+		"no service":       {nil, false, false},
+		"init":             {[]cluster.Definition{definitionOf("web", 1)}, true, false},
+	} {
+		t.Run(name, func(t *testing.T) {
+			inBubble(t, func(t *testing.T) {
+				n := testCluster(t, 1)[0]
+				n.agent.file, n.options.JoinOnly = c.file, c.byInit
+				err := errors.Join(os.Mkdir(n.options.DataDir, 0o700), os.WriteFile(n.options.DataDir+"/"+LeaveToForm, nil, 0o600))
+				if err != nil {
+					t.Fatal(err)
+				}
+				n.start()
+				testenv.Eventually(t, "a cluster", n.logs.used.Load)
+				waited := time.Since(n.began) > time.Second
+				if waited != c.waits {
+					t.Errorf("it has waited: %v", waited)
+				}
+			})
+		})
+	}
+}
+
+// stateAfter has the nodes a and b.
+func stateAfter(t *testing.T, commands ...cluster.Command) *cluster.State {
+	t.Helper()
+	st := historyOf("a", "a", "ab").state
+	for _, c := range commands {
+		var err error
+		st, err = st.Apply(st.Index+1, 1, c)
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	return st
+}
+
+func TestWhatANewClusterHasOfItsOwnP39(t *testing.T) {
+	web, other := definitionOf("web", 1), definitionOf("web", 1)
+	other.Drain = time.Hour
+	moved := web
+	moved.Address = netip.MustParsePrefix("192.0.2.7/24")
+	change := func(to *cluster.Definition) cluster.Command {
+		return cluster.Command{ChangeServices: &cluster.ChangeServices{Changes: []cluster.ServiceChange{{Service: "web", Was: &web, Definition: to}}}}
+	}
+	withWeb := func(commands ...cluster.Command) *cluster.State {
+		return stateAfter(t, append([]cluster.Command{webAnew()}, commands...)...)
+	}
+	pin := cluster.Command{Pin: &cluster.Pin{Service: "web", Buckets: "0", Node: "a"}}
+	file := []cluster.Definition{web}
+	for name, c := range map[string]struct {
+		former, fresh *cluster.State
+		file          []cluster.Definition
+		want          bool
+	}{
+		"nothing yet":                      {withWeb(), stateAfter(t), file, false},
+		"the same service":                 {withWeb(), withWeb(), nil, false},
+		"the former cluster changed it":    {withWeb(change(&other)), withWeb(), file, false},
+		"the former cluster removed it":    {withWeb(change(nil)), withWeb(), file, false},
+		"both removed it":                  {withWeb(change(nil)), withWeb(change(nil)), file, false},
+		"the node is out in both":          {withWeb(takeOut("a")), withWeb(takeOut("a")), file, false},
+		"another service in the file":      {withWeb(), stateAfter(t), []cluster.Definition{definitionOf("new", 2)}, true},
+		"another address in the file":      {withWeb(), stateAfter(t), []cluster.Definition{moved}, true},
+		"another service by a command":     {withWeb(), withWeb(addService("new", 2)), file, true},
+		"a setting":                        {withWeb(), withWeb(change(&other)), file, true},
+		"a service with other settings":    {withWeb(change(&other)), withWeb(), nil, true},
+		"the new cluster removed it":       {withWeb(), withWeb(change(nil)), file, true},
+		"a pin":                            {withWeb(), withWeb(pin), file, true},
+		"the node is out in the new state": {withWeb(), withWeb(takeOut("a")), file, true},
+	} {
+		if addsTo(c.former, c.fresh, c.file) != c.want {
+			t.Errorf("%s: it counts as its own: %v", name, !c.want)
+		}
+	}
+}
+
+func TestWhichClusterAwaitsAReinstalledNodeP39(t *testing.T) {
+	pair := historyOf("b", "a", "ab").leaderless()
+	pair.Servers = configuration("ab")
+	pair.Servers.Servers[1].Suffrage = raft.Nonvoter
+	if !pair.hasNodeAt("a", "a") || pair.hasNodeAt("a", "elsewhere") || pair.hasNodeAt("b", "b") || historyOf("b", "a", "a").hasNodeAt("a", "a") {
+		t.Error("the name and the address do not decide")
+	}
+	led, moreNodes, moreServers := pair, pair, pair
+	led.Leaderless = false
+	moreNodes.state = historyOf("b", "a", "abc").state
+	moreServers.Servers.Servers = append(slices.Clone(pair.Servers.Servers), raft.Server{ID: "c", Suffrage: raft.Nonvoter})
+	if !pair.isPairWithVoteOf("a") || pair.isPairWithVoteOf("b") {
+		t.Error("the vote does not decide")
+	}
+	for name, h := range map[string]history{"a leader": led, "a third node": moreNodes, "a third server": moreServers} {
+		if h.isPairWithVoteOf("a") {
+			t.Errorf("the node takes its former vote despite %s", name)
+		}
+	}
+}
+
+func TestAReinstalledVoterTakesNoRoleWithDataP39(t *testing.T) {
+	for _, c := range []struct {
+		roleBy, quorumLoss string
+		want               bool
+	}{
+		{cluster.RoleByDatabase, cluster.QuorumLossSurvive, true},
+		{cluster.RoleByHook, cluster.QuorumLossFence, true},
+		{cluster.RoleByHook, cluster.QuorumLossSurvive, false},
+		{cluster.RoleByEarshot, cluster.QuorumLossFence, false},
+	} {
+		db := addService("db", 2)
+		d := &db.Define.Definition
+		d.Active, d.Buckets, d.RoleBy, d.QuorumLoss = cluster.ActiveOne, 1, c.roleBy, c.quorumLoss
+		d.MACMode, d.OnFail, d.Fallback = cluster.MACModeUnicast, cluster.OnFailCut, cluster.FallbackRefuse
+		st := stateAfter(t, db)
+		st, err := st.Apply(st.Index+1, 1, cluster.Command{SetRole: &cluster.SetRole{Service: "db", Epoch: st.Epoch, Active: "a"}})
+		if err != nil || keepsDataRole(st, "a") != c.want || keepsDataRole(st, "b") {
+			t.Errorf("%+v: %v", c, err)
+		}
+	}
+}
