@@ -27,10 +27,10 @@ func (s *Store) fileServices() []cluster.Definition {
 
 // awaitsCallers reports whether a node that knows no other node still waits for a call from a former cluster. Without
 // a service it harms no client meanwhile, and `earshot init` has asked for a new cluster.
-func (s *Store) awaitsCallers(v survey) bool {
+func (s *Store) awaitsCallers(v survey, since time.Time) bool {
 	limit := s.unknownLimit() + time.Second // a caller may have just started, and repeats its ARP request each second
 	byInit := s.options.JoinOnly && !s.joinOnly
-	return len(v.others()) == 0 && !byInit && len(s.fileServices()) > 0 && time.Since(s.began) < limit
+	return len(v.others()) == 0 && !byInit && len(s.fileServices()) > 0 && time.Since(since) < limit
 }
 
 // isAlone reports whether this node knows of no other node, by its log or by its config.

@@ -64,6 +64,7 @@ func (s *Store) resume(ctx context.Context) error {
 // becomeMember creates the cluster or joins it. It returns when Raft runs, or the context ends.
 func (s *Store) becomeMember(ctx context.Context) error {
 	var wrongKey, refused stopwatch
+	began := time.Now()
 	for {
 		v := s.askAll(ctx, s.formerMembers()...)
 		// The log is in use if the reply to a join was lost, but not the join.
@@ -77,7 +78,7 @@ func (s *Store) becomeMember(ctx context.Context) error {
 		}
 		var err error
 		next := decide(v)
-		if (next.do == doBootstrap || next.do == doGiveUp) && s.awaitsCallers(v) {
+		if (next.do == doBootstrap || next.do == doGiveUp) && s.awaitsCallers(v, began) {
 			next = step{do: doListen}
 		}
 		switch next.do {
