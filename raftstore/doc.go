@@ -30,7 +30,8 @@
 // has the steps. They cannot help in these cases:
 //
 //   - The configs of two groups of nodes do not name each other. Then two clusters form.
-//   - A node's disk was wiped, and its config names no other node. Its cluster has to call it: see P39.
+//   - A node's disk was wiped, and its config names no other node. Its cluster has to call it: see P39. With
+//     `form: false`, its agent ends.
 //   - The candidate never comes back. The others wait and log for whom, until somebody empties their data directories.
 //   - One of two voters was wiped. The remaining voter has no quorum, so nobody can admit the wiped node.
 //

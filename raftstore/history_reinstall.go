@@ -29,16 +29,17 @@ func (s *Store) fileServices() []cluster.Definition {
 // a service it harms no client meanwhile, and `earshot init` has asked for a new cluster.
 func (s *Store) awaitsCallers(v survey, since time.Time) bool {
 	limit := s.unknownLimit() + time.Second // a caller may have just started, and repeats its ARP request each second
-	byInit := s.options.JoinOnly && !s.joinOnly
+	byInit := s.options.JoinOnly            // and yet it may create a cluster
 	return len(v.others()) == 0 && !byInit && len(s.fileServices()) > 0 && time.Since(since) < limit
 }
 
-// isAlone reports whether this node knows of no other node, by its log or by its config.
+// isAlone reports whether this node knows of no other node, by its log or by its config. A node that may only join
+// never creates a second cluster, and ends with a hint instead.
 func (s *Store) isAlone() bool {
 	if s.logs.used.Load() {
 		return len(s.Servers()) == 1 && len(s.State().Nodes) <= 1
 	}
-	return len(distinctOthers(s.addr(), s.options.Peers)) == 0
+	return !s.joinOnly && len(distinctOthers(s.addr(), s.options.Peers)) == 0
 }
 
 // formerMembers are the addresses of the cluster that has called this node while it had no log.

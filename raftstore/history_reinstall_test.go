@@ -85,22 +85,20 @@ func onEachMember(t *testing.T, test func(t *testing.T, nodes []*node, n *node, 
 }
 
 func TestAReinstalledNodeCreatesNoCluster(t *testing.T) {
-	for _, joinOnly := range []bool{false, true} {
-		onEachMember(t, func(t *testing.T, nodes []*node, n *node, others []*node) {
-			hadOnlyVote := n.votesAlone()
-			n.reinstall().options.JoinOnly = joinOnly
-			keepCalling(t, others)
-			n.start()
-			keepCalling(t, others)
-			if n.formationFormat.Load() > 0 {
-				t.Error("it has created a cluster")
-			}
-			if hadOnlyVote {
-				n.endsWith(ErrRolledBack).start()
-			}
-			wantFormerState(t, nodes)
-		})
-	}
+	onEachMember(t, func(t *testing.T, nodes []*node, n *node, others []*node) {
+		hadOnlyVote := n.votesAlone()
+		n.reinstall()
+		keepCalling(t, others)
+		n.start()
+		keepCalling(t, others)
+		if n.formationFormat.Load() > 0 {
+			t.Error("it has created a cluster")
+		}
+		if hadOnlyVote {
+			n.endsWith(ErrRolledBack).start()
+		}
+		wantFormerState(t, nodes)
+	})
 }
 
 // The others are off at first, so the node creates a cluster. That gets the higher index.

@@ -78,7 +78,7 @@ func (s *Store) becomeMember(ctx context.Context) error {
 		}
 		var err error
 		next := decide(v)
-		if (next.do == doBootstrap || next.do == doGiveUp) && s.awaitsCallers(v, began) {
+		if next.do == doBootstrap && s.awaitsCallers(v, began) {
 			next = step{do: doListen}
 		}
 		switch next.do {
