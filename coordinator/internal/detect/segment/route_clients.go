@@ -71,6 +71,7 @@ type connections struct {
 
 // judgeRoute finds the effect of a route that is in doubt.
 func (m *Monitor) judgeRoute(p *path, peers []peer) {
+	p.founding = p.founding || !m.state.Formed && m.Answers() // without a lease, the state may be old
 	r, now := p.route, time.Now()
 	better := reportsWithBetterRoute(peers, p.Addr, r.Way)
 	inDoubt := r.Way != spec.WayUnknown && (r.suspect() || len(better) > 0)

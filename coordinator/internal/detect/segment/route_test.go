@@ -39,7 +39,7 @@ func (s *site) RepliesBy(_ spec.Address, ifname string, hosts []netip.Addr) ([]n
 }
 
 func ownedBy(node string) *cluster.State {
-	return &cluster.State{Services: map[string]cluster.Service{"web": {Map: coordtest.MapOf(cluster.Slot{Owner: node})}}}
+	return &cluster.State{Formed: true, Services: map[string]cluster.Service{"web": {Map: coordtest.MapOf(cluster.Slot{Owner: node})}}}
 }
 
 var directPeer = observation{PathReport: PathReport{Way: spec.WayDirect}}

@@ -128,7 +128,7 @@ func (m *Monitor) replacePaths(targets []target, unknown map[string]string) map[
 		p := before[t.Addr]
 		sameWay := p != nil && p.Interface == t.Interface && slices.Equal(p.MAC, t.MAC) && p.unicast == t.unicast && p.Single() == t.Single()
 		if !sameWay {
-			p = &path{unicast: t.unicast, founding: !m.state.Formed, listens: time.Now(), heard: map[string]lastHeard{}}
+			p = &path{unicast: t.unicast, listens: time.Now(), heard: map[string]lastHeard{}}
 			if m.state.Nodes[m.Node].Cause(t.services[0]) == cause.Route { // it had some route before a restart
 				p.route.best = spec.WayTunnel
 			}
