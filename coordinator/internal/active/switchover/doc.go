@@ -202,6 +202,8 @@
 //   - The server listens but has never passed, and the server of each standby has failed before. The check may be
 //     wrong.
 //
+// A server that turns its check away but answers clients counts as up at once, with a warning, until that time limit.
+//
 // A node without the hook gets the role only while its server runs, or while no other node can serve.
 //
 // # R8: A failed stop is repeated

@@ -16,6 +16,7 @@ import (
 type serverFacts struct {
 	check   health.Verdict
 	listens bool // the server listens at the service's port
+	answers bool // it turns the check away, but answers clients
 	passed  bool // it has passed the check since its start
 	late    bool // its time to start is over
 	// standbys counts the nodes that can take over, and untried the standbys whose last server has not failed.
@@ -35,6 +36,8 @@ func (c serverFacts) action() serverAction {
 	switch {
 	case c.check.State == health.Passing:
 		return keepServer
+	case c.check.State == health.Failing && c.answers && !c.passed && !c.late: // it is up, and the check may be wrong
+		return warnOfServer
 	case c.check.State == health.Unknown, !c.passed && !c.late:
 		return awaitServer
 	case c.check.Alive && c.standbys == 0:
@@ -54,6 +57,7 @@ func (h *hookRunner) watch(r serviceRole) {
 	c := serverFacts{passed: h.passed[h.service], late: h.Hook == nil || time.Since(h.started) >= h.Hook.Limit(h.service)}
 	c.check, _ = h.Readiness.Server(h.service)
 	c.listens = h.Readiness.Listens(h.service, c.check)
+	c.answers = c.listens && h.Readiness.Measure()[h.service].Suspect.Answers
 	c.standbys, c.untried = h.countStandbys()
 	failure := ""
 	switch c.action() {
@@ -64,6 +68,9 @@ func (h *hookRunner) watch(r serviceRole) {
 		return
 	case warnOfServer:
 		failure = c.check.Reason
+		if c.answers {
+			failure += "; it answers clients, so the check may be wrong"
+		}
 	case keepServer:
 		h.passed[h.service] = true
 		h.Readiness.SetRoleFailed(h.service, false)

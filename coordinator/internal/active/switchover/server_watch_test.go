@@ -29,6 +29,8 @@ func TestWhenAServerGivesTheRoleAwayR7(t *testing.T) {
 		"it passes":                        {serverFacts{check: serverPasses}, keepServer},
 		"its check has no result":          {serverFacts{passed: true, late: true}, awaitServer},
 		"it starts":                        {serverFacts{check: serverDead}, awaitServer},
+		"it answers clients meanwhile":     {serverFacts{check: serverSick, listens: true, answers: true, standbys: 1, untried: 1}, warnOfServer},
+		"that ends with its time":          {serverFacts{check: serverSick, listens: true, answers: true, late: true, standbys: 1, untried: 1}, giveUpServer},
 		"it never comes up":                {serverFacts{check: serverDead, late: true}, giveUpServer},
 		"it dies after a pass":             {serverFacts{check: serverDead, passed: true}, giveUpServer},
 		"it answers, and has no standby":   {serverFacts{check: serverSick, passed: true}, warnOfServer},
