@@ -75,3 +75,21 @@ func TestTheGatewayConfirmsAClaim(t *testing.T) {
 		})
 	}
 }
+
+// The voter boots with a firewall that lacks the cluster's port, before any client has reached the claimant.
+func TestAClaimantLeavesItsGuardBesideAVoterWithoutTCPS17(t *testing.T) {
+	surviving(t, setting{nodes: 2, noClients: true}, func(w *world) {
+		voter, other := w.leader(), w.followers()[0]
+		w.checker.expect("the voter boots without TCP", 0)
+		w.air.change(func(a *air) { a.outside.idle = true })
+		boot := reboot(w, voter, 0)
+		time.Sleep(2 * time.Second)
+		defer blockTCP(w, nil, 0)()
+		boot()
+		time.Sleep(3 * time.Second)
+		w.air.change(func(a *air) { a.outside.idle = false })
+		w.connect(hashmode.Range(0, webBuckets-1), 10*time.Second)
+		time.Sleep(time.Second)
+		w.wantConnections(other, webBuckets, 0)
+	})
+}

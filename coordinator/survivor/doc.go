@@ -111,7 +111,8 @@
 //
 //   - The peer has given no sign of life for T, and its kernel replies to no probe (S15).
 //   - The node has no lease, does not lead, and is armed (S7).
-//   - It is not out (S24), and is ready for at least one service that a claim covers.
+//   - It is not out (S24), and is ready for at least one service that a claim covers. A check that fails on all nodes
+//     does not count against a server that is alive.
 //   - The peer does not report more contact with clients (S18), and no third node is back (S23) or claims (L5).
 //
 // A node that still holds a role from an earlier claim may also resume that claim beside a peer that only waits (O12).
@@ -201,6 +202,8 @@
 //     queued before the loss of contact does not count.
 //   - The voter lets new flows pass after B/2 already. So a node replies at once to the first beacon after a gap of
 //     3 B. A claimant lets none pass, because it would lose them if it had to yield.
+//   - A claimant also leaves the guard when it has heard its peer for 20 B, and need not yield. Without TCP, no leader
+//     would end its claim.
 //   - After 100 B without a client, the node goes on guard again.
 //   - A link may only receive. So a node that hears of its peer's clients stays on guard. If it is not heard for T, it
 //     counts as having reached none.

@@ -98,10 +98,12 @@ func (t *twoNodes) settlePartition(now time.Time, v *view) {
 	claiming := t.claim.claims()
 	unsettled := t.monitor.healingUnsettled(now)
 	t.mu.Unlock()
-	if healedAt.IsZero() || claiming || other.outranks(own) {
+	mayWait := now.Sub(healedAt) < t.monitor.beacons(healTimeout)
+	// Without TCP the log never gets the claim, and a claimant that stayed on guard would serve nobody.
+	awaitsLog := claiming && (mayWait || own == contactNow)
+	if healedAt.IsZero() || awaitsLog || other.outranks(own) {
 		return
 	}
-	mayWait := now.Sub(healedAt) < t.monitor.beacons(healTimeout)
 	awaitsLease := own.outranks(other) && !leased
 	owesBuckets := owed != nil && !t.bucketsReturned(owed, v.state)
 	unfinished := unsettled || awaitsLease || owesBuckets

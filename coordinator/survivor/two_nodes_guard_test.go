@@ -201,7 +201,7 @@ func TestAMeetingLastsUntilOneNodeGoesOnS18(t *testing.T) {
 			`50 guard off; 400 tells answers leads; 450 tells answers leads fit`,
 		},
 		"neither has a lease": {do(unarmed, wait(600), fromHere, worse, wait(200)), `50 guard off, tells nothing`},
-		"a claimant goes on":  {do(claimer, peerSays(flags{}), wait(1200)), `50 guard on`},
+		"a claimant goes on":  {do(claimer, peerSays(flags{}), wait(1200)), `50 guard on; 1050 guard off, tells claims fit`},
 	}.check(t, "guard", "claim", "tells", "Claimant")
 }
 
