@@ -57,7 +57,7 @@ func (n *thisNode) warningsOfParts() []warning.Warning {
 	all = append(all, machine.LossWarnings(st, n.store.Losses())...)
 	current, _, _ := n.holder.Status(time.Now())
 	if n.cfg.Witness || !current || st.Index < n.progress.All()[n.cfg.Node].Applied { // the state may be old
-		return all
+		return append(all, n.claimantWarnings()...)
 	}
 	all = append(all, n.lateGrantWarnings(st)...)
 	all = append(all, n.detectorWarnings(true)...)
@@ -68,6 +68,14 @@ func (n *thisNode) warningsOfParts() []warning.Warning {
 	all = append(all, machine.RedirectWarnings(st, n.cfg.Node)...)
 	all = append(all, services.PreferWarnings(st, *n.prefer.Load())...)
 	return append(all, n.file.differences(n.cfg.Node, st)...)
+}
+
+// claimantWarnings say that the gateway does not reply. A claimant has no peer that could.
+func (n *thisNode) claimantWarnings() []warning.Warning {
+	if silent, _ := n.Survives(); silent == "" || n.HearsNobody() {
+		return nil
+	}
+	return slices.DeleteFunc(slices.Clone(n.segment.Warnings()), func(w warning.Warning) bool { return !w.Is(warning.GatewaySilent) })
 }
 
 func (n *thisNode) blindCheckWarnings() (all []warning.Warning) {
