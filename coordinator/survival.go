@@ -8,6 +8,7 @@ import (
 	"earshot/coordinator/internal/view"
 	"earshot/coordinator/plan"
 	"earshot/coordinator/protocol"
+	"earshot/coordinator/readiness"
 	"earshot/coordinator/survivor"
 	"earshot/internal/cause"
 	"earshot/raftstore/cluster"
@@ -17,7 +18,7 @@ import (
 func (n *thisNode) addSurvivor() {
 	cfg := survivor.Config{
 		Node: n.cfg.Node, Timing: n.cfg.Timing, Key: n.cfg.BeaconKey, Keys: n.cfg.BeaconKeys, Store: n.store, Wire: n.cfg.Wire, Peers: n.peers,
-		Lease: n.holder, Kernel: n.handoff, Ready: n.ready, Learned: func() { protocol.Signal(n.learned) }, Log: n.log,
+		Lease: n.holder, Kernel: n.handoff, Ready: readyToClaim{n.ready}, Learned: func() { protocol.Signal(n.learned) }, Log: n.log,
 		Failing: n.clientsFail, PairEnded: func(st *cluster.State) bool { return n.promises != nil && n.promises.PairEnded(st) },
 		Lapsed: n.handoff.CutRoles, Unplugged: n.handoff.DoubtRoles, Roles: n.handoff, Process: n.process, PendingIn: n.store.PendingIn,
 	}
@@ -26,6 +27,13 @@ func (n *thisNode) addSurvivor() {
 		cfg.Neighbours = neighbours{n.bus, n}
 	}
 	n.survivor = survivor.New(cfg)
+}
+
+// readyToClaim is this node's readiness as the survivor needs it.
+type readyToClaim struct{ *readiness.Node }
+
+func (r readyToClaim) NotReady() (reasons map[string]string, fallback map[string]bool) {
+	return r.NotReadyToClaim(), nil
 }
 
 // mayClaim reports whether this node has a real survivor. A witness has none.

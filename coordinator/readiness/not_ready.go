@@ -3,6 +3,7 @@ package readiness
 import (
 	"cmp"
 	"maps"
+	"slices"
 	"time"
 
 	"earshot/coordinator/health"
@@ -20,6 +21,20 @@ const flowsLostAfter = 2 * time.Second
 func (n *Node) NotReady() (reasons map[string]string, fallback map[string]bool) {
 	faults, fallback := n.Faults()
 	return faults.Texts(), fallback
+}
+
+// NotReadyToClaim is NotReady for a takeover without a leader. A check that fails on all nodes must not prevent that,
+// if this node's server is alive.
+func (n *Node) NotReadyToClaim() map[string]string {
+	faults, fallback := n.Faults()
+	st := n.cfg.Store.State()
+	maps.DeleteFunc(faults, func(service string, fault cause.Fault) bool {
+		v := st.Lead(service)
+		standsIn := fault.Cause == cause.Check && fallback[service] && (!v.OneActive() || v.EarshotDecides())
+		passes := func(name string) bool { return st.Nodes[name].Serves(service) }
+		return standsIn && !slices.ContainsFunc(st.NodeNames(), passes)
+	})
+	return faults.Texts()
 }
 
 // Faults says, by service, why this node cannot serve it. fallback has the services among these that the node can
@@ -128,7 +143,9 @@ func isPreferredFallback(st *cluster.State, service string, v health.Verdict, fa
 	if lighter, has := fallbacks[service]; has {
 		return lighter.State == health.Passing
 	}
-	return v.Alive && st.Services[service].Fallback != cluster.FallbackRefuse
+	s := st.Services[service]
+	refuses := s.Fallback == cluster.FallbackRefuse && !s.EarshotDecides()
+	return v.Alive && !refuses
 }
 
 // markLeaving gives all services the reason of a planned absence. The kernel of a stopped agent still serves, so that

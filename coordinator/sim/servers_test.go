@@ -27,6 +27,7 @@ type servers struct {
 type server struct {
 	closed  bool // no socket is bound
 	failing bool // its check fails
+	alive   bool // the check finds it alive all the same
 	// closedUntil and failedUntil are when these states last ended.
 	closedUntil, failedUntil time.Time
 	changed                  chan struct{}
@@ -152,8 +153,8 @@ func (c serverCheck) Run(ctx context.Context, changed func()) error {
 
 func (c serverCheck) Verdicts() map[string]health.Verdict {
 	v := health.Verdict{State: health.Passing}
-	if c.server().failing {
-		v = health.Verdict{State: health.Failing, Reason: "no answer"}
+	if s := c.server(); s.failing {
+		v = health.Verdict{State: health.Failing, Reason: "no answer", Alive: s.alive}
 	}
 	return map[string]health.Verdict{"web": v, "dns": v, "db": c.node.world.writers.verdict(c.node, v)}
 }

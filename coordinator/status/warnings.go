@@ -221,7 +221,7 @@ func stuck(st *cluster.State, service string, bad func(cluster.Node) bool) bool 
 // passesFallback reports whether a node that is not ready passes a fallback check, or may. The state ranks a
 // server that is merely alive the same, so the service must have such a check, or keep its checks in files.
 func passesFallback(v cluster.Service, n cluster.Node) bool {
-	return n.FallbackReady[v.Name] && (len(v.FallbackChecks) > 0 || len(v.Checks) == 0)
+	return n.FallbackReady[v.Name] && !v.OneActive() && (len(v.FallbackChecks) > 0 || len(v.Checks) == 0)
 }
 
 // survives says what it means that this node serves all buckets by a claim.

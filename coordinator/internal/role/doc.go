@@ -9,14 +9,15 @@
 // [Record], which it sends with its lease renewals. [Memory] keeps the records under a mutex, and its goroutine saves
 // them in raft.db. Package switchover carries out the moves.
 //
-// # O7: Where Earshot decides, a failing owner stays until another node passes
+// # O7: Where Earshot decides, a failing owner stays until another node does better
 //
 // The operator configures a wrong health check, which fails on all nodes. Without this rule, Earshot stops the only
 // server.
 //
-// So the incumbent stays active although it fails its check, until a standby passes. A standby is a candidate if it can
-// serve and the incumbent is not in its grace (O9). But a standby whose server did not come up last time does not
-// replace an incumbent that serves: its pin or weight would stop a working server again and again. See [byEarshot].
+// So the incumbent stays active although it fails its check, until a standby passes or fails fewer checks. A standby is
+// a candidate if no node is better off, and the incumbent is not in its grace (O9). But a standby whose server did not
+// come up last time does not replace an incumbent that serves: its pin or weight would stop a working server again and
+// again. See [byEarshot].
 //
 // # O8: Where the database decides, a node that may lack writes is barred
 //

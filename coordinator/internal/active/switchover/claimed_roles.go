@@ -15,7 +15,7 @@ import (
 // node claims, and since is when the claim began.
 func (c *Controller) ClaimsRole(claimed *cluster.State, since time.Time, service string) bool {
 	lead := claimed.Lead(service)
-	notReady, _ := c.Readiness.NotReady()
+	notReady := c.Readiness.NotReadyToClaim()
 	ready := notReady[lead.Name] == "" && (notReady[service] == "" || lead.EarshotDecides())
 	if lead.RoleBy == "" {
 		return ready
