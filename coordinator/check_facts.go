@@ -3,7 +3,6 @@ package coordinator
 import (
 	"context"
 	"slices"
-	"strings"
 
 	"earshot/coordinator/status"
 	"earshot/internal/warning"
@@ -11,8 +10,8 @@ import (
 
 // A health check sees one server. What its failure means also depends on the peers and on the clients.
 
-// peersBusy reports that each other node that serves a service is overloaded. It asks the leader.
-func (n *thisNode) peersBusy(ctx context.Context, service string) bool {
+// PeersBusy reports that each other node that serves a service is overloaded. It asks the leader.
+func (n *thisNode) PeersBusy(ctx context.Context, service string) bool {
 	s := status.Reporter{Config: n.reports(), NoFlows: true}.Status(ctx)
 	for name, peer := range n.served().Nodes {
 		isBusy := func(w warning.Warning) bool {
@@ -25,6 +24,24 @@ func (n *thisNode) peersBusy(ctx context.Context, service string) bool {
 	return true
 }
 
+// The longest headers of a TCP segment without data: a SYN-ACK with its options.
+const longestHeaders4, longestHeaders6 = 60, 80
+
+// Sent is the bytes that this node has sent to a service's clients, less the most that the headers can have. So a server
+// that only accepts connections and closes them adds nothing.
+func (n *thisNode) Sent(service string) (sum int64, known bool) {
+	if n.kernel == nil {
+		return 0, false
+	}
+	sums, err := n.traffic.Sums()
+	headers := int64(longestHeaders4)
+	if n.served().Services[service].Address.Addr().Is6() {
+		headers = longestHeaders6
+	}
+	sent, counted := sums[service]
+	return int64(sent.BytesOut) - headers*int64(sent.PacketsOut), counted && err == nil
+}
+
 // checkMayBeWrong reports that no node passes a service's check, while the server here answers its clients.
 func (n *thisNode) checkMayBeWrong(service string) bool {
 	for _, node := range n.served().Nodes {
@@ -32,9 +49,5 @@ func (n *thisNode) checkMayBeWrong(service string) bool {
 			return false
 		}
 	}
-	suspect := n.ready.Measure()[service].Suspect
-	if strings.HasPrefix(suspect.Port, "udp/") && n.handshakes != nil {
-		return n.handshakes.LastReply(service, suspect.Port).After(suspect.Since)
-	}
-	return suspect.Answers
+	return n.ready.Measure()[service].Suspect
 }

@@ -129,8 +129,8 @@ func TestASecondUplinkMovesNothingUntilItLosesRepliesF4N5(t *testing.T) {
 	s.served(run)
 }
 
-// No client has come before the tunnel.
-func TestTheFirstClientsShowThatATunnelTakesTheRepliesN5(t *testing.T) {
+// No client has come before the tunnel, and the first ones need not find the fault.
+func TestATunnelCountsWithoutAnyClientN5(t *testing.T) {
 	longTest(t)
 	for name, rpFilter := range map[string]int{"requests arrive": 0, "rp_filter drops them": 1} {
 		t.Run(name, func(t *testing.T) {
@@ -138,10 +138,8 @@ func TestTheFirstClientsShowThatATunnelTakesTheRepliesN5(t *testing.T) {
 			n := s.Nodes[1]
 			vpnUp, _ := vpn("0.0.0.0/0")
 			shell(t, n, fmt.Sprintf("echo %d >/proc/sys/net/ipv4/conf/all/rp_filter; ip route del %s; %s", rpFilter, s.router.Sources, vpnUp))
-			s.says(api.ServedAll, "route_detour", "leave by wg0")
-			neverGaveUp(t, n)
-			run := s.start(load.Plan{Kind: load.HTTP, Target: netip.AddrPortFrom(s.vip, webPort), Timeout: 1500 * time.Millisecond})
 			givesUp(t, s.Lab, n, "leave by wg0")
+			run := s.start(load.Plan{Kind: load.HTTP, Target: netip.AddrPortFrom(s.vip, webPort), Timeout: 1500 * time.Millisecond})
 			s.served(run)
 		})
 	}

@@ -83,12 +83,7 @@ func TestWhatAConnectionShowsOfItsServer(t *testing.T) {
 		"an unread request":  {open(80, 1, s, 5*s), work{neglected: true, answered: true}},
 	} {
 		var got work
-		got.add(tt.c, s)
-		if got.lastSent.IsZero() == (tt.c.Data.Out > 0) {
-			t.Errorf("%s: it has sent at %v", name, got.lastSent)
-		}
-		got.lastSent = time.Time{}
-		if got != tt.want {
+		if got.add(tt.c, s); got != tt.want {
 			t.Errorf("%s: %+v, want %+v", name, got, tt.want)
 		}
 	}

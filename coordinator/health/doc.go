@@ -61,7 +61,7 @@
 // `socket` check, whatever a request to that port gets. Among living servers, the leader prefers those that fail the
 // fewest checks.
 //
-// A check is a [Suspect] if the server turns it away: it refuses or closes the connection, ignores a DNS query, or
+// A check is suspect if the server turns it away: it refuses or closes the connection, ignores a DNS query, or
 // answers with a TLS alert or a status from 300 to 499. If that server answers clients, the status warns with
 // `check_suspect` in place of an outage. A server's own error, such as status 502, is an outage.
 //

@@ -21,7 +21,8 @@ type Measured struct {
 	// Failing is the number of checks that fail. Late: one of them runs out of time, as under load.
 	Failing int
 	Late    bool
-	Suspect Suspect
+	// Suspect: the checks may be wrong. The server turns them away, but listens, and has answered a client since.
+	Suspect bool
 }
 
 // measure notes one attempt of a check.
@@ -69,8 +70,8 @@ func (m *Monitor) Measure() map[string]Measured {
 		s.measured.Busy = s.verdict.State != Failing && time.Now().Before(s.busyTill)
 		s.measured.BlindPort = s.blindPort(m.located[name])
 		s.measured.Failing = len(s.failures)
-		s.measured.Late = slices.ContainsFunc(slices.Collect(maps.Values(s.failures)), func(f *failure) bool { return f.late })
-		s.measured.Suspect = s.suspect()
+		s.measured.Late = slices.ContainsFunc(slices.Collect(maps.Values(s.failures)), func(f failure) bool { return f.late })
+		s.measured.Suspect = s.contradiction.answers
 		all[name] = s.measured
 	}
 	return all

@@ -30,18 +30,19 @@ type Monitor struct {
 
 // service has the checks of one service. The monitor's lock guards it.
 type service struct {
-	name        string
-	specs       []Spec
-	checks      []*check
-	stop        func()    // nil before the checks run
-	verdicts    []Verdict // of each check
-	verdict     Verdict   // of all checks
-	passes      []uint64  // of each check
-	failing     []int     // the checks whose last attempt has failed
-	measured    Measured
-	busyTill    time.Time
-	blindPasses map[int]int      // in a row, by check
-	failures    map[int]*failure // of the checks that are Failing
+	name          string
+	specs         []Spec
+	checks        []*check
+	stop          func()    // nil before the checks run
+	verdicts      []Verdict // of each check
+	verdict       Verdict   // of all checks
+	passes        []uint64  // of each check
+	failing       []int     // the checks whose last attempt has failed
+	measured      Measured
+	busyTill      time.Time
+	blindPasses   map[int]int     // in a row, by check
+	failures      map[int]failure // of the checks that are Failing
+	contradiction contradiction
 }
 
 // NewMonitor returns a monitor without checks. The runner starts their programs.
@@ -202,9 +203,7 @@ func (m *Monitor) watch(ctx context.Context, s *service, i int, check *check, v 
 		}
 		m.noteFailure(s, i, *v, answer)
 		m.enter(s, i, *v)
-		if raw == nil {
-			m.lookForClients(ctx, s, check)
-		}
+		m.lookForClients(s)
 		if v.State == Failing {
 			tolerance.failed(answer)
 		}

@@ -20,8 +20,6 @@ type work struct {
 	owed, abandoned int
 	// sending: it has sent data within the attempt. answered: within longestRequest.
 	sending, answered bool
-	// lastSent is when it last sent data on a connection that is still open.
-	lastSent time.Time
 	// neglected: it has answered on a connection, and does not read the next request there.
 	neglected bool
 	// crowded: clients wait in a queue that a socket check watches. That check decides whether the server hangs.
@@ -33,9 +31,6 @@ func (w *work) add(c sockets.Connection, attempt time.Duration) {
 	d := c.Data
 	spoke := d.Out > 0 || c.State == sockets.TimeWait
 	w.answered = w.answered || spoke && d.SinceOut < longestRequest
-	if sent := time.Now().Add(-d.SinceOut); d.Out > 0 && sent.After(w.lastSent) {
-		w.lastSent = sent
-	}
 	left := c.State == sockets.CloseWait
 	switch {
 	case !c.Held || min(d.SinceIn, d.SinceOut) >= longestRequest:

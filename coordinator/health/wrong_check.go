@@ -1,33 +1,26 @@
 package health
 
 import (
-	"context"
 	"errors"
 	"net"
 	"net/http"
 	"slices"
-	"time"
 )
 
 // A check may be wrong, as when the server has stopped listening on loopback, or has got a default site that refuses
 // strangers. It then fails on all nodes. The other checks must still tell the nodes apart.
 
-// A Suspect is a check that fails in a way that clients need not share, while its port passes a socket check.
-type Suspect struct {
-	// Port is the server's, as in "tcp/80". It is empty if no check is suspect.
-	Port string
-	// Since is when the check began to fail that way.
-	Since time.Time
-	// Answers: since then, the server has sent data to a client by TCP.
-	Answers bool
-}
-
 // A failure is how a check fails.
 type failure struct {
-	late bool
-	// rejected is since when the server has turned the check away, or zero.
-	rejected time.Time
-	answers  bool // see Suspect
+	late     bool
+	rejected bool // the server turns the check away, which its clients need not share
+}
+
+// contradiction is what the clients have shown since the server has turned all failing checks away.
+type contradiction struct {
+	counted bool
+	sent    int64 // Service.Sent at the last look
+	answers bool  // the server has sent data to a client
 }
 
 // rejectedRequest is an HTTP status that blames the request, or sends it elsewhere.
@@ -55,18 +48,12 @@ func isRejection(answer error, s Spec) bool {
 func (m *Monitor) noteFailure(s *service, i int, v Verdict, answer error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
+	if s.failures == nil {
+		s.failures = map[int]failure{}
+	}
+	s.failures[i] = failure{late: late(answer) || vaguenessOf(answer) != precise, rejected: isRejection(answer, s.specs[i])}
 	if v.State != Failing {
 		delete(s.failures, i)
-		return
-	}
-	if s.failures == nil {
-		s.failures = map[int]*failure{}
-	}
-	switch was := s.failures[i]; {
-	case !isRejection(answer, s.specs[i]):
-		s.failures[i] = &failure{late: late(answer) || vaguenessOf(answer) != precise}
-	case was == nil || was.rejected.IsZero():
-		s.failures[i] = &failure{late: late(answer), rejected: time.Now()}
 	}
 }
 
@@ -93,47 +80,38 @@ func (s *service) weighed(at Service) []Verdict {
 	return verdicts
 }
 
-// suspect returns a suspect check, unless another check fails for good reason. The caller holds the lock.
-func (s *service) suspect() (found Suspect) {
-	for i := range s.checks {
-		switch f := s.failures[i]; {
-		case f == nil:
-		case f.rejected.IsZero() || !s.listens(i):
-			return Suspect{}
-		case !found.Answers:
-			found = Suspect{Port: s.specs[i].ServerPort(), Since: f.rejected, Answers: f.answers}
-		}
-	}
-	return found
-}
-
-// lookForClients notes whether the server of a socket check answers its clients, while it turns another check away. It
-// goes by the socket check's interval, which is the shorter one, because many connections last only a moment.
-func (m *Monitor) lookForClients(ctx context.Context, s *service, socket *check) {
-	for i, f := range m.unproven(s, socket.port) {
-		if w := socket.work(ctx, s.checks); w.lastSent.After(f.rejected) {
-			m.noteAnswers(s, i)
-		}
-	}
-}
-
-// unproven returns the rejections at a port that no client has contradicted yet, by check.
-func (m *Monitor) unproven(s *service, at port) (all map[int]failure) {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	all = map[int]failure{}
+// onlyRejects reports that checks fail, and each only because a server that listens turns it away. The caller holds the
+// lock.
+func (s *service) onlyRejects() bool {
 	for i, f := range s.failures {
-		if !f.rejected.IsZero() && !f.answers && s.specs[i].ServerPort() == at.String() {
-			all[i] = *f
+		if !f.rejected || !s.listens(i) {
+			return false
 		}
 	}
-	return all
+	return len(s.failures) > 0
 }
 
-func (m *Monitor) noteAnswers(s *service, i int) {
+// lookForClients notes whether a server that turns its checks away answers clients.
+func (m *Monitor) lookForClients(s *service) {
+	at := m.service(s.name)
+	if !m.needsClients(s) || at.Sent == nil {
+		return
+	}
+	sent, known := at.Sent()
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if f := s.failures[i]; f != nil {
-		f.answers = true
+	if was := s.contradiction; known {
+		s.contradiction = contradiction{counted: true, sent: sent, answers: was.answers || was.counted && sent > was.sent}
 	}
+}
+
+// needsClients reports that a client could show the checks to be wrong, and none has yet.
+func (m *Monitor) needsClients(s *service) bool {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if !s.onlyRejects() {
+		s.contradiction = contradiction{}
+		return false
+	}
+	return !s.contradiction.answers
 }

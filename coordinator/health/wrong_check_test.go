@@ -16,11 +16,12 @@ func TestWhichFailuresMayBeTheChecksOwn(t *testing.T) {
 	for name, tt := range map[string]struct {
 		url             string
 		request, socket error
-		asksRole        bool
+		asksRole, mute  bool
 		alive, suspect  bool
 	}{
 		"the server has left loopback":  {url: web, request: syscall.ECONNREFUSED, alive: true, suspect: true},
 		"its default site closes":       {url: web, request: errClosed, alive: true, suspect: true},
+		"a proxy without a backend":     {url: web, request: errClosed, mute: true, alive: true},
 		"it forbids the request":        {url: web, request: rejectedRequest{errors.New("403")}, alive: true, suspect: true},
 		"it answers with its own error": {url: web, request: errors.New("502"), alive: true},
 		"it does not answer":            {url: web, request: errNoAnswer, alive: true},
@@ -35,11 +36,17 @@ func TestWhichFailuresMayBeTheChecksOwn(t *testing.T) {
 			services["web"].specs[0] = Spec{Kind: kindHTTP, Target: tt.url}
 			m, _, stop := watched(nil)
 			defer stop()
-			m.Locate(map[string]Service{"web": {AsksRole: tt.asksRole}})
+			sent := func() (int64, bool) {
+				if tt.mute {
+					return -time.Now().Unix(), true
+				}
+				return time.Now().Unix(), true
+			}
+			m.Locate(map[string]Service{"web": {AsksRole: tt.asksRole, Sent: sent}})
 			m.replace(services)
 			after(5 * time.Second)
 			v, suspect := m.Verdicts()["web"], m.Measure()["web"].Suspect
-			if v.State != Failing || v.Alive != tt.alive || (suspect.Port == "tcp/80") != tt.suspect || suspect.Answers {
+			if v.State != Failing || v.Alive != tt.alive || suspect != tt.suspect {
 				t.Errorf("%s: %+v, %+v", name, v, suspect)
 			}
 		})

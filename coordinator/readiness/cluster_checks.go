@@ -23,7 +23,7 @@ type clusterChecks struct {
 	listeners         *health.Monitor // see listenerCheck
 	connects          *health.Monitor // see connectCheck
 	others            []Health        // they run the file's checks
-	peersBusy         func(ctx context.Context, service string) bool
+	around            Surroundings
 
 	mu            sync.Mutex
 	file          []cluster.Definition
@@ -42,7 +42,7 @@ func newClusterChecks(cfg Config) *clusterChecks {
 	c := &clusterChecks{
 		node: cfg.Node, checks: health.NewMonitor(nil, cfg.Log), fallbacks: health.NewMonitor(nil, cfg.Log), others: []Health{cfg.Health, cfg.Fallback},
 		specs: map[string]specs{}, started: map[string]bool{}, listeners: health.NewMonitor(nil, slog.New(slog.DiscardHandler)),
-		socketMissing: map[string]bool{}, connects: health.NewMonitor(nil, slog.New(slog.DiscardHandler)), peersBusy: cfg.PeersBusy,
+		socketMissing: map[string]bool{}, connects: health.NewMonitor(nil, slog.New(slog.DiscardHandler)), around: cfg.Around,
 	}
 	c.setFile(cfg.File)
 	return c
@@ -64,7 +64,10 @@ func (c *clusterChecks) locate() {
 	}
 	for name, v := range c.defined {
 		s := located(v.Definition)
-		s.PeersBusy = func(ctx context.Context) bool { return c.peersBusy != nil && c.peersBusy(ctx, name) }
+		if c.around != nil {
+			s.PeersBusy = func(ctx context.Context) bool { return c.around.PeersBusy(ctx, name) }
+			s.Sent = func() (int64, bool) { return c.around.Sent(name) }
+		}
 		services[name] = s
 	}
 	for _, h := range append([]Health{c.checks, c.fallbacks, c.listeners}, c.others...) {

@@ -41,9 +41,15 @@ type Config struct {
 	// Replays reports that a state is older than the log was when this process started. It is nil if Store
 	// has no such states, as in the agent.
 	Replays func(*cluster.State) bool
-	// PeersBusy reports that no other node serves a service without being overloaded. It may be nil.
-	PeersBusy func(ctx context.Context, service string) bool
-	Log       *slog.Logger
+	// Around may be nil.
+	Around Surroundings
+	Log    *slog.Logger
+}
+
+// Surroundings are what a health check cannot see of a service: see [health.Service].
+type Surroundings interface {
+	PeersBusy(ctx context.Context, service string) bool
+	Sent(service string) (sum int64, known bool)
 }
 
 // Store is the replicated state.

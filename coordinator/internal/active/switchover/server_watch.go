@@ -57,7 +57,7 @@ func (h *hookRunner) watch(r serviceRole) {
 	c := serverFacts{passed: h.passed[h.service], late: h.Hook == nil || time.Since(h.started) >= h.Hook.Limit(h.service)}
 	c.check, _ = h.Readiness.Server(h.service)
 	c.listens = h.Readiness.Listens(h.service, c.check)
-	c.answers = c.listens && h.Readiness.Measure()[h.service].Suspect.Answers
+	c.answers = c.listens && h.Readiness.Measure()[h.service].Suspect
 	c.standbys, c.untried = h.countStandbys()
 	failure := ""
 	switch c.action() {

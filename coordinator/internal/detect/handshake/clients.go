@@ -12,7 +12,7 @@ import (
 // SampleDelay is how late the watch may date a flow.
 const SampleDelay = 1200 * time.Millisecond
 
-// The methods in this file report to other parts what clients have shown.
+// The methods in this file report to package firewall what clients have shown.
 
 // LastClient says when the last sampled flow to a port or a range began, and when the last served flow did.
 func (m *Monitor) LastClient(service, port string) (came, served time.Time) {
@@ -30,17 +30,6 @@ func (m *Monitor) LastClient(service, port string) (came, served time.Time) {
 		}
 	}
 	return came, served
-}
-
-// LastReply is when a client of a UDP port was last served, if its server replies at all.
-func (m *Monitor) LastReply(service, port string) (served time.Time) {
-	at, _ := spec.ParsePort(port) // any other text names no port
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	if s := m.services[service]; s != nil && s.ports[at] != nil && s.ports[at].replies {
-		return s.ports[at].lastServed
-	}
-	return served
 }
 
 // UsedSince reports whether a client of a port or a range has got data on an open connection since some time. It lists
