@@ -65,8 +65,8 @@
 // Each node then asks [history.losesTo] whether its own history ends. The first case that fits decides:
 //
 //  1. The two share no server id, even from before a recovery, and no hash seed of a service. They are different
-//     clusters with the same key, and both go on. Neither takes the other's refusal of a member as a removal. Only a
-//     reinstalled node gives way: see below.
+//     clusters with the same key, and both go on. A refusal by the other cluster ends an agent only if it has lacked a
+//     leader since its start or for long, and that cluster has several nodes. A reinstalled node gives way: see below.
 //  2. One side has a leader, the higher index, and a later disk of the other node at that node's address. The other
 //     node runs from an old image. It loses if it has no leader or is its own only voter.
 //  3. They are one Raft cluster. If each node has the only vote, the side whose voters changed earlier loses. Otherwise

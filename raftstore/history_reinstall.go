@@ -67,25 +67,35 @@ func (s *Store) checkCaller(r *http.Request, address string) {
 // A lastLook is the last result of meetsOtherCluster for an address.
 type lastLook struct {
 	apart bool
+	alone bool // that cluster has one node
 	until time.Time
 }
 
-// meetsOtherCluster reports whether the node at an address is known to be of a cluster that was made apart from this
-// node's. If this node is a reinstalled member of that cluster, it goes back there.
-func (s *Store) meetsOtherCluster(address string) bool {
+// mayIgnoreRefusal reports that a refusal comes from another cluster, and does not show that this node's own is gone.
+// It does show that if the members have formed a new cluster, and this node starts without a leader: it would
+// otherwise claim beside them.
+func (s *Store) mayIgnoreRefusal(address string) bool {
+	look := s.meetsOtherCluster(address)
+	return look.apart && (look.alone || !s.histories.mayBeStale.Load())
+}
+
+// meetsOtherCluster finds out whether the node at an address is of a cluster that was made apart from this node's. If
+// this node is a reinstalled member of that cluster, it goes back there.
+func (s *Store) meetsOtherCluster(address string) lastLook {
 	found, _ := s.histories.looks.Load(address)
 	last, _ := found.(lastLook)        // zero before the first one
 	if time.Now().Before(last.until) { // a node without a leader asks ten times a second
-		return last.apart
+		return last
 	}
 	ctx, cancel := s.histories.longContext()
 	defer cancel()
 	own, peer, apart := s.fetchIfApart(ctx, address)
-	s.histories.looks.Store(address, lastLook{apart, time.Now().Add(checkPause)})
+	last = lastLook{apart: apart, alone: apart && len(peer.state.Nodes) <= 1, until: time.Now().Add(checkPause)}
+	s.histories.looks.Store(address, last)
 	if apart && s.isAlone() && peer.hasNodeAt(s.options.Name, s.addr()) && !addsTo(peer.state, own.state, s.fileServices()) {
 		s.returnTo(peer, address)
 	}
-	return apart
+	return last
 }
 
 func (s *Store) fetchIfApart(ctx context.Context, address string) (own, peer history, apart bool) {

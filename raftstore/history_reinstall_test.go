@@ -171,6 +171,22 @@ func TestAnotherClusterForgetsNobody(t *testing.T) {
 	})
 }
 
+// With last_node it would claim beside the new cluster.
+func TestANodeThatReturnsToMembersOfANewClusterEnds(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		nodes := clusterWithWeb(t, 3)
+		old, anew := nodes[2], nodes[:2]
+		old.stop()
+		for _, n := range anew {
+			n.reinstall().options.Peers = []string{anew[0].options.Listen, anew[1].options.Listen}
+		}
+		settle(t, []*node{anew[0].start(), anew[1].start()})
+		if err := old.start().wait(); !errors.Is(err, ErrForgotten) {
+			t.Errorf("the old node ends with %v", err)
+		}
+	})
+}
+
 // Up to 0.7.0, a leader that compares does not name its address.
 func TestACallerWithoutAnAddressIsAskedAtTheSamePort(t *testing.T) {
 	inBubble(t, func(t *testing.T) {

@@ -195,7 +195,7 @@ func (s *Store) join(ctx context.Context, members []string) error {
 			}
 		}
 		err = s.sendJoin(ctx, address, r, false)
-		if r.Resumed && isRefusal(err) && s.meetsOtherCluster(address) { // only its own cluster can remove a member
+		if r.Resumed && isRefusal(err) && s.mayIgnoreRefusal(address) {
 			err = errApart
 		}
 		s.refusal.Store(new(err)) // a copy: the next attempt writes err while others read this

@@ -126,7 +126,7 @@ func (s *Store) serveJoin(w http.ResponseWriter, r *http.Request) {
 	default:
 		err = s.sendJoin(ctx, leader.Addr, join, true)
 	}
-	if join.Resumed && isRefusal(err) && s.meetsOtherCluster(join.Listen) { // up to 0.7.0, a refusal would end that agent
+	if join.Resumed && isRefusal(err) && s.isAlone() && s.meetsOtherCluster(join.Listen).apart { // up to 0.7.0, a refusal would end that agent
 		err = errApart
 	}
 	if err != nil {
