@@ -34,7 +34,7 @@ func headlines(s api.Status) []string {
 		byCode[w.Code] = append(byCode[w.Code], w)
 	}
 	var all []string
-	if slices.ContainsFunc(s.Services, changesNode) {
+	if slices.ContainsFunc(s.Services, ChangesNode) {
 		all = append(all, "the active node changes")
 	}
 	for _, code := range codes {
@@ -43,8 +43,8 @@ func headlines(s api.Status) []string {
 	return all
 }
 
-// changesNode reports that a service is between two active nodes.
-func changesNode(v api.ServiceStatus) bool {
+// ChangesNode reports that a service is between two active nodes.
+func ChangesNode(v api.ServiceStatus) bool {
 	return slices.ContainsFunc(v.Nodes, func(n api.ShareStatus) bool { return n.Role == api.RoleStopping || n.Role == api.RoleStarting })
 }
 

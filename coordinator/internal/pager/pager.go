@@ -64,6 +64,13 @@ type fault struct {
 	lasted    time.Duration
 	goneSince time.Time // zero while the status has it
 	paged     bool
+	// ofSwitchover: each one counts by itself, because maintenance moves a role there and back.
+	ofSwitchover bool
+}
+
+func isSwitchover(w warning.Warning, s api.Status) bool {
+	changes := func(v api.ServiceStatus) bool { return v.Name == w.Subject && summary.ChangesNode(v) }
+	return w.Is(warning.NoOwner) && slices.ContainsFunc(s.Services, changes)
 }
 
 func (f *fault) isGoneFor(d time.Duration, now time.Time) bool {
@@ -76,6 +83,9 @@ func (p *pager) look(s api.Status, now time.Time) (pages []hook.Page) {
 	// One fault may have ended because a worse one has begun. Then the news is the worse one.
 	nextIsComing := false
 	for _, f := range p.faults {
+		if f.goneSince.IsZero() {
+			f.ofSwitchover = isSwitchover(f.Warning, s)
+		}
 		switch {
 		case f.paged, !f.goneSince.IsZero(), !p.reports(f.Warning, s):
 		case f.lasted < Patience:
@@ -86,10 +96,13 @@ func (p *pager) look(s api.Status, now time.Time) (pages []hook.Page) {
 		}
 	}
 	isOver := func(f *fault) bool {
-		if !f.paged {
-			return f.isGoneFor(memory, now)
+		switch {
+		case f.paged:
+			return f.isGoneFor(Patience, now) && !nextIsComing
+		case f.ofSwitchover:
+			return f.isGoneFor(0, now)
 		}
-		return f.isGoneFor(Patience, now) && !nextIsComing
+		return f.isGoneFor(memory, now)
 	}
 	for _, f := range p.faults {
 		if f.paged && isOver(f) {

@@ -29,6 +29,9 @@ func statusOf(letters string) api.Status {
 		case '3', '4':
 			s.Details = append(s.Details, warning.NodeFailed.New("down"))
 			s.Nodes = append(s.Nodes, api.NodeStatus{Name: "n" + string(letter), State: api.StateFailed})
+		case 'm':
+			s.Details = append(s.Details, warning.NoOwner.Of("db", "its server starts"))
+			s.Services = []api.ServiceStatus{{Name: "db", Nodes: []api.ShareStatus{{Name: "n2", Role: api.RoleStarting}}}}
 		case 'L':
 			s.Cluster.Leader = "n1"
 		}
@@ -42,6 +45,8 @@ func TestWhatPages(t *testing.T) {
 		"routine":                     {"d d d" + strings.Repeat(" -", 61) + " d d d - - - -", ""},
 		"a fault that comes again":    {"d d - - - - - d d - - - - - d d", "40* warning disk_slow n1, 60* cleared disk_slow n1"},
 		"a fault in every other look": {"d - d - d - d", "30* warning disk_slow n1"},
+		"moves there and back":        {"m m - m m - m m - m m -", ""},
+		"a move that lasts":           {"m m m m", "15* warning no_owner"},
 		"a warning that lasts":        {"d d d d d - - - - -", "15* warning disk_slow n1, 40* cleared disk_slow n1"},
 		"info":                        {"i i i i i i - - - -", ""},
 		"a fault that comes and goes": {"d d - d d - d d - d - - - -", "20* warning disk_slow n1, 65* cleared disk_slow n1"},
