@@ -66,7 +66,7 @@ func (l *Leader) graceOver(now time.Time, st *cluster.State, v cluster.Service) 
 		l.roles.absences = map[string]absenceOf{}
 	}
 	l.roles.absences[v.Name] = used
-	inReach := now.Sub(cutOff) >= v.Grace
+	inReach := cutOff.Before(died) || now.Sub(cutOff) >= v.Grace // after a switch's boot, the grace is whole
 	return inReach && used.Sum() >= v.Grace
 }
 

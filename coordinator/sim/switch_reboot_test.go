@@ -305,12 +305,14 @@ func TestAFaultThatComesAgainDoesNotRenewTheGraceOfARoleO9(t *testing.T) {
 	for name, c := range map[string]struct {
 		fault      func(*world, *node, time.Duration) func()
 		away, back time.Duration
+		within     time.Duration
 		// withoutTCP: only beacons pass in between.
 		withoutTCP bool
 	}{
-		"a bad cable":    {fault: wrongVLAN, away: 1500 * time.Millisecond, back: 300 * time.Millisecond, withoutTCP: true},
-		"a carrier":      {fault: noCarrier, away: 4 * time.Second, back: time.Second},
-		"frequent stops": {fault: stop, away: 4 * time.Second, back: 2 * time.Second},
+		"a bad cable":        {fault: wrongVLAN, away: 1500 * time.Millisecond, back: 300 * time.Millisecond, within: 8 * time.Second, withoutTCP: true},
+		"a port that blocks": {fault: together(wrongVLAN, cutOff), away: 3 * time.Second, back: 2 * time.Second, within: 18 * time.Second},
+		"a carrier":          {fault: noCarrier, away: 4 * time.Second, back: time.Second, within: 12 * time.Second},
+		"frequent stops":     {fault: stop, away: 4 * time.Second, back: 2 * time.Second, within: 18 * time.Second},
 	} {
 		t.Run(name, func(t *testing.T) {
 			s := setting{seed: seedWithHook, nodes: 3, lease: 300 * time.Millisecond, one: true, dbGrace: cluster.DefaultGrace}
@@ -325,7 +327,7 @@ func TestAFaultThatComesAgainDoesNotRenewTheGraceOfARoleO9(t *testing.T) {
 				if c.withoutTCP {
 					defer cutOff(w, active, 0)()
 				}
-				for began := time.Now(); time.Since(began) < 2*s.dbGrace; time.Sleep(c.back) {
+				for began := time.Now(); time.Since(began) < c.within; time.Sleep(c.back) {
 					repair := c.fault(w, active, c.away)
 					time.Sleep(c.away)
 					repair()
