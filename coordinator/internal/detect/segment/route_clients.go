@@ -89,7 +89,9 @@ func (m *Monitor) judgeRoute(p *path, peers []peer) {
 	}
 	awaitsClients := r.Way.Detour() && p.Single() && hasBuckets && age < roleConfirmTime
 	lost := r.Way == spec.WayNone && r.best > spec.WayNone
-	r.counts = len(better) > 0 && !r.inService && !awaitsClients && (m.Clients != nil || lost)
+	// A fact must not count where no client could ever speak against it.
+	refutable := m.Clients != nil && slices.ContainsFunc(better, func(of PathReport) bool { return of.Helps })
+	r.counts = len(better) > 0 && !r.inService && !awaitsClients && (refutable || lost)
 	hosts := m.clientsOf(p, &r, better, now)
 	routeUsers, err := m.routeUsersAmong(p, hosts)
 	if err != nil {

@@ -48,6 +48,7 @@ func (m *Monitor) addRouteFacts(r Report, q Request) {
 		if !tests || path.Way <= theirs.Way {
 			continue
 		}
+		path.Helps = true
 		path.Proven = m.remember(detourOf{q.Node, addr}, theirs.Proven)
 		if theirs.Proven == "" {
 			path.Hosts = m.hostsOf(addr)

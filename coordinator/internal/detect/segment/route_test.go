@@ -42,7 +42,7 @@ func ownedBy(node string) *cluster.State {
 	return &cluster.State{Formed: true, Services: map[string]cluster.Service{"web": {Map: coordtest.MapOf(cluster.Slot{Owner: node})}}}
 }
 
-var directPeer = observation{PathReport: PathReport{Way: spec.WayDirect}}
+var directPeer = observation{PathReport: PathReport{Way: spec.WayDirect, Helps: true}}
 
 // run takes the steps of some time, beside a peer with a direct route.
 func (s *site) run(d time.Duration) {
@@ -96,6 +96,7 @@ func TestWhatClientsSayOfARouteF4N5(t *testing.T) {
 	standsBy := func(s *site) { s.monitor.state = ownedBy("b") }
 	booted := func(s *site) { s.booted = true }
 	peerServes := func(hosts ...netip.Addr) step { return func(s *site) { s.peer.Hosts = hosts } }
+	oldPeer := func(s *site) { s.peer.Helps = false }
 	peerRemembers := func(s *site) { s.peer.Proven = "eth2" }
 	waits := func(d time.Duration) step { return func(s *site) { s.run(d) } }
 	unwatched := func(s *site) { s.monitor.Clients = nil }
@@ -137,6 +138,7 @@ func TestWhatClientsSayOfARouteF4N5(t *testing.T) {
 		"nor does a tunnel":                            {steps{direct, far, tunnel, farFails, waits(time.Hour)}, "yields"},
 		"a standby has no route to its peer's clients": {steps{standsBy, peerServes(nearHost, farHost), none}, "yields"},
 		"these are local":                              {steps{standsBy, peerServes(nearHost), none}, ""},
+		"an older peer names no clients":               {steps{standsBy, oldPeer, none}, "route_lost none"},
 		"the first one comes later":                    {steps{standsBy, none, peerServes(nearHost)}, ""},
 		"a standby has a second card":                  {steps{standsBy, peerServes(farHost), card}, "yields"},
 		"by which it has served":                       {steps{standsBy, peerServes(farHost), peerRemembers, card}, ""},
