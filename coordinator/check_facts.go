@@ -3,25 +3,53 @@ package coordinator
 import (
 	"context"
 	"slices"
+	"sync"
+	"time"
 
 	"earshot/coordinator/status"
 	"earshot/internal/warning"
+	"earshot/raftstore/cluster"
 )
 
 // A health check sees one server. What its failure means also depends on the peers and on the clients.
 
-// PeersBusy reports that each other node that serves a service is overloaded. It asks the leader.
+// standbyMemory is how long a standby that has failed under a role's load counts as no better. It has no load that could
+// show it, and each trial resets all connections twice.
+const standbyMemory = 10 * time.Minute
+
+// PeersBusy reports that each other node that serves a service is overloaded, or would be. It asks the leader.
 func (n *thisNode) PeersBusy(ctx context.Context, service string) bool {
 	s := status.Reporter{Config: n.reports(), NoFlows: true}.Status(ctx)
-	for name, peer := range n.served().Nodes {
+	st := n.served()
+	for name, peer := range st.Nodes {
 		isBusy := func(w warning.Warning) bool {
 			return w.Is(warning.ServerBusy) && w.Node == name && w.Subject == service
 		}
-		if name != n.cfg.Node && peer.Serves(service) && !slices.ContainsFunc(s.Details, isBusy) {
+		wouldBe := st.Services[service].OneActive() && n.standbyFailures.lately(time.Now(), peer, service)
+		if name != n.cfg.Node && peer.Serves(service) && !wouldBe && !slices.ContainsFunc(s.Details, isBusy) {
 			return false
 		}
 	}
 	return true
+}
+
+// recentFailures remembers the nodes' failures to serve for longer than the log does.
+type recentFailures struct {
+	mu   sync.Mutex
+	seen map[[2]string]time.Time // by node and service
+}
+
+func (r *recentFailures) lately(now time.Time, n cluster.Node, service string) bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.seen == nil {
+		r.seen = map[[2]string]time.Time{}
+	}
+	key := [2]string{n.Name, service}
+	if n.Failures[service] > 0 {
+		r.seen[key] = now
+	}
+	return now.Sub(r.seen[key]) < standbyMemory
 }
 
 // The longest headers of a TCP segment without data: a SYN-ACK with its options.

@@ -6,6 +6,7 @@ import (
 	"io"
 	"net"
 	"net/http"
+	"reflect"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -47,6 +48,56 @@ func TestACheckThatFailsOnAllNodesCostsNoFailover(t *testing.T) {
 			allServed(t, "the server of n1 is dead", visitorsOf(l), getsPage(80, "nginx"))
 		})
 	}
+}
+
+// An agent that has just started has no verdict on its slower check, and so seems to fail fewer.
+func TestARestartMovesNoRoleWhileChecksAreWrong(t *testing.T) {
+	longTest(t)
+	s := lab.Service{Address: serviceAddr.String() + "/24", Interface: "eth1", Ports: []string{"tcp/8099"}, Active: "one", RoleBy: "earshot"}
+	s.Check = []map[string]string{{"socket": "tcp/8099"}, {"http": "http://127.0.0.1:8099/a", "interval": "1s"}, {"http": "http://127.0.0.1:8099/b", "interval": "4s"}}
+	l := newLab(t, lab.Options{Nodes: 3, Lease: time.Second, Services: map[string]lab.Service{"web": s}})
+	slowAttempts := map[*lab.Node]*atomic.Int64{}
+	for _, n := range l.Nodes {
+		slowAttempts[n] = serveForbidden(t, n)
+		mustDo(t, n.Start())
+	}
+	awaitVerdicts := func(n *lab.Node) {
+		since := slowAttempts[n].Load()
+		lab.Eventually(t, time.Minute, "the slower check has a verdict", func() error {
+			if made := slowAttempts[n].Load() - since; made < 3 {
+				return fmt.Errorf("%d attempts", made)
+			}
+			return nil
+		})
+	}
+	awaitVerdicts(l.Nodes[2])
+	owners := ownersOf(t, l.Nodes[0], "web")
+	for _, n := range l.Nodes {
+		mustDo(t, n.Stop(), n.Start())
+		awaitVerdicts(n)
+		if now := ownersOf(t, l.Nodes[0], "web"); !reflect.DeepEqual(now, owners) {
+			t.Fatalf("after the restart of %s, the owner is %v and not %v", n.Name, now, owners)
+		}
+	}
+}
+
+// serveForbidden answers each request on port 8099 with 403, and counts those for /b.
+func serveForbidden(t *testing.T, n *lab.Node) *atomic.Int64 {
+	t.Helper()
+	listener, err := n.Listen("tcp", ":8099")
+	if err != nil {
+		t.Fatal(err)
+	}
+	var count atomic.Int64
+	server := &http.Server{ReadHeaderTimeout: time.Minute, Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if r.URL.Path == "/b" {
+			count.Add(1)
+		}
+		w.WriteHeader(http.StatusForbidden)
+	})}
+	go func() { _ = server.Serve(listener) }()
+	t.Cleanup(func() { server.Close() })
+	return &count
 }
 
 // A proxy without a backend closes the check's connection, too, and answers nobody.

@@ -44,7 +44,8 @@
 //     watches. That check then decides.
 //   - For 10 minutes after the server has recovered from being late, either is excused if the server still holds
 //     connections or requests, and has passed the check in the last 30 s. Beyond that time, a network check is excused
-//     only while the server answers some clients and all other nodes that serve are overloaded, too.
+//     only while the server answers some clients and all other nodes that serve are overloaded, too. A standby
+//     counts as overloaded for 10 minutes after it has failed.
 //
 // So a server that accepts every connection, such as a proxy, is taken out the first time that it is overloaded. If it
 // recovers without its clients, it keeps them the next time. Limits:

@@ -1,7 +1,6 @@
 package health
 
 import (
-	"maps"
 	"slices"
 	"time"
 )
@@ -18,10 +17,11 @@ type Measured struct {
 	Passes uint64
 	// Recovered is when the last check whose attempt had failed passed again.
 	Recovered time.Time
-	// Failing is the number of checks that fail. Late: one of them runs out of time, as under load.
-	Failing int
-	Late    bool
-	// Suspect: the checks may be wrong. The server turns them away, but listens, and has answered a client since.
+	// Failing is the number of checks that fail. Uncertain: it may grow at any moment, because a check has no verdict on
+	// its last attempt yet, or runs out of time as under load.
+	Failing   int
+	Uncertain bool
+	// Suspect: the checks may be wrong. The server turns them away, but listens, and answers clients.
 	Suspect bool
 }
 
@@ -61,6 +61,17 @@ func (m *Monitor) noteBusy(s *service, c *check) {
 	}
 }
 
+// isUncertain is Measured.Uncertain. The caller holds the lock.
+func (s *service) isUncertain() bool {
+	for i, v := range s.verdicts {
+		pending := v.State == Unknown || v.State == Passing && slices.Contains(s.failing, i)
+		if pending || s.failures[i].late {
+			return true
+		}
+	}
+	return false
+}
+
 // Measure returns what was measured of each service with checks.
 func (m *Monitor) Measure() map[string]Measured {
 	m.mu.Lock()
@@ -70,7 +81,7 @@ func (m *Monitor) Measure() map[string]Measured {
 		s.measured.Busy = s.verdict.State != Failing && time.Now().Before(s.busyTill)
 		s.measured.BlindPort = s.blindPort(m.located[name])
 		s.measured.Failing = len(s.failures)
-		s.measured.Late = slices.ContainsFunc(slices.Collect(maps.Values(s.failures)), func(f failure) bool { return f.late })
+		s.measured.Uncertain = s.isUncertain()
 		s.measured.Suspect = s.contradiction.answers
 		all[name] = s.measured
 	}

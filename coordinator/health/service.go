@@ -16,7 +16,8 @@ type Service struct {
 	OneActive bool
 	// PeersBusy reports that no other node serves the service without being overloaded. Nil: one does.
 	PeersBusy func(context.Context) bool
-	// Sent is a sum that grows only while the server sends data to clients. It may be nil.
+	// Sent is a sum that grows when the server sends data to clients, and shrinks when it sends only empty segments. It
+	// may be nil.
 	Sent func() (sum int64, known bool)
 }
 

@@ -5,6 +5,7 @@ import (
 	"net"
 	"net/http"
 	"slices"
+	"time"
 )
 
 // A check may be wrong, as when the server has stopped listening on loopback, or has got a default site that refuses
@@ -20,7 +21,26 @@ type failure struct {
 type contradiction struct {
 	counted bool
 	sent    int64 // Service.Sent at the last look
-	answers bool  // the server has sent data to a client
+	answers bool  // the server sends data to clients
+	// The server has sent only empty segments from firstEmpty to lastEmpty, without a pause.
+	firstEmpty, lastEmpty time.Time
+}
+
+// A server that sends only empty segments for muteFor has stopped answering. The keepalives of a quiet site have pauses.
+const muteFor, longestPause = 10 * time.Second, 3 * time.Second
+
+// note records a value of Service.Sent.
+func (c *contradiction) note(now time.Time, sent int64) {
+	switch {
+	case !c.counted, sent == c.sent:
+	case sent > c.sent:
+		c.answers, c.lastEmpty = true, time.Time{}
+	case now.Sub(c.lastEmpty) > longestPause:
+		c.firstEmpty, c.lastEmpty = now, now
+	default:
+		c.answers, c.lastEmpty = c.answers && now.Sub(c.firstEmpty) < muteFor, now
+	}
+	c.counted, c.sent = true, sent
 }
 
 // rejectedRequest is an HTTP status that blames the request, or sends it elsewhere.
@@ -100,12 +120,12 @@ func (m *Monitor) lookForClients(s *service) {
 	sent, known := at.Sent()
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if was := s.contradiction; known {
-		s.contradiction = contradiction{counted: true, sent: sent, answers: was.answers || was.counted && sent > was.sent}
+	if known {
+		s.contradiction.note(time.Now(), sent)
 	}
 }
 
-// needsClients reports that a client could show the checks to be wrong, and none has yet.
+// needsClients reports that clients could show the checks to be wrong. Otherwise it forgets what they have shown.
 func (m *Monitor) needsClients(s *service) bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -113,5 +133,5 @@ func (m *Monitor) needsClients(s *service) bool {
 		s.contradiction = contradiction{}
 		return false
 	}
-	return !s.contradiction.answers
+	return true
 }

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"net/http"
 	"net/http/httptest"
+	"strings"
 	"syscall"
 	"testing"
 	"testing/synctest"
@@ -62,5 +63,23 @@ func TestWhichAnswersOfAWebServerAreRejections(t *testing.T) {
 			t.Errorf("status %d: %v", status, answer)
 		}
 		server.Close()
+	}
+}
+
+// Each letter is a second: d has data, e only empty segments, and - nothing.
+func TestWhenAServerStopsAnsweringItsClients(t *testing.T) {
+	for seconds, answers := range map[string]bool{
+		"-eee": false, "-d": true, "-d" + strings.Repeat("-", 100): true, "-d" + strings.Repeat("e----", 20): true,
+		"-d" + strings.Repeat("e", 12): false, "-d" + strings.Repeat("eeeeed", 5): true,
+	} {
+		var c contradiction
+		now, sent := time.Now(), int64(0)
+		for i, letter := range seconds {
+			sent += map[rune]int64{'d': 100, 'e': -8}[letter]
+			c.note(now.Add(time.Duration(i)*time.Second), sent)
+		}
+		if c.answers != answers {
+			t.Errorf("%s: it answers: %v", seconds, c.answers)
+		}
 	}
 }

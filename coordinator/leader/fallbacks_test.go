@@ -16,8 +16,8 @@ func TestTheOtherChecksTellFailingNodesApart(t *testing.T) {
 	}{
 		"both fail the wrong check": {a: protocol.FailedChecks{Count: 1}, b: protocol.FailedChecks{Count: 1}, isFallback: true},
 		"b fails another one":       {a: protocol.FailedChecks{Count: 1}, b: protocol.FailedChecks{Count: 2}},
-		"that one is late":          {a: protocol.FailedChecks{Count: 1}, b: protocol.FailedChecks{Count: 2, Late: true}},
-		"both are overloaded":       {a: protocol.FailedChecks{Count: 1, Late: true}, b: protocol.FailedChecks{Count: 2, Late: true}, isFallback: true},
+		"that one is late":          {a: protocol.FailedChecks{Count: 1}, b: protocol.FailedChecks{Count: 2, Uncertain: true}},
+		"both are overloaded":       {a: protocol.FailedChecks{Count: 1, Uncertain: true}, b: protocol.FailedChecks{Count: 2, Uncertain: true}, isFallback: true},
 		"a is of an older release":  {b: protocol.FailedChecks{Count: 2}, isFallback: true},
 	} {
 		inScene(t, name, func(s *scene) {

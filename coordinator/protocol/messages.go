@@ -311,6 +311,6 @@ func (s NodeSettings) Of(n cluster.Node) cluster.NodeSettings {
 // FailedChecks is how the checks of a service fail on one node.
 type FailedChecks struct {
 	Count int `json:"count"`
-	// Late: one of them runs out of time, as under load.
-	Late bool `json:"late,omitempty"`
+	// Uncertain: a check has no verdict yet, or runs out of time as under load.
+	Uncertain bool `json:"uncertain,omitempty"`
 }

@@ -168,7 +168,7 @@ func (n *Node) FailedChecks() map[string]protocol.FailedChecks {
 	all := map[string]protocol.FailedChecks{}
 	for service, m := range n.Measure() {
 		if m.Failing > 0 {
-			all[service] = protocol.FailedChecks{Count: m.Failing, Late: m.Late}
+			all[service] = protocol.FailedChecks{Count: m.Failing, Uncertain: m.Uncertain}
 		}
 	}
 	return all

@@ -77,8 +77,9 @@ func (n *Node) Faults() (faults cause.Faults, fallback map[string]bool) {
 			fault = cause.Fault{Cause: cause.Unchecked, Text: cause.UncheckedText}
 		case logged.Cause == cause.None:
 			continue
-		default:
-			fault = logged
+		default: // a restart of the agent must not change the node's rank either
+			faults[service], fallback[service] = logged, self.FallbackReady[service]
+			continue
 		}
 		faults[service] = fault
 		fallback[service] = isPreferredFallback(st, service, v, fallbacks)
