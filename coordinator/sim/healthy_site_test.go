@@ -21,7 +21,7 @@ type portHistory struct {
 	// replaceable is for how long the node's port has failed while clients could reach another node.
 	replaceable [mostNodes]time.Duration
 	// guests are the nodes with a client on their side of the port. besideGuests is for how long the node's port has
-	// failed while such a client could reach two other nodes.
+	// failed while such a client could reach another node.
 	guests       [mostNodes]bool
 	besideGuests [mostNodes]time.Duration
 	// outvoted: its port has failed while a quorum could declare it dead.
@@ -92,9 +92,8 @@ func (s *portHistory) account(nodes []*node) {
 			s.replaceable[n.i] += passed
 		}
 		votes := func(o *node) bool { return o != n && s.ports[o.i].mute+s.ports[o.i].deaf == 0 }
-		together := slices.DeleteFunc(slices.Clone(nodes), func(o *node) bool { return !votes(o) })
-		hasGuest := func(o *node) bool { return s.guests[o.i] }
-		if len(together) > 1 && slices.ContainsFunc(together, hasGuest) {
+		hasGuest := func(o *node) bool { return o != n && s.guests[o.i] }
+		if slices.ContainsFunc(nodes, hasGuest) {
 			s.besideGuests[n.i] += passed
 		}
 		// The only voter of two is a quorum by itself.

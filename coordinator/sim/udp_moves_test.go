@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"strings"
 	"time"
 
 	"earshot/internal/cause"
@@ -27,6 +28,7 @@ func (v *traffic) excuseForUDP(n *node, f flow) excuse {
 	closed := server.closed || n.mayActOn(server.closedUntil, f)
 	failed := server.failing || n.mayActOn(server.failedUntil, f)
 	blamed := n.newestState(t.state).Nodes[n.name].Cause(f.service).Row().Flows == cause.MoveUDP
+	byUplink := strings.HasPrefix(n.newestState(t.state).Nodes[n.name].NotReady[f.service], cause.DetourText+bySecondUplink.By)
 	away := v.world.checker.outageOf(n.i)
 	unreachable := away.unmoved().After(f.began.Add(-sameOutage))
 	idle := min(t.idle[f.service], time.Since(f.seen))
@@ -36,7 +38,7 @@ func (v *traffic) excuseForUDP(n *node, f flow) excuse {
 		return udpServerFailed
 	case movesUDP && blamed && unreachable:
 		return udpClientsFailed
-	case movesUDP && blamed && n.hasSecondUplink():
+	case movesUDP && blamed && byUplink: // see harmless for an uplink that is the only fault
 		return udpUnprovenDetour
 	case n.shutsDown.Load() && idle >= 5*time.Second:
 		return udpIdleAtShutdown
