@@ -13,8 +13,8 @@ import (
 )
 
 // A route that looks wrong moves nothing while the node's clients are served (F4). The clients may all be on the node's
-// own network or have routes of their own, and a detour may reach them. A node without clients goes by those of its
-// peers. If no client speaks for the route, it counts as a fault.
+// own network or have routes of their own, and a detour may reach them. A node without clients goes by its peers'
+// clients. If no client speaks for the route, it counts as a fault.
 
 // Clients is the watch over handshakes.
 type Clients interface {
@@ -55,7 +55,7 @@ type routeClients struct {
 	connections
 	// inService: the node has served by this detour before, so only clients that fail count against it.
 	inService bool
-	// counts: a peer has a better route, and this one is a fault until a client speaks for it.
+	// counts: a peer has a better route, and the node's route is a fault until a client speaks for it.
 	counts bool
 
 	lostSince  time.Time // when the effect last became losesSome
@@ -137,8 +137,8 @@ func (m *Monitor) hasBuckets(p *path) bool {
 	return slices.ContainsFunc(p.services, func(name string) bool { return m.state.Services[name].Map.Any(isOwn) })
 }
 
-// clientsOf returns the hosts by which a route is judged: the node's present clients, or else its former ones and those
-// of the better peers. A node that has yielded gets no clients, so it remembers the clients for which it yielded.
+// clientsOf returns the hosts by which a route is judged: the node's present clients, or else its former clients and
+// the better peers' clients. A node that has yielded gets no clients, so it remembers the clients for which it yielded.
 func (m *Monitor) clientsOf(p *path, r *route, better []PathReport, now time.Time) []handshake.Host {
 	if m.Clients == nil {
 		return nil
