@@ -14,8 +14,9 @@ const (
 	betweenStarts = 400 * time.Millisecond
 	// busiest is the part of the CPU time above which no play starts. On a busier machine, clients fail by themselves.
 	busiest = 0.75
-	// longestWait lets a run end on a machine that other work keeps busy.
-	longestWait = 10 * time.Second
+	// longestWait lets a run end on a machine that other work keeps busy. It is about as long as a play: with a shorter
+	// one, the long plays would add up until they overload a slow machine themselves.
+	longestWait = time.Minute
 )
 
 // pace lets one play start at a time, while the machine has CPU time to spare.
