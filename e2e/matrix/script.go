@@ -37,6 +37,8 @@ const (
 const (
 	// probation is the time in which a node that returns gets its share: `mature`, and the rounds of the moves.
 	probation = 8 * time.Second
+	// formation is the age at which a cluster has formed. A younger one trusts the routes of its nodes, which are its founders.
+	formation = 7 * time.Second
 	// hookTime is how long the server that on_role has started takes to pass its check.
 	hookTime = 3 * time.Second
 	// switchover is the bound of a planned move.
@@ -68,6 +70,9 @@ func (c cell) script() []step {
 	recovery := longestOfI2 + c.takeover()
 	over := step{kind: ends, bound: recovery, least: probation, watch: untilSettled}
 	steps := []step{{kind: calm, watch: oneLook}}
+	if c.Course == atBoot && (c.Event == "tunnel" || c.Event == "wrong-card") {
+		steps[0].least = formation
+	}
 	switch c.Course {
 	case lasts:
 		steps = append(steps, step{kind: begins, bound: c.bound(), watch: untilSettled})
