@@ -203,6 +203,20 @@ func TestTheJudge(t *testing.T) {
 	}
 }
 
+func TestOutageLeavesOutTheWaitForAPageOnlyIfNoNodeMayServe(t *testing.T) {
+	for target, counts := range map[string]bool{"leader": true, "all": false} {
+		p := newFakePlay(t, "server-dead/multicast/http/2-nodes/local/busy/gateway/lasts/"+target+"/-/nothing")
+		p.answers("", 1, 0)
+		before, last := p.outage(p.cell), &p.Phases[1]
+		p.Attempts = append(p.Attempts, attempt{At: last.To + 5*time.Second})
+		last.To += 10 * time.Second
+		last.Looks = append(last.Looks, last.Looks[0])
+		if after := p.outage(p.cell); before == 0 || (after > before) != counts {
+			t.Errorf("%s: an outage of %v is %v with the wait", target, before, after)
+		}
+	}
+}
+
 func TestEachExceptionQuotesTheManual(t *testing.T) {
 	for _, e := range exceptions {
 		page, err := os.ReadFile("../../docs/" + e.page)

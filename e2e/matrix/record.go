@@ -124,10 +124,18 @@ func (r record) failures(from, to time.Duration) int { return r.count(from, to, 
 func (r record) failsIn(l look) bool { return r.failures(l.From, l.To) > tolerated }
 
 // outage counts the seconds in which an attempt began that failed. With rare clients, it counts only those of the looks.
-func (r record) outage() time.Duration {
+// While no node may serve, the lab waits for a page, and so decides the length. Only the first look counts then.
+func (r record) outage(c cell) time.Duration {
+	var waits []look
+	for i, w := range worlds(c, r) {
+		if p := r.Phases[i]; len(p.Looks) > 1 && !w.someoneMayServe("") {
+			waits = append(waits, look{From: p.Looks[0].To, To: p.To})
+		}
+	}
 	seconds := map[time.Duration]bool{}
 	for _, a := range r.Attempts {
-		if a.failed() {
+		inWait := slices.ContainsFunc(waits, func(l look) bool { return l.From <= a.At && a.At < l.To })
+		if a.failed() && !inWait {
 			seconds[a.At.Truncate(time.Second)] = true
 		}
 	}

@@ -89,7 +89,7 @@ func (b *build) keep(c cell, r record) error {
 }
 
 func (b *build) note(c cell, r record) {
-	b.outcomes[c] = append(b.outcomes[c], outcome{findings: judge(c, r), outage: r.outage()})
+	b.outcomes[c] = append(b.outcomes[c], outcome{findings: judge(c, r), outage: r.outage(c)})
 }
 
 func (b *build) outcomesOf(c cell) outcomes {
