@@ -100,7 +100,7 @@ func (a *app) migrate(ctx context.Context, from setup.From, yes bool, f func(con
 	return f(ctx, from)
 }
 
-// holdSignals ends a context at Ctrl-C, or when the terminal is lost. The command then reports how its guard fares.
+// holdSignals ends a context at Ctrl-C, or when the terminal is lost. The command then reports how its watchdog fares.
 func holdSignals(ctx context.Context) (context.Context, context.CancelFunc) {
 	// A write to a closed socket raises SIGPIPE, too, so that signal is no reason to end.
 	signal.Notify(make(chan os.Signal, 1), syscall.SIGPIPE)

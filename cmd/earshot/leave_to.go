@@ -20,7 +20,7 @@ import (
 type returning struct {
 	leaving
 	cluster cutover.Cluster
-	order   cutover.Order
+	changes cutover.Changes
 }
 
 // returnTo gives the virtual IPs back to the keepalived that has a config file.
@@ -28,7 +28,7 @@ func (l leaving) returnTo(ctx context.Context, file string) error {
 	if l.cfg.File != config.DefaultFile {
 		return hint.Misusef("--to stops earshot.service, so it does not go with --config")
 	}
-	r := returning{leaving: l, cluster: cutover.Cluster{Agent: l.agent, Node: l.cfg.Node}, order: cutover.Order{
+	r := returning{leaving: l, cluster: cutover.Cluster{Agent: l.agent, Node: l.cfg.Node}, changes: cutover.Changes{
 		Node: l.cfg.Node, Config: l.cfg.File, Socket: l.cfg.Socket, DataDir: l.cfg.DataDir, Rollback: true,
 	}}
 	have, _ := l.agent.KnownServices(ctx) // without an agent, this node has no clients
@@ -43,7 +43,7 @@ func (l leaving) returnTo(ctx context.Context, file string) error {
 	if err != nil && (!hasNone || isNeeded) {
 		return err
 	}
-	leads := mayLead && r.order.Stopped && len(have.Services) > 0
+	leads := mayLead && r.changes.Stopped && len(have.Services) > 0
 	err = r.plan(file, have.Services, status, leads)
 	if err == nil && !l.yes {
 		err = l.confirm("Go on?")
@@ -66,7 +66,7 @@ func (l leaving) returnTo(ctx context.Context, file string) error {
 	return r.handBack(leads && first == l.cfg.Node || isAlone)
 }
 
-// findKeepalived adds what keepalived will serve to the order.
+// findKeepalived adds what keepalived will serve to the changes.
 func (r *returning) findKeepalived(ctx context.Context, file string) error {
 	daemon, err := keepalived.Find(ctx)
 	if err != nil {
@@ -76,7 +76,7 @@ func (r *returning) findKeepalived(ctx context.Context, file string) error {
 	if err != nil {
 		return err
 	}
-	r.order.Services, r.order.Advert, r.order.Stopped = old.Config.Services, old.Advert, !daemon.Runs
+	r.changes.Services, r.changes.Advert, r.changes.Stopped = old.Config.Services, old.Advert, !daemon.Runs
 	return nil
 }
 
@@ -88,13 +88,13 @@ func (r *returning) follows(services []cluster.Definition) bool {
 
 // plan says what will happen, or why clients would suffer from it.
 func (r *returning) plan(file string, services []cluster.Definition, status api.Status, leads bool) error {
-	if len(r.order.Services) == 0 {
+	if len(r.changes.Services) == 0 {
 		fmt.Fprintf(r.stdout, "%s has no keepalived with %s, and will serve nothing. Its agent will be stopped, and its state in %s erased.\n",
 			r.cfg.Node, file, r.cfg.DataDir)
 		return nil
 	}
 	for _, d := range services {
-		if !slices.ContainsFunc(r.order.Services, func(k cluster.Definition) bool { return k.Address.Addr() == d.Address.Addr() }) {
+		if !slices.ContainsFunc(r.changes.Services, func(k cluster.Definition) bool { return k.Address.Addr() == d.Address.Addr() }) {
 			return hint.Add(fmt.Errorf("keepalived would not serve %s, the address of %s", d.Address.Addr(), d.Name),
 				"add the address to keepalived's config, or run `earshot service remove "+d.Name+"`")
 		}
@@ -121,11 +121,11 @@ func (r *returning) plan(file string, services []cluster.Definition, status api.
 
 // gather drains the other nodes, unless one of them is faster with the same command. It returns the node that goes first.
 func (r *returning) gather(ctx context.Context, services []cluster.Definition) (first string, err error) {
-	first, err = r.cluster.Gather(ctx, r.now)
+	first, err = r.cluster.PinAllHere(ctx, r.now)
 	if first != r.cfg.Node {
 		return first, err
 	}
-	r.order.Before = services
+	r.changes.Before = services
 	if err == nil {
 		err = r.cluster.AwaitDrained(ctx, r.sayLeft())
 	}
@@ -133,7 +133,7 @@ func (r *returning) gather(ctx context.Context, services []cluster.Definition) (
 		err = hint.Add(errors.New("interrupted: Earshot serves as before"), "with --now, the command resets the connections of the other nodes")
 	}
 	if err != nil {
-		err = errors.Join(err, r.cluster.Scatter(context.WithoutCancel(ctx), services))
+		err = errors.Join(err, r.cluster.RestoreShares(context.WithoutCancel(ctx), services))
 	}
 	return first, err
 }
@@ -149,16 +149,16 @@ func (r *returning) sayLeft() func(int) {
 	}
 }
 
-// handBack has a guard do the rest, which must not be interrupted.
+// handBack has a watchdog do the rest, which must not be interrupted.
 func (r *returning) handBack(hasClients bool) error {
-	for _, d := range r.order.Services {
+	for _, d := range r.changes.Services {
 		if hasClients {
-			r.order.Serves = append(r.order.Serves, d.Address.Addr())
+			r.changes.Serves = append(r.changes.Serves, d.Address.Addr())
 		}
 	}
-	guard, err := cutover.StartGuard(r.order, r.stdout)
+	watchdog, err := cutover.StartWatchdog(r.changes, r.stdout)
 	if err == nil {
-		err = guard.Release()
+		err = watchdog.Release()
 	}
 	if err != nil {
 		return err

@@ -25,8 +25,8 @@ func main() {
 	if firewall.IsReader(os.Args) {
 		os.Exit(firewall.RunReader(context.Background(), os.Stdin, os.Stdout))
 	}
-	if cutover.IsGuard(os.Args) {
-		os.Exit(rollback.Guard(context.Background(), os.Stdin, os.Stdout, os.Stderr))
+	if cutover.IsWatchdog(os.Args) {
+		os.Exit(rollback.Watchdog(context.Background(), os.Stdin, os.Stdout, os.Stderr))
 	}
 	a := app{
 		stdout:    os.Stdout,

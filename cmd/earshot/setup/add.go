@@ -38,7 +38,7 @@ type NewService struct {
 // choose, and "none" leaves the service without. settings are other keys, as "KEY=VALUE".
 func (m Machine) Draft(ctx context.Context, agent *api.Client, first First, checks, settings []string) (NewService, error) {
 	first.Ports = slices.Concat(first.Ports, settings)
-	first, settings, err := first.withSettingsApart()
+	first, settings, err := first.splitSettings()
 	if err != nil {
 		return NewService{}, err
 	}

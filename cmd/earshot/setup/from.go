@@ -54,24 +54,24 @@ type migration struct {
 // InitFrom makes keepalived's master the first node of a new cluster. It returns when the backups have joined, and the
 // cluster serves.
 func (m Machine) InitFrom(ctx context.Context, from From) error {
-	g, err := m.migration(ctx, from)
+	mig, err := m.migration(ctx, from)
 	if err != nil {
 		return err
 	}
-	if len(g.held()) == 0 {
+	if len(mig.held()) == 0 {
 		return hint.Add(errors.New("this machine has none of keepalived's virtual IPs"), "run this command on the master. It prints the line for each backup")
 	}
-	err = g.planFirst()
+	err = mig.planFirst()
 	if err == nil {
-		err = g.review(ctx)
+		err = mig.review(ctx)
 	}
 	if err != nil {
 		return err
 	}
-	g.warnOfOwnClients()
-	backups := g.countBackups()
+	mig.warnOfOwnClients()
+	backups := mig.countBackups()
 	if m.DryRun {
-		fmt.Fprintf(m.Out, "\n%s", g.text(g.cfg))
+		fmt.Fprintf(m.Out, "\n%s", mig.text(mig.cfg))
 		return nil
 	}
 	m.say("plan", "keepalived serves until each backup has joined. Then it is stopped and disabled, and Earshot takes over.")
@@ -84,7 +84,7 @@ func (m Machine) InitFrom(ctx context.Context, from From) error {
 	if err != nil {
 		return err
 	}
-	return g.guarded(ctx, func(c changeover) error { return c.lead(ctx, key, backups) })
+	return mig.withWatchdog(ctx, func(c changeover) error { return c.lead(ctx, key, backups) })
 }
 
 // JoinFrom makes one of keepalived's backups a node of the cluster that InitFrom has begun.
@@ -93,7 +93,7 @@ func (m Machine) JoinFrom(ctx context.Context, host, code string, from From) err
 	if err != nil {
 		return err
 	}
-	g, err := m.migration(ctx, from)
+	mig, err := m.migration(ctx, from)
 	if err != nil {
 		return err
 	}
@@ -105,19 +105,19 @@ func (m Machine) JoinFrom(ctx context.Context, host, code string, from From) err
 	if !w.takesOver() {
 		return hint.Add(fmt.Errorf("the cluster of %s does not wait for a keepalived", w.Node), "stop keepalived here, and join without --from")
 	}
-	err = g.planBackup(w, look.Local())
+	err = mig.planBackup(w, look.Local())
 	if err == nil {
-		err = g.review(ctx)
+		err = mig.review(ctx)
 	}
 	if err == nil {
-		err = g.checkServers(w.Node)
+		err = mig.checkServers(w.Node)
 	}
 	if err != nil {
 		return err
 	}
-	ownClients := g.warnOfOwnClients()
+	ownClients := mig.warnOfOwnClients()
 	if m.DryRun {
-		fmt.Fprintf(m.Out, "\n%s", g.text(g.cfg))
+		fmt.Fprintf(m.Out, "\n%s", mig.text(mig.cfg))
 		return nil
 	}
 	if ownClients > 0 {
@@ -131,45 +131,45 @@ func (m Machine) JoinFrom(ctx context.Context, host, code string, from From) err
 		return err
 	}
 	defer visit.Close()
-	return g.guarded(ctx, func(c changeover) error { return c.follow(ctx, visit) })
+	return mig.withWatchdog(ctx, func(c changeover) error { return c.follow(ctx, visit) })
 }
 
 // migration reads what keepalived does on this machine. It changes nothing.
-func (m Machine) migration(ctx context.Context, from From) (g migration, err error) {
+func (m Machine) migration(ctx context.Context, from From) (mig migration, err error) {
 	m.Node, err = m.nodeName()
 	if err != nil {
-		return g, err
+		return mig, err
 	}
 	m.onTrial = true
-	g = migration{Machine: m, from: from}
-	g.daemon, err = keepalived.Find(ctx)
+	mig = migration{Machine: m, from: from}
+	mig.daemon, err = keepalived.Find(ctx)
 	if err != nil {
-		return g, err
+		return mig, err
 	}
-	g.old, err = g.daemon.Import(from.File)
+	mig.old, err = mig.daemon.Import(from.File)
 	if err != nil {
-		return g, err
+		return mig, err
 	}
-	err = g.checkMachine(ctx)
+	err = mig.checkMachine(ctx)
 	if err != nil {
-		return g, err
+		return mig, err
 	}
-	return g, g.readEdited()
+	return mig, mig.readEdited()
 }
 
-func (g migration) checkMachine(ctx context.Context) error {
-	_, missing := os.Stat(g.Config)
+func (mig migration) checkMachine(ctx context.Context) error {
+	_, missing := os.Stat(mig.Config)
 	switch {
-	case g.Idle || g.Config != config.DefaultFile:
+	case mig.Idle || mig.Config != config.DefaultFile:
 		return hint.Misusef("--from starts %s, so it goes with neither --no-start nor --config", unit)
 	case !hasUnit(ctx):
 		return hint.Add(errors.New(unit+" is not installed"), "install the package, or run `make install`")
-	case g.daemon.Runs && (missing == nil || g.hasState()):
+	case mig.daemon.Runs && (missing == nil || mig.hasState()):
 		return hint.Add(errors.New("this machine has the config or the state of a node already"),
-			"if an earlier attempt has left them, remove them with: "+rollbackCommand(g.from.File))
+			"if an earlier attempt has left them, remove them with: "+rollbackCommand(mig.from.File))
 	case missing == nil:
 		return hint.Add(errors.New("this machine is a node already"), "`earshot status` shows its cluster")
-	case !g.daemon.Runs:
+	case !mig.daemon.Runs:
 		return hint.Add(errors.New("keepalived does not run"), "start it, or "+keepalived.ByHand)
 	}
 	return nil
@@ -178,7 +178,7 @@ func (g migration) checkMachine(ctx context.Context) error {
 func rollbackCommand(file string) string { return "sudo earshot leave --to " + shell.Quote(file) }
 
 // addresses are keepalived's virtual IPs.
-func (g migration) addresses() []netip.Addr { return addressesOf(g.old.Config) }
+func (mig migration) addresses() []netip.Addr { return addressesOf(mig.old.Config) }
 
 func addressesOf(cfg config.Config) (all []netip.Addr) {
 	for _, d := range cfg.Services {
@@ -189,9 +189,9 @@ func addressesOf(cfg config.Config) (all []netip.Addr) {
 }
 
 // held are the virtual IPs that this machine has at present.
-func (g migration) held() []netip.Addr {
+func (mig migration) held() []netip.Addr {
 	local, _ := net.InterfaceAddrs() // as in isLocal, but once for all: the takeover asks while clients wait
-	return slices.DeleteFunc(g.addresses(), func(vip netip.Addr) bool { return !hasIP(local, vip) })
+	return slices.DeleteFunc(mig.addresses(), func(vip netip.Addr) bool { return !hasIP(local, vip) })
 }
 
 func listed(addresses []netip.Addr) string {
@@ -203,47 +203,47 @@ func listed(addresses []netip.Addr) string {
 }
 
 // countBackups says how many backups the master will wait for. They are silent in VRRP, so only the config or the operator knows.
-func (g migration) countBackups() int {
-	named := slices.DeleteFunc(slices.Clone(g.old.Machines), isLocal)
+func (mig migration) countBackups() int {
+	named := slices.DeleteFunc(slices.Clone(mig.old.Machines), isLocal)
 	switch {
-	case g.from.Nodes > 0:
-		g.say("nodes", "%d, with this machine", g.from.Nodes)
-		return g.from.Nodes - 1
+	case mig.from.Nodes > 0:
+		mig.say("nodes", "%d, with this machine", mig.from.Nodes)
+		return mig.from.Nodes - 1
 	case len(named) > 0:
-		g.say("nodes", "this machine and %s", listed(named))
+		mig.say("nodes", "this machine and %s", listed(named))
 		return len(named)
 	}
-	g.say("nodes", "this machine and one backup. If more machines run keepalived, give their number with --nodes")
+	mig.say("nodes", "this machine and one backup. If more machines run keepalived, give their number with --nodes")
 	return 1
 }
 
-// guarded runs the steps that change something. However they end, the guard leaves either keepalived or Earshot serving.
-func (g migration) guarded(ctx context.Context, steps func(changeover) error) error {
-	order := cutover.Order{
-		Node: g.Node, Config: g.Config, Socket: config.AgentSocket(), DataDir: dataDir, Services: g.old.Config.Services, Advert: g.old.Advert,
+// withWatchdog runs the steps that change something. However they end, the watchdog leaves either keepalived or Earshot serving.
+func (mig migration) withWatchdog(ctx context.Context, steps func(changeover) error) error {
+	changes := cutover.Changes{
+		Node: mig.Node, Config: mig.Config, Socket: config.AgentSocket(), DataDir: dataDir, Services: mig.old.Config.Services, Advert: mig.old.Advert,
 	}
-	for _, path := range []string{g.Config, g.keyFile()} {
+	for _, path := range []string{mig.Config, mig.keyFile()} {
 		if _, err := os.Stat(path); errors.Is(err, fs.ErrNotExist) {
-			order.Made = append(order.Made, path)
+			changes.Made = append(changes.Made, path)
 		}
 	}
-	guard, err := cutover.StartGuard(order, g.Out)
+	watchdog, err := cutover.StartWatchdog(changes, mig.Out)
 	if err != nil {
 		return err
 	}
-	c := changeover{migration: g, guard: guard, cluster: cutover.Cluster{Agent: g.agent(), Node: g.Node}}
+	c := changeover{migration: mig, watchdog: watchdog, cluster: cutover.Cluster{Agent: mig.agent(), Node: mig.Node}}
 	failure := steps(c)
 	if failure == nil {
-		guard.Committed = true
-		_ = guard.Update() // Release reports a guard that is gone
+		watchdog.Committed = true
+		_ = watchdog.Update() // Release reports a watchdog that is gone
 	}
 	if failure != nil && ctx.Err() != nil {
 		failure = errors.New("interrupted")
 	}
 	if failure != nil {
-		g.say("undoing", "the migration")
+		mig.say("undoing", "the migration")
 	}
-	err = guard.Release()
+	err = watchdog.Release()
 	switch {
 	case failure == nil && err == nil, errors.Is(err, cutover.ErrCommitted):
 		c.conclude(context.WithoutCancel(ctx))
@@ -251,21 +251,21 @@ func (g migration) guarded(ctx context.Context, steps func(changeover) error) er
 	case err != nil:
 		return errors.Join(failure, err)
 	}
-	g.say("undone", "this machine is as it was, and keepalived runs")
+	mig.say("undone", "this machine is as it was, and keepalived runs")
 	return failure
 }
 
 // invitation asks for the line that the backups run.
-func (g migration) invitation(ctx context.Context, backups int) error {
-	i, err := g.agent().Invite(ctx, api.InviteRequest{For: cutover.JoinLimit, Nodes: backups})
+func (mig migration) invitation(ctx context.Context, backups int) error {
+	i, err := mig.agent().Invite(ctx, api.InviteRequest{For: cutover.JoinLimit, Nodes: backups})
 	if err != nil {
 		return err
 	}
-	line := strings.Join([]string{"sudo earshot join", i.Host, i.Code, "--from", shell.Quote(g.from.File)}, " ")
-	if len(g.unchecked) > 0 {
-		line += " --servers " + strings.Join(g.unchecked, ",")
+	line := strings.Join([]string{"sudo earshot join", i.Host, i.Code, "--from", shell.Quote(mig.from.File)}, " ")
+	if len(mig.unchecked) > 0 {
+		line += " --servers " + strings.Join(mig.unchecked, ",")
 	}
-	fmt.Fprintf(g.Out, "\nLeave this command running. On each backup, within 30 minutes:\n  %s\n\n", line)
+	fmt.Fprintf(mig.Out, "\nLeave this command running. On each backup, within 30 minutes:\n  %s\n\n", line)
 	return nil
 }
 

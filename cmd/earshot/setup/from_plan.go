@@ -22,49 +22,49 @@ import (
 // This file makes the config of a node that replaces a keepalived.
 
 // planFirst plans for the master, whose config gives the services their keys.
-func (g *migration) planFirst() error {
+func (mig *migration) planFirst() error {
 	all, err := links()
 	if err != nil {
 		return err
 	}
-	own, err := g.ownAddress(all)
+	own, err := mig.ownAddress(all)
 	if err != nil {
 		return err
 	}
-	g.node = file{by: "init", node: g.Node, listen: listenOn(all, own), peers: []string{own.String()}, keyFile: g.keyFile()}
-	for _, d := range g.old.Config.Services {
+	mig.node = file{by: "init", node: mig.Node, listen: listenOn(all, own), peers: []string{own.String()}, keyFile: mig.keyFile()}
+	for _, d := range mig.old.Config.Services {
 		if isLocal(d.Address.Addr()) {
 			continue
 		}
-		if mac, err := g.Kernel.WhoHas(d.Interface, d.Address.Addr()); err == nil && mac == nil {
+		if mac, err := mig.Kernel.WhoHas(d.Interface, d.Address.Addr()); err == nil && mac == nil {
 			return hint.Add(fmt.Errorf("no machine has %s", d.Address.Addr()), "repair keepalived first, or remove the address from its config")
 		}
 	}
-	f, servers := g.node, findListening(g.addresses())
-	if g.edited == nil {
-		for _, d := range g.old.Config.Services {
-			entry, todo := servers.complete(d, g.old.Config.Checks[d.Name])
-			f.services, g.todo = append(f.services, entry), append(g.todo, todo...)
+	f, servers := mig.node, findListening(mig.addresses())
+	if mig.edited == nil {
+		for _, d := range mig.old.Config.Services {
+			entry, todo := servers.complete(d, mig.old.Config.Checks[d.Name])
+			f.services, mig.todo = append(f.services, entry), append(mig.todo, todo...)
 		}
-		g.cfg, err = config.Parse(g.Config, f.text())
+		mig.cfg, err = config.Parse(mig.Config, f.text())
 	}
-	g.unchecked = servers.others(g.cfg.Services)
+	mig.unchecked = servers.others(mig.cfg.Services)
 	return err
 }
 
 // ownAddress is where the master listens for the other nodes: beside a virtual IP, or else where VRRP does.
-func (g migration) ownAddress(all []link) (netip.Addr, error) {
-	if g.edited != nil {
-		listen, err := g.cfg.ResolveListen()
+func (mig migration) ownAddress(all []link) (netip.Addr, error) {
+	if mig.edited != nil {
+		listen, err := mig.cfg.ResolveListen()
 		return cluster.Node{Listen: listen}.Address(), err
 	}
 	var found []netip.Addr
-	for _, d := range g.old.Config.Services {
-		for _, p := range g.ownNetworks(all, d.Interface) {
+	for _, d := range mig.old.Config.Services {
+		for _, p := range mig.ownNetworks(all, d.Interface) {
 			found = append(found, p.Addr())
 		}
 	}
-	found = append(found, slices.DeleteFunc(slices.Clone(g.old.Machines), func(ip netip.Addr) bool { return !isLocal(ip) })...)
+	found = append(found, slices.DeleteFunc(slices.Clone(mig.old.Machines), func(ip netip.Addr) bool { return !isLocal(ip) })...)
 	if len(found) == 0 {
 		return netip.Addr{}, hint.Add(errors.New("this machine has no address of its own beside the virtual IPs"), "give each machine one")
 	}
@@ -72,58 +72,58 @@ func (g migration) ownAddress(all []link) (netip.Addr, error) {
 }
 
 // ownNetworks are the addresses of an interface, without keepalived's.
-func (g migration) ownNetworks(all []link, iface string) (own []netip.Prefix) {
+func (mig migration) ownNetworks(all []link, iface string) (own []netip.Prefix) {
 	for _, l := range all {
 		if l.name == iface {
 			own = slices.Concat(l.networks, l.lone)
 		}
 	}
-	return slices.DeleteFunc(own, func(p netip.Prefix) bool { return slices.Contains(g.addresses(), p.Addr()) })
+	return slices.DeleteFunc(own, func(p netip.Prefix) bool { return slices.Contains(mig.addresses(), p.Addr()) })
 }
 
 // planBackup takes the services from the master, and their interfaces and scripts from this machine's own files.
-func (g *migration) planBackup(w Welcome, local net.Addr) error {
+func (mig *migration) planBackup(w Welcome, local net.Addr) error {
 	all, err := links()
 	if err != nil {
 		return err
 	}
 	own := lasting(all, netip.MustParseAddrPort(local.String()).Addr().Unmap())
-	if slices.Contains(g.addresses(), own) {
-		own, err = g.ownAddress(all)
+	if slices.Contains(mig.addresses(), own) {
+		own, err = mig.ownAddress(all)
 	}
 	if err == nil {
-		g.node, err = g.fileFor(w, listenOn(all, own))
+		mig.node, err = mig.fileFor(w, listenOn(all, own))
 	}
 	if err != nil {
 		return err
 	}
-	offered, err := g.offered(w)
+	offered, err := mig.offered(w)
 	if err != nil {
 		return err
 	}
-	if theirs := addressesOf(offered); !slices.Equal(theirs, g.addresses()) {
-		return hint.Add(fmt.Errorf("keepalived has %s here, but %s on %s", listed(g.addresses()), listed(theirs), w.Node),
+	if theirs := addressesOf(offered); !slices.Equal(theirs, mig.addresses()) {
+		return hint.Add(fmt.Errorf("keepalived has %s here, but %s on %s", listed(mig.addresses()), listed(theirs), w.Node),
 			"give all machines the same virtual IPs, reload keepalived, and begin again")
 	}
-	mine := g.old.Config
-	if g.edited != nil {
-		mine = g.cfg
+	mine := mig.old.Config
+	if mig.edited != nil {
+		mine = mig.cfg
 	}
-	g.cfg = adopted(offered, mine)
+	mig.cfg = adopted(offered, mine)
 	return nil
 }
 
 // offered reads the master's services. It leaves out each check that the cluster would not store, so that no other
 // machine names a program or a file here.
-func (g migration) offered(w Welcome) (config.Config, error) {
-	f := g.node
+func (mig migration) offered(w Welcome) (config.Config, error) {
+	f := mig.node
 	for _, s := range w.Services {
 		if err := s.checkLines(); err != nil {
 			return config.Config{}, err
 		}
-		f.services = append(f.services, service{name: s.Name, iface: g.old.Config.Services[0].Interface, lines: s.Lines})
+		f.services = append(f.services, service{name: s.Name, iface: mig.old.Config.Services[0].Interface, lines: s.Lines})
 	}
-	cfg, err := config.Parse(g.Config, f.text())
+	cfg, err := config.Parse(mig.Config, f.text())
 	for _, checks := range []map[string][]health.Spec{cfg.Checks, cfg.FallbackChecks} {
 		for name := range checks {
 			checks[name] = slices.DeleteFunc(checks[name], func(c health.Spec) bool {
@@ -158,8 +158,8 @@ func joinChecks(own, offered []health.Spec) []health.Spec {
 }
 
 // text is the config file with the services of cfg. It keeps the keys that the operator has added.
-func (g migration) text(cfg config.Config) []byte {
-	f := g.node
+func (mig migration) text(cfg config.Config) []byte {
+	f := mig.node
 	for _, d := range cfg.Services {
 		lines := config.Lines(d, cfg.Checks[d.Name], cfg.FallbackChecks[d.Name])
 		if cfg.Prefer[d.Name] != "" {
@@ -167,72 +167,72 @@ func (g migration) text(cfg config.Config) []byte {
 		}
 		f.services = append(f.services, service{name: d.Name, iface: d.Interface, lines: lines})
 	}
-	merged, _, _ := mergeConfig(g.edited, f.text(), nil)
+	merged, _, _ := mergeConfig(mig.edited, f.text(), nil)
 	return merged
 }
 
 // review shows the plan, and stops at whatever the operator must settle first.
-func (g migration) review(ctx context.Context) error {
-	if len(g.held()) > 0 {
-		g.say("keepalived", "has %s on this machine", listed(g.held()))
+func (mig migration) review(ctx context.Context) error {
+	if len(mig.held()) > 0 {
+		mig.say("keepalived", "has %s on this machine", listed(mig.held()))
 	} else {
-		g.say("keepalived", "is a backup on this machine")
+		mig.say("keepalived", "is a backup on this machine")
 	}
-	for _, d := range g.cfg.Services {
-		g.sayService(d)
+	for _, d := range mig.cfg.Services {
+		mig.sayService(d)
 	}
-	if len(g.unchecked) > 0 {
-		g.say("unchecked", "%s: these servers also listen at a virtual IP. Their clients will be spread, too", strings.Join(g.unchecked, " "))
+	if len(mig.unchecked) > 0 {
+		mig.say("unchecked", "%s: these servers also listen at a virtual IP. Their clients will be spread, too", strings.Join(mig.unchecked, " "))
 	}
-	for _, note := range g.old.Notes {
-		g.say("note", "%s", note)
+	for _, note := range mig.old.Notes {
+		mig.say("note", "%s", note)
 	}
-	err := g.stopAtTODO()
+	err := mig.stopAtTODO()
 	if err != nil {
 		return err
 	}
-	cfg, err := config.Parse(g.Config, g.text(g.cfg))
+	cfg, err := config.Parse(mig.Config, mig.text(mig.cfg))
 	if err != nil {
 		return err
 	}
-	for _, f := range g.Kernel.Probe(cfg.Services) {
+	for _, f := range mig.Kernel.Probe(cfg.Services) {
 		isKeepalived := errors.Is(f.Err, spec.ErrOwnAddress) || errors.Is(f.Err, spec.ErrAddressInUse)
 		if fails(f) && !isKeepalived {
 			return asFound(f, nil)
 		}
 	}
-	err = g.trySockets(ctx)
+	err = mig.trySockets(ctx)
 	if err != nil {
 		return err
 	}
-	g.report("", boot.Foresee(ctx, cfg))
+	mig.report("", boot.Foresee(ctx, cfg))
 	return boot.Reachable(ctx, cfg)
 }
 
-func (g migration) sayService(d cluster.Definition) {
+func (mig migration) sayService(d cluster.Definition) {
 	mode := "all nodes will serve it"
 	if d.OneActive() {
 		mode = "one node will serve at a time, and the takeover resets its connections"
 	}
-	g.say("service", "%s at %s on %s, %s: %s", d.Name, d.Address.Addr(), d.Interface, cmp.Or(strings.Join(d.Ports, " "), "all ports"), mode)
-	for _, c := range g.cfg.Checks[d.Name] {
-		g.say("check", "%s", c.Label())
+	mig.say("service", "%s at %s on %s, %s: %s", d.Name, d.Address.Addr(), d.Interface, cmp.Or(strings.Join(d.Ports, " "), "all ports"), mode)
+	for _, c := range mig.cfg.Checks[d.Name] {
+		mig.say("check", "%s", c.Label())
 	}
 	if d.EarshotDecides() && d.Follows == "" {
-		g.say("note", "the active node stays until it fails. For preemption, give the master a higher weight in its config")
+		mig.say("note", "the active node stays until it fails. For preemption, give the master a higher weight in its config")
 	}
 }
 
 // trySockets finds a backup whose server does not run: keepalived gave it no clients, but Earshot will.
-func (g migration) trySockets(ctx context.Context) error {
-	for _, d := range g.cfg.Services {
+func (mig migration) trySockets(ctx context.Context) error {
+	for _, d := range mig.cfg.Services {
 		at := health.Service{Address: d.Address.Addr(), Has: func(string, uint16) bool { return true }, OneActive: !isLocal(d.Address.Addr())}
-		for _, c := range g.cfg.Checks[d.Name] {
-			if !isSocket(c) || g.cfg.StartedByRole(d) {
+		for _, c := range mig.cfg.Checks[d.Name] {
+			if !isSocket(c) || mig.cfg.StartedByRole(d) {
 				continue
 			}
 			if err := c.TryAt(ctx, at); err != nil {
-				return hint.Add(fmt.Errorf("%s could not serve %s: %w", g.Node, d.Name, err), "start the server here, and run this command again")
+				return hint.Add(fmt.Errorf("%s could not serve %s: %w", mig.Node, d.Name, err), "start the server here, and run this command again")
 			}
 		}
 	}

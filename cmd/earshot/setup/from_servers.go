@@ -109,8 +109,8 @@ func (l listening) others(services []cluster.Definition) (ports []string) {
 }
 
 // checkServers refuses a backup that lacks one of the master's unchecked servers. Its share of their clients would be refused.
-func (g migration) checkServers(master string) error {
-	ports, _ := singlePorts(g.from.Servers)
+func (mig migration) checkServers(master string) error {
+	ports, _ := singlePorts(mig.from.Servers)
 	for _, s := range findServers(ports) {
 		if len(s.public()) == 0 {
 			return hint.Add(fmt.Errorf("%s has a server on %s, and this machine has none", master, s.port),
@@ -121,15 +121,15 @@ func (g migration) checkServers(master string) error {
 }
 
 // warnOfOwnClients counts this machine's connections to virtual IPs that it does not have. They end when it gets these.
-func (g migration) warnOfOwnClients() (count int) {
-	elsewhere := slices.DeleteFunc(g.addresses(), isLocal)
+func (mig migration) warnOfOwnClients() (count int) {
+	elsewhere := slices.DeleteFunc(mig.addresses(), isLocal)
 	_ = sockets.Query{States: sockets.Established}.Each(func(c sockets.Connection) { // it only refines the plan
 		if slices.Contains(elsewhere, c.Peer.Addr()) {
 			count++
 		}
 	})
 	if count > 0 {
-		g.say("warning", "programs on this machine have connections to %s: %d. The takeover resets them", listed(elsewhere), count)
+		mig.say("warning", "programs on this machine have connections to %s: %d. The takeover resets them", listed(elsewhere), count)
 	}
 	return count
 }

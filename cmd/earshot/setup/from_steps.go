@@ -26,18 +26,18 @@ import (
 // releaseLimit is how long keepalived may take to give up its addresses.
 const releaseLimit = 5 * time.Second
 
-// A changeover has the steps of a migration that change something. The guard learns of each before it is taken.
+// A changeover has the steps of a migration that change something. The watchdog learns of each before it is taken.
 type changeover struct {
 	migration
-	guard   *cutover.Guard
-	cluster cutover.Cluster
+	watchdog *cutover.Watchdog
+	cluster  cutover.Cluster
 }
 
 // lead has the master's steps.
 func (c changeover) lead(ctx context.Context, key []byte, backups int) error {
 	err := c.startAgent(ctx, key, true)
 	if err == nil {
-		err = c.cluster.Offer(ctx, c.cfg.Services)
+		err = c.cluster.DefineUnassigned(ctx, c.cfg.Services)
 	}
 	if err == nil {
 		err = c.tryChecks(ctx)
@@ -82,7 +82,7 @@ func (c changeover) follow(ctx context.Context, visit *transport.Visit) error {
 	}
 	c.say("waiting", "for the master")
 	err = c.cluster.AwaitSignal(ctx)
-	if err == nil && !c.guard.Stopped {
+	if err == nil && !c.watchdog.Stopped {
 		err = c.takeOver(ctx)
 	}
 	if err != nil {
@@ -111,7 +111,7 @@ func (c changeover) tryChecks(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	err = c.cluster.Try(ctx)
+	err = c.cluster.TestChecks(ctx)
 	if err != nil {
 		return hint.Add(err, "checks run in the agent's sandbox (docs/config.md). To change one, add --edited FILE to this command")
 	}
@@ -142,8 +142,8 @@ func (c changeover) stopBackup(ctx context.Context) error {
 	if len(c.held()) > 0 {
 		return c.holdStill()
 	}
-	c.guard.Stopped = true
-	err := c.guard.Update()
+	c.watchdog.Stopped = true
+	err := c.watchdog.Update()
 	if err == nil {
 		err = keepalived.Stop(ctx)
 	}
@@ -157,8 +157,8 @@ func (c changeover) stopBackup(ctx context.Context) error {
 func (c changeover) takeOver(ctx context.Context) error {
 	before, _ := net.InterfaceAddrs() // it only refines the test
 	held := c.held()
-	c.guard.Stopped, c.guard.Serves = true, held
-	err := c.guard.Update()
+	c.watchdog.Stopped, c.watchdog.Serves = true, held
+	err := c.watchdog.Update()
 	if err == nil {
 		err = keepalived.BeginStop(ctx)
 	}
@@ -172,7 +172,7 @@ func (c changeover) takeOver(ctx context.Context) error {
 		return hint.Add(fmt.Errorf("keepalived has not given up %s within %v", listed(c.held()), releaseLimit),
 			"its unit must have no slow ExecStop, it must not run with --dont-release-vrrp, and no other program may add the address")
 	}
-	err = c.cluster.Take(ctx, held)
+	err = c.cluster.TakeAddresses(ctx, held)
 	if err != nil {
 		return err
 	}

@@ -76,15 +76,15 @@ func TestABackupRunsNoProgramOfTheMaster(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	g := migration{old: importer.Takeover{Config: own}, node: file{node: "n2", listen: "lo", peers: []string{"10.0.0.11"}, keyFile: config.DefaultKeyFile}}
-	offered, err := g.offered(Welcome{Node: "n1", Nodes: []member{{Name: "n1", Listen: "10.0.0.11:7440"}}, Services: []offer{{Name: "web", Lines: []string{
+	mig := migration{old: importer.Takeover{Config: own}, node: file{node: "n2", listen: "lo", peers: []string{"10.0.0.11"}, keyFile: config.DefaultKeyFile}}
+	offered, err := mig.offered(Welcome{Node: "n1", Nodes: []member{{Name: "n1", Listen: "10.0.0.11:7440"}}, Services: []offer{{Name: "web", Lines: []string{
 		"address: 10.0.0.20", "nodes: [keepalived]", "fallback_check: {exec: /their/other}",
 		`check: [{exec: /their/script}, {file: /their/file}, {process: their}, {tcp: "10.0.0.11:80"}, {tcp: "127.0.0.1:80"}, {socket: tcp/80}]`,
 	}}}})
 	if err != nil {
 		t.Fatal(err)
 	}
-	_, got, _ := strings.Cut(string(g.text(adopted(offered, own))), "services:\n")
+	_, got, _ := strings.Cut(string(mig.text(adopted(offered, own))), "services:\n")
 	const want = `  web:
     interface: lan
     address: 10.0.0.20/32

@@ -22,73 +22,73 @@ import (
 var todoComment = regexp.MustCompile(`(?m)(^|\s)#\s*TODO\b`)
 
 // readEdited reads the operator's file. If it is missing, stopAtTODO writes it.
-func (g *migration) readEdited() error {
-	if _, err := os.Stat(g.from.Edited); g.from.Edited == "" || errors.Is(err, fs.ErrNotExist) {
+func (mig *migration) readEdited() error {
+	if _, err := os.Stat(mig.from.Edited); mig.from.Edited == "" || errors.Is(err, fs.ErrNotExist) {
 		return nil
 	}
-	cfg, err := config.LoadWithText(g.from.Edited)
+	cfg, err := config.LoadWithText(mig.from.Edited)
 	if err != nil {
 		return err
 	}
 	text := typed.Clean([]byte(cfg.Text))
 	if at := todoComment.FindIndex(text); at != nil {
 		line := 1 + strings.Count(string(text[:at[1]]), "\n")
-		return hint.Add(fmt.Errorf("%s:%d: a TODO is left", g.from.Edited, line), "settle it, and delete its line")
+		return hint.Add(fmt.Errorf("%s:%d: a TODO is left", mig.from.Edited, line), "settle it, and delete its line")
 	}
-	if have := addressesOf(cfg); !slices.Equal(have, g.addresses()) {
-		return hint.Add(fmt.Errorf("%s must have the virtual IPs of keepalived: %s", g.from.Edited, listed(g.addresses())),
+	if have := addressesOf(cfg); !slices.Equal(have, mig.addresses()) {
+		return hint.Add(fmt.Errorf("%s must have the virtual IPs of keepalived: %s", mig.from.Edited, listed(mig.addresses())),
 			"keepalived will be stopped, so each one needs a service. Add other services after the migration")
 	}
 	if len(cfg.Initial) > 0 {
-		return hint.Misusef("%s: remove the key initial: this file becomes the node's config", g.from.Edited)
+		return hint.Misusef("%s: remove the key initial: this file becomes the node's config", mig.from.Edited)
 	}
-	g.cfg, g.edited = cfg, text
+	mig.cfg, mig.edited = cfg, text
 	return nil
 }
 
 // stopAtTODO writes the imported config for the operator to edit, if it has a TODO or the operator has asked for it.
-func (g migration) stopAtTODO() error {
-	if g.edited != nil {
+func (mig migration) stopAtTODO() error {
+	if mig.edited != nil {
 		return nil
 	}
-	todo := slices.Concat(g.old.TODO, g.daemon.Duties(g.old.Config), g.onlyRoutes(), g.todo)
-	if len(todo) == 0 && g.from.Edited == "" {
+	todo := slices.Concat(mig.old.TODO, mig.daemon.Dependents(mig.old.Config), mig.onlyRoutes(), mig.todo)
+	if len(todo) == 0 && mig.from.Edited == "" {
 		return nil
 	}
 	var text strings.Builder
 	for _, one := range todo {
-		g.say("TODO", "%s", one)
+		mig.say("TODO", "%s", one)
 		fmt.Fprintf(&text, "# TODO: %s\n", strings.Join(strings.Fields(one), " "))
 	}
 	text.WriteString("# Edit the services, or add keys such as hooks. The command itself sets node, peers and all paths.\n")
-	text.Write(g.text(g.cfg))
-	if g.DryRun {
-		fmt.Fprintf(g.Out, "\n%s", text.String())
+	text.Write(mig.text(mig.cfg))
+	if mig.DryRun {
+		fmt.Fprintf(mig.Out, "\n%s", text.String())
 		return errors.New("the migration would stop here")
 	}
-	path, again := g.from.Edited, "run this command again"
+	path, again := mig.from.Edited, "run this command again"
 	if path == "" {
-		path = filepath.Join(filepath.Dir(g.Config), "imported.yaml")
+		path = filepath.Join(filepath.Dir(mig.Config), "imported.yaml")
 		again += " with --edited " + shell.Quote(path)
 	}
 	var c changes
 	if err := c.write(path, []byte(text.String()), configMode); err != nil {
 		return err
 	}
-	g.say("wrote", "%s", path)
+	mig.say("wrote", "%s", path)
 	for _, old := range c.kept {
-		g.say("kept", "the old file as %s", old)
+		mig.say("kept", "the old file as %s", old)
 	}
 	return hint.Add(errors.New("nothing has changed: the imported config needs your decision"),
 		"edit "+path+", delete each TODO that you have settled, and "+again)
 }
 
 // onlyRoutes finds virtual IPs whose network the machine reaches only through them. Earshot's addresses make no route.
-func (g migration) onlyRoutes() (todo []string) {
+func (mig migration) onlyRoutes() (todo []string) {
 	all, _ := links() // the plan has listed them
-	for _, d := range g.old.Config.Services {
+	for _, d := range mig.old.Config.Services {
 		hasRoute := d.Address.IsSingleIP()
-		for _, own := range g.ownNetworks(all, d.Interface) {
+		for _, own := range mig.ownNetworks(all, d.Interface) {
 			hasRoute = hasRoute || own.Contains(d.Address.Addr())
 		}
 		if !hasRoute {

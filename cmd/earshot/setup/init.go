@@ -33,7 +33,7 @@ type First struct {
 
 // Init makes this machine the first node of a new cluster. Among the ports may be keys of the service, as "KEY=VALUE".
 func (m Machine) Init(ctx context.Context, first First) error {
-	first, settings, err := first.withSettingsApart()
+	first, settings, err := first.splitSettings()
 	if err != nil {
 		return err
 	}
@@ -127,7 +127,7 @@ func (m Machine) found(ctx context.Context, d draft) error {
 	if !d.sets("check") {
 		choices = d.chooseChecks(ctx)
 	}
-	d, err := m.settled(d, choices)
+	d, err := m.applySettings(d, choices)
 	if err != nil {
 		return err
 	}

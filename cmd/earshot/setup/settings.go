@@ -11,9 +11,9 @@ import (
 	"earshot/cmd/earshot/typed"
 )
 
-// withSettingsApart takes the words "KEY=VALUE" out of the ports. It keeps those by which the service's
+// splitSettings takes the words "KEY=VALUE" out of the ports. It keeps those by which the service's
 // interface and health checks are found, and returns the others.
-func (f First) withSettingsApart() (_ First, settings []string, _ error) {
+func (f First) splitSettings() (_ First, settings []string, _ error) {
 	words := f.Ports
 	f.Ports = nil
 	for _, word := range words {
@@ -53,8 +53,8 @@ func (d draft) setting(key string) (value string, given bool) {
 	return "", false
 }
 
-// settled is a draft with the lines for its settings, which it tests beside the chosen checks.
-func (m Machine) settled(d draft, choices []choice) (draft, error) {
+// applySettings returns a draft with the lines for its settings, which it tests beside the chosen checks.
+func (m Machine) applySettings(d draft, choices []choice) (draft, error) {
 	if len(d.settings) == 0 {
 		return d, nil
 	}

@@ -11,7 +11,7 @@ import (
 
 func TestInitWritesTheKeysThatItIsGiven(t *testing.T) {
 	written := func(words string) (string, error) {
-		first, settings, err := First{Address: "192.0.2.20/24", Ports: strings.Fields(words)}.withSettingsApart()
+		first, settings, err := First{Address: "192.0.2.20/24", Ports: strings.Fields(words)}.splitSettings()
 		if err != nil {
 			return "", err
 		}
@@ -21,7 +21,7 @@ func TestInitWritesTheKeysThatItIsGiven(t *testing.T) {
 		}
 		m := Machine{Out: io.Discard, Node: "n1", Config: config.DefaultFile}
 		d.settings, d.listen, d.at = settings, "192.0.2.1", place{iface: "eth9", own: netip.MustParsePrefix("192.0.2.1/24")}
-		if d, err = m.settled(d, nil); err != nil {
+		if d, err = m.applySettings(d, nil); err != nil {
 			return "", err
 		}
 		cfg, err := config.Parse("f", m.first(d, nil).text())

@@ -20,10 +20,10 @@
 // stay on that machine until the commit, so neither the cutover nor its undoing breaks a connection. If several
 // machines have addresses, each drops the others' last advert, or its keepalived could win the race against its own stop.
 //
-// # The guard
+// # The watchdog
 //
 // A command may be killed at any step: sudo kills it when an SSH connection ends. So it undoes nothing itself. It tells
-// a [Guard], a process outside its session, what it is about to change. When the command ends, the guard either
+// a [Watchdog], a process outside its session, what it is about to change. When the command ends, the watchdog either
 // completes the commit or hands the addresses back: see package rollback. Until the commit only keepalived is enabled,
 // so a reboot undoes the migration, too.
 package cutover

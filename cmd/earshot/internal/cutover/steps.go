@@ -17,8 +17,8 @@ import (
 // JoinLimit is how long the master waits for its backups.
 const JoinLimit = 30 * time.Minute
 
-// Offer defines new services as config files would, and gives them to no node.
-func (c Cluster) Offer(ctx context.Context, services []cluster.Definition) error {
+// DefineUnassigned defines new services as config files would, and gives them to no node.
+func (c Cluster) DefineUnassigned(ctx context.Context, services []cluster.Definition) error {
 	set := api.ServiceSet{Services: slices.Clone(services)}
 	for i := range set.Services {
 		set.Services[i].Nodes = nil // it may name nodes that have not joined yet
@@ -41,8 +41,8 @@ func (c Cluster) Offer(ctx context.Context, services []cluster.Definition) error
 	return c.Agent.Apply(ctx, plan.Changes)
 }
 
-// Try has this node run the checks of its config file, in the agent's sandbox.
-func (c Cluster) Try(ctx context.Context) error {
+// TestChecks has this node run the checks of its config file, in the agent's sandbox.
+func (c Cluster) TestChecks(ctx context.Context) error {
 	plan, err := c.Agent.PlanApply(ctx, api.ApplyRequest{})
 	for _, s := range plan.Services {
 		for _, t := range s.Nodes {
@@ -101,8 +101,8 @@ func (c Cluster) Signal(ctx context.Context, backups int, joined func(node strin
 	return err
 }
 
-// Take has this node serve the addresses that its keepalived has just given up, and pins all their clients to it.
-func (c Cluster) Take(ctx context.Context, addresses []netip.Addr) error {
+// TakeAddresses has this node serve the addresses that its keepalived has just given up, and pins all their clients to it.
+func (c Cluster) TakeAddresses(ctx context.Context, addresses []netip.Addr) error {
 	var taken []cluster.Definition
 	err := c.advance(ctx, func(d *cluster.Definition) {
 		if slices.Contains(addresses, d.Address.Addr()) {
@@ -196,8 +196,8 @@ func (c Cluster) AwaitCommit(ctx context.Context, advert time.Duration) error {
 	})
 }
 
-// Spread lets the nodes share the clients after the commit.
-func (c Cluster) Spread(ctx context.Context) error {
+// Unpin lets the nodes share the clients after the commit.
+func (c Cluster) Unpin(ctx context.Context) error {
 	have, err := c.Agent.KnownServices(ctx)
 	for _, d := range have.Services {
 		if err == nil && d.Follows == "" {

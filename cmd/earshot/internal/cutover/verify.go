@@ -39,15 +39,15 @@ func (c Cluster) Complete(ctx context.Context, t Test) error {
 	if err != nil {
 		return err
 	}
-	err = c.whileWell(ctx, func(ctx context.Context) error { return c.test(ctx, t) })
+	err = c.untilAborted(ctx, func(ctx context.Context) error { return c.test(ctx, t) })
 	if err != nil {
 		return err
 	}
 	return c.commit(ctx, wanted)
 }
 
-// whileWell runs f, and cancels it if another command gives up or a node is lost.
-func (c Cluster) whileWell(ctx context.Context, f func(context.Context) error) error {
+// untilAborted runs f, and cancels it if another command gives up or a node is lost.
+func (c Cluster) untilAborted(ctx context.Context, f func(context.Context) error) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	go func() {
@@ -67,7 +67,7 @@ func (c Cluster) test(ctx context.Context, t Test) error {
 		err = c.checkAlone(ctx, t)
 	}
 	if err == nil {
-		err = c.await(ctx, stepLimit, view.unfit)
+		err = c.await(ctx, stepLimit, view.checkAllReady)
 	}
 	if err == nil {
 		err = c.examine(ctx)
@@ -77,7 +77,7 @@ func (c Cluster) test(ctx context.Context, t Test) error {
 		err = c.checkAlone(ctx, t)
 	}
 	if err == nil {
-		err = c.await(ctx, patience, view.unserved)
+		err = c.await(ctx, patience, view.checkAllServed)
 	}
 	return err
 }
@@ -85,7 +85,7 @@ func (c Cluster) test(ctx context.Context, t Test) error {
 // chooseMACModes takes unicast for each address whose cluster MAC the network does not carry. Clients are not served
 // until then, so a slow test gets unicast for all, in advance of its result.
 func (c Cluster) chooseMACModes(ctx context.Context, services []cluster.Definition) error {
-	err := c.await(ctx, patience, view.absent)
+	err := c.await(ctx, patience, view.checkAllAssigned)
 	if err != nil {
 		return err
 	}
@@ -173,8 +173,8 @@ func (v view) each(f func(service string, n api.ShareStatus) error) error {
 	return nil
 }
 
-// absent returns nil once all nodes know that they have the services.
-func (v view) absent() error {
+// checkAllAssigned returns nil once all nodes know that they have the services.
+func (v view) checkAllAssigned() error {
 	return v.each(func(service string, n api.ShareStatus) error {
 		if n.Unfit == cluster.NotInNodes {
 			return fmt.Errorf("%s has not got %s", n.Name, service)
@@ -183,8 +183,8 @@ func (v view) absent() error {
 	})
 }
 
-// unfit returns nil if all nodes can serve. A replica need not.
-func (v view) unfit() error {
+// checkAllReady returns nil if all nodes can serve. A replica need not.
+func (v view) checkAllReady() error {
 	return v.each(func(service string, n api.ShareStatus) error {
 		if n.Unfit != "" && v.service(service).RoleBy != cluster.RoleByDatabase {
 			return fmt.Errorf("%s cannot serve %s: %s", n.Name, service, n.Unfit)
@@ -193,7 +193,7 @@ func (v view) unfit() error {
 	})
 }
 
-func (v view) unserved() error {
+func (v view) checkAllServed() error {
 	for _, s := range v.Services {
 		if s.Verdict.Fails() {
 			return fmt.Errorf("the clients of %s are not served: %s", s.Name, s.Verdict.Why)

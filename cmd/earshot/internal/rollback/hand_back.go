@@ -31,34 +31,34 @@ const (
 )
 
 // handBack removes Earshot from the machine, and has keepalived run as before.
-func (g *guard) handBack(ctx context.Context) error {
-	standIns, err := g.standIn(g.Serves)
+func (w *watchdog) handBack(ctx context.Context) error {
+	standIns, err := w.standIn(w.Serves)
 	defer func() {
 		for _, s := range standIns {
 			s.Close()
 		}
 	}()
 	// Nothing stands between these two, because the kernel serves only for the rest of the lease.
-	g.killAgent(ctx)
-	err = errors.Join(err, g.flush(ctx))
-	if g.Stopped && len(g.Serves) == 0 {
-		orphans, failed := g.awaitMaster(ctx)
+	w.killAgent(ctx)
+	err = errors.Join(err, w.flush(ctx))
+	if w.Stopped && len(w.Serves) == 0 {
+		orphans, failed := w.awaitMaster(ctx)
 		if failed != nil {
 			return errors.Join(err, failed, disable(ctx))
 		}
-		standIns, failed = g.standIn(orphans)
+		standIns, failed = w.standIn(orphans)
 		err = errors.Join(err, failed)
 	}
-	if g.Stopped {
-		err = errors.Join(err, g.spareOtherMasters(), g.startKeepalived(ctx, standIns))
+	if w.Stopped {
+		err = errors.Join(err, w.spareOtherMasters(), w.startKeepalived(ctx, standIns))
 	}
 	return errors.Join(err, disable(ctx))
 }
 
 // servedElsewhere are the addresses of other masters, if this machine is a master, too.
-func (g *guard) servedElsewhere() (addresses []netip.Addr) {
-	for _, d := range g.Services {
-		if len(g.Serves) > 0 && !slices.Contains(g.Serves, d.Address.Addr()) {
+func (w *watchdog) servedElsewhere() (addresses []netip.Addr) {
+	for _, d := range w.Services {
+		if len(w.Serves) > 0 && !slices.Contains(w.Serves, d.Address.Addr()) {
 			addresses = append(addresses, d.Address.Addr())
 		}
 	}
@@ -67,17 +67,17 @@ func (g *guard) servedElsewhere() (addresses []netip.Addr) {
 
 // spareOtherMasters protects their connections. All masters start keepalived at once, and the first one takes every
 // address until the others preempt it.
-func (g *guard) spareOtherMasters() error {
-	if len(g.servedElsewhere()) == 0 {
+func (w *watchdog) spareOtherMasters() error {
+	if len(w.servedElsewhere()) == 0 {
 		return nil
 	}
-	return nft.DropResets(g.servedElsewhere())
+	return nft.DropResets(w.servedElsewhere())
 }
 
 // awaitOtherMasters keeps that protection until their keepalived has had the time to preempt.
-func (g *guard) awaitOtherMasters(ctx context.Context) {
-	if len(g.servedElsewhere()) > 0 {
-		protocol.Pause(ctx, masterDown*g.Advert)
+func (w *watchdog) awaitOtherMasters(ctx context.Context) {
+	if len(w.servedElsewhere()) > 0 {
+		protocol.Pause(ctx, masterDown*w.Advert)
 	}
 }
 
@@ -86,7 +86,7 @@ func disable(ctx context.Context) error {
 	return err
 }
 
-func (g *guard) limit() time.Duration { return startLimit + masterDown*g.Advert }
+func (w *watchdog) limit() time.Duration { return startLimit + masterDown*w.Advert }
 
 // A standIn serves an address until keepalived has it.
 type standIn struct {
@@ -95,12 +95,12 @@ type standIn struct {
 }
 
 // standIn draws the clients of some addresses to this machine's own MAC.
-func (g *guard) standIn(addresses []netip.Addr) (all []standIn, err error) {
-	for _, d := range g.Services {
+func (w *watchdog) standIn(addresses []netip.Addr) (all []standIn, err error) {
+	for _, d := range w.Services {
 		if !slices.Contains(addresses, d.Address.Addr()) {
 			continue
 		}
-		s, failed := nft.NewStandIn(d.Interface, d.Address.Addr(), g.limit()+agentLimit)
+		s, failed := nft.NewStandIn(d.Interface, d.Address.Addr(), w.limit()+agentLimit)
 		if failed != nil {
 			err = errors.Join(err, failed)
 			continue
@@ -113,14 +113,14 @@ func (g *guard) standIn(addresses []netip.Addr) (all []standIn, err error) {
 
 // awaitMaster is for a machine without clients. It gives the keepalived beside the clients a head start, or the local
 // one could win the election. It returns early with the addresses for which nobody answers, as when that machine is dead.
-func (g *guard) awaitMaster(ctx context.Context) (orphans []netip.Addr, _ error) {
-	deadline := time.Now().Add(masterDown * g.Advert)
+func (w *watchdog) awaitMaster(ctx context.Context) (orphans []netip.Addr, _ error) {
+	deadline := time.Now().Add(masterDown * w.Advert)
 	silences := map[netip.Addr]int{}
 	for time.Now().Before(deadline) && protocol.Pause(ctx, 100*time.Millisecond) {
-		for _, d := range g.Services {
+		for _, d := range w.Services {
 			vip := d.Address.Addr()
 			silences[vip]++
-			if g.isAnswered(d) {
+			if w.isAnswered(d) {
 				silences[vip] = 0
 			}
 			if silences[vip] > 1 { // the first one may be the change to a stand-in
@@ -131,15 +131,15 @@ func (g *guard) awaitMaster(ctx context.Context) (orphans []netip.Addr, _ error)
 			return orphans, nil
 		}
 	}
-	return nil, g.awaitClusterEnd(ctx)
+	return nil, w.awaitClusterEnd(ctx)
 }
 
 // awaitClusterEnd waits until no node answers for an address. Without a quorum, the others need seconds to give up.
-func (g *guard) awaitClusterEnd(ctx context.Context) error {
+func (w *watchdog) awaitClusterEnd(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, agentLimit)
 	defer cancel()
-	for _, d := range g.Services {
-		ended := protocol.Await(ctx, 100*time.Millisecond, func() bool { return !g.isAnswered(d) || g.hasRival(d) })
+	for _, d := range w.Services {
+		ended := protocol.Await(ctx, 100*time.Millisecond, func() bool { return !w.isAnswered(d) || w.hasForeignHolder(d) })
 		if !ended {
 			return hint.Add(fmt.Errorf("other nodes still serve %s, so keepalived is not started here", d.Address.Addr()),
 				"run `earshot status` on one of them; start keepalived here only after they have gone back")
@@ -149,24 +149,24 @@ func (g *guard) awaitClusterEnd(ctx context.Context) error {
 }
 
 // isAnswered reports whether anybody answers for an address.
-func (g *guard) isAnswered(d cluster.Definition) bool {
-	mac, _ := g.kernel.WhoHas(d.Interface, d.Address.Addr()) // without a link, nobody does
+func (w *watchdog) isAnswered(d cluster.Definition) bool {
+	mac, _ := w.kernel.WhoHas(d.Interface, d.Address.Addr()) // without a link, nobody does
 	return mac != nil
 }
 
-// hasRival reports whether a host answers for an address that is no node. Nodes ignore this probe.
-func (g *guard) hasRival(d cluster.Definition) bool {
-	return slices.ContainsFunc(g.kernel.Probe([]cluster.Definition{d}), func(f spec.Finding) bool { return errors.Is(f.Err, spec.ErrAddressInUse) })
+// hasForeignHolder reports whether a host answers for an address that is no node. Nodes ignore this probe.
+func (w *watchdog) hasForeignHolder(d cluster.Definition) bool {
+	return slices.ContainsFunc(w.kernel.Probe([]cluster.Definition{d}), func(f spec.Finding) bool { return errors.Is(f.Err, spec.ErrAddressInUse) })
 }
 
 // startKeepalived returns when a keepalived has each address of the stand-ins.
-func (g *guard) startKeepalived(ctx context.Context, standIns []standIn) error {
-	ctx, cancel := context.WithTimeout(ctx, g.limit())
+func (w *watchdog) startKeepalived(ctx context.Context, standIns []standIn) error {
+	ctx, cancel := context.WithTimeout(ctx, w.limit())
 	defer cancel()
 	steps, ctx := errgroup.WithContext(ctx)
 	started := make(chan struct{})
 	for _, s := range standIns {
-		steps.Go(func() error { return g.serve(ctx, s, started) })
+		steps.Go(func() error { return w.serve(ctx, s, started) })
 	}
 	steps.Go(func() error {
 		defer close(started)
@@ -175,25 +175,25 @@ func (g *guard) startKeepalived(ctx context.Context, standIns []standIn) error {
 	if err := steps.Wait(); err != nil {
 		return hint.Add(err, "`journalctl -u keepalived` tells why")
 	}
-	g.say("started", "%s", keepalived.Unit)
+	w.say("started", "%s", keepalived.Unit)
 	for _, s := range standIns {
-		g.say("address", "%s is keepalived's again", s.service.Address.Addr())
+		w.say("address", "%s is keepalived's again", s.service.Address.Addr())
 	}
 	return nil
 }
 
 // serve announces a stand-in until this machine's keepalived has its address, or another machine has.
-func (g *guard) serve(ctx context.Context, s standIn, started <-chan struct{}) error {
+func (w *watchdog) serve(ctx context.Context, s standIn, started <-chan struct{}) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	vip, every := s.service.Address.Addr(), announceIPv4
 	if vip.Is6() {
 		every = announceIPv6
 	}
-	rival := make(chan struct{})
+	foreign := make(chan struct{})
 	go func() {
-		if g.awaitRival(ctx, s.service) {
-			close(rival)
+		if w.awaitForeignHolder(ctx, s.service) {
+			close(foreign)
 		}
 	}()
 	for {
@@ -206,7 +206,7 @@ func (g *guard) serve(ctx context.Context, s standIn, started <-chan struct{}) e
 		}
 		_ = s.Announce() // the next one may work
 		select {
-		case <-rival:
+		case <-foreign:
 			return nil
 		case <-ctx.Done():
 			return fmt.Errorf("keepalived has not taken %s", vip)
@@ -215,10 +215,10 @@ func (g *guard) serve(ctx context.Context, s standIn, started <-chan struct{}) e
 	}
 }
 
-// awaitRival reports whether a host outside the cluster answers for an address.
-func (g *guard) awaitRival(ctx context.Context, d cluster.Definition) bool {
+// awaitForeignHolder reports whether a host outside the cluster answers for an address.
+func (w *watchdog) awaitForeignHolder(ctx context.Context, d cluster.Definition) bool {
 	for protocol.Pause(ctx, announceIPv4) {
-		mac, _ := g.kernel.WhoHas(d.Interface, d.Address.Addr()) // the next question may work
+		mac, _ := w.kernel.WhoHas(d.Interface, d.Address.Addr()) // the next question may work
 		if mac != nil && !bytes.Equal(mac, d.HardwareAddr()) {
 			return true
 		}

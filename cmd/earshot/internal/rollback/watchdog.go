@@ -1,4 +1,4 @@
-// Package rollback hands the virtual IPs of one machine back to its keepalived. It runs in the guard of package cutover:
+// Package rollback hands the virtual IPs of one machine back to its keepalived. It runs in the watchdog of package cutover:
 // after a migration that has failed, and for `earshot leave --to`.
 //
 // An agent that stops, or loses a service, resets its connections. So the agent is killed, and its rules are flushed.
@@ -31,54 +31,54 @@ import (
 // agentLimit is how long an agent may take to end, or to start.
 const agentLimit = 15 * time.Second
 
-// Guard is the main function of a guard.
-func Guard(ctx context.Context, orders io.Reader, stdout, stderr io.Writer) int {
+// Watchdog is the main function of a watchdog.
+func Watchdog(ctx context.Context, updates io.Reader, stdout, stderr io.Writer) int {
 	// logind ends all processes of a session, and the terminal may be gone.
 	signal.Notify(make(chan os.Signal, 1), syscall.SIGHUP, syscall.SIGINT, syscall.SIGTERM, syscall.SIGPIPE)
 	_ = syscall.Setpriority(syscall.PRIO_PGRP, 0, -20) // clients wait for it, but it works without
-	return cutover.Serve(orders, stderr, func(order cutover.Order) error {
-		g := &guard{Order: order, cluster: cutover.Cluster{Agent: api.NewClient(order.Socket), Node: order.Node}, state: agent.Removal{DataDir: order.DataDir}}
-		err := g.run(ctx)
+	return cutover.Serve(updates, stderr, func(changes cutover.Changes) error {
+		w := &watchdog{Changes: changes, cluster: cutover.Cluster{Agent: api.NewClient(changes.Socket), Node: changes.Node}, state: agent.Removal{DataDir: changes.DataDir}}
+		err := w.run(ctx)
 		if left := nft.RemoveVRRPRules(); left != nil {
-			g.say("warning", "%v", left)
+			w.say("warning", "%v", left)
 		}
-		_, _ = g.report.WriteTo(stdout) // only at the end, because a terminal may block
+		_, _ = w.report.WriteTo(stdout) // only at the end, because a terminal may block
 		return err
 	})
 }
 
-type guard struct {
-	cutover.Order
+type watchdog struct {
+	cutover.Changes
 	cluster cutover.Cluster
 	state   agent.Removal
 	kernel  agent.HostKernel
 	report  bytes.Buffer
 }
 
-func (g *guard) say(what, format string, args ...any) {
-	fmt.Fprintf(&g.report, "%-10s %s\n", what, fmt.Sprintf(format, args...))
+func (w *watchdog) say(what, format string, args ...any) {
+	fmt.Fprintf(&w.report, "%-10s %s\n", what, fmt.Sprintf(format, args...))
 }
 
-func (g *guard) run(ctx context.Context) error {
-	if g.Committed {
-		return g.complete(ctx)
+func (w *watchdog) run(ctx context.Context) error {
+	if w.Committed {
+		return w.complete(ctx)
 	}
-	if g.Rollback {
-		return g.rollBack(ctx)
+	if w.Rollback {
+		return w.rollBack(ctx)
 	}
-	committed := g.cluster.Withdraw(ctx)
+	committed := w.cluster.Withdraw(ctx)
 	if !committed {
-		defer g.awaitOtherMasters(ctx)
-		return errors.Join(g.handBack(ctx), g.cleanUp())
+		defer w.awaitOtherMasters(ctx)
+		return errors.Join(w.handBack(ctx), w.cleanUp())
 	}
-	if err := g.complete(ctx); err != nil {
+	if err := w.complete(ctx); err != nil {
 		return err
 	}
 	return cutover.ErrCommitted
 }
 
 // complete makes the migration last.
-func (g *guard) complete(ctx context.Context) error {
+func (w *watchdog) complete(ctx context.Context) error {
 	_, err := units.Ctl(ctx, "enable", units.Agent)
 	if err == nil {
 		err = keepalived.Disable(ctx)
@@ -86,78 +86,78 @@ func (g *guard) complete(ctx context.Context) error {
 	if err != nil {
 		return hint.Add(err, "before the next boot, run: systemctl enable earshot; systemctl disable keepalived")
 	}
-	g.say("enabled", "%s, and disabled %s", units.Agent, keepalived.Unit)
-	return hint.Add(g.cluster.Spread(ctx), "one node keeps all clients until you run `earshot move --unpin`")
+	w.say("enabled", "%s, and disabled %s", units.Agent, keepalived.Unit)
+	return hint.Add(w.cluster.Unpin(ctx), "one node keeps all clients until you run `earshot move --unpin`")
 }
 
-func (g *guard) rollBack(ctx context.Context) error {
-	err := g.handBack(ctx)
+func (w *watchdog) rollBack(ctx context.Context) error {
+	err := w.handBack(ctx)
 	if err != nil {
-		return errors.Join(err, g.resume(ctx))
+		return errors.Join(err, w.resume(ctx))
 	}
-	if len(g.Services) == 0 { // this machine has no keepalived
-		return g.cleanUp()
+	if len(w.Services) == 0 { // this machine has no keepalived
+		return w.cleanUp()
 	}
 	err = keepalived.Enable(ctx)
 	if err != nil {
 		return err
 	}
-	g.say("enabled", "%s, and disabled %s", keepalived.Unit, units.Agent)
-	return g.cleanUp()
+	w.say("enabled", "%s, and disabled %s", keepalived.Unit, units.Agent)
+	return w.cleanUp()
 }
 
 // killAgent ends the agent without a word to its clients. The seal keeps the next one from starting.
-func (g *guard) killAgent(ctx context.Context) {
-	err := g.state.Seal()
+func (w *watchdog) killAgent(ctx context.Context) {
+	err := w.state.Seal()
 	if err == nil { // without a data directory, no agent has run
 		_, _ = units.Ctl(ctx, "kill", "--signal=SIGKILL", units.Agent) // it fails if none runs
 	}
 }
 
 // flush removes the rules and the addresses, as soon as the agent has let go of the kernel.
-func (g *guard) flush(ctx context.Context) (err error) {
+func (w *watchdog) flush(ctx context.Context) (err error) {
 	ctx, cancel := context.WithTimeout(ctx, agentLimit)
 	defer cancel()
 	protocol.Await(ctx, 2*time.Millisecond, func() bool {
-		_, err = g.kernel.Flush()
+		_, err = w.kernel.Flush()
 		return err == nil
 	})
 	return err
 }
 
 // resume puts the node back into its cluster after keepalived has failed.
-func (g *guard) resume(ctx context.Context) error {
-	if g.Stopped {
+func (w *watchdog) resume(ctx context.Context) error {
+	if w.Stopped {
 		_ = keepalived.Stop(ctx) // it may not have started
 	}
-	os.Remove(filepath.Join(g.DataDir, setup.LeftMark))
+	os.Remove(filepath.Join(w.DataDir, setup.LeftMark))
 	_, err := units.Ctl(ctx, "enable", "--now", "--no-block", units.Agent)
 	if err != nil {
 		return err
 	}
-	g.say("started", "%s again", units.Agent)
-	if g.Before == nil {
+	w.say("started", "%s again", units.Agent)
+	if w.Before == nil {
 		return nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, agentLimit)
 	defer cancel()
 	protocol.Await(ctx, 100*time.Millisecond, func() bool {
-		err = g.cluster.Scatter(ctx, g.Before)
+		err = w.cluster.RestoreShares(ctx, w.Before)
 		return err == nil
 	})
 	return err
 }
 
 // cleanUp leaves the machine so that `init --from` or `join --from` works again.
-func (g *guard) cleanUp() error {
-	err := g.state.Erase()
-	os.Remove(filepath.Join(g.DataDir, setup.LeftMark))
-	for _, path := range g.Made {
+func (w *watchdog) cleanUp() error {
+	err := w.state.Erase()
+	os.Remove(filepath.Join(w.DataDir, setup.LeftMark))
+	for _, path := range w.Made {
 		os.Remove(path)
 	}
-	missing := os.Rename(g.Config, g.Config+".old")
+	missing := os.Rename(w.Config, w.Config+".old")
 	if missing == nil {
-		g.say("kept", "the config as %s.old", g.Config)
+		w.say("kept", "the config as %s.old", w.Config)
 	}
 	return err
 }

@@ -27,9 +27,9 @@ func First(services []cluster.Definition) string {
 	return ""
 }
 
-// Gather gives all new clients to this node, unless another node has begun. It returns the one that has. With
+// PinAllHere gives all new clients to this node, unless another node has begun. It returns the one that has. With
 // cut, the others reset their connections.
-func (c Cluster) Gather(ctx context.Context, cut bool) (first string, err error) {
+func (c Cluster) PinAllHere(ctx context.Context, cut bool) (first string, err error) {
 	first = c.Node
 	err = c.change(ctx, func(d *cluster.Definition) error {
 		if other := First([]cluster.Definition{*d}); other != "" && other != c.Node {
@@ -51,8 +51,8 @@ func (c Cluster) Gather(ctx context.Context, cut bool) (first string, err error)
 	return first, err
 }
 
-// Scatter undoes Gather. before are the services as they were.
-func (c Cluster) Scatter(ctx context.Context, before []cluster.Definition) error {
+// RestoreShares undoes PinAllHere. before are the services as they were.
+func (c Cluster) RestoreShares(ctx context.Context, before []cluster.Definition) error {
 	return c.change(ctx, func(d *cluster.Definition) error {
 		d.Nodes = nil
 		if i := slices.IndexFunc(before, func(was cluster.Definition) bool { return was.Name == d.Name }); i >= 0 && !isWithdrawn(before[i]) {

@@ -19,9 +19,9 @@ import (
 	"earshot/raftstore/cluster"
 )
 
-// Duties finds what depends on this keepalived although its config does not say so. Each is a TODO. cfg has the
+// Dependents finds what depends on this keepalived although its config does not say so. Each is a TODO. cfg has the
 // imported services.
-func (d Daemon) Duties(cfg config.Config) (todo []string) {
+func (d Daemon) Dependents(cfg config.Config) (todo []string) {
 	for _, unit := range d.dependents {
 		todo = append(todo, unit+" stops with keepalived, or starts it: remove that dependency")
 	}
