@@ -2,6 +2,7 @@ package coordinator
 
 import (
 	"context"
+	"net/netip"
 	"slices"
 	"time"
 
@@ -48,6 +49,8 @@ type Config struct {
 	Keys Keys
 	// KeyFile says what is wrong with the agent's key file, and what to do. Nil: it has none.
 	KeyFile func() error
+	// Keepalived lists the virtual IPs of a keepalived that runs on this machine. It may be nil.
+	Keepalived func() []netip.Addr
 	// Removed ends the agent after its node has left the cluster. Nil: it cannot leave.
 	Removed func() error
 	// Segment is the same network, for the beacons and the segment test. Nil: there is no test, and no promise.

@@ -98,6 +98,10 @@ const flowsTimeout = time.Second
 
 // Status asks the leader. If none replies, this node reports what it knows itself.
 func (r Reporter) Status(ctx context.Context) api.Status {
+	return withMigration(r.status(ctx), r.Store.Newest())
+}
+
+func (r Reporter) status(ctx context.Context) api.Status {
 	if silent, _ := r.Node.Survives(); silent != "" {
 		return r.local(r.ownFlows())
 	}
@@ -154,7 +158,7 @@ func (r Reporter) besideLastNode(s api.Status, peer string) api.Status {
 
 // Local is the cluster as this node knows it without asking another. It lacks flows, and the other nodes' leases
 // and warnings.
-func (r Reporter) Local() api.Status { return r.local(nil) }
+func (r Reporter) Local() api.Status { return withMigration(r.local(nil), r.Store.Newest()) }
 
 // ownFlows counts the flows of this node alone. Without a leader, no node asks another for them.
 func (r Reporter) ownFlows() map[string]map[string]protocol.FlowsOf {

@@ -110,7 +110,7 @@ func overall(services []api.ServiceStatus) string {
 
 // conclude gives a status its warnings, and the verdicts that follow.
 func conclude(s api.Status, all []warning.Warning) api.Status {
-	all = withoutDisproved(withoutContraryAdvice(all))
+	all = withKeepalivedBlamed(withoutDisproved(withoutContraryAdvice(all)))
 	s.Warnings = append([]string{}, warning.Texts(all)...)
 	// These were never among the strings, and scripts take an empty list of those for health.
 	s.Details = append([]warning.Warning{}, slices.Concat(failedWarning(s), all, switchoverWarnings(s, all), leaseWarnings(s), versionWarning(s.Nodes))...)

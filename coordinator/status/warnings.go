@@ -8,6 +8,7 @@ import (
 	"earshot/coordinator/api"
 	"earshot/coordinator/internal/active"
 	"earshot/coordinator/leader"
+	"earshot/internal/migration"
 	"earshot/internal/summary"
 	"earshot/internal/warning"
 	"earshot/raftstore/cluster"
@@ -102,6 +103,9 @@ func serviceWarnings(st *cluster.State, m mode) []warning.Warning {
 		}
 	}
 	for _, name := range st.ServiceNames() {
+		if mayBeKeepalived(st, name) {
+			continue
+		}
 		v := st.Services[name]
 		ownerless := Ownerless(st, name)
 		if m == asLastNode && m.fences(st, v) { // no bucket is served, whoever owns it
@@ -140,7 +144,7 @@ func serviceWarnings(st *cluster.State, m mode) []warning.Warning {
 
 // nodesWarnings say where a service's `nodes` do not mean what they say.
 func nodesWarnings(st *cluster.State, v cluster.Service) (all []warning.Warning) {
-	if len(v.Nodes) == 0 {
+	if stage, _ := migration.In(st, v.Name); len(v.Nodes) == 0 || stage != migration.None {
 		return nil
 	}
 	member := func(name string) bool { _, is := st.Nodes[name]; return is }

@@ -45,6 +45,8 @@ const width = 80
 // Of sums up a status that has its verdicts.
 func Of(s api.Status) Line {
 	switch {
+	case IsMigrating(s):
+		return ofMigration(s)
 	case s.Cluster.HearsNobody:
 		return line(Unknown, are(nodesIn(s, api.StateFailed), "node", "unreachable"), s.Cluster.Survivor+" hears no client and may be cut off")
 	case IsStale(s):
@@ -62,6 +64,19 @@ func Of(s api.Status) Line {
 		}
 	}
 	return l
+}
+
+// IsMigrating reports that keepalived may have the virtual IPs. The status then has that one warning.
+func IsMigrating(s api.Status) bool {
+	return len(s.Details) == 1 && (s.Details[0].Is(warning.Migrating) || s.Details[0].Is(warning.RollbackUnfinished))
+}
+
+func ofMigration(s api.Status) Line {
+	word := wordFor(s)
+	if word.IsOutage() {
+		return line(word, clients(s), s.Details[0].Text)
+	}
+	return line(word, s.Details[0].Text)
 }
 
 // IsStale reports that the node serves no new clients, so that what it knows may be old.

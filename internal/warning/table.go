@@ -157,6 +157,22 @@ var (
 		"Start the node that the warning names, or remove it with `earshot forget`. The rotation then goes on by itself.")
 )
 
+// Moves from keepalived, and back.
+var (
+	Migrating = row("migrating", Cluster, Warn, MaybeClients, "a migration from keepalived is under way",
+		"`earshot init --from` has not ended. keepalived serves, or the cluster does for a test. The status has no other warning meanwhile.",
+		"Wait until the commands have ended. Ctrl-C undoes the migration.")
+	RollbackWaits = row("rollback_waits", Cluster, Warn, NoClients, "a rollback to keepalived is under way",
+		"`earshot leave --to` has pinned all clients to one node, and waits for the connections of the others. These still take over if that node fails.",
+		"Wait for the command, or run it again if its machine has failed. To stay with Earshot after such a failure, run `earshot service set SERVICE nodes=` and `earshot move --unpin SERVICE BUCKETS` for each service.")
+	RollbackUnfinished = row("rollback_unfinished", Cluster, Warn, MaybeClients, "a rollback to keepalived is unfinished",
+		"One node hands the virtual IPs to its keepalived, or has done so. The others serve no client, and cannot tell whether keepalived does. The status has no other warning meanwhile.",
+		"Run `earshot leave --to /etc/keepalived/keepalived.conf` on each node. There is no failover until then.")
+	KeepalivedRuns = row("keepalived_runs", Node, Critical, MaybeClients, "keepalived runs on {node}",
+		"A keepalived on the node has a virtual IP of the cluster in its config. It draws all clients to one machine, which resets the connections of the others.",
+		"Run `systemctl mask --now keepalived` on that node. If Ansible or Puppet has started it, change that, too.")
+)
+
 // The clients' network.
 var (
 	AddressConflict = row("address_conflict", Address, Critical, SomeClients, "another host has {subject}",

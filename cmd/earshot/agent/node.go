@@ -13,6 +13,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"earshot/cmd/earshot/config"
+	"earshot/cmd/earshot/internal/keepalived"
 	"earshot/cmd/earshot/render"
 	"earshot/coordinator"
 	"earshot/coordinator/api"
@@ -113,7 +114,8 @@ func (n *node) join(timing protocol.Timing) error {
 		Health: file.checks, Fallback: file.fallbacks,
 		Inviter: inviter{cfg: n.cfg, store: n.store}, Keys: n.store.Keys(), KeyFile: n.checkKeyFile, Removed: n.removed,
 		Settings: settings, File: file, FileError: n.cfg.Fault, Socket: n.cfg.Socket, DataDir: n.cfg.DataDir, Children: n.programs,
-		KeepSYNs: n.cfg.KeepSYNs, Page: render.Page{}, Work: func() { protocol.Signal(n.work) },
+		Keepalived: new(keepalived.Finder).Addresses,
+		KeepSYNs:   n.cfg.KeepSYNs, Page: render.Page{}, Work: func() { protocol.Signal(n.work) },
 	}
 	n.kernel.networks(&own, n.store.Keys(), !n.cfg.IgnoreHandshakes)
 	n.coordinator = coordinator.New(own, n.store, n.kernel.Kernel, api.NewPeers(n.store.Client()), n.log)

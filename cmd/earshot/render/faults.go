@@ -54,7 +54,7 @@ func remark(format string, args ...any) warning.Warning {
 // faults lists what is wrong, the most urgent first. A next step stands only under the first fault that has it.
 func (r *statusText) faults() (all []fault) {
 	warnings := r.Details
-	if r.hasTrouble() {
+	if r.hasTrouble() && !summary.IsMigrating(r.Status) {
 		all = append(all, r.trouble())
 		warnings = r.besideTrouble()
 	}

@@ -29,6 +29,9 @@ const crowd = 12
 func Status(s api.Status, view View) string {
 	r := &statusText{Status: status.Complete(s), view: view}
 	r.summary()
+	if summary.IsMigrating(r.Status) { // the tables would show an outage while keepalived serves
+		return r.out.String()
+	}
 	r.writeFaults()
 	if r.hasTrouble() {
 		r.contacts()

@@ -102,33 +102,75 @@ var aboutKeepalived = regexp.MustCompile(`(?m)^[^#\n]*(\b(systemctl|service|kill
 // pass or fail for ever.
 var hiddenFile = regexp.MustCompile(`(?m)^(?:[^#\n]*[^>\s]\s+|[^#\n]*[=<("'])?\s*(/(?:tmp|var/tmp|home|root)\b[\w./-]*)`)
 
+// A program is a file that an exec check names.
+type program struct {
+	path string
+	info os.FileInfo
+	// script is its text, or "" if it is no script.
+	script string
+}
+
+func commandOf(check health.Spec) string {
+	return check.Target + " " + strings.Join(check.Command, " ")
+}
+
+func programsOf(check health.Spec) (all []program) {
+	for word := range strings.FieldsSeq(commandOf(check)) {
+		info, err := os.Stat(word)
+		if !filepath.IsAbs(word) || err != nil || !info.Mode().IsRegular() {
+			continue
+		}
+		p := program{path: word, info: info}
+		file, _ := read(word) // a program is too large, or has no such line
+		if strings.HasPrefix(file.Text, "#!") || strings.HasSuffix(word, ".sh") {
+			p.script = file.Text
+		}
+		all = append(all, p)
+	}
+	return all
+}
+
 // scriptFaults reads the scripts that an exec check names.
 func scriptFaults(check health.Spec) (todo []string) {
 	if check.Kind != "exec" {
 		return nil
 	}
-	command := check.Target + " " + strings.Join(check.Command, " ")
-	todo = hiddenFiles(command)
-	for word := range strings.FieldsSeq(command) {
-		info, err := os.Stat(word)
-		if !filepath.IsAbs(word) || err != nil || !info.Mode().IsRegular() {
-			continue
+	todo = hiddenFiles(commandOf(check))
+	for _, p := range programsOf(check) {
+		if aboutKeepalived.MatchString(p.script) {
+			todo = append(todo, p.path+" controls or tests keepalived, which will be stopped: write a check that only fails by its exit status")
 		}
-		script, _ := read(word) // a program is too large, or has no such line
-		isScript := strings.HasPrefix(script.Text, "#!") || strings.HasSuffix(word, ".sh")
-		if isScript && aboutKeepalived.MatchString(script.Text) {
-			todo = append(todo, word+" controls or tests keepalived, which will be stopped: write a check that only fails by its exit status")
-		}
-		if isScript {
-			todo = append(todo, hiddenFiles(script.Text)...)
-		}
+		todo = append(todo, hiddenFiles(p.script)...)
 		// keepalived may have run it as another user.
-		othersMayWrite := info.Sys().(*syscall.Stat_t).Uid != 0 || info.Mode()&0o002 != 0
-		if othersMayWrite && (isScript || info.Mode()&0o111 != 0) {
-			todo = append(todo, word+" will run as root, but another user can change it: give it to root")
+		othersMayWrite := p.info.Sys().(*syscall.Stat_t).Uid != 0 || p.info.Mode()&0o002 != 0
+		if othersMayWrite && (p.script != "" || p.info.Mode()&0o111 != 0) {
+			todo = append(todo, p.path+" will run as root, but another user can change it: give it to root")
 		}
 	}
 	return todo
+}
+
+// startsServer matches a command that starts a server without systemd: by its program, or by an init script.
+var startsServer = regexp.MustCompile(`(?m)^(?:[^#\n]*(?:;|&&|\|\||\bthen|\belse|\bdo))?[ \t]*(?:nohup |sudo )?(?:/\S*/)?` +
+	`(?:(nginx|openresty|haproxy|httpd|apache2|dnsmasq)(?: +-[cfpD]\b[^;&|\n]*)?|(apachectl|apache2ctl|init\.d/[\w.-]+) +(?:-k +)?(?:re)?start)[ \t]*(?:$|[;&>#])`)
+
+// Notes name the checks that start a dead server again. The agent's sandbox keeps them from that.
+func Notes(cfg config.Config) (notes []string) {
+	for _, service := range cfg.Services {
+		for _, check := range cfg.Checks[service.Name] {
+			if check.Kind != "exec" {
+				continue
+			}
+			for _, p := range programsOf(check) {
+				if startsServer.MatchString(p.script) {
+					notes = append(notes, p.path+" seems to start a dead server, which a check cannot do in the agent's sandbox: "+
+						"give the server's unit Restart=always, or start it with systemctl")
+				}
+			}
+		}
+	}
+	slices.Sort(notes)
+	return slices.Compact(notes)
 }
 
 func hiddenFiles(script string) (todo []string) {

@@ -25,8 +25,10 @@ type Resources struct {
 	Listen  func() string // the node's address for the others
 	// KeyFile says what is wrong with the agent's key file, and what to do. Nil: it has none.
 	KeyFile func() error
-	found   atomic.Pointer[[]warning.Warning]
-	use     atomic.Pointer[spec.ConntrackUse] // at the last look
+	// Keepalived lists the cluster's virtual IPs that a keepalived on this machine has in its config. It may be nil.
+	Keepalived func() []netip.Addr
+	found      atomic.Pointer[[]warning.Warning]
+	use        atomic.Pointer[spec.ConntrackUse] // at the last look
 }
 
 // flowTable reports how full the kernel's table of flows is.
@@ -63,6 +65,9 @@ func (r *Resources) Look() {
 		if err := r.KeyFile(); err != nil {
 			found = append(found, warning.KeyFileStale.New("%v", err))
 		}
+	}
+	if r.Keepalived != nil {
+		found = append(found, keepalivedWarnings(r.Keepalived())...)
 	}
 	r.found.Store(&found)
 }
