@@ -123,7 +123,7 @@ another one, as "earshot check" advises.`,
 	}
 	flags.addTo(cmd)
 	return a.clientCommand(cmd, func(cmd *cobra.Command, c *api.Client, args []string) error {
-		was, err := a.findService(cmd.Context(), c, flags, args[0])
+		was, inFile, err := findService(cmd.Context(), c, args[0])
 		if err != nil {
 			return err
 		}
@@ -138,8 +138,34 @@ another one, as "earshot check" advises.`,
 		for _, w := range warnings {
 			fmt.Fprintln(a.stderr, "warning:", w)
 		}
+		if inFile {
+			fmt.Fprint(a.words(flags), fileEdit(was, is, settings))
+		}
 		return a.changeService(cmd.Context(), c, flags, cluster.ServiceChange{Service: was.Name, Was: &was, Definition: &is, Reseed: seed}, nil)
 	})
+}
+
+// fileEdit says how to make a change in a config file that has the service. Its checks count, and other keys must agree.
+func fileEdit(was, is cluster.Definition, settings []string) string {
+	keys := servicetext.Changed(was, is)
+	for _, setting := range settings {
+		key, _, _ := config.CutSetting(setting)
+		keys = append(keys, key)
+	}
+	if len(keys) == 0 {
+		return ""
+	}
+	var edit strings.Builder
+	fmt.Fprintf(&edit, "note: this node's config file has %s, too. Make this edit there on each node, and run `earshot reload`:\n", was.Name)
+	lines := config.StoredLines(is)
+	for _, key := range slices.Compact(slices.Sorted(slices.Values(keys))) {
+		if i := slices.IndexFunc(lines, func(line string) bool { return strings.HasPrefix(line, key+": ") }); i >= 0 {
+			fmt.Fprintf(&edit, "    %s\n", lines[i])
+		} else {
+			fmt.Fprintf(&edit, "    # delete the key %s\n", key)
+		}
+	}
+	return edit.String()
 }
 
 // cutSeed takes seed=NUMBER out of the settings. It is no key of a definition: no file has to know it.
@@ -170,25 +196,25 @@ func (a *app) serviceRemoveCommand() *cobra.Command {
 	}
 	flags.addTo(cmd)
 	return a.clientCommand(cmd, func(cmd *cobra.Command, c *api.Client, args []string) error {
-		was, err := a.findService(cmd.Context(), c, flags, args[0])
-		if err == nil {
-			err = a.changeService(cmd.Context(), c, flags, cluster.ServiceChange{Service: was.Name, Was: &was}, nil)
+		was, inFile, err := findService(cmd.Context(), c, args[0])
+		if err != nil {
+			return err
 		}
-		return err
+		if inFile {
+			fmt.Fprintf(a.words(flags), "note: this node's config file has %s, too; change it there as well, or `earshot status` warns\n", was.Name)
+		}
+		return a.changeService(cmd.Context(), c, flags, cluster.ServiceChange{Service: was.Name, Was: &was}, nil)
 	})
 }
 
-// findService returns the cluster's definition of a service.
-func (a *app) findService(ctx context.Context, c *api.Client, flags changeFlags, name string) (cluster.Definition, error) {
+// findService returns the cluster's definition of a service, and whether this node's config file has it, too.
+func findService(ctx context.Context, c *api.Client, name string) (_ cluster.Definition, inFile bool, _ error) {
 	have, err := c.Services(ctx)
 	if err != nil {
-		return cluster.Definition{}, err
+		return cluster.Definition{}, false, err
 	}
 	d, err := pickService(have.Services, func(d cluster.Definition) string { return d.Name }, name)
-	if err == nil && slices.Contains(have.InFile, d.Name) {
-		fmt.Fprintf(a.words(flags), "note: this node's config file has %s, too; change it there as well, or `earshot status` warns\n", d.Name)
-	}
-	return d, err
+	return d, slices.Contains(have.InFile, d.Name), err
 }
 
 // pickService returns the service whose name was typed.
