@@ -15,6 +15,7 @@ import (
 	"earshot/cmd/earshot/hint"
 	"earshot/cmd/earshot/setup"
 	"earshot/cmd/earshot/typed"
+	"earshot/raftstore/cluster"
 )
 
 // mostNodes is as many as one invitation takes.
@@ -46,8 +47,12 @@ func checkFromFlags(cmd *cobra.Command, others ...string) error {
 }
 
 func (a *app) initFrom(ctx context.Context, m setup.Machine, from setup.From, args []string, yes bool) error {
-	if len(args) > 0 {
-		return fmt.Errorf("--from takes the addresses from one file, so %q is too much; --edited changes what it imports", args[0])
+	for _, arg := range args {
+		key, value, _ := config.CutSetting(arg)
+		if key != "active" || typed.Word(value) != cluster.ActiveOne {
+			return fmt.Errorf("--from takes the services from one file, so %q is too much; active=one and --edited change what it imports", arg)
+		}
+		from.OneActive = true
 	}
 	if from.Nodes < 0 || from.Nodes > mostNodes {
 		return fmt.Errorf("--nodes: must be 1 to %d", mostNodes)

@@ -35,7 +35,8 @@ With active=one, one node serves at a time and the others stand by, as a databas
 With --from in place of ADDRESS, run it on keepalived's master. It imports the config, shows
 its plan, and prints a line for each backup. When these have joined, the cluster takes the
 virtual IPs over from keepalived, under load. If a test fails, or you interrupt a command,
-keepalived serves again. See docs/from-keepalived.md.`,
+keepalived serves again. The backups will serve clients, too, unless you add active=one.
+See docs/from-keepalived.md.`,
 		Example: `  earshot init 192.168.56.20 80 443
   earshot init 192.168.56.20 http mac_mode=stealth --dry-run
   earshot init 192.168.56.20 5432 name=db active=one check=http://127.0.0.1:8008/primary

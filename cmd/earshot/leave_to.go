@@ -5,7 +5,9 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"net/netip"
 	"slices"
+	"sync"
 
 	"earshot/cmd/earshot/config"
 	"earshot/cmd/earshot/hint"
@@ -33,7 +35,8 @@ func (l leaving) returnTo(ctx context.Context, file string) error {
 	}}
 	have, _ := l.agent.KnownServices(ctx) // without an agent, this node has no clients
 	status, _ := l.agent.Status(ctx)
-	follows := r.follows(have.Services)
+	first := r.cluster.Precedes(have.Services, status)
+	follows := first != ""
 	isAlone := status.Cluster.Survivor == l.cfg.Node && !follows
 	mayLead := status.Cluster.Quorum && !follows
 	isNeeded := isAlone || mayLead
@@ -44,26 +47,23 @@ func (l leaving) returnTo(ctx context.Context, file string) error {
 		return err
 	}
 	leads := mayLead && r.changes.Stopped && len(have.Services) > 0
-	err = r.plan(file, have.Services, status, leads)
-	if err == nil && !l.yes {
-		err = l.confirm("Go on?")
-	}
-	if err != nil {
+	if err := r.plan(file, have.Services, status, leads); err != nil {
 		return err
+	}
+	if !l.yes {
+		if err := l.confirm("Go on?"); err != nil {
+			return err
+		}
 	}
 	ctx, stop := holdSignals(ctx)
 	defer stop()
-	first := cutover.First(have.Services)
 	if leads {
-		first, err = r.gather(ctx, have.Services)
+		return r.lead(ctx, cutover.SharesOf(have.Services, status))
 	}
-	if err == nil && first != "" && first != l.cfg.Node {
-		err = r.cluster.AwaitEnd(ctx, first)
+	if follows {
+		return r.follow(ctx, first)
 	}
-	if err != nil {
-		return err
-	}
-	return r.handBack(leads && first == l.cfg.Node || isAlone)
+	return r.handBack(isAlone)
 }
 
 // findKeepalived adds what keepalived will serve to the changes.
@@ -78,12 +78,6 @@ func (r *returning) findKeepalived(ctx context.Context, file string) error {
 	}
 	r.changes.Services, r.changes.Advert, r.changes.Stopped = old.Config.Services, old.Advert, !daemon.Runs
 	return nil
-}
-
-// follows reports whether another node has begun.
-func (r *returning) follows(services []cluster.Definition) bool {
-	first := cutover.First(services)
-	return first != "" && first != r.cfg.Node
 }
 
 // plan says what will happen, or why clients would suffer from it.
@@ -103,8 +97,8 @@ func (r *returning) plan(file string, services []cluster.Definition, status api.
 		fmt.Fprintf(r.stdout, "%s will run keepalived again. Its agent will be stopped, and its state in %s erased.\n", r.cfg.Node, r.cfg.DataDir)
 		return nil
 	}
-	if err := r.cluster.Unfit(status); err != nil {
-		return hint.Add(err, "begin on another node")
+	if err := r.cluster.CheckFit(status); err != nil && !r.now {
+		return err
 	}
 	fmt.Fprintf(r.stdout, "%s will get all clients, and hand the virtual IPs to its keepalived. Its agent will be stopped, and its state in %s erased.\n",
 		r.cfg.Node, r.cfg.DataDir)
@@ -119,23 +113,61 @@ func (r *returning) plan(file string, services []cluster.Definition, status api.
 	return nil
 }
 
-// gather drains the other nodes, unless one of them is faster with the same command. It returns the node that goes first.
-func (r *returning) gather(ctx context.Context, services []cluster.Definition) (first string, err error) {
-	first, err = r.cluster.PinAllHere(ctx, r.now)
-	if first != r.cfg.Node {
-		return first, err
+// lead gives this node all clients, and then its keepalived, unless another node is faster with the same command.
+func (r *returning) lead(ctx context.Context, before cutover.Shares) error {
+	waiting := r.changes
+	waiting.IsFirst, waiting.Draining, waiting.Before = true, true, before
+	watchdog, err := cutover.StartWatchdog(waiting, r.stdout)
+	if err != nil {
+		return err
 	}
-	r.changes.Before = services
-	if err == nil {
-		err = r.cluster.AwaitDrained(ctx, r.sayLeft())
-	}
+	first, err := r.drainOthers(ctx)
 	if err != nil && ctx.Err() != nil {
 		err = hint.Add(errors.New("interrupted: Earshot serves as before"), "with --now, the command resets the connections of the other nodes")
 	}
 	if err != nil {
-		err = errors.Join(err, r.cluster.RestoreShares(context.WithoutCancel(ctx), services))
+		return errors.Join(err, watchdog.Release())
 	}
-	return first, err
+	if first != r.cfg.Node {
+		_ = watchdog.Release() // it has nothing to undo
+		return r.follow(ctx, first)
+	}
+	watchdog.Draining, watchdog.Serves = false, r.addresses()
+	_ = watchdog.Update() // Release reports a watchdog that is gone
+	return r.finish(watchdog)
+}
+
+// drainOthers returns the node that goes first.
+func (r *returning) drainOthers(ctx context.Context) (first string, err error) {
+	first, err = r.cluster.BeginRollback(ctx)
+	if err != nil || first != r.cfg.Node {
+		return first, err
+	}
+	left := r.sayLeft()
+	if !r.now {
+		if err := r.cluster.PinAllHere(ctx, left); err != nil {
+			return first, err
+		}
+	}
+	return first, r.cluster.ExcludeOthers(ctx, r.now, left)
+}
+
+// follow goes back after the first node has.
+func (r *returning) follow(ctx context.Context, first string) error {
+	waits := sync.OnceFunc(func() {
+		fmt.Fprintf(r.stdout, "waiting for %s, which goes first. If no command runs there, run this one there again.\n", first)
+	})
+	if err := r.cluster.AwaitEnd(ctx, first, waits); err != nil {
+		return err
+	}
+	return r.handBack(false)
+}
+
+func (r *returning) addresses() (all []netip.Addr) {
+	for _, d := range r.changes.Services {
+		all = append(all, d.Address.Addr())
+	}
+	return all
 }
 
 // sayLeft reports a count of connections whenever it has halved.
@@ -149,22 +181,25 @@ func (r *returning) sayLeft() func(int) {
 	}
 }
 
-// handBack has a watchdog do the rest, which must not be interrupted.
+// handBack is for a node that need not drain the others.
 func (r *returning) handBack(hasClients bool) error {
-	for _, d := range r.changes.Services {
-		if hasClients {
-			r.changes.Serves = append(r.changes.Serves, d.Address.Addr())
-		}
+	if hasClients {
+		r.changes.Serves = r.addresses()
 	}
 	watchdog, err := cutover.StartWatchdog(r.changes, r.stdout)
-	if err == nil {
-		err = watchdog.Release()
-	}
 	if err != nil {
 		return err
 	}
+	return r.finish(watchdog)
+}
+
+// finish has the watchdog do the rest, which must not be interrupted.
+func (r *returning) finish(watchdog *cutover.Watchdog) error {
+	if err := watchdog.Release(); err != nil {
+		return err
+	}
 	fmt.Fprintf(r.stdout, "%s has left the cluster.\n", r.cfg.Node)
-	if hasClients {
+	if len(watchdog.Serves) > 0 {
 		fmt.Fprintln(r.stdout, "There is no failover until you have run the same command on the other nodes.")
 	}
 	return nil

@@ -228,6 +228,8 @@ func (d *draft) ownService(v *vip) {
 		return
 	}
 	switch name := dataStoreIn(v.context); {
+	case d.staysPassive:
+		s.writer = byOperator
 	case name != "":
 		s.suspectWriter("the old config names " + name + " with it")
 	case slices.ContainsFunc(v.checks, asksForPrimary):

@@ -12,6 +12,8 @@ import (
 type draft struct {
 	quorumLoss string   // of the services on which all nodes are active
 	includer   Includer // nil if the given files are taken for the includes
+	// staysPassive: the operator wants one active node for each address of a failover cluster.
+	staysPassive bool
 
 	services []*service
 	byPorts  map[string]*service // the same, by address and ports

@@ -212,7 +212,7 @@ func keepalivedWords() vocabulary {
 		explained(noMail, "notification_email notification_email_from smtp_server "+
 			"smtp_connect_timeout smtp_helo_name smtp_alert smtp_alert_vrrp smtp_alert_checker no_email_faults no_checker_emails").
 		explained("TODO: not imported: every node is active, so what these scripts start must run on all nodes. If it cannot, or if they move a provider's address, "+
-			"take active: one, and the hook on_role", "notify notify_master quorum_up").
+			"take active: one, role_by: hook and quorum_loss: survive, and write the hook on_role", "notify notify_master quorum_up").
 		explained("not imported: for alerts, see the hooks on_gain, on_lose, on_sick and on_well (docs/config.md)",
 			"notify_backup notify_fault notify_stop notify_deleted notify_up notify_down quorum_down").
 		explained("TODO: not imported: Earshot sets no routes or rules. Move those that replies need into the machines' network configuration", "virtual_routes virtual_rules").

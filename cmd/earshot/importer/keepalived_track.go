@@ -106,11 +106,12 @@ func hasWeight(l *line, i int) bool {
 	return l.word(i) == "weight" && isBetween(l.word(i+1), -254, 254)
 }
 
+const noWeight = "left out: checks have no weight, so a node that fails this one gives up its clients. Remove the check if it only chose the preferred node"
+
 // noteWeight is for a check that is written, and may have had a weight at the i-th word.
 func (k *keepalived) noteWeight(l *line, i int) {
 	if hasWeight(l, i) && l.word(i+1) != "0" {
-		k.note(l, l.String(), "left out: checks have no weight, so a node that fails this one gives up its clients. "+
-			"Remove the check if it only chose the preferred node")
+		k.note(l, l.String(), noWeight)
 	}
 }
 

@@ -17,6 +17,8 @@ const (
 	startedByRole = inRoleHook + "starts this when EARSHOT_ROLE is active and stops it for standby, unless it can run on all nodes"
 	maybeDisk     = "TODO: if a disk moves with this address, remove the service and keep the old cluster for it: Earshot cannot fence a disk"
 	ownAddress    = "active: one needs an address without other services"
+	// byOperator is the sign of a single writer that needs no guess.
+	byOperator = "the command says so"
 )
 
 // diskCommand matches the programs that attach a disk. Earshot fences an address, and no disk.
@@ -128,7 +130,9 @@ func (s *service) againstOneActive(crowded bool) string {
 func (s *service) activateOne() {
 	s.keys = slices.DeleteFunc(s.keys, func(k [2]string) bool { return cluster.KeyOf(k[0]).OfPeers })
 	s.set(s.from, "active", cluster.ActiveOne)
-	s.note(s.from, "", "TODO: one node serves at a time, because "+s.writer+". If all nodes may serve at once, remove active, and role_by or follows")
+	if s.writer != byOperator {
+		s.note(s.from, "", "TODO: one node serves at a time, because "+s.writer+". If all nodes may serve at once, remove active, and role_by or follows")
+	}
 	s.noteDisk()
 	for _, p := range s.ports { // a standby cannot connect to an address that nobody has
 		if i := slices.Index(s.checks, "{"+tcpTest(s.address.String(), fmt.Sprint(p.First))+"}"); i >= 0 {

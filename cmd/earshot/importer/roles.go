@@ -30,7 +30,10 @@ func (d *draft) assignRoles() {
 		case s.value("active") == "":
 		case lead == nil || lead == s:
 			s.set(s.from, "role_by", s.roleBy())
-			s.note(s.from, "", roleNotes[s.roleBy()])
+			isPlain := s.writer == byOperator && s.roleBy() == cluster.RoleByEarshot && len(s.scripts) == 0
+			if !isPlain {
+				s.note(s.from, "", roleNotes[s.roleBy()])
+			}
 			s.keepFailover()
 		default:
 			s.keys = slices.DeleteFunc(s.keys, func(k [2]string) bool { return cluster.KeyOf(k[0]).OfRole })

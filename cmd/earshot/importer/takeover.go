@@ -25,6 +25,8 @@ type Takeover struct {
 	Machines []netip.Addr
 	// Advert is the longest advert_int.
 	Advert time.Duration
+	// Preempted are the addresses that this keepalived takes from a master with a lower priority.
+	Preempted []netip.Addr
 }
 
 // An Includer returns the files that an include statement of a file names.
@@ -32,11 +34,21 @@ type Includer func(from, pattern string) ([]File, error)
 
 // TakeOver reads keepalived.conf as the host with a config id does.
 func TakeOver(main File, host string, includer Includer) (Takeover, error) {
+	return newDraft().takeOver(main, host, includer)
+}
+
+// TakeOverAsOne is TakeOver for a site that stays active/passive: each service gets one active node.
+func TakeOverAsOne(main File, host string, includer Includer) (Takeover, error) {
+	d := newDraft()
+	d.staysPassive = true
+	return d.takeOver(main, host, includer)
+}
+
+func (d *draft) takeOver(main File, host string, includer Includer) (Takeover, error) {
 	if len(main.Text) > MaxSize {
 		return Takeover{}, hint.Misuse(fmt.Errorf("%s: %w", main.Name, errTooLarge))
 	}
 	main.Text = string(typed.Clean([]byte(main.Text)))
-	d := newDraft()
 	d.includer = includer
 	lines, err := d.readKeepalivedOf([]File{main}, host)
 	if err != nil {
@@ -56,6 +68,7 @@ func TakeOver(main File, host string, includer Includer) (Takeover, error) {
 		return Takeover{}, errors.Join(append(d.refused, hint.Misusef("%s has no virtual IP that Earshot can take over", main.Name))...)
 	}
 	t := Takeover{Machines: slices.SortedFunc(maps.Keys(d.machines), netip.Addr.Compare), Advert: longestAdvert(lines)}
+	t.Preempted = preempted(lines)
 	t.judge(d)
 	t.Config, err = d.parsed()
 	return t, err
@@ -79,6 +92,25 @@ func longestAdvert(lines []*line) time.Duration {
 		}
 	}
 	return longest
+}
+
+// preempted lists the addresses of the instances that preempt. keepalived ignores nopreempt beside state MASTER.
+func preempted(lines []*line) (addresses []netip.Addr) {
+	for _, l := range lines {
+		yields := len(l.all("nopreempt")) > 0 && !strings.EqualFold(l.last("state").word(1), "MASTER")
+		if l.key() != "vrrp_instance" || yields {
+			continue
+		}
+		for _, list := range l.all("virtual_ipaddress", "virtual_ipaddress_excluded") {
+			for _, a := range list.body {
+				text, _, _ := strings.Cut(a.word(0), "/")
+				if ip, err := netip.ParseAddr(text); err == nil {
+					addresses = append(addresses, ip)
+				}
+			}
+		}
+	}
+	return addresses
 }
 
 // judge sorts the draft's remarks into those that stop the takeover, and those that it only shows.
@@ -112,7 +144,7 @@ func (t *Takeover) judge(d *draft) {
 func (r remark) isSettled() bool {
 	sendsNoMail := r.why == noMail && !strings.HasPrefix(r.what, "smtp_alert")
 	return sendsNoMail || slices.Contains([]string{
-		noCheck, scriptCheck, partOfName, noSignals, oneMachine, localClients, someHosts, unusedDefinition, unusedParameter, overriddenLine,
+		noCheck, scriptCheck, noWeight, partOfName, noSignals, oneMachine, localClients, someHosts, unusedDefinition, unusedParameter, overriddenLine,
 	}, r.why)
 }
 

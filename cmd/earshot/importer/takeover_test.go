@@ -29,10 +29,10 @@ func TestATakeoverStopsOnlyAtWhatEarshotWouldNotDo(t *testing.T) {
 		"mail that is not on":  {text: mail + instanceWith(vip, "")},
 		"an empty conf.d":      {text: "include conf.d/*.conf\n" + instanceWith(vip, "")},
 		"another host's lines": {text: instanceWith(vip, "@n1 notify /bin/true")},
-		"a weight":             {text: script("script /bin/true\nweight 2"), note: "checks have no weight"},
+		"a weight":             {text: script("script /bin/true\nweight 2")},
 		"a user":               {text: script("script /bin/true\nuser nobody"), note: "run as root"},
 		"a virtual MAC":        {text: instanceWith(vip, "use_vmac"), note: "static ARP"},
-		"this host's lines":    {text: instanceWith(vip, "@n2 notify /bin/true"), todo: "notify /bin/true"},
+		"this host's lines":    {text: instanceWith(vip, "@n2 notify /bin/true"), todo: "role_by: hook and quorum_loss: survive"},
 		"mail":                 {text: mail + instanceWith(vip, "smtp_alert"), todo: "sends no mail"},
 		"notify_stop":          {text: instanceWith(vip, "notify_stop /usr/local/bin/stop"), todo: "keepalived.conf:7: notify_stop"},
 		"routes":               {text: instanceWith(vip, "virtual_routes {\n10.0.0.0/8 via 192.168.56.1\n}"), todo: "sets no routes"},
@@ -83,5 +83,30 @@ func TestATakeoverRefusesWhatNoEditCanSettle(t *testing.T) {
 	_, err := TakeOver(File{"keepalived.conf", "include x\n"}, "", func(string, string) ([]File, error) { return nil, unreadable })
 	if !errors.Is(err, unreadable) {
 		t.Errorf("an include that cannot be read: %v", err)
+	}
+}
+
+func TestTakeOverAsOneKeepsASiteActivePassive(t *testing.T) {
+	text := "vrrp_script chk {\nscript /usr/bin/redis-cli\n}\n" + instanceWith("192.168.56.20/24\n192.168.56.21/24", "track_script {\nchk\n}")
+	got, err := TakeOverAsOne(File{"keepalived.conf", text}, "n2", nil)
+	if err != nil || len(got.TODO) > 0 || len(got.Config.Services) != 2 {
+		t.Fatalf("%d services, TODO %q: %v", len(got.Config.Services), got.TODO, err)
+	}
+	lead, follower := got.Config.Services[0], got.Config.Services[1]
+	if !lead.OneActive() || lead.RoleBy != "earshot" || lead.QuorumLoss != "survive" || follower.Follows != lead.Name {
+		t.Errorf("services %+v", got.Config.Services)
+	}
+	got, _ = TakeOverAsOne(File{"keepalived.conf", instanceWith("192.168.56.20/24", "notify_master /bin/true")}, "n2", nil)
+	if todo := strings.Join(got.TODO, "\n"); !strings.Contains(todo, "Write a hook on_role") || !strings.Contains(todo, "role_by: hook") {
+		t.Errorf("with a notify script: %s", todo)
+	}
+}
+
+func TestTakeOverKnowsWhereKeepalivedPreempts(t *testing.T) {
+	for lines, preempts := range map[string]bool{"": true, "nopreempt": false, "state BACKUP\nnopreempt": false, "state MASTER\nnopreempt": true} {
+		got, err := takeOver(instanceWith("192.168.56.20/24 dev eth2", lines))
+		if err != nil || preempts != (len(got.Preempted) == 1 && got.Preempted[0].String() == "192.168.56.20") {
+			t.Errorf("%q: it preempts for %v: %v", lines, got.Preempted, err)
+		}
 	}
 }

@@ -29,6 +29,8 @@ type From struct {
 	Edited string
 	// Nodes counts the machines that run keepalived; 0 for those that File names, or else two.
 	Nodes int
+	// OneActive: the site stays active/passive.
+	OneActive bool
 	// Servers are ports at which the master has further servers. A backup must have them, too.
 	Servers []string
 	// Confirm asks the operator whether to go on.
@@ -49,6 +51,8 @@ type migration struct {
 	todo   []string
 	// unchecked are the master's servers that no service names. All nodes will get their clients, too.
 	unchecked []string
+	// had are the virtual IPs that this machine had when the command began.
+	had []netip.Addr
 }
 
 // InitFrom makes keepalived's master the first node of a new cluster. It returns when the backups have joined, and the
@@ -61,23 +65,20 @@ func (m Machine) InitFrom(ctx context.Context, from From) error {
 	if len(mig.held()) == 0 {
 		return hint.Add(errors.New("this machine has none of keepalived's virtual IPs"), "run this command on the master. It prints the line for each backup")
 	}
-	err = mig.planFirst()
-	if err == nil {
-		err = mig.review(ctx)
+	if err := mig.planFirst(ctx); err != nil {
+		return err
 	}
-	if err != nil {
+	if err := mig.review(ctx); err != nil {
 		return err
 	}
 	mig.warnOfOwnClients()
 	backups := mig.countBackups()
+	mig.sayConsequences()
 	if m.DryRun {
 		fmt.Fprintf(m.Out, "\n%s", mig.text(mig.cfg))
 		return nil
 	}
-	m.say("plan", "keepalived serves until each backup has joined. Then it is stopped and disabled, and Earshot takes over.")
-	m.say("", "If a test fails, or you interrupt a command, keepalived serves again.")
-	err = from.Confirm()
-	if err != nil {
+	if err := from.Confirm(); err != nil {
 		return err
 	}
 	key, err := m.key()
@@ -105,14 +106,13 @@ func (m Machine) JoinFrom(ctx context.Context, host, code string, from From) err
 	if !w.takesOver() {
 		return hint.Add(fmt.Errorf("the cluster of %s does not wait for a keepalived", w.Node), "stop keepalived here, and join without --from")
 	}
-	err = mig.planBackup(w, look.Local())
-	if err == nil {
-		err = mig.review(ctx)
+	if err := mig.planBackup(w, look.Local()); err != nil {
+		return err
 	}
-	if err == nil {
-		err = mig.checkServers(w.Node)
+	if err := mig.review(ctx); err != nil {
+		return err
 	}
-	if err != nil {
+	if err := mig.checkServers(w.Node); err != nil {
 		return err
 	}
 	ownClients := mig.warnOfOwnClients()
@@ -121,10 +121,9 @@ func (m Machine) JoinFrom(ctx context.Context, host, code string, from From) err
 		return nil
 	}
 	if ownClients > 0 {
-		err = from.Confirm()
-	}
-	if err != nil {
-		return err
+		if err := from.Confirm(); err != nil {
+			return err
+		}
 	}
 	visit, _, err := call(ctx, secret, withPort(host)) // the answer may have taken longer than a visit lasts
 	if err != nil {
@@ -146,15 +145,25 @@ func (m Machine) migration(ctx context.Context, from From) (mig migration, err e
 	if err != nil {
 		return mig, err
 	}
-	mig.old, err = mig.daemon.Import(from.File)
+	err = mig.importOld(from.OneActive)
 	if err != nil {
 		return mig, err
 	}
+	mig.had = mig.held()
 	err = mig.checkMachine(ctx)
 	if err != nil {
 		return mig, err
 	}
 	return mig, mig.readEdited()
+}
+
+func (mig *migration) importOld(oneActive bool) (err error) {
+	read := mig.daemon.Import
+	if oneActive {
+		read = mig.daemon.ImportAsOne
+	}
+	mig.old, err = read(mig.from.File)
+	return err
 }
 
 func (mig migration) checkMachine(ctx context.Context) error {
@@ -194,6 +203,17 @@ func (mig migration) held() []netip.Addr {
 	return slices.DeleteFunc(mig.addresses(), func(vip netip.Addr) bool { return !hasIP(local, vip) })
 }
 
+// preempted are the addresses with one active node that this machine takes back after an outage. A database decides that itself.
+func (mig migration) preempted() (addresses []netip.Addr) {
+	for _, d := range mig.cfg.Services {
+		vip := d.Address.Addr()
+		if d.OneActive() && !d.FollowsPrimary() && d.Follows == "" && slices.Contains(mig.had, vip) && slices.Contains(mig.old.Preempted, vip) {
+			addresses = append(addresses, vip)
+		}
+	}
+	return addresses
+}
+
 func listed(addresses []netip.Addr) string {
 	var texts []string
 	for _, a := range addresses {
@@ -208,6 +228,10 @@ func (mig migration) countBackups() int {
 	switch {
 	case mig.from.Nodes > 0:
 		mig.say("nodes", "%d, with this machine", mig.from.Nodes)
+		if mig.from.Nodes <= len(named) {
+			mig.warn("keepalived's config names more machines: "+listed(named)+". One that does not join would take the address, and reset all connections",
+				"before it is on the network again, run `systemctl mask --now keepalived` there. Then add it with `earshot invite`")
+		}
 		return mig.from.Nodes - 1
 	case len(named) > 0:
 		mig.say("nodes", "this machine and %s", listed(named))
@@ -221,6 +245,7 @@ func (mig migration) countBackups() int {
 func (mig migration) withWatchdog(ctx context.Context, steps func(changeover) error) error {
 	changes := cutover.Changes{
 		Node: mig.Node, Config: mig.Config, Socket: config.AgentSocket(), DataDir: dataDir, Services: mig.old.Config.Services, Advert: mig.old.Advert,
+		Preempted: mig.preempted(),
 	}
 	for _, path := range []string{mig.Config, mig.keyFile()} {
 		if _, err := os.Stat(path); errors.Is(err, fs.ErrNotExist) {

@@ -1,7 +1,6 @@
 package setup
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -9,20 +8,17 @@ import (
 	"net/netip"
 	"reflect"
 	"slices"
-	"strings"
 
 	"earshot/cmd/earshot/config"
 	"earshot/cmd/earshot/hint"
-	"earshot/cmd/earshot/internal/boot"
 	"earshot/coordinator/health"
-	"earshot/nft/spec"
 	"earshot/raftstore/cluster"
 )
 
 // This file makes the config of a node that replaces a keepalived.
 
 // planFirst plans for the master, whose config gives the services their keys.
-func (mig *migration) planFirst() error {
+func (mig *migration) planFirst(ctx context.Context) error {
 	all, err := links()
 	if err != nil {
 		return err
@@ -43,7 +39,7 @@ func (mig *migration) planFirst() error {
 	f, servers := mig.node, findListening(mig.addresses())
 	if mig.edited == nil {
 		for _, d := range mig.old.Config.Services {
-			entry, todo := servers.complete(d, mig.old.Config.Checks[d.Name])
+			entry, todo := servers.complete(ctx, d, mig.old.Config.Checks[d.Name], own)
 			f.services, mig.todo = append(f.services, entry), append(mig.todo, todo...)
 		}
 		mig.cfg, err = config.Parse(mig.Config, f.text())
@@ -90,10 +86,11 @@ func (mig *migration) planBackup(w Welcome, local net.Addr) error {
 	own := lasting(all, netip.MustParseAddrPort(local.String()).Addr().Unmap())
 	if slices.Contains(mig.addresses(), own) {
 		own, err = mig.ownAddress(all)
+		if err != nil {
+			return err
+		}
 	}
-	if err == nil {
-		mig.node, err = mig.fileFor(w, listenOn(all, own))
-	}
+	mig.node, err = mig.fileFor(w, listenOn(all, own))
 	if err != nil {
 		return err
 	}
@@ -105,6 +102,11 @@ func (mig *migration) planBackup(w Welcome, local net.Addr) error {
 		return hint.Add(fmt.Errorf("keepalived has %s here, but %s on %s", listed(mig.addresses()), listed(theirs), w.Node),
 			"give all machines the same virtual IPs, reload keepalived, and begin again")
 	}
+	if !slices.ContainsFunc(offered.Services, isShared) {
+		if err := mig.importOld(true); err != nil {
+			return err
+		}
+	}
 	mine := mig.old.Config
 	if mig.edited != nil {
 		mine = mig.cfg
@@ -112,6 +114,9 @@ func (mig *migration) planBackup(w Welcome, local net.Addr) error {
 	mig.cfg = adopted(offered, mine)
 	return nil
 }
+
+// isShared reports that all nodes serve a service.
+func isShared(d cluster.Definition) bool { return !d.OneActive() }
 
 // offered reads the master's services. It leaves out each check that the cluster would not store, so that no other
 // machine names a program or a file here.
@@ -162,6 +167,9 @@ func (mig migration) text(cfg config.Config) []byte {
 	f := mig.node
 	for _, d := range cfg.Services {
 		lines := config.Lines(d, cfg.Checks[d.Name], cfg.FallbackChecks[d.Name])
+		if cfg.Initial[d.Name] {
+			lines = slices.Insert(lines, 0, initialLine)
+		}
 		if cfg.Prefer[d.Name] != "" {
 			lines = append(lines, "prefer: "+scalar(cfg.Prefer[d.Name]))
 		}
@@ -170,73 +178,3 @@ func (mig migration) text(cfg config.Config) []byte {
 	merged, _, _ := mergeConfig(mig.edited, f.text(), nil)
 	return merged
 }
-
-// review shows the plan, and stops at whatever the operator must settle first.
-func (mig migration) review(ctx context.Context) error {
-	if len(mig.held()) > 0 {
-		mig.say("keepalived", "has %s on this machine", listed(mig.held()))
-	} else {
-		mig.say("keepalived", "is a backup on this machine")
-	}
-	for _, d := range mig.cfg.Services {
-		mig.sayService(d)
-	}
-	if len(mig.unchecked) > 0 {
-		mig.say("unchecked", "%s: these servers also listen at a virtual IP. Their clients will be spread, too", strings.Join(mig.unchecked, " "))
-	}
-	for _, note := range mig.old.Notes {
-		mig.say("note", "%s", note)
-	}
-	err := mig.stopAtTODO()
-	if err != nil {
-		return err
-	}
-	cfg, err := config.Parse(mig.Config, mig.text(mig.cfg))
-	if err != nil {
-		return err
-	}
-	for _, f := range mig.Kernel.Probe(cfg.Services) {
-		isKeepalived := errors.Is(f.Err, spec.ErrOwnAddress) || errors.Is(f.Err, spec.ErrAddressInUse)
-		if fails(f) && !isKeepalived {
-			return asFound(f, nil)
-		}
-	}
-	err = mig.trySockets(ctx)
-	if err != nil {
-		return err
-	}
-	mig.report("", boot.Foresee(ctx, cfg))
-	return boot.Reachable(ctx, cfg)
-}
-
-func (mig migration) sayService(d cluster.Definition) {
-	mode := "all nodes will serve it"
-	if d.OneActive() {
-		mode = "one node will serve at a time, and the takeover resets its connections"
-	}
-	mig.say("service", "%s at %s on %s, %s: %s", d.Name, d.Address.Addr(), d.Interface, cmp.Or(strings.Join(d.Ports, " "), "all ports"), mode)
-	for _, c := range mig.cfg.Checks[d.Name] {
-		mig.say("check", "%s", c.Label())
-	}
-	if d.EarshotDecides() && d.Follows == "" {
-		mig.say("note", "the active node stays until it fails. For preemption, give the master a higher weight in its config")
-	}
-}
-
-// trySockets finds a backup whose server does not run: keepalived gave it no clients, but Earshot will.
-func (mig migration) trySockets(ctx context.Context) error {
-	for _, d := range mig.cfg.Services {
-		at := health.Service{Address: d.Address.Addr(), Has: func(string, uint16) bool { return true }, OneActive: !isLocal(d.Address.Addr())}
-		for _, c := range mig.cfg.Checks[d.Name] {
-			if !isSocket(c) || mig.cfg.StartedByRole(d) {
-				continue
-			}
-			if err := c.TryAt(ctx, at); err != nil {
-				return hint.Add(fmt.Errorf("%s could not serve %s: %w", mig.Node, d.Name, err), "start the server here, and run this command again")
-			}
-		}
-	}
-	return nil
-}
-
-func isSocket(c health.Spec) bool { return c.Kind == "socket" }

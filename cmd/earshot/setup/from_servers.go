@@ -1,6 +1,7 @@
 package setup
 
 import (
+	"context"
 	"fmt"
 	"net/netip"
 	"slices"
@@ -52,15 +53,17 @@ var (
 		"udp/53 udp/123 udp/443 udp/514 udp/1812 udp/1813")
 )
 
-// ports lists what the clients of a virtual IP use. Each gets a check, so a server that merely listens on all
-// addresses must not be among them: its failure would drain the node.
-func (l listening) ports(vip netip.Addr) []string {
-	var sure, backends, likely []string
+// adminPorts have the statistics and metrics of proxies.
+var adminPorts = []uint16{1936, 2019, 8404, 8405, 9101, 9901}
+
+// servers lists the sockets that the clients of a virtual IP use. A server that merely listens on all addresses is not among
+// them: its failure would drain the node.
+func (l listening) servers(vip netip.Addr) []units.Socket {
+	var sure, used, backends, likely []units.Socket
 	for _, s := range l.sockets {
 		port := s.Port().String()
 		isUsual := slices.Contains(usualPorts, port)
 		isBound := s.Address.Addr() == vip && port != "udp/123" // ntpd binds to each address
-		isUsed := s.Protocol == "tcp" && l.inUse[netip.AddrPortFrom(vip, s.Address.Port())]
 		// A resolver has further UDP sockets for its own queries.
 		isFrontend := slices.Contains(frontends, l.programs[s.Inode]) && (s.Protocol == "tcp" || isUsual)
 		mayBeBackend := slices.Contains(webServers, l.programs[s.Inode]) && !slices.Contains(webPorts, s.Address.Port())
@@ -68,23 +71,75 @@ func (l listening) ports(vip netip.Addr) []string {
 		isWriter := l.writerAt(s) != ""
 		switch {
 		case !s.Takes(vip) || port == "tcp/22":
-		case isBound, isUsed, facesClients, isWriter:
-			sure = append(sure, port)
+		case isBound, facesClients, isWriter, l.isUsed(s, vip) && (isFrontend || isUsual):
+			sure = append(sure, s)
+		case l.isUsed(s, vip): // perhaps only by a monitor
+			used = append(used, s)
 		case isFrontend:
-			backends = append(backends, port)
+			backends = append(backends, s)
 		case isUsual:
-			likely = append(likely, port)
+			likely = append(likely, s)
 		}
 	}
-	if len(sure) == 0 {
-		sure = backends
+	for _, some := range [][]units.Socket{sure, used, backends} {
+		if len(some) > 0 {
+			return some
+		}
 	}
-	if len(sure) == 0 {
-		sure = likely
-	}
-	slices.Sort(sure)
-	return slices.Compact(sure)
+	return likely
 }
+
+func (l listening) isUsed(s units.Socket, vip netip.Addr) bool {
+	return s.Protocol == "tcp" && l.inUse[netip.AddrPortFrom(vip, s.Address.Port())]
+}
+
+// A purpose says how sure it is that a port is for the site's clients, the surest first.
+type purpose int
+
+const (
+	standardPort purpose = iota
+	usedPort
+	unknownPort
+	adminPort
+)
+
+func (l listening) purposeOf(s units.Socket, vip netip.Addr) purpose {
+	port := s.Port().String()
+	isAlternative := port == "tcp/8080" || port == "tcp/8443" // often a statistics page
+	switch {
+	case slices.Contains(adminPorts, s.Address.Port()):
+		return adminPort
+	case slices.Contains(usualPorts, port) && !isAlternative, stateful.At(port).Kind != stateful.None:
+		return standardPort
+	case l.isUsed(s, vip):
+		return usedPort
+	}
+	return unknownPort
+}
+
+// ports lists the ports that a service names, and the main ones among them, which get checks. These are the surest ports of
+// each program. They show its death, and the operator stays free to move the others, which keepalived did not watch.
+func (l listening) ports(vip netip.Addr) (named, main []string) {
+	servers := l.servers(vip)
+	surest := map[string]purpose{}
+	for _, s := range servers {
+		program := l.programs[s.Inode]
+		if before, seen := surest[program]; !seen || l.purposeOf(s, vip) < before {
+			surest[program] = l.purposeOf(s, vip)
+		}
+	}
+	for _, s := range servers {
+		switch l.purposeOf(s, vip) {
+		case surest[l.programs[s.Inode]]:
+			main = append(main, s.Port().String())
+		case usedPort:
+			named = append(named, s.Port().String())
+		}
+	}
+	return distinct(slices.Concat(named, main)), distinct(main)
+}
+
+func distinct(ports []string) []string { return slices.Compact(slices.Sorted(slices.Values(ports))) }
 
 // ofTheMachine are ports of SSH, DHCP, RPC and name discovery, which no client asks at a virtual IP for the sake of a service.
 var ofTheMachine = strings.Fields("tcp/22 udp/68 udp/546 tcp/111 udp/111 udp/5353 tcp/5355 udp/5355")
@@ -104,8 +159,7 @@ func (l listening) others(services []cluster.Definition) (ports []string) {
 			ports = append(ports, s.Port().String())
 		}
 	}
-	slices.Sort(ports)
-	return slices.Compact(ports)
+	return distinct(ports)
 }
 
 // checkServers refuses a backup that lacks one of the master's unchecked servers. Its share of their clients would be refused.
@@ -152,20 +206,26 @@ func (l listening) writerAt(s units.Socket) string {
 func (l listening) writers(vip netip.Addr) (todo []string) {
 	for _, s := range l.sockets {
 		if server := l.writerAt(s); s.Takes(vip) && server != "" {
-			todo = append(todo, fmt.Sprintf("%s listens on %s at %s, and all nodes would serve its clients. If those need one server, write active: one (docs/active-one.md)",
+			todo = append(todo, fmt.Sprintf("%s listens on %s at %s, and all nodes would serve its clients. If those need one server, add active=one to this command (docs/active-one.md)",
 				server, s.Port(), vip))
 		}
 	}
 	return slices.Compact(todo)
 }
 
-// complete gives an imported service its ports, and a check of each.
-func (l listening) complete(d cluster.Definition, checks []health.Spec) (_ service, todo []string) {
+// complete gives an imported service its ports, and the checks that init would choose for the main ones. own is the
+// node's address for the others.
+func (l listening) complete(ctx context.Context, d cluster.Definition, checks []health.Spec, own netip.Addr) (_ service, todo []string) {
 	vip := d.Address.Addr()
-	d.Ports = l.ports(vip)
-	checks = slices.Clone(checks)
-	for _, port := range d.Ports {
-		checks = append(checks, health.Spec{Kind: "socket", Target: port})
+	var main []string
+	d.Ports, main = l.ports(vip)
+	chosen := checksOf(draft{address: d.Address, ports: main}.chooseChecks(ctx))
+	if d.OneActive() {
+		chosen = forStandby(chosen, vip)
+	}
+	checks = joinChecks(checks, chosen)
+	if own.Is4() != vip.Is4() { // local clients would be sent to that address
+		d.LocalClients = ""
 	}
 	if !slices.ContainsFunc(checks, func(c health.Spec) bool { return !strings.HasSuffix(c.Target, "/operstate") }) {
 		todo = append(todo, fmt.Sprintf("no known server listens at %s. If it is a gateway, keep keepalived; otherwise write its ports and a check", vip))

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"maps"
 	"net"
 	"net/netip"
 	"os"
@@ -13,10 +12,8 @@ import (
 
 	"earshot/cmd/earshot/config"
 	"earshot/cmd/earshot/hint"
-	"earshot/cmd/earshot/internal/boot"
 	"earshot/cmd/earshot/internal/cutover"
 	"earshot/cmd/earshot/internal/keepalived"
-	"earshot/coordinator/netcheck"
 	wait "earshot/coordinator/protocol"
 	"earshot/nft"
 	"earshot/raftstore/cluster"
@@ -35,30 +32,48 @@ type changeover struct {
 
 // lead has the master's steps.
 func (c changeover) lead(ctx context.Context, key []byte, backups int) error {
-	err := c.startAgent(ctx, key, true)
-	if err == nil {
-		err = c.cluster.DefineUnassigned(ctx, c.cfg.Services)
+	if err := c.startAgent(ctx, key, true); err != nil {
+		return err
 	}
-	if err == nil {
-		err = c.tryChecks(ctx)
+	if err := c.cluster.DefineUnassigned(ctx, c.definitions()); err != nil {
+		return err
 	}
-	if err == nil {
-		err = c.holdStill()
+	if err := c.testChecks(ctx); err != nil {
+		return err
 	}
-	if err == nil && backups > 0 {
-		err = c.invitation(ctx, backups)
+	if err := c.holdStill(); err != nil {
+		return err
 	}
-	if err == nil {
-		err = c.cluster.Signal(ctx, backups, func(node string) { c.say("joined", "%s", node) })
+	if backups > 0 {
+		if err := c.invitation(ctx, backups); err != nil {
+			return err
+		}
 	}
-	if err == nil {
-		err = c.takeOver(ctx)
+	if err := c.cluster.Signal(ctx, backups, func(node string) { c.say("joined", "%s", node) }); err != nil {
+		return err
 	}
-	if err != nil {
+	if err := c.takeOver(ctx); err != nil {
 		return err
 	}
 	c.say("testing", "the network, and the servers of all nodes")
-	return c.cluster.Complete(ctx, cutover.Test{Services: cluster.InEffect(c.cfg.Services), Advert: c.old.Advert, Probe: c.Kernel.Probe})
+	services := cluster.InEffect(c.cfg.Services)
+	if err := c.cluster.Share(ctx, services); err != nil {
+		return err
+	}
+	if err := c.releaseChecks(ctx); err != nil {
+		return err
+	}
+	return c.cluster.Complete(ctx, cutover.Test{Services: services, Advert: c.old.Advert, CheckTime: checkTime(c.cfg), Probe: c.Kernel.Probe})
+}
+
+// definitions are the services for the cluster. If it can store all their checks, no config file needs them.
+func (c changeover) definitions() []cluster.Definition {
+	services := slices.Clone(c.cfg.Services)
+	needFile := c.edited != nil || slices.ContainsFunc(services, func(d cluster.Definition) bool { return d.LocalCheck })
+	for i := range services {
+		services[i].Managed = !needFile
+	}
+	return services
 }
 
 // follow has a backup's steps.
@@ -73,50 +88,31 @@ func (c changeover) follow(ctx context.Context, visit *transport.Visit) error {
 	}
 	visit.Joined()
 	os.Remove(ticketFile)
-	err = c.tryChecks(ctx)
-	if err == nil {
-		err = c.stopBackup(ctx)
+	if err := c.testChecks(ctx); err != nil {
+		return err
 	}
-	if err != nil {
+	if err := c.stopBackup(ctx); err != nil {
 		return err
 	}
 	c.say("waiting", "for the master")
-	err = c.cluster.AwaitSignal(ctx)
-	if err == nil && !c.watchdog.Stopped {
-		err = c.takeOver(ctx)
-	}
-	if err != nil {
+	if err := c.cluster.AwaitSignal(ctx); err != nil {
 		return err
 	}
-	return c.cluster.AwaitCommit(ctx, c.old.Advert)
+	if !c.watchdog.Stopped {
+		if err := c.takeOver(ctx); err != nil {
+			return err
+		}
+	}
+	if err := c.releaseChecks(ctx); err != nil {
+		return err
+	}
+	return c.cluster.AwaitCommit(ctx, c.old.Advert+checkTime(c.cfg))
 }
 
 // startAgent starts the agent without services, because it would claim their addresses.
 func (c changeover) startAgent(ctx context.Context, key []byte, found bool) error {
 	_, err := c.install(ctx, key, c.text(config.Config{}), found, answers(c.Node))
 	return err
-}
-
-// tryChecks gives the agent the whole config. After a reload, it only runs the checks of a service.
-func (c changeover) tryChecks(ctx context.Context) error {
-	// A server may open its socket only when the machine gets the address.
-	triable := c.cfg
-	triable.Checks = maps.Clone(c.cfg.Checks)
-	for _, d := range c.cfg.Services {
-		if !isLocal(d.Address.Addr()) {
-			triable.Checks[d.Name] = slices.DeleteFunc(slices.Clone(c.cfg.Checks[d.Name]), isSocket)
-		}
-	}
-	err := c.configure(ctx, triable)
-	if err != nil {
-		return err
-	}
-	err = c.cluster.TestChecks(ctx)
-	if err != nil {
-		return hint.Add(err, "checks run in the agent's sandbox (docs/config.md). To change one, add --edited FILE to this command")
-	}
-	c.say("started", "%s: the checks pass", unit)
-	return c.configure(ctx, c.cfg)
 }
 
 func (c changeover) configure(ctx context.Context, cfg config.Config) error {
@@ -143,26 +139,28 @@ func (c changeover) stopBackup(ctx context.Context) error {
 		return c.holdStill()
 	}
 	c.watchdog.Stopped = true
-	err := c.watchdog.Update()
-	if err == nil {
-		err = keepalived.Stop(ctx)
+	if err := c.watchdog.Update(); err != nil {
+		return err
 	}
-	if err == nil {
-		c.say("stopped", "%s", keepalived.Unit)
+	if err := keepalived.Stop(ctx); err != nil {
+		return err
 	}
-	return err
+	c.say("stopped", "%s", keepalived.Unit)
+	return nil
 }
 
 // takeOver stops keepalived, and serves the addresses that it has on this machine.
 func (c changeover) takeOver(ctx context.Context) error {
 	before, _ := net.InterfaceAddrs() // it only refines the test
 	held := c.held()
-	c.watchdog.Stopped, c.watchdog.Serves = true, held
-	err := c.watchdog.Update()
-	if err == nil {
-		err = keepalived.BeginStop(ctx)
+	if !slices.Equal(held, c.had) { // the checks have passed for the other addresses
+		return hint.Add(errors.New("keepalived has failed over meanwhile"), "begin again on its master")
 	}
-	if err != nil {
+	c.watchdog.Stopped, c.watchdog.Serves = true, held
+	if err := c.watchdog.Update(); err != nil {
+		return err
+	}
+	if err := keepalived.BeginStop(ctx); err != nil {
 		return err
 	}
 	releasing, cancel := context.WithTimeout(ctx, releaseLimit)
@@ -172,8 +170,10 @@ func (c changeover) takeOver(ctx context.Context) error {
 		return hint.Add(fmt.Errorf("keepalived has not given up %s within %v", listed(c.held()), releaseLimit),
 			"its unit must have no slow ExecStop, it must not run with --dont-release-vrrp, and no other program may add the address")
 	}
-	err = c.cluster.TakeAddresses(ctx, held)
-	if err != nil {
+	if err := c.cluster.TakeAddresses(ctx, held); err != nil {
+		return err
+	}
+	if err := keepalived.Stop(ctx); err != nil { // after the commit, the agent would warn of it
 		return err
 	}
 	c.say("stopped", "%s", keepalived.Unit)
@@ -193,35 +193,4 @@ func (c changeover) checkNothingLost(before []net.Addr) error {
 		}
 	}
 	return nil
-}
-
-// conclude writes the services as the cluster has them, and says what the operator should know.
-func (c changeover) conclude(ctx context.Context) {
-	have, err := c.agent().Services(ctx)
-	cfg := c.cfg
-	cfg.Services = slices.Clone(cfg.Services)
-	for i, d := range cfg.Services {
-		if j := slices.IndexFunc(have.Services, func(s cluster.Definition) bool { return s.Name == d.Name }); j >= 0 && d.Follows == "" {
-			cfg.Services[i].Nodes, cfg.Services[i].MACMode = have.Services[j].Nodes, have.Services[j].MACMode
-		}
-		if cfg.Services[i].MACMode != d.MACMode {
-			c.sayUnicast(draft{name: d.Name, at: place{iface: d.Interface}})
-		}
-	}
-	if err == nil {
-		err = c.configure(ctx, cfg)
-	}
-	if err != nil {
-		c.say("warning", "cannot update %s: %v", c.Config, err)
-	}
-	c.report("systemd", boot.Check(ctx, cfg))
-	c.adviseProxmox(cfg.Services)
-	s, _ := c.agent().StatusWithoutFlows(ctx) // it only names the nodes
-	var nodes []string
-	for _, n := range s.Nodes {
-		nodes = append(nodes, n.Name)
-	}
-	fmt.Fprintf(c.Out, "\nEarshot serves %s on %s. Try it from a client behind your router.\n", listed(c.addresses()), netcheck.Names(nodes))
-	fmt.Fprintln(c.Out, "If Ansible or Puppet starts keepalived, change that: it would conflict with Earshot.")
-	fmt.Fprintf(c.Out, "To go back to keepalived, run on each node, the master first:\n  %s\n", rollbackCommand(c.from.File))
 }

@@ -1,6 +1,7 @@
 package setup
 
 import (
+	"cmp"
 	"fmt"
 	"net/netip"
 	"strings"
@@ -29,27 +30,37 @@ func listeners(items string) listening {
 func TestTheServersOfAVirtualIP(t *testing.T) {
 	vip := netip.MustParseAddr("10.0.0.20")
 	for _, c := range []struct {
-		machine, ports string
+		machine string
+		// named is empty if the service names only the checked ports.
+		checked, named string
 		writers        int
 	}{
-		{"haproxy tcp 0.0.0.0:8404, master tcp 0.0.0.0:25, sshd tcp 0.0.0.0:22 used, exporter tcp 0.0.0.0:9100", "[tcp/8404]", 0},
-		{"app tcp 10.0.0.20:9000, ntpd udp 10.0.0.20:123, nginx tcp 10.0.0.21:80", "[tcp/9000]", 0},
-		{"app tcp 0.0.0.0:9000 used, master tcp 0.0.0.0:25", "[tcp/9000]", 0},
-		{"master tcp 0.0.0.0:25, exporter tcp 0.0.0.0:9100", "[tcp/25]", 0},
-		{"dnsmasq udp 0.0.0.0:53, dnsmasq tcp 0.0.0.0:53, dnsmasq udp 0.0.0.0:40123", "[tcp/53 udp/53]", 0},
-		{"sshd tcp 0.0.0.0:22", "[]", 0},
-		{"haproxy tcp 10.0.0.20:80, nginx tcp 0.0.0.0:8080", "[tcp/80]", 0},
-		{"haproxy tcp 0.0.0.0:80, haproxy tcp 0.0.0.0:8443, apache2 tcp 0.0.0.0:8080", "[tcp/80 tcp/8443]", 0},
-		{"haproxy tcp 0.0.0.0:80, nginx tcp 0.0.0.0:8080 used", "[tcp/80 tcp/8080]", 0},
-		{"dnsmasq udp 0.0.0.0:53, lighttpd tcp 0.0.0.0:80 used", "[tcp/80 udp/53]", 0},
-		{"nginx tcp 0.0.0.0:16443, master tcp 0.0.0.0:25", "[tcp/16443]", 0},
-		{"nginx tcp 0.0.0.0:80, redis-server tcp 0.0.0.0:7001", "[tcp/7001 tcp/80]", 1},
-		{"postgres tcp 0.0.0.0:5432", "[tcp/5432]", 1},
-		{"haproxy tcp 10.0.0.20:5432, redis tcp 127.0.0.1:6379", "[tcp/5432]", 0},
+		{machine: "haproxy tcp 0.0.0.0:8404, master tcp 0.0.0.0:25, sshd tcp 0.0.0.0:22 used, exporter tcp 0.0.0.0:9100", checked: "[tcp/8404]"},
+		{machine: "app tcp 10.0.0.20:9000, ntpd udp 10.0.0.20:123, nginx tcp 10.0.0.21:80", checked: "[tcp/9000]"},
+		{machine: "app tcp 0.0.0.0:9000 used, master tcp 0.0.0.0:25", checked: "[tcp/9000]"},
+		{machine: "master tcp 0.0.0.0:25, exporter tcp 0.0.0.0:9100", checked: "[tcp/25]"},
+		{machine: "dnsmasq udp 0.0.0.0:53, dnsmasq tcp 0.0.0.0:53, dnsmasq udp 0.0.0.0:40123", checked: "[tcp/53 udp/53]"},
+		{machine: "sshd tcp 0.0.0.0:22", checked: "[]"},
+		{machine: "haproxy tcp 10.0.0.20:80, nginx tcp 0.0.0.0:8080", checked: "[tcp/80]"},
+		{machine: "haproxy tcp 0.0.0.0:80, haproxy tcp 0.0.0.0:8443, apache2 tcp 0.0.0.0:8080", checked: "[tcp/80]"},
+		{machine: "haproxy tcp 0.0.0.0:80, haproxy tcp 0.0.0.0:443, haproxy tcp 0.0.0.0:8404 used", checked: "[tcp/443 tcp/80]"},
+		{machine: "haproxy tcp 0.0.0.0:80, haproxy tcp 0.0.0.0:7777 used, haproxy tcp 0.0.0.0:8080", checked: "[tcp/80]", named: "[tcp/7777 tcp/80]"},
+		{machine: "haproxy tcp 10.0.0.20:16443 used, haproxy tcp 0.0.0.0:9000", checked: "[tcp/16443]"},
+		{machine: "haproxy tcp 10.0.0.20:16443, haproxy tcp 0.0.0.0:1936", checked: "[tcp/16443]"},
+		{machine: "haproxy tcp 0.0.0.0:443, haproxy tcp 0.0.0.0:3306", checked: "[tcp/3306 tcp/443]"},
+		{machine: "nginx tcp 0.0.0.0:80, exporter tcp 0.0.0.0:9100 used", checked: "[tcp/80]"},
+		{machine: "nginx tcp 0.0.0.0:80, master tcp 0.0.0.0:25 used", checked: "[tcp/25 tcp/80]"},
+		{machine: "haproxy tcp 0.0.0.0:80, nginx tcp 0.0.0.0:8080 used", checked: "[tcp/80 tcp/8080]"},
+		{machine: "dnsmasq udp 0.0.0.0:53, lighttpd tcp 0.0.0.0:80 used", checked: "[tcp/80 udp/53]"},
+		{machine: "nginx tcp 0.0.0.0:16443, master tcp 0.0.0.0:25", checked: "[tcp/16443]"},
+		{machine: "nginx tcp 0.0.0.0:80, redis-server tcp 0.0.0.0:7001", checked: "[tcp/7001 tcp/80]", writers: 1},
+		{machine: "postgres tcp 0.0.0.0:5432", checked: "[tcp/5432]", writers: 1},
+		{machine: "haproxy tcp 10.0.0.20:5432, redis tcp 127.0.0.1:6379", checked: "[tcp/5432]"},
 	} {
 		l := listeners(c.machine)
-		if ports := fmt.Sprint(l.ports(vip)); ports != c.ports || len(l.writers(vip)) != c.writers {
-			t.Errorf("%s: ports %s, writers %q", c.machine, ports, l.writers(vip))
+		named, checked := l.ports(vip)
+		if fmt.Sprint(checked) != c.checked || fmt.Sprint(named) != cmp.Or(c.named, c.checked) || len(l.writers(vip)) != c.writers {
+			t.Errorf("%s: ports %s, of which %s are checked; writers %q", c.machine, named, checked, l.writers(vip))
 		}
 	}
 }

@@ -14,6 +14,7 @@ import (
 	"earshot/cmd/earshot/hint"
 	"earshot/cmd/earshot/typed"
 	"earshot/internal/shell"
+	"earshot/raftstore/cluster"
 )
 
 // This file stops a migration at what only the operator can settle, and goes on with the file in which that is done.
@@ -42,6 +43,10 @@ func (mig *migration) readEdited() error {
 	if len(cfg.Initial) > 0 {
 		return hint.Misusef("%s: remove the key initial: this file becomes the node's config", mig.from.Edited)
 	}
+	if mig.from.OneActive && slices.ContainsFunc(cfg.Services, func(d cluster.Definition) bool { return !d.OneActive() }) {
+		return hint.Misusef("%s has a service without active: one, so it does not go with active=one", mig.from.Edited)
+	}
+	cfg.File = mig.Config
 	mig.cfg, mig.edited = cfg, text
 	return nil
 }

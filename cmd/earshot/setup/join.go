@@ -298,10 +298,14 @@ func (m Machine) servicesHere(w Welcome, all []link, own netip.Addr) ([]service,
 		}
 		here = append(here, entry)
 	}
-	if len(here) == 0 && last != nil {
-		return nil, hint.Add(fmt.Errorf("this machine can serve nothing: %w", last), "to join only for the quorum, add --witness to this command")
+	if len(here) > 0 || last == nil {
+		return here, nil
 	}
-	return here, nil
+	next := "to join only for the quorum, add --witness to this command"
+	if slices.ContainsFunc(w.Services, func(s offer) bool { return isLocal(s.Address) }) {
+		next = "if keepalived has the address, run `systemctl mask --now keepalived`; otherwise remove it by hand. Then type this command again"
+	}
+	return nil, hint.Add(fmt.Errorf("this machine can serve nothing: %w", last), next)
 }
 
 // welcomed says what the new node has got.

@@ -1,6 +1,7 @@
 package cutover
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -9,13 +10,8 @@ import (
 
 	"earshot/coordinator/api"
 	"earshot/coordinator/protocol"
+	"earshot/internal/migration"
 	"earshot/raftstore/cluster"
-)
-
-// The marks in the key `nodes`.
-const (
-	pending   = "keepalived"
-	withdrawn = "keepalived-again"
 )
 
 const (
@@ -30,18 +26,37 @@ const (
 // ErrWithdrawn is the error when the command on another machine has given up.
 var ErrWithdrawn = errors.New("the command on another machine has given up: its output says why")
 
+// Agent is the part of [api.Client] that a migration uses.
+type Agent interface {
+	KnownServices(context.Context) (api.Services, error)
+	Status(context.Context) (api.Status, error)
+	StatusWithoutFlows(context.Context) (api.Status, error)
+	PlanServices(context.Context, api.ServiceSet) (api.ApplyPlan, error)
+	PlanApply(context.Context, api.ApplyRequest) (api.ApplyPlan, error)
+	Apply(context.Context, []cluster.ServiceChange) error
+	Wish(context.Context, api.WishRequest) (string, error)
+	In(ctx context.Context, node string) (name string, notes []string, _ error)
+	Move(context.Context, api.MoveRequest) error
+	Examine(context.Context) (api.Examination, error)
+}
+
 // Cluster is the cluster as the command on one node sees it.
 type Cluster struct {
-	Agent *api.Client
+	Agent Agent
 	Node  string
 }
 
-// Pending reports whether a service with these nodes is still being taken over.
-func Pending(nodes []string) bool { return slices.Contains(nodes, pending) }
+func stageOf(d cluster.Definition) migration.Stage {
+	stage, _ := migration.Of(d.Nodes)
+	return stage
+}
 
-func isWithdrawn(d cluster.Definition) bool { return slices.Contains(d.Nodes, withdrawn) }
+// Pending reports whether a service with these nodes is still being taken over.
+func Pending(nodes []string) bool { return slices.Contains(nodes, migration.PendingMark) }
 
 func isPending(d cluster.Definition) bool { return Pending(d.Nodes) }
+
+func isWithdrawn(d cluster.Definition) bool { return stageOf(d) == migration.Withdrawn }
 
 // marked is a valid value of `nodes`.
 func marked(mark string, nodes ...string) []string {
@@ -115,6 +130,21 @@ func (c Cluster) look(ctx context.Context) (v view, err error) {
 	return v, err
 }
 
+func (v view) members() (names []string) {
+	for _, n := range v.Nodes {
+		names = append(names, n.Name)
+	}
+	return names
+}
+
+func (v view) service(name string) api.ServiceStatus {
+	i := slices.IndexFunc(v.Services, func(s api.ServiceStatus) bool { return s.Name == name })
+	if i < 0 {
+		return api.ServiceStatus{}
+	}
+	return v.Services[i]
+}
+
 // trouble is why the migration cannot go on at present, or nil.
 func (v view) trouble() error {
 	for _, n := range v.Nodes {
@@ -131,14 +161,18 @@ func (v view) trouble() error {
 // await waits until lacks returns nil, and returns its last error after the limit. It ends early if another command
 // gives up, or a node is lost.
 func (c Cluster) await(ctx context.Context, limit time.Duration, lacks func(view) error) error {
-	deadline, wellAt := time.Now().Add(limit), time.Now()
+	deadline, wellAt, leader := time.Now().Add(limit), time.Now(), c.Node
 	for {
 		v, err := c.look(ctx)
 		if slices.ContainsFunc(v.defined, isWithdrawn) {
 			return ErrWithdrawn
 		}
-		if err == nil {
+		switch {
+		case err == nil:
+			leader = cmp.Or(v.Cluster.Leader, leader)
 			err = v.trouble()
+		case errors.Is(err, context.DeadlineExceeded): // the agent waits for the leader's status
+			err = fmt.Errorf("%s does not answer", leader)
 		}
 		if err == nil {
 			wellAt = time.Now()

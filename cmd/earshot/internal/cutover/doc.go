@@ -1,16 +1,23 @@
 // Package cutover moves virtual IPs from keepalived to a new cluster while clients use them. It is for `init --from`
-// and `join --from`, which run at the same time, one on each machine. The agents know nothing of it: the commands use
-// what an operator could type, and see each other's steps in the cluster's state.
+// and `join --from`, which run at the same time, one on each machine. The agents only show it in the status: the commands
+// use what an operator could type, and see each other's steps in the cluster's state.
 //
 // The key `nodes` of each service shows how far they are. Its first name is no machine's:
 //
-//	[keepalived]            The service is defined, and no node has its address. keepalived serves.
-//	[keepalived, n1]        n1 has stopped its keepalived, and serves the address that it had.
-//	[keepalived, n1, n2]    All nodes have the address, for the test. The buckets are pinned to n1.
-//	as in the config        The test has passed. That is the commit.
-//	[keepalived-again, n1]  A command has given up, or `leave --to` has begun. n1 hands the address back.
+//	[keepalived]                The service is defined, and no node has its address. keepalived serves.
+//	[keepalived, n1]            n1 has stopped its keepalived, and serves the address that it had.
+//	[keepalived, n1, n2]        All nodes have the address, for the test. The buckets are pinned to n1.
+//	as in the config            The test has passed. That is the commit.
+//	[keepalived-on-n1, n1, n2]  `leave --to` has pinned the buckets to n1, and waits. n2 can still take over.
+//	[keepalived-again, n1]      That wait is over, or a command has given up. n1 hands the address back.
 //
 // Each change names the definition that it replaces, so Raft lets either the commit or a withdrawal succeed.
+//
+// # The checks
+//
+// keepalived sends no client to a backup, so nobody knows whether that can serve. Each machine must pass all checks in the
+// agent's sandbox before its keepalived stops. A backup cannot try a check that connects to the virtual IP, because the
+// master would answer. So its checks begin anew when it has the address, and the test waits for their success.
 //
 // # The order
 //

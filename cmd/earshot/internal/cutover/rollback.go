@@ -5,9 +5,13 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"time"
 
+	"earshot/cmd/earshot/hint"
 	"earshot/coordinator/api"
 	"earshot/coordinator/protocol"
+	"earshot/internal/migration"
+	"earshot/internal/summary"
 	"earshot/raftstore/cluster"
 )
 
@@ -17,79 +21,181 @@ import (
 // errFollows: another node has begun the rollback.
 var errFollows = errors.New("another node has begun")
 
-// First names the node on which a rollback has begun, or is "".
-func First(services []cluster.Definition) string {
+// Shares say who serves the services, so that a rollback can be given up.
+type Shares struct {
+	Services []cluster.Definition
+	Pins     []api.MoveRequest
+}
+
+// SharesOf leaves out the marks and pins of an earlier rollback that has not ended.
+func SharesOf(services []cluster.Definition, s api.Status) (shares Shares) {
 	for _, d := range services {
-		if i := slices.IndexFunc(d.Nodes, func(name string) bool { return name != withdrawn }); i >= 0 && isWithdrawn(d) {
-			return d.Nodes[i]
+		if stageOf(d) != migration.None || d.Follows != "" {
+			continue
+		}
+		shares.Services = append(shares.Services, d)
+		for _, n := range (view{Status: s}).service(d.Name).Nodes {
+			if n.Pinned != "" {
+				shares.Pins = append(shares.Pins, api.MoveRequest{Service: d.Name, Buckets: n.Pinned, Node: n.Name})
+			}
+		}
+	}
+	return shares
+}
+
+// Precedes names another node on which a rollback has begun, or is "". One that has failed before it could hand the
+// addresses back does not count: the others have its clients.
+func (c Cluster) Precedes(services []cluster.Definition, s api.Status) string {
+	for _, d := range services {
+		stage, first := migration.Of(d.Nodes)
+		if first != "" && first != c.Node && (stage == migration.Withdrawn || !isGone(s, first)) {
+			return first
 		}
 	}
 	return ""
 }
 
-// PinAllHere gives all new clients to this node, unless another node has begun. It returns the one that has. With
-// cut, the others reset their connections.
-func (c Cluster) PinAllHere(ctx context.Context, cut bool) (first string, err error) {
-	first = c.Node
+func isGone(s api.Status, node string) bool {
+	return !s.Cluster.Quorum || slices.ContainsFunc(s.Nodes, func(n api.NodeStatus) bool { return n.Name == node && n.Gone() })
+}
+
+// BeginRollback makes this node the first one, unless another has begun. It returns the one that has.
+func (c Cluster) BeginRollback(ctx context.Context) (first string, _ error) {
+	v, err := c.look(ctx)
+	if err != nil {
+		return "", err
+	}
 	err = c.change(ctx, func(d *cluster.Definition) error {
-		if other := First([]cluster.Definition{*d}); other != "" && other != c.Node {
-			first = other
+		first = c.Precedes([]cluster.Definition{*d}, v.Status)
+		if first != "" {
 			return errFollows
 		}
-		d.Nodes = marked(withdrawn, c.Node)
-		if cut && !d.OneActive() {
-			d.Drain = 0
+		standbys := v.members()
+		if !isWithdrawn(*d) {
+			standbys = slices.DeleteFunc(standbys, func(name string) bool { return !d.Allows(name) })
 		}
+		d.Nodes = marked(migration.DrainingMark(c.Node), append(standbys, c.Node)...)
 		return nil
 	})
 	if errors.Is(err, errFollows) {
 		return first, nil
 	}
-	if err == nil {
-		_, _, err = c.Agent.In(ctx, c.Node)
+	if err != nil {
+		return "", err
 	}
-	return first, err
+	_, _, err = c.Agent.In(ctx, c.Node)
+	return c.Node, err
 }
 
-// RestoreShares undoes PinAllHere. before are the services as they were.
-func (c Cluster) RestoreShares(ctx context.Context, before []cluster.Definition) error {
-	return c.change(ctx, func(d *cluster.Definition) error {
-		d.Nodes = nil
-		if i := slices.IndexFunc(before, func(was cluster.Definition) bool { return was.Name == d.Name }); i >= 0 && !isWithdrawn(before[i]) {
-			d.Nodes, d.Drain = before[i].Nodes, before[i].Drain
+// PinAllHere draws all clients to this node, and waits until the others have no connection left. The drain limit of each
+// service ends that wait, and the others can take over meanwhile. It calls left with each count.
+func (c Cluster) PinAllHere(ctx context.Context, left func(connections int)) error {
+	return c.awaitDrained(ctx, left, func(v view) error {
+		if err := c.CheckFit(v.Status); err != nil {
+			return err
+		}
+		for _, d := range v.defined {
+			share := summary.ShareOf(v.service(d.Name), c.Node)
+			if d.OneActive() || isAll(share.Pinned, d.Buckets) { // a role has no connections to wait for
+				continue
+			}
+			// A node that fails its checks gets no pin beside a better one.
+			if err := c.pin(ctx, d, c.Node); err != nil && share.Unfit == "" {
+				return err
+			}
 		}
 		return nil
 	})
 }
 
-// AwaitDrained waits until this node has all clients, and the others have no connection left. The drain limit of each
-// service ends that wait. It calls left with each count.
-func (c Cluster) AwaitDrained(ctx context.Context, left func(connections int)) error {
-	for protocol.Pause(ctx, 10*pause) {
-		s, err := c.Agent.Status(ctx)
-		if err != nil {
-			return err
+// ExcludeOthers ends the failover, so that no node takes over when this one hands the addresses back. With cut, the others
+// reset their connections.
+func (c Cluster) ExcludeOthers(ctx context.Context, cut bool, left func(connections int)) error {
+	err := c.change(ctx, func(d *cluster.Definition) error {
+		if !c.isFirst(*d) {
+			return c.errNotFirst()
 		}
-		connections, busy := c.elsewhere(s)
-		if !busy && s.Cluster.Quorum {
-			return nil
+		d.Nodes = marked(migration.WithdrawnMark, c.Node)
+		if cut && !d.OneActive() {
+			d.Drain = 0
 		}
-		if err := c.Unfit(s); err != nil {
-			return err
-		}
-		left(connections)
+		return nil
+	})
+	if err != nil {
+		return err
 	}
+	var lease time.Duration
+	err = c.awaitDrained(ctx, left, func(v view) error {
+		lease = time.Duration(v.Cluster.LeaseMS) * time.Millisecond
+		return nil
+	})
+	if err != nil {
+		return err
+	}
+	protocol.Pause(ctx, lease) // by then each node has the mark, or no lease
 	return ctx.Err()
 }
 
-// elsewhere counts the connections of the other nodes, and reports whether any of these still has a bucket.
-func (c Cluster) elsewhere(s api.Status) (connections int, busy bool) {
-	for _, v := range s.Services {
-		busy = busy || (view{Status: s}).servedBy(v.Name, c.Node) != nil && v.Follows == ""
-		for _, n := range v.Nodes {
+func (c Cluster) isFirst(d cluster.Definition) bool {
+	_, first := migration.Of(d.Nodes)
+	return first == c.Node
+}
+
+func (c Cluster) errNotFirst() error {
+	return hint.Add(fmt.Errorf("another command has changed the services, so %s does not go on", c.Node), "run this command again")
+}
+
+// awaitDrained waits until this node has all clients that it can get. It calls step with each view.
+func (c Cluster) awaitDrained(ctx context.Context, left func(connections int), step func(view) error) error {
+	// The leader needs a moment to show whether a node that fails its checks gets the clients.
+	decided := time.Now().Add(patience)
+	for {
+		v, err := c.lookWithFlows(ctx)
+		if err != nil {
+			return err
+		}
+		if slices.ContainsFunc(v.defined, func(d cluster.Definition) bool { return d.Follows == "" && !c.isFirst(d) }) {
+			return c.errNotFirst()
+		}
+		if err := step(v); err != nil {
+			return err
+		}
+		connections, busy := c.elsewhere(v, time.Now().After(decided))
+		if !busy && v.Cluster.Quorum {
+			return nil
+		}
+		left(connections)
+		if !protocol.Pause(ctx, 10*pause) {
+			return ctx.Err()
+		}
+	}
+}
+
+func (c Cluster) lookWithFlows(ctx context.Context) (v view, _ error) {
+	have, err := c.Agent.KnownServices(ctx)
+	if err != nil {
+		return v, err
+	}
+	v.defined = have.Services
+	v.Status, err = c.Agent.Status(ctx)
+	return v, err
+}
+
+// elsewhere counts the connections of the other nodes, and reports whether a service has yet to come to this node.
+// With decided, it does not wait for one that this node cannot serve, and has not got.
+func (c Cluster) elsewhere(v view, decided bool) (connections int, busy bool) {
+	for _, d := range v.defined {
+		s := v.service(d.Name)
+		isHere := v.servedBy(d.Name, c.Node) == nil
+		staysAway := !isHere && decided && summary.ShareOf(s, c.Node).Unfit != ""
+		if d.Follows != "" || d.OneActive() && !isWithdrawn(d) || staysAway {
+			continue
+		}
+		busy = busy || !isHere
+		for _, n := range s.Nodes {
 			if n.Name != c.Node {
 				connections += n.Flows
-				busy = busy || n.Own != "" || drains(s, n)
+				busy = busy || drains(v.Status, n)
 			}
 		}
 	}
@@ -103,31 +209,85 @@ func drains(s api.Status, share api.ShareStatus) bool {
 	return share.Drain != "" && !isGivenUp
 }
 
-func isGone(s api.Status, node string) bool {
-	return slices.ContainsFunc(s.Nodes, func(n api.NodeStatus) bool { return n.Name == node && n.Gone() })
-}
-
-// Unfit returns an error if this node's server fails, so that it must not get all clients.
-func (c Cluster) Unfit(s api.Status) error {
-	for _, v := range s.Services {
-		for _, n := range v.Nodes {
-			if n.Name == c.Node && n.Unfit != "" {
-				return fmt.Errorf("%s cannot serve %s: %s", c.Node, v.Name, n.Unfit)
-			}
+// CheckFit refuses to give all clients to this node while its server fails, and those of another node work. If no node
+// is fit, the rollback goes on: keepalived has checks of its own.
+func (c Cluster) CheckFit(s api.Status) error {
+	fault := faultOf(s, c.Node)
+	if fault == nil {
+		return nil
+	}
+	for _, n := range s.Nodes {
+		if !n.Gone() && n.Role != api.RoleWitness && faultOf(s, n.Name) == nil {
+			return hint.Add(fault, "begin on "+n.Name+", or add --now to go on here")
 		}
 	}
 	return nil
 }
 
-// AwaitEnd waits until the agent of the first node has ended. Until then, this node may have connections that drain.
-func (c Cluster) AwaitEnd(ctx context.Context, first string) error {
-	for {
-		v, err := c.look(ctx)
-		switch {
-		case len(v.defined) > 0 && First(v.defined) == "":
-			return fmt.Errorf("the rollback was given up on %s", first)
-		case err != nil || isGone(v.Status, first) || !v.Cluster.Quorum || !protocol.Pause(ctx, 10*pause):
-			return ctx.Err()
+func faultOf(s api.Status, node string) error {
+	for _, v := range s.Services {
+		if why := summary.ShareOf(v, node).Unfit; why != "" && why != cluster.AwaitsCheck {
+			return fmt.Errorf("%s cannot serve %s: %s", node, v.Name, why)
 		}
 	}
+	return nil
+}
+
+// RestoreShares gives up a rollback that has begun on this node. It leaves that of another node alone.
+func (c Cluster) RestoreShares(ctx context.Context, before Shares) error {
+	have, err := c.Agent.KnownServices(ctx)
+	if err != nil || !slices.ContainsFunc(have.Services, c.isFirst) {
+		return err
+	}
+	for _, d := range have.Services {
+		if d.OneActive() {
+			continue
+		}
+		if err := c.pin(ctx, d, ""); err != nil {
+			return err
+		}
+	}
+	err = c.change(ctx, func(d *cluster.Definition) error {
+		d.Nodes = nil
+		if i := slices.IndexFunc(before.Services, func(was cluster.Definition) bool { return was.Name == d.Name }); i >= 0 {
+			d.Nodes, d.Drain = before.Services[i].Nodes, before.Services[i].Drain
+		}
+		return nil
+	})
+	if err != nil {
+		return err
+	}
+	for _, pin := range before.Pins {
+		_ = c.Agent.Move(ctx, pin) // its node may be unable to take it
+	}
+	return nil
+}
+
+// AwaitEnd waits until the first node has handed the addresses back. Until then, this node may have connections that
+// drain, and may have to take over. It calls waits before each pause.
+func (c Cluster) AwaitEnd(ctx context.Context, first string, waits func()) error {
+	for {
+		v, err := c.look(ctx)
+		hasEnded := err != nil || isGone(v.Status, first)
+		hasMark := slices.ContainsFunc(v.defined, func(d cluster.Definition) bool { return stageOf(d) != migration.None })
+		switch {
+		case ctx.Err() != nil:
+			return ctx.Err()
+		case len(v.defined) > 0 && !hasMark:
+			return fmt.Errorf("the rollback was given up on %s", first)
+		case hasEnded && c.hasHandedBack(ctx):
+			return nil
+		case hasEnded:
+			return hint.Add(fmt.Errorf("%s has failed before it could hand the addresses back", first), "to go back all the same, run this command again")
+		}
+		waits()
+		protocol.Pause(ctx, 10*pause)
+	}
+}
+
+// hasHandedBack asks anew, because the mark may have come while the agent waited for the status. Without an agent, this
+// node has no clients to lose.
+func (c Cluster) hasHandedBack(ctx context.Context) bool {
+	have, err := c.Agent.KnownServices(ctx)
+	return err != nil || slices.ContainsFunc(have.Services, isWithdrawn)
 }

@@ -1,31 +1,213 @@
 package cutover
 
 import (
+	"context"
+	"fmt"
+	"slices"
 	"testing"
+	"time"
 
+	"earshot/cmd/earshot/hint"
 	"earshot/coordinator/api"
+	"earshot/raftstore/cluster"
 )
 
-func TestARollbackWaitsForAFailedNodeOnlyForItsGrace(t *testing.T) {
-	t.Parallel()
+const (
+	onN1  = "keepalived-on-n1"
+	onN2  = "keepalived-on-n2"
+	lease = 700 * time.Millisecond
+)
+
+func failed(node string) func(*fakeAgent) {
+	return func(a *fakeAgent) { a.setState(node, api.StateFailed) }
+}
+
+func TestBeginRollbackElectsOneNodeAndKeepsTheOthers(t *testing.T) {
+	begin := func(ctx context.Context, c Cluster) error {
+		first, err := c.BeginRollback(ctx)
+		if err == nil && first != c.Node {
+			return fmt.Errorf("%s is first", first)
+		}
+		return err
+	}
+	marked := []string{"web [keepalived-on-n1 n1 n2]", "in n1"}
+	third := func(a *fakeAgent) { a.nodes = append(a.nodes, api.NodeStatus{Name: "n3"}) }
+	runSteps(t, begin, []step{
+		{name: "the first", services: services(web(), follower()), changes: marked},
+		{name: "a service for some nodes", services: services(web("n2")), prepare: third, changes: marked},
+		{name: "again after a power loss", services: services(web(onN1, "n1", "n2")), prepare: third, changes: marked[1:]},
+		{name: "again after it had excluded the others", services: services(web(withdrawn, "n1")), changes: marked},
+		{name: "another node waits", services: services(web(onN2, "n1", "n2")), err: "n2 is first"},
+		{name: "another node has died while it waited", services: services(web(onN2, "n1", "n2")), prepare: failed("n2"), changes: marked},
+		{name: "another node has handed back", services: services(web(withdrawn, "n2")), prepare: failed("n2"), err: "n2 is first"},
+		{name: "no status", services: services(web()), prepare: failing("Status"), err: errAgent.Error()},
+		{name: "no leader", services: services(web()), prepare: failing("Apply"), err: errAgent.Error(), takes: stepLimit},
+	})
+}
+
+func TestPrecedesTakesALostQuorumForADeath(t *testing.T) {
+	if first := (Cluster{Node: "n1"}).Precedes(services(web(onN2, "n1", "n2")), api.Status{}); first != "" {
+		t.Errorf("the node waits for %s", first)
+	}
+}
+
+// draining gives n1 all buckets of web, and leaves n2 some connections.
+func draining(a *fakeAgent, unfit string, until time.Duration) {
+	a.setShare("web", "n1", api.ShareStatus{Own: "0-15", Flows: 9, Drain: "0", Unfit: unfit})
+	a.setShare("web", "n2", api.ShareStatus{Drain: "8-15", Flows: 4, Unfit: unfit})
+	a.after(until, func() { a.setShare("web", "n2", api.ShareStatus{Unfit: unfit}) })
+}
+
+func TestPinAllHereWaitsForTheOtherNodes(t *testing.T) {
+	var counts []int
+	pin := func(ctx context.Context, c Cluster) error {
+		counts = nil
+		return c.PinAllHere(ctx, func(n int) { counts = append(counts, n) })
+	}
+	begun := services(web(onN1, "n1", "n2"), db(onN1, "n1", "n2"), follower())
+	pinned := []string{"pin web 0-15 to n1"}
+	ofFailedNode := func(graceLeft int64) func(*fakeAgent) {
+		return func(a *fakeAgent) {
+			draining(a, "", time.Minute)
+			failed("n2")(a)
+			a.setShare("web", "n2", api.ShareStatus{Drain: "8-15", DrainLeftMS: graceLeft})
+		}
+	}
+	runSteps(t, pin, []step{
+		{name: "the buckets come late", services: begun, takes: 5 * time.Second, changes: pinned,
+			prepare: func(a *fakeAgent) {
+				a.after(5*time.Second, func() { a.setShare("web", "n1", api.ShareStatus{Own: "0-15", Pinned: "0-15"}) })
+			}},
+		{name: "no node is fit", services: begun, prepare: func(a *fakeAgent) { draining(a, "502", time.Minute) }, takes: time.Minute, changes: pinned},
+		{name: "no node is fit, and this one is worst off", services: begun, takes: patience,
+			prepare: func(a *fakeAgent) {
+				failing("Move")(a)
+				a.setShare("web", "n1", api.ShareStatus{Unfit: "no carrier"})
+				a.setShare("web", "n2", api.ShareStatus{Own: "0-15", Unfit: "502"})
+			}},
+		{name: "only this node is unfit", services: begun, prepare: func(a *fakeAgent) { a.setShare("db", "n1", api.ShareStatus{Unfit: "502"}) },
+			err: "n1 cannot serve db: 502"},
+		{name: "the grace of a failed node runs", services: begun, prepare: ofFailedNode(3000), takes: time.Minute, changes: pinned},
+		{name: "the grace of a failed node waits for a client", services: begun, prepare: ofFailedNode(0), changes: pinned},
+		{name: "the quorum is missing", services: begun, takes: time.Minute, changes: pinned,
+			prepare: func(a *fakeAgent) {
+				draining(a, "", 0)
+				a.noQuorum = true
+				a.after(time.Minute, func() { a.noQuorum = false })
+			}},
+		{name: "another command takes over", services: services(web(withdrawn, "n2")), err: "another command has changed"},
+		{name: "no pin", services: begun, prepare: failing("Move"), err: errAgent.Error()},
+		{name: "no services", services: begun, prepare: failing("KnownServices"), err: errAgent.Error()},
+		{name: "no status", services: begun, prepare: failing("Status"), err: errAgent.Error()},
+		{name: "connections drain", services: begun, prepare: func(a *fakeAgent) { draining(a, "", time.Minute) }, takes: time.Minute, changes: pinned},
+	})
+	if !slices.Equal(slices.Compact(counts), []int{4}) {
+		t.Errorf("it has counted %v connections", counts)
+	}
+}
+
+func TestPinAllHereEndsWithItsContext(t *testing.T) {
+	runSteps(t, func(ctx context.Context, c Cluster) error {
+		ctx, cancel := context.WithTimeout(ctx, time.Second+pause)
+		defer cancel()
+		return c.PinAllHere(ctx, func(int) {})
+	}, []step{{name: "Ctrl-C", services: services(web(onN1, "n1", "n2")), err: "deadline", takes: time.Second, changes: []string{"pin web 0-15 to n1"}}})
+}
+
+func TestExcludeOthersGivesThemALeaseToLearnOfIt(t *testing.T) {
+	exclude := func(cut bool) func(context.Context, Cluster) error {
+		return func(ctx context.Context, c Cluster) error { return c.ExcludeOthers(ctx, cut, func(int) {}) }
+	}
+	begun := services(web(onN1, "n1", "n2"), db(onN1, "n1", "n2"), follower())
+	roleComes := func(a *fakeAgent) {
+		draining(a, "", 0)
+		a.after(5*time.Second, func() { a.verdicts["db"] = api.ServiceStatus{ActiveNode: "n1"} })
+	}
+	runSteps(t, exclude(false), []step{
+		{name: "the role comes", services: begun, prepare: roleComes, takes: 5*time.Second + lease,
+			changes: []string{"web [keepalived-again n1], db [keepalived-again n1]"}},
+		{name: "another command has taken over", services: services(web(onN2, "n1", "n2")), err: "another command has changed"},
+		{name: "no status", services: begun[:1], prepare: failing("Status"), err: errAgent.Error(), changes: []string{"web [keepalived-again n1]"}},
+	})
+	runSteps(t, exclude(true), []step{{name: "with --now", services: begun, prepare: roleComes, takes: 5*time.Second + lease,
+		changes: []string{"web [keepalived-again n1] drain=0s, db [keepalived-again n1]"}}})
+}
+
+func TestCheckFitNamesOnlyANodeThatCanServe(t *testing.T) {
+	status := func(n2 api.NodeStatus, unfit1, unfit2 string) api.Status {
+		n2.Name = "n2"
+		return api.Status{
+			Nodes:    []api.NodeStatus{{Name: "n1"}, n2},
+			Services: []api.ServiceStatus{{Name: "web", Nodes: []api.ShareStatus{{Name: "n1", Unfit: unfit1}, {Name: "n2", Unfit: unfit2}}}},
+		}
+	}
 	for name, c := range map[string]struct {
-		state  string
-		leftMS int64
-		busy   bool
+		status api.Status
+		hint   string
 	}{
-		"a live node drains":           {api.StateIn, 0, true},
-		"the grace runs":               {api.StateFailed, 3000, true},
-		"the grace waits for a client": {api.StateFailed, 0, false},
+		"this node is fit":          {status: status(api.NodeStatus{}, "", "")},
+		"its check has no result":   {status: status(api.NodeStatus{}, cluster.AwaitsCheck, "")},
+		"only the other one is fit": {status: status(api.NodeStatus{}, "502", ""), hint: "begin on n2, or add --now to go on here"},
+		"no node is fit":            {status: status(api.NodeStatus{}, "502", "503")},
+		"the other one is dead":     {status: status(api.NodeStatus{State: api.StateFailed}, "502", "")},
+		"the other is a witness":    {status: status(api.NodeStatus{Role: api.RoleWitness}, "502", "")},
 	} {
-		status := api.Status{
-			Nodes: []api.NodeStatus{{Name: "n1", State: api.StateIn}, {Name: "n2", State: c.state}},
-			Services: []api.ServiceStatus{{Name: "web", Buckets: 16, Nodes: []api.ShareStatus{
-				{Name: "n1", Own: "0-15"},
-				{Name: "n2", Drain: "8-15", DrainLeftMS: c.leftMS},
-			}}},
+		if err := (Cluster{Node: "n1"}).CheckFit(c.status); hint.Of(err) != c.hint || (err == nil) != (c.hint == "") {
+			t.Errorf("%s: error %v, hint %q", name, err, hint.Of(err))
 		}
-		if _, busy := (Cluster{Node: "n1"}).elsewhere(status); busy != c.busy {
-			t.Errorf("%s: the rollback waits: %v, want %v", name, busy, c.busy)
+	}
+}
+
+func TestRestoreSharesUndoesOnlyThisNodesRollback(t *testing.T) {
+	pinned := api.Status{Services: []api.ServiceStatus{
+		{Name: "web", Nodes: []api.ShareStatus{{Name: "n1"}, {Name: "n2", Pinned: "7"}}},
+		{Name: "db6", Nodes: []api.ShareStatus{{Name: "n2", Pinned: "0"}}},
+	}}
+	restore := func(before ...cluster.Definition) func(context.Context, Cluster) error {
+		return func(ctx context.Context, c Cluster) error { return c.RestoreShares(ctx, SharesOf(before, pinned)) }
+	}
+	begun, cut := services(web(onN1, "n1", "n2"), db(onN1, "n1", "n2")), services(web(withdrawn, "n1"))
+	cut[0].Drain = 0
+	runSteps(t, restore(db(), web("n1", "n2"), follower()), []step{
+		{name: "while it waits", services: begun, changes: []string{"unpin web 0-15", "web [n1 n2], db []", "pin web 7 to n2"}},
+		{name: "after --now", services: cut, changes: []string{"unpin web 0-15", "web [n1 n2] drain=1m0s", "pin web 7 to n2"}},
+		{name: "another node's", services: services(web(onN2, "n1", "n2"))},
+		{name: "before it has begun", services: services(web())},
+		{name: "no services", services: begun, prepare: failing("KnownServices"), err: errAgent.Error()},
+		{name: "no move", services: begun, prepare: failing("Move"), err: errAgent.Error()},
+		{name: "no change", services: begun, prepare: failing("Apply"), err: errAgent.Error(), takes: stepLimit, changes: []string{"unpin web 0-15"}},
+	})
+	runSteps(t, restore(begun...), []step{{name: "after an earlier one", services: begun, changes: []string{"unpin web 0-15", "web [], db []"}}})
+}
+
+func TestAwaitEndFollowsOnlyANodeThatHasHandedBack(t *testing.T) {
+	waits := 0
+	await := func(ctx context.Context, c Cluster) error {
+		ctx, cancel := context.WithTimeout(ctx, 2*time.Minute)
+		defer cancel()
+		return c.AwaitEnd(ctx, "n2", func() { waits++ })
+	}
+	later := func(edits ...func(*fakeAgent)) func(*fakeAgent) {
+		return func(a *fakeAgent) {
+			a.after(time.Minute, func() {
+				for _, edit := range edits {
+					edit(a)
+				}
+			})
 		}
+	}
+	becomes := func(d cluster.Definition) func(*fakeAgent) { return func(a *fakeAgent) { a.services[0] = d } }
+	handsBack := becomes(web(withdrawn, "n2"))
+	begun := services(web(onN2, "n1", "n2"))
+	runSteps(t, await, []step{
+		{name: "it hands back", services: begun, prepare: later(handsBack, failed("n2")), takes: time.Minute},
+		{name: "it hands back, and was the leader", services: begun, prepare: later(handsBack, failing("Status")), takes: time.Minute},
+		{name: "its agent still runs", services: begun, prepare: later(handsBack), err: "deadline", takes: 2 * time.Minute},
+		{name: "it dies while it waits", services: begun, prepare: later(failed("n2")), err: "n2 has failed before", takes: time.Minute},
+		{name: "it gives up", services: begun, prepare: later(becomes(web())), err: "given up on n2", takes: time.Minute},
+		{name: "this node's agent ends", services: begun, prepare: later(failing("KnownServices")), takes: time.Minute},
+	})
+	if waits == 0 {
+		t.Error("it has not said that it waits")
 	}
 }

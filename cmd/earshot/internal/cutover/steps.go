@@ -10,7 +10,10 @@ import (
 	"time"
 
 	"earshot/coordinator/api"
+	"earshot/coordinator/protocol"
 	"earshot/hashmode"
+	"earshot/internal/migration"
+	"earshot/internal/summary"
 	"earshot/raftstore/cluster"
 )
 
@@ -32,26 +35,52 @@ func (c Cluster) DefineUnassigned(ctx context.Context, services []cluster.Defini
 	}
 	for _, change := range plan.Changes {
 		d := change.Definition
-		d.Managed = false
-		d.LocalCheck = slices.ContainsFunc(services, func(given cluster.Definition) bool { return given.Name == d.Name && given.LocalCheck })
+		given := services[slices.IndexFunc(services, func(given cluster.Definition) bool { return given.Name == d.Name })]
+		d.Managed, d.LocalCheck = given.Managed, given.LocalCheck
 		if d.Follows == "" {
-			d.Nodes = marked(pending)
+			d.Nodes = marked(migration.PendingMark)
 		}
 	}
 	return c.Agent.Apply(ctx, plan.Changes)
 }
 
-// TestChecks has this node run the checks of its config file, in the agent's sandbox.
-func (c Cluster) TestChecks(ctx context.Context) error {
-	plan, err := c.Agent.PlanApply(ctx, api.ApplyRequest{})
+// TestChecks waits until the checks of some services have passed on this node, in the agent's sandbox. They are those of
+// its config file, and the slowest may take checkTime. Only a success counts.
+func (c Cluster) TestChecks(ctx context.Context, services []string, checkTime time.Duration) error {
+	deadline := time.Now().Add(checkTime + patience)
+	for _, name := range services {
+		if err := c.awaitSuccess(ctx, name, deadline); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (c Cluster) awaitSuccess(ctx context.Context, service string, deadline time.Time) error {
+	for {
+		plan, err := c.Agent.PlanApply(ctx, api.ApplyRequest{})
+		if err != nil {
+			return err
+		}
+		t := trialOf(plan, service, c.Node)
+		if t.Serves == api.TrialYes {
+			return nil
+		}
+		if t.Serves == api.TrialNo || time.Now().After(deadline) || !protocol.Pause(ctx, pause) {
+			return fmt.Errorf("%s could not serve %s: %s", c.Node, service, t.Why)
+		}
+	}
+}
+
+func trialOf(plan api.ApplyPlan, service, node string) api.Trial {
 	for _, s := range plan.Services {
 		for _, t := range s.Nodes {
-			if t.Node == c.Node && t.Serves == api.TrialNo {
-				return fmt.Errorf("%s could not serve %s: %s", c.Node, s.Name, t.Why)
+			if s.Name == service && t.Node == node {
+				return t
 			}
 		}
 	}
-	return err
+	return api.Trial{Serves: api.TrialNo, Why: cmp.Or(plan.Refused, "the agent has not tried its checks")}
 }
 
 // AwaitSignal says that this backup is ready, and returns when all are.
@@ -93,32 +122,34 @@ func (c Cluster) Signal(ctx context.Context, backups int, joined func(node strin
 		}
 		return nil
 	})
+	if err != nil {
+		return err
+	}
 	for _, name := range ready {
-		if err == nil {
-			_, _, err = c.Agent.In(ctx, name)
+		if _, _, err := c.Agent.In(ctx, name); err != nil {
+			return err
 		}
 	}
-	return err
+	return nil
 }
 
 // TakeAddresses has this node serve the addresses that its keepalived has just given up, and pins all their clients to it.
 func (c Cluster) TakeAddresses(ctx context.Context, addresses []netip.Addr) error {
-	var taken []cluster.Definition
+	taken := map[string]cluster.Definition{} // the edit may run several times
 	err := c.advance(ctx, func(d *cluster.Definition) {
 		if slices.Contains(addresses, d.Address.Addr()) {
-			d.Nodes = marked(pending, c.Node)
-			taken = append(taken, *d)
+			d.Nodes = marked(migration.PendingMark, c.Node)
+			taken[d.Name] = *d
 		}
 	})
 	if err != nil {
 		return err
 	}
 	for _, d := range taken {
-		err = c.await(ctx, stepLimit, func(v view) error { return v.servedBy(d.Name, c.Node) })
-		if err == nil {
-			err = c.pin(ctx, d, c.Node)
+		if err := c.await(ctx, stepLimit, func(v view) error { return v.servedBy(d.Name, c.Node) }); err != nil {
+			return err
 		}
-		if err != nil {
+		if err := c.pin(ctx, d, c.Node); err != nil {
 			return err
 		}
 	}
@@ -130,37 +161,27 @@ func (c Cluster) pin(ctx context.Context, d cluster.Definition, node string) err
 	return c.Agent.Move(ctx, api.MoveRequest{Service: d.Name, Buckets: fmt.Sprintf("0-%d", d.Buckets-1), Node: node})
 }
 
-func (v view) service(name string) api.ServiceStatus {
-	i := slices.IndexFunc(v.Services, func(s api.ServiceStatus) bool { return s.Name == name })
-	if i < 0 {
-		return api.ServiceStatus{}
-	}
-	return v.Services[i]
-}
-
 // servedBy returns nil if a node has all clients of a service.
 func (v view) servedBy(service, node string) error {
-	s, why := v.service(service), ""
-	for _, n := range s.Nodes {
-		own, _ := hashmode.ParseSet(n.Own, s.Buckets) // the agent has written it
-		if n.Name == node && (own.Len() == s.Buckets || s.ActiveNode == node) {
-			return nil
-		}
-		if n.Name == node {
-			why = cmp.Or(n.Unfit, n.Why)
-		}
+	s := v.service(service)
+	share := summary.ShareOf(s, node)
+	if isAll(share.Own, s.Buckets) || s.ActiveNode == node {
+		return nil
 	}
-	return fmt.Errorf("%s does not serve %s: %s", node, service, cmp.Or(why, "the cluster has not given it the clients"))
+	return fmt.Errorf("%s does not serve %s: %s", node, service, cmp.Or(share.Unfit, share.Why, "the cluster has not given it the clients"))
 }
 
-// share waits until each service is pinned to a node, and then gives its address to all nodes. wanted has the config's `nodes`.
-func (c Cluster) share(ctx context.Context, wanted map[string][]string) error {
+// isAll reports whether a set of the status has all buckets of a service.
+func isAll(set string, buckets int) bool {
+	parsed, _ := hashmode.ParseSet(set, buckets) // the agent has written it
+	return set != "" && parsed.Len() == buckets
+}
+
+// Share waits until each service is pinned to a node, and then gives its address to all nodes that the config allows.
+func (c Cluster) Share(ctx context.Context, config []cluster.Definition) error {
 	var members []string
 	err := c.await(ctx, stepLimit, func(v view) error {
-		members = nil
-		for _, n := range v.Nodes {
-			members = append(members, n.Name)
-		}
+		members = v.members()
 		for _, s := range v.Services {
 			isPinned := slices.ContainsFunc(s.Nodes, func(n api.ShareStatus) bool { return n.Pinned != "" })
 			if !isPinned && s.Follows == "" {
@@ -173,22 +194,52 @@ func (c Cluster) share(ctx context.Context, wanted map[string][]string) error {
 		return err
 	}
 	return c.advance(ctx, func(d *cluster.Definition) {
-		nodes := members
-		if len(wanted[d.Name]) > 0 {
-			nodes = wanted[d.Name]
+		nodes := nodesIn(config, d.Name)
+		if len(nodes) == 0 {
+			nodes = members
 		}
-		d.Nodes = marked(pending, slices.Concat(d.Nodes, nodes)...)
+		d.Nodes = marked(migration.PendingMark, slices.Concat(d.Nodes, nodes)...)
+	})
+}
+
+func nodesIn(config []cluster.Definition, service string) []string {
+	for _, d := range config {
+		if d.Name == service {
+			return d.Nodes
+		}
+	}
+	return nil
+}
+
+// AwaitShared waits until Share has put some addresses on this machine, as far as their services allow this node.
+func (c Cluster) AwaitShared(ctx context.Context, addresses []netip.Addr, isLocal func(netip.Addr) bool) error {
+	return c.await(ctx, 2*stepLimit, func(v view) error {
+		shared := !slices.ContainsFunc(v.defined, isPending)
+		for _, d := range v.defined {
+			vip := d.Address.Addr()
+			if !slices.Contains(addresses, vip) || !d.Allows(c.Node) {
+				continue
+			}
+			if !isLocal(vip) {
+				return fmt.Errorf("%s has not got %s", c.Node, vip)
+			}
+			shared = true
+		}
+		if !shared {
+			return errors.New("the master has not shared the addresses in time")
+		}
+		return nil
 	})
 }
 
 // commit ends the migration.
-func (c Cluster) commit(ctx context.Context, wanted map[string][]string) error {
-	return c.advance(ctx, func(d *cluster.Definition) { d.Nodes = wanted[d.Name] })
+func (c Cluster) commit(ctx context.Context, config []cluster.Definition) error {
+	return c.advance(ctx, func(d *cluster.Definition) { d.Nodes = nodesIn(config, d.Name) })
 }
 
-// AwaitCommit is for a backup, while the master tests.
-func (c Cluster) AwaitCommit(ctx context.Context, advert time.Duration) error {
-	return c.await(ctx, 6*stepLimit+advert, func(v view) error {
+// AwaitCommit is for a backup, while the master tests. more is the time for keepalived's advert and for the checks.
+func (c Cluster) AwaitCommit(ctx context.Context, more time.Duration) error {
+	return c.await(ctx, 6*stepLimit+more, func(v view) error {
 		if slices.ContainsFunc(v.defined, isPending) {
 			return errors.New("the master has not finished its test in time")
 		}
@@ -196,15 +247,24 @@ func (c Cluster) AwaitCommit(ctx context.Context, advert time.Duration) error {
 	})
 }
 
-// Unpin lets the nodes share the clients after the commit.
-func (c Cluster) Unpin(ctx context.Context) error {
+// Unpin lets the nodes share the clients after the commit. A role is released by its own node alone, and stays pinned
+// there if keepalived preempted for its address.
+func (c Cluster) Unpin(ctx context.Context, served, preempted []netip.Addr) error {
 	have, err := c.Agent.KnownServices(ctx)
+	if err != nil {
+		return err
+	}
 	for _, d := range have.Services {
-		if err == nil && d.Follows == "" {
-			err = c.pin(ctx, d, "")
+		vip := d.Address.Addr()
+		stays := !slices.Contains(served, vip) || slices.Contains(preempted, vip)
+		if d.Follows != "" || d.OneActive() && stays {
+			continue
+		}
+		if err := c.pin(ctx, d, ""); err != nil {
+			return err
 		}
 	}
-	return err
+	return nil
 }
 
 // Withdraw tells the other commands to give up, and leaves each address only on the node that has its clients. It
@@ -219,7 +279,7 @@ func (c Cluster) Withdraw(ctx context.Context) (committed bool) {
 			return ErrCommitted
 		}
 		if isPending(*d) {
-			d.Nodes = marked(withdrawn, v.owners(d.Name)...)
+			d.Nodes = marked(migration.WithdrawnMark, v.owners(d.Name)...)
 		}
 		return nil
 	})

@@ -25,25 +25,18 @@ type Test struct {
 	Services []cluster.Definition
 	// Advert is keepalived's interval. A backup that has not joined takes an address within that time.
 	Advert time.Duration
+	// CheckTime is how long the slowest check may take.
+	CheckTime time.Duration
 	// Probe is the kernel's, which asks whether another host has an address.
 	Probe func([]cluster.Definition) []spec.Finding
 }
 
-// Complete tests the cluster, and commits the migration if it passes.
+// Complete tests the cluster after Share, and commits the migration if it passes.
 func (c Cluster) Complete(ctx context.Context, t Test) error {
-	wanted := map[string][]string{}
-	for _, d := range t.Services {
-		wanted[d.Name] = d.Nodes
-	}
-	err := c.share(ctx, wanted)
-	if err != nil {
+	if err := c.untilAborted(ctx, func(ctx context.Context) error { return c.test(ctx, t) }); err != nil {
 		return err
 	}
-	err = c.untilAborted(ctx, func(ctx context.Context) error { return c.test(ctx, t) })
-	if err != nil {
-		return err
-	}
-	return c.commit(ctx, wanted)
+	return c.commit(ctx, t.Services)
 }
 
 // untilAborted runs f, and cancels it if another command gives up or a node is lost.
@@ -62,24 +55,25 @@ func (c Cluster) untilAborted(ctx context.Context, f func(context.Context) error
 
 func (c Cluster) test(ctx context.Context, t Test) error {
 	began := time.Now()
-	err := c.chooseMACModes(ctx, t.Services)
-	if err == nil {
-		err = c.checkAlone(ctx, t)
+	if err := c.chooseMACModes(ctx, t.Services); err != nil {
+		return err
 	}
-	if err == nil {
-		err = c.await(ctx, stepLimit, view.checkAllReady)
+	if err := c.checkAlone(ctx, t); err != nil {
+		return err
 	}
-	if err == nil {
-		err = c.examine(ctx)
+	if err := c.await(ctx, stepLimit+t.CheckTime, view.checkAllReady); err != nil {
+		return err
 	}
-	if rest := t.Advert - time.Since(began); err == nil && rest > 0 {
+	if err := c.examine(ctx); err != nil {
+		return err
+	}
+	if rest := t.Advert - time.Since(began); rest > 0 {
 		protocol.Pause(ctx, rest)
-		err = c.checkAlone(ctx, t)
+		if err := c.checkAlone(ctx, t); err != nil {
+			return err
+		}
 	}
-	if err == nil {
-		err = c.await(ctx, patience, view.checkAllServed)
-	}
-	return err
+	return c.await(ctx, patience, view.checkAllServed)
 }
 
 // chooseMACModes takes unicast for each address whose cluster MAC the network does not carry. Clients are not served
@@ -195,6 +189,9 @@ func (v view) checkAllReady() error {
 
 func (v view) checkAllServed() error {
 	for _, s := range v.Services {
+		if s.Ownerless != "" { // the verdict leaves it to keepalived
+			return fmt.Errorf("the clients of %s are not served: no node has them", s.Name)
+		}
 		if s.Verdict.Fails() {
 			return fmt.Errorf("the clients of %s are not served: %s", s.Name, s.Verdict.Why)
 		}

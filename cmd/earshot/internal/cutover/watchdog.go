@@ -32,13 +32,18 @@ type Changes struct {
 	// Stopped: keepalived must be started again. Serves are the addresses whose clients are on this machine.
 	Stopped bool
 	Serves  []netip.Addr
+	// Preempted are the addresses that this machine's keepalived takes back after an outage.
+	Preempted []netip.Addr
 	// Made are files that were not there before.
 	Made []string
 	// Committed: the command has seen the commit.
 	Committed bool
-	// Rollback: the migration was complete long ago. If keepalived fails, the cluster goes on with the services of Before.
-	Rollback bool
-	Before   []cluster.Definition
+	// Rollback: the migration was complete long ago. IsFirst: this node has drawn the clients to itself, so if its
+	// keepalived fails, the cluster goes on with the shares of Before.
+	Rollback, IsFirst bool
+	Before            Shares
+	// Draining: that rollback still waits for the other nodes, so it is given up.
+	Draining bool
 }
 
 // A Watchdog is a process that completes or undoes the last changes that it was sent, as soon as the command ends or calls Release.
@@ -56,10 +61,10 @@ func StartWatchdog(changes Changes, out io.Writer) (*Watchdog, error) {
 	w.process = &exec.Cmd{Path: "/proc/self/exe", Args: []string{watchdogName}, Stdout: out, Stderr: &w.failure, SysProcAttr: &syscall.SysProcAttr{Setsid: true}}
 	var err error
 	w.updates, err = w.process.StdinPipe()
-	if err == nil {
-		err = w.process.Start()
-	}
 	if err != nil {
+		return nil, err
+	}
+	if err := w.process.Start(); err != nil {
 		return nil, fmt.Errorf("start the process that undoes a failed migration: %w", err)
 	}
 	return w, w.Update()

@@ -15,6 +15,15 @@ import (
 
 // Import reads a config with its includes, as this machine's keepalived does.
 func (d Daemon) Import(file string) (importer.Takeover, error) {
+	return d.importBy(importer.TakeOver, file)
+}
+
+// ImportAsOne is Import for a site that stays active/passive.
+func (d Daemon) ImportAsOne(file string) (importer.Takeover, error) {
+	return d.importBy(importer.TakeOverAsOne, file)
+}
+
+func (d Daemon) importBy(takeOver func(importer.File, string, importer.Includer) (importer.Takeover, error), file string) (importer.Takeover, error) {
 	main, err := read(file)
 	if err != nil {
 		return importer.Takeover{}, hint.Misuse(err)
@@ -24,7 +33,7 @@ func (d Daemon) Import(file string) (importer.Takeover, error) {
 	}
 	host, _ := os.Hostname() // then no condition names this host
 	host, _, _ = strings.Cut(host, ".")
-	return importer.TakeOver(main, cmp.Or(d.option("-i", "--config-id"), host), included)
+	return takeOver(main, cmp.Or(d.option("-i", "--config-id"), host), included)
 }
 
 func sameFile(a, b string) bool {

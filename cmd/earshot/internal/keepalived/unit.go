@@ -1,5 +1,5 @@
 // Package keepalived knows this machine's keepalived: its systemd unit, its files, and what it does beside moving
-// addresses. It never edits a file.
+// addresses. It never edits keepalived's files.
 package keepalived
 
 import (
@@ -45,8 +45,9 @@ func Find(ctx context.Context) (Daemon, error) {
 	if err != nil {
 		return Daemon{}, err
 	}
-	if unit["LoadState"] != "loaded" {
-		return Daemon{}, hint.Add(fmt.Errorf("%w: %s is %s", ErrMissing, Unit, unit["LoadState"]), "it must be installed, and not masked")
+	isMasked := unit["LoadState"] == "masked" && isInstalled()
+	if unit["LoadState"] != "loaded" && !isMasked {
+		return Daemon{}, hint.Add(fmt.Errorf("%w: %s is %s", ErrMissing, Unit, unit["LoadState"]), "install its package")
 	}
 	d := Daemon{Runs: unit["MainPID"] != "0", execStop: unit["ExecStop"]}
 	line, _ := os.ReadFile("/proc/" + unit["MainPID"] + "/cmdline") // there is none unless it runs
@@ -87,9 +88,6 @@ func Start(ctx context.Context) error { return ctl(ctx, "start") }
 
 // Enable has keepalived start at boot.
 func Enable(ctx context.Context) error { return ctl(ctx, "enable") }
-
-// Disable keeps keepalived from starting at boot.
-func Disable(ctx context.Context) error { return ctl(ctx, "disable") }
 
 func ctl(ctx context.Context, args ...string) error {
 	_, err := units.Ctl(ctx, append(args, Unit)...)

@@ -13,9 +13,7 @@ import (
 
 	"earshot/cmd/earshot/hint"
 	"earshot/cmd/earshot/internal/keepalived"
-	"earshot/cmd/earshot/setup"
 	"earshot/coordinator/protocol"
-	"earshot/nft"
 	"earshot/nft/spec"
 	"earshot/raftstore/cluster"
 )
@@ -44,7 +42,7 @@ func (w *watchdog) handBack(ctx context.Context) error {
 	if w.Stopped && len(w.Serves) == 0 {
 		orphans, failed := w.awaitMaster(ctx)
 		if failed != nil {
-			return errors.Join(err, failed, disable(ctx))
+			return errors.Join(err, failed, w.host.disableAgent(ctx))
 		}
 		standIns, failed = w.standIn(orphans)
 		err = errors.Join(err, failed)
@@ -52,7 +50,7 @@ func (w *watchdog) handBack(ctx context.Context) error {
 	if w.Stopped {
 		err = errors.Join(err, w.spareOtherMasters(), w.startKeepalived(ctx, standIns))
 	}
-	return errors.Join(err, disable(ctx))
+	return errors.Join(err, w.host.disableAgent(ctx))
 }
 
 // servedElsewhere are the addresses of other masters, if this machine is a master, too.
@@ -71,7 +69,7 @@ func (w *watchdog) spareOtherMasters() error {
 	if len(w.servedElsewhere()) == 0 {
 		return nil
 	}
-	return nft.DropResets(w.servedElsewhere())
+	return w.host.dropResets(w.servedElsewhere())
 }
 
 // awaitOtherMasters keeps that protection until their keepalived has had the time to preempt.
@@ -81,16 +79,11 @@ func (w *watchdog) awaitOtherMasters(ctx context.Context) {
 	}
 }
 
-func disable(ctx context.Context) error {
-	_, err := setup.Disable(ctx)
-	return err
-}
-
 func (w *watchdog) limit() time.Duration { return startLimit + masterDown*w.Advert }
 
 // A standIn serves an address until keepalived has it.
 type standIn struct {
-	*nft.StandIn
+	standInAddress
 	service cluster.Definition
 }
 
@@ -100,7 +93,7 @@ func (w *watchdog) standIn(addresses []netip.Addr) (all []standIn, err error) {
 		if !slices.Contains(addresses, d.Address.Addr()) {
 			continue
 		}
-		s, failed := nft.NewStandIn(d.Interface, d.Address.Addr(), w.limit()+agentLimit)
+		s, failed := w.host.newStandIn(d, w.limit()+agentLimit)
 		if failed != nil {
 			err = errors.Join(err, failed)
 			continue
@@ -150,13 +143,13 @@ func (w *watchdog) awaitClusterEnd(ctx context.Context) error {
 
 // isAnswered reports whether anybody answers for an address.
 func (w *watchdog) isAnswered(d cluster.Definition) bool {
-	mac, _ := w.kernel.WhoHas(d.Interface, d.Address.Addr()) // without a link, nobody does
+	mac, _ := w.host.WhoHas(d.Interface, d.Address.Addr()) // without a link, nobody does
 	return mac != nil
 }
 
 // hasForeignHolder reports whether a host answers for an address that is no node. Nodes ignore this probe.
 func (w *watchdog) hasForeignHolder(d cluster.Definition) bool {
-	return slices.ContainsFunc(w.kernel.Probe([]cluster.Definition{d}), func(f spec.Finding) bool { return errors.Is(f.Err, spec.ErrAddressInUse) })
+	return slices.ContainsFunc(w.host.Probe([]cluster.Definition{d}), func(f spec.Finding) bool { return errors.Is(f.Err, spec.ErrAddressInUse) })
 }
 
 // startKeepalived returns when a keepalived has each address of the stand-ins.
@@ -170,7 +163,7 @@ func (w *watchdog) startKeepalived(ctx context.Context, standIns []standIn) erro
 	}
 	steps.Go(func() error {
 		defer close(started)
-		return keepalived.Start(ctx)
+		return w.host.startKeepalived(ctx)
 	})
 	if err := steps.Wait(); err != nil {
 		return hint.Add(err, "`journalctl -u keepalived` tells why")
@@ -218,7 +211,7 @@ func (w *watchdog) serve(ctx context.Context, s standIn, started <-chan struct{}
 // awaitForeignHolder reports whether a host outside the cluster answers for an address.
 func (w *watchdog) awaitForeignHolder(ctx context.Context, d cluster.Definition) bool {
 	for protocol.Pause(ctx, announceIPv4) {
-		mac, _ := w.kernel.WhoHas(d.Interface, d.Address.Addr()) // the next question may work
+		mac, _ := w.host.WhoHas(d.Interface, d.Address.Addr()) // the next question may work
 		if mac != nil && !bytes.Equal(mac, d.HardwareAddr()) {
 			return true
 		}

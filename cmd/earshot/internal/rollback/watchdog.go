@@ -37,7 +37,8 @@ func Watchdog(ctx context.Context, updates io.Reader, stdout, stderr io.Writer) 
 	signal.Notify(make(chan os.Signal, 1), syscall.SIGHUP, syscall.SIGINT, syscall.SIGTERM, syscall.SIGPIPE)
 	_ = syscall.Setpriority(syscall.PRIO_PGRP, 0, -20) // clients wait for it, but it works without
 	return cutover.Serve(updates, stderr, func(changes cutover.Changes) error {
-		w := &watchdog{Changes: changes, cluster: cutover.Cluster{Agent: api.NewClient(changes.Socket), Node: changes.Node}, state: agent.Removal{DataDir: changes.DataDir}}
+		steps := cutover.Cluster{Agent: api.NewClient(changes.Socket), Node: changes.Node}
+		w := &watchdog{Changes: changes, cluster: steps, host: thisHost{}, state: agent.Removal{DataDir: changes.DataDir}}
 		err := w.run(ctx)
 		if left := nft.RemoveVRRPRules(); left != nil {
 			w.say("warning", "%v", left)
@@ -49,9 +50,9 @@ func Watchdog(ctx context.Context, updates io.Reader, stdout, stderr io.Writer) 
 
 type watchdog struct {
 	cutover.Changes
-	cluster cutover.Cluster
+	cluster clusterSteps
 	state   agent.Removal
-	kernel  agent.HostKernel
+	host    host
 	report  bytes.Buffer
 }
 
@@ -62,6 +63,9 @@ func (w *watchdog) say(what, format string, args ...any) {
 func (w *watchdog) run(ctx context.Context) error {
 	if w.Committed {
 		return w.complete(ctx)
+	}
+	if w.Draining {
+		return w.restoreShares(ctx)
 	}
 	if w.Rollback {
 		return w.rollBack(ctx)
@@ -79,27 +83,29 @@ func (w *watchdog) run(ctx context.Context) error {
 
 // complete makes the migration last.
 func (w *watchdog) complete(ctx context.Context) error {
-	_, err := units.Ctl(ctx, "enable", units.Agent)
-	if err == nil {
-		err = keepalived.Disable(ctx)
+	const byHand = "before the next boot, run: systemctl enable earshot; systemctl disable keepalived; systemctl mask keepalived"
+	if err := w.host.agentCtl(ctx, "enable"); err != nil {
+		return hint.Add(err, byHand)
 	}
-	if err != nil {
-		return hint.Add(err, "before the next boot, run: systemctl enable earshot; systemctl disable keepalived")
+	if err := w.host.maskKeepalived(ctx); err != nil {
+		return hint.Add(err, byHand)
 	}
-	w.say("enabled", "%s, and disabled %s", units.Agent, keepalived.Unit)
-	return hint.Add(w.cluster.Unpin(ctx), "one node keeps all clients until you run `earshot move --unpin`")
+	w.say("enabled", "%s, and masked %s", units.Agent, keepalived.Unit)
+	return hint.Add(w.cluster.Unpin(ctx, w.Serves, w.Preempted), "one node keeps all clients until you run `earshot move --unpin`")
 }
 
 func (w *watchdog) rollBack(ctx context.Context) error {
-	err := w.handBack(ctx)
-	if err != nil {
+	hasKeepalived := len(w.Services) > 0
+	if err := w.host.unmaskKeepalived(ctx); err != nil && hasKeepalived {
+		return errors.Join(err, w.restoreShares(ctx))
+	}
+	if err := w.handBack(ctx); err != nil {
 		return errors.Join(err, w.resume(ctx))
 	}
-	if len(w.Services) == 0 { // this machine has no keepalived
+	if !hasKeepalived {
 		return w.cleanUp()
 	}
-	err = keepalived.Enable(ctx)
-	if err != nil {
+	if err := w.host.enableKeepalived(ctx); err != nil {
 		return err
 	}
 	w.say("enabled", "%s, and disabled %s", keepalived.Unit, units.Agent)
@@ -110,7 +116,7 @@ func (w *watchdog) rollBack(ctx context.Context) error {
 func (w *watchdog) killAgent(ctx context.Context) {
 	err := w.state.Seal()
 	if err == nil { // without a data directory, no agent has run
-		_, _ = units.Ctl(ctx, "kill", "--signal=SIGKILL", units.Agent) // it fails if none runs
+		_ = w.host.agentCtl(ctx, "kill", "--signal=SIGKILL") // it fails if none runs
 	}
 }
 
@@ -119,7 +125,7 @@ func (w *watchdog) flush(ctx context.Context) (err error) {
 	ctx, cancel := context.WithTimeout(ctx, agentLimit)
 	defer cancel()
 	protocol.Await(ctx, 2*time.Millisecond, func() bool {
-		_, err = w.kernel.Flush()
+		_, err = w.host.Flush()
 		return err == nil
 	})
 	return err
@@ -128,24 +134,29 @@ func (w *watchdog) flush(ctx context.Context) (err error) {
 // resume puts the node back into its cluster after keepalived has failed.
 func (w *watchdog) resume(ctx context.Context) error {
 	if w.Stopped {
-		_ = keepalived.Stop(ctx) // it may not have started
+		_ = w.host.stopKeepalived(ctx) // it may not have started
+		_ = w.host.maskKeepalived(ctx) // the agent matters more, and warns if keepalived runs
 	}
 	os.Remove(filepath.Join(w.DataDir, setup.LeftMark))
-	_, err := units.Ctl(ctx, "enable", "--now", "--no-block", units.Agent)
-	if err != nil {
+	if err := w.host.agentCtl(ctx, "enable", "--now", "--no-block"); err != nil {
 		return err
 	}
 	w.say("started", "%s again", units.Agent)
-	if w.Before == nil {
+	if !w.IsFirst {
 		return nil
 	}
+	return w.restoreShares(ctx)
+}
+
+// restoreShares gives the clients back to all nodes, as soon as the agent has a leader.
+func (w *watchdog) restoreShares(ctx context.Context) (err error) {
 	ctx, cancel := context.WithTimeout(ctx, agentLimit)
 	defer cancel()
 	protocol.Await(ctx, 100*time.Millisecond, func() bool {
 		err = w.cluster.RestoreShares(ctx, w.Before)
 		return err == nil
 	})
-	return err
+	return hint.Add(err, "`earshot status` says what is left to do")
 }
 
 // cleanUp leaves the machine so that `init --from` or `join --from` works again.

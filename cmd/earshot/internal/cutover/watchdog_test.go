@@ -1,0 +1,75 @@
+package cutover
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"strings"
+	"testing"
+
+	"earshot/cmd/earshot/hint"
+)
+
+// TestMain is the watchdog, too. The name of its node says how it ends.
+func TestMain(m *testing.M) {
+	if !IsWatchdog(os.Args) {
+		os.Exit(m.Run())
+	}
+	os.Exit(Serve(os.Stdin, os.Stderr, func(c Changes) error {
+		fmt.Printf("stopped=%t", c.Stopped)
+		return map[string]error{"late": ErrCommitted, "failing": hint.Add(errors.New("no keepalived"), "install it")}[c.Node]
+	}))
+}
+
+func TestWatchdogActsOnTheLastChanges(t *testing.T) {
+	for node, want := range map[string]struct{ err, hint string }{
+		"n1":      {},
+		"late":    {err: ErrCommitted.Error()},
+		"failing": {err: "no keepalived", hint: "install it"},
+	} {
+		var out strings.Builder
+		w, err := StartWatchdog(Changes{Node: node}, &out)
+		if err != nil {
+			t.Fatal(err)
+		}
+		w.Stopped = true
+		assertError(t, w.Update(), "")
+		err = w.Release()
+		assertError(t, err, want.err)
+		if hint.Of(err) != want.hint || out.String() != "stopped=true" {
+			t.Errorf("%s: hint %q, output %q", node, hint.Of(err), &out)
+		}
+		assertError(t, w.Update(), "has ended")
+	}
+}
+
+func TestWatchdogReportsItsOwnDeath(t *testing.T) {
+	w, err := StartWatchdog(Changes{}, io.Discard)
+	if err != nil {
+		t.Fatal(err)
+	}
+	assertError(t, w.process.Process.Kill(), "")
+	if w.Release() == nil {
+		t.Error("Release reports a success")
+	}
+}
+
+func TestServeIgnoresAnUpdateThatWasCutShort(t *testing.T) {
+	for input, want := range map[string]string{``: "", `{"Node":"n1"}` + "\n" + `{"Node":"n2`: "n1"} {
+		got := ""
+		status := Serve(strings.NewReader(input), io.Discard, func(c Changes) error {
+			got = c.Node
+			return nil
+		})
+		if got != want || status != 0 {
+			t.Errorf("%q: it acts for %q, and exits with %d", input, got, status)
+		}
+	}
+}
+
+func TestIsWatchdogTakesNoCommandForOne(t *testing.T) {
+	if IsWatchdog([]string{"earshot"}) || IsWatchdog([]string{watchdogName, "status"}) {
+		t.Error("a command runs as a watchdog")
+	}
+}
