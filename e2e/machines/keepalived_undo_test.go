@@ -126,13 +126,13 @@ func TestAMigrationStopsAtWhatItCannotSettle(t *testing.T) {
 	n1, n2 := l.Nodes[0], l.Nodes[1]
 	startKeepalived(l, plainConfig)
 	const imported = "/etc/earshot/imported.yaml"
-	pid := func(m *Machine) string { return m.Run("systemctl show --property=MainPID keepalived") }
+
 	stops := func(m *Machine, command string, parts ...string) {
 		l.t.Helper()
-		before := pid(m)
+		before := keepalivedPID(m)
 		mustPrint(l.t, typeIn(m, command).end(1), parts...)
 		m.Run("test ! -e " + Config + " -a ! -e /var/lib/earshot/raft.db")
-		if pid(m) != before {
+		if keepalivedPID(m) != before {
 			l.t.Errorf("the keepalived of %s was restarted", m.Name)
 		}
 	}
