@@ -267,8 +267,8 @@ func (c Cluster) RestoreShares(ctx context.Context, before Shares) error {
 // drain, and may have to take over. It calls waits before each pause.
 func (c Cluster) AwaitEnd(ctx context.Context, first string, waits func()) error {
 	for {
-		v, err := c.look(ctx)
-		hasEnded := err != nil || isGone(v.Status, first)
+		v, _ := c.look(ctx) // without a status, there is no quorum
+		hasEnded := isGone(v.Status, first)
 		hasMark := slices.ContainsFunc(v.defined, func(d cluster.Definition) bool { return stageOf(d) != migration.None })
 		switch {
 		case ctx.Err() != nil:

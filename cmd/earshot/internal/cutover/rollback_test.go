@@ -38,6 +38,7 @@ func TestBeginRollbackElectsOneNodeAndKeepsTheOthers(t *testing.T) {
 		{name: "again after a power loss", services: services(web(onN1, "n1", "n2")), prepare: third, changes: marked[1:]},
 		{name: "again after it had excluded the others", services: services(web(withdrawn, "n1")), changes: marked},
 		{name: "another node waits", services: services(web(onN2, "n1", "n2")), err: "n2 is first"},
+		{name: "it waits beside a dead one", services: services(web(onN2, "n1", "n2")), prepare: func(a *fakeAgent) { third(a); failed("n3")(a) }, err: "n2 is first"},
 		{name: "another node has died while it waited", services: services(web(onN2, "n1", "n2")), prepare: failed("n2"), changes: marked},
 		{name: "another node has handed back", services: services(web(withdrawn, "n2")), prepare: failed("n2"), err: "n2 is first"},
 		{name: "no status", services: services(web()), prepare: failing("Status"), err: errAgent.Error()},
@@ -48,6 +49,13 @@ func TestBeginRollbackElectsOneNodeAndKeepsTheOthers(t *testing.T) {
 func TestPrecedesTakesALostQuorumForADeath(t *testing.T) {
 	if first := (Cluster{Node: "n1"}).Precedes(services(web(onN2, "n1", "n2")), api.Status{}); first != "" {
 		t.Errorf("the node waits for %s", first)
+	}
+}
+
+func TestPrecedesLooksAtAllServices(t *testing.T) {
+	s := api.Status{Cluster: api.ClusterStatus{Quorum: true}}
+	if first := (Cluster{Node: "n1"}).Precedes(services(follower(), web(onN2, "n1", "n2")), s); first != "n2" {
+		t.Errorf("the node waits for %q", first)
 	}
 }
 
@@ -73,7 +81,19 @@ func TestPinAllHereWaitsForTheOtherNodes(t *testing.T) {
 			a.setShare("web", "n2", api.ShareStatus{Drain: "8-15", DrainLeftMS: graceLeft})
 		}
 	}
+	mail := web(onN1, "n1", "n2")
+	mail.Name = "mail"
 	runSteps(t, pin, []step{
+		{name: "the first of two services drains", services: services(begun[0], mail), takes: time.Minute, changes: []string{pinned[0], "pin mail 0-15 to n1"},
+			prepare: func(a *fakeAgent) {
+				draining(a, "", time.Minute)
+				a.setShare("mail", "n1", api.ShareStatus{Own: "0-15"})
+			}},
+		{name: "neither of two drains", services: services(begun[0], mail), changes: []string{pinned[0], "pin mail 0-15 to n1"},
+			prepare: func(a *fakeAgent) {
+				a.setShare("web", "n1", api.ShareStatus{Own: "0-15"})
+				a.setShare("mail", "n1", api.ShareStatus{Own: "0-15"})
+			}},
 		{name: "the buckets come late", services: begun, takes: 5 * time.Second, changes: pinned,
 			prepare: func(a *fakeAgent) {
 				a.after(5*time.Second, func() { a.setShare("web", "n1", api.ShareStatus{Own: "0-15", Pinned: "0-15"}) })
@@ -119,6 +139,7 @@ func TestExcludeOthersGivesThemALeaseToLearnOfIt(t *testing.T) {
 		return func(ctx context.Context, c Cluster) error { return c.ExcludeOthers(ctx, cut, func(int) {}) }
 	}
 	begun := services(web(onN1, "n1", "n2"), db(onN1, "n1", "n2"), follower())
+	begun[2].Nodes = []string{withdrawn, "n1"} // as its lead will have them
 	roleComes := func(a *fakeAgent) {
 		draining(a, "", 0)
 		a.after(5*time.Second, func() { a.verdicts["db"] = api.ServiceStatus{ActiveNode: "n1"} })
@@ -127,6 +148,7 @@ func TestExcludeOthersGivesThemALeaseToLearnOfIt(t *testing.T) {
 		{name: "the role comes", services: begun, prepare: roleComes, takes: 5*time.Second + lease,
 			changes: []string{"web [keepalived-again n1], db [keepalived-again n1]"}},
 		{name: "another command has taken over", services: services(web(onN2, "n1", "n2")), err: "another command has changed"},
+		{name: "no leader", services: begun, prepare: failing("Apply"), err: errAgent.Error(), takes: stepLimit},
 		{name: "no status", services: begun[:1], prepare: failing("Status"), err: errAgent.Error(), changes: []string{"web [keepalived-again n1]"}},
 	})
 	runSteps(t, exclude(true), []step{{name: "with --now", services: begun, prepare: roleComes, takes: 5*time.Second + lease,
@@ -168,8 +190,8 @@ func TestRestoreSharesUndoesOnlyThisNodesRollback(t *testing.T) {
 	}
 	begun, cut := services(web(onN1, "n1", "n2"), db(onN1, "n1", "n2")), services(web(withdrawn, "n1"))
 	cut[0].Drain = 0
-	runSteps(t, restore(db(), web("n1", "n2"), follower()), []step{
-		{name: "while it waits", services: begun, changes: []string{"unpin web 0-15", "web [n1 n2], db []", "pin web 7 to n2"}},
+	runSteps(t, restore(db("n2"), web("n1", "n2"), follower()), []step{
+		{name: "while it waits", services: begun, changes: []string{"unpin web 0-15", "web [n1 n2], db [n2]", "pin web 7 to n2"}},
 		{name: "after --now", services: cut, changes: []string{"unpin web 0-15", "web [n1 n2] drain=1m0s", "pin web 7 to n2"}},
 		{name: "another node's", services: services(web(onN2, "n1", "n2"))},
 		{name: "before it has begun", services: services(web())},

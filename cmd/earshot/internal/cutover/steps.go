@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"net/netip"
 	"slices"
 	"time"
@@ -145,7 +146,8 @@ func (c Cluster) TakeAddresses(ctx context.Context, addresses []netip.Addr) erro
 	if err != nil {
 		return err
 	}
-	for _, d := range taken {
+	for _, name := range slices.Sorted(maps.Keys(taken)) {
+		d := taken[name]
 		if err := c.await(ctx, stepLimit, func(v view) error { return v.servedBy(d.Name, c.Node) }); err != nil {
 			return err
 		}

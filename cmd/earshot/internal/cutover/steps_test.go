@@ -66,6 +66,9 @@ func TestChecksCountOnlyASuccess(t *testing.T) {
 		{name: "a refused plan", prepare: func(a *fakeAgent) { a.plan.Refused = "too many" }, err: "too many"},
 		{name: "no plan", prepare: failing("PlanApply"), err: errAgent.Error()},
 	})
+	runSteps(t, func(ctx context.Context, c Cluster) error { return c.TestChecks(ctx, []string{"web", "db"}, checkTime) }, []step{
+		{name: "a second service fails", prepare: trial(api.TrialYes, ""), err: "n1 could not serve db"},
+	})
 }
 
 func TestAwaitSignalEndsWhenTheMasterBringsTheBackupIn(t *testing.T) {
@@ -141,6 +144,7 @@ func TestTakeAddressesPinsOnlyWhatThisNodeServes(t *testing.T) {
 			err: "502", takes: stepLimit, changes: []string{taken}},
 		{name: "no pin", services: both, prepare: func(a *fakeAgent) { serves("n1", "0-15")(a); failing("Move")(a) },
 			err: errAgent.Error(), takes: time.Second, changes: []string{taken}},
+		{name: "no services", services: both, prepare: failing("KnownServices"), err: errAgent.Error()},
 		{name: "after a withdrawal", services: services(web(withdrawn)), err: ErrWithdrawn.Error()},
 		{name: "another command is faster once", services: both, takes: time.Second, changes: []string{taken, "pin web 0-15 to n1"},
 			prepare: func(a *fakeAgent) {
@@ -149,10 +153,18 @@ func TestTakeAddressesPinsOnlyWhatThisNodeServes(t *testing.T) {
 				serves("n1", "0-15")(a)
 			}},
 	})
-	runSteps(t, func(ctx context.Context, c Cluster) error { return c.TakeAddresses(ctx, []netip.Addr{dbIP}) }, []step{{
-		name: "a role", services: both, prepare: func(a *fakeAgent) { a.verdicts["db"] = api.ServiceStatus{ActiveNode: "n1"} },
-		changes: []string{"db [keepalived n1]", "pin db 0-0 to n1"},
+	runSteps(t, func(ctx context.Context, c Cluster) error { return c.TakeAddresses(ctx, []netip.Addr{webIP, dbIP}) }, []step{{
+		name: "a role, too", services: both, takes: time.Second,
+		prepare: func(a *fakeAgent) {
+			serves("n1", "0-15")(a)
+			a.verdicts["db"] = api.ServiceStatus{ActiveNode: "n1"}
+		},
+		changes: []string{taken + ", db [keepalived n1]", "pin db 0-0 to n1", "pin web 0-15 to n1"},
 	}})
+}
+
+func TestServedByNeedsTheServiceInTheStatus(t *testing.T) {
+	assertError(t, view{}.servedBy("web", "n1"), "n1 does not serve web")
 }
 
 func TestShareWaitsUntilEachAddressIsTaken(t *testing.T) {

@@ -50,8 +50,36 @@ func TestWatchdogReportsItsOwnDeath(t *testing.T) {
 		t.Fatal(err)
 	}
 	assertError(t, w.process.Process.Kill(), "")
-	if w.Release() == nil {
-		t.Error("Release reports a success")
+	if err := w.Release(); err == nil || err.Error() == "" {
+		t.Errorf("Release reports %q", err)
+	}
+}
+
+func TestWatchdogActsWithoutAnUpdate(t *testing.T) {
+	var out strings.Builder
+	w, err := StartWatchdog(Changes{Stopped: true}, &out)
+	if err != nil {
+		t.Fatal(err)
+	}
+	assertError(t, w.Release(), "")
+	if out.String() != "stopped=true" {
+		t.Errorf("output %q", &out)
+	}
+}
+
+func TestServeReportsByItsExitStatus(t *testing.T) {
+	for _, c := range []struct {
+		err    error
+		status int
+		stderr string
+	}{
+		{err: ErrCommitted, status: exitCommitted},
+		{err: hint.Add(errors.New("no keepalived"), "install it"), status: 1, stderr: "no keepalived\nhint: install it\n"},
+	} {
+		var stderr strings.Builder
+		if status := Serve(strings.NewReader("{}"), &stderr, func(Changes) error { return c.err }); status != c.status || stderr.String() != c.stderr {
+			t.Errorf("%v: exit status %d, and %q", c.err, status, &stderr)
+		}
 	}
 }
 
@@ -69,6 +97,9 @@ func TestServeIgnoresAnUpdateThatWasCutShort(t *testing.T) {
 }
 
 func TestIsWatchdogTakesNoCommandForOne(t *testing.T) {
+	if !IsWatchdog([]string{watchdogName}) {
+		t.Error("the watchdog runs as a command")
+	}
 	if IsWatchdog([]string{"earshot"}) || IsWatchdog([]string{watchdogName, "status"}) {
 		t.Error("a command runs as a watchdog")
 	}

@@ -61,7 +61,7 @@ type run struct {
 
 func failing(step string) map[string]time.Duration { return map[string]time.Duration{step: forever} }
 
-func (r run) check(t *testing.T) *fakeHost {
+func (r run) check(t *testing.T) {
 	dir := t.TempDir()
 	for _, name := range ofNode {
 		if err := os.WriteFile(filepath.Join(dir, name), nil, 0o600); err != nil {
@@ -90,7 +90,6 @@ func (r run) check(t *testing.T) *fakeHost {
 	if !slices.Equal(files, slices.Sorted(slices.Values(r.files))) {
 		t.Errorf("files %q, want %q", files, r.files)
 	}
-	return h
 }
 
 func checkAll(t *testing.T, runs []run) {
@@ -203,6 +202,15 @@ func TestWatchdogRollsBackOrResumes(t *testing.T) {
 	})
 }
 
+func TestKillAgentSparesAnAgentWithAnotherDataDirectory(t *testing.T) {
+	h := &fakeHost{began: time.Now()}
+	w := &watchdog{host: h, state: agent.Removal{DataDir: filepath.Join(t.TempDir(), "missing")}}
+	w.killAgent(t.Context())
+	if len(h.steps) > 0 {
+		t.Errorf("steps %q", h.steps)
+	}
+}
+
 func TestStandInAnnouncesIPv6MoreOften(t *testing.T) {
 	const takesAfter = 4 * time.Second
 	for vip, every := range map[netip.Addr]time.Duration{ipA: announceIPv4, netip.MustParseAddr("fd00::20"): announceIPv6} {
@@ -218,6 +226,9 @@ func TestStandInAnnouncesIPv6MoreOften(t *testing.T) {
 			}
 			if want := 1 + int(takesAfter/every); h.announcements != want {
 				t.Errorf("%s: %d announcements, want %d", vip, h.announcements, want)
+			}
+			if !strings.Contains(w.report.String(), vip.String()+" is keepalived's again") {
+				t.Errorf("the report is %q", &w.report)
 			}
 		})
 	}
