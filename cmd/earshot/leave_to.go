@@ -47,6 +47,7 @@ func (l leaving) returnTo(ctx context.Context, file string) error {
 		return err
 	}
 	leads := mayLead && r.changes.Stopped && len(have.Services) > 0
+	r.changes.IsFinal = r.cluster.Fault(status) != nil
 	if err := r.plan(file, have.Services, status, leads); err != nil {
 		return err
 	}
@@ -105,6 +106,9 @@ func (r *returning) plan(file string, services []cluster.Definition, status api.
 	if !r.now {
 		fmt.Fprintln(r.stdout, "First it waits for the connections of the other nodes, up to the drain limit. A running ping counts as one. --now resets them.")
 	}
+	if fault := r.cluster.Fault(status); fault != nil {
+		fmt.Fprintf(r.stdout, "warning: %v. If keepalived's check fails, too, nobody is served until that is repaired.\n", fault)
+	}
 	for _, n := range status.Nodes {
 		if n.Gone() {
 			fmt.Fprintf(r.stdout, "warning: %s is down. When it returns, its agent may serve beside keepalived: run this command there at once.\n", n.Name)
@@ -143,13 +147,12 @@ func (r *returning) drainOthers(ctx context.Context) (first string, err error) {
 	if err != nil || first != r.cfg.Node {
 		return first, err
 	}
-	left := r.sayLeft()
 	if !r.now {
-		if err := r.cluster.PinAllHere(ctx, left); err != nil {
+		if err := r.cluster.PinAllHere(ctx, r.sayLeft()); err != nil {
 			return first, err
 		}
 	}
-	return first, r.cluster.ExcludeOthers(ctx, r.now, left)
+	return first, r.cluster.ExcludeOthers(ctx)
 }
 
 // follow goes back after the first node has.
@@ -160,6 +163,7 @@ func (r *returning) follow(ctx context.Context, first string) error {
 	if err := r.cluster.AwaitEnd(ctx, first, waits); err != nil {
 		return err
 	}
+	r.changes.IsFinal = true
 	return r.handBack(false)
 }
 

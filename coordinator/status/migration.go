@@ -24,12 +24,26 @@ func withMigration(s api.Status, st *cluster.State) api.Status {
 	case migration.Pending:
 		return withOnly(s, st, warning.Migrating.New("a migration from keepalived is under way"))
 	case migration.Withdrawn:
-		return withOnly(s, st, warning.RollbackUnfinished.New("a rollback to keepalived is under way, without failover: "+
-			"run `earshot leave --to /etc/keepalived/keepalived.conf` on each node"))
+		return withOnly(s, st, warning.RollbackUnfinished.New("a rollback to keepalived is under way, without failover: run %s on each node", leaveCommand))
 	case migration.Draining:
 		w := warning.RollbackWaits.New("a rollback to keepalived is under way on %s", first)
 		s.Warnings = append(slices.Clone(s.Warnings), w.Text)
 		s.Details = append(slices.Clone(s.Details), w)
+		if s.Cluster.Survivor == "" {
+			s = withNextStep(s, w.Text+": start that node, or run "+leaveCommand+" here")
+		}
+	}
+	return s
+}
+
+const leaveCommand = "`earshot leave --to /etc/keepalived/keepalived.conf`"
+
+// withNextStep replaces the advice of a node without a leader, which may be to recover the cluster.
+func withNextStep(s api.Status, next string) api.Status {
+	if s.Cluster.Trouble != nil {
+		trouble := *s.Cluster.Trouble
+		trouble.Next = next
+		s.Cluster.Trouble = &trouble
 	}
 	return s
 }
@@ -56,12 +70,7 @@ func withOnly(s api.Status, st *cluster.State, w warning.Warning) api.Status {
 		}
 	}
 	s.Cluster.Served = overall(s.Services)
-	if s.Cluster.Trouble != nil {
-		trouble := *s.Cluster.Trouble
-		trouble.Next = w.NextStep()
-		s.Cluster.Trouble = &trouble
-	}
-	return s
+	return withNextStep(s, w.NextStep())
 }
 
 // causedByKeepalived are the warnings that its gratuitous ARP brings.

@@ -87,3 +87,14 @@ func TestStatusBlamesARunningKeepalivedForItsEffects(t *testing.T) {
 		t.Errorf("with keepalived: %v", got)
 	}
 }
+
+func TestStatusWithoutALeaderNamesTheWayBackDuringARollback(t *testing.T) {
+	for _, nodes := range [][]string{{"a", "b", "keepalived-on-a"}, {"a", "keepalived-again"}} {
+		st := cluster.NewState()
+		st.Services["web"] = cluster.Service{Definition: cluster.Definition{Name: "web", Nodes: nodes}}
+		s := withMigration(api.Status{Cluster: api.ClusterStatus{Trouble: &api.Trouble{Next: "earshot recover"}}}, st)
+		if next := s.Cluster.Trouble.Next; !strings.Contains(next, "earshot leave --to") {
+			t.Errorf("%v: the next step is %q", nodes, next)
+		}
+	}
+}

@@ -162,3 +162,58 @@ func TestMigrationDoesNotCheckAStatisticsPage(t *testing.T) {
 		underLoad(l, "no node is fit", false, func() { goBack(l) })
 	})
 }
+
+func TestMigrationAndRollbackJudgeEachAddress(t *testing.T) {
+	t.Parallel()
+	l := Start(t, Options{Nodes: 2})
+	n1, n2 := l.Nodes[0], l.Nodes[1]
+	const second, works, dead = "192.168.56.21", "127.0.0.1:8080", "127.0.0.1:9"
+	putHAProxyInFront(l)
+	configure := func(m *Machine, webServer, secondServer string) {
+		other := strings.Replace(proxy(second, secondServer), "listen web", "listen second", 1)
+		m.Write("/etc/haproxy/haproxy.cfg", m.Read("/etc/haproxy/defaults.cfg")+proxy(VIP, webServer)+other)
+		m.Run("systemctl reset-failed haproxy; systemctl restart haproxy")
+	}
+	configure(n1, works, dead)
+	configure(n2, works, works)
+	startKeepalived(l, func(m *Machine) string {
+		return withScript("/usr/bin/killall -0 haproxy", "")(m) + instance("second", 52, 300-priorityOf(m), second+"/24", "")
+	})
+	n2.Await("ip address | grep " + second)
+	l.Step("the first master is a broken backup of the other address", func(t *testing.T) {
+		master := typeIn(n1, initFrom)
+		backup := typeIn(n2, master.line())
+		mustPrint(t, master.end(1), "n1 cannot serve second", "503")
+		backup.end(1)
+		awaitAsBefore(l)
+	})
+	l.Step("the rollback is refused while each node fails another service", func(t *testing.T) {
+		configure(n1, works, works)
+		n2.Await("ip address | grep " + second)
+		migrate(l, "")
+		configure(n1, dead, works)
+		configure(n2, works, dead)
+		n1.Await("earshot status | grep 'n1: cannot serve web' && earshot status | grep 'n2: cannot serve second'")
+		underLoad(l, "a refusal", true, func() { mustPrint(t, typeIn(n1, leaveTo).end(1), "n1 cannot serve web", "begin on n2") })
+	})
+}
+
+func TestRollbackLeavesDeadServersToKeepalived(t *testing.T) {
+	t.Parallel()
+	l := Start(t, Options{Nodes: 2})
+	n1, n2 := l.Nodes[0], l.Nodes[1]
+	l.Each(func(m *Machine) {
+		m.Write("/etc/nginx/conf.d/probe.conf", "server { listen 127.0.0.1:80; return 503; }\n")
+		m.Run("systemctl restart nginx")
+	})
+	startKeepalived(l, func(m *Machine) string {
+		return strings.Replace(withScript("/usr/bin/killall -0 nginx", "")(m), " weight -2\n", "", 1)
+	})
+	mustPrint(t, migrate(l, ""), "HTTP answers are not checked", "would not be noticed")
+	l.RunAll("systemctl stop nginx")
+	n1.Await("earshot status | grep OUTAGE")
+	mustPrint(t, typeIn(n1, leaveTo).end(0), "keepalived has not taken", "Repair the server")
+	typeIn(n2, leaveTo).end(0)
+	l.RunAll("systemctl start nginx")
+	awaitAsBefore(l)
+}

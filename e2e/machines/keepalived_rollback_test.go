@@ -108,8 +108,9 @@ func TestKeepalivedStaysOffAfterAMigration(t *testing.T) {
 		n2.Await("earshot status | grep 'keepalived runs on n1'")
 		status := n2.Run("earshot status || true")
 		l.Logf("%s", status)
-		mustPrint(t, status, "systemctl mask --now keepalived")
-		n1.Run("systemctl mask --now keepalived")
+		const remedy = "systemctl stop keepalived && systemctl mask keepalived"
+		mustPrint(t, strings.Join(strings.Fields(status), " "), remedy)
+		n1.Run(remedy)
 		n2.Await("earshot status --nagios")
 		l.AwaitServed()
 	})

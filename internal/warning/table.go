@@ -170,7 +170,7 @@ var (
 		"Run `earshot leave --to /etc/keepalived/keepalived.conf` on each node. There is no failover until then.")
 	KeepalivedRuns = row("keepalived_runs", Node, Critical, MaybeClients, "keepalived runs on {node}",
 		"A keepalived on the node has a virtual IP of the cluster in its config. It draws all clients to one machine, which resets the connections of the others.",
-		"Run `systemctl mask --now keepalived` on that node. If Ansible or Puppet has started it, change that, too.")
+		"Run `systemctl stop keepalived && systemctl mask keepalived` on that node. If Ansible or Puppet has started it, change that, too.")
 )
 
 // The clients' network.

@@ -33,6 +33,8 @@ type choice struct {
 	lacksServer bool
 	// request shows where each node can ask its server, and in which protocol. It need not pass.
 	request health.Spec
+	// failsRequest: the server's protocol is known, but this machine passes no request in it.
+	failsRequest bool
 }
 
 // chooseChecks finds the health checks for the ports of a service.
@@ -84,6 +86,9 @@ func (s server) choose(ctx context.Context, d draft) choice {
 		c.checks, c.about, c.tooOldTo = nil, s.name()+" listens"+elsewhere, "check a standby's socket of "+c.port
 	}
 	at := s.reachedAt(vip)
+	if !at.IsValid() && d.hasMaster && s.takes(vip) {
+		at = vip
+	}
 	p := protocolOf(s, at)
 	switch {
 	case p.name == "", !s.mayAsk(at):
@@ -100,6 +105,7 @@ func (s server) choose(ctx context.Context, d draft) choice {
 	}
 	if err != nil {
 		c.about += fmt.Sprintf("; its %s answers are not checked: %v", p.name, err)
+		c.failsRequest = true
 		return c
 	}
 	request = paced(request, s.program != "" && len(c.checks) > 0) // an unknown program may be an engine's proxy

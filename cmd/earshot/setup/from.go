@@ -51,6 +51,8 @@ type migration struct {
 	todo   []string
 	// unchecked are the master's servers that no service names. All nodes will get their clients, too.
 	unchecked []string
+	// choices say what the master has found out about its servers.
+	choices []choice
 	// had are the virtual IPs that this machine had when the command began.
 	had []netip.Addr
 }

@@ -47,12 +47,19 @@ func (mig migration) tryServers(ctx context.Context) error {
 			}
 			c.Timeout = max(c.Timeout, tryLimit)
 			if err := c.TryAt(ctx, at); err != nil {
-				return hint.Add(fmt.Errorf("%s could not serve %s: %w", mig.Node, d.Name, err),
-					"start or repair the server here, and run this command again. To change a check, begin anew with --edited FILE on the master")
+				return hint.Add(fmt.Errorf("%s could not serve %s: %w", mig.Node, d.Name, err), repairAdvice(d))
 			}
 		}
 	}
 	return nil
+}
+
+func repairAdvice(d cluster.Definition) string {
+	const repair = "start or repair the server here, and run this command again. "
+	if d.OneActive() {
+		return repair + "If it works only with the virtual IP, as HAProxy with `source` does, begin anew on the master with --edited FILE, and delete that check"
+	}
+	return repair + "To change a check, begin anew on the master with --edited FILE"
 }
 
 // testChecks has the agent run the checks in its sandbox. After a reload, it only runs the checks of a service.

@@ -1,7 +1,6 @@
 package setup
 
 import (
-	"context"
 	"net/netip"
 	"slices"
 	"strings"
@@ -76,7 +75,7 @@ func isNoVerdict(c health.Spec) bool { return c.Target == noVerdict.Target }
 func TestCompleteRedirectsLocalClientsOnlyInTheVersionOfListen(t *testing.T) {
 	d := migrationOf(t, "  web: {address: \"fd00::20\", interface: lo, local_clients: redirect}\n").cfg.Services[0]
 	for own, redirects := range map[string]bool{"fd00::11": true, "10.0.0.11": false} {
-		entry, _ := listening{}.complete(context.Background(), d, nil, netip.MustParseAddr(own))
+		entry, _ := listening{}.complete(d, nil, nil, netip.MustParseAddr(own))
 		if slices.Contains(entry.lines, "local_clients: redirect") != redirects {
 			t.Errorf("listen %s: %q", own, entry.lines)
 		}

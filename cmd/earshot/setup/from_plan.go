@@ -39,7 +39,9 @@ func (mig *migration) planFirst(ctx context.Context) error {
 	f, servers := mig.node, findListening(mig.addresses())
 	if mig.edited == nil {
 		for _, d := range mig.old.Config.Services {
-			entry, todo := servers.complete(ctx, d, mig.old.Config.Checks[d.Name], own)
+			choices := servers.chooseChecks(ctx, d.Address)
+			mig.choices = append(mig.choices, choices...)
+			entry, todo := servers.complete(d, mig.old.Config.Checks[d.Name], checksOf(choices), own)
 			f.services, mig.todo = append(f.services, entry), append(mig.todo, todo...)
 		}
 		mig.cfg, err = config.Parse(mig.Config, f.text())

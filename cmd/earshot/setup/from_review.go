@@ -28,6 +28,12 @@ func (mig migration) review(ctx context.Context) error {
 	for _, d := range mig.cfg.Services {
 		mig.sayService(d)
 	}
+	for _, c := range mig.choices {
+		if c.failsRequest {
+			mig.warn(c.port+": "+c.about+". So a backup whose application is broken would not be noticed",
+				"try each backup by hand. Or add --edited FILE, and write a check with the site's `host` and path")
+		}
+	}
 	if len(mig.unchecked) > 0 {
 		mig.say("unchecked", "%s: these servers also listen at a virtual IP. Their clients will be spread, too", strings.Join(mig.unchecked, " "))
 	}

@@ -213,13 +213,17 @@ func (l listening) writers(vip netip.Addr) (todo []string) {
 	return slices.Compact(todo)
 }
 
-// complete gives an imported service its ports, and the checks that init would choose for the main ones. own is the
-// node's address for the others.
-func (l listening) complete(ctx context.Context, d cluster.Definition, checks []health.Spec, own netip.Addr) (_ service, todo []string) {
+// chooseChecks has the checks that init would choose for the main ports of a virtual IP.
+func (l listening) chooseChecks(ctx context.Context, address netip.Prefix) []choice {
+	_, main := l.ports(address.Addr())
+	return draft{address: address, ports: main, hasMaster: true}.chooseChecks(ctx)
+}
+
+// complete gives an imported service its ports, and the chosen checks beside keepalived's. own is the node's address for
+// the others.
+func (l listening) complete(d cluster.Definition, checks, chosen []health.Spec, own netip.Addr) (_ service, todo []string) {
 	vip := d.Address.Addr()
-	var main []string
-	d.Ports, main = l.ports(vip)
-	chosen := checksOf(draft{address: d.Address, ports: main}.chooseChecks(ctx))
+	d.Ports, _ = l.ports(vip)
 	if d.OneActive() {
 		chosen = forStandby(chosen, vip)
 	}

@@ -117,6 +117,8 @@ type draft struct {
 	answered, oldNodes bool
 	// blind: a node's socket check sees no container. oldStandbys: it wants a socket at the address on a standby, too.
 	blind, oldStandbys bool
+	// hasMaster: a keepalived has the address. A check there shows what its machine passes.
+	hasMaster bool
 	// settings are the operator's "KEY=VALUE", and given their lines in the config.
 	settings, given []string
 }

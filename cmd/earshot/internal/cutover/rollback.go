@@ -99,8 +99,7 @@ func (c Cluster) PinAllHere(ctx context.Context, left func(connections int)) err
 			if d.OneActive() || isAll(share.Pinned, d.Buckets) { // a role has no connections to wait for
 				continue
 			}
-			// A node that fails its checks gets no pin beside a better one.
-			if err := c.pin(ctx, d, c.Node); err != nil && share.Unfit == "" {
+			if err := c.pinIfAllowed(ctx, d, v.service(d.Name)); err != nil {
 				return err
 			}
 		}
@@ -108,15 +107,30 @@ func (c Cluster) PinAllHere(ctx context.Context, left func(connections int)) err
 	})
 }
 
-// ExcludeOthers ends the failover, so that no node takes over when this one hands the addresses back. With cut, the others
-// reset their connections.
-func (c Cluster) ExcludeOthers(ctx context.Context, cut bool, left func(connections int)) error {
+// pinIfAllowed pins a service to this node. The cluster refuses that beside a node that is better off, even if all
+// fail their checks.
+func (c Cluster) pinIfAllowed(ctx context.Context, d cluster.Definition, s api.ServiceStatus) error {
+	err := c.pin(ctx, d, c.Node)
+	if err == nil || summary.ShareOf(s, c.Node).Unfit == "" {
+		return err
+	}
+	for _, n := range s.Nodes {
+		if n.Name != c.Node && n.Own != "" {
+			return betterOff(n.Name, faultOf(s, c.Node))
+		}
+	}
+	return nil
+}
+
+// ExcludeOthers ends the failover, so that no node takes over when this one hands the addresses back. That must not last,
+// so the others reset any connection that they still have.
+func (c Cluster) ExcludeOthers(ctx context.Context) error {
 	err := c.change(ctx, func(d *cluster.Definition) error {
 		if !c.isFirst(*d) {
 			return c.errNotFirst()
 		}
 		d.Nodes = marked(migration.WithdrawnMark, c.Node)
-		if cut && !d.OneActive() {
+		if !d.OneActive() {
 			d.Drain = 0
 		}
 		return nil
@@ -125,7 +139,7 @@ func (c Cluster) ExcludeOthers(ctx context.Context, cut bool, left func(connecti
 		return err
 	}
 	var lease time.Duration
-	err = c.awaitDrained(ctx, left, func(v view) error {
+	err = c.awaitDrained(ctx, func(int) {}, func(v view) error {
 		lease = time.Duration(v.Cluster.LeaseMS) * time.Millisecond
 		return nil
 	})
@@ -187,7 +201,7 @@ func (c Cluster) elsewhere(v view, decided bool) (connections int, busy bool) {
 	for _, d := range v.defined {
 		s := v.service(d.Name)
 		isHere := v.servedBy(d.Name, c.Node) == nil
-		staysAway := !isHere && decided && summary.ShareOf(s, c.Node).Unfit != ""
+		staysAway := !isHere && decided && faultOf(s, c.Node) != nil
 		if d.Follows != "" || d.OneActive() && !isWithdrawn(d) || staysAway {
 			continue
 		}
@@ -209,28 +223,42 @@ func drains(s api.Status, share api.ShareStatus) bool {
 	return share.Drain != "" && !isGivenUp
 }
 
-// CheckFit refuses to give all clients to this node while its server fails, and those of another node work. If no node
-// is fit, the rollback goes on: keepalived has checks of its own.
+// CheckFit refuses to give this node the clients of a service that it fails, and that another node serves. If no node is
+// fit, the rollback goes on: keepalived has checks of its own.
 func (c Cluster) CheckFit(s api.Status) error {
-	fault := faultOf(s, c.Node)
-	if fault == nil {
-		return nil
-	}
-	for _, n := range s.Nodes {
-		if !n.Gone() && n.Role != api.RoleWitness && faultOf(s, n.Name) == nil {
-			return hint.Add(fault, "begin on "+n.Name+", or add --now to go on here")
+	for _, v := range s.Services {
+		fault := faultOf(v, c.Node)
+		if fault == nil {
+			continue
+		}
+		for _, n := range s.Nodes {
+			if !n.Gone() && n.Role != api.RoleWitness && faultOf(v, n.Name) == nil {
+				return betterOff(n.Name, fault)
+			}
 		}
 	}
 	return nil
 }
 
-func faultOf(s api.Status, node string) error {
+// Fault is why this node cannot serve one of the services, or nil.
+func (c Cluster) Fault(s api.Status) error {
 	for _, v := range s.Services {
-		if why := summary.ShareOf(v, node).Unfit; why != "" && why != cluster.AwaitsCheck {
-			return fmt.Errorf("%s cannot serve %s: %s", node, v.Name, why)
+		if fault := faultOf(v, c.Node); fault != nil {
+			return fault
 		}
 	}
 	return nil
+}
+
+func faultOf(s api.ServiceStatus, node string) error {
+	if why := summary.ShareOf(s, node).Unfit; why != "" && why != cluster.AwaitsCheck {
+		return fmt.Errorf("%s cannot serve %s: %s", node, s.Name, why)
+	}
+	return nil
+}
+
+func betterOff(other string, fault error) error {
+	return hint.Add(fault, "repair that, or begin on "+other+", which has those clients. With --now, the command goes on here, and they may fail")
 }
 
 // RestoreShares gives up a rollback that has begun on this node. It leaves that of another node alone.

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -81,6 +82,13 @@ func TestPinAllHereWaitsForTheOtherNodes(t *testing.T) {
 			a.setShare("web", "n2", api.ShareStatus{Drain: "8-15", DrainLeftMS: graceLeft})
 		}
 	}
+	unpinnable := func(why, ownOfN2 string) func(*fakeAgent) {
+		return func(a *fakeAgent) {
+			failing("Move")(a)
+			a.setShare("web", "n1", api.ShareStatus{Own: "0", Unfit: why})
+			a.setShare("web", "n2", api.ShareStatus{Own: ownOfN2, Unfit: "502"})
+		}
+	}
 	mail := web(onN1, "n1", "n2")
 	mail.Name = "mail"
 	runSteps(t, pin, []step{
@@ -99,11 +107,15 @@ func TestPinAllHereWaitsForTheOtherNodes(t *testing.T) {
 				a.after(5*time.Second, func() { a.setShare("web", "n1", api.ShareStatus{Own: "0-15", Pinned: "0-15"}) })
 			}},
 		{name: "no node is fit", services: begun, prepare: func(a *fakeAgent) { draining(a, "502", time.Minute) }, takes: time.Minute, changes: pinned},
-		{name: "no node is fit, and this one is worst off", services: begun, takes: patience,
+		{name: "no node is fit, and this one is worst off", services: begun, prepare: unpinnable("no carrier", "0-15"), err: "n1 cannot serve web: no carrier"},
+		{name: "no node has the clients", services: begun, prepare: unpinnable("no carrier", ""), takes: patience},
+		{name: "its check has no result yet", services: begun, takes: time.Minute, changes: pinned,
 			prepare: func(a *fakeAgent) {
-				failing("Move")(a)
-				a.setShare("web", "n1", api.ShareStatus{Unfit: "no carrier"})
-				a.setShare("web", "n2", api.ShareStatus{Own: "0-15", Unfit: "502"})
+				unpinnable(cluster.AwaitsCheck, "0-15")(a)
+				a.after(time.Minute, func() {
+					clear(a.failures)
+					a.setShare("web", "n1", api.ShareStatus{Own: "0-15"})
+				})
 			}},
 		{name: "only this node is unfit", services: begun, prepare: func(a *fakeAgent) { a.setShare("db", "n1", api.ShareStatus{Unfit: "502"}) },
 			err: "n1 cannot serve db: 502"},
@@ -135,48 +147,49 @@ func TestPinAllHereEndsWithItsContext(t *testing.T) {
 }
 
 func TestExcludeOthersGivesThemALeaseToLearnOfIt(t *testing.T) {
-	exclude := func(cut bool) func(context.Context, Cluster) error {
-		return func(ctx context.Context, c Cluster) error { return c.ExcludeOthers(ctx, cut, func(int) {}) }
-	}
 	begun := services(web(onN1, "n1", "n2"), db(onN1, "n1", "n2"), follower())
 	begun[2].Nodes = []string{withdrawn, "n1"} // as its lead will have them
 	roleComes := func(a *fakeAgent) {
 		draining(a, "", 0)
 		a.after(5*time.Second, func() { a.verdicts["db"] = api.ServiceStatus{ActiveNode: "n1"} })
 	}
-	runSteps(t, exclude(false), []step{
+	runSteps(t, func(ctx context.Context, c Cluster) error { return c.ExcludeOthers(ctx) }, []step{
 		{name: "the role comes", services: begun, prepare: roleComes, takes: 5*time.Second + lease,
-			changes: []string{"web [keepalived-again n1], db [keepalived-again n1]"}},
+			changes: []string{"web [keepalived-again n1] drain=0s, db [keepalived-again n1]"}},
 		{name: "another command has taken over", services: services(web(onN2, "n1", "n2")), err: "another command has changed"},
 		{name: "no leader", services: begun, prepare: failing("Apply"), err: errAgent.Error(), takes: stepLimit},
-		{name: "no status", services: begun[:1], prepare: failing("Status"), err: errAgent.Error(), changes: []string{"web [keepalived-again n1]"}},
+		{name: "no status", services: begun[:1], prepare: failing("Status"), err: errAgent.Error(), changes: []string{"web [keepalived-again n1] drain=0s"}},
 	})
-	runSteps(t, exclude(true), []step{{name: "with --now", services: begun, prepare: roleComes, takes: 5*time.Second + lease,
-		changes: []string{"web [keepalived-again n1] drain=0s, db [keepalived-again n1]"}}})
 }
 
-func TestCheckFitNamesOnlyANodeThatCanServe(t *testing.T) {
-	status := func(n2 api.NodeStatus, unfit1, unfit2 string) api.Status {
-		n2.Name = "n2"
-		return api.Status{
-			Nodes:    []api.NodeStatus{{Name: "n1"}, n2},
-			Services: []api.ServiceStatus{{Name: "web", Nodes: []api.ShareStatus{{Name: "n1", Unfit: unfit1}, {Name: "n2", Unfit: unfit2}}}},
-		}
-	}
+func TestCheckFitRefusesOnlyBesideANodeThatCanServe(t *testing.T) {
 	for name, c := range map[string]struct {
-		status api.Status
-		hint   string
+		n2 api.NodeStatus
+		// web and db are why n1 and n2 cannot serve them.
+		web, db        [2]string
+		refusal, fault string
 	}{
-		"this node is fit":          {status: status(api.NodeStatus{}, "", "")},
-		"its check has no result":   {status: status(api.NodeStatus{}, cluster.AwaitsCheck, "")},
-		"only the other one is fit": {status: status(api.NodeStatus{}, "502", ""), hint: "begin on n2, or add --now to go on here"},
-		"no node is fit":            {status: status(api.NodeStatus{}, "502", "503")},
-		"the other one is dead":     {status: status(api.NodeStatus{State: api.StateFailed}, "502", "")},
-		"the other is a witness":    {status: status(api.NodeStatus{Role: api.RoleWitness}, "502", "")},
+		"this node is fit":           {},
+		"its check has no result":    {web: [2]string{cluster.AwaitsCheck}},
+		"only the other one is fit":  {db: [2]string{"502"}, refusal: "n1 cannot serve db: 502", fault: "db: 502"},
+		"each fails another service": {web: [2]string{"", "503"}, db: [2]string{"502"}, refusal: "n1 cannot serve db: 502", fault: "db: 502"},
+		"no node is fit":             {web: [2]string{"502", "503"}, fault: "web: 502"},
+		"the other one is dead":      {n2: api.NodeStatus{State: api.StateFailed}, web: [2]string{"502"}, fault: "web: 502"},
+		"the other is a witness":     {n2: api.NodeStatus{Role: api.RoleWitness}, web: [2]string{"502"}, fault: "web: 502"},
 	} {
-		if err := (Cluster{Node: "n1"}).CheckFit(c.status); hint.Of(err) != c.hint || (err == nil) != (c.hint == "") {
-			t.Errorf("%s: error %v, hint %q", name, err, hint.Of(err))
-		}
+		t.Run(name, func(t *testing.T) {
+			service := func(name string, unfit [2]string) api.ServiceStatus {
+				return api.ServiceStatus{Name: name, Nodes: []api.ShareStatus{{Name: "n1", Unfit: unfit[0]}, {Name: "n2", Unfit: unfit[1]}}}
+			}
+			c.n2.Name = "n2"
+			s := api.Status{Nodes: []api.NodeStatus{{Name: "n1"}, c.n2}, Services: []api.ServiceStatus{service("web", c.web), service("db", c.db)}}
+			err := Cluster{Node: "n1"}.CheckFit(s)
+			assertError(t, err, c.refusal)
+			assertError(t, Cluster{Node: "n1"}.Fault(s), c.fault)
+			if err != nil && !strings.Contains(hint.Of(err), "begin on n2") {
+				t.Errorf("hint %q", hint.Of(err))
+			}
+		})
 	}
 }
 

@@ -42,6 +42,8 @@ type Changes struct {
 	// keepalived fails, the cluster goes on with the shares of Before.
 	Rollback, IsFirst bool
 	Before            Shares
+	// IsFinal: Earshot could not serve on this machine either, so a keepalived that runs need not take the addresses.
+	IsFinal bool
 	// Draining: that rollback still waits for the other nodes, so it is given up.
 	Draining bool
 }

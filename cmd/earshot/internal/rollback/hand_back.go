@@ -28,6 +28,8 @@ const (
 	announceIPv4, announceIPv6 = 500 * time.Millisecond, 200 * time.Millisecond
 )
 
+var errNotTaken = errors.New("keepalived has not taken")
+
 // handBack removes Earshot from the machine, and has keepalived run as before.
 func (w *watchdog) handBack(ctx context.Context) error {
 	standIns, err := w.standIn(w.Serves)
@@ -165,10 +167,16 @@ func (w *watchdog) startKeepalived(ctx context.Context, standIns []standIn) erro
 		defer close(started)
 		return w.host.startKeepalived(ctx)
 	})
-	if err := steps.Wait(); err != nil {
+	err := steps.Wait()
+	staysDown := w.IsFinal && errors.Is(err, errNotTaken)
+	if err != nil && !staysDown {
 		return hint.Add(err, "`journalctl -u keepalived` tells why")
 	}
 	w.say("started", "%s", keepalived.Unit)
+	if staysDown {
+		w.say("warning", "%v, probably because its check fails. Repair the server: `journalctl -u keepalived` tells more", err)
+		return nil
+	}
 	for _, s := range standIns {
 		w.say("address", "%s is keepalived's again", s.service.Address.Addr())
 	}
@@ -202,7 +210,7 @@ func (w *watchdog) serve(ctx context.Context, s standIn, started <-chan struct{}
 		case <-foreign:
 			return nil
 		case <-ctx.Done():
-			return fmt.Errorf("keepalived has not taken %s", vip)
+			return fmt.Errorf("%w %s", errNotTaken, vip)
 		case <-time.After(every):
 		}
 	}

@@ -176,6 +176,8 @@ func TestWatchdogRollsBackOrResumes(t *testing.T) {
 	waiting.Draining = true
 	follower.IsFirst, follower.Serves = false, nil
 	runs.Stopped = false
+	unfit := first
+	unfit.IsFinal = true
 	handBack := func(more ...string) []string {
 		return append([]string{"unmask keepalived", standInA, kill, "flush"}, more...)
 	}
@@ -189,7 +191,13 @@ func TestWatchdogRollsBackOrResumes(t *testing.T) {
 		{name: "keepalived stays masked", changes: first, failsUntil: failing("unmask"), err: errHost.Error(), steps: []string{"restore 1 pin"}, files: ofNode},
 		{name: "keepalived does not start", changes: first, failsUntil: failing("start"), takesAfter: forever, err: errHost.Error(),
 			steps: handBack(append(resumed, "restore 1 pin")...), files: ofNode},
-		{name: "neither does the agent", changes: first, failsUntil: map[string]time.Duration{"start": forever, "enable": forever}, takesAfter: forever,
+		{name: "keepalived takes no address", changes: first, takesAfter: forever, err: "has not taken", files: ofNode,
+			steps: handBack("start keepalived", "38s: disable agent", "38s: "+endStandInA, "38s: stop keepalived", "38s: mask keepalived", "38s: "+resumeAgent, "38s: restore 1 pin")},
+		{name: "it takes none, and no node was fit", changes: unfit, takesAfter: forever, files: ofNone,
+			steps: handBack("start keepalived", "38s: disable agent", "38s: "+endStandInA, "38s: enable keepalived")},
+		{name: "it does not start, and no node was fit", changes: unfit, failsUntil: failing("start"), takesAfter: forever, err: errHost.Error(),
+			steps: handBack(append(resumed, "restore 1 pin")...), files: ofNode},
+		{name: "neither keepalived nor the agent starts", changes: first, failsUntil: map[string]time.Duration{"start": forever, "enable": forever}, takesAfter: forever,
 			err: errHost.Error(), steps: handBack(resumed[:4]...), files: ofNode},
 		{name: "a keepalived that ran before runs on", changes: runs, failsUntil: failing("disable"), err: errHost.Error(),
 			steps: handBack(endStandInA, resumeAgent, "restore 1 pin"), files: ofNode},
