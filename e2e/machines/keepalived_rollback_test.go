@@ -117,6 +117,22 @@ func TestKeepalivedStaysOffAfterAMigration(t *testing.T) {
 	l.Step("the rollback lets it start", func(*testing.T) { goBack(l) })
 }
 
+func TestJoinNamesTheKeepalivedOfAMachineThatWasLeftOut(t *testing.T) {
+	t.Parallel()
+	l := Start(t, Options{Nodes: 2})
+	n1, n2 := l.Nodes[0], l.Nodes[1]
+	startKeepalived(l, plainConfig)
+	n2.Run("systemctl stop keepalived")
+	typeIn(n1, initFrom+" --nodes 1").end(0)
+	n2.Run("systemctl start keepalived")
+	n2.Await("ip address | grep " + VIP)
+	join := "earshot join " + n1.Run("earshot invite -q")
+	mustPrint(t, typeIn(n2, join).end(1), "systemctl mask --now keepalived")
+	n2.Run("systemctl mask --now keepalived && " + join)
+	l.AwaitShares()
+	l.AwaitServed()
+}
+
 func TestMigrationStaysActivePassiveOnRequest(t *testing.T) {
 	t.Parallel()
 	l := Start(t, Options{Nodes: 2})

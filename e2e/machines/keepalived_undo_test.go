@@ -146,7 +146,7 @@ func TestAMigrationStopsAtWhatItCannotSettle(t *testing.T) {
 		n1.Run("nft delete table nat")
 	})
 	l.Step("a database", func(*testing.T) {
-		n1.Run("systemd-run --unit=db systemd-socket-activate --listen=0.0.0.0:5432 /bin/true")
+		n1.Run("systemd-run --unit=db systemd-socket-activate --listen=0.0.0.0:5432 /bin/sleep infinity")
 		n1.Await("ss -ltn | grep :5432")
 		stops(n1, initFrom, "PostgreSQL listens")
 		n1.Run("systemctl stop db")
@@ -195,7 +195,7 @@ func TestAMigrationStopsAtWhatItCannotSettle(t *testing.T) {
 			n2.Run("systemctl stop nginx")
 			stops(n2, master.line(), "could not serve web")
 			stops(n2, JoinCommand(master.line()), "with --from")
-			n2.Run("systemctl start nginx && nft 'add table inet wall; add chain inet wall in { type filter hook input priority 0; }; add rule inet wall in tcp dport 80 drop'")
+			n2.Run("systemctl start nginx && nft 'add table inet wall; add chain inet wall in { type filter hook input priority 0; }; add rule inet wall in iifname != lo tcp dport 80 drop'")
 			backup := typeIn(n2, master.line())
 			mustPrint(t, master.end(1), "n2", "tcp/80")
 			backup.end(1)
@@ -214,6 +214,7 @@ func TestAMigrationStopsAtWhatItCannotSettle(t *testing.T) {
 		stops(n1, initFrom, "notify_fault", "--edited "+imported)
 		stops(n1, initFrom+" --edited "+imported, "a TODO is left")
 		edit(n1)
+		l.RunAll("systemctl disable nginx")
 		master := typeIn(n1, initFrom+" --edited "+imported)
 		stops(n2, master.line(), "notify_fault")
 		edit(n2)
@@ -222,6 +223,9 @@ func TestAMigrationStopsAtWhatItCannotSettle(t *testing.T) {
 		backup.end(0)
 		l.AwaitShares()
 		l.RunAll("grep on_sick " + Config)
+		for _, s := range []session{master, backup} {
+			mustPrint(t, s.printed(), "nginx.service does not start at boot")
+		}
 	})
 	l.Step("a rollback to a keepalived that cannot start leaves Earshot serving", func(t *testing.T) {
 		n1.Write("/etc/systemd/system/keepalived.service.d/broken.conf", "[Service]\nExecStartPre=/bin/false\n")
@@ -262,11 +266,7 @@ func TestAMigrationTakesUnicastIfTheSwitchDoesNotFlood(t *testing.T) {
 	if seen := clients.Stop(); len(seen.Broken) > 0 {
 		t.Errorf("clients saw %v", seen)
 	}
-	for _, m := range l.Nodes {
-		if !strings.Contains(m.Read(Config), "mac_mode: unicast") {
-			t.Errorf("the config of %s lacks the mode:\n%s", m.Name, m.Read(Config))
-		}
-	}
+	l.RunAll("earshot service export | grep 'mac_mode: unicast'")
 	n1.Await("earshot status --nagios")
 	underLoad(l, "back from unicast", false, func() { goBack(l) })
 }

@@ -63,7 +63,14 @@ func (c changeover) lead(ctx context.Context, key []byte, backups int) error {
 	if err := c.releaseChecks(ctx); err != nil {
 		return err
 	}
-	return c.cluster.Complete(ctx, cutover.Test{Services: services, Advert: c.old.Advert, CheckTime: checkTime(c.cfg), Probe: c.Kernel.Probe})
+	if err := c.cluster.Verify(ctx, cutover.Test{Services: services, Advert: c.old.Advert, CheckTime: checkTime(c.cfg), Probe: c.Kernel.Probe}); err != nil {
+		return err
+	}
+	// keepalived ends a second after its stop, which clients must not wait for. After the commit, the agent would warn of it.
+	if err := keepalived.Stop(ctx); err != nil {
+		return err
+	}
+	return c.cluster.Commit(ctx, services)
 }
 
 // definitions are the services for the cluster. If it can store all their checks, no config file needs them.
@@ -171,9 +178,6 @@ func (c changeover) takeOver(ctx context.Context) error {
 			"its unit must have no slow ExecStop, it must not run with --dont-release-vrrp, and no other program may add the address")
 	}
 	if err := c.cluster.TakeAddresses(ctx, held); err != nil {
-		return err
-	}
-	if err := keepalived.Stop(ctx); err != nil { // after the commit, the agent would warn of it
 		return err
 	}
 	c.say("stopped", "%s", keepalived.Unit)

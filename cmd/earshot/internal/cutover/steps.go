@@ -234,8 +234,8 @@ func (c Cluster) AwaitShared(ctx context.Context, addresses []netip.Addr, isLoca
 	})
 }
 
-// commit ends the migration.
-func (c Cluster) commit(ctx context.Context, config []cluster.Definition) error {
+// Commit ends the migration.
+func (c Cluster) Commit(ctx context.Context, config []cluster.Definition) error {
 	return c.advance(ctx, func(d *cluster.Definition) { d.Nodes = nodesIn(config, d.Name) })
 }
 

@@ -31,12 +31,9 @@ type Test struct {
 	Probe func([]cluster.Definition) []spec.Finding
 }
 
-// Complete tests the cluster after Share, and commits the migration if it passes.
-func (c Cluster) Complete(ctx context.Context, t Test) error {
-	if err := c.untilAborted(ctx, func(ctx context.Context) error { return c.test(ctx, t) }); err != nil {
-		return err
-	}
-	return c.commit(ctx, t.Services)
+// Verify tests the cluster after Share.
+func (c Cluster) Verify(ctx context.Context, t Test) error {
+	return c.untilAborted(ctx, func(ctx context.Context) error { return c.test(ctx, t) })
 }
 
 // untilAborted runs f, and cancels it if another command gives up or a node is lost.

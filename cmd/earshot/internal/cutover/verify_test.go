@@ -11,7 +11,7 @@ import (
 	"earshot/raftstore/cluster"
 )
 
-func TestCompleteCommitsOnlyAfterAllTests(t *testing.T) {
+func TestVerifyPassesOnlyAfterAllTests(t *testing.T) {
 	const (
 		advert    = 5 * time.Second
 		checkTime = 30 * time.Second
@@ -29,7 +29,11 @@ func TestCompleteCommitsOnlyAfterAllTests(t *testing.T) {
 			}
 			return all
 		}
-		return c.Complete(ctx, Test{Services: services(web("n1", "n2"), db(), follower()), Advert: advert, CheckTime: checkTime, Probe: probe})
+		config := services(web("n1", "n2"), db(), follower())
+		if err := c.Verify(ctx, Test{Services: config, Advert: advert, CheckTime: checkTime, Probe: probe}); err != nil {
+			return err
+		}
+		return c.Commit(ctx, config)
 	}
 	shared := services(web(pending, "n1", "n2"), db(pending, "n1"), follower())
 	unfit := func(service, why string) func(*fakeAgent) {
