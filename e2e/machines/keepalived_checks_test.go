@@ -143,7 +143,9 @@ func TestMigrationDoesNotCheckAStatisticsPage(t *testing.T) {
 	}
 	withStatistics("*")
 	startKeepalived(l, withScript("/usr/bin/killall -0 haproxy", ""))
-	migrate(l, "")
+	if printed := migrate(l, ""); strings.Contains(printed, "socket tcp/8404") {
+		t.Errorf("the page is checked:\n%s", printed)
+	}
 	l.Step("the page moves to loopback, and a proxy stops", func(*testing.T) {
 		withStatistics("127.0.0.1")
 		l.AwaitShares()

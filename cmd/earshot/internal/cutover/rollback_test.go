@@ -108,6 +108,12 @@ func TestPinAllHereWaitsForTheOtherNodes(t *testing.T) {
 			}},
 		{name: "no node is fit", services: begun, prepare: func(a *fakeAgent) { draining(a, "502", time.Minute) }, takes: time.Minute, changes: pinned},
 		{name: "no node is fit, and this one is worst off", services: begun, prepare: unpinnable("no carrier", "0-15"), err: "n1 cannot serve web: no carrier"},
+		{name: "no node is fit, and the buckets come late", services: begun, takes: time.Second, changes: pinned,
+			prepare: func(a *fakeAgent) {
+				a.setShare("web", "n1", api.ShareStatus{Unfit: "502"})
+				a.setShare("web", "n2", api.ShareStatus{Own: "0-15", Unfit: "502"})
+				a.after(time.Second, func() { a.setShare("web", "n1", api.ShareStatus{Own: "0-15", Pinned: "0-15", Unfit: "502"}) })
+			}},
 		{name: "no node has the clients", services: begun, prepare: unpinnable("no carrier", ""), takes: patience},
 		{name: "its check has no result yet", services: begun, takes: time.Minute, changes: pinned,
 			prepare: func(a *fakeAgent) {
@@ -157,6 +163,8 @@ func TestExcludeOthersGivesThemALeaseToLearnOfIt(t *testing.T) {
 		{name: "the role comes", services: begun, prepare: roleComes, takes: 5*time.Second + lease,
 			changes: []string{"web [keepalived-again n1] drain=0s, db [keepalived-again n1]"}},
 		{name: "another command has taken over", services: services(web(onN2, "n1", "n2")), err: "another command has changed"},
+		{name: "a follower has no mark", services: services(begun[0], follower()), prepare: func(a *fakeAgent) { draining(a, "", time.Second) },
+			takes: time.Second + lease, changes: []string{"web [keepalived-again n1] drain=0s"}},
 		{name: "no leader", services: begun, prepare: failing("Apply"), err: errAgent.Error(), takes: stepLimit},
 		{name: "no status", services: begun[:1], prepare: failing("Status"), err: errAgent.Error(), changes: []string{"web [keepalived-again n1] drain=0s"}},
 	})

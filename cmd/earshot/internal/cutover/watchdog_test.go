@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"os/exec"
 	"strings"
 	"testing"
 
@@ -44,14 +45,13 @@ func TestWatchdogActsOnTheLastChanges(t *testing.T) {
 	}
 }
 
-func TestWatchdogReportsItsOwnDeath(t *testing.T) {
-	w, err := StartWatchdog(Changes{}, io.Discard)
-	if err != nil {
-		t.Fatal(err)
-	}
-	assertError(t, w.process.Process.Kill(), "")
-	if err := w.Release(); err == nil || err.Error() == "" {
-		t.Errorf("Release reports %q", err)
+func TestReleaseGoesByTheExitStatus(t *testing.T) {
+	for script, want := range map[string]string{"kill -KILL $$": "killed", "echo a remark >&2": ""} {
+		w := &Watchdog{process: exec.Command("sh", "-c", script)}
+		w.process.Stderr = &w.failure
+		w.updates, _ = w.process.StdinPipe() // Start fails without it
+		assertError(t, w.process.Start(), "")
+		assertError(t, w.Release(), want)
 	}
 }
 

@@ -54,7 +54,7 @@ type run struct {
 	takesAfter time.Duration
 
 	steps, files []string
-	err          string
+	err, says    string
 	// takes is checked only if it is set.
 	takes time.Duration
 }
@@ -81,6 +81,9 @@ func (r run) check(t *testing.T) {
 	}
 	if took := time.Since(h.began).Truncate(time.Second); r.takes > 0 && took != r.takes {
 		t.Errorf("it took %v, want %v", took, r.takes)
+	}
+	if !strings.Contains(w.report.String(), r.says) {
+		t.Errorf("the report is %q, want %q", &w.report, r.says)
 	}
 	var files []string
 	entries, _ := os.ReadDir(dir)
@@ -193,7 +196,7 @@ func TestWatchdogRollsBackOrResumes(t *testing.T) {
 			steps: handBack(append(resumed, "restore 1 pin")...), files: ofNode},
 		{name: "keepalived takes no address", changes: first, takesAfter: forever, err: "has not taken", files: ofNode,
 			steps: handBack("start keepalived", "38s: disable agent", "38s: "+endStandInA, "38s: stop keepalived", "38s: mask keepalived", "38s: "+resumeAgent, "38s: restore 1 pin")},
-		{name: "it takes none, and no node was fit", changes: unfit, takesAfter: forever, files: ofNone,
+		{name: "it takes none, and no node was fit", changes: unfit, takesAfter: forever, files: ofNone, says: "has not taken 10.0.0.20",
 			steps: handBack("start keepalived", "38s: disable agent", "38s: "+endStandInA, "38s: enable keepalived")},
 		{name: "it does not start, and no node was fit", changes: unfit, failsUntil: failing("start"), takesAfter: forever, err: errHost.Error(),
 			steps: handBack(append(resumed, "restore 1 pin")...), files: ofNode},
