@@ -11,7 +11,7 @@ type exception struct {
 
 var exceptions = []exception{
 	{
-		page: "internals/edge-cases.md", words: "While the gateway does not reply, the status cannot tell whether clients are behind it",
+		page: "edge-cases.md", words: "While the gateway does not reply, the status cannot tell whether clients are behind it",
 		symptoms: []symptom{understatedOutage, noPage},
 		covers:   func(c cell, w world) bool { return c.Clients == routed && !w.gatewayReplies() },
 	},
@@ -28,7 +28,7 @@ var exceptions = []exception{
 		covers:   func(c cell, w world) bool { return maySplit(c) && w.hasEvent(noPeers) },
 	},
 	{
-		page: "internals/edge-cases.md", words: "Then the voter goes on, and connections across the partition break",
+		page: "edge-cases.md", words: "Then the voter goes on, and connections across the partition break",
 		symptoms: []symptom{brokenConnection, needlessMove},
 		covers:   func(c cell, _ world) bool { return maySplit(c) },
 	},
@@ -38,7 +38,7 @@ var exceptions = []exception{
 		covers:   func(c cell, w world) bool { return isFiltered(c, w) && c.service().oneActive },
 	},
 	{
-		page: "internals/edge-cases.md", words: "a standby's switch port is not tested for a filter that lacks the virtual IP",
+		page: "edge-cases.md", words: "a standby's switch port is not tested for a filter that lacks the virtual IP",
 		symptoms: []symptom{unsafeCommand},
 		covers:   func(c cell, w world) bool { return isFiltered(c, w) && c.Role == standby },
 	},
@@ -56,7 +56,7 @@ var exceptions = []exception{
 		},
 	},
 	{
-		page: "internals/edge-cases.md", words: "With `role_by: hook`, Earshot reads only the active node's firewall",
+		page: "edge-cases.md", words: "With `role_by: hook`, Earshot reads only the active node's firewall",
 		symptoms: []symptom{unsafeCommand},
 		covers: func(c cell, w world) bool {
 			return c.Event == "port-closed" && w.hasEvent(noClients) && c.service().byHook
