@@ -5,6 +5,7 @@ package main
 import (
 	"context"
 	"os"
+	"sync"
 
 	"github.com/spf13/cobra"
 
@@ -41,6 +42,10 @@ func main() {
 	os.Exit(a.run(context.Background(), os.Args[1:]))
 }
 
+// keepCommandOrder lists the commands in the order in which one needs them. The setting is global, and tests run
+// commands side by side.
+var keepCommandOrder = sync.OnceFunc(func() { cobra.EnableCommandSorting = false })
+
 // rootCommand has all commands, in the groups of the help text.
 func (a *app) rootCommand() *cobra.Command {
 	a.socket = config.AgentSocket()
@@ -62,7 +67,7 @@ func (a *app) rootCommand() *cobra.Command {
 		}
 		root.AddCommand(commands...)
 	}
-	cobra.EnableCommandSorting = false // they stand in the order in which one needs them
+	keepCommandOrder()
 	group("Set up a cluster:", a.initCommand(), a.joinCommand(), a.inviteCommand(), a.checkCommand(), a.importCommand(), a.keygenCommand())
 	group("Look at the cluster:", a.statusCommand(), a.whichCommand(), a.eventsCommand(), a.reportCommand())
 	group("Change the cluster:", a.outCommand(), a.inCommand(), a.moveCommand(), a.serviceCommand(), a.applyCommand(), a.forgetCommand(), a.keyCommand())
