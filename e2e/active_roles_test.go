@@ -161,7 +161,7 @@ func TestASecondPrimaryGetsNoClientO8(t *testing.T) {
 	c, _ := newRoles(t, 3, "database", nil)
 	old, promoted := c.start(), c.Nodes[1]
 	command(t, old, "move", "db", old.Name)
-	c.refuses(old, "switch the database over first", "out", "--wait")
+	c.refuses(old, "or switch the database over", "out", "--wait")
 	losesPower(t, c.Lab, old)
 	c.setFile(promoted, "primary", true)
 	c.served(old)
