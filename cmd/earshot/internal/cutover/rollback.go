@@ -122,7 +122,7 @@ func (c Cluster) pinIfAllowed(ctx context.Context, d cluster.Definition, s api.S
 	return nil
 }
 
-// ExcludeOthers ends the failover, so that no node takes over when this one hands the addresses back. That must not last,
+// ExcludeOthers ends the failover, so that no peer takes over when this node hands the addresses back. That must not last,
 // so the others reset any connection that they still have.
 func (c Cluster) ExcludeOthers(ctx context.Context) error {
 	err := c.change(ctx, func(d *cluster.Definition) error {
@@ -261,7 +261,7 @@ func betterOff(other string, fault error) error {
 	return hint.Add(fault, "repair that, or begin on "+other+", which has those clients. With --now, the command goes on here, and they may fail")
 }
 
-// RestoreShares gives up a rollback that has begun on this node. It leaves that of another node alone.
+// RestoreShares gives up a rollback that has begun on this node. It leaves another node's rollback alone.
 func (c Cluster) RestoreShares(ctx context.Context, before Shares) error {
 	have, err := c.Agent.KnownServices(ctx)
 	if err != nil || !slices.ContainsFunc(have.Services, c.isFirst) {

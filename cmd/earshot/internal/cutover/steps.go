@@ -45,7 +45,7 @@ func (c Cluster) DefineUnassigned(ctx context.Context, services []cluster.Defini
 	return c.Agent.Apply(ctx, plan.Changes)
 }
 
-// TestChecks waits until the checks of some services have passed on this node, in the agent's sandbox. They are those of
+// TestChecks waits until the checks of some services have passed on this node, in the agent's sandbox. The checks come from
 // its config file, and the slowest may take checkTime. Only a success counts.
 func (c Cluster) TestChecks(ctx context.Context, services []string, checkTime time.Duration) error {
 	deadline := time.Now().Add(checkTime + patience)

@@ -9,8 +9,8 @@ import (
 	"earshot/raftstore/cluster"
 )
 
-// SharedWithKeepalived returns those of keepalived's addresses that the cluster serves. It may run for others, and
-// during a migration.
+// SharedWithKeepalived returns the addresses that both keepalived and the cluster have. keepalived may run for other
+// addresses, and during a migration.
 func SharedWithKeepalived(st *cluster.State, addresses []netip.Addr) []netip.Addr {
 	isServed := func(v cluster.Service) bool {
 		stage, _ := migration.In(st, v.Name)
