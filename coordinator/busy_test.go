@@ -9,6 +9,8 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+
 	"earshot/coordinator/api"
 	"earshot/coordinator/coordtest"
 	"earshot/coordinator/plan"
@@ -50,9 +52,8 @@ func askForFlows(t *testing.T, s *single, span time.Duration) {
 	for range 3 {
 		asking.Go(func() {
 			for until := time.Now().Add(span); time.Now().Before(until); time.Sleep(20 * time.Millisecond) {
-				if _, err := s.handoff.Flows(); err != nil {
-					t.Error(err)
-				}
+				_, err := s.handoff.Flows()
+				assert.NoError(t, err)
 			}
 		})
 	}

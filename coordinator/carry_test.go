@@ -10,6 +10,8 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/stretchr/testify/require"
+
 	"earshot/coordinator/api"
 	"earshot/coordinator/coordtest"
 	"earshot/nft/spec"
@@ -166,9 +168,8 @@ func TestInterfacesFollowTheFile(t *testing.T) {
 		reload := func(all ...cluster.Definition) {
 			t.Helper()
 			r.next.Services = all
-			if _, err := r.Reload(); err != nil {
-				t.Fatal(err)
-			}
+			_, err := r.Reload()
+			require.NoError(t, err)
 		}
 		time.Sleep(time.Second)
 		is("web", "eth1")

@@ -8,6 +8,9 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"earshot/coordinator/coordtest"
 	"earshot/coordinator/protocol"
 	"earshot/coordinator/readiness"
@@ -47,9 +50,7 @@ func runSparing(t *testing.T, h *coordtest.History, kernel *coordtest.ModelKerne
 
 func runConfig(t *testing.T, h *coordtest.History, kernel *coordtest.ModelKernel, cfg Config) *single {
 	timing, err := protocol.NewTiming(300*time.Millisecond, 4*time.Millisecond, 10*time.Second)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	timing.FormerLeaderWait = max(timing.FormerLeaderWait, cfg.Timing.FormerLeaderWait)
 	cfg.Node, cfg.Timing = "a", timing
 	s := &single{kernel: kernel, store: coordtest.NewLeader(h)}
@@ -66,9 +67,7 @@ func (s *single) begin(t *testing.T) (stop func()) {
 	go func() { done <- s.Run(ctx, coordtest.NewIdleListener(), func() {}) }()
 	return func() {
 		cancel()
-		if err := <-done; err != nil {
-			t.Error(err)
-		}
+		assert.NoError(t, <-done)
 	}
 }
 

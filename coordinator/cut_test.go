@@ -7,6 +7,8 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/stretchr/testify/require"
+
 	"earshot/hashmode"
 	"earshot/raftstore/cluster"
 )
@@ -17,9 +19,7 @@ import (
 func TestACutDrainOutlastsTheQuestions(t *testing.T) {
 	for name, lost := range map[string]func(t *testing.T, s *single){
 		"out --now": func(t *testing.T, s *single) {
-			if err := s.client.Execute(t.Context(), cluster.Command{SetOut: &cluster.SetOut{Node: "a", Out: true, DropFlows: true}}); err != nil {
-				t.Fatal(err)
-			}
+			require.NoError(t, s.client.Execute(t.Context(), cluster.Command{SetOut: &cluster.SetOut{Node: "a", Out: true, DropFlows: true}}))
 		},
 		"shutdown": func(_ *testing.T, s *single) { s.handoff.GiveUpFlows(); s.ready.Retire() },
 	} {
@@ -104,13 +104,9 @@ func TestQuestionsOfANodeWithALongerLeaseAreWaitedFor(t *testing.T) {
 		defer s.stop()
 		s.setFlows(1)
 		longer := cluster.Command{NodeSettings: &cluster.NodeSettings{Node: "b", ServerID: "id-b", Weight: 1, Lease: time.Second}}
-		if err := s.client.Execute(t.Context(), longer); err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, s.client.Execute(t.Context(), longer))
 		out := cluster.Command{SetOut: &cluster.SetOut{Node: "a", Out: true, DropFlows: true}}
-		if err := s.client.Execute(t.Context(), out); err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, s.client.Execute(t.Context(), out))
 		time.Sleep(1100 * time.Millisecond)
 		if slot := s.slot(0); slot.Owner != "b" || !slices.Contains(slot.FormerOwners, "a") {
 			t.Errorf("the drain has ended while b still asks: %+v", slot)
@@ -136,9 +132,7 @@ func TestALateCutEndsAtOnce(t *testing.T) {
 		defer s.stop()
 		s.setFlows(1)
 		for _, cut := range []bool{false, true} {
-			if err := s.client.Execute(t.Context(), cluster.Command{SetOut: &cluster.SetOut{Node: "a", Out: true, DropFlows: cut}}); err != nil {
-				t.Fatal(err)
-			}
+			require.NoError(t, s.client.Execute(t.Context(), cluster.Command{SetOut: &cluster.SetOut{Node: "a", Out: true, DropFlows: cut}}))
 			time.Sleep(100 * time.Millisecond)
 			if !cut {
 				time.Sleep(time.Second)

@@ -7,6 +7,8 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/stretchr/testify/require"
+
 	"earshot/coordinator/api"
 	"earshot/coordinator/coordtest"
 	"earshot/coordinator/plan"
@@ -236,9 +238,8 @@ func TestOperatorBringsAHeldNodeIn(t *testing.T) {
 		p.revive("b")
 		time.Sleep(2 * time.Second)
 		p.hasBuckets("b", false)
-		if _, err := p.c.server.SetOut(t.Context(), api.WishRequest{Node: "b"}); err != nil {
-			t.Fatal(err)
-		}
+		_, err := p.c.server.SetOut(t.Context(), api.WishRequest{Node: "b"})
+		require.NoError(t, err)
 		time.Sleep(time.Second)
 		p.hasBuckets("b", true)
 		if n := p.statusOf("b"); n.Losses != 0 || n.HeldUntil != "" {
@@ -258,9 +259,8 @@ func TestSharesAreEvenedOutInRounds(t *testing.T) {
 		preferred := hashmode.Range(70, 89)
 		hasPreferred := func() bool { return preferred.Within(p.bucketsOf("a")) }
 		setOut := func(out bool) {
-			if _, err := p.c.server.SetOut(t.Context(), api.WishRequest{Node: "a", Out: out}); err != nil {
-				t.Fatal(err)
-			}
+			_, err := p.c.server.SetOut(t.Context(), api.WishRequest{Node: "a", Out: out})
+			require.NoError(t, err)
 		}
 		if hasPreferred() {
 			t.Fatal("it has these buckets anyway: the test shows nothing")
@@ -418,9 +418,8 @@ func TestNothingIsEvenedOutWhileANodeIsSilent(t *testing.T) {
 		defer p.stop()
 		time.Sleep(startGrace*p.timing.Lease + 5*time.Second)
 		p.join("d")
-		if _, err := p.c.server.SetOut(t.Context(), api.WishRequest{Node: "d"}); err != nil {
-			t.Fatal(err)
-		}
+		_, err := p.c.server.SetOut(t.Context(), api.WishRequest{Node: "d"})
+		require.NoError(t, err)
 		time.Sleep(500 * time.Millisecond)
 		p.kill("c")
 		died := time.Now()

@@ -7,6 +7,8 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/stretchr/testify/require"
+
 	"earshot/coordinator/coordtest"
 	"earshot/coordinator/protocol"
 	"earshot/raftstore/cluster"
@@ -46,9 +48,7 @@ func heardAgain(t *testing.T, lost, told int) (err error) {
 		h.Define("web", 4)
 		h.Replan()
 		timing, terr := protocol.NewTiming(300*time.Millisecond, 4*time.Millisecond, 10*time.Second)
-		if terr != nil {
-			t.Fatal(terr)
-		}
+		require.NoError(t, terr)
 		store := &doubtful{lost: lost, told: told, Store: coordtest.NewLeader(h)}
 		c := New(Config{Node: "a", Timing: timing}, store, &coordtest.ModelKernel{}, coordtest.NoPeers{}, slog.New(slog.DiscardHandler))
 		ctx, cancel := context.WithCancel(t.Context())
@@ -72,17 +72,13 @@ func heardAgain(t *testing.T, lost, told int) (err error) {
 // a death. It was carried out all the same, and the node was refused for as
 // long as that leader led (P4).
 func TestAJudgementOfUnknownOutcomeEnds(t *testing.T) {
-	if err := heardAgain(t, 0, 1); err != nil {
-		t.Fatalf("a node whose death was applied, and that is heard again: %v", err)
-	}
+	require.NoError(t, heardAgain(t, 0, 1), "a node whose death was applied, and that is heard again")
 }
 
 // TestADeathThatWasLostIsProposedAgain: else the node would be neither dead nor
 // granted anything.
 func TestADeathThatWasLostIsProposedAgain(t *testing.T) {
-	if err := heardAgain(t, 2, 0); err != nil {
-		t.Fatalf("a node whose death was applied at last, and that is heard again: %v", err)
-	}
+	require.NoError(t, heardAgain(t, 2, 0), "a node whose death was applied at last, and that is heard again")
 }
 
 // TestTheKernelHoldsWhatIsSaidOfIt: entries that change something, but nothing for this node, raise
@@ -98,9 +94,7 @@ func TestTheKernelHoldsWhatIsSaidOfIt(t *testing.T) {
 		defer s.stop()
 		time.Sleep(time.Second)
 		joined, err := s.store.Propose(t.Context(), cluster.Command{Join: &cluster.Join{Name: "b", ServerID: "id-b", Listen: "b:7440", Weight: 1}})
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, err)
 		synctest.Wait()
 		held, _, err := s.kernel.MapIndex()
 		// A proof of the leader may follow. It changes nothing, and is not written.

@@ -8,6 +8,8 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+
 	"earshot/coordinator/api"
 	"earshot/coordinator/coordtest"
 	"earshot/coordinator/leader"
@@ -113,9 +115,8 @@ func TestForgetRightAfterARecovery(t *testing.T) {
 		h.State = h.State.Recovered("a", "id-a", "a:7440")
 		s := run(t, h)
 		defer s.stop()
-		if _, err := s.server.Forget(t.Context(), api.ForgetRequest{Node: "b"}); err != nil {
-			t.Error(err)
-		}
+		_, err := s.server.Forget(t.Context(), api.ForgetRequest{Node: "b"})
+		assert.NoError(t, err)
 	})
 }
 

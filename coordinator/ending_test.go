@@ -5,6 +5,8 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/stretchr/testify/require"
+
 	"earshot/coordinator/coordtest"
 	"earshot/raftstore/cluster"
 )
@@ -16,16 +18,12 @@ func TestADrainIsClosedBeforeItsEndIsTold(t *testing.T) {
 		s, _ := twoWithChecks(t, cluster.OnFailDrain)
 		defer s.stop()
 		s.setFlows(1)
-		if err := s.client.Execute(t.Context(), cluster.Command{SetOut: &cluster.SetOut{Node: "a", Out: true}}); err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, s.client.Execute(t.Context(), cluster.Command{SetOut: &cluster.SetOut{Node: "a", Out: true}}))
 		time.Sleep(time.Second)
 		if got := s.kernel.Service("web").Draining; got.Empty() {
 			t.Fatal("nothing drains")
 		}
-		if err := s.client.Execute(t.Context(), cluster.Command{SetOut: &cluster.SetOut{Node: "a", Out: true, DropFlows: true}}); err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, s.client.Execute(t.Context(), cluster.Command{SetOut: &cluster.SetOut{Node: "a", Out: true, DropFlows: true}}))
 		closed := time.Time{}
 		for range 1000 {
 			time.Sleep(time.Millisecond)

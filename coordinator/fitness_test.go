@@ -9,6 +9,8 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/stretchr/testify/require"
+
 	"earshot/coordinator/coordtest"
 	"earshot/coordinator/health"
 	"earshot/hashmode"
@@ -198,9 +200,8 @@ func TestOtherChecksCostNothing(t *testing.T) {
 		defer s.stop()
 		s.setFlows(1)
 		s.cfg.File = &configFile{checks: func() { doc.say(health.Verdict{}) }}
-		if _, err := s.Reload(); err != nil {
-			t.Fatal(err)
-		}
+		_, err := s.Reload()
+		require.NoError(t, err)
 		time.Sleep(time.Second)
 		if n, why := s.own().Len(), s.store.State().Nodes["a"].NotReady; n != 2 || len(why) > 0 || len(s.kernel.Resets) > 0 {
 			t.Errorf("%d buckets, unfit: %v, reset: %v", n, why, s.kernel.Resets)

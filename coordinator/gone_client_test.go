@@ -6,6 +6,9 @@ import (
 	"path/filepath"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"earshot/coordinator/api"
 	"earshot/coordinator/internal/httpapi/handlers"
 )
@@ -14,23 +17,16 @@ import (
 func TestACommandThatWasGivenUp(t *testing.T) {
 	c, store := threeNodes(t)
 	socket, err := net.Listen("unix", filepath.Join(t.TempDir(), "agent.sock"))
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	defer socket.Close()
 	client, err := net.Dial("unix", socket.Addr().String())
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	agent, err := socket.Accept()
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	defer agent.Close()
 	ctx := handlers.WithConn(t.Context(), agent)
-	if _, err := c.server.SetOut(ctx, api.WishRequest{Node: "c", Out: true}); err != nil {
-		t.Errorf("while the client waits: %v", err)
-	}
+	_, err = c.server.SetOut(ctx, api.WishRequest{Node: "c", Out: true})
+	assert.NoError(t, err, "while the client waits")
 	before := store.State()
 	client.Close()
 	if _, err := c.server.SetOut(ctx, api.WishRequest{Node: "b", Out: true}); !errors.Is(err, handlers.ErrClientGone) || store.State() != before {

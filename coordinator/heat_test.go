@@ -7,6 +7,8 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/stretchr/testify/require"
+
 	"earshot/coordinator/api"
 	"earshot/coordinator/coordtest"
 	"earshot/coordinator/protocol"
@@ -118,9 +120,8 @@ func TestLeaderEvensOutASkewedLoad(t *testing.T) {
 			t.Errorf("another leader moves %v", evenings(after))
 		}
 		for _, out := range []bool{true, false} {
-			if _, err := p.c.server.SetOut(t.Context(), api.WishRequest{Node: "c", Out: out}); err != nil {
-				t.Fatal(err)
-			}
+			_, err := p.c.server.SetOut(t.Context(), api.WishRequest{Node: "c", Out: out})
+			require.NoError(t, err)
 			time.Sleep(10 * time.Minute)
 		}
 		even("after c was out")

@@ -15,6 +15,8 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/stretchr/testify/require"
+
 	"earshot/coordinator/api"
 	"earshot/coordinator/coordtest"
 	"earshot/coordinator/health"
@@ -125,9 +127,7 @@ func onLAN(t *testing.T, names string, services []cluster.Definition, play func(
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
 		timing, err := protocol.NewTiming(lanLease, 4*time.Millisecond, 10*time.Second)
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, err)
 		l := &lan{t: t, timing: timing, history: coordtest.NewHistory(t)}
 		for i, name := range strings.Split(names, "") {
 			l.history.Must(cluster.Command{Join: &cluster.Join{
@@ -201,9 +201,7 @@ func (l *lan) state() *cluster.State {
 func (l *lan) commit(c cluster.Command) {
 	l.t.Helper()
 	_, err := read(l.machines[0], &l.leader).agent.store.Propose(l.t.Context(), c)
-	if err != nil {
-		l.t.Fatal(err)
-	}
+	require.NoError(l.t, err)
 }
 
 // lanPoll is the time between two looks at a condition.

@@ -6,6 +6,8 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/stretchr/testify/require"
+
 	"earshot/coordinator/coordtest"
 	"earshot/coordinator/protocol"
 	"earshot/raftstore/cluster"
@@ -18,9 +20,7 @@ func TestLeavingNodeFinishesTaking(t *testing.T) {
 		s, _ := twoWithChecks(t, cluster.OnFailDrain)
 		defer s.stop()
 		pin := &cluster.Pin{Service: "web", Buckets: "0-3", Node: "a"}
-		if err := s.client.Execute(t.Context(), cluster.Command{Pin: pin}); err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, s.client.Execute(t.Context(), cluster.Command{Pin: pin}))
 		time.Sleep(10 * time.Millisecond)
 		if s.kernel.Service("web").TakingOver.Empty() {
 			t.Fatal("nothing is being taken")
@@ -52,9 +52,7 @@ func TestLeavingNodeAnswersTheLastQuestions(t *testing.T) {
 				s, _ := twoWithChecks(t, cluster.OnFailDrain)
 				defer s.stop()
 				s.setFlows(1)
-				if err := s.client.Execute(t.Context(), cluster.Command{SetOut: &cluster.SetOut{Node: "a", Out: true}}); err != nil {
-					t.Fatal(err)
-				}
+				require.NoError(t, s.client.Execute(t.Context(), cluster.Command{SetOut: &cluster.SetOut{Node: "a", Out: true}}))
 				time.Sleep(tc.before)
 				began := time.Now()
 				leaving, cancel := context.WithTimeout(t.Context(), 3*time.Second)
@@ -98,9 +96,7 @@ func TestLeavingNodeWaitsNoLongerThanItMay(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s, _ := twoWithChecks(t, cluster.OnFailDrain)
 		defer s.stop()
-		if err := s.client.Execute(t.Context(), cluster.Command{SetOut: &cluster.SetOut{Node: "a", Out: true}}); err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, s.client.Execute(t.Context(), cluster.Command{SetOut: &cluster.SetOut{Node: "a", Out: true}}))
 		began := time.Now()
 		leaving, cancel := context.WithTimeout(t.Context(), 200*time.Millisecond)
 		defer cancel()

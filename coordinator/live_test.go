@@ -6,6 +6,8 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/stretchr/testify/require"
+
 	"earshot/coordinator/coordtest"
 	"earshot/coordinator/plan"
 	"earshot/coordinator/protocol"
@@ -72,23 +74,20 @@ func TestDampingIsReloaded(t *testing.T) {
 		for _, c := range []cluster.Command{
 			{Formed: &cluster.Formed{Term: coordtest.Term}}, {Join: &cluster.Join{Name: "b", ServerID: "id-b", Listen: "b:7440", Weight: 1}},
 		} {
-			if _, err := r.store.Propose(t.Context(), c); err != nil {
-				t.Fatal(err)
-			}
+			_, err := r.store.Propose(t.Context(), c)
+			require.NoError(t, err)
 		}
 		index := r.store.State().Index
-		if _, err := r.leader.Grant(t.Context(), protocol.Renewal{Node: "b", ServerID: "id-b", Process: 1, Progress: protocol.Progress{Applied: index}}); err != nil {
-			t.Fatal(err)
-		}
+		_, err = r.leader.Grant(t.Context(), protocol.Renewal{Node: "b", ServerID: "id-b", Process: 1, Progress: protocol.Progress{Applied: index}})
+		require.NoError(t, err)
 		heard := time.Now()
 		probation := func() time.Duration { return r.leader.Report()["b"].Probation[""].Sub(heard) }
 		if got := probation(); got != time.Minute {
 			t.Errorf("on probation for %v", got)
 		}
 		r.next.Damping = plan.Damping{Probation: time.Second}
-		if _, err := r.Reload(); err != nil {
-			t.Fatal(err)
-		}
+		_, err = r.Reload()
+		require.NoError(t, err)
 		if got := probation(); got != time.Second {
 			t.Errorf("on probation for %v after a reload", got)
 		}

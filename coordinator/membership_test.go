@@ -7,6 +7,8 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/stretchr/testify/require"
+
 	"earshot/coordinator/api"
 	"earshot/coordinator/coordtest"
 	"earshot/raftstore/cluster"
@@ -35,9 +37,8 @@ func TestForgetIsRefusedUntilTheNodeIsDead(t *testing.T) {
 			t.Fatalf("forget nobody: %v", err)
 		}
 		time.Sleep(5 * time.Second)
-		if _, err := s.server.Forget(t.Context(), api.ForgetRequest{Node: "b"}); err != nil {
-			t.Fatal(err)
-		}
+		_, err = s.server.Forget(t.Context(), api.ForgetRequest{Node: "b"})
+		require.NoError(t, err)
 		st := s.store.State()
 		if len(st.Nodes) != 1 || s.own().Len() != 16 {
 			t.Fatalf("nodes %v, a opens %d buckets", st.NodeNames(), s.own().Len())

@@ -12,6 +12,9 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"earshot/coordinator/coordtest"
 	"earshot/coordinator/internal/httpapi/handlers"
 	"earshot/coordinator/netcheck"
@@ -108,9 +111,7 @@ func examined(t *testing.T, wire *modelWire) (map[string]*Coordinator, *modelNet
 	peers := modelPeers{}
 	all := map[string]*Coordinator{}
 	timing, err := protocol.NewTiming(300*time.Millisecond, 4*time.Millisecond, 0)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	var testOfB *modelNetworkTest
 	for _, name := range []string{"a", "b"} {
 		test := &modelNetworkTest{node: name, wire: wire}
@@ -169,9 +170,7 @@ func TestNetworkTestsAreLimited(t *testing.T) {
 		var tests sync.WaitGroup
 		for range handlers.TestsAtOnce {
 			tests.Go(func() {
-				if err := takePart(); err != nil {
-					t.Error(err)
-				}
+				assert.NoError(t, takePart())
 			})
 		}
 		synctest.Wait()
@@ -180,9 +179,7 @@ func TestNetworkTestsAreLimited(t *testing.T) {
 		}
 		close(wire.hold)
 		tests.Wait()
-		if err := takePart(); err != nil {
-			t.Errorf("afterwards: %v", err)
-		}
+		assert.NoError(t, takePart(), "afterwards")
 		if _, err := all["b"].server.TakePart(t.Context(), handlers.TestRequest{Nonce: 1}); err == nil {
 			t.Error("no window taken")
 		}
@@ -201,9 +198,7 @@ func TestListensOnTheInterfacesOfTheServices(t *testing.T) {
 			t.Errorf("listens on %v", b.interfaces)
 		}
 		cancel()
-		if err := <-done; err != nil {
-			t.Error(err)
-		}
+		assert.NoError(t, <-done)
 		all["b"].server.NetworkTest = nil
 		if _, err := all["b"].server.TakePart(t.Context(), handlers.TestRequest{Nonce: 1, Window: time.Second}); !errors.Is(err, handlers.ErrWitness) {
 			t.Errorf("on a witness: %v", err)

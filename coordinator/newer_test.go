@@ -8,6 +8,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/require"
+
 	"earshot/coordinator/coordtest"
 	"earshot/coordinator/protocol"
 	"earshot/raftstore/cluster"
@@ -25,9 +27,7 @@ func newerAsks(t *testing.T, handler http.Handler, path, body string) (status in
 func threeNodes(t *testing.T) (*Coordinator, *coordtest.Store) {
 	t.Helper()
 	timing, err := protocol.NewTiming(300*time.Millisecond, 4*time.Millisecond, 10*time.Second)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	h := coordtest.NewHistory(t)
 	for _, name := range []string{"a", "b", "c"} {
 		h.Join(name, 1)

@@ -11,6 +11,8 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/stretchr/testify/require"
+
 	"earshot/coordinator/coordtest"
 	"earshot/coordinator/event"
 	"earshot/coordinator/protocol"
@@ -33,9 +35,7 @@ func heard(t *testing.T, l *event.Listener) []string {
 func listen(t *testing.T, c *Coordinator) *event.Listener {
 	t.Helper()
 	l, err := c.events.Listen()
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	return l
 }
 
@@ -60,9 +60,7 @@ func TestEventsOfALifetime(t *testing.T) {
 		if len(got) < 3 || got[0] != "fail b" || got[1] != "lose b web 8-15" && got[1] != "lose b web 0-7" || !strings.HasPrefix(got[2], "gain a web ") {
 			t.Fatalf("after b's death: %q", got)
 		}
-		if err := s.client.Execute(t.Context(), cluster.Command{SetOut: &cluster.SetOut{Node: "b", Out: true}}); err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, s.client.Execute(t.Context(), cluster.Command{SetOut: &cluster.SetOut{Node: "b", Out: true}}))
 		time.Sleep(time.Second)
 		if got, want := heard(t, l), []string{"out b"}; !slices.Equal(got, want) {
 			t.Fatalf("a wish: %q, want %q", got, want)
@@ -119,16 +117,12 @@ func TestHistoryIsNoEvent(t *testing.T) {
 // The stream is lines of JSON, from the moment that its headers are there.
 func TestEventStream(t *testing.T) {
 	timing, err := protocol.NewTiming(300*time.Millisecond, 4*time.Millisecond, 10*time.Second)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	c := New(Config{Node: "a", Timing: timing}, coordtest.NewStore(coordtest.NewHistory(t)), &coordtest.ModelKernel{}, coordtest.NoPeers{}, slog.New(slog.DiscardHandler))
 	server := httptest.NewServer(c.server.ControlAPI())
 	defer server.Close()
 	resp, err := http.Get(server.URL + "/v1/events")
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	defer resp.Body.Close()
 	c.events.Publish(time.Unix(1, 0), []event.Event{{Type: event.Fail, By: "a", Node: "b"}, {Type: event.Leader, By: "a", Node: "a"}})
 	dec := json.NewDecoder(resp.Body)

@@ -9,6 +9,8 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/stretchr/testify/require"
+
 	"earshot/coordinator/coordtest"
 	"earshot/coordinator/protocol"
 	"earshot/raftstore/cluster"
@@ -35,9 +37,7 @@ func fromThePast(t *testing.T) (*Coordinator, *pastStore) {
 	h := coordtest.NewHistory(t)
 	h.Join("a", 1)
 	timing, err := protocol.NewTiming(300*time.Millisecond, 4*time.Millisecond, 10*time.Second)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	store, kernel := &pastStore{Store: coordtest.NewLeader(h)}, &coordtest.ModelKernel{HasIndex: true}
 	return New(Config{Node: "a", Timing: timing}, store, kernel, coordtest.NoPeers{}, slog.New(slog.DiscardHandler)), store
 }
@@ -79,9 +79,7 @@ func TestWhoWaitsForAPeerAfterAJumpP40(t *testing.T) {
 			row.change(store)
 			if row.granted {
 				err := c.node.holder.TakePromised(time.Now())
-				if err != nil {
-					t.Fatal(err)
-				}
+				require.NoError(t, err)
 			}
 			began := time.Now()
 			c.node.confirmHistory(t.Context())

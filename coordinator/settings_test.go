@@ -10,6 +10,9 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"earshot/coordinator/api"
 	"earshot/coordinator/coordtest"
 	"earshot/coordinator/event"
@@ -28,9 +31,7 @@ type reader struct {
 
 func newReader(t *testing.T) *reader {
 	timing, err := protocol.NewTiming(300*time.Millisecond, 4*time.Millisecond, 10*time.Second)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	r := &reader{History: coordtest.NewHistory(t), configFile: &configFile{}}
 	r.Join("a", 1)
 	r.Define("web", 4)
@@ -53,9 +54,7 @@ func (r *reader) run(t *testing.T) {
 	ctx, done := t.Context(), make(chan error, 1)
 	go func() { done <- r.Run(ctx, coordtest.NewIdleListener(), func() {}) }()
 	t.Cleanup(func() { // the context has ended
-		if err := <-done; err != nil {
-			t.Error(err)
-		}
+		assert.NoError(t, <-done)
 	})
 }
 
@@ -134,9 +133,8 @@ func TestBadConfigChangesNothing(t *testing.T) {
 		t.Errorf("apply says %v", err)
 	}
 	r.next, r.err = good, nil
-	if _, err := r.Reload(); err != nil {
-		t.Fatal(err)
-	}
+	_, err := r.Reload()
+	require.NoError(t, err)
 	if got := r.problems(); len(got) != 0 {
 		t.Errorf("mended, and the status says %q", got)
 	}
@@ -154,9 +152,8 @@ func TestDifferencesFollowFileAndCluster(t *testing.T) {
 	}
 	want("as in the cluster", 0)
 	r.next.Services = []cluster.Definition{coordtest.Definition("web", 4), coordtest.Definition("mail", 4)}
-	if _, err := r.Reload(); err != nil {
-		t.Fatal(err)
-	}
+	_, err := r.Reload()
+	require.NoError(t, err)
 	want("the file has a second service", 1)
 	r.Define("mail", 4)
 	want("the cluster has it, too", 0)
@@ -174,9 +171,8 @@ func TestAnOldStateIsNotCompared(t *testing.T) {
 		r.run(t)
 		time.Sleep(time.Second) // it leads
 		r.next.Services = append(r.next.Services, coordtest.Definition("mail", 4))
-		if _, err := r.Reload(); err != nil {
-			t.Error(err)
-		}
+		_, err := r.Reload()
+		assert.NoError(t, err)
 		if got := r.problems(); len(got) != 1 || !strings.Contains(got[0], "mail") {
 			t.Errorf("problems %q", got)
 		}
@@ -201,9 +197,7 @@ func testApply(t *testing.T) {
 	plan := func(prune bool) api.ApplyPlan {
 		t.Helper()
 		p, err := r.server.PlanApply(t.Context(), api.ApplyRequest{Prune: prune})
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, err)
 		return p
 	}
 	if p := plan(false); len(p.Changes) != 0 || !reflect.DeepEqual(p.Left, []string{"mail"}) {
@@ -229,23 +223,20 @@ func testApply(t *testing.T) {
 	if got := r.store.State().ServiceNames(); len(got) != 2 {
 		t.Fatalf("a plan has changed the services to %q", got)
 	}
-	if _, err := r.server.Apply(t.Context(), cluster.ChangeServices{Changes: p.Changes}); err != nil {
-		t.Fatal(err)
-	}
+	_, err := r.server.Apply(t.Context(), cluster.ChangeServices{Changes: p.Changes})
+	require.NoError(t, err)
 	if got := r.store.State().ServiceNames(); !reflect.DeepEqual(got, []string{"dns1", "web"}) || r.store.State().Services["web"].Map.Len() != 8 {
 		t.Fatalf("services are now %q", got)
 	}
 	// An answer that was lost makes the agent try again: it is done already.
-	if _, err := r.server.Apply(t.Context(), cluster.ChangeServices{Changes: p.Changes}); err != nil {
-		t.Errorf("the second try: %v", err)
-	}
+	_, err = r.server.Apply(t.Context(), cluster.ChangeServices{Changes: p.Changes})
+	assert.NoError(t, err, "the second try")
 	// Somebody else was quicker with something else.
 	r.next.Services = []cluster.Definition{coordtest.Definition("dns1", 2), coordtest.Definition("web", 16)}
 	late := plan(false)
 	r.next.Services = []cluster.Definition{coordtest.Definition("dns1", 2), coordtest.Definition("web", 32)}
-	if _, err := r.server.Apply(t.Context(), cluster.ChangeServices{Changes: plan(false).Changes}); err != nil {
-		t.Fatal(err)
-	}
+	_, err = r.server.Apply(t.Context(), cluster.ChangeServices{Changes: plan(false).Changes})
+	require.NoError(t, err)
 	if _, err := r.server.Apply(t.Context(), cluster.ChangeServices{Changes: late.Changes}); !errors.Is(err, cluster.ErrServiceChanged) {
 		t.Errorf("a plan that is out of date: %v", err)
 	}

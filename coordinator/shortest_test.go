@@ -7,6 +7,9 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"earshot/coordinator/coordtest"
 	"earshot/coordinator/protocol"
 )
@@ -14,9 +17,7 @@ import (
 // patient is node a, which leads by a lease of 3 s, while b has one of 300 ms.
 func patient(t *testing.T) (*Coordinator, *coordtest.Store) {
 	timing, err := protocol.NewTiming(3*time.Second, 4*time.Millisecond, 0)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	store := coordtest.NewLeader(coordtest.ShorterLease(t))
 	return New(Config{Node: "a", Timing: timing}, store, &coordtest.ModelKernel{}, coordtest.NoPeers{}, slog.New(slog.DiscardHandler)), store
 }
@@ -33,8 +34,6 @@ func TestALeaderWithALongerLeaseJudges(t *testing.T) {
 			t.Error("silent for half a minute, and not judged")
 		}
 		cancel()
-		if err := <-done; err != nil {
-			t.Error(err)
-		}
+		assert.NoError(t, <-done)
 	})
 }

@@ -10,6 +10,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"earshot/coordinator/coordtest"
 	"earshot/coordinator/plan"
 	"earshot/coordinator/protocol"
@@ -70,9 +73,7 @@ func perform(t *testing.T, nodes, buckets int, d plan.Damping) *troupe {
 // performWith goes on from a history.
 func performWith(t *testing.T, h *coordtest.History, d plan.Damping, rate func(hashmode.Bucket) float64) *troupe {
 	timing, err := protocol.NewTiming(300*time.Millisecond, 4*time.Millisecond, 10*time.Second)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	p := &troupe{t: t, kernel: &coordtest.ModelKernel{}, rate: rate, timing: timing, damping: d, players: map[string]*player{}, Store: coordtest.NewLeader(h)}
 	p.c = New(Config{Node: "a", Timing: timing, Settings: Settings{Damping: d}, Load: p}, p, p.kernel, heated{p}, slog.New(slog.DiscardHandler))
 	ctx, cancel := context.WithCancel(t.Context())
@@ -92,9 +93,7 @@ func performWith(t *testing.T, h *coordtest.History, d plan.Damping, rate func(h
 	p.stop = func() {
 		cancel()
 		p.playing.Wait()
-		if err := <-done; err != nil {
-			t.Error(err)
-		}
+		assert.NoError(t, <-done)
 	}
 	return p
 }
@@ -103,9 +102,8 @@ func performWith(t *testing.T, h *coordtest.History, d plan.Damping, rate func(h
 func (p *troupe) join(name string) {
 	p.t.Helper()
 	join := cluster.Join{Name: name, ServerID: "id-" + name, Listen: name + ":7440", Weight: 1}
-	if _, err := p.Propose(p.t.Context(), cluster.Command{Join: &join}); err != nil {
-		p.t.Fatal(err)
-	}
+	_, err := p.Propose(p.t.Context(), cluster.Command{Join: &join})
+	require.NoError(p.t, err)
 	p.enter(name)
 }
 

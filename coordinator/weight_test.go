@@ -11,6 +11,9 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"earshot/coordinator/coordtest"
 	"earshot/coordinator/protocol"
 )
@@ -42,9 +45,7 @@ func TestWeightIsFollowed(t *testing.T) {
 		h.Join("a", 1)
 		h.Define("web", 16)
 		timing, err := protocol.NewTiming(300*time.Millisecond, 4*time.Millisecond, 10*time.Second)
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, err)
 		store := coordtest.NewLeader(h)
 		g := &gauge{weight: 4}
 		c := New(Config{Node: "a", Timing: timing, Settings: Settings{Weight: g.read}}, store, &coordtest.ModelKernel{}, coordtest.NoPeers{}, slog.New(slog.DiscardHandler))
@@ -71,8 +72,6 @@ func TestWeightIsFollowed(t *testing.T) {
 		g.set(0, nil)
 		committed(0, "")
 		cancel()
-		if err := <-done; err != nil {
-			t.Error(err)
-		}
+		assert.NoError(t, <-done)
 	})
 }

@@ -7,6 +7,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/require"
+
 	"earshot/coordinator/api"
 	"earshot/coordinator/event"
 	"earshot/internal/warning"
@@ -22,9 +24,7 @@ func TestWiredInWithoutAQuorumIsCommittedBeforeTheClaimS24(t *testing.T) {
 		l.awaitShares("web", "a6")
 		a.powerOff()
 		_, err := b.agent.server.SetOut(t.Context(), api.WishRequest{})
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, err)
 		l.awaitShares("web", "b6")
 
 		b.suffer(faults{logLags: true})
@@ -70,9 +70,7 @@ func TestWiredRecoveryLearnsThatTheLastAgentHeardNobody(t *testing.T) {
 		if err == nil {
 			err = os.WriteFile(filepath.Join(dir, historyFile), append(line, '\n'), 0o600)
 		}
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, err)
 		if got := HeardNobody(dir); got != want {
 			t.Errorf("after the event %s: %v", last, got)
 		}

@@ -10,6 +10,9 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"earshot/coordinator/protocol"
 	"earshot/hashmode"
 	"earshot/internal/warning"
@@ -86,9 +89,8 @@ func TestWiredNewsIsToldAtOnce(t *testing.T) {
 		l.start()
 		elected := cluster.Leadership{Term: 99, Addr: "b:7440", Self: true}
 		reload := func() {
-			if _, err := b.agent.Reload(); err != nil {
-				t.Fatal(err)
-			}
+			_, err := b.agent.Reload()
+			require.NoError(t, err)
 		}
 		for i, step := range []struct {
 			do   func()
@@ -235,15 +237,12 @@ func TestWiredNamesakeIsAdmittedOnlyForADeadNodeP7(t *testing.T) {
 					t.Errorf("%+v: %v", row, err)
 				}
 			}
-			if _, err := a.Admit(t.Context(), cluster.Join{Name: "d", ServerID: "id-d"}); err != nil {
-				t.Errorf("a new name needs no term: %v", err)
-			}
+			_, err := a.Admit(t.Context(), cluster.Join{Name: "d", ServerID: "id-d"})
+			assert.NoError(t, err, "a new name needs no term")
 			b.suffer(faults{noTCP: true})
 			l.awaitShares("web", "a6")
 			settled, err := admit("b", "new")
-			if err != nil {
-				t.Fatal(err)
-			}
+			require.NoError(t, err)
 			b.suffer(faults{})
 			l.throughout(2*lanLease, "b has no lease", func() bool { return !b.kernel.leased() })
 			settled(outcome)
@@ -261,9 +260,7 @@ func TestWiredStoreReachesLeaderAndKernel(t *testing.T) {
 		a, b := l.node("a"), l.node("b")
 		term, voters := a.agent.store.Term(), a.agent.store.Servers()
 		b.suffer(faults{noTCP: true})
-		if err := a.agent.ConfirmedBy(term, voters); err != nil {
-			t.Errorf("a and c are a majority: %v", err)
-		}
+		assert.NoError(t, a.agent.ConfirmedBy(term, voters), "a and c are a majority")
 		if a.agent.ConfirmedBy(term, voters[:2]) == nil {
 			t.Error("a is a majority of a and b")
 		}

@@ -13,6 +13,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/require"
+
 	"earshot/coordinator/api"
 	"earshot/coordinator/event"
 	"earshot/coordinator/health"
@@ -178,9 +180,8 @@ func TestWiredReloadReachesEachPart(t *testing.T) {
 		time.Sleep(2 * lanLease)
 		reload := func(m *lanMachine) {
 			t.Helper()
-			if _, err := m.agent.Reload(); err != nil {
-				t.Fatal(err)
-			}
+			_, err := m.agent.Reload()
+			require.NoError(t, err)
 		}
 		take(a, &a.roles)
 		file.next = faultySettings()
@@ -261,9 +262,8 @@ func TestWiredOnlyCommitsAreMeasured(t *testing.T) {
 		a := l.node("a")
 		commits := func() (n int) {
 			_, line, _ := strings.Cut(string(a.agent.meter.Metrics()), "raft_commit_seconds_count ")
-			if _, err := fmt.Sscan(line, &n); err != nil {
-				t.Fatal(err)
-			}
+			_, err := fmt.Sscan(line, &n)
+			require.NoError(t, err)
 			return n
 		}
 		for node, want := range map[string]int{"a": 1, "nobody": 0} {

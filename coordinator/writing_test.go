@@ -6,6 +6,8 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/stretchr/testify/require"
+
 	"earshot/coordinator/coordtest"
 	"earshot/coordinator/protocol"
 	"earshot/nft/spec"
@@ -32,9 +34,7 @@ func TestARenewalKnowsOfTheMapUnderWayP5(t *testing.T) {
 		h.Join("a", 1)
 		h.Define("web", 4)
 		timing, err := protocol.NewTiming(300*time.Millisecond, 4*time.Millisecond, 10*time.Second)
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, err)
 		s := &single{kernel: &coordtest.ModelKernel{}, store: coordtest.NewLeader(h)}
 		s.Coordinator = New(Config{Node: "a", Timing: timing}, s.store, slowKernel{s.kernel}, coordtest.NoPeers{}, slog.New(slog.DiscardHandler))
 		s.thisNode = s.Coordinator.node

@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/require"
 	"github.com/vishvananda/netlink"
 
 	"earshot/coordinator/api"
@@ -43,7 +44,7 @@ func TestAnActiveNodeKeepsItsRoleWhileItsClientsAreServedF1F4(t *testing.T) {
 	testenv.Tool(t, "nft")
 	c := newOneActive(t, lab.Options{Nodes: 2}, serviceAddr)
 	router, err := c.AddRouter(1500)
-	c.must(err)
+	require.NoError(c.t, err)
 	for _, n := range c.Nodes {
 		setDefaultRoutes(t, n, router, netlink.RouteAdd)
 	}
@@ -83,7 +84,8 @@ func TestAStandbyIsNotJudgedByAPortThatItsHookOpensF4(t *testing.T) {
 			"add chain inet site in { type filter hook input priority 0; }; add rule inet site in tcp dport %d tcp dport != @open drop'", dbPort))
 		script, err := os.ReadFile(n.Path("role"))
 		const opens = " && case $EARSHOT_ROLE in active) %[1]s add element inet site open { %[2]d };; *) %[1]s flush set inet site open; esac"
-		mustDo(t, err, os.WriteFile(n.Path("role"), fmt.Appendf(script, opens, nft, dbPort), 0o644))
+		require.NoError(t, err)
+		require.NoError(t, os.WriteFile(n.Path("role"), fmt.Appendf(script, opens, nft, dbPort), 0o644))
 	}
 	first := c.start()
 	c.keeps(first, "true")
@@ -110,7 +112,7 @@ func TestASecondUplinkMovesNothingUntilItLosesRepliesF4N5(t *testing.T) {
 	run := s.clients()
 	stays := func() {
 		t.Helper()
-		mustDo(t, run.AwaitMore(int(cureTime.Seconds())*siteRate, moveLimit))
+		require.NoError(t, run.AwaitMore(int(cureTime.Seconds())*siteRate, moveLimit))
 		s.says(api.ServedAll, "", "")
 		neverGaveUp(t, s.Nodes...)
 	}

@@ -9,6 +9,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/require"
+
 	"earshot/e2e/lab"
 	"earshot/internal/devtools/testenv"
 )
@@ -22,7 +24,7 @@ func (c *oneActive) survivorOfTwo(activate, promote func(*lab.Node)) (voter, sur
 	activate(voter)
 	c.served(survivor)
 	c.healthy()
-	c.must(lab.Armed(c.t.Context(), c.Nodes))
+	require.NoError(c.t, lab.Armed(c.t.Context(), c.Nodes))
 	losesPower(c.t, c.Lab, voter)
 	promote(survivor)
 	c.served(voter)
@@ -48,14 +50,15 @@ func TestASurvivorKeepsItsServerO12(t *testing.T) {
 	lines()
 	began, logged := time.Now(), len(survivor.DebugLog())
 
-	c.must(survivor.Pause())
+	require.NoError(c.t, survivor.Pause())
 	time.Sleep(3 * time.Second) // the fault, which outlasts the patience of R6
-	c.must(survivor.Resume())
+	require.NoError(c.t, survivor.Resume())
 	c.undisturbed(survivor, began)
-	mustNotSay(t, survivor.DebugLog()[logged:], voter.Name+" is back", voter.Name+" is down", "the peer serves", "event=survived")
+	testenv.NotContains(t, survivor.DebugLog()[logged:], voter.Name+" is back", voter.Name+" is down", "the peer serves", "event=survived")
 
 	for _, end := range []func() error{survivor.Stop, survivor.Kill} {
-		mustDo(t, end(), survivor.Start())
+		require.NoError(t, end())
+		require.NoError(t, survivor.Start())
 		statusSays(t, survivor, "serves alone", survivor.Name+" active")
 		c.undisturbed(survivor, began)
 	}
@@ -69,7 +72,7 @@ func TestASurvivorIsThePrimaryAfterAPowerCutO12(t *testing.T) {
 	c, _ := newRoles(t, 2, "database", func(db *lab.Service) { db.QuorumLoss = "survive" })
 	promote := func(n *lab.Node) { c.setFile(n, "primary", true) }
 	voter, survivor := c.survivorOfTwo(func(n *lab.Node) {
-		mustSay(t, command(t, n, "check", "--config", n.ConfigFile()), "boots alone serves old data")
+		testenv.Contains(t, command(t, n, "check", "--config", n.ConfigFile()), "boots alone serves old data")
 		c.setFile(c.others(n)[0], "primary", false)
 		promote(n)
 	}, promote)
@@ -85,8 +88,8 @@ func TestASurvivorIsThePrimaryAfterAPowerCutO12(t *testing.T) {
 	if got := c.watch.Answers().Since(began).Turns(); slices.Contains(got, voter.Name) {
 		t.Errorf("%v have served", got)
 	}
-	c.must(c.KillAll())
-	mustSay(t, command(t, voter, "recover", "--config", voter.ConfigFile(), "--yes"), "Compare the copies of the database db first")
+	require.NoError(c.t, c.KillAll())
+	testenv.Contains(t, command(t, voter, "recover", "--config", voter.ConfigFile(), "--yes"), "Compare the copies of the database db first")
 }
 
 // The service has no check. Its first port stands for the server, and only the first node has one.
@@ -97,12 +100,12 @@ func TestAServerThatNeverCameUpGivesTheRoleAwayR7(t *testing.T) {
 	good, broken, hookless := c.Nodes[0], c.Nodes[1], c.Nodes[2]
 	good.Config.Weight, broken.Config.HookTimeout, hookless.Config.Hooks = "2", lab.Duration(time.Second), nil
 	var server net.Listener
-	c.must(good.Do(func() (err error) {
+	require.NoError(c.t, good.Do(func() (err error) {
 		server, err = net.Listen("tcp", ":"+port)
 		return err
 	}))
 	t.Cleanup(func() { _ = server.Close() })
-	c.must(c.StartAll())
+	require.NoError(c.t, c.StartAll())
 	statusSays(t, good, good.Name+" active", hookless.Name+": cannot serve db")
 	command(t, good, "in", broken.Name)
 
@@ -111,7 +114,8 @@ func TestAServerThatNeverCameUpGivesTheRoleAwayR7(t *testing.T) {
 	statusSays(t, good, good.Name+" active", broken.Name+": it may fail to take db over")
 	c.served(broken)
 	began := time.Now()
-	mustDo(t, broken.Stop(), broken.Start())
+	require.NoError(t, broken.Stop())
+	require.NoError(t, broken.Start())
 	statusSays(t, good, "its server did not come up")
 	time.Sleep(3 * time.Second) // in which its pin must not take the role again
 	c.refuses(good, "no other node can serve it", "out")
@@ -143,7 +147,7 @@ func TestAFaultOfAllNodesOnlyWarnsR7(t *testing.T) {
 	c.undisturbed(first, began)
 
 	for _, n := range c.Nodes { // from here on the check is wrong, and the servers work
-		c.must(os.WriteFile(n.Path("role"), nil, 0o644))
+		require.NoError(c.t, os.WriteFile(n.Path("role"), nil, 0o644))
 	}
 	second := c.replaced(first, "a wrong check", func() error { return os.Remove(first.Path("primary")) })
 	began = time.Now()
@@ -156,9 +160,9 @@ func TestAGraceCoversTheLinkAndAMoveO9(t *testing.T) {
 	c, lines := newRolesIn(t, lab.Options{Nodes: 3, Apart: true}, "hook", func(db *lab.Service) { db.Grace = "4s" })
 	active := c.start()
 	next, began := c.others(active)[0], time.Now()
-	c.must(c.SetLink(active, false))
+	require.NoError(c.t, c.SetLink(active, false))
 	statusSays(t, next, active.Name+": cannot serve db", "OUTAGE")
-	c.must(c.SetLink(active, true))
+	require.NoError(c.t, c.SetLink(active, true))
 	c.healthy()
 	c.undisturbed(active, began)
 
@@ -166,9 +170,9 @@ func TestAGraceCoversTheLinkAndAMoveO9(t *testing.T) {
 	c.setFile(active, "hold-standby", true)
 	command(t, next, "out", active.Name)
 	lines(active.Name + " db standby begins")
-	c.must(active.Pause())
+	require.NoError(c.t, active.Pause())
 	c.logs(next, active.Name+" is down", 1)
-	c.must(active.Resume())
+	require.NoError(c.t, active.Resume())
 	statusSays(t, next, "[stop_pending]")
 	if got := lines(); len(got) > 0 {
 		t.Errorf("before the old server has stopped: %q", got)
@@ -185,13 +189,13 @@ func TestANodeThatStartsAloneAnnouncesItsAddress(t *testing.T) {
 	singleVote(t, c.Lab)
 	voter, other := leaderOf(t, c.Lab)
 	command(t, voter, "move", "db", voter.Name)
-	c.must(lab.Armed(t.Context(), c.Nodes))
-	c.must(c.Clients[0].Do(func() error { // only a gratuitous ARP changes its entry in time
+	require.NoError(c.t, lab.Armed(t.Context(), c.Nodes))
+	require.NoError(c.t, c.Clients[0].Do(func() error { // only a gratuitous ARP changes its entry in time
 		return os.WriteFile("/proc/sys/net/ipv4/neigh/eth1/delay_first_probe_time", []byte("600"), 0o644)
 	}))
 	c.served(other)
-	c.must(other.Kill())
+	require.NoError(c.t, other.Kill())
 	losesPower(t, c.Lab, voter)
-	c.must(other.Start())
+	require.NoError(c.t, other.Start())
 	c.served(voter)
 }

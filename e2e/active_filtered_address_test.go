@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"earshot/e2e/lab"
+	"earshot/internal/devtools/testenv"
 )
 
 const addressPair = "allowed address pair"
@@ -36,7 +37,7 @@ func (g *guests) checkFails(texts ...string) {
 	g.t.Helper()
 	for _, m := range g.both() {
 		said, code := m.try("earshot check")
-		mustSay(g.t, said, texts...)
+		testenv.Contains(g.t, said, texts...)
 		if code == 0 {
 			g.t.Errorf("the check passes on %s:\n%s", m.Name, said)
 		}
@@ -61,14 +62,14 @@ func (g *guests) missesAddressPair(allow func()) {
 	attracted := (&ovn{guests: g}).attracts(g.n2)
 	ignored := "answers n1, but not " + g.vip.String()
 	said := g.initUDP(oneSurvivor)
-	mustSay(g.t, said, ignored, addressPair)
+	testenv.Contains(g.t, said, ignored, addressPair)
 	g.statusSays(addressPair)
 	g.statusSays("OUTAGE")
-	mustSay(g.t, g.n2.join(said), ignored, addressPair)
+	testenv.Contains(g.t, g.n2.join(said), ignored, addressPair)
 	g.checkFails(ignored, addressPair)
 	allow()
 	allHealthy(g.t, 1, g.Nodes...)
-	mustNotSay(g.t, g.n2.sh("earshot check"), ignored)
+	testenv.NotContains(g.t, g.n2.sh("earshot check"), ignored)
 	if frames := attracted(); frames != "0" {
 		g.t.Errorf("%s frames of the standby attract the address", frames)
 	}
@@ -115,7 +116,7 @@ func TestAnOddGatewayIsNoAddressFilter(t *testing.T) {
 			g := newGuests(t, c.vip)
 			g.script(g.router.Namespace, strings.NewReplacer("VIP", c.vip.String(), "NODE", g.n1.Port.Addr.String()).Replace(c.router))
 			said := g.n1.sh(g.initCommand() + " --interface eth1 " + oneSurvivor)
-			mustNotSay(t, said+g.n1.sh("earshot check"), addressPair)
+			testenv.NotContains(t, said+g.n1.sh("earshot check"), addressPair)
 			g.served("by n1")
 		})
 	}
@@ -131,17 +132,17 @@ func TestAGatewayThatHoldsTheAddressIsNoProxy(t *testing.T) {
 	if code == 0 {
 		t.Fatalf("init takes the gateway's address:\n%s", said)
 	}
-	mustSay(t, said, holder)
+	testenv.Contains(t, said, holder)
 	if !full {
 		return
 	}
 	g.script(g.router.Namespace, "nft 'table ip mute { chain in { type filter hook prerouting priority 0; icmp type echo-request drop; }; }'")
 	said = g.n1.sh(g.initCommand() + " " + oneSurvivor)
-	mustSay(t, said, "the gateway answers for "+g.vip.String())
-	mustNotSay(t, said, "no other machine has it")
+	testenv.Contains(t, said, "the gateway answers for "+g.vip.String())
+	testenv.NotContains(t, said, "no other machine has it")
 	g.script(g.router.Namespace, "nft delete table ip mute")
 	said, _ = g.n1.try("earshot check")
-	mustSay(t, said, holder)
+	testenv.Contains(t, said, holder)
 	g.statusSays(g.router.Port.MAC.String())
 }
 
@@ -152,11 +153,11 @@ func TestAPeerStandsInForTheGateway(t *testing.T) {
 			m.sh("ip route del default; ip -6 route del default")
 		}
 		g.filterPorts(portSecurity)
-		mustSay(t, g.n2.join(g.initUDP("")), "does not carry the cluster MAC")
+		testenv.Contains(t, g.n2.join(g.initUDP("")), "does not carry the cluster MAC")
 		g.checkFails("switch ports drop")
 		runAtBridge(t, g.Lab, "nft", "delete table bridge ports")
 		g.filterPorts(ipFilter)
 		allHealthy(t, 1, g.Nodes...)
-		mustNotSay(t, g.n1.sh("earshot check"), "switch ports drop")
+		testenv.NotContains(t, g.n1.sh("earshot check"), "switch ports drop")
 	})
 }

@@ -3,6 +3,8 @@ package e2e
 import (
 	"testing"
 
+	"github.com/stretchr/testify/require"
+
 	"earshot/e2e/lab"
 )
 
@@ -13,9 +15,7 @@ func TestAWrongNameInFollowsIsNamed(t *testing.T) {
 	n.Config.Services["typo"] = lab.Service{Address: secondAddr.String() + "/24", Interface: "eth1", Follows: "wbe"}
 	n.Config.Services["wrong"] = lab.Service{Address: secondAddr.Next().String() + "/24", Interface: "eth1", Follows: "web"}
 	err := n.WriteConfig()
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	c, _ := runCheck(t, n)
 	for _, words := range []string{"follows wbe, which is no service", "follows web, which lacks `active: one`"} {
 		if !c.says("warn", words) {

@@ -9,6 +9,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/require"
+
 	"earshot/e2e/lab"
 )
 
@@ -22,7 +24,7 @@ func (c *oneActive) withRoleHook() (lines func(last ...string) []string) {
 while test -e %[2]s-$EARSHOT_ROLE; do sleep 0.02; done
 echo "$EARSHOT_SELF $EARSHOT_SERVICE $EARSHOT_ROLE ends" >>%[1]s
 test ! -e %[3]s-$EARSHOT_ROLE`, file, n.Path("hold"), n.Path("fail"))
-		c.must(os.WriteFile(n.Path("role"), []byte(script), 0o644))
+		require.NoError(c.t, os.WriteFile(n.Path("role"), []byte(script), 0o644))
 		n.Config.Hooks = map[string]string{"on_role": "sh " + n.Path("role")}
 	}
 	seen := 0
@@ -66,7 +68,7 @@ func TestTheRoleHookStopsBeforeItStartsR1R2R4(t *testing.T) {
 
 	c.setFile(a, "hold-standby", true)
 	moving, err := b.BeginToType(b.Path("move"), "move", "--socket", b.Path("sock"), "db", b.Name)
-	c.must(err)
+	require.NoError(c.t, err)
 	inStatus(t, b, "no node is active until "+a.Name+" has stopped", true)
 	awaitLine(t, b.Path("move"), "db: waiting until "+a.Name+" has stopped")
 	c.holders()
@@ -86,8 +88,8 @@ func TestTheRoleHookStopsBeforeItStartsR1R2R4(t *testing.T) {
 	c.served(a)
 	restarts := time.Now()
 	for n, role := range map[*lab.Node]string{a: "standby", b: "active"} {
-		c.must(n.Stop())
-		c.must(n.Start())
+		require.NoError(c.t, n.Stop())
+		require.NoError(c.t, n.Start())
 		expect("a restart", runs(n.Name, role)...)
 		c.healthy()
 	}
@@ -95,7 +97,7 @@ func TestTheRoleHookStopsBeforeItStartsR1R2R4(t *testing.T) {
 		t.Error("a restart has reset connections")
 	}
 
-	c.must(b.ShutDown())
+	require.NoError(c.t, b.ShutDown())
 	next := c.served(b)
 	expect("a shutdown", runs(b.Name, "standby", next.Name, "active")...)
 }
@@ -129,10 +131,10 @@ func TestTheRoleHookFollowsFaultsR2R3R5(t *testing.T) {
 
 	b := c.replaced(a, "partition", func() error { return c.Isolate(a) })
 	lines(runs(a.Name, "standby", b.Name, "active")...)
-	c.must(a.Kill())
-	c.must(a.Start()) // it has no map, and may have left its server running
+	require.NoError(c.t, a.Kill())
+	require.NoError(c.t, a.Start()) // it has no map, and may have left its server running
 	lines(runs(a.Name, "standby")...)
-	c.must(c.Heal())
+	require.NoError(c.t, c.Heal())
 	c.healthy()
 
 	c.setFile(a, "fail-active", true)
@@ -147,10 +149,10 @@ func TestTheRoleHookFollowsFaultsR2R3R5(t *testing.T) {
 	c.healthy() // the pin brings it back, and its success ends the warning
 
 	// After a power cut no state changes, and the server has to be started all the same.
-	c.must(c.KillAll())
+	require.NoError(c.t, c.KillAll())
 	lines()
 	for _, n := range c.Nodes {
-		c.must(n.Flush())
+		require.NoError(c.t, n.Flush())
 	}
 	lines(runs(c.start().Name, "active")...)
 }

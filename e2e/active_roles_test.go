@@ -9,8 +9,11 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/require"
+
 	"earshot/e2e/internal/writers"
 	"earshot/e2e/lab"
+	"earshot/internal/devtools/testenv"
 )
 
 // newRoles is newOneActive with role_by. With a hook, the file "primary" stands for the server: on_role makes and removes it.
@@ -33,7 +36,8 @@ func newRolesIn(t *testing.T, o lab.Options, by string, change func(*lab.Service
 		n.Config.Services["db"] = db
 		if c.setFile(n, "primary", by == "earshot" || by == "database" && i == 0); by == "hook" {
 			script, err := os.ReadFile(n.Path("role"))
-			mustDo(t, err, os.WriteFile(n.Path("role"), fmt.Appendf(script, " && case $EARSHOT_ROLE in active) touch %s;; *) rm -f %[1]s; esac", n.Path("primary")), 0o644))
+			require.NoError(t, err)
+			require.NoError(t, os.WriteFile(n.Path("role"), fmt.Appendf(script, " && case $EARSHOT_ROLE in active) touch %s;; *) rm -f %[1]s; esac", n.Path("primary")), 0o644))
 		}
 	}
 	return c, lines
@@ -77,8 +81,8 @@ func TestCheckAdvisesRoleByAndNoHealthCheck(t *testing.T) {
 	c, _ := newRoles(t, 1, "hook", func(db *lab.Service) { db.RoleBy, db.Check, db.Initial = "", nil, true })
 	n := c.start()
 	said := command(t, n, "check", "--config", n.ConfigFile())
-	mustSay(t, said, "earshot service set db role_by=hook")
-	mustNotSay(t, said, "check=")
+	testenv.Contains(t, said, "earshot service set db role_by=hook")
+	testenv.NotContains(t, said, "check=")
 }
 
 func TestAMoveWaitsForBothServersR7R8(t *testing.T) {
@@ -119,11 +123,12 @@ func TestAWorkingServerIsNotStoppedR6(t *testing.T) {
 	began := time.Now()
 
 	c.setFile(active, "fail-active", true) // a provider's token has expired
-	mustDo(t, active.Stop(), active.Start())
+	require.NoError(t, active.Stop())
+	require.NoError(t, active.Start())
 	statusSays(t, voter, "[hook_failed]")
 	c.undisturbed(active, began)
 
-	c.must(lab.Armed(t.Context(), c.Nodes))
+	require.NoError(c.t, lab.Armed(t.Context(), c.Nodes))
 	losesPower(t, c.Lab, voter)
 	statusSays(t, active, "serves alone")
 	c.undisturbed(active, began)
@@ -193,14 +198,14 @@ func TestAGraceDelaysTheTakeoverO9(t *testing.T) {
 			for _, n := range c.Nodes { // one of them leads
 				command(t, n, "move", "db", n.Name)
 				if c.healthy(); nodes == 2 {
-					c.must(lab.Armed(t.Context(), c.Nodes))
+					require.NoError(c.t, lab.Armed(t.Context(), c.Nodes))
 				}
 				c.served(nil)
 				lines()
 				began := time.Now()
-				c.must(n.Pause())
+				require.NoError(c.t, n.Pause())
 				time.Sleep(2 * time.Second) // the fault
-				c.must(n.Resume())
+				require.NoError(c.t, n.Resume())
 				c.healthy()
 				if c.undisturbed(n, began); len(lines()) > 0 {
 					t.Errorf("a pause of %s has run the hook", n.Name)
@@ -208,7 +213,7 @@ func TestAGraceDelaysTheTakeoverO9(t *testing.T) {
 			}
 			last, _ := leaderOf(t, c.Lab) // of two nodes, the other one has to claim
 			if command(t, last, "move", "db", last.Name); nodes == 2 {
-				c.must(lab.Armed(t.Context(), c.Nodes))
+				require.NoError(c.t, lab.Armed(t.Context(), c.Nodes))
 			}
 			c.replaced(last, "power loss", func() error { losesPower(t, c.Lab, last); return nil })
 		})
@@ -228,7 +233,7 @@ func TestAddressesOfOneRoleMoveTogetherO10(t *testing.T) {
 	}
 	var err error
 	six.watch, err = writers.Start(c.Lab, netip.AddrPortFrom(six.vip, dbPort+1))
-	c.must(err)
+	require.NoError(c.t, err)
 	t.Cleanup(func() { six.watch.Stop() })
 	together := func(n *lab.Node) *lab.Node {
 		t.Helper()

@@ -12,6 +12,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/require"
+
 	"earshot/coordinator/api"
 	"earshot/e2e/internal/writers"
 	"earshot/e2e/lab"
@@ -46,9 +48,8 @@ func newOneActive(t *testing.T, o lab.Options, vip netip.Addr) *oneActive {
 		c.setFile(n, "primary", true)
 	}
 	var err error
-	if c.watch, err = writers.Start(c.Lab, netip.AddrPortFrom(vip, dbPort)); err != nil {
-		t.Fatal(err)
-	}
+	c.watch, err = writers.Start(c.Lab, netip.AddrPortFrom(vip, dbPort))
+	require.NoError(t, err)
 	t.Cleanup(func() {
 		if late := c.watch.Stop().Late(); len(late) > 0 {
 			t.Errorf("two writers, %d times; first: %v", len(late), late[0])
@@ -57,24 +58,17 @@ func newOneActive(t *testing.T, o lab.Options, vip netip.Addr) *oneActive {
 	return c
 }
 
-func (c *oneActive) must(err error) {
-	c.t.Helper()
-	if err != nil {
-		c.t.Fatal(err)
-	}
-}
-
 func (c *oneActive) setFile(n *lab.Node, name string, there bool) {
 	c.t.Helper()
-	if c.must(os.WriteFile(n.Path(name), nil, 0o644)); !there {
-		c.must(os.Remove(n.Path(name)))
+	if require.NoError(c.t, os.WriteFile(n.Path(name), nil, 0o644)); !there {
+		require.NoError(c.t, os.Remove(n.Path(name)))
 	}
 }
 
 // start starts all agents, and returns the active node.
 func (c *oneActive) start() *lab.Node {
 	c.t.Helper()
-	c.must(c.StartAll())
+	require.NoError(c.t, c.StartAll())
 	c.healthy()
 	return c.served(nil)
 }
@@ -123,7 +117,7 @@ func (c *oneActive) replaced(active *lab.Node, what string, do func() error) *la
 	c.t.Helper()
 	began := time.Now()
 	c.served(nil)
-	c.must(do())
+	require.NoError(c.t, do())
 	next := c.served(active)
 	c.t.Logf("%s: %s follows %s, and the client waits %v", what, next.Name, active.Name, c.watch.Answers().Since(began).LongestWait().Round(time.Millisecond))
 	return next
@@ -133,7 +127,7 @@ func (c *oneActive) replaced(active *lab.Node, what string, do func() error) *la
 func (c *oneActive) has(n *lab.Node) bool {
 	c.t.Helper()
 	var all []net.Addr
-	c.must(n.Do(func() (err error) { all, err = net.InterfaceAddrs(); return err }))
+	require.NoError(c.t, n.Do(func() (err error) { all, err = net.InterfaceAddrs(); return err }))
 	return slices.ContainsFunc(all, func(a net.Addr) bool { return strings.HasPrefix(a.String(), c.vip.String()+"/") })
 }
 
@@ -231,7 +225,7 @@ func TestOnlyAPrimaryIsActiveO4(t *testing.T) {
 	client := http.Client{Transport: &http.Transport{DialContext: n3.Dial, DisableKeepAlives: true}}
 	for path, wrong := range map[string]string{"readyz": "cannot serve", "metrics": `earshot_serving{service="db"} 0`} {
 		answer, err := client.Get("http://127.0.0.1:7441/" + path)
-		c.must(err)
+		require.NoError(c.t, err)
 		text, _ := io.ReadAll(answer.Body)
 		if answer.Body.Close(); answer.StatusCode != http.StatusOK || strings.Contains(string(text), wrong) {
 			t.Errorf("/%s takes a replica for a fault: %s", path, answer.Status)
@@ -267,13 +261,13 @@ func TestOneOfTwoNodesIsActiveO5(t *testing.T) {
 			active := c.start()
 			for round := range 4 { // one of the two has the vote
 				if nodes == 2 {
-					c.must(lab.Armed(t.Context(), c.Nodes))
+					require.NoError(c.t, lab.Armed(t.Context(), c.Nodes))
 				}
 				began := time.Now()
 				c.served(nil)
-				c.must(active.Stop())
-				c.must(active.Start())
-				c.must(active.AwaitReady(formLimit))
+				require.NoError(c.t, active.Stop())
+				require.NoError(c.t, active.Start())
+				require.NoError(c.t, active.AwaitReady(formLimit))
 				c.healthy()
 				if got := c.watch.Answers().Since(began).Turns(); !slices.Equal(got, []string{active.Name}) || c.watch.ResetsSince(began) > 0 {
 					t.Errorf("during a restart %v have served, and %d connections were reset", got, c.watch.ResetsSince(began))
@@ -282,7 +276,7 @@ func TestOneOfTwoNodesIsActiveO5(t *testing.T) {
 				if round < 2 {
 					next = c.replaced(active, "kill", active.Kill)
 					c.followsItsCheck(next, active)
-					c.must(active.Start())
+					require.NoError(c.t, active.Start())
 				} else {
 					next = c.replaced(active, "power loss", func() error { losesPower(t, c.Lab, active); return nil })
 					hasPower(t, c.Lab, active)
@@ -321,7 +315,7 @@ func TestTwoNodesAreFencedByDefaultO5(t *testing.T) {
 	command(t, voter, "move", "--unpin", "db")
 	c.served(voter)
 	c.holders(c.replaced(other, "partition", func() error { return c.Isolate(other) }))
-	c.must(c.Heal())
+	require.NoError(c.t, c.Heal())
 	c.healthy()
 	c.holders(voter)
 }
@@ -335,7 +329,7 @@ func TestOneActiveNodeNeedsLittleO3(t *testing.T) {
 			t.Parallel()
 			c := newOneActive(t, lab.Options{Nodes: 3, Strict: true, UserNamespaces: true}, vip)
 			for _, n := range c.Nodes {
-				c.must(n.Port.CheckSources(vip))
+				require.NoError(c.t, n.Port.CheckSources(vip))
 			}
 			first := c.start()
 			command(t, first, "check", "--config", first.ConfigFile())
@@ -343,7 +337,7 @@ func TestOneActiveNodeNeedsLittleO3(t *testing.T) {
 			command(t, first, "in")
 			c.healthy()
 			c.replaced(second, "kill", second.Kill)
-			c.must(second.Start())
+			require.NoError(c.t, second.Start())
 			c.healthy()
 			for _, n := range c.Nodes {
 				if dropped, err := n.Port.ForeignSources(); err != nil || dropped > 0 {
@@ -360,7 +354,7 @@ func TestAnActiveNodeInTheWrongVLANYields(t *testing.T) {
 	c := newOneActive(t, lab.Options{Nodes: 3, Apart: true}, serviceAddr)
 	first := c.start()
 	c.holders(c.replaced(first, "wrong VLAN", func() error { return c.CutOffClients(first) }))
-	c.must(c.Heal())
+	require.NoError(c.t, c.Heal())
 	c.healthy()
 }
 
@@ -371,17 +365,17 @@ func TestAContainerLeavesEqualPeersToOthersO3(t *testing.T) {
 	n := c.start()
 	rewrite := "add table arp try; add chain arp try c; add rule arp try c arp saddr ether set 02:00:00:00:00:01; delete table arp try"
 	r, err := n.Namespace.Run(t.Context(), lab.Command{Path: testenv.Tool(t, "nft"), Args: []string{rewrite}})
-	if c.must(err); r.Code == 0 {
+	if require.NoError(c.t, err); r.Code == 0 {
 		t.Skip("this kernel lets a user namespace rewrite packets")
 	}
 	d := cluster.Definition{
 		Name: "web", Address: netip.PrefixFrom(secondAddr, 24), Interface: "eth1", Hash: "sourceip", Buckets: 8, MAC: "01:00:5e:28:38:15", Managed: true,
 	}
-	c.must(n.API.Apply(t.Context(), []cluster.ServiceChange{{Service: d.Name, Definition: &d, Seed: 1}}))
+	require.NoError(c.t, n.API.Apply(t.Context(), []cluster.ServiceChange{{Service: d.Name, Definition: &d, Seed: 1}}))
 	inStatus(t, n, "cannot serve web: this node can only serve with active: one", true)
-	c.must(n.Stop())
-	c.must(n.Start())
-	c.must(n.AwaitReady(formLimit))
+	require.NoError(c.t, n.Stop())
+	require.NoError(c.t, n.Start())
+	require.NoError(c.t, n.AwaitReady(formLimit))
 	inStatus(t, n, "cannot serve web: this node can only serve with active: one", true)
 	c.served(nil)
 }
@@ -412,7 +406,7 @@ func TestAServiceChangesToOneActiveNodeAndBack(t *testing.T) {
 	c.healthy()
 	var err error
 	c.watch, err = writers.Start(c.Lab, netip.AddrPortFrom(c.vip, dbPort))
-	c.must(err)
+	require.NoError(c.t, err)
 	c.holders(c.served(nil))
 	if r, err := n1.Run("move", "web", "n2"); err != nil || r.Code != 2 || !strings.Contains(r.Stderr, "earshot move web 0-1023 NODE") {
 		t.Errorf("a move without buckets: %+v, %v", r, err)

@@ -4,6 +4,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/require"
+
 	"earshot/e2e/lab"
 )
 
@@ -11,9 +13,7 @@ import (
 func snapshot(t *testing.T, n *lab.Node) string {
 	t.Helper()
 	text, err := n.Snapshot()
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	return text
 }
 
@@ -26,9 +26,7 @@ func TestFlushLeavesNoTrace(t *testing.T) {
 	for _, n := range l.Nodes {
 		before = append(before, snapshot(t, n))
 	}
-	if err := l.StartAll(); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, l.StartAll())
 	whole(t, l, formLimit)
 	for i, n := range l.Nodes {
 		during := snapshot(t, n)
@@ -37,9 +35,7 @@ func TestFlushLeavesNoTrace(t *testing.T) {
 				t.Errorf("%s: no %q while the agent runs", n.Name, trace)
 			}
 		}
-		if err := n.Stop(); err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, n.Stop())
 		t.Log(command(t, n, "flush"))
 		if left := difference(before[i], snapshot(t, n)); left != "" {
 			t.Errorf("%s: flush left\n%s", n.Name, left)

@@ -8,6 +8,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/require"
+
 	"earshot/e2e/lab"
 	"earshot/e2e/load"
 )
@@ -19,9 +21,7 @@ func TestAClockThatJumpsByYears(t *testing.T) {
 	aloneTest(t) // it compiles the program with another standard library
 	l := newLab(t, lab.Options{Nodes: 3, Services: map[string]lab.Service{"web": web("sourceip-sourceport", "tcp/80")}})
 	bin := l.Nodes[0].Path("earshot-with-clock")
-	if err := lab.BuildWithClock(bin); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, lab.BuildWithClock(bin))
 	for _, n := range l.Nodes {
 		n.SetBin(bin)
 		n.Env = append(n.Env, "EARSHOT_TEST_CLOCK="+n.Path("clock"))
@@ -35,9 +35,7 @@ func TestAClockThatJumpsByYears(t *testing.T) {
 		for i, n := range l.Nodes {
 			invitation := strings.Fields(command(t, n, "invite", "-q"))
 			there := time.Now().AddDate(years, 0, 0)
-			if err := os.WriteFile(n.Path("clock"), fmt.Append(nil, int64(time.Until(there).Seconds())), 0o644); err != nil {
-				t.Fatal(err)
-			}
+			require.NoError(t, os.WriteFile(n.Path("clock"), fmt.Append(nil, int64(time.Until(there).Seconds())), 0o644))
 			lab.Eventually(t, moveLimit, "another year in the log", func() error {
 				command(t, n, "reload") // writes a line
 				log := strings.TrimSpace(n.Log())

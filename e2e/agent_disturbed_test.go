@@ -8,6 +8,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/require"
+
 	"earshot/e2e/lab"
 	"earshot/e2e/load"
 )
@@ -72,21 +74,15 @@ func TestWhatOthersDoIsRepaired(t *testing.T) {
 	for _, n := range l.Nodes {
 		n.Config.Mature = "1s" // the node gets a probation twice
 	}
-	if err := l.StartAll(); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, l.StartAll())
 	whole(t, l, formLimit)
 	n := l.Node("n2")
 	for _, d := range disturbances() {
 		t.Run(d.name, func(t *testing.T) {
 			news := generate(t, l, newConnections(l))
-			if err := news.Await(100, moveLimit); err != nil {
-				t.Fatal(err)
-			}
+			require.NoError(t, news.Await(100, moveLimit))
 			before, logged := lastingLines(t, n), len(n.DebugLog())
-			if err := d.do(t, l, n); err != nil {
-				t.Fatal(err)
-			}
+			require.NoError(t, d.do(t, l, n))
 			done := time.Now()
 			lab.Eventually(t, moveLimit, "repair", func() error {
 				if lost := missing(before, lastingLines(t, n)); len(lost) > 0 {
@@ -98,9 +94,7 @@ func TestWhatOthersDoIsRepaired(t *testing.T) {
 			owns(t, n, true)
 			whole(t, l, moveLimit)
 			records, err := news.Stop()
-			if err != nil {
-				t.Fatal(err)
-			}
+			require.NoError(t, err)
 			t.Logf("meanwhile: %v", records.Summary())
 			allAnswered(t, l, oneRequestEach(l, load.HTTP, webPort))
 			loggedOnce(t, n.DebugLog()[logged:], d.logs)
@@ -160,13 +154,9 @@ func TestOtherRulesetsBesideOurs(t *testing.T) {
 		func() error { return n.Firewall(webPort, 7440) },
 		func() error { return n.Containers(8088) },
 	} {
-		if err := add(); err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, add())
 		beside := lastingLines(t, n)
-		if err := news.AwaitMore(200, moveLimit); err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, news.AwaitMore(200, moveLimit))
 		if lost := missing(before, beside); len(lost) > 0 {
 			t.Errorf("of ours is missing: %s", strings.Join(lost, "; "))
 		}
@@ -174,9 +164,7 @@ func TestOtherRulesetsBesideOurs(t *testing.T) {
 			t.Errorf("rules of other programs are missing: %s", strings.Join(lost, "; "))
 		}
 	}
-	if err := news.AwaitMore(200, moveLimit); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, news.AwaitMore(200, moveLimit))
 	noFailure(t, "new connections", finish(t, "new connections", news))
 	noFailure(t, "held connections", finish(t, "held connections", old))
 	answeredOnce(t, w, load.TCP)
@@ -197,14 +185,10 @@ func TestLargeFirewallsOnAllNodes(t *testing.T) {
 	news, old := generate(t, l, newConnections(l)), generate(t, l, openConnections(l))
 	for range 3 {
 		for _, n := range l.Nodes {
-			if err := n.LargeFirewall(60_000); err != nil {
-				t.Fatal(err)
-			}
+			require.NoError(t, n.LargeFirewall(60_000))
 		}
 	}
-	if err := news.AwaitMore(200, moveLimit); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, news.AwaitMore(200, moveLimit))
 	noFailure(t, "new connections", finish(t, "new connections", news))
 	noFailure(t, "held connections", finish(t, "held connections", old))
 	answeredOnce(t, w, load.TCP)

@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/require"
 	"golang.org/x/sys/unix"
 
 	"earshot/e2e/lab"
@@ -19,20 +20,14 @@ import (
 func startReadBy(t *testing.T, n *lab.Node) *os.File {
 	t.Helper()
 	reader, writer, err := os.Pipe()
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	t.Cleanup(func() { reader.Close() })
 	defer writer.Close()
-	if _, err := unix.FcntlInt(writer.Fd(), unix.F_SETPIPE_SZ, os.Getpagesize()); err != nil {
-		t.Fatal(err)
-	}
-	if err := n.WriteConfig(); err != nil {
-		t.Fatal(err)
-	}
-	if _, err := n.Namespace.Start(lab.Command{Path: n.Bin(), Args: []string{"agent", "--config", n.ConfigFile()}, Stdout: writer, Stderr: writer}); err != nil {
-		t.Fatal(err)
-	}
+	_, err = unix.FcntlInt(writer.Fd(), unix.F_SETPIPE_SZ, os.Getpagesize())
+	require.NoError(t, err)
+	require.NoError(t, n.WriteConfig())
+	_, err = n.Namespace.Start(lab.Command{Path: n.Bin(), Args: []string{"agent", "--config", n.ConfigFile()}, Stdout: writer, Stderr: writer})
+	require.NoError(t, err)
 	answersAlone(t, n)
 	return reader
 }
@@ -86,20 +81,15 @@ func TestTheReaderOfTheLog(t *testing.T) {
 func TestSilentClientsOfTheSocket(t *testing.T) {
 	t.Parallel()
 	_, n := oneNode(t)
-	if err := n.WriteConfig(); err != nil {
-		t.Fatal(err)
-	}
-	if _, err := n.Namespace.Start(lab.Command{
+	require.NoError(t, n.WriteConfig())
+	_, err := n.Namespace.Start(lab.Command{
 		Path: "prlimit", Args: []string{"--nofile=256:256", n.Bin(), "agent", "--config", n.ConfigFile()}, Log: n.Path("log"),
-	}); err != nil {
-		t.Fatal(err)
-	}
+	})
+	require.NoError(t, err)
 	answersAlone(t, n)
 	for i := range 600 {
 		conn, err := net.Dial("unix", n.Path("sock"))
-		if err != nil {
-			t.Fatalf("connection %d: %v", i, err)
-		}
+		require.NoError(t, err, "connection %d", i)
 		defer conn.Close()
 	}
 	began := time.Now()
@@ -123,17 +113,13 @@ func TestAMemberRestartsWithoutNames(t *testing.T) {
 		text += fmt.Sprintf("%s %s.example\n", n.Cluster.Addr, n.Name)
 		peers = append(peers, n.Name+".example:7440")
 	}
-	if err := os.WriteFile(names, []byte(text), 0o644); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, os.WriteFile(names, []byte(text), 0o644))
 	for _, n := range l.Nodes {
 		n.Config.Peers = peers
 		inNode(t, n, "mount", "--bind", names, "/etc/hosts")
 	}
 	startAgents(t, l)
-	if err := errors.Join(l.Nodes[1].Stop(), os.WriteFile(names, []byte("127.0.0.1 localhost\n"), 0o644), l.Nodes[1].Start()); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, errors.Join(l.Nodes[1].Stop(), os.WriteFile(names, []byte("127.0.0.1 localhost\n"), 0o644), l.Nodes[1].Start()))
 	whole(t, l, formLimit)
 }
 
@@ -141,13 +127,9 @@ func TestAMemberRestartsWithoutNames(t *testing.T) {
 func TestAFileAtTheSocketsPathStays(t *testing.T) {
 	t.Parallel()
 	_, n := oneNode(t)
-	if err := errors.Join(n.WriteConfig(), os.WriteFile(n.Path("sock"), []byte("4711\n"), 0o600)); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, errors.Join(n.WriteConfig(), os.WriteFile(n.Path("sock"), []byte("4711\n"), 0o600)))
 	r, err := n.Run("agent", "--config", n.ConfigFile())
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	if text, err := os.ReadFile(n.Path("sock")); err != nil || string(text) != "4711\n" || r.Code != 1 || !strings.Contains(r.Stderr, "hint: ") {
 		t.Errorf("the file has %q (%v); the agent ends with %d and says\n%s", text, err, r.Code, r.Stderr)
 	}
@@ -193,9 +175,8 @@ func TestARenamedInterface(t *testing.T) {
 	inStatus(t, l.Nodes[0], "cannot serve echo: interface eth1: no such interface", true)
 	// The node cuts its drain short. A datagram that is queued at that moment is dropped, so that none is
 	// answered twice (rule P24). Only after the drain must all be answered.
-	if _, err := generate(t, l, oneRequestEach(l, load.UDP, echoPort)).Wait(); err != nil {
-		t.Fatal(err)
-	}
+	_, err := generate(t, l, oneRequestEach(l, load.UDP, echoPort)).Wait()
+	require.NoError(t, err)
 	becomes(t, moveLimit, l.Nodes[0], "the drain is over", func(s status) error {
 		for _, share := range s.service("echo").Nodes {
 			if share.Waiting+share.Inherit+share.Drain != "" {
@@ -218,17 +199,13 @@ func TestTheFirstBootWithoutAnAddress(t *testing.T) {
 	l, n := oneNode(t)
 	own := n.Port.Addr.String() + "/24"
 	inNode(t, n, "ip", "address", "del", own, "dev", n.Port.Device)
-	if err := n.Start(); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, n.Start())
 	lab.Eventually(t, formLimit, "the agent says what is missing", func() error {
 		if log := n.Log(); !strings.Contains(log, "cannot assign requested address") {
 			return fmt.Errorf("it says %q", log)
 		}
 		return nil
 	})
-	if err := errors.Join(n.AddAddress(own), l.SetLink(n, true)); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, errors.Join(n.AddAddress(own), l.SetLink(n, true)))
 	answersAlone(t, n)
 }

@@ -8,6 +8,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/require"
+
 	"earshot/e2e/lab"
 	"earshot/e2e/load"
 	"earshot/internal/devtools/testenv"
@@ -83,9 +85,7 @@ func TestFirewallsOfOthers(t *testing.T) {
 	// So does firewalld. The node's clients really fail meanwhile, and it would give them up for 30 s (rule H3).
 	n.Config.WatchHandshakes = false
 	startAgents(t, l)
-	if err := n.OwnFolders(); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, n.OwnFolders())
 	for _, other := range firewalls() {
 		t.Run(other.name, func(t *testing.T) {
 			if other.long {
@@ -99,15 +99,11 @@ func TestFirewallsOfOthers(t *testing.T) {
 			}
 			news, open := generate(t, l, clients), generate(t, l, openConnections(l))
 			for _, step := range other.steps {
-				if err := news.AwaitMore(50, moveLimit); err != nil {
-					t.Fatal(err)
-				}
+				require.NoError(t, news.AwaitMore(50, moveLimit))
 				// If other tests starve it, that outlasts the lease.
 				shell(t, n, "echo -10 >/proc/self/autogroup; "+step)
 			}
-			if err := news.AwaitMore(50, moveLimit); err != nil {
-				t.Fatal(err)
-			}
+			require.NoError(t, news.AwaitMore(50, moveLimit))
 			whole(t, l, moveLimit)
 			noFailure(t, "new connections", finish(t, "new connections", news))
 			noFailure(t, "open connections", finish(t, "open connections", open))

@@ -8,7 +8,10 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/require"
+
 	"earshot/e2e/lab"
+	"earshot/internal/devtools/testenv"
 )
 
 // dialect matches the protocol's terms, and what Go prints for errors and empty values.
@@ -24,9 +27,9 @@ func TestTheLogOfOrdinaryIncidents(t *testing.T) {
 				service := web("sourceip", "tcp/80")
 				service.Check = map[string]any{"file": n.Path("up"), "interval": "100ms"}
 				n.Config.Services = map[string]lab.Service{"web": service}
-				mustDo(t, os.WriteFile(n.Path("up"), nil, 0o600))
+				require.NoError(t, os.WriteFile(n.Path("up"), nil, 0o600))
 			}
-			mustDo(t, l.StartAll())
+			require.NoError(t, l.StartAll())
 			whole(t, l, formLimit)
 			generate(t, l, newConnections(l))
 			causeOrdinaryIncidents(t, l)
@@ -47,18 +50,18 @@ func causeOrdinaryIncidents(t *testing.T, l *lab.Lab) {
 	incident := func(witness *lab.Node, logs string, begin, end func() error) {
 		t.Helper()
 		before := len(witness.Log())
-		mustDo(t, begin())
+		require.NoError(t, begin())
 		lab.Eventually(t, moveLimit, witness.Name+" logs: "+logs, func() error {
 			if since := witness.Log()[before:]; !strings.Contains(since, logs) {
 				return errors.New(since)
 			}
 			return nil
 		})
-		mustDo(t, end())
+		require.NoError(t, end())
 		whole(t, l, formLimit)
 	}
 	if len(l.Nodes) == 2 {
-		mustDo(t, lab.Armed(t.Context(), l.Nodes))
+		require.NoError(t, lab.Armed(t.Context(), l.Nodes))
 	}
 	leader := l.Node(ask(t, l.Nodes[0]).Cluster.Leader)
 	n := l.Nodes[0]
@@ -85,7 +88,7 @@ func causeOrdinaryIncidents(t *testing.T, l *lab.Lab) {
 	before := len(n.Log())
 	incident(n, n.Name+" keeps serving for ", n.Stop, n.Start)
 	_, restart, _ := strings.Cut(n.Log()[before:], "the agent is stopping")
-	mustNotSay(t, restart, "event=no_quorum")
+	testenv.NotContains(t, restart, "event=no_quorum")
 	incident(n, "draining "+n.Name+": its machine is shutting down", n.ShutDown, n.Start)
 	incident(n, "config reloaded: nothing has changed", runs("reload"), func() error { return nil })
 }

@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/require"
 	"golang.org/x/sync/errgroup"
 	"golang.org/x/sys/unix"
 
@@ -55,12 +56,8 @@ func TestKillingEverythingLosesNothing(t *testing.T) {
 	lab.Eventually(t, moveLimit, "move by hand", func() error { return ownedBy(l.Nodes[0], "web", 10, "n3") })
 	before := ownersOf(t, l.Nodes[0], "web")
 	seed := ask(t, l.Nodes[0]).service("web").Seed
-	if err := l.KillAll(); err != nil {
-		t.Fatal(err)
-	}
-	if err := l.StartAll(); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, l.KillAll())
+	require.NoError(t, l.StartAll())
 	t.Logf("whole again after %v", whole(t, l, formLimit))
 	after := ownersOf(t, l.Nodes[1], "web")
 	if !slices.Equal(before, after) {
@@ -79,9 +76,7 @@ func TestACrashedAgentServesAgain(t *testing.T) {
 	l := newCluster(t, lab.Options{Nodes: 1, Services: map[string]lab.Service{"web": web("sourceip", "tcp/80")}})
 	n := l.Nodes[0]
 	begun := time.Now()
-	if err := n.Agent().Signal(unix.SIGQUIT); err != nil { // Go's runtime crashes
-		t.Fatal(err)
-	}
+	require.NoError(t, n.Agent().Signal(unix.SIGQUIT)) // Go's runtime crashes
 	ctx, cancel := context.WithTimeout(t.Context(), moveLimit)
 	defer cancel()
 	status, err := n.Agent().Wait(ctx)
@@ -92,9 +87,7 @@ func TestACrashedAgentServesAgain(t *testing.T) {
 	if log := n.Log(); !strings.Contains(log, "SIGQUIT") || !strings.Contains(log, "coordinator.(*Coordinator).Run") {
 		t.Errorf("the log has no stack:\n%s", log)
 	}
-	if err := n.Start(); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, n.Start())
 	t.Logf("whole again after %v", whole(t, l, formLimit))
 	answersAll(t, l)
 }
@@ -125,9 +118,7 @@ func TestNobodyNoticesACrashAtTheDefaultLease(t *testing.T) {
 func packetsWithoutLease(t *testing.T, n *lab.Node) (sum int) {
 	t.Helper()
 	counters, err := n.Counters()
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	for line := range strings.Lines(counters) {
 		var family, chain string
 		var packets int
@@ -153,9 +144,7 @@ func nobodyNoticesACrash(t *testing.T, lease time.Duration, leaseMayEnd bool) {
 				news := generate(t, l, newConnections(l))
 				wait(t, news)
 				unleased := packetsWithoutLease(t, leader)
-				if err := errors.Join(leader.Kill(), leader.Start()); err != nil {
-					t.Fatal(err)
-				}
+				require.NoError(t, errors.Join(leader.Kill(), leader.Start()))
 				leader.Agent().Prioritize()
 				whole(t, l, formLimit)
 				wait(t, news)
@@ -183,40 +172,28 @@ func TestCrashesAtEachStartSlowDown(t *testing.T) {
 	l := newLab(t, lab.Options{Nodes: 1, Services: map[string]lab.Service{"web": web("sourceip", "tcp/80")}})
 	n := l.Nodes[0]
 	aside := n.Path("aside")
-	if err := os.Rename(n.Path("key"), aside); err != nil { // so that no start gets far
-		t.Fatal(err)
-	}
-	if err := os.MkdirAll(n.Path("data"), 0o700); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, os.Rename(n.Path("key"), aside)) // so that no start gets far
+	require.NoError(t, os.MkdirAll(n.Path("data"), 0o700))
 	const slower = "crash loop: delaying the start"
 	for range 3 {
 		if strings.Contains(n.Log(), slower) {
 			t.Fatalf("a start is late after fewer than two crashes:\n%s", n.Log())
 		}
 		waits := strings.Count(n.Log(), "cannot start yet")
-		if err := n.Start(); err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, n.Start())
 		lab.Eventually(t, moveLimit, "start under way", func() error {
 			if strings.Count(n.Log(), "cannot start yet") == waits {
 				return errors.New(n.Log())
 			}
 			return nil
 		})
-		if err := n.Kill(); err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, n.Kill())
 	}
 	if !strings.Contains(n.Log(), slower) {
 		t.Errorf("the third start is not late:\n%s", n.Log())
 	}
-	if err := os.Rename(aside, n.Path("key")); err != nil {
-		t.Fatal(err)
-	}
-	if err := n.Start(); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, os.Rename(aside, n.Path("key")))
+	require.NoError(t, n.Start())
 	if err := n.AwaitReady(formLimit); err != nil {
 		t.Fatalf("%v:\n%s", err, n.Log())
 	}
@@ -230,19 +207,13 @@ func TestAgentWaitsForItsKeyFile(t *testing.T) {
 	t.Parallel()
 	l := newLab(t, lab.Options{Nodes: 1, Services: map[string]lab.Service{"web": web("sourceip", "tcp/80")}})
 	n := l.Nodes[0]
-	if err := os.Rename(n.Path("key"), n.Path("aside")); err != nil {
-		t.Fatal(err)
-	}
-	if err := n.Start(); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, os.Rename(n.Path("key"), n.Path("aside")))
+	require.NoError(t, n.Start())
 	says(t, n, "the agent waits for its key", "no agent at the socket", "it cannot start yet: ", "no such file or directory", "hint: ")
 	if !strings.Contains(n.Log(), "cannot start yet") {
 		t.Errorf("the log does not say so:\n%s", n.Log())
 	}
-	if err := os.Rename(n.Path("aside"), n.Path("key")); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, os.Rename(n.Path("aside"), n.Path("key")))
 	if err := n.AwaitReady(formLimit); err != nil {
 		t.Fatalf("%v:\n%s", err, n.Log())
 	}
@@ -253,15 +224,9 @@ func TestAWipedNodeJoinsAgain(t *testing.T) {
 	t.Parallel()
 	l := threeNodes(t)
 	n := l.Nodes[2]
-	if err := n.Kill(); err != nil {
-		t.Fatal(err)
-	}
-	if err := n.Wipe(); err != nil {
-		t.Fatal(err)
-	}
-	if err := n.Start(); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, n.Kill())
+	require.NoError(t, n.Wipe())
+	require.NoError(t, n.Start())
 	t.Logf("whole again after %v", whole(t, l, formLimit))
 	if got := ask(t, l.Nodes[0]).node(n.Name); got.Listen != n.Address() {
 		t.Errorf("%s listens at %s, not at %s", n.Name, got.Listen, n.Address())
@@ -278,15 +243,9 @@ func TestRollingRestartFailsNoRequest(t *testing.T) {
 	news, open := generate(t, l, newConnections(l)), generate(t, l, openConnections(l))
 	for _, n := range l.Nodes {
 		wait(t, news)
-		if err := n.Stop(); err != nil {
-			t.Fatal(err)
-		}
-		if err := n.Start(); err != nil {
-			t.Fatal(err)
-		}
-		if err := n.AwaitReady(formLimit); err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, n.Stop())
+		require.NoError(t, n.Start())
+		require.NoError(t, n.AwaitReady(formLimit))
 		t.Logf("%s restarted, whole after %v", n.Name, whole(t, l, formLimit))
 	}
 	wait(t, news)
@@ -313,9 +272,7 @@ func TestUpgradingAllAtOnceFailsNoRequest(t *testing.T) {
 			return n.Start()
 		})
 	}
-	if err := upgrades.Wait(); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, upgrades.Wait())
 	t.Logf("whole after %v", whole(t, l, formLimit))
 	wait(t, news)
 	noFailure(t, "new connections", finish(t, "new connections", news))
@@ -329,18 +286,14 @@ func TestUpgradingAllAtOnceFailsNoRequest(t *testing.T) {
 func withSystemctl(t *testing.T, n *lab.Node) {
 	t.Helper()
 	n.Env = []string{"PATH=" + n.Path("bin") + ":" + os.Getenv("PATH")}
-	if err := os.Mkdir(n.Path("bin"), 0o755); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, os.Mkdir(n.Path("bin"), 0o755))
 }
 
 // machineStops has systemd answer a node's agent as while the machine shuts down.
 func machineStops(t *testing.T, n *lab.Node) {
 	t.Helper()
 	systemctl := "#!/bin/sh\ntest \"$*\" = is-system-running && echo stopping\nexit 1\n"
-	if err := os.WriteFile(n.Path("bin/systemctl"), []byte(systemctl), 0o755); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, os.WriteFile(n.Path("bin/systemctl"), []byte(systemctl), 0o755))
 }
 
 // A machine shuts down without `earshot out`. No client is lost: after its agent has ended, the
@@ -350,25 +303,19 @@ func TestAMachineThatShutsDownGivesItsShareAway(t *testing.T) {
 	l := newLab(t, lab.Options{Nodes: 3, Services: map[string]lab.Service{"web": web("sourceip-sourceport", "tcp/80")}})
 	n := l.Nodes[2]
 	withSystemctl(t, n)
-	if err := l.StartAll(); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, l.StartAll())
 	whole(t, l, formLimit)
 	machineStops(t, n)
 	w := watch(t, l)
 	news := generate(t, l, newConnections(l))
 	wait(t, news)
-	if err := n.Stop(); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, n.Stop())
 	for _, share := range ask(t, l.Nodes[0]).service("web").Nodes {
 		if share.Name == n.Name && share.Own+share.Drain != "" {
 			t.Errorf("%s is gone and has buckets: %+v", n.Name, share)
 		}
 	}
-	if err := n.Port.Unplug(); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, n.Port.Unplug())
 	wait(t, news)
 	noFailure(t, "new connections", finish(t, "new connections", news))
 	if v := answeredOnce(t, w, load.TCP); v.Unanswered > 0 {
@@ -383,9 +330,7 @@ func TestRulesFlushedWithoutAnAgent(t *testing.T) {
 	l := newCluster(t, lab.Options{Nodes: 3, Services: map[string]lab.Service{"echo": web("sourceip-sourceport", "udp/7000")}})
 	n := l.Nodes[2]
 	command(t, l.Nodes[0], "out", n.Name, "--wait")
-	if err := errors.Join(n.Stop(), n.FlushRuleset()); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, errors.Join(n.Stop(), n.FlushRuleset()))
 	w := watch(t, l)
 	allAnswered(t, l, oneRequestEach(l, load.UDP, echoPort))
 	if v := answeredOnce(t, w, load.Datagram); v.Nodes[n.Name] > 0 {

@@ -5,6 +5,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/require"
+
 	"earshot/e2e/lab"
 )
 
@@ -57,9 +59,7 @@ func TestBadCommandsAreRefused(t *testing.T) {
 	for _, c := range badCommands(n) {
 		t.Run(strings.Join(c.args, " "), func(t *testing.T) {
 			r, err := n.Run(c.args...)
-			if err != nil {
-				t.Fatal(err)
-			}
+			require.NoError(t, err)
 			if r.Code != c.status || r.Stdout != "" {
 				t.Errorf("exit status %d, want %d; standard output %q", r.Code, c.status, r.Stdout)
 			}
@@ -97,9 +97,7 @@ func TestAWrongKeyDoesNotGetIn(t *testing.T) {
 	l := newCluster(t, lab.Options{Nodes: 3, Services: map[string]lab.Service{"web": web("sourceip", "tcp/80")}})
 	n := addUnknownNode(t, l)
 	key := strings.TrimSpace(command(t, n, "keygen", "-"))
-	if err := n.WriteKey(key); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, n.WriteKey(key))
 	message := startRefused(t, n)
 	if !strings.Contains(message, "key") {
 		t.Errorf("no word of the key:\n%s", message)
@@ -124,9 +122,7 @@ func TestASecondNodeOfOneNameDoesNotGetIn(t *testing.T) {
 func addUnknownNode(t *testing.T, l *lab.Lab) *lab.Node {
 	t.Helper()
 	n, err := l.AddNode()
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	return n
 }
 
@@ -134,9 +130,7 @@ func addUnknownNode(t *testing.T, l *lab.Lab) *lab.Node {
 func startRefused(t *testing.T, n *lab.Node) string {
 	t.Helper()
 	config, err := n.Config.Bytes()
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	return refusedStart(t, n, string(config), lab.Command{}, failed)
 }
 

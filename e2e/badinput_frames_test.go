@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/mdlayher/packet"
+	"github.com/stretchr/testify/require"
 	"golang.org/x/sys/unix"
 
 	"earshot/e2e/lab"
@@ -28,9 +29,7 @@ func TestBadFramesUnderLoad(t *testing.T) {
 	six.Address = sixthAddr.String() + "/64"
 	l := newCluster(t, lab.Options{Nodes: 3, Services: map[string]lab.Service{"four": four, "six": six}})
 	c := l.Clients[0]
-	if err := c.RouteHere(l, badNet6); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, c.RouteHere(l, badNet6))
 	warned := nfttest.KernelWarnings(t)
 	fourth, lasting := newConnections(l), openConnections(l)
 	fourth.Rate = 100
@@ -66,16 +65,12 @@ func spoil(t *testing.T, l *lab.Lab) {
 		}
 		return err
 	})
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	defer conn.Close()
 	var makers []*nfttest.BadFrames
 	for name, address := range map[string]netip.Addr{"four": serviceAddr, "six": sixthAddr} {
 		mac, err := net.ParseMAC(ask(t, l.Nodes[0]).service(name).MAC)
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, err)
 		makers = append(makers, nfttest.NewBadFrames(address, c.Port.MAC, mac, func(n uint32) netip.Addr {
 			if address.Is6() {
 				a := badNet6.Addr().As16()

@@ -7,6 +7,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/require"
+
 	"earshot/e2e/lab"
 	"earshot/e2e/load"
 )
@@ -27,9 +29,7 @@ func TestAMistypedInterfaceCostsItsServiceAlone(t *testing.T) {
 		mail.Address, mail.Interface = secondAddr.String()+"/24", ifname
 		n.Config.Services = maps.Clone(n.Config.Services)
 		n.Config.Services["mail"] = mail
-		if err := n.WriteConfig(); err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, n.WriteConfig())
 	}
 	file(n1, "eht1")
 	if out := command(t, n1, "apply", "--yes"); !strings.Contains(out, "n1 would not serve it: interface eht1: no such interface") {
@@ -38,12 +38,8 @@ func TestAMistypedInterfaceCostsItsServiceAlone(t *testing.T) {
 	inStatus(t, n1, "n1: cannot serve mail: interface eht1: no such interface", true)
 	awaitStatus(t, n1, "the others find the interface by the address", owners("mail", "n2", "n3"))
 	wait(t, news)
-	if err := n1.Stop(); err != nil {
-		t.Fatal(err)
-	}
-	if err := n1.Start(); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, n1.Stop())
+	require.NoError(t, n1.Start())
 	lab.Eventually(t, formLimit, "all nodes have their share of web", func() error {
 		s, err := statusOf(n1)
 		if err != nil {

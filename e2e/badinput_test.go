@@ -7,6 +7,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/require"
+
 	"earshot/e2e/lab"
 )
 
@@ -62,27 +64,19 @@ func duplicate(config string) string {
 }
 
 func secondAddress(t *testing.T, n *lab.Node) {
-	if err := n.AddAddress("192.168.56.77/24"); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, n.AddAddress("192.168.56.77/24"))
 }
 
 func readableKey(t *testing.T, n *lab.Node) {
-	if err := os.Chmod(n.Path("key"), 0o644); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, os.Chmod(n.Path("key"), 0o644))
 }
 
 func weakKey(t *testing.T, n *lab.Node) {
-	if err := n.WriteKey("secret"); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, n.WriteKey("secret"))
 }
 
 func missingKey(t *testing.T, n *lab.Node) {
-	if err := os.Remove(n.Path("key")); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, os.Remove(n.Path("key")))
 }
 
 // Bad input is refused with its own message and the right exit status, and changes nothing.
@@ -94,9 +88,7 @@ func TestBadStartsAreRefused(t *testing.T) {
 			l := newLab(t, lab.Options{Nodes: 1, Services: map[string]lab.Service{"web": web("sourceip", "tcp/80")}})
 			n := l.Nodes[0]
 			good, err := n.Config.Bytes()
-			if err != nil {
-				t.Fatal(err)
-			}
+			require.NoError(t, err)
 			bad := c.edit(string(good))
 			if c.prepare != nil {
 				c.prepare(t, n)
@@ -121,17 +113,13 @@ func TestBadStartsAreRefused(t *testing.T) {
 // and the config must not have changed.
 func refusedStart(t *testing.T, n *lab.Node, config string, c lab.Command, status int) string {
 	t.Helper()
-	if err := os.WriteFile(n.ConfigFile(), []byte(config), 0o644); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, os.WriteFile(n.ConfigFile(), []byte(config), 0o644))
 	before := snapshot(t, n)
 	c.Path, c.Args = n.Bin(), []string{"agent", "--config", n.ConfigFile()}
 	ctx, cancel := context.WithTimeout(t.Context(), 40*time.Second)
 	defer cancel()
 	r, err := n.Namespace.Run(ctx, c)
-	if err != nil {
-		t.Fatalf("the agent was not refused: %v", err)
-	}
+	require.NoError(t, err, "the agent was not refused")
 	if r.Code != status {
 		t.Errorf("exit status %d, want %d", r.Code, status)
 	}

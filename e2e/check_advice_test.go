@@ -7,14 +7,17 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/require"
+
 	"earshot/e2e/lab"
 	"earshot/e2e/load"
+	"earshot/internal/devtools/testenv"
 )
 
 // advised is the command line for one active node. A text must have it once, and no other cure.
 func advised(t *testing.T, said string) string {
 	t.Helper()
-	mustNotSay(t, said, "mac_mode=unicast")
+	testenv.NotContains(t, said, "mac_mode=unicast")
 	all := regexp.MustCompile("`(sudo [^`]*active=one[^`]*)`").FindAllStringSubmatch(said, -1)
 	if len(all) != 1 {
 		t.Fatalf("want one command, got %d in:\n%s", len(all), said)
@@ -27,7 +30,7 @@ func (m *machine) follows(said string) {
 	m.t.Helper()
 	plan := m.sh(`sudo() { "$@" --yes; }; ` + advised(m.t, said))
 	m.t.Log(plan)
-	mustNotSay(m.t, plan, "If the filters must stay")
+	testenv.NotContains(m.t, plan, "If the filters must stay")
 }
 
 func (m *machine) checked() string {
@@ -45,13 +48,13 @@ func TestAdviceReplacesACheckOfTheVirtualIP(t *testing.T) {
 		m.sh("echo 1 >/proc/sys/net/ipv4/ip_nonlocal_bind")
 	}
 	bound := netip.AddrPortFrom(g.vip, 8000).String()
-	g.must(load.NewServers(load.Service{HTTP: []string{bound}}).Start(g.Nodes...))
+	require.NoError(g.t, load.NewServers(load.Service{HTTP: []string{bound}}).Start(g.Nodes...))
 	invitation := g.n1.sh(g.initCommand() + " 8000")
-	mustSay(t, g.n1.sh("earshot service list web"), bound)
+	testenv.Contains(t, g.n1.sh("earshot service list web"), bound)
 	said := g.n2.join(invitation)
 	g.n2.follows(said)
-	mustSay(t, said, "replaces the checks of that address")
-	mustSay(t, g.n1.sh("earshot service list web"), "socket: tcp/8000", "http://127.0.0.1")
+	testenv.Contains(t, said, "replaces the checks of that address")
+	testenv.Contains(t, g.n1.sh("earshot service list web"), "socket: tcp/8000", "http://127.0.0.1")
 	g.works()
 }
 
@@ -73,9 +76,9 @@ func TestAdviceForAgentsStartedByHand(t *testing.T) {
 			if code == 0 {
 				t.Fatalf("unicast is applied:\n%s", refused)
 			}
-			mustSay(t, refused, "n1 and n2 cannot relay", advised(t, said))
-			mustSay(t, first, "earshot check")
-			mustSay(t, second, "earshot check")
+			testenv.Contains(t, refused, "n1 and n2 cannot relay", advised(t, said))
+			testenv.Contains(t, first, "earshot check")
+			testenv.Contains(t, second, "earshot check")
 			g.n2.follows(said)
 			g.healthy()
 		})
@@ -89,7 +92,7 @@ func TestAdviceWithoutAGateway(t *testing.T) {
 	g := &guests{Lab: l, t: t, vip: serviceAddr}
 	g.filterPorts(portSecurity)
 	said := n2.join(n1.sh(g.initCommand()))
-	mustSay(t, advised(t, n1.checked()), advised(t, said))
+	testenv.Contains(t, advised(t, n1.checked()), advised(t, said))
 	n2.follows(said)
 	allHealthy(t, 1, l.Nodes...)
 	allAnswered(t, l, oneRequestEach(l, load.HTTP, webPort))
@@ -101,7 +104,7 @@ func threeBehindFilters(t *testing.T) *guests {
 	g := &guests{Lab: newEmptyLab(t, lab.Options{Nodes: 3}), t: t, vip: serviceAddr}
 	var err error
 	g.router, err = g.AddRouter(1500)
-	g.must(err)
+	require.NoError(g.t, err)
 	var all []*machine
 	for _, n := range g.Nodes {
 		m := newMachine(t, n)
@@ -122,7 +125,7 @@ func TestAdviceOfServiceAddBehindPortFilters(t *testing.T) {
 	longTest(t)
 	g := threeBehindFilters(t)
 	said := g.n1.sh(g.addCommand())
-	mustNotSay(t, said, "mac_mode: unicast")
+	testenv.NotContains(t, said, "mac_mode: unicast")
 	g.n1.follows(said)
 	allHealthy(t, 2, g.Nodes...)
 	g.served("by one node")
@@ -134,9 +137,9 @@ func TestAdviceComesOnceForThreeNodes(t *testing.T) {
 	added := g.n1.sh(g.addCommand() + " mac_mode=unicast")
 	g.warns("relayed frames do not pass")
 	status, _ := g.n1.try("earshot status")
-	mustNotSay(t, status, "active=one")
+	testenv.NotContains(t, status, "active=one")
 	said := g.n1.checked()
-	mustSay(t, added, advised(t, said))
+	testenv.Contains(t, added, advised(t, said))
 	g.n1.follows(said)
 	allHealthy(t, 2, g.Nodes...)
 	g.served("by one node")
@@ -159,12 +162,12 @@ func TestAdviceMergesTheServicesOfAnAddress(t *testing.T) {
 	invitation := g.n1.sh(g.initCommand())
 	g.n1.sh(fmt.Sprintf(`earshot service add %s 8080 --name api --check "http://127.0.0.1:8080/?it's;\$text" --yes`, g.vip))
 	said := g.n2.join(invitation)
-	mustSay(t, g.n1.checked(), advised(t, said))
+	testenv.Contains(t, g.n1.checked(), advised(t, said))
 	g.warns("relayed frames do not pass")
 	status, _ := g.n1.try("earshot status --json")
-	mustNotSay(t, status+g.n1.Log()+g.n2.Log(), "$text")
+	testenv.NotContains(t, status+g.n1.Log()+g.n2.Log(), "$text")
 	g.n2.follows(said)
-	mustSay(t, g.n1.sh("earshot service list web"), "tcp/8080", "?it's;$text")
+	testenv.Contains(t, g.n1.sh("earshot service list web"), "tcp/8080", "?it's;$text")
 	g.healthy()
 	allAnswered(t, g.Lab, oneRequestEach(g.Lab, load.HTTP, 8080))
 }
@@ -174,8 +177,8 @@ func TestAdviceAdmitsTheNodesFirst(t *testing.T) {
 	g := newGuests(t, serviceAddr)
 	g.filterPorts("iifname PORT tcp dport 80 drop;")
 	before, _, _ := strings.Cut(g.n2.join(g.n1.sh(g.initCommand())), "active=one")
-	mustSay(t, before, "if a firewall admits only some clients, admit the nodes' own addresses")
+	testenv.Contains(t, before, "if a firewall admits only some clients, admit the nodes' own addresses")
 	runAtBridge(t, g.Lab, "nft", "delete table bridge ports")
-	mustNotSay(t, g.n2.sh("earshot check"), "active=one")
+	testenv.NotContains(t, g.n2.sh("earshot check"), "active=one")
 	g.healthy()
 }

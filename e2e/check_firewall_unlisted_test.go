@@ -9,6 +9,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/require"
+
 	"earshot/e2e/lab"
 	"earshot/internal/devtools/testenv"
 )
@@ -27,9 +29,7 @@ func TestAFirewallThatCannotBeListedIsReported(t *testing.T) {
 	}
 	file := filepath.Join(filepath.Dir(n.ConfigFile()), "large.nft")
 	err := os.WriteFile(file, []byte(rules.String()), 0o600)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	shell(t, n, "ip link set lo down")
 	startAgents(t, l)
 	shell(t, n, "nft -f "+file)

@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/require"
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sync/errgroup"
 
@@ -34,9 +35,7 @@ type finding struct{ Severity, Node, Service, What, Mend, Note string }
 func runCheck(t *testing.T, n *lab.Node) (checked, int) {
 	t.Helper()
 	r, err := n.Run("check", "--json", "--config", n.ConfigFile())
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	var c checked
 	if err := json.Unmarshal([]byte(r.Stdout), &c); err != nil {
 		t.Fatalf("exit status %d, %v: %s%s", r.Code, err, r.Stdout, r.Stderr)
@@ -157,9 +156,7 @@ func TestChecksAtOnce(t *testing.T) {
 		_, err := n.Command("move", "web", "0-9", "n2")
 		return err
 	})
-	if err := commands.Wait(); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, commands.Wait())
 	lab.Eventually(t, moveLimit, "move by hand", func() error { return ownedBy(n, "web", 10, "n2") })
 	answersAll(t, l)
 }
@@ -193,9 +190,7 @@ func cutOff(t *testing.T, l *lab.Lab, node *lab.Node) {
 		if n == node {
 			continue
 		}
-		if err := l.Sever(n.Port, node.Port); err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, l.Sever(n.Port, node.Port))
 	}
 }
 
@@ -214,9 +209,7 @@ func TestCheckFindsAWrongARPEntry(t *testing.T) {
 			LinkIndex: link.Attrs().Index, IP: serviceAddr.AsSlice(), HardwareAddr: l.Nodes[1].Port.MAC, State: netlink.NUD_PERMANENT,
 		})
 	})
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	g := generate(t, l, load.Plan{
 		Kind: load.UDP, Target: netip.AddrPortFrom(serviceAddr, echoPort), Sources: c.SourceList(100), Rate: 100,
 	})
@@ -240,13 +233,9 @@ func TestCheckFindsARouterThatLearnsNoMulticastMAC(t *testing.T) {
 	nft := testenv.Tool(t, "nft")
 	l := newCluster(t, lab.Options{Nodes: 3, Services: map[string]lab.Service{"web": web("sourceip", "tcp/80")}})
 	r, err := l.AddRouter(1500)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	for _, n := range l.Nodes {
-		if err := n.Do(func() error { return netlink.RouteAdd(&netlink.Route{Gw: r.Port.Addr.AsSlice()}) }); err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, n.Do(func() error { return netlink.RouteAdd(&netlink.Route{Gw: r.Port.Addr.AsSlice()}) }))
 	}
 	finds := func(severity, words string) {
 		t.Helper()
@@ -269,8 +258,6 @@ func TestCheckFindsARouterThatLearnsNoMulticastMAC(t *testing.T) {
 		}
 		return netlink.NeighDel(&netlink.Neigh{LinkIndex: link.Attrs().Index, IP: serviceAddr.AsSlice()})
 	})
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	finds("fail", "the default gateway 192.168.56.121 ignores ARP from the cluster MAC")
 }

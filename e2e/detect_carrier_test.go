@@ -5,6 +5,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/require"
+
 	"earshot/e2e/lab"
 	"earshot/e2e/load"
 )
@@ -15,9 +17,7 @@ func TestANodeWithoutCarrierGivesUpItsShare(t *testing.T) {
 	t.Parallel()
 	l := newCluster(t, lab.Options{Nodes: 3, Apart: true, Services: webAndEcho("sourceip")})
 	unplugged := l.Node("n2")
-	if err := unplugged.Port.Unplug(); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, unplugged.Port.Unplug())
 	moved := lab.Eventually(t, moveLimit, "n2 owns nothing", func() error {
 		s, err := statusOf(l.Node("n1"))
 		if err != nil {
@@ -38,8 +38,6 @@ func TestANodeWithoutCarrierGivesUpItsShare(t *testing.T) {
 		t.Errorf("the status does not say why:\n%s", out)
 	}
 	allAnswered(t, l, oneRequestEach(l, load.HTTP, webPort))
-	if err := unplugged.Port.Replug(); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, unplugged.Port.Replug())
 	t.Logf("whole again after %v", whole(t, l, formLimit))
 }

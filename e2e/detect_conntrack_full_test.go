@@ -9,6 +9,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/require"
+
 	"earshot/e2e/lab"
 	"earshot/e2e/load"
 	"earshot/nft/nfttest"
@@ -22,12 +24,10 @@ func TestAConntrackTableFullOfQueries(t *testing.T) {
 	l := newCluster(t, lab.Options{Nodes: 1, Services: webAndEcho("sourceip-sourceport")})
 	n, client := l.Nodes[0], l.Clients[0]
 	var injector *load.Injector
-	if err := client.Do(func() (err error) {
+	require.NoError(t, client.Do(func() (err error) {
 		injector, err = load.NewInjector(client.Port.Device)
 		return err
-	}); err != nil {
-		t.Fatal(err)
-	}
+	}))
 	ctx, stop := context.WithCancel(t.Context())
 	ended := make(chan struct{})
 	defer func() { stop(); <-ended }()
@@ -60,8 +60,6 @@ func TestAConntrackTableFullOfQueries(t *testing.T) {
 	p := newConnections(l)
 	p.Count, p.Rate = 200, 200
 	records, err := generate(t, l, p).Wait()
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	noFailure(t, "new connections", records)
 }

@@ -7,6 +7,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/require"
+
 	"earshot/e2e/lab"
 	"earshot/e2e/load"
 	"earshot/internal/devtools/testenv"
@@ -18,7 +20,7 @@ func TestANodeWithoutTheAddressMakesATestHandshakeH6(t *testing.T) {
 	testenv.Tool(t, "nft")
 	_, n1, n2 := newMachines(t)
 	server, err := load.Serve(newContainer(t, n1.Node), load.Service{Name: n1.Name, HTTP: []string{":80"}})
-	mustDo(t, err)
+	require.NoError(t, err)
 	t.Cleanup(func() { _ = server.Close() })
 	n1.add("/run/proxy.nft", fmt.Sprintf(`table ip proxy {
 		chain services { type nat hook prerouting priority -100; ip daddr %s tcp dport 80 dnat to %s; }
@@ -27,7 +29,7 @@ func TestANodeWithoutTheAddressMakesATestHandshakeH6(t *testing.T) {
 	n1.sh("nft -f /run/proxy.nft")
 	n2.join(n1.sh(fmt.Sprintf("earshot init %s 80 nodes=n1 check=none", serviceAddr)))
 	said, _ := n1.try("earshot check")
-	mustSay(t, said, "tcp/80: another node completes a handshake")
+	testenv.Contains(t, said, "tcp/80: another node completes a handshake")
 }
 
 // The update of a container takes longer than clients need to show the fault, and less than the health check needs.

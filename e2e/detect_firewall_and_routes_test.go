@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/miekg/dns"
+	"github.com/stretchr/testify/require"
 	"github.com/vishvananda/netlink"
 
 	"earshot/coordinator/api"
@@ -36,9 +37,7 @@ func newDNSPair(t *testing.T) dnsPair {
 	s.Lab, s.n1, s.n2 = newMachines(t)
 	var err error
 	s.router, err = s.AddRouter(1500)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	for _, m := range []*machine{s.n1, s.n2} {
 		setDefaultRoutes(t, m.Node, s.router, netlink.RouteAdd)
 		m.sh("ip route del " + s.router.Sources.String())
@@ -51,9 +50,7 @@ func newDNSPair(t *testing.T) dnsPair {
 	far := &lab.Client{Namespace: s.router.Far}
 	for i := range 200 {
 		which, err := s.n1.API.Which(t.Context(), "dns", s.router.Source(i).String(), "")
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, err)
 		s.hosts[which.Node] = append(s.hosts[which.Node], visitor{far, s.router.Source(i), serviceAddr})
 	}
 	return s
@@ -141,7 +138,7 @@ func TestAFaultOfAllNodesMovesNothingF3N5(t *testing.T) {
 	s.n2.sh("iptables-nft -t raw -A PREROUTING -p tcp --dport 53 -j NOTRACK")
 	s.warns("port_untracked", "n2", "tcp/53", "iptables -t raw -S")
 	said, _ := s.n2.try("earshot check")
-	mustSay(t, said, "NOTRACK")
+	testenv.Contains(t, said, "NOTRACK")
 	s.n2.sh("iptables-nft -t raw -F")
 	s.warns("")
 	s.calm(began)
@@ -187,9 +184,9 @@ func TestANodeThatBootsWithAClosedPortGetsNoBucketF1(t *testing.T) {
 	logged := len(n.DebugLog())
 	hasPower(t, l, n)
 	givesUp(t, l, n, "nftables blocks udp/7000")
-	mustDo(t, n.Stop())
+	require.NoError(t, n.Stop())
 	restarted := len(n.DebugLog())
-	mustDo(t, n.Start())
+	require.NoError(t, n.Start())
 	lab.Eventually(t, moveLimit, "the next agent finds it, too", func() error {
 		if !strings.Contains(n.DebugLog()[restarted:], `msg="cannot serve"`) {
 			return errors.New("not yet")

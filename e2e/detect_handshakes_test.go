@@ -13,11 +13,13 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/require"
 	"github.com/vishvananda/netlink"
 
 	"earshot/coordinator/api"
 	"earshot/e2e/lab"
 	"earshot/e2e/load"
+	"earshot/internal/devtools/testenv"
 	"earshot/nft/nfttest"
 )
 
@@ -50,7 +52,7 @@ func (s routedSite) yields(run *load.Run, name string, n *lab.Node) {
 	s.t.Logf("%s: %d connections failed, the last one began after %v", name, len(failures), last.Start.Sub(began).Round(time.Millisecond))
 	s.says(api.ServedAll, "cannot_serve", n.Name)
 	if repair(); c.routed { // no test handshake can show the repair
-		mustSay(s.t, strings.Join(strings.Fields(command(s.t, s.Nodes[0], "status")), " "), n.Name+" gets no clients until", "`earshot in "+n.Name+"` ends this hold-down")
+		testenv.Contains(s.t, strings.Join(strings.Fields(command(s.t, s.Nodes[0], "status")), " "), n.Name+" gets no clients until", "`earshot in "+n.Name+"` ends this hold-down")
 		command(s.t, s.Nodes[0], "in", n.Name)
 		if took := s.says(api.ServedAll, "", ""); took > 15*time.Second {
 			s.t.Errorf("the hold-down of 30 s has gone on for %v", took)
@@ -80,15 +82,11 @@ func TestAFlushOfConntrackMovesNoBucketH1(t *testing.T) {
 	run, err := load.Start(client.Namespace, load.Plan{
 		Kind: load.HTTP, Target: netip.AddrPortFrom(s.vip, webPort), Sources: client.SourceList(12), Rate: rate,
 	})
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	defer func() { _, _ = run.Stop() }()
 	flush := func() error { return netlink.ConntrackTableFlush(netlink.ConntrackTable) }
 	for range 3 {
-		if err := errors.Join(s.Nodes[1].Do(flush), run.AwaitMore(4*rate, moveLimit)); err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, errors.Join(s.Nodes[1].Do(flush), run.AwaitMore(4*rate, moveLimit)))
 	}
 	neverGaveUp(t, s.Nodes...)
 }
@@ -180,9 +178,7 @@ func TestOnlyTheNodeThatExpectsATestHandshakeAnswersH6(t *testing.T) {
 	service := web("sourceip", "tcp/80")
 	service.Buckets = 1
 	l := newLab(t, lab.Options{Nodes: 3, Services: map[string]lab.Service{"web": service}})
-	if err := l.StartAll(); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, l.StartAll())
 	checkPasses(t, l.Nodes[0])
 	owner := ownersOf(t, l.Nodes[0], "web")[0]
 	for _, n := range l.Nodes {
@@ -216,9 +212,7 @@ func TestAStatefulHypervisorBreaksTheRelay(t *testing.T) {
 func echoOnAllAddresses(t *testing.T, host *lab.Namespace, port string) {
 	t.Helper()
 	conn, err := host.ListenPacket("udp4", port)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	t.Cleanup(func() { conn.Close() })
 	go func() {
 		for buf := make([]byte, 1500); ; {
@@ -260,9 +254,7 @@ var watchFor = flag.Duration("handshakes.for", 45*time.Second, "how long a lasti
 
 func (s routedSite) letRun(run *load.Run) {
 	s.t.Helper()
-	if err := run.AwaitMore(siteRate*int(watchFor.Seconds()), 2**watchFor); err != nil {
-		s.t.Fatal(err)
-	}
+	require.NoError(s.t, run.AwaitMore(siteRate*int(watchFor.Seconds()), 2**watchFor))
 }
 
 // The node returns by a test handshake, or else tries clients ever more seldom.
@@ -322,9 +314,7 @@ func (s routedSite) syns(scan bool) (frames [][]byte) {
 	deaf, _ := filter("inet", "deaf", "type filter hook input priority 0", "meta l4proto tcp drop")
 	shellBy(s.t, host.Run, deaf)
 	mac, err := net.ParseMAC(ask(s.t, s.Nodes[0]).service("web").MAC)
-	if err != nil {
-		s.t.Fatal(err)
-	}
+	require.NoError(s.t, err)
 	for i := range 50_000 {
 		from, port := host.Source(rand.IntN(1<<16)), uint16(webPort)
 		if scan {
@@ -348,8 +338,6 @@ func TestOnFailCutSparesAHealthyServer(t *testing.T) {
 	givesUp(t, s.Lab, s.Nodes[1], noSYNACK)
 	s.served(run)
 	records, err := open.Stop()
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	noFailure(t, "open connections", records)
 }

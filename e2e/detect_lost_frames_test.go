@@ -7,6 +7,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/require"
+
 	"earshot/coordinator/api"
 	"earshot/e2e/lab"
 	"earshot/e2e/load"
@@ -104,14 +106,10 @@ func TestInitIsNotFooledByARouter(t *testing.T) {
 			l := newLab(t, lab.Options{Nodes: 1})
 			n := l.Nodes[0]
 			r, err := l.AddRouter(1500)
-			if err != nil {
-				t.Fatal(err)
-			}
+			require.NoError(t, err)
 			shell(t, n, "ip route add default via "+r.Port.Addr.String())
 			shellBy(t, r.Run, strings.ReplaceAll(c.router, "NODE", n.Port.MAC.String()))
-			if err := n.Refresh(); err != nil {
-				t.Fatal(err)
-			}
+			require.NoError(t, n.Refresh())
 			if text := types(t, n, 0, "init", serviceAddr.String(), "80"); strings.Contains(text, "web has mac_mode: unicast") != c.unicast {
 				t.Errorf("want unicast %t:\n%s", c.unicast, text)
 			}
@@ -129,9 +127,7 @@ func TestJoinNamesAPortThatIsClosedOnTheWire(t *testing.T) {
 	longTest(t)
 	l := newLab(t, lab.Options{Nodes: 2})
 	for _, n := range l.Nodes {
-		if err := n.Refresh(); err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, n.Refresh())
 	}
 	routedSite{Lab: l, t: t, router: &lab.Router{Port: l.Clients[0].Port}}.inflict(causes()["a hypervisor's firewall"], l.Nodes[1])
 	join := nextCommand(t, types(t, l.Nodes[0], 0, "init", serviceAddr.String(), "80"))

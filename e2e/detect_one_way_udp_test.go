@@ -6,6 +6,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/require"
+
 	"earshot/e2e/lab"
 )
 
@@ -13,9 +15,7 @@ import (
 func swallow(t *testing.T, n *lab.Node) {
 	t.Helper()
 	conn, err := n.Namespace.ListenPacket("udp", fmt.Sprint(":", logPort))
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	ended := make(chan struct{})
 	t.Cleanup(func() {
 		conn.Close()

@@ -7,6 +7,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/require"
+
 	"earshot/e2e/lab"
 )
 
@@ -18,7 +20,9 @@ func TestARestartDoesNotRepeatAnOldFault(t *testing.T) {
 	service := web("sourceip", "tcp/80")
 	service.Check = map[string]any{"exec": []string{"/bin/sh", "-c", "sleep 0.4; test ! -e " + n.Path("down")}, "interval": "2s", "fall": 1}
 	n.Config.Services = map[string]lab.Service{"web": service}
-	mustDo(t, n.WriteConfig(), l.StartAll(), os.WriteFile(n.Path("down"), nil, 0o600))
+	require.NoError(t, n.WriteConfig())
+	require.NoError(t, l.StartAll())
+	require.NoError(t, os.WriteFile(n.Path("down"), nil, 0o600))
 	logs := func(words string, from int) {
 		lab.Eventually(t, moveLimit, words, func() error {
 			if !strings.Contains(n.Log()[from:], words) {
@@ -31,14 +35,14 @@ func TestARestartDoesNotRepeatAnOldFault(t *testing.T) {
 	for i := range 150 {
 		command(t, first, "move", "web", fmt.Sprint(i), first.Name)
 	}
-	mustDo(t, os.Remove(n.Path("down")))
+	require.NoError(t, os.Remove(n.Path("down")))
 	logs("event=gain node="+n.Name, len(n.Log()))
 	faults := func() int { return strings.Count(first.DebugLog()+l.Nodes[1].DebugLog(), `not_ready="map[web:`) }
 	before := faults()
 	for range 15 {
-		mustDo(t, n.Stop())
+		require.NoError(t, n.Stop())
 		stopped := len(n.Log())
-		mustDo(t, n.Start())
+		require.NoError(t, n.Start())
 		logs("health check passed", stopped)
 	}
 	if again := faults() - before; again > 0 {

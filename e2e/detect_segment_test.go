@@ -12,6 +12,7 @@ import (
 
 	"github.com/google/nftables"
 	"github.com/google/nftables/expr"
+	"github.com/stretchr/testify/require"
 	"github.com/vishvananda/netlink"
 
 	"earshot/e2e/lab"
@@ -20,9 +21,7 @@ import (
 
 func wrongVLAN(t *testing.T, l *lab.Lab, node *lab.Node) {
 	t.Helper()
-	if err := l.CutOffClients(node); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, l.CutOffClients(node))
 }
 
 // givesUp waits until a living node owns nothing, and the status says why.
@@ -85,9 +84,7 @@ func setDefaultRoutes(t *testing.T, n *lab.Node, r *lab.Router, change func(*net
 		}
 		return err
 	})
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 }
 
 // Two nodes have no third one to ask, and this segment has no gateway. The clients' own frames tell.
@@ -101,9 +98,7 @@ func TestANodeInTheWrongVLANGivesUpItsShare(t *testing.T) {
 	givesUp(t, l, l.Node("n2"), "client traffic for "+serviceAddr.String())
 	finish(t, "while the node was cut off", traffic)
 	allAnswered(t, l, oneRequestEach(l, load.HTTP, webPort))
-	if err := l.Heal(); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, l.Heal())
 	whole(t, l, formLimit)
 	neverGaveUp(t, l.Node("n1"))
 }
@@ -114,9 +109,7 @@ func TestASwitchStopsDeliveringTheClusterMAC(t *testing.T) {
 	l := newCluster(t, lab.Options{Nodes: 3, Mature: "0s", Services: webAndEcho("sourceip")})
 	flood := func(value string, nodes ...*lab.Node) {
 		for _, n := range nodes {
-			if err := n.Port.SetPort("multicast_flood", value); err != nil {
-				t.Fatal(err)
-			}
+			require.NoError(t, n.Port.SetPort("multicast_flood", value))
 		}
 	}
 	flood("0", l.Node("n3"))
@@ -136,18 +129,14 @@ func TestTheGatewayTellsWhichNodeIsCutOff(t *testing.T) {
 	six.Address = sixthAddr.String() + "/64"
 	l := newLab(t, lab.Options{Nodes: 2, Apart: true, Mature: "0s", Services: map[string]lab.Service{"four": web("sourceip", "tcp/80"), "six": six}})
 	router, err := l.AddRouter(1500)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	for _, n := range l.Nodes {
 		setDefaultRoutes(t, n, router, netlink.RouteAdd)
 	}
 	startAgents(t, l)
 	wrongVLAN(t, l, l.Node("n2"))
 	givesUp(t, l, l.Node("n2"), "reaches neither the gateway nor other nodes")
-	if err := l.Heal(); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, l.Heal())
 	whole(t, l, formLimit)
 	neverGaveUp(t, l.Node("n1"))
 
@@ -165,9 +154,7 @@ func TestADeadUplinkIsNotHealthy(t *testing.T) {
 	six.Address = sixthAddr.String() + "/64"
 	l := newLab(t, lab.Options{Nodes: 2, Mature: "0s", Services: map[string]lab.Service{"four": web("sourceip", "tcp/80"), "six": six}})
 	router, err := l.AddRouter(1500)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	for _, n := range l.Nodes {
 		setDefaultRoutes(t, n, router, netlink.RouteAdd)
 	}
@@ -179,16 +166,12 @@ func TestADeadUplinkIsNotHealthy(t *testing.T) {
 		return nil
 	}
 	becomes(t, moveLimit, l.Nodes[0], "no warning", noWarning)
-	if err := router.Port.Unplug(); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, router.Port.Unplug())
 	began := time.Now()
 	warnsOf(t, l, "n1: the default gateway on eth1 does not reply to ARP")
 	warnsOf(t, l, "n1: the default gateway on eth1 does not reply to neighbour solicitations")
 	t.Logf("both warnings after %v", time.Since(began).Round(time.Millisecond))
-	if err := router.Port.Replug(); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, router.Port.Replug())
 	becomes(t, moveLimit, l.Nodes[0], "no warning after the repair", noWarning)
 	neverGaveUp(t, l.Nodes...)
 }
@@ -215,17 +198,13 @@ func TestLossOnTheSegmentMovesNothing(t *testing.T) {
 			c.AddRule(&nftables.Rule{Table: table, Chain: chain, Exprs: lose})
 			return c.Flush()
 		})
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, err)
 	}
 	plan := newConnections(l)
 	plan.Rate, plan.Timeout = 10, time.Minute
 	plan.Count = plan.Rate * int(lossFor.Seconds())
 	records, err := generate(t, l, plan).Wait()
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	t.Log(records.Summary())
 	if len(records.Slower(time.Second)) == 0 && plan.Count > 2000 {
 		t.Error("no request had to be repeated: nothing was lost")

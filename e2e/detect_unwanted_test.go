@@ -15,6 +15,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"earshot/coordinator/api"
 	"earshot/coordinator/event"
 	"earshot/e2e/lab"
@@ -54,9 +57,7 @@ func newWebSite(t *testing.T, listen string, mptcp bool) *webSite {
 	s.n2.serveMetrics()
 	for _, from := range s.Clients[0].SourceList(200) {
 		which, err := s.n1.API.Which(t.Context(), "web", from.String(), "")
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, err)
 		s.hosts[which.Node] = append(s.hosts[which.Node], visitor{s.Clients[0], from, serviceAddr})
 	}
 	return s
@@ -67,9 +68,7 @@ func (s *webSite) enableMPTCP() {
 	testenv.Tool(s.t, "mptcpize")
 	const enabled = "net/mptcp/enabled"
 	err := errors.Join(s.n1.Sysctl(enabled, "1"), s.n2.Sysctl(enabled, "1"), s.Clients[0].Sysctl(enabled, "1"))
-	if err != nil {
-		s.t.Fatal(err)
-	}
+	require.NoError(s.t, err)
 }
 
 // wanted has the clients of both nodes in turn.
@@ -135,9 +134,8 @@ func (m *machine) startFail2ban() {
 		"logpath = /var/log/nginx/access.log\nbackend = polling\nbanaction = nftables\nusedns = no\nignoreself = false\n")
 	c := m.command("exec fail2ban-server -xf start")
 	c.Log = m.Path("server.log")
-	if _, err := m.Namespace.Start(c); err != nil {
-		m.t.Fatal(err)
-	}
+	_, err := m.Namespace.Start(c)
+	require.NoError(m.t, err)
 	lab.Eventually(m.t, time.Minute, "fail2ban runs", func() error {
 		if log := m.file("/var/log/fail2ban.log"); !strings.Contains(log, "Jail 'web' started") {
 			return errors.New(log)
@@ -191,9 +189,7 @@ func (s *webSite) calm(since time.Time) {
 			}
 			return nil
 		})
-		if err != nil {
-			s.t.Fatal(err)
-		}
+		require.NoError(s.t, err)
 	}
 }
 
@@ -298,9 +294,7 @@ func (site everydaySite) run(s *webSite, pause time.Duration) {
 	defer clients.Wait()
 	defer stop()
 	served := func(err error) {
-		if err != nil {
-			s.t.Errorf("a wanted client fails: %v", err)
-		}
+		assert.NoError(s.t, err, "a wanted client fails")
 	}
 	if site.kept {
 		for _, v := range s.wanted()[:wantedHosts] {

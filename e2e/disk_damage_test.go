@@ -12,6 +12,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/require"
 	"golang.org/x/sys/unix"
 
 	"earshot/coordinator/api"
@@ -108,33 +109,23 @@ func TestDamagedDataDirectories(t *testing.T) {
 	shareBecomes(t, l.Nodes[0], "n3", func(own int) bool { return own == 0 })
 	n := l.Node("n3")
 	awaitSnapshot(t, l.Nodes[0], n)
-	if err := n.Stop(); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, n.Stop())
 	dir, good := n.Path("data"), n.Path("good")
-	if err := os.CopyFS(good, os.DirFS(dir)); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, os.CopyFS(good, os.DirFS(dir)))
 	before := ownersOf(t, l.Nodes[0], "web")
 	random := rand.New(rand.NewPCG(1, 2))
 	for _, d := range damages() {
 		t.Run(d.name, func(t *testing.T) {
 			ran := 0
 			for i := 0; i < runs && !t.Failed(); i++ {
-				if err := errors.Join(os.RemoveAll(dir), os.CopyFS(dir, os.DirFS(good))); err != nil {
-					t.Fatal(err)
-				}
+				require.NoError(t, errors.Join(os.RemoveAll(dir), os.CopyFS(dir, os.DirFS(good))))
 				undo, err := d.do(dir, random)
-				if err != nil {
-					t.Fatal(err)
-				}
+				require.NoError(t, err)
 				if runsDamaged(t, n, d) {
 					ran++
 				}
 				if undo != nil {
-					if err := undo(); err != nil {
-						t.Fatal(err)
-					}
+					require.NoError(t, undo())
 				}
 				if owners := ownersOf(t, l.Nodes[0], "web"); !slices.Equal(owners, before) {
 					t.Fatalf("run %d: the other nodes have another map", i)
@@ -144,9 +135,7 @@ func TestDamagedDataDirectories(t *testing.T) {
 		})
 	}
 	// One of the runs may have joined anew, with another disk than the good one.
-	if err := errors.Join(n.Wipe(), n.Start()); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, errors.Join(n.Wipe(), n.Start()))
 	command(t, l.Nodes[0], "in", "n3")
 	whole(t, l, formLimit)
 	answersAll(t, l)
@@ -157,9 +146,7 @@ func awaitSnapshot(t *testing.T, operator, n *lab.Node) {
 	t.Helper()
 	for i := range 1100 {
 		move := api.MoveRequest{Service: "web", Buckets: "7", Node: fmt.Sprintf("n%d", i%2+1)}
-		if err := operator.API.Move(t.Context(), move); err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, operator.API.Move(t.Context(), move))
 	}
 	lab.Eventually(t, 2*time.Minute, "a snapshot", func() error {
 		found, err := filepath.Glob(n.Path("data/snapshots/*/state.bin"))
@@ -175,15 +162,11 @@ func awaitSnapshot(t *testing.T, operator, n *lab.Node) {
 func runsDamaged(t *testing.T, n *lab.Node, d damage) bool {
 	t.Helper()
 	log := n.Path("damaged.log")
-	if err := os.RemoveAll(log); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, os.RemoveAll(log))
 	agent, err := n.Namespace.Start(lab.Command{Path: "setpriv", Log: log, Args: []string{
 		"--bounding-set", "-dac_override,-dac_read_search", n.Bin(), "agent", "--config", n.ConfigFile(),
 	}})
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	joined := func() error {
 		s, err := statusOf(n)
 		if err == nil && agent.Alive() && (!s.Cluster.Quorum || s.node(n.Name).LeaseMS <= 0) {
@@ -198,13 +181,9 @@ func runsDamaged(t *testing.T, n *lab.Node, d damage) bool {
 		t.Errorf("%s: the agent neither runs nor ends: %v", d.name, err)
 	}
 	ran := agent.Alive()
-	if err := agent.Kill(); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, agent.Kill())
 	text, err := os.ReadFile(log)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	says := string(text)
 	crashed := strings.Contains(says, "goroutine ") || strings.Contains("\n"+says, "\npanic")
 	if crashed || !ran && !strings.Contains(says, "\nhint: ") || ran && d.must {
@@ -231,26 +210,18 @@ func TestANodeWithAnotherStateFetchesTheLeaders(t *testing.T) {
 	for _, drain := range []string{"drain=9m", "drain=8m", "drain=10m"} { // damage in the last commands looks like another history
 		command(t, wrong, "service", "set", "web", drain, "--yes")
 	}
-	if err := wrong.Kill(); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, wrong.Kill())
 	path := wrong.Path("data/raft.db")
 	data, err := os.ReadFile(path)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	says := `"wish":{"node":"` + out.Name + `","out":true`
 	instead := strings.Replace(says, out.Name, wrong.Name, 1)
 	changed := strings.ReplaceAll(string(data), says, instead)
 	if changed == string(data) {
 		t.Fatal("the command is not in the log")
 	}
-	if err := os.WriteFile(path, []byte(changed), 0o600); err != nil {
-		t.Fatal(err)
-	}
-	if err := wrong.Start(); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, os.WriteFile(path, []byte(changed), 0o600))
+	require.NoError(t, wrong.Start())
 	lab.Eventually(t, moveLimit, "the same answers from both nodes", func() error {
 		for port := range 32 {
 			client := fmt.Sprintf("192.168.56.101:%d", 4000+port)

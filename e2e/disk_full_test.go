@@ -7,6 +7,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 	"golang.org/x/sys/unix"
 
 	"earshot/coordinator/api"
@@ -19,17 +21,11 @@ func TestANearlyFullDiskIsToldOf(t *testing.T) {
 	l := newLab(t, lab.Options{Nodes: 1, Services: map[string]lab.Service{"web": web("sourceip", "tcp/80")}})
 	n := l.Nodes[0]
 	data, fill := n.Path("data"), n.Path("data/fill")
-	if err := errors.Join(os.MkdirAll(data, 0o700), unix.Mount("earshot", data, "tmpfs", 0, "size=32m,mode=700")); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, errors.Join(os.MkdirAll(data, 0o700), unix.Mount("earshot", data, "tmpfs", 0, "size=32m,mode=700")))
 	t.Cleanup(func() {
-		if err := unix.Unmount(data, unix.MNT_DETACH); err != nil {
-			t.Error(err)
-		}
+		assert.NoError(t, unix.Unmount(data, unix.MNT_DETACH))
 	})
-	if err := errors.Join(os.WriteFile(fill, make([]byte, 30<<20), 0o600), l.StartAll()); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, errors.Join(os.WriteFile(fill, make([]byte, 30<<20), 0o600), l.StartAll()))
 	warns := func(wanted bool) {
 		t.Helper()
 		lab.Eventually(t, moveLimit, fmt.Sprintf("the status warns of the disk: %v", wanted), func() error {
@@ -41,9 +37,7 @@ func TestANearlyFullDiskIsToldOf(t *testing.T) {
 		})
 	}
 	warns(true)
-	if err := os.Remove(fill); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, os.Remove(fill))
 	warns(false)
 }
 
@@ -55,13 +49,9 @@ func TestAFullDiskEndsNoAgent(t *testing.T) {
 	n, operator := l.Nodes[2], l.Nodes[0]
 	data, fill := n.Path("data"), n.Path("data/fill")
 	// The file system is too small for a reserve.
-	if err := errors.Join(os.MkdirAll(data, 0o700), unix.Mount("earshot", data, "tmpfs", 0, "size=2m,mode=700")); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, errors.Join(os.MkdirAll(data, 0o700), unix.Mount("earshot", data, "tmpfs", 0, "size=2m,mode=700")))
 	t.Cleanup(func() {
-		if err := unix.Unmount(data, unix.MNT_DETACH); err != nil {
-			t.Error(err)
-		}
+		assert.NoError(t, unix.Unmount(data, unix.MNT_DETACH))
 	})
 	startAgents(t, l)
 	if err := os.WriteFile(fill, make([]byte, 2<<20), 0o600); !errors.Is(err, unix.ENOSPC) {
@@ -79,9 +69,7 @@ func TestAFullDiskEndsNoAgent(t *testing.T) {
 		return fmt.Errorf("warnings %q", s.Warnings)
 	})
 	answersAll(t, l)
-	if err := os.Remove(fill); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, os.Remove(fill))
 	command(t, operator, "out", n.Name)
 	sharesBecome(t, operator, n.Name, func(own int) bool { return own == 0 })
 	if !n.Running() || leasesLost(n) > 0 {

@@ -13,6 +13,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"earshot/e2e/internal/faultydisk"
 	"earshot/e2e/lab"
 	"earshot/e2e/load"
@@ -41,14 +44,10 @@ func newDiskCluster(t *testing.T, nodes int) *diskCluster {
 	}
 	for _, n := range c.Nodes {
 		d, err := faultydisk.Mount(n.Path("data"))
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, err)
 		c.disks[n] = d
 		t.Cleanup(func() {
-			if err := d.Close(); err != nil {
-				t.Error(err)
-			}
+			assert.NoError(t, d.Close())
 		})
 	}
 	startAgents(t, c.Lab)
@@ -66,9 +65,7 @@ func newDiskCluster(t *testing.T, nodes int) *diskCluster {
 func (c *diskCluster) spoil(nodes []*lab.Node, fault func(*faultydisk.Disk) error) {
 	c.t.Helper()
 	for _, n := range nodes {
-		if err := fault(c.disks[n]); err != nil {
-			c.t.Fatal(err)
-		}
+		require.NoError(c.t, fault(c.disks[n]))
 	}
 }
 
@@ -79,9 +76,7 @@ func slowSyncs(d *faultydisk.Disk) error { d.Slow(500 * time.Millisecond); retur
 // serve waits until the clients have made the requests of so many seconds.
 func (c *diskCluster) serve(seconds int) {
 	c.t.Helper()
-	if err := c.clients["TCP"].AwaitMore(seconds*diskRate, time.Duration(seconds)*time.Second+moveLimit); err != nil {
-		c.t.Fatal(err)
-	}
+	require.NoError(c.t, c.clients["TCP"].AwaitMore(seconds*diskRate, time.Duration(seconds)*time.Second+moveLimit))
 }
 
 // warns waits until the status has a warning about the node's disk, or none about any disk for nil.

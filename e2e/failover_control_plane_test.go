@@ -10,6 +10,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/require"
+
 	"earshot/coordinator/lease"
 	"earshot/e2e/internal/duel"
 	"earshot/e2e/lab"
@@ -95,11 +97,11 @@ func TestTheManagementNetworkDiesQ1Q5Q7(t *testing.T) {
 	l := newCluster(t, lab.Options{Nodes: 3, Apart: true, Services: map[string]lab.Service{"web": web("sourceip", "tcp/80"), "echo": fenced}})
 	awaitFirstMoves(t, l)
 	for _, n := range l.Nodes {
-		mustDo(t, n.Cluster.Unplug())
+		require.NoError(t, n.Cluster.Unplug())
 	}
 	for _, n := range l.Nodes[:2] {
 		statusSays(t, n, "[control_path_blocked]", "nothing can fail over or change", "to n3 (192.168.57.13:7440)", "echo is down")
-		mustDo(t, errors.Join(n.Kill(), n.Flush(), n.Start()))
+		require.NoError(t, errors.Join(n.Kill(), n.Flush(), n.Start()))
 		servedSoon(t, l, load.HTTP, webPort)
 	}
 	if text := command(t, l.Nodes[2], "status", "web"); !strings.HasPrefix(text, "DEGRADED: no failover without a quorum, all clients are served") {
@@ -111,7 +113,7 @@ func TestTheManagementNetworkDiesQ1Q5Q7(t *testing.T) {
 		t.Error("the service with quorum_loss: fence is served without a quorum")
 	}
 	for _, n := range l.Nodes {
-		mustDo(t, n.Cluster.Replug())
+		require.NoError(t, n.Cluster.Replug())
 	}
 	whole(t, l, formLimit)
 	servedSoon(t, l, load.UDP, echoPort)
@@ -178,7 +180,7 @@ func logLastFailure(t *testing.T, l *lab.Lab, proto load.Kind, port uint16) {
 	began, plan := time.Now(), oneRequestEach(l, proto, port)
 	plan.Rate, plan.Timeout = clients/2, 900*time.Millisecond
 	records, err := generate(t, l, plan).Wait()
-	mustDo(t, err)
+	require.NoError(t, err)
 	var last time.Duration
 	for _, r := range records.Failed() {
 		last = max(last, r.Start.Sub(began))
@@ -191,16 +193,16 @@ func TestTheVoterBootsFromASnapshotP39(t *testing.T) {
 	l := newCluster(t, lab.Options{Nodes: 2, Services: webAndEcho("sourceip")})
 	for i, voteMoves := range []bool{false, true} {
 		voter, snapshot, address := l.Node(ask(t, l.Nodes[0]).Cluster.Leader), t.TempDir(), fmt.Sprint("192.168.56.3", i)
-		mustDo(t, errors.Join(voter.Pause(), os.CopyFS(snapshot, os.DirFS(voter.Config.DataDir)), voter.Resume()))
+		require.NoError(t, errors.Join(voter.Pause(), os.CopyFS(snapshot, os.DirFS(voter.Config.DataDir)), voter.Resume()))
 		if whole(t, l, formLimit); voteMoves {
-			mustDo(t, errors.Join(voter.Stop(), voter.Start()))
+			require.NoError(t, errors.Join(voter.Stop(), voter.Start()))
 			whole(t, l, formLimit)
 		}
 		command(t, voter, "service", "add", address, "80", "--name", fmt.Sprint("new", i), "check=none", "--yes")
-		mustDo(t, errors.Join(voter.Kill(), voter.Flush(), voter.Wipe(), os.CopyFS(voter.Config.DataDir, os.DirFS(snapshot)), voter.Start()))
+		require.NoError(t, errors.Join(voter.Kill(), voter.Flush(), voter.Wipe(), os.CopyFS(voter.Config.DataDir, os.DirFS(snapshot)), voter.Start()))
 		for _, n := range l.Nodes {
 			statusSays(t, n, "healthy", address)
-			mustDo(t, errors.Join(n.Kill(), n.Start()))
+			require.NoError(t, errors.Join(n.Kill(), n.Start()))
 			statusSays(t, n, "healthy", address)
 		}
 		command(t, voter, "service", "remove", fmt.Sprint("new", i), "--yes")
@@ -212,7 +214,9 @@ func TestAMemberStartsWithItsLastGoodFiles(t *testing.T) {
 	t.Parallel()
 	l := newCluster(t, lab.Options{Nodes: 1, Services: webAndEcho("sourceip")})
 	n := l.Nodes[0]
-	restart := func() { mustDo(t, errors.Join(n.Stop(), n.StartAgent("--config", n.ConfigFile(), "--last-good"))) }
+	restart := func() {
+		require.NoError(t, errors.Join(n.Stop(), n.StartAgent("--config", n.ConfigFile(), "--last-good")))
+	}
 	restart()
 	lab.Eventually(t, formLimit, "a copy that is as private as the key", func() error {
 		file, err := os.Stat(filepath.Join(n.Config.DataDir, "last-good.json"))
@@ -222,9 +226,9 @@ func TestAMemberStartsWithItsLastGoodFiles(t *testing.T) {
 		return err
 	})
 	good, err := os.ReadFile(n.ConfigFile())
-	mustDo(t, errors.Join(err, os.WriteFile(n.Config.KeyFile, []byte("{{ key }}"), 0o600)))
+	require.NoError(t, errors.Join(err, os.WriteFile(n.Config.KeyFile, []byte("{{ key }}"), 0o600)))
 	for _, typo := range [][2]string{{"node: n1", "node: m1"}, {"listen: 192", "listen: 193"}, {"data_dir:", "data_dri:"}, {"services:", "services: ["}, {"listen:", "wieght: 2\nlisten:"}} {
-		mustDo(t, os.WriteFile(n.ConfigFile(), []byte(strings.Replace(string(good), typo[0], typo[1], 1)), 0o600))
+		require.NoError(t, os.WriteFile(n.ConfigFile(), []byte(strings.Replace(string(good), typo[0], typo[1], 1)), 0o600))
 		restart()
 		statusSays(t, n, "[config_invalid]", "[key_file_stale]", n.ConfigFile())
 		servedSoon(t, l, load.HTTP, webPort)
@@ -243,12 +247,12 @@ func TestRecoverDropsAService(t *testing.T) {
 	if plan := command(t, n, "service", "set", "odd", "check=tcp://127.0.0.1:80", "fallback_check=tcp://127.0.0.1:1", "--dry-run"); !strings.Contains(plan, "the fallback check fails on n1") {
 		t.Errorf("the trial leaves a key out:\n%s", plan)
 	}
-	mustDo(t, n.Kill())
+	require.NoError(t, n.Kill())
 	if text := refusedCommand(t, n, "recover", "--config", n.ConfigFile(), "--yes", "--drop-service", "od"); !strings.Contains(text, "odd 192.168.56.30") {
 		t.Errorf("a wrong name:\n%s", text)
 	}
 	command(t, n, "recover", "--config", n.ConfigFile(), "--yes", "--drop-service", "odd")
-	mustDo(t, n.Start())
+	require.NoError(t, n.Start())
 	if statusSays(t, n, "healthy"); len(ask(t, n).Services) != 1 {
 		t.Error("the service is still there")
 	}
@@ -257,21 +261,22 @@ func TestRecoverDropsAService(t *testing.T) {
 func TestAPanicInEachSidePartCostsNoClient(t *testing.T) {
 	longTest(t)
 	usual, err := binary()
-	mustDo(t, err)
+	require.NoError(t, err)
 	bin, trigger := usual+"-panics", usual+"-panics.now" // the nodes have a /run of their own, which hides t.TempDir
 	t.Cleanup(func() { _, _ = os.Remove(bin), os.Remove(trigger) })
 	if out, err := exec.Command("go", "build", "-buildvcs=false", "-o", bin, "-ldflags=-X earshot/internal/supervisor.panicFile="+trigger, "earshot/cmd/earshot").CombinedOutput(); err != nil {
 		t.Fatalf("%v\n%s", err, out)
 	}
 	crash := func(part string) {
-		mustDo(t, os.WriteFile(trigger+".new", []byte(part), 0o644), os.Rename(trigger+".new", trigger))
+		require.NoError(t, os.WriteFile(trigger+".new", []byte(part), 0o644))
+		require.NoError(t, os.Rename(trigger+".new", trigger))
 	}
 	site := newDuelSite(t, duel.Options{Nodes: 3, Bin: bin})
 	logsIfFailed(t, site)
 	for _, n := range site.Nodes {
 		config := n.Path("etc/earshot/earshot.yaml")
 		text, err := os.ReadFile(config)
-		mustDo(t, errors.Join(err, os.WriteFile(config, append(text, "hooks: {on_reload: /bin/true}\n"...), 0o644)))
+		require.NoError(t, errors.Join(err, os.WriteFile(config, append(text, "hooks: {on_reload: /bin/true}\n"...), 0o644)))
 		command(t, n, "reload")
 	}
 	before := map[*lab.Node]string{}
@@ -301,7 +306,7 @@ func TestAPanicInEachSidePartCostsNoClient(t *testing.T) {
 		}
 		return os.Remove(trigger)
 	}))
-	mustDo(t, err)
+	require.NoError(t, err)
 	unharmed(t, r)
 	for _, n := range site.Nodes {
 		log := strings.TrimPrefix(n.Log(), before[n])

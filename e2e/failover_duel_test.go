@@ -8,6 +8,8 @@ import (
 
 	"github.com/cilium/ebpf"
 	"github.com/cilium/ebpf/features"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"earshot/e2e/internal/duel"
 	"earshot/internal/devtools/testenv"
@@ -161,19 +163,13 @@ func newDuelSite(t *testing.T, o duel.Options) *duel.Site {
 		t.Skip("this machine runs no XDP programs:", err)
 	}
 	bin, err := binary()
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	o.Bin, o.Patience = cmp.Or(o.Bin, bin), 10*time.Second
 	takePlaces(t, duelLab)
 	site, err := duel.New(t.Context(), o)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	t.Cleanup(func() {
-		if err := site.Close(); err != nil {
-			t.Error(err)
-		}
+		assert.NoError(t, site.Close())
 	})
 	if o.XDP && xdpProgram(t, site.Nodes[0]) == 0 {
 		t.Fatalf("there is no XDP program%s", site.LogTails(10))

@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/require"
 	"golang.org/x/sys/unix"
 
 	"earshot/e2e/internal/site"
@@ -33,17 +34,10 @@ func newReaderSite(t *testing.T, nodes int, vip netip.Addr, change func(*lab.Ser
 	return readerSite{newEmptyLab(t, lab.Options{Nodes: nodes, Services: map[string]lab.Service{"web": s}}), t, vip}
 }
 
-func (s readerSite) must(err error) {
-	s.t.Helper()
-	if err != nil {
-		s.t.Fatal(err)
-	}
-}
-
 // publishTalk runs a node's server in a container.
 func (s readerSite) publishTalk(n *lab.Node) {
 	_, err := load.Serve(newContainer(s.t, n), load.Service{Name: n.Name, Talk: []string{":2222"}})
-	s.must(err)
+	require.NoError(s.t, err)
 	shellBy(s.t, n.Namespace.Run, testenv.Tool(s.t, "nft")+` 'table inet engine {
 		chain ports { type nat hook prerouting priority -100
 			tcp dport 22 dnat ip to 172.17.0.2:2222
@@ -58,7 +52,7 @@ func (s readerSite) readers(from *lab.Namespace, count int) *load.Idle {
 	ctx, cancel := context.WithTimeout(s.t.Context(), formLimit)
 	defer cancel()
 	idle, err := load.OpenIdle(ctx, from, netip.AddrPortFrom(s.vip, talkPort), count)
-	s.must(err)
+	require.NoError(s.t, err)
 	s.t.Cleanup(idle.Close)
 	return idle
 }
@@ -108,8 +102,8 @@ func TestTheClientsOfAContainerAreToldK7(t *testing.T) {
 					s.publishTalk(n)
 				}
 				router, err := s.AddRouter(1500)
-				s.must(err)
-				s.must(router.Masquerade())
+				require.NoError(s.t, err)
+				require.NoError(s.t, router.Masquerade())
 				startAgents(t, s.Lab)
 				awaitFirstMoves(t, s.Lab)
 				idle, n := s.readers(router.Far, 40), s.Nodes[0]
@@ -145,12 +139,12 @@ func TestClientsThatConntrackHasLostAreToldK5(t *testing.T) {
 					if shared {
 						s.publishTalk(n)
 					} else {
-						s.must(load.NewServers(load.Service{Talk: []string{":22"}}).Start(n))
+						require.NoError(s.t, load.NewServers(load.Service{Talk: []string{":22"}}).Start(n))
 					}
 				}
 				router, err := s.AddRouter(1500)
-				s.must(err)
-				s.must(router.Masquerade())
+				require.NoError(s.t, err)
+				require.NoError(s.t, router.Masquerade())
 				startAgents(t, s.Lab)
 				awaitFirstMoves(t, s.Lab)
 				if shared {
@@ -161,7 +155,7 @@ func TestClientsThatConntrackHasLostAreToldK5(t *testing.T) {
 					count, _ := idle.Of(n.Name)
 					return count > 0
 				})]
-				s.must(site.FlushConntrack(n))
+				require.NoError(s.t, site.FlushConntrack(n))
 				began := time.Now()
 				command(t, n, "out", "--now", "--wait")
 				s.awaitResets(idle, n, began)
@@ -186,7 +180,7 @@ func TestTheClientsOfARemovedServiceAreToldK10(t *testing.T) {
 			t.Run(name+" "+vip.String(), func(t *testing.T) {
 				s := newReaderSite(t, 2, vip, change)
 				s.publishTalk(s.Nodes[0])
-				s.must(load.NewServers(load.Service{Talk: []string{":22"}}).Start(s.Nodes[1]))
+				require.NoError(s.t, load.NewServers(load.Service{Talk: []string{":22"}}).Start(s.Nodes[1]))
 				startAgents(t, s.Lab)
 				awaitFirstMoves(t, s.Lab)
 				idle := s.readers(s.Clients[0].Namespace, 40)
@@ -226,25 +220,25 @@ func TestRedirectedClientsAreToldOfADeathK8(t *testing.T) {
 				target.Config.Peers = n.Config.Peers
 			}
 			servers := load.NewServers(load.Service{HTTP: []string{":80"}, Talk: []string{":22"}})
-			s.must(servers.Start(s.Nodes...))
+			require.NoError(s.t, servers.Start(s.Nodes...))
 			startAgents(t, s.Lab)
 			if nodes == 2 {
 				singleVote(t, s.Lab)
 				armed(t, s.Lab)
 				target, n = leaderOf(t, s.Lab)
 			}
-			s.must(servers.Stop(n))
+			require.NoError(s.t, servers.Stop(n))
 			awaitAnswers(t, n.Namespace, vip, load.HTTP, netip.AddrPortFrom(vip, webPort), target.Name)
 			guests := s.readers(newContainer(t, n), 5)
 			own, err := n.Dial(t.Context(), "tcp", netip.AddrPortFrom(vip, talkPort).String())
-			s.must(err)
+			require.NoError(s.t, err)
 			defer own.Close()
-			s.must(own.(*net.TCPConn).SetKeepAlive(false))
+			require.NoError(s.t, own.(*net.TCPConn).SetKeepAlive(false))
 
 			began := time.Now()
 			losesPower(t, s.Lab, target)
 			s.awaitResets(guests, target, began)
-			s.must(own.SetReadDeadline(time.Now().Add(moveLimit)))
+			require.NoError(s.t, own.SetReadDeadline(time.Now().Add(moveLimit)))
 			_, err = own.Read(make([]byte, 1))
 			if !errors.Is(err, unix.ECONNABORTED) {
 				t.Errorf("the node's own program reads: %v", err)

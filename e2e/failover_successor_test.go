@@ -8,6 +8,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/require"
+
 	"earshot/e2e/lab"
 	"earshot/e2e/load"
 	"earshot/nft/spec"
@@ -31,9 +33,7 @@ func newPowerLoss(t *testing.T, nodes int, at netip.Addr, service func(*lab.Serv
 	l := newEmptyLab(t, lab.Options{Nodes: nodes, Services: map[string]lab.Service{"web": s}})
 	// The servers take some time, so that a lease ends between a request and its reply.
 	servers := load.NewServers(load.Service{HTTP: []string{":80"}, UDP: []string{":7000"}, Talk: []string{":22"}, Delay: 8 * time.Millisecond})
-	if err := servers.Start(l.Nodes...); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, servers.Start(l.Nodes...))
 	for _, n := range l.Nodes {
 		node(n)
 	}
@@ -48,13 +48,6 @@ func newPowerLoss(t *testing.T, nodes int, at netip.Addr, service func(*lab.Serv
 		p.sources = []netip.Addr{l.Clients[0].Port.IPv6}
 	}
 	return p
-}
-
-func (p powerLoss) must(err error) {
-	p.t.Helper()
-	if err != nil {
-		p.t.Fatal(err)
-	}
 }
 
 func (p powerLoss) awaitSuccessors() {
@@ -75,24 +68,24 @@ func (p powerLoss) hits(dead *lab.Node) felt {
 	ctx, cancel := context.WithTimeout(p.t.Context(), formLimit)
 	defer cancel()
 	idle, err := load.OpenIdle(ctx, p.from, netip.AddrPortFrom(p.at, talkPort), 60)
-	p.must(err)
+	require.NoError(p.t, err)
 	p.t.Cleanup(idle.Close)
-	p.must(p.from.SendSYNsOnce())
+	require.NoError(p.t, p.from.SendSYNsOnce())
 	start := func(kind load.Kind, port uint16) *load.Run {
 		run, err := load.Start(p.from, load.Plan{
 			Kind: kind, Target: netip.AddrPortFrom(p.at, port), Sources: p.sources, Rate: 100, Elastic: true, Linger: 1,
 			Timeout: 12 * time.Second, // a request that the dead node has accepted is reset after the grace
 		})
-		p.must(err)
+		require.NoError(p.t, err)
 		return run
 	}
 	connections, datagrams := start(load.HTTP, webPort), start(load.UDP, echoPort)
-	p.must(connections.AwaitMore(20, moveLimit))
+	require.NoError(p.t, connections.AwaitMore(20, moveLimit))
 	losesPower(p.t, p.Lab, dead)
 	other := p.Nodes[slices.IndexFunc(p.Nodes, func(n *lab.Node) bool { return n != dead })]
 	shareBecomes(p.t, other, dead.Name, func(own int) bool { return own == 0 })
 	over := time.Now()
-	p.must(connections.AwaitMore(20, moveLimit))
+	require.NoError(p.t, connections.AwaitMore(20, moveLimit))
 	return felt{finish(p.t, "connections", connections), finish(p.t, "datagrams", datagrams), idle, over}
 }
 
@@ -146,13 +139,11 @@ func TestTheSurvivorOfTwoLosesNoNewConnection(t *testing.T) {
 func TestIdleConnectionsAreResetThroughANAT(t *testing.T) {
 	longTest(t)
 	p := newPowerLoss(t, 2, serviceAddr, usualService, func(n *lab.Node) {
-		if err := n.Firewall(webPort, talkPort, 7440); err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, n.Firewall(webPort, talkPort, 7440))
 	})
 	router, err := p.AddRouter(1500)
-	p.must(err)
-	p.must(router.Masquerade())
+	require.NoError(p.t, err)
+	require.NoError(p.t, router.Masquerade())
 	p.from, p.sources = router.Far, []netip.Addr{router.Source(1)}
 	p.awaitSuccessors()
 	_, other := leaderOf(t, p.Lab)
@@ -170,9 +161,8 @@ func TestAFailoverWithoutKeptSYNs(t *testing.T) {
 			n.Config.KeepSYNs = "off"
 		} else if n.Name == "n3" {
 			var err error
-			if reader, err = n.ReadQueue(spec.KeepQueueNumber); err != nil {
-				t.Fatal(err)
-			}
+			reader, err = n.ReadQueue(spec.KeepQueueNumber)
+			require.NoError(t, err)
 		}
 	})
 	defer reader.Close()

@@ -4,6 +4,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/require"
+
 	"earshot/e2e/load"
 )
 
@@ -24,9 +26,7 @@ func TestOthersTakeOverFromADeadNode(t *testing.T) {
 	p.Timeout = takeOverLimit
 	news := generate(t, l, p)
 	wait(t, news)
-	if err := dead.Kill(); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, dead.Kill())
 	killed := time.Now()
 	shareBecomes(t, operator, dead.Name, func(own int) bool { return own == 0 })
 	moved := time.Now()
@@ -52,8 +52,6 @@ func TestOthersTakeOverFromADeadNode(t *testing.T) {
 	if got := ask(t, operator).node(dead.Name); got.Alive || got.State != "failed" {
 		t.Errorf("the dead node: %+v", got)
 	}
-	if err := dead.Start(); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, dead.Start())
 	t.Logf("whole again after %v", whole(t, l, formLimit))
 }

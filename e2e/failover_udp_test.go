@@ -11,6 +11,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/require"
+
 	"earshot/e2e/lab"
 	"earshot/internal/devtools/release"
 )
@@ -53,7 +55,7 @@ func newLogFarm(t *testing.T, onFail string, checked bool, commit string) *logFa
 			service.Check = map[string]any{"file": n.Path("alive"), "interval": checkEvery.String(), "fall": checkFalls}
 		}
 		n.Config.Services = map[string]lab.Service{"web": service}
-		f.must(os.WriteFile(n.Path("alive"), nil, 0o644))
+		require.NoError(f.t, os.WriteFile(n.Path("alive"), nil, 0o644))
 		f.listen(n)
 	}
 	if commit != "" {
@@ -67,16 +69,9 @@ func newLogFarm(t *testing.T, onFail string, checked bool, commit string) *logFa
 	return f
 }
 
-func (f *logFarm) must(err error) {
-	f.t.Helper()
-	if err != nil {
-		f.t.Fatal(err)
-	}
-}
-
 func (f *logFarm) listen(n *lab.Node) {
 	conn, err := n.ListenPacket("udp", fmt.Sprint(":", logPort))
-	f.must(err)
+	require.NoError(f.t, err)
 	f.sockets[n.Name] = conn
 	f.t.Cleanup(func() { conn.Close() })
 	go func() {
@@ -102,7 +97,7 @@ func (f *logFarm) listen(n *lab.Node) {
 
 func (f *logFarm) send(client int) {
 	conn, err := f.Clients[0].ListenPacket("udp", netip.AddrPortFrom(f.Clients[0].Source(client), 0).String())
-	f.must(err)
+	require.NoError(f.t, err)
 	f.t.Cleanup(func() { conn.Close() })
 	go func() {
 		tick := time.NewTicker(50 * time.Millisecond)
@@ -165,9 +160,9 @@ func TestUDPClientsLeaveADeadServer(t *testing.T) {
 				t.Errorf("the nodes have the same file, but status is\n%s", text)
 			}
 			failed := time.Now()
-			f.must(os.Remove(bad.Path("alive")))
+			require.NoError(f.t, os.Remove(bad.Path("alive")))
 			if c.stops {
-				f.must(f.sockets[bad.Name].Close())
+				require.NoError(f.t, f.sockets[bad.Name].Close())
 			}
 			lab.Eventually(t, moveLimit, "all clients reach the other server", func() error {
 				if count, _ := f.clientsOf(good); count < logSenders {

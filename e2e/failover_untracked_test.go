@@ -8,6 +8,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/require"
+
 	"earshot/e2e/internal/site"
 	"earshot/e2e/lab"
 	"earshot/e2e/load"
@@ -42,8 +44,8 @@ func TestAContainersSocketsNameTheClientsThatConntrackHasLostK11(t *testing.T) {
 					s.publishTalkAsDocker(n, number)
 				}
 				router, err := s.AddRouter(1500)
-				s.must(err)
-				s.must(router.Masquerade())
+				require.NoError(s.t, err)
+				require.NoError(s.t, router.Masquerade())
 				startAgents(t, s.Lab)
 				awaitFirstMoves(t, s.Lab)
 				idle := s.readers(router.Far, 60)
@@ -51,10 +53,10 @@ func TestAContainersSocketsNameTheClientsThatConntrackHasLostK11(t *testing.T) {
 					count, _ := idle.Of(n.Name)
 					return count > 0
 				})]
-				s.must(site.FlushConntrack(n))
+				require.NoError(s.t, site.FlushConntrack(n))
 				began := time.Now()
 				if c.command == "" {
-					s.must(n.ShutDown())
+					require.NoError(s.t, n.ShutDown())
 				} else {
 					command(t, n, strings.Fields(strings.ReplaceAll(c.command, "OTHER", s.Names(n)[0]))...)
 				}
@@ -71,7 +73,7 @@ func (s readerSite) publishTalkAsDocker(n *lab.Node, number int) {
 	inhabit(s.t, container)
 	scriptIn(s.t, container, fmt.Sprintf("ip address add 172.17.0.%d/24 dev eth0; ip address add fd17::%[1]d/64 dev eth0 nodad", number))
 	_, err := load.Serve(container, load.Service{Name: n.Name, Talk: []string{":2222"}})
-	s.must(err)
+	require.NoError(s.t, err)
 	for _, hook := range []string{"prerouting", "output"} {
 		scriptIn(s.t, n.Namespace, fmt.Sprintf(`nft 'table inet engine {
 			chain %s { type nat hook %[1]s priority -100

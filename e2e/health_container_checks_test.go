@@ -9,6 +9,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/require"
+
 	"earshot/e2e/lab"
 	"earshot/internal/devtools/release"
 	"earshot/internal/devtools/testenv"
@@ -58,7 +60,7 @@ func scriptIn(t *testing.T, n *lab.Namespace, line string) {
 func inhabit(t *testing.T, n *lab.Namespace) {
 	t.Helper()
 	_, err := n.Start(lab.Command{Path: "sleep", Args: []string{"infinity"}})
-	mustDo(t, err)
+	require.NoError(t, err)
 }
 
 // listen starts a server that takes nothing. So it passes only as long as the check sends it nothing.
@@ -70,7 +72,7 @@ func (h containerHost) listen(network, address string) (server io.Closer) {
 	} else {
 		server, err = h.container.ListenPacket(network, address)
 	}
-	mustDo(h.t, err)
+	require.NoError(h.t, err)
 	h.t.Cleanup(func() { server.Close() })
 	return server
 }
@@ -79,10 +81,10 @@ func (h containerHost) listen(network, address string) (server io.Closer) {
 func (h containerHost) visit() {
 	h.t.Helper()
 	conn, err := h.lab.Clients[0].Dial(h.t.Context(), "tcp", netip.AddrPortFrom(h.vip, 3000).String())
-	mustDo(h.t, err)
+	require.NoError(h.t, err)
 	h.t.Cleanup(func() { conn.Close() })
 	_, err = conn.Write([]byte{1})
-	mustDo(h.t, err)
+	require.NoError(h.t, err)
 }
 
 // awaitVerdict waits until the agent's last word on its server has a text.
@@ -122,7 +124,7 @@ func (h containerHost) initAndLoseServer(network, address, settings string) {
 	if ln, accepts := server.(net.Listener); accepts {
 		go func() { _ = http.Serve(ln, http.NotFoundHandler()) }()
 	}
-	mustSay(h.t, h.sh(fmt.Sprintf("earshot init %s %s/3000 %s", h.vip, network, settings)), "the container listens and takes its clients")
+	testenv.Contains(h.t, h.sh(fmt.Sprintf("earshot init %s %s/3000 %s", h.vip, network, settings)), "the container listens and takes its clients")
 	h.awaitVerdict("check passed")
 	server.Close()
 	h.awaitVerdict("which leads to")
@@ -147,7 +149,7 @@ func TestTheSocketCheckSeesIntoAContainer(t *testing.T) {
 			t.Parallel()
 			h := newContainerHost(t, tt.vip, 10+i, tt.match)
 			twin, err := lab.NewNamespace("twin") // it has the same addresses, and no server
-			mustDo(t, err)
+			require.NoError(t, err)
 			t.Cleanup(twin.Close)
 			scriptIn(t, twin, fmt.Sprintf("ip address add 172.17.0.%d dev lo; ip address add fd17::%[1]d dev lo", 10+i))
 			inhabit(t, twin)
@@ -171,10 +173,10 @@ func TestABusyServerInAContainerKeepsItsClients(t *testing.T) {
 	awaitShares(t, "it serves", h.machine)
 	h.visit()
 	conn, err := server.Accept()
-	mustDo(t, err)
+	require.NoError(t, err)
 	defer conn.Close()
 	_, err = conn.Read(make([]byte, 1))
-	mustDo(t, err)
+	require.NoError(t, err)
 	h.visit()
 	h.awaitVerdict("busy")
 }
@@ -187,9 +189,9 @@ func TestAServerThatCannotBeSeenPassesItsCheck(t *testing.T) {
 	server := h.listen("tcp", ":81")
 	h.listen("udp", ":81")
 	command := fmt.Sprintf("earshot init %s tcp/3000 udp/3000", h.vip)
-	mustSay(t, h.sh(command+" --dry-run"), "cannot be seen", "socket: tcp/3000", "socket: udp/3000")
+	testenv.Contains(t, h.sh(command+" --dry-run"), "cannot be seen", "socket: tcp/3000", "socket: udp/3000")
 	inhabit(t, h.container)
-	mustNotSay(t, h.sh(command), "unchecked")
+	testenv.NotContains(t, h.sh(command), "unchecked")
 	h.awaitVerdict("check passed")
 	h.awaitStatus("cannot see the server behind udp/3000") // that of TCP is heard
 	server.Close()
@@ -203,8 +205,8 @@ func TestAnOlderNodeGetsNoCheckThatItWouldFail(t *testing.T) {
 	h.listen("udp", ":80")
 	h.lab.Nodes[1].SetBin(releasedProgram(t, release.Fifth))
 	newMachine(t, h.lab.Nodes[1]).join(h.sh(fmt.Sprintf("earshot init %s 80 quorum_loss=survive", h.vip)))
-	mustSay(t, h.sh(fmt.Sprintf("earshot service add %s udp/3000 --yes", h.vip)), "too old to see the server")
-	mustNotSay(t, h.sh("earshot service list"), "socket")
+	testenv.Contains(t, h.sh(fmt.Sprintf("earshot service add %s udp/3000 --yes", h.vip)), "too old to see the server")
+	testenv.NotContains(t, h.sh("earshot service list"), "socket")
 }
 
 func TestCheckAdvisesTheSocketCheckForAContainer(t *testing.T) {
@@ -215,7 +217,7 @@ func TestCheckAdvisesTheSocketCheckForAContainer(t *testing.T) {
 	h.sh(fmt.Sprintf("earshot init %s 3000 check=none", h.vip))
 	h.sh(fmt.Sprintf("earshot service add %s udp/3001 --name other --yes", h.vip))
 	said, _ := h.try("earshot check")
-	mustSay(t, said, "check='{socket: tcp/3000}'\n", "it finds no server at present")
+	testenv.Contains(t, said, "check='{socket: tcp/3000}'\n", "it finds no server at present")
 }
 
 func TestTheSocketCheckSeesThroughPasta(t *testing.T) {
@@ -223,10 +225,10 @@ func TestTheSocketCheckSeesThroughPasta(t *testing.T) {
 	testenv.Tool(t, "pasta")
 	l := newEmptyLab(t, lab.Options{Nodes: 1})
 	inside, err := lab.NewNamespace("container")
-	mustDo(t, err)
+	require.NoError(t, err)
 	t.Cleanup(inside.Close)
 	anchor, err := inside.Start(lab.Command{Path: "sleep", Args: []string{"infinity"}})
-	mustDo(t, err)
+	require.NoError(t, err)
 	h := containerHost{machine: newMachine(t, l.Nodes[0]), lab: l, container: inside, vip: serviceAddr}
 	h.sh("ip route replace default via 192.168.56.1") // pasta copies it
 	h.sh(fmt.Sprintf("ip netns attach container %d", anchor.Pid()))
@@ -243,13 +245,13 @@ func TestTheStatusWarnsOfAProxyThatHidesItsServer(t *testing.T) {
 	testenv.Tool(t, "slirp4netns")
 	l := newEmptyLab(t, lab.Options{Nodes: 1})
 	inside, err := lab.NewNamespace("container")
-	mustDo(t, err)
+	require.NoError(t, err)
 	t.Cleanup(inside.Close)
 	anchor, err := inside.Start(lab.Command{Path: "sleep", Args: []string{"infinity"}})
-	mustDo(t, err)
+	require.NoError(t, err)
 	h := containerHost{machine: newMachine(t, l.Nodes[0]), lab: l, container: inside, vip: serviceAddr}
 	_, err = h.Namespace.Start(h.command(fmt.Sprintf("exec slirp4netns -c -a /run/slirp --netns-type=path /proc/%d/ns/net tap0", anchor.Pid())))
-	mustDo(t, err)
+	require.NoError(t, err)
 	var control net.Conn
 	lab.Eventually(t, formLimit, "slirp4netns runs", func() error {
 		control, err = net.Dial("unix", h.root+"/run/slirp")
@@ -257,18 +259,19 @@ func TestTheStatusWarnsOfAProxyThatHidesItsServer(t *testing.T) {
 	})
 	defer control.Close()
 	_, err = io.WriteString(control, `{"execute": "add_hostfwd", "arguments": {"proto": "tcp", "host_port": 3000, "guest_port": 80}}`)
-	mustDo(t, err, control.(*net.UnixConn).CloseWrite())
+	require.NoError(t, err)
+	require.NoError(t, control.(*net.UnixConn).CloseWrite())
 	_, err = io.ReadAll(control)
-	mustDo(t, err)
+	require.NoError(t, err)
 	server := h.listen("tcp", ":80").(net.Listener)
 	go func() { _ = http.Serve(server, http.HandlerFunc(func(http.ResponseWriter, *http.Request) {})) }()
 	plain, err := h.Namespace.Listen("tcp", ":2999") // of the proxy's user, and no cause for a warning
-	mustDo(t, err)
+	require.NoError(t, err)
 	go func() { _ = http.Serve(plain, http.NotFoundHandler()) }()
 	defer plain.Close()
 
-	mustSay(t, h.sh(fmt.Sprintf("earshot init %s 2999 3000 --name web", h.vip)), "cannot be seen")
-	mustNotSay(t, h.awaitStatus("cannot see the server behind tcp/3000"), "healthy")
+	testenv.Contains(t, h.sh(fmt.Sprintf("earshot init %s 2999 3000 --name web", h.vip)), "cannot be seen")
+	testenv.NotContains(t, h.awaitStatus("cannot see the server behind tcp/3000"), "healthy")
 	h.sh(`earshot service set web --yes check='[{socket: tcp/2999}, {socket: tcp/3000}, {http: "http://127.0.0.1:3000/"}]'`)
 	h.awaitStatus("healthy")
 }

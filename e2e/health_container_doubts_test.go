@@ -6,7 +6,10 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/require"
+
 	"earshot/e2e/lab"
+	"earshot/internal/devtools/testenv"
 )
 
 // filterOutput gives the node's firewall rules for its own packets.
@@ -21,7 +24,7 @@ func TestAContainerThatStartsDoesNotPassItsCheck(t *testing.T) {
 	h := newContainerHost(t, serviceAddr, 30, anyOwnAddress)
 	server := h.listen("udp", ":80")
 	first, err := h.container.Start(lab.Command{Path: "sleep", Args: []string{"infinity"}})
-	mustDo(t, err)
+	require.NoError(t, err)
 	h.sh(fmt.Sprintf("earshot init %s udp/3000", h.vip))
 	h.awaitVerdict("check passed")
 	server.Close()
@@ -31,7 +34,7 @@ func TestAContainerThatStartsDoesNotPassItsCheck(t *testing.T) {
 	h.sh(fmt.Sprint("kill ", first.Pid()))
 	h.filterOutput("udp dport 80 counter")
 	h.sh("until nft list table inet wall | grep -qE 'packets ([4-9]|[0-9]{2})'; do sleep 0.1; done") // more attempts than rise
-	mustNotSay(t, h.file("/run/agent.log")[len(before):], "health check passed")
+	testenv.NotContains(t, h.file("/run/agent.log")[len(before):], "health check passed")
 	h.awaitVerdict("check passed") // it may be a server that cannot be seen
 }
 
@@ -39,11 +42,11 @@ func TestARuleForTheNodesOwnPacketsDoesNotFailItsServer(t *testing.T) {
 	longTest(t)
 	h := newContainerHost(t, serviceAddr, 31, "ip daddr 192.0.2.1")
 	server, err := h.lab.Nodes[0].ListenPacket("udp", ":3000")
-	mustDo(t, err)
+	require.NoError(t, err)
 	defer server.Close()
 	inhabit(t, h.lab.Nodes[1].Namespace)
 	h.sh("nft add rule inet engine output udp dport 3000 dnat ip to 192.168.56.12:9")
-	mustNotSay(t, h.sh(fmt.Sprintf("earshot init %s udp/3000", h.vip)), "the container", "unchecked", "cannot be seen")
+	testenv.NotContains(t, h.sh(fmt.Sprintf("earshot init %s udp/3000", h.vip)), "the container", "unchecked", "cannot be seen")
 	h.awaitVerdict("check passed")
 }
 
@@ -59,21 +62,21 @@ func TestAQuietConnectionDoesNotMakeAContainerBusy(t *testing.T) {
 			h.awaitVerdict("check passed")
 			awaitShares(t, "it serves", h.machine)
 			client, err := h.lab.Clients[0].Dial(t.Context(), "tcp", dialed+":3000")
-			mustDo(t, err)
+			require.NoError(t, err)
 			defer client.Close()
 			_, err = client.Write([]byte{1})
-			mustDo(t, err)
+			require.NoError(t, err)
 			conn, err := server.Accept()
-			mustDo(t, err)
+			require.NoError(t, err)
 			defer conn.Close()
 			_, err = conn.Read(make([]byte, 1))
-			mustDo(t, err)
+			require.NoError(t, err)
 			if dialed == serviceAddr.String() { // its entry then looks a minute old
 				h.sh("f=/proc/sys/net/netfilter/nf_conntrack_tcp_timeout_established; echo $(($(cat $f) + 60)) >$f")
 			}
 			h.visit()
 			h.awaitVerdict("hangs")
-			mustNotSay(t, h.file("/run/agent.log"), "too busy")
+			testenv.NotContains(t, h.file("/run/agent.log"), "too busy")
 		})
 	}
 }

@@ -15,6 +15,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/require"
 	"golang.org/x/sys/unix"
 
 	"earshot/e2e/lab"
@@ -26,9 +27,7 @@ import (
 func serveByWorkers(t *testing.T, n *lab.Node) {
 	t.Helper()
 	ln, err := n.Listen("tcp", ":80")
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	t.Cleanup(func() { ln.Close() })
 	for range 4 {
 		go func() {
@@ -156,9 +155,7 @@ func TestAStoppedServerIsNotBusy(t *testing.T) {
 	news.Rate, open.Timeout = 50, time.Minute
 	generate(t, w.Lab, news)
 	wait(t, generate(t, w.Lab, open))
-	if err := w.servers[w.Nodes[0].Name].Signal(unix.SIGSTOP); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, w.servers[w.Nodes[0].Name].Signal(unix.SIGSTOP))
 	shareBecomes(t, w.Nodes[1], w.Nodes[0].Name, func(own int) bool { return own == 0 })
 	w.awaitStatus(w.Nodes[0], "hangs")
 }
@@ -173,9 +170,7 @@ func TestWhileAllFailOnlyADeadServerLosesItsShareP36(t *testing.T) {
 		w.awaitStatus(n, "status is 404")
 	}
 	shareBecomes(t, last, dead.Name, func(own int) bool { return own >= 1024/3 })
-	if err := w.servers[dead.Name].Close(); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, w.servers[dead.Name].Close())
 	shareBecomes(t, last, dead.Name, func(own int) bool { return own == 0 })
 	w.awaitStatus(dead, "connection refused")
 	allAnswered(t, w.Lab, oneRequestEach(w.Lab, load.HTTP, webPort))
@@ -193,15 +188,11 @@ func TestASocketCheckWantsTheVirtualIP(t *testing.T) {
 			serveOn(t, w.Nodes[1])
 			bind := func(address netip.Addr) {
 				ln, err := early.Listen("tcp", netip.AddrPortFrom(address, webPort).String())
-				if err != nil {
-					t.Fatal(err)
-				}
+				require.NoError(t, err)
 				t.Cleanup(func() { ln.Close() })
 			}
 			bind(early.Port.Addr)
-			if err := w.StartAll(); err != nil {
-				t.Fatal(err)
-			}
+			require.NoError(t, w.StartAll())
 			w.awaitStatus(early, "no server listens on tcp/80 at "+serviceAddr.String())
 			shareBecomes(t, early, w.Nodes[1].Name, func(own int) bool { return own == 1024 })
 			bind(serviceAddr)

@@ -6,6 +6,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/require"
+
 	"earshot/e2e/lab"
 	"earshot/e2e/load"
 )
@@ -55,9 +57,7 @@ func allRefused(t *testing.T, w *checkedCluster) {
 	lab.Eventually(t, moveLimit, "every client is refused", func() error { return countRefused(t, w, 100, 100) })
 	wire := watch(t, w.Lab)
 	records, err := generate(t, w.Lab, oneRequestEach(w.Lab, load.HTTP, webPort)).Wait()
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	slowest := time.Duration(0)
 	for _, r := range records {
 		slowest = max(slowest, r.Latency)

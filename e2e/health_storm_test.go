@@ -11,6 +11,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/require"
+
 	"earshot/e2e/lab"
 	"earshot/e2e/load"
 	"earshot/hashmode"
@@ -44,14 +46,10 @@ func newStorm(t *testing.T) *lab.Lab {
 			s.Buckets = 64
 			s.Check = map[string]any{"file": n.Path(stormName(i)), "interval": stormEvery.String(), "fall": 1, "rise": 1}
 			n.Config.Services[stormName(i)] = s
-			if err := os.WriteFile(n.Path(stormName(i)), nil, 0o644); err != nil {
-				t.Fatal(err)
-			}
+			require.NoError(t, os.WriteFile(n.Path(stormName(i)), nil, 0o644))
 		}
 	}
-	if err := l.StartAll(); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, l.StartAll())
 	whole(t, l, formLimit)
 	awaitFormed(t, l)
 	return l
@@ -116,14 +114,10 @@ func TestAStormOfHealth(t *testing.T) {
 	p.Rate = 200
 	news := generate(t, l, p)
 	// In a new cluster, the leader waits ten leases before it declares a slow node dead.
-	if err := news.Await(int(10*testLease.Seconds())*p.Rate, time.Minute); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, news.Await(int(10*testLease.Seconds())*p.Rate, time.Minute))
 	calm := killAndWait(t, operator, dead, news)
 	awaitEvents(t, events, "fail "+dead.Name) // so the listener works
-	if err := dead.Start(); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, dead.Start())
 	whole(t, l, formLimit)
 	lab.Eventually(t, holdLimit, "it has its share", func() error {
 		if own := ask(t, operator).service("web").owned(dead.Name); own < 341 {
@@ -141,13 +135,9 @@ func TestAStormOfHealth(t *testing.T) {
 	defer cancel()
 	began, raging := time.Now(), make(chan error, 1)
 	go func() { raging <- changeFiles(ctx, l, operator) }()
-	if err := news.AwaitMore(int(stormTime.Seconds()/2)*p.Rate, stormTime); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, news.AwaitMore(int(stormTime.Seconds()/2)*p.Rate, stormTime))
 	stormy := killAndWait(t, operator, dead, news)
-	if err := <-raging; err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, <-raging)
 	lasted := time.Since(began)
 	for _, n := range l.Nodes {
 		if n == dead {
@@ -185,9 +175,7 @@ func followers(t *testing.T, l *lab.Lab) (a, b *lab.Node) {
 func killAndWait(t *testing.T, operator, dead *lab.Node, news *load.Run) time.Duration {
 	t.Helper()
 	owners, spec := ownersOf(t, operator, "web"), ask(t, operator).service("web")
-	if err := dead.Kill(); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, dead.Kill())
 	at := time.Now()
 	shareBecomes(t, operator, dead.Name, func(own int) bool { return own == 0 })
 	moved := time.Now()
@@ -238,9 +226,7 @@ func checkMoves(t *testing.T, events []eventLine, within time.Duration) {
 			turns[e.Service]++
 		case "gain":
 			set, err := hashmode.ParseSet(e.Buckets, 1024)
-			if err != nil {
-				t.Fatal(err)
-			}
+			require.NoError(t, err)
 			if moves[e.Service] == nil {
 				moves[e.Service] = map[hashmode.Bucket]int{}
 			}

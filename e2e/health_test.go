@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/require"
 	"golang.org/x/sys/unix"
 
 	"earshot/e2e/lab"
@@ -48,9 +49,7 @@ func newCheckedCluster(t *testing.T, nodes int, service lab.Service) *checkedClu
 func (w *checkedCluster) serve(n *lab.Node) {
 	w.t.Helper()
 	s, err := load.Serve(n.Namespace, load.Service{Name: n.Name, HTTP: []string{":80"}, Alive: n.Path("alive.html")})
-	if err != nil {
-		w.t.Fatal(err)
-	}
+	require.NoError(w.t, err)
 	w.servers[n.Name] = s
 }
 
@@ -61,9 +60,7 @@ func (w *checkedCluster) setAlive(n *lab.Node, there bool) {
 	if !there {
 		err = os.Remove(n.Path("alive.html"))
 	}
-	if err != nil {
-		w.t.Fatal(err)
-	}
+	require.NoError(w.t, err)
 }
 
 // awaitStatus waits until the status has these words about the node's service.
@@ -134,9 +131,7 @@ func TestAServerDies(t *testing.T) {
 			news, open := generate(t, w.Lab, newConnections(w.Lab)), generate(t, w.Lab, openConnections(w.Lab))
 			wait(t, news)
 			died := time.Now()
-			if err := w.servers[n.Name].Close(); err != nil {
-				t.Fatal(err)
-			}
+			require.NoError(t, w.servers[n.Name].Close())
 			moved := shareBecomes(t, operator, n.Name, func(own int) bool { return own == 0 })
 			wait(t, news)
 
@@ -183,9 +178,7 @@ func TestAServerHangs(t *testing.T) {
 	open := generate(t, w.Lab, p)
 	wait(t, open)
 	hung := time.Now()
-	if err := w.servers[n.Name].Signal(unix.SIGSTOP); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, w.servers[n.Name].Signal(unix.SIGSTOP))
 	w.awaitStatus(n, "no complete answer in time")
 	lab.Eventually(t, moveLimit, "the clients of "+n.Name+" are reset", func() error {
 		waiting := map[netip.AddrPort]bool{}
@@ -218,9 +211,7 @@ func TestAServerHangs(t *testing.T) {
 			t.Errorf("%s, open with another node: %s %s", r.Client, r.Failure, r.Detail)
 		}
 	}
-	if err := w.servers[n.Name].Signal(unix.SIGCONT); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, w.servers[n.Name].Signal(unix.SIGCONT))
 	t.Logf("whole again after %v", whole(t, w.Lab, formLimit))
 }
 
@@ -263,9 +254,7 @@ func TestTheLighterCheckDecidesWhileAllAreIll(t *testing.T) {
 		w.awaitStatus(n, "status is 404")
 	}
 	for _, n := range w.Nodes[:2] {
-		if err := w.servers[n.Name].Close(); err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, w.servers[n.Name].Close())
 	}
 	shareBecomes(t, last, last.Name, func(own int) bool { return own == 1024 })
 	for _, r := range allAnswered(t, w.Lab, oneRequestEach(w.Lab, load.HTTP, webPort)) {

@@ -11,6 +11,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/require"
+
 	"earshot/e2e/lab"
 	"earshot/e2e/load"
 	"earshot/internal/devtools/testenv"
@@ -56,9 +58,8 @@ func farm(t *testing.T, nodes int, service lab.Service, command func(*lab.Node) 
 	servers := map[string]*lab.Process{}
 	for _, n := range l.Nodes {
 		var err error
-		if servers[n.Name], err = n.Namespace.Start(command(n)); err != nil {
-			t.Fatal(err)
-		}
+		servers[n.Name], err = n.Namespace.Start(command(n))
+		require.NoError(t, err)
 	}
 	t.Cleanup(func() {
 		if t.Failed() {
@@ -95,9 +96,7 @@ func dialLocal(n *lab.Node) (conn net.Conn, err error) {
 // script writes a program into a file of the node.
 func script(t *testing.T, n *lab.Node, name, text string) string {
 	t.Helper()
-	if err := os.WriteFile(n.Path(name), []byte(text), 0o644); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, os.WriteFile(n.Path(name), []byte(text), 0o644))
 	return n.Path(name)
 }
 
@@ -145,9 +144,7 @@ func TestAFarmOfSlowFlaskServers(t *testing.T) {
 		t.Error("buckets have moved: to be busy was taken for an illness")
 	}
 	dead := l.Nodes[5]
-	if err := servers[dead.Name].Kill(); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, servers[dead.Name].Kill())
 	shareBecomes(t, l.Nodes[0], dead.Name, func(own int) bool { return own == 0 })
 	for source, r := range round("five nodes") {
 		if was := spec.expect(owners, netip.AddrPortFrom(source, 0), webPort); r.Node == dead.Name || was != dead.Name && r.Node != was {
@@ -176,9 +173,7 @@ func TestANodeJSClusterWithCrashingWorkers(t *testing.T) {
 	news := generate(t, l, p)
 	more := func() {
 		t.Helper()
-		if err := news.AwaitMore(100, time.Minute); err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, news.AwaitMore(100, time.Minute))
 	}
 	more()
 	lab.Eventually(t, serverLimit, "a worker crashes", func() error { return crash(weak) })
@@ -202,9 +197,7 @@ func TestANodeJSClusterWithCrashingWorkers(t *testing.T) {
 	})
 	moved := time.Now()
 	more()
-	if err := os.Remove(weak.Path("broken")); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, os.Remove(weak.Path("broken")))
 	t.Logf("whole again after %v", whole(t, l, serverLimit))
 	for _, r := range finish(t, "new connections", news) {
 		switch theirs := spec.expect(owners, r.Client, webPort) == weak.Name; {

@@ -11,6 +11,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/require"
+
 	"earshot/e2e/lab"
 	"earshot/internal/devtools/testenv"
 )
@@ -43,7 +45,7 @@ func TestACheckThatFailsOnAllNodesCostsNoFailover(t *testing.T) {
 			n1.reloadNginx(tt.sites)
 			n1.awaitWords("the check of web may be wrong", "earshot service set")
 			status, _ := n1.try("earshot status")
-			mustNotSay(t, status, "OUTAGE")
+			testenv.NotContains(t, status, "OUTAGE")
 			n1.stopServer()
 			allServed(t, "the server of n1 is dead", visitorsOf(l), getsPage(80, "nginx"))
 		})
@@ -59,7 +61,7 @@ func TestARestartMovesNoRoleWhileChecksAreWrong(t *testing.T) {
 	slowAttempts := map[*lab.Node]*atomic.Int64{}
 	for _, n := range l.Nodes {
 		slowAttempts[n] = serveForbidden(t, n)
-		mustDo(t, n.Start())
+		require.NoError(t, n.Start())
 	}
 	awaitVerdicts := func(n *lab.Node) {
 		since := slowAttempts[n].Load()
@@ -73,7 +75,8 @@ func TestARestartMovesNoRoleWhileChecksAreWrong(t *testing.T) {
 	awaitVerdicts(l.Nodes[2])
 	owners := ownersOf(t, l.Nodes[0], "web")
 	for _, n := range l.Nodes {
-		mustDo(t, n.Stop(), n.Start())
+		require.NoError(t, n.Stop())
+		require.NoError(t, n.Start())
 		awaitVerdicts(n)
 		if now := ownersOf(t, l.Nodes[0], "web"); !reflect.DeepEqual(now, owners) {
 			t.Fatalf("after the restart of %s, the owner is %v and not %v", n.Name, now, owners)
@@ -85,9 +88,7 @@ func TestARestartMovesNoRoleWhileChecksAreWrong(t *testing.T) {
 func serveForbidden(t *testing.T, n *lab.Node) *atomic.Int64 {
 	t.Helper()
 	listener, err := n.Listen("tcp", ":8099")
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	var count atomic.Int64
 	server := &http.Server{ReadHeaderTimeout: time.Minute, Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if r.URL.Path == "/b" {
@@ -132,16 +133,14 @@ func TestAProxyThatServesNobodyIsAnOutage(t *testing.T) {
 		return nil
 	})
 	status, _ := n1.try("earshot status")
-	mustSay(t, status, "OUTAGE")
+	testenv.Contains(t, status, "OUTAGE")
 }
 
 // serveHangingApplication serves port 8080, and keeps each request waiting while hangs is set.
 func (m *machine) serveHangingApplication(hangs *atomic.Bool) {
 	m.t.Helper()
 	listener, err := m.Listen("tcp", "127.0.0.1:8080")
-	if err != nil {
-		m.t.Fatal(err)
-	}
+	require.NoError(m.t, err)
 	server := &http.Server{ReadHeaderTimeout: time.Minute, Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if hangs.Load() {
 			<-r.Context().Done()

@@ -6,6 +6,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/require"
+
 	"earshot/e2e/lab"
 	"earshot/e2e/load"
 )
@@ -84,9 +86,7 @@ func startClients(t *testing.T, l *lab.Lab, at netip.Addr) *clientMix {
 	start("quick flows", load.Plan{Kind: load.Flow, Interval: 100 * time.Millisecond}, echoPort)
 	start("slow flows", load.Plan{Kind: load.Flow, Interval: 3 * time.Second}, echoPort)
 	for what, run := range c.open {
-		if err := run.Await(each, 20*time.Second); err != nil {
-			t.Fatalf("%s: %v", what, err)
-		}
+		require.NoError(t, run.Await(each, 20*time.Second), what)
 	}
 	c.news = start("new", load.Plan{Kind: load.HTTP, Rate: *movesRate}, webPort)
 	c.once = start("once", load.Plan{Kind: load.UDP, Rate: max(*movesRate/5, 1)}, onceAPort)
@@ -97,7 +97,5 @@ func startClients(t *testing.T, l *lab.Lab, at netip.Addr) *clientMix {
 // wait waits until as many connections have begun as in a second.
 func (c *clientMix) wait() {
 	c.t.Helper()
-	if err := c.news.AwaitMore(*movesRate, 40*time.Second); err != nil {
-		c.t.Fatal(err)
-	}
+	require.NoError(c.t, c.news.AwaitMore(*movesRate, 40*time.Second))
 }

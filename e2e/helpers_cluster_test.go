@@ -6,6 +6,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"earshot/e2e/lab"
 	"earshot/e2e/load"
 )
@@ -56,9 +59,7 @@ func newLab(t *testing.T, o lab.Options) *lab.Lab {
 func newEmptyLab(t *testing.T, o lab.Options) *lab.Lab {
 	t.Helper()
 	bin, err := binary()
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	o.Bin = bin
 	if o.Lease == 0 {
 		o.Lease = *labLease
@@ -79,9 +80,7 @@ func serveOn(t *testing.T, nodes ...*lab.Node) {
 	s := load.NewServers(load.Service{
 		HTTP: []string{":80", ":8080"}, UDP: []string{":7000", ":7001"}, Talk: []string{":22"},
 	})
-	if err := s.Start(nodes...); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, s.Start(nodes...))
 }
 
 // newCluster builds a lab whose agents answer in every bucket.
@@ -95,9 +94,7 @@ func newCluster(t *testing.T, o lab.Options) *lab.Lab {
 // startAgents starts all agents and waits until every bucket is answered.
 func startAgents(t *testing.T, l *lab.Lab) {
 	t.Helper()
-	if err := l.StartAll(); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, l.StartAll())
 	t.Logf("from the start to every bucket answered: %v", whole(t, l, formLimit))
 }
 
@@ -144,9 +141,7 @@ func awaitFirstMoves(t *testing.T, l *lab.Lab) {
 func ask(t *testing.T, n *lab.Node) status {
 	t.Helper()
 	s, err := printedStatus(n)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	return s
 }
 
@@ -166,9 +161,7 @@ func ownersOf(t *testing.T, n *lab.Node, service string) []string {
 func command(t *testing.T, n *lab.Node, args ...string) string {
 	t.Helper()
 	r, err := n.Run(args...)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	if r.Code != 0 {
 		t.Fatalf("earshot %q on %s: exit status %d\n%s%s", args, n.Name, r.Code, r.Stdout, r.Stderr)
 	}
@@ -179,13 +172,9 @@ func command(t *testing.T, n *lab.Node, args ...string) string {
 func watch(t *testing.T, l *lab.Lab) *load.Capture {
 	t.Helper()
 	w, err := load.StartCapture(l, l.Clients[0])
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	t.Cleanup(func() {
-		if err := w.Close(); err != nil {
-			t.Error(err)
-		}
+		assert.NoError(t, w.Close())
 	})
 	return w
 }
@@ -194,9 +183,7 @@ func generate(t *testing.T, l *lab.Lab, p load.Plan) *load.Run {
 	t.Helper()
 	p.Elastic = true
 	run, err := load.Start(l.Clients[0].Namespace, p)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	return run
 }
 
@@ -219,9 +206,7 @@ func openConnections(l *lab.Lab) load.Plan {
 func finish(t *testing.T, what string, run *load.Run) load.Records {
 	t.Helper()
 	records, err := run.Stop()
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	t.Logf("%s: %v", what, records.Summary())
 	return records
 }
@@ -242,9 +227,7 @@ func noFailure(t *testing.T, what string, records load.Records) {
 func answeredOnce(t *testing.T, w *load.Capture, proto load.Proto) load.Answers {
 	t.Helper()
 	v, err := w.Answers(proto)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	for _, why := range append(v.Twice[:min(len(v.Twice), 5)], v.Mixed[:min(len(v.Mixed), 5)]...) {
 		t.Error(why)
 	}

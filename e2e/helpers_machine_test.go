@@ -11,6 +11,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/require"
+
 	"earshot/coordinator/api"
 	"earshot/e2e/lab"
 )
@@ -33,20 +35,14 @@ func newMachines(t *testing.T) (l *lab.Lab, n1, n2 *machine) {
 
 func newMachine(t *testing.T, n *lab.Node) *machine {
 	t.Helper()
-	if err := n.Refresh(); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, n.Refresh())
 	anchor, err := n.Namespace.Start(lab.Command{Path: "sleep", Args: []string{"infinity"}})
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	m := &machine{Node: n, t: t, root: fmt.Sprintf("/proc/%d/root", anchor.Pid())}
 	m.sh("for dir in /var/spool /var/cache /var/tmp /dev/shm; do mount -t tmpfs tmpfs $dir; done")
 	m.sh("rm -f /etc/resolv.conf; touch /etc/resolv.conf") // the name servers of the real machine are not in the lab
 	n.API = api.NewClient(m.root + "/run/earshot.sock")
-	if err := os.Symlink(m.root+"/run/agent.log", n.Path("log")); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, os.Symlink(m.root+"/run/agent.log", n.Path("log")))
 	t.Cleanup(func() {
 		if t.Failed() {
 			t.Logf("output of the server on %s:\n%s", m.Name, m.read(m.Path("server.log")))
@@ -109,9 +105,7 @@ func (m *machine) file(path string) string { return m.read(m.root + path) }
 // add appends text to a file of the machine.
 func (m *machine) add(path, text string) {
 	m.t.Helper()
-	if err := os.WriteFile(m.root+path, []byte(m.file(path)+text), 0o644); err != nil {
-		m.t.Fatal(err)
-	}
+	require.NoError(m.t, os.WriteFile(m.root+path, []byte(m.file(path)+text), 0o644))
 }
 
 // serve starts a server that stays in the foreground, and waits until it listens on a TCP port.
@@ -120,9 +114,8 @@ func (m *machine) serve(line string, port int) {
 	c := m.command("exec " + line)
 	c.Log = m.Path("server.log")
 	var err error
-	if m.server, err = m.Namespace.Start(c); err != nil {
-		m.t.Fatal(err)
-	}
+	m.server, err = m.Namespace.Start(c)
+	require.NoError(m.t, err)
 	lab.Eventually(m.t, formLimit, line+" listens", func() error {
 		for line := range strings.Lines(m.read(fmt.Sprintf("/proc/%d/net/tcp", m.server.Pid()))) {
 			if strings.Contains(line, fmt.Sprintf(":%04X 00000000:0000 0A", port)) {
@@ -136,9 +129,7 @@ func (m *machine) serve(line string, port int) {
 // signal sends a signal to all processes of the server.
 func (m *machine) signal(s syscall.Signal) {
 	m.t.Helper()
-	if err := syscall.Kill(-m.server.Pid(), s); err != nil {
-		m.t.Fatal(err)
-	}
+	require.NoError(m.t, syscall.Kill(-m.server.Pid(), s))
 }
 
 // stopServer ends the server as systemd does.
@@ -147,9 +138,8 @@ func (m *machine) stopServer() {
 	m.signal(syscall.SIGTERM)
 	ctx, cancel := context.WithTimeout(m.t.Context(), formLimit)
 	defer cancel()
-	if _, err := m.server.Wait(ctx); err != nil {
-		m.t.Fatal(err)
-	}
+	_, err := m.server.Wait(ctx)
+	require.NoError(m.t, err)
 	// The children of dnsmasq outlive it, and keep its port.
 	_ = syscall.Kill(-m.server.Pid(), syscall.SIGKILL)
 	lab.Eventually(m.t, formLimit, "the server's children end", func() error { return groupEnded(m.server.Pid()) })

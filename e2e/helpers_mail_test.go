@@ -7,6 +7,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/require"
+
 	"earshot/e2e/lab"
 	"earshot/e2e/load"
 	"earshot/internal/devtools/guide"
@@ -83,7 +85,7 @@ func (m *machine) awaitMail(words string) {
 func (s *mailingSite) startServer(m *machine) {
 	s.t.Helper()
 	server, err := load.Serve(m.Namespace, load.Service{Name: m.Name, HTTP: []string{":80"}})
-	mustDo(s.t, err)
+	require.NoError(s.t, err)
 	s.servers[m.Name] = server
 	s.t.Cleanup(func() { server.Close() })
 }
@@ -92,9 +94,9 @@ func (s *mailingSite) stopServer(m *machine) { s.servers[m.Name].Close() }
 
 func (s *mailingSite) cutPower(m *machine) {
 	s.t.Helper()
-	mustDo(s.t, s.SetLink(m.Node, false))
+	require.NoError(s.t, s.SetLink(m.Node, false))
 	m.KillUnit()
-	mustDo(s.t, m.FlushRuleset())
+	require.NoError(s.t, m.FlushRuleset())
 }
 
 func (s *mailingSite) boot(m *machine) {
@@ -105,6 +107,6 @@ func (s *mailingSite) boot(m *machine) {
 		}
 		return nil
 	})
-	mustDo(s.t, s.SetLink(m.Node, true))
+	require.NoError(s.t, s.SetLink(m.Node, true))
 	m.sh("systemctl start earshot")
 }

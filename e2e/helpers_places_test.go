@@ -6,6 +6,7 @@ import (
 	"sync"
 	"testing"
 
+	"github.com/stretchr/testify/require"
 	"golang.org/x/sync/semaphore"
 )
 
@@ -34,9 +35,7 @@ func takePlaces(t *testing.T, weight int64) {
 		return
 	}
 	weight = min(weight, placeCount())
-	if err := places().Acquire(t.Context(), weight); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, places().Acquire(t.Context(), weight))
 	placed.Store(t.Name(), true)
 	t.Cleanup(func() {
 		placed.Delete(t.Name())

@@ -9,6 +9,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/require"
+
 	"earshot/coordinator/lease"
 	"earshot/e2e/lab"
 	"earshot/e2e/load"
@@ -55,9 +57,7 @@ func (c *clientMix) stop() clientResults {
 func (c *clientMix) verdict(proto load.Proto) load.Answers {
 	c.t.Helper()
 	v, err := c.capture.Answers(proto)
-	if err != nil {
-		c.t.Fatal(err)
-	}
+	require.NoError(c.t, err)
 	listErrors(c.t, string(proto)+" answered twice", v.Twice)
 	if v.Asked == 0 {
 		c.t.Errorf("%s: nothing was asked", proto)

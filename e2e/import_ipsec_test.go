@@ -6,6 +6,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/require"
+
 	"earshot/e2e/lab"
 	"earshot/internal/devtools/testenv"
 	"earshot/raftstore/transport"
@@ -20,7 +22,7 @@ func (m *machine) startCharon(connections string) {
 	c.Log = m.Path("server.log")
 	var err error
 	m.server, err = m.Namespace.Start(c)
-	mustDo(m.t, err)
+	require.NoError(m.t, err)
 	lab.Eventually(m.t, formLimit, "charon has its config", func() error {
 		if output, code := m.try("STRONGSWAN_CONF=/run/strongswan.conf swanctl --load-all --file /run/swanctl.conf"); code != 0 {
 			return errors.New(output)
@@ -53,7 +55,7 @@ func TestIPsecThroughAnImportedLVSConfig(t *testing.T) {
 	}
 	key := transport.GenerateKey().Text()
 	for _, m := range servers {
-		mustDo(t, m.AddAddress("10.99.0.1/32"))
+		require.NoError(t, m.AddAddress("10.99.0.1/32"))
 		m.startCharon(tunnel("in", "local_addrs = "+serviceAddr.String(), "server", "10.99.0.0/24", "10.98.0.0/24"))
 		m.add("/run/keepalived.conf", lvs)
 		m.sh("mkdir -p /etc/earshot; umask 077; echo " + key + " >/etc/earshot/key; earshot import /run/keepalived.conf >/etc/earshot/earshot.yaml")
@@ -61,7 +63,7 @@ func TestIPsecThroughAnImportedLVSConfig(t *testing.T) {
 		c := m.command("EARSHOT_NODE=" + m.Name + ` exec "$BIN" agent`)
 		c.Log = m.Path("agent.log")
 		_, err := m.Namespace.Start(c)
-		mustDo(t, err)
+		require.NoError(t, err)
 	}
 	awaitShares(t, "all serve", servers...)
 
@@ -69,7 +71,8 @@ func TestIPsecThroughAnImportedLVSConfig(t *testing.T) {
 	client, connections := newMachine(t, l.Nodes[3]), ""
 	for i := range clients {
 		own := fmt.Sprint("192.168.56.", 150+i)
-		mustDo(t, client.AddAddress(own+"/24"), client.AddAddress(fmt.Sprintf("10.98.0.%d/32", i+1)))
+		require.NoError(t, client.AddAddress(own+"/24"))
+		require.NoError(t, client.AddAddress(fmt.Sprintf("10.98.0.%d/32", i+1)))
 		connections += tunnel(fmt.Sprint("c", i), fmt.Sprintf("local_addrs = %s\nremote_addrs = %s", own, serviceAddr), fmt.Sprint("client", i), fmt.Sprintf("10.98.0.%d/32", i+1), "10.99.0.0/24")
 	}
 	client.startCharon(connections)

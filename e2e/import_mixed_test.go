@@ -6,6 +6,7 @@ import (
 
 	"earshot/e2e/lab"
 	"earshot/internal/devtools/release"
+	"earshot/internal/devtools/testenv"
 )
 
 func TestImportWritesLastNodeUnlessAnOlderAgentRuns(t *testing.T) {
@@ -14,8 +15,8 @@ func TestImportWritesLastNodeUnlessAnOlderAgentRuns(t *testing.T) {
 	l := newEmptyLab(t, lab.Options{Nodes: 2})
 	m := newMachine(t, l.Nodes[0])
 	invitation := m.sh(fmt.Sprintf("earshot init %s 80 quorum_loss=survive", serviceAddr))
-	mustSay(t, m.sh(imports), "  quorum_loss: last_node")
+	testenv.Contains(t, m.sh(imports), "  quorum_loss: last_node")
 	l.Nodes[1].SetBin(releasedProgram(t, release.Fifth))
 	newMachine(t, l.Nodes[1]).join(invitation)
-	mustSay(t, m.sh(imports), "  quorum_loss: survive")
+	testenv.Contains(t, m.sh(imports), "  quorum_loss: survive")
 }

@@ -15,6 +15,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/require"
+
 	"earshot/e2e/lab"
 	"earshot/internal/devtools/testenv"
 )
@@ -155,7 +157,7 @@ func (s shape) failOver(t *testing.T, l *lab.Lab) {
 	if testing.Short() || s.server.promote != "" { // a former primary needs its manager to return
 		return
 	}
-	mustDo(t, first.Port.Replug())
+	require.NoError(t, first.Port.Replug())
 	first.sh(bootOldServer + "; systemctl start earshot")
 	awaitAllHealthy(t, l, machines)
 	s.lose(t, l, second, first)
@@ -163,7 +165,7 @@ func (s shape) failOver(t *testing.T, l *lab.Lab) {
 
 func (s shape) lose(t *testing.T, l *lab.Lab, lost, left *machine) {
 	t.Helper()
-	mustDo(t, lost.Port.Unplug())
+	require.NoError(t, lost.Port.Unplug())
 	lost.killAll()
 	lost.sh(stopOldServer + "; rm -f /run/assigned")
 	left.sh(s.server.promote)
@@ -188,7 +190,7 @@ func awaitAllHealthy(t *testing.T, l *lab.Lab, machines []*machine) {
 		})
 	}
 	if len(machines) == 2 {
-		mustDo(t, lab.Armed(t.Context(), l.Nodes[:2]))
+		require.NoError(t, lab.Armed(t.Context(), l.Nodes[:2]))
 	}
 }
 

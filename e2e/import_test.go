@@ -7,6 +7,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/require"
+
 	"earshot/e2e/lab"
 )
 
@@ -23,27 +25,17 @@ func TestAnImportedConfigAnswers(t *testing.T) {
 		%s/24
 	}
 }`, n.Port.Addr, serviceAddr)
-	if err := os.WriteFile(n.Path("keepalived.conf"), []byte(old), 0o644); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, os.WriteFile(n.Path("keepalived.conf"), []byte(old), 0o644))
 	proxy := fmt.Sprintf("listen web\n\tmode http\n\tbind %s:80\n\tserver a 127.0.0.1:8080\n", serviceAddr)
-	if err := os.WriteFile(n.Path("haproxy.cfg"), []byte(proxy), 0o644); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, os.WriteFile(n.Path("haproxy.cfg"), []byte(proxy), 0o644))
 	config, err := n.Command("import", n.Path("keepalived.conf"), n.Path("haproxy.cfg"))
-	if err != nil {
-		t.Fatal(err)
-	}
-	if err := os.WriteFile(n.ConfigFile(), []byte(config), 0o644); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
+	require.NoError(t, os.WriteFile(n.ConfigFile(), []byte(config), 0o644))
 	n.Env = []string{
 		"EARSHOT_NODE=" + n.Name, "EARSHOT_KEY_FILE=" + n.Path("key"),
 		"EARSHOT_DATA_DIR=" + n.Path("data"), "EARSHOT_SOCKET=" + n.Path("sock"),
 	}
-	if err := n.StartAgent("--config", n.ConfigFile()); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, n.StartAgent("--config", n.ConfigFile()))
 	lab.Eventually(t, formLimit, "the address answers", func() error {
 		if !strings.Contains(n.Log(), "health check passed") {
 			return errors.New("the check has not passed")

@@ -5,21 +5,14 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/require"
+
 	"earshot/coordinator/api"
 	"earshot/e2e/lab"
 	"earshot/e2e/load"
 	"earshot/internal/devtools/release"
 	"earshot/internal/devtools/testenv"
 )
-
-func mustNotSay(t *testing.T, output string, texts ...string) {
-	t.Helper()
-	for _, text := range texts {
-		if strings.Contains(output, text) {
-			t.Errorf("%q is in:\n%s", text, output)
-		}
-	}
-}
 
 func activeIs(name string) func(api.Status) error {
 	return func(s api.Status) error {
@@ -41,28 +34,28 @@ func TestInitAndJoinWithOneActiveNode(t *testing.T) {
 		m.serveNginx("listen " + vip + ":80;")
 	}
 	said := n1.sh("earshot init " + vip + " 80 21 active=one")
-	mustSay(t, said, "web does not fail over if the leader dies", "earshot join --witness")
+	testenv.Contains(t, said, "web does not fail over if the leader dies", "earshot join --witness")
 	if text, code := n2.try("earshot init " + vip + " 80 active=one"); code == 0 || !strings.Contains(text, "another cluster serves") {
 		t.Fatalf("a second cluster: exit status %d\n%s", code, text)
 	}
-	mustSay(t, n2.join(said), "n2 is a member, and stands by")
+	testenv.Contains(t, n2.join(said), "n2 is a member, and stands by")
 	awaitStatus(t, n1.Node, "n1 is active", activeIs("n1"))
 	n1.sh("earshot out")
 	awaitStatus(t, n1.Node, "n2 is active", activeIs("n2"))
 	allServed(t, "by n2", visitorsOf(l), getsPage(80, "nginx"))
-	mustNotSay(t, n1.sh("earshot service list"), "http://")
+	testenv.NotContains(t, n1.sh("earshot service list"), "http://")
 
 	add := func(words string) string {
 		return n1.sh("earshot service add 192.168.56.21 --name other --dry-run " + words)
 	}
 	const advice = "add active=one to this command"
-	mustSay(t, add("5432"), "PostgreSQL usually has one writer", advice)
-	mustSay(t, add("udp/5060"), "SIP", advice)
-	mustNotSay(t, add("5432 active=all"), advice)
-	mustNotSay(t, add("8080"), advice, "unicast") // that of web says nothing about the network
-	mustSay(t, add("5432 active=one"), "a replica of PostgreSQL", "other does not fail over", "active: one")
-	mustSay(t, add("5432 active=one quorum_loss=survive"), "a partition between them makes both active")
-	mustNotSay(t, add("5432 active=one --check tcp://127.0.0.1:8008"), "replica")
+	testenv.Contains(t, add("5432"), "PostgreSQL usually has one writer", advice)
+	testenv.Contains(t, add("udp/5060"), "SIP", advice)
+	testenv.NotContains(t, add("5432 active=all"), advice)
+	testenv.NotContains(t, add("8080"), advice, "unicast") // that of web says nothing about the network
+	testenv.Contains(t, add("5432 active=one"), "a replica of PostgreSQL", "other does not fail over", "active: one")
+	testenv.Contains(t, add("5432 active=one quorum_loss=survive"), "a partition between them makes both active")
+	testenv.NotContains(t, add("5432 active=one --check tcp://127.0.0.1:8008"), "replica")
 	if text, code := n1.try("earshot service add " + vip + " 53 --yes"); code == 0 || !strings.Contains(text, "an address has one service") {
 		t.Errorf("a second service at the address: exit status %d\n%s", code, text)
 	}
@@ -72,15 +65,13 @@ func TestInitAdvisesOneActiveNodeInAUserNamespace(t *testing.T) {
 	t.Parallel()
 	n := newEmptyLab(t, lab.Options{Nodes: 1, UserNamespaces: true}).Nodes[0]
 	command := []string{"init", serviceAddr.String(), "80", "--dry-run", "--node", n.Name}
-	mustSay(t, types(t, n, 0, append(command, "active=one")...), "active: one")
+	testenv.Contains(t, types(t, n, 0, append(command, "active=one")...), "active: one")
 	r, err := n.Type(command...)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	if r.Code == 0 {
 		t.Skip("this kernel lets a user namespace rewrite packets")
 	}
-	mustSay(t, r.Stderr, "hint: add active=one to this command")
+	testenv.Contains(t, r.Stderr, "hint: add active=one to this command")
 }
 
 func TestJoinAdvisesOneActiveNodeBehindSourceChecks(t *testing.T) {
@@ -88,9 +79,7 @@ func TestJoinAdvisesOneActiveNodeBehindSourceChecks(t *testing.T) {
 	l, n1, n2 := newMachines(t)
 	serveOn(t, l.Nodes...)
 	for _, n := range l.Nodes {
-		if err := n.Port.CheckSources(serviceAddr); err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, n.Port.CheckSources(serviceAddr))
 	}
 	said := n2.join(n1.sh("earshot init " + serviceAddr.String() + " 80 mac_mode=unicast"))
 	n2.sh(printedCure(t, said))
@@ -108,7 +97,7 @@ func TestServiceAddSetsTheKeysForDNSAndNTP(t *testing.T) {
 	n.sh("earshot service add " + serviceAddr.String() + " 53 --yes")
 	n.sh("earshot service add 192.168.56.21 udp/123 --name ntp --yes")
 	for name, timeout := range map[string]string{"dns": "10s", "ntp": "2s"} {
-		mustSay(t, n.sh("earshot service list "+name), "udp_repeat: true", "udp_timeout: "+timeout)
+		testenv.Contains(t, n.sh("earshot service list "+name), "udp_repeat: true", "udp_timeout: "+timeout)
 	}
 	n.sh("earshot service set ntp active=one --dry-run")
 }
@@ -120,10 +109,10 @@ func TestServiceAddLeavesOutUDPKeysBesideAnOldNode(t *testing.T) {
 	l.Nodes[1].SetBin(releasedProgram(t, release.Third))
 	n1, n2 := newMachine(t, l.Nodes[0]), newMachine(t, l.Nodes[1])
 	n2.join(n1.sh("earshot init " + serviceAddr.String() + " 80 grace=0s quorum_loss=survive"))
-	mustSay(t, n1.sh("earshot service add "+serviceAddr.String()+" 53 --yes"), "a node is too old for udp_repeat", "applied")
-	mustNotSay(t, n1.sh("earshot service list dns"), "udp_")
+	testenv.Contains(t, n1.sh("earshot service add "+serviceAddr.String()+" 53 --yes"), "a node is too old for udp_repeat", "applied")
+	testenv.NotContains(t, n1.sh("earshot service list dns"), "udp_")
 	n2.SetBin(current) // the package is upgraded, and the agent is not yet
-	mustSay(t, n2.sh("earshot service add 192.168.56.21 udp/123 --name ntp --dry-run"), "a node is too old for udp_repeat", "ntp: new")
+	testenv.Contains(t, n2.sh("earshot service add 192.168.56.21 udp/123 --name ntp --dry-run"), "a node is too old for udp_repeat", "ntp: new")
 	n2.upgrade(current)
 	lab.Eventually(t, formLimit, "the new agent answers", func() error {
 		_, err := statusOf(n2.Node)
@@ -131,7 +120,7 @@ func TestServiceAddLeavesOutUDPKeysBesideAnOldNode(t *testing.T) {
 	})
 	n1.sh("earshot service set dns udp_repeat=true udp_timeout=2s --yes")
 	n1.sh("earshot service add 192.168.56.21 udp/123 --name ntp --yes")
-	mustSay(t, n1.sh("earshot service list ntp"), "udp_repeat: true", "udp_timeout: 2s")
+	testenv.Contains(t, n1.sh("earshot service list ntp"), "udp_repeat: true", "udp_timeout: 2s")
 }
 
 // With other buckets, a client would have one node for each service.

@@ -10,6 +10,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/require"
+
 	"earshot/e2e/lab"
 	"earshot/internal/devtools/release"
 	"earshot/internal/devtools/testenv"
@@ -71,9 +73,8 @@ func ntpServer() waitingServer {
 		c := m.command("exec setpriv --bounding-set -sys_time ntpd -n -c /etc/ntp.conf")
 		c.Log = m.Path("server.log")
 		var err error
-		if m.server, err = m.Namespace.Start(c); err != nil {
-			m.t.Fatal(err)
-		}
+		m.server, err = m.Namespace.Start(c)
+		require.NoError(m.t, err)
 		lab.Eventually(m.t, formLimit, "ntpd listens", func() error {
 			if !strings.Contains(m.read(fmt.Sprintf("/proc/%d/net/udp", m.server.Pid())), ":007B ") {
 				return errors.New("not on port 123")
@@ -125,9 +126,7 @@ func awaitRise(t *testing.T, what string, steps int, counter func() string) {
 	t.Helper()
 	read := func() int {
 		n, err := strconv.Atoi(strings.TrimSpace(counter()))
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, err)
 		return n
 	}
 	first := read()
@@ -150,8 +149,8 @@ func byInit(_ *testing.T, n1, n2 *machine, words string) {
 
 func byServiceAdd(t *testing.T, n1, n2 *machine, words string) {
 	n2.join(n1.sh("earshot init 192.168.56.21 80"))
-	mustNotSay(t, n1.sh("earshot service add "+words+" --name s --dry-run"), "no node")
-	mustNotSay(t, n1.sh("earshot service add "+words+failingOver+" --name s --yes"), "no node")
+	testenv.NotContains(t, n1.sh("earshot service add "+words+" --name s --dry-run"), "no node")
+	testenv.NotContains(t, n1.sh("earshot service add "+words+failingOver+" --name s --yes"), "no node")
 	n1.sh("earshot service remove web --yes")
 	n1.sh("earshot move s n1")
 	n1.sh("earshot move --unpin s")
@@ -213,9 +212,7 @@ func TestAServerThatWaitsForItsAddressFailsOver(t *testing.T) {
 			serves(n1, "moved back")
 			n1.awaitWords("healthy: 2 nodes")
 
-			if err := errors.Join(lab.Armed(t.Context(), l.Nodes), n1.Port.Unplug()); err != nil {
-				t.Fatal(err)
-			}
+			require.NoError(t, errors.Join(lab.Armed(t.Context(), l.Nodes), n1.Port.Unplug()))
 			n1.killAll()
 			serves(n2, "power loss")
 		})
@@ -232,7 +229,7 @@ func TestServiceAddWritesNoSocketCheckForAnOldStandby(t *testing.T) {
 	dnsmasqServer().start(n1, serviceAddr)
 	dnsmasqServer().start(n2, serviceAddr)
 	byServiceAdd(t, n1, n2, serviceAddr.String()+" 53")
-	mustNotSay(t, n1.sh("earshot service list s"), "socket")
+	testenv.NotContains(t, n1.sh("earshot service list s"), "socket")
 	n1.stopServer()
 	awaitStatus(t, n1.Node, "n2 is active", activeIs("n2"))
 	allServed(t, "by n2", visitorsOf(l), resolves)
@@ -301,8 +298,8 @@ func TestChecksDoNotLockThemselvesOutOfMariaDB(t *testing.T) {
 			m.serveMariaDB(vip)
 			m.sh("earshot init " + vip.String() + " 3306")
 			stored := m.sh("earshot service list db")
-			mustSay(t, stored, "socket: tcp/3306")
-			mustNotSay(t, stored, "banner")
+			testenv.Contains(t, stored, "socket: tcp/3306")
+			testenv.NotContains(t, stored, "banner")
 			m.sh("earshot service set db active=one --dry-run") // as init advises
 
 			at := netip.AddrPortFrom(vip, 3306)

@@ -50,23 +50,23 @@ func TestAScriptCheckIsAddedByOneHint(t *testing.T) {
 		m.sh("chmod +x /run/probe")
 	}
 	said := n1.sh("earshot init " + serviceAddr.String() + " 80")
-	mustSay(t, said, "the check misses a dead application", "earshot service set web check=", "docs/config.md")
-	mustSay(t, n2.join(said), "n2 is serving")
-	mustNotSay(t, n1.file(configFile), serviceAddr.String(), "initial")
-	mustNotSay(t, n1.sh("earshot events --since 1h"), "services.web")
+	testenv.Contains(t, said, "the check misses a dead application", "earshot service set web check=", "docs/config.md")
+	testenv.Contains(t, n2.join(said), "n2 is serving")
+	testenv.NotContains(t, n1.file(configFile), serviceAddr.String(), "initial")
+	testenv.NotContains(t, n1.sh("earshot events --since 1h"), "services.web")
 
 	refusal, code := n1.try("earshot service set web 'check={exec: /run/probe}' --yes")
 	hint, entry, found := strings.Cut(refusal, ":\nservices:\n")
 	if code != misuse || !found {
 		t.Fatalf("exit status %d\n%s", code, refusal)
 	}
-	mustSay(t, hint, "the config file of each node", "run `earshot reload` there")
+	testenv.Contains(t, hint, "the config file of each node", "run `earshot reload` there")
 	for _, m := range []*machine{n1, n2} {
 		m.add(configFile, "services:\n"+entry)
-		mustNotSay(t, m.sh("earshot reload"), "earshot apply", "ignored")
+		testenv.NotContains(t, m.sh("earshot reload"), "earshot apply", "ignored")
 	}
 	awaitShares(t, "both pass the script", n1, n2)
-	mustSay(t, n1.sh("earshot service list"), "# check: ", "# not used on this node", "# this node's health check is in its config file")
+	testenv.Contains(t, n1.sh("earshot service list"), "# check: ", "# not used on this node", "# this node's health check is in its config file")
 	n1.sh("touch /run/broken")
 	awaitShares(t, "the script fails on n1", n2)
 	n1.sh("rm /run/broken")
@@ -94,7 +94,7 @@ func TestAnIgnoredEditOfAnOldConfigWarns(t *testing.T) {
 	warning := m.awaitDiffers("an edit and a restart", "the edit of ports in this node's config is ignored")
 	m.sh(regexp.MustCompile("`(earshot .*)`").FindStringSubmatch(warning)[1] + " --yes")
 	m.awaitDiffers("its command was run", "")
-	mustSay(t, m.sh("earshot service list"), "ports: [tcp/443, tcp/80]", "drain: 1m")
+	testenv.Contains(t, m.sh("earshot service list"), "ports: [tcp/443, tcp/80]", "drain: 1m")
 
 	m.sh("earshot service set web ports=80 --yes")
 	m.add(configFile, "    check: {socket: tcp/80}\n")
@@ -104,8 +104,8 @@ func TestAnIgnoredEditOfAnOldConfigWarns(t *testing.T) {
 	m.sh("sed -i 's|socket: tcp/80|exec: /bin/true|' " + configFile)
 	for _, command := range []string{"reload", "apply"} {
 		refusal, _ := m.try("earshot " + command)
-		mustSay(t, refusal, "it runs a program", "delete the line `initial: true`")
+		testenv.Contains(t, refusal, "it runs a program", "delete the line `initial: true`")
 	}
 	m.sh("sed -i /initial:/d " + configFile)
-	mustSay(t, m.sh("earshot reload"), "in effect: services.web.check")
+	testenv.Contains(t, m.sh("earshot reload"), "in effect: services.web.check")
 }

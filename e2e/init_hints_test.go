@@ -12,6 +12,8 @@ import (
 	"syscall"
 	"testing"
 
+	"github.com/stretchr/testify/require"
+
 	"earshot/e2e/lab"
 	"earshot/internal/devtools/testenv"
 )
@@ -38,7 +40,7 @@ func (m *machine) follow(said string) (entry string) {
 			_, entry, _ = strings.Cut(refusal, ":\nservices:\n")
 			continue
 		}
-		mustNotSay(m.t, m.sh(command), "would not serve")
+		testenv.NotContains(m.t, m.sh(command), "would not serve")
 	}
 	return entry
 }
@@ -94,9 +96,9 @@ func TestADeeperCheckKeepsTheChecksOfOtherPorts(t *testing.T) {
 	}
 	said := n1.sh("earshot init " + serviceAddr.String() + " 80 8080")
 	n2.join(said)
-	mustSay(t, said, "for a deeper one")
+	testenv.Contains(t, said, "for a deeper one")
 	n1.follow(said)
-	mustSay(t, n1.sh("earshot service list"), "shop.example")
+	testenv.Contains(t, n1.sh("earshot service list"), "shop.example")
 	awaitShares(t, "both pass", n1, n2)
 	proxy.signal(syscall.SIGSTOP)
 	allServed(t, "HAProxy hangs on n2", visitorsOf(l), getsPage(8080, "nginx"))
@@ -115,7 +117,7 @@ func TestTheCheckOfALateServerKeepsTheOthers(t *testing.T) {
 	proxy := n2.beside()
 	proxy.serveHAProxy("", 8080, "127.0.0.1:80")
 	n1.follow(said)
-	mustSay(t, n1.sh("earshot service list"), "socket: tcp/80}", "http://127.0.0.1/", "socket: tcp/8080}")
+	testenv.Contains(t, n1.sh("earshot service list"), "socket: tcp/80}", "http://127.0.0.1/", "socket: tcp/8080}")
 	awaitShares(t, "both pass", n1, n2)
 	proxy.stopServer()
 	allServed(t, "HAProxy has ended on n2", visitorsOf(l), getsPage(8080, "nginx"))
@@ -174,10 +176,10 @@ func TestNoHintSendsWritesToAReplica(t *testing.T) {
 	n2.serveRedis("--replicaof " + n1.Port.Addr.String() + " 6379")
 	said := n1.sh("earshot init " + serviceAddr.String() + " 6379")
 	n2.join(said)
-	mustSay(t, said, "a replica can become the active node", `"Redis with Sentinel" in docs/recipes.md`)
+	testenv.Contains(t, said, "a replica can become the active node", `"Redis with Sentinel" in docs/recipes.md`)
 	entry := n1.follow(said)
-	mustSay(t, entry, "socket: tcp/6379", "banner: redis", "exec: /bin/true")
-	mustNotSay(t, n1.sh("earshot service list"), "active: one")
+	testenv.Contains(t, entry, "socket: tcp/6379", "banner: redis", "exec: /bin/true")
+	testenv.NotContains(t, n1.sh("earshot service list"), "active: one")
 
 	// The keys that the hint names.
 	const keys = "services:\n  db:\n    address: %s/24\n    ports: [tcp/6379]\n    active: one\n    role_by: database\n" +
@@ -209,12 +211,10 @@ func TestTheHintForOneActiveNodeKeepsTheFailover(t *testing.T) {
 	n2.join(said)
 	n1.follow(said)
 	n1.awaitWords("healthy: 2 nodes")
-	mustSay(t, n1.sh("earshot service list"), "active: one", "role_by: earshot", "socket: tcp/80}", "socket: tcp/1883}")
+	testenv.Contains(t, n1.sh("earshot service list"), "active: one", "role_by: earshot", "socket: tcp/80}", "socket: tcp/1883}")
 	n1.sh("earshot move web n1")
 	awaitStatus(t, n1.Node, "n1 is active", activeIs("n1"))
-	if err := errors.Join(lab.Armed(t.Context(), l.Nodes), n1.Port.Unplug()); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, errors.Join(lab.Armed(t.Context(), l.Nodes), n1.Port.Unplug()))
 	n1.killAll()
 	allServed(t, "the leader has lost its power", visitorsOf(l), getsPage(80, "nginx"))
 }
@@ -228,16 +228,16 @@ func TestLocalClientsAreNotLedPastAProxy(t *testing.T) {
 	for _, m := range []*machine{n1, n2} {
 		m.serveRedis("--bind " + m.Port.Addr.String())
 	}
-	mustNotSay(t, n1.sh("earshot init "+vip+" 6379 --dry-run"), "local_clients") // the proxy may be started later
+	testenv.NotContains(t, n1.sh("earshot init "+vip+" 6379 --dry-run"), "local_clients") // the proxy may be started later
 	var proxy *machine
 	for _, m := range []*machine{n1, n2} {
 		proxy = m.beside()
 		proxy.serveHAProxy(vip, 6379, n2.Port.Addr.String()+":6379")
 	}
 	said := n1.sh("earshot init " + vip + " 6379")
-	mustSay(t, said+n2.join(said), "haproxy listens", "haproxy answers at "+vip)
-	mustNotSay(t, said, "redis-server", "one writer")
-	mustSay(t, n1.follow(said), "socket: tcp/6379", "banner: redis")
+	testenv.Contains(t, said+n2.join(said), "haproxy listens", "haproxy answers at "+vip)
+	testenv.NotContains(t, said, "redis-server", "one writer")
+	testenv.Contains(t, n1.follow(said), "socket: tcp/6379", "banner: redis")
 	awaitShares(t, "both pass", n1, n2)
 	proxy.stopServer()
 	awaitShares(t, "HAProxy has ended on n2", n1)
@@ -254,7 +254,7 @@ func TestLocalClientsAreRedirectedToOneServerWithTwoSockets(t *testing.T) {
 	m := newMachine(t, newEmptyLab(t, lab.Options{Nodes: 1}).Nodes[0])
 	m.sh("echo 1 >/proc/sys/net/ipv4/ip_nonlocal_bind")
 	m.serveNginx(fmt.Sprintf("listen %s:80; listen %s:80;", m.Port.Addr, serviceAddr))
-	mustSay(t, m.sh("earshot init "+serviceAddr.String()+" 80 --dry-run"), "local_clients: redirect")
+	testenv.Contains(t, m.sh("earshot init "+serviceAddr.String()+" 80 --dry-run"), "local_clients: redirect")
 }
 
 func TestChecksDoNotLockAProxyOutOfMariaDB(t *testing.T) {
@@ -269,7 +269,7 @@ func TestChecksDoNotLockAProxyOutOfMariaDB(t *testing.T) {
 	for _, m := range []*machine{n1, n2} {
 		m.serveHAProxy("", 3306, db.Port.Addr.String()+":3306")
 	}
-	mustSay(t, db.sh("earshot init "+serviceAddr.String()+" 3306 --dry-run"), "banner: mysql") // the database itself
+	testenv.Contains(t, db.sh("earshot init "+serviceAddr.String()+" 3306 --dry-run"), "banner: mysql") // the database itself
 	aborted := func() string { return db.sql("show global status like 'Aborted_connects'") }
 	before := aborted()
 	said := n1.sh("earshot init " + serviceAddr.String() + " 3306")
@@ -277,7 +277,7 @@ func TestChecksDoNotLockAProxyOutOfMariaDB(t *testing.T) {
 		t.Errorf("init has connected without a login: %s, then %s", before, after)
 	}
 	n2.join(said)
-	mustNotSay(t, n1.sh("earshot service list"), "banner", "tcp:")
+	testenv.NotContains(t, n1.sh("earshot service list"), "banner", "tcp:")
 	awaitShares(t, "both pass", n1, n2)
 	n2.signal(syscall.SIGSTOP)
 	allServed(t, "HAProxy hangs on n2", visitorsOf(l), isGreetedByMariaDB)
@@ -306,16 +306,16 @@ func TestAServerThatIgnoresLoopbackCausesNoWarning(t *testing.T) {
 	m.serveDNSMasq("")
 	m.sh("nft 'table ip own { chain in { type filter hook input priority 0; ip saddr 127.0.0.0/8 udp dport 53 drop; }; }'")
 	said := m.sh("earshot init " + serviceAddr.String() + " udp/53")
-	mustSay(t, said, "udp/53: dnsmasq answers at "+serviceAddr.String())
+	testenv.Contains(t, said, "udp/53: dnsmasq answers at "+serviceAddr.String())
 
 	m.sh("nft add rule ip own in udp dport 53 drop")
 	said, _ = m.try("earshot check")
-	mustSay(t, said, "dnsmasq listens, but does not answer at "+serviceAddr.String())
+	testenv.Contains(t, said, "dnsmasq listens, but does not answer at "+serviceAddr.String())
 
 	// chronyd may allow only routed clients. Its package conflicts with that of ntpd, so dnsmasq takes its name.
 	m.stopServer()
 	m.sh("ln -s $(command -v dnsmasq) /run/chronyd")
 	m.serve(strings.Replace(dnsmasqUnit, "dnsmasq", "chronyd", 1), 53)
 	said, _ = m.try("earshot check")
-	mustSay(t, said, "chronyd listens at "+serviceAddr.String())
+	testenv.Contains(t, said, "chronyd listens at "+serviceAddr.String())
 }

@@ -7,18 +7,11 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/require"
+
 	"earshot/e2e/lab"
 	"earshot/internal/devtools/testenv"
 )
-
-func mustSay(t *testing.T, output string, texts ...string) {
-	t.Helper()
-	for _, text := range texts {
-		if !strings.Contains(output, text) {
-			t.Errorf("%q is missing in:\n%s", text, output)
-		}
-	}
-}
 
 // serveNginx starts nginx with one listen directive.
 func (m *machine) serveNginx(listen string) {
@@ -52,15 +45,13 @@ func withoutIPv4(t *testing.T, prepare, flags string) {
 	}
 	vip := netip.MustParseAddr(l.Service.IPv6.Addr().String() + "20")
 	said := n1.sh(fmt.Sprintf("earshot init %s 80 %s", vip, flags))
-	mustSay(t, said, "tcp/80: nginx listens and answers HTTP", "nginx answers at "+vip.String())
-	mustSay(t, n2.join(said), "nginx answers at "+vip.String())
+	testenv.Contains(t, said, "tcp/80: nginx listens and answers HTTP", "nginx answers at "+vip.String())
+	testenv.Contains(t, n2.join(said), "nginx answers at "+vip.String())
 	awaitShares(t, "joined", n1, n2)
 	var clients []visitor
 	for i := range visitors {
 		from := netip.MustParseAddr(fmt.Sprintf("%s1:%d", l.Service.IPv6.Addr(), i))
-		if err := l.Clients[0].AddAddress(from.String() + "/64"); err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, l.Clients[0].AddAddress(from.String()+"/64"))
 		clients = append(clients, visitor{l.Clients[0], from, vip})
 	}
 	allServed(t, "both nodes", clients, getsPage(80, "nginx"))
@@ -79,15 +70,16 @@ func TestInitAndJoinOutsideTheNodesNetwork(t *testing.T) {
 		m.serveNginx("listen 172.20.0.50:80;")
 	}
 	refusal, code := n1.try("earshot init 172.20.0.50/24 80")
-	if mustSay(t, refusal, "--interface"); code != 2 {
+	testenv.Contains(t, refusal, "--interface")
+	if code != 2 {
 		t.Errorf("without an interface: exit status %d", code)
 	}
 	const cure = "ip route add 172.20.0.0/24 dev eth1"
 	said := n1.sh("earshot init 172.20.0.50/24 80 --interface eth1")
-	mustSay(t, said, cure, "tcp/80: nginx listens and answers HTTP")
-	mustSay(t, n2.join(said), cure)
-	mustSay(t, n2.file("/etc/earshot/earshot.yaml"), "http://172.20.0.50/")
-	mustSay(t, n2.sh("earshot check"), cure)
+	testenv.Contains(t, said, cure, "tcp/80: nginx listens and answers HTTP")
+	testenv.Contains(t, n2.join(said), cure)
+	testenv.Contains(t, n2.file("/etc/earshot/earshot.yaml"), "http://172.20.0.50/")
+	testenv.Contains(t, n2.sh("earshot check"), cure)
 	n1.sh(cure)
 	n2.sh(cure)
 	if said := n2.sh("earshot check"); strings.Contains(said, cure) {
@@ -97,9 +89,7 @@ func TestInitAndJoinOutsideTheNodesNetwork(t *testing.T) {
 	var clients []visitor
 	for i := range visitors {
 		from := netip.AddrFrom4([4]byte{172, 20, 0, byte(100 + i)})
-		if err := l.Clients[0].AddAddress(from.String() + "/24"); err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, l.Clients[0].AddAddress(from.String()+"/24"))
 		clients = append(clients, visitor{l.Clients[0], from, netip.MustParseAddr("172.20.0.50")})
 	}
 	allServed(t, "both nodes", clients, getsPage(80, "nginx"))
@@ -117,14 +107,14 @@ func TestInitJoinAndCheckNameWhatIsWrong(t *testing.T) {
 	_, n1, n2 := newMachines(t)
 	n1.serveNginx("listen 192.168.56.11:80;")
 	deaf := []string{"tcp/80: nginx listens on 192.168.56.11, but not on 192.168.56.20", "make it listen on 0.0.0.0"}
-	mustSay(t, n1.sh("earshot init 192.168.56.20 80 udp/514"), append(deaf, "unchecked  udp/514: no server listens")...)
+	testenv.Contains(t, n1.sh("earshot init 192.168.56.20 80 udp/514"), append(deaf, "unchecked  udp/514: no server listens")...)
 	n1.sh(`nft 'table inet own { chain out { type nat hook postrouting priority 100; oifname "x" snat ip to 192.168.56.20; oifname "y" snat ip to 192.168.56.11; }; }'
 		iptables-nft -t nat -A POSTROUTING -o x -p tcp -j SNAT --to-source 192.168.56.19-192.168.56.21:2000-3000`)
 	said, code := n1.try("earshot check")
 	if code != failed {
 		t.Errorf("exit status %d", code)
 	}
-	mustSay(t, said, append(deaf, "udp/514: no server listens", "chain out of table inet own is an SNAT rule to 192.168.56.20",
+	testenv.Contains(t, said, append(deaf, "udp/514: no server listens", "chain out of table inet own is an SNAT rule to 192.168.56.20",
 		"chain POSTROUTING of table ip nat is an SNAT rule to 192.168.56.20", "no SNAT source and no gateway", "no clients are served", "\nFailed: 1 error")...)
 	if got := strings.Count(said, "is an SNAT rule"); got != 2 {
 		t.Errorf("%d SNAT rules are named", got)
@@ -132,8 +122,8 @@ func TestInitJoinAndCheckNameWhatIsWrong(t *testing.T) {
 
 	n1.sh("earshot service export | grep -v ' check:' >>/etc/earshot/earshot.yaml") // from here on the file is kept by hand
 	n1.add("/etc/earshot/earshot.yaml", "    check: {http: \"http://mon:secret@192.168.56.11/\"}\nrestart_lease: 20s\nhooks: {on_gain: /bin/true}\n")
-	mustSay(t, n2.sh("earshot join --no-start "+n1.sh("earshot invite -q")), "tests the server of n1 (192.168.56.11)", "n1 also sets hooks")
-	mustSay(t, n2.file("/etc/earshot/earshot.yaml"), "restart_lease: 20s", "secret")
+	testenv.Contains(t, n2.sh("earshot join --no-start "+n1.sh("earshot invite -q")), "tests the server of n1 (192.168.56.11)", "n1 also sets hooks")
+	testenv.Contains(t, n2.file("/etc/earshot/earshot.yaml"), "restart_lease: 20s", "secret")
 	if info, err := os.Stat(n2.root + "/etc/earshot/earshot.yaml"); err != nil || info.Mode().Perm() != 0o600 {
 		t.Errorf("a config with a password: %v, %v", info, err)
 	}
@@ -146,7 +136,7 @@ func TestInitChecksAServerThatWaitsForTheVirtualIP(t *testing.T) {
 	m := newMachine(t, newEmptyLab(t, lab.Options{Nodes: 1}).Nodes[0])
 	m.add("/etc/dnsmasq.conf", "listen-address=127.0.0.1,192.168.56.20\nbind-dynamic\n")
 	m.serve(dnsmasqUnit, 53)
-	mustSay(t, m.sh("earshot init 192.168.56.20 53"), "udp/53: dnsmasq listens and answers DNS", "tcp/53: dnsmasq listens and answers DNS")
+	testenv.Contains(t, m.sh("earshot init 192.168.56.20 53"), "udp/53: dnsmasq listens and answers DNS", "tcp/53: dnsmasq listens and answers DNS")
 	m.stopServer()
 	lab.Eventually(t, formLimit, "the agent runs the checks", func() error {
 		s, err := m.API.Status(t.Context())
@@ -166,15 +156,16 @@ func TestAReplyFromAnotherAddressIsFound(t *testing.T) {
 	m.add("/etc/unbound/unbound.conf.d/test.conf", "server:\n  interface: 0.0.0.0\n")
 	m.serve(unboundUnit, 53)
 	wrong := []string{"udp/53: unbound answers requests to 192.168.56.20 from another address", "`interface-automatic: yes`"}
-	mustSay(t, m.sh("earshot init 192.168.56.20 53"), wrong...)
+	testenv.Contains(t, m.sh("earshot init 192.168.56.20 53"), wrong...)
 	said, code := m.try("earshot check")
-	if mustSay(t, said, wrong...); code != failed {
+	testenv.Contains(t, said, wrong...)
+	if code != failed {
 		t.Errorf("exit status %d", code)
 	}
 	m.stopServer()
 	m.add("/etc/unbound/unbound.conf.d/test.conf", "  interface-automatic: yes\n")
 	m.serve(unboundUnit, 53)
-	mustSay(t, m.sh("earshot check"), "udp/53: unbound answers at 192.168.56.20")
+	testenv.Contains(t, m.sh("earshot check"), "udp/53: unbound answers at 192.168.56.20")
 }
 
 // SNAT rules are found in each family, whichever program has made them.
@@ -197,7 +188,8 @@ func TestSNATRulesOfEveryFirewallAreFound(t *testing.T) {
 			}
 		}
 		said := m.sh("earshot init --dry-run " + tt.vip + " 80")
-		if mustSay(t, said, want...); strings.Count(said, "is an SNAT rule to "+tt.vip) != len(want) {
+		testenv.Contains(t, said, want...)
+		if strings.Count(said, "is an SNAT rule to "+tt.vip) != len(want) {
 			t.Errorf("not %d rules:\n%s", len(want), said)
 		}
 	}

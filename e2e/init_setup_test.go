@@ -14,6 +14,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/require"
+
 	"earshot/coordinator/api"
 	"earshot/e2e/lab"
 	"earshot/e2e/load"
@@ -23,9 +25,7 @@ import (
 func types(t *testing.T, n *lab.Node, status int, args ...string) string {
 	t.Helper()
 	r, err := n.Type(args...)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	if r.Code != status {
 		t.Fatalf("earshot %s on %s: exit status %d, want %d\n%s%s", strings.Join(args, " "), n.Name, r.Code, status, r.Stdout, r.Stderr)
 	}
@@ -59,9 +59,7 @@ func TestThreeCommandsMakeACluster(t *testing.T) {
 	t.Parallel()
 	l := newLab(t, lab.Options{Nodes: 3, Clients: 1})
 	for _, n := range l.Nodes {
-		if err := n.Refresh(); err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, n.Refresh())
 	}
 	n1, n2, n3 := l.Nodes[0], l.Nodes[1], l.Nodes[2]
 	if text := types(t, n1, failed, "status"); !strings.Contains(text, "`earshot init` or `earshot join` makes it a node") {
@@ -121,13 +119,9 @@ func TestASetUpThatFailsIsUndone(t *testing.T) {
 	t.Parallel()
 	l := newLab(t, lab.Options{Nodes: 1})
 	n := l.Nodes[0]
-	if err := n.Refresh(); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, n.Refresh())
 	other, err := n.Listen("tcp", "0.0.0.0:7440")
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	defer other.Close()
 	if text := types(t, n, failed, "init", "192.168.56.20", "80"); !strings.Contains(text, "address already in use; all changes are undone") {
 		t.Errorf("the reason is missing:\n%s", text)
@@ -135,9 +129,7 @@ func TestASetUpThatFailsIsUndone(t *testing.T) {
 	untouched(t, n)
 	log := n.Path("interrupted")
 	p, err := n.BeginToType(log, "init", "192.168.56.20", "80")
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	lab.Eventually(t, formLimit, "the config is written", func() error {
 		if !n.Exists("/etc/earshot/earshot.yaml") {
 			return errors.New("it is missing")
@@ -171,9 +163,7 @@ func TestWrongCodesChangeNothing(t *testing.T) {
 	var open []net.Conn
 	for range 1000 {
 		c, err := l.Clients[0].Dial(t.Context(), "tcp", inviter.Address())
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, err)
 		defer c.Close()
 		open = append(open, c)
 	}
@@ -199,12 +189,8 @@ func TestWrongCodesChangeNothing(t *testing.T) {
 		t.Errorf("the cluster was\n%+v\nand is\n%+v", before, after)
 	}
 	guest, err := l.AddNode()
-	if err != nil {
-		t.Fatal(err)
-	}
-	if err := guest.Refresh(); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
+	require.NoError(t, guest.Refresh())
 	types(t, guest, 0, append([]string{"join"}, right...)...)
 }
 
@@ -212,9 +198,7 @@ func TestWrongCodesChangeNothing(t *testing.T) {
 func readmeCommand(t *testing.T, name string) []string {
 	t.Helper()
 	text, err := os.ReadFile("../README.md")
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	m := regexp.MustCompile(`(?m)^sudo earshot (` + name + ` [^#\n]+)`).FindSubmatch(text)
 	if m == nil {
 		t.Fatalf("the README has no earshot %s", name)

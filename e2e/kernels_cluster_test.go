@@ -12,6 +12,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/require"
+
 	"earshot/e2e/lab"
 	"earshot/e2e/load"
 )
@@ -27,9 +29,7 @@ func TestMovesGoThroughTheNativeQueue(t *testing.T) {
 		p := lightLoad(l, kind, serviceAddr)
 		p.Count, p.Rate, p.Interval = 30, 500, 300*time.Millisecond
 		runs[kind] = generate(t, l, p)
-		if err := runs[kind].Await(2*p.Count, moveLimit); err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, runs[kind].Await(2*p.Count, moveLimit))
 	}
 	for _, kind := range []load.Kind{load.HTTP, load.UDP} {
 		runs[kind] = generate(t, l, lightLoad(l, kind, serviceAddr))
@@ -72,9 +72,7 @@ func queuedPackets(t *testing.T, l *lab.Lab) (sum int) {
 			sum += packets
 			return err
 		})
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, err)
 	}
 	return sum
 }
@@ -95,9 +93,7 @@ func TestLeaseExpiresAndOthersTakeOver(t *testing.T) {
 		}
 		return nil
 	})
-	if err := leader.Pause(); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, leader.Pause())
 	// This is the promise itself, and no guess about speed. The kernel counts in ticks of 4 ms.
 	leaseEnd := time.Now().Add(guestLease() + 8*time.Millisecond)
 	sharedBy(t, others...)
@@ -153,9 +149,7 @@ func TestKernelWithoutIPv6(t *testing.T) {
 	sharedBy(t, l.Nodes...)
 	servedBy(t, l, serviceAddr, l.Nodes...)
 
-	if err := errors.Join(n.Kill(), n.Start()); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, errors.Join(n.Kill(), n.Start()))
 	sharedBy(t, l.Nodes...)
 	servedBy(t, l, serviceAddr, l.Nodes...)
 }

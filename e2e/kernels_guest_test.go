@@ -18,6 +18,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/require"
+
 	"earshot/e2e/lab"
 	"earshot/e2e/load"
 	"earshot/internal/devtools/testenv"
@@ -60,9 +62,7 @@ func guestService(address netip.Addr) lab.Service {
 // startAndShare starts all agents, and waits until they share the buckets.
 func startAndShare(t *testing.T, l *lab.Lab) {
 	t.Helper()
-	if err := l.StartAll(); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, l.StartAll())
 	sharedBy(t, l.Nodes...)
 }
 
@@ -71,9 +71,7 @@ func startAndShare(t *testing.T, l *lab.Lab) {
 func sharedBy(t *testing.T, nodes ...*lab.Node) {
 	t.Helper()
 	for _, n := range nodes {
-		if err := n.AwaitReady(formLimit); err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, n.AwaitReady(formLimit))
 	}
 	ctx, cancel := context.WithTimeout(t.Context(), formLimit)
 	defer cancel()
@@ -152,9 +150,7 @@ func servedBy(t *testing.T, l *lab.Lab, address netip.Addr, nodes ...*lab.Node) 
 // awaitFlows waits until a generator has finished 25 more requests.
 func awaitFlows(t *testing.T, run *load.Run) {
 	t.Helper()
-	if err := run.AwaitMore(25, moveLimit); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, run.AwaitMore(25, moveLimit))
 }
 
 // host is a namespace in which programs can run.

@@ -9,6 +9,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/require"
+
 	"earshot/e2e/lab"
 )
 
@@ -82,9 +84,7 @@ func TestBondVLANAndBridge(t *testing.T) {
 	}
 	for _, n := range l.Nodes {
 		onBond.build(t, l, n)
-		if err := client.RouteFrom(n.Namespace); err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, client.RouteFrom(n.Namespace))
 		runIn(t, n.Namespace, "ip link add link bond0 name bond0.7 up type vlan id 7")
 		runIn(t, n.Namespace, "ip link add br0 up type %s", onBridge.kind)
 		runIn(t, n.Namespace, "ip link add link bond0 name bond0.8 up master br0 type vlan id 8")
@@ -95,9 +95,7 @@ func TestBondVLANAndBridge(t *testing.T) {
 
 	n := l.Nodes[1]
 	awaitLinkFile(t, n.Namespace, "bond0/bonding/active_slave", "eth1")
-	if err := n.Port.Unplug(); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, n.Port.Unplug())
 	awaitLinkFile(t, n.Namespace, "bond0/bonding/active_slave", secondCard)
 	if c, code := runCheck(t, n); code != 0 || c.complains("`interface: ") || c.complains("balance-alb") {
 		t.Errorf("check: exit status %d: %+v", code, c.complaints())
@@ -117,9 +115,7 @@ func TestCardBelowAnotherInterfaceIsNamed(t *testing.T) {
 			l := newEmptyLab(t, lab.Options{Nodes: 1, Services: map[string]lab.Service{"web": guestService(serviceAddr)}})
 			n := l.Nodes[0]
 			u.build(t, l, n)
-			if err := n.WriteConfig(); err != nil {
-				t.Fatal(err)
-			}
+			require.NoError(t, n.WriteConfig())
 			c, code := runCheck(t, n)
 			if !c.complains(u.name) {
 				t.Errorf("check does not name %s: %+v", u.name, c.complaints())

@@ -11,6 +11,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/require"
+
 	"earshot/e2e/lab"
 	"earshot/e2e/load"
 	"earshot/nft/nfttest"
@@ -32,9 +34,7 @@ func TestListingsOfRunningNodesLoad(t *testing.T) {
 	startAndShare(t, l)
 	// A machine that boots has the interface, and no rules yet.
 	booting, err := lab.NewNamespace("booting")
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	defer booting.Close()
 	runIn(t, booting, "ip link add eth1 type veth peer name switch")
 
@@ -78,14 +78,10 @@ func TestListingsOfRunningNodesLoad(t *testing.T) {
 func loadRules(t *testing.T, n *lab.Namespace, rules string, flags ...string) string {
 	t.Helper()
 	file := filepath.Join(os.TempDir(), "nftables.conf")
-	if err := os.WriteFile(file, []byte(rules), 0o600); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, os.WriteFile(file, []byte(rules), 0o600))
 	defer os.Remove(file)
 	r, err := n.Run(t.Context(), lab.Command{Path: "nft", Args: append(flags, "-f", file)})
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	if r.Code == 0 {
 		return ""
 	}

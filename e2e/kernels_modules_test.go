@@ -13,6 +13,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 	"golang.org/x/sys/unix"
 
 	"earshot/e2e/lab"
@@ -33,9 +35,7 @@ func TestFirstStartLoadsItsModules(t *testing.T) {
 	confined := withUnitCapabilities(t, bin)
 	for _, n := range l.Nodes {
 		n.SetBin(confined)
-		if err := n.Start(); err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, n.Start())
 		n.SetBin(bin)
 	}
 	sharedBy(t, l.Nodes...)
@@ -78,9 +78,7 @@ func withUnitCapabilities(t *testing.T, bin string) string {
 	}
 	path := filepath.Join(t.TempDir(), "earshot")
 	script := fmt.Sprintf("#!/bin/sh\nexec capsh --drop=%s --shell=%s -- \"$@\"\n", strings.Join(dropped, ","), bin)
-	if err := os.WriteFile(path, []byte(script), 0o755); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, os.WriteFile(path, []byte(script), 0o755))
 	return path
 }
 
@@ -96,9 +94,7 @@ func TestMissingModulesAreNamed(t *testing.T) {
 			continue // a part of nf_tables since Linux 6.2
 		}
 		t.Run(module, func(t *testing.T) {
-			if err != nil {
-				t.Fatalf("modinfo %s: %v", module, err)
-			}
+			require.NoError(t, err, "modinfo %s", module)
 			hideModule(t, module, strings.TrimSpace(string(file)))
 			service := guestService(serviceAddr)
 			if strings.HasSuffix(module, "_netdev") {
@@ -106,9 +102,7 @@ func TestMissingModulesAreNamed(t *testing.T) {
 			}
 			l := newEmptyLab(t, lab.Options{Nodes: 1, Services: map[string]lab.Service{"web": service}})
 			n := l.Nodes[0]
-			if err := n.WriteConfig(); err != nil {
-				t.Fatal(err)
-			}
+			require.NoError(t, n.WriteConfig())
 			c, code := runCheck(t, n)
 			if !c.complains(module) {
 				t.Errorf("check does not name the module: %+v", c.complaints())
@@ -140,13 +134,9 @@ func moduleLoaded(module string) bool {
 // hideModule makes the kernel one without a module, until the test ends.
 func hideModule(t *testing.T, module, file string) {
 	t.Helper()
-	if err := os.Rename(file, file+".hidden"); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, os.Rename(file, file+".hidden"))
 	t.Cleanup(func() {
-		if err := os.Rename(file+".hidden", file); err != nil {
-			t.Error(err)
-		}
+		assert.NoError(t, os.Rename(file+".hidden", file))
 	})
 	// The namespaces of the test before may still use it.
 	lab.Eventually(t, formLimit, "unload "+module, func() error { return unloadModule(module) })

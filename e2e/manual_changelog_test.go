@@ -7,6 +7,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/require"
+
 	"earshot/internal/devtools/release"
 )
 
@@ -15,9 +17,7 @@ func releasedCommands(t *testing.T, commit string) []string {
 	t.Helper()
 	// The layout of help differs between releases. That of completion does not.
 	out, err := exec.CommandContext(t.Context(), releasedProgram(t, commit), "__complete", "").Output()
-	if err != nil {
-		t.Fatalf("list the commands of %s: %v", commit, err)
-	}
+	require.NoError(t, err, "list the commands of %s", commit)
 	var commands []string
 	for _, match := range regexp.MustCompile(`(?m)^([a-z]+)\t`).FindAllStringSubmatch(string(out), -1) {
 		commands = append(commands, match[1])
@@ -32,9 +32,7 @@ func releasedCommands(t *testing.T, commit string) []string {
 func TestTheChangelogHasEachCommandInTheReleaseThatBroughtIt(t *testing.T) {
 	t.Parallel()
 	changelog, err := os.ReadFile("../CHANGELOG.md")
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	known := map[string]bool{"help": true, "completion": true} // these come from cobra
 	for _, commit := range release.All() {
 		_, section, found := strings.Cut(string(changelog), " ("+commit+")\n")

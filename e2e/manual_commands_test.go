@@ -39,7 +39,7 @@ func TestTheCommandsOfTheManualRun(t *testing.T) {
 				case strings.HasPrefix(line, "ssh n1 "):
 					newMachine(t, l.Nodes[3]).sh(`ssh() { shift; EARSHOT_SOCKET=` + n1.root + `/run/earshot.sock "$@"; }; ` + line)
 				case strings.HasPrefix(line, "tcpdump "):
-					mustSay(t, n1.sh("timeout 5 "+line+" || [ $? = 124 ]"), "listening on")
+					testenv.Contains(t, n1.sh("timeout 5 "+line+" || [ $? = 124 ]"), "listening on")
 				case strings.HasSuffix(line, "--follow"): // it runs until it is interrupted
 					n1.sh(`timeout 1 "$BIN"` + strings.TrimPrefix(line, "earshot") + ` || [ $? = 124 ]`)
 				case regexp.MustCompile(`^earshot (service (add|set|remove)|apply|key rotate)`).MatchString(line):

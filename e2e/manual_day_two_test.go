@@ -8,7 +8,10 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/require"
+
 	"earshot/e2e/lab"
+	"earshot/internal/devtools/testenv"
 )
 
 // Every routine job is one command on one node. No file is edited, and no request fails.
@@ -40,11 +43,14 @@ func TestRoutineJobsUnderLoad(t *testing.T) {
 	job(n3, join(job(n2, join(invitation))))
 	files := n1.file("/etc/earshot/earshot.yaml") + n2.file("/etc/earshot/earshot.yaml")
 
-	mustSay(t, job(n2, fmt.Sprintf("earshot service add %s %d --name api --yes", secondAddr, apiPort)), "check      tcp/8443")
+	testenv.Contains(t, job(n2, fmt.Sprintf("earshot service add %s %d --name api --yes", secondAddr, apiPort)), "check      tcp/8443")
 	awaitStatus(t, n1.Node, "all nodes serve the new service", owners("api", "n1", "n2", "n3"))
 	plan.Target = netip.AddrPortFrom(secondAddr, apiPort)
 	second := generate(t, l, plan)
-	more := func() { mustDo(t, first.AwaitMore(200, moveLimit), second.AwaitMore(200, moveLimit)) }
+	more := func() {
+		require.NoError(t, first.AwaitMore(200, moveLimit))
+		require.NoError(t, second.AwaitMore(200, moveLimit))
+	}
 	more()
 	job(n3, "earshot service set api hash=sourceip-sourceport --yes")
 	more()

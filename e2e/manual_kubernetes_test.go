@@ -17,6 +17,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/require"
 	"github.com/vishvananda/netlink"
 
 	"earshot/e2e/lab"
@@ -47,9 +48,7 @@ func (k kubeNode) daemon(name, flags string) *lab.Process {
 	c := k.command("exec " + testenv.Kubernetes(k.t, name) + " " + flags)
 	c.Log = k.Path(name + ".log")
 	p, err := k.Namespace.Start(c)
-	if err != nil {
-		k.t.Fatal(err)
-	}
+	require.NoError(k.t, err)
 	k.t.Cleanup(func() {
 		if log := k.read(c.Log); k.t.Failed() {
 			k.t.Logf("%s on %s:\n%s", name, k.Name, log[max(len(log)-3000, 0):])
@@ -100,7 +99,7 @@ func newKubeNode(t *testing.T, m *machine, pod string, key []byte) kubeNode {
 	m.add("/run/kubectl", "#!/bin/sh\nexec "+testenv.Kubernetes(t, "kubectl")+` --kubeconfig /run/kubeconfig --cache-dir /run/cache --request-timeout 10s "$@"`)
 	m.sh("chmod +x /run/kubectl")
 	container := newContainer(t, m.Node)
-	mustDo(t, container.Do(func() error {
+	require.NoError(t, container.Do(func() error {
 		link, err := netlink.LinkByName("eth0")
 		address, _ := netlink.ParseAddr(pod + "/24")
 		if err != nil {
@@ -109,7 +108,7 @@ func newKubeNode(t *testing.T, m *machine, pod string, key []byte) kubeNode {
 		return netlink.AddrAdd(link, address)
 	}))
 	server, err := load.Serve(container, load.Service{Name: m.Name, HTTP: []string{":80"}})
-	mustDo(t, err)
+	require.NoError(t, err)
 	t.Cleanup(func() { _ = server.Close() })
 	return k
 }
@@ -170,7 +169,7 @@ func TestKubernetes(t *testing.T) {
 	testenv.Tool(t, "nft")
 	apiServer, ingress, reboot := kubernetesCommands(t)
 	signing, err := rsa.GenerateKey(rand.Reader, 2048)
-	mustDo(t, err)
+	require.NoError(t, err)
 	key := pem.EncodeToMemory(&pem.Block{Type: "RSA PRIVATE KEY", Bytes: x509.MarshalPKCS1PrivateKey(signing)})
 	l, m1, m2 := newMachines(t)
 	// The pods have numbers that no caller of newContainerHost takes.
@@ -249,10 +248,11 @@ func TestKubernetes(t *testing.T) {
 	visits("n1", "n2")
 	served("api", "n1", "n2")
 
-	mustDo(t, first.Signal(syscall.SIGKILL))
+	require.NoError(t, first.Signal(syscall.SIGKILL))
 	served("api", "n2")
 	n1.eventually("kubectl get --raw /readyz")
-	mustDo(t, lab.Armed(t.Context(), l.Nodes), n1.Port.Unplug())
+	require.NoError(t, lab.Armed(t.Context(), l.Nodes))
+	require.NoError(t, n1.Port.Unplug())
 	n1.killAll()
 	visits("n2")
 }

@@ -7,6 +7,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/require"
+
 	"earshot/e2e/lab"
 	"earshot/internal/devtools/guide"
 	"earshot/internal/devtools/testenv"
@@ -101,8 +103,6 @@ func (m *machine) awaitSuccess(line string) {
 func (m *machine) losePower() {
 	m.t.Helper()
 	err := m.Port.Unplug()
-	if err != nil {
-		m.t.Fatal(err)
-	}
+	require.NoError(m.t, err)
 	m.killAll()
 }

@@ -12,6 +12,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/require"
+
 	"earshot/coordinator/api"
 	"earshot/e2e/lab"
 	"earshot/internal/devtools/guide"
@@ -176,9 +178,7 @@ func TestTheRecipeForMariaDB(t *testing.T) {
 		allServed(t, m.Name+" takes writes", clients, insertsRow)
 		m.sh("mariadb -Nse 'select server from app.log order by id desc limit 1' | grep -x " + m.Name)
 		_, err := fmt.Sscan(m.sql("select count(*) from app.log"), &rows)
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, err)
 	}
 	takesWrites(n1)
 
@@ -197,9 +197,7 @@ func TestTheRecipeForMariaDB(t *testing.T) {
 	t.Log("the old primary returns read-only, without replication")
 	n2.startMariaDB("")
 	err := n2.Port.Replug()
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	n2.startAgent()
 	w.awaitDatabase("n1", warning.Barred)
 	n2.awaitChecks()
@@ -259,9 +257,7 @@ func TestTheRecipeForGalera(t *testing.T) {
 	pool := visitorOf(t, n3, "db", l.Clients[0])
 	err := pool.with("tcp", 3306, func(conn net.Conn) error {
 		err := errors.Join(mysqlLogIn(conn), mysqlInsert(conn))
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, err)
 		n3.sh("mariadb -Nse 'select server from app.log order by id desc limit 1' | grep -x n3")
 		n3.sh("nft 'table ip cut { chain in { type filter hook input priority 0; tcp dport 4567 drop; tcp sport 4567 drop; }; }'")
 		n3.awaitSuccess(`mariadb -Nse "show status like 'wsrep_cluster_status'" | grep non-Primary`)

@@ -15,6 +15,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/require"
+
 	"earshot/e2e/lab"
 	"earshot/internal/devtools/guide"
 )
@@ -42,7 +44,7 @@ func newLaggingPair(t *testing.T) laggingPair {
 // write inserts the rows through the virtual IP.
 func (p laggingPair) write() {
 	p.t.Helper()
-	mustDo(p.t, p.client.with("tcp", 3306, func(conn net.Conn) error {
+	require.NoError(p.t, p.client.with("tcp", 3306, func(conn net.Conn) error {
 		err := errors.Join(conn.SetDeadline(time.Now().Add(recipeLimit)), mysqlLogIn(conn))
 		for i := 0; i < acknowledgedRows && err == nil; i++ {
 			err = mysqlInsert(conn)
@@ -55,7 +57,7 @@ func (p laggingPair) write() {
 func (p laggingPair) lock() (unlock func()) {
 	p.t.Helper()
 	_, err := p.n2.Namespace.Start(p.n2.command("exec mariadb -e 'flush tables with read lock; do sleep(3600)'"))
-	mustDo(p.t, err)
+	require.NoError(p.t, err)
 	const backup = "select id from information_schema.processlist where info like 'do sleep%'"
 	p.n2.awaitSuccess(`mariadb -Nse "` + backup + `" | grep .`)
 	return func() { p.n2.sql("kill " + p.n2.sql(backup)) }
@@ -91,7 +93,7 @@ func (p laggingPair) promotes(position string) {
 // restartPrimary brings n1's server back, read-only, and spares n2 the minute until its next attempt to connect.
 func (p laggingPair) restartPrimary() {
 	p.t.Helper()
-	mustDo(p.t, p.n1.Port.Replug())
+	require.NoError(p.t, p.n1.Port.Replug())
 	p.n1.startMariaDB("")
 	p.n2.sql("stop replica; start replica")
 }
@@ -173,7 +175,7 @@ func TestTheRecipeForMariaDBKnowsEachValueOfReadOnly(t *testing.T) {
 	t.Parallel()
 	_, script := mariaDBRecipe.file(t, "sbin/db-role\n")
 	dir := t.TempDir()
-	mustDo(t, os.WriteFile(filepath.Join(dir, "role"), []byte(`mariadb() { echo "$READ_ONLY"; }`+"\n"+script), 0o600))
+	require.NoError(t, os.WriteFile(filepath.Join(dir, "role"), []byte(`mariadb() { echo "$READ_ONLY"; }`+"\n"+script), 0o600))
 	for value, isPrimary := range map[string]bool{
 		"0": true, "OFF": true, "1": false, "ON": false, "NO_LOCK": false, "NO_LOCK_NO_ADMIN": false, "": false,
 	} {
@@ -224,7 +226,7 @@ func TestTheRecipeForSentinelLosesNoWriteInASwitchover(t *testing.T) {
 	n1.awaitSuccess("redis-cli info replication | grep -c state=online | grep -x 2")
 	n1.write("/run/sentinel.conf", "dir /run\nsentinel monitor db 192.168.56.11 6379 1\n")
 	_, err := n1.Namespace.Start(n1.command("exec redis-server /run/sentinel.conf --sentinel"))
-	mustDo(t, err)
+	require.NoError(t, err)
 	n1.awaitSuccess("redis-cli -p 26379 sentinel replicas db | grep -cx ok | grep -x 2")
 	page.install(t, "services:", n1, n2, n3)
 	startByFiles(n1, n2, n3)
@@ -241,7 +243,7 @@ func TestTheRecipeForSentinelLosesNoWriteInASwitchover(t *testing.T) {
 	n3.awaitDatabase("n1")
 
 	t.Log("a client writes during the switchover")
-	mustDo(t, redisCounts(client))
+	require.NoError(t, redisCounts(client))
 	acknowledged := 2
 	if run("sentinel failover") != 0 {
 		t.Fatal("no failover has begun")

@@ -15,6 +15,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/require"
+
 	"earshot/coordinator/api"
 	"earshot/e2e/lab"
 	"earshot/internal/devtools/guide"
@@ -25,9 +27,7 @@ import (
 func (m *machine) serveApplication() (stop func()) {
 	m.t.Helper()
 	listener, err := m.Listen("tcp", "127.0.0.1:8080")
-	if err != nil {
-		m.t.Fatal(err)
-	}
+	require.NoError(m.t, err)
 	server := &http.Server{ReadHeaderTimeout: time.Minute, Handler: http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
 		_, _ = io.WriteString(w, "application on "+m.Name)
 	})}
@@ -163,9 +163,7 @@ func TestTheRecipeForCaddy(t *testing.T) {
 	// The authority's requests reach the near node.
 	near, far := n1, n2
 	which, err := n1.API.Which(t.Context(), "web", authority.Port.Addr.String(), "")
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	if which.Node == far.Name {
 		near, far = far, near
 	}

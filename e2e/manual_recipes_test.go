@@ -9,6 +9,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/require"
+
 	"earshot/e2e/lab"
 	"earshot/internal/devtools/guide"
 	"earshot/internal/devtools/testenv"
@@ -94,13 +96,9 @@ func withBackends(t *testing.T, l *lab.Lab, _ ...*machine) visit {
 	t.Helper()
 	host := l.Clients[0]
 	for _, address := range []string{"192.168.56.31", "192.168.56.32"} {
-		if err := host.AddAddress(address + "/24"); err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, host.AddAddress(address+"/24"))
 		ln, err := host.Listen("tcp", address+":8080")
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, err)
 		backend := &http.Server{ReadHeaderTimeout: time.Minute, Handler: http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
 			_, _ = io.WriteString(w, "backend")
 		})}
@@ -204,12 +202,8 @@ func (r recipe) run(t *testing.T) {
 		awaitShares(t, f.name+": n2 is back", n1, n2)
 		allServed(t, "after "+f.name, clients, use)
 	}
-	if err := lab.Armed(t.Context(), l.Nodes); err != nil {
-		t.Fatal(err)
-	}
-	if err := n1.Port.Unplug(); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, lab.Armed(t.Context(), l.Nodes))
+	require.NoError(t, n1.Port.Unplug())
 	n1.killAll()
 	allServed(t, "power loss", clients, use)
 }

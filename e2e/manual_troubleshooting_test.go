@@ -8,6 +8,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/require"
+
 	"earshot/coordinator/api"
 	"earshot/e2e/lab"
 )
@@ -94,9 +96,7 @@ func (c trouble) hasRow(page string) bool {
 func TestTroubleshootingLeadsToTheCure(t *testing.T) {
 	longTest(t)
 	page, err := os.ReadFile("../docs/troubleshooting.md")
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	for name, c := range troubles() {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()

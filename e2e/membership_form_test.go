@@ -8,6 +8,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/require"
+
 	"earshot/e2e/lab"
 	"earshot/raftstore"
 )
@@ -21,27 +23,19 @@ func TestAFounderWithoutItsDiskFoundsNoSecondCluster(t *testing.T) {
 	for _, n := range l.Nodes {
 		n.Config.Form, n.Config.Peers = false, []string{founder.Address()}
 	}
-	if err := errors.Join(os.Mkdir(founder.Path("data"), 0o700), os.WriteFile(founder.Path("data/"+raftstore.LeaveToForm), nil, 0o600)); err != nil {
-		t.Fatal(err)
-	}
-	if err := l.StartAll(); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, errors.Join(os.Mkdir(founder.Path("data"), 0o700), os.WriteFile(founder.Path("data/"+raftstore.LeaveToForm), nil, 0o600)))
+	require.NoError(t, l.StartAll())
 	whole(t, l, formLimit)
 	if _, err := os.Stat(founder.Path("data/" + raftstore.LeaveToForm)); err == nil {
 		t.Error("the founder may still found a cluster")
 	}
-	if err := errors.Join(founder.Kill(), founder.Wipe()); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, errors.Join(founder.Kill(), founder.Wipe()))
 	endsSaying(t, founder, "may only join", "hint: run `earshot invite` on a node that runs")
 	if status, err := founder.Agent().Wait(t.Context()); err != nil || status != misuse {
 		t.Errorf("exit status %d, %v: systemd would start it again", status, err)
 	}
 	founder.Config.Peers = []string{l.Nodes[1].Address()}
-	if err := founder.Start(); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, founder.Start())
 	whole(t, l, formLimit)
 	answersAll(t, l)
 }
@@ -54,9 +48,7 @@ func TestTwoClustersOnOneAddress(t *testing.T) {
 	for _, n := range l.Nodes {
 		n.Config.Peers = []string{n.Address()}
 	}
-	if err := l.StartAll(); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, l.StartAll())
 	n1, n2 := l.Nodes[0], l.Nodes[1]
 	words := func(other *lab.Node) string {
 		return fmt.Sprintf("another cluster serves %s, too: %s (MAC %s on eth1)", serviceAddr, other.Name, other.Port.MAC)
@@ -77,11 +69,7 @@ func TestTwoClustersOnOneAddress(t *testing.T) {
 	if c, _ := runCheck(t, n1); !c.says("warn", words(n2)) {
 		t.Errorf("the check does not name it: %+v", c.Findings)
 	}
-	if err := n2.Stop(); err != nil {
-		t.Fatal(err)
-	}
-	if err := n2.Flush(); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, n2.Stop())
+	require.NoError(t, n2.Flush())
 	warns(n1, n2, false)
 }

@@ -6,10 +6,13 @@ import (
 	"net/netip"
 	"testing"
 
+	"github.com/stretchr/testify/require"
+
 	"earshot/coordinator/api"
 	"earshot/e2e/lab"
 	"earshot/e2e/load"
 	"earshot/internal/devtools/release"
+	"earshot/internal/devtools/testenv"
 )
 
 // A history that works meets one from the past, and has a service that the other has never had.
@@ -45,7 +48,12 @@ func TestANewClusterOutlivesTheOldVoter(t *testing.T) {
 	}
 	losesPower(t, l, old)
 	anew.Config.Peers = []string{anew.Address()}
-	mustDo(t, anew.Kill(), anew.Flush(), anew.Wipe(), anew.WriteConfig(), anew.Start(), anew.AwaitReady(formLimit))
+	require.NoError(t, anew.Kill())
+	require.NoError(t, anew.Flush())
+	require.NoError(t, anew.Wipe())
+	require.NoError(t, anew.WriteConfig())
+	require.NoError(t, anew.Start())
+	require.NoError(t, anew.AwaitReady(formLimit))
 	addsNew(t, anew)
 	newIsServed(t, l)
 	plan := openConnections(l)
@@ -66,13 +74,14 @@ func recoveredInTheWrongVLAN(t *testing.T) (l *lab.Lab, recovered *lab.Node) {
 	t.Helper()
 	l = threeNodes(t)
 	recovered = l.Nodes[2]
-	mustDo(t, l.CutOffClients(recovered), l.Isolate(recovered))
+	require.NoError(t, l.CutOffClients(recovered))
+	require.NoError(t, l.Isolate(recovered))
 	awaitStatus(t, l.Nodes[0], "the others serve", func(s api.Status) error { return lab.Whole(s, l.Names(recovered)...) })
 	addsNew(t, l.Nodes[0])
 	newIsServed(t, l)
-	mustDo(t, recovered.Kill())
+	require.NoError(t, recovered.Kill())
 	command(t, recovered, "recover", "--config", recovered.ConfigFile(), "--yes")
-	mustDo(t, recovered.Start())
+	require.NoError(t, recovered.Start())
 	statusSays(t, recovered, "n1 and n2 are down")
 	return l, recovered
 }
@@ -83,23 +92,24 @@ func TestARecoveryTakesAWorkingServiceAlong(t *testing.T) {
 	longTest(t)
 	l, recovered := recoveredInTheWrongVLAN(t)
 	n := l.Nodes[0]
-	mustDo(t, l.Heal())
+	require.NoError(t, l.Heal())
 	statusSays(t, recovered, append([]string{"n1 discarded its own cluster state", "n2 discarded its own cluster state"}, newIsTakenAlong...)...)
 	newIsServed(t, l)
 	whole(t, l, rejoinLimit)
 
 	// 0.6.0 does not know the note, and the latest release does. Both open the directory, and leave the note in it.
 	for _, program := range []string{releasedProgram(t, release.Sixth), releasedProgram(t, release.Latest), n.Bin()} {
-		mustDo(t, n.Stop())
+		require.NoError(t, n.Stop())
 		n.SetBin(program)
-		mustDo(t, n.Start())
+		require.NoError(t, n.Start())
 		whole(t, l, formLimit)
 	}
 	command(t, n, "reload")
 	statusSays(t, recovered, "n1 discarded its own cluster state", "n2 discarded its own cluster state")
-	mustSay(t, command(t, n, "status", "--seen"), "[history_lost]")
+	testenv.Contains(t, command(t, n, "status", "--seen"), "[history_lost]")
 	allHealthy(t, 2, l.Nodes...)
-	mustDo(t, n.Stop(), n.Start())
+	require.NoError(t, n.Stop())
+	require.NoError(t, n.Start())
 	allHealthy(t, 2, l.Nodes...)
 }
 
@@ -110,7 +120,7 @@ func TestARecoveryTakesAServiceOfForgottenNodesAlong(t *testing.T) {
 	for _, name := range l.Names(recovered) {
 		command(t, recovered, "forget", name)
 	}
-	mustDo(t, l.Heal())
+	require.NoError(t, l.Heal())
 	statusSays(t, recovered, newIsTakenAlong...)
 	newIsServed(t, l)
 	lab.Eventually(t, rejoinLimit, "the forgotten nodes end", func() error {

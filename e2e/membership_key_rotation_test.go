@@ -11,6 +11,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/require"
+
 	"earshot/e2e/lab"
 	"earshot/e2e/load"
 	"earshot/internal/devtools/release"
@@ -43,20 +45,16 @@ func settledKey(n *lab.Node) (string, error) {
 	return state.ID, err
 }
 
-func mustDo(t *testing.T, errs ...error) {
-	t.Helper()
-	if err := errors.Join(errs...); err != nil {
-		t.Fatal(err)
-	}
-}
-
 // readOnlyConfig moves the config and the key of a node into a directory that its agent cannot write, as
 // the systemd unit has it. It returns the config file.
 func readOnlyConfig(t *testing.T, n *lab.Node) string {
 	t.Helper()
 	dir := n.Path("config")
 	n.Config.KeyFile = dir + "/key"
-	mustDo(t, os.Mkdir(dir, 0o755), n.WriteConfig(), os.Rename(n.Path("key"), n.Config.KeyFile), os.Rename(n.ConfigFile(), dir+"/earshot.yaml"))
+	require.NoError(t, os.Mkdir(dir, 0o755))
+	require.NoError(t, n.WriteConfig())
+	require.NoError(t, os.Rename(n.Path("key"), n.Config.KeyFile))
+	require.NoError(t, os.Rename(n.ConfigFile(), dir+"/earshot.yaml"))
 	script := fmt.Sprintf("mount --bind %[1]s %[1]s && mount -o remount,bind,ro %[1]s && ! touch %[1]s/key", dir)
 	r, err := n.Namespace.Run(t.Context(), lab.Command{Path: "sh", Args: []string{"-c", script}})
 	if err != nil || r.Code != 0 {
@@ -72,7 +70,9 @@ func TestKeyRotation(t *testing.T) {
 	l := newLab(t, lab.Options{Nodes: 3, Mature: "0s", Services: map[string]lab.Service{"web": web("sourceip", "tcp/80")}})
 	n1, n2, n3 := l.Nodes[0], l.Nodes[1], l.Nodes[2]
 	config := readOnlyConfig(t, n1)
-	mustDo(t, n1.StartAgent("--config", config), n2.Start(), n3.Start())
+	require.NoError(t, n1.StartAgent("--config", config))
+	require.NoError(t, n2.Start())
+	require.NoError(t, n3.Start())
 	whole(t, l, formLimit)
 	if text := refusedCommand(t, n1, "key", "rotate"); !strings.Contains(text, "--yes") {
 		t.Errorf("without a terminal:\n%s", text)
@@ -99,19 +99,22 @@ func TestKeyRotation(t *testing.T) {
 			})
 		}
 	}
-	mustDo(t, n1.Kill(), n1.StartAgent("--config", config))
+	require.NoError(t, n1.Kill())
+	require.NoError(t, n1.StartAgent("--config", config))
 	lab.Eventually(t, formLimit, "n1 is back with the rotated key", func() error { _, err := settledKey(n1); return err })
 
-	mustDo(t, n3.Kill())
+	require.NoError(t, n3.Kill())
 	if text := refusedCommand(t, n2, "key", "rotate", "--yes"); !strings.Contains(text, "n3 does not answer") {
 		t.Errorf("with a missing member:\n%s", text)
 	}
 	if command(t, n2, "key", "show") != key {
 		t.Error("a refused rotation has changed the key")
 	}
-	mustDo(t, n3.Flush(), n3.Wipe())
+	require.NoError(t, n3.Flush())
+	require.NoError(t, n3.Wipe())
 	endsSaying(t, n3, "another cluster key", "earshot key show")
-	mustDo(t, n3.WriteKey(key), n3.Start())
+	require.NoError(t, n3.WriteKey(key))
+	require.NoError(t, n3.Start())
 	lab.Eventually(t, 2*formLimit, "n3 has joined with the new key", func() error { _, err := settledKey(n3); return err })
 }
 
@@ -175,7 +178,7 @@ func rotationStep(n *lab.Node, old string) int {
 func beginCommand(t *testing.T, n *lab.Node, args ...string) *lab.Process {
 	t.Helper()
 	p, err := n.Namespace.Start(lab.Command{Path: n.Bin(), Args: args, Env: []string{"EARSHOT_SOCKET=" + n.Path("sock")}, Log: n.Path("command.log")})
-	mustDo(t, err)
+	require.NoError(t, err)
 	return p
 }
 
@@ -201,13 +204,13 @@ func TestKeyRotationSurvivesCrashes(t *testing.T) {
 					time.Sleep(rand.N(50 * time.Millisecond))
 				}
 				for _, n := range victims {
-					mustDo(t, n.Kill())
+					require.NoError(t, n.Kill())
 					killedAt[rotationStep(n, old)]++
 				}
 				_ = rotation.Kill()                                                // it may have ended
 				time.Sleep(rand.N(testLease*3/2) / (1 + rand.N[time.Duration](4))) // sometimes it is declared dead
 				for _, n := range victims {
-					mustDo(t, n.Start())
+					require.NoError(t, n.Start())
 				}
 				lab.Eventually(t, rotationLimit, fmt.Sprintf("recovery in round %d, after step %d", round, step), func() error { return recovered(l) })
 				if step > 0 && command(t, operator, "key", "show") == old {

@@ -6,8 +6,11 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/require"
+
 	"earshot/e2e/lab"
 	"earshot/e2e/load"
+	"earshot/internal/devtools/testenv"
 	"earshot/raftstore/transport"
 )
 
@@ -19,33 +22,34 @@ func TestALostVoterReturnsAfterARotation(t *testing.T) {
 	losesPower(t, l, voter)
 	survives(t, other)
 	servedSoon(t, l, load.HTTP, webPort) // until a client has come, no hint names a recovery
-	mustSay(t, refusedCommand(t, other, "invite"), "earshot recover")
-	mustDo(t, other.Stop())
+	testenv.Contains(t, refusedCommand(t, other, "invite"), "earshot recover")
+	require.NoError(t, other.Stop())
 	command(t, other, "recover", "--config", other.ConfigFile(), "--yes")
-	mustDo(t, other.Start())
+	require.NoError(t, other.Start())
 	becomes(t, formLimit, other, "everything with the survivor", alone(other))
-	mustSay(t, command(t, other, "forget", voter.Name), "earshot key rotate")
+	testenv.Contains(t, command(t, other, "forget", voter.Name), "earshot key rotate")
 	rotateKey(t, other)
 
 	news, open := generate(t, l, newConnections(l)), generate(t, l, openConnections(l))
-	mustDo(t, voter.Flush(), l.SetLink(voter, true))
+	require.NoError(t, voter.Flush())
+	require.NoError(t, l.SetLink(voter, true))
 	endsSaying(t, voter, "replaced this node's key by a rotation", "earshot leave")
-	mustDo(t, news.AwaitMore(200, moveLimit))
+	require.NoError(t, news.AwaitMore(200, moveLimit))
 	noFailure(t, "new connections", finish(t, "new connections", news))
 	noFailure(t, "open connections", finish(t, "open connections", open))
-	mustSay(t, command(t, voter, "leave", "--config", voter.ConfigFile(), "--yes"), "is not a member any more")
+	testenv.Contains(t, command(t, voter, "leave", "--config", voter.ConfigFile(), "--yes"), "is not a member any more")
 }
 
 func TestAKeyFileThatWouldLockOutIsAWarning(t *testing.T) {
 	t.Parallel()
 	l := newCluster(t, lab.Options{Nodes: 1, Services: map[string]lab.Service{"web": web("sourceip", "tcp/80")}})
 	n := l.Nodes[0]
-	mustDo(t, n.WriteKey(transport.GenerateKey().Text()))
+	require.NoError(t, n.WriteKey(transport.GenerateKey().Text()))
 	command(t, n, "reload")
 	awaitStatus(t, n, "the warning", warns("a restart would lock this node out"))
 	r, err := n.Run("check", "--config", n.ConfigFile())
-	mustDo(t, err)
-	mustSay(t, r.Stdout, "a restart would lock this node out")
+	require.NoError(t, err)
+	testenv.Contains(t, r.Stdout, "a restart would lock this node out")
 	command(t, n, "key", "save", "--config", n.ConfigFile())
 	awaitStatus(t, n, "its end", noWarning)
 }
@@ -55,23 +59,27 @@ func TestTheWarningsLeadToAKeyThatWasReplacedByHand(t *testing.T) {
 	t.Parallel()
 	l := newCluster(t, lab.Options{Nodes: 1, Services: map[string]lab.Service{"web": web("sourceip", "tcp/80")}})
 	n, key := l.Nodes[0], transport.GenerateKey().Text()
-	restart := func() { mustDo(t, n.Stop(), n.StartAgent("--config", n.ConfigFile(), "--last-good")) }
+	restart := func() {
+		require.NoError(t, n.Stop())
+		require.NoError(t, n.StartAgent("--config", n.ConfigFile(), "--last-good"))
+	}
 	restart()
 	lab.Eventually(t, formLimit, "the last good key is saved", func() error {
 		_, err := os.Stat(filepath.Join(n.Config.DataDir, "last-good.json"))
 		return err
 	})
-	mustDo(t, n.WriteKey(key), os.Chmod(n.Config.KeyFile, 0o644))
+	require.NoError(t, n.WriteKey(key))
+	require.NoError(t, os.Chmod(n.Config.KeyFile, 0o644))
 	restart()
 	statusSays(t, n, "still counts, also after a restart", "chmod 600")
 	r, err := n.Run("status")
 	if err != nil || strings.Contains(r.Stdout, "save`") {
 		t.Errorf("the advice would overwrite the new key: %s%v", r.Stdout, err)
 	}
-	mustDo(t, os.Chmod(n.Config.KeyFile, 0o600))
+	require.NoError(t, os.Chmod(n.Config.KeyFile, 0o600))
 	command(t, n, "reload")
 	statusSays(t, n, "still counts", "restart their agents")
 	restart()
 	statusSays(t, n, "healthy")
-	mustSay(t, command(t, n, "key", "show"), key)
+	testenv.Contains(t, command(t, n, "key", "show"), key)
 }

@@ -10,8 +10,11 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/require"
+
 	"earshot/e2e/lab"
 	"earshot/e2e/load"
+	"earshot/internal/devtools/testenv"
 )
 
 // leave runs `earshot leave` on a node.
@@ -66,7 +69,7 @@ func TestLeaveAndJoinAgain(t *testing.T) {
 	if code == 0 || !strings.Contains(question, "--yes") {
 		t.Fatalf("leave does not ask first: status %d\n%s", code, question)
 	}
-	mustSay(t, n1.sh("earshot leave --yes"), "disabled earshot.service", "earshot key rotate")
+	testenv.Contains(t, n1.sh("earshot leave --yes"), "disabled earshot.service", "earshot key rotate")
 	if text := n1.sh("earshot flush"); text != "nothing to remove\n" {
 		t.Errorf("left in the kernel:\n%s", text)
 	}
@@ -92,7 +95,7 @@ func TestLeaveUnderLoad(t *testing.T) {
 	witness := l.Nodes[4]
 	rest := l.Nodes[:4]
 	witness.Config.Role, witness.Config.Services = "witness", nil
-	mustDo(t, l.StartAll())
+	require.NoError(t, l.StartAll())
 	lab.Eventually(t, formLimit, "five voters", func() error {
 		s, err := statusOf(witness)
 		if err == nil && !s.node(witness.Name).Voter {
@@ -119,7 +122,7 @@ func TestLeaveUnderLoad(t *testing.T) {
 	}
 	rotateKey(t, rest[0])
 	gone.Config.Peers = []string{rest[0].Address()}
-	mustDo(t, gone.Wipe())
+	require.NoError(t, gone.Wipe())
 	endsSaying(t, gone, "another cluster key")
 	noFailure(t, "new connections", finish(t, "new connections", news))
 	answeredOnce(t, w, load.TCP)
@@ -145,7 +148,7 @@ func TestLeaveIsRefusedWithoutASafeQuorum(t *testing.T) {
 			t.Errorf("the refusal lacks %q:\n%s", words, text)
 		}
 	}
-	mustDo(t, l.Nodes[2].Kill())
+	require.NoError(t, l.Nodes[2].Kill())
 	becomes(t, moveLimit, n1, "n3 has failed", func(s status) error {
 		if s.node("n3").State != "failed" {
 			return errors.New("not yet")
@@ -153,7 +156,7 @@ func TestLeaveIsRefusedWithoutASafeQuorum(t *testing.T) {
 		return nil
 	})
 	refused("would lose its quorum without n3")
-	mustDo(t, l.Nodes[1].Kill())
+	require.NoError(t, l.Nodes[1].Kill())
 	becomes(t, moveLimit, n1, "no quorum", func(s status) error {
 		if s.Cluster.Quorum {
 			return errors.New("not yet")
@@ -161,7 +164,8 @@ func TestLeaveIsRefusedWithoutASafeQuorum(t *testing.T) {
 		return nil
 	})
 	refused("not part of a cluster with a quorum")
-	mustDo(t, l.Nodes[1].Start(), l.Nodes[2].Start())
+	require.NoError(t, l.Nodes[1].Start())
+	require.NoError(t, l.Nodes[2].Start())
 	whole(t, l, 2*formLimit)
 }
 
@@ -181,14 +185,15 @@ func TestInterruptedLeave(t *testing.T) {
 				_ = first.Kill() // it may have ended
 				if crash && n.Running() {
 					_ = n.Kill() // as above
-					mustDo(t, n.Start())
+					require.NoError(t, n.Start())
 				}
 				lab.Eventually(t, 2*moveLimit, "the command finishes", func() error { // the agent may be starting
 					_, err := n.Command(args...)
 					return err
 				})
 				hasLeft(t, n, allBut(l.Nodes, n)...)
-				mustDo(t, n.Wipe(), n.Start())
+				require.NoError(t, n.Wipe())
+				require.NoError(t, n.Start())
 				whole(t, l, formLimit)
 			}
 		})

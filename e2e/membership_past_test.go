@@ -12,6 +12,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/require"
 	"go.etcd.io/bbolt"
 
 	"earshot/coordinator/api"
@@ -87,15 +88,15 @@ func watchClients(t *testing.T, l *lab.Lab, connected []netip.Addr) (judge func(
 	fresh.Rate, fresh.Timeout = 100, takeOverLimit
 	lasting.Rate, lasting.Count, lasting.Timeout, lasting.Sources = 100, 20, rejoinLimit, connected
 	news, open := generate(t, l, fresh), generate(t, l, lasting)
-	mustDo(t, open.AwaitMore(2*lasting.Count, moveLimit))
+	require.NoError(t, open.AwaitMore(2*lasting.Count, moveLimit))
 	return func() {
 		t.Helper()
 		since := time.Now()
-		mustDo(t, news.AwaitMore(100, moveLimit))
+		require.NoError(t, news.AwaitMore(100, moveLimit))
 		noFailure(t, "open connections", finish(t, "open connections", open))
 		noFailure(t, "new connections in the end", finish(t, "new connections", news).Since(since))
 		v, err := w.Answers(load.TCP)
-		mustDo(t, err)
+		require.NoError(t, err)
 		if len(v.Twice) > 0 {
 			t.Errorf("%d of %d SYNs were answered twice, such as %s", len(v.Twice), v.Asked, v.Twice[0])
 		}
@@ -113,14 +114,17 @@ func clientsAt(t *testing.T, l *lab.Lab, n *lab.Node) []netip.Addr {
 func imageOf(t *testing.T, n *lab.Node) string {
 	t.Helper()
 	image := t.TempDir()
-	mustDo(t, n.Pause(), os.CopyFS(image, os.DirFS(n.Config.DataDir)), n.Resume())
+	require.NoError(t, n.Pause())
+	require.NoError(t, os.CopyFS(image, os.DirFS(n.Config.DataDir)))
+	require.NoError(t, n.Resume())
 	return image
 }
 
 func bootsFrom(t *testing.T, l *lab.Lab, n *lab.Node, image string) {
 	t.Helper()
 	losesPower(t, l, n)
-	mustDo(t, n.Wipe(), os.CopyFS(n.Config.DataDir, os.DirFS(image)))
+	require.NoError(t, n.Wipe())
+	require.NoError(t, os.CopyFS(n.Config.DataDir, os.DirFS(image)))
 	hasPower(t, l, n)
 }
 
@@ -128,7 +132,7 @@ func bootsFrom(t *testing.T, l *lab.Lab, n *lab.Node, image string) {
 func spareFor(t *testing.T, l *lab.Lab, n *lab.Node) *lab.Node {
 	t.Helper()
 	spare, err := l.AddNode()
-	mustDo(t, err)
+	require.NoError(t, err)
 	serveOn(t, spare)
 	spare.Config.Node, spare.Config.Peers, spare.Config.HTTP = n.Name, n.Config.Peers, n.Config.HTTP
 	return spare
@@ -137,7 +141,7 @@ func spareFor(t *testing.T, l *lab.Lab, n *lab.Node) *lab.Node {
 func cloneOf(t *testing.T, l *lab.Lab, n *lab.Node) *lab.Node {
 	t.Helper()
 	clone := spareFor(t, l, n)
-	mustDo(t, os.CopyFS(clone.Config.DataDir, os.DirFS(imageOf(t, n))))
+	require.NoError(t, os.CopyFS(clone.Config.DataDir, os.DirFS(imageOf(t, n))))
 	return clone
 }
 
@@ -148,9 +152,14 @@ func freeze(t *testing.T, l *lab.Lab, n *lab.Node) *lab.Node {
 	twin := spareFor(t, l, n)
 	twin.Config.Listen = n.Config.Listen
 	shellBy(t, twin.Namespace.Run, "ip -4 address flush dev eth1")
-	mustDo(t, n.Pause(), n.Port.Unplug(), os.CopyFS(twin.Config.DataDir, os.DirFS(n.Config.DataDir)))
-	mustDo(t, twin.SetMAC(n.Port.MAC), twin.AddAddress(n.Port.Addr.String()+"/24"), l.SetLink(twin, true))
-	mustDo(t, twin.Start(), twin.AwaitReady(formLimit))
+	require.NoError(t, n.Pause())
+	require.NoError(t, n.Port.Unplug())
+	require.NoError(t, os.CopyFS(twin.Config.DataDir, os.DirFS(n.Config.DataDir)))
+	require.NoError(t, twin.SetMAC(n.Port.MAC))
+	require.NoError(t, twin.AddAddress(n.Port.Addr.String()+"/24"))
+	require.NoError(t, l.SetLink(twin, true))
+	require.NoError(t, twin.Start())
+	require.NoError(t, twin.AwaitReady(formLimit))
 	return twin
 }
 
@@ -158,7 +167,7 @@ func freeze(t *testing.T, l *lab.Lab, n *lab.Node) *lab.Node {
 func moveOn(t *testing.T, l *lab.Lab, n *lab.Node, reboots bool, members []*lab.Node) {
 	t.Helper()
 	if reboots {
-		mustDo(t, n.ShutDown())
+		require.NoError(t, n.ShutDown())
 		losesPower(t, l, n)
 		hasPower(t, l, n)
 	}
@@ -203,7 +212,8 @@ func rollBackWithRAM(reboots bool) func(*testing.T, *lab.Lab, *lab.Node, *lab.No
 		if reboots { // a large snapshot loads for longer than a lease
 			statusSays(t, other, "[node_failed]")
 		}
-		mustDo(t, n.Port.Replug(), n.Resume())
+		require.NoError(t, n.Port.Replug())
+		require.NoError(t, n.Resume())
 		stillOut(t, n, members)
 		judge()
 	}
@@ -222,7 +232,10 @@ func TestRollbackWithRAMAcrossAReboot(t *testing.T) { inEachSeat(t, "", rollBack
 func TestAnImageWithAnOldProcessNumber(t *testing.T) {
 	inEachSeat(t, "non-voter", func(t *testing.T, l *lab.Lab, n, other *lab.Node) {
 		image := imageOf(t, n)
-		mustDo(t, n.Kill(), setLastProcess(n, time.Now().Add(24*time.Hour)), n.Start(), n.AwaitReady(formLimit))
+		require.NoError(t, n.Kill())
+		require.NoError(t, setLastProcess(n, time.Now().Add(24*time.Hour)))
+		require.NoError(t, n.Start())
+		require.NoError(t, n.AwaitReady(formLimit))
 		moveOn(t, l, n, false, l.Nodes)
 		judge := watchClients(t, l, clientsAt(t, l, other))
 		bootsFrom(t, l, n, image)
@@ -293,7 +306,7 @@ func TestLostNodesBootAfterARecovery(t *testing.T) {
 			all := initAndJoinAll(t, l)
 			lost, survivor := all[:size-1], all[size-1]
 			for _, m := range lost {
-				mustDo(t, l.SetLink(m.Node, false))
+				require.NoError(t, l.SetLink(m.Node, false))
 				m.KillUnit()
 			}
 			survivor.sh("systemctl disable --now earshot; earshot recover --yes; systemctl start earshot")
@@ -301,7 +314,7 @@ func TestLostNodesBootAfterARecovery(t *testing.T) {
 			judge := watchClients(t, l, l.Clients[0].SourceList(200))
 			for _, m := range lost {
 				m.sh("earshot flush")
-				mustDo(t, l.SetLink(m.Node, true))
+				require.NoError(t, l.SetLink(m.Node, true))
 			}
 			for _, m := range lost {
 				m.sh("systemctl start earshot")
@@ -337,18 +350,23 @@ func TestAWholeClusterIsRolledBackOnPurpose(t *testing.T) {
 	image := imageOf(t, n)
 	moveOn(t, l, n, false, l.Nodes)
 	for _, each := range l.Nodes {
-		mustDo(t, each.Stop(), each.Flush())
+		require.NoError(t, each.Stop())
+		require.NoError(t, each.Flush())
 	}
-	mustDo(t, n.Wipe(), os.CopyFS(n.Config.DataDir, os.DirFS(image)))
+	require.NoError(t, n.Wipe())
+	require.NoError(t, os.CopyFS(n.Config.DataDir, os.DirFS(image)))
 	command(t, n, "recover", "--config", n.ConfigFile(), "--yes")
-	mustDo(t, n.Start(), n.AwaitReady(formLimit), l.StartAll())
+	require.NoError(t, n.Start())
+	require.NoError(t, n.AwaitReady(formLimit))
+	require.NoError(t, l.StartAll())
 	statusSays(t, n, "n2 discarded its own cluster state", "n3 discarded its own cluster state", "service new existed")
 	command(t, n, "status", "--seen")
 	allHealthy(t, 1, l.Nodes...)
 
 	// The manual's undo, after the others have rejoined.
 	for _, each := range l.Nodes {
-		mustDo(t, each.Stop(), each.Flush())
+		require.NoError(t, each.Stop())
+		require.NoError(t, each.Flush())
 	}
 	for _, each := range l.Nodes {
 		kept := "replaced-*"
@@ -357,7 +375,7 @@ func TestAWholeClusterIsRolledBackOnPurpose(t *testing.T) {
 		}
 		shellBy(t, each.Namespace.Run, fmt.Sprintf("cd %s && rm -r raft.db snapshots && cp -a %s/raft.db %[2]s/snapshots .", each.Config.DataDir, kept))
 	}
-	mustDo(t, l.StartAll())
+	require.NoError(t, l.StartAll())
 	allHealthy(t, 2, l.Nodes...)
 }
 
@@ -377,7 +395,8 @@ func TestARemovedNodeStaysOutAfterItsOwnRecovery(t *testing.T) {
 			}
 			command(t, gone, "recover", "--config", gone.ConfigFile(), "--yes")
 			judge := watchClients(t, l, l.Clients[0].SourceList(200))
-			mustDo(t, gone.Flush(), l.SetLink(gone, true))
+			require.NoError(t, gone.Flush())
+			require.NoError(t, l.SetLink(gone, true))
 			endsSaying(t, gone, why)
 			allHealthy(t, 1, members...)
 			judge()

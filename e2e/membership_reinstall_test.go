@@ -5,6 +5,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/require"
+
 	"earshot/coordinator/api"
 	"earshot/e2e/lab"
 	"earshot/internal/devtools/release"
@@ -35,20 +37,23 @@ func TestAReinstalledLeaderRejoins(t *testing.T) {
 			for _, o := range l.Nodes {
 				if o != n && c.others != "" {
 					o.SetBin(releasedProgram(t, c.others))
-					mustDo(t, o.Kill(), o.Start(), o.AwaitReady(formLimit))
+					require.NoError(t, o.Kill())
+					require.NoError(t, o.Start())
+					require.NoError(t, o.AwaitReady(formLimit))
 					whole(t, l, formLimit)
 				}
 			}
 			losesPower(t, l, n)
 			n.Config.Peers = []string{n.Address()}
-			mustDo(t, n.Wipe(), n.WriteConfig())
+			require.NoError(t, n.Wipe())
+			require.NoError(t, n.WriteConfig())
 			before := len(n.Log())
 			if c.late {
 				blockAgents(t, n)
 			}
 			hasPower(t, l, n)
 			if c.late {
-				mustDo(t, n.AwaitReady(formLimit))
+				require.NoError(t, n.AwaitReady(formLimit))
 				awaitStatus(t, n, "it serves alone", func(s api.Status) error { return lab.Whole(s, n.Name) })
 				shellBy(t, n.Namespace.Run, "nft delete table inet blockin; nft delete table inet blockout")
 			}

@@ -8,6 +8,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/require"
+
 	"earshot/e2e/lab"
 	"earshot/e2e/load"
 )
@@ -28,9 +30,7 @@ func becomes(t *testing.T, limit time.Duration, n *lab.Node, what string, wanted
 func refusedCommand(t *testing.T, n *lab.Node, args ...string) string {
 	t.Helper()
 	r, err := n.Run(args...)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	if r.Code == 0 {
 		t.Errorf("earshot %q on %s: not refused\n%s", args, n.Name, r.Stdout)
 	}
@@ -41,9 +41,7 @@ func refusedCommand(t *testing.T, n *lab.Node, args ...string) string {
 func endsSaying(t *testing.T, n *lab.Node, words ...string) {
 	t.Helper()
 	before := len(n.Log())
-	if err := n.Start(); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, n.Start())
 	lab.Eventually(t, formLimit, "end of the agent of "+n.Name, func() error {
 		if n.Running() {
 			return errors.New("it runs")
@@ -77,9 +75,7 @@ func TestForgottenNodeComesBackAsANewOneOnly(t *testing.T) {
 	if text := refusedCommand(t, operator, "forget", gone.Name); !strings.Contains(text, "alive") || !strings.Contains(text, "hint: stop its agent") {
 		t.Errorf("forget a living node:\n%s", text)
 	}
-	if err := gone.Kill(); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, gone.Kill())
 	becomes(t, moveLimit, operator, "death of "+gone.Name, func(s status) error {
 		if got := s.node(gone.Name).State; got != "failed" {
 			return errors.New(got)
@@ -100,12 +96,8 @@ func TestForgottenNodeComesBackAsANewOneOnly(t *testing.T) {
 		return nil
 	})
 	endsSaying(t, gone, "forgotten", "hint: its data directory is useless now")
-	if err := gone.Wipe(); err != nil {
-		t.Fatal(err)
-	}
-	if err := gone.Start(); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, gone.Wipe())
+	require.NoError(t, gone.Start())
 	t.Logf("whole again after %v", whole(t, l, formLimit))
 	answersAll(t, l)
 }
@@ -117,16 +109,12 @@ func TestWitnessKeepsTwoNodesACluster(t *testing.T) {
 	l := newLab(t, lab.Options{Nodes: 3, Services: map[string]lab.Service{"web": web("sourceip-sourceport", "tcp/80")}})
 	n1, n2, witness := l.Nodes[0], l.Nodes[1], l.Nodes[2]
 	witness.Config.Role, witness.Config.Services = "witness", nil
-	if err := errors.Join(witness.WriteConfig(), n1.Start(), n2.Start()); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, errors.Join(witness.WriteConfig(), n1.Start(), n2.Start()))
 	before := snapshot(t, witness)
 	_, err := witness.Namespace.Start(lab.Command{
 		Path: witness.Bin(), Args: []string{"agent", "--config", witness.ConfigFile()}, Unprivileged: true, Log: witness.Path("log"),
 	})
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	becomes(t, formLimit, n1, "two nodes and a witness", func(s status) error {
 		w := s.node(witness.Name)
 		if !w.Voter || !w.Alive || w.LeaseMS != 0 || w.State != "in" {
@@ -147,17 +135,13 @@ func TestWitnessKeepsTwoNodesACluster(t *testing.T) {
 			t.Errorf("earshot %q: %s", args, text)
 		}
 	}
-	if err := n2.Kill(); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, n2.Kill())
 	becomes(t, moveLimit, n1, "everything with "+n1.Name, alone(n1))
 	allAnswered(t, l, oneRequestEach(l, load.HTTP, webPort))
 	if after := snapshot(t, witness); after != before {
 		t.Errorf("the witness changed its kernel:\n%s", difference(before, after))
 	}
-	if err := n2.Start(); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, n2.Start())
 	becomes(t, formLimit, n1, n2.Name+" back", func(s status) error {
 		if own := s.service("web").owned(n2.Name); own != 512 {
 			return fmt.Errorf("it owns %d", own)
@@ -174,17 +158,13 @@ func TestRecoverWhenTheMajorityIsLost(t *testing.T) {
 	survivor := l.Nodes[0]
 	command(t, survivor, "move", "web", "0-9", survivor.Name)
 	for _, n := range l.Nodes[1:] {
-		if err := n.Kill(); err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, n.Kill())
 	}
 	config := survivor.ConfigFile()
 	if text := refusedCommand(t, survivor, "recover", "--config", config, "--yes"); !strings.Contains(text, "already running") || !strings.Contains(text, "hint: stop it first") {
 		t.Errorf("recover while the agent runs:\n%s", text)
 	}
-	if err := survivor.Stop(); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, survivor.Stop())
 	if text := refusedCommand(t, survivor, "recover", "--config", config); !strings.Contains(text, "--yes") {
 		t.Errorf("recover without anybody to ask:\n%s", text)
 	}
@@ -195,14 +175,14 @@ func TestRecoverWhenTheMajorityIsLost(t *testing.T) {
 			t.Errorf("no word of %q", want)
 		}
 	}
-	if err := survivor.Start(); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, survivor.Start())
 	becomes(t, formLimit, survivor, "everything with the survivor", alone(survivor))
 	allAnswered(t, l, oneRequestEach(l, load.HTTP, webPort))
 
 	old, lost := l.Nodes[1], l.Nodes[2]
-	mustDo(t, old.Start(), lost.Wipe(), lost.Start())
+	require.NoError(t, old.Start())
+	require.NoError(t, lost.Wipe())
+	require.NoError(t, lost.Start())
 	t.Logf("whole again after %v", whole(t, l, formLimit))
 	answersAll(t, l)
 }

@@ -12,6 +12,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/require"
+
 	"earshot/e2e/lab"
 	"earshot/e2e/load"
 	"earshot/internal/devtools/testenv"
@@ -37,9 +39,7 @@ func TestEachCriticalCodePagesAndNoOther(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "test.yaml")
 	test := fmt.Appendf(nil, `{rule_files: [%q], evaluation_interval: 15s, tests: [{interval: 15s, input_series: [%s], promql_expr_test: [
 		{expr: 'count by (job) (ALERTS{alertstate="firing",severity="page"})', eval_time: 1m, exp_samples: [%s]}]}]}`, rules, series, pages)
-	if err := errors.Join(err, os.WriteFile(file, test, 0o644)); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, errors.Join(err, os.WriteFile(file, test, 0o644)))
 	if out, err := exec.Command(promtool, "test", "rules", file).CombinedOutput(); err != nil {
 		t.Errorf("%v\n%s", err, out)
 	}
@@ -50,9 +50,7 @@ func TestAFirewallOnAllNodesPagesWithinAMinute(t *testing.T) {
 	longTest(t)
 	s := newRoutedSite(t, lab.Options{Nodes: 3}, web("sourceip", "tcp/80"), func(c *lab.Config) { c.HTTP = ":7441" })
 	rules, err := filepath.Abs("../docs/earshot-alerts.yaml")
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	p := startPrometheusWith(t, s.Lab, "15s", rules)
 	s.clients()
 	began := time.Now()
@@ -111,14 +109,14 @@ func TestAlertsWithALeader(t *testing.T) {
 		l := watchedCluster(t, 3)
 		nodes, witness := l.Nodes[:2], l.Nodes[2]
 		witness.Config.Role, witness.Config.Services = "witness", nil
-		mustDo(t, l.StartAll())
+		require.NoError(t, l.StartAll())
 		awaitMetrics(t, l, nodes, "earshot_voters 3\n", `earshot_buckets{service="web",state="own"} 512`)
 		servedAndCalm(t, l)
 		conn, err := l.Clients[0].Namespace.Dial(t.Context(), "tcp", serviceAddr.String()+":80")
-		mustDo(t, err)
+		require.NoError(t, err)
 		defer conn.Close()
 		which, err := nodes[0].API.Which(t.Context(), "web", conn.LocalAddr().String(), "")
-		mustDo(t, err)
+		require.NoError(t, err)
 		command(t, nodes[0], "out", which.Node)
 		awaitMetrics(t, l, l.Nodes, `earshot_members{state="draining"} 1`)
 		servedAndCalm(t, l)
@@ -152,7 +150,7 @@ func loseLeader(t *testing.T, l *lab.Lab) {
 func noAdviceToRecover(t *testing.T, n *lab.Node) {
 	t.Helper()
 	s, err := n.API.Status(t.Context())
-	mustDo(t, err)
+	require.NoError(t, err)
 	text := fmt.Sprint(s.Details, s.Cluster.Trouble)
 	if strings.Count(text, "earshot recover") > strings.Count(text, "not run `earshot recover") {
 		t.Errorf("the status advises a recovery: %s", text)
@@ -185,9 +183,9 @@ func TestAlertsByPromises(t *testing.T) {
 		awaitPages(t, l.Nodes, "EarshotOutage", "EarshotCritical", "EarshotUnanswered")
 		noAdviceToRecover(t, l.Nodes[0])
 		for _, n := range l.Nodes {
-			mustDo(t, n.Kill())
+			require.NoError(t, n.Kill())
 		}
-		mustDo(t, l.StartAll())
+		require.NoError(t, l.StartAll())
 		awaitPages(t, l.Nodes, "EarshotNoQuorum", "EarshotSilent")
 		statusSays(t, l.Nodes[0], "this node hears n2, n3", "open TCP port 7440")
 		noAdviceToRecover(t, l.Nodes[0])

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/google/nftables"
+	"github.com/stretchr/testify/require"
 
 	"earshot/e2e/lab"
 )
@@ -42,9 +43,7 @@ func listen(t *testing.T, n *lab.Node, flags ...string) func() []eventLine {
 	p, err := n.Namespace.Start(lab.Command{
 		Path: n.Bin(), Args: append([]string{"events", "--json"}, flags...), Env: []string{"EARSHOT_SOCKET=" + n.Path("sock")}, Log: file,
 	})
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	t.Cleanup(func() { _ = p.Kill() })
 	return func() []eventLine {
 		text, _ := os.ReadFile(file)
@@ -116,9 +115,7 @@ func TestEventsHooksAndReload(t *testing.T) {
 			"on_fail": fmt.Sprintf(`sh -c "echo \$EARSHOT_SELF sees \$EARSHOT_NODE fail >>%s"`, out(n, "fail")),
 		}
 	}
-	if err := l.StartAll(); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, l.StartAll())
 	whole(t, l, formLimit)
 	events := listen(t, n1)
 	// Events before the start of the listener are lost. So read the config again until it reports
@@ -145,16 +142,12 @@ func TestEventsHooksAndReload(t *testing.T) {
 	}
 
 	// A hook hangs on every node, and no move waits for it.
-	if err := n3.Kill(); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, n3.Kill())
 	awaitEvents(t, events, "fail n3")
 	shareBecomes(t, n1, "n3", func(own int) bool { return own == 0 })
 	awaitLine(t, out(n1, "fail"), "n1 sees n3 fail")
 	awaitLine(t, out(n2, "fail"), "n2 sees n3 fail")
-	if err := n3.Start(); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, n3.Start())
 	awaitEvents(t, events, "back n3")
 	whole(t, l, formLimit)
 
@@ -162,9 +155,7 @@ func TestEventsHooksAndReload(t *testing.T) {
 	for _, n := range []*lab.Node{n1, n2} {
 		n.Config.Hooks = map[string]string{"on_out": fmt.Sprintf(`sh -c "echo \$EARSHOT_SELF sees \$EARSHOT_NODE out >>%s"`, out(n, "out"))}
 		n.Config.Lease *= 2
-		if err := n.WriteConfig(); err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, n.WriteConfig())
 	}
 	if said := command(t, n1, "reload"); !strings.Contains(said, "in effect: hooks\n") || !strings.Contains(said, "restart the agent to change: lease\n") {
 		t.Errorf("reload says %q", said)
@@ -176,21 +167,15 @@ func TestEventsHooksAndReload(t *testing.T) {
 
 	// A wrong config changes nothing and is reported.
 	for _, n := range []*lab.Node{n1, n2} {
-		if err := os.WriteFile(n.ConfigFile(), []byte("lease: soon\n"), 0o600); err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, os.WriteFile(n.ConfigFile(), []byte("lease: soon\n"), 0o600))
 	}
 	if r, err := n1.Run("reload"); err != nil || r.Code != 2 || !strings.Contains(r.Stderr, `"soon" is not a duration`) {
 		t.Errorf("nonsense: %+v, %v", r, err)
 	}
 	inStatus(t, n1, "n1: config file has an error", true)
 	inStatus(t, n1, "n2: config file has an error", true)
-	if err := n1.WriteConfig(); err != nil {
-		t.Fatal(err)
-	}
-	if err := n1.Agent().Signal(syscall.SIGHUP); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, n1.WriteConfig())
+	require.NoError(t, n1.Agent().Signal(syscall.SIGHUP))
 	inStatus(t, n1, "n1: config file has an error", false)
 
 	deleteTables(t, n1)
@@ -225,7 +210,5 @@ func deleteTables(t *testing.T, n *lab.Node) {
 		c.FlushRuleset()
 		return c.Flush()
 	})
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 }

@@ -10,6 +10,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/require"
+
 	"earshot/e2e/lab"
 	"earshot/internal/devtools/guide"
 	"earshot/internal/devtools/testenv"
@@ -30,7 +32,7 @@ func TestTheGuideToGettingPaged(t *testing.T) {
 
 	host := l.Clients[0].Namespace
 	listener, err := host.Listen("tcp", "127.0.0.1:8000")
-	mustDo(t, err)
+	require.NoError(t, err)
 	var paged atomic.Bool
 	mux := http.NewServeMux()
 	mux.HandleFunc("POST /pager", func(http.ResponseWriter, *http.Request) { paged.Store(true) })
@@ -39,15 +41,15 @@ func TestTheGuideToGettingPaged(t *testing.T) {
 	t.Cleanup(func() { _ = pager.Close() })
 
 	dir := n1.Path("prometheus")
-	mustDo(t, os.Mkdir(dir, 0o755))
-	mustDo(t, os.WriteFile(dir+"/earshot-alerts.yaml", []byte(guide.Read(t, "../docs/earshot-alerts.yaml")), 0o644))
+	require.NoError(t, os.Mkdir(dir, 0o755))
+	require.NoError(t, os.WriteFile(dir+"/earshot-alerts.yaml", []byte(guide.Read(t, "../docs/earshot-alerts.yaml")), 0o644))
 	start := func(program, config string, args ...string) {
 		text := guide.BlockWith(t, section, config).Text
 		text = strings.ReplaceAll(text, "https://alerts.example.org", "http://127.0.0.1:8000")
 		file := filepath.Join(dir, config)
-		mustDo(t, os.WriteFile(file, []byte(text), 0o644))
+		require.NoError(t, os.WriteFile(file, []byte(text), 0o644))
 		_, err := host.Start(lab.Command{Path: testenv.Tool(t, program), Log: file + ".log", Args: append(args, "--config.file="+file)})
-		mustDo(t, err)
+		require.NoError(t, err)
 	}
 	start("prometheus-alertmanager", "alertmanager.yml", "--storage.path="+dir+"/alerts", "--cluster.listen-address=")
 	start("prometheus", "prometheus.yml", "--storage.tsdb.path="+dir+"/series")

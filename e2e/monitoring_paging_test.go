@@ -13,6 +13,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/require"
+
 	"earshot/e2e/lab"
 	"earshot/internal/devtools/testenv"
 )
@@ -49,7 +51,7 @@ func alertsOf(t *testing.T, severity string, nodes ...*lab.Node) []string {
 	t.Helper()
 	promtool := testenv.Tool(t, "promtool")
 	rules, err := filepath.Abs("../docs/earshot-alerts.yaml")
-	mustDo(t, err)
+	require.NoError(t, err)
 	var series string
 	for _, n := range nodes {
 		series += scrape(t.Context(), n)
@@ -58,7 +60,7 @@ func alertsOf(t *testing.T, severity string, nodes ...*lab.Node) []string {
 	test := fmt.Appendf(nil, `{rule_files: [%q], evaluation_interval: 4m, tests: [{interval: 4m, input_series: [%s], promql_expr_test: [
 		{expr: 'count by (alertname) (ALERTS{alertstate="firing",severity=%q})', eval_time: 16m, exp_samples: []}]}]}`, rules, series, severity)
 	file := filepath.Join(t.TempDir(), "test.yaml")
-	mustDo(t, os.WriteFile(file, test, 0o644))
+	require.NoError(t, os.WriteFile(file, test, 0o644))
 	out, err := exec.Command(promtool, "test", "rules", file).CombinedOutput()
 	var names []string
 	for _, m := range alertName.FindAllSubmatch(out, -1) {

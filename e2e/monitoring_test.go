@@ -18,6 +18,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/require"
+
 	"earshot/e2e/lab"
 	"earshot/internal/devtools/testenv"
 )
@@ -49,18 +51,14 @@ func get(ctx context.Context, from *lab.Namespace, address string) (status int, 
 // hurried are the alert rules with shorter times: a test cannot wait for ten minutes.
 func hurried(t *testing.T) string {
 	rules, err := os.ReadFile("../docs/earshot-alerts.yaml")
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	for _, r := range [][2]string{
 		{`interval: 15s`, "interval: 1s"}, {`for: (15s|30s|1m)\b`, "for: 3s"}, {`for: (5|10)m\b`, "for: 20s"}, {`\[10m\]`, "[1m]"}, {`\[1h\]`, "[1m]"},
 	} {
 		rules = regexp.MustCompile(r[0]).ReplaceAll(rules, []byte(r[1]))
 	}
 	file := filepath.Join(t.TempDir(), "alerts.yaml")
-	if err := os.WriteFile(file, rules, 0o644); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, os.WriteFile(file, rules, 0o644))
 	return file
 }
 
@@ -81,15 +79,12 @@ rule_files: [%s]
 scrape_configs: [{job_name: earshot, static_configs: [{targets: [%q]}]}]
 `, interval, rules, strings.Join(targets, `", "`))
 	file := filepath.Join(dir, "prometheus.yaml")
-	if err := os.WriteFile(file, []byte(strings.ReplaceAll(config, `\"`, `"`)), 0o644); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, os.WriteFile(file, []byte(strings.ReplaceAll(config, `\"`, `"`)), 0o644))
 	p := &prometheus{t: t, host: l.Clients[0].Namespace}
-	if _, err := p.host.Start(lab.Command{Path: program, Log: filepath.Join(dir, "log"), Args: []string{
+	_, err := p.host.Start(lab.Command{Path: program, Log: filepath.Join(dir, "log"), Args: []string{
 		"--config.file=" + file, "--storage.tsdb.path=" + filepath.Join(dir, "data"), "--web.listen-address=127.0.0.1:9090",
-	}}); err != nil {
-		t.Fatal(err)
-	}
+	}})
+	require.NoError(t, err)
 	p.await("all nodes are scraped", fmt.Sprintf("count(up == 1) == %d", len(l.Nodes)))
 	return p
 }
@@ -133,9 +128,7 @@ func (p *prometheus) await(what, expr string) {
 // fired lists the alerts that have fired so far.
 func (p *prometheus) fired() []string {
 	found, err := p.query(`count by (alertname) (count_over_time(ALERTS{alertstate="firing"}[1h]))`)
-	if err != nil {
-		p.t.Fatal(err)
-	}
+	require.NoError(p.t, err)
 	names := map[string]bool{}
 	for _, labels := range found {
 		names[labels["alertname"]] = true
@@ -165,9 +158,7 @@ func setOK(t *testing.T, ok bool, nodes ...*lab.Node) {
 		if ok {
 			err = os.WriteFile(n.Path("ok"), nil, 0o644)
 		}
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, err)
 	}
 }
 
@@ -197,37 +188,26 @@ func TestMonitoringIsCalmDuringMaintenance(t *testing.T) {
 	startAgents(t, l)
 	p := startPrometheus(t, l)
 	for _, command := range [][]string{{"out", "n2", "--wait"}, {"in", "n2"}} {
-		if _, err := l.Nodes[0].Command(command...); err != nil {
-			t.Fatal(err)
-		}
+		_, err := l.Nodes[0].Command(command...)
+		require.NoError(t, err)
 	}
 	for _, n := range l.Nodes { // as an upgrade does
-		if err := n.Stop(); err != nil {
-			t.Fatal(err)
-		}
-		if err := n.Start(); err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, n.Stop())
+		require.NoError(t, n.Start())
 		whole(t, l, moveLimit)
 	}
 	// Until then the others would wait for n3 as long as for a restart.
 	p.await("all nodes have leases of their new processes", "count(earshot_answering == 1) == 3")
-	if err := l.Nodes[2].Kill(); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, l.Nodes[2].Kill())
 	p.await("Prometheus sees that a node is away", `earshot_members{state="failed"} > 0`)
-	if err := l.Nodes[2].Start(); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, l.Nodes[2].Start())
 	whole(t, l, moveLimit)
 	p.await("Prometheus sees the cluster whole", `count(earshot_answering == 1) == 3 and max(earshot_members{state="failed"}) == 0`)
 	if fired := p.fired(); len(fired) > 0 {
 		t.Errorf("alerts during maintenance: %v", fired)
 	}
 	dashboard, err := os.ReadFile("../docs/earshot-dashboard.json")
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	var panels struct {
 		Panels []struct {
 			Title, Type string
@@ -237,9 +217,7 @@ func TestMonitoringIsCalmDuringMaintenance(t *testing.T) {
 			}
 		}
 	}
-	if err := json.Unmarshal(dashboard, &panels); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, json.Unmarshal(dashboard, &panels))
 	shown := 0
 	for _, panel := range panels.Panels {
 		for _, target := range panel.Targets {
@@ -267,9 +245,7 @@ func TestEveryAlertFires(t *testing.T) {
 		n.Config.Peers = []string{n1.Address(), n2.Address(), n3.Address()}
 	}
 	stranger.Config.Peers = []string{stranger.Address()} // it forms a cluster of its own
-	if err := l.StartAll(); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, l.StartAll())
 	p := startPrometheus(t, l)
 	fires := func(alerts ...string) {
 		t.Helper()
@@ -279,54 +255,31 @@ func TestEveryAlertFires(t *testing.T) {
 	}
 
 	fires("AnsweredTwice")
-	if err := stranger.Kill(); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, stranger.Kill())
 
-	if err := l.Clients[0].AddAddress(serviceAddr.String() + "/24"); err != nil {
-		t.Fatal(err)
-	}
-	if err := os.WriteFile(n1.ConfigFile(), []byte("services: 7\n"), 0o644); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, l.Clients[0].AddAddress(serviceAddr.String()+"/24"))
+	require.NoError(t, os.WriteFile(n1.ConfigFile(), []byte("services: 7\n"), 0o644))
 	if r, err := n1.Run("reload"); err != nil || r.Code == 0 {
 		t.Fatalf("a wrong config was taken: %v", err)
 	}
 	setOK(t, false, n1, n2, n3)
 	for range 6 {
-		if err := n2.FlushRuleset(); err != nil {
-			t.Fatal(err)
-		}
-		if err := n3.Pause(); err != nil {
-			t.Fatal(err)
-		}
-		if err := lab.Wait(t.Context(), testLease); err != nil {
-			t.Fatal(err)
-		}
-		if err := n3.Resume(); err != nil {
-			t.Fatal(err)
-		}
-		if err := lab.Wait(t.Context(), testLease); err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, n2.FlushRuleset())
+		require.NoError(t, n3.Pause())
+		require.NoError(t, lab.Wait(t.Context(), testLease))
+		require.NoError(t, n3.Resume())
+		require.NoError(t, lab.Wait(t.Context(), testLease))
 	}
 	fires("RepairedAgain", "LeaseNarrow", "NobodyServes", "CannotServe", "ConfigDiffers", "AddressConflict", "Outage", "Critical")
 
 	for _, name := range []string{"n1", "n2"} {
-		if _, err := n3.Command("out", name); err != nil {
-			t.Fatal(err)
-		}
+		_, err := n3.Command("out", name)
+		require.NoError(t, err)
 	}
-	if err := n3.Kill(); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, n3.Kill())
 	fires("Unanswered", "Down", "NodeFailed", "NoSpareVoter")
-	if err := n2.Kill(); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, n2.Kill())
 	fires("NoQuorum", "Silent", "Warning")
-	if err := n1.Kill(); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, n1.Kill())
 	fires("ClusterDown")
 }

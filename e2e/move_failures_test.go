@@ -8,6 +8,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/require"
+
 	"earshot/e2e/lab"
 )
 
@@ -94,20 +96,13 @@ func (c *clientMix) othersTookOver(dead, operator *lab.Node) {
 // it again.
 func (c handMove) killDuring(victim *lab.Node, meanwhile ...func() error) *lab.Node {
 	c.t.Helper()
-	c.must(victim.Kill())
+	require.NoError(c.t, victim.Kill())
 	for _, do := range meanwhile {
-		c.must(do())
+		require.NoError(c.t, do())
 	}
 	c.othersTookOver(victim, c.third)
-	c.must(victim.Start())
+	require.NoError(c.t, victim.Start())
 	return victim
-}
-
-func (c *clientMix) must(err error) {
-	c.t.Helper()
-	if err != nil {
-		c.t.Fatal(err)
-	}
 }
 
 // A node fails while it takes buckets over or gives them away. Its own flows are lost. Others are
@@ -126,7 +121,7 @@ func TestAFailureInTheMiddleOfAMove(t *testing.T) {
 		}},
 		{"the new owner is killed with held packets", false, func(c handMove) *lab.Node {
 			c.handOver()
-			c.must(c.former.Pause()) // so that it does not answer questions about its flows
+			require.NoError(c.t, c.former.Pause()) // so that it does not answer questions about its flows
 			lab.Eventually(c.t, moveLimit, "packets are queued", func() error {
 				use, err := c.next.QueueUse(heldQueue)
 				if err == nil && use.Waiting == 0 {
@@ -142,29 +137,29 @@ func TestAFailureInTheMiddleOfAMove(t *testing.T) {
 		}},
 		{"the new owner stops for long", true, func(c handMove) *lab.Node {
 			c.handOver()
-			c.must(c.next.Pause())
+			require.NoError(c.t, c.next.Pause())
 			c.othersTookOver(c.next, c.third)
-			c.must(c.next.Resume())
+			require.NoError(c.t, c.next.Resume())
 			return c.next
 		}},
 		{"the former owner stops for long", true, func(c handMove) *lab.Node {
-			c.must(c.former.Pause()) // so that it does not release the buckets
+			require.NoError(c.t, c.former.Pause()) // so that it does not release the buckets
 			c.handOver()
 			c.othersTookOver(c.former, c.third)
-			c.must(c.former.Resume())
+			require.NoError(c.t, c.former.Resume())
 			return c.former
 		}},
 		{"the former owner stops for a moment", true, func(c handMove) *lab.Node {
-			c.must(c.former.Pause())
+			require.NoError(c.t, c.former.Pause())
 			c.handOver()
-			c.must(c.former.Resume())
+			require.NoError(c.t, c.former.Resume())
 			return nil
 		}},
 		{"the new owner stops for a moment", true, func(c handMove) *lab.Node {
 			c.handOver()
-			c.must(c.next.Pause())
+			require.NoError(c.t, c.next.Pause())
 			_, err := statusOf(c.third)
-			c.must(errors.Join(err, c.next.Resume()))
+			require.NoError(c.t, errors.Join(err, c.next.Resume()))
 			return nil
 		}},
 	} {

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/mdlayher/packet"
+	"github.com/stretchr/testify/require"
 	"golang.org/x/sys/unix"
 
 	"earshot/e2e/lab"
@@ -50,7 +51,7 @@ func TestAFloodAtMovingBuckets(t *testing.T) {
 			c.wait()
 		}
 		use, err := c.next.QueueUse(heldQueue)
-		c.must(err)
+		require.NoError(c.t, err)
 		stop()
 		t.Logf("%d packets of the flood; the new owner's queue was given %d and had no room for %d", <-sent, use.Given, use.Lost)
 		if use.Given < floodHeld {
@@ -58,7 +59,7 @@ func TestAFloodAtMovingBuckets(t *testing.T) {
 		}
 		for _, n := range c.lab.Nodes {
 			most, err := peakMemory(n)
-			c.must(err)
+			require.NoError(c.t, err)
 			t.Logf("the agent of %s had %d KiB at most", n.Name, most)
 			if most > agentMost {
 				t.Errorf("the agent of %s had %d KiB at most, more than %d", n.Name, most, agentMost)
@@ -78,10 +79,10 @@ func (c handMove) spoofed() [][]byte {
 	c.t.Helper()
 	st := ask(c.t, c.third)
 	moving, err := hashmode.ParseSet(handMoved, 1024)
-	c.must(err)
+	require.NoError(c.t, err)
 	flooder := c.lab.Clients[1]
 	mac, err := net.ParseMAC(st.service("web").MAC)
-	c.must(err)
+	require.NoError(c.t, err)
 	var frames [][]byte
 	for len(frames) < floodFrames {
 		p := nfttest.Packet{Protocol: nfttest.TCP, Flags: nfttest.SYN, Seq: rand.Uint32()}

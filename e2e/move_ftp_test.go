@@ -13,6 +13,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"earshot/e2e/lab"
 	"earshot/internal/devtools/testenv"
 )
@@ -22,13 +25,10 @@ func serveFTP(t *testing.T, n *lab.Node) {
 	t.Helper()
 	config := "listen=YES\nrun_as_launching_user=YES\nanonymous_enable=YES\nno_anon_password=YES\nseccomp_sandbox=NO\n" +
 		"isolate=NO\nisolate_network=NO\nmax_per_ip=0\nanon_root=" + n.Path("ftp") + "\n"
-	if err := errors.Join(os.Mkdir(n.Path("ftp"), 0o755), os.WriteFile(n.Path("ftp/name"), []byte(n.Name), 0o644),
-		os.WriteFile(n.Path("vsftpd.conf"), []byte(config), 0o644)); err != nil {
-		t.Fatal(err)
-	}
-	if _, err := n.Namespace.Start(lab.Command{Path: testenv.Tool(t, "vsftpd"), Args: []string{n.Path("vsftpd.conf")}, Log: n.Path("vsftpd.log")}); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, errors.Join(os.Mkdir(n.Path("ftp"), 0o755), os.WriteFile(n.Path("ftp/name"), []byte(n.Name), 0o644),
+		os.WriteFile(n.Path("vsftpd.conf"), []byte(config), 0o644)))
+	_, err := n.Namespace.Start(lab.Command{Path: testenv.Tool(t, "vsftpd"), Args: []string{n.Path("vsftpd.conf")}, Log: n.Path("vsftpd.log")})
+	require.NoError(t, err)
 	lab.Eventually(t, moveLimit, "vsftpd listens", func() error {
 		conn, err := n.Dial(t.Context(), "tcp", "127.0.0.1:21")
 		if err != nil {
@@ -151,9 +151,7 @@ func shortSessions(t *testing.T, client *lab.Client) (stop func()) {
 					_, err = s.fetch()
 					s.control.Close()
 				}
-				if err != nil {
-					t.Errorf("a short session: %v", err)
-				}
+				assert.NoError(t, err, "a short session")
 			}
 		})
 	}
@@ -183,9 +181,7 @@ func TestFTPSessionsSurviveOut(t *testing.T) {
 		if err == nil {
 			sessions[s], err = s.fetch()
 		}
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, err)
 		if sessions[s] == leaves.Name {
 			there++
 		}

@@ -6,6 +6,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/require"
+
 	"earshot/e2e/lab"
 	"earshot/e2e/load"
 )
@@ -32,9 +34,7 @@ func skewedLoad(t *testing.T, rate, stay int) {
 	for _, n := range l.Nodes {
 		n.Config.Mature = "1s"
 	}
-	if err := l.StartAll(); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, l.StartAll())
 	whole(t, l, formLimit)
 	awaitFormed(t, l)
 	v := ask(t, l.Nodes[0]).service("web")
@@ -90,9 +90,7 @@ func skewedLoad(t *testing.T, rate, stay int) {
 	}
 	before := news.Count()
 	const after = 250
-	if err := news.Await(before+after, time.Minute); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, news.Await(before+after, time.Minute))
 	share := map[string]int{}
 	for _, r := range news.Records()[before:] {
 		share[r.Node]++

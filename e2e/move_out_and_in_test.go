@@ -5,6 +5,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/require"
+
 	"earshot/e2e/lab"
 	"earshot/e2e/load"
 )
@@ -55,9 +57,7 @@ func outAndIn(t *testing.T, operator, n *lab.Node, news *load.Run) {
 // wait waits until as many connections have ended as begin in a second.
 func wait(t *testing.T, news *load.Run) {
 	t.Helper()
-	if err := news.AwaitMore(500, 20*time.Second); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, news.AwaitMore(500, 20*time.Second))
 }
 
 // shareBecomes waits until a node's share is as wanted and no bucket is being taken over. It

@@ -7,6 +7,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/require"
+
 	"earshot/e2e/lab"
 	"earshot/e2e/load"
 )
@@ -34,11 +36,11 @@ func TestAnotherProgramHasTheQueue(t *testing.T) {
 	longTest(t)
 	undisturbed(t, func(t *testing.T) *clientMix {
 		c := handed(t)
-		c.must(c.next.Stop())
+		require.NoError(c.t, c.next.Stop())
 		reader, err := c.next.ReadQueue(heldQueue)
-		c.must(err)
+		require.NoError(c.t, err)
 		defer reader.Close()
-		c.must(c.next.Start())
+		require.NoError(c.t, c.next.Start())
 		whole(t, c.lab, formLimit)
 		words := c.next.Name + ": it cannot queue packets, so new connections are delayed while clients move: read the packet queue: bind queue 7440: the queue is taken by"
 		awaitWarning(t, c.third, words, true)
@@ -47,7 +49,7 @@ func TestAnotherProgramHasTheQueue(t *testing.T) {
 		c.handOver()
 		sharesBecome(t, c.third, c.next.Name, func(own int) bool { return own >= 341 })
 		c.wait()
-		c.must(reader.Close())
+		require.NoError(c.t, reader.Close())
 		if n := reader.Accepted(); n > 0 {
 			t.Errorf("the other program was given %d packets, and let them in", n)
 		}
@@ -58,7 +60,7 @@ func TestAnotherProgramHasTheQueue(t *testing.T) {
 			Rate: 200, Count: 1000, Linger: 1,
 		}
 		records, err := generate(t, c.lab, p).Wait()
-		c.must(err)
+		require.NoError(c.t, err)
 		noFailure(t, "datagrams after it has gone", records)
 		return c.clientMix
 	}, func(t *testing.T, p clientResults) {

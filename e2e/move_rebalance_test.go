@@ -6,6 +6,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/require"
+
 	"earshot/e2e/lab"
 )
 
@@ -18,20 +20,14 @@ func TestAReturnResetsNoConnection(t *testing.T) {
 	service.Drain = lab.Duration(drain)
 	l := newCluster(t, lab.Options{Nodes: 3, Services: map[string]lab.Service{"web": service}})
 	operator, healthy, away := l.Nodes[0], l.Nodes[1], l.Nodes[2]
-	if err := away.Kill(); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, away.Kill())
 	shareBecomes(t, operator, away.Name, func(own int) bool { return own == 0 })
 	open := generate(t, l, openConnections(l))
 	wait(t, open)
-	if err := away.Start(); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, away.Start())
 	shareBecomes(t, operator, away.Name, func(own int) bool { return own >= service.Buckets/3 })
 	// Each connection has a request every 100 ms.
-	if err := open.AwaitMore(100*int(4*drain/(100*time.Millisecond)), time.Minute); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, open.AwaitMore(100*int(4*drain/(100*time.Millisecond)), time.Minute))
 	install(t, l, healthy, healthy.Bin())
 	lab.Eventually(t, moveLimit, "a healthy cluster with drains that have no limit", func() error {
 		if text := command(t, operator, "status"); !strings.Contains(text, "healthy") || !strings.Contains(text, "draining") || strings.Contains(text, "at most") {

@@ -5,6 +5,8 @@ import (
 	"os"
 	"testing"
 
+	"github.com/stretchr/testify/require"
+
 	"earshot/e2e/lab"
 	"earshot/e2e/load"
 )
@@ -12,9 +14,7 @@ import (
 // setWeight writes the file that has a node's weight.
 func setWeight(t *testing.T, n *lab.Node, text string) {
 	t.Helper()
-	if err := os.WriteFile(n.Path("weight"), []byte(text), 0o644); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, os.WriteFile(n.Path("weight"), []byte(text), 0o644))
 }
 
 // byWeight waits until every node has its share by these weights. It may differ from the exact one
@@ -57,9 +57,7 @@ func TestWeightsFollowTheirFiles(t *testing.T) {
 		n.Config.Weight = "file:" + n.Path("weight")
 		setWeight(t, n, fmt.Sprintln(i+1))
 	}
-	if err := l.StartAll(); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, l.StartAll())
 	whole(t, l, formLimit)
 	byWeight(t, l, 1, 2, 3)
 

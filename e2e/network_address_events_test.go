@@ -5,6 +5,7 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/stretchr/testify/require"
 	"github.com/vishvananda/netlink"
 
 	"earshot/e2e/lab"
@@ -16,9 +17,7 @@ func addressEvents(t *testing.T, l *lab.Lab, n *lab.Node) (atStop, atStart map[n
 	t.Helper()
 	updates, done := make(chan netlink.AddrUpdate, 1000), make(chan struct{})
 	defer close(done)
-	if err := n.Do(func() error { return netlink.AddrSubscribe(updates, done) }); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, n.Do(func() error { return netlink.AddrSubscribe(updates, done) }))
 	until := func(mark string) map[netip.Addr][]bool {
 		inNode(t, n, "ip", "address", "add", mark, "dev", "lo")
 		events := map[netip.Addr][]bool{}
@@ -31,16 +30,10 @@ func addressEvents(t *testing.T, l *lab.Lab, n *lab.Node) (atStop, atStart map[n
 		}
 		return events
 	}
-	if err := n.Stop(); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, n.Stop())
 	atStop = until("198.51.100.1")
-	if err := n.Start(); err != nil {
-		t.Fatal(err)
-	}
-	if err := n.AwaitReady(formLimit); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, n.Start())
+	require.NoError(t, n.AwaitReady(formLimit))
 	whole(t, l, formLimit)
 	return atStop, until("198.51.100.2")
 }

@@ -9,6 +9,7 @@ import (
 
 	"github.com/mdlayher/ethernet"
 	"github.com/mdlayher/packet"
+	"github.com/stretchr/testify/require"
 	"golang.org/x/sys/unix"
 
 	"earshot/e2e/lab"
@@ -25,13 +26,9 @@ func arpsSent(t *testing.T, n *lab.Node, length time.Duration) (count int) {
 		}
 		return err
 	})
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	defer conn.Close()
-	if err := conn.SetReadDeadline(time.Now().Add(length)); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, conn.SetReadDeadline(time.Now().Add(length)))
 	for buf := make([]byte, 2048); ; {
 		size, _, err := conn.ReadFrom(buf)
 		if err != nil {

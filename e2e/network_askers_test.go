@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/mdlayher/arp"
+	"github.com/stretchr/testify/require"
 
 	"earshot/coordinator/api"
 	"earshot/e2e/lab"
@@ -27,9 +28,7 @@ func (s routedSite) keepAsking(host *lab.Client) {
 		asker, err = arp.Dial(ifi)
 		return err
 	})
-	if err != nil {
-		s.t.Fatal(err)
-	}
+	require.NoError(s.t, err)
 	var asking sync.WaitGroup
 	s.t.Cleanup(asking.Wait)
 	asking.Go(func() {
@@ -53,9 +52,7 @@ func TestAHostThatRefusesTheClusterMACIsNamedH7(t *testing.T) {
 	s.clients()
 	s.says("", "unresolved", "the host "+refuser.Port.Addr.String()+" keeps asking")
 	got, err := s.Nodes[0].API.Status(t.Context())
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	tooLoud := slices.ContainsFunc(got.Details, func(w api.Warning) bool {
 		return w.Severity == warning.Critical || strings.Contains(w.Text, watcher.Port.Addr.String())
 	})

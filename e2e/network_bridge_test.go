@@ -6,6 +6,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/require"
+
 	"earshot/coordinator/api"
 	"earshot/e2e/lab"
 	"earshot/e2e/load"
@@ -51,9 +53,7 @@ func makeBridge(t *testing.T, l *lab.Lab, n *lab.Node, options string) {
 		inNode(t, n, "ip", strings.Fields(words)...)
 	}
 	err := l.Clients[0].RouteFrom(n.Namespace)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 }
 
 // Both bridges are made again with new MACs while the agents get no CPU. So a timer's read, and not the waiting
@@ -75,9 +75,7 @@ func TestATakeoverAfterTheBridgesWereMadeAgain(t *testing.T) {
 		paused := n.Pause()
 		inNode(t, n, "ip", "link", "delete", "br0")
 		err := errors.Join(paused, lab.Wait(t.Context(), *labLease/5), n.Resume()) // a beacon is due by then
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, err)
 	}
 	for i, n := range l.Nodes {
 		makeBridge(t, l, n, fmt.Sprintf("address 02:00:00:07:00:%02x", i))

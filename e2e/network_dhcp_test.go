@@ -7,6 +7,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/require"
+
 	"earshot/e2e/lab"
 	"earshot/internal/devtools/testenv"
 )
@@ -32,9 +34,7 @@ func TestAnInterfaceInListenKeepsItsIPVersion(t *testing.T) {
 	own := n2.Port.Addr.String() + "/24"
 	inNode(t, n2, "ip", "address", "delete", own, "dev", "eth1")
 	err := errors.Join(n2.Kill(), n2.Start())
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	lab.Eventually(t, formLimit, "the agent waits", func() error {
 		if !strings.Contains(n2.Log(), "eth1 has no IPv4 address") {
 			return fmt.Errorf("the log of %s does not say so", n2.Name)
@@ -43,9 +43,7 @@ func TestAnInterfaceInListenKeepsItsIPVersion(t *testing.T) {
 	})
 	inNode(t, n2, "ip", "address", "add", own, "dev", "eth1")
 	err = n2.AwaitReady(formLimit)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	awaitStatus(t, n2, "both serve again", settledOn("web", "n1", "n2"))
 }
 
@@ -57,9 +55,7 @@ func TestAPairMeetsAgainAfterAnOutageOfDHCP(t *testing.T) {
 		inNode(t, n, "ip", "address", "delete", n.Port.Addr.String()+"/24", "dev", "eth1")
 	}
 	err := lab.Wait(t.Context(), outage)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	for _, n := range l.Nodes {
 		if !n.Running() {
 			t.Fatalf("the agent of %s has given up its address", n.Name)

@@ -5,6 +5,8 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/stretchr/testify/require"
+
 	"earshot/e2e/lab"
 	"earshot/e2e/load"
 )
@@ -20,26 +22,18 @@ func TestTheGroupOutlivesTheAgent(t *testing.T) {
 	left := func() []load.Leave {
 		t.Helper()
 		all, err := w.Leaves()
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, err)
 		return slices.DeleteFunc(all, func(m load.Leave) bool { return m.From.String() != n.Port.MAC.String() })
 	}
 	for how, end := range map[string]func() error{"killed": n.Kill, "stopped": n.Stop} {
-		if err := end(); err != nil {
-			t.Fatal(err)
-		}
-		if err := n.Start(); err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, end())
+		require.NoError(t, n.Start())
 		whole(t, l, formLimit)
 		if all := left(); len(all) > 0 {
 			t.Errorf("%s: the node left %v", how, all)
 		}
 	}
-	if err := errors.Join(n.Kill(), n.Flush()); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, errors.Join(n.Kill(), n.Flush()))
 	lab.Eventually(t, moveLimit, "flushed: the node leaves both groups", func() error {
 		if all := left(); len(all) < 2 {
 			return errors.New("not yet")

@@ -13,6 +13,7 @@ import (
 	"github.com/mdlayher/arp"
 	"github.com/mdlayher/ethernet"
 	"github.com/mdlayher/packet"
+	"github.com/stretchr/testify/require"
 	"golang.org/x/sys/unix"
 
 	"earshot/e2e/lab"
@@ -33,15 +34,13 @@ func runOn(t *testing.T, n *lab.Node, line string) {
 func answerARPFromCache(t *testing.T, host *lab.Client, cached net.HardwareAddr) {
 	t.Helper()
 	var conn *packet.Conn
-	if err := host.Do(func() error {
+	require.NoError(t, host.Do(func() error {
 		ifi, err := net.InterfaceByName(host.Port.Device)
 		if err == nil {
 			conn, err = packet.Listen(ifi, packet.Raw, unix.ETH_P_ARP, nil)
 		}
 		return err
-	}); err != nil {
-		t.Fatal(err)
-	}
+	}))
 	t.Cleanup(func() { conn.Close() })
 	go func() {
 		for buf := make([]byte, 1500); ; {
@@ -89,9 +88,7 @@ func TestTwoNodesBehindASwitchThatAnswersFromItsCacheS20(t *testing.T) {
 				runAtBridge(t, l, "ip", "link", "set", "dev", voter.Port.SwitchPort(), "type", "bridge_slave", "neigh_suppress", "on")
 			}
 			died := time.Now()
-			if err := voter.Kill(); err != nil {
-				t.Fatal(err)
-			}
+			require.NoError(t, voter.Kill())
 			survives(t, survivor)
 			t.Logf("it took over after %v, at a lease of %v", time.Since(died), testLease)
 			plan.Rate = 50 // for longer than a claim takes to yield
@@ -151,9 +148,7 @@ func TestASaturatedLinkCostsNoLease(t *testing.T) {
 	l := newCluster(t, lab.Options{Nodes: 3, Services: relayedWeb()})
 	awaitFirstMoves(t, l)
 	sink, err := l.Clients[0].ListenPacket("udp", ":9")
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	defer sink.Close()
 	var sent atomic.Int64
 	for _, n := range l.Nodes {
@@ -161,9 +156,7 @@ func TestASaturatedLinkCostsNoLease(t *testing.T) {
 		runOn(t, n, "tc qdisc add dev eth1 parent 1:1 pfifo_fast")
 		for range 8 { // each has some 90 packets in the queue
 			conn, err := n.Dial(t.Context(), "udp", netip.AddrPortFrom(l.Clients[0].Port.Addr, 9).String())
-			if err != nil {
-				t.Fatal(err)
-			}
+			require.NoError(t, err)
 			defer conn.Close()
 			go func() {
 				for data := make([]byte, 1400); ; sent.Add(1) {

@@ -7,6 +7,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/require"
+
 	"earshot/e2e/lab"
 	"earshot/e2e/load"
 	"earshot/internal/devtools/testenv"
@@ -28,7 +30,7 @@ func newOVN(t *testing.T, vip netip.Addr) *ovn {
 	}
 	o := &ovn{guests: newGuests(t, vip)}
 	o.dir = o.n1.Path("ovn")
-	o.must(os.Mkdir(o.dir, 0o755))
+	require.NoError(o.t, os.Mkdir(o.dir, 0o755))
 	for _, name := range []string{"OVS_RUNDIR", "OVS_LOGDIR", "OVS_SYSCONFDIR", "OVN_RUNDIR", "OVN_LOGDIR", "OVN_SYSCONFDIR"} {
 		o.env = append(o.env, name+"="+o.dir)
 	}
@@ -61,7 +63,7 @@ func (o *ovn) daemon(line string) {
 	_, err := o.host.Start(lab.Command{
 		Path: "sh", Args: []string{"-ec", "cd $OVS_RUNDIR; PATH=$PATH:/usr/sbin; exec nice -n -20 " + line + " -vsyslog:off"}, Env: o.env, Log: o.dir + "/log",
 	})
-	o.must(err)
+	require.NoError(o.t, err)
 }
 
 func (o *ovn) start() {
@@ -165,7 +167,7 @@ func inBothFamilies(t *testing.T, story func(*testing.T, *ovn)) {
 func TestOVNPlain(t *testing.T) {
 	inBothFamilies(t, func(t *testing.T, o *ovn) {
 		said := o.n1.sh(o.initCommand())
-		mustNotSay(t, said+o.n2.join(said), "active=one", "mac_mode=")
+		testenv.NotContains(t, said+o.n2.join(said), "active=one", "mac_mode=")
 		o.works()
 	})
 }
@@ -182,7 +184,7 @@ func TestOVNWithoutAnAddressPair(t *testing.T) {
 	inBothFamilies(t, func(t *testing.T, o *ovn) {
 		o.portSecurity("")
 		said := o.n1.sh(o.initCommand())
-		mustSay(t, said, "allowed address pair")
+		testenv.Contains(t, said, "allowed address pair")
 		o.allowAddressPair()
 		o.cure(o.n2.join(said))
 		o.works()
@@ -205,25 +207,25 @@ func TestOVNGivesAStandbyNothing(t *testing.T) {
 		said := o.n1.sh(o.initCommand() + " active=one quorum_loss=survive")
 		count := o.attracts(o.n2)
 		refused, _ := o.n2.try(o.initCommand())
-		mustSay(t, refused, "another cluster serves")
+		testenv.Contains(t, refused, "another cluster serves")
 		o.n2.join(said)
 		o.healthy()
 		// The requests outlast a round of probes, and the kernel's checks of its neighbours.
 		plan := o.plan()
 		plan.Count, plan.Rate, plan.Timeout = 900, 20, 0
 		run, err := load.Start(o.router.Far, plan)
-		o.must(err)
+		require.NoError(o.t, err)
 		o.n2.sh("earshot check")
 		o.n1.sh("earshot check")
 		records, err := run.Wait()
-		o.must(err)
+		require.NoError(o.t, err)
 		noFailure(t, "routed clients", records)
 		if frames := count(); frames != "0" {
 			t.Errorf("%s frames of the standby attract the address", frames)
 		}
-		o.must(o.n2.ForgetNeighbours())
+		require.NoError(o.t, o.n2.ForgetNeighbours())
 		local, err := o.n2.Dial(t.Context(), "tcp", plan.Target.String())
-		o.must(err)
+		require.NoError(o.t, err)
 		defer local.Close()
 		o.served("after a program on the standby has connected")
 	})

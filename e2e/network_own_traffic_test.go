@@ -8,6 +8,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/require"
+
 	"earshot/coordinator/lease"
 	"earshot/e2e/lab"
 	"earshot/e2e/load"
@@ -22,9 +24,7 @@ func TestOwnConnectionsLeaveWithTheNodesOwnAddress(t *testing.T) {
 	c := l.Clients[0]
 	for _, to := range []netip.Addr{c.Port.Addr, c.Port.IPv6, c.Source(7)} {
 		ln, err := c.Listen("tcp", netip.AddrPortFrom(to, 9999).String())
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, err)
 		defer ln.Close()
 		for _, n := range l.Nodes {
 			want := n.Port.Addr
@@ -51,9 +51,7 @@ func TestWhatNodesSayByARP(t *testing.T) {
 	t.Parallel()
 	l := newLab(t, lab.Options{Nodes: 3, Apart: true, Services: map[string]lab.Service{"web": web("sourceip-sourceport", "tcp/80")}})
 	w := watch(t, l)
-	if err := l.StartAll(); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, l.StartAll())
 	whole(t, l, formLimit)
 	cluster := ask(t, l.Nodes[0]).service("web").MAC
 	for _, n := range l.Nodes {
@@ -64,34 +62,26 @@ func TestWhatNodesSayByARP(t *testing.T) {
 		// All nodes learn the client's address from its ARP request.
 		allAnswered(t, l, oneRequestEach(l, load.HTTP, webPort))
 		for _, n := range l.Nodes {
-			if err := n.ForgetNeighbours(); err != nil {
-				t.Fatal(err)
-			}
+			require.NoError(t, n.ForgetNeighbours())
 		}
 		allAnswered(t, l, oneRequestEach(l, load.HTTP, webPort))
 		checkARP(t, l, w, cluster)
 	})
 	t.Run("healing", func(t *testing.T) {
 		before, logged := announcements(t, w, n.Port.MAC, cluster), len(n.Log())
-		if err := l.Isolate(n); err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, l.Isolate(n))
 		lab.Eventually(t, moveLimit, "n2 loses its lease", func() error {
 			if !strings.Contains(n.Log()[logged:], lease.LogLost) {
 				return errors.New("not lost")
 			}
 			return nil
 		})
-		if err := l.Heal(); err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, l.Heal())
 		awaitAnnouncement(t, w, n.Port.MAC, cluster, before)
 	})
 	t.Run("another MAC", func(t *testing.T) {
 		mac := net.HardwareAddr{0x02, 0xea, 56, 1, 0, 12}
-		if err := n.SetMAC(mac); err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, n.SetMAC(mac))
 		awaitAnnouncement(t, w, mac, cluster, 0)
 	})
 }
@@ -100,9 +90,7 @@ func TestWhatNodesSayByARP(t *testing.T) {
 func announcements(t *testing.T, w *load.Capture, from net.HardwareAddr, cluster string) int {
 	t.Helper()
 	all, err := w.ARPs()
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	count := 0
 	for _, a := range all {
 		if a.From.String() == from.String() && a.Sender == serviceAddr && a.Target == serviceAddr && a.SenderMAC.String() == cluster {
@@ -127,9 +115,7 @@ func awaitAnnouncement(t *testing.T, w *load.Capture, from net.HardwareAddr, clu
 func checkARP(t *testing.T, l *lab.Lab, w *load.Capture, cluster string) {
 	t.Helper()
 	all, err := w.ARPs()
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	asked := map[string]int{}
 	for _, a := range all {
 		for _, n := range l.Nodes {
@@ -167,9 +153,7 @@ func TestAStrangerWithASharedAddressIsFound(t *testing.T) {
 	l := newCluster(t, lab.Options{Nodes: 2, Clients: 2, Services: map[string]lab.Service{"four": four, "six": six}})
 	otherHost := l.Clients[1]
 	for _, address := range []string{four.Address, six.Address} {
-		if err := otherHost.AddAddress(address); err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, otherHost.AddAddress(address))
 	}
 	found := lab.Eventually(t, formLimit+moveLimit, "warnings", func() error {
 		text := command(t, l.Nodes[0], "status")

@@ -8,6 +8,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/require"
+
 	"earshot/e2e/lab"
 	"earshot/e2e/load"
 	"earshot/internal/devtools/testenv"
@@ -31,7 +33,7 @@ func newGuests(t *testing.T, vip netip.Addr) *guests {
 	g.Lab, g.n1, g.n2 = newMachines(t)
 	var err error
 	g.router, err = g.AddRouter(1500)
-	g.must(err)
+	require.NoError(g.t, err)
 	for _, m := range g.both() {
 		m.sh(fmt.Sprintf("ip route replace default via %s; ip route replace default via %s", g.router.Port.Addr, g.router.Port.IPv6))
 	}
@@ -40,13 +42,6 @@ func newGuests(t *testing.T, vip netip.Addr) *guests {
 }
 
 func (g *guests) both() []*machine { return []*machine{g.n1, g.n2} }
-
-func (g *guests) must(err error) {
-	g.t.Helper()
-	if err != nil {
-		g.t.Fatal(err)
-	}
-}
 
 // script runs shell commands on a host that is no node.
 func (g *guests) script(on *lab.Namespace, text string, env ...string) string {
@@ -62,10 +57,10 @@ func (g *guests) script(on *lab.Namespace, text string, env ...string) string {
 func (g *guests) newHost(name string, ports ...*lab.Port) *lab.Namespace {
 	g.t.Helper()
 	host, err := lab.NewNamespace(name)
-	g.must(err)
+	require.NoError(g.t, err)
 	g.t.Cleanup(host.Close)
 	anchor, err := host.Start(lab.Command{Path: "sleep", Args: []string{"infinity"}})
-	g.must(err)
+	require.NoError(g.t, err)
 	for _, p := range ports {
 		runAtBridge(g.t, g.Lab, "ip", "link", "set", "dev", p.SwitchPort(), "netns", fmt.Sprint(anchor.Pid()), "up")
 	}
@@ -87,10 +82,10 @@ func printedCure(t *testing.T, said string) string {
 // cure runs the command that join has printed. check must have the same.
 func (g *guests) cure(said string) {
 	g.t.Helper()
-	mustSay(g.t, said, "one node serves all clients")
+	testenv.Contains(g.t, said, "one node serves all clients")
 	command := printedCure(g.t, said)
 	checked, _ := g.n1.try("earshot check")
-	mustSay(g.t, printedCure(g.t, checked), command)
+	testenv.Contains(g.t, printedCure(g.t, checked), command)
 	g.n2.sh(command)
 }
 
@@ -102,7 +97,7 @@ func (g *guests) refusesAddressInUse() {
 	if code == 0 {
 		g.t.Fatalf("init takes an address that is in use:\n%s", said)
 	}
-	mustSay(g.t, said, "the host with MAC "+g.n2.Port.MAC.String())
+	testenv.Contains(g.t, said, "the host with MAC "+g.n2.Port.MAC.String())
 	g.n2.sh(fmt.Sprintf("ip addr del %s/%d dev eth1", g.vip, g.vip.BitLen()))
 }
 
@@ -123,11 +118,11 @@ func (g *guests) requests() load.Records {
 	// Each round has its own ports: the userspace conntrack of Open vSwitch 3.1 can abort when they are used again.
 	g.rounds++
 	first := 10000 + g.rounds%100*500
-	g.must(g.router.Far.Sysctl("net/ipv4/ip_local_port_range", fmt.Sprint(first, first+499)))
+	require.NoError(g.t, g.router.Far.Sysctl("net/ipv4/ip_local_port_range", fmt.Sprint(first, first+499)))
 	run, err := load.Start(g.router.Far, g.plan())
-	g.must(err)
+	require.NoError(g.t, err)
 	records, err := run.Wait()
-	g.must(err)
+	require.NoError(g.t, err)
 	return records
 }
 
@@ -155,7 +150,7 @@ func (g *guests) healthy() {
 func (g *guests) works() {
 	g.t.Helper()
 	g.healthy()
-	mustNotSay(g.t, g.n2.sh("earshot check"), "does not answer", "the host with MAC", "service set web active", "service set web mac_mode")
+	testenv.NotContains(g.t, g.n2.sh("earshot check"), "does not answer", "the host with MAC", "service set web active", "service set web mac_mode")
 	voter, other := g.voterFirst()
 	g.losesPower(other)
 	other.sh("earshot flush; nft delete table netdev off; systemctl start earshot")
@@ -166,7 +161,7 @@ func (g *guests) works() {
 func (g *guests) voterFirst() (voter, other *machine) {
 	g.t.Helper()
 	s, err := g.n1.API.StatusWithoutFlows(g.t.Context())
-	g.must(err)
+	require.NoError(g.t, err)
 	if s.Cluster.Leader == g.n1.Name {
 		return g.n1, g.n2
 	}
@@ -187,7 +182,7 @@ func (g *guests) losesPower(m *machine) {
 func (g *guests) giveClients(m *machine) {
 	g.t.Helper()
 	s, err := m.API.Status(g.t.Context())
-	g.must(err)
+	require.NoError(g.t, err)
 	if s.Services[0].Active == "" { // ActiveNode is empty during a move, too
 		awaitShares(g.t, "both have clients", g.both()...)
 		return

@@ -7,8 +7,11 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/require"
+
 	"earshot/e2e/lab"
 	"earshot/e2e/load"
+	"earshot/internal/devtools/testenv"
 )
 
 // ipFilter is what Proxmox's ipfilter does to a port on which the virtual IPs are allowed.
@@ -56,7 +59,7 @@ func TestBehindAFilterThatPassesTheClusterMAC(t *testing.T) {
 	g := newGuests(t, serviceAddr)
 	g.filterPorts(ipFilter)
 	said := g.n1.sh(g.initCommand())
-	mustNotSay(t, said+g.n2.join(said), "unicast", "active=one")
+	testenv.NotContains(t, said+g.n2.join(said), "unicast", "active=one")
 	g.works()
 }
 
@@ -79,10 +82,10 @@ func TestAKernelShowsItsLeaseBehindPortFiltersS15(t *testing.T) {
 			plan := g.plan()
 			plan.Count, plan.Rate = 120, 20 // for several leases
 			run, err := load.Start(g.router.Far, plan)
-			g.must(err)
+			require.NoError(g.t, err)
 			_, err = run.Wait()
-			g.must(err)
-			mustNotSay(t, other.DebugLog(), "taking over all buckets")
+			require.NoError(g.t, err)
+			testenv.NotContains(t, other.DebugLog(), "taking over all buckets")
 			voter.KillUnit()
 			survives(t, other.Node)
 			g.served("without the voter's agent")
@@ -114,11 +117,11 @@ func TestTheAgentFindsAConflictBehindPortFilters(t *testing.T) {
 func TestProxyARPIsNoConflict(t *testing.T) {
 	t.Parallel()
 	g := newGuests(t, serviceAddr)
-	g.must(g.router.Sysctl("net/ipv4/conf/eth1/proxy_arp_pvlan", "1"))
-	g.must(g.router.Sysctl("net/ipv4/neigh/eth1/proxy_delay", "0"))
-	mustSay(t, g.n1.sh(g.initCommand()+" --dry-run"), "no other machine has it")
+	require.NoError(g.t, g.router.Sysctl("net/ipv4/conf/eth1/proxy_arp_pvlan", "1"))
+	require.NoError(g.t, g.router.Sysctl("net/ipv4/neigh/eth1/proxy_delay", "0"))
+	testenv.Contains(t, g.n1.sh(g.initCommand()+" --dry-run"), "no other machine has it")
 	g.filterPorts(portSecurity)
-	mustSay(t, g.n1.sh(g.initCommand()+" --dry-run"), "no other machine has it")
+	testenv.Contains(t, g.n1.sh(g.initCommand()+" --dry-run"), "no other machine has it")
 }
 
 const allowInvalid = "nf_conntrack_allow_invalid: 1"
@@ -131,9 +134,9 @@ func (g *guests) onProxmoxHosts() (allow func()) {
 	}
 	var hosts []*lab.Namespace
 	for i, n := range g.Nodes {
-		g.must(n.SetMAC(net.HardwareAddr{0xbc, 0x24, 0x11, 0, 0, byte(i)}))
+		require.NoError(g.t, n.SetMAC(net.HardwareAddr{0xbc, 0x24, 0x11, 0, 0, byte(i)}))
 		host := g.newHost("pve"+n.Name, n.Port)
-		g.must(g.Service.BarePort(fmt.Sprint("h", i), byte(200+i)).Attach(host))
+		require.NoError(g.t, g.Service.BarePort(fmt.Sprint("h", i), byte(200+i)).Attach(host))
 		g.script(host, `ip link add vmbr0 up type bridge nf_call_iptables 1 mcast_snooping 0
 			for port in eth1 `+n.Port.SwitchPort()+`; do ip link set dev $port master vmbr0 up; done
 			nft 'table ip pve { chain guests { type filter hook forward priority 0; ct state established accept; }; }'
@@ -170,7 +173,7 @@ func TestTwoProxmoxHosts(t *testing.T) {
 	longTest(t)
 	g := newGuests(t, serviceAddr)
 	allow := g.onProxmoxHosts()
-	mustSay(t, g.n2.join(g.n1.sh(g.initCommand())), "connections hang", allowInvalid)
+	testenv.Contains(t, g.n2.join(g.n1.sh(g.initCommand())), "connections hang", allowInvalid)
 	allow()
 	g.works()
 }
@@ -181,8 +184,8 @@ func TestTwoProxmoxHostsBehindFreeBSD(t *testing.T) {
 	allow := g.onProxmoxHosts()
 	g.script(g.router.Namespace, `nft 'table arp bsd { chain in { type filter hook input priority 0; @nh,64,8 & 1 == 1 drop; }; }'`)
 	said := g.n1.sh(g.initCommand())
-	mustSay(t, said, "mac_mode: unicast", allowInvalid)
-	mustSay(t, g.n2.join(said), "only one node's clients", allowInvalid)
+	testenv.Contains(t, said, "mac_mode: unicast", allowInvalid)
+	testenv.Contains(t, g.n2.join(said), "only one node's clients", allowInvalid)
 	if full { // the node that has failed tries again only after half a minute
 		g.warns(allowInvalid)
 	}

@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/require"
 	"github.com/vishvananda/netlink"
 
 	"earshot/coordinator/api"
@@ -37,9 +38,8 @@ func newRoutedSite(t *testing.T, o lab.Options, service lab.Service, change ...f
 	o.Services, o.Lease = map[string]lab.Service{"web": service}, cmp.Or(*siteLease, o.Lease)
 	s := routedSite{Lab: newLab(t, o), t: t, vip: netip.MustParsePrefix(service.Address).Addr()}
 	var err error
-	if s.router, err = s.AddRouter(1500); err != nil {
-		t.Fatal(err)
-	}
+	s.router, err = s.AddRouter(1500)
+	require.NoError(t, err)
 	for _, n := range s.Nodes {
 		setDefaultRoutes(t, n, s.router, netlink.RouteAdd)
 		for _, f := range change {
@@ -88,9 +88,7 @@ func (s routedSite) start(p load.Plan) *load.Run {
 	s.t.Helper()
 	p.Rate, p.Sources = siteRate, s.sources
 	run, err := load.Start(s.router.Far, p)
-	if err != nil {
-		s.t.Fatal(err)
-	}
+	require.NoError(s.t, err)
 	s.t.Cleanup(func() { _, _ = run.Stop() })
 	return run
 }

@@ -5,6 +5,8 @@ import (
 	"net/netip"
 	"testing"
 
+	"github.com/stretchr/testify/require"
+
 	"earshot/e2e/lab"
 	"earshot/e2e/load"
 )
@@ -24,9 +26,7 @@ func TestARouterWithASmallPathBehindIt(t *testing.T) {
 	six.Address = sixthAddr.String() + "/64"
 	l := newCluster(t, lab.Options{Nodes: 3, Services: map[string]lab.Service{"four": four, "six": six}})
 	r, err := l.AddRouter(smallPath)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	for _, c := range []struct {
 		service string
 		target  netip.Addr
@@ -48,9 +48,7 @@ func TestARouterWithASmallPathBehindIt(t *testing.T) {
 				}
 			}
 			before, err := r.ICMPErrors(c.target.Is6())
-			if err != nil {
-				t.Fatal(err)
-			}
+			require.NoError(t, err)
 			p := load.Plan{
 				Kind: load.HTTP, Target: netip.AddrPortFrom(c.target, webPort), Path: fmt.Sprintf("/slow?for=0s&bytes=%d", downloadSize),
 				Sources: sources, Count: len(sources), Rate: 100, Timeout: formLimit,
@@ -58,13 +56,9 @@ func TestARouterWithASmallPathBehindIt(t *testing.T) {
 			download := func() {
 				t.Helper()
 				run, err := load.Start(r.Far, p)
-				if err != nil {
-					t.Fatal(err)
-				}
+				require.NoError(t, err)
 				records, err := run.Wait()
-				if err != nil {
-					t.Fatal(err)
-				}
+				require.NoError(t, err)
 				t.Log(records.Summary())
 				noFailure(t, "downloads", records)
 				for _, r := range records {
@@ -75,15 +69,11 @@ func TestARouterWithASmallPathBehindIt(t *testing.T) {
 			}
 			download()
 			after, err := r.ICMPErrors(c.target.Is6())
-			if err != nil {
-				t.Fatal(err)
-			}
+			require.NoError(t, err)
 			if len(each) < len(l.Nodes) || after-before < len(sources) {
 				t.Errorf("the router complained %d times to %d nodes about %d downloads", after-before, len(each), len(sources))
 			}
-			if err := r.ForgetNeighbours(); err != nil {
-				t.Fatal(err)
-			}
+			require.NoError(t, r.ForgetNeighbours())
 			download()
 		})
 	}

@@ -8,6 +8,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/require"
+
 	"earshot/e2e/lab"
 	"earshot/e2e/load"
 )
@@ -28,9 +30,7 @@ func TestABridgeThatSnoops(t *testing.T) {
 			length := *querierFor
 			if length == 0 {
 				length = 5 * time.Second
-				if err := l.Service.QuickQuerier(); err != nil {
-					t.Fatal(err)
-				}
+				require.NoError(t, l.Service.QuickQuerier())
 			}
 			if mode == "stealth" {
 				if failed := askBoth(t, l, length, formLimit); failed > 0 {
@@ -43,9 +43,7 @@ func TestABridgeThatSnoops(t *testing.T) {
 			}
 			knob := func(value string) {
 				for _, n := range l.Nodes {
-					if err := n.Port.SetPort("multicast_router", value); err != nil {
-						t.Fatal(err)
-					}
+					require.NoError(t, n.Port.SetPort("multicast_router", value))
 				}
 			}
 			knob("2")
@@ -57,9 +55,7 @@ func TestABridgeThatSnoops(t *testing.T) {
 				}
 				return nil
 			})
-			if err := l.Service.Set("multicast_snooping", "0"); err != nil {
-				t.Fatal(err)
-			}
+			require.NoError(t, l.Service.Set("multicast_snooping", "0"))
 			answeredAgain(t, l, "snooping off", length)
 		})
 	}
@@ -100,9 +96,7 @@ func askBoth(t *testing.T, l *lab.Lab, length, patience time.Duration) int {
 	failed := 0
 	for _, run := range runs {
 		records, err := run.Wait()
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, err)
 		t.Log(records.Summary())
 		failed += len(records.Failed())
 	}

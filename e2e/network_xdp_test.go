@@ -8,6 +8,7 @@ import (
 
 	"github.com/cilium/ebpf"
 	"github.com/cilium/ebpf/features"
+	"github.com/stretchr/testify/require"
 	"github.com/vishvananda/netlink"
 
 	"earshot/e2e/lab"
@@ -23,9 +24,7 @@ func xdpProgram(t *testing.T, n *lab.Node) (id uint32) {
 		}
 		return err
 	})
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	return id
 }
 
@@ -52,15 +51,11 @@ func TestXDP(t *testing.T) {
 	noFailure(t, "open connections", finish(t, "open connections", open))
 
 	before := xdpProgram(t, killed)
-	if err := killed.Kill(); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, killed.Kill())
 	if left := xdpProgram(t, killed); left != before {
 		t.Errorf("program %d has become %d when the agent was killed", before, left)
 	}
-	if err := killed.Start(); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, killed.Start())
 	whole(t, l, formLimit)
 	if now := xdpProgram(t, killed); now == 0 || now == before {
 		t.Errorf("program %d has become %d when the agent was started again", before, now)
@@ -75,9 +70,7 @@ func TestXDP(t *testing.T) {
 		return nil
 	})
 
-	if err := killed.Stop(); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, killed.Stop())
 	if text := command(t, killed, "flush"); xdpProgram(t, killed) != 0 || !strings.Contains(text, "XDP program on eth1") {
 		t.Errorf("program %d is left after the flush, which says %q", xdpProgram(t, killed), text)
 	}

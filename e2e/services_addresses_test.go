@@ -12,11 +12,13 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/require"
 	"github.com/vishvananda/netlink"
 
 	"earshot/e2e/lab"
 	"earshot/e2e/load"
 	"earshot/internal/devtools/release"
+	"earshot/internal/devtools/testenv"
 )
 
 // addService adds a service at serviceAddr whose server is on all nodes.
@@ -46,14 +48,14 @@ func TestAnAddressOutlivesItsServices(t *testing.T) {
 	addService(t, n1, "api", "8080", "mac_mode=unicast", "nodes=n3")
 	awaitStatus(t, n1, "n3 serves api", settledOn("api", "n3"))
 	addService(t, n1, "web", "80", "esp")
-	mustSay(t, addService(t, n1, "dns", "udp/7000"), "a client gets the same node as for api, web", "n1, n2, n3 would serve it")
+	testenv.Contains(t, addService(t, n1, "dns", "udp/7000"), "a client gets the same node as for api, web", "n1, n2, n3 would serve it")
 	for _, service := range []string{"web", "dns"} {
 		awaitStatus(t, n1, "all serve "+service, settledOn(service, "n1", "n2", "n3"))
 	}
 	if web, dns := nodesOf(t, l, load.HTTP, webPort), nodesOf(t, l, load.UDP, echoPort); !maps.Equal(web, dns) {
 		t.Errorf("clients have these nodes for web:\n%v\nand these for dns:\n%v", web, dns)
 	}
-	mustSay(t, refusedCommand(t, n1, "out", "n3"), "n3 is the last node in service for api")
+	testenv.Contains(t, refusedCommand(t, n1, "out", "n3"), "n3 is the last node in service for api")
 
 	losesPower(t, l, n3)
 	lab.Eventually(t, moveLimit, "ping is answered without n3", func() error {
@@ -67,18 +69,18 @@ func TestAnAddressOutlivesItsServices(t *testing.T) {
 	})
 	awaitStatus(t, n1, "the others serve web", settledOn("web", "n1", "n2"))
 	nodesOf(t, l, load.HTTP, webPort)
-	mustSay(t, refusedCommand(t, n1, "service", "add", n3.Port.Addr.String(), "8080", "--name", "clash", "--yes"), "n3 has "+n3.Port.Addr.String())
-	mustSay(t, refusedCommand(t, n1, "service", "set", "web", "check=tcp://"+n3.Cluster.Addr.String()+":80", "--yes"), "which is n3")
+	testenv.Contains(t, refusedCommand(t, n1, "service", "add", n3.Port.Addr.String(), "8080", "--name", "clash", "--yes"), "n3 has "+n3.Port.Addr.String())
+	testenv.Contains(t, refusedCommand(t, n1, "service", "set", "web", "check=tcp://"+n3.Cluster.Addr.String()+":80", "--yes"), "which is n3")
 
 	run := generate(t, l, newConnections(l))
 	for _, service := range []string{"api", "dns"} {
 		command(t, n1, "service", "remove", service, "--yes")
 		awaitStatus(t, n1, "web is at rest", settledOn("web", "n1", "n2"))
 	}
-	mustDo(t, run.AwaitMore(100, moveLimit))
+	require.NoError(t, run.AwaitMore(100, moveLimit))
 	noFailure(t, "web", finish(t, "web", run))
-	mustSay(t, command(t, n1, "service", "list"), "mac_mode: unicast")
-	mustSay(t, command(t, n1, "service", "add", secondAddr.String(), "80", "--name", "next", "--dry-run"), "mac_mode: unicast, as web has there")
+	testenv.Contains(t, command(t, n1, "service", "list"), "mac_mode: unicast")
+	testenv.Contains(t, command(t, n1, "service", "add", secondAddr.String(), "80", "--name", "next", "--dry-run"), "mac_mode: unicast, as web has there")
 }
 
 func TestAPlanIsATrial(t *testing.T) {
@@ -87,20 +89,20 @@ func TestAPlanIsATrial(t *testing.T) {
 	n1 := l.Nodes[0]
 	serveAPI(t, n1, l.Nodes[1])
 	startWithoutServices(t, l)
-	mustSay(t, addService(t, n1, "web", "80"), "it has no health check")
+	testenv.Contains(t, addService(t, n1, "web", "80"), "it has no health check")
 	awaitStatus(t, n1, "all serve", settledOn("web", "n1", "n2", "n3"))
 	plan := func(settings ...string) string {
 		return command(t, n1, slices.Concat([]string{"service", "set", "web", "--dry-run"}, settings)...)
 	}
-	mustSay(t, plan("check=tcp://127.0.0.1:8443"), "n1, n2 would serve it", "n3 would not serve it: tcp 127.0.0.1:8443")
-	mustSay(t, plan("fallback=refuse"), "fallback: refuse has no effect")
+	testenv.Contains(t, plan("check=tcp://127.0.0.1:8443"), "n1, n2 would serve it", "n3 would not serve it: tcp 127.0.0.1:8443")
+	testenv.Contains(t, plan("fallback=refuse"), "fallback: refuse has no effect")
 	if text := plan("check=tcp://127.0.0.1:9"); !strings.HasPrefix(text, "NO NODE WOULD SERVE web") {
 		t.Errorf("a check that fails everywhere:\n%s", text)
 	}
 	if r, err := n1.Run("service", "set", "web", "check=tcp://127.0.0.1:9", "--yes"); err != nil || r.Code != 0 || !strings.Contains(r.Stderr, "warning: no node can serve web") {
 		t.Errorf("with --yes: %+v, %v", r, err)
 	}
-	mustSay(t, plan("ports=80,8080"), "no health check is added for tcp/8080")
+	testenv.Contains(t, plan("ports=80,8080"), "no health check is added for tcp/8080")
 }
 
 // A router that ignores gratuitous ARP keeps the MAC of the former entry node.
@@ -112,7 +114,7 @@ func TestADrainNamesWhoStillSendsToTheNode(t *testing.T) {
 	awaitFirstMoves(t, l)
 	entry, client := entryOf(t, l, l.Nodes[0]), l.Clients[0]
 	neighbour := func(change func(*netlink.Neigh) error) {
-		mustDo(t, client.Namespace.Do(func() error {
+		require.NoError(t, client.Namespace.Do(func() error {
 			routes, err := netlink.RouteGet(serviceAddr.AsSlice())
 			if err != nil {
 				return err
@@ -126,7 +128,7 @@ func TestADrainNamesWhoStillSendsToTheNode(t *testing.T) {
 	run := generate(t, l, plan)
 	printed := entry.Path("out.log")
 	out, err := entry.Namespace.Start(lab.Command{Path: entry.Bin(), Args: []string{"out", "--wait", "--socket", entry.Path("sock")}, Log: printed})
-	mustDo(t, err)
+	require.NoError(t, err)
 	said := func() string { text, _ := os.ReadFile(printed); return string(text) }
 	lab.Eventually(t, moveLimit, "the sender is named", func() error {
 		if !strings.Contains(said(), "still sends the frames for "+serviceAddr.String()) {

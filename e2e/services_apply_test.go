@@ -8,6 +8,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/require"
+
 	"earshot/e2e/lab"
 	"earshot/e2e/load"
 )
@@ -21,9 +23,7 @@ func redefined(t *testing.T, n *lab.Node, change func(*lab.Service)) string {
 	service := n.Config.Services["web"]
 	change(&service)
 	n.Config.Services["web"] = service
-	if err := n.WriteConfig(); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, n.WriteConfig())
 	return command(t, n, "apply", "--yes")
 }
 
@@ -102,9 +102,7 @@ func TestApplyRefusesAndRemoves(t *testing.T) {
 	redefined(t, n1, func(s *lab.Service) { s.Drain = lab.Duration(90 * time.Second) })
 	inStatus(t, n1, "! n2, n3: service web: the cluster has drain: 1m30s, not 1h0m0s", true)
 	n2.Config.Services = n1.Config.Services
-	if err := n2.WriteConfig(); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, n2.WriteConfig())
 	if out := command(t, n2, "reload"); !strings.Contains(out, "no changes") { // it has what the cluster has
 		t.Errorf("reload says %q", out)
 	}
@@ -114,9 +112,7 @@ func TestApplyRefusesAndRemoves(t *testing.T) {
 	other := n1.Config.Services["web"]
 	other.Address = "192.168.56.99/24"
 	n1.Config.Services["web"] = other
-	if err := n1.WriteConfig(); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, n1.WriteConfig())
 	r, err := n1.Run("apply", "--yes")
 	if err != nil || r.Code != 1 || !strings.Contains(r.Stderr, "cannot be changed") || !strings.Contains(r.Stderr, "hint: ") {
 		t.Errorf("another address: %+v, %v", r, err)
@@ -126,20 +122,14 @@ func TestApplyRefusesAndRemoves(t *testing.T) {
 	// The service echo is removed, and nodes that still have it in their config do not bring it
 	// back.
 	delete(n1.Config.Services, "echo")
-	if err := n1.WriteConfig(); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, n1.WriteConfig())
 	if out := command(t, n1, "apply", "--yes"); !strings.Contains(out, "echo: not in the file; it stays in the cluster") {
 		t.Errorf("without --prune: %s", out)
 	}
 	command(t, n1, "apply", "--yes", "--prune")
 	inStatus(t, n1, "! n2, n3: service echo of this node's config was removed from the cluster", true)
-	if err := n2.Stop(); err != nil {
-		t.Fatal(err)
-	}
-	if err := n2.Start(); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, n2.Stop())
+	require.NoError(t, n2.Start())
 	whole(t, l, formLimit)
 	if s := ask(t, n2); len(s.Services) != 1 {
 		t.Errorf("after a restart there are services %+v", s.Services)
@@ -149,9 +139,7 @@ func TestApplyRefusesAndRemoves(t *testing.T) {
 	n1.Config.Services = map[string]lab.Service{"new": {
 		Address: secondAddr.String() + "/24", Interface: "eth1", Buckets: 64,
 	}}
-	if err := n1.WriteConfig(); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, n1.WriteConfig())
 	command(t, n1, "apply", "--yes", "--prune")
 	lab.Eventually(t, moveLimit, "the address is gone from every node", func() error {
 		for _, n := range l.Nodes {

@@ -11,9 +11,12 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/require"
+
 	"earshot/coordinator/api"
 	"earshot/e2e/lab"
 	"earshot/e2e/load"
+	"earshot/internal/devtools/testenv"
 )
 
 const apiPort = 8443
@@ -21,9 +24,7 @@ const apiPort = 8443
 // serveAPI starts the server of the second service on some nodes.
 func serveAPI(t *testing.T, nodes ...*lab.Node) {
 	t.Helper()
-	if err := load.NewServers(load.Service{HTTP: []string{fmt.Sprintf(":%d", apiPort)}}).Start(nodes...); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, load.NewServers(load.Service{HTTP: []string{fmt.Sprintf(":%d", apiPort)}}).Start(nodes...))
 }
 
 // awaitStatus polls a node's status until it passes a test.
@@ -76,9 +77,7 @@ func noWarning(s api.Status) error {
 // startWithoutServices starts the agents, and waits until each knows all nodes and has no warning.
 func startWithoutServices(t *testing.T, l *lab.Lab) {
 	t.Helper()
-	if err := l.StartAll(); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, l.StartAll())
 	for _, n := range l.Nodes {
 		awaitStatus(t, n, "a cluster without services", func(s api.Status) error {
 			if len(s.Nodes) < len(l.Nodes) {
@@ -142,9 +141,7 @@ func TestARestartedAgentDoesNotListenOnAVirtualIP(t *testing.T) {
 	startWithoutServices(t, l)
 	command(t, n1, "service", "add", secondAddr.String(), fmt.Sprint(apiPort), "--name", "api", "--yes")
 	awaitStatus(t, n1, "all nodes serve", settledOn("api", "n1", "n2", "n3"))
-	if err := errors.Join(n2.Stop(), n2.Start(), n2.AwaitReady(formLimit)); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, errors.Join(n2.Stop(), n2.Start(), n2.AwaitReady(formLimit)))
 	awaitStatus(t, n2, "all nodes serve again", settledOn("api", "n1", "n2", "n3"))
 	if got := ask(t, n2).node(n2.Name).Listen; got != n2.Address() || !n2.Running() {
 		t.Errorf("n2 listens on %s, want %s; it runs: %t", got, n2.Address(), n2.Running())
@@ -159,10 +156,10 @@ func TestServiceCommands(t *testing.T) {
 	serveAPI(t, n1, n2)
 	startWithoutServices(t, l)
 	add := []string{"service", "add", secondAddr.String(), fmt.Sprint(apiPort), "--name", "api", "--check", "http://this-node:8443/", "--yes"}
-	mustSay(t, command(t, n2, append(add, "--dry-run")...), "api: new", `check: [{http: "http://this-node:8443/"}]`)
-	mustSay(t, command(t, n2, "service", "list"), "no services")
+	testenv.Contains(t, command(t, n2, append(add, "--dry-run")...), "api: new", `check: [{http: "http://this-node:8443/"}]`)
+	testenv.Contains(t, command(t, n2, "service", "list"), "no services")
 	command(t, n2, add...)
-	mustSay(t, command(t, n2, add...), "nothing to change")
+	testenv.Contains(t, command(t, n2, add...), "nothing to change")
 	awaitStatus(t, n1, "the nodes with a server share the service", settledOn("api", "n1", "n2"))
 	awaitStatus(t, n1, "the status names the third", warns("n3: cannot serve api"))
 	neverOwned(t, n1, n3, "api")
@@ -206,9 +203,7 @@ func TestServiceCommands(t *testing.T) {
 	allAnswered(t, l, plan)
 	before = command(t, n1, "service", "export")
 	backup := filepath.Join(t.TempDir(), "services.yaml")
-	if err := os.WriteFile(backup, []byte(before), 0o600); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, os.WriteFile(backup, []byte(before), 0o600))
 	var removed struct{ Undo []string }
 	if out := command(t, n1, "service", "remove", "api", "--yes", "--json"); json.Unmarshal([]byte(out), &removed) != nil || removed.Undo == nil {
 		t.Fatalf("remove --json printed %s", out)
@@ -216,10 +211,10 @@ func TestServiceCommands(t *testing.T) {
 	hasVIP(t, n2, secondAddr, false)
 
 	command(t, n1, append(removed.Undo[1:], "--yes")...)
-	mustSay(t, command(t, n1, "apply", backup), "nothing to change")
-	mustSay(t, command(t, n1, "service", "remove", "api", "--yes"), "to undo: earshot service add")
-	mustSay(t, command(t, n1, "apply", backup, "--yes"), "to undo: earshot service remove api")
-	mustSay(t, command(t, n1, "service", "export"), before)
+	testenv.Contains(t, command(t, n1, "apply", backup), "nothing to change")
+	testenv.Contains(t, command(t, n1, "service", "remove", "api", "--yes"), "to undo: earshot service add")
+	testenv.Contains(t, command(t, n1, "apply", backup, "--yes"), "to undo: earshot service remove api")
+	testenv.Contains(t, command(t, n1, "service", "export"), before)
 }
 
 // A service from one node's file reaches the others with its check, or keeps them away.
@@ -231,9 +226,7 @@ func TestChecksComeWithAnAppliedService(t *testing.T) {
 	stored, local := web("sourceip", "tcp/8443"), web("sourceip", "tcp/8080")
 	stored.Check, local.Check = "tcp://127.0.0.1:8443", map[string]any{"exec": "/bin/true"}
 	n1.Config.Services = map[string]lab.Service{"web": web("sourceip", "tcp/80"), "api": stored, "jobs": local}
-	if err := n1.WriteConfig(); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, n1.WriteConfig())
 	if out := command(t, n1, "apply", "--yes"); strings.Contains(out, "/bin/true") {
 		t.Errorf("the program travels:\n%s", out)
 	}

@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/require"
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
 
@@ -24,9 +25,7 @@ var (
 func newContainer(t *testing.T, n *lab.Node) *lab.Namespace {
 	t.Helper()
 	c, err := lab.NewNamespace("container")
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	t.Cleanup(c.Close)
 	up := func(name string, addresses, gateways []netip.Prefix) error {
 		link, err := netlink.LinkByName(name)
@@ -51,9 +50,7 @@ func newContainer(t *testing.T, n *lab.Node) *lab.Namespace {
 	})
 	err = errors.Join(err, c.Do(func() error { return up("eth0", containerAddrs, containerGates) }),
 		n.Sysctl("net/ipv4/ip_forward", "1"), n.Sysctl("net/ipv6/conf/all/forwarding", "1"))
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	return c
 }
 
@@ -61,13 +58,9 @@ func newContainer(t *testing.T, n *lab.Node) *lab.Namespace {
 func requests(t *testing.T, from *lab.Namespace, source netip.Addr, kind load.Kind, target netip.AddrPort, timeout time.Duration) load.Records {
 	t.Helper()
 	run, err := load.Start(from, load.Plan{Kind: kind, Target: target, Sources: []netip.Addr{source}, Rate: 200, Count: 10, Timeout: timeout})
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	records, err := run.Wait()
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	return records
 }
 
@@ -102,9 +95,7 @@ func TestANodeIsAClientOfItsCluster(t *testing.T) {
 				n2.Config.Peers = n1.Config.Peers
 			}
 			servers := load.NewServers(load.Service{HTTP: []string{":80"}, UDP: []string{":7000"}})
-			if err := servers.Start(n1, n2); err != nil {
-				t.Fatal(err)
-			}
+			require.NoError(t, servers.Start(n1, n2))
 			container := newContainer(t, n1)
 			startAgents(t, l)
 			reach := func(node *lab.Node) {
@@ -115,13 +106,9 @@ func TestANodeIsAClientOfItsCluster(t *testing.T) {
 				}
 			}
 			reach(n1)
-			if err := servers.Stop(n1); err != nil {
-				t.Fatal(err)
-			}
+			require.NoError(t, servers.Stop(n1))
 			reach(n2)
-			if err := servers.Start(n1); err != nil {
-				t.Fatal(err)
-			}
+			require.NoError(t, servers.Start(n1))
 			reach(n1)
 		})
 	}
@@ -136,9 +123,7 @@ func TestContainersNeedNoLease(t *testing.T) {
 	startAgents(t, l)
 	client := l.Clients[0]
 	awaitAnswers(t, client.Namespace, client.Source(0), load.HTTP, target, n.Name)
-	if err := n.Kill(); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, n.Kill())
 	lab.Eventually(t, moveLimit, "the lease ends", func() error {
 		if records := requests(t, client.Namespace, client.Source(0), load.HTTP, target, 300*time.Millisecond); len(records.Failed()) < len(records) {
 			return errors.New("the node answers")

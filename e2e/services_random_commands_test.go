@@ -12,6 +12,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/require"
+
 	"earshot/e2e/lab"
 	"earshot/e2e/load"
 )
@@ -44,11 +46,11 @@ func TestRandomCommandsOnTheRealKernel(t *testing.T) {
 					More [][]string `json:"undo_more"`
 				}
 				t.Log(words)
-				mustDo(t, json.Unmarshal([]byte(command(t, n, append(words, "--yes", "--json")...)), &done))
+				require.NoError(t, json.Unmarshal([]byte(command(t, n, append(words, "--yes", "--json")...)), &done))
 				if done.Undo == nil {
 					continue
 				}
-				mustDo(t, run.AwaitMore(25, moveLimit))
+				require.NoError(t, run.AwaitMore(25, moveLimit))
 				for _, undo := range append([][]string{done.Undo}, done.More...) {
 					command(t, n, append(undo[1:], "--yes")...)
 				}
@@ -76,7 +78,7 @@ func TestESPFollowsItsService(t *testing.T) {
 	got := map[netip.Addr]string{}
 	for _, n := range l.Nodes {
 		conn, err := n.Namespace.ListenPacket("ip4:50", "0.0.0.0")
-		mustDo(t, err)
+		require.NoError(t, err)
 		t.Cleanup(func() { conn.Close() })
 		go func() {
 			for buf := make([]byte, 100); ; {
@@ -96,9 +98,10 @@ func TestESPFollowsItsService(t *testing.T) {
 	lab.Eventually(t, moveLimit, "ESP reaches the node of IKE, and no other", func() error {
 		for client := range want {
 			conn, err := l.Clients[0].Namespace.ListenPacket("ip4:50", client.String())
-			mustDo(t, err)
+			require.NoError(t, err)
 			_, err = conn.WriteTo([]byte("spi-seq-data"), &net.IPAddr{IP: serviceAddr.AsSlice()})
-			mustDo(t, err, conn.Close())
+			require.NoError(t, err)
+			require.NoError(t, conn.Close())
 		}
 		mu.Lock()
 		defer mu.Unlock()

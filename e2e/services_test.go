@@ -7,6 +7,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/require"
+
 	"earshot/e2e/lab"
 	"earshot/e2e/load"
 	"earshot/hashmode"
@@ -56,9 +58,7 @@ func TestAnUnnamedPortIsRefusedOnce(t *testing.T) {
 	w := watch(t, l)
 	p := oneRequestEach(l, load.HTTP, 4444)
 	records, err := generate(t, l, p).Wait()
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	if s := records.Summary(); s.Failures[load.Refused] != clients {
 		t.Errorf("not all refused: %v", s)
 	}
@@ -78,9 +78,7 @@ func TestManyServicesAreReadySoon(t *testing.T) {
 	}
 	l := newEmptyLab(t, lab.Options{Nodes: 3, Services: services})
 	began := time.Now()
-	if err := l.StartAll(); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, l.StartAll())
 	whole(t, l, 12*time.Second)
 	t.Logf("ready after %v", time.Since(began))
 }
@@ -109,9 +107,7 @@ func costNoLease(t *testing.T, count, buckets int, ports ...string) {
 	}
 	l := newEmptyLab(t, lab.Options{Nodes: 3, Services: services, Lease: 300 * time.Millisecond})
 	began := time.Now()
-	if err := l.StartAll(); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, l.StartAll())
 	whole(t, l, time.Minute)
 	t.Logf("ready after %v; leases lost until then: %d", time.Since(began), leasesLostBy(l))
 	noneLost := func(when string, during func()) {
@@ -138,9 +134,7 @@ func costNoLease(t *testing.T, count, buckets int, ports ...string) {
 			services[name] = s
 		}
 		l.Nodes[0].Config.Services = services
-		if err := l.Nodes[0].WriteConfig(); err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, l.Nodes[0].WriteConfig())
 		command(t, l.Nodes[0], "apply", "--yes")
 		took := lab.Eventually(t, time.Minute, "all nodes have another hash", func() error {
 			for _, n := range l.Nodes {

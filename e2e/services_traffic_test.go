@@ -6,6 +6,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/require"
+
 	"earshot/e2e/lab"
 	"earshot/e2e/load"
 	"earshot/hashmode"
@@ -41,9 +43,7 @@ func oneRequestEach(l *lab.Lab, kind load.Kind, port uint16) load.Plan {
 func allAnswered(t *testing.T, l *lab.Lab, p load.Plan) load.Records {
 	t.Helper()
 	records, err := generate(t, l, p).Wait()
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	t.Log(records.Summary())
 	noFailure(t, string(p.Kind), records)
 	return records

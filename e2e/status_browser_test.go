@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/coder/websocket"
+	"github.com/stretchr/testify/require"
 	"golang.org/x/sys/unix"
 
 	"earshot/e2e/lab"
@@ -43,9 +44,7 @@ func startBrowser(t *testing.T, c *lab.Client) *browser {
 	// It would connect to any bus that it finds, and aborts when that goes away.
 	noBus := []string{"DBUS_SYSTEM_BUS_ADDRESS=disabled:", "DBUS_SESSION_BUS_ADDRESS=disabled:"}
 	p, err := c.Start(lab.Command{Path: program, Args: args, Env: noBus, Log: filepath.Join(dir, "log")})
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	t.Cleanup(func() {
 		_ = p.Kill()
 		_ = unix.Kill(-p.Pid(), unix.SIGKILL) // its other processes go on writing for a moment
@@ -80,17 +79,11 @@ func (b *browser) call(method string, params map[string]any) json.RawMessage {
 	ctx, cancel := context.WithTimeout(b.t.Context(), time.Minute)
 	defer cancel()
 	request, err := json.Marshal(map[string]any{"id": b.calls, "method": method, "params": params})
-	if err != nil {
-		b.t.Fatal(err)
-	}
-	if err := b.conn.Write(ctx, websocket.MessageText, request); err != nil {
-		b.t.Fatal(err)
-	}
+	require.NoError(b.t, err)
+	require.NoError(b.t, b.conn.Write(ctx, websocket.MessageText, request))
 	for {
 		_, text, err := b.conn.Read(ctx)
-		if err != nil {
-			b.t.Fatalf("%s: %v", method, err)
-		}
+		require.NoError(b.t, err, method)
 		var m struct {
 			ID     int
 			Method string
@@ -98,9 +91,7 @@ func (b *browser) call(method string, params map[string]any) json.RawMessage {
 			Result json.RawMessage
 			Error  *struct{ Message string }
 		}
-		if err := json.Unmarshal(text, &m); err != nil {
-			b.t.Fatal(err)
-		}
+		require.NoError(b.t, json.Unmarshal(text, &m))
 		if u, err := url.Parse(m.Params.Request.URL); m.Method == "Network.requestWillBeSent" && err == nil && u.Scheme != "data" {
 			b.hosts[u.Host] = true
 		}
@@ -122,9 +113,7 @@ func (b *browser) eval(script string) string {
 	var r struct {
 		Result struct{ Value any }
 	}
-	if err := json.Unmarshal(b.call("Runtime.evaluate", map[string]any{"expression": script}), &r); err != nil {
-		b.t.Fatal(err)
-	}
+	require.NoError(b.t, json.Unmarshal(b.call("Runtime.evaluate", map[string]any{"expression": script}), &r))
 	return fmt.Sprint(r.Result.Value)
 }
 
@@ -174,23 +163,17 @@ func TestTheStatusPage(t *testing.T) {
 	b.await("Healthy")
 
 	b.eval("window.kept = document.querySelector('td')") // a reader's place
-	if err := n3.Kill(); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, n3.Kill())
 	t.Logf("the page shows a death after %v", b.await("n3 is down"))
 	if b.eval("kept.isConnected") != "true" {
 		t.Error("the table was made anew")
 	}
 	b.phone()
-	if err := n1.Kill(); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, n1.Kill())
 	b.await("? Earshot")
 	b.await("this page is stale")
 	b.await("This node is unreachable")
-	if err := n1.Start(); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, n1.Start())
 	b.await("another failure")
 	b.call("Emulation.setScriptExecutionDisabled", map[string]any{"value": true})
 	b.call("Page.reload", nil)

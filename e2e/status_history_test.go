@@ -12,6 +12,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/require"
+
 	"earshot/e2e/lab"
 	"earshot/e2e/load"
 )
@@ -45,19 +47,13 @@ func TestEventsOutliveARestart(t *testing.T) {
 	awaitSaved("lease") // what an agent finds before that is no event
 	setOK(t, false, n)
 	awaitSaved("sick")
-	if err := n.Kill(); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, n.Kill())
 	if log := n.Log(); !strings.Contains(log, `msg="n1 is the leader" event=leader node=n1`) {
 		t.Errorf("the log has no event in words:\n%s", log)
 	}
 	setOK(t, true, n)
-	if err := os.WriteFile(file, append(saved, `{"seq":99,"ti`...), 0o600); err != nil {
-		t.Fatal(err)
-	}
-	if err := n.Start(); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, os.WriteFile(file, append(saved, `{"seq":99,"ti`...), 0o600))
+	require.NoError(t, n.Start())
 	// The fault is both an event and a warning, and the history tells the one that came first.
 	want := regexp.MustCompile(`(?s)^[0-9-]+ [0-9:.]+  the agent of n1 started.* (n1:? cannot serve web: ).*the agent of n1 started.* n1 is up`)
 	var history string
@@ -133,12 +129,8 @@ func TestTrafficIsShown(t *testing.T) {
 			return err
 		})
 	}
-	if err := n2.Stop(); err != nil {
-		t.Fatal(err)
-	}
-	if err := n2.Start(); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, n2.Stop())
+	require.NoError(t, n2.Start())
 	pageHas(t, l, n2, "/metrics", http.StatusOK, `earshot_connections_total{service="web"} 0`+"\n")
 }
 
@@ -202,9 +194,7 @@ func TestThePageShowsAFailover(t *testing.T) {
 	}
 	shows("n1", "n2", "n3")
 	band("the chart has n3's traffic", func(h []int) bool { return len(h) > points+2 && slices.Min(h[len(h)-points:]) > 0 })
-	if err := n3.Kill(); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, n3.Kill())
 	b.await("n3 is down: it stopped responding")
 	b.await("of the clients moved from n3 to n")
 	shows("n1", "n2")
@@ -222,14 +212,10 @@ func (b *browser) screenshot(file string) {
 	b.call("Emulation.setScrollbarsHidden", map[string]any{"hidden": true})
 	b.call("Emulation.setDeviceMetricsOverride", map[string]any{"width": 900, "height": 600, "deviceScaleFactor": 1, "mobile": false})
 	var shot struct{ Data string }
-	if err := json.Unmarshal(b.call("Page.captureScreenshot", map[string]any{"captureBeyondViewport": true}), &shot); err != nil {
-		b.t.Fatal(err)
-	}
+	require.NoError(b.t, json.Unmarshal(b.call("Page.captureScreenshot", map[string]any{"captureBeyondViewport": true}), &shot))
 	data, err := base64.StdEncoding.DecodeString(shot.Data)
 	if err == nil {
 		err = os.WriteFile(file, data, 0o644)
 	}
-	if err != nil {
-		b.t.Fatal(err)
-	}
+	require.NoError(b.t, err)
 }

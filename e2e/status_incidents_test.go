@@ -11,6 +11,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/require"
+
 	"earshot/cmd/earshot/cmdtest"
 	"earshot/e2e/lab"
 	"earshot/e2e/load"
@@ -80,9 +82,9 @@ func incidents() map[string]incident {
 			loses(3)(s, n)
 		}, each(boot, 3), 1},
 		"3-a-cable-is-pulled": {3, 3, func(s *mailingSite, n []*machine) {
-			mustDo(s.t, s.SetLink(n[2].Node, false))
+			require.NoError(s.t, s.SetLink(n[2].Node, false))
 		}, func(s *mailingSite, n []*machine) {
-			mustDo(s.t, s.SetLink(n[2].Node, true))
+			require.NoError(s.t, s.SetLink(n[2].Node, true))
 		}, 3},
 		"3-a-firewall-blocks-one-agent": {3, 3, func(s *mailingSite, _ []*machine) {
 			blockAgents(s.t, s.Nodes[2])
@@ -126,9 +128,9 @@ func TestRoutineWorkSendsNoMail(t *testing.T) {
 	t.Parallel()
 	s := newMailingSite(t, 3, 2)
 	n1, n2, n3 := s.machines[0], s.machines[1], s.machines[2]
-	mustDo(t, s.SetLink(n2.Node, false))
-	mustDo(t, lab.Wait(t.Context(), 4*time.Second)) // the length of the flap
-	mustDo(t, s.SetLink(n2.Node, true))
+	require.NoError(t, s.SetLink(n2.Node, false))
+	require.NoError(t, lab.Wait(t.Context(), 4*time.Second)) // the length of the flap
+	require.NoError(t, s.SetLink(n2.Node, true))
 	allServe(t, n1, n2)
 	s.add(n3)
 	allServe(t, s.machines...)
@@ -216,7 +218,7 @@ func (got incidentTexts) compare(t *testing.T, name string, want incidentTexts) 
 		t.Errorf("an operator would stumble over %q:\n%s", word, all)
 	}
 	if *cmdtest.Updating {
-		mustDo(t, errors.Join(os.MkdirAll(filepath.Dir(incidentFile(name)), 0o755), os.WriteFile(incidentFile(name), []byte(all), 0o644)))
+		require.NoError(t, errors.Join(os.MkdirAll(filepath.Dir(incidentFile(name)), 0o755), os.WriteFile(incidentFile(name), []byte(all), 0o644)))
 		return
 	}
 	if got.mails != want.mails {

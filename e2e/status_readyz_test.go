@@ -7,6 +7,8 @@ import (
 	"os"
 	"testing"
 
+	"github.com/stretchr/testify/require"
+
 	"earshot/e2e/lab"
 )
 
@@ -16,15 +18,13 @@ func TestReadyzFollowsOutAndTheChecks(t *testing.T) {
 	startAgents(t, l)
 	n := l.Nodes[1]
 	pageHas(t, l, n, "/readyz", http.StatusOK, "ready")
-	if _, err := n.Command("out"); err != nil {
-		t.Fatal(err)
-	}
+	_, err := n.Command("out")
+	require.NoError(t, err)
 	pageHas(t, l, n, "/readyz", http.StatusServiceUnavailable, "this node is out")
 	pageHas(t, l, n, "/healthz", http.StatusOK)
 	pageHas(t, l, n, "/metrics", http.StatusOK, "earshot_out 1\n")
-	if _, err := n.Command("in"); err != nil {
-		t.Fatal(err)
-	}
+	_, err = n.Command("in")
+	require.NoError(t, err)
 	pageHas(t, l, n, "/readyz", http.StatusOK)
 	setOK(t, false, n)
 	pageHas(t, l, n, "/readyz", http.StatusServiceUnavailable, "cannot serve web")
@@ -70,9 +70,7 @@ func TestAReloadAddsANameOfThePage(t *testing.T) {
 			return l.Clients[0].Dial(ctx, network, n.Port.Addr.String()+":7441")
 		}}
 		r, err := (&http.Client{Transport: transport, Timeout: moveLimit}).Get("http://" + name + "/metrics")
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, err)
 		defer r.Body.Close()
 		return r.StatusCode
 	}
@@ -84,12 +82,9 @@ func TestAReloadAddsANameOfThePage(t *testing.T) {
 	if err == nil {
 		err = os.WriteFile(n.ConfigFile(), append(config, "http_names: ["+name+"]\n"...), 0o644)
 	}
-	if err != nil {
-		t.Fatal(err)
-	}
-	if _, err := n.Command("reload"); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
+	_, err = n.Command("reload")
+	require.NoError(t, err)
 	if status := ask(); status != http.StatusOK {
 		t.Errorf("a configured name: status %d", status)
 	}

@@ -14,6 +14,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/require"
+
 	"earshot/e2e/lab"
 	"earshot/internal/devtools/testenv"
 	"earshot/internal/secret"
@@ -23,15 +25,11 @@ import (
 func reportOf(t *testing.T, n *lab.Node) map[string]string {
 	t.Helper()
 	packed, err := gzip.NewReader(strings.NewReader(command(t, n, "report", "--config", n.ConfigFile(), "-")))
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	files, archive := map[string]string{}, tar.NewReader(packed)
 	for h, err := archive.Next(); !errors.Is(err, io.EOF); h, err = archive.Next() {
 		text, unread := io.ReadAll(archive)
-		if err := errors.Join(err, unread); err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, errors.Join(err, unread))
 		files[filepath.Base(h.Name)] = string(text)
 	}
 	return files
@@ -61,9 +59,7 @@ func TestNoSecretLeavesItsNode(t *testing.T) {
 		n2.Config.Services[fmt.Sprint("s", i)] = s
 	}
 	n2.Config.Hooks = map[string]string{"on_sick": "'curl -u hunter2'", "on_warning": "sh -c 'env >>" + n2.Path("env") + "; exit 1' hunter2"}
-	if err := n2.WriteConfig(); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, n2.WriteConfig())
 	command(t, n2, "reload")
 	for i := range checks {
 		awaitWarning(t, n1, fmt.Sprint("n2: cannot serve s", i), true)
@@ -74,13 +70,11 @@ func TestNoSecretLeavesItsNode(t *testing.T) {
 		"versions.txt": "Linux", "status.json": "cannot serve", "services.json": "s0", "check.txt": "n2", "events.jsonl": `"sick"`,
 		"config.txt": "exec false [hidden]", "rules.txt": "table inet earshot", "stacks.txt": "lease.(*Holder).Run",
 	} {
-		mustSay(t, files[name], words)
+		testenv.Contains(t, files[name], words)
 	}
 
 	checks[0]["http"] = "https://mon:hunter2@127.0.0.1/"
-	if err := n2.WriteConfig(); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, n2.WriteConfig())
 	if r, _ := n2.Run("reload"); !strings.Contains(r.Stderr, "does not begin with http://") {
 		t.Errorf("the operator is told: %+v", r)
 	}
@@ -94,11 +88,9 @@ func TestNoSecretLeavesItsNode(t *testing.T) {
 			return nil
 		})
 	}
-	if err := n2.Kill(); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, n2.Kill())
 	alone := reportOf(t, n2)
-	mustSay(t, alone["missing.txt"]+alone["events.jsonl"]+alone["config.txt"], "no status.json", `"start"`, "# errors at", "node: n2")
+	testenv.Contains(t, alone["missing.txt"]+alone["events.jsonl"]+alone["config.txt"], "no status.json", `"start"`, "# errors at", "node: n2")
 	if files["the report without an agent"] = fmt.Sprint(alone); !json.Valid([]byte(files["status.json"])) {
 		t.Errorf("the status is no JSON: %s", files["status.json"])
 	}
@@ -132,7 +124,7 @@ func TestAReportHidesWhatChecksSayAndExpect(t *testing.T) {
 			n.Config.Services[fmt.Sprint("s", i)] = s
 		}
 	}
-	mustDo(t, l.StartAll())
+	require.NoError(t, l.StartAll())
 	n := l.Nodes[0]
 	for _, reason := range []string{"s0: sh: exit status 1", "s1: sh did not end", "s2: sh: killed", "s3: its output"} {
 		lab.Eventually(t, formLimit, reason, func() error {
@@ -146,15 +138,16 @@ func TestAReportHidesWhatChecksSayAndExpect(t *testing.T) {
 	command(t, n, "service", "add", "192.168.56.30", "80", "--name", "stored", "check=none", "--yes")
 	command(t, n, "service", "set", "stored", `check={http: "http://127.0.0.1/hunter2", status: 200-499, expect: "/hunter2|/"}`, "--yes")
 	files := reportOf(t, n)
-	mustSay(t, files["status.json"], "n2: cannot serve s0: sh: exit status 1, not 0: [hidden]")
-	mustSay(t, files["services.json"], `"expect": "[hidden]"`, "http://127.0.0.1/[hidden]")
-	mustSay(t, n.Log(), mark)
+	testenv.Contains(t, files["status.json"], "n2: cannot serve s0: sh: exit status 1, not 0: [hidden]")
+	testenv.Contains(t, files["services.json"], `"expect": "[hidden]"`, "http://127.0.0.1/[hidden]")
+	testenv.Contains(t, n.Log(), mark)
 	files["the log"] = secret.InLog(n.ConfigFile())(n.Log()) // the lab has no journal
 
-	mustDo(t, n.Kill())
+	require.NoError(t, n.Kill())
 	events := filepath.Join(n.Config.DataDir, "events.jsonl")
 	whole, err := os.ReadFile(events)
-	mustDo(t, err, os.WriteFile(events, append(whole, `{"reason":"sh: exit status 1, not 0: hunter2`...), 0o600))
+	require.NoError(t, err)
+	require.NoError(t, os.WriteFile(events, append(whole, `{"reason":"sh: exit status 1, not 0: hunter2`...), 0o600))
 	files["events after a power cut"] = reportOf(t, n)["events.jsonl"]
 	for name, text := range files {
 		for line := range strings.Lines(text) {
@@ -164,6 +157,6 @@ func TestAReportHidesWhatChecksSayAndExpect(t *testing.T) {
 		}
 	}
 	r, err := n.Run("report", "--config", n.ConfigFile(), n.Path("report.tar.gz"))
-	mustDo(t, err)
-	mustSay(t, r.Stderr, "read it before you send it")
+	require.NoError(t, err)
+	testenv.Contains(t, r.Stderr, "read it before you send it")
 }

@@ -4,6 +4,7 @@ import (
 	"testing"
 
 	"earshot/e2e/lab"
+	"earshot/internal/devtools/testenv"
 )
 
 func TestThePluginBesideAStoppedAgent(t *testing.T) {
@@ -13,7 +14,8 @@ func TestThePluginBesideAStoppedAgent(t *testing.T) {
 	says := func(command string, want int, text string) {
 		t.Helper()
 		line, code := m.try(command)
-		if mustSay(t, line, text); code != want {
+		testenv.Contains(t, line, text)
+		if code != want {
 			t.Errorf("%s: exit status %d, want %d", command, code, want)
 		}
 	}

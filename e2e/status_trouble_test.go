@@ -6,6 +6,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/require"
+
 	"earshot/e2e/lab"
 )
 
@@ -38,19 +40,13 @@ func TestEachTroubleHasItsWords(t *testing.T) {
 	for _, n := range l.Nodes {
 		n.Config.RestartLease = "5m"
 	}
-	if err := errors.Join(n1.Start(), n2.Start()); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, errors.Join(n1.Start(), n2.Start()))
 	says(t, n1, "a node of the first start is missing",
 		"UNKNOWN since", "waits for 192.168.56.13:7440 to form the first cluster: connection refused", "next: start its agent")
-	if err := n3.Start(); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, n3.Start())
 	whole(t, l, formLimit)
 
-	if err := errors.Join(n2.Stop(), n2.Start()); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, errors.Join(n2.Stop(), n2.Start()))
 	lab.Eventually(t, formLimit, "the end of a restart", func() error {
 		r, err := n2.Run("status")
 		if err == nil && strings.Contains(r.Stdout, "no_quorum") {
@@ -62,9 +58,7 @@ func TestEachTroubleHasItsWords(t *testing.T) {
 		return err
 	})
 
-	if err := errors.Join(n3.Stop(), n3.Firewall(22, 80), n3.Start()); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, errors.Join(n3.Stop(), n3.Firewall(22, 80), n3.Start()))
 	says(t, n3, "its own firewall closes the port", "UNKNOWN since", "cannot reach this node", "next: open TCP port 7440 on this machine")
 	for n, words := range map[*lab.Node]string{n1: "cannot reach n3 at 192.168.56.13:7440: no answer", n3: "cannot reach this node: no answer"} {
 		r, err := n.Run("check", "--config", n.ConfigFile())
@@ -78,17 +72,11 @@ func TestEachTroubleHasItsWords(t *testing.T) {
 	}
 
 	same, err := l.AddNode()
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	same.Config.Node = "n2"
-	if err := same.Start(); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, same.Start())
 	says(t, same, "another node has its name", "does not let this node in", "a node with this name is already in the cluster: n2", "next: give one of the two another name")
-	if err := same.Kill(); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, same.Kill())
 }
 
 // A machine that was renamed, and one that was forgotten.
@@ -96,13 +84,9 @@ func TestTroubleOfThoseWhoWereMembers(t *testing.T) {
 	t.Parallel()
 	l := threeNodes(t)
 	n1, n3 := l.Nodes[0], l.Nodes[2]
-	if err := errors.Join(n3.Kill(), n3.Wipe()); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, errors.Join(n3.Kill(), n3.Wipe()))
 	n3.Config.Node = "web3"
-	if err := n3.Start(); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, n3.Start())
 	says(t, n3, "a dead node has its address", "does not let this node in", "another node of the cluster has this address: n3", "earshot forget NODE")
 	dead := func(name string) {
 		t.Helper()
@@ -123,9 +107,7 @@ func TestTroubleOfThoseWhoWereMembers(t *testing.T) {
 		return nil
 	})
 
-	if err := n3.Kill(); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, n3.Kill())
 	dead("web3")
 	command(t, n1, "forget", "web3")
 	endsSaying(t, n3, "forgotten")
@@ -137,9 +119,7 @@ func TestALostMajorityIsNamed(t *testing.T) {
 	t.Parallel()
 	l := threeNodes(t)
 	n1, n2, n3 := l.Nodes[0], l.Nodes[1], l.Nodes[2]
-	if err := errors.Join(n2.Kill(), n3.Kill()); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, errors.Join(n2.Kill(), n3.Kill()))
 	says(t, n1, "the majority is gone", "OUTAGE since", "n2 and n3 are unreachable",
 		"connection refused 192.168.56.12:7440", "connection refused 192.168.56.13:7440", "earshot recover")
 }

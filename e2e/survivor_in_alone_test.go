@@ -6,6 +6,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/require"
+
 	"earshot/e2e/lab"
 	"earshot/e2e/load"
 	"earshot/internal/devtools/release"
@@ -70,9 +72,9 @@ func TestInWithoutAQuorumBesideTheSixthRelease(t *testing.T) {
 	// The release opens a data directory with such a command.
 	voter, left = outAndAlone(t, l)
 	command(t, left, "in")
-	mustDo(t, left.Stop())
+	require.NoError(t, left.Stop())
 	left.SetBin(old)
-	mustDo(t, left.Start())
+	require.NoError(t, left.Start())
 	hasPower(t, l, voter)
 	statusSays(t, left, "healthy", left.Name+" out")
 }
@@ -83,12 +85,12 @@ func TestRecoverOnANodeThatIsOutAndCutOff(t *testing.T) {
 	_, left := outAndAlone(t, l)
 	explains := func(want string, has bool) {
 		t.Helper()
-		mustDo(t, left.Stop())
+		require.NoError(t, left.Stop())
 		r, err := left.Run("recover", "--config", left.ConfigFile()) // without a terminal it only explains
 		if err != nil || strings.Contains(r.Stdout, want) != has {
 			t.Errorf("recover says %q: %v, %v\n%s%s", want, !has, err, r.Stdout, r.Stderr)
 		}
-		mustDo(t, left.Start())
+		require.NoError(t, left.Start())
 	}
 	explains("run `earshot in`, and it serves these without a recovery: web", true)
 	statusSays(t, left, "this node is out")

@@ -9,6 +9,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/require"
+
 	"earshot/e2e/internal/site"
 	"earshot/e2e/lab"
 	"earshot/e2e/load"
@@ -70,7 +72,7 @@ func newLastSite(t *testing.T, o lastOptions) *lastSite {
 	for _, n := range l.Nodes {
 		n.Config.RestartLease = o.restartLease
 	}
-	mustDo(t, s.SetUp(t.Context()))
+	require.NoError(t, s.SetUp(t.Context()))
 	s.settle()
 	return s
 }
@@ -78,15 +80,15 @@ func newLastSite(t *testing.T, o lastOptions) *lastSite {
 // settle waits until all nodes have their shares, and each would serve as the last one.
 func (s *lastSite) settle() {
 	s.t.Helper()
-	mustDo(s.t, s.Settle(s.t.Context(), 0))
-	mustDo(s.t, lab.Armed(s.t.Context(), s.Nodes))
+	require.NoError(s.t, s.Settle(s.t.Context(), 0))
+	require.NoError(s.t, lab.Armed(s.t.Context(), s.Nodes))
 }
 
 // divide returns a bare majority of the nodes, and the rest. The leader is the first node of its side.
 func (s *lastSite) divide(leaderStays bool) (most, rest []*lab.Node) {
 	s.t.Helper()
 	leader, err := s.Victim(s.t.Context(), false)
-	mustDo(s.t, err)
+	require.NoError(s.t, err)
 	i, half := slices.Index(s.Nodes, leader), len(s.Nodes)/2
 	all := slices.Concat(s.Nodes[i:], s.Nodes[:i])
 	if leaderStays {
@@ -108,7 +110,7 @@ func (s *lastSite) probe(p load.Plan) load.Records {
 	s.t.Helper()
 	p.Count, p.Rate = 30, 200
 	records, err := generate(s.t, s.Lab, p).Wait()
-	mustDo(s.t, err)
+	require.NoError(s.t, err)
 	return records
 }
 
@@ -165,7 +167,7 @@ func (s *lastSite) unnoticed(change func()) {
 	open, news := s.connect(), generate(s.t, s.Lab, s.plan(load.HTTP))
 	change()
 	s.settle()
-	mustDo(s.t, news.AwaitMore(25, time.Minute))
+	require.NoError(s.t, news.AwaitMore(25, time.Minute))
 	noFailure(s.t, "open connections", finish(s.t, "open connections", open))
 	noFailure(s.t, "new connections", finish(s.t, "new connections", news))
 }
@@ -183,7 +185,7 @@ func (s *lastSite) neverTwice(w *load.Capture) {
 	s.t.Helper()
 	for _, proto := range []load.Proto{load.TCP, load.Datagram} {
 		v, err := w.Answers(proto)
-		mustDo(s.t, err)
+		require.NoError(s.t, err)
 		if v.Asked == 0 || len(v.Twice) > 0 {
 			s.t.Errorf("%s: %d of %d were answered twice: %q", proto, len(v.Twice), v.Asked, v.Twice[:min(len(v.Twice), 5)])
 		}

@@ -9,6 +9,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/require"
+
 	"earshot/coordinator/api"
 	"earshot/e2e/internal/site"
 	"earshot/e2e/lab"
@@ -23,9 +25,9 @@ func TestTheLastNodeServesAndTheOthersReturn(t *testing.T) {
 	s := newLastSite(t, lastOptions{})
 	w := watch(t, s.Lab)
 	most, rest := s.divide(false)
-	mustDo(t, s.PowerOff(most...))
+	require.NoError(t, s.PowerOff(most...))
 	s.servedBy(rest...)
-	s.unnoticed(func() { mustDo(t, site.Each(most, s.PowerOn)) })
+	s.unnoticed(func() { require.NoError(t, site.Each(most, s.PowerOn)) })
 	s.neverTwice(w)
 }
 
@@ -37,11 +39,11 @@ func TestMostNodesLosePowerAndReturnOneByOne(t *testing.T) {
 		for _, leaderStays := range []bool{false, true} {
 			most, rest := s.divide(leaderStays)
 			before := s.connect()
-			mustDo(t, s.PowerOff(most...))
+			require.NoError(t, s.PowerOff(most...))
 			s.servedBy(rest...)
 			s.unnoticed(func() {
 				for _, n := range most {
-					mustDo(t, s.PowerOn(n))
+					require.NoError(t, s.PowerOn(n))
 					s.serveFor(5)
 				}
 			})
@@ -56,19 +58,19 @@ func TestTheLastNodeKeepsALargeMapAndItsLeaseL6(t *testing.T) {
 	sites := map[string]lastOptions{"two": {nodes: 2, buckets: 16384}, "three": {buckets: 16384}}
 	eachLastSite(t, sites, func(t *testing.T, s *lastSite) {
 		leader, err := s.Victim(t.Context(), false)
-		mustDo(t, err)
+		require.NoError(t, err)
 		i := (slices.Index(s.Nodes, leader) + 1) % len(s.Nodes)
 		last, others := s.Nodes[i], slices.Concat(s.Nodes[:i], s.Nodes[i+1:])
-		mustDo(t, s.PowerOff(others...))
+		require.NoError(t, s.PowerOff(others...))
 		s.servedBy(last)
 		status, err := last.API.StatusWithoutFlows(t.Context())
-		mustDo(t, err)
+		require.NoError(t, err)
 		if status.Cluster.Served != api.ServedAll {
 			t.Errorf("it serves all clients, and says %q", status.Warnings)
 		}
 		before := len(last.DebugLog())
 		open, news := s.connect(), generate(t, s.Lab, s.plan(load.HTTP))
-		mustDo(t, site.Each(others, s.PowerOn))
+		require.NoError(t, site.Each(others, s.PowerOn))
 		lab.Eventually(t, moveLimit, "buckets begin to move back", func() error { // even shares take a minute
 			if !strings.Contains(last.DebugLog()[before:], "step=lose node="+last.Name) {
 				return errors.New("not yet")
@@ -89,10 +91,10 @@ func TestMostNodesAreShutDownAndReturnTogether(t *testing.T) {
 	eachLastSite(t, sites, func(t *testing.T, s *lastSite) {
 		w := watch(t, s.Lab)
 		most, rest := s.divide(false)
-		mustDo(t, s.ShutDown(most...))
+		require.NoError(t, s.ShutDown(most...))
 		s.servedBy(rest...)
 		s.serveFor(claimLeases)
-		s.unnoticed(func() { mustDo(t, site.Each(most, s.PowerOn)) })
+		s.unnoticed(func() { require.NoError(t, site.Each(most, s.PowerOn)) })
 		s.neverTwice(w)
 	})
 }
@@ -101,10 +103,10 @@ func TestOneOfThreeBootsAlone(t *testing.T) {
 	eachLastSite(t, lastNetworks(), func(t *testing.T, s *lastSite) {
 		w := watch(t, s.Lab)
 		most, rest := s.divide(false)
-		mustDo(t, s.PowerOff(s.Nodes...))
-		mustDo(t, s.PowerOn(rest[0]))
+		require.NoError(t, s.PowerOff(s.Nodes...))
+		require.NoError(t, s.PowerOn(rest[0]))
 		s.servedBy(rest...)
-		s.unnoticed(func() { mustDo(t, site.Each(most, s.PowerOn)) })
+		s.unnoticed(func() { require.NoError(t, site.Each(most, s.PowerOn)) })
 		s.neverTwice(w)
 	})
 }
@@ -114,19 +116,19 @@ func TestStoredChecksChooseTheLastNodeL3(t *testing.T) {
 	longTest(t)
 	s := newLastSite(t, lastOptions{nodes: 5})
 	backends := load.NewServers(load.Service{HTTP: []string{":8080"}})
-	mustDo(t, backends.Start(s.Nodes...))
+	require.NoError(t, backends.Start(s.Nodes...))
 	command(t, s.Nodes[0], "service", "add", secondAddr.String(), "80", "udp/7000", "--name", "stored",
 		"--check", "tcp://127.0.0.1:8080", "quorum_loss=last_node", "--yes")
 	s.Address = secondAddr
 	s.settle()
 	s.serveFor(3)
 	first, second := s.Nodes[0], s.Nodes[1]
-	mustDo(t, s.PowerOff(s.Nodes...))
-	mustDo(t, backends.Stop(first))
-	mustDo(t, site.Each(s.Nodes[:2], s.PowerOn))
+	require.NoError(t, s.PowerOff(s.Nodes...))
+	require.NoError(t, backends.Stop(first))
+	require.NoError(t, site.Each(s.Nodes[:2], s.PowerOn))
 	s.servedBy(second)
-	mustDo(t, backends.Start(first))
-	mustDo(t, backends.Stop(second))
+	require.NoError(t, backends.Start(first))
+	require.NoError(t, backends.Stop(second))
 	s.servedBy(first)
 }
 
@@ -137,7 +139,7 @@ func TestTheLastNodeLeavesAServiceWithFenceAlone(t *testing.T) {
 	fenced := s.plan(load.HTTP)
 	fenced.Target, fenced.Count = netip.AddrPortFrom(secondAddr, webPort), 30
 	allAnswered(t, s.Lab, fenced)
-	mustDo(t, s.PowerOff(most...))
+	require.NoError(t, s.PowerOff(most...))
 	s.servedBy(rest...)
 	impatient := fenced
 	impatient.Timeout = 2 * time.Second
@@ -146,7 +148,7 @@ func TestTheLastNodeLeavesAServiceWithFenceAlone(t *testing.T) {
 		t.Errorf("it is served without a quorum: %v", records.Summary())
 	}
 	w := watch(t, s.Lab)
-	s.unnoticed(func() { mustDo(t, site.Each(most, s.PowerOn)) })
+	s.unnoticed(func() { require.NoError(t, site.Each(most, s.PowerOn)) })
 	allAnswered(t, s.Lab, fenced)
 	s.servedBy(s.Nodes...)
 	s.neverTwice(w)
@@ -158,8 +160,8 @@ func TestANodeThatReachesClientsButNoPeerL2(t *testing.T) {
 		w := watch(t, s.Lab)
 		most, rest := s.divide(true)
 		open, news := s.connect(), generate(t, s.Lab, s.plan(load.HTTP))
-		mustDo(t, news.Await(10, time.Minute))
-		mustDo(t, s.Isolate(rest...))
+		require.NoError(t, news.Await(10, time.Minute))
+		require.NoError(t, s.Isolate(rest...))
 		s.servedBy(most...)
 		s.serveFor(claimLeases)
 		lab.Eventually(t, moveLimit, "the node says why it is silent", func() error {
@@ -170,12 +172,12 @@ func TestANodeThatReachesClientsButNoPeerL2(t *testing.T) {
 			return nil
 		})
 		finish(t, "new connections", news)
-		mustDo(t, lab.Wait(t.Context(), claimLeases**labLease))
+		require.NoError(t, lab.Wait(t.Context(), claimLeases**labLease))
 		s.serveFor(2)
 		s.keptBy(open, most...)
 		s.neverTwice(w)
 
-		mustDo(t, s.PowerOff(most...))
+		require.NoError(t, s.PowerOff(most...))
 		s.servedBy(rest...)
 	})
 }
@@ -185,10 +187,10 @@ func TestTheBlockedPortOfOneOfThreeOpensL7(t *testing.T) {
 	eachLastSite(t, lastNetworks(), func(t *testing.T, s *lastSite) {
 		w := watch(t, s.Lab)
 		most, rest := s.divide(true)
-		mustDo(t, s.CutOffClients(rest[0]))
+		require.NoError(t, s.CutOffClients(rest[0]))
 		s.servedBy(most...)
 		s.serveFor(claimLeases)
-		s.unnoticed(func() { mustDo(t, s.Heal()) })
+		s.unnoticed(func() { require.NoError(t, s.Heal()) })
 		s.neverTwice(w)
 	})
 }
@@ -199,13 +201,13 @@ func TestTheHostOfTwoNodesLosesItsUplink(t *testing.T) {
 		most, rest := s.divide(false)
 		s.servedBy(s.Nodes...)
 		for _, n := range most {
-			mustDo(t, s.Sever(n.Port, s.Clients[0].Port))
+			require.NoError(t, s.Sever(n.Port, s.Clients[0].Port))
 		}
-		mustDo(t, s.Isolate(most...))
+		require.NoError(t, s.Isolate(most...))
 		s.servedBy(rest...)
 		open := s.connect()
 		s.serveFor(claimLeases)
-		mustDo(t, s.Heal())
+		require.NoError(t, s.Heal())
 		s.settle()
 		w := watch(t, s.Lab)
 		s.servedBy(s.Nodes...)
@@ -222,13 +224,13 @@ func TestTheLastNodeBehindASwitchThatAnswersFromItsCacheS20(t *testing.T) {
 	makeEntry(t, entry)
 	answerARPFromCache(t, s.Clients[0], entry.Port.MAC)
 	s.servedBy(s.Nodes...)
-	mustDo(t, restarts.Stop())
-	mustDo(t, s.PowerOff(entry))
-	mustDo(t, lab.Wait(t.Context(), claimLeases**labLease))
+	require.NoError(t, restarts.Stop())
+	require.NoError(t, s.PowerOff(entry))
+	require.NoError(t, lab.Wait(t.Context(), claimLeases**labLease))
 	if strings.Contains(last.DebugLog(), "taking over all buckets") {
 		t.Error("it claims beside a restart lease")
 	}
-	mustDo(t, s.PowerOff(restarts))
+	require.NoError(t, s.PowerOff(restarts))
 	s.servedBy(last)
 	s.serveFor(3)
 }

@@ -14,6 +14,7 @@ import (
 
 	"github.com/cilium/ebpf"
 	"github.com/cilium/ebpf/features"
+	"github.com/stretchr/testify/require"
 
 	"earshot/coordinator/leader"
 	"earshot/e2e/lab"
@@ -119,8 +120,8 @@ func TestANodeThatReturnsResetsNoReusedPortG9(t *testing.T) {
 			s.QuorumLoss, s.Address = "survive", sixthAddr.String()+"/64" // the IPv6 client has only one address
 			l := newLab(t, lab.Options{Nodes: 2, Services: map[string]lab.Service{"web": s}, Lease: 300 * time.Millisecond, Mature: "0s"})
 			client := l.Clients[0].Namespace
-			mustDo(t, client.Sysctl("net/ipv4/ip_local_port_range", "40000 40050"))
-			mustDo(t, client.Sysctl("net/ipv4/tcp_max_tw_buckets", "0"))
+			require.NoError(t, client.Sysctl("net/ipv4/ip_local_port_range", "40000 40050"))
+			require.NoError(t, client.Sysctl("net/ipv4/tcp_max_tw_buckets", "0"))
 			startAgents(t, l)
 			singleVote(t, l)
 			for i := range 6 {
@@ -148,10 +149,10 @@ func TestADrainingVoterThatReturnsGivesWayS18(t *testing.T) {
 	run := flowsToBoth(t, l)
 	command(t, voter, "out")
 	allServed(t, voter.Name+" is out", visitorsOf(l), getsPage(webPort, other.Name))
-	mustDo(t, l.CutOffClients(voter))
+	require.NoError(t, l.CutOffClients(voter))
 	survives(t, other)
-	mustDo(t, run.AwaitMore(10*lateFlows, takeOverLimit))
-	mustDo(t, l.Heal())
+	require.NoError(t, run.AwaitMore(10*lateFlows, takeOverLimit))
+	require.NoError(t, l.Heal())
 	becomes(t, formLimit, other, "the voter has rejoined", func(s status) error {
 		if s.Cluster.Survivor != "" || !s.node(voter.Name).Alive {
 			return fmt.Errorf("%+v", s)
@@ -182,18 +183,18 @@ func flowsToBoth(t *testing.T, l *lab.Lab) *load.Run {
 		Kind: load.Flow, Target: netip.AddrPortFrom(serviceAddr, echoPort), Sources: l.Clients[0].SourceList(12),
 		Count: lateFlows, Rate: 500, Interval: 20 * time.Millisecond, Timeout: 50 * time.Millisecond, FreshPorts: true,
 	})
-	mustDo(t, run.Await(10*lateFlows, takeOverLimit))
+	require.NoError(t, run.Await(10*lateFlows, takeOverLimit))
 	return run
 }
 
 func returnsWithFlows(t *testing.T, l *lab.Lab, stays, away *lab.Node) {
 	t.Helper()
 	run := flowsToBoth(t, l)
-	mustDo(t, l.CutOffClients(away))
+	require.NoError(t, l.CutOffClients(away))
 	seesPeer(t, away, stays, false)
 	allServed(t, away.Name+" is away", visitorsOf(l), getsPage(webPort, stays.Name))
-	mustDo(t, run.AwaitMore(10*lateFlows, takeOverLimit))
-	mustDo(t, l.Heal())
+	require.NoError(t, run.AwaitMore(10*lateFlows, takeOverLimit))
+	require.NoError(t, l.Heal())
 	seesPeer(t, away, stays, true)
 	seesPeer(t, stays, away, true)
 	w := watch(t, l)
@@ -205,7 +206,7 @@ func returnsWithFlows(t *testing.T, l *lab.Lab, stays, away *lab.Node) {
 // keepsAllFlows demands that the node that was away has had flows, and answers none during the capture.
 func keepsAllFlows(t *testing.T, w *load.Capture, run *load.Run, stays, away *lab.Node) {
 	t.Helper()
-	mustDo(t, run.AwaitMore(50*lateFlows, takeOverLimit))
+	require.NoError(t, run.AwaitMore(50*lateFlows, takeOverLimit))
 	if finish(t, "flows", run).Summary().Nodes[away.Name] == 0 {
 		t.Errorf("%s had no flow", away.Name)
 	}
@@ -255,17 +256,11 @@ func returnsLate(t *testing.T, l *lab.Lab, v6 bool, way latePort, voter bool, le
 	flows.Kind, flows.Target, flows.Count, flows.Timeout = load.Flow, netip.AddrPortFrom(address, echoPort), 4, 50*time.Millisecond
 	flows.FreshPorts = true // for flows that both nodes have had, see TestANodeThatRejoinsAnswersNoOldUDPFlowS4
 	before := generate(t, l, connections)
-	if err := before.Await(4*connections.Count, takeOverLimit); err != nil {
-		t.Fatal(err)
-	}
-	if err := way.block(l, away); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, before.Await(4*connections.Count, takeOverLimit))
+	require.NoError(t, way.block(l, away))
 	// These reach the node that stays, also in the other one's buckets.
 	during, datagrams := generate(t, l, connections), generate(t, l, flows)
-	if err := errors.Join(lab.Wait(t.Context(), length), l.Heal()); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, errors.Join(lab.Wait(t.Context(), length), l.Heal()))
 	t.Logf("%s: %s", time.Now().Format(time.StampMilli), what)
 	bothHaveShares(t, stays, away)
 	tcp := slices.Concat(finish(t, "connections from before", before), finish(t, "connections from meanwhile", during))
@@ -314,7 +309,7 @@ func lastLogged(t *testing.T, n *lab.Node, message string, about *lab.Node) time
 		return time.Time{}
 	}
 	at, err := time.Parse(time.RFC3339, all[len(all)-1][1])
-	mustDo(t, err)
+	require.NoError(t, err)
 	return at
 }
 
@@ -349,10 +344,10 @@ func TestANodeReturnsBesideARelease(t *testing.T) {
 			for _, pair := range [][2]*lab.Node{{other, voter}, {voter, other}} {
 				away, stays := pair[0], pair[1]
 				armed(t, l)
-				mustDo(t, l.CutOffClients(away))
+				require.NoError(t, l.CutOffClients(away))
 				survives(t, other)
 				allServed(t, away.Name+" is cut off", visitorsOf(l), getsPage(webPort, stays.Name))
-				mustDo(t, l.Heal())
+				require.NoError(t, l.Heal())
 				whole(t, l, formLimit)
 				allServed(t, away.Name+" is back", visitorsOf(l), getsPage(webPort, ""))
 

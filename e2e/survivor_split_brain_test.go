@@ -6,6 +6,8 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/stretchr/testify/require"
+
 	"earshot/coordinator/api"
 	"earshot/e2e/lab"
 	"earshot/e2e/load"
@@ -56,9 +58,9 @@ func recoverAlone(t *testing.T, l *lab.Lab, survivor *lab.Node, lost ...*lab.Nod
 	for _, n := range lost {
 		losesPower(t, l, n)
 	}
-	mustDo(t, survivor.Kill())
+	require.NoError(t, survivor.Kill())
 	command(t, survivor, "recover", "--config", survivor.ConfigFile(), "--yes")
-	mustDo(t, survivor.Start())
+	require.NoError(t, survivor.Start())
 }
 
 // The lost nodes return, and cannot learn of the recovery. Both sides name the same nodes to stop.
@@ -90,7 +92,7 @@ func TestASplitBrainIsCriticalOnBothSides(t *testing.T) {
 			l := monitoredCluster(t, 3, s)
 			survivor, lost := l.Nodes[2], l.Nodes[:2]
 			if c.otherKey {
-				mustDo(t, survivor.WriteKey(transport.GenerateKey().Text()))
+				require.NoError(t, survivor.WriteKey(transport.GenerateKey().Text()))
 			}
 			recoverAlone(t, l, survivor, lost...)
 			if !c.otherKey && !c.released {
@@ -113,7 +115,7 @@ func TestASplitBrainIsCriticalOnBothSides(t *testing.T) {
 			reportsSplitBrain(t, l, theirs, lost...)
 			for _, n := range lost {
 				_ = n.Stop() // without its quorum, a release may learn of the recovery and exit with an error
-				mustDo(t, n.Flush())
+				require.NoError(t, n.Flush())
 			}
 			awaitStatus(t, survivor, "the survivor serves all", func(s api.Status) error { return lab.Whole(s, survivor.Name) })
 			if c.service == nil {
@@ -132,7 +134,8 @@ func TestARolledBackVoterThatServesIsCritical(t *testing.T) {
 	singleVote(t, l)
 	voter, other := leaderOf(t, l)
 	image := imageOf(t, voter)
-	mustDo(t, voter.Stop(), voter.Start())
+	require.NoError(t, voter.Stop())
+	require.NoError(t, voter.Start())
 	whole(t, l, formLimit)
 	rotateKey(t, other)
 	blockAgents(t, other)
@@ -148,7 +151,7 @@ func TestACloneThatServesIsCritical(t *testing.T) {
 	clone := cloneOf(t, l, original)
 	clone.Config.Peers = []string{clone.Address()}
 	blockAgents(t, clone)
-	mustDo(t, clone.Start())
+	require.NoError(t, clone.Start())
 	reportsSplitBrain(t, l, endsSplitBrain+" on the machine that is a copy of n1", original, clone)
 }
 
@@ -163,7 +166,8 @@ func TestAClaimantReportsAnotherCluster(t *testing.T) {
 	losesPower(t, l, rival)
 	survives(t, claimant)
 	rival.Config.Services = nil
-	mustDo(t, rival.WriteConfig(), rival.WriteKey(transport.GenerateKey().Text()))
+	require.NoError(t, rival.WriteConfig())
+	require.NoError(t, rival.WriteKey(transport.GenerateKey().Text()))
 	command(t, rival, "recover", "--config", rival.ConfigFile(), "--yes", "--drop-service", "web")
 	hasPower(t, l, rival)
 	reportsSplitBrain(t, l, endsSplitBrain+" on "+claimant.Name+" of", rival, claimant)

@@ -7,6 +7,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/require"
+
 	"earshot/e2e/lab"
 	"earshot/e2e/load"
 )
@@ -29,25 +31,19 @@ func survivors(t *testing.T, o lab.Options) *lab.Lab {
 // armed waits until each node would answer for both.
 func armed(t *testing.T, l *lab.Lab) {
 	t.Helper()
-	if err := lab.Armed(t.Context(), l.Nodes[:2]); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, lab.Armed(t.Context(), l.Nodes[:2]))
 }
 
 // losesPower ends a machine: its agent, and what its kernel would still answer.
 func losesPower(t *testing.T, l *lab.Lab, n *lab.Node) {
 	t.Helper()
-	if err := errors.Join(l.SetLink(n, false), n.Kill(), n.FlushRuleset()); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, errors.Join(l.SetLink(n, false), n.Kill(), n.FlushRuleset()))
 }
 
 // hasPower starts a machine again.
 func hasPower(t *testing.T, l *lab.Lab, n *lab.Node) {
 	t.Helper()
-	if err := errors.Join(n.Flush(), l.SetLink(n, true), n.Start()); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, errors.Join(n.Flush(), l.SetLink(n, true), n.Start()))
 }
 
 // survives waits until a node answers for both.
@@ -112,9 +108,7 @@ func TestTwoNodesSurviveAfterAThirdHasLeft(t *testing.T) {
 	if err == nil {
 		err = third.Start()
 	}
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	whole(t, l, formLimit)
 	losesPower(t, l, third)
 	becomes(t, moveLimit, voter, "death of "+third.Name, func(s status) error {
@@ -157,9 +151,7 @@ func TestEachHalfOfASegmentIsAnswered(t *testing.T) {
 	for _, cut := range [][2]*lab.Port{
 		{voter.Port, survivor.Port}, {voter.Port, l.Clients[1].Port}, {survivor.Port, l.Clients[0].Port}, {l.Clients[0].Port, l.Clients[1].Port},
 	} {
-		if err := l.Sever(cut[0], cut[1]); err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, l.Sever(cut[0], cut[1]))
 	}
 	survives(t, survivor)
 	becomes(t, moveLimit, voter, voter.Name+" alone", alone(voter))
@@ -167,21 +159,15 @@ func TestEachHalfOfASegmentIsAnswered(t *testing.T) {
 		p := newConnections(l)
 		p.Sources, p.Count = c.SourceList(200), 200
 		run, err := load.Start(c.Namespace, p)
-		if err != nil {
-			t.Fatal(err)
-		}
-		if err := run.AwaitMore(200, takeOverLimit); err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, err)
+		require.NoError(t, run.AwaitMore(200, takeOverLimit))
 		records := finish(t, "the half of "+n.Name, run)
 		noFailure(t, "the half of "+n.Name, records)
 		if got := records.Summary().Nodes[n.Name]; got != len(records) {
 			t.Errorf("%s answered %d of %d requests of its half", n.Name, got, len(records))
 		}
 	}
-	if err := l.Heal(); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, l.Heal())
 	t.Logf("whole again after %v", whole(t, l, formLimit))
 	w := watch(t, l)
 	allAnswered(t, l, oneRequestEach(l, load.HTTP, webPort))
@@ -197,9 +183,7 @@ func TestTheVoterRestartsAlone(t *testing.T) {
 	becomes(t, moveLimit, voter, voter.Name+" alone", alone(voter))
 	news := generate(t, l, newConnections(l))
 	wait(t, news)
-	if err := errors.Join(voter.Stop(), voter.Start()); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, errors.Join(voter.Stop(), voter.Start()))
 	wait(t, news)
 	noFailure(t, "new connections", finish(t, "new connections", news))
 	hasPower(t, l, other)

@@ -6,6 +6,8 @@ import (
 	"os"
 	"testing"
 
+	"github.com/stretchr/testify/require"
+
 	"earshot/e2e/lab"
 	"earshot/e2e/load"
 )
@@ -58,9 +60,7 @@ func TestTwoNodesStandInForEachOther(t *testing.T) {
 	for _, n := range l.Nodes {
 		withSystemctl(t, n)
 	}
-	if err := l.StartAll(); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, l.StartAll())
 	whole(t, l, formLimit)
 	singleVote(t, l)
 	w := watch(t, l)
@@ -72,21 +72,15 @@ func TestTwoNodesStandInForEachOther(t *testing.T) {
 			if shutdown {
 				machineStops(t, n)
 			}
-			if err := n.Stop(); err != nil {
-				t.Fatal(err)
-			}
+			require.NoError(t, n.Stop())
 			if s := ask(t, other); s.Cluster.Leader != other.Name || !s.Cluster.Quorum {
 				t.Errorf("%s is stopped, and %s sees %+v", n.Name, other.Name, s.Cluster)
 			}
 			wait(t, news)
 			if shutdown {
-				if err := os.Remove(n.Path("bin/systemctl")); err != nil {
-					t.Fatal(err)
-				}
+				require.NoError(t, os.Remove(n.Path("bin/systemctl")))
 			}
-			if err := n.Start(); err != nil {
-				t.Fatal(err)
-			}
+			require.NoError(t, n.Start())
 			t.Logf("%s stopped (shutdown: %v), whole after %v", n.Name, shutdown, whole(t, l, formLimit))
 			singleVote(t, l)
 		}
@@ -98,9 +92,7 @@ func TestTwoNodesStandInForEachOther(t *testing.T) {
 	}
 
 	leader, dies := leaderOf(t, l)
-	if err := dies.Kill(); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, dies.Kill())
 	becomes(t, moveLimit, leader, leader.Name+" alone", alone(leader))
 	allAnswered(t, l, oneRequestEach(l, load.HTTP, webPort))
 }

@@ -11,6 +11,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/require"
+
 	"earshot/e2e/lab"
 	"earshot/e2e/load"
 	"earshot/internal/devtools/guide"
@@ -40,9 +42,7 @@ func newECMPSite(t *testing.T, nodes int, more map[string]lab.Service) ecmpSite 
 	if err == nil {
 		err = r.Sysctl("net/ipv4/fib_multipath_hash_policy", "1")
 	}
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	return ecmpSite{l, t, r}
 }
 
@@ -66,9 +66,7 @@ func (s ecmpSite) clients(p load.Plan) *load.Run {
 		p.Target = netip.AddrPortFrom(routedAddr, echoPort)
 	}
 	run, err := load.Start(s.router.Far, p)
-	if err != nil {
-		s.t.Fatal(err)
-	}
+	require.NoError(s.t, err)
 	return run
 }
 
@@ -132,9 +130,7 @@ func TestECMPWithStaticRoutes(t *testing.T) {
 		hops[fmt.Sprint("hop", i+1)] = lab.Service{Address: hop(i) + "/24", Interface: "eth1", MACMode: "unicast", Buckets: 1}
 	}
 	s := newECMPSite(t, nodes, hops)
-	if err := s.StartAll(); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, s.StartAll())
 	s.shared()
 	for _, line := range guide.BlockWith(t, ecmpRecipe, "nexthop").Commands() {
 		words := strings.Fields(line)
@@ -167,9 +163,7 @@ func TestECMPWithStaticRoutes(t *testing.T) {
 			"add rule netdev count frames ip daddr "+routedAddr.String()+" udp dport 7000 counter")
 	}
 	records, err := s.clients(load.Plan{Kind: load.UDP, Rate: 2000, Count: frames}).Wait()
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	noFailure(t, "datagrams", records)
 	for _, n := range s.Nodes {
 		got, _ := strconv.Atoi(regexp.MustCompile(`packets (\d+)`).FindStringSubmatch(s.run(n.Namespace, "nft list table netdev count"))[1])
@@ -183,9 +177,7 @@ func TestECMPWithStaticRoutes(t *testing.T) {
 	s.undisturbed(route(0, 3), route(4, 7), route(2, 2), route(0, 7), operate("out"), route(1, 6), operate("in"), route(0, 7))
 
 	dead := s.Nodes[nodes-1]
-	if err := errors.Join(dead.Port.Unplug(), dead.Kill()); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, errors.Join(dead.Port.Unplug(), dead.Kill()))
 	s.served()
 }
 
@@ -206,14 +198,10 @@ protocol bgp n3 from node { neighbor 192.168.56.13 as 65001; }
 func (s ecmpSite) startBIRD(host *lab.Namespace, config string) *lab.Process {
 	s.t.Helper()
 	file := s.Nodes[0].Path("bird-" + host.Name)
-	if err := os.WriteFile(file+".conf", []byte(config), 0o600); err != nil {
-		s.t.Fatal(err)
-	}
+	require.NoError(s.t, os.WriteFile(file+".conf", []byte(config), 0o600))
 	s.run(host, "bird -p -c "+file+".conf")
 	p, err := host.Start(lab.Command{Path: testenv.Tool(s.t, "bird"), Args: []string{"-f", "-c", file + ".conf", "-s", file + ".ctl"}, Log: file + ".log"})
-	if err != nil {
-		s.t.Fatal(err)
-	}
+	require.NoError(s.t, err)
 	return p
 }
 
@@ -258,27 +246,21 @@ func TestECMPWithBIRD(t *testing.T) {
 	startAgents(t, s.Lab)
 	s.routesVia(s.Nodes...)
 	s.served()
-	must := func(err error) {
-		t.Helper()
-		if err != nil {
-			t.Fatal(err)
-		}
-	}
 	a, b, c := s.Nodes[0], s.Nodes[1], s.Nodes[2]
 	s.undisturbed(
-		func() { _, err := birds[a].Stop(formLimit); must(err); s.routesVia(b, c) },
+		func() { _, err := birds[a].Stop(formLimit); require.NoError(t, err); s.routesVia(b, c) },
 		func() { startBIRD(a); s.routesVia(a, b, c) },
-		func() { must(b.Stop()) },
-		func() { must(b.Start()); whole(t, s.Lab, formLimit); s.routesVia(a, b, c) },
+		func() { require.NoError(t, b.Stop()) },
+		func() { require.NoError(t, b.Start()); whole(t, s.Lab, formLimit); s.routesVia(a, b, c) },
 		func() { command(t, a, "out", c.Name) },
 		func() { command(t, a, "in", c.Name); whole(t, s.Lab, formLimit) },
 	)
-	must(s.Isolate(c)) // it loses its lease, and withdraws its route
+	require.NoError(t, s.Isolate(c)) // it loses its lease, and withdraws its route
 	s.routesVia(a, b)
 	s.served()
-	must(s.Heal())
+	require.NoError(t, s.Heal())
 	s.routesVia(a, b, c)
-	must(errors.Join(b.Port.Unplug(), b.Kill(), birds[b].Kill()))
+	require.NoError(t, errors.Join(b.Port.Unplug(), b.Kill(), birds[b].Kill()))
 	s.routesVia(a, c)
 	s.served()
 }

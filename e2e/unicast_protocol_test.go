@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/require"
 	"github.com/vishvananda/netlink"
 
 	"earshot/e2e/lab"
@@ -57,9 +58,7 @@ func TestTwoNodesThatCannotReachEachOtherU10(t *testing.T) {
 	plan.Rate, plan.Timeout = 100, 500*time.Millisecond
 	traffic := generate(t, l, plan)
 	wait(t, traffic)
-	if err := l.Sever(entry.Port, other.Port); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, l.Sever(entry.Port, other.Port))
 	cut := time.Now()
 	givesUp(t, l, other, "relayed frames do not pass between its interface eth1 and "+entry.Name)
 	leader := l.Node(ask(t, entry).Cluster.Leader)
@@ -76,9 +75,7 @@ func TestTwoNodesThatCannotReachEachOtherU10(t *testing.T) {
 	last := slices.MaxFunc(lost, func(a, b load.Record) int { return a.Start.Compare(b.Start) })
 	t.Logf("the last request that failed began %v after the fault", last.Start.Sub(cut).Round(time.Millisecond))
 	allAnswered(t, l, oneRequestEach(l, load.HTTP, webPort))
-	if err := l.Heal(); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, l.Heal())
 	whole(t, l, formLimit)
 	neverGaveUp(t, entry, leader)
 }
@@ -122,9 +119,7 @@ func TestUnicastFollowsNewMACs(t *testing.T) {
 	t.Parallel()
 	l := newCluster(t, lab.Options{Nodes: 2, Strict: true, Apart: true, Services: relayedWeb()})
 	for i, n := range l.Nodes {
-		if err := n.Port.SetMAC(n.Namespace, net.HardwareAddr{2, 0x74, 0x40, 0, 0, byte(i + 1)}); err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, n.Port.SetMAC(n.Namespace, net.HardwareAddr{2, 0x74, 0x40, 0, 0, byte(i + 1)}))
 		bothAnswer(t, l)
 	}
 }
@@ -134,9 +129,7 @@ func freshOnAStrictSwitch(t *testing.T) (l *lab.Lab, first, second *lab.Node) {
 	t.Helper()
 	l = newLab(t, lab.Options{Nodes: 2, Clients: 1, Strict: true})
 	for _, n := range l.Nodes {
-		if err := n.Refresh(); err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, n.Refresh())
 	}
 	return l, l.Nodes[0], l.Nodes[1]
 }
@@ -160,9 +153,7 @@ func TestInitChoosesUnicast(t *testing.T) {
 	longTest(t)
 	l, first, second := freshOnAStrictSwitch(t)
 	router, err := l.AddRouter(1500)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	for _, n := range l.Nodes {
 		setDefaultRoutes(t, n, router, netlink.RouteAdd)
 	}
@@ -208,9 +199,7 @@ func TestUnicastServicesOnSomeNodesU10(t *testing.T) {
 	command(t, l.Nodes[0], "service", "set", "web", "nodes=n2,n3", "--yes")
 	makeEntry(t, l.Node("n2"))
 	bothAnswer(t, l)
-	if err := l.Sever(l.Node("n2").Port, l.Node("n3").Port); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, l.Sever(l.Node("n2").Port, l.Node("n3").Port))
 	givesUp(t, l, l.Node("n3"), "cannot serve web: relayed frames do not pass")
 	allAnswered(t, l, oneRequestEach(l, load.HTTP, webPort))
 }

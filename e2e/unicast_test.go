@@ -12,6 +12,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/require"
+
 	"earshot/coordinator/api"
 	"earshot/e2e/lab"
 	"earshot/e2e/load"
@@ -105,9 +107,7 @@ func repeatedSYNs(t *testing.T, host *lab.Namespace) (count int) {
 		count, err = strconv.Atoi(strings.Fields(lines[1])[slices.Index(strings.Fields(lines[0]), "TCPSynRetrans")])
 		return err
 	})
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	return count
 }
 
@@ -127,9 +127,7 @@ func startCrowd(t *testing.T, l *lab.Lab, p load.Plan, sources6 ...netip.Addr) c
 func (c crowd) await(t *testing.T, more int) {
 	t.Helper()
 	for _, run := range c {
-		if err := run.AwaitMore(more, 5*time.Minute); err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, run.AwaitMore(more, 5*time.Minute))
 	}
 }
 
@@ -159,18 +157,14 @@ func TestPlannedWorkInUnicastFailsNoConnection(t *testing.T) {
 	plan.Rate = 150
 	// A single client would use a port again while the former owner remembers its last connection.
 	sources6, err := l.Clients[0].OwnIPv6(l, len(plan.Sources))
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	news := startCrowd(t, l, plan, sources6...)
 	news.await(t, between)
 	repeated := repeatedSYNs(t, l.Clients[0].Namespace)
 	step := func(what string, do ...func() error) {
 		t.Helper()
 		for _, f := range do {
-			if err := f(); err != nil {
-				t.Fatalf("%s: %v", what, err)
-			}
+			require.NoError(t, f(), what)
 			news.await(t, between)
 		}
 		whole(t, l, formLimit)
@@ -190,16 +184,12 @@ func TestPlannedWorkInUnicastFailsNoConnection(t *testing.T) {
 		step("out and in of "+n.Name, run(n, "out", n.Name), run(n, "in", n.Name))
 		step("restart of "+n.Name, n.Stop, n.Start)
 	}
-	if err := l.Service.SetStrict(false); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, l.Service.SetStrict(false))
 	for i, mode := range []string{"multicast", "unicast", "multicast", "unicast"} {
 		step("change to "+mode, func() error { return changeMode(l, l.Nodes[i%len(l.Nodes)], mode) })
 	}
 	open.end(t, "open connections")
-	if err := l.Service.SetStrict(true); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, l.Service.SetStrict(true))
 	for _, n := range l.Nodes {
 		makeEntry(t, n)
 		step("reboot of "+n.Name,
@@ -241,9 +231,7 @@ func TestClientsFollowWhenTheEntryDies(t *testing.T) {
 	news := startCrowd(t, l, p)
 	news.await(t, 200)
 	died := time.Now()
-	if err := errors.Join(entry.Port.Unplug(), entry.Kill()); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, errors.Join(entry.Port.Unplug(), entry.Kill()))
 	for name, run := range news {
 		var last time.Time
 		// A client that hears no announcement keeps the dead MAC for half a minute.
@@ -268,17 +256,13 @@ func TestPathMTUDiscoveryInUnicast(t *testing.T) {
 	longTest(t)
 	l := newCluster(t, lab.Options{Nodes: 3, Strict: true, Services: unicastServices()})
 	r, err := l.AddRouter(smallPath)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	for target, sources := range map[netip.Addr][]netip.Addr{serviceAddr: (&lab.Client{Sources: r.Sources}).SourceList(24), sixthAddr: r.Sources6[:24]} {
 		run, err := load.Start(r.Far, load.Plan{
 			Kind: load.HTTP, Target: netip.AddrPortFrom(target, webPort), Path: "/slow?for=0s&bytes=100000",
 			Sources: sources, Count: len(sources), Rate: 100, Timeout: formLimit,
 		})
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, err)
 		records, err := run.Wait()
 		complaints, countErr := r.ICMPErrors(target.Is6())
 		if err := errors.Join(err, countErr); err != nil || complaints < len(sources) {

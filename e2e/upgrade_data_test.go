@@ -12,8 +12,11 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/require"
+
 	"earshot/e2e/lab"
 	"earshot/internal/devtools/release"
+	"earshot/internal/devtools/testenv"
 )
 
 // An agent starts with a whole data directory of 0.3.0 or a later release. It has the rotated key and the
@@ -37,32 +40,34 @@ func nodeWithRecording(t *testing.T, recording string) (*lab.Node, string) {
 	t.Helper()
 	n := newEmptyLab(t, lab.Options{Nodes: 3}).Node("n2")
 	key, err := os.ReadFile(recording + "/key_file.txt")
-	mustDo(t, err)
-	mustDo(t, n.WriteKey(string(key)), os.Mkdir(n.Path("data"), 0o700))
-	mustDo(t, exec.Command("tar", "-xzf", recording+"/n2.tar.gz", "-C", n.Path("data")).Run())
+	require.NoError(t, err)
+	require.NoError(t, n.WriteKey(string(key)))
+	require.NoError(t, os.Mkdir(n.Path("data"), 0o700))
+	require.NoError(t, exec.Command("tar", "-xzf", recording+"/n2.tar.gz", "-C", n.Path("data")).Run())
 	return n, string(key)
 }
 
 func opensWhole(t *testing.T, recording string) {
 	read := func(path string) []byte {
 		data, err := os.ReadFile(path)
-		mustDo(t, err)
+		require.NoError(t, err)
 		return data
 	}
 	n, key := nodeWithRecording(t, recording)
 	if data, err := os.ReadFile(n.Path("data/keys.json")); err == nil {
 		var rotated struct{ Key string }
-		mustDo(t, json.Unmarshal(data, &rotated))
+		require.NoError(t, json.Unmarshal(data, &rotated))
 		key = rotated.Key
 	}
 	events := string(read(n.Path("data/events.jsonl")))
 	var recorded struct {
 		State struct{ Services map[string]any }
 	}
-	mustDo(t, json.Unmarshal(read(recording+"/state.json"), &recorded), n.WriteConfig())
+	require.NoError(t, json.Unmarshal(read(recording+"/state.json"), &recorded))
+	require.NoError(t, n.WriteConfig())
 
 	command(t, n, "recover", "--yes", "--config", n.ConfigFile())
-	mustDo(t, n.Start())
+	require.NoError(t, n.Start())
 	lab.Eventually(t, formLimit, "the node has the recorded services", func() error {
 		s, err := n.API.Status(t.Context())
 		if err != nil {
@@ -80,7 +85,7 @@ func opensWhole(t *testing.T, recording string) {
 		}
 		return nil
 	})
-	mustDo(t, n.AwaitReady(formLimit))
+	require.NoError(t, n.AwaitReady(formLimit))
 	if got := command(t, n, "key", "show"); strings.TrimSpace(got) != strings.TrimSpace(key) {
 		t.Errorf("the key is %q, not %q", got, key)
 	}
@@ -94,9 +99,10 @@ func opensWhole(t *testing.T, recording string) {
 func TestAnOldMemberHoldsNewKeysBack(t *testing.T) {
 	t.Parallel()
 	n, _ := nodeWithRecording(t, "../raftstore/testdata/release-"+release.Third+"-format-4")
-	mustDo(t, n.WriteConfig())
+	require.NoError(t, n.WriteConfig())
 	command(t, n, "recover", "--yes", "--config", n.ConfigFile())
-	mustDo(t, n.Start(), n.AwaitReady(formLimit))
+	require.NoError(t, n.Start())
+	require.NoError(t, n.AwaitReady(formLimit))
 	lab.Eventually(t, formLimit, "the other members have failed", func() error {
 		s, err := statusOf(n)
 		if err == nil && (s.node("n1").State != "failed" || s.node("n3").State != "failed") {
@@ -106,19 +112,19 @@ func TestAnOldMemberHoldsNewKeysBack(t *testing.T) {
 	})
 
 	added := command(t, n, "service", "add", "192.168.56.41", "53", "--name", "resolver", "--yes")
-	mustSay(t, added, "a node is too old for udp_repeat", "applied")
+	testenv.Contains(t, added, "a node is too old for udp_repeat", "applied")
 	set := []string{"service", "set", "resolver", "udp_repeat=true", "udp_timeout=2s", "--yes"}
 	refusal, err := n.Run(set...)
 	if err != nil || refusal.Code != failed {
 		t.Fatalf("beside old members: %+v, %v", refusal, err)
 	}
-	mustSay(t, refusal.Stderr, "n1, n3 must run 0.4.0 or later", "upgrade")
-	mustNotSay(t, command(t, n, "service", "list", "resolver"), "udp_")
+	testenv.Contains(t, refusal.Stderr, "n1, n3 must run 0.4.0 or later", "upgrade")
+	testenv.NotContains(t, command(t, n, "service", "list", "resolver"), "udp_")
 
 	command(t, n, "forget", "n1")
 	command(t, n, "forget", "n3")
 	command(t, n, set...)
 	command(t, n, "service", "add", "192.168.56.42", "udp/123", "--name", "ntp", "--yes")
-	mustSay(t, command(t, n, "service", "list", "ntp"), "udp_repeat: true", "udp_timeout: 2s")
+	testenv.Contains(t, command(t, n, "service", "list", "ntp"), "udp_repeat: true", "udp_timeout: 2s")
 	command(t, n, "service", "set", "ntp", "active=one", "--dry-run")
 }

@@ -9,6 +9,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"earshot/e2e/lab"
 	"earshot/e2e/load"
 	"earshot/internal/devtools/release"
@@ -31,14 +34,10 @@ func leads(t *testing.T, l *lab.Lab, wanted []*lab.Node) {
 		}
 		stopped = append(stopped, leader)
 		for _, n := range stopped {
-			if err := n.Stop(); err != nil {
-				t.Fatal(err)
-			}
+			require.NoError(t, n.Stop())
 		}
 		for _, n := range stopped {
-			if err := n.Start(); err != nil {
-				t.Fatal(err)
-			}
+			require.NoError(t, n.Start())
 		}
 		whole(t, l, formLimit)
 	}
@@ -58,15 +57,11 @@ func operate(t *testing.T, l *lab.Lab, operator, other *lab.Node) {
 	command(t, operator, "move", "--unpin", "web", "0-9")
 	mail := web("sourceip", "tcp/25")
 	operator.Config.Services["mail"] = mail
-	if err := operator.WriteConfig(); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, operator.WriteConfig())
 	command(t, operator, "apply", "--yes")
 	whole(t, l, moveLimit)
 	delete(operator.Config.Services, "mail")
-	if err := operator.WriteConfig(); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, operator.WriteConfig())
 	command(t, operator, "apply", "--prune", "--yes")
 	lab.Eventually(t, moveLimit, "the service is removed", func() error {
 		s, err := statusOf(other)
@@ -86,13 +81,9 @@ func refusesWhatIsNew(t *testing.T, l *lab.Lab, old string) {
 	operator.Config.Services["range"] = web("sourceip", "tcp/8000-8999")
 	defer func() {
 		delete(operator.Config.Services, "range")
-		if err := operator.WriteConfig(); err != nil {
-			t.Error(err)
-		}
+		assert.NoError(t, operator.WriteConfig())
 	}()
-	if err := operator.WriteConfig(); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, operator.WriteConfig())
 	r, err := operator.Run("apply", "--yes")
 	if err != nil || r.Code != failed || !strings.Contains(r.Stderr, "upgrade") {
 		t.Fatalf("apply: %+v, %v", r, err)
@@ -150,13 +141,9 @@ func mixedClusters(t *testing.T, commit string) {
 			noFailure(t, "open connections", finish(t, "open connections", open))
 			command(t, others[0], "move", "web", "0-9", "n3")
 			lab.Eventually(t, moveLimit, "move by hand", func() error { return ownedBy(others[0], "web", 10, "n3") })
-			if err := errors.Join(leaders[0].Kill(), leaders[0].Start()); err != nil {
-				t.Fatal(err)
-			}
+			require.NoError(t, errors.Join(leaders[0].Kill(), leaders[0].Start()))
 			whole(t, l, formLimit)
-			if err := ownedBy(l.Nodes[0], "web", 10, "n3"); err != nil {
-				t.Errorf("a command is lost after a kill: %v", err)
-			}
+			assert.NoError(t, ownedBy(l.Nodes[0], "web", 10, "n3"), "a command is lost after a kill")
 			command(t, others[0], "move", "--unpin", "web", "0-9")
 		}
 	}

@@ -8,6 +8,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/require"
+
 	"earshot/e2e/lab"
 	"earshot/e2e/load"
 	"earshot/internal/devtools/release"
@@ -60,9 +62,7 @@ func newClusterOf(t *testing.T, commit string) (l *lab.Lab, old, current string)
 	for _, n := range l.Nodes {
 		n.SetBin(old)
 	}
-	if err := l.StartAll(); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, l.StartAll())
 	whole(t, l, formLimit)
 	awaitFirstMoves(t, l)
 	return l, old, current
@@ -71,16 +71,10 @@ func newClusterOf(t *testing.T, commit string) (l *lab.Lab, old, current string)
 // install restarts a node's agent as an upgrade does: another program, the same config.
 func install(t *testing.T, l *lab.Lab, n *lab.Node, bin string) {
 	t.Helper()
-	if err := n.Stop(); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, n.Stop())
 	n.SetBin(bin)
-	if err := n.Start(); err != nil {
-		t.Fatal(err)
-	}
-	if err := n.AwaitReady(20 * time.Second); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, n.Start())
+	require.NoError(t, n.AwaitReady(20*time.Second))
 	whole(t, l, formLimit)
 }
 
@@ -127,7 +121,7 @@ func rollingUpgrade(t *testing.T, l *lab.Lab, old, current string) {
 		if report, _ := runCheck(t, l.Nodes[0]); !report.says("warn", "grace is 0s") {
 			t.Errorf("check: %+v", report.Findings)
 		}
-		mustSay(t, command(t, l.Nodes[0], "service", "set", "web", "grace=6s", "--yes"), "prevents a downgrade to 0.4.0")
+		testenv.Contains(t, command(t, l.Nodes[0], "service", "set", "web", "grace=6s", "--yes"), "prevents a downgrade to 0.4.0")
 		whole(t, l, moveLimit)
 	}
 	noFailure(t, "new connections", finish(t, "new connections", news))
@@ -179,17 +173,11 @@ func TestTheFirstReleaseWaitsForANodeThatMayOnlyJoin(t *testing.T) {
 		n.SetBin(old)
 	}
 	first.Config.Form = false
-	if err := l.StartAll(); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, l.StartAll())
 	says(t, first, "nobody creates the cluster", "its version is older, and waits until "+first.Address()+" creates the cluster", "next: upgrade", "set `form: true` on n1")
-	if err := first.Stop(); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, first.Stop())
 	first.Config.Form = true
-	if err := first.Start(); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, first.Start())
 	whole(t, l, formLimit)
 }
 
@@ -238,9 +226,7 @@ func dataMeansTheSame(t *testing.T, l *lab.Lab, old, current string) {
 	net := web("sourcenet", "udp/53")
 	net.Address, net.Prefix, net.Buckets = secondAddr.String()+"/24", 24, 64
 	n1.Config.Services["net"] = net
-	if err := n1.WriteConfig(); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, n1.WriteConfig())
 	command(t, n1, "apply", "--yes")
 	command(t, n1, "move", "web", "0-9", "n1")
 	command(t, n1, "move", "net", "7", "n2")
@@ -255,18 +241,14 @@ func dataMeansTheSame(t *testing.T, l *lab.Lab, old, current string) {
 		return err
 	})
 	for _, bin := range []string{current, old} {
-		if err := l.KillAll(); err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, l.KillAll())
 		for _, n := range l.Nodes {
 			if bin == old { // the documented step before a release follows a crash
-				mustDo(t, n.Flush())
+				require.NoError(t, n.Flush())
 			}
 			n.SetBin(bin)
 		}
-		if err := l.StartAll(); err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, l.StartAll())
 		for _, n := range l.Nodes {
 			lab.Eventually(t, formLimit, "the same state as before", func() error {
 				got, err := meaning(t, n)

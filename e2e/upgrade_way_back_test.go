@@ -7,9 +7,12 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/stretchr/testify/require"
+
 	"earshot/e2e/lab"
 	"earshot/e2e/load"
 	"earshot/internal/devtools/release"
+	"earshot/internal/devtools/testenv"
 )
 
 // After an upgrade, a node is taken out and switched off, and the agents restart with a further service in their
@@ -23,22 +26,26 @@ func TestTheWayBackStaysOpen(t *testing.T) {
 			install(t, l, n, current)
 		}
 		command(t, n1, "out", n3.Name, "--wait")
-		mustDo(t, n3.Kill(), n3.Flush())
+		require.NoError(t, n3.Kill())
+		require.NoError(t, n3.Flush())
 		singleVote(t, l)
-		mustDo(t, n3.Start())
+		require.NoError(t, n3.Start())
 		command(t, n1, "in", n3.Name)
 		whole(t, l, formLimit)
 
 		for _, n := range l.Nodes {
 			n.Config.Services = maps.Clone(n.Config.Services)
 			n.Config.Services["admin"] = web("sourceip", "tcp/81") // the first by name at its address
-			mustDo(t, n.Stop(), n.Start(), n.AwaitReady(formLimit))
+			require.NoError(t, n.Stop())
+			require.NoError(t, n.Start())
+			require.NoError(t, n.AwaitReady(formLimit))
 		}
 		statusSays(t, n1, "healthy", "admin")
 		whole(t, l, formLimit)
 
 		if predates(old, release.Second) { // the documented step before 0.1.0 follows an `out`
-			mustDo(t, n3.Stop(), n3.Flush())
+			require.NoError(t, n3.Stop())
+			require.NoError(t, n3.Flush())
 			install(t, l, n3, old)
 		}
 		open := generate(t, l, openConnections(l))
@@ -63,23 +70,23 @@ func TestAPlanNamesTheReleasesThatItRulesOut(t *testing.T) {
 		var plan struct {
 			NoWayBack []string `json:"no_way_back"`
 		}
-		mustDo(t, json.Unmarshal([]byte(command(t, n, "service", "set", "web", setting, "--yes", "--json")), &plan))
+		require.NoError(t, json.Unmarshal([]byte(command(t, n, "service", "set", "web", setting, "--yes", "--json")), &plan))
 		if !slices.Equal(plan.NoWayBack, want) {
 			t.Errorf("%s rules out %v, not %v", setting, plan.NoWayBack, want)
 		}
 	}
 	rulesOut("drain=1m")
 	rulesOut("quorum_loss=survive", "0.1.0")
-	mustSay(t, command(t, n, "key", "rotate", "--yes"), "cannot go back to 0.2.0 until")
+	testenv.Contains(t, command(t, n, "key", "rotate", "--yes"), "cannot go back to 0.2.0 until")
 	rulesOut("active=one", "0.2.0", "0.3.0")
-	mustNotSay(t, command(t, n, "key", "rotate", "--yes"), "go back")
+	testenv.NotContains(t, command(t, n, "key", "rotate", "--yes"), "go back")
 
 	const lastWay = "prevents a downgrade to 0.4.0 or earlier"
 	service.Grace = "3s"
 	n.Config.Services["web"] = service
-	mustDo(t, n.WriteConfig())
-	mustSay(t, command(t, n, "apply", "--dry-run"), lastWay)
-	mustSay(t, command(t, n, "service", "add", fmt.Sprint(secondAddr), "25", "quorum_loss=survive", "--yes"), lastWay)
-	mustNotSay(t, command(t, n, "apply", "--dry-run"), "downgrade")
-	mustSay(t, command(t, n, "service", "add", fmt.Sprint(secondAddr), "26", "--name", "last", "--yes"), "prevents a downgrade to 0.5.0")
+	require.NoError(t, n.WriteConfig())
+	testenv.Contains(t, command(t, n, "apply", "--dry-run"), lastWay)
+	testenv.Contains(t, command(t, n, "service", "add", fmt.Sprint(secondAddr), "25", "quorum_loss=survive", "--yes"), lastWay)
+	testenv.NotContains(t, command(t, n, "apply", "--dry-run"), "downgrade")
+	testenv.Contains(t, command(t, n, "service", "add", fmt.Sprint(secondAddr), "26", "--name", "last", "--yes"), "prevents a downgrade to 0.5.0")
 }

@@ -16,6 +16,7 @@ import (
 
 	"github.com/google/nftables"
 	"github.com/google/nftables/expr"
+	"github.com/stretchr/testify/assert"
 	"github.com/vishvananda/netlink"
 
 	"earshot/hashmode"
@@ -232,9 +233,8 @@ func TestRepair(t *testing.T) {
 			w.Node.Do(func() {
 				c, err := nftables.New()
 				nfttest.Must(t, err)
-				if _, err := c.ListTableOfFamily("theirs", nftables.TableFamilyINet); err != nil {
-					t.Errorf("the foreign table: %v", err)
-				}
+				_, err = c.ListTableOfFamily("theirs", nftables.TableFamilyINet)
+				assert.NoError(t, err, "the foreign table")
 			})
 		})
 	}

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/mdlayher/packet"
+	"github.com/stretchr/testify/assert"
 	"golang.org/x/sys/unix"
 
 	"earshot/nft/nfttest"
@@ -138,9 +139,8 @@ func (w *world) flood(p nfttest.Packet) func() {
 	mac := w.ClusterMAC(p.To.Addr())
 	frame := p.Frames(w.ClientMAC, mac)[0]
 	return func() {
-		if _, err := conn.WriteTo(frame, &packet.Addr{HardwareAddr: mac}); err != nil {
-			w.T.Error(err)
-		}
+		_, err := conn.WriteTo(frame, &packet.Addr{HardwareAddr: mac})
+		assert.NoError(w.T, err)
 	}
 }
 

@@ -7,6 +7,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+
 	"earshot/hashmode"
 	"earshot/nft/nfttest"
 	"earshot/nft/spec"
@@ -212,9 +214,7 @@ func TestLeaseBesideApply(t *testing.T) {
 			default:
 			}
 			first := hashmode.Bucket(index%2) * 512
-			if err := p.Apply(spec.Ruleset{Index: index, Services: []spec.Service{big(first, first+511)}}); err != nil {
-				t.Error(err)
-			}
+			assert.NoError(t, p.Apply(spec.Ruleset{Index: index, Services: []spec.Service{big(first, first+511)}}))
 		}
 	})
 	defer applying.Wait()

@@ -15,6 +15,7 @@ import (
 	"github.com/google/nftables/expr"
 	"github.com/google/nftables/xt"
 	"github.com/mdlayher/packet"
+	"github.com/stretchr/testify/require"
 	"golang.org/x/sys/unix"
 
 	"earshot/hashmode"
@@ -137,9 +138,8 @@ func BenchmarkQueue(b *testing.B) {
 	sent := uint64(0)
 	for b.Loop() {
 		for _, f := range frames {
-			if _, err := conn.WriteTo(f, &packet.Addr{HardwareAddr: mac}); err != nil {
-				b.Fatal(err)
-			}
+			_, err := conn.WriteTo(f, &packet.Addr{HardwareAddr: mac})
+			require.NoError(b, err)
 			sent++
 		}
 		nfttest.Eventually(b, "all passed", func() bool { return passed.Load() == sent })

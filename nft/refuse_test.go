@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
 	"golang.org/x/sys/unix"
 
 	"earshot/hashmode"
@@ -61,16 +62,12 @@ func refusal16(t *testing.T, share spec.Service) {
 		t.Errorf("a new datagram: %v", err)
 	}
 	for name, c := range map[string]net.Conn{"TCP": tcpBefore, "UDP": udpBefore, "UDP, not answered yet": unanswered} {
-		if err := talk(c); err != nil {
-			t.Errorf("%s that was there before: %v", name, err)
-		}
+		assert.NoError(t, talk(c), "%s that was there before", name)
 	}
 
 	nfttest.Must(t, p.Apply(spec.Ruleset{Index: 3, Services: []spec.Service{well}}))
 	for _, network := range []string{"tcp", "udp"} {
-		if err := talk(w.dial(network, target)); err != nil {
-			t.Errorf("%s, well again: %v", network, err)
-		}
+		assert.NoError(t, talk(w.dial(network, target)), "%s, well again", network)
 	}
 }
 

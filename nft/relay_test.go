@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/mdlayher/packet"
+	"github.com/stretchr/testify/assert"
 	"github.com/vishvananda/netlink"
 
 	"earshot/hashmode"
@@ -157,29 +158,23 @@ func TestOnlyTheEntryTellsItsMACU5U8U9(t *testing.T) {
 		s := nfttest.Unicast(v6)
 		r := newRelayWorld(t, s)
 		r.awaitAnswers()
-		expect := func(what, got, want string) {
-			t.Helper()
-			if got != want {
-				t.Errorf("%s: the node tells %q, want %q", what, got, want)
-			}
-		}
 		announced := func() string { nfttest.Must(t, r.p.Announce([]spec.Service{r.s})); return r.told() }
 		check := r.question(r.ClientMAC) // of an entry in the client's cache
 		if copy(check, r.NodeMAC); v6 {
 			check = nfttest.Solicit(netip.AddrPortFrom(netip.MustParseAddr("fd56::2"), 0), s.Address, r.ClientMAC).Frames(r.ClientMAC, r.NodeMAC)[0]
 		}
 		own := r.NodeMAC.String()
-		expect("a client asks the entry", r.told(r.question(r.ClientMAC)), own)
-		expect("the entry announces", announced(), own)
+		assert.Equal(t, own, r.told(r.question(r.ClientMAC)), "a client asks the entry")
+		assert.Equal(t, own, announced(), "the entry announces")
 		if len(r.exchange(check)) == 0 {
 			t.Error("the entry does not confirm its MAC")
 		}
 
 		s.Relay.Entry = false
 		r.apply(s)
-		expect("a client asks another node", r.told(r.question(r.ClientMAC)), "")
-		expect("another node announces", announced(), "")
-		expect("a peer asks", r.told(r.question(macOf(2))), own)
+		assert.Equal(t, "", r.told(r.question(r.ClientMAC)), "a client asks another node")
+		assert.Equal(t, "", announced(), "another node announces")
+		assert.Equal(t, own, r.told(r.question(macOf(2))), "a peer asks")
 		for _, f := range r.exchange(check) {
 			if bytes.Equal(f[:6], r.ClientMAC) && (f[13] == 6 || len(f) > 54 && f[54] == 136) {
 				t.Errorf("another node confirms its MAC: %x", f)
@@ -188,13 +183,13 @@ func TestOnlyTheEntryTellsItsMACU5U8U9(t *testing.T) {
 
 		s.Relay.Unicast, s.Relay.Sole = false, nil
 		r.apply(s)
-		expect("after a change to multicast", r.told(r.question(r.ClientMAC)), s.MAC.String())
+		assert.Equal(t, s.MAC.String(), r.told(r.question(r.ClientMAC)), "after a change to multicast")
 		r.expect("a frame of a client that has not noticed", r.syn(5), toAll)
 		r.expectOf("a foreign frame to the cluster MAC", r.syn(5).Frames(r.ClientMAC, s.MAC), "")
 
 		r.apply(nfttest.Unicast(v6))
 		nfttest.Must(t, r.p.EndLease())
-		expect("without a lease", r.told(r.question(r.ClientMAC), r.question(macOf(2))), "")
+		assert.Equal(t, "", r.told(r.question(r.ClientMAC), r.question(macOf(2))), "without a lease")
 	})
 }
 

@@ -5,6 +5,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
 
@@ -175,9 +176,7 @@ func TestWhatChangesIsNotMissing(t *testing.T) {
 		defer close(done)
 		for i := range uint64(100) {
 			some := []spec.Service{ownAll(), other()}[:1+i%2]
-			if err := p.Apply(spec.Ruleset{Index: i + 1, Services: some}); err != nil {
-				t.Error(err)
-			}
+			assert.NoError(t, p.Apply(spec.Ruleset{Index: i + 1, Services: some}))
 		}
 	}()
 	defer func() { <-done }()

@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/google/nftables"
+	"github.com/stretchr/testify/require"
 
 	"earshot/nft/nfttest"
 	"earshot/nft/spec"
@@ -20,13 +21,13 @@ func TestAddressNeverStaysWithoutRules(t *testing.T) {
 		},
 		"the node has the address of its own, too": func(t *testing.T, w *world, p *Plane) {
 			w.Node.Address("lo", nfttest.SharedIP(false).String()+"/8")
-			mustFail(t, p.Apply(spec.Ruleset{Index: 6, Services: []spec.Service{ownAll()}}))
+			require.Error(t, p.Apply(spec.Ruleset{Index: 6, Services: []spec.Service{ownAll()}}))
 		},
 		"the map is too old": func(t *testing.T, _ *world, p *Plane) {
-			mustFail(t, p.Apply(spec.Ruleset{Index: 4, Services: []spec.Service{ownAll()}}))
+			require.Error(t, p.Apply(spec.Ruleset{Index: 4, Services: []spec.Service{ownAll()}}))
 		},
 		"the ruleset is invalid": func(t *testing.T, _ *world, p *Plane) {
-			mustFail(t, p.Apply(spec.Ruleset{Index: 6, Services: []spec.Service{ownAll(), ownAll()}}))
+			require.Error(t, p.Apply(spec.Ruleset{Index: 6, Services: []spec.Service{ownAll(), ownAll()}}))
 		},
 		"the next agent has no map yet": func(_ *testing.T, w *world, _ *Plane) { w.watch(w.plane()) },
 	} {
@@ -52,17 +53,10 @@ func TestLeftoverAddressStaysWithItsRules(t *testing.T) {
 	there := func() bool { return strings.Contains(w.traces(), nfttest.SharedIP(false).String()+"/32") }
 	p := w.plane()
 	w.watch(p)
-	mustFail(t, p.Apply(spec.Ruleset{Index: 4, Services: []spec.Service{ownAll()}}))
+	require.Error(t, p.Apply(spec.Ruleset{Index: 4, Services: []spec.Service{ownAll()}}))
 	if !there() {
 		t.Fatal("the address is gone although it has its rules")
 	}
 	w.change(func(c *nftables.Conn) { c.FlushTable(inet()) })
 	nfttest.Eventually(t, "the address is gone", func() bool { return !there() })
-}
-
-func mustFail(t *testing.T, err error) {
-	t.Helper()
-	if err == nil {
-		t.Fatal("no error")
-	}
 }

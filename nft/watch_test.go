@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/google/nftables"
+	"github.com/stretchr/testify/assert"
 
 	"earshot/hashmode"
 	"earshot/nft/nfttest"
@@ -27,9 +28,7 @@ func (w *world) watch(p *Plane) <-chan struct{} {
 			default:
 			}
 		})
-		if err != nil {
-			w.T.Errorf("Watch: %v", err)
-		}
+		assert.NoError(w.T, err, "Watch")
 	})
 	w.T.Cleanup(func() { cancel(); running.Wait() })
 	w.next(changes)

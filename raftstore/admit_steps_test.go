@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/hashicorp/raft"
+	"github.com/stretchr/testify/require"
 
 	"earshot/internal/devtools/testenv"
 	"earshot/internal/jsonhttp"
@@ -41,9 +42,7 @@ func newReplacement(t *testing.T) *replacement {
 func (r *replacement) addMember(name, id string, reads int) {
 	join := cluster.Join{Name: name, ServerID: id, Listen: freeAddress(r.t), Reads: reads}
 	_, err := r.leader.Propose(r.t.Context(), cluster.Command{Join: &join})
-	if err := errors.Join(err, r.leader.addServer(r.t.Context(), cluster.Server{ID: id, Addr: join.Listen})); err != nil {
-		r.t.Fatal(err)
-	}
+	require.NoError(r.t, errors.Join(err, r.leader.addServer(r.t.Context(), cluster.Server{ID: id, Addr: join.Listen})))
 }
 
 func (r *replacement) hasServer(id string) bool {
@@ -55,9 +54,7 @@ func (r *replacement) loggedTerm() uint64 {
 	var entry raft.Log
 	err := r.leader.logs.GetLog(r.leader.LastCommand(), &entry)
 	c, undecodable := cluster.DecodeCommand(entry.Data)
-	if err := errors.Join(err, undecodable); err != nil {
-		r.t.Fatal(err)
-	}
+	require.NoError(r.t, errors.Join(err, undecodable))
 	return c.Join.Term
 }
 
@@ -178,7 +175,7 @@ func TestADiskRunsAtOneAddressOnlyI1(t *testing.T) {
 	} {
 		asVoter(t, name, func(v *loneVoter) {
 			v.network, v.client = fixedNetwork{}, &http.Client{Transport: c.running}
-			v.wantError(v.checkNoCopy(v.t.Context(), joinRequest{Join: cluster.Join{ServerID: c.id, Listen: c.listen}}), c.want)
+			require.ErrorIs(v.t, v.checkNoCopy(v.t.Context(), joinRequest{Join: cluster.Join{ServerID: c.id, Listen: c.listen}}), c.want)
 		})
 	}
 }

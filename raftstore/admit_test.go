@@ -11,6 +11,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"earshot/raftstore/cluster"
 )
 
@@ -152,9 +155,7 @@ func TestAnUnreachableNodeIsNotAdmitted(t *testing.T) {
 func kill(t *testing.T, leader *node, name string) {
 	t.Helper()
 	_, err := leader.Propose(t.Context(), cluster.Command{NodeDead: &cluster.NodeDead{Node: name, Term: leader.Term(), Epoch: leader.State().Epoch}})
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 }
 
 // forget removes a node from the state.
@@ -173,12 +174,8 @@ func TestAForgottenNodeIsToldSoAndAWipedOneJoins(t *testing.T) {
 		}
 		gone.stop()
 		kill(t, leader, name)
-		if err := forget(leader, name); err != nil {
-			t.Fatal(err)
-		}
-		if err := leader.Expel(t.Context(), gone.ServerID()); err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, forget(leader, name))
+		require.NoError(t, leader.Expel(t.Context(), gone.ServerID()))
 		if len(leader.Servers()) != 2 || len(leader.State().Nodes) != 2 {
 			t.Errorf("servers %+v, nodes %+v", leader.Servers(), leader.State().Nodes)
 		}
@@ -195,12 +192,9 @@ func TestAForgottenNodeIsToldSoAndAWipedOneJoins(t *testing.T) {
 // withOldNode returns a state in which a node has never said what it reads.
 func withOldNode(t *testing.T, s *cluster.State, name string) *cluster.State {
 	data, err := s.Encode()
-	if err != nil {
-		t.Fatal(err)
-	}
-	if s, err = cluster.DecodeState(data); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
+	s, err = cluster.DecodeState(data)
+	require.NoError(t, err)
 	n := s.Nodes[name]
 	n.Reads = 0
 	s.Nodes[name] = n
@@ -239,9 +233,8 @@ func TestNothingIsWrittenThatAMemberCannotRead(t *testing.T) {
 		}
 		// The second is upgraded, and says so.
 		id := leader.State().Nodes[second].ServerID
-		if _, err := leader.readableJoin(joinRequest{Join: cluster.Join{Name: second, ServerID: id, Reads: cluster.CommandFormat}}); err != nil {
-			t.Error(err)
-		}
+		_, err := leader.readableJoin(joinRequest{Join: cluster.Join{Name: second, ServerID: id, Reads: cluster.CommandFormat}})
+		assert.NoError(t, err)
 		if r, err := leader.readableJoin(witness); err != nil || r.Reads != cluster.CommandFormat {
 			t.Errorf("after the upgrade: %+v, %v", r, err)
 		}
@@ -301,8 +294,6 @@ func TestAJoinThatEndsNoQueueingWaitsForNoRestartP24(t *testing.T) {
 		state.Nodes[other.Name] = other
 		join := cluster.Join{Name: "n2", ServerID: "id2", Listen: at(2), NoQueue: true, Reads: cluster.CommandFormat}
 		_, err := decideAdmission(state, nil, joinRequest{Join: join})
-		if err != nil {
-			t.Errorf("%s: %v", name, err)
-		}
+		assert.NoError(t, err, name)
 	}
 }

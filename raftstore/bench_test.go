@@ -9,6 +9,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/require"
+
 	"earshot/raftstore/cluster"
 )
 
@@ -31,9 +33,7 @@ func BenchmarkCommit(b *testing.B) {
 	for b.Loop() {
 		begin := time.Now()
 		index, err := leader.Propose(b.Context(), cluster.Command{SetOut: &cluster.SetOut{Node: leader.options.Name}})
-		if err != nil {
-			b.Fatal(err)
-		}
+		require.NoError(b, err)
 		commits = append(commits, time.Since(begin))
 		for _, n := range nodes {
 			for n.State().Index < index {
@@ -92,9 +92,7 @@ func BenchmarkIdle(b *testing.B) {
 
 func cpu(b *testing.B) time.Duration {
 	var u syscall.Rusage
-	if err := syscall.Getrusage(syscall.RUSAGE_SELF, &u); err != nil {
-		b.Fatal(err)
-	}
+	require.NoError(b, syscall.Getrusage(syscall.RUSAGE_SELF, &u))
 	return time.Duration(u.Utime.Nano() + u.Stime.Nano())
 }
 

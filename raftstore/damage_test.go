@@ -7,6 +7,9 @@ import (
 	"os"
 	"path/filepath"
 	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 )
 
 // A damaged file gives an error, and never ends the program.
@@ -15,15 +18,11 @@ func TestADamagedDatabase(t *testing.T) {
 	dir := t.TempDir()
 	path := filepath.Join(dir, "raft.db")
 	d := testDatabase(t, path)
-	if err := errors.Join(d.StoreLogs(entries(1, 1000)), d.Close()); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, errors.Join(d.StoreLogs(entries(1, 1000)), d.Close()))
 	whole := readFile(t, path)
 	open := func(data []byte) error {
 		damaged := filepath.Join(dir, "damaged.db")
-		if err := os.WriteFile(damaged, data, 0o600); err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, os.WriteFile(damaged, data, 0o600))
 		d, err := openDatabase(damaged)
 		if err != nil {
 			return err
@@ -66,7 +65,5 @@ func TestADamagedDatabase(t *testing.T) {
 		t.Error("no damage was found")
 	}
 	t.Logf("%d of 300 files were found damaged", found)
-	if err := open(whole); err != nil {
-		t.Errorf("the whole file: %v", err)
-	}
+	assert.NoError(t, open(whole), "the whole file")
 }

@@ -10,19 +10,17 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 	"go.etcd.io/bbolt"
 )
 
 func testDatabase(t *testing.T, path string) *database {
 	t.Helper()
 	d, err := openDatabase(path)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	t.Cleanup(func() {
-		if err := d.Close(); err != nil {
-			t.Error(err)
-		}
+		assert.NoError(t, d.Close())
 	})
 	return d
 }
@@ -68,9 +66,7 @@ func TestDatabaseKeepsTheLog(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "raft.db")
 	d := testDatabase(t, path)
 	checkLog(t, d, 0, 0)
-	if err := errors.Join(d.StoreLogs(entries(1, 2000)), d.StoreLog(entries(2001, 2001)[0])); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, errors.Join(d.StoreLogs(entries(1, 2000)), d.StoreLog(entries(2001, 2001)[0])))
 	checkLog(t, d, 1, 2001)
 	for _, step := range []struct{ from, to, first, last uint64 }{
 		{1, 1200, 1201, 2001},    // the beginning, after a snapshot
@@ -78,23 +74,15 @@ func TestDatabaseKeepsTheLog(t *testing.T) {
 		{1, 1200, 1201, 1899},    // nothing
 		{1900, 5000, 1201, 1899}, // nothing
 	} {
-		if err := d.DeleteRange(step.from, step.to); err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, d.DeleteRange(step.from, step.to))
 		checkLog(t, d, step.first, step.last)
 	}
-	if err := d.Close(); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, d.Close())
 	d = testDatabase(t, path)
 	checkLog(t, d, 1201, 1899)
-	if err := errors.Join(d.StoreLogs(entries(1899, 1950)), d.DeleteRange(1201, 1949)); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, errors.Join(d.StoreLogs(entries(1899, 1950)), d.DeleteRange(1201, 1949)))
 	checkLog(t, d, 1950, 1950)
-	if err := d.DeleteRange(0, 1950); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, d.DeleteRange(0, 1950))
 	checkLog(t, d, 0, 0)
 }
 
@@ -108,12 +96,8 @@ func TestDatabaseKeepsSettings(t *testing.T) {
 	if _, err := d.GetUint64(number); !errors.Is(err, ErrKeyNotFound) || err.Error() != "not found" {
 		t.Errorf("a missing number: %v", err)
 	}
-	if err := errors.Join(d.Set(key, []byte("old")), d.Set(key, []byte("new")), d.SetUint64(number, 1<<40+7)); err != nil {
-		t.Fatal(err)
-	}
-	if err := d.Close(); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, errors.Join(d.Set(key, []byte("old")), d.Set(key, []byte("new")), d.SetUint64(number, 1<<40+7)))
+	require.NoError(t, d.Close())
 	d = testDatabase(t, path)
 	if got, err := d.Get(key); err != nil || string(got) != "new" {
 		t.Errorf("the key has %q, %v", got, err)
@@ -134,15 +118,11 @@ func writes(t *testing.T, d *database, f func() error) int {
 			id = tx.ID()
 			return nil
 		})
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, err)
 		return id
 	}
 	before := id()
-	if err := f(); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, f())
 	return id() - before
 }
 
@@ -169,9 +149,7 @@ func TestDatabaseWritesNothingTwice(t *testing.T) {
 			t.Errorf("%s: %d transactions, not %d", step.name, got, step.want)
 		}
 	}
-	if err := d.Close(); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, d.Close())
 	d = testDatabase(t, path)
 	term, err := d.GetUint64([]byte(keyVoteTerm))
 	if name, err2 := d.Get(candidate); term != 5 || string(name) != "n1" || err != nil || err2 != nil {
@@ -183,9 +161,7 @@ func TestDatabaseWritesNothingTwice(t *testing.T) {
 func TestAnotherKeyDoesNotTakeTheTermOfAVote(t *testing.T) {
 	d := testDatabase(t, filepath.Join(t.TempDir(), "raft.db"))
 	term, candidate := []byte(keyVoteTerm), []byte(keyVoteCandidate)
-	if err := errors.Join(d.SetUint64(term, 4), d.Set(candidate, []byte("n1")), d.SetUint64(term, 5), d.Set(keyArmed, []byte("true"))); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, errors.Join(d.SetUint64(term, 4), d.Set(candidate, []byte("n1")), d.SetUint64(term, 5), d.Set(keyArmed, []byte("true"))))
 	if got, err := d.GetUint64(term); got != 5 || err != nil {
 		t.Errorf("the term of the vote reads %d: %v", got, err)
 	}
@@ -208,9 +184,8 @@ func TestTheVoteOfALeaderIsOnItsDisk(t *testing.T) {
 	if err != nil || voted < term {
 		t.Errorf("it led in term %d, and its last vote was in term %d: %v", term, voted, err)
 	}
-	if _, err := d.Get([]byte("LastVoteCand")); err != nil {
-		t.Errorf("candidate: %v", err)
-	}
+	_, err = d.Get([]byte("LastVoteCand"))
+	assert.NoError(t, err, "candidate")
 }
 
 // A crash leaves any part of a write: bbolt writes the pages, and then a page that names them.
@@ -219,13 +194,9 @@ func TestDatabaseSurvivesACrashWithinAWrite(t *testing.T) {
 	dir := t.TempDir()
 	path := filepath.Join(dir, "raft.db")
 	d := testDatabase(t, path)
-	if err := d.StoreLogs(entries(1, 300)); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, d.StoreLogs(entries(1, 300)))
 	before := readFile(t, path)
-	if err := d.StoreLogs(entries(301, 310)); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, d.StoreLogs(entries(301, 310)))
 	after := readFile(t, path)
 	page := os.Getpagesize()
 	var changed []int
@@ -240,14 +211,10 @@ func TestDatabaseSurvivesACrashWithinAWrite(t *testing.T) {
 	crashed := append(bytes.Clone(before), make([]byte, len(after)-len(before))...)
 	for i, at := range append(changed[1:], changed[0]) { // the first two pages name the others
 		copied := filepath.Join(dir, "crashed.db")
-		if err := os.WriteFile(copied, crashed, 0o600); err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, os.WriteFile(copied, crashed, 0o600))
 		d := testDatabase(t, copied)
 		checkLog(t, d, 1, 300)
-		if err := errors.Join(d.StoreLogs(entries(301, 400)), d.Close()); err != nil {
-			t.Fatalf("after %d pages: %v", i, err)
-		}
+		require.NoError(t, errors.Join(d.StoreLogs(entries(301, 400)), d.Close()), "after %d pages", i)
 		copy(crashed[at:at+page], after[at:at+page])
 	}
 	if !bytes.Equal(crashed, after) {
@@ -258,8 +225,6 @@ func TestDatabaseSurvivesACrashWithinAWrite(t *testing.T) {
 func readFile(t *testing.T, path string) []byte {
 	t.Helper()
 	data, err := os.ReadFile(path)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	return data
 }

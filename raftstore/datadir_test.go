@@ -8,6 +8,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/require"
+
 	"earshot/internal/devtools/testenv"
 	"earshot/raftstore/cluster"
 	"earshot/raftstore/transport"
@@ -38,9 +40,7 @@ func TestADataDirectoryOfAnotherNode(t *testing.T) {
 		t.Errorf("n1's directory opened for n2: %v", err)
 	}
 	n.options.Name = "n1"
-	if err := os.Remove(filepath.Join(n.options.DataDir, "raft.db")); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, os.Remove(filepath.Join(n.options.DataDir, "raft.db")))
 	n.start()
 	n.stop() // no snapshot was left: it is simply a new node
 }
@@ -69,9 +69,7 @@ func TestABrokenDiskEndsTheStoreInOrder(t *testing.T) {
 	full := follower(nodes, leader)
 	full.stop()
 	s, err := Open(full.options)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	broken := &brokenDisk{Disk: s.disk.db, broken: make(chan struct{})}
 	s.stable.StableStore = broken
 	ended := make(chan error, 1)
@@ -121,17 +119,13 @@ func TestProcessesAreNumberedInOrderV1(t *testing.T) {
 	var last int64
 	for _, at := range []time.Time{now, now, now.Add(-2 * time.Hour), now.Add(time.Second), now.AddDate(10, 0, 0), now, now.AddDate(-10, 0, 0)} {
 		d, err := openDisk(dir, "n1", nil)
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, err)
 		process := d.nextProcess(at)
 		if process <= last {
 			t.Errorf("process %d after %d", process, last)
 		}
 		last = process
-		if err := d.db.Close(); err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, d.db.Close())
 	}
 	ahead := time.Unix(0, last).Sub(now.AddDate(10, 0, 0))
 	if ahead <= 0 || ahead > 100*time.Millisecond {
@@ -142,13 +136,9 @@ func TestProcessesAreNumberedInOrderV1(t *testing.T) {
 func TestAnUnfinishedSnapshotIsRemoved(t *testing.T) {
 	dir := t.TempDir()
 	unfinished := filepath.Join(dir, "snapshots", "2-1024-1700000000000.tmp")
-	if err := os.MkdirAll(unfinished, 0o700); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, os.MkdirAll(unfinished, 0o700))
 	d, err := openDisk(dir, "n1", newRaftLog(logger("n1")))
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	defer d.db.Close()
 	if _, err := os.Stat(unfinished); !os.IsNotExist(err) {
 		t.Errorf("it is still there: %v", err)

@@ -3,6 +3,8 @@ package raftstore
 import (
 	"testing"
 
+	"github.com/stretchr/testify/require"
+
 	"earshot/internal/devtools/testenv"
 	"earshot/raftstore/cluster"
 )
@@ -20,9 +22,8 @@ func TestAWrongStateIsReplaced(t *testing.T) {
 	t.Parallel()
 	nodes, leader := newCluster(t, 3)
 	wrong := follower(nodes, leader)
-	if _, err := leader.Propose(t.Context(), cluster.Command{SetOut: &cluster.SetOut{Node: "n1", Out: true}}); err != nil {
-		t.Fatal(err)
-	}
+	_, err := leader.Propose(t.Context(), cluster.Command{SetOut: &cluster.SetOut{Node: "n1", Out: true}})
+	require.NoError(t, err)
 	right := leader.rested(t)
 	for _, n := range nodes {
 		if got := n.rested(t); got != right {
@@ -37,9 +38,8 @@ func TestAWrongStateIsReplaced(t *testing.T) {
 	if got := wrong.rested(t); got.Sum == right.Sum {
 		t.Fatal("another state has the same digest")
 	}
-	if _, err := leader.Propose(t.Context(), cluster.Command{SetOut: &cluster.SetOut{Node: "n2", Out: true}}); err != nil {
-		t.Fatal(err)
-	}
+	_, err = leader.Propose(t.Context(), cluster.Command{SetOut: &cluster.SetOut{Node: "n2", Out: true}})
+	require.NoError(t, err)
 	testenv.Eventually(t, "the state of the leader", func() bool { return wrong.FetchState(t.Context()) == nil })
 	right = leader.rested(t)
 	same := func() bool { return wrong.rested(t) == right }

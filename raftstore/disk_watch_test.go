@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"github.com/hashicorp/raft"
+	"github.com/stretchr/testify/require"
 
 	"earshot/internal/devtools/testenv"
 	"earshot/raftstore/cluster"
@@ -33,9 +34,7 @@ func (d *fillingDisk) StoreLogs(entries []*raft.Log) error {
 func TestAWriteWaitsForFreeSpace(t *testing.T) {
 	t.Parallel()
 	s, err := Open(testCluster(t, 1)[0].options)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	disk := &fillingDisk{Disk: s.watched.Disk}
 	s.watched.Disk = disk
 	ctx, stop := context.WithCancel(t.Context())
@@ -68,13 +67,9 @@ func TestAWriteWaitsForFreeSpace(t *testing.T) {
 func TestTheDatabaseKeepsAReserve(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "raft.db")
 	d := testDatabase(t, path)
-	if err := errors.Join(d.StoreLogs(entries(1, 15_000)), d.StoreLogs(nil)); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, errors.Join(d.StoreLogs(entries(1, 15_000)), d.StoreLogs(nil)))
 	var file syscall.Stat_t
-	if err := syscall.Stat(path, &file); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, syscall.Stat(path, &file))
 	const log = 15_000 * 100
 	if held := file.Blocks * 512; held < log+reserveSize {
 		t.Errorf("the file holds %d bytes for a log of more than %d", held, log)

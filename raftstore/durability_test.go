@@ -8,6 +8,8 @@ import (
 	"testing"
 
 	"github.com/hashicorp/raft"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"earshot/raftstore/cluster"
 )
@@ -35,27 +37,27 @@ func TestAFailedWriteIsNotAcknowledgedI5(t *testing.T) {
 		v.write(commandEntry(cluster.Command{NoOp: &cluster.NoOp{}}))
 		v.medium.writeError = syscall.EIO
 		v.write(joinEntry("c"))
-		v.want("last command", v.LastCommand(), uint64(3))
-		v.want("last change", v.LastChange(), uint64(2))
-		v.want("failures that end the agent", len(v.logs.failures), 1)
+		assert.Equal(v.t, uint64(3), v.LastCommand(), "last command")
+		assert.Equal(v.t, uint64(2), v.LastChange(), "last change")
+		assert.Equal(v.t, 1, len(v.logs.failures), "failures that end the agent")
 	})
 	asVoter(t, "a truncation", func(v *loneVoter) {
 		v.write(joinEntry("c"))
 		v.medium.endError = errMedium
-		v.wantError(v.raftLog.DeleteRange(3, 3), errMedium)
+		require.ErrorIs(v.t, v.raftLog.DeleteRange(3, 3), errMedium)
 		v.medium.endError, v.medium.writeError = nil, syscall.EIO
-		v.wantError(v.raftLog.DeleteRange(3, 3), syscall.EIO)
-		v.want("last command", v.LastCommand(), uint64(3))
-		v.want("failures that end the agent", len(v.logs.failures), 1)
+		require.ErrorIs(v.t, v.raftLog.DeleteRange(3, 3), syscall.EIO)
+		assert.Equal(v.t, uint64(3), v.LastCommand(), "last command")
+		assert.Equal(v.t, 1, len(v.logs.failures), "failures that end the agent")
 	})
 	asVoter(t, "a candidate", func(v *loneVoter) {
 		d, _ := v.revert(0, "")
 		stable := &stableStore{StableStore: &dyingDisk{d, 2}, failures: make(diskFailures, 1)}
-		v.wantError(stable.Set([]byte(keyVoteCandidate), []byte("a")), nil)
-		v.wantError(stable.Set([]byte(keyVoteCandidate), []byte("b")), errMedium)
+		require.ErrorIs(v.t, stable.Set([]byte(keyVoteCandidate), []byte("a")), nil)
+		require.ErrorIs(v.t, stable.Set([]byte(keyVoteCandidate), []byte("b")), errMedium)
 		stored, _ := d.Get([]byte(keyVoteCandidate))
-		v.want("on the disk", string(stored), "a")
-		v.want("failures that end the agent", len(stable.failures), 1)
+		assert.Equal(v.t, "a", string(stored), "on the disk")
+		assert.Equal(v.t, 1, len(stable.failures), "failures that end the agent")
 	})
 	asVoter(t, "a vote", func(v *loneVoter) {
 		stable := &stableStore{}
@@ -67,10 +69,10 @@ func TestAFailedWriteIsNotAcknowledgedI5(t *testing.T) {
 			}()
 			return <-returned
 		}
-		v.want("Raft gets the error at its start", answers(syscall.EIO), true)
+		assert.True(v.t, answers(syscall.EIO), "Raft gets the error at its start")
 		stable.running.Store(true)
-		v.want("Raft goes on after a write", answers(nil), true)
-		v.want("Raft goes on after an error", answers(syscall.EIO), false)
+		assert.True(v.t, answers(nil), "Raft goes on after a write")
+		assert.False(v.t, answers(syscall.EIO), "Raft goes on after an error")
 	})
 }
 
@@ -82,9 +84,7 @@ func TestAFailedWriteIsRepeatedInFullI5(t *testing.T) {
 		t.Error("an empty value is taken for a missing one")
 	}
 	vote := func() error { return d.Set([]byte(keyVoteCandidate), []byte("b")) }
-	if err := errors.Join(d.SetUint64([]byte(keyVoteTerm), 7), d.Close()); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, errors.Join(d.SetUint64([]byte(keyVoteTerm), 7), d.Close()))
 	if vote() == nil {
 		t.Fatal("a vote is acknowledged without a disk")
 	}

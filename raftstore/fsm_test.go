@@ -12,6 +12,8 @@ import (
 	"testing/iotest"
 
 	"github.com/hashicorp/raft"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"earshot/raftstore/cluster"
 )
@@ -19,7 +21,7 @@ import (
 // apply is Raft when it learns that an entry of the log is committed. It returns what the proposer gets.
 func (v *loneVoter) apply(index uint64) error {
 	var entry raft.Log
-	v.wantError(v.raftLog.GetLog(index, &entry), nil)
+	require.ErrorIs(v.t, v.raftLog.GetLog(index, &entry), nil)
 	err, _ := fsm{v.Store}.Apply(&entry).(error)
 	return err
 }
@@ -27,7 +29,7 @@ func (v *loneVoter) apply(index uint64) error {
 // commit writes and applies a command that must not be refused.
 func (v *loneVoter) commit(entry raft.Log) {
 	v.write(entry)
-	v.wantError(v.apply(v.LastCommand()), nil)
+	require.ErrorIs(v.t, v.apply(v.LastCommand()), nil)
 }
 
 // restore is Raft with a snapshot.
@@ -38,15 +40,15 @@ func (v *loneVoter) restore(data []byte) error {
 func (v *loneVoter) wantApplied(index uint64, nodes string) {
 	v.t.Helper()
 	last, term := v.Applied()
-	v.want("applied", position{last, term}, position{index, 1})
-	v.want("index", v.State().Index, index)
-	v.want("nodes", namesIn(v.State()), nodes)
+	assert.Equal(v.t, position{index, 1}, position{last, term}, "applied")
+	assert.Equal(v.t, index, v.State().Index, "index")
+	assert.Equal(v.t, nodes, namesIn(v.State()), "nodes")
 }
 
 func (v *loneVoter) wantSnapshot(want error) {
 	v.t.Helper()
 	_, err := fsm{v.Store}.Snapshot()
-	v.wantError(err, want)
+	require.ErrorIs(v.t, err, want)
 }
 
 // stateOf is a snapshot with nodes of one letter each.
@@ -66,16 +68,16 @@ func namesIn(st *cluster.State) string {
 func TestEveryCommittedCommandGivesItsIndexP3(t *testing.T) {
 	asVoter(t, "also one that changes nothing", func(v *loneVoter) {
 		index, term := v.Applied()
-		v.want("applied at first", position{index, term}, position{})
+		assert.Equal(v.t, position{}, position{index, term}, "applied at first")
 		v.commit(joinEntry("c"))
 		v.wantApplied(3, "abc")
 		v.write(commandEntry(cluster.Command{SetOut: &cluster.SetOut{Node: "nobody"}}))
-		v.wantError(v.apply(4), cluster.ErrUnknownNode)
+		require.ErrorIs(v.t, v.apply(4), cluster.ErrUnknownNode)
 		v.wantApplied(4, "abc")
 		garbled := []byte("?")
 		_, unreadable := cluster.DecodeCommand(garbled)
 		v.write(raft.Log{Data: garbled})
-		v.want("the proposer's error", v.apply(5).Error(), unreadable.Error())
+		assert.Equal(v.t, unreadable.Error(), v.apply(5).Error(), "the proposer's error")
 		v.wantApplied(5, "abc")
 	})
 }
@@ -87,26 +89,26 @@ func TestRaftDoesNotRepeatWhatWasCaughtUpWithQ5(t *testing.T) {
 		}
 		changed, _ := v.Changed()
 		v.CatchUp(4, 1)
-		v.want("signalled", signalled(changed), true)
+		assert.True(v.t, signalled(changed), "signalled")
 	}
 	asVoter(t, "it applies the log", func(v *loneVoter) {
 		caughtUp(v)
 		for _, index := range []uint64{3, 4} {
 			v.wantSnapshot(raft.ErrNothingNewToSnapshot) // Raft would give it the index that it has reached
 			before := v.State()
-			v.wantError(v.apply(index), nil)
-			v.want("the same state", v.State() == before, true)
+			require.ErrorIs(v.t, v.apply(index), nil)
+			assert.True(v.t, v.State() == before, "the same state")
 			v.wantApplied(4, "abcd")
 		}
 		v.wantSnapshot(nil)
-		v.wantError(v.apply(5), nil)
+		require.ErrorIs(v.t, v.apply(5), nil)
 		v.wantApplied(5, "abcde")
 	})
 	asVoter(t, "it gets a snapshot", func(v *loneVoter) {
 		caughtUp(v)
-		v.wantError(v.restore(stateOf(2, "ab")), nil)
+		require.ErrorIs(v.t, v.restore(stateOf(2, "ab")), nil)
 		v.wantSnapshot(nil)
-		v.wantError(v.apply(3), nil)
+		require.ErrorIs(v.t, v.apply(3), nil)
 		v.wantApplied(3, "abc")
 	})
 }
@@ -116,25 +118,25 @@ func TestASnapshotReplacesTheStateAndTheLogP3Q3(t *testing.T) {
 		"the log had other voters": func(v *loneVoter) { v.write(votersEntry("abc")) },
 		"the log had lost its voters": func(v *loneVoter) {
 			v.write(votersEntry("ab"))
-			v.wantError(v.raftLog.DeleteRange(3, 3), nil)
+			require.ErrorIs(v.t, v.raftLog.DeleteRange(3, 3), nil)
 		},
 	} {
 		asVoter(t, name, func(v *loneVoter) {
 			before(v)
 			v.updateChecksum(v.State().Epoch)
-			v.wantError(v.restore(stateOf(9, "bx")), nil)
-			v.want("nodes", namesIn(v.State()), "bx")
-			v.want("index, last command, last change", [3]uint64{v.State().Index, v.LastCommand(), v.LastChange()}, [3]uint64{9, 9, 9})
-			v.want("digest", v.Digest(), cluster.Digest{})
-			v.want("promises", v.promiseTo(v.State().Nodes["b"]), true)
+			require.ErrorIs(v.t, v.restore(stateOf(9, "bx")), nil)
+			assert.Equal(v.t, "bx", namesIn(v.State()), "nodes")
+			assert.Equal(v.t, [3]uint64{9, 9, 9}, [3]uint64{v.State().Index, v.LastCommand(), v.LastChange()}, "index, last command, last change")
+			assert.Equal(v.t, cluster.Digest{}, v.Digest(), "digest")
+			assert.True(v.t, v.promiseTo(v.State().Nodes["b"]), "promises")
 		})
 	}
 	asVoter(t, "unless it is unreadable", func(v *loneVoter) {
 		cutShort := io.MultiReader(bytes.NewReader(stateOf(9, "x")), iotest.ErrReader(errMedium))
-		v.wantError(fsm{v.Store}.Restore(io.NopCloser(cutShort)), errMedium)
-		v.want("refused", v.restore([]byte("?")) != nil, true)
-		v.wantError(v.Halted(), nil)
-		v.want("nodes", namesIn(v.State()), "ab")
+		require.ErrorIs(v.t, fsm{v.Store}.Restore(io.NopCloser(cutShort)), errMedium)
+		assert.True(v.t, v.restore([]byte("?")) != nil, "refused")
+		require.ErrorIs(v.t, v.Halted(), nil)
+		assert.Equal(v.t, "ab", namesIn(v.State()), "nodes")
 	})
 }
 
@@ -149,15 +151,15 @@ func TestANewerFormatHaltsTheStateUntilAReadableSnapshotI5(t *testing.T) {
 	} {
 		asVoter(t, name, func(v *loneVoter) {
 			changed, _ := v.Changed()
-			v.wantError(arrives(v), cluster.ErrVersion)
-			v.wantError(v.Halted(), cluster.ErrVersion)
-			v.want("signalled", signalled(changed), true)
+			require.ErrorIs(v.t, arrives(v), cluster.ErrVersion)
+			require.ErrorIs(v.t, v.Halted(), cluster.ErrVersion)
+			assert.True(v.t, signalled(changed), "signalled")
 			v.write(joinEntry("c"))
-			v.wantError(v.apply(v.LastCommand()), cluster.ErrVersion)
-			v.want("index", v.State().Index, uint64(2))
+			require.ErrorIs(v.t, v.apply(v.LastCommand()), cluster.ErrVersion)
+			assert.Equal(v.t, uint64(2), v.State().Index, "index")
 			v.wantSnapshot(cluster.ErrVersion)
-			v.wantError(v.restore(stateOf(9, "x")), nil)
-			v.wantError(v.Halted(), nil)
+			require.ErrorIs(v.t, v.restore(stateOf(9, "x")), nil)
+			require.ErrorIs(v.t, v.Halted(), nil)
 		})
 	}
 }
@@ -197,11 +199,11 @@ func TestOnlyAWholeSnapshotIsKeptI5(t *testing.T) {
 		asVoter(t, name, func(v *loneVoter) {
 			v.write(joinEntry("c"))
 			taken, err := fsm{v.Store}.Snapshot()
-			v.wantError(errors.Join(err, v.apply(3)), nil)
-			v.wantError(taken.Persist(&c.sink), cmp.Or(c.sink.writeError, c.sink.closeError))
-			v.want("it ends", c.sink.ends, c.ends)
-			v.wantError(v.restore(c.sink.data), nil)
-			v.want("nodes", namesIn(v.State()), "ab")
+			require.ErrorIs(v.t, errors.Join(err, v.apply(3)), nil)
+			require.ErrorIs(v.t, taken.Persist(&c.sink), cmp.Or(c.sink.writeError, c.sink.closeError))
+			assert.Equal(v.t, c.ends, c.sink.ends, "it ends")
+			require.ErrorIs(v.t, v.restore(c.sink.data), nil)
+			assert.Equal(v.t, "ab", namesIn(v.State()), "nodes")
 		})
 	}
 }

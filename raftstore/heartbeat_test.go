@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+	"github.com/stretchr/testify/require"
 
 	"earshot/raftstore/transport"
 )
@@ -50,9 +51,7 @@ func TestALateVoteMakesNoSecondLeaderOfATerm(t *testing.T) {
 	n := newNode(t, transport.GenerateKey(), "n1", freeAddress(t))
 	n.options.Lease = 4 * time.Second // an election lasts a second
 	s, err := Open(n.options)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	defer s.Close()
 	_, network := raft.NewInmemTransport("a")
 	b := &lateVotes{InmemTransport: network, asked: make(chan uint64, 1), votes: make(chan struct{})}
@@ -62,13 +61,9 @@ func TestALateVoteMakesNoSecondLeaderOfATerm(t *testing.T) {
 		{ID: raft.ServerID(s.ServerID()), Address: "a"}, {ID: "b", Address: "b"}, {ID: "c", Address: "c"},
 	}}
 	first := &raft.Log{Index: 1, Term: 1, Type: raft.LogConfiguration, Data: raft.EncodeConfiguration(servers)}
-	if err := s.logs.StoreLog(first); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, s.logs.StoreLog(first))
 	e.raft, err = raft.NewRaft(raftConfig(s.options, s.ServerID()), fsm{s}, s.logs, s.stable, s.disk.snapshots, e.transport)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	defer e.transport.Stop(e.raft)
 	e.raft.RegisterObserver(raft.NewObserver(nil, false, func(o *raft.Observation) bool {
 		s.observe(e, o.Data)

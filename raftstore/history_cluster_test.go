@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/hashicorp/raft"
+	"github.com/stretchr/testify/require"
 
 	"earshot/internal/devtools/testenv"
 	"earshot/raftstore/cluster"
@@ -19,9 +20,7 @@ import (
 func (n *node) image() string {
 	n.t.Helper()
 	dir := filepath.Join(n.t.TempDir(), "image")
-	if err := os.CopyFS(dir, os.DirFS(n.options.DataDir)); err != nil {
-		n.t.Fatal(err)
-	}
+	require.NoError(n.t, os.CopyFS(dir, os.DirFS(n.options.DataDir)))
 	return dir
 }
 
@@ -48,9 +47,7 @@ func usualCluster(t *testing.T, size int) []*node {
 		return nodes
 	}
 	other := follower(nodes, leader)
-	if err := leader.Vote(t.Context(), cluster.Server{ID: other.ServerID(), Addr: other.addr(), Voter: true}, false); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, leader.Vote(t.Context(), cluster.Server{ID: other.ServerID(), Addr: other.addr(), Voter: true}, false))
 	commitOn(t, leader, nodes, cluster.Command{NoOp: &cluster.NoOp{}})
 	return []*node{leader, other}
 }
@@ -85,9 +82,7 @@ func commitOn(t *testing.T, leader *node, nodes []*node, commands ...cluster.Com
 	t.Helper()
 	for _, c := range commands {
 		index, err := leader.Propose(t.Context(), c)
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, err)
 		for _, n := range nodes {
 			testenv.Eventually(t, "the command", func() bool { return n.State().Index >= index })
 		}
@@ -185,9 +180,7 @@ func TestAForgottenNodeStaysOutAfterItsOwnRecoveryP39(t *testing.T) {
 		gone.stop()
 		kill(t, leader, gone.options.Name)
 		commitOn(t, leader, nil, cluster.Command{Forget: &cluster.Forget{Node: gone.options.Name, Term: leader.Term(), Epoch: leader.State().Epoch}})
-		if err := leader.Expel(t.Context(), id); err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, leader.Expel(t.Context(), id))
 		recoverNode(t, gone)
 		gone.start().endsWith(ErrForgotten)
 		commitOn(t, leader, nil, takeOut(leader.options.Name))
@@ -262,16 +255,12 @@ func TestALostNodeWithoutStampsRejoins(t *testing.T) {
 		nodes := usualCluster(t, 3)
 		stopAll(nodes)
 		r, err := OpenRecovery(nodes[0].options.DataDir, "n1")
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, err)
 		var last raft.Log
 		err = r.disk.db.GetLog(r.State.Index, &last)
 		last.Extensions = nil
 		err = errors.Join(err, r.disk.db.StoreLog(&last), r.Close())
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, err)
 		recoverNode(t, nodes[2])
 		nodes[2].start().awaitLead()
 		nodes[0].start().endsWith(ErrRolledBack)
@@ -295,9 +284,7 @@ func TestAFollowerKeepsTheStateThatItHasTaken(t *testing.T) {
 		if err == nil {
 			err = errors.Join(errOwn, s.takeState(newer), s.Close())
 		}
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, err)
 		n.start()
 		commitOn(t, leader, nodes, cluster.Command{NoOp: &cluster.NoOp{}})
 		if first, _ := n.logs.FirstIndex(); first <= newer.state.Index {

@@ -13,6 +13,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"earshot/internal/jsonhttp"
 	"earshot/raftstore/cluster"
@@ -60,11 +62,11 @@ func (m *meeting) leadWith(b raft.ServerSuffrage) {
 	config.LeaderLeaseTimeout, config.CommitTimeout, config.SnapshotInterval = time.Hour, time.Hour, time.Hour
 	log, snapshots := raft.NewInmemStore(), raft.NewInmemSnapshotStore()
 	_, wire := raft.NewInmemTransport("a")
-	m.wantError(m.raft().Shutdown().Error(), nil)
-	m.wantError(raft.BootstrapCluster(config, log, log, snapshots, wire, configuration("a")), nil)
+	require.ErrorIs(m.t, m.raft().Shutdown().Error(), nil)
+	require.ErrorIs(m.t, raft.BootstrapCluster(config, log, log, snapshots, wire, configuration("a")), nil)
 	r, err := raft.NewRaft(config, fsm{m.Store}, log, log, snapshots, wire)
-	m.wantError(err, nil)
-	m.t.Cleanup(func() { m.wantError(r.Shutdown().Error(), nil) })
+	require.ErrorIs(m.t, err, nil)
+	m.t.Cleanup(func() { require.ErrorIs(m.t, r.Shutdown().Error(), nil) })
 	<-r.LeaderCh()
 	if b == raft.Voter {
 		r.AddVoter("b", "b", 0, 0)
@@ -117,22 +119,22 @@ func (m *meeting) wantEnd(want error) {
 	case e = <-m.histories.ending:
 	default:
 	}
-	m.wantError(e.err, want)
-	m.want("gave up once", len(m.gaveUp) == 1, want != nil)
-	m.want("keeps its next roles", string(e.roles) == "its next roles", want != nil)
+	require.ErrorIs(m.t, e.err, want)
+	assert.Equal(m.t, want != nil, len(m.gaveUp) == 1, "gave up once")
+	assert.Equal(m.t, want != nil, string(e.roles) == "its next roles", "keeps its next roles")
 	for _, lost := range m.gaveUp {
-		m.want("what it has lost", lost.Sum(), m.Newest().Sum())
+		assert.Equal(m.t, m.Newest().Sum(), lost.Sum(), "what it has lost")
 	}
-	m.want("hides its history", m.serve(pathLog, logRequest{}) != http.StatusOK, want != nil)
+	assert.Equal(m.t, want != nil, m.serve(pathLog, logRequest{}) != http.StatusOK, "hides its history")
 }
 
 func (m *meeting) serve(path string, request any) (status int) {
 	q, err := jsonhttp.NewRequest(m.t.Context(), http.MethodPost, "https://a"+path, request)
-	m.wantError(err, nil)
+	require.ErrorIs(m.t, err, nil)
 	w := httptest.NewRecorder()
 	map[string]http.HandlerFunc{pathLog: m.serveLog, pathCompare: m.serveCompare, pathGone: m.serveGone}[path](w, q)
 	m.served = summary{}
-	m.wantError(json.Unmarshal(w.Body.Bytes(), &m.served), nil)
+	require.ErrorIs(m.t, json.Unmarshal(w.Body.Bytes(), &m.served), nil)
 	return w.Code
 }
 
@@ -149,7 +151,7 @@ func peerAhead(m *meeting)     { peerIs(historyOf("b", "a", "ab"))(m) }
 func peerRecovered(m *meeting) { peerIs(historyOf("B", "B", "B").recovered("a").from("ab"))(m) }
 func peerLoses(m *meeting)     { peerIs(historyOf("b", "b", "ab").at(3, 1))(m) }
 func notLeading(m *meeting)    { m.leads.Store(nil) }
-func hasEnded(m *meeting)      { m.wantError(m.end(ending{err: ErrCopied}), ErrRolledBack) }
+func hasEnded(m *meeting)      { require.ErrorIs(m.t, m.end(ending{err: ErrCopied}), ErrRolledBack) }
 
 func bothVote(m *meeting) {
 	m.leadWith(raft.Voter)
@@ -209,9 +211,9 @@ func TestWhatComesOfAMeetingP39(t *testing.T) {
 	} {
 		inMeeting(t, name, c.twists, func(m *meeting) {
 			_, err := m.compare(m.t.Context(), "b", false)
-			m.wantError(err, c.want)
-			m.want("requests", strings.Join(m.requests, " "), c.requests)
-			m.want("tells of a fork", m.told.Forked, errors.Is(err, errPeerYields))
+			require.ErrorIs(m.t, err, c.want)
+			assert.Equal(m.t, c.requests, strings.Join(m.requests, " "), "requests")
+			assert.Equal(m.t, errors.Is(err, errPeerYields), m.told.Forked, "tells of a fork")
 			m.wantEnd(c.end)
 		})
 	}
@@ -233,7 +235,7 @@ func TestANodeThatOnlyLagsKeepsItsLogP39(t *testing.T) {
 		"a garbled request":      {[]twist{peerAhead}, map[string]string{"address": "b", "forked": "?"}, nil},
 	} {
 		inMeeting(t, name, c.twists, func(m *meeting) {
-			m.want("yields", m.serve(pathCompare, c.request) == http.StatusOK, c.end != nil)
+			assert.Equal(m.t, c.end != nil, m.serve(pathCompare, c.request) == http.StatusOK, "yields")
 			m.wantEnd(c.end)
 		})
 	}
@@ -256,8 +258,8 @@ func TestARefusalStandsUnlessAHistoryEndsP40(t *testing.T) {
 		"another refusal":  {nil, ErrNameTaken, ErrNameTaken},
 	} {
 		inMeeting(t, name, c.twists, func(m *meeting) {
-			m.wantError(m.compareAfterRefusal(m.t.Context(), c.refusal), c.want)
-			m.want("tells of a fork", m.told.Forked, false)
+			require.ErrorIs(m.t, m.compareAfterRefusal(m.t.Context(), c.refusal), c.want)
+			assert.False(m.t, m.told.Forked, "tells of a fork")
 		})
 	}
 }
@@ -297,13 +299,13 @@ func TestWhenRaftWaitsForAMeetingP40(t *testing.T) {
 		"a second later":         {[]twist{peerLoses, failing(3, errSilent), asked, waited}, 6, false},
 	} {
 		inMeeting(t, name, c.twists, func(m *meeting) {
-			m.want("approved", m.approve("b", "b") == nil, c.approved)
-			m.want("requests", len(m.requests), c.requests)
+			assert.Equal(m.t, c.approved, m.approve("b", "b") == nil, "approved")
+			assert.Equal(m.t, c.requests, len(m.requests), "requests")
 		})
 	}
 	inMeeting(t, "a node without a vote", []twist{followed}, func(m *meeting) {
 		m.raftSees("acd")
-		m.want("needs a meeting", m.needsComparison("b", approval{}), false)
+		assert.False(m.t, m.needsComparison("b", approval{}), "needs a meeting")
 	})
 }
 
@@ -318,24 +320,24 @@ func TestALeaderMeetsAllBeforeItsFirstGrantP40(t *testing.T) {
 		m.noteLeader() // itself
 		notLeading(m)
 		m.noteLeader() // none
-		m.wantError(confirm(m, testLease/2), context.DeadlineExceeded)
+		require.ErrorIs(m.t, confirm(m, testLease/2), context.DeadlineExceeded)
 		for range 2 {
-			m.wantError(confirm(m, 2*testLease), nil)
-			m.want("requests", len(m.requests), 2)
+			require.ErrorIs(m.t, confirm(m, 2*testLease), nil)
+			assert.Equal(m.t, 2, len(m.requests), "requests")
 		}
 	})
 	inMeeting(t, "it has followed another leader", nil, func(m *meeting) {
 		m.leads.Store(&cluster.Leadership{Term: m.Term(), Addr: "b"})
 		m.noteLeader()
-		m.wantError(confirm(m, testLease), nil)
-		m.want("requests", len(m.requests), 0)
+		require.ErrorIs(m.t, confirm(m, testLease), nil)
+		assert.Equal(m.t, 0, len(m.requests), "requests")
 	})
 	inMeeting(t, "a store without an agent loses", []twist{peerAhead}, func(m *meeting) {
 		m.agent = nil
-		m.wantError(confirm(m, testLease), context.DeadlineExceeded)
+		require.ErrorIs(m.t, confirm(m, testLease), context.DeadlineExceeded)
 	})
 	inMeeting(t, "a silent node does not undo a loss", []twist{silentNode, peerRecovered}, func(m *meeting) {
-		m.wantError(confirm(m, 2*testLease), context.DeadlineExceeded)
+		require.ErrorIs(m.t, confirm(m, 2*testLease), context.DeadlineExceeded)
 		m.wantEnd(ErrRolledBack)
 	})
 }
@@ -360,9 +362,9 @@ func TestWhoLooksForOtherHistoriesP40(t *testing.T) {
 			defer cancel()
 			m.compareGivenUp(ctx)
 			givenUp := len(m.requests)
-			m.wantError(m.compareSilent(ctx), nil)
-			m.want("requests", len(m.requests), c.requests)
-			m.want("new connections after a silence", m.reconnected, c.requests > givenUp)
+			require.ErrorIs(m.t, m.compareSilent(ctx), nil)
+			assert.Equal(m.t, c.requests, len(m.requests), "requests")
+			assert.Equal(m.t, c.requests > givenUp, m.reconnected, "new connections after a silence")
 		})
 	}
 }
@@ -372,8 +374,8 @@ func TestOnlyAnotherMachineIsAnOriginalP40(t *testing.T) {
 		original := nodeInfo{ServerID: "a", Listen: "old"}
 		v.network = fixedNetwork{}
 		v.client = &http.Client{Transport: neighbours{"a": original, "alias": {ServerID: "a", Listen: "a"}}}
-		v.wantError(v.checkOriginal(v.t.Context(), onlyServer("a", "alias")), nil)
-		v.wantError(v.checkOriginal(v.t.Context(), onlyServer("a", "a")), nil) // it asks nobody
+		require.ErrorIs(v.t, v.checkOriginal(v.t.Context(), onlyServer("a", "alias")), nil)
+		require.ErrorIs(v.t, v.checkOriginal(v.t.Context(), onlyServer("a", "a")), nil) // it asks nobody
 	})
 }
 

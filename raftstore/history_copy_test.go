@@ -12,6 +12,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"earshot/raftstore/cluster"
 )
 
@@ -19,13 +22,13 @@ func TestTheLastThreeHistoriesAreKeptP41(t *testing.T) {
 	asVoter(t, "a failed copy replaces none", func(v *loneVoter) {
 		dir := v.t.TempDir()
 		v.options.DataDir, v.log = dir, logger("a")
-		v.wantError(os.Mkdir(filepath.Join(dir, "snapshots"), 0o700), nil)
+		require.ErrorIs(v.t, os.Mkdir(filepath.Join(dir, "snapshots"), 0o700), nil)
 		files := []string{"raft.db", "snapshots/state"}
 		for _, name := range files {
-			v.wantError(os.WriteFile(filepath.Join(dir, name), []byte(name), 0o600), nil)
+			require.ErrorIs(v.t, os.WriteFile(filepath.Join(dir, name), []byte(name), 0o600), nil)
 		}
 		archive := filepath.Join(dir, copyPrefix+"old.tar") // an operator's file is no copy
-		v.wantError(os.WriteFile(archive, nil, 0o600), nil)
+		require.ErrorIs(v.t, os.WriteFile(archive, nil, 0o600), nil)
 		var made []string
 		for range 4 {
 			made = append(made, filepath.Base(v.keepCopy()))
@@ -33,11 +36,11 @@ func TestTheLastThreeHistoriesAreKeptP41(t *testing.T) {
 		}
 		for _, name := range files {
 			data, err := os.ReadFile(filepath.Join(dir, made[3], name))
-			v.wantError(errors.Join(err, os.Remove(filepath.Join(dir, name))), nil)
-			v.want("content", string(data), name)
+			require.ErrorIs(v.t, errors.Join(err, os.Remove(filepath.Join(dir, name))), nil)
+			assert.Equal(v.t, name, string(data), "content")
 		}
-		v.want("a copy without raft.db", v.keepCopy(), "none")
-		v.want("the last three", slices.Equal(copiesIn(dir), made[1:]), true)
+		assert.Equal(v.t, "none", v.keepCopy(), "a copy without raft.db")
+		assert.True(v.t, slices.Equal(copiesIn(dir), made[1:]), "the last three")
 	})
 }
 
@@ -61,9 +64,7 @@ func TestTheLostChangesAreNamedP41(t *testing.T) {
 func serviceWith(t *testing.T, owner, pin string) (v cluster.Service) {
 	v.Address, v.Active, v.RoleBy = netip.MustParsePrefix("192.0.2.1/24"), cluster.ActiveOne, cluster.RoleByDatabase
 	err := v.Map.UnmarshalJSON(fmt.Appendf(nil, `[{"n":1,"owner":%q,"pin":%q}]`, owner, pin))
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	return v
 }
 
@@ -73,9 +74,7 @@ func TestOnlyWhatAnOperatorCanRepeatIsNamedP41(t *testing.T) {
 	lost.Services["gone"] = serviceWith(t, "a", "a")
 	before, now := serviceWith(t, "a", ""), cluster.Service{}
 	err := now.Map.UnmarshalJSON([]byte(`[{"n":2,"owner":"b"}]`))
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	before.Definition, now.Definition = cluster.Definition{Buckets: 1}, cluster.Definition{Buckets: 2}
 	lost.Services["web"], kept.Services["web"] = before, now
 	got := inWords(lostChanges(lost, kept))
@@ -89,27 +88,25 @@ func TestACopyEndsAtItsFirstErrorP41(t *testing.T) {
 	asVoter(t, "of a directory", func(v *loneVoter) {
 		var log strings.Builder
 		v.log = slog.New(slog.NewTextHandler(&log, nil))
-		v.want("a copy without a directory", v.keepCopy(), "none")
-		v.want("log", log.String(), "")
+		assert.Equal(v.t, "none", v.keepCopy(), "a copy without a directory")
+		assert.Equal(v.t, "", log.String(), "log")
 		v.options.DataDir = filepath.Join(v.t.TempDir(), "missing")
-		v.want("a copy without a place", v.keepCopy(), "none")
-		v.want("it says so", strings.Contains(log.String(), "cannot back up"), true)
-		v.want("it has tried a file", strings.Contains(log.String(), "raft.db"), false)
+		assert.Equal(v.t, "none", v.keepCopy(), "a copy without a place")
+		assert.True(v.t, strings.Contains(log.String(), "cannot back up"), "it says so")
+		assert.False(v.t, strings.Contains(log.String(), "raft.db"), "it has tried a file")
 	})
 	asVoter(t, "of a file", func(v *loneVoter) {
 		file := filepath.Join(v.t.TempDir(), "file")
-		v.wantError(copyFile(file, file), os.ErrNotExist)
-		v.wantError(os.WriteFile(file, nil, 0o600), nil)
-		v.wantError(copyFile(file, file), os.ErrExist)
+		require.ErrorIs(v.t, copyFile(file, file), os.ErrNotExist)
+		require.ErrorIs(v.t, os.WriteFile(file, nil, 0o600), nil)
+		require.ErrorIs(v.t, copyFile(file, file), os.ErrExist)
 	})
 }
 
 func TestACopyLeavesNoFileOpenP41(t *testing.T) {
 	dir := t.TempDir()
 	from := filepath.Join(dir, "from")
-	if err := errors.Join(os.WriteFile(from, nil, 0o600), copyFile(from, filepath.Join(dir, "to"))); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, errors.Join(os.WriteFile(from, nil, 0o600), copyFile(from, filepath.Join(dir, "to"))))
 	descriptors, _ := filepath.Glob("/proc/self/fd/*") // the pattern is valid
 	for _, descriptor := range descriptors {
 		file, _ := os.Readlink(descriptor) // another test may have closed it

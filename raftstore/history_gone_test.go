@@ -5,6 +5,8 @@ import (
 	"testing"
 
 	"github.com/hashicorp/raft"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 )
 
 func TestACloneEndsItsLeaseP40(t *testing.T) {
@@ -12,14 +14,14 @@ func TestACloneEndsItsLeaseP40(t *testing.T) {
 		m.peer.ServerID = "a"
 		m.write(raft.Log{Type: raft.LogConfiguration, Data: raft.EncodeConfiguration(onlyServer("a", "b"))})
 		err := m.resume(m.t.Context())
-		m.wantError(m.endIfCopied(err), nil)
+		require.ErrorIs(m.t, m.endIfCopied(err), nil)
 		m.wantEnd(ErrCopied)
 		m.running = nil // so it knows no member
 		m.notifyGone(m.t.Context(), "")
-		m.want("the original is told", m.requests[len(m.requests)-1], "gone")
+		assert.Equal(m.t, "gone", m.requests[len(m.requests)-1], "the original is told")
 	})
 	inMeeting(t, "another error ends no history", nil, func(m *meeting) {
-		m.wantError(m.endIfCopied(errMedium), errMedium)
+		require.ErrorIs(m.t, m.endIfCopied(errMedium), errMedium)
 		m.wantEnd(nil)
 	})
 }
@@ -36,7 +38,7 @@ func TestANodeAnnouncesWhenALoserHasGoneP41U6(t *testing.T) {
 	for name, a := range map[string]Coordinator{"with an agent": agent, "without one": nil} {
 		inMeeting(t, name, nil, func(m *meeting) {
 			m.agent = a
-			m.want("status", m.serve(pathGone, struct{}{}), http.StatusOK)
+			assert.Equal(m.t, http.StatusOK, m.serve(pathGone, struct{}{}), "status")
 		})
 	}
 	if agent.announced != 1 {

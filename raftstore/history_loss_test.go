@@ -14,6 +14,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"earshot/hashmode"
 	"earshot/internal/devtools/testenv"
@@ -77,9 +79,7 @@ func TestANewClusterStaysApartFromTheOldVoterP39(t *testing.T) {
 				commitOn(t, old, nodes, append(noOps(10), addService("web", 1))...)
 				stopAll(nodes)
 				err := os.RemoveAll(anew.options.DataDir)
-				if err != nil {
-					t.Fatal(err)
-				}
+				require.NoError(t, err)
 				anew.options.Peers = nil
 				settle(t, []*node{anew.start()})
 				commitOn(t, anew, nil, addService("new", 2))
@@ -133,9 +133,7 @@ func TestWhatARecoveryEndsIsNotedUntilItIsSeenP41(t *testing.T) {
 				n.stop()
 				n.start().wantLosses(c.want)
 				err := n.ClearLosses()
-				if err != nil {
-					t.Fatal(err)
-				}
+				require.NoError(t, err)
 				n.wantLosses("")
 				n.stop()
 				n.start().wantLosses("")
@@ -162,9 +160,7 @@ func TestForgottenNodesLeaveTheirServicesWithTheWinner(t *testing.T) {
 				for _, n := range others {
 					kill(t, survivor, n.options.Name)
 					err := forget(survivor, n.options.Name)
-					if err != nil {
-						t.Fatal(err)
-					}
+					require.NoError(t, err)
 				}
 				for _, answers := range []bool{false, true, false} {
 					others[0].agent.answers = answers
@@ -237,10 +233,10 @@ func TestWhatCountsAsLostP41(t *testing.T) {
 	} {
 		inMeeting(t, name, c.twists, func(m *meeting) {
 			c.end.winner, c.end.at = m.peer, "b"
-			m.wantError(m.noteLoss(m.lossBy(m.t.Context(), c.end)), nil)
-			m.want("noted", wordsOf(m.Losses()), c.want)
-			m.want("there is a note", len(m.Losses()) > 0, c.want != "")
-			m.want("without a comparison", m.lossBy(m.t.Context(), ending{err: ErrCopied}) == nil, true)
+			require.ErrorIs(m.t, m.noteLoss(m.lossBy(m.t.Context(), c.end)), nil)
+			assert.Equal(m.t, c.want, wordsOf(m.Losses()), "noted")
+			assert.Equal(m.t, c.want != "", len(m.Losses()) > 0, "there is a note")
+			assert.True(m.t, m.lossBy(m.t.Context(), ending{err: ErrCopied}) == nil, "without a comparison")
 		})
 	}
 }
@@ -259,7 +255,7 @@ func TestAnEndingKnowsWhetherItsNodeServedP41(t *testing.T) {
 		inMeeting(t, fmt.Sprint(answers), nil, func(m *meeting) {
 			m.answers = answers
 			hasEnded(m)
-			m.want("served", (<-m.histories.ending).served, answers)
+			assert.Equal(m.t, answers, (<-m.histories.ending).served, "served")
 		})
 	}
 }
@@ -268,9 +264,7 @@ func TestALossOutlastsItsHistoryP41(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		s := openNew(t)
 		err := s.replaceHistory(ending{winner: historyOf("B", "BC", "BC"), at: at(2), loss: &Loss{Changes: []string{"x"}}})
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, err)
 		got := wordsOf(reopen(t, s).Losses())
 		if got != "x" {
 			t.Errorf("it has noted %q", got)
@@ -295,15 +289,15 @@ func TestEachLossIsNotedOnceP41(t *testing.T) {
 		defer cancel()
 		with := Loss{Changes: []string{"x"}, Services: []cluster.Definition{{Name: "new"}}}
 		for _, loss := range []Loss{{Changes: []string{"x"}}, {Changes: []string{"y"}}, with, {Changes: []string{"x"}}} {
-			m.want("status", m.serve(pathGone, goneRequest{Loss: &loss}), http.StatusOK)
+			assert.Equal(m.t, http.StatusOK, m.serve(pathGone, goneRequest{Loss: &loss}), "status")
 		}
-		m.want("the agent is told", len(changed), 1)
-		m.want("a garbled request", m.serve(pathGone, json.RawMessage(`{"loss":{"changes":["z"],"node":1}}`)), http.StatusConflict)
-		m.want("noted", wordsOf(m.Losses()), "x [new] | y")
+		assert.Equal(m.t, 1, len(changed), "the agent is told")
+		assert.Equal(m.t, http.StatusConflict, m.serve(pathGone, json.RawMessage(`{"loss":{"changes":["z"],"node":1}}`)), "a garbled request")
+		assert.Equal(m.t, "x [new] | y", wordsOf(m.Losses()), "noted")
 		d, _ := m.revert(0, "")
 		m.disk.db = &dyingDisk{d, 1}
-		m.wantError(m.ClearLosses(), errMedium)
-		m.want("after a failed write", wordsOf(m.Losses()), "x [new] | y")
+		require.ErrorIs(m.t, m.ClearLosses(), errMedium)
+		assert.Equal(m.t, "x [new] | y", wordsOf(m.Losses()), "after a failed write")
 	})
 }
 
@@ -314,9 +308,7 @@ func TestTheLastOrderStandsForALogP41(t *testing.T) {
 		for i, c := range commands {
 			data, err := c.Encode()
 			err = errors.Join(err, log.StoreLog(&raft.Log{Index: uint64(5 + i), Term: 2, Data: data}))
-			if err != nil {
-				t.Fatal(err)
-			}
+			require.NoError(t, err)
 		}
 		return log
 	}
@@ -339,7 +331,7 @@ func TestTheLastOrderStandsForALogP41(t *testing.T) {
 		m.histories.origins = []origin{{}, {OperatorCommand: recovered}}
 		for e, want := range map[entrySum]bool{own: true, recovered: true, {own.Index, own.Term, own.Sum + 1}: false, {Index: 99}: false, {}: false} {
 			m.serve(pathLog, logRequest{OperatorCommand: e})
-			m.want(fmt.Sprint(e), m.served.HasOperatorCommand, want)
+			assert.Equal(m.t, want, m.served.HasOperatorCommand, fmt.Sprint(e))
 		}
 	})
 }

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+	"github.com/stretchr/testify/require"
 
 	"earshot/internal/devtools/testenv"
 	"earshot/raftstore/cluster"
@@ -42,9 +43,7 @@ func (n *node) reinstall() *node {
 	n.t.Helper()
 	n.stop()
 	err := os.RemoveAll(n.options.DataDir)
-	if err != nil {
-		n.t.Fatal(err)
-	}
+	require.NoError(n.t, err)
 	n.options.Peers, n.agent.file = []string{n.options.Listen}, []cluster.Definition{definitionOf("web", 1)}
 	return n
 }
@@ -216,9 +215,7 @@ func TestOnlyANodeThatMayBeReinstalledWaitsForACall(t *testing.T) {
 				n := testCluster(t, 1)[0]
 				n.agent.file, n.options.JoinOnly = c.file, c.byInit
 				err := errors.Join(os.Mkdir(n.options.DataDir, 0o700), os.WriteFile(n.options.DataDir+"/"+LeaveToForm, nil, 0o600))
-				if err != nil {
-					t.Fatal(err)
-				}
+				require.NoError(t, err)
 				n.start()
 				testenv.Eventually(t, "a cluster", n.logs.used.Load)
 				waited := time.Since(n.began) > time.Second
@@ -237,9 +234,7 @@ func stateAfter(t *testing.T, commands ...cluster.Command) *cluster.State {
 	for _, c := range commands {
 		var err error
 		st, err = st.Apply(st.Index+1, 1, c)
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, err)
 	}
 	return st
 }

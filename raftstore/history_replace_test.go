@@ -9,6 +9,8 @@ import (
 	"testing"
 
 	"github.com/hashicorp/raft"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"earshot/raftstore/cluster"
 )
@@ -42,9 +44,9 @@ func (v *loneVoter) wantStored(nodes int) {
 	v.t.Helper()
 	r, err := v.readForRecovery()
 	if nodes > 0 {
-		v.wantError(err, nil)
+		require.ErrorIs(v.t, err, nil)
 	}
-	v.want("nodes on the disk", len(r.State.Nodes), nodes)
+	assert.Equal(v.t, nodes, len(r.State.Nodes), "nodes on the disk")
 }
 
 func TestACrashLeavesOneWholeHistoryP41(t *testing.T) {
@@ -64,22 +66,22 @@ func TestACrashLeavesOneWholeHistoryP41(t *testing.T) {
 				if err == nil {
 					err = v.openHistories()
 				}
-				v.want("fails", err != nil, fails <= c.writes)
+				assert.Equal(v.t, fails <= c.writes, err != nil, "fails")
 				d.failsIn = 0
-				v.wantError(v.openHistories(), nil)
+				require.ErrorIs(v.t, v.openHistories(), nil)
 				if fails <= noted {
 					v.wantStored(3)
 					return
 				}
 				v.wantStored(c.nodes)
-				v.want("a new id", v.ServerID() != "a", c.nodes == 0)
-				v.want("it only joins", v.joinOnly && len(v.options.Peers) > 0, c.nodes == 0)
+				assert.Equal(v.t, c.nodes == 0, v.ServerID() != "a", "a new id")
+				assert.Equal(v.t, c.nodes == 0, v.joinOnly && len(v.options.Peers) > 0, "it only joins")
 
 				v.disk.rec.Joined, v.joinOnly = true, false
-				v.wantError(d.StoreLog(&raft.Log{Index: 3}), nil)
-				v.wantError(v.openHistories(), nil)
-				v.wantError(d.GetLog(3, &raft.Log{}), nil)
-				v.want("a member only joins", v.joinOnly, false)
+				require.ErrorIs(v.t, d.StoreLog(&raft.Log{Index: 3}), nil)
+				require.ErrorIs(v.t, v.openHistories(), nil)
+				require.ErrorIs(v.t, d.GetLog(3, &raft.Log{}), nil)
+				assert.False(v.t, v.joinOnly, "a member only joins")
 			})
 		}
 	}
@@ -93,9 +95,7 @@ func TestADiskThatBeginsAnewKeepsOnlyItsRolesP41(t *testing.T) {
 			s.stable.SetUint64([]byte(keyVoteTerm), 7), s.stable.Set([]byte(keyVoteCandidate), []byte("a")))
 		winner := historyOf("B", "BC", "BC")
 		winner.Servers = onlyServer("C", at(3))
-		if err := errors.Join(err, s.replaceHistory(ending{winner: winner, at: at(2), roles: []byte("barred")})); err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, errors.Join(err, s.replaceHistory(ending{winner: winner, at: at(2), roles: []byte("barred")})))
 		s = reopen(t, s)
 		if isNew, err := s.disk.isNew(); !isNew || s.Armed() || string(s.Roles()) != "barred" {
 			t.Errorf("new: %v, armed: %v, roles %q: %v", isNew, s.Armed(), s.Roles(), err)
@@ -115,15 +115,15 @@ func TestAnUnreadableDiskKeepsItsHistoryP41(t *testing.T) {
 	asVoter(t, "its log or its notes", func(v *loneVoter) {
 		d := v.lostCluster()
 		v.disk.rec.Joined = false
-		v.wantError(v.openHistories(), nil)
-		v.want("it only joins", v.joinOnly, false)
+		require.ErrorIs(v.t, v.openHistories(), nil)
+		assert.False(v.t, v.joinOnly, "it only joins")
 		d.failsIn = 1
-		v.wantError(v.takeState(historyOf("b", "b", "ab")), errMedium)
-		v.wantError(d.Set(keyTaken, []byte(`{"server_id":"a"}`)), nil)
-		v.want("opening fails", v.openHistories() != nil, true)
-		v.wantError(d.Set(keyOrigins, []byte("?")), nil)
+		require.ErrorIs(v.t, v.takeState(historyOf("b", "b", "ab")), errMedium)
+		require.ErrorIs(v.t, d.Set(keyTaken, []byte(`{"server_id":"a"}`)), nil)
+		assert.True(v.t, v.openHistories() != nil, "opening fails")
+		require.ErrorIs(v.t, d.Set(keyOrigins, []byte("?")), nil)
 		r, _ := v.readForRecovery()
-		v.want("a recovery fails", r.commit("a") != nil, true)
+		assert.True(v.t, r.commit("a") != nil, "a recovery fails")
 		v.wantStored(3)
 	})
 }
@@ -138,10 +138,10 @@ func TestARecoveryNotesWhatTheNodeWasP39(t *testing.T) {
 			v.disk.rec.Name = c.node
 			v.write(raft.Log{Type: raft.LogNoop, Extensions: stamp(c.stamp)})
 			r, _ := v.readForRecovery()
-			v.wantError(r.commit("a"), nil)
-			v.wantError(v.openHistories(), nil)
+			require.ErrorIs(v.t, r.commit("a"), nil)
+			require.ErrorIs(v.t, v.openHistories(), nil)
 			o := v.histories.origins[0]
-			v.want("id, index, members", [3]any{o.ServerID, o.Index, len(o.Members)}, [3]any{"a", c.want, 3})
+			assert.Equal(v.t, [3]any{"a", c.want, 3}, [3]any{o.ServerID, o.Index, len(o.Members)}, "id, index, members")
 		})
 	}
 }
@@ -157,10 +157,10 @@ func TestAnImageStandsInForItsLaterDiskOnlyWithoutALeaderP41(t *testing.T) {
 			v.disk.db, v.disk.snapshots, v.options.Name = d, d, "a"
 			winner := historyOf("b", "b", "ab").at(2, 9)
 			winner.state.Nodes["a"], winner.Leaderless = cluster.Node{Name: "a", ServerID: c.later}, c.leaderless
-			v.wantError(v.replaceHistory(ending{winner: winner, at: "b"}), nil)
-			v.wantError(v.openHistories(), nil)
+			require.ErrorIs(v.t, v.replaceHistory(ending{winner: winner, at: "b"}), nil)
+			require.ErrorIs(v.t, v.openHistories(), nil)
 			v.wantStored(c.nodes)
-			v.want("the later id", v.ServerID() == "A", c.nodes > 0)
+			assert.Equal(v.t, c.nodes > 0, v.ServerID() == "A", "the later id")
 		})
 	}
 }
@@ -168,11 +168,11 @@ func TestAnImageStandsInForItsLaterDiskOnlyWithoutALeaderP41(t *testing.T) {
 func TestTheRemovalOfSnapshotFilesIsSyncedP41(t *testing.T) {
 	asVoter(t, "a directory that cannot be synced", func(v *loneVoter) {
 		v.disk.path = filepath.Join(v.t.TempDir(), "raft.db")
-		v.wantError(v.disk.removeSnapshots(), nil) // these are in memory
+		require.ErrorIs(v.t, v.disk.removeSnapshots(), nil) // these are in memory
 		files, err := raft.NewFileSnapshotStore(v.t.TempDir(), 1, io.Discard)
-		v.wantError(err, nil)
+		require.ErrorIs(v.t, err, nil)
 		v.disk.snapshots = files
-		v.wantError(v.disk.removeSnapshots(), os.ErrNotExist)
+		require.ErrorIs(v.t, v.disk.removeSnapshots(), os.ErrNotExist)
 	})
 }
 
@@ -180,6 +180,6 @@ func TestANoteThatCannotBeEncodedIsRefusedP41(t *testing.T) {
 	asVoter(t, "a garbled state", func(v *loneVoter) {
 		v.revert(0, "")
 		err := v.disk.setJSON(keyTaken, summary{State: []byte("?")})
-		v.want("refused", err != nil, true)
+		assert.True(v.t, err != nil, "refused")
 	})
 }

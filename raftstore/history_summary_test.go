@@ -7,6 +7,8 @@ import (
 	"testing"
 
 	"github.com/hashicorp/raft"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"earshot/raftstore/cluster"
 )
@@ -15,19 +17,19 @@ func TestWhatALogLacksP39(t *testing.T) {
 	asVoter(t, "two entries and epoch 2", func(v *loneVoter) {
 		lacks := func(e entrySum, epoch uint64) bool { return v.lacks(summary{Entries: []entrySum{e}, Epoch: epoch}) }
 		another := entrySum{2, 1, 7}
-		v.want("its own entry", lacks(v.sumOf(2), 2), false)
-		v.want("a later entry", lacks(entrySum{Index: 3}, 2), true)
-		v.want("another entry", lacks(another, 2), true)
-		v.want("the peer's snapshot", lacks(entrySum{Index: 2}, 2), false)
-		v.want("one with more changes", lacks(entrySum{Index: 2}, 3), true)
+		assert.False(v.t, lacks(v.sumOf(2), 2), "its own entry")
+		assert.True(v.t, lacks(entrySum{Index: 3}, 2), "a later entry")
+		assert.True(v.t, lacks(another, 2), "another entry")
+		assert.False(v.t, lacks(entrySum{Index: 2}, 2), "the peer's snapshot")
+		assert.True(v.t, lacks(entrySum{Index: 2}, 3), "one with more changes")
 		v.logs.restored(1)
-		v.wantError(v.logs.DeleteRange(1, 1), nil)
-		v.want("another entry after its snapshot", lacks(another, 2), true)
-		v.want("an entry in its snapshot", lacks(entrySum{1, 1, 7}, 2), false)
+		require.ErrorIs(v.t, v.logs.DeleteRange(1, 1), nil)
+		assert.True(v.t, lacks(another, 2), "another entry after its snapshot")
+		assert.False(v.t, lacks(entrySum{1, 1, 7}, 2), "an entry in its snapshot")
 		v.write(raft.Log{Data: []byte(`{"v":999}`)})
-		v.want("the changes of a later release", lacks(entrySum{Index: 3}, 3), false)
+		assert.False(v.t, lacks(entrySum{Index: 3}, 3), "the changes of a later release")
 		v.logs.restored(9)
-		v.want("what a leader's snapshot has overruled", lacks(another, 2), false)
+		assert.False(v.t, lacks(another, 2), "what a leader's snapshot has overruled")
 	})
 }
 
@@ -38,11 +40,11 @@ func TestANodeTellsOnlyWhatIsCommittedP39(t *testing.T) {
 			v.t.Helper()
 			for _, withState := range []bool{false, true} {
 				h, err := v.ownHistory(withState)
-				v.wantError(err, nil)
-				v.want("entries", [2]entrySum(h.Entries), [2]entrySum{v.sumOf(last), v.sumOf(change)})
-				v.want("has that state", h.state != nil && h.state.Index == last, withState)
-				v.want("leaderless", h.Leaderless, true)
-				v.want("its epoch", h.Epoch, cmp.Or(h.state, v.State()).Epoch)
+				require.ErrorIs(v.t, err, nil)
+				assert.Equal(v.t, [2]entrySum{v.sumOf(last), v.sumOf(change)}, [2]entrySum(h.Entries), "entries")
+				assert.Equal(v.t, withState, h.state != nil && h.state.Index == last, "has that state")
+				assert.True(v.t, h.Leaderless, "leaderless")
+				assert.Equal(v.t, cmp.Or(h.state, v.State()).Epoch, h.Epoch, "its epoch")
 			}
 		}
 		v.write(joinEntry("c"))
@@ -55,11 +57,11 @@ func TestANodeTellsOnlyWhatIsCommittedP39(t *testing.T) {
 		tells(4, 3)
 		v.running = nil
 		_, err := v.ownHistory(false)
-		v.wantError(err, errNoLeader)
+		require.ErrorIs(v.t, err, errNoLeader)
 	})
 	inMeeting(t, "a leader", nil, func(m *meeting) {
 		h, _ := m.ownHistory(false)
-		m.want("leaderless", h.Leaderless, false)
+		assert.False(m.t, h.Leaderless, "leaderless")
 	})
 }
 
@@ -69,20 +71,20 @@ func TestTheNewestServersAreReadWithoutRaftP40(t *testing.T) {
 		has := func(count int, since uint64) {
 			v.t.Helper()
 			servers, index := v.disk.lastServers()
-			v.want("servers", len(servers.Servers), count)
-			v.want("index", index, since)
+			assert.Equal(v.t, count, len(servers.Servers), "servers")
+			assert.Equal(v.t, since, index, "index")
 		}
 		v.write(votersEntry("a"))
 		v.write(joinEntry("c"))
 		has(1, 3)
-		v.wantError(v.disk.writeSnapshot(v.Newest(), 1, configuration("ab")), nil)
+		require.ErrorIs(v.t, v.disk.writeSnapshot(v.Newest(), 1, configuration("ab")), nil)
 		has(2, 4)
 		v.write(votersEntry("abc"))
 		has(3, 5)
-		v.wantError(v.disk.writeSnapshot(&cluster.State{Index: 5}, 1, configuration("ab")), nil)
+		require.ErrorIs(v.t, v.disk.writeSnapshot(&cluster.State{Index: 5}, 1, configuration("ab")), nil)
 		has(2, 5)
 		v.write(votersEntry("a"))
-		v.wantError(v.logs.StoreLog(&raft.Log{Index: 8}), nil)
+		require.ErrorIs(v.t, v.logs.StoreLog(&raft.Log{Index: 8}), nil)
 		has(2, 5) // nothing counts that lies before a gap
 	})
 }
@@ -93,12 +95,12 @@ func TestAStateReachesUpToTheNextCommandP41(t *testing.T) {
 		v.write(votersEntry("ab"))
 		v.write(joinEntry("c"))
 		v.write(raft.Log{Type: raft.LogNoop})
-		v.want("none is committed", v.through(2, 2), entrySum{})
-		v.want("one is", v.through(2, 3), entrySum{Index: 3, Term: 1})
-		v.want("all are", v.through(2, 6), entrySum{Index: 4, Term: 1})
-		v.want("the log ends", v.through(5, 7), entrySum{Index: 6, Term: 1})
+		assert.Equal(v.t, entrySum{}, v.through(2, 2), "none is committed")
+		assert.Equal(v.t, entrySum{Index: 3, Term: 1}, v.through(2, 3), "one is")
+		assert.Equal(v.t, entrySum{Index: 4, Term: 1}, v.through(2, 6), "all are")
+		assert.Equal(v.t, entrySum{Index: 6, Term: 1}, v.through(5, 7), "the log ends")
 		v.medium.LogStore = halfReadLog{v.medium.LogStore}
-		v.want("a damaged entry", v.through(2, 3), entrySum{})
+		assert.Equal(v.t, entrySum{}, v.through(2, 3), "a damaged entry")
 	})
 }
 
@@ -111,20 +113,20 @@ func (l halfReadLog) GetLog(index uint64, entry *raft.Log) error {
 
 func TestHowAHistoryIsFetchedP39(t *testing.T) {
 	inMeeting(t, "a garbled request", nil, func(m *meeting) {
-		m.want("status", m.serve(pathLog, map[string]string{"with_state": "?"}), http.StatusConflict)
+		assert.Equal(m.t, http.StatusConflict, m.serve(pathLog, map[string]string{"with_state": "?"}), "status")
 	})
 	inMeeting(t, "the state comes on request", nil, func(m *meeting) {
 		m.write(votersEntry("ab"))
 		m.serve(pathLog, logRequest{})
-		m.want("a state without one", m.served.State != nil, false)
+		assert.False(m.t, m.served.State != nil, "a state without one")
 		m.serve(pathLog, logRequest{WithState: true})
-		m.want("a state", m.served.State != nil, true)
-		m.want("the entry of its servers", m.served.ServersIndex, uint64(3))
+		assert.True(m.t, m.served.State != nil, "a state")
+		assert.Equal(m.t, uint64(3), m.served.ServersIndex, "the entry of its servers")
 	})
 	inMeeting(t, "0.5.0 tells no name", nil, func(m *meeting) {
 		m.peer.Name = ""
 		h, err := m.fetchHistory(m.t.Context(), "b")
-		m.wantError(err, nil)
-		m.want("name", h.Name, "b")
+		require.ErrorIs(m.t, err, nil)
+		assert.Equal(m.t, "b", h.Name, "name")
 	})
 }

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+	"github.com/stretchr/testify/assert"
 
 	"earshot/raftstore/cluster"
 )
@@ -23,7 +24,7 @@ func TestANodeWithoutALeaderMeetsTheOnlyVoterP40(t *testing.T) {
 	} {
 		inMeeting(t, name, []twist{notLeading, c.change}, func(m *meeting) {
 			m.compareVoter(m.t.Context())
-			m.want("requests", len(m.requests), c.requests)
+			assert.Equal(m.t, c.requests, len(m.requests), "requests")
 		})
 	}
 }
@@ -41,9 +42,9 @@ func TestOneMemberWithTheSameHistoryIsEnoughP40(t *testing.T) {
 			m.State().Nodes["silent"] = cluster.Node{Listen: "silent"}
 			ctx, cancel := context.WithTimeout(m.t.Context(), time.Second)
 			defer cancel()
-			m.want("shares", m.SharesHistory(ctx), c.shares)
-			m.want("over new connections", m.reconnected, true)
-			m.want("waits for the silent node", ctx.Err() != nil, !c.shares)
+			assert.Equal(m.t, c.shares, m.SharesHistory(ctx), "shares")
+			assert.True(m.t, m.reconnected, "over new connections")
+			assert.Equal(m.t, !c.shares, ctx.Err() != nil, "waits for the silent node")
 		})
 	}
 }

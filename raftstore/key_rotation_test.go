@@ -9,6 +9,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/require"
+
 	"earshot/internal/devtools/testenv"
 	"earshot/raftstore/transport"
 )
@@ -85,9 +87,7 @@ func TestWhichKeyCountsAtTheStart(t *testing.T) {
 		t.Errorf("%d former keys are kept", len(k.former))
 	}
 	o := Options{DataDir: t.TempDir(), Log: logger("keys")}
-	if err := saveKeys(o.DataDir, k); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, saveKeys(o.DataDir, k))
 	for name, c := range map[string]struct{ file, want transport.Key }{
 		"never updated": {first, k.key}, "behind": {previous, k.key}, "updated": {k.key, k.key}, "replaced by hand": {byHand, byHand},
 	} {
@@ -97,9 +97,7 @@ func TestWhichKeyCountsAtTheStart(t *testing.T) {
 		}
 	}
 	for _, text := range []string{"", "{", `{"version":1,"key":"short"}`} {
-		if err := os.WriteFile(filepath.Join(o.DataDir, keysFile), []byte(text), 0o600); err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, os.WriteFile(filepath.Join(o.DataDir, keysFile), []byte(text), 0o600))
 		if _, err := loadKeys(o); !errors.Is(err, ErrKeysDamaged) {
 			t.Errorf("%q: %v", text, err)
 		}
@@ -116,9 +114,7 @@ func TestARotationWaitsForEveryMember(t *testing.T) {
 	leader := settle(t, nodes)
 	last := nodes[slices.IndexFunc(nodes, func(n *node) bool { return n != leader })]
 	old := leader.Keys().Current()
-	if err := os.Mkdir(filepath.Join(last.options.DataDir, keysFile+".new"), 0o700); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, os.Mkdir(filepath.Join(last.options.DataDir, keysFile+".new"), 0o700))
 	testenv.Eventually(t, "the rotation to begin", func() bool { _, err := leader.Keys().Rotate(t.Context()); return err == nil })
 	testenv.Eventually(t, "the reason", func() bool {
 		_, err := leader.Keys().Settled(t.Context())
@@ -130,9 +126,7 @@ func TestARotationWaitsForEveryMember(t *testing.T) {
 		}
 	}
 	last.stop()
-	if err := os.RemoveAll(last.options.DataDir); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, os.RemoveAll(last.options.DataDir))
 	last.start()
 	testenv.Eventually(t, "the rotation to end", func() bool {
 		id, err := last.Keys().Settled(t.Context())

@@ -7,6 +7,8 @@ import (
 	"testing/synctest"
 
 	"github.com/hashicorp/raft"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"earshot/raftstore/cluster"
 )
@@ -16,15 +18,11 @@ func TestP3TheLogKnowsItsNewestCommand(t *testing.T) {
 	disk := raft.NewInmemStore()
 	failed := make(diskFailures, 1)
 	l, err := newLogStore(disk, failed)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	entry := func(index uint64, kind raft.LogType) *raft.Log { return &raft.Log{Index: index, Term: 1, Type: kind} }
 	tick := func(index uint64) *raft.Log {
 		data, err := cluster.Command{NoOp: &cluster.NoOp{}}.Encode()
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, err)
 		return &raft.Log{Index: index, Term: 1, Type: raft.LogCommand, Data: data}
 	}
 	var all []*raft.Log
@@ -95,7 +93,7 @@ func TestASnapshotDuringAWriteStaysTheNewestP3(t *testing.T) {
 		},
 		"a truncation": func(v *loneVoter, meanwhile func()) {
 			v.medium.onRead = func(uint64) { meanwhile() }
-			v.wantError(v.logs.DeleteRange(3, 3), nil)
+			require.ErrorIs(v.t, v.logs.DeleteRange(3, 3), nil)
 		},
 	} {
 		asVoter(t, name, func(v *loneVoter) {
@@ -105,16 +103,14 @@ func TestASnapshotDuringAWriteStaysTheNewestP3(t *testing.T) {
 				synctest.Wait()
 			}))
 			synctest.Wait()
-			v.want("last command", v.LastCommand(), uint64(9))
+			assert.Equal(v.t, uint64(9), v.LastCommand(), "last command")
 		})
 	}
 }
 
 func TestASnapshotMakesAnEmptyLogAMembersP41(t *testing.T) {
 	l, err := newLogStore(raft.NewInmemStore(), nil)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	for _, index := range []uint64{9, 3} {
 		l.restored(index)
 		if !l.used.Load() || l.base.Load() != index {

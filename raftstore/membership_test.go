@@ -12,6 +12,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/require"
+
 	"earshot/internal/devtools/testenv"
 	"earshot/raftstore/cluster"
 	"earshot/raftstore/transport"
@@ -76,12 +78,8 @@ func TestFormingAfterACrashWithinBootstrap(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		n := newNode(t, transport.GenerateKey(), "n1", freeAddress(t))
 		s, err := Open(n.options)
-		if err != nil {
-			t.Fatal(err)
-		}
-		if err := errors.Join(s.disk.db.SetUint64(keyCurrentTerm, 1), s.Close()); err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, err)
+		require.NoError(t, errors.Join(s.disk.db.SetUint64(keyCurrentTerm, 1), s.Close()))
 		settle(t, []*node{n.start()})
 	})
 }
@@ -112,9 +110,7 @@ func TestAMemberComesBackAsItIs(t *testing.T) {
 	t.Parallel()
 	nodes, leader := newCluster(t, 3)
 	index, err := leader.Propose(t.Context(), cluster.Command{SetOut: &cluster.SetOut{Node: "n1", Out: true}})
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	for _, n := range nodes {
 		n.stop()
 	}
@@ -230,9 +226,7 @@ func TestACopyOfANodeIsRefused(t *testing.T) {
 // copyDisk gives a node the data directory of another, which is stopped.
 func (n *node) copyDisk(original *node) {
 	n.t.Helper()
-	if err := os.CopyFS(n.options.DataDir, os.DirFS(original.options.DataDir)); err != nil {
-		n.t.Fatal(err)
-	}
+	require.NoError(n.t, os.CopyFS(n.options.DataDir, os.DirFS(original.options.DataDir)))
 }
 
 // Machines may be copies of one on which the agent has run without finding others. With names of

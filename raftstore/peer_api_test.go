@@ -8,6 +8,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/require"
+
 	"earshot/internal/devtools/testenv"
 	"earshot/raftstore/cluster"
 	"earshot/raftstore/transport"
@@ -47,9 +49,7 @@ func TestThePeerAPIAnswersBesideTheStore(t *testing.T) {
 	client := other.Client()
 	for path, want := range map[string]string{"/lease": "asked for /lease", "/form/other": "404 page not found\n"} {
 		answer, err := client.Get("https://" + n.addr() + path)
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, err)
 		got, err := io.ReadAll(answer.Body)
 		answer.Body.Close()
 		if err != nil || string(got) != want {

@@ -4,6 +4,7 @@ import (
 	"testing"
 
 	"github.com/hashicorp/raft"
+	"github.com/stretchr/testify/require"
 
 	"earshot/raftstore/cluster"
 )
@@ -39,9 +40,7 @@ func TestWhatSettlesAPendingInS24(t *testing.T) {
 			if err == nil {
 				err = log.StoreLog(&raft.Log{Index: e.index, Term: e.term, Type: raft.LogCommand, Data: data})
 			}
-			if err != nil {
-				t.Fatal(err)
-			}
+			require.NoError(t, err)
 		}
 		if got := (pendingIn{Index: 5, Term: 2}).settledBy(log, c.last, "a"); got != c.settled {
 			t.Errorf("%s: settled: %v", name, got)
@@ -64,9 +63,7 @@ func TestAPendingInLastsUntilTheLogHasALaterWordS24(t *testing.T) {
 		setOut := func(node string, out bool) {
 			t.Helper()
 			_, err := settle(t, nodes).Propose(t.Context(), cluster.Command{SetOut: &cluster.SetOut{Node: node, Out: out}})
-			if err != nil {
-				t.Fatal(err)
-			}
+			require.NoError(t, err)
 		}
 		restart := func() {
 			n.stop()
@@ -76,9 +73,7 @@ func TestAPendingInLastsUntilTheLogHasALaterWordS24(t *testing.T) {
 		setOut(name, true)
 		want("at first", false)
 		err := n.SetPendingIn()
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, err)
 		want("after the command", true)
 		setOut(leader.options.Name, false)
 		restart()
@@ -108,16 +103,12 @@ func recoversOut(t *testing.T, pending bool) {
 	if err == nil {
 		err = leader.SetArmed(pending)
 	}
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	for _, n := range nodes {
 		n.stop()
 	}
 	r, err := OpenRecovery(leader.options.DataDir, name)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	defer r.Close()
 	if out := r.State.Nodes[name].Out; out == pending || r.Armed != pending {
 		t.Errorf("pending and armed: %v; it is out: %v, and armed: %v", pending, out, r.Armed)

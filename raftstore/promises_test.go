@@ -7,6 +7,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"earshot/internal/devtools/testenv"
 	"earshot/internal/pledge"
@@ -66,7 +68,7 @@ func TestAVoterPromisesOnlyWhatItsWholeLogAgreesWithQ3(t *testing.T) {
 		"the log has other voters": func(v *loneVoter, _ *cluster.Node) { v.write(votersEntry("abc")) },
 		"the log has lost its voters": func(v *loneVoter, _ *cluster.Node) {
 			v.write(votersEntry("ab"))
-			v.wantError(v.raftLog.DeleteRange(3, 3), nil)
+			require.ErrorIs(v.t, v.raftLog.DeleteRange(3, 3), nil)
 		},
 		"the node knows that it is dead": func(v *loneVoter, n *cluster.Node) {
 			v.writeDeathOfB()
@@ -80,16 +82,16 @@ func TestAVoterPromisesOnlyWhatItsWholeLogAgreesWithQ3(t *testing.T) {
 		asVoter(t, name, func(v *loneVoter) {
 			b := v.State().Nodes["b"]
 			obstacle(v, &b)
-			v.want("promises", v.promiseTo(b), false)
-			v.want("promises that delay the log", len(v.promises.until), 0)
+			assert.False(v.t, v.promiseTo(b), "promises")
+			assert.Equal(v.t, 0, len(v.promises.until), "promises that delay the log")
 		})
 	}
 	asVoter(t, "the node must count the same voters", func(v *loneVoter) {
 		b := v.State().Nodes["b"]
-		v.want("other voters", v.Promise(b, cluster.VotersSum(serversOf(configuration("a")))), false)
-		v.want("the same", v.promiseTo(b), true)
+		assert.False(v.t, v.Promise(b, cluster.VotersSum(serversOf(configuration("a")))), "other voters")
+		assert.True(v.t, v.promiseTo(b), "the same")
 		v.write(votersEntry("ab"))
-		v.want("the same, and in the log", v.promiseTo(b), true)
+		assert.True(v.t, v.promiseTo(b), "the same, and in the log")
 	})
 }
 
@@ -103,7 +105,7 @@ func TestADeathBetweenTheLookAndThePromiseCountsQ3(t *testing.T) {
 	testenv.Eventually(t, "the first look at the log", func() bool { return v.newest.Load() != nil })
 	v.publish(dead)
 	v.promises.mu.Unlock()
-	v.want("promises", <-given, false)
+	assert.False(v.t, <-given, "promises")
 }
 
 // promised is how long a promise lasts, with the margin for a faster clock.
@@ -112,7 +114,7 @@ const promised = testLease * 102 / 100
 func TestWhichWritesWaitForAPromiseQ2(t *testing.T) {
 	store := func(entry raft.Log) func(*loneVoter) { return func(v *loneVoter) { v.write(entry) } }
 	remove := func(first, last uint64) func(*loneVoter) {
-		return func(v *loneVoter) { v.wantError(v.raftLog.DeleteRange(first, last), nil) }
+		return func(v *loneVoter) { require.ErrorIs(v.t, v.raftLog.DeleteRange(first, last), nil) }
 	}
 	for name, c := range map[string]struct {
 		write func(*loneVoter)
@@ -132,25 +134,25 @@ func TestWhichWritesWaitForAPromiseQ2(t *testing.T) {
 			v.write(votersEntry("ab"))
 			v.write(joinEntry("c"))
 			b := v.State().Nodes["b"]
-			v.want("promises", v.promiseTo(b), true)
+			assert.True(v.t, v.promiseTo(b), "promises")
 			b.Lease /= 2
-			v.want("promises a shorter lease", v.promiseTo(b), true)
+			assert.True(v.t, v.promiseTo(b), "promises a shorter lease")
 			c.write(v)
-			v.want("wait", time.Since(v.began), c.wait)
+			assert.Equal(v.t, c.wait, time.Since(v.began), "wait")
 		})
 	}
 	asVoter(t, "the replacement of a node that only the log has", func(v *loneVoter) {
 		v.write(joinEntry("c"))
-		v.want("promises", v.promiseTo(v.Newest().Nodes["c"]), true)
+		assert.True(v.t, v.promiseTo(v.Newest().Nodes["c"]), "promises")
 		v.write(commandEntry(cluster.Command{Join: &cluster.Join{Name: "c", ServerID: "another", Lease: testLease}}))
-		v.want("wait", time.Since(v.began), promised)
+		assert.Equal(v.t, promised, time.Since(v.began), "wait")
 	})
 	asVoter(t, "new voters wait for the longest", func(v *loneVoter) {
 		for i := range 20 { // the order of a map must not matter
 			v.promises.give(cluster.Node{Name: fmt.Sprint(i), Lease: testLease}, 0)
 			given := time.Now()
 			v.raftLog.awaitPromises([]string{pledge.EveryNode})
-			v.want("wait", time.Since(given), promised)
+			assert.Equal(v.t, promised, time.Since(given), "wait")
 			v.write(raft.Log{Type: raft.LogNoop})
 		}
 	})
@@ -183,7 +185,7 @@ func TestAVoterThatStartsHasPromisedAllNodesQ4(t *testing.T) {
 			v.promises.forgotten = true
 			c.before(v)
 			v.writeDeathOfB()
-			v.want("wait", time.Since(v.began), c.wait)
+			assert.Equal(v.t, c.wait, time.Since(v.began), "wait")
 		})
 	}
 }
@@ -215,8 +217,8 @@ func TestOnlyWhatAPeerHasAppliedIsCaughtUpWithQ5(t *testing.T) {
 				c.before(v)
 			}
 			v.CatchUp(c.peer.index, c.peer.term)
-			v.want("index", v.State().Index, c.wantIndex)
-			v.want("ahead of Raft", v.ahead, c.wantAhead)
+			assert.Equal(v.t, c.wantIndex, v.State().Index, "index")
+			assert.Equal(v.t, c.wantAhead, v.ahead, "ahead of Raft")
 		})
 	}
 }

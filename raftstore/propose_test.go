@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 	"golang.org/x/sync/errgroup"
 	"golang.org/x/sync/semaphore"
 
@@ -47,12 +49,8 @@ func TestTransferHandsOver(t *testing.T) {
 	if got := leader.Leadership(); got.Term != leader.Term() || got.Since.IsZero() || got.Addr != leader.addr() {
 		t.Errorf("leadership %+v in term %d", got, leader.Term())
 	}
-	if err := follower(nodes, leader).Transfer(t.Context()); err != nil {
-		t.Errorf("transfer on a follower: %v", err)
-	}
-	if err := leader.Transfer(t.Context()); err != nil {
-		t.Fatal(err)
-	}
+	assert.NoError(t, follower(nodes, leader).Transfer(t.Context()), "transfer on a follower")
+	require.NoError(t, leader.Transfer(t.Context()))
 	testenv.Eventually(t, "another leader", func() bool {
 		for _, n := range nodes {
 			if n != leader && n.Leadership().Self {
@@ -86,9 +84,7 @@ func TestP3LastCommandIsReached(t *testing.T) {
 			return err == nil
 		})
 		if round == 2 {
-			if err := leader.raft().Snapshot().Error(); err != nil {
-				t.Fatal(err)
-			}
+			require.NoError(t, leader.raft().Snapshot().Error())
 		}
 		old := leader
 		old.stop()
@@ -116,12 +112,8 @@ func TestANodeFarBehindGetsASnapshot(t *testing.T) {
 	behind.stop()
 	leader.write(t, entriesKept+snapshotEvery)
 	index, err := leader.Propose(t.Context(), cluster.Command{RestartLease: &cluster.RestartLease{Node: "n1", For: time.Second}})
-	if err != nil {
-		t.Fatal(err)
-	}
-	if err := leader.raft().Snapshot().Error(); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
+	require.NoError(t, leader.raft().Snapshot().Error())
 	first, err := leader.logs.FirstIndex()
 	if err != nil || first < snapshotEvery/2 {
 		t.Fatalf("the log begins at %d, %v", first, err)
@@ -144,9 +136,7 @@ func (n *node) write(t *testing.T, entries int) {
 			return err
 		})
 	}
-	if err := writers.Wait(); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, writers.Wait())
 }
 
 // If the newest snapshot cannot be read, the one before and the log have everything, for the agent
@@ -154,19 +144,15 @@ func (n *node) write(t *testing.T, entries int) {
 func TestASpoiltSnapshotLosesNothing(t *testing.T) {
 	t.Parallel()
 	_, n := newCluster(t, 1)
-	if _, err := n.Propose(t.Context(), cluster.Command{SetOut: &cluster.SetOut{Node: "n1", Out: false}}); err != nil {
-		t.Fatal(err)
-	}
+	_, err := n.Propose(t.Context(), cluster.Command{SetOut: &cluster.SetOut{Node: "n1", Out: false}})
+	require.NoError(t, err)
 	var index uint64
 	for range 2 {
 		n.write(t, snapshotEvery+snapshotEvery/2)
 		var err error
-		if index, err = n.Propose(t.Context(), cluster.Command{RestartLease: &cluster.RestartLease{Node: "n1", For: time.Second}}); err != nil {
-			t.Fatal(err)
-		}
-		if err := n.raft().Snapshot().Error(); err != nil {
-			t.Fatal(err)
-		}
+		index, err = n.Propose(t.Context(), cluster.Command{RestartLease: &cluster.RestartLease{Node: "n1", For: time.Second}})
+		require.NoError(t, err)
+		require.NoError(t, n.raft().Snapshot().Error())
 	}
 	all, err := n.disk.snapshots.List()
 	if err != nil || len(all) != 2 {
@@ -174,19 +160,13 @@ func TestASpoiltSnapshotLosesNothing(t *testing.T) {
 	}
 	n.stop()
 	newest := filepath.Join(n.options.DataDir, "snapshots", all[0].ID, "state.bin")
-	if err := os.WriteFile(newest, []byte("spoilt"), 0o600); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, os.WriteFile(newest, []byte("spoilt"), 0o600))
 	r, err := OpenRecovery(n.options.DataDir, "n1")
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	if r.State.Index != index || r.State.Nodes["n1"].RestartLease != time.Second {
 		t.Errorf("recovered: %+v, want that of %d", r.State, index)
 	}
-	if err := r.Close(); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, r.Close())
 	n.start()
 	testenv.Eventually(t, "the state", func() bool { return n.State().Index >= index && n.State().Nodes["n1"].RestartLease == time.Second })
 }
@@ -196,9 +176,7 @@ func TestANewerCommandHaltsTheState(t *testing.T) {
 	nodes, leader := newCluster(t, 1)
 	before := leader.State()
 	future := leader.raft().Apply([]byte(`{"v":99,"sing":{}}`), 0)
-	if err := future.Error(); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, future.Error())
 	if err, _ := future.Response().(error); !errors.Is(err, cluster.ErrVersion) || !errors.Is(leader.Halted(), cluster.ErrVersion) {
 		t.Errorf("a newer command: %v, halted: %v", err, leader.Halted())
 	}
@@ -224,9 +202,7 @@ func TestACommandIsOneEntry(t *testing.T) {
 	const commands = 20
 	for range commands {
 		index, err := leader.Propose(t.Context(), cluster.Command{NoOp: &cluster.NoOp{}})
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, err)
 		for _, n := range nodes {
 			testenv.Eventually(t, "the command everywhere", func() bool { return n.State().Index >= index })
 		}
@@ -255,9 +231,7 @@ func TestOnlyEndsOfDrainsEnterTheLogTogetherP25(t *testing.T) {
 	t.Parallel()
 	_, leader := newCluster(t, 1)
 	end := cluster.Command{EndDrain: &cluster.EndDrain{Node: "n", Service: "none", Buckets: "0"}}
-	if err := leader.enqueuing.Acquire(t.Context(), weightOf(end)); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, leader.enqueuing.Acquire(t.Context(), weightOf(end)))
 	defer leader.enqueuing.Release(weightOf(end))
 	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
 	defer cancel()

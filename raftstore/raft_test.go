@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/hashicorp/raft"
+	"github.com/stretchr/testify/require"
 
 	"earshot/internal/devtools/testenv"
 )
@@ -44,9 +45,7 @@ func TestABrokenDiskFailsTheSecondStartOfRaftI5(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		s := openNew(t)
 		defer s.Close()
-		if err := s.startRaft(); err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, s.startRaft())
 		s.stopRaft()
 		broken := &brokenDisk{Disk: s.disk.db, broken: make(chan struct{})}
 		close(broken.broken)

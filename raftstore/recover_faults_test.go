@@ -11,6 +11,8 @@ import (
 	"testing/iotest"
 
 	"github.com/hashicorp/raft"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"earshot/raftstore/cluster"
 )
@@ -78,11 +80,11 @@ func (v *loneVoter) lostCluster() *flakyDisk {
 	reverted, _ := v.revert(0, "a")
 	d := &flakyDisk{revertedDisk: reverted}
 	v.disk.db, v.disk.snapshots = d, d
-	v.wantError(v.disk.update(func(r *record) { r.Name, r.Joined = "a", true }), nil)
-	v.wantError(v.disk.writeSnapshot(v.State(), 1, configuration("ab")), nil)
+	require.ErrorIs(v.t, v.disk.update(func(r *record) { r.Name, r.Joined = "a", true }), nil)
+	require.ErrorIs(v.t, v.disk.writeSnapshot(v.State(), 1, configuration("ab")), nil)
 	v.write(joinEntry("c"))
 	v.write(votersEntry("abc"))
-	v.wantError(d.DeleteRange(1, 2), nil)
+	require.ErrorIs(v.t, d.DeleteRange(1, 2), nil)
 	return d
 }
 
@@ -96,26 +98,26 @@ func TestARecoveryHasTheWholeLogOrFailsI5(t *testing.T) {
 		d := v.lostCluster()
 		d.failsIn = 0
 		r, err := v.readForRecovery()
-		v.wantError(err, nil)
-		v.want("nodes, servers, skipped", [3]int{len(r.State.Nodes), len(r.Servers), len(r.Skipped)}, [3]int{3, 3, 0})
-		v.want("last entry", position{r.Index, r.Term}, position{4, 1})
-		v.want("open snapshots", d.open, 0)
+		require.ErrorIs(v.t, err, nil)
+		assert.Equal(v.t, [3]int{3, 3, 0}, [3]int{len(r.State.Nodes), len(r.Servers), len(r.Skipped)}, "nodes, servers, skipped")
+		assert.Equal(v.t, position{4, 1}, position{r.Index, r.Term}, "last entry")
+		assert.Equal(v.t, 0, d.open, "open snapshots")
 		accesses := -d.failsIn
 		for i := range accesses {
 			d.failsIn = i + 1
 			_, err := v.readForRecovery()
-			v.wantError(err, errMedium)
+			require.ErrorIs(v.t, err, errMedium)
 		}
 	})
 	asVoter(t, "a garbled snapshot", func(v *loneVoter) {
 		v.lostCluster().garbled = true
 		_, err := v.readForRecovery()
-		v.want("fails", err != nil, true)
+		assert.True(v.t, err != nil, "fails")
 	})
 	asVoter(t, "a command that panics is named", func(v *loneVoter) {
 		var r Recovery // without a state
 		r.apply(raft.Log{Index: 3}, cluster.Command{NoOp: &cluster.NoOp{}})
-		v.want("skipped", len(r.Skipped), 1)
+		assert.Equal(v.t, 1, len(r.Skipped), "skipped")
 	})
 }
 
@@ -125,7 +127,7 @@ func TestOnlyAMembersDiskIsRecoveredI1(t *testing.T) {
 	}
 	emptied := func(v *loneVoter) {
 		v.disk.snapshots = raft.NewInmemSnapshotStore()
-		v.wantError(v.disk.deleteLog(), nil)
+		require.ErrorIs(v.t, v.disk.deleteLog(), nil)
 	}
 	for name, c := range map[string]struct {
 		change func(*loneVoter)
@@ -141,7 +143,7 @@ func TestOnlyAMembersDiskIsRecoveredI1(t *testing.T) {
 			v.lostCluster()
 			c.change(v)
 			_, err := v.readForRecovery()
-			v.wantError(err, c.want)
+			require.ErrorIs(v.t, err, c.want)
 		})
 	}
 }
@@ -150,34 +152,34 @@ func TestARecoveryDeletesTheLogLastI5(t *testing.T) {
 	asVoter(t, "each step fails in turn", func(v *loneVoter) {
 		d := v.lostCluster()
 		r, err := v.readForRecovery()
-		v.wantError(err, nil)
+		require.ErrorIs(v.t, err, nil)
 		var backup string
 		commit := func() error {
 			backup = filepath.Join(v.t.TempDir(), "backup")
 			return r.Commit(backup, "a")
 		}
 		r.dir = filepath.Join(v.t.TempDir(), "data")
-		v.wantError(commit(), fs.ErrNotExist)
-		v.wantError(os.Mkdir(r.dir, 0o700), nil)
-		v.wantError(os.WriteFile(filepath.Join(r.dir, keysFile), nil, 0o600), nil)
-		v.wantError(r.Commit(backup, "a"), fs.ErrExist)
+		require.ErrorIs(v.t, commit(), fs.ErrNotExist)
+		require.ErrorIs(v.t, os.Mkdir(r.dir, 0o700), nil)
+		require.ErrorIs(v.t, os.WriteFile(filepath.Join(r.dir, keysFile), nil, 0o600), nil)
+		require.ErrorIs(v.t, r.Commit(backup, "a"), fs.ErrExist)
 		d.snapshotError = errMedium
-		v.wantError(commit(), errMedium)
+		require.ErrorIs(v.t, commit(), errMedium)
 		d.snapshotError, d.failsIn = nil, 3 // the origin, after two reads for its last order
-		v.wantError(commit(), errMedium)
+		require.ErrorIs(v.t, commit(), errMedium)
 		d.failsIn = 4 // the record
-		v.wantError(commit(), errMedium)
-		v.wantError(d.GetLog(3, &raft.Log{}), nil)
+		require.ErrorIs(v.t, commit(), errMedium)
+		require.ErrorIs(v.t, d.GetLog(3, &raft.Log{}), nil)
 
-		v.wantError(commit(), nil)
-		v.wantError(d.GetLog(3, &raft.Log{}), raft.ErrLogNotFound)
+		require.ErrorIs(v.t, commit(), nil)
+		require.ErrorIs(v.t, d.GetLog(3, &raft.Log{}), raft.ErrLogNotFound)
 		after, err := v.readForRecovery()
-		v.wantError(err, nil)
-		v.want("index", after.Index, r.Index+recoveryGap)
+		require.ErrorIs(v.t, err, nil)
+		assert.Equal(v.t, r.Index+recoveryGap, after.Index, "index")
 		for name, want := range map[string]fs.FileMode{".": 0o700, keysFile: 0o600} {
 			info, err := os.Stat(filepath.Join(backup, name))
-			v.wantError(err, nil)
-			v.want("mode of "+name, info.Mode().Perm(), want)
+			require.ErrorIs(v.t, err, nil)
+			assert.Equal(v.t, want, info.Mode().Perm(), "mode of "+name)
 		}
 	})
 }

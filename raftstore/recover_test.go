@@ -7,6 +7,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/require"
+
 	"earshot/internal/devtools/testenv"
 	"earshot/raftstore/cluster"
 )
@@ -15,12 +17,8 @@ import (
 func recoverNode(t *testing.T, n *node) *Recovery {
 	t.Helper()
 	r, err := OpenRecovery(n.options.DataDir, n.options.Name)
-	if err != nil {
-		t.Fatal(err)
-	}
-	if err := errors.Join(r.Commit(filepath.Join(t.TempDir(), "backup"), n.options.Listen), r.Close()); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
+	require.NoError(t, errors.Join(r.Commit(filepath.Join(t.TempDir(), "backup"), n.options.Listen), r.Close()))
 	return r
 }
 
@@ -30,9 +28,7 @@ func TestRecoverGoesOnWithOneNode(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		nodes, leader := newCluster(t, 3)
 		index, err := leader.Propose(t.Context(), cluster.Command{SetOut: &cluster.SetOut{Node: "n2", Out: true}})
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, err)
 		survivor := follower(nodes, leader)
 		testenv.Eventually(t, "the last command at the survivor", func() bool { return survivor.State().Index == index })
 		id := survivor.ServerID()
@@ -87,21 +83,16 @@ func TestRecoverReadsSnapshotAndLog(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		nodes, leader := newCluster(t, 1)
 		for _, out := range []string{"a", "b"} {
-			if _, err := leader.Propose(t.Context(), cluster.Command{Join: &cluster.Join{Name: out, ServerID: out, Listen: at(1), Weight: 1, Reads: cluster.CommandFormat}}); err != nil {
-				t.Fatal(err)
-			}
+			_, err := leader.Propose(t.Context(), cluster.Command{Join: &cluster.Join{Name: out, ServerID: out, Listen: at(1), Weight: 1, Reads: cluster.CommandFormat}})
+			require.NoError(t, err)
 			if out == "a" {
-				if err := leader.raft().Snapshot().Error(); err != nil {
-					t.Fatal(err)
-				}
+				require.NoError(t, leader.raft().Snapshot().Error())
 			}
 		}
 		want := leader.State()
 		nodes[0].stop()
 		r, err := OpenRecovery(leader.options.DataDir, leader.options.Name)
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, err)
 		defer r.Close()
 		if got := r.State; got.Index != want.Index || len(got.Nodes) != 3 {
 			t.Errorf("read %+v, not %+v", got, want)
@@ -115,12 +106,8 @@ func TestRecoverANodeThatHasJustJoined(t *testing.T) {
 		_, n := newCluster(t, 1)
 		n.stop()
 		d, err := openDisk(n.options.DataDir, "n1", newRaftLog(logger("n1")))
-		if err != nil {
-			t.Fatal(err)
-		}
-		if err := errors.Join(d.update(func(r *record) { r.Joined = false }), d.db.Close()); err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, err)
+		require.NoError(t, errors.Join(d.update(func(r *record) { r.Joined = false }), d.db.Close()))
 		recoverNode(t, n)
 		n.start()
 		testenv.Eventually(t, "a leader", func() bool { return n.Leadership().Self })
@@ -145,9 +132,7 @@ func TestRecoverRefuses(t *testing.T) {
 		t.Errorf("another node's: %v", err)
 	}
 	r, err := OpenRecovery(leader.options.DataDir, "n1")
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	defer r.Close()
 	if err := r.Commit(empty, leader.options.Listen); err == nil || !strings.Contains(err.Error(), empty) {
 		t.Errorf("a backup that is there already: %v", err)

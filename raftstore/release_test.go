@@ -13,6 +13,7 @@ import (
 	"testing"
 
 	"github.com/hashicorp/raft"
+	"github.com/stretchr/testify/require"
 	"go.etcd.io/bbolt"
 )
 
@@ -32,14 +33,10 @@ func forEachRecording(t *testing.T, test func(t *testing.T, recording string)) {
 func unpackRecording(t *testing.T, recording string) string {
 	t.Helper()
 	packed, err := os.Open(filepath.Join(recording, "n2.tar.gz"))
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	defer packed.Close()
 	unzipped, err := gzip.NewReader(packed)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	dir := t.TempDir()
 	files := tar.NewReader(unzipped)
 	for {
@@ -47,22 +44,16 @@ func unpackRecording(t *testing.T, recording string) string {
 		if errors.Is(err, io.EOF) {
 			return dir
 		}
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, err)
 		data, err := io.ReadAll(files)
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, err)
 		path := filepath.Join(dir, file.Name)
 		if file.FileInfo().IsDir() {
 			err = os.MkdirAll(path, 0o700)
 		} else {
 			err = os.WriteFile(path, data, 0o600)
 		}
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, err)
 	}
 }
 
@@ -82,9 +73,7 @@ func TestRecordedLogsReplay(t *testing.T) {
 		if found, err := os.ReadDir(snapshots); err != nil || len(found) == 0 {
 			t.Fatalf("the recording has no snapshot: %v", err)
 		}
-		if err := os.RemoveAll(snapshots); err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, os.RemoveAll(snapshots))
 		readsAsRecorded(t, dir, recording)
 	})
 }
@@ -92,9 +81,7 @@ func TestRecordedLogsReplay(t *testing.T) {
 func readsAsRecorded(t *testing.T, dir, recording string) {
 	t.Helper()
 	r, err := OpenRecovery(dir, "n2")
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	defer r.Close()
 	// Nodes of two versions compare the sums of their states.
 	summary := fmt.Sprintf("index %d\nterm %d\nservers %d\nsum %#x\n", r.Index, r.Term, len(r.Servers), r.State.Sum())
@@ -102,13 +89,9 @@ func readsAsRecorded(t *testing.T, dir, recording string) {
 		t.Errorf("the directory has\n%snot\n%s", summary, want)
 	}
 	data, err := r.State.Encode()
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	var got bytes.Buffer
-	if err := json.Indent(&got, data, "", "  "); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, json.Indent(&got, data, "", "  "))
 	got.WriteByte('\n')
 	if want := readFile(t, filepath.Join(recording, "state.json")); !bytes.Equal(got.Bytes(), want) {
 		t.Errorf("the state is\n%s\nnot\n%s", got.Bytes(), want)
@@ -121,12 +104,11 @@ func TestLogEntriesAreWrittenAsRecorded(t *testing.T) { forEachRecording(t, writ
 
 func writesAsRecorded(t *testing.T, recording string) {
 	var entries int
-	if _, err := fmt.Sscanf(string(readFile(t, filepath.Join(recording, "summary.txt"))), "index %d", &entries); err != nil {
-		t.Fatal(err)
-	}
+	_, err := fmt.Sscanf(string(readFile(t, filepath.Join(recording, "summary.txt"))), "index %d", &entries)
+	require.NoError(t, err)
 	d := testDatabase(t, filepath.Join(unpackRecording(t, recording), "raft.db"))
 	checked := 0
-	err := d.bolt.View(func(tx *bbolt.Tx) error {
+	err = d.bolt.View(func(tx *bbolt.Tx) error {
 		return tx.Bucket(bucketLog).ForEach(func(_, stored []byte) error {
 			var entry raft.Log
 			if err := d.decode(stored, &entry); err != nil {

@@ -3,6 +3,9 @@ package raftstore
 import (
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"earshot/raftstore/transport"
 )
 
@@ -12,16 +15,12 @@ func TestSavedRolesOutlastTheProcessO12(t *testing.T) {
 	saved := ""
 	for _, next := range []string{`{"db":{"claimed_at":7}}`, "\xff is no JSON", `{}`} {
 		s, err := Open(options)
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, err)
 		stored, _ := s.disk.db.Get([]byte("EarshotRoles")) // disks have this key, so it never changes
 		if string(s.Roles()) != saved || string(stored) != saved {
 			t.Errorf("the store has %q and its database %q, want %q", s.Roles(), stored, saved)
 		}
-		if err := s.SetRoles([]byte(next)); err != nil {
-			t.Error(err)
-		}
+		assert.NoError(t, s.SetRoles([]byte(next)))
 		saved = next
 		s.Close()
 		if s.SetRoles([]byte("late")) == nil {

@@ -8,6 +8,9 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"earshot/internal/devtools/testenv"
 	"earshot/raftstore/cluster"
 )
@@ -61,14 +64,10 @@ func TestANodeThatMissedAVoteElectsItsOwner(t *testing.T) {
 				return slices.Contains(n.Servers(), cluster.Server{ID: server.ID, Addr: server.Addr, Voter: vote})
 			}
 		}
-		if err := leader.Vote(t.Context(), server, false); err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, leader.Vote(t.Context(), server, false))
 		testenv.Eventually(t, "the lost vote at the other node", knowsVote(away, false))
 		away.stop()
-		if err := leader.Vote(t.Context(), server, true); err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, leader.Vote(t.Context(), server, true))
 		testenv.Eventually(t, "the vote at its owner", knowsVote(voter, true))
 		leader.stop()
 		away.start()
@@ -115,9 +114,7 @@ func TestEveryChangeOfVotersIsConfirmedP38(t *testing.T) {
 				t.Errorf("%s: asked for term %d in term %d", name, askedIn, leader.Term())
 			}
 		}
-		if err := leader.addServer(t.Context(), cluster.Server{ID: spare.ID, Addr: spare.Addr}); err != nil {
-			t.Errorf("a server without a vote: %v", err)
-		}
+		assert.NoError(t, leader.addServer(t.Context(), cluster.Server{ID: spare.ID, Addr: spare.Addr}), "a server without a vote")
 	})
 }
 
@@ -134,10 +131,10 @@ func TestAChangeThatWaitsIsConfirmedAgainP38(t *testing.T) {
 			m.agent = agent
 			ctx, cancel := context.WithCancel(m.t.Context())
 			time.AfterFunc(testLease*7/8, cancel)
-			m.wantError(m.addServer(ctx, cluster.Server{ID: "c", Addr: "c", Voter: true}), context.Canceled)
+			require.ErrorIs(m.t, m.addServer(ctx, cluster.Server{ID: "c", Addr: "c", Voter: true}), context.Canceled)
 			time.Sleep(testLease) // no further attempt follows
 			synctest.Wait()
-			m.want("confirmations", confirmations, 4)
+			assert.Equal(m.t, 4, confirmations, "confirmations")
 		}
 	})
 }

@@ -7,6 +7,7 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 	"github.com/hashicorp/raft"
+	"github.com/stretchr/testify/require"
 
 	"earshot/internal/devtools/testenv"
 	"earshot/raftstore/transport"
@@ -30,9 +31,7 @@ func TestALeaderThatVanishesWithinASnapshot(t *testing.T) {
 	port, err := transport.Listen(transport.Options{
 		Listen: "127.0.0.1:0", Key: leader.options.Key, Name: "n9", ServerID: "id-9", Lease: leader.options.Lease, Log: logger("n9"),
 	}, leader)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	defer port.Close()
 	sender := port.NewTransport(hclog.NewNullLogger())
 	defer sender.Stop(nil)

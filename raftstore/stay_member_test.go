@@ -5,6 +5,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+
 	"earshot/raftstore/transport"
 )
 
@@ -33,9 +35,7 @@ func TestJoinRequestsToManyMembersArePaced(t *testing.T) {
 			if took := time.Since(began).Round(retryPause); took != want {
 				t.Errorf("asked %d members in %v, want %v", size, took, want)
 			}
-			if err := n.join(t.Context(), append(down, n.options.Listen)); err != nil {
-				t.Errorf("the member after %d that are down: %v", size, err)
-			}
+			assert.NoError(t, n.join(t.Context(), append(down, n.options.Listen)), "the member after %d that are down", size)
 		}
 	})
 }

@@ -13,6 +13,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/require"
+
 	"earshot/internal/devtools/mutants/switches"
 	"earshot/internal/devtools/testenv"
 	"earshot/raftstore/cluster"
@@ -153,9 +155,7 @@ func newNode(t testing.TB, key transport.Key, name, listen string, peers ...stri
 func (n *node) start() *node {
 	n.t.Helper()
 	s, err := Open(n.options)
-	if err != nil {
-		n.t.Fatal(err)
-	}
+	require.NoError(n.t, err)
 	ctx, cancel := context.WithCancel(context.Background())
 	n.Store, n.cancel, n.ended = s, cancel, make(chan struct{})
 	go func() {
@@ -262,9 +262,7 @@ func TestThreeNodesFormOneCluster(t *testing.T) {
 	}
 	leader := settle(t, nodes)
 	index, err := leader.Propose(t.Context(), cluster.Command{SetOut: &cluster.SetOut{Node: "n2", Out: true}})
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	if got := leader.LastCommand(); got != index {
 		t.Errorf("LastCommand = %d after command %d", got, index)
 	}

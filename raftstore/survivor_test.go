@@ -5,6 +5,8 @@ import (
 	"testing"
 
 	"github.com/hashicorp/raft"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"earshot/raftstore/cluster"
 	"earshot/raftstore/transport"
@@ -15,9 +17,7 @@ func reopen(t *testing.T, s *Store) *Store {
 	t.Helper()
 	_ = s.Close() // the test may have closed it
 	next, err := Open(s.options)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	t.Cleanup(func() { _ = next.Close() })
 	return next
 }
@@ -25,9 +25,7 @@ func reopen(t *testing.T, s *Store) *Store {
 func openNew(t *testing.T) *Store {
 	t.Helper()
 	s, err := Open(newNode(t, transport.GenerateKey(), "n1", freeAddress(t)).options)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	return s
 }
 
@@ -78,17 +76,17 @@ func TestAStoreThatCannotReadItsDiskDoesNotOpenS7O12Q4(t *testing.T) {
 	}
 	for _, key := range [][]byte{keyArmed, keyRoles, keyOrigins, keyPendingIn} {
 		asVoter(t, string(key), func(v *loneVoter) {
-			v.wantError(open(illegibleDisk{v.lostCluster(), string(key)}), errMedium)
+			require.ErrorIs(v.t, open(illegibleDisk{v.lostCluster(), string(key)}), errMedium)
 		})
 	}
 	asVoter(t, "its log or its snapshots", func(v *loneVoter) {
 		d := illegibleDisk{flakyDisk: v.lostCluster()}
 		const savesProcess = 1 // the last access, which may fail
 		d.failsIn = 0
-		v.wantError(open(d), nil)
+		require.ErrorIs(v.t, open(d), nil)
 		for failing := range -d.failsIn - savesProcess {
 			d.failsIn = failing + 1
-			v.wantError(open(d), errMedium)
+			require.ErrorIs(v.t, open(d), errMedium)
 		}
 	})
 }
@@ -114,16 +112,16 @@ func TestTheNewestStateFollowsTheLogQ3(t *testing.T) {
 	asVoter(t, "it grows, and its end is replaced", func(v *loneVoter) {
 		v.write(raft.Log{Type: raft.LogNoop})
 		v.write(joinEntry("c"))
-		v.want("nodes", namesIn(v.Newest()), "abc")
-		v.want("committed nodes", namesIn(v.State()), "ab")
+		assert.Equal(v.t, "abc", namesIn(v.Newest()), "nodes")
+		assert.Equal(v.t, "ab", namesIn(v.State()), "committed nodes")
 		v.medium.onRead = func(index uint64) { v.t.Errorf("entry %d is read again", index) }
-		v.want("nodes again", namesIn(v.Newest()), "abc")
+		assert.Equal(v.t, "abc", namesIn(v.Newest()), "nodes again")
 		v.medium.onRead = nil
-		v.wantError(v.raftLog.DeleteRange(4, 4), nil)
+		require.ErrorIs(v.t, v.raftLog.DeleteRange(4, 4), nil)
 		v.write(joinEntry("d"))
-		v.want("with another entry at that index", namesIn(v.Newest()), "abd")
+		assert.Equal(v.t, "abd", namesIn(v.Newest()), "with another entry at that index")
 		v.write(joinEntry("e"))
-		v.want("with a further one", namesIn(v.Newest()), "abde")
+		assert.Equal(v.t, "abde", namesIn(v.Newest()), "with a further one")
 	})
 	for name, spoil := range map[string]func(*loneVoter){
 		"an unreadable command": func(v *loneVoter) { v.write(raft.Log{Data: []byte("?")}) },
@@ -136,13 +134,13 @@ func TestTheNewestStateFollowsTheLogQ3(t *testing.T) {
 			v.write(joinEntry("c"))
 			spoil(v)
 			v.write(joinEntry("d"))
-			v.want("nodes", namesIn(v.Newest()), "abc")
-			v.want("index", v.Newest().Index, uint64(3))
+			assert.Equal(v.t, "abc", namesIn(v.Newest()), "nodes")
+			assert.Equal(v.t, uint64(3), v.Newest().Index, "index")
 		})
 	}
 	asVoter(t, "a snapshot replaces the log meanwhile", func(v *loneVoter) {
 		v.write(joinEntry("c"))
-		v.medium.onRead = func(uint64) { v.wantError(v.restore(stateOf(9, "xy")), nil) }
-		v.want("nodes", namesIn(v.Newest()), "xy")
+		v.medium.onRead = func(uint64) { require.ErrorIs(v.t, v.restore(stateOf(9, "xy")), nil) }
+		assert.Equal(v.t, "xy", namesIn(v.Newest()), "nodes")
 	})
 }

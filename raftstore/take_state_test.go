@@ -7,6 +7,8 @@ import (
 	"testing"
 
 	"github.com/hashicorp/raft"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"earshot/raftstore/cluster"
 )
@@ -49,7 +51,7 @@ func (d *revertedDisk) Create(
 func (v *loneVoter) revert(peerAt uint64, voters string) (*revertedDisk, history) {
 	d := &revertedDisk{InmemStore: v.medium.LogStore.(*raft.InmemStore), SnapshotStore: v.disk.snapshots}
 	v.disk.db, v.disk.snapshots, v.log = d, d, slog.New(slog.DiscardHandler)
-	v.wantError(d.SetUint64(keyCurrentTerm, 2), nil)
+	require.ErrorIs(v.t, d.SetUint64(keyCurrentTerm, 2), nil)
 	st := cluster.NewState()
 	st.Index, st.Epoch = peerAt, peerAt
 	return d, history{summary{Servers: configuration(voters), Term: peerAt, LastIndex: peerAt}, st}
@@ -59,7 +61,7 @@ func TestATakenStateIsNewerThanBothLogsP41(t *testing.T) {
 	type numbers struct{ index, epoch, term uint64 }
 	nothing := func(*loneVoter) {}
 	longerLog := func(v *loneVoter) { v.write(raft.Log{Type: raft.LogNoop}) }
-	noLog := func(v *loneVoter) { v.wantError(v.disk.deleteLog(), nil) }
+	noLog := func(v *loneVoter) { require.ErrorIs(v.t, v.disk.deleteLog(), nil) }
 	for name, c := range map[string]struct {
 		peerAt uint64
 		voters string
@@ -74,11 +76,11 @@ func TestATakenStateIsNewerThanBothLogsP41(t *testing.T) {
 		asVoter(t, name, func(v *loneVoter) {
 			d, peer := v.revert(c.peerAt, c.voters)
 			c.change(v)
-			v.wantError(v.takeState(peer), nil)
+			require.ErrorIs(v.t, v.takeState(peer), nil)
 			stored := Recovery{disk: v.disk, State: cluster.NewState()}
-			v.wantError(stored.readSnapshot(), nil)
-			v.want("snapshot", numbers{stored.Index, stored.State.Epoch, stored.Term}, c.want)
-			v.wantError(d.GetLog(2, &raft.Log{}), raft.ErrLogNotFound)
+			require.ErrorIs(v.t, stored.readSnapshot(), nil)
+			assert.Equal(v.t, c.want, numbers{stored.Index, stored.State.Epoch, stored.Term}, "snapshot")
+			require.ErrorIs(v.t, d.GetLog(2, &raft.Log{}), raft.ErrLogNotFound)
 		})
 	}
 }
@@ -91,8 +93,8 @@ func TestTheLogStaysUntilTheTakenStateIsStoredP41(t *testing.T) {
 		asVoter(t, name, func(v *loneVoter) {
 			d, peer := v.revert(9, "a")
 			fault(d, &peer)
-			v.want("fails", v.takeState(peer) != nil, true)
-			v.wantError(d.GetLog(2, &raft.Log{}), nil)
+			assert.True(v.t, v.takeState(peer) != nil, "fails")
+			require.ErrorIs(v.t, d.GetLog(2, &raft.Log{}), nil)
 		})
 	}
 }

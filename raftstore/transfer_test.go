@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 )
 
 // idleVoters elect and follow any node, and never take the lead that it offers.
@@ -50,10 +52,10 @@ func (v *loneVoter) leadQuickly(voters string) *idleVoters {
 	log, snapshots := raft.NewInmemStore(), raft.NewInmemSnapshotStore()
 	_, wire := raft.NewInmemTransport(raft.ServerAddress(config.LocalID))
 	peers := &idleVoters{Transport: wire}
-	v.wantError(raft.BootstrapCluster(config, log, log, snapshots, peers, configuration(voters)), nil)
+	require.ErrorIs(v.t, raft.BootstrapCluster(config, log, log, snapshots, peers, configuration(voters)), nil)
 	r, err := raft.NewRaft(config, &raft.MockFSM{}, log, log, snapshots, peers)
-	v.wantError(err, nil)
-	v.t.Cleanup(func() { v.wantError(r.Shutdown().Error(), nil) })
+	require.ErrorIs(v.t, err, nil)
+	v.t.Cleanup(func() { require.ErrorIs(v.t, r.Shutdown().Error(), nil) })
 	<-r.LeaderCh()
 	synctest.Wait()
 	v.running, v.options.Lease = &runningRaft{raft: r}, testLease
@@ -72,8 +74,8 @@ func TestATransferIsRepeatedOnlyWithAllCommitted(t *testing.T) {
 			synctest.Wait()
 			for _, want := range c.offers {
 				time.AfterFunc(testLease/2, v.signal) // a change is no reason to ask again
-				v.wantError(v.Transfer(v.t.Context()), errNotHandedOver)
-				v.want("offers", peers.offers.Load(), want)
+				require.ErrorIs(v.t, v.Transfer(v.t.Context()), errNotHandedOver)
+				assert.Equal(v.t, want, peers.offers.Load(), "offers")
 			}
 		})
 	}
@@ -82,7 +84,7 @@ func TestATransferIsRepeatedOnlyWithAllCommitted(t *testing.T) {
 func TestATransferEndsWithTheLead(t *testing.T) {
 	for name, end := range map[string]func(*loneVoter, *idleVoters){
 		"Raft is about to stop": func(v *loneVoter, _ *idleVoters) { v.running = nil },
-		"it leads no more":      func(v *loneVoter, _ *idleVoters) { v.wantError(v.raft().Shutdown().Error(), nil) },
+		"it leads no more":      func(v *loneVoter, _ *idleVoters) { require.ErrorIs(v.t, v.raft().Shutdown().Error(), nil) },
 		"it leads a later term": func(v *loneVoter, peers *idleVoters) {
 			peers.term.Store(v.Term() + 1)
 			for leads := false; !leads; {
@@ -97,14 +99,14 @@ func TestATransferEndsWithTheLead(t *testing.T) {
 			synctest.Wait()
 			end(v, peers)
 			v.signal()
-			v.wantError(<-result, nil)
-			v.want("listeners that are left", len(v.listeners), 0)
+			require.ErrorIs(v.t, <-result, nil)
+			assert.Equal(v.t, 0, len(v.listeners), "listeners that are left")
 		})
 	}
 	asVoter(t, "it never had the lead", func(v *loneVoter) {
-		v.wantError(v.Transfer(v.t.Context()), nil)
-		v.want("counts as the first of its term", v.transferTerm.Load() == v.Term(), false)
+		require.ErrorIs(v.t, v.Transfer(v.t.Context()), nil)
+		assert.False(v.t, v.transferTerm.Load() == v.Term(), "counts as the first of its term")
 		v.running = nil
-		v.wantError(v.Transfer(v.t.Context()), nil)
+		require.ErrorIs(v.t, v.Transfer(v.t.Context()), nil)
 	})
 }

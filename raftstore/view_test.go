@@ -9,6 +9,9 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"earshot/internal/devtools/testenv"
 	"earshot/raftstore/cluster"
 	"earshot/raftstore/transport"
@@ -106,14 +109,14 @@ func TestEachListenerHearsOfANewStateP3(t *testing.T) {
 		second, leave := v.Changed()
 		third, _ := v.Changed()
 		heard := func() [3]bool { return [3]bool{signalled(first), signalled(second), signalled(third)} }
-		v.want("at first", heard(), [3]bool{})
+		assert.Equal(v.t, [3]bool{}, heard(), "at first")
 		v.commit(joinEntry("c"))
 		v.commit(joinEntry("d"))
-		v.want("after two changes", heard(), [3]bool{true, true, true})
-		v.want("a second signal", heard(), [3]bool{})
+		assert.Equal(v.t, [3]bool{true, true, true}, heard(), "after two changes")
+		assert.Equal(v.t, [3]bool{}, heard(), "a second signal")
 		leave()
 		v.commit(joinEntry("e"))
-		v.want("after one has left", heard(), [3]bool{true, false, true})
+		assert.Equal(v.t, [3]bool{true, false, true}, heard(), "after one has left")
 	})
 }
 
@@ -148,9 +151,7 @@ func TestEveryNodeTellsWhoLeadsP2P6(t *testing.T) {
 		}
 		time.Sleep(testLease)
 		began, oldTerm := time.Now(), old.Term()
-		if err := old.Transfer(t.Context()); err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, old.Transfer(t.Context()))
 		leader := settle(t, nodes)
 		elected := time.Now()
 		time.Sleep(testLease)
@@ -189,10 +190,10 @@ func TestEveryNodeTellsWhoLeadsP2P6(t *testing.T) {
 func TestOnlyTheLeaderOfTheTermSaysThatItLeadsP2(t *testing.T) {
 	inMeeting(t, "it led an earlier term", nil, func(m *meeting) {
 		m.leads.Store(&cluster.Leadership{Self: true, Term: m.Term() - 1})
-		m.want("leadership", m.Leadership(), cluster.Leadership{Term: m.Term()})
+		assert.Equal(m.t, cluster.Leadership{Term: m.Term()}, m.Leadership(), "leadership")
 	})
 	asVoter(t, "it has stepped down", func(v *loneVoter) {
 		v.leads.Store(&cluster.Leadership{Self: true, Term: v.Term()})
-		v.want("leadership", v.Leadership(), cluster.Leadership{Term: v.Term()})
+		assert.Equal(v.t, cluster.Leadership{Term: v.Term()}, v.Leadership(), "leadership")
 	})
 }

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+	"github.com/stretchr/testify/require"
 
 	"earshot/raftstore/cluster"
 )
@@ -77,7 +78,7 @@ func newLoneVoter(t *testing.T) *loneVoter {
 	v := &loneVoter{Store: s, t: t, medium: &faultyLog{LogStore: raft.NewInmemStore()}}
 	var err error
 	s.logs, err = newLogStore(v.medium, make(diskFailures, 1))
-	v.wantError(err, nil)
+	require.ErrorIs(v.t, err, nil)
 	v.raftLog = promisingLog{s.logs, s}
 	v.raftSees("ab")
 	v.write(joinEntry("a"))
@@ -101,10 +102,10 @@ func (v *loneVoter) raftSees(voters string, others ...raft.Server) {
 	servers.Servers = append(servers.Servers, others...)
 	log, snapshots := raft.NewInmemStore(), raft.NewInmemSnapshotStore()
 	_, wire := raft.NewInmemTransport("observer")
-	v.wantError(raft.BootstrapCluster(config, log, log, snapshots, wire, servers), nil)
+	require.ErrorIs(v.t, raft.BootstrapCluster(config, log, log, snapshots, wire, servers), nil)
 	r, err := raft.NewRaft(config, fsm{v.Store}, log, log, snapshots, wire)
-	v.wantError(err, nil)
-	v.t.Cleanup(func() { v.wantError(r.Shutdown().Error(), nil) })
+	require.ErrorIs(v.t, err, nil)
+	v.t.Cleanup(func() { require.ErrorIs(v.t, r.Shutdown().Error(), nil) })
 	v.running = &runningRaft{raft: r}
 }
 
@@ -115,9 +116,9 @@ func (v *loneVoter) losesVote() {
 // write appends an entry of term 1.
 func (v *loneVoter) write(entry raft.Log) {
 	last, err := v.logs.LastIndex()
-	v.wantError(err, nil)
+	require.ErrorIs(v.t, err, nil)
 	entry.Index, entry.Term = last+1, 1
-	v.wantError(v.raftLog.StoreLog(&entry), v.medium.writeError)
+	require.ErrorIs(v.t, v.raftLog.StoreLog(&entry), v.medium.writeError)
 }
 
 func commandEntry(c cluster.Command) raft.Log {
@@ -135,18 +136,4 @@ func votersEntry(voters string) raft.Log {
 
 func (v *loneVoter) writeDeathOfB() {
 	v.write(commandEntry(cluster.Command{NodeDead: &cluster.NodeDead{Node: "b", Term: 1, Epoch: v.State().Epoch}}))
-}
-
-func (v *loneVoter) want(what string, got, want any) {
-	v.t.Helper()
-	if got != want {
-		v.t.Errorf("%s: %v, want %v", what, got, want)
-	}
-}
-
-func (v *loneVoter) wantError(got, want error) {
-	v.t.Helper()
-	if !errors.Is(got, want) {
-		v.t.Fatalf("error %v, want %v", got, want)
-	}
 }

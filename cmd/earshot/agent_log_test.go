@@ -8,6 +8,8 @@ import (
 	"syscall"
 	"testing"
 
+	"github.com/stretchr/testify/require"
+
 	"earshot/cmd/earshot/hint"
 )
 
@@ -22,23 +24,17 @@ func TestOnlyTheJournalGetsPriorities(t *testing.T) {
 		{"text", false, `(time=\S+ level=.*\n){4}earshot: f\ng\nhint: h\n`},
 	} {
 		file, err := os.Create(t.TempDir() + "/log")
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, err)
 		defer file.Close()
 		var info syscall.Stat_t
-		if err := syscall.Fstat(int(file.Fd()), &info); err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, syscall.Fstat(int(file.Fd()), &info))
 		if !c.journal {
 			info.Ino++ // the variable is inherited, and the output redirected
 		}
 		t.Setenv("JOURNAL_STREAM", fmt.Sprintf("%d:%d", info.Dev, info.Ino))
 		a := &app{stderr: file}
 		log, err := a.openLog(c.format, "debug")
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, err)
 		log.Debug("a")
 		log.Info("b", "time", "soon")
 		log.Warn("c\nd")

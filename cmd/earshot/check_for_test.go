@@ -7,6 +7,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/require"
+
 	"earshot/cmd/earshot/cmdtest"
 	"earshot/hashmode"
 	"earshot/internal/devtools/guide"
@@ -56,9 +58,7 @@ func TestRecipesKnowTheirWords(t *testing.T) {
 	}
 	for _, vendor := range vendors() {
 		r, err := readRecipe(vendor)
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, err)
 		first, _, _ := strings.Cut(r.text, "\n")
 		if _, ok := section(first); !ok {
 			t.Errorf("%s does not begin with a section: %s", vendor, first)
@@ -83,9 +83,7 @@ func everyKind() []sharedAddress {
 func TestEveryRecipe(t *testing.T) {
 	for _, vendor := range vendors() {
 		r, err := readRecipe(vendor)
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, err)
 		var out bytes.Buffer
 		r.write(&out, everyKind())
 		cmdtest.Golden(t, "switches/"+vendor+".txt", out.String())
@@ -109,9 +107,7 @@ func TestNetworkPageSaysWhichVendorsWereTried(t *testing.T) {
 	tried, untried, _ := strings.Cut(section, " are tested.")
 	for _, vendor := range vendors() {
 		r, err := readRecipe(vendor)
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, err)
 		list := tried
 		if strings.HasSuffix(r.about, "not tried)") {
 			list = untried
@@ -125,9 +121,7 @@ func TestNetworkPageSaysWhichVendorsWereTried(t *testing.T) {
 // A static entry for the cluster MAC would keep a router from the entry node.
 func TestAUnicastAddressNeedsNoRecipe(t *testing.T) {
 	r, err := readRecipe("cisco-ios")
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	first, second := definition("mail", "192.168.56.20/24", false), definition("web", "192.168.56.20/24", false)
 	second.MACMode = cluster.MACModeUnicast
 	var out bytes.Buffer

@@ -4,6 +4,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/require"
+
 	"earshot/coordinator/netcheck"
 	"earshot/nft/spec"
 )
@@ -18,9 +20,7 @@ func TestOnATerminalPassedChecksAreFolded(t *testing.T) {
 		{Severity: spec.OK, Service: "web", What: "tcp/80: nginx answers"},
 	}}
 	var out strings.Builder
-	if err := r.print(&out, checkFormat{folded: true}); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, r.print(&out, checkFormat{folded: true}))
 	want := `ok    this machine: 2 checks passed
 ok    2 services: 3 checks passed (--verbose lists them)
 warn  service web: rp_filter is 1

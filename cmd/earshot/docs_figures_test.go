@@ -9,6 +9,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/require"
+
 	"earshot/cmd/earshot/cmdtest"
 	"earshot/internal/devtools/guide"
 )
@@ -23,9 +25,7 @@ func quantities(t *testing.T, text string) (all []float64) {
 	t.Helper()
 	for _, m := range quantity.FindAllStringSubmatch(text, -1) {
 		value, err := strconv.ParseFloat(m[1], 64)
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, err)
 		if m[2] != "" {
 			value /= 1000
 		}
@@ -133,9 +133,7 @@ func followsFigures(t *testing.T, file, want string) {
 	t.Helper()
 	if *cmdtest.Updating {
 		err := os.WriteFile(file, []byte(want), 0o644)
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, err)
 	}
 	got := guide.Read(t, file)
 	if got == want {

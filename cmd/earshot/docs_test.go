@@ -11,6 +11,8 @@ import (
 	"testing"
 
 	"github.com/spf13/cobra"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"earshot/internal/devtools/guide"
 )
@@ -26,14 +28,10 @@ func readPages(t *testing.T, patterns ...string) map[string]string {
 	all := map[string]string{}
 	for _, pattern := range patterns {
 		files, err := filepath.Glob(pattern)
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, err)
 		for _, file := range files {
 			text, err := os.ReadFile(file)
-			if err != nil {
-				t.Fatal(err)
-			}
+			require.NoError(t, err)
 			all[file] = string(text)
 		}
 	}
@@ -86,9 +84,8 @@ func TestLinksOfTheInstalledManualLeadSomewhere(t *testing.T) {
 
 	// Released programs print these names.
 	for _, name := range strings.Fields("active-one.md cli-json.md config.md network.md operations.md recipes.md upgrading.md earshot.example.yaml earshot.service") {
-		if _, err := os.Stat(filepath.Join(dir, name)); err != nil {
-			t.Error(err)
-		}
+		_, err := os.Stat(filepath.Join(dir, name))
+		assert.NoError(t, err)
 	}
 }
 
@@ -241,9 +238,7 @@ func sources(t *testing.T) map[string]string {
 			all[file] = string(text)
 			return err
 		})
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, err)
 	}
 	return all
 }
@@ -303,9 +298,8 @@ func TestThePackagesAreDocumented(t *testing.T) {
 		}
 	}
 	for dir := range tree {
-		if _, err := os.Stat(filepath.Join("../..", dir)); err != nil {
-			t.Errorf("docs/internals/architecture.md: %v", err)
-		}
+		_, err := os.Stat(filepath.Join("../..", dir))
+		assert.NoError(t, err, "docs/internals/architecture.md")
 	}
 }
 
@@ -314,15 +308,11 @@ func TestTheStatusIsExplained(t *testing.T) {
 	_, section, _ := strings.Cut(pages(t)["../../docs/operations.md"], "\n## Read the status\n")
 	section, _, _ = strings.Cut(section, "\n## ")
 	files, err := filepath.Glob("render/testdata/status/*.txt")
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	var printed strings.Builder
 	for _, file := range files {
 		text, err := os.ReadFile(file)
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, err)
 		printed.Write(text)
 	}
 	_, example, _ := strings.Cut(section, "```text\n")

@@ -12,6 +12,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/require"
+
 	"earshot/cmd/earshot/hint"
 	"earshot/coordinator/api"
 	"earshot/coordinator/event"
@@ -50,9 +52,7 @@ func historyOf(t *testing.T, agent http.HandlerFunc, r api.HistoryRequest) (stdo
 func agentThatAnswers(t *testing.T, agent http.HandlerFunc) *api.Client {
 	socket := filepath.Join(t.TempDir(), "s")
 	l, err := net.Listen("unix", socket)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	server := &http.Server{Handler: agent}
 	go func() { _ = server.Serve(l) }()
 	t.Cleanup(func() { server.Close() })

@@ -6,6 +6,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/require"
+
 	"earshot/cmd/earshot/cmdtest"
 	"earshot/internal/warning"
 )
@@ -14,9 +16,7 @@ import (
 func TestThePageOfWarningsIsCurrent(t *testing.T) {
 	const file, mark = "../../docs/warnings.md", "<!-- The rest is generated: go test ./cmd/earshot -run PageOfWarnings -update -->\n"
 	page, err := os.ReadFile(file)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	intro, _, _ := strings.Cut(string(page), mark)
 	want := intro + mark
 	for _, k := range warning.Kinds() {
@@ -27,9 +27,7 @@ func TestThePageOfWarningsIsCurrent(t *testing.T) {
 		want += fmt.Sprintf("\n### `%s`\n\nSeverity: %s.%s\n\n%s\n\n%s\n", k.Code, k.Severity, affected, k.Meaning, k.Remedy)
 	}
 	if *cmdtest.Updating {
-		if err := os.WriteFile(file, []byte(want), 0o644); err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, os.WriteFile(file, []byte(want), 0o644))
 	} else if string(page) != want {
 		t.Errorf("%s differs from the table of warnings: go test ./cmd/earshot -run PageOfWarnings -update", file)
 	}

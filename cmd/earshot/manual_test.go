@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/spf13/pflag"
+	"github.com/stretchr/testify/require"
 
 	"earshot/cmd/earshot/cmdtest"
 	"earshot/cmd/earshot/internal/manual"
@@ -17,12 +18,8 @@ func TestManualPages(t *testing.T) {
 	cmdtest.ClearEnv(t)
 	dir := t.TempDir()
 	config, err := os.ReadFile("../../docs/config.md")
-	if err != nil {
-		t.Fatal(err)
-	}
-	if err := manual.Write(new(app).rootCommand(), string(config), dir, "1.2.3"); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
+	require.NoError(t, manual.Write(new(app).rootCommand(), string(config), dir, "1.2.3"))
 	want := map[string][]string{
 		"earshot.8":      {".SS Look at the cluster\n", ".SS Manage this machine's part\n", `"Earshot 1.2.3"`},
 		"earshot.yaml.5": {".TH EARSHOT.YAML 5", "earshot.yaml - the configuration", "restart_lease", "on_gain"},
@@ -36,9 +33,7 @@ func TestManualPages(t *testing.T) {
 	plain := strings.NewReplacer(`\-`, "-", `\&`, "", `\\`, `\`)
 	for name, texts := range want {
 		page, err := os.ReadFile(filepath.Join(dir, name))
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, err)
 		for _, text := range texts {
 			if !strings.Contains(plain.Replace(string(page)), text) {
 				t.Errorf("%s: %q is missing", name, text)

@@ -9,6 +9,8 @@ import (
 	"sync/atomic"
 	"testing"
 
+	"github.com/stretchr/testify/require"
+
 	"earshot/cmd/earshot/cmdtest"
 	"earshot/coordinator/api"
 )
@@ -16,9 +18,7 @@ import (
 func TestAMoveOfARoleWaitsForAStatusWithServices(t *testing.T) {
 	socket := filepath.Join(t.TempDir(), "s")
 	listener, err := net.Listen("unix", socket)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	// No leader, a leader that has not read its log, and a whole cluster.
 	answers := []api.Status{{}, {Cluster: api.ClusterStatus{Quorum: true}}, cmdtest.ThreeNodes()}
 	var asked atomic.Int32

@@ -12,6 +12,9 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"earshot/coordinator/api"
 	"earshot/internal/warning"
 )
@@ -23,9 +26,7 @@ func TestAMoveReportsAServerThatFailsOnItsNewNodeR7(t *testing.T) {
 		warning.FallbackOnly.Of("web", "another service").On("n2"),
 		warning.ServerBusy.Of("db", "another warning").On("n2"),
 	}}
-	if err := serverFault(s, move); err != nil {
-		t.Errorf("with a working server: %v", err)
-	}
+	assert.NoError(t, serverFault(s, move), "with a working server")
 	s.Details = append(s.Details, warning.FallbackOnly.Of("db", "status 500").On("n2"))
 	if err := serverFault(s, move); err == nil || err.Error() != "n2: status 500" {
 		t.Errorf("with a failing one: %v", err)
@@ -36,9 +37,7 @@ func TestAMoveReportsAServerThatFailsOnItsNewNodeR7(t *testing.T) {
 func TestAMoveWaitsTwelveSecondsForAServerR7(t *testing.T) {
 	socket := filepath.Join(t.TempDir(), "s")
 	listener, err := net.Listen("unix", socket)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	var started atomic.Bool
 	status := api.Serve(func(context.Context, struct{}) (api.Status, error) {
 		db := api.ServiceStatus{Name: "db", Nodes: []api.ShareStatus{{Name: "n2", Role: api.RoleStarting}}}

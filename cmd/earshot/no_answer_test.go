@@ -8,6 +8,8 @@ import (
 	"sync"
 	"testing"
 
+	"github.com/stretchr/testify/require"
+
 	"earshot/cmd/earshot/config"
 )
 
@@ -16,16 +18,12 @@ func TestNoCommandHangsBesideAStoppedAgent(t *testing.T) {
 	dir := t.TempDir()
 	socket, file := filepath.Join(dir, "s"), filepath.Join(dir, "earshot.yaml")
 	stopped, err := net.Listen("unix", socket)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	defer stopped.Close()
 	t.Setenv(config.EnvSocket, socket)
 	t.Setenv(config.EnvFile, file)
 	text := "node: n1\nlisten: 127.0.0.1\npeers: [127.0.0.1]\nrole: witness\ndata_dir: " + dir + "\n"
-	if err := os.WriteFile(file, []byte(text), 0o600); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, os.WriteFile(file, []byte(text), 0o600))
 	const failure = "earshot: the agent does not answer within 8s\nhint: "
 	var running sync.WaitGroup
 	for _, line := range []string{

@@ -10,6 +10,8 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/stretchr/testify/require"
+
 	"earshot/cmd/earshot/cmdtest"
 	"earshot/cmd/earshot/render"
 	"earshot/coordinator/api"
@@ -34,9 +36,7 @@ func TestWatchStatus(t *testing.T) {
 			start = time.Now()
 			ctx, cancel := context.WithTimeout(t.Context(), 2*watchInterval+watchInterval/2)
 			defer cancel()
-			if err := watchStatus(ctx, ask, out, away, show); err != nil {
-				t.Fatal(err)
-			}
+			require.NoError(t, watchStatus(ctx, ask, out, away, show))
 		}
 		var out, lines, errs bytes.Buffer
 		people := &render.Screen{W: &out, Apart: true}
@@ -54,9 +54,7 @@ func TestWatchStatus(t *testing.T) {
 // With --watch, each status is one line of JSON.
 func TestStatusJSONLines(t *testing.T) {
 	var out bytes.Buffer
-	if err := writeStatusJSON(&out, cmdtest.ThreeNodes(), false); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, writeStatusJSON(&out, cmdtest.ThreeNodes(), false))
 	if n := strings.Count(out.String(), "\n"); n != 1 {
 		t.Errorf("%d lines", n)
 	}

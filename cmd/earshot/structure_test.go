@@ -6,6 +6,8 @@ import (
 	"regexp"
 	"strings"
 	"testing"
+
+	"github.com/stretchr/testify/require"
 )
 
 // TestDecisionsReadNoClock: every node that applies the same log, or plans from the same
@@ -19,9 +21,7 @@ func TestDecisionsReadNoClock(t *testing.T) {
 		}
 		for _, file := range files {
 			text, err := os.ReadFile(file)
-			if err != nil {
-				t.Fatal(err)
-			}
+			require.NoError(t, err)
 			if found := clock.Find(text); found != nil && !strings.HasSuffix(file, "_test.go") {
 				t.Errorf("%s reads %s", file, found)
 			}

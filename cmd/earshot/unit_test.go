@@ -8,6 +8,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/require"
+
 	"earshot/internal/devtools/testenv"
 )
 
@@ -15,9 +17,7 @@ import (
 func unitLines(t *testing.T) []string {
 	t.Helper()
 	text, err := os.ReadFile("../../docs/earshot.service")
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	return strings.Split(string(text), "\n")
 }
 
@@ -47,9 +47,7 @@ func TestSystemdAcceptsTheUnit(t *testing.T) {
 	// The program itself need not be installed here.
 	unit := strings.ReplaceAll(strings.Join(unitLines(t), "\n"), "/usr/local/bin/earshot", "/bin/true")
 	file := filepath.Join(t.TempDir(), "earshot.service")
-	if err := os.WriteFile(file, []byte(unit), 0o600); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, os.WriteFile(file, []byte(unit), 0o600))
 	if out, err := exec.Command(analyze, "verify", file).CombinedOutput(); err != nil || strings.Contains(string(out), "earshot.service") {
 		t.Errorf("%v\n%s", err, out)
 	}

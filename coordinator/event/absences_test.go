@@ -6,6 +6,8 @@ import (
 	"path/filepath"
 	"testing"
 	"time"
+
+	"github.com/stretchr/testify/require"
 )
 
 func TestSinceWhenNodesAreAway(t *testing.T) {
@@ -19,9 +21,7 @@ func TestSinceWhenNodesAreAway(t *testing.T) {
 		file = appendLine(file, e)
 	}
 	path := filepath.Join(t.TempDir(), "events.jsonl")
-	if err := os.WriteFile(path, file, 0o600); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, os.WriteFile(path, file, 0o600))
 	began := time.Now()
 	h := NewHistory(path, slog.New(slog.DiscardHandler))
 	for hour, e := range []Event{{Type: Start}, {Type: Fail, Node: "dead"}, {Type: Stop, Node: "off"}, {Type: Fail, Node: "back"}, {Type: Back, Node: "back"}} {

@@ -8,6 +8,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/require"
+
 	"earshot/hashmode"
 	"earshot/internal/warning"
 	"earshot/raftstore/cluster"
@@ -16,9 +18,7 @@ import (
 func set(t *testing.T, text string) hashmode.Set {
 	t.Helper()
 	s, err := hashmode.ParseSet(text, 64)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	return s
 }
 

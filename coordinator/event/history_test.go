@@ -11,6 +11,9 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 )
 
 var epoch = time.Date(2026, 11, 21, 3, 0, 0, 0, time.UTC)
@@ -39,9 +42,7 @@ func addAndSave(t *testing.T, h *History, events ...int) {
 	for _, n := range events {
 		h.Add(numbered(n))
 	}
-	if err := h.save(); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, h.save())
 }
 
 func wantEvents(t *testing.T, h *History, want ...int) {
@@ -85,9 +86,7 @@ func TestHistorySurvivesDamage(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			path := filepath.Join(t.TempDir(), "events")
-			if err := os.WriteFile(path, []byte(tt.file), 0o600); err != nil {
-				t.Fatal(err)
-			}
+			require.NoError(t, os.WriteFile(path, []byte(tt.file), 0o600))
 			addAndSave(t, opened(path), 3)
 			h := opened(path)
 			wantEvents(t, h, append(tt.want, 3)...)
@@ -150,9 +149,7 @@ func TestHistoryCatchesUpAfterAFullDisk(t *testing.T) {
 // To open a FIFO waits as a hung disk does. If anything else waited too, this test would never end.
 func TestNothingWaitsForAHungDisk(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "events")
-	if err := syscall.Mkfifo(path, 0o600); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, syscall.Mkfifo(path, 0o600))
 	h := NewHistory(path, slog.New(slog.DiscardHandler))
 	ctx, stop := context.WithCancel(t.Context())
 	done := make(chan error)
@@ -164,9 +161,7 @@ func TestNothingWaitsForAHungDisk(t *testing.T) {
 	if past := h.Since(ctx, epoch); !slices.Equal(numbers(past.Events), []int{1, 2}) || past.LastSeq != 2 || len(past.Notes) != 1 {
 		t.Errorf("got %+v", past)
 	}
-	if err := <-done; err != nil {
-		t.Error(err)
-	}
+	assert.NoError(t, <-done)
 }
 
 func TestRunSavesEventsAsTheyCome(t *testing.T) {

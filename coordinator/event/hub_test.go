@@ -4,6 +4,8 @@ import (
 	"errors"
 	"testing"
 	"time"
+
+	"github.com/stretchr/testify/require"
 )
 
 // many returns n events.
@@ -12,9 +14,7 @@ func many(n int) []Event { return make([]Event, n) }
 func listen(t *testing.T, h *Hub) *Listener {
 	t.Helper()
 	l, err := h.Listen()
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	t.Cleanup(l.Close)
 	return l
 }

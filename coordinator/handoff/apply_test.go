@@ -6,10 +6,14 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"earshot/coordinator/coordtest"
 	"earshot/coordinator/internal/active/switchover"
 	"earshot/coordinator/protocol"
 	"earshot/hashmode"
+	"earshot/internal/devtools/testenv"
 	"earshot/nft/spec"
 	"earshot/raftstore/cluster"
 )
@@ -45,9 +49,7 @@ func TestTheMapOfAnOldClusterIsForgottenAfterItsLease(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		a, kernel, _ := restarted(t)
 		time.Sleep(1100 * time.Millisecond)
-		if err := a.apply(); err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, a.apply())
 		if want := a.Store.State().Index; kernel.Index != want {
 			t.Fatalf("the kernel holds map %d, want %d", kernel.Index, want)
 		}
@@ -75,9 +77,7 @@ func TestAProofWritesNothingToTheKernel(t *testing.T) {
 		} {
 			before := kernel.Index
 			store.Change(func() { h.Must(step.command) })
-			if err := n.applier.apply(); err != nil {
-				t.Fatal(err)
-			}
+			require.NoError(t, n.applier.apply())
 			if wrote := kernel.Index != before; wrote != step.writes {
 				t.Errorf("%+v: the kernel has map %d, had %d", step.command, kernel.Index, before)
 			}
@@ -95,9 +95,9 @@ func TestTheApplierRestsWhenTheTimeOfNewBucketsIsOverP24(t *testing.T) {
 		a.roles = switchover.New(switchover.Config{})
 		a.newBuckets.since.put(time.Now(), "web", hashmode.NewSet(0))
 		began := time.Now()
-		expect(t, "the wait at first", a.untilNext(began, nil), time.Second)
+		assert.Equal(t, time.Second, a.untilNext(began, nil), "the wait at first")
 		time.Sleep(time.Second)
-		expect(t, "the time ends during an attempt", a.untilNext(began, nil), time.Nanosecond)
-		expect(t, "after the next attempt", a.untilNext(time.Now(), nil), 0)
+		assert.Equal(t, time.Nanosecond, a.untilNext(began, nil), "the time ends during an attempt")
+		testenv.Equal(t, 0, a.untilNext(time.Now(), nil), "after the next attempt")
 	})
 }

@@ -5,6 +5,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/require"
+
 	"earshot/coordinator/coordtest"
 	"earshot/coordinator/protocol"
 	"earshot/hashmode"
@@ -28,9 +30,7 @@ func BenchmarkOneBucketMoves(b *testing.B) {
 			for i := 0; b.Loop(); i++ {
 				h.Pin(fmt.Sprint(i%1000), string("ba"[i/1000%2]))
 				n.shared.Board.Learn(coordtest.Released("b", int(h.State.Index)))
-				if err := n.applier.apply(); err != nil {
-					b.Fatal(err)
-				}
+				require.NoError(b, n.applier.apply())
 			}
 		})
 	}

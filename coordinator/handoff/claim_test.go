@@ -6,7 +6,10 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+
 	"earshot/coordinator/coordtest"
+	"earshot/internal/devtools/testenv"
 	"earshot/nft/spec"
 	"earshot/raftstore/cluster"
 )
@@ -15,7 +18,7 @@ import (
 func claimed(t *testing.T, n *Node, service string) spec.Service {
 	t.Helper()
 	n.applier.claimed = n.shared.Store.State()
-	expect(t, "error", n.applier.apply(), nil)
+	assert.NoError(t, n.applier.apply())
 	for _, s := range n.shared.Kernel.(*coordtest.ModelKernel).Rules.Services {
 		if s.Name == service {
 			return s
@@ -29,11 +32,11 @@ func TestAClaimOpensOnlyServicesThatSurviveS8(t *testing.T) {
 	n, h, _ := mixedSite(t)
 	h.Join("b", 1)
 	h.Pin("0-3", "b")
-	expect(t, "the peer's buckets with survive", claimed(t, n, "web").Own.String(), "0-3")
-	expect(t, "its own with fence", claimed(t, n, "db").Heard().String(), "")
-	expect(t, "interfaces found", len(n.shared.vipInterfaces.known()), 1)
+	assert.Equal(t, "0-3", claimed(t, n, "web").Own.String(), "the peer's buckets with survive")
+	assert.Equal(t, "", claimed(t, n, "db").Heard().String(), "its own with fence")
+	assert.Equal(t, 1, len(n.shared.vipInterfaces.known()), "interfaces found")
 	h.Change("web", func(d *cluster.Definition) { d.Nodes = []string{"b"} })
-	expect(t, "a service of the peer alone", claimed(t, n, "web").Own.String(), "")
+	assert.Equal(t, "", claimed(t, n, "web").Own.String(), "a service of the peer alone")
 }
 
 func TestAClaimOpensNoBarredDatabaseO8(t *testing.T) {
@@ -47,7 +50,7 @@ func TestAClaimOpensNoBarredDatabaseO8(t *testing.T) {
 			go func() { _ = n.applier.roles.Run(t.Context()) }()
 			claimed(t, n, "db")
 			synctest.Wait() // the connections are reset
-			expect(t, barred+" is barred", claimed(t, n, "db").Own.String(), want)
+			assert.Equal(t, want, claimed(t, n, "db").Own.String(), barred+" is barred")
 		})
 	}
 }
@@ -59,21 +62,21 @@ func TestAClaimantSendsNoLocalClientToItsPeer(t *testing.T) {
 	self := h.State.Nodes["a"]
 	self.NotReady, self.FallbackReady = map[string]string{"web": "refused"}, map[string]bool{"web": false}
 	h.State.Nodes["a"] = self
-	expect(t, "by the map", h.State.RedirectTarget("a", "web"), "b")
-	expect(t, "in a claim", claimed(t, n, "web").RedirectTo.IsValid(), false)
+	assert.Equal(t, "b", h.State.RedirectTarget("a", "web"), "by the map")
+	assert.False(t, claimed(t, n, "web").RedirectTo.IsValid(), "in a claim")
 }
 
 func TestAClaimKeepsGracesG6(t *testing.T) {
 	n, h, _ := mixedSite(t)
 	h.Join("b", 1)
-	expect(t, "spared without a grace", claimed(t, n, "web").Spared.String(), "")
+	assert.Equal(t, "", claimed(t, n, "web").Spared.String(), "spared without a grace")
 	for _, name := range h.State.ServiceNames() {
 		h.Change(name, func(d *cluster.Definition) { d.Grace = time.Second })
 	}
-	expect(t, "its own connections with fence", claimed(t, n, "db").Fenced.String(), "0-3")
-	expect(t, "spared in the grace", claimed(t, n, "web").Spared.String(), "0-3")
+	assert.Equal(t, "0-3", claimed(t, n, "db").Fenced.String(), "its own connections with fence")
+	assert.Equal(t, "0-3", claimed(t, n, "web").Spared.String(), "spared in the grace")
 	n.applier.graces.ended = map[string][]string{"web": {"b"}}
-	expect(t, "spared after it", claimed(t, n, "web").Spared.String(), "")
+	assert.Equal(t, "", claimed(t, n, "web").Spared.String(), "spared after it")
 
 	for name, c := range map[string]struct{ guard, noQueue, accepts bool }{
 		"without a guard": {accepts: true},
@@ -84,7 +87,7 @@ func TestAClaimKeepsGracesG6(t *testing.T) {
 		h.Must(cluster.Command{Join: &cluster.Join{Name: "b", ServerID: "b", NoQueue: c.noQueue}})
 		n.Guard(c.guard, true, false)
 		claimed(t, n, "web")
-		expect(t, name+": connections beyond the map", n.applier.graces.beyondMap(), c.accepts)
+		assert.Equal(t, c.accepts, n.applier.graces.beyondMap(), name+": connections beyond the map")
 	}
 }
 
@@ -92,30 +95,30 @@ func TestAClaimantIsTheEntryU8(t *testing.T) {
 	n, h, kernel := mixedSite(t)
 	h.Join("b", 1)
 	kernel.MAC = spec.NodeMAC{2}
-	expect(t, "with multicast", claimed(t, n, "web").Relay.Entry, false)
+	assert.False(t, claimed(t, n, "web").Relay.Entry, "with multicast")
 	for name, v := range h.State.Services {
 		v.Relay = cluster.Relay{Unicast: true, Since: 1}
 		h.State.Services[name] = v
 	}
 	n.applier.resync()
-	expect(t, "with unicast", claimed(t, n, "web").Relay.Entry, true)
-	expect(t, "with fence", claimed(t, n, "db").Relay.Entry, false)
+	assert.True(t, claimed(t, n, "web").Relay.Entry, "with unicast")
+	assert.False(t, claimed(t, n, "db").Relay.Entry, "with fence")
 }
 
 func TestAClaimIsNoMapS11(t *testing.T) {
 	n, h, kernel := mixedSite(t)
 	n.progress.applied.Store(h.State.Index)
 	claimed(t, n, "web")
-	expect(t, "the map of an earlier process", n.Applied(), 0)
+	testenv.Equal(t, 0, n.Applied(), "the map of an earlier process")
 	n.applier.claimed = nil
-	expect(t, "error", n.applier.apply(), nil)
+	assert.NoError(t, n.applier.apply())
 	claimed(t, n, "web")
-	expect(t, "the map of this process", n.Applied(), h.State.Index)
+	assert.Equal(t, h.State.Index, n.Applied(), "the map of this process")
 
 	kernel.ApplyError = errors.ErrUnsupported
-	expect(t, "the same claim writes nothing", n.applier.apply(), nil)
+	assert.NoError(t, n.applier.apply(), "the same claim writes nothing")
 	n.applier.resync()
-	expect(t, "a repair fails", errors.Is(n.applier.apply(), errors.ErrUnsupported), true)
+	assert.True(t, errors.Is(n.applier.apply(), errors.ErrUnsupported), "a repair fails")
 }
 
 func TestALastNodeSparesOnlyTheBucketsOfLivingPeersG6(t *testing.T) {
@@ -124,10 +127,10 @@ func TestALastNodeSparesOnlyTheBucketsOfLivingPeersG6(t *testing.T) {
 	h.Join("c", 1)
 	h.Pin("0-1", "b")
 	h.Pin("2-3", "c")
-	expect(t, "a service with survive", claimed(t, n, "web").Own.String(), "")
+	assert.Equal(t, "", claimed(t, n, "web").Own.String(), "a service with survive")
 	h.Change("web", func(d *cluster.Definition) { d.QuorumLoss, d.Grace = cluster.QuorumLossLastNode, time.Second })
 	n.applier.graces.setClaim(h.State)
-	expect(t, "spared at first", claimed(t, n, "web").Spared.String(), "0-3")
+	assert.Equal(t, "0-3", claimed(t, n, "web").Spared.String(), "spared at first")
 	n.applier.graces.ended["web"] = []string{"b"}
-	expect(t, "spared after one grace", claimed(t, n, "web").Spared.String(), "2-3")
+	assert.Equal(t, "2-3", claimed(t, n, "web").Spared.String(), "spared after one grace")
 }

@@ -10,6 +10,9 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"earshot/coordinator/coordtest"
 	"earshot/coordinator/protocol"
 	"earshot/hashmode"
@@ -63,9 +66,7 @@ func runCleaner(t *testing.T, d *conntrackCleaner) {
 	go func() { ended <- d.run(ctx) }()
 	t.Cleanup(func() {
 		cancel()
-		if err := <-ended; err != nil {
-			t.Error(err)
-		}
+		assert.NoError(t, <-ended)
 	})
 }
 
@@ -205,9 +206,7 @@ func TestCleanupAfterADeathThatTheKernelHasMissed(t *testing.T) {
 				return n
 			}
 			n := start()
-			if err := n.applier.apply(); err != nil {
-				t.Fatal(err)
-			}
+			require.NoError(t, n.applier.apply())
 			h.Die("a")
 			h.Must(cluster.Command{NodeBack: &cluster.NodeBack{Node: "a", Term: coordtest.Term}})
 			h.Pin("0-3", "a")
@@ -215,9 +214,7 @@ func TestCleanupAfterADeathThatTheKernelHasMissed(t *testing.T) {
 			if restarts {
 				n = start()
 			}
-			if err := n.applier.apply(); err != nil {
-				t.Fatal(err)
-			}
+			require.NoError(t, n.applier.apply())
 			if got := hashmode.UnionOf(k.forgot()...); got.String() != "0-3" {
 				t.Errorf("with a restart: %v: cleaned up %q", restarts, got)
 			}
@@ -234,14 +231,14 @@ func TestADrainingBucketThatReturnsDuringARestartKeepsItsFlows(t *testing.T) {
 		h.Pin("0-1", "a")
 		h.Pin("0-3", "b")
 		first := newNode("a", protocol.Timing{}, h, k, &surroundings{})
-		expect(t, "error", first.applier.apply(), nil)
-		expect(t, "draining", k.Service("web").Draining.String(), "0-1")
+		assert.NoError(t, first.applier.apply())
+		assert.Equal(t, "0-1", k.Service("web").Draining.String(), "draining")
 
 		h.Pin("0-3", "a")
 		next := newNode("a", protocol.Timing{Lease: time.Second}, h, k, &surroundings{})
 		next.applier.opened.index = k.Index
 		runCleaner(t, next.cleaner)
-		expect(t, "error", next.applier.apply(), nil)
-		expect(t, "cleaned up", hashmode.UnionOf(k.forgot()...).String(), "2-3")
+		assert.NoError(t, next.applier.apply())
+		assert.Equal(t, "2-3", hashmode.UnionOf(k.forgot()...).String(), "cleaned up")
 	})
 }

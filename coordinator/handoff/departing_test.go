@@ -5,6 +5,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+
 	"earshot/coordinator/coordtest"
 	"earshot/coordinator/protocol"
 	"earshot/hashmode"
@@ -202,13 +204,13 @@ func TestAnEndingAgentClosesNoBucketP13(t *testing.T) {
 	busy := bucketSets{"db": bucket}
 	var d departing
 	kept, done := d.kept(st, busy)
-	expect(t, "while it runs", kept, busy)
-	expect(t, "its end would wait for this map", d.closing.Load(), true)
+	assert.Equal(t, busy, kept, "while it runs")
+	assert.True(t, d.closing.Load(), "its end would wait for this map")
 	done()
-	expect(t, "also when that is written", d.closing.Load(), false)
+	assert.False(t, d.closing.Load(), "also when that is written")
 
 	d.agentEnds.Store(true)
 	kept, _ = d.kept(st, busy)
-	expect(t, "when it ends", kept, bucketSets{"db": bucket, "admin": bucket})
-	expect(t, "it waits for a later map", d.closing.Load(), false)
+	assert.Equal(t, bucketSets{"db": bucket, "admin": bucket}, kept, "when it ends")
+	assert.False(t, d.closing.Load(), "it waits for a later map")
 }

@@ -4,6 +4,8 @@ import (
 	"net/netip"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+
 	"earshot/raftstore/cluster"
 )
 
@@ -16,7 +18,7 @@ func TestOnlyTheEntryOfAUnicastAddressAnswersU5(t *testing.T) {
 			st.Services["web"] = web
 			address := web.Address.Addr()
 			k := localFacts{macs: nodeMACs{address: {2}}, entry: map[netip.Addr]bool{address: entry}}
-			expect(t, "answers", desired(st, "a", k).Services[0].Relay.Entry, unicast && entry)
+			assert.Equal(t, unicast && entry, desired(st, "a", k).Services[0].Relay.Entry, "answers")
 		}
 	}
 }
@@ -28,17 +30,17 @@ func TestTheRulesOfANodeThatCannotServe(t *testing.T) {
 		Name: "a", NotReady: map[string]string{"web": "down"}, FallbackReady: map[string]bool{"web": false},
 	}
 	refused := localFacts{opened: openBuckets{refuses: map[string]bool{"web": true}}}
-	expect(t, "refuses without the option", desired(st, "a", refused).Services[0].Refuse, false)
+	assert.False(t, desired(st, "a", refused).Services[0].Refuse, "refuses without the option")
 
 	web := st.Services["web"]
 	web.Fallback, web.LocalClients = cluster.FallbackRefuse, cluster.LocalClientsRedirect
 	st.Services["web"] = web
-	expect(t, "goes on refusing", desired(st, "a", refused).Services[0].Refuse, true)
-	expect(t, "its healthy peer does", desired(st, "b", refused).Services[0].Refuse, false)
-	expect(t, "local clients go to", desired(st, "a", refused).Services[0].RedirectTo.String(), "192.0.2.2")
+	assert.True(t, desired(st, "a", refused).Services[0].Refuse, "goes on refusing")
+	assert.False(t, desired(st, "b", refused).Services[0].Refuse, "its healthy peer does")
+	assert.Equal(t, "192.0.2.2", desired(st, "a", refused).Services[0].RedirectTo.String(), "local clients go to")
 
 	web.Nodes = []string{"b"}
 	st.Services["web"] = web
-	expect(t, "services in its kernel", len(desired(st, "a", localFacts{}).Services), 0)
-	expect(t, "services for its beacons", len(desired(st, "a", localFacts{everyAddress: true}).Services), 1)
+	assert.Equal(t, 0, len(desired(st, "a", localFacts{}).Services), "services in its kernel")
+	assert.Equal(t, 1, len(desired(st, "a", localFacts{everyAddress: true}).Services), "services for its beacons")
 }

@@ -5,6 +5,8 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/stretchr/testify/require"
+
 	"earshot/coordinator/coordtest"
 	"earshot/coordinator/protocol"
 	"earshot/hashmode"
@@ -104,9 +106,7 @@ func TestABucketThatComesBackIsCleanedUpFirst(t *testing.T) {
 		runCleaner(t, n.cleaner)
 		apply := func() {
 			t.Helper()
-			if err := n.applier.apply(); err != nil {
-				t.Fatal(err)
-			}
+			require.NoError(t, n.applier.apply())
 			time.Sleep(100 * time.Millisecond)
 		}
 		apply()
@@ -120,9 +120,7 @@ func TestABucketThatComesBackIsCleanedUpFirst(t *testing.T) {
 		}
 		h.Must(cluster.Command{EndDrain: &cluster.EndDrain{Node: "a", Service: "web", Buckets: "0", Seen: h.State.Index}})
 		h.Pin("0", "a")
-		if err := n.applier.apply(); err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, n.applier.apply())
 		if len(k.forgot()) != 1 || !k.forgot()[0].Has(0) || k.Service("web").TakingOver.String() != "0" {
 			t.Errorf("cleaned up %v when the kernel has %+v", k.forgot(), k.Service("web"))
 		}

@@ -6,6 +6,8 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+
 	"earshot/coordinator/coordtest"
 	"earshot/coordinator/protocol"
 	"earshot/hashmode"
@@ -41,13 +43,13 @@ func withDrain(t *testing.T, name string, test func(*drainScene)) {
 			s.Node = newNode("a", protocol.Timing{Lease: drainLease}, h, &s.kernel, &s.around)
 			runCleaner(t, s.cleaner)
 			s.apply()
-			expect(t, "released", s.progress.own().Released, h.State.Index)
+			assert.Equal(t, h.State.Index, s.progress.own().Released, "released")
 			test(s)
 		})
 	})
 }
 
-func (s *drainScene) apply() { expect(s.t, "error", s.applier.apply(), nil) }
+func (s *drainScene) apply() { assert.NoError(s.t, s.applier.apply(), "error") }
 func (s *drainScene) count() { s.counts = s.drains.count(s.counts) }
 
 func (s *drainScene) setClaim(st *cluster.State) {
@@ -80,8 +82,8 @@ func TestAClaimUndoesTheEndOfADrainP16(t *testing.T) {
 			s.apply()
 			time.Sleep(time.Until(s.drains.askedUntil()))
 			s.drains.finish(s.t.Context())
-			expect(s.t, "closed", s.kernel.Service("web").Draining.Empty(), c.ends)
-			expect(s.t, "reported", len(s.around.told) > 0, c.ends)
+			assert.Equal(s.t, c.ends, s.kernel.Service("web").Draining.Empty(), "closed")
+			assert.Equal(s.t, c.ends, len(s.around.told) > 0, "reported")
 		})
 	}
 }
@@ -112,8 +114,8 @@ func TestADrainThatCutsFlowsIsReportedAfterHalfALeaseP30(t *testing.T) {
 			s.apply()
 			closed := time.Now().Add(coordtest.BarrierTime)
 			s.drains.finish(s.t.Context())
-			expect(s.t, "reset", len(s.kernel.Resets) > 0, c.cuts)
-			expect(s.t, "reported after", leader.at.Sub(closed), c.wait)
+			assert.Equal(s.t, c.cuts, len(s.kernel.Resets) > 0, "reset")
+			assert.Equal(s.t, c.wait, leader.at.Sub(closed), "reported after")
 		})
 	}
 }
@@ -155,13 +157,13 @@ func TestALateEndOfADrainCutsNoConnectionOfAClaimG6(t *testing.T) {
 
 		s.history.Must(leader.got)
 		s.apply()
-		expect(s.t, "kept", s.kernel.Service("web").Fenced.String(), "0")
+		assert.Equal(s.t, "0", s.kernel.Service("web").Fenced.String(), "kept")
 		due, _ := graces.look()
 		for _, c := range due {
 			s.history.Must(c)
 		}
 		time.Sleep(commitTime)
 		graces.look()
-		expect(s.t, "the log still lacks them", graces.beyondMap(), false)
+		assert.False(s.t, graces.beyondMap(), "the log still lacks them")
 	})
 }

@@ -3,6 +3,8 @@ package handoff
 import (
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+
 	"earshot/coordinator/coordtest"
 	"earshot/coordinator/protocol"
 	"earshot/nft/spec"
@@ -28,29 +30,29 @@ func TestTheFenceIsDoneOnlyWhenTheKernelHasItQ7(t *testing.T) {
 		t.Helper()
 		unfenced := desired(h.State, "a", localFacts{})
 		rs, done := n.shared.fence.over(h.State, unfenced)
-		expect(t, "what all other parts go by", unfenced, desired(h.State, "a", localFacts{}))
+		assert.Equal(t, desired(h.State, "a", localFacts{}), unfenced, "what all other parts go by")
 		for name, want := range map[string]string{"web": "0-3", "db": wantOfDB} {
-			expect(t, name, setsOf(rs, spec.Service.Heard)[name].String(), want)
-			expect(t, name+" has lost its lease", n.shared.fence.closes(h.State.Services[name]), want == "")
+			assert.Equal(t, want, setsOf(rs, spec.Service.Heard)[name].String(), name)
+			assert.Equal(t, want == "", n.shared.fence.closes(h.State.Services[name]), name+" has lost its lease")
 		}
 		return done
 	}
 	n.Fence(false)
-	expect(t, "writes for a fence that stays off", len(n.shared.guard.changed), 0)
+	assert.Equal(t, 0, len(n.shared.guard.changed), "writes for a fence that stays off")
 	older := write("0-3")
 	for range 100 { // the order of a map must not matter
-		expect(t, "done before a write", n.Fence(true), false)
+		assert.False(t, n.Fence(true), "done before a write")
 	}
 	older()
-	expect(t, "done by a write that began before", n.Fence(true), false)
+	assert.False(t, n.Fence(true), "done by a write that began before")
 	write("")()
-	expect(t, "done by the next one", n.Fence(true), true)
+	assert.True(t, n.Fence(true), "done by the next one")
 
 	older = write("")
-	expect(t, "lifted", n.Fence(false), true)
+	assert.True(t, n.Fence(false), "lifted")
 	older()
-	expect(t, "done by the write of an earlier fence", n.Fence(true), false)
+	assert.False(t, n.Fence(true), "done by the write of an earlier fence")
 
 	h.Change("db", survives)
-	expect(t, "done with nothing to close", n.Fence(true), true)
+	assert.True(t, n.Fence(true), "done with nothing to close")
 }

@@ -5,6 +5,8 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+
 	"earshot/coordinator/coordtest"
 	"earshot/coordinator/protocol"
 	"earshot/hashmode"
@@ -47,6 +49,6 @@ func TestTheGuardDecidesWhileTheLogIsReplayedS17P11(t *testing.T) {
 		_, applied := q.guard.over(spec.Ruleset{Services: []spec.Service{{Name: "web", Own: hashmode.NewSet(0)}}})
 		applied()
 		q.packet(1, "192.0.2.1:1")
-		expect(t, "verdict", q.after(time.Millisecond, 1), spec.Pass)
+		assert.Equal(t, spec.Pass, q.after(time.Millisecond, 1), "verdict")
 	})
 }

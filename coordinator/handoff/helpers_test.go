@@ -3,9 +3,7 @@ package handoff
 import (
 	"context"
 	"log/slog"
-	"reflect"
 	"strings"
-	"testing"
 	"time"
 
 	"earshot/coordinator/coordtest"
@@ -58,13 +56,6 @@ func newNode(name string, timing protocol.Timing, h *coordtest.History, kernel K
 		Readiness: readiness.New(readiness.Config{Node: name, Store: store, Lease: around, Log: slog.New(slog.DiscardHandler)}),
 		Lease:     around, Leader: around, Log: slog.New(slog.DiscardHandler),
 	})
-}
-
-func expect[T any](t *testing.T, what string, got, want T) {
-	t.Helper()
-	if !reflect.DeepEqual(got, want) {
-		t.Errorf("%s: %+v, want %+v", what, got, want)
-	}
 }
 
 func (s *surroundings) EndDrains(_ context.Context, ends []cluster.EndDrain) error {

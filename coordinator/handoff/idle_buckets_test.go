@@ -4,6 +4,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+
 	"earshot/coordinator/coordtest"
 	"earshot/hashmode"
 	"earshot/nft/spec"
@@ -37,9 +39,9 @@ func TestANodeWaitsOnlyForBucketsThatReturnP32(t *testing.T) {
 		committed := map[cluster.TakeBack]hashmode.Set{back: hashmode.NewSet(0)}
 
 		c.meanwhile(h)
-		expect(t, name+": before the log has the command", onTheirWayBack(h.State, nil, committed), c.waits)
+		assert.Equal(t, c.waits, onTheirWayBack(h.State, nil, committed), name+": before the log has the command")
 		h.Must(cluster.Command{TakeBack: &back})
-		expect(t, name+": before the release", onTheirWayBack(h.State, nil, committed), c.waits)
+		assert.Equal(t, c.waits, onTheirWayBack(h.State, nil, committed), name+": before the release")
 	}
 }
 
@@ -54,6 +56,6 @@ func TestAStalledLogKeepsABucketClosedForOneLeaseP32(t *testing.T) {
 		s.kernel.FlowCounts["web"] = map[hashmode.Bucket]spec.FlowCount{0: {Active: 1}}
 		began := time.Now()
 		s.idle.takeBack(s.t.Context(), bucketSets{"web": hashmode.NewSet(0)})
-		expect(s.t, "wait", time.Since(began), drainLease)
+		assert.Equal(s.t, drainLease, time.Since(began), "wait")
 	})
 }

@@ -4,7 +4,10 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+
 	"earshot/coordinator/internal/view"
+	"earshot/internal/devtools/testenv"
 	"earshot/nft/spec"
 	"earshot/raftstore/cluster"
 )
@@ -13,8 +16,8 @@ func TestBucketsThatNoMapOfThisClusterHasOpenedWaitForTheirReleaseP13(t *testing
 	waits := func(s *liveScene) {
 		s.t.Helper()
 		web := s.kernel.Service("web")
-		expect(s.t, "open", web.Own.Union(web.TakenOver).String(), "2-3")
-		expect(s.t, "queued", web.TakingOver.String(), "0")
+		assert.Equal(s.t, "2-3", web.Own.Union(web.TakenOver).String(), "open")
+		assert.Equal(s.t, "0", web.TakingOver.String(), "queued")
 	}
 	live(t, "the map of another cluster", func(s *liveScene) {
 		s.store.History.Pin("0", "a")
@@ -33,10 +36,10 @@ func TestBucketsThatNoMapOfThisClusterHasOpenedWaitForTheirReleaseP13(t *testing
 		s.kernel.inherit(newest.Index, "web", 0)
 		s.start()
 		s.claim(newest)
-		expect(s.t, "claimed", s.kernel.Service("web").Own.String(), "0-3")
-		expect(s.t, "services", len(s.Services()), 1)
+		assert.Equal(s.t, "0-3", s.kernel.Service("web").Own.String(), "claimed")
+		assert.Equal(s.t, 1, len(s.Services()), "services")
 		index, _, _ := s.kernel.MapIndex()
-		expect(s.t, "the map that a later process would find", index, 0)
+		testenv.Equal(s.t, 0, index, "the map that a later process would find")
 
 		s.store.Change(func() { h.State = newest })
 		s.claim(nil)
@@ -57,11 +60,11 @@ func TestAClaimantDrawsClientsAndForgetsThemWhenItYieldsU8S12(t *testing.T) {
 		s.kernel.set(func() { s.kernel.Announced = nil })
 		s.claim(s.store.State())
 		s.pass(moment)
-		s.kernel.set(func() { expect(s.t, "announced", s.kernel.Announced, []string{"web"}) })
-		expect(s.t, "conntrack forgets", s.kernel.forgotten(), "")
+		s.kernel.set(func() { assert.Equal(s.t, []string{"web"}, s.kernel.Announced, "announced") })
+		assert.Equal(s.t, "", s.kernel.forgotten(), "conntrack forgets")
 		s.claim(nil)
 		s.pass(moment)
-		expect(s.t, "conntrack forgets", s.kernel.forgotten(), "web 0-1")
+		assert.Equal(s.t, "web 0-1", s.kernel.forgotten(), "conntrack forgets")
 	})
 }
 
@@ -75,9 +78,9 @@ func TestAFenceClosesAtOnceAndCostsNoFlowQ7(t *testing.T) {
 		}{{true, ""}, {false, "2-3"}} {
 			s.Fence(step.on)
 			s.pass(moment)
-			expect(s.t, "done", s.Fence(step.on), true)
-			expect(s.t, "open", s.kernel.Service("web").Own.String(), step.open)
-			expect(s.t, "conntrack forgets", s.kernel.forgotten(), "")
+			assert.True(s.t, s.Fence(step.on), "done")
+			assert.Equal(s.t, step.open, s.kernel.Service("web").Own.String(), "open")
+			assert.Equal(s.t, "", s.kernel.forgotten(), "conntrack forgets")
 		}
 	})
 }
@@ -89,9 +92,9 @@ func TestAPacketThatTheGuardHoldsPassesLaterS17(t *testing.T) {
 		s.pass(moment)
 		s.kernel.queue([]spec.QueuedPacket{{ID: 7, Service: "web", Bucket: 2, Flow: flowOf(spec.TCP, "192.0.2.1:1"), Opens: true}})
 		s.pass(moment)
-		s.kernel.set(func() { expect(s.t, "verdicts before", len(s.kernel.Verdicts), 0) })
+		s.kernel.set(func() { assert.Equal(s.t, 0, len(s.kernel.Verdicts), "verdicts before") })
 		s.Guard(true, true, true)
 		s.pass(moment)
-		s.kernel.set(func() { expect(s.t, "verdicts", s.kernel.Verdicts, map[spec.PacketID]spec.Verdict{7: spec.Pass}) })
+		s.kernel.set(func() { assert.Equal(s.t, map[spec.PacketID]spec.Verdict{7: spec.Pass}, s.kernel.Verdicts, "verdicts") })
 	})
 }

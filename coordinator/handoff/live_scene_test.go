@@ -10,6 +10,8 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+
 	"earshot/coordinator/coordtest"
 	"earshot/coordinator/internal/view"
 	"earshot/coordinator/protocol"
@@ -57,7 +59,7 @@ func live(t *testing.T, name string, test func(*liveScene)) {
 // start runs the node for a second.
 func (s *liveScene) start() {
 	timing, err := protocol.NewTiming(liveLease, time.Millisecond, time.Minute)
-	expect(s.t, "timing", err, nil)
+	assert.NoError(s.t, err, "timing")
 	log, board := slog.New(slog.DiscardHandler), protocol.NewProgressBoard()
 	board.Learn(protocol.ProgressOfAll{"b": {Applied: 1 << 30}})
 	s.Node = New(Config{
@@ -67,7 +69,7 @@ func (s *liveScene) start() {
 	})
 	ended := make(chan error)
 	go func() { ended <- s.Run(s.t.Context(), func() {}) }()
-	s.t.Cleanup(func() { expect(s.t, "the node's end", <-ended, nil) })
+	s.t.Cleanup(func() { assert.NoError(s.t, <-ended, "the node's end") })
 	s.pass(time.Second)
 }
 
@@ -112,7 +114,7 @@ func (s *liveScene) defineDB(owner string, changes ...func(*cluster.Definition))
 // claim has the node answer for all by a state, or by the map again.
 func (s *liveScene) claim(st *cluster.State) {
 	s.t.Helper()
-	expect(s.t, "claim", s.AnswerAll(s.t.Context(), st), nil)
+	assert.NoError(s.t, s.AnswerAll(s.t.Context(), st), "claim")
 }
 
 func (*liveScene) MapApplied(uint64) {}

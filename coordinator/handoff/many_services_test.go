@@ -7,6 +7,8 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+
 	"earshot/coordinator/coordtest"
 	"earshot/coordinator/protocol"
 	"earshot/hashmode"
@@ -61,7 +63,7 @@ func withManyServices(t *testing.T, owners []string, test func(*testing.T, *crow
 		s.Node = newNode("a", protocol.Timing{Lease: drainLease, Renew: drainLease / 7}, h, &s.kernel, &s.surroundings)
 		s.shared.Lease = s
 		runCleaner(t, s.cleaner)
-		expect(t, "error", s.applier.apply(), nil)
+		assert.NoError(t, s.applier.apply())
 		synctest.Wait() // the announcement reads the history in the background
 		test(t, s)
 	})
@@ -73,13 +75,13 @@ func TestTheDrainsOfAllServicesEndWithOneListingAndOneRequest(t *testing.T) {
 		for _, v := range st.Services {
 			s.drains.ends.add(v, hashmode.NewSet(0), drainEnd{seen: st.Index, open: true})
 		}
-		expect(t, "error", s.applier.apply(), nil)
+		assert.NoError(t, s.applier.apply())
 		s.drains.finish(t.Context())
 		s.drains.finish(t.Context())
-		expect(t, "services with resets", len(s.drains.cut), manyServices)
-		expect(t, "listings", s.kernel.listings, 1)
-		expect(t, "ends", len(s.told), manyServices)
-		expect(t, "requests", s.requests, 1)
+		assert.Equal(t, manyServices, len(s.drains.cut), "services with resets")
+		assert.Equal(t, 1, s.kernel.listings, "listings")
+		assert.Equal(t, manyServices, len(s.told), "ends")
+		assert.Equal(t, 1, s.requests, "requests")
 	})
 }
 
@@ -90,8 +92,8 @@ func TestTheGracesOfAllServicesEndWithOneRequestG3(t *testing.T) {
 		time.Sleep(time.Second)
 		due, _ := s.graces.look()
 		s.graces.commitDue(t.Context(), due)
-		expect(t, "ends", len(s.told), manyServices)
-		expect(t, "requests", s.requests, 1)
+		assert.Equal(t, manyServices, len(s.told), "ends")
+		assert.Equal(t, 1, s.requests, "requests")
 	})
 }
 
@@ -102,16 +104,16 @@ func TestALateReturnListsTheConnectionsOnceG4(t *testing.T) {
 		}
 		s.drains.dropStale()
 		s.drains.dropStale()
-		expect(t, "services with resets", len(s.drains.cut), manyServices)
-		expect(t, "listings", s.kernel.listings, 1)
+		assert.Equal(t, manyServices, len(s.drains.cut), "services with resets")
+		assert.Equal(t, 1, s.kernel.listings, "listings")
 	})
 }
 
 func TestTheCarrierOfAnInterfaceIsReadOnce(t *testing.T) {
 	withManyServices(t, []string{"a"}, func(t *testing.T, s *crowdedScene) {
 		s.kernel.MissingInterface = s.applier.last.Services[0].Interface
-		expect(t, "unreachable services", len(s.applier.unreachable()), manyServices)
-		expect(t, "reads", s.kernel.carriers, 1)
+		assert.Equal(t, manyServices, len(s.applier.unreachable()), "unreachable services")
+		assert.Equal(t, 1, s.kernel.carriers, "reads")
 	})
 }
 
@@ -119,24 +121,24 @@ func TestTheCarrierOfAnInterfaceIsReadOnce(t *testing.T) {
 func TestAllButASmallComparisonGetsAllProcessors(t *testing.T) {
 	compare := func(t *testing.T, n *Node) {
 		n.applier.resync()
-		expect(t, "error", n.applier.apply(), nil)
+		assert.NoError(t, n.applier.apply())
 	}
 	withDrain(t, "one service", func(s *drainScene) {
 		work := 0
 		s.shared.Work = func() { work++ }
 		compare(s.t, s.Node)
-		expect(s.t, "after a comparison", work, 0)
+		assert.Equal(s.t, 0, work, "after a comparison")
 		s.history.Pin("0", "a")
 		s.apply()
-		expect(s.t, "after the move of a bucket", work, 1)
+		assert.Equal(s.t, 1, work, "after the move of a bucket")
 		_, err := s.counter.count(maxAgeForStatus)
-		expect(s.t, "error", err, nil)
-		expect(s.t, "after a count", work, 2)
+		assert.NoError(s.t, err)
+		assert.Equal(s.t, 2, work, "after a count")
 	})
 	withManyServices(t, []string{"a"}, func(t *testing.T, s *crowdedScene) {
 		work := 0
 		s.shared.Work = func() { work++ }
 		compare(t, s.Node)
-		expect(t, "after a comparison of many services", work, 1)
+		assert.Equal(t, 1, work, "after a comparison of many services")
 	})
 }

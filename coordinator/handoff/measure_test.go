@@ -6,6 +6,8 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/stretchr/testify/require"
+
 	"earshot/coordinator/coordtest"
 	"earshot/coordinator/metrics"
 	"earshot/coordinator/protocol"
@@ -23,9 +25,7 @@ func TestATakeoverIsMeasuredUntilTheRelease(t *testing.T) {
 		h.Pin("0-3", "b")
 		n := newNode("a", protocol.Timing{}, h, &coordtest.ModelKernel{}, &surroundings{granted: true})
 		apply := func() {
-			if err := n.applier.apply(); err != nil {
-				t.Fatal(err)
-			}
+			require.NoError(t, n.applier.apply())
 		}
 		apply()
 		h.Pin("0-1", "a")
@@ -107,9 +107,7 @@ func TestACountOfFlowsLastsForItsAge(t *testing.T) {
 			{"the status of another map", 500 * time.Millisecond, func() error { h.Define("other", 4); return status() }, 4},
 		} {
 			time.Sleep(step.after)
-			if err := step.ask(); err != nil {
-				t.Fatal(err)
-			}
+			require.NoError(t, step.ask())
 			if kernel.Counts != step.counts {
 				t.Errorf("%s: %d counts, want %d", step.what, kernel.Counts, step.counts)
 			}

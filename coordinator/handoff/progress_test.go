@@ -5,9 +5,13 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"earshot/coordinator/coordtest"
 	"earshot/coordinator/protocol"
 	"earshot/hashmode"
+	"earshot/internal/devtools/testenv"
 	"earshot/nft/spec"
 	"earshot/raftstore/cluster"
 )
@@ -17,29 +21,29 @@ func TestAReleaseWaitsForABarrierThatBeganAfterItP24(t *testing.T) {
 	p := n.applier.progress
 	release := func(index uint64, closes bool) { p.released(protocol.Progress{Released: index}, closes) }
 	release(1, false)
-	expect(t, "told when nothing has closed", p.Board.All()["a"].Released, 1)
-	expect(t, "time of the last release", p.lastRelease(), time.Time{})
+	testenv.Equal(t, 1, p.Board.All()["a"].Released, "told when nothing has closed")
+	assert.Equal(t, time.Time{}, p.lastRelease(), "time of the last release")
 	release(1, false)
-	expect(t, "barriers asked for", len(p.wake), 0)
+	assert.Equal(t, 0, len(p.wake), "barriers asked for")
 
 	release(2, true)
 	release(3, false)
-	expect(t, "barriers asked for", len(p.wake), 1)
-	expect(t, "before the barrier", p.own().Released, 1)
+	assert.Equal(t, 1, len(p.wake), "barriers asked for")
+	testenv.Equal(t, 1, p.own().Released, "before the barrier")
 	p.beginBarrier()
-	expect(t, "a failed barrier releases", p.endBarrier(false), false)
-	expect(t, "it is repeated", p.beginBarrier(), true)
+	assert.False(t, p.endBarrier(false), "a failed barrier releases")
+	assert.True(t, p.beginBarrier(), "it is repeated")
 	release(4, false)
-	expect(t, "during the barrier", p.own().Released, 1)
-	expect(t, "the barrier releases", p.endBarrier(true), true)
-	expect(t, "after it", p.own().Released, 4)
-	expect(t, "still releasing", n.Releasing(), false)
-	expect(t, "the time is noted", p.lastRelease().IsZero(), false)
+	testenv.Equal(t, 1, p.own().Released, "during the barrier")
+	assert.True(t, p.endBarrier(true), "the barrier releases")
+	testenv.Equal(t, 4, p.own().Released, "after it")
+	assert.False(t, n.Releasing(), "still releasing")
+	assert.False(t, p.lastRelease().IsZero(), "the time is noted")
 
 	release(4, true)
 	p.beginBarrier()
 	release(5, true)
-	expect(t, "a barrier releases what has closed during it", p.endBarrier(true), false)
+	assert.False(t, p.endBarrier(true), "a barrier releases what has closed during it")
 }
 
 // The previous agent has closed a bucket, and was killed before its barrier had passed.
@@ -52,17 +56,15 @@ func TestANewProcessReleasesOnlyAfterABarrierP24(t *testing.T) {
 	start := func() *applier {
 		a := newNode("a", protocol.Timing{}, h, kernel, &surroundings{}).applier
 		a.opened.index = kernel.Index
-		if err := a.apply(); err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, a.apply())
 		return a
 	}
-	expect(t, "released over an empty kernel", start().progress.own().Released, h.State.Index)
+	assert.Equal(t, h.State.Index, start().progress.own().Released, "released over an empty kernel")
 	p := start().progress
-	expect(t, "released over an inherited map", p.own().Released, 0)
-	expect(t, "a barrier is due", p.beginBarrier(), true)
+	testenv.Equal(t, 0, p.own().Released, "released over an inherited map")
+	assert.True(t, p.beginBarrier(), "a barrier is due")
 	p.endBarrier(true)
-	expect(t, "released after it", p.own().Released, h.State.Index)
+	assert.Equal(t, h.State.Index, p.own().Released, "released after it")
 }
 
 func TestWhichChangesNeedABarrierP24(t *testing.T) {
@@ -98,7 +100,7 @@ func TestNothingOlderIsReleasedToANodeThatHasPassedABucketOnP13(t *testing.T) {
 		slotOf("b", 7, "a"), slotOf("b", 8, "a"), slotOf("b", 9, "c"),
 	)
 	got := releasedBy(st, "a", openBuckets{open: bucketSets{"web": hashmode.Range(0, 1)}})
-	expect(t, "released", got, protocol.Progress{ReleasedLater: []protocol.Handoff{{Since: 8, To: "b"}}})
+	assert.Equal(t, protocol.Progress{ReleasedLater: []protocol.Handoff{{Since: 8, To: "b"}}}, got, "released")
 }
 
 func TestAnEarlierReleaseCountsOnlyForItsMoveP13(t *testing.T) {
@@ -106,14 +108,14 @@ func TestAnEarlierReleaseCountsOnlyForItsMoveP13(t *testing.T) {
 	st := webWith(slotOf("c", 8, "a", "b"), slotOf("a", 8, "b"))
 	before := openBuckets{index: 5, hadLease: true, decidable: bucketSets{"web": both}}
 	rs := spec.Ruleset{Services: []spec.Service{{Name: "web", TakingOver: both}}}
-	expect(t, "one has moved on, and one came back", decidableIn(st, "a", nil, before, rs)["web"].String(), "0")
+	assert.Equal(t, "0", decidableIn(st, "a", nil, before, rs)["web"].String(), "one has moved on, and one came back")
 	goesOn := localFacts{opened: before}.gaveAway(st.Nodes["a"], Share{Draining: both})
-	expect(t, "it goes on under the map of its return", goesOn.String(), "0-1")
+	assert.Equal(t, "0-1", goesOn.String(), "it goes on under the map of its return")
 
 	web := st.Services["web"]
 	web.Remapped = 8
 	st.Services["web"] = web
-	expect(t, "after a change of the hash", decidableIn(st, "a", nil, before, rs)["web"].String(), "")
+	assert.Equal(t, "", decidableIn(st, "a", nil, before, rs)["web"].String(), "after a change of the hash")
 }
 
 // brokenKernel fails to read, or to forget the index.
@@ -133,8 +135,8 @@ func TestAnAgentReadsWhatAnEarlierOneHasOpenedP13(t *testing.T) {
 		n, _, kernel := mixedSite(t)
 		n.applier.Kernel = brokenKernel{Kernel: kernel, read: errors.ErrUnsupported}
 		n.applier.opened.index = earlierMap
-		expect(t, "the first map", n.applier.apply(), want)
-		expect(t, "the next", n.applier.apply(), want)
+		assert.Equal(t, want, n.applier.apply(), "the first map")
+		assert.Equal(t, want, n.applier.apply(), "the next")
 	}
 }
 
@@ -144,24 +146,24 @@ func TestOnlyAKernelThatHadALeaseHasServedP3(t *testing.T) {
 		h, kernel := coordtest.NewHistory(t), &coordtest.ModelKernel{}
 		a := newNode("a", protocol.Timing{}, h, kernel, &surroundings{granted: c.granted}).applier
 		a.opened.hadLease = c.inherited
-		expect(t, "error", a.apply(), nil)
-		expect(t, "a map before the first entry", kernel.HasIndex, false)
+		assert.NoError(t, a.apply())
+		assert.False(t, kernel.HasIndex, "a map before the first entry")
 		h.Join("a", 1)
-		expect(t, "error", a.apply(), nil)
-		expect(t, "has served", a.opened.hadLease, c.inherited || c.granted)
+		assert.NoError(t, a.apply())
+		assert.Equal(t, c.inherited || c.granted, a.opened.hadLease, "has served")
 	}
 }
 
 func TestTheKernelsMapStaysUnlessItIsOfAnotherClusterP11(t *testing.T) {
 	a, kernel, later := restarted(t)
-	expect(t, "the map for a lease", a.progress.appliedMap(), 0)
+	testenv.Equal(t, 0, a.progress.appliedMap(), "the map for a lease")
 	kernel.LeaseEnd = time.Time{}
-	expect(t, "the log reaches it", a.catchUp(a.Store.LastCommand()), errBehind)
+	assert.Equal(t, errBehind, a.catchUp(a.Store.LastCommand()), "the log reaches it")
 	broken := errors.New("netlink fails")
 	for _, k := range []brokenKernel{{kernel, broken, nil}, {kernel, nil, broken}} {
 		a.Kernel = k
-		expect(t, "error", a.apply(), broken)
-		expect(t, "map", a.progress.applied.Load(), later)
+		assert.Equal(t, broken, a.apply(), "error")
+		assert.Equal(t, later, a.progress.applied.Load(), "map")
 	}
 }
 
@@ -184,16 +186,16 @@ func TestAnOldSnapshotReplacesNoClaimP11(t *testing.T) {
 		a.Store = log
 		stays := func(when string, want bool) {
 			t.Helper()
-			expect(t, "error", a.apply(), nil)
-			expect(t, "the claim stays when "+when, kernel.Rules.Claim, want)
+			assert.NoError(t, a.apply())
+			assert.Equal(t, want, kernel.Rules.Claim, "the claim stays when "+when)
 		}
-		expect(t, "start", a.start(), nil)
+		assert.NoError(t, a.start(), "start")
 		stays("the snapshot is read", true)
 		h.Join("c", 1)
 		stays("the replay is under way", true)
 		end(log)
 		stays(name, false)
-		expect(t, "later entries are not awaited", a.claimedLog, 0)
+		testenv.Equal(t, 0, a.claimedLog, "later entries are not awaited")
 	}
 }
 
@@ -202,15 +204,15 @@ func TestACurrentSnapshotReplacesAClaimP11(t *testing.T) {
 	kernel.HasIndex, kernel.Rules.Claim = true, true
 	a := n.applier
 	a.Store = &longerLog{coordtest.NewStore(h), h.State.Index}
-	expect(t, "start", a.start(), nil)
-	expect(t, "error", a.apply(), nil)
-	expect(t, "the claim stays", kernel.Rules.Claim, false)
+	assert.NoError(t, a.start(), "start")
+	assert.NoError(t, a.apply())
+	assert.False(t, kernel.Rules.Claim, "the claim stays")
 }
 
 // A node that gives its history up has an empty state again.
 func TestAnEmptyStateReplacesNoClaimP11(t *testing.T) {
 	kernel := &coordtest.ModelKernel{Rules: spec.Ruleset{Claim: true}}
 	a := newNode("a", protocol.Timing{}, coordtest.NewHistory(t), kernel, &surroundings{}).applier
-	expect(t, "error", a.apply(), nil)
-	expect(t, "the claim stays", kernel.Rules.Claim, true)
+	assert.NoError(t, a.apply())
+	assert.True(t, kernel.Rules.Claim, "the claim stays")
 }

@@ -4,6 +4,8 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+
 	"earshot/coordinator/coordtest"
 	"earshot/nft/spec"
 	"earshot/raftstore/cluster"
@@ -41,6 +43,6 @@ func TestOnlyABucketWithOneLivingNodeIsRelayedToThatNodeU1(t *testing.T) {
 		cluster.Slot{Owner: "dead"},
 	)
 	sole := soleBuckets(st, m, map[string]spec.NodeMAC{"a": {2}, "dead": {4}})
-	expect(t, "the living owner's", sole[spec.NodeMAC{2}].String(), "0")
-	expect(t, "the dead owner's", sole[spec.NodeMAC{4}].String(), "")
+	assert.Equal(t, "0", sole[spec.NodeMAC{2}].String(), "the living owner's")
+	assert.Equal(t, "", sole[spec.NodeMAC{4}].String(), "the dead owner's")
 }

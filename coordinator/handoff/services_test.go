@@ -6,6 +6,8 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+
 	"earshot/coordinator/coordtest"
 	"earshot/hashmode"
 	"earshot/nft/spec"
@@ -69,5 +71,5 @@ func TestTheConfigNamesTheInterfacesOfInitialServices(t *testing.T) {
 	c, web := n.shared.Config, h.State.Services["web"].Definition
 	web.Interface = "bond7"
 	c.Initial = []cluster.Definition{web}
-	expect(t, "interfaces", New(c).Interfaces(h.State), []string{"bond7", "bond7"})
+	assert.Equal(t, []string{"bond7", "bond7"}, New(c).Interfaces(h.State), "interfaces")
 }

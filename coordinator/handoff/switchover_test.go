@@ -7,6 +7,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+
 	"earshot/coordinator/coordtest"
 	"earshot/coordinator/internal/view"
 	"earshot/coordinator/protocol"
@@ -42,7 +44,7 @@ func TestOneActiveNodeKnowsNoDrainO2O4(t *testing.T) {
 		st.Nodes["a"] = cluster.Node{Name: "a", NotReady: c.notReady}
 		opened := openBuckets{index: 5, hadLease: true, open: bucketSets{"db": hashmode.Range(0, 0)}}
 		rs := desired(st, "a", localFacts{progress: coordtest.Released("b", 5), opened: opened})
-		expect(t, name, !setsOf(rs, spec.Service.Heard)["db"].Empty(), c.open)
+		assert.Equal(t, c.open, !setsOf(rs, spec.Service.Heard)["db"].Empty(), name)
 	}
 }
 
@@ -55,9 +57,9 @@ func TestANodeThatStartsAloneGoesByItsClaimsStateO12(t *testing.T) {
 		s.view = view.New(log)
 		log.newest = &logged
 		s.start()
-		expect(s.t, "no claim", s.shared.served() == applied, true)
+		assert.True(s.t, s.shared.served() == applied, "no claim")
 		s.claim(&logged)
-		expect(s.t, "the claim's state counts", s.shared.served() == &logged, true)
+		assert.True(s.t, s.shared.served() == &logged, "the claim's state counts")
 	})
 }
 
@@ -84,11 +86,11 @@ func TestAFenceReachesTheHookWithoutTheApplierQ7R3(t *testing.T) {
 		s.hook = hook
 		s.defineDB("a", func(d *cluster.Definition) { d.RoleBy = "" })
 		s.start()
-		expect(s.t, "active before", hook.active.Load(), true)
+		assert.True(s.t, hook.active.Load(), "active before")
 		s.kernel.set(func() { s.kernel.ApplyError = errors.ErrUnsupported })
 		s.Fence(true)
 		s.pass(moment)
-		expect(s.t, "active", hook.active.Load(), false)
+		assert.False(s.t, hook.active.Load(), "active")
 	})
 }
 
@@ -97,12 +99,12 @@ func TestAClaimTakesARoleThroughItsStagesO11O12(t *testing.T) {
 		s.defineDB("b", survives)
 		s.start()
 		s.claim(s.store.State())
-		expect(s.t, "claimed roles", s.ClaimedRoles(), []string{"db"})
-		expect(s.t, "the lease ends", s.kernel.EndLease(), nil)
+		assert.Equal(s.t, []string{"db"}, s.ClaimedRoles(), "claimed roles")
+		assert.NoError(s.t, s.kernel.EndLease(), "the lease ends")
 		s.pass(time.Second)
 		s.CutRoles(time.Second)
 		s.pass(moment)
-		expect(s.t, "open after the cut", s.kernel.Service("db").Own.String(), "0")
+		assert.Equal(s.t, "0", s.kernel.Service("db").Own.String(), "open after the cut")
 	})
 }
 
@@ -111,7 +113,7 @@ func TestARestartedAgentResetsNoRoleThatTheKernelHasOpenO2P11(t *testing.T) {
 		s.defineDB("a")
 		s.kernel.inherit(s.store.State().Index, "db", 0)
 		s.start()
-		expect(s.t, "open", s.kernel.Service("db").Own.String(), "0")
-		s.kernel.set(func() { expect(s.t, "resets", len(s.kernel.Resets), 0) })
+		assert.Equal(s.t, "0", s.kernel.Service("db").Own.String(), "open")
+		s.kernel.set(func() { assert.Equal(s.t, 0, len(s.kernel.Resets), "resets") })
 	})
 }

@@ -4,6 +4,8 @@ import (
 	"log/slog"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+
 	"earshot/coordinator/coordtest"
 	"earshot/coordinator/readiness"
 	"earshot/internal/cause"
@@ -17,9 +19,9 @@ func TestUDPFlowsStayIfTheFaultIsOverP31(t *testing.T) {
 	n.shared.Readiness = ready
 	noRoute := map[string]string{"web": cause.RouteText}
 	ready.SetSegment(nil, noRoute)
-	expect(t, "before the log has it", n.udp.failsUDP(h.State, "web"), false)
+	assert.False(t, n.udp.failsUDP(h.State, "web"), "before the log has it")
 	h.Must(cluster.Command{SetReadiness: &cluster.SetReadiness{Node: "a", NotReady: noRoute}})
-	expect(t, "while it lasts", n.udp.failsUDP(h.State, "web"), true)
+	assert.True(t, n.udp.failsUDP(h.State, "web"), "while it lasts")
 	ready.SetSegment(nil, nil)
-	expect(t, "after the repair", n.udp.failsUDP(h.State, "web"), false)
+	assert.False(t, n.udp.failsUDP(h.State, "web"), "after the repair")
 }

@@ -8,8 +8,11 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+
 	"earshot/coordinator/coordtest"
 	"earshot/hashmode"
+	"earshot/internal/devtools/testenv"
 	"earshot/nft/spec"
 	"earshot/raftstore/cluster"
 )
@@ -71,7 +74,7 @@ func TestVerdictsOnGuardS17(t *testing.T) {
 			q.guard.on, q.guard.apart, q.guard.applied = true, true, true
 			q.guard.own = bucketSets{"web": hashmode.NewSet(0)}
 			c.change(q, p)
-			expect(t, "verdict", q.lookAt(t, p), c.want)
+			assert.Equal(t, c.want, q.lookAt(t, p), "verdict")
 		})
 	}
 }
@@ -79,16 +82,16 @@ func TestVerdictsOnGuardS17(t *testing.T) {
 func TestVerdictsWithoutAQuestionP24(t *testing.T) {
 	withQueue(t, "a segment of no flow", func(t *testing.T, q *queueTest, p *queuedPacket) {
 		p.Flow.Protocol = spec.TCP
-		expect(t, "verdict", q.lookAt(t, p), spec.Drop)
+		assert.Equal(t, spec.Drop, q.lookAt(t, p), "verdict")
 	})
 	withQueue(t, "the bucket has gone", func(t *testing.T, q *queueTest, p *queuedPacket) {
 		q.Pin("0", "a")
-		expect(t, "verdict", q.lookAt(t, p), spec.IfKnown)
+		assert.Equal(t, spec.IfKnown, q.lookAt(t, p), "verdict")
 	})
 	withQueue(t, "nobody else had a role, so age does not matter", func(t *testing.T, q *queueTest, p *queuedPacket) {
 		q.endDrain()
 		time.Sleep(2 * queueLimit)
-		expect(t, "verdict", q.lookAt(t, p), spec.Pass)
+		assert.Equal(t, spec.Pass, q.lookAt(t, p), "verdict")
 	})
 }
 
@@ -106,15 +109,15 @@ func TestAPacketRemembersWhoDidNotAnswerP24(t *testing.T) {
 			q.Board.Learn(coordtest.Released("a", 1000))
 			q.err = errors.New("nobody there")
 			for range 2 {
-				expect(t, "verdict without an answer", q.lookAt(t, p), noVerdict)
+				assert.Equal(t, noVerdict, q.lookAt(t, p), "verdict without an answer")
 				p = &q.waiting[0]
 			}
-			expect(t, "remembered", p.others, []string{"a"})
+			assert.Equal(t, []string{"a"}, p.others, "remembered")
 			q.err, q.around.uncut = nil, true
 			q.endDrain()
 			q.followDeaths(q.State, time.Now())
 			c.then(q, p)
-			expect(t, "verdict", q.lookAt(t, p), c.want)
+			assert.Equal(t, c.want, q.lookAt(t, p), "verdict")
 		})
 	}
 }
@@ -125,7 +128,7 @@ func TestABucketWaitsForItsOldestPacketP24(t *testing.T) {
 			q.withoutVerdict[id+7] = *p
 		}
 		for range 10 { // a map's order is random
-			expect(t, "oldest", q.undecided().oldest[bucketOf(p.QueuedPacket)], 7)
+			testenv.Equal(t, 7, q.undecided().oldest[bucketOf(p.QueuedPacket)], "oldest")
 		}
 	})
 }
@@ -134,15 +137,15 @@ func TestOnlyAWholeAnswerLetsAPacketPassP24(t *testing.T) {
 	withQueue(t, "the first of two nodes says nothing of the flow", func(t *testing.T, _ *queueTest, p *queuedPacket) {
 		one := flowQuery{queuedPacket: *p, nodes: []string{"a", "c"}, late: true}
 		_, complete := one.verdict(map[string]flowReply{"a": {cut: true}, "c": {has: map[spec.Flow]bool{p.Flow: false}}})
-		expect(t, "complete", complete, false)
+		assert.False(t, complete, "complete")
 	})
 	withQueue(t, "the service is gone", func(t *testing.T, q *queueTest, p *queuedPacket) {
-		expect(t, "outdated", flowQuery{queuedPacket: *p, asOf: q.State}.outdatedBy(cluster.NewState()), true)
+		assert.True(t, flowQuery{queuedPacket: *p, asOf: q.State}.outdatedBy(cluster.NewState()), "outdated")
 	})
 	withQueue(t, "a short answer", func(t *testing.T, q *queueTest, p *queuedPacket) {
 		q.around.hasFlows = func(string, []spec.Flow) ([]bool, error) { return nil, nil }
 		_, err := q.askNode(t.Context(), "a", []spec.Flow{p.Flow})
-		expect(t, "error", err, errShortReply)
+		assert.Equal(t, errShortReply, err, "error")
 	})
 	withQueue(t, "only the first part tells of a cut", func(t *testing.T, q *queueTest, _ *queuedPacket) {
 		var flows []spec.Flow
@@ -151,8 +154,8 @@ func TestOnlyAWholeAnswerLetsAPacketPassP24(t *testing.T) {
 		}
 		q.asking = func() { q.around.uncut = q.asked > 1 }
 		said, err := q.askNode(t.Context(), "a", flows)
-		expect(t, "error", err, nil)
-		expect(t, "cut", said.cut, true)
+		assert.NoError(t, err)
+		assert.True(t, said.cut, "cut")
 	})
 }
 
@@ -165,10 +168,10 @@ func TestAListAnswersForANodeThatRestartsP34(t *testing.T) {
 			_, known := q.lists.answer("a", one)
 			return known
 		}
-		expect(t, "without a list", known(listed), false)
+		assert.False(t, known(listed), "without a list")
 		list := flowList{released: q.State.Services["web"].Map.At(0).MovedAt - 1, fingerprints: []uint32{fingerprint(p.Flow)}}
 		q.lists.put(q.State, "a", list)
-		expect(t, "before the release", known(listed), false)
+		assert.False(t, known(listed), "before the release")
 		list.released++
 		q.lists.put(q.State, "a", list)
 
@@ -177,25 +180,25 @@ func TestAListAnswersForANodeThatRestartsP34(t *testing.T) {
 		syn.Flow.Protocol = spec.TCP
 		late.late = true
 		early.asOf = running
-		expect(t, "after the drain", known(late), false)
-		expect(t, "while its agent runs", known(early), false)
+		assert.False(t, known(late), "after the drain")
+		assert.False(t, known(early), "while its agent runs")
 		q.theirs[syn.Flow], q.around.uncut = true, true
 		want := flowReply{has: map[spec.Flow]bool{listed.Flow: true, other.Flow: false, syn.Flow: true}, cut: true}
-		expect(t, "answer", q.askAll(t.Context(), []flowQuery{listed, other, syn})["a"], want)
+		assert.Equal(t, want, q.askAll(t.Context(), []flowQuery{listed, other, syn})["a"], "answer")
 		ended, cancel := context.WithCancel(t.Context())
 		cancel()
-		expect(t, "while the agent ends", q.askAll(ended, []flowQuery{listed, syn})["a"].has[listed.Flow], true)
+		assert.True(t, q.askAll(ended, []flowQuery{listed, syn})["a"].has[listed.Flow], "while the agent ends")
 	})
 }
 
 func TestADeathShowsBetweenAnyTwoStatesP24(t *testing.T) {
 	dead := cluster.Node{Name: "a", Failed: true, Changed: 9}
-	expect(t, "the first state", hasDied(nil, dead), true)
+	assert.True(t, hasDied(nil, dead), "the first state")
 	last := cluster.NewState()
-	expect(t, "joined and died", hasDied(last, dead), true)
+	assert.True(t, hasDied(last, dead), "joined and died")
 	last.Nodes["a"] = cluster.Node{Name: "a", Failed: true, Changed: 5}
-	expect(t, "back, and dead again", hasDied(last, dead), true)
-	expect(t, "only back", hasDied(last, cluster.Node{Name: "a", Changed: 9}), false)
+	assert.True(t, hasDied(last, dead), "back, and dead again")
+	assert.False(t, hasDied(last, cluster.Node{Name: "a", Changed: 9}), "only back")
 }
 
 func TestADeadNodeMayHaveHadWhatMovedUnseenP24(t *testing.T) {
@@ -207,7 +210,7 @@ func TestADeadNodeMayHaveHadWhatMovedUnseenP24(t *testing.T) {
 		"0-1": {Map: last.Map, Remapped: 7},
 		"0-2": {Map: coordtest.MapOf(slot, slot, slot)},
 	} {
-		expect(t, "buckets", mayHaveHad([]string{"a"}, last, now).String(), want)
+		assert.Equal(t, want, mayHaveHad([]string{"a"}, last, now).String(), "buckets")
 	}
 }
 
@@ -219,12 +222,12 @@ func TestWhichPacketsADeadNodeMayHaveAnsweredP24(t *testing.T) {
 			time.Sleep(time.Millisecond)
 			q.Die(name)
 			a.look(q.State, time.Now())
-			expect(t, "read before the death of "+name, a.mayHaveServed(q.State, *p, stepAsk, time.Now()), true)
+			assert.True(t, a.mayHaveServed(q.State, *p, stepAsk, time.Now()), "read before the death of "+name)
 		}
-		expect(t, "judged while it waits", a.mayHaveServed(q.State, *p, stepWait, time.Now()), false)
+		assert.False(t, a.mayHaveServed(q.State, *p, stepWait, time.Now()), "judged while it waits")
 		p.came = time.Now()
 		a.index = q.State.Services["web"].Map.At(0).MovedAt
-		expect(t, "read later, and the death moved its bucket", a.mayHaveServed(q.State, *p, stepPass, time.Now()), true)
+		assert.True(t, a.mayHaveServed(q.State, *p, stepPass, time.Now()), "read later, and the death moved its bucket")
 	})
 }
 
@@ -235,6 +238,6 @@ func TestAPacketRemembersTheFirstStateWithAFormerOwnerP24(t *testing.T) {
 	p := queuedPacket{QueuedPacket: spec.QueuedPacket{Service: "db"}}
 	p.noteOthers(first, "a")
 	p.noteOthers(later, "a")
-	expect(t, "others", p.others, []string{"b", "c"})
-	expect(t, "since the first state", p.since == first, true)
+	assert.Equal(t, []string{"b", "c"}, p.others, "others")
+	assert.True(t, p.since == first, "since the first state")
 }

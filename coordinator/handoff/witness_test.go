@@ -5,6 +5,8 @@ import (
 	"testing"
 	"testing/synctest"
 
+	"github.com/stretchr/testify/assert"
+
 	"earshot/coordinator/coordtest"
 	"earshot/coordinator/protocol"
 	"earshot/nft/spec"
@@ -48,8 +50,6 @@ func TestAWitnessTellsWhichMapItHas(t *testing.T) {
 			t.Errorf("its flows: %v, %v", mine, err)
 		}
 		cancel()
-		if err := <-done; err != nil {
-			t.Error(err)
-		}
+		assert.NoError(t, <-done)
 	})
 }

@@ -1,6 +1,10 @@
 package health
 
-import "testing"
+import (
+	"testing"
+
+	"github.com/stretchr/testify/require"
+)
 
 func TestABlindPortIsNamedUnlessAnotherCheckTestsIt(t *testing.T) {
 	for _, tt := range []struct {
@@ -17,9 +21,7 @@ func TestABlindPortIsNamedUnlessAnotherCheckTestsIt(t *testing.T) {
 		m := NewMonitor(nil, quiet())
 		m.Locate(map[string]Service{"dns": {Has: func(_ string, n uint16) bool { return n == 53 || n == 80 }}})
 		err := m.Set(map[string][]Spec{"dns": {{Kind: kindSocket, Target: "tcp/53"}, tt.other}})
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, err)
 		s := m.services["dns"]
 		s.verdict.State = Passing
 		for attempt, want := range []string{"", "", tt.want, tt.want, ""} {

@@ -11,6 +11,9 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"earshot/internal/sockets"
 )
 
@@ -91,29 +94,22 @@ func TestWhatAConnectionShowsOfItsServer(t *testing.T) {
 
 func TestAServerWhoseOnlyWorkerHasARequestIsBusy(t *testing.T) {
 	ln, err := net.Listen("tcp4", ":0")
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	defer ln.Close()
 	client := net.Dialer{LocalAddr: &net.TCPAddr{IP: net.IPv4(127, 0, 0, 2)}} // no address of an interface
 	for range 2 {
 		conn, err := client.Dial("tcp", fmt.Sprint("127.0.0.1:", portOf(ln.Addr())))
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, err)
 		defer conn.Close()
-		if _, err := conn.Write([]byte("x")); err != nil {
-			t.Fatal(err)
-		}
+		_, err = conn.Write([]byte("x"))
+		require.NoError(t, err)
 	}
 	spec := Spec{Kind: kindSocket, Target: fmt.Sprint("tcp/", portOf(ln.Addr())), Timeout: 200 * time.Millisecond}
 	if err := spec.Try(t.Context()); err == nil {
 		t.Error("a server that accepts nothing passes")
 	}
 	worker, err := ln.Accept()
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	defer worker.Close()
 	if _, err := worker.Read(make([]byte, 1)); err != nil {
 		t.Fatal(err)
@@ -123,9 +119,7 @@ func TestAServerWhoseOnlyWorkerHasARequestIsBusy(t *testing.T) {
 			break
 		}
 	}
-	if err != nil {
-		t.Error(err)
-	}
+	assert.NoError(t, err)
 	for _, asksRole := range []bool{false, true} { // an excuse is no proof of a primary
 		synctest.Test(t, func(t *testing.T) {
 			c, _ := newCheck(spec, nil)

@@ -10,24 +10,21 @@ import (
 	"testing"
 
 	"github.com/miekg/dns"
+	"github.com/stretchr/testify/require"
 )
 
 // nameServer starts a name server at a free port, for UDP and TCP.
 func nameServer(t *testing.T, handler dns.HandlerFunc) string {
 	t.Helper()
 	packets, err := net.ListenPacket("udp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	address := packets.LocalAddr().String()
 	stream, err := net.Listen("tcp", address)
 	if errors.Is(err, syscall.EADDRINUSE) { // the port was free for UDP only
 		defer packets.Close()
 		return nameServer(t, handler)
 	}
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	for _, s := range []*dns.Server{{PacketConn: packets, Handler: handler}, {Listener: stream, Handler: handler}} {
 		go func() { _ = s.ActivateAndServe() }()
 	}

@@ -12,6 +12,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/require"
 	"golang.org/x/sys/unix"
 
 	"earshot/coordinator/subprocess"
@@ -80,9 +81,7 @@ func TestExecLeavesNoProcess(t *testing.T) {
 			}
 			var pids []int
 			for ; len(pids) != 4; spec.Timeout *= 2 { // a busy machine does not start them all in time
-				if err := os.WriteFile(list, nil, 0o600); err != nil {
-					t.Fatal(err)
-				}
+				require.NoError(t, os.WriteFile(list, nil, 0o600))
 				if got := once(t, spec); (got == "") != (name == "well") {
 					t.Errorf("the verdict is %q", got)
 				}
@@ -100,15 +99,11 @@ func TestExecLeavesNoProcess(t *testing.T) {
 func readPids(t *testing.T, file string) []int {
 	t.Helper()
 	text, err := os.ReadFile(file)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	var pids []int
 	for _, word := range strings.Fields(string(text)) {
 		pid, err := strconv.Atoi(word)
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, err)
 		pids = append(pids, pid)
 	}
 	return pids
@@ -191,9 +186,7 @@ func TestExecLeavesNothingInTheAgent(t *testing.T) {
 			judges(t, spec, "")
 		}
 		entries, err := os.ReadDir("/proc/self/fd")
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, err)
 		return len(entries), runtime.NumGoroutine()
 	}
 	files, goroutines := run(3)

@@ -7,6 +7,8 @@ import (
 	"path/filepath"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 	"golang.org/x/sys/unix"
 
 	"earshot/internal/devtools/testenv"
@@ -34,17 +36,13 @@ func TestFile(t *testing.T) {
 // Opening a pipe without a writer would block.
 func TestFileDoesNotWaitForAPipe(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "pipe")
-	if err := unix.Mkfifo(path, 0o600); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, unix.Mkfifo(path, 0o600))
 	judges(t, Spec{Kind: kindFile, Target: path, Expect: "x"}, "not a regular file")
 }
 
 func write(t *testing.T, path, text string) {
 	t.Helper()
-	if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, os.WriteFile(path, []byte(text), 0o600))
 }
 
 // program copies a program to a new file with that name.
@@ -55,9 +53,7 @@ func program(t *testing.T, name string) string {
 		t.Skip(err)
 	}
 	path := filepath.Join(t.TempDir(), name)
-	if err := os.WriteFile(path, data, 0o700); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, os.WriteFile(path, data, 0o700))
 	return path
 }
 
@@ -72,21 +68,15 @@ func TestProcess(t *testing.T) {
 			if err := a.once(t.Context()); err == nil {
 				t.Fatal("it runs before its start")
 			}
-			if err := cmd.Start(); err != nil {
-				t.Fatal(err)
-			}
+			require.NoError(t, cmd.Start())
 			pidFile := filepath.Join(t.TempDir(), "pid")
 			write(t, pidFile, fmt.Sprintf(" %d\n", cmd.Process.Pid))
 			byFile := Spec{Kind: kindProcess, Target: pidFile}
 			for range 2 { // the second time it is known where to look
-				if err := a.once(t.Context()); err != nil {
-					t.Error(err)
-				}
+				assert.NoError(t, a.once(t.Context()))
 				judges(t, byFile, "")
 			}
-			if err := cmd.Process.Kill(); err != nil {
-				t.Fatal(err)
-			}
+			require.NoError(t, cmd.Process.Kill())
 			// Also while it is a zombie.
 			testenv.Eventually(t, "the process is no more", func() bool { return a.once(t.Context()) != nil })
 			judges(t, byFile, "does not run")

@@ -12,6 +12,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/stretchr/testify/require"
 )
 
 const (
@@ -101,9 +103,7 @@ func TestEachKindOfCheckThatCanTellAReplica(t *testing.T) {
 	}
 	file := filepath.Join(t.TempDir(), "role")
 	err := os.WriteFile(file, []byte("standby\n"), 0o600)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	for want, specs := range map[bool][]Spec{
 		true: {
 			{Kind: kindHTTP, Target: page(503, patroniReplica)},

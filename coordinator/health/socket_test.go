@@ -6,28 +6,24 @@ import (
 	"net"
 	"net/netip"
 	"testing"
+
+	"github.com/stretchr/testify/require"
 )
 
 func portOf(a net.Addr) uint16 { return netip.MustParseAddrPort(a.String()).Port() }
 
 func TestASocketCheckFindsAStoppedAndAHungTCPServer(t *testing.T) {
 	ln, err := net.Listen("tcp", ":0")
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	defer ln.Close()
 	spec := Spec{Kind: kindSocket, Target: fmt.Sprint("tcp/", portOf(ln.Addr()))}
 	judges(t, spec, "")
 	client, err := net.Dial("tcp", fmt.Sprint("127.0.0.1:", portOf(ln.Addr())))
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	defer client.Close()
 	judges(t, short(spec), "hangs")
 	conn, err := ln.Accept()
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	defer conn.Close()
 	judges(t, spec, "")
 	ln.Close()
@@ -36,20 +32,16 @@ func TestASocketCheckFindsAStoppedAndAHungTCPServer(t *testing.T) {
 
 func TestASocketCheckFindsAStoppedAndAHungUDPServer(t *testing.T) {
 	server, err := net.ListenPacket("udp4", ":0")
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	defer server.Close()
 	port := portOf(server.LocalAddr())
 	spec := Spec{Kind: kindSocket, Target: fmt.Sprint(port, "/UDP")}
 	judges(t, spec, "")
-	if _, err := server.WriteTo([]byte("x"), &net.UDPAddr{IP: net.IPv4(127, 0, 0, 1), Port: int(port)}); err != nil {
-		t.Fatal(err)
-	}
+	_, err = server.WriteTo([]byte("x"), &net.UDPAddr{IP: net.IPv4(127, 0, 0, 1), Port: int(port)})
+	require.NoError(t, err)
 	judges(t, short(spec), "hangs")
-	if _, _, err := server.ReadFrom(make([]byte, 1)); err != nil {
-		t.Fatal(err)
-	}
+	_, _, err = server.ReadFrom(make([]byte, 1))
+	require.NoError(t, err)
 	judges(t, spec, "")
 	server.Close()
 	judges(t, spec, "no server listens")
@@ -90,9 +82,7 @@ func TestABusyServerPassesASocketCheck(t *testing.T) {
 func TestListenersKnowTheirFamilies(t *testing.T) {
 	for network, want := range map[string][2]bool{"tcp": {true, true}, "tcp4": {true, false}, "tcp6": {false, true}} {
 		ln, err := net.Listen(network, ":0")
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, err)
 		all, err := Listeners("tcp", portOf(ln.Addr()))
 		ln.Close()
 		if err != nil || len(all) == 0 {

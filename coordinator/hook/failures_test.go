@@ -8,6 +8,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/require"
+
 	"earshot/coordinator/event"
 	"earshot/internal/warning"
 )
@@ -28,9 +30,7 @@ func TestAFailedHookIsAProblemUntilItSucceedsOrIsSetAgain(t *testing.T) {
 	if all := warning.Texts(s.Warnings()); strings.Contains(all[0], "secret") || strings.Contains(all[0], "sandbox") {
 		t.Errorf("the problems are %q", all)
 	}
-	if err := os.WriteFile(filepath.Join(s.dir, "good"), nil, 0o600); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, os.WriteFile(filepath.Join(s.dir, "good"), nil, 0o600))
 	s.tell(gain("n1", "1"))
 	s.warns("")
 

@@ -13,6 +13,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/require"
+
 	"earshot/coordinator/event"
 	"earshot/coordinator/subprocess"
 	"earshot/internal/devtools/testenv"
@@ -54,9 +56,7 @@ func newStage(t *testing.T, timeout time.Duration, commands map[event.Type]strin
 	s.Hooks = New("n1", "/run/x.sock", &subprocess.Runner{}, slog.New(slog.NewTextHandler(s.log, nil)))
 	s.Set(s.commands(timeout, commands))
 	l, err := s.hub.Listen()
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	ctx, cancel := context.WithCancel(t.Context())
 	done := make(chan struct{})
 	go func() {
@@ -171,9 +171,7 @@ func TestOrder(t *testing.T) {
 	if s.file("lose") != "" {
 		t.Error("the hook that hangs has ended")
 	}
-	if err := os.WriteFile(filepath.Join(s.dir, "go"), nil, 0o600); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, os.WriteFile(filepath.Join(s.dir, "go"), nil, 0o600))
 	s.eventually("it goes on", func() bool { return s.file("lose") != "" })
 }
 
@@ -222,9 +220,7 @@ func TestSlowHookMissesEvents(t *testing.T) {
 	if n := strings.Count(s.log.String(), "too slow"); n != 1 {
 		t.Errorf("told %d times", n)
 	}
-	if err := os.WriteFile(filepath.Join(s.dir, "go"), nil, 0o600); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, os.WriteFile(filepath.Join(s.dir, "go"), nil, 0o600))
 	s.eventually("the last one ran", func() bool { return strings.HasSuffix(s.file("gain"), fmt.Sprintf("%d 7\n", maxQueued+1)) })
 	if lines := strings.Count(s.file("gain"), "\n"); lines != maxQueued+1 {
 		t.Errorf("%d runs", lines)

@@ -5,6 +5,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+
 	"earshot/coordinator/coordtest"
 	"earshot/coordinator/protocol"
 	"earshot/raftstore/cluster"
@@ -22,27 +24,27 @@ func TestAClaimIsEnteredAfterThePeersGrantsS12(t *testing.T) {
 		"the agent ends":           {sceneParts{claimant: "b", silent: true}, sceneLease, errClaimOver},
 	} {
 		inScene(t, name, func(s *scene) {
-			s.wantError("grant", s.renew(s.request("a")), nil)
+			assert.NoError(s.t, s.renew(s.request("a")), "grant")
 			granted := time.Now()
 			s.parts = c.parts
 			ctx, cancel := context.WithTimeout(s.t.Context(), c.patience)
 			defer cancel()
 			dead := cluster.NodeDead{Node: "a", Term: sceneTerm, Epoch: s.history.State.Epoch}
-			s.wantError("commit", s.commitClaim(ctx, "b", cluster.Command{NodeDead: &dead}), c.want)
-			s.want("wait", time.Since(granted), min(sceneWait, c.patience))
-			s.want("dead", s.history.State.Nodes["a"].Failed, c.want == nil)
-			s.wantError("a grant afterwards", s.renew(s.request("a")), nil)
+			assert.ErrorIs(s.t, s.commitClaim(ctx, "b", cluster.Command{NodeDead: &dead}), c.want, "commit")
+			assert.Equal(s.t, min(sceneWait, c.patience), time.Since(granted), "wait")
+			assert.Equal(s.t, c.want == nil, s.history.State.Nodes["a"].Failed, "dead")
+			assert.NoError(s.t, s.renew(s.request("a")), "a grant afterwards")
 		})
 	}
 	inScene(t, "the leader's own claim", func(s *scene) {
 		s.parts.claimant = "a"
-		s.want("claimant", s.claimant(), "a")
+		assert.Equal(s.t, "a", s.claimant(), "claimant")
 		s.wantDeathAfter(sceneWait)
 		dead := cluster.Command{NodeDead: &cluster.NodeDead{Node: "b"}}
-		s.wantError("a second death", s.commitClaim(s.t.Context(), "a", dead), errDeclaredDead)
+		assert.ErrorIs(s.t, s.commitClaim(s.t.Context(), "a", dead), errDeclaredDead, "a second death")
 		before := s.history.State.Index
-		s.wantError("another step", s.commitClaim(s.t.Context(), "a", cluster.Command{NoOp: &cluster.NoOp{}}), nil)
-		s.want("it is committed", s.history.State.Index, before+1)
+		assert.NoError(s.t, s.commitClaim(s.t.Context(), "a", cluster.Command{NoOp: &cluster.NoOp{}}), "another step")
+		assert.Equal(s.t, before+1, s.history.State.Index, "it is committed")
 	})
 }
 
@@ -50,25 +52,25 @@ func TestAClaimantGetsNoGrantBeforeTheLogHasItsRolesS12(t *testing.T) {
 	inScene(t, "b claims", func(s *scene) {
 		r := s.request("b")
 		r.Claims = true
-		s.wantError("its peer lives", s.renew(r), errClaims)
+		assert.ErrorIs(s.t, s.renew(r), errClaims, "its peer lives")
 		s.history.Die("a")
 		for range 5 { // it follows no map meanwhile
-			s.wantError("its peer is dead", s.renew(r), nil)
+			assert.NoError(s.t, s.renew(r), "its peer is dead")
 			time.Sleep(sceneLease / 2)
 		}
 		db := database()
 		db.Buckets = 1
 		s.history.State.Services["db"] = db
 		r.Roles = map[string]protocol.Role{"db": {}}
-		s.wantError("it may still take a role", s.renew(r), errClaims)
+		assert.ErrorIs(s.t, s.renew(r), errClaims, "it may still take a role")
 		r.Knows = s.history.State.Index
-		s.wantError("it has taken none", s.renew(r), nil)
+		assert.NoError(s.t, s.renew(r), "it has taken none")
 		r.Roles["db"] = protocol.Role{Claimed: true}
-		s.wantError("it has taken one", s.renew(r), errClaims)
+		assert.ErrorIs(s.t, s.renew(r), errClaims, "it has taken one")
 		s.parts.claimant, s.parts.silent = "b", true
 		s.enterClaim(s.t.Context())
-		s.want("the active node", s.history.State.Services["db"].Map.At(0).Owner, "b")
-		s.wantError("the log has that", s.renew(r), nil)
+		assert.Equal(s.t, "b", s.history.State.Services["db"].Map.At(0).Owner, "the active node")
+		assert.NoError(s.t, s.renew(r), "the log has that")
 	})
 }
 
@@ -85,8 +87,8 @@ func TestAThirdNodeGetsNoGrantBesideAClaimS23(t *testing.T) {
 			s.history.Join("c", 1)
 			s.history.State.Pair.Nodes = []string{"a", "b"}
 			s.parts = c.parts
-			s.wantError("the third node", s.renew(s.request("c")), c.want)
-			s.wantError("a node of the pair", s.renew(s.request("b")), nil)
+			assert.ErrorIs(s.t, s.renew(s.request("c")), c.want, "the third node")
+			assert.NoError(s.t, s.renew(s.request("b")), "a node of the pair")
 		})
 	}
 }
@@ -105,10 +107,10 @@ func TestOnlyALeaderThatYieldsMayLeaveItsGrantsUnusedP5(t *testing.T) {
 			r := s.request(c.node)
 			r.NoLease = true
 			for range 3 {
-				s.wantError("at first", s.renew(r), nil)
+				assert.NoError(s.t, s.renew(r), "at first")
 				time.Sleep(sceneLease / 2)
 			}
-			s.wantError("after a lease", s.renew(r), c.want)
+			assert.ErrorIs(s.t, s.renew(r), c.want, "after a lease")
 		})
 	}
 }
@@ -122,9 +124,9 @@ func database(barred ...string) cluster.Service {
 func TestALeaderInDoubtOfItsHistoryGrantsNothingP40(t *testing.T) {
 	inScene(t, "held and released", func(s *scene) {
 		s.HoldGrants(true)
-		s.wantError("in doubt", s.renew(s.request("a")), protocol.ErrNotReady)
+		assert.ErrorIs(s.t, s.renew(s.request("a")), protocol.ErrNotReady, "in doubt")
 		s.HoldGrants(false)
-		s.wantError("afterwards", s.renew(s.request("a")), nil)
+		assert.NoError(s.t, s.renew(s.request("a")), "afterwards")
 	})
 }
 
@@ -135,7 +137,7 @@ func TestTheLeaderKeepsTheServicesBesideItsPeersClaimS12(t *testing.T) {
 		s.history.Replan()
 		s.parts.claimant, s.parts.silent = "b", true
 		s.enterClaim(s.t.Context())
-		s.want("a's buckets of web", s.history.Counts("web")["a"], 0)
-		s.want("a's buckets of db", s.history.Counts("db")["a"], 2)
+		assert.Equal(s.t, 0, s.history.Counts("web")["a"], "a's buckets of web")
+		assert.Equal(s.t, 2, s.history.Counts("db")["a"], "a's buckets of db")
 	})
 }

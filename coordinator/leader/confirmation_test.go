@@ -5,6 +5,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+
 	"earshot/coordinator/protocol"
 	"earshot/raftstore/cluster"
 )
@@ -40,28 +42,28 @@ func TestAGrantNeedsAConfirmationP2(t *testing.T) {
 			s.raft.voters = "ab"
 			c.change(s)
 			_, err := s.Grant(s.t.Context(), s.request("b"))
-			s.wantError("grant", err, c.want)
+			assert.ErrorIs(s.t, err, c.want, "grant")
 		})
 	}
 	inScene(t, "no answer fits two rounds", func(s *scene) {
 		s.raft.voters = "ab"
 		for range 2 {
-			s.wantError("round", s.ConfirmedBy(sceneTerm, s.raft.Servers()), nil)
+			assert.NoError(s.t, s.ConfirmedBy(sceneTerm, s.raft.Servers()), "round")
 		}
-		s.want("the same nonce", s.probes[0].Nonce == s.probes[1].Nonce, false)
+		assert.False(s.t, s.probes[0].Nonce == s.probes[1].Nonce, "the same nonce")
 	})
 	inScene(t, "a follower probes nobody", func(s *scene) {
 		s.raft.voters = "ab"
 		stepDown(sceneTerm + 1)(s)
 		_, err := s.Grant(s.t.Context(), s.request("b"))
-		s.wantError("grant", err, protocol.ErrNotLeader)
-		s.want("probes", len(s.probes), 0)
-		s.wantError("a request that was confirmed before", s.renew(s.request("b")), protocol.ErrNotLeader)
+		assert.ErrorIs(s.t, err, protocol.ErrNotLeader, "grant")
+		assert.Equal(s.t, 0, len(s.probes), "probes")
+		assert.ErrorIs(s.t, s.renew(s.request("b")), protocol.ErrNotLeader, "a request that was confirmed before")
 	})
 	inScene(t, "a round confirms only its own term", func(s *scene) {
-		go func() { s.wantError("this term", s.quorum.confirm(s.t.Context(), sceneTerm), nil) }()
+		go func() { assert.NoError(s.t, s.quorum.confirm(s.t.Context(), sceneTerm), "this term") }()
 		time.Sleep(time.Millisecond)
-		s.wantError("the term before", s.quorum.confirm(s.t.Context(), sceneTerm-1), errNoQuorum)
+		assert.ErrorIs(s.t, s.quorum.confirm(s.t.Context(), sceneTerm-1), errNoQuorum, "the term before")
 	})
 }
 
@@ -71,18 +73,18 @@ func TestARequestCountsFromItsArrivalP1V3(t *testing.T) {
 		s.raft.voters, s.answer = "ab", slowVoter(sceneLease/20)
 		came := time.Now()
 		_, err := s.Grant(s.t.Context(), s.request("b"))
-		s.wantError("grant", err, nil)
+		assert.NoError(s.t, err, "grant")
 		s.wantDeathAfter(sceneWait - time.Since(came))
 	})
 	inScene(t, "one that was overtaken is no snapshot's", func(s *scene) {
 		r := s.request("b")
 		r.Lease, r.Number = sceneLease, 2
-		s.wantError("the later one", s.renew(r), nil)
+		assert.NoError(s.t, s.renew(r), "the later one")
 		time.Sleep(sceneLease * 9 / 10)
 		s.raft.voters, s.answer = "ab", slowVoter(sceneLease/4)
 		r.Number = 1
 		_, err := s.Grant(s.t.Context(), r)
-		s.wantError("the earlier one", err, nil)
+		assert.NoError(s.t, err, "the earlier one")
 	})
 }
 
@@ -90,10 +92,10 @@ func TestAGrantPassesOnHowFarTheOthersAreP13(t *testing.T) {
 	inScene(t, "b has released", func(s *scene) {
 		r := s.request("b")
 		r.Released = r.Applied
-		s.wantError("b's grant", s.renew(r), nil)
+		assert.NoError(s.t, s.renew(r), "b's grant")
 		g, err := s.Grant(s.t.Context(), s.request("a"))
-		s.wantError("a's grant", err, nil)
-		s.want("released", g.Progress["b"].Released, r.Released)
+		assert.NoError(s.t, err, "a's grant")
+		assert.Equal(s.t, r.Released, g.Progress["b"].Released, "released")
 	})
 }
 
@@ -124,7 +126,7 @@ func (s *scene) heartbeatBringsRequest(server string) {
 	r := s.request("b")
 	r.Confirms = sceneTerm
 	message, err := json.Marshal(r)
-	s.wantError("encode", err, nil)
+	assert.NoError(s.t, err, "encode")
 	s.Confirmed(sceneTerm, server, time.Now(), message)
 }
 
@@ -134,12 +136,12 @@ func TestWhichRequestsHeartbeatsConfirmP2(t *testing.T) {
 	inScene(t, "none from another server", func(s *scene) {
 		s.Confirmed(sceneTerm, "id-b", time.Now(), nil)
 		s.heartbeatBringsRequest("id-c")
-		s.want("granted", s.heartbeatGrants(), false)
+		assert.False(s.t, s.heartbeatGrants(), "granted")
 	})
 	inScene(t, "none once this node knows a later term", func(s *scene) {
 		s.raft.Lead.Term++
 		s.heartbeatBringsRequest("id-b")
-		s.want("granted", s.heartbeatGrants(), false)
+		assert.False(s.t, s.heartbeatGrants(), "granted")
 	})
 	inScene(t, "none from before the term's first entry", func(s *scene) {
 		s.raft.voters = "abcde"
@@ -147,7 +149,7 @@ func TestWhichRequestsHeartbeatsConfirmP2(t *testing.T) {
 		s.heartbeatBringsRequest("id-b")
 		s.leases.setReady(sceneTerm)
 		s.Confirmed(sceneTerm, "id-c", time.Now(), nil)
-		s.want("granted", s.heartbeatGrants(), false)
+		assert.False(s.t, s.heartbeatGrants(), "granted")
 	})
 	inScene(t, "late and empty answers take nothing back", func(s *scene) {
 		s.raft.voters = "acdef"
@@ -155,9 +157,9 @@ func TestWhichRequestsHeartbeatsConfirmP2(t *testing.T) {
 		s.Confirmed(sceneTerm, "id-b", time.Now(), nil)
 		s.Confirmed(sceneTerm, "id-c", time.Now(), nil)
 		s.Confirmed(sceneTerm, "id-c", time.Now().Add(-time.Second), nil)
-		s.want("granted by two of five", s.heartbeatGrants(), false)
+		assert.False(s.t, s.heartbeatGrants(), "granted by two of five")
 		s.Confirmed(sceneTerm, "id-d", time.Now(), nil)
-		s.want("granted by three", s.heartbeatGrants(), true)
+		assert.True(s.t, s.heartbeatGrants(), "granted by three")
 	})
 	for name, confirms := range map[string]bool{"probes confirm the rest": true, "unless voters refuse": false} {
 		inScene(t, name, func(s *scene) {
@@ -168,9 +170,9 @@ func TestWhichRequestsHeartbeatsConfirmP2(t *testing.T) {
 			go func() { _ = s.confirmRequests(s.t.Context()) }() // it ends with the test
 			s.heartbeatBringsRequest("id-b")
 			time.Sleep(s.timing.Renew)
-			s.want("granted", s.heartbeatGrants(), confirms)
+			assert.Equal(s.t, confirms, s.heartbeatGrants(), "granted")
 			s.Confirmed(sceneTerm, "id-c", time.Now(), nil)
-			s.want("granted by a later heartbeat", s.heartbeatGrants(), !confirms)
+			assert.Equal(s.t, !confirms, s.heartbeatGrants(), "granted by a later heartbeat")
 		})
 	}
 	inScene(t, "probes under way confirm none", func(s *scene) {
@@ -187,7 +189,7 @@ func TestWhichRequestsHeartbeatsConfirmP2(t *testing.T) {
 		time.Sleep(time.Until(second))
 		s.heartbeatBringsRequest("id-b")
 		time.Sleep(s.timing.Renew)
-		s.want("granted", s.heartbeatGrants(), false)
+		assert.False(s.t, s.heartbeatGrants(), "granted")
 	})
 }
 
@@ -207,8 +209,8 @@ func TestTheLatestAnswerToAFormerLeaderCountsP6(t *testing.T) {
 		}
 		asked := time.Now()
 		last, err := s.quorum.lastConfirmation(sceneTerm)
-		s.wantError("probes", err, nil)
-		s.want("age", asked.Sub(last), time.Second)
+		assert.NoError(s.t, err, "probes")
+		assert.Equal(s.t, time.Second, asked.Sub(last), "age")
 	})
 	inScene(t, "but only in its term", func(s *scene) {
 		s.leases.setFormerConfirmed(sceneTerm-1, "b", time.Now().Add(-time.Minute))
@@ -235,8 +237,8 @@ func TestACommandWaitsForASecondDiskI5(t *testing.T) {
 			s.raft.voters, s.raft.copiedAt = c.servers, began.Add(c.copy)
 			s.raft.OnPropose = func(cluster.Command) { s.raft.Lead = c.afterCommit }
 			_, err := s.Propose(s.t.Context(), cluster.Command{SetOut: &cluster.SetOut{Node: "b"}})
-			s.wantError("command", err, nil)
-			s.want("wait", time.Since(began).Truncate(copying), c.want)
+			assert.NoError(s.t, err, "command")
+			assert.Equal(s.t, c.want, time.Since(began).Truncate(copying), "wait")
 		})
 	}
 }

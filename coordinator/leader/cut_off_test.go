@@ -4,6 +4,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+
 	"earshot/coordinator/protocol"
 )
 
@@ -30,7 +32,7 @@ func TestTheGraceOfARoleBeginsAgainAfterTheLeaderWasCutOffG3O9(t *testing.T) {
 		for _, owner := range []string{"a", "a", "a", "b"} {
 			s.report("b", protocol.Role{Passes: 1})
 			s.commitRoles(s.t.Context(), time.Now())
-			s.want("owner", s.history.State.Services["db"].Map.At(0).Owner, owner)
+			assert.Equal(s.t, owner, s.history.State.Services["db"].Map.At(0).Owner, "owner")
 			time.Sleep(time.Second)
 		}
 	})

@@ -4,6 +4,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+
 	"earshot/coordinator/protocol"
 	"earshot/raftstore/cluster"
 )
@@ -13,11 +15,11 @@ func TestNothingIsDecidedBeforeTheFirstEntryOfTheTermP3(t *testing.T) {
 		s.leases.begin(sceneTerm+1, time.Now(), time.Time{})
 		s.leases.setReady(sceneTerm)
 		time.Sleep(time.Second)
-		s.want("dead before the entry", s.declaresB(), false)
+		assert.False(s.t, s.declaresB(), "dead before the entry")
 		s.leases.setReady(sceneTerm + 1)
 		s.leases.setReady(sceneTerm)
-		s.wantError("a request of the term before", s.renew(s.request("b")), protocol.ErrNotLeader)
-		s.want("dead after the entry", s.declaresB(), true)
+		assert.ErrorIs(s.t, s.renew(s.request("b")), protocol.ErrNotLeader, "a request of the term before")
+		assert.True(s.t, s.declaresB(), "dead after the entry")
 	})
 }
 
@@ -31,8 +33,8 @@ func TestOnlyALivingNodeGoesOnUnderItsMapP3(t *testing.T) {
 			r := s.request("b")
 			r.GoesOn, r.Applied = true, s.b().Changed
 			g, err := s.grant(time.Now(), sceneTerm, r)
-			s.wantError("grant", err, nil)
-			s.want("needs the newest map", g.Bound == s.history.State.Index, dead)
+			assert.NoError(s.t, err, "grant")
+			assert.Equal(s.t, dead, g.Bound == s.history.State.Index, "needs the newest map")
 		})
 	}
 }
@@ -42,12 +44,12 @@ func TestTheNextLeaderWaitsForARestartLeaseP6(t *testing.T) {
 		r := s.request("b")
 		r.RestartLease = 10 * sceneLease
 		g, err := s.Grant(s.t.Context(), r)
-		s.want("granted", g.Term > 0, err == nil)
+		assert.Equal(s.t, err == nil, g.Term > 0, "granted")
 		return err
 	}
 	for name, pause := range map[string]time.Duration{"from its election": 0, "from its own pause": time.Second} {
 		inScene(t, name, func(s *scene) {
-			s.wantError("grant", ask(s), nil)
+			assert.NoError(s.t, ask(s), "grant")
 			s.leases.begin(sceneTerm+1, time.Now(), time.Time{})
 			s.leases.setReady(sceneTerm + 1)
 			s.leases.delayDeaths(time.Now().Add(pause))
@@ -56,7 +58,7 @@ func TestTheNextLeaderWaitsForARestartLeaseP6(t *testing.T) {
 	}
 	inScene(t, "so none is granted without a commit", func(s *scene) {
 		s.raft.Lead.Self = false
-		s.wantError("grant", ask(s), cluster.ErrNotLeader)
+		assert.ErrorIs(s.t, ask(s), cluster.ErrNotLeader, "grant")
 	})
 }
 
@@ -74,13 +76,13 @@ func TestWhichOutcomeOfADeathAllowsGrantsAgainP4(t *testing.T) {
 		inScene(t, name, func(s *scene) {
 			s.wantDeathAfter(sceneWait)
 			s.leases.endDeath(sceneTerm, death{"b", c.again}, s.history.State.Epoch, c.outcome)
-			s.wantError("grant", s.renew(s.request("b")), c.want)
+			assert.ErrorIs(s.t, s.renew(s.request("b")), c.want, "grant")
 		})
 	}
 	inScene(t, "the table has begun again meanwhile", func(s *scene) {
 		s.leases.endDeath(sceneTerm, death{node: "b"}, 1, cluster.ErrOutcomeUnknown)
 		s.EndReplacement(sceneTerm, "b")
-		s.wantError("grant", s.renew(s.request("b")), nil)
+		assert.NoError(s.t, s.renew(s.request("b")), "grant")
 	})
 }
 
@@ -89,24 +91,24 @@ func TestOneDeathOfANodeAtATimeP4(t *testing.T) {
 	inScene(t, "a death is under way", func(s *scene) {
 		s.wantDeathAfter(sceneWait)
 		s.history.Die("b")
-		s.wantError("replace", s.BeginReplacement(sceneTerm, s.b()), errDeclaredDead)
-		s.wantError("forget", s.forgetOnce(s.t.Context(), "b"), errDeclaredDead)
+		assert.ErrorIs(s.t, s.BeginReplacement(sceneTerm, s.b()), errDeclaredDead, "replace")
+		assert.ErrorIs(s.t, s.forgetOnce(s.t.Context(), "b"), errDeclaredDead, "forget")
 		_, _, err := s.leases.declareSilent(time.Now(), s.b())
-		s.wantError("claim", err, errDeclaredDead)
+		assert.ErrorIs(s.t, err, errDeclaredDead, "claim")
 
 		s.leases.endDeath(sceneTerm, death{node: "b"}, s.history.State.Epoch, cluster.ErrOutcomeUnknown)
 		d, expired, err := s.leases.declareSilent(time.Now(), s.b())
-		s.wantError("claim after an unknown outcome", err, nil)
-		s.want("it counts as a repeat", d.again, true)
-		s.want("its grants expire", expired, time.Now())
+		assert.NoError(s.t, err, "claim after an unknown outcome")
+		assert.True(s.t, d.again, "it counts as a repeat")
+		assert.Equal(s.t, time.Now(), expired, "its grants expire")
 	})
 }
 
 func TestTheClaimantsPeerIsGrantedNothingP4S12(t *testing.T) {
 	inScene(t, "while its death is committed", func(s *scene) {
 		_, _, err := s.leases.declareSilent(time.Now(), s.b())
-		s.wantError("claim", err, nil)
-		s.wantError("grant", s.renew(s.request("b")), errDeclaredDead)
+		assert.NoError(s.t, err, "claim")
+		assert.ErrorIs(s.t, s.renew(s.request("b")), errDeclaredDead, "grant")
 	})
 }
 
@@ -115,15 +117,15 @@ func TestADeathThatHasEndedLeavesNoMarkP4(t *testing.T) {
 		s.wantDeathAfter(sceneWait)
 		s.leases.endDeath(sceneTerm, death{node: "b"}, s.history.State.Epoch, cluster.ErrOutcomeUnknown)
 		s.leases.endDeath(sceneTerm, death{node: "b", again: true}, s.history.State.Epoch, nil)
-		s.want("the next death", s.declaresB(), true)
-		s.want("it is repeated while under way", s.declaresB(), false)
+		assert.True(s.t, s.declaresB(), "the next death")
+		assert.False(s.t, s.declaresB(), "it is repeated while under way")
 	})
 	inScene(t, "of a replacement", func(s *scene) {
 		s.history.Die("b")
-		s.wantError("replace", s.BeginReplacement(sceneTerm, s.b()), nil)
+		assert.NoError(s.t, s.BeginReplacement(sceneTerm, s.b()), "replace")
 		s.leases.endDeath(sceneTerm, death{node: "b"}, s.history.State.Epoch, nil)
-		s.wantError("grant", s.renew(s.request("b")), nil)
-		s.wantError("replace it beside its lease", s.BeginReplacement(sceneTerm, s.b()), protocol.ErrMayLive)
+		assert.NoError(s.t, s.renew(s.request("b")), "grant")
+		assert.ErrorIs(s.t, s.BeginReplacement(sceneTerm, s.b()), protocol.ErrMayLive, "replace it beside its lease")
 	})
 }
 
@@ -140,34 +142,34 @@ func TestAClaimWaitsForARestartLeaseWithoutAnAgentS15(t *testing.T) {
 			r := s.request("b")
 			r.RestartLease = 10 * sceneLease
 			_, err := s.Grant(s.t.Context(), r)
-			s.wantError("grant", err, nil)
+			assert.NoError(s.t, err, "grant")
 			_, _, err = s.leases.declareSilent(time.Now().Add(c.silence), s.b())
-			s.wantError("claim", err, c.want)
+			assert.ErrorIs(s.t, err, c.want, "claim")
 		})
 	}
 	inScene(t, "without a restart lease", func(s *scene) {
 		s.leases.keepAlive(time.Now().Add(time.Minute), s.b())
 		_, _, err := s.leases.declareSilent(time.Now().Add(time.Minute), s.b())
-		s.wantError("claim", err, nil)
+		assert.NoError(s.t, err, "claim")
 	})
 }
 
 func TestANodeThatMayServeKeepsItsNameP6P9(t *testing.T) {
 	inScene(t, "a former leader's lease", func(s *scene) {
-		s.wantError("replace it alive", s.BeginReplacement(sceneTerm, s.b()), protocol.ErrMayLive)
+		assert.ErrorIs(s.t, s.BeginReplacement(sceneTerm, s.b()), protocol.ErrMayLive, "replace it alive")
 		s.history.Die("b")
-		s.wantError("replace it dead", s.BeginReplacement(sceneTerm, s.b()), nil)
+		assert.NoError(s.t, s.BeginReplacement(sceneTerm, s.b()), "replace it dead")
 		s.history.Must(cluster.Command{Join: &cluster.Join{Name: "b", ServerID: "new"}})
-		s.wantError("the old server", s.renew(s.request("b")), protocol.ErrNotMember)
-		s.wantError("the new server", s.renew(protocol.Renewal{Node: "b", ServerID: "new"}), nil)
-		s.wantError("a stranger", s.renew(protocol.Renewal{Node: "c"}), protocol.ErrNotMember)
+		assert.ErrorIs(s.t, s.renew(s.request("b")), protocol.ErrNotMember, "the old server")
+		assert.NoError(s.t, s.renew(protocol.Renewal{Node: "b", ServerID: "new"}), "the new server")
+		assert.ErrorIs(s.t, s.renew(protocol.Renewal{Node: "c"}), protocol.ErrNotMember, "a stranger")
 	})
 	inScene(t, "a restart lease", func(s *scene) {
 		s.history.Must(cluster.Command{RestartLease: &cluster.RestartLease{Node: "b", For: time.Second, Process: 1}})
-		s.wantError("forget", s.forgetOnce(s.t.Context(), "b"), cluster.ErrRestarting)
+		assert.ErrorIs(s.t, s.forgetOnce(s.t.Context(), "b"), cluster.ErrRestarting, "forget")
 		s.history.Die("b")
 		s.history.Must(cluster.Command{RestartLease: &cluster.RestartLease{Node: "b", For: time.Second, Process: 2}})
-		s.wantError("forget it dead", s.forgetOnce(s.t.Context(), "b"), protocol.ErrMayLive)
+		assert.ErrorIs(s.t, s.forgetOnce(s.t.Context(), "b"), protocol.ErrMayLive, "forget it dead")
 	})
 }
 
@@ -180,9 +182,9 @@ func TestANodeWithAWrongStateGetsNoLease(t *testing.T) {
 			r.State.Sum++
 			return s.renew(r)
 		}
-		s.wantError("the first", renew("b"), protocol.ErrStateDiffers)
-		s.wantError("the second", renew("c"), nil)
-		s.want("the leader is outvoted", s.outvoted.Load(), true)
+		assert.ErrorIs(s.t, renew("b"), protocol.ErrStateDiffers, "the first")
+		assert.NoError(s.t, renew("c"), "the second")
+		assert.True(s.t, s.outvoted.Load(), "the leader is outvoted")
 	})
 }
 
@@ -194,8 +196,8 @@ func TestAnOrdinaryGrantEndsTheCoverOfANodeP33(t *testing.T) {
 			}
 			r := s.request("b")
 			r.Covered = true
-			s.wantError("grant", s.renew(r), nil)
-			s.want("covered", s.leases.nodes["b"].covered, quorumEnds)
+			assert.NoError(s.t, s.renew(r), "grant")
+			assert.Equal(s.t, quorumEnds, s.leases.nodes["b"].covered, "covered")
 		})
 	}
 }
@@ -204,10 +206,10 @@ func TestAForgetThatHasTimedOutCanBeRepeatedInALaterEpochP4(t *testing.T) {
 	inScene(t, "before the loop's next step", func(s *scene) {
 		s.history.Die("b")
 		s.raft.lost = true
-		s.wantError("the first", s.Forget(s.t.Context(), "b"), cluster.ErrOutcomeUnknown)
+		assert.ErrorIs(s.t, s.Forget(s.t.Context(), "b"), cluster.ErrOutcomeUnknown, "the first")
 		s.raft.lost = false
 		s.history.Join("c", 1)
-		s.wantError("the second", s.Forget(s.t.Context(), "b"), nil)
-		s.want("b's name", s.b().Name, "")
+		assert.NoError(s.t, s.Forget(s.t.Context(), "b"), "the second")
+		assert.Equal(s.t, "", s.b().Name, "b's name")
 	})
 }

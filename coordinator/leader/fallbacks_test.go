@@ -4,6 +4,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+
 	"earshot/coordinator/plan"
 	"earshot/coordinator/protocol"
 	"earshot/raftstore/cluster"
@@ -27,13 +29,13 @@ func TestTheOtherChecksTellFailingNodesApart(t *testing.T) {
 				if failed.Count > 0 {
 					r.FailedChecks = map[string]protocol.FailedChecks{"web": failed}
 				}
-				s.wantError("renewal", s.renew(r), nil)
+				assert.NoError(s.t, s.renew(r), "renewal")
 			}
 			for range 2 {
 				s.commitReports(s.t.Context(), time.Now())
 			}
-			s.want("a is a fallback", s.raft.State().Nodes["a"].FallbackReady["web"], true)
-			s.want("b is one", s.raft.State().Nodes["b"].FallbackReady["web"], tt.isFallback)
+			assert.True(s.t, s.raft.State().Nodes["a"].FallbackReady["web"], "a is a fallback")
+			assert.Equal(s.t, tt.isFallback, s.raft.State().Nodes["b"].FallbackReady["web"], "b is one")
 		})
 	}
 }
@@ -47,13 +49,13 @@ func TestACommandEndsAProbationThatWouldRefuseIt(t *testing.T) {
 			s.damping.Store(&plan.Damping{Probation: time.Hour})
 			failing := s.request("b")
 			failing.NotReady = map[string]string{"web": "no carrier"}
-			s.wantError("renewal", s.renew(failing), nil)
+			assert.NoError(s.t, s.renew(failing), "renewal")
 			s.commitReports(s.t.Context(), time.Now())
-			s.want("refused while b fails", s.propose(s.t.Context(), c) != nil, true)
+			assert.True(s.t, s.propose(s.t.Context(), c) != nil, "refused while b fails")
 			repaired := s.request("b")
 			repaired.Number++
-			s.wantError("renewal", s.renew(repaired), nil)
-			s.wantError("after the repair", s.propose(s.t.Context(), c), nil)
+			assert.NoError(s.t, s.renew(repaired), "renewal")
+			assert.NoError(s.t, s.propose(s.t.Context(), c), "after the repair")
 		})
 	}
 }

@@ -6,6 +6,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/require"
+
 	"earshot/coordinator/coordtest"
 	"earshot/coordinator/plan"
 	"earshot/coordinator/protocol"
@@ -23,9 +25,7 @@ type office struct {
 
 func newOffice(t *testing.T) *office {
 	timing, err := protocol.NewTiming(300*time.Millisecond, 4*time.Millisecond, 10*time.Second)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	o := &office{T: t, history: coordtest.NewHistory(t), table: &leaseTable{timing: timing}, now: time.Now()}
 	for _, n := range []string{"a", "b", "c"} {
 		o.history.Join(n, 1)
@@ -74,9 +74,7 @@ func (o *office) grant(came time.Time, r protocol.Renewal) error {
 func (o *office) renewAll(nodes ...string) {
 	o.Helper()
 	for _, n := range nodes {
-		if err := o.ask(o.renewal(n)); err != nil {
-			o.Fatalf("%s is refused: %v", n, err)
-		}
+		require.NoError(o, o.ask(o.renewal(n)), "%s is refused", n)
 	}
 }
 
@@ -114,9 +112,7 @@ func TestALeaseIsWaitedForFromItsRequestP1(t *testing.T) {
 	second := o.now
 	o.pass(8)
 	for _, came := range []time.Time{second, first} { // the one overtakes the other
-		if err := o.grant(came, o.renewal("c")); err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, o.grant(came, o.renewal("c")))
 	}
 	o.pass(93)
 	o.renewAll("a", "b")
@@ -131,9 +127,7 @@ func TestWhoIsKeptWaitingIsNotDead(t *testing.T) {
 	o.pass(200)
 	came := o.now
 	o.pass(49)
-	if err := o.grant(came, o.renewal("c")); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, o.grant(came, o.renewal("c")))
 	o.pass(89)
 	o.renewAll("a", "b")
 	o.wantDead("it waits for the next answer")
@@ -149,9 +143,7 @@ func TestNodeThatGetsNoLeaseIsDeadP5(t *testing.T) {
 	unreached.NoLease = true
 	for range 6 {
 		o.renewAll("a", "b")
-		if err := o.ask(unreached); err != nil {
-			t.Fatalf("refused before a lease is over: %v", err)
-		}
+		require.NoError(t, o.ask(unreached), "refused before a lease is over")
 		o.pass(17)
 	}
 	for range 7 {
@@ -166,9 +158,7 @@ func TestNodeThatGetsNoLeaseIsDeadP5(t *testing.T) {
 	o.table.endDeath(coordtest.Term, death{node: "c"}, 0, nil)
 	o.renewAll("a", "b")
 	unreached.Applied = o.history.State.Index
-	if err := o.ask(unreached); err != nil {
-		t.Fatalf("it could never show that it is reached again: %v", err)
-	}
+	require.NoError(t, o.ask(unreached), "it could never show that it is reached again")
 	if back := o.table.returned(o.now, o.history.State); len(back) > 0 {
 		t.Fatalf("%v returned without a lease", back)
 	}
@@ -186,9 +176,7 @@ func TestASlowStartIsNotRefusedP5(t *testing.T) {
 	slow := o.renewal("c")
 	slow.NoLease = true
 	for range 58 { // almost ten leases
-		if err := o.ask(slow); err != nil {
-			t.Fatalf("refused while it starts: %v", err)
-		}
+		require.NoError(t, o.ask(slow), "refused while it starts")
 		o.pass(17)
 	}
 	o.pass(17)
@@ -203,9 +191,7 @@ func TestSilenceIsCountedWithoutABreakP5(t *testing.T) {
 	unreached := o.renewal("c")
 	unreached.NoLease = true
 	for range 3 {
-		if err := o.ask(unreached); err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, o.ask(unreached))
 		o.pass(105)
 	}
 }
@@ -246,9 +232,7 @@ func TestOnlyStartersAreWaitedFor(t *testing.T) {
 	}
 	silent := o.renewal("c") // it starts, and has none yet
 	silent.NoLease = true
-	if err := o.ask(silent); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, o.ask(silent))
 	for range 8 {
 		o.pass(20)
 		o.renewAll("a")
@@ -274,9 +258,7 @@ func TestNodeThatDoesNotFollowIsRefusedP5(t *testing.T) {
 	for range 10 {
 		o.pass(10)
 		o.renewAll("a", "b")
-		if err := o.ask(behind); err != nil {
-			t.Fatalf("behind for less than a lease: %v", err)
-		}
+		require.NoError(t, o.ask(behind), "behind for less than a lease")
 	}
 	o.pass(20)
 	o.renewAll("a", "b")
@@ -297,9 +279,7 @@ func TestANodeThatWritesALargeMapIsNotBehindP5(t *testing.T) {
 	for range 28 {
 		o.pass(10)
 		o.renewAll("a", "b")
-		if err := o.ask(writes); err != nil {
-			t.Fatalf("a node that writes a large map: %v", err)
-		}
+		require.NoError(t, o.ask(writes), "a node that writes a large map")
 	}
 	o.pass(50)
 	if err := o.ask(writes); !errors.Is(err, errBehind) {
@@ -325,9 +305,7 @@ func TestNodesThatAllWriteSlowlyAreNotBehindP5(t *testing.T) {
 			o.pass(10)
 			o.renewAll(done...)
 			for node, r := range writers {
-				if err := o.ask(r); err != nil {
-					t.Fatalf("%s, while %v have the map: %v", node, done, err)
-				}
+				require.NoError(t, o.ask(r), "%s, while %v have the map", node, done)
 			}
 		}
 	}
@@ -351,14 +329,10 @@ func TestTheMapAfterALargeOneIsNotLateP5(t *testing.T) {
 	for range 15 {
 		o.pass(10)
 		o.renewAll("a", "b")
-		if err := o.ask(writes); err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, o.ask(writes))
 	}
 	writes.Writing, writes.Applied = 0, large
-	if err := o.ask(writes); err != nil {
-		t.Fatalf("a node that has just written a large map: %v", err)
-	}
+	require.NoError(t, o.ask(writes), "a node that has just written a large map")
 	o.pass(110)
 	if err := o.ask(writes); !errors.Is(err, errBehind) {
 		t.Fatalf("a node that does not follow: %v", err)
@@ -398,9 +372,7 @@ func TestNodeThatFollowsAMovingMapIsNotBehindP5(t *testing.T) {
 		o.pass(20)
 		r := o.renewal("c")
 		r.Applied = held
-		if err := o.ask(r); err != nil {
-			t.Fatalf("a node always one map behind: %v", err)
-		}
+		require.NoError(t, o.ask(r), "a node always one map behind")
 		held = o.history.State.Index
 	}
 }
@@ -422,9 +394,7 @@ func (o *office) rest() {
 	r := o.renewal("c")
 	r.RestartLease = o.table.timing.RestartLease
 	o.history.Must(cluster.Command{RestartLease: &cluster.RestartLease{Node: "c", For: r.RestartLease, Process: r.Process}})
-	if err := o.ask(r); err != nil {
-		o.Fatalf("restart lease refused: %v", err)
-	}
+	require.NoError(o, o.ask(r), "restart lease refused")
 }
 
 func TestRestartingNodeIsWaitedFor(t *testing.T) {
@@ -455,9 +425,7 @@ func TestLateRenewalFromBeforeTheRestartShortensNothing(t *testing.T) {
 	if got := o.table.restartsOver(o.history.State); len(got) != 0 {
 		t.Fatalf("restart ended before it began: %v", got)
 	}
-	if err := o.ask(late); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, o.ask(late))
 	o.pass(200)
 	o.renewAll("a", "b")
 	o.wantDead("a request from before the restart cannot end it")
@@ -474,9 +442,7 @@ func TestNextLeaderWaitsForARestartingNode(t *testing.T) {
 	o.renewAll("a", "b")
 	o.wantDead("the state says that it restarts")
 	late := o.renewal("c")
-	if err := o.ask(late); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, o.ask(late))
 	o.pass(200)
 	o.renewAll("a", "b")
 	o.wantDead("a late request shortens nothing under the next leader either")
@@ -488,16 +454,12 @@ func TestRestartEndsWhenTheNewProcessHasAnOrdinaryLease(t *testing.T) {
 	o.rest()
 	back := o.renewal("c")
 	back.Process, back.Restarting = 2, true
-	if err := o.ask(back); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, o.ask(back))
 	o.pass(150)
 	o.renewAll("a", "b")
 	o.wantDead("its kernel may hold the restart lease still")
 	back.Restarting = false
-	if err := o.ask(back); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, o.ask(back))
 	if got := o.table.restartsOver(o.history.State); len(got) != 1 || got[0].Name != "c" {
 		t.Fatalf("restart not ended: %v", got)
 	}
@@ -516,9 +478,7 @@ func TestFailedNodeReturnsOnceItHoldsTheMapThatTookItsBuckets(t *testing.T) {
 	o.table.endDeath(coordtest.Term, death{node: "c"}, 0, nil)
 	stale := o.renewal("c")
 	stale.Applied = before
-	if err := o.ask(stale); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, o.ask(stale))
 	if got := o.table.returned(o.now, o.history.State); len(got) != 0 {
 		t.Fatalf("back with the map in which it owns buckets: %v", got)
 	}
@@ -557,9 +517,7 @@ func TestAReportSaysThatAGrantIsNotInTheKernel(t *testing.T) {
 	for _, lacks := range []bool{true, false} {
 		r := o.renewal("b")
 		r.NoLease = lacks
-		if err := o.ask(r); err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, o.ask(r))
 		report := o.table.report(o.now, o.history.State, plan.Damping{})["b"]
 		if report.NoLease != lacks || report.LeaseLeft == 0 {
 			t.Errorf("the node says NoLease=%v, and the report is %+v", lacks, report)

@@ -6,6 +6,8 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/stretchr/testify/require"
+
 	"earshot/coordinator/coordtest"
 	"earshot/coordinator/protocol"
 	"earshot/raftstore/cluster"
@@ -37,9 +39,7 @@ func (b *beating) request(confirms uint64) []byte {
 		Node: "b", ServerID: n.ServerID, Process: 1, Number: b.number, Lease: b.timing.Lease, Confirms: confirms,
 		Progress: protocol.Progress{Applied: b.store.State().Index},
 	})
-	if err != nil {
-		b.Fatal(err)
-	}
+	require.NoError(b, err)
 	return data
 }
 

@@ -5,6 +5,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/require"
+
 	"earshot/coordinator/lease"
 	"earshot/coordinator/protocol"
 	"earshot/raftstore/cluster"
@@ -42,9 +44,7 @@ func newLeader(t *testing.T, length time.Duration, store testStore) *Leader {
 
 func newLeaderAmong(t *testing.T, length time.Duration, store testStore, peers protocol.Peers) *Leader {
 	timing, err := protocol.NewTiming(length, 4*time.Millisecond, 10*time.Second)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	return New(Config{
 		Name: "a", Timing: timing, Store: store, Peers: peers, Node: otherParts{}, Voter: lease.NewVoter("a", store, time.Now()),
 		Progress: protocol.NewProgressBoard(), Log: slog.New(slog.DiscardHandler),

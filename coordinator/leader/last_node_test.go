@@ -6,6 +6,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+
 	"earshot/coordinator/coordtest"
 	"earshot/coordinator/protocol"
 	"earshot/raftstore/cluster"
@@ -74,10 +76,10 @@ func TestALastNodeGetsAGrantBesideANodeThatServesL6L7(t *testing.T) {
 	inScene(t, "b claims", func(s *scene) {
 		r := s.request("b")
 		r.Claims, r.LastNode = true, true
-		s.wantError("alone", s.renew(r), errClaims)
-		s.want("claimant", s.claimant(), "b")
-		s.wantError("a serves", s.renew(s.request("a")), nil)
-		s.wantError("beside it", s.renew(r), nil)
+		assert.ErrorIs(s.t, s.renew(r), errClaims, "alone")
+		assert.Equal(s.t, "b", s.claimant(), "claimant")
+		assert.NoError(s.t, s.renew(s.request("a")), "a serves")
+		assert.NoError(s.t, s.renew(r), "beside it")
 	})
 }
 
@@ -86,7 +88,7 @@ func TestANodeThatListensForClaimsMayLeaveItsGrantsUnusedL5(t *testing.T) {
 		r := s.request("b")
 		r.NoLease, r.HoldsBack = true, true
 		for range 6 {
-			s.wantError("grant", s.renew(r), nil)
+			assert.NoError(s.t, s.renew(r), "grant")
 			time.Sleep(sceneLease / 2)
 		}
 	})
@@ -121,17 +123,17 @@ func TestAClaimDoesNotWaitForARestartLeaseThatIsOverL6V4(t *testing.T) {
 			time.Sleep(settled)
 			claim := s.request("a")
 			claim.Claims, claim.LastNode = true, true
-			s.wantError("the claimant", s.renew(claim), errClaims)
+			assert.ErrorIs(s.t, s.renew(claim), errClaims, "the claimant")
 			r := s.request("b")
 			r.NoLease, r.Process, r.KnownRestarts = true, 2, []int64{1}
 			c.change(&r)
-			s.wantError("the other node", s.renew(r), errLastNodeServes)
+			assert.ErrorIs(s.t, s.renew(r), errLastNodeServes, "the other node")
 			if c.over {
 				s.wantDeathAfter(sceneWait)
 				return
 			}
 			time.Sleep(restart - settled)
-			s.want("dead during its restart lease", s.declaresB(), false)
+			assert.False(s.t, s.declaresB(), "dead during its restart lease")
 		})
 	}
 }
@@ -140,12 +142,12 @@ func TestRefusedRequestsDoNotDelayTheDeathThatAClaimNeedsL6(t *testing.T) {
 	inScene(t, "b asks again", func(s *scene) {
 		r := s.request("b")
 		r.NoLease = true
-		s.wantError("before the claim", s.renew(r), nil)
+		assert.NoError(s.t, s.renew(r), "before the claim")
 		time.Sleep(sceneLease / 2)
 		claim := s.request("a")
 		claim.Claims, claim.LastNode = true, true
-		s.wantError("the claimant", s.renew(claim), errClaims)
-		s.wantError("during the claim", s.renew(r), errLastNodeServes)
+		assert.ErrorIs(s.t, s.renew(claim), errClaims, "the claimant")
+		assert.ErrorIs(s.t, s.renew(r), errLastNodeServes, "during the claim")
 		s.wantDeathAfter(sceneWait - sceneLease/2)
 	})
 }
@@ -177,7 +179,7 @@ func TestRivalsThatRunKeepTheServicesBesideALastNodesClaimL6(t *testing.T) {
 			time.Sleep(sceneLease / 2)
 			s.enterClaim(s.t.Context())
 		}
-		s.want("web", fmt.Sprint(s.history.Counts("web")), "map[a:4]")
-		s.want("db", fmt.Sprint(s.history.Counts("db")), "map[a:2 b:1 c:1]")
+		assert.Equal(s.t, "map[a:4]", fmt.Sprint(s.history.Counts("web")), "web")
+		assert.Equal(s.t, "map[a:2 b:1 c:1]", fmt.Sprint(s.history.Counts("db")), "db")
 	})
 }

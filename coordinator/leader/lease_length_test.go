@@ -7,6 +7,8 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/stretchr/testify/require"
+
 	"earshot/coordinator/coordtest"
 	"earshot/coordinator/protocol"
 	"earshot/raftstore/cluster"
@@ -33,9 +35,7 @@ func TestALongerLeaseIsWaitedFor(t *testing.T) {
 		t.Fatalf("granted a lease that the next leader does not know of: %v", err)
 	}
 	o.leases("c", 10*o.table.timing.Lease)
-	if err := o.ask(o.long("c")); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, o.ask(o.long("c")))
 	o.pass(120)
 	o.wantDead("the others are silent", "a", "b")
 	o.pass(880)
@@ -65,16 +65,12 @@ func TestALeaseIsShortenedWhenTheLongOneIsOver(t *testing.T) {
 	o.leases("c", 10*lease)
 	r := o.renewal("c")
 	r.Lease, r.Restarting, r.Settings = lease, true, &protocol.NodeSettings{}
-	if err := o.ask(r); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, o.ask(r))
 	if p := o.table.changedSettings(o.now, o.history.State); len(p) > 0 {
 		t.Fatalf("entered while a longer lease may run: %+v", p)
 	}
 	r.Restarting = false
-	if err := o.ask(r); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, o.ask(r))
 	p := o.table.changedSettings(o.now, o.history.State)
 	if len(p) != 1 || p[0].Node != "c" || p[0].Lease != lease {
 		t.Fatalf("to be entered: %+v", p)
@@ -101,15 +97,11 @@ func TestASupersededNodeIsGrantedNothingP4(t *testing.T) {
 		t.Fatalf("superseded in a term in which nothing is known: %v", err)
 	}
 	o.pass(120)
-	if err := supersede(coordtest.Term); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, supersede(coordtest.Term))
 	if err := o.ask(o.renewal("c")); !errors.Is(err, errDeclaredDead) {
 		t.Fatalf("granted while another takes its place: %v", err)
 	}
-	if err := supersede(coordtest.Term); err != nil {
-		t.Fatalf("the other asks once more: %v", err)
-	}
+	require.NoError(t, supersede(coordtest.Term), "the other asks once more")
 	o.table.endReplacement(coordtest.Term, "c")
 	o.history.Die("c")
 	o.renewAll("c")
@@ -117,9 +109,7 @@ func TestASupersededNodeIsGrantedNothingP4(t *testing.T) {
 		t.Fatalf("a dead one that is about to return: %v", err)
 	}
 	o.pass(120)
-	if err := supersede(coordtest.Term); err != nil {
-		t.Fatalf("a dead one: %v", err)
-	}
+	require.NoError(t, supersede(coordtest.Term), "a dead one")
 	if err := o.ask(o.renewal("c")); !errors.Is(err, errDeclaredDead) {
 		t.Fatalf("a dead one comes back while another takes its place: %v", err)
 	}
@@ -142,17 +132,13 @@ func TestALateRenewalOfAnEarlierProcessIsRefused(t *testing.T) {
 	o := newOffice(t)
 	r := o.renewal("c")
 	r.Lease, r.Process = o.table.timing.Lease, 2
-	if err := o.ask(r); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, o.ask(r))
 	r.Process = 1
 	if err := o.ask(r); !errors.Is(err, errOvertaken) {
 		t.Fatalf("granted to a process that is no more: %v", err)
 	}
 	r.Lease = 0
-	if err := o.ask(r); err != nil {
-		t.Fatalf("of an older version, which goes by the clock: %v", err)
-	}
+	require.NoError(t, o.ask(r), "of an older version, which goes by the clock")
 }
 
 // A judgement whose command may still come through stands for as long.
@@ -161,9 +147,8 @@ func TestAJudgementInDoubtEndsWithItsEpochP4(t *testing.T) {
 	o.history.Die("c")
 	o.pass(120)
 	o.renewAll("a", "b")
-	if _, err := o.table.declareDeadAgain(o.now, coordtest.Term, o.history.State, o.history.State.Nodes["c"]); err != nil {
-		t.Fatal(err)
-	}
+	_, err := o.table.declareDeadAgain(o.now, coordtest.Term, o.history.State, o.history.State.Nodes["c"])
+	require.NoError(t, err)
 	o.table.endDeath(coordtest.Term+1, death{node: "c"}, 1, cluster.ErrOutcomeUnknown) // of another term
 	o.table.endDeath(coordtest.Term, death{node: "c"}, o.history.State.Epoch, cluster.ErrOutcomeUnknown)
 	o.wantDead("the command is repeated", "c")
@@ -172,9 +157,7 @@ func TestAJudgementInDoubtEndsWithItsEpochP4(t *testing.T) {
 	}
 	o.leases("b", time.Second) // another epoch
 	o.wantDead("c is dead already")
-	if err := o.ask(o.renewal("c")); err != nil {
-		t.Fatalf("refused though it can no longer be forgotten: %v", err)
-	}
+	require.NoError(t, o.ask(o.renewal("c")), "refused though it can no longer be forgotten")
 }
 
 // oblivious is a store whose forgetting has no effect, and this outcome.

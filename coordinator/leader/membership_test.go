@@ -7,6 +7,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/require"
+
 	"earshot/coordinator/coordtest"
 	"earshot/coordinator/plan"
 	"earshot/coordinator/protocol"
@@ -36,16 +38,13 @@ func TestP4ForgettingAndGrantingExcludeEachOther(t *testing.T) {
 		_, err := l.grant(at, at, coordtest.Term, coordtest.NewStore(h), request)
 		return err
 	}
-	if err := grant(later); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, grant(later))
 	if _, err := l.declareDeadAgain(later, coordtest.Term, h.State, b); !errors.Is(err, protocol.ErrMayLive) {
 		t.Fatalf("condemned with a lease: %v", err)
 	}
 	later = later.Add(time.Second)
-	if _, err := l.declareDeadAgain(later, coordtest.Term, h.State, b); err != nil {
-		t.Fatal(err)
-	}
+	_, err := l.declareDeadAgain(later, coordtest.Term, h.State, b)
+	require.NoError(t, err)
 	if err := grant(later); !errors.Is(err, errDeclaredDead) {
 		t.Fatalf("granted while it is being forgotten: %v", err)
 	}

@@ -5,6 +5,8 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/stretchr/testify/require"
+
 	"earshot/coordinator/coordtest"
 	"earshot/coordinator/plan"
 	"earshot/coordinator/protocol"
@@ -58,9 +60,8 @@ func TestFullPlansWaitForTheNodes(t *testing.T) {
 			applied := protocol.Progress{Applied: r.State.Index, Released: r.State.Index}
 			r.progress.Learn(protocol.ProgressOfAll{"a": applied})
 			renewal := protocol.Renewal{Node: "a", ServerID: "id-a", Process: 1, Progress: applied}
-			if _, err := r.leases.grant(time.Now(), time.Now(), coordtest.Term, r.store, renewal); err != nil {
-				t.Fatal(err)
-			}
+			_, err := r.leases.grant(time.Now(), time.Now(), coordtest.Term, r.store, renewal)
+			require.NoError(t, err)
 		}
 		installs()
 		if !plans() || plans() {
@@ -108,7 +109,6 @@ func TestTheFirstDealWaitsForTheFounders(t *testing.T) {
 // join adds a node of weight 1.
 func (r *leading) join(t *testing.T, name string) {
 	join := cluster.Join{Name: name, ServerID: "id-" + name, Listen: name + ":7440", Weight: 1}
-	if _, err := r.store.Propose(t.Context(), cluster.Command{Join: &join}); err != nil {
-		t.Fatal(err)
-	}
+	_, err := r.store.Propose(t.Context(), cluster.Command{Join: &join})
+	require.NoError(t, err)
 }

@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"testing"
 
+	"github.com/stretchr/testify/require"
+
 	"earshot/coordinator/plan"
 	"earshot/raftstore/cluster"
 )
@@ -16,9 +18,7 @@ func TestEveryNodeHasItsTurn(t *testing.T) {
 		for _, n := range []string{"a", "b", "c"} {
 			r := o.renewal(n)
 			r.NotReady = map[string]string{"web": reason}
-			if err := o.ask(r); err != nil {
-				t.Fatal(err)
-			}
+			require.NoError(t, o.ask(r))
 		}
 	}
 	sick("first")
@@ -64,9 +64,7 @@ func TestAnOvertakenRenewalIsOld(t *testing.T) {
 		if why != "" {
 			r.NotReady = map[string]string{"web": why}
 		}
-		if err := o.ask(r); err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, o.ask(r))
 	}
 	say(1, 7, "ill")
 	say(1, 6, "")
@@ -94,9 +92,7 @@ func TestAStartingNodeHasNotRecovered(t *testing.T) {
 		if !starts && node != "c" {
 			r.NotReady = map[string]string{"web": "refused"}
 		}
-		if err := o.ask(r); err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, o.ask(r))
 	}
 	tell("a", false)
 	tell("b", false)

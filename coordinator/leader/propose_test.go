@@ -9,6 +9,9 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"earshot/coordinator/coordtest"
 	"earshot/coordinator/protocol"
 	"earshot/raftstore/cluster"
@@ -47,9 +50,7 @@ func TestAMoveByHandWaitsForNobodyThatRestarts(t *testing.T) {
 		}
 	}
 	h.Must(cluster.Command{RestartLease: &cluster.RestartLease{Node: "a"}})
-	if err := checkMove(h.State, cluster.Pin{Service: "web", Buckets: "3", Node: "c"}); err != nil {
-		t.Errorf("when a is back: %v", err)
-	}
+	assert.NoError(t, checkMove(h.State, cluster.Pin{Service: "web", Buckets: "3", Node: "c"}), "when a is back")
 }
 
 // leading is node a, which leads and knows its log. The cluster has the service web.
@@ -77,9 +78,7 @@ func TestANewServiceBesideAnotherIsHandedItsPackets(t *testing.T) {
 	far := coordtest.Definition("elsewhere", 2)
 	far.Address, far.MAC = netip.MustParsePrefix("192.0.2.77/24"), "01:00:5e:00:02:4d"
 	for _, d := range []cluster.Definition{coordtest.Definition("mail", 2), far} {
-		if err := r.propose(t.Context(), cluster.Command{Define: &cluster.Define{Definition: d, Seed: 7}}); err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, r.propose(t.Context(), cluster.Command{Define: &cluster.Define{Definition: d, Seed: 7}}))
 	}
 	if from := r.State.Services["mail"].Map.At(1).FormerOwners; !slices.Equal(from, []string{"a"}) {
 		t.Errorf("mail's bucket 1 comes from %q, want a, which has answered there as web", from)
@@ -98,22 +97,16 @@ func TestAServiceComesBackWhenAllKnowThatItWent(t *testing.T) {
 		web := r.State.Services["web"].Definition
 		remove := cluster.ChangeServices{Changes: []cluster.ServiceChange{{Service: "web", Was: &web}}}
 		add := cluster.ChangeServices{Changes: []cluster.ServiceChange{{Service: "web", Definition: &web, Seed: 9}}}
-		if err := r.propose(t.Context(), cluster.Command{ChangeServices: &remove}); err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, r.propose(t.Context(), cluster.Command{ChangeServices: &remove}))
 		removed := r.State.Index
 		r.progress.Learn(protocol.ProgressOfAll{"a": {Applied: removed}, "b": {Applied: removed - 1}})
 		if err := r.propose(t.Context(), cluster.Command{ChangeServices: &add}); !errors.Is(err, protocol.ErrMayStillAnswer) {
 			t.Fatalf("error %v while b does not know that it went", err)
 		}
 		time.AfterFunc(r.timing.Lease, func() { r.progress.Learn(protocol.ProgressOfAll{"b": {Applied: removed}}) })
-		if err := r.propose(t.Context(), cluster.Command{ChangeServices: &add}); err != nil {
-			t.Errorf("when b knows: %v", err)
-		}
+		assert.NoError(t, r.propose(t.Context(), cluster.Command{ChangeServices: &add}), "when b knows")
 		r.Join("c", 1) // nothing is known of it, and nothing comes back
-		if err := r.propose(t.Context(), cluster.Command{Define: &cluster.Define{Definition: coordtest.Definition("mail", 2), Seed: 7}}); err != nil {
-			t.Error(err)
-		}
+		assert.NoError(t, r.propose(t.Context(), cluster.Command{Define: &cluster.Define{Definition: coordtest.Definition("mail", 2), Seed: 7}}))
 	})
 }
 
@@ -130,9 +123,7 @@ func TestNewServicesAreCommittedOnce(t *testing.T) {
 			d.Name = name
 			fresh.Changes = append(fresh.Changes, cluster.ServiceChange{Service: name, Definition: &d, Seed: 7})
 		}
-		if err := r.propose(t.Context(), cluster.Command{ChangeServices: fresh}); err != nil {
-			t.Fatalf("%v: %v", names, err)
-		}
+		require.NoError(t, r.propose(t.Context(), cluster.Command{ChangeServices: fresh}), "%v", names)
 		if now := r.store.State(); i == 0 {
 			index = now.Index
 		} else if now.Index != index || len(now.Services) != 2 {

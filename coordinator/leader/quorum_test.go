@@ -8,6 +8,8 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+
 	"earshot/coordinator/coordtest"
 	"earshot/coordinator/protocol"
 	"earshot/raftstore/cluster"
@@ -100,9 +102,7 @@ func TestAnswersUnderWayDoNotConfirmP2(t *testing.T) {
 		if err := q.confirm(t.Context(), coordtest.Term); !errors.Is(err, errNoQuorum) {
 			t.Fatalf("a request after the election: %v", err)
 		}
-		if err := <-first; err != nil {
-			t.Errorf("a request before the election: %v", err)
-		}
+		assert.NoError(t, <-first, "a request before the election")
 	})
 }
 
@@ -113,9 +113,7 @@ func TestRequestsThatWaitShareAProbe(t *testing.T) {
 		var asking sync.WaitGroup
 		for range 100 {
 			asking.Go(func() {
-				if err := q.confirm(t.Context(), coordtest.Term); err != nil {
-					t.Error(err)
-				}
+				assert.NoError(t, q.confirm(t.Context(), coordtest.Term))
 			})
 		}
 		asking.Wait()

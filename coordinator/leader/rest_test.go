@@ -5,6 +5,8 @@ import (
 	"testing"
 	"testing/synctest"
 
+	"github.com/stretchr/testify/require"
+
 	"earshot/coordinator/coordtest"
 	"earshot/coordinator/protocol"
 	"earshot/raftstore/cluster"
@@ -30,15 +32,11 @@ func TestARestartingNodeMayReadItsLogForLongP5(t *testing.T) {
 	for range 120 { // 6 s
 		o.pass(17)
 		o.renewAll("a", "b")
-		if err := o.ask(back); err != nil {
-			t.Fatalf("refused under its restart lease: %v", err)
-		}
+		require.NoError(t, o.ask(back), "refused under its restart lease")
 	}
 	back.Restarting, back.NoLease = false, false
 	for range 120 {
-		if err := o.ask(back); err != nil {
-			t.Fatalf("refused with a lease: %v", err)
-		}
+		require.NoError(t, o.ask(back), "refused with a lease")
 		o.pass(17)
 		o.renewAll("a", "b")
 	}
@@ -94,9 +92,8 @@ func TestARequestBesideARestShortensNothingP4(t *testing.T) {
 		o.of(l)
 		store.table = o.table
 		store.rest = o.rest
-		if _, err := l.Grant(t.Context(), o.renewal("c")); err != nil {
-			t.Fatal(err)
-		}
+		_, err := l.Grant(t.Context(), o.renewal("c"))
+		require.NoError(t, err)
 		if store.rest != nil {
 			o.rest()
 		}

@@ -5,6 +5,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+
 	"earshot/coordinator/plan"
 	"earshot/coordinator/protocol"
 	"earshot/raftstore/cluster"
@@ -52,7 +54,7 @@ func TestASecondPrimaryIsBarredAfterTwoChecksOfTheFirstO8(t *testing.T) {
 func (s *scene) report(node string, part protocol.Role) {
 	r := s.request(node)
 	r.Roles = map[string]protocol.Role{"db": part}
-	s.wantError("grant", s.renew(r), nil)
+	assert.NoError(s.t, s.renew(r), "grant")
 }
 
 func TestTheLeaderCommitsBarsAndTheEndOfAGraceO8O9(t *testing.T) {
@@ -64,9 +66,9 @@ func TestTheLeaderCommitsBarsAndTheEndOfAGraceO8O9(t *testing.T) {
 			s.commitRoles(s.t.Context(), time.Now())
 			time.Sleep(sceneLease / 2)
 		}
-		s.want("barred", slices.Contains(s.history.State.Services["db"].Barred, "b"), true)
+		assert.True(s.t, slices.Contains(s.history.State.Services["db"].Barred, "b"), "barred")
 		time.Sleep(sceneLease)
-		s.want("a silent node", s.leases.rolesIn(time.Now(), "db")["b"], protocol.Role{})
+		assert.Equal(s.t, protocol.Role{}, s.leases.rolesIn(time.Now(), "db")["b"], "a silent node")
 	})
 	inScene(t, "a dead owner", func(s *scene) {
 		db := database()
@@ -76,9 +78,9 @@ func TestTheLeaderCommitsBarsAndTheEndOfAGraceO8O9(t *testing.T) {
 		for _, owner := range []string{"a", "a", "b"} {
 			s.report("b", protocol.Role{Passes: 1})
 			s.commitRoles(s.t.Context(), time.Now())
-			s.want("owner", s.history.State.Services["db"].Map.At(0).Owner, owner)
+			assert.Equal(s.t, owner, s.history.State.Services["db"].Map.At(0).Owner, "owner")
 			_, permitted := s.roles.permitted([]cluster.Move{{Service: "db", To: "b"}})
-			s.want("a plan may move the role", permitted, owner == "b")
+			assert.Equal(s.t, owner == "b", permitted, "a plan may move the role")
 			time.Sleep(time.Second)
 		}
 	})
@@ -92,9 +94,9 @@ func TestAReportOfARoleLastsForTheNodesOwnLeaseO8(t *testing.T) {
 		settings := cluster.NodeSettings{Node: "b", ServerID: "id-b", Weight: 1, Lease: r.Lease}
 		s.history.Must(cluster.Command{NodeSettings: &settings})
 		r.Roles = map[string]protocol.Role{"db": {Passes: 1}}
-		s.wantError("grant", s.renew(r), nil)
+		assert.NoError(s.t, s.renew(r), "grant")
 		time.Sleep(2 * sceneLease)
-		s.want("report", s.leases.rolesIn(time.Now(), "db")["b"], r.Roles["db"])
+		assert.Equal(s.t, r.Roles["db"], s.leases.rolesIn(time.Now(), "db")["b"], "report")
 	})
 }
 
@@ -110,7 +112,7 @@ func TestOnlyNewsOfARoleIsCommittedO8O9(t *testing.T) {
 			s.commitRoles(s.t.Context(), time.Now())
 			time.Sleep(time.Second)
 		}
-		s.want("index", s.history.State.Index, before)
+		assert.Equal(s.t, before, s.history.State.Index, "index")
 	})
 	inScene(t, "a witness is off", func(s *scene) {
 		s.history.State.Services["db"] = database()
@@ -120,7 +122,7 @@ func TestOnlyNewsOfARoleIsCommittedO8O9(t *testing.T) {
 			s.commitRoles(s.t.Context(), time.Now())
 			time.Sleep(sceneLease / 2)
 		}
-		s.want("bars", len(s.history.State.Services["db"].Barred), 0)
+		assert.Equal(s.t, 0, len(s.history.State.Services["db"].Barred), "bars")
 	})
 	inScene(t, "a planned move is left to the plan", func(s *scene) {
 		db := database()
@@ -128,7 +130,7 @@ func TestOnlyNewsOfARoleIsCommittedO8O9(t *testing.T) {
 		s.history.State.Services["db"] = db
 		s.history.State.Nodes["a"] = cluster.Node{Name: "a", Weight: 1, Out: true}
 		s.commitRoles(s.t.Context(), time.Now())
-		s.want("owner", s.history.State.Services["db"].Map.At(0).Owner, "a")
+		assert.Equal(s.t, "a", s.history.State.Services["db"].Map.At(0).Owner, "owner")
 	})
 }
 
@@ -148,8 +150,8 @@ func TestAServerThatDidNotComeUpReplacesNoWorkingOneR7(t *testing.T) {
 			s.report("b", protocol.Role{StartFailed: c.startFailed})
 			s.commitRoles(s.t.Context(), time.Now())
 			moves, all := s.roles.permitted([]cluster.Move{{Service: "db", To: "b"}})
-			s.want("it moves", len(moves) > 0, c.permitted)
-			s.want("the plan is whole", all, c.permitted)
+			assert.Equal(s.t, c.permitted, len(moves) > 0, "it moves")
+			assert.Equal(s.t, c.permitted, all, "the plan is whole")
 		})
 	}
 }
@@ -181,7 +183,7 @@ func TestTheLastWorkingServerIsNotTakenOutR7(t *testing.T) {
 					st.Nodes[node] = n
 				}
 			}
-			s.wantError("out", s.checkStandbys(st, c.out), c.want)
+			assert.ErrorIs(s.t, s.checkStandbys(st, c.out), c.want, "out")
 		})
 	}
 }
@@ -200,10 +202,10 @@ func TestAStandbyIsReadyOnlyByItsOwnWordO9(t *testing.T) {
 			return permitted
 		}
 		s.leases.entry(time.Now(), s.b())
-		s.want("before the standby is heard", mayMove(), false)
+		assert.False(s.t, mayMove(), "before the standby is heard")
 		for heard := time.Duration(0); heard <= db.Grace; heard += sceneLease / 2 {
 			s.report("b", protocol.Role{Passes: 1})
-			s.want("after "+heard.String(), mayMove(), heard == db.Grace)
+			assert.Equal(s.t, heard == db.Grace, mayMove(), "after "+heard.String())
 			time.Sleep(sceneLease / 2)
 		}
 	})

@@ -2,12 +2,13 @@ package leader
 
 import (
 	"context"
-	"errors"
 	"sync"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/stretchr/testify/assert"
 
 	"earshot/coordinator/coordtest"
 	"earshot/coordinator/protocol"
@@ -92,9 +93,9 @@ func inScene(t *testing.T, name string, test func(*scene)) {
 
 func (s *scene) Call(_ context.Context, addr, path string, request, answer any) error {
 	probe, a := request.(protocol.Probe), answer.(*protocol.ProbeAnswer)
-	s.want("path", path, protocol.PathProbe)
-	s.want("the voter that a probe is meant for", probe.Voter, "id-"+addr)
-	s.want("the leader that it names", probe.Leader, "a")
+	assert.Equal(s.t, protocol.PathProbe, path, "path")
+	assert.Equal(s.t, "id-"+addr, probe.Voter, "the voter that a probe is meant for")
+	assert.Equal(s.t, "a", probe.Leader, "the leader that it names")
 	s.mu.Lock()
 	s.probes = append(s.probes, probe)
 	s.mu.Unlock()
@@ -114,20 +115,6 @@ func slowVoter(takes time.Duration) func(string, *protocol.ProbeAnswer) error {
 }
 
 func refuseProbe(string, *protocol.ProbeAnswer) error { return protocol.ErrNotLeader }
-
-func (s *scene) want(what string, got, want any) {
-	s.t.Helper()
-	if got != want {
-		s.t.Errorf("%s: %v, want %v", what, got, want)
-	}
-}
-
-func (s *scene) wantError(what string, got, want error) {
-	s.t.Helper()
-	if !errors.Is(got, want) {
-		s.t.Errorf("%s: %v, want %v", what, got, want)
-	}
-}
 
 func (s *scene) b() cluster.Node { return s.history.State.Nodes["b"] }
 
@@ -157,7 +144,7 @@ func (s *scene) declaresB() bool {
 func (s *scene) wantDeathAfter(wait time.Duration) {
 	s.t.Helper()
 	time.Sleep(wait - time.Millisecond)
-	s.want("dead before its lease has ended", s.declaresB(), false)
+	assert.False(s.t, s.declaresB(), "dead before its lease has ended")
 	time.Sleep(2 * time.Millisecond)
-	s.want("dead after that", s.declaresB(), true)
+	assert.True(s.t, s.declaresB(), "dead after that")
 }

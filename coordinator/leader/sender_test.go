@@ -5,6 +5,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+
 	"earshot/coordinator/coordtest"
 	"earshot/coordinator/protocol"
 	"earshot/internal/incarnation"
@@ -48,9 +50,7 @@ func TestTheLeaderTellsWhatItRemembersV1(t *testing.T) {
 	o.table.ready = false
 	o.wantAnswer("it may be in the log", wiped, protocol.ErrNotReady)
 	err := o.table.checkSender(o.now, o.State(), o.numbered(own.Load(), 3))
-	if err != nil {
-		t.Errorf("a member, before the leader is ready: %v", err)
-	}
+	assert.NoError(t, err, "a member, before the leader is ready")
 	o.table.ready = true
 	o.change("c", func(n *cluster.Node) { n.ServerID = "new" })
 	o.wantAnswer("a new disk", wiped, nil)

@@ -3,6 +3,8 @@ package leader
 import (
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+
 	"earshot/coordinator/plan"
 	"earshot/coordinator/protocol"
 )
@@ -15,14 +17,14 @@ func TestAVoterCutsTheRolesThatACommittedClaimHasServedO11(t *testing.T) {
 			_ = s.renew(r)
 		}
 		tell("b")
-		s.want("cut while the claim may still yield", s.parts.cut, "")
+		assert.Equal(s.t, "", s.parts.cut, "cut while the claim may still yield")
 		for !s.history.State.Nodes["a"].Failed {
 			c, _ := plan.EnterClaim(s.history.State, "b", sceneTerm)
 			s.history.Must(c)
 		}
 		tell("a")
-		s.want("cut for its own claim", s.parts.cut, "")
+		assert.Equal(s.t, "", s.parts.cut, "cut for its own claim")
 		tell("b")
-		s.want("cut", s.parts.cut, "db")
+		assert.Equal(s.t, "db", s.parts.cut, "cut")
 	})
 }

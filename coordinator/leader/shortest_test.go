@@ -5,6 +5,8 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/stretchr/testify/require"
+
 	"earshot/coordinator/coordtest"
 	"earshot/coordinator/protocol"
 )
@@ -26,13 +28,10 @@ func TestALeaderThatWasStoppedJudgesNoShorterLease(t *testing.T) {
 				for _, n := range heard {
 					index := store.State().Index
 					r := protocol.Renewal{Node: n, ServerID: "id-" + n, Process: 1, Progress: protocol.Progress{Applied: index, Released: index}}
-					if _, err := l.leases.grant(time.Now(), time.Now(), coordtest.Term, store, r); err != nil {
-						t.Fatal(err)
-					}
+					_, err := l.leases.grant(time.Now(), time.Now(), coordtest.Term, store, r)
+					require.NoError(t, err)
 				}
-				if err := l.step(t.Context()); err != nil {
-					t.Fatal(err)
-				}
+				require.NoError(t, l.step(t.Context()))
 			}
 		}
 		work(25 * time.Millisecond)
@@ -55,9 +54,7 @@ func TestRequestsOfAShorterLeaseDoNotWaitForOthers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l, _ := patient(t)
 		began := time.Now()
-		if err := l.quorum.confirm(t.Context(), coordtest.Term); err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, l.quorum.confirm(t.Context(), coordtest.Term))
 		if took := time.Since(began); took > 5*time.Millisecond {
 			t.Errorf("asked after %v", took)
 		}

@@ -10,6 +10,8 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/stretchr/testify/require"
+
 	"earshot/coordinator/coordtest"
 	"earshot/coordinator/protocol"
 	"earshot/raftstore/cluster"
@@ -83,9 +85,7 @@ func TestALeaderGivesWayOnlyIfThatHelpsP10(t *testing.T) {
 						if node == c.silent || c.first {
 							continue
 						}
-						if err := o.ask(r); err != nil {
-							t.Fatalf("%s is refused while a commit waits: %v", node, err)
-						}
+						require.NoError(t, o.ask(r), "%s is refused while a commit waits", node)
 					}
 					time.Sleep(l.timing.Renew)
 					o.now = time.Now()
@@ -106,9 +106,7 @@ func TestACommandNamesTheDiskThatItWaitsFor(t *testing.T) {
 		o.renewAll("a", "c")
 		slow := o.renewal("b")
 		slow.Disk = 2 * time.Second
-		if err := o.ask(slow); err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, o.ask(slow))
 		err := NewClient(l, nil).ExecuteInOrder(t.Context(), cluster.Command{SetOut: &cluster.SetOut{Node: "b", Out: true}})
 		if !errors.Is(err, protocol.ErrWaitsForDisk) || !strings.HasSuffix(err.Error(), "the disk of b (a write takes 2s or more)") {
 			t.Errorf("the command ends with %v", err)

@@ -7,6 +7,9 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"earshot/coordinator/coordtest"
 	"earshot/coordinator/protocol"
 	"earshot/raftstore/cluster"
@@ -59,9 +62,7 @@ func TestALateCommandUndoesNothingP25(t *testing.T) {
 			t.Fatalf("error %v; a try was late: %v", err, !network.slow)
 		}
 		pinned(t, a, "a")
-		if err := b.ExecuteInOrder(t.Context(), pin("")); err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, b.ExecuteInOrder(t.Context(), pin("")))
 		if answer, err := a.ProposeFenced(t.Context(), network.late); err != nil || answer == (protocol.FencedAnswer{}) {
 			t.Errorf("the late try is answered with %+v, %v", answer, err)
 		}
@@ -79,9 +80,7 @@ func TestCommandsOfTwoOperatorsPassP25(t *testing.T) {
 			go func() { results <- c.ExecuteInOrder(t.Context(), pin("a")) }()
 		}
 		for range 20 {
-			if err := <-results; err != nil {
-				t.Error(err)
-			}
+			assert.NoError(t, <-results)
 		}
 		if a.gate.passed != 20 {
 			t.Errorf("%d commands passed, want 20", a.gate.passed)
@@ -93,9 +92,7 @@ func TestCommandsOfTwoOperatorsPassP25(t *testing.T) {
 func TestATokenEndsWithItsTermP25(t *testing.T) {
 	a := newLeading(t)
 	first, err := a.ProposeFenced(t.Context(), protocol.FencedCommand{Command: pin("a")})
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	a.store.(*coordtest.Store).Elect()
 	second, err := a.ProposeFenced(t.Context(), protocol.FencedCommand{Token: first.Token, Command: pin("a")})
 	if err != nil || second == (protocol.FencedAnswer{}) || second == first {
@@ -113,13 +110,10 @@ func TestATokenEndsSoonP25(t *testing.T) {
 			want string
 		}{{tokenLifetime, ""}, {tokenLifetime - 1, "a"}} {
 			answer, err := a.ProposeFenced(t.Context(), protocol.FencedCommand{Command: pin("a")})
-			if err != nil {
-				t.Fatal(err)
-			}
+			require.NoError(t, err)
 			time.Sleep(tc.late)
-			if _, err := a.ProposeFenced(t.Context(), protocol.FencedCommand{Token: answer.Token, Command: pin("a")}); err != nil {
-				t.Fatal(err)
-			}
+			_, err = a.ProposeFenced(t.Context(), protocol.FencedCommand{Token: answer.Token, Command: pin("a")})
+			require.NoError(t, err)
 			pinned(t, a, tc.want)
 		}
 	})
@@ -134,15 +128,15 @@ func TestWhatVoidsAFreshTokenP25(t *testing.T) {
 		"nothing":                {func(*scene, *protocol.FencingToken) {}, "a"},
 		"it was never given out": {func(_ *scene, token *protocol.FencingToken) { token.Given++ }, ""},
 		"a newer command": {func(s *scene, _ *protocol.FencingToken) {
-			s.wantError("newer command", NewClient(s.Leader, nil).ExecuteInOrder(s.t.Context(), pin("b")), nil)
+			assert.NoError(s.t, NewClient(s.Leader, nil).ExecuteInOrder(s.t.Context(), pin("b")), "newer command")
 		}, "b"},
 	} {
 		inScene(t, name, func(s *scene) {
 			late := protocol.FencedCommand{Token: s.gate.token(sceneTerm), Command: pin("a")}
 			c.happens(s, &late.Token)
 			_, err := s.ProposeFenced(s.t.Context(), late)
-			s.wantError("late command", err, nil)
-			s.want("pin", s.history.State.Services["web"].Map.At(2).Pin, c.pin)
+			assert.NoError(s.t, err, "late command")
+			assert.Equal(s.t, c.pin, s.history.State.Services["web"].Map.At(2).Pin, "pin")
 		})
 	}
 }
@@ -151,6 +145,6 @@ func TestOnlyTheLeaderGivesOutTokensP25(t *testing.T) {
 	inScene(t, "a follower", func(s *scene) {
 		s.raft.Lead.Self = false
 		_, err := s.ProposeFenced(s.t.Context(), protocol.FencedCommand{Command: pin("a")})
-		s.wantError("request for a token", err, protocol.ErrNotLeader)
+		assert.ErrorIs(s.t, err, protocol.ErrNotLeader, "request for a token")
 	})
 }

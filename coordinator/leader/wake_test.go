@@ -5,6 +5,8 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+
 	"earshot/coordinator/protocol"
 	"earshot/raftstore/cluster"
 )
@@ -14,7 +16,7 @@ func TestWhichNewsDoesNotWaitForTheLeadersTimer(t *testing.T) {
 		return func(s *scene) {
 			r := s.request("b")
 			change(s, &r)
-			s.wantError("grant", s.renew(r), nil)
+			assert.NoError(s.t, s.renew(r), "grant")
 		}
 	}
 	for name, c := range map[string]struct {
@@ -30,7 +32,7 @@ func TestWhichNewsDoesNotWaitForTheLeadersTimer(t *testing.T) {
 			own := s.request("a")
 			own.State = cluster.Digest{Index: r.Applied, Sum: 1}
 			r.State = own.State
-			s.wantError("the first", s.renew(own), protocol.ErrStateDiffers)
+			assert.ErrorIs(s.t, s.renew(own), protocol.ErrStateDiffers, "the first")
 		}), true},
 	} {
 		inScene(t, name, func(s *scene) {
@@ -41,7 +43,7 @@ func TestWhichNewsDoesNotWaitForTheLeadersTimer(t *testing.T) {
 			before := s.parts.steps.Load()
 			c.news(s)
 			synctest.Wait()
-			s.want("a step follows at once", s.parts.steps.Load() > before, c.steps)
+			assert.Equal(s.t, c.steps, s.parts.steps.Load() > before, "a step follows at once")
 		})
 	}
 }

@@ -6,6 +6,8 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+
 	"earshot/coordinator/protocol"
 )
 
@@ -64,10 +66,10 @@ func TestANodeThatQuitsTakesNoFurtherLeaseP41(t *testing.T) {
 	withHolder(t, "a restart lease is on its way", func(t *testing.T, u *holding) {
 		u.grantFor(held, 7)
 		u.answer = func(context.Context, protocol.Renewal) (protocol.Grant, error) { return protocol.Grant{}, u.Quit() }
-		expect(t, "granted", u.restartLease(t.Context(), false) == nil, false)
+		assert.False(t, u.restartLease(t.Context(), false) == nil, "granted")
 		u.grantFor(held, 7)
-		expect(t, "has a lease", u.kernelLeft() > 0, false)
-		expect(t, "claims", u.BeginClaim(), false)
+		assert.False(t, u.kernelLeft() > 0, "has a lease")
+		assert.False(t, u.BeginClaim(), "claims")
 	})
 }
 
@@ -85,17 +87,17 @@ func TestTheMapThatEndsAClaimIsGoodForFurtherLeasesP3(t *testing.T) {
 		withHolder(t, name, func(t *testing.T, u *holding) {
 			u.grantFor(held, 1) // before the claim
 			time.Sleep(held)
-			expect(t, "claims", u.BeginClaim(), true)
+			assert.True(t, u.BeginClaim(), "claims")
 			u.grantFor(held, c.mapIndex)
 			time.Sleep(held)
 			u.grantFor(held, 9)
-			expect(t, "renewed", u.Claim(time.Now().Add(held)) == nil, true)
+			assert.True(t, u.Claim(time.Now().Add(held)) == nil, "renewed")
 			u.changed = c.died
 			if c.revoked {
-				expect(t, "revoked", u.Revoke() == nil, true)
+				assert.True(t, u.Revoke() == nil, "revoked")
 			}
 			u.EndClaim()
-			expect(t, "goes on", u.GoesOn(), c.goesOn)
+			assert.Equal(t, c.goesOn, u.GoesOn(), "goes on")
 		})
 	}
 }
@@ -104,12 +106,12 @@ func TestTheLeaderHearsOfTheEndOfAClaimAtOnceP3(t *testing.T) {
 	withHolder(t, "a grant waits", func(t *testing.T, u *holding) {
 		u.start(t)
 		u.BeginClaim()
-		expect(t, "error", u.Claim(time.Now().Add(held)), nil)
+		assert.NoError(t, u.Claim(time.Now().Add(held)))
 		u.until(60 * ms)
 		u.EndClaim()
 		synctest.Wait()
-		expect(t, "requests", u.askedAt(ordinary), "50 60")
-		expect(t, "goes on", u.lastRequest().GoesOn, true)
+		assert.Equal(t, "50 60", u.askedAt(ordinary), "requests")
+		assert.True(t, u.lastRequest().GoesOn, "goes on")
 	})
 }
 
@@ -130,8 +132,8 @@ func TestWhichLeaseCountsAsOrdinary(t *testing.T) {
 		withHolder(t, name, func(t *testing.T, u *holding) {
 			u.kernel.LeaseEnd = time.Now().Add(c.inherits)
 			u.start(t)
-			expect(t, "error", c.take(u), nil)
-			expect(t, "left", max(time.Until(u.OrdinaryLeaseEnd()), 0), c.want)
+			assert.NoError(t, c.take(u))
+			assert.Equal(t, c.want, max(time.Until(u.OrdinaryLeaseEnd()), 0), "left")
 		})
 	}
 }

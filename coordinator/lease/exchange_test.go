@@ -7,6 +7,8 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+
 	"earshot/coordinator/protocol"
 )
 
@@ -102,8 +104,8 @@ func TestALossIsLoggedWhileHeartbeatsBringLeases(t *testing.T) {
 			time.Sleep(25 * time.Millisecond)
 		}
 		synctest.Wait()
-		expect(t, "losses in the log", u.logged(LogLost+`" error="its nftables rules were not updated in time"`), 1)
-		expect(t, "overdue", signalled(u.Overdue), true)
+		assert.Equal(t, 1, u.logged(LogLost+`" error="its nftables rules were not updated in time"`), "losses in the log")
+		assert.True(t, signalled(u.Overdue), "overdue")
 	})
 }
 

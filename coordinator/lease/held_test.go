@@ -5,6 +5,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+
 	"earshot/nft/spec"
 )
 
@@ -14,21 +16,21 @@ func TestAnInheritedLeaseIsNotTheProcessOwnS9(t *testing.T) {
 			isRestart := left > held
 			u.kernel.LeaseEnd = time.Now().Add(left)
 			u.contested = true
-			expect(t, "error", u.inherit(), nil)
-			expect(t, "answers", u.Answers(time.Now()), true)
-			expect(t, "its own", u.Left(time.Now()), noLease)
-			expect(t, "status", u.status(), status{})
-			expect(t, "tells of a restart", u.request(time.Now()).Restarting, isRestart)
-			expect(t, "may be prolonged", u.mayInstallLease(), isRestart)
+			assert.NoError(t, u.inherit())
+			assert.True(t, u.Answers(time.Now()), "answers")
+			assert.Equal(t, noLease, u.Left(time.Now()), "its own")
+			assert.Equal(t, status{}, u.status(), "status")
+			assert.Equal(t, isRestart, u.request(time.Now()).Restarting, "tells of a restart")
+			assert.Equal(t, isRestart, u.mayInstallLease(), "may be prolonged")
 		})
 	}
 	withHolder(t, "promises were faster", func(t *testing.T, u *holding) {
-		expect(t, "error", errors.Join(u.TakePromised(time.Now()), u.inherit()), nil)
-		expect(t, "its own", u.Left(time.Now()), held)
+		assert.NoError(t, errors.Join(u.TakePromised(time.Now()), u.inherit()))
+		assert.Equal(t, held, u.Left(time.Now()), "its own")
 	})
 	withHolder(t, "it cannot be read", func(t *testing.T, u *holding) {
 		u.Holder.kernel = unreadable{}
-		expect(t, "fails", errors.Is(u.Run(within(t, time.Second)), errors.ErrUnsupported), true)
+		assert.True(t, errors.Is(u.Run(within(t, time.Second)), errors.ErrUnsupported), "fails")
 	})
 }
 
@@ -41,9 +43,9 @@ func TestAClaimIsNoRestartLeaseS12(t *testing.T) {
 		u.held = heldLease{source: inherited, until: time.Now(), restartOpen: true}
 		u.ofTwo = true
 		u.BeginClaim()
-		expect(t, "error", u.Claim(time.Now().Add(held)), nil)
-		expect(t, "tells of the restart", u.request(time.Now()).Restarting, true)
-		expect(t, "the agent may end under it", u.keepRestartLease(), false)
+		assert.NoError(t, u.Claim(time.Now().Add(held)))
+		assert.True(t, u.request(time.Now()).Restarting, "tells of the restart")
+		assert.False(t, u.keepRestartLease(), "the agent may end under it")
 	})
 }
 
@@ -51,13 +53,13 @@ func TestALeaseThatTheKernelRefusesIsNoneP3(t *testing.T) {
 	withHolder(t, "no rules", func(t *testing.T, u *holding) {
 		u.kernel.HasIndex = false
 		u.grantFor(held, 7)
-		expect(t, "status", u.status(), status{granted: true, reason: spec.ErrNoTable})
-		expect(t, "promises fail", u.TakePromised(time.Now()) != nil, true)
-		expect(t, "answers", u.Answers(time.Now()), false)
-		expect(t, "its map is confirmed", u.GoesOn(), false)
-		expect(t, "the grant waits", u.GrantWaits(7), true)
+		assert.Equal(t, status{granted: true, reason: spec.ErrNoTable}, u.status(), "status")
+		assert.True(t, u.TakePromised(time.Now()) != nil, "promises fail")
+		assert.False(t, u.Answers(time.Now()), "answers")
+		assert.False(t, u.GoesOn(), "its map is confirmed")
+		assert.True(t, u.GrantWaits(7), "the grant waits")
 
-		expect(t, "error of a revocation", u.Revoke(), nil)
-		expect(t, "the grant waits after it", u.GrantWaits(7), false)
+		assert.NoError(t, u.Revoke(), "error of a revocation")
+		assert.False(t, u.GrantWaits(7), "the grant waits after it")
 	})
 }

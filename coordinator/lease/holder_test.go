@@ -9,6 +9,9 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"earshot/coordinator/protocol"
 	"earshot/raftstore/cluster"
 )
@@ -182,9 +185,7 @@ func TestRestingNodeTakesNoOrdinaryLease(t *testing.T) {
 			}
 			return protocol.Grant{Bound: 7}, nil
 		}
-		if err := u.TakeRestartLease(t.Context()); err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, u.TakeRestartLease(t.Context()))
 		u.take(lease{until: time.Now().Add(200 * time.Millisecond), mapIndex: 7})
 		if got := u.kernelLeft(); got < 9*time.Second {
 			t.Fatalf("the kernel's lease after all: %v", got)
@@ -246,9 +247,7 @@ func TestNewProcessSaysThatARestartLeaseIsLeft(t *testing.T) {
 		go func() { done <- u.Run(ctx) }()
 		time.Sleep(125 * time.Millisecond)
 		cancel()
-		if err := <-done; err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, <-done)
 		if len(said) < 2 || !said[0] || said[1] {
 			t.Fatalf("said of a restart lease in turn: %v; true once, then false, is right", said)
 		}
@@ -288,9 +287,7 @@ func TestARestartLeaseLastsUntilTheFirstMap(t *testing.T) {
 			t.Errorf("%v are left with a map, resting: %v", got, restarting)
 		}
 		cancel()
-		if err := <-done; err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, <-done)
 	})
 }
 
@@ -320,9 +317,7 @@ func TestAStoppingNodeAnswersWhileItsRestIsEntered(t *testing.T) {
 		for left := true; left; {
 			select {
 			case err := <-leaving:
-				if err != nil {
-					t.Fatal(err)
-				}
+				require.NoError(t, err)
 				left = false
 			case <-time.After(time.Millisecond):
 				if u.kernelLeft() == 0 {
@@ -335,9 +330,7 @@ func TestAStoppingNodeAnswersWhileItsRestIsEntered(t *testing.T) {
 			t.Errorf("%v of the restart lease are left", got)
 		}
 		cancel()
-		if err := <-done; err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, <-done)
 	})
 }
 
@@ -380,9 +373,7 @@ func TestASlowLeaderIsAskedNoMoreThanTwice(t *testing.T) {
 		}
 		mu.Unlock()
 		cancel()
-		if err := <-done; err != nil {
-			t.Error(err)
-		}
+		assert.NoError(t, <-done)
 	})
 }
 
@@ -399,9 +390,7 @@ func TestAStoppingNodeAsksTheNextLeader(t *testing.T) {
 			}
 			return protocol.Grant{Bound: 7}, nil
 		}
-		if err := u.TakeRestartLease(t.Context()); err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, u.TakeRestartLease(t.Context()))
 		if got, want := u.kernelLeft(), 9*time.Second; got != want {
 			t.Fatalf("a restart lease of %v, want %v", got, want)
 		}

@@ -11,6 +11,9 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"earshot/coordinator/coordtest"
 	"earshot/coordinator/protocol"
 )
@@ -73,9 +76,7 @@ func newHolding(t *testing.T) *holding {
 // configure replaces the Holder.
 func (u *holding) configure(t *testing.T, kernel Kernel, lease, restartLease time.Duration) {
 	timing, err := protocol.NewTiming(lease, 4*ms, restartLease)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	u.Holder = NewHolder(timing, kernel, u, u, u.board, slog.New(slog.NewTextHandler(&u.written, nil)))
 }
 
@@ -93,7 +94,7 @@ func (u *holding) start(t *testing.T) (stop func()) {
 	go func() { done <- u.Run(ctx) }()
 	stop = sync.OnceFunc(func() {
 		cancel()
-		expect(t, "error of Run", <-done, nil)
+		assert.NoError(t, <-done, "error of Run")
 	})
 	t.Cleanup(stop)
 	synctest.Wait()
@@ -224,13 +225,6 @@ func (u *holding) kernelLeft() time.Duration {
 
 // kernelEnd is when the kernel's lease ends, from the beginning of the test.
 func (u *holding) kernelEnd() time.Duration { return time.Since(u.began) + u.kernelLeft() }
-
-func expect[T comparable](t *testing.T, what string, got, want T) {
-	t.Helper()
-	if got != want {
-		t.Errorf("%s: %v, want %v", what, got, want)
-	}
-}
 
 // grantFor brings a grant with that much time left, which needs a map.
 func (u *holding) grantFor(left time.Duration, mapIndex uint64) {

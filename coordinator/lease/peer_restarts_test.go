@@ -6,6 +6,8 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+
 	"earshot/coordinator/protocol"
 )
 
@@ -39,22 +41,22 @@ func TestARunningNodeCoversTheRestartsOfOthersP33(t *testing.T) {
 		u.start(t)
 		u.until(100 * ms)
 		r := u.lastRequest()
-		expect(t, "during the commit: restarting, covered", [2]bool{r.Restarting, r.Covered}, [2]bool{true, false})
+		assert.Equal(t, [2]bool{true, false}, [2]bool{r.Restarting, r.Covered}, "during the commit: restarting, covered")
 		u.until(120 * ms)
 		r = u.lastRequest()
-		expect(t, "the leader is told at", r.at, 120*ms)
-		expect(t, "after it: restarting, covered", [2]bool{r.Restarting, r.Covered}, [2]bool{true, true})
-		expect(t, "as the process", r.Process, process+1)
-		expect(t, "end of the lease", u.kernelEnd(), 50*ms+restartHeld)
+		assert.Equal(t, 120*ms, r.at, "the leader is told at")
+		assert.Equal(t, [2]bool{true, true}, [2]bool{r.Restarting, r.Covered}, "after it: restarting, covered")
+		assert.Equal(t, process+1, r.Process, "as the process")
+		assert.Equal(t, 50*ms+restartHeld, u.kernelEnd(), "end of the lease")
 
 		u.until(2 * time.Second)
-		expect(t, "another one when three quarters are left", u.askedAt(forRestart), "50 1550")
+		assert.Equal(t, "50 1550", u.askedAt(forRestart), "another one when three quarters are left")
 		u.leaderReplies(reply{})
 		u.until(2100 * ms)
 		r = u.lastRequest()
-		expect(t, "with the quorum: restarting, covered", [2]bool{r.Restarting, r.Covered}, [2]bool{})
-		expect(t, "lease", u.kernelLeft(), held)
-		expect(t, "warnings", u.logged("level=WARN"), 0)
+		assert.Equal(t, [2]bool{}, [2]bool{r.Restarting, r.Covered}, "with the quorum: restarting, covered")
+		assert.Equal(t, held, u.kernelLeft(), "lease")
+		assert.Equal(t, 0, u.logged("level=WARN"), "warnings")
 	})
 	withHolder(t, "the restart lease expires", func(t *testing.T, u *holding) {
 		u.leaderReplies(reply{Grant: uncovered})
@@ -62,32 +64,32 @@ func TestARunningNodeCoversTheRestartsOfOthersP33(t *testing.T) {
 		u.until(200 * ms)
 		u.leaderReplies(reply{err: protocol.ErrNotReady})
 		u.until(restartHeld - 100*ms)
-		expect(t, "restarting while it runs", u.lastRequest().Restarting, true)
+		assert.True(t, u.lastRequest().Restarting, "restarting while it runs")
 		u.until(restartHeld + 400*ms)
-		expect(t, "restarting after its end", u.lastRequest().Restarting, false)
+		assert.False(t, u.lastRequest().Restarting, "restarting after its end")
 	})
 	withHolder(t, "the commit fails", func(t *testing.T, u *holding) {
 		u.leaderReplies(reply{Grant: uncovered, commits: never})
 		u.start(t)
 		u.until(1249 * ms)
-		expect(t, "warnings while it asks", u.logged("level=WARN"), 0)
+		assert.Equal(t, 0, u.logged("level=WARN"), "warnings while it asks")
 		u.until(1250 * ms)
-		expect(t, "warnings after four leases", u.logged("level=WARN"), 1)
-		expect(t, "lease", u.kernelLeft(), held)
+		assert.Equal(t, 1, u.logged("level=WARN"), "warnings after four leases")
+		assert.Equal(t, held, u.kernelLeft(), "lease")
 	})
 	withHolder(t, "the next grant would end its restart lease", func(t *testing.T, u *holding) {
 		u.kernel.LeaseEnd = time.Now().Add(restartHeld)
 		u.start(t)
 		u.until(50 * ms)
-		expect(t, "covered at", u.askedAt(func(r protocol.Renewal) bool { return r.Covered }), "")
+		assert.Equal(t, "", u.askedAt(func(r protocol.Renewal) bool { return r.Covered }), "covered at")
 	})
 	withHolder(t, "it takes no restart leases", func(t *testing.T, u *holding) {
 		u.configure(t, u.kernel, 300*ms, 300*ms)
 		u.leaderReplies(reply{Grant: uncovered})
 		u.start(t)
 		u.until(100 * ms)
-		expect(t, "covered", u.lastRequest().Covered, true)
-		expect(t, "asks for one at", u.askedAt(forRestart), "")
+		assert.True(t, u.lastRequest().Covered, "covered")
+		assert.Equal(t, "", u.askedAt(forRestart), "asks for one at")
 	})
 }
 
@@ -112,9 +114,9 @@ func TestHowLongALeavingAgentWaitsForTheOthersP33(t *testing.T) {
 			time.AfterFunc(310*ms, func() { u.leaderReplies(c.then) })
 			u.start(t)
 			u.Depart(t.Context())
-			expect(t, "waited", time.Since(u.began), c.want)
-			expect(t, "leaving", u.lastRequest().Leaving, true)
-			expect(t, "covers itself at", u.askedAt(forRestart), "")
+			assert.Equal(t, c.want, time.Since(u.began), "waited")
+			assert.True(t, u.lastRequest().Leaving, "leaving")
+			assert.Equal(t, "", u.askedAt(forRestart), "covers itself at")
 		})
 	}
 }

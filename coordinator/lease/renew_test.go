@@ -7,8 +7,11 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+
 	"earshot/coordinator/metrics"
 	"earshot/coordinator/protocol"
+	"earshot/internal/devtools/testenv"
 )
 
 func TestWhenANodeAsksItsLeader(t *testing.T) {
@@ -16,37 +19,37 @@ func TestWhenANodeAsksItsLeader(t *testing.T) {
 		u.leaderReplies(reply{Grant: protocol.Grant{Progress: protocol.ProgressOfAll{"b": {Applied: 3}}}})
 		u.start(t)
 		u.until(160 * ms)
-		expect(t, "renewed by a heartbeat", signalled(u.Renewed), false)
+		assert.False(t, signalled(u.Renewed), "renewed by a heartbeat")
 		u.heartbeat(protocol.Grant{Progress: protocol.ProgressOfAll{"c": {Applied: 4}}})
-		expect(t, "renewed by a heartbeat", signalled(u.Renewed), true)
+		assert.True(t, signalled(u.Renewed), "renewed by a heartbeat")
 		u.until(320 * ms)
-		expect(t, "requests", u.askedAt(ordinary), "50 50 100 150 260 310") // the second reports the first lease
-		expect(t, "progress from a reply", u.board.All()["b"].Applied, 3)
-		expect(t, "progress from a heartbeat", u.board.All()["c"].Applied, 4)
+		assert.Equal(t, "50 50 100 150 260 310", u.askedAt(ordinary), "requests") // the second reports the first lease
+		testenv.Equal(t, 3, u.board.All()["b"].Applied, "progress from a reply")
+		testenv.Equal(t, 4, u.board.All()["c"].Applied, "progress from a heartbeat")
 	})
 	withHolder(t, "not while it is suspended", func(t *testing.T, u *holding) {
 		u.start(t)
 		u.until(60 * ms)
 		u.Suspend(true)
 		u.until(510 * ms)
-		expect(t, "suspended", u.Suspended(), true)
-		expect(t, "status", u.status(), status{granted: true})
+		assert.True(t, u.Suspended(), "suspended")
+		assert.Equal(t, status{granted: true}, u.status(), "status")
 		u.Suspend(false)
 		u.until(560 * ms)
-		expect(t, "suspended", u.Suspended(), false)
-		expect(t, "requests", u.askedAt(ordinary), "50 50 550 550")
+		assert.False(t, u.Suspended(), "suspended")
+		assert.Equal(t, "50 50 550 550", u.askedAt(ordinary), "requests")
 	})
 	withHolder(t, "not while it abstains", func(t *testing.T, u *holding) {
 		u.Abstains = func() bool { return time.Since(u.began) < 510*ms }
 		u.start(t)
 		u.until(560 * ms)
-		expect(t, "requests", u.askedAt(ordinary), "550 550")
+		assert.Equal(t, "550 550", u.askedAt(ordinary), "requests")
 	})
 	withHolder(t, "not after it has quit", func(t *testing.T, u *holding) {
 		u.start(t)
-		expect(t, "error", u.Quit(), nil)
+		assert.NoError(t, u.Quit())
 		u.until(time.Second)
-		expect(t, "requests", u.askedAt(ordinary), "")
+		assert.Equal(t, "", u.askedAt(ordinary), "requests")
 	})
 	withHolder(t, "no request outlasts Run", func(t *testing.T, u *holding) {
 		u.answer = func(context.Context, protocol.Renewal) (protocol.Grant, error) {
@@ -56,7 +59,7 @@ func TestWhenANodeAsksItsLeader(t *testing.T) {
 		stop := u.start(t)
 		u.until(50 * ms)
 		stop()
-		expect(t, "it has ended at", time.Since(u.began), 50*ms+moment)
+		assert.Equal(t, 50*ms+moment, time.Since(u.began), "it has ended at")
 	})
 }
 
@@ -72,16 +75,16 @@ func TestALateRenewalWakesThePromisesQ1(t *testing.T) {
 		withHolder(t, name, func(t *testing.T, u *holding) {
 			u.start(t)
 			u.until(50 * ms)
-			expect(t, "before the first lease", signalled(u.Overdue), true)
+			assert.True(t, signalled(u.Overdue), "before the first lease")
 			u.until(100 * ms)
 			u.leaderReplies(c.reply)
 			u.until(199 * ms)
 			if c.promises {
-				expect(t, "error", u.TakePromised(time.Now()), nil)
+				assert.NoError(t, u.TakePromised(time.Now()))
 			}
-			expect(t, "at the first renewal that fails", signalled(u.Overdue), false)
+			assert.False(t, signalled(u.Overdue), "at the first renewal that fails")
 			u.until(200 * ms)
-			expect(t, "at the next", signalled(u.Overdue), true)
+			assert.True(t, signalled(u.Overdue), "at the next")
 		})
 	}
 }
@@ -104,13 +107,13 @@ func TestWhatANodeReportsOfALostLease(t *testing.T) {
 		for losses := range 3 {
 			at := time.Duration(losses) * time.Second
 			u.until(at + 900*ms)
-			expect(t, "status without a lease", u.status(), status{reason: refusal.err})
-			expect(t, "it has had one", u.Granted(), losses > 0)
+			assert.Equal(t, status{reason: refusal.err}, u.status(), "status without a lease")
+			assert.Equal(t, losses > 0, u.Granted(), "it has had one")
 			u.leaderReplies(reply{Grant: protocol.Grant{Bound: 7}})
 			u.until(at + time.Second)
-			expect(t, "status with one", u.status(), status{granted: true, answers: true})
-			expect(t, "losses", u.logged(LogLost), losses)
-			expect(t, "with the reason", u.logged(LogLost+`" error="no quorum"`), losses)
+			assert.Equal(t, status{granted: true, answers: true}, u.status(), "status with one")
+			assert.Equal(t, losses, u.logged(LogLost), "losses")
+			assert.Equal(t, losses, u.logged(LogLost+`" error="no quorum"`), "with the reason")
 			u.leaderReplies(refusal)
 		}
 	})
@@ -119,15 +122,15 @@ func TestWhatANodeReportsOfALostLease(t *testing.T) {
 		u.until(50 * ms)
 		u.Suspend(true)
 		u.until(time.Second)
-		expect(t, "losses", u.logged(LogLost), 0)
+		assert.Equal(t, 0, u.logged(LogLost), "losses")
 	})
 	withHolder(t, "its agent has ended", func(t *testing.T, u *holding) {
 		u.start(t)
-		expect(t, "error", u.TakeRestartLease(t.Context()), nil)
+		assert.NoError(t, u.TakeRestartLease(t.Context()))
 		u.until(restartHeld + time.Second)
-		expect(t, "losses", u.logged(LogLost), 0)
-		expect(t, "it keeps the quorum", u.status().granted, true)
-		expect(t, "counted", u.Margins(time.Now()).Losses, 0)
+		assert.Equal(t, 0, u.logged(LogLost), "losses")
+		assert.True(t, u.status().granted, "it keeps the quorum")
+		testenv.Equal(t, 0, u.Margins(time.Now()).Losses, "counted")
 	})
 }
 
@@ -136,8 +139,8 @@ func TestTheMarginsOfRenewals(t *testing.T) {
 		want := func(when string, losses uint64, silent time.Duration, sum, count string) {
 			t.Helper()
 			m := u.Margins(time.Now())
-			expect(t, when+": losses", m.Losses, losses)
-			expect(t, when+": silent", m.Silent, silent)
+			assert.Equal(t, losses, m.Losses, when+": losses")
+			assert.Equal(t, silent, m.Silent, when+": silent")
 			var text metrics.Text
 			text.Histogram("left", "", m.Left)
 			page := string(text.Bytes())
@@ -152,9 +155,9 @@ func TestTheMarginsOfRenewals(t *testing.T) {
 		want("a grant in time", 0, 0, "0.5", "1")
 		time.Sleep(held + moment)
 		want("during a loss", 1, moment, "0.5", "1")
-		expect(t, "error", u.TakePromised(time.Now()), nil)
+		assert.NoError(t, u.TakePromised(time.Now()))
 		want("after it", 1, moment, "0.5", "2")
-		expect(t, "error", u.restartLease(t.Context(), false), nil)
+		assert.NoError(t, u.restartLease(t.Context(), false))
 		u.grantFor(held, 7)
 		want("a restart lease counts as one", 1, moment, "1.5", "3")
 	})
@@ -165,8 +168,8 @@ func TestAWitnessKeepsItsLeaseWithoutAKernel(t *testing.T) {
 		u.configure(t, nil, 300*ms, 10*time.Second)
 		u.start(t)
 		u.until(50 * ms)
-		expect(t, "lease", u.Left(time.Now()), held)
-		expect(t, "error", u.Quit(), nil)
-		expect(t, "lease after it has quit", u.Left(time.Now()), noLease)
+		assert.Equal(t, held, u.Left(time.Now()), "lease")
+		assert.NoError(t, u.Quit())
+		assert.Equal(t, noLease, u.Left(time.Now()), "lease after it has quit")
 	})
 }

@@ -4,6 +4,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+
 	"earshot/coordinator/protocol"
 )
 
@@ -16,9 +18,9 @@ func TestARestartLeaseCountsFromItsRequestP1(t *testing.T) {
 	} {
 		withHolder(t, name, func(t *testing.T, u *holding) {
 			u.leaderReplies(reply{commits: c.commits})
-			expect(t, "error", u.TakeRestartLease(t.Context()), nil)
-			expect(t, "waited", time.Since(u.began), c.sent+c.commits)
-			expect(t, "end of the lease", u.kernelEnd(), c.sent+restartHeld)
+			assert.NoError(t, u.TakeRestartLease(t.Context()))
+			assert.Equal(t, c.sent+c.commits, time.Since(u.began), "waited")
+			assert.Equal(t, c.sent+restartHeld, u.kernelEnd(), "end of the lease")
 		})
 	}
 }
@@ -34,8 +36,8 @@ func TestEachRequestForARestartLeaseWaitsLongerUpToALimit(t *testing.T) {
 		withHolder(t, name, func(t *testing.T, u *holding) {
 			u.configure(t, u.kernel, 300*ms, c.restartLease)
 			u.leaderReplies(reply{commits: never})
-			expect(t, "taken", u.TakeRestartLease(within(t, 3500*ms)) == nil, false)
-			expect(t, "requests", u.askedAt(forRestart), c.want)
+			assert.False(t, u.TakeRestartLease(within(t, 3500*ms)) == nil, "taken")
+			assert.Equal(t, c.want, u.askedAt(forRestart), "requests")
 		})
 	}
 }
@@ -64,15 +66,15 @@ func TestUnderWhichRestartLeaseAnAgentEndsP33(t *testing.T) {
 			u.start(t)
 			u.until(60 * ms)
 			u.leaderReplies(c.then)
-			expect(t, "error", u.TakeRestartLease(within(t, 3*time.Second)), nil)
-			expect(t, "waited", time.Since(u.began)-60*ms, c.waits)
+			assert.NoError(t, u.TakeRestartLease(within(t, 3*time.Second)))
+			assert.Equal(t, c.waits, time.Since(u.began)-60*ms, "waited")
 
 			u.leaderReplies(reply{})
 			u.until(4 * time.Second) // no grant shortens it
-			expect(t, "end of the lease", u.kernelEnd(), c.ends)
+			assert.Equal(t, c.ends, u.kernelEnd(), "end of the lease")
 			r := u.lastRequest()
-			expect(t, "restarting, covered, no lease", [3]bool{r.Restarting, r.Covered, r.NoLease}, [3]bool{true, true, false})
-			expect(t, "process", r.Process-process, c.restarts)
+			assert.Equal(t, [3]bool{true, true, false}, [3]bool{r.Restarting, r.Covered, r.NoLease}, "restarting, covered, no lease")
+			assert.Equal(t, c.restarts, r.Process-process, "process")
 		})
 	}
 }
@@ -81,14 +83,14 @@ func TestUnderWhichRestartLeaseAnAgentEndsP33(t *testing.T) {
 func TestANodeThatCannotTakeARestartLeaseAsksForNoneS2(t *testing.T) {
 	withHolder(t, "it claims", func(t *testing.T, u *holding) {
 		u.BeginClaim()
-		expect(t, "error", u.TakeRestartLease(t.Context()), errClaims)
-		expect(t, "requests", u.askedAt(forRestart), "")
-		expect(t, "restarting", u.lastRequest().Restarting, false)
+		assert.Same(t, errClaims, u.TakeRestartLease(t.Context()))
+		assert.Equal(t, "", u.askedAt(forRestart), "requests")
+		assert.False(t, u.lastRequest().Restarting, "restarting")
 	})
 	withHolder(t, "it has quit", func(t *testing.T, u *holding) {
-		expect(t, "error", u.Quit(), nil)
-		expect(t, "error", u.TakeRestartLease(t.Context()), errClaims)
-		expect(t, "requests", u.askedAt(forRestart), "")
-		expect(t, "restarting", u.lastRequest().Restarting, true)
+		assert.NoError(t, u.Quit())
+		assert.Same(t, errClaims, u.TakeRestartLease(t.Context()))
+		assert.Equal(t, "", u.askedAt(forRestart), "requests")
+		assert.True(t, u.lastRequest().Restarting, "restarting")
 	})
 }

@@ -6,6 +6,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+
 	"earshot/coordinator/protocol"
 )
 
@@ -30,8 +32,8 @@ func TestWhatKeepsEveryLeaseOutOfTheKernelS9(t *testing.T) {
 				u.grantFor(held, 8)
 				prepare(u)
 				bring(u)
-				expect(t, "has a lease", u.kernelLeft() > 0, obstacle == "none")
-				expect(t, "the holder's view", u.Left(time.Now()), u.kernelLeft())
+				assert.Equal(t, obstacle == "none", u.kernelLeft() > 0, "has a lease")
+				assert.Equal(t, u.kernelLeft(), u.Left(time.Now()), "the holder's view")
 			})
 		}
 		withHolder(t, source+"/a lease still runs", func(t *testing.T, u *holding) {
@@ -39,7 +41,7 @@ func TestWhatKeepsEveryLeaseOutOfTheKernelS9(t *testing.T) {
 			u.grantFor(moment, 7)
 			u.contested = true
 			bring(u)
-			expect(t, "renewed", u.kernelLeft() >= held, true)
+			assert.True(t, u.kernelLeft() >= held, "renewed")
 		})
 	}
 }
@@ -49,70 +51,70 @@ func TestGrantsThatWaitForAMapP3(t *testing.T) {
 		u.grantFor(held, 8)
 		u.grantFor(moment, 8)
 		newest, _ := u.Ends()
-		expect(t, "newest grant", time.Until(newest), held)
-		expect(t, "one waits for map 7", u.GrantWaits(7), false)
-		expect(t, "granted for map 8", time.Until(u.GrantedUntil(8)), held)
+		assert.Equal(t, held, time.Until(newest), "newest grant")
+		assert.False(t, u.GrantWaits(7), "one waits for map 7")
+		assert.Equal(t, held, time.Until(u.GrantedUntil(8)), "granted for map 8")
 		u.MapApplied(8)
-		expect(t, "lease", u.kernelLeft(), held)
+		assert.Equal(t, held, u.kernelLeft(), "lease")
 	})
 	withHolder(t, "they expire", func(t *testing.T, u *holding) {
 		u.grantFor(moment, 8)
 		time.Sleep(moment)
-		expect(t, "one waits", u.GrantWaits(8), false)
+		assert.False(t, u.GrantWaits(8), "one waits")
 		u.grantFor(held, 9)
-		expect(t, "grants kept", len(u.grants.waiting), 1)
+		assert.Equal(t, 1, len(u.grants.waiting), "grants kept")
 	})
 }
 
 func TestAPromisedLeaseQ1(t *testing.T) {
 	withHolder(t, "counts from its request", func(t *testing.T, u *holding) {
-		expect(t, "error", u.TakePromised(time.Now().Add(-moment)), nil)
-		expect(t, "lease", u.kernelLeft(), held-moment)
-		expect(t, "announcements", u.announced, 1)
+		assert.NoError(t, u.TakePromised(time.Now().Add(-moment)))
+		assert.Equal(t, held-moment, u.kernelLeft(), "lease")
+		assert.Equal(t, 1, u.announced, "announcements")
 	})
 	withHolder(t, "remembers the end of the grant", func(t *testing.T, u *holding) {
 		u.grantFor(3*moment, 7)
 		for range 2 {
 			time.Sleep(moment)
-			expect(t, "error", u.TakePromised(time.Now()), nil)
+			assert.NoError(t, u.TakePromised(time.Now()))
 		}
 		from, byPromises := u.PromisedFrom()
-		expect(t, "by promises", byPromises, true)
-		expect(t, "rest of the grant", time.Until(from), moment)
-		expect(t, "announcements", u.announced, 1)
+		assert.True(t, byPromises, "by promises")
+		assert.Equal(t, moment, time.Until(from), "rest of the grant")
+		assert.Equal(t, 1, u.announced, "announcements")
 	})
 	withHolder(t, "and that of an inherited lease", func(t *testing.T, u *holding) {
 		u.kernel.LeaseEnd = time.Now().Add(moment)
 		u.start(t)
-		expect(t, "error", u.TakePromised(time.Now()), nil)
+		assert.NoError(t, u.TakePromised(time.Now()))
 		from, _ := u.PromisedFrom()
-		expect(t, "its rest", time.Until(from), moment)
+		assert.Equal(t, moment, time.Until(from), "its rest")
 	})
 	withHolder(t, "gives way to a fresh grant", func(t *testing.T, u *holding) {
-		expect(t, "error", u.TakePromised(time.Now()), nil)
+		assert.NoError(t, u.TakePromised(time.Now()))
 		u.grantFor(moment, 7)
-		expect(t, "after a late grant", u.kernelLeft(), held)
+		assert.Equal(t, held, u.kernelLeft(), "after a late grant")
 		u.grantFor(held-moment, 7)
-		expect(t, "after a fresh one", u.kernelLeft(), held-moment)
+		assert.Equal(t, held-moment, u.kernelLeft(), "after a fresh one")
 		_, byPromises := u.PromisedFrom()
-		expect(t, "by promises", byPromises, false)
+		assert.False(t, byPromises, "by promises")
 	})
 	withHolder(t, "shortens no restart lease", func(t *testing.T, u *holding) {
 		u.held = heldLease{source: inherited, until: time.Now().Add(time.Second)}
 		u.kernel.LeaseEnd = u.held.until
-		expect(t, "error", u.TakePromised(time.Now()), nil)
-		expect(t, "lease", u.kernelLeft(), time.Second)
+		assert.NoError(t, u.TakePromised(time.Now()))
+		assert.Equal(t, time.Second, u.kernelLeft(), "lease")
 	})
 }
 
 func TestANodeThatLeavesRenewsNothing(t *testing.T) {
 	u := newHolding(t)
 	u.Suspend(true)
-	expect(t, "error", u.TakePromised(time.Now()), nil)
-	expect(t, "lease", u.kernelLeft(), noLease)
+	assert.NoError(t, u.TakePromised(time.Now()))
+	assert.Equal(t, noLease, u.kernelLeft(), "lease")
 	_, due := u.Exchange(protocol.HeartbeatGrant{})
-	expect(t, "a request is due", due, false)
-	expect(t, "grants from an empty heartbeat", len(u.exchange.granted), 0)
+	assert.False(t, due, "a request is due")
+	assert.Equal(t, 0, len(u.exchange.granted), "grants from an empty heartbeat")
 }
 
 // stuckKernel cannot end its lease.
@@ -123,44 +125,44 @@ func (stuckKernel) EndLease() error { return errors.ErrUnsupported }
 func TestTheLeaseOfAClaimS10(t *testing.T) {
 	claim := func(u *holding) error { return u.Claim(time.Now().Add(moment)) }
 	withHolder(t, "needs a claim", func(t *testing.T, u *holding) {
-		expect(t, "error", claim(u), errClaimEnds)
+		assert.Same(t, errClaimEnds, claim(u))
 		u.grantFor(held, 7)
-		expect(t, "begins under a grant", u.BeginClaim(), false)
-		expect(t, "the map is still good", u.GoesOn(), true)
+		assert.False(t, u.BeginClaim(), "begins under a grant")
+		assert.True(t, u.GoesOn(), "the map is still good")
 	})
 	withHolder(t, "is announced once", func(t *testing.T, u *holding) {
 		for range 2 {
-			expect(t, "begins", u.BeginClaim(), true)
-			expect(t, "error", claim(u), nil)
+			assert.True(t, u.BeginClaim(), "begins")
+			assert.NoError(t, claim(u))
 		}
-		expect(t, "announcements", u.announced, 1)
+		assert.Equal(t, 1, u.announced, "announcements")
 	})
 	withHolder(t, "ends with the agent", func(t *testing.T, u *holding) {
 		u.BeginClaim()
-		expect(t, "error", claim(u), nil)
+		assert.NoError(t, claim(u))
 		u.grantFor(held, 7)
 		u.stopping = true
-		expect(t, "error", claim(u), errClaimEnds)
+		assert.Same(t, errClaimEnds, claim(u))
 		u.EndClaim()
-		expect(t, "lease", u.kernelLeft(), moment)
+		assert.Equal(t, moment, u.kernelLeft(), "lease")
 		time.Sleep(moment)
-		expect(t, "begins again", u.BeginClaim(), false)
-		expect(t, "the map is good", u.GoesOn(), false)
+		assert.False(t, u.BeginClaim(), "begins again")
+		assert.False(t, u.GoesOn(), "the map is good")
 	})
 	withHolder(t, "is followed by no grant once it is over", func(t *testing.T, u *holding) {
 		u.BeginClaim()
 		u.grantFor(held, 7)
 		u.EndClaim()
-		expect(t, "lease", u.kernelLeft(), noLease)
+		assert.Equal(t, noLease, u.kernelLeft(), "lease")
 	})
 	withHolder(t, "is what the kernel has", func(t *testing.T, u *holding) {
 		u.BeginClaim()
-		expect(t, "error", claim(u), nil)
+		assert.NoError(t, claim(u))
 		u.kernel.HasIndex = false
 		u.Holder.kernel = stuckKernel{u.kernel}
-		expect(t, "renewed", u.Claim(time.Now().Add(held)) == nil, false)
-		expect(t, "revoked", u.Revoke() == nil, false)
-		expect(t, "lease", u.Left(time.Now()), moment)
+		assert.False(t, u.Claim(time.Now().Add(held)) == nil, "renewed")
+		assert.False(t, u.Revoke() == nil, "revoked")
+		assert.Equal(t, moment, u.Left(time.Now()), "lease")
 	})
 }
 
@@ -182,14 +184,14 @@ func TestARestartLeaseNeverRunsBesideAClaimS2(t *testing.T) {
 			}
 			ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 			defer cancel()
-			expect(t, "taken", u.TakeRestartLease(ctx) == nil, false)
-			expect(t, "lease", u.kernelLeft(), noLease)
+			assert.False(t, u.TakeRestartLease(ctx) == nil, "taken")
+			assert.Equal(t, noLease, u.kernelLeft(), "lease")
 		})
 	}
 	withHolder(t, "a claim may follow it", func(t *testing.T, u *holding) {
-		expect(t, "error", u.restartLease(t.Context(), false), nil)
+		assert.NoError(t, u.restartLease(t.Context(), false))
 		time.Sleep(u.kernelLeft())
-		expect(t, "begins", u.BeginClaim(), true)
+		assert.True(t, u.BeginClaim(), "begins")
 	})
 }
 
@@ -205,22 +207,22 @@ func TestWhichGrantEndsARestartLeaseP33(t *testing.T) {
 		"the quorum ends by the newer": {map[time.Duration]protocol.Grant{1: {}, 2: ends}, true},
 	} {
 		withHolder(t, name, func(t *testing.T, u *holding) {
-			expect(t, "error", u.restartLease(t.Context(), false), nil)
+			assert.NoError(t, u.restartLease(t.Context(), false))
 			u.noMap = true
 			for sent, g := range c.grants {
 				u.take(u.leaseOf(time.Now().Add(sent), g))
 			}
 			u.noMap = false
 			u.MapApplied(7)
-			expect(t, "it stays", u.kernelLeft() > time.Second, c.stays)
+			assert.Equal(t, c.stays, u.kernelLeft() > time.Second, "it stays")
 		})
 	}
 	withHolder(t, "after that, the usual rules apply", func(t *testing.T, u *holding) {
-		expect(t, "error", u.restartLease(t.Context(), false), nil)
+		assert.NoError(t, u.restartLease(t.Context(), false))
 		time.Sleep(time.Second)
 		u.grantFor(held, 7)
 		u.grantFor(moment, 7)
-		expect(t, "lease", u.kernelLeft(), held)
+		assert.Equal(t, held, u.kernelLeft(), "lease")
 	})
 }
 
@@ -228,16 +230,16 @@ func TestWhichGrantEndsARestartLeaseP33(t *testing.T) {
 func TestTheLogSaysIfALostLeaseWasPromised(t *testing.T) {
 	for name, byPromises := range map[string]bool{"granted": false, "promised": true} {
 		withHolder(t, name, func(t *testing.T, u *holding) {
-			expect(t, "the promised lease", u.TakePromised(time.Now()), nil)
+			assert.NoError(t, u.TakePromised(time.Now()), "the promised lease")
 			time.Sleep(moment)
 			if !byPromises {
 				u.grantFor(held, 0)
 			}
 			time.Sleep(held)
 			u.logLoss(time.Now())
-			expect(t, "the loss is logged", u.logged(LogLost) > 0, true)
-			expect(t, "its reason is empty", u.logged("<nil>") > 0, false)
-			expect(t, "it names the promises", u.logged(" served_by=promises") > 0, byPromises)
+			assert.True(t, u.logged(LogLost) > 0, "the loss is logged")
+			assert.False(t, u.logged("<nil>") > 0, "its reason is empty")
+			assert.Equal(t, byPromises, u.logged(" served_by=promises") > 0, "it names the promises")
 		})
 	}
 }

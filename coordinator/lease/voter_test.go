@@ -6,8 +6,11 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+
 	"earshot/coordinator/coordtest"
 	"earshot/coordinator/protocol"
+	"earshot/internal/devtools/testenv"
 )
 
 // voting is a Voter with a store whose term the test sets.
@@ -83,22 +86,16 @@ func TestVoterRefusesWhatIsMeantForAnotherP2(t *testing.T) {
 func TestVoterSaysWhenItLastAnsweredAnEarlierTermP6(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		v := newVoting(t)
-		want := func(why string, got, want time.Duration) {
-			t.Helper()
-			if got != want {
-				t.Errorf("%s: it says %v, want %v", why, got, want)
-			}
-		}
 		v.Voter = NewVoter("a", v, time.Now().Add(-time.Second))
-		want("what a process before this one answered is not known", v.probe(coordtest.Term, "b"), time.Second)
+		assert.Equal(t, time.Second, v.probe(coordtest.Term, "b"), "what a process before this one answered is not known")
 		time.Sleep(time.Second)
-		want("the same leader", v.probe(coordtest.Term, "b"), 2*time.Second)
+		assert.Equal(t, 2*time.Second, v.probe(coordtest.Term, "b"), "the same leader")
 		time.Sleep(time.Second)
-		want("it is not of the term yet", v.probe(coordtest.Term+1, "c"), -1)
+		testenv.Equal(t, -1, v.probe(coordtest.Term+1, "c"), "it is not of the term yet")
 		v.moveTo(coordtest.Term + 1)
-		want("it is of the term", v.probe(coordtest.Term+1, "c"), time.Second)
+		assert.Equal(t, time.Second, v.probe(coordtest.Term+1, "c"), "it is of the term")
 		time.Sleep(time.Second)
-		want("again", v.probe(coordtest.Term+1, "c"), 2*time.Second)
+		assert.Equal(t, 2*time.Second, v.probe(coordtest.Term+1, "c"), "again")
 	})
 }
 
@@ -147,7 +144,7 @@ func TestAVoterThatLeadsRemembersTheLeaderBeforeP6(t *testing.T) {
 	v.probe(v.term, "b")
 	v.moveTo(v.term + 1)
 	answer, err := v.Answer(protocol.Probe{Term: v.term, Leader: "a"})
-	expect(t, "error", err, nil)
-	expect(t, "tells its last answer unasked", answer.Before != nil, false)
-	expect(t, "has heard another leader", v.HeardOtherLeader(), true)
+	assert.NoError(t, err)
+	assert.False(t, answer.Before != nil, "tells its last answer unasked")
+	assert.True(t, v.HeardOtherLeader(), "has heard another leader")
 }

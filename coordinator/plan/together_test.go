@@ -5,6 +5,8 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/stretchr/testify/require"
+
 	"earshot/hashmode"
 	"earshot/raftstore/cluster"
 )
@@ -15,9 +17,8 @@ func TestServicesKeepAClientTogetherP37(t *testing.T) {
 	apply := func(c cluster.Command) {
 		t.Helper()
 		var err error
-		if st, err = st.Apply(st.Index+1, 1, c); err != nil {
-			t.Fatal(err)
-		}
+		st, err = st.Apply(st.Index+1, 1, c)
+		require.NoError(t, err)
 	}
 	// rest returns the owners of both services when nothing moves any more.
 	rest := func() (ike, natt []string) {

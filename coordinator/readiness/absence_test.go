@@ -4,6 +4,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+
 	"earshot/coordinator/internal/role"
 	"earshot/internal/cause"
 )
@@ -37,10 +39,10 @@ func TestTheActiveNodeReportsAnAbsenceAfterTheGraceO9(t *testing.T) {
 			}
 			c.fault(s)
 			time.Sleep(grace - time.Millisecond)
-			expect(t, "reported within the grace", reported(), !c.waits)
-			expect(t, "a warning instead", len(s.Warnings()) > 0, c.waits)
+			assert.Equal(t, !c.waits, reported(), "reported within the grace")
+			assert.Equal(t, c.waits, len(s.Warnings()) > 0, "a warning instead")
 			time.Sleep(time.Millisecond)
-			expect(t, "reported after it", reported(), true)
+			assert.True(t, reported(), "reported after it")
 			s.wantWarning("", "")
 		})
 	}

@@ -3,9 +3,12 @@ package readiness
 import (
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+
 	"earshot/coordinator/health"
 	"earshot/coordinator/internal/role"
 	"earshot/coordinator/protocol"
+	"earshot/internal/devtools/testenv"
 	"earshot/raftstore/cluster"
 )
 
@@ -51,9 +54,9 @@ func TestWhatANodeReportsOfItsDatabaseO8(t *testing.T) {
 		"Earshot decides":             {given{passes, roleBy(cluster.RoleByEarshot)}, protocol.Role{}},
 	} {
 		c.given.then(t, name, func(t *testing.T, s *scene) {
-			expect(t, "report", s.WithDatabases(map[string]protocol.Role{"db": {}})["db"], c.want)
-			expect(t, "without roles", s.WithDatabases(map[string]protocol.Role{}), nil)
-			expect(t, "a bar of its own", s.Memory().Of("db").Barred, false)
+			assert.Equal(t, c.want, s.WithDatabases(map[string]protocol.Role{"db": {}})["db"], "report")
+			assert.Nil(t, s.WithDatabases(map[string]protocol.Role{}), "without roles")
+			assert.False(t, s.Memory().Of("db").Barred, "a bar of its own")
 		})
 	}
 }
@@ -78,7 +81,7 @@ func TestAReplicaThatComesUpAsAPrimaryIsNoSwitchoverO8(t *testing.T) {
 				answer(s)
 				s.WithDatabases(map[string]protocol.Role{"db": {}})
 			}
-			expect(t, "promoted", s.Memory().Of("db").ReplicaIn == tenure, c.promoted)
+			assert.Equal(t, c.promoted, s.Memory().Of("db").ReplicaIn == tenure, "promoted")
 		})
 	}
 }
@@ -109,7 +112,7 @@ func TestWhichFailedCheckIsNoWarningO4O7(t *testing.T) {
 	} {
 		c.given.then(t, name, func(t *testing.T, s *scene) {
 			_, byCheck := s.NotReady()
-			expect(t, "excused", s.Excused(s.state, "db", byCheck), c.excused)
+			assert.Equal(t, c.excused, s.Excused(s.state, "db", byCheck), "excused")
 		})
 	}
 }
@@ -152,7 +155,7 @@ func TestOnlyADatabaseKeepsItsPastO8O12(t *testing.T) {
 		c.given.then(t, name, func(t *testing.T, s *scene) {
 			s.Memory().Change("db", func(r *role.Record) { *r = whole })
 			s.WithDatabases(nil)
-			expect(t, "record", s.Memory().Of("db"), c.want)
+			assert.Equal(t, c.want, s.Memory().Of("db"), "record")
 		})
 	}
 }
@@ -160,7 +163,7 @@ func TestOnlyADatabaseKeepsItsPastO8O12(t *testing.T) {
 func TestAForgottenPastIsNoFailedStartR5(t *testing.T) {
 	given{wasReplica, byHook}.then(t, "role_by has changed", func(t *testing.T, s *scene) {
 		s.WithDatabases(nil)
-		expect(t, "record", s.Memory().Of("db"), role.Record{})
+		assert.Equal(t, role.Record{}, s.Memory().Of("db"), "record")
 	})
 }
 
@@ -178,11 +181,11 @@ func TestABarOfALostHistoryHoldsP41O8(t *testing.T) {
 	} {
 		append(c.given, wasBarred).then(t, name, func(t *testing.T, s *scene) {
 			_, verdicts, _, _ := s.verdicts()
-			expect(t, "fails by the bar", verdicts["db"].Reason == barredBefore, c.fails)
-			expect(t, "passes", s.WithDatabases(map[string]protocol.Role{"db": {}})["db"].Passes, 0)
-			expect(t, "kept", s.Memory().Of("db").Barred, c.kept)
+			assert.Equal(t, c.fails, verdicts["db"].Reason == barredBefore, "fails by the bar")
+			testenv.Equal(t, 0, s.WithDatabases(map[string]protocol.Role{"db": {}})["db"].Passes, "passes")
+			assert.Equal(t, c.kept, s.Memory().Of("db").Barred, "kept")
 			s.EndHoldDowns()
-			expect(t, "kept after `earshot in`", s.Memory().Of("db").Barred, false)
+			assert.False(t, s.Memory().Of("db").Barred, "kept after `earshot in`")
 		})
 	}
 }

@@ -6,25 +6,19 @@ import (
 	"log/slog"
 	"net"
 	"net/netip"
-	"reflect"
 	"strings"
 	"syscall"
 	"testing"
 	"testing/synctest"
 	"time"
 
+	"github.com/stretchr/testify/require"
+
 	"earshot/coordinator/coordtest"
 	"earshot/coordinator/health"
 	"earshot/coordinator/protocol"
 	"earshot/raftstore/cluster"
 )
-
-func expect[T any](t *testing.T, what string, got, want T) {
-	t.Helper()
-	if !reflect.DeepEqual(got, want) {
-		t.Errorf("%s: %+v, want %+v", what, got, want)
-	}
-}
 
 const (
 	tenure     = 5
@@ -134,18 +128,18 @@ func portOpen(s *scene) {
 // overloaded has the server hold one client, while another one waits.
 func overloaded(s *scene) {
 	listener, err := net.Listen("tcp4", ":0")
-	s.must(err)
+	require.NoError(s.t, err)
 	s.t.Cleanup(func() { listener.Close() })
 	port := listener.Addr().(*net.TCPAddr).Port
 	s.db.Ports = []string{fmt.Sprint("tcp/", port)}
 	dialer := net.Dialer{LocalAddr: &net.TCPAddr{IP: net.IPv4(127, 0, 0, 2)}} // an interface's address is no client
 	for range 2 {
 		client, err := dialer.Dial("tcp", fmt.Sprint("127.0.0.1:", port))
-		s.must(err)
+		require.NoError(s.t, err)
 		s.t.Cleanup(func() { client.Close() })
 	}
 	held, err := listener.Accept()
-	s.must(err)
+	require.NoError(s.t, err)
 	s.t.Cleanup(func() { held.Close() })
 }
 
@@ -157,18 +151,18 @@ func inContainer(s *scene) {
 
 func (s *scene) bind(address netip.Addr) {
 	socket, err := syscall.Socket(syscall.AF_INET, syscall.SOCK_STREAM|syscall.SOCK_CLOEXEC|syscall.SOCK_NONBLOCK, 0)
-	s.must(err)
+	require.NoError(s.t, err)
 	s.t.Cleanup(func() { _ = syscall.Close(socket) })
-	s.must(syscall.Bind(socket, &syscall.SockaddrInet4{Addr: address.As4()}))
+	require.NoError(s.t, syscall.Bind(socket, &syscall.SockaddrInet4{Addr: address.As4()}))
 	bound, err := syscall.Getsockname(socket)
-	s.must(err)
+	require.NoError(s.t, err)
 	s.socket = socket
 	s.db.Ports = []string{fmt.Sprint("tcp/", bound.(*syscall.SockaddrInet4).Port)}
 }
 
 // listen polls, because a blocked accept would stop the fake clock.
 func (s *scene) listen() {
-	s.must(syscall.Listen(s.socket, 64))
+	require.NoError(s.t, syscall.Listen(s.socket, 64))
 	go func() {
 		for protocol.Pause(s.t.Context(), 10*time.Millisecond) {
 			if conn, _, err := syscall.Accept(s.socket); err == nil {
@@ -176,13 +170,6 @@ func (s *scene) listen() {
 			}
 		}
 	}()
-}
-
-func (s *scene) must(err error) {
-	s.t.Helper()
-	if err != nil {
-		s.t.Fatal(err)
-	}
 }
 
 // wantWarning checks that there is one warning with this code and these words, or none without a code.

@@ -6,6 +6,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"earshot/coordinator/health"
 	"earshot/coordinator/internal/role"
 	"earshot/internal/cause"
@@ -14,10 +17,10 @@ import (
 
 func TestTheFirstSinglePortStandsForAServerR7(t *testing.T) {
 	d := cluster.Definition{Address: netip.MustParsePrefix("2001:db8::20/64"), Ports: []string{"esp", "tcp/10-20", "tcp/80", "tcp/443"}}
-	expect(t, "socket", listenerCheck(d), []health.Spec{{Kind: "socket", Target: "tcp/80"}})
-	expect(t, "connect", connectCheck(d), []health.Spec{{Kind: "tcp", Target: "[2001:db8::20]:80"}})
+	assert.Equal(t, []health.Spec{{Kind: "socket", Target: "tcp/80"}}, listenerCheck(d), "socket")
+	assert.Equal(t, []health.Spec{{Kind: "tcp", Target: "[2001:db8::20]:80"}}, connectCheck(d), "connect")
 	d.Ports = []string{"udp/53"}
-	expect(t, "connect by UDP", connectCheck(d), nil)
+	assert.Nil(t, connectCheck(d), "connect by UDP")
 }
 
 func TestAPortIsWatchedOnlyWhereAServerShouldRunR7(t *testing.T) {
@@ -34,7 +37,7 @@ func TestAPortIsWatchedOnlyWhereAServerShouldRunR7(t *testing.T) {
 		"a node without the hook": {given{byHook}, true},
 	} {
 		append(given{portClosed}, c.given...).then(t, name, func(t *testing.T, s *scene) {
-			expect(t, "the server is missed", !s.listens("db"), c.watched)
+			assert.Equal(t, c.watched, !s.listens("db"), "the server is missed")
 		})
 	}
 }
@@ -53,7 +56,7 @@ func TestANodeWithoutTheHookNeedsARunningServerR7(t *testing.T) {
 	} {
 		c.given.then(t, name, func(t *testing.T, s *scene) {
 			_, verdicts, _, _ := s.verdicts()
-			expect(t, "fails", verdicts["db"].State == health.Failing, c.fails)
+			assert.Equal(t, c.fails, verdicts["db"].State == health.Failing, "fails")
 		})
 	}
 }
@@ -82,9 +85,9 @@ func TestTheVerdictOnAServerOfTheHookR7(t *testing.T) {
 	} {
 		append(given{hasHook, started}, c.given...).then(t, name, func(t *testing.T, s *scene) {
 			v, guessed := s.server()
-			expect(t, "verdict", v.State, c.want)
-			expect(t, "by its port", guessed, c.guessed)
-			expect(t, "it gets connections", s.connects(), c.connects)
+			assert.Equal(t, c.want, v.State, "verdict")
+			assert.Equal(t, c.guessed, guessed, "by its port")
+			assert.Equal(t, c.connects, s.connects(), "it gets connections")
 		})
 	}
 }
@@ -93,31 +96,31 @@ func TestAPassOfTheLastServerSaysNothingOfTheNextR7(t *testing.T) {
 	storedCheck := func(s *scene) { s.db.Checks = []cluster.Check{{Kind: "socket", Target: s.db.Ports[0]}} }
 	given{byHook, hasHook, started, portOpen, storedCheck}.then(t, "a stored check", func(t *testing.T, s *scene) {
 		v, _ := s.server()
-		expect(t, "the last server", v.State, health.Passing)
+		assert.Equal(t, health.Passing, v.State, "the last server")
 		s.SetStarted("db", false)
 		v, guessed := s.Server("db")
-		expect(t, "the next one", v.State, health.Unknown)
-		expect(t, "by its port", guessed, false)
+		assert.Equal(t, health.Unknown, v.State, "the next one")
+		assert.False(t, guessed, "by its port")
 	})
 }
 
 func TestAServerWithASocketGetsNoConnectionsR7(t *testing.T) {
 	given{byHook, hasHook, portClosed}.then(t, "it starts slowly", func(t *testing.T, s *scene) {
 		s.server()
-		expect(t, "without a verdict", s.connects(), false)
+		assert.False(t, s.connects(), "without a verdict")
 		started(s)
 		awaitChecks()
 		v, _ := s.server()
-		expect(t, "reason", v.Reason, "no server listens on "+s.db.Ports[0])
+		assert.Equal(t, "no server listens on "+s.db.Ports[0], v.Reason, "reason")
 		s.listen()
 		s.server()
-		expect(t, "when it listens", s.connects(), false)
+		assert.False(t, s.connects(), "when it listens")
 	})
 	given{byHook, hasHook, started, portOpen}.then(t, "it dies", func(t *testing.T, s *scene) {
 		s.server()
-		s.must(syscall.Shutdown(s.socket, syscall.SHUT_RD))
+		require.NoError(s.t, syscall.Shutdown(s.socket, syscall.SHUT_RD))
 		v, _ := s.server()
-		expect(t, "the socket decides at once", v.State, health.Failing)
+		assert.Equal(t, health.Failing, v.State, "the socket decides at once")
 	})
 }
 
@@ -133,7 +136,7 @@ func TestWhetherAFailingServerAcceptsConnectionsR7(t *testing.T) {
 		"it does not fail":              {given{passes, portOpen}, false},
 	} {
 		append(given{byHook, hasHook, started}, c.given...).then(t, name, func(t *testing.T, s *scene) {
-			expect(t, "listens", s.Listens("db", s.results["db"]), c.listens)
+			assert.Equal(t, c.listens, s.Listens("db", s.results["db"]), "listens")
 		})
 	}
 }
@@ -162,7 +165,7 @@ func TestAFailedStartWarnsUntilEarshotInR5(t *testing.T) {
 			time.Sleep(wait)
 			s.wantWarning(code, cause.RoleText+". After a repair: earshot in a")
 			s.EndHoldDowns()
-			expect(t, "failed, after earshot in", s.Memory().Of("db").StartFailed, false)
+			assert.False(t, s.Memory().Of("db").StartFailed, "failed, after earshot in")
 			s.wantWarning("", "")
 		})
 	}
@@ -182,7 +185,7 @@ func TestEarshotInEndsOnlyHoldDownsR5(t *testing.T) {
 		s.HoldDown("db", cause.Role, cause.RoleText, false)
 		s.SetUnreachable(map[string]string{"db": "eth1 is down"})
 		s.EndHoldDowns()
-		expect(t, "held down", s.Has("db", cause.Role), false)
-		expect(t, "without a link", s.LinkDown("db"), true)
+		assert.False(t, s.Has("db", cause.Role), "held down")
+		assert.True(t, s.LinkDown("db"), "without a link")
 	})
 }

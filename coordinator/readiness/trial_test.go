@@ -10,6 +10,8 @@ import (
 	"syscall"
 	"testing"
 
+	"github.com/stretchr/testify/require"
+
 	"earshot/coordinator/coordtest"
 	"earshot/raftstore/cluster"
 )
@@ -43,9 +45,7 @@ func TestATrialAllowsForAServerThatWaitsForItsAddress(t *testing.T) {
 		return errors.Join(c.Control(func(fd uintptr) { err = syscall.BindToDevice(int(fd), "lo") }), err)
 	}}
 	ln, err := onLoopback.Listen(t.Context(), "tcp4", ":0")
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	defer ln.Close()
 	port := fmt.Sprint("tcp/", netip.MustParseAddrPort(ln.Addr().String()).Port())
 	n := newNode(t)

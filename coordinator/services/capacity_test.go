@@ -6,6 +6,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/require"
+
 	"earshot/coordinator/api"
 	"earshot/coordinator/coordtest"
 	"earshot/internal/capacity"
@@ -38,9 +40,7 @@ func TestAClusterCannotGrowBeyondItsCapacity(t *testing.T) {
 		wanted := numbered(c.want)
 		wanted[0].Drain++
 		bySet, err := PlanSet(st, api.ServiceSet{Services: wanted, Prune: true}, nil)
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, err)
 		plans := []api.ApplyPlan{bySet, PlanApply(st, wanted, true, nil)}
 		if c.want == c.have+1 {
 			added := wanted[c.have]

@@ -9,6 +9,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"earshot/hashmode"
 	"earshot/nft/spec"
 	"earshot/raftstore/cluster"
@@ -55,19 +58,13 @@ func TestTheCheckerDecidesWhetherANodeHasFailed(t *testing.T) {
 
 func TestTheManualStatesEachExcuse(t *testing.T) {
 	pages, err := filepath.Glob("../../docs/*.md")
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	internals, err := filepath.Glob("../../docs/internals/*.md")
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	var words []string
 	for _, page := range append(pages, internals...) {
 		text, err := os.ReadFile(page)
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, err)
 		words = append(words, strings.Fields(string(text))...)
 	}
 	manual := strings.Join(slices.Concat(words, wordsOfPackageComments(t)), " ")
@@ -88,9 +85,7 @@ func wordsOfPackageComments(t *testing.T) (words []string) {
 		words = append(words, strings.Fields(strings.ReplaceAll(string(text), "//", ""))...)
 		return err
 	})
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	return words
 }
 
@@ -220,9 +215,7 @@ func TestAUDPFlowMovesOnlyForAReason(t *testing.T) {
 			time.Sleep(w.timing.Lease)
 			w.traffic.setServer(n, c.closed, c.failing)
 			agent := kernelPort{n.running(), n.kernel}
-			if err := agent.DeleteFlows(nil, map[string]hashmode.Set{"web": own}); err != nil {
-				t.Error(err)
-			}
+			assert.NoError(t, agent.DeleteFlows(nil, map[string]hashmode.Set{"web": own}))
 		})
 		wantViolation(t, name, o, c.want)
 	}
@@ -256,9 +249,8 @@ func TestADrainIsCutOnlyAtItsLimit(t *testing.T) {
 			w.takeOut(n)
 			time.Sleep(w.drain - early)
 			agent := kernelPort{n.running(), n.kernel}
-			if _, err := agent.ResetFlows(nil, "web", own); err != nil {
-				t.Error(err)
-			}
+			_, err := agent.ResetFlows(nil, "web", own)
+			assert.NoError(t, err)
 		})
 		wantViolation(t, early.String()+" early", o, want)
 	}

@@ -8,6 +8,8 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/stretchr/testify/require"
+
 	"earshot/coordinator/api"
 	"earshot/coordinator/coordtest"
 	"earshot/coordinator/leader"
@@ -49,9 +51,7 @@ func ofThree(t *testing.T, node Node, dead ...string) Config {
 		h.Die(name)
 	}
 	timing, err := protocol.NewTiming(300*time.Millisecond, 4*time.Millisecond, 0)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	log := slog.New(slog.DiscardHandler)
 	none := leader.New(leader.Config{Name: "a", Timing: timing, Store: noLeader{state: h.State}, Log: log})
 	return Config{

@@ -7,6 +7,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/require"
+
 	"earshot/coordinator/api"
 	"earshot/coordinator/coordtest"
 	"earshot/coordinator/event"
@@ -82,9 +84,7 @@ func TestNoNodeFailsBeforeAClientConfirmsTheClaim(t *testing.T) {
 	node.granted = true
 	o.observe(began)
 	listener, err := hub.Listen()
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	o.Store, node.silent, node.granted = claim, "b, c", false
 	var history []event.Event
 	for i, step := range []struct {

@@ -9,6 +9,9 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"earshot/coordinator/coordtest"
 	"earshot/coordinator/event"
 	"earshot/coordinator/leader"
@@ -107,9 +110,7 @@ func observed(t *testing.T, node *slowNode, f func(lease time.Duration, renewed 
 		h := coordtest.NewHistory(t)
 		h.Join("a", 1)
 		timing, err := protocol.NewTiming(300*time.Millisecond, 4*time.Millisecond, 0)
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, err)
 		log := slog.New(slog.DiscardHandler)
 		renewed := make(chan struct{}, 1)
 		o := NewObserver(Config{
@@ -122,9 +123,7 @@ func observed(t *testing.T, node *slowNode, f func(lease time.Duration, renewed 
 		go func() { done <- o.Run(ctx) }()
 		f(timing.Lease, renewed)
 		cancel()
-		if err := <-done; err != nil {
-			t.Error(err)
-		}
+		assert.NoError(t, <-done)
 	})
 }
 

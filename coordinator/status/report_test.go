@@ -7,6 +7,8 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/stretchr/testify/require"
+
 	"earshot/coordinator/api"
 	"earshot/coordinator/coordtest"
 	"earshot/coordinator/leader"
@@ -26,9 +28,7 @@ func TestANodeThatHasJustStartedNamesTheOthers(t *testing.T) {
 		h.Join("a", 1)
 		h.Join("b", 1)
 		timing, err := protocol.NewTiming(300*time.Millisecond, 4*time.Millisecond, 0)
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, err)
 		log := slog.New(slog.DiscardHandler)
 		none := leader.New(leader.Config{Name: "a", Timing: timing, Store: noLeader{state: cluster.NewState()}, Log: log})
 		r := Reporter{Config: Config{

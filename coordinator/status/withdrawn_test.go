@@ -6,6 +6,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/require"
+
 	"earshot/coordinator/coordtest"
 	"earshot/coordinator/event"
 	"earshot/coordinator/plan"
@@ -43,9 +45,7 @@ func TestTheEndOfAClaimBringsNoDeadNodeBack(t *testing.T) {
 	o, node, hub := observerOf(logged), &claimingNode{}, &event.Hub{}
 	o.Node, o.Events, o.Progress = node, hub, protocol.NewProgressBoard()
 	listener, err := hub.Listen()
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	for i, step := range []struct {
 		claims, granted bool
 		want            string
@@ -82,9 +82,7 @@ func TestAClaimThatIsAboutToBeginAgainDoesNotEnd(t *testing.T) {
 		c, node := observerOf(h.State).Config, &claimingNode{silent: "b"}
 		c.Node, c.Events, c.Progress = node, &event.Hub{}, protocol.NewProgressBoard()
 		listener, err := c.Events.Listen()
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, err)
 		o := NewObserverWithReclaims(c, func() bool { return reclaims })
 		o.observe(time.Now())
 		node.silent = ""

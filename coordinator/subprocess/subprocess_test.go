@@ -15,6 +15,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 	"golang.org/x/sys/unix"
 
 	"earshot/internal/devtools/testenv"
@@ -70,9 +72,7 @@ func TestResults(t *testing.T) {
 			t.Run(way+"/"+tt.name, func(t *testing.T) {
 				tt.command.Timeout = patience
 				got, err := r.Run(t.Context(), tt.command)
-				if err != nil {
-					t.Fatal(err)
-				}
+				require.NoError(t, err)
 				if got.Exit != tt.want.Exit || got.Signal != tt.want.Signal || got.Cut != tt.want.Cut || !bytes.Equal(got.Output, tt.want.Output) {
 					t.Errorf("got %+v (%q), want %+v", got, got.Output, tt.want)
 				}
@@ -86,9 +86,7 @@ func TestResults(t *testing.T) {
 
 func TestProgramsThatCannotStart(t *testing.T) {
 	plainFile := filepath.Join(t.TempDir(), "plain")
-	if err := os.WriteFile(plainFile, []byte("no program"), 0o755); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, os.WriteFile(plainFile, []byte("no program"), 0o755))
 	for way, r := range runners() {
 		for _, tt := range []struct {
 			args []string
@@ -178,9 +176,7 @@ func TestDaemonIsNotWaitedFor(t *testing.T) {
 		Args:    []string{"sh", "-c", `setsid sh -c 'echo $$ > "$1"; exec sleep 1000' sh "$1" & while ! [ -s "$1" ]; do :; done`, "sh", file},
 		Timeout: patience,
 	})
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	daemon := pidIn(t, file)
 	defer func() { _ = unix.Kill(daemon, unix.SIGKILL) }()
 	if gone(daemon) {
@@ -233,9 +229,7 @@ func TestTooManyStuckProgramsLetNoOtherStart(t *testing.T) {
 func schedule(t *testing.T, attr unix.SchedAttr) error {
 	t.Helper()
 	threads, err := os.ReadDir("/proc/self/task")
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	for _, thread := range threads {
 		id, _ := strconv.Atoi(thread.Name())
 		if err := unix.SchedSetAttr(id, &attr, 0); err != nil && !errors.Is(err, unix.ESRCH) {
@@ -261,16 +255,12 @@ func TestProgramHasNoneOfTheAgentsPriority(t *testing.T) {
 				t.Skipf("LOUD: this needs CAP_SYS_NICE: %v", err)
 			}
 			defer func() {
-				if err := schedule(t, unix.SchedAttr{Size: unix.SizeofSchedAttr, Policy: unix.SCHED_NORMAL}); err != nil {
-					t.Error(err)
-				}
+				assert.NoError(t, schedule(t, unix.SchedAttr{Size: unix.SizeofSchedAttr, Policy: unix.SCHED_NORMAL}))
 			}()
 			r := NewRunner()
 			// Also of a grandchild.
 			got, err := r.Run(t.Context(), Command{Args: []string{"sh", "-c", "cat /proc/$$/stat; cat /proc/self/stat"}, Timeout: patience, MaxOutput: 4096})
-			if err != nil {
-				t.Fatal(err)
-			}
+			require.NoError(t, err)
 			lines := strings.Split(strings.TrimSpace(string(got.Output)), "\n")
 			if len(lines) != 2 {
 				t.Fatalf("got %q", got.Output)
@@ -290,9 +280,7 @@ func TestProgramHasNoneOfTheAgentsPriority(t *testing.T) {
 func TestOnlyProtectionIsLost(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "score")
 	for agent, program := range map[string]string{"-900\n": "0", "300\n": "300\n", "0\n": "0\n"} {
-		if err := os.WriteFile(file, []byte(agent), 0o600); err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, os.WriteFile(file, []byte(agent), 0o600))
 		loseProtection(file)
 		if got, err := os.ReadFile(file); err != nil || string(got) != program {
 			t.Errorf("%q became %q, %v", agent, got, err)
@@ -302,16 +290,12 @@ func TestOnlyProtectionIsLost(t *testing.T) {
 
 func TestProgramHasNoneOfTheAgentsProtection(t *testing.T) {
 	was, err := os.ReadFile(oomScore)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	if err := os.WriteFile(oomScore, []byte("-900"), 0); err != nil {
 		t.Skipf("LOUD: this needs CAP_SYS_RESOURCE: %v", err)
 	}
 	defer func() {
-		if err := os.WriteFile(oomScore, was, 0); err != nil {
-			t.Error(err)
-		}
+		assert.NoError(t, os.WriteFile(oomScore, was, 0))
 	}()
 	got, err := NewRunner().Run(t.Context(), Command{Args: []string{"cat", oomScore}, Timeout: patience, MaxOutput: 100})
 	if err != nil || string(got.Output) != "0\n" {
@@ -339,13 +323,9 @@ func TestProgramDiesWithTheAgent(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "pid")
 	agent := exec.Command(self, "-test.run", t.Name())
 	agent.Env = append(os.Environ(), "CHILD_TEST_AGENT="+file)
-	if err := agent.Start(); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, agent.Start())
 	pid := pidIn(t, file)
-	if err := agent.Process.Kill(); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, agent.Process.Kill())
 	_ = agent.Wait()
 	testenv.Eventually(t, "the program is gone", func() bool { return gone(pid) })
 }

@@ -18,6 +18,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"earshot/coordinator/api"
 	"earshot/coordinator/protocol"
 	"earshot/internal/devtools/testenv"
@@ -82,9 +85,7 @@ func ask(pages http.Handler, method, host, path, from string) *http.Response {
 func body(t *testing.T, r *http.Response) string {
 	t.Helper()
 	text, err := io.ReadAll(r.Body)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	return string(text)
 }
 
@@ -127,9 +128,7 @@ func TestTheStatusSaysWhoAnswersTheAsker(t *testing.T) {
 			You      map[string]You
 		}
 		text := body(t, ask(pages, "GET", "localhost", "/status.json", from))
-		if err := json.Unmarshal([]byte(text), &answer); err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, json.Unmarshal([]byte(text), &answer))
 		if answer.You["web"].Client != want || answer.Nodes == nil || len(answer.Warnings) != 1 {
 			t.Errorf("%s is told %s", from, text)
 		}
@@ -186,9 +185,7 @@ func serve(t *testing.T, address string, pages http.Handler) *Server {
 	go func() { ended <- s.Run(ctx, pages) }()
 	t.Cleanup(func() {
 		stop()
-		if err := <-ended; err != nil {
-			t.Error(err)
-		}
+		assert.NoError(t, <-ended)
 	})
 	return s
 }
@@ -196,9 +193,7 @@ func serve(t *testing.T, address string, pages http.Handler) *Server {
 func freeAddress(t *testing.T) string {
 	t.Helper()
 	l, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	defer l.Close()
 	return l.Addr().String()
 }
@@ -214,9 +209,7 @@ func answers(address string) bool {
 
 func TestATakenPortIsTriedAgain(t *testing.T) {
 	taken, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	address := taken.Addr().String()
 	s := serve(t, address, Pages("n1", &node{}, page{}))
 	testenv.Eventually(t, "a problem", func() bool { return len(s.Problems()) > 0 })
@@ -248,17 +241,13 @@ func TestSlowAndHugeRequestsEnd(t *testing.T) {
 	testenv.Eventually(t, "the pages answer", func() bool { return answers(address) })
 	for range 2 * maxConnections {
 		slow, err := net.Dial("tcp", address)
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, err)
 		defer slow.Close()
 		fmt.Fprint(slow, "GET / HTTP/1.1\r\n")
 	}
 	testenv.Eventually(t, "the pages answer beside slow clients", func() bool { return answers(address) })
 	huge, err := net.Dial("tcp", address)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	defer huge.Close()
 	fmt.Fprintf(huge, "GET / HTTP/1.1\r\nHost: localhost\r\nX: %s\r\n\r\n", strings.Repeat("x", 16<<10))
 	r, err := http.ReadResponse(bufio.NewReader(huge), nil)

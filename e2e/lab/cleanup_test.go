@@ -13,6 +13,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/require"
 	"golang.org/x/sys/unix"
 
 	"earshot/internal/devtools/testenv"
@@ -25,12 +26,8 @@ func startVictim(t *testing.T, mark string) *exec.Cmd {
 	cmd := exec.Command("/proc/self/exe", "victim", mark)
 	cmd.Stderr = os.Stderr
 	out, err := cmd.StdoutPipe()
-	if err != nil {
-		t.Fatal(err)
-	}
-	if err := cmd.Start(); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
+	require.NoError(t, cmd.Start())
 	t.Cleanup(func() { _ = cmd.Process.Kill() })
 	line, err := bufio.NewReader(out).ReadString('\n')
 	if err != nil || !strings.HasPrefix(line, "ready") {
@@ -70,9 +67,7 @@ func TestNothingIsLeftBehind(t *testing.T) {
 				}
 				return err
 			})
-			if err := cmd.Process.Signal(s); err != nil {
-				t.Fatal(err)
-			}
+			require.NoError(t, cmd.Process.Signal(s))
 			_ = cmd.Wait()
 			Eventually(t, time.Minute, "all processes gone", func() error {
 				found, err := marked(mark)
@@ -90,29 +85,20 @@ func TestNothingIsLeftBehind(t *testing.T) {
 
 // A lab without agents needs no root: nobody runs the tests of this package again.
 func TestRootless(t *testing.T) {
-	if _, err := os.ReadFile("/proc/self/uid_map"); err != nil {
-		t.Fatal(err)
-	}
+	_, err := os.ReadFile("/proc/self/uid_map")
+	require.NoError(t, err)
 	if !initialUsers(t) {
 		t.Log("already in a user namespace: all other tests show it")
 		return
 	}
 	dir, err := os.MkdirTemp("", "rootless")
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	t.Cleanup(func() { _ = os.RemoveAll(dir) }) // the directory is on the private tmpfs
-	if err := os.Chmod(dir, 0o755); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, os.Chmod(dir, 0o755))
 	bin := filepath.Join(dir, "lab.test")
 	self, err := os.ReadFile("/proc/self/exe")
-	if err != nil {
-		t.Fatal(err)
-	}
-	if err := os.WriteFile(bin, self, 0o755); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
+	require.NoError(t, os.WriteFile(bin, self, 0o755))
 	cmd := exec.Command(bin, "-test.run=ManySources|OneWay|LeftBehind|Snooping|Snapshot", "-test.v")
 	cmd.Dir = "/"
 	cmd.SysProcAttr = &syscall.SysProcAttr{Credential: &syscall.Credential{Uid: 65534, Gid: 65534}}
@@ -129,8 +115,6 @@ func TestRootless(t *testing.T) {
 func initialUsers(t *testing.T) bool {
 	t.Helper()
 	text, err := os.ReadFile("/proc/self/uid_map")
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	return strings.Join(strings.Fields(string(text)), " ") == "0 0 4294967295"
 }

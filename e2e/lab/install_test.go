@@ -6,6 +6,9 @@ import (
 	"os/exec"
 	"path/filepath"
 	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 )
 
 // What a package brings is gone with the program that needed it. Other files are the machine's.
@@ -24,31 +27,24 @@ func TestPackagesLeaveNoTrace(t *testing.T) {
 		}
 		installed <- err
 	}()
-	if err := <-installed; err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, <-installed)
 	for _, path := range own {
 		if _, err := os.Stat(path); !errors.Is(err, os.ErrNotExist) {
 			t.Errorf("%s is on the machine: %v", path, err)
 			os.Remove(path)
 		}
 	}
-	if _, err := os.Stat(shared); err != nil {
-		t.Error(err)
-	}
+	_, err := os.Stat(shared)
+	assert.NoError(t, err)
 }
 
 // The lab's own namespaces stand for the host here.
 func TestPackageScriptsDoNotReachTheHost(t *testing.T) {
-	if err := os.MkdirAll("/run/systemd/system", 0o755); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, os.MkdirAll("/run/systemd/system", 0o755))
 	t.Cleanup(func() { _ = os.RemoveAll("/run/systemd") }) // it ends with the namespace anyway
 	shares := func(kind string) string {
 		own, err := os.Readlink("/proc/thread-self/ns/" + kind)
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, err)
 		return `"$(readlink /proc/self/ns/` + kind + `)" = "` + own + `"`
 	}
 	for what, reached := range map[string]string{

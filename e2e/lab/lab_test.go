@@ -10,6 +10,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 	"golang.org/x/sync/errgroup"
 	"golang.org/x/sys/unix"
 )
@@ -36,9 +38,8 @@ func ask(c *Client, i int, address string) (string, error) {
 func serveEcho(t *testing.T, l *Lab) {
 	t.Helper()
 	for _, n := range l.Nodes {
-		if _, err := n.Namespace.Start(Command{Role: "echo", Args: []string{n.Name}, Log: n.Path("echo.log")}); err != nil {
-			t.Fatal(err)
-		}
+		_, err := n.Namespace.Start(Command{Role: "echo", Args: []string{n.Name}, Log: n.Path("echo.log")})
+		require.NoError(t, err)
 	}
 }
 
@@ -78,21 +79,14 @@ func TestIPv6IsReachedAtOnce(t *testing.T) {
 func reach(t *testing.T, from, to *Node) bool {
 	t.Helper()
 	in, err := to.ListenPacket("udp", net.JoinHostPort(to.Cluster.Addr.String(), "9"))
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	defer func() { _ = in.Close() }()
 	out, err := from.Dial(t.Context(), "udp", in.LocalAddr().String())
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	defer out.Close()
-	if _, err := out.Write([]byte("x")); err != nil {
-		t.Fatal(err)
-	}
-	if err := in.SetReadDeadline(time.Now().Add(100 * time.Millisecond)); err != nil {
-		t.Fatal(err)
-	}
+	_, err = out.Write([]byte("x"))
+	require.NoError(t, err)
+	require.NoError(t, in.SetReadDeadline(time.Now().Add(100*time.Millisecond)))
 	_, _, err = in.ReadFrom(make([]byte, 1))
 	return err == nil
 }
@@ -108,21 +102,15 @@ func TestCutIsOneWay(t *testing.T) {
 				t.Fatalf("%s does not reach %s", pair[0].Name, pair[1].Name)
 			}
 		}
-		if err := l.Cut(a.Cluster, b.Cluster); err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, l.Cut(a.Cluster, b.Cluster))
 		if reach(t, a, b) || !reach(t, b, a) || !reach(t, a, c) {
 			t.Errorf("apart=%v: the cut is not just from %s to %s", apart, a.Name, b.Name)
 		}
-		if err := l.Isolate(c); err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, l.Isolate(c))
 		if reach(t, c, a) || reach(t, b, c) {
 			t.Errorf("apart=%v: %s is not isolated", apart, c.Name)
 		}
-		if err := l.Heal(); err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, l.Heal())
 		if !reach(t, a, b) || !reach(t, c, a) {
 			t.Errorf("apart=%v: still cut after healing", apart)
 		}
@@ -142,18 +130,14 @@ func TestUnplugTakesTheCarrier(t *testing.T) {
 		})
 	}
 	Eventually(t, time.Minute, "carrier", carrier)
-	if err := n.Port.Unplug(); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, n.Port.Unplug())
 	Eventually(t, time.Minute, "carrier lost", func() error {
 		if carrier() == nil {
 			return errors.New("carrier is up")
 		}
 		return nil
 	})
-	if err := n.Port.Replug(); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, n.Port.Replug())
 	Eventually(t, time.Minute, "carrier back", carrier)
 }
 
@@ -169,9 +153,7 @@ func TestSnoopingIsSelectable(t *testing.T) {
 				}
 				return err
 			})
-			if err != nil {
-				t.Fatal(err)
-			}
+			require.NoError(t, err)
 		}
 	}
 }
@@ -181,13 +163,9 @@ func TestProcessEndsAsAsked(t *testing.T) {
 	n := l.Nodes[0]
 	start := func() *Process {
 		log := n.Path("wait.log")
-		if err := os.RemoveAll(log); err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, os.RemoveAll(log))
 		p, err := n.Namespace.Start(Command{Role: "wait", Log: log})
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, err)
 		Eventually(t, time.Minute, "process waits", func() error {
 			text, err := os.ReadFile(log)
 			if err == nil && len(text) == 0 {
@@ -201,9 +179,7 @@ func TestProcessEndsAsAsked(t *testing.T) {
 		t.Errorf("stop: status %d, %v", status, err)
 	}
 	p := start()
-	if err := p.Kill(); err != nil {
-		t.Error(err)
-	}
+	assert.NoError(t, p.Kill())
 	if status, err := p.Wait(context.Background()); err != nil || status != 128+9 {
 		t.Errorf("kill: status %d, %v", status, err)
 	}
@@ -236,7 +212,5 @@ func TestNamespacesKeepOffTheMainThread(t *testing.T) {
 			})
 		})
 	}
-	if err := group.Wait(); err != nil {
-		t.Error(err)
-	}
+	assert.NoError(t, group.Wait())
 }

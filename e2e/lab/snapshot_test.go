@@ -8,6 +8,7 @@ import (
 	"github.com/google/nftables"
 	"github.com/google/nftables/expr"
 	"github.com/google/nftables/userdata"
+	"github.com/stretchr/testify/require"
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
 )
@@ -63,9 +64,7 @@ func TestSnapshotShowsEveryTrace(t *testing.T) {
 	take := func() string {
 		t.Helper()
 		text, err := n.Snapshot()
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, err)
 		return text
 	}
 	before := take()
@@ -81,9 +80,7 @@ func TestSnapshotShowsEveryTrace(t *testing.T) {
 		if strings.Contains(before, trace) {
 			t.Fatalf("%q is there already", trace)
 		}
-		if err := n.Do(add); err != nil {
-			t.Fatalf("%s: %v", trace, err)
-		}
+		require.NoError(t, n.Do(add), trace)
 		if after := take(); !strings.Contains(after, trace) {
 			t.Errorf("no %q in\n%s", trace, after)
 		} else if strings.Contains(after, "Packets:7") {
@@ -94,9 +91,7 @@ func TestSnapshotShowsEveryTrace(t *testing.T) {
 
 func TestCountersShowWhatWasCounted(t *testing.T) {
 	n := Start(t, Options{Nodes: 1}).Nodes[0]
-	if err := n.Do(addTable); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, n.Do(addTable))
 	if got, err := n.Counters(); err != nil || got != "inet in 7 others\n" {
 		t.Errorf("%q, %v", got, err)
 	}

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/mdlayher/packet"
+	"github.com/stretchr/testify/require"
 )
 
 // A strict switch carries frames between the ports' own MACs, and broadcasts. It carries no others.
@@ -15,24 +16,20 @@ func TestStrictSwitch(t *testing.T) {
 	l := Start(t, Options{Nodes: 2, Strict: true})
 	var conns [2]*packet.Conn
 	for i, n := range l.Nodes {
-		if err := n.Do(func() error {
+		require.NoError(t, n.Do(func() error {
 			ifi, err := net.InterfaceByName(n.Port.Device)
 			if err == nil {
 				conns[i], err = packet.Listen(ifi, packet.Raw, experiment, nil)
 			}
 			return err
-		}); err != nil {
-			t.Fatal(err)
-		}
+		}))
 		defer conns[i].Close()
 	}
 	a, b := l.Nodes[0].Port.MAC, l.Nodes[1].Port.MAC
 	unknown, multicast, broadcast := net.HardwareAddr{2, 4, 0, 0, 0, 1}, net.HardwareAddr{1, 0, 0x5e, 1, 2, 3}, net.HardwareAddr{255, 255, 255, 255, 255, 255}
 	frames := [][2]net.HardwareAddr{{unknown, a}, {multicast, a}, {b, unknown}, {broadcast, a}, {b, a}}
 	for _, strict := range []bool{true, false} {
-		if err := l.Service.SetStrict(strict); err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, l.Service.SetStrict(strict))
 		came, buf := map[byte]bool{}, make([]byte, 100)
 		Eventually(t, time.Minute, "frames arrive", func() error {
 			for i, f := range frames {

@@ -4,6 +4,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/require"
+
 	"earshot/coordinator/api"
 )
 
@@ -21,9 +23,7 @@ func wholePair() api.Status {
 }
 
 func TestEachFlawOfAClusterIsNamed(t *testing.T) {
-	if err := Even(wholePair(), "n1", "n2"); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, Even(wholePair(), "n1", "n2"))
 	if Whole(wholePair(), "n1") == nil {
 		t.Error("a node that should be away may own buckets")
 	}

@@ -8,6 +8,7 @@ import (
 
 	"github.com/google/nftables"
 	"github.com/google/nftables/expr"
+	"github.com/stretchr/testify/require"
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
 
@@ -63,17 +64,11 @@ func allAnswer(t *testing.T, nodes int) *lab.Lab {
 	for _, n := range l.Nodes {
 		// After a pause, all questions come at once: the burst counts, whatever the rate.
 		for limit, value := range map[string]string{"icmp_ratelimit": "0", "icmp_msgs_per_sec": "100000", "icmp_msgs_burst": "100000"} {
-			if err := n.Sysctl("net/ipv4/"+limit, value); err != nil {
-				t.Fatal(err)
-			}
+			require.NoError(t, n.Sysctl("net/ipv4/"+limit, value))
 		}
-		if err := n.Do(holdShared); err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, n.Do(holdShared))
 	}
-	if err := l.Clients[0].Do(pointAtGroup); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, l.Clients[0].Do(pointAtGroup))
 	return l
 }
 
@@ -92,9 +87,7 @@ func TestCaptureSeesDoubleAnswers(t *testing.T) {
 			p.Target = netip.AddrPortFrom(shared, c.port)
 			t.Logf("%d nodes, %s %d: %v", nodes, c.kind, c.port, finish(t, l, p).Summary())
 			v, err := w.Answers(c.proto)
-			if err != nil {
-				t.Fatal(err)
-			}
+			require.NoError(t, err)
 			if wrong := len(v.Twice) + len(v.Mixed); v.Asked != 200 || v.Unanswered > 0 || double != (wrong >= 190) || !double && wrong > 0 {
 				t.Errorf("%d nodes, %s %d: %d asked, %d unanswered, %d twice, %d mixed, %.300s",
 					nodes, c.kind, c.port, v.Asked, v.Unanswered, len(v.Twice), len(v.Mixed), fmt.Sprint(v.Twice))
@@ -109,9 +102,7 @@ func TestCaptureSeesARP(t *testing.T) {
 	w := watch(t, l)
 	finish(t, l, plan(l, HTTP, 80))
 	arps, err := w.ARPs()
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	for _, a := range arps {
 		if a.Reply && a.Sender == l.Nodes[0].Port.Addr && a.From.String() == l.Nodes[0].Port.MAC.String() &&
 			a.SenderMAC.String() == l.Nodes[0].Port.MAC.String() {

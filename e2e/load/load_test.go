@@ -8,6 +8,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"earshot/e2e/lab"
 )
 
@@ -85,16 +88,10 @@ func TestHeldConnections(t *testing.T) {
 	p := plan(l, KeepAlive, 80)
 	p.Count, p.Interval = 20, 10*time.Millisecond
 	run, err := Start(l.Clients[0].Namespace, p)
-	if err != nil {
-		t.Fatal(err)
-	}
-	if err := run.Await(200, 10*time.Second); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
+	require.NoError(t, run.Await(200, 10*time.Second))
 	records, err := run.Stop()
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	clients := map[netip.AddrPort]int{}
 	for _, r := range records {
 		clients[r.Client]++
@@ -116,12 +113,9 @@ func hangUp(t *testing.T, ln net.Listener) {
 			return
 		}
 		// Wait for the request: a reset before it may look like a refusal.
-		if _, err := conn.Read(make([]byte, 1)); err != nil {
-			t.Error(err)
-		}
-		if err := conn.(*net.TCPConn).SetLinger(0); err != nil {
-			t.Error(err)
-		}
+		_, err = conn.Read(make([]byte, 1))
+		assert.NoError(t, err)
+		assert.NoError(t, conn.(*net.TCPConn).SetLinger(0))
 		conn.Close()
 	}
 }
@@ -130,9 +124,7 @@ func hangUp(t *testing.T, ln net.Listener) {
 func TestFailuresAreToldApart(t *testing.T) {
 	l := start(t, 1)
 	ln, err := l.Nodes[0].Listen("tcp", "0.0.0.0:81")
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	defer ln.Close()
 	go hangUp(t, ln)
 	expect := func(want Failure, p Plan) {
@@ -148,9 +140,7 @@ func TestFailuresAreToldApart(t *testing.T) {
 	notFound := plan(l, HTTP, 80)
 	notFound.Path = "/slow"
 	expect(Other, notFound)
-	if err := l.Sever(l.Clients[0].Port, l.Nodes[0].Port); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, l.Sever(l.Clients[0].Port, l.Nodes[0].Port))
 	expect(Timeout, plan(l, HTTP, 80))
 	expect(Timeout, plan(l, UDP, 7000))
 	expect(Timeout, plan(l, ICMP, 0))
@@ -180,33 +170,24 @@ func TestEveryKindThatStaysOpen(t *testing.T) {
 	l := lab.Start(t, lab.Options{Nodes: 1, Clients: 1})
 	n := l.Nodes[0]
 	server, err := Serve(n.Namespace, Service{Name: n.Name, HTTP: []string{":80"}, UDP: []string{":7000"}, Talk: []string{":22"}})
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	runs := map[Kind]*Run{}
 	for kind, port := range map[Kind]uint16{KeepAlive: 80, WebSocket: 80, Interactive: 22, Download: 22, HalfClosed: 22, Flow: 7000} {
 		p := plan(l, kind, port)
 		p.Count, p.Interval, p.Bytes, p.Timeout = 10, 10*time.Millisecond, 5000, 2*time.Second
-		if runs[kind], err = Start(l.Clients[0].Namespace, p); err != nil {
-			t.Fatal(err)
-		}
+		runs[kind], err = Start(l.Clients[0].Namespace, p)
+		require.NoError(t, err)
 	}
 	for kind, run := range runs {
-		if err := run.Await(200, 20*time.Second); err != nil {
-			t.Fatalf("%s: %v", kind, err)
-		}
+		require.NoError(t, run.Await(200, 20*time.Second), "%s", kind)
 		if s := run.Records().Summary(); len(s.Failures) > 0 || s.Nodes["n1"] != s.Requests || len(run.Records().Moved()) > 0 {
 			t.Errorf("%s: %v", kind, s)
 		}
 	}
-	if err := server.Close(); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, server.Close())
 	for kind, run := range runs {
 		records, err := run.Stop()
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, err)
 		if broken := len(records.Failed()); broken != 10 && kind != Flow || broken < 10 {
 			t.Errorf("%s: %d of 10 noticed the break: %v", kind, broken, records.Summary())
 		}
@@ -219,12 +200,8 @@ func TestAnIdleSessionIsAskedALastTime(t *testing.T) {
 	p := plan(l, KeepAlive, 80)
 	p.Count, p.Interval = 5, time.Hour
 	run, err := Start(l.Clients[0].Namespace, p)
-	if err != nil {
-		t.Fatal(err)
-	}
-	if err := run.Await(5, 10*time.Second); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
+	require.NoError(t, run.Await(5, 10*time.Second))
 	records, err := run.Stop()
 	if err != nil || len(records) != 10 || len(records.Failed()) > 0 {
 		t.Errorf("%v, %v", records.Summary(), err)

@@ -6,6 +6,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"earshot/e2e/lab"
 )
 
@@ -20,9 +23,7 @@ var shared = netip.AddrFrom4([4]byte{192, 168, 56, 20})
 func start(t *testing.T, nodes int) *lab.Lab {
 	t.Helper()
 	l := lab.Start(t, lab.Options{Nodes: nodes, Clients: 1})
-	if err := NewServers(Service{HTTP: []string{":80"}, UDP: []string{":7000"}}).Start(l.Nodes...); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, NewServers(Service{HTTP: []string{":80"}, UDP: []string{":7000"}}).Start(l.Nodes...))
 	return l
 }
 
@@ -30,13 +31,9 @@ func start(t *testing.T, nodes int) *lab.Lab {
 func finish(t *testing.T, l *lab.Lab, p Plan) Records {
 	t.Helper()
 	run, err := Start(l.Clients[0].Namespace, p)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	records, err := run.Wait()
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	return records
 }
 
@@ -44,13 +41,9 @@ func finish(t *testing.T, l *lab.Lab, p Plan) Records {
 func watch(t *testing.T, l *lab.Lab) *Capture {
 	t.Helper()
 	w, err := StartCapture(l, l.Clients[0])
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	t.Cleanup(func() {
-		if err := w.Close(); err != nil {
-			t.Error(err)
-		}
+		assert.NoError(t, w.Close())
 	})
 	return w
 }

@@ -10,6 +10,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/require"
+
 	"earshot/e2e/load"
 )
 
@@ -36,9 +38,7 @@ func (l *Lab) awaitBroker(t *testing.T) {
 // told has a node give up idle clients of its broker, and returns it. All of them must be reset, and no others.
 func (l *Lab) told(t *testing.T, giveUp func(*Machine)) *Machine {
 	idle, err := load.OpenIdle(t.Context(), l.Wire.Clients[0].Namespace, netip.MustParseAddrPort(VIP+":1883"), 30)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	defer idle.Close()
 	m, other := l.Nodes[1], l.Nodes[0]
 	if count, _ := idle.Of(m.Name); count == 0 {

@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+
+	"earshot/internal/devtools/testenv"
 )
 
 // withScript is a config whose script may fail without an effect, because it has a weight.
@@ -52,13 +54,13 @@ func TestMigrationRefusesABackupThatCannotServe(t *testing.T) {
 		before := keepalivedPID(n1) + keepalivedPID(n2)
 		underLoad(l, what, true, func() {
 			master := typeIn(n1, initFrom)
-			mustPrint(t, typeIn(n2, master.line()).end(1), "n2 could not serve web", "503")
-			mustPrint(t, n1.Run("earshot status || true"), "a migration from keepalived is under way")
+			testenv.Contains(t, typeIn(n2, master.line()).end(1), "n2 could not serve web", "503")
+			testenv.Contains(t, n1.Run("earshot status || true"), "a migration from keepalived is under way")
 			if status := n1.Run("earshot status || true"); strings.Count(strings.TrimSpace(status), "\n") > 0 {
 				t.Errorf("the status has more than one line:\n%s", status)
 			}
 			master.endAt("Leave this", ctrlC)
-			mustPrint(t, master.end(1), "files, uploads and sessions", "active=one")
+			testenv.Contains(t, master.end(1), "files, uploads and sessions", "active=one")
 			awaitAsBefore(l)
 		})
 		if keepalivedPID(n1)+keepalivedPID(n2) != before {
@@ -74,7 +76,7 @@ func TestMigrationRefusesABackupThatCannotServe(t *testing.T) {
 		underLoad(l, "a dead application behind the virtual IP", true, func() {
 			master := typeIn(n1, initFrom)
 			backup := typeIn(n2, master.line())
-			mustPrint(t, master.end(1), "n2 cannot serve web", "503", "keepalived runs")
+			testenv.Contains(t, master.end(1), "n2 cannot serve web", "503", "keepalived runs")
 			backup.end(1)
 			awaitAsBefore(l)
 		})
@@ -102,7 +104,7 @@ func TestMigrationCountsOnlyTheSuccessOfACheck(t *testing.T) {
 			startKeepalived(l, withScript(script, c.timing))
 			before := keepalivedPID(n1)
 			underLoad(l, c.name, true, func() {
-				mustPrint(t, typeIn(n1, initFrom).end(1), "n1 could not serve web", script)
+				testenv.Contains(t, typeIn(n1, initFrom).end(1), "n1 could not serve web", script)
 				awaitAsBefore(l)
 			})
 			if keepalivedPID(n1) != before {
@@ -115,7 +117,7 @@ func TestMigrationCountsOnlyTheSuccessOfACheck(t *testing.T) {
 		before := keepalivedPID(n1) + keepalivedPID(n2)
 		underLoad(l, "a check of the backup", true, func() {
 			master := typeIn(n1, initFrom)
-			mustPrint(t, typeIn(n2, master.line()).end(1), "n2 could not serve web", script)
+			testenv.Contains(t, typeIn(n2, master.line()).end(1), "n2 could not serve web", script)
 			master.end(1)
 			awaitAsBefore(l)
 		})
@@ -156,7 +158,7 @@ func TestMigrationDoesNotCheckAStatisticsPage(t *testing.T) {
 	})
 	l.Step("service set prints the edit", func(t *testing.T) {
 		const check = `check: [{socket: tcp/81}]`
-		mustPrint(t, n1.Run("earshot service set web --yes 'check={socket: tcp/81}'"), check, "earshot reload")
+		testenv.Contains(t, n1.Run("earshot service set web --yes 'check={socket: tcp/81}'"), check, "earshot reload")
 		l.RunAll(`sed -i '/^      - /d; s|^    check:.*|    ` + check + `|' ` + Config + " && earshot reload")
 		n1.Await("earshot status | grep OUTAGE")
 	})
@@ -185,7 +187,7 @@ func TestMigrationAndRollbackJudgeEachAddress(t *testing.T) {
 	l.Step("the first master is a broken backup of the other address", func(t *testing.T) {
 		master := typeIn(n1, initFrom)
 		backup := typeIn(n2, master.line())
-		mustPrint(t, master.end(1), "n1 cannot serve second", "503")
+		testenv.Contains(t, master.end(1), "n1 cannot serve second", "503")
 		backup.end(1)
 		awaitAsBefore(l)
 	})
@@ -196,7 +198,7 @@ func TestMigrationAndRollbackJudgeEachAddress(t *testing.T) {
 		configure(n1, dead, works)
 		configure(n2, works, dead)
 		n1.Await("earshot status | grep 'n1: cannot serve web' && earshot status | grep 'n2: cannot serve second'")
-		underLoad(l, "a refusal", true, func() { mustPrint(t, typeIn(n1, leaveTo).end(1), "n1 cannot serve web", "begin on n2") })
+		underLoad(l, "a refusal", true, func() { testenv.Contains(t, typeIn(n1, leaveTo).end(1), "n1 cannot serve web", "begin on n2") })
 	})
 }
 
@@ -211,10 +213,10 @@ func TestRollbackLeavesDeadServersToKeepalived(t *testing.T) {
 	startKeepalived(l, func(m *Machine) string {
 		return strings.Replace(withScript("/usr/bin/killall -0 nginx", "")(m), " weight -2\n", "", 1)
 	})
-	mustPrint(t, migrate(l, ""), "HTTP answers are not checked", "would not be noticed")
+	testenv.Contains(t, migrate(l, ""), "HTTP answers are not checked", "would not be noticed")
 	l.RunAll("systemctl stop nginx")
 	n1.Await("earshot status | grep OUTAGE")
-	mustPrint(t, typeIn(n1, leaveTo).end(0), "keepalived has not taken", "Repair the server")
+	testenv.Contains(t, typeIn(n1, leaveTo).end(0), "keepalived has not taken", "Repair the server")
 	typeIn(n2, leaveTo).end(0)
 	l.RunAll("systemctl start nginx")
 	awaitAsBefore(l)

@@ -6,6 +6,8 @@ import (
 	"net/netip"
 	"strings"
 	"testing"
+
+	"earshot/internal/devtools/testenv"
 )
 
 // CI runs this one.
@@ -32,7 +34,7 @@ func TestRollbackKeepsTheFailoverWhileItWaits(t *testing.T) {
 		first := typeIn(n1, leaveTo)
 		first.await("waiting for")
 		status := n2.Run("earshot status || true")
-		mustPrint(t, status, "a rollback to keepalived is under way on n1")
+		testenv.Contains(t, status, "a rollback to keepalived is under way on n1")
 		if strings.Count(status, "!") != 1 {
 			t.Errorf("the status has other advice:\n%s", status)
 		}
@@ -109,7 +111,7 @@ func TestKeepalivedStaysOffAfterAMigration(t *testing.T) {
 		status := n2.Run("earshot status || true")
 		l.Logf("%s", status)
 		const remedy = "systemctl stop keepalived && systemctl mask keepalived"
-		mustPrint(t, strings.Join(strings.Fields(status), " "), remedy)
+		testenv.Contains(t, strings.Join(strings.Fields(status), " "), remedy)
 		n1.Run(remedy)
 		n2.Await("earshot status --nagios")
 		l.AwaitServed()
@@ -127,7 +129,7 @@ func TestJoinNamesTheKeepalivedOfAMachineThatWasLeftOut(t *testing.T) {
 	n2.Run("systemctl start keepalived")
 	n2.Await("ip address | grep " + VIP)
 	join := "earshot join " + n1.Run("earshot invite -q")
-	mustPrint(t, typeIn(n2, join).end(1), "systemctl mask --now keepalived")
+	testenv.Contains(t, typeIn(n2, join).end(1), "systemctl mask --now keepalived")
 	n2.Run("systemctl mask --now keepalived && " + join)
 	l.AwaitShares()
 	l.AwaitServed()

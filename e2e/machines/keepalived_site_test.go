@@ -8,7 +8,6 @@ import (
 	"regexp"
 	"slices"
 	"strings"
-	"testing"
 	"time"
 
 	"earshot/e2e/load"
@@ -209,14 +208,5 @@ func thereAndBack(l *Lab, there, back func()) {
 	}
 	if l.Nodes[0].Run(files) != before {
 		l.t.Error("keepalived's files have changed")
-	}
-}
-
-func mustPrint(t *testing.T, printed string, parts ...string) {
-	t.Helper()
-	for _, part := range parts {
-		if !strings.Contains(printed, part) {
-			t.Errorf("%q is missing in:\n%s", part, printed)
-		}
 	}
 }

@@ -15,6 +15,7 @@ import (
 
 	"earshot/e2e/load"
 	"earshot/internal/devtools/guide"
+	"earshot/internal/devtools/testenv"
 )
 
 // The commands are those of the manual's page.
@@ -101,7 +102,7 @@ func TestFromKeepalivedWithDnsmasq(t *testing.T) {
 	})
 	queries := askAllAlong(l)
 	thereAndBack(l, func() {
-		mustPrint(t, migrate(l, ""), "tcp/53", "udp/53", "one backup")
+		testenv.Contains(t, migrate(l, ""), "tcp/53", "udp/53", "one backup")
 		for m, other := range map[*Machine]*Machine{n1: n2, n2: n1} {
 			if config := m.Read(Config); !strings.Contains(config, script(m)) || strings.Contains(config, script(other)) {
 				t.Errorf("%s must run its own script alone:\n%s", m.Name, config)
@@ -230,7 +231,7 @@ func TestFromKeepalivedWithThreeNodesAndIPv6(t *testing.T) {
 	l.Step("a backup that was not counted ends the migration", func(t *testing.T) {
 		master := typeIn(n1, initFrom)
 		backup := typeIn(n2, master.line())
-		mustPrint(t, master.end(1), "--nodes")
+		testenv.Contains(t, master.end(1), "--nodes")
 		backup.end(1)
 		awaitAsBefore(l)
 	})
@@ -256,7 +257,7 @@ func TestFromKeepalivedWithThreeNodesAndIPv6(t *testing.T) {
 			master := typeIn(n1, initFrom+" --nodes 3")
 			master.endAt("testing", ctrlC)
 			for _, s := range []session{typeIn(n2, master.line()), typeIn(n3, master.line()), master} {
-				mustPrint(t, s.end(1), "keepalived runs")
+				testenv.Contains(t, s.end(1), "keepalived runs")
 			}
 			awaitAsBefore(l)
 			stalled := held.AwaitMore(len(plan.Sources), plan.Timeout)
@@ -301,11 +302,11 @@ func TestFromKeepalivedWithThreeNodesAndIPv6(t *testing.T) {
 		n3.Run("dpkg --purge keepalived && sync")
 		n3.CutPower()
 		l.AwaitServed(n1, n2)
-		mustPrint(t, backNow(t, n2), "n3 is down")
+		testenv.Contains(t, backNow(t, n2), "n3 is down")
 	})
 	l.Step("a node without keepalived was down meanwhile", func(t *testing.T) {
 		n3.Boot()
-		mustPrint(t, typeIn(n3, leaveTo).end(0), "will serve nothing")
+		testenv.Contains(t, typeIn(n3, leaveTo).end(0), "will serve nothing")
 		n3.Run("! systemctl is-active earshot && ! systemctl is-enabled earshot")
 		l.AwaitServed(n1)
 	})

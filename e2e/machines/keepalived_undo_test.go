@@ -8,6 +8,7 @@ import (
 	"strings"
 	"testing"
 
+	"earshot/internal/devtools/testenv"
 	"earshot/internal/shell"
 )
 
@@ -59,14 +60,14 @@ func TestAnInterruptedMigrationLeavesKeepalivedServing(t *testing.T) {
 				}
 				sessions[c.on].await(ended.String())
 				if c.how == ctrlC {
-					mustPrint(t, sessions[c.on].end(1), "interrupted", "this machine is as it was")
+					testenv.Contains(t, sessions[c.on].end(1), "interrupted", "this machine is as it was")
 				}
 				if c.on == n2 && c.at == "wrote" { // the master may not have seen it, and waits on
 					sessions[n1].endAt("Leave this", ctrlC)
 				}
 				for m, s := range sessions {
 					if m != c.on {
-						mustPrint(t, s.end(1), "keepalived runs")
+						testenv.Contains(t, s.end(1), "keepalived runs")
 					}
 				}
 				awaitAsBefore(l)
@@ -96,8 +97,8 @@ func TestAnInterruptedMigrationLeavesKeepalivedServing(t *testing.T) {
 		master.endAt("testing", `nft 'add table inet cut; add chain inet cut in { type filter hook input priority 0; }; `+
 			`add rule inet cut in tcp dport 7440 drop; add rule inet cut in tcp sport 7440 drop'`)
 		backup := typeIn(n2, master.line())
-		mustPrint(t, master.end(1), "keepalived runs")
-		mustPrint(t, backup.end(1), "keepalived runs")
+		testenv.Contains(t, master.end(1), "keepalived runs")
+		testenv.Contains(t, backup.end(1), "keepalived runs")
 		awaitAsBefore(l)
 		gaps.report("a partition")
 		n1.Run("nft delete table inet cut")
@@ -114,7 +115,7 @@ func TestAnInterruptedMigrationLeavesKeepalivedServing(t *testing.T) {
 		gaps.report("the master loses power")
 		n1.Boot()
 		l.AwaitServed(n1)
-		mustPrint(t, typeIn(n1, initFrom).end(1), leaveTo)
+		testenv.Contains(t, typeIn(n1, initFrom).end(1), leaveTo)
 		typeIn(n1, leaveTo).end(0)
 		awaitAsBefore(l)
 	})
@@ -130,7 +131,7 @@ func TestAMigrationStopsAtWhatItCannotSettle(t *testing.T) {
 	stops := func(m *Machine, command string, parts ...string) {
 		l.t.Helper()
 		before := keepalivedPID(m)
-		mustPrint(l.t, typeIn(m, command).end(1), parts...)
+		testenv.Contains(l.t, typeIn(m, command).end(1), parts...)
 		m.Run("test ! -e " + Config + " -a ! -e /var/lib/earshot/raft.db")
 		if keepalivedPID(m) != before {
 			l.t.Errorf("the keepalived of %s was restarted", m.Name)
@@ -183,7 +184,7 @@ func TestAMigrationStopsAtWhatItCannotSettle(t *testing.T) {
 		if err == nil {
 			t.Error("the backup has not asked")
 		}
-		mustPrint(t, out, "The takeover resets them", "--yes")
+		testenv.Contains(t, out, "The takeover resets them", "--yes")
 		master.endAt("Leave this", ctrlC)
 		master.end(1)
 		n1.Run("systemctl stop app")
@@ -197,7 +198,7 @@ func TestAMigrationStopsAtWhatItCannotSettle(t *testing.T) {
 			stops(n2, JoinCommand(master.line()), "with --from")
 			n2.Run("systemctl start nginx && nft 'add table inet wall; add chain inet wall in { type filter hook input priority 0; }; add rule inet wall in iifname != lo tcp dport 80 drop'")
 			backup := typeIn(n2, master.line())
-			mustPrint(t, master.end(1), "n2", "tcp/80")
+			testenv.Contains(t, master.end(1), "n2", "tcp/80")
 			backup.end(1)
 			awaitAsBefore(l)
 		})
@@ -224,24 +225,24 @@ func TestAMigrationStopsAtWhatItCannotSettle(t *testing.T) {
 		l.AwaitShares()
 		l.RunAll("grep on_sick " + Config)
 		for _, s := range []session{master, backup} {
-			mustPrint(t, s.printed(), "nginx.service does not start at boot")
+			testenv.Contains(t, s.printed(), "nginx.service does not start at boot")
 		}
 	})
 	l.Step("a rollback to a keepalived that cannot start leaves Earshot serving", func(t *testing.T) {
 		n1.Write("/etc/systemd/system/keepalived.service.d/broken.conf", "[Service]\nExecStartPre=/bin/false\n")
 		n1.Run("systemctl daemon-reload")
-		mustPrint(t, typeIn(n1, leaveTo).end(1), "journalctl -u keepalived")
+		testenv.Contains(t, typeIn(n1, leaveTo).end(1), "journalctl -u keepalived")
 		l.AwaitShares()
 		l.AwaitServed()
 	})
 	l.Step("a node without keepalived leaves, too", func(t *testing.T) {
 		n1.Run("rm /etc/systemd/system/keepalived.service.d/broken.conf && systemctl daemon-reload")
 		n2.Run("dpkg --purge keepalived")
-		mustPrint(t, typeIn(n2, leaveTo).end(1), "has no keepalived")
+		testenv.Contains(t, typeIn(n2, leaveTo).end(1), "has no keepalived")
 		typeIn(n1, leaveTo).end(0)
-		mustPrint(t, typeIn(n2, leaveTo).end(0), "will serve nothing")
+		testenv.Contains(t, typeIn(n2, leaveTo).end(0), "will serve nothing")
 		n2.Run("! systemctl is-active earshot && ! systemctl is-enabled earshot")
-		mustPrint(t, typeIn(n2, leaveTo).end(0), "nothing to do")
+		testenv.Contains(t, typeIn(n2, leaveTo).end(0), "nothing to do")
 		awaitAsBefore(l, n1)
 	})
 }
@@ -259,7 +260,7 @@ func TestAMigrationTakesUnicastIfTheSwitchDoesNotFlood(t *testing.T) {
 	})
 	clients := l.Load(Traffic{Open: true})
 	gaps := startGauge(l, netip.MustParseAddr(VIP), sources(1))
-	mustPrint(t, migrate(l, ""), "mac_mode: unicast")
+	testenv.Contains(t, migrate(l, ""), "mac_mode: unicast")
 	l.AwaitShares()
 	l.AwaitServed()
 	gaps.report("no flooding")

@@ -6,6 +6,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/stretchr/testify/require"
 )
 
 const (
@@ -28,9 +30,7 @@ type fakePlay struct {
 func newFakePlay(t *testing.T, name string) *fakePlay {
 	t.Helper()
 	c, err := parseCell(name)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	p := &fakePlay{cell: c, record: record{Cell: name, Serving: []string{"n1", "n2"}}}
 	if c.Nodes == threeNodes {
 		p.Serving = append(p.Serving, "n3")
@@ -220,9 +220,7 @@ func TestOutageLeavesOutTheWaitForAPageOnlyIfNoNodeMayServe(t *testing.T) {
 func TestEachExceptionQuotesTheManual(t *testing.T) {
 	for _, e := range exceptions {
 		page, err := os.ReadFile("../../docs/" + e.page)
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, err)
 		if text := strings.Join(strings.Fields(string(page)), " "); e.words == "" || !strings.Contains(text, e.words) {
 			t.Errorf("%s does not say %q", e.page, e.words)
 		}

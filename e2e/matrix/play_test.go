@@ -8,6 +8,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/require"
+
 	"earshot/e2e/lab"
 	"earshot/e2e/load"
 	"earshot/internal/devtools/testenv"
@@ -32,13 +34,9 @@ func mustPlay(t *testing.T, name, bin string) (c cell, r record, story string) {
 	testenv.Tool(t, "nft")
 	testenv.Tool(t, "ip")
 	c, err := parseCell(name)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	r, logs, err := playCell(t.Context(), c, bin)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	var timeline strings.Builder
 	writeTimeline(&timeline, c, r)
 	return c, r, timeline.String() + logs
@@ -47,9 +45,7 @@ func mustPlay(t *testing.T, name, bin string) (c cell, r record, story string) {
 // Between them, these cells have each protocol, each number of nodes, a hook and both kinds of clients.
 func TestSomeCellsHold(t *testing.T) {
 	bin, err := filepath.Abs(cmp.Or(os.Getenv("EARSHOT_BIN"), builtProgram))
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	for _, name := range []string{
 		"server-dead/multicast/http/2-nodes/local/busy/no-gateway/lasts/follower/-/nothing",
 		"port-closed/unicast/dns/3-nodes/routed/busy/gateway/lasts/follower/-/out",

@@ -13,6 +13,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/require"
 	"golang.org/x/sync/semaphore"
 
 	"earshot/internal/devtools/release"
@@ -61,9 +62,7 @@ func (l *fakeLab) run(fresh bool) (report, error) {
 	var builds []*build
 	for _, name := range []string{"today", "release"} {
 		b := &build{name: name, bin: name, dir: filepath.Join(l.dir, name)}
-		if err := b.load(cells, fresh); err != nil {
-			l.t.Fatal(err)
-		}
+		require.NoError(l.t, b.load(cells, fresh))
 		builds = append(builds, b)
 	}
 	atOnce := make(chan struct{})
@@ -174,9 +173,7 @@ func reportOf(t *testing.T, fails func(cell) symptom) string {
 		old.outcomes[c] = []outcome{{}}
 	}
 	var text strings.Builder
-	if err := newReport(today, []*build{old}, defaultCells()).write(&text); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, newReport(today, []*build{old}, defaultCells()).write(&text))
 	return text.String()
 }
 

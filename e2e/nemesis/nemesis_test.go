@@ -13,6 +13,8 @@ import (
 	"time"
 
 	"github.com/google/nftables"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"earshot/coordinator/api"
 	"earshot/e2e/kernelwatch"
@@ -37,13 +39,10 @@ func build() error {
 func testOptions(t *testing.T, seed uint64, args ...string) options {
 	t.Helper()
 	o, err := parseOptions(append([]string{"-bound", "4"}, args...), io.Discard)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	if o.bin = os.Getenv("EARSHOT_BIN"); o.bin == "" {
-		if o.bin, err = filepath.Abs("../../" + lab.DefaultBin); err != nil {
-			t.Fatal(err)
-		}
+		o.bin, err = filepath.Abs("../../" + lab.DefaultBin)
+		require.NoError(t, err)
 	}
 	if seed != 0 {
 		o.seed = seed
@@ -60,9 +59,7 @@ func TestFaults(t *testing.T) {
 			var out bytes.Buffer
 			err := runFaults(context.Background(), testOptions(t, 0, "-nodes", nodes, "-faults", faults), &out)
 			t.Logf("%s", &out)
-			if err != nil {
-				t.Fatal(err)
-			}
+			require.NoError(t, err)
 		})
 	}
 }
@@ -75,9 +72,7 @@ func TestFaultsOfTheActiveNode(t *testing.T) {
 	var out bytes.Buffer
 	err := runFaults(context.Background(), testOptions(t, 0, "-one", "-only", "active", "-faults", "12"), &out)
 	t.Logf("%s", &out)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 }
 
 // Two nodes may both answer while no client reaches both, and for a moment after that.
@@ -103,9 +98,7 @@ func TestKillingEverything(t *testing.T) {
 	var out bytes.Buffer
 	err := killLoop(context.Background(), o, &out)
 	t.Logf("%s", &out)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 }
 
 // answerInAllBuckets makes a node's kernel accept new flows of all buckets, which its agent would
@@ -150,9 +143,7 @@ func TestChecksFindViolations(t *testing.T) {
 	c := startCampaign(t, testOptions(t, 1))
 	for _, failed := range []bool{false, true} {
 		accepter, err := c.resetAConnection()
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, err)
 		if failed {
 			c.noteLoss(accepter, c.whole, c.monitor.Now())
 		}
@@ -161,14 +152,10 @@ func TestChecksFindViolations(t *testing.T) {
 		if found == failed {
 			t.Errorf("a reset on the wire, and its node has failed: %v: %v", failed, err)
 		}
-		if err := c.startClients(); err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, c.startClients())
 	}
 	for _, run := range c.clients { // the node answers only for the rest of its lease
-		if err := run.Await(10, wholeLimit); err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, run.Await(10, wholeLimit))
 	}
 	err := c.inject(fault{name: "usurp", inject: func(a *injection) error {
 		return errors.Join(answerInAllBuckets(a.Nodes[1]), a.wait(time.Second), a.Nodes[1].Resume())
@@ -179,9 +166,7 @@ func TestChecksFindViolations(t *testing.T) {
 	if err := c.stopClients(); !errors.Is(err, errViolation) || !strings.Contains(err.Error(), "answered twice") {
 		t.Errorf("two answers on the wire: %v", err)
 	}
-	if err := c.startClients(); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, c.startClients())
 	// All agents are paused, and this fault may not lose the quorum. It lasts long, because stalls
 	// of the machine raise the bound.
 	err = c.inject(fault{name: "silence", inject: func(a *injection) error {
@@ -202,21 +187,13 @@ func TestFramesAreAnsweredOnce(t *testing.T) {
 	var out bytes.Buffer
 	err := judgeFrames(context.Background(), o, &out)
 	t.Logf("%s", &out)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	j, err := newFrameJudge(context.Background(), o)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	t.Cleanup(func() {
-		if err := j.close(); err != nil {
-			t.Error(err)
-		}
+		assert.NoError(t, j.close())
 	})
-	if err := answerInAllBuckets(j.Nodes[1]); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, answerInAllBuckets(j.Nodes[1]))
 	if err := j.run(context.Background(), io.Discard); !errors.Is(err, errViolation) || !strings.Contains(err.Error(), "answered by [n1 n2]") {
 		t.Errorf("two nodes answer: %v", err)
 	}
@@ -234,9 +211,7 @@ func TestOperatorFindsLoss(t *testing.T) {
 	}
 	p.pins[3].found("")
 	p.pins[7].attempt("n1", "n1")
-	if err := p.lost(s); err != nil {
-		t.Error(err)
-	}
+	assert.NoError(t, p.lost(s))
 	if err := p.lost(status(t, "7", "out")); err == nil || !strings.Contains(err.Error(), "n3 is out") {
 		t.Error(err)
 	}

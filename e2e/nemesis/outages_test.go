@@ -9,6 +9,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"earshot/e2e/kernelwatch"
 )
 
@@ -68,9 +71,7 @@ func TestChecksFindALongOutage(t *testing.T) {
 		if !errors.Is(err, errViolation) || !strings.Contains(err.Error(), "no node accepts new flows") {
 			t.Errorf("%s: %v", name, err)
 		}
-		if err := <-resumed; err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, <-resumed)
 	}
 }
 
@@ -78,13 +79,9 @@ func TestChecksFindALongOutage(t *testing.T) {
 func startCampaign(t *testing.T, o options) *campaign {
 	t.Helper()
 	c, err := newCampaign(context.Background(), o, io.Discard)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	t.Cleanup(func() {
-		if err := c.close(); err != nil {
-			t.Error(err)
-		}
+		assert.NoError(t, c.close())
 	})
 	return c
 }

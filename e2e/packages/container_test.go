@@ -10,6 +10,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/require"
 	"golang.org/x/sys/unix"
 
 	"earshot/e2e/lab"
@@ -39,9 +40,7 @@ tar -C /tmp/image -c . | podman import -c ENV=PATH=/usr/local/go/bin:/usr/bin -c
 func documented(t *testing.T, words string) string {
 	t.Helper()
 	text, err := os.ReadFile("../../cmd/earshot/package/Containerfile")
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	head := strings.NewReplacer("\\\n#", "", "\n# ", "\n").Replace("\n" + string(text))
 	for line := range strings.Lines(head) {
 		if command, ok := strings.CutPrefix(strings.TrimSpace(line), words); ok {
@@ -67,19 +66,15 @@ func newEngine(m *machine) engine {
 	m.bind("/sys", "/sys")
 	m.bind(scratch(m.t), "/var/lib/containers") // layers cannot lie on layers
 	unshare, err := lab.FindProgram("unshare")
-	if err := errors.Join(
+	require.NoError(m.t, errors.Join(
 		err,
 		// crun refuses machines that have both versions of control groups.
 		unix.Mount("none", m.path("/sys/fs/cgroup"), "cgroup2", 0, ""),
 		os.WriteFile(m.path("/etc/containers/containers.conf"), []byte(engineConfig), 0o644),
-	); err != nil {
-		m.t.Fatal(err)
-	}
+	))
 	const turn = `cd "$0" && pivot_root . mnt && exec chroot . sh -c 'umount -l /mnt && touch /run/turned && exec sleep infinity'`
 	root, err := m.Namespace.Start(lab.Command{Path: unshare, Args: []string{"--mount", "--propagation", "private", "sh", "-c", turn, m.root}})
-	if err != nil {
-		m.t.Fatal(err)
-	}
+	require.NoError(m.t, err)
 	lab.Eventually(m.t, settled, "the machine has a root of its own", func() error {
 		if !m.has("/run/turned") {
 			return errors.New("not yet")
@@ -103,9 +98,7 @@ func TestTheContainer(t *testing.T) {
 	mounts := "-v /usr:/usr:ro"
 	for name, at := range map[string]string{"GOROOT": "/usr/local/go", "GOMODCACHE": "/go/modules", "GOCACHE": "/go/cache"} {
 		dir, err := exec.Command("go", "env", name).Output()
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, err)
 		machines[0].bind(strings.TrimSpace(string(dir)), at)
 		mounts += " -v " + at + ":" + at
 	}

@@ -12,6 +12,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 	"golang.org/x/sys/unix"
 
 	"earshot/coordinator/api"
@@ -49,9 +51,7 @@ func newMachines(t *testing.T, count int) (*lab.Lab, []*machine) {
 	t.Helper()
 	needPackages(t)
 	l := lab.Start(t, lab.Options{Nodes: count, Clients: 1})
-	if err := load.NewServers(load.Service{HTTP: []string{":80"}}).Start(l.Nodes...); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, load.NewServers(load.Service{HTTP: []string{":80"}}).Start(l.Nodes...))
 	var all []*machine
 	for _, n := range l.Nodes {
 		all = append(all, newMachine(t, n))
@@ -65,14 +65,10 @@ func newMachine(t *testing.T, n *lab.Node) *machine {
 	dir := scratch(t)
 	m := &machine{Node: n, t: t, root: filepath.Join(dir, "root")}
 	for _, name := range []string{"root", "upper", "work"} {
-		if err := os.Mkdir(filepath.Join(dir, name), 0o755); err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, os.Mkdir(filepath.Join(dir, name), 0o755))
 	}
 	layers := fmt.Sprintf("lowerdir=%s,upperdir=%[2]s/upper,workdir=%[2]s/work", os.Getenv(envRoot), dir)
-	if err := unix.Mount("overlay", m.root, "overlay", 0, layers); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, unix.Mount("overlay", m.root, "overlay", 0, layers))
 	m.bind("/proc", "/proc")
 	m.bind("/dev", "/dev")
 	return m
@@ -83,13 +79,9 @@ func newMachine(t *testing.T, n *lab.Node) *machine {
 func scratch(t *testing.T) string {
 	t.Helper()
 	dir := t.TempDir()
-	if err := unix.Mount("tmpfs", dir, "tmpfs", 0, "mode=0755"); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, unix.Mount("tmpfs", dir, "tmpfs", 0, "mode=0755"))
 	t.Cleanup(func() {
-		if err := unix.Unmount(dir, unix.MNT_DETACH); err != nil {
-			t.Error(err)
-		}
+		assert.NoError(t, unix.Unmount(dir, unix.MNT_DETACH))
 	})
 	return dir
 }
@@ -100,21 +92,17 @@ func (m *machine) path(name string) string { return filepath.Join(m.root, name) 
 // bind shows a folder of the host in the machine.
 func (m *machine) bind(host, name string) {
 	m.t.Helper()
-	if err := errors.Join(
+	require.NoError(m.t, errors.Join(
 		os.MkdirAll(m.path(name), 0o755),
 		unix.Mount(host, m.path(name), "", unix.MS_BIND|unix.MS_REC, ""),
-	); err != nil {
-		m.t.Fatal(err)
-	}
+	))
 }
 
 // does runs a command on the machine, and returns what it prints. It must succeed.
 func (m *machine) does(command ...string) string {
 	m.t.Helper()
 	out, err := m.try(command...)
-	if err != nil {
-		m.t.Error(err)
-	}
+	assert.NoError(m.t, err)
 	return out
 }
 
@@ -144,9 +132,7 @@ func (m *machine) put(file string) string {
 	if err == nil {
 		err = os.WriteFile(m.path(at), text, 0o644)
 	}
-	if err != nil {
-		m.t.Fatal(err)
-	}
+	require.NoError(m.t, err)
 	return at
 }
 
@@ -194,16 +180,12 @@ func requests(t *testing.T, l *lab.Lab) (finish func()) {
 	run, err := load.Start(c.Namespace, load.Plan{
 		Kind: load.HTTP, Target: netip.AddrPortFrom(netip.MustParseAddr(address), 80), Sources: c.SourceList(100), Rate: 100,
 	})
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	return func() {
 		t.Helper()
 		err := run.AwaitMore(200, settled)
 		records, stopErr := run.Stop()
-		if err := errors.Join(err, stopErr); err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, errors.Join(err, stopErr))
 		t.Logf("requests: %v", records.Summary())
 		for _, r := range records.Failed() {
 			t.Errorf("%s from %s after %v: %s", r.Failure, r.Client, r.Latency, r.Detail)

@@ -8,6 +8,9 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"earshot/internal/devtools/testenv"
 )
 
@@ -24,9 +27,7 @@ func hasLicences(t *testing.T, program, file, text string) {
 		t.Fatalf("no modules in %s: %v", program, err)
 	}
 	licences, err := os.ReadFile(file)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	want := []string{text, "The Go standard library"}
 	for _, module := range info.Deps {
 		want = append(want, " "+module.Path+"@"+module.Version+": ")
@@ -42,9 +43,7 @@ func TestLintianReportsNoError(t *testing.T) {
 	needPackages(t)
 	out, err := exec.Command("lintian", "--fail-on", "error", built("deb")).CombinedOutput()
 	t.Logf("%s", out)
-	if err != nil {
-		t.Error(err)
-	}
+	assert.NoError(t, err)
 }
 
 func TestEachWayOfInstallingBringsTheLicences(t *testing.T) {
@@ -73,9 +72,7 @@ func TestVersionsSortInTheOrderOfTheirCommits(t *testing.T) {
 	older := "0~"
 	for _, described := range []string{"devel", "d316618", "v1.0.0-rc1", "v1.0.0-rc1-3-gabc1234", "1.0.0", "v1.0.0-2-gfffffff", "v1.0.0-10-g0000000", "v1.0.1"} {
 		out, err := exec.Command("../../cmd/earshot/package/version", described).Output()
-		if err != nil {
-			t.Fatalf("%s: %v", described, err)
-		}
+		require.NoError(t, err, described)
 		version := strings.TrimSpace(string(out))
 		if out, err := exec.Command(dpkg, "--compare-versions", older, "lt", version).CombinedOutput(); err != nil || len(out) > 0 {
 			t.Errorf("%s is not newer than %s: %v %s", version, older, err, out)

@@ -13,6 +13,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/require"
+
 	"earshot/coordinator/api"
 	"earshot/coordinator/lease"
 	"earshot/e2e/lab"
@@ -61,9 +63,7 @@ type stage struct {
 
 func newStage(t *testing.T) *stage {
 	program, err := filepath.Abs(bin)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	of := func(hash hashmode.Mode, ports ...string) lab.Service {
 		return lab.Service{
 			Address: address + "/24", Interface: "eth1", Hash: string(hash), Ports: ports, Buckets: 256,
@@ -75,9 +75,7 @@ func newStage(t *testing.T) *stage {
 		"quic": of(hashmode.SourceIPSourcePort, "udp/4433"), "speed": of(hashmode.SourceIP, "tcp/5201", "udp/5201", "tcp/5202", "udp/5202"),
 	}})
 	s := &stage{t: t, lab: l, agent: l.Nodes[0].API, client: l.Clients[0].Namespace}
-	if err := l.StartAll(); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, l.StartAll())
 	s.await()
 	for _, n := range l.Nodes {
 		s.serve(n)
@@ -114,29 +112,23 @@ const largeFile = 40 << 20
 // serve starts the servers that are installed.
 func (s *stage) serve(n *lab.Node) {
 	s.t.Helper()
-	must := func(err error) {
-		s.t.Helper()
-		if err != nil {
-			s.t.Fatal(err)
-		}
-	}
 	start := func(name string, args ...string) {
 		if path, err := lab.FindProgram(name); err == nil {
 			_, err := n.Namespace.Start(lab.Command{Path: path, Args: args, Log: n.Path(name + ".log")})
-			must(err)
+			require.NoError(s.t, err)
 		}
 	}
 	config := n.Path("nginx.conf")
-	must(os.WriteFile(config, fmt.Appendf(nil, nginxConfig, n.Path("."), n.Name), 0o644))
-	must(os.WriteFile(n.Path("large"), make([]byte, 0), 0o644))
-	must(os.Truncate(n.Path("large"), largeFile))
+	require.NoError(s.t, os.WriteFile(config, fmt.Appendf(nil, nginxConfig, n.Path("."), n.Name), 0o644))
+	require.NoError(s.t, os.WriteFile(n.Path("large"), make([]byte, 0), 0o644))
+	require.NoError(s.t, os.Truncate(n.Path("large"), largeFile))
 	start("nginx", "-c", config, "-p", n.Path("."), "-e", "stderr")
 	start("dnsmasq", "-k", "-p", "53", "--no-resolv", "--no-hosts", "--conf-file=/dev/null", "--address=/#/192.0.2.1", "--listen-address="+address, "--bind-interfaces", "-u", "root", "--pid-file=")
 	for _, port := range []string{"5201", "5202"} {
 		start("iperf3", "-s", "-B", address, "-p", port)
 	}
 	_, err := n.Namespace.Start(lab.Command{Role: "quic-server", Args: []string{address + ":4433"}, Log: n.Path("quic.log")})
-	must(err)
+	require.NoError(s.t, err)
 	lab.Eventually(s.t, limit, "QUIC server of "+n.Name, func() error {
 		if text, err := os.ReadFile(n.Path("quic.log")); err != nil || !bytes.Contains(text, []byte("ready")) {
 			return fmt.Errorf("not ready: %s, %w", text, err)
@@ -219,14 +211,10 @@ func tell(t *testing.T) (complaints []string, disturbed int) {
 	for i := range 2000 {
 		fmt.Fprintf(&names, "host%d.example +tries=1 +time=5\n", i)
 	}
-	if err := os.WriteFile(questions, []byte(names.String()), 0o644); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, os.WriteFile(questions, []byte(names.String()), 0o644))
 	// Without a limit, wrk would leave no processor time to the nodes.
 	restraint := filepath.Join(t.TempDir(), "restraint.lua")
-	if err := os.WriteFile(restraint, []byte("function delay() return 20 end\n"), 0o644); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, os.WriteFile(restraint, []byte("function delay() return 20 end\n"), 0o644))
 	wrk := s.run("wrk", "-t", "1", "-c", "20", "-s", restraint, "-d", seconds+"s", "--timeout", "10s", "http://"+address+"/")
 	curl := s.run("curl", "-sS", "--fail", "-o", "/dev/null", "-w", "%{size_download}", "--limit-rate", "2M", "http://"+address+"/large")
 	tcp := s.run("iperf3", "-c", address, "-p", "5201", "-t", seconds, "-b", "20M", "--json")
@@ -326,15 +314,11 @@ func iperfError(t *testing.T) func(string) string {
 func (s *stage) quic() (stop *os.File, report func() quicReport) {
 	s.t.Helper()
 	in, stop, err := os.Pipe()
-	if err != nil {
-		s.t.Fatal(err)
-	}
+	require.NoError(s.t, err)
 	defer in.Close()
 	var out bytes.Buffer
 	p, err := s.client.Start(lab.Command{Role: "quic-client", Args: []string{address + ":4433"}, Stdin: in, Stdout: &out, Stderr: os.Stderr})
-	if err != nil {
-		s.t.Fatal(err)
-	}
+	require.NoError(s.t, err)
 	return stop, func() quicReport {
 		<-p.Done()
 		var r quicReport

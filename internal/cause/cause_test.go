@@ -7,6 +7,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/stretchr/testify/require"
 )
 
 var update = flag.Bool("update", false, "write the table into the manual")
@@ -14,9 +16,7 @@ var update = flag.Bool("update", false, "write the table into the manual")
 // The sentences are those that releases send and store. Never change one.
 func TestReleasedSentencesKeepTheirCauses(t *testing.T) {
 	golden, err := os.ReadFile("testdata/released.txt")
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	seen := map[Cause]bool{}
 	for line := range strings.Lines(string(golden)) {
 		code, sentence, _ := strings.Cut(strings.TrimSpace(line), " ")
@@ -44,9 +44,7 @@ func TestAHoldDownGrowsUpToItsLimit(t *testing.T) {
 func TestTheManualHasTheTable(t *testing.T) {
 	const file, mark = "../../docs/internals/protocol.md", "<!-- Generated: go test ./internal/cause -update -->\n\n"
 	page, err := os.ReadFile(file)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	want := "| cause | meaning | a fault | open flows | when it ends |\n| --- | --- | --- | --- | --- |"
 	for c := range None {
 		r := c.Row()
@@ -59,9 +57,7 @@ func TestTheManualHasTheTable(t *testing.T) {
 	before, rest, _ := strings.Cut(string(page), mark)
 	got, after, _ := strings.Cut(rest, "\n\n")
 	if *update {
-		if err := os.WriteFile(file, []byte(before+mark+want+"\n\n"+after), 0o644); err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, os.WriteFile(file, []byte(before+mark+want+"\n\n"+after), 0o644))
 	} else if got != want {
 		t.Errorf("%s differs from the table: go test ./internal/cause -update", file)
 	}
@@ -70,9 +66,7 @@ func TestTheManualHasTheTable(t *testing.T) {
 // The packages do not install the page with the table.
 func TestThePageForProgramsHasEachCode(t *testing.T) {
 	page, err := os.ReadFile("../../docs/cli-json.md")
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	_, row, _ := strings.Cut(string(page), "\n| `cause`? |")
 	row, _, _ = strings.Cut(row, "\n")
 	for c := range None {

@@ -7,14 +7,14 @@ import (
 	"os"
 	"testing"
 
+	"github.com/stretchr/testify/require"
+
 	"earshot/internal/sockets"
 )
 
 func TestAProcessThatEndsHidesNoServer(t *testing.T) {
 	listener, err := new(net.ListenConfig).Listen(t.Context(), "tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	defer listener.Close()
 	var behindPasta destination
 	behindPasta.at = netip.AddrPortFrom(netip.Addr{}, netip.MustParseAddrPort(listener.Addr().String()).Port())

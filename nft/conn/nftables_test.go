@@ -7,14 +7,13 @@ import (
 	"time"
 
 	"github.com/google/nftables"
+	"github.com/stretchr/testify/require"
 )
 
 // A query ends although the kernel never answers, and the next one gets a new connection.
 func TestQueriesHaveADeadline(t *testing.T) {
 	ns, err := CurrentNamespace()
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	defer ns.Close()
 	c := ns.NFTables()
 	defer c.Close()

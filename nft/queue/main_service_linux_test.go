@@ -4,6 +4,8 @@ import (
 	"net/netip"
 	"testing"
 
+	"github.com/stretchr/testify/require"
+
 	"earshot/nft/spec"
 )
 
@@ -17,9 +19,7 @@ func TestBucketsKeepTheirMeaningUnderTheSameMainService(t *testing.T) {
 		}}
 	}
 	shared, err := spec.ByAddress(ruleset(true).Services)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	q := Queue{byAddr: shared}
 	if same, other := q.sameBuckets(ruleset(true), addr), q.sameBuckets(ruleset(false), addr); !same || other {
 		t.Errorf("the same buckets: %v under the same main service, %v under another", same, other)

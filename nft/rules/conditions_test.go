@@ -5,6 +5,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+
 	"earshot/nft/nfttest"
 	"earshot/nft/spec"
 )
@@ -25,10 +27,10 @@ func TestAnActiveNodeKeepsItsOwnMACO3(t *testing.T) {
 	s := examples()["single"].Services[0]
 	s.Relay.Unicast = false
 	rules := arpTable([]spec.Address{addressOf(t, s)}, environment{cannotWrite: true}).chains[0].rules
-	expect(t, "drops the kernel's announcements", mention(rules, isARPRequest().text), true)
+	assert.True(t, mention(rules, isARPRequest().text), "drops the kernel's announcements")
 	answers := outputChains(addressOf(t, s), environment{cannotWrite: true}, true)[0].rules
-	expect(t, "writes into ARP", mention(rules, " set "), false)
-	expect(t, "writes into a SYN-ACK", mention(answers, chainNoMPTCP), false)
+	assert.False(t, mention(rules, " set "), "writes into ARP")
+	assert.False(t, mention(answers, chainNoMPTCP), "writes into a SYN-ACK")
 }
 
 func TestUDPLeavesWithoutALeaseOnlyWithAGraceI1(t *testing.T) {
@@ -36,24 +38,24 @@ func TestUDPLeavesWithoutALeaseOnlyWithAGraceI1(t *testing.T) {
 		s := ownAll()
 		s.Grace, s.RepeatUDP = grace, true
 		rules := leavingChain(inet, addressOf(t, s)).rules
-		expect(t, "an exception for UDP", mention(rules, l4protocol().is(spec.UDP).text), grace)
+		assert.Equal(t, grace, mention(rules, l4protocol().is(spec.UDP).text), "an exception for UDP")
 	}
 }
 
 func TestBucketsWithoutAStateOnlyDrainI1(t *testing.T) {
 	s := ownAll()
 	env := environment{filling: map[string]bool{s.Name: true}}
-	expect(t, "early drops", len(foreignRules(addressOf(t, s), env)), 0)
-	expect(t, "drains", mention(byState(s, env, s.Hash, source()), goTo(chainDrain).text), true)
+	assert.Equal(t, 0, len(foreignRules(addressOf(t, s), env)), "early drops")
+	assert.True(t, mention(byState(s, env, s.Hash, source()), goTo(chainDrain).text), "drains")
 }
 
 func TestTheRulesNeedNoOptionalFeatureI1(t *testing.T) {
 	shared, single := addressOf(t, ownAll()), addressOf(t, examples()["single"].Services[0])
-	expect(t, "chains of a lease that no packet renews", len(withLease(table{family: inet}, nil).chains), 1)
-	expect(t, "lengths below the shortest", len(renewalLengths(shortestLease)), 0)
-	expect(t, "timeouts", mention(ownRules(shared, environment{}), setEndedTimeouts().text), false)
+	assert.Equal(t, 1, len(withLease(table{family: inet}, nil).chains), "chains of a lease that no packet renews")
+	assert.Equal(t, 0, len(renewalLengths(shortestLease)), "lengths below the shortest")
+	assert.False(t, mention(ownRules(shared, environment{}), setEndedTimeouts().text), "timeouts")
 	for _, c := range slices.Concat(outputChains(shared, environment{}, true), outputChains(single, environment{}, true)) {
-		expect(t, "samples in "+c.name, mention(c.rules, refusalRules(false)[0].text()), false)
+		assert.False(t, mention(c.rules, refusalRules(false)[0].text()), "samples in "+c.name)
 	}
 }
 
@@ -61,10 +63,10 @@ func TestContentsFillOnlyTheSetsThatAServiceUsesI1(t *testing.T) {
 	s := ownAll()
 	refused := setID{family: inet, name: setRefuse(s.Name)}
 	for id := range contentsOf(spec.Ruleset{Services: []spec.Service{s}}, nil).buckets {
-		expect(t, id.name+" is unused", id == refused || id.name == setSuccessor(s.Name), false)
+		assert.False(t, id == refused || id.name == setSuccessor(s.Name), id.name+" is unused")
 	}
 	s.MayRefuse = true
-	expect(t, "refused buckets", contentsOf(spec.Ruleset{Services: []spec.Service{s}}, nil).buckets[refused].Len(), 0)
+	assert.Equal(t, 0, contentsOf(spec.Ruleset{Services: []spec.Service{s}}, nil).buckets[refused].Len(), "refused buckets")
 }
 
 func TestTheBucketIsLookedUpBeforeTheLeaseP21(t *testing.T) {
@@ -77,10 +79,10 @@ func TestTheBucketIsLookedUpBeforeTheLeaseP21(t *testing.T) {
 	}
 
 	ingress := firstRule(tables[0], chainInterface(s.Interface))
-	expect(t, "the first rule for frames drops foreign buckets", strings.Contains(ingress, notInSet(setHeard(s.Name)).text), true)
-	expect(t, "that rule looks up the lease", strings.Contains(ingress, setLease), false)
+	assert.True(t, strings.Contains(ingress, notInSet(setHeard(s.Name)).text), "the first rule for frames drops foreign buckets")
+	assert.False(t, strings.Contains(ingress, setLease), "that rule looks up the lease")
 
 	beforeLease, _, needsLease := strings.Cut(firstRule(tables[1], chainPrerouting), protocolIn(setLease).text)
-	expect(t, "the first rule for packets looks up the lease", needsLease, true)
-	expect(t, "that rule looks up the bucket first", strings.Contains(beforeLease, inSet(setOwn(s.Name)).text), true)
+	assert.True(t, needsLease, "the first rule for packets looks up the lease")
+	assert.True(t, strings.Contains(beforeLease, inSet(setOwn(s.Name)).text), "that rule looks up the bucket first")
 }

@@ -9,6 +9,7 @@ import (
 
 	"github.com/google/nftables/expr"
 	"github.com/google/nftables/userdata"
+	"github.com/stretchr/testify/require"
 
 	"earshot/hashmode"
 	"earshot/nft/nfttest"
@@ -44,9 +45,8 @@ func TestPacketsAreCountedAcrossRewrites(t *testing.T) {
 	for round := range uint64(2) {
 		services := []spec.Service{web, other()}[:1+round] // another structure, so other rules
 		leased(t, tables, services...)
-		if _, err := tables.Packets(); err != nil {
-			t.Fatal(err)
-		}
+		_, err := tables.Packets()
+		require.NoError(t, err)
 		if o.Passed(foreign) != 0 {
 			t.Fatal("a foreign packet passed")
 		}

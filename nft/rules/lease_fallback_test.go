@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/google/nftables"
+	"github.com/stretchr/testify/assert"
 	"github.com/vishvananda/netlink"
 
 	"earshot/nft/nfttest"
@@ -104,9 +105,7 @@ func TestLeaseOnAKernelWithLongTicks(t *testing.T) {
 	if left(t, tables) == 0 || tables.LeaseProblem() == nil || strings.Contains(w.List(), "renewal") {
 		t.Errorf("%v left, problem %v, rules\n%s", left(t, tables), tables.LeaseProblem(), w.List())
 	}
-	if err := tables.LeaseIncident(); err != nil {
-		t.Errorf("the status would warn for ever: %v", err)
-	}
+	assert.NoError(t, tables.LeaseIncident(), "the status would warn for ever")
 	if f := tables.probeRenewal(); f.Severity != spec.Warn || f.Fix == "" || errors.Is(f.Err, errors.ErrUnsupported) {
 		t.Errorf("finding %+v", f)
 	}

@@ -10,6 +10,7 @@ import (
 
 	"github.com/google/nftables/expr"
 	"github.com/google/nftables/xt"
+	"github.com/stretchr/testify/assert"
 
 	"earshot/nft/nfttest"
 	"earshot/nft/spec"
@@ -97,9 +98,7 @@ func TestProbesBesideTheAgent(t *testing.T) {
 		tables := open(w)
 		probes.Go(func() {
 			for range 3 {
-				if err := tables.tryTogether(forgetFeature()); err != nil {
-					t.Error(err)
-				}
+				assert.NoError(t, tables.tryTogether(forgetFeature()))
 			}
 		})
 	}

@@ -7,26 +7,14 @@ import (
 	"time"
 
 	"github.com/google/nftables"
+	"github.com/stretchr/testify/assert"
 	"github.com/vishvananda/netlink"
 
+	"earshot/internal/devtools/testenv"
 	"earshot/nft/conn"
 	"earshot/nft/nfttest"
 	"earshot/nft/spec"
 )
-
-func expect[T comparable](t *testing.T, what string, got, want T) {
-	t.Helper()
-	if got != want {
-		t.Errorf("%s: %v, want %v", what, got, want)
-	}
-}
-
-func expectError(t *testing.T, what string, got, want error) {
-	t.Helper()
-	if !errors.Is(got, want) {
-		t.Errorf("%s: %v, want %v", what, got, want)
-	}
-}
 
 // brokenConn fails every request, because its namespace is closed.
 func brokenConn(t *testing.T) *conn.NFTables {
@@ -38,26 +26,26 @@ func brokenConn(t *testing.T) *conn.NFTables {
 
 func TestTheIndexGoesBackOnlyWithoutALeaseP11(t *testing.T) {
 	tables := open(nfttest.NewWorld(t))
-	expectError(t, "forget without a table", tables.ForgetMapIndex(), nil)
+	assert.NoError(t, tables.ForgetMapIndex(), "forget without a table")
 	write(t, tables, spec.Ruleset{Index: 5, Services: []spec.Service{ownAll()}})
 	for what, c := range map[string]**conn.NFTables{"read": &tables.KernelLease.conn, "write": &tables.conn} {
 		working := *c
 		*c = brokenConn(t)
-		expect(t, "forgotten after a failed "+what, tables.ForgetMapIndex() == nil, false)
+		assert.False(t, tables.ForgetMapIndex() == nil, "forgotten after a failed "+what)
 		*c = working
 	}
-	expectError(t, "an older map", tables.CheckIndex(4), spec.ErrOlder)
+	assert.ErrorIs(t, tables.CheckIndex(4), spec.ErrOlder, "an older map")
 	write(t, tables, spec.Ruleset{Index: 9, Claim: true, Services: []spec.Service{ownAll()}})
-	expectError(t, "the same map after a claim", tables.CheckIndex(5), nil)
+	assert.NoError(t, tables.CheckIndex(5), "the same map after a claim")
 
 	nfttest.Must(t, tables.Lease(time.Now().Add(time.Hour)))
-	expectError(t, "forget under a lease", tables.ForgetMapIndex(), spec.ErrLeased)
+	assert.ErrorIs(t, tables.ForgetMapIndex(), spec.ErrLeased, "forget under a lease")
 	nfttest.Must(t, tables.EndLease())
-	expectError(t, "forget after it", tables.ForgetMapIndex(), nil)
-	expectError(t, "an older map then", tables.CheckIndex(4), nil)
+	assert.NoError(t, tables.ForgetMapIndex(), "forget after it")
+	assert.NoError(t, tables.CheckIndex(4), "an older map then")
 	_, kept, err := tables.MapIndex()
 	nfttest.Must(t, err)
-	expect(t, "the next process finds an index", kept, false)
+	assert.False(t, kept, "the next process finds an index")
 }
 
 // elementsIn counts those of some sets, in both tables that let packets in.
@@ -83,7 +71,7 @@ func TestAnEndedLeaseIsInNoSetI1(t *testing.T) {
 	needPacketRenewal(t, tables)
 	write(t, tables, spec.Ruleset{Index: 1, Services: []spec.Service{ownAll()}})
 	nfttest.Must(t, tables.Lease(time.Now().Add(long)))
-	expectError(t, "renewal by packets", tables.LeaseProblem(), nil)
+	assert.NoError(t, tables.LeaseProblem(), "renewal by packets")
 	nfttest.Must(t, tables.Lease(time.Now().Add(time.Hour)))
 	// The spare elements stay if the kernel refuses a renewal.
 	nfttest.Must(t, tables.conn.Transact(func(c *nftables.Conn) (err error) {
@@ -95,31 +83,31 @@ func TestAnEndedLeaseIsInNoSetI1(t *testing.T) {
 	}))
 	places := [][]string{{setLease}, {setSpare}, {slotA.lease(), slotB.lease()}}
 	for _, sets := range places {
-		expect(t, "elements in "+sets[0], elementsIn(t, tables, sets...), len(protocols(netdev))+len(protocols(inet)))
+		assert.Equal(t, len(protocols(netdev))+len(protocols(inet)), elementsIn(t, tables, sets...), "elements in "+sets[0])
 	}
-	expect(t, "leased", tables.Leased(), true)
+	assert.True(t, tables.Leased(), "leased")
 
 	nfttest.Must(t, tables.EndLease())
 	for _, sets := range places {
-		expect(t, "elements left in "+sets[0], elementsIn(t, tables, sets...), 0)
+		assert.Equal(t, 0, elementsIn(t, tables, sets...), "elements left in "+sets[0])
 	}
-	expect(t, "still leased", tables.Leased(), false)
+	assert.False(t, tables.Leased(), "still leased")
 }
 
 func TestAMissingSetHidesNoFailureToEndALeaseI1(t *testing.T) {
 	tables := open(nfttest.NewWorld(t))
-	expectError(t, "without tables", tables.EndLease(), nil)
+	assert.NoError(t, tables.EndLease(), "without tables")
 	for what, c := range map[string]**conn.NFTables{"renewed lease": &tables.KernelLease.conn, "slots": &tables.slots.conn} {
 		working := *c
 		*c = brokenConn(t)
-		expect(t, "ended after a failure with the "+what, tables.EndLease() == nil, false)
+		assert.False(t, tables.EndLease() == nil, "ended after a failure with the "+what)
 		*c = working
 	}
 	nfttest.Must(t, tables.conn.Transact(func(c *nftables.Conn) error {
 		c.AddTable(tableOf(inet))
 		return nil
 	}))
-	expectError(t, "with an empty table", tables.EndLease(), nil)
+	assert.NoError(t, tables.EndLease(), "with an empty table")
 }
 
 // The agent's clock is fake in the next tests, so its margins show exactly, also on a busy machine.
@@ -131,7 +119,7 @@ func TestATransactionLeavesTimeForItselfP8(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		until := time.Now().Add(time.Hour)
 		_, err := s.replace(until, false)
-		expectError(t, "replace a lease that is not there", err, spec.ErrLate)
+		assert.ErrorIs(t, err, spec.ErrLate, "replace a lease that is not there")
 		for _, c := range []struct {
 			at            leasePoint
 			stop, reserve time.Duration
@@ -145,18 +133,18 @@ func TestATransactionLeavesTimeForItselfP8(t *testing.T) {
 			tables.stopOnce(c.at, c.stop)
 			ends, err := s.lease(until)
 			nfttest.Must(t, err)
-			expect(t, "stopped", time.Since(began), c.stop)
-			expect(t, "reserve", until.Sub(ends), c.reserve)
-			expect(t, "noted end", s.ends, until)
+			assert.Equal(t, c.stop, time.Since(began), "stopped")
+			assert.Equal(t, c.reserve, until.Sub(ends), "reserve")
+			assert.Equal(t, until, s.ends, "noted end")
 		}
 		_, err = s.lease(time.Now().Add(leaseTolerance))
-		expectError(t, "no time is left", err, spec.ErrLate)
+		assert.ErrorIs(t, err, spec.ErrLate, "no time is left")
 
 		nfttest.Must(t, s.endAt(until))
-		expect(t, "it runs until its own end", left(t, tables) > 0, true)
+		assert.True(t, left(t, tables) > 0, "it runs until its own end")
 		nfttest.Must(t, s.endAt(time.Now().Add(usual)))
-		expect(t, "left beside a shorter lease", left(t, tables), 0)
-		expect(t, "noted end", s.ends, time.Time{})
+		testenv.Equal(t, 0, left(t, tables), "left beside a shorter lease")
+		assert.Equal(t, time.Time{}, s.ends, "noted end")
 	})
 }
 
@@ -174,10 +162,10 @@ func TestNoStepOfALeaseFollowsAFailedOneP8(t *testing.T) {
 		}
 		s.pause(leaseOpened)
 		_, err := s.lease(until)
-		expect(t, "installed after a failure to "+step, err == nil, false)
+		assert.False(t, err == nil, "installed after a failure to "+step)
 	}
 	for step, s := range map[string]*slots{"read": {conn: broken}, "write": {conn: broken, known: true, ends: until}} {
-		expect(t, "ended after a failure to "+step, s.endAt(time.Now()) == nil, false)
+		assert.False(t, s.endAt(time.Now()) == nil, "ended after a failure to "+step)
 	}
 }
 
@@ -193,9 +181,9 @@ func TestNoLeaseIsPreparedInTheSelectedSlotP8(t *testing.T) {
 				s.conn = broken
 			}
 		}
-		expect(t, "installed without an answer", tables.Lease(time.Now().Add(time.Hour)) == nil, false)
+		assert.False(t, tables.Lease(time.Now().Add(time.Hour)) == nil, "installed without an answer")
 		s.conn = working
-		s.pause = func(leasePoint) { expect(t, "the next lease runs unchecked", left(t, tables) > time.Hour, false) }
+		s.pause = func(leasePoint) { assert.False(t, left(t, tables) > time.Hour, "the next lease runs unchecked") }
 		nfttest.Must(t, tables.Lease(time.Now().Add(2*time.Hour)))
 	})
 }
@@ -210,7 +198,7 @@ func TestTheFirstRenewalAfterAnEndIsLookedUpP8(t *testing.T) {
 		tables.verifiedAt, tables.timeout = time.Now(), usual // as after a renewal
 		nfttest.Must(t, tables.EndLease())
 		nfttest.Must(t, tables.Lease(time.Now().Add(usual)))
-		expectError(t, "problem", tables.LeaseProblem(), errNotRenewed)
+		assert.ErrorIs(t, tables.LeaseProblem(), errNotRenewed, "problem")
 	})
 }
 
@@ -246,13 +234,13 @@ func TestARenewalLeavesTimeForItsWindowP8(t *testing.T) {
 			}
 			tables.stopOnce(c.at, c.stop)
 			ends, err := tables.renew(now.Add(asked))
-			expect(t, name+": stopped", time.Since(now), c.stop)
-			expect(t, name+": end", ends.Sub(now), fits-2*tables.tick)
-			expect(t, name+": port", tables.loopback.Source, c.wantPort)
-			expectError(t, name, err, nil)
-			expect(t, name+": needs a proof", tables.verifiedAt.IsZero(), c.wantPort != 1) // it has replaced, or tried again
+			assert.Equal(t, c.stop, time.Since(now), name+": stopped")
+			assert.Equal(t, fits-2*tables.tick, ends.Sub(now), name+": end")
+			assert.Equal(t, c.wantPort, tables.loopback.Source, name+": port")
+			assert.NoError(t, err, name)
+			assert.Equal(t, c.wantPort != 1, tables.verifiedAt.IsZero(), name+": needs a proof") // it has replaced, or tried again
 			if c.stop == 0 {
-				expect(t, name+": timeout", tables.timeout, c.wantTimeout)
+				assert.Equal(t, c.wantTimeout, tables.timeout, name+": timeout")
 			}
 		})
 	}
@@ -269,13 +257,13 @@ func TestWhenPacketsRenewNothingP8(t *testing.T) {
 			_, err := tables.renew(time.Now().Add(length))
 			return err
 		}
-		expectError(t, "too long", renew(2*usual), errLong)
-		expectError(t, "too short", renew(renewWindow), spec.ErrLate)
+		assert.ErrorIs(t, renew(2*usual), errLong, "too long")
+		assert.ErrorIs(t, renew(renewWindow), spec.ErrLate, "too short")
 		tables.pause = func(leasePoint) { setLoopback(t, w, netlink.LinkSetDown) }
-		expect(t, "renewed without the second packet", renew(usual) == nil, false)
+		assert.False(t, renew(usual) == nil, "renewed without the second packet")
 		tables.pause = func(leasePoint) { setLoopback(t, w, netlink.LinkSetUp) }
-		expect(t, "renewed without the first", renew(usual) == nil, false)
+		assert.False(t, renew(usual) == nil, "renewed without the first")
 		tables.noPacketRenewal = errors.ErrUnsupported
-		expectError(t, "an old kernel", renew(usual), errors.ErrUnsupported)
+		assert.ErrorIs(t, renew(usual), errors.ErrUnsupported, "an old kernel")
 	})
 }

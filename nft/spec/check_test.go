@@ -6,6 +6,8 @@ import (
 	"net/netip"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+
 	"earshot/hashmode"
 )
 
@@ -58,7 +60,5 @@ func TestInvalidRulesets(t *testing.T) {
 			t.Errorf("%s: %v", name, err)
 		}
 	}
-	if err := (Ruleset{Services: second(func(*Service) {})}).Check(); err != nil {
-		t.Errorf("a sound ruleset: %v", err)
-	}
+	assert.NoError(t, (Ruleset{Services: second(func(*Service) {})}).Check(), "a sound ruleset")
 }

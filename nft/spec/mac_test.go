@@ -4,6 +4,8 @@ import (
 	"net"
 	"net/netip"
 	"testing"
+
+	"github.com/stretchr/testify/require"
 )
 
 func TestDefaultMAC(t *testing.T) {
@@ -33,9 +35,7 @@ func TestGroups(t *testing.T) {
 		"02:04:c0:a8:38:14": "invalid IP",
 	} {
 		hw, err := net.ParseMAC(mac)
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, err)
 		if got := GroupOf(hw).String(); got != want {
 			t.Errorf("%s: %s, want %s", mac, got, want)
 		}

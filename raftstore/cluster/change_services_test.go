@@ -8,6 +8,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/require"
+
 	"earshot/hashmode"
 )
 
@@ -95,9 +97,7 @@ func TestChangeServices(t *testing.T) {
 				t.Errorf("the state before is now %s", text)
 			}
 			data, err := after.Encode()
-			if err != nil {
-				t.Fatal(err)
-			}
+			require.NoError(t, err)
 			if back, err := DecodeState(data); err != nil || !reflect.DeepEqual(back, after) {
 				t.Errorf("read back as %+v, %v", back, err)
 			}
@@ -257,9 +257,7 @@ func TestRemovedServiceStaysAway(t *testing.T) {
 		t.Fatalf("defined again: %v", err)
 	}
 	data, err := s.Encode()
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	if s, err = DecodeState(data); err != nil || !s.Removed["web"] {
 		t.Fatalf("forgotten in a snapshot: %v, %v", s, err)
 	}
@@ -288,9 +286,7 @@ func TestGoldenChangeServices(t *testing.T) {
 		{ChangeServices: &ChangeServices{Changes: []ServiceChange{add("dns", "udp/53")}}},
 	} {
 		data, err := c.Encode()
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, err)
 		if got, err := DecodeCommand(data); err != nil || got.Version != 3 {
 			t.Errorf("format %d, %v", got.Version, err)
 		}

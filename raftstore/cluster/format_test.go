@@ -6,6 +6,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"earshot/hashmode"
 )
 
@@ -60,12 +63,9 @@ func TestGoldenCommands(t *testing.T) {
 		var lines []byte
 		for _, c := range commands {
 			data, err := c.Encode()
-			if err != nil {
-				t.Fatal(err)
-			}
-			if _, err := DecodeCommand(data); err != nil {
-				t.Error(err)
-			}
+			require.NoError(t, err)
+			_, err = DecodeCommand(data)
+			assert.NoError(t, err)
 			lines = append(append(lines, data...), '\n')
 		}
 		want := golden(t, name, lines)
@@ -100,9 +100,7 @@ func TestSourceNetWaitsForOlderNodes(t *testing.T) {
 	if err := old.CheckReadable(byNetwork(), map[string]int{"id-a": 2}); !errors.Is(err, ErrOldNode) {
 		t.Errorf("a node that reads format 2: %v", err)
 	}
-	if err := old.CheckReadable(byNetwork(), map[string]int{"id-a": 3}); err != nil {
-		t.Errorf("a node that reads format 3: %v", err)
-	}
+	assert.NoError(t, old.CheckReadable(byNetwork(), map[string]int{"id-a": 3}), "a node that reads format 3")
 }
 
 // A range of ports waits for older nodes, too, whichever command brings it.
@@ -131,9 +129,7 @@ func TestFallbackReadinessNeedsFormat3(t *testing.T) {
 		t.Errorf("a state with it has format %d", s.Format())
 	}
 	data, err := s.Encode()
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	if got, err := DecodeState(data); err != nil || !reflect.DeepEqual(got, s) {
 		t.Errorf("read as %+v, %v", got, err)
 	}

@@ -4,6 +4,8 @@ import (
 	"errors"
 	"strings"
 	"testing"
+
+	"github.com/stretchr/testify/require"
 )
 
 // No command changes the state that it is applied to, or makes one that a snapshot cannot hold.
@@ -21,9 +23,8 @@ func FuzzCommands(f *testing.F) {
 		`{"fitness":{"node":"b","unfit":{"web":"x"}}}` + "\n" + `{"keep_flows":{"node":"c"}}`,
 		`{"redefine":{"changes":[{"service":"web","was":` + web + `,"definition":` + strings.Replace(web, ":8,", ":3,", 1) + `}]}}`,
 	} {
-		if _, refused := applyLines(f, begin+more); refused != nil {
-			f.Fatal(refused)
-		}
+		_, refused := applyLines(f, begin+more)
+		require.NoError(f, refused)
 		f.Add(more)
 	}
 	f.Fuzz(func(t *testing.T, log string) {

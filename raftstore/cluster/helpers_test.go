@@ -9,6 +9,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/require"
+
 	"earshot/hashmode"
 )
 
@@ -26,9 +28,7 @@ func replay(t *testing.T, commands ...Command) *State {
 func must(t *testing.T, s *State, c Command) *State {
 	t.Helper()
 	next, err := s.Apply(s.Index+1, 1, c)
-	if err != nil {
-		t.Fatalf("apply %+v: %v", c, err)
-	}
+	require.NoError(t, err, "apply %+v", c)
 	return next
 }
 
@@ -62,14 +62,10 @@ func golden(t *testing.T, name string, got []byte) []byte {
 	t.Helper()
 	path := filepath.Join("testdata", name)
 	if *update {
-		if err := os.WriteFile(path, got, 0o644); err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, os.WriteFile(path, got, 0o644))
 	}
 	want, err := os.ReadFile(path)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	return want
 }
 
@@ -77,9 +73,7 @@ func golden(t *testing.T, name string, got []byte) []byte {
 func goldenSnapshot(t *testing.T, name string, s *State) {
 	t.Helper()
 	data, err := s.Encode()
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	want := golden(t, name, data)
 	if string(want) != string(data) {
 		t.Errorf("a snapshot is written\n%s\nand not, as in %s,\n%s", data, name, want)

@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/require"
 	"pgregory.net/rapid"
 
 	"earshot/hashmode"
@@ -113,13 +114,9 @@ func over(t *testing.T, f func(t *rapid.T, before *State, c Command, after *Stat
 // copied is a deep copy, made through the stored form.
 func copied(t *rapid.T, s *State) *State {
 	data, err := s.Encode()
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	c, err := DecodeState(data)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	return c
 }
 
@@ -138,15 +135,11 @@ func TestApplyIsDeterministicAndLeavesItsInputs(t *testing.T) {
 			t.Fatalf("%+v wrote to the state that it was given:\n%+v\n%+v", c, lastCopy, last)
 		}
 		data, encodeErr := c.Encode()
-		if encodeErr != nil {
-			t.Fatal(encodeErr)
-		}
+		require.NoError(t, encodeErr)
 		// A second node: its state from a snapshot, its command from the wire, and the terms of
 		// deaths as they are.
 		wire, decodeErr := DecodeCommand(data)
-		if decodeErr != nil {
-			t.Fatal(decodeErr)
-		}
+		require.NoError(t, decodeErr)
 		for term := uint64(1); term < 50; term++ {
 			first, firstErr := before.Apply(after.Index, term, c)
 			second, secondErr := copied(t, before).Apply(after.Index, term, wire)

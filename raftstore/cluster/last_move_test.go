@@ -1,13 +1,15 @@
 package cluster
 
-import "testing"
+import (
+	"testing"
+
+	"github.com/stretchr/testify/require"
+)
 
 func TestTheLastMoveIsTheNewestOfAnyBucketV2(t *testing.T) {
 	var web Service
 	err := web.Map.UnmarshalJSON([]byte(`[{"n":1,"since":5},{"n":1,"since":9},{"n":2,"since":7}]`))
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	st := NewState()
 	st.Services["web"] = web
 	if st.LastMove() != 9 {

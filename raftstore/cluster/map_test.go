@@ -7,6 +7,7 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/stretchr/testify/require"
 	"pgregory.net/rapid"
 
 	"earshot/hashmode"
@@ -89,9 +90,8 @@ func BenchmarkOneBucketMoves(b *testing.B) {
 			s := NewState()
 			apply := func(c Command) {
 				var err error
-				if s, err = s.Apply(s.Index+1, 1, c); err != nil {
-					b.Fatal(err)
-				}
+				s, err = s.Apply(s.Index+1, 1, c)
+				require.NoError(b, err)
 			}
 			apply(join("a"))
 			apply(join("b"))

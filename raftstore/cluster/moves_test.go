@@ -6,6 +6,8 @@ import (
 	"slices"
 	"testing"
 	"time"
+
+	"github.com/stretchr/testify/assert"
 )
 
 func TestP12AMoveAddsAFormerOwner(t *testing.T) {
@@ -22,15 +24,15 @@ func TestP12AMoveAddsAFormerOwner(t *testing.T) {
 		t.Errorf("back at a: %+v", slot)
 	}
 	s = must(t, s, assign(s, "3", "b"))
-	expect(t, "former owners, sorted", s.Services["web"].Map.At(3).FormerOwners, []string{"a", "c"})
+	assert.Equal(t, []string{"a", "c"}, s.Services["web"].Map.At(3).FormerOwners, "former owners, sorted")
 }
 
 func TestTheLastMoveOfABucketCountsP12(t *testing.T) {
 	s := three(t)
 	moves := []Move{{Service: "web", Buckets: "0-1", To: "b"}, {Service: "web", Buckets: "1-2", To: "c"}}
 	s = must(t, s, Command{Assign: &Assign{Epoch: s.Epoch, Moves: moves}})
-	expect(t, "owners", ownersIn(s), "bccaaaaa")
-	expect(t, "former owners", s.Services["web"].Map.At(1).FormerOwners, []string{"a"})
+	assert.Equal(t, "bccaaaaa", ownersIn(s), "owners")
+	assert.Equal(t, []string{"a"}, s.Services["web"].Map.At(1).FormerOwners, "former owners")
 }
 
 func TestABucketRemembersWhoHadToGiveItUpG5(t *testing.T) {
@@ -39,8 +41,8 @@ func TestABucketRemembersWhoHadToGiveItUpG5(t *testing.T) {
 	s = must(t, s, assign(s, "0", "b"))
 	failChecks(s, "web", "a")
 	s = must(t, s, assign(s, "1", "b"))
-	expect(t, "after a move from a node that serves", s.Services["web"].Map.At(0).Home, "")
-	expect(t, "after a failed check", s.Services["web"].Map.At(1).Home, "a")
+	assert.Equal(t, "", s.Services["web"].Map.At(0).Home, "after a move from a node that serves")
+	assert.Equal(t, "a", s.Services["web"].Map.At(1).Home, "after a failed check")
 }
 
 func TestP15APlanOfAnotherEpochIsRefused(t *testing.T) {

@@ -4,6 +4,8 @@ import (
 	"errors"
 	"testing"
 	"time"
+
+	"github.com/stretchr/testify/assert"
 )
 
 func TestANodeWithANewDiskBeginsAnew(t *testing.T) {
@@ -82,7 +84,5 @@ func TestANameIsTakenOverInTheTermOfTheJudgementP7(t *testing.T) {
 	if err := takeover(6); err == nil {
 		t.Error("by the word of a leader of an earlier term")
 	}
-	if err := takeover(7); err != nil {
-		t.Error(err)
-	}
+	assert.NoError(t, takeover(7))
 }

@@ -4,6 +4,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+
 	"earshot/hashmode"
 )
 
@@ -19,31 +21,31 @@ func TestWhichServicesAClaimTakesO5S23(t *testing.T) {
 		{ActiveOne, QuorumLossSurvive, true, false},
 	} {
 		v := Service{Definition: Definition{Active: c.active, QuorumLoss: c.quorumLoss}}
-		expect(t, c.active+", "+c.quorumLoss+", two nodes", two.Claimable(v), c.ofTwo)
-		expect(t, c.active+", "+c.quorumLoss+", three nodes", three(t).Claimable(v), c.ofThree)
+		assert.Equal(t, c.ofTwo, two.Claimable(v), c.active+", "+c.quorumLoss+", two nodes")
+		assert.Equal(t, c.ofThree, three(t).Claimable(v), c.active+", "+c.quorumLoss+", three nodes")
 	}
 }
 
 func TestWhenTheLogHasAClaimS12(t *testing.T) {
 	s := replay(t, join("a"), join("b"))
-	expect(t, "the peer lives", s.ClaimEntered("a"), false)
+	assert.False(t, s.ClaimEntered("a"), "the peer lives")
 	s = died(t, s, "b")
-	expect(t, "the peer is dead", s.ClaimEntered("a"), true)
-	expect(t, "both are dead", died(t, s, "a").ClaimEntered("a"), false)
+	assert.True(t, s.ClaimEntered("a"), "the peer is dead")
+	assert.False(t, died(t, s, "a").ClaimEntered("a"), "both are dead")
 	s = must(t, s, Command{RestartLease: &RestartLease{Node: "a", For: time.Second, Process: 1}})
-	expect(t, "the claimant restarts", s.ClaimEntered("a"), false)
+	assert.False(t, s.ClaimEntered("a"), "the claimant restarts")
 }
 
 // Leases and promises name a node's last change, so nothing else may move it.
 func TestOnlyDeathReturnAndANewDiskChangeANodeP3P9(t *testing.T) {
 	s := died(t, three(t), "c")
-	expect(t, "a dead node joins again", must(t, s, join("c")).Nodes["c"], s.Nodes["c"])
+	assert.Equal(t, s.Nodes["c"], must(t, s, join("c")).Nodes["c"], "a dead node joins again")
 	back := Command{NodeBack: &NodeBack{Node: "b", Term: 1}}
-	expect(t, "a living node returns", must(t, s, back).Nodes["b"], s.Nodes["b"])
+	assert.Equal(t, s.Nodes["b"], must(t, s, back).Nodes["b"], "a living node returns")
 	expectRefusal(t, s, Command{Join: &Join{Name: "c"}}, ErrCommand)
 	expectRefusal(t, s, Command{Join: &Join{ServerID: "new"}}, ErrCommand)
 	s = must(t, s, Command{Join: &Join{Name: "c", ServerID: "new", Term: 1}})
-	expect(t, "a new disk", s.Nodes["c"].Changed, s.Index)
+	assert.Equal(t, s.Index, s.Nodes["c"].Changed, "a new disk")
 }
 
 // withSlot is three with a grace, and with this slot in bucket 0.
@@ -61,9 +63,9 @@ func TestADeadNodeLeavesOnlyItsOwnPlacesP14(t *testing.T) {
 		{Slot{Owner: "a", FormerOwners: []string{"b", "c"}}, Slot{Owner: "a", FormerOwners: []string{"b"}}},
 	} {
 		s := died(t, withSlot(t, c.before), "c")
-		expect(t, "fenced in another bucket", s.Services["web"].Map.At(1).Fenced, nil)
+		assert.Nil(t, s.Services["web"].Map.At(1).Fenced, "fenced in another bucket")
 		forget := Forget{Node: "c", Term: 1, Epoch: s.Epoch}
-		expect(t, "forgotten", must(t, s, Command{Forget: &forget}).Services["web"].Map.At(0), c.after)
+		assert.Equal(t, c.after, must(t, s, Command{Forget: &forget}).Services["web"].Map.At(0), "forgotten")
 		forget.Moves = []Move{{Service: "web", Buckets: "0", To: "c"}}
 		expectRefusal(t, s, Command{Forget: &forget}, ErrNotServing)
 	}
@@ -71,10 +73,10 @@ func TestADeadNodeLeavesOnlyItsOwnPlacesP14(t *testing.T) {
 
 func TestABucketRemembersItsHomeUntilItReturnsG5(t *testing.T) {
 	s := withSlot(t, Slot{Owner: "a", Home: "b"})
-	expect(t, "at a third node", must(t, s, assign(s, "0", "c")).Services["web"].Map.At(0).Home, "b")
-	expect(t, "at home", must(t, s, assign(s, "0", "b")).Services["web"].Map.At(0).Home, "")
+	assert.Equal(t, "b", must(t, s, assign(s, "0", "c")).Services["web"].Map.At(0).Home, "at a third node")
+	assert.Equal(t, "", must(t, s, assign(s, "0", "b")).Services["web"].Map.At(0).Home, "at home")
 	failChecks(s, "web", "abc")
-	expect(t, "it has not left", must(t, s, assign(s, "1", "a")).Services["web"].Map.At(1).Home, "")
+	assert.Equal(t, "", must(t, s, assign(s, "1", "a")).Services["web"].Map.At(1).Home, "it has not left")
 }
 
 func TestTheEndOfADrainVoidsOlderPlansP15(t *testing.T) {

@@ -4,6 +4,8 @@ import (
 	"errors"
 	"maps"
 	"testing"
+
+	"github.com/stretchr/testify/require"
 )
 
 // grown is a cluster that has formed.
@@ -15,9 +17,7 @@ func TestNodesThatFormAClusterAreTrusted(t *testing.T) {
 	s := three(t)
 	die := func(s *State) *State {
 		s, err := s.Apply(s.Index+1, 1, Command{NodeDead: &NodeDead{Node: "b", Term: 1, Epoch: s.Epoch}})
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, err)
 		return must(t, s, Command{NodeBack: &NodeBack{Node: "b", Term: 1}})
 	}
 	if n := die(s).Nodes["b"]; n.OnProbation || n.Failures != nil {

@@ -3,21 +3,15 @@ package cluster
 import (
 	"errors"
 	"maps"
-	"reflect"
 	"slices"
 	"strings"
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+
 	"earshot/hashmode"
 )
-
-func expect[T any](t *testing.T, what string, got, want T) {
-	t.Helper()
-	if !reflect.DeepEqual(got, want) {
-		t.Errorf("%s: %+v, want %+v", what, got, want)
-	}
-}
 
 func expectRefusal(t *testing.T, s *State, c Command, want error) {
 	t.Helper()
@@ -103,25 +97,25 @@ func TestTheLogBarsFormerPrimariesO8(t *testing.T) {
 	s := withRole(t, RoleByDatabase)
 	failChecks(s, "db", "b") // the last that a leader has heard of it
 	s = must(t, s, setRole(s, SetRole{Active: "b"}))
-	expect(t, "the claimant serves", s.Nodes["b"].Serves("db"), true)
-	expect(t, "after a move", s.Services["db"].Barred, []string{"a"})
-	expect(t, "the follower's", s.Services["admin"].Barred, nil)
-	expect(t, "the follower has a primary of its own", s.Services["admin"].FollowsPrimary(), false)
+	assert.True(t, s.Nodes["b"].Serves("db"), "the claimant serves")
+	assert.Equal(t, []string{"a"}, s.Services["db"].Barred, "after a move")
+	assert.Nil(t, s.Services["admin"].Barred, "the follower's")
+	assert.False(t, s.Services["admin"].FollowsPrimary(), "the follower has a primary of its own")
 	late := setRole(s, SetRole{Clear: []string{"c"}})
 	s = must(t, s, setRole(s, SetRole{Bar: []string{"b", "c", "stranger"}, Clear: []string{"a"}}))
-	expect(t, "after a report", s.Services["db"].Barred, []string{"c"})
+	assert.Equal(t, []string{"c"}, s.Services["db"].Barred, "after a report")
 	expectRefusal(t, s, late, ErrMapChanged)
 
 	byEarshot := s.clone()
 	editService(byEarshot, "db", func(v *Service) { v.RoleBy = RoleByEarshot })
 	byEarshot.settleRoles(s.Index, s)
-	expect(t, "once Earshot decides", byEarshot.Services["db"].Barred, nil)
+	assert.Nil(t, byEarshot.Services["db"].Barred, "once Earshot decides")
 
 	allActive := withRole(t, RoleByDatabase)
 	editService(allActive, "db", func(v *Service) { v.Active = ActiveAll })
 	expectRefusal(t, allActive, setRole(allActive, SetRole{}), ErrUnknownService)
 	s.settleRoles(s.Index, allActive)
-	expect(t, "after all nodes were active", s.Services["db"].Barred, nil)
+	assert.Nil(t, s.Services["db"].Barred, "after all nodes were active")
 }
 
 func TestOnlyForceMovesToASecondPrimaryO8(t *testing.T) {
@@ -134,7 +128,7 @@ func TestOnlyForceMovesToASecondPrimaryO8(t *testing.T) {
 	expectRefusal(t, s, move("c", false), ErrNotServing)
 	must(t, s, move("a", false))
 	must(t, s, move("", false))
-	expect(t, "owner", must(t, s, move("b", true)).Services["db"].Map.At(0).Owner, "b")
+	assert.Equal(t, "b", must(t, s, move("b", true)).Services["db"].Map.At(0).Owner, "owner")
 
 	s = withRole(t, RoleByEarshot)
 	failChecks(s, "admin", "b")
@@ -149,12 +143,12 @@ func TestAFollowerMovesInTheEntryOfItsLeadO10(t *testing.T) {
 		want := Slot{Owner: "b", FormerOwners: former, MovedAt: s.Index}
 		s = must(t, s, join("d")) // a later entry moves nothing
 		for name, v := range s.Services {
-			expect(t, name, v.Map.At(0), want)
+			assert.Equal(t, want, v.Map.At(0), name)
 		}
 	}
 	pinned := must(t, alive, Command{Pin: &Pin{Service: "db", Buckets: "0", Node: "b"}})
-	expect(t, "the follower's pin", pinned.Services["admin"].Map.At(0).Pin, "b")
+	assert.Equal(t, "b", pinned.Services["admin"].Map.At(0).Pin, "the follower's pin")
 	editService(alive, "db", func(v *Service) { v.Nodes = []string{"a", "b"} })
 	s := must(t, alive, join("d"))
-	expect(t, "a node that the lead lacks", s.Nodes["c"].NotReady["admin"], NotInNodes)
+	assert.Equal(t, NotInNodes, s.Nodes["c"].NotReady["admin"], "a node that the lead lacks")
 }

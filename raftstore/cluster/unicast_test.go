@@ -8,6 +8,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/require"
+
 	"earshot/hashmode"
 )
 
@@ -36,9 +38,8 @@ func newRelayed(t *testing.T) *relayed {
 func (r *relayed) must(c Command) {
 	r.Helper()
 	var err error
-	if r.State, err = r.Apply(r.Index+1, 1, c); err != nil {
-		r.Fatal(err)
-	}
+	r.State, err = r.Apply(r.Index+1, 1, c)
+	require.NoError(r, err)
 }
 
 func (r *relayed) deal(service string) {

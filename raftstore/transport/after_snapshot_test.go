@@ -10,6 +10,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 )
 
 func TestEntriesThatASnapshotHasAreLeftOutP41(t *testing.T) {
@@ -47,9 +49,7 @@ func TestRaftGetsNoSnapshotOlderThanItsOwnP41(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			r := newRaft(t)
 			err := r.BootstrapCluster(raft.Configuration{Servers: []raft.Server{{ID: "a", Address: "a"}}}).Error() // in term 1
-			if err != nil {
-				t.Fatal(err)
-			}
+			require.NoError(t, err)
 			tr := NewTransport(nil, time.Second)
 			tr.raft.Store(r)
 			tr.SetRestored(func() uint64 { return 9 })
@@ -80,9 +80,7 @@ func TestRaftGetsOnlyWholeSnapshotsI5(t *testing.T) {
 	if !passed {
 		t.Fatalf("a whole one is not passed on: %v", answer.Error)
 	}
-	if err := iotest.TestReader((<-tr.queue).Reader, []byte("state")); err != nil {
-		t.Error(err)
-	}
+	assert.NoError(t, iotest.TestReader((<-tr.queue).Reader, []byte("state")))
 }
 
 // offerSnapshot reports whether Raft gets it, and what the transport answers by itself.

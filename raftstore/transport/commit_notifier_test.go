@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/hashicorp/raft"
+	"github.com/stretchr/testify/require"
 )
 
 // notified is a commitNotifier and one follower, which takes what it is sent unless it is down.
@@ -44,9 +45,7 @@ func (n *notified) bring(term, index, committed uint64) {
 		Term: term, PrevLogEntry: index - 1, PrevLogTerm: term, LeaderCommitIndex: committed,
 		Entries: []*raft.Log{{Index: index, Term: term}},
 	}
-	if err := n.notifier.sendEntries("f", "at", &q, &raft.AppendEntriesResponse{}); err != nil {
-		n.Fatal(err)
-	}
+	require.NoError(n, n.notifier.sendEntries("f", "at", &q, &raft.AppendEntriesResponse{}))
 	n.notifier.messages.Wait()
 }
 

@@ -9,6 +9,9 @@ import (
 	"sync"
 	"testing"
 	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 )
 
 // patient is how long a test waits for what should take far less.
@@ -43,9 +46,7 @@ func testPort(t *testing.T, key Key, log io.Writer) *Port {
 	p, err := Listen(Options{
 		Listen: "127.0.0.1:0", Key: key, Name: "n1", ServerID: "s1", Lease: time.Second, Log: slog.New(slog.NewTextHandler(log, nil)),
 	}, localhost{})
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	t.Cleanup(func() { p.Close() })
 	return p
 }
@@ -56,9 +57,7 @@ func (p *Port) run(t *testing.T) *Port {
 	ctx := t.Context()
 	go func() { ended <- p.Run(ctx, http.NotFoundHandler()) }()
 	t.Cleanup(func() {
-		if err := <-ended; err != nil {
-			t.Error(err)
-		}
+		assert.NoError(t, <-ended)
 	})
 	return p
 }

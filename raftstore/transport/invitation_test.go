@@ -7,6 +7,8 @@ import (
 	"sync/atomic"
 	"testing"
 	"time"
+
+	"github.com/stretchr/testify/require"
 )
 
 type hello struct{}
@@ -16,9 +18,7 @@ func (hello) Greeting() ([]byte, error) { return []byte("hello"), nil }
 func invite(t *testing.T, p *Port, until time.Duration, nodes int) Code {
 	t.Helper()
 	code, err := p.Invite(Invitation{Until: time.Now().Add(until), Nodes: nodes, Greeter: hello{}, Secret: []byte("secret")})
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	return code
 }
 
@@ -94,9 +94,7 @@ func TestACodeIsUsedUpWhenItsMachineHasJoined(t *testing.T) {
 	if got, err := call(t, code, p, true); !errors.Is(err, ErrCode) {
 		t.Errorf("without a ticket: %q, %v", got, err)
 	}
-	if err := borrow(t, code, p, 2, true); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, borrow(t, code, p, 2, true))
 	if got, err := call(t, code, p, false); !errors.Is(err, ErrCode) {
 		t.Errorf("a look after all have joined: %q, %v", got, err)
 	}
@@ -110,9 +108,7 @@ func TestFailedJoinsBlockNoInvitation(t *testing.T) {
 		if err == nil {
 			err = borrow(t, code, p, ticket, false)
 		}
-		if err != nil {
-			t.Fatalf("machine %d: %v", ticket, err)
-		}
+		require.NoError(t, err, "machine %d", ticket)
 	}
 }
 
@@ -140,9 +136,7 @@ func TestACodeOpensNothingElse(t *testing.T) {
 	p := testPort(t, GenerateKey(), io.Discard).run(t)
 	code := invite(t, p, time.Hour, 1)
 	guest, err := issueIdentity(code.derive("join ca 1", 32), "guest", code.id())
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	other := &Port{options: p.options}
 	other.keys.Store(&keyring{held: []*heldKey{{identity: guest, name: protocolKey}}})
 	for _, serverID := range []string{anyServer, code.id()} {

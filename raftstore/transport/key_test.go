@@ -7,6 +7,8 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/stretchr/testify/require"
 )
 
 func TestKeys(t *testing.T) {
@@ -31,9 +33,7 @@ func TestKeyFiles(t *testing.T) {
 	}
 	key := GenerateKey()
 	for mode, want := range map[os.FileMode]error{0o600: nil, 0o400: nil, 0o640: ErrKey, 0o604: ErrKey} {
-		if err := errors.Join(os.RemoveAll(path), os.WriteFile(path, []byte(key.Text()), mode)); err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, errors.Join(os.RemoveAll(path), os.WriteFile(path, []byte(key.Text()), mode)))
 		if _, err := ReadKeyFile(path); !errors.Is(err, want) || err != nil && !strings.Contains(err.Error(), path) {
 			t.Errorf("key file of mode %o: %v", mode, err)
 		}

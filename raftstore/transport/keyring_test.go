@@ -11,6 +11,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/require"
+
 	"earshot/internal/devtools/testenv"
 )
 
@@ -23,9 +25,7 @@ func portWith(t *testing.T, keys ...Key) *Port {
 
 func setKeys(t *testing.T, p *Port, keys ...Key) {
 	t.Helper()
-	if err := p.SetKeys(keys...); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, p.SetKeys(keys...))
 }
 
 func request(client *http.Client, to *Port) error {
@@ -77,9 +77,7 @@ func TestDroppingAKeyClosesItsConnections(t *testing.T) {
 		accepting := ports["server"].openRaft()
 		connect := func() (near, far net.Conn) {
 			near, err := ports["client"].dial(t.Context(), protocolRaft, ports["server"].Addr(), "s1")
-			if err != nil {
-				t.Fatal(err)
-			}
+			require.NoError(t, err)
 			far, _ = accepting.Accept()
 			t.Cleanup(func() { near.Close(); far.Close() })
 			_ = far.SetDeadline(time.Now().Add(patient))
@@ -107,9 +105,7 @@ func TestRequestsMoveToThePreferredKey(t *testing.T) {
 	defer client.CloseIdleConnections()
 	before := request(client, server)
 	setKeys(t, p, next, old)
-	if err := errors.Join(before, request(client, server)); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, errors.Join(before, request(client, server)))
 	held := p.keys.Load().held
 	testenv.Eventually(t, "the old connection to close", func() bool { return held[0].conns.len() == 1 && held[1].conns.len() == 0 })
 }
@@ -120,9 +116,7 @@ func TestAChangeOfKeysEndsInvitations(t *testing.T) {
 	p := testPort(t, old, &log).run(t)
 	open := func() Code {
 		code, err := p.Invite(Invitation{Until: time.Now().Add(time.Hour), Nodes: 1, Greeter: hello{}, Shared: true})
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, err)
 		return code
 	}
 	code := open()
@@ -130,9 +124,7 @@ func TestAChangeOfKeysEndsInvitations(t *testing.T) {
 		t.Error("a shared invitation is not used again")
 	}
 	visit, err := code.Call(t.Context(), p.Addr())
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	defer visit.Close()
 	setKeys(t, p, next)
 	if _, err := visit.Take(); !errors.Is(err, ErrCode) {

@@ -15,6 +15,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/go-hclog"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"earshot/internal/devtools/testenv"
 )
@@ -31,9 +33,7 @@ func TestI7StrangersAtThePort(t *testing.T) {
 	}()
 	for i := range 300 {
 		c, err := net.Dial("tcp", p.Addr())
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, err)
 		open = append(open, c) // most say nothing at all
 		if i%3 == 0 {
 			fmt.Fprintf(c, "GET / HTTP/1.1\r\n\r\n%d", i)
@@ -61,9 +61,7 @@ func TestStrangersShutNoNodeOut(t *testing.T) {
 		dialer := net.Dialer{LocalAddr: &net.TCPAddr{IP: net.IPv4(127, 0, 1, 1+host)}}
 		for range maxHandshakesEach {
 			c, err := dialer.Dial("tcp", p.Addr())
-			if err != nil {
-				t.Fatal(err)
-			}
+			require.NoError(t, err)
 			defer c.Close()
 		}
 	}
@@ -86,9 +84,7 @@ func TestNoAccessWithoutTheKey(t *testing.T) {
 			continue
 		}
 		// TLS 1.3 tells the client of its refusal on the first read.
-		if err := c.SetDeadline(time.Now().Add(patient)); err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, c.SetDeadline(time.Now().Add(patient)))
 		fmt.Fprintf(c, "GET / HTTP/1.1\r\nHost: x\r\n\r\n")
 		if got, err := io.ReadAll(c); len(got) > 0 || err == nil {
 			t.Errorf("by %q a stranger reads %q, %v", protocol, got, err)
@@ -107,24 +103,18 @@ func TestWhatWasGivenUpDoesNotArrive(t *testing.T) {
 		if err == nil {
 			err = c.(*tls.Conn).Handshake()
 		}
-		if err != nil {
-			t.Error(err)
-		}
+		assert.NoError(t, err)
 		accepted <- c
 	}()
 	asks, err := p.newPool().DialTLSContext(t.Context(), "tcp", p.Addr())
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	asked := <-accepted
 	if asked == nil {
 		t.FailNow()
 	}
 	defer asked.Close()
 	// The kernels of both have taken all that they take, and more waits.
-	if err := asks.SetWriteDeadline(time.Now().Add(100 * time.Millisecond)); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, asks.SetWriteDeadline(time.Now().Add(100*time.Millisecond)))
 	if _, err := asks.Write(make([]byte, 64<<20)); !errors.Is(err, os.ErrDeadlineExceeded) {
 		t.Fatalf("a request without an end: %v", err)
 	}
@@ -151,13 +141,9 @@ func TestThePortIsFreeAfterRun(t *testing.T) {
 	end()
 	for range 200 {
 		p := testPort(t, GenerateKey(), io.Discard)
-		if err := p.Run(ended, http.NotFoundHandler()); err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, p.Run(ended, http.NotFoundHandler()))
 		l, err := net.Listen("tcp", p.Addr())
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, err)
 		l.Close()
 	}
 }

@@ -11,6 +11,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 )
 
 // dials is a stream that counts the connections that it makes.
@@ -29,9 +31,7 @@ func (d *dials) closeAll() {}
 func libraryTransport(t *testing.T) *raft.NetworkTransport {
 	t.Helper()
 	network, err := raft.NewTCPTransport("127.0.0.1:0", nil, idlePerNode, patient, io.Discard)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	t.Cleanup(func() {
 		network.Close()
 		network.CloseStreams()
@@ -144,9 +144,7 @@ func TestABadConnectionIsNotUsedAgain(t *testing.T) {
 	} {
 		c, d := newTestClient(t)
 		l, err := net.Listen("tcp", "127.0.0.1:0")
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, err)
 		defer l.Close()
 		go func() {
 			for {
@@ -192,9 +190,7 @@ func TestIdleConnectionsAreFew(t *testing.T) {
 		rpc.Respond(&raft.TimeoutNowResponse{}, nil)
 	}
 	for range calls {
-		if err := <-done; err != nil {
-			t.Error(err)
-		}
+		assert.NoError(t, <-done)
 	}
 	if made, kept := d.made.Load(), len(c.idle[at]); made != calls || kept != idlePerNode {
 		t.Errorf("%d connections for %d calls, %d of them kept", made, calls, kept)
@@ -222,16 +218,12 @@ func TestAPeerThatHasStartedAgainIsAskedAtOnce(t *testing.T) {
 		call.Respond(&raft.RequestVoteResponse{Granted: true}, nil)
 	}
 	for range idlePerNode {
-		if err := <-asked; err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, <-asked)
 	}
 	peer.Close()
 	peer.CloseStreams()
 	again, err := raft.NewTCPTransport(string(at), nil, idlePerNode, patient, io.Discard)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	t.Cleanup(func() {
 		again.Close()
 		again.CloseStreams()
@@ -240,9 +232,7 @@ func TestAPeerThatHasStartedAgainIsAskedAtOnce(t *testing.T) {
 		call := <-again.Consumer()
 		call.Respond(&raft.RequestVoteResponse{Granted: true}, nil)
 	}()
-	if err := ask(); err != nil {
-		t.Errorf("the first call failed: %v", err)
-	}
+	assert.NoError(t, ask(), "the first call failed")
 	if n := d.made.Load(); n != idlePerNode+1 {
 		t.Errorf("%d connections, want %d", n, idlePerNode+1)
 	}

@@ -9,6 +9,8 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 	"github.com/hashicorp/raft"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"earshot/internal/devtools/testenv"
 )
@@ -22,9 +24,7 @@ func newRaft(t *testing.T) *raft.Raft {
 	disk := raft.NewInmemStore()
 	_, network := raft.NewInmemTransport("a")
 	r, err := raft.NewRaft(c, &raft.MockFSM{}, disk, disk, raft.NewInmemSnapshotStore(), network)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	t.Cleanup(func() { _ = r.Shutdown().Error() })
 	return r
 }
@@ -34,9 +34,7 @@ func newRaft(t *testing.T) *raft.Raft {
 // leader would write entries of a term that is another's.
 func TestHeartbeatsThatChangeTheTermDoNotPassBy(t *testing.T) {
 	r := newRaft(t)
-	if err := r.BootstrapCluster(raft.Configuration{Servers: []raft.Server{{ID: "a", Address: "a"}}}).Error(); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, r.BootstrapCluster(raft.Configuration{Servers: []raft.Server{{ID: "a", Address: "a"}}}).Error())
 	testenv.Eventually(t, "a leader", func() bool { return r.State() == raft.Leader })
 	passed := false
 	tr := NewTransport(nil, time.Second)
@@ -133,9 +131,7 @@ func TestP9AWipedVoterGetsNoCallsOfItsFormer(t *testing.T) {
 	call := func(id raft.ServerID) error {
 		return tr.RequestVote(id, raft.ServerAddress(p.Addr()), &raft.RequestVoteRequest{}, &raft.RequestVoteResponse{})
 	}
-	if err := call("s1"); err != nil {
-		t.Errorf("a call of the server: %v", err)
-	}
+	assert.NoError(t, call("s1"), "a call of the server")
 	if err := call("another"); err == nil || errors.Is(err, ErrWrongKey) {
 		t.Errorf("a call for another server: %v", err)
 	}

@@ -8,6 +8,7 @@ import (
 	"syscall"
 	"testing"
 
+	"github.com/stretchr/testify/require"
 	"golang.org/x/sys/unix"
 )
 
@@ -29,16 +30,10 @@ func TestPanicIsNoMisuse(t *testing.T) {
 	var log bytes.Buffer
 	cmd.Stderr = &log
 	var was unix.Rlimit
-	if err := unix.Getrlimit(unix.RLIMIT_CORE, &was); err != nil {
-		t.Fatal(err)
-	}
-	if err := unix.Setrlimit(unix.RLIMIT_CORE, &unix.Rlimit{Cur: was.Max, Max: was.Max}); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, unix.Getrlimit(unix.RLIMIT_CORE, &was))
+	require.NoError(t, unix.Setrlimit(unix.RLIMIT_CORE, &unix.Rlimit{Cur: was.Max, Max: was.Max}))
 	_ = cmd.Run()
-	if err := unix.Setrlimit(unix.RLIMIT_CORE, &was); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, unix.Setrlimit(unix.RLIMIT_CORE, &was))
 	status, ok := cmd.ProcessState.Sys().(syscall.WaitStatus)
 	if !ok || status.Signal() != syscall.SIGABRT || status.CoreDump() {
 		t.Errorf("ended with %v", cmd.ProcessState)

@@ -11,6 +11,8 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+
 	"earshot/cmd/earshot/internal/units"
 )
 
@@ -25,9 +27,7 @@ func TestOnlySIGPWRAnnouncesAShutdown(t *testing.T) {
 			}
 			return context.Cause(ctx)
 		})
-		if err != nil {
-			t.Errorf("%v: %v", signal, err)
-		}
+		assert.NoError(t, err, "%v", signal)
 	}
 }
 

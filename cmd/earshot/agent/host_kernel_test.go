@@ -4,6 +4,8 @@ import (
 	"os"
 	"path/filepath"
 	"testing"
+
+	"github.com/stretchr/testify/require"
 )
 
 // A firewall that was saved while the agent ran has Earshot's tables in it.
@@ -13,9 +15,7 @@ func TestSavedRules(t *testing.T) {
 		"saved": "table inet filter {\n}\ntable netdev earshot { # handle 7\n}\n",
 		"own":   "# table netdev earshot\ntable inet filter { comment \"earshot\"\n}\n",
 	} {
-		if err := os.WriteFile(filepath.Join(dir, name), []byte(text), 0o600); err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, os.WriteFile(filepath.Join(dir, name), []byte(text), 0o600))
 	}
 	found := savedRules(filepath.Join(dir, "none"), filepath.Join(dir, "own"), filepath.Join(dir, "saved"))
 	if len(found) != 1 || found[0].What[:len(dir)+6] != filepath.Join(dir, "saved") {

@@ -9,6 +9,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/require"
+
 	"earshot/cmd/earshot/hint"
 	"earshot/coordinator/api"
 )
@@ -38,9 +40,7 @@ func TestAMissingAgentHasLeftItsReason(t *testing.T) {
 		t.Errorf("an agent that was stopped says %v", words.Add(missing))
 	}
 	listener, err := listenControl(words.Socket)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	defer listener.Close()
 	if words.waits(why); words.Add(missing).Error() != missing.Error() {
 		t.Error("a second agent speaks for the one that runs")

@@ -8,6 +8,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 	"golang.org/x/sys/unix"
 
 	"earshot/internal/devtools/testenv"
@@ -28,13 +30,9 @@ func TestMemoryOfTheAgentStaysInRAM(t *testing.T) {
 	}
 	before := locked(t)
 	later, err := unix.Mmap(-1, 0, 4<<20, unix.PROT_READ|unix.PROT_WRITE, unix.MAP_ANON|unix.MAP_PRIVATE)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	defer func() {
-		if err := unix.Munmap(later); err != nil {
-			t.Error(err)
-		}
+		assert.NoError(t, unix.Munmap(later))
 	}()
 	if more := locked(t) - before; before == 0 || more < len(later)>>10 {
 		t.Errorf("%d KiB locked, and %d of %d that came later", before, more, len(later)>>10)
@@ -44,9 +42,7 @@ func TestMemoryOfTheAgentStaysInRAM(t *testing.T) {
 // mayLockMemory asks the kernel, not the code under test.
 func mayLockMemory(t *testing.T) bool {
 	var limit unix.Rlimit
-	if err := unix.Getrlimit(unix.RLIMIT_MEMLOCK, &limit); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, unix.Getrlimit(unix.RLIMIT_MEMLOCK, &limit))
 	return limit.Max == unix.RLIM_INFINITY || testenv.Capable(unix.CAP_IPC_LOCK)
 }
 
@@ -54,9 +50,7 @@ func mayLockMemory(t *testing.T) bool {
 func locked(t *testing.T) (kib int) {
 	t.Helper()
 	status, err := os.ReadFile("/proc/self/status")
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	_, rest, _ := strings.Cut(string(status), "VmLck:")
 	if _, err := fmt.Sscan(rest, &kib); err != nil {
 		t.Fatalf("no VmLck in %s", status)

@@ -3,13 +3,13 @@ package agent
 import (
 	"errors"
 	"testing"
+
+	"github.com/stretchr/testify/require"
 )
 
 func TestOneAgentInANamespace(t *testing.T) {
 	first, err := lockNamespace()
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	if _, err := lockNamespace(); !errors.Is(err, errRunning) {
 		t.Fatalf("a second agent in the namespace: %v", err)
 	}
@@ -18,8 +18,6 @@ func TestOneAgentInANamespace(t *testing.T) {
 	}
 	first.Close()
 	again, err := lockNamespace()
-	if err != nil {
-		t.Fatalf("after the first has ended: %v", err)
-	}
+	require.NoError(t, err, "after the first has ended")
 	again.Close()
 }

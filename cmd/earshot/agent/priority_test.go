@@ -12,6 +12,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 	"golang.org/x/sys/unix"
 
 	"earshot/internal/devtools/testenv"
@@ -38,9 +40,7 @@ func TestEveryThreadOfTheAgentHasItsPriority(t *testing.T) {
 		}
 		return err
 	})
-	if err != nil {
-		t.Error(err)
-	}
+	assert.NoError(t, err)
 }
 
 // The agents have a session each and no CAP_SYS_ADMIN, as under their unit.
@@ -66,9 +66,7 @@ func TestAgentsThatStartAtOnceAllRaiseTheirSessions(t *testing.T) {
 		if err == nil {
 			err = cmd.Start()
 		}
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, err)
 		t.Cleanup(func() { input.Close(); _ = cmd.Wait() })
 		files = append(files, fmt.Sprintf("/proc/%d/autogroup", cmd.Process.Pid))
 	}
@@ -82,9 +80,7 @@ func TestAgentsThatStartAtOnceAllRaiseTheirSessions(t *testing.T) {
 
 func TestThreadsThatStartMeanwhileHaveTheirTurn(t *testing.T) {
 	running, err := os.ReadDir("/proc/self/task")
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	end := make(chan struct{})
 	defer close(end)
 	had, started := map[int]bool{}, []int(nil)
@@ -106,7 +102,5 @@ func TestThreadsThatStartMeanwhileHaveTheirTurn(t *testing.T) {
 			t.Errorf("thread %d had no turn", id)
 		}
 	}
-	if err != nil {
-		t.Error(err)
-	}
+	assert.NoError(t, err)
 }

@@ -7,6 +7,8 @@ import (
 	"syscall"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+
 	"earshot/cmd/earshot/hint"
 	"earshot/hashmode"
 	"earshot/nft/spec"
@@ -15,9 +17,7 @@ import (
 
 func TestProbeFailure(t *testing.T) {
 	fine := []spec.Finding{{Severity: spec.OK, What: "nf_tables"}, {Severity: spec.Warn, What: "rp_filter is 1", Fix: "set it to 2"}}
-	if err := probeFailure(fine); err != nil {
-		t.Errorf("refused: %v", err)
-	}
+	assert.NoError(t, probeFailure(fine), "refused")
 	for want, f := range map[string]spec.Finding{
 		"nf_tables hash: no":                             {What: "nf_tables hash", Err: errors.New("no")},
 		"service web: interface eth1: no such interface": {Service: "web", What: "interface eth1", Err: errors.New("interface eth1: no such interface")},

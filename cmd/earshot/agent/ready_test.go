@@ -12,6 +12,8 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/stretchr/testify/require"
+
 	"earshot/cmd/earshot/hint"
 )
 
@@ -60,9 +62,7 @@ func TestALongWaitForAQuorumIsNoCrash(t *testing.T) {
 func TestTheStatusForSystemdIsOneShortLine(t *testing.T) {
 	socket := filepath.Join(t.TempDir(), "notify")
 	conn, err := net.ListenPacket("unixgram", socket)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	defer conn.Close()
 	t.Setenv(envNotify, socket)
 	for why, want := range map[error]string{

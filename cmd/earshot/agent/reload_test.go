@@ -9,6 +9,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"earshot/cmd/earshot/cmdtest"
 	"earshot/cmd/earshot/config"
 	"earshot/coordinator/health"
@@ -19,15 +22,11 @@ import (
 func TestCheckerFollowsTheConfig(t *testing.T) {
 	cmdtest.ClearEnv(t)
 	there := filepath.Join(t.TempDir(), "there")
-	if err := os.WriteFile(there, nil, 0o600); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, os.WriteFile(there, nil, 0o600))
 	read := func(check string) config.Config {
 		t.Helper()
 		cfg, err := config.Load(cmdtest.WriteConfig(t, strings.Replace(cmdtest.SmallConfig, "eth1}", "eth1"+check+"}", 1)))
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, err)
 		return cfg
 	}
 	with := func(file string) config.Config { return read(", check: {file: " + file + ", interval: 50ms}") }
@@ -35,9 +34,7 @@ func TestCheckerFollowsTheConfig(t *testing.T) {
 	checks := health.NewMonitor(&subprocess.Runner{}, slog.New(slog.DiscardHandler))
 	follow := func(cfg config.Config) {
 		t.Helper()
-		if err := checks.Set(cfg.Checks); err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, checks.Set(cfg.Checks))
 	}
 	follow(first)
 	changed := make(chan struct{}, 100)
@@ -68,7 +65,5 @@ func TestCheckerFollowsTheConfig(t *testing.T) {
 	follow(read(""))
 	becomes(health.Unknown, false)
 	cancel()
-	if err := <-ended; err != nil {
-		t.Error(err)
-	}
+	assert.NoError(t, <-ended)
 }

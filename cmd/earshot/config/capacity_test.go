@@ -9,6 +9,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/require"
+
 	"earshot/cmd/earshot/cmdtest"
 	"earshot/coordinator/api"
 	"earshot/internal/capacity"
@@ -37,9 +39,7 @@ func TestAFileMayHaveAsManyServicesAsItsCluster(t *testing.T) {
 	expect(capacity.Services+1, true)
 
 	agent, err := net.Listen("unix", socket)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	server := &http.Server{Handler: http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
 		_ = json.NewEncoder(w).Encode(api.Services{Services: make([]cluster.Definition, capacity.Services+1)})
 	})}

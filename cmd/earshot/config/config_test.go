@@ -10,6 +10,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"earshot/cmd/earshot/cmdtest"
 	"earshot/cmd/earshot/hint"
 	"earshot/coordinator/event"
@@ -62,9 +65,7 @@ func TestExampleConfig(t *testing.T) {
 	cmdtest.ClearEnv(t)
 	t.Setenv("EARSHOT_NODE", "n1")
 	got, err := Load("../../../docs/earshot.example.yaml")
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	want := defaults()
 	want.File = "../../../docs/earshot.example.yaml"
 	want.Listen = "eth1:7440"
@@ -97,9 +98,7 @@ func TestDefaults(t *testing.T) {
 	cmdtest.ClearEnv(t)
 	file := cmdtest.WriteConfig(t, cmdtest.SmallConfig)
 	got, err := Load(file)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	want := defaults()
 	want.File = file
 	got.Values = nil // TestValues
@@ -154,9 +153,7 @@ services:
   net7: {address: "2001:db8::8/64", interface: eth1, hash: sourcenet, prefix: 128}
 `)
 	got, err := Load(file)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	want := Config{
 		File: file, Node: "a.b-c_1", Listen: "eth0:1", Peers: []string{"n1.example:7441", "[2001:db8::1]:7440", "[2001:db8::2]:7440"},
 		KeyFile: "/k", DataDir: "/d", Socket: "/s", Lease: 60 * time.Millisecond, Weight: Weight{fixed: 3},
@@ -223,9 +220,7 @@ func TestWarnings(t *testing.T) {
 func loaded(t *testing.T, text string) Config {
 	t.Helper()
 	cfg, err := Load(cmdtest.WriteConfig(t, text))
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	return cfg
 }
 
@@ -262,9 +257,7 @@ func TestValues(t *testing.T) {
 	cmdtest.ClearEnv(t)
 	t.Setenv("EARSHOT_SERVICES_WEB_BUCKETS", "16")
 	cfg, err := Load(cmdtest.WriteConfig(t, cmdtest.SmallConfig+"lease: 1s\nwatch_config: true\n"))
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	for key, want := range map[string]string{
 		"lease": "1s", "restart_lease": "10s", "watch_config": "true", "services.web.buckets": "16", "services.web.hash": "sourceip",
 	} {
@@ -282,9 +275,7 @@ func TestValues(t *testing.T) {
 }
 
 func TestLongestServiceName(t *testing.T) {
-	if err := checkServiceName(strings.Repeat("a", maxServiceName)); err != nil {
-		t.Error(err)
-	}
+	assert.NoError(t, checkServiceName(strings.Repeat("a", maxServiceName)))
 	if err := checkServiceName(strings.Repeat("a", maxServiceName+1)); err == nil {
 		t.Error("accepted")
 	}

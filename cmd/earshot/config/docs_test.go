@@ -6,14 +6,14 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/stretchr/testify/require"
 )
 
 // The tables of docs/config.md have every key of the program, and no other.
 func TestEveryKeyIsDocumented(t *testing.T) {
 	page, err := os.ReadFile("../../../docs/config.md")
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	for section, keys := range map[string][]string{
 		"The node": names(nodeKeys()), "Services": names(serviceKeys()),
 		"Health checks": names(checkKeys()), "Hooks": names(hookKeys()),

@@ -7,6 +7,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/require"
+
 	"earshot/cmd/earshot/cmdtest"
 	"earshot/coordinator/event"
 	"earshot/coordinator/hook"
@@ -30,9 +32,7 @@ func TestEnvironment(t *testing.T) {
 		t.Setenv(envPrefix+name, value)
 	}
 	got, err := Load(cmdtest.WriteConfig(t, cmdtest.SmallConfig))
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	want := defaults()
 	want.File = got.File
 	want.Node, want.Listen, want.Peers = "n9", "eth3:7440", []string{"10.0.0.1:7440", "10.0.0.2:99"}
@@ -59,9 +59,7 @@ func TestEnvironmentNamesServices(t *testing.T) {
 	t.Setenv("EARSHOT_SERVICES_DNS_ADDRESS", "10.0.0.53/24")
 	t.Setenv("EARSHOT_SERVICES_DNS_INTERFACE", "eth1")
 	got, err := Load(cmdtest.WriteConfig(t, strings.Replace(cmdtest.SmallConfig, "web:", "my-web.1:", 1)))
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	if len(got.Services) != 2 || got.Services[0].Name != "dns" || got.Services[1].Name != "my-web.1" || got.Services[1].Buckets != 5 {
 		t.Errorf("got %+v", got.Services)
 	}

@@ -5,6 +5,8 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/stretchr/testify/require"
 )
 
 func TestWhereThePagesAre(t *testing.T) {
@@ -27,9 +29,7 @@ func TestWhereThePagesAre(t *testing.T) {
 	} {
 		file := filepath.Join(t.TempDir(), "earshot.yaml")
 		text := "listen: 192.0.2.1\npeers: [192.0.2.1]\nrole: witness\nhttp: " + tt.typed + "\n"
-		if err := os.WriteFile(file, []byte(text), 0o600); err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, os.WriteFile(file, []byte(text), 0o600))
 		cfg, err := Load(file)
 		problem, refused := strings.CutPrefix(tt.want, "! ")
 		switch {

@@ -5,14 +5,14 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/require"
+
 	"earshot/cmd/earshot/hint"
 )
 
 func TestAKeywordOfKeepalivedLeadsToItsPage(t *testing.T) {
 	page, err := os.ReadFile("../../../docs/from-keepalived.md")
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	for _, word := range strings.Fields(keepalivedWords) {
 		if !strings.Contains(string(page), "`"+word+"`") {
 			t.Errorf("the page lacks %s", word)

@@ -6,6 +6,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/require"
+
 	"earshot/cmd/earshot/cmdtest"
 	"earshot/coordinator/api"
 	"earshot/coordinator/health"
@@ -15,9 +17,7 @@ import (
 func TestEveryLiveKeyIsLive(t *testing.T) {
 	cmdtest.ClearEnv(t)
 	cfg, err := Load(cmdtest.WriteConfig(t, strings.Replace(cmdtest.SmallConfig, "web:", "my.web:", 1)))
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	for key, want := range map[string]api.Effect{
 		"lease": 0, "services.my.web.interface": api.AfterReload, "services.my.web.drain": api.AfterApply,
 	} {
@@ -26,9 +26,7 @@ func TestEveryLiveKeyIsLive(t *testing.T) {
 		}
 	}
 	page, err := os.ReadFile("../../../docs/config.md")
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	_, reload, _ := strings.Cut(string(page), "\n## Reload\n")
 	reload, _, _ = strings.Cut(reload, "\n## ")
 	told := func(name string, effect api.Effect) {
@@ -47,9 +45,7 @@ func TestEveryLiveKeyIsLive(t *testing.T) {
 // docs/config.md has every key with its default.
 func TestConfigPageHasEveryKey(t *testing.T) {
 	page, err := os.ReadFile("../../../docs/config.md")
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	has := func(name, fallback string) {
 		t.Helper()
 		for line := range strings.Lines(string(page)) {

@@ -4,15 +4,15 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/require"
+
 	"earshot/internal/servicetext"
 	"earshot/raftstore/cluster"
 )
 
 func TestLastNodeIsOnlyForEqualPeers(t *testing.T) {
 	all, _, err := ParseService("web", []string{"address: 192.0.2.20/24", "interface: eth9", "quorum_loss: last_node"})
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	one, _, err := Change(all, []string{"active=one"})
 	if err != nil || one.QuorumLoss != cluster.QuorumLossFence {
 		t.Fatalf("with active=one: %q, %v", one.QuorumLoss, err)

@@ -6,6 +6,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/require"
+
 	"earshot/cmd/earshot/hint"
 )
 
@@ -14,9 +16,7 @@ func TestAChangeKeepsAllOtherKeys(t *testing.T) {
 		"address: 192.0.2.20/24", "interface: eth1", "ports: [80, udp/53]", "hash: sourcenet", "prefix: 20", "on_fail: cut", "quorum_loss: fence",
 		"nodes: [n2, N1]", "other_ports: closed", `check: [{http: "http://this-node:81/a#b", expect: "/x: y/", fall: 3}, {socket: udp/53}]`,
 	})
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	if is, _, err := Change(was, nil); err != nil || !reflect.DeepEqual(is, was) {
 		t.Fatalf("%+v became %+v: %v", was, is, err)
 	}
@@ -45,9 +45,7 @@ func TestWhichChecksTheClusterStores(t *testing.T) {
 		`[{socket: tcp/80}, {process: nginx}]`: false,
 	} {
 		cfg, err := Parse("f", []byte("node: n\nlisten: 127.0.0.1\npeers: [127.0.0.1]\nservices:\n  web:\n    address: 192.0.2.20\n    interface: x\n    check: "+check))
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, err)
 		if d := cfg.Services[0]; d.LocalCheck == stored || (len(d.Checks) > 0) != stored {
 			t.Errorf("%s: %+v", check, d)
 		}

@@ -7,6 +7,8 @@ import (
 	"testing"
 	"unicode"
 
+	"github.com/stretchr/testify/require"
+
 	"earshot/internal/servicetext"
 	"earshot/raftstore/cluster"
 )
@@ -90,9 +92,7 @@ func roundTrip(t *testing.T, settings []string) {
 	same("list", set(was, listed...), is)
 
 	read, _, err := newLoader("f").onlyServices([]byte(strings.Join(Export([]cluster.Definition{is}), "\n")))
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	same("export", read[0], is)
 }
 

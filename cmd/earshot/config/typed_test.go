@@ -9,6 +9,8 @@ import (
 	"testing"
 	"unicode/utf16"
 
+	"github.com/stretchr/testify/require"
+
 	"earshot/cmd/earshot/cmdtest"
 	"earshot/cmd/earshot/hint"
 )
@@ -223,9 +225,7 @@ func TestSavedAnyway(t *testing.T) {
 	cmdtest.ClearEnv(t)
 	t.Setenv("EARSHOT_NODE", "n1")
 	example, err := os.ReadFile("../../../docs/earshot.example.yaml")
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	want := loaded(t, string(example))
 	replace := func(pairs ...string) func(string) string { return strings.NewReplacer(pairs...).Replace }
 	wide := func(mark bool, order ...int) func(string) string {

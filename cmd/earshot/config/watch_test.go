@@ -8,6 +8,9 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 )
 
 // A change is reported once, when it is complete, however the file is written. Writing the
@@ -15,27 +18,19 @@ import (
 func TestWatchConfig(t *testing.T) {
 	write := func(file, text string) {
 		t.Helper()
-		if err := os.WriteFile(file, []byte(text), 0o600); err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, os.WriteFile(file, []byte(text), 0o600))
 	}
 	rename := func(from, to string) {
 		t.Helper()
-		if err := os.Rename(from, to); err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, os.Rename(from, to))
 	}
 	link := func(to, file string) {
 		t.Helper()
-		if err := os.Symlink(to, file); err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, os.Symlink(to, file))
 	}
 	dir := t.TempDir()
 	for _, d := range []string{"v1", "v2"} {
-		if err := os.Mkdir(filepath.Join(dir, d), 0o700); err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, os.Mkdir(filepath.Join(dir, d), 0o700))
 		write(filepath.Join(dir, d, "earshot.yaml"), d)
 	}
 	link("v1", filepath.Join(dir, "now"))
@@ -88,9 +83,7 @@ func TestWatchConfig(t *testing.T) {
 	write(file, "by an editor") // the same again
 	write(file, "once more")
 	want("once more")
-	if err := os.Remove(file); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, os.Remove(file))
 	link(filepath.Join("now", "earshot.yaml"), file)
 	want("in place") // v1, which was written through the link
 	link("v2", filepath.Join(dir, "next"))
@@ -99,9 +92,7 @@ func TestWatchConfig(t *testing.T) {
 	write(filepath.Join(dir, "v2", "earshot.yaml"), "behind two links")
 	want("behind two links")
 	cancel()
-	if err := <-ended; err != nil {
-		t.Error(err)
-	}
+	assert.NoError(t, <-ended)
 	if len(told) > 0 {
 		t.Errorf("told of %q as well", <-told)
 	}

@@ -8,6 +8,8 @@ import (
 	"syscall"
 	"testing"
 
+	"github.com/stretchr/testify/require"
+
 	"earshot/cmd/earshot/cmdtest"
 )
 
@@ -28,9 +30,7 @@ func TestWeightFromAFile(t *testing.T) {
 		{"many", -1, `"many" is not a weight`},
 		{strings.Repeat(" ", 100) + "7", -1, "more than 64 bytes"},
 	} {
-		if err := os.WriteFile(path, []byte(c.text), 0o644); err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, os.WriteFile(path, []byte(c.text), 0o644))
 		got, err := w.Read()
 		if c.want >= 0 && (err != nil || got != c.want) {
 			t.Errorf("%q: %d, %v", c.text, got, err)
@@ -45,9 +45,7 @@ func TestWeightFromAFile(t *testing.T) {
 func TestWeightFromWhatIsNoFile(t *testing.T) {
 	dir := t.TempDir()
 	pipe := filepath.Join(dir, "pipe")
-	if err := syscall.Mkfifo(pipe, 0o600); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, syscall.Mkfifo(pipe, 0o600))
 	for _, path := range []string{dir, pipe, filepath.Join(dir, "none")} {
 		if got, err := (Weight{file: path}).Read(); err == nil {
 			t.Errorf("%s: %d", path, got)

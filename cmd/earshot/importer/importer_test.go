@@ -7,6 +7,9 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"earshot/cmd/earshot/cmdtest"
 	"earshot/cmd/earshot/config"
 	"earshot/cmd/earshot/hint"
@@ -16,18 +19,14 @@ import (
 func samples(t testing.TB) []File {
 	t.Helper()
 	names, err := filepath.Glob("testdata/*")
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	var all []File
 	for _, name := range names {
 		if strings.HasSuffix(name, ".golden") || name == "testdata/fuzz" {
 			continue
 		}
 		text, err := os.ReadFile(name)
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, err)
 		all = append(all, File{filepath.Base(name), string(text)})
 	}
 	if len(all) != len(kinds()) {
@@ -54,12 +53,8 @@ func TestEachKindBecomesAConfig(t *testing.T) {
 	for _, f := range samples(t) {
 		t.Run(f.Name, func(t *testing.T) {
 			text, refused, err := Import([]File{f}, "")
-			if err != nil {
-				t.Fatal(err)
-			}
-			if err := accepted(t, text); err != nil {
-				t.Errorf("the agent refuses the config: %v", err)
-			}
+			require.NoError(t, err)
+			assert.NoError(t, accepted(t, text), "the agent refuses the config")
 			if err := accepted(t, completed(text)); err != nil {
 				t.Errorf("the agent refuses the completed config: %v\n%s", err, completed(text))
 			}

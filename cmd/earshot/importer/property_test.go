@@ -9,6 +9,8 @@ import (
 	"strings"
 	"testing"
 	"unicode/utf16"
+
+	"github.com/stretchr/testify/require"
 )
 
 // stranger is a word that no format knows.
@@ -84,9 +86,7 @@ func sources(t testing.TB) map[string][]string {
 	}
 	for _, f := range samples(t) {
 		byKind, err := newDraft().sortByKind([]File{f}, "")
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, err)
 		for name := range byKind {
 			all[name] = append(all[name], f.Text)
 		}

@@ -6,6 +6,8 @@ import (
 	"strconv"
 	"strings"
 	"testing"
+
+	"github.com/stretchr/testify/require"
 )
 
 // repeat writes a text n times, with a number from 1 in place of each N.
@@ -79,9 +81,8 @@ func BenchmarkImport(b *testing.B) {
 		files := []File{{"f", config(largeSize)}}
 		b.Run(name, func(b *testing.B) {
 			for b.Loop() {
-				if _, _, err := Import(files, ""); err != nil {
-					b.Fatal(err)
-				}
+				_, _, err := Import(files, "")
+				require.NoError(b, err)
 			}
 		})
 	}

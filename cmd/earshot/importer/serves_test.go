@@ -4,6 +4,8 @@ import (
 	"regexp"
 	"strings"
 	"testing"
+
+	"github.com/stretchr/testify/assert"
 )
 
 const plainIP = "primitive ip IPaddr2 params ip=10.77.0.50\n"
@@ -107,9 +109,7 @@ func acceptsAdvice(t *testing.T, config string) {
 			case "role_by":
 				before = "    active: one\n    "
 			}
-			if err := accepted(t, "listen: lo\nservices:\n  s:\n    address: 10.77.0.50\n    interface: eth0\n    ports: [80]\n"+before+setting+"\n"); err != nil {
-				t.Errorf("a note advises %q: %v", setting, err)
-			}
+			assert.NoError(t, accepted(t, "listen: lo\nservices:\n  s:\n    address: 10.77.0.50\n    interface: eth0\n    ports: [80]\n"+before+setting+"\n"), "a note advises %q", setting)
 		}
 	}
 }

@@ -9,6 +9,8 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/stretchr/testify/require"
+
 	"earshot/cmd/earshot/hint"
 	"earshot/coordinator/api"
 )
@@ -80,9 +82,7 @@ func TestDrainWatchIsPatient(t *testing.T) {
 		}
 		var out bytes.Buffer
 		d := DrainWatch{Node: "n2", W: &out, Ask: ask}
-		if err := d.Run(t.Context()); err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, d.Run(t.Context()))
 		if want := "web: 3 connections left\nn2 has drained: 3 connections finished, none dropped. You can switch it off.\n"; out.String() != want {
 			t.Errorf("got %q\nwant %q", out.String(), want)
 		}

@@ -11,6 +11,7 @@ import (
 	"earshot/coordinator/event"
 	"earshot/coordinator/protocol"
 	"earshot/coordinator/web"
+	"earshot/internal/devtools/testenv"
 )
 
 // busy is a cluster with traffic, in which n3 does not tell its own.
@@ -22,15 +23,6 @@ func busy() api.Status {
 	return s
 }
 
-func wantAll(t *testing.T, text string, parts ...string) {
-	t.Helper()
-	for _, want := range parts {
-		if !strings.Contains(text, want) {
-			t.Errorf("%q is missing in\n%s", want, text[max(strings.Index(text, "<body"), 0):])
-		}
-	}
-}
-
 func TestRatesAreShort(t *testing.T) {
 	for rate, want := range map[float64]string{0: "0", 0.2: "0.2", 9.96: "10", 42.4: "42", 999.4: "999", 999.6: "1k", 12_345: "12.3k", 999_999: "1M"} {
 		if got := short(rate); got != want {
@@ -40,11 +32,11 @@ func TestRatesAreShort(t *testing.T) {
 }
 
 func TestStatusAndPageShowTraffic(t *testing.T) {
-	wantAll(t, Status(busy(), View{}), "CONNS  CONN/S\n", "    0   12.3k\n", "   17     0.4\n", "   34       -\n")
+	testenv.Contains(t, Status(busy(), View{}), "CONNS  CONN/S\n", "    0   12.3k\n", "   17     0.4\n", "   34       -\n")
 	past := web.History{Charts: map[string]web.Chart{"web": {Step: time.Minute, Points: 10, Nodes: map[string][]float64{
 		"n1": {10, 20, 40}, "n3": {10, 20, 0},
 	}}}}
-	wantAll(t, string(Page{}.HTMLWithHistory(busy(), nil, past, time.Now())),
+	testenv.Contains(t, string(Page{}.HTMLWithHistory(busy(), nil, past, time.Now())),
 		"<td>12.3k</td><td>1 Mbit/s</td><td>88 Mbit/s</td>", "<span>40</span><span>20</span>", "4 min ago", "40 now",
 		`<polygon class="n2" points="4,200 1,200 1,100 2,100 3,0 4,0"><title>n3</title></polygon>`+
 			`<polygon class="n0" points="4,200 1,200 1,150 2,150 3,100 4,0">`)
@@ -65,7 +57,7 @@ func TestThePageShowsTheLatestEvents(t *testing.T) {
 	}
 	page := string(Page{}.HTMLWithHistory(busy(), nil, past, at))
 	open, _, _ := strings.Cut(page, "Earlier events")
-	wantAll(t, open, "<span>a, b, c, d and 6 more: 17% of the clients moved from n3 to n1</span></li>\n"+
+	testenv.Contains(t, open, "<span>a, b, c, d and 6 more: 17% of the clients moved from n3 to n1</span></li>\n"+
 		`<li><time class=soft>Nov 21 03:04:05</time> <span class="bad">n3 is down: `, "n1 cannot serve web: &lt;script&gt;")
 	if shown, all := strings.Count(open, "<time"), strings.Count(page, "<time"); shown != openEvents || all != openEvents+foldedEvents {
 		t.Errorf("%d of %d events are open", shown, all)

@@ -10,6 +10,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/require"
+
 	"earshot/coordinator/health"
 	"earshot/hashmode"
 	"earshot/internal/container"
@@ -31,16 +33,12 @@ func TestEachPortGetsACheckOrAReason(t *testing.T) {
 	listen := func(network, address string) uint16 {
 		if network == "udp" {
 			c, err := net.ListenPacket(network, address)
-			if err != nil {
-				t.Fatal(err)
-			}
+			require.NoError(t, err)
 			t.Cleanup(func() { c.Close() })
 			return netip.MustParseAddrPort(c.LocalAddr().String()).Port()
 		}
 		ln, err := net.Listen(network, address)
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, err)
 		t.Cleanup(func() { ln.Close() })
 		return netip.MustParseAddrPort(ln.Addr().String()).Port()
 	}
@@ -136,9 +134,8 @@ func TestChecksSuitAStandby(t *testing.T) {
 	web := httptest.NewUnstartedServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) {}))
 	web.Listener.Close()
 	var err error
-	if web.Listener, err = net.Listen("tcp", ":0"); err != nil {
-		t.Fatal(err)
-	}
+	web.Listener, err = net.Listen("tcp", ":0")
+	require.NoError(t, err)
 	web.Start()
 	defer web.Close()
 	port := netip.MustParseAddrPort(web.Listener.Addr().String()).Port()
@@ -240,9 +237,7 @@ func TestWhichSocketsAreOneServer(t *testing.T) {
 func TestTheAdvisedCheckGoesWhereTheServerListens(t *testing.T) {
 	for at, want := range map[string]string{"0.0.0.0": "tcp://127.0.0.1:", "127.0.0.20": "{socket: tcp/"} {
 		ln, err := net.Listen("tcp4", at+":0")
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, err)
 		port := netip.MustParseAddrPort(ln.Addr().String()).Port()
 		d := cluster.Definition{Address: netip.MustParsePrefix("127.0.0.20/8"), Ports: []string{fmt.Sprint("tcp/", port)}}
 		if got, _ := AdvisedCheck(t.Context(), d); !strings.HasPrefix(got, want) {

@@ -10,6 +10,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/require"
+
 	"earshot/cmd/earshot/cmdtest"
 	"earshot/cmd/earshot/config"
 	"earshot/cmd/earshot/hint"
@@ -69,9 +71,7 @@ func TestKeysOfTheInvitingNodeAreCopiedOrNamed(t *testing.T) {
 		"mature: 1 min\nrestart_lease: 10s\nxdp: true\nhooks: {on_gain: /bin/true}\n": `{"shared":{"mature":"1m0s"},"local":["hooks","xdp"]}`,
 	} {
 		cfg, err := config.Parse("earshot.yaml", []byte(cmdtest.SmallConfig+more))
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, err)
 		if got, _ := json.Marshal(tuningOf(cfg)); string(got) != want {
 			t.Errorf("%q: %s, want %s", more, got, want)
 		}

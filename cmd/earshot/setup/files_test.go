@@ -4,20 +4,18 @@ import (
 	"os"
 	"path/filepath"
 	"testing"
+
+	"github.com/stretchr/testify/require"
 )
 
 // What a set-up has written goes when it is undone, and what was there before comes back.
 func TestUndo(t *testing.T) {
 	dir := t.TempDir()
 	there, missing := filepath.Join(dir, "there"), filepath.Join(dir, "folder", "missing")
-	if err := os.WriteFile(there, []byte("old"), 0o644); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, os.WriteFile(there, []byte("old"), 0o644))
 	var c changes
 	for _, path := range []string{there, missing} {
-		if err := c.write(path, []byte("new"), 0o600); err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, c.write(path, []byte("new"), 0o600))
 		info, err := os.Stat(path)
 		if err != nil || info.Mode().Perm() != 0o600 {
 			t.Fatalf("%s: %v, %v", path, info, err)

@@ -6,6 +6,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/require"
+
 	"earshot/cmd/earshot/config"
 	"earshot/cmd/earshot/importer"
 	"earshot/coordinator/health"
@@ -16,9 +18,7 @@ import (
 func migrationOf(t *testing.T, services string, held ...string) migration {
 	t.Helper()
 	cfg, err := config.Parse("", []byte("listen: lo\npeers: [127.0.0.1]\nservices:\n"+services))
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	mig := migration{cfg: cfg, old: importer.Takeover{Config: cfg}}
 	for _, d := range cfg.Services {
 		if slices.Contains(held, d.Name) {

@@ -7,6 +7,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/require"
+
 	"earshot/cmd/earshot/config"
 	"earshot/cmd/earshot/importer"
 	"earshot/cmd/earshot/internal/units"
@@ -84,17 +86,13 @@ func TestTheServersThatNoServiceNames(t *testing.T) {
 func TestABackupRunsNoProgramOfTheMaster(t *testing.T) {
 	own, err := config.Parse("", []byte("listen: lo\npeers: [127.0.0.1]\nservices:\n  mine:\n    address: 10.0.0.20\n    interface: lan\n"+
 		"    check: [{exec: /own/script}, {tcp: \"127.0.0.1:80\"}]\n"))
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	mig := migration{old: importer.Takeover{Config: own}, node: file{node: "n2", listen: "lo", peers: []string{"10.0.0.11"}, keyFile: config.DefaultKeyFile}}
 	offered, err := mig.offered(Welcome{Node: "n1", Nodes: []member{{Name: "n1", Listen: "10.0.0.11:7440"}}, Services: []offer{{Name: "web", Lines: []string{
 		"address: 10.0.0.20", "nodes: [keepalived]", "fallback_check: {exec: /their/other}",
 		`check: [{exec: /their/script}, {file: /their/file}, {process: their}, {tcp: "10.0.0.11:80"}, {tcp: "127.0.0.1:80"}, {socket: tcp/80}]`,
 	}}}})
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	_, got, _ := strings.Cut(string(mig.text(adopted(offered, own))), "services:\n")
 	const want = `  web:
     interface: lan

@@ -10,6 +10,8 @@ import (
 	"path/filepath"
 	"testing"
 
+	"github.com/stretchr/testify/require"
+
 	"earshot/coordinator/api"
 	"earshot/raftstore/cluster"
 )
@@ -22,9 +24,7 @@ func TestAnAgentThatDoesNotKnowAKeyIsAnOldNode(t *testing.T) {
 	} {
 		socket := filepath.Join(t.TempDir(), "s")
 		listener, err := net.Listen("unix", socket)
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, err)
 		refuse := api.Serve(func(context.Context, struct{}) (struct{}, error) {
 			return struct{}{}, &api.RemoteError{Message: refusal}
 		})
@@ -49,9 +49,7 @@ func TestANewServiceGetsLastNodeUnlessAnAgentIsOlder(t *testing.T) {
 	} {
 		socket := filepath.Join(t.TempDir(), "s")
 		listener, err := net.Listen("unix", socket)
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, err)
 		mux := http.NewServeMux()
 		for path, answer := range map[string]any{"/v1/services": api.Services{Reads: tt.reads}, "/v1/services/plan": api.ApplyPlan{Refused: tt.refused}} {
 			mux.HandleFunc(path, func(w http.ResponseWriter, _ *http.Request) { _ = json.NewEncoder(w).Encode(answer) })

@@ -6,6 +6,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/require"
+
 	"earshot/cmd/earshot/config"
 )
 
@@ -25,9 +27,7 @@ func TestInitWritesTheKeysThatItIsGiven(t *testing.T) {
 			return "", err
 		}
 		cfg, err := config.Parse("f", m.first(d, nil).text())
-		if err != nil {
-			t.Fatalf("%s: %v", words, err)
-		}
+		require.NoError(t, err, words)
 		return cfg.Services[0].Name + " " + strings.Join(config.StoredLines(cfg.Services[0])[1:], "; "), nil
 	}
 	const last = "; quorum_loss: last_node"

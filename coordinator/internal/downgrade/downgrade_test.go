@@ -6,15 +6,15 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/stretchr/testify/require"
+
 	"earshot/raftstore/cluster"
 	"earshot/raftstore/formattest"
 )
 
 func TestTheTableHasEachReleaseOfTheChangelog(t *testing.T) {
 	changelog, err := os.ReadFile("../../../CHANGELOG.md")
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	var want, got []string
 	for _, heading := range regexp.MustCompile(`(?m)^## (\S+) .*\([0-9a-f]+\)$`).FindAllSubmatch(changelog, -1) {
 		want = append(want, string(heading[1]))

@@ -9,6 +9,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/require"
+
 	"earshot/internal/warning"
 	"earshot/raftstore/cluster"
 )
@@ -91,9 +93,7 @@ func TestTheRecordOutlastsARestart(t *testing.T) {
 		r := open(dir, entries...)
 		ignored := r.Ignored(entries, st)
 		err := r.save()
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, err)
 		return ignored
 	}
 	expect(t, "the first start after an upgrade", start(web()), "")
@@ -102,9 +102,7 @@ func TestTheRecordOutlastsARestart(t *testing.T) {
 	expect(t, "another restart", start(web(ports("tcp/443"))), "ports=tcp/443")
 	expect(t, "the edit is undone", start(web()), "")
 	err := os.WriteFile(filepath.Join(dir, recordFile), []byte(`{"web": {"na`), 0o600)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	expect(t, "a damaged record", start(web(ports("tcp/443"))), "")
 	expect(t, "the entry is deleted", start(), "")
 	left, _ := os.ReadDir(dir)

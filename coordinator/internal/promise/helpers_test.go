@@ -5,12 +5,13 @@ import (
 	"log/slog"
 	"maps"
 	"net/netip"
-	"reflect"
 	"strings"
 	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/stretchr/testify/assert"
 
 	"earshot/coordinator/coordtest"
 	"earshot/coordinator/lease"
@@ -218,9 +219,7 @@ func (s *site) want(what string, got, want any) {
 	s.t.Helper()
 	s.records.Lock()
 	defer s.records.Unlock()
-	if !reflect.DeepEqual(got, want) {
-		s.t.Errorf("%s: %v, want %v", what, got, want)
-	}
+	assert.Equal(s.t, want, got, what)
 }
 
 // survive adds a service that needs no quorum. From then on, the newest state is a copy.

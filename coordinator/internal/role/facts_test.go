@@ -5,6 +5,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"earshot/coordinator/protocol"
 	"earshot/internal/cause"
 	"earshot/raftstore/cluster"
@@ -18,9 +21,7 @@ func mapOf(t *testing.T, slot cluster.Slot) (m cluster.Map) {
 		Count int `json:"n"`
 		cluster.Slot
 	}{{1, slot}})
-	if err := json.Unmarshal(runs, &m); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, json.Unmarshal(runs, &m))
 	return m
 }
 
@@ -63,8 +64,8 @@ func TestTheStateOfTheIncumbentO8O9(t *testing.T) {
 	} {
 		st, v := database(t, c.node, ready)
 		reports := Reports{"a": c.report}
-		expect(t, name, reports.Facts(st, v, "b", c.graceOver).Incumbent, c.want)
-		expect(t, name+": for itself", reports.Facts(st, v, "a", c.graceOver).Incumbent, Self)
+		assert.Equal(t, c.want, reports.Facts(st, v, "b", c.graceOver).Incumbent, name)
+		assert.Equal(t, Self, reports.Facts(st, v, "a", c.graceOver).Incumbent, name+": for itself")
 	}
 }
 
@@ -73,9 +74,9 @@ func TestOnlyOneActiveNodeWithAGraceIsAwaitedO9(t *testing.T) {
 	noGrace, peers := v, v
 	noGrace.Grace = 0
 	peers.Active = ""
-	expect(t, "with a grace", Awaited(st, v), true)
-	expect(t, "without one", Awaited(st, noGrace), false)
-	expect(t, "equal peers", Awaited(st, peers), false)
+	assert.True(t, Awaited(st, v), "with a grace")
+	assert.False(t, Awaited(st, noGrace), "without one")
+	assert.False(t, Awaited(st, peers), "equal peers")
 
 	owner, byHook := st.Nodes[v.Map.At(0).Owner], v
 	byHook.RoleBy = cluster.RoleByHook
@@ -84,11 +85,11 @@ func TestOnlyOneActiveNodeWithAGraceIsAwaitedO9(t *testing.T) {
 		st.Nodes[owner.Name] = owner
 	}
 	reports("interface eth1 has no carrier")
-	expect(t, "after a lost link", Awaited(st, byHook), true)
-	expect(t, "a primary after a lost link", Awaited(st, v), false)
+	assert.True(t, Awaited(st, byHook), "after a lost link")
+	assert.False(t, Awaited(st, v), "a primary after a lost link")
 	owner.FallbackReady = map[string]bool{v.Name: false}
 	reports("connection refused")
-	expect(t, "after a failed check", Awaited(st, byHook), false)
+	assert.False(t, Awaited(st, byHook), "after a failed check")
 }
 
 func TestTheFactsOfAStandbyDatabaseO8(t *testing.T) {
@@ -115,7 +116,7 @@ func TestTheFactsOfAStandbyDatabaseO8(t *testing.T) {
 		st, v := database(t, failing, c.node)
 		v.Barred = []string{"b"}
 		c.want.ByDatabase, c.want.Barred, c.want.Incumbent = true, true, Gone
-		expect(t, name, c.reports.Facts(st, v, "b", false), c.want)
+		assert.Equal(t, c.want, c.reports.Facts(st, v, "b", false), name)
 	}
 }
 
@@ -125,6 +126,6 @@ func TestTheLogAnswersWhereEarshotDecidesO7(t *testing.T) {
 		v.RoleBy = cluster.RoleByHook
 		st.Services["db"] = v
 		facts := Reports{"b": {StartFailed: true}}.Facts(st, v, "b", false)
-		expect(t, "facts", facts, Facts{Incumbent: Serving, Answer: answer, StartFailed: true})
+		assert.Equal(t, Facts{Incumbent: Serving, Answer: answer, StartFailed: true}, facts, "facts")
 	}
 }

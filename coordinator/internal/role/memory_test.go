@@ -11,6 +11,8 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+
 	"earshot/raftstore/cluster"
 )
 
@@ -64,16 +66,16 @@ func TestRecordsKeepTheirStoredFormO12(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		records := map[string]Record{"cache": {ClaimedAt: 9}, "db": {ReplicaIn: 5, Trusted: true, WasReplica: true, StartFailed: true, ClaimedAt: 7, Barred: true}}
 		for field, value := range reflect.ValueOf(records["db"]).Fields() {
-			expect(t, "the recording has "+field.Name, !value.IsZero(), field.IsExported())
+			assert.Equal(t, field.IsExported(), !value.IsZero(), "the recording has "+field.Name)
 		}
-		expect(t, "read", (&disk{data: recorded}).start(t).All(), records)
+		assert.Equal(t, records, (&disk{data: recorded}).start(t).All(), "read")
 
 		d := &disk{}
 		m := d.start(t)
 		save(m, "db", records["db"])
 		save(m, "cache", records["cache"])
-		expect(t, "written", d.data, recorded)
-		expect(t, "warnings", d.warnings(), 0)
+		assert.Equal(t, recorded, d.data, "written")
+		assert.Equal(t, 0, d.warnings(), "warnings")
 	})
 }
 
@@ -83,8 +85,8 @@ func TestOnlyChangesAreWrittenO12(t *testing.T) {
 		m := d.start(t)
 		save(m, "db", m.Of("db"))
 		save(m, "db", Record{})
-		expect(t, "writes", d.writes, 1)
-		expect(t, "without the empty record", d.data, `{"cache":{"claimed_at":9}}`)
+		assert.Equal(t, 1, d.writes, "writes")
+		assert.Equal(t, `{"cache":{"claimed_at":9}}`, d.data, "without the empty record")
 	})
 }
 
@@ -92,9 +94,9 @@ func TestAFailedWriteIsRetriedO12(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		d := &disk{refuses: 3}
 		save(d.start(t), "db", Record{ClaimedAt: 7})
-		expect(t, "writes", d.writes, 4)
-		expect(t, "warnings", d.warnings(), 1)
-		expect(t, "after a restart", d.start(t).Of("db"), Record{ClaimedAt: 7})
+		assert.Equal(t, 4, d.writes, "writes")
+		assert.Equal(t, 1, d.warnings(), "warnings")
+		assert.Equal(t, Record{ClaimedAt: 7}, d.start(t).Of("db"), "after a restart")
 	})
 }
 
@@ -103,10 +105,10 @@ func TestUnreadableRecordsCostOnlyAWarningO12(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			d := &disk{data: data}
 			m := d.start(t)
-			expect(t, data+": records", len(m.All()), 0)
-			expect(t, data+": warnings", d.warnings(), 1)
+			assert.Equal(t, 0, len(m.All()), data+": records")
+			assert.Equal(t, 1, d.warnings(), data+": warnings")
 			save(m, "db", Record{ClaimedAt: 7})
-			expect(t, data+": replaced by", d.data, `{"db":{"claimed_at":7}}`)
+			assert.Equal(t, `{"db":{"claimed_at":7}}`, d.data, data+": replaced by")
 		})
 	}
 }
@@ -129,9 +131,9 @@ func TestAnEndingAgentSavesWhatIsLeftO12(t *testing.T) {
 				m := Recall(d, log)
 				m.Change("db", func(r *Record) { r.ClaimedAt = 7 })
 				ctx, cancel := context.WithTimeout(t.Context(), c.runs)
-				expect(t, name+": error", m.Run(ctx, d, log), nil)
+				assert.NoError(t, m.Run(ctx, d, log), name+": error")
 				cancel()
-				expect(t, name+": writes", d.writes, c.writes)
+				assert.Equal(t, c.writes, d.writes, name+": writes")
 			}
 		})
 	}

@@ -4,6 +4,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+
+	"earshot/internal/devtools/testenv"
 	"earshot/raftstore/cluster"
 )
 
@@ -23,7 +26,7 @@ func TestWhatAReplicaRecordsO8(t *testing.T) {
 	} {
 		c.was.NoteReplica(c.facts, tenure)
 		c.want.WasReplica, c.want.watched = true, true
-		expect(t, name, c.was, c.want)
+		assert.Equal(t, c.want, c.was, name)
 	}
 }
 
@@ -32,10 +35,10 @@ func TestAClaimedRoleHoldsUntilTheLogMovesItO12(t *testing.T) {
 	peers, unmoved := v, v
 	peers.Active = ""
 	unmoved.Map = mapOf(t, cluster.Slot{})
-	expect(t, "claimed after the last move", Record{ClaimedAt: tenure}.Holds(v), true)
-	expect(t, "moved since", Record{ClaimedAt: tenure - 1}.Holds(v), false)
-	expect(t, "all nodes are active", Record{ClaimedAt: tenure}.Holds(peers), false)
-	expect(t, "neither claimed nor moved", Record{}.Holds(unmoved), false)
+	assert.True(t, Record{ClaimedAt: tenure}.Holds(v), "claimed after the last move")
+	assert.False(t, Record{ClaimedAt: tenure - 1}.Holds(v), "moved since")
+	assert.False(t, Record{ClaimedAt: tenure}.Holds(peers), "all nodes are active")
+	assert.False(t, Record{}.Holds(unmoved), "neither claimed nor moved")
 }
 
 func TestAPromotionCountsForFiveMinutesO8(t *testing.T) {
@@ -47,16 +50,16 @@ func TestAPromotionCountsForFiveMinutesO8(t *testing.T) {
 	}
 	primaryAfter(0)
 	primaryAfter(time.Hour)
-	expect(t, "it has never been a replica", r, Record{watched: true})
+	assert.Equal(t, Record{watched: true}, r, "it has never been a replica")
 	for range 2 {
 		r.NoteReplica(Facts{}, tenure)
 		primaryAfter(0)
-		expect(t, "trusted", r.Trusted, false)
-		expect(t, "last a replica", r.WasReplica, false)
+		assert.False(t, r.Trusted, "trusted")
+		assert.False(t, r.WasReplica, "last a replica")
 		primaryAfter(5 * time.Minute)
-		expect(t, "a replica in", r.ReplicaIn, tenure)
+		testenv.Equal(t, tenure, r.ReplicaIn, "a replica in")
 		primaryAfter(time.Second)
-		expect(t, "and later", r.ReplicaIn, longAgo)
+		testenv.Equal(t, longAgo, r.ReplicaIn, "and later")
 	}
 }
 
@@ -72,17 +75,17 @@ func TestWhichPrimaryCountsAsPromotedO8(t *testing.T) {
 	} {
 		c.was.ReplicaIn = tenure
 		c.was.NotePrimary(Facts{Barred: c.barred}, time.Now())
-		expect(t, name, c.was.ReplicaIn == tenure, c.promoted)
+		assert.Equal(t, c.promoted, c.was.ReplicaIn == tenure, name)
 	}
 }
 
 func TestWhichDatabaseMayBeAStartingPrimaryO8(t *testing.T) {
-	expect(t, "a former primary that was away", Record{}.MayRecover(true), true)
-	expect(t, "it has no bar", Record{}.MayRecover(false), false)
+	assert.True(t, Record{}.MayRecover(true), "a former primary that was away")
+	assert.False(t, Record{}.MayRecover(false), "it has no bar")
 	var r Record
 	r.NotePrimary(Facts{}, time.Now())
-	expect(t, "its server has run all the time", r.MayRecover(true), false)
+	assert.False(t, r.MayRecover(true), "its server has run all the time")
 	r.NoteDown()
-	expect(t, "its server was gone", r.MayRecover(true), true)
-	expect(t, "it was last a replica", Record{WasReplica: true}.MayRecover(true), false)
+	assert.True(t, r.MayRecover(true), "its server was gone")
+	assert.False(t, Record{WasReplica: true}.MayRecover(true), "it was last a replica")
 }

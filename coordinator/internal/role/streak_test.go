@@ -3,6 +3,8 @@ package role
 import (
 	"testing"
 	"time"
+
+	"github.com/stretchr/testify/assert"
 )
 
 func TestAnAnswerIsLastingAfterALeaseAndTwoChecksO8(t *testing.T) {
@@ -27,6 +29,6 @@ func TestAnAnswerIsLastingAfterALeaseAndTwoChecksO8(t *testing.T) {
 		}
 		c.last.At = now
 		_, lasting := s.Next(c.last, time.Second)
-		expect(t, name, lasting, c.lasting)
+		assert.Equal(t, c.lasting, lasting, name)
 	}
 }

@@ -1,16 +1,10 @@
 package role
 
 import (
-	"reflect"
 	"testing"
-)
 
-func expect[T any](t *testing.T, what string, got, want T) {
-	t.Helper()
-	if !reflect.DeepEqual(got, want) {
-		t.Errorf("%s: %+v, want %+v", what, got, want)
-	}
-}
+	"github.com/stretchr/testify/assert"
+)
 
 // The cases follow "The role table" in doc.go.
 func TestTheStandingOfADatabaseO4O8O9(t *testing.T) {
@@ -42,7 +36,7 @@ func TestTheStandingOfADatabaseO4O8O9(t *testing.T) {
 		"its check cannot tell":     {Facts{Incumbent: Serving, Lasting: true}, Standby},
 	} {
 		c.facts.ByDatabase = true
-		expect(t, name, Decide(c.facts), c.want)
+		assert.Equal(t, c.want, Decide(c.facts), name)
 	}
 }
 
@@ -58,7 +52,7 @@ func TestTheStandingWhereEarshotDecidesO7O9R7(t *testing.T) {
 		"its server did not come up":    {Facts{Answer: Primary, Incumbent: Serving, StartFailed: true}, Standby},
 		"but no other one works":        {Facts{Answer: Primary, Incumbent: Gone, StartFailed: true}, Candidate},
 	} {
-		expect(t, name, Decide(c.facts), c.want)
+		assert.Equal(t, c.want, Decide(c.facts), name)
 	}
 }
 
@@ -72,6 +66,6 @@ func TestWhichStandingsServeOrAreBarredO8(t *testing.T) {
 			barred = append(barred, s)
 		}
 	}
-	expect(t, "may serve", serve, []Standing{Active, Candidate})
-	expect(t, "barred", barred, []Standing{Rejoining, Unverified, SecondPrimary})
+	assert.Equal(t, []Standing{Active, Candidate}, serve, "may serve")
+	assert.Equal(t, []Standing{Rejoining, Unverified, SecondPrimary}, barred, "barred")
 }

@@ -8,6 +8,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/require"
+
 	"earshot/coordinator/coordtest"
 	"earshot/coordinator/plan"
 	"earshot/hashmode"
@@ -20,9 +22,8 @@ func shared(t testing.TB, nodes, services int) *cluster.State {
 	st := cluster.NewState()
 	must := func(c cluster.Command) {
 		var err error
-		if st, err = st.Apply(st.Index+1, 1, c); err != nil {
-			t.Fatal(err)
-		}
+		st, err = st.Apply(st.Index+1, 1, c)
+		require.NoError(t, err)
 	}
 	for i := range nodes {
 		name := fmt.Sprint("n", i)
@@ -226,9 +227,7 @@ func TestASYNThatAThirdNodeMayHaveAnsweredNeverPassesK4(t *testing.T) {
 	later, err := st.Apply(st.Index+1, 1, cluster.Command{NodeDead: &cluster.NodeDead{
 		Node: "n1", Term: 1, Epoch: st.Epoch, Moves: []cluster.Move{{Service: "s0", Buckets: theirs.String(), To: "n2"}},
 	}})
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	l.follow(viewOf(later, hashmode.Set{}))
 	l.follow(viewOf(later, theirs))
 	if ids := l.release(now); len(ids) > 0 {
@@ -243,9 +242,7 @@ func TestASYNThatAFormerOwnerMayHaveAnsweredNeverPassesK4(t *testing.T) {
 	moving, err := st.Apply(st.Index+1, 1, cluster.Command{Assign: &cluster.Assign{
 		Epoch: st.Epoch, Moves: []cluster.Move{{Service: "s0", Buckets: theirs.String(), To: "n2"}},
 	}})
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	l.follow(viewOf(moving, hashmode.Set{}))
 	l.observe(syn, now)
 	l.follow(viewOf(moving.WithFailed("n2"), theirs))
@@ -344,9 +341,8 @@ func TestAConnectionThatALivingNodeMayHaveGetsNoTickleK5(t *testing.T) {
 		}
 		commit := func(c cluster.Command) {
 			var err error
-			if st, err = st.Apply(st.Index+1, 1, c); err != nil {
-				t.Fatal(err)
-			}
+			st, err = st.Apply(st.Index+1, 1, c)
+			require.NoError(t, err)
 			l.follow(viewOf(st, hashmode.Set{}))
 		}
 		commit(cluster.Command{Assign: &cluster.Assign{Epoch: st.Epoch, Moves: to("n2")}})
@@ -373,9 +369,7 @@ func TestWhatIsLeftAfterADrainIsTickledK4K5(t *testing.T) {
 	moved, err := st.Apply(st.Index+1, 1, cluster.Command{Assign: &cluster.Assign{
 		Epoch: st.Epoch, Moves: []cluster.Move{{Service: "s0", Buckets: theirs.String(), To: "n0"}},
 	}})
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	l.follow(viewOf(moved, hashmode.Set{}))
 	closed.Kind = spec.KeptEnd
 	l.observe(closed, now)

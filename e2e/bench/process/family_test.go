@@ -5,20 +5,18 @@ import (
 	"os/exec"
 	"testing"
 	"time"
+
+	"github.com/stretchr/testify/require"
 )
 
 func TestChildrenCountWhileTheyRunAndAfterwards(t *testing.T) {
 	const burnt = 200 * time.Millisecond
 	child := exec.CommandContext(t.Context(), "sh", "-c", "while :; do :; done")
 	err := child.Start()
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	for range time.Tick(tick) {
 		u, err := UsageOf(child.Process.Pid)
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, err)
 		if u.CPU >= burnt {
 			break
 		}

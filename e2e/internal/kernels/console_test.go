@@ -8,6 +8,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/stretchr/testify/require"
 )
 
 const (
@@ -61,9 +63,8 @@ func TestSummaryOfAGuest(t *testing.T) {
 		r := &report{out: &out, began: time.Now()}
 		c := &console{boot: boot{tests: []test{{name: "TestA"}, {name: "TestA"}}}, report: r, progress: func() {}}
 		for _, b := range []byte(strings.ReplaceAll(tt.console, "\n", "\r\n")) { // as from a serial port
-			if _, err := c.Write([]byte{b}); err != nil {
-				t.Fatal(err)
-			}
+			_, err := c.Write([]byte{b})
+			require.NoError(t, err)
 		}
 		c.finish(0, nil)
 		err := r.summary()
@@ -112,9 +113,7 @@ func TestPlanAgreesWithTheSource(t *testing.T) {
 		files, _ := filepath.Glob(filepath.Join("..", "..", "..", selected.pkg, "*_test.go"))
 		for _, file := range files {
 			text, err := os.ReadFile(file)
-			if err != nil {
-				t.Fatal(err)
-			}
+			require.NoError(t, err)
 			for _, m := range regexp.MustCompile(`\nfunc (Test\w+)\(t `).FindAllSubmatch(text, -1) {
 				declared[selected.pkg+"."+string(m[1])] = filepath.Base(file)
 			}

@@ -6,14 +6,14 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/stretchr/testify/require"
+
 	"earshot/raftstore/transport"
 )
 
 func TestTheKeyOfBeaconsIsDerivedAsReleased(t *testing.T) {
 	key, err := transport.ParseKey(ClusterKey)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	CheckWritten(t, keySample, key.ForBeacons())
 }
 

@@ -9,6 +9,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/stretchr/testify/require"
 )
 
 // A rule of the protocol has a code such as S16. It is explained under one heading in a doc.go, and the code is part of
@@ -70,9 +72,7 @@ func citations(t *testing.T, files []file) places {
 	pages, _ := filepath.Glob(root + "/docs/internals/*.md") // the pattern is valid
 	for _, page := range pages {
 		text, err := os.ReadFile(page)
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, err)
 		all.add(strings.TrimPrefix(page, root+"/"), citedCode.FindAllString(string(text), -1))
 	}
 	return all

@@ -7,23 +7,18 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/require"
+
 	"earshot/internal/devtools/testenv"
 )
-
-func check(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
 
 // A function that is renamed, or a listed condition that changes, must not drop out of make mutants unseen.
 func TestTheListsMatchTheCode(t *testing.T) {
 	w := workspace{root: "../../..", temp: t.TempDir()}
 	l, err := readLists(w.root)
-	check(t, err)
+	require.NoError(t, err)
 	_, err = w.derive(t.Context(), l)
-	check(t, err)
+	require.NoError(t, err)
 }
 
 const functionsFile, survivorsFile = listsDir + "/vote.txt", listsDir + "/survivors.txt"
@@ -47,7 +42,7 @@ func End(sent time.Time, lease, limit time.Duration) time.Time {
 // sample returns a job for a small module, whose lists name the function Wins. Nothing may be left in TMPDIR.
 func sample(t *testing.T, changedFiles map[string]string) (job, *strings.Builder) {
 	switches, err := os.ReadFile("switches/switches.go")
-	check(t, err)
+	require.NoError(t, err)
 	usual := map[string]string{
 		"go.mod":       "module earshot\ngo 1.26",
 		"vote/vote.go": sampleSource,
@@ -59,8 +54,8 @@ func sample(t *testing.T, changedFiles map[string]string) (job, *strings.Builder
 	w := workspace{root: t.TempDir(), temp: t.TempDir()}
 	for _, files := range []map[string]string{usual, changedFiles} {
 		for path, text := range files {
-			check(t, os.MkdirAll(filepath.Join(w.root, filepath.Dir(path)), 0o755))
-			check(t, w.write(path, []byte(text)))
+			require.NoError(t, os.MkdirAll(filepath.Join(w.root, filepath.Dir(path)), 0o755))
+			require.NoError(t, w.write(path, []byte(text)))
 		}
 	}
 	t.Setenv("TMPDIR", w.temp)
@@ -178,7 +173,7 @@ func TestRetryTriesOnlyWhatAReportNames(t *testing.T) {
 		"report":            "vote/vote.go:6: SURVIVES: vote.Wins: !barred => true\n",
 	})
 	j.retry = filepath.Join(j.checkout, "report")
-	check(t, j.run(t.Context()))
+	require.NoError(t, j.run(t.Context()))
 	if !strings.Contains(out.String(), "1 mutants: 1 noticed") {
 		t.Error(out)
 	}
@@ -186,7 +181,7 @@ func TestRetryTriesOnlyWhatAReportNames(t *testing.T) {
 
 func TestAReasonMustBeNeeded(t *testing.T) {
 	j := job{out: t.Output()}
-	check(t, j.report([]*mutant{{killer: "TestOwn"}, {reason: "It cannot matter."}}))
+	require.NoError(t, j.report([]*mutant{{killer: "TestOwn"}, {reason: "It cannot matter."}}))
 	if j.report([]*mutant{{killer: "TestOwn", reason: "It cannot matter."}}) == nil {
 		t.Error("a reason passes although a test disproves it")
 	}

@@ -7,14 +7,15 @@ import (
 	"regexp"
 	"strings"
 	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 )
 
 func matches(t *testing.T, pattern string) [][]string {
 	t.Helper()
 	list, err := os.ReadFile("doc.go")
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	found := regexp.MustCompile(pattern).FindAllStringSubmatch(string(list), -1)
 	if len(found) < 2 {
 		t.Fatalf("doc.go has %d lines like %s", len(found), pattern)
@@ -27,9 +28,7 @@ func TestTheBuildUsesTheCheckedVersions(t *testing.T) {
 		module, checked := m[1], m[2]
 		// Not go.mod's text: another module or a replace line can change the version.
 		out, err := exec.Command("go", "list", "-m", "-f", "{{.Version}}{{with .Replace}} => {{.}}{{end}}", module).Output()
-		if err != nil {
-			t.Fatalf("go list -m %s: %v", module, err)
-		}
+		require.NoError(t, err, "go list -m %s", module)
 		if used := strings.TrimSpace(string(out)); used != checked {
 			t.Errorf("the build uses %s %s, but we rely on internals of %s: go through the list in internal/devtools/pinned/doc.go", module, used, checked)
 		}
@@ -38,8 +37,7 @@ func TestTheBuildUsesTheCheckedVersions(t *testing.T) {
 
 func TestTheListedFilesExist(t *testing.T) {
 	for _, m := range matches(t, `(?m)^//   - (\S+\.go):`) {
-		if _, err := os.Stat(filepath.Join("..", "..", "..", m[1])); err != nil {
-			t.Error(err)
-		}
+		_, err := os.Stat(filepath.Join("..", "..", "..", m[1]))
+		assert.NoError(t, err)
 	}
 }

@@ -11,6 +11,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/require"
+
 	"earshot/internal/devtools/testenv"
 )
 
@@ -46,9 +48,7 @@ func installAPIDiff(t *testing.T, root string) string {
 	if _, err := os.Stat(path); err == nil {
 		return path
 	}
-	if err := testenv.MkdirAll(dir); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, testenv.MkdirAll(dir))
 	cmd := exec.Command("go", "install", "golang.org/x/exp/cmd/apidiff@"+apidiffVersion)
 	cmd.Env = append(os.Environ(), "GOBIN="+dir)
 	if out, err := cmd.CombinedOutput(); err != nil {
@@ -60,9 +60,7 @@ func installAPIDiff(t *testing.T, root string) string {
 // Go programs that compile with 0.3.0 or a later release compile with this version.
 func TestNoExportedNameIsGoneOrChanged(t *testing.T) {
 	root, err := Root()
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	apidiff := installAPIDiff(t, root)
 	current := filepath.Join(t.TempDir(), "api") // it takes long to read, so all comparisons share it
 	write := exec.Command(apidiff, "-m", "-w", current, "earshot")
@@ -88,9 +86,7 @@ func compareAPI(t *testing.T, apidiff, current, commit string) {
 	if errors.Is(err, ErrNoHistory) {
 		testenv.Missing(t, "%v", err)
 	}
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	var stderr bytes.Buffer
 	cmd := exec.Command(apidiff, "-m", "-incompatible", released, current)
 	cmd.Stderr = &stderr

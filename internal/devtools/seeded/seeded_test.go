@@ -7,6 +7,8 @@ import (
 	"regexp"
 	"strings"
 	"testing"
+
+	"github.com/stretchr/testify/require"
 )
 
 // sample has a test that prints what Go leaves to chance, and one that fails under seed 2.
@@ -52,17 +54,13 @@ func TestNoBubble(t *testing.T) {
 func inSample(t *testing.T) {
 	t.Helper()
 	installed, err := installedGo()
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	if err := installed.useOverlay(t.TempDir()); err != nil && !strings.HasPrefix(installed.GOVERSION, "go1.26") {
 		t.Skipf("the overlay has to be fitted to %s: %v", installed.GOVERSION, err)
 	}
 	t.Chdir(t.TempDir())
 	for name, text := range map[string]string{"go.mod": "module sample\n\ngo 1.26\n", "a_test.go": sample} {
-		if err := os.WriteFile(name, []byte(text), 0o644); err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, os.WriteFile(name, []byte(text), 0o644))
 	}
 }
 
@@ -105,9 +103,7 @@ func TestAFailureSaysHowToReplayIt(t *testing.T) {
 func output(t *testing.T, command ...string) string {
 	t.Helper()
 	out, err := exec.Command(command[0], command[1:]...).Output()
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	return string(out)
 }
 

@@ -5,6 +5,8 @@ import (
 	"path/filepath"
 	"syscall"
 	"testing"
+
+	"github.com/stretchr/testify/require"
 )
 
 func TestRootsDirectoriesBelongToTheOwnerOfTheCheckout(t *testing.T) {
@@ -13,9 +15,7 @@ func TestRootsDirectoriesBelongToTheOwnerOfTheCheckout(t *testing.T) {
 	if err := os.Chown(checkout, user, user); err != nil {
 		t.Skip("this needs root")
 	}
-	if err := MkdirAll(filepath.Join(checkout, "bin/logs")); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, MkdirAll(filepath.Join(checkout, "bin/logs")))
 	for _, dir := range []string{"bin", "bin/logs"} {
 		var info syscall.Stat_t
 		if err := syscall.Stat(filepath.Join(checkout, dir), &info); err != nil || info.Uid != user {

@@ -11,6 +11,7 @@ type outcome struct{ text string }
 
 func (*outcome) Helper()                     {}
 func (o *outcome) Fatalf(f string, a ...any) { o.text = "fail: " + fmt.Sprintf(f, a...) }
+func (o *outcome) Errorf(f string, a ...any) { o.text += "error: " + fmt.Sprintf(f, a...) }
 func (o *outcome) Skipf(f string, a ...any)  { o.text = "skip: " + fmt.Sprintf(f, a...) }
 
 func TestMissingSkipsButFailsInCI(t *testing.T) {

@@ -7,6 +7,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/require"
+
 	"earshot/internal/devtools/testenv"
 )
 
@@ -30,12 +32,8 @@ import "testing"
 func TestMain(*testing.M) { println("` + testenv.SkipPrefix + `needs root") }`,
 	} {
 		path = filepath.Join(dir, path)
-		if err := os.MkdirAll(filepath.Dir(path), 0o755); err != nil {
-			t.Fatal(err)
-		}
-		if err := os.WriteFile(path, []byte(text), 0o644); err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, os.MkdirAll(filepath.Dir(path), 0o755))
+		require.NoError(t, os.WriteFile(path, []byte(text), 0o644))
 	}
 	return dir
 }
@@ -45,12 +43,8 @@ func TestTheSummaryHasEveryOutcome(t *testing.T) {
 	var live, later bytes.Buffer
 	run, report := newResults(&live), newResults(&later)
 	steps := []string{"echo lint complains >&2; false", "cd " + sample(t) + " && go test -json -vet=off ./...", "echo replay: this way"}
-	if err := run.runSteps(log, steps); err != nil {
-		t.Fatal(err)
-	}
-	if err := report.readLogs([]string{log}); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, run.runSteps(log, steps))
+	require.NoError(t, report.readLogs([]string{log}))
 	if ok, reportOK := run.summarize(), report.summarize(); ok || reportOK {
 		t.Errorf("green: the run %v, its report %v", ok, reportOK)
 	}
@@ -87,9 +81,7 @@ func TestAStepRunsBesideTheNext(t *testing.T) {
 	var out bytes.Buffer
 	r := newResults(&out)
 	first := "seq 100000; touch a; until test -e b; do sleep 0.01; done; false &"
-	if err := r.runSteps("log", []string{first, "until test -e a; do sleep 0.01; done; touch b"}); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, r.runSteps("log", []string{first, "until test -e a; do sleep 0.01; done; touch b"}))
 	if len(r.failed) != 1 || !strings.HasSuffix(r.failed[0].output, "100000\nexit status 1\n") {
 		t.Errorf("%d steps failed, or the output of the first is lost", len(r.failed))
 	}

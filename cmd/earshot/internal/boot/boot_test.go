@@ -9,6 +9,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/require"
+
 	"earshot/cmd/earshot/config"
 	"earshot/cmd/earshot/internal/units"
 	"earshot/coordinator/event"
@@ -50,9 +52,7 @@ func TestWhatTheSandboxRefuses(t *testing.T) {
 
 func TestALinkCountsByItsTarget(t *testing.T) {
 	link := filepath.Join(t.TempDir(), "link")
-	if err := os.Symlink("/etc", link); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, os.Symlink("/etc", link))
 	if got := resolved(link + "/missing/too"); got != "/etc/missing/too" {
 		t.Errorf("got %s", got)
 	}
@@ -117,9 +117,7 @@ func TestAServerThatIsBoundToTheVirtualIP(t *testing.T) {
 		all := files{"/run/systemd/system/a": "", "/proc/1/cgroup": "0::/init.scope"}
 		maps.Copy(all, c.files)
 		for name, text := range all {
-			if err := errors.Join(os.MkdirAll(filepath.Dir(m.Root+name), 0o755), os.WriteFile(m.Root+name, []byte(text), 0o644)); err != nil {
-				t.Fatal(err)
-			}
+			require.NoError(t, errors.Join(os.MkdirAll(filepath.Dir(m.Root+name), 0o755), os.WriteFile(m.Root+name, []byte(text), 0o644)))
 		}
 		if got := m.binds(); (len(got) == 0) != (c.want == "") || len(got) > 0 && !strings.Contains(got[0].What, c.want) {
 			t.Errorf("%+v: got %+v", c, got)

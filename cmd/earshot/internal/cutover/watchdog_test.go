@@ -9,6 +9,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/require"
+
 	"earshot/cmd/earshot/hint"
 )
 
@@ -31,9 +33,7 @@ func TestWatchdogActsOnTheLastChanges(t *testing.T) {
 	} {
 		var out strings.Builder
 		w, err := StartWatchdog(Changes{Node: node}, &out)
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, err)
 		w.Stopped = true
 		assertError(t, w.Update(), "")
 		err = w.Release()
@@ -58,9 +58,7 @@ func TestReleaseGoesByTheExitStatus(t *testing.T) {
 func TestWatchdogActsWithoutAnUpdate(t *testing.T) {
 	var out strings.Builder
 	w, err := StartWatchdog(Changes{Stopped: true}, &out)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	assertError(t, w.Release(), "")
 	if out.String() != "stopped=true" {
 		t.Errorf("output %q", &out)

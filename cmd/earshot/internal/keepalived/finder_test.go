@@ -6,6 +6,8 @@ import (
 	"path/filepath"
 	"testing"
 
+	"github.com/stretchr/testify/require"
+
 	"earshot/cmd/earshot/config"
 	"earshot/coordinator/health"
 	"earshot/raftstore/cluster"
@@ -30,9 +32,7 @@ func TestFinderListsTheAddressesOnlyOfARunningKeepalived(t *testing.T) {
 	assert("while it runs", "[192.168.56.20]")
 	start("8", "/usr/sbin/keepalived", "192.168.56.21")
 	assert("after a restart", "[192.168.56.21]")
-	if err := os.RemoveAll(filepath.Join(root, "proc")); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, os.RemoveAll(filepath.Join(root, "proc")))
 	assert("after a kill", "[]")
 	start("9", "/usr/bin/less", "192.168.56.21")
 	assert("when another program has its PID", "[]")

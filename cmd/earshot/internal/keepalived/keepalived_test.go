@@ -7,6 +7,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/require"
+
 	"earshot/coordinator/health"
 )
 
@@ -16,9 +18,7 @@ func write(t *testing.T, name, text string) string {
 	if err == nil {
 		err = os.WriteFile(name, []byte(text), 0o755)
 	}
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	return name
 }
 
@@ -72,9 +72,7 @@ func TestAScriptThatNeedsKeepalivedIsATODO(t *testing.T) {
 
 func TestAScriptThatOthersCanChangeIsATODO(t *testing.T) {
 	script := write(t, t.TempDir()+"/check", "#!/bin/sh\n")
-	if err := os.Chmod(script, 0o777); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, os.Chmod(script, 0o777))
 	todo := scriptFaults(health.Spec{Kind: "exec", Command: []string{script}})
 	if !strings.Contains(strings.Join(todo, "\n"), "another user can change it") {
 		t.Errorf("%q", todo)

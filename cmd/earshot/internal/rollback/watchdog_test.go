@@ -11,6 +11,8 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/stretchr/testify/require"
+
 	"earshot/cmd/earshot/agent"
 	"earshot/cmd/earshot/internal/cutover"
 	"earshot/cmd/earshot/setup"
@@ -64,9 +66,7 @@ func failing(step string) map[string]time.Duration { return map[string]time.Dura
 func (r run) check(t *testing.T) {
 	dir := t.TempDir()
 	for _, name := range ofNode {
-		if err := os.WriteFile(filepath.Join(dir, name), nil, 0o600); err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, os.WriteFile(filepath.Join(dir, name), nil, 0o600))
 	}
 	r.changes.Config, r.changes.DataDir, r.changes.Made = filepath.Join(dir, "earshot.yaml"), dir, []string{filepath.Join(dir, "key")}
 	r.changes.Advert = 2 * time.Second
@@ -232,9 +232,7 @@ func TestStandInAnnouncesIPv6MoreOften(t *testing.T) {
 			if h.announcements != 1 {
 				t.Errorf("%s: %d announcements before the agent ends", vip, h.announcements)
 			}
-			if err := errors.Join(err, w.startKeepalived(t.Context(), standIns)); err != nil {
-				t.Fatal(err)
-			}
+			require.NoError(t, errors.Join(err, w.startKeepalived(t.Context(), standIns)))
 			if want := 1 + int(takesAfter/every); h.announcements != want {
 				t.Errorf("%s: %d announcements, want %d", vip, h.announcements, want)
 			}

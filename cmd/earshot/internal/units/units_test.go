@@ -18,6 +18,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/stretchr/testify/require"
 	"golang.org/x/sys/unix"
 
 	"earshot/internal/sockets"
@@ -55,9 +56,7 @@ func newFake(t *testing.T, mount string) *fake {
 }
 
 func (f *fake) write(path, text string) {
-	if err := errors.Join(os.MkdirAll(filepath.Dir(f.path(path)), 0o755), os.WriteFile(f.path(path), []byte(text), 0o644)); err != nil {
-		f.t.Fatal(err)
-	}
+	require.NoError(f.t, errors.Join(os.MkdirAll(filepath.Dir(f.path(path)), 0o755), os.WriteFile(f.path(path), []byte(text), 0o644)))
 }
 
 func (f *fake) ctl(_ context.Context, args ...string) (out string, _ error) {
@@ -89,9 +88,7 @@ func (f *fake) ctl(_ context.Context, args ...string) (out string, _ error) {
 func (f *fake) socket(port uint16, cgroup string) Socket {
 	f.write(f.mount+cgroup+"/cgroup.procs", "")
 	var st syscall.Stat_t
-	if err := syscall.Stat(f.path(f.mount+cgroup), &st); err != nil {
-		f.t.Fatal(err)
-	}
+	require.NoError(f.t, syscall.Stat(f.path(f.mount+cgroup), &st))
 	s := Socket{Protocol: "tcp", Listener: sockets.Listener{Cgroup: st.Ino}}
 	s.Address = netip.AddrPortFrom(netip.IPv4Unspecified(), port)
 	return s
@@ -215,9 +212,7 @@ func TestOnlyTheMainProcessOfAServiceOrdersIt(t *testing.T) {
 func TestUnorderLeavesOtherDropIns(t *testing.T) {
 	f := newFake(t, "/sys/fs/cgroup")
 	f.write("/run/systemd/system/earshot.service.d/override.conf", "")
-	if err := errors.Join(f.put(t.Context(), Agent, []string{"a.service"}), f.Unorder(t.Context(), Agent), f.Unorder(t.Context(), Agent)); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, errors.Join(f.put(t.Context(), Agent, []string{"a.service"}), f.Unorder(t.Context(), Agent), f.Unorder(t.Context(), Agent)))
 	left, _ := os.ReadDir(filepath.Dir(f.dropInOf(Agent)))
 	if len(left) != 1 || left[0].Name() != "override.conf" || f.units[Agent]["After"] != "" || f.reloads != 2 {
 		t.Errorf("left %v, After=%s, %d reloads", left, f.units[Agent]["After"], f.reloads)
@@ -230,9 +225,7 @@ func TestSocketsOfAService(t *testing.T) {
 			return c.Control(func(fd uintptr) { _ = unix.SetsockoptInt(int(fd), unix.SOL_IP, unix.IP_FREEBIND, free) })
 		}}
 		l, err := config.Listen(t.Context(), "tcp", "127.0.0.1:0")
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, err)
 		defer l.Close()
 		port := l.Addr().(*net.TCPAddr).Port
 		service := func(address, ports string) []cluster.Definition {

@@ -6,6 +6,8 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+
 	"earshot/coordinator/internal/role"
 	"earshot/hashmode"
 	"earshot/raftstore/cluster"
@@ -32,7 +34,7 @@ func TestWhichRolesAClaimantSavesO12(t *testing.T) {
 		built.state.Services["web"] = cluster.Service{Definition: cluster.Definition{QuorumLoss: cluster.QuorumLossSurvive}}
 		open := kernelState{stage: serving, hasVIP: true, claimed: built.claim}
 		built.node.table.record(map[string]kernelState{"db": open, "admin": open}, built.input())
-		expect(t, name, built.node.ClaimedRoles(), c.want)
+		assert.Equal(t, c.want, built.node.ClaimedRoles(), name)
 	}
 }
 
@@ -53,7 +55,7 @@ func TestAClaimedRoleIsKeptUntilTheLogMovesItO12(t *testing.T) {
 			applied = cluster.NewState()
 		}
 		built.node.SettleClaims(applied)
-		expect(t, name, len(built.node.ClaimedRoles()) > 0, c.keeps)
+		assert.Equal(t, c.keeps, len(built.node.ClaimedRoles()) > 0, name)
 	}
 }
 
@@ -62,12 +64,12 @@ func TestAYieldKeepsTheDatabasesPastO12(t *testing.T) {
 	node := built.node
 	node.memory().Change("db", func(r *role.Record) { r.ReplicaIn = 5 })
 	node.YieldRoles()
-	expect(t, "claimed", node.ClaimedRoles(), nil)
-	expect(t, "record", node.memory().Of("db"), role.Record{ReplicaIn: 5})
-	expect(t, "the applier wakes up", built.applier.wakeUps, 1)
+	assert.Nil(t, node.ClaimedRoles(), "claimed")
+	assert.Equal(t, role.Record{ReplicaIn: 5}, node.memory().Of("db"), "record")
+	assert.Equal(t, 1, built.applier.wakeUps, "the applier wakes up")
 	built.applier.wakeUps = 0
 	node.SettleClaims(built.state)
-	expect(t, "and wakes itself again", built.applier.wakeUps, 0)
+	assert.Equal(t, 0, built.applier.wakeUps, "and wakes itself again")
 }
 
 func TestAClaimedRoleOutlastsItsClaimO12(t *testing.T) {
@@ -97,7 +99,7 @@ func TestAClaimedRoleOutlastsItsClaimO12(t *testing.T) {
 	} {
 		built := append(steps{byHook}, c.steps...).build(t)
 		p := built.input().next(kernelState{stage: serving, hasVIP: true, claimedAt: c.claimedAt}, request{service: "db", wanted: c.wanted, nodeClaims: built.claim})
-		expect(t, name, outcome{p.stage, p.hasVIP, p.claimedAt}, c.want)
+		assert.Equal(t, c.want, outcome{p.stage, p.hasVIP, p.claimedAt}, name)
 	}
 }
 
@@ -114,12 +116,12 @@ func TestANewAgentGoesOnWithTheKernelsClaimO12(t *testing.T) {
 		built := c.steps.build(t)
 		a := built.node
 		built.applier.open = map[string]hashmode.Set{"db": hashmode.Range(0, 0)}
-		expect(t, name+": error", a.InheritClaim(), nil)
+		assert.NoError(t, a.InheritClaim(), name+": error")
 		now := applyInput{inherited: a.inherited}
-		expect(t, name, now.initialState("db"), c.want)
-		expect(t, name+": a closed bucket", now.initialState("admin"), kernelState{stage: reset})
+		assert.Equal(t, c.want, now.initialState("db"), name)
+		assert.Equal(t, kernelState{stage: reset}, now.initialState("admin"), name+": a closed bucket")
 		built.applier.err = errors.ErrUnsupported
-		expect(t, name+": the kernel's error", a.InheritClaim(), errors.ErrUnsupported)
+		assert.Equal(t, errors.ErrUnsupported, a.InheritClaim(), name+": the kernel's error")
 	}
 }
 
@@ -141,8 +143,8 @@ func TestAClaimantsGraceRunsWhileClientsReachItG3O9(t *testing.T) {
 				return time.Now().Add(-c.inReach)
 			}
 			time.Sleep(time.Hour)
-			expect(t, name, a.ClaimsRole(built.state, since, "admin"), c.takes)
-			expect(t, name+": it watches for the clients of db", asked == "db", c.grace > 0)
+			assert.Equal(t, c.takes, a.ClaimsRole(built.state, since, "admin"), name)
+			assert.Equal(t, c.grace > 0, asked == "db", name+": it watches for the clients of db")
 		})
 	}
 }
@@ -158,7 +160,7 @@ func TestAnOpenRoleKeepsItsConnectionsO2R6(t *testing.T) {
 		"it serves although the log has no link": {steps{byHook, noLink}, true, true},
 	} {
 		p := c.steps.build(t).input().next(kernelState{stage: serving, hasVIP: true}, request{service: "db", wanted: c.wanted})
-		expect(t, name, p.stage, serving)
-		expect(t, name+": it has the address", p.hasVIP, c.address)
+		assert.Equal(t, serving, p.stage, name)
+		assert.Equal(t, c.address, p.hasVIP, name+": it has the address")
 	}
 }

@@ -7,6 +7,8 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+
 	"earshot/coordinator/health"
 	"earshot/coordinator/protocol"
 	"earshot/coordinator/readiness"
@@ -87,6 +89,6 @@ func (s *hookScene) report() protocol.Role { return s.node.Roles()["db"] }
 // wantRuns checks what the hook was told since the last call.
 func (s *hookScene) wantRuns(when, want string) {
 	s.t.Helper()
-	expect(s.t, when+": the hook is told", strings.Join(s.runs, " "), want)
+	assert.Equal(s.t, want, strings.Join(s.runs, " "), when+": the hook is told")
 	s.runs = nil
 }

@@ -6,6 +6,8 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+
 	"earshot/coordinator/protocol"
 	"earshot/raftstore/cluster"
 )
@@ -34,7 +36,7 @@ func TestAPlannedMoveWaitsUntilTheHookHasStoppedTheServerR4(t *testing.T) {
 		node := c.steps.build(t).node
 		ctx, cancel := context.WithCancel(t.Context())
 		node.OnRole(hookFunc(func(active bool) bool {
-			expect(t, name+": told to be active", active, false)
+			assert.False(t, active, name+": told to be active")
 			if c.agentEnds {
 				cancel()
 			}
@@ -48,7 +50,7 @@ func TestAPlannedMoveWaitsUntilTheHookHasStoppedTheServerR4(t *testing.T) {
 		runner := hookRunner{Controller: node, service: "db", role: p}
 		runner.stop(ctx, *p)
 		cancel()
-		expect(t, name, p.stopped(), c.stopped)
+		assert.Equal(t, c.stopped, p.stopped(), name)
 	}
 }
 
@@ -68,7 +70,7 @@ func TestHowLongAServerRunsWithoutALeaseR6(t *testing.T) {
 			st.Nodes[string(node)] = cluster.Node{}
 		}
 		v := cluster.Service{Definition: cluster.Definition{RoleBy: c.roleBy, Grace: c.grace}}
-		expect(t, name, stopDelayFor(st, v, 2*s), c.want)
+		assert.Equal(t, c.want, stopDelayFor(st, v, 2*s), name)
 	}
 }
 
@@ -81,7 +83,7 @@ func TestAServerStopsWhenItsLeaseStaysAwayR6(t *testing.T) {
 		go s.runHook(ctx, "db", s.role)
 		time.Sleep(sceneStopDelay - ServerPoll)
 		synctest.Wait()
-		expect(s.t, "stopped early", s.table.snapshot()["db"].reached, hookRole{true, 1})
+		assert.Equal(s.t, hookRole{true, 1}, s.table.snapshot()["db"].reached, "stopped early")
 		time.Sleep(ServerPoll)
 		synctest.Wait()
 		s.wantRuns("in the end", "active standby")
@@ -104,7 +106,7 @@ func TestAHookRunnerPollsOnlyWhileTimeMattersR6R7R8(t *testing.T) {
 			if c.leaseLost {
 				s.role.loseLease()
 			}
-			expect(s.t, "polls", s.settle(), c.polls)
+			assert.Equal(s.t, c.polls, s.settle(), "polls")
 		})
 	}
 }
@@ -116,16 +118,16 @@ func TestAFailedStopIsRepeatedWithLongerPausesR8(t *testing.T) {
 		s.become(false)
 		s.wantRuns("at first", "active standby")
 		for _, pause := range []time.Duration{2 * time.Second, 4 * time.Second, 8 * time.Second} {
-			expect(s.t, "polls", s.settle(), true)
+			assert.True(s.t, s.settle(), "polls")
 			s.pass(pause - time.Millisecond)
 			s.wantRuns("in the pause", "")
 			s.pass(time.Millisecond)
 			s.wantRuns("after it", "standby")
 		}
-		expect(s.t, "reported", s.report().StopFails, true)
+		assert.True(s.t, s.report().StopFails, "reported")
 		s.hookFails = false
 		s.pass(time.Minute)
-		expect(s.t, "reported after a success", s.report().StopFails, false)
+		assert.False(s.t, s.report().StopFails, "reported after a success")
 	})
 	withHook(t, "a start resets the pauses", nil, func(s *hookScene) {
 		for range 2 {
@@ -141,11 +143,11 @@ func TestAFailedStopIsRepeatedWithLongerPausesR8(t *testing.T) {
 		for range 2 {
 			s.hookFails = false
 			s.become(true)
-			expect(s.t, "reported after a start", s.report().StopFails, false)
+			assert.False(s.t, s.report().StopFails, "reported after a start")
 			s.hookFails = true
 			s.become(false)
 			stopped, _ := s.node.ServerStopped(s.t.Context(), "db")
-			expect(s.t, "the next node may start", stopped, false)
+			assert.False(s.t, stopped, "the next node may start")
 			s.node.WaiveStop("db")
 		}
 	})
@@ -170,8 +172,8 @@ func TestWhenAFailedStartCostsTheRoleR5R6(t *testing.T) {
 			}
 			s.become(true)
 			s.wantRuns("once", "active")
-			expect(s.t, "given up", s.gaveUp(), c.givesUp)
-			expect(s.t, "it never came up", s.report().StartFailed, c.givesUp && !c.alreadyRuns)
+			assert.Equal(s.t, c.givesUp, s.gaveUp(), "given up")
+			assert.Equal(s.t, c.givesUp && !c.alreadyRuns, s.report().StartFailed, "it never came up")
 		})
 	}
 }
@@ -182,11 +184,11 @@ func TestWhatShowsTheRepairOfAFailedStartR5R7(t *testing.T) {
 		s.Readiness.SetStartFailed("db", true)
 		s.check("db", serverDead)
 		s.become(true)
-		expect(s.t, "failed, after the hook", s.gaveUp(), true)
-		expect(s.t, "reported, after the hook", s.report().StartFailed, true)
+		assert.True(s.t, s.gaveUp(), "failed, after the hook")
+		assert.True(s.t, s.report().StartFailed, "reported, after the hook")
 		s.check("db", serverPasses)
-		expect(s.t, "failed, after a pass", s.gaveUp(), false)
-		expect(s.t, "reported, after a pass", s.report().StartFailed, false)
+		assert.False(s.t, s.gaveUp(), "failed, after a pass")
+		assert.False(s.t, s.report().StartFailed, "reported, after a pass")
 	})
 	withHook(t, "without role_by, the hook", nil, func(s *hookScene) {
 		s.role.stopDelay = 0
@@ -196,10 +198,10 @@ func TestWhatShowsTheRepairOfAFailedStartR5R7(t *testing.T) {
 		s.hookFails = false
 		s.check("db", serverDead)
 		s.become(true)
-		expect(s.t, "failed, after the hook", s.gaveUp(), false)
+		assert.False(s.t, s.gaveUp(), "failed, after the hook")
 		s.pass(startLimit)
-		expect(s.t, "failed, after the time to start", s.gaveUp(), false)
-		expect(s.t, "renewals", s.renewals, 0)
+		assert.False(s.t, s.gaveUp(), "failed, after the time to start")
+		assert.Equal(s.t, 0, s.renewals, "renewals")
 	})
 }
 
@@ -224,7 +226,7 @@ func TestWhichRolesRunTheHookR1O10(t *testing.T) {
 		s.role.follows = true
 		s.become(true)
 		s.check("db", serverDead)
-		expect(s.t, "it judges the server", s.gaveUp(), false)
+		assert.False(s.t, s.gaveUp(), "it judges the server")
 		s.become(false)
 		s.wantRuns("ever", "")
 	})
@@ -258,8 +260,8 @@ func TestWhatHappensDuringAStartR1(t *testing.T) {
 		cancel()
 		s.role.setActive(true)
 		s.step(ctx)
-		expect(s.t, "told", s.role.reached, hookRole{})
-		expect(s.t, "given up", s.gaveUp(), false)
+		assert.Equal(s.t, hookRole{}, s.role.reached, "told")
+		assert.False(s.t, s.gaveUp(), "given up")
 	})
 	withHook(t, "all nodes become active", nil, func(s *hookScene) {
 		s.Hook = hookFunc(func(active bool) bool {
@@ -268,7 +270,7 @@ func TestWhatHappensDuringAStartR1(t *testing.T) {
 		})
 		s.become(true)
 		s.wantRuns("no stop", "active")
-		expect(s.t, "it watches the server", s.settle(), false)
+		assert.False(s.t, s.settle(), "it watches the server")
 	})
 }
 
@@ -282,7 +284,7 @@ func TestWhichRolesTheLeaderIsToldR2R7O12(t *testing.T) {
 		"stopping":   {kernelState: own, serverState: serverState{up: true}},
 	}
 	want := map[string]protocol.Role{"db": {Claimed: true}, "inherited": {}, "stopping": {Pending: true}}
-	expect(t, "roles", node.Roles(), want)
+	assert.Equal(t, want, node.Roles(), "roles")
 }
 
 func TestAForcedMoveWaitsForNoStopR8(t *testing.T) {
@@ -291,8 +293,8 @@ func TestAForcedMoveWaitsForNoStopR8(t *testing.T) {
 		p := node.table.get("admin")
 		p.target.active, p.predecessor = active, predecessor{"b", 5}
 		node.WaiveStop("db")
-		expect(t, "its own stop is waived", p.stopWaived, !active)
-		expect(t, "it waits for its predecessor", p.waitsFor(p.kernelState), active)
+		assert.Equal(t, !active, p.stopWaived, "its own stop is waived")
+		assert.Equal(t, active, p.waitsFor(p.kernelState), "it waits for its predecessor")
 	}
 }
 
@@ -302,7 +304,7 @@ func TestAStopIsNewsForTheLeaderOnlyWithRoleByR7(t *testing.T) {
 			s.become(true)
 			s.role.stopDelay, s.renewals = stopDelay, 0
 			s.become(false)
-			expect(s.t, "the leader is told", s.renewals > 0, stopDelay > 0)
+			assert.Equal(s.t, stopDelay > 0, s.renewals > 0, "the leader is told")
 		})
 	}
 }

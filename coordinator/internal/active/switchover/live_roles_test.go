@@ -5,6 +5,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+
 	"earshot/coordinator/coordtest"
 	"earshot/coordinator/internal/active/switchover"
 	"earshot/internal/cause"
@@ -122,7 +124,7 @@ func TestAFencedServerStopsAlthoughTheKernelTakesNoMapQ7R6(t *testing.T) {
 			s.Fence(true)
 			s.pass(time.Minute)
 			s.want(hookRuns, want)
-			expect(s.t, "fenced", s.Fence(true), false)
+			assert.False(s.t, s.Fence(true), "fenced")
 		})
 	}
 }
@@ -139,18 +141,18 @@ func TestACutEndsTheConnectionsAndOpensAgainO11(t *testing.T) {
 		s.defineDB("b", survives)
 		s.start()
 		s.claim(s.store.State())
-		expect(s.t, "claimed roles", s.ClaimedRoles(), []string{"db"})
+		assert.Equal(s.t, []string{"db"}, s.ClaimedRoles(), "claimed roles")
 		s.pass(moment)
 		s.want(dbInKernel, "absent, reset, open")
 		s.want(hookRuns, "standby 0s, active 1s")
 
-		expect(s.t, "the lease ends", s.kernel.EndLease(), nil)
+		assert.NoError(s.t, s.kernel.EndLease(), "the lease ends")
 		s.pass(time.Second)
 		s.want(dbInKernel, "open without the address")
 		s.CutRoles(time.Second)
 		s.pass(moment)
 		s.want(dbInKernel, "absent, reset, reset, open without the address")
-		expect(s.t, "it returns", s.kernel.Lease(time.Now().Add(time.Hour)), nil)
+		assert.NoError(s.t, s.kernel.Lease(time.Now().Add(time.Hour)), "it returns")
 		s.Announce()
 		s.pass(moment)
 		s.want(dbInKernel, "open")

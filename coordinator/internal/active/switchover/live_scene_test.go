@@ -6,13 +6,14 @@ import (
 	"log/slog"
 	"maps"
 	"net/netip"
-	"reflect"
 	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/stretchr/testify/assert"
 
 	"earshot/coordinator/coordtest"
 	"earshot/coordinator/handoff"
@@ -33,13 +34,6 @@ const (
 )
 
 var serverPasses, serverDead, serverSick = switchover.ServerPasses, switchover.ServerDead, switchover.ServerSick
-
-func expect[T any](t *testing.T, what string, got, want T) {
-	t.Helper()
-	if !reflect.DeepEqual(got, want) {
-		t.Errorf("%s: %+v, want %+v", what, got, want)
-	}
-}
 
 func survives(d *cluster.Definition) { d.QuorumLoss = cluster.QuorumLossSurvive }
 
@@ -94,7 +88,7 @@ func live(t *testing.T, name string, test func(*liveScene)) {
 // start runs the node for a second.
 func (s *liveScene) start() {
 	timing, err := protocol.NewTiming(liveLease, time.Millisecond, time.Minute)
-	expect(s.t, "timing", err, nil)
+	assert.NoError(s.t, err, "timing")
 	log, board := slog.New(slog.DiscardHandler), protocol.NewProgressBoard()
 	board.Learn(protocol.ProgressOfAll{"b": {Applied: 1 << 30}})
 	s.cutOff.Store(time.Time{})
@@ -106,7 +100,7 @@ func (s *liveScene) start() {
 	})
 	ended := make(chan error)
 	go func() { ended <- s.Run(s.t.Context(), func() {}) }()
-	s.t.Cleanup(func() { expect(s.t, "the node's end", <-ended, nil) })
+	s.t.Cleanup(func() { assert.NoError(s.t, <-ended, "the node's end") })
 	s.pass(time.Second)
 }
 
@@ -119,7 +113,7 @@ func (s *liveScene) serve(roleBy string) {
 	if roleBy == "" { // such a hook may be told of the time of the reset, too
 		runs = strings.TrimPrefix(runs, "standby 0s, ")
 	}
-	expect(s.t, "the hook is told at first", runs, "active 0s")
+	assert.Equal(s.t, "active 0s", runs, "the hook is told at first")
 }
 
 func (s *liveScene) pass(d time.Duration) {
@@ -152,7 +146,7 @@ func (s *liveScene) news(who neighbour) string {
 
 func (s *liveScene) want(who neighbour, want string) {
 	s.t.Helper()
-	expect(s.t, string(who), s.news(who), want)
+	assert.Equal(s.t, want, s.news(who), string(who))
 }
 
 // commit makes the next state.
@@ -196,7 +190,7 @@ func (s *liveScene) moveDB(from, to string) {
 // claim has the node answer for all by a state, or by the map again.
 func (s *liveScene) claim(st *cluster.State) {
 	s.t.Helper()
-	expect(s.t, "claim", s.AnswerAll(s.t.Context(), st), nil)
+	assert.NoError(s.t, s.AnswerAll(s.t.Context(), st), "claim")
 }
 
 func (*liveScene) MapApplied(uint64)          {}
@@ -226,7 +220,7 @@ func (s *liveScene) EndDrains(ctx context.Context, ends []cluster.EndDrain) erro
 
 func (s *liveScene) Call(_ context.Context, addr, path string, request, answer any) error {
 	if path == protocol.PathServerStopped {
-		expect(s.t, "asked for a stop", fmt.Sprint(addr, " ", request), "b:7440 db")
+		assert.Equal(s.t, "b:7440 db", fmt.Sprint(addr, " ", request), "asked for a stop")
 		s.set(func() { *answer.(*bool) = s.peerStopped })
 	}
 	return nil
@@ -234,7 +228,7 @@ func (s *liveScene) Call(_ context.Context, addr, path string, request, answer a
 
 // Role notes each run with its second.
 func (s *liveScene) Role(ctx context.Context, service string, active bool) (ok bool) {
-	expect(s.t, "the hook's service", service, "db")
+	assert.Equal(s.t, "db", service, "the hook's service")
 	role := map[bool]string{true: "active", false: "standby"}[active]
 	var at, takes time.Duration
 	s.set(func() { at, takes, ok = time.Since(s.since), s.hookTakes, role != s.hookFails })

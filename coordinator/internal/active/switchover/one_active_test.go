@@ -1,23 +1,18 @@
 package switchover
 
 import (
-	"reflect"
 	"testing"
 	"time"
+
+	"github.com/stretchr/testify/assert"
 
 	"earshot/coordinator/coordtest"
 	"earshot/coordinator/internal/role"
 	"earshot/hashmode"
+	"earshot/internal/devtools/testenv"
 	"earshot/nft/spec"
 	"earshot/raftstore/cluster"
 )
-
-func expect[T any](t *testing.T, what string, got, want T) {
-	t.Helper()
-	if !reflect.DeepEqual(got, want) {
-		t.Errorf("%s: %+v, want %+v", what, got, want)
-	}
-}
 
 // A roleCase is node a of two, with the service db and its follower admin. The kernel has map 5, which made
 // a the owner. Steps change that, before build makes the state.
@@ -120,8 +115,8 @@ func TestWhenAClaimTakesARoleO4O7O8O9(t *testing.T) {
 		built := c.steps.build(t)
 		claimed := new(*built.state)
 		claimed.Index = 9
-		expect(t, name+": db", built.node.ClaimsRole(claimed, time.Now(), "db"), c.db)
-		expect(t, name+": admin", built.node.ClaimsRole(claimed, time.Now(), "admin"), c.admin)
+		assert.Equal(t, c.db, built.node.ClaimsRole(claimed, time.Now(), "db"), name+": db")
+		assert.Equal(t, c.admin, built.node.ClaimsRole(claimed, time.Now(), "admin"), name+": admin")
 	}
 }
 
@@ -173,9 +168,9 @@ func TestWhenARoleOpensAndClosesO2O10R6(t *testing.T) {
 		rs, done := table.over(spec.Ruleset{Claim: built.claim, Services: []spec.Service{db, web}}, built.input())
 		done()
 		db = rs.Services[0]
-		expect(t, name, outcome{table.all["db"].stage, !db.Own.Empty(), !db.Absent}, c.want)
-		expect(t, name+": answers ARP", db.Relay.Entry, c.want == serves)
-		expect(t, name+": another service", rs.Services[1], web)
+		assert.Equal(t, c.want, outcome{table.all["db"].stage, !db.Own.Empty(), !db.Absent}, name)
+		assert.Equal(t, c.want == serves, db.Relay.Entry, name+": answers ARP")
+		assert.Equal(t, web, rs.Services[1], name+": another service")
 	}
 }
 
@@ -185,17 +180,17 @@ func TestANewRoleResetsBeforeItOpensO2(t *testing.T) {
 		built := steps.build(t)
 		db := spec.Service{Name: "db", Single: true, Own: hashmode.Range(0, 0)}
 		rs, _ := built.node.table.over(spec.Ruleset{Services: []spec.Service{db}}, built.input())
-		expect(t, name+" is closed", rs.Services[0].Own.Empty(), true)
+		assert.True(t, rs.Services[0].Own.Empty(), name+" is closed")
 	}
 }
 
 func TestAFormerOwnerReportsOnlyWhenAllHasStoppedR4(t *testing.T) {
 	now := steps{byHook, givenAway}.build(t).input()
-	expect(t, "a former owner", now.next(kernelState{}, request{service: "db"}).formerOwnerAt, 9)
-	expect(t, "a claimant", now.next(kernelState{}, request{service: "db", wanted: true, nodeClaims: true}).formerOwnerAt, 0)
+	testenv.Equal(t, 9, now.next(kernelState{}, request{service: "db"}).formerOwnerAt, "a former owner")
+	testenv.Equal(t, 0, now.next(kernelState{}, request{service: "db", wanted: true, nodeClaims: true}).formerOwnerAt, "a claimant")
 	follower := now.next(kernelState{}, request{service: "admin"})
-	expect(t, "no former owner", follower.formerOwnerAt, 0)
-	expect(t, "it follows the hook's server", follower.hookStartsServer && follower.follows, true)
+	testenv.Equal(t, 0, follower.formerOwnerAt, "no former owner")
+	assert.True(t, follower.hookStartsServer && follower.follows, "it follows the hook's server")
 
 	for name, c := range map[string]struct {
 		change  func(*serviceRole)
@@ -210,7 +205,7 @@ func TestAFormerOwnerReportsOnlyWhenAllHasStoppedR4(t *testing.T) {
 	} {
 		p := &serviceRole{kernelState: kernelState{stage: idle}}
 		c.change(p)
-		expect(t, name, p.stopped(), c.stopped)
+		assert.Equal(t, c.stopped, p.stopped(), name)
 	}
 }
 
@@ -236,8 +231,8 @@ func TestWhichRolesALapseCutsO11(t *testing.T) {
 			return p.stage
 		}
 		built.node.CutRoles(time.Hour)
-		expect(t, name, apply(c.was), c.want)
-		expect(t, name+": it is cut only once", apply(serving), serving)
+		assert.Equal(t, c.want, apply(c.was), name)
+		assert.Equal(t, serving, apply(serving), name+": it is cut only once")
 	}
 }
 
@@ -245,9 +240,9 @@ func TestOnlyTheNamedRoleIsCutO11(t *testing.T) {
 	node := steps{withSurvive}.build(t).node
 	p := node.table.get("db")
 	node.CutRole("mail")
-	expect(t, "cut for another service", p.outdated, false)
+	assert.False(t, p.outdated, "cut for another service")
 	node.CutRole("db")
-	expect(t, "cut", p.outdated, true)
+	assert.True(t, p.outdated, "cut")
 }
 
 func TestAClaimRemembersThatItHasServedO11(t *testing.T) {
@@ -266,7 +261,7 @@ func TestAClaimRemembersThatItHasServedO11(t *testing.T) {
 		{"the claim is over", kernelState{stage: closed}, false},
 	} {
 		table.record(map[string]kernelState{"db": c.now}, built.input())
-		expect(t, c.name, table.get("db").servedByClaim, c.served)
+		assert.Equal(t, c.served, table.get("db").servedByClaim, c.name)
 	}
 }
 
@@ -293,6 +288,6 @@ func TestWhichRolesADoubtSuspendsO11(t *testing.T) {
 		db := spec.Service{Name: "db", Single: true, Own: hashmode.Range(0, 0)}
 		_, done := built.node.table.over(spec.Ruleset{Claim: built.claim, Services: []spec.Service{db}}, built.input())
 		done()
-		expect(t, name, outcome{r.stage, r.hasVIP}, c.want)
+		assert.Equal(t, c.want, outcome{r.stage, r.hasVIP}, name)
 	}
 }

@@ -5,6 +5,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+
 	"earshot/coordinator/protocol"
 	"earshot/hashmode"
 	"earshot/nft/spec"
@@ -28,8 +30,8 @@ func TestWhoseServerANewOwnerWaitsForO9(t *testing.T) {
 		"another node is the owner": {steps{byHook, longGrace, givenAway}, none, none},
 	} {
 		now := c.steps.build(t).input()
-		expect(t, name, now.predecessor("db", c.was), c.want)
-		expect(t, name+": a follower", now.predecessor("admin", c.was), c.want)
+		assert.Equal(t, c.want, now.predecessor("db", c.was), name)
+		assert.Equal(t, c.want, now.predecessor("admin", c.was), name+": a follower")
 	}
 }
 
@@ -52,7 +54,7 @@ func TestARoleOpensOnlyAfterItsPredecessorO9(t *testing.T) {
 		db := spec.Service{Name: "db", Single: true, Own: hashmode.Range(0, 0)}
 		_, done := table.over(spec.Ruleset{Services: []spec.Service{db}}, built.input())
 		done()
-		expect(t, name, p.stage, c.want)
+		assert.Equal(t, c.want, p.stage, name)
 	}
 }
 
@@ -93,8 +95,8 @@ func TestHowLongAPredecessorIsAskedO9(t *testing.T) {
 			ctx, cancel := context.WithTimeout(s.t.Context(), time.Minute)
 			defer cancel()
 			s.awaitPredecessor(ctx, "db", s.role, s.role.predecessor)
-			expect(s.t, "asks on for", time.Since(change), c.want)
-			expect(s.t, "still waits", s.role.waitsFor(s.role.kernelState), c.moves)
+			assert.Equal(s.t, c.want, time.Since(change), "asks on for")
+			assert.Equal(s.t, c.moves, s.role.waitsFor(s.role.kernelState), "still waits")
 		})
 	}
 }
@@ -116,7 +118,7 @@ func TestWhatAPredecessorAnswersO9R8(t *testing.T) {
 		node := steps{}.build(t).node
 		node.table.all["db"] = c.role
 		stopped, err := node.ServerStopped(t.Context(), "db")
-		expect(t, name, stopped, c.stopped)
-		expect(t, name+": error", err, c.err)
+		assert.Equal(t, c.stopped, stopped, name)
+		assert.Equal(t, c.err, err, name+": error")
 	}
 }

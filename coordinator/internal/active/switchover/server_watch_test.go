@@ -8,6 +8,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"earshot/coordinator/health"
 	"earshot/coordinator/protocol"
 	"earshot/internal/cause"
@@ -38,7 +41,7 @@ func TestWhenAServerGivesTheRoleAwayR7(t *testing.T) {
 		"it never passes, like all others": {serverFacts{check: serverSick, listens: true, late: true, standbys: 1}, warnOfServer},
 		"one standby has not tried":        {serverFacts{check: serverSick, listens: true, late: true, standbys: 2, untried: 1}, giveUpServer},
 	} {
-		expect(t, name, c.server.action(), c.want)
+		assert.Equal(t, c.want, c.server.action(), name)
 	}
 }
 
@@ -46,27 +49,27 @@ func TestANodeIsStartingUntilItsServerPassesR7(t *testing.T) {
 	withHook(t, "it comes up", nil, func(s *hookScene) {
 		s.check("db", serverDead)
 		s.become(true)
-		expect(s.t, "before", s.report(), protocol.Role{Pending: true})
+		assert.Equal(s.t, protocol.Role{Pending: true}, s.report(), "before")
 		s.renewals = 0
 		s.check("db", serverPasses)
-		expect(s.t, "after", s.report(), protocol.Role{})
-		expect(s.t, "the leader is told once", s.renewals, 1)
+		assert.Equal(s.t, protocol.Role{}, s.report(), "after")
+		assert.Equal(s.t, 1, s.renewals, "the leader is told once")
 		s.check("db", serverDead)
-		expect(s.t, "it dies", s.gaveUp(), true)
-		expect(s.t, "its start had failed", s.report().StartFailed, false)
+		assert.True(s.t, s.gaveUp(), "it dies")
+		assert.False(s.t, s.report().StartFailed, "its start had failed")
 	})
 	withHook(t, "it never does", nil, func(s *hookScene) {
 		s.check("db", serverDead)
 		s.become(true)
 		s.pass(startLimit - time.Second)
-		expect(s.t, "given up early", s.gaveUp(), false)
+		assert.False(s.t, s.gaveUp(), "given up early")
 		s.pass(time.Second)
-		expect(s.t, "given up", s.gaveUp(), true)
+		assert.True(s.t, s.gaveUp(), "given up")
 		s.pass(time.Minute)
-		expect(s.t, "given up twice", s.gaveUp(), false)
-		expect(s.t, "after the hold-down", s.report().StartFailed, true)
+		assert.False(s.t, s.gaveUp(), "given up twice")
+		assert.True(s.t, s.report().StartFailed, "after the hold-down")
 		s.Readiness.EndHoldDowns()
-		expect(s.t, "after earshot in", s.report().StartFailed, false)
+		assert.False(s.t, s.report().StartFailed, "after earshot in")
 	})
 	withHook(t, "it only stays until a standby returns", steps{peerDead}, func(s *hookScene) {
 		s.check("db", serverSick)
@@ -74,29 +77,27 @@ func TestANodeIsStartingUntilItsServerPassesR7(t *testing.T) {
 		s.pass(startLimit)
 		s.Store.State().Nodes["b"] = cluster.Node{Name: "b"}
 		s.settle()
-		expect(s.t, "its start has failed", s.report().StartFailed, true)
+		assert.True(s.t, s.report().StartFailed, "its start has failed")
 	})
 	withHook(t, "the node has no address", nil, func(s *hookScene) {
 		s.become(true)
 		s.role.hasVIP = false
 		s.check("db", serverDead)
-		expect(s.t, "given up", s.gaveUp(), false)
-		expect(s.t, "the checks run", s.checks, false)
+		assert.False(s.t, s.gaveUp(), "given up")
+		assert.False(s.t, s.checks, "the checks run")
 	})
 	withHook(t, "no hook starts it", nil, func(s *hookScene) {
 		s.Hook = nil
 		s.check("db", serverDead)
 		s.become(true)
-		expect(s.t, "given up at once", s.gaveUp(), true)
+		assert.True(s.t, s.gaveUp(), "given up at once")
 	})
 }
 
 // The check socket ignores loopback, so this server looks like one in a container.
 func TestWithoutACheckAServerAtTheFirstPortCountsR7(t *testing.T) {
 	listener, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	defer listener.Close()
 	atListener := func(c *roleCase) {
 		c.db.Address = netip.MustParsePrefix("127.0.0.1/8")
@@ -109,12 +110,12 @@ func TestWithoutACheckAServerAtTheFirstPortCountsR7(t *testing.T) {
 		for range 50 {
 			s.pass(ServerPoll)
 		}
-		expect(s.t, "starting", s.report().Pending, false)
+		assert.False(s.t, s.report().Pending, "starting")
 		s.become(false)
 		for range 5 {
 			s.pass(time.Second)
 			verdict, _ := s.Readiness.Server("db")
-			expect(s.t, "the verdict that the next server begins with", verdict.State, health.Unknown)
+			assert.Equal(s.t, health.Unknown, verdict.State, "the verdict that the next server begins with")
 		}
 	})
 }
@@ -139,8 +140,8 @@ func TestAFaultThatNoStandbyWouldMendOnlyWarnsR7(t *testing.T) {
 			s.check("db", serverSick)
 			s.become(true)
 			s.pass(startLimit)
-			expect(s.t, "given up", s.gaveUp(), !c.warns)
-			expect(s.t, "warns", warns(s.node, warning.FallbackOnly, "db"), c.warns)
+			assert.Equal(s.t, !c.warns, s.gaveUp(), "given up")
+			assert.Equal(s.t, c.warns, warns(s.node, warning.FallbackOnly, "db"), "warns")
 		})
 	}
 }
@@ -163,8 +164,8 @@ func TestAFollowerThatHasNeverPassedOnlyWarnsO10(t *testing.T) {
 			for _, v := range c.results {
 				s.check("admin", v)
 			}
-			expect(s.t, "given up", s.gaveUp(), c.givesUp)
-			expect(s.t, "warns", warns(s.node, warning.FallbackOnly, "admin"), c.warns)
+			assert.Equal(s.t, c.givesUp, s.gaveUp(), "given up")
+			assert.Equal(s.t, c.warns, warns(s.node, warning.FallbackOnly, "admin"), "warns")
 		})
 	}
 	withHook(t, "its check is removed, and a wrong one added", nil, func(s *hookScene) {
@@ -173,7 +174,7 @@ func TestAFollowerThatHasNeverPassedOnlyWarnsO10(t *testing.T) {
 		delete(s.verdicts, "admin")
 		s.settle()
 		s.check("admin", serverDead)
-		expect(s.t, "given up", s.gaveUp(), false)
+		assert.False(s.t, s.gaveUp(), "given up")
 	})
 }
 
@@ -197,7 +198,7 @@ func TestTheStatusWarnsUntilTheOldServerHasStoppedR8(t *testing.T) {
 		p := node.table.get("db")
 		p.hookStartsServer, p.reached, p.target = true, hookRole{true, 1}, hookRole{false, 2}
 		c.change(p)
-		expect(t, name, warns(node, warning.StopPending, "db"), c.warns)
+		assert.Equal(t, c.warns, warns(node, warning.StopPending, "db"), name)
 	}
 }
 

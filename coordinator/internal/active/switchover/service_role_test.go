@@ -5,6 +5,8 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+
 	"earshot/hashmode"
 	"earshot/nft/spec"
 	"earshot/raftstore/cluster"
@@ -14,9 +16,9 @@ func TestARoleBeginsWithWhatTheKernelHasO2(t *testing.T) {
 	bucket := hashmode.Range(0, 0)
 	now := applyInput{installed: Installed{Open: map[string]hashmode.Set{"open": bucket}}}
 	now.installed.Ruleset.Services = []spec.Service{{Name: "draining", Draining: bucket}, {Name: "standby"}}
-	expect(t, "open", now.initialState("open"), kernelState{stage: serving, hasVIP: true})
-	expect(t, "draining", now.initialState("draining"), kernelState{stage: closed, hasVIP: true})
-	expect(t, "standby", now.initialState("standby"), kernelState{stage: reset})
+	assert.Equal(t, kernelState{stage: serving, hasVIP: true}, now.initialState("open"), "open")
+	assert.Equal(t, kernelState{stage: closed, hasVIP: true}, now.initialState("draining"), "draining")
+	assert.Equal(t, kernelState{stage: reset}, now.initialState("standby"), "standby")
 }
 
 // entering returns the role of db after the kernel has taken a new state.
@@ -51,8 +53,8 @@ func TestTheRoleFollowsTheKernelR3R6(t *testing.T) {
 		"it is cut, and is to open":   {was: isActive, now: opening, leased: true, want: stops},
 	} {
 		p := entering(serviceRole{target: c.was}, c.now, c.leased)
-		expect(t, name, p.target, c.want)
-		expect(t, name+": its server runs on for a while", !p.leaseLostAt.IsZero(), c.leaseLost)
+		assert.Equal(t, c.want, p.target, name)
+		assert.Equal(t, c.leaseLost, !p.leaseLostAt.IsZero(), name+": its server runs on for a while")
 	}
 }
 
@@ -62,22 +64,22 @@ func TestALapseCountsFromItsBeginningR6(t *testing.T) {
 		p.loseLease()
 		time.Sleep(time.Second)
 		p.loseLease()
-		expect(t, "without a lease for", time.Since(p.leaseLostAt), time.Second)
+		assert.Equal(t, time.Second, time.Since(p.leaseLostAt), "without a lease for")
 	})
 }
 
 func TestWhatARoleRemembersO2O11(t *testing.T) {
 	open, shut := kernelState{stage: serving, hasVIP: true}, kernelState{stage: closed}
 	fresh := serviceRole{kernelState: kernelState{stage: reset, removed: true}}
-	expect(t, "resets that end during the write", entering(serviceRole{kernelState: kernelState{stage: reset}}, shut, true).stage, reset)
-	expect(t, "a new role has reset nothing", entering(fresh, shut, true).stage, closed)
-	expect(t, "a cut that comes during the write", entering(serviceRole{outdated: true}, open, true).outdated, true)
+	assert.Equal(t, reset, entering(serviceRole{kernelState: kernelState{stage: reset}}, shut, true).stage, "resets that end during the write")
+	assert.Equal(t, closed, entering(fresh, shut, true).stage, "a new role has reset nothing")
+	assert.True(t, entering(serviceRole{outdated: true}, open, true).outdated, "a cut that comes during the write")
 
 	inherited := entering(fresh, open, true)
-	expect(t, "the last process has started the server", inherited.alreadyRuns, true)
-	expect(t, "until it is stopped", entering(*inherited, shut, true).alreadyRuns, false)
-	expect(t, "a standby has not", entering(serviceRole{kernelState: kernelState{stage: idle}}, open, true).alreadyRuns, false)
-	expect(t, "nor a closed role", entering(fresh, kernelState{stage: closed, stopDelay: time.Second}, false).alreadyRuns, false)
+	assert.True(t, inherited.alreadyRuns, "the last process has started the server")
+	assert.False(t, entering(*inherited, shut, true).alreadyRuns, "until it is stopped")
+	assert.False(t, entering(serviceRole{kernelState: kernelState{stage: idle}}, open, true).alreadyRuns, "a standby has not")
+	assert.False(t, entering(fresh, kernelState{stage: closed, stopDelay: time.Second}, false).alreadyRuns, "nor a closed role")
 }
 
 func TestAServerStopsWithItsRoleUnlessAllNodesServe(t *testing.T) {
@@ -94,7 +96,7 @@ func TestAServerStopsWithItsRoleUnlessAllNodesServe(t *testing.T) {
 		p := &serviceRole{target: hookRole{true, 1}}
 		table := roleTable{all: map[string]*serviceRole{c.service: p}}
 		table.record(map[string]kernelState{}, c.steps.build(t).input())
-		expect(t, name, p.target, c.want)
+		assert.Equal(t, c.want, p.target, name)
 	}
 }
 
@@ -106,6 +108,6 @@ func TestOnlyANodeWithALeaseHasTheAddressO1R2(t *testing.T) {
 		a.table.get("db").kernelState = kernelState{stage: idle}
 		db := spec.Service{Name: "db", Single: true, Own: hashmode.Range(0, 0)}
 		rs, _ := a.Over(built.state, spec.Ruleset{Services: []spec.Service{db}}, Installed{})
-		expect(t, "the address is absent", rs.Services[0].Absent, left == 0)
+		assert.Equal(t, left == 0, rs.Services[0].Absent, "the address is absent")
 	}
 }

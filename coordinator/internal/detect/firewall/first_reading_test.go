@@ -4,6 +4,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+
 	"earshot/raftstore/cluster"
 )
 
@@ -23,11 +25,11 @@ func TestTheFirstLeaseWaitsForTheFirstReadingF1(t *testing.T) {
 			m.cluster.Services, m.readTakes = nil, takes
 			m.start()
 			pass(aWhile)
-			m.want("waits without services", m.Pending(), false)
-			m.with(func() { m.want("verdicts without services", m.verdicts, 0) })
+			assert.False(m.t, m.Pending(), "waits without services")
+			m.with(func() { assert.Equal(m.t, 0, m.verdicts, "verdicts without services") })
 			m.commit(func(st *cluster.State) { st.Services = services })
-			m.want("waits", m.waits(), min(takes, time.Second))
-			m.want("has a verdict", m.verdicts == 1, takes < time.Second)
+			assert.Equal(m.t, min(takes, time.Second), m.waits(), "waits")
+			assert.Equal(m.t, takes < time.Second, m.verdicts == 1, "has a verdict")
 		})
 	}
 }

@@ -7,13 +7,14 @@ import (
 	"log/slog"
 	"maps"
 	"net/netip"
-	"reflect"
 	"slices"
 	"strings"
 	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/stretchr/testify/assert"
 
 	"earshot/coordinator/coordtest"
 	"earshot/internal/cause"
@@ -92,8 +93,8 @@ func (m *machine) start() (stop func()) {
 	go func() { done <- m.Run(ctx) }()
 	stop = sync.OnceFunc(func() {
 		cancel()
-		m.want("error of Run", <-done, nil)
-		m.with(func() { m.want("watches after its end", m.notify != nil, false) })
+		assert.NoError(m.t, <-done, "error of Run")
+		m.with(func() { assert.False(m.t, m.notify != nil, "watches after its end") })
 	})
 	m.t.Cleanup(stop)
 	synctest.Wait()
@@ -104,13 +105,6 @@ func (m *machine) with(do func()) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	do()
-}
-
-func (m *machine) want(what string, got, want any) {
-	m.t.Helper()
-	if !reflect.DeepEqual(got, want) {
-		m.t.Errorf("%s: %v, want %v", what, got, want)
-	}
 }
 
 func pass(d time.Duration) {
@@ -156,7 +150,7 @@ func (m *machine) shows() string {
 // tells returns what a peer gets.
 func (m *machine) tells() string {
 	report, err := m.Answer(m.t.Context(), struct{}{})
-	m.want("error of the answer", err, nil)
+	assert.NoError(m.t, err, "error of the answer")
 	data, _ := json.Marshal(report)
 	return string(data)
 }
@@ -183,7 +177,7 @@ func (m *machine) addresses(st *cluster.State) []spec.Address {
 }
 
 func (m *machine) yield(source cause.Source, faults cause.Faults) {
-	m.want("source", source, cause.FromFirewall)
+	assert.Equal(m.t, cause.FromFirewall, source, "source")
 	m.with(func() {
 		m.yielded = faults
 		m.yields++

@@ -9,6 +9,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+
 	"earshot/coordinator/protocol"
 	"earshot/internal/cause"
 	"earshot/internal/obstacle"
@@ -28,28 +30,28 @@ var closesUDP = peer{report: Report{Read: true, Closed: map[string][]string{"dns
 
 func TestANodeYieldsUntilItsFirewallIsRepairedF1F2(t *testing.T) {
 	onMachine(t, "a lasting fault", func(m *machine) {
-		m.want("report before the first reading", m.tells(), `{}`)
-		m.want("before the first reading", m.shows(), "")
+		assert.Equal(m.t, `{}`, m.tells(), "report before the first reading")
+		assert.Equal(m.t, "", m.shows(), "before the first reading")
 		m.start()
 		for range 2 {
 			pass(aWhile)
-			m.want("report while it is open", m.tells(), tellsOpen)
+			assert.Equal(m.t, tellsOpen, m.tells(), "report while it is open")
 			m.load(closed("udp/53"))
 			pass(200 * ms)
-			m.want("report", m.tells(), tellsClosed)
+			assert.Equal(m.t, tellsClosed, m.tells(), "report")
 			pass(1500 * ms)
-			m.want("it may be a reload", m.shows(), "failing")
+			assert.Equal(m.t, "failing", m.shows(), "it may be a reload")
 			pass(100 * ms)
 			reasons := cause.Faults{"dns": {Cause: cause.Firewall, Text: cause.FirewallText + "ufw blocks udp/53: allow it"}}
-			m.with(func() { m.want("reasons", m.yielded, reasons) })
+			m.with(func() { assert.Equal(m.t, reasons, m.yielded, "reasons") })
 			pass(aWhile)
-			m.want("it lasts", m.shows(), "yields failing")
+			assert.Equal(m.t, "yields failing", m.shows(), "it lasts")
 			m.load(nil)
 			pass(200 * ms)
-			m.want("after the repair", m.shows(), "")
+			assert.Equal(m.t, "", m.shows(), "after the repair")
 		}
-		m.want("first verdicts", m.verdicts, 1)
-		m.want("log", m.log.String(), "")
+		assert.Equal(m.t, 1, m.verdicts, "first verdicts")
+		assert.Equal(m.t, "", m.log.String(), "log")
 	})
 	onMachine(t, "a reload beside a lasting NOTRACK", func(m *machine) {
 		m.obstacles = closed("udp/53")
@@ -59,26 +61,26 @@ func TestANodeYieldsUntilItsFirewallIsRepairedF1F2(t *testing.T) {
 		pass(1400 * ms)
 		m.load(nil)
 		pass(aWhile)
-		m.want("calls of Yield", m.yields, 0)
+		assert.Equal(m.t, 0, m.yields, "calls of Yield")
 	})
 	onMachine(t, "the service leaves the node", func(m *machine) {
 		m.obstacles = closed("udp/53")
 		m.start()
-		m.want("at the start", m.shows(), "yields failing")
+		assert.Equal(m.t, "yields failing", m.shows(), "at the start")
 		m.load(closed("udp/53"))
 		pass(200 * ms)
-		m.want("at the next reading", m.shows(), "yields failing")
+		assert.Equal(m.t, "yields failing", m.shows(), "at the next reading")
 		m.reads(0)
 		m.define(func(v *cluster.Service) { v.Nodes = []string{"b"} })
-		m.want("readings without a port", len(m.reads(aWhile)), 0)
-		m.want("without the service", m.shows(), "")
+		assert.Equal(m.t, 0, len(m.reads(aWhile)), "readings without a port")
+		assert.Equal(m.t, "", m.shows(), "without the service")
 	})
 	onMachine(t, "the log has the yield", func(m *machine) {
 		m.cluster.Nodes["a"] = cluster.Node{NotReady: map[string]string{"dns": cause.FirewallText}}
 		m.start()
 		m.load(closed("udp/53"))
 		pass(200 * ms)
-		m.want("at the first sight", m.shows(), "yields failing")
+		assert.Equal(m.t, "yields failing", m.shows(), "at the first sight")
 	})
 }
 
@@ -114,8 +116,8 @@ func TestWhatThePeersAnswersDecideF2F3(t *testing.T) {
 				m.with(func() { m.b = answer })
 				pass(aWhile)
 			}
-			m.want("it shows", m.shows(), c.want)
-			m.want("it has asked", m.called, map[string]bool{listenB: true})
+			assert.Equal(m.t, c.want, m.shows(), "it shows")
+			assert.Equal(m.t, map[string]bool{listenB: true}, m.called, "it has asked")
 		})
 	}
 }
@@ -134,9 +136,9 @@ func TestAnAnswerEndsWithItsFaultF2S21(t *testing.T) {
 			m.with(func() { m.servers, m.b = closed("udp/53"), peer{hangs: true} })
 			m.load(closed("udp/53"))
 			pass(200 * ms)
-			m.want("while it asks", m.shows(), "failing")
+			assert.Equal(m.t, "failing", m.shows(), "while it asks")
 			pass(aWhile)
-			m.want("without an answer", m.shows(), "yields failing")
+			assert.Equal(m.t, "yields failing", m.shows(), "without an answer")
 		})
 	}
 }
@@ -171,8 +173,8 @@ func TestWhatServersAndClientsSayOfAnObstacleF2F3(t *testing.T) {
 			}
 			m.start()
 			pass(aWhile)
-			m.want("it shows", m.shows(), c.shows)
-			m.want("it tells", m.tells(), c.tells)
+			assert.Equal(m.t, c.shows, m.shows(), "it shows")
+			assert.Equal(m.t, c.tells, m.tells(), "it tells")
 		})
 	}
 }
@@ -183,10 +185,10 @@ func TestANodeDoesNotYieldToAPeerThatIsGoneF2(t *testing.T) {
 		m.obstacles = closed("udp/53")
 		m.start()
 		pass(aWhile)
-		m.want("beside its peer", len(m.yielded), 1)
+		assert.Equal(m.t, 1, len(m.yielded), "beside its peer")
 		m.with(func() { m.alone = true })
 		pass(aWhile)
-		m.want("alone", len(m.yielded), 0)
+		assert.Equal(m.t, 0, len(m.yielded), "alone")
 	})
 }
 
@@ -202,17 +204,17 @@ func TestANodeWithAHookIsJudgedWhenItIsActiveF4(t *testing.T) {
 			pass(aWhile)
 			m.with(func() { begin(m, true) })
 			pass(1400 * ms)
-			m.want("the port may open in a moment", m.shows(), "failing")
+			assert.Equal(m.t, "failing", m.shows(), "the port may open in a moment")
 			pass(aWhile)
-			m.want("it has not", m.shows(), "yields failing")
+			assert.Equal(m.t, "yields failing", m.shows(), "it has not")
 			m.with(func() { m.awaitsHook = true })
 			pass(aWhile)
-			m.want("the role has gone", m.shows(), "yields failing")
+			assert.Equal(m.t, "yields failing", m.shows(), "the role has gone")
 			m.load(nil)
 			pass(aWhile)
 			m.load(closed("udp/53"))
 			pass(aWhile)
-			m.want("after a repair, it is a standby like any other", m.shows(), "")
+			assert.Equal(m.t, "", m.shows(), "after a repair, it is a standby like any other")
 		})
 	}
 	onMachine(t, "an older agent has yielded as a standby", func(m *machine) {
@@ -220,7 +222,7 @@ func TestANodeWithAHookIsJudgedWhenItIsActiveF4(t *testing.T) {
 		m.obstacles, m.awaitsHook = closed("udp/53"), true
 		m.start()
 		pass(aWhile)
-		m.want("it shows", m.shows(), "")
+		assert.Equal(m.t, "", m.shows(), "it shows")
 	})
 }
 
@@ -231,9 +233,9 @@ func TestAReloadCountsOnlyIfItHangsF1(t *testing.T) {
 		m.obstacles = loading
 		m.start()
 		pass(29 * time.Second)
-		m.want("while it may end", m.shows(), "")
+		assert.Equal(m.t, "", m.shows(), "while it may end")
 		pass(2 * time.Second)
-		m.want("it hangs", m.shows(), "yields failing")
+		assert.Equal(m.t, "yields failing", m.shows(), "it hangs")
 	})
 	onMachine(t, "it ends with a closed port", func(m *machine) {
 		m.start()
@@ -241,9 +243,9 @@ func TestAReloadCountsOnlyIfItHangsF1(t *testing.T) {
 		pass(aWhile)
 		m.load(closed("udp/53"))
 		pass(time.Second)
-		m.want("at first", m.shows(), "failing")
+		assert.Equal(m.t, "failing", m.shows(), "at first")
 		pass(time.Second)
-		m.want("it lasts", m.shows(), "yields failing")
+		assert.Equal(m.t, "yields failing", m.shows(), "it lasts")
 	})
 }
 
@@ -274,7 +276,7 @@ func TestOpenConnectionsKeepAClosedPortUntilAClientFailsF4(t *testing.T) {
 			c.change(m)
 			m.start()
 			pass(aWhile)
-			m.want("it shows", m.shows(), c.want)
+			assert.Equal(m.t, c.want, m.shows(), "it shows")
 		})
 	}
 }
@@ -299,9 +301,9 @@ func TestAScriptGetsLongerBesideTheConnectionsOfARoleF1(t *testing.T) {
 			rules[0].SparesOpen = c.sparesOpen
 			m.load(rules)
 			pass(c.want)
-			m.want("before that time", m.shows(), "failing")
+			assert.Equal(m.t, "failing", m.shows(), "before that time")
 			pass(3 * busyStep)
-			m.want("after it", m.shows(), "yields failing")
+			assert.Equal(m.t, "yields failing", m.shows(), "after it")
 		})
 	}
 }
@@ -311,8 +313,8 @@ func TestTheWarningNamesAPortThatIsSureToFailF3(t *testing.T) {
 		m.obstacles, m.b = closed("tcp/53", "udp/53"), peer{}
 		m.obstacles[0].AdmitsNodes = true
 		m.start()
-		m.want("subject", m.Warnings()[0].Subject, "dns")
-		m.want("text", m.Warnings()[0].Text, "service dns: ufw blocks udp/53, so this node's clients get no answer: allow it")
+		assert.Equal(m.t, "dns", m.Warnings()[0].Subject, "subject")
+		assert.Equal(m.t, "service dns: ufw blocks udp/53, so this node's clients get no answer: allow it", m.Warnings()[0].Text, "text")
 	})
 	for want, ports := range map[string][]string{
 		"service dns: ufw blocks udp/53, so this node's clients get no answer: allow it": {"tcp/53", "udp/53"},
@@ -322,7 +324,7 @@ func TestTheWarningNamesAPortThatIsSureToFailF3(t *testing.T) {
 			m.obstacles, m.b, m.connected = closed(ports...), peer{}, true
 			m.obstacles[0].SparesOpen = true
 			m.start()
-			m.want("text", m.Warnings()[0].Text, want)
+			assert.Equal(m.t, want, m.Warnings()[0].Text, "text")
 		})
 	}
 }
@@ -338,7 +340,7 @@ func TestAClosedPortWithoutAServerLetsTheMonitorRestF4(t *testing.T) {
 		}
 		m.start()
 		pass(time.Minute)
-		m.with(func() { m.want("more than two steps in a second", steps > 120, false) })
+		m.with(func() { assert.False(m.t, steps > 120, "more than two steps in a second") })
 	})
 }
 
@@ -347,9 +349,9 @@ func TestWhenTheFirewallIsReadF1(t *testing.T) {
 		first := m.cluster
 		m.cluster = &cluster.State{}
 		m.start()
-		m.want("report without a reading", m.tells(), `{}`)
+		assert.Equal(m.t, `{}`, m.tells(), "report without a reading")
 		m.with(func() { m.cluster = first })
-		m.want("readings", len(m.reads(400*ms)), 1)
+		assert.Equal(m.t, 1, len(m.reads(400*ms)), "readings")
 	})
 	onMachine(t, "after a change of the query", func(m *machine) {
 		m.cluster.Nodes["c"] = cluster.Node{Listen: "[fe80::3%eth0]:7440"}
@@ -357,15 +359,15 @@ func TestWhenTheFirewallIsReadF1(t *testing.T) {
 		m.start()
 		first := obstacle.Query{Nodes: []netip.Addr{netip.MustParseAddr("192.0.2.1"), netip.MustParseAddr("192.0.2.2"), netip.MustParseAddr("fe80::3")}}
 		first.Add("dns", netip.MustParseAddr("192.0.2.20"), "eth0", []string{"tcp/53", "udp/53"})
-		m.want("the first minute", m.reads(time.Minute), []obstacle.Query{first})
+		assert.Equal(m.t, []obstacle.Query{first}, m.reads(time.Minute), "the first minute")
 
 		m.commit(func(*cluster.State) {})
-		m.want("another entry in the log", len(m.reads(2*time.Second)), 0)
+		assert.Equal(m.t, 0, len(m.reads(2*time.Second)), "another entry in the log")
 		m.commit(func(st *cluster.State) { delete(st.Nodes, "c") })
-		m.want("other nodes", len(m.reads(2*time.Second)), 1)
+		assert.Equal(m.t, 1, len(m.reads(2*time.Second)), "other nodes")
 		m.with(func() { m.ifname = "eth1" })
-		m.want("another interface, at once", len(m.reads(aWhile)), 0)
-		m.want("and after ten seconds", len(m.reads(aWhile)), 1)
+		assert.Equal(m.t, 0, len(m.reads(aWhile)), "another interface, at once")
+		assert.Equal(m.t, 1, len(m.reads(aWhile)), "and after ten seconds")
 	})
 	onMachine(t, "once after a burst of changes", func(m *machine) {
 		m.start()
@@ -374,35 +376,35 @@ func TestWhenTheFirewallIsReadF1(t *testing.T) {
 			m.load(nil)
 			pass(10 * ms)
 		}
-		m.want("readings", len(m.reads(aWhile)), 1)
+		assert.Equal(m.t, 1, len(m.reads(aWhile)), "readings")
 	})
 	onMachine(t, "after a change during a reading", func(m *machine) {
 		m.readTakes = 100 * ms
 		m.start()
 		m.load(nil)
-		m.want("readings", len(m.reads(400*ms)), 2)
+		assert.Equal(m.t, 2, len(m.reads(400*ms)), "readings")
 	})
 	onMachine(t, "within its share of the CPU", func(m *machine) {
 		m.readTakes, m.readCPU = 7*time.Second, 7*time.Second // 2 % of 350 s, of which the window gives 300
 		m.start()
 		m.load(nil)
-		m.want("readings", len(m.reads(49999*ms)), 1)
-		m.want("further ones", len(m.reads(ms)), 1)
+		assert.Equal(m.t, 1, len(m.reads(49999*ms)), "readings")
+		assert.Equal(m.t, 1, len(m.reads(ms)), "further ones")
 	})
 	onMachine(t, "a minute after a failure", func(m *machine) {
 		m.readTakes, m.readError = aWhile, errors.ErrUnsupported
 		stop := m.start()
-		m.want("readings", len(m.reads(119*time.Second)), 2)
-		m.want("report", m.tells(), `{}`)
+		assert.Equal(m.t, 2, len(m.reads(119*time.Second)), "readings")
+		assert.Equal(m.t, `{}`, m.tells(), "report")
 		m.with(func() { m.readError = nil })
-		m.want("further ones", len(m.reads(aWhile)), 1)
-		m.want("after a success", len(m.reads(2*time.Minute)), 0)
-		m.want("report after a success", m.tells(), tellsOpen)
+		assert.Equal(m.t, 1, len(m.reads(aWhile)), "further ones")
+		assert.Equal(m.t, 0, len(m.reads(2*time.Minute)), "after a success")
+		assert.Equal(m.t, tellsOpen, m.tells(), "report after a success")
 
 		m.with(func() { m.readTakes = time.Hour })
 		m.load(nil)
 		pass(aWhile)
 		stop()
-		m.want("warnings in the log", strings.Count(m.log.String(), "level=WARN"), 1)
+		assert.Equal(m.t, 1, strings.Count(m.log.String(), "level=WARN"), "warnings in the log")
 	})
 }
