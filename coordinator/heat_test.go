@@ -13,6 +13,7 @@ import (
 	"earshot/coordinator/coordtest"
 	"earshot/coordinator/protocol"
 	"earshot/hashmode"
+	"earshot/internal/devtools/testenv"
 	"earshot/nft/spec"
 	"earshot/raftstore/cluster"
 )
@@ -90,6 +91,7 @@ func (p *troupe) use() map[string]float64 {
 // The leader evens out a skewed load, within the bound, and what it has
 // shifted stays, through an election and a node's absence, too.
 func TestLeaderEvensOutASkewedLoad(t *testing.T) {
+	testenv.Slow(t)
 	synctest.Test(t, func(t *testing.T) {
 		p := performByLoad(t, hotThird)
 		defer p.stop()

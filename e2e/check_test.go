@@ -142,6 +142,7 @@ func TestCheckIsContentWithAStealthMAC(t *testing.T) {
 // Several checks at once share the agent with a move. `make race` runs this with an agent that was
 // built with -race.
 func TestChecksAtOnce(t *testing.T) {
+	testenv.Race(t)
 	t.Parallel()
 	l := newCluster(t, lab.Options{Nodes: 2, Lease: 3 * time.Second, Services: webAndEcho(string(hashmode.SourceIP))})
 	n := l.Nodes[0]

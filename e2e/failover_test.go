@@ -7,6 +7,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"earshot/e2e/load"
+	"earshot/internal/devtools/testenv"
 )
 
 // takeOverLimit is how long clients of a dead node may wait on a busy machine. The others wait
@@ -18,6 +19,7 @@ const takeOverLimit = 10 * time.Second
 // buckets over. Every new connection is answered once, late at worst, and not by the dead node
 // after its lease.
 func TestOthersTakeOverFromADeadNode(t *testing.T) {
+	testenv.Smoke(t)
 	t.Parallel()
 	l := threeNodes(t)
 	w := watch(t, l)

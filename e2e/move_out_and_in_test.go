@@ -9,11 +9,13 @@ import (
 
 	"earshot/e2e/lab"
 	"earshot/e2e/load"
+	"earshot/internal/devtools/testenv"
 )
 
 // I1, I3: each node is taken out and brought back under 500 new connections a second and 100 open
 // ones. No request fails, none is answered twice, and only buckets of that node move.
 func TestOutAndInBreakNoConnection(t *testing.T) {
+	testenv.Smoke(t)
 	rounds := 1
 	if inFull(t) {
 		rounds = 3

@@ -9,6 +9,7 @@ import (
 
 	"earshot/coordinator/protocol"
 	"earshot/hashmode"
+	"earshot/internal/devtools/testenv"
 )
 
 // model is a service under load. Proxies of very different size, each in one bucket, open flows
@@ -180,6 +181,7 @@ func (w *model) checkBound(t *testing.T) {
 
 // Under a load that stays the same, and without noise, the moves end, and no bucket moves twice.
 func TestMovesOfASteadyLoadEnd(t *testing.T) {
+	testenv.Slow(t)
 	for seed := range uint64(50) {
 		w := newModel(seed, 2+int(seed%6), 64<<(seed%5), 100, 0.5+float64(seed%4)/4, 10000, float64(seed%3))
 		quiet := 0

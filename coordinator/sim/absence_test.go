@@ -7,6 +7,7 @@ import (
 
 	"earshot/coordinator/api"
 	"earshot/hashmode"
+	"earshot/internal/devtools/testenv"
 	"earshot/nft/spec"
 	"earshot/raftstore/cluster"
 )
@@ -136,6 +137,7 @@ func (w *world) datagrams(buckets hashmode.Set) (lost func() int) {
 
 // The agent of a node with draining buckets is away. The new owners serve new UDP flows, and leave it the old ones.
 func TestNewFlowsNeedNoAgentOfTheFormerOwnerP34(t *testing.T) {
+	testenv.Smoke(t)
 	for name, end := range map[string]func(*world, *node){
 		"stop": func(_ *world, n *node) { n.halt() },
 		"restart in a drain": func(w *world, n *node) {

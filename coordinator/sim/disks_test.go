@@ -145,6 +145,7 @@ func TestServingNeedsNoDiskP5P10(t *testing.T) {
 
 // The proof that a leader commits once a minute at rest fails, and nothing happens.
 func TestDisksHangForMinutesP10(t *testing.T) {
+	testenv.Smoke(t)
 	once(t, 3, func(w *world) {
 		w.undisturbed("all disks hang", func() {
 			defer spoil(w.all(), hungDisk)()
@@ -156,6 +157,7 @@ func TestDisksHangForMinutesP10(t *testing.T) {
 // A node is silent for a while and cannot be declared dead, because all disks hang. It answers again as soon
 // as it is heard, and the leader does not give way to voters that can do no better.
 func TestANodeReturnsWhileAllDisksHangP10(t *testing.T) {
+	testenv.Smoke(t)
 	once(t, 5, func(w *world) {
 		defer spoil(w.all(), hungDisk)()
 		w.checker.expect("a node is stopped", 0)
@@ -169,6 +171,7 @@ func TestANodeReturnsWhileAllDisksHangP10(t *testing.T) {
 // The leader is cut off for a moment while all disks hang. Raft steps down and can elect nobody, but the
 // voters still confirm the old term.
 func TestLeasesOutlastRaftsLeadP2(t *testing.T) {
+	testenv.Smoke(t)
 	once(t, 3, func(w *world) {
 		leader := w.leader()
 		defer spoil(w.all(), hungDisk)()
@@ -224,6 +227,7 @@ func TestElectionsAllowForSlowDisks(t *testing.T) {
 // A node dies, and its buckets go to one whose disk hangs. Clients wait for that one, and the others can
 // commit, so it is declared dead, too.
 func TestClientsWaitForANodeWhoseDiskHangsP5(t *testing.T) {
+	testenv.Smoke(t)
 	once(t, 5, func(w *world) {
 		stuck, dead := w.followers()[0], w.followers()[1]
 		defer stuck.disk.stall()()

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"earshot/hashmode"
+	"earshot/internal/devtools/testenv"
 	"earshot/nft/spec"
 	"earshot/raftstore/cluster"
 )
@@ -110,6 +111,7 @@ func (w *world) endsAtTheLimit(n *node, buckets hashmode.Set) {
 // A drain that only evens out shares has no limit. The limit begins when an operator or a failed check
 // wants the flows gone, however old the drain is by then.
 func TestOnlyOperatorsAndChecksLimitADrainP30(t *testing.T) {
+	testenv.Smoke(t)
 	for name, begin := range map[string]func(*world, *node){
 		"out":   (*world).takeOut,
 		"check": func(w *world, n *node) { w.traffic.setServer(n, false, true) },
@@ -130,6 +132,7 @@ func TestOnlyOperatorsAndChecksLimitADrainP30(t *testing.T) {
 
 // A check that fails for a moment leaves no limit behind, and neither does a restart of the agent.
 func TestALimitEndsWithItsCauseP30(t *testing.T) {
+	testenv.Smoke(t)
 	withServers(t, unchanged, func(w *world) {
 		n := w.rebalance(w.followers()[0])
 		w.traffic.setServer(n, false, true)
@@ -145,6 +148,7 @@ func TestALimitEndsWithItsCauseP30(t *testing.T) {
 
 // Buckets that return to their pin after a reboot are not moved by an operator.
 func TestAReturnToAPinHasNoLimitP30(t *testing.T) {
+	testenv.Smoke(t)
 	withServers(t, unchanged, func(w *world) {
 		away := w.followers()[0]
 		w.operator.pinAll(away)
@@ -192,6 +196,7 @@ func (w *world) stream(buckets hashmode.Set) (left func(*node) bool) {
 
 // UDP flows leave within a second of the failed check, and connections stay.
 func TestUDPFlowsLeaveAFailedServerP31(t *testing.T) {
+	testenv.Smoke(t)
 	for name, c := range map[string]struct {
 		onFail        string
 		closed, moves bool
@@ -222,6 +227,7 @@ func TestUDPFlowsLeaveAFailedServerP31(t *testing.T) {
 
 // The new owner remembers for 10 s whose flows they are. It has to be told.
 func TestUDPFlowsLeaveADrainThatIsUnderWayP31(t *testing.T) {
+	testenv.Smoke(t)
 	for name, closed := range map[string]bool{"the check fails": false, "the server stops, and has no check": true} {
 		t.Run(name, func(t *testing.T) {
 			withServers(t, func(d *cluster.Definition) { d.OnFail, d.Drain = cluster.OnFailMoveUDP, time.Hour }, func(w *world) {
@@ -267,6 +273,7 @@ const drainLook = 1100 * time.Millisecond
 // The new owner's questions are slow. They are about datagrams that the former owner has answered, and
 // arrive after it has given up their flows.
 func TestDatagramsThatWaitAreNotAnsweredTwiceP31(t *testing.T) {
+	testenv.Smoke(t)
 	withServers(t, func(d *cluster.Definition) { d.OnFail = cluster.OnFailMoveUDP }, func(w *world) {
 		n, next := w.followers()[0], w.followers()[1]
 		w.connect(w.owned(n), 3*time.Second) // so the drains go on
@@ -282,6 +289,7 @@ func whenIdle(d *cluster.Definition) { d.MoveWhen = cluster.MoveWhenIdle }
 
 // Sessions keep their buckets through out and in, also those that begin while a bucket is handed over.
 func TestSessionsKeepTheirBucketsP32(t *testing.T) {
+	testenv.Smoke(t)
 	withServers(t, whenIdle, func(w *world) {
 		v := w.traffic
 		v.mu.Lock()
@@ -305,6 +313,7 @@ func TestSessionsKeepTheirBucketsP32(t *testing.T) {
 // Two nodes swap buckets, and clients connect at the last moment. Each takes its bucket back, and needs the other's
 // release for that.
 func TestNodesThatTakeBackDoNotWaitForEachOtherP32(t *testing.T) {
+	testenv.Smoke(t)
 	withServers(t, whenIdle, func(w *world) {
 		a, b := w.all()[0], w.all()[1]
 		w.checker.expect("swaps", 2*w.timing.Lease)
@@ -319,6 +328,7 @@ func TestNodesThatTakeBackDoNotWaitForEachOtherP32(t *testing.T) {
 
 // A bucket with a session moves when the drain time is over, and at once if the server fails.
 func TestBusyBucketsMoveAtTheLimitP32(t *testing.T) {
+	testenv.Smoke(t)
 	withServers(t, whenIdle, func(w *world) {
 		n, ill := w.all()[0], w.all()[1]
 		own := w.owned(n)

@@ -87,6 +87,7 @@ func TestAShrunkClusterLosesTheDiskWithTheVote(t *testing.T) {
 
 // `earshot forget` times out while the disks are full, and its entry never reaches the log. That must not lock the name out.
 func TestAForgetThatTimesOutLocksNobodyOutP4(t *testing.T) {
+	testenv.Smoke(t)
 	once(t, 3, func(w *world) {
 		leader, n := w.leader(), w.followers()[0]
 		w.checker.expect("a node is replaced", 0)
@@ -107,6 +108,7 @@ func TestAForgetThatTimesOutLocksNobodyOutP4(t *testing.T) {
 
 // The node's config names no other node. The checker would notice if it served beside its former cluster.
 func TestAReinstalledNodeRejoinsP39(t *testing.T) {
+	testenv.Smoke(t)
 	for _, m := range testenv.Repeats(member{2, 0}, member{3, 0}, member{2, 1}, member{3, 1}) {
 		t.Run(m.String(), func(t *testing.T) {
 			surviving(t, setting{nodes: m.nodes, clients: true, one: true}, func(w *world) {

@@ -54,6 +54,7 @@ func TestAMachineFromThePastSplitsNoCluster(t *testing.T) {
 
 // A node in the wrong VLAN is recovered, while the others work and get a service.
 func TestARecoveryTakesAWorkingServiceAlongP41(t *testing.T) {
+	testenv.Smoke(t)
 	for _, size := range testenv.Repeats(3, 2, 5) {
 		surviving(t, setting{nodes: size, joined: true, noClients: true}, func(w *world) {
 			n, leader := w.followers()[0], w.leader()
@@ -107,6 +108,7 @@ func TestARecoveryTakesAWorkingServiceAlongP41(t *testing.T) {
 
 // No disk is of today. The change between the two backups must stay, whichever node has it.
 func TestOfTwoOlderDisksTheNewerOneGoesOnP39(t *testing.T) {
+	testenv.Smoke(t)
 	for _, newer := range testenv.Repeats(0, 1) {
 		surviving(t, setting{nodes: 2, clients: true}, func(w *world) {
 			mixed := w.backUp()
@@ -121,6 +123,7 @@ func TestOfTwoOlderDisksTheNewerOneGoesOnP39(t *testing.T) {
 
 // The node has joined with an empty disk since its backup, so the cluster does not know that server any more.
 func TestTheImageOfAFormerServerRejoinsP39(t *testing.T) {
+	testenv.Smoke(t)
 	for _, nodes := range testenv.Repeats(2, 3) {
 		surviving(t, setting{nodes: nodes}, func(w *world) {
 			n, old := w.followers()[0], w.backUp()
@@ -135,6 +138,7 @@ func TestTheImageOfAFormerServerRejoinsP39(t *testing.T) {
 
 // The vote has moved since the backup, so each node takes the other one for the voter.
 func TestAnImageFromBeforeItsNodeGotTheVoteP40(t *testing.T) {
+	testenv.Smoke(t)
 	surviving(t, setting{nodes: 2, clients: true}, func(w *world) {
 		former, voter, old := w.leader(), w.followers()[0], w.backUp()
 		former.stop()
@@ -146,6 +150,7 @@ func TestAnImageFromBeforeItsNodeGotTheVoteP40(t *testing.T) {
 
 // The node takes a state that is ahead of what its leader sends next. In the leader's snapshot, it has the only vote.
 func TestATakenStateIsNotReplacedByAnOlderSnapshotP41(t *testing.T) {
+	testenv.Smoke(t)
 	surviving(t, setting{nodes: 2}, func(w *world) {
 		n := w.leader()
 		w.returnAfterRecovery(n, 0)
@@ -200,6 +205,7 @@ func TestABarOutlastsAMachineFromThePastO8(t *testing.T) {
 
 // The third node might be the recovered one, with an ARP entry that is still to be resolved.
 func TestNoPromisedLeaseComesBeforeTheLeaderHasComparedP40(t *testing.T) {
+	testenv.Smoke(t)
 	surviving(t, setting{nodes: 3}, func(w *world) {
 		w.checker.expect("a power cut", 0)
 		for _, n := range w.all() {

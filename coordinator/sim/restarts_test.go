@@ -98,12 +98,14 @@ func (w *world) allGoUnnoticed(gap time.Duration, end func(*node)) {
 // Ansible or unattended upgrades restart all agents, in any order. Every bucket is open all the time, although
 // the quorum is away.
 func TestRestartsOnAllNodesCostNothingP33(t *testing.T) {
+	testenv.Smoke(t)
 	onAllSites(t, func(w *world) { w.allGoUnnoticed(time.Nanosecond, (*node).stop) })
 }
 
 // The voter of two restarts and cannot pass its vote on, so the other node takes a restart lease, too. The voter
 // never comes back.
 func TestANodeUnderARestartLeaseStillTakesOverP33(t *testing.T) {
+	testenv.Smoke(t)
 	twoSurvive(t, func(w *world) {
 		voter, other := w.leader(), w.followers()[0]
 		w.checker.expect("the voter does not return", restBound(w))
@@ -126,6 +128,7 @@ func TestANodeUnderARestartLeaseStillTakesOverP33(t *testing.T) {
 // One node of three is dead, and another one restarts. The third serves on, and ends its restart lease
 // when the quorum is back.
 func TestARestartBesideADeadNodeCostsNothingP33(t *testing.T) {
+	testenv.Smoke(t)
 	script(t, 3, func(w *world) {
 		w.checker.expect("a node dies", bounded(4)(w))
 		dead := w.all()[w.seed%2]

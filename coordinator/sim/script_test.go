@@ -44,6 +44,7 @@ func (w *world) followers() []*node {
 // TestLeaderWithAHungDiskIsCutOffP2: a leader's Raft waits for its disk and learns of no election. So
 // the leader still believes to lead when its links work again, but the voters know the new term.
 func TestLeaderWithAHungDiskIsCutOffP2(t *testing.T) {
+	testenv.Smoke(t)
 	script(t, 3, func(w *world) {
 		_, repair, release := w.unaware()
 		repair()
@@ -55,6 +56,7 @@ func TestLeaderWithAHungDiskIsCutOffP2(t *testing.T) {
 // TestAVoterThatStartsP2: such a leader is back while a voter restarts that has elected another
 // leader. The voter has not read its term yet, and the new leader does not reach it.
 func TestAVoterThatStartsP2(t *testing.T) {
+	testenv.Smoke(t)
 	script(t, 3, func(w *world) {
 		old, repair, release := w.unaware()
 		leader := w.leader()
@@ -95,6 +97,7 @@ func (w *world) unaware() (old *node, repair, release func()) {
 // for the leader's disk. Meanwhile the node asks for a lease. The leader's log does not have the death
 // yet.
 func TestHeardWhileItsDeathWaitsForTheDiskP4(t *testing.T) {
+	testenv.Smoke(t)
 	script(t, 3, func(w *world) {
 		leader, stopped := w.leader(), w.followers()[0]
 		thaw := stopped.running().freeze()
@@ -111,6 +114,7 @@ func TestHeardWhileItsDeathWaitsForTheDiskP4(t *testing.T) {
 // TestFollowerWhoseDiskHangsP5: the node renews its lease, which needs no disk. It cannot take over
 // the buckets that it gets, so their former owners go on.
 func TestFollowerWhoseDiskHangsP5(t *testing.T) {
+	testenv.Smoke(t)
 	script(t, 3, func(w *world) {
 		stuck := w.followers()[0]
 		release := stuck.disk.stall()
@@ -125,6 +129,7 @@ func TestFollowerWhoseDiskHangsP5(t *testing.T) {
 // TestAnswersThatComeTooLateP5: a node's requests arrive and it follows the map, but each grant comes
 // after the node has given up.
 func TestAnswersThatComeTooLateP5(t *testing.T) {
+	testenv.Smoke(t)
 	script(t, 3, func(w *world) {
 		far := w.followers()[0]
 		slow := w.timing.Lease / 4
@@ -142,6 +147,7 @@ func TestAnswersThatComeTooLateP5(t *testing.T) {
 // TestLeaderWhoseDiskHangsP10: a leader's heartbeats and grants need no disk. But it cannot commit the
 // death of a node that dies meanwhile.
 func TestLeaderWhoseDiskHangsP10(t *testing.T) {
+	testenv.Smoke(t)
 	script(t, 5, func(w *world) {
 		release := w.leader().disk.stall()
 		dead := w.followers()[0]
@@ -159,6 +165,7 @@ func TestLeaderWhoseDiskHangsP10(t *testing.T) {
 // TestTwoCandidatesOfOneTermP9: two nodes do not reach each other, and ask the third one for its vote
 // at the same time.
 func TestTwoCandidatesOfOneTermP9(t *testing.T) {
+	testenv.Smoke(t)
 	script(t, 3, func(w *world) {
 		for range 4 {
 			third := w.leader()
@@ -186,6 +193,7 @@ func TestTwoCandidatesOfOneTermP9(t *testing.T) {
 // TestRestartOverAHandoffP11: the log of a restarting agent ends before its kernel's map, and the
 // kernel has a lease of 10 s.
 func TestRestartOverAHandoffP11(t *testing.T) {
+	testenv.Smoke(t)
 	script(t, 3, func(w *world) {
 		n := w.followers()[0]
 		for range 3 {
@@ -204,6 +212,7 @@ func TestRestartOverAHandoffP11(t *testing.T) {
 // TestLeaderHandsOverAndDiesP6: the election takes no time. The former leader's kernel answers for the
 // rest of its lease.
 func TestLeaderHandsOverAndDiesP6(t *testing.T) {
+	testenv.Smoke(t)
 	script(t, 3, func(w *world) {
 		for range 3 {
 			leader := w.leader()
@@ -241,6 +250,7 @@ func TestALeaderThatIsStuckLeavesNobodyWaiting(t *testing.T) {
 // Meanwhile another node leads, gives the living node a lease, and hands the leadership back. So the
 // first leader leads again when its proposal comes.
 func TestADeathThatIsHeldUpP7(t *testing.T) {
+	testenv.Smoke(t)
 	script(t, 3, func(w *world) {
 		first, stopped := w.leader(), w.followers()[0]
 		p := first.running()
@@ -295,6 +305,7 @@ func (w *world) fresh(n *node) {
 // TestALeaderOfAMomentP6: a node leads for a moment and dies. Its kernel still has a full lease from
 // the leader before.
 func TestALeaderOfAMomentP6(t *testing.T) {
+	testenv.Smoke(t)
 	script(t, 3, func(w *world) {
 		for range 4 {
 			moment, next := w.followers()[0], w.followers()[1]
@@ -312,6 +323,7 @@ func TestALeaderOfAMomentP6(t *testing.T) {
 // TestANodeThatDiesAtAHandoverP6: the election takes no time, and the former leader granted a lease a
 // moment before.
 func TestANodeThatDiesAtAHandoverP6(t *testing.T) {
+	testenv.Smoke(t)
 	script(t, 3, func(w *world) {
 		for range 3 {
 			dies, next := w.followers()[0], w.followers()[1]
@@ -327,6 +339,7 @@ func TestANodeThatDiesAtAHandoverP6(t *testing.T) {
 
 // TestTwoMovesInARowP12: the first owner releases its buckets late, and the second never gets them.
 func TestTwoMovesInARowP12(t *testing.T) {
+	testenv.Smoke(t)
 	script(t, 3, func(w *world) {
 		first, second, third := w.followers()[0], w.followers()[1], w.leader()
 		if w.seed%2 == 1 {
@@ -345,6 +358,7 @@ func TestTwoMovesInARowP12(t *testing.T) {
 // TestAGiverThatDiesP14: a node dies before it has released buckets that move to another node. The new
 // owner waits until the death is committed.
 func TestAGiverThatDiesP14(t *testing.T) {
+	testenv.Smoke(t)
 	script(t, 3, func(w *world) {
 		former, next := w.followers()[0], w.followers()[1]
 		w.checker.expect("a former owner that dies", bounded(4)(w))

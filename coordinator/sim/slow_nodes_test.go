@@ -8,11 +8,13 @@ import (
 	"time"
 
 	"earshot/coordinator/api"
+	"earshot/internal/devtools/testenv"
 )
 
 // A node's disk hangs while it drains. Its buckets move on, and a node that was dead returns. No client
 // waits for that disk.
 func TestBucketsMoveOnWhileAFormerOwnersDiskHangsP5(t *testing.T) {
+	testenv.Smoke(t)
 	once(t, 5, func(w *world) {
 		first, second, away := w.followers()[0], w.followers()[1], w.followers()[2]
 		w.checker.expect("a node dies", bounded(4)(w))
@@ -59,6 +61,7 @@ func (w *world) outpace(slow *node, takes time.Duration) {
 
 // A node that cannot follow the map is declared dead once. It stays so, and the status says why, until it is faster.
 func TestASlowNodeComesToRestP5(t *testing.T) {
+	testenv.Smoke(t)
 	for _, nodes := range []int{2, 3} {
 		for _, takes := range []time.Duration{250 * time.Millisecond, time.Second} {
 			t.Run(fmt.Sprint(nodes, "/", takes), func(t *testing.T) {
@@ -81,6 +84,7 @@ func TestASlowNodeComesToRestP5(t *testing.T) {
 
 // A slow node is better than none.
 func TestASlowNodeServesIfNoOtherCanP5(t *testing.T) {
+	testenv.Smoke(t)
 	once(t, 2, func(w *world) {
 		fast, slow := w.leader(), w.followers()[0]
 		w.outpace(slow, 250*time.Millisecond)

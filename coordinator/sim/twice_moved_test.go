@@ -4,6 +4,8 @@ import (
 	"math/bits"
 	"testing"
 	"time"
+
+	"earshot/internal/devtools/testenv"
 )
 
 // In a bucket that moves twice, the node in between asks about each flow until the next owner has the map. Its rules do
@@ -44,6 +46,7 @@ func (j *checker) servedInBetween(p packet) {
 
 // The first drain ends meanwhile, so the map shows one former owner, as after a single move.
 func TestTheNodeInBetweenServesWhileTheNextOwnersDiskHangsP24(t *testing.T) {
+	testenv.Smoke(t)
 	surviving(t, setting{nodes: 3, clients: true}, func(w *world) {
 		first, between, next := w.leader(), w.followers()[0], w.followers()[1]
 		w.checker.expect("a bucket moves twice", bounded(7)(w))

@@ -5,12 +5,14 @@ import (
 	"testing"
 	"time"
 
+	"earshot/internal/devtools/testenv"
 	"earshot/raftstore/cluster"
 )
 
 // A follower that is out stands still, and the other one dies just before it is declared dead. If it lost its vote,
 // the leader and the dead node would be the voters: two of three nodes would run without a quorum.
 func TestALeaderDoesNotDemoteItsQuorumP38(t *testing.T) {
+	testenv.Smoke(t)
 	for _, pause := range moments(300*time.Millisecond, 400*time.Millisecond, 10*time.Millisecond) {
 		once(t, 3, func(w *world) {
 			out, dying := w.followers()[0], w.followers()[1]

@@ -168,6 +168,7 @@ func TestMigrationDoesNotCheckAStatisticsPage(t *testing.T) {
 }
 
 func TestMigrationAndRollbackJudgeEachAddress(t *testing.T) {
+	testenv.Smoke(t)
 	t.Parallel()
 	l := Start(t, Options{Nodes: 2})
 	n1, n2 := l.Nodes[0], l.Nodes[1]

@@ -12,6 +12,7 @@ import (
 
 // CI runs this one.
 func TestMigrationAndRollback(t *testing.T) {
+	testenv.Smoke(t)
 	t.Parallel()
 	l := Start(t, Options{Nodes: 2})
 	startKeepalived(l, plainConfig)

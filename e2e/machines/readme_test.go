@@ -5,10 +5,13 @@ package machines
 import (
 	"strings"
 	"testing"
+
+	"earshot/internal/devtools/testenv"
 )
 
 // Three machines get the deb, and their administrator types what the README says.
 func TestTheReadme(t *testing.T) {
+	testenv.Smoke(t)
 	t.Parallel()
 	l := Start(t, Options{Nodes: 3, Suite: Debian13})
 	l.Form(Joined)

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"earshot/coordinator/api"
+	"earshot/internal/devtools/testenv"
 )
 
 // The promises of docs/failover.md. Restarts, upgrades and reboots are with those of three nodes.
@@ -111,6 +112,7 @@ func (p pair) split(voter, other *Machine) {
 }
 
 func TestOneOfTwoNodesBootsAloneAfterAPowerCut(t *testing.T) {
+	testenv.Smoke(t)
 	onPairs(t, Debian12, "", func(p pair) {
 		p.step("the non-voter", func(_ *testing.T, _, other *Machine) {
 			p.Each((*Machine).CutPower)

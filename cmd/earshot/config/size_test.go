@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+
+	"earshot/internal/devtools/testenv"
 )
 
 const largeHead = "node: n1\nlisten: 192.168.56.11\npeers: [192.168.56.11]\n"
@@ -33,6 +35,7 @@ func TestAliasesCannotMultiplyAFile(t *testing.T) {
 
 // Allocations stand for the work here, because they do not depend on the machine's load.
 func TestWorkGrowsLinearly(t *testing.T) {
+	testenv.Slow(t)
 	service := func(i int, address, ports string) string {
 		return fmt.Sprintf("  s%d: {address: %s, interface: eth1, ports: [%s], check: 'tcp://127.0.0.1:80'}\n", i, address, ports)
 	}

@@ -11,6 +11,8 @@ import (
 	"unicode/utf16"
 
 	"github.com/stretchr/testify/require"
+
+	"earshot/internal/devtools/testenv"
 )
 
 // stranger is a word that no format knows.
@@ -102,6 +104,7 @@ func forms(kind string) []string {
 
 // Every place of the small configs is tried, and a seeded choice of the places in the samples.
 func TestAnUnknownWordGivesANoteOrAnError(t *testing.T) {
+	testenv.Slow(t)
 	all := sources(t)
 	for _, kind := range Kinds() {
 		t.Run(kind, func(t *testing.T) {
@@ -165,6 +168,7 @@ func mutate(random *rand.Rand, text string) string {
 }
 
 func TestChangedConfigsGiveTheSameValidResultEachTime(t *testing.T) {
+	testenv.Slow(t)
 	t.Setenv("EARSHOT_PEERS", "192.0.2.1")
 	all := sources(t)
 	for _, kind := range Kinds() {

@@ -8,6 +8,8 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
+
+	"earshot/internal/devtools/testenv"
 )
 
 // repeat writes a text n times, with a number from 1 in place of each N.
@@ -55,6 +57,7 @@ func allocated(t *testing.T, text string) uint64 {
 }
 
 func TestWorkGrowsLinearly(t *testing.T) {
+	testenv.Slow(t)
 	for name, config := range large() {
 		t.Run(name, func(t *testing.T) {
 			if few, all := allocated(t, config(largeSize/10)), allocated(t, config(largeSize)); all > 20*few {

@@ -3,6 +3,8 @@ package promise
 import (
 	"math/bits"
 	"testing"
+
+	"earshot/internal/devtools/testenv"
 )
 
 // An exhaustive model of how promises are counted and kept (Q1 to Q4).
@@ -170,6 +172,7 @@ func explore(entries uint8, without string) (states int, violation *model) {
 }
 
 func TestNoDeathIsCommittedDuringAPromisedLeaseQ2Q3Q4(t *testing.T) {
+	testenv.Slow(t)
 	rules := []string{"a death waits", "a restart waits", "the asking node's lease", "the same last change"}
 	lengths := []uint8{2, 3}
 	if testing.Short() {
