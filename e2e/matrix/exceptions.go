@@ -43,7 +43,7 @@ var exceptions = []exception{
 		covers:   func(c cell, w world) bool { return isFiltered(c, w) && c.Role == standby },
 	},
 	{
-		page: "internals/protocol.md", words: "drops or refuses its clients, at 40 new connections a second",
+		page: "failover.md", words: "drops or refuses its clients, at 40 new connections a second",
 		symptoms: []symptom{unserved},
 		covers:   func(c cell, w world) bool { return isFiltered(c, w) && c.Rate == rare },
 	},

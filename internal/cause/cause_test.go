@@ -42,7 +42,7 @@ func TestAHoldDownGrowsUpToItsLimit(t *testing.T) {
 }
 
 func TestTheManualHasTheTable(t *testing.T) {
-	const file, mark = "../../docs/internals/protocol.md", "<!-- Generated: go test ./internal/cause -update -->\n\n"
+	const file, mark = "../../docs/warnings.md", "<!-- Generated: go test ./internal/cause -update -->\n\n"
 	page, err := os.ReadFile(file)
 	require.NoError(t, err)
 	want := "| cause | meaning | a fault | open flows | when it ends |\n| --- | --- | --- | --- | --- |"
