@@ -4,13 +4,13 @@
 // agent hangs or is dead. The leader gives a node's buckets away only after that time. Below, L is the configured
 // length of a lease, 300 ms by default.
 //
-// A lease has one of four sources, and each source has a file with its conditions:
+// A lease has one of five sources. These files have their conditions:
 //
 //   - grants.go: the leader grants it. That is the ordinary case.
 //   - restart_lease.go: the leader commits a long one, under which the kernel serves while the agent restarts.
 //   - promised.go: a majority of the voters promises it while no leader does. Package promise collects the promises.
-//   - claim.go: the node gives it to itself when its peers are gone. Package survivor has two protocols that decide
-//     that: for one of two nodes, and for the last node of a larger cluster.
+//   - claim.go: the node gives it to itself when its peers are gone. That is two sources, which package survivor
+//     decides by two protocols: the claim of one of two nodes, and the claim of the last node of a larger cluster.
 //
 // held.go has the state of the kernel's lease, and [Holder.setLease], the only function that changes it. A process
 // that starts may also inherit the lease of the previous process.
