@@ -69,7 +69,7 @@ var excuses = [excuseCount]struct{ text, manual string }{
 	},
 	severalAtOnce: {
 		"I2: a fault's bound counts from the last repair, because it comes with others",
-		"several faults at once | none while any of them lasts",
+		"several faults at once | 4 L + 3.8 s, from the last repair",
 	},
 	restartLost: {
 		"I2: that bound has up to restart_lease on top, because a node lost its disk in a restart",
@@ -81,7 +81,7 @@ var excuses = [excuseCount]struct{ text, manual string }{
 	},
 	boundFromRepair: {
 		"I2: a fault's bound counts from its repair, for all services or for those with fence",
-		"none while it lasts",
+		"Some faults have no limit while they last",
 	},
 	movedAgain: {
 		"I2: a command moves a bucket again, which adds a lease to its bound",
@@ -141,7 +141,7 @@ var excuses = [excuseCount]struct{ text, manual string }{
 	},
 	udpUnprovenDetour: {
 		"I3: a UDP flow left a node whose second uplink no client had proven",
-		"The node yields, unless a TCP client shows within seconds that replies arrive",
+		"The node gives up its share, unless a TCP client shows within seconds that replies arrive",
 	},
 	udpIdleAtShutdown: {
 		"I3: an idle UDP flow left a node that shut down",

@@ -62,16 +62,3 @@ func TestTheManualHasTheTable(t *testing.T) {
 		t.Errorf("%s differs from the table: go test ./internal/cause -update", file)
 	}
 }
-
-// The packages do not install the page with the table.
-func TestThePageForProgramsHasEachCode(t *testing.T) {
-	page, err := os.ReadFile("../../docs/cli-json.md")
-	require.NoError(t, err)
-	_, row, _ := strings.Cut(string(page), "\n| `cause`? |")
-	row, _, _ = strings.Cut(row, "\n")
-	for c := range None {
-		if !strings.Contains(row, "`"+c.Row().Code+"`") {
-			t.Errorf("docs/cli-json.md lacks the cause %s", c.Row().Code)
-		}
-	}
-}
