@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"io"
 	"os"
 	"os/exec"
@@ -74,18 +75,55 @@ func anchors(page string) []string {
 
 func TestLinksOfTheManualLeadSomewhere(t *testing.T) { checkLinks(t, pages(t)) }
 
-func TestLinksOfTheInstalledManualLeadSomewhere(t *testing.T) {
+// installManual installs the manual as the packages do, and returns its directory.
+func installManual(t *testing.T) string {
+	t.Helper()
 	dir := t.TempDir()
 	out, err := exec.Command("sh", "-c", `package/pages "$0" && gzip -dc "$0/CHANGELOG.md.gz" >"$0/unpacked.md"`, dir).CombinedOutput()
 	if err != nil {
 		t.Fatalf("%v: %s", err, out)
 	}
+	return dir
+}
+
+func TestLinksOfTheInstalledManualLeadSomewhere(t *testing.T) {
+	dir := installManual(t)
 	checkLinks(t, readPages(t, dir+"/*.md"))
 
 	// Released programs print these names.
 	for _, name := range strings.Fields("active-one.md cli-json.md config.md network.md operations.md recipes.md upgrading.md earshot.example.yaml earshot.service") {
 		_, err := os.Stat(filepath.Join(dir, name))
 		assert.NoError(t, err)
+	}
+}
+
+func TestInstalledManualNeedsNoOtherFile(t *testing.T) {
+	// No operator needs these targets: they are for developers, and for readers who doubt a figure.
+	// The packages have the licence in their copyright file.
+	allowed := map[string][]string{
+		"README.md":  {"docs/internals/architecture.md", "docs/internals/contributing.md", "LICENSE"},
+		"figures.md": {"docs/internals/benchmarks.md"},
+	}
+	// package/pages writes "in the source" for a link to a file that it does not install.
+	notInstalled := regexp.MustCompile("`([^`]+)` in the source|(docs/internals/[a-z-]+\\.md)")
+	for file, text := range readPages(t, installManual(t)+"/*.md") {
+		page := filepath.Base(file)
+		for _, m := range notInstalled.FindAllStringSubmatch(text, -1) {
+			target := cmp.Or(m[1], m[2])
+			if !slices.Contains(allowed[page], target) {
+				t.Errorf("%s refers to %s, which is not installed: move the text into the manual", page, target)
+			}
+		}
+	}
+}
+
+func TestMessagesNameOnlyInstalledPages(t *testing.T) {
+	comment := regexp.MustCompile(`(?m)(^|\s)// .*`)
+	forDevelopers := regexp.MustCompile(`_test\.go$|/e2e/|/devtools/`)
+	for file, text := range sources(t) {
+		if !forDevelopers.MatchString(file) && strings.Contains(comment.ReplaceAllString(text, ""), "docs/internals") {
+			t.Errorf("%s sends operators to docs/internals, which is not installed", file)
+		}
 	}
 }
 
