@@ -177,7 +177,7 @@ machines: ## run the deb on Debian machines with systemd, as root: up to 45 minu
 	@$(TESTRUN) '$(GOTEST) -tags machines -count=1 -parallel $(HEAVY_PARALLEL) -timeout 2h $(TESTFLAGS) ./e2e/machines'
 
 # This runs a go test on what -short skips or shortens in some packages: $(call ON_LONG,PACKAGES,COMMAND,FLAGS).
-stories: ON_LONG = long=$$($(GO) run ./internal/devtools/longtests $(1)) && $(2) $$long $(3) $(TESTFLAGS)
+stories: ON_LONG = long=$$($(GO) run ./internal/devtools/picktests $(1)) && $(2) $$long $(3) $(TESTFLAGS)
 # Long labs wait more than short ones, so they have more places.
 stories: PLACES = $(shell echo $$(( $(E2E_PARALLEL) * 5 / 3 )))
 # These need an idle machine, so they run before all else.

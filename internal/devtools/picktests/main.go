@@ -1,6 +1,6 @@
-// Command longtests names the tests that a short run skips or shortens, as arguments for go test:
+// Command picktests names the tests that a short run skips or shortens, as arguments for go test:
 //
-//	go test $(go run ./internal/devtools/longtests PACKAGE...)
+//	go test $(go run ./internal/devtools/picktests PACKAGE...)
 //
 // It prints the packages that have such tests, and then a -run flag. So make stories runs what CI has left, and no
 // list is kept by hand.
@@ -19,12 +19,12 @@ import (
 
 func main() {
 	if len(os.Args) < 2 {
-		fmt.Fprintln(os.Stderr, "usage: longtests PACKAGE...")
+		fmt.Fprintln(os.Stderr, "usage: picktests PACKAGE...")
 		os.Exit(2)
 	}
 	words, err := arguments(os.Args[1:])
 	if err != nil {
-		fmt.Fprintln(os.Stderr, "longtests:", err)
+		fmt.Fprintln(os.Stderr, "picktests:", err)
 		os.Exit(1)
 	}
 	fmt.Println(strings.Join(words, " "))
