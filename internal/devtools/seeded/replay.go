@@ -66,6 +66,7 @@ func (f failures) read(line string) (pkg string, tests []string) {
 
 var (
 	idleFlag  = regexp.MustCompile(`^-(json$|count=1$|(vet|p|parallel|timeout)=)`) // changes nothing in a bubble
+	selection = regexp.MustCompile(`^-(run|skip)=`)                                // may list a hundred tests
 	plainWord = regexp.MustCompile(`^[\w./=,:-]+$`)
 )
 
@@ -73,6 +74,7 @@ var (
 func replay(seed uint64, pkg string, flags, tests []string) string {
 	words := slices.DeleteFunc(slices.Clone(flags), idleFlag.MatchString)
 	if len(tests) > 0 {
+		words = slices.DeleteFunc(words, selection.MatchString)
 		words = append(words, "-run", only(tests))
 	}
 	command := fmt.Sprintf("replay: go run ./internal/devtools/seeded -seed %d %s", seed, pkg)

@@ -90,7 +90,7 @@ func TestAFailureSaysHowToReplayIt(t *testing.T) {
 	t.Setenv("GOROOT", strings.TrimSpace(output(t, "go", "env", "GOROOT"))) // as for a downloaded toolchain
 	const want = "\nreplay: go run ./internal/devtools/seeded -seed 2 sample -short -run '^(TestSecond)$'\n"
 	for _, format := range []string{"-count=1", "-json"} {
-		if out, err := seeded(t, 2, "", "-vet=off", "-short", format); !errors.Is(err, errFailed) || !strings.Contains(out, want) {
+		if out, err := seeded(t, 2, "", "-vet=off", "-short", "-run=Test", "-skip=None", format); !errors.Is(err, errFailed) || !strings.Contains(out, want) {
 			t.Errorf("%s: %v\n%s", format, err, out)
 		}
 	}
