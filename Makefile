@@ -1,10 +1,10 @@
-# make test needs Go and Linux, and make demo also root. See docs/internals/contributing.md.
+# make test needs Go and Linux, and make demo also root. make help lists all targets.
+# See docs/internals/contributing.md.
 
 # sudo may not look where Go is.
 GO      ?= $(shell command -v go || echo /usr/local/go/bin/go)
 # The commit is recorded in the binary where there is one.
 VCS     := $(shell git rev-parse --verify --quiet HEAD >/dev/null 2>&1 && echo auto || echo false)
-TESTFLAGS ?=
 # Pinned here and not a tool of go.mod, to which it would add 200 lines.
 GOLANGCI := github.com/golangci/golangci-lint/v2/cmd/golangci-lint@v2.15.0
 
@@ -12,11 +12,25 @@ GOLANGCI := github.com/golangci/golangci-lint/v2/cmd/golangci-lint@v2.15.0
 export CGO_ENABLED ?= $(if $(filter -race,$(TESTFLAGS)),1,0)
 export GOFLAGS := -trimpath -gcflags=all=-dwarf=false $(shell GOTOOLCHAIN=local $(GO) env GOFLAGS 2>/dev/null)
 
-.PHONY: build bin install uninstall packages help check unit test tests integration sweep mutants fuzz race machines stories matrix kernels demo bench soak lint clean
-.PHONY: ci-tools ci-cpu ci-labs ci-race-build
+.PHONY: build test demo lint help clean bin install uninstall packages
 
 build: bin ## make bin/earshot (the default)
 	$(GO) build -gcflags=all= -buildvcs=$(VCS) -o bin/earshot ./cmd/earshot
+
+test: ## run the unit tests and the main schedules of the simulation; as root also a drain and a failover: 3 minutes
+	@$(TESTRUN) $(TEST_STEPS)
+
+demo: ## show three nodes and a client on this machine: under a minute
+	@$(GO) run ./e2e/demo
+
+lint: ## run the linter
+	$(GO) run $(GOLANGCI) run
+
+help: ## list the targets
+	@sed -n 's/^\([a-z-]*\):.* ## \(.*\)/\1	\2/p' $(MAKEFILE_LIST) | expand -t 15
+
+clean: ## remove bin/
+	rm -rf bin
 
 # Also under sudo, the directories belong to the checkout's owner, who can then replace root's files in them.
 bin:
@@ -64,24 +78,5 @@ uninstall: ## remove what install brought; config, key and state stay
 packages: bin ## build deb and rpm packages for amd64, arm64 and armhf (VERSION, ARCHS)
 	cmd/earshot/package/build $(VERSION) $(ARCHS)
 
-help: ## list the targets
-	@sed -n 's/^\([a-z]*\):.* ## \(.*\)/\1	\2/p' $(MAKEFILE_LIST) | expand -t 13
-
-# The steps with a seed share what they compile, so one follows the other.
-test: ## run the unit tests and the main schedules of the simulation; as root also a drain and a failover: 3 minutes
-	@$(TESTRUN) \
-	  '$(GOTEST) -count=1 -short -skip="$(SLOW)" -p 2 -parallel 8 -timeout 1h $(TESTFLAGS) $(filter-out $(BUBBLES),$(UNIT)) &' \
-	  '$(call ONE_REPEAT,$(filter $(BUBBLES),$(UNIT))) -skip="$(SLOW)" -parallel=8' \
-	  '$(call ONE_REPEAT,earshot/coordinator/sim) -run="$(MAIN_RULES)" -skip="$(SLOW)" &' \
-	  '$(if $(filter 0,$(shell id -u)),$(MAIN_JOB),$(LEFT_OUT))'
-
-demo: ## show three nodes and a client on this machine: under a minute
-	@$(GO) run ./e2e/demo
-
-lint: ## run the linter
-	$(GO) run $(GOLANGCI) run
-
-clean: ## remove bin/
-	rm -rf bin
-
+# The steps of make test, the other test tiers, and the benchmarks.
 include internal/devtools/tiers.mk

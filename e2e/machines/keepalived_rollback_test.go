@@ -10,7 +10,6 @@ import (
 	"earshot/internal/devtools/testenv"
 )
 
-// CI runs this one.
 func TestMigrationAndRollback(t *testing.T) {
 	testenv.Smoke(t)
 	t.Parallel()

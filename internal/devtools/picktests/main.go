@@ -1,66 +1,66 @@
-// Command picktests names the tests that a short run skips or shortens, as arguments for go test:
+// Command picktests runs go test on the tests that it picks from the source, so the Makefile keeps no list of tests:
 //
-//	go test $(go run ./internal/devtools/picktests PACKAGE...)
+//	picktests [-with MARK] [-without MARK] [-long] [-shard I/N] [-seed N] PACKAGE... [flags of go test]
 //
-// It prints the packages that have such tests, and then a -run flag. So make stories runs what CI has left, and no
-// list is kept by hand.
+// A mark is a function that the test itself calls, such as testenv.Slow. The whole name of a test is a mark, too.
+// It is an error if no test is picked. Among the flags of go test, -run and -skip replace those of picktests.
 package main
 
 import (
-	"bytes"
-	"encoding/json"
-	"errors"
+	"flag"
 	"fmt"
 	"os"
 	"os/exec"
 	"slices"
 	"strings"
+	"syscall"
 )
 
 func main() {
-	if len(os.Args) < 2 {
-		fmt.Fprintln(os.Stderr, "usage: picktests PACKAGE...")
-		os.Exit(2)
+	command, err := goTest(os.Args[1:])
+	if err == nil {
+		err = execute(command)
 	}
-	words, err := arguments(os.Args[1:])
-	if err != nil {
-		fmt.Fprintln(os.Stderr, "picktests:", err)
-		os.Exit(1)
-	}
-	fmt.Println(strings.Join(words, " "))
+	fmt.Fprintln(os.Stderr, "picktests:", err)
+	os.Exit(1)
 }
 
-// A listed package is what go list says of it.
-type listed struct {
-	ImportPath, Dir                    string
-	GoFiles, TestGoFiles, XTestGoFiles []string
+// goTest returns the command that runs the picked tests.
+func goTest(args []string) ([]string, error) {
+	var f filter
+	own := flag.NewFlagSet("picktests", flag.ContinueOnError)
+	own.StringVar(&f.with, "with", "", "pick the tests with this `mark`")
+	own.StringVar(&f.without, "without", "", "leave out the tests with this `mark`")
+	own.BoolVar(&f.long, "long", false, "pick the tests that a short run skips or shortens")
+	own.Func("shard", "deal the tests out to N shards, and pick shard `I/N`", f.setShard)
+	seed := own.String("seed", "", "run the tests under internal/devtools/seeded, with this `seed`")
+	if err := own.Parse(args); err != nil {
+		return nil, err
+	}
+	patterns, flags := own.Args(), []string(nil)
+	if i := slices.IndexFunc(patterns, func(arg string) bool { return strings.HasPrefix(arg, "-") }); i >= 0 {
+		patterns, flags = patterns[:i], patterns[i:]
+	}
+	packages, err := readPackages(patterns, flags)
+	if err != nil {
+		return nil, err
+	}
+	picked, err := f.arguments(packages)
+	if err != nil {
+		return nil, err
+	}
+	command := []string{"go", "test"}
+	if *seed != "" {
+		command = []string{"go", "run", "earshot/internal/devtools/seeded", "-seed", *seed}
+	}
+	return slices.Concat(command, picked, flags), nil
 }
 
-// arguments makes go test run the long tests of some packages.
-func arguments(patterns []string) ([]string, error) {
-	list := exec.Command("go", append([]string{"list", "-json=ImportPath,Dir,GoFiles,TestGoFiles,XTestGoFiles"}, patterns...)...)
-	list.Stderr = os.Stderr
-	out, err := list.Output()
+// execute replaces this process with a command. It returns only if it cannot.
+func execute(command []string) error {
+	path, err := exec.LookPath(command[0])
 	if err != nil {
-		return nil, fmt.Errorf("go list: %w", err)
+		return err
 	}
-	var packages, tests []string
-	for all := json.NewDecoder(bytes.NewReader(out)); all.More(); {
-		var p listed
-		if err := all.Decode(&p); err != nil {
-			return nil, fmt.Errorf("go list: %w", err)
-		}
-		long, err := longTests(p.Dir, slices.Concat(p.GoFiles, p.TestGoFiles, p.XTestGoFiles))
-		if err != nil {
-			return nil, err
-		}
-		if len(long) > 0 {
-			packages = append(packages, p.ImportPath)
-			tests = append(tests, long...)
-		}
-	}
-	if len(tests) == 0 {
-		return nil, errors.New("these packages have no long test")
-	}
-	return append(packages, "-run=^("+strings.Join(tests, "|")+")$"), nil
+	return fmt.Errorf("start %s: %w", path, syscall.Exec(path, command, os.Environ()))
 }

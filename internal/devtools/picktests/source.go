@@ -1,10 +1,14 @@
 package main
 
 import (
+	"bytes"
+	"encoding/json"
 	"fmt"
 	"go/ast"
 	"go/parser"
 	"go/token"
+	"os"
+	"os/exec"
 	"path"
 	"path/filepath"
 	"regexp"
@@ -13,25 +17,59 @@ import (
 )
 
 // shorteners are the functions by which a test learns that it should do less.
-var shorteners = []string{"testing.Short", "earshot/internal/devtools/testenv.Repeats"}
+var shorteners = []string{"testing.Short", "testenv.Repeats"}
 
 var testName = regexp.MustCompile(`^(Test|Fuzz|Example)`)
 
 // A source is what the files of a package say about its names. The name of a method starts with a dot, and an
-// imported one with its package's path.
+// imported one with its package's name.
 type source struct {
-	users     map[string][]string // the declarations that mention a name
-	writers   map[string][]string // the functions that assign to a name
-	variables []string
-	tests     []string
+	importPath string
+	users      map[string][]string // the declarations that mention a name
+	writers    map[string][]string // the functions that assign to a name
+	variables  []string
+	tests      []string
 }
 
-// longTests returns the tests in a package's files that lead to a shortener, through any functions, methods and
-// variables. It goes by names and not by types. So it may return a test too many, which only costs time.
-func longTests(dir string, files []string) ([]string, error) {
-	s := source{users: map[string][]string{}, writers: map[string][]string{}}
-	for _, name := range files {
-		if err := s.read(filepath.Join(dir, name)); err != nil {
+// A listed package is what go list says of it.
+type listed struct {
+	ImportPath, Dir                    string
+	GoFiles, TestGoFiles, XTestGoFiles []string
+}
+
+// readPackages reads the files that go test compiles with these flags. It knows build tags only as -tags=LIST.
+func readPackages(patterns, testFlags []string) ([]*source, error) {
+	args := []string{"list", "-json=ImportPath,Dir,GoFiles,TestGoFiles,XTestGoFiles"}
+	for _, flag := range testFlags {
+		if strings.HasPrefix(flag, "-tags=") {
+			args = append(args, flag)
+		}
+	}
+	list := exec.Command("go", append(args, patterns...)...)
+	list.Stderr = os.Stderr
+	out, err := list.Output()
+	if err != nil {
+		return nil, fmt.Errorf("go list: %w", err)
+	}
+	var packages []*source
+	for all := json.NewDecoder(bytes.NewReader(out)); all.More(); {
+		var p listed
+		if err := all.Decode(&p); err != nil {
+			return nil, fmt.Errorf("go list: %w", err)
+		}
+		s, err := readPackage(p)
+		if err != nil {
+			return nil, err
+		}
+		packages = append(packages, s)
+	}
+	return packages, nil
+}
+
+func readPackage(p listed) (*source, error) {
+	s := &source{importPath: p.ImportPath, users: map[string][]string{}, writers: map[string][]string{}}
+	for _, name := range slices.Concat(p.GoFiles, p.TestGoFiles, p.XTestGoFiles) {
+		if err := s.read(filepath.Join(p.Dir, name)); err != nil {
 			return nil, err
 		}
 	}
@@ -41,8 +79,21 @@ func longTests(dir string, files []string) ([]string, error) {
 			s.users[writer] = append(s.users[writer], variable)
 		}
 	}
-	long := s.leadingTo(shorteners)
-	return slices.DeleteFunc(s.tests, func(test string) bool { return !long[test] }), nil
+	return s, nil
+}
+
+// marked returns the tests that call a mark, or the test of that name. A mark in a helper is an error: the reader of a
+// test would not see its tier.
+func (s *source) marked(mark string) ([]string, error) {
+	if slices.Contains(s.tests, mark) {
+		return []string{mark}, nil
+	}
+	for _, user := range s.users[mark] {
+		if !slices.Contains(s.tests, user) {
+			return nil, fmt.Errorf("%s: %s is no test: call %s in the test function itself", s.importPath, user, mark)
+		}
+	}
+	return s.users[mark], nil
 }
 
 func (s *source) read(filename string) error {
@@ -98,10 +149,11 @@ func note(lists map[string][]string, names []string, declaration string) {
 	}
 }
 
-// leadingTo returns these names, their users, the users of those, and so on.
-func (s *source) leadingTo(names []string) map[string]bool {
+// longTests returns all that leads to a shortener, through any functions, methods and variables. It goes by names and
+// not by types. So it may return a test too many, which only costs time.
+func (s *source) longTests() map[string]bool {
 	found := map[string]bool{}
-	for next := slices.Clone(names); len(next) > 0; next = next[1:] {
+	for next := slices.Clone(shorteners); len(next) > 0; next = next[1:] {
 		if !found[next[0]] {
 			found[next[0]] = true
 			next = append(next, s.users[next[0]]...)
@@ -110,16 +162,16 @@ func (s *source) leadingTo(names []string) map[string]bool {
 	return found
 }
 
-// importsOf returns the path of each package by its name in a file.
+// importsOf returns the own name of each package by its name in a file.
 func importsOf(file *ast.File) map[string]string {
 	imported := map[string]string{}
 	for _, spec := range file.Imports {
-		from := strings.Trim(spec.Path.Value, `"`)
-		name := path.Base(from)
+		own := path.Base(strings.Trim(spec.Path.Value, `"`))
+		name := own
 		if spec.Name != nil {
 			name = spec.Name.Name
 		}
-		imported[name] = from
+		imported[name] = own
 	}
 	return imported
 }
