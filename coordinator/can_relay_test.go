@@ -14,15 +14,15 @@ import (
 	"earshot/raftstore/cluster"
 )
 
-// cannotRelay is a node that has a fault in every mode, and perhaps one in unicast.
-type cannotRelay struct {
+// faultyNetworkTest is a node that has a fault in every mode, and perhaps one in unicast.
+type faultyNetworkTest struct {
 	*modelNetworkTest
 	bond bool
 }
 
-func (c cannotRelay) Probe(services []spec.Service) []spec.Finding {
+func (f faultyNetworkTest) Probe(services []spec.Service) []spec.Finding {
 	found := []spec.Finding{{Severity: spec.Fail, What: "no carrier"}}
-	if c.bond && slices.ContainsFunc(services, func(s spec.Service) bool { return s.Relay.Unicast }) {
+	if f.bond && slices.ContainsFunc(services, func(s spec.Service) bool { return s.Relay.Unicast }) {
 		found = append(found, spec.Finding{Severity: spec.Fail, What: "bond0 has mode balance-alb", Fix: "use active-backup"})
 	}
 	return found
@@ -55,9 +55,9 @@ func TestAChangeToUnicastAsksAllNodes(t *testing.T) {
 		"one cannot, and does not serve it":  {bond: true, d: protocol.ErrOldVersion, nodes: []string{"a", "d"}},
 		"one does not answer":                {d: errors.New("connection refused"), want: "cannot ask d "},
 	} {
-		all, test := examined(t, &modelWire{})
+		all, test := newNetworkTestNodes(t, &modelWire{})
 		a := all["a"].server
-		all["b"].server.NetworkTest, a.Peers = cannotRelay{test, tt.bond}, relayPeers{all["b"], tt.d}
+		all["b"].server.NetworkTest, a.Peers = faultyNetworkTest{test, tt.bond}, relayPeers{all["b"], tt.d}
 		was := a.Store.State().Services["web"].Definition
 		is := was
 		is.MACMode, is.Nodes = cluster.MACModeUnicast, tt.nodes

@@ -21,8 +21,8 @@ import (
 var errNoNIC = fmt.Errorf("interface eht1: %w", spec.ErrNoInterface)
 
 // owned counts the buckets of a service that a node owns by the map.
-func (s *single) owned(service, node string) (n int) {
-	for _, slot := range s.store.State().Services[service].Map.All() {
+func (f *coordinatorFixture) owned(service, node string) (n int) {
+	for _, slot := range f.store.State().Services[service].Map.All() {
 		if slot.Owner == node {
 			n++
 		}
@@ -31,12 +31,12 @@ func (s *single) owned(service, node string) (n int) {
 }
 
 // leased fails unless node a has its lease.
-func (s *single) leased(t *testing.T, when string) {
+func (f *coordinatorFixture) leased(t *testing.T, when string) {
 	t.Helper()
-	if left, _ := s.kernel.LeaseLeft(); left == 0 {
+	if left, _ := f.kernel.LeaseLeft(); left == 0 {
 		t.Errorf("%s: no lease", when)
 	}
-	if s.store.State().Nodes["a"].Failed {
+	if f.store.State().Nodes["a"].Failed {
 		t.Errorf("%s: dead", when)
 	}
 }
@@ -50,51 +50,51 @@ func TestAServiceThatANodeCannotCarryCostsThatServiceAlone(t *testing.T) {
 		h.Join("b", 1)
 		h.Define("web", 4)
 		h.Define("mail", 4)
-		s := runSparing(t, h, &coordtest.ModelKernel{}, nil)
-		defer s.stop()
-		s.progress.Learn(coordtest.Released("b", 1000)) // b follows, silently
+		f := startWithoutDeaths(t, h, &coordtest.ModelKernel{}, nil)
+		defer f.stop()
+		f.progress.Learn(coordtest.Released("b", 1000)) // b follows, silently
 		time.Sleep(time.Second)
 		shares := func(when string, web, mail int) {
 			t.Helper()
-			s.leased(t, when)
-			if w, m := s.owned("web", "a"), s.owned("mail", "a"); w != web || m != mail {
+			f.leased(t, when)
+			if w, m := f.owned("web", "a"), f.owned("mail", "a"); w != web || m != mail {
 				t.Errorf("%s: %d buckets of web and %d of mail, want %d and %d", when, w, m, web, mail)
 			}
 		}
 		shares("at first", 2, 2)
-		s.kernel.SetUnsupported("mail", errNoNIC)
-		s.kernel.Drift()
+		f.kernel.SetUnsupported("mail", errNoNIC)
+		f.kernel.Drift()
 		time.Sleep(5 * time.Second)
 		shares("when mail cannot be carried", 2, 0)
 		told := "cannot serve mail: " + errNoNIC.Error()
-		if problems := strings.Join(s.problems(), "\n"); !strings.Contains(problems, told) || strings.Count(problems, "eht1") != 1 {
+		if problems := strings.Join(f.problems(), "\n"); !strings.Contains(problems, told) || strings.Count(problems, "eht1") != 1 {
 			t.Errorf("the status says %q", problems)
 		}
-		if got := s.kernel.Service("mail"); !got.Own.Union(got.TakenOver).Union(got.TakingOver).Empty() {
+		if got := f.kernel.Service("mail"); !got.Own.Union(got.TakenOver).Union(got.TakingOver).Empty() {
 			t.Errorf("the kernel opens %v of mail", got)
 		}
-		if level := s.handoff.Progress(); !gave(level, s.store.State().Services["mail"].Map.At(0)) {
+		if level := f.handoff.Progress(); !gave(level, f.store.State().Services["mail"].Map.At(0)) {
 			t.Errorf("what was given away is not released: %+v", level)
 		}
 		// Later maps are held, and so leases granted.
-		s.store.Change(func() { h.Define("domain", 4) })
+		f.store.Change(func() { h.Define("domain", 4) })
 		time.Sleep(time.Second)
 		shares("after another map", 2, 0)
-		if n := s.owned("domain", "a"); n != 2 {
+		if n := f.owned("domain", "a"); n != 2 {
 			t.Errorf("%d buckets of a service that came meanwhile", n)
 		}
-		s.kernel.Mu.Lock()
-		s.kernel.Announced = nil
-		s.kernel.Mu.Unlock()
-		s.kernel.SetUnsupported("mail", nil)
+		f.kernel.Mu.Lock()
+		f.kernel.Announced = nil
+		f.kernel.Mu.Unlock()
+		f.kernel.SetUnsupported("mail", nil)
 		time.Sleep(2 * time.Second)
-		s.kernel.Mu.Lock()
-		if !slices.Contains(s.kernel.Announced, "mail") {
-			t.Errorf("announced again: %q", s.kernel.Announced)
+		f.kernel.Mu.Lock()
+		if !slices.Contains(f.kernel.Announced, "mail") {
+			t.Errorf("announced again: %q", f.kernel.Announced)
 		}
-		s.kernel.Mu.Unlock()
+		f.kernel.Mu.Unlock()
 		shares("when it can be again", 2, 2)
-		if problems := strings.Join(s.problems(), "\n"); strings.Contains(problems, "eht1") {
+		if problems := strings.Join(f.problems(), "\n"); strings.Contains(problems, "eht1") {
 			t.Errorf("the status says %q", problems)
 		}
 	})
@@ -110,11 +110,11 @@ func TestAServiceThatNobodyCanCarry(t *testing.T) {
 		h.Define("mail", 4)
 		kernel := &coordtest.ModelKernel{}
 		kernel.SetUnsupported("mail", errNoNIC)
-		s := runWith(t, h, kernel, nil)
-		defer s.stop()
+		f := startWithChecks(t, h, kernel, nil)
+		defer f.stop()
 		time.Sleep(5 * time.Second)
-		s.leased(t, "alone")
-		if n := s.owned("web", "a"); n != 4 {
+		f.leased(t, "alone")
+		if n := f.owned("web", "a"); n != 4 {
 			t.Errorf("%d buckets of web", n)
 		}
 		if slices.Contains(kernel.Announced, "mail") {
@@ -126,18 +126,18 @@ func TestAServiceThatNobodyCanCarry(t *testing.T) {
 // What says nothing of a service is a failure of all: the map is not held.
 func TestAMapThatIsNotAppliedIsNotHeld(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s := lone(t)
-		defer s.stop()
-		held := s.handoff.Applied()
-		s.kernel.Mu.Lock()
-		s.kernel.ApplyError = errors.New("no memory")
-		s.kernel.Mu.Unlock()
-		s.store.Change(func() { s.store.History.Define("mail", 4) })
+		f := startAlone(t)
+		defer f.stop()
+		held := f.handoff.Applied()
+		f.kernel.Mu.Lock()
+		f.kernel.ApplyError = errors.New("no memory")
+		f.kernel.Mu.Unlock()
+		f.store.Change(func() { f.store.History.Define("mail", 4) })
 		time.Sleep(100 * time.Millisecond)
-		if got := s.handoff.Applied(); got != held {
+		if got := f.handoff.Applied(); got != held {
 			t.Errorf("map %d counts as held after %d", got, held)
 		}
-		if problems := strings.Join(s.problems(), "\n"); !strings.Contains(problems, "no memory") {
+		if problems := strings.Join(f.problems(), "\n"); !strings.Contains(problems, "no memory") {
 			t.Errorf("the status says %q", problems)
 		}
 	})
@@ -148,10 +148,10 @@ func TestAMapThatIsNotAppliedIsNotHeld(t *testing.T) {
 // stays where it is: the cluster may have it still.
 func TestInterfacesFollowTheFile(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r := newReader(t)
-		kernel := r.kernel.(*coordtest.ModelKernel)
-		s := &single{Coordinator: r.Coordinator, kernel: kernel, store: r.store.(*coordtest.Store)}
-		defer s.begin(t)()
+		f := newReloadFixture(t)
+		kernel := f.kernel.(*coordtest.ModelKernel)
+		running := &coordinatorFixture{Coordinator: f.Coordinator, kernel: kernel, store: f.store.(*coordtest.Store)}
+		defer running.begin(t)()
 		name := func(service, ifname string) cluster.Definition {
 			d := coordtest.Definition(service, 4)
 			d.Interface = ifname
@@ -167,16 +167,16 @@ func TestInterfacesFollowTheFile(t *testing.T) {
 		}
 		reload := func(all ...cluster.Definition) {
 			t.Helper()
-			r.next.Services = all
-			_, err := r.Reload()
+			f.next.Services = all
+			_, err := f.Reload()
 			require.NoError(t, err)
 		}
 		time.Sleep(time.Second)
 		is("web", "eth1")
 		reload(name("web", "lan0"), name("mail", "lan1"))
 		is("web", "lan0")
-		s.store.Change(func() {
-			h := s.store.History
+		running.store.Change(func() {
+			h := running.store.History
 			h.Must(cluster.Command{Define: &cluster.Define{Definition: name("mail", "eth7"), Seed: 7}})
 		})
 		is("mail", "lan1")
@@ -187,12 +187,12 @@ func TestInterfacesFollowTheFile(t *testing.T) {
 
 // A mistyped interface is told before it is everybody's.
 func TestApplyTellsOfAnInterfaceThatIsNotThere(t *testing.T) {
-	r := newReader(t)
-	r.kernel.(*coordtest.ModelKernel).MissingInterface = "eht1"
+	f := newReloadFixture(t)
+	f.kernel.(*coordtest.ModelKernel).MissingInterface = "eht1"
 	mail, web := coordtest.Definition("mail", 4), coordtest.Definition("web", 8)
 	mail.Interface, web.Interface = "eht1", "eht1"
-	r.next.Services = []cluster.Definition{mail, web} // web is there already
-	p, err := r.server.PlanApply(t.Context(), api.ApplyRequest{})
+	f.next.Services = []cluster.Definition{mail, web} // web is there already
+	p, err := f.server.PlanApply(t.Context(), api.ApplyRequest{})
 	if err != nil || len(p.Unserved) != 1 || p.Unserved["mail"] != errNoNIC.Error() {
 		t.Errorf("got %+v, %v", p, err)
 	}

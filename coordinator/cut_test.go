@@ -17,26 +17,26 @@ import (
 // released. The new owner still asks about each SYN then, for a lease: with
 // nobody to ask it would drop what it holds, and the client would wait a second.
 func TestACutDrainOutlastsTheQuestions(t *testing.T) {
-	for name, lost := range map[string]func(t *testing.T, s *single){
-		"out --now": func(t *testing.T, s *single) {
-			require.NoError(t, s.client.Execute(t.Context(), cluster.Command{SetOut: &cluster.SetOut{Node: "a", Out: true, DropFlows: true}}))
+	for name, lost := range map[string]func(t *testing.T, f *coordinatorFixture){
+		"out --now": func(t *testing.T, f *coordinatorFixture) {
+			require.NoError(t, f.client.Execute(t.Context(), cluster.Command{SetOut: &cluster.SetOut{Node: "a", Out: true, DropFlows: true}}))
 		},
-		"shutdown": func(_ *testing.T, s *single) { s.handoff.GiveUpFlows(); s.ready.Retire() },
+		"shutdown": func(_ *testing.T, f *coordinatorFixture) { f.handoff.GiveUpFlows(); f.ready.Retire() },
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				s, _ := twoWithChecks(t, cluster.OnFailDrain)
-				defer s.stop()
-				s.setFlows(1)
+				f, _ := startTwoWithChecks(t, cluster.OnFailDrain)
+				defer f.stop()
+				f.setFlows(1)
 				mine := map[hashmode.Bucket]bool{}
-				for b, slot := range s.store.State().Services["web"].Map.All() {
+				for b, slot := range f.store.State().Services["web"].Map.All() {
 					mine[b] = slot.Owner == "a"
 				}
-				lost(t, s)
+				lost(t, f)
 				drains := func(want bool) {
 					t.Helper()
 					for b := range mine {
-						if slot := s.slot(b); mine[b] && (slot.Owner != "b" || slices.Contains(slot.FormerOwners, "a") != want) {
+						if slot := f.slot(b); mine[b] && (slot.Owner != "b" || slices.Contains(slot.FormerOwners, "a") != want) {
 							t.Errorf("bucket %d: %+v; drains: want %v", b, slot, want)
 						}
 					}
@@ -47,9 +47,9 @@ func TestACutDrainOutlastsTheQuestions(t *testing.T) {
 				drains(true)
 				time.Sleep(300 * time.Millisecond)
 				drains(false)
-				s.kernel.Mu.Lock()
-				defer s.kernel.Mu.Unlock()
-				if len(s.kernel.Resets) == 0 {
+				f.kernel.Mu.Lock()
+				defer f.kernel.Mu.Unlock()
+				if len(f.kernel.Resets) == 0 {
 					t.Error("connections are left, whose clients hear of nothing")
 				}
 			})
@@ -64,23 +64,23 @@ const flowsLostAfter = 2 * time.Second
 // clients send again what was lost. Those of one that stays down are given up.
 func TestAMomentWithoutCarrierEndsNoFlow(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s, _ := twoWithChecks(t, cluster.OnFailDrain)
-		defer s.stop()
-		s.setFlows(1)
+		f, _ := startTwoWithChecks(t, cluster.OnFailDrain)
+		defer f.stop()
+		f.setFlows(1)
 		deaf := func(is bool) {
-			s.kernel.Mu.Lock()
-			s.kernel.NoCarrier = is
-			s.kernel.Mu.Unlock()
-			s.kernel.Drift()
+			f.kernel.Mu.Lock()
+			f.kernel.NoCarrier = is
+			f.kernel.Mu.Unlock()
+			f.kernel.Drift()
 		}
 		keeps := func() bool { // buckets, or flows
-			return s.store.State().Services["web"].Map.Any(func(s cluster.Slot) bool {
+			return f.store.State().Services["web"].Map.Any(func(s cluster.Slot) bool {
 				return s.Owner == "a" || slices.Contains(s.FormerOwners, "a")
 			})
 		}
 		deaf(true)
 		time.Sleep(flowsLostAfter * 3 / 4)
-		if n := s.own().Len(); n != 0 || !keeps() {
+		if n := f.own().Len(); n != 0 || !keeps() {
 			t.Errorf("after a while without carrier: %d buckets; keeps flows: %v", n, keeps())
 		}
 		deaf(false)
@@ -100,26 +100,26 @@ func TestAMomentWithoutCarrierEndsNoFlow(t *testing.T) {
 // one that is longer, and asks for so long.
 func TestQuestionsOfANodeWithALongerLeaseAreWaitedFor(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s, _ := twoWithChecks(t, cluster.OnFailDrain)
-		defer s.stop()
-		s.setFlows(1)
+		f, _ := startTwoWithChecks(t, cluster.OnFailDrain)
+		defer f.stop()
+		f.setFlows(1)
 		longer := cluster.Command{NodeSettings: &cluster.NodeSettings{Node: "b", ServerID: "id-b", Weight: 1, Lease: time.Second}}
-		require.NoError(t, s.client.Execute(t.Context(), longer))
+		require.NoError(t, f.client.Execute(t.Context(), longer))
 		out := cluster.Command{SetOut: &cluster.SetOut{Node: "a", Out: true, DropFlows: true}}
-		require.NoError(t, s.client.Execute(t.Context(), out))
+		require.NoError(t, f.client.Execute(t.Context(), out))
 		time.Sleep(1100 * time.Millisecond)
-		if slot := s.slot(0); slot.Owner != "b" || !slices.Contains(slot.FormerOwners, "a") {
+		if slot := f.slot(0); slot.Owner != "b" || !slices.Contains(slot.FormerOwners, "a") {
 			t.Errorf("the drain has ended while b still asks: %+v", slot)
 		}
 		leaving, cancel := context.WithTimeout(t.Context(), 3*time.Second)
 		defer cancel()
 		began := time.Now()
-		s.Leave(leaving)
+		f.Leave(leaving)
 		if took := time.Since(began); took < 300*time.Millisecond || leaving.Err() != nil {
 			t.Errorf("stopped %v later (%v), while b still asks", took, leaving.Err())
 		}
 		time.Sleep(100 * time.Millisecond)
-		if slot := s.slot(0); slices.Contains(slot.FormerOwners, "a") {
+		if slot := f.slot(0); slices.Contains(slot.FormerOwners, "a") {
 			t.Errorf("the drain is not over: %+v", slot)
 		}
 	})
@@ -128,18 +128,18 @@ func TestQuestionsOfANodeWithALongerLeaseAreWaitedFor(t *testing.T) {
 // What was released long ago is settled: its drain is cut at once.
 func TestALateCutEndsAtOnce(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s, _ := twoWithChecks(t, cluster.OnFailDrain)
-		defer s.stop()
-		s.setFlows(1)
+		f, _ := startTwoWithChecks(t, cluster.OnFailDrain)
+		defer f.stop()
+		f.setFlows(1)
 		for _, cut := range []bool{false, true} {
-			require.NoError(t, s.client.Execute(t.Context(), cluster.Command{SetOut: &cluster.SetOut{Node: "a", Out: true, DropFlows: cut}}))
+			require.NoError(t, f.client.Execute(t.Context(), cluster.Command{SetOut: &cluster.SetOut{Node: "a", Out: true, DropFlows: cut}}))
 			time.Sleep(100 * time.Millisecond)
 			if !cut {
 				time.Sleep(time.Second)
 			}
 		}
-		time.Sleep(s.node.cfg.Timing.Lease / 2) // for its last datagram (rule P16)
-		if slot := s.slot(0); len(slot.FormerOwners) > 0 {
+		time.Sleep(f.node.cfg.Timing.Lease / 2) // for its last datagram (rule P16)
+		if slot := f.slot(0); len(slot.FormerOwners) > 0 {
 			t.Errorf("bucket 0: %+v", slot)
 		}
 	})

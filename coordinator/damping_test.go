@@ -32,35 +32,35 @@ func TestHealthThatFlapsMovesLittleAndDelaysNoFailover(t *testing.T) {
 	for _, seed := range testenv.Repeats[uint64](0, 1, 2, 3) {
 		t.Run(fmt.Sprint("seed=", seed), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				p := perform(t, 5, 64, someDamping())
-				defer p.stop()
+				sc := startCluster(t, 5, 64, someDamping())
+				defer sc.stop()
 				dice := seeded(seed)
-				time.Sleep(startGrace*p.timing.Lease + 5*time.Second)
-				began := len(p.logged())
+				time.Sleep(startGrace*sc.timing.Lease + 5*time.Second)
+				began := len(sc.logged())
 				die := map[int]string{2000: "b", 4000: "c"}
 				steady, mostLosses, mostChanges := "e", 5, 60
 				if seed == 3 {
-					steady, mostLosses, mostChanges = "", int(time.Minute/p.timing.Lease)/2, 5*int(time.Minute/p.timing.Lease)
+					steady, mostLosses, mostChanges = "", int(time.Minute/sc.timing.Lease)/2, 5*int(time.Minute/sc.timing.Lease)
 				}
 				for i := range 6000 {
-					for _, name := range p.names() {
-						p.setIll(name, "web", name != steady && dice.IntN(2) == 0)
+					for _, name := range sc.names() {
+						sc.setIll(name, "web", name != steady && dice.IntN(2) == 0)
 					}
 					if name := die[i]; name != "" {
-						p.kill(name)
+						sc.kill(name)
 					}
 					time.Sleep(10 * time.Millisecond)
 				}
-				p.checkDeaths("b", "c")
-				p.checkPace()
-				p.checkCalm()
-				for name, n := range losses(p.logged()[began:]) {
+				sc.checkDeaths("b", "c")
+				sc.checkPace()
+				sc.checkCalm()
+				for name, n := range losses(sc.logged()[began:]) {
 					if n > mostLosses {
 						t.Errorf("%s was lost to the service %d times in a minute", name, n)
 					}
 				}
 				changes := 0
-				for _, e := range p.logged()[began:] {
+				for _, e := range sc.logged()[began:] {
 					if e.command.SetReadiness != nil {
 						changes++
 					}
@@ -68,7 +68,7 @@ func TestHealthThatFlapsMovesLittleAndDelaysNoFailover(t *testing.T) {
 				if changes == 0 || changes > mostChanges {
 					t.Errorf("%d changes of health were committed", changes)
 				}
-				t.Logf("%d changes of health committed, losses %v", changes, losses(p.logged()[began:]))
+				t.Logf("%d changes of health committed, losses %v", changes, losses(sc.logged()[began:]))
 			})
 		})
 	}
@@ -76,35 +76,35 @@ func TestHealthThatFlapsMovesLittleAndDelaysNoFailover(t *testing.T) {
 
 // checkDeaths demands that each of the nodes was judged no later than by its
 // lease, and that its buckets had a living owner at once.
-func (p *troupe) checkDeaths(names ...string) {
-	p.t.Helper()
+func (sc *scriptedCluster) checkDeaths(names ...string) {
+	sc.t.Helper()
 	judged := map[string]bool{}
-	for _, e := range p.logged() {
+	for _, e := range sc.logged() {
 		if e.command.NodeDead == nil {
 			continue
 		}
 		name := e.command.NodeDead.Node
 		judged[name] = true
 		// Two steps of the leader, and the time of a probe.
-		limit := p.timing.DeadAfter(p.timing.Lease) + p.timing.Renew + p.timing.Gather
-		if took := e.at.Sub(p.players[name].renewed); took > limit {
-			p.t.Errorf("%s was judged %v after its last renewal, more than %v", name, took, limit)
+		limit := sc.timing.DeadAfter(sc.timing.Lease) + sc.timing.Renew + sc.timing.Gather
+		if took := e.at.Sub(sc.followers[name].renewed); took > limit {
+			sc.t.Errorf("%s was judged %v after its last renewal, more than %v", name, took, limit)
 		}
-		if took := p.inherited(name, e.at); took > 3*p.timing.Renew {
-			p.t.Errorf("the buckets of %s waited %v for an owner", name, took)
+		if took := sc.inherited(name, e.at); took > 3*sc.timing.Renew {
+			sc.t.Errorf("the buckets of %s waited %v for an owner", name, took)
 		}
 	}
 	for _, name := range names {
 		if !judged[name] {
-			p.t.Errorf("%s was not judged", name)
+			sc.t.Errorf("%s was not judged", name)
 		}
 	}
 }
 
 // inherited is how long after its death the last bucket of a node had another
 // owner. With nobody who serves, that takes the next renewal of one who does.
-func (p *troupe) inherited(name string, death time.Time) time.Duration {
-	for _, e := range p.logged() {
+func (sc *scriptedCluster) inherited(name string, death time.Time) time.Duration {
+	for _, e := range sc.logged() {
 		owns := e.after.Services["web"].Map.Any(func(s cluster.Slot) bool { return s.Owner == name })
 		if !e.at.Before(death) && !owns {
 			return e.at.Sub(death)
@@ -119,29 +119,29 @@ func TestRandomHistoriesKeepThePace(t *testing.T) {
 	for _, seed := range testenv.Repeats[uint64](0, 1, 2, 3, 4, 5, 6, 7) {
 		t.Run(fmt.Sprint("seed=", seed), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				p := perform(t, 5, 64, someDamping())
-				defer p.stop()
+				sc := startCluster(t, 5, 64, someDamping())
+				defer sc.stop()
 				dice := seeded(seed)
-				time.Sleep(startGrace * p.timing.Lease)
+				time.Sleep(startGrace * sc.timing.Lease)
 				for range 60 {
-					name := p.names()[1+dice.IntN(4)]
+					name := sc.names()[1+dice.IntN(4)]
 					switch dice.IntN(4) {
 					case 0:
-						if p.living() > 2 {
-							p.kill(name)
+						if sc.living() > 2 {
+							sc.kill(name)
 						}
 					case 1, 2:
-						p.revive(name)
+						sc.revive(name)
 					default:
-						p.setIll(name, "web", dice.IntN(3) == 0)
+						sc.setIll(name, "web", dice.IntN(3) == 0)
 					}
 					time.Sleep(time.Duration(dice.IntN(8000)) * time.Millisecond)
-					time.Sleep(3 * p.timing.Lease)
-					p.checkOwners()
+					time.Sleep(3 * sc.timing.Lease)
+					sc.checkOwners()
 				}
-				p.checkPace()
-				p.checkCalm()
-				if len(evenings(p.logged())) == 0 {
+				sc.checkPace()
+				sc.checkCalm()
+				if len(rebalanceTimes(sc.logged())) == 0 {
 					t.Error("nothing was ever evened out: the test shows nothing")
 				}
 			})
@@ -150,12 +150,12 @@ func TestRandomHistoriesKeepThePace(t *testing.T) {
 }
 
 // living counts the nodes that live, the leader among them.
-func (p *troupe) living() int {
-	p.mu.Lock()
-	defer p.mu.Unlock()
+func (sc *scriptedCluster) living() int {
+	sc.mu.Lock()
+	defer sc.mu.Unlock()
 	n := 1
-	for _, me := range p.players {
-		if me.alive {
+	for _, follower := range sc.followers {
+		if follower.alive {
 			n++
 		}
 	}
@@ -166,21 +166,21 @@ func (p *troupe) living() int {
 // the status says until when. Good conduct has it forgotten.
 func TestNodeThatFlapsIsKeptOutLongerEachTime(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		p := perform(t, 3, 30, someDamping())
-		defer p.stop()
-		time.Sleep(startGrace*p.timing.Lease + 5*time.Second)
+		sc := startCluster(t, 3, 30, someDamping())
+		defer sc.stop()
+		time.Sleep(startGrace*sc.timing.Lease + 5*time.Second)
 		for i, hold := range []time.Duration{5, 10, 20} {
 			hold *= time.Second
-			p.kill("b")
+			sc.kill("b")
 			time.Sleep(time.Second)
-			if n := p.statusOf("b"); n.State != api.StateFailed {
+			if n := sc.statusOf("b"); n.State != api.StateFailed {
 				t.Errorf("failure %d: it is %s", i+1, n.State)
 			}
-			p.checkOwners()
-			p.revive("b")
+			sc.checkOwners()
+			sc.revive("b")
 			came := time.Now()
 			time.Sleep(500 * time.Millisecond)
-			s := p.c.server.Reporter.Status(t.Context())
+			s := sc.c.server.Reporter.Status(t.Context())
 			n, share := s.Nodes[1], s.Services[0].Nodes[1]
 			if left := time.Duration(n.HeldMS) * time.Millisecond; left < hold-time.Second || left > hold {
 				t.Errorf("failure %d: held for %v more, not for %v", i+1, left, hold)
@@ -196,53 +196,53 @@ func TestNodeThatFlapsIsKeptOutLongerEachTime(t *testing.T) {
 			if share.HeldUntil != n.HeldUntil || share.Why != why || share.Own != "" {
 				t.Errorf("failure %d: share %+v", i+1, share)
 			}
-			p.hasBuckets("b", false)
+			sc.hasBuckets("b", false)
 			time.Sleep(hold - time.Second)
-			p.hasBuckets("b", false)
+			sc.hasBuckets("b", false)
 			time.Sleep(time.Second + 5*time.Second) // and some rounds
-			p.owns("b", 10)
+			sc.owns("b", 10)
 		}
 		d := someDamping()
 		time.Sleep(d.ForgetFailureAfter(3) + d.ForgetFailureAfter(2) + d.ForgetFailureAfter(1) + 10*time.Second)
-		if n := p.Store.State().Nodes["b"]; n.Failures != nil {
+		if n := sc.Store.State().Nodes["b"]; n.Failures != nil {
 			t.Errorf("losses are not forgotten: %v", n.Failures)
 		}
 	})
 }
 
 // statusOf is what the status says of a node.
-func (p *troupe) statusOf(name string) api.NodeStatus {
-	return p.c.server.Reporter.Status(p.t.Context()).Nodes[slices.Index(p.names(), name)]
+func (sc *scriptedCluster) statusOf(name string) api.NodeStatus {
+	return sc.c.server.Reporter.Status(sc.t.Context()).Nodes[slices.Index(sc.names(), name)]
 }
 
-func (p *troupe) bucketsOf(name string) hashmode.Set {
-	m := p.Store.State().Services["web"].Map
+func (sc *scriptedCluster) bucketsOf(name string) hashmode.Set {
+	m := sc.Store.State().Services["web"].Map
 	return m.Where(m.Buckets(), func(s cluster.Slot) bool { return s.Owner == name })
 }
 
 // hasBuckets demands that a node has buckets, or none.
-func (p *troupe) hasBuckets(name string, some bool) {
-	p.t.Helper()
-	if has := p.bucketsOf(name).Len(); has > 0 != some {
-		p.t.Errorf("%s has %d buckets", name, has)
+func (sc *scriptedCluster) hasBuckets(name string, some bool) {
+	sc.t.Helper()
+	if has := sc.bucketsOf(name).Len(); has > 0 != some {
+		sc.t.Errorf("%s has %d buckets", name, has)
 	}
 }
 
 func TestOperatorBringsAHeldNodeIn(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		p := perform(t, 3, 30, someDamping())
-		defer p.stop()
-		time.Sleep(startGrace*p.timing.Lease + 5*time.Second)
-		p.kill("b")
+		sc := startCluster(t, 3, 30, someDamping())
+		defer sc.stop()
+		time.Sleep(startGrace*sc.timing.Lease + 5*time.Second)
+		sc.kill("b")
 		time.Sleep(time.Second)
-		p.revive("b")
+		sc.revive("b")
 		time.Sleep(2 * time.Second)
-		p.hasBuckets("b", false)
-		_, err := p.c.server.SetOut(t.Context(), api.WishRequest{Node: "b"})
+		sc.hasBuckets("b", false)
+		_, err := sc.c.server.SetOut(t.Context(), api.WishRequest{Node: "b"})
 		require.NoError(t, err)
 		time.Sleep(time.Second)
-		p.hasBuckets("b", true)
-		if n := p.statusOf("b"); n.Losses != 0 || n.HeldUntil != "" {
+		sc.hasBuckets("b", true)
+		if n := sc.statusOf("b"); n.Losses != 0 || n.HeldUntil != "" {
 			t.Errorf("its failure is not forgotten: %+v", n)
 		}
 	})
@@ -254,36 +254,36 @@ func TestSharesAreEvenedOutInRounds(t *testing.T) {
 		const share = 40
 		d := someDamping()
 		rounds := share / d.MovesPerRound
-		p := perform(t, 3, 3*share, d)
-		defer p.stop()
+		sc := startCluster(t, 3, 3*share, d)
+		defer sc.stop()
 		preferred := hashmode.Range(70, 89)
-		hasPreferred := func() bool { return preferred.Within(p.bucketsOf("a")) }
+		hasPreferred := func() bool { return preferred.Within(sc.bucketsOf("a")) }
 		setOut := func(out bool) {
-			_, err := p.c.server.SetOut(t.Context(), api.WishRequest{Node: "a", Out: out})
+			_, err := sc.c.server.SetOut(t.Context(), api.WishRequest{Node: "a", Out: out})
 			require.NoError(t, err)
 		}
 		if hasPreferred() {
 			t.Fatal("it has these buckets anyway: the test shows nothing")
 		}
-		p.c.node.setPrefer(map[string]string{"web": preferred.String()})
-		time.Sleep(startGrace*p.timing.Lease + 10*d.Round)
+		sc.c.node.setPrefer(map[string]string{"web": preferred.String()})
+		time.Sleep(startGrace*sc.timing.Lease + 10*d.Round)
 		if !hasPreferred() {
-			t.Errorf("it prefers %v, and has %v", preferred, p.bucketsOf("a"))
+			t.Errorf("it prefers %v, and has %v", preferred, sc.bucketsOf("a"))
 		}
 		setOut(true)
 		time.Sleep(2 * d.Round)
-		p.owns("a", 0)
+		sc.owns("a", 0)
 		setOut(false)
 		time.Sleep(d.Round / 2)
 		for round := 1; round <= rounds; round++ {
-			p.owns("a", round*d.MovesPerRound)
+			sc.owns("a", round*d.MovesPerRound)
 			time.Sleep(d.Round)
 		}
-		p.owns("a", share)
+		sc.owns("a", share)
 		if !hasPreferred() {
-			t.Errorf("it prefers %v, and has %v after its return", preferred, p.bucketsOf("a"))
+			t.Errorf("it prefers %v, and has %v after its return", preferred, sc.bucketsOf("a"))
 		}
-		p.checkPace()
+		sc.checkPace()
 	})
 }
 
@@ -293,24 +293,24 @@ func TestFormationDoesNotWait(t *testing.T) {
 		h := coordtest.NewHistory(t)
 		h.Join("a", 1)
 		h.Define("web", 30)
-		p := performWith(t, h, someDamping(), func(hashmode.Bucket) float64 { return 0 })
-		defer p.stop()
+		sc := startClusterFrom(t, h, someDamping(), func(hashmode.Bucket) float64 { return 0 })
+		defer sc.stop()
 		time.Sleep(2 * time.Second)
-		p.join("b")
+		sc.join("b")
 		time.Sleep(time.Second)
-		p.hasBuckets("b", true)
-		if p.Store.State().Formed {
+		sc.hasBuckets("b", true)
+		if sc.Store.State().Formed {
 			t.Fatal("formed though a node has just come")
 		}
 		time.Sleep(6 * time.Second)
-		if !p.Store.State().Formed {
+		if !sc.Store.State().Formed {
 			t.Fatal("not formed")
 		}
-		p.join("c")
+		sc.join("c")
 		time.Sleep(4 * time.Second)
-		p.hasBuckets("c", false)
+		sc.hasBuckets("c", false)
 		time.Sleep(4 * time.Second)
-		p.hasBuckets("c", true)
+		sc.hasBuckets("c", true)
 	})
 }
 
@@ -320,18 +320,18 @@ func TestALargeClusterFormsWithOnePlan(t *testing.T) {
 		h := coordtest.NewHistory(t)
 		h.Join("a", 1)
 		h.Define("web", 30)
-		p := performWith(t, h, someDamping(), func(hashmode.Bucket) float64 { return 0 })
-		defer p.stop()
+		sc := startClusterFrom(t, h, someDamping(), func(hashmode.Bucket) float64 { return 0 })
+		defer sc.stop()
 		for _, name := range []string{"b", "c", "d", "e", "f"} {
 			time.Sleep(800 * time.Millisecond)
-			p.join(name)
+			sc.join(name)
 		}
 		time.Sleep(800 * time.Millisecond)
-		p.hasBuckets("c", true)
-		p.hasBuckets("d", false)
+		sc.hasBuckets("c", true)
+		sc.hasBuckets("d", false)
 		time.Sleep(time.Second)
-		p.hasBuckets("d", true)
-		p.hasBuckets("f", true)
+		sc.hasBuckets("d", true)
+		sc.hasBuckets("f", true)
 	})
 }
 
@@ -341,16 +341,16 @@ func TestSlowJoinsOfALargeClusterShareOnePlan(t *testing.T) {
 		h := coordtest.NewHistory(t)
 		h.Join("a", 1)
 		h.Define("web", 64)
-		p := performWith(t, h, someDamping(), func(hashmode.Bucket) float64 { return 0 })
-		defer p.stop()
+		sc := startClusterFrom(t, h, someDamping(), func(hashmode.Bucket) float64 { return 0 })
+		defer sc.stop()
 		for i := 2; i <= 32; i++ {
-			p.join(fmt.Sprint("n", i))
+			sc.join(fmt.Sprint("n", i))
 			time.Sleep(200*time.Millisecond + time.Duration(i)*40*time.Millisecond)
 		}
-		p.hasBuckets("n4", false)
+		sc.hasBuckets("n4", false)
 		time.Sleep(time.Second)
-		p.hasBuckets("n4", true)
-		p.hasBuckets("n32", true)
+		sc.hasBuckets("n4", true)
+		sc.hasBuckets("n32", true)
 	})
 }
 
@@ -362,12 +362,12 @@ func TestFormationWithoutProbations(t *testing.T) {
 		h.Define("web", 30)
 		d := someDamping()
 		d.Probation = 0
-		p := performWith(t, h, d, func(hashmode.Bucket) float64 { return 0 })
-		defer p.stop()
+		sc := startClusterFrom(t, h, d, func(hashmode.Bucket) float64 { return 0 })
+		defer sc.stop()
 		time.Sleep(500 * time.Millisecond)
-		p.join("b")
+		sc.join("b")
 		time.Sleep(300 * time.Millisecond)
-		p.hasBuckets("b", true)
+		sc.hasBuckets("b", true)
 	})
 }
 
@@ -375,38 +375,38 @@ func TestFormationWithoutProbations(t *testing.T) {
 // dead owner's buckets do not wait for anybody to prove himself.
 func TestNoBucketWaitsForProbation(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		p := perform(t, 3, 30, someDamping())
-		defer p.stop()
-		time.Sleep(startGrace*p.timing.Lease + 5*time.Second)
+		sc := startCluster(t, 3, 30, someDamping())
+		defer sc.stop()
+		time.Sleep(startGrace*sc.timing.Lease + 5*time.Second)
 		for _, name := range []string{"a", "b", "c"} {
-			p.setIll(name, "web", true)
+			sc.setIll(name, "web", true)
 		}
-		p.c.node.holder.RenewNow()
+		sc.c.node.holder.RenewNow()
 		time.Sleep(time.Second)
-		p.setIll("b", "web", false)
+		sc.setIll("b", "web", false)
 		time.Sleep(200 * time.Millisecond)
-		p.owns("b", 30)
+		sc.owns("b", 30)
 		// b is ill again, and c, which was lost but once, is well: at once, too.
-		p.setIll("b", "web", true)
+		sc.setIll("b", "web", true)
 		time.Sleep(200 * time.Millisecond)
-		p.setIll("c", "web", false)
+		sc.setIll("c", "web", false)
 		time.Sleep(200 * time.Millisecond)
-		p.owns("c", 30)
+		sc.owns("c", 30)
 		// Both have flapped now. That costs nothing while no other node is ready.
-		p.setIll("c", "web", true)
+		sc.setIll("c", "web", true)
 		time.Sleep(400 * time.Millisecond)
-		p.setIll("b", "web", false)
+		sc.setIll("b", "web", false)
 		time.Sleep(400 * time.Millisecond)
-		p.owns("b", 30)
-		p.setIll("c", "web", false)
+		sc.owns("b", 30)
+		sc.setIll("c", "web", false)
 		time.Sleep(2 * time.Second)
-		if p.Store.State().Nodes["c"].Serves("web") {
+		if sc.Store.State().Nodes["c"].Serves("web") {
 			t.Error("a node that flaps serves again before its time")
 		}
 		// The death of b gives them to c, held or not.
-		p.kill("b")
-		time.Sleep(p.timing.DeadAfter(p.timing.Lease) + 4*p.timing.Renew)
-		p.owns("c", 30)
+		sc.kill("b")
+		time.Sleep(sc.timing.DeadAfter(sc.timing.Lease) + 4*sc.timing.Renew)
+		sc.owns("c", 30)
 	})
 }
 
@@ -414,23 +414,23 @@ func TestNoBucketWaitsForProbation(t *testing.T) {
 func TestNothingIsEvenedOutWhileANodeIsSilent(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		d := plan.Damping{Probation: 5 * time.Second, Round: 20 * time.Millisecond, MovesPerRound: 1}
-		p := perform(t, 3, 900, d)
-		defer p.stop()
-		time.Sleep(startGrace*p.timing.Lease + 5*time.Second)
-		p.join("d")
-		_, err := p.c.server.SetOut(t.Context(), api.WishRequest{Node: "d"})
+		sc := startCluster(t, 3, 900, d)
+		defer sc.stop()
+		time.Sleep(startGrace*sc.timing.Lease + 5*time.Second)
+		sc.join("d")
+		_, err := sc.c.server.SetOut(t.Context(), api.WishRequest{Node: "d"})
 		require.NoError(t, err)
 		time.Sleep(500 * time.Millisecond)
-		p.kill("c")
+		sc.kill("c")
 		died := time.Now()
 		time.Sleep(5 * time.Second)
-		before, deadline := 0, died.Add(p.timing.Lease/2+2*p.timing.Renew)
+		before, deadline := 0, died.Add(sc.timing.Lease/2+2*sc.timing.Renew)
 		var death time.Time
-		for _, e := range p.logged() {
+		for _, e := range sc.logged() {
 			if e.command.NodeDead != nil {
 				death = e.at
 			}
-			switch n := len(evenings([]entry{e})); {
+			switch n := len(rebalanceTimes([]appliedCommand{e})); {
 			case e.at.Before(deadline):
 				before += n
 			case death.IsZero() && n > 0:
@@ -440,13 +440,13 @@ func TestNothingIsEvenedOutWhileANodeIsSilent(t *testing.T) {
 		if before == 0 || death.IsZero() {
 			t.Errorf("%d moves before the death, at %v: the test shows nothing", before, death)
 		}
-		p.checkCalm()
+		sc.checkCalm()
 	})
 }
 
-func (p *troupe) owns(name string, want int) {
-	p.t.Helper()
-	if has := p.bucketsOf(name).Len(); has != want {
-		p.t.Fatalf("%s has %d buckets, not %d", name, has, want)
+func (sc *scriptedCluster) owns(name string, want int) {
+	sc.t.Helper()
+	if has := sc.bucketsOf(name).Len(); has != want {
+		sc.t.Fatalf("%s has %d buckets, not %d", name, has, want)
 	}
 }

@@ -42,10 +42,10 @@ func TestACommandOutlivesALeaderThatHangs(t *testing.T) {
 
 func testHangingLeader(t *testing.T, path string) {
 	synctest.Test(t, func(t *testing.T) {
-		r := newReader(t)
+		f := newReloadFixture(t)
 		peers := &hangingPeers{path: path}
-		r.Coordinator = New(r.cfg, &coordtest.Store{History: r.History, Lead: cluster.Leadership{Addr: "b:7440"}}, &coordtest.ModelKernel{}, peers, slog.New(slog.DiscardHandler))
-		if _, err := r.server.SetOut(t.Context(), api.WishRequest{Node: "a"}); err != nil || peers.calls.Load() != 3 {
+		f.Coordinator = New(f.cfg, &coordtest.Store{History: f.History, Lead: cluster.Leadership{Addr: "b:7440"}}, &coordtest.ModelKernel{}, peers, slog.New(slog.DiscardHandler))
+		if _, err := f.server.SetOut(t.Context(), api.WishRequest{Node: "a"}); err != nil || peers.calls.Load() != 3 {
 			t.Errorf("error %v after %d tries", err, peers.calls.Load())
 		}
 	})

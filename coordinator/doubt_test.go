@@ -14,25 +14,25 @@ import (
 	"earshot/raftstore/cluster"
 )
 
-// doubtful is a store whose deaths are applied, but of whose first few
+// uncertainStore is a store whose deaths are applied, but of whose first few
 // nobody learns that.
-type doubtful struct {
+type uncertainStore struct {
 	*coordtest.Store
 	lost int // deaths that are not even applied
 	told int // deaths before the outcome of one is told
 }
 
-func (d *doubtful) Propose(ctx context.Context, c cluster.Command) (uint64, error) {
+func (s *uncertainStore) Propose(ctx context.Context, c cluster.Command) (uint64, error) {
 	if c.NodeDead == nil {
-		return d.Store.Propose(ctx, c)
+		return s.Store.Propose(ctx, c)
 	}
-	d.lost--
-	d.told--
-	if d.lost >= 0 {
+	s.lost--
+	s.told--
+	if s.lost >= 0 {
 		return 0, cluster.ErrOutcomeUnknown
 	}
-	index, err := d.Store.Propose(ctx, c)
-	if d.told >= 0 {
+	index, err := s.Store.Propose(ctx, c)
+	if s.told >= 0 {
 		return 0, cluster.ErrOutcomeUnknown
 	}
 	return index, err
@@ -49,7 +49,7 @@ func heardAgain(t *testing.T, lost, told int) (err error) {
 		h.Replan()
 		timing, terr := protocol.NewTiming(300*time.Millisecond, 4*time.Millisecond, 10*time.Second)
 		require.NoError(t, terr)
-		store := &doubtful{lost: lost, told: told, Store: coordtest.NewLeader(h)}
+		store := &uncertainStore{lost: lost, told: told, Store: coordtest.NewLeader(h)}
 		c := New(Config{Node: "a", Timing: timing}, store, &coordtest.ModelKernel{}, coordtest.NoPeers{}, slog.New(slog.DiscardHandler))
 		ctx, cancel := context.WithCancel(t.Context())
 		done := make(chan error, 1)
@@ -90,16 +90,16 @@ func TestTheKernelHoldsWhatIsSaidOfIt(t *testing.T) {
 		h.Join("a", 1)
 		h.Define("web", 4)
 		h.Replan()
-		s := run(t, h)
-		defer s.stop()
+		f := startCoordinator(t, h)
+		defer f.stop()
 		time.Sleep(time.Second)
-		joined, err := s.store.Propose(t.Context(), cluster.Command{Join: &cluster.Join{Name: "b", ServerID: "id-b", Listen: "b:7440", Weight: 1}})
+		joined, err := f.store.Propose(t.Context(), cluster.Command{Join: &cluster.Join{Name: "b", ServerID: "id-b", Listen: "b:7440", Weight: 1}})
 		require.NoError(t, err)
 		synctest.Wait()
-		held, _, err := s.kernel.MapIndex()
+		held, _, err := f.kernel.MapIndex()
 		// A proof of the leader may follow. It changes nothing, and is not written.
-		if said := s.Renewal().Applied; err != nil || held < joined || held > said || said != s.store.State().Index {
-			t.Fatalf("the kernel holds map %d, the node says %d, the newest is %d", held, said, s.store.State().Index)
+		if said := f.Renewal().Applied; err != nil || held < joined || held > said || said != f.store.State().Index {
+			t.Fatalf("the kernel holds map %d, the node says %d, the newest is %d", held, said, f.store.State().Index)
 		}
 	})
 }

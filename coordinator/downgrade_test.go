@@ -17,23 +17,23 @@ import (
 
 // upgraded runs node a with the services of a file. The test fails if it writes a format that the release before the
 // upgrade does not read.
-func upgraded(t *testing.T, r *reader, releaseReads int, file ...cluster.Definition) *coordtest.Store {
-	for _, node := range r.State.NodeNames() {
+func upgraded(t *testing.T, f *reloadFixture, releaseReads int, file ...cluster.Definition) *coordtest.Store {
+	for _, node := range f.State.NodeNames() {
 		join := cluster.Join{Name: node, ServerID: "id-" + node, Weight: 1, Reads: cluster.CommandFormat}
-		r.Must(cluster.Command{Join: &join})
+		f.Must(cluster.Command{Join: &join})
 	}
-	r.Formed()
-	store := coordtest.NewLeader(r.History)
+	f.Formed()
+	store := coordtest.NewLeader(f.History)
 	store.OnPropose = func(c cluster.Command) {
 		if c.Format() > releaseReads {
 			text, _ := c.Encode()
 			t.Errorf("the log has %s", text)
 		}
 	}
-	cfg := r.cfg
+	cfg := f.cfg
 	cfg.Services = file
-	r.Coordinator = New(cfg, store, &coordtest.ModelKernel{}, coordtest.NoPeers{}, slog.New(slog.DiscardHandler))
-	r.run(t)
+	f.Coordinator = New(cfg, store, &coordtest.ModelKernel{}, coordtest.NoPeers{}, slog.New(slog.DiscardHandler))
+	f.run(t)
 	time.Sleep(2 * time.Second)
 	return store
 }
@@ -44,7 +44,7 @@ func TestServicesOfAFileRaiseNoFormatAtAStart(t *testing.T) {
 		plain.QuorumLoss = ""
 		newer := coordtest.Definition("mail", 4)
 		newer.Grace = time.Second
-		names := upgraded(t, newReader(t), 4, plain, newer).State().ServiceNames()
+		names := upgraded(t, newReloadFixture(t), 4, plain, newer).State().ServiceNames()
 		if !slices.Equal(names, []string{"admin", "web"}) {
 			t.Errorf("the services are %v", names)
 		}
@@ -54,15 +54,15 @@ func TestServicesOfAFileRaiseNoFormatAtAStart(t *testing.T) {
 func TestTheLastTwoNodesAreAPairOnlyIfTheFormatHasPairsS23(t *testing.T) {
 	for reads, grace := range map[int]time.Duration{9: 0, 10: time.Second} {
 		synctest.Test(t, func(t *testing.T) {
-			r := newReader(t)
-			r.Change("web", func(d *cluster.Definition) {
+			f := newReloadFixture(t)
+			f.Change("web", func(d *cluster.Definition) {
 				d.QuorumLoss = cluster.QuorumLossSurvive
 				d.Grace = grace
 			})
-			r.Join("b", 1)
-			r.Join("c", 1)
-			r.Die("c")
-			pair := upgraded(t, r, reads).State().Pair
+			f.Join("b", 1)
+			f.Join("c", 1)
+			f.Die("c")
+			pair := upgraded(t, f, reads).State().Pair
 			if pair.On() != (grace > 0) {
 				t.Errorf("with a grace of %v, the pair is %+v", grace, pair)
 			}
@@ -72,27 +72,27 @@ func TestTheLastTwoNodesAreAPairOnlyIfTheFormatHasPairsS23(t *testing.T) {
 
 func TestARoleWithoutRoleByRaisesNoFormat(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r := newReader(t)
-		r.Change("web", func(d *cluster.Definition) {
+		f := newReloadFixture(t)
+		f.Change("web", func(d *cluster.Definition) {
 			d.Active = cluster.ActiveOne
 			*d = d.Settled()
 		})
-		r.Join("b", 1)
+		f.Join("b", 1)
 		macs := map[string]map[string]string{
 			"a": {"192.0.2.20": "02:00:00:00:00:0a"},
 			"b": {"192.0.2.20": "02:00:00:00:00:0b"},
 		}
-		r.Must(cluster.Command{SetMACs: &cluster.SetMACs{Nodes: macs}})
-		r.Pin("0", "b")
+		f.Must(cluster.Command{SetMACs: &cluster.SetMACs{Nodes: macs}})
+		f.Pin("0", "b")
 		// The leader would refuse the command, and the claim would never end.
-		if c, needed := plan.EnterRoles(r.State.WithFailed("b"), "a", []string{"web"}); needed {
+		if c, needed := plan.EnterRoles(f.State.WithFailed("b"), "a", []string{"web"}); needed {
 			t.Errorf("a claim needs %+v", c.SetRole)
 		}
-		r.Die("b")
-		store := upgraded(t, r, 9)
+		f.Die("b")
+		store := upgraded(t, f, 9)
 		request := strings.NewReader(`{"service": "web", "buckets": "0", "node": "a"}`)
 		answer := httptest.NewRecorder()
-		r.server.ControlAPI().ServeHTTP(answer, httptest.NewRequest(http.MethodPost, "/v1/move/force", request))
+		f.server.ControlAPI().ServeHTTP(answer, httptest.NewRequest(http.MethodPost, "/v1/move/force", request))
 		if store.State().Services["web"].Map.At(0).Pin != "a" {
 			t.Errorf("move --force: %s", answer.Body)
 		}

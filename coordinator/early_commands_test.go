@@ -18,16 +18,16 @@ import (
 	"earshot/raftstore/cluster"
 )
 
-// besideLeader is the store and the network of node a. Node b leads, and all agents run.
-type besideLeader struct{ *coordtest.Store }
+// followerStore is the store and the network of node a. Node b leads, and all agents run.
+type followerStore struct{ *coordtest.Store }
 
-func (besideLeader) Reads(context.Context, cluster.Node) (int, error) {
+func (followerStore) Reads(context.Context, cluster.Node) (int, error) {
 	return cluster.CommandFormat, nil
 }
 
-func (b besideLeader) Call(_ context.Context, _, _ string, request, _ any) error {
+func (s followerStore) Call(_ context.Context, _, _ string, request, _ any) error {
 	fenced, isCommand := request.(protocol.FencedCommand)
-	if isCommand && !leader.Accepts(b.State(), fenced.Command) {
+	if isCommand && !leader.Accepts(s.State(), fenced.Command) {
 		return errors.New("refused")
 	}
 	return nil
@@ -59,13 +59,13 @@ func TestCommandsWaitForWhatANodeHasYetToReport(t *testing.T) {
 			h.Must(cluster.Command{RestartLease: &cluster.RestartLease{Node: "b", For: lease, Process: 1}})
 		}
 	}
-	move := func(ctx context.Context, r *reader) error {
-		_, err := r.server.Move(ctx, api.MoveRequest{Service: "web", Buckets: "0", Node: "b"})
+	move := func(ctx context.Context, f *reloadFixture) error {
+		_, err := f.server.Move(ctx, api.MoveRequest{Service: "web", Buckets: "0", Node: "b"})
 		return err
 	}
-	rehash := func(ctx context.Context, r *reader) error {
-		r.next.Services = []cluster.Definition{coordtest.Definition("web", 8)}
-		plan, err := r.server.PlanApply(ctx, api.ApplyRequest{})
+	rehash := func(ctx context.Context, f *reloadFixture) error {
+		f.next.Services = []cluster.Definition{coordtest.Definition("web", 8)}
+		plan, err := f.server.PlanApply(ctx, api.ApplyRequest{})
 		if plan.Refused != "" {
 			return errors.New(plan.Refused)
 		}
@@ -74,7 +74,7 @@ func TestCommandsWaitForWhatANodeHasYetToReport(t *testing.T) {
 	passes, fails := reports(""), reports("connection refused")
 	for name, c := range map[string]struct {
 		before, later func(*coordtest.History) // later is after a second
-		command       func(context.Context, *reader) error
+		command       func(context.Context, *reloadFixture) error
 		works         bool
 		takes         time.Duration
 	}{
@@ -88,19 +88,19 @@ func TestCommandsWaitForWhatANodeHasYetToReport(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				r := newReader(t)
+				f := newReloadFixture(t)
 				for _, node := range []string{"a", "b"} {
 					join := cluster.Join{Name: node, ServerID: "id-" + node, Weight: 1, Reads: cluster.CommandFormat}
-					r.Must(cluster.Command{Join: &join})
+					f.Must(cluster.Command{Join: &join})
 				}
-				r.Replan()
-				c.before(r.History)
-				store := besideLeader{&coordtest.Store{History: r.History, Lead: cluster.Leadership{Addr: "b:7440"}}}
-				r.Coordinator = New(r.cfg, store, &coordtest.ModelKernel{}, store, slog.New(slog.DiscardHandler))
-				report := time.AfterFunc(time.Second, func() { store.Change(func() { c.later(r.History) }) })
+				f.Replan()
+				c.before(f.History)
+				store := followerStore{&coordtest.Store{History: f.History, Lead: cluster.Leadership{Addr: "b:7440"}}}
+				f.Coordinator = New(f.cfg, store, &coordtest.ModelKernel{}, store, slog.New(slog.DiscardHandler))
+				report := time.AfterFunc(time.Second, func() { store.Change(func() { c.later(f.History) }) })
 				defer report.Stop()
 				began := time.Now() // the bubble's clock
-				err := c.command(t.Context(), r)
+				err := c.command(t.Context(), f)
 				if (err == nil) != c.works || time.Since(began).Round(time.Second) != c.takes {
 					t.Errorf("after %v: %v", time.Since(began), err)
 				}
@@ -113,24 +113,24 @@ func TestForgetRightAfterARecovery(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		h := coordtest.ShorterLease(t)
 		h.State = h.State.Recovered("a", "id-a", "a:7440")
-		s := run(t, h)
-		defer s.stop()
-		_, err := s.server.Forget(t.Context(), api.ForgetRequest{Node: "b"})
+		f := startCoordinator(t, h)
+		defer f.stop()
+		_, err := f.server.Forget(t.Context(), api.ForgetRequest{Node: "b"})
 		assert.NoError(t, err)
 	})
 }
 
-// replaying has a log that is longer than what it has applied.
-type replaying struct{ *coordtest.Store }
+// replayingStore has a log that is longer than what it has applied.
+type replayingStore struct{ *coordtest.Store }
 
-func (r replaying) LastChange() uint64 { return r.State().Index + 1 }
+func (s replayingStore) LastChange() uint64 { return s.State().Index + 1 }
 
 // The rest of its log may say that the node is a service's only one.
 func TestALeaderJudgesNoCommandBeforeItHasReplayedItsLog(t *testing.T) {
-	r := newReader(t)
-	r.Join("b", 1)
-	store := replaying{coordtest.NewLeader(r.History)}
-	c := New(r.cfg, store, &coordtest.ModelKernel{}, coordtest.NoPeers{}, slog.New(slog.DiscardHandler))
+	f := newReloadFixture(t)
+	f.Join("b", 1)
+	store := replayingStore{coordtest.NewLeader(f.History)}
+	c := New(f.cfg, store, &coordtest.ModelKernel{}, coordtest.NoPeers{}, slog.New(slog.DiscardHandler))
 	_, err := c.node.leader.Propose(t.Context(), cluster.Command{SetOut: &cluster.SetOut{Node: "b", Out: true}})
 	if !leader.MayRetry(err) {
 		t.Errorf("the answer is %v", err)

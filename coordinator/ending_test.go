@@ -15,27 +15,27 @@ import (
 // cluster hears of the end, and a barrier lies between the two.
 func TestADrainIsClosedBeforeItsEndIsTold(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s, _ := twoWithChecks(t, cluster.OnFailDrain)
-		defer s.stop()
-		s.setFlows(1)
-		require.NoError(t, s.client.Execute(t.Context(), cluster.Command{SetOut: &cluster.SetOut{Node: "a", Out: true}}))
+		f, _ := startTwoWithChecks(t, cluster.OnFailDrain)
+		defer f.stop()
+		f.setFlows(1)
+		require.NoError(t, f.client.Execute(t.Context(), cluster.Command{SetOut: &cluster.SetOut{Node: "a", Out: true}}))
 		time.Sleep(time.Second)
-		if got := s.kernel.Service("web").Draining; got.Empty() {
+		if got := f.kernel.Service("web").Draining; got.Empty() {
 			t.Fatal("nothing drains")
 		}
-		require.NoError(t, s.client.Execute(t.Context(), cluster.Command{SetOut: &cluster.SetOut{Node: "a", Out: true, DropFlows: true}}))
+		require.NoError(t, f.client.Execute(t.Context(), cluster.Command{SetOut: &cluster.SetOut{Node: "a", Out: true, DropFlows: true}}))
 		closed := time.Time{}
 		for range 1000 {
 			time.Sleep(time.Millisecond)
-			if closed.IsZero() && s.kernel.Service("web").Draining.Empty() {
+			if closed.IsZero() && f.kernel.Service("web").Draining.Empty() {
 				closed = time.Now()
 			}
-			if len(s.slot(0).FormerOwners) == 0 {
+			if len(f.slot(0).FormerOwners) == 0 {
 				break
 			}
 		}
-		if len(s.slot(0).FormerOwners) > 0 {
-			t.Fatalf("no end: %+v", s.slot(0))
+		if len(f.slot(0).FormerOwners) > 0 {
+			t.Fatalf("no end: %+v", f.slot(0))
 		}
 		if waited := time.Since(closed); closed.IsZero() || waited < coordtest.BarrierTime-time.Millisecond { // it is looked every millisecond
 			t.Errorf("the end is told %v after the kernel closed the bucket, and a barrier takes %v", waited, coordtest.BarrierTime)

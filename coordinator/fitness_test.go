@@ -17,39 +17,39 @@ import (
 	"earshot/raftstore/cluster"
 )
 
-// physician gives verdicts as the test says.
-type physician struct {
+// fakeHealth gives verdicts as the test says.
+type fakeHealth struct {
 	mu       sync.Mutex
 	verdict  health.Verdict
 	changed  func()
 	finished bool
 }
 
-func (d *physician) Run(ctx context.Context, changed func()) error {
-	d.mu.Lock()
-	d.changed = changed
-	d.mu.Unlock()
+func (checks *fakeHealth) Run(ctx context.Context, changed func()) error {
+	checks.mu.Lock()
+	checks.changed = changed
+	checks.mu.Unlock()
 	<-ctx.Done()
-	d.finished = true
+	checks.finished = true
 	return nil
 }
 
-func (d *physician) Verdicts() map[string]health.Verdict {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	return map[string]health.Verdict{"web": d.verdict}
+func (checks *fakeHealth) Verdicts() map[string]health.Verdict {
+	checks.mu.Lock()
+	defer checks.mu.Unlock()
+	return map[string]health.Verdict{"web": checks.verdict}
 }
 
-func (d *physician) Measure() map[string]health.Measured {
+func (checks *fakeHealth) Measure() map[string]health.Measured {
 	return map[string]health.Measured{"web": {}}
 }
 
-func (d *physician) say(v health.Verdict) {
-	d.mu.Lock()
-	before := d.verdict
-	d.verdict = v
-	changed := d.changed
-	d.mu.Unlock()
+func (checks *fakeHealth) setVerdict(v health.Verdict) {
+	checks.mu.Lock()
+	before := checks.verdict
+	checks.verdict = v
+	changed := checks.changed
+	checks.mu.Unlock()
 	if before.State != v.State {
 		changed()
 	}
@@ -60,9 +60,9 @@ var (
 	ill  = health.Verdict{State: health.Failing, Reason: "connection refused"}
 )
 
-// twoWithChecks is node a beside b, which follows silently, with half of the
+// startTwoWithChecks is node a beside b, which follows silently, with half of the
 // four buckets each, and a's physician.
-func twoWithChecks(t *testing.T, onFail string) (*single, *physician) {
+func startTwoWithChecks(t *testing.T, onFail string) (*coordinatorFixture, *fakeHealth) {
 	h := coordtest.NewHistory(t)
 	h.Join("a", 1)
 	h.Join("b", 1)
@@ -70,40 +70,40 @@ func twoWithChecks(t *testing.T, onFail string) (*single, *physician) {
 	d.OnFail = onFail
 	h.Must(cluster.Command{Define: &cluster.Define{Seed: 7, Definition: d}})
 	h.Replan()
-	doc := &physician{verdict: well}
-	s := runSparing(t, h, &coordtest.ModelKernel{}, doc)
-	s.progress.Learn(coordtest.Released("b", 1000))
+	checks := &fakeHealth{verdict: well}
+	f := startWithoutDeaths(t, h, &coordtest.ModelKernel{}, checks)
+	f.progress.Learn(coordtest.Released("b", 1000))
 	time.Sleep(time.Second)
-	if n := s.own().Len(); n != 2 {
+	if n := f.own().Len(); n != 2 {
 		t.Fatalf("%d buckets to begin with", n)
 	}
-	return s, doc
+	return f, checks
 }
 
 func TestIllNodeGivesUpItsShareAndGetsItBack(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s, doc := twoWithChecks(t, cluster.OnFailDrain)
-		defer s.stop()
-		s.setFlows(1)
-		doc.say(ill)
+		f, checks := startTwoWithChecks(t, cluster.OnFailDrain)
+		defer f.stop()
+		f.setFlows(1)
+		checks.setVerdict(ill)
 		time.Sleep(30 * time.Millisecond) // no renewal, and no step of the leader, is waited for
-		if n := s.own().Len(); n != 0 {
+		if n := f.own().Len(); n != 0 {
 			t.Errorf("%d buckets while ill", n)
 		}
-		if got := s.store.State().Nodes["a"].NotReady["web"]; got != "connection refused" {
+		if got := f.store.State().Nodes["a"].NotReady["web"]; got != "connection refused" {
 			t.Errorf("the cluster knows as the reason %q", got)
 		}
 		// The flows of before go on.
 		time.Sleep(5 * time.Second)
-		if from := s.slot(0).FormerOwners; len(from) != 1 {
-			t.Errorf("the drain ended with a flow left: %+v", s.slot(0))
+		if from := f.slot(0).FormerOwners; len(from) != 1 {
+			t.Errorf("the drain ended with a flow left: %+v", f.slot(0))
 		}
-		if len(s.kernel.Resets) > 0 {
-			t.Errorf("connections reset: %q", s.kernel.Resets)
+		if len(f.kernel.Resets) > 0 {
+			t.Errorf("connections reset: %q", f.kernel.Resets)
 		}
-		doc.say(well)
+		checks.setVerdict(well)
 		time.Sleep(400 * time.Millisecond)
-		if n := s.own().Len(); n != 2 {
+		if n := f.own().Len(); n != 2 {
 			t.Errorf("%d buckets once well again", n)
 		}
 	})
@@ -113,21 +113,21 @@ func TestIllNodeGivesUpItsShareAndGetsItBack(t *testing.T) {
 // whose a SYN is that was held meanwhile.
 func TestCutResetsAtOnce(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s, doc := twoWithChecks(t, cluster.OnFailCut)
-		defer s.stop()
-		s.setFlows(1)
-		doc.say(ill)
+		f, checks := startTwoWithChecks(t, cluster.OnFailCut)
+		defer f.stop()
+		f.setFlows(1)
+		checks.setVerdict(ill)
 		drains := func(former ...string) {
 			t.Helper()
 			for _, b := range []hashmode.Bucket{0, 1} {
-				if slot := s.slot(b); slot.Owner != "b" || !slices.Equal(slot.FormerOwners, former) {
+				if slot := f.slot(b); slot.Owner != "b" || !slices.Equal(slot.FormerOwners, former) {
 					t.Errorf("bucket %d: %+v", b, slot)
 				}
 			}
-			s.kernel.Mu.Lock()
-			defer s.kernel.Mu.Unlock()
-			if want := []string{"web 0-1"}; !slices.Equal(s.kernel.Resets, want) {
-				t.Errorf("connections reset: %q, not those of %q", s.kernel.Resets, want)
+			f.kernel.Mu.Lock()
+			defer f.kernel.Mu.Unlock()
+			if want := []string{"web 0-1"}; !slices.Equal(f.kernel.Resets, want) {
+				t.Errorf("connections reset: %q, not those of %q", f.kernel.Resets, want)
 			}
 		}
 		time.Sleep(50 * time.Millisecond) // two barriers: of the release, and of the end
@@ -145,13 +145,13 @@ func TestTheLastNodeKeepsItsBuckets(t *testing.T) {
 		h := coordtest.NewHistory(t)
 		h.Join("a", 1)
 		h.Define("web", 4)
-		doc := &physician{verdict: well}
-		s := runWith(t, h, &coordtest.ModelKernel{}, doc)
-		defer s.stop()
+		checks := &fakeHealth{verdict: well}
+		f := startWithChecks(t, h, &coordtest.ModelKernel{}, checks)
+		defer f.stop()
 		time.Sleep(time.Second)
-		doc.say(ill)
+		checks.setVerdict(ill)
 		time.Sleep(time.Second)
-		if n := s.own().Len(); n != 4 {
+		if n := f.own().Len(); n != 4 {
 			t.Errorf("%d buckets", n)
 		}
 	})
@@ -172,18 +172,18 @@ func TestBeforeTheFirstVerdict(t *testing.T) {
 				if answering {
 					kernel.Index, kernel.HasIndex, kernel.LeaseEnd = h.State.Index, true, time.Now().Add(10*time.Second)
 				}
-				doc := &physician{}
-				s := runSparing(t, h, kernel, doc)
-				defer s.stop()
-				s.progress.Learn(coordtest.Released("b", 1000))
+				checks := &fakeHealth{}
+				f := startWithoutDeaths(t, h, kernel, checks)
+				defer f.stop()
+				f.progress.Learn(coordtest.Released("b", 1000))
 				time.Sleep(time.Second)
-				why, unfit := s.store.State().Nodes["a"].NotReady["web"]
+				why, unfit := f.store.State().Nodes["a"].NotReady["web"]
 				if unfit == answering || unfit && why != "its check has not passed yet" {
 					t.Errorf("unfit %v: %q", unfit, why)
 				}
-				doc.say(well)
+				checks.setVerdict(well)
 				time.Sleep(time.Second)
-				if n := s.own().Len(); n != 2 {
+				if n := f.own().Len(); n != 2 {
 					t.Errorf("%d buckets after the first success", n)
 				}
 			})
@@ -196,15 +196,15 @@ func TestBeforeTheFirstVerdict(t *testing.T) {
 // had just booted.
 func TestOtherChecksCostNothing(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s, doc := twoWithChecks(t, cluster.OnFailCut)
-		defer s.stop()
-		s.setFlows(1)
-		s.cfg.File = &configFile{checks: func() { doc.say(health.Verdict{}) }}
-		_, err := s.Reload()
+		f, checks := startTwoWithChecks(t, cluster.OnFailCut)
+		defer f.stop()
+		f.setFlows(1)
+		f.cfg.File = &fakeConfigFile{checks: func() { checks.setVerdict(health.Verdict{}) }}
+		_, err := f.Reload()
 		require.NoError(t, err)
 		time.Sleep(time.Second)
-		if n, why := s.own().Len(), s.store.State().Nodes["a"].NotReady; n != 2 || len(why) > 0 || len(s.kernel.Resets) > 0 {
-			t.Errorf("%d buckets, unfit: %v, reset: %v", n, why, s.kernel.Resets)
+		if n, why := f.own().Len(), f.store.State().Nodes["a"].NotReady; n != 2 || len(why) > 0 || len(f.kernel.Resets) > 0 {
+			t.Errorf("%d buckets, unfit: %v, reset: %v", n, why, f.kernel.Resets)
 		}
 	})
 }
@@ -218,10 +218,10 @@ func TestARestartForgetsNoIllness(t *testing.T) {
 		h.Define("web", 4)
 		h.Must(cluster.Command{SetReadiness: &cluster.SetReadiness{Node: "a", NotReady: map[string]string{"web": "refused"}}})
 		h.Replan()
-		s := runSparing(t, h, &coordtest.ModelKernel{Index: h.State.Index, HasIndex: true, LeaseEnd: time.Now().Add(10 * time.Second)}, &physician{})
-		defer s.stop()
+		f := startWithoutDeaths(t, h, &coordtest.ModelKernel{Index: h.State.Index, HasIndex: true, LeaseEnd: time.Now().Add(10 * time.Second)}, &fakeHealth{})
+		defer f.stop()
 		time.Sleep(time.Second)
-		if why := s.store.State().Nodes["a"].NotReady["web"]; why != "refused" {
+		if why := f.store.State().Nodes["a"].NotReady["web"]; why != "refused" {
 			t.Errorf("unfit because %q", why)
 		}
 	})
@@ -229,11 +229,11 @@ func TestARestartForgetsNoIllness(t *testing.T) {
 
 func TestStatusSaysWhyANodeDoesNotServe(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s, doc := twoWithChecks(t, cluster.OnFailDrain)
-		defer s.stop()
-		doc.say(ill)
+		f, checks := startTwoWithChecks(t, cluster.OnFailDrain)
+		defer f.stop()
+		checks.setVerdict(ill)
 		time.Sleep(100 * time.Millisecond)
-		got := s.server.Reporter.Status(t.Context())
+		got := f.server.Reporter.Status(t.Context())
 		if why := got.Services[0].Nodes[0].Unfit; why != "connection refused" {
 			t.Errorf("%+v", got.Services[0].Nodes[0])
 		}
@@ -247,17 +247,17 @@ func TestStatusSaysWhyANodeDoesNotServe(t *testing.T) {
 // more than a commit in a lease.
 func TestAFlappingServerIsHeardOnceInALease(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s, doc := twoWithChecks(t, cluster.OnFailDrain)
-		defer s.stop()
+		f, checks := startTwoWithChecks(t, cluster.OnFailDrain)
+		defer f.stop()
 		entries := 0
-		s.store.OnPropose = func(c cluster.Command) {
+		f.store.OnPropose = func(c cluster.Command) {
 			if c.SetReadiness != nil {
 				entries++
 			}
 		}
 		const leases = 20
 		for i := range leases * 30 { // every 10 ms, for 20 leases of 300 ms
-			doc.say([]health.Verdict{ill, well}[i%2])
+			checks.setVerdict([]health.Verdict{ill, well}[i%2])
 			time.Sleep(10 * time.Millisecond)
 		}
 		if entries == 0 || entries > leases+1 {

@@ -18,13 +18,13 @@ func TestNoLeaseForTheMapOfAnotherCluster(t *testing.T) {
 		h.Replan()
 		kernel := &coordtest.ModelKernel{}
 		kernel.Index, kernel.HasIndex, kernel.LeaseEnd = h.State.Index+5000, true, time.Now().Add(time.Second)
-		s := runWith(t, h, kernel, nil)
-		defer s.stop()
+		f := startWithChecks(t, h, kernel, nil)
+		defer f.stop()
 		time.Sleep(5 * time.Second)
-		s.kernel.Mu.Lock()
-		defer s.kernel.Mu.Unlock()
-		if newest := s.store.State().Index; s.kernel.Index > newest || !s.kernel.LeaseEnd.After(time.Now()) {
-			t.Fatalf("the kernel holds map %d until %v, want %d or an older one, and a lease", s.kernel.Index, s.kernel.LeaseEnd, newest)
+		f.kernel.Mu.Lock()
+		defer f.kernel.Mu.Unlock()
+		if newest := f.store.State().Index; f.kernel.Index > newest || !f.kernel.LeaseEnd.After(time.Now()) {
+			t.Fatalf("the kernel holds map %d until %v, want %d or an older one, and a lease", f.kernel.Index, f.kernel.LeaseEnd, newest)
 		}
 	})
 }

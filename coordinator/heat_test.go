@@ -18,25 +18,25 @@ import (
 	"earshot/raftstore/cluster"
 )
 
-// heated are peers that answer for their buckets' load.
-type heated struct{ troupe *troupe }
+// loadPeers are peers that answer for their buckets' load.
+type loadPeers struct{ cluster *scriptedCluster }
 
-func (h heated) Call(_ context.Context, addr, path string, _, answer any) error {
+func (p loadPeers) Call(_ context.Context, addr, path string, _, answer any) error {
 	a, ok := answer.(*protocol.LoadAnswer)
-	if path != protocol.PathLoad || !ok || h.troupe.mute(addr[:1]) {
+	if path != protocol.PathLoad || !ok || p.cluster.mute(addr[:1]) {
 		return errors.New("nobody there")
 	}
-	*a = protocol.LoadAnswer{Load: map[string]map[hashmode.Bucket]float64{"web": h.troupe.heatOf(addr[:1])}}
+	*a = protocol.LoadAnswer{Load: map[string]map[hashmode.Bucket]float64{"web": p.cluster.heatOf(addr[:1])}}
 	return nil
 }
 
 // heatOf is what a node's buckets have to do: its flows are where its buckets
 // are.
-func (p *troupe) heatOf(name string) map[hashmode.Bucket]float64 {
+func (sc *scriptedCluster) heatOf(name string) map[hashmode.Bucket]float64 {
 	heat := map[hashmode.Bucket]float64{}
-	for b, slot := range p.Store.State().Services["web"].Map.All() {
+	for b, slot := range sc.Store.State().Services["web"].Map.All() {
 		if slot.Owner == name {
-			heat[b] = p.rate(b)
+			heat[b] = sc.rate(b)
 		}
 	}
 	return heat
@@ -51,15 +51,15 @@ func hotThird(b hashmode.Bucket) float64 {
 }
 
 // RunQueue implements Load for node a.
-func (p *troupe) RunQueue(time.Time) float64 { return 0 }
+func (sc *scriptedCluster) RunQueue(time.Time) float64 { return 0 }
 
 // Buckets implements Load for node a.
-func (p *troupe) Buckets([]spec.Service) (map[string]map[hashmode.Bucket]float64, error) {
-	return map[string]map[hashmode.Bucket]float64{"web": p.heatOf("a")}, nil
+func (sc *scriptedCluster) Buckets([]spec.Service) (map[string]map[hashmode.Bucket]float64, error) {
+	return map[string]map[hashmode.Bucket]float64{"web": sc.heatOf("a")}, nil
 }
 
-// performByLoad is a cluster whose service goes by load; a has the hot buckets.
-func performByLoad(t *testing.T, rate func(hashmode.Bucket) float64) *troupe {
+// startClusterByLoad is a cluster whose service goes by load; a has the hot buckets.
+func startClusterByLoad(t *testing.T, rate func(hashmode.Bucket) float64) *scriptedCluster {
 	h := coordtest.NewHistory(t)
 	for _, n := range []string{"a", "b", "c"} {
 		h.Join(n, 1)
@@ -71,16 +71,16 @@ func performByLoad(t *testing.T, rate func(hashmode.Bucket) float64) *troupe {
 		{Service: "web", Buckets: "0-299", To: "a"}, {Service: "web", Buckets: "300-599", To: "b"}, {Service: "web", Buckets: "600-899", To: "c"},
 	}}})
 	h.Formed()
-	return performWith(t, h, someDamping(), rate)
+	return startClusterFrom(t, h, someDamping(), rate)
 }
 
 // use is each node's part of the load.
-func (p *troupe) use() map[string]float64 {
+func (sc *scriptedCluster) use() map[string]float64 {
 	use := map[string]float64{}
 	total := 0.0
-	for b, slot := range p.Store.State().Services["web"].Map.All() {
-		use[slot.Owner] += p.rate(b)
-		total += p.rate(b)
+	for b, slot := range sc.Store.State().Services["web"].Map.All() {
+		use[slot.Owner] += sc.rate(b)
+		total += sc.rate(b)
 	}
 	for n := range use {
 		use[n] *= 3 / total
@@ -93,11 +93,11 @@ func (p *troupe) use() map[string]float64 {
 func TestLeaderEvensOutASkewedLoad(t *testing.T) {
 	testenv.Slow(t)
 	synctest.Test(t, func(t *testing.T) {
-		p := performByLoad(t, hotThird)
-		defer p.stop()
+		sc := startClusterByLoad(t, hotThird)
+		defer sc.stop()
 		even := func(when string) {
 			t.Helper()
-			for n, use := range p.use() {
+			for n, use := range sc.use() {
 				if use < 0.75 || use > 1.25 {
 					t.Errorf("%s: %s has %.2f of an even part of the load", when, n, use)
 				}
@@ -105,24 +105,24 @@ func TestLeaderEvensOutASkewedLoad(t *testing.T) {
 		}
 		time.Sleep(5 * time.Minute)
 		even("after five minutes")
-		p.checkShifts()
-		p.checkPace()
-		before := len(p.logged())
+		sc.checkShifts()
+		sc.checkPace()
+		before := len(sc.logged())
 		time.Sleep(2 * time.Minute)
-		if after := p.logged()[before:]; len(evenings(after)) > 0 {
-			t.Errorf("still moving after five minutes: %v", evenings(after))
+		if after := sc.logged()[before:]; len(rebalanceTimes(after)) > 0 {
+			t.Errorf("still moving after five minutes: %v", rebalanceTimes(after))
 		}
-		shares := p.Store.State().Services["web"].Shares
+		shares := sc.Store.State().Services["web"].Shares
 		if shares["a"].Buckets >= 300 || shares["a"].Buckets+shares["b"].Buckets+shares["c"].Buckets != 900 {
 			t.Errorf("shares %v", shares)
 		}
-		p.Store.Elect()
+		sc.Store.Elect()
 		time.Sleep(30 * time.Second)
-		if after := p.logged()[before:]; len(evenings(after)) > 0 {
-			t.Errorf("another leader moves %v", evenings(after))
+		if after := sc.logged()[before:]; len(rebalanceTimes(after)) > 0 {
+			t.Errorf("another leader moves %v", rebalanceTimes(after))
 		}
 		for _, out := range []bool{true, false} {
-			_, err := p.c.server.SetOut(t.Context(), api.WishRequest{Node: "c", Out: out})
+			_, err := sc.c.server.SetOut(t.Context(), api.WishRequest{Node: "c", Out: out})
 			require.NoError(t, err)
 			time.Sleep(10 * time.Minute)
 		}
@@ -131,18 +131,18 @@ func TestLeaderEvensOutASkewedLoad(t *testing.T) {
 }
 
 // checkShifts demands that no bucket moves twice within a minute, and that few do once.
-func (p *troupe) checkShifts() {
-	p.t.Helper()
+func (sc *scriptedCluster) checkShifts() {
+	sc.t.Helper()
 	var times []time.Time
 	last := map[hashmode.Bucket]time.Time{}
-	for _, e := range p.logged() {
+	for _, e := range sc.logged() {
 		if e.command.Assign == nil || e.command.Assign.Shares == nil {
 			continue
 		}
-		for b, at := range evenings([]entry{e}) {
+		for b, at := range rebalanceTimes([]appliedCommand{e}) {
 			times = append(times, at...)
 			if e.at.Sub(last[b]) <= time.Minute {
-				p.t.Errorf("bucket %d was shifted twice within %v", b, e.at.Sub(last[b]))
+				sc.t.Errorf("bucket %d was shifted twice within %v", b, e.at.Sub(last[b]))
 			}
 			last[b] = e.at
 		}
@@ -150,22 +150,22 @@ func (p *troupe) checkShifts() {
 	const most = 7 * (900 / 64)
 	for i := range times {
 		if n := i + most; n < len(times) && times[n].Sub(times[i]) <= time.Minute {
-			p.t.Errorf("more than %d buckets were shifted within a minute", most)
+			sc.t.Errorf("more than %d buckets were shifted within a minute", most)
 		}
 	}
 	if len(times) == 0 {
-		p.t.Error("nothing was ever shifted: the test shows nothing")
+		sc.t.Error("nothing was ever shifted: the test shows nothing")
 	}
 }
 
 // Without the word of a node that may have flows, nobody is taken for cool.
 func TestSurveyIsCompleteOrNone(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		p := performByLoad(t, hotThird)
-		defer p.stop()
-		p.set("c", func(me *player) { me.mute = true })
+		sc := startClusterByLoad(t, hotThird)
+		defer sc.stop()
+		sc.set("c", func(follower *fakeFollower) { follower.mute = true })
 		time.Sleep(2 * time.Minute)
-		if moved := evenings(p.logged()); len(moved) > 0 {
+		if moved := rebalanceTimes(sc.logged()); len(moved) > 0 {
 			t.Errorf("moved %v", moved)
 		}
 	})

@@ -18,16 +18,16 @@ func gave(p protocol.Progress, slot cluster.Slot) bool {
 	return protocol.ProgressOfAll{"a": p}.Released(slot)
 }
 
-// configFile is a config file that the test writes.
-type configFile struct {
+// fakeConfigFile is a config file that the test writes.
+type fakeConfigFile struct {
 	next   Settings
 	err    error
 	checks func() // starts the checks; nil: there are none
 }
 
-func (f *configFile) Read() (Settings, error) { return f.next, f.err }
+func (f *fakeConfigFile) Read() (Settings, error) { return f.next, f.err }
 
-func (f *configFile) StartChecks() {
+func (f *fakeConfigFile) StartChecks() {
 	if f.checks != nil {
 		f.checks()
 	}

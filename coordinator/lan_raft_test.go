@@ -19,8 +19,8 @@ import (
 
 // The machines of a lan share one log. Each has as much of it as has reached it by TCP.
 
-// disk is what a machine's store keeps.
-type disk struct {
+// lanDisk is what a machine's store keeps.
+type lanDisk struct {
 	logged    *cluster.State
 	term      uint64
 	armed     bool
@@ -56,7 +56,7 @@ func (m *lanMachine) hasMajority() bool {
 }
 
 // runRaft elects leaders and sends their heartbeats until ctx ends.
-func (l *lan) runRaft(ctx context.Context) {
+func (l *lanCluster) runRaft(ctx context.Context) {
 	for protocol.Pause(ctx, lanBeat) {
 		var beats []func()
 		l.locked(func() {
@@ -75,7 +75,7 @@ func (l *lan) runRaft(ctx context.Context) {
 }
 
 // keepLeader elects the first voter that can win, once it misses the leader. The caller holds the lock.
-func (l *lan) keepLeader() {
+func (l *lanCluster) keepLeader() {
 	if l.leader != nil && l.leader.hasMajority() {
 		return
 	}
@@ -89,13 +89,13 @@ func (l *lan) keepLeader() {
 }
 
 // elect is for a caller that holds the lock.
-func (l *lan) elect(m *lanMachine) {
+func (l *lanCluster) elect(m *lanMachine) {
 	l.history.Term++
 	l.leader, l.elected = m, time.Now()
 }
 
 // replicate tells all agents what they can know of the log and its leader. The caller holds the lock.
-func (l *lan) replicate() {
+func (l *lanCluster) replicate() {
 	for _, m := range l.machines {
 		if m.agent == nil {
 			continue
@@ -124,7 +124,7 @@ func (l *lan) replicate() {
 }
 
 // heartbeat returns what package transport does for one. The caller holds the lock, but not for that.
-func (l *lan) heartbeat(m *lanMachine) func() {
+func (l *lanCluster) heartbeat(m *lanMachine) func() {
 	leader, follower, term, late := l.leader.agent, m.agent, l.history.Term, m.lateGrants
 	from, to := "id-"+l.leader.name, "id-"+m.name
 	return func() {
@@ -142,19 +142,21 @@ func (l *lan) heartbeat(m *lanMachine) func() {
 }
 
 // lanPeers reaches the agents of the other machines through their PeerAPI.
-func lanPeers(m *lanMachine) protocol.Peers { return api.NewPeers(&http.Client{Transport: lanTCP{m}}) }
+func lanPeers(m *lanMachine) protocol.Peers {
+	return api.NewPeers(&http.Client{Transport: lanTransport{m}})
+}
 
 var errNoTCP = errors.New("connection refused")
 
-type lanTCP struct{ m *lanMachine }
+type lanTransport struct{ m *lanMachine }
 
-func (c lanTCP) RoundTrip(r *http.Request) (*http.Response, error) {
+func (c lanTransport) RoundTrip(r *http.Request) (*http.Response, error) {
 	m, to := c.m, c.m.lan.node(strings.TrimSuffix(r.URL.Host, ":7440"))
 	body, err := io.ReadAll(r.Body)
 	if err != nil {
 		return nil, err
 	}
-	var peer *agent
+	var peer *lanAgent
 	m.lan.locked(func() {
 		m.calls = append(m.calls, r.URL.Path)
 		if m.reaches(to) {

@@ -27,10 +27,10 @@ import (
 	"earshot/raftstore/cluster"
 )
 
-// A lan is a cluster of a few whole agents, for the tests of what connects their parts. Unlike coordinator/sim it has
+// lanCluster is a cluster of a few whole agents, for the tests of what connects their parts. Unlike coordinator/sim it has
 // no Raft and no random faults, so a scenario is cheap. lan_raft_test.go and lan_machine_test.go have its fakes.
 // The names of its tests begin with TestWired, by which the list of mutants selects them.
-type lan struct {
+type lanCluster struct {
 	t        *testing.T
 	timing   protocol.Timing
 	machines []*lanMachine
@@ -55,16 +55,16 @@ const (
 
 // A machine outlasts its agents.
 type lanMachine struct {
-	lan    *lan
+	lan    *lanCluster
 	name   string
 	kernel *lanKernel
 	// configure changes the config of each further agent.
 	configure func(*Config)
 
-	faults
-	disk
+	lanFaults
+	lanDisk
 	voter    bool
-	agent    *agent // nil while none runs
+	agent    *lanAgent // nil while none runs
 	verdict  map[string]health.Verdict
 	measured map[string]health.Measured
 
@@ -74,8 +74,8 @@ type lanMachine struct {
 	roles    []string // the runs of on_role
 }
 
-// faults are what is wrong with one machine.
-type faults struct {
+// lanFaults are what is wrong with one machine.
+type lanFaults struct {
 	noTCP     bool
 	noBeacons bool // no frame passes between it and other nodes
 	deaf      bool // none reaches it
@@ -92,8 +92,8 @@ type faults struct {
 	logLags                                    bool // it cannot make sure that it has all of the leader's log
 }
 
-// An agent is one process.
-type agent struct {
+// lanAgent is one process.
+type lanAgent struct {
 	*Coordinator
 	store   *lanStore
 	wire    *lanWire
@@ -123,12 +123,12 @@ func oneActive(roleBy string) func(*cluster.Definition) {
 }
 
 // onLAN plays a scenario with a node for each letter. No agent runs yet. Of two nodes, the first one has the vote.
-func onLAN(t *testing.T, names string, services []cluster.Definition, play func(*testing.T, *lan)) {
+func onLAN(t *testing.T, names string, services []cluster.Definition, play func(*testing.T, *lanCluster)) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
 		timing, err := protocol.NewTiming(lanLease, 4*time.Millisecond, 10*time.Second)
 		require.NoError(t, err)
-		l := &lan{t: t, timing: timing, history: coordtest.NewHistory(t)}
+		l := &lanCluster{t: t, timing: timing, history: coordtest.NewHistory(t)}
 		for i, name := range strings.Split(names, "") {
 			l.history.Must(cluster.Command{Join: &cluster.Join{
 				Name: name, ServerID: "id-" + name, Listen: name + ":7440", Weight: 1, Witness: name == witnessName,
@@ -153,7 +153,7 @@ func onLAN(t *testing.T, names string, services []cluster.Definition, play func(
 	})
 }
 
-func (l *lan) close(endRaft func()) {
+func (l *lanCluster) close(endRaft func()) {
 	for _, m := range l.machines {
 		m.kill()
 	}
@@ -166,18 +166,18 @@ func (l *lan) close(endRaft func()) {
 }
 
 // Write keeps the agents' logs.
-func (l *lan) Write(line []byte) (int, error) {
+func (l *lanCluster) Write(line []byte) (int, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.journal.Write(line)
 }
 
-func (l *lan) node(name string) *lanMachine {
+func (l *lanCluster) node(name string) *lanMachine {
 	return l.machines[slices.IndexFunc(l.machines, func(m *lanMachine) bool { return m.name == name })]
 }
 
 // locked reads or changes the fields of the lan and its machines.
-func (l *lan) locked(do func()) {
+func (l *lanCluster) locked(do func()) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	do()
@@ -191,14 +191,14 @@ func read[T any](m *lanMachine, field *T) T {
 }
 
 // state is the committed one.
-func (l *lan) state() *cluster.State {
+func (l *lanCluster) state() *cluster.State {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.history.State
 }
 
 // commit is an operator's command.
-func (l *lan) commit(c cluster.Command) {
+func (l *lanCluster) commit(c cluster.Command) {
 	l.t.Helper()
 	_, err := read(l.machines[0], &l.leader).agent.store.Propose(l.t.Context(), c)
 	require.NoError(l.t, err)
@@ -207,12 +207,12 @@ func (l *lan) commit(c cluster.Command) {
 // lanPoll is the time between two looks at a condition.
 const lanPoll = 10 * time.Millisecond
 
-func (l *lan) await(what string, holds func() bool) {
+func (l *lanCluster) await(what string, holds func() bool) {
 	l.t.Helper()
 	l.within(40*lanLease, what, holds)
 }
 
-func (l *lan) within(limit time.Duration, what string, holds func() bool) {
+func (l *lanCluster) within(limit time.Duration, what string, holds func() bool) {
 	l.t.Helper()
 	for end := time.Now().Add(limit); ; time.Sleep(lanPoll) {
 		synctest.Wait()
@@ -225,7 +225,7 @@ func (l *lan) within(limit time.Duration, what string, holds func() bool) {
 	}
 }
 
-func (l *lan) throughout(span time.Duration, what string, holds func() bool) {
+func (l *lanCluster) throughout(span time.Duration, what string, holds func() bool) {
 	l.t.Helper()
 	for end := time.Now().Add(span); time.Now().Before(end); time.Sleep(lanPoll) {
 		synctest.Wait()
@@ -236,7 +236,7 @@ func (l *lan) throughout(span time.Duration, what string, holds func() bool) {
 }
 
 // shares says how many buckets each kernel answers for, such as "a3 b3".
-func (l *lan) shares(service string) string {
+func (l *lanCluster) shares(service string) string {
 	var all []string
 	for _, m := range l.machines {
 		left, _ := m.kernel.LeaseLeft()
@@ -248,18 +248,18 @@ func (l *lan) shares(service string) string {
 	return strings.Join(all, " ")
 }
 
-func (l *lan) awaitShares(service, want string) {
+func (l *lanCluster) awaitShares(service, want string) {
 	l.t.Helper()
 	l.await(service+" is served by "+want, func() bool { return l.shares(service) == want })
 }
 
-func (l *lan) keepsShares(span time.Duration, service, want string) {
+func (l *lanCluster) keepsShares(span time.Duration, service, want string) {
 	l.t.Helper()
 	l.throughout(span, service+" is served by "+want, func() bool { return l.shares(service) == want })
 }
 
 // start starts all agents, and waits until each has a lease and has heard the others.
-func (l *lan) start() {
+func (l *lanCluster) start() {
 	l.t.Helper()
 	for _, m := range l.machines {
 		m.start()
@@ -274,7 +274,7 @@ func (l *lan) start() {
 func (m *lanMachine) start() {
 	l := m.lan
 	ctx, end := context.WithCancel(l.t.Context())
-	a := &agent{store: &lanStore{m: m, applied: cluster.NewState()}, wire: newLANWire(m), end: end, ended: make(chan struct{})}
+	a := &lanAgent{store: &lanStore{m: m, applied: cluster.NewState()}, wire: newLANWire(m), end: end, ended: make(chan struct{})}
 	a.control = &lanSocket{IdleListener: coordtest.NewIdleListener()}
 	cfg := Config{Node: m.name, Version: "v-" + m.name, Timing: l.timing, Witness: m.name == witnessName, Load: lanLoad{}}
 	var kernel Kernel
@@ -319,8 +319,8 @@ func (m *lanMachine) powerOff() {
 }
 
 // suffer replaces the faults of a machine.
-func (m *lanMachine) suffer(f faults) {
-	m.lan.locked(func() { m.faults = f })
+func (m *lanMachine) suffer(f lanFaults) {
+	m.lan.locked(func() { m.lanFaults = f })
 	if a := read(m, &m.agent); a != nil {
 		protocol.Signal(a.wire.rulesChanged)
 	}

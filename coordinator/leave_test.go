@@ -17,18 +17,18 @@ import (
 // is taking, nobody would ask whose the flows are.
 func TestLeavingNodeFinishesTaking(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s, _ := twoWithChecks(t, cluster.OnFailDrain)
-		defer s.stop()
+		f, _ := startTwoWithChecks(t, cluster.OnFailDrain)
+		defer f.stop()
 		pin := &cluster.Pin{Service: "web", Buckets: "0-3", Node: "a"}
-		require.NoError(t, s.client.Execute(t.Context(), cluster.Command{Pin: pin}))
+		require.NoError(t, f.client.Execute(t.Context(), cluster.Command{Pin: pin}))
 		time.Sleep(10 * time.Millisecond)
-		if s.kernel.Service("web").TakingOver.Empty() {
+		if f.kernel.Service("web").TakingOver.Empty() {
 			t.Fatal("nothing is being taken")
 		}
 		leaving, cancel := context.WithTimeout(t.Context(), 3*time.Second)
 		defer cancel()
-		s.Leave(leaving)
-		if got := s.kernel.Service("web").TakingOver; !got.Empty() || leaving.Err() != nil {
+		f.Leave(leaving)
+		if got := f.kernel.Service("web").TakingOver; !got.Empty() || leaving.Err() != nil {
 			t.Errorf("%s are still being taken (%v)", got, leaving.Err())
 		}
 	})
@@ -49,19 +49,19 @@ func TestLeavingNodeAnswersTheLastQuestions(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				s, _ := twoWithChecks(t, cluster.OnFailDrain)
-				defer s.stop()
-				s.setFlows(1)
-				require.NoError(t, s.client.Execute(t.Context(), cluster.Command{SetOut: &cluster.SetOut{Node: "a", Out: true}}))
+				f, _ := startTwoWithChecks(t, cluster.OnFailDrain)
+				defer f.stop()
+				f.setFlows(1)
+				require.NoError(t, f.client.Execute(t.Context(), cluster.Command{SetOut: &cluster.SetOut{Node: "a", Out: true}}))
 				time.Sleep(tc.before)
 				began := time.Now()
 				leaving, cancel := context.WithTimeout(t.Context(), 3*time.Second)
 				defer cancel()
-				s.Leave(leaving)
+				f.Leave(leaving)
 				if took := time.Since(began); took < tc.least || took > tc.most {
 					t.Errorf("stopped after %v, want %v to %v", took, tc.least, tc.most)
 				}
-				if s.handoff.Releasing() || s.own().Len() > 0 {
+				if f.handoff.Releasing() || f.own().Len() > 0 {
 					t.Error("not everything is released")
 				}
 			})
@@ -73,20 +73,20 @@ func TestLeavingNodeAnswersTheLastQuestions(t *testing.T) {
 // process would be the first to say so.
 func TestLeavingNodeReleasesWhatItCloses(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s, _ := twoWithChecks(t, cluster.OnFailDrain)
-		defer s.stop()
-		s.store.Mu.Lock()
-		s.store.OnPropose = func(c cluster.Command) {
+		f, _ := startTwoWithChecks(t, cluster.OnFailDrain)
+		defer f.stop()
+		f.store.Mu.Lock()
+		f.store.OnPropose = func(c cluster.Command) {
 			if c.RestartLease != nil {
-				s.store.History.Pin("0-3", "b") // committed just before
+				f.store.History.Pin("0-3", "b") // committed just before
 			}
 		}
-		s.store.Mu.Unlock()
+		f.store.Mu.Unlock()
 		leaving, cancel := context.WithTimeout(t.Context(), 3*time.Second)
 		defer cancel()
-		s.Leave(leaving)
-		if slot := s.slot(0); s.handoff.Releasing() || !gave(s.handoff.Progress(), slot) || slot.Owner != "b" {
-			t.Errorf("released %+v, bucket 0 is %+v", s.handoff.Progress(), slot)
+		f.Leave(leaving)
+		if slot := f.slot(0); f.handoff.Releasing() || !gave(f.handoff.Progress(), slot) || slot.Owner != "b" {
+			t.Errorf("released %+v, bucket 0 is %+v", f.handoff.Progress(), slot)
 		}
 	})
 }
@@ -94,13 +94,13 @@ func TestLeavingNodeReleasesWhatItCloses(t *testing.T) {
 // No stop takes longer than it may.
 func TestLeavingNodeWaitsNoLongerThanItMay(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s, _ := twoWithChecks(t, cluster.OnFailDrain)
-		defer s.stop()
-		require.NoError(t, s.client.Execute(t.Context(), cluster.Command{SetOut: &cluster.SetOut{Node: "a", Out: true}}))
+		f, _ := startTwoWithChecks(t, cluster.OnFailDrain)
+		defer f.stop()
+		require.NoError(t, f.client.Execute(t.Context(), cluster.Command{SetOut: &cluster.SetOut{Node: "a", Out: true}}))
 		began := time.Now()
 		leaving, cancel := context.WithTimeout(t.Context(), 200*time.Millisecond)
 		defer cancel()
-		s.Leave(leaving)
+		f.Leave(leaving)
 		if took := time.Since(began); took > 200*time.Millisecond {
 			t.Errorf("stopped after %v", took)
 		}
@@ -111,14 +111,14 @@ func TestLeavingNodeWaitsNoLongerThanItMay(t *testing.T) {
 // for, idle connections included, and is not waited for itself.
 func TestRetiringNodeGivesItsShareAway(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s, _ := twoWithChecks(t, cluster.OnFailDrain)
-		defer s.stop()
-		s.setFlows(1)
+		f, _ := startTwoWithChecks(t, cluster.OnFailDrain)
+		defer f.stop()
+		f.setFlows(1)
 		retiring, cancel := context.WithTimeout(t.Context(), 3*time.Second)
 		defer cancel()
-		s.Retire(retiring)
-		st := s.store.State()
-		if !s.all(func(s cluster.Slot) bool { return s.Owner == "b" && len(s.FormerOwners) == 0 })() || retiring.Err() != nil {
+		f.Retire(retiring)
+		st := f.store.State()
+		if !f.all(func(s cluster.Slot) bool { return s.Owner == "b" && len(s.FormerOwners) == 0 })() || retiring.Err() != nil {
 			t.Errorf("left behind: %+v (%v)", st.Services["web"].Map, retiring.Err())
 		}
 		if a := st.Nodes["a"]; a.NotReady["web"] != protocol.Shutdown || a.RestartLease > 0 {
@@ -133,18 +133,18 @@ func TestRetiringNodeWaitsForRequests(t *testing.T) {
 	for _, onFail := range []string{cluster.OnFailDrain, cluster.OnFailCut} {
 		for _, request := range []time.Duration{4 * time.Second, time.Hour} {
 			synctest.Test(t, func(t *testing.T) {
-				s, _ := twoWithChecks(t, onFail)
-				defer s.stop()
+				f, _ := startTwoWithChecks(t, onFail)
+				defer f.stop()
 				setBusy := func(n int) {
-					s.kernel.Mu.Lock()
-					defer s.kernel.Mu.Unlock()
-					s.kernel.Busy = map[string]int{"web": n}
+					f.kernel.Mu.Lock()
+					defer f.kernel.Mu.Unlock()
+					f.kernel.Busy = map[string]int{"web": n}
 				}
-				s.setFlows(1)
+				f.setFlows(1)
 				setBusy(1)
 				defer time.AfterFunc(request, func() { setBusy(0) }).Stop()
 				began := time.Now()
-				s.Retire(t.Context())
+				f.Retire(t.Context())
 				if took, want := time.Since(began), min(request, LongestDrain); took < want || took > want+time.Second {
 					t.Errorf("on_fail %s, a request of %v: the node ends after %v", onFail, request, took)
 				}
@@ -159,13 +159,13 @@ func TestTheLastNodeRetiresAtOnce(t *testing.T) {
 		h := coordtest.NewHistory(t)
 		h.Join("a", 1)
 		h.Define("web", 4)
-		s := run(t, h)
-		defer s.stop()
+		f := startCoordinator(t, h)
+		defer f.stop()
 		time.Sleep(time.Second)
 		retiring, cancel := context.WithTimeout(t.Context(), 3*time.Second)
 		defer cancel()
 		began := time.Now()
-		s.Retire(retiring)
+		f.Retire(retiring)
 		if took := time.Since(began); took > 300*time.Millisecond {
 			t.Errorf("it takes %v", took)
 		}

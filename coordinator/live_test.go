@@ -18,11 +18,11 @@ import (
 // from a number to another and to a file's, and the buckets that it prefers.
 func TestWeightAndPreferencesAreReloaded(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r := newReader(t)
-		r.run(t)
+		f := newReloadFixture(t)
+		f.run(t)
 		reloads := func(keys ...string) {
 			t.Helper()
-			got, err := r.Reload()
+			got, err := f.Reload()
 			if err != nil || !slices.Equal(got.Changed, keys) || len(got.Restart)+len(got.Apply) > 0 {
 				t.Fatalf("%+v, %v, want %q changed", got, err, keys)
 			}
@@ -30,27 +30,27 @@ func TestWeightAndPreferencesAreReloaded(t *testing.T) {
 		committed := func(weight int, prefer string) {
 			t.Helper()
 			time.Sleep(2 * time.Second)
-			n := r.store.State().Nodes["a"]
+			n := f.store.State().Nodes["a"]
 			if n.Weight != weight || n.Prefer["web"] != prefer {
 				t.Errorf("weight %d, prefers %q; want %d, %q", n.Weight, n.Prefer, weight, prefer)
 			}
 		}
 		fixed := func(n int) func() (int, error) { return func() (int, error) { return n, nil } }
 		committed(1, "")
-		r.say("weight", "5")
-		r.next.Weight = fixed(5)
+		f.editFile("weight", "5")
+		f.next.Weight = fixed(5)
 		reloads("weight")
 		committed(5, "")
-		file := &gauge{weight: 7}
-		r.say("weight", "file:/run/weight")
-		r.next.Weight = file.read
+		file := &fakeWeight{weight: 7}
+		f.editFile("weight", "file:/run/weight")
+		f.next.Weight = file.read
 		reloads("weight")
 		committed(7, "")
 		file.set(8, nil)
 		committed(8, "")
-		r.say("weight", "2")
-		r.say("services.web.prefer", "0-2")
-		r.next.Weight, r.next.Prefer = fixed(2), map[string]string{"web": "0-2"}
+		f.editFile("weight", "2")
+		f.editFile("services.web.prefer", "0-2")
+		f.next.Weight, f.next.Prefer = fixed(2), map[string]string{"web": "0-2"}
 		reloads("services.web.prefer", "weight")
 		file.set(9, nil)
 		committed(2, "0-2")
@@ -60,33 +60,33 @@ func TestWeightAndPreferencesAreReloaded(t *testing.T) {
 // A leader goes by the damping of the config as it was last read, at once.
 func TestDampingIsReloaded(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r := newReader(t)
-		r.next.Damping = plan.Damping{Probation: time.Minute}
+		f := newReloadFixture(t)
+		f.next.Damping = plan.Damping{Probation: time.Minute}
 		for _, key := range []string{"mature", "round", "moves_per_round"} {
-			r.say(key, "other")
+			f.editFile(key, "other")
 		}
-		got, err := r.Reload()
+		got, err := f.Reload()
 		if err != nil || !slices.Equal(got.Changed, []string{"mature", "moves_per_round", "round"}) {
 			t.Fatalf("%+v, %v", got, err)
 		}
-		r.run(t)
+		f.run(t)
 		time.Sleep(time.Second)
 		for _, c := range []cluster.Command{
 			{Formed: &cluster.Formed{Term: coordtest.Term}}, {Join: &cluster.Join{Name: "b", ServerID: "id-b", Listen: "b:7440", Weight: 1}},
 		} {
-			_, err := r.store.Propose(t.Context(), c)
+			_, err := f.store.Propose(t.Context(), c)
 			require.NoError(t, err)
 		}
-		index := r.store.State().Index
-		_, err = r.leader.Grant(t.Context(), protocol.Renewal{Node: "b", ServerID: "id-b", Process: 1, Progress: protocol.Progress{Applied: index}})
+		index := f.store.State().Index
+		_, err = f.leader.Grant(t.Context(), protocol.Renewal{Node: "b", ServerID: "id-b", Process: 1, Progress: protocol.Progress{Applied: index}})
 		require.NoError(t, err)
 		heard := time.Now()
-		probation := func() time.Duration { return r.leader.Report()["b"].Probation[""].Sub(heard) }
+		probation := func() time.Duration { return f.leader.Report()["b"].Probation[""].Sub(heard) }
 		if got := probation(); got != time.Minute {
 			t.Errorf("on probation for %v", got)
 		}
-		r.next.Damping = plan.Damping{Probation: time.Second}
-		_, err = r.Reload()
+		f.next.Damping = plan.Damping{Probation: time.Second}
+		_, err = f.Reload()
 		require.NoError(t, err)
 		if got := probation(); got != time.Second {
 			t.Errorf("on probation for %v after a reload", got)

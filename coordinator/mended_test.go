@@ -14,30 +14,30 @@ import (
 	"earshot/raftstore/cluster"
 )
 
-// lone is a node alone in its cluster, with a lease.
-func lone(t *testing.T) *single {
+// startAlone is a node alone in its cluster, with a lease.
+func startAlone(t *testing.T) *coordinatorFixture {
 	h := coordtest.NewHistory(t)
 	h.Join("a", 1)
 	h.Define("web", 16)
-	s := run(t, h)
+	f := startCoordinator(t, h)
 	time.Sleep(time.Second)
-	s.kernel.Mu.Lock()
-	defer s.kernel.Mu.Unlock()
-	s.kernel.Announced = nil
-	return s
+	f.kernel.Mu.Lock()
+	defer f.kernel.Mu.Unlock()
+	f.kernel.Announced = nil
+	return f
 }
 
 // drifts has others change something, and returns what was announced then.
-func (s *single) drifts(harm func(*coordtest.ModelKernel)) int {
-	s.kernel.Mu.Lock()
-	harm(s.kernel)
-	s.kernel.Mu.Unlock()
-	s.kernel.Drift()
+func (f *coordinatorFixture) drifts(harm func(*coordtest.ModelKernel)) int {
+	f.kernel.Mu.Lock()
+	harm(f.kernel)
+	f.kernel.Mu.Unlock()
+	f.kernel.Drift()
 	time.Sleep(100 * time.Millisecond)
-	s.kernel.Mu.Lock()
-	defer s.kernel.Mu.Unlock()
-	told := len(s.kernel.Announced)
-	s.kernel.Announced = nil
+	f.kernel.Mu.Lock()
+	defer f.kernel.Mu.Unlock()
+	told := len(f.kernel.Announced)
+	f.kernel.Announced = nil
 	return told
 }
 
@@ -46,20 +46,20 @@ func (s *single) drifts(harm func(*coordtest.ModelKernel)) int {
 // interface that nobody hears.
 func TestMendedIsAnnounced(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s := lone(t)
-		defer s.stop()
-		if told := s.drifts(func(*coordtest.ModelKernel) {}); told != 1 {
+		f := startAlone(t)
+		defer f.stop()
+		if told := f.drifts(func(*coordtest.ModelKernel) {}); told != 1 {
 			t.Errorf("announced %d times after a repair", told)
 		}
-		if told := s.drifts(func(k *coordtest.ModelKernel) { k.NoCarrier = true }); told != 0 {
+		if told := f.drifts(func(k *coordtest.ModelKernel) { k.NoCarrier = true }); told != 0 {
 			t.Errorf("announced %d times without carrier", told)
 		}
-		if told := s.drifts(func(k *coordtest.ModelKernel) { k.NoCarrier = false }); told != 1 {
+		if told := f.drifts(func(k *coordtest.ModelKernel) { k.NoCarrier = false }); told != 1 {
 			t.Errorf("announced %d times with carrier again", told)
 		}
-		s.store.Change(func() { s.store.Lead = cluster.Leadership{Term: coordtest.Term + 1} })
+		f.store.Change(func() { f.store.Lead = cluster.Leadership{Term: coordtest.Term + 1} })
 		time.Sleep(time.Second)
-		if told := s.drifts(func(*coordtest.ModelKernel) {}); told != 0 {
+		if told := f.drifts(func(*coordtest.ModelKernel) {}); told != 0 {
 			t.Errorf("announced %d times without a lease", told)
 		}
 	})
@@ -70,18 +70,18 @@ func TestANewAddressIsAnnounced(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		h := coordtest.NewHistory(t)
 		h.Join("a", 1)
-		s := run(t, h)
-		defer s.stop()
+		f := startCoordinator(t, h)
+		defer f.stop()
 		time.Sleep(time.Second)
 		announced := func() int {
-			s.kernel.Mu.Lock()
-			defer s.kernel.Mu.Unlock()
-			return len(s.kernel.Announced)
+			f.kernel.Mu.Lock()
+			defer f.kernel.Mu.Unlock()
+			return len(f.kernel.Announced)
 		}
 		if n := announced(); n != 0 {
 			t.Fatalf("announced %d addresses of no service", n)
 		}
-		s.store.Change(func() { h.Define("web", 16) })
+		f.store.Change(func() { h.Define("web", 16) })
 		time.Sleep(time.Second)
 		if n := announced(); n != 1 {
 			t.Errorf("announced %d times", n)
@@ -106,13 +106,13 @@ func TestLeaseByTransactionsIsWarnedOf(t *testing.T) {
 // warnsOf changes the kernel, and expects a new warning in the status.
 func warnsOf(t *testing.T, want string, change func(*coordtest.ModelKernel)) {
 	synctest.Test(t, func(t *testing.T) {
-		s := lone(t)
-		defer s.stop()
-		warnings := func() string { return strings.Join(s.server.Reporter.Status(t.Context()).Warnings, "\n") }
+		f := startAlone(t)
+		defer f.stop()
+		warnings := func() string { return strings.Join(f.server.Reporter.Status(t.Context()).Warnings, "\n") }
 		if got := warnings(); strings.Contains(got, want) {
 			t.Fatalf("warnings without a cause: %v", got)
 		}
-		s.drifts(change)
+		f.drifts(change)
 		time.Sleep(time.Second) // it goes to the leader with a renewal
 		if got := warnings(); !strings.Contains(got, want) {
 			t.Errorf("warnings %q lack %q", got, want)

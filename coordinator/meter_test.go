@@ -27,10 +27,10 @@ func measured(t *testing.T, kernel *coordtest.ModelKernel) string {
 	h.Pin("3", "b")
 	var text string
 	synctest.Test(t, func(t *testing.T) {
-		s := runSparing(t, h, kernel, &physician{verdict: well})
-		defer s.stop()
+		f := startWithoutDeaths(t, h, kernel, &fakeHealth{verdict: well})
+		defer f.stop()
 		time.Sleep(time.Second)
-		text = string(s.meter.Metrics())
+		text = string(f.meter.Metrics())
 	})
 	return text
 }

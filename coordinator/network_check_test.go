@@ -97,9 +97,9 @@ func (p modelPeers) Call(ctx context.Context, addr, path string, request, answer
 	return json.Unmarshal(data, answer)
 }
 
-// examined are the nodes a and b with network tests, w a witness, f that failed and
+// newNetworkTestNodes are the nodes a and b with network tests, w a witness, f that failed and
 // d that does not answer; a leads.
-func examined(t *testing.T, wire *modelWire) (map[string]*Coordinator, *modelNetworkTest) {
+func newNetworkTestNodes(t *testing.T, wire *modelWire) (map[string]*Coordinator, *modelNetworkTest) {
 	h := coordtest.NewHistory(t)
 	for _, name := range []string{"a", "b", "d", "f"} {
 		h.Join(name, 1)
@@ -130,7 +130,7 @@ func examined(t *testing.T, wire *modelWire) (map[string]*Coordinator, *modelNet
 // does not answer is named, and who should not is left out.
 func TestExamine(t *testing.T) {
 	wire := &modelWire{heard: map[string]map[uint64][]string{}}
-	all, b := examined(t, wire)
+	all, b := newNetworkTestNodes(t, wire)
 	b.findings = []spec.Finding{{Severity: spec.OK, What: "fine"}, {Severity: spec.Warn, What: "rp_filter is 1", Fix: "sysctl", Err: errors.New("why")}}
 	e, err := all["a"].server.Examine(t.Context(), struct{}{})
 	if err != nil || e.Node != "a" || len(e.Reports) != 3 {
@@ -162,7 +162,7 @@ func TestExamine(t *testing.T) {
 func TestNetworkTestsAreLimited(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		wire := &modelWire{heard: map[string]map[uint64][]string{}, hold: make(chan struct{})}
-		all, _ := examined(t, wire)
+		all, _ := newNetworkTestNodes(t, wire)
 		takePart := func() error {
 			_, err := all["b"].server.TakePart(t.Context(), handlers.TestRequest{Nonce: 1, Window: time.Second})
 			return err
@@ -189,7 +189,7 @@ func TestNetworkTestsAreLimited(t *testing.T) {
 // While the agent runs, it listens for queriers once on each interface of the config.
 func TestListensOnTheInterfacesOfTheServices(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		all, b := examined(t, &modelWire{})
+		all, b := newNetworkTestNodes(t, &modelWire{})
 		ctx, cancel := context.WithCancel(t.Context())
 		done := make(chan error, 1)
 		go func() { done <- all["b"].node.hearInterfaces(ctx) }()

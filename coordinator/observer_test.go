@@ -46,9 +46,9 @@ func TestEventsOfALifetime(t *testing.T) {
 		h.Join("b", 1)
 		h.Define("web", 16)
 		h.Replan()
-		s := run(t, h)
-		defer s.stop()
-		l := listen(t, s.Coordinator)
+		f := startCoordinator(t, h)
+		defer f.stop()
+		l := listen(t, f.Coordinator)
 		defer l.Close()
 		time.Sleep(time.Second)
 		// What the log had of the past is told as the state of things, not as news.
@@ -60,24 +60,24 @@ func TestEventsOfALifetime(t *testing.T) {
 		if len(got) < 3 || got[0] != "fail b" || got[1] != "lose b web 8-15" && got[1] != "lose b web 0-7" || !strings.HasPrefix(got[2], "gain a web ") {
 			t.Fatalf("after b's death: %q", got)
 		}
-		require.NoError(t, s.client.Execute(t.Context(), cluster.Command{SetOut: &cluster.SetOut{Node: "b", Out: true}}))
+		require.NoError(t, f.client.Execute(t.Context(), cluster.Command{SetOut: &cluster.SetOut{Node: "b", Out: true}}))
 		time.Sleep(time.Second)
 		if got, want := heard(t, l), []string{"out b"}; !slices.Equal(got, want) {
 			t.Fatalf("a wish: %q, want %q", got, want)
 		}
-		s.kernel.Mu.Lock()
-		s.kernel.NoCarrier = true
-		s.kernel.Mu.Unlock()
+		f.kernel.Mu.Lock()
+		f.kernel.NoCarrier = true
+		f.kernel.Mu.Unlock()
 		time.Sleep(20 * time.Second)
 		if got := heard(t, l); !slices.Contains(got, "sick a web") {
 			t.Fatalf("without a carrier: %q", got)
 		}
-		s.store.Change(func() { s.store.Lead = cluster.Leadership{Term: coordtest.Term + 1} })
+		f.store.Change(func() { f.store.Lead = cluster.Leadership{Term: coordtest.Term + 1} })
 		time.Sleep(time.Second)
 		if got := heard(t, l); !slices.Contains(got, "no_quorum a") || !slices.Contains(got, "no_lease a") {
 			t.Fatalf("without a leader: %q", got)
 		}
-		s.store.Change(func() { s.store.Lead = cluster.Leadership{Term: coordtest.Term, Addr: "a:7440", Self: true} })
+		f.store.Change(func() { f.store.Lead = cluster.Leadership{Term: coordtest.Term, Addr: "a:7440", Self: true} })
 		time.Sleep(startGrace * 300 * time.Millisecond)
 		if got := heard(t, l); slices.Contains(got, "leader a") || !slices.Contains(got, "quorum a") {
 			t.Fatalf("with the same leader again: %q", got)
@@ -90,23 +90,23 @@ func TestHistoryIsNoEvent(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		h := coordtest.NewHistory(t)
 		h.Join("a", 1)
-		s := run(t, h)
-		defer s.stop()
-		l := listen(t, s.Coordinator)
+		f := startCoordinator(t, h)
+		defer f.stop()
+		l := listen(t, f.Coordinator)
 		defer l.Close()
-		lead := s.store.Lead
-		s.store.Change(func() { s.store.Lead = cluster.Leadership{Term: coordtest.Term + 1} })
+		lead := f.store.Lead
+		f.store.Change(func() { f.store.Lead = cluster.Leadership{Term: coordtest.Term + 1} })
 		for range 3 {
-			s.store.Mu.Lock()
+			f.store.Mu.Lock()
 			h.Join("b", 1)
 			h.Define("web", 4)
-			s.store.Mu.Unlock()
+			f.store.Mu.Unlock()
 			time.Sleep(time.Second)
 		}
 		if got := heard(t, l); len(got) != 0 {
 			t.Fatalf("before the first lease: %q", got)
 		}
-		s.store.Change(func() { s.store.Lead = lead })
+		f.store.Change(func() { f.store.Lead = lead })
 		time.Sleep(time.Second)
 		if got := heard(t, l); slices.Contains(got, "join b") || !slices.Contains(got, "lease a") {
 			t.Fatalf("with the first lease: %q", got)

@@ -16,35 +16,35 @@ import (
 	"earshot/raftstore/cluster"
 )
 
-// A pastStore is the store of a leader which may come from a snapshot.
-type pastStore struct {
+// restoredStore is the store of a leader which may come from a snapshot.
+type restoredStore struct {
 	*coordtest.Store
 	others []cluster.Server
 	shares bool
 	saved  atomic.Int64
 }
 
-func (s *pastStore) Servers() []cluster.Server          { return append(s.Store.Servers(), s.others...) }
-func (s *pastStore) SharesHistory(context.Context) bool { return s.shares }
+func (s *restoredStore) Servers() []cluster.Server          { return append(s.Store.Servers(), s.others...) }
+func (s *restoredStore) SharesHistory(context.Context) bool { return s.shares }
 
-func (s *pastStore) SaveProcess(process int64) error {
+func (s *restoredStore) SaveProcess(process int64) error {
 	s.saved.Store(process)
 	return nil
 }
 
-// fromThePast returns a coordinator that does not run yet.
-func fromThePast(t *testing.T) (*Coordinator, *pastStore) {
+// newRestoredCoordinator returns a coordinator that does not run yet.
+func newRestoredCoordinator(t *testing.T) (*Coordinator, *restoredStore) {
 	h := coordtest.NewHistory(t)
 	h.Join("a", 1)
 	timing, err := protocol.NewTiming(300*time.Millisecond, 4*time.Millisecond, 10*time.Second)
 	require.NoError(t, err)
-	store, kernel := &pastStore{Store: coordtest.NewLeader(h)}, &coordtest.ModelKernel{HasIndex: true}
+	store, kernel := &restoredStore{Store: coordtest.NewLeader(h)}, &coordtest.ModelKernel{HasIndex: true}
 	return New(Config{Node: "a", Timing: timing}, store, kernel, coordtest.NoPeers{}, slog.New(slog.DiscardHandler)), store
 }
 
 func TestEachJumpIsSavedAndTheFirstIsLoggedV1(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c, store := fromThePast(t)
+		c, store := newRestoredCoordinator(t)
 		n := c.node
 		var log strings.Builder
 		n.log = slog.New(slog.NewTextHandler(&log, nil))
@@ -64,18 +64,18 @@ func TestEachJumpIsSavedAndTheFirstIsLoggedV1(t *testing.T) {
 
 func TestWhoWaitsForAPeerAfterAJumpP40(t *testing.T) {
 	for name, row := range map[string]struct {
-		change  func(*pastStore)
+		change  func(*restoredStore)
 		granted bool
 		leases  time.Duration
 	}{
-		"the only voter":         {func(*pastStore) {}, true, doubtLeases},
-		"before its first grant": {func(*pastStore) {}, false, 0},
-		"a peer has its history": {func(s *pastStore) { s.shares = true }, true, 0},
-		"a follower":             {func(s *pastStore) { s.Lead.Self = false }, true, 0},
-		"one of several voters":  {func(s *pastStore) { s.others = []cluster.Server{{ID: "id-b", Voter: true}} }, true, 0},
+		"the only voter":         {func(*restoredStore) {}, true, doubtLeases},
+		"before its first grant": {func(*restoredStore) {}, false, 0},
+		"a peer has its history": {func(s *restoredStore) { s.shares = true }, true, 0},
+		"a follower":             {func(s *restoredStore) { s.Lead.Self = false }, true, 0},
+		"one of several voters":  {func(s *restoredStore) { s.others = []cluster.Server{{ID: "id-b", Voter: true}} }, true, 0},
 	} {
 		synctest.Test(t, func(t *testing.T) {
-			c, store := fromThePast(t)
+			c, store := newRestoredCoordinator(t)
 			row.change(store)
 			if row.granted {
 				err := c.node.holder.TakePromised(time.Now())
@@ -93,7 +93,7 @@ func TestWhoWaitsForAPeerAfterAJumpP40(t *testing.T) {
 
 func TestTheOnlyVoterGrantsNothingWhileItWaitsP40(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c, _ := fromThePast(t)
+		c, _ := newRestoredCoordinator(t)
 		n := c.node
 		go func() { _ = c.Run(t.Context(), coordtest.NewIdleListener(), func() {}) }() // the leases show a failure
 		after := func(leases time.Duration, want bool) {

@@ -37,18 +37,18 @@ func (l *countingLeader) Call(ctx context.Context, _, path string, _, answer any
 // Watching the status has no node count flows, and asks a leader seldom that would count them.
 func TestWatchingTheStatusIsCheap(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		p := perform(t, 3, 30, plan.Damping{})
-		defer p.stop()
+		sc := startCluster(t, 3, 30, plan.Damping{})
+		defer sc.stop()
 		time.Sleep(time.Second)
-		p.kernel.SetCountTime(time.Minute)
+		sc.kernel.SetCountTime(time.Minute)
 		defer time.Sleep(2 * time.Minute) // the bubble waits for no count
-		summary, began := p.c.server.Summary(), time.Now()
+		summary, began := sc.c.server.Summary(), time.Now()
 		if s, err := summary(t.Context(), struct{}{}); err != nil || len(s.Nodes) != 3 || time.Since(began) >= time.Second {
 			t.Errorf("the summary after %v: %+v, %v", time.Since(began), s, err)
 		}
 		for old, most := range map[bool]map[string]int{false: {handlers.PathSummary: 26}, true: {handlers.PathSummary: 4, protocol.PathStatus: 4}} {
 			peers := &countingLeader{summary: summary, old: old, asked: map[string]int{}}
-			follower := New(Config{Node: "b", Timing: p.timing}, &coordtest.Store{
+			follower := New(Config{Node: "b", Timing: sc.timing}, &coordtest.Store{
 				History: coordtest.NewHistory(t), Lead: cluster.Leadership{Term: coordtest.Term, Addr: "a:7440"},
 			}, &coordtest.ModelKernel{}, peers, slog.New(slog.DiscardHandler))
 			ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
@@ -71,12 +71,12 @@ func TestWatchingTheStatusIsCheap(t *testing.T) {
 // A status without flows waits for no count, whether a command or another node asks for it.
 func TestAStatusWithoutFlows(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		p := perform(t, 3, 30, plan.Damping{})
-		defer p.stop()
+		sc := startCluster(t, 3, 30, plan.Damping{})
+		defer sc.stop()
 		time.Sleep(time.Second)
 		const countTime = 300 * time.Millisecond
-		p.kernel.SetCountTime(countTime)
-		control, peer := p.c.server.ControlAPI(), p.c.server.PeerAPI()
+		sc.kernel.SetCountTime(countTime)
+		control, peer := sc.c.server.ControlAPI(), sc.c.server.PeerAPI()
 		for _, c := range []struct {
 			routes               http.Handler
 			method, target, body string

@@ -18,23 +18,23 @@ import (
 	"earshot/coordinator/protocol"
 )
 
-// gauge is a weight that the test changes.
-type gauge struct {
+// fakeWeight is a weight that the test changes.
+type fakeWeight struct {
 	mu     sync.Mutex
 	weight int
 	err    error
 }
 
-func (g *gauge) read() (int, error) {
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	return g.weight, g.err
+func (w *fakeWeight) read() (int, error) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return w.weight, w.err
 }
 
-func (g *gauge) set(weight int, err error) {
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	g.weight, g.err = weight, err
+func (w *fakeWeight) set(weight int, err error) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.weight, w.err = weight, err
 }
 
 // A weight that changes is told with the next renewal, and committed. What
@@ -47,8 +47,8 @@ func TestWeightIsFollowed(t *testing.T) {
 		timing, err := protocol.NewTiming(300*time.Millisecond, 4*time.Millisecond, 10*time.Second)
 		require.NoError(t, err)
 		store := coordtest.NewLeader(h)
-		g := &gauge{weight: 4}
-		c := New(Config{Node: "a", Timing: timing, Settings: Settings{Weight: g.read}}, store, &coordtest.ModelKernel{}, coordtest.NoPeers{}, slog.New(slog.DiscardHandler))
+		w := &fakeWeight{weight: 4}
+		c := New(Config{Node: "a", Timing: timing, Settings: Settings{Weight: w.read}}, store, &coordtest.ModelKernel{}, coordtest.NoPeers{}, slog.New(slog.DiscardHandler))
 		ctx, cancel := context.WithCancel(t.Context())
 		done := make(chan error, 1)
 		go func() { done <- c.Run(ctx, coordtest.NewIdleListener(), func() {}) }()
@@ -65,11 +65,11 @@ func TestWeightIsFollowed(t *testing.T) {
 			}
 		}
 		committed(4, "")
-		g.set(7, nil)
+		w.set(7, nil)
 		committed(7, "")
-		g.set(9, errors.New("/run/weight: no such file"))
+		w.set(9, errors.New("/run/weight: no such file"))
 		committed(7, "weight: /run/weight: no such file")
-		g.set(0, nil)
+		w.set(0, nil)
 		committed(0, "")
 		cancel()
 		assert.NoError(t, <-done)

@@ -12,29 +12,29 @@ import (
 	"earshot/raftstore/cluster"
 )
 
-// A stuckSegment takes a while for each beacon, and then returns an error or nil.
-type stuckSegment struct {
+// slowNetwork takes a while for each beacon, and then returns an error or nil.
+type slowNetwork struct {
 	segment.Network
 	takes time.Duration
 	err   error
 }
 
-func (s stuckSegment) SendBeacon([]spec.Address, []byte) error {
-	time.Sleep(s.takes)
-	return s.err
+func (n slowNetwork) SendBeacon([]spec.Address, []byte) error {
+	time.Sleep(n.takes)
+	return n.err
 }
 
 func TestWiredNodeConfirmsOnlyBeaconsThatHaveJustLeftN1(t *testing.T) {
 	pace := beacon.PaceOf(lanLease)
 	for name, row := range map[string]struct {
-		network stuckSegment
+		network slowNetwork
 		sending bool
 	}{
 		"they leave":           {sending: true},
-		"they fail":            {network: stuckSegment{err: syscall.ENETDOWN}},
-		"the agent was paused": {network: stuckSegment{takes: pace.Window()}},
+		"they fail":            {network: slowNetwork{err: syscall.ENETDOWN}},
+		"the agent was paused": {network: slowNetwork{takes: pace.Window()}},
 	} {
-		onLAN(t, "a", webWith(cluster.QuorumLossFence), func(t *testing.T, l *lan) {
+		onLAN(t, "a", webWith(cluster.QuorumLossFence), func(t *testing.T, l *lanCluster) {
 			l.node("a").configure = func(c *Config) {
 				row.network.Network = c.Segment
 				c.Segment = row.network
@@ -57,7 +57,7 @@ func TestWiredNodeConfirmsOnlyBeaconsThatHaveJustLeftN1(t *testing.T) {
 }
 
 func TestWiredNetworkCheckAsksOnlyASegmentTestThatRuns(t *testing.T) {
-	onLAN(t, "ab", webWith(cluster.QuorumLossFence), func(t *testing.T, l *lan) {
+	onLAN(t, "ab", webWith(cluster.QuorumLossFence), func(t *testing.T, l *lanCluster) {
 		a, b := l.node("a"), l.node("b")
 		b.configure = func(c *Config) { c.Segment = nil }
 		l.start()

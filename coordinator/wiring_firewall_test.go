@@ -11,24 +11,24 @@ import (
 )
 
 func TestWiredClosedPortMovesClientsUntilItOpensF2F3(t *testing.T) {
-	onLAN(t, "ab", webWith(cluster.QuorumLossFence), func(t *testing.T, l *lan) {
+	onLAN(t, "ab", webWith(cluster.QuorumLossFence), func(t *testing.T, l *lanCluster) {
 		l.start()
 		a, b := l.node("a"), l.node("b")
-		b.suffer(faults{portsClosed: true})
+		b.suffer(lanFaults{portsClosed: true})
 		l.awaitShares("web", "a6")
 		if got := l.state().Nodes["b"].Cause("web"); got != cause.Firewall {
 			t.Errorf("b has left web because of %v", got)
 		}
-		b.suffer(faults{})
+		b.suffer(lanFaults{})
 		l.awaitShares("web", "a3 b3")
-		a.suffer(faults{portsClosed: true})
-		b.suffer(faults{portsClosed: true})
+		a.suffer(lanFaults{portsClosed: true})
+		b.suffer(lanFaults{portsClosed: true})
 		l.await("a warns", func() bool { return slices.Equal(a.warns(warning.PortClosed), []string{"web"}) })
 	})
 }
 
 func TestWiredClosedPortIsOnlyWarnedOfWithoutTheWatchOverClientsF3(t *testing.T) {
-	onLAN(t, "ab", webWith(cluster.QuorumLossFence), func(t *testing.T, l *lan) {
+	onLAN(t, "ab", webWith(cluster.QuorumLossFence), func(t *testing.T, l *lanCluster) {
 		b := l.node("b")
 		b.configure = func(c *Config) { c.Handshakes = nil }
 		b.portsClosed = true
@@ -39,7 +39,7 @@ func TestWiredClosedPortIsOnlyWarnedOfWithoutTheWatchOverClientsF3(t *testing.T)
 }
 
 func TestWiredFirstLeaseFollowsTheFirstReadingF1(t *testing.T) {
-	onLAN(t, "abc", webWith(cluster.QuorumLossFence), func(t *testing.T, l *lan) {
+	onLAN(t, "abc", webWith(cluster.QuorumLossFence), func(t *testing.T, l *lanCluster) {
 		l.start()
 		b := l.node("b")
 		b.powerOff()
@@ -56,13 +56,13 @@ func TestWiredFirstLeaseFollowsTheFirstReadingF1(t *testing.T) {
 
 // Without a leader nothing is applied. The checks, the firewall's watch and the metrics go by the log all the same.
 func TestWiredNodeThatStartsAloneGoesByItsLogF1(t *testing.T) {
-	onLAN(t, "abc", webWith(cluster.QuorumLossFence), func(t *testing.T, l *lan) {
+	onLAN(t, "abc", webWith(cluster.QuorumLossFence), func(t *testing.T, l *lanCluster) {
 		l.start()
 		for _, m := range l.machines {
 			m.powerOff()
 		}
 		b := l.node("b")
-		b.suffer(faults{portsClosed: true})
+		b.suffer(lanFaults{portsClosed: true})
 		b.start()
 		l.await("b warns", func() bool { return b.warns(warning.PortClosed) != nil })
 		if applied, served := b.facts().store.State(), b.served(); len(applied.Services) > 0 || len(served.Services) == 0 {

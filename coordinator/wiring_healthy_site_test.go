@@ -17,7 +17,7 @@ import (
 )
 
 func TestWiredInWithoutAQuorumIsCommittedBeforeTheClaimS24(t *testing.T) {
-	onLAN(t, "ab", webWith(cluster.QuorumLossSurvive), func(t *testing.T, l *lan) {
+	onLAN(t, "ab", webWith(cluster.QuorumLossSurvive), func(t *testing.T, l *lanCluster) {
 		a, b := l.node("a"), l.node("b")
 		l.start()
 		l.commit(cluster.Command{SetOut: &cluster.SetOut{Node: "b", Out: true}})
@@ -27,20 +27,20 @@ func TestWiredInWithoutAQuorumIsCommittedBeforeTheClaimS24(t *testing.T) {
 		require.NoError(t, err)
 		l.awaitShares("web", "b6")
 
-		b.suffer(faults{logLags: true})
+		b.suffer(lanFaults{logLags: true})
 		take(b, &b.renewals)
 		a.start()
 		l.keepsShares(6*lanLease, "web", "b6")
 		if asked := read(b, &b.renewals); len(asked) > 0 {
 			t.Errorf("b asks for a lease while the log has it out: %+v", asked[0])
 		}
-		b.suffer(faults{})
+		b.suffer(lanFaults{})
 		l.awaitShares("web", "a3 b3")
 	})
 }
 
 func TestWiredStatusKnowsWhetherANodeIsArmedS7(t *testing.T) {
-	onLAN(t, "ab", webWith(cluster.QuorumLossSurvive), func(t *testing.T, l *lan) {
+	onLAN(t, "ab", webWith(cluster.QuorumLossSurvive), func(t *testing.T, l *lanCluster) {
 		b := l.node("b")
 		b.start()
 		l.throughout(4*lanLease, "b is not armed", func() bool { return !b.facts().Armed() })
@@ -50,13 +50,13 @@ func TestWiredStatusKnowsWhetherANodeIsArmedS7(t *testing.T) {
 }
 
 func TestWiredClaimantHearsNobodyUntilAClientComesS17(t *testing.T) {
-	onLAN(t, "ab", webWith(cluster.QuorumLossSurvive), func(t *testing.T, l *lan) {
+	onLAN(t, "ab", webWith(cluster.QuorumLossSurvive), func(t *testing.T, l *lanCluster) {
 		b := l.node("b")
 		l.start()
-		b.suffer(faults{noClients: true})
+		b.suffer(lanFaults{noClients: true})
 		l.node("a").powerOff()
 		l.await("b hears nobody", func() bool { return b.status().Cluster.HearsNobody })
-		b.suffer(faults{})
+		b.suffer(lanFaults{})
 		l.await("a client confirms the claim", func() bool { return !b.status().Cluster.HearsNobody })
 	})
 }
@@ -78,7 +78,7 @@ func TestWiredRecoveryLearnsThatTheLastAgentHeardNobody(t *testing.T) {
 }
 
 func TestWiredLostServiceIsTakenAlongAndWarnedOfP41(t *testing.T) {
-	onLAN(t, "ab", webWith(cluster.QuorumLossFence), func(t *testing.T, l *lan) {
+	onLAN(t, "ab", webWith(cluster.QuorumLossFence), func(t *testing.T, l *lanCluster) {
 		b := l.node("b")
 		b.losses = []raftstore.Loss{{Node: "b", Services: []cluster.Definition{service("mail", cluster.QuorumLossFence)}}}
 		l.start()
@@ -90,7 +90,7 @@ func TestWiredLostServiceIsTakenAlongAndWarnedOfP41(t *testing.T) {
 }
 
 func TestWiredStoreLearnsWhetherItsNodeServesP41(t *testing.T) {
-	onLAN(t, "ab", webWith(cluster.QuorumLossFence), func(t *testing.T, l *lan) {
+	onLAN(t, "ab", webWith(cluster.QuorumLossFence), func(t *testing.T, l *lanCluster) {
 		l.start()
 		b := l.node("b").agent
 		l.await("b answers", b.Answers)
@@ -100,15 +100,15 @@ func TestWiredStoreLearnsWhetherItsNodeServesP41(t *testing.T) {
 }
 
 func TestWiredGraceWaitsWhileNoClientReachesItsNodeG3O9(t *testing.T) {
-	onLAN(t, "ab", webWith(cluster.QuorumLossFence), func(t *testing.T, l *lan) {
+	onLAN(t, "ab", webWith(cluster.QuorumLossFence), func(t *testing.T, l *lanCluster) {
 		l.start()
 		a := l.node("a")
 		n := a.facts()
 		waits := func() bool { return time.Since(n.CutOff("web")) == 0 }
-		a.suffer(faults{noUplink: true})
+		a.suffer(lanFaults{noUplink: true})
 		l.throughout(4*lanLease, "the grace waits", waits)
 		l.await("idle clients are probed", n.doubts)
-		a.suffer(faults{})
+		a.suffer(lanFaults{})
 		l.await("the grace runs, without probes", func() bool { return !waits() && !n.doubts() })
 
 		n.ready.SetUnreachable(map[string]string{"web": "interface eth1 has no carrier"})
@@ -119,19 +119,19 @@ func TestWiredGraceWaitsWhileNoClientReachesItsNodeG3O9(t *testing.T) {
 }
 
 func TestWiredEndOfAPartitionIsNotedG3(t *testing.T) {
-	onLAN(t, "ab", webWith(cluster.QuorumLossFence), func(t *testing.T, l *lan) {
+	onLAN(t, "ab", webWith(cluster.QuorumLossFence), func(t *testing.T, l *lanCluster) {
 		l.start()
 		a, b := l.node("a"), l.node("b")
-		b.suffer(faults{noBeacons: true})
+		b.suffer(lanFaults{noBeacons: true})
 		time.Sleep(10 * lanLease)
 		repaired := time.Now()
-		b.suffer(faults{})
+		b.suffer(lanFaults{})
 		l.await("a has rejoined b", func() bool { return !a.facts().bus.Rejoined().Before(repaired) })
 	})
 }
 
 func TestWiredRoutesAreJudgedByTheWatchOverClientsF4(t *testing.T) {
-	onLAN(t, "ab", webWith(cluster.QuorumLossFence), func(t *testing.T, l *lan) {
+	onLAN(t, "ab", webWith(cluster.QuorumLossFence), func(t *testing.T, l *lanCluster) {
 		l.node("b").configure = func(c *Config) { c.Handshakes = nil }
 		l.start()
 		with, without := l.node("a").facts(), l.node("b").facts()

@@ -27,7 +27,7 @@ func webWith(quorumLoss string) []cluster.Definition {
 
 func TestWiredHeartbeatsAloneRenewAllLeases(t *testing.T) {
 	for names, shares := range map[string]string{"abc": "a2 b2 c2", "abw": "a3 b3", "ab": "a3 b3"} {
-		onLAN(t, names, webWith(cluster.QuorumLossFence), func(t *testing.T, l *lan) {
+		onLAN(t, names, webWith(cluster.QuorumLossFence), func(t *testing.T, l *lanCluster) {
 			l.start()
 			for _, m := range l.machines {
 				take(m, &m.calls)
@@ -56,7 +56,7 @@ func TestWiredHeartbeatsAloneRenewAllLeases(t *testing.T) {
 
 // The leader knows a node by nothing else.
 func TestWiredRenewalTellsOfItsNode(t *testing.T) {
-	onLAN(t, "ab", webWith(cluster.QuorumLossFence), func(t *testing.T, l *lan) {
+	onLAN(t, "ab", webWith(cluster.QuorumLossFence), func(t *testing.T, l *lanCluster) {
 		b, weight, prefer := l.node("b"), 3, map[string]string{"web": "0-2"}
 		b.configure = func(c *Config) { c.Weight, c.Prefer = func() (int, error) { return weight, nil }, prefer }
 		b.kernel.XDPWorks = true
@@ -64,7 +64,7 @@ func TestWiredRenewalTellsOfItsNode(t *testing.T) {
 		b.check("web", ill)
 		l.awaitShares("web", "a6")
 		time.Sleep(lanLease)
-		b.suffer(faults{diskHangs: time.Minute})
+		b.suffer(lanFaults{diskHangs: time.Minute})
 		take(b, &b.renewals)
 		l.await("two requests", func() bool { return len(read(b, &b.renewals)) > 1 })
 		all, st, own := take(b, &b.renewals), l.state(), b.facts().Report().Warnings
@@ -83,8 +83,8 @@ func TestWiredRenewalTellsOfItsNode(t *testing.T) {
 
 // An election leaves little of the leases, and a new weight or preference is to count soon.
 func TestWiredNewsIsToldAtOnce(t *testing.T) {
-	onLAN(t, "ab", webWith(cluster.QuorumLossFence), func(t *testing.T, l *lan) {
-		b, file := l.node("b"), &configFile{}
+	onLAN(t, "ab", webWith(cluster.QuorumLossFence), func(t *testing.T, l *lanCluster) {
+		b, file := l.node("b"), &fakeConfigFile{}
 		b.configure = func(c *Config) { c.File = file }
 		l.start()
 		elected := cluster.Leadership{Term: 99, Addr: "b:7440", Self: true}
@@ -113,10 +113,10 @@ func TestWiredNewsIsToldAtOnce(t *testing.T) {
 }
 
 func TestWiredFollowerConfirmsOnlyTheNewestLeaderP2(t *testing.T) {
-	onLAN(t, "abc", webWith(cluster.QuorumLossFence), func(t *testing.T, l *lan) {
+	onLAN(t, "abc", webWith(cluster.QuorumLossFence), func(t *testing.T, l *lanCluster) {
 		l.start()
 		b := l.node("b")
-		b.suffer(faults{noTCP: true})
+		b.suffer(lanFaults{noTCP: true})
 		term := read(b, &b.term)
 		for _, row := range []struct {
 			message        string
@@ -147,7 +147,7 @@ func TestWiredFollowerConfirmsOnlyTheNewestLeaderP2(t *testing.T) {
 }
 
 func TestWiredLateAnswerConfirmsNoLaterRequestP2(t *testing.T) {
-	onLAN(t, "abc", webWith(cluster.QuorumLossFence), func(t *testing.T, l *lan) {
+	onLAN(t, "abc", webWith(cluster.QuorumLossFence), func(t *testing.T, l *lanCluster) {
 		l.start()
 		a, term := l.node("a").agent, l.node("a").agent.store.Term()
 		before := time.Now()
@@ -173,11 +173,11 @@ func TestWiredLateAnswerConfirmsNoLaterRequestP2(t *testing.T) {
 // A confirmation from before the lease's start could be older than another leader's election.
 func TestWiredFollowerConfirmsAfterItsLeaseHasBegunP2(t *testing.T) {
 	for _, laterTerms := range []uint64{0, 1} {
-		onLAN(t, "abc", webWith(cluster.QuorumLossFence), func(t *testing.T, l *lan) {
+		onLAN(t, "abc", webWith(cluster.QuorumLossFence), func(t *testing.T, l *lanCluster) {
 			l.start()
 			b := l.node("b")
 			term := b.agent.store.Term()
-			b.suffer(faults{noTCP: true})
+			b.suffer(lanFaults{noTCP: true})
 			time.Sleep(l.timing.Renew) // so the next request is due
 			synctest.Wait()
 			l.locked(func() { b.agent.store.meanwhile = func() { b.term += laterTerms } })
@@ -192,7 +192,7 @@ func TestWiredFollowerConfirmsAfterItsLeaseHasBegunP2(t *testing.T) {
 
 // A leader may yet replace an entry that is not committed.
 func TestWiredLeaseAndChecksGoByCommittedEntriesP3(t *testing.T) {
-	onLAN(t, "ab", webWith(cluster.QuorumLossSurvive), func(t *testing.T, l *lan) {
+	onLAN(t, "ab", webWith(cluster.QuorumLossSurvive), func(t *testing.T, l *lanCluster) {
 		l.start()
 		b := l.node("b")
 		synctest.Wait()
@@ -209,7 +209,7 @@ func TestWiredLeaseAndChecksGoByCommittedEntriesP3(t *testing.T) {
 
 // The wait for a dead leader counts from its last heartbeat, unless the voters have changed since.
 func TestWiredNextLeaderWaitsOneLeaseP6(t *testing.T) {
-	onLAN(t, "abcd", webWith(cluster.QuorumLossFence), func(t *testing.T, l *lan) {
+	onLAN(t, "abcd", webWith(cluster.QuorumLossFence), func(t *testing.T, l *lanCluster) {
 		c, d := l.node("c"), l.node("d")
 		d.voter = false
 		l.start()
@@ -223,7 +223,7 @@ func TestWiredNextLeaderWaitsOneLeaseP6(t *testing.T) {
 
 func TestWiredNamesakeIsAdmittedOnlyForADeadNodeP7(t *testing.T) {
 	for _, outcome := range []error{errors.New("refused"), cluster.ErrOutcomeUnknown} {
-		onLAN(t, "ab", webWith(cluster.QuorumLossFence), func(t *testing.T, l *lan) {
+		onLAN(t, "ab", webWith(cluster.QuorumLossFence), func(t *testing.T, l *lanCluster) {
 			l.start()
 			a, b := l.node("a").agent, l.node("b")
 			admit := func(name, id string) (func(error), error) {
@@ -239,11 +239,11 @@ func TestWiredNamesakeIsAdmittedOnlyForADeadNodeP7(t *testing.T) {
 			}
 			_, err := a.Admit(t.Context(), cluster.Join{Name: "d", ServerID: "id-d"})
 			assert.NoError(t, err, "a new name needs no term")
-			b.suffer(faults{noTCP: true})
+			b.suffer(lanFaults{noTCP: true})
 			l.awaitShares("web", "a6")
 			settled, err := admit("b", "new")
 			require.NoError(t, err)
-			b.suffer(faults{})
+			b.suffer(lanFaults{})
 			l.throughout(2*lanLease, "b has no lease", func() bool { return !b.kernel.leased() })
 			settled(outcome)
 			time.Sleep(2 * lanLease)
@@ -255,16 +255,16 @@ func TestWiredNamesakeIsAdmittedOnlyForADeadNodeP7(t *testing.T) {
 }
 
 func TestWiredStoreReachesLeaderAndKernel(t *testing.T) {
-	onLAN(t, "abc", webWith(cluster.QuorumLossFence), func(t *testing.T, l *lan) {
+	onLAN(t, "abc", webWith(cluster.QuorumLossFence), func(t *testing.T, l *lanCluster) {
 		l.start()
 		a, b := l.node("a"), l.node("b")
 		term, voters := a.agent.store.Term(), a.agent.store.Servers()
-		b.suffer(faults{noTCP: true})
+		b.suffer(lanFaults{noTCP: true})
 		assert.NoError(t, a.agent.ConfirmedBy(term, voters), "a and c are a majority")
 		if a.agent.ConfirmedBy(term, voters[:2]) == nil {
 			t.Error("a is a majority of a and b")
 		}
-		b.suffer(faults{})
+		b.suffer(lanFaults{})
 		time.Sleep(2 * lanLease)
 		before := b.kernel.announcements()
 		b.agent.AnnounceAgain()
@@ -280,7 +280,7 @@ func TestWiredStoreReachesLeaderAndKernel(t *testing.T) {
 
 // A node that was off has no lease until its kernel has the map of its return, and then announces itself.
 func TestWiredNodeReturnsP3(t *testing.T) {
-	onLAN(t, "abc", webWith(cluster.QuorumLossFence), func(t *testing.T, l *lan) {
+	onLAN(t, "abc", webWith(cluster.QuorumLossFence), func(t *testing.T, l *lanCluster) {
 		l.start()
 		b := l.node("b")
 		b.kill()
@@ -318,7 +318,7 @@ func TestWiredKernelsServeWhileAgentsRestartP33(t *testing.T) {
 		{"abc", cluster.QuorumLossLastNode, "a2 b2 c2", true},
 		{"ab", cluster.QuorumLossSurvive, "a3 b3", true},
 	} {
-		onLAN(t, row.names, webWith(row.quorumLoss), func(t *testing.T, l *lan) {
+		onLAN(t, row.names, webWith(row.quorumLoss), func(t *testing.T, l *lanCluster) {
 			l.start()
 			a, b := l.node("a"), l.node("b")
 			a.end((*Coordinator).Leave)
@@ -354,7 +354,7 @@ func TestWiredAgentThatEndsHandsAllOverP35(t *testing.T) {
 		"shutdown":                       {(*Coordinator).Retire, 10 * time.Second, false, true},
 		"restart without restart leases": {(*Coordinator).Leave, 0, false, false},
 	} {
-		onLAN(t, "ab", services, func(t *testing.T, l *lan) {
+		onLAN(t, "ab", services, func(t *testing.T, l *lanCluster) {
 			l.timing.RestartLease = row.restartLease
 			l.start()
 			a := l.node("a")
@@ -400,7 +400,7 @@ func TestWiredAgentFinishesItsMovesBeforeARestartP34(t *testing.T) {
 		"it takes buckets, and ends for good": {pin("web", "0-5", "b"), 0, false, false},
 		"it takes a role":                     {pin("db", "0", "b"), time.Minute, false, false},
 	} {
-		onLAN(t, "ab", services, func(t *testing.T, l *lan) {
+		onLAN(t, "ab", services, func(t *testing.T, l *lanCluster) {
 			l.timing.RestartLease = row.restartLease
 			b := l.node("b")
 			b.kernel.FlowCounts = map[string]map[hashmode.Bucket]spec.FlowCount{"web": {}}
@@ -442,7 +442,7 @@ func TestWiredAgentFinishesItsMovesBeforeARestartP34(t *testing.T) {
 func TestWiredAgentWithoutAQuorumEndsSoonR6(t *testing.T) {
 	services := []cluster.Definition{service("db", cluster.QuorumLossFence, oneActive(cluster.RoleByEarshot), func(d *cluster.Definition) { d.Grace = time.Minute })}
 	for name, prepare := range map[string]func(*Coordinator, context.Context){"stop": (*Coordinator).Stop, "shutdown": (*Coordinator).Retire} {
-		onLAN(t, "abc", services, func(t *testing.T, l *lan) {
+		onLAN(t, "abc", services, func(t *testing.T, l *lanCluster) {
 			l.start()
 			a := l.node("a")
 			l.awaitShares("db", "a1")
@@ -457,7 +457,7 @@ func TestWiredAgentWithoutAQuorumEndsSoonR6(t *testing.T) {
 }
 
 func TestWiredAgentWithAQuorumGoesOnWaitingP35(t *testing.T) {
-	onLAN(t, "a", webWith(cluster.QuorumLossFence), func(t *testing.T, l *lan) {
+	onLAN(t, "a", webWith(cluster.QuorumLossFence), func(t *testing.T, l *lanCluster) {
 		a := l.node("a")
 		l.start()
 		done := time.Now().Add(2 * l.timing.Tick)

@@ -47,19 +47,19 @@ func (m *lanMachine) wantWarnings(kinds ...warning.Kind) {
 	}
 }
 
-type stuckKeys struct{ Keys }
+type faultyKeys struct{ Keys }
 
-func (stuckKeys) Problems() []string { return []string{"b lacks the new key"} }
+func (faultyKeys) Problems() []string { return []string{"b lacks the new key"} }
 
 type blankPage struct{ web.Page }
 
 func (blankPage) Policy() string { return "" }
 
 func TestWiredEachPartRuns(t *testing.T) {
-	onLAN(t, "a", webWith(cluster.QuorumLossFence), func(t *testing.T, l *lan) {
+	onLAN(t, "a", webWith(cluster.QuorumLossFence), func(t *testing.T, l *lanCluster) {
 		a, dir := l.node("a"), t.TempDir()
 		a.configure = func(c *Config) {
-			c.Settings, c.Children, c.DataDir, c.Keys = faultySettings(), &subprocess.Runner{}, dir, stuckKeys{}
+			c.Settings, c.Children, c.DataDir, c.Keys = faultySettings(), &subprocess.Runner{}, dir, faultyKeys{}
 			c.Page = blankPage{}
 			c.KeyFile, c.FileError = func() error { return errors.New("stale") }, errors.New("line 3")
 			c.Initial = []cluster.Definition{service("dns", cluster.QuorumLossFence, func(d *cluster.Definition) { d.Interface = "eth2" })}
@@ -113,7 +113,7 @@ func TestWiredEachPartRuns(t *testing.T) {
 
 // The hook cannot start, so its failure shows when it has run.
 func TestWiredLastingWarningPages(t *testing.T) {
-	onLAN(t, "a", webWith(cluster.QuorumLossFence), func(t *testing.T, l *lan) {
+	onLAN(t, "a", webWith(cluster.QuorumLossFence), func(t *testing.T, l *lanCluster) {
 		a := l.node("a")
 		a.configure = func(c *Config) {
 			c.Hooks.Commands = map[event.Type][]string{event.Warning: {"/nonexistent"}}
@@ -127,7 +127,7 @@ func TestWiredLastingWarningPages(t *testing.T) {
 }
 
 func TestWiredNodeIsOfflineWithoutACarrier(t *testing.T) {
-	onLAN(t, "ab", webWith(cluster.QuorumLossFence), func(t *testing.T, l *lan) {
+	onLAN(t, "ab", webWith(cluster.QuorumLossFence), func(t *testing.T, l *lanCluster) {
 		b := l.node("b")
 		l.start()
 		l.awaitShares("web", "a3 b3")
@@ -138,7 +138,7 @@ func TestWiredNodeIsOfflineWithoutACarrier(t *testing.T) {
 		b.kernel.Drift()
 		l.await("b is offline", b.facts().Offline)
 	})
-	onLAN(t, "a", nil, func(t *testing.T, l *lan) {
+	onLAN(t, "a", nil, func(t *testing.T, l *lanCluster) {
 		a := l.node("a")
 		a.start()
 		l.throughout(lanLease, "a node without services is online", func() bool { return !a.facts().Offline() })
@@ -146,7 +146,7 @@ func TestWiredNodeIsOfflineWithoutACarrier(t *testing.T) {
 }
 
 func TestWiredAgentListensByItsFileUntilItEnds(t *testing.T) {
-	onLAN(t, "ab", nil, func(t *testing.T, l *lan) {
+	onLAN(t, "ab", nil, func(t *testing.T, l *lanCluster) {
 		b := l.node("b")
 		b.configure = func(c *Config) { c.Services = webWith(cluster.QuorumLossFence) }
 		b.start()
@@ -165,14 +165,14 @@ func TestWiredAgentListensByItsFileUntilItEnds(t *testing.T) {
 
 func TestWiredReloadReachesEachPart(t *testing.T) {
 	services := slices.Concat(webWith(cluster.QuorumLossFence), dbWithRole(0))
-	onLAN(t, "ab", services, func(t *testing.T, l *lan) {
+	onLAN(t, "ab", services, func(t *testing.T, l *lanCluster) {
 		a, b := l.node("a"), l.node("b")
 		var keyFile error
-		file := &configFile{checks: func() { a.check("web", unchecked) }}
+		file := &fakeConfigFile{checks: func() { a.check("web", unchecked) }}
 		a.configure = func(c *Config) {
 			c.File, c.Children, c.KeyFile = file, &subprocess.Runner{}, func() error { return read(a, &keyFile) }
 		}
-		b.configure = func(c *Config) { c.File = &configFile{checks: func() { b.check("web", unchecked) }} }
+		b.configure = func(c *Config) { c.File = &fakeConfigFile{checks: func() { b.check("web", unchecked) }} }
 		b.noLeases = true
 		a.start()
 		b.start()
@@ -212,15 +212,15 @@ func TestWiredReloadReachesEachPart(t *testing.T) {
 func TestWiredBeaconsRenewAGraceG3(t *testing.T) {
 	grace := func(d *cluster.Definition) { d.Grace = 2 * lanLease }
 	for name, row := range map[string]struct {
-		fault     faults
+		fault     lanFaults
 		configure func(*Config)
 		lasts     bool
 	}{
-		"heard":      {fault: faults{noTCP: true}, lasts: true},
-		"deaf":       {fault: faults{noTCP: true, deaf: true}},
-		"no beacons": {fault: faults{noTCP: true}, configure: func(c *Config) { c.Wire, c.Segment = nil, nil }},
+		"heard":      {fault: lanFaults{noTCP: true}, lasts: true},
+		"deaf":       {fault: lanFaults{noTCP: true, deaf: true}},
+		"no beacons": {fault: lanFaults{noTCP: true}, configure: func(c *Config) { c.Wire, c.Segment = nil, nil }},
 	} {
-		onLAN(t, "ab", []cluster.Definition{service("web", cluster.QuorumLossFence, grace)}, func(t *testing.T, l *lan) {
+		onLAN(t, "ab", []cluster.Definition{service("web", cluster.QuorumLossFence, grace)}, func(t *testing.T, l *lanCluster) {
 			a := l.node("a")
 			a.configure = row.configure
 			l.start()
@@ -237,7 +237,7 @@ func TestWiredBeaconsRenewAGraceG3(t *testing.T) {
 // It has no kernel, no network of clients and no checks. Here it has no data directory either.
 func TestWiredWitnessOnlyVotes(t *testing.T) {
 	t.Chdir(t.TempDir())
-	onLAN(t, "abw", webWith(cluster.QuorumLossLastNode), func(t *testing.T, l *lan) {
+	onLAN(t, "abw", webWith(cluster.QuorumLossLastNode), func(t *testing.T, l *lanCluster) {
 		w := l.node(witnessName)
 		w.configure = func(c *Config) { c.Prefer = faultySettings().Prefer }
 		l.start()
@@ -245,7 +245,7 @@ func TestWiredWitnessOnlyVotes(t *testing.T) {
 		if n.OfTwo() || n.Hears("id-a") || n.Repairs() > 0 || n.listen() != "" || len(n.Report().Warnings) > 0 {
 			t.Errorf("it warns of %q, or has a part that it should lack", n.Report().Problems)
 		}
-		w.suffer(faults{noTCP: true, diskHangs: time.Minute})
+		w.suffer(lanFaults{noTCP: true, diskHangs: time.Minute})
 		time.Sleep(1100 * time.Millisecond)
 		if s := w.agent.server.Reporter.Status(t.Context()); s.Cluster.Quorum {
 			t.Errorf("without TCP, its status is %+v", s.Cluster)
@@ -257,7 +257,7 @@ func TestWiredWitnessOnlyVotes(t *testing.T) {
 }
 
 func TestWiredOnlyCommitsAreMeasured(t *testing.T) {
-	onLAN(t, "a", webWith(cluster.QuorumLossFence), func(t *testing.T, l *lan) {
+	onLAN(t, "a", webWith(cluster.QuorumLossFence), func(t *testing.T, l *lanCluster) {
 		l.start()
 		a := l.node("a")
 		commits := func() (n int) {
@@ -279,7 +279,7 @@ func TestWiredOnlyCommitsAreMeasured(t *testing.T) {
 // A node warns by its newest state, also before its parts have looked at it.
 func TestWiredWarningsFollowTheState(t *testing.T) {
 	services := []cluster.Definition{service("web", cluster.QuorumLossSurvive), service("db", cluster.QuorumLossSurvive, oneActive(""))}
-	onLAN(t, "ab", services, func(t *testing.T, l *lan) {
+	onLAN(t, "ab", services, func(t *testing.T, l *lanCluster) {
 		l.start()
 		b := l.node("b")
 		b.check("db", ill) // as on a standby

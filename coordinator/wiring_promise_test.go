@@ -14,14 +14,14 @@ func TestWiredNodesServeWithoutTCPQ1Q7(t *testing.T) {
 	services := []cluster.Definition{
 		service("web", cluster.QuorumLossSurvive), service("dns", cluster.QuorumLossFence), service("mail", cluster.QuorumLossSurvive, only("a", "b")),
 	}
-	onLAN(t, "abc", services, func(t *testing.T, l *lan) {
+	onLAN(t, "abc", services, func(t *testing.T, l *lanCluster) {
 		l.start()
 		a, b, c := l.node("a"), l.node("b"), l.node("c")
 		l.commit(cluster.Command{Pin: &cluster.Pin{Service: "mail", Buckets: "0-5", Node: "a"}})
 		l.awaitShares("mail", "a6")
 		time.Sleep(2 * lanLease)
 		for _, m := range l.machines {
-			m.suffer(faults{noTCP: true})
+			m.suffer(lanFaults{noTCP: true})
 		}
 		l.keepsShares(3*lanLease, "web", "a2 b2 c2")
 		l.keepsShares(lanLease, "dns", "")
@@ -40,11 +40,11 @@ func TestWiredNodesServeWithoutTCPQ1Q7(t *testing.T) {
 		b.check("web", ill)
 		fails(b, true)
 		b.check("web", well)
-		c.suffer(faults{noTCP: true, portsClosed: true})
+		c.suffer(lanFaults{noTCP: true, portsClosed: true})
 		fails(c, true)
 
 		for _, m := range l.machines {
-			m.suffer(faults{})
+			m.suffer(lanFaults{})
 		}
 		l.awaitShares("dns", "a2 b2 c2")
 		a.wantView("answers")
@@ -53,11 +53,11 @@ func TestWiredNodesServeWithoutTCPQ1Q7(t *testing.T) {
 
 // It has applied nothing, so only its log tells where promises travel.
 func TestWiredAgentRestartsWithoutTCPQ5S23(t *testing.T) {
-	onLAN(t, "abc", webWith(cluster.QuorumLossSurvive), func(t *testing.T, l *lan) {
+	onLAN(t, "abc", webWith(cluster.QuorumLossSurvive), func(t *testing.T, l *lanCluster) {
 		l.history.State.Pair.Since = 2
 		l.start()
 		for _, m := range l.machines {
-			m.suffer(faults{noTCP: true})
+			m.suffer(lanFaults{noTCP: true})
 		}
 		time.Sleep(2 * lanLease)
 		c := l.node("c")
@@ -77,11 +77,11 @@ func TestWiredLateGrantsAreWarnedOfQ7(t *testing.T) {
 	services := []cluster.Definition{
 		service("web", cluster.QuorumLossSurvive), service("dns", cluster.QuorumLossFence), service("mail", cluster.QuorumLossFence, only("a")),
 	}
-	onLAN(t, "abc", services, func(t *testing.T, l *lan) {
+	onLAN(t, "abc", services, func(t *testing.T, l *lanCluster) {
 		l.start()
 		b := l.node("b")
-		b.suffer(faults{lateGrants: true})
-		l.node("c").suffer(faults{lateGrants: true})
+		b.suffer(lanFaults{lateGrants: true})
+		l.node("c").suffer(lanFaults{lateGrants: true})
 		l.await("b warns", func() bool { return b.warns(warning.Fenced) != nil })
 		if got := b.warns(warning.Fenced); !slices.Equal(got, []string{"dns"}) {
 			t.Errorf("b warns of %q", got)
@@ -92,7 +92,7 @@ func TestWiredLateGrantsAreWarnedOfQ7(t *testing.T) {
 
 // A node of an earlier pair may claim until it has noticed a third one.
 func TestWiredNodeWaitsUntilItIsNoticedS23(t *testing.T) {
-	onLAN(t, "abc", webWith(cluster.QuorumLossFence), func(t *testing.T, l *lan) {
+	onLAN(t, "abc", webWith(cluster.QuorumLossFence), func(t *testing.T, l *lanCluster) {
 		l.start()
 		c := l.node("c")
 		c.suppose(func(st *cluster.State) { st.Pair.Unaware = []string{"a"} })

@@ -18,7 +18,7 @@ func dbWithRole(grace time.Duration) []cluster.Definition {
 }
 
 func TestWiredClaimedRoleOutlastsItsAgentO12(t *testing.T) {
-	onLAN(t, "ab", dbWithRole(time.Second), func(t *testing.T, l *lan) {
+	onLAN(t, "ab", dbWithRole(time.Second), func(t *testing.T, l *lanCluster) {
 		l.start()
 		a, b := l.node("a"), l.node("b")
 		l.awaitShares("db", "a1")
@@ -44,7 +44,7 @@ func TestWiredConnectionsEndIfThePeerMayHaveServedO11(t *testing.T) {
 		"by the leader":   func(n *thisNode) { n.CutRole("db") },
 		"by the survivor": func(n *thisNode) { n.realSurvivor().Lapsed(2 * time.Second) },
 	} {
-		onLAN(t, "ab", dbWithRole(time.Second), func(t *testing.T, l *lan) {
+		onLAN(t, "ab", dbWithRole(time.Second), func(t *testing.T, l *lanCluster) {
 			l.start()
 			a := l.node("a")
 			l.awaitShares("db", "a1")
@@ -58,23 +58,23 @@ func TestWiredConnectionsEndIfThePeerMayHaveServedO11(t *testing.T) {
 // The record of a service that is gone shows whether the node takes its state for the newest one.
 func TestWiredRecordsChangeOnlyByTheNewestStateO8(t *testing.T) {
 	for name, row := range map[string]struct {
-		fault         faults
+		fault         lanFaults
 		alone         bool
 		leased, drops bool
 	}{
 		"with its map and a lease": {leased: true, drops: true},
 		"with a claim":             {alone: true, leased: true, drops: true},
-		"without a lease":          {fault: faults{noLeases: true}},
-		"with the map of the last": {fault: faults{diskHangs: time.Minute}, leased: true},
+		"without a lease":          {fault: lanFaults{noLeases: true}},
+		"with the map of the last": {fault: lanFaults{diskHangs: time.Minute}, leased: true},
 	} {
-		onLAN(t, "ab", webWith(cluster.QuorumLossSurvive), func(t *testing.T, l *lan) {
+		onLAN(t, "ab", webWith(cluster.QuorumLossSurvive), func(t *testing.T, l *lanCluster) {
 			l.start()
 			b := l.node("b")
 			b.kill()
 			if row.alone {
 				l.node("a").powerOff()
 			}
-			l.locked(func() { b.saved, b.faults = []byte(`{"gone":{"trusted":true}}`), row.fault })
+			l.locked(func() { b.saved, b.lanFaults = []byte(`{"gone":{"trusted":true}}`), row.fault })
 			b.start()
 			leased := false
 			for range 6 * lanLease / lanPoll {
@@ -95,7 +95,7 @@ func TestWiredOnlyAServerWithARoleMayTakeLongR7(t *testing.T) {
 	for want, services := range map[time.Duration][]cluster.Definition{
 		hook.DefaultTimeout: others, 90 * time.Second: slices.Concat(others, dbWithRole(0)),
 	} {
-		onLAN(t, "ab", services, func(t *testing.T, l *lan) {
+		onLAN(t, "ab", services, func(t *testing.T, l *lanCluster) {
 			b := l.node("b")
 			b.configure = func(c *Config) {
 				c.Hooks = hook.Config{Commands: map[event.Type][]string{"role": {"true"}}, Timeout: hook.DefaultTimeout}

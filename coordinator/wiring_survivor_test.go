@@ -30,7 +30,7 @@ func (m *lanMachine) events(types ...event.Type) (all []event.Type) {
 }
 
 func TestWiredOneOfTwoServesUntilTheVoterReturnsS8S12(t *testing.T) {
-	onLAN(t, "ab", webWith(cluster.QuorumLossSurvive), func(t *testing.T, l *lan) {
+	onLAN(t, "ab", webWith(cluster.QuorumLossSurvive), func(t *testing.T, l *lanCluster) {
 		l.start()
 		a, b := l.node("a"), l.node("b")
 		b.wantView("answers")
@@ -69,16 +69,16 @@ func TestWiredOneOfTwoServesUntilTheVoterReturnsS8S12(t *testing.T) {
 
 // A claim that expires and begins again is one for the operator.
 func TestWiredClaimThatExpiresIsNoNewsS10(t *testing.T) {
-	onLAN(t, "ab", webWith(cluster.QuorumLossSurvive), func(t *testing.T, l *lan) {
+	onLAN(t, "ab", webWith(cluster.QuorumLossSurvive), func(t *testing.T, l *lanCluster) {
 		l.start()
 		b := l.node("b")
 		l.node("a").powerOff()
 		l.awaitShares("web", "b6")
 		time.Sleep(4 * lanLease)
-		b.suffer(faults{noLeases: true})
+		b.suffer(lanFaults{noLeases: true})
 		time.Sleep(5 * lanLease)
 		b.wantView("alone waits claims claimant=b leaderless")
-		b.suffer(faults{})
+		b.suffer(lanFaults{})
 		l.awaitShares("web", "b6")
 		time.Sleep(4 * lanLease)
 		if got := b.events(event.Survive, event.Survived); !slices.Equal(got, []event.Type{event.Survive}) {
@@ -90,7 +90,7 @@ func TestWiredClaimThatExpiresIsNoNewsS10(t *testing.T) {
 // Only a node that leads or claims knows that a dead node must not answer.
 func TestWiredDeadNodeThatAnswersIsWarnedOf(t *testing.T) {
 	for _, names := range []string{"ab", "abc"} {
-		onLAN(t, names, webWith(cluster.QuorumLossSurvive), func(t *testing.T, l *lan) {
+		onLAN(t, names, webWith(cluster.QuorumLossSurvive), func(t *testing.T, l *lanCluster) {
 			if names == "abc" {
 				l.history.Die("a")
 			}
@@ -112,7 +112,7 @@ func TestWiredDeadNodeThatAnswersIsWarnedOf(t *testing.T) {
 // It has applied nothing, so it goes by its log: for its interfaces, its firewall, its checks and its hook.
 func TestWiredOneOfTwoStartsAloneS8(t *testing.T) {
 	services := []cluster.Definition{service("web", cluster.QuorumLossSurvive), service("mail", cluster.QuorumLossSurvive, only("a"))}
-	onLAN(t, "ab", services, func(t *testing.T, l *lan) {
+	onLAN(t, "ab", services, func(t *testing.T, l *lanCluster) {
 		b := l.node("b")
 		b.armed = true
 		b.configure = func(c *Config) { c.Segment = nil } // promises would have it listen, too
@@ -126,7 +126,7 @@ func TestWiredOneOfTwoStartsAloneS8(t *testing.T) {
 }
 
 func TestWiredNodeThatHasJustStartedReleasesNoKeptSYNK4(t *testing.T) {
-	onLAN(t, "ab", webWith(cluster.QuorumLossSurvive), func(t *testing.T, l *lan) {
+	onLAN(t, "ab", webWith(cluster.QuorumLossSurvive), func(t *testing.T, l *lanCluster) {
 		a, b := l.node("a"), l.node("b")
 		l.start()
 		l.awaitShares("web", "a3 b3")
@@ -139,7 +139,7 @@ func TestWiredNodeThatHasJustStartedReleasesNoKeptSYNK4(t *testing.T) {
 }
 
 func TestWiredThirdNodeDoesNotJoinBesideAClaimS9(t *testing.T) {
-	onLAN(t, "ab", webWith(cluster.QuorumLossSurvive), func(t *testing.T, l *lan) {
+	onLAN(t, "ab", webWith(cluster.QuorumLossSurvive), func(t *testing.T, l *lanCluster) {
 		l.start()
 		a, b := l.node("a"), l.node("b")
 		mayGrow := func() bool { return a.agent.MayGrow() == nil }
@@ -149,15 +149,15 @@ func TestWiredThirdNodeDoesNotJoinBesideAClaimS9(t *testing.T) {
 		if b.agent.MayGrow() == nil {
 			t.Error("the claimant lets a node join")
 		}
-		b.suffer(faults{noTCP: true, noBeacons: true})
+		b.suffer(lanFaults{noTCP: true, noBeacons: true})
 		a.start()
 		l.await("a has the state", func() bool { return a.facts().store.State().OfTwo("a") })
 		l.throughout(lanLease/2, "no node joins before a has listened", func() bool { return !mayGrow() })
-		b.suffer(faults{})
+		b.suffer(lanFaults{})
 		l.awaitShares("web", "a3 b3")
 		l.throughout(lanLease, "a node may join after the claim", mayGrow)
 	})
-	onLAN(t, "ab", webWith(cluster.QuorumLossSurvive), func(t *testing.T, l *lan) {
+	onLAN(t, "ab", webWith(cluster.QuorumLossSurvive), func(t *testing.T, l *lanCluster) {
 		a := l.node("a")
 		a.noLeases = true
 		a.start()
@@ -168,7 +168,7 @@ func TestWiredThirdNodeDoesNotJoinBesideAClaimS9(t *testing.T) {
 
 func TestWiredNodesThatHearNoBeaconsWarnS7(t *testing.T) {
 	for names, quorumLoss := range map[string]string{"ab": cluster.QuorumLossSurvive, "abc": cluster.QuorumLossLastNode} {
-		onLAN(t, names, webWith(quorumLoss), func(t *testing.T, l *lan) {
+		onLAN(t, names, webWith(quorumLoss), func(t *testing.T, l *lanCluster) {
 			a := l.node("a")
 			a.noBeacons = true
 			l.start()
@@ -176,7 +176,7 @@ func TestWiredNodesThatHearNoBeaconsWarnS7(t *testing.T) {
 			l.throughout(10*lanLease, "a is patient", func() bool { return a.warns(warning.PeerUnheard) == nil && !a.facts().Alone() })
 			l.await("a warns", warns)
 			a.wantWarnings(warning.FramesLost)
-			a.suffer(faults{})
+			a.suffer(lanFaults{})
 			l.await("the warning ends", func() bool { return !warns() })
 		})
 	}
@@ -193,11 +193,11 @@ func (m *lanMachine) claimsInTime() {
 
 // Without a leader, no news of the store wakes the survivor.
 func TestWiredLastNodeClaimsInTimeAfterPromisesL1(t *testing.T) {
-	onLAN(t, "abc", webWith(cluster.QuorumLossLastNode), func(t *testing.T, l *lan) {
+	onLAN(t, "abc", webWith(cluster.QuorumLossLastNode), func(t *testing.T, l *lanCluster) {
 		l.start()
 		c := l.node("c")
 		for _, m := range l.machines {
-			m.suffer(faults{noTCP: true})
+			m.suffer(lanFaults{noTCP: true})
 		}
 		l.keepsShares(2*lanLease, "web", "a2 b2 c2")
 		take(c, &c.agent.wire.watched)
@@ -213,7 +213,7 @@ func TestWiredLastNodeClaimsInTimeAfterPromisesL1(t *testing.T) {
 
 func TestWiredLastNodeServesUntilTheOthersReturnL1L6(t *testing.T) {
 	grace := func(d *cluster.Definition) { d.Grace = time.Second }
-	onLAN(t, "abc", []cluster.Definition{service("web", cluster.QuorumLossLastNode, grace)}, func(t *testing.T, l *lan) {
+	onLAN(t, "abc", []cluster.Definition{service("web", cluster.QuorumLossLastNode, grace)}, func(t *testing.T, l *lanCluster) {
 		l.start()
 		a, b, c := l.node("a"), l.node("b"), l.node("c")
 		a.powerOff()
@@ -222,7 +222,7 @@ func TestWiredLastNodeServesUntilTheOthersReturnL1L6(t *testing.T) {
 		time.Sleep(lanLease)
 		c.wantView("answers alone waits claims as-last holds-back survives=a, b leaderless")
 
-		b.suffer(faults{noTCP: true})
+		b.suffer(lanFaults{noTCP: true})
 		b.start()
 		time.Sleep(lanLease)
 		b.wantView("waits holds-back peer-claims last=c leaderless")
@@ -231,7 +231,7 @@ func TestWiredLastNodeServesUntilTheOthersReturnL1L6(t *testing.T) {
 		}
 		l.keepsShares(3*lanLease, "web", "c6")
 
-		b.suffer(faults{})
+		b.suffer(lanFaults{})
 		l.await("the log has the claim", func() bool { return l.state().Nodes["b"].Failed })
 		l.awaitShares("web", "b3 c3")
 		time.Sleep(3 * lanLease)
@@ -240,10 +240,10 @@ func TestWiredLastNodeServesUntilTheOthersReturnL1L6(t *testing.T) {
 }
 
 func TestWiredNodeThatOverhearsServedClientsDoesNotClaimL2(t *testing.T) {
-	onLAN(t, "abc", webWith(cluster.QuorumLossLastNode), func(t *testing.T, l *lan) {
+	onLAN(t, "abc", webWith(cluster.QuorumLossLastNode), func(t *testing.T, l *lanCluster) {
 		l.start()
 		c := l.node("c")
-		c.suffer(faults{noTCP: true, noBeacons: true})
+		c.suffer(lanFaults{noTCP: true, noBeacons: true})
 		time.Sleep(3 * lanLease)
 		overhear := func(kinds ...spec.KeptKind) {
 			for _, kind := range kinds {
@@ -258,7 +258,7 @@ func TestWiredNodeThatOverhearsServedClientsDoesNotClaimL2(t *testing.T) {
 		}
 		overhear(spec.KeptSYN, spec.KeptSYN)
 		l.await("c claims when a client fails", c.kernel.leased)
-		c.suffer(faults{noTCP: true, deaf: true})
+		c.suffer(lanFaults{noTCP: true, deaf: true})
 		time.Sleep(lanLease)
 		l.node("a").wantView("answers waits holds-back peer-claims")
 	})
@@ -266,24 +266,24 @@ func TestWiredNodeThatOverhearsServedClientsDoesNotClaimL2(t *testing.T) {
 
 func TestWiredVoterThatFailsItsClientsStandsAsideS21(t *testing.T) {
 	for name, row := range map[string]struct {
-		fault     faults
+		fault     lanFaults
 		configure func(*Config)
 		want      string
 	}{
 		"no fault":        {want: "a6"},
-		"closed ports":    {fault: faults{portsClosed: true}, want: "b6"},
-		"refused clients": {fault: faults{refusesClients: true}, want: "b6"},
-		"lost segments":   {fault: faults{dropsSegments: true}, want: "b6"},
-		"no client watch": {faults{dropsSegments: true}, func(c *Config) { c.Handshakes = nil }, "a6"},
-		"no other watch":  {faults{}, func(c *Config) { c.Firewall, c.Segment = nil, nil }, "a6"},
+		"closed ports":    {fault: lanFaults{portsClosed: true}, want: "b6"},
+		"refused clients": {fault: lanFaults{refusesClients: true}, want: "b6"},
+		"lost segments":   {fault: lanFaults{dropsSegments: true}, want: "b6"},
+		"no client watch": {lanFaults{dropsSegments: true}, func(c *Config) { c.Handshakes = nil }, "a6"},
+		"no other watch":  {lanFaults{}, func(c *Config) { c.Firewall, c.Segment = nil, nil }, "a6"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			onLAN(t, "ab", webWith(cluster.QuorumLossSurvive), func(t *testing.T, l *lan) {
+			onLAN(t, "ab", webWith(cluster.QuorumLossSurvive), func(t *testing.T, l *lanCluster) {
 				a := l.node("a")
 				a.configure = row.configure
 				l.node("b").configure = row.configure
 				l.start()
-				a.suffer(faults{noTCP: true})
+				a.suffer(lanFaults{noTCP: true})
 				l.awaitShares("web", "a6")
 				row.fault.noTCP = true
 				a.suffer(row.fault)
@@ -299,28 +299,28 @@ func TestWiredVoterThatFailsItsClientsStandsAsideS21(t *testing.T) {
 
 // The voter has declared its peer dead, although it was the one that was cut off.
 func TestWiredPeerGetsItsBucketsBackAtOnceS19(t *testing.T) {
-	onLAN(t, "ab", webWith(cluster.QuorumLossSurvive), func(t *testing.T, l *lan) {
+	onLAN(t, "ab", webWith(cluster.QuorumLossSurvive), func(t *testing.T, l *lanCluster) {
 		a, b := l.node("a"), l.node("b")
 		a.configure = func(c *Config) { c.Damping.Probation = time.Hour }
 		l.start()
-		a.suffer(faults{noTCP: true, noBeacons: true, noClients: true})
-		b.suffer(faults{noClients: true})
+		a.suffer(lanFaults{noTCP: true, noBeacons: true, noClients: true})
+		b.suffer(lanFaults{noClients: true})
 		l.await("b is dead", func() bool { return l.state().Nodes["b"].Failed })
 		time.Sleep(3 * lanLease)
-		a.suffer(faults{noClients: true})
+		a.suffer(lanFaults{noClients: true})
 		l.awaitShares("web", "a3 b3")
 	})
 }
 
 // The voter has taken over while it was cut off, and hears its peer again before the peer claims.
 func TestWiredVoterGivesWayWithoutAClaimS18(t *testing.T) {
-	onLAN(t, "ab", webWith(cluster.QuorumLossSurvive), func(t *testing.T, l *lan) {
+	onLAN(t, "ab", webWith(cluster.QuorumLossSurvive), func(t *testing.T, l *lanCluster) {
 		l.start()
 		a := l.node("a")
-		a.suffer(faults{noTCP: true, noBeacons: true, noClients: true})
+		a.suffer(lanFaults{noTCP: true, noBeacons: true, noClients: true})
 		l.await("b is dead", func() bool { return l.state().Nodes["b"].Failed })
 		time.Sleep(l.timing.Renew * 3 / 2) // b may need that much longer to count its clients as reached
-		a.suffer(faults{noTCP: true})
+		a.suffer(lanFaults{noTCP: true})
 		l.within(lanLease, "a gives way", func() bool { return !a.kernel.leased() })
 		a.wantView("waits peer-claims claimant=b")
 	})
@@ -328,12 +328,12 @@ func TestWiredVoterGivesWayWithoutAClaimS18(t *testing.T) {
 
 // Only an agent lets new flows pass a guard.
 func TestWiredAgentEndsOffGuardS17(t *testing.T) {
-	onLAN(t, "ab", webWith(cluster.QuorumLossSurvive), func(t *testing.T, l *lan) {
+	onLAN(t, "ab", webWith(cluster.QuorumLossSurvive), func(t *testing.T, l *lanCluster) {
 		l.timing.RestartLease = 0 // the wait for one would hide a missing wait for the kernel
 		l.start()
 		a := l.node("a")
 		guarded := a.kernel.guarded
-		a.suffer(faults{noClients: true})
+		a.suffer(lanFaults{noClients: true})
 		l.node("b").powerOff()
 		asked := time.Now()
 		l.await("a is on guard", guarded)
@@ -353,26 +353,26 @@ func TestWiredVoterWhoseDiskHangsEndsOnlyIfThatHelpsP10(t *testing.T) {
 	survive := []cluster.Definition{
 		service("web", cluster.QuorumLossSurvive), service("mail", cluster.QuorumLossSurvive, only("a")), service("dns", cluster.QuorumLossSurvive, only("b")),
 	}
-	nothing := func(*lan) {}
+	nothing := func(*lanCluster) {}
 	for name, row := range map[string]struct {
-		before      func(*lan)
-		fault       faults
+		before      func(*lanCluster)
+		fault       lanFaults
 		well, other bool // its server runs; b has the fault
 		ends        bool
 	}{
 		"its server is dead":    {before: nothing, ends: true},
-		"it has no lease":       {before: nothing, fault: faults{noLeases: true}, well: true, ends: true},
+		"it has no lease":       {before: nothing, fault: lanFaults{noLeases: true}, well: true, ends: true},
 		"it serves":             {before: nothing, well: true},
 		"it has no vote":        {before: nothing, other: true},
 		"the peer is off":       {before: peerDiesUnlogged},
-		"the peer is out":       {before: func(l *lan) { l.commit(cluster.Command{SetOut: &cluster.SetOut{Node: "b", Out: true}}) }},
-		"the peer is ill":       {before: func(l *lan) { l.node("b").check("dns", ill); time.Sleep(lanLease) }},
-		"the peer is not armed": {before: func(l *lan) { l.node("b").suffer(faults{noBeacons: true}); time.Sleep(3 * lanLease) }},
+		"the peer is out":       {before: func(l *lanCluster) { l.commit(cluster.Command{SetOut: &cluster.SetOut{Node: "b", Out: true}}) }},
+		"the peer is ill":       {before: func(l *lanCluster) { l.node("b").check("dns", ill); time.Sleep(lanLease) }},
+		"the peer is not armed": {before: func(l *lanCluster) { l.node("b").suffer(lanFaults{noBeacons: true}); time.Sleep(3 * lanLease) }},
 		"the peer claims":       {before: peerClaimsBeforeABoot},
 		"no service survives":   {before: fenceAll},
 	} {
 		t.Run(name, func(t *testing.T) {
-			onLAN(t, "ab", survive, func(t *testing.T, l *lan) {
+			onLAN(t, "ab", survive, func(t *testing.T, l *lanCluster) {
 				l.start()
 				row.before(l)
 				m := l.node("a")
@@ -394,19 +394,19 @@ func TestWiredVoterWhoseDiskHangsEndsOnlyIfThatHelpsP10(t *testing.T) {
 	}
 }
 
-func peerDiesUnlogged(l *lan) {
-	l.node("a").suffer(faults{diskHangs: time.Millisecond})
+func peerDiesUnlogged(l *lanCluster) {
+	l.node("a").suffer(lanFaults{diskHangs: time.Millisecond})
 	l.node("b").powerOff()
 	time.Sleep(2 * lanLease)
 }
 
-func peerClaimsBeforeABoot(l *lan) {
+func peerClaimsBeforeABoot(l *lanCluster) {
 	l.node("a").powerOff()
 	l.awaitShares("web", "b6")
 	l.node("a").start()
 }
 
-func fenceAll(l *lan) {
+func fenceAll(l *lanCluster) {
 	var changes []cluster.ServiceChange
 	for name, v := range l.state().Services {
 		was, now := v.Definition, v.Definition

@@ -35,15 +35,15 @@ func TestARenewalKnowsOfTheMapUnderWayP5(t *testing.T) {
 		h.Define("web", 4)
 		timing, err := protocol.NewTiming(300*time.Millisecond, 4*time.Millisecond, 10*time.Second)
 		require.NoError(t, err)
-		s := &single{kernel: &coordtest.ModelKernel{}, store: coordtest.NewLeader(h)}
-		s.Coordinator = New(Config{Node: "a", Timing: timing}, s.store, slowKernel{s.kernel}, coordtest.NoPeers{}, slog.New(slog.DiscardHandler))
-		s.thisNode = s.Coordinator.node
-		defer s.begin(t)()
+		f := &coordinatorFixture{kernel: &coordtest.ModelKernel{}, store: coordtest.NewLeader(h)}
+		f.Coordinator = New(Config{Node: "a", Timing: timing}, f.store, slowKernel{f.kernel}, coordtest.NoPeers{}, slog.New(slog.DiscardHandler))
+		f.thisNode = f.Coordinator.node
+		defer f.begin(t)()
 		seen := 0
 		var due uint64
 		for began := time.Now(); time.Since(began) < 2*time.Second; {
-			next := min(s.Applied()+1, s.store.State().Index) // the renewal itself may have the map that it found under way
-			if r := s.Renewal(); r.Writing > 0 {
+			next := min(f.Applied()+1, f.store.State().Index) // the renewal itself may have the map that it found under way
+			if r := f.Renewal(); r.Writing > 0 {
 				due = max(due, next)
 				seen++
 			} else if r.Applied < due {

@@ -13,11 +13,11 @@ import (
 // Just after a death, a living node ends its drain while a datagram of the bucket is queued. The
 // dead node had no role in the bucket and cannot have answered, so the datagram is accepted.
 func TestADeathCostsNothingWhereTheDeadNodeHadNoRole(t *testing.T) {
-	for name, before := range map[string]func(q *queueTest){
-		"another node's bucket": func(q *queueTest) {
+	for name, before := range map[string]func(q *queueFixture){
+		"another node's bucket": func(q *queueFixture) {
 			q.seen(func() { q.Die("c") })
 		},
-		"a bucket that has moved since": func(q *queueTest) {
+		"a bucket that has moved since": func(q *queueFixture) {
 			q.seen(func() { q.Pin("0", "c"); q.Pin("0", "b") })
 			q.seen(func() { q.Die("c") })
 			q.seen(func() { q.Pin("0", "a"); q.Pin("0", "b") })
@@ -25,7 +25,7 @@ func TestADeathCostsNothingWhereTheDeadNodeHadNoRole(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				q := newQueueTest(t)
+				q := newQueueFixture(t)
 				q.seen(func() { q.Join("c", 1) })
 				before(q)
 				q.seen(func() {
@@ -42,7 +42,7 @@ func TestADeathCostsNothingWhereTheDeadNodeHadNoRole(t *testing.T) {
 
 // ownerAfterTwo is the packet queue of b, whose bucket comes from c, and before from a, and
 // which knows what is released.
-func ownerAfterTwo(t *testing.T, know protocol.ProgressOfAll) *queueTest {
+func ownerAfterTwo(t *testing.T, know protocol.ProgressOfAll) *queueFixture {
 	h := coordtest.NewHistory(t)
 	for _, n := range []string{"a", "b", "c"} {
 		h.Join(n, 1)
@@ -51,14 +51,14 @@ func ownerAfterTwo(t *testing.T, know protocol.ProgressOfAll) *queueTest {
 	for _, n := range []string{"a", "c", "b"} {
 		h.Pin("0", n)
 	}
-	q := queueTestOf(t, h)
+	q := newQueueFixtureFrom(t, h)
 	q.Board.Learn(know)
 	q.seen(func() {})
 	return q
 }
 
 // ends has a node end its drain of bucket 0.
-func (q *queueTest) ends(node string) {
+func (q *queueFixture) ends(node string) {
 	q.Must(cluster.Command{EndDrain: &cluster.EndDrain{Node: node, Service: "web", Buckets: "0", Seen: 1000}})
 }
 
@@ -151,13 +151,13 @@ func TestAPacketThatADeadOwnerMayHaveAnsweredIsNotAskedAbout(t *testing.T) {
 // Node c may have answered a packet that is queued at b. While b asks, c dies and comes back, or its
 // answer came from before its death. It has forgotten its flows, so its answer says nothing.
 func TestANodeThatIsBackHasForgottenWhatItAnswered(t *testing.T) {
-	back := func(q *queueTest) {
+	back := func(q *queueFixture) {
 		q.Die("c")
 		q.Must(cluster.Command{NodeBack: &cluster.NodeBack{Node: "c", Term: q.Term}})
 	}
-	for name, meanwhile := range map[string]func(q *queueTest){
+	for name, meanwhile := range map[string]func(q *queueFixture){
 		"back": back,
-		"back, and the bucket goes there and returns": func(q *queueTest) {
+		"back, and the bucket goes there and returns": func(q *queueFixture) {
 			back(q)
 			q.Pin("0", "c")
 			q.Pin("0", "b")

@@ -27,7 +27,7 @@ func restarted(t *testing.T) (a *applier, kernel *coordtest.ModelKernel, later u
 	h.Replan()
 	later = h.State.Index + 5
 	kernel = &coordtest.ModelKernel{Index: later, HasIndex: true, LeaseEnd: time.Now().Add(time.Second), Rules: spec.Ruleset{Index: later}}
-	n := newNode("a", protocol.Timing{}, h, kernel, &surroundings{})
+	n := newNode("a", protocol.Timing{}, h, kernel, &fakeDeps{})
 	n.progress.applied.Store(later)
 	return n.applier, kernel, later
 }
@@ -64,7 +64,7 @@ func TestAProofWritesNothingToTheKernel(t *testing.T) {
 		h.Join("a", 1)
 		h.Define("web", 4)
 		kernel := &coordtest.ModelKernel{}
-		n := newNode("a", protocol.Timing{}, h, kernel, &surroundings{})
+		n := newNode("a", protocol.Timing{}, h, kernel, &fakeDeps{})
 		store := n.applier.Store.(*coordtest.Store)
 		for _, step := range []struct {
 			command cluster.Command

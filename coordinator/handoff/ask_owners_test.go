@@ -24,8 +24,8 @@ func TestANodeThatDoesNotAnswerDelaysOnlyItsOwnPackets(t *testing.T) {
 		h.Pin("0", "a")
 		h.Pin("1", "c")
 		h.Pin("0-1", "b")
-		q := queueTestOf(t, h)
-		q.around.hasFlows = func(node string, flows []spec.Flow) ([]bool, error) {
+		q := newQueueFixtureFrom(t, h)
+		q.deps.hasFlows = func(node string, flows []spec.Flow) ([]bool, error) {
 			if node == "a" {
 				time.Sleep(queueLimit / 4)
 				return nil, errors.New("nobody there")
@@ -60,9 +60,9 @@ func TestANodeThatDoesNotAnswerDelaysOnlyItsOwnPackets(t *testing.T) {
 func TestPacketsThatComeMeanwhileAreAskedAboutTogether(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const answer, every, limit = 10 * time.Millisecond, time.Millisecond, 22
-		q := newQueueTest(t)
+		q := newQueueFixture(t)
 		var open, most, calls atomic.Int64
-		q.around.hasFlows = func(_ string, flows []spec.Flow) ([]bool, error) {
+		q.deps.hasFlows = func(_ string, flows []spec.Flow) ([]bool, error) {
 			calls.Add(1)
 			most.Store(max(most.Load(), open.Add(1)))
 			defer open.Add(-1)

@@ -26,7 +26,7 @@ func BenchmarkOneBucketMoves(b *testing.B) {
 			}
 			for len(h.Replan()) > 0 {
 			}
-			n := newNode("a", protocol.Timing{}, h, &coordtest.ModelKernel{}, &surroundings{granted: true})
+			n := newNode("a", protocol.Timing{}, h, &coordtest.ModelKernel{}, &fakeDeps{granted: true})
 			for i := 0; b.Loop(); i++ {
 				h.Pin(fmt.Sprint(i%1000), string("ba"[i/1000%2]))
 				n.shared.Board.Learn(coordtest.Released("b", int(h.State.Index)))

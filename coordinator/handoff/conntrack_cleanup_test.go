@@ -20,8 +20,8 @@ import (
 	"earshot/raftstore/cluster"
 )
 
-// rememberingKernel says when it was told to forget flows.
-type rememberingKernel struct {
+// flushRecordingKernel says when it was told to forget flows.
+type flushRecordingKernel struct {
 	coordtest.ModelKernel
 	takes   time.Duration
 	fails   int
@@ -29,13 +29,13 @@ type rememberingKernel struct {
 	deleted []hashmode.Set
 }
 
-func (k *rememberingKernel) forgot() []hashmode.Set {
+func (k *flushRecordingKernel) forgot() []hashmode.Set {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	return slices.Clone(k.deleted)
 }
 
-func (k *rememberingKernel) DeleteFlows(_ []spec.Service, buckets map[string]hashmode.Set) error {
+func (k *flushRecordingKernel) DeleteFlows(_ []spec.Service, buckets map[string]hashmode.Set) error {
 	time.Sleep(k.takes)
 	if k.fails > 0 {
 		k.fails--
@@ -54,7 +54,7 @@ func part(index uint64, own, inherit, drain, take hashmode.Set) spec.Ruleset {
 	}}}
 }
 
-func cleaning(t *testing.T, k *rememberingKernel) *conntrackCleaner {
+func cleaning(t *testing.T, k *flushRecordingKernel) *conntrackCleaner {
 	cleaner := newConntrackCleaner(k, slog.New(slog.DiscardHandler), func(bucketSets) {})
 	runCleaner(t, cleaner)
 	return cleaner
@@ -72,7 +72,7 @@ func runCleaner(t *testing.T, d *conntrackCleaner) {
 
 func TestCleanupOfBucketsThatGo(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		k := &rememberingKernel{}
+		k := &flushRecordingKernel{}
 		d := cleaning(t, k)
 		none := hashmode.Set{}
 		before := part(1, hashmode.NewSet(0), hashmode.NewSet(1), hashmode.NewSet(2, 3), hashmode.NewSet(4))
@@ -94,7 +94,7 @@ func TestCleanupOfBucketsThatGo(t *testing.T) {
 // The first cleanup keeps connections that had ended just before.
 func TestCleanupOnceMoreOfBucketsThatStayAway(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		k := &rememberingKernel{}
+		k := &flushRecordingKernel{}
 		d := cleaning(t, k)
 		none := hashmode.Set{}
 		had, gone, back := part(1, hashmode.NewSet(0, 1, 2), none, none, none), part(2, none, none, none, none), part(3, none, none, none, hashmode.NewSet(1))
@@ -112,7 +112,7 @@ func TestCleanupOnceMoreOfBucketsThatStayAway(t *testing.T) {
 // Drains end one after another, for minutes. The first bucket does not wait for the last.
 func TestCleanupOnceMoreWhileMoreBucketsGo(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		k := &rememberingKernel{}
+		k := &flushRecordingKernel{}
 		d := cleaning(t, k)
 		none := hashmode.Set{}
 		has := func(from hashmode.Bucket) spec.Ruleset { return part(1, none, none, hashmode.Range(from, 7), none) }
@@ -137,7 +137,7 @@ func TestCleanupOnceMoreWhileMoreBucketsGo(t *testing.T) {
 // meanwhile.
 func TestCleanupAtTheStartOfBucketsThatWereNotOpen(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		k := &rememberingKernel{}
+		k := &flushRecordingKernel{}
 		d := cleaning(t, k)
 		now := part(9, hashmode.NewSet(0), hashmode.NewSet(1), hashmode.NewSet(2), hashmode.NewSet(3, 4))
 		d.begin(now, map[string]hashmode.Set{"web": hashmode.NewSet(0, 3, 5)})
@@ -150,7 +150,7 @@ func TestCleanupAtTheStartOfBucketsThatWereNotOpen(t *testing.T) {
 
 func TestABucketWaitsForItsCleanup(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		k := &rememberingKernel{takes: 40 * time.Millisecond}
+		k := &flushRecordingKernel{takes: 40 * time.Millisecond}
 		d := cleaning(t, k)
 		all := hashmode.Range(0, 7)
 		none := hashmode.Set{}
@@ -171,7 +171,7 @@ func TestABucketWaitsForItsCleanup(t *testing.T) {
 
 func TestCleanupIsTriedAgainAndNotWaitedForWithoutEnd(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		k := &rememberingKernel{fails: 2}
+		k := &flushRecordingKernel{fails: 2}
 		d := cleaning(t, k)
 		all := hashmode.Range(0, 7)
 		none := hashmode.Set{}
@@ -194,13 +194,13 @@ func TestCleanupIsTriedAgainAndNotWaitedForWithoutEnd(t *testing.T) {
 func TestCleanupAfterADeathThatTheKernelHasMissed(t *testing.T) {
 	for _, restarts := range []bool{false, true} {
 		synctest.Test(t, func(t *testing.T) {
-			h, k := coordtest.NewHistory(t), &rememberingKernel{}
+			h, k := coordtest.NewHistory(t), &flushRecordingKernel{}
 			h.Join("a", 1)
 			h.Define("web", 4)
 			h.Replan()
 			h.Join("b", 1)
 			start := func() *Node {
-				n := newNode("a", protocol.Timing{Lease: time.Second}, h, k, &surroundings{})
+				n := newNode("a", protocol.Timing{Lease: time.Second}, h, k, &fakeDeps{})
 				n.applier.opened.index = k.Index
 				runCleaner(t, n.cleaner)
 				return n
@@ -224,18 +224,18 @@ func TestCleanupAfterADeathThatTheKernelHasMissed(t *testing.T) {
 
 func TestADrainingBucketThatReturnsDuringARestartKeepsItsFlows(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		h, k := coordtest.NewHistory(t), &rememberingKernel{}
+		h, k := coordtest.NewHistory(t), &flushRecordingKernel{}
 		h.Join("a", 1)
 		h.Join("b", 1)
 		h.Define("web", 4)
 		h.Pin("0-1", "a")
 		h.Pin("0-3", "b")
-		first := newNode("a", protocol.Timing{}, h, k, &surroundings{})
+		first := newNode("a", protocol.Timing{}, h, k, &fakeDeps{})
 		assert.NoError(t, first.applier.apply())
 		assert.Equal(t, "0-1", k.Service("web").Draining.String(), "draining")
 
 		h.Pin("0-3", "a")
-		next := newNode("a", protocol.Timing{Lease: time.Second}, h, k, &surroundings{})
+		next := newNode("a", protocol.Timing{Lease: time.Second}, h, k, &fakeDeps{})
 		next.applier.opened.index = k.Index
 		runCleaner(t, next.cleaner)
 		assert.NoError(t, next.applier.apply())

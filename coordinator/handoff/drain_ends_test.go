@@ -95,14 +95,14 @@ func TestABucketThatComesBackAsItsDrainEndsIsCleanedUp(t *testing.T) {
 // The kernel forgets those flows before it takes the bucket over.
 func TestABucketThatComesBackIsCleanedUpFirst(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		k := &rememberingKernel{takes: 10 * time.Millisecond}
+		k := &flushRecordingKernel{takes: 10 * time.Millisecond}
 		h := coordtest.NewHistory(t)
 		h.Join("a", 1)
 		h.Join("b", 1)
 		h.Define("web", 1)
 		h.Pin("0", "a")
 		h.Pin("0", "b")
-		n := newNode("a", protocol.Timing{Lease: 4 * time.Second}, h, k, &surroundings{granted: true})
+		n := newNode("a", protocol.Timing{Lease: 4 * time.Second}, h, k, &fakeDeps{granted: true})
 		runCleaner(t, n.cleaner)
 		apply := func() {
 			t.Helper()

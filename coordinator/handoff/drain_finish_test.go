@@ -17,18 +17,18 @@ import (
 
 const drainLease = 4 * time.Second
 
-// A drainScene is node a of two, which has released its only bucket to b. The test plays its loops.
-type drainScene struct {
+// drainFixture is node a of two, which has released its only bucket to b. The test plays its loops.
+type drainFixture struct {
 	*Node
 	t       *testing.T
 	history *coordtest.History
 	kernel  coordtest.ModelKernel
-	around  surroundings
+	deps    fakeDeps
 	counts  bucketsBy[drain]
 }
 
 // withDrain runs a subtest with a fake clock.
-func withDrain(t *testing.T, name string, test func(*drainScene)) {
+func withDrain(t *testing.T, name string, test func(*drainFixture)) {
 	t.Run(name, func(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			h := coordtest.NewHistory(t)
@@ -38,32 +38,32 @@ func withDrain(t *testing.T, name string, test func(*drainScene)) {
 			h.Change("web", survives)
 			h.Pin("0", "a")
 			h.Pin("0", "b")
-			s := &drainScene{t: t, history: h}
-			s.kernel.FlowCounts = map[string]map[hashmode.Bucket]spec.FlowCount{} // nil is a count that has failed
-			s.Node = newNode("a", protocol.Timing{Lease: drainLease}, h, &s.kernel, &s.around)
-			runCleaner(t, s.cleaner)
-			s.apply()
-			assert.Equal(t, h.State.Index, s.progress.own().Released, "released")
-			test(s)
+			f := &drainFixture{t: t, history: h}
+			f.kernel.FlowCounts = map[string]map[hashmode.Bucket]spec.FlowCount{} // nil is a count that has failed
+			f.Node = newNode("a", protocol.Timing{Lease: drainLease}, h, &f.kernel, &f.deps)
+			runCleaner(t, f.cleaner)
+			f.apply()
+			assert.Equal(t, h.State.Index, f.progress.own().Released, "released")
+			test(f)
 		})
 	})
 }
 
-func (s *drainScene) apply() { assert.NoError(s.t, s.applier.apply(), "error") }
-func (s *drainScene) count() { s.counts = s.drains.count(s.counts) }
+func (f *drainFixture) apply() { assert.NoError(f.t, f.applier.apply(), "error") }
+func (f *drainFixture) count() { f.counts = f.drains.count(f.counts) }
 
-func (s *drainScene) setClaim(st *cluster.State) {
-	s.applier.claimed, s.applier.inSync = st, false
-	s.applier.graces.setClaim(st)
-	s.apply()
+func (f *drainFixture) setClaim(st *cluster.State) {
+	f.applier.claimed, f.applier.inSync = st, false
+	f.applier.graces.setClaim(st)
+	f.apply()
 }
 
 func TestAClaimUndoesTheEndOfADrainP16(t *testing.T) {
-	type events []func(*drainScene)
-	count, apply := (*drainScene).count, (*drainScene).apply
-	begin := func(s *drainScene) { s.setClaim(s.history.State) }
-	end := func(s *drainScene) { s.setClaim(nil) }
-	logged := func(s *drainScene) { s.applier.graces.unlogged = false }
+	type events []func(*drainFixture)
+	count, apply := (*drainFixture).count, (*drainFixture).apply
+	begin := func(f *drainFixture) { f.setClaim(f.history.State) }
+	end := func(f *drainFixture) { f.setClaim(nil) }
+	logged := func(f *drainFixture) { f.applier.graces.unlogged = false }
 	for name, c := range map[string]struct {
 		events events
 		ends   bool
@@ -75,26 +75,26 @@ func TestAClaimUndoesTheEndOfADrainP16(t *testing.T) {
 		"an older count is forgotten": {events{count, begin, count, end, logged, count}, false},
 		"two counts after it":         {events{begin, count, end, logged, count, count}, true},
 	} {
-		withDrain(t, name, func(s *drainScene) {
+		withDrain(t, name, func(f *drainFixture) {
 			for _, happen := range c.events {
-				happen(s)
+				happen(f)
 			}
-			s.apply()
-			time.Sleep(time.Until(s.drains.askedUntil()))
-			s.drains.finish(s.t.Context())
-			assert.Equal(s.t, c.ends, s.kernel.Service("web").Draining.Empty(), "closed")
-			assert.Equal(s.t, c.ends, len(s.around.told) > 0, "reported")
+			f.apply()
+			time.Sleep(time.Until(f.drains.askedUntil()))
+			f.drains.finish(f.t.Context())
+			assert.Equal(f.t, c.ends, f.kernel.Service("web").Draining.Empty(), "closed")
+			assert.Equal(f.t, c.ends, len(f.deps.told) > 0, "reported")
 		})
 	}
 }
 
-// stampedLeader notes when it gets a command.
-type stampedLeader struct {
-	surroundings
+// recordingLeader notes when it gets a command.
+type recordingLeader struct {
+	fakeDeps
 	at time.Time
 }
 
-func (l *stampedLeader) EndDrains(context.Context, []cluster.EndDrain) error {
+func (l *recordingLeader) EndDrains(context.Context, []cluster.EndDrain) error {
 	l.at = time.Now()
 	return nil
 }
@@ -107,22 +107,22 @@ func TestADrainThatCutsFlowsIsReportedAfterHalfALeaseP30(t *testing.T) {
 		"flows are left": {true, drainLease / 2},
 		"none is":        {false, 0},
 	} {
-		withDrain(t, name, func(s *drainScene) {
-			st, leader := s.history.State, &stampedLeader{}
-			s.drains.Leader = leader
-			s.drains.ends.add(st.Services["web"], hashmode.NewSet(0), drainEnd{seen: st.Index, open: c.cuts})
-			s.apply()
+		withDrain(t, name, func(f *drainFixture) {
+			st, leader := f.history.State, &recordingLeader{}
+			f.drains.Leader = leader
+			f.drains.ends.add(st.Services["web"], hashmode.NewSet(0), drainEnd{seen: st.Index, open: c.cuts})
+			f.apply()
 			closed := time.Now().Add(coordtest.BarrierTime)
-			s.drains.finish(s.t.Context())
-			assert.Equal(s.t, c.cuts, len(s.kernel.Resets) > 0, "reset")
-			assert.Equal(s.t, c.wait, leader.at.Sub(closed), "reported after")
+			f.drains.finish(f.t.Context())
+			assert.Equal(f.t, c.cuts, len(f.kernel.Resets) > 0, "reset")
+			assert.Equal(f.t, c.wait, leader.at.Sub(closed), "reported after")
 		})
 	}
 }
 
 // stalledLeader keeps the first command, and never answers it. The node has a lease.
 type stalledLeader struct {
-	surroundings
+	fakeDeps
 	got cluster.Command
 }
 
@@ -142,28 +142,28 @@ func (l *stalledLeader) Execute(ctx context.Context, c cluster.Command) error {
 func (*stalledLeader) Left(time.Time) time.Duration { return drainLease }
 
 func TestALateEndOfADrainCutsNoConnectionOfAClaimG6(t *testing.T) {
-	withDrain(t, "the leader stalls", func(s *drainScene) {
-		s.history.Change("web", func(d *cluster.Definition) { d.Grace = time.Minute })
-		st, leader, graces := s.history.State, &stalledLeader{}, s.applier.graces
-		s.drains.Leader, s.drains.Lease = leader, leader
-		s.drains.ends.add(st.Services["web"], hashmode.NewSet(0), drainEnd{seen: st.Index})
-		s.apply()
-		s.drains.finish(s.t.Context())
-		s.drains.finish(s.t.Context()) // the answer to a later one says nothing of the first
+	withDrain(t, "the leader stalls", func(f *drainFixture) {
+		f.history.Change("web", func(d *cluster.Definition) { d.Grace = time.Minute })
+		st, leader, graces := f.history.State, &stalledLeader{}, f.applier.graces
+		f.drains.Leader, f.drains.Lease = leader, leader
+		f.drains.ends.add(st.Services["web"], hashmode.NewSet(0), drainEnd{seen: st.Index})
+		f.apply()
+		f.drains.finish(f.t.Context())
+		f.drains.finish(f.t.Context()) // the answer to a later one says nothing of the first
 		time.Sleep(drainLease)
-		s.setClaim(st)
-		s.setClaim(nil)
+		f.setClaim(st)
+		f.setClaim(nil)
 		graces.look()
 
-		s.history.Must(leader.got)
-		s.apply()
-		assert.Equal(s.t, "0", s.kernel.Service("web").Fenced.String(), "kept")
+		f.history.Must(leader.got)
+		f.apply()
+		assert.Equal(f.t, "0", f.kernel.Service("web").Fenced.String(), "kept")
 		due, _ := graces.look()
 		for _, c := range due {
-			s.history.Must(c)
+			f.history.Must(c)
 		}
 		time.Sleep(commitTime)
 		graces.look()
-		assert.False(s.t, graces.beyondMap(), "the log still lacks them")
+		assert.False(f.t, graces.beyondMap(), "the log still lacks them")
 	})
 }

@@ -28,8 +28,8 @@ func TestEachReleaseIsResetAtOnceAndToldLater(t *testing.T) {
 		h.Change("web", func(d *cluster.Definition) { d.OnFail = cluster.OnFailCut })
 		h.Must(cluster.Command{SetReadiness: &cluster.SetReadiness{Node: "a", NotReady: map[string]string{"web": "ill"}}})
 		begin := time.Now()
-		kernel, around := &coordtest.ModelKernel{}, &surroundings{}
-		n := newNode("a", protocol.Timing{AskNewBuckets: 40 * time.Minute}, h, kernel, around) // asks for an hour
+		kernel, deps := &coordtest.ModelKernel{}, &fakeDeps{}
+		n := newNode("a", protocol.Timing{AskNewBuckets: 40 * time.Minute}, h, kernel, deps) // asks for an hour
 		d := n.drains
 		for _, step := range []struct {
 			after    time.Duration
@@ -49,8 +49,8 @@ func TestEachReleaseIsResetAtOnceAndToldLater(t *testing.T) {
 			d.ends.add(h.State.Services["web"], step.released, drainEnd{seen: 1000, due: d.askedUntil(), open: true})
 			d.ends.raise(map[string]hashmode.Set{"web": step.released}, endDecided, endClosed)
 			next := d.finish(t.Context())
-			if !slices.Equal(kernel.Resets, step.cut) || !slices.Equal(around.told, step.told) {
-				t.Errorf("after %v: reset %q, told %q; want %q, %q", step.after, kernel.Resets, around.told, step.cut, step.told)
+			if !slices.Equal(kernel.Resets, step.cut) || !slices.Equal(deps.told, step.told) {
+				t.Errorf("after %v: reset %q, told %q; want %q, %q", step.after, kernel.Resets, deps.told, step.cut, step.told)
 			}
 			if late := next.Sub(begin) - step.next; step.next > 0 && (late < 0 || late > time.Second) || step.next == 0 && !next.IsZero() {
 				t.Errorf("after %v: the next is due after %v, want %v", step.after, next.Sub(begin), step.next)
@@ -68,7 +68,7 @@ func TestADrainAfterARestIsCounted(t *testing.T) {
 		h.Define("web", 4)
 		h.Pin("0-3", "a")
 		kernel := &coordtest.ModelKernel{}
-		n := newNode("a", protocol.Timing{}, h, kernel, &surroundings{})
+		n := newNode("a", protocol.Timing{}, h, kernel, &fakeDeps{})
 		ctx, cancel := context.WithCancel(t.Context())
 		done := make(chan error, 1)
 		go func() { done <- n.drains.run(ctx) }()

@@ -21,7 +21,7 @@ func mixedSite(t *testing.T) (*Node, *coordtest.History, *coordtest.ModelKernel)
 	h.Define("db", 4)
 	h.Change("web", survives)
 	h.Replan()
-	return newNode("a", protocol.Timing{}, h, kernel, &surroundings{}), h, kernel
+	return newNode("a", protocol.Timing{}, h, kernel, &fakeDeps{}), h, kernel
 }
 
 func TestTheFenceIsDoneOnlyWhenTheKernelHasItQ7(t *testing.T) {

@@ -24,7 +24,7 @@ func TestOnlyAPacketFromAfterTheFaultShowsAClientS17(t *testing.T) {
 		"queued for a drain, read late": {came: time.Millisecond, others: []string{"a"}},
 	} {
 		synctest.Test(t, func(t *testing.T) {
-			n := newNode("b", protocol.Timing{}, coordtest.NewHistory(t), &coordtest.ModelKernel{}, &surroundings{})
+			n := newNode("b", protocol.Timing{}, coordtest.NewHistory(t), &coordtest.ModelKernel{}, &fakeDeps{})
 			p := queuedPacket{QueuedPacket: spec.QueuedPacket{Service: "web"}, came: time.Now().Add(c.came), others: c.others}
 			n.Guard(false, true, false)
 			time.Sleep(time.Second)
@@ -42,8 +42,8 @@ func TestOnlyAPacketFromAfterTheFaultShowsAClientS17(t *testing.T) {
 // A node that starts alone claims by a state that no leader has let it apply.
 func TestTheGuardDecidesWhileTheLogIsReplayedS17P11(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		q := newQueueTest(t)
-		q.Lease = runningLease{q.around}
+		q := newQueueFixture(t)
+		q.Lease = runningLease{q.deps}
 		q.published.Store(&openBuckets{index: 1000})
 		(&Node{shared: q.shared}).Guard(true, true, true)
 		_, applied := q.guard.over(spec.Ruleset{Services: []spec.Service{{Name: "web", Own: hashmode.NewSet(0)}}})

@@ -13,8 +13,8 @@ import (
 	"earshot/raftstore/cluster"
 )
 
-// surroundings are what a node under test works with.
-type surroundings struct {
+// fakeDeps are what a node under test works with.
+type fakeDeps struct {
 	granted  bool
 	told     []string // the ends of drains that the leader was told, by buckets
 	requests int      // in which it was told them
@@ -23,45 +23,45 @@ type surroundings struct {
 	uncut    bool // they say that they have cut no drain short
 }
 
-func (s *surroundings) MapApplied(uint64)            {}
-func (s *surroundings) RenewNow()                    {}
-func (s *surroundings) Granted() bool                { return s.granted }
-func (s *surroundings) Left(time.Time) time.Duration { return 0 }
-func (s *surroundings) ProgressChanged()             {}
+func (d *fakeDeps) MapApplied(uint64)            {}
+func (d *fakeDeps) RenewNow()                    {}
+func (d *fakeDeps) Granted() bool                { return d.granted }
+func (d *fakeDeps) Left(time.Time) time.Duration { return 0 }
+func (d *fakeDeps) ProgressChanged()             {}
 
-func (s *surroundings) Execute(_ context.Context, c cluster.Command) error {
-	s.told = append(s.told, c.EndDrain.Buckets)
+func (d *fakeDeps) Execute(_ context.Context, c cluster.Command) error {
+	d.told = append(d.told, c.EndDrain.Buckets)
 	return nil
 }
 
-func (s *surroundings) Call(_ context.Context, addr, path string, request, answer any) error {
+func (d *fakeDeps) Call(_ context.Context, addr, path string, request, answer any) error {
 	if path != protocol.PathFlowOwner {
 		return nil
 	}
 	flows := request.(protocol.FlowOwnerRequest).Flows
-	if s.hasFlows == nil {
+	if d.hasFlows == nil {
 		answer.(*protocol.FlowOwnerAnswer).Mine = make([]bool, len(flows))
 		return nil
 	}
-	mine, err := s.hasFlows(strings.TrimSuffix(addr, ":7440"), flows)
-	*answer.(*protocol.FlowOwnerAnswer) = protocol.FlowOwnerAnswer{Mine: mine, Uncut: s.uncut}
+	mine, err := d.hasFlows(strings.TrimSuffix(addr, ":7440"), flows)
+	*answer.(*protocol.FlowOwnerAnswer) = protocol.FlowOwnerAnswer{Mine: mine, Uncut: d.uncut}
 	return err
 }
 
 // newNode is a node whose parts the test runs.
-func newNode(name string, timing protocol.Timing, h *coordtest.History, kernel Kernel, around *surroundings) *Node {
+func newNode(name string, timing protocol.Timing, h *coordtest.History, kernel Kernel, deps *fakeDeps) *Node {
 	store := coordtest.NewStore(h)
 	return New(Config{
-		Node: name, Timing: timing, Store: store, Kernel: kernel, Peers: around, Board: protocol.NewProgressBoard(),
-		Readiness: readiness.New(readiness.Config{Node: name, Store: store, Lease: around, Log: slog.New(slog.DiscardHandler)}),
-		Lease:     around, Leader: around, Log: slog.New(slog.DiscardHandler),
+		Node: name, Timing: timing, Store: store, Kernel: kernel, Peers: deps, Board: protocol.NewProgressBoard(),
+		Readiness: readiness.New(readiness.Config{Node: name, Store: store, Lease: deps, Log: slog.New(slog.DiscardHandler)}),
+		Lease:     deps, Leader: deps, Log: slog.New(slog.DiscardHandler),
 	})
 }
 
-func (s *surroundings) EndDrains(_ context.Context, ends []cluster.EndDrain) error {
-	s.requests++
+func (d *fakeDeps) EndDrains(_ context.Context, ends []cluster.EndDrain) error {
+	d.requests++
 	for _, end := range ends {
-		s.told = append(s.told, end.Buckets)
+		d.told = append(d.told, end.Buckets)
 	}
 	return nil
 }

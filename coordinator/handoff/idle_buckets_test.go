@@ -51,11 +51,11 @@ func handOver(h *coordtest.History, from, to string) {
 }
 
 func TestAStalledLogKeepsABucketClosedForOneLeaseP32(t *testing.T) {
-	withDrain(t, "the leader stalls", func(s *drainScene) {
-		s.idle.Leader = &stalledLeader{}
-		s.kernel.FlowCounts["web"] = map[hashmode.Bucket]spec.FlowCount{0: {Active: 1}}
+	withDrain(t, "the leader stalls", func(f *drainFixture) {
+		f.idle.Leader = &stalledLeader{}
+		f.kernel.FlowCounts["web"] = map[hashmode.Bucket]spec.FlowCount{0: {Active: 1}}
 		began := time.Now()
-		s.idle.takeBack(s.t.Context(), bucketSets{"web": hashmode.NewSet(0)})
-		assert.Equal(s.t, drainLease, time.Since(began), "wait")
+		f.idle.takeBack(f.t.Context(), bucketSets{"web": hashmode.NewSet(0)})
+		assert.Equal(f.t, drainLease, time.Since(began), "wait")
 	})
 }

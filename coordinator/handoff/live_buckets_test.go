@@ -13,88 +13,88 @@ import (
 )
 
 func TestBucketsThatNoMapOfThisClusterHasOpenedWaitForTheirReleaseP13(t *testing.T) {
-	waits := func(s *liveScene) {
-		s.t.Helper()
-		web := s.kernel.Service("web")
-		assert.Equal(s.t, "2-3", web.Own.Union(web.TakenOver).String(), "open")
-		assert.Equal(s.t, "0", web.TakingOver.String(), "queued")
+	waits := func(f *nodeFixture) {
+		f.t.Helper()
+		web := f.kernel.Service("web")
+		assert.Equal(f.t, "2-3", web.Own.Union(web.TakenOver).String(), "open")
+		assert.Equal(f.t, "0", web.TakingOver.String(), "queued")
 	}
-	live(t, "the map of another cluster", func(s *liveScene) {
-		s.store.History.Pin("0", "a")
-		s.kernel.inherit(1000, "web", 3)
-		s.kernel.LeaseEnd = time.Time{}
-		s.start()
-		waits(s)
+	withNode(t, "the map of another cluster", func(f *nodeFixture) {
+		f.store.History.Pin("0", "a")
+		f.kernel.inherit(1000, "web", 3)
+		f.kernel.LeaseEnd = time.Time{}
+		f.start()
+		waits(f)
 	})
-	live(t, "the claim of a node that has started alone", func(s *liveScene) {
-		h := s.store.History
+	withNode(t, "the claim of a node that has started alone", func(f *nodeFixture) {
+		h := f.store.History
 		h.Change("web", survives)
 		h.Pin("0", "a")
 		newest := h.State
 		h.State = cluster.NewState()
-		s.view = view.New(&growingLog{h.State, newest})
-		s.kernel.inherit(newest.Index, "web", 0)
-		s.start()
-		s.claim(newest)
-		assert.Equal(s.t, "0-3", s.kernel.Service("web").Own.String(), "claimed")
-		assert.Equal(s.t, 1, len(s.Services()), "services")
-		index, _, _ := s.kernel.MapIndex()
-		testenv.Equal(s.t, 0, index, "the map that a later process would find")
+		f.view = view.New(&growingLog{h.State, newest})
+		f.kernel.inherit(newest.Index, "web", 0)
+		f.start()
+		f.claim(newest)
+		assert.Equal(f.t, "0-3", f.kernel.Service("web").Own.String(), "claimed")
+		assert.Equal(f.t, 1, len(f.Services()), "services")
+		index, _, _ := f.kernel.MapIndex()
+		testenv.Equal(f.t, 0, index, "the map that a later process would find")
 
-		s.store.Change(func() { h.State = newest })
-		s.claim(nil)
-		waits(s)
+		f.store.Change(func() { h.State = newest })
+		f.claim(nil)
+		waits(f)
 	})
 }
 
 func TestAClaimantDrawsClientsAndForgetsThemWhenItYieldsU8S12(t *testing.T) {
-	live(t, "unicast", func(s *liveScene) {
-		s.kernel.MAC = spec.NodeMAC{2}
-		s.changeService("web", func(v *cluster.Service) {
+	withNode(t, "unicast", func(f *nodeFixture) {
+		f.kernel.MAC = spec.NodeMAC{2}
+		f.changeService("web", func(v *cluster.Service) {
 			survives(&v.Definition)
 			v.Relay = cluster.Relay{Unicast: true, Since: 1}
 		})
-		s.start()
-		s.pass(cleanupAgain + time.Second)
-		s.kernel.forgotten()
-		s.kernel.set(func() { s.kernel.Announced = nil })
-		s.claim(s.store.State())
-		s.pass(moment)
-		s.kernel.set(func() { assert.Equal(s.t, []string{"web"}, s.kernel.Announced, "announced") })
-		assert.Equal(s.t, "", s.kernel.forgotten(), "conntrack forgets")
-		s.claim(nil)
-		s.pass(moment)
-		assert.Equal(s.t, "web 0-1", s.kernel.forgotten(), "conntrack forgets")
+		f.start()
+		f.pass(cleanupAgain + time.Second)
+		f.kernel.forgotten()
+		f.kernel.set(func() { f.kernel.Announced = nil })
+		f.claim(f.store.State())
+		f.pass(moment)
+		f.kernel.set(func() { assert.Equal(f.t, []string{"web"}, f.kernel.Announced, "announced") })
+		assert.Equal(f.t, "", f.kernel.forgotten(), "conntrack forgets")
+		f.claim(nil)
+		f.pass(moment)
+		assert.Equal(f.t, "web 0-1", f.kernel.forgotten(), "conntrack forgets")
 	})
 }
 
 func TestAFenceClosesAtOnceAndCostsNoFlowQ7(t *testing.T) {
-	live(t, "on and off", func(s *liveScene) {
-		s.start()
-		s.kernel.forgotten()
+	withNode(t, "on and off", func(f *nodeFixture) {
+		f.start()
+		f.kernel.forgotten()
 		for _, step := range []struct {
 			on   bool
 			open string
 		}{{true, ""}, {false, "2-3"}} {
-			s.Fence(step.on)
-			s.pass(moment)
-			assert.True(s.t, s.Fence(step.on), "done")
-			assert.Equal(s.t, step.open, s.kernel.Service("web").Own.String(), "open")
-			assert.Equal(s.t, "", s.kernel.forgotten(), "conntrack forgets")
+			f.Fence(step.on)
+			f.pass(moment)
+			assert.True(f.t, f.Fence(step.on), "done")
+			assert.Equal(f.t, step.open, f.kernel.Service("web").Own.String(), "open")
+			assert.Equal(f.t, "", f.kernel.forgotten(), "conntrack forgets")
 		}
 	})
 }
 
 func TestAPacketThatTheGuardHoldsPassesLaterS17(t *testing.T) {
-	live(t, "the node may serve", func(s *liveScene) {
-		s.start()
-		s.Guard(true, true, false)
-		s.pass(moment)
-		s.kernel.queue([]spec.QueuedPacket{{ID: 7, Service: "web", Bucket: 2, Flow: flowOf(spec.TCP, "192.0.2.1:1"), Opens: true}})
-		s.pass(moment)
-		s.kernel.set(func() { assert.Equal(s.t, 0, len(s.kernel.Verdicts), "verdicts before") })
-		s.Guard(true, true, true)
-		s.pass(moment)
-		s.kernel.set(func() { assert.Equal(s.t, map[spec.PacketID]spec.Verdict{7: spec.Pass}, s.kernel.Verdicts, "verdicts") })
+	withNode(t, "the node may serve", func(f *nodeFixture) {
+		f.start()
+		f.Guard(true, true, false)
+		f.pass(moment)
+		f.kernel.queue([]spec.QueuedPacket{{ID: 7, Service: "web", Bucket: 2, Flow: flowOf(spec.TCP, "192.0.2.1:1"), Opens: true}})
+		f.pass(moment)
+		f.kernel.set(func() { assert.Equal(f.t, 0, len(f.kernel.Verdicts), "verdicts before") })
+		f.Guard(true, true, true)
+		f.pass(moment)
+		f.kernel.set(func() { assert.Equal(f.t, map[spec.PacketID]spec.Verdict{7: spec.Pass}, f.kernel.Verdicts, "verdicts") })
 	})
 }

@@ -34,18 +34,18 @@ func (k *countingKernel) Carrier(iface string) (bool, error) {
 	return k.ModelKernel.Carrier(iface)
 }
 
-// A crowdedScene is node a of two, with many services of one bucket. The node has a lease.
-type crowdedScene struct {
+// manyServicesFixture is node a of two, with many services of one bucket. The node has a lease.
+type manyServicesFixture struct {
 	*Node
-	surroundings
+	fakeDeps
 	history *coordtest.History
 	kernel  countingKernel
 }
 
-func (*crowdedScene) Left(time.Time) time.Duration { return drainLease }
+func (*manyServicesFixture) Left(time.Time) time.Duration { return drainLease }
 
 // withManyServices gives each service's bucket to the owners in turn, and applies the map.
-func withManyServices(t *testing.T, owners []string, test func(*testing.T, *crowdedScene)) {
+func withManyServices(t *testing.T, owners []string, test func(*testing.T, *manyServicesFixture)) {
 	synctest.Test(t, func(t *testing.T) {
 		h := coordtest.NewHistory(t)
 		h.Join("a", 1)
@@ -58,62 +58,62 @@ func withManyServices(t *testing.T, owners []string, test func(*testing.T, *crow
 				h.Must(cluster.Command{Pin: &cluster.Pin{Service: d.Name, Buckets: "0", Node: owner}})
 			}
 		}
-		s := &crowdedScene{history: h}
-		s.kernel.FlowCounts = flowCounts{}
-		s.Node = newNode("a", protocol.Timing{Lease: drainLease, Renew: drainLease / 7}, h, &s.kernel, &s.surroundings)
-		s.shared.Lease = s
-		runCleaner(t, s.cleaner)
-		assert.NoError(t, s.applier.apply())
+		f := &manyServicesFixture{history: h}
+		f.kernel.FlowCounts = flowCounts{}
+		f.Node = newNode("a", protocol.Timing{Lease: drainLease, Renew: drainLease / 7}, h, &f.kernel, &f.fakeDeps)
+		f.shared.Lease = f
+		runCleaner(t, f.cleaner)
+		assert.NoError(t, f.applier.apply())
 		synctest.Wait() // the announcement reads the history in the background
-		test(t, s)
+		test(t, f)
 	})
 }
 
 func TestTheDrainsOfAllServicesEndWithOneListingAndOneRequest(t *testing.T) {
-	withManyServices(t, []string{"a", "b"}, func(t *testing.T, s *crowdedScene) {
-		st := s.history.State
+	withManyServices(t, []string{"a", "b"}, func(t *testing.T, f *manyServicesFixture) {
+		st := f.history.State
 		for _, v := range st.Services {
-			s.drains.ends.add(v, hashmode.NewSet(0), drainEnd{seen: st.Index, open: true})
+			f.drains.ends.add(v, hashmode.NewSet(0), drainEnd{seen: st.Index, open: true})
 		}
-		assert.NoError(t, s.applier.apply())
-		s.drains.finish(t.Context())
-		s.drains.finish(t.Context())
-		assert.Equal(t, manyServices, len(s.drains.cut), "services with resets")
-		assert.Equal(t, 1, s.kernel.listings, "listings")
-		assert.Equal(t, manyServices, len(s.told), "ends")
-		assert.Equal(t, 1, s.requests, "requests")
+		assert.NoError(t, f.applier.apply())
+		f.drains.finish(t.Context())
+		f.drains.finish(t.Context())
+		assert.Equal(t, manyServices, len(f.drains.cut), "services with resets")
+		assert.Equal(t, 1, f.kernel.listings, "listings")
+		assert.Equal(t, manyServices, len(f.told), "ends")
+		assert.Equal(t, 1, f.requests, "requests")
 	})
 }
 
 func TestTheGracesOfAllServicesEndWithOneRequestG3(t *testing.T) {
-	withManyServices(t, []string{"b"}, func(t *testing.T, s *crowdedScene) {
-		s.history.Die("b")
-		s.graces.look()
+	withManyServices(t, []string{"b"}, func(t *testing.T, f *manyServicesFixture) {
+		f.history.Die("b")
+		f.graces.look()
 		time.Sleep(time.Second)
-		due, _ := s.graces.look()
-		s.graces.commitDue(t.Context(), due)
-		assert.Equal(t, manyServices, len(s.told), "ends")
-		assert.Equal(t, 1, s.requests, "requests")
+		due, _ := f.graces.look()
+		f.graces.commitDue(t.Context(), due)
+		assert.Equal(t, manyServices, len(f.told), "ends")
+		assert.Equal(t, 1, f.requests, "requests")
 	})
 }
 
 func TestALateReturnListsTheConnectionsOnceG4(t *testing.T) {
-	withManyServices(t, []string{"b"}, func(t *testing.T, s *crowdedScene) {
-		for service := range s.history.State.Services {
-			s.drains.lost(service)
+	withManyServices(t, []string{"b"}, func(t *testing.T, f *manyServicesFixture) {
+		for service := range f.history.State.Services {
+			f.drains.lost(service)
 		}
-		s.drains.dropStale()
-		s.drains.dropStale()
-		assert.Equal(t, manyServices, len(s.drains.cut), "services with resets")
-		assert.Equal(t, 1, s.kernel.listings, "listings")
+		f.drains.dropStale()
+		f.drains.dropStale()
+		assert.Equal(t, manyServices, len(f.drains.cut), "services with resets")
+		assert.Equal(t, 1, f.kernel.listings, "listings")
 	})
 }
 
 func TestTheCarrierOfAnInterfaceIsReadOnce(t *testing.T) {
-	withManyServices(t, []string{"a"}, func(t *testing.T, s *crowdedScene) {
-		s.kernel.MissingInterface = s.applier.last.Services[0].Interface
-		assert.Equal(t, manyServices, len(s.applier.unreachable()), "unreachable services")
-		assert.Equal(t, 1, s.kernel.carriers, "reads")
+	withManyServices(t, []string{"a"}, func(t *testing.T, f *manyServicesFixture) {
+		f.kernel.MissingInterface = f.applier.last.Services[0].Interface
+		assert.Equal(t, manyServices, len(f.applier.unreachable()), "unreachable services")
+		assert.Equal(t, 1, f.kernel.carriers, "reads")
 	})
 }
 
@@ -123,22 +123,22 @@ func TestAllButASmallComparisonGetsAllProcessors(t *testing.T) {
 		n.applier.resync()
 		assert.NoError(t, n.applier.apply())
 	}
-	withDrain(t, "one service", func(s *drainScene) {
+	withDrain(t, "one service", func(f *drainFixture) {
 		work := 0
-		s.shared.Work = func() { work++ }
-		compare(s.t, s.Node)
-		assert.Equal(s.t, 0, work, "after a comparison")
-		s.history.Pin("0", "a")
-		s.apply()
-		assert.Equal(s.t, 1, work, "after the move of a bucket")
-		_, err := s.counter.count(maxAgeForStatus)
-		assert.NoError(s.t, err)
-		assert.Equal(s.t, 2, work, "after a count")
+		f.shared.Work = func() { work++ }
+		compare(f.t, f.Node)
+		assert.Equal(f.t, 0, work, "after a comparison")
+		f.history.Pin("0", "a")
+		f.apply()
+		assert.Equal(f.t, 1, work, "after the move of a bucket")
+		_, err := f.counter.count(maxAgeForStatus)
+		assert.NoError(f.t, err)
+		assert.Equal(f.t, 2, work, "after a count")
 	})
-	withManyServices(t, []string{"a"}, func(t *testing.T, s *crowdedScene) {
+	withManyServices(t, []string{"a"}, func(t *testing.T, f *manyServicesFixture) {
 		work := 0
-		s.shared.Work = func() { work++ }
-		compare(t, s.Node)
+		f.shared.Work = func() { work++ }
+		compare(t, f.Node)
 		assert.Equal(t, 1, work, "after a comparison of many services")
 	})
 }

@@ -23,7 +23,7 @@ func TestATakeoverIsMeasuredUntilTheRelease(t *testing.T) {
 		h.Join("b", 1)
 		h.Define("web", 4)
 		h.Pin("0-3", "b")
-		n := newNode("a", protocol.Timing{}, h, &coordtest.ModelKernel{}, &surroundings{granted: true})
+		n := newNode("a", protocol.Timing{}, h, &coordtest.ModelKernel{}, &fakeDeps{granted: true})
 		apply := func() {
 			require.NoError(t, n.applier.apply())
 		}
@@ -51,7 +51,7 @@ func TestFlowsInBucketsThatWereGivenAwayAreCounted(t *testing.T) {
 	kernel := &coordtest.ModelKernel{FlowCounts: map[string]map[hashmode.Bucket]spec.FlowCount{
 		"web": {0: {Active: 3, Closing: 9}, 1: {Active: 2, Other: 1}},
 	}}
-	n := newNode("a", protocol.Timing{}, h, kernel, &surroundings{})
+	n := newNode("a", protocol.Timing{}, h, kernel, &fakeDeps{})
 	n.drains.resetIn(nil, bucketSets{"web": hashmode.NewSet(1, 2)})
 	got, err := n.Measure()
 	if want := (Measured{Open: 6, Draining: 3, Cut: 2}); err != nil || got["web"] != want {
@@ -69,7 +69,7 @@ func TestTheStatusCountsBehindAHandoff(t *testing.T) {
 		h.Pin("0", "a")
 		h.Pin("0", "b")
 		kernel := &coordtest.ModelKernel{}
-		n := newNode("b", protocol.Timing{}, h, kernel, &surroundings{})
+		n := newNode("b", protocol.Timing{}, h, kernel, &fakeDeps{})
 		time.AfterFunc(25*time.Millisecond, func() { n.shared.Board.Learn(coordtest.Released("a", int(h.State.Index))) })
 		for _, want := range []time.Duration{3 * handoffPoll, countWait} {
 			began := time.Now()
@@ -90,7 +90,7 @@ func TestACountOfFlowsLastsForItsAge(t *testing.T) {
 		h.Join("a", 1)
 		h.Define("web", 4)
 		kernel := &coordtest.ModelKernel{CountTime: 20 * time.Millisecond}
-		n := newNode("a", protocol.Timing{}, h, kernel, &surroundings{})
+		n := newNode("a", protocol.Timing{}, h, kernel, &fakeDeps{})
 		metrics := func() error { _, err := n.Measure(); return err }
 		status := func() error { _, err := n.Flows(); return err }
 		for _, step := range []struct {

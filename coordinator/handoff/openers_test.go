@@ -13,9 +13,9 @@ import (
 	"earshot/raftstore/cluster"
 )
 
-// openers is a model of a cluster's kernels: whatever maps they hold, and
+// openersModel is a model of a cluster's kernels: whatever maps they hold, and
 // whatever stale news each node has, no two open flows in one bucket (I1).
-type openers struct {
+type openersModel struct {
 	*rapid.T
 	*coordtest.History
 	nodes  []string
@@ -34,7 +34,7 @@ func TestNeverTwoOpenersP3P13(t *testing.T) {
 }
 
 func neverTwoOpeners(t *rapid.T) {
-	o := &openers{T: t, History: coordtest.NewHistory(t), nodes: []string{"a", "b", "c"}, kernel: map[string]spec.Ruleset{}, news: map[string]protocol.ProgressOfAll{}, leased: map[string]bool{}, hadLease: map[string]bool{}}
+	o := &openersModel{T: t, History: coordtest.NewHistory(t), nodes: []string{"a", "b", "c"}, kernel: map[string]spec.Ruleset{}, news: map[string]protocol.ProgressOfAll{}, leased: map[string]bool{}, hadLease: map[string]bool{}}
 	for _, n := range o.nodes {
 		o.Join(n, 1)
 		o.news[n] = protocol.ProgressOfAll{}
@@ -128,7 +128,7 @@ func neverTwoOpeners(t *rapid.T) {
 	})
 }
 
-func (o *openers) follow(t *rapid.T, node string) {
+func (o *openersModel) follow(t *rapid.T, node string) {
 	first, last := 0, len(o.states)-1
 	for o.states[first].Index < o.kernel[node].Index { // from the beginning, if the kernel has just started
 		first++
@@ -142,7 +142,7 @@ func (o *openers) follow(t *rapid.T, node string) {
 }
 
 // level is how far the node's kernel is.
-func (o *openers) level(node string) protocol.Progress {
+func (o *openersModel) level(node string) protocol.Progress {
 	rs := o.kernel[node]
 	i := slices.IndexFunc(o.states, func(s *cluster.State) bool { return s.Index == rs.Index })
 	if i < 0 {
@@ -153,7 +153,7 @@ func (o *openers) level(node string) protocol.Progress {
 	return l
 }
 
-func (o *openers) check(t *rapid.T) {
+func (o *openersModel) check(t *rapid.T) {
 	opens := map[string]hashmode.Set{}
 	for n, rs := range o.kernel {
 		if o.leased[n] {

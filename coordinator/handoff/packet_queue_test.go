@@ -74,14 +74,14 @@ func TestAPacketWaitsWhileTheHashChanges(t *testing.T) {
 	}
 }
 
-// queueTest is the packet queue of node b, whose bucket 0 of web comes from a.
-type queueTest struct {
+// queueFixture is the packet queue of node b, whose bucket 0 of web comes from a.
+type queueFixture struct {
 	*packetQueue
 	*coordtest.History
 	applier *applier
 	kernel  *coordtest.ModelKernel
 	store   *coordtest.Store
-	around  *surroundings
+	deps    *fakeDeps
 
 	mu     sync.Mutex
 	theirs map[spec.Flow]bool
@@ -90,20 +90,20 @@ type queueTest struct {
 	asked  int
 }
 
-func newQueueTest(t *testing.T) *queueTest {
+func newQueueFixture(t *testing.T) *queueFixture {
 	h := coordtest.NewHistory(t)
 	h.Join("a", 1)
 	h.Join("b", 1)
 	h.Define("web", 1)
 	h.Pin("0", "a")
 	h.Pin("0", "b")
-	return queueTestOf(t, h)
+	return newQueueFixtureFrom(t, h)
 }
 
-// queueTestOf is the packet queue of node b.
-func queueTestOf(t *testing.T, h *coordtest.History) *queueTest {
-	q := &queueTest{History: h, kernel: &coordtest.ModelKernel{}, around: &surroundings{}, theirs: map[spec.Flow]bool{}}
-	q.around.hasFlows = func(_ string, flows []spec.Flow) ([]bool, error) {
+// newQueueFixtureFrom is the packet queue of node b.
+func newQueueFixtureFrom(t *testing.T, h *coordtest.History) *queueFixture {
+	q := &queueFixture{History: h, kernel: &coordtest.ModelKernel{}, deps: &fakeDeps{}, theirs: map[spec.Flow]bool{}}
+	q.deps.hasFlows = func(_ string, flows []spec.Flow) ([]bool, error) {
 		q.mu.Lock()
 		defer q.mu.Unlock()
 		q.asked++
@@ -116,7 +116,7 @@ func queueTestOf(t *testing.T, h *coordtest.History) *queueTest {
 		}
 		return mine, q.err
 	}
-	n := newNode("b", protocol.Timing{}, h, q.kernel, q.around)
+	n := newNode("b", protocol.Timing{}, h, q.kernel, q.deps)
 	q.packetQueue, q.store = n.queue, n.shared.Store.(*coordtest.Store)
 	q.applier = n.applier
 	q.published.Store(&openBuckets{index: h.State.Index})
@@ -130,7 +130,7 @@ func queueTestOf(t *testing.T, h *coordtest.History) *queueTest {
 // The news of a release ends the wait of a packet. It does not wait for the next look.
 func TestAReleaseWakesTheQueue(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		q := newQueueTest(t)
+		q := newQueueFixture(t)
 		go func() { _ = q.applier.run(t.Context(), func() {}) }()
 		synctest.Wait()
 		q.take([]spec.QueuedPacket{{ID: 1, Service: "web", Flow: flowOf(spec.TCP, "192.0.2.1:1"), Opens: true}})
@@ -145,13 +145,13 @@ func TestAReleaseWakesTheQueue(t *testing.T) {
 }
 
 // seen has something happen to the state, and the queue look at it.
-func (q *queueTest) seen(happens func()) {
+func (q *queueFixture) seen(happens func()) {
 	q.store.Change(happens)
 	synctest.Wait()
 }
 
 // after returns the verdict about a packet d later; -1 for none.
-func (q *queueTest) after(d time.Duration, id spec.PacketID) spec.Verdict {
+func (q *queueFixture) after(d time.Duration, id spec.PacketID) spec.Verdict {
 	time.Sleep(d)
 	q.kernel.Mu.Lock()
 	defer q.kernel.Mu.Unlock()
@@ -161,13 +161,13 @@ func (q *queueTest) after(d time.Duration, id spec.PacketID) spec.Verdict {
 	return -1
 }
 
-func (q *queueTest) packet(id spec.PacketID, client string) {
+func (q *queueFixture) packet(id spec.PacketID, client string) {
 	q.take([]spec.QueuedPacket{{ID: id, Service: "web", Flow: flowOf(spec.UDP, client)}})
 }
 
 func TestAHeldPacketWaitsForTheReleaseAndTheAnswerP24(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		q := newQueueTest(t)
+		q := newQueueFixture(t)
 		q.theirs[flowOf(spec.UDP, "192.0.2.1:1")] = true
 		q.packet(1, "192.0.2.1:1")
 		q.packet(2, "192.0.2.2:1")
@@ -195,7 +195,7 @@ func TestAPacketWaitsUntilTheLogHasTheKernelsMapP11(t *testing.T) {
 			h.Define("web", 1)
 			h.Pin("0", "b")
 			h.Must(cluster.Command{EndDrain: &cluster.EndDrain{Node: "a", Service: "web", Buckets: "0", Seen: 1000}})
-			q := queueTestOf(t, h)
+			q := newQueueFixtureFrom(t, h)
 			q.published.Store(kernel)
 			q.theirs[flowOf(spec.UDP, "192.0.2.1:1")] = true
 			q.packet(1, "192.0.2.1:1")
@@ -217,7 +217,7 @@ func TestAPacketWaitsUntilTheLogHasTheKernelsMapP11(t *testing.T) {
 
 func TestAQuestionWithoutAnAnswerCostsThePacketAndNoMore(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		q := newQueueTest(t)
+		q := newQueueFixture(t)
 		q.Board.Learn(coordtest.Released("a", 1000))
 		q.err = errors.New("nobody there")
 		q.packet(1, "192.0.2.1:1")
@@ -245,7 +245,7 @@ func TestAQuestionWithoutAnAnswerCostsThePacketAndNoMore(t *testing.T) {
 // answer, but for no release, and for no node that does not answer.
 func TestAPacketOfAServerDoesNotWait(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		q := newQueueTest(t)
+		q := newQueueFixture(t)
 		send := func(id spec.PacketID) spec.Verdict {
 			q.take([]spec.QueuedPacket{{ID: id, Service: "web", Flow: flowOf(spec.UDP, "192.0.2.1:1"), Leaves: true}})
 			synctest.Wait()
@@ -268,7 +268,7 @@ func TestAPacketOfAServerDoesNotWait(t *testing.T) {
 // During the question, the bucket moves away and comes back. Another node may have the flow now.
 func TestAnAnswerFromBeforeAMoveDoesNotCount(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		q := newQueueTest(t)
+		q := newQueueFixture(t)
 		q.Join("c", 1)
 		q.Board.Learn(coordtest.Released("a", 1000))
 		q.asking = func() {
@@ -291,7 +291,7 @@ func TestAnAnswerFromBeforeAMoveDoesNotCount(t *testing.T) {
 
 func TestADeadNodesFlowsAreAskedAboutAgain(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		q := newQueueTest(t)
+		q := newQueueFixture(t)
 		q.seen(func() {})
 		if q.kernel.PeerFlowsForgotten != 0 {
 			t.Fatal("asked again though all live")
@@ -308,8 +308,8 @@ func TestADeadNodesFlowsAreAskedAboutAgain(t *testing.T) {
 func TestAPacketThatOutlastsTheDrainIsAskedAboutLate(t *testing.T) {
 	for uncut, want := range map[bool]spec.Verdict{true: spec.Pass, false: spec.Drop} {
 		synctest.Test(t, func(t *testing.T) {
-			q := newQueueTest(t)
-			q.around.uncut = uncut
+			q := newQueueFixture(t)
+			q.deps.uncut = uncut
 			q.packet(1, "192.0.2.1:1")
 			if v := q.after(queueRetry, 1); v != -1 {
 				t.Fatalf("verdict %d before the release", v)
@@ -328,7 +328,7 @@ func TestAPacketThatOutlastsTheDrainIsAskedAboutLate(t *testing.T) {
 // answer would break the connection (I1). Later packets are new.
 func TestAPacketThatADeadNodeMayHaveAnsweredIsDropped(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		q := newQueueTest(t)
+		q := newQueueFixture(t)
 		q.packet(1, "192.0.2.1:1")
 		if v := q.after(queueRetry, 1); v != -1 {
 			t.Fatalf("verdict %d before the release", v)

@@ -54,7 +54,7 @@ func TestANewProcessReleasesOnlyAfterABarrierP24(t *testing.T) {
 	h.Replan()
 	kernel := &coordtest.ModelKernel{}
 	start := func() *applier {
-		a := newNode("a", protocol.Timing{}, h, kernel, &surroundings{}).applier
+		a := newNode("a", protocol.Timing{}, h, kernel, &fakeDeps{}).applier
 		a.opened.index = kernel.Index
 		require.NoError(t, a.apply())
 		return a
@@ -144,7 +144,7 @@ func TestAnAgentReadsWhatAnEarlierOneHasOpenedP13(t *testing.T) {
 func TestOnlyAKernelThatHadALeaseHasServedP3(t *testing.T) {
 	for _, c := range []struct{ inherited, granted bool }{{}, {inherited: true}, {granted: true}} {
 		h, kernel := coordtest.NewHistory(t), &coordtest.ModelKernel{}
-		a := newNode("a", protocol.Timing{}, h, kernel, &surroundings{granted: c.granted}).applier
+		a := newNode("a", protocol.Timing{}, h, kernel, &fakeDeps{granted: c.granted}).applier
 		a.opened.hadLease = c.inherited
 		assert.NoError(t, a.apply())
 		assert.False(t, kernel.HasIndex, "a map before the first entry")
@@ -167,22 +167,22 @@ func TestTheKernelsMapStaysUnlessItIsOfAnotherClusterP11(t *testing.T) {
 	}
 }
 
-// longerLog has commands that are not applied yet.
-type longerLog struct {
+// laggingStore has commands that are not applied yet.
+type laggingStore struct {
 	*coordtest.Store
 	last uint64
 }
 
-func (l *longerLog) LastCommand() uint64 { return l.last }
+func (s *laggingStore) LastCommand() uint64 { return s.last }
 
 func TestAnOldSnapshotReplacesNoClaimP11(t *testing.T) {
-	for name, end := range map[string]func(*longerLog){
-		"the replay ends":             func(l *longerLog) { l.History.Join("d", 1); l.last += 5 },
-		"the rest is never committed": func(l *longerLog) { l.last-- },
+	for name, end := range map[string]func(*laggingStore){
+		"the replay ends":             func(s *laggingStore) { s.History.Join("d", 1); s.last += 5 },
+		"the rest is never committed": func(s *laggingStore) { s.last-- },
 	} {
 		n, h, kernel := mixedSite(t)
 		kernel.HasIndex, kernel.Rules.Claim = true, true
-		a, log := n.applier, &longerLog{coordtest.NewStore(h), h.State.Index + 2}
+		a, log := n.applier, &laggingStore{coordtest.NewStore(h), h.State.Index + 2}
 		a.Store = log
 		stays := func(when string, want bool) {
 			t.Helper()
@@ -203,7 +203,7 @@ func TestACurrentSnapshotReplacesAClaimP11(t *testing.T) {
 	n, h, kernel := mixedSite(t)
 	kernel.HasIndex, kernel.Rules.Claim = true, true
 	a := n.applier
-	a.Store = &longerLog{coordtest.NewStore(h), h.State.Index}
+	a.Store = &laggingStore{coordtest.NewStore(h), h.State.Index}
 	assert.NoError(t, a.start(), "start")
 	assert.NoError(t, a.apply())
 	assert.False(t, kernel.Rules.Claim, "the claim stays")
@@ -212,7 +212,7 @@ func TestACurrentSnapshotReplacesAClaimP11(t *testing.T) {
 // A node that gives its history up has an empty state again.
 func TestAnEmptyStateReplacesNoClaimP11(t *testing.T) {
 	kernel := &coordtest.ModelKernel{Rules: spec.Ruleset{Claim: true}}
-	a := newNode("a", protocol.Timing{}, coordtest.NewHistory(t), kernel, &surroundings{}).applier
+	a := newNode("a", protocol.Timing{}, coordtest.NewHistory(t), kernel, &fakeDeps{}).applier
 	assert.NoError(t, a.apply())
 	assert.True(t, kernel.Rules.Claim, "the claim stays")
 }

@@ -26,7 +26,7 @@ func oneActive(t *testing.T, slot cluster.Slot) (*Node, *cluster.State) {
 	admin.Name, admin.Follows = "admin", "db"
 	h.State.Services = map[string]cluster.Service{"db": db, "admin": admin}
 	h.State.Nodes = map[string]cluster.Node{"a": {Name: "a"}, "b": {Name: "b"}}
-	return newNode("a", protocol.Timing{}, h, &coordtest.ModelKernel{}, &surroundings{}), h.State
+	return newNode("a", protocol.Timing{}, h, &coordtest.ModelKernel{}, &fakeDeps{}), h.State
 }
 
 func TestOneActiveNodeKnowsNoDrainO2O4(t *testing.T) {
@@ -49,17 +49,17 @@ func TestOneActiveNodeKnowsNoDrainO2O4(t *testing.T) {
 }
 
 func TestANodeThatStartsAloneGoesByItsClaimsStateO12(t *testing.T) {
-	live(t, "an entry is not committed", func(s *liveScene) {
-		s.defineDB("a", survives)
-		applied, logged := s.store.State(), *s.store.State()
+	withNode(t, "an entry is not committed", func(f *nodeFixture) {
+		f.defineDB("a", survives)
+		applied, logged := f.store.State(), *f.store.State()
 		logged.Index++
 		log := &growingLog{applied, applied}
-		s.view = view.New(log)
+		f.view = view.New(log)
 		log.newest = &logged
-		s.start()
-		assert.True(s.t, s.shared.served() == applied, "no claim")
-		s.claim(&logged)
-		assert.True(s.t, s.shared.served() == &logged, "the claim's state counts")
+		f.start()
+		assert.True(f.t, f.shared.served() == applied, "no claim")
+		f.claim(&logged)
+		assert.True(f.t, f.shared.served() == &logged, "the claim's state counts")
 	})
 }
 
@@ -69,51 +69,51 @@ func (l *growingLog) State() *cluster.State  { return l.applied }
 func (l *growingLog) Newest() *cluster.State { return l.newest }
 func (l *growingLog) LastCommand() uint64    { return l.newest.Index }
 
-// lastRole is a hook that remembers whether it was last told to be active.
-type lastRole struct{ active atomic.Bool }
+// fakeRoleHook is a hook that remembers whether it was last told to be active.
+type fakeRoleHook struct{ active atomic.Bool }
 
-func (*lastRole) HasRole() bool              { return true }
-func (*lastRole) Limit(string) time.Duration { return time.Minute }
+func (*fakeRoleHook) HasRole() bool              { return true }
+func (*fakeRoleHook) Limit(string) time.Duration { return time.Minute }
 
-func (h *lastRole) Role(_ context.Context, _ string, active bool) bool {
+func (h *fakeRoleHook) Role(_ context.Context, _ string, active bool) bool {
 	h.active.Store(active)
 	return true
 }
 
 func TestAFenceReachesTheHookWithoutTheApplierQ7R3(t *testing.T) {
-	live(t, "the kernel takes no map", func(s *liveScene) {
-		hook := &lastRole{}
-		s.hook = hook
-		s.defineDB("a", func(d *cluster.Definition) { d.RoleBy = "" })
-		s.start()
-		assert.True(s.t, hook.active.Load(), "active before")
-		s.kernel.set(func() { s.kernel.ApplyError = errors.ErrUnsupported })
-		s.Fence(true)
-		s.pass(moment)
-		assert.False(s.t, hook.active.Load(), "active")
+	withNode(t, "the kernel takes no map", func(f *nodeFixture) {
+		hook := &fakeRoleHook{}
+		f.hook = hook
+		f.defineDB("a", func(d *cluster.Definition) { d.RoleBy = "" })
+		f.start()
+		assert.True(f.t, hook.active.Load(), "active before")
+		f.kernel.set(func() { f.kernel.ApplyError = errors.ErrUnsupported })
+		f.Fence(true)
+		f.pass(moment)
+		assert.False(f.t, hook.active.Load(), "active")
 	})
 }
 
 func TestAClaimTakesARoleThroughItsStagesO11O12(t *testing.T) {
-	live(t, "also where the kernel does not change", func(s *liveScene) {
-		s.defineDB("b", survives)
-		s.start()
-		s.claim(s.store.State())
-		assert.Equal(s.t, []string{"db"}, s.ClaimedRoles(), "claimed roles")
-		assert.NoError(s.t, s.kernel.EndLease(), "the lease ends")
-		s.pass(time.Second)
-		s.CutRoles(time.Second)
-		s.pass(moment)
-		assert.Equal(s.t, "0", s.kernel.Service("db").Own.String(), "open after the cut")
+	withNode(t, "also where the kernel does not change", func(f *nodeFixture) {
+		f.defineDB("b", survives)
+		f.start()
+		f.claim(f.store.State())
+		assert.Equal(f.t, []string{"db"}, f.ClaimedRoles(), "claimed roles")
+		assert.NoError(f.t, f.kernel.EndLease(), "the lease ends")
+		f.pass(time.Second)
+		f.CutRoles(time.Second)
+		f.pass(moment)
+		assert.Equal(f.t, "0", f.kernel.Service("db").Own.String(), "open after the cut")
 	})
 }
 
 func TestARestartedAgentResetsNoRoleThatTheKernelHasOpenO2P11(t *testing.T) {
-	live(t, "a map has opened it", func(s *liveScene) {
-		s.defineDB("a")
-		s.kernel.inherit(s.store.State().Index, "db", 0)
-		s.start()
-		assert.Equal(s.t, "0", s.kernel.Service("db").Own.String(), "open")
-		s.kernel.set(func() { assert.Equal(s.t, 0, len(s.kernel.Resets), "resets") })
+	withNode(t, "a map has opened it", func(f *nodeFixture) {
+		f.defineDB("a")
+		f.kernel.inherit(f.store.State().Index, "db", 0)
+		f.start()
+		assert.Equal(f.t, "0", f.kernel.Service("db").Own.String(), "open")
+		f.kernel.set(func() { assert.Equal(f.t, 0, len(f.kernel.Resets), "resets") })
 	})
 }

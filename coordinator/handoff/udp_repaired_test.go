@@ -15,7 +15,7 @@ import (
 // With slow disks, the log can get a fault seconds after its repair.
 func TestUDPFlowsStayIfTheFaultIsOverP31(t *testing.T) {
 	n, h, _ := mixedSite(t)
-	ready := readiness.New(readiness.Config{Node: "a", Store: coordtest.NewStore(h), Lease: &surroundings{}, Log: slog.New(slog.DiscardHandler)})
+	ready := readiness.New(readiness.Config{Node: "a", Store: coordtest.NewStore(h), Lease: &fakeDeps{}, Log: slog.New(slog.DiscardHandler)})
 	n.shared.Readiness = ready
 	noRoute := map[string]string{"web": cause.RouteText}
 	ready.SetSegment(nil, noRoute)

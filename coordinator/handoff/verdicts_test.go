@@ -20,57 +20,57 @@ import (
 const noVerdict spec.Verdict = -1
 
 // withQueue runs a subtest with a fake clock, and a datagram for bucket 0 that has just come.
-func withQueue(t *testing.T, name string, test func(*testing.T, *queueTest, *queuedPacket)) {
+func withQueue(t *testing.T, name string, test func(*testing.T, *queueFixture, *queuedPacket)) {
 	t.Run(name, func(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			p := spec.QueuedPacket{ID: 1, Service: "web", Flow: flowOf(spec.UDP, "192.0.2.1:1")}
-			test(t, newQueueTest(t), &queuedPacket{QueuedPacket: p, came: time.Now()})
+			test(t, newQueueFixture(t), &queuedPacket{QueuedPacket: p, came: time.Now()})
 		})
 	})
 }
 
 // lookAt returns the verdict after one look at a packet.
-func (q *queueTest) lookAt(t *testing.T, p *queuedPacket) spec.Verdict {
+func (q *queueFixture) lookAt(t *testing.T, p *queuedPacket) spec.Verdict {
 	q.waiting = []queuedPacket{*p}
 	q.look(t.Context())
 	synctest.Wait()
 	return q.after(0, p.ID)
 }
 
-func (q *queueTest) endDrain() {
+func (q *queueFixture) endDrain() {
 	q.Must(cluster.Command{EndDrain: &cluster.EndDrain{Node: "a", Service: "web", Buckets: "0", Seen: 1000}})
 }
 
-type runningLease struct{ *surroundings }
+type runningLease struct{ *fakeDeps }
 
 func (runningLease) Left(time.Time) time.Duration { return time.Second }
 
 // Node a has the flow, so PeerOwns shows that the guard has left the packet to the usual steps.
 func TestVerdictsOnGuardS17(t *testing.T) {
-	type change func(*queueTest, *queuedPacket)
+	type change func(*queueFixture, *queuedPacket)
 	lifted := func(ago time.Duration) change {
-		return func(q *queueTest, _ *queuedPacket) { q.guard.applied, q.guard.lifted = false, time.Now().Add(-ago) }
+		return func(q *queueFixture, _ *queuedPacket) { q.guard.applied, q.guard.lifted = false, time.Now().Add(-ago) }
 	}
 	for name, c := range map[string]struct {
 		change change
 		want   spec.Verdict
 	}{
-		"the nodes are apart":    {func(*queueTest, *queuedPacket) {}, noVerdict},
-		"it has waited too long": {func(*queueTest, *queuedPacket) { time.Sleep(2 * queueLimit) }, spec.Drop},
-		"no lease":               {func(q *queueTest, _ *queuedPacket) { q.Lease, q.guard.passes = q.around, true }, spec.Drop},
-		"clients may pass":       {func(q *queueTest, _ *queuedPacket) { q.guard.passes = true }, spec.Pass},
-		"a server sends it":      {func(_ *queueTest, p *queuedPacket) { p.Leaves = true }, spec.Pass},
-		"the peer is back":       {func(q *queueTest, _ *queuedPacket) { q.guard.apart = false }, spec.Drop},
-		"the guard is ending":    {func(q *queueTest, _ *queuedPacket) { q.guard.on, q.guard.apart = false, false }, noVerdict},
+		"the nodes are apart":    {func(*queueFixture, *queuedPacket) {}, noVerdict},
+		"it has waited too long": {func(*queueFixture, *queuedPacket) { time.Sleep(2 * queueLimit) }, spec.Drop},
+		"no lease":               {func(q *queueFixture, _ *queuedPacket) { q.Lease, q.guard.passes = q.deps, true }, spec.Drop},
+		"clients may pass":       {func(q *queueFixture, _ *queuedPacket) { q.guard.passes = true }, spec.Pass},
+		"a server sends it":      {func(_ *queueFixture, p *queuedPacket) { p.Leaves = true }, spec.Pass},
+		"the peer is back":       {func(q *queueFixture, _ *queuedPacket) { q.guard.apart = false }, spec.Drop},
+		"the guard is ending":    {func(q *queueFixture, _ *queuedPacket) { q.guard.on, q.guard.apart = false, false }, noVerdict},
 		"it has just ended":      {lifted(0), spec.Pass},
 		"it ended long ago":      {lifted(time.Second), spec.PeerOwns},
-		"a bucket that moves":    {func(q *queueTest, _ *queuedPacket) { q.guard.own = nil }, spec.PeerOwns},
-		"queued during a move":   {func(_ *queueTest, p *queuedPacket) { p.others = []string{"a"} }, spec.PeerOwns},
+		"a bucket that moves":    {func(q *queueFixture, _ *queuedPacket) { q.guard.own = nil }, spec.PeerOwns},
+		"queued during a move":   {func(_ *queueFixture, p *queuedPacket) { p.others = []string{"a"} }, spec.PeerOwns},
 	} {
-		withQueue(t, name, func(t *testing.T, q *queueTest, p *queuedPacket) {
+		withQueue(t, name, func(t *testing.T, q *queueFixture, p *queuedPacket) {
 			q.Board.Learn(coordtest.Released("a", 1000))
 			q.theirs[p.Flow] = true
-			q.Lease = runningLease{q.around}
+			q.Lease = runningLease{q.deps}
 			q.guard.on, q.guard.apart, q.guard.applied = true, true, true
 			q.guard.own = bucketSets{"web": hashmode.NewSet(0)}
 			c.change(q, p)
@@ -80,15 +80,15 @@ func TestVerdictsOnGuardS17(t *testing.T) {
 }
 
 func TestVerdictsWithoutAQuestionP24(t *testing.T) {
-	withQueue(t, "a segment of no flow", func(t *testing.T, q *queueTest, p *queuedPacket) {
+	withQueue(t, "a segment of no flow", func(t *testing.T, q *queueFixture, p *queuedPacket) {
 		p.Flow.Protocol = spec.TCP
 		assert.Equal(t, spec.Drop, q.lookAt(t, p), "verdict")
 	})
-	withQueue(t, "the bucket has gone", func(t *testing.T, q *queueTest, p *queuedPacket) {
+	withQueue(t, "the bucket has gone", func(t *testing.T, q *queueFixture, p *queuedPacket) {
 		q.Pin("0", "a")
 		assert.Equal(t, spec.IfKnown, q.lookAt(t, p), "verdict")
 	})
-	withQueue(t, "nobody else had a role, so age does not matter", func(t *testing.T, q *queueTest, p *queuedPacket) {
+	withQueue(t, "nobody else had a role, so age does not matter", func(t *testing.T, q *queueFixture, p *queuedPacket) {
 		q.endDrain()
 		time.Sleep(2 * queueLimit)
 		assert.Equal(t, spec.Pass, q.lookAt(t, p), "verdict")
@@ -97,15 +97,15 @@ func TestVerdictsWithoutAQuestionP24(t *testing.T) {
 
 func TestAPacketRemembersWhoDidNotAnswerP24(t *testing.T) {
 	for name, c := range map[string]struct {
-		then func(*queueTest, *queuedPacket)
+		then func(*queueFixture, *queuedPacket)
 		want spec.Verdict
 	}{
-		"it is nobody's":   {func(*queueTest, *queuedPacket) {}, spec.Pass},
-		"that node had it": {func(q *queueTest, p *queuedPacket) { q.theirs[p.Flow] = true }, spec.Drop},
-		"that node dies":   {func(q *queueTest, _ *queuedPacket) { q.Die("a") }, spec.Drop},
-		"it is too old":    {func(_ *queueTest, p *queuedPacket) { p.came = p.came.Add(-2 * queueLimit) }, spec.Drop},
+		"it is nobody's":   {func(*queueFixture, *queuedPacket) {}, spec.Pass},
+		"that node had it": {func(q *queueFixture, p *queuedPacket) { q.theirs[p.Flow] = true }, spec.Drop},
+		"that node dies":   {func(q *queueFixture, _ *queuedPacket) { q.Die("a") }, spec.Drop},
+		"it is too old":    {func(_ *queueFixture, p *queuedPacket) { p.came = p.came.Add(-2 * queueLimit) }, spec.Drop},
 	} {
-		withQueue(t, name, func(t *testing.T, q *queueTest, p *queuedPacket) {
+		withQueue(t, name, func(t *testing.T, q *queueFixture, p *queuedPacket) {
 			q.Board.Learn(coordtest.Released("a", 1000))
 			q.err = errors.New("nobody there")
 			for range 2 {
@@ -113,7 +113,7 @@ func TestAPacketRemembersWhoDidNotAnswerP24(t *testing.T) {
 				p = &q.waiting[0]
 			}
 			assert.Equal(t, []string{"a"}, p.others, "remembered")
-			q.err, q.around.uncut = nil, true
+			q.err, q.deps.uncut = nil, true
 			q.endDrain()
 			q.followDeaths(q.State, time.Now())
 			c.then(q, p)
@@ -123,7 +123,7 @@ func TestAPacketRemembersWhoDidNotAnswerP24(t *testing.T) {
 }
 
 func TestABucketWaitsForItsOldestPacketP24(t *testing.T) {
-	withQueue(t, "of many", func(t *testing.T, q *queueTest, p *queuedPacket) {
+	withQueue(t, "of many", func(t *testing.T, q *queueFixture, p *queuedPacket) {
 		for id := range spec.PacketID(50) {
 			q.withoutVerdict[id+7] = *p
 		}
@@ -134,25 +134,25 @@ func TestABucketWaitsForItsOldestPacketP24(t *testing.T) {
 }
 
 func TestOnlyAWholeAnswerLetsAPacketPassP24(t *testing.T) {
-	withQueue(t, "the first of two nodes says nothing of the flow", func(t *testing.T, _ *queueTest, p *queuedPacket) {
+	withQueue(t, "the first of two nodes says nothing of the flow", func(t *testing.T, _ *queueFixture, p *queuedPacket) {
 		one := flowQuery{queuedPacket: *p, nodes: []string{"a", "c"}, late: true}
 		_, complete := one.verdict(map[string]flowReply{"a": {cut: true}, "c": {has: map[spec.Flow]bool{p.Flow: false}}})
 		assert.False(t, complete, "complete")
 	})
-	withQueue(t, "the service is gone", func(t *testing.T, q *queueTest, p *queuedPacket) {
+	withQueue(t, "the service is gone", func(t *testing.T, q *queueFixture, p *queuedPacket) {
 		assert.True(t, flowQuery{queuedPacket: *p, asOf: q.State}.outdatedBy(cluster.NewState()), "outdated")
 	})
-	withQueue(t, "a short answer", func(t *testing.T, q *queueTest, p *queuedPacket) {
-		q.around.hasFlows = func(string, []spec.Flow) ([]bool, error) { return nil, nil }
+	withQueue(t, "a short answer", func(t *testing.T, q *queueFixture, p *queuedPacket) {
+		q.deps.hasFlows = func(string, []spec.Flow) ([]bool, error) { return nil, nil }
 		_, err := q.askNode(t.Context(), "a", []spec.Flow{p.Flow})
 		assert.Equal(t, errShortReply, err, "error")
 	})
-	withQueue(t, "only the first part tells of a cut", func(t *testing.T, q *queueTest, _ *queuedPacket) {
+	withQueue(t, "only the first part tells of a cut", func(t *testing.T, q *queueFixture, _ *queuedPacket) {
 		var flows []spec.Flow
 		for port := range askAtOnce + 1 {
 			flows = append(flows, flowOf(spec.UDP, fmt.Sprint("192.0.2.1:", port)))
 		}
-		q.asking = func() { q.around.uncut = q.asked > 1 }
+		q.asking = func() { q.deps.uncut = q.asked > 1 }
 		said, err := q.askNode(t.Context(), "a", flows)
 		assert.NoError(t, err)
 		assert.True(t, said.cut, "cut")
@@ -160,7 +160,7 @@ func TestOnlyAWholeAnswerLetsAPacketPassP24(t *testing.T) {
 }
 
 func TestAListAnswersForANodeThatRestartsP34(t *testing.T) {
-	withQueue(t, "UDP flows of released buckets", func(t *testing.T, q *queueTest, p *queuedPacket) {
+	withQueue(t, "UDP flows of released buckets", func(t *testing.T, q *queueFixture, p *queuedPacket) {
 		running := q.State
 		q.Must(cluster.Command{RestartLease: &cluster.RestartLease{Node: "a", For: time.Minute, Process: 1}})
 		listed := flowQuery{queuedPacket: *p, nodes: []string{"a"}, asOf: q.State}
@@ -182,7 +182,7 @@ func TestAListAnswersForANodeThatRestartsP34(t *testing.T) {
 		early.asOf = running
 		assert.False(t, known(late), "after the drain")
 		assert.False(t, known(early), "while its agent runs")
-		q.theirs[syn.Flow], q.around.uncut = true, true
+		q.theirs[syn.Flow], q.deps.uncut = true, true
 		want := flowReply{has: map[spec.Flow]bool{listed.Flow: true, other.Flow: false, syn.Flow: true}, cut: true}
 		assert.Equal(t, want, q.askAll(t.Context(), []flowQuery{listed, other, syn})["a"], "answer")
 		ended, cancel := context.WithCancel(t.Context())
@@ -215,7 +215,7 @@ func TestADeadNodeMayHaveHadWhatMovedUnseenP24(t *testing.T) {
 }
 
 func TestWhichPacketsADeadNodeMayHaveAnsweredP24(t *testing.T) {
-	withQueue(t, "two deaths in a row", func(t *testing.T, q *queueTest, p *queuedPacket) {
+	withQueue(t, "two deaths in a row", func(t *testing.T, q *queueFixture, p *queuedPacket) {
 		var a afterDeath
 		q.Join("c", 1)
 		for _, name := range []string{"a", "c"} {

@@ -23,8 +23,8 @@ func TestAWitnessTellsWhichMapItHas(t *testing.T) {
 		h.Replan()
 		h.Die("w")
 		h.Must(cluster.Command{Join: &cluster.Join{Name: "w", ServerID: "new", Listen: "w:7440", Weight: 1, Witness: true, Reads: 2}})
-		around := &surroundings{}
-		n := newNode("w", protocol.Timing{}, h, nil, around)
+		deps := &fakeDeps{}
+		n := newNode("w", protocol.Timing{}, h, nil, deps)
 		ctx, cancel := context.WithCancel(t.Context())
 		done := make(chan error, 1)
 		ready := false
@@ -43,8 +43,8 @@ func TestAWitnessTellsWhichMapItHas(t *testing.T) {
 			h.Pin("0-1", "a")
 		})
 		check("after a move")
-		if len(around.told) != 1 || around.told[0] != "0-1" {
-			t.Errorf("ends of drains: %q", around.told)
+		if len(deps.told) != 1 || deps.told[0] != "0-1" {
+			t.Errorf("ends of drains: %q", deps.told)
 		}
 		if mine, err := n.HasFlows(make([]spec.Flow, 2)); err != nil || len(mine) != 2 || mine[0] || mine[1] {
 			t.Errorf("its flows: %v, %v", mine, err)

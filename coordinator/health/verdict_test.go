@@ -7,16 +7,16 @@ import (
 	"time"
 )
 
-// story has answers, "+" and "-", a second apart, and the state after each: "?" for Unknown,
+// verdictCase has answers, "+" and "-", a second apart, and the state after each: "?" for Unknown,
 // "w" for Passing, "i" for Failing.
-type story struct {
+type verdictCase struct {
 	name            string
 	rules           thresholds
 	answers, states string
 }
 
 func TestVerdict(t *testing.T) {
-	for _, tt := range []story{
+	for _, tt := range []verdictCase{
 		{"the first success decides", thresholds{fall: 3, rise: 3}, "+", "w"},
 		{"failures in a row", thresholds{fall: 3, rise: 1}, "+---", "wwwi"},
 		{"a success between failures", thresholds{fall: 3, rise: 1}, "+--+--", "wwwwww"},

@@ -14,31 +14,31 @@ import (
 	"earshot/internal/warning"
 )
 
-func (s *stage) warns(text string) {
-	s.Helper()
-	s.eventually("the problems have "+text, func() bool {
-		all := strings.Join(warning.Texts(s.Warnings()), "\n")
+func (f *hooksFixture) warns(text string) {
+	f.Helper()
+	f.eventually("the problems have "+text, func() bool {
+		all := strings.Join(warning.Texts(f.Warnings()), "\n")
 		return strings.Contains(all, text) && (all == "") == (text == "")
 	})
 }
 
 func TestAFailedHookIsAProblemUntilItSucceedsOrIsSetAgain(t *testing.T) {
 	scripts := map[event.Type]string{event.Gain: `echo secret; test -e "$1/good"`, event.Leader: "sleep 600"}
-	s := newStage(t, patience, scripts)
-	s.tell(gain("n1", "1"))
-	s.warns("hook on_gain failed: exit status 1")
-	if all := warning.Texts(s.Warnings()); strings.Contains(all[0], "secret") || strings.Contains(all[0], "sandbox") {
+	f := newHooksFixture(t, patience, scripts)
+	f.publish(gain("n1", "1"))
+	f.warns("hook on_gain failed: exit status 1")
+	if all := warning.Texts(f.Warnings()); strings.Contains(all[0], "secret") || strings.Contains(all[0], "sandbox") {
 		t.Errorf("the problems are %q", all)
 	}
-	require.NoError(t, os.WriteFile(filepath.Join(s.dir, "good"), nil, 0o600))
-	s.tell(gain("n1", "1"))
-	s.warns("")
+	require.NoError(t, os.WriteFile(filepath.Join(f.dir, "good"), nil, 0o600))
+	f.publish(gain("n1", "1"))
+	f.warns("")
 
-	s.Set(s.commands(50*time.Millisecond, scripts))
-	s.tell(event.Event{Type: event.Leader})
-	s.warns("hook on_leader failed: sh: timed out")
-	s.Set(s.commands(patience, scripts))
-	s.warns("")
+	f.Set(f.commands(50*time.Millisecond, scripts))
+	f.publish(event.Event{Type: event.Leader})
+	f.warns("hook on_leader failed: sh: timed out")
+	f.Set(f.commands(patience, scripts))
+	f.warns("")
 }
 
 // Whatever on_warning and on_cleared make of the warnings about themselves, the events come to an end.

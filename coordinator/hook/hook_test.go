@@ -23,8 +23,8 @@ import (
 // patience is long, because the machine may be busy with other tests.
 const patience = 30 * time.Second
 
-// stage is a running Hooks, and a directory for the output of its programs.
-type stage struct {
+// hooksFixture is a running Hooks, and a directory for the output of its programs.
+type hooksFixture struct {
 	testing.TB
 	*Hooks
 	hub  event.Hub
@@ -51,52 +51,52 @@ func (b *logBuffer) String() string {
 	return b.text.String()
 }
 
-func newStage(t *testing.T, timeout time.Duration, commands map[event.Type]string) *stage {
-	s := &stage{TB: t, dir: t.TempDir(), log: &logBuffer{}}
-	s.Hooks = New("n1", "/run/x.sock", &subprocess.Runner{}, slog.New(slog.NewTextHandler(s.log, nil)))
-	s.Set(s.commands(timeout, commands))
-	l, err := s.hub.Listen()
+func newHooksFixture(t *testing.T, timeout time.Duration, commands map[event.Type]string) *hooksFixture {
+	f := &hooksFixture{TB: t, dir: t.TempDir(), log: &logBuffer{}}
+	f.Hooks = New("n1", "/run/x.sock", &subprocess.Runner{}, slog.New(slog.NewTextHandler(f.log, nil)))
+	f.Set(f.commands(timeout, commands))
+	l, err := f.hub.Listen()
 	require.NoError(t, err)
 	ctx, cancel := context.WithCancel(t.Context())
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
-		_ = s.Hooks.Run(ctx, l)
+		_ = f.Hooks.Run(ctx, l)
 	}()
-	s.stop = func() {
+	f.stop = func() {
 		cancel()
 		<-done
 		l.Close()
 	}
-	t.Cleanup(s.stop)
-	return s
+	t.Cleanup(f.stop)
+	return f
 }
 
 // commands are shell scripts with the test's directory as $1.
-func (s *stage) commands(timeout time.Duration, scripts map[event.Type]string) Config {
+func (f *hooksFixture) commands(timeout time.Duration, scripts map[event.Type]string) Config {
 	c := Config{Commands: map[event.Type][]string{}, Timeout: timeout}
 	for t, script := range scripts {
-		c.Commands[t] = []string{"sh", "-c", script, "sh", s.dir}
+		c.Commands[t] = []string{"sh", "-c", script, "sh", f.dir}
 	}
 	return c
 }
 
-func (s *stage) tell(events ...event.Event) { s.hub.Publish(time.Unix(1, 0).UTC(), events) }
+func (f *hooksFixture) publish(events ...event.Event) { f.hub.Publish(time.Unix(1, 0).UTC(), events) }
 
 // file returns what programs have written to the file so far.
-func (s *stage) file(name string) string {
-	data, _ := os.ReadFile(filepath.Join(s.dir, name))
+func (f *hooksFixture) file(name string) string {
+	data, _ := os.ReadFile(filepath.Join(f.dir, name))
 	return string(data)
 }
 
-func (s *stage) eventually(what string, met func() bool) {
-	s.Helper()
-	ctx, cancel := context.WithTimeout(s.Context(), patience)
+func (f *hooksFixture) eventually(what string, met func() bool) {
+	f.Helper()
+	ctx, cancel := context.WithTimeout(f.Context(), patience)
 	defer cancel()
 	for !met() {
 		select {
 		case <-ctx.Done():
-			s.Fatalf("not within %v: %s\n%s", patience, what, s.log)
+			f.Fatalf("not within %v: %s\n%s", patience, what, f.log)
 		case <-time.After(5 * time.Millisecond):
 		}
 	}
@@ -107,11 +107,11 @@ func gain(node, buckets string) event.Event {
 }
 
 func TestFactsOfAHook(t *testing.T) {
-	s := newStage(t, patience, map[event.Type]string{event.Gain: `env | grep ^EARSHOT_ | sort >"$1/env"; cat >"$1/stdin"; echo said; mv "$1/env" "$1/done"`})
+	f := newHooksFixture(t, patience, map[event.Type]string{event.Gain: `env | grep ^EARSHOT_ | sort >"$1/env"; cat >"$1/stdin"; echo said; mv "$1/env" "$1/done"`})
 	e := gain("n1", "0-2")
 	e.Reason = "two\nlines, and a zero\x00 byte"
-	s.tell(e)
-	s.eventually("the hook ran", func() bool { return s.file("done") != "" })
+	f.publish(e)
+	f.eventually("the hook ran", func() bool { return f.file("done") != "" })
 	want := `EARSHOT_BUCKETS=0-2
 EARSHOT_CODE=
 EARSHOT_COUNT=3
@@ -130,109 +130,109 @@ EARSHOT_SUBJECT=
 EARSHOT_TIME=1970-01-01T00:00:01Z
 EARSHOT_VERDICT=
 `
-	if got := s.file("done"); got != want {
+	if got := f.file("done"); got != want {
 		t.Errorf("environment\n%s\nwant\n%s", got, want)
 	}
 	var got event.Event
 	e.Seq, e.Time = 1, time.Unix(1, 0).UTC()
-	if err := json.Unmarshal([]byte(s.file("stdin")), &got); err != nil || got != e {
+	if err := json.Unmarshal([]byte(f.file("stdin")), &got); err != nil || got != e {
 		t.Errorf("on stdin %+v, %v", got, err)
 	}
-	s.eventually("its output is in the log", func() bool { return strings.Contains(s.log.String(), "output=said") })
+	f.eventually("its output is in the log", func() bool { return strings.Contains(f.log.String(), "output=said") })
 }
 
 // An event about the kernel of one node runs a hook on that node. Other events run one on all
 // nodes.
 func TestHooksOfOtherNodes(t *testing.T) {
-	s := newStage(t, patience, map[event.Type]string{
+	f := newHooksFixture(t, patience, map[event.Type]string{
 		event.Gain: `echo $EARSHOT_NODE >>"$1/gain"`, event.Fail: `echo $EARSHOT_NODE >>"$1/fail"`,
 	})
-	s.tell(gain("n2", "0"), event.Event{Type: event.Fail, Node: "n2"}, gain("n1", "1"), event.Event{Type: event.Join, Node: "n3"})
-	s.eventually("both ran", func() bool { return s.file("gain") != "" && s.file("fail") != "" })
-	s.stop()
-	if s.file("gain") != "n1\n" || s.file("fail") != "n2\n" {
-		t.Errorf("gain %q, fail %q", s.file("gain"), s.file("fail"))
+	f.publish(gain("n2", "0"), event.Event{Type: event.Fail, Node: "n2"}, gain("n1", "1"), event.Event{Type: event.Join, Node: "n3"})
+	f.eventually("both ran", func() bool { return f.file("gain") != "" && f.file("fail") != "" })
+	f.stop()
+	if f.file("gain") != "n1\n" || f.file("fail") != "n2\n" {
+		t.Errorf("gain %q, fail %q", f.file("gain"), f.file("fail"))
 	}
 }
 
 // A hook's programs run one at a time and in order. A hook that hangs does not delay another.
 func TestOrder(t *testing.T) {
-	s := newStage(t, patience, map[event.Type]string{
+	f := newHooksFixture(t, patience, map[event.Type]string{
 		event.Gain: `mkdir "$1/busy" || echo twice >>"$1/gain"; echo $EARSHOT_BUCKETS >>"$1/gain"; rmdir "$1/busy"`,
 		event.Lose: `while ! [ -e "$1/go" ]; do sleep 0.01; done; echo lost >"$1/lose"`,
 	})
 	want := ""
-	s.tell(event.Event{Type: event.Lose, Node: "n1"})
+	f.publish(event.Event{Type: event.Lose, Node: "n1"})
 	for i := range 30 {
-		s.tell(gain("n1", fmt.Sprint(i)))
+		f.publish(gain("n1", fmt.Sprint(i)))
 		want += fmt.Sprintln(i)
 	}
-	s.eventually("all ran", func() bool { return s.file("gain") == want })
-	if s.file("lose") != "" {
+	f.eventually("all ran", func() bool { return f.file("gain") == want })
+	if f.file("lose") != "" {
 		t.Error("the hook that hangs has ended")
 	}
-	require.NoError(t, os.WriteFile(filepath.Join(s.dir, "go"), nil, 0o600))
-	s.eventually("it goes on", func() bool { return s.file("lose") != "" })
+	require.NoError(t, os.WriteFile(filepath.Join(f.dir, "go"), nil, 0o600))
+	f.eventually("it goes on", func() bool { return f.file("lose") != "" })
 }
 
 func TestHookThatHangsIsKilled(t *testing.T) {
 	testenv.WithGrowingTimeout(t, "both hooks begin, and the log has the first one's output", func(timeout time.Duration) bool {
-		s := newStage(t, timeout, map[event.Type]string{event.Gain: `echo begun; echo $EARSHOT_BUCKETS >>"$1/gain"; sleep 1000`})
-		s.tell(gain("n1", "0"), gain("n1", "1"))
-		s.eventually("the log says so", func() bool {
-			return strings.Contains(s.log.String(), "hook=on_gain") && strings.Count(s.log.String(), "timed out after "+timeout.String()) == 2
+		f := newHooksFixture(t, timeout, map[event.Type]string{event.Gain: `echo begun; echo $EARSHOT_BUCKETS >>"$1/gain"; sleep 1000`})
+		f.publish(gain("n1", "0"), gain("n1", "1"))
+		f.eventually("the log says so", func() bool {
+			return strings.Contains(f.log.String(), "hook=on_gain") && strings.Count(f.log.String(), "timed out after "+timeout.String()) == 2
 		})
-		return s.file("gain") == "0\n1\n" && strings.Contains(s.log.String(), "output=begun")
+		return f.file("gain") == "0\n1\n" && strings.Contains(f.log.String(), "output=begun")
 	})
 }
 
 func TestFailuresAreLogged(t *testing.T) {
-	s := newStage(t, patience, map[event.Type]string{event.Gain: `exit 3`})
-	s.tell(gain("n1", "0"))
-	s.eventually("the status is in the log", func() bool { return strings.Contains(s.log.String(), `result="exit status 3"`) })
-	s.Set(Config{Commands: map[event.Type][]string{event.Gain: {"/no/such/program"}}, Timeout: patience})
-	s.tell(gain("n1", "0"))
-	s.eventually("the error is in the log", func() bool {
-		return strings.Contains(s.log.String(), "/no/such/program: cannot start: no such file or directory")
+	f := newHooksFixture(t, patience, map[event.Type]string{event.Gain: `exit 3`})
+	f.publish(gain("n1", "0"))
+	f.eventually("the status is in the log", func() bool { return strings.Contains(f.log.String(), `result="exit status 3"`) })
+	f.Set(Config{Commands: map[event.Type][]string{event.Gain: {"/no/such/program"}}, Timeout: patience})
+	f.publish(gain("n1", "0"))
+	f.eventually("the error is in the log", func() bool {
+		return strings.Contains(f.log.String(), "/no/such/program: cannot start: no such file or directory")
 	})
 }
 
 // When its queue is full, a hook misses events, and gets their number.
 func TestSlowHookMissesEvents(t *testing.T) {
-	s := newStage(t, patience, map[event.Type]string{
+	f := newHooksFixture(t, patience, map[event.Type]string{
 		event.Gain: `while ! [ -e "$1/go" ]; do sleep 0.01; done; echo $EARSHOT_SEQ $EARSHOT_MISSED >>"$1/gain"`,
 	})
-	s.tell(gain("n1", "0"))
-	s.eventually("the first runs", func() bool {
-		s.mu.Lock()
-		defer s.mu.Unlock()
-		q := s.queues[event.Gain]
+	f.publish(gain("n1", "0"))
+	f.eventually("the first runs", func() bool {
+		f.mu.Lock()
+		defer f.mu.Unlock()
+		q := f.queues[event.Gain]
 		return q != nil && q.busy && len(q.events) == 0
 	})
 	for range maxQueued + 7 {
-		s.tell(gain("n1", "0"))
+		f.publish(gain("n1", "0"))
 	}
-	s.eventually("the queue is full", func() bool {
-		s.mu.Lock()
-		defer s.mu.Unlock()
-		return s.queues[event.Gain].missed == 7
+	f.eventually("the queue is full", func() bool {
+		f.mu.Lock()
+		defer f.mu.Unlock()
+		return f.queues[event.Gain].missed == 7
 	})
-	if n := strings.Count(s.log.String(), "too slow"); n != 1 {
+	if n := strings.Count(f.log.String(), "too slow"); n != 1 {
 		t.Errorf("told %d times", n)
 	}
-	require.NoError(t, os.WriteFile(filepath.Join(s.dir, "go"), nil, 0o600))
-	s.eventually("the last one ran", func() bool { return strings.HasSuffix(s.file("gain"), fmt.Sprintf("%d 7\n", maxQueued+1)) })
-	if lines := strings.Count(s.file("gain"), "\n"); lines != maxQueued+1 {
+	require.NoError(t, os.WriteFile(filepath.Join(f.dir, "go"), nil, 0o600))
+	f.eventually("the last one ran", func() bool { return strings.HasSuffix(f.file("gain"), fmt.Sprintf("%d 7\n", maxQueued+1)) })
+	if lines := strings.Count(f.file("gain"), "\n"); lines != maxQueued+1 {
 		t.Errorf("%d runs", lines)
 	}
 }
 
 func TestHooksEndWithTheAgent(t *testing.T) {
-	s := newStage(t, time.Hour, map[event.Type]string{event.Gain: `echo $$ >"$1/pid"; exec sleep 1000`})
-	s.tell(gain("n1", "0"), gain("n1", "1"))
-	s.eventually("it runs", func() bool { return s.file("pid") != "" })
-	s.stop()
-	pid := strings.TrimSpace(s.file("pid"))
+	f := newHooksFixture(t, time.Hour, map[event.Type]string{event.Gain: `echo $$ >"$1/pid"; exec sleep 1000`})
+	f.publish(gain("n1", "0"), gain("n1", "1"))
+	f.eventually("it runs", func() bool { return f.file("pid") != "" })
+	f.stop()
+	pid := strings.TrimSpace(f.file("pid"))
 	if stat, err := os.ReadFile("/proc/" + pid + "/stat"); err == nil && !strings.Contains(string(stat), ") Z ") {
 		t.Errorf("it runs on: %s", stat)
 	}

@@ -16,12 +16,12 @@ import (
 	"earshot/raftstore/cluster"
 )
 
-// callers notes whom a node asks for a lease.
-type callers struct{ asked []string }
+// recordingPeers notes whom a node asks for a lease.
+type recordingPeers struct{ asked []string }
 
-func (c *callers) Call(_ context.Context, addr, path string, _, _ any) error {
+func (p *recordingPeers) Call(_ context.Context, addr, path string, _, _ any) error {
 	if path == protocol.PathRenew {
-		c.asked = append(c.asked, addr)
+		p.asked = append(p.asked, addr)
 	}
 	return nil
 }
@@ -29,7 +29,7 @@ func (c *callers) Call(_ context.Context, addr, path string, _, _ any) error {
 // Raft forgets its leader after a moment without a heartbeat. That is no reason to
 // fall silent: it is asked for leases until there is another.
 func TestAForgottenLeaderIsAsked(t *testing.T) {
-	peers, store := &callers{}, coordtest.NewStore(coordtest.NewHistory(t))
+	peers, store := &recordingPeers{}, coordtest.NewStore(coordtest.NewHistory(t))
 	c := NewClient(newLeader(t, 300*time.Millisecond, store), peers)
 	for _, leader := range []string{"", "b:7440", "", "c:7440", ""} {
 		store.Lead = cluster.Leadership{Term: coordtest.Term, Addr: leader}

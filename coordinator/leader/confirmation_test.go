@@ -12,90 +12,90 @@ import (
 )
 
 func TestAGrantNeedsAConfirmationP2(t *testing.T) {
-	answer := func(change func(*protocol.ProbeAnswer)) func(*scene) {
-		return func(s *scene) {
-			s.answer = func(_ string, a *protocol.ProbeAnswer) error {
+	answer := func(change func(*protocol.ProbeAnswer)) func(*leaderFixture) {
+		return func(f *leaderFixture) {
+			f.answer = func(_ string, a *protocol.ProbeAnswer) error {
 				change(a)
 				return nil
 			}
 		}
 	}
-	stepDown := func(term uint64) func(*scene) {
-		return func(s *scene) {
-			s.raft.Lead = cluster.Leadership{Term: term}
-			s.leases.endBefore(term)
+	stepDown := func(term uint64) func(*leaderFixture) {
+		return func(f *leaderFixture) {
+			f.raft.Lead = cluster.Leadership{Term: term}
+			f.leases.endBefore(term)
 		}
 	}
 	for name, c := range map[string]struct {
-		change func(*scene)
+		change func(*leaderFixture)
 		want   error
 	}{
-		"the voter confirms":           {func(*scene) {}, nil},
-		"it refuses":                   {func(s *scene) { s.answer = refuseProbe }, errNoQuorum},
-		"and says why":                 {func(s *scene) { s.answer = refuseProbe }, protocol.ErrNotLeader},
+		"the voter confirms":           {func(*leaderFixture) {}, nil},
+		"it refuses":                   {func(f *leaderFixture) { f.answer = refuseProbe }, errNoQuorum},
+		"and says why":                 {func(f *leaderFixture) { f.answer = refuseProbe }, protocol.ErrNotLeader},
 		"it has a later term":          {answer(func(a *protocol.ProbeAnswer) { a.Term++ }), errNoQuorum},
 		"it answers an earlier probe":  {answer(func(a *protocol.ProbeAnswer) { a.Nonce-- }), errNoQuorum},
-		"Raft steps down in this term": {stepDown(sceneTerm), nil},
-		"Raft steps down in the next":  {stepDown(sceneTerm + 1), protocol.ErrNotLeader},
+		"Raft steps down in this term": {stepDown(fixtureTerm), nil},
+		"Raft steps down in the next":  {stepDown(fixtureTerm + 1), protocol.ErrNotLeader},
 	} {
-		inScene(t, name, func(s *scene) {
-			s.raft.voters = "ab"
-			c.change(s)
-			_, err := s.Grant(s.t.Context(), s.request("b"))
-			assert.ErrorIs(s.t, err, c.want, "grant")
+		withLeader(t, name, func(f *leaderFixture) {
+			f.raft.voters = "ab"
+			c.change(f)
+			_, err := f.Grant(f.t.Context(), f.request("b"))
+			assert.ErrorIs(f.t, err, c.want, "grant")
 		})
 	}
-	inScene(t, "no answer fits two rounds", func(s *scene) {
-		s.raft.voters = "ab"
+	withLeader(t, "no answer fits two rounds", func(f *leaderFixture) {
+		f.raft.voters = "ab"
 		for range 2 {
-			assert.NoError(s.t, s.ConfirmedBy(sceneTerm, s.raft.Servers()), "round")
+			assert.NoError(f.t, f.ConfirmedBy(fixtureTerm, f.raft.Servers()), "round")
 		}
-		assert.False(s.t, s.probes[0].Nonce == s.probes[1].Nonce, "the same nonce")
+		assert.False(f.t, f.probes[0].Nonce == f.probes[1].Nonce, "the same nonce")
 	})
-	inScene(t, "a follower probes nobody", func(s *scene) {
-		s.raft.voters = "ab"
-		stepDown(sceneTerm + 1)(s)
-		_, err := s.Grant(s.t.Context(), s.request("b"))
-		assert.ErrorIs(s.t, err, protocol.ErrNotLeader, "grant")
-		assert.Equal(s.t, 0, len(s.probes), "probes")
-		assert.ErrorIs(s.t, s.renew(s.request("b")), protocol.ErrNotLeader, "a request that was confirmed before")
+	withLeader(t, "a follower probes nobody", func(f *leaderFixture) {
+		f.raft.voters = "ab"
+		stepDown(fixtureTerm + 1)(f)
+		_, err := f.Grant(f.t.Context(), f.request("b"))
+		assert.ErrorIs(f.t, err, protocol.ErrNotLeader, "grant")
+		assert.Equal(f.t, 0, len(f.probes), "probes")
+		assert.ErrorIs(f.t, f.renew(f.request("b")), protocol.ErrNotLeader, "a request that was confirmed before")
 	})
-	inScene(t, "a round confirms only its own term", func(s *scene) {
-		go func() { assert.NoError(s.t, s.quorum.confirm(s.t.Context(), sceneTerm), "this term") }()
+	withLeader(t, "a round confirms only its own term", func(f *leaderFixture) {
+		go func() { assert.NoError(f.t, f.quorum.confirm(f.t.Context(), fixtureTerm), "this term") }()
 		time.Sleep(time.Millisecond)
-		assert.ErrorIs(s.t, s.quorum.confirm(s.t.Context(), sceneTerm-1), errNoQuorum, "the term before")
+		assert.ErrorIs(f.t, f.quorum.confirm(f.t.Context(), fixtureTerm-1), errNoQuorum, "the term before")
 	})
 }
 
 func TestARequestCountsFromItsArrivalP1V3(t *testing.T) {
-	inScene(t, "its lease", func(s *scene) {
-		time.Sleep(sceneLease / 2)
-		s.raft.voters, s.answer = "ab", slowVoter(sceneLease/20)
+	withLeader(t, "its lease", func(f *leaderFixture) {
+		time.Sleep(fixtureLease / 2)
+		f.raft.voters, f.answer = "ab", slowVoter(fixtureLease/20)
 		came := time.Now()
-		_, err := s.Grant(s.t.Context(), s.request("b"))
-		assert.NoError(s.t, err, "grant")
-		s.wantDeathAfter(sceneWait - time.Since(came))
+		_, err := f.Grant(f.t.Context(), f.request("b"))
+		assert.NoError(f.t, err, "grant")
+		f.wantDeathAfter(fixtureWait - time.Since(came))
 	})
-	inScene(t, "one that was overtaken is no snapshot's", func(s *scene) {
-		r := s.request("b")
-		r.Lease, r.Number = sceneLease, 2
-		assert.NoError(s.t, s.renew(r), "the later one")
-		time.Sleep(sceneLease * 9 / 10)
-		s.raft.voters, s.answer = "ab", slowVoter(sceneLease/4)
+	withLeader(t, "one that was overtaken is no snapshot's", func(f *leaderFixture) {
+		r := f.request("b")
+		r.Lease, r.Number = fixtureLease, 2
+		assert.NoError(f.t, f.renew(r), "the later one")
+		time.Sleep(fixtureLease * 9 / 10)
+		f.raft.voters, f.answer = "ab", slowVoter(fixtureLease/4)
 		r.Number = 1
-		_, err := s.Grant(s.t.Context(), r)
-		assert.NoError(s.t, err, "the earlier one")
+		_, err := f.Grant(f.t.Context(), r)
+		assert.NoError(f.t, err, "the earlier one")
 	})
 }
 
 func TestAGrantPassesOnHowFarTheOthersAreP13(t *testing.T) {
-	inScene(t, "b has released", func(s *scene) {
-		r := s.request("b")
+	withLeader(t, "b has released", func(f *leaderFixture) {
+		r := f.request("b")
 		r.Released = r.Applied
-		assert.NoError(s.t, s.renew(r), "b's grant")
-		g, err := s.Grant(s.t.Context(), s.request("a"))
-		assert.NoError(s.t, err, "a's grant")
-		assert.Equal(s.t, r.Released, g.Progress["b"].Released, "released")
+		assert.NoError(f.t, f.renew(r), "b's grant")
+		g, err := f.Grant(f.t.Context(), f.request("a"))
+		assert.NoError(f.t, err, "a's grant")
+		assert.Equal(f.t, r.Released, g.Progress["b"].Released, "released")
 	})
 }
 
@@ -106,15 +106,15 @@ func TestARoundOfProbesConfirmsOnlyEarlierRequestsP2(t *testing.T) {
 		term uint64
 		want int
 	}{
-		"before the round": {-1, sceneTerm, 1},
-		"with it":          {0, sceneTerm, 0},
-		"during it":        {1, sceneTerm, 0},
-		"in another term":  {-1, sceneTerm + 1, 0},
+		"before the round": {-1, fixtureTerm, 1},
+		"with it":          {0, fixtureTerm, 0},
+		"during it":        {1, fixtureTerm, 0},
+		"in another term":  {-1, fixtureTerm + 1, 0},
 	} {
 		h := heartbeats{term: c.term, followers: map[string]*follower{
 			"asks": {request: &protocol.Renewal{}, arrived: asked.Add(c.came)}, "does not ask": {},
 		}}
-		confirmed := h.takeRequests(sceneTerm, asked)
+		confirmed := h.takeRequests(fixtureTerm, asked)
 		if len(confirmed) != c.want {
 			t.Errorf("a request came %s: %d are confirmed, want %d", name, len(confirmed), c.want)
 		}
@@ -122,84 +122,84 @@ func TestARoundOfProbesConfirmsOnlyEarlierRequestsP2(t *testing.T) {
 }
 
 // heartbeatBringsRequest has a server answer a heartbeat with a request of b.
-func (s *scene) heartbeatBringsRequest(server string) {
-	r := s.request("b")
-	r.Confirms = sceneTerm
+func (f *leaderFixture) heartbeatBringsRequest(server string) {
+	r := f.request("b")
+	r.Confirms = fixtureTerm
 	message, err := json.Marshal(r)
-	assert.NoError(s.t, err, "encode")
-	s.Confirmed(sceneTerm, server, time.Now(), message)
+	assert.NoError(f.t, err, "encode")
+	f.Confirmed(fixtureTerm, server, time.Now(), message)
 }
 
-func (s *scene) heartbeatGrants() bool { return s.GrantFor("id-b", sceneTerm).Number > 0 }
+func (f *leaderFixture) heartbeatGrants() bool { return f.GrantFor("id-b", fixtureTerm).Number > 0 }
 
 func TestWhichRequestsHeartbeatsConfirmP2(t *testing.T) {
-	inScene(t, "none from another server", func(s *scene) {
-		s.Confirmed(sceneTerm, "id-b", time.Now(), nil)
-		s.heartbeatBringsRequest("id-c")
-		assert.False(s.t, s.heartbeatGrants(), "granted")
+	withLeader(t, "none from another server", func(f *leaderFixture) {
+		f.Confirmed(fixtureTerm, "id-b", time.Now(), nil)
+		f.heartbeatBringsRequest("id-c")
+		assert.False(f.t, f.heartbeatGrants(), "granted")
 	})
-	inScene(t, "none once this node knows a later term", func(s *scene) {
-		s.raft.Lead.Term++
-		s.heartbeatBringsRequest("id-b")
-		assert.False(s.t, s.heartbeatGrants(), "granted")
+	withLeader(t, "none once this node knows a later term", func(f *leaderFixture) {
+		f.raft.Lead.Term++
+		f.heartbeatBringsRequest("id-b")
+		assert.False(f.t, f.heartbeatGrants(), "granted")
 	})
-	inScene(t, "none from before the term's first entry", func(s *scene) {
-		s.raft.voters = "abcde"
-		s.leases.begin(sceneTerm, time.Now(), time.Time{})
-		s.heartbeatBringsRequest("id-b")
-		s.leases.setReady(sceneTerm)
-		s.Confirmed(sceneTerm, "id-c", time.Now(), nil)
-		assert.False(s.t, s.heartbeatGrants(), "granted")
+	withLeader(t, "none from before the term's first entry", func(f *leaderFixture) {
+		f.raft.voters = "abcde"
+		f.leases.begin(fixtureTerm, time.Now(), time.Time{})
+		f.heartbeatBringsRequest("id-b")
+		f.leases.setReady(fixtureTerm)
+		f.Confirmed(fixtureTerm, "id-c", time.Now(), nil)
+		assert.False(f.t, f.heartbeatGrants(), "granted")
 	})
-	inScene(t, "late and empty answers take nothing back", func(s *scene) {
-		s.raft.voters = "acdef"
-		s.heartbeatBringsRequest("id-b")
-		s.Confirmed(sceneTerm, "id-b", time.Now(), nil)
-		s.Confirmed(sceneTerm, "id-c", time.Now(), nil)
-		s.Confirmed(sceneTerm, "id-c", time.Now().Add(-time.Second), nil)
-		assert.False(s.t, s.heartbeatGrants(), "granted by two of five")
-		s.Confirmed(sceneTerm, "id-d", time.Now(), nil)
-		assert.True(s.t, s.heartbeatGrants(), "granted by three")
+	withLeader(t, "late and empty answers take nothing back", func(f *leaderFixture) {
+		f.raft.voters = "acdef"
+		f.heartbeatBringsRequest("id-b")
+		f.Confirmed(fixtureTerm, "id-b", time.Now(), nil)
+		f.Confirmed(fixtureTerm, "id-c", time.Now(), nil)
+		f.Confirmed(fixtureTerm, "id-c", time.Now().Add(-time.Second), nil)
+		assert.False(f.t, f.heartbeatGrants(), "granted by two of five")
+		f.Confirmed(fixtureTerm, "id-d", time.Now(), nil)
+		assert.True(f.t, f.heartbeatGrants(), "granted by three")
 	})
 	for name, confirms := range map[string]bool{"probes confirm the rest": true, "unless voters refuse": false} {
-		inScene(t, name, func(s *scene) {
-			s.raft.voters = "abcde"
+		withLeader(t, name, func(f *leaderFixture) {
+			f.raft.voters = "abcde"
 			if !confirms {
-				s.answer = refuseProbe
+				f.answer = refuseProbe
 			}
-			go func() { _ = s.confirmRequests(s.t.Context()) }() // it ends with the test
-			s.heartbeatBringsRequest("id-b")
-			time.Sleep(s.timing.Renew)
-			assert.Equal(s.t, confirms, s.heartbeatGrants(), "granted")
-			s.Confirmed(sceneTerm, "id-c", time.Now(), nil)
-			assert.Equal(s.t, !confirms, s.heartbeatGrants(), "granted by a later heartbeat")
+			go func() { _ = f.confirmRequests(f.t.Context()) }() // it ends with the test
+			f.heartbeatBringsRequest("id-b")
+			time.Sleep(f.timing.Renew)
+			assert.Equal(f.t, confirms, f.heartbeatGrants(), "granted")
+			f.Confirmed(fixtureTerm, "id-c", time.Now(), nil)
+			assert.Equal(f.t, !confirms, f.heartbeatGrants(), "granted by a later heartbeat")
 		})
 	}
-	inScene(t, "probes under way confirm none", func(s *scene) {
-		second := time.Now().Add(sceneLease / 20)
-		s.raft.voters = "abcde"
-		s.answer = func(voter string, a *protocol.ProbeAnswer) error {
+	withLeader(t, "probes under way confirm none", func(f *leaderFixture) {
+		second := time.Now().Add(fixtureLease / 20)
+		f.raft.voters = "abcde"
+		f.answer = func(voter string, a *protocol.ProbeAnswer) error {
 			if time.Now().After(second) {
 				return refuseProbe(voter, a)
 			}
-			return slowVoter(sceneLease/10)(voter, a)
+			return slowVoter(fixtureLease/10)(voter, a)
 		}
-		go func() { _ = s.confirmRequests(s.t.Context()) }()
-		s.heartbeatBringsRequest("id-b")
+		go func() { _ = f.confirmRequests(f.t.Context()) }()
+		f.heartbeatBringsRequest("id-b")
 		time.Sleep(time.Until(second))
-		s.heartbeatBringsRequest("id-b")
-		time.Sleep(s.timing.Renew)
-		assert.False(s.t, s.heartbeatGrants(), "granted")
+		f.heartbeatBringsRequest("id-b")
+		time.Sleep(f.timing.Renew)
+		assert.False(f.t, f.heartbeatGrants(), "granted")
 	})
 }
 
 func TestTheLatestAnswerToAFormerLeaderCountsP6(t *testing.T) {
-	inScene(t, "also if it comes first", func(s *scene) {
-		s.raft.voters = "bc"
-		s.NoteVoters()
+	withLeader(t, "also if it comes first", func(f *leaderFixture) {
+		f.raft.voters = "bc"
+		f.NoteVoters()
 		time.Sleep(time.Minute)
-		s.raft.voters = "cb" // another order is no change
-		s.answer = func(voter string, a *protocol.ProbeAnswer) error {
+		f.raft.voters = "cb" // another order is no change
+		f.answer = func(voter string, a *protocol.ProbeAnswer) error {
 			a.Before = new(time.Second)
 			if voter == "c" {
 				time.Sleep(time.Millisecond)
@@ -208,19 +208,19 @@ func TestTheLatestAnswerToAFormerLeaderCountsP6(t *testing.T) {
 			return nil
 		}
 		asked := time.Now()
-		last, err := s.quorum.lastConfirmation(sceneTerm)
-		assert.NoError(s.t, err, "probes")
-		assert.Equal(s.t, time.Second, asked.Sub(last), "age")
+		last, err := f.quorum.lastConfirmation(fixtureTerm)
+		assert.NoError(f.t, err, "probes")
+		assert.Equal(f.t, time.Second, asked.Sub(last), "age")
 	})
-	inScene(t, "but only in its term", func(s *scene) {
-		s.leases.setFormerConfirmed(sceneTerm-1, "b", time.Now().Add(-time.Minute))
-		s.wantDeathAfter(sceneWait)
+	withLeader(t, "but only in its term", func(f *leaderFixture) {
+		f.leases.setFormerConfirmed(fixtureTerm-1, "b", time.Now().Add(-time.Minute))
+		f.wantDeathAfter(fixtureWait)
 	})
 }
 
 func TestACommandWaitsForASecondDiskI5(t *testing.T) {
 	const copying = 100 * time.Millisecond
-	leads := cluster.Leadership{Term: sceneTerm, Self: true, Addr: "a"}
+	leads := cluster.Leadership{Term: fixtureTerm, Self: true, Addr: "a"}
 	for name, c := range map[string]struct {
 		servers     string
 		afterCommit cluster.Leadership
@@ -228,17 +228,17 @@ func TestACommandWaitsForASecondDiskI5(t *testing.T) {
 	}{
 		"there is none":           {"a", leads, copying, 0},
 		"until it has the entry":  {"ab", leads, copying, copying},
-		"for a lease at most":     {"ab", leads, time.Hour, sceneLease},
+		"for a lease at most":     {"ab", leads, time.Hour, fixtureLease},
 		"also if nobody leads":    {"ab", cluster.Leadership{}, copying, copying},
 		"the next leader has all": {"ab", cluster.Leadership{Addr: "b"}, copying, 0},
 	} {
-		inScene(t, name, func(s *scene) {
+		withLeader(t, name, func(f *leaderFixture) {
 			began := time.Now()
-			s.raft.voters, s.raft.copiedAt = c.servers, began.Add(c.copy)
-			s.raft.OnPropose = func(cluster.Command) { s.raft.Lead = c.afterCommit }
-			_, err := s.Propose(s.t.Context(), cluster.Command{SetOut: &cluster.SetOut{Node: "b"}})
-			assert.NoError(s.t, err, "command")
-			assert.Equal(s.t, c.want, time.Since(began).Truncate(copying), "wait")
+			f.raft.voters, f.raft.copiedAt = c.servers, began.Add(c.copy)
+			f.raft.OnPropose = func(cluster.Command) { f.raft.Lead = c.afterCommit }
+			_, err := f.Propose(f.t.Context(), cluster.Command{SetOut: &cluster.SetOut{Node: "b"}})
+			assert.NoError(f.t, err, "command")
+			assert.Equal(f.t, c.want, time.Since(began).Truncate(copying), "wait")
 		})
 	}
 }

@@ -11,7 +11,7 @@ import (
 
 // cutOffParts is a node that the clients of db have not reached until some time.
 type cutOffParts struct {
-	*sceneParts
+	*fakeParts
 	until time.Time
 }
 
@@ -23,16 +23,16 @@ func (p cutOffParts) CutOff(service string) time.Time {
 }
 
 func TestTheGraceOfARoleBeginsAgainAfterTheLeaderWasCutOffG3O9(t *testing.T) {
-	inScene(t, "a second after the death", func(s *scene) {
+	withLeader(t, "a second after the death", func(f *leaderFixture) {
 		db := database()
 		db.Buckets, db.Grace = 1, 2*time.Second
-		s.history.State.Services["db"] = db
-		s.history.Die("a")
-		s.node = cutOffParts{&s.parts, time.Now().Add(time.Second)}
+		f.history.State.Services["db"] = db
+		f.history.Die("a")
+		f.node = cutOffParts{&f.parts, time.Now().Add(time.Second)}
 		for _, owner := range []string{"a", "a", "a", "b"} {
-			s.report("b", protocol.Role{Passes: 1})
-			s.commitRoles(s.t.Context(), time.Now())
-			assert.Equal(s.t, owner, s.history.State.Services["db"].Map.At(0).Owner, "owner")
+			f.report("b", protocol.Role{Passes: 1})
+			f.commitRoles(f.t.Context(), time.Now())
+			assert.Equal(f.t, owner, f.history.State.Services["db"].Map.At(0).Owner, "owner")
 			time.Sleep(time.Second)
 		}
 	})

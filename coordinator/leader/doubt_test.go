@@ -11,14 +11,14 @@ import (
 	"earshot/raftstore/cluster"
 )
 
-// doubtful is a store that never tells whether a death was applied.
-type doubtful struct{ *coordtest.Store }
+// uncertainStore is a store that never tells whether a death was applied.
+type uncertainStore struct{ *coordtest.Store }
 
-func (d *doubtful) Propose(ctx context.Context, c cluster.Command) (uint64, error) {
+func (s *uncertainStore) Propose(ctx context.Context, c cluster.Command) (uint64, error) {
 	if c.NodeDead != nil {
 		return 0, cluster.ErrOutcomeUnknown
 	}
-	return d.Store.Propose(ctx, c)
+	return s.Store.Propose(ctx, c)
 }
 
 // TestANodeStaysJudgedWhileItsDeathMayComeThrough is rule P4.
@@ -26,7 +26,7 @@ func TestANodeStaysJudgedWhileItsDeathMayComeThrough(t *testing.T) {
 	h := coordtest.NewHistory(t)
 	h.Join("a", 1)
 	h.Join("b", 1)
-	store := &doubtful{Store: coordtest.NewLeader(h)}
+	store := &uncertainStore{Store: coordtest.NewLeader(h)}
 	l := newLeader(t, 300*time.Millisecond, store)
 	start := time.Now()
 	l.term = coordtest.Term

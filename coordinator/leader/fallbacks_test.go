@@ -22,20 +22,20 @@ func TestTheOtherChecksTellFailingNodesApart(t *testing.T) {
 		"both are overloaded":       {a: protocol.FailedChecks{Count: 1, Uncertain: true}, b: protocol.FailedChecks{Count: 2, Uncertain: true}, isFallback: true},
 		"a is of an older release":  {b: protocol.FailedChecks{Count: 2}, isFallback: true},
 	} {
-		inScene(t, name, func(s *scene) {
+		withLeader(t, name, func(f *leaderFixture) {
 			for node, failed := range map[string]protocol.FailedChecks{"a": tt.a, "b": tt.b} {
-				r := s.request(node)
+				r := f.request(node)
 				r.NotReady, r.FallbackReady = map[string]string{"web": "it fails"}, map[string]bool{"web": true}
 				if failed.Count > 0 {
 					r.FailedChecks = map[string]protocol.FailedChecks{"web": failed}
 				}
-				assert.NoError(s.t, s.renew(r), "renewal")
+				assert.NoError(f.t, f.renew(r), "renewal")
 			}
 			for range 2 {
-				s.commitReports(s.t.Context(), time.Now())
+				f.commitReports(f.t.Context(), time.Now())
 			}
-			assert.True(s.t, s.raft.State().Nodes["a"].FallbackReady["web"], "a is a fallback")
-			assert.Equal(s.t, tt.isFallback, s.raft.State().Nodes["b"].FallbackReady["web"], "b is one")
+			assert.True(f.t, f.raft.State().Nodes["a"].FallbackReady["web"], "a is a fallback")
+			assert.Equal(f.t, tt.isFallback, f.raft.State().Nodes["b"].FallbackReady["web"], "b is one")
 		})
 	}
 }
@@ -45,17 +45,17 @@ func TestACommandEndsAProbationThatWouldRefuseIt(t *testing.T) {
 		"out":  {SetOut: &cluster.SetOut{Node: "a", Out: true}},
 		"move": {Pin: &cluster.Pin{Service: "web", Buckets: "0", Node: "b"}},
 	} {
-		inScene(t, name, func(s *scene) {
-			s.damping.Store(&plan.Damping{Probation: time.Hour})
-			failing := s.request("b")
+		withLeader(t, name, func(f *leaderFixture) {
+			f.damping.Store(&plan.Damping{Probation: time.Hour})
+			failing := f.request("b")
 			failing.NotReady = map[string]string{"web": "no carrier"}
-			assert.NoError(s.t, s.renew(failing), "renewal")
-			s.commitReports(s.t.Context(), time.Now())
-			assert.True(s.t, s.propose(s.t.Context(), c) != nil, "refused while b fails")
-			repaired := s.request("b")
+			assert.NoError(f.t, f.renew(failing), "renewal")
+			f.commitReports(f.t.Context(), time.Now())
+			assert.True(f.t, f.propose(f.t.Context(), c) != nil, "refused while b fails")
+			repaired := f.request("b")
 			repaired.Number++
-			assert.NoError(s.t, s.renew(repaired), "renewal")
-			assert.NoError(s.t, s.propose(s.t.Context(), c), "after the repair")
+			assert.NoError(f.t, f.renew(repaired), "renewal")
+			assert.NoError(f.t, f.propose(f.t.Context(), c), "after the repair")
 		})
 	}
 }

@@ -19,9 +19,9 @@ func TestANewLeaderAnswersAsSoonAsItMay(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				h := coordtest.NewHistory(t)
 				h.Join("a", 1)
-				e := &electorate{terms: map[string]uint64{"b:7440": coordtest.Term, "c:7440": coordtest.Term}}
-				e.History, e.Lead = h, cluster.Leadership{Term: coordtest.Term, Self: true}
-				l := newLeaderAmong(t, 300*time.Millisecond, e, e)
+				v := &fakeVoters{terms: map[string]uint64{"b:7440": coordtest.Term, "c:7440": coordtest.Term}}
+				v.History, v.Lead = h, cluster.Leadership{Term: coordtest.Term, Self: true}
+				l := newLeaderAmong(t, 300*time.Millisecond, v, v)
 				l.leases.begin(coordtest.Term, time.Now(), time.Time{})
 				time.AfterFunc(after, func() { l.leases.setReady(coordtest.Term) })
 				asked := time.Now()

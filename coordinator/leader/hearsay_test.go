@@ -28,9 +28,9 @@ func TestTheLastAnswerOfAMajorityCountsP6(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				e := &electorate{terms: map[string]uint64{"b:7440": coordtest.Term, "c:7440": coordtest.Term}, before: tc.before}
-				e.Lead = cluster.Leadership{Term: coordtest.Term}
-				q := e.quorum(t)
+				v := &fakeVoters{terms: map[string]uint64{"b:7440": coordtest.Term, "c:7440": coordtest.Term}, before: tc.before}
+				v.Lead = cluster.Leadership{Term: coordtest.Term}
+				q := v.quorum(t)
 				q.votersSince()
 				time.Sleep(10 * sec)
 				now := time.Now()
@@ -48,13 +48,13 @@ func TestTheLastAnswerOfAMajorityCountsP6(t *testing.T) {
 // today's in it.
 func TestNoAnswerFromBeforeTheVotersChangedCountsP6(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		e := &electorate{
+		v := &fakeVoters{
 			terms:  map[string]uint64{"b:7440": coordtest.Term, "c:7440": coordtest.Term},
 			before: map[string]time.Duration{"b:7440": time.Hour, "c:7440": time.Hour},
 		}
-		e.Lead = cluster.Leadership{Term: coordtest.Term}
-		q := e.quorum(t)
-		q.voter = lease.NewVoter("a", e, time.Now().Add(-time.Hour))
+		v.Lead = cluster.Leadership{Term: coordtest.Term}
+		q := v.quorum(t)
+		q.voter = lease.NewVoter("a", v, time.Now().Add(-time.Hour))
 		want := func(why string, want time.Duration) {
 			t.Helper()
 			now := time.Now()
@@ -66,10 +66,10 @@ func TestNoAnswerFromBeforeTheVotersChangedCountsP6(t *testing.T) {
 		q.votersSince()
 		time.Sleep(time.Minute)
 		want("since the start", time.Minute)
-		e.more = []cluster.Server{{ID: "id-e", Addr: "e:7440"}}
+		v.more = []cluster.Server{{ID: "id-e", Addr: "e:7440"}}
 		time.Sleep(time.Minute)
 		want("one has come that has no vote", 2*time.Minute)
-		e.more[0].Voter = true
+		v.more[0].Voter = true
 		q.votersSince()
 		time.Sleep(time.Minute)
 		want("it has got one", time.Minute)

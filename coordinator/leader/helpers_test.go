@@ -12,25 +12,25 @@ import (
 	"earshot/raftstore/cluster"
 )
 
-// otherParts are the parts of node a beside its leader. They do nothing.
-type otherParts struct{}
+// noopParts are the parts of node a beside its leader. They do nothing.
+type noopParts struct{}
 
-func (otherParts) FollowLeader(cluster.Leadership, bool, int) {}
+func (noopParts) FollowLeader(cluster.Leadership, bool, int) {}
 
-func (otherParts) Load() (protocol.LoadAnswer, error) { return protocol.LoadAnswer{}, nil }
+func (noopParts) Load() (protocol.LoadAnswer, error) { return protocol.LoadAnswer{}, nil }
 
-func (otherParts) Answers() bool { return true }
+func (noopParts) Answers() bool { return true }
 
-func (otherParts) MayBegin() bool { return true }
-func (otherParts) Alone() bool    { return false }
+func (noopParts) MayBegin() bool { return true }
+func (noopParts) Alone() bool    { return false }
 
-func (otherParts) Claimant() string { return "" }
+func (noopParts) Claimant() string { return "" }
 
-func (otherParts) Owed() *cluster.State { return nil }
+func (noopParts) Owed() *cluster.State { return nil }
 
-func (otherParts) CutRole(string) {}
+func (noopParts) CutRole(string) {}
 
-func (otherParts) CutOff(string) time.Time { return time.Time{} }
+func (noopParts) CutOff(string) time.Time { return time.Time{} }
 
 type testStore interface {
 	Store
@@ -46,7 +46,7 @@ func newLeaderAmong(t *testing.T, length time.Duration, store testStore, peers p
 	timing, err := protocol.NewTiming(length, 4*time.Millisecond, 10*time.Second)
 	require.NoError(t, err)
 	return New(Config{
-		Name: "a", Timing: timing, Store: store, Peers: peers, Node: otherParts{}, Voter: lease.NewVoter("a", store, time.Now()),
+		Name: "a", Timing: timing, Store: store, Peers: peers, Node: noopParts{}, Voter: lease.NewVoter("a", store, time.Now()),
 		Progress: protocol.NewProgressBoard(), Log: slog.New(slog.DiscardHandler),
 	})
 }

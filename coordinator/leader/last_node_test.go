@@ -46,50 +46,50 @@ func TestWhichLastNodesClaimCountsL6(t *testing.T) {
 }
 
 func TestNobodyGetsALeaseUntilTheLogHasTheClaimL6(t *testing.T) {
-	o := newOffice(t)
-	o.history.Must(cluster.Command{Join: &cluster.Join{Name: "w", ServerID: "w", Witness: true}})
-	l := &Leader{store: coordtest.NewStore(o.history), timing: o.table.timing}
+	f := newLeaseTableFixture(t)
+	f.history.Must(cluster.Command{Join: &cluster.Join{Name: "w", ServerID: "w", Witness: true}})
+	l := &Leader{store: coordtest.NewStore(f.history), timing: f.table.timing}
 	l.leases.timing = l.timing
-	o.of(l)
+	f.of(l)
 	expect := func(node string, want error) {
 		t.Helper()
-		r := protocol.Renewal{Node: node, ServerID: o.history.State.Nodes[node].ServerID, LastNode: node == "a", NoLease: node != "a"}
-		if err := l.checkLastNode(o.now, r); !errors.Is(err, want) {
+		r := protocol.Renewal{Node: node, ServerID: f.history.State.Nodes[node].ServerID, LastNode: node == "a", NoLease: node != "a"}
+		if err := l.checkLastNode(f.now, r); !errors.Is(err, want) {
 			t.Errorf("%s gets %v, want %v", node, err, want)
 		}
 	}
-	o.pass(1000)
-	_ = l.checkLastNode(o.now, protocol.Renewal{Node: "a", ServerID: "a forgotten disk", LastNode: true})
+	f.pass(1000)
+	_ = l.checkLastNode(f.now, protocol.Renewal{Node: "a", ServerID: "a forgotten disk", LastNode: true})
 	expect("b", nil)
 	expect("a", errClaims)
 	expect("b", errLastNodeServes)
 	expect("w", nil)
-	o.wantDead("all but the claimant", "b", "c", "w")
-	o.history.Die("b")
+	f.wantDead("all but the claimant", "b", "c", "w")
+	f.history.Die("b")
 	expect("a", errClaims)
-	o.history.Die("c")
+	f.history.Die("c")
 	expect("a", nil)
 	expect("b", errLastNodeServes)
 }
 
 func TestALastNodeGetsAGrantBesideANodeThatServesL6L7(t *testing.T) {
-	inScene(t, "b claims", func(s *scene) {
-		r := s.request("b")
+	withLeader(t, "b claims", func(f *leaderFixture) {
+		r := f.request("b")
 		r.Claims, r.LastNode = true, true
-		assert.ErrorIs(s.t, s.renew(r), errClaims, "alone")
-		assert.Equal(s.t, "b", s.claimant(), "claimant")
-		assert.NoError(s.t, s.renew(s.request("a")), "a serves")
-		assert.NoError(s.t, s.renew(r), "beside it")
+		assert.ErrorIs(f.t, f.renew(r), errClaims, "alone")
+		assert.Equal(f.t, "b", f.claimant(), "claimant")
+		assert.NoError(f.t, f.renew(f.request("a")), "a serves")
+		assert.NoError(f.t, f.renew(r), "beside it")
 	})
 }
 
 func TestANodeThatListensForClaimsMayLeaveItsGrantsUnusedL5(t *testing.T) {
-	inScene(t, "b joins", func(s *scene) {
-		r := s.request("b")
+	withLeader(t, "b joins", func(f *leaderFixture) {
+		r := f.request("b")
 		r.NoLease, r.HoldsBack = true, true
 		for range 6 {
-			assert.NoError(s.t, s.renew(r), "grant")
-			time.Sleep(sceneLease / 2)
+			assert.NoError(f.t, f.renew(r), "grant")
+			time.Sleep(fixtureLease / 2)
 		}
 	})
 }
@@ -107,8 +107,8 @@ func TestARivalIsSparedUntilItCouldHaveReturnedL6(t *testing.T) {
 
 // The claim is committed as the death of b, which has rebooted during a restart.
 func TestAClaimDoesNotWaitForARestartLeaseThatIsOverL6V4(t *testing.T) {
-	const restart = 20 * sceneLease
-	const settled = 2 * sceneLease // the wait for a former leader's grants is over
+	const restart = 20 * fixtureLease
+	const settled = 2 * fixtureLease // the wait for a former leader's grants is over
 	for name, c := range map[string]struct {
 		change func(*protocol.Renewal)
 		over   bool
@@ -118,43 +118,43 @@ func TestAClaimDoesNotWaitForARestartLeaseThatIsOverL6V4(t *testing.T) {
 		"the same process asks":    {func(r *protocol.Renewal) { r.Process = 1 }, false},
 		"an earlier life asks":     {func(r *protocol.Renewal) { r.KnownRestarts = []int64{7} }, false},
 	} {
-		inScene(t, name, func(s *scene) {
-			s.history.Must(cluster.Command{RestartLease: &cluster.RestartLease{Node: "b", For: restart, Process: 1}})
+		withLeader(t, name, func(f *leaderFixture) {
+			f.history.Must(cluster.Command{RestartLease: &cluster.RestartLease{Node: "b", For: restart, Process: 1}})
 			time.Sleep(settled)
-			claim := s.request("a")
+			claim := f.request("a")
 			claim.Claims, claim.LastNode = true, true
-			assert.ErrorIs(s.t, s.renew(claim), errClaims, "the claimant")
-			r := s.request("b")
+			assert.ErrorIs(f.t, f.renew(claim), errClaims, "the claimant")
+			r := f.request("b")
 			r.NoLease, r.Process, r.KnownRestarts = true, 2, []int64{1}
 			c.change(&r)
-			assert.ErrorIs(s.t, s.renew(r), errLastNodeServes, "the other node")
+			assert.ErrorIs(f.t, f.renew(r), errLastNodeServes, "the other node")
 			if c.over {
-				s.wantDeathAfter(sceneWait)
+				f.wantDeathAfter(fixtureWait)
 				return
 			}
 			time.Sleep(restart - settled)
-			assert.False(s.t, s.declaresB(), "dead during its restart lease")
+			assert.False(f.t, f.declaresB(), "dead during its restart lease")
 		})
 	}
 }
 
 func TestRefusedRequestsDoNotDelayTheDeathThatAClaimNeedsL6(t *testing.T) {
-	inScene(t, "b asks again", func(s *scene) {
-		r := s.request("b")
+	withLeader(t, "b asks again", func(f *leaderFixture) {
+		r := f.request("b")
 		r.NoLease = true
-		assert.NoError(s.t, s.renew(r), "before the claim")
-		time.Sleep(sceneLease / 2)
-		claim := s.request("a")
+		assert.NoError(f.t, f.renew(r), "before the claim")
+		time.Sleep(fixtureLease / 2)
+		claim := f.request("a")
 		claim.Claims, claim.LastNode = true, true
-		assert.ErrorIs(s.t, s.renew(claim), errClaims, "the claimant")
-		assert.ErrorIs(s.t, s.renew(r), errLastNodeServes, "during the claim")
-		s.wantDeathAfter(sceneWait - sceneLease/2)
+		assert.ErrorIs(f.t, f.renew(claim), errClaims, "the claimant")
+		assert.ErrorIs(f.t, f.renew(r), errLastNodeServes, "during the claim")
+		f.wantDeathAfter(fixtureWait - fixtureLease/2)
 	})
 }
 
 func TestANodeThatHasNeverLedNotesNoRestartL6V4(t *testing.T) {
 	h := coordtest.ShorterLease(t)
-	l := &Leader{store: coordtest.NewStore(h), timing: protocol.Timing{Lease: sceneLease}}
+	l := &Leader{store: coordtest.NewStore(h), timing: protocol.Timing{Lease: fixtureLease}}
 	now := time.Now()
 	_ = l.checkLastNode(now, protocol.Renewal{Node: "a", ServerID: "id-a", LastNode: true})
 	err := l.checkLastNode(now, protocol.Renewal{Node: "b", ServerID: "id-b", NoLease: true, Process: 2})
@@ -164,22 +164,22 @@ func TestANodeThatHasNeverLedNotesNoRestartL6V4(t *testing.T) {
 }
 
 func TestRivalsThatRunKeepTheServicesBesideALastNodesClaimL6(t *testing.T) {
-	inScene(t, "b and c ask, and d is silent", func(s *scene) {
-		s.history.Join("c", 1)
-		s.history.Join("d", 1)
-		s.history.Define("db", 4)
-		s.history.Change("web", func(d *cluster.Definition) { d.QuorumLoss = cluster.QuorumLossLastNode })
-		s.history.Replan()
+	withLeader(t, "b and c ask, and d is silent", func(f *leaderFixture) {
+		f.history.Join("c", 1)
+		f.history.Join("d", 1)
+		f.history.Define("db", 4)
+		f.history.Change("web", func(d *cluster.Definition) { d.QuorumLoss = cluster.QuorumLossLastNode })
+		f.history.Replan()
 		for range 6 {
 			for _, node := range []string{"a", "b", "c"} {
-				r := s.request(node)
+				r := f.request(node)
 				r.Claims, r.LastNode, r.NoLease = node == "a", node == "a", node != "a"
-				_ = s.renew(r) // refused until the log has the claim
+				_ = f.renew(r) // refused until the log has the claim
 			}
-			time.Sleep(sceneLease / 2)
-			s.enterClaim(s.t.Context())
+			time.Sleep(fixtureLease / 2)
+			f.enterClaim(f.t.Context())
 		}
-		assert.Equal(s.t, "map[a:4]", fmt.Sprint(s.history.Counts("web")), "web")
-		assert.Equal(s.t, "map[a:2 b:1 c:1]", fmt.Sprint(s.history.Counts("db")), "db")
+		assert.Equal(f.t, "map[a:4]", fmt.Sprint(f.history.Counts("web")), "web")
+		assert.Equal(f.t, "map[a:2 b:1 c:1]", fmt.Sprint(f.history.Counts("db")), "db")
 	})
 }

@@ -77,16 +77,16 @@ func TestAForgottenNodesBucketsWithoutAnHeirWaitForTheNextPlan(t *testing.T) {
 	}
 }
 
-// ballotStore records what is done to the votes.
-type ballotStore struct {
+// voteRecordingStore records what is done to the votes.
+type voteRecordingStore struct {
 	*coordtest.Store
 	servers []cluster.Server
 	did     []string
 }
 
-func (s *ballotStore) Servers() []cluster.Server { return s.servers }
+func (s *voteRecordingStore) Servers() []cluster.Server { return s.servers }
 
-func (s *ballotStore) Vote(_ context.Context, server cluster.Server, vote bool) error {
+func (s *voteRecordingStore) Vote(_ context.Context, server cluster.Server, vote bool) error {
 	for i := range s.servers {
 		if s.servers[i].ID == server.ID {
 			s.servers[i].Voter = vote
@@ -96,7 +96,7 @@ func (s *ballotStore) Vote(_ context.Context, server cluster.Server, vote bool) 
 	return nil
 }
 
-func (s *ballotStore) Expel(_ context.Context, id string) error {
+func (s *voteRecordingStore) Expel(_ context.Context, id string) error {
 	s.did = append(s.did, "remove "+id)
 	return nil
 }
@@ -104,7 +104,7 @@ func (s *ballotStore) Expel(_ context.Context, id string) error {
 // A vote moves after a minute, whoever led meanwhile.
 func TestRegistrarWaitsBeforeItMovesAVote(t *testing.T) {
 	h := coordtest.NewHistory(t)
-	store := &ballotStore{Store: coordtest.NewLeader(h)}
+	store := &voteRecordingStore{Store: coordtest.NewLeader(h)}
 	for _, name := range []string{"a", "b", "c", "d", "e", "f"} {
 		h.Join(name, 1)
 		store.servers = append(store.servers, cluster.Server{ID: "id-" + name, Voter: name != "f"})

@@ -48,19 +48,19 @@ func TestDampingCountsForTheRunningRound(t *testing.T) {
 // The nodes bring a full plan into their kernels before the next one.
 func TestFullPlansWaitForTheNodes(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r := newLeading(t)
-		r.Formed()
-		r.Define("large", hashmode.MaxBuckets)
+		f := newProposeFixture(t)
+		f.Formed()
+		f.Define("large", hashmode.MaxBuckets)
 		plans := func() bool {
-			before := r.State.Epoch
-			r.planMoves(t.Context(), time.Now())
-			return r.State.Epoch != before
+			before := f.State.Epoch
+			f.planMoves(t.Context(), time.Now())
+			return f.State.Epoch != before
 		}
 		installs := func() {
-			applied := protocol.Progress{Applied: r.State.Index, Released: r.State.Index}
-			r.progress.Learn(protocol.ProgressOfAll{"a": applied})
+			applied := protocol.Progress{Applied: f.State.Index, Released: f.State.Index}
+			f.progress.Learn(protocol.ProgressOfAll{"a": applied})
 			renewal := protocol.Renewal{Node: "a", ServerID: "id-a", Process: 1, Progress: applied}
-			_, err := r.leases.grant(time.Now(), time.Now(), coordtest.Term, r.store, renewal)
+			_, err := f.leases.grant(time.Now(), time.Now(), coordtest.Term, f.store, renewal)
 			require.NoError(t, err)
 		}
 		installs()
@@ -71,7 +71,7 @@ func TestFullPlansWaitForTheNodes(t *testing.T) {
 		if !plans() || plans() {
 			t.Fatal("the third plan did not wait for the second alone")
 		}
-		time.Sleep(2 * r.timing.Lease)
+		time.Sleep(2 * f.timing.Lease)
 		if !plans() {
 			t.Fatal("a node that does not follow holds all moves up")
 		}
@@ -81,34 +81,34 @@ func TestFullPlansWaitForTheNodes(t *testing.T) {
 // The founders of a cluster join one after another. They get their first buckets together.
 func TestTheFirstDealWaitsForTheFounders(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r := newLeading(t)
+		f := newProposeFixture(t)
 		step := func() (dealt bool) {
 			now := time.Now()
-			r.endFormation(t.Context(), now, r.store.State())
-			r.planMoves(t.Context(), now)
-			return r.store.State().Services["web"].Map.At(0).Owner != ""
+			f.endFormation(t.Context(), now, f.store.State())
+			f.planMoves(t.Context(), now)
+			return f.store.State().Services["web"].Map.At(0).Owner != ""
 		}
 		if step() {
 			t.Fatal("the first node took all buckets")
 		}
 		time.Sleep(founderPause / 2)
-		r.join(t, "b")
+		f.join(t, "b")
 		if time.Sleep(founderPause / 2); step() {
 			t.Fatal("another one may be about to join")
 		}
 		if time.Sleep(founderPause); !step() {
 			t.Fatal("no bucket has an owner")
 		}
-		r.join(t, "c")
-		if step(); r.formation.awaitsFounders(time.Now(), r.store.State()) {
+		f.join(t, "c")
+		if step(); f.formation.awaitsFounders(time.Now(), f.store.State()) {
 			t.Error("moves wait for a later one, too")
 		}
 	})
 }
 
 // join adds a node of weight 1.
-func (r *leading) join(t *testing.T, name string) {
+func (f *proposeFixture) join(t *testing.T, name string) {
 	join := cluster.Join{Name: name, ServerID: "id-" + name, Listen: name + ":7440", Weight: 1}
-	_, err := r.store.Propose(t.Context(), cluster.Command{Join: &join})
+	_, err := f.store.Propose(t.Context(), cluster.Command{Join: &join})
 	require.NoError(t, err)
 }

@@ -13,40 +13,40 @@ import (
 // Of many nodes that fall ill at once each has its turn, one at a time; none
 // has two before all have had one.
 func TestEveryNodeHasItsTurn(t *testing.T) {
-	o := newOffice(t)
+	f := newLeaseTableFixture(t)
 	sick := func(reason string) {
 		for _, n := range []string{"a", "b", "c"} {
-			r := o.renewal(n)
+			r := f.renewal(n)
 			r.NotReady = map[string]string{"web": reason}
-			require.NoError(t, o.ask(r))
+			require.NoError(t, f.ask(r))
 		}
 	}
 	sick("first")
 	seen := map[string]int{}
 	for range 5 {
-		if f, found := o.table.changedReadiness(o.now, o.history.State, plan.Damping{}); found {
-			seen[f.Node]++ // whether it is committed is another matter
+		if change, found := f.table.changedReadiness(f.now, f.history.State, plan.Damping{}); found {
+			seen[change.Node]++ // whether it is committed is another matter
 		}
 	}
 	if len(seen) != 3 || seen["a"] != 1 || seen["b"] != 1 || seen["c"] != 1 {
 		t.Errorf("turns in one moment: %v", seen)
 	}
-	o.pass(50)
+	f.pass(50)
 	sick("second")
-	if f, found := o.table.changedReadiness(o.now, o.history.State, plan.Damping{}); found {
-		t.Errorf("%s again within the lease", f.Node)
+	if change, found := f.table.changedReadiness(f.now, f.history.State, plan.Damping{}); found {
+		t.Errorf("%s again within the lease", change.Node)
 	}
-	o.pass(51)
+	f.pass(51)
 	sick("third")
-	if f, found := o.table.changedReadiness(o.now, o.history.State, plan.Damping{}); !found || f.NotReady["web"] != "third" {
-		t.Errorf("after a lease: %+v, %v", f, found)
+	if change, found := f.table.changedReadiness(f.now, f.history.State, plan.Damping{}); !found || change.NotReady["web"] != "third" {
+		t.Errorf("after a lease: %+v, %v", change, found)
 	}
 	clear(seen)
 	for i := range 6 { // a leader that has time for one only
-		o.pass(101)
+		f.pass(101)
 		sick(fmt.Sprint(i))
-		f, _ := o.table.changedReadiness(o.now, o.history.State, plan.Damping{})
-		seen[f.Node]++
+		change, _ := f.table.changedReadiness(f.now, f.history.State, plan.Damping{})
+		seen[change.Node]++
 	}
 	if seen["a"] != 2 || seen["b"] != 2 || seen["c"] != 2 {
 		t.Errorf("six turns, one in a lease: %v", seen)
@@ -56,23 +56,23 @@ func TestEveryNodeHasItsTurn(t *testing.T) {
 // A renewal that was overtaken by a newer one says nothing of the node's
 // fitness any more; one of a later process does.
 func TestAnOvertakenRenewalIsOld(t *testing.T) {
-	o := newOffice(t)
+	f := newLeaseTableFixture(t)
 	say := func(process int64, number uint64, why string) {
 		t.Helper()
-		r := o.renewal("a")
+		r := f.renewal("a")
 		r.Process, r.Number = process, number
 		if why != "" {
 			r.NotReady = map[string]string{"web": why}
 		}
-		require.NoError(t, o.ask(r))
+		require.NoError(t, f.ask(r))
 	}
 	say(1, 7, "ill")
 	say(1, 6, "")
-	if got := o.table.nodes["a"].notReady["web"]; got != "ill" {
+	if got := f.table.nodes["a"].notReady["web"]; got != "ill" {
 		t.Errorf("after an older renewal: %q", got)
 	}
 	say(2, 1, "")
-	if got := o.table.nodes["a"].notReady["web"]; got != "" {
+	if got := f.table.nodes["a"].notReady["web"]; got != "" {
 		t.Errorf("after one of a later process: %q", got)
 	}
 }
@@ -81,27 +81,27 @@ func TestAnOvertakenRenewalIsOld(t *testing.T) {
 // Until it has a lease of its own it is not believed to be well: where all are ill,
 // it would be given everything.
 func TestAStartingNodeHasNotRecovered(t *testing.T) {
-	o := newOffice(t)
+	f := newLeaseTableFixture(t)
 	for _, n := range []string{"a", "b", "c"} {
-		o.history.Must(cluster.Command{SetReadiness: &cluster.SetReadiness{Node: n, NotReady: map[string]string{"web": "refused"}}})
+		f.history.Must(cluster.Command{SetReadiness: &cluster.SetReadiness{Node: n, NotReady: map[string]string{"web": "refused"}}})
 	}
-	o.pass(200)
+	f.pass(200)
 	tell := func(node string, starts bool) {
-		r := o.renewal(node)
+		r := f.renewal(node)
 		r.NoLease = starts
 		if !starts && node != "c" {
 			r.NotReady = map[string]string{"web": "refused"}
 		}
-		require.NoError(t, o.ask(r))
+		require.NoError(t, f.ask(r))
 	}
 	tell("a", false)
 	tell("b", false)
 	tell("c", true)
-	if f, found := o.table.changedReadiness(o.now, o.history.State, plan.Damping{}); found {
-		t.Errorf("entered before c has a lease: %+v", f)
+	if change, found := f.table.changedReadiness(f.now, f.history.State, plan.Damping{}); found {
+		t.Errorf("entered before c has a lease: %+v", change)
 	}
 	tell("c", false)
-	if f, found := o.table.changedReadiness(o.now, o.history.State, plan.Damping{}); !found || f.Node != "c" || len(f.NotReady) > 0 {
-		t.Errorf("entered when c is well: %+v, %v", f, found)
+	if change, found := f.table.changedReadiness(f.now, f.history.State, plan.Damping{}); !found || change.Node != "c" || len(change.NotReady) > 0 {
+		t.Errorf("entered when c is well: %+v, %v", change, found)
 	}
 }

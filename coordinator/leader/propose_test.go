@@ -53,37 +53,37 @@ func TestAMoveByHandWaitsForNobodyThatRestarts(t *testing.T) {
 	assert.NoError(t, checkMove(h.State, cluster.Pin{Service: "web", Buckets: "3", Node: "c"}), "when a is back")
 }
 
-// leading is node a, which leads and knows its log. The cluster has the service web.
-type leading struct {
+// proposeFixture is node a, which leads and knows its log. The cluster has the service web.
+type proposeFixture struct {
 	*Leader
 	*coordtest.History
 }
 
-func newLeading(t *testing.T) *leading {
+func newProposeFixture(t *testing.T) *proposeFixture {
 	h := coordtest.NewHistory(t)
 	h.Join("a", 1)
 	h.Define("web", 4)
 	l := newLeader(t, 300*time.Millisecond, coordtest.NewLeader(h))
 	l.leases.begin(coordtest.Term, time.Now(), time.Time{})
 	l.leases.setReady(coordtest.Term)
-	return &leading{l, h}
+	return &proposeFixture{l, h}
 }
 
 // A service that comes to an address with a restart of the agents takes the
 // packets of ports that nobody named from the one that answered them: with a
 // handoff, as by `earshot apply`.
 func TestANewServiceBesideAnotherIsHandedItsPackets(t *testing.T) {
-	r := newLeading(t)
-	r.Pin("0-3", "a")
+	f := newProposeFixture(t)
+	f.Pin("0-3", "a")
 	far := coordtest.Definition("elsewhere", 2)
 	far.Address, far.MAC = netip.MustParsePrefix("192.0.2.77/24"), "01:00:5e:00:02:4d"
 	for _, d := range []cluster.Definition{coordtest.Definition("mail", 2), far} {
-		require.NoError(t, r.propose(t.Context(), cluster.Command{Define: &cluster.Define{Definition: d, Seed: 7}}))
+		require.NoError(t, f.propose(t.Context(), cluster.Command{Define: &cluster.Define{Definition: d, Seed: 7}}))
 	}
-	if from := r.State.Services["mail"].Map.At(1).FormerOwners; !slices.Equal(from, []string{"a"}) {
+	if from := f.State.Services["mail"].Map.At(1).FormerOwners; !slices.Equal(from, []string{"a"}) {
 		t.Errorf("mail's bucket 1 comes from %q, want a, which has answered there as web", from)
 	}
-	if from := r.State.Services["elsewhere"].Map.At(1).FormerOwners; from != nil {
+	if from := f.State.Services["elsewhere"].Map.At(1).FormerOwners; from != nil {
 		t.Errorf("a bucket of another address comes from %q", from)
 	}
 }
@@ -92,27 +92,27 @@ func TestANewServiceBesideAnotherIsHandedItsPackets(t *testing.T) {
 // to have taken in the removal: one that has not answers still.
 func TestAServiceComesBackWhenAllKnowThatItWent(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r := newLeading(t)
-		r.Join("b", 1)
-		web := r.State.Services["web"].Definition
+		f := newProposeFixture(t)
+		f.Join("b", 1)
+		web := f.State.Services["web"].Definition
 		remove := cluster.ChangeServices{Changes: []cluster.ServiceChange{{Service: "web", Was: &web}}}
 		add := cluster.ChangeServices{Changes: []cluster.ServiceChange{{Service: "web", Definition: &web, Seed: 9}}}
-		require.NoError(t, r.propose(t.Context(), cluster.Command{ChangeServices: &remove}))
-		removed := r.State.Index
-		r.progress.Learn(protocol.ProgressOfAll{"a": {Applied: removed}, "b": {Applied: removed - 1}})
-		if err := r.propose(t.Context(), cluster.Command{ChangeServices: &add}); !errors.Is(err, protocol.ErrMayStillAnswer) {
+		require.NoError(t, f.propose(t.Context(), cluster.Command{ChangeServices: &remove}))
+		removed := f.State.Index
+		f.progress.Learn(protocol.ProgressOfAll{"a": {Applied: removed}, "b": {Applied: removed - 1}})
+		if err := f.propose(t.Context(), cluster.Command{ChangeServices: &add}); !errors.Is(err, protocol.ErrMayStillAnswer) {
 			t.Fatalf("error %v while b does not know that it went", err)
 		}
-		time.AfterFunc(r.timing.Lease, func() { r.progress.Learn(protocol.ProgressOfAll{"b": {Applied: removed}}) })
-		assert.NoError(t, r.propose(t.Context(), cluster.Command{ChangeServices: &add}), "when b knows")
-		r.Join("c", 1) // nothing is known of it, and nothing comes back
-		assert.NoError(t, r.propose(t.Context(), cluster.Command{Define: &cluster.Define{Definition: coordtest.Definition("mail", 2), Seed: 7}}))
+		time.AfterFunc(f.timing.Lease, func() { f.progress.Learn(protocol.ProgressOfAll{"b": {Applied: removed}}) })
+		assert.NoError(t, f.propose(t.Context(), cluster.Command{ChangeServices: &add}), "when b knows")
+		f.Join("c", 1) // nothing is known of it, and nothing comes back
+		assert.NoError(t, f.propose(t.Context(), cluster.Command{Define: &cluster.Define{Definition: coordtest.Definition("mail", 2), Seed: 7}}))
 	})
 }
 
 // All nodes of a new cluster propose the services of their configs. One entry is enough.
 func TestNewServicesAreCommittedOnce(t *testing.T) {
-	r := newLeading(t)
+	f := newProposeFixture(t)
 	far := coordtest.Definition("elsewhere", 2)
 	far.Address, far.MAC = netip.MustParsePrefix("192.0.2.77/24"), "01:00:5e:00:02:4d"
 	var index uint64
@@ -123,8 +123,8 @@ func TestNewServicesAreCommittedOnce(t *testing.T) {
 			d.Name = name
 			fresh.Changes = append(fresh.Changes, cluster.ServiceChange{Service: name, Definition: &d, Seed: 7})
 		}
-		require.NoError(t, r.propose(t.Context(), cluster.Command{ChangeServices: fresh}), "%v", names)
-		if now := r.store.State(); i == 0 {
+		require.NoError(t, f.propose(t.Context(), cluster.Command{ChangeServices: fresh}), "%v", names)
+		if now := f.store.State(); i == 0 {
 			index = now.Index
 		} else if now.Index != index || len(now.Services) != 2 {
 			t.Errorf("entry %d after %d for services that are there", now.Index, index)

@@ -15,9 +15,9 @@ import (
 	"earshot/raftstore/cluster"
 )
 
-// electorate is a store and its peers with three voters, of which this node,
+// fakeVoters is a store and its peers with three voters, of which this node,
 // a, is one. The test says what the others answer.
-type electorate struct {
+type fakeVoters struct {
 	coordtest.Store
 	mu    sync.Mutex
 	terms map[string]uint64 // of each voter that can be reached
@@ -28,21 +28,21 @@ type electorate struct {
 	probes int
 }
 
-func (e *electorate) Servers() []cluster.Server {
+func (v *fakeVoters) Servers() []cluster.Server {
 	return append([]cluster.Server{
 		{ID: "id-a", Addr: "a:7440", Voter: true}, {ID: "id-b", Addr: "b:7440", Voter: true},
 		{ID: "id-c", Addr: "c:7440", Voter: true}, {ID: "id-d", Addr: "d:7440"},
-	}, e.more...)
+	}, v.more...)
 }
 
-func (e *electorate) Call(ctx context.Context, addr, _ string, request, answer any) error {
+func (v *fakeVoters) Call(ctx context.Context, addr, _ string, request, answer any) error {
 	p := request.(protocol.Probe)
-	e.mu.Lock()
-	e.probes++
-	term, reached := e.terms[addr]
-	before, says := e.before[addr]
-	delay := e.delay
-	e.mu.Unlock()
+	v.mu.Lock()
+	v.probes++
+	term, reached := v.terms[addr]
+	before, says := v.before[addr]
+	delay := v.delay
+	v.mu.Unlock()
 	select {
 	case <-time.After(delay):
 	case <-ctx.Done():
@@ -59,11 +59,11 @@ func (e *electorate) Call(ctx context.Context, addr, _ string, request, answer a
 	return nil
 }
 
-func (e *electorate) quorum(t *testing.T) *quorum {
-	if e.History == nil {
-		e.History = coordtest.NewHistory(t)
+func (v *fakeVoters) quorum(t *testing.T) *quorum {
+	if v.History == nil {
+		v.History = coordtest.NewHistory(t)
 	}
-	return &newLeaderAmong(t, 300*time.Millisecond, e, e).quorum
+	return &newLeaderAmong(t, 300*time.Millisecond, v, v).quorum
 }
 
 func TestLeaderIsConfirmedByAMajorityOfVotersAlone(t *testing.T) {
@@ -79,8 +79,8 @@ func TestLeaderIsConfirmedByAMajorityOfVotersAlone(t *testing.T) {
 		"another leader was elected": {map[string]uint64{"b:7440": coordtest.Term + 1, "c:7440": coordtest.Term + 1}, errNoQuorum},
 	} {
 		synctest.Test(t, func(t *testing.T) {
-			e := &electorate{terms: tc.terms}
-			if err := e.quorum(t).confirm(t.Context(), coordtest.Term); !errors.Is(err, tc.want) {
+			v := &fakeVoters{terms: tc.terms}
+			if err := v.quorum(t).confirm(t.Context(), coordtest.Term); !errors.Is(err, tc.want) {
 				t.Errorf("%s: %v, want %v", name, err, tc.want)
 			}
 		})
@@ -91,14 +91,14 @@ func TestLeaderIsConfirmedByAMajorityOfVotersAlone(t *testing.T) {
 // came in, and elected another leader since.
 func TestAnswersUnderWayDoNotConfirmP2(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		e := &electorate{terms: map[string]uint64{"b:7440": coordtest.Term, "c:7440": coordtest.Term}, delay: 50 * time.Millisecond}
-		q := e.quorum(t)
+		v := &fakeVoters{terms: map[string]uint64{"b:7440": coordtest.Term, "c:7440": coordtest.Term}, delay: 50 * time.Millisecond}
+		q := v.quorum(t)
 		first := make(chan error, 1)
 		go func() { first <- q.confirm(t.Context(), coordtest.Term) }()
 		time.Sleep(20 * time.Millisecond) // the first round is asked, its answers are under way
-		e.mu.Lock()
-		e.terms = map[string]uint64{"b:7440": coordtest.Term + 1, "c:7440": coordtest.Term + 1}
-		e.mu.Unlock()
+		v.mu.Lock()
+		v.terms = map[string]uint64{"b:7440": coordtest.Term + 1, "c:7440": coordtest.Term + 1}
+		v.mu.Unlock()
 		if err := q.confirm(t.Context(), coordtest.Term); !errors.Is(err, errNoQuorum) {
 			t.Fatalf("a request after the election: %v", err)
 		}
@@ -108,8 +108,8 @@ func TestAnswersUnderWayDoNotConfirmP2(t *testing.T) {
 
 func TestRequestsThatWaitShareAProbe(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		e := &electorate{terms: map[string]uint64{"b:7440": coordtest.Term, "c:7440": coordtest.Term}}
-		q := e.quorum(t)
+		v := &fakeVoters{terms: map[string]uint64{"b:7440": coordtest.Term, "c:7440": coordtest.Term}}
+		q := v.quorum(t)
 		var asking sync.WaitGroup
 		for range 100 {
 			asking.Go(func() {
@@ -118,8 +118,8 @@ func TestRequestsThatWaitShareAProbe(t *testing.T) {
 		}
 		asking.Wait()
 		synctest.Wait() // one answer makes the majority: the other may come later
-		if e.probes != 2 {
-			t.Fatalf("%d probes for requests that came at once", e.probes)
+		if v.probes != 2 {
+			t.Fatalf("%d probes for requests that came at once", v.probes)
 		}
 	})
 }

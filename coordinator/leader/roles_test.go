@@ -32,55 +32,55 @@ func TestASecondPrimaryIsBarredAfterTwoChecksOfTheFirstO8(t *testing.T) {
 		"barred, and a replica of none": {ownerPasses: []uint64{0, 0, 0, 0}, other: replica, barred: b},
 		"barred, and a replica":         {ownerPasses: []uint64{5, 5, 6, 7}, other: replica, barred: b, clear: b},
 	} {
-		inScene(t, name, func(s *scene) {
+		withLeader(t, name, func(f *leaderFixture) {
 			var bar, cleared []string
-			s.roles.nodeRoles = map[nodeRoleKey]nodeRole{}
+			f.roles.nodeRoles = map[nodeRoleKey]nodeRole{}
 			for _, passes := range c.ownerPasses {
-				s.report("a", protocol.Role{Passes: passes})
-				s.report("b", c.other)
-				command := s.decideBars(time.Now(), s.history.State, database(c.barred...), s.roles.nodeRoles)
+				f.report("a", protocol.Role{Passes: passes})
+				f.report("b", c.other)
+				command := f.decideBars(time.Now(), f.history.State, database(c.barred...), f.roles.nodeRoles)
 				bar = append(bar, command.Bar...)
 				cleared = append(cleared, command.Clear...)
-				time.Sleep(sceneLease / 2)
+				time.Sleep(fixtureLease / 2)
 			}
 			if !slices.Equal(bar, c.bar) || !slices.Equal(cleared, c.clear) {
-				s.t.Errorf("bars %v and clears %v, want %v and %v", bar, cleared, c.bar, c.clear)
+				f.t.Errorf("bars %v and clears %v, want %v and %v", bar, cleared, c.bar, c.clear)
 			}
 		})
 	}
 }
 
 // report has a node renew its lease with its part in db.
-func (s *scene) report(node string, part protocol.Role) {
-	r := s.request(node)
+func (f *leaderFixture) report(node string, part protocol.Role) {
+	r := f.request(node)
 	r.Roles = map[string]protocol.Role{"db": part}
-	assert.NoError(s.t, s.renew(r), "grant")
+	assert.NoError(f.t, f.renew(r), "grant")
 }
 
 func TestTheLeaderCommitsBarsAndTheEndOfAGraceO8O9(t *testing.T) {
-	inScene(t, "a second primary", func(s *scene) {
-		s.history.State.Services["db"] = database()
+	withLeader(t, "a second primary", func(f *leaderFixture) {
+		f.history.State.Services["db"] = database()
 		for passes := range uint64(5) {
-			s.report("a", protocol.Role{Passes: passes})
-			s.report("b", protocol.Role{Passes: passes})
-			s.commitRoles(s.t.Context(), time.Now())
-			time.Sleep(sceneLease / 2)
+			f.report("a", protocol.Role{Passes: passes})
+			f.report("b", protocol.Role{Passes: passes})
+			f.commitRoles(f.t.Context(), time.Now())
+			time.Sleep(fixtureLease / 2)
 		}
-		assert.True(s.t, slices.Contains(s.history.State.Services["db"].Barred, "b"), "barred")
-		time.Sleep(sceneLease)
-		assert.Equal(s.t, protocol.Role{}, s.leases.rolesIn(time.Now(), "db")["b"], "a silent node")
+		assert.True(f.t, slices.Contains(f.history.State.Services["db"].Barred, "b"), "barred")
+		time.Sleep(fixtureLease)
+		assert.Equal(f.t, protocol.Role{}, f.leases.rolesIn(time.Now(), "db")["b"], "a silent node")
 	})
-	inScene(t, "a dead owner", func(s *scene) {
+	withLeader(t, "a dead owner", func(f *leaderFixture) {
 		db := database()
 		db.Buckets, db.Grace = 1, 2*time.Second
-		s.history.State.Services["db"] = db
-		s.history.Die("a")
+		f.history.State.Services["db"] = db
+		f.history.Die("a")
 		for _, owner := range []string{"a", "a", "b"} {
-			s.report("b", protocol.Role{Passes: 1})
-			s.commitRoles(s.t.Context(), time.Now())
-			assert.Equal(s.t, owner, s.history.State.Services["db"].Map.At(0).Owner, "owner")
-			_, permitted := s.roles.permitted([]cluster.Move{{Service: "db", To: "b"}})
-			assert.Equal(s.t, owner == "b", permitted, "a plan may move the role")
+			f.report("b", protocol.Role{Passes: 1})
+			f.commitRoles(f.t.Context(), time.Now())
+			assert.Equal(f.t, owner, f.history.State.Services["db"].Map.At(0).Owner, "owner")
+			_, permitted := f.roles.permitted([]cluster.Move{{Service: "db", To: "b"}})
+			assert.Equal(f.t, owner == "b", permitted, "a plan may move the role")
 			time.Sleep(time.Second)
 		}
 	})
@@ -88,49 +88,49 @@ func TestTheLeaderCommitsBarsAndTheEndOfAGraceO8O9(t *testing.T) {
 
 // A node with a longer lease reports less often. It must not drop out of the rivals in between.
 func TestAReportOfARoleLastsForTheNodesOwnLeaseO8(t *testing.T) {
-	inScene(t, "a longer lease", func(s *scene) {
-		r := s.request("b")
-		r.Lease = 10 * sceneLease
+	withLeader(t, "a longer lease", func(f *leaderFixture) {
+		r := f.request("b")
+		r.Lease = 10 * fixtureLease
 		settings := cluster.NodeSettings{Node: "b", ServerID: "id-b", Weight: 1, Lease: r.Lease}
-		s.history.Must(cluster.Command{NodeSettings: &settings})
+		f.history.Must(cluster.Command{NodeSettings: &settings})
 		r.Roles = map[string]protocol.Role{"db": {Passes: 1}}
-		assert.NoError(s.t, s.renew(r), "grant")
-		time.Sleep(2 * sceneLease)
-		assert.Equal(s.t, r.Roles["db"], s.leases.rolesIn(time.Now(), "db")["b"], "report")
+		assert.NoError(f.t, f.renew(r), "grant")
+		time.Sleep(2 * fixtureLease)
+		assert.Equal(f.t, r.Roles["db"], f.leases.rolesIn(time.Now(), "db")["b"], "report")
 	})
 }
 
 func TestOnlyNewsOfARoleIsCommittedO8O9(t *testing.T) {
-	inScene(t, "no primary follows a dead one", func(s *scene) {
+	withLeader(t, "no primary follows a dead one", func(f *leaderFixture) {
 		db := database()
 		db.Buckets, db.Grace = 1, time.Second
-		s.history.State.Services["db"] = db
-		s.history.Die("a")
-		before := s.history.State.Index
+		f.history.State.Services["db"] = db
+		f.history.Die("a")
+		before := f.history.State.Index
 		for range 3 {
-			s.report("b", protocol.Role{Replica: true})
-			s.commitRoles(s.t.Context(), time.Now())
+			f.report("b", protocol.Role{Replica: true})
+			f.commitRoles(f.t.Context(), time.Now())
 			time.Sleep(time.Second)
 		}
-		assert.Equal(s.t, before, s.history.State.Index, "index")
+		assert.Equal(f.t, before, f.history.State.Index, "index")
 	})
-	inScene(t, "a witness is off", func(s *scene) {
-		s.history.State.Services["db"] = database()
-		s.history.State.Nodes["w"] = cluster.Node{Name: "w", Witness: true, Failed: true}
+	withLeader(t, "a witness is off", func(f *leaderFixture) {
+		f.history.State.Services["db"] = database()
+		f.history.State.Nodes["w"] = cluster.Node{Name: "w", Witness: true, Failed: true}
 		for passes := range uint64(6) {
-			s.report("a", protocol.Role{Passes: passes})
-			s.commitRoles(s.t.Context(), time.Now())
-			time.Sleep(sceneLease / 2)
+			f.report("a", protocol.Role{Passes: passes})
+			f.commitRoles(f.t.Context(), time.Now())
+			time.Sleep(fixtureLease / 2)
 		}
-		assert.Equal(s.t, 0, len(s.history.State.Services["db"].Barred), "bars")
+		assert.Equal(f.t, 0, len(f.history.State.Services["db"].Barred), "bars")
 	})
-	inScene(t, "a planned move is left to the plan", func(s *scene) {
+	withLeader(t, "a planned move is left to the plan", func(f *leaderFixture) {
 		db := database()
 		db.Buckets, db.RoleBy = 1, cluster.RoleByEarshot
-		s.history.State.Services["db"] = db
-		s.history.State.Nodes["a"] = cluster.Node{Name: "a", Weight: 1, Out: true}
-		s.commitRoles(s.t.Context(), time.Now())
-		assert.Equal(s.t, "a", s.history.State.Services["db"].Map.At(0).Owner, "owner")
+		f.history.State.Services["db"] = db
+		f.history.State.Nodes["a"] = cluster.Node{Name: "a", Weight: 1, Out: true}
+		f.commitRoles(f.t.Context(), time.Now())
+		assert.Equal(f.t, "a", f.history.State.Services["db"].Map.At(0).Owner, "owner")
 	})
 }
 
@@ -143,15 +143,15 @@ func TestAServerThatDidNotComeUpReplacesNoWorkingOneR7(t *testing.T) {
 		"it has":              {cluster.RoleByHook, true, false},
 		"there is no role_by": {"", true, true},
 	} {
-		inScene(t, name, func(s *scene) {
+		withLeader(t, name, func(f *leaderFixture) {
 			db := database()
 			db.RoleBy = c.roleBy
-			s.history.State.Services["db"] = db
-			s.report("b", protocol.Role{StartFailed: c.startFailed})
-			s.commitRoles(s.t.Context(), time.Now())
-			moves, all := s.roles.permitted([]cluster.Move{{Service: "db", To: "b"}})
-			assert.Equal(s.t, c.permitted, len(moves) > 0, "it moves")
-			assert.Equal(s.t, c.permitted, all, "the plan is whole")
+			f.history.State.Services["db"] = db
+			f.report("b", protocol.Role{StartFailed: c.startFailed})
+			f.commitRoles(f.t.Context(), time.Now())
+			moves, all := f.roles.permitted([]cluster.Move{{Service: "db", To: "b"}})
+			assert.Equal(f.t, c.permitted, len(moves) > 0, "it moves")
+			assert.Equal(f.t, c.permitted, all, "the plan is whole")
 		})
 	}
 }
@@ -169,44 +169,44 @@ func TestTheLastWorkingServerIsNotTakenOutR7(t *testing.T) {
 		"there is no role_by":        {out: "a", notReady: "b", noRoleBy: true},
 		"the standby is taken out":   {out: "b", startFailed: "a"},
 	} {
-		inScene(t, name, func(s *scene) {
-			st, db := s.history.State, database()
+		withLeader(t, name, func(f *leaderFixture) {
+			st, db := f.history.State, database()
 			db.RoleBy = cluster.RoleByHook
 			if c.noRoleBy {
 				db.RoleBy = ""
 			}
 			st.Services["db"] = db
 			for node, n := range st.Nodes {
-				s.report(node, protocol.Role{StartFailed: node == c.startFailed})
+				f.report(node, protocol.Role{StartFailed: node == c.startFailed})
 				if node == c.notReady {
 					n.NotReady = map[string]string{"db": "eth1 is down"}
 					st.Nodes[node] = n
 				}
 			}
-			assert.ErrorIs(s.t, s.checkStandbys(st, c.out), c.want, "out")
+			assert.ErrorIs(f.t, f.checkStandbys(st, c.out), c.want, "out")
 		})
 	}
 }
 
 func TestAStandbyIsReadyOnlyByItsOwnWordO9(t *testing.T) {
-	inScene(t, "the active node has no link", func(s *scene) {
+	withLeader(t, "the active node has no link", func(f *leaderFixture) {
 		db := database()
-		db.RoleBy, db.Grace = cluster.RoleByHook, 4*sceneLease
-		s.history.State.Services["db"] = db
-		a := s.history.State.Nodes["a"]
+		db.RoleBy, db.Grace = cluster.RoleByHook, 4*fixtureLease
+		f.history.State.Services["db"] = db
+		a := f.history.State.Nodes["a"]
 		a.NotReady = map[string]string{"db": "interface eth1 has no carrier"}
-		s.history.State.Nodes["a"] = a
+		f.history.State.Nodes["a"] = a
 		mayMove := func() bool {
-			s.commitRoles(s.t.Context(), time.Now())
-			_, permitted := s.roles.permitted([]cluster.Move{{Service: "db", To: "b"}})
+			f.commitRoles(f.t.Context(), time.Now())
+			_, permitted := f.roles.permitted([]cluster.Move{{Service: "db", To: "b"}})
 			return permitted
 		}
-		s.leases.entry(time.Now(), s.b())
-		assert.False(s.t, mayMove(), "before the standby is heard")
-		for heard := time.Duration(0); heard <= db.Grace; heard += sceneLease / 2 {
-			s.report("b", protocol.Role{Passes: 1})
-			assert.Equal(s.t, heard == db.Grace, mayMove(), "after "+heard.String())
-			time.Sleep(sceneLease / 2)
+		f.leases.entry(time.Now(), f.b())
+		assert.False(f.t, mayMove(), "before the standby is heard")
+		for heard := time.Duration(0); heard <= db.Grace; heard += fixtureLease / 2 {
+			f.report("b", protocol.Role{Passes: 1})
+			assert.Equal(f.t, heard == db.Grace, mayMove(), "after "+heard.String())
+			time.Sleep(fixtureLease / 2)
 		}
 	})
 }

@@ -14,109 +14,109 @@ import (
 )
 
 // numbered is a request of node c.
-func (o *office) numbered(process int64, number uint64) protocol.Renewal {
-	r := o.renewal("c")
-	r.Process, r.Number, r.Lease, r.Listen = process, number, o.table.timing.Lease, o.State().Nodes["c"].Listen
+func (f *leaseTableFixture) numbered(process int64, number uint64) protocol.Renewal {
+	r := f.renewal("c")
+	r.Process, r.Number, r.Lease, r.Listen = process, number, f.table.timing.Lease, f.State().Nodes["c"].Listen
 	return r
 }
 
-func (o *office) wantAnswer(why string, r protocol.Renewal, want error) {
-	o.Helper()
-	for _, err := range []error{o.table.checkSender(o.now, o.State(), r), o.ask(r)} {
+func (f *leaseTableFixture) wantAnswer(why string, r protocol.Renewal, want error) {
+	f.Helper()
+	for _, err := range []error{f.table.checkSender(f.now, f.State(), r), f.ask(r)} {
 		if !errors.Is(err, want) {
-			o.Fatalf("%s: %v, want %v", why, err, want)
+			f.Fatalf("%s: %v, want %v", why, err, want)
 		}
 	}
 }
 
 func TestTheLeaderTellsWhatItRemembersV1(t *testing.T) {
 	const later = 1 << 60
-	o := newOffice(t)
-	o.wantAnswer("the first", o.numbered(later, 50), nil)
-	o.pass(100)
-	o.wantAnswer("overtaken on its way", o.numbered(later, 49), nil)
-	o.pass(1)
-	o.wantAnswer("from a snapshot", o.numbered(later, 10), errOvertaken)
-	o.wantAnswer("doubled", o.numbered(later, 50), nil)
-	o.pass(101)
+	f := newLeaseTableFixture(t)
+	f.wantAnswer("the first", f.numbered(later, 50), nil)
+	f.pass(100)
+	f.wantAnswer("overtaken on its way", f.numbered(later, 49), nil)
+	f.pass(1)
+	f.wantAnswer("from a snapshot", f.numbered(later, 10), errOvertaken)
+	f.wantAnswer("doubled", f.numbered(later, 50), nil)
+	f.pass(101)
 	own := incarnation.New(1)
-	own.Answered(1, o.ask(o.numbered(1, 1)))
-	o.wantAnswer("after one refusal", o.numbered(own.Load(), 2), nil)
-	o.wantAnswer("a late one of the other life", o.numbered(later, 51), errOvertaken)
+	own.Answered(1, f.ask(f.numbered(1, 1)))
+	f.wantAnswer("after one refusal", f.numbered(own.Load(), 2), nil)
+	f.wantAnswer("a late one of the other life", f.numbered(later, 51), errOvertaken)
 
-	wiped := o.numbered(1, 1)
+	wiped := f.numbered(1, 1)
 	wiped.ServerID = "new"
-	o.wantAnswer("a stranger", wiped, protocol.ErrNotMember)
-	o.table.ready = false
-	o.wantAnswer("it may be in the log", wiped, protocol.ErrNotReady)
-	err := o.table.checkSender(o.now, o.State(), o.numbered(own.Load(), 3))
+	f.wantAnswer("a stranger", wiped, protocol.ErrNotMember)
+	f.table.ready = false
+	f.wantAnswer("it may be in the log", wiped, protocol.ErrNotReady)
+	err := f.table.checkSender(f.now, f.State(), f.numbered(own.Load(), 3))
 	assert.NoError(t, err, "a member, before the leader is ready")
-	o.table.ready = true
-	o.change("c", func(n *cluster.Node) { n.ServerID = "new" })
-	o.wantAnswer("a new disk", wiped, nil)
+	f.table.ready = true
+	f.change("c", func(n *cluster.Node) { n.ServerID = "new" })
+	f.wantAnswer("a new disk", wiped, nil)
 }
 
-func (o *office) change(node string, edit func(*cluster.Node)) {
-	n := o.State().Nodes[node]
+func (f *leaseTableFixture) change(node string, edit func(*cluster.Node)) {
+	n := f.State().Nodes[node]
 	edit(&n)
-	o.State().Nodes[node] = n
+	f.State().Nodes[node] = n
 }
 
 func TestALeaseNeedsTheMapOfEachReleaseV2(t *testing.T) {
-	o := newOffice(t)
-	old := o.renewal("c")
+	f := newLeaseTableFixture(t)
+	old := f.renewal("c")
 	old.GoesOn = true
 	needs := func(why string, term, want uint64) {
 		t.Helper()
-		got, err := o.table.grant(o.now, o.now, term, o, old)
+		got, err := f.table.grant(f.now, f.now, term, f, old)
 		if got != want || err != nil {
 			t.Errorf("%s: it needs map %d, want %d (%v)", why, got, want, err)
 		}
 	}
-	o.wantDead("the term begins")
-	o.history.Must(cluster.Command{SetOut: &cluster.SetOut{Node: "c", Out: true}})
-	o.history.Replan()
-	moved := o.State().Index
+	f.wantDead("the term begins")
+	f.history.Must(cluster.Command{SetOut: &cluster.SetOut{Node: "c", Out: true}})
+	f.history.Replan()
+	moved := f.State().Index
 	needs("it lags", coordtest.Term, old.Applied)
-	o.renewAll("c")
-	o.history.Must(cluster.Command{SetOut: &cluster.SetOut{Node: "c"}})
+	f.renewAll("c")
+	f.history.Must(cluster.Command{SetOut: &cluster.SetOut{Node: "c"}})
 	needs("it has gone back", coordtest.Term, moved)
 
-	foreign := o.renewal("c")
+	foreign := f.renewal("c")
 	foreign.Applied += 100
-	o.wantAnswer("a map of another history", foreign, nil)
-	needs("that locks nobody out", coordtest.Term, o.LastChange())
+	f.wantAnswer("a map of another history", foreign, nil)
+	needs("that locks nobody out", coordtest.Term, f.LastChange())
 
-	o.table.begin(coordtest.Term+1, o.now, time.Time{})
-	o.table.setReady(coordtest.Term + 1)
+	f.table.begin(coordtest.Term+1, f.now, time.Time{})
+	f.table.setReady(coordtest.Term + 1)
 	needs("a new leader", coordtest.Term+1, moved)
 }
 
 func TestAReleaseToTheLeadersOwnNodeCountsV2(t *testing.T) {
-	o := newOffice(t)
-	old := o.renewal("c")
+	f := newLeaseTableFixture(t)
+	old := f.renewal("c")
 	old.GoesOn = true
-	o.history.Must(cluster.Command{SetOut: &cluster.SetOut{Node: "c", Out: true}})
-	l := newLeader(t, o.table.timing.Lease, coordtest.NewLeader(o.history))
-	o.of(l)
+	f.history.Must(cluster.Command{SetOut: &cluster.SetOut{Node: "c", Out: true}})
+	l := newLeader(t, f.table.timing.Lease, coordtest.NewLeader(f.history))
+	f.of(l)
 	for _, told := range []uint64{old.Applied, old.Applied + 100} {
 		l.progress.Learn(protocol.ProgressOfAll{"c": {Applied: told}})
-		g, err := l.grant(o.now, coordtest.Term, old)
-		if g.Bound != min(told, o.LastChange()) || err != nil {
+		g, err := l.grant(f.now, coordtest.Term, old)
+		if g.Bound != min(told, f.LastChange()) || err != nil {
 			t.Errorf("it has told of map %d, and needs %d (%v)", told, g.Bound, err)
 		}
 	}
 }
 
 func TestACloneLeavesNoTraceV3(t *testing.T) {
-	o := newOffice(t)
-	store := coordtest.NewLeader(o.history)
-	l := newLeader(t, o.table.timing.Lease, store)
+	f := newLeaseTableFixture(t)
+	store := coordtest.NewLeader(f.history)
+	l := newLeader(t, f.table.timing.Lease, store)
 	l.states.begin()
-	o.of(l)
-	clone := o.numbered(9, 1)
+	f.of(l)
+	clone := f.numbered(9, 1)
 	clone.Listen, clone.State = "elsewhere", cluster.Digest{Index: 1, Sum: 1}
-	_, err := l.grant(o.now, coordtest.Term, clone)
+	_, err := l.grant(f.now, coordtest.Term, clone)
 	if !errors.Is(err, errWrongAddress) || len(l.states.sums) > 0 {
 		t.Errorf("a lease: %v, and the states are %v", err, l.states.sums)
 	}
@@ -125,20 +125,20 @@ func TestACloneLeavesNoTraceV3(t *testing.T) {
 	if !errors.Is(err, errWrongAddress) || store.State().Nodes["c"].Restarting() {
 		t.Errorf("a restart lease: %v, and the log has %+v", err, store.State().Nodes["c"])
 	}
-	o.wantAnswer("the original", o.numbered(1, 1), nil)
+	f.wantAnswer("the original", f.numbered(1, 1), nil)
 }
 
 func TestANewAddressWaitsForTheLeaseOfTheOldOneV3(t *testing.T) {
-	o := newOffice(t)
-	o.wantAnswer("the original", o.numbered(1, 1), nil)
-	o.change("c", func(n *cluster.Node) { n.Listen = "second" })
-	o.wantAnswer("beside its lease", o.numbered(2, 1), errWrongAddress)
-	o.pass(103)
-	o.wantAnswer("after it", o.numbered(2, 2), nil)
-	o.change("c", func(n *cluster.Node) { n.Listen = "third" })
-	restarted := o.numbered(3, 1)
+	f := newLeaseTableFixture(t)
+	f.wantAnswer("the original", f.numbered(1, 1), nil)
+	f.change("c", func(n *cluster.Node) { n.Listen = "second" })
+	f.wantAnswer("beside its lease", f.numbered(2, 1), errWrongAddress)
+	f.pass(103)
+	f.wantAnswer("after it", f.numbered(2, 2), nil)
+	f.change("c", func(n *cluster.Node) { n.Listen = "third" })
+	restarted := f.numbered(3, 1)
 	restarted.Restarting = true
-	o.wantAnswer("the same kernel", restarted, nil)
+	f.wantAnswer("the same kernel", restarted, nil)
 }
 
 func TestARequestEndsOnlyARestartThatItNamesV4(t *testing.T) {
@@ -153,12 +153,12 @@ func TestARequestEndsOnlyARestartThatItNamesV4(t *testing.T) {
 		"of an older release":           {5, nil, true},
 		"the log names no process":      {0, []int64{8}, true},
 	} {
-		o := newOffice(t)
-		o.history.Must(cluster.Command{RestartLease: &cluster.RestartLease{Node: "c", For: time.Minute, Process: c.by}})
-		r := o.numbered(9, 1)
+		f := newLeaseTableFixture(t)
+		f.history.Must(cluster.Command{RestartLease: &cluster.RestartLease{Node: "c", For: time.Minute, Process: c.by}})
+		r := f.numbered(9, 1)
 		r.KnownRestarts = c.known
-		o.wantAnswer(name, r, nil)
-		over, waits := o.table.restartsOver(o.State()), o.table.nodes["c"].until.Sub(o.now)
+		f.wantAnswer(name, r, nil)
+		over, waits := f.table.restartsOver(f.State()), f.table.nodes["c"].until.Sub(f.now)
 		if (len(over) == 1) != c.ends || (waits < time.Minute) != c.ends {
 			t.Errorf("%s: %d restarts are over, and the leader waits %v", name, len(over), waits)
 		}

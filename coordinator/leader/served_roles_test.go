@@ -10,21 +10,21 @@ import (
 )
 
 func TestAVoterCutsTheRolesThatACommittedClaimHasServedO11(t *testing.T) {
-	inScene(t, "b claims", func(s *scene) {
+	withLeader(t, "b claims", func(f *leaderFixture) {
 		tell := func(node string) {
-			r := s.request(node)
+			r := f.request(node)
 			r.Claims, r.Roles = true, map[string]protocol.Role{"db": {ServedByClaim: true}, "mail": {}}
-			_ = s.renew(r)
+			_ = f.renew(r)
 		}
 		tell("b")
-		assert.Equal(s.t, "", s.parts.cut, "cut while the claim may still yield")
-		for !s.history.State.Nodes["a"].Failed {
-			c, _ := plan.EnterClaim(s.history.State, "b", sceneTerm)
-			s.history.Must(c)
+		assert.Equal(f.t, "", f.parts.cut, "cut while the claim may still yield")
+		for !f.history.State.Nodes["a"].Failed {
+			c, _ := plan.EnterClaim(f.history.State, "b", fixtureTerm)
+			f.history.Must(c)
 		}
 		tell("a")
-		assert.Equal(s.t, "", s.parts.cut, "cut for its own claim")
+		assert.Equal(f.t, "", f.parts.cut, "cut for its own claim")
 		tell("b")
-		assert.Equal(s.t, "db", s.parts.cut, "cut")
+		assert.Equal(f.t, "db", f.parts.cut, "cut")
 	})
 }

@@ -68,27 +68,27 @@ func TestALeaderGivesWayOnlyIfThatHelpsP10(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				o := newOffice(t)
-				store := &stuckStore{Store: coordtest.NewLeader(o.history), othersAre: c.others}
-				l := newLeaderAmong(t, o.table.timing.Lease, store, store)
-				if o.of(l); c.first {
-					l.leases.begin(coordtest.Term, o.now, time.Time{})
+				f := newLeaseTableFixture(t)
+				store := &stuckStore{Store: coordtest.NewLeader(f.history), othersAre: c.others}
+				l := newLeaderAmong(t, f.table.timing.Lease, store, store)
+				if f.of(l); c.first {
+					l.leases.begin(coordtest.Term, f.now, time.Time{})
 				}
 				go l.watchCommits(t.Context())
 				go l.tryCommit(t.Context(), cluster.Command{NoOp: &cluster.NoOp{}})
 				for range 60 {
 					for _, node := range []string{"a", "b", "c"} {
-						r := o.renewal(node)
+						r := f.renewal(node)
 						if node == c.notReady {
 							r.NotReady = map[string]string{"web": "the check fails"}
 						}
 						if node == c.silent || c.first {
 							continue
 						}
-						require.NoError(t, o.ask(r), "%s is refused while a commit waits", node)
+						require.NoError(t, f.ask(r), "%s is refused while a commit waits", node)
 					}
 					time.Sleep(l.timing.Renew)
-					o.now = time.Now()
+					f.now = time.Now()
 				}
 				if got := store.resigned.Load(); got != c.want {
 					t.Errorf("gave way: %v", got)
@@ -100,13 +100,13 @@ func TestALeaderGivesWayOnlyIfThatHelpsP10(t *testing.T) {
 
 func TestACommandNamesTheDiskThatItWaitsFor(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		o := newOffice(t)
-		l := newLeader(t, o.table.timing.Lease, &stuckStore{Store: coordtest.NewLeader(o.history)})
-		o.of(l)
-		o.renewAll("a", "c")
-		slow := o.renewal("b")
+		f := newLeaseTableFixture(t)
+		l := newLeader(t, f.table.timing.Lease, &stuckStore{Store: coordtest.NewLeader(f.history)})
+		f.of(l)
+		f.renewAll("a", "c")
+		slow := f.renewal("b")
 		slow.Disk = 2 * time.Second
-		require.NoError(t, o.ask(slow))
+		require.NoError(t, f.ask(slow))
 		err := NewClient(l, nil).ExecuteInOrder(t.Context(), cluster.Command{SetOut: &cluster.SetOut{Node: "b", Out: true}})
 		if !errors.Is(err, protocol.ErrWaitsForDisk) || !strings.HasSuffix(err.Error(), "the disk of b (a write takes 2s or more)") {
 			t.Errorf("the command ends with %v", err)

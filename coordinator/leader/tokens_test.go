@@ -37,9 +37,9 @@ func (n *slowNetwork) Call(ctx context.Context, _, path string, request, answer 
 	return err
 }
 
-func pinned(t *testing.T, l *leading, want string) {
+func pinned(t *testing.T, f *proposeFixture, want string) {
 	t.Helper()
-	if pin := l.State.Services["web"].Map.At(2).Pin; pin != want {
+	if pin := f.State.Services["web"].Map.At(2).Pin; pin != want {
 		t.Errorf("bucket 2 is pinned to %q, want %q", pin, want)
 	}
 }
@@ -52,7 +52,7 @@ func pin(node string) cluster.Command {
 // The first try comes after that.
 func TestALateCommandUndoesNothingP25(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		a := newLeading(t)
+		a := newProposeFixture(t)
 		network := &slowNetwork{leader: a.Leader, slow: true}
 		h := coordtest.NewHistory(t)
 		store := coordtest.NewStore(h)
@@ -73,7 +73,7 @@ func TestALateCommandUndoesNothingP25(t *testing.T) {
 // Two operators' commands, given at the same time, are both carried out.
 func TestCommandsOfTwoOperatorsPassP25(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		a := newLeading(t)
+		a := newProposeFixture(t)
 		c := NewClient(a.Leader, nil)
 		results := make(chan error)
 		for range 20 {
@@ -90,7 +90,7 @@ func TestCommandsOfTwoOperatorsPassP25(t *testing.T) {
 
 // A token of an earlier term is void: that term's leader may have taken other commands.
 func TestATokenEndsWithItsTermP25(t *testing.T) {
-	a := newLeading(t)
+	a := newProposeFixture(t)
 	first, err := a.ProposeFenced(t.Context(), protocol.FencedCommand{Command: pin("a")})
 	require.NoError(t, err)
 	a.store.(*coordtest.Store).Elect()
@@ -104,7 +104,7 @@ func TestATokenEndsWithItsTermP25(t *testing.T) {
 // The network holds a command back until its sender has given up. Nobody has given another one since.
 func TestATokenEndsSoonP25(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		a := newLeading(t)
+		a := newProposeFixture(t)
 		for _, tc := range []struct {
 			late time.Duration
 			want string
@@ -122,29 +122,29 @@ func TestATokenEndsSoonP25(t *testing.T) {
 // No time passes here, so the token's age refuses nothing.
 func TestWhatVoidsAFreshTokenP25(t *testing.T) {
 	for name, c := range map[string]struct {
-		happens func(*scene, *protocol.FencingToken)
+		happens func(*leaderFixture, *protocol.FencingToken)
 		pin     string
 	}{
-		"nothing":                {func(*scene, *protocol.FencingToken) {}, "a"},
-		"it was never given out": {func(_ *scene, token *protocol.FencingToken) { token.Given++ }, ""},
-		"a newer command": {func(s *scene, _ *protocol.FencingToken) {
-			assert.NoError(s.t, NewClient(s.Leader, nil).ExecuteInOrder(s.t.Context(), pin("b")), "newer command")
+		"nothing":                {func(*leaderFixture, *protocol.FencingToken) {}, "a"},
+		"it was never given out": {func(_ *leaderFixture, token *protocol.FencingToken) { token.Given++ }, ""},
+		"a newer command": {func(f *leaderFixture, _ *protocol.FencingToken) {
+			assert.NoError(f.t, NewClient(f.Leader, nil).ExecuteInOrder(f.t.Context(), pin("b")), "newer command")
 		}, "b"},
 	} {
-		inScene(t, name, func(s *scene) {
-			late := protocol.FencedCommand{Token: s.gate.token(sceneTerm), Command: pin("a")}
-			c.happens(s, &late.Token)
-			_, err := s.ProposeFenced(s.t.Context(), late)
-			assert.NoError(s.t, err, "late command")
-			assert.Equal(s.t, c.pin, s.history.State.Services["web"].Map.At(2).Pin, "pin")
+		withLeader(t, name, func(f *leaderFixture) {
+			late := protocol.FencedCommand{Token: f.gate.token(fixtureTerm), Command: pin("a")}
+			c.happens(f, &late.Token)
+			_, err := f.ProposeFenced(f.t.Context(), late)
+			assert.NoError(f.t, err, "late command")
+			assert.Equal(f.t, c.pin, f.history.State.Services["web"].Map.At(2).Pin, "pin")
 		})
 	}
 }
 
 func TestOnlyTheLeaderGivesOutTokensP25(t *testing.T) {
-	inScene(t, "a follower", func(s *scene) {
-		s.raft.Lead.Self = false
-		_, err := s.ProposeFenced(s.t.Context(), protocol.FencedCommand{Command: pin("a")})
-		assert.ErrorIs(s.t, err, protocol.ErrNotLeader, "request for a token")
+	withLeader(t, "a follower", func(f *leaderFixture) {
+		f.raft.Lead.Self = false
+		_, err := f.ProposeFenced(f.t.Context(), protocol.FencedCommand{Command: pin("a")})
+		assert.ErrorIs(f.t, err, protocol.ErrNotLeader, "request for a token")
 	})
 }

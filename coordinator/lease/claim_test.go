@@ -15,32 +15,32 @@ import (
 // follows the claim at once.
 func TestLeasesWaitForTheEndOfAClaim(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		u := newHolding(t)
-		long := u.timing.HoldFor(u.timing.Lease)
-		u.take(lease{until: time.Now().Add(long)})
-		if u.BeginClaim() {
+		f := newHolderFixture(t)
+		long := f.timing.HoldFor(f.timing.Lease)
+		f.take(lease{until: time.Now().Add(long)})
+		if f.BeginClaim() {
 			t.Fatal("a claim beside a lease")
 		}
 		time.Sleep(long)
-		if !u.BeginClaim() {
+		if !f.BeginClaim() {
 			t.Fatal("no claim without a lease")
 		}
-		u.take(lease{until: time.Now().Add(long)})
-		if left := u.kernelLeft(); left > 0 {
+		f.take(lease{until: time.Now().Add(long)})
+		if left := f.kernelLeft(); left > 0 {
 			t.Errorf("a lease of %v beside a claim", left)
 		}
-		if err := u.Claim(time.Now().Add(long / 2)); err != nil || u.kernelLeft() != long/2 {
-			t.Errorf("claimed for %v, %v", u.kernelLeft(), err)
+		if err := f.Claim(time.Now().Add(long / 2)); err != nil || f.kernelLeft() != long/2 {
+			t.Errorf("claimed for %v, %v", f.kernelLeft(), err)
 		}
-		if !u.GrantWaits(0) {
+		if !f.GrantWaits(0) {
 			t.Error("the grant is gone")
 		}
-		u.EndClaim()
-		if left := u.kernelLeft(); left != long {
+		f.EndClaim()
+		if left := f.kernelLeft(); left != long {
 			t.Errorf("after the claim there are %v left, want %v", left, long)
 		}
-		if err := u.Revoke(); err != nil || u.kernelLeft() > 0 || u.Left(time.Now()) > 0 {
-			t.Errorf("revoked: %v left, %v", u.kernelLeft(), err)
+		if err := f.Revoke(); err != nil || f.kernelLeft() > 0 || f.Left(time.Now()) > 0 {
+			t.Errorf("revoked: %v left, %v", f.kernelLeft(), err)
 		}
 	})
 }
@@ -48,28 +48,28 @@ func TestLeasesWaitForTheEndOfAClaim(t *testing.T) {
 // A restart lease that was replaced long since must not keep the node from its claim.
 func TestARestartLeaseThatWasReplacedIsOver(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		u := newHolding(t)
-		u.held = heldLease{source: inherited, until: time.Now().Add(time.Hour), restartOpen: true}
-		if u.BeginClaim() {
+		f := newHolderFixture(t)
+		f.held = heldLease{source: inherited, until: time.Now().Add(time.Hour), restartOpen: true}
+		if f.BeginClaim() {
 			t.Fatal("a claim beside a restart lease")
 		}
-		u.take(lease{until: time.Now().Add(2 * time.Hour)})
+		f.take(lease{until: time.Now().Add(2 * time.Hour)})
 		time.Sleep(30 * time.Minute)
-		u.held.until = time.Now() // it has run out
-		if !u.BeginClaim() {
+		f.held.until = time.Now() // it has run out
+		if !f.BeginClaim() {
 			t.Error("no claim without a lease")
 		}
 	})
 }
 
 func TestANodeThatQuitsTakesNoFurtherLeaseP41(t *testing.T) {
-	withHolder(t, "a restart lease is on its way", func(t *testing.T, u *holding) {
-		u.grantFor(held, 7)
-		u.answer = func(context.Context, protocol.Renewal) (protocol.Grant, error) { return protocol.Grant{}, u.Quit() }
-		assert.False(t, u.restartLease(t.Context(), false) == nil, "granted")
-		u.grantFor(held, 7)
-		assert.False(t, u.kernelLeft() > 0, "has a lease")
-		assert.False(t, u.BeginClaim(), "claims")
+	withHolder(t, "a restart lease is on its way", func(t *testing.T, f *holderFixture) {
+		f.grantFor(held, 7)
+		f.answer = func(context.Context, protocol.Renewal) (protocol.Grant, error) { return protocol.Grant{}, f.Quit() }
+		assert.False(t, f.restartLease(t.Context(), false) == nil, "granted")
+		f.grantFor(held, 7)
+		assert.False(t, f.kernelLeft() > 0, "has a lease")
+		assert.False(t, f.BeginClaim(), "claims")
 	})
 }
 
@@ -84,56 +84,56 @@ func TestTheMapThatEndsAClaimIsGoodForFurtherLeasesP3(t *testing.T) {
 		"it has died since":            {mapIndex: 7, died: 8},
 		"it withdraws":                 {mapIndex: 7, revoked: true},
 	} {
-		withHolder(t, name, func(t *testing.T, u *holding) {
-			u.grantFor(held, 1) // before the claim
+		withHolder(t, name, func(t *testing.T, f *holderFixture) {
+			f.grantFor(held, 1) // before the claim
 			time.Sleep(held)
-			assert.True(t, u.BeginClaim(), "claims")
-			u.grantFor(held, c.mapIndex)
+			assert.True(t, f.BeginClaim(), "claims")
+			f.grantFor(held, c.mapIndex)
 			time.Sleep(held)
-			u.grantFor(held, 9)
-			assert.True(t, u.Claim(time.Now().Add(held)) == nil, "renewed")
-			u.changed = c.died
+			f.grantFor(held, 9)
+			assert.True(t, f.Claim(time.Now().Add(held)) == nil, "renewed")
+			f.changed = c.died
 			if c.revoked {
-				assert.True(t, u.Revoke() == nil, "revoked")
+				assert.True(t, f.Revoke() == nil, "revoked")
 			}
-			u.EndClaim()
-			assert.Equal(t, c.goesOn, u.GoesOn(), "goes on")
+			f.EndClaim()
+			assert.Equal(t, c.goesOn, f.GoesOn(), "goes on")
 		})
 	}
 }
 
 func TestTheLeaderHearsOfTheEndOfAClaimAtOnceP3(t *testing.T) {
-	withHolder(t, "a grant waits", func(t *testing.T, u *holding) {
-		u.start(t)
-		u.BeginClaim()
-		assert.NoError(t, u.Claim(time.Now().Add(held)))
-		u.until(60 * ms)
-		u.EndClaim()
+	withHolder(t, "a grant waits", func(t *testing.T, f *holderFixture) {
+		f.start(t)
+		f.BeginClaim()
+		assert.NoError(t, f.Claim(time.Now().Add(held)))
+		f.until(60 * ms)
+		f.EndClaim()
 		synctest.Wait()
-		assert.Equal(t, "50 60", u.askedAt(ordinary), "requests")
-		assert.True(t, u.lastRequest().GoesOn, "goes on")
+		assert.Equal(t, "50 60", f.askedAt(ordinary), "requests")
+		assert.True(t, f.lastRequest().GoesOn, "goes on")
 	})
 }
 
 func TestWhichLeaseCountsAsOrdinary(t *testing.T) {
 	for name, c := range map[string]struct {
 		inherits time.Duration
-		take     func(*holding) error
+		take     func(*holderFixture) error
 		want     time.Duration
 	}{
-		"its own":                    {0, func(u *holding) error { return u.TakePromised(time.Now()) }, held},
-		"that of the process before": {held, func(*holding) error { return nil }, noLease},
-		"an inherited restart lease": {time.Second, func(*holding) error { return nil }, time.Second},
-		"a claim": {0, func(u *holding) error {
-			u.BeginClaim()
-			return u.Claim(time.Now().Add(held))
+		"its own":                    {0, func(f *holderFixture) error { return f.TakePromised(time.Now()) }, held},
+		"that of the process before": {held, func(*holderFixture) error { return nil }, noLease},
+		"an inherited restart lease": {time.Second, func(*holderFixture) error { return nil }, time.Second},
+		"a claim": {0, func(f *holderFixture) error {
+			f.BeginClaim()
+			return f.Claim(time.Now().Add(held))
 		}, noLease},
 	} {
-		withHolder(t, name, func(t *testing.T, u *holding) {
-			u.kernel.LeaseEnd = time.Now().Add(c.inherits)
-			u.start(t)
-			assert.NoError(t, c.take(u))
-			assert.Equal(t, c.want, max(time.Until(u.OrdinaryLeaseEnd()), 0), "left")
+		withHolder(t, name, func(t *testing.T, f *holderFixture) {
+			f.kernel.LeaseEnd = time.Now().Add(c.inherits)
+			f.start(t)
+			assert.NoError(t, c.take(f))
+			assert.Equal(t, c.want, max(time.Until(f.OrdinaryLeaseEnd()), 0), "left")
 		})
 	}
 }

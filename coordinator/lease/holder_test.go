@@ -18,13 +18,13 @@ import (
 
 func TestLeaseCountsFromTheSendingP1(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		u := newHolding(t)
-		u.answer = func(context.Context, protocol.Renewal) (protocol.Grant, error) {
+		f := newHolderFixture(t)
+		f.answer = func(context.Context, protocol.Renewal) (protocol.Grant, error) {
 			time.Sleep(100 * time.Millisecond) // under way in both directions
 			return protocol.Grant{Bound: 7}, nil
 		}
-		u.renew(t.Context())
-		if got, want := u.kernelLeft(), 170*time.Millisecond; got != want {
+		f.renew(t.Context())
+		if got, want := f.kernelLeft(), 170*time.Millisecond; got != want {
 			t.Fatalf("%v of the lease are left 100 ms after the request, want %v", got, want)
 		}
 	})
@@ -35,9 +35,9 @@ func TestLeaseCountsFromTheSendingP1(t *testing.T) {
 func TestALateAnswerLastsUntilTheNextOrIsNone(t *testing.T) {
 	for late, want := range map[int]time.Duration{70: 60 * time.Millisecond, 76: 0} {
 		synctest.Test(t, func(t *testing.T) {
-			u := newHolding(t)
-			after := u.timing.Lease * time.Duration(late) / 100
-			u.answer = func(ctx context.Context, _ protocol.Renewal) (protocol.Grant, error) {
+			f := newHolderFixture(t)
+			after := f.timing.Lease * time.Duration(late) / 100
+			f.answer = func(ctx context.Context, _ protocol.Renewal) (protocol.Grant, error) {
 				select {
 				case <-ctx.Done():
 					return protocol.Grant{}, ctx.Err()
@@ -45,8 +45,8 @@ func TestALateAnswerLastsUntilTheNextOrIsNone(t *testing.T) {
 					return protocol.Grant{Bound: 7}, nil
 				}
 			}
-			u.renew(t.Context())
-			if got := u.kernelLeft(); got != want {
+			f.renew(t.Context())
+			if got := f.kernelLeft(); got != want {
 				t.Errorf("after %v: %v of the lease are left, want %v", after, got, want)
 			}
 		})
@@ -55,20 +55,20 @@ func TestALateAnswerLastsUntilTheNextOrIsNone(t *testing.T) {
 
 func TestLeaseWaitsForTheMapThatTheLeaderMeantP3(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		u := newHolding(t)
-		u.answer = func(context.Context, protocol.Renewal) (protocol.Grant, error) { return protocol.Grant{Bound: 9}, nil }
-		u.renew(t.Context())
-		u.MapApplied(8)
-		if got := u.kernelLeft(); got != 0 {
+		f := newHolderFixture(t)
+		f.answer = func(context.Context, protocol.Renewal) (protocol.Grant, error) { return protocol.Grant{Bound: 9}, nil }
+		f.renew(t.Context())
+		f.MapApplied(8)
+		if got := f.kernelLeft(); got != 0 {
 			t.Fatalf("a lease of %v under a map older than the leader meant", got)
 		}
 		time.Sleep(50 * time.Millisecond)
-		u.MapApplied(9)
-		if got, want := u.kernelLeft(), 220*time.Millisecond; got != want {
+		f.MapApplied(9)
+		if got, want := f.kernelLeft(), 220*time.Millisecond; got != want {
 			t.Fatalf("lease of %v when the map has come, want %v", got, want)
 		}
-		if u.announced != 1 {
-			t.Fatalf("announced %d times that a lease was gained", u.announced)
+		if f.announced != 1 {
+			t.Fatalf("announced %d times that a lease was gained", f.announced)
 		}
 	})
 }
@@ -76,25 +76,25 @@ func TestLeaseWaitsForTheMapThatTheLeaderMeantP3(t *testing.T) {
 // Only the first lease of a process, and the first after a claim, needs the newest map.
 func TestANodeSaysWhetherItsLeaseGoesOnP3(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		u := newHolding(t)
+		f := newHolderFixture(t)
 		var said []bool
-		u.answer = func(_ context.Context, r protocol.Renewal) (protocol.Grant, error) {
+		f.answer = func(_ context.Context, r protocol.Renewal) (protocol.Grant, error) {
 			said = append(said, r.GoesOn)
 			return protocol.Grant{Bound: 8}, nil
 		}
-		u.renew(t.Context())
-		u.renew(t.Context()) // the lease waits for its map
-		u.applied = 8
-		u.MapApplied(8)
-		u.renew(t.Context())
+		f.renew(t.Context())
+		f.renew(t.Context()) // the lease waits for its map
+		f.applied = 8
+		f.MapApplied(8)
+		f.renew(t.Context())
 		time.Sleep(time.Second)
-		u.renew(t.Context()) // it ran out, but the node has followed the map ever since
+		f.renew(t.Context()) // it ran out, but the node has followed the map ever since
 		time.Sleep(time.Second)
-		if !u.BeginClaim() {
+		if !f.BeginClaim() {
 			t.Fatal("no claim without a lease")
 		}
-		u.EndClaim()
-		u.renew(t.Context())
+		f.EndClaim()
+		f.renew(t.Context())
 		if want := []bool{false, false, true, true, false}; !slices.Equal(said, want) {
 			t.Errorf("said %v, want %v", said, want)
 		}
@@ -104,14 +104,14 @@ func TestANodeSaysWhetherItsLeaseGoesOnP3(t *testing.T) {
 // The log has given the node's buckets away since the grant, and the kernel does not know that yet.
 func TestALeaseFromBeforeADeathWaitsForItsMapP3(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		u := newHolding(t)
-		u.changed = 8
-		u.take(lease{until: time.Now().Add(200 * time.Millisecond), mapIndex: 7})
-		if got := u.kernelLeft(); got != 0 {
+		f := newHolderFixture(t)
+		f.changed = 8
+		f.take(lease{until: time.Now().Add(200 * time.Millisecond), mapIndex: 7})
+		if got := f.kernelLeft(); got != 0 {
 			t.Fatalf("a lease of %v under a map older than the death", got)
 		}
-		u.MapApplied(8)
-		if got := u.kernelLeft(); got != 200*time.Millisecond {
+		f.MapApplied(8)
+		if got := f.kernelLeft(); got != 200*time.Millisecond {
 			t.Errorf("a lease of %v when the map has come", got)
 		}
 	})
@@ -121,42 +121,42 @@ func TestALeaseFromBeforeADeathWaitsForItsMapP3(t *testing.T) {
 // faster than the kernel takes them.
 func TestAStreamOfMapsSilencesNobodyP3(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		u := newHolding(t)
+		f := newHolderFixture(t)
 		for range 100 {
-			u.answer = func(context.Context, protocol.Renewal) (protocol.Grant, error) {
-				return protocol.Grant{Bound: u.applied + 2}, nil
+			f.answer = func(context.Context, protocol.Renewal) (protocol.Grant, error) {
+				return protocol.Grant{Bound: f.applied + 2}, nil
 			}
-			u.renew(t.Context())
+			f.renew(t.Context())
 			time.Sleep(10 * time.Millisecond)
-			u.applied++
-			u.MapApplied(u.applied)
+			f.applied++
+			f.MapApplied(f.applied)
 		}
-		if got, want := u.kernelLeft(), 240*time.Millisecond; got < want {
+		if got, want := f.kernelLeft(), 240*time.Millisecond; got < want {
 			t.Errorf("%v of a lease are left, want %v", got, want)
 		}
-		if len(u.grants.waiting) > 2 {
-			t.Errorf("%d leases wait", len(u.grants.waiting))
+		if len(f.grants.waiting) > 2 {
+			t.Errorf("%d leases wait", len(f.grants.waiting))
 		}
 	})
 }
 
 func TestNodeSaysWhetherItHasALeaseP5(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		u := newHolding(t)
+		f := newHolderFixture(t)
 		said := []bool{}
-		u.answer = func(_ context.Context, r protocol.Renewal) (protocol.Grant, error) {
+		f.answer = func(_ context.Context, r protocol.Renewal) (protocol.Grant, error) {
 			said = append(said, r.NoLease)
 			return protocol.Grant{Bound: 7}, nil
 		}
-		u.renew(t.Context())
+		f.renew(t.Context())
 		select {
-		case <-u.news:
+		case <-f.news:
 		default:
 			t.Error("the leader is not told at once")
 		}
-		u.renew(t.Context())
+		f.renew(t.Context())
 		time.Sleep(time.Second)
-		u.renew(t.Context())
+		f.renew(t.Context())
 		if want := []bool{true, false, true}; !slices.Equal(said, want) {
 			t.Errorf("silent: %v, want %v", said, want)
 		}
@@ -165,50 +165,50 @@ func TestNodeSaysWhetherItHasALeaseP5(t *testing.T) {
 
 func TestLateAnswerShortensNoLease(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		u := newHolding(t)
-		u.answer = func(context.Context, protocol.Renewal) (protocol.Grant, error) { return protocol.Grant{Bound: 7}, nil }
-		u.renew(t.Context())
-		before := u.held.until
-		u.take(lease{until: before.Add(-50 * time.Millisecond), mapIndex: 7})
-		if !u.held.until.Equal(before) {
-			t.Fatalf("a lease until %v replaced one until %v", u.held.until, before)
+		f := newHolderFixture(t)
+		f.answer = func(context.Context, protocol.Renewal) (protocol.Grant, error) { return protocol.Grant{Bound: 7}, nil }
+		f.renew(t.Context())
+		before := f.held.until
+		f.take(lease{until: before.Add(-50 * time.Millisecond), mapIndex: 7})
+		if !f.held.until.Equal(before) {
+			t.Fatalf("a lease until %v replaced one until %v", f.held.until, before)
 		}
 	})
 }
 
 func TestRestingNodeTakesNoOrdinaryLease(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		u := newHolding(t)
-		u.answer = func(_ context.Context, r protocol.Renewal) (protocol.Grant, error) {
+		f := newHolderFixture(t)
+		f.answer = func(_ context.Context, r protocol.Renewal) (protocol.Grant, error) {
 			if r.RestartLease != 10*time.Second {
 				t.Errorf("asks to rest for %v", r.RestartLease)
 			}
 			return protocol.Grant{Bound: 7}, nil
 		}
-		require.NoError(t, u.TakeRestartLease(t.Context()))
-		u.take(lease{until: time.Now().Add(200 * time.Millisecond), mapIndex: 7})
-		if got := u.kernelLeft(); got < 9*time.Second {
+		require.NoError(t, f.TakeRestartLease(t.Context()))
+		f.take(lease{until: time.Now().Add(200 * time.Millisecond), mapIndex: 7})
+		if got := f.kernelLeft(); got < 9*time.Second {
 			t.Fatalf("the kernel's lease after all: %v", got)
 		}
 		time.Sleep(time.Second) // the agent lingers
-		u.answer = func(_ context.Context, r protocol.Renewal) (protocol.Grant, error) {
+		f.answer = func(_ context.Context, r protocol.Renewal) (protocol.Grant, error) {
 			if r.NoLease {
 				t.Error("says that it has no lease")
 			}
 			return protocol.Grant{Bound: 7}, nil
 		}
-		u.renew(t.Context())
+		f.renew(t.Context())
 	})
 }
 
 // The log may end a restart lease while the node waits for its map: then others may serve.
 func TestARestartLeaseThatTheLogHasEndedIsNotTaken(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		u := newHolding(t)
-		u.answer = func(context.Context, protocol.Renewal) (protocol.Grant, error) { return protocol.Grant{Bound: 7}, nil }
-		u.overruled = true
-		if err := u.TakeRestartLease(t.Context()); !errors.Is(err, errRestartOver) || u.kernelLeft() > 0 {
-			t.Errorf("%v, a lease of %v", err, u.kernelLeft())
+		f := newHolderFixture(t)
+		f.answer = func(context.Context, protocol.Renewal) (protocol.Grant, error) { return protocol.Grant{Bound: 7}, nil }
+		f.overruled = true
+		if err := f.TakeRestartLease(t.Context()); !errors.Is(err, errRestartOver) || f.kernelLeft() > 0 {
+			t.Errorf("%v, a lease of %v", err, f.kernelLeft())
 		}
 	})
 }
@@ -216,9 +216,9 @@ func TestARestartLeaseThatTheLogHasEndedIsNotTaken(t *testing.T) {
 // The leader would wait for the whole restart lease, while nobody serves this node's clients.
 func TestARestartLeaseThatIsNotTakenIsGivenBack(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		u := newHolding(t)
+		f := newHolderFixture(t)
 		var asked []protocol.Renewal
-		u.answer = func(ctx context.Context, r protocol.Renewal) (protocol.Grant, error) {
+		f.answer = func(ctx context.Context, r protocol.Renewal) (protocol.Grant, error) {
 			if ctx.Err() == nil {
 				asked = append(asked, r)
 			}
@@ -226,7 +226,7 @@ func TestARestartLeaseThatIsNotTakenIsGivenBack(t *testing.T) {
 		}
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
-		err := u.TakeRestartLease(ctx)
+		err := f.TakeRestartLease(ctx)
 		if err == nil || len(asked) != 2 || asked[1].Restarting || asked[1].Process <= asked[0].Process {
 			t.Errorf("%v; the last request must end the restart: %+v", err, asked)
 		}
@@ -235,23 +235,23 @@ func TestARestartLeaseThatIsNotTakenIsGivenBack(t *testing.T) {
 
 func TestNewProcessSaysThatARestartLeaseIsLeft(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		u := newHolding(t)
-		u.kernel.LeaseEnd = time.Now().Add(5 * time.Second)
+		f := newHolderFixture(t)
+		f.kernel.LeaseEnd = time.Now().Add(5 * time.Second)
 		var said []bool
-		u.answer = func(_ context.Context, r protocol.Renewal) (protocol.Grant, error) {
+		f.answer = func(_ context.Context, r protocol.Renewal) (protocol.Grant, error) {
 			said = append(said, r.Restarting)
 			return protocol.Grant{Bound: 7}, nil
 		}
 		ctx, cancel := context.WithCancel(t.Context())
 		done := make(chan error)
-		go func() { done <- u.Run(ctx) }()
+		go func() { done <- f.Run(ctx) }()
 		time.Sleep(125 * time.Millisecond)
 		cancel()
 		require.NoError(t, <-done)
 		if len(said) < 2 || !said[0] || said[1] {
 			t.Fatalf("said of a restart lease in turn: %v; true once, then false, is right", said)
 		}
-		if got := u.kernelLeft(); got > 300*time.Millisecond {
+		if got := f.kernelLeft(); got > 300*time.Millisecond {
 			t.Fatalf("the restart lease is not replaced: %v", got)
 		}
 	})
@@ -261,29 +261,29 @@ func TestNewProcessSaysThatARestartLeaseIsLeft(t *testing.T) {
 // then the restart lease stays: the next lease may need that map.
 func TestARestartLeaseLastsUntilTheFirstMap(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		u := newHolding(t)
-		u.kernel.LeaseEnd = time.Now().Add(5 * time.Second)
-		u.noMap = true
-		u.answer = func(context.Context, protocol.Renewal) (protocol.Grant, error) { return protocol.Grant{Bound: 7}, nil }
+		f := newHolderFixture(t)
+		f.kernel.LeaseEnd = time.Now().Add(5 * time.Second)
+		f.noMap = true
+		f.answer = func(context.Context, protocol.Renewal) (protocol.Grant, error) { return protocol.Grant{Bound: 7}, nil }
 		ctx, cancel := context.WithCancel(t.Context())
 		done := make(chan error)
-		go func() { done <- u.Run(ctx) }()
+		go func() { done <- f.Run(ctx) }()
 		time.Sleep(2 * time.Second)
-		if got := u.kernelLeft(); got != 3*time.Second {
+		if got := f.kernelLeft(); got != 3*time.Second {
 			t.Errorf("%v of the restart lease are left, want 3 s", got)
 		}
 		time.Sleep(2*time.Second + 900*time.Millisecond)
-		if got := u.kernelLeft(); got < 200*time.Millisecond {
+		if got := f.kernelLeft(); got < 200*time.Millisecond {
 			t.Errorf("%v are left at the end of the restart lease", got)
 		}
-		u.Holder.mu.Lock() // HasMap is called with this lock
-		u.noMap = false
-		u.Holder.mu.Unlock()
+		f.Holder.mu.Lock() // HasMap is called with this lock
+		f.noMap = false
+		f.Holder.mu.Unlock()
 		time.Sleep(time.Second)
-		u.Holder.mu.Lock()
-		restarting := u.held.restartOpen
-		u.Holder.mu.Unlock()
-		if got := u.kernelLeft(); got < 200*time.Millisecond || restarting {
+		f.Holder.mu.Lock()
+		restarting := f.held.restartOpen
+		f.Holder.mu.Unlock()
+		if got := f.kernelLeft(); got < 200*time.Millisecond || restarting {
 			t.Errorf("%v are left with a map, resting: %v", got, restarting)
 		}
 		cancel()
@@ -295,8 +295,8 @@ func TestARestartLeaseLastsUntilTheFirstMap(t *testing.T) {
 // goes on serving meanwhile.
 func TestAStoppingNodeAnswersWhileItsRestIsEntered(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		u := newHolding(t)
-		u.answer = func(ctx context.Context, r protocol.Renewal) (protocol.Grant, error) {
+		f := newHolderFixture(t)
+		f.answer = func(ctx context.Context, r protocol.Renewal) (protocol.Grant, error) {
 			takes := 5 * time.Millisecond
 			if r.RestartLease > 0 {
 				takes = 400 * time.Millisecond
@@ -310,23 +310,23 @@ func TestAStoppingNodeAnswersWhileItsRestIsEntered(t *testing.T) {
 		}
 		ctx, cancel := context.WithCancel(t.Context())
 		done := make(chan error)
-		go func() { done <- u.Run(ctx) }()
+		go func() { done <- f.Run(ctx) }()
 		time.Sleep(time.Second)
 		leaving := make(chan error)
-		go func() { leaving <- u.TakeRestartLease(ctx) }()
+		go func() { leaving <- f.TakeRestartLease(ctx) }()
 		for left := true; left; {
 			select {
 			case err := <-leaving:
 				require.NoError(t, err)
 				left = false
 			case <-time.After(time.Millisecond):
-				if u.kernelLeft() == 0 {
+				if f.kernelLeft() == 0 {
 					t.Fatal("silent while its rest is entered")
 				}
 			}
 		}
 		time.Sleep(500 * time.Millisecond) // renewals go on, and shorten nothing
-		if got := u.kernelLeft(); got < 8*time.Second {
+		if got := f.kernelLeft(); got < 8*time.Second {
 			t.Errorf("%v of the restart lease are left", got)
 		}
 		cancel()
@@ -338,10 +338,10 @@ func TestAStoppingNodeAnswersWhileItsRestIsEntered(t *testing.T) {
 // report; a new leader is asked at once.
 func TestASlowLeaderIsAskedNoMoreThanTwice(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		u := newHolding(t)
+		f := newHolderFixture(t)
 		underWay, most := 0, 0
 		var mu sync.Mutex
-		u.answer = func(ctx context.Context, _ protocol.Renewal) (protocol.Grant, error) {
+		f.answer = func(ctx context.Context, _ protocol.Renewal) (protocol.Grant, error) {
 			mu.Lock()
 			underWay++
 			most = max(most, underWay)
@@ -354,9 +354,9 @@ func TestASlowLeaderIsAskedNoMoreThanTwice(t *testing.T) {
 		}
 		ctx, cancel := context.WithCancel(t.Context())
 		done := make(chan error, 1)
-		go func() { done <- u.Run(ctx) }()
+		go func() { done <- f.Run(ctx) }()
 		for range 600 {
-			u.RenewNow()
+			f.RenewNow()
 			time.Sleep(time.Millisecond)
 		}
 		mu.Lock()
@@ -365,7 +365,7 @@ func TestASlowLeaderIsAskedNoMoreThanTwice(t *testing.T) {
 		}
 		most = 0
 		mu.Unlock()
-		protocol.Signal(u.newLeader)
+		protocol.Signal(f.newLeader)
 		synctest.Wait()
 		mu.Lock()
 		if most != renewalsAtOnce+2 {
@@ -382,16 +382,16 @@ func TestASlowLeaderIsAskedNoMoreThanTwice(t *testing.T) {
 // the lease.
 func TestAStoppingNodeAsksTheNextLeader(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		u := newHolding(t)
+		f := newHolderFixture(t)
 		asked := 0
-		u.answer = func(context.Context, protocol.Renewal) (protocol.Grant, error) {
+		f.answer = func(context.Context, protocol.Renewal) (protocol.Grant, error) {
 			if asked++; asked == 1 {
 				return protocol.Grant{}, cluster.ErrOutcomeUnknown
 			}
 			return protocol.Grant{Bound: 7}, nil
 		}
-		require.NoError(t, u.TakeRestartLease(t.Context()))
-		if got, want := u.kernelLeft(), 9*time.Second; got != want {
+		require.NoError(t, f.TakeRestartLease(t.Context()))
+		if got, want := f.kernelLeft(), 9*time.Second; got != want {
 			t.Fatalf("a restart lease of %v, want %v", got, want)
 		}
 	})

@@ -11,7 +11,7 @@ import (
 // A leader is new if its node or its term is. This node asks itself when it can grant leases.
 func TestEachNewLeaderIsAskedOnceAtOnce(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		u := newHolding(t)
+		f := newHolderFixture(t)
 		for i, tc := range []struct {
 			lead  cluster.Leadership
 			ready bool
@@ -30,9 +30,9 @@ func TestEachNewLeaderIsAskedOnceAtOnce(t *testing.T) {
 			{cluster.Leadership{Term: 4, Addr: "d:7440"}, false, true},
 			{cluster.Leadership{Term: 5}, true, false},
 		} {
-			u.FollowLeader(tc.lead, tc.ready, 3)
-			time.Sleep(u.timing.Renew/10 + 1)
-			if got := signalled(u.newLeader); got != tc.asks {
+			f.FollowLeader(tc.lead, tc.ready, 3)
+			time.Sleep(f.timing.Renew/10 + 1)
+			if got := signalled(f.newLeader); got != tc.asks {
 				t.Fatalf("%d, %+v: asks: %v, want %v", i, tc.lead, got, tc.asks)
 			}
 		}
@@ -43,15 +43,15 @@ func TestEachNewLeaderIsAskedOnceAtOnce(t *testing.T) {
 func TestManyNodesDoNotAskANewLeaderAtTheSameMoment(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const count = 200
-		var nodes []*holding
+		var nodes []*holderFixture
 		for range count {
-			u := newHolding(t)
-			u.FollowLeader(cluster.Leadership{Term: 1, Addr: "a:7440"}, false, count)
-			nodes = append(nodes, u)
+			f := newHolderFixture(t)
+			f.FollowLeader(cluster.Leadership{Term: 1, Addr: "a:7440"}, false, count)
+			nodes = append(nodes, f)
 		}
 		asking := func() (n int) {
-			for _, u := range nodes {
-				if signalled(u.newLeader) {
+			for _, f := range nodes {
+				if signalled(f.newLeader) {
 					n++
 				}
 			}

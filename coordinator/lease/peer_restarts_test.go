@@ -15,14 +15,14 @@ import (
 func TestANodeThatMayNotServeAsksForNoRestartLeaseP33(t *testing.T) {
 	for _, contested := range []bool{true, false} {
 		synctest.Test(t, func(t *testing.T) {
-			u := newHolding(t)
-			u.contested = contested
-			u.answer = func(context.Context, protocol.Renewal) (protocol.Grant, error) {
-				u.asked.Add(1)
+			f := newHolderFixture(t)
+			f.contested = contested
+			f.answer = func(context.Context, protocol.Renewal) (protocol.Grant, error) {
+				f.asked.Add(1)
 				return protocol.Grant{Bound: 7}, nil
 			}
-			u.takeWantedRestartLease(t.Context())
-			if asked := u.asked.Load() > 0; asked == contested {
+			f.takeWantedRestartLease(t.Context())
+			if asked := f.asked.Load() > 0; asked == contested {
 				t.Errorf("beside a claim: %v, it has asked: %v", contested, asked)
 			}
 		})
@@ -35,88 +35,88 @@ var (
 )
 
 func TestARunningNodeCoversTheRestartsOfOthersP33(t *testing.T) {
-	withHolder(t, "until the quorum is back", func(t *testing.T, u *holding) {
-		process := u.Process.Load()
-		u.leaderReplies(reply{Grant: uncovered, commits: 70 * ms})
-		u.start(t)
-		u.until(100 * ms)
-		r := u.lastRequest()
+	withHolder(t, "until the quorum is back", func(t *testing.T, f *holderFixture) {
+		process := f.Process.Load()
+		f.leaderReplies(leaderReply{Grant: uncovered, commits: 70 * ms})
+		f.start(t)
+		f.until(100 * ms)
+		r := f.lastRequest()
 		assert.Equal(t, [2]bool{true, false}, [2]bool{r.Restarting, r.Covered}, "during the commit: restarting, covered")
-		u.until(120 * ms)
-		r = u.lastRequest()
+		f.until(120 * ms)
+		r = f.lastRequest()
 		assert.Equal(t, 120*ms, r.at, "the leader is told at")
 		assert.Equal(t, [2]bool{true, true}, [2]bool{r.Restarting, r.Covered}, "after it: restarting, covered")
 		assert.Equal(t, process+1, r.Process, "as the process")
-		assert.Equal(t, 50*ms+restartHeld, u.kernelEnd(), "end of the lease")
+		assert.Equal(t, 50*ms+restartHeld, f.kernelEnd(), "end of the lease")
 
-		u.until(2 * time.Second)
-		assert.Equal(t, "50 1550", u.askedAt(forRestart), "another one when three quarters are left")
-		u.leaderReplies(reply{})
-		u.until(2100 * ms)
-		r = u.lastRequest()
+		f.until(2 * time.Second)
+		assert.Equal(t, "50 1550", f.askedAt(forRestart), "another one when three quarters are left")
+		f.leaderReplies(leaderReply{})
+		f.until(2100 * ms)
+		r = f.lastRequest()
 		assert.Equal(t, [2]bool{}, [2]bool{r.Restarting, r.Covered}, "with the quorum: restarting, covered")
-		assert.Equal(t, held, u.kernelLeft(), "lease")
-		assert.Equal(t, 0, u.logged("level=WARN"), "warnings")
+		assert.Equal(t, held, f.kernelLeft(), "lease")
+		assert.Equal(t, 0, f.logged("level=WARN"), "warnings")
 	})
-	withHolder(t, "the restart lease expires", func(t *testing.T, u *holding) {
-		u.leaderReplies(reply{Grant: uncovered})
-		u.start(t)
-		u.until(200 * ms)
-		u.leaderReplies(reply{err: protocol.ErrNotReady})
-		u.until(restartHeld - 100*ms)
-		assert.True(t, u.lastRequest().Restarting, "restarting while it runs")
-		u.until(restartHeld + 400*ms)
-		assert.False(t, u.lastRequest().Restarting, "restarting after its end")
+	withHolder(t, "the restart lease expires", func(t *testing.T, f *holderFixture) {
+		f.leaderReplies(leaderReply{Grant: uncovered})
+		f.start(t)
+		f.until(200 * ms)
+		f.leaderReplies(leaderReply{err: protocol.ErrNotReady})
+		f.until(restartHeld - 100*ms)
+		assert.True(t, f.lastRequest().Restarting, "restarting while it runs")
+		f.until(restartHeld + 400*ms)
+		assert.False(t, f.lastRequest().Restarting, "restarting after its end")
 	})
-	withHolder(t, "the commit fails", func(t *testing.T, u *holding) {
-		u.leaderReplies(reply{Grant: uncovered, commits: never})
-		u.start(t)
-		u.until(1249 * ms)
-		assert.Equal(t, 0, u.logged("level=WARN"), "warnings while it asks")
-		u.until(1250 * ms)
-		assert.Equal(t, 1, u.logged("level=WARN"), "warnings after four leases")
-		assert.Equal(t, held, u.kernelLeft(), "lease")
+	withHolder(t, "the commit fails", func(t *testing.T, f *holderFixture) {
+		f.leaderReplies(leaderReply{Grant: uncovered, commits: never})
+		f.start(t)
+		f.until(1249 * ms)
+		assert.Equal(t, 0, f.logged("level=WARN"), "warnings while it asks")
+		f.until(1250 * ms)
+		assert.Equal(t, 1, f.logged("level=WARN"), "warnings after four leases")
+		assert.Equal(t, held, f.kernelLeft(), "lease")
 	})
-	withHolder(t, "the next grant would end its restart lease", func(t *testing.T, u *holding) {
-		u.kernel.LeaseEnd = time.Now().Add(restartHeld)
-		u.start(t)
-		u.until(50 * ms)
-		assert.Equal(t, "", u.askedAt(func(r protocol.Renewal) bool { return r.Covered }), "covered at")
+	withHolder(t, "the next grant would end its restart lease", func(t *testing.T, f *holderFixture) {
+		f.kernel.LeaseEnd = time.Now().Add(restartHeld)
+		f.start(t)
+		f.until(50 * ms)
+		assert.Equal(t, "", f.askedAt(func(r protocol.Renewal) bool { return r.Covered }), "covered at")
 	})
-	withHolder(t, "it takes no restart leases", func(t *testing.T, u *holding) {
-		u.configure(t, u.kernel, 300*ms, 300*ms)
-		u.leaderReplies(reply{Grant: uncovered})
-		u.start(t)
-		u.until(100 * ms)
-		assert.True(t, u.lastRequest().Covered, "covered")
-		assert.Equal(t, "", u.askedAt(forRestart), "asks for one at")
+	withHolder(t, "it takes no restart leases", func(t *testing.T, f *holderFixture) {
+		f.configure(t, f.kernel, 300*ms, 300*ms)
+		f.leaderReplies(leaderReply{Grant: uncovered})
+		f.start(t)
+		f.until(100 * ms)
+		assert.True(t, f.lastRequest().Covered, "covered")
+		assert.Equal(t, "", f.askedAt(forRestart), "asks for one at")
 	})
 }
 
 func TestHowLongALeavingAgentWaitsForTheOthersP33(t *testing.T) {
-	waits, gone := reply{Grant: uncovered}, reply{err: protocol.ErrNotLeader}
+	waits, gone := leaderReply{Grant: uncovered}, leaderReply{err: protocol.ErrNotLeader}
 	for name, c := range map[string]struct {
 		lease       time.Duration
-		first, then reply // the second after 310 ms
+		first, then leaderReply // the second after 310 ms
 		want        time.Duration
 	}{
-		"they need nothing":     {300 * ms, reply{}, waits, 0},
-		"they get their leases": {300 * ms, waits, reply{Grant: quorumEnds}, 325 * ms},
+		"they need nothing":     {300 * ms, leaderReply{}, waits, 0},
+		"they get their leases": {300 * ms, waits, leaderReply{Grant: quorumEnds}, 325 * ms},
 		"they never do":         {300 * ms, waits, waits, 1200 * ms},
 		"with a short lease":    {120 * ms, waits, waits, time.Second},
 		"there is no leader":    {300 * ms, gone, gone, 625 * ms},
 		"the leader is lost":    {300 * ms, waits, gone, 925 * ms},
-		"one request is lost":   {300 * ms, reply{takes: never}, reply{}, 325 * ms},
+		"one request is lost":   {300 * ms, leaderReply{takes: never}, leaderReply{}, 325 * ms},
 	} {
-		withHolder(t, name, func(t *testing.T, u *holding) {
-			u.configure(t, u.kernel, c.lease, 10*time.Second)
-			u.leaderReplies(c.first)
-			time.AfterFunc(310*ms, func() { u.leaderReplies(c.then) })
-			u.start(t)
-			u.Depart(t.Context())
-			assert.Equal(t, c.want, time.Since(u.began), "waited")
-			assert.True(t, u.lastRequest().Leaving, "leaving")
-			assert.Equal(t, "", u.askedAt(forRestart), "covers itself at")
+		withHolder(t, name, func(t *testing.T, f *holderFixture) {
+			f.configure(t, f.kernel, c.lease, 10*time.Second)
+			f.leaderReplies(c.first)
+			time.AfterFunc(310*ms, func() { f.leaderReplies(c.then) })
+			f.start(t)
+			f.Depart(t.Context())
+			assert.Equal(t, c.want, time.Since(f.began), "waited")
+			assert.True(t, f.lastRequest().Leaving, "leaving")
+			assert.Equal(t, "", f.askedAt(forRestart), "covers itself at")
 		})
 	}
 }

@@ -16,11 +16,11 @@ func TestARestartLeaseCountsFromItsRequestP1(t *testing.T) {
 		"it needs a second request":    {700 * ms, 650 * ms},
 		"and a third, which waits 8 L": {2 * time.Second, 1900 * ms},
 	} {
-		withHolder(t, name, func(t *testing.T, u *holding) {
-			u.leaderReplies(reply{commits: c.commits})
-			assert.NoError(t, u.TakeRestartLease(t.Context()))
-			assert.Equal(t, c.sent+c.commits, time.Since(u.began), "waited")
-			assert.Equal(t, c.sent+restartHeld, u.kernelEnd(), "end of the lease")
+		withHolder(t, name, func(t *testing.T, f *holderFixture) {
+			f.leaderReplies(leaderReply{commits: c.commits})
+			assert.NoError(t, f.TakeRestartLease(t.Context()))
+			assert.Equal(t, c.sent+c.commits, time.Since(f.began), "waited")
+			assert.Equal(t, c.sent+restartHeld, f.kernelEnd(), "end of the lease")
 		})
 	}
 }
@@ -33,11 +33,11 @@ func TestEachRequestForARestartLeaseWaitsLongerUpToALimit(t *testing.T) {
 		"the restart lease":   {1500 * ms, "0 650 1900 3450"},
 		"at least two leases": {400 * ms, "0 650 1300 1950 2600 3250"},
 	} {
-		withHolder(t, name, func(t *testing.T, u *holding) {
-			u.configure(t, u.kernel, 300*ms, c.restartLease)
-			u.leaderReplies(reply{commits: never})
-			assert.False(t, u.TakeRestartLease(within(t, 3500*ms)) == nil, "taken")
-			assert.Equal(t, c.want, u.askedAt(forRestart), "requests")
+		withHolder(t, name, func(t *testing.T, f *holderFixture) {
+			f.configure(t, f.kernel, 300*ms, c.restartLease)
+			f.leaderReplies(leaderReply{commits: never})
+			assert.False(t, f.TakeRestartLease(within(t, 3500*ms)) == nil, "taken")
+			assert.Equal(t, c.want, f.askedAt(forRestart), "requests")
 		})
 	}
 }
@@ -46,33 +46,33 @@ func TestUnderWhichRestartLeaseAnAgentEndsP33(t *testing.T) {
 	const inherited = 5 * time.Second
 	for name, c := range map[string]struct {
 		inherits    time.Duration
-		first, then reply // the agent ends after 60 ms, and the second reply counts from then
+		first, then leaderReply // the agent ends after 60 ms, and the second reply counts from then
 		waits, ends time.Duration
 		restarts    int64 // that the process has ended
 	}{
 		"its first":          {ends: 60*ms + restartHeld},
-		"a new one":          {inherits: inherited, first: reply{Grant: quorumEnds}, ends: 60*ms + restartHeld},
-		"the inherited one":  {inherits: inherited, first: reply{Grant: quorumEnds}, then: reply{err: protocol.ErrNotLeader}, waits: 600 * ms, ends: inherited, restarts: 1},
-		"the quorum is back": {inherits: inherited, first: reply{Grant: quorumEnds}, then: reply{commits: 700 * ms}, waits: 1950 * ms, ends: 1310*ms + restartHeld, restarts: 1},
+		"a new one":          {inherits: inherited, first: leaderReply{Grant: quorumEnds}, ends: 60*ms + restartHeld},
+		"the inherited one":  {inherits: inherited, first: leaderReply{Grant: quorumEnds}, then: leaderReply{err: protocol.ErrNotLeader}, waits: 600 * ms, ends: inherited, restarts: 1},
+		"the quorum is back": {inherits: inherited, first: leaderReply{Grant: quorumEnds}, then: leaderReply{commits: 700 * ms}, waits: 1950 * ms, ends: 1310*ms + restartHeld, restarts: 1},
 		"the cover that was on its way": {
-			first: reply{Grant: uncovered, commits: 30 * ms}, then: reply{err: protocol.ErrNotLeader},
+			first: leaderReply{Grant: uncovered, commits: 30 * ms}, then: leaderReply{err: protocol.ErrNotLeader},
 			waits: 3 * time.Second, ends: 50*ms + restartHeld, restarts: 2,
 		},
 	} {
-		withHolder(t, name, func(t *testing.T, u *holding) {
-			process := u.Process.Load()
-			u.kernel.LeaseEnd = time.Now().Add(c.inherits)
-			u.leaderReplies(c.first)
-			u.start(t)
-			u.until(60 * ms)
-			u.leaderReplies(c.then)
-			assert.NoError(t, u.TakeRestartLease(within(t, 3*time.Second)))
-			assert.Equal(t, c.waits, time.Since(u.began)-60*ms, "waited")
+		withHolder(t, name, func(t *testing.T, f *holderFixture) {
+			process := f.Process.Load()
+			f.kernel.LeaseEnd = time.Now().Add(c.inherits)
+			f.leaderReplies(c.first)
+			f.start(t)
+			f.until(60 * ms)
+			f.leaderReplies(c.then)
+			assert.NoError(t, f.TakeRestartLease(within(t, 3*time.Second)))
+			assert.Equal(t, c.waits, time.Since(f.began)-60*ms, "waited")
 
-			u.leaderReplies(reply{})
-			u.until(4 * time.Second) // no grant shortens it
-			assert.Equal(t, c.ends, u.kernelEnd(), "end of the lease")
-			r := u.lastRequest()
+			f.leaderReplies(leaderReply{})
+			f.until(4 * time.Second) // no grant shortens it
+			assert.Equal(t, c.ends, f.kernelEnd(), "end of the lease")
+			r := f.lastRequest()
 			assert.Equal(t, [3]bool{true, true, false}, [3]bool{r.Restarting, r.Covered, r.NoLease}, "restarting, covered, no lease")
 			assert.Equal(t, c.restarts, r.Process-process, "process")
 		})
@@ -81,16 +81,16 @@ func TestUnderWhichRestartLeaseAnAgentEndsP33(t *testing.T) {
 
 // The leader would commit one, and wait for its end.
 func TestANodeThatCannotTakeARestartLeaseAsksForNoneS2(t *testing.T) {
-	withHolder(t, "it claims", func(t *testing.T, u *holding) {
-		u.BeginClaim()
-		assert.Same(t, errClaims, u.TakeRestartLease(t.Context()))
-		assert.Equal(t, "", u.askedAt(forRestart), "requests")
-		assert.False(t, u.lastRequest().Restarting, "restarting")
+	withHolder(t, "it claims", func(t *testing.T, f *holderFixture) {
+		f.BeginClaim()
+		assert.Same(t, errClaims, f.TakeRestartLease(t.Context()))
+		assert.Equal(t, "", f.askedAt(forRestart), "requests")
+		assert.False(t, f.lastRequest().Restarting, "restarting")
 	})
-	withHolder(t, "it has quit", func(t *testing.T, u *holding) {
-		assert.NoError(t, u.Quit())
-		assert.Same(t, errClaims, u.TakeRestartLease(t.Context()))
-		assert.Equal(t, "", u.askedAt(forRestart), "requests")
-		assert.True(t, u.lastRequest().Restarting, "restarting")
+	withHolder(t, "it has quit", func(t *testing.T, f *holderFixture) {
+		assert.NoError(t, f.Quit())
+		assert.Same(t, errClaims, f.TakeRestartLease(t.Context()))
+		assert.Equal(t, "", f.askedAt(forRestart), "requests")
+		assert.True(t, f.lastRequest().Restarting, "restarting")
 	})
 }

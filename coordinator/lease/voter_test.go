@@ -13,33 +13,33 @@ import (
 	"earshot/internal/devtools/testenv"
 )
 
-// voting is a Voter with a store whose term the test sets.
-type voting struct {
+// voterFixture is a Voter with a store whose term the test sets.
+type voterFixture struct {
 	*testing.T
 	*Voter
 	term uint64
 }
 
-func newVoting(t *testing.T) *voting {
-	v := &voting{T: t, term: coordtest.Term}
-	v.Voter = NewVoter("a", v, time.Now())
-	return v
+func newVoterFixture(t *testing.T) *voterFixture {
+	f := &voterFixture{T: t, term: coordtest.Term}
+	f.Voter = NewVoter("a", f, time.Now())
+	return f
 }
 
-func (v *voting) ServerID() string { return "id-a" }
+func (f *voterFixture) ServerID() string { return "id-a" }
 
-func (v *voting) Term() uint64 { return v.term }
+func (f *voterFixture) Term() uint64 { return f.term }
 
 // moveTo has the node's Raft enter a term.
-func (v *voting) moveTo(term uint64) { v.term = term }
+func (f *voterFixture) moveTo(term uint64) { f.term = term }
 
 // probe returns how long ago the voter says that it last answered an earlier
 // term; -1: it does not say.
-func (v *voting) probe(term uint64, leader string) time.Duration {
-	v.Helper()
-	a, err := v.Answer(protocol.Probe{Term: term, Nonce: 9, Leader: leader, Before: true})
+func (f *voterFixture) probe(term uint64, leader string) time.Duration {
+	f.Helper()
+	a, err := f.Answer(protocol.Probe{Term: term, Nonce: 9, Leader: leader, Before: true})
 	if err != nil || a.Nonce != 9 || a.Term != term {
-		v.Fatalf("probe of term %d: %+v, %v", term, a, err)
+		f.Fatalf("probe of term %d: %+v, %v", term, a, err)
 	}
 	if a.Before == nil {
 		return -1
@@ -47,36 +47,36 @@ func (v *voting) probe(term uint64, leader string) time.Duration {
 	return *a.Before
 }
 
-func (v *voting) refuses(why string, term uint64) {
-	v.Helper()
-	if _, err := v.Answer(protocol.Probe{Term: term}); !errors.Is(err, protocol.ErrNotLeader) {
-		v.Errorf("%s: a probe of term %d: %v", why, term, err)
+func (f *voterFixture) refuses(why string, term uint64) {
+	f.Helper()
+	if _, err := f.Answer(protocol.Probe{Term: term}); !errors.Is(err, protocol.ErrNotLeader) {
+		f.Errorf("%s: a probe of term %d: %v", why, term, err)
 	}
 }
 
 func TestVoterRefusesATermBelowItsOwn(t *testing.T) {
-	v := newVoting(t)
-	v.refuses("its own term is above", coordtest.Term-1)
-	v.probe(coordtest.Term, "b")
-	v.probe(coordtest.Term+1, "c")
-	v.refuses("it has answered a later one", coordtest.Term)
+	f := newVoterFixture(t)
+	f.refuses("its own term is above", coordtest.Term-1)
+	f.probe(coordtest.Term, "b")
+	f.probe(coordtest.Term+1, "c")
+	f.refuses("it has answered a later one", coordtest.Term)
 }
 
 // It may have voted for another leader long since, and will know once its Raft
 // has read the disk.
 func TestVoterWithoutATermRefusesP2(t *testing.T) {
-	v := newVoting(t)
-	v.moveTo(0)
-	if _, err := v.Answer(protocol.Probe{Term: coordtest.Term}); !errors.Is(err, protocol.ErrNotReady) {
+	f := newVoterFixture(t)
+	f.moveTo(0)
+	if _, err := f.Answer(protocol.Probe{Term: coordtest.Term}); !errors.Is(err, protocol.ErrNotReady) {
 		t.Errorf("its Raft does not run: %v", err)
 	}
 }
 
 // At the address of a voter there may be another disk by now (P9).
 func TestVoterRefusesWhatIsMeantForAnotherP2(t *testing.T) {
-	v := newVoting(t)
-	for id, want := range map[string]error{v.ServerID(): nil, "id-of-a-disk-before": protocol.ErrNotMember, "": nil} {
-		if _, err := v.Answer(protocol.Probe{Term: coordtest.Term, Voter: id}); !errors.Is(err, want) {
+	f := newVoterFixture(t)
+	for id, want := range map[string]error{f.ServerID(): nil, "id-of-a-disk-before": protocol.ErrNotMember, "": nil} {
+		if _, err := f.Answer(protocol.Probe{Term: coordtest.Term, Voter: id}); !errors.Is(err, want) {
 			t.Errorf("meant for %q: %v", id, err)
 		}
 	}
@@ -85,44 +85,44 @@ func TestVoterRefusesWhatIsMeantForAnotherP2(t *testing.T) {
 // What a voter says of earlier terms is what no answer can follow.
 func TestVoterSaysWhenItLastAnsweredAnEarlierTermP6(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		v := newVoting(t)
-		v.Voter = NewVoter("a", v, time.Now().Add(-time.Second))
-		assert.Equal(t, time.Second, v.probe(coordtest.Term, "b"), "what a process before this one answered is not known")
+		f := newVoterFixture(t)
+		f.Voter = NewVoter("a", f, time.Now().Add(-time.Second))
+		assert.Equal(t, time.Second, f.probe(coordtest.Term, "b"), "what a process before this one answered is not known")
 		time.Sleep(time.Second)
-		assert.Equal(t, 2*time.Second, v.probe(coordtest.Term, "b"), "the same leader")
+		assert.Equal(t, 2*time.Second, f.probe(coordtest.Term, "b"), "the same leader")
 		time.Sleep(time.Second)
-		testenv.Equal(t, -1, v.probe(coordtest.Term+1, "c"), "it is not of the term yet")
-		v.moveTo(coordtest.Term + 1)
-		assert.Equal(t, time.Second, v.probe(coordtest.Term+1, "c"), "it is of the term")
+		testenv.Equal(t, -1, f.probe(coordtest.Term+1, "c"), "it is not of the term yet")
+		f.moveTo(coordtest.Term + 1)
+		assert.Equal(t, time.Second, f.probe(coordtest.Term+1, "c"), "it is of the term")
 		time.Sleep(time.Second)
-		assert.Equal(t, 2*time.Second, v.probe(coordtest.Term+1, "c"), "again")
+		assert.Equal(t, 2*time.Second, f.probe(coordtest.Term+1, "c"), "again")
 	})
 }
 
 func TestWhoLedBeforeATerm(t *testing.T) {
-	v := newVoting(t)
+	f := newVoterFixture(t)
 	want := func(term uint64, want string) {
 		t.Helper()
-		if got := v.FormerLeader(term); got != want {
+		if got := f.FormerLeader(term); got != want {
 			t.Errorf("before term %d led %q, want %q", term, got, want)
 		}
 	}
 	want(coordtest.Term, "")
-	v.probe(coordtest.Term, "b")
+	f.probe(coordtest.Term, "b")
 	want(coordtest.Term+2, "b")
-	v.probe(coordtest.Term+2, "a")
+	f.probe(coordtest.Term+2, "a")
 	want(coordtest.Term+2, "b")
 	want(coordtest.Term+3, "a")
 }
 
 func TestOnlyOtherLeadersCount(t *testing.T) {
-	v := newVoting(t)
-	v.probe(coordtest.Term, "a")
-	if v.HeardOtherLeader() {
+	f := newVoterFixture(t)
+	f.probe(coordtest.Term, "a")
+	if f.HeardOtherLeader() {
 		t.Error("it has heard itself alone")
 	}
-	v.probe(coordtest.Term+1, "b")
-	if !v.HeardOtherLeader() {
+	f.probe(coordtest.Term+1, "b")
+	if !f.HeardOtherLeader() {
 		t.Error("it has heard another")
 	}
 }
@@ -130,21 +130,21 @@ func TestOnlyOtherLeadersCount(t *testing.T) {
 // A node that joins gets heartbeats before it knows the nodes' names. The next leader needs the name
 // of the former one, to declare it dead in time.
 func TestALeadersNameIsLearnedLater(t *testing.T) {
-	v := newVoting(t)
+	f := newVoterFixture(t)
 	for _, leader := range []string{"", "b", ""} {
-		v.probe(coordtest.Term, leader)
+		f.probe(coordtest.Term, leader)
 	}
-	if got := v.FormerLeader(coordtest.Term + 1); got != "b" {
+	if got := f.FormerLeader(coordtest.Term + 1); got != "b" {
 		t.Errorf("the former leader is %q, want b", got)
 	}
 }
 
 func TestAVoterThatLeadsRemembersTheLeaderBeforeP6(t *testing.T) {
-	v := newVoting(t)
-	v.probe(v.term, "b")
-	v.moveTo(v.term + 1)
-	answer, err := v.Answer(protocol.Probe{Term: v.term, Leader: "a"})
+	f := newVoterFixture(t)
+	f.probe(f.term, "b")
+	f.moveTo(f.term + 1)
+	answer, err := f.Answer(protocol.Probe{Term: f.term, Leader: "a"})
 	assert.NoError(t, err)
 	assert.False(t, answer.Before != nil, "tells its last answer unasked")
-	assert.True(t, v.HeardOtherLeader(), "has heard another leader")
+	assert.True(t, f.HeardOtherLeader(), "has heard another leader")
 }

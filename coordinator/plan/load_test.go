@@ -12,9 +12,9 @@ import (
 	"earshot/internal/devtools/testenv"
 )
 
-// model is a service under load. Proxies of very different size, each in one bucket, open flows
+// loadModel is a service under load. Proxies of very different size, each in one bucket, open flows
 // that last for about a round. The run queues of the nodes follow, late and with noise.
-type model struct {
+type loadModel struct {
 	dice    *rand.Rand
 	nodes   []string
 	weights map[string]float64
@@ -30,90 +30,90 @@ type model struct {
 	flows   float64                 // in a round, all together
 }
 
-func newModel(seed uint64, nodes, buckets, proxies int, skew, flows, slope float64) *model {
-	w := &model{
+func newLoadModel(seed uint64, nodes, buckets, proxies int, skew, flows, slope float64) *loadModel {
+	m := &loadModel{
 		dice: rand.New(rand.NewPCG(seed, 1)), weights: map[string]float64{}, queue: map[string]float64{},
 		rate: make([]float64, buckets), load: make([]float64, buckets), rested: map[hashmode.Bucket]int{}, moved: map[hashmode.Bucket]int{}, slope: slope, flows: flows,
 	}
 	for i := range nodes {
 		name := fmt.Sprintf("n%d", i)
-		w.nodes, w.weights[name] = append(w.nodes, name), float64(1+i%2)
+		m.nodes, m.weights[name] = append(m.nodes, name), float64(1+i%2)
 	}
 	total := 0.0
-	for _, n := range w.nodes {
-		total += w.weights[n]
+	for _, n := range m.nodes {
+		total += m.weights[n]
 	}
-	for _, n := range w.nodes { // even shares
-		for range int(math.Ceil(float64(buckets) * w.weights[n] / total)) {
-			w.owner = append(w.owner, n)
+	for _, n := range m.nodes { // even shares
+		for range int(math.Ceil(float64(buckets) * m.weights[n] / total)) {
+			m.owner = append(m.owner, n)
 		}
 	}
-	w.owner = w.owner[:buckets]
-	w.dice.Shuffle(buckets, func(i, j int) { w.owner[i], w.owner[j] = w.owner[j], w.owner[i] })
+	m.owner = m.owner[:buckets]
+	m.dice.Shuffle(buckets, func(i, j int) { m.owner[i], m.owner[j] = m.owner[j], m.owner[i] })
 	sum := 0.0
 	for i := range proxies {
 		sum += 1 / math.Pow(float64(i+1), skew)
 	}
 	for i := range proxies {
-		w.rate[w.dice.IntN(buckets)] += flows / math.Pow(float64(i+1), skew) / sum
+		m.rate[m.dice.IntN(buckets)] += flows / math.Pow(float64(i+1), skew) / sum
 	}
-	return w
+	return m
 }
 
 // use is how much of an even part by weight each node really has.
-func (w *model) use() map[string]float64 {
+func (m *loadModel) use() map[string]float64 {
 	use, weight := map[string]float64{}, 0.0
-	for _, n := range w.nodes {
-		weight += w.weights[n]
+	for _, n := range m.nodes {
+		weight += m.weights[n]
 	}
-	for b, r := range w.rate {
-		use[w.owner[b]] += r / w.flows * weight / w.weights[w.owner[b]]
+	for b, r := range m.rate {
+		use[m.owner[b]] += r / m.flows * weight / m.weights[m.owner[b]]
 	}
 	return use
 }
 
 // round is one LoadRound. It returns the number of moves.
-func (w *model) round() int {
-	use := w.use()
-	for _, n := range w.nodes { // ten seconds at a time constant of five
-		now := w.slope * use[n] * (0.7 + 0.6*w.dice.Float64())
-		w.queue[n] = Smooth(w.queue[n], w.queue[n]+(now-w.queue[n])*(1-math.Exp(-2)))
+func (m *loadModel) round() int {
+	use := m.use()
+	for _, n := range m.nodes { // ten seconds at a time constant of five
+		now := m.slope * use[n] * (0.7 + 0.6*m.dice.Float64())
+		m.queue[n] = Smooth(m.queue[n], m.queue[n]+(now-m.queue[n])*(1-math.Exp(-2)))
 	}
-	for b, r := range w.rate {
-		w.load[b] = Smooth(w.load[b], w.poisson(r))
+	for b, r := range m.rate {
+		m.load[b] = Smooth(m.load[b], m.poisson(r))
 	}
 	c := &serviceLoad{
-		nodes: w.nodes, weight: w.weights, runQueue: w.queue, owner: w.owner,
-		maxMoves: maxLoadMoves(len(w.rate)),
+		nodes: m.nodes, weight: m.weights, runQueue: m.queue, owner: m.owner,
+		maxMoves: maxLoadMoves(len(m.rate)),
 	}
-	for b, last := range w.rested {
-		if w.rounds-last <= int(loadCooldown/protocol.LoadRound) {
+	for b, last := range m.rested {
+		if m.rounds-last <= int(loadCooldown/protocol.LoadRound) {
 			c.fixed.Add(b)
 		}
 	}
-	c.load = w.load
+	c.load = m.load
 	moves := c.moves()
 	for b, to := range moves {
-		if w.owner[b] == to {
+		if m.owner[b] == to {
 			panic("moved to the node that has it")
 		}
-		w.owner[b] = to
-		w.rested[b] = w.rounds
-		w.moved[b]++
+		m.owner[b] = to
+		m.rested[b] = m.rounds
+		m.moved[b]++
 	}
-	w.rounds++
-	w.moves = append(w.moves, len(moves))
+	m.rounds++
+	m.moves = append(m.moves, len(moves))
 	return len(moves)
 }
 
 // poisson draws a number of flows.
-func (w *model) poisson(mean float64) float64 {
+func (m *loadModel) poisson(mean float64) float64 {
 	if mean > 50 {
-		return max(0, math.Round(mean+math.Sqrt(mean)*w.dice.NormFloat64()))
+		return max(0, math.Round(mean+math.Sqrt(mean)*m.dice.NormFloat64()))
 	}
 	limit, p, k := math.Exp(-mean), 1.0, 0
 	for {
-		if p *= w.dice.Float64(); p <= limit {
+		if p *= m.dice.Float64(); p <= limit {
 			return float64(k)
 		}
 		k++
@@ -121,9 +121,9 @@ func (w *model) poisson(mean float64) float64 {
 }
 
 // spread is the difference of the most and the least used node.
-func (w *model) spread() float64 {
+func (m *loadModel) spread() float64 {
 	most, least := 0.0, math.Inf(1)
-	for _, u := range w.use() {
+	for _, u := range m.use() {
 		most, least = max(most, u), min(least, u)
 	}
 	return most - least
@@ -135,42 +135,42 @@ func TestSkewedLoadEvensOutAndStaysSo(t *testing.T) {
 	for _, slope := range []float64{0, 0.3, 1, 3} {
 		for _, skew := range []float64{0.6, 0.8, 1} {
 			for seed := range uint64(5) {
-				w := newModel(seed, 2+int(seed%5), 1024, 400, skew, 4000, slope)
-				before := w.spread()
+				m := newLoadModel(seed, 2+int(seed%5), 1024, 400, skew, 4000, slope)
+				before := m.spread()
 				for range 60 { // ten minutes
-					w.round()
+					m.round()
 				}
 				where := fmt.Sprintf("run queue %v, skew %v, seed %d, %d nodes: spread %.2f, then %.2f, moves %v",
-					slope, skew, seed, len(w.nodes), before, w.spread(), w.moves)
-				if w.spread() > unevenLoad+0.1 {
+					slope, skew, seed, len(m.nodes), before, m.spread(), m.moves)
+				if m.spread() > unevenLoad+0.1 {
 					t.Errorf("not even: %s", where)
 				}
-				settled := slices.Max(w.moves[30:])
+				settled := slices.Max(m.moves[30:])
 				late := 0
-				for _, n := range w.moves[30:] {
+				for _, n := range m.moves[30:] {
 					late += n
 				}
 				if late > 30 || settled > 8 {
 					t.Errorf("no rest after five minutes: %s", where)
 				}
-				for b, n := range w.moved {
+				for b, n := range m.moved {
 					if n > 3 {
 						t.Errorf("bucket %d moved %d times: %s", b, n, where)
 					}
 				}
-				w.checkBound(t)
+				m.checkBound(t)
 			}
 		}
 	}
 }
 
 // checkBound demands that no minute has more moves than maxLoadMoves allows.
-func (w *model) checkBound(t *testing.T) {
+func (m *loadModel) checkBound(t *testing.T) {
 	t.Helper()
-	most := 7 * max(1, len(w.rate)/64)
-	for i := range w.moves {
+	most := 7 * max(1, len(m.rate)/64)
+	for i := range m.moves {
 		sum := 0
-		for _, n := range w.moves[i:min(i+7, len(w.moves))] {
+		for _, n := range m.moves[i:min(i+7, len(m.moves))] {
 			sum += n
 		}
 		if sum > most {
@@ -183,25 +183,25 @@ func (w *model) checkBound(t *testing.T) {
 func TestMovesOfASteadyLoadEnd(t *testing.T) {
 	testenv.Slow(t)
 	for seed := range uint64(50) {
-		w := newModel(seed, 2+int(seed%6), 64<<(seed%5), 100, 0.5+float64(seed%4)/4, 10000, float64(seed%3))
+		m := newLoadModel(seed, 2+int(seed%6), 64<<(seed%5), 100, 0.5+float64(seed%4)/4, 10000, float64(seed%3))
 		quiet := 0
 		for range 400 {
-			use := w.use()
+			use := m.use()
 			c := &serviceLoad{
-				nodes: w.nodes, weight: w.weights, runQueue: map[string]float64{},
-				owner: slices.Clone(w.owner), load: w.rate, maxMoves: maxLoadMoves(len(w.rate)),
+				nodes: m.nodes, weight: m.weights, runQueue: map[string]float64{},
+				owner: slices.Clone(m.owner), load: m.rate, maxMoves: maxLoadMoves(len(m.rate)),
 			}
-			for _, n := range w.nodes {
-				c.runQueue[n] = w.slope * use[n]
+			for _, n := range m.nodes {
+				c.runQueue[n] = m.slope * use[n]
 			}
-			before := w.spread()
+			before := m.spread()
 			all := c.moves()
 			for b, to := range all {
-				w.owner[b] = to
-				w.moved[b]++
+				m.owner[b] = to
+				m.moved[b]++
 			}
-			if w.spread() > before+1e-9 {
-				t.Errorf("seed %d: the spread grew from %.3f to %.3f", seed, before, w.spread())
+			if m.spread() > before+1e-9 {
+				t.Errorf("seed %d: the spread grew from %.3f to %.3f", seed, before, m.spread())
 			}
 			if quiet++; len(all) > 0 {
 				quiet = 0
@@ -210,7 +210,7 @@ func TestMovesOfASteadyLoadEnd(t *testing.T) {
 		if quiet < 100 {
 			t.Errorf("seed %d: still moving", seed)
 		}
-		for b, n := range w.moved {
+		for b, n := range m.moved {
 			if n > 1 {
 				t.Errorf("seed %d: bucket %d moved %d times", seed, b, n)
 			}
@@ -222,9 +222,9 @@ func TestMovesOfASteadyLoadEnd(t *testing.T) {
 func TestChanceMovesNothing(t *testing.T) {
 	moves := 0
 	for seed := range uint64(50) {
-		w := newModel(seed, 4, 1024, 4000, 0, 60, 0) // even, and few
+		m := newLoadModel(seed, 4, 1024, 4000, 0, 60, 0) // even, and few
 		for range 20 {
-			moves += w.round()
+			moves += m.round()
 		}
 	}
 	if moves > 20 { // in 1,000 rounds

@@ -12,19 +12,19 @@ import (
 	"earshot/raftstore/cluster"
 )
 
-func wasReplica(s *scene) {
-	s.Memory().Change("db", func(r *role.Record) { r.ReplicaIn, r.Trusted, r.WasReplica = tenure, true, true })
+func wasReplica(f *roleFixture) {
+	f.Memory().Change("db", func(r *role.Record) { r.ReplicaIn, r.Trusted, r.WasReplica = tenure, true, true })
 }
 
-func replicaByFile(s *scene) {
-	s.results["db"] = health.Verdict{State: health.Failing, Alive: true, Replica: true, FromFile: true}
+func replicaByFile(f *roleFixture) {
+	f.results["db"] = health.Verdict{State: health.Failing, Alive: true, Replica: true, FromFile: true}
 }
 
-func noFlagFile(s *scene) {
-	s.results["db"] = health.Verdict{State: health.Failing, Alive: true, Replica: true, FromFile: true, Implied: true}
+func noFlagFile(f *roleFixture) {
+	f.results["db"] = health.Verdict{State: health.Failing, Alive: true, Replica: true, FromFile: true, Implied: true}
 }
 
-func noLease(s *scene) { s.cfg.Leased = func() bool { return false } }
+func noLease(f *roleFixture) { f.cfg.Leased = func() bool { return false } }
 
 func TestWhatANodeReportsOfItsDatabaseO8(t *testing.T) {
 	trusted := protocol.Role{Replica: true, ReplicaIn: tenure, Trusted: true}
@@ -46,25 +46,25 @@ func TestWhatANodeReportsOfItsDatabaseO8(t *testing.T) {
 		"a replica that was away":     {given{barred, wasReplica, noFlagFile}, rejoins},
 		"no flag file and no bar":     {given{noFlagFile}, trusted},
 		"its state may be old":        {given{replica, noLease}, unknown},
-		"its lease is not known":      {given{replica, func(s *scene) { s.cfg.Leased = nil }}, unknown},
+		"its lease is not known":      {given{replica, func(f *roleFixture) { f.cfg.Leased = nil }}, unknown},
 		"a file says replica":         {given{replicaByFile, portOpen}, trusted},
 		"its server is slow":          {given{replicaByFile, overloaded}, trusted},
 		"it has outlasted its server": {given{replicaByFile, portClosed}, unknown},
 		"a replica in a container":    {given{replica, localCheck, inContainer}, trusted},
 		"Earshot decides":             {given{passes, roleBy(cluster.RoleByEarshot)}, protocol.Role{}},
 	} {
-		c.given.then(t, name, func(t *testing.T, s *scene) {
-			assert.Equal(t, c.want, s.WithDatabases(map[string]protocol.Role{"db": {}})["db"], "report")
-			assert.Nil(t, s.WithDatabases(map[string]protocol.Role{}), "without roles")
-			assert.False(t, s.Memory().Of("db").Barred, "a bar of its own")
+		c.given.then(t, name, func(t *testing.T, f *roleFixture) {
+			assert.Equal(t, c.want, f.WithDatabases(map[string]protocol.Role{"db": {}})["db"], "report")
+			assert.Nil(t, f.WithDatabases(map[string]protocol.Role{}), "without roles")
+			assert.False(t, f.Memory().Of("db").Barred, "a bar of its own")
 		})
 	}
 }
 
 func TestAReplicaThatComesUpAsAPrimaryIsNoSwitchoverO8(t *testing.T) {
-	getsBarred := func(s *scene) {
-		barred(s)
-		s.state.Services["db"] = s.db
+	getsBarred := func(f *roleFixture) {
+		barred(f)
+		f.state.Services["db"] = f.db
 	}
 	for name, c := range map[string]struct {
 		given, answers given
@@ -76,24 +76,24 @@ func TestAReplicaThatComesUpAsAPrimaryIsNoSwitchoverO8(t *testing.T) {
 		"too briefly for a bar":     {nil, given{replica, refused, passes}, true},
 		"its node was off":          {given{barred}, given{passes}, false},
 	} {
-		append(given{wasReplica}, c.given...).then(t, name, func(t *testing.T, s *scene) {
+		append(given{wasReplica}, c.given...).then(t, name, func(t *testing.T, f *roleFixture) {
 			for _, answer := range c.answers {
-				answer(s)
-				s.WithDatabases(map[string]protocol.Role{"db": {}})
+				answer(f)
+				f.WithDatabases(map[string]protocol.Role{"db": {}})
 			}
-			assert.Equal(t, c.promoted, s.Memory().Of("db").ReplicaIn == tenure, "promoted")
+			assert.Equal(t, c.promoted, f.Memory().Of("db").ReplicaIn == tenure, "promoted")
 		})
 	}
 }
 
 func TestWhichFailedCheckIsNoWarningO4O7(t *testing.T) {
-	noneServes := func(s *scene) {
-		s.db.Fallback = cluster.FallbackRefuse
-		logged("a", "status 503")(s)
-		logged("b", "status 503")(s)
+	noneServes := func(f *roleFixture) {
+		f.db.Fallback = cluster.FallbackRefuse
+		logged("a", "status 503")(f)
+		logged("b", "status 503")(f)
 	}
-	linkDown := func(s *scene) { s.SetUnreachable(map[string]string{"db": "eth1 is down"}) }
-	boots := func(s *scene) { s.SetAnswering(false) }
+	linkDown := func(f *roleFixture) { f.SetUnreachable(map[string]string{"db": "eth1 is down"}) }
+	boots := func(f *roleFixture) { f.SetAnswering(false) }
 	for name, c := range map[string]struct {
 		given   given
 		excused bool
@@ -110,18 +110,20 @@ func TestWhichFailedCheckIsNoWarningO4O7(t *testing.T) {
 		"and no node passes":       {given{refused, roleBy(""), noneServes}, false},
 		"equal peers":              {given{refused, roleBy(""), allActive}, false},
 	} {
-		c.given.then(t, name, func(t *testing.T, s *scene) {
-			_, byCheck := s.NotReady()
-			assert.Equal(t, c.excused, s.Excused(s.state, "db", byCheck), "excused")
+		c.given.then(t, name, func(t *testing.T, f *roleFixture) {
+			_, byCheck := f.NotReady()
+			assert.Equal(t, c.excused, f.Excused(f.state, "db", byCheck), "excused")
 		})
 	}
 }
 
 func TestABarredNodeNamesTheNewerDataO8(t *testing.T) {
-	survives := func(s *scene) { s.db.QuorumLoss = cluster.QuorumLossSurvive }
-	later := func(entries uint64) func(*scene) { return func(s *scene) { s.state.Index = tenure + entries } }
-	webSurvives := func(s *scene) {
-		s.state.Services["web"] = cluster.Service{Definition: cluster.Definition{QuorumLoss: cluster.QuorumLossSurvive}}
+	survives := func(f *roleFixture) { f.db.QuorumLoss = cluster.QuorumLossSurvive }
+	later := func(entries uint64) func(*roleFixture) {
+		return func(f *roleFixture) { f.state.Index = tenure + entries }
+	}
+	webSurvives := func(f *roleFixture) {
+		f.state.Services["web"] = cluster.Service{Definition: cluster.Definition{QuorumLoss: cluster.QuorumLossSurvive}}
 	}
 	for name, c := range map[string]struct {
 		given       given
@@ -137,7 +139,7 @@ func TestABarredNodeNamesTheNewerDataO8(t *testing.T) {
 		"a long tenure":              {given{barred, passes, later(cluster.RecoveryGap - 1)}, "second_primary", "b has the newer data"},
 		"only of another service":    {given{barred, passes, webSurvives}, "second_primary", "b has the newer data"},
 	} {
-		c.given.then(t, name, func(_ *testing.T, s *scene) { s.wantWarning(c.code, c.words) })
+		c.given.then(t, name, func(_ *testing.T, f *roleFixture) { f.wantWarning(c.code, c.words) })
 	}
 }
 
@@ -152,23 +154,23 @@ func TestOnlyADatabaseKeepsItsPastO8O12(t *testing.T) {
 		"all nodes are active":     {given{allActive}, role.Record{ClaimedAt: tenure}},
 		"but the state may be old": {given{byHook, noLease}, whole},
 	} {
-		c.given.then(t, name, func(t *testing.T, s *scene) {
-			s.Memory().Change("db", func(r *role.Record) { *r = whole })
-			s.WithDatabases(nil)
-			assert.Equal(t, c.want, s.Memory().Of("db"), "record")
+		c.given.then(t, name, func(t *testing.T, f *roleFixture) {
+			f.Memory().Change("db", func(r *role.Record) { *r = whole })
+			f.WithDatabases(nil)
+			assert.Equal(t, c.want, f.Memory().Of("db"), "record")
 		})
 	}
 }
 
 func TestAForgottenPastIsNoFailedStartR5(t *testing.T) {
-	given{wasReplica, byHook}.then(t, "role_by has changed", func(t *testing.T, s *scene) {
-		s.WithDatabases(nil)
-		assert.Equal(t, role.Record{}, s.Memory().Of("db"), "record")
+	given{wasReplica, byHook}.then(t, "role_by has changed", func(t *testing.T, f *roleFixture) {
+		f.WithDatabases(nil)
+		assert.Equal(t, role.Record{}, f.Memory().Of("db"), "record")
 	})
 }
 
 func TestABarOfALostHistoryHoldsP41O8(t *testing.T) {
-	wasBarred := func(s *scene) { s.Memory().Change("db", func(r *role.Record) { r.Barred = true }) }
+	wasBarred := func(f *roleFixture) { f.Memory().Change("db", func(r *role.Record) { r.Barred = true }) }
 	for name, c := range map[string]struct {
 		given       given
 		fails, kept bool
@@ -179,13 +181,13 @@ func TestABarOfALostHistoryHoldsP41O8(t *testing.T) {
 		"the log has the bar": {given{passes, barred}, true, false},
 		"Earshot decides":     {given{passes, roleBy(cluster.RoleByEarshot)}, false, false},
 	} {
-		append(c.given, wasBarred).then(t, name, func(t *testing.T, s *scene) {
-			_, verdicts, _, _ := s.verdicts()
+		append(c.given, wasBarred).then(t, name, func(t *testing.T, f *roleFixture) {
+			_, verdicts, _, _ := f.verdicts()
 			assert.Equal(t, c.fails, verdicts["db"].Reason == barredBefore, "fails by the bar")
-			testenv.Equal(t, 0, s.WithDatabases(map[string]protocol.Role{"db": {}})["db"].Passes, "passes")
-			assert.Equal(t, c.kept, s.Memory().Of("db").Barred, "kept")
-			s.EndHoldDowns()
-			assert.False(t, s.Memory().Of("db").Barred, "kept after `earshot in`")
+			testenv.Equal(t, 0, f.WithDatabases(map[string]protocol.Role{"db": {}})["db"].Passes, "passes")
+			assert.Equal(t, c.kept, f.Memory().Of("db").Barred, "kept")
+			f.EndHoldDowns()
+			assert.False(t, f.Memory().Of("db").Barred, "kept after `earshot in`")
 		})
 	}
 }

@@ -12,31 +12,31 @@ import (
 	"earshot/raftstore/cluster"
 )
 
-// verdict is a health check that has one verdict about the service web. asked is called with each
+// fixedHealth is a health check that has one verdict about the service web. asked is called with each
 // question, if it is set.
-type verdict struct {
+type fixedHealth struct {
 	health.Verdict
 	asked func()
 }
 
-func (v verdict) Run(context.Context, func()) error { return nil }
+func (h fixedHealth) Run(context.Context, func()) error { return nil }
 
-func (v verdict) Measure() map[string]health.Measured { return nil }
+func (h fixedHealth) Measure() map[string]health.Measured { return nil }
 
-func (v verdict) Verdicts() map[string]health.Verdict {
-	if v.asked != nil {
-		v.asked()
+func (h fixedHealth) Verdicts() map[string]health.Verdict {
+	if h.asked != nil {
+		h.asked()
 	}
-	return map[string]health.Verdict{"web": v.Verdict}
+	return map[string]health.Verdict{"web": h.Verdict}
 }
 
-// renewals counts the renewals that are asked for.
-type renewals int
+// countingLease counts the renewals that are asked for.
+type countingLease int
 
-func (r *renewals) RenewNow() { *r++ }
+func (l *countingLease) RenewNow() { *l++ }
 
 func newNode(t *testing.T) *Node {
-	return New(Config{Node: "a", Store: coordtest.NewStore(coordtest.NewHistory(t)), Lease: new(renewals), Pace: 50 * time.Millisecond, Log: slog.New(slog.DiscardHandler)})
+	return New(Config{Node: "a", Store: coordtest.NewStore(coordtest.NewHistory(t)), Lease: new(countingLease), Pace: 50 * time.Millisecond, Log: slog.New(slog.DiscardHandler)})
 }
 
 // A reload replaces the health checks while a renewal is written. The new ones have no verdict yet,
@@ -44,7 +44,7 @@ func newNode(t *testing.T) *Node {
 func TestOtherChecksCostNothingInARenewal(t *testing.T) {
 	n := newNode(t)
 	n.SetAnswering(false) // the machine had just booted
-	n.cfg.Health = verdict{asked: func() { n.SetAnswering(true) }}
+	n.cfg.Health = fixedHealth{asked: func() { n.SetAnswering(true) }}
 	if reasons, _ := n.NotReady(); len(reasons) > 0 {
 		t.Errorf("not ready: %v", reasons)
 	}
@@ -57,7 +57,7 @@ func TestAFlappingServerDoesNotFloodTheLeader(t *testing.T) {
 	for i := range 100 {
 		n.changed(now.Add(time.Duration(i) * 10 * time.Millisecond))
 	}
-	if asked := *n.cfg.Lease.(*renewals); asked != 20 {
+	if asked := *n.cfg.Lease.(*countingLease); asked != 20 {
 		t.Errorf("asked %d times in a second, with a pace of %v", asked, n.cfg.Pace)
 	}
 }
@@ -65,11 +65,11 @@ func TestAFlappingServerDoesNotFloodTheLeader(t *testing.T) {
 // An unreachable node answers for nothing, even if no other node can serve.
 func TestAnUnreachableNodeIsNoFallback(t *testing.T) {
 	n := newNode(t)
-	n.cfg.Health = verdict{Verdict: health.Verdict{State: health.Failing, Reason: "connection refused"}}
+	n.cfg.Health = fixedHealth{Verdict: health.Verdict{State: health.Failing, Reason: "connection refused"}}
 	if reasons, fallback := n.NotReady(); reasons["web"] == "" || len(fallback) != 1 || fallback["web"] {
 		t.Errorf("failing: %v, %v", reasons, fallback)
 	}
-	n.cfg.Fallback = verdict{Verdict: health.Verdict{State: health.Passing}}
+	n.cfg.Fallback = fixedHealth{Verdict: health.Verdict{State: health.Passing}}
 	if _, fallback := n.NotReady(); !fallback["web"] {
 		t.Errorf("passes the lighter check: %v", fallback)
 	}
@@ -85,7 +85,7 @@ func TestOnFailCountsOnlyWhileTheCheckFails(t *testing.T) {
 	n.HoldDown("web", cause.Handshakes, "handshakes on tcp/80 fail", false)
 	n.SetSegment(nil, map[string]string{"web": cause.RouteText})
 	for _, state := range []health.State{health.Unknown, health.Passing, health.Failing} {
-		n.cfg.Health = verdict{Verdict: health.Verdict{State: state, Reason: "refused"}}
+		n.cfg.Health = fixedHealth{Verdict: health.Verdict{State: state, Reason: "refused"}}
 		if reasons, _ := n.NotReady(); reasons["web"] != cause.RouteText || n.FlowsAre("web", cause.OnFail) != (state == health.Failing) {
 			t.Errorf("the check is %v: %v, and on_fail counts: %t", state, reasons, n.FlowsAre("web", cause.OnFail))
 		}
@@ -117,7 +117,7 @@ func TestAReplayedFaultIsNotReportedAgain(t *testing.T) {
 		for _, replays := range []bool{false, true} {
 			n := newNode(t)
 			n.cfg.Store.State().Nodes["a"] = cluster.Node{Name: "a", NotReady: map[string]string{"web": why}}
-			n.cfg.Health = verdict{}
+			n.cfg.Health = fixedHealth{}
 			n.cfg.Replays = func(*cluster.State) bool { return replays }
 			n.SetAnswering(true)
 			reasons, _ := n.NotReady()

@@ -36,8 +36,8 @@ func TestAPortIsWatchedOnlyWhereAServerShouldRunR7(t *testing.T) {
 		"its active node":         {given{byHook, hasHook, started}, true},
 		"a node without the hook": {given{byHook}, true},
 	} {
-		append(given{portClosed}, c.given...).then(t, name, func(t *testing.T, s *scene) {
-			assert.Equal(t, c.watched, !s.listens("db"), "the server is missed")
+		append(given{portClosed}, c.given...).then(t, name, func(t *testing.T, f *roleFixture) {
+			assert.Equal(t, c.watched, !f.listens("db"), "the server is missed")
 		})
 	}
 }
@@ -54,21 +54,21 @@ func TestANodeWithoutTheHookNeedsARunningServerR7(t *testing.T) {
 		"the node has the hook":    {given{byHook, portClosed, hasHook, started}, false},
 		"a database":               {given{portClosed}, false},
 	} {
-		c.given.then(t, name, func(t *testing.T, s *scene) {
-			_, verdicts, _, _ := s.verdicts()
+		c.given.then(t, name, func(t *testing.T, f *roleFixture) {
+			_, verdicts, _, _ := f.verdicts()
 			assert.Equal(t, c.fails, verdicts["db"].State == health.Failing, "fails")
 		})
 	}
 }
 
 // server is the verdict when the checks have run that the question starts.
-func (s *scene) server() (v health.Verdict, guessed bool) {
-	s.Server("db")
+func (f *roleFixture) server() (v health.Verdict, guessed bool) {
+	f.Server("db")
 	awaitChecks()
-	return s.Server("db")
+	return f.Server("db")
 }
 
-func (s *scene) connects() bool { return len(s.stored.connects.Verdicts()) > 0 }
+func (f *roleFixture) connects() bool { return len(f.stored.connects.Verdicts()) > 0 }
 
 func TestTheVerdictOnAServerOfTheHookR7(t *testing.T) {
 	for name, c := range map[string]struct {
@@ -83,43 +83,43 @@ func TestTheVerdictOnAServerOfTheHookR7(t *testing.T) {
 		"it has no single port":       {given{byHook}, health.Passing, false, false},
 		"the hook has not started it": {given{refused, portClosed}, health.Passing, false, false},
 	} {
-		append(given{hasHook, started}, c.given...).then(t, name, func(t *testing.T, s *scene) {
-			v, guessed := s.server()
+		append(given{hasHook, started}, c.given...).then(t, name, func(t *testing.T, f *roleFixture) {
+			v, guessed := f.server()
 			assert.Equal(t, c.want, v.State, "verdict")
 			assert.Equal(t, c.guessed, guessed, "by its port")
-			assert.Equal(t, c.connects, s.connects(), "it gets connections")
+			assert.Equal(t, c.connects, f.connects(), "it gets connections")
 		})
 	}
 }
 
 func TestAPassOfTheLastServerSaysNothingOfTheNextR7(t *testing.T) {
-	storedCheck := func(s *scene) { s.db.Checks = []cluster.Check{{Kind: "socket", Target: s.db.Ports[0]}} }
-	given{byHook, hasHook, started, portOpen, storedCheck}.then(t, "a stored check", func(t *testing.T, s *scene) {
-		v, _ := s.server()
+	storedCheck := func(f *roleFixture) { f.db.Checks = []cluster.Check{{Kind: "socket", Target: f.db.Ports[0]}} }
+	given{byHook, hasHook, started, portOpen, storedCheck}.then(t, "a stored check", func(t *testing.T, f *roleFixture) {
+		v, _ := f.server()
 		assert.Equal(t, health.Passing, v.State, "the last server")
-		s.SetStarted("db", false)
-		v, guessed := s.Server("db")
+		f.SetStarted("db", false)
+		v, guessed := f.Server("db")
 		assert.Equal(t, health.Unknown, v.State, "the next one")
 		assert.False(t, guessed, "by its port")
 	})
 }
 
 func TestAServerWithASocketGetsNoConnectionsR7(t *testing.T) {
-	given{byHook, hasHook, portClosed}.then(t, "it starts slowly", func(t *testing.T, s *scene) {
-		s.server()
-		assert.False(t, s.connects(), "without a verdict")
-		started(s)
+	given{byHook, hasHook, portClosed}.then(t, "it starts slowly", func(t *testing.T, f *roleFixture) {
+		f.server()
+		assert.False(t, f.connects(), "without a verdict")
+		started(f)
 		awaitChecks()
-		v, _ := s.server()
-		assert.Equal(t, "no server listens on "+s.db.Ports[0], v.Reason, "reason")
-		s.listen()
-		s.server()
-		assert.False(t, s.connects(), "when it listens")
+		v, _ := f.server()
+		assert.Equal(t, "no server listens on "+f.db.Ports[0], v.Reason, "reason")
+		f.listen()
+		f.server()
+		assert.False(t, f.connects(), "when it listens")
 	})
-	given{byHook, hasHook, started, portOpen}.then(t, "it dies", func(t *testing.T, s *scene) {
-		s.server()
-		require.NoError(s.t, syscall.Shutdown(s.socket, syscall.SHUT_RD))
-		v, _ := s.server()
+	given{byHook, hasHook, started, portOpen}.then(t, "it dies", func(t *testing.T, f *roleFixture) {
+		f.server()
+		require.NoError(f.t, syscall.Shutdown(f.socket, syscall.SHUT_RD))
+		v, _ := f.server()
 		assert.Equal(t, health.Failing, v.State, "the socket decides at once")
 	})
 }
@@ -135,8 +135,8 @@ func TestWhetherAFailingServerAcceptsConnectionsR7(t *testing.T) {
 		"and none":                      {given{refused}, false},
 		"it does not fail":              {given{passes, portOpen}, false},
 	} {
-		append(given{byHook, hasHook, started}, c.given...).then(t, name, func(t *testing.T, s *scene) {
-			assert.Equal(t, c.listens, s.Listens("db", s.results["db"]), "listens")
+		append(given{byHook, hasHook, started}, c.given...).then(t, name, func(t *testing.T, f *roleFixture) {
+			assert.Equal(t, c.listens, f.Listens("db", f.results["db"]), "listens")
 		})
 	}
 }
@@ -148,44 +148,44 @@ func TestWhoWarnsOfAMissingHookR7(t *testing.T) {
 	}{
 		"a standby":                     {given{byHook}, "failover_at_risk"},
 		"it has the hook":               {given{byHook, hasHook}, ""},
-		"a witness":                     {given{byHook, func(s *scene) { s.cfg.Witness = true }}, ""},
+		"a witness":                     {given{byHook, func(f *roleFixture) { f.cfg.Witness = true }}, ""},
 		"a following address":           {given{byHook, follower}, ""},
 		"the service is on other nodes": {given{byHook, elsewhere}, ""},
 	} {
-		c.given.then(t, name, func(_ *testing.T, s *scene) { s.wantWarning(c.code, "no hook on_role") })
+		c.given.then(t, name, func(_ *testing.T, f *roleFixture) { f.wantWarning(c.code, "no hook on_role") })
 	}
 }
 
 func TestAFailedStartWarnsUntilEarshotInR5(t *testing.T) {
 	for who, code := range map[string]string{cluster.RoleByHook: "failover_at_risk", "": ""} {
-		given{roleBy(who), hasHook}.then(t, "role_by="+who, func(t *testing.T, s *scene) {
-			wait := s.HoldDown("db", cause.Role, cause.RoleText, false)
-			s.SetStartFailed("db", true)
-			s.wantWarning("", "") // the node is not ready, which has its own warning
+		given{roleBy(who), hasHook}.then(t, "role_by="+who, func(t *testing.T, f *roleFixture) {
+			wait := f.HoldDown("db", cause.Role, cause.RoleText, false)
+			f.SetStartFailed("db", true)
+			f.wantWarning("", "") // the node is not ready, which has its own warning
 			time.Sleep(wait)
-			s.wantWarning(code, cause.RoleText+". After a repair: earshot in a")
-			s.EndHoldDowns()
-			assert.False(t, s.Memory().Of("db").StartFailed, "failed, after earshot in")
-			s.wantWarning("", "")
+			f.wantWarning(code, cause.RoleText+". After a repair: earshot in a")
+			f.EndHoldDowns()
+			assert.False(t, f.Memory().Of("db").StartFailed, "failed, after earshot in")
+			f.wantWarning("", "")
 		})
 	}
 }
 
 func TestAFailedStartOutlastsItsAgentR5(t *testing.T) {
-	recalled := func(s *scene) { s.Memory().Change("db", func(r *role.Record) { r.StartFailed = true }) }
-	given{byHook, hasHook, recalled}.then(t, "until earshot in", func(_ *testing.T, s *scene) {
-		s.wantWarning("failover_at_risk", "its server did not come up")
-		s.EndHoldDowns()
-		s.wantWarning("", "")
+	recalled := func(f *roleFixture) { f.Memory().Change("db", func(r *role.Record) { r.StartFailed = true }) }
+	given{byHook, hasHook, recalled}.then(t, "until earshot in", func(_ *testing.T, f *roleFixture) {
+		f.wantWarning("failover_at_risk", "its server did not come up")
+		f.EndHoldDowns()
+		f.wantWarning("", "")
 	})
 }
 
 func TestEarshotInEndsOnlyHoldDownsR5(t *testing.T) {
-	given{byHook, hasHook}.then(t, "the link is down", func(t *testing.T, s *scene) {
-		s.HoldDown("db", cause.Role, cause.RoleText, false)
-		s.SetUnreachable(map[string]string{"db": "eth1 is down"})
-		s.EndHoldDowns()
-		assert.False(t, s.Has("db", cause.Role), "held down")
-		assert.True(t, s.LinkDown("db"), "without a link")
+	given{byHook, hasHook}.then(t, "the link is down", func(t *testing.T, f *roleFixture) {
+		f.HoldDown("db", cause.Role, cause.RoleText, false)
+		f.SetUnreachable(map[string]string{"db": "eth1 is down"})
+		f.EndHoldDowns()
+		assert.False(t, f.Has("db", cause.Role), "held down")
+		assert.True(t, f.LinkDown("db"), "without a link")
 	})
 }

@@ -42,17 +42,17 @@ func TestTriesOfAService(t *testing.T) {
 	}
 }
 
-// refusing is a leader that counts the commands that it refuses.
-type refusing struct{ commands int }
+// refusingLeader is a leader that counts the commands that it refuses.
+type refusingLeader struct{ commands int }
 
-func (r *refusing) Execute(context.Context, cluster.Command) error {
-	r.commands++
+func (l *refusingLeader) Execute(context.Context, cluster.Command) error {
+	l.commands++
 	return cluster.ErrRestarting
 }
 
 func TestAServiceIsProposedAgainWhileTheLogRests(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		store, leader := coordtest.NewStore(coordtest.ShorterLease(t)), &refusing{}
+		store, leader := coordtest.NewStore(coordtest.ShorterLease(t)), &refusingLeader{}
 		file := []cluster.Definition{coordtest.Definition("mail", 4)}
 		ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
 		defer cancel()
@@ -63,11 +63,11 @@ func TestAServiceIsProposedAgainWhileTheLogRests(t *testing.T) {
 	})
 }
 
-// committing is a leader that commits each command.
-type committing struct{ *coordtest.Store }
+// committingLeader is a leader that commits each command.
+type committingLeader struct{ *coordtest.Store }
 
-func (c committing) Execute(_ context.Context, cmd cluster.Command) (err error) {
-	c.Change(func() { err = c.History.Apply(cmd) })
+func (l committingLeader) Execute(_ context.Context, cmd cluster.Command) (err error) {
+	l.Change(func() { err = l.History.Apply(cmd) })
 	return err
 }
 
@@ -81,7 +81,7 @@ func TestLostServicesAreDefinedAsTheyWere(t *testing.T) {
 		allLost := func() []cluster.Definition {
 			return []cluster.Definition{coordtest.Definition("ns", 8), lost, coordtest.Definition("mail", 4), coordtest.Definition("removed", 4)}
 		}
-		p := NewProposerWithLost("a", []cluster.Definition{file}, allLost, store, committing{store}, slog.New(slog.DiscardHandler))
+		p := NewProposerWithLost("a", []cluster.Definition{file}, allLost, store, committingLeader{store}, slog.New(slog.DiscardHandler))
 		ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
 		defer cancel()
 		err := p.Run(ctx)

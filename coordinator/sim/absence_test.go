@@ -13,71 +13,71 @@ import (
 )
 
 // noFailure demands that the leader's status calls no node failed, and has none on probation.
-func (w *world) noFailure() {
-	leader := w.leader()
+func (sim *simCluster) noFailure() {
+	leader := sim.leader()
 	if leader == nil {
 		return
 	}
-	s, _ := w.status(leader)
+	s, _ := sim.status(leader)
 	for _, n := range s.Nodes {
 		if n.State == api.StateFailed || n.Losses > 0 || n.HeldUntil != "" || len(n.Problems) > 0 {
-			w.checker.fail("a planned absence counts as a failure: %+v", n)
+			sim.checker.fail("a planned absence counts as a failure: %+v", n)
 		}
 	}
 }
 
 // watchAbsence lets some time go by, in which that must hold.
-func (w *world) watchAbsence(d time.Duration) {
-	for end := time.Now().Add(d); time.Now().Before(end) && w.checker.ok(); time.Sleep(w.timing.Lease / 5) {
-		w.noFailure()
-		w.checker.findGaps()
+func (sim *simCluster) watchAbsence(d time.Duration) {
+	for end := time.Now().Add(d); time.Now().Before(end) && sim.checker.ok(); time.Sleep(sim.timing.Lease / 5) {
+		sim.noFailure()
+		sim.checker.findGaps()
 	}
 }
 
 // isStopped demands that the status has the node as stopped, and warns of that.
-func (w *world) isStopped(n *node) {
-	s, _ := w.status(w.leader())
+func (sim *simCluster) isStopped(n *node) {
+	s, _ := sim.status(sim.leader())
 	if i := slices.IndexFunc(s.Nodes, func(s api.NodeStatus) bool { return s.Name == n.name }); i < 0 || s.Nodes[i].State != api.StateStopped || healthy(s) {
-		w.checker.fail("%s is off, and the status has %+v, %q", n.name, s.Nodes, s.Warnings)
+		sim.checker.fail("%s is off, and the status has %+v, %q", n.name, s.Nodes, s.Warnings)
 	}
 }
 
 // cleanRecords demands that the log has no failure of any node.
-func (w *world) cleanRecords() {
-	for _, n := range w.leader().running().store.State().Nodes {
+func (sim *simCluster) cleanRecords() {
+	for _, n := range sim.leader().running().store.State().Nodes {
 		if n.OnProbation || len(n.Failures) > 0 {
-			w.checker.fail("%s has failures %v, on probation: %v", n.Name, n.Failures, n.OnProbation)
+			sim.checker.fail("%s has failures %v, on probation: %v", n.Name, n.Failures, n.OnProbation)
 		}
 	}
 }
 
 // moveGap is how long a bucket queues its new flows in a planned move.
-func (w *world) moveGap() time.Duration { return w.timing.Lease/2 + w.timing.AskNewBuckets }
+func (sim *simCluster) moveGap() time.Duration { return sim.timing.Lease/2 + sim.timing.AskNewBuckets }
 
 // Each node reboots, and then each agent is stopped for longer than the restart lease.
 func TestAPlannedAbsenceIsNoFailureP35(t *testing.T) {
-	onAllSites(t, func(w *world) {
+	onAllSites(t, func(sim *simCluster) {
 		for _, way := range []struct {
 			name string
 			end  func(*node)
 			away time.Duration
 		}{
-			{"reboot", (*node).shutDown, 3 * w.timing.Lease},
-			{"stop", (*node).halt, w.timing.RestartLease + 5*w.timing.Lease},
+			{"reboot", (*node).shutDown, 3 * sim.timing.Lease},
+			{"stop", (*node).halt, sim.timing.RestartLease + 5*sim.timing.Lease},
 		} {
-			for _, n := range []*node{w.leader(), w.all()[len(w.all())-1]} {
-				w.checker.expect(way.name, w.moveGap())
-				w.log.fault("%s of %s", way.name, n.name)
+			for _, n := range []*node{sim.leader(), sim.all()[len(sim.all())-1]} {
+				sim.checker.expect(way.name, sim.moveGap())
+				sim.log.fault("%s of %s", way.name, n.name)
 				way.end(n)
-				if w.watchAbsence(way.away); !w.checker.ok() {
+				if sim.watchAbsence(way.away); !sim.checker.ok() {
 					return
 				}
-				w.isStopped(n)
+				sim.isStopped(n)
 				n.start()
-				if w.watchAbsence(4 * w.timing.Lease); !w.settle(way.name, time.Minute) {
+				if sim.watchAbsence(4 * sim.timing.Lease); !sim.settle(way.name, time.Minute) {
 					return
 				}
-				w.cleanRecords()
+				sim.cleanRecords()
 			}
 		}
 	})
@@ -85,49 +85,49 @@ func TestAPlannedAbsenceIsNoFailureP35(t *testing.T) {
 
 // The same as a restart on all nodes, but by systemctl stop and start. Buckets move, and no connection breaks.
 func TestStopAndStartOnAllNodesCostNothing(t *testing.T) {
-	onAllSites(t, func(w *world) { w.allGoUnnoticed(w.moveGap(), (*node).halt) })
+	onAllSites(t, func(sim *simCluster) { sim.allGoUnnoticed(sim.moveGap(), (*node).halt) })
 }
 
 // Both nodes were shut down in order, and either boots alone. Its connections go on when the other one follows.
 func TestEitherOfTwoServesAloneAfterAShutdown(t *testing.T) {
-	twoSurvive(t, func(w *world) {
+	twoSurvive(t, func(sim *simCluster) {
 		for i := range 2 {
-			w.checker.expect("both shut down", 0)
-			first, last := w.leader(), w.followers()[0]
+			sim.checker.expect("both shut down", 0)
+			first, last := sim.leader(), sim.followers()[0]
 			first.shutDown()
-			time.Sleep(10 * w.timing.Lease)
+			time.Sleep(10 * sim.timing.Lease)
 			last.shutDown()
 			alone, other := []*node{first, last}[i], []*node{last, first}[i]
 			alone.start()
 			time.Sleep(2 * time.Second)
-			if gaps := w.checker.findGaps(); gaps != 0 {
-				w.checker.fail("%s is back alone, and nobody opens %x", alone.name, gaps)
+			if gaps := sim.checker.findGaps(); gaps != 0 {
+				sim.checker.fail("%s is back alone, and nobody opens %x", alone.name, gaps)
 			}
-			w.checker.expect("the other one boots", w.moveGap())
+			sim.checker.expect("the other one boots", sim.moveGap())
 			other.start()
-			time.Sleep(12 * w.timing.Lease)
-			w.settle("both are back", time.Minute)
+			time.Sleep(12 * sim.timing.Lease)
+			sim.settle("both are back", time.Minute)
 		}
 	})
 }
 
 // datagrams sends the first datagram of a new flow in each of some buckets. The result reports how many no server got.
-func (w *world) datagrams(buckets hashmode.Set) (lost func() int) {
-	v := w.traffic
+func (sim *simCluster) datagrams(buckets hashmode.Set) (lost func() int) {
+	tm := sim.traffic
 	var serials []int
 	for b := range buckets.All() {
-		v.mu.Lock()
-		p := v.syn("web", b)
-		p.flow.Protocol, p.serial = spec.UDP, v.sent
-		v.mu.Unlock()
+		tm.mu.Lock()
+		p := tm.syn("web", b)
+		p.flow.Protocol, p.serial = spec.UDP, tm.sent
+		tm.mu.Unlock()
 		serials = append(serials, p.serial)
-		v.send(p, nil)
+		tm.send(p, nil)
 	}
 	return func() (lost int) {
-		v.mu.Lock()
-		defer v.mu.Unlock()
+		tm.mu.Lock()
+		defer tm.mu.Unlock()
 		for _, serial := range serials {
-			if _, got := v.servers.datagrams[serial]; !got {
+			if _, got := tm.servers.datagrams[serial]; !got {
 				lost++
 			}
 		}
@@ -138,24 +138,24 @@ func (w *world) datagrams(buckets hashmode.Set) (lost func() int) {
 // The agent of a node with draining buckets is away. The new owners serve new UDP flows, and leave it the old ones.
 func TestNewFlowsNeedNoAgentOfTheFormerOwnerP34(t *testing.T) {
 	testenv.Smoke(t)
-	for name, end := range map[string]func(*world, *node){
-		"stop": func(_ *world, n *node) { n.halt() },
-		"restart in a drain": func(w *world, n *node) {
-			w.takeOut(n)
-			time.Sleep(2 * w.timing.Lease)
+	for name, end := range map[string]func(*simCluster, *node){
+		"stop": func(_ *simCluster, n *node) { n.halt() },
+		"restart in a drain": func(sim *simCluster, n *node) {
+			sim.takeOut(n)
+			time.Sleep(2 * sim.timing.Lease)
 			n.stop()
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			withServers(t, unchanged, func(w *world) {
-				n := w.all()[w.seed%3]
-				own := w.owned(n)
-				left := w.stream(own)
-				end(w, n)
-				lost := w.datagrams(own)
+			withServers(t, unchanged, func(sim *simCluster) {
+				n := sim.all()[sim.seed%3]
+				own := sim.owned(n)
+				left := sim.stream(own)
+				end(sim, n)
+				lost := sim.datagrams(own)
 				time.Sleep(2 * time.Second)
-				if lost() > 0 || left(n) || w.draining(n).Len() != own.Len() {
-					w.checker.fail("P34: %d new flows are lost; the old ones have moved: %v; it drains %v of %v", lost(), left(n), w.draining(n), own)
+				if lost() > 0 || left(n) || sim.draining(n).Len() != own.Len() {
+					sim.checker.fail("P34: %d new flows are lost; the old ones have moved: %v; it drains %v of %v", lost(), left(n), sim.draining(n), own)
 				}
 			})
 		})
@@ -165,22 +165,22 @@ func TestNewFlowsNeedNoAgentOfTheFormerOwnerP34(t *testing.T) {
 // A stop is no failed check and no drain: whatever a service does then, its flows outlast a stop and a start.
 func TestAStopCutsNoFlow(t *testing.T) {
 	for _, onFail := range []string{cluster.OnFailCut, cluster.OnFailMoveUDP} {
-		withServers(t, func(d *cluster.Definition) { d.OnFail, d.Drain = onFail, 0 }, func(w *world) {
-			n := w.all()[w.seed%3]
-			own := w.owned(n)
-			w.connect(own, 20*time.Second)
-			w.stream(own)
-			w.drain = time.Hour // the checker excuses no cut
+		withServers(t, func(d *cluster.Definition) { d.OnFail, d.Drain = onFail, 0 }, func(sim *simCluster) {
+			n := sim.all()[sim.seed%3]
+			own := sim.owned(n)
+			sim.connect(own, 20*time.Second)
+			sim.stream(own)
+			sim.drain = time.Hour // the checker excuses no cut
 			n.halt()
 			time.Sleep(2 * time.Second)
 			n.start()
 			time.Sleep(5 * time.Second)
-			v := w.traffic
-			v.mu.Lock()
-			defer v.mu.Unlock()
-			for serial, d := range v.servers.datagrams {
+			tm := sim.traffic
+			tm.mu.Lock()
+			defer tm.mu.Unlock()
+			for serial, d := range tm.servers.datagrams {
 				if d.node != n {
-					w.checker.fail("on_fail %s: datagram %d went to %s", onFail, serial, d.node.name)
+					sim.checker.fail("on_fail %s: datagram %d went to %s", onFail, serial, d.node.name)
 				}
 			}
 		})
@@ -189,33 +189,33 @@ func TestAStopCutsNoFlow(t *testing.T) {
 
 // While all agents are stopped, their kernels serve. None may take that for a service that nobody can serve.
 func TestStoppedNodesRefuseNobody(t *testing.T) {
-	withServers(t, func(d *cluster.Definition) { d.Fallback = cluster.FallbackRefuse }, func(w *world) {
-		w.timers.Go(func() {
-			for wait(5*time.Millisecond, w.ended) == nil {
-				w.traffic.mu.Lock()
-				for _, t := range w.traffic.tables {
+	withServers(t, func(d *cluster.Definition) { d.Fallback = cluster.FallbackRefuse }, func(sim *simCluster) {
+		sim.timers.Go(func() {
+			for wait(5*time.Millisecond, sim.ended) == nil {
+				sim.traffic.mu.Lock()
+				for _, t := range sim.traffic.tables {
 					if t.sets["web"].Refuse {
-						w.checker.fail("a kernel refuses clients")
+						sim.checker.fail("a kernel refuses clients")
 					}
 				}
-				w.traffic.mu.Unlock()
+				sim.traffic.mu.Unlock()
 			}
 		})
-		w.allGo(5*time.Millisecond, time.Second, (*node).halt)
-		w.allGo(2*time.Second, 3*time.Second, (*node).halt)
-		w.settle("all are back", time.Minute)
+		sim.allGo(5*time.Millisecond, time.Second, (*node).halt)
+		sim.allGo(2*time.Second, 3*time.Second, (*node).halt)
+		sim.settle("all are back", time.Minute)
 	})
 }
 
 // planned is a fault that ends a node in order, and starts it again after some time.
-func planned(end func(*node)) func(*world, *node, time.Duration) func() {
-	return func(w *world, n *node, length time.Duration) func() {
-		w.active.Add(1)
-		w.timers.Go(func() {
+func planned(end func(*node)) func(*simCluster, *node, time.Duration) func() {
+	return func(sim *simCluster, n *node, length time.Duration) func() {
+		sim.active.Add(1)
+		sim.timers.Go(func() {
 			end(n)
-			w.after(length, func() {
+			sim.after(length, func() {
 				n.start()
-				w.endFault()
+				sim.endFault()
 			})
 		})
 		return func() {}
@@ -226,14 +226,14 @@ func planned(end func(*node)) func(*world, *node, time.Duration) func() {
 func TestAShutdownWithoutAQuorumWaitsForRequests(t *testing.T) {
 	const request = 5 * time.Second
 	for _, outage := range []time.Duration{time.Second, 2200 * time.Millisecond, 2 * request} {
-		surviving(t, setting{nodes: 3}, func(w *world) {
-			n := w.followers()[0]
+		surviving(t, setting{nodes: 3}, func(sim *simCluster) {
+			n := sim.followers()[0]
 			began := time.Now()
-			w.connect(w.owned(n), request)
-			w.after(outage, blockTCP(w, n, outage))
+			sim.connect(sim.owned(n), request)
+			sim.after(outage, blockTCP(sim, n, outage))
 			n.shutDown()
 			if took := time.Since(began); took < request || took > request+3*time.Second {
-				w.checker.fail("no quorum for %v: a node with requests of %v is off after %v", outage, request, took)
+				sim.checker.fail("no quorum for %v: a node with requests of %v is off after %v", outage, request, took)
 			}
 			n.start()
 		})
@@ -244,16 +244,16 @@ func TestAShutdownWithoutAQuorumWaitsForRequests(t *testing.T) {
 func TestAShutdownWithoutAQuorumWaitsForUDPFlows(t *testing.T) {
 	const outage = 10 * time.Second
 	s := setting{nodes: 3, lease: 300 * time.Millisecond, quorumLoss: cluster.QuorumLossSurvive}
-	bubble(t, s, func(w *world) {
-		w.startCluster()
+	bubble(t, s, func(sim *simCluster) {
+		sim.startCluster()
 		time.Sleep(20 * s.lease)
-		n := w.followers()[0]
-		w.stream(w.owned(n))
+		n := sim.followers()[0]
+		sim.stream(sim.owned(n))
 		began := time.Now()
-		w.after(outage, blockTCP(w, n, outage))
+		sim.after(outage, blockTCP(sim, n, outage))
 		n.shutDown()
 		if took := time.Since(began); took < outage {
-			w.checker.fail("a node with UDP clients is off after %v", took)
+			sim.checker.fail("a node with UDP clients is off after %v", took)
 		}
 	}).report(t)
 }

@@ -30,17 +30,17 @@ func oneActive(like cluster.Definition) cluster.Definition {
 	return like.Settled()
 }
 
-// writers checks invariant I8, and rules O1, R1 and R4. Clients connect to each kernel whenever it accepts them, and
+// writerChecker checks invariant I8, and rules O1, R1 and R4. Clients connect to each kernel whenever it accepts them, and
 // keep their connections until these are reset.
-type writers struct {
+type writerChecker struct {
 	mu    sync.Mutex
-	nodes [mostNodes]writer
+	nodes [mostNodes]writerState
 	turns int // how often another node has begun to serve
 	last  *node
 	hooks int // runs that have ended
 }
 
-type writer struct {
+type writerState struct {
 	connected     bool     // it has connections
 	stale         bool     // and another node has served since one of them was opened
 	holds         bool     // the address
@@ -50,31 +50,31 @@ type writer struct {
 	told          string   // by the last run of the newest agent
 	delays        bool     // its server is slow in that run, or has refused to stop
 	stops, resets int
-	temper
+	serverBehavior
 }
 
 // serve notes that a kernel accepts the clients of db. The caller holds the checker's lock.
-func (ws *writers) serve(n *node, kernels []opening) {
+func (ws *writerChecker) serve(n *node, kernels []opening) {
 	ws.mu.Lock()
 	defer ws.mu.Unlock()
-	w := n.world
-	if w.excusedIf(n.original != nil && w.cloneJustConnected(), cloneConnected) {
+	sim := n.sim
+	if sim.excusedIf(n.original != nil && sim.cloneJustConnected(), cloneConnected) {
 		return
 	}
-	split := w.maySplit(dbBucket, w.healsIn)
+	split := sim.maySplit(dbBucket, sim.healsIn)
 	switch me := &ws.nodes[n.i]; {
 	case me.stale && split:
-		w.excuse(splitWriters)
+		sim.excuse(splitWriters)
 		me.stale = false
 	case me.stale:
-		w.checker.violate("I8: %s serves a connection of db again, and another node has served meanwhile", n.name)
+		sim.checker.violate("I8: %s serves a connection of db again, and another node has served meanwhile", n.name)
 	}
 	for i, k := range kernels {
 		servesToo := k.offered()&dbBucket != 0 && time.Now().Before(k.until)
 		switch {
 		case i == n.i || !ws.nodes[i].connected:
 		case servesToo && split:
-			w.excuse(splitWriters)
+			sim.excuse(splitWriters)
 		default:
 			ws.nodes[i].stale = true
 		}
@@ -84,26 +84,26 @@ func (ws *writers) serve(n *node, kernels []opening) {
 	}
 }
 
-func (ws *writers) change(n *node, do func(*writer)) {
+func (ws *writerChecker) change(n *node, do func(*writerState)) {
 	ws.mu.Lock()
 	defer ws.mu.Unlock()
 	do(&ws.nodes[n.i])
 }
 
 // reboot ends a node's server. If faults overlap, the next agent may run already, and that one's stays.
-func (ws *writers) reboot(n *node) {
+func (ws *writerChecker) reboot(n *node) {
 	var runs bool
-	ws.change(n, func(w *writer) {
+	ws.change(n, func(w *writerState) {
 		runs = w.agent != nil && w.agent.alive()
 		w.connected, w.stale, w.holds, w.started = false, false, false, w.started && runs
 	})
-	n.world.database.change(n, func(s *dbServer) { s.off = !runs })
+	n.sim.database.change(n, func(s *dbServer) { s.off = !runs })
 }
 
 // follow takes in a kernel's new rules.
-func (ws *writers) follow(n *node, rs spec.Ruleset) {
+func (ws *writerChecker) follow(n *node, rs spec.Ruleset) {
 	holds := slices.ContainsFunc(rs.Services, func(s spec.Service) bool { return s.Single && !s.Absent })
-	ws.change(n, func(w *writer) { w.holds = holds })
+	ws.change(n, func(w *writerState) { w.holds = holds })
 }
 
 func (k kernelPort) ResetAllFlows(services []spec.Service, buckets map[string]hashmode.Set) (map[string]int, error) {
@@ -121,29 +121,29 @@ func (k kernelPort) ResetAllFlows(services []spec.Service, buckets map[string]ha
 // ResetFlows knows only the connections of db. It takes as long as a large table may.
 func (k kernelPort) ResetFlows(_ []spec.Service, service string, buckets hashmode.Set) (int, error) {
 	n := k.node()
-	if v := n.world.traffic; service != "db" && service != "db6" {
+	if tm := n.sim.traffic; service != "db" && service != "db6" {
 		if !k.pass() {
 			return 0, errGone
 		}
-		v.mu.Lock()
-		defer v.mu.Unlock()
-		v.judgeClosed(n, service, buckets)
+		tm.mu.Lock()
+		defer tm.mu.Unlock()
+		tm.judgeClosed(n, service, buckets)
 		return 0, nil
 	}
-	if !k.pass() || !k.sleep(n.world.random.around(5*time.Millisecond)) || !k.pass() {
+	if !k.pass() || !k.sleep(n.sim.random.around(5*time.Millisecond)) || !k.pass() {
 		return 0, errGone
 	}
 	if service == "db6" {
 		return 0, nil
 	}
-	open := n.world.checker.mask(n.i)&dbBucket != 0
+	open := n.sim.checker.mask(n.i)&dbBucket != 0
 	var had bool
-	n.world.writers.change(n, func(w *writer) {
+	n.sim.writers.change(n, func(w *writerState) {
 		had = w.connected
 		w.connected, w.stale, w.resets = open, false, w.resets+1
 	})
 	if had {
-		n.world.judgeRoleCut(n)
+		n.sim.judgeRoleCut(n)
 	}
 	return 0, nil
 }
@@ -159,37 +159,37 @@ func (h roleHook) Role(_ context.Context, _ string, active bool) bool {
 	if !h.pass() {
 		return false
 	}
-	n, w := h.node, h.node.world
-	if w.air.isApart(n.i) || w.excusedIf(n.original != nil && w.cloneJustConnected(), cloneConnected) {
+	n, sim := h.node, h.node.sim
+	if sim.lan.isApart(n.i) || sim.excusedIf(n.original != nil && sim.cloneJustConnected(), cloneConnected) {
 		return true
 	}
 	role := map[bool]string{true: "active", false: "standby"}[active]
-	w.log.note(n, "on_role %s", role)
-	if why := w.writers.begin(h.process, active); why != "" {
-		w.checker.fail("%s", why)
+	sim.log.note(n, "on_role %s", role)
+	if why := sim.writers.begin(h.process, active); why != "" {
+		sim.checker.fail("%s", why)
 	}
-	var mood temper
-	w.writers.change(n, func(me *writer) { mood, me.delays = me.temper, me.slow > 0 })
-	if !h.sleep(mood.slow + w.random.upTo(w.timing.Lease/10)) { // it ends with the agent
+	var behavior serverBehavior
+	sim.writers.change(n, func(me *writerState) { behavior, me.delays = me.serverBehavior, me.slow > 0 })
+	if !h.sleep(behavior.slow + sim.random.upTo(sim.timing.Lease/10)) { // it ends with the agent
 		return false
 	}
 	failover := h.store.State().Nodes[n.name].Cause("db").Row().Fault
 	ok := true
-	w.writers.change(n, func(me *writer) {
+	sim.writers.change(n, func(me *writerState) {
 		ok = active || !me.stubborn || !me.started
 		me.hook, me.started, me.told = nil, active || !ok, role
 		me.crashed, me.failed = false, !ok && (me.failed || failover)
 		me.delays = !ok
-		w.writers.hooks++
+		sim.writers.hooks++
 	})
 	return ok
 }
 
 // begin notes the start of a run, and says which rule it breaks. Only a node that was declared dead may still run its server.
-func (ws *writers) begin(p *process, active bool) (broken string) {
+func (ws *writerChecker) begin(p *process, active bool) (broken string) {
 	n, st := p.node, p.store.State()
-	claims := n.kernel.answersAll() && n.world.claimable(dbBucket)
-	deadClaimants := slices.DeleteFunc(n.world.allBut(n), func(other *node) bool { return !other.diedInClaim() })
+	claims := n.kernel.answersAll() && n.sim.claimable(dbBucket)
+	deadClaimants := slices.DeleteFunc(n.sim.allBut(n), func(other *node) bool { return !other.diedInClaim() })
 	ws.mu.Lock()
 	defer ws.mu.Unlock()
 	me := &ws.nodes[n.i]
@@ -201,17 +201,17 @@ func (ws *writers) begin(p *process, active bool) (broken string) {
 		return ""
 	}
 	me.started = true
-	for _, other := range n.world.all() {
+	for _, other := range n.sim.all() {
 		switch o := ws.nodes[other.i]; {
 		case other == n || !o.started && !o.holds:
 		case declaredDead(st, other, other.servedDB.Load()), claims, slices.Contains(deadClaimants, other):
-			n.world.excuse(deadRole)
+			n.sim.excuse(deadRole)
 		case o.failed && !o.holds:
-			n.world.excuse(failedStop)
-		case n.world.maySplit(dbBucket, n.world.healsIn):
-			n.world.excuse(splitRole)
+			n.sim.excuse(failedStop)
+		case n.sim.maySplit(dbBucket, n.sim.healsIn):
+			n.sim.excuse(splitRole)
 		case st.Services["db"].Map.At(0).Owner != n.name: // it was stopped on its way here
-			n.world.excuse(lateHook)
+			n.sim.excuse(lateHook)
 		default:
 			return fmt.Sprintf("R4: %s starts its server, and %s has not stopped: %+v", n.name, other.name, o)
 		}
@@ -221,19 +221,19 @@ func (ws *writers) begin(p *process, active bool) (broken string) {
 
 // diedInClaim reports that the node's agent has ended during a claim, and that its lease is over. No log has that claim.
 func (n *node) diedInClaim() bool {
-	return n.kernel.answersAll() && n.running() == nil && n.world.checker.leaseLeft(n.i) == 0
+	return n.kernel.answersAll() && n.running() == nil && n.sim.checker.leaseLeft(n.i) == 0
 }
 
 // unsettled says what is not as it must be at rest.
-func (ws *writers) unsettled(w *world, st *cluster.State) string {
-	if !w.one {
+func (ws *writerChecker) unsettled(sim *simCluster, st *cluster.State) string {
+	if !sim.one {
 		return ""
 	}
 	ws.mu.Lock()
 	defer ws.mu.Unlock()
-	for _, n := range w.all() {
+	for _, n := range sim.all() {
 		me, active := ws.nodes[n.i], st.Services["db"].Map.At(0).Owner == n.name
-		if open := w.roles() && st.Services["db6"].Map.At(0).Owner == n.name; w.roles() && (open != active || me.crashed) {
+		if open := sim.roles() && st.Services["db6"].Map.At(0).Owner == n.name; sim.roles() && (open != active || me.crashed) {
 			return fmt.Sprintf("db6 is on %s: %v, and %+v", n.name, open, me)
 		}
 		if !n.witness && (me.holds != active || me.connected != active || me.started != active || me.told == "") {
@@ -244,32 +244,32 @@ func (ws *writers) unsettled(w *world, st *cluster.State) string {
 }
 
 // activeFaults adds faults that move db. A firewall moves nothing, because no standby can show that it does better.
-func (w *world) activeFaults(all []fault) []fault {
+func (sim *simCluster) activeFaults(all []fault) []fault {
 	all = slices.DeleteFunc(all, func(f fault) bool { return f.name == "mode changes" || strings.HasPrefix(f.name, "firewall") })
-	if w.manager != "" {
+	if sim.manager != "" {
 		return append(all, databaseFaults()...)
 	}
-	moves := func(w *world, n *node, _ time.Duration) func() {
-		if leader := w.leader(); leader != nil {
-			w.operator.propose(leader, cluster.Command{Pin: &cluster.Pin{Service: "db", Buckets: "0", Node: n.name}}, nil)
+	moves := func(sim *simCluster, n *node, _ time.Duration) func() {
+		if leader := sim.leader(); leader != nil {
+			sim.operator.propose(leader, cluster.Command{Pin: &cluster.Pin{Service: "db", Buckets: "0", Node: n.name}}, nil)
 		}
 		return func() {}
 	}
-	fails := func(w *world, n *node, _ time.Duration) func() {
-		w.traffic.setServer(n, false, true)
-		return func() { w.traffic.setServer(n, false, false) }
+	fails := func(sim *simCluster, n *node, _ time.Duration) func() {
+		sim.traffic.setServer(n, false, true)
+		return func() { sim.traffic.setServer(n, false, false) }
 	}
 	return append(all, slices.Repeat([]fault{{"db moves", bounded(1), moves}, {"check fails", bounded(1), fails}}, 3)...)
 }
 
 // configureOne gives an agent the health check and the hook.
-func (w *world) configureOne(p *process, cfg *coordinator.Config) {
-	if w.one && !p.node.witness {
-		cfg.Health, cfg.RoleHook = serverCheck{w.traffic, p.node}, roleHook{p}
-		w.writers.change(p.node, func(me *writer) { me.agent, me.told = p, "" })
-		if w.manager != "" {
+func (sim *simCluster) configureOne(p *process, cfg *coordinator.Config) {
+	if sim.one && !p.node.witness {
+		cfg.Health, cfg.RoleHook = serverCheck{sim.traffic, p.node}, roleHook{p}
+		sim.writers.change(p.node, func(me *writerState) { me.agent, me.told = p, "" })
+		if sim.manager != "" {
 			cfg.Health = &databaseCheck{process: p}
-			w.database.change(p.node, func(s *dbServer) { s.off, w.database.wasAway[p.node.i] = false, true })
+			sim.database.change(p.node, func(s *dbServer) { s.off, sim.database.wasAway[p.node.i] = false, true })
 		}
 	}
 }
@@ -283,9 +283,9 @@ func TestOneActiveNodeUnderFaults(t *testing.T) {
 		if seed%7 == 6 {
 			s.nodes, s.quorumLoss = 2, cluster.QuorumLossSurvive
 		}
-		o := bubble(t, s, func(w *world) {
-			w.run(3 * time.Minute)
-			turns, hooks = turns+w.writers.turns, hooks+w.writers.hooks
+		o := bubble(t, s, func(sim *simCluster) {
+			sim.run(3 * time.Minute)
+			turns, hooks = turns+sim.writers.turns, hooks+sim.writers.hooks
 		})
 		o.report(t)
 		faults += o.faults

@@ -33,32 +33,32 @@ func (a apiPort) RoundTrip(r *http.Request) (*http.Response, error) {
 		}
 		r.Body.Close()
 	}
-	w := a.node.world
+	sim := a.node.sim
 	if r.URL.Path == protocol.PathRenew {
-		w.renewals.Add(1)
+		sim.renewals.Add(1)
 	}
-	target := w.at(r.URL.Host)
+	target := sim.at(r.URL.Host)
 	if target == nil {
 		return nil, errUnreachable
 	}
-	serve := func(giveUp <-chan struct{}) (*answer, error) {
+	serve := func(giveUp <-chan struct{}) (*responseRecorder, error) {
 		return ask(target, r, body, giveUp)
 	}
-	if w.network.doubles() {
-		w.after(w.random.upTo(2*w.timing.Lease), func() {
+	if sim.network.doubles() {
+		sim.after(sim.random.upTo(2*sim.timing.Lease), func() {
 			done := make(chan struct{})
-			w.after(time.Second, func() { close(done) })
-			w.air.noteContact()
+			sim.after(time.Second, func() { close(done) })
+			sim.lan.noteContact()
 			_, _ = serve(done)
 		})
 	}
 	giveUp := r.Context().Done()
-	if err := w.network.carry(a.node.i, target.i, giveUp); err != nil {
+	if err := sim.network.carry(a.node.i, target.i, giveUp); err != nil {
 		return nil, err
 	}
 	got, err := serve(giveUp)
 	if err == nil {
-		err = w.network.carry(target.i, a.node.i, giveUp)
+		err = sim.network.carry(target.i, a.node.i, giveUp)
 	}
 	if !a.pass() {
 		return nil, errGone
@@ -74,7 +74,7 @@ func (a apiPort) RoundTrip(r *http.Request) (*http.Response, error) {
 
 // ask has the target's handler answer. If the caller gives up, the handler's context ends, as it does
 // when a connection breaks.
-func ask(target *node, r *http.Request, body []byte, giveUp <-chan struct{}) (*answer, error) {
+func ask(target *node, r *http.Request, body []byte, giveUp <-chan struct{}) (*responseRecorder, error) {
 	p := target.running()
 	if p == nil {
 		return nil, errUnreachable
@@ -93,10 +93,10 @@ func ask(target *node, r *http.Request, body []byte, giveUp <-chan struct{}) (*a
 		Method: r.Method, URL: r.URL, Header: r.Header, Host: r.Host, RequestURI: r.URL.RequestURI(),
 		Proto: "HTTP/1.1", ProtoMajor: 1, ProtoMinor: 1, Body: io.NopCloser(bytes.NewReader(body)), ContentLength: int64(len(body)),
 	}
-	done := make(chan *answer, 1)
+	done := make(chan *responseRecorder, 1)
 	go func() {
 		defer cancel()
-		got := &answer{status: http.StatusOK, header: http.Header{}}
+		got := &responseRecorder{status: http.StatusOK, header: http.Header{}}
 		h.ServeHTTP(got, q.WithContext(ctx))
 		p.pass()
 		done <- got
@@ -116,16 +116,16 @@ func ask(target *node, r *http.Request, body []byte, giveUp <-chan struct{}) (*a
 	}
 }
 
-// answer is an http.ResponseWriter.
-type answer struct {
+// responseRecorder is an http.ResponseWriter.
+type responseRecorder struct {
 	status int
 	header http.Header
 	body   bytes.Buffer
 }
 
-func (a *answer) Header() http.Header         { return a.header }
-func (a *answer) WriteHeader(status int)      { a.status = status }
-func (a *answer) Write(b []byte) (int, error) { return a.body.Write(b) }
+func (r *responseRecorder) Header() http.Header         { return r.header }
+func (r *responseRecorder) WriteHeader(status int)      { r.status = status }
+func (r *responseRecorder) Write(b []byte) (int, error) { return r.body.Write(b) }
 
 // controlSocket is the listener for an operator's commands.
 type controlSocket struct {

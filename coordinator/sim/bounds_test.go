@@ -26,41 +26,41 @@ func (f fault) disablesVoter() bool {
 }
 
 // awaitRepair returns the buckets whose bound counts from the repair of the fault.
-func (w *world) awaitRepair(f fault, victim *node) uint64 {
-	twoNodes := len(w.all()) == 2
+func (sim *simCluster) awaitRepair(f fault, victim *node) uint64 {
+	twoNodes := len(sim.all()) == 2
 	switch {
 	case f.isOneOf("lossy links", "slow links"): // they can spoil any number of elections and renewals in a row
 		return allBuckets
 	case f.isOneOf("dead uplink", switchReboots):
 		return allBuckets
 	case f.isOneOf(noTCP) && !twoNodes:
-		return ^w.survivingBuckets() | w.movingBuckets()
-	case f.disablesVoter() && twoNodes && victim == w.leader():
-		return ^w.survivingBuckets()
+		return ^sim.survivingBuckets() | sim.movingBuckets()
+	case f.disablesVoter() && twoNodes && victim == sim.leader():
+		return ^sim.survivingBuckets()
 	}
 	return 0
 }
 
 // survivorTakes returns the buckets that have the bound for one of two nodes that loses its power.
-func (w *world) survivorTakes(f fault) uint64 {
-	if w.twoSurvive() && f.isOneOf("power lost", "reboot") {
-		return w.survivingBuckets()
+func (sim *simCluster) survivorTakes(f fault) uint64 {
+	if sim.twoSurvive() && f.isOneOf("power lost", "reboot") {
+		return sim.survivingBuckets()
 	}
 	return 0
 }
 
 // movingBuckets are those whose move has just begun: the new owner does not serve them yet.
 // With move_when: idle, that happens in a cluster at rest, too.
-func (w *world) movingBuckets() (mask uint64) {
-	leader := w.leader()
+func (sim *simCluster) movingBuckets() (mask uint64) {
+	leader := sim.leader()
 	if leader == nil {
 		return 0
 	}
 	for name, v := range leader.running().store.Newest().Services {
 		for b, slot := range v.Map.All() {
 			bucket := uint64(1) << (placeOf(name) + int(b))
-			arrived := slices.ContainsFunc(w.all(), func(n *node) bool {
-				return n.name == slot.Owner && w.checker.mapOf(n.i) >= slot.MovedAt && w.serves(n)&bucket != 0
+			arrived := slices.ContainsFunc(sim.all(), func(n *node) bool {
+				return n.name == slot.Owner && sim.checker.mapOf(n.i) >= slot.MovedAt && sim.serves(n)&bucket != 0
 			})
 			if len(slot.FormerOwners) > 0 && !arrived {
 				mask |= bucket
@@ -86,22 +86,22 @@ const mostCommands = 2
 
 // longLength is a random length that outlasts the bound of a fault. Only such a fault can show a late failover.
 // Two of three also outlast the grace that follows the failover.
-func (w *world) longLength(f fault) time.Duration {
-	bound := f.bound(w) + mostCommands*w.timing.AskNewBuckets + w.roleDelay()
-	grace := max(w.grace, 0)
-	if w.faultRandom.below(3) == 0 {
-		grace = w.faultRandom.upTo(grace)
+func (sim *simCluster) longLength(f fault) time.Duration {
+	bound := f.bound(sim) + mostCommands*sim.timing.AskNewBuckets + sim.roleDelay()
+	grace := max(sim.grace, 0)
+	if sim.faultRandom.below(3) == 0 {
+		grace = sim.faultRandom.upTo(grace)
 	}
-	return max(bound+grace, w.longestShort()) + w.length()
+	return max(bound+grace, sim.longestShort()) + sim.length()
 }
 
 // countOutlasting counts a single fault that has been judged against a bound, if it was longer than that.
-func (w *world) countOutlasting(length, bound time.Duration) {
-	w.count(func(c *coverage) {
+func (sim *simCluster) countOutlasting(length, bound time.Duration) {
+	sim.count(func(c *coverage) {
 		if length > bound {
 			c.OutlastBound++
 		}
-		if w.grace > 0 && length > bound+w.grace {
+		if sim.grace > 0 && length > bound+sim.grace {
 			c.OutlastGrace++
 		}
 	})
@@ -113,10 +113,10 @@ func (s setting) needsLongFaults() bool {
 }
 
 // lacksLongFaults reports whether less than a third of the run's faults have outlasted their bound.
-func (w *world) lacksLongFaults() (lacks bool) {
-	if !w.needsLongFaults() {
+func (sim *simCluster) lacksLongFaults() (lacks bool) {
+	if !sim.needsLongFaults() {
 		return false
 	}
-	w.count(func(c *coverage) { lacks = 3*c.OutlastBound < w.faults })
+	sim.count(func(c *coverage) { lacks = 3*c.OutlastBound < sim.faults })
 	return lacks
 }

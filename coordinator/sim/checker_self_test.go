@@ -21,7 +21,7 @@ import (
 func TestTheCheckerDecidesWhetherANodeHasFailed(t *testing.T) {
 	const lease = 300 * time.Millisecond
 	for name, c := range map[string]struct {
-		fault func(*world, *node, time.Duration) func()
+		fault func(*simCluster, *node, time.Duration) func()
 		grace time.Duration
 		told  bool // the checker knows of a fault
 		want  excuse
@@ -30,19 +30,19 @@ func TestTheCheckerDecidesWhetherANodeHasFailed(t *testing.T) {
 		"long pause": {stop, 2 * lease, true, graceOver},
 		"no grace":   {stop, cluster.NoGrace, true, withoutGrace},
 		"no fault":   {stop, cluster.NoGrace, false, noExcuse},
-		"false death": {func(w *world, n *node, d time.Duration) func() {
-			w.grace = cluster.DefaultGrace // only the checker has it
-			return stop(w, n, d)
+		"false death": {func(sim *simCluster, n *node, d time.Duration) func() {
+			sim.grace = cluster.DefaultGrace // only the checker has it
+			return stop(sim, n, d)
 		}, cluster.NoGrace, true, noExcuse},
 	} {
-		o := bubble(t, setting{nodes: 3, lease: lease, grace: c.grace}, func(w *world) {
-			w.startCluster()
+		o := bubble(t, setting{nodes: 3, lease: lease, grace: c.grace}, func(sim *simCluster) {
+			sim.startCluster()
 			time.Sleep(12 * lease)
-			w.connect(hashmode.Range(0, webBuckets-1), time.Hour)
-			if w.calmDown(); c.told {
-				w.countFault()
+			sim.connect(hashmode.Range(0, webBuckets-1), time.Hour)
+			if sim.calmDown(); c.told {
+				sim.countFault()
 			}
-			defer c.fault(w, w.followers()[0], 0)()
+			defer c.fault(sim, sim.followers()[0], 0)()
 			time.Sleep(5 * lease)
 		})
 		if strings.HasPrefix(o.violation, "I3") != (c.want == noExcuse) || o.coverage.Flows != webBuckets {
@@ -101,25 +101,25 @@ func wantViolation(t *testing.T, name string, o outcome, invariant string) {
 // No agent runs here. The test itself opens the buckets on two kernels, together or in turns.
 func TestSurviveExcusesOnlyItsServicesInAPartition(t *testing.T) {
 	const webBucket = 1
-	whole := func(*world) {}
-	apart := func(w *world) { w.air.change(func(a *air) { a.cut[0][1]++ }) }
-	healed := func(w *world) {
-		apart(w)
-		w.air.change(func(a *air) { a.cut[0][1]-- })
-		time.Sleep(w.nextBeacon())
+	whole := func(*simCluster) {}
+	apart := func(sim *simCluster) { sim.lan.change(func(lan *clientLAN) { lan.cut[0][1]++ }) }
+	healed := func(sim *simCluster) {
+		apart(sim)
+		sim.lan.change(func(lan *clientLAN) { lan.cut[0][1]-- })
+		time.Sleep(sim.nextBeacon())
 	}
-	thirdApart := func(w *world) { w.air.change(func(a *air) { a.cut[0][2]++ }) }
-	thirdStillApart := func(w *world) {
-		thirdApart(w)
-		healed(w)
+	thirdApart := func(sim *simCluster) { sim.lan.change(func(lan *clientLAN) { lan.cut[0][2]++ }) }
+	thirdStillApart := func(sim *simCluster) {
+		thirdApart(sim)
+		healed(sim)
 	}
-	onlyBeaconsLost := func(w *world) {
-		apart(w)
-		w.air.change(func(a *air) { a.agentsTalk = true })
+	onlyBeaconsLost := func(sim *simCluster) {
+		apart(sim)
+		sim.lan.change(func(lan *clientLAN) { lan.agentsTalk = true })
 	}
 	for name, c := range map[string]struct {
 		nodes             int
-		network           func(*world)
+		network           func(*simCluster)
 		bucket            uint64
 		fencedDB, inTurns bool
 		noClaim           bool
@@ -142,10 +142,10 @@ func TestSurviveExcusesOnlyItsServicesInAPartition(t *testing.T) {
 	} {
 		s := setting{nodes: c.nodes, lease: time.Second, one: true, fencedDB: c.fencedDB}
 		s.quorumLoss = cluster.QuorumLossSurvive
-		o := bubble(t, s, func(w *world) {
-			c.network(w)
+		o := bubble(t, s, func(sim *simCluster) {
+			c.network(sim)
 			for _, i := range []int{0, 1, 0} {
-				w.checker.update(i, func(o *opening) {
+				sim.checker.update(i, func(o *opening) {
 					o.mask, o.until = c.bucket, time.Now().Add(s.lease)
 					o.claims = i == 1 && !c.noClaim
 				})
@@ -170,19 +170,19 @@ func TestTwoNodesAnswerAFlowOnlyInAClaimAndApart(t *testing.T) {
 		"a third is apart": {claims: true, cutFrom: 2, want: "I1"},
 	} {
 		for _, random := range []bool{false, true} {
-			o := bubble(t, setting{nodes: 3, lease: time.Second, quorumLoss: cluster.QuorumLossSurvive}, func(w *world) {
-				w.randomFaults = random
-				w.air.change(func(a *air) { a.cut[0][c.cutFrom]++ })
-				v := w.traffic
-				v.mu.Lock()
-				defer v.mu.Unlock()
-				p := v.syn("web", 0)
+			o := bubble(t, setting{nodes: 3, lease: time.Second, quorumLoss: cluster.QuorumLossSurvive}, func(sim *simCluster) {
+				sim.randomFaults = random
+				sim.lan.change(func(lan *clientLAN) { lan.cut[0][c.cutFrom]++ })
+				tm := sim.traffic
+				tm.mu.Lock()
+				defer tm.mu.Unlock()
+				p := tm.syn("web", 0)
 				p.flow.Protocol = spec.UDP
-				for _, n := range w.all()[:2] {
-					w.checker.update(n.i, func(o *opening) { o.until = time.Now().Add(w.lease) })
-					v.table(n).sets["web"] = spec.Service{Own: hashmode.Range(0, 0)}
-					v.table(n).claims = c.claims && n.i == 1
-					v.accept(n, p)
+				for _, n := range sim.all()[:2] {
+					sim.checker.update(n.i, func(o *opening) { o.until = time.Now().Add(sim.lease) })
+					tm.table(n).sets["web"] = spec.Service{Own: hashmode.Range(0, 0)}
+					tm.table(n).claims = c.claims && n.i == 1
+					tm.accept(n, p)
 				}
 			})
 			wantViolation(t, name, o, c.want)
@@ -202,18 +202,18 @@ func TestAUDPFlowMovesOnlyForAReason(t *testing.T) {
 		"a failed check, move_udp": {failing: true, movesUDP: true},
 		"a failed check, drain":    {failing: true, want: "I3"},
 	} {
-		o := bubble(t, setting{nodes: 3, lease: 300 * time.Millisecond, asInit: c.movesUDP}, func(w *world) {
-			w.startCluster()
-			time.Sleep(12 * w.timing.Lease)
-			n := w.followers()[0]
-			own := w.owned(n)
-			w.datagrams(own)
-			time.Sleep(w.timing.Lease)
-			w.traffic.setServer(n, c.closedBefore, false)
-			w.traffic.setServer(n, false, false)
-			w.takeOut(n)
-			time.Sleep(w.timing.Lease)
-			w.traffic.setServer(n, c.closed, c.failing)
+		o := bubble(t, setting{nodes: 3, lease: 300 * time.Millisecond, asInit: c.movesUDP}, func(sim *simCluster) {
+			sim.startCluster()
+			time.Sleep(12 * sim.timing.Lease)
+			n := sim.followers()[0]
+			own := sim.owned(n)
+			sim.datagrams(own)
+			time.Sleep(sim.timing.Lease)
+			sim.traffic.setServer(n, c.closedBefore, false)
+			sim.traffic.setServer(n, false, false)
+			sim.takeOut(n)
+			time.Sleep(sim.timing.Lease)
+			sim.traffic.setServer(n, c.closed, c.failing)
 			agent := kernelPort{n.running(), n.kernel}
 			assert.NoError(t, agent.DeleteFlows(nil, map[string]hashmode.Set{"web": own}))
 		})
@@ -223,15 +223,15 @@ func TestAUDPFlowMovesOnlyForAReason(t *testing.T) {
 
 // Nothing fails over while all agents stand still. Only a fault that outlasts its bound shows that.
 func TestALongFaultShowsAMissingFailover(t *testing.T) {
-	standstill := fault{"all stand still", bounded(4), func(w *world, _ *node, length time.Duration) func() {
-		for _, n := range w.all() {
-			w.after(length, stop(w, n, length))
+	standstill := fault{"all stand still", bounded(4), func(sim *simCluster, _ *node, length time.Duration) func() {
+		for _, n := range sim.all() {
+			sim.after(length, stop(sim, n, length))
 		}
 		return func() {}
 	}}
-	o := bubble(t, setting{nodes: 3, lease: 300 * time.Millisecond}, func(w *world) {
-		w.startCluster()
-		w.judgeFault(standstill, w.leader(), w.longLength(standstill))
+	o := bubble(t, setting{nodes: 3, lease: 300 * time.Millisecond}, func(sim *simCluster) {
+		sim.startCluster()
+		sim.judgeFault(standstill, sim.leader(), sim.longLength(standstill))
 	})
 	wantViolation(t, standstill.name, o, "I2")
 }
@@ -239,15 +239,15 @@ func TestALongFaultShowsAMissingFailover(t *testing.T) {
 // The test takes the agent's place, and resets the connections of a drain.
 func TestADrainIsCutOnlyAtItsLimit(t *testing.T) {
 	for early, want := range map[time.Duration]string{50 * time.Millisecond: "I3", -50 * time.Millisecond: ""} {
-		o := bubble(t, setting{nodes: 3, lease: 300 * time.Millisecond}, func(w *world) {
-			w.startCluster()
-			time.Sleep(12 * w.timing.Lease)
-			n := w.followers()[0]
-			own := w.owned(n)
-			w.connect(own, time.Hour)
-			time.Sleep(w.timing.Lease)
-			w.takeOut(n)
-			time.Sleep(w.drain - early)
+		o := bubble(t, setting{nodes: 3, lease: 300 * time.Millisecond}, func(sim *simCluster) {
+			sim.startCluster()
+			time.Sleep(12 * sim.timing.Lease)
+			n := sim.followers()[0]
+			own := sim.owned(n)
+			sim.connect(own, time.Hour)
+			time.Sleep(sim.timing.Lease)
+			sim.takeOut(n)
+			time.Sleep(sim.drain - early)
 			agent := kernelPort{n.running(), n.kernel}
 			_, err := agent.ResetFlows(nil, "web", own)
 			assert.NoError(t, err)
@@ -258,19 +258,19 @@ func TestADrainIsCutOnlyAtItsLimit(t *testing.T) {
 
 // The node lacks its lease twice for nearly the grace, and is back in between.
 func TestHiccupsDoNotAddUp(t *testing.T) {
-	o := bubble(t, setting{nodes: 3, lease: 300 * time.Millisecond}, func(w *world) {
-		w.startCluster()
-		time.Sleep(12 * w.timing.Lease)
-		n, began := w.followers()[0], time.Now()
-		w.connect(w.owned(n), time.Hour)
+	o := bubble(t, setting{nodes: 3, lease: 300 * time.Millisecond}, func(sim *simCluster) {
+		sim.startCluster()
+		time.Sleep(12 * sim.timing.Lease)
+		n, began := sim.followers()[0], time.Now()
+		sim.connect(sim.owned(n), time.Hour)
 		for range 2 {
 			time.Sleep(time.Second)
-			thaw := stop(w, n, 0)
-			time.Sleep(w.grace)
+			thaw := stop(sim, n, 0)
+			time.Sleep(sim.grace)
 			thaw()
 		}
 		time.Sleep(time.Second)
-		if w.checker.outageOf(n.i).tooLong.After(began) {
+		if sim.checker.outageOf(n.i).tooLong.After(began) {
 			t.Error("the checker would excuse a cut")
 		}
 	})

@@ -30,7 +30,7 @@ func (o *opening) offered() uint64 { return (o.mask | o.guarded) &^ o.hidden }
 
 // checker knows what all kernels open at every moment, and notes the first violation of I1 to I5.
 type checker struct {
-	world *world
+	sim *simCluster
 
 	mu        sync.Mutex
 	openings  []opening
@@ -50,8 +50,8 @@ type checker struct {
 	failed    chan struct{} // closed with the first violation
 }
 
-func newChecker(w *world) *checker {
-	return &checker{world: w, moves: map[int]int{}, log: cluster.NewState(), worst: map[string]time.Duration{}, failed: make(chan struct{})}
+func newChecker(sim *simCluster) *checker {
+	return &checker{sim: sim, moves: map[int]int{}, log: cluster.NewState(), worst: map[string]time.Duration{}, failed: make(chan struct{})}
 }
 
 // Buckets of the services, and where each service begins in a mask.
@@ -113,55 +113,55 @@ func setOf(name string, mask uint64) hashmode.Set {
 }
 
 // mask is what a kernel opens, lease or not.
-func (j *checker) mask(i int) uint64 {
-	j.mu.Lock()
-	defer j.mu.Unlock()
-	return j.openings[i].mask
+func (c *checker) mask(i int) uint64 {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.openings[i].mask
 }
 
 // update changes what a kernel opens, and checks the result.
-func (j *checker) update(i int, change func(*opening)) {
-	j.mu.Lock()
-	defer j.mu.Unlock()
+func (c *checker) update(i int, change func(*opening)) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
 	now := time.Now()
-	for len(j.openings) <= i {
-		j.openings = append(j.openings, opening{})
+	for len(c.openings) <= i {
+		c.openings = append(c.openings, opening{})
 	}
-	j.noteOpen(now)
-	o := &j.openings[i]
-	j.noteOutage(i, now)
+	c.noteOpen(now)
+	o := &c.openings[i]
+	c.noteOutage(i, now)
 	change(o)
-	if o.mask|o.guarded == 0 || !now.Before(o.until) || j.world.air.isApart(i) {
+	if o.mask|o.guarded == 0 || !now.Before(o.until) || c.sim.lan.isApart(i) {
 		return
 	}
-	for other := range j.openings {
-		p := &j.openings[other]
-		both := byRole(j.world, p.mask) & o.mask
-		if other == i || both == 0 || !now.Before(p.until) || j.world.air.isApart(other) {
+	for other := range c.openings {
+		p := &c.openings[other]
+		both := byRole(c.sim, p.mask) & o.mask
+		if other == i || both == 0 || !now.Before(p.until) || c.sim.lan.isApart(other) {
 			continue
 		}
 		switch {
-		case (o.claims || p.claims) && j.world.maySplitBetween(i, other, both, j.world.healsIn):
-			j.world.excuse(splitBuckets)
-		case max(i, other) == cloneSlot && j.world.cloneJustConnected():
-			j.world.excuse(cloneConnected)
+		case (o.claims || p.claims) && c.sim.maySplitBetween(i, other, both, c.sim.healsIn):
+			c.sim.excuse(splitBuckets)
+		case max(i, other) == cloneSlot && c.sim.cloneJustConnected():
+			c.sim.excuse(cloneConnected)
 		default:
-			j.violate("I1: %s and %s both open buckets %016x (leases %v and %v, maps %d and %d)",
-				j.world.machine(i).label(), j.world.machine(other).label(), both, o.until.Sub(now), p.until.Sub(now), o.index, p.index)
+			c.violate("I1: %s and %s both open buckets %016x (leases %v and %v, maps %d and %d)",
+				c.sim.machine(i).label(), c.sim.machine(other).label(), both, o.until.Sub(now), p.until.Sub(now), o.index, p.index)
 		}
 	}
 	if (o.mask|o.guarded)&dbBucket != 0 {
-		j.world.machine(i).servedDB.Store(o.index)
-		j.world.writers.serve(j.world.machine(i), j.openings)
+		c.sim.machine(i).servedDB.Store(o.index)
+		c.sim.writers.serve(c.sim.machine(i), c.openings)
 	}
-	j.closeGaps(now, o)
+	c.closeGaps(now, o)
 }
 
 // noteOpen notes which buckets were open until now. The caller holds the lock.
-func (j *checker) noteOpen(now time.Time) {
+func (c *checker) noteOpen(now time.Time) {
 	open := uint64(0)
-	for i := range j.openings {
-		o := &j.openings[i]
+	for i := range c.openings {
+		o := &c.openings[i]
 		switch {
 		case o.unreachable:
 		case now.Before(o.until):
@@ -169,208 +169,208 @@ func (j *checker) noteOpen(now time.Time) {
 		default:
 			for m := o.offered(); m != 0; m &= m - 1 {
 				b := bits.TrailingZeros64(m)
-				if o.until.After(j.covered[b]) {
-					j.covered[b] = o.until
+				if o.until.After(c.covered[b]) {
+					c.covered[b] = o.until
 				}
 			}
 		}
 	}
 	for m := open; m != 0; m &= m - 1 {
-		j.covered[bits.TrailingZeros64(m)] = now
+		c.covered[bits.TrailingZeros64(m)] = now
 	}
 }
 
 // closeGaps measures the gaps that end now, since the kernel opens. The caller
 // holds the lock.
-func (j *checker) closeGaps(now time.Time, o *opening) {
+func (c *checker) closeGaps(now time.Time, o *opening) {
 	if o.unreachable {
 		return
 	}
 	for m := o.offered(); m != 0; m &= m - 1 {
 		b := bits.TrailingZeros64(m)
-		if j.all&(1<<b) != 0 {
-			j.measure(b, now.Sub(j.covered[b]))
+		if c.all&(1<<b) != 0 {
+			c.measure(b, now.Sub(c.covered[b]))
 		}
-		j.covered[b] = now
+		c.covered[b] = now
 	}
 }
 
 // measure takes a gap into account, ended or not. The caller holds the lock.
-func (j *checker) measure(b int, gap time.Duration) {
-	if j.bound == 0 {
+func (c *checker) measure(b int, gap time.Duration) {
+	if c.bound == 0 {
 		return
 	}
-	if j.waived&(1<<b) != 0 && j.repaired.IsZero() {
+	if c.waived&(1<<b) != 0 && c.repaired.IsZero() {
 		return
 	}
-	gap = j.sinceRepair(b, gap)
-	j.worst[j.fault] = max(j.worst[j.fault], gap)
-	bound := j.bound
-	if j.claimed&(1<<b) != 0 {
-		bound = j.world.survived() + j.world.timing.AskNewBuckets
+	gap = c.sinceRepair(b, gap)
+	c.worst[c.fault] = max(c.worst[c.fault], gap)
+	bound := c.bound
+	if c.claimed&(1<<b) != 0 {
+		bound = c.sim.survived() + c.sim.timing.AskNewBuckets
 	}
-	bound += time.Duration(j.movesAgain(b)) * j.world.timing.AskNewBuckets
+	bound += time.Duration(c.movesAgain(b)) * c.sim.timing.AskNewBuckets
 	if b == placeOf("db") {
-		bound += j.world.roleDelay()
+		bound += c.sim.roleDelay()
 	}
 	if gap > bound {
-		j.violate("I2: bucket %d had no opener for %v after %s; the bound is %v", b, gap, j.fault, bound)
+		c.violate("I2: bucket %d had no opener for %v after %s; the bound is %v", b, gap, c.fault, bound)
 	}
 }
 
 // sinceRepair is the part of a gap that counts once its fault is repaired. The caller holds the lock.
-func (j *checker) sinceRepair(b int, gap time.Duration) time.Duration {
-	if j.waived&(1<<b) == 0 || j.repaired.IsZero() {
+func (c *checker) sinceRepair(b int, gap time.Duration) time.Duration {
+	if c.waived&(1<<b) == 0 || c.repaired.IsZero() {
 		return gap
 	}
-	return min(gap, time.Since(j.repaired))
+	return min(gap, time.Since(c.repaired))
 }
 
 // findGaps measures the gaps that are open, and returns the buckets that nobody
 // opens.
-func (j *checker) findGaps() (ownerless uint64) {
-	j.world.fabric.refresh() // a lease may have run out
-	j.mu.Lock()
-	defer j.mu.Unlock()
+func (c *checker) findGaps() (ownerless uint64) {
+	c.sim.fabric.refresh() // a lease may have run out
+	c.mu.Lock()
+	defer c.mu.Unlock()
 	now := time.Now()
-	j.noteOpen(now)
-	for m := j.all; m != 0; m &= m - 1 {
+	c.noteOpen(now)
+	for m := c.all; m != 0; m &= m - 1 {
 		b := bits.TrailingZeros64(m)
-		if gap := now.Sub(j.covered[b]); gap > 0 {
+		if gap := now.Sub(c.covered[b]); gap > 0 {
 			ownerless |= 1 << b
-			j.measure(b, gap)
+			c.measure(b, gap)
 		}
 	}
-	j.tryTwiceMoved(now, ownerless)
+	c.tryTwiceMoved(now, ownerless)
 	return ownerless
 }
 
 // expect says how long gaps may be from now on, and which fault they come from.
-func (j *checker) expect(fault string, bound time.Duration) {
-	j.mu.Lock()
-	defer j.mu.Unlock()
-	j.noteOpen(time.Now())
-	j.fault, j.bound, j.several = fault, bound, false
-	j.waived, j.claimed = 0, 0
-	j.commands = 0
-	clear(j.moves)
+func (c *checker) expect(fault string, bound time.Duration) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.noteOpen(time.Now())
+	c.fault, c.bound, c.several = fault, bound, false
+	c.waived, c.claimed = 0, 0
+	c.commands = 0
+	clear(c.moves)
 }
 
 // waive has the gaps of some buckets count from the repair of the next fault.
-func (j *checker) waive(buckets uint64) {
-	j.mu.Lock()
-	defer j.mu.Unlock()
-	j.waived, j.repaired = buckets, time.Time{}
+func (c *checker) waive(buckets uint64) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.waived, c.repaired = buckets, time.Time{}
 }
 
 // noteRepair notes that no fault lasts. If several come at once, another one may follow: see judgeRecovery.
-func (j *checker) noteRepair() {
-	j.mu.Lock()
-	defer j.mu.Unlock()
-	if !j.several {
-		j.repaired = time.Now()
+func (c *checker) noteRepair() {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if !c.several {
+		c.repaired = time.Now()
 	}
 }
 
 // requires reports whether a node has to open any of the buckets.
-func (j *checker) requires(buckets uint64) bool {
-	j.mu.Lock()
-	defer j.mu.Unlock()
-	return j.all&buckets != 0
+func (c *checker) requires(buckets uint64) bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.all&buckets != 0
 }
 
 // expectSurvivor gives some buckets the bound of a node that survives its peer.
-func (j *checker) expectSurvivor(buckets uint64) {
-	j.mu.Lock()
-	defer j.mu.Unlock()
-	j.claimed = buckets
+func (c *checker) expectSurvivor(buckets uint64) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.claimed = buckets
 }
 
 // noteCommand notes a command, which may move buckets again.
-func (j *checker) noteCommand() {
-	j.mu.Lock()
-	defer j.mu.Unlock()
-	j.commands++
+func (c *checker) noteCommand() {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.commands++
 }
 
 // movesAgain is how often commands have moved a bucket again, so that it is asked about anew. The caller holds the lock.
-func (j *checker) movesAgain(b int) int { return min(j.commands, max(j.moves[b]-1, 0)) }
+func (c *checker) movesAgain(b int) int { return min(c.commands, max(c.moves[b]-1, 0)) }
 
 // followLog takes in a state that an agent reads, and counts its moves.
-func (j *checker) followLog(st *cluster.State) {
-	j.mu.Lock()
-	defer j.mu.Unlock()
-	if st.Index <= j.log.Index {
+func (c *checker) followLog(st *cluster.State) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if st.Index <= c.log.Index {
 		return
 	}
 	for name, v := range st.Services {
 		for b, slot := range v.Map.All() {
-			if slot.MovedAt > j.log.Index {
-				j.noteMove(placeOf(name) + int(b))
+			if slot.MovedAt > c.log.Index {
+				c.noteMove(placeOf(name) + int(b))
 			}
 		}
 	}
-	j.log = st
+	c.log = st
 }
 
 // rest takes the state that all nodes have. One of a history that was given up may have had a higher index.
-func (j *checker) rest(st *cluster.State) {
-	j.mu.Lock()
-	defer j.mu.Unlock()
-	j.log = st
+func (c *checker) rest(st *cluster.State) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.log = st
 }
 
-func (j *checker) noteMove(b int) {
-	before := j.movesAgain(b)
-	j.moves[b]++
-	j.world.excusedIf(j.movesAgain(b) > before, movedAgain)
+func (c *checker) noteMove(b int) {
+	before := c.movesAgain(b)
+	c.moves[b]++
+	c.sim.excusedIf(c.movesAgain(b) > before, movedAgain)
 }
 
 // require says which buckets a node has to open.
-func (j *checker) require(all uint64) {
-	j.mu.Lock()
-	defer j.mu.Unlock()
-	j.all = all
+func (c *checker) require(all uint64) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.all = all
 }
 
 // leaseLeft is the rest of a kernel's lease.
-func (j *checker) leaseLeft(i int) time.Duration {
-	j.mu.Lock()
-	defer j.mu.Unlock()
-	if i >= len(j.openings) {
+func (c *checker) leaseLeft(i int) time.Duration {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if i >= len(c.openings) {
 		return 0
 	}
-	return max(time.Until(j.openings[i].until), 0)
+	return max(time.Until(c.openings[i].until), 0)
 }
 
 // violate notes the first violation and ends the run. The caller holds the
 // lock.
-func (j *checker) violate(format string, args ...any) {
-	if j.violation != "" {
+func (c *checker) violate(format string, args ...any) {
+	if c.violation != "" {
 		return
 	}
-	j.violation = fmt.Sprintf(format, args...)
-	j.world.log.say("VIOLATION: " + j.violation)
-	for i, o := range j.openings {
-		n := j.world.machine(i)
+	c.violation = fmt.Sprintf(format, args...)
+	c.sim.log.say("VIOLATION: " + c.violation)
+	for i, o := range c.openings {
+		n := c.sim.machine(i)
 		if n != nil {
-			j.world.log.note(n, "opens %016x, lease %v, map %d", o.mask, time.Until(o.until), o.index)
+			c.sim.log.note(n, "opens %016x, lease %v, map %d", o.mask, time.Until(o.until), o.index)
 		}
 	}
-	close(j.failed)
+	close(c.failed)
 }
 
 // fail is violate for callers without the lock.
-func (j *checker) fail(format string, args ...any) {
-	j.mu.Lock()
-	defer j.mu.Unlock()
-	j.violate(format, args...)
+func (c *checker) fail(format string, args ...any) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.violate(format, args...)
 }
 
 // ok reports whether nothing was violated yet.
-func (j *checker) ok() bool {
+func (c *checker) ok() bool {
 	select {
-	case <-j.failed:
+	case <-c.failed:
 		return false
 	default:
 		return true

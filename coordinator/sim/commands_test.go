@@ -34,11 +34,11 @@ func TestSequencesOfCommands(t *testing.T) {
 	first := cmp.Or(option[uint64]("seed"), overlay*100_000+1)
 	for seed := first; seed < first+uint64(sequences/inOneCluster) && !t.Failed(); seed++ {
 		s := setting{seed: seed, nodes: 3 + int(seed/6%4/3), lease: 10 * time.Second, noClients: true, commanded: true, joined: seed%2 == 0}
-		o := bubble(t, s, func(w *world) {
-			a := admin{world: w, done: done}
-			a.start()
+		o := bubble(t, s, func(sim *simCluster) {
+			f := commandFixture{simCluster: sim, done: done}
+			f.start()
 			for range inOneCluster {
-				a.sequence()
+				f.sequence()
 			}
 		})
 		if o.violation != "" {
@@ -54,9 +54,9 @@ func TestSequencesOfCommands(t *testing.T) {
 var macModes = []string{"multicast", "stealth", "unicast"}
 
 // firstService is that of the config files.
-func firstService(w *world) cluster.Definition {
+func firstService(sim *simCluster) cluster.Definition {
 	d, _, err := config.ParseService("c", []string{
-		"address: 192.0.2.20/24", "interface: eth1", "ports: 3", fmt.Sprint("buckets: ", fewBuckets), "mac_mode: " + macModes[w.seed%3],
+		"address: 192.0.2.20/24", "interface: eth1", "ports: 3", fmt.Sprint("buckets: ", fewBuckets), "mac_mode: " + macModes[sim.seed%3],
 	})
 	if err != nil {
 		panic(err)
@@ -64,127 +64,127 @@ func firstService(w *world) cluster.Definition {
 	return d
 }
 
-// admin is an operator who types all commands.
-type admin struct {
-	*world
+// commandFixture is an operator who types all commands.
+type commandFixture struct {
+	*simCluster
 	down *node
 	done map[string]int
 }
 
-func (a *admin) start() {
-	for _, n := range a.all() {
+func (f *commandFixture) start() {
+	for _, n := range f.all() {
 		n.start()
 	}
-	a.rest("the start")
+	f.rest("the start")
 }
 
-func (a *admin) sequence() {
-	for range 2 + a.faultRandom.below(3) {
-		if a.faultRandom.chance(0.15) && a.checker.ok() {
-			a.fault()
+func (f *commandFixture) sequence() {
+	for range 2 + f.faultRandom.below(3) {
+		if f.faultRandom.chance(0.15) && f.checker.ok() {
+			f.fault()
 		}
-		if a.checker.ok() {
-			a.command()
+		if f.checker.ok() {
+			f.command()
 		}
 	}
 }
 
 // fault lets one node at a time die, and come back: with its disk, or as a new node after it was forgotten.
-func (a *admin) fault() {
-	a.checker.expect("a fault", 0)
-	n := a.down
+func (f *commandFixture) fault() {
+	f.checker.expect("a fault", 0)
+	n := f.down
 	if n == nil {
-		a.down = pick(a, a.all())
-		a.log.fault("%s dies", a.down.name)
-		a.down.kill()
-		a.down.kernel.reboot()
-		a.done["death"]++
-	} else if a.down = nil; a.faultRandom.chance(0.3) && voters(a.leader().running().store.Servers()) > 1 {
-		if _, err := tell[struct{}](a.leader(), "/v1/forget", api.ForgetRequest{Node: n.name}); err == nil {
+		f.down = pick(f, f.all())
+		f.log.fault("%s dies", f.down.name)
+		f.down.kill()
+		f.down.kernel.reboot()
+		f.done["death"]++
+	} else if f.down = nil; f.faultRandom.chance(0.3) && voters(f.leader().running().store.Servers()) > 1 {
+		if _, err := tell[struct{}](f.leader(), "/v1/forget", api.ForgetRequest{Node: n.name}); err == nil {
 			n.wipe()
-			a.done["forget"]++
+			f.done["forget"]++
 		}
 	}
 	if n != nil {
 		n.start()
 	}
-	a.rest("a fault")
+	f.rest("a fault")
 }
 
-func pick[T any](a *admin, all []T) T { return all[a.faultRandom.below(len(all))] }
+func pick[T any](f *commandFixture, all []T) T { return all[f.faultRandom.below(len(all))] }
 
-func (a *admin) state() *cluster.State { return a.leader().running().store.State() }
+func (f *commandFixture) state() *cluster.State { return f.leader().running().store.State() }
 
 // somewhere is a node on which the admin can type.
-func (a *admin) somewhere() *node {
-	return pick(a, slices.DeleteFunc(slices.Clone(a.all()), func(n *node) bool { return n == a.down || n.witness }))
+func (f *commandFixture) somewhere() *node {
+	return pick(f, slices.DeleteFunc(slices.Clone(f.all()), func(n *node) bool { return n == f.down || n.witness }))
 }
 
 // setting is a random KEY=VALUE for a service. Each service has the port of its name, and may take one of two more.
-func (a *admin) setting(service string) string {
+func (f *commandFixture) setting(service string) string {
 	own := fmt.Sprint(service[0] - 'a' + 1)
-	return pick(a, []string{
-		"ports=" + own + pick(a, []string{"", ",8", ",9", ",esp"}), "hash=" + pick(a, []string{"sourceip", "sourceip", "sourcenet", "sourceip-sourceport"}),
-		"buckets=" + pick(a, []string{"8", "8", "6"}), "nodes=" + pick(a, []string{"all", "all", "n1", "n3", "n1,n2", "n2,n3"}),
-		"mac_mode=" + pick(a, []string{"unicast", macModes[a.seed%3], "multicast"}), "other_ports=" + pick(a, []string{"open", "closed"}),
-		"drain=" + pick(a, []string{"0s", "10m"}), "fallback=" + pick(a, []string{"keep", "refuse"}),
-		"move_when=" + pick(a, []string{"now", "idle"}), "balance=" + pick(a, []string{"even", "load"}), "quorum_loss=" + pick(a, []string{"fence", ""}),
+	return pick(f, []string{
+		"ports=" + own + pick(f, []string{"", ",8", ",9", ",esp"}), "hash=" + pick(f, []string{"sourceip", "sourceip", "sourcenet", "sourceip-sourceport"}),
+		"buckets=" + pick(f, []string{"8", "8", "6"}), "nodes=" + pick(f, []string{"all", "all", "n1", "n3", "n1,n2", "n2,n3"}),
+		"mac_mode=" + pick(f, []string{"unicast", macModes[f.seed%3], "multicast"}), "other_ports=" + pick(f, []string{"open", "closed"}),
+		"drain=" + pick(f, []string{"0s", "10m"}), "fallback=" + pick(f, []string{"keep", "refuse"}),
+		"move_when=" + pick(f, []string{"now", "idle"}), "balance=" + pick(f, []string{"even", "load"}), "quorum_loss=" + pick(f, []string{"fence", ""}),
 	})
 }
 
 // command gives one random command, and checks what it has done.
-func (a *admin) command() {
-	before, name, node := a.state(), pick(a, []string{"a", "b", "c", "d", "e"}), pick(a, a.all()).name
+func (f *commandFixture) command() {
+	before, name, node := f.state(), pick(f, []string{"a", "b", "c", "d", "e"}), pick(f, f.all()).name
 	v, known := before.Services[name]
 	var words []string
-	switch kind := a.faultRandom.below(12); {
+	switch kind := f.faultRandom.below(12); {
 	case kind == 0:
 		words = []string{"out", node}
 	case kind <= 2:
 		words = []string{"in", node}
 	case !known:
-		address := pick(a, []string{"192.0.2.20/24", "192.0.2.20/24", "192.0.2.21/24"})
+		address := pick(f, []string{"192.0.2.20/24", "192.0.2.20/24", "192.0.2.21/24"})
 		words = []string{"service", "add", address, "--name", name, fmt.Sprint("ports=", name[0]-'a'+1), fmt.Sprint("buckets=", fewBuckets)}
-		if extra := a.setting(name); !strings.HasPrefix(extra, "ports") && !strings.HasPrefix(extra, "buckets") {
+		if extra := f.setting(name); !strings.HasPrefix(extra, "ports") && !strings.HasPrefix(extra, "buckets") {
 			words = append(words, extra)
 		}
 	case kind == 3:
-		words = []string{"move", name, fmt.Sprint(a.faultRandom.below(3)), pick(a, []string{node, ""})}
+		words = []string{"move", name, fmt.Sprint(f.faultRandom.below(3)), pick(f, []string{node, ""})}
 	case kind == 4:
-		words = []string{"apply", name, a.setting(name), pick(a, []string{"a", "b", "c", "", ""})}
+		words = []string{"apply", name, f.setting(name), pick(f, []string{"a", "b", "c", "", ""})}
 	case kind == 5:
-		words = []string{"service", "set", name, fmt.Sprint("seed=", pick(a, append(before.At(v.Address.Addr()), cluster.Service{Seed: 7})).Seed)}
+		words = []string{"service", "set", name, fmt.Sprint("seed=", pick(f, append(before.At(v.Address.Addr()), cluster.Service{Seed: 7})).Seed)}
 	case kind <= 7:
 		words = []string{"service", "remove", name}
 	default:
-		words = []string{"service", "set", name, a.setting(name)}
+		words = []string{"service", "set", name, f.setting(name)}
 	}
-	p, changed := a.run(words)
-	if !changed || !a.checker.ok() {
+	p, changed := f.run(words)
+	if !changed || !f.checker.ok() {
 		return
 	}
 	r := servicetext.UndoAll(p.Effects)
 	for _, undo := range slices.Concat(r.Removals, r.Sets, r.Adds) {
-		a.run(undo[1:])
+		f.run(undo[1:])
 	}
-	if a.done["undo"]++; a.checker.ok() && !maps.EqualFunc(before.InEffect(), a.state().InEffect(), sameKeys) {
-		a.checker.fail("after %q and its undo %v, the services are %v and not %v", words, r, a.state().InEffect(), before.InEffect())
+	if f.done["undo"]++; f.checker.ok() && !maps.EqualFunc(before.InEffect(), f.state().InEffect(), sameKeys) {
+		f.checker.fail("after %q and its undo %v, the services are %v and not %v", words, r, f.state().InEffect(), before.InEffect())
 	}
-	if a.checker.ok() && a.faultRandom.chance(map[bool]float64{true: 0.9, false: 0.4}[!known]) {
-		a.run(words)
+	if f.checker.ok() && f.faultRandom.chance(map[bool]float64{true: 0.9, false: 0.4}[!known]) {
+		f.run(words)
 	}
 }
 
 func sameKeys(a, b cluster.Definition) bool { return len(a.Differences(b)) == 0 }
 
 // run types a command. It returns the plan of a change of services, and whether that was carried out.
-func (a *admin) run(words []string) (p api.ApplyPlan, changed bool) {
-	before, on := a.state(), a.somewhere()
+func (f *commandFixture) run(words []string) (p api.ApplyPlan, changed bool) {
+	before, on := f.state(), f.somewhere()
 	var err error
 	if words[0] == "service" || words[0] == "apply" {
-		p, err = a.plan(on, words)
+		p, err = f.plan(on, words)
 	}
-	a.protect(before, p.Effects)
+	f.protect(before, p.Effects)
 	switch {
 	case err != nil || p.Refused != "":
 		err = cmp.Or(err, errors.New(p.Refused))
@@ -194,24 +194,24 @@ func (a *admin) run(words []string) (p api.ApplyPlan, changed bool) {
 		_, err = tell[struct{}](on, "/v1/move", api.MoveRequest{Service: words[1], Buckets: words[2], Node: words[3]})
 	case len(p.Services) > 0:
 		if _, err = tell[struct{}](on, "/v1/apply", cluster.ChangeServices{Changes: p.Changes}); err != nil {
-			a.checker.fail("%q: the plan is refused: %v", words, err)
+			f.checker.fail("%q: the plan is refused: %v", words, err)
 		}
 		changed = true
 	}
-	a.log.fault("on %s: earshot %s: %v", on.name, strings.Join(words, " "), err)
+	f.log.fault("on %s: earshot %s: %v", on.name, strings.Join(words, " "), err)
 	if err != nil {
-		a.done["refused"]++
+		f.done["refused"]++
 		return p, false
 	}
-	a.done[strings.Join(words[:1+strings.Count(words[0], "service")], " ")]++
-	if a.rest(strings.Join(words, " ")) {
-		a.isTrue(before, words, p)
+	f.done[strings.Join(words[:1+strings.Count(words[0], "service")], " ")]++
+	if f.rest(strings.Join(words, " ")) {
+		f.isTrue(before, words, p)
 	}
 	return p, changed
 }
 
 // plan reads the words as the commands do, and asks for the plan.
-func (a *admin) plan(on *node, words []string) (api.ApplyPlan, error) {
+func (f *commandFixture) plan(on *node, words []string) (api.ApplyPlan, error) {
 	have, err := tell[api.Services](on, "/v1/services", nil)
 	find := func(name string) int {
 		return slices.IndexFunc(have.Services, func(d cluster.Definition) bool { return d.Name == name })
@@ -273,7 +273,7 @@ func added(have api.Services, args []string) (*cluster.Definition, error) {
 
 // protect demands that the buckets which are served, of all services that a plan does not change, stay so. A new
 // flow may wait in the queue for a handoff.
-func (a *admin) protect(st *cluster.State, effects []cluster.ServiceChange) {
+func (f *commandFixture) protect(st *cluster.State, effects []cluster.ServiceChange) {
 	var mask uint64
 	for name, v := range st.Services {
 		named := slices.ContainsFunc(effects, func(c cluster.ServiceChange) bool {
@@ -285,34 +285,34 @@ func (a *admin) protect(st *cluster.State, effects []cluster.ServiceChange) {
 			}
 		}
 	}
-	a.checker.expect("a command", 0)
-	a.checker.require(mask)
-	a.checker.expect("a command", spec.VerdictTimeout/2)
+	f.checker.expect("a command", 0)
+	f.checker.require(mask)
+	f.checker.expect("a command", spec.VerdictTimeout/2)
 }
 
 // rest waits until nothing moves any more.
-func (a *admin) rest(after string) bool {
+func (f *commandFixture) rest(after string) bool {
 	why := ""
-	for end := time.Now().Add(60 * a.timing.Lease); time.Now().Before(end) && a.checker.ok(); time.Sleep(400 * time.Millisecond) {
+	for end := time.Now().Add(60 * f.timing.Lease); time.Now().Before(end) && f.checker.ok(); time.Sleep(400 * time.Millisecond) {
 		synctest.Wait()
-		a.checker.findGaps()
-		if why = a.moving(); why == "" {
-			return a.checker.ok()
+		f.checker.findGaps()
+		if why = f.moving(); why == "" {
+			return f.checker.ok()
 		}
 	}
-	a.checker.fail("not at rest after %s: %s", after, why)
+	f.checker.fail("not at rest after %s: %s", after, why)
 	return false
 }
 
-func (a *admin) moving() string {
-	if a.leader() == nil {
+func (f *commandFixture) moving() string {
+	if f.leader() == nil {
 		return "no leader"
 	}
-	st := a.state()
-	for _, n := range a.all() {
+	st := f.state()
+	for _, n := range f.all() {
 		self, member := st.Nodes[n.name]
 		switch p := n.running(); {
-		case !member || self.Failed != (n == a.down) || self.OnProbation && !self.Failed:
+		case !member || self.Failed != (n == f.down) || self.OnProbation && !self.Failed:
 			return n.name + " comes or goes"
 		case p != nil && (p.store.State().Epoch != st.Epoch || p.store.ServerID() != self.ServerID):
 			return n.name + " has an older state"
@@ -334,16 +334,16 @@ func (a *admin) moving() string {
 	if moves := plan.Plan(st, nil, plan.MoveBudget{Even: true}); len(moves) > 0 || len(plan.NewMains(st)) > 0 || !st.Formed {
 		return fmt.Sprint("the plan has ", moves, plan.NewMains(st))
 	}
-	if a.down == nil && voters(a.leader().running().store.Servers()) < 3 {
+	if f.down == nil && voters(f.leader().running().store.Servers()) < 3 {
 		return "votes are missing"
 	}
 	return ""
 }
 
 // isTrue compares what a command has said with the cluster at rest.
-func (a *admin) isTrue(before *cluster.State, words []string, p api.ApplyPlan) {
-	st, want := a.state(), before.InEffect()
-	fail := func(format string, args ...any) { a.checker.fail("after %q: %s", words, fmt.Sprintf(format, args...)) }
+func (f *commandFixture) isTrue(before *cluster.State, words []string, p api.ApplyPlan) {
+	st, want := f.state(), before.InEffect()
+	fail := func(format string, args ...any) { f.checker.fail("after %q: %s", words, fmt.Sprintf(format, args...)) }
 	for i, c := range p.Effects {
 		if delete(want, c.Service); c.Definition == nil {
 			continue

@@ -11,94 +11,94 @@ import (
 // This file checks I3. The callers hold the lock of traffic.
 
 // judgeGivenUp judges the flows that a kernel stops serving. It had the rules of before.
-func (v *traffic) judgeGivenUp(n *node, before *table) {
-	t, now := v.table(n), time.Now()
+func (tm *trafficModel) judgeGivenUp(n *node, before *conntrackTable) {
+	t, now := tm.table(n), time.Now()
 	for key, f := range t.flows {
 		switch {
 		case !f.alive(now):
 			delete(t.flows, key)
 		case before.answers(f.packet) && !t.answers(f.packet):
-			v.lose(n, f, n)
+			tm.lose(n, f, n)
 		case f.tcp() && !f.drained && t.sets[f.service].Draining.Has(f.bucket):
 			f.drained = true
 			t.flows[key] = f
-			v.world.count(func(c *coverage) { c.Drained++ })
+			tm.sim.count(func(c *coverage) { c.Drained++ })
 		}
 	}
 }
 
 // judgeResets judges the connections of other nodes that a kernel resets, because their buckets are its own. A node
 // that was declared dead may learn of that only after they would have ended.
-func (v *traffic) judgeResets(by *node) {
-	for i, t := range v.tables {
-		n := v.world.machine(i)
+func (tm *trafficModel) judgeResets(by *node) {
+	for i, t := range tm.tables {
+		n := tm.sim.machine(i)
 		for key, f := range t.flows {
-			if m := v.table(by).state.Services[f.service].Map; f.claimed && by != n && int(f.bucket) < m.Len() {
+			if m := tm.table(by).state.Services[f.service].Map; f.claimed && by != n && int(f.bucket) < m.Len() {
 				f.logged = f.logged || !t.claims && m.At(f.bucket).Names(n.name)
 				t.flows[key] = f
 			}
 			switch {
-			case !v.resets(by, n, f):
-			case f.claimed && v.table(by).sets[f.service].Grace: // the log has one lease to learn of it (rules G6, G7)
-				time.AfterFunc(v.world.timing.Lease, func() {
-					v.mu.Lock()
-					defer v.mu.Unlock()
-					if f := v.table(n).flows[key]; v.resets(by, n, f) {
-						v.lose(n, f, by)
+			case !tm.resets(by, n, f):
+			case f.claimed && tm.table(by).sets[f.service].Grace: // the log has one lease to learn of it (rules G6, G7)
+				time.AfterFunc(tm.sim.timing.Lease, func() {
+					tm.mu.Lock()
+					defer tm.mu.Unlock()
+					if f := tm.table(n).flows[key]; tm.resets(by, n, f) {
+						tm.lose(n, f, by)
 					}
 				})
 			default:
-				v.lose(n, f, by)
+				tm.lose(n, f, by)
 			}
 		}
 	}
 }
 
 // resets reports whether a kernel answers a connection of n with a reset.
-func (v *traffic) resets(by, n *node, f flow) bool {
+func (tm *trafficModel) resets(by, n *node, f flow) bool {
 	if by == n || !f.tcp() || f.lost || !f.alive(time.Now()) {
 		return false
 	}
-	s := v.table(by).sets[f.service]
-	return s.Own.Has(f.bucket) && !s.Spared.Has(f.bucket) && v.table(n).answers(f.packet) && v.reaches(by)
+	s := tm.table(by).sets[f.service]
+	return s.Own.Has(f.bucket) && !s.Spared.Has(f.bucket) && tm.table(n).answers(f.packet) && tm.reaches(by)
 }
 
 // judgeClosed judges the connections that an agent resets on its own node.
-func (v *traffic) judgeClosed(n *node, service string, buckets hashmode.Set) {
-	for key, f := range v.table(n).flows {
+func (tm *trafficModel) judgeClosed(n *node, service string, buckets hashmode.Set) {
+	for key, f := range tm.table(n).flows {
 		if f.tcp() && f.service == service && buckets.Has(f.bucket) && f.alive(time.Now()) {
-			v.lose(n, f, n)
-			delete(v.table(n).flows, key)
+			tm.lose(n, f, n)
+			delete(tm.table(n).flows, key)
 		}
 	}
 }
 
 // lose demands an excuse for a flow of n that a node has cut.
-func (v *traffic) lose(n *node, f flow, by *node) {
+func (tm *trafficModel) lose(n *node, f flow, by *node) {
 	if f.lost {
 		return
 	}
 	f.lost = true
-	v.table(n).flows[f.flow] = f
-	e, harm := v.excuseFor(n, f, by), ""
-	hasGrace := f.tcp() && f.mask()&roleBuckets == 0 && v.world.grace > 0
-	drainIsOver := e == drainLimit || v.world.grace < v.world.drain && v.world.outlastsDrain(n)
+	tm.table(n).flows[f.flow] = f
+	e, harm := tm.excuseFor(n, f, by), ""
+	hasGrace := f.tcp() && f.mask()&roleBuckets == 0 && tm.sim.grace > 0
+	drainIsOver := e == drainLimit || tm.sim.grace < tm.sim.drain && tm.sim.outlastsDrain(n)
 	if hasGrace && !drainIsOver { // the drains here are shorter than the default grace
-		harm = v.world.harm(n, v.world.grace)
+		harm = tm.sim.harm(n, tm.sim.grace)
 	}
-	if !v.world.excusedIf(e != noExcuse && harm == "", e) {
-		v.world.checker.fail("I3: map %d of %s cuts %v in %s/%d, which began %v ago on %s %s",
-			v.table(by).index(by), by.name, f.flow, f.service, f.bucket, time.Since(f.began), n.name, harm)
+	if !tm.sim.excusedIf(e != noExcuse && harm == "", e) {
+		tm.sim.checker.fail("I3: map %d of %s cuts %v in %s/%d, which began %v ago on %s %s",
+			tm.table(by).index(by), by.name, f.flow, f.service, f.bucket, time.Since(f.began), n.name, harm)
 	}
 }
 
 // excuseFor says why a node may lose a flow. The model decides whether the node has really failed, and for how long.
 // With a grace, it is no excuse that the cluster has declared it dead.
-func (v *traffic) excuseFor(n *node, f flow, by *node) excuse {
-	w, t, rules := v.world, v.table(n), v.table(by)
-	away := w.checker.outageOf(n.i)
+func (tm *trafficModel) excuseFor(n *node, f flow, by *node) excuse {
+	sim, t, rules := tm.sim, tm.table(n), tm.table(by)
+	away := sim.checker.outageOf(n.i)
 	if !f.tcp() {
-		if e := v.excuseForUDP(n, f); e != noExcuse {
+		if e := tm.excuseForUDP(n, f); e != noExcuse {
 			return e
 		}
 	}
@@ -110,23 +110,23 @@ func (v *traffic) excuseFor(n *node, f flow, by *node) excuse {
 		return activeMoved
 	case n.wiped.Load():
 		return diskLost
-	case w.operator.mayDropFlows(n) || rules.state.Nodes[n.name].DropFlows || forgotten:
+	case sim.operator.mayDropFlows(n) || rules.state.Nodes[n.name].DropFlows || forgotten:
 		return toldToDrop
-	case n.limits.met(f, w.drain):
+	case n.limits.met(f, sim.drain):
 		return drainLimit
-	case n.shutsDown.Load() && t.stranded(f, w.timing.Lease) && !w.checker.oneFault(): // a shutdown alone keeps the quorum
+	case n.shutsDown.Load() && t.stranded(f, sim.timing.Lease) && !sim.checker.oneFault(): // a shutdown alone keeps the quorum
 		return shutdownWithoutMove
 	case n.shutsDown.Load() && (n.wasLast.Load() || t.becameLast || n.isLast(t.state, f.service)):
 		return lastNodeOff
-	case w.grace > 0 && away.tooLong.After(f.began):
+	case sim.grace > 0 && away.tooLong.After(f.began):
 		return graceOver
-	case w.grace <= 0 && away.unreachable.After(f.began):
+	case sim.grace <= 0 && away.unreachable.After(f.began):
 		return withoutGrace
-	case w.isCalm():
+	case sim.isCalm():
 		return noExcuse
-	case w.grace <= 0 && (f.claimed || rules.claims || declaredDead(rules.state, n, f.index)):
+	case sim.grace <= 0 && (f.claimed || rules.claims || declaredDead(rules.state, n, f.index)):
 		return withoutGrace
-	case t.stayedFailed(w, f) && rules.state.Nodes[n.name].Failed:
+	case t.stayedFailed(sim, f) && rules.state.Nodes[n.name].Failed:
 		return slowNode
 	case f.claimed && by != n && !f.logged:
 		return claimUnknown
@@ -146,16 +146,16 @@ func (n *node) isLast(st *cluster.State, service string) bool {
 
 // stayedFailed reports whether the kernel has been too slow during a flow (rule P5), and the flow has had the time
 // that beacons give to a failed node (rule G3).
-func (t *table) stayedFailed(w *world, f flow) bool {
-	return t.slowMap.After(f.began) && time.Since(f.began) >= max(w.grace, w.drain)
+func (t *conntrackTable) stayedFailed(sim *simCluster, f flow) bool {
+	return t.slowMap.After(f.began) && time.Since(f.began) >= max(sim.grace, sim.drain)
 }
 
 // noteMapTime notes how long a kernel has taken for a map. It takes the lock.
-func (v *traffic) noteMapTime(n *node, took time.Duration) {
-	v.mu.Lock()
-	defer v.mu.Unlock()
-	if took > v.world.timing.Lease/3 {
-		v.table(n).slowMap = time.Now()
+func (tm *trafficModel) noteMapTime(n *node, took time.Duration) {
+	tm.mu.Lock()
+	defer tm.mu.Unlock()
+	if took > tm.sim.timing.Lease/3 {
+		tm.table(n).slowMap = time.Now()
 	}
 }
 
@@ -174,15 +174,15 @@ type outage struct {
 const sameOutage = 2 * time.Second
 
 // noteOutage accounts for a node's time since the last look. The caller holds the lock.
-func (j *checker) noteOutage(i int, now time.Time) {
-	w, o := j.world, &j.openings[i]
+func (c *checker) noteOutage(i int, now time.Time) {
+	sim, o := c.sim, &c.openings[i]
 	a := &o.outage
 	began := a.looked
 	a.looked = now
 	switch {
 	case o.unreachable || o.relayFaults > 0:
 		a.unreachable, a.cutOff = now, now
-	case w.air.excuses(now, 0):
+	case sim.lan.excuses(now, 0):
 		a.cutOff = now
 	default:
 		began = protocol.Latest(began, o.until)
@@ -190,18 +190,18 @@ func (j *checker) noteOutage(i int, now time.Time) {
 	if began.Before(now) {
 		a.extend(began, now)
 	}
-	if n := w.machine(i); n != nil { // nil while the world is made
+	if n := sim.machine(i); n != nil { // nil while the world is made
 		a.noteLeaderless(time.Unix(0, n.leaderless.Load()))
 	}
 	if !a.pending {
 		return
 	}
-	returning := min(now.Sub(a.to), w.timing.Lease) // its return must still be committed
-	if a.to.Sub(a.from)+returning >= w.grace {
+	returning := min(now.Sub(a.to), sim.timing.Lease) // its return must still be committed
+	if a.to.Sub(a.from)+returning >= sim.grace {
 		a.tooLong = a.to
 	}
 	if now.After(a.to) {
-		a.pending = j.log.Nodes[w.machine(i).name].Failed || now.Sub(a.cutOff) <= sameOutage
+		a.pending = c.log.Nodes[sim.machine(i).name].Failed || now.Sub(a.cutOff) <= sameOutage
 	}
 }
 
@@ -230,11 +230,11 @@ func (a *outage) extend(from, to time.Time) {
 	a.to, a.pending = to, true
 }
 
-func (j *checker) outageOf(i int) outage {
-	j.mu.Lock()
-	defer j.mu.Unlock()
-	j.noteOutage(i, time.Now())
-	return j.openings[i].outage
+func (c *checker) outageOf(i int) outage {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.noteOutage(i, time.Now())
+	return c.openings[i].outage
 }
 
 // declaredDead reports whether the cluster has declared a node dead, or replaced it, after the map of that index.
@@ -244,10 +244,10 @@ func declaredDead(st *cluster.State, n *node, index uint64) bool {
 }
 
 // judgePowerLoss counts the connections that end with their machine.
-func (v *traffic) judgePowerLoss(n *node) {
-	for _, f := range v.table(n).flows {
+func (tm *trafficModel) judgePowerLoss(n *node) {
+	for _, f := range tm.table(n).flows {
 		if f.tcp() && !f.lost && f.alive(time.Now()) {
-			v.world.excuse(machineOff)
+			tm.sim.excuse(machineOff)
 		}
 	}
 }

@@ -7,20 +7,20 @@ import (
 	"earshot/raftstore/cluster"
 )
 
-// A manager promotes and demotes the copies of the database. Earshot only follows it.
-type manager string
+// databaseManager promotes and demotes the copies of the database. Earshot only follows it.
+type databaseManager string
 
 const (
-	sentinel manager = "sentinel" // promotes, and demotes the old primary later
-	patroni  manager = "patroni"  // demotes first, also a primary that returns
-	dba      manager = "dba"      // stops the old primary first, and is slow
-	scripted manager = "script"   // the test does it
+	sentinel databaseManager = "sentinel" // promotes, and demotes the old primary later
+	patroni  databaseManager = "patroni"  // demotes first, also a primary that returns
+	dba      databaseManager = "dba"      // stops the old primary first, and is slow
+	scripted databaseManager = "script"   // the test does it
 )
 
-var managers = []manager{sentinel, patroni, dba}
+var managers = []databaseManager{sentinel, patroni, dba}
 
 // delays are how long it takes to replace a dead primary, and to demote a second one.
-func (m manager) delays() (failover, demotion time.Duration) {
+func (m databaseManager) delays() (failover, demotion time.Duration) {
 	switch m {
 	case sentinel:
 		return 500 * time.Millisecond, 2 * time.Second
@@ -30,8 +30,8 @@ func (m manager) delays() (failover, demotion time.Duration) {
 	return 2 * time.Second, 4 * time.Second
 }
 
-// management is what the manager knows. The lock of the database guards it.
-type management struct {
+// managerState is what the manager knows. The lock of the database guards it.
+type managerState struct {
 	chosen    int       // the node that is to be the primary
 	ran       time.Time // when its server last ran
 	sole      time.Time // when no second primary ran beside it
@@ -43,7 +43,7 @@ type management struct {
 
 // promote makes a node the primary, and demotes none. The caller holds the lock.
 func (d *database) promote(n *node) {
-	n.world.log.note(n, "database: promoted")
+	n.sim.log.note(n, "database: promoted")
 	s := &d.servers[n.i]
 	s.primary, s.rows, s.wasActive = true, d.acknowledged, false
 	d.chosen, d.ran, d.sole = n.i, time.Now(), time.Now()
@@ -52,7 +52,7 @@ func (d *database) promote(n *node) {
 
 // demote makes a node a replica of the chosen one, which gets its writes. The caller holds the lock.
 func (d *database) demote(n *node) {
-	n.world.log.note(n, "database: demoted")
+	n.sim.log.note(n, "database: demoted")
 	d.servers[n.i].primary = false
 	for i, count := range d.servers[n.i].rows {
 		d.servers[d.chosen].rows[i] = max(d.servers[d.chosen].rows[i], count)
@@ -60,9 +60,9 @@ func (d *database) demote(n *node) {
 }
 
 // manage is one step of the manager.
-func (d *database) manage(w *world) {
-	all, now := w.all(), time.Now()
-	failover, demotion := w.manager.delays()
+func (d *database) manage(sim *simCluster) {
+	all, now := sim.all(), time.Now()
+	failover, demotion := sim.manager.delays()
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	chosen := d.servers[d.chosen]
@@ -91,32 +91,32 @@ func (d *database) isReplica(n *node) bool {
 }
 
 // switchover has the manager make a replica the primary.
-func switchover(w *world, to *node, _ time.Duration) func() {
-	d, all := &w.database, w.all()
+func switchover(sim *simCluster, to *node, _ time.Duration) func() {
+	d, all := &sim.database, sim.all()
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	switch old := all[d.chosen]; {
 	case !d.isReplica(to):
-	case w.manager == sentinel:
+	case sim.manager == sentinel:
 		d.promote(to)
 	default:
-		d.chosen, d.promoteAt = to.i, time.Now().Add(w.faultRandom.upTo(2*checkInterval))
+		d.chosen, d.promoteAt = to.i, time.Now().Add(sim.faultRandom.upTo(2*checkInterval))
 		d.demote(old)
-		if w.manager == dba {
+		if sim.manager == dba {
 			d.servers[old.i].recoversAt = time.Now().Add(2 * time.Second)
 		}
 	}
 	return func() {}
 }
 
-func databaseEnds(w *world, n *node, _ time.Duration) func() {
-	w.database.change(n, func(s *dbServer) { s.ends++ })
-	return func() { w.database.change(n, func(s *dbServer) { s.ends-- }) }
+func databaseEnds(sim *simCluster, n *node, _ time.Duration) func() {
+	sim.database.change(n, func(s *dbServer) { s.ends++ })
+	return func() { sim.database.change(n, func(s *dbServer) { s.ends-- }) }
 }
 
-func databaseOverloaded(w *world, n *node, _ time.Duration) func() {
-	w.database.change(n, func(s *dbServer) { s.overloads++ })
-	return func() { w.database.change(n, func(s *dbServer) { s.overloads-- }) }
+func databaseOverloaded(sim *simCluster, n *node, _ time.Duration) func() {
+	sim.database.change(n, func(s *dbServer) { s.overloads++ })
+	return func() { sim.database.change(n, func(s *dbServer) { s.overloads-- }) }
 }
 
 func databaseFaults() []fault {
@@ -130,33 +130,33 @@ func databaseFaults() []fault {
 
 // needsForce reports whether a primary is barred, and may stay so until an operator acts. After a single promotion
 // that must not be needed, unless its agent or server was away, or the incumbent was forgotten before it stepped down.
-func (w *world) needsForce(primary *node) bool {
-	w.database.mu.Lock()
-	unproven := w.database.promotions > 1 || w.database.wasAway[primary.i]
-	w.database.mu.Unlock()
-	severalFaults := w.burst.Load() || w.olderDisks.Load()
-	return severalFaults && (unproven || w.checker.lostIncumbent()) && w.checker.isBarred(primary)
+func (sim *simCluster) needsForce(primary *node) bool {
+	sim.database.mu.Lock()
+	unproven := sim.database.promotions > 1 || sim.database.wasAway[primary.i]
+	sim.database.mu.Unlock()
+	severalFaults := sim.burst.Load() || sim.olderDisks.Load()
+	return severalFaults && (unproven || sim.checker.lostIncumbent()) && sim.checker.isBarred(primary)
 }
 
 // lostIncumbent reports that the node which had the clients of db last has left the cluster.
-func (j *checker) lostIncumbent() bool {
-	j.mu.Lock()
-	defer j.mu.Unlock()
-	return j.log.Services["db"].Map.At(0).Owner == ""
+func (c *checker) lostIncumbent() bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.log.Services["db"].Map.At(0).Owner == ""
 }
 
 // isBarred reports whether the log bars a node from db.
-func (j *checker) isBarred(n *node) bool {
-	j.mu.Lock()
-	defer j.mu.Unlock()
-	return slices.Contains(j.log.Services["db"].Barred, n.name)
+func (c *checker) isBarred(n *node) bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return slices.Contains(c.log.Services["db"].Barred, n.name)
 }
 
 // forcePrimary is the operator who compares the copies, and ends a bar with `move --force`.
-func (w *world) forcePrimary(primary *node) {
-	leader := w.leader()
-	if leader != nil && w.excusedIf(w.needsForce(primary), primaryUnproven) {
-		w.operator.propose(leader, cluster.Command{Pin: &cluster.Pin{Service: "db", Buckets: "0", Node: primary.name, Force: true}}, nil)
+func (sim *simCluster) forcePrimary(primary *node) {
+	leader := sim.leader()
+	if leader != nil && sim.excusedIf(sim.needsForce(primary), primaryUnproven) {
+		sim.operator.propose(leader, cluster.Command{Pin: &cluster.Pin{Service: "db", Buckets: "0", Node: primary.name, Force: true}}, nil)
 	}
 }
 

@@ -57,7 +57,7 @@ type database struct {
 	servers      [mostNodes]dbServer
 	acknowledged rows
 	recovery     time.Duration // of a server that starts
-	management
+	managerState
 }
 
 func (d *database) change(n *node, do func(*dbServer)) {
@@ -113,24 +113,24 @@ func (d *database) soleRightPrimary(all []*node) (sole *node) {
 }
 
 // judgeWrite fails if the client reaches a primary that lacks a write which was acknowledged since its promotion.
-func (w *world) judgeWrite(n *node) {
-	lacks, wasActive := w.database.write(n)
-	brief := time.Duration(lacks)*writeInterval <= 2*w.timing.Lease+3*checkInterval
+func (sim *simCluster) judgeWrite(n *node) {
+	lacks, wasActive := sim.database.write(n)
+	brief := time.Duration(lacks)*writeInterval <= 2*sim.timing.Lease+3*checkInterval
 	switch {
 	case lacks == 0:
-	case w.excusedIf(w.maySplit(dbBucket, w.healsIn), splitWriters):
-	case w.excusedIf(w.burst.Load() && w.claimable(dbBucket), voterAlone):
-	case w.excusedIf(!wasActive && (brief || w.burst.Load()), promotionUnseen):
+	case sim.excusedIf(sim.maySplit(dbBucket, sim.healsIn), splitWriters):
+	case sim.excusedIf(sim.burst.Load() && sim.claimable(dbBucket), voterAlone):
+	case sim.excusedIf(!wasActive && (brief || sim.burst.Load()), promotionUnseen):
 	default:
-		w.checker.fail("O8: a client reaches %s, which lacks %d acknowledged writes", n.name, lacks)
+		sim.checker.fail("O8: a client reaches %s, which lacks %d acknowledged writes", n.name, lacks)
 	}
 }
 
 // unsettled says which copy is not as it must be at rest.
-func (d *database) unsettled(w *world, barred []string) string {
+func (d *database) unsettled(sim *simCluster, barred []string) string {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	for _, n := range w.all() {
+	for _, n := range sim.all() {
 		s := d.servers[n.i]
 		if !n.witness && (!s.runs() || s.primary != (n.i == d.chosen)) {
 			return fmt.Sprintf("the database of %s is %+v", n.name, s)
@@ -165,7 +165,7 @@ func (c *databaseCheck) Run(ctx context.Context, changed func()) error {
 
 func (c *databaseCheck) ask() (changed bool) {
 	n := c.process.node
-	v := n.world.database.server(n).verdict()
+	v := n.sim.database.server(n).verdict()
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if v.State == health.Passing {

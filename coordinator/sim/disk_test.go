@@ -15,20 +15,20 @@ import (
 	"earshot/raftstore"
 )
 
-// content is what is on a disk.
-type content struct {
+// diskContent is what is on a disk.
+type diskContent struct {
 	logs      map[uint64]raft.Log
 	low, high uint64
 	keys      map[string][]byte
 	numbers   map[string]uint64
-	snapshot  *image
+	snapshot  *storedSnapshot
 }
 
-func newContent() *content {
-	return &content{logs: map[uint64]raft.Log{}, keys: map[string][]byte{}, numbers: map[string]uint64{}}
+func newContent() *diskContent {
+	return &diskContent{logs: map[uint64]raft.Log{}, keys: map[string][]byte{}, numbers: map[string]uint64{}}
 }
 
-func (c *content) clone() *content {
+func (c *diskContent) clone() *diskContent {
 	d := *c
 	d.logs, d.keys, d.numbers = maps.Clone(c.logs), maps.Clone(c.keys), maps.Clone(c.numbers)
 	return &d
@@ -37,20 +37,20 @@ func (c *content) clone() *content {
 // disk is a node's disk. When a write returns, its data is on the disk. A write that a crash
 // interrupts is there as a whole or not at all.
 type disk struct {
-	world *world
+	sim *simCluster
 
 	mu      sync.Mutex
-	on      *content
+	on      *diskContent
 	latency time.Duration
 	steady  bool // each write takes just that long; otherwise one in a hundred takes ten times as long
 	full    bool
-	stalled chan struct{}          // closed when it goes on
-	pending map[int]func(*content) // writes under way
+	stalled chan struct{}              // closed when it goes on
+	pending map[int]func(*diskContent) // writes under way
 	writes  int
 }
 
-func newDisk(w *world) *disk {
-	return &disk{world: w, on: newContent(), latency: time.Millisecond, pending: map[int]func(*content){}}
+func newDisk(sim *simCluster) *disk {
+	return &disk{sim: sim, on: newContent(), latency: time.Millisecond, pending: map[int]func(*diskContent){}}
 }
 
 // stall stops all writes until the returned function is called.
@@ -84,7 +84,7 @@ func (d *disk) set(change func(*disk)) {
 type diskPort struct {
 	*process
 	disk *disk
-	own  *content // the copy of a killed process; guarded by disk.mu
+	own  *diskContent // the copy of a killed process; guarded by disk.mu
 	// voteTerm is written with the candidate, as in raft.db.
 	voteTerm atomic.Uint64
 }
@@ -95,7 +95,7 @@ func (d *diskPort) crash() {
 	defer d.disk.mu.Unlock()
 	d.own = d.disk.on.clone()
 	for _, write := range d.disk.pending {
-		if d.disk.world.random.chance(0.5) {
+		if d.disk.sim.random.chance(0.5) {
 			write(d.disk.on)
 		}
 	}
@@ -103,7 +103,7 @@ func (d *diskPort) crash() {
 }
 
 // write carries out a synchronous write.
-func (d *diskPort) write(change func(*content)) error {
+func (d *diskPort) write(change func(*diskContent)) error {
 	if d.store == nil { // it is being opened, under the node's lock
 		d.read(change)
 		return nil
@@ -113,7 +113,7 @@ func (d *diskPort) write(change func(*content)) error {
 		d.disk.mu.Lock()
 		stalled, full, latency, dead := d.disk.stalled, d.disk.full, d.disk.latency, d.own != nil
 		if !d.disk.steady {
-			latency = d.disk.world.random.around(latency)
+			latency = d.disk.sim.random.around(latency)
 		}
 		if dead {
 			change(d.own)
@@ -140,7 +140,7 @@ func (d *diskPort) write(change func(*content)) error {
 }
 
 // sync finishes a write.
-func (d *diskPort) sync(id int, change func(*content), latency time.Duration) error {
+func (d *diskPort) sync(id int, change func(*diskContent), latency time.Duration) error {
 	d.sleep(latency)
 	d.disk.mu.Lock()
 	defer d.disk.mu.Unlock()
@@ -154,7 +154,7 @@ func (d *diskPort) sync(id int, change func(*content), latency time.Duration) er
 }
 
 // read gives the process what it sees on its disk.
-func (d *diskPort) read(look func(*content)) {
+func (d *diskPort) read(look func(*diskContent)) {
 	d.disk.mu.Lock()
 	defer d.disk.mu.Unlock()
 	if d.own != nil {
@@ -165,17 +165,17 @@ func (d *diskPort) read(look func(*content)) {
 }
 
 func (d *diskPort) FirstIndex() (first uint64, err error) {
-	d.read(func(c *content) { first = c.low })
+	d.read(func(c *diskContent) { first = c.low })
 	return first, nil
 }
 
 func (d *diskPort) LastIndex() (last uint64, err error) {
-	d.read(func(c *content) { last = c.high })
+	d.read(func(c *diskContent) { last = c.high })
 	return last, nil
 }
 
 func (d *diskPort) GetLog(index uint64, into *raft.Log) (err error) {
-	d.read(func(c *content) {
+	d.read(func(c *diskContent) {
 		entry, ok := c.logs[index]
 		if !ok {
 			err = raft.ErrLogNotFound
@@ -189,7 +189,7 @@ func (d *diskPort) GetLog(index uint64, into *raft.Log) (err error) {
 func (d *diskPort) StoreLog(entry *raft.Log) error { return d.StoreLogs([]*raft.Log{entry}) }
 
 func (d *diskPort) StoreLogs(entries []*raft.Log) error {
-	return d.write(func(c *content) {
+	return d.write(func(c *diskContent) {
 		for _, e := range entries {
 			c.logs[e.Index] = *e
 			if c.low == 0 {
@@ -201,7 +201,7 @@ func (d *diskPort) StoreLogs(entries []*raft.Log) error {
 }
 
 func (d *diskPort) DeleteRange(first, last uint64) error {
-	return d.write(func(c *content) {
+	return d.write(func(c *diskContent) {
 		for i := first; i <= last; i++ {
 			delete(c.logs, i)
 		}
@@ -220,7 +220,7 @@ func (d *diskPort) DeleteRange(first, last uint64) error {
 // Set writes. Earshot's own record is written under a lock, and so at once.
 func (d *diskPort) Set(key, value []byte) error {
 	term := d.voteTerm.Load()
-	change := func(c *content) {
+	change := func(c *diskContent) {
 		c.keys[string(key)] = bytes.Clone(value)
 		if string(key) == "LastVoteCand" {
 			c.numbers["LastVoteTerm"] = term
@@ -234,7 +234,7 @@ func (d *diskPort) Set(key, value []byte) error {
 }
 
 func (d *diskPort) Get(key []byte) (value []byte, err error) {
-	d.read(func(c *content) { value = bytes.Clone(c.keys[string(key)]) })
+	d.read(func(c *diskContent) { value = bytes.Clone(c.keys[string(key)]) })
 	if value == nil {
 		return nil, raftstore.ErrKeyNotFound
 	}
@@ -250,11 +250,11 @@ func (d *diskPort) SetUint64(key []byte, value uint64) error {
 		d.pass()
 		return nil
 	}
-	return d.write(func(c *content) { c.numbers[string(key)] = value })
+	return d.write(func(c *diskContent) { c.numbers[string(key)] = value })
 }
 
 func (d *diskPort) GetUint64(key []byte) (value uint64, err error) {
-	d.read(func(c *content) {
+	d.read(func(c *diskContent) {
 		var ok bool
 		if value, ok = c.numbers[string(key)]; !ok {
 			err = raftstore.ErrKeyNotFound
@@ -265,24 +265,24 @@ func (d *diskPort) GetUint64(key []byte) (value uint64, err error) {
 
 func (d *diskPort) Close() error { return nil }
 
-// snapshots is the disk's snapshot directory.
-type snapshots struct{ *diskPort }
+// snapshotStore is the disk's snapshot directory.
+type snapshotStore struct{ *diskPort }
 
-// image is one snapshot.
-type image struct {
+// storedSnapshot is one snapshot.
+type storedSnapshot struct {
 	meta raft.SnapshotMeta
 	data []byte
 }
 
-func (s snapshots) Create(version raft.SnapshotVersion, index, term uint64, configuration raft.Configuration, configurationIndex uint64, _ raft.Transport) (raft.SnapshotSink, error) {
-	return &sink{port: s.diskPort, meta: raft.SnapshotMeta{
+func (s snapshotStore) Create(version raft.SnapshotVersion, index, term uint64, configuration raft.Configuration, configurationIndex uint64, _ raft.Transport) (raft.SnapshotSink, error) {
+	return &snapshotSink{port: s.diskPort, meta: raft.SnapshotMeta{
 		Version: version, ID: fmt.Sprintf("%d-%d", term, index), Index: index, Term: term,
 		Configuration: configuration, ConfigurationIndex: configurationIndex,
 	}}, nil
 }
 
-func (s snapshots) List() (all []*raft.SnapshotMeta, err error) {
-	s.read(func(c *content) {
+func (s snapshotStore) List() (all []*raft.SnapshotMeta, err error) {
+	s.read(func(c *diskContent) {
 		if c.snapshot != nil {
 			meta := c.snapshot.meta
 			all = append(all, &meta)
@@ -291,9 +291,9 @@ func (s snapshots) List() (all []*raft.SnapshotMeta, err error) {
 	return all, nil
 }
 
-func (s snapshots) Open(id string) (*raft.SnapshotMeta, io.ReadCloser, error) {
-	var found *image
-	s.read(func(c *content) { found = c.snapshot })
+func (s snapshotStore) Open(id string) (*raft.SnapshotMeta, io.ReadCloser, error) {
+	var found *storedSnapshot
+	s.read(func(c *diskContent) { found = c.snapshot })
 	if found == nil || found.meta.ID != id {
 		return nil, nil, fmt.Errorf("no snapshot %s", id)
 	}
@@ -301,22 +301,22 @@ func (s snapshots) Open(id string) (*raft.SnapshotMeta, io.ReadCloser, error) {
 	return &meta, io.NopCloser(bytes.NewReader(found.data)), nil
 }
 
-func (s snapshots) RemoveAll() error {
-	return s.write(func(c *content) { c.snapshot = nil })
+func (s snapshotStore) RemoveAll() error {
+	return s.write(func(c *diskContent) { c.snapshot = nil })
 }
 
-// sink is a snapshot being written.
-type sink struct {
+// snapshotSink is a snapshot being written.
+type snapshotSink struct {
 	bytes.Buffer
 	port *diskPort
 	meta raft.SnapshotMeta
 }
 
-func (s *sink) ID() string    { return s.meta.ID }
-func (s *sink) Cancel() error { return nil }
+func (s *snapshotSink) ID() string    { return s.meta.ID }
+func (s *snapshotSink) Cancel() error { return nil }
 
-func (s *sink) Close() error {
+func (s *snapshotSink) Close() error {
 	s.meta.Size = int64(s.Len())
-	done := &image{meta: s.meta, data: s.Bytes()}
-	return s.port.write(func(c *content) { c.snapshot = done })
+	done := &storedSnapshot{meta: s.meta, data: s.Bytes()}
+	return s.port.write(func(c *diskContent) { c.snapshot = done })
 }

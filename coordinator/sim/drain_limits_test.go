@@ -40,7 +40,7 @@ func (l *drainLimits) follow(n *node, st *cluster.State) {
 	for name, s := range st.Services {
 		for b, slot := range s.Map.All() {
 			pinnedAway := slot.Pin != "" && slot.Pin != n.name
-			l.set(bucketOf{name, b}, pinnedAway || !self.Serves(name), n.world.drain)
+			l.set(bucketOf{name, b}, pinnedAway || !self.Serves(name), n.sim.drain)
 		}
 	}
 }

@@ -13,19 +13,19 @@ import (
 
 // withServers runs a schedule on three nodes with health checks and with packet queues. Only the schedule
 // sends packets.
-func withServers(t *testing.T, define func(*cluster.Definition), play func(w *world)) {
+func withServers(t *testing.T, define func(*cluster.Definition), play func(sim *simCluster)) {
 	t.Helper()
 	seeds := []uint64{1, 5, 9} // those of runs with clients
 	if testing.Short() {
 		seeds = seeds[:1]
 	}
 	for _, seed := range seeds {
-		o := bubble(t, setting{seed: seed, nodes: 3, lease: 300 * time.Millisecond}, func(w *world) {
-			w.traffic.servers.define, w.sendsPackets, w.drain = define, false, 4*time.Second
-			if w.startCluster() {
-				w.sendsPackets = true // a SYN at the worst moment of each move
-				time.Sleep(12 * w.timing.Lease)
-				play(w)
+		o := bubble(t, setting{seed: seed, nodes: 3, lease: 300 * time.Millisecond}, func(sim *simCluster) {
+			sim.traffic.servers.define, sim.sendsPackets, sim.drain = define, false, 4*time.Second
+			if sim.startCluster() {
+				sim.sendsPackets = true // a SYN at the worst moment of each move
+				time.Sleep(12 * sim.timing.Lease)
+				play(sim)
 			}
 		})
 		if o.violation != "" {
@@ -37,94 +37,94 @@ func withServers(t *testing.T, define func(*cluster.Definition), play func(w *wo
 func unchanged(*cluster.Definition) {}
 
 // within demands that something becomes true.
-func (w *world) within(limit time.Duration, what string, done func() bool) {
-	for end := time.Now().Add(limit); !done() && w.checker.ok(); time.Sleep(10 * time.Millisecond) {
+func (sim *simCluster) within(limit time.Duration, what string, done func() bool) {
+	for end := time.Now().Add(limit); !done() && sim.checker.ok(); time.Sleep(10 * time.Millisecond) {
 		if time.Now().After(end) {
-			w.checker.fail("not within %v: %s", limit, what)
+			sim.checker.fail("not within %v: %s", limit, what)
 		}
 	}
 }
 
 // webBucketsWhere are the buckets of the service web for whose slots a condition holds.
-func (w *world) webBucketsWhere(condition func(cluster.Slot) bool) hashmode.Set {
-	w.within(time.Minute, "a leader", func() bool { return w.leader() != nil })
-	if w.leader() == nil {
+func (sim *simCluster) webBucketsWhere(condition func(cluster.Slot) bool) hashmode.Set {
+	sim.within(time.Minute, "a leader", func() bool { return sim.leader() != nil })
+	if sim.leader() == nil {
 		return hashmode.Set{}
 	}
-	m := w.leader().running().store.State().Services["web"].Map
+	m := sim.leader().running().store.State().Services["web"].Map
 	return m.Where(m.Buckets(), condition)
 }
 
-func (w *world) owned(n *node) hashmode.Set {
-	return w.webBucketsWhere(func(s cluster.Slot) bool { return s.Owner == n.name })
+func (sim *simCluster) owned(n *node) hashmode.Set {
+	return sim.webBucketsWhere(func(s cluster.Slot) bool { return s.Owner == n.name })
 }
 
-func (w *world) draining(n *node) hashmode.Set {
-	return w.webBucketsWhere(func(s cluster.Slot) bool { return s.Owner != n.name && s.Names(n.name) })
+func (sim *simCluster) draining(n *node) hashmode.Set {
+	return sim.webBucketsWhere(func(s cluster.Slot) bool { return s.Owner != n.name && s.Names(n.name) })
 }
 
 // connect opens a connection in each of some buckets.
-func (w *world) connect(buckets hashmode.Set, life time.Duration) {
-	v := w.traffic
+func (sim *simCluster) connect(buckets hashmode.Set, life time.Duration) {
+	tm := sim.traffic
 	for b := range buckets.All() {
-		v.mu.Lock()
-		p := v.syn("web", b)
-		v.mu.Unlock()
+		tm.mu.Lock()
+		p := tm.syn("web", b)
+		tm.mu.Unlock()
 		p.life = life
-		v.send(p, nil)
+		tm.send(p, nil)
 	}
-	time.Sleep(w.timing.Lease)
+	time.Sleep(sim.timing.Lease)
 }
 
-func (w *world) takeOut(n *node) {
-	w.operator.propose(w.leader(), cluster.Command{SetOut: &cluster.SetOut{Node: n.name, Out: true}}, map[string]string{"out " + n.name: "true"})
+func (sim *simCluster) takeOut(n *node) {
+	sim.operator.propose(sim.leader(), cluster.Command{SetOut: &cluster.SetOut{Node: n.name, Out: true}}, map[string]string{"out " + n.name: "true"})
 }
 
 // rebalance has a node die and return, while the others get connections that last for an hour. The check
 // of I3 in traffic.follow sees if one is given up. It returns a node that drains.
-func (w *world) rebalance(away *node) *node {
+func (sim *simCluster) rebalance(away *node) *node {
 	away.kill()
-	w.within(10*time.Second, "the others take over", func() bool { return w.owned(away).Empty() })
-	time.Sleep(w.timing.Lease)
-	w.connect(hashmode.Range(0, webBuckets-1), time.Hour)
+	sim.within(10*time.Second, "the others take over", func() bool { return sim.owned(away).Empty() })
+	time.Sleep(sim.timing.Lease)
+	sim.connect(hashmode.Range(0, webBuckets-1), time.Hour)
 	away.start()
-	w.within(20*time.Second, "the node gets its share", func() bool { return w.owned(away).Len() >= webBuckets/3 })
-	time.Sleep(3 * w.drain)
-	for _, n := range w.all() {
-		if !w.draining(n).Empty() {
+	sim.within(20*time.Second, "the node gets its share", func() bool { return sim.owned(away).Len() >= webBuckets/3 })
+	time.Sleep(3 * sim.drain)
+	for _, n := range sim.all() {
+		if !sim.draining(n).Empty() {
 			return n
 		}
 	}
-	w.checker.fail("P30: no node drains any more")
+	sim.checker.fail("P30: no node drains any more")
 	return away
 }
 
 // endsAtTheLimit demands that a node's drains end after the drain time, and not before.
-func (w *world) endsAtTheLimit(n *node, buckets hashmode.Set) {
-	time.Sleep(w.drain - time.Second)
-	if left := w.draining(n); !buckets.Within(left) {
-		w.checker.fail("P30: of %s, %s drains only %s before the limit", buckets, n.name, left)
+func (sim *simCluster) endsAtTheLimit(n *node, buckets hashmode.Set) {
+	time.Sleep(sim.drain - time.Second)
+	if left := sim.draining(n); !buckets.Within(left) {
+		sim.checker.fail("P30: of %s, %s drains only %s before the limit", buckets, n.name, left)
 	}
-	w.within(4*time.Second, "the drains end", func() bool { return w.draining(n).Intersect(buckets).Empty() })
+	sim.within(4*time.Second, "the drains end", func() bool { return sim.draining(n).Intersect(buckets).Empty() })
 }
 
 // A drain that only evens out shares has no limit. The limit begins when an operator or a failed check
 // wants the flows gone, however old the drain is by then.
 func TestOnlyOperatorsAndChecksLimitADrainP30(t *testing.T) {
 	testenv.Smoke(t)
-	for name, begin := range map[string]func(*world, *node){
-		"out":   (*world).takeOut,
-		"check": func(w *world, n *node) { w.traffic.setServer(n, false, true) },
-		"move": func(w *world, n *node) {
-			w.operator.pinAll(w.all()[(n.i+1)%3])
+	for name, begin := range map[string]func(*simCluster, *node){
+		"out":   (*simCluster).takeOut,
+		"check": func(sim *simCluster, n *node) { sim.traffic.setServer(n, false, true) },
+		"move": func(sim *simCluster, n *node) {
+			sim.operator.pinAll(sim.all()[(n.i+1)%3])
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			withServers(t, unchanged, func(w *world) {
-				n := w.rebalance(w.followers()[0])
-				old := w.draining(n)
-				begin(w, n)
-				w.endsAtTheLimit(n, old.Minus(w.owned(n)))
+			withServers(t, unchanged, func(sim *simCluster) {
+				n := sim.rebalance(sim.followers()[0])
+				old := sim.draining(n)
+				begin(sim, n)
+				sim.endsAtTheLimit(n, old.Minus(sim.owned(n)))
 			})
 		})
 	}
@@ -133,58 +133,58 @@ func TestOnlyOperatorsAndChecksLimitADrainP30(t *testing.T) {
 // A check that fails for a moment leaves no limit behind, and neither does a restart of the agent.
 func TestALimitEndsWithItsCauseP30(t *testing.T) {
 	testenv.Smoke(t)
-	withServers(t, unchanged, func(w *world) {
-		n := w.rebalance(w.followers()[0])
-		w.traffic.setServer(n, false, true)
+	withServers(t, unchanged, func(sim *simCluster) {
+		n := sim.rebalance(sim.followers()[0])
+		sim.traffic.setServer(n, false, true)
 		time.Sleep(time.Second)
-		w.traffic.setServer(n, false, false)
-		w.within(2*time.Second, "the node serves again", func() bool { return !w.owned(n).Empty() })
-		time.Sleep(2 * w.drain)
+		sim.traffic.setServer(n, false, false)
+		sim.within(2*time.Second, "the node serves again", func() bool { return !sim.owned(n).Empty() })
+		time.Sleep(2 * sim.drain)
 		n.stop()
 		n.start()
-		time.Sleep(2 * w.drain)
+		time.Sleep(2 * sim.drain)
 	})
 }
 
 // Buckets that return to their pin after a reboot are not moved by an operator.
 func TestAReturnToAPinHasNoLimitP30(t *testing.T) {
 	testenv.Smoke(t)
-	withServers(t, unchanged, func(w *world) {
-		away := w.followers()[0]
-		w.operator.pinAll(away)
-		time.Sleep(2 * w.drain)
-		w.rebalance(away)
+	withServers(t, unchanged, func(sim *simCluster) {
+		away := sim.followers()[0]
+		sim.operator.pinAll(away)
+		time.Sleep(2 * sim.drain)
+		sim.rebalance(away)
 	})
 }
 
 // stream sends a datagram every 20 ms in each of some buckets, always from the same port. Its result
 // reports whether the latest datagrams of all flows reached a node other than the given one.
-func (w *world) stream(buckets hashmode.Set) (left func(*node) bool) {
-	v := w.traffic
+func (sim *simCluster) stream(buckets hashmode.Set) (left func(*node) bool) {
+	tm := sim.traffic
 	flows := map[spec.Flow][]int{} // the serials
 	for b := range buckets.All() {
-		v.mu.Lock()
-		p := v.syn("web", b)
-		v.mu.Unlock()
+		tm.mu.Lock()
+		p := tm.syn("web", b)
+		tm.mu.Unlock()
 		p.flow.Protocol = spec.UDP
-		w.timers.Go(func() {
-			for wait(20*time.Millisecond, w.ended) == nil {
-				v.mu.Lock()
-				v.sent++
-				p.serial = v.sent
+		sim.timers.Go(func() {
+			for wait(20*time.Millisecond, sim.ended) == nil {
+				tm.mu.Lock()
+				tm.sent++
+				p.serial = tm.sent
 				flows[p.flow] = append(flows[p.flow], p.serial)
-				v.mu.Unlock()
-				v.send(p, nil)
+				tm.mu.Unlock()
+				tm.send(p, nil)
 			}
 		})
 	}
-	time.Sleep(w.timing.Lease)
+	time.Sleep(sim.timing.Lease)
 	return func(n *node) bool {
-		v.mu.Lock()
-		defer v.mu.Unlock()
+		tm.mu.Lock()
+		defer tm.mu.Unlock()
 		for _, serials := range flows {
 			if !slices.ContainsFunc(serials[len(serials)-3:], func(serial int) bool {
-				d, got := v.servers.datagrams[serial]
+				d, got := tm.servers.datagrams[serial]
 				return got && d.node != n
 			}) {
 				return false
@@ -206,19 +206,19 @@ func TestUDPFlowsLeaveAFailedServerP31(t *testing.T) {
 		"hung, drain":    {cluster.OnFailDrain, false, false},
 	} {
 		t.Run(name, func(t *testing.T) {
-			withServers(t, func(d *cluster.Definition) { d.OnFail = c.onFail }, func(w *world) {
-				n := w.all()[w.seed%3]
-				own := w.owned(n)
-				w.connect(own, 3*time.Second)
-				left := w.stream(own)
-				w.traffic.setServer(n, c.closed, true)
+			withServers(t, func(d *cluster.Definition) { d.OnFail = c.onFail }, func(sim *simCluster) {
+				n := sim.all()[sim.seed%3]
+				own := sim.owned(n)
+				sim.connect(own, 3*time.Second)
+				left := sim.stream(own)
+				sim.traffic.setServer(n, c.closed, true)
 				end := time.Now().Add(2 * time.Second)
 				if c.moves { // a single look may find the latest datagrams of a flow still under way
-					w.within(time.Second, "the flows move", func() bool { return left(n) })
+					sim.within(time.Second, "the flows move", func() bool { return left(n) })
 				}
 				time.Sleep(time.Until(end))
 				if !c.moves && left(n) {
-					w.checker.fail("P31: the flows have moved")
+					sim.checker.fail("P31: the flows have moved")
 				}
 			})
 		})
@@ -230,19 +230,19 @@ func TestUDPFlowsLeaveADrainThatIsUnderWayP31(t *testing.T) {
 	testenv.Smoke(t)
 	for name, closed := range map[string]bool{"the check fails": false, "the server stops, and has no check": true} {
 		t.Run(name, func(t *testing.T) {
-			withServers(t, func(d *cluster.Definition) { d.OnFail, d.Drain = cluster.OnFailMoveUDP, time.Hour }, func(w *world) {
-				n := w.all()[w.seed%3]
-				left := w.stream(w.owned(n))
-				w.takeOut(n)
+			withServers(t, func(d *cluster.Definition) { d.OnFail, d.Drain = cluster.OnFailMoveUDP, time.Hour }, func(sim *simCluster) {
+				n := sim.all()[sim.seed%3]
+				left := sim.stream(sim.owned(n))
+				sim.takeOut(n)
 				time.Sleep(2 * time.Second)
 				if left(n) {
-					w.checker.fail("I3: flows have left a server that works")
+					sim.checker.fail("I3: flows have left a server that works")
 				}
-				w.traffic.setServer(n, closed, !closed)
+				sim.traffic.setServer(n, closed, !closed)
 				if closed { // only a list of the flows shows that
-					time.Sleep(time.Until(serverCheck{w.traffic, n}.server().rests))
+					time.Sleep(time.Until(serverCheck{sim.traffic, n}.server().rests))
 				}
-				w.within(drainLook+time.Second, "the flows move", func() bool { return left(n) })
+				sim.within(drainLook+time.Second, "the flows move", func() bool { return left(n) })
 			})
 		})
 	}
@@ -250,18 +250,18 @@ func TestUDPFlowsLeaveADrainThatIsUnderWayP31(t *testing.T) {
 
 // The node has given its buckets away, so its requests end soon, whatever becomes of the other nodes.
 func TestAShutdownDrainsWhileTheOtherServersFail(t *testing.T) {
-	withServers(t, func(*cluster.Definition) {}, func(w *world) {
-		n := w.followers()[0]
-		w.connect(w.owned(n), 1500*time.Millisecond)
-		w.checker.expect("no server is left", 0)
-		w.after(w.timing.Lease, func() {
-			for _, other := range w.all() {
-				w.traffic.setServer(other, false, other != n)
+	withServers(t, func(*cluster.Definition) {}, func(sim *simCluster) {
+		n := sim.followers()[0]
+		sim.connect(sim.owned(n), 1500*time.Millisecond)
+		sim.checker.expect("no server is left", 0)
+		sim.after(sim.timing.Lease, func() {
+			for _, other := range sim.all() {
+				sim.traffic.setServer(other, false, other != n)
 			}
 		})
 		n.shutDown()
-		for _, other := range w.all() {
-			w.traffic.setServer(other, false, false)
+		for _, other := range sim.all() {
+			sim.traffic.setServer(other, false, false)
 		}
 		n.start()
 	})
@@ -274,13 +274,13 @@ const drainLook = 1100 * time.Millisecond
 // arrive after it has given up their flows.
 func TestDatagramsThatWaitAreNotAnsweredTwiceP31(t *testing.T) {
 	testenv.Smoke(t)
-	withServers(t, func(d *cluster.Definition) { d.OnFail = cluster.OnFailMoveUDP }, func(w *world) {
-		n, next := w.followers()[0], w.followers()[1]
-		w.connect(w.owned(n), 3*time.Second) // so the drains go on
-		left := w.stream(w.owned(n))
-		w.network.change(next.i, n.i, func(l *link) { l.slow = 230 * time.Millisecond })
-		w.traffic.setServer(n, false, true)
-		w.within(2*time.Second, "the flows move", func() bool { return left(n) })
+	withServers(t, func(d *cluster.Definition) { d.OnFail = cluster.OnFailMoveUDP }, func(sim *simCluster) {
+		n, next := sim.followers()[0], sim.followers()[1]
+		sim.connect(sim.owned(n), 3*time.Second) // so the drains go on
+		left := sim.stream(sim.owned(n))
+		sim.network.change(next.i, n.i, func(l *link) { l.slow = 230 * time.Millisecond })
+		sim.traffic.setServer(n, false, true)
+		sim.within(2*time.Second, "the flows move", func() bool { return left(n) })
 		time.Sleep(time.Second)
 	})
 }
@@ -290,22 +290,22 @@ func whenIdle(d *cluster.Definition) { d.MoveWhen = cluster.MoveWhenIdle }
 // Sessions keep their buckets through out and in, also those that begin while a bucket is handed over.
 func TestSessionsKeepTheirBucketsP32(t *testing.T) {
 	testenv.Smoke(t)
-	withServers(t, whenIdle, func(w *world) {
-		v := w.traffic
-		v.mu.Lock()
-		v.servers.sessions = true
-		v.mu.Unlock()
-		for _, n := range w.all() {
-			w.connect(hashmode.Range(0, webBuckets/2), 1500*time.Millisecond)
-			w.takeOut(n)
-			w.within(3*w.drain, "the node drains", func() bool { return w.owned(n).Union(w.draining(n)).Empty() })
-			w.operator.restore(n)
-			w.within(time.Minute, "the node gets its share", func() bool { return w.owned(n).Len() >= webBuckets/3 })
+	withServers(t, whenIdle, func(sim *simCluster) {
+		tm := sim.traffic
+		tm.mu.Lock()
+		tm.servers.sessions = true
+		tm.mu.Unlock()
+		for _, n := range sim.all() {
+			sim.connect(hashmode.Range(0, webBuckets/2), 1500*time.Millisecond)
+			sim.takeOut(n)
+			sim.within(3*sim.drain, "the node drains", func() bool { return sim.owned(n).Union(sim.draining(n)).Empty() })
+			sim.operator.restore(n)
+			sim.within(time.Minute, "the node gets its share", func() bool { return sim.owned(n).Len() >= webBuckets/3 })
 		}
-		v.mu.Lock()
-		defer v.mu.Unlock()
-		if v.servers.data == 0 {
-			w.checker.fail("no data connection was opened")
+		tm.mu.Lock()
+		defer tm.mu.Unlock()
+		if tm.servers.data == 0 {
+			sim.checker.fail("no data connection was opened")
 		}
 	})
 }
@@ -314,12 +314,12 @@ func TestSessionsKeepTheirBucketsP32(t *testing.T) {
 // release for that.
 func TestNodesThatTakeBackDoNotWaitForEachOtherP32(t *testing.T) {
 	testenv.Smoke(t)
-	withServers(t, whenIdle, func(w *world) {
-		a, b := w.all()[0], w.all()[1]
-		w.checker.expect("swaps", 2*w.timing.Lease)
+	withServers(t, whenIdle, func(sim *simCluster) {
+		a, b := sim.all()[0], sim.all()[1]
+		sim.checker.expect("swaps", 2*sim.timing.Lease)
 		for range 12 {
-			w.settle("a swap", time.Minute)
-			w.moveOne(a, b) // b has one too many then, and gives one to a
+			sim.settle("a swap", time.Minute)
+			sim.moveOne(a, b) // b has one too many then, and gives one to a
 			time.Sleep(2 * time.Second)
 			a, b = b, a
 		}
@@ -329,18 +329,18 @@ func TestNodesThatTakeBackDoNotWaitForEachOtherP32(t *testing.T) {
 // A bucket with a session moves when the drain time is over, and at once if the server fails.
 func TestBusyBucketsMoveAtTheLimitP32(t *testing.T) {
 	testenv.Smoke(t)
-	withServers(t, whenIdle, func(w *world) {
-		n, ill := w.all()[0], w.all()[1]
-		own := w.owned(n)
-		w.connect(hashmode.Range(0, webBuckets-1), time.Hour)
-		w.takeOut(n)
-		time.Sleep(w.drain - time.Second)
-		if left := w.owned(n); !left.Equal(own) {
-			w.checker.fail("P32: %s has %s of %s before the limit", n.name, left, own)
+	withServers(t, whenIdle, func(sim *simCluster) {
+		n, ill := sim.all()[0], sim.all()[1]
+		own := sim.owned(n)
+		sim.connect(hashmode.Range(0, webBuckets-1), time.Hour)
+		sim.takeOut(n)
+		time.Sleep(sim.drain - time.Second)
+		if left := sim.owned(n); !left.Equal(own) {
+			sim.checker.fail("P32: %s has %s of %s before the limit", n.name, left, own)
 		}
-		w.within(5*time.Second, "the node drains", func() bool { return w.owned(n).Union(w.draining(n)).Empty() })
-		w.traffic.setServer(ill, true, true)
-		w.within(time.Second, "a failed server loses its buckets", func() bool { return w.owned(ill).Empty() })
+		sim.within(5*time.Second, "the node drains", func() bool { return sim.owned(n).Union(sim.draining(n)).Empty() })
+		sim.traffic.setServer(ill, true, true)
+		sim.within(time.Second, "a failed server loses its buckets", func() bool { return sim.owned(ill).Empty() })
 	})
 }
 
@@ -350,15 +350,15 @@ func TestRandomFaultsWithServersThatFail(t *testing.T) {
 	if !testing.Short() {
 		rounds = 12
 	}
-	withServers(t, withChecks, func(w *world) {
-		w.timers.Go(w.traffic.run)
+	withServers(t, withChecks, func(sim *simCluster) {
+		sim.timers.Go(sim.traffic.run)
 		for range rounds {
-			n := w.pickNode()
-			w.after(w.faultRandom.upTo(5*time.Second), func() {
-				w.traffic.setServer(n, w.random.chance(0.5), true)
-				w.after(w.random.upTo(2*w.drain), func() { w.traffic.setServer(n, false, false) })
+			n := sim.pickNode()
+			sim.after(sim.faultRandom.upTo(5*time.Second), func() {
+				sim.traffic.setServer(n, sim.random.chance(0.5), true)
+				sim.after(sim.random.upTo(2*sim.drain), func() { sim.traffic.setServer(n, false, false) })
 			})
-			if !w.severalFaults() {
+			if !sim.severalFaults() {
 				return
 			}
 		}
@@ -368,29 +368,29 @@ func TestRandomFaultsWithServersThatFail(t *testing.T) {
 // Each move makes the new owner ask about flows for another lease (rule P24). The checker takes all that
 // time for one gap, although the clients are served.
 func TestABucketThatKeepsMovingIsServed(t *testing.T) {
-	o := bubble(t, setting{seed: 1, nodes: 3, lease: time.Second}, func(w *world) {
-		if !w.startCluster() {
+	o := bubble(t, setting{seed: 1, nodes: 3, lease: time.Second}, func(sim *simCluster) {
+		if !sim.startCluster() {
 			return
 		}
-		w.checker.expect("moves", time.Minute)
+		sim.checker.expect("moves", time.Minute)
 		for move := range 5 {
-			to := w.all()[move%3]
-			w.operator.propose(w.leader(), cluster.Command{Pin: &cluster.Pin{Service: "web", Buckets: "0", Node: to.name}}, map[string]string{"pin 0": to.name})
+			to := sim.all()[move%3]
+			sim.operator.propose(sim.leader(), cluster.Command{Pin: &cluster.Pin{Service: "web", Buckets: "0", Node: to.name}}, map[string]string{"pin 0": to.name})
 			time.Sleep(slack)
-			w.traffic.mu.Lock()
-			syn := w.traffic.syn("web", 0)
-			w.traffic.mu.Unlock()
-			syn.life = 5 * w.timing.Lease // a random one might end before the test looks
-			w.traffic.send(syn, nil)
-			time.Sleep(w.timing.Lease/2 + 50*time.Millisecond) // the longest way of a packet
-			w.traffic.mu.Lock()
-			_, served := w.traffic.table(to).flows[syn.flow]
-			w.traffic.mu.Unlock()
+			sim.traffic.mu.Lock()
+			syn := sim.traffic.syn("web", 0)
+			sim.traffic.mu.Unlock()
+			syn.life = 5 * sim.timing.Lease // a random one might end before the test looks
+			sim.traffic.send(syn, nil)
+			time.Sleep(sim.timing.Lease/2 + 50*time.Millisecond) // the longest way of a packet
+			sim.traffic.mu.Lock()
+			_, served := sim.traffic.table(to).flows[syn.flow]
+			sim.traffic.mu.Unlock()
 			if !served {
-				w.checker.fail("%s does not serve a connection after move %d", to.name, move)
+				sim.checker.fail("%s does not serve a connection after move %d", to.name, move)
 			}
 		}
-		w.settle("the moves", time.Minute)
+		sim.settle("the moves", time.Minute)
 	})
 	o.report(t)
 	if gap := o.worst["moves"]; gap < 3*o.lease {

@@ -18,18 +18,18 @@ func (s storePort) Reads(ctx context.Context, n cluster.Node) (int, error) {
 }
 
 // typing runs a script of commands on a cluster at rest.
-func typing(t *testing.T, s setting, script func(w *world) error) {
+func typing(t *testing.T, s setting, script func(sim *simCluster) error) {
 	t.Helper()
 	s.lease = 300 * time.Millisecond
 	s.noClients = true
-	o := bubble(t, s, func(w *world) {
-		if !w.startCluster() {
+	o := bubble(t, s, func(sim *simCluster) {
+		if !sim.startCluster() {
 			return
 		}
-		time.Sleep(12 * w.timing.Lease) // the cluster has formed
-		w.checker.expect("a script", 0)
-		if err := script(w); err != nil {
-			w.checker.fail("%v", err)
+		time.Sleep(12 * sim.timing.Lease) // the cluster has formed
+		sim.checker.expect("a script", 0)
+		if err := script(sim); err != nil {
+			sim.checker.fail("%v", err)
 		}
 	})
 	if o.violation != "" {
@@ -65,28 +65,28 @@ func longerDrain(d *cluster.Definition) { d.Drain += time.Second }
 // In these tests no time passes between an agent's start and the command.
 func TestCommandsRightAfterAStart(t *testing.T) {
 	// Each of these ends agents, and returns the node that the command is about.
-	ends := map[string]func(w *world) *node{
-		"a follower restarts": func(w *world) *node {
-			n := w.followers()[0]
+	ends := map[string]func(sim *simCluster) *node{
+		"a follower restarts": func(sim *simCluster) *node {
+			n := sim.followers()[0]
 			n.stop()
 			return n
 		},
-		"the leader has failed": func(w *world) *node {
-			n := w.leader()
+		"the leader has failed": func(sim *simCluster) *node {
+			n := sim.leader()
 			n.kill()
-			time.Sleep(10 * w.timing.Lease)
+			time.Sleep(10 * sim.timing.Lease)
 			return n
 		},
-		"a follower was stopped": func(w *world) *node {
-			n := w.followers()[0]
+		"a follower was stopped": func(sim *simCluster) *node {
+			n := sim.followers()[0]
 			n.halt()
 			return n
 		},
-		"all crash": func(w *world) *node {
-			for _, n := range w.all() {
+		"all crash": func(sim *simCluster) *node {
+			for _, n := range sim.all() {
 				n.kill()
 			}
-			return w.all()[0]
+			return sim.all()[0]
 		},
 	}
 	commands := map[string]func(started, other *node) error{
@@ -99,12 +99,12 @@ func TestCommandsRightAfterAStart(t *testing.T) {
 			for _, nodes := range []int{2, 3} {
 				t.Run(fmt.Sprintf("%s/%s/%d nodes", what, name, nodes), func(t *testing.T) {
 					s := setting{nodes: nodes, joined: nodes == 2, quorumLoss: cluster.QuorumLossSurvive}
-					typing(t, s, func(w *world) error {
-						n := end(w)
-						for _, each := range w.all() {
+					typing(t, s, func(sim *simCluster) error {
+						n := end(sim)
+						for _, each := range sim.all() {
 							each.start()
 						}
-						return command(n, w.all()[(n.i+1)%nodes])
+						return command(n, sim.all()[(n.i+1)%nodes])
 					})
 				})
 			}
@@ -113,8 +113,8 @@ func TestCommandsRightAfterAStart(t *testing.T) {
 }
 
 func TestAChangeRightAfterAnUpgrade(t *testing.T) {
-	typing(t, setting{nodes: 3}, func(w *world) error {
-		leader, n := w.leader(), w.followers()[0]
+	typing(t, setting{nodes: 3}, func(sim *simCluster) error {
+		leader, n := sim.leader(), sim.followers()[0]
 		n.stop()
 		store := leader.running().store
 		was := store.State().Nodes[n.name]
@@ -128,12 +128,12 @@ func TestAChangeRightAfterAnUpgrade(t *testing.T) {
 }
 
 func TestALastingRefusalDoesNotWait(t *testing.T) {
-	typing(t, setting{nodes: 3}, func(w *world) error {
-		leader, out, stopped := w.leader(), w.followers()[0], w.followers()[1]
+	typing(t, setting{nodes: 3}, func(sim *simCluster) error {
+		leader, out, stopped := sim.leader(), sim.followers()[0], sim.followers()[1]
 		if _, err := tell[struct{}](leader, "/v1/wish", api.WishRequest{Node: out.name, Out: true}); err != nil {
 			return err
 		}
-		time.Sleep(10 * w.timing.Lease)
+		time.Sleep(10 * sim.timing.Lease)
 		stopped.stop()
 		for why, n := range map[string]*node{"it is out": out, "restarting": stopped} {
 			began := time.Now() // the bubble's clock

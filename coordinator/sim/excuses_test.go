@@ -245,24 +245,24 @@ func (c coverage) String() string {
 	return b.String()
 }
 
-// counter has the coverage of one run. It takes no other lock, so any checker may call it.
-type counter struct {
+// coverageCounter has the coverage of one run. It takes no other lock, so any checker may call it.
+type coverageCounter struct {
 	mu sync.Mutex
 	coverage
 }
 
-func (w *world) count(change func(*coverage)) {
-	w.counter.mu.Lock()
-	defer w.counter.mu.Unlock()
-	change(&w.counter.coverage)
+func (sim *simCluster) count(change func(*coverage)) {
+	sim.counter.mu.Lock()
+	defer sim.counter.mu.Unlock()
+	change(&sim.counter.coverage)
 }
 
-func (w *world) excuse(e excuse) { w.count(func(c *coverage) { c.Excuses[e]++ }) }
+func (sim *simCluster) excuse(e excuse) { sim.count(func(c *coverage) { c.Excuses[e]++ }) }
 
 // excusedIf counts an excuse if it applies, and returns that. Ask it last, when all else says "violation".
-func (w *world) excusedIf(applies bool, e excuse) bool {
+func (sim *simCluster) excusedIf(applies bool, e excuse) bool {
 	if applies {
-		w.excuse(e)
+		sim.excuse(e)
 	}
 	return applies
 }

@@ -15,13 +15,13 @@ import (
 	"earshot/nft/spec"
 )
 
-// facts are what an agent can read of its machine: routes, firewall and sockets. What becomes of the clients is a blockage.
-type facts struct {
+// machineFacts are what an agent can read of its machine: routes, firewall and sockets. What becomes of the clients is a blockage.
+type machineFacts struct {
 	mu sync.Mutex
-	factsNow
+	factValues
 }
 
-type factsNow struct {
+type factValues struct {
 	routes []*spec.ReplyRoute // that have taken the default route's place, the newest last
 	closed int                // rules that close all ports of the services
 	loads  int                // reloads of the firewall
@@ -33,10 +33,10 @@ type factsNow struct {
 	read *firewallRules
 }
 
-func (f *facts) change(do func(*factsNow)) {
+func (f *machineFacts) change(do func(*factValues)) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	do(&f.factsNow)
+	do(&f.factValues)
 }
 
 var (
@@ -48,16 +48,16 @@ var (
 // hasSecondUplink reports whether a node prefers a second card from its boot on. Either router reaches the clients.
 // Of seven sites with random faults, one has such a node, and on one all are so.
 func (n *node) hasSecondUplink() bool {
-	w := n.world
-	return w.randomFaults && (w.seed%7 == 2 && n.i == 1 || w.seed%7 == 5)
+	sim := n.sim
+	return sim.randomFaults && (sim.seed%7 == 2 && n.i == 1 || sim.seed%7 == 5)
 }
 
 // hookOpensPort reports whether the port of db is open only while on_role runs its server, as a container's is.
-func (w *world) hookOpensPort() bool { return w.asInit && w.roles() && w.seed%3 == 1 }
+func (sim *simCluster) hookOpensPort() bool { return sim.asInit && sim.roles() && sim.seed%3 == 1 }
 
 func (n *node) defaultRoute() spec.ReplyRoute {
 	r := spec.ReplyRoute{Way: spec.WayDirect}
-	n.facts.change(func(f *factsNow) {
+	n.facts.change(func(f *factValues) {
 		if n.hasSecondUplink() && !f.hasRules {
 			r = bySecondUplink
 		}
@@ -70,15 +70,15 @@ func (n *node) defaultRoute() spec.ReplyRoute {
 
 // followRouteHints adds the routing rules that the status prints for a second uplink. A node needs them if it has booted
 // beside a peer with a direct route, and no peer remembers that the uplink works.
-func (w *world) followRouteHints() {
-	leader := w.leader()
-	if leader == nil || w.active.Load() > 0 {
+func (sim *simCluster) followRouteHints() {
+	leader := sim.leader()
+	if leader == nil || sim.active.Load() > 0 {
 		return
 	}
 	st := leader.running().store.State()
-	for _, n := range w.all() {
+	for _, n := range sim.all() {
 		if n.hasSecondUplink() && strings.Contains(fmt.Sprint(st.Nodes[n.name].NotReady), cause.DetourText) {
-			n.facts.change(func(f *factsNow) { f.hasRules = true })
+			n.facts.change(func(f *factValues) { f.hasRules = true })
 		}
 	}
 }
@@ -88,7 +88,7 @@ func (p *wirePort) RepliesBy(_ spec.Address, _ string, hosts []netip.Addr) (rout
 	if !p.pass() {
 		return nil, errGone
 	}
-	p.node.world.handshakes.change(func(h *handshakes) {
+	p.node.sim.handshakes.change(func(h *handshakeModel) {
 		routed = slices.DeleteFunc(slices.Clone(hosts), func(host netip.Addr) bool {
 			number := int(host.As4()[2])<<8 + int(host.As4()[3])
 			return h.local > 0 && number < h.clients
@@ -98,7 +98,7 @@ func (p *wirePort) RepliesBy(_ spec.Address, _ string, hosts []netip.Addr) (rout
 }
 
 func (p *wirePort) OpenConnections(netip.AddrPort) (idle map[netip.Addr]time.Duration) {
-	p.node.facts.change(func(f *factsNow) {
+	p.node.facts.change(func(f *factValues) {
 		if f.connected {
 			idle = map[netip.Addr]time.Duration{netip.MustParseAddr("198.19.0.0"): time.Hour}
 		}
@@ -110,8 +110,8 @@ func (p *wirePort) OpenConnections(netip.AddrPort) (idle map[netip.Addr]time.Dur
 }
 
 // configureFirewall gives an agent the firewall of its machine, if the services name ports.
-func (w *world) configureFirewall(p *process, cfg *coordinator.Config) {
-	if w.asInit && !p.node.witness {
+func (sim *simCluster) configureFirewall(p *process, cfg *coordinator.Config) {
+	if sim.asInit && !p.node.witness {
 		cfg.Firewall = firewallPort{p}
 	}
 }
@@ -123,8 +123,8 @@ type firewallRules struct{ all, db, loading bool }
 
 func (p firewallPort) rules() (r firewallRules) {
 	n := p.node
-	n.facts.change(func(f *factsNow) { r.all, r.loading = f.closed+f.loads > 0, f.closed == 0 && f.loads > 0 })
-	n.world.writers.change(n, func(me *writer) { r.db = n.world.hookOpensPort() && !me.started })
+	n.facts.change(func(f *factValues) { r.all, r.loading = f.closed+f.loads > 0, f.closed == 0 && f.loads > 0 })
+	n.sim.writers.change(n, func(me *writerState) { r.db = n.sim.hookOpensPort() && !me.started })
 	return r
 }
 
@@ -133,7 +133,7 @@ func (p firewallPort) Watch(ctx context.Context, changed func()) {
 	for known := p.rules(); wait(300*time.Millisecond, ctx.Done()) == nil; {
 		now := p.rules()
 		undone := false
-		p.node.facts.change(func(f *factsNow) { undone, f.read = f.read != nil && *f.read != now, nil })
+		p.node.facts.change(func(f *factValues) { undone, f.read = f.read != nil && *f.read != now, nil })
 		if now != known || undone {
 			changed()
 		}
@@ -147,7 +147,7 @@ func (p firewallPort) Obstacles(_ context.Context, q obstacle.Query) (found []ob
 		return nil, 0, errGone
 	}
 	r := p.rules()
-	p.node.facts.change(func(f *factsNow) { f.read = &r })
+	p.node.facts.change(func(f *factValues) { f.read = &r })
 	for _, port := range q.Ports {
 		if r.all || r.db && isRole(port.Service) {
 			found = append(found, obstacle.Obstacle{Port: port, Kind: obstacle.Closed, By: "ufw", Cure: "open it", SparesOpen: true, Loading: r.loading})
@@ -158,49 +158,49 @@ func (p firewallPort) Obstacles(_ context.Context, q obstacle.Query) (found []ob
 
 func (p firewallPort) HasServer(port obstacle.Port) (runs bool) {
 	n := p.node
-	n.world.writers.change(n, func(me *writer) { runs = me.started || !n.world.roles() || !isRole(port.Service) })
+	n.sim.writers.change(n, func(me *writerState) { runs = me.started || !n.sim.roles() || !isRole(port.Service) })
 	return runs
 }
 
 func isRole(service string) bool { return service == "db" || service == "db6" }
 
 // A factChange is what a fault does.
-type factChange = func(*world, *node, time.Duration) (repair func())
+type factChange = func(*simCluster, *node, time.Duration) (repair func())
 
 // reroute gives a node another default route.
 func reroute(r spec.ReplyRoute) factChange {
-	return func(_ *world, n *node, _ time.Duration) func() {
+	return func(_ *simCluster, n *node, _ time.Duration) func() {
 		mine := r
-		n.facts.change(func(f *factsNow) { f.routes = append(f.routes, &mine) })
+		n.facts.change(func(f *factValues) { f.routes = append(f.routes, &mine) })
 		return func() {
-			n.facts.change(func(f *factsNow) {
+			n.facts.change(func(f *factValues) {
 				f.routes = slices.DeleteFunc(f.routes, func(other *spec.ReplyRoute) bool { return other == &mine })
 			})
 		}
 	}
 }
 
-func closingRule(_ *world, n *node, _ time.Duration) func() {
-	n.facts.change(func(f *factsNow) { f.closed++ })
-	return func() { n.facts.change(func(f *factsNow) { f.closed-- }) }
+func closingRule(_ *simCluster, n *node, _ time.Duration) func() {
+	n.facts.change(func(f *factValues) { f.closed++ })
+	return func() { n.facts.change(func(f *factValues) { f.closed-- }) }
 }
 
-func reloadingRules(_ *world, n *node, _ time.Duration) func() {
-	n.facts.change(func(f *factsNow) { f.loads++ })
-	return func() { n.facts.change(func(f *factsNow) { f.loads-- }) }
+func reloadingRules(_ *simCluster, n *node, _ time.Duration) func() {
+	n.facts.change(func(f *factValues) { f.loads++ })
+	return func() { n.facts.change(func(f *factValues) { f.loads-- }) }
 }
 
-func localClients(w *world, _ *node, _ time.Duration) func() {
-	w.handshakes.change(func(h *handshakes) { h.local++ })
-	return func() { w.handshakes.change(func(h *handshakes) { h.local-- }) }
+func localClients(sim *simCluster, _ *node, _ time.Duration) func() {
+	sim.handshakes.change(func(h *handshakeModel) { h.local++ })
+	return func() { sim.handshakes.change(func(h *handshakeModel) { h.local-- }) }
 }
 
 // together makes several changes at once.
 func together(all ...factChange) factChange {
-	return func(w *world, n *node, length time.Duration) func() {
+	return func(sim *simCluster, n *node, length time.Duration) func() {
 		var repairs []func()
 		for _, do := range all {
-			repairs = append(repairs, do(w, n, length))
+			repairs = append(repairs, do(sim, n, length))
 		}
 		return func() {
 			for _, repair := range repairs {
@@ -220,19 +220,19 @@ var (
 
 // harmless is for a change under which all clients are served. If it comes alone, no node may yield for it (rule F4).
 func harmless(do factChange) factChange {
-	return func(w *world, n *node, length time.Duration) func() {
-		repair := do(w, n, length)
+	return func(sim *simCluster, n *node, length time.Duration) func() {
+		repair := do(sim, n, length)
 		return func() {
 			defer repair()
 			p := n.running()
-			if p == nil || !w.checker.oneFault() {
+			if p == nil || !sim.checker.oneFault() {
 				return
 			}
 			st := p.store.State()
 			for _, service := range st.ServiceNames() {
 				c := st.Nodes[n.name].Cause(service)
 				if c == cause.Route || c == cause.Firewall {
-					w.checker.fail("F4: %s serves its clients, and has given up %s: %s", n.name, service, st.Nodes[n.name].NotReady[service])
+					sim.checker.fail("F4: %s serves its clients, and has given up %s: %s", n.name, service, st.Nodes[n.name].NotReady[service])
 				}
 			}
 		}
@@ -240,17 +240,17 @@ func harmless(do factChange) factChange {
 }
 
 // factFaults change the routes and the firewall of a node.
-func (w *world) factFaults() []fault {
+func (sim *simCluster) factFaults() []fault {
 	const judged = 4 * time.Second
 	all := []fault{
 		{"second uplink takes the route", bounded(4), amidClients(judged, harmless(reroute(bySecondUplink)))},
 		{"VPN beside local clients", bounded(4), amidClients(judged, harmless(together(reroute(byTunnel), localClients)))},
 		{"VPN takes the replies", handshakeBound, amidClients(judged, tunnelTakesReplies)},
 	}
-	if w.asInit {
+	if sim.asInit {
 		all = append(all, fault{"rules are reloaded", bounded(4), lasting(harmless(reloadingRules))})
 	}
-	if w.asInit && !w.hookOpensPort() { // otherwise no standby can show that it does better
+	if sim.asInit && !sim.hookOpensPort() { // otherwise no standby can show that it does better
 		all = append(all, fault{"rules close the ports", handshakeBound, lasting(portClosed)})
 	}
 	return all

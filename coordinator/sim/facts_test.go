@@ -19,50 +19,50 @@ var (
 )
 
 // onSite runs a schedule in which the first node is the active one of db.
-func onSite(t *testing.T, s setting, play func(w *world, active, standby *node)) {
+func onSite(t *testing.T, s setting, play func(sim *simCluster, active, standby *node)) {
 	t.Helper()
-	withActiveNode(t, s, func(w *world, active, standby *node) {
-		w.makeActive(active)
-		w.checker.expect("a fact about a node", 0)
-		play(w, active, standby)
+	withActiveNode(t, s, func(sim *simCluster, active, standby *node) {
+		sim.makeActive(active)
+		sim.checker.expect("a fact about a node", 0)
+		play(sim, active, standby)
 	})
 }
 
 // eachChange runs a subtest for each. In a sweep the seeds take turns.
-func eachChange(t *testing.T, all map[string]factChange, play func(w *world, do factChange, active, standby *node)) {
+func eachChange(t *testing.T, all map[string]factChange, play func(sim *simCluster, do factChange, active, standby *node)) {
 	t.Helper()
 	for _, name := range testenv.Repeats(slices.Sorted(maps.Keys(all))...) {
 		t.Run(name, func(t *testing.T) {
-			onSite(t, plainPair, func(w *world, active, standby *node) { play(w, all[name], active, standby) })
+			onSite(t, plainPair, func(sim *simCluster, active, standby *node) { play(sim, all[name], active, standby) })
 		})
 	}
 }
 
 // clientsCome sets how many connections begin in a second, beside those of banned hosts.
-func (w *world) clientsCome(rate int) {
-	w.handshakes.change(func(h *handshakes) { h.rate, h.banned, h.clients = rate, rate/2, 24 })
+func (sim *simCluster) clientsCome(rate int) {
+	sim.handshakes.change(func(h *handshakeModel) { h.rate, h.banned, h.clients = rate, rate/2, 24 })
 }
 
 // keepsAll demands that nothing moves for some time.
-func (w *world) keepsAll(active *node, length time.Duration) {
-	w.staysActive(active, func() { w.staysReady(length) })
+func (sim *simCluster) keepsAll(active *node, length time.Duration) {
+	sim.staysActive(active, func() { sim.staysReady(length) })
 }
 
 // yieldsAll demands that the clients of db and web leave a node in time, and stay away.
-func (w *world) yieldsAll(n, to *node, reason string) {
-	gone := func() bool { return w.serves(to)&dbBucket != 0 && w.owned(n).Empty() }
-	w.within(noticeBound, n.name+" gives its clients up", gone)
+func (sim *simCluster) yieldsAll(n, to *node, reason string) {
+	gone := func() bool { return sim.serves(to)&dbBucket != 0 && sim.owned(n).Empty() }
+	sim.within(noticeBound, n.name+" gives its clients up", gone)
 	for range 20 {
 		time.Sleep(500 * time.Millisecond)
-		w.within(0, n.name+" stays without clients", gone)
+		sim.within(0, n.name+" stays without clients", gone)
 	}
-	w.warns(reason)
+	sim.warns(reason)
 }
 
-func (w *world) wantVerdict(served, code string) {
-	if !w.verdictIs(served, code) {
-		s, _ := w.status(w.leader())
-		w.checker.fail("the status lacks served: %s with the warning %q: %+v", served, code, s.Details)
+func (sim *simCluster) wantVerdict(served, code string) {
+	if !sim.verdictIs(served, code) {
+		s, _ := sim.status(sim.leader())
+		sim.checker.fail("the status lacks served: %s with the warning %q: %+v", served, code, s.Details)
 	}
 }
 
@@ -75,73 +75,73 @@ var harmlessRoutes = map[string]factChange{
 }
 
 func TestARouteMovesNothingWhileClientsAreServedF4(t *testing.T) {
-	eachChange(t, harmlessRoutes, func(w *world, do factChange, active, _ *node) {
-		w.clientsCome(20)
+	eachChange(t, harmlessRoutes, func(sim *simCluster, do factChange, active, _ *node) {
+		sim.clientsCome(20)
 		time.Sleep(3 * time.Second)
-		do(w, active, 0)
-		w.keepsAll(active, 10*time.Second)
+		do(sim, active, 0)
+		sim.keepsAll(active, 10*time.Second)
 		code := map[bool]string{true: "route_lost"}[active.defaultRoute().Way == spec.WayNone]
-		w.wantVerdict(api.ServedAll, code)
-		w.clientsCome(0)
-		w.keepsAll(active, 3*time.Second)
+		sim.wantVerdict(api.ServedAll, code)
+		sim.clientsCome(0)
+		sim.keepsAll(active, 3*time.Second)
 	})
 }
 
 // The node has had no client since its boot. Its peer has local clients, or remembers that the detour works.
 func TestANodeThatBootsWithAHarmlessRouteGetsClientsF4(t *testing.T) {
-	eachChange(t, harmlessRoutes, func(w *world, do factChange, _, n *node) {
-		w.clientsCome(20)
-		do(w, n, 0)
+	eachChange(t, harmlessRoutes, func(sim *simCluster, do factChange, _, n *node) {
+		sim.clientsCome(20)
+		do(sim, n, 0)
 		time.Sleep(10 * time.Second)
-		boot := reboot(w, n, 0)
+		boot := reboot(sim, n, 0)
 		time.Sleep(3 * time.Second)
 		boot()
-		w.settle("the boot", time.Minute)
-		w.makeActive(n)
-		w.keepsAll(n, 10*time.Second)
+		sim.settle("the boot", time.Minute)
+		sim.makeActive(n)
+		sim.keepsAll(n, 10*time.Second)
 	})
 }
 
 // Nothing tells whether a new detour reaches the clients. All of these routes may lose them.
 func TestANodeThatBootsWithADoubtfulRouteTakesOverOnlyFromADeadNodeN5(t *testing.T) {
 	routes := map[string]factChange{"a second uplink": reroute(bySecondUplink), "a tunnel": reroute(byTunnel), "no route": reroute(byNoRoute)}
-	eachChange(t, routes, func(w *world, do factChange, active, n *node) {
-		w.clientsCome(20)
-		boot := reboot(w, n, 0)
-		do(w, n, 0)
+	eachChange(t, routes, func(sim *simCluster, do factChange, active, n *node) {
+		sim.clientsCome(20)
+		boot := reboot(sim, n, 0)
+		do(sim, n, 0)
 		time.Sleep(5 * time.Second)
-		w.clientsCome(0)
+		sim.clientsCome(0)
 		time.Sleep(5 * time.Second)
 		boot()
 		time.Sleep(10 * time.Second)
-		w.warns(n.name + ": cannot serve db")
-		if w.wish(active, true) == nil {
-			w.checker.fail("%s could be taken out", active.name)
+		sim.warns(n.name + ": cannot serve db")
+		if sim.wish(active, true) == nil {
+			sim.checker.fail("%s could be taken out", active.name)
 		}
-		w.checker.expect("the active node dies", 0)
-		defer reboot(w, active, 0)()
-		w.within(2*time.Second, n.name+" takes over", func() bool { return w.serves(n)&dbBucket != 0 })
+		sim.checker.expect("the active node dies", 0)
+		defer reboot(sim, active, 0)()
+		sim.within(2*time.Second, n.name+" takes over", func() bool { return sim.serves(n)&dbBucket != 0 })
 	})
 }
 
 func TestASecondUplinkOnAllNodesIsHealthyF4(t *testing.T) {
-	onSite(t, plainPair, func(w *world, active, standby *node) {
-		w.clientsCome(20)
-		reroute(bySecondUplink)(w, active, 0)
-		reroute(bySecondUplink)(w, standby, 0)
-		w.keepsAll(active, 5*time.Second)
-		w.wantVerdict(api.ServedAll, "")
+	onSite(t, plainPair, func(sim *simCluster, active, standby *node) {
+		sim.clientsCome(20)
+		reroute(bySecondUplink)(sim, active, 0)
+		reroute(bySecondUplink)(sim, standby, 0)
+		sim.keepsAll(active, 5*time.Second)
+		sim.wantVerdict(api.ServedAll, "")
 	})
 }
 
 // The agent has seen no handshake of these clients.
 func TestOpenConnectionsSpeakForARouteF4(t *testing.T) {
 	routes := map[string]factChange{"a VPN": reroute(byTunnel), "no route": reroute(byNoRoute)}
-	eachChange(t, routes, func(w *world, do factChange, active, _ *node) {
-		w.clientsCome(0)
-		active.facts.change(func(f *factsNow) { f.connected = true })
-		together(localClients, do)(w, active, 0)
-		w.keepsAll(active, 5*time.Second)
+	eachChange(t, routes, func(sim *simCluster, do factChange, active, _ *node) {
+		sim.clientsCome(0)
+		active.facts.change(func(f *factValues) { f.connected = true })
+		together(localClients, do)(sim, active, 0)
+		sim.keepsAll(active, 5*time.Second)
 	})
 }
 
@@ -155,100 +155,100 @@ var harmfulFacts = map[string]factChange{
 func TestAFactThatFailsClientsIsCuredF2N5(t *testing.T) {
 	all := maps.Clone(harmfulFacts)
 	all["a second uplink loses the replies"] = together(reroute(bySecondUplink), repliesLost)
-	eachChange(t, all, func(w *world, do factChange, active, standby *node) {
-		w.clientsCome(20)
+	eachChange(t, all, func(sim *simCluster, do factChange, active, standby *node) {
+		sim.clientsCome(20)
 		time.Sleep(3 * time.Second)
-		repair := do(w, active, 0)
-		w.yieldsAll(active, standby, active.name+": cannot serve")
+		repair := do(sim, active, 0)
+		sim.yieldsAll(active, standby, active.name+": cannot serve")
 		repair()
-		w.settle("the repair", time.Minute)
+		sim.settle("the repair", time.Minute)
 	})
 }
 
 func TestTheFirstClientsShowThatAFactHarmsF2N5(t *testing.T) {
-	eachChange(t, harmfulFacts, func(w *world, do factChange, active, standby *node) {
-		do(w, active, 0)
+	eachChange(t, harmfulFacts, func(sim *simCluster, do factChange, active, standby *node) {
+		do(sim, active, 0)
 		time.Sleep(10 * time.Second)
-		w.clientsCome(20)
-		w.yieldsAll(active, standby, active.name+": cannot serve")
+		sim.clientsCome(20)
+		sim.yieldsAll(active, standby, active.name+": cannot serve")
 	})
 }
 
 func TestAYieldForARouteOutlastsItsClientsAndItsAgentN5(t *testing.T) {
-	onSite(t, plainPair, func(w *world, active, standby *node) {
-		w.clientsCome(20)
+	onSite(t, plainPair, func(sim *simCluster, active, standby *node) {
+		sim.clientsCome(20)
 		time.Sleep(3 * time.Second)
-		w.clientsCome(0)
-		tunnelTakesReplies(w, active, 0)
-		w.yieldsAll(active, standby, "leave by wg0")
+		sim.clientsCome(0)
+		tunnelTakesReplies(sim, active, 0)
+		sim.yieldsAll(active, standby, "leave by wg0")
 		active.stop()
 		active.start()
 		for range 50 {
 			time.Sleep(200 * time.Millisecond)
-			w.within(0, "it stays without clients", func() bool { return w.owned(active).Empty() })
+			sim.within(0, "it stays without clients", func() bool { return sim.owned(active).Empty() })
 		}
-		w.warns("leave by wg0")
+		sim.warns("leave by wg0")
 	})
 }
 
 func TestAStandbyIsNotJudgedByAPortThatItsHookOpensF4(t *testing.T) {
-	onSite(t, containerPair, func(w *world, active, standby *node) {
-		w.clientsCome(20)
+	onSite(t, containerPair, func(sim *simCluster, active, standby *node) {
+		sim.clientsCome(20)
 		for _, n := range []*node{standby, active} {
-			w.makeActive(n)
-			w.keepsAll(n, 3*time.Second)
-			w.wantVerdict(api.ServedAll, "")
+			sim.makeActive(n)
+			sim.keepsAll(n, 3*time.Second)
+			sim.wantVerdict(api.ServedAll, "")
 		}
 	})
 }
 
 func TestAReloadOfTheFirewallMovesNoRoleF1(t *testing.T) {
-	onSite(t, plainPair, func(w *world, active, standby *node) {
-		w.clientsCome(20)
+	onSite(t, plainPair, func(sim *simCluster, active, standby *node) {
+		sim.clientsCome(20)
 		time.Sleep(3 * time.Second)
 		reload := together(reloadingRules, synsDropped)
-		w.staysActive(active, func() {
-			defer reload(w, active, 0)()
+		sim.staysActive(active, func() {
+			defer reload(sim, active, 0)()
 			time.Sleep(10 * time.Second)
 		})
-		reload(w, active, 0) // this one fails
-		w.within(35*time.Second, "the standby takes over", func() bool { return w.serves(standby)&dbBucket != 0 })
+		reload(sim, active, 0) // this one fails
+		sim.within(35*time.Second, "the standby takes over", func() bool { return sim.serves(standby)&dbBucket != 0 })
 	})
 }
 
 func TestAClosedPortWaitsForAClientWhileConnectionsGoOnF4(t *testing.T) {
-	onSite(t, plainPair, func(w *world, active, standby *node) {
-		w.clientsCome(20)
+	onSite(t, plainPair, func(sim *simCluster, active, standby *node) {
+		sim.clientsCome(20)
 		time.Sleep(3 * time.Second)
-		w.clientsCome(0)
+		sim.clientsCome(0)
 		time.Sleep(3 * time.Second)
-		active.facts.change(func(f *factsNow) { f.connected, f.inUse = true, true })
-		closingRule(w, active, 0)
-		w.staysActive(active, func() { time.Sleep(5 * time.Second) }) // dns has UDP clients, and moves
-		w.warns("only open connections are served")
-		synsDropped(w, active, 0)
-		w.clientsCome(20)
-		w.yieldsAll(active, standby, "its firewall is closed")
+		active.facts.change(func(f *factValues) { f.connected, f.inUse = true, true })
+		closingRule(sim, active, 0)
+		sim.staysActive(active, func() { time.Sleep(5 * time.Second) }) // dns has UDP clients, and moves
+		sim.warns("only open connections are served")
+		synsDropped(sim, active, 0)
+		sim.clientsCome(20)
+		sim.yieldsAll(active, standby, "its firewall is closed")
 	})
 }
 
 // The next client would have to find the fault.
 func TestIdleConnectionsDoNotOutweighAClosedPortF4(t *testing.T) {
-	onSite(t, plainPair, func(w *world, active, standby *node) {
-		active.facts.change(func(f *factsNow) { f.connected = true })
-		portClosed(w, active, 0)
-		w.yieldsAll(active, standby, "its firewall is closed")
+	onSite(t, plainPair, func(sim *simCluster, active, standby *node) {
+		active.facts.change(func(f *factValues) { f.connected = true })
+		portClosed(sim, active, 0)
+		sim.yieldsAll(active, standby, "its firewall is closed")
 	})
 }
 
 // The hook only notifies, so it opens no port.
 func TestAStandbyIsJudgedByItsFirewallUnlessItsHookStartsTheServerF4(t *testing.T) {
-	onSite(t, plainPair, func(w *world, active, standby *node) {
-		portClosed(w, standby, 0)
+	onSite(t, plainPair, func(sim *simCluster, active, standby *node) {
+		portClosed(sim, standby, 0)
 		time.Sleep(noticeBound)
-		w.warns(standby.name + ": cannot serve db")
-		if w.wish(active, true) == nil {
-			w.checker.fail("%s could be taken out", active.name)
+		sim.warns(standby.name + ": cannot serve db")
+		if sim.wish(active, true) == nil {
+			sim.checker.fail("%s could be taken out", active.name)
 		}
 	})
 }

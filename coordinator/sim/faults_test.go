@@ -11,9 +11,9 @@ type fault struct {
 	name string
 	// bound is how long a bucket may be without an opener because of this fault alone: see the
 	// package's documentation.
-	bound func(w *world) time.Duration
+	bound func(sim *simCluster) time.Duration
 	// do makes the fault and returns what ends it.
-	do func(w *world, victim *node, length time.Duration) (repair func())
+	do func(sim *simCluster, victim *node, length time.Duration) (repair func())
 }
 
 // slack is for what does not depend on the lease: disks, latency, the wait between two attempts to
@@ -22,15 +22,15 @@ const slack = 250 * time.Millisecond
 
 // bounded is the bound of a fault in leases. A bucket whose flows are still asked about does not
 // count as open.
-func bounded(leases int) func(*world) time.Duration {
-	return func(w *world) time.Duration {
-		return time.Duration(leases)*w.timing.Lease + slack + w.timing.AskNewBuckets
+func bounded(leases int) func(*simCluster) time.Duration {
+	return func(sim *simCluster) time.Duration {
+		return time.Duration(leases)*sim.timing.Lease + slack + sim.timing.AskNewBuckets
 	}
 }
 
 // restBound is the bound of a restart that fails. Its long lease ends earlier than it should, and is
 // waited for longer: both come on top.
-func restBound(w *world) time.Duration { return bounded(4)(w) + w.timing.RestartLease*3/25 }
+func restBound(sim *simCluster) time.Duration { return bounded(4)(sim) + sim.timing.RestartLease*3/25 }
 
 func faults() []fault {
 	one, hung := bounded(4), bounded(7)
@@ -77,18 +77,18 @@ func faults() []fault {
 	}, sharedDiskFaults()...)
 }
 
-func kill(w *world, n *node, _ time.Duration) func() {
+func kill(sim *simCluster, n *node, _ time.Duration) func() {
 	n.kill()
 	return n.start
 }
 
-func reboot(w *world, n *node, _ time.Duration) func() {
+func reboot(sim *simCluster, n *node, _ time.Duration) func() {
 	n.kill()
 	n.kernel.reboot()
 	return n.start
 }
 
-func stop(w *world, n *node, _ time.Duration) func() {
+func stop(sim *simCluster, n *node, _ time.Duration) func() {
 	p := n.running()
 	if p == nil {
 		return func() {}
@@ -96,7 +96,7 @@ func stop(w *world, n *node, _ time.Duration) func() {
 	return p.freeze()
 }
 
-func heldUp(w *world, n *node, length time.Duration) func() {
+func heldUp(sim *simCluster, n *node, length time.Duration) func() {
 	p := n.running()
 	if p == nil {
 		return func() {}
@@ -110,7 +110,7 @@ func heldUp(w *world, n *node, length time.Duration) func() {
 	return func() { set(0) }
 }
 
-func stopInLease(w *world, n *node, length time.Duration) func() {
+func stopInLease(sim *simCluster, n *node, length time.Duration) func() {
 	n.kernel.mu.Lock()
 	defer n.kernel.mu.Unlock()
 	n.kernel.stopInLease = length
@@ -122,14 +122,14 @@ func stopInLease(w *world, n *node, length time.Duration) func() {
 }
 
 // cut cuts one direction between two nodes, or repairs it.
-func (w *world) cut(from, to *node, by int) {
-	w.air.change(func(a *air) { a.agentsTalk = false })
-	w.network.change(from.i, to.i, func(l *link) { l.cut += by })
+func (sim *simCluster) cut(from, to *node, by int) {
+	sim.lan.change(func(lan *clientLAN) { lan.agentsTalk = false })
+	sim.network.change(from.i, to.i, func(l *link) { l.cut += by })
 }
 
 // onLinks changes all links of a node, and returns what undoes it.
-func (w *world) onLinks(n *node, do func(other *node, sign int)) func() {
-	others := w.all()
+func (sim *simCluster) onLinks(n *node, do func(other *node, sign int)) func() {
+	others := sim.all()
 	for _, o := range others {
 		if o != n {
 			do(o, 1)
@@ -144,28 +144,28 @@ func (w *world) onLinks(n *node, do func(other *node, sign int)) func() {
 	}
 }
 
-func cutOff(w *world, n *node, _ time.Duration) func() {
-	return w.onLinks(n, func(o *node, sign int) {
-		w.cut(n, o, sign)
-		w.cut(o, n, sign)
+func cutOff(sim *simCluster, n *node, _ time.Duration) func() {
+	return sim.onLinks(n, func(o *node, sign int) {
+		sim.cut(n, o, sign)
+		sim.cut(o, n, sign)
 	})
 }
 
-func cutIn(w *world, n *node, _ time.Duration) func() {
-	return w.onLinks(n, func(o *node, sign int) { w.cut(o, n, sign) })
+func cutIn(sim *simCluster, n *node, _ time.Duration) func() {
+	return sim.onLinks(n, func(o *node, sign int) { sim.cut(o, n, sign) })
 }
 
-func cutOut(w *world, n *node, _ time.Duration) func() {
-	return w.onLinks(n, func(o *node, sign int) { w.cut(n, o, sign) })
+func cutOut(sim *simCluster, n *node, _ time.Duration) func() {
+	return sim.onLinks(n, func(o *node, sign int) { sim.cut(n, o, sign) })
 }
 
-func cutPair(w *world, n *node, _ time.Duration) func() {
-	other := w.all()[(n.i+1+w.faultRandom.below(len(w.all())-1))%len(w.all())]
-	both := w.faultRandom.chance(0.5)
+func cutPair(sim *simCluster, n *node, _ time.Duration) func() {
+	other := sim.all()[(n.i+1+sim.faultRandom.below(len(sim.all())-1))%len(sim.all())]
+	both := sim.faultRandom.chance(0.5)
 	do := func(sign int) {
-		w.cut(n, other, sign)
+		sim.cut(n, other, sign)
 		if both {
-			w.cut(other, n, sign)
+			sim.cut(other, n, sign)
 		}
 	}
 	do(1)
@@ -173,17 +173,17 @@ func cutPair(w *world, n *node, _ time.Duration) func() {
 }
 
 // halves cuts the cluster in two, with the node in the smaller part.
-func halves(w *world, n *node, _ time.Duration) func() {
-	all := w.all()
+func halves(sim *simCluster, n *node, _ time.Duration) func() {
+	all := sim.all()
 	minority := map[*node]bool{n: true}
 	for len(minority) < (len(all)-1)/2 {
-		minority[all[w.faultRandom.below(len(all))]] = true
+		minority[all[sim.faultRandom.below(len(all))]] = true
 	}
 	do := func(sign int) {
 		for _, a := range all {
 			for _, b := range all {
 				if minority[a] != minority[b] {
-					w.cut(a, b, sign)
+					sim.cut(a, b, sign)
 				}
 			}
 		}
@@ -192,62 +192,62 @@ func halves(w *world, n *node, _ time.Duration) func() {
 	return func() { do(-1) }
 }
 
-func slowLinks(w *world, n *node, _ time.Duration) func() {
-	slow := w.faultRandom.upTo(w.timing.Lease / 4)
-	return w.onLinks(n, func(o *node, sign int) {
-		w.network.change(n.i, o.i, func(l *link) { l.slow += time.Duration(sign) * slow })
-		w.network.change(o.i, n.i, func(l *link) { l.slow += time.Duration(sign) * slow })
+func slowLinks(sim *simCluster, n *node, _ time.Duration) func() {
+	slow := sim.faultRandom.upTo(sim.timing.Lease / 4)
+	return sim.onLinks(n, func(o *node, sign int) {
+		sim.network.change(n.i, o.i, func(l *link) { l.slow += time.Duration(sign) * slow })
+		sim.network.change(o.i, n.i, func(l *link) { l.slow += time.Duration(sign) * slow })
 	})
 }
 
-func lossyLinks(w *world, n *node, _ time.Duration) func() {
-	loss := w.faultRandom.float() * 0.2
-	return w.onLinks(n, func(o *node, sign int) {
-		w.network.change(n.i, o.i, func(l *link) { l.loss += float64(sign) * loss })
-		w.network.change(o.i, n.i, func(l *link) { l.loss += float64(sign) * loss })
+func lossyLinks(sim *simCluster, n *node, _ time.Duration) func() {
+	loss := sim.faultRandom.float() * 0.2
+	return sim.onLinks(n, func(o *node, sign int) {
+		sim.network.change(n.i, o.i, func(l *link) { l.loss += float64(sign) * loss })
+		sim.network.change(o.i, n.i, func(l *link) { l.loss += float64(sign) * loss })
 	})
 }
 
-func doubled(w *world, _ *node, _ time.Duration) func() {
+func doubled(sim *simCluster, _ *node, _ time.Duration) func() {
 	set := func(p float64) {
-		w.network.mu.Lock()
-		defer w.network.mu.Unlock()
-		w.network.twice = p
+		sim.network.mu.Lock()
+		defer sim.network.mu.Unlock()
+		sim.network.twice = p
 	}
 	set(0.1)
 	return func() { set(0) }
 }
 
-func diskStall(w *world, n *node, _ time.Duration) func() { return n.disk.stall() }
+func diskStall(sim *simCluster, n *node, _ time.Duration) func() { return n.disk.stall() }
 
-func diskSlow(w *world, n *node, _ time.Duration) func() {
-	return slowDisk(w.faultRandom.upTo(w.timing.Lease))(n.disk)
+func diskSlow(sim *simCluster, n *node, _ time.Duration) func() {
+	return slowDisk(sim.faultRandom.upTo(sim.timing.Lease))(n.disk)
 }
 
-func diskFull(_ *world, n *node, _ time.Duration) func() { return fullDisk(n.disk) }
+func diskFull(_ *simCluster, n *node, _ time.Duration) func() { return fullDisk(n.disk) }
 
 // restart is systemctl restart, or an upgrade.
-func restart(w *world, n *node, length time.Duration) func() {
-	w.timers.Go(func() {
+func restart(sim *simCluster, n *node, length time.Duration) func() {
+	sim.timers.Go(func() {
 		n.stop()
-		w.startAfter(min(length, w.timing.RestartLease/2), n)
+		sim.startAfter(min(length, sim.timing.RestartLease/2), n)
 	})
 	return func() {}
 }
 
 // restartFails is one that takes longer than the restart lease.
-func restartFails(w *world, n *node, length time.Duration) func() {
-	w.timers.Go(func() {
+func restartFails(sim *simCluster, n *node, length time.Duration) func() {
+	sim.timers.Go(func() {
 		n.stop()
-		w.startAfter(w.timing.RestartLease+length, n)
+		sim.startAfter(sim.timing.RestartLease+length, n)
 	})
 	return func() {}
 }
 
 // mayShrink reports whether one disk may have the only vote, because a node was taken out and has failed.
-func (w *world) mayShrink() bool {
+func (sim *simCluster) mayShrink() bool {
 	known := false // only an agent that runs can tell
-	for _, n := range w.all() {
+	for _, n := range sim.all() {
 		p := n.running()
 		if p == nil {
 			continue
@@ -266,13 +266,13 @@ func (w *world) mayShrink() bool {
 }
 
 // wipe empties one disk. No cluster survives the loss of a majority of them.
-func wipe(w *world, n *node, length time.Duration) func() {
-	if w.wiped || w.mayShrink() {
-		return kill(w, n, length)
+func wipe(sim *simCluster, n *node, length time.Duration) func() {
+	if sim.wiped || sim.mayShrink() {
+		return kill(sim, n, length)
 	}
-	w.wiped = true
+	sim.wiped = true
 	n.kill()
-	if w.faultRandom.chance(0.5) {
+	if sim.faultRandom.chance(0.5) {
 		n.kernel.reboot()
 	}
 	n.wipe()
@@ -281,24 +281,24 @@ func wipe(w *world, n *node, length time.Duration) func() {
 
 // forget has the operator remove a node that may still be alive, but cut off. Later the node comes
 // back with its old disk for a while, and then joins with a new one.
-func forget(w *world, n *node, length time.Duration) func() {
-	if w.wiped || w.mayShrink() {
-		return kill(w, n, length)
+func forget(sim *simCluster, n *node, length time.Duration) func() {
+	if sim.wiped || sim.mayShrink() {
+		return kill(sim, n, length)
 	}
-	w.wiped = true
+	sim.wiped = true
 	heal := func() {}
-	if w.faultRandom.chance(0.5) {
-		heal = cutOff(w, n, length)
+	if sim.faultRandom.chance(0.5) {
+		heal = cutOff(sim, n, length)
 	} else {
 		n.kill()
 	}
-	insists, late, reboot := w.faultRandom.upTo(4*w.timing.Lease), w.faultRandom.upTo(2*w.timing.Lease), w.faultRandom.chance(0.5)
-	w.active.Add(1)
+	insists, late, reboot := sim.faultRandom.upTo(4*sim.timing.Lease), sim.faultRandom.upTo(2*sim.timing.Lease), sim.faultRandom.chance(0.5)
+	sim.active.Add(1)
 	ended := make(chan struct{})
-	w.timers.Go(func() {
-		forgotten := w.operator.forget(n, ended)
-		_ = wait(late, w.ended)
-		shrunk := w.mayShrink() // other faults may have left this node the only vote meanwhile
+	sim.timers.Go(func() {
+		forgotten := sim.operator.forget(n, ended)
+		_ = wait(late, sim.ended)
+		shrunk := sim.mayShrink() // other faults may have left this node the only vote meanwhile
 		n.kill()
 		if reboot {
 			n.kernel.reboot()
@@ -309,10 +309,10 @@ func forget(w *world, n *node, length time.Duration) func() {
 			n.maybeForgotten.Store(true)
 		}
 		n.start()
-		w.endFault()
+		sim.endFault()
 	})
 	return func() {
-		w.after(insists, func() {
+		sim.after(insists, func() {
 			heal()
 			n.start()
 			close(ended)
@@ -320,17 +320,17 @@ func forget(w *world, n *node, length time.Duration) func() {
 	}
 }
 
-func noCarrier(w *world, n *node, _ time.Duration) func() {
+func noCarrier(sim *simCluster, n *node, _ time.Duration) func() {
 	n.kernel.setNoCarrier(true)
 	return func() { n.kernel.setNoCarrier(false) }
 }
 
-func kernelSlow(w *world, n *node, length time.Duration) func() {
-	n.kernel.takeTime(w.faultRandom.upTo(min(length, 2*w.timing.Lease)))
+func kernelSlow(sim *simCluster, n *node, length time.Duration) func() {
+	n.kernel.takeTime(sim.faultRandom.upTo(min(length, 2*sim.timing.Lease)))
 	return func() { n.kernel.takeTime(0) }
 }
 
-func kernelRefuses(w *world, n *node, _ time.Duration) func() {
+func kernelRefuses(sim *simCluster, n *node, _ time.Duration) func() {
 	set := func(b bool) {
 		n.kernel.mu.Lock()
 		defer n.kernel.mu.Unlock()
@@ -340,14 +340,14 @@ func kernelRefuses(w *world, n *node, _ time.Duration) func() {
 	return func() { set(false) }
 }
 
-func handOver(w *world, n *node, _ time.Duration) func() {
-	leader := w.leader()
+func handOver(sim *simCluster, n *node, _ time.Duration) func() {
+	leader := sim.leader()
 	if leader == nil {
 		return func() {}
 	}
 	p := leader.running()
-	w.timers.Go(func() {
-		ctx, cancel := timeout(w.timing.Lease)
+	sim.timers.Go(func() {
+		ctx, cancel := timeout(sim.timing.Lease)
 		defer cancel()
 		_ = p.store.Transfer(ctx)
 	})

@@ -13,15 +13,15 @@ func (k kernelPort) QueueKind() spec.QueueKind { return spec.QueueExpression }
 
 // ReadQueue implements coordinator.Kernel. A process that is stopped reads nothing.
 func (k kernelPort) ReadQueue(ctx context.Context, ready func(), take func([]spec.QueuedPacket)) error {
-	v := k.node().world.traffic
+	tm := k.node().sim.traffic
 	queue := make(chan spec.QueuedPacket, 256)
-	v.mu.Lock()
-	t := v.table(k.node())
+	tm.mu.Lock()
+	t := tm.table(k.node())
 	t.queue, t.waiting, t.read = queue, map[spec.PacketID]packet{}, t.last
-	v.mu.Unlock()
+	tm.mu.Unlock()
 	defer func() {
-		v.mu.Lock()
-		defer v.mu.Unlock()
+		tm.mu.Lock()
+		defer tm.mu.Unlock()
 		if t.queue == queue {
 			t.queue, t.waiting = nil, nil
 		}
@@ -36,19 +36,19 @@ func (k kernelPort) ReadQueue(ctx context.Context, ready func(), take func([]spe
 				return errGone
 			}
 			take([]spec.QueuedPacket{p})
-			v.mu.Lock()
+			tm.mu.Lock()
 			t.read = p.ID
-			v.mu.Unlock()
+			tm.mu.Unlock()
 		}
 	}
 }
 
 // Queued implements coordinator.Kernel.
 func (k kernelPort) Queued() (last, read spec.PacketID) {
-	v := k.node().world.traffic
-	v.mu.Lock()
-	defer v.mu.Unlock()
-	t := v.table(k.node())
+	tm := k.node().sim.traffic
+	tm.mu.Lock()
+	defer tm.mu.Unlock()
+	t := tm.table(k.node())
 	if t.queue == nil {
 		return 0, 0
 	}
@@ -61,10 +61,10 @@ func (k kernelPort) Decide(decisions []spec.Decision) error {
 		return errGone
 	}
 	n := k.node()
-	v := n.world.traffic
-	v.mu.Lock()
-	defer v.mu.Unlock()
-	t := v.table(n)
+	tm := n.sim.traffic
+	tm.mu.Lock()
+	defer tm.mu.Unlock()
+	t := tm.table(n)
 	for _, d := range decisions {
 		p, waits := t.waiting[d.ID]
 		delete(t.waiting, d.ID)
@@ -73,15 +73,15 @@ func (k kernelPort) Decide(decisions []spec.Decision) error {
 		case !waits:
 		case d.Verdict == spec.PeerOwns && !p.tcp():
 			t.peerOwned[p.flow] = time.Now().Add(s.PeerOwnsFor(p.flow))
-		case d.Verdict == spec.Pass && v.reaches(n) && (s.Own.Has(p.bucket) || s.TakenOver.Has(p.bucket) || s.TakingOver.Has(p.bucket)):
-			v.passed++
+		case d.Verdict == spec.Pass && tm.reaches(n) && (s.Own.Has(p.bucket) || s.TakenOver.Has(p.bucket) || s.TakingOver.Has(p.bucket)):
+			tm.passed++
 			service, known := t.state.Services[p.service]
 			if known && service.Map.At(p.bucket).Owner != n.name {
-				n.world.checker.servedInBetween(p)
+				n.sim.checker.servedInBetween(p)
 			}
-			v.accept(n, p)
-		case d.Verdict != spec.Drop && d.Verdict != spec.PeerOwns && !p.tcp() && v.reaches(n) && t.answers(p) && t.flows[p.flow].alive(time.Now()):
-			v.accept(n, p)
+			tm.accept(n, p)
+		case d.Verdict != spec.Drop && d.Verdict != spec.PeerOwns && !p.tcp() && tm.reaches(n) && t.answers(p) && t.flows[p.flow].alive(time.Now()):
+			tm.accept(n, p)
 		}
 	}
 	return nil
@@ -92,12 +92,12 @@ func (k kernelPort) HasFlows(flows []spec.Flow) ([]bool, error) {
 	if !k.pass() {
 		return nil, errGone
 	}
-	v := k.node().world.traffic
-	v.mu.Lock()
-	defer v.mu.Unlock()
+	tm := k.node().sim.traffic
+	tm.mu.Lock()
+	defer tm.mu.Unlock()
 	known := make([]bool, len(flows))
 	for i, f := range flows {
-		known[i] = v.table(k.node()).flows[f].alive(time.Now())
+		known[i] = tm.table(k.node()).flows[f].alive(time.Now())
 	}
 	return known, nil
 }
@@ -109,15 +109,15 @@ func (kernelPort) TickleUntracked(context.Context, []spec.Service, map[string]ha
 
 // DeleteFlows implements coordinator.Kernel.
 func (k kernelPort) DeleteFlows(_ []spec.Service, buckets map[string]hashmode.Set) error {
-	v := k.node().world.traffic
-	if !k.pass() || !k.sleep(v.random.around(5*time.Millisecond)) || !k.pass() {
+	tm := k.node().sim.traffic
+	if !k.pass() || !k.sleep(tm.random.around(5*time.Millisecond)) || !k.pass() {
 		return errGone
 	}
-	v.mu.Lock()
-	defer v.mu.Unlock()
-	for _, f := range v.table(k.node()).flows {
+	tm.mu.Lock()
+	defer tm.mu.Unlock()
+	for _, f := range tm.table(k.node()).flows {
 		if !f.tcp() && buckets[f.service].Has(f.bucket) {
-			v.forget(k.node(), f)
+			tm.forget(k.node(), f)
 		}
 	}
 	return nil
@@ -125,21 +125,21 @@ func (k kernelPort) DeleteFlows(_ []spec.Service, buckets map[string]hashmode.Se
 
 // UDPFlows implements coordinator.Kernel.
 func (k kernelPort) UDPFlows(_ []spec.Service, buckets map[string]hashmode.Set) ([]spec.UDPFlow, error) {
-	v := k.node().world.traffic
+	tm := k.node().sim.traffic
 	const usual = 20 * time.Millisecond
-	took := v.random.around(usual)
+	took := tm.random.around(usual)
 	if !k.pass() || !k.sleep(took) || !k.pass() {
 		return nil, errGone
 	}
-	v.mu.Lock()
-	defer v.mu.Unlock()
+	tm.mu.Lock()
+	defer tm.mu.Unlock()
 	if took > 2*usual {
-		v.servers.of(k.node()).rests = time.Now().Add(19 * took)
+		tm.servers.of(k.node()).rests = time.Now().Add(19 * took)
 	}
 	var all []spec.UDPFlow
-	for _, f := range v.table(k.node()).flows {
+	for _, f := range tm.table(k.node()).flows {
 		if !f.tcp() && f.alive(time.Now()) && buckets[f.service].Has(f.bucket) {
-			all = append(all, spec.UDPFlow{Flow: f.flow, Service: f.service, Bucket: f.bucket, Closed: v.servers.of(k.node()).closed})
+			all = append(all, spec.UDPFlow{Flow: f.flow, Service: f.service, Bucket: f.bucket, Closed: tm.servers.of(k.node()).closed})
 		}
 	}
 	return all, nil
@@ -157,11 +157,11 @@ func (k kernelPort) OtherFlows(services []spec.Service, buckets map[string]hashm
 // BusyConnections implements coordinator.Kernel. No connection here is ever idle.
 func (k kernelPort) BusyConnections(services []spec.Service, _ time.Duration) (map[string]int, error) {
 	flows, err := k.Flows(services)
-	v := k.node().world.traffic
-	v.mu.Lock()
-	v.table(k.node()).requestsSeen = time.Now()
-	v.table(k.node()).becameLast = false
-	v.mu.Unlock()
+	tm := k.node().sim.traffic
+	tm.mu.Lock()
+	tm.table(k.node()).requestsSeen = time.Now()
+	tm.table(k.node()).becameLast = false
+	tm.mu.Unlock()
 	busy := map[string]int{}
 	for service, buckets := range flows {
 		for _, n := range buckets {
@@ -176,21 +176,21 @@ func (k kernelPort) RemoveFlows(flows []spec.Flow) error {
 	if !k.pass() {
 		return errGone
 	}
-	v := k.node().world.traffic
-	v.mu.Lock()
-	defer v.mu.Unlock()
+	tm := k.node().sim.traffic
+	tm.mu.Lock()
+	defer tm.mu.Unlock()
 	for _, f := range flows {
-		v.forget(k.node(), v.table(k.node()).flows[f])
+		tm.forget(k.node(), tm.table(k.node()).flows[f])
 	}
 	return nil
 }
 
 // ForgetPeerFlows implements coordinator.Kernel.
 func (k kernelPort) ForgetPeerFlows() error {
-	v := k.node().world.traffic
-	v.mu.Lock()
-	defer v.mu.Unlock()
-	clear(v.table(k.node()).peerOwned)
+	tm := k.node().sim.traffic
+	tm.mu.Lock()
+	defer tm.mu.Unlock()
+	clear(tm.table(k.node()).peerOwned)
 	return nil
 }
 
@@ -208,14 +208,14 @@ func (k kernelPort) Flows(services []spec.Service) (map[string]map[hashmode.Buck
 	if !k.pass() {
 		return nil, errGone
 	}
-	v := k.node().world.traffic
-	v.mu.Lock()
-	defer v.mu.Unlock()
+	tm := k.node().sim.traffic
+	tm.mu.Lock()
+	defer tm.mu.Unlock()
 	all := map[string]map[hashmode.Bucket]spec.FlowCount{}
 	for _, s := range services {
 		all[s.Name] = map[hashmode.Bucket]spec.FlowCount{}
 	}
-	for _, f := range v.table(k.node()).flows {
+	for _, f := range tm.table(k.node()).flows {
 		buckets := all[f.service]
 		if buckets == nil || !f.alive(time.Now()) {
 			continue

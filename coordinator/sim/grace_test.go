@@ -11,19 +11,19 @@ import (
 )
 
 // withConnections plays a script on two and three nodes, for the leader and another node. Each bucket has a long connection.
-func withConnections(t *testing.T, play func(w *world, victim *node)) {
+func withConnections(t *testing.T, play func(sim *simCluster, victim *node)) {
 	t.Helper()
 	for _, s := range []setting{{nodes: 2, quorumLoss: cluster.QuorumLossSurvive}, {nodes: 3}} {
 		for _, leads := range []bool{true, false} {
 			t.Run(fmt.Sprintf("%d nodes, leader %v", s.nodes, leads), func(t *testing.T) {
 				s.lease = 300 * time.Millisecond
-				bubble(t, s, func(w *world) {
-					if w.drain = 3 * w.grace; !w.startCluster() {
+				bubble(t, s, func(sim *simCluster) {
+					if sim.drain = 3 * sim.grace; !sim.startCluster() {
 						return
 					}
 					time.Sleep(12 * s.lease)
-					w.connect(hashmode.Range(0, webBuckets-1), time.Hour)
-					play(w, map[bool]*node{true: w.leader(), false: w.followers()[0]}[leads])
+					sim.connect(hashmode.Range(0, webBuckets-1), time.Hour)
+					play(sim, map[bool]*node{true: sim.leader(), false: sim.followers()[0]}[leads])
 				}).report(t)
 			})
 		}
@@ -31,10 +31,10 @@ func withConnections(t *testing.T, play func(w *world, victim *node)) {
 }
 
 // connections counts those that a node's kernel has, and those of them that some node has cut.
-func (w *world) connections(n *node) (all, cut int) {
-	w.traffic.mu.Lock()
-	defer w.traffic.mu.Unlock()
-	for _, f := range w.traffic.table(n).flows {
+func (sim *simCluster) connections(n *node) (all, cut int) {
+	sim.traffic.mu.Lock()
+	defer sim.traffic.mu.Unlock()
+	for _, f := range sim.traffic.table(n).flows {
 		if all++; f.lost {
 			cut++
 		}
@@ -42,123 +42,123 @@ func (w *world) connections(n *node) (all, cut int) {
 	return all, cut
 }
 
-func (w *world) wantConnections(n *node, all, cut int) {
-	if a, c := w.connections(n); a != all || c != cut {
-		w.checker.fail("%s has %d connections, %d of them cut; want %d and %d", n.name, a, c, all, cut)
+func (sim *simCluster) wantConnections(n *node, all, cut int) {
+	if a, c := sim.connections(n); a != all || c != cut {
+		sim.checker.fail("%s has %d connections, %d of them cut; want %d and %d", n.name, a, c, all, cut)
 	}
 }
 
 func TestAHiccupCostsNoConnectionAndNoBucketG1G5(t *testing.T) {
-	withConnections(t, func(w *world, n *node) {
-		had := w.owned(n)
+	withConnections(t, func(sim *simCluster, n *node) {
+		had := sim.owned(n)
 		for _, length := range testenv.Repeats(5*time.Second, time.Second) {
-			for _, hiccup := range []func(*world, *node, time.Duration) func(){stop, kill, noCarrier} {
-				repair := hiccup(w, n, length)
+			for _, hiccup := range []func(*simCluster, *node, time.Duration) func(){stop, kill, noCarrier} {
+				repair := hiccup(sim, n, length)
 				time.Sleep(length)
 				repair()
 				time.Sleep(2 * time.Second)
-				w.within(time.Minute, "the node has its own buckets again", func() bool { return w.owned(n).Equal(had) })
-				w.wantConnections(n, had.Len(), 0)
+				sim.within(time.Minute, "the node has its own buckets again", func() bool { return sim.owned(n).Equal(had) })
+				sim.wantConnections(n, had.Len(), 0)
 			}
 		}
 	})
 }
 
 func TestALateNodeDropsItsConnectionsG3G4(t *testing.T) {
-	withConnections(t, func(w *world, n *node) {
-		had := w.owned(n).Len()
-		thaw := stop(w, n, 0)
-		time.Sleep(w.grace / 2)
-		if len(w.all()) > 2 {
-			handOver(w, w.leader(), 0) // it must not start the grace again
+	withConnections(t, func(sim *simCluster, n *node) {
+		had := sim.owned(n).Len()
+		thaw := stop(sim, n, 0)
+		time.Sleep(sim.grace / 2)
+		if len(sim.all()) > 2 {
+			handOver(sim, sim.leader(), 0) // it must not start the grace again
 		}
-		time.Sleep(w.grace / 2)
-		w.wantConnections(n, had, 0)
+		time.Sleep(sim.grace / 2)
+		sim.wantConnections(n, had, 0)
 		time.Sleep(time.Second)
-		w.wantConnections(n, had, had)
+		sim.wantConnections(n, had, had)
 		thaw()
-		w.settle("a long pause", time.Minute)
-		w.wantConnections(n, 0, 0)
+		sim.settle("a long pause", time.Minute)
+		sim.wantConnections(n, 0, 0)
 	})
 }
 
 func TestBeaconsRenewTheGraceUpToTheDrainTimeG3(t *testing.T) {
-	withConnections(t, func(w *world, n *node) {
-		if len(w.all()) == 2 {
-			n = w.followers()[0] // the voter needs no peer
+	withConnections(t, func(sim *simCluster, n *node) {
+		if len(sim.all()) == 2 {
+			n = sim.followers()[0] // the voter needs no peer
 		}
-		had := w.owned(n).Len()
-		defer cutOff(w, n, 0)()
-		time.Sleep(w.drain)
-		w.wantConnections(n, had, 0)
+		had := sim.owned(n).Len()
+		defer cutOff(sim, n, 0)()
+		time.Sleep(sim.drain)
+		sim.wantConnections(n, had, 0)
 		time.Sleep(2 * time.Second)
-		w.wantConnections(n, had, had)
+		sim.wantConnections(n, had, had)
 	})
 }
 
 func TestADeafNodesBeaconsRenewNoGraceG3(t *testing.T) {
-	withConnections(t, func(w *world, n *node) {
-		had := w.owned(n).Len()
-		defer cutOff(w, n, 0)()
-		defer getsNothing(w, n, 0)()
-		time.Sleep(w.grace)
-		w.wantConnections(n, had, 0)
+	withConnections(t, func(sim *simCluster, n *node) {
+		had := sim.owned(n).Len()
+		defer cutOff(sim, n, 0)()
+		defer getsNothing(sim, n, 0)()
+		time.Sleep(sim.grace)
+		sim.wantConnections(n, had, 0)
 		time.Sleep(2 * time.Second)
-		w.wantConnections(n, had, had)
+		sim.wantConnections(n, had, had)
 	})
 }
 
 func TestANodeThatDropsAllInputRenewsNoGraceG3(t *testing.T) {
-	withConnections(t, func(w *world, n *node) {
-		had := w.owned(n).Len()
-		defer dropInput(w, n, 0)()
-		time.Sleep(w.grace + 10*time.Second)
-		w.wantConnections(n, had, 0)
+	withConnections(t, func(sim *simCluster, n *node) {
+		had := sim.owned(n).Len()
+		defer dropInput(sim, n, 0)()
+		time.Sleep(sim.grace + 10*time.Second)
+		sim.wantConnections(n, had, 0)
 		time.Sleep(2 * time.Second)
-		w.wantConnections(n, had, had)
+		sim.wantConnections(n, had, had)
 	})
 }
 
 // With fence, the voter has no other reason to send beacons.
 func TestANodeWithoutTCPOutlastsHiccupsG3(t *testing.T) {
-	bubble(t, setting{nodes: 2, lease: 300 * time.Millisecond}, func(w *world) {
-		w.drain = time.Hour
-		if !w.startCluster() {
+	bubble(t, setting{nodes: 2, lease: 300 * time.Millisecond}, func(sim *simCluster) {
+		sim.drain = time.Hour
+		if !sim.startCluster() {
 			return
 		}
-		time.Sleep(12 * w.timing.Lease)
-		w.connect(hashmode.Range(0, webBuckets-1), time.Hour)
-		voter, other := w.leader(), w.followers()[0]
-		had := w.owned(other).Len()
-		defer cutOff(w, other, 0)()
-		time.Sleep(2 * w.grace)
-		w.after(w.grace/2, getsNothing(w, other, 0))
-		time.Sleep(2 * w.grace)
-		w.after(2*w.grace, stop(w, voter, 0))
-		time.Sleep(4 * w.grace)
-		w.wantConnections(other, had, 0)
-		defer getsNothing(w, other, 0)()
-		time.Sleep(w.grace + time.Second)
-		w.wantConnections(other, had, had)
+		time.Sleep(12 * sim.timing.Lease)
+		sim.connect(hashmode.Range(0, webBuckets-1), time.Hour)
+		voter, other := sim.leader(), sim.followers()[0]
+		had := sim.owned(other).Len()
+		defer cutOff(sim, other, 0)()
+		time.Sleep(2 * sim.grace)
+		sim.after(sim.grace/2, getsNothing(sim, other, 0))
+		time.Sleep(2 * sim.grace)
+		sim.after(2*sim.grace, stop(sim, voter, 0))
+		time.Sleep(4 * sim.grace)
+		sim.wantConnections(other, had, 0)
+		defer getsNothing(sim, other, 0)()
+		time.Sleep(sim.grace + time.Second)
+		sim.wantConnections(other, had, had)
 	}).report(t)
 }
 
 // Both nodes serve all buckets in a partition, and the claimant yields.
 func TestAClaimantDrainsWhatItHasAcceptedG6(t *testing.T) {
-	once(t, 2, func(w *world) {
-		voter, other := w.leader(), w.followers()[0]
-		foreign, heal := w.owned(voter), cableCut(w, other, 0)
+	once(t, 2, func(sim *simCluster) {
+		voter, other := sim.leader(), sim.followers()[0]
+		foreign, heal := sim.owned(voter), cableCut(sim, other, 0)
 		time.Sleep(2 * time.Second)
 		for b := range foreign.All() {
-			w.traffic.mu.Lock()
-			p := w.traffic.syn("web", b)
-			w.traffic.mu.Unlock()
+			sim.traffic.mu.Lock()
+			p := sim.traffic.syn("web", b)
+			sim.traffic.mu.Unlock()
 			p.life = 20 * time.Second
-			w.traffic.send(p, voter)
+			sim.traffic.send(p, voter)
 		}
-		time.Sleep(w.timing.Lease)
+		time.Sleep(sim.timing.Lease)
 		heal()
-		time.Sleep(2 * w.grace)
-		w.wantConnections(other, foreign.Len(), 0)
+		time.Sleep(2 * sim.grace)
+		sim.wantConnections(other, foreign.Len(), 0)
 	})
 }

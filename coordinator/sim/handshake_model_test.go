@@ -22,8 +22,8 @@ type blockage struct {
 	queued   bool      // it is the server's full accept queue
 }
 
-// handshakes is the model of what clients and kernels do with them. Clients come only while rate is set.
-type handshakes struct {
+// handshakeModel is the model of what clients and kernels do with them. Clients come only while rate is set.
+type handshakeModel struct {
 	mu      sync.Mutex
 	rate    int // new connections a second, to all nodes
 	clients int
@@ -43,50 +43,50 @@ type handshakes struct {
 	tests, wholes int
 }
 
-func (h *handshakes) change(f func(*handshakes)) {
+func (h *handshakeModel) change(f func(*handshakeModel)) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	f(h)
 }
 
-func (h *handshakes) anyBlocked() bool {
+func (h *handshakeModel) anyBlocked() bool {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	return slices.ContainsFunc(h.blocked[:], func(all []*blockage) bool { return len(all) > 0 })
 }
 
 // block is a fault of a node.
-func block(b blockage) func(*world, *node, time.Duration) func() {
-	return func(w *world, n *node, _ time.Duration) func() {
+func block(b blockage) func(*simCluster, *node, time.Duration) func() {
+	return func(sim *simCluster, n *node, _ time.Duration) func() {
 		mine := b
-		w.handshakes.change(func(h *handshakes) { h.blocked[n.i] = append(h.blocked[n.i], &mine) })
-		w.changePort(n, func(p *switchPort) { p.blocked++ })
+		sim.handshakes.change(func(h *handshakeModel) { h.blocked[n.i] = append(h.blocked[n.i], &mine) })
+		sim.changePort(n, func(p *switchPort) { p.blocked++ })
 		return func() {
-			w.handshakes.change(func(h *handshakes) {
+			sim.handshakes.change(func(h *handshakeModel) {
 				h.blocked[n.i] = slices.DeleteFunc(h.blocked[n.i], func(other *blockage) bool { return other == &mine })
 			})
-			w.changePort(n, func(p *switchPort) { p.blocked-- })
+			sim.changePort(n, func(p *switchPort) { p.blocked-- })
 		}
 	}
 }
 
 // firewall blocks a port that the node watches (rule H1). If the services name none, clients must have come before.
-func firewall(step spec.Step) func(*world, *node, time.Duration) func() {
-	return func(w *world, n *node, length time.Duration) func() {
-		if !w.asInit && w.checker.oneFault() {
+func firewall(step spec.Step) func(*simCluster, *node, time.Duration) func() {
+	return func(sim *simCluster, n *node, length time.Duration) func() {
+		if !sim.asInit && sim.checker.oneFault() {
 			time.Sleep(3 * time.Second)
 		}
-		return block(blockage{step: step})(w, n, length)
+		return block(blockage{step: step})(sim, n, length)
 	}
 }
 
 // handshakeBound is 5 s at the default lease.
-func handshakeBound(w *world) time.Duration { return 3550*time.Millisecond + bounded(4)(w) }
+func handshakeBound(sim *simCluster) time.Duration { return 3550*time.Millisecond + bounded(4)(sim) }
 
 // straysTo has the gateway send to a node's own MAC. The checker knows nothing of it, because nothing can move.
-func straysTo(w *world, n *node, _ time.Duration) func() {
-	w.handshakes.change(func(h *handshakes) { h.straysTo = n })
-	return func() { w.handshakes.change(func(h *handshakes) { h.straysTo = nil }) }
+func straysTo(sim *simCluster, n *node, _ time.Duration) func() {
+	sim.handshakes.change(func(h *handshakeModel) { h.straysTo = n })
+	return func() { sim.handshakes.change(func(h *handshakeModel) { h.straysTo = nil }) }
 }
 
 var (
@@ -99,20 +99,20 @@ type sampler struct {
 	last    time.Time
 	serial  uint16
 	steps   map[spec.Flow]spec.Step
-	repeats []repeat
+	repeats []repeatedSighting
 	asked   time.Time
 	turn    map[string]int // of the clients, by service
 }
 
-type repeat struct {
+type repeatedSighting struct {
 	at time.Time
 	spec.Sighting
 }
 
 // Sightings makes up the connections since the last call.
 func (p *wirePort) Sightings() (all []spec.Sighting) {
-	w, s, now := p.node.world, &p.sampler, time.Now()
-	h, since := &w.handshakes, min(now.Sub(s.last), time.Second)
+	sim, s, now := p.node.sim, &p.sampler, time.Now()
+	h, since := &sim.handshakes, min(now.Sub(s.last), time.Second)
 	s.last = now
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -125,7 +125,7 @@ func (p *wirePort) Sightings() (all []spec.Sighting) {
 		return all
 	}
 	port, _ := p.port()
-	if port != (switchPort{blocked: port.blocked, smallMTU: port.smallMTU}) || w.checker.leaseLeft(p.node.i) == 0 {
+	if port != (switchPort{blocked: port.blocked, smallMTU: port.smallMTU}) || sim.checker.leaseLeft(p.node.i) == 0 {
 		return all
 	}
 	if s.steps == nil {
@@ -134,21 +134,21 @@ func (p *wirePort) Sightings() (all []spec.Sighting) {
 	if len(s.steps) > 1000 { // the newest ones will still be looked up
 		maps.DeleteFunc(s.steps, func(f spec.Flow, _ spec.Step) bool { return s.serial-f.Client.Port() > 500 })
 	}
-	st, open := p.store.State(), w.checker.mask(p.node.i)
+	st, open := p.store.State(), sim.checker.mask(p.node.i)
 	for _, name := range st.ServiceNames() {
 		buckets, left, sampled := setOf(name, open), int(since*spec.SampleRate/time.Second), map[netip.Addr]bool{}
 		server := netip.AddrPortFrom(st.Services[name].Address.Addr(), 80)
-		for n := int(float64(total)*since.Seconds() + w.random.float()); n > 0 && left > 0; n-- {
-			kind, client := w.random.below(total), 255
+		for n := int(float64(total)*since.Seconds() + sim.random.float()); n > 0 && left > 0; n-- {
+			kind, client := sim.random.below(total), 255
 			real, banned := kind < h.rate, kind >= total-h.banned
 			switch {
 			case real:
 				s.turn[name]++
 				client = s.turn[name] % h.clients
 			case banned:
-				client = 200 + w.random.below(4*mostNodes)
+				client = 200 + sim.random.below(4*mostNodes)
 			case kind < h.rate+h.flood:
-				client = 256 + w.random.below(60000)
+				client = 256 + sim.random.below(60000)
 			}
 			addr := netip.AddrFrom4([4]byte{198, 19, byte(client >> 8), byte(client)})
 			addr = inBucket(st.Services[name], addr, client*7)
@@ -181,7 +181,7 @@ func inBucket(v cluster.Service, addr netip.Addr, bucket int) netip.Addr {
 func (p *wirePort) HalfOpen(spec.Flow) bool { return true }
 
 // connect decides how a connection goes, and returns what the rules log at once. The caller holds the lock.
-func (h *handshakes) connect(p *wirePort, syn spec.Sighting, real, banned bool) []spec.Sighting {
+func (h *handshakeModel) connect(p *wirePort, syn spec.Sighting, real, banned bool) []spec.Sighting {
 	s, b := &p.sampler, blockage{step: spec.StepComplete}
 	if all := h.blocked[p.node.i]; len(all) > 0 {
 		b = *all[0]
@@ -192,7 +192,7 @@ func (h *handshakes) connect(p *wirePort, syn spec.Sighting, real, banned bool) 
 	switch {
 	case real && b.step != spec.StepComplete:
 		h.failed++
-	case real && p.node.world.random.chance(2*h.loss):
+	case real && p.node.sim.random.chance(2*h.loss):
 		b.step = spec.StepNoACK
 	case banned && p.node.i%2 == 1:
 		b.step = spec.StepUnreachable
@@ -209,7 +209,7 @@ func (h *handshakes) connect(p *wirePort, syn spec.Sighting, real, banned bool) 
 		s.steps[syn.Flow], syn.Refusal = spec.StepDropped, b.step
 		logged = append(logged, syn)
 	case b.step != spec.StepComplete && (real || banned) && !b.acksOnly:
-		s.repeats = append(s.repeats, repeat{time.Now().Add(time.Second), syn})
+		s.repeats = append(s.repeats, repeatedSighting{time.Now().Add(time.Second), syn})
 	}
 	return logged
 }
@@ -230,7 +230,7 @@ func (p *wirePort) Steps(flows []spec.Flow) (steps []spec.Step, _ error) {
 
 // Questions are those of a gateway that asks every two seconds.
 func (p *wirePort) Questions() (all []spec.Question) {
-	h := &p.node.world.handshakes
+	h := &p.node.sim.handshakes
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if !h.asker || time.Since(p.sampler.asked) < 2*time.Second {
@@ -250,7 +250,7 @@ func (p *wirePort) Listening(netip.Addr) (queued map[uint16]int, _ error) {
 	if p.OpenConnections(modelServer) != nil {
 		queued = map[uint16]int{80: 0}
 	}
-	p.node.world.handshakes.change(func(h *handshakes) {
+	p.node.sim.handshakes.change(func(h *handshakeModel) {
 		if slices.ContainsFunc(h.blocked[p.node.i], func(b *blockage) bool { return b.queued }) {
 			queued = map[uint16]int{80: 128}
 		}
@@ -266,7 +266,7 @@ func (p *wirePort) ExpectHandshake(_ spec.Address, client netip.AddrPort) error 
 	if !p.pass() {
 		return errGone
 	}
-	p.node.world.handshakes.change(func(h *handshakes) {
+	p.node.sim.handshakes.change(func(h *handshakeModel) {
 		if h.expected == nil {
 			h.expected = map[uint16]*node{}
 		}
@@ -280,9 +280,9 @@ func (p *wirePort) TestHandshake(a spec.Address, test spec.HandshakeTest) (spec.
 	if !p.pass() {
 		return "", errGone
 	}
-	w, step := p.node.world, spec.StepComplete
+	sim, step := p.node.sim, spec.StepComplete
 	var to *node
-	w.handshakes.change(func(h *handshakes) {
+	sim.handshakes.change(func(h *handshakeModel) {
 		to = h.expected[test.From]
 		if h.tests++; test.Whole {
 			h.wholes++
@@ -299,12 +299,12 @@ func (p *wirePort) TestHandshake(a spec.Address, test spec.HandshakeTest) (spec.
 	})
 	passes := false
 	for range 3 {
-		passes = passes || w.air.carries(w, p.node.i, to.i) && w.air.carries(w, to.i, p.node.i)
+		passes = passes || sim.lan.carries(sim, p.node.i, to.i) && sim.lan.carries(sim, to.i, p.node.i)
 	}
-	if w.checker.leaseLeft(to.i) == 0 || !passes {
+	if sim.checker.leaseLeft(to.i) == 0 || !passes {
 		step = spec.StepNoReply
 	} else {
-		w.handshakes.change(func(h *handshakes) {
+		sim.handshakes.change(func(h *handshakeModel) {
 			if !slices.ContainsFunc(h.blocked[to.i], func(b *blockage) bool { return b.unseen }) {
 				h.testSYNs[to.i] = append(h.testSYNs[to.i], spec.Sighting{Flow: spec.Flow{Protocol: spec.TCP, Server: netip.AddrPortFrom(a.Addr, test.Port)}, Test: true})
 			}

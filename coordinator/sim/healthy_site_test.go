@@ -102,8 +102,8 @@ func (s *portHistory) account(nodes []*node) {
 }
 
 // harm says why a node must not lose the connections of a service with that grace; empty if it may.
-func (w *world) harm(n *node, grace time.Duration) string {
-	nodes, s := w.all(), &w.site
+func (sim *simCluster) harm(n *node, grace time.Duration) string {
+	nodes, s := sim.all(), &sim.site
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.account(nodes)
@@ -120,32 +120,32 @@ func (w *world) harm(n *node, grace time.Duration) string {
 
 // outlastsDrain reports that the node has no lease, a whole drain after the last port has opened. Its beacons renew its
 // grace only for so long (rule G3). A drain is seven leases here, and five nodes take longer to commit a claim.
-func (w *world) outlastsDrain(n *node) bool {
-	leased := w.checker.leaseLeft(n.i) > 0
-	w.site.mu.Lock()
-	defer w.site.mu.Unlock()
-	allOpen := w.site.ports == [mostNodes]switchPort{}
-	return !leased && allOpen && time.Since(w.site.changed)+w.timing.Lease >= w.drain
+func (sim *simCluster) outlastsDrain(n *node) bool {
+	leased := sim.checker.leaseLeft(n.i) > 0
+	sim.site.mu.Lock()
+	defer sim.site.mu.Unlock()
+	allOpen := sim.site.ports == [mostNodes]switchPort{}
+	return !leased && allOpen && time.Since(sim.site.changed)+sim.timing.Lease >= sim.drain
 }
 
 // judgeRoleCut judges an active node that resets its connections. After one move for a cause, a pin may bring the role back.
-func (w *world) judgeRoleCut(n *node) {
-	harm, s := w.harm(n, w.dbGraceInEffect()), &w.site
+func (sim *simCluster) judgeRoleCut(n *node) {
+	harm, s := sim.harm(n, sim.dbGraceInEffect()), &sim.site
 	s.mu.Lock()
 	first := !s.roleCut
 	s.roleCut = true
 	// A role has one place for all clients, so it may follow those that reach other nodes.
-	guestsWaited := s.besideGuests[n.i] > 0 && s.besideGuests[n.i]+s.replaceable[n.i]+sameOutage >= w.dbGraceInEffect()
+	guestsWaited := s.besideGuests[n.i] > 0 && s.besideGuests[n.i]+s.replaceable[n.i]+sameOutage >= sim.dbGraceInEffect()
 	s.mu.Unlock()
 	if first && harm != "" && !guestsWaited {
-		w.checker.fail("%s resets the connections of db: %s", n.name, harm)
+		sim.checker.fail("%s resets the connections of db: %s", n.name, harm)
 	}
 }
 
 // dbGraceInEffect is that of the service db.
-func (w *world) dbGraceInEffect() time.Duration {
-	if w.manager != "" || w.roles() {
-		return w.roleGrace()
+func (sim *simCluster) dbGraceInEffect() time.Duration {
+	if sim.manager != "" || sim.roles() {
+		return sim.roleGrace()
 	}
 	return 0
 }

@@ -13,47 +13,47 @@ import (
 )
 
 func TestAClaimantThatIsCutOffSaysJustThat(t *testing.T) {
-	sitesOfAClaim(t, func(w *world) {
-		n := w.followers()[0]
-		w.checker.expect("a port is blocked", 0)
-		defer w.onEach([]*node{n}, late(wrongVLAN))()
-		time.Sleep(2 * w.lastNodeBound())
-		s := w.statusOf(n)
+	sitesOfAClaim(t, func(sim *simCluster) {
+		n := sim.followers()[0]
+		sim.checker.expect("a port is blocked", 0)
+		defer sim.onEach([]*node{n}, late(wrongVLAN))()
+		time.Sleep(2 * sim.lastNodeBound())
+		s := sim.statusOf(n)
 		if !s.Cluster.HearsNobody || s.Cluster.Served != api.ServedUnknown || len(s.Details) == 0 {
-			w.checker.fail("the status is %+v", s)
+			sim.checker.fail("the status is %+v", s)
 			return
 		}
-		w.wantText("the first warning", s.Details[0].Text, n.name+" hears no peer and no client", true)
+		sim.wantText("the first warning", s.Details[0].Text, n.name+" hears no peer and no client", true)
 		for _, d := range s.Details {
 			for _, untrue := range []string{"recover", "failed", "serves all"} {
-				w.wantText("a warning", d.Text+d.Remedy, untrue, false)
+				sim.wantText("a warning", d.Text+d.Remedy, untrue, false)
 			}
 		}
-		refusal, refused := errors.AsType[*api.RemoteError](w.wish(n, true))
+		refusal, refused := errors.AsType[*api.RemoteError](sim.wish(n, true))
 		if !refused || !strings.Contains(refusal.Hint, "may be cut off") {
-			w.checker.fail("out: %+v", refusal)
+			sim.checker.fail("out: %+v", refusal)
 		}
 	})
 }
 
 func TestTheFirstClientConfirmsAClaim(t *testing.T) {
 	for _, nodes := range []int{2, 3} {
-		surviving(t, setting{nodes: nodes, lastNode: true, noClients: true}, func(w *world) {
-			n := w.followers()[0]
-			w.checker.expect("the others lose power", 0)
-			w.air.change(func(a *air) { a.outside.idle, a.outside.noGateway = true, true })
-			defer w.onEach(w.allBut(n), reboot)()
-			time.Sleep(2 * w.lastNodeBound())
-			if s := w.statusOf(n); !s.Cluster.HearsNobody {
-				w.checker.fail("without a client: %+v", s.Cluster)
+		surviving(t, setting{nodes: nodes, lastNode: true, noClients: true}, func(sim *simCluster) {
+			n := sim.followers()[0]
+			sim.checker.expect("the others lose power", 0)
+			sim.lan.change(func(lan *clientLAN) { lan.env.idle, lan.env.noGateway = true, true })
+			defer sim.onEach(sim.allBut(n), reboot)()
+			time.Sleep(2 * sim.lastNodeBound())
+			if s := sim.statusOf(n); !s.Cluster.HearsNobody {
+				sim.checker.fail("without a client: %+v", s.Cluster)
 			}
-			w.air.change(func(a *air) { a.outside.idle = false })
-			w.connect(hashmode.Range(0, webBuckets-1), time.Second)
-			time.Sleep(w.timing.Lease)
-			s := w.statusOf(n)
+			sim.lan.change(func(lan *clientLAN) { lan.env.idle = false })
+			sim.connect(hashmode.Range(0, webBuckets-1), time.Second)
+			time.Sleep(sim.timing.Lease)
+			s := sim.statusOf(n)
 			failed := slices.ContainsFunc(s.Details, func(d api.Warning) bool { return d.Is(warning.NodeFailed) })
 			if s.Cluster.HearsNobody || s.Cluster.Served != api.ServedAll || !failed {
-				w.checker.fail("with clients: %+v, %q", s.Cluster, s.Warnings)
+				sim.checker.fail("with clients: %+v, %q", s.Cluster, s.Warnings)
 			}
 		})
 	}
@@ -61,16 +61,16 @@ func TestTheFirstClientConfirmsAClaim(t *testing.T) {
 
 func TestTheGatewayConfirmsAClaim(t *testing.T) {
 	for _, nodes := range []int{2, 3} {
-		surviving(t, setting{nodes: nodes, lastNode: true, noClients: true}, func(w *world) {
-			n := w.followers()[0]
-			w.checker.expect("the others lose power", 0)
-			w.air.change(func(a *air) { a.outside.idle = true })
-			defer w.onEach(w.allBut(n), reboot)()
-			time.Sleep(2 * w.lastNodeBound())
-			s := w.statusOf(n)
+		surviving(t, setting{nodes: nodes, lastNode: true, noClients: true}, func(sim *simCluster) {
+			n := sim.followers()[0]
+			sim.checker.expect("the others lose power", 0)
+			sim.lan.change(func(lan *clientLAN) { lan.env.idle = true })
+			defer sim.onEach(sim.allBut(n), reboot)()
+			time.Sleep(2 * sim.lastNodeBound())
+			s := sim.statusOf(n)
 			failed := slices.ContainsFunc(s.Details, func(d api.Warning) bool { return d.Is(warning.NodeFailed) })
 			if s.Cluster.HearsNobody || !failed {
-				w.checker.fail("the status is %+v, %q", s.Cluster, s.Warnings)
+				sim.checker.fail("the status is %+v, %q", s.Cluster, s.Warnings)
 			}
 		})
 	}
@@ -78,18 +78,18 @@ func TestTheGatewayConfirmsAClaim(t *testing.T) {
 
 // The voter boots with a firewall that lacks the cluster's port, before any client has reached the claimant.
 func TestAClaimantLeavesItsGuardBesideAVoterWithoutTCPS17(t *testing.T) {
-	surviving(t, setting{nodes: 2, noClients: true}, func(w *world) {
-		voter, other := w.leader(), w.followers()[0]
-		w.checker.expect("the voter boots without TCP", 0)
-		w.air.change(func(a *air) { a.outside.idle = true })
-		boot := reboot(w, voter, 0)
+	surviving(t, setting{nodes: 2, noClients: true}, func(sim *simCluster) {
+		voter, other := sim.leader(), sim.followers()[0]
+		sim.checker.expect("the voter boots without TCP", 0)
+		sim.lan.change(func(lan *clientLAN) { lan.env.idle = true })
+		boot := reboot(sim, voter, 0)
 		time.Sleep(2 * time.Second)
-		defer blockTCP(w, nil, 0)()
+		defer blockTCP(sim, nil, 0)()
 		boot()
 		time.Sleep(3 * time.Second)
-		w.air.change(func(a *air) { a.outside.idle = false })
-		w.connect(hashmode.Range(0, webBuckets-1), 10*time.Second)
+		sim.lan.change(func(lan *clientLAN) { lan.env.idle = false })
+		sim.connect(hashmode.Range(0, webBuckets-1), 10*time.Second)
 		time.Sleep(time.Second)
-		w.wantConnections(other, webBuckets, 0)
+		sim.wantConnections(other, webBuckets, 0)
 	})
 }

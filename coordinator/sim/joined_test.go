@@ -26,10 +26,10 @@ func (n *node) file() (plain, initial []cluster.Definition) {
 	switch {
 	case n.original != nil:
 		return n.original.file()
-	case !n.world.joined:
-		return services(n.world), nil
+	case !n.sim.joined:
+		return services(n.sim), nil
 	case n.i == 0:
-		return nil, services(n.world)
+		return nil, services(n.sim)
 	}
 	return nil, nil
 }
@@ -40,7 +40,7 @@ func (n *node) ifname() string {
 	if n.original != nil {
 		return n.original.ifname()
 	}
-	if n.world.joined {
+	if n.sim.joined {
 		return fmt.Sprint("eth", n.i+1)
 	}
 	return "eth1"
@@ -76,17 +76,17 @@ func (p *wirePort) Greetings() []spec.Greeting { return nil }
 
 // The file of a joined node names no interface. Without beacons, its peer would take it for deaf (rule G3).
 func TestARestartedAgentHearsBeaconsAtOnceG3(t *testing.T) {
-	o := bubble(t, setting{nodes: 2, joined: true, lease: time.Second, quorumLoss: cluster.QuorumLossFence}, func(w *world) {
-		if !w.startCluster() {
+	o := bubble(t, setting{nodes: 2, joined: true, lease: time.Second, quorumLoss: cluster.QuorumLossFence}, func(sim *simCluster) {
+		if !sim.startCluster() {
 			return
 		}
-		w.checker.expect("restart", 0)
-		for _, n := range slices.Repeat(w.all(), 4) { // the socket's goroutine may see the state before the applier does
+		sim.checker.expect("restart", 0)
+		for _, n := range slices.Repeat(sim.all(), 4) { // the socket's goroutine may see the state before the applier does
 			n.stop()
 			n.start()
-			w.within(5*time.Second, "the state is back", func() bool { return len(n.running().store.State().Services) > 0 })
-			w.within(50*time.Millisecond, "the socket is open", n.running().wire.open)
-			w.settle("the restart", time.Minute)
+			sim.within(5*time.Second, "the state is back", func() bool { return len(n.running().store.State().Services) > 0 })
+			sim.within(50*time.Millisecond, "the socket is open", n.running().wire.open)
+			sim.settle("the restart", time.Minute)
 		}
 	})
 	if o.violation != "" {

@@ -37,7 +37,7 @@ func (a acceptance) diedIn(st *cluster.State) bool {
 }
 
 // keep does with a packet that would be dropped what the rules of package nft do. The caller holds the lock.
-func (t *table) keep(p packet) {
+func (t *conntrackTable) keep(p packet) {
 	s, q := t.sets[p.service], t.kept
 	if q == nil || !t.keeps || s.Relay.Unicast || !s.Successor.Has(p.bucket) && !s.Heard().Has(p.bucket) || !p.tcp() && !s.RepeatUDP {
 		return
@@ -58,13 +58,13 @@ func (t *table) keep(p packet) {
 
 // opens reports whether a server gets the packet that a node has accepted. A second SYN-ACK only makes the client ask
 // for a reset, and is allowed after the first node's death alone (rule K4). The caller holds the lock.
-func (v *traffic) opens(n *node, p packet) bool {
-	f := &v.failovers
+func (tm *trafficModel) opens(n *node, p packet) bool {
+	f := &tm.failovers
 	if f.first == nil {
 		f.first, f.resets = map[spec.Flow]acceptance{}, map[spec.Flow]time.Time{}
 	}
 	first, answered := f.first[p.flow]
-	t := v.table(n)
+	t := tm.table(n)
 	switch died := t.claims || p.amidClaim || answered && first.diedIn(t.state); {
 	case !answered:
 		f.first[p.flow] = acceptance{delivery{n, time.Now()}, t.index(n)}
@@ -72,9 +72,9 @@ func (v *traffic) opens(n *node, p packet) bool {
 	case !p.tcp():
 		f.repeats++
 	case p.fastOpen:
-		v.world.checker.fail("K3: %s and %s both run the request in the SYN of %v", first.node.name, n.name, p.flow)
-	case !died && !v.world.excusedIf(v.world.maySplit(p.mask(), spec.LongestKept), splitReset):
-		v.world.checker.fail("K4: %s answers the kept SYN of %v, and %s has not died since it did", n.name, p.flow, first.node.name)
+		tm.sim.checker.fail("K3: %s and %s both run the request in the SYN of %v", first.node.name, n.name, p.flow)
+	case !died && !tm.sim.excusedIf(tm.sim.maySplit(p.mask(), spec.LongestKept), splitReset):
+		tm.sim.checker.fail("K4: %s answers the kept SYN of %v, and %s has not died since it did", n.name, p.flow, first.node.name)
 	case t.sets[p.service].Spared.Has(p.bucket): // and none is sent (rule G1)
 		return false
 	default:
@@ -88,34 +88,34 @@ func (v *traffic) opens(n *node, p packet) bool {
 type keptPort struct{ *process }
 
 // with calls f with the queue, unless the process is gone.
-func (k keptPort) with(f func(v *traffic, q *keptQueue)) error {
+func (k keptPort) with(f func(tm *trafficModel, q *keptQueue)) error {
 	if !k.pass() {
 		return errGone
 	}
-	v := k.node.world.traffic
-	v.mu.Lock()
-	defer v.mu.Unlock()
-	t := v.table(k.node)
+	tm := k.node.sim.traffic
+	tm.mu.Lock()
+	defer tm.mu.Unlock()
+	t := tm.table(k.node)
 	if t.kept == nil || t.kept.process != k.process {
 		t.kept = &keptQueue{process: k.process, waiting: map[uint32]packet{}}
 	}
-	f(v, t.kept)
+	f(tm, t.kept)
 	return nil
 }
 
-func (k keptPort) Open(int) error { return k.with(func(*traffic, *keptQueue) {}) }
+func (k keptPort) Open(int) error { return k.with(func(*trafficModel, *keptQueue) {}) }
 
 func (k keptPort) Close() {
-	v := k.node.world.traffic
-	v.mu.Lock()
-	defer v.mu.Unlock()
-	if t := v.table(k.node); t.kept != nil && t.kept.process == k.process {
+	tm := k.node.sim.traffic
+	tm.mu.Lock()
+	defer tm.mu.Unlock()
+	if t := tm.table(k.node); t.kept != nil && t.kept.process == k.process {
 		t.kept = nil
 	}
 }
 
 func (k keptPort) Read(take func(spec.KeptPacket)) error {
-	return k.with(func(_ *traffic, q *keptQueue) {
+	return k.with(func(_ *trafficModel, q *keptQueue) {
 		for _, p := range q.unread {
 			take(p)
 		}
@@ -124,42 +124,42 @@ func (k keptPort) Read(take func(spec.KeptPacket)) error {
 }
 
 func (k keptPort) Release(ids []uint32) error {
-	return k.with(func(v *traffic, q *keptQueue) {
+	return k.with(func(tm *trafficModel, q *keptQueue) {
 		for _, id := range ids {
 			if p, waits := q.waiting[id]; waits {
 				delete(q.waiting, id)
 				p.released = true
-				v.receive(k.node, p)
+				tm.receive(k.node, p)
 			}
 		}
 	})
 }
 
 func (k keptPort) DropUpTo(last uint32) error {
-	return k.with(func(_ *traffic, q *keptQueue) {
+	return k.with(func(_ *trafficModel, q *keptQueue) {
 		maps.DeleteFunc(q.waiting, func(id uint32, _ packet) bool { return id <= last })
 	})
 }
 
 // Tickle checks that no connection of a living node is reset (rule K5).
 func (k keptPort) Tickle(all []spec.Tickle, _ map[netip.Addr]string) error {
-	return k.with(func(v *traffic, _ *keptQueue) {
+	return k.with(func(tm *trafficModel, _ *keptQueue) {
 		now := time.Now()
 		for _, tickle := range all {
 			flow := tickle.Flow
 			flow.Server = modelServer
-			first, answered := v.failovers.first[flow]
-			here := v.table(k.node).flows[flow].alive(now) // package nft leaves these out
-			if !answered || here || tickle.Probe || !v.reaches(k.node) {
+			first, answered := tm.failovers.first[flow]
+			here := tm.table(k.node).flows[flow].alive(now) // package nft leaves these out
+			if !answered || here || tickle.Probe || !tm.reaches(k.node) {
 				continue
 			}
-			t := v.table(first.node)
+			t := tm.table(first.node)
 			if !tickle.Drained || t.flows[flow].alive(now) { // else it has ended, and no client replies
-				v.failovers.resets[flow] = now
+				tm.failovers.resets[flow] = now
 			}
-			if f := t.flows[flow]; first.node != k.node && f.alive(now) && !f.lost && t.answers(f.packet) && v.reaches(first.node) &&
-				!v.world.excusedIf(v.world.maySplit(f.mask(), v.world.healsIn), splitReset) {
-				v.world.checker.fail("K5: %s resets %v, which %s serves", k.node.name, flow, first.node.name)
+			if f := t.flows[flow]; first.node != k.node && f.alive(now) && !f.lost && t.answers(f.packet) && tm.reaches(first.node) &&
+				!tm.sim.excusedIf(tm.sim.maySplit(f.mask(), tm.sim.healsIn), splitReset) {
+				tm.sim.checker.fail("K5: %s resets %v, which %s serves", k.node.name, flow, first.node.name)
 			}
 		}
 	})

@@ -14,23 +14,23 @@ var (
 )
 
 // staysActive fails if the node's server is stopped or its connections are reset, during a fault or soon after it.
-func (w *world) staysActive(n *node, fault func()) {
-	var before, after writer
-	w.writers.change(n, func(me *writer) { before = *me })
+func (sim *simCluster) staysActive(n *node, fault func()) {
+	var before, after writerState
+	sim.writers.change(n, func(me *writerState) { before = *me })
 	fault()
 	time.Sleep(5 * time.Second)
-	w.writers.change(n, func(me *writer) { after = *me })
+	sim.writers.change(n, func(me *writerState) { after = *me })
 	if after.stops > before.stops || after.resets > before.resets {
-		w.checker.fail("R6: %s has had %d stops and %d resets", n.name, after.stops-before.stops, after.resets-before.resets)
+		sim.checker.fail("R6: %s has had %d stops and %d resets", n.name, after.stops-before.stops, after.resets-before.resets)
 	}
-	w.awaitActive(n)
+	sim.awaitActive(n)
 }
 
 // agentAbsences are the ways in which an agent is away while its machine runs.
-var agentAbsences = map[string]func(*world, *node, time.Duration) func(){
+var agentAbsences = map[string]func(*simCluster, *node, time.Duration) func(){
 	"a stall": stop,
 	"a crash": kill,
-	"a restart": func(_ *world, n *node, _ time.Duration) func() {
+	"a restart": func(_ *simCluster, n *node, _ time.Duration) func() {
 		n.stop()
 		return n.start
 	},
@@ -39,22 +39,22 @@ var agentAbsences = map[string]func(*world, *node, time.Duration) func(){
 func TestAClaimedRoleOutlastsItsAgentO12(t *testing.T) {
 	for name, absence := range agentAbsences {
 		t.Run(name, func(t *testing.T) {
-			withActiveNode(t, twoWithHook, func(w *world, _, _ *node) {
-				voter, survivor := w.leader(), w.followers()[0]
-				w.makeActive(voter)
-				boot := reboot(w, voter, 0)
-				w.awaitActive(survivor)
+			withActiveNode(t, twoWithHook, func(sim *simCluster, _, _ *node) {
+				voter, survivor := sim.leader(), sim.followers()[0]
+				sim.makeActive(voter)
+				boot := reboot(sim, voter, 0)
+				sim.awaitActive(survivor)
 				time.Sleep(time.Second)
 				for _, meanwhile := range []func(){func() {}, boot} {
-					w.staysActive(survivor, func() {
-						repair := absence(w, survivor, 0)
+					sim.staysActive(survivor, func() {
+						repair := absence(sim, survivor, 0)
 						meanwhile()
 						time.Sleep(1500 * time.Millisecond)
 						repair()
-						w.within(5*w.timing.Lease, "it serves without a second grace", func() bool { return w.serves(survivor)&dbBucket != 0 })
+						sim.within(5*sim.timing.Lease, "it serves without a second grace", func() bool { return sim.serves(survivor)&dbBucket != 0 })
 					})
 				}
-				w.settle("the voter's return", time.Minute)
+				sim.settle("the voter's return", time.Minute)
 			})
 		})
 	}
@@ -65,19 +65,19 @@ func TestAPowerCutHandsNoRoleToAStaleVoterO12(t *testing.T) {
 	for name, tcp := range map[string]bool{"with TCP": true, "without TCP": false} {
 		t.Run(name, func(t *testing.T) {
 			s := setting{seed: 4, nodes: 2, quorumLoss: cluster.QuorumLossSurvive, manager: scripted}
-			withActiveNode(t, s, func(w *world, first, _ *node) {
-				voter, survivor := w.leader(), w.followers()[0]
-				w.demote(first)
-				w.promote(voter)
-				w.settle("the voter is the primary", time.Minute)
-				w.failOver(voter, survivor)
-				reboot(w, survivor, 0)
+			withActiveNode(t, s, func(sim *simCluster, first, _ *node) {
+				voter, survivor := sim.leader(), sim.followers()[0]
+				sim.demote(first)
+				sim.promote(voter)
+				sim.settle("the voter is the primary", time.Minute)
+				sim.failOver(voter, survivor)
+				reboot(sim, survivor, 0)
 				if !tcp {
-					cutOff(w, voter, 0)
+					cutOff(sim, voter, 0)
 				}
 				voter.start()
 				survivor.start()
-				w.awaitActive(survivor)
+				sim.awaitActive(survivor)
 				time.Sleep(5 * time.Second)
 			})
 		})
@@ -85,10 +85,10 @@ func TestAPowerCutHandsNoRoleToAStaleVoterO12(t *testing.T) {
 }
 
 func TestAGraceCoversAFlapOfTheLinkO9(t *testing.T) {
-	withActiveNode(t, threeWithHook, func(w *world, active, _ *node) {
-		w.makeActive(active)
-		w.staysActive(active, func() {
-			defer noCarrier(w, active, 0)()
+	withActiveNode(t, threeWithHook, func(sim *simCluster, active, _ *node) {
+		sim.makeActive(active)
+		sim.staysActive(active, func() {
+			defer noCarrier(sim, active, 0)()
 			time.Sleep(time.Second)
 		})
 	})
@@ -97,41 +97,41 @@ func TestAGraceCoversAFlapOfTheLinkO9(t *testing.T) {
 // The former active node stands still while its server stops, and is declared dead.
 func TestAGraceCoversAStallDuringAMoveO9(t *testing.T) {
 	for _, s := range []setting{threeWithHook, twoWithHook} {
-		withActiveNode(t, s, func(w *world, _, _ *node) {
-			former, next := w.leader(), w.followers()[0]
-			w.makeActive(former)
-			w.writers.change(former, func(me *writer) { me.slow = 5 * time.Second })
-			w.operator.propose(former, cluster.Command{Pin: &cluster.Pin{Service: "db", Buckets: "0", Node: next.name}}, nil)
-			time.Sleep(w.timing.Lease)
-			w.after(1500*time.Millisecond, stop(w, former, 0))
-			w.awaitActive(next)
+		withActiveNode(t, s, func(sim *simCluster, _, _ *node) {
+			former, next := sim.leader(), sim.followers()[0]
+			sim.makeActive(former)
+			sim.writers.change(former, func(me *writerState) { me.slow = 5 * time.Second })
+			sim.operator.propose(former, cluster.Command{Pin: &cluster.Pin{Service: "db", Buckets: "0", Node: next.name}}, nil)
+			time.Sleep(sim.timing.Lease)
+			sim.after(1500*time.Millisecond, stop(sim, former, 0))
+			sim.awaitActive(next)
 			var runs bool
-			w.writers.change(former, func(me *writer) { runs = me.started })
+			sim.writers.change(former, func(me *writerState) { runs = me.started })
 			if runs {
-				w.checker.fail("R4: %s is active, and the server of %s runs", next.name, former.name)
+				sim.checker.fail("R4: %s is active, and the server of %s runs", next.name, former.name)
 			}
 		})
 	}
 }
 
 func TestAVoterThatStartsAloneServesAfterTheGraceO12(t *testing.T) {
-	withActiveNode(t, twoWithHook, func(w *world, _, _ *node) {
-		voter := w.leader()
-		w.makeActive(voter)
-		reboot(w, w.followers()[0], 0)
-		reboot(w, voter, 0)()
-		w.within(w.dbGrace+bounded(4)(w), "it serves all", func() bool { return w.serves(voter) == everything|roleBuckets })
+	withActiveNode(t, twoWithHook, func(sim *simCluster, _, _ *node) {
+		voter := sim.leader()
+		sim.makeActive(voter)
+		reboot(sim, sim.followers()[0], 0)
+		reboot(sim, voter, 0)()
+		sim.within(sim.dbGrace+bounded(4)(sim), "it serves all", func() bool { return sim.serves(voter) == everything|roleBuckets })
 	})
 }
 
 // The active node loses its peers, and cannot hear of the takeover.
 func TestACutOffNodeStopsItsServerAfterTheGraceR6(t *testing.T) {
-	withActiveNode(t, threeWithHook, func(w *world, _, _ *node) {
-		active := w.followers()[0]
-		w.makeActive(active)
-		cutOff(w, active, 0)
-		w.within(w.dbGrace+bounded(1)(w), "its server has stopped", func() (stopped bool) {
-			w.writers.change(active, func(me *writer) { stopped = !me.started })
+	withActiveNode(t, threeWithHook, func(sim *simCluster, _, _ *node) {
+		active := sim.followers()[0]
+		sim.makeActive(active)
+		cutOff(sim, active, 0)
+		sim.within(sim.dbGrace+bounded(1)(sim), "its server has stopped", func() (stopped bool) {
+			sim.writers.change(active, func(me *writerState) { stopped = !me.started })
 			return stopped
 		})
 	})

@@ -41,10 +41,10 @@ func (k *kernel) reboot() {
 	defer k.mu.Unlock()
 	// The watcher stays: if faults overlap, it is that of the next agent already.
 	k.index, k.ok, k.claims = 0, false, false
-	k.node.world.traffic.restart(k.node)
-	k.node.world.checker.update(k.node.i, func(o *opening) { o.mask, o.guarded, o.until = 0, 0, time.Time{} })
-	k.node.world.fabric.follow(k.node, spec.Ruleset{})
-	k.node.world.writers.reboot(k.node)
+	k.node.sim.traffic.restart(k.node)
+	k.node.sim.checker.update(k.node.i, func(o *opening) { o.mask, o.guarded, o.until = 0, 0, time.Time{} })
+	k.node.sim.fabric.follow(k.node, spec.Ruleset{})
+	k.node.sim.writers.reboot(k.node)
 }
 
 // answersAll reports whether the rules are those of a claim.
@@ -60,7 +60,7 @@ func (k *kernel) setNoCarrier(missing bool) {
 	k.noCarrier = missing
 	changed := k.watcher
 	k.mu.Unlock()
-	k.node.world.changePort(k.node, func(p *switchPort) { p.noCarrier = missing })
+	k.node.sim.changePort(k.node, func(p *switchPort) { p.noCarrier = missing })
 	if changed != nil {
 		changed()
 	}
@@ -94,7 +94,7 @@ func (k kernelPort) OpenBuckets(names []string) (map[string]hashmode.Set, error)
 	}
 	all := map[string]hashmode.Set{}
 	for _, name := range names {
-		all[name] = setOf(name, k.node().world.checker.mask(k.node().i))
+		all[name] = setOf(name, k.node().sim.checker.mask(k.node().i))
 	}
 	return all, nil
 }
@@ -103,11 +103,11 @@ func (k kernelPort) DrainingBuckets([]string) (map[string]hashmode.Set, error) {
 	if !k.pass() {
 		return nil, errGone
 	}
-	v := k.node().world.traffic
-	v.mu.Lock()
-	defer v.mu.Unlock()
+	tm := k.node().sim.traffic
+	tm.mu.Lock()
+	defer tm.mu.Unlock()
 	all := map[string]hashmode.Set{}
-	for name, s := range v.table(k.node()).sets {
+	for name, s := range tm.table(k.node()).sets {
 		all[name] = s.Draining.Minus(s.Fenced).Union(s.TakingOver)
 	}
 	return all, nil
@@ -124,7 +124,7 @@ func (k kernelPort) Apply(rs spec.Ruleset) error {
 	if slow > 0 && !k.sleep(slow) {
 		return errGone
 	}
-	k.node().world.traffic.noteMapTime(k.node(), slow)
+	k.node().sim.traffic.noteMapTime(k.node(), slow)
 	err := k.apply(rs)
 	if !k.pass() {
 		return errGone
@@ -145,26 +145,26 @@ func (k kernelPort) apply(rs spec.Ruleset) error {
 	before := k.index
 	k.index, k.ok, k.claims = rs.Index, true, rs.Claim
 	if rs.Claim {
-		k.node().world.air.change(func(a *air) { a.survive = true }) // the last two of more nodes have that exception, too
+		k.node().sim.lan.change(func(lan *clientLAN) { lan.survive = true }) // the last two of more nodes have that exception, too
 		k.index = 0
 	}
 	mask := maskOf(rs)
-	w := k.kernel.node.world
-	w.checker.update(k.kernel.node.i, func(o *opening) {
+	sim := k.kernel.node.sim
+	sim.checker.update(k.kernel.node.i, func(o *opening) {
 		if o.mask != mask {
-			w.log.note(k.kernel.node, "map %d: opens %016x, was %016x", rs.Index, mask, o.mask)
+			sim.log.note(k.kernel.node, "map %d: opens %016x, was %016x", rs.Index, mask, o.mask)
 		}
 		if !time.Now().Before(o.until) {
 			o.until = time.Time{} // it has not opened what is in the mask now
 		}
 		o.mask, o.guarded, o.index, o.claims = mask, guardedIn(rs), rs.Index, rs.Claim
 		if back && time.Now().Before(o.until) {
-			w.checker.violate("I4: the kernel of %s went back from map %d to %d under a lease", k.kernel.node.name, before, rs.Index)
+			sim.checker.violate("I4: the kernel of %s went back from map %d to %d under a lease", k.kernel.node.name, before, rs.Index)
 		}
 	})
-	w.fabric.follow(k.kernel.node, rs)
-	w.writers.follow(k.kernel.node, rs)
-	w.traffic.follow(k.kernel.node, k.store.State(), rs)
+	sim.fabric.follow(k.kernel.node, rs)
+	sim.writers.follow(k.kernel.node, rs)
+	sim.traffic.follow(k.kernel.node, k.store.State(), rs)
 	return nil
 }
 
@@ -172,7 +172,7 @@ func (k kernelPort) ForgetMapIndex() error {
 	if !k.pass() {
 		return errGone
 	}
-	if left := k.node().world.checker.leaseLeft(k.node().i); left > 0 {
+	if left := k.node().sim.checker.leaseLeft(k.node().i); left > 0 {
 		return spec.ErrLeased
 	}
 	k.kernel.mu.Lock()
@@ -206,13 +206,13 @@ func (k kernelPort) lease(until time.Time, extends bool) error {
 		return spec.ErrLate
 	}
 	n := k.kernel.node
-	ends := until.Add(n.world.random.upTo(jiffy - 2*time.Millisecond)) // less nft.LeaseTolerance
-	ends = ends.Add(n.slowness(max(length, n.world.timing.Lease)))
+	ends := until.Add(n.sim.random.upTo(jiffy - 2*time.Millisecond)) // less nft.LeaseTolerance
+	ends = ends.Add(n.slowness(max(length, n.sim.timing.Lease)))
 	if hold := k.stopInLease; hold > 0 {
 		k.stopInLease = 0
 		return k.leaseAfter(hold, length, ends, extends)
 	}
-	if extends && k.kernel.node.world.checker.leaseLeft(k.kernel.node.i) == 0 {
+	if extends && k.kernel.node.sim.checker.leaseLeft(k.kernel.node.i) == 0 {
 		return spec.ErrLate
 	}
 	k.install(ends, extends)
@@ -224,14 +224,14 @@ func (k kernelPort) lease(until time.Time, extends bool) error {
 func (k kernelPort) leaseAfter(hold, length time.Duration, ends time.Time, extends bool) error {
 	thaw := k.freeze()
 	n := k.kernel.node
-	n.world.log.note(n, "stopped for %v within Lease", hold)
+	n.sim.log.note(n, "stopped for %v within Lease", hold)
 	if k.naiveLease {
 		ends = time.Now().Add(hold + length)
 	}
 	late := hold >= length && !k.naiveLease
-	n.world.after(hold, func() {
+	n.sim.after(hold, func() {
 		k.kernel.mu.Lock()
-		if k.alive() && k.ok && !late && !(extends && n.world.checker.leaseLeft(n.i) == 0) {
+		if k.alive() && k.ok && !late && !(extends && n.sim.checker.leaseLeft(n.i) == 0) {
 			k.install(ends, extends)
 		}
 		k.kernel.mu.Unlock()
@@ -246,14 +246,14 @@ func (k kernelPort) leaseAfter(hold, length time.Duration, ends time.Time, exten
 // install replaces the lease.
 func (k kernelPort) install(ends time.Time, restarts bool) {
 	n := k.kernel.node
-	if changes := n.world.checker.leaseLeft(n.i) == 0 || restarts != k.restarts; changes {
-		defer n.world.fabric.change(func() { n.world.fabric.kernels[n.i].restarts = restarts })
+	if changes := n.sim.checker.leaseLeft(n.i) == 0 || restarts != k.restarts; changes {
+		defer n.sim.fabric.change(func() { n.sim.fabric.kernels[n.i].restarts = restarts })
 	}
 	k.restarts = restarts
 	n.wiped.Store(false)
-	n.world.checker.update(n.i, func(o *opening) {
+	n.sim.checker.update(n.i, func(o *opening) {
 		if !time.Now().Before(o.until) {
-			n.world.log.note(n, "lease for %v after none, map %d", time.Until(ends), k.index)
+			n.sim.log.note(n, "lease for %v after none, map %d", time.Until(ends), k.index)
 		}
 		o.until = ends
 	})
@@ -269,8 +269,8 @@ func (k kernelPort) EndLease() error {
 }
 
 func (k *kernel) endLease() {
-	k.node.world.checker.update(k.node.i, func(o *opening) { o.until = time.Time{} })
-	k.node.world.fabric.refresh()
+	k.node.sim.checker.update(k.node.i, func(o *opening) { o.until = time.Time{} })
+	k.node.sim.fabric.refresh()
 }
 
 // adopt is what nft.Open does for a new process: an earlier one's claim ends (rule S11).
@@ -284,7 +284,7 @@ func (k kernelPort) LeaseLeft() (time.Duration, error) {
 	if !k.pass() {
 		return 0, errGone
 	}
-	return k.node().world.checker.leaseLeft(k.node().i), nil
+	return k.node().sim.checker.leaseLeft(k.node().i), nil
 }
 
 func (k kernelPort) InterfaceFor(netip.Addr, string) string { return k.node().ifname() }
@@ -310,7 +310,7 @@ func (k kernelPort) Resync() {}
 
 // Barrier takes as long as the real one may.
 func (k kernelPort) Barrier() error {
-	if !k.pass() || !k.sleep(5*time.Millisecond+k.kernel.node.world.random.upTo(20*time.Millisecond)) || !k.pass() {
+	if !k.pass() || !k.sleep(5*time.Millisecond+k.kernel.node.sim.random.upTo(20*time.Millisecond)) || !k.pass() {
 		return errGone
 	}
 	return nil

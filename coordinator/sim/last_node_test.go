@@ -12,22 +12,22 @@ import (
 )
 
 // lastNodeBound is how long clients may wait when most nodes have lost their power.
-func (w *world) lastNodeBound() time.Duration { return 7*w.timing.Lease + slack }
+func (sim *simCluster) lastNodeBound() time.Duration { return 7*sim.timing.Lease + slack }
 
 // mayBeLast reports whether the run has nodes that claim without being one of two.
 func (s setting) mayBeLast() bool { return s.lastNode && s.nodes > 2 }
 
 // allBut returns the other nodes.
-func (w *world) allBut(stay ...*node) []*node {
-	return slices.DeleteFunc(slices.Clone(w.all()), func(n *node) bool { return slices.Contains(stay, n) })
+func (sim *simCluster) allBut(stay ...*node) []*node {
+	return slices.DeleteFunc(slices.Clone(sim.all()), func(n *node) bool { return slices.Contains(stay, n) })
 }
 
 // onEach makes a fault on some nodes at once.
-func (w *world) onEach(nodes []*node, do func(*world, *node, time.Duration) func()) (repair func()) {
+func (sim *simCluster) onEach(nodes []*node, do func(*simCluster, *node, time.Duration) func()) (repair func()) {
 	var repairs []func()
 	for _, n := range nodes {
-		w.countFault()
-		repairs = append(repairs, do(w, n, 0))
+		sim.countFault()
+		repairs = append(repairs, do(sim, n, 0))
 	}
 	return func() {
 		for _, repair := range repairs {
@@ -37,56 +37,56 @@ func (w *world) onEach(nodes []*node, do func(*world, *node, time.Duration) func
 }
 
 // faultsOfTheLastNode takes most nodes away for a while. Other faults may meet the claim and its end.
-func (w *world) faultsOfTheLastNode(thenBurst bool) bool {
-	stay := []*node{w.pickNode()}
-	if len(w.all()) >= 5 {
-		stay = append(stay, w.pickNode())
+func (sim *simCluster) faultsOfTheLastNode(thenBurst bool) bool {
+	stay := []*node{sim.pickNode()}
+	if len(sim.all()) >= 5 {
+		stay = append(stay, sim.pickNode())
 	}
 	// A switch reboot beside a management network disarms the nodes until they hear each other again.
-	unarmed := func(n *node) bool { return n.running() != nil && w.checker.canServe(n) && !n.running().store.Armed() }
-	w.within(10*w.timing.Lease, "the nodes that stay are armed", func() bool { return !slices.ContainsFunc(stay, unarmed) })
-	firstReturn := w.loseAllBut(stay...)
-	pause := w.faultRandom.upTo(14 * w.timing.Lease)
+	unarmed := func(n *node) bool { return n.running() != nil && sim.checker.canServe(n) && !n.running().store.Armed() }
+	sim.within(10*sim.timing.Lease, "the nodes that stay are armed", func() bool { return !slices.ContainsFunc(stay, unarmed) })
+	firstReturn := sim.loseAllBut(stay...)
+	pause := sim.faultRandom.upTo(14 * sim.timing.Lease)
 	bounded := firstReturn // a node that returns makes the claim start again
 	if thenBurst {
 		bounded = min(firstReturn, pause)
 	}
 	time.Sleep(bounded)
-	w.checker.findGaps()
-	w.checker.expectSeveral("most nodes were gone")
+	sim.checker.findGaps()
+	sim.checker.expectSeveral("most nodes were gone")
 	if !thenBurst {
-		return w.recover("most nodes were gone")
+		return sim.recover("most nodes were gone")
 	}
 	time.Sleep(pause - bounded)
-	return w.severalFaults()
+	return sim.severalFaults()
 }
 
 // expectLossOfAllBut demands that a node that stays serves within the bound of a last node, if one of them can.
-func (w *world) expectLossOfAllBut(stay ...*node) {
-	w.checker.expectSeveral("most nodes are gone")
-	w.burst.Store(true)
-	if slices.ContainsFunc(stay, w.checker.canServe) {
-		w.checker.expectLastNode()
+func (sim *simCluster) expectLossOfAllBut(stay ...*node) {
+	sim.checker.expectSeveral("most nodes are gone")
+	sim.burst.Store(true)
+	if slices.ContainsFunc(stay, sim.checker.canServe) {
+		sim.checker.expectLastNode()
 	} else {
-		w.excuse(severalAtOnce)
+		sim.excuse(severalAtOnce)
 	}
 }
 
 // loseAllBut takes the other nodes away, each for a time of its own.
-func (w *world) loseAllBut(stay ...*node) (firstReturn time.Duration) {
-	w.expectLossOfAllBut(stay...)
+func (sim *simCluster) loseAllBut(stay ...*node) (firstReturn time.Duration) {
+	sim.expectLossOfAllBut(stay...)
 	kinds := []fault{{name: "power lost", do: reboot}, {name: "stop", do: stop}, {name: "shutdown", do: planned((*node).shutDown)}}
 	var lengths []time.Duration
-	for _, n := range w.allBut(stay...) {
-		length := 4*w.timing.Lease + w.faultRandom.upTo(30*w.timing.Lease)
-		w.begin(kinds[w.faultRandom.below(len(kinds))], n, length)
+	for _, n := range sim.allBut(stay...) {
+		length := 4*sim.timing.Lease + sim.faultRandom.upTo(30*sim.timing.Lease)
+		sim.begin(kinds[sim.faultRandom.below(len(kinds))], n, length)
 		lengths = append(lengths, length)
 	}
 	return slices.Min(lengths)
 }
 
 // lastNodeSites plays a script on clusters with quorum_loss: last_node.
-func lastNodeSites(t *testing.T, play func(w *world)) {
+func lastNodeSites(t *testing.T, play func(sim *simCluster)) {
 	t.Helper()
 	for _, s := range testenv.Repeats(
 		setting{nodes: 3, joined: true}, setting{nodes: 5}, setting{nodes: 3, unicast: true}, setting{nodes: 3, one: true, fencedDB: true},
@@ -96,10 +96,10 @@ func lastNodeSites(t *testing.T, play func(w *world)) {
 	}
 }
 
-func (w *world) awaitLastNode(limit time.Duration, among ...*node) (last *node) {
+func (sim *simCluster) awaitLastNode(limit time.Duration, among ...*node) (last *node) {
 	last = among[0]
-	w.within(limit, "one node serves all buckets", func() bool {
-		i := slices.IndexFunc(among, func(n *node) bool { return w.serves(n)&everything == everything })
+	sim.within(limit, "one node serves all buckets", func() bool {
+		i := slices.IndexFunc(among, func(n *node) bool { return sim.serves(n)&everything == everything })
 		last = among[max(i, 0)]
 		return i >= 0
 	})
@@ -107,63 +107,63 @@ func (w *world) awaitLastNode(limit time.Duration, among ...*node) (last *node) 
 }
 
 // staysServed demands that all equal peers' buckets have a node that accepts or queues their flows.
-func (w *world) staysServed(length time.Duration) {
-	w.checker.expect("the others return", w.timing.AskNewBuckets+w.timing.Lease/3)
-	w.checker.waive(roleBuckets)
+func (sim *simCluster) staysServed(length time.Duration) {
+	sim.checker.expect("the others return", sim.timing.AskNewBuckets+sim.timing.Lease/3)
+	sim.checker.waive(roleBuckets)
 	time.Sleep(length)
-	w.checker.findGaps()
-	w.checker.expect("they have returned", 0)
+	sim.checker.findGaps()
+	sim.checker.expect("they have returned", 0)
 }
 
 func TestTheLastNodeServesUntilTheOthersReturnL1L6(t *testing.T) {
-	lastNodeSites(t, func(w *world) {
+	lastNodeSites(t, func(sim *simCluster) {
 		for _, leads := range []bool{true, false} {
-			last := map[bool]*node{true: w.leader(), false: w.followers()[0]}[leads]
-			w.checker.expect("the others lose power", 0)
-			powerOn := w.onEach(w.allBut(last), reboot)
-			w.awaitLastNode(w.lastNodeBound(), last)
-			if w.serves(last)&roleBuckets != 0 {
-				w.checker.fail("%s serves a service with fence", last.name)
+			last := map[bool]*node{true: sim.leader(), false: sim.followers()[0]}[leads]
+			sim.checker.expect("the others lose power", 0)
+			powerOn := sim.onEach(sim.allBut(last), reboot)
+			sim.awaitLastNode(sim.lastNodeBound(), last)
+			if sim.serves(last)&roleBuckets != 0 {
+				sim.checker.fail("%s serves a service with fence", last.name)
 			}
-			w.connect(hashmode.Range(0, webBuckets-1), 3*time.Second)
+			sim.connect(hashmode.Range(0, webBuckets-1), 3*time.Second)
 			powerOn()
-			w.staysServed(5 * time.Second)
+			sim.staysServed(5 * time.Second)
 			if last.kernel.answersAll() {
-				w.checker.fail("%s still claims", last.name)
+				sim.checker.fail("%s still claims", last.name)
 			}
-			w.settle("they are back", time.Minute)
-			w.comeToRest()
+			sim.settle("they are back", time.Minute)
+			sim.comeToRest()
 		}
 	})
 }
 
 // The leader's first grant has replaced the restart lease, so the claim does not wait for its end.
 func TestANodeThatHasJustRestartedClaimsInTimeL1(t *testing.T) {
-	lastNodeSites(t, func(w *world) {
-		last := w.followers()[0]
-		w.checker.expect("the others lose power after a restart", 0)
+	lastNodeSites(t, func(sim *simCluster) {
+		last := sim.followers()[0]
+		sim.checker.expect("the others lose power after a restart", 0)
 		last.stop()
 		last.start()
-		time.Sleep(3 * w.timing.Lease)
-		powerOn := w.onEach(w.allBut(last), reboot)
-		w.awaitLastNode(w.lastNodeBound(), last)
+		time.Sleep(3 * sim.timing.Lease)
+		powerOn := sim.onEach(sim.allBut(last), reboot)
+		sim.awaitLastNode(sim.lastNodeBound(), last)
 		powerOn()
 	})
 }
 
 // Without a grant, the node keeps its restart lease: if it is only isolated, the leader waits for that lease's end.
 func TestAClaimFollowsARestartLeaseL1(t *testing.T) {
-	lastNodeSites(t, func(w *world) {
-		last := w.followers()[0]
-		w.checker.expect("the others lose power during a restart", 0)
+	lastNodeSites(t, func(sim *simCluster) {
+		last := sim.followers()[0]
+		sim.checker.expect("the others lose power during a restart", 0)
 		last.stop()
-		powerOn := w.onEach(w.allBut(last), reboot)
+		powerOn := sim.onEach(sim.allBut(last), reboot)
 		last.start()
-		time.Sleep(w.timing.RestartLease / 2)
-		if served := w.serves(last) & everything; served == 0 || served == everything {
-			w.checker.fail("%s serves the buckets %b under its restart lease, want its own", last.name, served)
+		time.Sleep(sim.timing.RestartLease / 2)
+		if served := sim.serves(last) & everything; served == 0 || served == everything {
+			sim.checker.fail("%s serves the buckets %b under its restart lease, want its own", last.name, served)
 		}
-		w.awaitLastNode(w.timing.RestartLease/2+w.lastNodeBound(), last)
+		sim.awaitLastNode(sim.timing.RestartLease/2+sim.lastNodeBound(), last)
 		powerOn()
 	})
 }
@@ -172,12 +172,12 @@ func TestAClaimFollowsARestartLeaseL1(t *testing.T) {
 func TestAClaimBeginsAlthoughItsRulesTakeLongS10(t *testing.T) {
 	for _, nodes := range []int{2, 3} {
 		t.Run(fmt.Sprint(nodes), func(t *testing.T) {
-			surviving(t, setting{nodes: nodes, lastNode: true, clients: true}, func(w *world) {
-				last, write := w.followers()[0], 3*w.timing.Lease
-				w.checker.expect("the others lose power", 0)
+			surviving(t, setting{nodes: nodes, lastNode: true, clients: true}, func(sim *simCluster) {
+				last, write := sim.followers()[0], 3*sim.timing.Lease
+				sim.checker.expect("the others lose power", 0)
 				last.kernel.takeTime(write)
-				powerOn := w.onEach(w.allBut(last), reboot)
-				w.awaitLastNode(w.lastNodeBound()+4*write, last)
+				powerOn := sim.onEach(sim.allBut(last), reboot)
+				sim.awaitLastNode(sim.lastNodeBound()+4*write, last)
 				last.kernel.takeTime(0)
 				time.Sleep(write)
 				powerOn()
@@ -187,72 +187,72 @@ func TestAClaimBeginsAlthoughItsRulesTakeLongS10(t *testing.T) {
 }
 
 func TestOneNodeBootsAloneL1L6(t *testing.T) {
-	lastNodeSites(t, func(w *world) {
-		last := w.pickNode()
-		w.checker.expect("a power cut", 0)
-		w.onEach(w.all(), reboot)
+	lastNodeSites(t, func(sim *simCluster) {
+		last := sim.pickNode()
+		sim.checker.expect("a power cut", 0)
+		sim.onEach(sim.all(), reboot)
 		last.start()
-		w.awaitLastNode(w.lastNodeBound()+time.Second, last)
-		for _, n := range w.allBut(last) {
+		sim.awaitLastNode(sim.lastNodeBound()+time.Second, last)
+		for _, n := range sim.allBut(last) {
 			n.start()
-			w.staysServed(5 * time.Second)
+			sim.staysServed(5 * time.Second)
 		}
 	})
 }
 
 func TestIfTheLastNodeFailsTheNextOneClaimsL3(t *testing.T) {
-	for name, fails := range map[string]func(*world, *node, time.Duration) func(){"power": reboot, "server": serverFails} {
-		surviving(t, setting{nodes: 5, lastNode: true, checks: true}, func(w *world) {
-			left := w.all()[3:]
-			w.checker.expect(name, 0)
-			defer w.onEach(w.allBut(left...), reboot)()
-			first := w.awaitLastNode(w.lastNodeBound(), left...)
-			defer fails(w, first, 0)()
-			w.awaitLastNode(2*w.lastNodeBound(), left[1-slices.Index(left, first)])
+	for name, fails := range map[string]func(*simCluster, *node, time.Duration) func(){"power": reboot, "server": serverFails} {
+		surviving(t, setting{nodes: 5, lastNode: true, checks: true}, func(sim *simCluster) {
+			left := sim.all()[3:]
+			sim.checker.expect(name, 0)
+			defer sim.onEach(sim.allBut(left...), reboot)()
+			first := sim.awaitLastNode(sim.lastNodeBound(), left...)
+			defer fails(sim, first, 0)()
+			sim.awaitLastNode(2*sim.lastNodeBound(), left[1-slices.Index(left, first)])
 		})
 	}
 }
 
 func TestAPauseOfMostNodesBreaksNoConnectionL6(t *testing.T) {
-	lastNodeSites(t, func(w *world) {
+	lastNodeSites(t, func(sim *simCluster) {
 		for _, length := range []time.Duration{time.Second, 1600 * time.Millisecond, 1900 * time.Millisecond, 4 * time.Second} {
-			w.connect(hashmode.Range(0, webBuckets-1), length+2*time.Second) // the checker of I3 follows them
-			w.checker.expect("a pause", 0)
-			thaw := w.onEach(w.allBut(w.pickNode()), stop)
+			sim.connect(hashmode.Range(0, webBuckets-1), length+2*time.Second) // the checker of I3 follows them
+			sim.checker.expect("a pause", 0)
+			thaw := sim.onEach(sim.allBut(sim.pickNode()), stop)
 			time.Sleep(length)
 			thaw()
-			w.settle("they are back", time.Minute)
-			w.comeToRest()
+			sim.settle("they are back", time.Minute)
+			sim.comeToRest()
 		}
 	})
 }
 
 func TestThreeNodesWithSurviveDoNotClaimL1(t *testing.T) {
-	surviving(t, setting{nodes: 3}, func(w *world) {
-		last := w.pickNode()
-		w.checker.expect("the others lose power", 0)
-		defer w.onEach(w.allBut(last), reboot)()
-		time.Sleep(2 * w.lastNodeBound())
-		if w.serves(last) != 0 {
-			w.checker.fail("%s serves", last.name)
+	surviving(t, setting{nodes: 3}, func(sim *simCluster) {
+		last := sim.pickNode()
+		sim.checker.expect("the others lose power", 0)
+		defer sim.onEach(sim.allBut(last), reboot)()
+		time.Sleep(2 * sim.lastNodeBound())
+		if sim.serves(last) != 0 {
+			sim.checker.fail("%s serves", last.name)
 		}
 	})
 }
 
 // A node whose port is blocked claims, too.
 func TestANodeThatWasCutOffServesNobodyL7(t *testing.T) {
-	lastNodeSites(t, func(w *world) {
-		n := w.pickNode()
-		w.checker.expect("a port is blocked", 0)
-		open := w.onEach([]*node{n}, late(wrongVLAN))
-		time.Sleep(2 * w.lastNodeBound())
+	lastNodeSites(t, func(sim *simCluster) {
+		n := sim.pickNode()
+		sim.checker.expect("a port is blocked", 0)
+		open := sim.onEach([]*node{n}, late(wrongVLAN))
+		time.Sleep(2 * sim.lastNodeBound())
 		if !n.kernel.answersAll() {
-			w.checker.fail("%s does not claim", n.name)
+			sim.checker.fail("%s does not claim", n.name)
 		}
 		open()
-		w.within(time.Second, "the claim ends", func() bool {
-			if n.kernel.answersAll() && w.serves(n) != 0 {
-				w.checker.fail("%s has left its guard", n.name)
+		sim.within(time.Second, "the claim ends", func() bool {
+			if n.kernel.answersAll() && sim.serves(n) != 0 {
+				sim.checker.fail("%s has left its guard", n.name)
 			}
 			return !n.kernel.answersAll()
 		})
@@ -262,63 +262,63 @@ func TestANodeThatWasCutOffServesNobodyL7(t *testing.T) {
 // Its claim cannot reach the log, so it yields in the end.
 func TestALastNodeWithoutTCPKeepsItsConnectionsL7G6(t *testing.T) {
 	s := setting{nodes: 3, lease: 300 * time.Millisecond, quorumLoss: cluster.QuorumLossSurvive, lastNode: true, noClients: true}
-	bubble(t, s, func(w *world) {
-		w.drain = time.Minute
-		if !w.startCluster() {
+	bubble(t, s, func(sim *simCluster) {
+		sim.drain = time.Minute
+		if !sim.startCluster() {
 			return
 		}
 		time.Sleep(20 * s.lease)
-		last := w.pickNode()
-		w.checker.expect("the others lose power", 0)
-		powerOn := w.onEach(w.allBut(last), reboot)
-		w.awaitLastNode(w.lastNodeBound(), last)
-		w.connect(hashmode.Range(0, webBuckets-1), time.Hour)
-		defer cutOff(w, last, 0)()
+		last := sim.pickNode()
+		sim.checker.expect("the others lose power", 0)
+		powerOn := sim.onEach(sim.allBut(last), reboot)
+		sim.awaitLastNode(sim.lastNodeBound(), last)
+		sim.connect(hashmode.Range(0, webBuckets-1), time.Hour)
+		defer cutOff(sim, last, 0)()
 		powerOn()
-		w.within(60*s.lease, "it yields", func() bool { return w.serves(last) == 0 })
-		w.within(bounded(4)(w), "the others serve", func() bool { return w.checker.findGaps() == 0 })
-		time.Sleep(2 * w.grace)
-		w.wantConnections(last, webBuckets, 0)
+		sim.within(60*s.lease, "it yields", func() bool { return sim.serves(last) == 0 })
+		sim.within(bounded(4)(sim), "the others serve", func() bool { return sim.checker.findGaps() == 0 })
+		time.Sleep(2 * sim.grace)
+		sim.wantConnections(last, webBuckets, 0)
 	}).report(t)
 }
 
 func TestALastNodeKeepsItsConnectionsWhenTheNextOneClaimsG6(t *testing.T) {
 	s := setting{nodes: 5, lease: 300 * time.Millisecond, quorumLoss: cluster.QuorumLossSurvive, lastNode: true, noClients: true}
-	bubble(t, s, func(w *world) {
-		w.drain = time.Minute
-		if !w.startCluster() {
+	bubble(t, s, func(sim *simCluster) {
+		sim.drain = time.Minute
+		if !sim.startCluster() {
 			return
 		}
 		time.Sleep(20 * s.lease)
-		left := w.all()[3:]
-		w.checker.expect("the others lose power", 0)
-		powerOn := w.onEach(w.allBut(left...), reboot)
-		first := w.awaitLastNode(w.lastNodeBound(), left...)
-		w.connect(hashmode.Range(0, webBuckets-1), time.Hour)
+		left := sim.all()[3:]
+		sim.checker.expect("the others lose power", 0)
+		powerOn := sim.onEach(sim.allBut(left...), reboot)
+		first := sim.awaitLastNode(sim.lastNodeBound(), left...)
+		sim.connect(hashmode.Range(0, webBuckets-1), time.Hour)
 		time.Sleep(s.lease)
-		thaw := stop(w, first, 0)
-		w.awaitLastNode(2*w.lastNodeBound(), left[1-slices.Index(left, first)])
+		thaw := stop(sim, first, 0)
+		sim.awaitLastNode(2*sim.lastNodeBound(), left[1-slices.Index(left, first)])
 		thaw()
-		time.Sleep(2 * w.grace)
-		w.wantConnections(first, webBuckets, 0)
+		time.Sleep(2 * sim.grace)
+		sim.wantConnections(first, webBuckets, 0)
 		powerOn()
-		time.Sleep(2 * w.grace)
-		w.wantConnections(first, webBuckets, 0)
+		time.Sleep(2 * sim.grace)
+		sim.wantConnections(first, webBuckets, 0)
 	}).report(t)
 }
 
 // With unicast, an isolated node claims. Its first beacon that passes ends that, although the others rest and TCP is still cut.
 func TestAHealedIsolationEndsSoonL7(t *testing.T) {
 	for _, phase := range moments(0, 200*time.Millisecond, 40*time.Millisecond) {
-		surviving(t, setting{nodes: 3, unicast: true, lastNode: true, clients: true}, func(w *world) {
-			last := w.followers()[0]
-			defer cutOff(w, last, 0)()
-			heal := w.onEach(w.allBut(last), func(w *world, n *node, _ time.Duration) func() { return w.isolate(last, n, false) })
-			w.awaitLastNode(2*w.lastNodeBound(), last)
+		surviving(t, setting{nodes: 3, unicast: true, lastNode: true, clients: true}, func(sim *simCluster) {
+			last := sim.followers()[0]
+			defer cutOff(sim, last, 0)()
+			heal := sim.onEach(sim.allBut(last), func(sim *simCluster, n *node, _ time.Duration) func() { return sim.isolate(last, n, false) })
+			sim.awaitLastNode(2*sim.lastNodeBound(), last)
 			time.Sleep(time.Second + phase)
 			heal()
-			time.Sleep(w.nextBeacon())
-			w.wantServes("one beacon after the repair", last, 0)
+			time.Sleep(sim.nextBeacon())
+			sim.wantServes("one beacon after the repair", last, 0)
 		})
 	}
 }

@@ -22,7 +22,7 @@ import (
 
 // node is one machine.
 type node struct {
-	world  *world
+	sim    *simCluster
 	i      int
 	name   string
 	addr   string
@@ -30,7 +30,7 @@ type node struct {
 	disk   *disk
 	limits *drainLimits
 	stalls stalls
-	facts  facts
+	facts  machineFacts
 	slow   float64 // the part of its time that its clock loses
 	// original is set for a clone.
 	original *node
@@ -54,10 +54,10 @@ type node struct {
 	down       bool          // it does not run, and must not be started
 }
 
-func newNode(w *world, i int) *node {
+func newNode(sim *simCluster, i int) *node {
 	n := &node{
-		world: w, i: i, name: fmt.Sprintf("n%d", i+1), addr: fmt.Sprintf("10.0.0.%d:7440", i+1),
-		disk: newDisk(w), limits: newDrainLimits(), slow: w.random.float() * 0.01,
+		sim: sim, i: i, name: fmt.Sprintf("n%d", i+1), addr: fmt.Sprintf("10.0.0.%d:7440", i+1),
+		disk: newDisk(sim), limits: newDrainLimits(), slow: sim.random.float() * 0.01,
 	}
 	n.kernel = &kernel{node: n}
 	return n
@@ -77,38 +77,38 @@ func (n *node) running() *process {
 }
 
 // services are those of every node's config.
-func services(w *world) []cluster.Definition {
+func services(sim *simCluster) []cluster.Definition {
 	mode := "multicast"
-	if w.unicast {
+	if sim.unicast {
 		mode = cluster.MACModeUnicast
 	}
 	one := func(name, address string, buckets int) cluster.Definition {
 		return cluster.Definition{
 			Name: name, Address: netip.MustParsePrefix(address), Interface: "eth1", Hash: hashmode.SourceIP,
-			Buckets: buckets, MAC: "01:00:5e:00:02:14", MACMode: mode, Drain: w.drain, Grace: w.grace,
-			OnFail: "drain", QuorumLoss: w.quorumLoss, UDPRepeat: name == "dns" && w.seed%4 == 1,
+			Buckets: buckets, MAC: "01:00:5e:00:02:14", MACMode: mode, Drain: sim.drain, Grace: sim.grace,
+			OnFail: "drain", QuorumLoss: sim.quorumLoss, UDPRepeat: name == "dns" && sim.seed%4 == 1,
 		}
 	}
-	if w.commanded {
-		return []cluster.Definition{firstService(w)}
+	if sim.commanded {
+		return []cluster.Definition{firstService(sim)}
 	}
 	all := []cluster.Definition{one("web", "192.0.2.20/24", webBuckets), one("dns", "192.0.2.21/24", dnsBuckets)}
-	if w.one {
-		if all = append(all, oneActive(all[0])); w.fencedDB {
+	if sim.one {
+		if all = append(all, oneActive(all[0])); sim.fencedDB {
 			all[2].QuorumLoss = cluster.QuorumLossFence
 		}
 	}
-	if w.lastNode {
+	if sim.lastNode {
 		all[0].QuorumLoss, all[1].QuorumLoss = cluster.QuorumLossLastNode, cluster.QuorumLossLastNode
 	}
-	if w.asInit {
+	if sim.asInit {
 		giveInitsKeys(all)
 	}
-	if w.manager != "" {
-		all[2].RoleBy, all[2].Grace = cluster.RoleByDatabase, w.roleGrace()
+	if sim.manager != "" {
+		all[2].RoleBy, all[2].Grace = cluster.RoleByDatabase, sim.roleGrace()
 	}
-	if w.roles() {
-		all = append(all[:2], withRole(w, all[2])...)
+	if sim.roles() {
+		all = append(all[:2], withRole(sim, all[2])...)
 	}
 	return all
 }
@@ -136,7 +136,7 @@ func (n *node) peers() []string {
 	if n.listsItself.Load() {
 		return []string{n.addr}
 	}
-	return n.world.peers()
+	return n.sim.peers()
 }
 
 // start starts the agent, unless it runs.
@@ -144,58 +144,60 @@ func (n *node) start() {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.down = false
-	if n.proc != nil && n.proc.alive() || n.world.over() {
+	if n.proc != nil && n.proc.alive() || n.sim.over() {
 		return
 	}
-	w := n.world
+	sim := n.sim
 	ctx, cancel := context.WithCancel(context.Background())
 	p := &process{node: n, started: time.Now(), cancel: cancel, gone: make(chan struct{}), ended: make(chan struct{}), control: make(chan net.Conn)}
 	p.disk = &diskPort{process: p, disk: n.disk}
 	var err error
 	p.store, err = raftstore.Assemble(raftstore.Options{
-		Name: n.name, Listen: n.addr, Peers: n.peers(), Weight: 1, Witness: n.witness, Lease: w.timing.Lease,
-		Log: slog.New(gatedLog{w.log.logOf(n, w.logLevel+4).Handler(), p}),
+		Name: n.name, Listen: n.addr, Peers: n.peers(), Weight: 1, Witness: n.witness, Lease: sim.timing.Lease,
+		Log: slog.New(gatedLog{sim.log.logOf(n, sim.logLevel+4).Handler(), p}),
 	}, raftstore.Parts{
-		Disk: p.disk, Snapshots: snapshots{p.disk}, Network: storeNetwork{p}, ClockError: n.clockError,
+		Disk: p.disk, Snapshots: snapshotStore{p.disk}, Network: storeNetwork{p}, ClockError: n.clockError,
 	})
 	if err != nil {
-		w.checker.fail("start of %s: %v", n.name, err)
+		sim.checker.fail("start of %s: %v", n.name, err)
 		cancel()
 		return
 	}
-	cfg := coordinator.Config{Node: n.name, Version: "sim", Timing: w.timing, Witness: n.witness}
+	cfg := coordinator.Config{Node: n.name, Version: "sim", Timing: sim.timing, Witness: n.witness}
 	cfg.Services, cfg.Initial = n.file()
-	cfg.Load = idle{}
-	w.traffic.configure(n, &cfg)
-	w.configureOne(p, &cfg)
-	w.configureFirewall(p, &cfg)
+	cfg.Load = idleLoad{}
+	sim.traffic.configure(n, &cfg)
+	sim.configureOne(p, &cfg)
+	sim.configureFirewall(p, &cfg)
 	// Short times, so that every fault meets nodes on probation, and the cluster comes to rest
 	// between two faults.
-	cfg.Damping = plan.Damping{Probation: w.timing.Lease / 4, Round: w.timing.Lease, MovesPerRound: 5}
+	cfg.Damping = plan.Damping{Probation: sim.timing.Lease / 4, Round: sim.timing.Lease, MovesPerRound: 5}
 	n.kernel.adopt()
 	kernel := coordinator.Kernel(kernelPort{p, n.kernel})
 	cfg.Wire, cfg.BeaconKey = &wirePort{process: p, news: make(chan struct{}, 1)}, []byte("key")
 	p.wire = cfg.Wire.(*wirePort)
 	cfg.Segment, cfg.NetworkTest, cfg.Handshakes = p.wire, p.wire, p.wire
 	// With a long lease, the looks at an empty queue would take most of a run's time.
-	if !n.witness && (w.sendsPackets || w.lease <= time.Second) {
+	if !n.witness && (sim.sendsPackets || sim.lease <= time.Second) {
 		cfg.Successor, cfg.KeepSYNs = keptPort{p}, 2000
 	}
 	if n.witness { // as cmd/earshot has it
 		cfg.Services, kernel, cfg.Wire, cfg.Segment, cfg.NetworkTest, cfg.Handshakes = nil, nil, nil, nil, nil, nil
 	}
-	p.agent = coordinator.New(cfg, storePort{p, p.store}, kernel, api.NewPeers(p.store.Client()), w.log.logOf(n, w.logLevel))
+	p.agent = coordinator.New(cfg, storePort{p, p.store}, kernel, api.NewPeers(p.store.Client()), sim.log.logOf(n, sim.logLevel))
 	n.proc = p
-	w.log.note(n, "started")
-	w.processes.Go(func() { n.supervise(ctx, p) })
+	sim.log.note(n, "started")
+	sim.processes.Go(func() { n.supervise(ctx, p) })
 }
 
-// idle is no load, instead of the real machine's.
-type idle struct{}
+// idleLoad is no load, instead of the real machine's.
+type idleLoad struct{}
 
-func (idle) RunQueue(time.Time) float64 { return 0 }
+func (idleLoad) RunQueue(time.Time) float64 { return 0 }
 
-func (idle) Buckets([]spec.Service) (map[string]map[hashmode.Bucket]float64, error) { return nil, nil }
+func (idleLoad) Buckets([]spec.Service) (map[string]map[hashmode.Bucket]float64, error) {
+	return nil, nil
+}
 
 // supervise runs a process, and starts another when it ends by itself, as
 // systemd does.
@@ -206,7 +208,7 @@ func (n *node) supervise(ctx context.Context, p *process) {
 	if !n.wants(p) {
 		return
 	}
-	n.world.log.note(n, "ended: %v", err)
+	n.sim.log.note(n, "ended: %v", err)
 	if errors.Is(err, raftstore.ErrRolledBack) { // the agent opens its store again
 		n.limits.rewind()
 		n.start()
@@ -218,7 +220,7 @@ func (n *node) supervise(ctx context.Context, p *process) {
 	if errors.Is(err, raftstore.ErrForgotten) && n.maybeForgotten.Swap(false) {
 		n.wipe() // the operator does what the error says
 	}
-	n.world.after(time.Second, func() {
+	n.sim.after(time.Second, func() {
 		if n.wants(p) {
 			n.start()
 		}
@@ -254,7 +256,7 @@ func (n *node) shutDown() {
 	p := n.running()
 	n.wasLast.Store(p != nil && n.isLast(p.store.State(), "web"))
 	n.shutsDown.Store(true)
-	n.world.timers.Go(func() { n.world.traffic.watchShutdown(n) })
+	n.sim.timers.Go(func() { n.sim.traffic.watchShutdown(n) })
 	n.end(time.Minute, (*coordinator.Coordinator).Retire)
 	n.shutsDown.Store(false)
 	n.kernel.reboot()

@@ -17,10 +17,10 @@ import (
 
 // operator gives commands, one after the other, and remembers which ones were acknowledged (I5).
 type operator struct {
-	world *world
+	sim *simCluster
 
 	mu    sync.Mutex
-	wants map[string]*wanted // by what a command sets
+	wants map[string]*allowedValues // by what a command sets
 	acks  int
 	// forgetting has the nodes that were to be forgotten since the cluster was last at rest. What was
 	// set for a node is forgotten with it.
@@ -29,36 +29,36 @@ type operator struct {
 	forgotten    map[string]bool // server ids of the nodes that are forgotten for certain
 }
 
-// wanted is what a value must be: the last acknowledged one, or one whose outcome is unknown.
-type wanted struct {
+// allowedValues is what a value must be: the last acknowledged one, or one whose outcome is unknown.
+type allowedValues struct {
 	acked string
 	maybe []string
 }
 
-func newOperator(w *world) *operator {
-	return &operator{world: w, wants: map[string]*wanted{}, forgetting: map[string]bool{}, flowsDropped: map[string]bool{}, forgotten: map[string]bool{}}
+func newOperator(sim *simCluster) *operator {
+	return &operator{sim: sim, wants: map[string]*allowedValues{}, forgetting: map[string]bool{}, flowsDropped: map[string]bool{}, forgotten: map[string]bool{}}
 }
 
 // command gives one command. A careful operator leaves at least two nodes in, beside the one that may
 // be about to fail.
 func (o *operator) command(careful bool) {
-	w := o.world
-	leader := w.leader()
+	sim := o.sim
+	leader := sim.leader()
 	if leader == nil {
 		return
 	}
-	nodes := w.all()
-	n := nodes[w.faultRandom.below(len(nodes))]
-	first := w.faultRandom.below(webBuckets)
-	last := min(first+w.faultRandom.below(4), webBuckets-1)
+	nodes := sim.all()
+	n := nodes[sim.faultRandom.below(len(nodes))]
+	first := sim.faultRandom.below(webBuckets)
+	last := min(first+sim.faultRandom.below(4), webBuckets-1)
 	set := hashmode.Range(hashmode.Bucket(first), hashmode.Bucket(last))
 	var cmd cluster.Command
 	sets := map[string]string{}
 	// I2 needs a node that can take the buckets, and one fault can cut off a whole minority.
-	oneStays := w.in() > 1+max(1, (len(nodes)-1)/2)
-	switch kind := w.faultRandom.below(10); {
-	case kind < 3 && (!careful || oneStays) && w.manager == "": // a manager would promote a node that is out
-		cmd.SetOut = &cluster.SetOut{Node: n.name, Out: true, DropFlows: w.faultRandom.chance(0.3)}
+	oneStays := sim.in() > 1+max(1, (len(nodes)-1)/2)
+	switch kind := sim.faultRandom.below(10); {
+	case kind < 3 && (!careful || oneStays) && sim.manager == "": // a manager would promote a node that is out
+		cmd.SetOut = &cluster.SetOut{Node: n.name, Out: true, DropFlows: sim.faultRandom.chance(0.3)}
 		sets["out "+n.name] = "true"
 	case kind < 6:
 		cmd.SetOut = &cluster.SetOut{Node: n.name}
@@ -76,8 +76,8 @@ func (o *operator) command(careful bool) {
 }
 
 // in counts the nodes that are in.
-func (w *world) in() int {
-	leader := w.leader()
+func (sim *simCluster) in() int {
+	leader := sim.leader()
 	if leader == nil {
 		return 0
 	}
@@ -95,13 +95,13 @@ func (w *world) in() int {
 }
 
 // answering counts the nodes without the witnesses.
-func (w *world) answering() int {
-	return len(slices.DeleteFunc(slices.Clone(w.all()), func(n *node) bool { return n.witness }))
+func (sim *simCluster) answering() int {
+	return len(slices.DeleteFunc(slices.Clone(sim.all()), func(n *node) bool { return n.witness }))
 }
 
 // restore brings a node in again.
 func (o *operator) restore(n *node) {
-	if leader := o.world.leader(); leader != nil {
+	if leader := o.sim.leader(); leader != nil {
 		o.propose(leader, cluster.Command{SetOut: &cluster.SetOut{Node: n.name}}, map[string]string{"out " + n.name: "false"})
 	}
 }
@@ -111,7 +111,7 @@ func (o *operator) propose(leader *node, cmd cluster.Command, sets map[string]st
 	if p == nil || p.stopped() {
 		return
 	}
-	o.world.site.disturb()
+	o.sim.site.disturb()
 	if cmd.SetOut != nil && cmd.SetOut.DropFlows {
 		o.mu.Lock()
 		o.flowsDropped[cmd.SetOut.Node] = true
@@ -125,11 +125,11 @@ func (o *operator) propose(leader *node, cmd cluster.Command, sets map[string]st
 	}
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	o.world.log.fault("operator: %v%v through %s: index %d, %v", wishOf(cmd), pinOf(cmd), leader.name, index, err)
+	o.sim.log.fault("operator: %v%v through %s: index %d, %v", wishOf(cmd), pinOf(cmd), leader.name, index, err)
 	for what, value := range sets {
 		want := o.wants[what]
 		if want == nil {
-			want = &wanted{acked: map[bool]string{true: "false", false: ""}[cmd.SetOut != nil]}
+			want = &allowedValues{acked: map[bool]string{true: "false", false: ""}[cmd.SetOut != nil]}
 			o.wants[what] = want
 		}
 		switch {
@@ -160,7 +160,7 @@ func pinOf(c cluster.Command) string {
 func (o *operator) check(st *cluster.State) string {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	for _, n := range o.world.all() {
+	for _, n := range o.sim.all() {
 		if why := o.compare("out "+n.name, fmt.Sprint(st.Nodes[n.name].Out)); why != "" {
 			return why
 		}
@@ -184,11 +184,11 @@ func (o *operator) compare(what, is string) string {
 		return ""
 	}
 	if o.mayBeForgotten(what, want) && (is == "" || is == "false") {
-		o.world.excuse(nodeForgotten)
-		*want = wanted{acked: is}
+		o.sim.excuse(nodeForgotten)
+		*want = allowedValues{acked: is}
 		return ""
 	}
-	if o.world.excusedIf(slices.Contains(want.maybe, is), outcomeUnknown) {
+	if o.sim.excusedIf(slices.Contains(want.maybe, is), outcomeUnknown) {
 		return ""
 	}
 	return fmt.Sprintf("%s is %q, acknowledged was %q (unknown: %q)", what, is, want.acked, want.maybe)
@@ -196,7 +196,7 @@ func (o *operator) compare(what, is string) string {
 
 // pinAll gives every bucket of one service to a node.
 func (o *operator) pinAll(n *node) {
-	leader := o.world.leader()
+	leader := o.sim.leader()
 	if leader == nil {
 		return
 	}
@@ -217,7 +217,7 @@ func (o *operator) pin(through *node, bucket int, to *node) {
 }
 
 // mayBeForgotten reports whether a value may be gone with a node that was forgotten.
-func (o *operator) mayBeForgotten(what string, want *wanted) bool {
+func (o *operator) mayBeForgotten(what string, want *allowedValues) bool {
 	if node, ok := strings.CutPrefix(what, "out "); ok {
 		return o.forgetting[node]
 	}
@@ -228,11 +228,11 @@ func (o *operator) mayBeForgotten(what string, want *wanted) bool {
 func (o *operator) forget(n *node, ended <-chan struct{}) (done bool) {
 	o.noteForgetting(n)
 	for {
-		if leader := o.world.leader(); leader != nil && leader != n && o.forgetOnce(leader, n) {
+		if leader := o.sim.leader(); leader != nil && leader != n && o.forgetOnce(leader, n) {
 			<-ended
 			return true
 		}
-		if wait(o.world.timing.Renew, ended) != nil {
+		if wait(o.sim.timing.Renew, ended) != nil {
 			return false
 		}
 	}
@@ -258,11 +258,11 @@ func (o *operator) forgetOnce(leader, n *node) (done bool) {
 	body := fmt.Sprintf(`{"node":%q}`, n.name)
 	got, err := ask(leader, r, []byte(body), ctx.Done())
 	if err != nil {
-		o.world.log.fault("operator: forget %s through %s: %v", n.name, leader.name, err)
+		o.sim.log.fault("operator: forget %s through %s: %v", n.name, leader.name, err)
 		return false
 	}
 	text := got.body.String()
-	o.world.log.fault("operator: forget %s through %s: %d %s", n.name, leader.name, got.status, text)
+	o.sim.log.fault("operator: forget %s through %s: %d %s", n.name, leader.name, got.status, text)
 	if got.status != http.StatusOK {
 		return strings.Contains(text, cluster.ErrUnknownNode.Error())
 	}

@@ -17,7 +17,7 @@ import (
 // pastFault is the one machine, or the first of several, that meets such a fault with a backup.
 type pastFault struct {
 	name string
-	play func(w *world, n *node, b backup)
+	play func(sim *simCluster, n *node, b backup)
 }
 
 // pastPrefix begins their names, for -sim.only.
@@ -25,14 +25,14 @@ const pastPrefix = "past"
 
 func pastFaults() []pastFault {
 	return []pastFault{
-		{"past-disk", func(w *world, n *node, b backup) { w.bootFrom(b, n) }},
-		{"past-disk-and-clock", (*world).bootYesterday},
-		{"past-two-disks", (*world).bootTwoFrom},
-		{"past-clone", (*world).runClone},
-		{"past-isolated-clone", (*world).connectClone},
-		{"past-recover-together", func(w *world, n *node, _ backup) { w.returnAfterRecovery(n, 0) }},
-		{"past-recover-in-turn", func(w *world, n *node, _ backup) { w.returnAfterRecovery(n, 20*w.timing.Lease) }},
-		{"past-forgotten", func(w *world, n *node, _ backup) { w.recoverForgotten(n) }},
+		{"past-disk", func(sim *simCluster, n *node, b backup) { sim.bootFrom(b, n) }},
+		{"past-disk-and-clock", (*simCluster).bootYesterday},
+		{"past-two-disks", (*simCluster).bootTwoFrom},
+		{"past-clone", (*simCluster).runClone},
+		{"past-isolated-clone", (*simCluster).connectClone},
+		{"past-recover-together", func(sim *simCluster, n *node, _ backup) { sim.returnAfterRecovery(n, 0) }},
+		{"past-recover-in-turn", func(sim *simCluster, n *node, _ backup) { sim.returnAfterRecovery(n, 20*sim.timing.Lease) }},
+		{"past-forgotten", func(sim *simCluster, n *node, _ backup) { sim.recoverForgotten(n) }},
 	}
 }
 
@@ -51,303 +51,303 @@ func pastShare() float64 {
 }
 
 // randomPastFault makes one of them, with a backup of any age.
-func (w *world) randomPastFault() {
+func (sim *simCluster) randomPastFault() {
 	all := slices.DeleteFunc(pastFaults(), func(f pastFault) bool { return !strings.Contains(f.name, option[string]("only")) })
-	f := all[w.faultRandom.below(len(all))]
-	w.checker.expect("rest", 0)
-	time.Sleep(time.Until(time.Unix(0, w.lastStart.Load()))) // a node that is off must stay off
-	for _, n := range w.all() {
-		w.operator.restore(n)
+	f := all[sim.faultRandom.below(len(all))]
+	sim.checker.expect("rest", 0)
+	time.Sleep(time.Until(time.Unix(0, sim.lastStart.Load()))) // a node that is off must stay off
+	for _, n := range sim.all() {
+		sim.operator.restore(n)
 	}
-	if !w.comeToRest() {
+	if !sim.comeToRest() {
 		return
 	}
-	before, _ := w.status(w.leader()) // without one, every warning counts
-	w.warnedBefore = before.Warnings
-	n := w.pickNode()
-	w.backups = append(w.backups, w.backUp())
-	usable := slices.DeleteFunc(slices.Clone(w.backups), func(b backup) bool { return !w.mayRestore(b, n) })
-	w.judgePastFault(f, n, usable[w.faultRandom.below(len(usable))])
+	before, _ := sim.status(sim.leader()) // without one, every warning counts
+	sim.warnedBefore = before.Warnings
+	n := sim.pickNode()
+	sim.backups = append(sim.backups, sim.backUp())
+	usable := slices.DeleteFunc(slices.Clone(sim.backups), func(b backup) bool { return !sim.mayRestore(b, n) })
+	sim.judgePastFault(f, n, usable[sim.faultRandom.below(len(usable))])
 }
 
 // mayRestore allows a backup from before the node became a new server, unless the only vote would be lost with its disk.
-func (w *world) mayRestore(b backup, n *node) bool {
-	return b.has(n) || n.i < len(b.disks) && !w.votesAlone(n)
+func (sim *simCluster) mayRestore(b backup, n *node) bool {
+	return b.has(n) || n.i < len(b.disks) && !sim.votesAlone(n)
 }
 
-func (w *world) votesAlone(n *node) bool { return len(w.all()) == 2 && n == w.leader() }
+func (sim *simCluster) votesAlone(n *node) bool { return len(sim.all()) == 2 && n == sim.leader() }
 
 // judgePastFault makes the fault. Then any node loses its power, which must be an ordinary failover.
-func (w *world) judgePastFault(f pastFault, n *node, b backup) {
-	w.countFault()
-	w.log.fault("%s: %s, %s leads, backup of %v", f.name, n.name, w.leader().name, b.taken)
-	f.play(w, n, b)
-	if !w.comeToRest() {
+func (sim *simCluster) judgePastFault(f pastFault, n *node, b backup) {
+	sim.countFault()
+	sim.log.fault("%s: %s, %s leads, backup of %v", f.name, n.name, sim.leader().name, b.taken)
+	f.play(sim, n, b)
+	if !sim.comeToRest() {
 		return
 	}
-	if w.faultRandom.chance(0.5) {
-		n = w.pickNode()
+	if sim.faultRandom.chance(0.5) {
+		n = sim.pickNode()
 	}
 	death := fault{"reboot", bounded(4), rebootWithAnyClock}
-	w.judgeFault(death, n, w.longestShort()+w.roleDelay())
+	sim.judgeFault(death, n, sim.longestShort()+sim.roleDelay())
 }
 
 // pinSome makes a change that must not be lost (I5).
-func (w *world) pinSome(to *node) {
-	leader := w.leader()
+func (sim *simCluster) pinSome(to *node) {
+	leader := sim.leader()
 	if leader != nil {
-		w.operator.pin(leader, w.faultRandom.below(webBuckets), to)
+		sim.operator.pin(leader, sim.faultRandom.below(webBuckets), to)
 	}
 }
 
 // healingTime is 30 s at the default lease.
-func (w *world) healingTime() time.Duration { return max(30*time.Second, 100*w.timing.Lease) }
+func (sim *simCluster) healingTime() time.Duration { return max(30*time.Second, 100*sim.timing.Lease) }
 
 // awaitHealthy demands that all nodes are members again, and that the status says healthy once the operator has seen what was lost.
-func (w *world) awaitHealthy() {
-	end := time.Now().Add(w.healingTime())
-	for w.checker.ok() {
-		time.Sleep(w.timing.Lease)
-		w.checker.findGaps()
-		w.seeLosses()
-		why := w.unhealthy()
+func (sim *simCluster) awaitHealthy() {
+	end := time.Now().Add(sim.healingTime())
+	for sim.checker.ok() {
+		time.Sleep(sim.timing.Lease)
+		sim.checker.findGaps()
+		sim.seeLosses()
+		why := sim.unhealthy()
 		if why == "" {
 			return
 		}
 		if time.Now().After(end) {
-			w.checker.fail("not healthy within %v: %s", w.healingTime(), why)
+			sim.checker.fail("not healthy within %v: %s", sim.healingTime(), why)
 		}
 	}
 }
 
 // losses are the warnings history_lost in the leader's status.
-func (w *world) losses() []warning.Warning {
-	leader := w.leader()
+func (sim *simCluster) losses() []warning.Warning {
+	leader := sim.leader()
 	if leader == nil {
 		return nil
 	}
-	s, _ := w.status(leader) // the next look may get one
+	s, _ := sim.status(leader) // the next look may get one
 	return slices.DeleteFunc(s.Details, func(one warning.Warning) bool { return !one.Is(warning.HistoryLost) })
 }
 
 // seeLosses is `earshot status --seen` on the leader.
-func (w *world) seeLosses() {
-	leader := w.leader()
-	for _, loss := range w.losses() {
+func (sim *simCluster) seeLosses() {
+	leader := sim.leader()
+	for _, loss := range sim.losses() {
 		if leader == nil || leader.running() == nil {
 			return
 		}
 		_, err := tell[struct{}](leader, "/v1/seen", api.SeenRequest{Node: loss.Node})
-		w.log.fault("operator: has seen %q: %v", loss.Text, err)
-		w.lossesSeen.Add(1)
+		sim.log.fault("operator: has seen %q: %v", loss.Text, err)
+		sim.lossesSeen.Add(1)
 	}
 }
 
-func (w *world) unhealthy() string {
-	leader := w.leader()
+func (sim *simCluster) unhealthy() string {
+	leader := sim.leader()
 	if leader == nil {
 		return "no leader"
 	}
 	st := leader.running().store.State()
-	for _, n := range w.all() {
+	for _, n := range sim.all() {
 		p := n.running()
 		if p == nil || st.Nodes[n.name].ServerID != p.store.ServerID() || p.store.State().Epoch != st.Epoch {
 			return n.name + " does not follow " + leader.name
 		}
 	}
-	s, ok := w.status(leader)
-	s.Warnings = slices.DeleteFunc(s.Warnings, w.isStanding)
+	s, ok := sim.status(leader)
+	s.Warnings = slices.DeleteFunc(s.Warnings, sim.isStanding)
 	for i, n := range s.Nodes {
-		s.Nodes[i].Problems = slices.DeleteFunc(n.Problems, func(text string) bool { return w.isStanding(n.Name + ": " + text) })
+		s.Nodes[i].Problems = slices.DeleteFunc(n.Problems, func(text string) bool { return sim.isStanding(n.Name + ": " + text) })
 	}
-	if !ok || !healthy(s) && !w.barred {
+	if !ok || !healthy(s) && !sim.barred {
 		return fmt.Sprintf("%+v %+v", s.Warnings, s.Nodes)
 	}
 	return ""
 }
 
 // isStanding reports whether a warning has another cause: an earlier fault, or a service with fence on two nodes.
-func (w *world) isStanding(warning string) bool {
-	fenced := len(w.all()) == 2 && w.survivingBuckets() != allBuckets
+func (sim *simCluster) isStanding(warning string) bool {
+	fenced := len(sim.all()) == 2 && sim.survivingBuckets() != allBuckets
 	ofVoter := strings.Contains(warning, "will not fail over if") || strings.Contains(warning, "stops if the leader fails")
-	ofCrash := w.roles() && strings.Contains(warning, "may fail to take db") // a disk keeps it until `earshot in`, and so does a backup
-	return fenced && ofVoter || ofCrash || slices.Contains(w.warnedBefore, warning)
+	ofCrash := sim.roles() && strings.Contains(warning, "may fail to take db") // a disk keeps it until `earshot in`, and so does a backup
+	return fenced && ofVoter || ofCrash || slices.Contains(sim.warnedBefore, warning)
 }
 
 // expectNoSplit takes the exception of two nodes away until the returned function is called.
-func (w *world) expectNoSplit() (end func()) {
-	w.air.change(func(a *air) { a.agentsTalk = true })
-	return func() { w.air.change(func(a *air) { a.agentsTalk = false }) }
+func (sim *simCluster) expectNoSplit() (end func()) {
+	sim.lan.change(func(lan *clientLAN) { lan.agentsTalk = true })
+	return func() { sim.lan.change(func(lan *clientLAN) { lan.agentsTalk = false }) }
 }
 
 // bootFrom switches nodes off, and boots them with their disks of the backup.
-func (w *world) bootFrom(b backup, nodes ...*node) {
-	defer w.expectNoSplit()()
-	w.connectFor(20 * w.timing.Lease)
-	w.checker.expect("an older disk", bounded(7)(w))
-	w.checker.waive(w.awaitRepair(fault{name: "reboot"}, nodes[0]))
+func (sim *simCluster) bootFrom(b backup, nodes ...*node) {
+	defer sim.expectNoSplit()()
+	sim.connectFor(20 * sim.timing.Lease)
+	sim.checker.expect("an older disk", bounded(7)(sim))
+	sim.checker.waive(sim.awaitRepair(fault{name: "reboot"}, nodes[0]))
 	if len(nodes) > 1 {
-		w.checker.expect("older disks", 0)
-		w.olderDisks.Store(true)
-		defer w.olderDisks.Store(false)
-		w.excuse(historyLost)
+		sim.checker.expect("older disks", 0)
+		sim.olderDisks.Store(true)
+		defer sim.olderDisks.Store(false)
+		sim.excuse(historyLost)
 	}
-	off := w.length()
-	w.hit.Store(1 << nodes[0].i)
+	off := sim.length()
+	sim.hit.Store(1 << nodes[0].i)
 	for _, n := range nodes {
-		boot := reboot(w, n, 0)
+		boot := reboot(sim, n, 0)
 		n.load(b.disks[n.i])
-		w.active.Add(1)
-		w.after(off+w.faultRandom.upTo(w.timing.Lease), func() {
+		sim.active.Add(1)
+		sim.after(off+sim.faultRandom.upTo(sim.timing.Lease), func() {
 			boot()
-			w.endFault()
+			sim.endFault()
 		})
 	}
 	time.Sleep(off)
-	w.awaitHealthy()
+	sim.awaitHealthy()
 }
 
 // bootYesterday is for a machine without a battery, whose clock goes on from where its image was taken.
-func (w *world) bootYesterday(n *node, b backup) {
+func (sim *simCluster) bootYesterday(n *node, b backup) {
 	n.setClock(-day)
-	w.bootFrom(b, n)
+	sim.bootFrom(b, n)
 }
 
 // bootTwoFrom adds a second node, if a third one keeps the newer history.
-func (w *world) bootTwoFrom(n *node, b backup) {
-	others := slices.DeleteFunc(w.allBut(n), func(o *node) bool { return !b.has(o) })
+func (sim *simCluster) bootTwoFrom(n *node, b backup) {
+	others := slices.DeleteFunc(sim.allBut(n), func(o *node) bool { return !b.has(o) })
 	if len(others) < 2 || !b.has(n) {
-		w.bootFrom(b, n)
+		sim.bootFrom(b, n)
 		return
 	}
-	w.bootFrom(b, n, others[w.faultRandom.below(len(others))])
+	sim.bootFrom(b, n, others[sim.faultRandom.below(len(others))])
 }
 
 // runClone runs a clone beside its original for a while.
-func (w *world) runClone(n *node, b backup) {
-	c := w.cloneOf(n, b.disks[n.i])
-	w.besideClone(c, c.start)
+func (sim *simCluster) runClone(n *node, b backup) {
+	c := sim.cloneOf(n, b.disks[n.i])
+	sim.besideClone(c, c.start)
 }
 
 // connectClone starts a clone where it reaches nobody, and connects it later.
-func (w *world) connectClone(n *node, b backup) {
-	c := w.cloneOf(n, b.disks[n.i])
-	connect := w.isolateClone(c)
+func (sim *simCluster) connectClone(n *node, b backup) {
+	c := sim.cloneOf(n, b.disks[n.i])
+	connect := sim.isolateClone(c)
 	c.start()
-	time.Sleep(w.faultRandom.upTo(30 * w.timing.Lease))
-	w.besideClone(c, connect)
+	time.Sleep(sim.faultRandom.upTo(30 * sim.timing.Lease))
+	sim.besideClone(c, connect)
 }
 
 // besideClone lets a clone appear, and switches it off later. Clients must notice neither.
-func (w *world) besideClone(c *node, appear func()) {
-	defer w.expectNoSplit()()
-	w.connectFor(20 * w.timing.Lease)
-	w.checker.expect("a clone", bounded(1)(w))
-	w.calmDown()
-	w.log.fault("the clone appears")
+func (sim *simCluster) besideClone(c *node, appear func()) {
+	defer sim.expectNoSplit()()
+	sim.connectFor(20 * sim.timing.Lease)
+	sim.checker.expect("a clone", bounded(1)(sim))
+	sim.calmDown()
+	sim.log.fault("the clone appears")
 	appear()
-	time.Sleep(w.faultRandom.upTo(20 * w.timing.Lease))
-	w.log.fault("the clone is switched off")
-	reboot(w, c, 0)
-	w.awaitHealthy()
+	time.Sleep(sim.faultRandom.upTo(20 * sim.timing.Lease))
+	sim.log.fault("the clone is switched off")
+	reboot(sim, c, 0)
+	sim.awaitHealthy()
 }
 
 // servable are the buckets that any remaining node must come to serve.
-func (w *world) servable() uint64 {
-	if w.barred {
+func (sim *simCluster) servable() uint64 {
+	if sim.barred {
 		return everything
 	}
 	return allBuckets
 }
 
 // recoverOn loses all nodes but one, and recovers the cluster there.
-func (w *world) recoverOn(survivor *node) {
-	w.checker.expect("the majority is lost", 0)
-	w.excuse(historyLost)
-	w.burst.Store(true)
-	defer w.burst.Store(false)
-	for _, n := range w.allBut(survivor) {
-		reboot(w, n, 0)
+func (sim *simCluster) recoverOn(survivor *node) {
+	sim.checker.expect("the majority is lost", 0)
+	sim.excuse(historyLost)
+	sim.burst.Store(true)
+	defer sim.burst.Store(false)
+	for _, n := range sim.allBut(survivor) {
+		reboot(sim, n, 0)
 	}
-	time.Sleep(w.length())
+	time.Sleep(sim.length())
 	survivor.halt()
 	survivor.recoverDisk()
 	survivor.start()
-	w.within(w.healingTime(), survivor.name+" serves alone", func() bool {
-		return w.leader() == survivor && !survivor.kernel.answersAll() && !w.checker.requires(w.servable()&^w.serves(survivor))
+	sim.within(sim.healingTime(), survivor.name+" serves alone", func() bool {
+		return sim.leader() == survivor && !survivor.kernel.answersAll() && !sim.checker.requires(sim.servable()&^sim.serves(survivor))
 	})
-	time.Sleep(4*w.timing.Lease + 3*checkInterval) // a bar takes so long
+	time.Sleep(4*sim.timing.Lease + 3*checkInterval) // a bar takes so long
 }
 
 // leaveBehind switches a node off, and has the others make more changes than a recovery will. They are meant to be lost.
-func (w *world) leaveBehind(n *node) {
-	w.checker.expect("a node is left behind", 0)
-	reboot(w, n, 0)
+func (sim *simCluster) leaveBehind(n *node) {
+	sim.checker.expect("a node is left behind", 0)
+	reboot(sim, n, 0)
 	for bucket := range webBuckets {
-		time.Sleep(w.timing.Lease / 3)
-		leader := w.leader()
+		time.Sleep(sim.timing.Lease / 3)
+		leader := sim.leader()
 		if leader != nil {
-			w.operator.propose(leader, cluster.Command{Pin: &cluster.Pin{Service: "web", Buckets: fmt.Sprint(bucket), Node: leader.name}}, nil)
+			sim.operator.propose(leader, cluster.Command{Pin: &cluster.Pin{Service: "web", Buckets: fmt.Sprint(bucket), Node: leader.name}}, nil)
 		}
 	}
 }
 
 // returnAfterRecovery boots the nodes that a recovery has given up, with a pause of up to so long after each.
-func (w *world) returnAfterRecovery(survivor *node, pause time.Duration) {
+func (sim *simCluster) returnAfterRecovery(survivor *node, pause time.Duration) {
 	if survivor.witness {
-		survivor = w.all()[0]
+		survivor = sim.all()[0]
 	}
 	// A recovery on a node that has missed a promotion serves old data, as docs/active-one.md says.
-	if w.manager == "" && w.faultRandom.chance(0.3) {
-		w.leaveBehind(survivor)
+	if sim.manager == "" && sim.faultRandom.chance(0.3) {
+		sim.leaveBehind(survivor)
 	}
-	w.recoverOn(survivor)
-	w.pinSome(survivor)
-	defer w.expectNoSplit()()
-	if w.sendsPackets {
-		w.connect(hashmode.Range(0, webBuckets-1), 20*w.timing.Lease)
+	sim.recoverOn(survivor)
+	sim.pinSome(survivor)
+	defer sim.expectNoSplit()()
+	if sim.sendsPackets {
+		sim.connect(hashmode.Range(0, webBuckets-1), 20*sim.timing.Lease)
 	}
-	w.checker.expect("the lost nodes return", bounded(1)(w))
-	w.calmDown()
-	lost := w.allBut(survivor)
-	first := w.faultRandom.below(len(lost))
+	sim.checker.expect("the lost nodes return", bounded(1)(sim))
+	sim.calmDown()
+	lost := sim.allBut(survivor)
+	first := sim.faultRandom.below(len(lost))
 	for _, n := range slices.Concat(lost[first:], lost[:first]) {
-		w.log.fault("%s returns", n.name)
+		sim.log.fault("%s returns", n.name)
 		n.start()
-		time.Sleep(w.faultRandom.upTo(pause))
+		time.Sleep(sim.faultRandom.upTo(pause))
 	}
-	w.awaitHealthy()
+	sim.awaitHealthy()
 }
 
 // recoverForgotten forgets a node, which then recovers itself. It must stay out until its disk is emptied.
-func (w *world) recoverForgotten(n *node) {
-	w.checker.expect("a node is forgotten", 0)
-	if w.votesAlone(n) { // as the manual removes the only voter
-		w.recoverOn(w.allBut(n)[0])
+func (sim *simCluster) recoverForgotten(n *node) {
+	sim.checker.expect("a node is forgotten", 0)
+	if sim.votesAlone(n) { // as the manual removes the only voter
+		sim.recoverOn(sim.allBut(n)[0])
 	}
-	reboot(w, n, 0)
-	w.operator.noteForgetting(n)
-	w.within(w.healingTime(), n.name+" is forgotten", func() bool {
-		time.Sleep(4 * w.timing.Lease)
-		leader := w.leader()
-		return leader != nil && w.operator.forgetOnce(leader, n)
+	reboot(sim, n, 0)
+	sim.operator.noteForgetting(n)
+	sim.within(sim.healingTime(), n.name+" is forgotten", func() bool {
+		time.Sleep(4 * sim.timing.Lease)
+		leader := sim.leader()
+		return leader != nil && sim.operator.forgetOnce(leader, n)
 	})
 	n.maybeForgotten.Store(false) // this operator does not empty the disk when the agent ends
-	w.within(w.healingTime(), "the others serve", func() bool { return w.checker.findGaps()&w.servable() == 0 })
-	defer w.expectNoSplit()()
-	w.connectFor(20 * w.timing.Lease)
-	w.checker.expect("a forgotten node recovers itself", bounded(1)(w))
+	sim.within(sim.healingTime(), "the others serve", func() bool { return sim.checker.findGaps()&sim.servable() == 0 })
+	defer sim.expectNoSplit()()
+	sim.connectFor(20 * sim.timing.Lease)
+	sim.checker.expect("a forgotten node recovers itself", bounded(1)(sim))
 	n.recoverDisk()
 	n.start()
-	time.Sleep(20 * w.timing.Lease)
-	for _, o := range w.allBut(n) {
+	time.Sleep(20 * sim.timing.Lease)
+	for _, o := range sim.allBut(n) {
 		p := o.running()
 		if p == nil || p.store.State().Nodes[n.name].Name != "" {
-			w.checker.fail("%s has given way to %s, which was forgotten", o.name, n.name)
+			sim.checker.fail("%s has given way to %s, which was forgotten", o.name, n.name)
 		}
 	}
-	reboot(w, n, 0)
+	reboot(sim, n, 0)
 	n.wipe()
 	n.start()
-	w.awaitHealthy()
+	sim.awaitHealthy()
 }

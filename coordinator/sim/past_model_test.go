@@ -13,13 +13,13 @@ import (
 // A backup has the disks of all nodes, from a moment at which the cluster was at rest.
 type backup struct {
 	taken time.Duration
-	disks []*content
+	disks []*diskContent
 	ids   []string // of the servers
 }
 
-func (w *world) backUp() backup {
-	b := backup{taken: time.Since(w.log.began)}
-	for _, n := range w.all() {
+func (sim *simCluster) backUp() backup {
+	b := backup{taken: time.Since(sim.log.began)}
+	for _, n := range sim.all() {
 		n.disk.set(func(d *disk) { b.disks = append(b.disks, d.on.clone()) })
 		b.ids = append(b.ids, n.serverID())
 	}
@@ -37,7 +37,7 @@ func (n *node) serverID() string {
 func (b backup) has(n *node) bool { return n.i < len(b.ids) && b.ids[n.i] == n.serverID() }
 
 // load replaces the disk of a node that does not run.
-func (n *node) load(c *content) {
+func (n *node) load(c *diskContent) {
 	n.limits.rewind()
 	n.disk.set(func(d *disk) { d.on = c.clone() })
 }
@@ -46,30 +46,30 @@ const day = 24 * time.Hour
 
 // setClock has the node's next agents start with a wall clock that is ahead by so much.
 func (n *node) setClock(ahead time.Duration) {
-	n.world.log.note(n, "its clock is off by %v", ahead)
+	n.sim.log.note(n, "its clock is off by %v", ahead)
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.clockError = ahead
 }
 
 // anyClock is right, or wrong in either direction.
-func (w *world) anyClock() time.Duration {
+func (sim *simCluster) anyClock() time.Duration {
 	all := []time.Duration{0, 0, -time.Minute, -day, -time.Since(time.Unix(0, 0)), 365 * day}
-	return all[w.faultRandom.below(len(all))]
+	return all[sim.faultRandom.below(len(all))]
 }
 
-func rebootWithAnyClock(w *world, n *node, length time.Duration) func() {
-	n.setClock(w.anyClock())
-	return reboot(w, n, length)
+func rebootWithAnyClock(sim *simCluster, n *node, length time.Duration) func() {
+	n.setClock(sim.anyClock())
+	return reboot(sim, n, length)
 }
 
 // recoverDisk is `earshot recover` on a node whose agent does not run.
 func (n *node) recoverDisk() {
-	n.world.log.fault("operator: recover on %s", n.name)
+	n.sim.log.fault("operator: recover on %s", n.name)
 	port := &diskPort{process: &process{node: n}, disk: n.disk}
-	err := raftstore.Parts{Disk: port, Snapshots: snapshots{port}}.Recover(n.name, n.addr)
+	err := raftstore.Parts{Disk: port, Snapshots: snapshotStore{port}}.Recover(n.name, n.addr)
 	if err != nil {
-		n.world.checker.fail("%s: %v", n.name, err)
+		n.sim.checker.fail("%s: %v", n.name, err)
 	}
 }
 
@@ -78,35 +78,35 @@ const cloneSlot = mostNodes - 1
 
 // cloneOf makes a machine with the node's name and config, and with an address and a MAC of its own.
 // What it opens counts for I1, but not as service for I2.
-func (w *world) cloneOf(n *node, disk *content) *node {
-	c := newNode(w, cloneSlot)
+func (sim *simCluster) cloneOf(n *node, disk *diskContent) *node {
+	c := newNode(sim, cloneSlot)
 	c.name, c.witness, c.original = n.name, n.witness, n
 	c.load(disk)
-	c.setClock(w.anyClock())
-	w.clone.Store(c)
-	w.checker.update(c.i, func(o *opening) { o.unreachable = true })
+	c.setClock(sim.anyClock())
+	sim.clone.Store(c)
+	sim.checker.update(c.i, func(o *opening) { o.unreachable = true })
 	return c
 }
 
 // machine is the one with that number, or nil.
-func (w *world) machine(i int) *node {
-	all := w.all()
+func (sim *simCluster) machine(i int) *node {
+	all := sim.all()
 	switch {
 	case i < len(all):
 		return all[i]
 	case i == cloneSlot:
-		return w.clone.Load()
+		return sim.clone.Load()
 	}
 	return nil
 }
 
 // onNetwork lists the nodes, and a clone that runs.
-func (w *world) onNetwork() []*node {
-	c := w.clone.Load()
+func (sim *simCluster) onNetwork() []*node {
+	c := sim.clone.Load()
 	if c == nil || c.running() == nil {
-		return w.all()
+		return sim.all()
 	}
-	return append(slices.Clone(w.all()), c)
+	return append(slices.Clone(sim.all()), c)
 }
 
 // label tells a clone from its original.
@@ -118,12 +118,12 @@ func (n *node) label() string {
 }
 
 // isolateClone puts a clone into a network of its own, without clients and without a gateway.
-func (w *world) isolateClone(c *node) (connect func()) {
+func (sim *simCluster) isolateClone(c *node) (connect func()) {
 	set := func(by int) {
-		w.air.change(func(a *air) { a.apart[c.i], a.cloneConnected = by > 0, time.Now() })
-		for _, n := range w.all() {
-			w.network.change(c.i, n.i, func(l *link) { l.cut += by })
-			w.network.change(n.i, c.i, func(l *link) { l.cut += by })
+		sim.lan.change(func(lan *clientLAN) { lan.apart[c.i], lan.cloneConnected = by > 0, time.Now() })
+		for _, n := range sim.all() {
+			sim.network.change(c.i, n.i, func(l *link) { l.cut += by })
+			sim.network.change(n.i, c.i, func(l *link) { l.cut += by })
 		}
 	}
 	set(1)
@@ -131,15 +131,15 @@ func (w *world) isolateClone(c *node) (connect func()) {
 }
 
 // cloneJustConnected reports whether a clone that can serve alone may not have found its original yet.
-func (w *world) cloneJustConnected() bool {
-	w.air.mu.Lock()
-	defer w.air.mu.Unlock()
-	return w.nodes == 2 && time.Since(w.air.cloneConnected) < time.Second+4*w.timing.Lease
+func (sim *simCluster) cloneJustConnected() bool {
+	sim.lan.mu.Lock()
+	defer sim.lan.mu.Unlock()
+	return sim.nodes == 2 && time.Since(sim.lan.cloneConnected) < time.Second+4*sim.timing.Lease
 }
 
 // isApart reports whether the machine is in a network of its own.
-func (a *air) isApart(i int) bool {
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	return a.apart[i]
+func (lan *clientLAN) isApart(i int) bool {
+	lan.mu.Lock()
+	defer lan.mu.Unlock()
+	return lan.apart[i]
 }

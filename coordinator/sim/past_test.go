@@ -12,14 +12,14 @@ import (
 	"earshot/raftstore/cluster"
 )
 
-// A member is one node of a cluster of some size.
-type member struct{ nodes, i int }
+// nodeCase is one node of a cluster of some size.
+type nodeCase struct{ nodes, i int }
 
-func (m member) String() string { return fmt.Sprintf("n%d_of_%d", m.i+1, m.nodes) }
+func (m nodeCase) String() string { return fmt.Sprintf("n%d_of_%d", m.i+1, m.nodes) }
 
 // onMembers plays each fault from the past on the first node, which leads, and on another one.
 // A short run has one member for each fault, and they take turns.
-func onMembers(t *testing.T, members []member, play func(t *testing.T, f pastFault, m member)) {
+func onMembers(t *testing.T, members []nodeCase, play func(t *testing.T, f pastFault, m nodeCase)) {
 	for i, f := range pastFaults() {
 		first := i % len(members)
 		for _, m := range testenv.Repeats(slices.Concat(members[first:], members[:first])...) {
@@ -28,25 +28,25 @@ func onMembers(t *testing.T, members []member, play func(t *testing.T, f pastFau
 	}
 }
 
-var anyMember = []member{{5, 0}, {2, 0}, {3, 1}, {3, 0}, {2, 1}, {5, 1}}
+var anyMember = []nodeCase{{5, 0}, {2, 0}, {3, 1}, {3, 0}, {2, 1}, {5, 1}}
 
 func TestAMachineFromThePastSplitsNoCluster(t *testing.T) {
-	onMembers(t, anyMember, func(t *testing.T, f pastFault, m member) {
-		surviving(t, setting{nodes: m.nodes, clients: true, joined: true}, func(w *world) {
-			n := w.all()[m.i]
-			old := w.backUp()
-			for _, to := range w.all() {
-				w.pinSome(to)
+	onMembers(t, anyMember, func(t *testing.T, f pastFault, m nodeCase) {
+		surviving(t, setting{nodes: m.nodes, clients: true, joined: true}, func(sim *simCluster) {
+			n := sim.all()[m.i]
+			old := sim.backUp()
+			for _, to := range sim.all() {
+				sim.pinSome(to)
 			}
 			n.kill() // the backup lacks a process, too
 			n.start()
-			time.Sleep(4 * w.timing.Lease)
-			w.handTo(w.all()[0])
-			if w.comeToRest() {
-				w.judgePastFault(f, n, old)
+			time.Sleep(4 * sim.timing.Lease)
+			sim.handTo(sim.all()[0])
+			if sim.comeToRest() {
+				sim.judgePastFault(f, n, old)
 			}
-			if w.lossesSeen.Load() > 0 && !strings.Contains(f.name, "recover") {
-				w.checker.fail("a warning has named a loss, and the cluster has had all that the backup has")
+			if sim.lossesSeen.Load() > 0 && !strings.Contains(f.name, "recover") {
+				sim.checker.fail("a warning has named a loss, and the cluster has had all that the backup has")
 			}
 		})
 	})
@@ -56,52 +56,52 @@ func TestAMachineFromThePastSplitsNoCluster(t *testing.T) {
 func TestARecoveryTakesAWorkingServiceAlongP41(t *testing.T) {
 	testenv.Smoke(t)
 	for _, size := range testenv.Repeats(3, 2, 5) {
-		surviving(t, setting{nodes: size, joined: true, noClients: true}, func(w *world) {
-			n, leader := w.followers()[0], w.leader()
-			others := w.allBut(n)
-			added := services(w)[0]
+		surviving(t, setting{nodes: size, joined: true, noClients: true}, func(sim *simCluster) {
+			n, leader := sim.followers()[0], sim.leader()
+			others := sim.allBut(n)
+			added := services(sim)[0]
 			added.Name, added.Address, added.Buckets, added.Managed = "db", netip.MustParsePrefix("192.0.2.22/24"), 1, true
-			w.checker.expect("the wrong VLAN", 0)
-			w.air.change(func(a *air) { a.apart[n.i] = true })
-			repair := cutOff(w, n, 0)
-			time.Sleep(10 * w.timing.Lease)
-			w.operator.propose(leader, cluster.Command{Define: &cluster.Define{Definition: added, Seed: 5}}, nil)
+			sim.checker.expect("the wrong VLAN", 0)
+			sim.lan.change(func(lan *clientLAN) { lan.apart[n.i] = true })
+			repair := cutOff(sim, n, 0)
+			time.Sleep(10 * sim.timing.Lease)
+			sim.operator.propose(leader, cluster.Command{Define: &cluster.Define{Definition: added, Seed: 5}}, nil)
 			n.kill()
 			n.recoverDisk()
 			n.start()
-			time.Sleep(20 * w.timing.Lease)
+			time.Sleep(20 * sim.timing.Lease)
 
 			repair() // the checker leaves the node out until the others have given way
-			w.within(w.healingTime(), "the others give way", func() bool {
+			sim.within(sim.healingTime(), "the others give way", func() bool {
 				return !slices.ContainsFunc(others, func(o *node) bool { return o.running() == nil || len(o.running().store.Losses()) == 0 })
 			})
-			w.air.change(func(a *air) { a.apart[n.i] = false })
+			sim.lan.change(func(lan *clientLAN) { lan.apart[n.i] = false })
 			warns := func() bool {
-				losses := w.losses()
+				losses := sim.losses()
 				return len(losses) == len(others) && strings.Contains(losses[0].Text, "taken along: db")
 			}
-			w.within(w.healingTime(), "the warnings", warns)
-			w.within(w.healingTime(), "db is served", func() bool {
-				return slices.ContainsFunc(w.all(), func(o *node) bool { return w.serves(o)&dbBucket != 0 })
+			sim.within(sim.healingTime(), "the warnings", warns)
+			sim.within(sim.healingTime(), "db is served", func() bool {
+				return slices.ContainsFunc(sim.all(), func(o *node) bool { return sim.serves(o)&dbBucket != 0 })
 			})
-			for _, o := range w.all() {
-				reboot(w, o, 0)
+			for _, o := range sim.all() {
+				reboot(sim, o, 0)
 			}
-			for _, o := range w.all() {
+			for _, o := range sim.all() {
 				o.start()
 			}
-			w.within(w.healingTime(), "the warnings after a power cut", warns)
-			if !w.checker.ok() {
+			sim.within(sim.healingTime(), "the warnings after a power cut", warns)
+			if !sim.checker.ok() {
 				return
 			}
-			kept := w.leader().running().store.State().Services["db"].Definition
+			kept := sim.leader().running().store.State().Services["db"].Definition
 			if len(kept.Differences(added)) > 0 {
-				w.checker.fail("db has %v", kept.Differences(added))
+				sim.checker.fail("db has %v", kept.Differences(added))
 			}
 			removal := cluster.ChangeServices{Changes: []cluster.ServiceChange{{Service: "db", Was: &kept}}}
-			w.operator.propose(w.leader(), cluster.Command{ChangeServices: &removal}, nil)
-			w.comeToRest() // so no note has brought it back
-			w.awaitHealthy()
+			sim.operator.propose(sim.leader(), cluster.Command{ChangeServices: &removal}, nil)
+			sim.comeToRest() // so no note has brought it back
+			sim.awaitHealthy()
 		})
 	}
 }
@@ -110,13 +110,13 @@ func TestARecoveryTakesAWorkingServiceAlongP41(t *testing.T) {
 func TestOfTwoOlderDisksTheNewerOneGoesOnP39(t *testing.T) {
 	testenv.Smoke(t)
 	for _, newer := range testenv.Repeats(0, 1) {
-		surviving(t, setting{nodes: 2, clients: true}, func(w *world) {
-			mixed := w.backUp()
-			w.pinSome(w.all()[0])
-			w.comeToRest()
-			mixed.disks[newer] = w.backUp().disks[newer]
-			w.outlive(w.all()[1])
-			w.bootFrom(mixed, w.all()...)
+		surviving(t, setting{nodes: 2, clients: true}, func(sim *simCluster) {
+			mixed := sim.backUp()
+			sim.pinSome(sim.all()[0])
+			sim.comeToRest()
+			mixed.disks[newer] = sim.backUp().disks[newer]
+			sim.outlive(sim.all()[1])
+			sim.bootFrom(mixed, sim.all()...)
 		})
 	}
 }
@@ -125,13 +125,13 @@ func TestOfTwoOlderDisksTheNewerOneGoesOnP39(t *testing.T) {
 func TestTheImageOfAFormerServerRejoinsP39(t *testing.T) {
 	testenv.Smoke(t)
 	for _, nodes := range testenv.Repeats(2, 3) {
-		surviving(t, setting{nodes: nodes}, func(w *world) {
-			n, old := w.followers()[0], w.backUp()
-			reboot(w, n, 0)
+		surviving(t, setting{nodes: nodes}, func(sim *simCluster) {
+			n, old := sim.followers()[0], sim.backUp()
+			reboot(sim, n, 0)
 			n.wipe()
 			n.start()
-			w.comeToRest()
-			w.bootFrom(old, n)
+			sim.comeToRest()
+			sim.bootFrom(old, n)
 		})
 	}
 }
@@ -139,42 +139,42 @@ func TestTheImageOfAFormerServerRejoinsP39(t *testing.T) {
 // The vote has moved since the backup, so each node takes the other one for the voter.
 func TestAnImageFromBeforeItsNodeGotTheVoteP40(t *testing.T) {
 	testenv.Smoke(t)
-	surviving(t, setting{nodes: 2, clients: true}, func(w *world) {
-		former, voter, old := w.leader(), w.followers()[0], w.backUp()
+	surviving(t, setting{nodes: 2, clients: true}, func(sim *simCluster) {
+		former, voter, old := sim.leader(), sim.followers()[0], sim.backUp()
 		former.stop()
 		former.start()
-		w.comeToRest()
-		w.bootFrom(old, voter)
+		sim.comeToRest()
+		sim.bootFrom(old, voter)
 	})
 }
 
 // The node takes a state that is ahead of what its leader sends next. In the leader's snapshot, it has the only vote.
 func TestATakenStateIsNotReplacedByAnOlderSnapshotP41(t *testing.T) {
 	testenv.Smoke(t)
-	surviving(t, setting{nodes: 2}, func(w *world) {
-		n := w.leader()
-		w.returnAfterRecovery(n, 0)
-		w.comeToRest()
-		old := w.backUp()
+	surviving(t, setting{nodes: 2}, func(sim *simCluster) {
+		n := sim.leader()
+		sim.returnAfterRecovery(n, 0)
+		sim.comeToRest()
+		old := sim.backUp()
 		n.stop()
 		n.start()
-		w.comeToRest()
-		w.checker.expect("an older disk", 0)
-		reboot(w, n, 0)
-		time.Sleep(4 * w.timing.Lease)
-		w.bootFrom(old, n)
+		sim.comeToRest()
+		sim.checker.expect("an older disk", 0)
+		reboot(sim, n, 0)
+		time.Sleep(4 * sim.timing.Lease)
+		sim.bootFrom(old, n)
 	})
 }
 
 // The clone has taken over in its isolation, and tells the router so when it is connected.
 func TestClientsReturnFromACloneU6(t *testing.T) {
 	for _, i := range testenv.Repeats(1, 0) {
-		surviving(t, setting{nodes: 2, unicast: true, clients: true}, func(w *world) {
-			c := w.cloneOf(w.all()[i], w.backUp().disks[i])
-			connect := w.isolateClone(c)
+		surviving(t, setting{nodes: 2, unicast: true, clients: true}, func(sim *simCluster) {
+			c := sim.cloneOf(sim.all()[i], sim.backUp().disks[i])
+			connect := sim.isolateClone(c)
 			c.start()
 			time.Sleep(6 * time.Second)
-			w.besideClone(c, connect)
+			sim.besideClone(c, connect)
 		})
 	}
 }
@@ -183,22 +183,22 @@ func TestClientsReturnFromACloneU6(t *testing.T) {
 func TestABarOutlastsAMachineFromThePastO8(t *testing.T) {
 	members := anyMember
 	if testing.Short() { // five nodes take most of the time
-		members = slices.DeleteFunc(slices.Clone(members), func(m member) bool { return m.nodes == 5 })
+		members = slices.DeleteFunc(slices.Clone(members), func(m nodeCase) bool { return m.nodes == 5 })
 	}
-	onMembers(t, members, func(t *testing.T, f pastFault, m member) {
-		surviving(t, setting{seed: 4, nodes: m.nodes, one: true, noClients: true, manager: scripted}, func(w *world) {
-			stale, promoted := w.all()[0], w.all()[1]
-			old := w.backUp()
-			boot := w.failOver(stale, promoted)
+	onMembers(t, members, func(t *testing.T, f pastFault, m nodeCase) {
+		surviving(t, setting{seed: 4, nodes: m.nodes, one: true, noClients: true, manager: scripted}, func(sim *simCluster) {
+			stale, promoted := sim.all()[0], sim.all()[1]
+			old := sim.backUp()
+			boot := sim.failOver(stale, promoted)
 			boot()
 			time.Sleep(5 * time.Second)
-			w.barred = true
-			f.play(w, w.all()[m.i], old)
-			w.checker.expect("the primary ends", 0)
-			repair := databaseEnds(w, promoted, 0)
+			sim.barred = true
+			f.play(sim, sim.all()[m.i], old)
+			sim.checker.expect("the primary ends", 0)
+			repair := databaseEnds(sim, promoted, 0)
 			time.Sleep(5 * time.Second)
 			repair()
-			w.demote(stale)
+			sim.demote(stale)
 		})
 	})
 }
@@ -206,23 +206,23 @@ func TestABarOutlastsAMachineFromThePastO8(t *testing.T) {
 // The third node might be the recovered one, with an ARP entry that is still to be resolved.
 func TestNoPromisedLeaseComesBeforeTheLeaderHasComparedP40(t *testing.T) {
 	testenv.Smoke(t)
-	surviving(t, setting{nodes: 3}, func(w *world) {
-		w.checker.expect("a power cut", 0)
-		for _, n := range w.all() {
-			reboot(w, n, 0)
+	surviving(t, setting{nodes: 3}, func(sim *simCluster) {
+		sim.checker.expect("a power cut", 0)
+		for _, n := range sim.all() {
+			reboot(sim, n, 0)
 		}
-		silent := w.all()[2]
+		silent := sim.all()[2]
 		defer silent.start()
-		defer cutOff(w, silent, 0)()
-		time.Sleep(2 * w.timing.Lease)
-		for _, n := range w.allBut(silent) {
+		defer cutOff(sim, silent, 0)()
+		time.Sleep(2 * sim.timing.Lease)
+		for _, n := range sim.allBut(silent) {
 			n.start()
 		}
-		w.within(time.Minute, "an election", func() bool { return w.leader() != nil })
-		time.Sleep(time.Until(w.leader().running().store.Leadership().Since.Add(w.timing.Lease * 9 / 10)))
-		for _, n := range w.allBut(silent) {
-			if w.checker.leaseLeft(n.i) > 0 {
-				w.checker.fail("%s has a lease", n.name)
+		sim.within(time.Minute, "an election", func() bool { return sim.leader() != nil })
+		time.Sleep(time.Until(sim.leader().running().store.Leadership().Since.Add(sim.timing.Lease * 9 / 10)))
+		for _, n := range sim.allBut(silent) {
+			if sim.checker.leaseLeft(n.i) > 0 {
+				sim.checker.fail("%s has a lease", n.name)
 			}
 		}
 	})

@@ -103,7 +103,7 @@ func (p *process) kill() {
 	}
 	p.dead = true
 	p.mu.Unlock()
-	p.node.stalls.add(p.node.world.checker.leaseLeft(p.node.i))
+	p.node.stalls.add(p.node.sim.checker.leaseLeft(p.node.i))
 	p.disk.crash()
 	close(p.gone)
 	p.cancel()
@@ -164,7 +164,7 @@ func (p *process) alive() bool {
 
 // sleep waits, and reports whether the process lives then.
 func (p *process) sleep(d time.Duration) bool {
-	p.node.world.noteDelay(d)
+	p.node.sim.noteDelay(d)
 	timer := time.NewTimer(d)
 	defer timer.Stop()
 	select {

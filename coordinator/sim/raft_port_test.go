@@ -24,7 +24,7 @@ func (n storeNetwork) Client() *http.Client { return &http.Client{Transport: api
 func (n storeNetwork) Close() error         { return nil }
 
 func (n storeNetwork) NewTransport(hclog.Logger) *transport.Transport {
-	return transport.NewTransport(newRaftPort(n.process), n.node.world.timing.Lease)
+	return transport.NewTransport(newRaftPort(n.process), n.node.sim.timing.Lease)
 }
 
 func (n storeNetwork) Run(ctx context.Context, h http.Handler) error {
@@ -107,7 +107,7 @@ func (r *raftPort) InstallSnapshot(_ raft.ServerID, to raft.ServerAddress, q *ra
 
 func callInto[Answer any](r *raftPort, to raft.ServerAddress, command any, data []byte, a *Answer) error {
 	giveUp := make(chan struct{})
-	timer := time.AfterFunc(transport.CallTimeout(r.node.world.timing.Lease), func() { close(giveUp) })
+	timer := time.AfterFunc(transport.CallTimeout(r.node.sim.timing.Lease), func() { close(giveUp) })
 	defer timer.Stop()
 	response, err := r.call(string(to), command, data, giveUp)
 	if !r.pass() {
@@ -126,14 +126,14 @@ func (r *raftPort) call(to string, command any, data []byte, giveUp <-chan struc
 		return nil, errGone
 	}
 	id, addr, _ := strings.Cut(to, "@")
-	target := r.node.world.at(addr)
+	target := r.node.sim.at(addr)
 	if target == nil {
 		return nil, errUnreachable
 	}
-	net := r.node.world.network
+	net := r.node.sim.network
 	if err := net.carry(r.node.i, target.i, giveUp); err != nil {
-		if errors.Is(err, errLate) && r.node.world.random.chance(0.3) {
-			r.node.world.deliverLater(r.node, target, func() { _, _ = deliver(target, id, command, data, nil) })
+		if errors.Is(err, errLate) && r.node.sim.random.chance(0.3) {
+			r.node.sim.deliverLater(r.node, target, func() { _, _ = deliver(target, id, command, data, nil) })
 		}
 		return nil, err
 	}

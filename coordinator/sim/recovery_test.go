@@ -11,44 +11,44 @@ import (
 // This file says what I2 demands after several faults. It follows "Bounds of I2" in docs/internals/protocol.md.
 
 // recoveryBound counts from the last repair. It is that of the slowest single fault.
-func recoveryBound(w *world) time.Duration { return handshakeBound(w) }
+func recoveryBound(sim *simCluster) time.Duration { return handshakeBound(sim) }
 
 // expectSeveral says that several faults come at once. Gaps have no bound until the last of them is repaired.
-func (j *checker) expectSeveral(faults string) {
-	j.expect(faults, 0)
-	j.mu.Lock()
-	defer j.mu.Unlock()
-	j.several, j.repaired = true, time.Time{}
+func (c *checker) expectSeveral(faults string) {
+	c.expect(faults, 0)
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.several, c.repaired = true, time.Time{}
 }
 
 // expectLastNode gives the equal peers' buckets the bound of a last node, until expectSeveral takes it away.
-func (j *checker) expectLastNode() {
-	j.mu.Lock()
-	defer j.mu.Unlock()
-	j.bound, j.waived = j.world.lastNodeBound()+j.world.timing.AskNewBuckets, roleBuckets
+func (c *checker) expectLastNode() {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.bound, c.waived = c.sim.lastNodeBound()+c.sim.timing.AskNewBuckets, roleBuckets
 }
 
 // canServe reports whether the log lets a node serve all services of equal peers.
-func (j *checker) canServe(n *node) bool {
-	j.mu.Lock()
-	defer j.mu.Unlock()
-	member, known := j.log.Nodes[n.name]
+func (c *checker) canServe(n *node) bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	member, known := c.log.Nodes[n.name]
 	return known && member.Serves("web") && member.Serves("dns")
 }
 
 // judgeRecovery starts the bound when the last of several faults is repaired. A script may have faults that the world
 // does not know of, so its gaps get no bound.
-func (w *world) judgeRecovery() {
-	if w.randomFaults && w.isRepaired() {
-		w.checker.noteLastRepair()
+func (sim *simCluster) judgeRecovery() {
+	if sim.randomFaults && sim.isRepaired() {
+		sim.checker.noteLastRepair()
 	}
 }
 
 // isRepaired reports whether nothing is left of any fault. A restart, a pause and a slow write outlast the fault that
 // has begun them.
-func (w *world) isRepaired() bool {
-	delayed := time.Now().Before(time.Unix(0, w.delayed.Load()))
-	return w.active.Load() == 0 && !delayed && !slices.ContainsFunc(w.all(), (*node).isAway)
+func (sim *simCluster) isRepaired() bool {
+	delayed := time.Now().Before(time.Unix(0, sim.delayed.Load()))
+	return sim.active.Load() == 0 && !delayed && !slices.ContainsFunc(sim.all(), (*node).isAway)
 }
 
 // isAway reports whether the agent is off, stands still, or ends.
@@ -57,46 +57,46 @@ func (n *node) isAway() bool {
 	return p == nil || p.stopped() || !n.wants(p)
 }
 
-func (j *checker) noteLastRepair() {
-	j.mu.Lock()
-	defer j.mu.Unlock()
-	if !j.several || !j.repaired.IsZero() {
+func (c *checker) noteLastRepair() {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if !c.several || !c.repaired.IsZero() {
 		return
 	}
-	w := j.world
-	j.bound, j.waived, j.repaired = recoveryBound(w), allBuckets, time.Now()
+	sim := c.sim
+	c.bound, c.waived, c.repaired = recoveryBound(sim), allBuckets, time.Now()
 	var unserved time.Duration
-	for _, n := range w.all() {
-		unserved = max(unserved, j.lostInRestart(n))
+	for _, n := range sim.all() {
+		unserved = max(unserved, c.lostInRestart(n))
 	}
-	w.excusedIf(unserved > 0, restartLost)
-	j.bound += unserved
+	sim.excusedIf(unserved > 0, restartLost)
+	c.bound += unserved
 }
 
 // lostInRestart is for how long the leader may wait for a kernel that is silent, because the node has lost its disk while
 // its agent restarted. It returns as a new server, which cannot end that restart. A new leader counts the restart lease
 // from its election (rule P6). The caller holds the lock.
-func (j *checker) lostInRestart(n *node) time.Duration {
-	if !n.wiped.Load() || !j.log.Nodes[n.name].Restarting() {
+func (c *checker) lostInRestart(n *node) time.Duration {
+	if !n.wiped.Load() || !c.log.Nodes[n.name].Restarting() {
 		return 0
 	}
-	stillServes := max(time.Until(j.openings[n.i].until), 0)
-	return j.world.timing.RestartLease - stillServes
+	stillServes := max(time.Until(c.openings[n.i].until), 0)
+	return c.sim.timing.RestartLease - stillServes
 }
 
 // No TCP passes, and the checker is not told of that fault. The gap begins amid the faults, where it has no bound.
 func TestTheBoundOfSeveralFaultsCountsFromTheLastRepair(t *testing.T) {
 	for late, want := range map[time.Duration]string{-2 * time.Second: "", time.Second: "I2"} {
-		o := bubble(t, setting{nodes: 3, lease: 300 * time.Millisecond, noClients: true}, func(w *world) {
-			w.randomFaults = true
-			w.startCluster()
-			w.checker.expectSeveral("two faults")
-			harmless, length := fault{name: "harmless", do: doubled}, 2*recoveryBound(w)
-			w.begin(harmless, w.all()[0], w.timing.Lease)
-			w.after(length+recoveryBound(w)+late, blockTCP(w, nil, 0))
+		o := bubble(t, setting{nodes: 3, lease: 300 * time.Millisecond, noClients: true}, func(sim *simCluster) {
+			sim.randomFaults = true
+			sim.startCluster()
+			sim.checker.expectSeveral("two faults")
+			harmless, length := fault{name: "harmless", do: doubled}, 2*recoveryBound(sim)
+			sim.begin(harmless, sim.all()[0], sim.timing.Lease)
+			sim.after(length+recoveryBound(sim)+late, blockTCP(sim, nil, 0))
 			time.Sleep(length * 3 / 5) // the first repair is not the last one
-			w.begin(harmless, w.all()[0], length*2/5)
-			w.recover("two faults")
+			sim.begin(harmless, sim.all()[0], length*2/5)
+			sim.recover("two faults")
 		})
 		wantViolation(t, late.String()+" late", o, want)
 	}
@@ -113,18 +113,18 @@ func TestTheCheckerDemandsTheClaimOfALastNode(t *testing.T) {
 		"it is out":       {out: true},
 	} {
 		s := setting{nodes: 3, lease: 300 * time.Millisecond, quorumLoss: cluster.QuorumLossSurvive, lastNode: true, noClients: true}
-		o := bubble(t, s, func(w *world) {
-			w.startCluster()
-			last := w.followers()[0]
-			w.setOut(last, c.out)
-			w.comeToRest()
+		o := bubble(t, s, func(sim *simCluster) {
+			sim.startCluster()
+			last := sim.followers()[0]
+			sim.setOut(last, c.out)
+			sim.comeToRest()
 			if c.stands {
-				defer stop(w, last, 0)()
+				defer stop(sim, last, 0)()
 			}
-			w.expectLossOfAllBut(last)
-			w.onEach(w.allBut(last), reboot)
-			time.Sleep(w.lastNodeBound() + 2*w.timing.Lease)
-			w.checker.findGaps()
+			sim.expectLossOfAllBut(last)
+			sim.onEach(sim.allBut(last), reboot)
+			time.Sleep(sim.lastNodeBound() + 2*sim.timing.Lease)
+			sim.checker.findGaps()
 		})
 		wantViolation(t, name, o, c.want)
 	}

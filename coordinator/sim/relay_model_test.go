@@ -10,11 +10,11 @@ import (
 	"earshot/nft/spec"
 )
 
-// fabric brings the clients' frames to the nodes in mac_mode unicast. The clients are behind a router,
+// unicastFabric brings the clients' frames to the nodes in mac_mode unicast. The clients are behind a router,
 // which has one MAC for each address, and the kernels relay as the rules of package nft do. In other runs
 // every frame reaches every node, and the fabric does nothing.
-type fabric struct {
-	world *world
+type unicastFabric struct {
+	sim *simCluster
 
 	mu       sync.Mutex
 	kernels  [mostNodes]relayKernel
@@ -46,8 +46,8 @@ var firstBucket = map[string]int{"web": 0, "dns": webBuckets}
 const neighborLasts = 30 * time.Second
 
 // change changes the fabric, and tells the checker which frames reach which node from now on.
-func (f *fabric) change(do func()) {
-	if !f.world.unicast {
+func (f *unicastFabric) change(do func()) {
+	if !f.sim.unicast {
 		return
 	}
 	f.mu.Lock()
@@ -68,16 +68,16 @@ func (f *fabric) change(do func()) {
 	for _, n := range view.nodes {
 		hidden := everything &^ heard[n.i]
 		if lost := hidden & f.kernels[n.i].answers(); f.exact && lost != 0 && view.leased[n.i] {
-			f.world.checker.fail("the frames of buckets %016x do not reach %s, which answers them", lost, n.name)
+			f.sim.checker.fail("the frames of buckets %016x do not reach %s, which answers them", lost, n.name)
 		}
 		if hidden != f.hidden[n.i] {
 			f.hidden[n.i] = hidden
-			f.world.checker.update(n.i, func(o *opening) { o.hidden = hidden })
+			f.sim.checker.update(n.i, func(o *opening) { o.hidden = hidden })
 		}
 	}
 }
 
-func (f *fabric) refresh() { f.change(func() {}) }
+func (f *unicastFabric) refresh() { f.change(func() {}) }
 
 // answers are the buckets in which the kernel answers some flows without a question.
 func (k relayKernel) answers() (mask uint64) {
@@ -98,19 +98,19 @@ type fabricView struct {
 	strict bool
 }
 
-func (f *fabric) view() *fabricView {
-	w := f.world
-	v := &fabricView{nodes: w.all()}
+func (f *unicastFabric) view() *fabricView {
+	sim := f.sim
+	v := &fabricView{nodes: sim.all()}
 	for _, n := range v.nodes {
-		v.leased[n.i] = w.checker.leaseLeft(n.i) > 0
+		v.leased[n.i] = sim.checker.leaseLeft(n.i) > 0
 	}
-	w.air.mu.Lock()
-	defer w.air.mu.Unlock()
-	v.ports, v.strict = w.air.ports, w.air.strict
+	sim.lan.mu.Lock()
+	defer sim.lan.mu.Unlock()
+	v.ports, v.strict = sim.lan.ports, sim.lan.strict
 	for _, from := range v.nodes {
 		for _, to := range v.nodes {
 			a, b := v.ports[from.i], v.ports[to.i]
-			v.passes[from.i][to.i] = !a.noCarrier && !b.noCarrier && a.reaches(b) && w.air.isolated[from.i][to.i] == 0
+			v.passes[from.i][to.i] = !a.noCarrier && !b.noCarrier && a.reaches(b) && sim.lan.isolated[from.i][to.i] == 0
 		}
 	}
 	return v
@@ -119,18 +119,18 @@ func (f *fabric) view() *fabricView {
 func (p switchPort) getsClients() bool { return !p.noCarrier && p.wrongVLAN+p.deaf == 0 }
 
 // mac is that of a node's interface. The caller holds the lock.
-func (f *fabric) mac(i int) spec.NodeMAC {
+func (f *unicastFabric) mac(i int) spec.NodeMAC {
 	return spec.NodeMAC{2, 0, 0, 0, f.kernels[i].cards, byte(i + 1)}
 }
 
-func (f *fabric) macOf(n *node) spec.NodeMAC {
+func (f *unicastFabric) macOf(n *node) spec.NodeMAC {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	return f.mac(n.i)
 }
 
 // route lists the nodes that get a client's frame. The caller holds the lock.
-func (f *fabric) route(v *fabricView, service string, b hashmode.Bucket) (nodes []int) {
+func (f *unicastFabric) route(v *fabricView, service string, b hashmode.Bucket) (nodes []int) {
 	to := f.neighbor[service]
 	for _, n := range v.nodes {
 		switch {
@@ -145,12 +145,12 @@ func (f *fabric) route(v *fabricView, service string, b hashmode.Bucket) (nodes 
 }
 
 // relay is what a kernel does with a frame to its own MAC, which has been relayed so often before.
-func (f *fabric) relay(v *fabricView, i int, service string, b hashmode.Bucket, hops int) (nodes []int) {
+func (f *unicastFabric) relay(v *fabricView, i int, service string, b hashmode.Bucket, hops int) (nodes []int) {
 	k := f.kernels[i]
 	r := k.rules[service].Relay
 	switch {
 	case hops > 1:
-		f.world.checker.fail("a frame of %s/%d was relayed twice", service, b)
+		f.sim.checker.fail("a frame of %s/%d was relayed twice", service, b)
 		return nil
 	case !r.On(), hops > 0 && f.without != "U2":
 		return []int{i}
@@ -175,7 +175,7 @@ func (f *fabric) relay(v *fabricView, i int, service string, b hashmode.Bucket, 
 }
 
 // resolve has the router ask for an address. The caller holds the lock.
-func (f *fabric) resolve(v *fabricView, service string) {
+func (f *unicastFabric) resolve(v *fabricView, service string) {
 	for _, n := range v.nodes {
 		if s, has := f.kernels[n.i].rules[service]; has && v.leased[n.i] {
 			f.tell(v.ports[n.i], n, s)
@@ -184,7 +184,7 @@ func (f *fabric) resolve(v *fabricView, service string) {
 }
 
 // tell has a node tell the router its MAC for an address, if that is its job. The caller holds the lock.
-func (f *fabric) tell(port switchPort, n *node, s spec.Service) {
+func (f *unicastFabric) tell(port switchPort, n *node, s spec.Service) {
 	to := clusterMAC
 	if s.Relay.Unicast {
 		to = s.Relay.Self
@@ -192,13 +192,13 @@ func (f *fabric) tell(port switchPort, n *node, s spec.Service) {
 	mine := !s.Relay.Unicast || s.Relay.Entry || f.without == "U7"
 	if mine && !f.frozen && !port.noCarrier && port.wrongVLAN+port.mute == 0 && f.neighbor[s.Name] != to {
 		f.neighbor[s.Name] = to
-		f.world.log.note(n, "the router has %s for %s", to, s.Name)
+		f.sim.log.note(n, "the router has %s for %s", to, s.Name)
 	}
 }
 
 // run lets the router's entries age until the run ends.
-func (f *fabric) run() {
-	for wait(neighborLasts, f.world.ended) == nil {
+func (f *unicastFabric) run() {
+	for wait(neighborLasts, f.sim.ended) == nil {
 		f.change(func() {
 			for service := range firstBucket {
 				f.resolve(f.view(), service)
@@ -208,8 +208,8 @@ func (f *fabric) run() {
 }
 
 // receivers reports which nodes get a packet.
-func (f *fabric) receivers(p packet) func(*node) bool {
-	if !f.world.unicast {
+func (f *unicastFabric) receivers(p packet) func(*node) bool {
+	if !f.sim.unicast {
 		return func(*node) bool { return true }
 	}
 	f.mu.Lock()
@@ -219,19 +219,19 @@ func (f *fabric) receivers(p packet) func(*node) bool {
 }
 
 // getsFrames reports whether any client's frame reaches a node.
-func (f *fabric) getsFrames(n *node) bool {
+func (f *unicastFabric) getsFrames(n *node) bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	return f.hidden[n.i] != everything
 }
 
 // follow gives a kernel its rules.
-func (f *fabric) follow(n *node, rs spec.Ruleset) {
+func (f *unicastFabric) follow(n *node, rs spec.Ruleset) {
 	f.change(func() {
 		rules := map[string]spec.Service{}
 		for _, s := range rs.Services {
 			if err := s.Check(); err != nil {
-				f.world.checker.fail("%s: %v", n.name, err)
+				f.sim.checker.fail("%s: %v", n.name, err)
 			}
 			s.Relay = f.distort(n, s)
 			rules[s.Name] = s
@@ -241,7 +241,7 @@ func (f *fabric) follow(n *node, rs spec.Ruleset) {
 }
 
 // distort is the relay of a kernel that lacks a rule. The caller holds the lock.
-func (f *fabric) distort(n *node, s spec.Service) spec.Relay {
+func (f *unicastFabric) distort(n *node, s spec.Service) spec.Relay {
 	r, before := s.Relay, f.kernels[n.i].rules[s.Name].Relay
 	switch f.without {
 	case "U1": // a bucket goes to its owner alone
@@ -263,13 +263,13 @@ func (f *fabric) distort(n *node, s spec.Service) spec.Relay {
 }
 
 func (k kernelPort) NodeMAC(string) (spec.NodeMAC, error) {
-	return k.node().world.fabric.macOf(k.node()), nil
+	return k.node().sim.fabric.macOf(k.node()), nil
 }
 
 func (k kernelPort) Announce(services []spec.Service) error {
 	n := k.node()
-	f := &n.world.fabric
-	if !n.world.unicast || !k.pass() || n.world.air.isApart(n.i) {
+	f := &n.sim.fabric
+	if !n.sim.unicast || !k.pass() || n.sim.lan.isApart(n.i) {
 		return nil
 	}
 	f.change(func() {
@@ -286,8 +286,8 @@ func (k kernelPort) Announce(services []spec.Service) error {
 }
 
 // addressed reports whether a beacon for an address is sent to a node, and the switch delivers it.
-func (f *fabric) addressed(a spec.Address, to *node) bool {
-	if !f.world.unicast {
+func (f *unicastFabric) addressed(a spec.Address, to *node) bool {
+	if !f.sim.unicast {
 		return true
 	}
 	f.mu.Lock()
@@ -295,12 +295,12 @@ func (f *fabric) addressed(a spec.Address, to *node) bool {
 	if r := a.Relay(); r.Unicast && f.without != "U8" {
 		return slices.Contains(r.Peers, f.mac(to.i))
 	}
-	f.world.air.mu.Lock()
-	defer f.world.air.mu.Unlock()
-	return !f.world.air.strict
+	f.sim.lan.mu.Lock()
+	defer f.sim.lan.mu.Unlock()
+	return !f.sim.lan.strict
 }
 
-func (f *fabric) lacks(rule string) bool {
+func (f *unicastFabric) lacks(rule string) bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	return f.without == rule
@@ -318,13 +318,13 @@ func (p *wirePort) sendRelayTest(a spec.Address, message []byte, full bool) erro
 	if !p.runs() {
 		return errGone
 	}
-	w := p.node.world
-	for _, to := range w.all() {
-		if full && !w.air.fits(p.node, to) {
+	sim := p.node.sim
+	for _, to := range sim.all() {
+		if full && !sim.lan.fits(p.node, to) {
 			continue
 		}
-		if slices.Contains(a.Relay().Peers, w.fabric.macOf(to)) && (w.air.carries(w, p.node.i, to.i) || w.fabric.lacks("U10")) {
-			time.AfterFunc(w.random.around(latency), func() {
+		if slices.Contains(a.Relay().Peers, sim.fabric.macOf(to)) && (sim.lan.carries(sim, p.node.i, to.i) || sim.fabric.lacks("U10")) {
+			time.AfterFunc(sim.random.around(latency), func() {
 				if q := to.running(); q != nil && q.wire != nil {
 					q.wire.mu.Lock()
 					defer q.wire.mu.Unlock()
@@ -346,7 +346,7 @@ func (p *wirePort) RelayTests() [][]byte {
 }
 
 // entry is the entry of the service web by the leader's state.
-func (w *world) entry() *node {
-	name := w.leader().running().store.State().Entries()[netip.MustParseAddr("192.0.2.20")]
-	return w.all()[slices.IndexFunc(w.all(), func(n *node) bool { return n.name == name })]
+func (sim *simCluster) entry() *node {
+	name := sim.leader().running().store.State().Entries()[netip.MustParseAddr("192.0.2.20")]
+	return sim.all()[slices.IndexFunc(sim.all(), func(n *node) bool { return n.name == name })]
 }

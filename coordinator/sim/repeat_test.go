@@ -33,9 +33,9 @@ func trace(t *testing.T, seed uint64) string {
 		s.nodes, s.quorumLoss = 2, cluster.QuorumLossSurvive
 	}
 	sum := fnv.New64a()
-	o := bubble(t, s, func(w *world) {
-		w.log.trace = sum
-		w.run(20 * time.Second)
+	o := bubble(t, s, func(sim *simCluster) {
+		sim.log.trace = sum
+		sim.run(20 * time.Second)
 	})
 	o.report(t)
 	return fmt.Sprintf("seed %d has %d faults and the trace %x\n", seed, o.faults, sum.Sum64())

@@ -9,13 +9,13 @@ import (
 
 func TestAtRestHeartbeatsRenewAllLeasesAndNothingIsWritten(t *testing.T) {
 	for _, nodes := range testenv.Repeats(4, 5, 8) {
-		surviving(t, setting{nodes: nodes, noClients: true}, func(w *world) {
+		surviving(t, setting{nodes: nodes, noClients: true}, func(sim *simCluster) {
 			time.Sleep(5 * time.Second)
-			store := w.leader().running().store
-			renewals, index := w.renewals.Load(), store.State().Index
+			store := sim.leader().running().store
+			renewals, index := sim.renewals.Load(), store.State().Index
 			time.Sleep(65 * time.Second)
-			if more := w.renewals.Load() - renewals; more > 0 || store.State().Index != index {
-				w.checker.fail("%d nodes: %d requests beside heartbeats, and %d commits", nodes, more, store.State().Index-index)
+			if more := sim.renewals.Load() - renewals; more > 0 || store.State().Index != index {
+				sim.checker.fail("%d nodes: %d requests beside heartbeats, and %d commits", nodes, more, store.State().Index-index)
 			}
 		})
 	}

@@ -8,64 +8,64 @@ import (
 // I2 holds for one active node, too. Its gaps count only while a server could take the clients.
 
 // roleDelay is what the bound of db has on top of the fault's.
-func (w *world) roleDelay() time.Duration {
+func (sim *simCluster) roleDelay() time.Duration {
 	switch {
-	case w.manager != "":
-		return w.roleGrace() + checkInterval + w.timing.Lease
-	case w.roles():
-		return w.roleGrace() + w.timing.Lease
+	case sim.manager != "":
+		return sim.roleGrace() + checkInterval + sim.timing.Lease
+	case sim.roles():
+		return sim.roleGrace() + sim.timing.Lease
 	}
 	return 0
 }
 
 // watchHooks stops the clock of I2 while a server is slow to stop, or refuses to.
-func (w *world) watchHooks() {
-	for wait(writeInterval, w.ended) == nil {
-		w.writers.mu.Lock()
-		waits := slices.ContainsFunc(w.writers.nodes[:], func(me writer) bool { return me.delays })
-		w.writers.mu.Unlock()
+func (sim *simCluster) watchHooks() {
+	for wait(writeInterval, sim.ended) == nil {
+		sim.writers.mu.Lock()
+		waits := slices.ContainsFunc(sim.writers.nodes[:], func(me writerState) bool { return me.delays })
+		sim.writers.mu.Unlock()
 		if waits {
-			w.checker.restartGap(placeOf("db"))
+			sim.checker.restartGap(placeOf("db"))
 		}
 	}
 }
 
 // runDatabase is the client, the manager and the operator of the database.
-func (w *world) runDatabase() {
+func (sim *simCluster) runDatabase() {
 	const patience = 10 * time.Second // of the operator
-	for quiet := time.Now(); wait(writeInterval, w.ended) == nil; {
-		if w.manager != scripted {
-			w.database.manage(w)
+	for quiet := time.Now(); wait(writeInterval, sim.ended) == nil; {
+		if sim.manager != scripted {
+			sim.database.manage(sim)
 		}
-		for _, n := range w.all() {
-			if w.serves(n)&dbBucket != 0 {
-				w.judgeWrite(n)
+		for _, n := range sim.all() {
+			if sim.serves(n)&dbBucket != 0 {
+				sim.judgeWrite(n)
 			}
 		}
-		primary := w.database.soleRightPrimary(w.all())
-		if primary == nil || w.isDisabled(primary) || w.needsForce(primary) {
-			w.checker.restartGap(placeOf("db"))
-		} else if w.serves(primary)&dbBucket == 0 {
-			w.checker.findGaps()
+		primary := sim.database.soleRightPrimary(sim.all())
+		if primary == nil || sim.isDisabled(primary) || sim.needsForce(primary) {
+			sim.checker.restartGap(placeOf("db"))
+		} else if sim.serves(primary)&dbBucket == 0 {
+			sim.checker.findGaps()
 		}
-		if primary == nil || w.active.Load() > 0 {
+		if primary == nil || sim.active.Load() > 0 {
 			quiet = time.Now()
 		}
 		if time.Since(quiet) > patience {
 			quiet = time.Now()
-			w.forcePrimary(primary)
+			sim.forcePrimary(primary)
 		}
 	}
 }
 
 // isDisabled reports whether the node has a fault of its own. No other node can take its place as the primary.
-func (w *world) isDisabled(n *node) bool {
+func (sim *simCluster) isDisabled(n *node) bool {
 	p := n.running()
 	if p == nil || p.stopped() || n.isEnding() {
 		return true
 	}
-	hit := w.hit.Load()&(1<<n.i) != 0
-	return hit && w.active.Load() > 0
+	hit := sim.hit.Load()&(1<<n.i) != 0
+	return hit && sim.active.Load() > 0
 }
 
 func (n *node) isEnding() bool {
@@ -81,17 +81,17 @@ func (f fault) hits(victim *node) uint64 {
 		return 0
 	case f.isOneOf("halves", "one pair cut"): // these choose further nodes
 		return allBuckets
-	case f.isOneOf("cut off", "sends nothing", "receives nothing", noTCP) && len(victim.world.all()) == 2: // they share one link
+	case f.isOneOf("cut off", "sends nothing", "receives nothing", noTCP) && len(victim.sim.all()) == 2: // they share one link
 		return allBuckets
-	case f.isOneOf("cable cut") && !victim.world.claimable(dbBucket): // and only the voter keeps a quorum
+	case f.isOneOf("cable cut") && !victim.sim.claimable(dbBucket): // and only the voter keeps a quorum
 		return allBuckets
 	}
 	return 1 << victim.i
 }
 
 // restartGap has the gap of a bucket count from now.
-func (j *checker) restartGap(bucket int) {
-	j.mu.Lock()
-	defer j.mu.Unlock()
-	j.covered[bucket] = time.Now()
+func (c *checker) restartGap(bucket int) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.covered[bucket] = time.Now()
 }

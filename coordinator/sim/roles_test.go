@@ -18,23 +18,23 @@ func (s setting) roles() bool {
 
 func (s setting) roleGrace() time.Duration { return cmp.Or(s.dbGrace, time.Duration(s.seed%3)*s.lease) }
 
-func withRole(w *world, db cluster.Definition) []cluster.Definition {
-	db.RoleBy, db.Grace = cluster.RoleByHook, w.roleGrace()
+func withRole(sim *simCluster, db cluster.Definition) []cluster.Definition {
+	db.RoleBy, db.Grace = cluster.RoleByHook, sim.roleGrace()
 	db6 := db
 	db6.Name, db6.Address, db6.Follows = "db6", netip.MustParsePrefix("192.0.2.23/24"), "db"
 	return []cluster.Definition{db, db6}
 }
 
 // byRole has both addresses of a role stand for each other, so that I1 holds across them (rule O10).
-func byRole(w *world, mask uint64) uint64 {
-	if both := uint64(roleBuckets); w.roles() && mask&both != 0 {
+func byRole(sim *simCluster, mask uint64) uint64 {
+	if both := uint64(roleBuckets); sim.roles() && mask&both != 0 {
 		return mask | both
 	}
 	return mask
 }
 
-// temper is how the server that on_role starts misbehaves.
-type temper struct {
+// serverBehavior is how the server that on_role starts misbehaves.
+type serverBehavior struct {
 	slow     time.Duration // to start and to stop
 	stubborn bool          // it refuses to stop
 	crashed  bool          // until the hook's next run
@@ -42,11 +42,11 @@ type temper struct {
 }
 
 // verdict is that of db's check, given that of the node's other servers.
-func (ws *writers) verdict(n *node, v health.Verdict) health.Verdict {
-	if !n.world.roles() {
+func (ws *writerChecker) verdict(n *node, v health.Verdict) health.Verdict {
+	if !n.sim.roles() {
 		return v
 	}
-	ws.change(n, func(me *writer) {
+	ws.change(n, func(me *writerState) {
 		if me.crashed {
 			v = health.Verdict{State: health.Failing, Reason: "it has crashed"}
 		}
@@ -57,23 +57,23 @@ func (ws *writers) verdict(n *node, v health.Verdict) health.Verdict {
 
 // serverFaults meet the active node, while the role is moved to another one.
 func serverFaults() []fault {
-	with := func(name string, change func(w *writer, on bool)) fault {
-		return fault{name, bounded(1), func(w *world, to *node, _ time.Duration) func() {
+	with := func(name string, change func(w *writerState, on bool)) fault {
+		return fault{name, bounded(1), func(sim *simCluster, to *node, _ time.Duration) func() {
 			set := func(on bool) {
-				for _, n := range w.all() {
-					w.writers.change(n, func(me *writer) { change(me, on) })
+				for _, n := range sim.all() {
+					sim.writers.change(n, func(me *writerState) { change(me, on) })
 				}
 			}
 			set(true)
-			if leader := w.leader(); leader != nil {
-				w.operator.propose(leader, cluster.Command{Pin: &cluster.Pin{Service: "db", Buckets: "0", Node: to.name}}, nil)
+			if leader := sim.leader(); leader != nil {
+				sim.operator.propose(leader, cluster.Command{Pin: &cluster.Pin{Service: "db", Buckets: "0", Node: to.name}}, nil)
 			}
 			return func() { set(false) }
 		}}
 	}
 	return slices.Repeat([]fault{
-		with("servers are slow", func(w *writer, on bool) { w.slow = map[bool]time.Duration{true: time.Second}[on] }),
-		with("servers refuse to stop", func(w *writer, on bool) { w.stubborn = on }),
-		with("a server crashes", func(w *writer, on bool) { w.crashed = w.crashed || on && w.started }),
+		with("servers are slow", func(w *writerState, on bool) { w.slow = map[bool]time.Duration{true: time.Second}[on] }),
+		with("servers refuse to stop", func(w *writerState, on bool) { w.stubborn = on }),
+		with("a server crashes", func(w *writerState, on bool) { w.crashed = w.crashed || on && w.started }),
 	}, 2)
 }

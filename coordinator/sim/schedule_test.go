@@ -17,36 +17,36 @@ func timeout(d time.Duration) (context.Context, context.CancelFunc) {
 }
 
 // longestShort is the limit of length.
-func (w *world) longestShort() time.Duration { return 8 * w.timing.Lease }
+func (sim *simCluster) longestShort() time.Duration { return 8 * sim.timing.Lease }
 
 // length is a random length of a short fault: from a twentieth of a lease to eight.
-func (w *world) length() time.Duration {
-	leases := math.Exp(math.Log(0.05) + w.faultRandom.float()*math.Log(8/0.05))
-	return time.Duration(leases * float64(w.timing.Lease))
+func (sim *simCluster) length() time.Duration {
+	leases := math.Exp(math.Log(0.05) + sim.faultRandom.float()*math.Log(8/0.05))
+	return time.Duration(leases * float64(sim.timing.Lease))
 }
 
 // pickNode is the leader every second time, and a random node otherwise.
-func (w *world) pickNode() *node {
-	if leader := w.leader(); leader != nil && w.faultRandom.chance(0.5) {
+func (sim *simCluster) pickNode() *node {
+	if leader := sim.leader(); leader != nil && sim.faultRandom.chance(0.5) {
 		return leader
 	}
-	return w.all()[w.faultRandom.below(len(w.all()))]
+	return sim.all()[sim.faultRandom.below(len(sim.all()))]
 }
 
 // chosenFaults are the faults of the run, as far as -sim.only allows them.
-func (w *world) chosenFaults() []fault {
-	all := append(w.faultKinds(), w.factFaults()...)
-	if w.unicast {
+func (sim *simCluster) chosenFaults() []fault {
+	all := append(sim.faultKinds(), sim.factFaults()...)
+	if sim.unicast {
 		all = unicastFaults(all)
 	}
-	if w.checks {
+	if sim.checks {
 		all = append(all, slices.Repeat([]fault{{"server fails", bounded(1), lasting(serverFails)}}, 3)...)
 	}
-	if w.roles() {
+	if sim.roles() {
 		all = append(all, serverFaults()...)
 	}
-	if w.one {
-		all = w.activeFaults(all)
+	if sim.one {
+		all = sim.activeFaults(all)
 	}
 	if onlyPast() {
 		return all
@@ -56,242 +56,242 @@ func (w *world) chosenFaults() []fault {
 
 // oneFault makes one fault, besides the operator's commands, and waits until the cluster is at rest
 // again. No bucket may be without an opener for longer than the fault's bound (I2).
-func (w *world) oneFault(long bool) bool {
-	all := w.chosenFaults()
-	f := all[w.faultRandom.below(len(all))]
-	w.checker.expect("rest", 0)
-	for _, n := range w.all() {
-		if w.in() < min(3, w.answering()) {
-			w.operator.restore(n)
+func (sim *simCluster) oneFault(long bool) bool {
+	all := sim.chosenFaults()
+	f := all[sim.faultRandom.below(len(all))]
+	sim.checker.expect("rest", 0)
+	for _, n := range sim.all() {
+		if sim.in() < min(3, sim.answering()) {
+			sim.operator.restore(n)
 		}
 	}
-	if !w.comeToRest() {
+	if !sim.comeToRest() {
 		return false
 	}
-	victim, length := w.pickNode(), w.length()
+	victim, length := sim.pickNode(), sim.length()
 	if long && !f.isEvent() {
-		length = w.longLength(f)
-		w.connectFor(length + 2*time.Second)
+		length = sim.longLength(f)
+		sim.connectFor(length + 2*time.Second)
 	}
-	return w.judgeFault(f, victim, length)
+	return sim.judgeFault(f, victim, length)
 }
 
 // comeToRest waits until nothing is left of earlier faults.
-func (w *world) comeToRest() bool {
+func (sim *simCluster) comeToRest() bool {
 	// Messages that are still under way belong to the last fault, and have to arrive. A leader that
 	// has just started does not declare nodes dead yet.
-	time.Sleep(w.timing.Lease + 2*resend)
-	if leader := w.leader(); leader != nil {
+	time.Sleep(sim.timing.Lease + 2*resend)
+	if leader := sim.leader(); leader != nil {
 		if p := leader.running(); p != nil {
-			time.Sleep(12*w.timing.Lease - time.Since(p.started))
+			time.Sleep(12*sim.timing.Lease - time.Since(p.started))
 		}
 	}
-	w.calmDown()
-	if !w.settle("rest", 60*time.Second+60*w.timing.Lease) {
+	sim.calmDown()
+	if !sim.settle("rest", 60*time.Second+60*sim.timing.Lease) {
 		return false
 	}
-	time.Sleep(time.Until(time.Unix(0, w.delayed.Load()))) // a slow write belongs to the last fault
+	time.Sleep(time.Until(time.Unix(0, sim.delayed.Load()))) // a slow write belongs to the last fault
 	return true
 }
 
 // connectFor opens some connections that last so long. The usual ones end before any grace does.
-func (w *world) connectFor(life time.Duration) {
-	if !w.sendsPackets {
+func (sim *simCluster) connectFor(life time.Duration) {
+	if !sim.sendsPackets {
 		return
 	}
 	var buckets hashmode.Set
-	for range 2 * len(w.all()) {
-		buckets.Add(hashmode.Bucket(w.faultRandom.below(webBuckets)))
+	for range 2 * len(sim.all()) {
+		buckets.Add(hashmode.Bucket(sim.faultRandom.below(webBuckets)))
 	}
-	w.connect(buckets, life)
+	sim.connect(buckets, life)
 }
 
 // judgeFault makes a fault in a cluster at rest, and judges it against its bound.
-func (w *world) judgeFault(f fault, victim *node, length time.Duration) bool {
-	bound, waiting := f.bound(w), w.awaitRepair(f, victim)
-	w.checker.expect(f.name, bound)
-	w.checker.expectSurvivor(w.survivorTakes(f))
-	w.air.change(func(a *air) { a.agentsTalk = true })
-	defer w.air.change(func(a *air) { a.agentsTalk = false })
-	if w.checker.requires(waiting) {
-		w.excuse(boundFromRepair)
-		w.checker.waive(waiting)
+func (sim *simCluster) judgeFault(f fault, victim *node, length time.Duration) bool {
+	bound, waiting := f.bound(sim), sim.awaitRepair(f, victim)
+	sim.checker.expect(f.name, bound)
+	sim.checker.expectSurvivor(sim.survivorTakes(f))
+	sim.lan.change(func(lan *clientLAN) { lan.agentsTalk = true })
+	defer sim.lan.change(func(lan *clientLAN) { lan.agentsTalk = false })
+	if sim.checker.requires(waiting) {
+		sim.excuse(boundFromRepair)
+		sim.checker.waive(waiting)
 	}
-	w.hit.Store(f.hits(victim))
-	w.site.rest()
-	w.begin(f, victim, length)
-	for range w.faultRandom.below(mostCommands + 1) {
-		time.Sleep(w.faultRandom.upTo(w.timing.Lease))
-		w.checker.noteCommand()
-		bound += w.timing.AskNewBuckets
-		w.operator.command(true)
+	sim.hit.Store(f.hits(victim))
+	sim.site.rest()
+	sim.begin(f, victim, length)
+	for range sim.faultRandom.below(mostCommands + 1) {
+		time.Sleep(sim.faultRandom.upTo(sim.timing.Lease))
+		sim.checker.noteCommand()
+		bound += sim.timing.AskNewBuckets
+		sim.operator.command(true)
 	}
 	if waiting != allBuckets && !f.isEvent() {
-		w.countOutlasting(length, bound)
+		sim.countOutlasting(length, bound)
 	}
-	time.Sleep(w.faultRandom.upTo(w.timing.Lease / 4))
-	return w.recover(f.name)
+	time.Sleep(sim.faultRandom.upTo(sim.timing.Lease / 4))
+	return sim.recover(f.name)
 }
 
 // severalFaults makes a burst of faults, and waits until the cluster is at rest again.
-func (w *world) severalFaults() bool {
-	w.checker.expectSeveral("several faults")
-	w.burst.Store(true)
-	w.count(func(c *coverage) { c.Bursts++ })
-	all := w.chosenFaults()
-	for range 3 + w.faultRandom.below(12) {
-		w.begin(all[w.faultRandom.below(len(all))], w.pickNode(), w.length())
-		w.excuse(severalAtOnce)
-		if w.faultRandom.chance(0.3) {
-			w.operator.command(false)
+func (sim *simCluster) severalFaults() bool {
+	sim.checker.expectSeveral("several faults")
+	sim.burst.Store(true)
+	sim.count(func(c *coverage) { c.Bursts++ })
+	all := sim.chosenFaults()
+	for range 3 + sim.faultRandom.below(12) {
+		sim.begin(all[sim.faultRandom.below(len(all))], sim.pickNode(), sim.length())
+		sim.excuse(severalAtOnce)
+		if sim.faultRandom.chance(0.3) {
+			sim.operator.command(false)
 		}
 		// Close to each other, or some leases apart.
-		time.Sleep(w.faultRandom.upTo(time.Duration(w.faultRandom.float() * 3 * float64(w.timing.Lease))))
-		if !w.checker.ok() {
+		time.Sleep(sim.faultRandom.upTo(time.Duration(sim.faultRandom.float() * 3 * float64(sim.timing.Lease))))
+		if !sim.checker.ok() {
 			return false
 		}
 	}
-	return w.recover("several faults")
+	return sim.recover("several faults")
 }
 
 // burstInLongFault begins a burst at any moment of a fault that outlasts its bound. So the burst meets that fault's
 // failover, the end of its grace, or its repair.
-func (w *world) burstInLongFault() bool {
-	w.checker.expectSeveral("a long fault")
-	w.burst.Store(true)
-	lasting := slices.DeleteFunc(w.chosenFaults(), fault.isEvent)
+func (sim *simCluster) burstInLongFault() bool {
+	sim.checker.expectSeveral("a long fault")
+	sim.burst.Store(true)
+	lasting := slices.DeleteFunc(sim.chosenFaults(), fault.isEvent)
 	if len(lasting) > 0 { // -sim.only may leave none
-		f := lasting[w.faultRandom.below(len(lasting))]
-		length := w.longLength(f)
-		w.connectFor(length + 2*time.Second)
-		w.begin(f, w.pickNode(), length)
-		w.excuse(severalAtOnce)
-		time.Sleep(w.faultRandom.upTo(length))
+		f := lasting[sim.faultRandom.below(len(lasting))]
+		length := sim.longLength(f)
+		sim.connectFor(length + 2*time.Second)
+		sim.begin(f, sim.pickNode(), length)
+		sim.excuse(severalAtOnce)
+		time.Sleep(sim.faultRandom.upTo(length))
 	}
-	return w.severalFaults()
+	return sim.severalFaults()
 }
 
 // faultsOfTheSwitch has a healthy site meet a switch that reboots for longer than any grace, and perhaps further faults
 // of ports and uplink.
-func (w *world) faultsOfTheSwitch() bool {
-	kinds := slices.DeleteFunc(w.chosenFaults(), func(f fault) bool { return !f.leavesSiteHealthy() })
+func (sim *simCluster) faultsOfTheSwitch() bool {
+	kinds := slices.DeleteFunc(sim.chosenFaults(), func(f fault) bool { return !f.leavesSiteHealthy() })
 	reboots := slices.IndexFunc(kinds, func(f fault) bool { return f.name == switchReboots })
 	if reboots < 0 { // -sim.only has left it out
-		return w.severalFaults()
+		return sim.severalFaults()
 	}
-	w.checker.expect("rest", 0)
-	if !w.comeToRest() {
+	sim.checker.expect("rest", 0)
+	if !sim.comeToRest() {
 		return false
 	}
-	length := w.longLength(kinds[reboots])
-	w.connectFor(length + 6*time.Second)
-	w.site.rest()
-	w.checker.expectSeveral("faults of the switch")
-	w.burst.Store(true)
-	w.begin(kinds[reboots], w.pickNode(), length)
-	for range w.faultRandom.below(3) {
-		time.Sleep(w.faultRandom.upTo(length / 2))
-		w.begin(kinds[w.faultRandom.below(len(kinds))], w.pickNode(), w.length())
+	length := sim.longLength(kinds[reboots])
+	sim.connectFor(length + 6*time.Second)
+	sim.site.rest()
+	sim.checker.expectSeveral("faults of the switch")
+	sim.burst.Store(true)
+	sim.begin(kinds[reboots], sim.pickNode(), length)
+	for range sim.faultRandom.below(3) {
+		time.Sleep(sim.faultRandom.upTo(length / 2))
+		sim.begin(kinds[sim.faultRandom.below(len(kinds))], sim.pickNode(), sim.length())
 	}
-	return w.recover("faults of the switch")
+	return sim.recover("faults of the switch")
 }
 
 // killAll kills all nodes at once.
-func (w *world) killAll() bool {
-	w.checker.expectSeveral("all killed")
-	w.log.fault("kill everything")
-	w.countFault()
-	w.excuse(severalAtOnce)
-	for _, n := range w.all() {
+func (sim *simCluster) killAll() bool {
+	sim.checker.expectSeveral("all killed")
+	sim.log.fault("kill everything")
+	sim.countFault()
+	sim.excuse(severalAtOnce)
+	for _, n := range sim.all() {
 		n.kill()
-		if w.faultRandom.chance(0.5) {
+		if sim.faultRandom.chance(0.5) {
 			n.kernel.reboot()
 		}
 	}
-	for _, n := range w.all() {
-		w.after(w.faultRandom.upTo(4*w.timing.Lease), n.start)
+	for _, n := range sim.all() {
+		sim.after(sim.faultRandom.upTo(4*sim.timing.Lease), n.start)
 	}
-	time.Sleep(4 * w.timing.Lease)
-	return w.recover("all killed")
+	time.Sleep(4 * sim.timing.Lease)
+	return sim.recover("all killed")
 }
 
 // calmDown says that earlier faults excuse nothing from here on.
-func (w *world) calmDown() { w.calm.Store(true) }
+func (sim *simCluster) calmDown() { sim.calm.Store(true) }
 
 // noteDelay notes that a process waits for so long. A slow write outlasts the repair of its disk.
-func (w *world) noteDelay(d time.Duration) {
-	if d > w.timing.Lease/4 {
-		w.delayed.Store(max(w.delayed.Load(), time.Now().Add(d).UnixNano()))
+func (sim *simCluster) noteDelay(d time.Duration) {
+	if d > sim.timing.Lease/4 {
+		sim.delayed.Store(max(sim.delayed.Load(), time.Now().Add(d).UnixNano()))
 	}
 }
 
 // isCalm reports whether no fault can be the cause of a death. A node that was refused for a delay dies a lease later.
-func (w *world) isCalm() bool {
-	return w.calm.Load() && time.Since(time.Unix(0, w.delayed.Load())) > 2*w.timing.Lease
+func (sim *simCluster) isCalm() bool {
+	return sim.calm.Load() && time.Since(time.Unix(0, sim.delayed.Load())) > 2*sim.timing.Lease
 }
 
 // countFault tells the checkers that a fault is about to come.
-func (w *world) countFault() {
-	w.site.disturb()
-	w.countSwitchFault()
+func (sim *simCluster) countFault() {
+	sim.site.disturb()
+	sim.countSwitchFault()
 }
 
 // countSwitchFault is countFault for one that leaves the site healthy.
-func (w *world) countSwitchFault() {
-	w.faults++
-	w.calm.Store(false)
+func (sim *simCluster) countSwitchFault() {
+	sim.faults++
+	sim.calm.Store(false)
 }
 
 // begin makes a fault, and ends it when its time is over.
-func (w *world) begin(f fault, victim *node, length time.Duration) {
+func (sim *simCluster) begin(f fault, victim *node, length time.Duration) {
 	synctest.Wait()
 	if f.leavesSiteHealthy() {
-		w.countSwitchFault()
+		sim.countSwitchFault()
 	} else {
-		w.countFault()
+		sim.countFault()
 	}
 	role := "a follower"
-	if victim == w.leader() {
+	if victim == sim.leader() {
 		role = "the leader"
 	}
-	w.log.fault("%s: %s, %s, for %v", f.name, victim.name, role, length)
-	repair := f.do(w, victim, length)
-	w.active.Add(1)
-	w.after(length, func() {
-		w.log.note(victim, "ended: %s", f.name)
+	sim.log.fault("%s: %s, %s, for %v", f.name, victim.name, role, length)
+	repair := f.do(sim, victim, length)
+	sim.active.Add(1)
+	sim.after(length, func() {
+		sim.log.note(victim, "ended: %s", f.name)
 		repair()
-		w.endFault()
+		sim.endFault()
 	})
 }
 
 // endFault notes the repair of a fault, or of a part of it.
-func (w *world) endFault() {
-	if w.active.Add(-1) == 0 {
-		w.checker.noteRepair()
+func (sim *simCluster) endFault() {
+	if sim.active.Add(-1) == 0 {
+		sim.checker.noteRepair()
 	}
 }
 
 // recover waits until the cluster is at rest again. The operator brings back the nodes that it took
 // out, now or later.
-func (w *world) recover(after string) bool {
-	limit := 60*time.Second + 60*w.timing.Lease
-	if w.faultRandom.chance(0.3) {
-		for _, n := range w.all() {
-			w.operator.restore(n)
+func (sim *simCluster) recover(after string) bool {
+	limit := 60*time.Second + 60*sim.timing.Lease
+	if sim.faultRandom.chance(0.3) {
+		for _, n := range sim.all() {
+			sim.operator.restore(n)
 		}
 	}
-	settled := w.settle(after, limit)
-	w.wiped = false
+	settled := sim.settle(after, limit)
+	sim.wiped = false
 	return settled
 }
 
 // join adds a node to the cluster.
-func (w *world) join() bool {
-	n := w.add(w.faultRandom.chance(0.25))
-	w.checker.expect("join", bounded(4)(w))
-	w.log.fault("join of %s", n.name)
+func (sim *simCluster) join() bool {
+	n := sim.add(sim.faultRandom.chance(0.25))
+	sim.checker.expect("join", bounded(4)(sim))
+	sim.log.fault("join of %s", n.name)
 	n.start()
-	return w.settle("join", 60*time.Second+60*w.timing.Lease)
+	return sim.settle("join", 60*time.Second+60*sim.timing.Lease)
 }
 
 // A schedule says how a run spends its time. All have the rare steps, such as a machine from the past.
@@ -307,42 +307,42 @@ const (
 )
 
 // run makes faults for so much simulated time, and until it has the long faults that its schedule demands.
-func (w *world) run(until time.Duration) {
-	w.randomFaults = true
-	if !w.startCluster() {
+func (sim *simCluster) run(until time.Duration) {
+	sim.randomFaults = true
+	if !sim.startCluster() {
 		return
 	}
-	for (time.Since(w.log.began) < until || w.lacksLongFaults()) && w.checker.ok() {
-		w.backups = append(w.backups, w.backUp())
-		w.step()
+	for (time.Since(sim.log.began) < until || sim.lacksLongFaults()) && sim.checker.ok() {
+		sim.backups = append(sim.backups, sim.backUp())
+		sim.step()
 	}
 }
 
 // step makes one fault or several, and ends with a cluster at rest.
-func (w *world) step() {
-	x := w.faultRandom.float()
+func (sim *simCluster) step() {
+	x := sim.faultRandom.float()
 	switch {
-	case w.faultRandom.chance(pastShare()):
-		w.randomPastFault()
-	case w.lacksLongFaults():
-		w.oneFault(true)
-	case x < 0.01 && !w.twoSurvive() && len(w.all()) < min(mostNodes, w.first+2):
-		w.join()
+	case sim.faultRandom.chance(pastShare()):
+		sim.randomPastFault()
+	case sim.lacksLongFaults():
+		sim.oneFault(true)
+	case x < 0.01 && !sim.twoSurvive() && len(sim.all()) < min(mostNodes, sim.first+2):
+		sim.join()
 	case x < 0.03:
-		w.killAll()
-	case x < 0.07 && w.quorumLoss == cluster.QuorumLossSurvive && len(w.all()) == 3 && w.manager == "":
-		w.faultsOfTheLastTwo()
-	case x > 0.95 && (w.twoSurvive() || w.mayBeLast()) && w.manager == "":
-		w.faultsAfterAnIn()
-	case x < 0.25 && w.mayBeLast():
-		w.faultsOfTheLastNode(w.schedule != mostlySingle || w.faultRandom.chance(0.5))
+		sim.killAll()
+	case x < 0.07 && sim.quorumLoss == cluster.QuorumLossSurvive && len(sim.all()) == 3 && sim.manager == "":
+		sim.faultsOfTheLastTwo()
+	case x > 0.95 && (sim.twoSurvive() || sim.mayBeLast()) && sim.manager == "":
+		sim.faultsAfterAnIn()
+	case x < 0.25 && sim.mayBeLast():
+		sim.faultsOfTheLastNode(sim.schedule != mostlySingle || sim.faultRandom.chance(0.5))
 	case x > 0.9:
-		w.faultsOfTheSwitch()
-	case w.schedule == longBursts:
-		w.burstInLongFault()
-	case w.schedule == bursts, x < 0.4:
-		w.severalFaults()
+		sim.faultsOfTheSwitch()
+	case sim.schedule == longBursts:
+		sim.burstInLongFault()
+	case sim.schedule == bursts, x < 0.4:
+		sim.severalFaults()
 	default:
-		w.oneFault(x > 0.8)
+		sim.oneFault(x > 0.8)
 	}
 }

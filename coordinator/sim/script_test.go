@@ -10,15 +10,15 @@ import (
 )
 
 // script runs a schedule that random faults seldom make.
-func script(t *testing.T, nodes int, play func(w *world)) {
+func script(t *testing.T, nodes int, play func(sim *simCluster)) {
 	t.Helper()
 	for _, seed := range testenv.Repeats[uint64](0, 1, 2, 3, 4) {
 		s := setting{seed: seed, nodes: nodes, lease: 300 * time.Millisecond, joined: seed%2 == 1}
-		o := bubble(t, s, func(w *world) {
-			if w.startCluster() {
-				time.Sleep(12 * w.timing.Lease) // the first leader declares nodes dead from now on
-				play(w)
-				w.settle("script", time.Minute)
+		o := bubble(t, s, func(sim *simCluster) {
+			if sim.startCluster() {
+				time.Sleep(12 * sim.timing.Lease) // the first leader declares nodes dead from now on
+				play(sim)
+				sim.settle("script", time.Minute)
 			}
 		})
 		if o.violation != "" {
@@ -36,19 +36,19 @@ func moments(from, before, step time.Duration) (all []time.Duration) {
 }
 
 // followers are the nodes that do not lead.
-func (w *world) followers() []*node {
-	leader := w.leader()
-	return slices.DeleteFunc(slices.Clone(w.all()), func(n *node) bool { return n == leader })
+func (sim *simCluster) followers() []*node {
+	leader := sim.leader()
+	return slices.DeleteFunc(slices.Clone(sim.all()), func(n *node) bool { return n == leader })
 }
 
 // TestLeaderWithAHungDiskIsCutOffP2: a leader's Raft waits for its disk and learns of no election. So
 // the leader still believes to lead when its links work again, but the voters know the new term.
 func TestLeaderWithAHungDiskIsCutOffP2(t *testing.T) {
 	testenv.Smoke(t)
-	script(t, 3, func(w *world) {
-		_, repair, release := w.unaware()
+	script(t, 3, func(sim *simCluster) {
+		_, repair, release := sim.unaware()
 		repair()
-		time.Sleep(2 * w.timing.Lease)
+		time.Sleep(2 * sim.timing.Lease)
 		release()
 	})
 }
@@ -57,17 +57,17 @@ func TestLeaderWithAHungDiskIsCutOffP2(t *testing.T) {
 // leader. The voter has not read its term yet, and the new leader does not reach it.
 func TestAVoterThatStartsP2(t *testing.T) {
 	testenv.Smoke(t)
-	script(t, 3, func(w *world) {
-		old, repair, release := w.unaware()
-		leader := w.leader()
-		voter := w.all()[slices.IndexFunc(w.all(), func(n *node) bool { return n != old && n != leader })]
+	script(t, 3, func(sim *simCluster) {
+		old, repair, release := sim.unaware()
+		leader := sim.leader()
+		voter := sim.all()[slices.IndexFunc(sim.all(), func(n *node) bool { return n != old && n != leader })]
 		voter.kill()
-		voter.disk.set(func(d *disk) { d.latency = w.timing.Lease / 2 })
-		w.cut(leader, voter, 1)
+		voter.disk.set(func(d *disk) { d.latency = sim.timing.Lease / 2 })
+		sim.cut(leader, voter, 1)
 		repair()
 		voter.start()
-		time.Sleep(4 * w.timing.Lease)
-		w.cut(leader, voter, -1)
+		time.Sleep(4 * sim.timing.Lease)
+		sim.cut(leader, voter, -1)
 		voter.disk.set(func(d *disk) { d.latency = time.Millisecond })
 		release()
 	})
@@ -75,20 +75,20 @@ func TestAVoterThatStartsP2(t *testing.T) {
 
 // unaware makes a leader that cannot learn that another one was elected and has declared it dead: its
 // disk hangs, and it is cut off.
-func (w *world) unaware() (old *node, repair, release func()) {
-	old = w.leader()
+func (sim *simCluster) unaware() (old *node, repair, release func()) {
+	old = sim.leader()
 	release = old.disk.stall()
-	w.timers.Go(func() { w.operator.pinAll(old) }) // something to write
+	sim.timers.Go(func() { sim.operator.pinAll(old) }) // something to write
 	time.Sleep(10 * time.Millisecond)
-	repair = cutOff(w, old, 0)
+	repair = cutOff(sim, old, 0)
 	p := old.running()
-	for end := time.Now().Add(4 * w.timing.Lease); p.leads() && time.Now().Before(end); time.Sleep(time.Millisecond) {
-		if next := w.leader(); next != nil && next != old && next.running().store.State().Nodes[old.name].Failed {
+	for end := time.Now().Add(4 * sim.timing.Lease); p.leads() && time.Now().Before(end); time.Sleep(time.Millisecond) {
+		if next := sim.leader(); next != nil && next != old && next.running().store.State().Nodes[old.name].Failed {
 			break
 		}
 	}
 	if !p.leads() {
-		w.checker.fail("the script did not work: %s does not lead any more", old.name)
+		sim.checker.fail("the script did not work: %s does not lead any more", old.name)
 	}
 	return old, repair, release
 }
@@ -98,8 +98,8 @@ func (w *world) unaware() (old *node, repair, release func()) {
 // yet.
 func TestHeardWhileItsDeathWaitsForTheDiskP4(t *testing.T) {
 	testenv.Smoke(t)
-	script(t, 3, func(w *world) {
-		leader, stopped := w.leader(), w.followers()[0]
+	script(t, 3, func(sim *simCluster) {
+		leader, stopped := sim.leader(), sim.followers()[0]
 		thaw := stopped.running().freeze()
 		time.Sleep(280 * time.Millisecond)
 		release := leader.disk.stall()
@@ -115,13 +115,13 @@ func TestHeardWhileItsDeathWaitsForTheDiskP4(t *testing.T) {
 // the buckets that it gets, so their former owners go on.
 func TestFollowerWhoseDiskHangsP5(t *testing.T) {
 	testenv.Smoke(t)
-	script(t, 3, func(w *world) {
-		stuck := w.followers()[0]
+	script(t, 3, func(sim *simCluster) {
+		stuck := sim.followers()[0]
 		release := stuck.disk.stall()
-		w.checker.expect("a disk that hangs", w.timing.Lease/5+w.timing.AskNewBuckets)
-		w.operator.pinAll(stuck)
-		time.Sleep(20 * w.timing.Lease)
-		w.checker.findGaps()
+		sim.checker.expect("a disk that hangs", sim.timing.Lease/5+sim.timing.AskNewBuckets)
+		sim.operator.pinAll(stuck)
+		time.Sleep(20 * sim.timing.Lease)
+		sim.checker.findGaps()
 		release()
 	})
 }
@@ -130,16 +130,16 @@ func TestFollowerWhoseDiskHangsP5(t *testing.T) {
 // after the node has given up.
 func TestAnswersThatComeTooLateP5(t *testing.T) {
 	testenv.Smoke(t)
-	script(t, 3, func(w *world) {
-		far := w.followers()[0]
-		slow := w.timing.Lease / 4
-		repair := w.onLinks(far, func(o *node, sign int) {
-			w.network.change(far.i, o.i, func(l *link) { l.slow += time.Duration(sign) * slow })
-			w.network.change(o.i, far.i, func(l *link) { l.slow += time.Duration(sign) * slow })
+	script(t, 3, func(sim *simCluster) {
+		far := sim.followers()[0]
+		slow := sim.timing.Lease / 4
+		repair := sim.onLinks(far, func(o *node, sign int) {
+			sim.network.change(far.i, o.i, func(l *link) { l.slow += time.Duration(sign) * slow })
+			sim.network.change(o.i, far.i, func(l *link) { l.slow += time.Duration(sign) * slow })
 		})
-		w.checker.expect("a node that is far away", bounded(4)(w))
-		time.Sleep(20 * w.timing.Lease)
-		w.checker.findGaps()
+		sim.checker.expect("a node that is far away", bounded(4)(sim))
+		time.Sleep(20 * sim.timing.Lease)
+		sim.checker.findGaps()
 		repair()
 	})
 }
@@ -148,15 +148,15 @@ func TestAnswersThatComeTooLateP5(t *testing.T) {
 // death of a node that dies meanwhile.
 func TestLeaderWhoseDiskHangsP10(t *testing.T) {
 	testenv.Smoke(t)
-	script(t, 5, func(w *world) {
-		release := w.leader().disk.stall()
-		dead := w.followers()[0]
+	script(t, 5, func(sim *simCluster) {
+		release := sim.leader().disk.stall()
+		dead := sim.followers()[0]
 		dead.kill()
 		// One lease until the node is missed, two for the proof that nothing can be committed; then an
 		// election, and the next leader's wait.
-		w.checker.expect("a leader that cannot commit a death", bounded(7)(w))
-		time.Sleep(20 * w.timing.Lease)
-		w.checker.findGaps()
+		sim.checker.expect("a leader that cannot commit a death", bounded(7)(sim))
+		time.Sleep(20 * sim.timing.Lease)
+		sim.checker.findGaps()
 		release()
 		dead.start()
 	})
@@ -166,24 +166,24 @@ func TestLeaderWhoseDiskHangsP10(t *testing.T) {
 // at the same time.
 func TestTwoCandidatesOfOneTermP9(t *testing.T) {
 	testenv.Smoke(t)
-	script(t, 3, func(w *world) {
+	script(t, 3, func(sim *simCluster) {
 		for range 4 {
-			third := w.leader()
-			a, b := w.followers()[0], w.followers()[1]
-			w.cut(a, b, 1)
-			w.cut(b, a, 1)
+			third := sim.leader()
+			a, b := sim.followers()[0], sim.followers()[1]
+			sim.cut(a, b, 1)
+			sim.cut(b, a, 1)
 			thaw := third.running().freeze()
-			time.Sleep(w.timing.Lease * 3 / 5)
+			time.Sleep(sim.timing.Lease * 3 / 5)
 			thaw()
 			for range 20 {
-				time.Sleep(w.timing.Lease / 20)
+				time.Sleep(sim.timing.Lease / 20)
 				for i, n := range []*node{a, b} {
-					w.timers.Go(func() { w.operator.pin(n, i, w.all()[i]) })
+					sim.timers.Go(func() { sim.operator.pin(n, i, sim.all()[i]) })
 				}
 			}
-			w.cut(a, b, -1)
-			w.cut(b, a, -1)
-			if !w.settle("two candidates", time.Minute) {
+			sim.cut(a, b, -1)
+			sim.cut(b, a, -1)
+			if !sim.settle("two candidates", time.Minute) {
 				return
 			}
 		}
@@ -194,12 +194,12 @@ func TestTwoCandidatesOfOneTermP9(t *testing.T) {
 // kernel has a lease of 10 s.
 func TestRestartOverAHandoffP11(t *testing.T) {
 	testenv.Smoke(t)
-	script(t, 3, func(w *world) {
-		n := w.followers()[0]
+	script(t, 3, func(sim *simCluster) {
+		n := sim.followers()[0]
 		for range 3 {
-			w.operator.pinAll(n)
+			sim.operator.pinAll(n)
 			time.Sleep(time.Second)
-			w.operator.pinAll(w.leader())
+			sim.operator.pinAll(sim.leader())
 			time.Sleep(4 * time.Second)
 			n.stop()
 			time.Sleep(100 * time.Millisecond)
@@ -213,19 +213,19 @@ func TestRestartOverAHandoffP11(t *testing.T) {
 // rest of its lease.
 func TestLeaderHandsOverAndDiesP6(t *testing.T) {
 	testenv.Smoke(t)
-	script(t, 3, func(w *world) {
+	script(t, 3, func(sim *simCluster) {
 		for range 3 {
-			leader := w.leader()
+			leader := sim.leader()
 			ctx, cancel := timeout(time.Second)
 			_ = leader.running().store.Transfer(ctx)
 			cancel()
-			for w.leader() == nil || w.leader() == leader {
+			for sim.leader() == nil || sim.leader() == leader {
 				time.Sleep(time.Millisecond)
 			}
 			leader.kill()
-			time.Sleep(3 * w.timing.Lease)
+			time.Sleep(3 * sim.timing.Lease)
 			leader.start()
-			time.Sleep(12 * w.timing.Lease)
+			time.Sleep(12 * sim.timing.Lease)
 		}
 	})
 }
@@ -234,14 +234,14 @@ func TestLeaderHandsOverAndDiesP6(t *testing.T) {
 // but its own Raft waits for the disk. synctest panics if a goroutine still waits for Raft's answer at
 // the end.
 func TestALeaderThatIsStuckLeavesNobodyWaiting(t *testing.T) {
-	script(t, 3, func(w *world) {
+	script(t, 3, func(sim *simCluster) {
 		for range 3 {
-			stuck := w.leader()
+			stuck := sim.leader()
 			release := stuck.disk.stall()
 			stuck.stop()
 			release()
 			stuck.start()
-			w.settle("a disk that hangs", time.Minute)
+			sim.settle("a disk that hangs", time.Minute)
 		}
 	})
 }
@@ -251,8 +251,8 @@ func TestALeaderThatIsStuckLeavesNobodyWaiting(t *testing.T) {
 // first leader leads again when its proposal comes.
 func TestADeathThatIsHeldUpP7(t *testing.T) {
 	testenv.Smoke(t)
-	script(t, 3, func(w *world) {
-		first, stopped := w.leader(), w.followers()[0]
+	script(t, 3, func(sim *simCluster) {
+		first, stopped := sim.leader(), sim.followers()[0]
 		p := first.running()
 		declared, goOn := make(chan struct{}), make(chan struct{})
 		p.mu.Lock()
@@ -270,24 +270,24 @@ func TestADeathThatIsHeldUpP7(t *testing.T) {
 		thaw := stopped.running().freeze()
 		<-declared
 		thaw()
-		other := w.followers()[1]
-		w.handTo(other)
-		for w.checker.leaseLeft(stopped.i) == 0 {
+		other := sim.followers()[1]
+		sim.handTo(other)
+		for sim.checker.leaseLeft(stopped.i) == 0 {
 			time.Sleep(time.Millisecond)
 		}
-		w.handTo(first)
-		w.network.change(first.i, stopped.i, func(l *link) { l.slow = 20 * time.Millisecond })
+		sim.handTo(first)
+		sim.network.change(first.i, stopped.i, func(l *link) { l.slow = 20 * time.Millisecond })
 		close(goOn)
-		time.Sleep(w.timing.Lease)
-		w.network.change(first.i, stopped.i, func(l *link) { l.slow = 0 })
+		time.Sleep(sim.timing.Lease)
+		sim.network.change(first.i, stopped.i, func(l *link) { l.slow = 0 })
 	})
 }
 
 // handTo makes a node the leader.
-func (w *world) handTo(n *node) {
-	for end := time.Now().Add(time.Minute); w.leader() != n && time.Now().Before(end); {
-		if leader := w.leader(); leader != nil {
-			ctx, cancel := timeout(w.timing.Lease)
+func (sim *simCluster) handTo(n *node) {
+	for end := time.Now().Add(time.Minute); sim.leader() != n && time.Now().Before(end); {
+		if leader := sim.leader(); leader != nil {
+			ctx, cancel := timeout(sim.timing.Lease)
 			_ = leader.running().store.Transfer(ctx)
 			cancel()
 		}
@@ -296,8 +296,8 @@ func (w *world) handTo(n *node) {
 }
 
 // fresh waits until a node's lease is nearly as long as one can be.
-func (w *world) fresh(n *node) {
-	for end := time.Now().Add(10 * w.timing.Lease); w.checker.leaseLeft(n.i) < w.timing.Lease*17/20 && time.Now().Before(end); {
+func (sim *simCluster) fresh(n *node) {
+	for end := time.Now().Add(10 * sim.timing.Lease); sim.checker.leaseLeft(n.i) < sim.timing.Lease*17/20 && time.Now().Before(end); {
 		time.Sleep(time.Millisecond)
 	}
 }
@@ -306,16 +306,16 @@ func (w *world) fresh(n *node) {
 // the leader before.
 func TestALeaderOfAMomentP6(t *testing.T) {
 	testenv.Smoke(t)
-	script(t, 3, func(w *world) {
+	script(t, 3, func(sim *simCluster) {
 		for range 4 {
-			moment, next := w.followers()[0], w.followers()[1]
-			w.fresh(moment)
-			w.handTo(moment)
-			w.handTo(next)
+			moment, next := sim.followers()[0], sim.followers()[1]
+			sim.fresh(moment)
+			sim.handTo(moment)
+			sim.handTo(next)
 			moment.kill()
-			time.Sleep(3 * w.timing.Lease)
+			time.Sleep(3 * sim.timing.Lease)
 			moment.start()
-			time.Sleep(12 * w.timing.Lease)
+			time.Sleep(12 * sim.timing.Lease)
 		}
 	})
 }
@@ -324,15 +324,15 @@ func TestALeaderOfAMomentP6(t *testing.T) {
 // moment before.
 func TestANodeThatDiesAtAHandoverP6(t *testing.T) {
 	testenv.Smoke(t)
-	script(t, 3, func(w *world) {
+	script(t, 3, func(sim *simCluster) {
 		for range 3 {
-			dies, next := w.followers()[0], w.followers()[1]
-			w.fresh(dies)
-			w.handTo(next)
+			dies, next := sim.followers()[0], sim.followers()[1]
+			sim.fresh(dies)
+			sim.handTo(next)
 			dies.kill()
-			time.Sleep(3 * w.timing.Lease)
+			time.Sleep(3 * sim.timing.Lease)
 			dies.start()
-			time.Sleep(12 * w.timing.Lease)
+			time.Sleep(12 * sim.timing.Lease)
 		}
 	})
 }
@@ -340,17 +340,17 @@ func TestANodeThatDiesAtAHandoverP6(t *testing.T) {
 // TestTwoMovesInARowP12: the first owner releases its buckets late, and the second never gets them.
 func TestTwoMovesInARowP12(t *testing.T) {
 	testenv.Smoke(t)
-	script(t, 3, func(w *world) {
-		first, second, third := w.followers()[0], w.followers()[1], w.leader()
-		if w.seed%2 == 1 {
+	script(t, 3, func(sim *simCluster) {
+		first, second, third := sim.followers()[0], sim.followers()[1], sim.leader()
+		if sim.seed%2 == 1 {
 			first, second = second, first
 		}
-		w.operator.pinAll(first)
-		time.Sleep(10 * w.timing.Lease)
-		first.kernel.takeTime(w.timing.Lease / 2)
-		w.operator.pinAll(second)
-		w.operator.pinAll(third)
-		time.Sleep(4 * w.timing.Lease)
+		sim.operator.pinAll(first)
+		time.Sleep(10 * sim.timing.Lease)
+		first.kernel.takeTime(sim.timing.Lease / 2)
+		sim.operator.pinAll(second)
+		sim.operator.pinAll(third)
+		time.Sleep(4 * sim.timing.Lease)
 		first.kernel.takeTime(0)
 	})
 }
@@ -359,13 +359,13 @@ func TestTwoMovesInARowP12(t *testing.T) {
 // owner waits until the death is committed.
 func TestAGiverThatDiesP14(t *testing.T) {
 	testenv.Smoke(t)
-	script(t, 3, func(w *world) {
-		former, next := w.followers()[0], w.followers()[1]
-		w.checker.expect("a former owner that dies", bounded(4)(w))
+	script(t, 3, func(sim *simCluster) {
+		former, next := sim.followers()[0], sim.followers()[1]
+		sim.checker.expect("a former owner that dies", bounded(4)(sim))
 		former.kill()
-		w.operator.pinAll(next)
-		time.Sleep(20 * w.timing.Lease)
-		w.checker.findGaps()
+		sim.operator.pinAll(next)
+		time.Sleep(20 * sim.timing.Lease)
+		sim.checker.findGaps()
 		former.start()
 	})
 }
@@ -373,28 +373,28 @@ func TestAGiverThatDiesP14(t *testing.T) {
 // TestSlowDisksElectALeader: in an election, each voter writes its term and its vote to its disk, and
 // the candidate waits for that.
 func TestSlowDisksElectALeader(t *testing.T) {
-	script(t, 3, func(w *world) {
-		for _, n := range w.all() {
-			n.disk.set(func(d *disk) { d.latency = w.timing.Lease / 6 })
+	script(t, 3, func(sim *simCluster) {
+		for _, n := range sim.all() {
+			n.disk.set(func(d *disk) { d.latency = sim.timing.Lease / 6 })
 		}
-		time.Sleep(4 * w.timing.Lease)
-		old := w.leader()
+		time.Sleep(4 * sim.timing.Lease)
+		old := sim.leader()
 		if old == nil {
-			w.checker.fail("the script did not work: no node leads")
+			sim.checker.fail("the script did not work: no node leads")
 			return
 		}
 		old.kill()
 		began := time.Now()
-		for w.leader() == nil || w.leader() == old {
-			if time.Since(began) > 30*w.timing.Lease {
-				w.checker.fail("no leader %v after the death of the last", time.Since(began))
+		for sim.leader() == nil || sim.leader() == old {
+			if time.Since(began) > 30*sim.timing.Lease {
+				sim.checker.fail("no leader %v after the death of the last", time.Since(began))
 				return
 			}
-			time.Sleep(w.timing.Lease / 10)
+			time.Sleep(sim.timing.Lease / 10)
 		}
-		t.Logf("a leader after %.1f leases", float64(time.Since(began))/float64(w.timing.Lease))
+		t.Logf("a leader after %.1f leases", float64(time.Since(began))/float64(sim.timing.Lease))
 		old.start()
-		for _, n := range w.all() {
+		for _, n := range sim.all() {
 			n.disk.set(func(d *disk) { d.latency = time.Millisecond })
 		}
 	})
@@ -402,28 +402,28 @@ func TestSlowDisksElectALeader(t *testing.T) {
 
 // A transfer that hangs in Raft leaves a goroutine, which fails the bubble.
 func TestRepeatedTransfersToLaggingVotersEnd(t *testing.T) {
-	script(t, 3, func(w *world) {
-		w.checker.expect("no quorum", 0)
+	script(t, 3, func(sim *simCluster) {
+		sim.checker.expect("no quorum", 0)
 		for range 4 {
-			leader := w.leader()
+			leader := sim.leader()
 			store := leader.running().store
 			var repairs []func()
-			for _, n := range w.followers() {
-				repairs = append(repairs, diskStall(w, n, 0))
+			for _, n := range sim.followers() {
+				repairs = append(repairs, diskStall(sim, n, 0))
 			}
 			for range 4 {
-				ctx, cancel := timeout(w.timing.Lease / 10)
+				ctx, cancel := timeout(sim.timing.Lease / 10)
 				_, _ = store.Propose(ctx, cluster.Command{NoOp: &cluster.NoOp{}})
 				_ = store.Transfer(ctx)
 				cancel()
-				time.Sleep(w.timing.Lease)
+				time.Sleep(sim.timing.Lease)
 			}
 			leader.kill()
 			for _, repair := range repairs {
 				repair()
 			}
 			leader.start()
-			time.Sleep(30 * w.timing.Lease)
+			time.Sleep(30 * sim.timing.Lease)
 		}
 	})
 }

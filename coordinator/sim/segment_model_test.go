@@ -34,8 +34,8 @@ func (p switchPort) reaches(to switchPort) bool {
 
 func (p switchPort) losesBeacons() bool { return p.wrongVLAN+p.filtered+p.mute+p.deaf > 0 }
 
-// outside is what else the clients' network has.
-type outside struct {
+// lanEnvironment is what else the clients' network has.
+type lanEnvironment struct {
 	idle      bool // no client sends anything
 	noGateway bool
 	// silentGateway: the nodes have a default route, and its router is dead.
@@ -43,24 +43,24 @@ type outside struct {
 }
 
 // answers reports whether the gateway replies to a request from a port.
-func (o outside) answers(from switchPort) bool {
-	return !o.silentGateway && from.wrongVLAN == 0 && from.mute == 0
+func (e lanEnvironment) answers(from switchPort) bool {
+	return !e.silentGateway && from.wrongVLAN == 0 && from.mute == 0
 }
 
 // changePort changes a node's port, and tells the checker whether clients are served through it.
-func (w *world) changePort(n *node, change func(*switchPort)) {
+func (sim *simCluster) changePort(n *node, change func(*switchPort)) {
 	var now switchPort
-	w.air.change(func(a *air) { change(&a.ports[n.i]); now = a.ports[n.i] })
-	w.site.notePort(w.all(), n.i, now)
-	w.checker.update(n.i, func(o *opening) { o.unreachable = now != switchPort{smallMTU: now.smallMTU} }) // small requests pass
-	w.fabric.refresh()
+	sim.lan.change(func(lan *clientLAN) { change(&lan.ports[n.i]); now = lan.ports[n.i] })
+	sim.site.notePort(sim.all(), n.i, now)
+	sim.checker.update(n.i, func(o *opening) { o.unreachable = now != switchPort{smallMTU: now.smallMTU} }) // small requests pass
+	sim.fabric.refresh()
 }
 
 // portFault is a fault that raises one of a port's numbers.
-func portFault(field func(*switchPort) *int) func(*world, *node, time.Duration) func() {
-	return func(w *world, n *node, _ time.Duration) func() {
-		w.changePort(n, func(p *switchPort) { *field(p)++ })
-		return func() { w.changePort(n, func(p *switchPort) { *field(p)-- }) }
+func portFault(field func(*switchPort) *int) func(*simCluster, *node, time.Duration) func() {
+	return func(sim *simCluster, n *node, _ time.Duration) func() {
+		sim.changePort(n, func(p *switchPort) { *field(p)++ })
+		return func() { sim.changePort(n, func(p *switchPort) { *field(p)-- }) }
 	}
 }
 
@@ -74,10 +74,10 @@ var (
 )
 
 // deadUplink cuts all nodes off from the clients. They still reach each other.
-func deadUplink(w *world, _ *node, length time.Duration) func() {
+func deadUplink(sim *simCluster, _ *node, length time.Duration) func() {
 	var repairs []func()
-	for _, n := range w.all() {
-		repairs = append(repairs, wrongVLAN(w, n, length))
+	for _, n := range sim.all() {
+		repairs = append(repairs, wrongVLAN(sim, n, length))
 	}
 	return func() {
 		for _, repair := range repairs {
@@ -87,60 +87,64 @@ func deadUplink(w *world, _ *node, length time.Duration) func() {
 }
 
 // lasting makes a short fault four times as long: the segment test takes several leases to find it.
-func lasting(do func(*world, *node, time.Duration) func()) func(*world, *node, time.Duration) func() {
-	return func(w *world, n *node, length time.Duration) func() {
-		repair := do(w, n, length)
-		if length > w.longestShort() {
+func lasting(do func(*simCluster, *node, time.Duration) func()) func(*simCluster, *node, time.Duration) func() {
+	return func(sim *simCluster, n *node, length time.Duration) func() {
+		repair := do(sim, n, length)
+		if length > sim.longestShort() {
 			return repair
 		}
 		return func() {
-			w.active.Add(1)
-			w.after(3*length, func() {
+			sim.active.Add(1)
+			sim.after(3*length, func() {
 				repair()
-				w.endFault()
+				sim.endFault()
 			})
 		}
 	}
 }
 
 // amidClients lets a fault meet clients, and last longer by the time that the agents take to find it.
-func amidClients(longer time.Duration, do func(*world, *node, time.Duration) func()) func(*world, *node, time.Duration) func() {
-	return func(w *world, n *node, length time.Duration) func() {
-		w.handshakes.change(func(h *handshakes) { h.rate, h.banned, h.clients = h.rate+40, h.banned+10, 2*webBuckets })
-		repair := do(w, n, length)
+func amidClients(longer time.Duration, do func(*simCluster, *node, time.Duration) func()) func(*simCluster, *node, time.Duration) func() {
+	return func(sim *simCluster, n *node, length time.Duration) func() {
+		sim.handshakes.change(func(h *handshakeModel) { h.rate, h.banned, h.clients = h.rate+40, h.banned+10, 2*webBuckets })
+		repair := do(sim, n, length)
 		return func() {
-			w.active.Add(1)
-			w.after(longer, func() {
+			sim.active.Add(1)
+			sim.after(longer, func() {
 				repair()
-				w.handshakes.change(func(h *handshakes) { h.rate, h.banned = h.rate-40, h.banned-10 })
-				w.endFault()
+				sim.handshakes.change(func(h *handshakeModel) { h.rate, h.banned = h.rate-40, h.banned-10 })
+				sim.endFault()
 			})
 		}
 	}
 }
 
 // beaconInterval is that of the segment test.
-func (w *world) beaconInterval() time.Duration { return max(200*time.Millisecond, w.timing.Lease/5) }
+func (sim *simCluster) beaconInterval() time.Duration {
+	return max(200*time.Millisecond, sim.timing.Lease/5)
+}
 
 // segmentBound is 3 s at the default lease.
-func segmentBound(w *world) time.Duration { return 15*w.beaconInterval() + w.timing.AskNewBuckets }
+func segmentBound(sim *simCluster) time.Duration {
+	return 15*sim.beaconInterval() + sim.timing.AskNewBuckets
+}
 
-func (p *wirePort) port() (switchPort, outside) {
-	a := &p.node.world.air
-	if a.isApart(p.node.i) {
-		return switchPort{wrongVLAN: 1}, outside{}
+func (p *wirePort) port() (switchPort, lanEnvironment) {
+	lan := &p.node.sim.lan
+	if lan.isApart(p.node.i) {
+		return switchPort{wrongVLAN: 1}, lanEnvironment{}
 	}
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	return a.ports[p.node.i], a.outside
+	lan.mu.Lock()
+	defer lan.mu.Unlock()
+	return lan.ports[p.node.i], lan.env
 }
 
 func (p *wirePort) ReplyRoute(spec.Address) (spec.ReplyRoute, error) {
 	if !p.pass() {
 		return spec.ReplyRoute{}, errGone
 	}
-	port, world := p.port()
-	if port.noRoute > 0 || world.noGateway {
+	port, env := p.port()
+	if port.noRoute > 0 || env.noGateway {
 		return spec.ReplyRoute{Way: spec.WayNone}, nil
 	}
 	return p.node.defaultRoute(), nil
@@ -150,8 +154,8 @@ func (p *wirePort) Watch(a spec.Address) (spec.Outside, error) {
 	if !p.pass() {
 		return spec.Outside{}, errGone
 	}
-	port, world := p.port()
-	world.idle = world.idle || !p.node.world.fabric.getsFrames(p.node)
+	port, env := p.port()
+	env.idle = env.idle || !p.node.sim.fabric.getsFrames(p.node)
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	since, watched := p.watched[a.Addr]
@@ -161,14 +165,14 @@ func (p *wirePort) Watch(a spec.Address) (spec.Outside, error) {
 		}
 		p.watched[a.Addr] = since
 	}
-	clients := !world.idle && switchPort{}.reaches(port) || p.node.world.air.hasGuest(p.node)
+	clients := !env.idle && switchPort{}.reaches(port) || p.node.sim.lan.hasGuest(p.node)
 	got := spec.Outside{Clients: watched && clients, Gateway: spec.GatewayPending}
 	switch {
-	case port.noRoute > 0 || world.noGateway:
+	case port.noRoute > 0 || env.noGateway:
 		got.Gateway = spec.GatewayNone
-	case watched && world.answers(port):
+	case watched && env.answers(port):
 		got.Gateway = spec.GatewayAnswers
-	case time.Since(since) >= 3*p.node.world.beaconInterval():
+	case time.Since(since) >= 3*p.node.sim.beaconInterval():
 		got.Gateway = spec.GatewaySilent
 	}
 	return got, nil
@@ -176,13 +180,13 @@ func (p *wirePort) Watch(a spec.Address) (spec.Outside, error) {
 
 // WatchDelivery: clients answer at once, if the node has any.
 func (p *wirePort) WatchDelivery(_ spec.Address, to []netip.Addr) (delivered, dropped bool, err error) {
-	w := p.node.world
+	sim := p.node.sim
 	port, _ := p.port()
-	open, _ := w.connections(p.node)
+	open, _ := sim.connections(p.node)
 	if len(to) == 0 || open == 0 || port != (switchPort{blocked: port.blocked}) {
 		return false, false, nil
 	}
-	w.handshakes.change(func(h *handshakes) {
+	sim.handshakes.change(func(h *handshakeModel) {
 		dropped = slices.ContainsFunc(h.blocked[p.node.i], func(b *blockage) bool { return b.all })
 	})
 	return !dropped, dropped, nil
@@ -190,9 +194,9 @@ func (p *wirePort) WatchDelivery(_ spec.Address, to []netip.Addr) (delivered, dr
 
 // WatchClients: clients send all the time, unless the network is idle.
 func (p *wirePort) WatchClients(to []spec.Address) (bool, error) {
-	port, world := p.port()
-	fromOutside := !world.idle && !port.noCarrier && switchPort{}.reaches(port) && p.node.world.fabric.getsFrames(p.node)
-	heard := len(to) > 0 && (fromOutside || p.node.world.air.hasGuest(p.node))
+	port, env := p.port()
+	fromOutside := !env.idle && !port.noCarrier && switchPort{}.reaches(port) && p.node.sim.fabric.getsFrames(p.node)
+	heard := len(to) > 0 && (fromOutside || p.node.sim.lan.hasGuest(p.node))
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	heard, p.watches = heard && p.watches, len(to) > 0
@@ -204,17 +208,17 @@ func (p *wirePort) Gateway(spec.Address) (spec.GatewayState, error) {
 	if !p.pass() {
 		return spec.GatewayNone, errGone
 	}
-	port, world := p.port()
+	port, env := p.port()
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	now, interval := time.Now(), p.node.world.beaconInterval()
+	now, interval := time.Now(), p.node.sim.beaconInterval()
 	if p.probe.until.IsZero() {
 		p.probe = gatewayProbe{spec.GatewayPending, now.Add(3 * interval)}
 	}
 	switch {
-	case port.noRoute > 0 || world.noGateway:
+	case port.noRoute > 0 || env.noGateway:
 		return spec.GatewayNone, nil
-	case world.answers(port):
+	case env.answers(port):
 		p.probe = gatewayProbe{spec.GatewayAnswers, now.Add(time.Second + 3*interval)}
 	case !now.Before(p.probe.until):
 		p.probe.state = spec.GatewaySilent
@@ -238,19 +242,19 @@ func (p *wirePort) Unwatch(a spec.Address) {
 func (p *wirePort) SetNodes(int) {}
 
 // failingFor is for how long the clients of some bucket have not been served.
-func (j *checker) failingFor() (longest time.Duration) {
-	j.mu.Lock()
-	defer j.mu.Unlock()
+func (c *checker) failingFor() (longest time.Duration) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
 	now := time.Now()
-	j.noteOpen(now)
-	for m := j.all; m != 0; m &= m - 1 {
+	c.noteOpen(now)
+	for m := c.all; m != 0; m &= m - 1 {
 		b := bits.TrailingZeros64(m)
-		switch last := j.covered[b]; {
+		switch last := c.covered[b]; {
 		case last.IsZero():
-		case j.several: // the status has an allowance of its own for these
+		case c.several: // the status has an allowance of its own for these
 			longest = max(longest, now.Sub(last))
 		default:
-			longest = max(longest, j.sinceRepair(b, now.Sub(last)))
+			longest = max(longest, c.sinceRepair(b, now.Sub(last)))
 		}
 	}
 	return longest
@@ -258,8 +262,8 @@ func (j *checker) failingFor() (longest time.Duration) {
 
 // status asks a node as another one would. Only a leader answers; the others print its answer, or that
 // there is no quorum.
-func (w *world) status(n *node) (s api.Status, ok bool) {
-	ctx, cancel := timeout(w.timing.Lease + time.Second)
+func (sim *simCluster) status(n *node) (s api.Status, ok bool) {
+	ctx, cancel := timeout(sim.timing.Lease + time.Second)
 	defer cancel()
 	r := &http.Request{Method: http.MethodPost, URL: &url.URL{Path: protocol.PathStatus}, Header: http.Header{}}
 	got, err := ask(n, r, []byte("{}"), ctx.Done())
@@ -282,35 +286,35 @@ func healthy(s api.Status) bool {
 // judgeStatus demands that the status never says "healthy" while clients have failed for 5 s. A longer
 // lease makes the limit longer. Of several faults, a new one can follow right on an outage, so there the
 // status gets the 3 s that the segment test takes, or 10 s if handshakes were blocked meanwhile.
-func (w *world) judgeStatus() {
-	step := 5 * w.beaconInterval()
-	for times, patience := 0, 0; wait(step, w.ended) == nil; {
-		leader := w.leader()
-		if leader == nil || w.checker.failingFor() < step {
+func (sim *simCluster) judgeStatus() {
+	step := 5 * sim.beaconInterval()
+	for times, patience := 0, 0; wait(step, sim.ended) == nil; {
+		leader := sim.leader()
+		if leader == nil || sim.checker.failingFor() < step {
 			times = 0
 			continue
 		}
-		if s, ok := w.status(leader); !ok || !healthy(s) {
+		if s, ok := sim.status(leader); !ok || !healthy(s) {
 			times = 0
 			continue
 		}
 		if times == 0 {
 			patience = 3
 		}
-		if w.handshakes.anyBlocked() {
+		if sim.handshakes.anyBlocked() {
 			patience = 9
 		}
-		if times++; w.checker.failingFor() >= 5*step && !w.over() && !w.excusedIf(times <= patience && !w.checker.oneFault(), statusLate) {
-			w.checker.fail("%s says healthy, and clients have failed for %v", leader.name, w.checker.failingFor())
+		if times++; sim.checker.failingFor() >= 5*step && !sim.over() && !sim.excusedIf(times <= patience && !sim.checker.oneFault(), statusLate) {
+			sim.checker.fail("%s says healthy, and clients have failed for %v", leader.name, sim.checker.failingFor())
 		}
 	}
 }
 
 // oneFault reports whether the gaps come from a single fault.
-func (j *checker) oneFault() bool {
-	j.mu.Lock()
-	defer j.mu.Unlock()
-	return j.bound > 0 && !j.several
+func (c *checker) oneFault() bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.bound > 0 && !c.several
 }
 
 // starve delays the next beacon of the process.

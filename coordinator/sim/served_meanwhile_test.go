@@ -17,28 +17,28 @@ import (
 const synRepeat = time.Second
 
 // withRequests runs a script on three nodes with survive, the default of a config file. Only the script sends packets.
-func withRequests(t *testing.T, play func(w *world)) {
+func withRequests(t *testing.T, play func(sim *simCluster)) {
 	t.Helper()
 	s := setting{nodes: 3, lease: 300 * time.Millisecond, quorumLoss: cluster.QuorumLossSurvive, clients: true}
-	bubble(t, s, func(w *world) {
-		w.sendsPackets, w.drain = false, 4*time.Second
-		w.traffic.servers.define = func(d *cluster.Definition) { d.UDPTimeout = 5 * time.Second } // so drains end soon
-		if w.startCluster() {
+	bubble(t, s, func(sim *simCluster) {
+		sim.sendsPackets, sim.drain = false, 4*time.Second
+		sim.traffic.servers.define = func(d *cluster.Definition) { d.UDPTimeout = 5 * time.Second } // so drains end soon
+		if sim.startCluster() {
 			time.Sleep(12 * s.lease)
-			play(w)
+			play(sim)
 		}
 	}).report(t)
 }
 
 // requestUntil sends a SYN and a datagram into each bucket, five times a lease, until a condition holds.
-func (w *world) requestUntil(what string, done func() bool) (all []call) {
+func (sim *simCluster) requestUntil(what string, done func() bool) (all []probePacket) {
 	buckets := hashmode.Range(0, webBuckets-1)
 	var next time.Time
-	w.within(10*time.Second, what, func() bool {
+	sim.within(10*time.Second, what, func() bool {
 		if time.Now().After(next) {
-			next = time.Now().Add(w.timing.Lease / 5)
-			all = append(all, w.callAll("web", buckets, func(p *packet) { p.life = w.timing.Lease })...)
-			all = append(all, w.callAll("web", buckets, func(p *packet) { p.flow.Protocol = spec.UDP })...)
+			next = time.Now().Add(sim.timing.Lease / 5)
+			all = append(all, sim.callAll("web", buckets, func(p *packet) { p.life = sim.timing.Lease })...)
+			all = append(all, sim.callAll("web", buckets, func(p *packet) { p.flow.Protocol = spec.UDP })...)
 		}
 		return done()
 	})
@@ -46,39 +46,39 @@ func (w *world) requestUntil(what string, done func() bool) (all []call) {
 }
 
 // wantAnswers demands that the calls outside of some buckets were answered at the first attempt, and not reset.
-func (w *world) wantAnswers(all []call, except hashmode.Set) {
+func (sim *simCluster) wantAnswers(all []probePacket, except hashmode.Set) {
 	time.Sleep(synRepeat)
-	all = slices.DeleteFunc(all, func(c call) bool { return except.Has(c.bucket) })
+	all = slices.DeleteFunc(all, func(c probePacket) bool { return except.Has(c.bucket) })
 	if len(all) == 0 {
-		w.checker.fail("the script did not work: no call is left to judge")
+		sim.checker.fail("the script did not work: no call is left to judge")
 	}
 	for _, c := range all {
-		first, reset := w.felt(c)
+		first, reset := sim.felt(c)
 		switch {
 		case first.node == nil || first.at.Sub(c.sent) >= synRepeat:
-			w.checker.fail("%v of %v ago in bucket %d was not answered in time", c.flow, time.Since(c.sent), c.bucket)
+			sim.checker.fail("%v of %v ago in bucket %d was not answered in time", c.flow, time.Since(c.sent), c.bucket)
 		case !reset.IsZero():
-			w.checker.fail("%v of %v ago in bucket %d was reset", c.flow, time.Since(c.sent), c.bucket)
+			sim.checker.fail("%v of %v ago in bucket %d was reset", c.flow, time.Since(c.sent), c.bucket)
 		}
 	}
 }
 
 // A node goes out and comes in. It gets its share in several rounds, and no client notices.
 func TestClientsAreServedWhileSharesAreEvenedOut(t *testing.T) {
-	withRequests(t, func(w *world) {
-		n := w.followers()[0]
-		w.takeOut(n)
-		all := w.requestUntil("it has no buckets", func() bool { return w.owned(n).Empty() })
-		w.operator.restore(n)
+	withRequests(t, func(sim *simCluster) {
+		n := sim.followers()[0]
+		sim.takeOut(n)
+		all := sim.requestUntil("it has no buckets", func() bool { return sim.owned(n).Empty() })
+		sim.operator.restore(n)
 		shares := map[int]bool{}
-		all = append(all, w.requestUntil("it serves its share", func() bool {
-			share := w.owned(n)
+		all = append(all, sim.requestUntil("it serves its share", func() bool {
+			share := sim.owned(n)
 			shares[share.Len()] = true
-			return share.Len() >= webBuckets/3 && share.Within(setOf("web", w.serves(n)))
+			return share.Len() >= webBuckets/3 && share.Within(setOf("web", sim.serves(n)))
 		})...)
-		w.wantAnswers(all, hashmode.Set{})
+		sim.wantAnswers(all, hashmode.Set{})
 		if delete(shares, 0); len(shares) < 2 {
-			w.checker.fail("the script did not work: its share came at once")
+			sim.checker.fail("the script did not work: its share came at once")
 		}
 	})
 }
@@ -88,29 +88,29 @@ func TestClientsAreServedWhileSharesAreEvenedOut(t *testing.T) {
 func TestTheLeaderDiesInTheMiddleOfADrain(t *testing.T) {
 	for _, pause := range testenv.Repeats(time.Second, 5*time.Millisecond) {
 		t.Run(pause.String(), func(t *testing.T) {
-			withRequests(t, func(w *world) {
-				leader, leaves, stays := w.leader(), w.followers()[0], w.followers()[1]
-				w.connect(hashmode.Range(0, webBuckets-1), w.drain)
-				w.takeOut(leaves)
+			withRequests(t, func(sim *simCluster) {
+				leader, leaves, stays := sim.leader(), sim.followers()[0], sim.followers()[1]
+				sim.connect(hashmode.Range(0, webBuckets-1), sim.drain)
+				sim.takeOut(leaves)
 				time.Sleep(pause)
-				if w.draining(leaves).Empty() {
-					w.checker.fail("the script did not work: %s does not drain", leaves.name)
+				if sim.draining(leaves).Empty() {
+					sim.checker.fail("the script did not work: %s does not drain", leaves.name)
 				}
-				w.checker.expect("the leader dies in a drain", bounded(4)(w))
+				sim.checker.expect("the leader dies in a drain", bounded(4)(sim))
 				leader.kill()
 				var ofLeader hashmode.Set
-				all := w.requestUntil("one node serves all buckets", func() bool {
+				all := sim.requestUntil("one node serves all buckets", func() bool {
 					m := stays.running().store.State().Services["web"].Map
 					ofLeader = ofLeader.Union(m.Where(m.Buckets(), func(s cluster.Slot) bool { return s.Owner == leader.name }))
-					if w.checker.leaseLeft(leaves.i) == 0 || w.checker.leaseLeft(stays.i) == 0 {
-						w.checker.fail("a living node has lost its lease")
+					if sim.checker.leaseLeft(leaves.i) == 0 || sim.checker.leaseLeft(stays.i) == 0 {
+						sim.checker.fail("a living node has lost its lease")
 					}
-					return w.serves(stays)&everything == everything
+					return sim.serves(stays)&everything == everything
 				})
-				w.wantAnswers(all, ofLeader)
+				sim.wantAnswers(all, ofLeader)
 				leader.start()
-				w.operator.restore(leaves)
-				w.settle("both are back", time.Minute)
+				sim.operator.restore(leaves)
+				sim.settle("both are back", time.Minute)
 			})
 		})
 	}

@@ -52,23 +52,23 @@ func (s *servers) of(n *node) *server {
 }
 
 // configure completes the config of a node's agent.
-func (v *traffic) configure(n *node, cfg *coordinator.Config) {
-	if v.servers.define == nil {
+func (tm *trafficModel) configure(n *node, cfg *coordinator.Config) {
+	if tm.servers.define == nil {
 		return
 	}
 	for _, all := range [][]cluster.Definition{cfg.Services, cfg.Initial} {
 		for i := range all {
-			v.servers.define(&all[i])
+			tm.servers.define(&all[i])
 		}
 	}
-	cfg.Health = serverCheck{v, n}
+	cfg.Health = serverCheck{tm, n}
 }
 
 // setServer changes the state of a node's server. Its check has the result at once.
-func (v *traffic) setServer(n *node, closed, failing bool) {
-	v.mu.Lock()
-	defer v.mu.Unlock()
-	s := v.servers.of(n)
+func (tm *trafficModel) setServer(n *node, closed, failing bool) {
+	tm.mu.Lock()
+	defer tm.mu.Unlock()
+	s := tm.servers.of(n)
 	if s.closed {
 		s.closedUntil = time.Now()
 	}
@@ -76,7 +76,7 @@ func (v *traffic) setServer(n *node, closed, failing bool) {
 		s.failedUntil = time.Now()
 	}
 	s.closed, s.failing = closed, failing
-	v.world.log.note(n, "server: closed %v, failing %v", closed, failing)
+	tm.sim.log.note(n, "server: closed %v, failing %v", closed, failing)
 	protocol.Signal(s.changed)
 }
 
@@ -88,49 +88,49 @@ func withChecks(d *cluster.Definition) {
 }
 
 // serverFails is a server that ends or hangs.
-func serverFails(w *world, n *node, _ time.Duration) func() {
-	w.traffic.setServer(n, w.faultRandom.chance(0.5), true)
-	return func() { w.traffic.setServer(n, false, false) }
+func serverFails(sim *simCluster, n *node, _ time.Duration) func() {
+	sim.traffic.setServer(n, sim.faultRandom.chance(0.5), true)
+	return func() { sim.traffic.setServer(n, false, false) }
 }
 
 // deliver gives a packet to a node's server. It checks that no other server got the same datagram (rule
 // P31), and that a data connection reaches the server of its session (rule P32). The caller holds the lock.
-func (v *traffic) deliver(n *node, p packet) {
-	v.servers.of(n)
+func (tm *trafficModel) deliver(n *node, p packet) {
+	tm.servers.of(n)
 	switch {
 	case p.serial > 0:
-		if first, twice := v.servers.datagrams[p.serial]; twice {
-			v.world.checker.fail("P31: %s and %s both got datagram %d of %v", first.node.name, n.name, p.serial, p.flow)
+		if first, twice := tm.servers.datagrams[p.serial]; twice {
+			tm.sim.checker.fail("P31: %s and %s both got datagram %d of %v", first.node.name, n.name, p.serial, p.flow)
 		}
-		v.servers.datagrams[p.serial] = delivery{n, time.Now()}
+		tm.servers.datagrams[p.serial] = delivery{n, time.Now()}
 	case p.control != spec.Flow{}:
-		v.deliverData(n, p)
-	case p.tcp() && v.servers.sessions:
-		for _, after := range []time.Duration{time.Millisecond, v.random.upTo(50 * time.Millisecond), v.random.upTo(p.life)} {
-			data := v.syn(p.service, p.bucket)
+		tm.deliverData(n, p)
+	case p.tcp() && tm.servers.sessions:
+		for _, after := range []time.Duration{time.Millisecond, tm.random.upTo(50 * time.Millisecond), tm.random.upTo(p.life)} {
+			data := tm.syn(p.service, p.bucket)
 			data.control, data.life = p.flow, 20*time.Millisecond
-			time.AfterFunc(after, func() { v.send(data, nil) })
+			time.AfterFunc(after, func() { tm.send(data, nil) })
 		}
 	}
 }
 
-func (v *traffic) deliverData(n *node, p packet) {
-	for i, t := range v.tables {
-		switch other := v.world.machine(i); {
+func (tm *trafficModel) deliverData(n *node, p packet) {
+	for i, t := range tm.tables {
+		switch other := tm.sim.machine(i); {
 		case !t.flows[p.control].alive(time.Now()):
 		case other == n:
-			v.servers.data++
-		case other.limits.met(t.flows[p.control], v.world.drain):
-			v.world.excuse(sessionLimit)
+			tm.servers.data++
+		case other.limits.met(t.flows[p.control], tm.sim.drain):
+			tm.sim.excuse(sessionLimit)
 		default:
-			v.world.checker.fail("P32: %s gets a data connection in %s/%d, and %s has the session", n.name, p.service, p.bucket, other.name)
+			tm.sim.checker.fail("P32: %s gets a data connection in %s/%d, and %s has the session", n.name, p.service, p.bucket, other.name)
 		}
 	}
 }
 
 // serverCheck is the health check of a node's server.
 type serverCheck struct {
-	traffic *traffic
+	traffic *trafficModel
 	node    *node
 }
 
@@ -156,7 +156,7 @@ func (c serverCheck) Verdicts() map[string]health.Verdict {
 	if s := c.server(); s.failing {
 		v = health.Verdict{State: health.Failing, Reason: "no answer", Alive: s.alive}
 	}
-	return map[string]health.Verdict{"web": v, "dns": v, "db": c.node.world.writers.verdict(c.node, v)}
+	return map[string]health.Verdict{"web": v, "dns": v, "db": c.node.sim.writers.verdict(c.node, v)}
 }
 
 func (serverCheck) Measure() map[string]health.Measured { return nil }

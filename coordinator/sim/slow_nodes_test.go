@@ -15,47 +15,47 @@ import (
 // waits for that disk.
 func TestBucketsMoveOnWhileAFormerOwnersDiskHangsP5(t *testing.T) {
 	testenv.Smoke(t)
-	once(t, 5, func(w *world) {
-		first, second, away := w.followers()[0], w.followers()[1], w.followers()[2]
-		w.checker.expect("a node dies", bounded(4)(w))
+	once(t, 5, func(sim *simCluster) {
+		first, second, away := sim.followers()[0], sim.followers()[1], sim.followers()[2]
+		sim.checker.expect("a node dies", bounded(4)(sim))
 		away.kill()
 		time.Sleep(5 * time.Second)
-		before := w.leader().running().store.State().Nodes[first.name].Changed
-		w.checker.expect("a former owner's disk hangs", w.timing.Lease/5)
-		w.setOut(first, true)
-		time.Sleep(w.timing.Lease)
+		before := sim.leader().running().store.State().Nodes[first.name].Changed
+		sim.checker.expect("a former owner's disk hangs", sim.timing.Lease/5)
+		sim.setOut(first, true)
+		time.Sleep(sim.timing.Lease)
 		release := first.disk.stall()
-		w.setOut(second, true)
+		sim.setOut(second, true)
 		away.start()
-		time.Sleep(20 * w.timing.Lease)
-		if w.checker.findGaps(); w.leader().running().store.State().Nodes[first.name].Changed != before {
-			w.checker.fail("%s was declared dead", first.name)
+		time.Sleep(20 * sim.timing.Lease)
+		if sim.checker.findGaps(); sim.leader().running().store.State().Nodes[first.name].Changed != before {
+			sim.checker.fail("%s was declared dead", first.name)
 		}
 		release()
 	})
 }
 
 // hasWarning reports whether the leader's status has a warning with this text.
-func (w *world) hasWarning(text string) bool {
+func (sim *simCluster) hasWarning(text string) bool {
 	s := api.Status{}
-	if leader := w.leader(); leader != nil {
-		s, _ = w.status(leader)
+	if leader := sim.leader(); leader != nil {
+		s, _ = sim.status(leader)
 	}
 	return slices.ContainsFunc(s.Warnings, func(warning string) bool { return strings.Contains(warning, text) })
 }
 
 // tooSlow reports whether the status says that the node is kept from serving for its slowness.
-func (w *world) tooSlow(n *node) bool { return w.hasWarning(n.name + ": too slow") }
+func (sim *simCluster) tooSlow(n *node) bool { return sim.hasWarning(n.name + ": too slow") }
 
 // outpace has a node miss one map, so that it is declared dead. From then on it takes so long for each.
-func (w *world) outpace(slow *node, takes time.Duration) {
-	w.checker.expect("a slow kernel", bounded(7)(w))
-	slow.kernel.takeTime(3 * w.timing.Lease)
-	w.operator.pin(w.leader(), 0, w.leader())
-	time.Sleep(w.timing.Lease)
+func (sim *simCluster) outpace(slow *node, takes time.Duration) {
+	sim.checker.expect("a slow kernel", bounded(7)(sim))
+	slow.kernel.takeTime(3 * sim.timing.Lease)
+	sim.operator.pin(sim.leader(), 0, sim.leader())
+	time.Sleep(sim.timing.Lease)
 	slow.kernel.takeTime(takes)
-	if time.Sleep(5 * time.Second); !w.tooSlow(slow) {
-		w.checker.fail("the status does not say that %s is too slow", slow.name)
+	if time.Sleep(5 * time.Second); !sim.tooSlow(slow) {
+		sim.checker.fail("the status does not say that %s is too slow", slow.name)
 	}
 }
 
@@ -65,15 +65,15 @@ func TestASlowNodeComesToRestP5(t *testing.T) {
 	for _, nodes := range []int{2, 3} {
 		for _, takes := range []time.Duration{250 * time.Millisecond, time.Second} {
 			t.Run(fmt.Sprint(nodes, "/", takes), func(t *testing.T) {
-				once(t, nodes, func(w *world) {
-					slow, store := w.followers()[0], w.leader().running().store
-					w.outpace(slow, takes)
-					w.checker.expect("at rest", w.timing.Lease/10)
-					time.Sleep(w.grace) // its end is a change
+				once(t, nodes, func(sim *simCluster) {
+					slow, store := sim.followers()[0], sim.leader().running().store
+					sim.outpace(slow, takes)
+					sim.checker.expect("at rest", sim.timing.Lease/10)
+					time.Sleep(sim.grace) // its end is a change
 					before := store.State().Epoch
 					time.Sleep(25 * time.Second)
-					if w.checker.findGaps(); store.State().Epoch != before || w.checker.mask(slow.i) != 0 || !w.tooSlow(slow) {
-						w.checker.fail("%d changes, %s opens %x, the status says why: %v", store.State().Epoch-before, slow.name, w.checker.mask(slow.i), w.tooSlow(slow))
+					if sim.checker.findGaps(); store.State().Epoch != before || sim.checker.mask(slow.i) != 0 || !sim.tooSlow(slow) {
+						sim.checker.fail("%d changes, %s opens %x, the status says why: %v", store.State().Epoch-before, slow.name, sim.checker.mask(slow.i), sim.tooSlow(slow))
 					}
 					slow.kernel.takeTime(0)
 				})
@@ -85,12 +85,12 @@ func TestASlowNodeComesToRestP5(t *testing.T) {
 // A slow node is better than none.
 func TestASlowNodeServesIfNoOtherCanP5(t *testing.T) {
 	testenv.Smoke(t)
-	once(t, 2, func(w *world) {
-		fast, slow := w.leader(), w.followers()[0]
-		w.outpace(slow, 250*time.Millisecond)
-		w.checker.expect("only the slow node can serve", 0)
+	once(t, 2, func(sim *simCluster) {
+		fast, slow := sim.leader(), sim.followers()[0]
+		sim.outpace(slow, 250*time.Millisecond)
+		sim.checker.expect("only the slow node can serve", 0)
 		fast.kernel.setNoCarrier(true)
-		w.servedWithin(5 * time.Second)
+		sim.servedWithin(5 * time.Second)
 		fast.kernel.setNoCarrier(false)
 		slow.kernel.takeTime(0)
 	})

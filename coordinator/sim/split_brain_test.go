@@ -9,76 +9,76 @@ import (
 
 // maySplit reports whether two nodes may both serve these buckets: a claim can include them all, and the two are
 // partitioned, or were until a moment ago.
-func (w *world) maySplit(buckets uint64, moment time.Duration) bool {
-	return w.claimable(buckets) && w.air.excuses(time.Now(), w.untilBeacon(moment))
+func (sim *simCluster) maySplit(buckets uint64, moment time.Duration) bool {
+	return sim.claimable(buckets) && sim.lan.excuses(time.Now(), sim.untilBeacon(moment))
 }
 
 // maySplitBetween is maySplit for two of any number of nodes. A fault between others does not excuse them.
-func (w *world) maySplitBetween(i, k int, buckets uint64, moment time.Duration) bool {
-	return w.maySplit(buckets, moment) && w.air.wereSeparated(i, k, w.untilBeacon(moment))
+func (sim *simCluster) maySplitBetween(i, k int, buckets uint64, moment time.Duration) bool {
+	return sim.maySplit(buckets, moment) && sim.lan.wereSeparated(i, k, sim.untilBeacon(moment))
 }
 
 // maySplitBefore is maySplitBetween for a moment of the last lease.
-func (w *world) maySplitBefore(i, k int, buckets uint64, at time.Time) bool {
-	moment := max(w.healsIn, w.beaconDelay()) + time.Since(at)
-	return w.maySplitBetween(i, k, buckets, min(moment, w.timing.Lease))
+func (sim *simCluster) maySplitBefore(i, k int, buckets uint64, at time.Time) bool {
+	moment := max(sim.healsIn, sim.beaconDelay()) + time.Since(at)
+	return sim.maySplitBetween(i, k, buckets, min(moment, sim.timing.Lease))
 }
 
 // untilBeacon lengthens a moment after a partition, if the first beacon may be late.
-func (w *world) untilBeacon(moment time.Duration) time.Duration {
+func (sim *simCluster) untilBeacon(moment time.Duration) time.Duration {
 	if moment == 0 {
 		return 0
 	}
-	return max(moment, w.beaconDelay())
+	return max(moment, sim.beaconDelay())
 }
 
 // separates reports whether a fault keeps one of these two nodes from hearing the other. The caller holds the lock.
-func (a *air) separates(i, k int) bool {
-	between := a.cut[i][k] + a.cut[k][i] + a.isolated[i][k] + a.isolated[k][i] + a.newMACs[i] + a.newMACs[k]
-	return between > 0 || a.ports[i].losesBeacons() || a.ports[k].losesBeacons()
+func (lan *clientLAN) separates(i, k int) bool {
+	between := lan.cut[i][k] + lan.cut[k][i] + lan.isolated[i][k] + lan.isolated[k][i] + lan.newMACs[i] + lan.newMACs[k]
+	return between > 0 || lan.ports[i].losesBeacons() || lan.ports[k].losesBeacons()
 }
 
 // noteSeparations comes before each change, which may be a repair. The caller holds the lock.
-func (a *air) noteSeparations() {
+func (lan *clientLAN) noteSeparations() {
 	for i := range mostNodes {
 		for k := range mostNodes {
-			if a.separates(i, k) {
-				a.separated[i][k] = time.Now()
+			if lan.separates(i, k) {
+				lan.separated[i][k] = time.Now()
 			}
 		}
 	}
 }
 
 // wereSeparated reports whether a fault is between two nodes, or was until a moment ago.
-func (a *air) wereSeparated(i, k int, moment time.Duration) bool {
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	return a.separates(i, k) || time.Since(a.separated[i][k]) < moment
+func (lan *clientLAN) wereSeparated(i, k int, moment time.Duration) bool {
+	lan.mu.Lock()
+	defer lan.mu.Unlock()
+	return lan.separates(i, k) || time.Since(lan.separated[i][k]) < moment
 }
 
 // nextBeacon is how long it may take until a node has got a beacon, and acted on it.
-func (w *world) nextBeacon() time.Duration { return w.timing.Renew*5/4 + 10*time.Millisecond }
+func (sim *simCluster) nextBeacon() time.Duration { return sim.timing.Renew*5/4 + 10*time.Millisecond }
 
 // beaconDelay is how late the first beacon after a partition may take effect. It is 0 while beacons are fast (rule S4).
-func (w *world) beaconDelay() time.Duration {
-	stalled := slices.ContainsFunc(w.all(), func(n *node) bool { return n.stalls.within(w.nextBeacon()) })
-	a := &w.air
-	a.mu.Lock()
-	defer a.mu.Unlock()
+func (sim *simCluster) beaconDelay() time.Duration {
+	stalled := slices.ContainsFunc(sim.all(), func(n *node) bool { return n.stalls.within(sim.nextBeacon()) })
+	lan := &sim.lan
+	lan.mu.Lock()
+	defer lan.mu.Unlock()
 	switch {
-	case stalled, time.Since(a.lost) < w.nextBeacon():
-		return w.timing.Lease
-	case a.silence < w.survived(), a.silence > time.Minute, w.mayBeLast(): // a last node has no fast beacons
-		return w.nextBeacon()
+	case stalled, time.Since(lan.lost) < sim.nextBeacon():
+		return sim.timing.Lease
+	case lan.silence < sim.survived(), lan.silence > time.Minute, sim.mayBeLast(): // a last node has no fast beacons
+		return sim.nextBeacon()
 	}
 	return 0
 }
 
 // noteContact notes that something has passed between two nodes.
-func (a *air) noteContact() {
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	a.contact = time.Now()
+func (lan *clientLAN) noteContact() {
+	lan.mu.Lock()
+	defer lan.mu.Unlock()
+	lan.contact = time.Now()
 }
 
 // claimable reports whether a claim can include all these buckets. The last two of more nodes claim no role (rule S23).

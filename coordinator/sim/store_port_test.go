@@ -19,7 +19,7 @@ type storePort struct {
 func (s storePort) State() *cluster.State {
 	st := s.store.State()
 	s.node.limits.follow(s.node, st)
-	s.node.world.checker.followLog(st)
+	s.node.sim.checker.followLog(st)
 	return st
 }
 
@@ -69,7 +69,7 @@ func (s storePort) Digest() cluster.Digest { return s.store.Digest() }
 
 // FetchState is called if a node's state is wrong. No disk is damaged here.
 func (s storePort) FetchState(context.Context) error {
-	s.node.world.checker.fail("I5: %s has applied the same log as its leader, and has another state", s.node.label())
+	s.node.sim.checker.fail("I5: %s has applied the same log as its leader, and has another state", s.node.label())
 	return errGone
 }
 

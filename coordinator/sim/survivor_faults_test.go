@@ -14,11 +14,11 @@ import (
 var errNoCarrier = errors.New("no carrier")
 
 // unplug pulls a node's cables. No client reaches it, and it knows that its beacons do not leave.
-func unplug(w *world, n *node, length time.Duration) func() {
-	repair := cableCut(w, n, length)
+func unplug(sim *simCluster, n *node, length time.Duration) func() {
+	repair := cableCut(sim, n, length)
 	set := func(by int) {
-		w.air.change(func(a *air) { a.unplugged[n.i] += by })
-		n.kernel.setNoCarrier(w.air.isUnplugged(n))
+		sim.lan.change(func(lan *clientLAN) { lan.unplugged[n.i] += by })
+		n.kernel.setNoCarrier(sim.lan.isUnplugged(n))
 	}
 	set(1)
 	return func() {
@@ -27,26 +27,26 @@ func unplug(w *world, n *node, length time.Duration) func() {
 	}
 }
 
-func (a *air) isUnplugged(n *node) bool {
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	return a.unplugged[n.i] > 0
+func (lan *clientLAN) isUnplugged(n *node) bool {
+	lan.mu.Lock()
+	defer lan.mu.Unlock()
+	return lan.unplugged[n.i] > 0
 }
 
 // stopUntilTheClaim lets a stopped agent go on just after the other node has begun to serve, when it can
 // do the most harm.
-func stopUntilTheClaim(w *world, n *node, length time.Duration) func() {
-	thaw, other := stop(w, n, length), w.all()[1-n.i]
-	w.timers.Go(func() {
+func stopUntilTheClaim(sim *simCluster, n *node, length time.Duration) func() {
+	thaw, other := stop(sim, n, length), sim.all()[1-n.i]
+	sim.timers.Go(func() {
 		defer thaw()
 		for end, before := time.Now().Add(length), true; time.Now().Before(end); time.Sleep(time.Millisecond) {
-			serves := w.serves(other) != 0
+			serves := sim.serves(other) != 0
 			if serves && !before {
 				break
 			}
 			before = serves
 		}
-		time.Sleep(w.random.upTo(w.timing.Renew))
+		time.Sleep(sim.random.upTo(sim.timing.Renew))
 	})
 	return func() {}
 }
@@ -62,25 +62,27 @@ func slowMachine(n *node, takes time.Duration) (repair func()) {
 }
 
 // serves are the buckets in which a node's kernel accepts new flows now.
-func (w *world) serves(n *node) uint64 {
-	if w.checker.leaseLeft(n.i) == 0 {
+func (sim *simCluster) serves(n *node) uint64 {
+	if sim.checker.leaseLeft(n.i) == 0 {
 		return 0
 	}
-	return w.checker.mask(n.i)
+	return sim.checker.mask(n.i)
 }
 
 // splitBrain are the buckets that both of two nodes serve.
-func (w *world) splitBrain() uint64 { return w.serves(w.all()[0]) & w.serves(w.all()[1]) }
+func (sim *simCluster) splitBrain() uint64 {
+	return sim.serves(sim.all()[0]) & sim.serves(sim.all()[1])
+}
 
 // judgeHealing demands that the first beacon ends a split brain. The checker looks only when a kernel changes.
-func (w *world) judgeHealing() {
+func (sim *simCluster) judgeHealing() {
 	away := (*node).isAway // one that ends sends no beacon
-	for began := time.Now(); time.Since(began) < w.timing.Lease && !slices.ContainsFunc(w.all(), away); time.Sleep(time.Millisecond) {
-		w.air.mu.Lock()
-		broken, whole := w.air.broken(), protocol.Latest(w.air.healed, w.air.lost)
-		w.air.mu.Unlock()
-		if both := w.splitBrain(); both != 0 && !broken && time.Since(whole) > w.nextBeacon() {
-			w.checker.fail("I1: both nodes serve %x, %v after the network has healed", both, time.Since(whole))
+	for began := time.Now(); time.Since(began) < sim.timing.Lease && !slices.ContainsFunc(sim.all(), away); time.Sleep(time.Millisecond) {
+		sim.lan.mu.Lock()
+		broken, whole := sim.lan.broken(), protocol.Latest(sim.lan.healed, sim.lan.lost)
+		sim.lan.mu.Unlock()
+		if both := sim.splitBrain(); both != 0 && !broken && time.Since(whole) > sim.nextBeacon() {
+			sim.checker.fail("I1: both nodes serve %x, %v after the network has healed", both, time.Since(whole))
 		}
 	}
 }
@@ -91,19 +93,19 @@ func TestTwoNodesUnderQuickFaults(t *testing.T) {
 	names := []string{"kill", "power lost", "stop", "stop until the claim", "cable cut", "cut off", "restart", "beacons lost", "cables out"}
 	for _, seed := range testenv.Repeats[uint64](2, 4) {
 		s := setting{seed: seed, nodes: 2, lease: 300 * time.Millisecond, quorumLoss: cluster.QuorumLossSurvive, debug: option[bool]("debug")}
-		o := bubble(t, s, func(w *world) {
-			kinds := slices.DeleteFunc(w.faultKinds(), func(f fault) bool { return !slices.Contains(names, f.name) })
-			kinds = append(kinds, fault{name: "slow machine", do: func(w *world, n *node, _ time.Duration) func() {
-				return slowMachine(n, w.faultRandom.upTo(w.timing.Lease))
+		o := bubble(t, s, func(sim *simCluster) {
+			kinds := slices.DeleteFunc(sim.faultKinds(), func(f fault) bool { return !slices.Contains(names, f.name) })
+			kinds = append(kinds, fault{name: "slow machine", do: func(sim *simCluster, n *node, _ time.Duration) func() {
+				return slowMachine(n, sim.faultRandom.upTo(sim.timing.Lease))
 			}})
-			for round, ok := 0, w.startCluster(); ok && round < 20; round++ {
-				w.checker.expect("quick faults", 0)
-				for range 1 + w.faultRandom.below(5) {
-					w.begin(kinds[w.faultRandom.below(len(kinds))], w.all()[w.faultRandom.below(2)], w.faultRandom.upTo(6*w.timing.Lease))
-					time.Sleep(w.faultRandom.upTo(4 * w.timing.Lease))
+			for round, ok := 0, sim.startCluster(); ok && round < 20; round++ {
+				sim.checker.expect("quick faults", 0)
+				for range 1 + sim.faultRandom.below(5) {
+					sim.begin(kinds[sim.faultRandom.below(len(kinds))], sim.all()[sim.faultRandom.below(2)], sim.faultRandom.upTo(6*sim.timing.Lease))
+					time.Sleep(sim.faultRandom.upTo(4 * sim.timing.Lease))
 				}
-				time.Sleep(7 * w.timing.Lease) // all of them have ended
-				ok = w.shareEvenly() && w.outlive(w.all()[w.faultRandom.below(2)])
+				time.Sleep(7 * sim.timing.Lease) // all of them have ended
+				ok = sim.shareEvenly() && sim.outlive(sim.all()[sim.faultRandom.below(2)])
 			}
 		})
 		if o.violation != "" {
@@ -113,18 +115,18 @@ func TestTwoNodesUnderQuickFaults(t *testing.T) {
 }
 
 // shareEvenly waits until each of two nodes serves its half, or the status says that one is too slow.
-func (w *world) shareEvenly() bool {
-	a, b := w.all()[0], w.all()[1]
-	half := func(n *node) bool { return setOf("web", w.serves(n)).Len() == webBuckets/2 && !n.kernel.answersAll() }
+func (sim *simCluster) shareEvenly() bool {
+	a, b := sim.all()[0], sim.all()[1]
+	half := func(n *node) bool { return setOf("web", sim.serves(n)).Len() == webBuckets/2 && !n.kernel.answersAll() }
 	rests := func(slow, other *node) bool {
-		return slow.kernel.isSlow() && w.serves(other) == everything && !other.kernel.answersAll() && w.tooSlow(slow)
+		return slow.kernel.isSlow() && sim.serves(other) == everything && !other.kernel.answersAll() && sim.tooSlow(slow)
 	}
-	for end := time.Now().Add(40 * time.Second); w.checker.ok(); time.Sleep(w.timing.Lease / 4) {
-		if half(a) && half(b) && w.checker.findGaps() == 0 || rests(a, b) || rests(b, a) {
+	for end := time.Now().Add(40 * time.Second); sim.checker.ok(); time.Sleep(sim.timing.Lease / 4) {
+		if half(a) && half(b) && sim.checker.findGaps() == 0 || rests(a, b) || rests(b, a) {
 			return true
 		}
 		if time.Now().After(end) {
-			w.checker.fail("not at rest: the nodes serve %x and %x", w.serves(a), w.serves(b))
+			sim.checker.fail("not at rest: the nodes serve %x and %x", sim.serves(a), sim.serves(b))
 		}
 	}
 	return false
@@ -137,23 +139,23 @@ func (k *kernel) isSlow() bool {
 }
 
 // outlive has a node lose its power and come back.
-func (w *world) outlive(n *node) bool {
-	time.Sleep(12 * w.timing.Lease) // a leader that has just started declares nobody dead
-	w.checker.expect("a node loses power", w.survived())
-	w.log.fault("%s loses power", n.name)
-	start := reboot(w, n, 0)
-	w.servedWithin(w.survived())
-	time.Sleep(w.faultRandom.upTo(6 * w.timing.Lease))
-	w.checker.expect("it comes back", 0)
-	switch w.faultRandom.below(3) {
+func (sim *simCluster) outlive(n *node) bool {
+	time.Sleep(12 * sim.timing.Lease) // a leader that has just started declares nobody dead
+	sim.checker.expect("a node loses power", sim.survived())
+	sim.log.fault("%s loses power", n.name)
+	start := reboot(sim, n, 0)
+	sim.servedWithin(sim.survived())
+	time.Sleep(sim.faultRandom.upTo(6 * sim.timing.Lease))
+	sim.checker.expect("it comes back", 0)
+	switch sim.faultRandom.below(3) {
 	case 0:
-		w.log.fault("it comes back, and the other one stands still")
-		stopUntilTheClaim(w, w.all()[1-n.i], 12*w.timing.Lease)
+		sim.log.fault("it comes back, and the other one stands still")
+		stopUntilTheClaim(sim, sim.all()[1-n.i], 12*sim.timing.Lease)
 	case 1:
-		takes := w.faultRandom.upTo(w.timing.Lease)
-		w.log.fault("it comes back, and takes %v for a map", takes)
+		takes := sim.faultRandom.upTo(sim.timing.Lease)
+		sim.log.fault("it comes back, and takes %v for a map", takes)
 		defer slowMachine(n, takes)()
 	}
 	start()
-	return w.shareEvenly()
+	return sim.shareEvenly()
 }

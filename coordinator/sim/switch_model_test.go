@@ -24,30 +24,30 @@ type switchReboot struct {
 }
 
 // begin returns what opens the ports. The fault lasts until the last of them is open.
-func (r switchReboot) begin(w *world) (open func()) {
-	w.setGuests(r.guests, 1)
+func (r switchReboot) begin(sim *simCluster) (open func()) {
+	sim.setGuests(r.guests, 1)
 	if r.management { // a quorum stays, and may hear of the active node's fault before the others'
-		w.site.outvoteAll()
+		sim.site.outvoteAll()
 	}
 	var steps []func()
 	later := func(d time.Duration, do func()) {
 		steps = append(steps, func() {
-			w.active.Add(1)
-			w.after(d, func() {
+			sim.active.Add(1)
+			sim.after(d, func() {
 				do()
-				w.endFault()
+				sim.endFault()
 			})
 		})
 	}
 	last := r.uplink
-	for _, n := range w.all() {
-		sends, receives := r.closePort(w, n)
+	for _, n := range sim.all() {
+		sends, receives := r.closePort(sim, n)
 		later(r.opens[n.i], sends)
 		later(r.opens[n.i]+r.sendsFirst, receives)
 		last = max(last, r.opens[n.i]+r.sendsFirst)
 	}
-	later(r.uplink, deadUplink(w, nil, 0))
-	later(last, func() { w.setGuests(r.guests, -1) })
+	later(r.uplink, deadUplink(sim, nil, 0))
+	later(last, func() { sim.setGuests(r.guests, -1) })
 	return func() {
 		for _, step := range steps {
 			step()
@@ -56,23 +56,23 @@ func (r switchReboot) begin(w *world) (open func()) {
 }
 
 // closePort returns what opens each direction of a node's port. Nodes that are together have only the uplink to lose.
-func (r switchReboot) closePort(w *world, n *node) (sends, receives func()) {
+func (r switchReboot) closePort(sim *simCluster, n *node) (sends, receives func()) {
 	if slices.Contains(r.together, n) {
 		return func() {}, func() {}
 	}
-	speak, hear, link := sendsNothing(w, n, 0), getsNothing(w, n, 0), func() {}
+	speak, hear, link := sendsNothing(sim, n, 0), getsNothing(sim, n, 0), func() {}
 	if r.carrier {
 		setLink := func(by int) {
-			w.air.change(func(a *air) { a.unplugged[n.i] += by })
-			n.kernel.setNoCarrier(w.air.isUnplugged(n))
+			sim.lan.change(func(lan *clientLAN) { lan.unplugged[n.i] += by })
+			n.kernel.setNoCarrier(sim.lan.isUnplugged(n))
 		}
 		setLink(1)
 		link = func() { setLink(-1) }
 	}
 	connect, beacons := func() {}, func() {}
 	if !r.management {
-		connect = cutOff(w, n, 0)
-		beacons = w.onLinks(n, func(o *node, by int) { w.air.change(func(a *air) { a.cut[o.i][n.i] += by }) })
+		connect = cutOff(sim, n, 0)
+		beacons = sim.onLinks(n, func(o *node, by int) { sim.lan.change(func(lan *clientLAN) { lan.cut[o.i][n.i] += by }) })
 	}
 	sends = func() {
 		link()
@@ -86,32 +86,32 @@ func (r switchReboot) closePort(w *world, n *node) (sends, receives func()) {
 	return sends, receives
 }
 
-func (w *world) setGuests(beside []*node, by int) {
-	w.air.change(func(a *air) {
+func (sim *simCluster) setGuests(beside []*node, by int) {
+	sim.lan.change(func(lan *clientLAN) {
 		for _, n := range beside {
-			a.guests[n.i] += by
+			lan.guests[n.i] += by
 		}
 	})
 	for _, n := range beside {
-		w.site.noteGuest(w.all(), n, w.air.hasGuest(n))
+		sim.site.noteGuest(sim.all(), n, sim.lan.hasGuest(n))
 	}
 }
 
 // hasGuest reports whether a client sends to the node from its own side of the port.
-func (a *air) hasGuest(n *node) bool {
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	return a.guests[n.i] > 0
+func (lan *clientLAN) hasGuest(n *node) bool {
+	lan.mu.Lock()
+	defer lan.mu.Unlock()
+	return lan.guests[n.i] > 0
 }
 
 const switchReboots = "switch reboots"
 
 // rebootSwitch is a random one.
-func rebootSwitch(w *world, victim *node, length time.Duration) func() {
-	random := w.faultRandom
+func rebootSwitch(sim *simCluster, victim *node, length time.Duration) func() {
+	random := sim.faultRandom
 	r := switchReboot{carrier: random.chance(0.3), management: random.chance(0.3)}
-	spread := []time.Duration{0, w.timing.Lease, 4 * time.Second}[random.below(3)]
-	for _, n := range w.all() {
+	spread := []time.Duration{0, sim.timing.Lease, 4 * time.Second}[random.below(3)]
+	for _, n := range sim.all() {
 		r.opens[n.i] = random.upTo(spread + 1)
 		if !r.carrier && random.chance(0.3) {
 			r.guests = append(r.guests, n)
@@ -119,12 +119,12 @@ func rebootSwitch(w *world, victim *node, length time.Duration) func() {
 	}
 	r.uplink = random.upTo(spread + 1)
 	if random.chance(0.2) {
-		r.together = w.allBut(victim)
+		r.together = sim.allBut(victim)
 	}
 	if random.chance(0.2) {
-		r.sendsFirst = random.upTo(2 * w.timing.Lease)
+		r.sendsFirst = random.upTo(2 * sim.timing.Lease)
 	}
-	w.log.note(victim, "carrier lost %v, management network %v, %d together, %d guests, ports after %v, uplink after %v, sending first for %v",
-		r.carrier, r.management, len(r.together), len(r.guests), r.opens[:len(w.all())], r.uplink, r.sendsFirst)
-	return r.begin(w)
+	sim.log.note(victim, "carrier lost %v, management network %v, %d together, %d guests, ports after %v, uplink after %v, sending first for %v",
+		r.carrier, r.management, len(r.together), len(r.guests), r.opens[:len(sim.all())], r.uplink, r.sendsFirst)
+	return r.begin(sim)
 }

@@ -26,47 +26,47 @@ func switchSites() (all []setting) {
 }
 
 // throughReboot gives each bucket a long connection, and makes the fault. No connection may break.
-func throughReboot(t *testing.T, s setting, around outside, length time.Duration, how func(*world) switchReboot) {
+func throughReboot(t *testing.T, s setting, env lanEnvironment, length time.Duration, how func(*simCluster) switchReboot) {
 	t.Helper()
 	s.lease, s.debug = 300*time.Millisecond, option[bool]("debug")
-	name := fmt.Sprintf("%d nodes, %s, last node %v, unicast %v, gateway %v", s.nodes, s.quorumLoss, s.lastNode, s.unicast, !around.noGateway)
+	name := fmt.Sprintf("%d nodes, %s, last node %v, unicast %v, gateway %v", s.nodes, s.quorumLoss, s.lastNode, s.unicast, !env.noGateway)
 	t.Run(name, func(t *testing.T) {
-		bubble(t, s, func(w *world) {
-			w.drain, w.air.outside = time.Minute, around
-			if !w.startCluster() {
+		bubble(t, s, func(sim *simCluster) {
+			sim.drain, sim.lan.env = time.Minute, env
+			if !sim.startCluster() {
 				return
 			}
 			time.Sleep(20 * s.lease)
-			w.connect(hashmode.Range(0, webBuckets-1), length+20*time.Second)
-			w.site.rest()
-			w.checker.expect(switchReboots, 0)
-			open := how(w).begin(w)
+			sim.connect(hashmode.Range(0, webBuckets-1), length+20*time.Second)
+			sim.site.rest()
+			sim.checker.expect(switchReboots, 0)
+			open := how(sim).begin(sim)
 			time.Sleep(length)
 			open()
 			time.Sleep(15 * time.Second)
-			w.wantWhole(webBuckets)
-			w.settle(switchReboots, time.Minute)
+			sim.wantWhole(webBuckets)
+			sim.settle(switchReboots, time.Minute)
 		}).report(t)
 	})
 }
 
 // wantWhole demands that the nodes have so many connections, and that none is cut.
-func (w *world) wantWhole(want int) {
+func (sim *simCluster) wantWhole(want int) {
 	whole := 0
-	for _, n := range w.all() {
-		all, cut := w.connections(n)
+	for _, n := range sim.all() {
+		all, cut := sim.connections(n)
 		whole += all - cut
 	}
 	if whole != want {
-		w.checker.fail("%d connections are whole, want %d", whole, want)
+		sim.checker.fail("%d connections are whole, want %d", whole, want)
 	}
 }
 
 // inTurn has the ports open a second apart. The leader's is the first or the last.
-func (w *world) inTurn(leaderFirst bool) (opens [mostNodes]time.Duration) {
-	order := append(w.followers(), w.leader())
+func (sim *simCluster) inTurn(leaderFirst bool) (opens [mostNodes]time.Duration) {
+	order := append(sim.followers(), sim.leader())
 	if leaderFirst {
-		order = append([]*node{w.leader()}, w.followers()...)
+		order = append([]*node{sim.leader()}, sim.followers()...)
 	}
 	for i, n := range order {
 		opens[n.i] = time.Duration(i) * time.Second
@@ -76,36 +76,36 @@ func (w *world) inTurn(leaderFirst bool) (opens [mostNodes]time.Duration) {
 
 func TestASwitchRebootBreaksNoConnectionG3(t *testing.T) {
 	for name, c := range map[string]struct {
-		how          func(w *world) switchReboot
+		how          func(sim *simCluster) switchReboot
 		needsGateway bool
 	}{
-		"the leader's port opens first": {how: func(w *world) switchReboot { return switchReboot{opens: w.inTurn(true)} }},
-		"the leader's port opens last":  {how: func(w *world) switchReboot { return switchReboot{opens: w.inTurn(false)} }},
-		"ports send before they open": {how: func(w *world) switchReboot {
-			return switchReboot{opens: w.inTurn(true), sendsFirst: 500 * time.Millisecond}
+		"the leader's port opens first": {how: func(sim *simCluster) switchReboot { return switchReboot{opens: sim.inTurn(true)} }},
+		"the leader's port opens last":  {how: func(sim *simCluster) switchReboot { return switchReboot{opens: sim.inTurn(false)} }},
+		"ports send before they open": {how: func(sim *simCluster) switchReboot {
+			return switchReboot{opens: sim.inTurn(true), sendsFirst: 500 * time.Millisecond}
 		}},
-		"a guest beside each node": {how: func(w *world) switchReboot { return switchReboot{guests: w.all()} }, needsGateway: true},
-		"guests, and ports that open in turn": {needsGateway: true, how: func(w *world) switchReboot {
-			return switchReboot{guests: w.all(), opens: w.inTurn(true)}
+		"a guest beside each node": {how: func(sim *simCluster) switchReboot { return switchReboot{guests: sim.all()} }, needsGateway: true},
+		"guests, and ports that open in turn": {needsGateway: true, how: func(sim *simCluster) switchReboot {
+			return switchReboot{guests: sim.all(), opens: sim.inTurn(true)}
 		}},
-		"a majority stays together": {how: func(w *world) switchReboot { return switchReboot{together: w.allBut(w.followers()[0])} }},
-		"and has a guest": {needsGateway: true, how: func(w *world) switchReboot {
-			return switchReboot{together: w.allBut(w.followers()[0]), guests: []*node{w.leader()}}
+		"a majority stays together": {how: func(sim *simCluster) switchReboot { return switchReboot{together: sim.allBut(sim.followers()[0])} }},
+		"and has a guest": {needsGateway: true, how: func(sim *simCluster) switchReboot {
+			return switchReboot{together: sim.allBut(sim.followers()[0]), guests: []*node{sim.leader()}}
 		}},
-		"the carriers go": {how: func(w *world) switchReboot { return switchReboot{carrier: true, opens: w.inTurn(true)} }},
-		"the carriers go, and the agents talk": {how: func(w *world) switchReboot {
-			return switchReboot{carrier: true, management: true, opens: w.inTurn(true)}
+		"the carriers go": {how: func(sim *simCluster) switchReboot { return switchReboot{carrier: true, opens: sim.inTurn(true)} }},
+		"the carriers go, and the agents talk": {how: func(sim *simCluster) switchReboot {
+			return switchReboot{carrier: true, management: true, opens: sim.inTurn(true)}
 		}},
-		"a majority stays together, and the agents talk": {how: func(w *world) switchReboot {
-			return switchReboot{management: true, together: w.allBut(w.followers()[0])}
+		"a majority stays together, and the agents talk": {how: func(sim *simCluster) switchReboot {
+			return switchReboot{management: true, together: sim.allBut(sim.followers()[0])}
 		}},
-		"the ports block, and the agents talk": {how: func(w *world) switchReboot { return switchReboot{management: true, opens: w.inTurn(false)} }},
+		"the ports block, and the agents talk": {how: func(sim *simCluster) switchReboot { return switchReboot{management: true, opens: sim.inTurn(false)} }},
 	} {
 		t.Run(name, func(t *testing.T) {
 			for _, s := range testenv.Repeats(switchSites()...) {
-				throughReboot(t, s, outside{}, 14*time.Second, c.how)
+				throughReboot(t, s, lanEnvironment{}, 14*time.Second, c.how)
 				if !c.needsGateway {
-					throughReboot(t, s, outside{noGateway: true}, 14*time.Second, c.how)
+					throughReboot(t, s, lanEnvironment{noGateway: true}, 14*time.Second, c.how)
 				}
 			}
 		})
@@ -116,7 +116,7 @@ func TestASwitchRebootBreaksNoConnectionG3(t *testing.T) {
 func TestAPeerThatIsHeardAgainKeepsItsConnectionsG6(t *testing.T) {
 	for _, s := range testenv.Repeats(setting{nodes: 3}, setting{nodes: 5}, setting{nodes: 3, unicast: true}) {
 		s.quorumLoss, s.lastNode = cluster.QuorumLossSurvive, true
-		throughReboot(t, s, outside{noGateway: true}, 14*time.Second, func(w *world) switchReboot { return switchReboot{guests: w.all()} })
+		throughReboot(t, s, lanEnvironment{noGateway: true}, 14*time.Second, func(sim *simCluster) switchReboot { return switchReboot{guests: sim.all()} })
 	}
 }
 
@@ -127,12 +127,12 @@ const (
 )
 
 // activeOn makes a node the active one of db, without a pin.
-func (w *world) activeOn(n *node) {
+func (sim *simCluster) activeOn(n *node) {
 	for _, pin := range []string{n.name, ""} {
-		w.operator.propose(w.leader(), cluster.Command{Pin: &cluster.Pin{Service: "db", Buckets: "0", Node: pin}}, nil)
-		w.settle("a move of db", time.Minute)
+		sim.operator.propose(sim.leader(), cluster.Command{Pin: &cluster.Pin{Service: "db", Buckets: "0", Node: pin}}, nil)
+		sim.settle("a move of db", time.Minute)
 	}
-	w.site.rest()
+	sim.site.rest()
 }
 
 // One of the other nodes has a guest, so the log gets its claim. The check of a healthy site sees each reset of db.
@@ -140,9 +140,9 @@ func TestAClaimMovesOnlyItsOwnServicesL6(t *testing.T) {
 	for _, s := range []setting{{seed: seedWithoutRoleBy}, {seed: seedWithoutRoleBy, asInit: true}, {seed: seedWithHook}} {
 		s.nodes, s.quorumLoss, s.lastNode, s.one, s.fencedDB = 3, cluster.QuorumLossSurvive, true, true, true
 		for _, length := range testenv.Repeats(3*time.Second, 14*time.Second) {
-			throughReboot(t, s, outside{}, length, func(w *world) switchReboot {
-				w.activeOn(w.all()[0])
-				return switchReboot{guests: w.all()[2:]}
+			throughReboot(t, s, lanEnvironment{}, length, func(sim *simCluster) switchReboot {
+				sim.activeOn(sim.all()[0])
+				return switchReboot{guests: sim.all()[2:]}
 			})
 		}
 	}
@@ -151,45 +151,45 @@ func TestAClaimMovesOnlyItsOwnServicesL6(t *testing.T) {
 // The voter gives way to a peer that has had a guest.
 func TestAClaimOfOneOfTwoLeavesAFencedRoleS12(t *testing.T) {
 	s := setting{seed: seedWithoutRoleBy, nodes: 2, quorumLoss: cluster.QuorumLossSurvive, one: true, fencedDB: true}
-	throughReboot(t, s, outside{}, 3*time.Second, func(w *world) switchReboot {
-		voter := w.leader()
-		w.activeOn(voter)
-		resets := w.resetsOf(voter)
-		w.after(10*time.Second, func() {
-			if !w.over() && (w.resetsOf(voter) != resets || w.serves(voter)&dbBucket == 0) {
-				w.checker.fail("%s has lost the role or its connections", voter.name)
+	throughReboot(t, s, lanEnvironment{}, 3*time.Second, func(sim *simCluster) switchReboot {
+		voter := sim.leader()
+		sim.activeOn(voter)
+		resets := sim.resetsOf(voter)
+		sim.after(10*time.Second, func() {
+			if !sim.over() && (sim.resetsOf(voter) != resets || sim.serves(voter)&dbBucket == 0) {
+				sim.checker.fail("%s has lost the role or its connections", voter.name)
 			}
 		})
-		return switchReboot{guests: w.followers()}
+		return switchReboot{guests: sim.followers()}
 	})
 }
 
-func (w *world) resetsOf(n *node) (resets int) {
-	w.writers.change(n, func(me *writer) { resets = me.resets })
+func (sim *simCluster) resetsOf(n *node) (resets int) {
+	sim.writers.change(n, func(me *writerState) { resets = me.resets })
 	return resets
 }
 
 func TestASwitchRebootMovesNoRoleO9(t *testing.T) {
 	const survive = cluster.QuorumLossSurvive
-	for name, how := range map[string]func(w *world, active *node) switchReboot{
-		"the other ports open first": func(_ *world, active *node) (r switchReboot) {
+	for name, how := range map[string]func(sim *simCluster, active *node) switchReboot{
+		"the other ports open first": func(_ *simCluster, active *node) (r switchReboot) {
 			r.opens[active.i] = 2 * time.Second
 			return r
 		},
-		"the others stay together": func(w *world, active *node) switchReboot { return switchReboot{together: w.allBut(active)} },
-		"the carriers go, and the active node's port opens last": func(_ *world, active *node) switchReboot {
+		"the others stay together": func(sim *simCluster, active *node) switchReboot { return switchReboot{together: sim.allBut(active)} },
+		"the carriers go, and the active node's port opens last": func(_ *simCluster, active *node) switchReboot {
 			r := switchReboot{carrier: true}
 			r.opens[active.i] = 2 * time.Second
 			return r
 		},
-		"the carriers go, and its port opens first": func(w *world, active *node) switchReboot {
+		"the carriers go, and its port opens first": func(sim *simCluster, active *node) switchReboot {
 			r := switchReboot{carrier: true}
-			for _, n := range w.allBut(active) {
+			for _, n := range sim.allBut(active) {
 				r.opens[n.i] = 2 * time.Second
 			}
 			return r
 		},
-		"the carriers go, and the agents talk": func(_ *world, active *node) switchReboot {
+		"the carriers go, and the agents talk": func(_ *simCluster, active *node) switchReboot {
 			r := switchReboot{carrier: true, management: true}
 			r.opens[active.i] = 2 * time.Second
 			return r
@@ -199,10 +199,10 @@ func TestASwitchRebootMovesNoRoleO9(t *testing.T) {
 			for _, s := range testenv.Repeats(setting{nodes: 3, quorumLoss: survive, lastNode: true, fencedDB: true}, setting{nodes: 2}, setting{nodes: 2, quorumLoss: survive}) {
 				for _, leads := range []bool{true, false} {
 					s.seed, s.one, s.dbGrace = seedWithHook, true, cluster.DefaultGrace
-					throughReboot(t, s, outside{}, 14*time.Second, func(w *world) switchReboot {
-						active := map[bool]*node{true: w.leader(), false: w.followers()[0]}[leads]
-						w.activeOn(active)
-						return how(w, active)
+					throughReboot(t, s, lanEnvironment{}, 14*time.Second, func(sim *simCluster) switchReboot {
+						active := map[bool]*node{true: sim.leader(), false: sim.followers()[0]}[leads]
+						sim.activeOn(active)
+						return how(sim, active)
 					})
 				}
 			}
@@ -214,13 +214,13 @@ func TestASwitchRebootMovesNoRoleO9(t *testing.T) {
 func TestARebootOfBothSwitchesMovesNoRoleO9(t *testing.T) {
 	s := setting{seed: seedWithHook, nodes: 3, one: true, dbGrace: cluster.DefaultGrace}
 	for last := range 2 {
-		throughReboot(t, s, outside{}, 16*time.Second, func(w *world) switchReboot {
-			w.activeOn(w.all()[0])
-			late := w.all()[1+last]
-			for _, n := range w.allBut(late) {
-				w.after(8*time.Second, cutOff(w, n, 0))
+		throughReboot(t, s, lanEnvironment{}, 16*time.Second, func(sim *simCluster) switchReboot {
+			sim.activeOn(sim.all()[0])
+			late := sim.all()[1+last]
+			for _, n := range sim.allBut(late) {
+				sim.after(8*time.Second, cutOff(sim, n, 0))
 			}
-			w.after(10*time.Second, cutOff(w, late, 0))
+			sim.after(10*time.Second, cutOff(sim, late, 0))
 			return switchReboot{carrier: true, management: true}
 		})
 	}
@@ -229,50 +229,50 @@ func TestARebootOfBothSwitchesMovesNoRoleO9(t *testing.T) {
 // Rule O4 closes the service of a primary that cannot serve. Its connections must outlast that.
 func TestAPrimaryWithoutACarrierKeepsItsConnectionsO4(t *testing.T) {
 	s := setting{nodes: 3, one: true, manager: sentinel, dbGrace: time.Second}
-	throughReboot(t, s, outside{}, 14*time.Second, func(*world) switchReboot { return switchReboot{carrier: true, management: true} })
+	throughReboot(t, s, lanEnvironment{}, 14*time.Second, func(*simCluster) switchReboot { return switchReboot{carrier: true, management: true} })
 }
 
 // The router has run on the machine that has died. Clients on the nodes' own network get their resets in time, but
 // the log keeps the grace for those that a switch may keep away.
 func TestASilentGatewayDelaysOnlyTheEndOfAGraceInTheLogG3(t *testing.T) {
-	bubble(t, setting{nodes: 3, lease: time.Second}, func(w *world) {
-		w.drain = time.Hour
-		if !w.startCluster() {
+	bubble(t, setting{nodes: 3, lease: time.Second}, func(sim *simCluster) {
+		sim.drain = time.Hour
+		if !sim.startCluster() {
 			return
 		}
-		time.Sleep(12 * w.timing.Lease)
-		w.connect(hashmode.Range(0, webBuckets-1), time.Hour)
-		dead := w.followers()[0]
-		had := w.owned(dead).Len()
-		w.checker.expect("a node and the gateway die", 0)
-		w.air.change(func(a *air) { a.outside.silentGateway = true })
-		defer stop(w, dead, 0)()
-		time.Sleep(w.grace)
-		w.wantConnections(dead, had, 0)
+		time.Sleep(12 * sim.timing.Lease)
+		sim.connect(hashmode.Range(0, webBuckets-1), time.Hour)
+		dead := sim.followers()[0]
+		had := sim.owned(dead).Len()
+		sim.checker.expect("a node and the gateway die", 0)
+		sim.lan.change(func(lan *clientLAN) { lan.env.silentGateway = true })
+		defer stop(sim, dead, 0)()
+		time.Sleep(sim.grace)
+		sim.wantConnections(dead, had, 0)
 		time.Sleep(4 * time.Second)
-		w.wantConnections(dead, had, had)
+		sim.wantConnections(dead, had, had)
 		time.Sleep(4 * time.Minute)
-		w.within(0, "the log has the grace", func() bool { return w.draining(dead).Len() == had })
-		w.within(time.Minute+w.grace, "it ends there, too", func() bool { return w.draining(dead).Empty() })
+		sim.within(0, "the log has the grace", func() bool { return sim.draining(dead).Len() == had })
+		sim.within(time.Minute+sim.grace, "it ends there, too", func() bool { return sim.draining(dead).Empty() })
 	}).report(t)
 }
 
 // The default route names a host that does not exist, so its silence says nothing about the switch.
 func TestAGatewayThatHasNeverRepliedDelaysNoGraceG3(t *testing.T) {
-	bubble(t, setting{nodes: 3, lease: time.Second}, func(w *world) {
-		w.drain, w.air.outside = time.Hour, outside{noGateway: true}
-		if !w.startCluster() {
+	bubble(t, setting{nodes: 3, lease: time.Second}, func(sim *simCluster) {
+		sim.drain, sim.lan.env = time.Hour, lanEnvironment{noGateway: true}
+		if !sim.startCluster() {
 			return
 		}
-		w.air.change(func(a *air) { a.outside = outside{silentGateway: true} })
-		time.Sleep(12 * w.timing.Lease)
-		w.connect(hashmode.Range(0, webBuckets-1), time.Hour)
-		dead := w.all()[0] // it asks the gateway for all
-		had := w.owned(dead).Len()
-		w.checker.expect("a node dies", 0)
-		defer stop(w, dead, 0)()
-		time.Sleep(w.grace + 6*time.Second)
-		w.wantConnections(dead, had, had)
+		sim.lan.change(func(lan *clientLAN) { lan.env = lanEnvironment{silentGateway: true} })
+		time.Sleep(12 * sim.timing.Lease)
+		sim.connect(hashmode.Range(0, webBuckets-1), time.Hour)
+		dead := sim.all()[0] // it asks the gateway for all
+		had := sim.owned(dead).Len()
+		sim.checker.expect("a node dies", 0)
+		defer stop(sim, dead, 0)()
+		time.Sleep(sim.grace + 6*time.Second)
+		sim.wantConnections(dead, had, had)
 	}).report(t)
 }
 
@@ -280,30 +280,30 @@ func TestAGatewayThatHasNeverRepliedDelaysNoGraceG3(t *testing.T) {
 func TestARoleDoesNotWaitForADeadGatewayWhileClientsComeO9(t *testing.T) {
 	for _, s := range []setting{{nodes: 3}, {nodes: 2, quorumLoss: cluster.QuorumLossSurvive}} {
 		s.seed, s.lease, s.one, s.dbGrace = seedWithHook, 300*time.Millisecond, true, cluster.DefaultGrace
-		bubble(t, s, func(w *world) {
-			if !w.startCluster() {
+		bubble(t, s, func(sim *simCluster) {
+			if !sim.startCluster() {
 				return
 			}
-			dead := w.leader()
-			w.activeOn(dead)
-			w.site.disturb()
-			w.checker.expect("the active node and the gateway die", 0)
-			w.air.change(func(a *air) { a.outside.silentGateway = true })
-			defer reboot(w, dead, 0)()
-			w.awaitOtherActive(dead, s.dbGrace+3*time.Second)
+			dead := sim.leader()
+			sim.activeOn(dead)
+			sim.site.disturb()
+			sim.checker.expect("the active node and the gateway die", 0)
+			sim.lan.change(func(lan *clientLAN) { lan.env.silentGateway = true })
+			defer reboot(sim, dead, 0)()
+			sim.awaitOtherActive(dead, s.dbGrace+3*time.Second)
 		}).report(t)
 	}
 }
 
-func (w *world) awaitOtherActive(than *node, limit time.Duration) {
-	isActive := func(n *node) bool { return w.serves(n)&dbBucket != 0 }
-	w.within(limit, "another node is active", func() bool { return slices.ContainsFunc(w.allBut(than), isActive) })
+func (sim *simCluster) awaitOtherActive(than *node, limit time.Duration) {
+	isActive := func(n *node) bool { return sim.serves(n)&dbBucket != 0 }
+	sim.within(limit, "another node is active", func() bool { return slices.ContainsFunc(sim.allBut(than), isActive) })
 }
 
 // Each time, the node is back before its grace is over.
 func TestAFaultThatComesAgainDoesNotRenewTheGraceOfARoleO9(t *testing.T) {
 	for name, c := range map[string]struct {
-		fault      func(*world, *node, time.Duration) func()
+		fault      func(*simCluster, *node, time.Duration) func()
 		away, back time.Duration
 		within     time.Duration
 		// withoutTCP: only beacons pass in between.
@@ -316,23 +316,23 @@ func TestAFaultThatComesAgainDoesNotRenewTheGraceOfARoleO9(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			s := setting{seed: seedWithHook, nodes: 3, lease: 300 * time.Millisecond, one: true, dbGrace: cluster.DefaultGrace}
-			bubble(t, s, func(w *world) {
-				if !w.startCluster() {
+			bubble(t, s, func(sim *simCluster) {
+				if !sim.startCluster() {
 					return
 				}
-				active := w.followers()[0]
-				w.activeOn(active)
-				w.site.disturb()
-				w.checker.expect(name, 0)
+				active := sim.followers()[0]
+				sim.activeOn(active)
+				sim.site.disturb()
+				sim.checker.expect(name, 0)
 				if c.withoutTCP {
-					defer cutOff(w, active, 0)()
+					defer cutOff(sim, active, 0)()
 				}
 				for began := time.Now(); time.Since(began) < c.within; time.Sleep(c.back) {
-					repair := c.fault(w, active, c.away)
+					repair := c.fault(sim, active, c.away)
 					time.Sleep(c.away)
 					repair()
 				}
-				w.awaitOtherActive(active, time.Second)
+				sim.awaitOtherActive(active, time.Second)
 			}).report(t)
 		})
 	}

@@ -16,7 +16,7 @@ import (
 type tally struct {
 	mu    sync.Mutex
 	lines map[time.Duration]*tallyLine
-	worst map[string]worst
+	worst map[string]worstGap
 	found findings
 }
 
@@ -26,8 +26,8 @@ type tallyLine struct {
 	simulated, took    time.Duration
 }
 
-// worst is the longest gap after one kind of fault, in leases.
-type worst struct {
+// worstGap is the longest gap after one kind of fault, in leases.
+type worstGap struct {
 	leases float64
 	of     setting
 }
@@ -48,7 +48,7 @@ func (t *tally) add(o outcome) {
 	l.took += o.took
 	for name, gap := range o.worst {
 		if leases := float64(gap) / float64(o.lease); leases > t.worst[name].leases {
-			t.worst[name] = worst{leases, o.setting}
+			t.worst[name] = worstGap{leases, o.setting}
 		}
 	}
 }

@@ -12,11 +12,11 @@ func (k kernelPort) Traffic() (map[string]spec.Traffic, error) {
 	if !n.shutsDown.Load() {
 		return nil, nil
 	}
-	v := n.world.traffic
-	v.mu.Lock()
-	defer v.mu.Unlock()
+	tm := n.sim.traffic
+	tm.mu.Lock()
+	defer tm.mu.Unlock()
 	all := map[string]spec.Traffic{}
-	t := v.table(n)
+	t := tm.table(n)
 	for service, packets := range t.accepted {
 		t.idle[service] = time.Since(t.lastPacket[service])
 		all[service] = spec.Traffic{PacketsIn: packets}

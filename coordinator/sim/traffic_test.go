@@ -12,17 +12,17 @@ import (
 	"earshot/raftstore/cluster"
 )
 
-// traffic is the clients' packets, and the conntrack tables of all kernels. A packet reaches all
+// trafficModel is the clients' packets, and the conntrack tables of all kernels. A packet reaches all
 // kernels, but not at the same time.
 //
 // It checks rule P24: a packet that was queued and accepted is answered by no other node, and a flow
 // keeps its node while its bucket moves.
-type traffic struct {
-	world  *world
+type trafficModel struct {
+	sim    *simCluster
 	random *random
 
 	mu     sync.Mutex
-	tables []*table
+	tables []*conntrackTable
 	open   []packet // UDP flows that clients go on with
 	sent   int
 	queued int // packets that were queued
@@ -51,8 +51,8 @@ type packet struct {
 
 func (p packet) tcp() bool { return p.flow.Protocol == spec.TCP }
 
-// table is one kernel's conntrack, with its rules and its packet queue. It outlives processes.
-type table struct {
+// conntrackTable is one kernel's conntrack, with its rules and its packet queue. It outlives processes.
+type conntrackTable struct {
 	sets          map[string]spec.Service
 	flows         map[spec.Flow]flow
 	peerOwned     map[spec.Flow]time.Time
@@ -73,8 +73,8 @@ type table struct {
 	claimEnded    time.Time
 }
 
-func newTable() *table {
-	return &table{
+func newConntrackTable() *conntrackTable {
+	return &conntrackTable{
 		state: cluster.NewState(), sets: map[string]spec.Service{}, flows: map[spec.Flow]flow{}, peerOwned: map[spec.Flow]time.Time{},
 		lastPacket: map[string]time.Time{}, idle: map[string]time.Duration{}, stuck: map[string]time.Time{}, accepted: map[string]uint64{},
 	}
@@ -104,53 +104,53 @@ func (f flow) alive(now time.Time) bool {
 }
 
 // run sends packets until the run ends.
-func (v *traffic) run() {
-	for wait(v.random.around(v.world.timing.Lease/6), v.world.ended) == nil {
-		v.send(v.next(), nil)
+func (tm *trafficModel) run() {
+	for wait(tm.random.around(tm.sim.timing.Lease/6), tm.sim.ended) == nil {
+		tm.send(tm.next(), nil)
 	}
 }
 
 // send brings a packet to all kernels but one.
-func (v *traffic) send(p packet, but *node) {
-	gets := v.world.fabric.receivers(p)
-	for _, n := range v.world.all() {
+func (tm *trafficModel) send(p packet, but *node) {
+	gets := tm.sim.fabric.receivers(p)
+	for _, n := range tm.sim.all() {
 		if n.witness || n == but || !gets(n) {
 			continue
 		}
-		delay := v.random.around(200 * time.Microsecond)
-		if v.random.chance(0.05) {
-			delay = v.random.upTo(v.world.timing.Lease / 2)
+		delay := tm.random.around(200 * time.Microsecond)
+		if tm.random.chance(0.05) {
+			delay = tm.random.upTo(tm.sim.timing.Lease / 2)
 		}
 		time.AfterFunc(delay, func() {
-			v.mu.Lock()
-			defer v.mu.Unlock()
-			v.receive(n, p)
+			tm.mu.Lock()
+			defer tm.mu.Unlock()
+			tm.receive(n, p)
 		})
 	}
 }
 
 // next is the first packet of a new flow, or another one of a UDP flow that goes on.
-func (v *traffic) next() packet {
-	v.mu.Lock()
-	defer v.mu.Unlock()
+func (tm *trafficModel) next() packet {
+	tm.mu.Lock()
+	defer tm.mu.Unlock()
 	now := time.Now()
-	v.open = slices.DeleteFunc(v.open, func(p packet) bool { return now.After(p.until) })
-	if len(v.open) > 0 && v.random.chance(0.5) {
-		return v.open[v.random.below(len(v.open))]
+	tm.open = slices.DeleteFunc(tm.open, func(p packet) bool { return now.After(p.until) })
+	if len(tm.open) > 0 && tm.random.chance(0.5) {
+		return tm.open[tm.random.below(len(tm.open))]
 	}
-	p := v.syn("web", hashmode.Bucket(v.random.below(webBuckets)))
-	if v.random.chance(0.3) {
-		p.service, p.bucket = "dns", hashmode.Bucket(v.random.below(dnsBuckets))
+	p := tm.syn("web", hashmode.Bucket(tm.random.below(webBuckets)))
+	if tm.random.chance(0.3) {
+		p.service, p.bucket = "dns", hashmode.Bucket(tm.random.below(dnsBuckets))
 	}
-	if len(v.open) < 4 && v.random.chance(0.2) {
-		if v.world.asInit { // web has only TCP ports
+	if len(tm.open) < 4 && tm.random.chance(0.2) {
+		if tm.sim.asInit { // web has only TCP ports
 			p.service, p.bucket = "dns", p.bucket%dnsBuckets
 		}
 		p.flow.Protocol = spec.UDP
-		p.until = now.Add(v.random.upTo(20 * v.world.timing.Lease))
-		v.open = append(v.open, p)
+		p.until = now.Add(tm.random.upTo(20 * tm.sim.timing.Lease))
+		tm.open = append(tm.open, p)
 	}
-	p.fastOpen = v.sent%16 == 0
+	p.fastOpen = tm.sent%16 == 0
 	return p
 }
 
@@ -158,28 +158,28 @@ func (v *traffic) next() packet {
 var modelServer = netip.MustParseAddrPort("192.0.2.20:80")
 
 // syn opens a connection. The caller holds the lock.
-func (v *traffic) syn(service string, b hashmode.Bucket) packet {
-	v.sent++
+func (tm *trafficModel) syn(service string, b hashmode.Bucket) packet {
+	tm.sent++
 	p := packet{service: service, bucket: b}
-	client := netip.AddrFrom4([4]byte{198, 18, byte(v.sent >> 8), byte(v.sent)})
+	client := netip.AddrFrom4([4]byte{198, 18, byte(tm.sent >> 8), byte(tm.sent)})
 	p.flow = spec.Flow{
 		Protocol: spec.TCP,
-		Client:   netip.AddrPortFrom(client, uint16(1024+v.sent>>16)),
+		Client:   netip.AddrPortFrom(client, uint16(1024+tm.sent>>16)),
 		Server:   modelServer,
 	}
-	p.life = v.random.upTo(v.world.drain * 4 / 5)
-	if v.random.chance(0.05) {
+	p.life = tm.random.upTo(tm.sim.drain * 4 / 5)
+	if tm.random.chance(0.05) {
 		p.life *= 3
 	}
 	return p
 }
 
 // table returns the kernel's. The caller holds the lock.
-func (v *traffic) table(n *node) *table {
-	for len(v.tables) <= n.i {
-		v.tables = append(v.tables, newTable())
+func (tm *trafficModel) table(n *node) *conntrackTable {
+	for len(tm.tables) <= n.i {
+		tm.tables = append(tm.tables, newConntrackTable())
 	}
-	return v.tables[n.i]
+	return tm.tables[n.i]
 }
 
 // verdict is what a kernel's rules do with a packet.
@@ -192,12 +192,12 @@ const (
 )
 
 // receive does with a packet what the rules of package nft do. The caller holds the lock.
-func (v *traffic) receive(n *node, p packet) {
-	t := v.table(n)
-	hears, leased := v.kernelOf(n)
+func (tm *trafficModel) receive(n *node, p packet) {
+	t := tm.table(n)
+	hears, leased := tm.kernelOf(n)
 	verdict := dropped
 	if leased && !p.ends {
-		verdict = v.verdictOf(t, p)
+		verdict = tm.verdictOf(t, p)
 	}
 	if !hears {
 		return
@@ -211,37 +211,37 @@ func (v *traffic) receive(n *node, p packet) {
 		// The rules have accepted it. Conntrack confirms the flow a little later.
 		_, known := t.flows[p.flow]
 		p.amidClaim = t.claims
-		time.AfterFunc(v.random.upTo(4*time.Millisecond), func() {
-			v.mu.Lock()
-			defer v.mu.Unlock()
-			if v.table(n) != t { // the machine has lost its power
+		time.AfterFunc(tm.random.upTo(4*time.Millisecond), func() {
+			tm.mu.Lock()
+			defer tm.mu.Unlock()
+			if tm.table(n) != t { // the machine has lost its power
 				return
 			}
 			if _, still := t.flows[p.flow]; known && !still && !p.tcp() {
-				v.deliver(n, p) // the packet does not bring back an entry that was deleted meanwhile
+				tm.deliver(n, p) // the packet does not bring back an entry that was deleted meanwhile
 				return
 			}
-			v.accept(n, p)
+			tm.accept(n, p)
 		})
 	case queued:
-		v.queue(t, p)
+		tm.queue(t, p)
 	}
 }
 
 // reaches reports whether a node gets packets, and has a lease.
-func (v *traffic) reaches(n *node) bool {
-	hears, leased := v.kernelOf(n)
+func (tm *trafficModel) reaches(n *node) bool {
+	hears, leased := tm.kernelOf(n)
 	return hears && leased
 }
 
-func (v *traffic) kernelOf(n *node) (hears, leased bool) {
-	v.world.checker.mu.Lock()
-	defer v.world.checker.mu.Unlock()
-	o := v.world.checker.openings[n.i]
+func (tm *trafficModel) kernelOf(n *node) (hears, leased bool) {
+	tm.sim.checker.mu.Lock()
+	defer tm.sim.checker.mu.Unlock()
+	o := tm.sim.checker.openings[n.i]
 	return !o.unreachable, time.Now().Before(o.until)
 }
 
-func (v *traffic) verdictOf(t *table, p packet) verdict {
+func (tm *trafficModel) verdictOf(t *conntrackTable, p packet) verdict {
 	s, now := t.sets[p.service], time.Now()
 	known := t.flows[p.flow].alive(now)
 	switch {
@@ -262,7 +262,7 @@ func (v *traffic) verdictOf(t *table, p packet) verdict {
 	return dropped
 }
 
-func (v *traffic) queue(t *table, p packet) {
+func (tm *trafficModel) queue(t *conntrackTable, p packet) {
 	if t.queue == nil {
 		return
 	}
@@ -270,125 +270,125 @@ func (v *traffic) queue(t *table, p packet) {
 	select {
 	case t.queue <- spec.QueuedPacket{ID: t.last, Service: p.service, Bucket: p.bucket, Flow: p.flow, Opens: p.tcp()}:
 		t.waiting[t.last] = p
-		v.queued++
+		tm.queued++
 	default:
 	}
 }
 
 // answers reports whether the node answers a packet if it knows its flow.
-func (t *table) answers(p packet) bool {
+func (t *conntrackTable) answers(p packet) bool {
 	s, b := t.sets[p.service], p.bucket
 	return s.Own.Has(b) || s.TakenOver.Has(b) || s.TakingOver.Has(b) || s.Draining.Has(b) && (p.tcp() || !s.Fenced.Has(b))
 }
 
 // accept adds a flow that a node answers. The caller holds the lock.
-func (v *traffic) accept(n *node, p packet) {
-	now, t := time.Now(), v.table(n)
-	for i, other := range v.tables {
-		o := v.world.machine(i)
-		if f := other.flows[p.flow]; o != n && f.alive(now) && other.answers(p) && v.reaches(o) {
+func (tm *trafficModel) accept(n *node, p packet) {
+	now, t := time.Now(), tm.table(n)
+	for i, other := range tm.tables {
+		o := tm.sim.machine(i)
+		if f := other.flows[p.flow]; o != n && f.alive(now) && other.answers(p) && tm.reaches(o) {
 			if p.tcp() && p.released && t.sets[p.service].Spared.Has(p.bucket) {
 				continue // the client ignores the second SYN-ACK, and opens judges it
 			}
-			if v.world.excusedIf(v.mayAnswerTwice(n, o, p), splitFlow) {
+			if tm.sim.excusedIf(tm.mayAnswerTwice(n, o, p), splitFlow) {
 				continue
 			}
-			v.world.checker.fail("I1: %s and %s both answer %v of %s/%d (%s since %v)", n.name, o.name, p.flow, p.service, p.bucket, o.name, now.Sub(f.began))
+			tm.sim.checker.fail("I1: %s and %s both answer %v of %s/%d (%s since %v)", n.name, o.name, p.flow, p.service, p.bucket, o.name, now.Sub(f.began))
 		}
 	}
-	if !v.opens(n, p) {
+	if !tm.opens(n, p) {
 		return
 	}
 	f, known := t.flows[p.flow]
 	if !known || !f.alive(now) {
 		f = flow{packet: p, began: now, index: t.index(n), claimed: t.claims}
-		v.world.count(func(c *coverage) { c.Flows++ })
+		tm.sim.count(func(c *coverage) { c.Flows++ })
 	}
 	t.accepted[p.service]++
 	t.lastPacket[p.service] = now
 	f.seen = now
 	f.timeout = cmp.Or(t.sets[p.service].UDPTimeout, udpTimeout)
 	t.flows[p.flow] = f
-	v.deliver(n, p)
+	tm.deliver(n, p)
 }
 
 // mayAnswerTwice reports whether a node may answer a flow that another one has. One of them must claim, and the fault
 // must be between them.
-func (v *traffic) mayAnswerTwice(n, o *node, p packet) bool {
-	w, t, other := v.world, v.table(n), v.table(o)
+func (tm *trafficModel) mayAnswerTwice(n, o *node, p packet) bool {
+	sim, t, other := tm.sim, tm.table(n), tm.table(o)
 	first := other.flows[p.flow]
 	byClaim := t.claims || other.claims || p.amidClaim || first.claimed || first.amidClaim
 	if !byClaim {
 		return false
 	}
-	if w.randomFaults {
+	if sim.randomFaults {
 		// Clients reach both sides of a partition here. It is the split brain that checker.update allows.
 		// A packet that one node has answered in it may reach the other one late.
-		if w.maySplitBetween(n.i, o.i, p.mask(), w.healsIn) || w.maySplitBefore(n.i, o.i, p.mask(), first.seen) {
+		if sim.maySplitBetween(n.i, o.i, p.mask(), sim.healsIn) || sim.maySplitBefore(n.i, o.i, p.mask(), first.seen) {
 			return true
 		}
 		// So may one from the last moment of a claim that outlasts the partition a little, and then yields.
-		justYielded := first.claimed && !other.claims && time.Since(other.claimEnded) < w.timing.Lease/2
-		return justYielded && p.tcp() && w.maySplitBetween(n.i, o.i, p.mask(), w.timing.Lease)
+		justYielded := first.claimed && !other.claims && time.Since(other.claimEnded) < sim.timing.Lease/2
+		return justYielded && p.tcp() && sim.maySplitBetween(n.i, o.i, p.mask(), sim.timing.Lease)
 	}
 	// The other one had the flow before it was cut off, and has not heard a beacon yet. A claimant may release a SYN
 	// that its peer has answered: opens judges that (rule K4).
-	beacon := w.timing.Renew * 5 / 4
-	unheard := w.air.excuses(time.Now(), beacon) && w.air.wereSeparated(n.i, o.i, beacon)
+	beacon := sim.timing.Renew * 5 / 4
+	unheard := sim.lan.excuses(time.Now(), beacon) && sim.lan.wereSeparated(n.i, o.i, beacon)
 	// With unicast, the entry's copy of a SYN may pass the repaired network before the first beacon does.
-	relayedFirst := w.unicast && !w.air.excuses(time.Now(), 0)
-	return (!p.tcp() || p.released && t.claims || relayedFirst) && w.claimable(p.mask()) && unheard
+	relayedFirst := sim.unicast && !sim.lan.excuses(time.Now(), 0)
+	return (!p.tcp() || p.released && t.claims || relayedFirst) && sim.claimable(p.mask()) && unheard
 }
 
-func (t *table) index(n *node) uint64 { return n.world.checker.mapOf(n.i) }
+func (t *conntrackTable) index(n *node) uint64 { return n.sim.checker.mapOf(n.i) }
 
 // mapOf is the index of a kernel's map.
-func (j *checker) mapOf(i int) uint64 {
-	j.mu.Lock()
-	defer j.mu.Unlock()
-	return j.openings[i].index
+func (c *checker) mapOf(i int) uint64 {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.openings[i].index
 }
 
 // follow gives the table a ruleset, and checks that it loses no connection without a reason (I3).
-func (v *traffic) follow(n *node, st *cluster.State, rs spec.Ruleset) {
-	v.mu.Lock()
-	defer v.mu.Unlock()
-	t := v.table(n)
-	before := &table{sets: t.sets}
+func (tm *trafficModel) follow(n *node, st *cluster.State, rs spec.Ruleset) {
+	tm.mu.Lock()
+	defer tm.mu.Unlock()
+	t := tm.table(n)
+	before := &conntrackTable{sets: t.sets}
 	if t.claims && !rs.Claim {
 		t.claimEnded = time.Now()
 	}
 	t.keeps, t.claims, t.state = rs.KeepSYNs > 0, rs.Claim, st
-	v.sendLate(n, t, rs)
+	tm.sendLate(n, t, rs)
 	t.sets = map[string]spec.Service{}
 	for _, s := range rs.Services {
 		t.sets[s.Name] = s
 	}
-	v.judgeGivenUp(n, before)
-	v.judgeResets(n)
+	tm.judgeGivenUp(n, before)
+	tm.judgeResets(n)
 }
 
 // sendLate sends a SYN at the worst moment. The node accepts it by rules that it is about to change,
 // and conntrack confirms the flow when the bucket is already another node's.
-func (v *traffic) sendLate(n *node, t *table, rs spec.Ruleset) {
-	if !v.world.sendsPackets || !v.random.chance(0.5) {
+func (tm *trafficModel) sendLate(n *node, t *conntrackTable, rs spec.Ruleset) {
+	if !tm.sim.sendsPackets || !tm.random.chance(0.5) {
 		return
 	}
 	for _, s := range rs.Services {
 		before := t.sets[s.Name]
 		for b := range before.Own.Union(before.TakenOver).Minus(s.Own).Minus(s.TakenOver).All() {
-			p := v.syn(s.Name, b)
-			v.receive(n, p)
-			v.send(p, n)
+			p := tm.syn(s.Name, b)
+			tm.receive(n, p)
+			tm.send(p, n)
 			return
 		}
 	}
 }
 
 // restart empties a kernel's table, because the machine was restarted.
-func (v *traffic) restart(n *node) {
-	v.mu.Lock()
-	defer v.mu.Unlock()
-	v.judgePowerLoss(n)
-	v.tables[n.i] = newTable()
+func (tm *trafficModel) restart(n *node) {
+	tm.mu.Lock()
+	defer tm.mu.Unlock()
+	tm.judgePowerLoss(n)
+	tm.tables[n.i] = newConntrackTable()
 }

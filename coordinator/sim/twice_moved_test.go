@@ -12,57 +12,57 @@ import (
 // not show whether clients are served, so a client tries.
 
 // tryTwiceMoved connects to such buckets among those without an opener. The caller holds the lock.
-func (j *checker) tryTwiceMoved(now time.Time, ownerless uint64) {
-	if ownerless == 0 || j.bound == 0 {
+func (c *checker) tryTwiceMoved(now time.Time, ownerless uint64) {
+	if ownerless == 0 || c.bound == 0 {
 		return
 	}
-	v := j.world.traffic
-	for _, name := range j.log.ServiceNames() {
-		for b, slot := range j.log.Services[name].Map.All() {
+	tm := c.sim.traffic
+	for _, name := range c.log.ServiceNames() {
+		for b, slot := range c.log.Services[name].Map.All() {
 			place := placeOf(name) + int(b)
-			waits := ownerless&(1<<place) != 0 && now.Sub(j.covered[place]) > 3*j.world.timing.Lease
+			waits := ownerless&(1<<place) != 0 && now.Sub(c.covered[place]) > 3*c.sim.timing.Lease
 			if !waits || len(slot.FormerOwners) == 0 || name == "db" {
 				continue
 			}
 			time.AfterFunc(0, func() {
-				v.mu.Lock()
-				p := v.syn(name, b)
-				v.mu.Unlock()
-				v.send(p, nil)
+				tm.mu.Lock()
+				p := tm.syn(name, b)
+				tm.mu.Unlock()
+				tm.send(p, nil)
 			})
 		}
 	}
 }
 
 // servedInBetween ends the gap of a packet's bucket.
-func (j *checker) servedInBetween(p packet) {
-	j.mu.Lock()
-	defer j.mu.Unlock()
+func (c *checker) servedInBetween(p packet) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
 	place := bits.TrailingZeros64(p.mask())
-	j.noteOpen(time.Now())
-	j.measure(place, time.Since(j.covered[place]))
-	j.covered[place] = time.Now()
+	c.noteOpen(time.Now())
+	c.measure(place, time.Since(c.covered[place]))
+	c.covered[place] = time.Now()
 }
 
 // The first drain ends meanwhile, so the map shows one former owner, as after a single move.
 func TestTheNodeInBetweenServesWhileTheNextOwnersDiskHangsP24(t *testing.T) {
 	testenv.Smoke(t)
-	surviving(t, setting{nodes: 3, clients: true}, func(w *world) {
-		first, between, next := w.leader(), w.followers()[0], w.followers()[1]
-		w.checker.expect("a bucket moves twice", bounded(7)(w))
-		w.setOut(next, true)
+	surviving(t, setting{nodes: 3, clients: true}, func(sim *simCluster) {
+		first, between, next := sim.leader(), sim.followers()[0], sim.followers()[1]
+		sim.checker.expect("a bucket moves twice", bounded(7)(sim))
+		sim.setOut(next, true)
 		time.Sleep(time.Minute)
 		release := next.disk.stall()
-		w.setOut(first, true)
-		time.Sleep(w.timing.Lease / 3)
-		w.setOut(next, false)
+		sim.setOut(first, true)
+		time.Sleep(sim.timing.Lease / 3)
+		sim.setOut(next, false)
 		var asked uint64
 		for range 100 {
-			time.Sleep(w.timing.Lease)
-			asked = w.checker.findGaps()
+			time.Sleep(sim.timing.Lease)
+			asked = sim.checker.findGaps()
 		}
 		if asked == 0 {
-			w.checker.fail("%s had opened all buckets before they moved on", between.name)
+			sim.checker.fail("%s had opened all buckets before they moved on", between.name)
 		}
 		release()
 	})

@@ -9,15 +9,15 @@ import (
 
 // Of two nodes, one has the only vote. The cluster outlives the death of the other one.
 func TestTwoNodesOutliveTheOneWithoutAVote(t *testing.T) {
-	script(t, 2, func(w *world) {
+	script(t, 2, func(sim *simCluster) {
 		for range 3 {
-			other := w.followers()[0]
-			w.checker.expect("the node without a vote dies", bounded(4)(w))
+			other := sim.followers()[0]
+			sim.checker.expect("the node without a vote dies", bounded(4)(sim))
 			other.kill()
-			time.Sleep(10 * w.timing.Lease)
-			w.checker.findGaps()
+			time.Sleep(10 * sim.timing.Lease)
+			sim.checker.findGaps()
 			other.start()
-			if !w.settle("it is back", time.Minute) {
+			if !sim.settle("it is back", time.Minute) {
 				return
 			}
 		}
@@ -27,21 +27,21 @@ func TestTwoNodesOutliveTheOneWithoutAVote(t *testing.T) {
 // A node that stops gives its vote to the other one. So either can be restarted, and the buckets of
 // both are answered all the time.
 func TestEitherOfTwoNodesCanRestart(t *testing.T) {
-	script(t, 2, func(w *world) {
+	script(t, 2, func(sim *simCluster) {
 		for i := range 6 {
-			restarts, other := w.leader(), w.followers()[0]
+			restarts, other := sim.leader(), sim.followers()[0]
 			if i%3 == 2 {
 				restarts, other = other, restarts
 			}
-			w.checker.expect("a restart", w.timing.Lease/10)
+			sim.checker.expect("a restart", sim.timing.Lease/10)
 			restarts.stop()
-			time.Sleep(5 * w.timing.Lease)
-			if leader := w.leader(); leader != other {
-				w.checker.fail("%s does not lead while %s restarts", other.name, restarts.name)
+			time.Sleep(5 * sim.timing.Lease)
+			if leader := sim.leader(); leader != other {
+				sim.checker.fail("%s does not lead while %s restarts", other.name, restarts.name)
 			}
-			w.checker.findGaps()
+			sim.checker.findGaps()
 			restarts.start()
-			if !w.settle("a restart", time.Minute) {
+			if !sim.settle("a restart", time.Minute) {
 				return
 			}
 		}
@@ -55,12 +55,12 @@ func TestTheVoteMovesAndANodeGoes(t *testing.T) {
 	const begins, ends, step = 5 * time.Millisecond, 30 * time.Millisecond, 2 * time.Millisecond
 	for i, quorumLoss := range []string{cluster.QuorumLossSurvive, cluster.QuorumLossFence} {
 		s := setting{seed: 4 * uint64(i), nodes: 2, lease: 300 * time.Millisecond, quorumLoss: quorumLoss}
-		o := bubble(t, s, func(w *world) {
-			ok := w.startCluster()
+		o := bubble(t, s, func(sim *simCluster) {
+			ok := sim.startCluster()
 			for _, moment := range moments(begins+time.Duration(i)*step/2, ends, step) {
-				ok = ok && w.goWhileTheVoteMoves(moment, "the voter dies", w.leader(), reboot) &&
-					w.goWhileTheVoteMoves(moment, "the other one dies", w.followers()[0], reboot) &&
-					w.goWhileTheVoteMoves(moment, "the other one stops", w.followers()[0], restart)
+				ok = ok && sim.goWhileTheVoteMoves(moment, "the voter dies", sim.leader(), reboot) &&
+					sim.goWhileTheVoteMoves(moment, "the other one dies", sim.followers()[0], reboot) &&
+					sim.goWhileTheVoteMoves(moment, "the other one stops", sim.followers()[0], restart)
 			}
 		})
 		if o.violation != "" {
@@ -70,25 +70,25 @@ func TestTheVoteMovesAndANodeGoes(t *testing.T) {
 }
 
 // goWhileTheVoteMoves tells the voter to stop. A moment later a node goes, and is away for long.
-func (w *world) goWhileTheVoteMoves(moment time.Duration, what string, goes *node, how func(*world, *node, time.Duration) func()) bool {
-	time.Sleep(12 * w.timing.Lease)
-	voter, stays := w.leader(), w.all()[1-goes.i]
-	w.checker.expect(what, 0)
-	w.log.fault("%s stops, and %v later %s", voter.name, moment, what)
+func (sim *simCluster) goWhileTheVoteMoves(moment time.Duration, what string, goes *node, how func(*simCluster, *node, time.Duration) func()) bool {
+	time.Sleep(12 * sim.timing.Lease)
+	voter, stays := sim.leader(), sim.all()[1-goes.i]
+	sim.checker.expect(what, 0)
+	sim.log.fault("%s stops, and %v later %s", voter.name, moment, what)
 	stopped := make(chan struct{})
-	w.timers.Go(func() {
+	sim.timers.Go(func() {
 		voter.stop()
 		close(stopped)
 	})
 	time.Sleep(moment)
-	away := w.timing.RestartLease + 6*w.timing.Lease
-	comesBack := how(w, goes, away)
+	away := sim.timing.RestartLease + 6*sim.timing.Lease
+	comesBack := how(sim, goes, away)
 	<-stopped
 	stays.start()
 	time.Sleep(away)
-	if gaps := w.checker.findGaps(); gaps != 0 && w.quorumLoss == cluster.QuorumLossSurvive {
-		w.checker.fail("%s: %s is there, and nobody opens %x", what, stays.name, gaps)
+	if gaps := sim.checker.findGaps(); gaps != 0 && sim.quorumLoss == cluster.QuorumLossSurvive {
+		sim.checker.fail("%s: %s is there, and nobody opens %x", what, stays.name, gaps)
 	}
 	comesBack()
-	return w.settle(what, time.Minute)
+	return sim.settle(what, time.Minute)
 }

@@ -12,27 +12,27 @@ import (
 
 // forget deletes a flow from a kernel's conntrack. In a draining bucket, that moves the flow. An owner only
 // asks about it again, and goes on serving it (rule P24).
-func (v *traffic) forget(n *node, f flow) {
-	t := v.table(n)
+func (tm *trafficModel) forget(n *node, f flow) {
+	t := tm.table(n)
 	drains := t.answers(f.packet) && t.sets[f.service].Draining.Has(f.bucket)
 	if drains && f.alive(time.Now()) {
-		v.lose(n, f, n)
+		tm.lose(n, f, n)
 	}
 	delete(t.flows, f.flow)
 }
 
 // excuseForUDP has the reasons that apply to UDP alone.
-func (v *traffic) excuseForUDP(n *node, f flow) excuse {
-	t, server := v.table(n), v.servers.of(n)
+func (tm *trafficModel) excuseForUDP(n *node, f flow) excuse {
+	t, server := tm.table(n), tm.servers.of(n)
 	movesUDP := t.state.Services[f.service].OnFail == cluster.OnFailMoveUDP
 	closed := server.closed || n.mayActOn(server.closedUntil, f)
 	failed := server.failing || n.mayActOn(server.failedUntil, f)
 	blamed := n.newestState(t.state).Nodes[n.name].Cause(f.service).Row().Flows == cause.MoveUDP
 	byUplink := strings.HasPrefix(n.newestState(t.state).Nodes[n.name].NotReady[f.service], cause.DetourText+bySecondUplink.By)
-	away := v.world.checker.outageOf(n.i)
+	away := tm.sim.checker.outageOf(n.i)
 	unreachable := away.unmoved().After(f.began.Add(-sameOutage))
 	idle := min(t.idle[f.service], time.Since(f.seen))
-	yielded := !t.claims && time.Since(t.claimEnded) < v.world.timing.Lease
+	yielded := !t.claims && time.Since(t.claimEnded) < tm.sim.timing.Lease
 	switch {
 	case closed, failed && movesUDP:
 		return udpServerFailed
@@ -42,7 +42,7 @@ func (v *traffic) excuseForUDP(n *node, f flow) excuse {
 		return udpUnprovenDetour
 	case n.shutsDown.Load() && idle >= 5*time.Second:
 		return udpIdleAtShutdown
-	case v.world.isCalm():
+	case tm.sim.isCalm():
 		return noExcuse
 	case f.claimed && yielded:
 		return udpClaimEnded
@@ -54,7 +54,7 @@ func (v *traffic) excuseForUDP(n *node, f flow) excuse {
 
 // mayActOn reports whether the agent may still be giving up a flow for a failure that has ended. It lists the flows first.
 func (n *node) mayActOn(ended time.Time, f flow) bool {
-	lease := n.world.timing.Lease
+	lease := n.sim.timing.Lease
 	return ended.After(f.began) && (time.Since(ended) < lease || n.stalls.within(lease))
 }
 

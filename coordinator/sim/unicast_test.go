@@ -22,23 +22,23 @@ func unicastFaults(all []fault) []fault {
 }
 
 // isolatedBound allows for an election before the test: one of the two nodes may be the leader.
-func isolatedBound(w *world) time.Duration { return segmentBound(w) + bounded(4)(w) }
+func isolatedBound(sim *simCluster) time.Duration { return segmentBound(sim) + bounded(4)(sim) }
 
-func isolatePorts(w *world, n *node, _ time.Duration) func() {
-	other := w.all()[(n.i+1+w.faultRandom.below(len(w.all())-1))%len(w.all())]
-	return w.isolate(n, other, w.faultRandom.chance(0.5))
+func isolatePorts(sim *simCluster, n *node, _ time.Duration) func() {
+	other := sim.all()[(n.i+1+sim.faultRandom.below(len(sim.all())-1))%len(sim.all())]
+	return sim.isolate(n, other, sim.faultRandom.chance(0.5))
 }
 
 // isolate has the switch drop all frames between two ports. The agents may use these ports, too.
-func (w *world) isolate(n, other *node, agents bool) (repair func()) {
+func (sim *simCluster) isolate(n, other *node, agents bool) (repair func()) {
 	set := func(by int) {
-		w.air.change(func(a *air) { a.isolated[n.i][other.i] += by; a.isolated[other.i][n.i] += by })
-		w.fabric.refresh()
-		w.spoilRelay(n, by)
-		w.spoilRelay(other, by)
+		sim.lan.change(func(lan *clientLAN) { lan.isolated[n.i][other.i] += by; lan.isolated[other.i][n.i] += by })
+		sim.fabric.refresh()
+		sim.spoilRelay(n, by)
+		sim.spoilRelay(other, by)
 		if agents {
-			w.cut(n, other, by)
-			w.cut(other, n, by)
+			sim.cut(n, other, by)
+			sim.cut(other, n, by)
 		}
 	}
 	set(1)
@@ -46,24 +46,24 @@ func (w *world) isolate(n, other *node, agents bool) (repair func()) {
 }
 
 // spoilRelay counts the faults that may keep relayed frames from a node. For I3 it is away meanwhile.
-func (w *world) spoilRelay(n *node, by int) {
-	w.checker.update(n.i, func(o *opening) { o.relayFaults += by })
+func (sim *simCluster) spoilRelay(n *node, by int) {
+	sim.checker.update(n.i, func(o *opening) { o.relayFaults += by })
 }
 
 // macChanges is a bond that takes the MAC of another card, say.
-func macChanges(w *world, n *node, _ time.Duration) func() {
+func macChanges(sim *simCluster, n *node, _ time.Duration) func() {
 	// Until the state has the MAC, relayed frames are lost, and so are the beacons to this node.
 	unknown := func(by int) {
-		w.spoilRelay(n, by)
-		w.air.change(func(a *air) { a.newMACs[n.i] += by })
+		sim.spoilRelay(n, by)
+		sim.lan.change(func(lan *clientLAN) { lan.newMACs[n.i] += by })
 	}
 	unknown(1)
-	w.timers.Go(func() {
-		for !w.knowsMAC(n) && wait(w.timing.Lease/2, w.ended) == nil {
+	sim.timers.Go(func() {
+		for !sim.knowsMAC(n) && wait(sim.timing.Lease/2, sim.ended) == nil {
 		}
 		unknown(-1)
 	})
-	w.fabric.change(func() { w.fabric.kernels[n.i].cards++ })
+	sim.fabric.change(func() { sim.fabric.kernels[n.i].cards++ })
 	n.kernel.mu.Lock()
 	changed := n.kernel.watcher
 	n.kernel.mu.Unlock()
@@ -74,29 +74,29 @@ func macChanges(w *world, n *node, _ time.Duration) func() {
 }
 
 // knowsMAC reports, a lease from now, whether all nodes run and have a node's MAC.
-func (w *world) knowsMAC(n *node) bool {
-	_ = wait(w.timing.Lease, w.ended)
-	return !slices.ContainsFunc(w.all(), func(other *node) bool {
+func (sim *simCluster) knowsMAC(n *node) bool {
+	_ = wait(sim.timing.Lease, sim.ended)
+	return !slices.ContainsFunc(sim.all(), func(other *node) bool {
 		p := other.running()
-		return p == nil || p.store.State().Nodes[n.name].MACs["192.0.2.20"] != w.fabric.macOf(n).String()
+		return p == nil || p.store.State().Nodes[n.name].MACs["192.0.2.20"] != sim.fabric.macOf(n).String()
 	})
 }
 
-func modeChanges(w *world, _ *node, length time.Duration) func() {
-	w.active.Add(1)
-	w.timers.Go(func() {
-		defer w.endFault()
-		w.setMode("multicast")
-		_ = wait(length, w.ended)
-		for !w.setMode(cluster.MACModeUnicast) && wait(w.timing.Lease, w.ended) == nil {
+func modeChanges(sim *simCluster, _ *node, length time.Duration) func() {
+	sim.active.Add(1)
+	sim.timers.Go(func() {
+		defer sim.endFault()
+		sim.setMode("multicast")
+		_ = wait(length, sim.ended)
+		for !sim.setMode(cluster.MACModeUnicast) && wait(sim.timing.Lease, sim.ended) == nil {
 		}
 	})
 	return func() {}
 }
 
 // setMode changes the mode of all services, and reports whether that is done.
-func (w *world) setMode(mode string) bool {
-	leader := w.leader()
+func (sim *simCluster) setMode(mode string) bool {
+	leader := sim.leader()
 	if leader == nil {
 		return false
 	}
@@ -114,139 +114,141 @@ func (w *world) setMode(mode string) bool {
 	ctx, cancel := timeout(2 * time.Second)
 	defer cancel()
 	_, err := p.store.Propose(ctx, cluster.Command{ChangeServices: &c})
-	w.log.fault("operator: mac_mode %s through %s: %v", mode, leader.name, err)
+	sim.log.fault("operator: mac_mode %s through %s: %v", mode, leader.name, err)
 	return err == nil
 }
 
 // entryThatFollows makes a follower the entry of web, and returns it and the other follower.
-func (w *world) entryThatFollows() (entry, other *node) {
-	entry, other = w.followers()[0], w.followers()[1]
-	w.operator.pin(w.leader(), 0, entry)
-	w.settle("a pin", time.Minute)
+func (sim *simCluster) entryThatFollows() (entry, other *node) {
+	entry, other = sim.followers()[0], sim.followers()[1]
+	sim.operator.pin(sim.leader(), 0, entry)
+	sim.settle("a pin", time.Minute)
 	time.Sleep(1500 * time.Millisecond) // its announcements are over
 	return entry, other
 }
 
 // moveOne moves a bucket of web from one node to another.
-func (w *world) moveOne(from, to *node) {
-	for b, slot := range w.leader().running().store.State().Services["web"].Map.All() {
+func (sim *simCluster) moveOne(from, to *node) {
+	for b, slot := range sim.leader().running().store.State().Services["web"].Map.All() {
 		if slot.Owner == from.name && slot.Pin == "" {
-			w.operator.pin(w.leader(), int(b), to)
+			sim.operator.pin(sim.leader(), int(b), to)
 			return
 		}
 	}
-	w.checker.fail("the script did not work: %s has no bucket", from.name)
+	sim.checker.fail("the script did not work: %s has no bucket", from.name)
 }
 
 // loseNothing demands from now on that each node gets all frames that it answers.
-func (w *world) loseNothing() { w.fabric.change(func() { w.fabric.exact = true }) }
+func (sim *simCluster) loseNothing() { sim.fabric.change(func() { sim.fabric.exact = true }) }
 
 // keepNeighbors has the router ignore what the nodes tell it.
-func (w *world) keepNeighbors(keep bool) { w.fabric.change(func() { w.fabric.frozen = keep }) }
+func (sim *simCluster) keepNeighbors(keep bool) {
+	sim.fabric.change(func() { sim.fabric.frozen = keep })
+}
 
 // routerHasEntry demands that clients send to the entry.
-func (w *world) routerHasEntry() {
-	want := w.fabric.macOf(w.entry())
-	w.fabric.change(func() {
-		if got := w.fabric.neighbor["web"]; got != want {
-			w.checker.fail("the router has %s, and the entry %s", got, want)
+func (sim *simCluster) routerHasEntry() {
+	want := sim.fabric.macOf(sim.entry())
+	sim.fabric.change(func() {
+		if got := sim.fabric.neighbor["web"]; got != want {
+			sim.checker.fail("the router has %s, and the entry %s", got, want)
 		}
 	})
 }
 
-func outAndIn(w *world) {
-	w.loseNothing()
-	for _, n := range w.all() {
-		w.operator.propose(w.leader(), cluster.Command{SetOut: &cluster.SetOut{Node: n.name, Out: true}}, map[string]string{"out " + n.name: "true"})
-		w.settle("out", time.Minute)
-		w.routerHasEntry()
-		w.operator.restore(n)
-		time.Sleep(4 * w.timing.Lease)
+func outAndIn(sim *simCluster) {
+	sim.loseNothing()
+	for _, n := range sim.all() {
+		sim.operator.propose(sim.leader(), cluster.Command{SetOut: &cluster.SetOut{Node: n.name, Out: true}}, map[string]string{"out " + n.name: "true"})
+		sim.settle("out", time.Minute)
+		sim.routerHasEntry()
+		sim.operator.restore(n)
+		time.Sleep(4 * sim.timing.Lease)
 	}
 }
 
-func entryRestartsAndIsKilled(w *world) {
-	entry, other := w.entryThatFollows()
-	w.keepNeighbors(true)
-	w.loseNothing()
+func entryRestartsAndIsKilled(sim *simCluster) {
+	entry, other := sim.entryThatFollows()
+	sim.keepNeighbors(true)
+	sim.loseNothing()
 	entry.stop()
-	w.moveOne(other, w.leader())
-	time.Sleep(4 * w.timing.Lease)
+	sim.moveOne(other, sim.leader())
+	time.Sleep(4 * sim.timing.Lease)
 	entry.start()
-	w.settle("a restart", time.Minute)
-	w.fabric.change(func() { w.fabric.exact = false })
-	w.checker.expect("the entry is killed", bounded(4)(w))
+	sim.settle("a restart", time.Minute)
+	sim.fabric.change(func() { sim.fabric.exact = false })
+	sim.checker.expect("the entry is killed", bounded(4)(sim))
 	entry.kill()
-	time.Sleep(8 * w.timing.Lease)
-	w.checker.findGaps()
+	time.Sleep(8 * sim.timing.Lease)
+	sim.checker.findGaps()
 	entry.start()
-	w.keepNeighbors(false)
+	sim.keepNeighbors(false)
 }
 
-func entryIsLateForAMove(w *world) {
-	entry, other := w.entryThatFollows()
-	w.loseNothing()
-	entry.kernel.takeTime(w.timing.Lease / 2)
-	w.moveOne(other, w.leader())
-	time.Sleep(4 * w.timing.Lease)
+func entryIsLateForAMove(sim *simCluster) {
+	entry, other := sim.entryThatFollows()
+	sim.loseNothing()
+	entry.kernel.takeTime(sim.timing.Lease / 2)
+	sim.moveOne(other, sim.leader())
+	time.Sleep(4 * sim.timing.Lease)
 	entry.kernel.takeTime(0)
 }
 
-func entryLosesPower(w *world) {
-	entry, _ := w.entryThatFollows()
-	w.checker.expect("the entry loses power", w.timing.Lease*12/10)
-	restore := reboot(w, entry, 0)
-	time.Sleep(5 * w.timing.Lease)
-	w.checker.findGaps()
+func entryLosesPower(sim *simCluster) {
+	entry, _ := sim.entryThatFollows()
+	sim.checker.expect("the entry loses power", sim.timing.Lease*12/10)
+	restore := reboot(sim, entry, 0)
+	time.Sleep(5 * sim.timing.Lease)
+	sim.checker.findGaps()
 	restore()
 }
 
 // Each node that gets a lease announces, and so must leave the router alone.
-func followersReturn(w *world) {
-	_, other := w.entryThatFollows()
-	w.checker.expect("a node is killed", 0)
+func followersReturn(sim *simCluster) {
+	_, other := sim.entryThatFollows()
+	sim.checker.expect("a node is killed", 0)
 	other.kill()
-	time.Sleep(8 * w.timing.Lease)
+	time.Sleep(8 * sim.timing.Lease)
 	other.start()
 	for end := time.Now().Add(3 * time.Second); time.Now().Before(end); time.Sleep(time.Millisecond) {
-		w.routerHasEntry()
+		sim.routerHasEntry()
 	}
 }
 
-func voterAndEntryLosesPower(w *world) {
-	voter := w.leader()
-	w.operator.pin(voter, 0, voter)
-	w.settle("a pin", time.Minute)
-	w.checker.expect("the voter loses power", w.survived())
-	restore := reboot(w, voter, 0)
-	time.Sleep(5 * w.timing.Lease)
-	w.checker.findGaps()
+func voterAndEntryLosesPower(sim *simCluster) {
+	voter := sim.leader()
+	sim.operator.pin(voter, 0, voter)
+	sim.settle("a pin", time.Minute)
+	sim.checker.expect("the voter loses power", sim.survived())
+	restore := reboot(sim, voter, 0)
+	time.Sleep(5 * sim.timing.Lease)
+	sim.checker.findGaps()
 	restore()
-	w.settle("it is back", time.Minute)
-	time.Sleep(2 * w.timing.Lease)
-	w.routerHasEntry()
+	sim.settle("it is back", time.Minute)
+	time.Sleep(2 * sim.timing.Lease)
+	sim.routerHasEntry()
 }
 
-func modeChangesWithAStaticNeighbor(w *world) {
-	w.air.change(func(a *air) { a.strict = false })
-	w.loseNothing()
+func modeChangesWithAStaticNeighbor(sim *simCluster) {
+	sim.lan.change(func(lan *clientLAN) { lan.strict = false })
+	sim.loseNothing()
 	for _, mode := range []string{"multicast", cluster.MACModeUnicast} {
-		w.keepNeighbors(true)
-		if !w.setMode(mode) {
-			w.checker.fail("the mode stays")
+		sim.keepNeighbors(true)
+		if !sim.setMode(mode) {
+			sim.checker.fail("the mode stays")
 		}
-		w.moveOne(w.followers()[0], w.leader())
-		w.settle(mode, time.Minute)
-		w.keepNeighbors(false)
+		sim.moveOne(sim.followers()[0], sim.leader())
+		sim.settle(mode, time.Minute)
+		sim.keepNeighbors(false)
 		time.Sleep(neighborLasts)
 	}
-	w.routerHasEntry()
+	sim.routerHasEntry()
 }
 
-func entryIsIsolatedFromAFollower(agents bool) func(*world) {
-	return func(w *world) {
-		entry, other := w.entryThatFollows()
-		w.strike(func(w *world, n *node, _ time.Duration) func() { return w.isolate(entry, n, agents) },
+func entryIsIsolatedFromAFollower(agents bool) func(*simCluster) {
+	return func(sim *simCluster) {
+		entry, other := sim.entryThatFollows()
+		sim.strike(func(sim *simCluster, n *node, _ time.Duration) func() { return sim.isolate(entry, n, agents) },
 			[]*node{other}, []*node{other}, "relayed frames do not pass")
 	}
 }
@@ -256,7 +258,7 @@ func TestUnicastRules(t *testing.T) {
 	for _, c := range []struct {
 		rule  string
 		nodes int
-		play  func(*world)
+		play  func(*simCluster)
 		fails string
 	}{
 		{"U1", 3, outAndIn, "do not reach"},
@@ -272,13 +274,13 @@ func TestUnicastRules(t *testing.T) {
 		{"U10", 3, entryIsIsolatedFromAFollower(true), "not ready"},
 	} {
 		t.Run(c.rule, func(t *testing.T) {
-			if o := onStrictSwitch(t, c.nodes, "", outside{}, c.play); o.violation != "" {
+			if o := onStrictSwitch(t, c.nodes, "", lanEnvironment{}, c.play); o.violation != "" {
 				t.Fatalf("%s\n%s", o.violation, o.story)
 			}
 			if testing.Short() {
 				return // the rest tests the schedule, not the product
 			}
-			if o := onStrictSwitch(t, c.nodes, c.rule, outside{}, c.play); !strings.Contains(o.violation, c.fails) {
+			if o := onStrictSwitch(t, c.nodes, c.rule, lanEnvironment{}, c.play); !strings.Contains(o.violation, c.fails) {
 				t.Errorf("without the rule: %s, want %q", cmp.Or(o.violation, "no violation"), c.fails)
 			}
 		})
@@ -286,42 +288,42 @@ func TestUnicastRules(t *testing.T) {
 }
 
 // onStrictSwitch runs a schedule in mac_mode unicast, on a switch that carries no cluster MAC.
-func onStrictSwitch(t *testing.T, nodes int, without string, around outside, play func(*world)) outcome {
+func onStrictSwitch(t *testing.T, nodes int, without string, env lanEnvironment, play func(*simCluster)) outcome {
 	t.Helper()
 	s := setting{nodes: nodes, lease: 300 * time.Millisecond, unicast: true, debug: option[bool]("debug")}
 	if nodes == 2 {
 		s.quorumLoss = cluster.QuorumLossSurvive
 	}
-	return bubble(t, s, func(w *world) {
-		w.air.strict, w.air.outside = true, around
+	return bubble(t, s, func(sim *simCluster) {
+		sim.lan.strict, sim.lan.env = true, env
 		if without == "U8" { // a node remembers that beacons have passed (rule S7)
-			w.fabric.without = without
+			sim.fabric.without = without
 		}
-		if w.startCluster() {
-			time.Sleep(12 * w.timing.Lease)
-			w.fabric.change(func() { w.fabric.without = without })
-			play(w)
-			w.settle("script", time.Minute)
+		if sim.startCluster() {
+			time.Sleep(12 * sim.timing.Lease)
+			sim.fabric.change(func() { sim.fabric.without = without })
+			play(sim)
+			sim.settle("script", time.Minute)
 		}
 	})
 }
 
 // A faulty port costs its own node the buckets, even if that is the entry.
 func TestTheNodeWithTheFaultyPortYieldsU10(t *testing.T) {
-	alone := outside{noGateway: true}
+	alone := lanEnvironment{noGateway: true}
 	for i, c := range []struct {
-		nodes  int
-		around outside
-		fault  func(*world, *node, time.Duration) func()
+		nodes int
+		env   lanEnvironment
+		fault func(*simCluster, *node, time.Duration) func()
 	}{
-		{2, outside{}, wrongVLAN},
+		{2, lanEnvironment{}, wrongVLAN},
 		{3, alone, wrongVLAN},
 		{3, alone, sendsNothing},
 	} {
 		t.Run(fmt.Sprint(i), func(t *testing.T) {
-			o := onStrictSwitch(t, c.nodes, "", c.around, func(w *world) {
-				entry := []*node{w.entry()}
-				w.strike(c.fault, entry, entry, "cannot serve")
+			o := onStrictSwitch(t, c.nodes, "", c.env, func(sim *simCluster) {
+				entry := []*node{sim.entry()}
+				sim.strike(c.fault, entry, entry, "cannot serve")
 			})
 			if o.violation != "" {
 				t.Fatalf("%s\n%s", o.violation, o.story)
@@ -332,19 +334,19 @@ func TestTheNodeWithTheFaultyPortYieldsU10(t *testing.T) {
 
 // The clients of a dead node wait for an entry whose disk hangs: its relay map names that node.
 func TestClientsWaitForAnEntryWhoseDiskHangsU4(t *testing.T) {
-	o := onStrictSwitch(t, 5, "", outside{}, func(w *world) {
-		entry, other := w.entryThatFollows()
-		w.keepNeighbors(true)
-		w.operator.propose(w.leader(), cluster.Command{SetOut: &cluster.SetOut{Node: entry.name, Out: true}}, map[string]string{"out " + entry.name: "true"})
-		w.settle("out", time.Minute)
+	o := onStrictSwitch(t, 5, "", lanEnvironment{}, func(sim *simCluster) {
+		entry, other := sim.entryThatFollows()
+		sim.keepNeighbors(true)
+		sim.operator.propose(sim.leader(), cluster.Command{SetOut: &cluster.SetOut{Node: entry.name, Out: true}}, map[string]string{"out " + entry.name: "true"})
+		sim.settle("out", time.Minute)
 		release := entry.disk.stall()
-		w.checker.expect("a death", bounded(7)(w))
-		restore := reboot(w, other, 0)
-		time.Sleep(12 * w.timing.Lease)
-		w.checker.findGaps()
+		sim.checker.expect("a death", bounded(7)(sim))
+		restore := reboot(sim, other, 0)
+		time.Sleep(12 * sim.timing.Lease)
+		sim.checker.findGaps()
 		release()
 		restore()
-		w.keepNeighbors(false)
+		sim.keepNeighbors(false)
 	})
 	if o.violation != "" {
 		t.Fatalf("%s\n%s", o.violation, o.story)
@@ -353,19 +355,19 @@ func TestClientsWaitForAnEntryWhoseDiskHangsU4(t *testing.T) {
 
 // The next entry cannot write its map for long. The former one goes on answering ARP meanwhile.
 func TestAnEntryWaitsForItsSuccessorU5(t *testing.T) {
-	o := onStrictSwitch(t, 3, "", outside{}, func(w *world) {
-		_, next := w.entryThatFollows()
+	o := onStrictSwitch(t, 3, "", lanEnvironment{}, func(sim *simCluster) {
+		_, next := sim.entryThatFollows()
 		release := next.disk.stall()
-		w.operator.pin(w.leader(), 0, next)
-		time.Sleep(5 * w.timing.Lease)
-		w.fabric.change(func() { clear(w.fabric.neighbor) }) // the router asks again
+		sim.operator.pin(sim.leader(), 0, next)
+		time.Sleep(5 * sim.timing.Lease)
+		sim.fabric.change(func() { clear(sim.fabric.neighbor) }) // the router asks again
 		time.Sleep(time.Millisecond)
-		if gaps := w.checker.findGaps(); gaps != 0 {
-			w.checker.fail("the frames of buckets %016x reach nobody", gaps)
+		if gaps := sim.checker.findGaps(); gaps != 0 {
+			sim.checker.fail("the frames of buckets %016x reach nobody", gaps)
 		}
 		release()
-		w.settle("a disk that hangs", time.Minute)
-		w.routerHasEntry()
+		sim.settle("a disk that hangs", time.Minute)
+		sim.routerHasEntry()
 	})
 	if o.violation != "" {
 		t.Fatalf("%s\n%s", o.violation, o.story)
@@ -385,20 +387,20 @@ func TestRandomFaultsInUnicast(t *testing.T) {
 
 // Two nodes do not reach each other, but the entry reaches both. One yields, and its flows go on.
 func TestFlowsGoOnWhileTheEntryReachesTheirNodeU10(t *testing.T) {
-	o := onStrictSwitch(t, 3, "", outside{}, func(w *world) {
-		_, other := w.entryThatFollows()
+	o := onStrictSwitch(t, 3, "", lanEnvironment{}, func(sim *simCluster) {
+		_, other := sim.entryThatFollows()
 		for b := range setOf("web", everything).All() {
-			w.traffic.mu.Lock()
-			p := w.traffic.syn("web", b)
-			w.traffic.mu.Unlock()
+			sim.traffic.mu.Lock()
+			p := sim.traffic.syn("web", b)
+			sim.traffic.mu.Unlock()
 			p.life = 7 * time.Second
-			w.traffic.send(p, nil)
+			sim.traffic.send(p, nil)
 		}
-		repair := w.isolate(other, w.leader(), false)
+		repair := sim.isolate(other, sim.leader(), false)
 		time.Sleep(6 * time.Second) // less than the limit of a drain after the verdict
-		draining := w.leader().running().store.State().Services["web"].Map.Any(func(s cluster.Slot) bool { return len(s.FormerOwners) > 0 })
-		if w.notReady() == "" || !draining {
-			w.checker.fail("not ready: %q, draining: %v", w.notReady(), draining)
+		draining := sim.leader().running().store.State().Services["web"].Map.Any(func(s cluster.Slot) bool { return len(s.FormerOwners) > 0 })
+		if sim.notReady() == "" || !draining {
+			sim.checker.fail("not ready: %q, draining: %v", sim.notReady(), draining)
 		}
 		repair()
 	})
@@ -409,22 +411,22 @@ func TestFlowsGoOnWhileTheEntryReachesTheirNodeU10(t *testing.T) {
 
 // No leader can commit a node's new MAC for a while. That costs the node no bucket afterwards.
 func TestANewMACThatIsCommittedLateMovesNothingU10(t *testing.T) {
-	o := onStrictSwitch(t, 3, "", outside{}, func(w *world) {
-		_, other := w.entryThatFollows()
-		w.checker.expect("disks hang", 0)
+	o := onStrictSwitch(t, 3, "", lanEnvironment{}, func(sim *simCluster) {
+		_, other := sim.entryThatFollows()
+		sim.checker.expect("disks hang", 0)
 		var releases []func()
-		for _, n := range w.all() {
+		for _, n := range sim.all() {
 			releases = append(releases, n.disk.stall())
 		}
-		macChanges(w, other, 0)
+		macChanges(sim, other, 0)
 		time.Sleep(4 * time.Second)
 		for _, release := range releases {
 			release()
 		}
 		for range 100 {
 			time.Sleep(10 * time.Millisecond)
-			if w.leader() != nil && w.notReady() != "" {
-				w.checker.fail("not ready: %s", w.notReady())
+			if sim.leader() != nil && sim.notReady() != "" {
+				sim.checker.fail("not ready: %s", sim.notReady())
 			}
 		}
 	})
@@ -435,13 +437,13 @@ func TestANewMACThatIsCommittedLateMovesNothingU10(t *testing.T) {
 
 // The only node that is in has no default route, and a change of the mode restarts its test.
 func TestARouteThatOnlyANodeThatIsOutHasIsMissedN5(t *testing.T) {
-	o := onStrictSwitch(t, 2, "", outside{}, func(w *world) {
-		w.air.change(func(a *air) { a.strict = false })
-		w.operator.propose(w.leader(), cluster.Command{SetOut: &cluster.SetOut{Node: "n2", Out: true}}, map[string]string{"out n2": "true"})
-		w.strike(func(w *world, n *node, _ time.Duration) func() {
-			defer w.setMode("multicast")
-			return routeLost(w, n, 0)
-		}, w.all()[:1], nil, "has lost its default route")
+	o := onStrictSwitch(t, 2, "", lanEnvironment{}, func(sim *simCluster) {
+		sim.lan.change(func(lan *clientLAN) { lan.strict = false })
+		sim.operator.propose(sim.leader(), cluster.Command{SetOut: &cluster.SetOut{Node: "n2", Out: true}}, map[string]string{"out n2": "true"})
+		sim.strike(func(sim *simCluster, n *node, _ time.Duration) func() {
+			defer sim.setMode("multicast")
+			return routeLost(sim, n, 0)
+		}, sim.all()[:1], nil, "has lost its default route")
 	})
 	if o.violation != "" {
 		t.Fatalf("%s\n%s", o.violation, o.story)

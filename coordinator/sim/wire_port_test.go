@@ -9,8 +9,8 @@ import (
 	"earshot/nft/spec"
 )
 
-// air is the clients' own network. Unlike network, it loses what it does not deliver.
-type air struct {
+// clientLAN is the clients' own network. Unlike network, it loses what it does not deliver.
+type clientLAN struct {
 	mu   sync.Mutex
 	cut  [mostNodes][mostNodes]int // how many faults cut one direction
 	loss float64                   // the part of the frames that is lost
@@ -27,7 +27,7 @@ type air struct {
 
 	ports   [mostNodes]switchPort
 	guests  [mostNodes]int // clients on the node's side of its port
-	outside outside
+	env     lanEnvironment
 	survive bool // of two nodes, one may claim: then a faulty port is a partition, too
 	// agentsTalk: the only fault has left TCP between the nodes whole, so it is no partition.
 	agentsTalk bool
@@ -40,50 +40,50 @@ type air struct {
 }
 
 // change sets the network.
-func (a *air) change(f func(*air)) {
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	was := a.broken()
-	a.noteSeparations()
-	if f(a); was && !a.broken() {
-		a.healed = time.Now()
-		a.silence = a.healed.Sub(a.contact)
+func (lan *clientLAN) change(f func(*clientLAN)) {
+	lan.mu.Lock()
+	defer lan.mu.Unlock()
+	was := lan.broken()
+	lan.noteSeparations()
+	if f(lan); was && !lan.broken() {
+		lan.healed = time.Now()
+		lan.silence = lan.healed.Sub(lan.contact)
 	}
 }
 
 // broken reports whether a node does not hear another one. The caller holds the lock.
-func (a *air) broken() bool {
-	if a.survive && (a.isolated != [mostNodes][mostNodes]int{} || a.newMACs != [mostNodes]int{}) {
+func (lan *clientLAN) broken() bool {
+	if lan.survive && (lan.isolated != [mostNodes][mostNodes]int{} || lan.newMACs != [mostNodes]int{}) {
 		return true
 	}
-	return a.cut != [mostNodes][mostNodes]int{} || a.survive && slices.ContainsFunc(a.ports[:], switchPort.losesBeacons)
+	return lan.cut != [mostNodes][mostNodes]int{} || lan.survive && slices.ContainsFunc(lan.ports[:], switchPort.losesBeacons)
 }
 
 // excuses reports whether two nodes may answer one client: each is answered once on its side of a
 // broken network, and for a moment after that.
-func (a *air) excuses(now time.Time, moment time.Duration) bool {
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	if a.agentsTalk {
+func (lan *clientLAN) excuses(now time.Time, moment time.Duration) bool {
+	lan.mu.Lock()
+	defer lan.mu.Unlock()
+	if lan.agentsTalk {
 		return false
 	}
-	return a.broken() || !a.healed.IsZero() && now.Sub(a.healed) < moment
+	return lan.broken() || !lan.healed.IsZero() && now.Sub(lan.healed) < moment
 }
 
 // carries reports whether a frame arrives.
-func (a *air) carries(w *world, from, to int) bool {
-	if a.isApart(from) || a.isApart(to) {
+func (lan *clientLAN) carries(sim *simCluster, from, to int) bool {
+	if lan.isApart(from) || lan.isApart(to) {
 		return false
 	}
-	a.mu.Lock()
-	cut, loss := a.cut[from][to]+a.isolated[from][to] > 0 || w.apart || !a.ports[from].reaches(a.ports[to]), a.loss
-	a.mu.Unlock()
-	if !cut && loss > 0 && w.random.chance(loss) {
-		a.change(func(a *air) { a.lost = time.Now() })
+	lan.mu.Lock()
+	cut, loss := lan.cut[from][to]+lan.isolated[from][to] > 0 || sim.apart || !lan.ports[from].reaches(lan.ports[to]), lan.loss
+	lan.mu.Unlock()
+	if !cut && loss > 0 && sim.random.chance(loss) {
+		lan.change(func(lan *clientLAN) { lan.lost = time.Now() })
 		return false
 	}
 	if !cut {
-		a.noteContact()
+		lan.noteContact()
 	}
 	return !cut
 }
@@ -108,10 +108,10 @@ type wirePort struct {
 
 // others are the running processes that a frame of this one reaches.
 func (p *wirePort) reach(do func(to *node)) {
-	w := p.node.world
-	for _, to := range w.onNetwork() {
-		if to != p.node && w.air.carries(w, p.node.i, to.i) {
-			w.after(w.random.around(latency), func() { do(to) })
+	sim := p.node.sim
+	for _, to := range sim.onNetwork() {
+		if to != p.node && sim.lan.carries(sim, p.node.i, to.i) {
+			sim.after(sim.random.around(latency), func() { do(to) })
 		}
 	}
 }
@@ -125,27 +125,27 @@ func (p *wirePort) SendFullBeacon(to spec.Address, message []byte) error {
 }
 
 // fits reports whether a full-size frame passes between two nodes.
-func (a *air) fits(from, to *node) bool {
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	return a.ports[from.i].smallMTU+a.ports[to.i].smallMTU == 0
+func (lan *clientLAN) fits(from, to *node) bool {
+	lan.mu.Lock()
+	defer lan.mu.Unlock()
+	return lan.ports[from.i].smallMTU+lan.ports[to.i].smallMTU == 0
 }
 
 func (p *wirePort) sendBeacon(addresses []spec.Address, message []byte, full bool) error {
 	if !p.runs() {
 		return errGone
 	}
-	if p.node.world.air.isUnplugged(p.node) {
+	if p.node.sim.lan.isUnplugged(p.node) {
 		return errNoCarrier
 	}
 	if !p.open() || addresses[0].Interface != p.node.ifname() {
 		return spec.NoInterface(addresses[0].Interface)
 	}
 	p.reach(func(to *node) {
-		if full && !p.node.world.air.fits(p.node, to) {
+		if full && !p.node.sim.lan.fits(p.node, to) {
 			return
 		}
-		if q := to.running(); q != nil && q.wire != nil && q.wire.open() && p.node.world.fabric.addressed(addresses[0], to) {
+		if q := to.running(); q != nil && q.wire != nil && q.wire.open() && p.node.sim.fabric.addressed(addresses[0], to) {
 			q.wire.receive(func() {
 				q.wire.waiting = append(q.wire.waiting[max(len(q.wire.waiting)-1023, 0):], message)
 			})
@@ -178,10 +178,10 @@ func (p *wirePort) AskKernel([]spec.Address) error {
 	if !p.pass() {
 		return errGone
 	}
-	w := p.node.world
+	sim := p.node.sim
 	p.reach(func(to *node) {
-		if w.checker.leaseLeft(to.i) > 0 && w.air.carries(w, to.i, p.node.i) {
-			w.after(w.random.around(latency), func() { p.receive(func() { p.answered = true }) })
+		if sim.checker.leaseLeft(to.i) > 0 && sim.lan.carries(sim, to.i, p.node.i) {
+			sim.after(sim.random.around(latency), func() { p.receive(func() { p.answered = true }) })
 		}
 	})
 	return nil

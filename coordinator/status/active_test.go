@@ -90,16 +90,16 @@ func TestAdviceOnASecondPrimaryBeginsWithComparingO8(t *testing.T) {
 	}
 }
 
-// onlyVoter is the store of a cluster in which a has the vote.
-type onlyVoter struct{ still }
+// oneVoterStore is the store of a cluster in which a has the vote.
+type oneVoterStore struct{ idleStore }
 
-func (onlyVoter) Servers() []cluster.Server { return []cluster.Server{{ID: "id-a", Voter: true}} }
+func (oneVoterStore) Servers() []cluster.Server { return []cluster.Server{{ID: "id-a", Voter: true}} }
 
 func observerOf(st *cluster.State) *Observer {
 	log := slog.New(slog.DiscardHandler)
 	return NewObserver(Config{
-		Name: "a", Node: &slowNode{}, Store: onlyVoter{still{st}}, Log: log,
-		Leader: leader.New(leader.Config{Name: "a", Store: noLeader{state: st}, Log: log}),
+		Name: "a", Node: &slowNode{}, Store: oneVoterStore{idleStore{st}}, Log: log,
+		Leader: leader.New(leader.Config{Name: "a", Store: stateOnlyStore{state: st}, Log: log}),
 	})
 }
 

@@ -17,22 +17,22 @@ import (
 	"earshot/raftstore/cluster"
 )
 
-// allVote is a store whose nodes are all voters.
-type allVote struct{ still }
+// allVotersStore is a store whose nodes are all voters.
+type allVotersStore struct{ idleStore }
 
-func (s allVote) Servers() (all []cluster.Server) {
+func (s allVotersStore) Servers() (all []cluster.Server) {
 	for _, n := range s.state.Nodes {
 		all = append(all, cluster.Server{ID: n.ServerID, Voter: true})
 	}
 	return all
 }
 
-// bystander has no lease, and hears the claim of b.
-type bystander struct{ slowNode }
+// bystanderNode has no lease, and hears the claim of b.
+type bystanderNode struct{ slowNode }
 
-func (*bystander) LastNode() string { return "b" }
+func (*bystanderNode) LastNode() string { return "b" }
 
-func (*bystander) LeaseStatus(time.Time) (granted, answers bool, reason error) {
+func (*bystanderNode) LeaseStatus(time.Time) (granted, answers bool, reason error) {
 	return false, false, nil
 }
 
@@ -53,9 +53,9 @@ func ofThree(t *testing.T, node Node, dead ...string) Config {
 	timing, err := protocol.NewTiming(300*time.Millisecond, 4*time.Millisecond, 0)
 	require.NoError(t, err)
 	log := slog.New(slog.DiscardHandler)
-	none := leader.New(leader.Config{Name: "a", Timing: timing, Store: noLeader{state: h.State}, Log: log})
+	none := leader.New(leader.Config{Name: "a", Timing: timing, Store: stateOnlyStore{state: h.State}, Log: log})
 	return Config{
-		Name: "a", Timing: timing, Node: node, Store: allVote{still{h.State}}, Progress: protocol.NewProgressBoard(),
+		Name: "a", Timing: timing, Node: node, Store: allVotersStore{idleStore{h.State}}, Progress: protocol.NewProgressBoard(),
 		Leader: none, Client: leader.NewClient(none, nil), Log: log,
 	}
 }
@@ -72,13 +72,13 @@ func expectVerdicts(t *testing.T, s api.Status, ofLastNode string, warnings ...s
 }
 
 func TestTheStatusOfTheLastNode(t *testing.T) {
-	r := Reporter{Config: ofThree(t, &claimant{hasLease: true}, "b", "c")}
+	r := Reporter{Config: ofThree(t, &claimantNode{hasLease: true}, "b", "c")}
 	expectVerdicts(t, r.Status(t.Context()), api.ServedAll, "a serves alone, and nothing can be changed until the quorum is back", "has quorum_loss: fence", "lacks quorum_loss: last_node")
 }
 
 func TestANodeBesideTheLastOneNamesIt(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r := Reporter{Config: ofThree(t, &bystander{})}
+		r := Reporter{Config: ofThree(t, &bystanderNode{})}
 		for _, s := range []api.Status{r.Status(t.Context()), r.Local()} {
 			expectVerdicts(t, s, api.ServedUnknown, "b serves as the last node", "has quorum_loss: fence", "lacks quorum_loss: last_node")
 		}
@@ -87,7 +87,7 @@ func TestANodeBesideTheLastOneNamesIt(t *testing.T) {
 
 func TestWhichNamesTheLastNodeAndNotTheOwnerInTheMap(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s := Reporter{Config: ofThree(t, &bystander{})}.Status(t.Context())
+		s := Reporter{Config: ofThree(t, &bystanderNode{})}.Status(t.Context())
 		for service, want := range map[string]string{cluster.QuorumLossLastNode: "b", cluster.QuorumLossFence: ""} {
 			got := Judged(api.Which{Service: service, Node: "c"}, s)
 			if got.Node != want {
@@ -99,7 +99,7 @@ func TestWhichNamesTheLastNodeAndNotTheOwnerInTheMap(t *testing.T) {
 
 func TestNobodyServesAServiceThatExcludesTheLastNode(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r := Reporter{Config: ofThree(t, &bystander{})}
+		r := Reporter{Config: ofThree(t, &bystanderNode{})}
 		services := r.Store.State().Services
 		v := services[cluster.QuorumLossLastNode]
 		v.Nodes = []string{"a", "c"}
@@ -126,7 +126,7 @@ func TestVoteWarningsWithLastNode(t *testing.T) {
 }
 
 func TestTheLastNodeGainsOnlyWhatItServes(t *testing.T) {
-	st := ofThree(t, &claimant{}, "b", "c").Store.State()
+	st := ofThree(t, &claimantNode{}, "b", "c").Store.State()
 	for name, v := range readMap(st, nil, asLastNode).services {
 		open := v.Shares["a"].Open
 		if open.Empty() == (name == cluster.QuorumLossLastNode) {
@@ -136,7 +136,7 @@ func TestTheLastNodeGainsOnlyWhatItServes(t *testing.T) {
 }
 
 func TestTheLastNodeSaysOnceWhyAServiceIsNotServed(t *testing.T) {
-	st := ofThree(t, &claimant{}).Store.State()
+	st := ofThree(t, &claimantNode{}).Store.State()
 	for name, n := range st.Nodes { // as in the state of a claim, which moves no bucket of such a service
 		n.Failed = true
 		st.Nodes[name] = n

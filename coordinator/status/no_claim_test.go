@@ -10,9 +10,9 @@ import (
 	"earshot/raftstore/cluster"
 )
 
-type isolation bool
+type fakeIsolation bool
 
-func (i isolation) Isolated() bool { return bool(i) }
+func (i fakeIsolation) Isolated() bool { return bool(i) }
 
 func TestTheStatusSaysWhyANodeDoesNotTakeOver(t *testing.T) {
 	lost := trouble(api.NoQuorum, "start them", "2 of 3 voters are missing")
@@ -32,7 +32,7 @@ func TestTheStatusSaysWhyANodeDoesNotTakeOver(t *testing.T) {
 			Nodes:    map[string]cluster.Node{"a": {}, "b": {Out: true}, "c": {}},
 			Services: map[string]cluster.Service{"web": {Definition: cluster.Definition{QuorumLoss: c.quorumLoss}}},
 		}
-		r := Reporter{Config: Config{Name: c.node, Node: &slowNode{}, Store: still{st}, Survivor: isolation(c.isolated)}}
+		r := Reporter{Config: Config{Name: c.node, Node: &slowNode{}, Store: idleStore{st}, Survivor: fakeIsolation(c.isolated)}}
 		got := r.withoutClaim(lost, c.peersRun)
 		if got.OthersMayServe != (c.isolated || c.peersRun) || got.Next != c.next || !strings.Contains(got.Why[len(got.Why)-1], c.why) {
 			t.Errorf("%s: %+v", name, got)

@@ -17,20 +17,20 @@ import (
 	"earshot/raftstore/cluster"
 )
 
-// lonelyNode claims, and has heard no client while lonely is set.
-type lonelyNode struct {
+// noClientsNode claims, and has heard no client while lonely is set.
+type noClientsNode struct {
 	claimingNode
 	since         time.Time
 	lonely, hears bool
 }
 
-func (n *lonelyNode) Survives() (string, time.Time) { return n.silent, n.since }
-func (n *lonelyNode) HearsNobody() bool             { return n.lonely }
-func (n *lonelyNode) Hears(string) bool             { return n.hears }
+func (n *noClientsNode) Survives() (string, time.Time) { return n.silent, n.since }
+func (n *noClientsNode) HearsNobody() bool             { return n.lonely }
+func (n *noClientsNode) Hears(string) bool             { return n.hears }
 
 // claimedStore serves by a claim that its log lacks.
 type claimedStore struct {
-	still
+	idleStore
 	logged *cluster.State
 }
 
@@ -50,12 +50,12 @@ func claimOfA(t *testing.T) claimedStore {
 	for c, more := plan.EnterClaim(h.State, "a", h.Term); more; c, more = plan.EnterClaim(h.State, "a", h.Term) {
 		h.Must(c)
 	}
-	return claimedStore{still{h.State}, logged}
+	return claimedStore{idleStore{h.State}, logged}
 }
 
 func TestAClaimantWithoutClientsSaysNothingOfTheOthers(t *testing.T) {
 	for hears, want := range map[bool]string{false: "a hears no peer and no client", true: "a hears no client, and too few nodes"} {
-		node := &lonelyNode{claimingNode: claimingNode{silent: "b, c"}, lonely: true, hears: hears}
+		node := &noClientsNode{claimingNode: claimingNode{silent: "b, c"}, lonely: true, hears: hears}
 		r := Reporter{Config: Config{Name: "a", Node: node, Store: claimOfA(t), Progress: protocol.NewProgressBoard()}}
 		s := r.Status(t.Context())
 		if len(s.Details) != 1 || !strings.HasPrefix(s.Details[0].Text, want) || strings.Contains(s.Details[0].Remedy, "recover") {
@@ -79,7 +79,7 @@ func TestAClaimantWithoutClientsSaysNothingOfTheOthers(t *testing.T) {
 func TestNoNodeFailsBeforeAClientConfirmsTheClaim(t *testing.T) {
 	const lease = time.Second
 	claim, began := claimOfA(t), time.Now()
-	o, node, hub := observerOf(claim.logged), &lonelyNode{since: began}, &event.Hub{}
+	o, node, hub := observerOf(claim.logged), &noClientsNode{since: began}, &event.Hub{}
 	o.Node, o.Events, o.Progress, o.Timing.Lease = node, hub, protocol.NewProgressBoard(), lease
 	node.granted = true
 	o.observe(began)

@@ -79,30 +79,30 @@ func (n *slowNode) Repairs() uint64 {
 	return uint64(len(n.looked()))
 }
 
-// still is a store in which nothing happens.
-type still struct{ state *cluster.State }
+// idleStore is a store in which nothing happens.
+type idleStore struct{ state *cluster.State }
 
-func (s still) State() *cluster.State { return s.state }
+func (s idleStore) State() *cluster.State { return s.state }
 
-func (s still) Newest() *cluster.State { return s.state }
+func (s idleStore) Newest() *cluster.State { return s.state }
 
-func (still) Changed() (<-chan struct{}, func()) { return nil, func() {} }
+func (idleStore) Changed() (<-chan struct{}, func()) { return nil, func() {} }
 
-func (still) Leadership() cluster.Leadership { return cluster.Leadership{} }
+func (idleStore) Leadership() cluster.Leadership { return cluster.Leadership{} }
 
-func (still) Servers() []cluster.Server { return nil }
+func (idleStore) Servers() []cluster.Server { return nil }
 
-func (still) Outlook(context.Context) raftstore.Outlook { return raftstore.Outlook{} }
+func (idleStore) Outlook(context.Context) raftstore.Outlook { return raftstore.Outlook{} }
 
-// noLeader is a leader's store of which nothing but the state is read.
-type noLeader struct {
+// stateOnlyStore is a leader's store of which nothing but the state is read.
+type stateOnlyStore struct {
 	leader.Store
 	state *cluster.State
 }
 
-func (s noLeader) State() *cluster.State { return s.state }
+func (s stateOnlyStore) State() *cluster.State { return s.state }
 
-func (noLeader) Leadership() cluster.Leadership { return cluster.Leadership{} }
+func (stateOnlyStore) Leadership() cluster.Leadership { return cluster.Leadership{} }
 
 // observed runs an Observer of the node in a cluster where nothing happens, while f runs.
 func observed(t *testing.T, node *slowNode, f func(lease time.Duration, renewed chan struct{})) {
@@ -114,8 +114,8 @@ func observed(t *testing.T, node *slowNode, f func(lease time.Duration, renewed 
 		log := slog.New(slog.DiscardHandler)
 		renewed := make(chan struct{}, 1)
 		o := NewObserver(Config{
-			Name: "a", Timing: timing, Node: node, Store: still{h.State}, Progress: protocol.NewProgressBoard(),
-			Leader: leader.New(leader.Config{Name: "a", Timing: timing, Store: noLeader{state: h.State}, Log: log}), Events: &event.Hub{},
+			Name: "a", Timing: timing, Node: node, Store: idleStore{h.State}, Progress: protocol.NewProgressBoard(),
+			Leader: leader.New(leader.Config{Name: "a", Timing: timing, Store: stateOnlyStore{state: h.State}, Log: log}), Events: &event.Hub{},
 			Renewed: renewed, Log: log,
 		})
 		ctx, cancel := context.WithCancel(t.Context())
@@ -169,10 +169,10 @@ func TestALogThatIsNotAppliedYetRemovesNothing(t *testing.T) {
 	h := coordtest.NewHistory(t)
 	h.Join("a", 1)
 	h.Define("web", 4)
-	log, store := slog.New(slog.DiscardHandler), &still{h.State}
+	log, store := slog.New(slog.DiscardHandler), &idleStore{h.State}
 	o := NewObserver(Config{
 		Name: "a", Node: &slowNode{}, Store: store, Progress: protocol.NewProgressBoard(), Log: log,
-		Leader: leader.New(leader.Config{Name: "a", Store: noLeader{state: h.State}, Log: log}),
+		Leader: leader.New(leader.Config{Name: "a", Store: stateOnlyStore{state: h.State}, Log: log}),
 	})
 	o.view(byClaim)
 	store.state = cluster.NewState()

@@ -16,10 +16,10 @@ import (
 	"earshot/raftstore/cluster"
 )
 
-// started is the store of a node that has just started, and hears no leader.
-type started struct{ still }
+// justStartedStore is the store of a node that has just started, and hears no leader.
+type justStartedStore struct{ idleStore }
 
-func (started) State() *cluster.State { return cluster.NewState() }
+func (justStartedStore) State() *cluster.State { return cluster.NewState() }
 
 // Without a leader, a node that has just started still names the others.
 func TestANodeThatHasJustStartedNamesTheOthers(t *testing.T) {
@@ -30,9 +30,9 @@ func TestANodeThatHasJustStartedNamesTheOthers(t *testing.T) {
 		timing, err := protocol.NewTiming(300*time.Millisecond, 4*time.Millisecond, 0)
 		require.NoError(t, err)
 		log := slog.New(slog.DiscardHandler)
-		none := leader.New(leader.Config{Name: "a", Timing: timing, Store: noLeader{state: cluster.NewState()}, Log: log})
+		none := leader.New(leader.Config{Name: "a", Timing: timing, Store: stateOnlyStore{state: cluster.NewState()}, Log: log})
 		r := Reporter{Config: Config{
-			Name: "a", Timing: timing, Node: &slowNode{}, Store: started{still{h.State}}, Progress: protocol.NewProgressBoard(),
+			Name: "a", Timing: timing, Node: &slowNode{}, Store: justStartedStore{idleStore{h.State}}, Progress: protocol.NewProgressBoard(),
 			Leader: none, Client: leader.NewClient(none, nil), Log: log,
 		}}
 		if s := r.Status(t.Context()); s.Cluster.Trouble == nil || len(s.Nodes) != 2 {
@@ -41,16 +41,16 @@ func TestANodeThatHasJustStartedNamesTheOthers(t *testing.T) {
 	})
 }
 
-// claimant has claimed the buckets of b.
-type claimant struct {
+// claimantNode has claimed the buckets of b.
+type claimantNode struct {
 	slowNode
 	hasLease bool
 }
 
-func (*claimant) Survives() (silent string, since time.Time) { return "b", since }
+func (*claimantNode) Survives() (silent string, since time.Time) { return "b", since }
 
-func (c *claimant) LeaseStatus(time.Time) (granted, answers bool, reason error) {
-	return false, c.hasLease, nil
+func (n *claimantNode) LeaseStatus(time.Time) (granted, answers bool, reason error) {
+	return false, n.hasLease, nil
 }
 
 func TestASurvivorServesOnlyWithALease(t *testing.T) {
@@ -60,7 +60,7 @@ func TestASurvivorServesOnlyWithALease(t *testing.T) {
 	h.Change("web", func(d *cluster.Definition) { d.QuorumLoss = cluster.QuorumLossSurvive })
 	h.Replan()
 	for hasLease, want := range map[bool]string{true: api.ServedAll, false: api.ServedNone} {
-		r := Reporter{Config: Config{Name: "a", Node: &claimant{hasLease: hasLease}, Store: still{h.State}, Progress: protocol.NewProgressBoard()}}
+		r := Reporter{Config: Config{Name: "a", Node: &claimantNode{hasLease: hasLease}, Store: idleStore{h.State}, Progress: protocol.NewProgressBoard()}}
 		s := r.Status(t.Context())
 		if s.Cluster.Served != want || strings.Contains(s.Warnings[0], "a serves") != hasLease {
 			t.Errorf("lease %v: %s, %q", hasLease, s.Cluster.Served, s.Warnings)

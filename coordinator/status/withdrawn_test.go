@@ -57,9 +57,9 @@ func TestTheEndOfAClaimBringsNoDeadNodeBack(t *testing.T) {
 		{want: "[lose a survived a]"},
 		{granted: true, want: "[back b back c]"},
 	} {
-		o.Store, node.silent, node.granted = still{logged}, "", step.granted
+		o.Store, node.silent, node.granted = idleStore{logged}, "", step.granted
 		if step.claims {
-			o.Store, node.silent = still{&claimed}, "b, c"
+			o.Store, node.silent = idleStore{&claimed}, "b, c"
 		}
 		o.observe(time.Now())
 		var got []string

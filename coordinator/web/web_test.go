@@ -26,14 +26,14 @@ import (
 	"earshot/internal/devtools/testenv"
 )
 
-// node is the node n1 that the pages are about.
-type node struct {
+// fakeNode is the node n1 that the pages are about.
+type fakeNode struct {
 	statuses, scrapes atomic.Int32
 	silent            error
 	slow              time.Duration
 }
 
-func (n *node) Status(ctx context.Context) api.Status {
+func (n *fakeNode) Status(ctx context.Context) api.Status {
 	n.statuses.Add(1)
 	if !protocol.Pause(ctx, n.slow) {
 		return api.Status{}
@@ -41,37 +41,37 @@ func (n *node) Status(ctx context.Context) api.Status {
 	return api.Status{Cluster: api.ClusterStatus{Node: "n1"}, Warnings: []string{"<script>"}}
 }
 
-func (n *node) Metrics() []byte {
+func (n *fakeNode) Metrics() []byte {
 	n.scrapes.Add(1)
 	return []byte("earshot_answering 1\n")
 }
 
-func (n *node) Answers() error { return n.silent }
+func (n *fakeNode) Answers() error { return n.silent }
 
-func (n *node) Names() []string { return []string{"n1.mgmt.example.org"} }
+func (n *fakeNode) Names() []string { return []string{"n1.mgmt.example.org"} }
 
-func (n *node) Ready() error { return n.Answers() }
+func (n *fakeNode) Ready() error { return n.Answers() }
 
-func (n *node) Exposed(netip.AddrPort) bool { return false }
+func (n *fakeNode) Exposed(netip.AddrPort) bool { return false }
 
-func (n *node) Which(client netip.Addr) map[string]You {
+func (n *fakeNode) Which(client netip.Addr) map[string]You {
 	return map[string]You{"web": {Client: client.String(), Node: "n2"}}
 }
 
-func (n *node) History() History { return History{} }
+func (n *fakeNode) History() History { return History{} }
 
-// page is one that shows only whose it is.
-type page struct{}
+// fakePage is one that shows only whose it is.
+type fakePage struct{}
 
-func (page) HTML(s api.Status, you map[string]You, _ time.Time) []byte {
+func (fakePage) HTML(s api.Status, you map[string]You, _ time.Time) []byte {
 	return fmt.Appendf(nil, "%s sees %s", s.Cluster.Node, you["web"].Client)
 }
 
-func (p page) HTMLWithHistory(s api.Status, you map[string]You, _ History, now time.Time) []byte {
+func (p fakePage) HTMLWithHistory(s api.Status, you map[string]You, _ History, now time.Time) []byte {
 	return p.HTML(s, you, now)
 }
 
-func (page) Policy() string { return "default-src 'none'" }
+func (fakePage) Policy() string { return "default-src 'none'" }
 
 // ask sends a request from an address to the pages.
 func ask(pages http.Handler, method, host, path, from string) *http.Response {
@@ -91,7 +91,7 @@ func body(t *testing.T, r *http.Response) string {
 
 // A foreign web page whose name leads here reads nothing.
 func TestOnlyThisMachineIsMeant(t *testing.T) {
-	pages := Pages("n1", &node{}, page{})
+	pages := Pages("n1", &fakeNode{}, fakePage{})
 	for host, want := range map[string]int{
 		"192.168.56.11": 200, "192.168.56.11:7441": 200, "[::1]:7441": 200, "localhost:8080": 200, "N1": 200, "n1.local": 200,
 		"N1.mgmt.example.org:7441": 200, "n1.mgmt.example.org.": 200, "n1.mgmt.example.org.example.com": 421,
@@ -107,7 +107,7 @@ func TestOnlyThisMachineIsMeant(t *testing.T) {
 }
 
 func TestThePagesAreOnlyRead(t *testing.T) {
-	pages := Pages("n1", &node{}, page{})
+	pages := Pages("n1", &fakeNode{}, fakePage{})
 	for _, method := range []string{"POST", "PUT", "DELETE", "OPTIONS"} {
 		if r := ask(pages, method, "localhost", "/status.json", "192.0.2.7:99"); r.StatusCode != 405 || r.Header.Get("Allow") == "" {
 			t.Errorf("%s: status %d", method, r.StatusCode)
@@ -120,7 +120,7 @@ func TestThePagesAreOnlyRead(t *testing.T) {
 }
 
 func TestTheStatusSaysWhoAnswersTheAsker(t *testing.T) {
-	pages := Pages("n1", &node{}, page{})
+	pages := Pages("n1", &fakeNode{}, fakePage{})
 	for from, want := range map[string]string{"192.0.2.7:99": "192.0.2.7", "[::ffff:192.0.2.7]:99": "192.0.2.7", "127.0.0.1:99": ""} {
 		var answer struct {
 			Nodes    []any
@@ -137,8 +137,8 @@ func TestTheStatusSaysWhoAnswersTheAsker(t *testing.T) {
 
 // Many askers cost one status a second. Who asked first may go away meanwhile.
 func TestAskersShareAnAnswer(t *testing.T) {
-	n := &node{slow: 50 * time.Millisecond}
-	pages := Pages("n1", n, page{})
+	n := &fakeNode{slow: 50 * time.Millisecond}
+	pages := Pages("n1", n, fakePage{})
 	gone, leave := context.WithCancel(t.Context())
 	defer leave()
 	var asking sync.WaitGroup
@@ -165,8 +165,8 @@ func TestAskersShareAnAnswer(t *testing.T) {
 }
 
 func TestHealthIsWhetherTheNodeAnswers(t *testing.T) {
-	n := &node{}
-	pages := Pages("n1", n, page{})
+	n := &fakeNode{}
+	pages := Pages("n1", n, fakePage{})
 	if r := ask(pages, "GET", "localhost", "/healthz", "192.0.2.7:99"); r.StatusCode != 200 {
 		t.Errorf("status %d", r.StatusCode)
 	}
@@ -211,7 +211,7 @@ func TestATakenPortIsTriedAgain(t *testing.T) {
 	taken, err := net.Listen("tcp", "127.0.0.1:0")
 	require.NoError(t, err)
 	address := taken.Addr().String()
-	s := serve(t, address, Pages("n1", &node{}, page{}))
+	s := serve(t, address, Pages("n1", &fakeNode{}, fakePage{}))
 	testenv.Eventually(t, "a problem", func() bool { return len(s.Problems()) > 0 })
 	if p := s.Problems()[0]; !strings.Contains(p, address) || !strings.Contains(p, "ss -ltnp") {
 		t.Errorf("problem %q", p)
@@ -223,7 +223,7 @@ func TestATakenPortIsTriedAgain(t *testing.T) {
 
 func TestTheServerMovesAndEnds(t *testing.T) {
 	first, second := freeAddress(t), freeAddress(t)
-	s := serve(t, first, Pages("n1", &node{}, page{}))
+	s := serve(t, first, Pages("n1", &fakeNode{}, fakePage{}))
 	testenv.Eventually(t, "the first address answers", func() bool { return answers(first) })
 	s.Follow(func() (string, error) { return second, nil })
 	testenv.Eventually(t, "the second address answers", func() bool { return answers(second) })
@@ -237,7 +237,7 @@ func TestTheServerMovesAndEnds(t *testing.T) {
 // Clients that never send a whole request keep nobody waiting, and too long a header is refused.
 func TestSlowAndHugeRequestsEnd(t *testing.T) {
 	address := freeAddress(t)
-	serve(t, address, Pages("n1", &node{}, page{}))
+	serve(t, address, Pages("n1", &fakeNode{}, fakePage{}))
 	testenv.Eventually(t, "the pages answer", func() bool { return answers(address) })
 	for range 2 * maxConnections {
 		slow, err := net.Dial("tcp", address)

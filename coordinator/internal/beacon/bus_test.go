@@ -13,30 +13,32 @@ import (
 	"earshot/raftstore/cluster"
 )
 
-// A wire delivers each frame once, to the Bus that reads it first.
-type wire struct {
+// fakeNetwork delivers each frame once, to the Bus that reads it first.
+type fakeNetwork struct {
 	direct, relayed [][]byte
 	err             error
 }
 
-func (w *wire) SendBeacon(_ []spec.Address, m []byte) error {
-	return w.SendFullBeacon(spec.Address{}, m)
+func (n *fakeNetwork) SendBeacon(_ []spec.Address, m []byte) error {
+	return n.SendFullBeacon(spec.Address{}, m)
 }
 
-func (w *wire) SendFullBeacon(_ spec.Address, m []byte) error {
-	w.direct = append(w.direct, m)
-	return w.err
+func (n *fakeNetwork) SendFullBeacon(_ spec.Address, m []byte) error {
+	n.direct = append(n.direct, m)
+	return n.err
 }
 
-func (w *wire) SendRelayTest(to spec.Address, m []byte) error { return w.SendShortRelayTest(to, m) }
-
-func (w *wire) SendShortRelayTest(_ spec.Address, m []byte) error {
-	w.relayed = append(w.relayed, m)
-	return w.err
+func (n *fakeNetwork) SendRelayTest(to spec.Address, m []byte) error {
+	return n.SendShortRelayTest(to, m)
 }
 
-func (w *wire) Beacons() [][]byte    { return drain(&w.direct) }
-func (w *wire) RelayTests() [][]byte { return drain(&w.relayed) }
+func (n *fakeNetwork) SendShortRelayTest(_ spec.Address, m []byte) error {
+	n.relayed = append(n.relayed, m)
+	return n.err
+}
+
+func (n *fakeNetwork) Beacons() [][]byte    { return drain(&n.direct) }
+func (n *fakeNetwork) RelayTests() [][]byte { return drain(&n.relayed) }
 
 func drain[T any](queue *[]T) []T {
 	all := *queue
@@ -44,9 +46,9 @@ func drain[T any](queue *[]T) []T {
 	return all
 }
 
-// A link has a sender and a receiver, and records the calls of their handlers.
-type link struct {
-	wire
+// linkFixture has a sender and a receiver, and records the calls of their handlers.
+type linkFixture struct {
+	fakeNetwork
 	from, to *Bus
 	path     Path
 	calls    []string
@@ -57,90 +59,90 @@ var (
 	vips = []spec.Address{vip}
 )
 
-func newLink() *link {
-	l := &link{from: busOf("a", 1), to: busOf("b", 1)}
-	record := func(format string, args ...any) { l.calls = append(l.calls, fmt.Sprintf(format, args...)) }
-	l.from.cfg.Network, l.to.cfg.Network = l, l
-	l.from.cfg.Path = func(netip.Addr) Path { return l.path }
-	l.from.cfg.OnSent = func(_ netip.Addr, _ time.Time, left bool) { record("left %t", left) }
-	l.to.cfg.OnStanding = func(string, []byte) { record("standing") }
-	l.to.cfg.OnPromises = func(string, []byte) { record("promises") }
-	l.to.cfg.OnHeard = func(b Beacon, kind Kind) {
+func newLinkFixture() *linkFixture {
+	f := &linkFixture{from: busOf("a", 1), to: busOf("b", 1)}
+	record := func(format string, args ...any) { f.calls = append(f.calls, fmt.Sprintf(format, args...)) }
+	f.from.cfg.Network, f.to.cfg.Network = f, f
+	f.from.cfg.Path = func(netip.Addr) Path { return f.path }
+	f.from.cfg.OnSent = func(_ netip.Addr, _ time.Time, left bool) { record("left %t", left) }
+	f.to.cfg.OnStanding = func(string, []byte) { record("standing") }
+	f.to.cfg.OnPromises = func(string, []byte) { record("promises") }
+	f.to.cfg.OnHeard = func(b Beacon, kind Kind) {
 		record("%s %t %v", []string{"direct", "relay", "short"}[kind], b.Route, b.Size)
 	}
-	return l
+	return f
 }
 
 func TestWhichHandlersABeaconReachesV1(t *testing.T) {
 	const plain = " false {false false 0}"
 	for name, c := range map[string]struct {
-		send func(*link) error
+		send func(*linkFixture) error
 		want []string
 		err  error
 	}{
-		"a test": {send: func(l *link) error { return l.from.SendTest(vip) }, want: []string{"left true", "standing", "direct" + plain}},
-		"a recording": {send: func(l *link) error {
-			l.from.SendPromises(vips, []byte("p"))
-			l.direct = append(l.direct, l.direct...)
+		"a test": {send: func(f *linkFixture) error { return f.from.SendTest(vip) }, want: []string{"left true", "standing", "direct" + plain}},
+		"a recording": {send: func(f *linkFixture) error {
+			f.from.SendPromises(vips, []byte("p"))
+			f.direct = append(f.direct, f.direct...)
 			return nil
 		}, want: []string{"standing", "promises"}},
-		"its own beacon": {send: func(l *link) error { return l.to.SendTest(vip) }, want: []string{"direct" + plain}},
-		"a standing beside relay tests": {send: func(l *link) error {
-			l.path.Unicast = true
-			return l.from.SendStanding(vips)
+		"its own beacon": {send: func(f *linkFixture) error { return f.to.SendTest(vip) }, want: []string{"direct" + plain}},
+		"a standing beside relay tests": {send: func(f *linkFixture) error {
+			f.path.Unicast = true
+			return f.from.SendStanding(vips)
 		}, want: []string{"standing", "direct" + plain}},
-		"a relay test": {send: func(l *link) error { return l.from.SendRelayTest(vip, false) }, want: []string{"left true", "standing", "relay" + plain}},
-		"and a short one": {send: func(l *link) error {
-			l.err = syscall.ENOBUFS
-			return l.from.SendRelayTest(vip, true)
+		"a relay test": {send: func(f *linkFixture) error { return f.from.SendRelayTest(vip, false) }, want: []string{"left true", "standing", "relay" + plain}},
+		"and a short one": {send: func(f *linkFixture) error {
+			f.err = syscall.ENOBUFS
+			return f.from.SendRelayTest(vip, true)
 		}, want: []string{"left true", "standing", "relay" + plain, "short" + plain}},
-		"a full beacon": {send: func(l *link) error {
-			l.err = syscall.ENOBUFS
-			l.path = Path{Route: true, Size: Size{Gets: true, Sent: 6}}
-			return l.from.SendFull(vip, 7)
+		"a full beacon": {send: func(f *linkFixture) error {
+			f.err = syscall.ENOBUFS
+			f.path = Path{Route: true, Size: Size{Gets: true, Sent: 6}}
+			return f.from.SendFull(vip, 7)
 		}, want: []string{"standing", "direct true {true true 7}"}},
-		"no link": {send: func(l *link) error {
-			l.err = syscall.ENETDOWN
-			defer drain(&l.direct)
-			return l.from.SendTest(vip)
+		"no link": {send: func(f *linkFixture) error {
+			f.err = syscall.ENETDOWN
+			defer drain(&f.direct)
+			return f.from.SendTest(vip)
 		}, want: []string{"left false"}, err: syscall.ENETDOWN},
 	} {
-		l := newLink()
-		err := c.send(l)
-		l.to.Poll()
-		if !slices.Equal(l.calls, c.want) || (err == nil) != (c.err == nil) {
-			t.Errorf("%s: %q and %v, want %q and %v", name, l.calls, err, c.want, c.err)
+		f := newLinkFixture()
+		err := c.send(f)
+		f.to.Poll()
+		if !slices.Equal(f.calls, c.want) || (err == nil) != (c.err == nil) {
+			t.Errorf("%s: %q and %v, want %q and %v", name, f.calls, err, c.want, c.err)
 		}
 	}
 }
 
 func TestWhatABusRemembersOfAPeerG3(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		l := newLink()
-		l.path.Stalled = time.Hour
-		l.to.next(vip.Addr, Path{})
-		time.Sleep(l.to.pace.Interval)
-		_ = l.from.SendTest(vip)
-		if stall := l.to.Stalled("a", vip.Addr); stall != l.to.pace.Interval || !l.to.HearsAny(vip.Addr) || !l.to.Rejoined().IsZero() {
+		f := newLinkFixture()
+		f.path.Stalled = time.Hour
+		f.to.next(vip.Addr, Path{})
+		time.Sleep(f.to.pace.Interval)
+		_ = f.from.SendTest(vip)
+		if stall := f.to.Stalled("a", vip.Addr); stall != f.to.pace.Interval || !f.to.HearsAny(vip.Addr) || !f.to.Rejoined().IsZero() {
 			t.Errorf("after the first beacon, the stall is %v", stall)
 		}
 		for range MinLost {
-			l.from.frame()
+			f.from.frame()
 		}
-		time.Sleep(l.to.pace.Window())
-		_ = l.from.SendTest(vip)
-		if !l.to.Rejoined().Equal(time.Now()) {
+		time.Sleep(f.to.pace.Window())
+		_ = f.from.SendTest(vip)
+		if !f.to.Rejoined().Equal(time.Now()) {
 			t.Error("the partition has not ended")
 		}
-		_ = l.from.SendTest(vip)
+		_ = f.from.SendTest(vip)
 		time.Sleep(time.Second)
-		if !l.to.LastHeard("a").Equal(time.Now()) {
+		if !f.to.LastHeard("a").Equal(time.Now()) {
 			t.Error("LastHeard does not read the waiting beacon")
 		}
 		for _, member := range []string{"a", "c"} {
-			l.to.Prune(&cluster.State{Nodes: map[string]cluster.Node{"n": {ServerID: member}}})
-			if heard := l.to.HeardLately("a"); heard != (member == "a") || len(l.to.contacts) > 0 {
-				t.Errorf("beside the member %s, a is heard: %t; contacts: %v", member, heard, l.to.contacts)
+			f.to.Prune(&cluster.State{Nodes: map[string]cluster.Node{"n": {ServerID: member}}})
+			if heard := f.to.HeardLately("a"); heard != (member == "a") || len(f.to.contacts) > 0 {
+				t.Errorf("beside the member %s, a is heard: %t; contacts: %v", member, heard, f.to.contacts)
 			}
 		}
 	})

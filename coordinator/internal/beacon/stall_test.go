@@ -67,14 +67,14 @@ func TestAStallFollowsWhatOlderAgentsReadG3(t *testing.T) {
 	}
 }
 
-type closedSocket struct{ Network }
+type closedNetwork struct{ Network }
 
-func (closedSocket) SendBeacon([]spec.Address, []byte) error { return spec.NoInterface("eth1") }
+func (closedNetwork) SendBeacon([]spec.Address, []byte) error { return spec.NoInterface("eth1") }
 
 func TestTheTimeWithoutASocketIsNoStallG3(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		m := busOf("a", 1)
-		m.cfg.Network = closedSocket{}
+		m.cfg.Network = closedNetwork{}
 		for range 10 {
 			_ = m.SendTest(spec.Address{})
 			time.Sleep(m.pace.Interval)

@@ -85,18 +85,18 @@ func TestAPageHasTheNewestTextAndVerdict(t *testing.T) {
 	}
 }
 
-type recordedHooks struct {
+type recordingHooks struct {
 	set   chan struct{}
 	pages []hook.Page
 }
 
-func (h *recordedHooks) PagingSet() <-chan struct{} { return h.set }
+func (h *recordingHooks) PagingSet() <-chan struct{} { return h.set }
 
-func (h *recordedHooks) Page(_ context.Context, p hook.Page) { h.pages = append(h.pages, p) }
+func (h *recordingHooks) Page(_ context.Context, p hook.Page) { h.pages = append(h.pages, p) }
 
 func TestTheStatusIsAskedForOnlyWithAHook(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		hooks, asked, done := &recordedHooks{set: make(chan struct{})}, false, make(chan error)
+		hooks, asked, done := &recordingHooks{set: make(chan struct{})}, false, make(chan error)
 		go func() {
 			done <- Run(t.Context(), "n1", hooks, func(_ context.Context, show func(api.Status)) {
 				asked = true

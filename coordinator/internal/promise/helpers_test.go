@@ -26,9 +26,9 @@ const (
 	held      = 270 * time.Millisecond // the lease without its margin
 )
 
-// A site is the Exchange and the lease of node a. The test plays its store, its kernel and its peers.
+// exchangeFixture is the Exchange and the lease of node a. The test plays its store, its kernel and its peers.
 // Nodes a to e joined at index 5, the log ends at 9, and a, b and c vote.
-type site struct {
+type exchangeFixture struct {
 	*Exchange
 	t      *testing.T
 	state  *cluster.State
@@ -46,15 +46,15 @@ type site struct {
 
 // A fakeStore has a log that may be ahead of its state.
 type fakeStore struct {
-	site          *site
+	fixture       *exchangeFixture
 	state, newest *cluster.State
 	voters        string // one letter each
 	refuses       bool
 	given         []cluster.Node
-	caughtUp      map[position]bool
+	caughtUp      map[logPosition]bool
 }
 
-type position struct{ index, term uint64 }
+type logPosition struct{ index, term uint64 }
 
 func (s *fakeStore) State() *cluster.State         { return s.state }
 func (s *fakeStore) Newest() *cluster.State        { return s.newest }
@@ -63,7 +63,7 @@ func (s *fakeStore) LastChange() uint64            { return 9 }
 func (s *fakeStore) Applied() (index, term uint64) { return 9, 2 }
 
 func (s *fakeStore) CatchUp(index, term uint64) {
-	s.site.record(func() { s.caughtUp[position{index, term}] = true })
+	s.fixture.record(func() { s.caughtUp[logPosition{index, term}] = true })
 }
 
 // Servers also has one without a vote.
@@ -81,12 +81,12 @@ func (s *fakeStore) Promise(n cluster.Node, voters uint64) bool {
 	if s.refuses || voters != s.votersSum() {
 		return false
 	}
-	s.site.record(func() { s.given = append(s.given, n) })
+	s.fixture.record(func() { s.given = append(s.given, n) })
 	return true
 }
 
 type fakeKernel struct {
-	site         *site
+	fixture      *exchangeFixture
 	applied      uint64
 	slow, fenced bool
 	sought       []*cluster.State // the addresses of these
@@ -97,27 +97,27 @@ var virtualIPs = []spec.Address{{Addr: netip.MustParseAddr("192.0.2.20"), Interf
 func (k *fakeKernel) Applied() uint64 { return k.applied }
 
 func (k *fakeKernel) Addresses(st *cluster.State) []spec.Address {
-	k.site.record(func() { k.sought = append(k.sought, st) })
+	k.fixture.record(func() { k.sought = append(k.sought, st) })
 	return virtualIPs
 }
 
 func (k *fakeKernel) Fence(on bool) bool {
-	k.site.record(func() { k.fenced = on })
+	k.fixture.record(func() { k.fenced = on })
 	return !k.slow
 }
 
 // A fakeWire keeps what is sent. The next Poll brings the promises for it.
 type fakeWire struct {
-	site *site
+	fixture *exchangeFixture
 
 	mu        sync.Mutex
 	promisers string // one letter each
 	open      []uint64
-	sent      []beacon
+	sent      []sentBeacon
 	polls     int
 }
 
-type beacon struct {
+type sentBeacon struct {
 	message
 	to []spec.Address
 	at time.Time
@@ -125,19 +125,19 @@ type beacon struct {
 
 func (w *fakeWire) SendPromises(to []spec.Address, data []byte) {
 	m, ok := decode(data)
-	w.site.want("the message can be read", ok, true)
+	w.fixture.want("the message can be read", ok, true)
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.sent = append(w.sent, beacon{m, to, time.Now()})
+	w.sent = append(w.sent, sentBeacon{m, to, time.Now()})
 	w.open = append(w.open, m.Request)
 }
 
 func (w *fakeWire) Poll() {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.site.record(func() { w.polls++ })
+	w.fixture.record(func() { w.polls++ })
 	for _, request := range w.open {
-		w.site.answer(request, w.promisers, 4)
+		w.fixture.answer(request, w.promisers, 4)
 	}
 	w.open = nil
 }
@@ -149,7 +149,7 @@ func (w *fakeWire) answeredBy(servers string) {
 }
 
 // take returns what was sent since the last call.
-func (w *fakeWire) take() []beacon {
+func (w *fakeWire) take() []sentBeacon {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	sent := w.sent
@@ -173,72 +173,72 @@ func (noLeader) Renew(context.Context, protocol.Renewal) (protocol.Grant, error)
 	return protocol.Grant{}, protocol.ErrNotLeader
 }
 
-// onSite runs a subtest with a new site and a fake clock.
-func onSite(t *testing.T, name string, test func(*site)) {
+// withExchange runs a subtest with a new site and a fake clock.
+func withExchange(t *testing.T, name string, test func(*exchangeFixture)) {
 	t.Run(name, func(t *testing.T) {
-		synctest.Test(t, func(t *testing.T) { test(newSite(t)) })
+		synctest.Test(t, func(t *testing.T) { test(newExchangeFixture(t)) })
 	})
 }
 
-func newSite(t *testing.T) *site {
-	s := &site{t: t, state: cluster.NewState(), kernel: fakeKernel{applied: 9}}
-	s.state.Index, s.state.Epoch = 9, 4
+func newExchangeFixture(t *testing.T) *exchangeFixture {
+	f := &exchangeFixture{t: t, state: cluster.NewState(), kernel: fakeKernel{applied: 9}}
+	f.state.Index, f.state.Epoch = 9, 4
 	for _, name := range []string{"a", "b", "c", "d", "e"} {
-		s.state.Nodes[name] = cluster.Node{Name: name, ServerID: name, Changed: 5, Lease: testLease}
+		f.state.Nodes[name] = cluster.Node{Name: name, ServerID: name, Changed: 5, Lease: testLease}
 	}
-	s.store = fakeStore{state: s.state, newest: s.state, voters: "abc", caughtUp: map[position]bool{}}
-	s.store.site, s.kernel.site, s.wire.site = s, s, s
-	s.timer.HasIndex = true
+	f.store = fakeStore{state: f.state, newest: f.state, voters: "abc", caughtUp: map[logPosition]bool{}}
+	f.store.fixture, f.kernel.fixture, f.wire.fixture = f, f, f
+	f.timer.HasIndex = true
 	timing, err := protocol.NewTiming(testLease, time.Millisecond, 0)
-	s.want("error", err, nil)
-	log := slog.New(slog.NewTextHandler(s, nil))
-	s.Exchange = New(Config{
-		Node: "a", Timing: timing, Store: &s.store, Kernel: &s.kernel, Wire: &s.wire, Log: log,
-		Lease:   lease.NewHolder(timing, &s.timer, noLeader{}, fakeNode{}, protocol.NewProgressBoard(), log),
+	f.want("error", err, nil)
+	log := slog.New(slog.NewTextHandler(f, nil))
+	f.Exchange = New(Config{
+		Node: "a", Timing: timing, Store: &f.store, Kernel: &f.kernel, Wire: &f.wire, Log: log,
+		Lease:   lease.NewHolder(timing, &f.timer, noLeader{}, fakeNode{}, protocol.NewProgressBoard(), log),
 		Address: func() string { return "" }, Progress: protocol.NewProgressBoard(),
-		Claims: func() bool { return s.claims },
+		Claims: func() bool { return f.claims },
 		Faulty: func() bool { return false },
-		Listen: func(at []spec.Address) { s.record(func() { s.listens = at }) },
+		Listen: func(at []spec.Address) { f.record(func() { f.listens = at }) },
 	})
-	return s
+	return f
 }
 
-func (s *site) record(write func()) {
-	s.records.Lock()
-	defer s.records.Unlock()
+func (f *exchangeFixture) record(write func()) {
+	f.records.Lock()
+	defer f.records.Unlock()
 	write()
 }
 
 // Write takes a line of the log.
-func (s *site) Write(line []byte) (n int, err error) {
-	s.record(func() { n, err = s.log.Write(line) })
+func (f *exchangeFixture) Write(line []byte) (n int, err error) {
+	f.record(func() { n, err = f.log.Write(line) })
 	return n, err
 }
 
-func (s *site) want(what string, got, want any) {
-	s.t.Helper()
-	s.records.Lock()
-	defer s.records.Unlock()
-	assert.Equal(s.t, want, got, what)
+func (f *exchangeFixture) want(what string, got, want any) {
+	f.t.Helper()
+	f.records.Lock()
+	defer f.records.Unlock()
+	assert.Equal(f.t, want, got, what)
 }
 
 // survive adds a service that needs no quorum. From then on, the newest state is a copy.
-func (s *site) survive() {
-	s.state.Services["web"] = cluster.Service{Definition: cluster.Definition{QuorumLoss: cluster.QuorumLossSurvive}}
-	s.store.newest = new(*s.state)
-	s.store.newest.Nodes = maps.Clone(s.state.Nodes)
+func (f *exchangeFixture) survive() {
+	f.state.Services["web"] = cluster.Service{Definition: cluster.Definition{QuorumLoss: cluster.QuorumLossSurvive}}
+	f.store.newest = new(*f.state)
+	f.store.newest.Nodes = maps.Clone(f.state.Nodes)
 }
 
 // start runs the Exchange until the test ends, or until stop is called.
-func (s *site) start() (stop func()) {
-	ctx, cancel := context.WithCancel(s.t.Context())
+func (f *exchangeFixture) start() (stop func()) {
+	ctx, cancel := context.WithCancel(f.t.Context())
 	done := make(chan error)
-	go func() { done <- s.Run(ctx) }()
+	go func() { done <- f.Run(ctx) }()
 	stop = sync.OnceFunc(func() {
 		cancel()
-		s.want("error of Run", <-done, nil)
+		f.want("error of Run", <-done, nil)
 	})
-	s.t.Cleanup(stop)
+	f.t.Cleanup(stop)
 	synctest.Wait()
 	return stop
 }
@@ -249,37 +249,37 @@ func pass(d time.Duration) {
 }
 
 // hear brings a message of a server.
-func (s *site) hear(server string, h header) {
-	s.Hear(server, message{header: h}.encode()[0])
+func (f *exchangeFixture) hear(server string, h header) {
+	f.Hear(server, message{header: h}.encode()[0])
 	synctest.Wait()
 }
 
 // inheritLease gives the node the rest of a leader's lease, as at the start of its agent.
-func (s *site) inheritLease(left time.Duration) {
-	s.timer.LeaseEnd = time.Now().Add(left)
-	ended, cancel := context.WithCancel(s.t.Context())
+func (f *exchangeFixture) inheritLease(left time.Duration) {
+	f.timer.LeaseEnd = time.Now().Add(left)
+	ended, cancel := context.WithCancel(f.t.Context())
 	cancel()
-	s.want("error", s.Lease.Run(ended), nil)
+	f.want("error", f.Lease.Run(ended), nil)
 }
 
 // serveForAWhile lets this process have a lease, which then ends.
-func (s *site) serveForAWhile() {
-	s.want("error", s.Lease.TakePromised(time.Now()), nil)
+func (f *exchangeFixture) serveForAWhile() {
+	f.want("error", f.Lease.TakePromised(time.Now()), nil)
 	time.Sleep(testLease)
 }
 
-func (s *site) leaseLeft() time.Duration { return max(time.Until(s.timer.LeaseEnd), 0) }
+func (f *exchangeFixture) leaseLeft() time.Duration { return max(time.Until(f.timer.LeaseEnd), 0) }
 
 // request returns the number of a new request, or 0 if the node makes none.
-func (s *site) request() uint64 {
-	h := header{Lease: testLease, Epoch: s.state.Epoch}
-	s.ask(&h)
+func (f *exchangeFixture) request() uint64 {
+	h := header{Lease: testLease, Epoch: f.state.Epoch}
+	f.ask(&h)
 	return h.Request
 }
 
 // answer brings the promises of some servers, whose state has that epoch.
-func (s *site) answer(request uint64, servers string, epoch uint64) {
+func (f *exchangeFixture) answer(request uint64, servers string, epoch uint64) {
 	for _, name := range servers {
-		s.Hear(string(name), message{header{Epoch: epoch}, []uint64{request}}.encode()[0])
+		f.Hear(string(name), message{header{Epoch: epoch}, []uint64{request}}.encode()[0])
 	}
 }

@@ -11,17 +11,17 @@ import (
 )
 
 // grant brings a leader's grant with the given time left. It waits for a newer map, so the kernel's lease stays as it is.
-func (s *site) grant(left time.Duration) {
-	s.grantFor(10)
+func (f *exchangeFixture) grant(left time.Duration) {
+	f.grantFor(10)
 	time.Sleep(held - left)
 }
 
 // grantFor brings a leader's grant that needs a map. The kernel has map 9.
-func (s *site) grantFor(bound uint64) {
-	ctx, cancel := context.WithCancel(s.t.Context())
-	go func() { s.want("error", s.Lease.Run(ctx), nil) }()
-	s.Lease.Exchange(protocol.HeartbeatGrant{})
-	s.Lease.Exchange(protocol.HeartbeatGrant{Process: s.Lease.Process.Load(), Number: 1, Grant: protocol.Grant{Bound: bound}})
+func (f *exchangeFixture) grantFor(bound uint64) {
+	ctx, cancel := context.WithCancel(f.t.Context())
+	go func() { f.want("error", f.Lease.Run(ctx), nil) }()
+	f.Lease.Exchange(protocol.HeartbeatGrant{})
+	f.Lease.Exchange(protocol.HeartbeatGrant{Process: f.Lease.Process.Load(), Number: 1, Grant: protocol.Grant{Bound: bound}})
 	synctest.Wait()
 	cancel()
 	synctest.Wait()
@@ -39,25 +39,25 @@ func TestANodeAsksOnlyWhileGrantsAreOverdueQ1(t *testing.T) {
 		asks     = outcome{catchesUp: true, promises: true, sends: true, asks: true, again: true}
 		onlyAsks = outcome{catchesUp: true, sends: true, asks: true, again: true}
 	)
-	type changes []func(*site)
+	type changes []func(*exchangeFixture)
 	onlyFenced := map[string]cluster.Service{"db": {}}
-	notInState := func(s *site) { s.state.Services = onlyFenced }
-	notInLog := func(s *site) { s.Store.Newest().Services = onlyFenced }
-	promised := func(s *site) { s.want("error", s.Lease.TakePromised(time.Now()), nil) }
-	leaves := func(s *site) { s.Lease.Suspend(true) }
-	justSent := func(s *site) { s.sent = time.Now().Add(-s.Timing.Renew / 2) }
-	peerServes := func(s *site) { s.peers["b"].Serves = true }
-	peerIsContent := func(s *site) { s.hear("b", header{Serves: true, Lease: testLease}) }
-	justPromised := func(s *site) { s.peers["b"].promised = time.Now() }
-	answered := func(s *site) { s.answer(s.request(), "c", 4) }
-	alone := func(s *site) {
-		s.state.Nodes = map[string]cluster.Node{"a": s.state.Nodes["a"]}
-		s.store.newest = s.state
+	notInState := func(f *exchangeFixture) { f.state.Services = onlyFenced }
+	notInLog := func(f *exchangeFixture) { f.Store.Newest().Services = onlyFenced }
+	promised := func(f *exchangeFixture) { f.want("error", f.Lease.TakePromised(time.Now()), nil) }
+	leaves := func(f *exchangeFixture) { f.Lease.Suspend(true) }
+	justSent := func(f *exchangeFixture) { f.sent = time.Now().Add(-f.Timing.Renew / 2) }
+	peerServes := func(f *exchangeFixture) { f.peers["b"].Serves = true }
+	peerIsContent := func(f *exchangeFixture) { f.hear("b", header{Serves: true, Lease: testLease}) }
+	justPromised := func(f *exchangeFixture) { f.peers["b"].promised = time.Now() }
+	answered := func(f *exchangeFixture) { f.answer(f.request(), "c", 4) }
+	alone := func(f *exchangeFixture) {
+		f.state.Nodes = map[string]cluster.Node{"a": f.state.Nodes["a"]}
+		f.store.newest = f.state
 	}
-	onlyVoter := func(s *site) {
-		s.store.voters = "a"
-		delete(s.peers, "b")
-		s.hearRequest()
+	onlyVoter := func(f *exchangeFixture) {
+		f.store.voters = "a"
+		delete(f.peers, "b")
+		f.hearRequest()
 	}
 	for name, c := range map[string]struct {
 		grant, kernel time.Duration // what is left
@@ -82,25 +82,25 @@ func TestANodeAsksOnlyWhileGrantsAreOverdueQ1(t *testing.T) {
 		"just sent, without a lease":       {0, 0, changes{justSent}, pauses},
 		"just sent, and the lease ends":    {0, ending, changes{justSent}, asks},
 		"just sent, and a peer's ends":     {0, held, changes{justSent, peerServes}, asks},
-		"nothing to promise":               {0, held, changes{func(s *site) { s.store.refuses = true }}, onlyAsks},
+		"nothing to promise":               {0, held, changes{func(f *exchangeFixture) { f.store.refuses = true }}, onlyAsks},
 		"just sent, and a peer is content": {0, held, changes{justSent, peerIsContent}, pauses},
 		"just sent, with a peer's promise": {0, held, changes{justSent, peerServes, justPromised}, pauses},
 		"a grant overtakes the promises":   {held, 0, changes{answered}, tells},
 		"it is the only node":              {0, 0, changes{alone}, sleeps},
 	} {
-		onSite(t, name, func(s *site) {
-			s.survive()
-			s.grant(c.grant)
-			s.inheritLease(c.kernel)
-			s.hearRequest()
+		withExchange(t, name, func(f *exchangeFixture) {
+			f.survive()
+			f.grant(c.grant)
+			f.inheritLease(c.kernel)
+			f.hearRequest()
 			for _, change := range c.changes {
-				change(s)
+				change(f)
 			}
-			again := s.step()
-			sent := s.wire.take()
+			again := f.step()
+			sent := f.wire.take()
 			asks := len(sent) > 0 && sent[0].Request != 0
-			got := outcome{len(s.store.caughtUp) > 0, len(s.store.given) > 0, len(sent) > 0, asks, again}
-			s.want("catches up, promises, sends, asks, again", got, c.want)
+			got := outcome{len(f.store.caughtUp) > 0, len(f.store.given) > 0, len(sent) > 0, asks, again}
+			f.want("catches up, promises, sends, asks, again", got, c.want)
 		})
 	}
 }

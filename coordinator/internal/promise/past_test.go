@@ -27,59 +27,59 @@ func TestNoPromiseForAStateOlderThanAReleaseV2(t *testing.T) {
 		"unknown, without the move":   {0, moved - 1, false},
 		"unknown, with the last move": {0, moved, true},
 	} {
-		onSite(t, name, func(s *site) {
-			s.state.Services = h.State.Services
-			s.store.newest = new(*s.state)
-			s.store.newest.Services = later
-			s.Progress.Learn(protocol.ProgressOfAll{"b": {Applied: c.had}})
-			s.hearRequest()
-			s.peers["b"].Index = c.has
-			s.want("promises", s.promises(true), c.promises)
+		withExchange(t, name, func(f *exchangeFixture) {
+			f.state.Services = h.State.Services
+			f.store.newest = new(*f.state)
+			f.store.newest.Services = later
+			f.Progress.Learn(protocol.ProgressOfAll{"b": {Applied: c.had}})
+			f.hearRequest()
+			f.peers["b"].Index = c.has
+			f.want("promises", f.promises(true), c.promises)
 		})
 	}
 }
 
 func TestANodeFromThePastCountsNoVoterWithANewerStateV2(t *testing.T) {
-	onSite(t, "nor for a request from before it knew", func(s *site) {
-		s.serveForAWhile()
-		s.request()
-		s.Lease.Process.Pass(s.Lease.Process.Load())
-		s.answer(s.request(), "bc", s.state.Epoch+1)
-		s.want("granted", s.newestMajority(true), time.Time{})
+	withExchange(t, "nor for a request from before it knew", func(f *exchangeFixture) {
+		f.serveForAWhile()
+		f.request()
+		f.Lease.Process.Pass(f.Lease.Process.Load())
+		f.answer(f.request(), "bc", f.state.Epoch+1)
+		f.want("granted", f.newestMajority(true), time.Time{})
 	})
-	onSite(t, "nor by a later request", func(s *site) {
-		s.request()
-		s.state.Epoch++
-		s.answer(s.request(), "bc", s.state.Epoch)
-		s.want("promises for the first", len(s.requests[0].promised), 0)
+	withExchange(t, "nor by a later request", func(f *exchangeFixture) {
+		f.request()
+		f.state.Epoch++
+		f.answer(f.request(), "bc", f.state.Epoch)
+		f.want("promises for the first", len(f.requests[0].promised), 0)
 	})
 }
 
 func TestACloneAsksForNoPromiseV3(t *testing.T) {
-	onSite(t, "at another address", func(s *site) {
-		s.Address = func() string { return "elsewhere" }
-		s.want("request", s.request(), uint64(0))
+	withExchange(t, "at another address", func(f *exchangeFixture) {
+		f.Address = func() string { return "elsewhere" }
+		f.want("request", f.request(), uint64(0))
 	})
 }
 
 func TestAFirstLeaseWaitsForTheLeaderP40(t *testing.T) {
 	for name, c := range map[string]struct {
-		before func(*site)
+		before func(*exchangeFixture)
 		waits  bool
 	}{
-		"a first lease":          {func(*site) {}, true},
-		"it has had one":         {(*site).serveForAWhile, false},
-		"it has inherited one":   {func(s *site) { s.inheritLease(held) }, false},
-		"no leader will compare": {func(s *site) { s.HasLeader = func() bool { return false } }, false},
+		"a first lease":          {func(*exchangeFixture) {}, true},
+		"it has had one":         {(*exchangeFixture).serveForAWhile, false},
+		"it has inherited one":   {func(f *exchangeFixture) { f.inheritLease(held) }, false},
+		"no leader will compare": {func(f *exchangeFixture) { f.HasLeader = func() bool { return false } }, false},
 	} {
-		onSite(t, name, func(s *site) {
-			s.HasLeader = func() bool { return true }
-			c.before(s)
+		withExchange(t, name, func(f *exchangeFixture) {
+			f.HasLeader = func() bool { return true }
+			c.before(f)
 			first := time.Now().Add(-ms)
 			end := first.Add(2 * testLease)
-			s.want("waits at first", s.deferToLeader(first).IsZero(), c.waits)
-			s.want("waits to the end", s.deferToLeader(end.Add(-1)).IsZero(), c.waits)
-			s.want("after two leases", s.deferToLeader(end), end)
+			f.want("waits at first", f.deferToLeader(first).IsZero(), c.waits)
+			f.want("waits to the end", f.deferToLeader(end.Add(-1)).IsZero(), c.waits)
+			f.want("after two leases", f.deferToLeader(end), end)
 		})
 	}
 }

@@ -16,8 +16,8 @@ import (
 	"earshot/raftstore/cluster"
 )
 
-// disk counts its writes, and refuses the first few. It also keeps the log.
-type disk struct {
+// fakeDisk counts its writes, and refuses the first few. It also keeps the log.
+type fakeDisk struct {
 	mu      sync.Mutex
 	data    string
 	refuses int
@@ -25,13 +25,13 @@ type disk struct {
 	log     strings.Builder
 }
 
-func (d *disk) Roles() []byte {
+func (d *fakeDisk) Roles() []byte {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	return []byte(d.data)
 }
 
-func (d *disk) SetRoles(data []byte) error {
+func (d *fakeDisk) SetRoles(data []byte) error {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.writes++
@@ -42,10 +42,10 @@ func (d *disk) SetRoles(data []byte) error {
 	return nil
 }
 
-func (d *disk) warnings() int { return strings.Count(d.log.String(), "level=WARN") }
+func (d *fakeDisk) warnings() int { return strings.Count(d.log.String(), "level=WARN") }
 
 // start does what a starting agent does.
-func (d *disk) start(t *testing.T) *Memory {
+func (d *fakeDisk) start(t *testing.T) *Memory {
 	log := slog.New(slog.NewTextHandler(&d.log, nil))
 	m := Recall(d, log)
 	go func() { _ = m.Run(t.Context(), d, log) }()
@@ -68,9 +68,9 @@ func TestRecordsKeepTheirStoredFormO12(t *testing.T) {
 		for field, value := range reflect.ValueOf(records["db"]).Fields() {
 			assert.Equal(t, field.IsExported(), !value.IsZero(), "the recording has "+field.Name)
 		}
-		assert.Equal(t, records, (&disk{data: recorded}).start(t).All(), "read")
+		assert.Equal(t, records, (&fakeDisk{data: recorded}).start(t).All(), "read")
 
-		d := &disk{}
+		d := &fakeDisk{}
 		m := d.start(t)
 		save(m, "db", records["db"])
 		save(m, "cache", records["cache"])
@@ -81,7 +81,7 @@ func TestRecordsKeepTheirStoredFormO12(t *testing.T) {
 
 func TestOnlyChangesAreWrittenO12(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		d := &disk{data: recorded}
+		d := &fakeDisk{data: recorded}
 		m := d.start(t)
 		save(m, "db", m.Of("db"))
 		save(m, "db", Record{})
@@ -92,7 +92,7 @@ func TestOnlyChangesAreWrittenO12(t *testing.T) {
 
 func TestAFailedWriteIsRetriedO12(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		d := &disk{refuses: 3}
+		d := &fakeDisk{refuses: 3}
 		save(d.start(t), "db", Record{ClaimedAt: 7})
 		assert.Equal(t, 4, d.writes, "writes")
 		assert.Equal(t, 1, d.warnings(), "warnings")
@@ -103,7 +103,7 @@ func TestAFailedWriteIsRetriedO12(t *testing.T) {
 func TestUnreadableRecordsCostOnlyAWarningO12(t *testing.T) {
 	for _, data := range []string{"\x00\xff", recorded[:30], `[]`, `{"db":{"trusted":true,"claimed_at":"7"}}`} {
 		synctest.Test(t, func(t *testing.T) {
-			d := &disk{data: data}
+			d := &fakeDisk{data: data}
 			m := d.start(t)
 			assert.Equal(t, 0, len(m.All()), data+": records")
 			assert.Equal(t, 1, d.warnings(), data+": warnings")
@@ -127,7 +127,7 @@ func TestAnEndingAgentSavesWhatIsLeftO12(t *testing.T) {
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			for range 20 { // select takes the change or the end by chance
-				d := &disk{refuses: c.refuses}
+				d := &fakeDisk{refuses: c.refuses}
 				m := Recall(d, log)
 				m.Change("db", func(r *Record) { r.ClaimedAt = 7 })
 				ctx, cancel := context.WithTimeout(t.Context(), c.runs)
@@ -144,7 +144,7 @@ func TestOnlyBarsOutlastAHistoryP41(t *testing.T) {
 	lost := &cluster.State{Services: map[string]cluster.Service{
 		"earlier": {}, "logged": {Barred: []string{"a"}}, "free": {Barred: []string{"b"}},
 	}}
-	saved := Recall(&disk{data: string(m.KeepBars(lost, "a"))}, slog.Default())
+	saved := Recall(&fakeDisk{data: string(m.KeepBars(lost, "a"))}, slog.Default())
 	want := map[string]Record{"earlier": {Barred: true}, "logged": {Barred: true}}
 	if !reflect.DeepEqual(saved.All(), want) || !reflect.DeepEqual(m.All(), want) {
 		t.Errorf("saved %v, in memory %v", saved.All(), m.All())

@@ -19,16 +19,16 @@ func TestWhichRolesAClaimantSavesO12(t *testing.T) {
 	noOwner := func(c *roleCase) { c.slot.Owner = "" }
 	peerWitness := func(c *roleCase) { c.peer.Witness = true }
 	for name, c := range map[string]struct {
-		steps steps
+		steps roleSteps
 		want  []string
 	}{
-		"the peer's":            {steps{claims, withSurvive, byHook, peerOwns}, []string{"db"}},
-		"it only hands over":    {steps{withSurvive, byHook, peerOwns}, nil},
-		"its own":               {steps{claims, withSurvive, byHook}, nil},
-		"nobody's":              {steps{claims, withSurvive, byHook, noOwner}, nil},
-		"one without role_by":   {steps{claims, withSurvive, peerOwns}, nil},
-		"one with fence":        {steps{claimsWeb, byHook, peerOwns}, nil},
-		"the nodes are no pair": {steps{claims, withSurvive, byHook, peerOwns, peerWitness}, nil},
+		"the peer's":            {roleSteps{claims, withSurvive, byHook, peerOwns}, []string{"db"}},
+		"it only hands over":    {roleSteps{withSurvive, byHook, peerOwns}, nil},
+		"its own":               {roleSteps{claims, withSurvive, byHook}, nil},
+		"nobody's":              {roleSteps{claims, withSurvive, byHook, noOwner}, nil},
+		"one without role_by":   {roleSteps{claims, withSurvive, peerOwns}, nil},
+		"one with fence":        {roleSteps{claimsWeb, byHook, peerOwns}, nil},
+		"the nodes are no pair": {roleSteps{claims, withSurvive, byHook, peerOwns, peerWitness}, nil},
 	} {
 		built := c.steps.build(t)
 		built.state.Services["web"] = cluster.Service{Definition: cluster.Definition{QuorumLoss: cluster.QuorumLossSurvive}}
@@ -41,15 +41,15 @@ func TestWhichRolesAClaimantSavesO12(t *testing.T) {
 func TestAClaimedRoleIsKeptUntilTheLogMovesItO12(t *testing.T) {
 	committed := func(c *roleCase) { c.slot = cluster.Slot{Owner: "a", MovedAt: 10} }
 	for name, c := range map[string]struct {
-		steps          steps
+		steps          roleSteps
 		replays, keeps bool
 	}{
-		"the log goes on":              {steps: steps{withSurvive, logMoves}, keeps: true},
-		"it has the role":              {steps: steps{withSurvive, logMoves, committed}},
-		"the service has got fence":    {steps: steps{logMoves}},
-		"a new agent applies old maps": {steps: steps{withSurvive}, replays: true, keeps: true},
+		"the log goes on":              {steps: roleSteps{withSurvive, logMoves}, keeps: true},
+		"it has the role":              {steps: roleSteps{withSurvive, logMoves, committed}},
+		"the service has got fence":    {steps: roleSteps{logMoves}},
+		"a new agent applies old maps": {steps: roleSteps{withSurvive}, replays: true, keeps: true},
 	} {
-		built := append(steps{byHook, peerOwns, hasTaken}, c.steps...).build(t)
+		built := append(roleSteps{byHook, peerOwns, hasTaken}, c.steps...).build(t)
 		applied := built.state
 		if c.replays {
 			applied = cluster.NewState()
@@ -60,7 +60,7 @@ func TestAClaimedRoleIsKeptUntilTheLogMovesItO12(t *testing.T) {
 }
 
 func TestAYieldKeepsTheDatabasesPastO12(t *testing.T) {
-	built := steps{byDatabase, hasTaken}.build(t)
+	built := roleSteps{byDatabase, hasTaken}.build(t)
 	node := built.node
 	node.memory().Change("db", func(r *role.Record) { r.ReplicaIn = 5 })
 	node.YieldRoles()
@@ -83,21 +83,21 @@ func TestAClaimedRoleOutlastsItsClaimO12(t *testing.T) {
 	backAtClaim := func(c *roleCase) { c.self.Changed = 9 }
 	diedSince := func(c *roleCase) { c.self.Changed = 10 }
 	for name, c := range map[string]struct {
-		steps     steps
+		steps     roleSteps
 		claimedAt uint64
 		wanted    bool
 		want      outcome
 	}{
-		"a claim begins":                  {steps{peerOwns, claims}, 0, true, outcome{serving, true, 9}},
-		"it expires":                      {steps{peerOwns, hasTaken}, 9, false, rests},
-		"it began with the node's return": {steps{peerOwns, hasTaken, backAtClaim}, 9, false, rests},
-		"a new agent applies old maps":    {steps{peerOwns, replays}, 9, false, rests},
-		"the node has yielded":            {steps{peerOwns}, 9, false, resets},
-		"it has been declared dead":       {steps{peerOwns, hasTaken, diedSince}, 9, false, resets},
-		"no claim has opened the role":    {steps{peerOwns, hasTaken}, 0, false, resets},
-		"the log has the role":            {steps{wasDead, movedBack}, 7, true, outcome{serving, true, 0}},
+		"a claim begins":                  {roleSteps{peerOwns, claims}, 0, true, outcome{serving, true, 9}},
+		"it expires":                      {roleSteps{peerOwns, hasTaken}, 9, false, rests},
+		"it began with the node's return": {roleSteps{peerOwns, hasTaken, backAtClaim}, 9, false, rests},
+		"a new agent applies old maps":    {roleSteps{peerOwns, replays}, 9, false, rests},
+		"the node has yielded":            {roleSteps{peerOwns}, 9, false, resets},
+		"it has been declared dead":       {roleSteps{peerOwns, hasTaken, diedSince}, 9, false, resets},
+		"no claim has opened the role":    {roleSteps{peerOwns, hasTaken}, 0, false, resets},
+		"the log has the role":            {roleSteps{wasDead, movedBack}, 7, true, outcome{serving, true, 0}},
 	} {
-		built := append(steps{byHook}, c.steps...).build(t)
+		built := append(roleSteps{byHook}, c.steps...).build(t)
 		p := built.input().next(kernelState{stage: serving, hasVIP: true, claimedAt: c.claimedAt}, request{service: "db", wanted: c.wanted, nodeClaims: built.claim})
 		assert.Equal(t, c.want, outcome{p.stage, p.hasVIP, p.claimedAt}, name)
 	}
@@ -106,12 +106,12 @@ func TestAClaimedRoleOutlastsItsClaimO12(t *testing.T) {
 func TestANewAgentGoesOnWithTheKernelsClaimO12(t *testing.T) {
 	allActive := func(c *roleCase) { c.db.Active = "" }
 	for name, c := range map[string]struct {
-		steps steps
+		steps roleSteps
 		want  kernelState
 	}{
-		"with role_by":                {steps{byHook}, kernelState{stage: serving, hasVIP: true, claimedAt: 9}},
+		"with role_by":                {roleSteps{byHook}, kernelState{stage: serving, hasVIP: true, claimedAt: 9}},
 		"without":                     {nil, kernelState{stage: reset}},
-		"an address for the replicas": {steps{byDatabase, allActive}, kernelState{stage: reset}},
+		"an address for the replicas": {roleSteps{byDatabase, allActive}, kernelState{stage: reset}},
 	} {
 		built := c.steps.build(t)
 		a := built.node
@@ -135,7 +135,7 @@ func TestAClaimantsGraceRunsWhileClientsReachItG3O9(t *testing.T) {
 		"no grace waits for clients": {0, 0, true},
 	} {
 		synctest.Test(t, func(t *testing.T) {
-			built := steps{byHook, peerOwns, func(r *roleCase) { r.db.Grace = c.grace }}.build(t)
+			built := roleSteps{byHook, peerOwns, func(r *roleCase) { r.db.Grace = c.grace }}.build(t)
 			a, asked := built.node, ""
 			since := time.Now()
 			a.CutOff = func(service string) time.Time {
@@ -152,12 +152,12 @@ func TestAClaimantsGraceRunsWhileClientsReachItG3O9(t *testing.T) {
 func TestAnOpenRoleKeepsItsConnectionsO2R6(t *testing.T) {
 	backWithTheMap := func(c *roleCase) { c.self.Changed = 5 }
 	for name, c := range map[string]struct {
-		steps           steps
+		steps           roleSteps
 		wanted, address bool
 	}{
-		"the kernel has the map of its return":   {steps{withSurvive, backWithTheMap}, true, true},
-		"it is dead, and role_by keeps the role": {steps{withSurvive, byHook, isDead}, false, false},
-		"it serves although the log has no link": {steps{byHook, noLink}, true, true},
+		"the kernel has the map of its return":   {roleSteps{withSurvive, backWithTheMap}, true, true},
+		"it is dead, and role_by keeps the role": {roleSteps{withSurvive, byHook, isDead}, false, false},
+		"it serves although the log has no link": {roleSteps{byHook, noLink}, true, true},
 	} {
 		p := c.steps.build(t).input().next(kernelState{stage: serving, hasVIP: true}, request{service: "db", wanted: c.wanted})
 		assert.Equal(t, serving, p.stage, name)

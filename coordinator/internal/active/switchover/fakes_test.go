@@ -28,9 +28,9 @@ func (a *fakeApplier) Fenced(v cluster.Service) bool { return a.noQuorum && v.Ne
 
 func (a *fakeApplier) OpenBuckets([]string) (map[string]hashmode.Set, error) { return a.open, a.err }
 
-type countedLease struct{ renewals *int }
+type countingLease struct{ renewals *int }
 
-func (l countedLease) RenewNow() { *l.renewals++ }
+func (l countingLease) RenewNow() { *l.renewals++ }
 
 // idleLease is for the readiness, whose checks ask for renewals from their own goroutines.
 type idleLease struct{}
@@ -46,7 +46,7 @@ func newReadiness(store *coordtest.Store, c readiness.Config) *readiness.Node {
 func newController(h *coordtest.History) (*Controller, *fakeApplier) {
 	applier := &fakeApplier{store: coordtest.NewStore(h)}
 	return New(Config{
-		Node: "a", Store: applier.store, Lease: countedLease{new(int)}, Applier: applier,
+		Node: "a", Store: applier.store, Lease: countingLease{new(int)}, Applier: applier,
 		Readiness: newReadiness(applier.store, readiness.Config{}),
 		CutOff:    func(string) time.Time { return time.Time{} },
 	}), applier

@@ -21,7 +21,7 @@ func (hookFunc) Limit(string) time.Duration                           { return s
 
 func TestAPlannedMoveWaitsUntilTheHookHasStoppedTheServerR4(t *testing.T) {
 	for name, c := range map[string]struct {
-		steps                                 steps
+		steps                                 roleSteps
 		succeeds, noRoleBy, forced, agentEnds bool
 		stopped                               bool
 	}{
@@ -30,8 +30,8 @@ func TestAPlannedMoveWaitsUntilTheHookHasStoppedTheServerR4(t *testing.T) {
 		"it only notifies":      {noRoleBy: true, stopped: true},
 		"it is interrupted":     {noRoleBy: true, agentEnds: true},
 		"the move is forced":    {forced: true, stopped: true},
-		"the server has failed": {steps: steps{dbFails}, stopped: true},
-		"the node has a fault":  {steps: steps{demoted}, stopped: true},
+		"the server has failed": {steps: roleSteps{dbFails}, stopped: true},
+		"the node has a fault":  {steps: roleSteps{demoted}, stopped: true},
 	} {
 		node := c.steps.build(t).node
 		ctx, cancel := context.WithCancel(t.Context())
@@ -75,18 +75,18 @@ func TestHowLongAServerRunsWithoutALeaseR6(t *testing.T) {
 }
 
 func TestAServerStopsWhenItsLeaseStaysAwayR6(t *testing.T) {
-	withHook(t, "the loop", nil, func(s *hookScene) {
-		s.role.setActive(true)
-		s.role.loseLease()
-		ctx, cancel := context.WithTimeout(s.t.Context(), time.Minute)
+	withHook(t, "the loop", nil, func(f *hookFixture) {
+		f.role.setActive(true)
+		f.role.loseLease()
+		ctx, cancel := context.WithTimeout(f.t.Context(), time.Minute)
 		defer cancel()
-		go s.runHook(ctx, "db", s.role)
-		time.Sleep(sceneStopDelay - ServerPoll)
+		go f.runHook(ctx, "db", f.role)
+		time.Sleep(hookStopDelay - ServerPoll)
 		synctest.Wait()
-		assert.Equal(s.t, hookRole{true, 1}, s.table.snapshot()["db"].reached, "stopped early")
+		assert.Equal(f.t, hookRole{true, 1}, f.table.snapshot()["db"].reached, "stopped early")
 		time.Sleep(ServerPoll)
 		synctest.Wait()
-		s.wantRuns("in the end", "active standby")
+		f.wantRuns("in the end", "active standby")
 	})
 }
 
@@ -98,57 +98,57 @@ func TestAHookRunnerPollsOnlyWhileTimeMattersR6R7R8(t *testing.T) {
 		"a new agent":        {byHook: true},
 		"that has no lease":  {leaseLost: true, polls: true},
 	} {
-		withHook(t, name, nil, func(s *hookScene) {
-			s.role.hookStartsServer = c.byHook
+		withHook(t, name, nil, func(f *hookFixture) {
+			f.role.hookStartsServer = c.byHook
 			if c.active {
-				s.become(true)
+				f.become(true)
 			}
 			if c.leaseLost {
-				s.role.loseLease()
+				f.role.loseLease()
 			}
-			assert.Equal(s.t, c.polls, s.settle(), "polls")
+			assert.Equal(f.t, c.polls, f.settle(), "polls")
 		})
 	}
 }
 
 func TestAFailedStopIsRepeatedWithLongerPausesR8(t *testing.T) {
-	withHook(t, "standby fails", nil, func(s *hookScene) {
-		s.become(true)
-		s.hookFails = true
-		s.become(false)
-		s.wantRuns("at first", "active standby")
+	withHook(t, "standby fails", nil, func(f *hookFixture) {
+		f.become(true)
+		f.hookFails = true
+		f.become(false)
+		f.wantRuns("at first", "active standby")
 		for _, pause := range []time.Duration{2 * time.Second, 4 * time.Second, 8 * time.Second} {
-			assert.True(s.t, s.settle(), "polls")
-			s.pass(pause - time.Millisecond)
-			s.wantRuns("in the pause", "")
-			s.pass(time.Millisecond)
-			s.wantRuns("after it", "standby")
+			assert.True(f.t, f.settle(), "polls")
+			f.pass(pause - time.Millisecond)
+			f.wantRuns("in the pause", "")
+			f.pass(time.Millisecond)
+			f.wantRuns("after it", "standby")
 		}
-		assert.True(s.t, s.report().StopFails, "reported")
-		s.hookFails = false
-		s.pass(time.Minute)
-		assert.False(s.t, s.report().StopFails, "reported after a success")
+		assert.True(f.t, f.report().StopFails, "reported")
+		f.hookFails = false
+		f.pass(time.Minute)
+		assert.False(f.t, f.report().StopFails, "reported after a success")
 	})
-	withHook(t, "a start resets the pauses", nil, func(s *hookScene) {
+	withHook(t, "a start resets the pauses", nil, func(f *hookFixture) {
 		for range 2 {
-			s.hookFails = false
-			s.become(true)
-			s.hookFails = true
-			s.become(false)
-			s.pass(2 * time.Second)
-			s.wantRuns("after the first pause", "active standby standby")
+			f.hookFails = false
+			f.become(true)
+			f.hookFails = true
+			f.become(false)
+			f.pass(2 * time.Second)
+			f.wantRuns("after the first pause", "active standby standby")
 		}
 	})
-	withHook(t, "a start ends a forced stop", nil, func(s *hookScene) {
+	withHook(t, "a start ends a forced stop", nil, func(f *hookFixture) {
 		for range 2 {
-			s.hookFails = false
-			s.become(true)
-			assert.False(s.t, s.report().StopFails, "reported after a start")
-			s.hookFails = true
-			s.become(false)
-			stopped, _ := s.node.ServerStopped(s.t.Context(), "db")
-			assert.False(s.t, stopped, "the next node may start")
-			s.node.WaiveStop("db")
+			f.hookFails = false
+			f.become(true)
+			assert.False(f.t, f.report().StopFails, "reported after a start")
+			f.hookFails = true
+			f.become(false)
+			stopped, _ := f.node.ServerStopped(f.t.Context(), "db")
+			assert.False(f.t, stopped, "the next node may start")
+			f.node.WaiveStop("db")
 		}
 	})
 }
@@ -162,120 +162,120 @@ func TestWhenAFailedStartCostsTheRoleR5R6(t *testing.T) {
 		"and so does the server":             {hookFails: true, alreadyRuns: true, serverDead: true, givesUp: true},
 		"a repetition fails without role_by": {hookFails: true, alreadyRuns: true, noRoleBy: true, givesUp: true},
 	} {
-		withHook(t, name, nil, func(s *hookScene) {
-			s.hookFails, s.role.alreadyRuns = c.hookFails, c.alreadyRuns
+		withHook(t, name, nil, func(f *hookFixture) {
+			f.hookFails, f.role.alreadyRuns = c.hookFails, c.alreadyRuns
 			if c.noRoleBy {
-				s.role.stopDelay = 0
+				f.role.stopDelay = 0
 			}
 			if c.serverDead {
-				s.check("db", serverDead)
+				f.check("db", serverDead)
 			}
-			s.become(true)
-			s.wantRuns("once", "active")
-			assert.Equal(s.t, c.givesUp, s.gaveUp(), "given up")
-			assert.Equal(s.t, c.givesUp && !c.alreadyRuns, s.report().StartFailed, "it never came up")
+			f.become(true)
+			f.wantRuns("once", "active")
+			assert.Equal(f.t, c.givesUp, f.gaveUp(), "given up")
+			assert.Equal(f.t, c.givesUp && !c.alreadyRuns, f.report().StartFailed, "it never came up")
 		})
 	}
 }
 
 func TestWhatShowsTheRepairOfAFailedStartR5R7(t *testing.T) {
-	withHook(t, "the check", nil, func(s *hookScene) {
-		s.Readiness.SetRoleFailed("db", true)
-		s.Readiness.SetStartFailed("db", true)
-		s.check("db", serverDead)
-		s.become(true)
-		assert.True(s.t, s.gaveUp(), "failed, after the hook")
-		assert.True(s.t, s.report().StartFailed, "reported, after the hook")
-		s.check("db", serverPasses)
-		assert.False(s.t, s.gaveUp(), "failed, after a pass")
-		assert.False(s.t, s.report().StartFailed, "reported, after a pass")
+	withHook(t, "the check", nil, func(f *hookFixture) {
+		f.Readiness.SetRoleFailed("db", true)
+		f.Readiness.SetStartFailed("db", true)
+		f.check("db", serverDead)
+		f.become(true)
+		assert.True(f.t, f.gaveUp(), "failed, after the hook")
+		assert.True(f.t, f.report().StartFailed, "reported, after the hook")
+		f.check("db", serverPasses)
+		assert.False(f.t, f.gaveUp(), "failed, after a pass")
+		assert.False(f.t, f.report().StartFailed, "reported, after a pass")
 	})
-	withHook(t, "without role_by, the hook", nil, func(s *hookScene) {
-		s.role.stopDelay = 0
-		s.hookFails = true
-		s.become(true)
-		s.become(false)
-		s.hookFails = false
-		s.check("db", serverDead)
-		s.become(true)
-		assert.False(s.t, s.gaveUp(), "failed, after the hook")
-		s.pass(startLimit)
-		assert.False(s.t, s.gaveUp(), "failed, after the time to start")
-		assert.Equal(s.t, 0, s.renewals, "renewals")
+	withHook(t, "without role_by, the hook", nil, func(f *hookFixture) {
+		f.role.stopDelay = 0
+		f.hookFails = true
+		f.become(true)
+		f.become(false)
+		f.hookFails = false
+		f.check("db", serverDead)
+		f.become(true)
+		assert.False(f.t, f.gaveUp(), "failed, after the hook")
+		f.pass(startLimit)
+		assert.False(f.t, f.gaveUp(), "failed, after the time to start")
+		assert.Equal(f.t, 0, f.renewals, "renewals")
 	})
 }
 
 func TestWhichRolesRunTheHookR1O10(t *testing.T) {
-	withHook(t, "a standby", nil, func(s *hookScene) {
-		s.become(false)
-		s.wantRuns("after the agent's start", "standby")
-		s.role.follows = true
-		s.node.TellRoles()
-		s.settle()
-		s.wantRuns("as a follower", "")
+	withHook(t, "a standby", nil, func(f *hookFixture) {
+		f.become(false)
+		f.wantRuns("after the agent's start", "standby")
+		f.role.follows = true
+		f.node.TellRoles()
+		f.settle()
+		f.wantRuns("as a follower", "")
 	})
-	withHook(t, "a node outside the service's nodes", nil, func(s *hookScene) {
-		s.role.allowed = false
-		s.become(false)
-		s.wantRuns("as a standby", "")
-		s.become(true)
-		s.become(false)
-		s.wantRuns("until it has a successor", "active standby")
+	withHook(t, "a node outside the service's nodes", nil, func(f *hookFixture) {
+		f.role.allowed = false
+		f.become(false)
+		f.wantRuns("as a standby", "")
+		f.become(true)
+		f.become(false)
+		f.wantRuns("until it has a successor", "active standby")
 	})
-	withHook(t, "a following address", nil, func(s *hookScene) {
-		s.role.follows = true
-		s.become(true)
-		s.check("db", serverDead)
-		assert.False(s.t, s.gaveUp(), "it judges the server")
-		s.become(false)
-		s.wantRuns("ever", "")
+	withHook(t, "a following address", nil, func(f *hookFixture) {
+		f.role.follows = true
+		f.become(true)
+		f.check("db", serverDead)
+		assert.False(f.t, f.gaveUp(), "it judges the server")
+		f.become(false)
+		f.wantRuns("ever", "")
 	})
-	withHook(t, "an active service begins to follow", nil, func(s *hookScene) {
-		s.become(true)
-		s.role.follows = true
-		s.node.TellRoles()
-		s.settle()
-		s.wantRuns("while it is active", "active")
-		s.hookFails = true
-		s.become(false)
-		s.hookFails = false
-		s.pass(time.Minute)
-		s.wantRuns("until its server has stopped", "standby standby")
-		s.become(true)
-		s.become(false)
-		s.wantRuns("after that", "")
+	withHook(t, "an active service begins to follow", nil, func(f *hookFixture) {
+		f.become(true)
+		f.role.follows = true
+		f.node.TellRoles()
+		f.settle()
+		f.wantRuns("while it is active", "active")
+		f.hookFails = true
+		f.become(false)
+		f.hookFails = false
+		f.pass(time.Minute)
+		f.wantRuns("until its server has stopped", "standby standby")
+		f.become(true)
+		f.become(false)
+		f.wantRuns("after that", "")
 	})
-	withHook(t, "one that was never started does", nil, func(s *hookScene) {
-		s.hookFails = true
-		s.become(false)
-		s.role.follows = true
-		s.pass(time.Minute)
-		s.wantRuns("before that", "standby")
+	withHook(t, "one that was never started does", nil, func(f *hookFixture) {
+		f.hookFails = true
+		f.become(false)
+		f.role.follows = true
+		f.pass(time.Minute)
+		f.wantRuns("before that", "standby")
 	})
 }
 
 func TestWhatHappensDuringAStartR1(t *testing.T) {
-	withHook(t, "the agent ends", nil, func(s *hookScene) {
-		ctx, cancel := context.WithCancel(s.t.Context())
+	withHook(t, "the agent ends", nil, func(f *hookFixture) {
+		ctx, cancel := context.WithCancel(f.t.Context())
 		cancel()
-		s.role.setActive(true)
-		s.step(ctx)
-		assert.Equal(s.t, hookRole{}, s.role.reached, "told")
-		assert.False(s.t, s.gaveUp(), "given up")
+		f.role.setActive(true)
+		f.step(ctx)
+		assert.Equal(f.t, hookRole{}, f.role.reached, "told")
+		assert.False(f.t, f.gaveUp(), "given up")
 	})
-	withHook(t, "all nodes become active", nil, func(s *hookScene) {
-		s.Hook = hookFunc(func(active bool) bool {
-			s.role.target = hookRole{}
-			return s.onRole(active)
+	withHook(t, "all nodes become active", nil, func(f *hookFixture) {
+		f.Hook = hookFunc(func(active bool) bool {
+			f.role.target = hookRole{}
+			return f.onRole(active)
 		})
-		s.become(true)
-		s.wantRuns("no stop", "active")
-		assert.False(s.t, s.settle(), "it watches the server")
+		f.become(true)
+		f.wantRuns("no stop", "active")
+		assert.False(f.t, f.settle(), "it watches the server")
 	})
 }
 
 func TestWhichRolesTheLeaderIsToldR2R7O12(t *testing.T) {
-	node := steps{hasTaken}.build(t).node
+	node := roleSteps{hasTaken}.build(t).node
 	own := kernelState{stopDelay: time.Second}
 	node.table.all = map[string]*serviceRole{
 		"no role_by": {},
@@ -289,7 +289,7 @@ func TestWhichRolesTheLeaderIsToldR2R7O12(t *testing.T) {
 
 func TestAForcedMoveWaitsForNoStopR8(t *testing.T) {
 	for _, active := range []bool{false, true} {
-		node := steps{byHook}.build(t).node
+		node := roleSteps{byHook}.build(t).node
 		p := node.table.get("admin")
 		p.target.active, p.predecessor = active, predecessor{"b", 5}
 		node.WaiveStop("db")
@@ -299,12 +299,12 @@ func TestAForcedMoveWaitsForNoStopR8(t *testing.T) {
 }
 
 func TestAStopIsNewsForTheLeaderOnlyWithRoleByR7(t *testing.T) {
-	for name, stopDelay := range map[string]time.Duration{"role_by stays": sceneStopDelay, "it is removed": 0} {
-		withHook(t, name, nil, func(s *hookScene) {
-			s.become(true)
-			s.role.stopDelay, s.renewals = stopDelay, 0
-			s.become(false)
-			assert.Equal(s.t, stopDelay > 0, s.renewals > 0, "the leader is told")
+	for name, stopDelay := range map[string]time.Duration{"role_by stays": hookStopDelay, "it is removed": 0} {
+		withHook(t, name, nil, func(f *hookFixture) {
+			f.become(true)
+			f.role.stopDelay, f.renewals = stopDelay, 0
+			f.become(false)
+			assert.Equal(f.t, stopDelay > 0, f.renewals > 0, "the leader is told")
 		})
 	}
 }

@@ -16,68 +16,68 @@ import (
 const dbCloses = "closed, reset, absent, reset"
 
 func TestClientsAreResetAtOnceAndTheLeaderIsToldAfterTheStopO2R4(t *testing.T) {
-	live(t, "the hook is slow", func(s *liveScene) {
-		s.serve(cluster.RoleByHook)
-		s.set(func() { s.hookTakes = 3 * time.Second })
-		s.moveDB("a", "b")
-		s.pass(moment)
-		s.want(dbInKernel, dbCloses)
-		s.want(hookRuns, "standby 0s")
-		s.want(drainsOver, "")
-		s.pass(3 * time.Second)
-		s.want(drainsOver, "db 0 on a")
+	withNode(t, "the hook is slow", func(f *nodeFixture) {
+		f.serve(cluster.RoleByHook)
+		f.set(func() { f.hookTakes = 3 * time.Second })
+		f.moveDB("a", "b")
+		f.pass(moment)
+		f.want(dbInKernel, dbCloses)
+		f.want(hookRuns, "standby 0s")
+		f.want(drainsOver, "")
+		f.pass(3 * time.Second)
+		f.want(drainsOver, "db 0 on a")
 	})
-	live(t, "it fails until the move is forced", func(s *liveScene) {
-		s.serve(cluster.RoleByHook)
-		s.set(func() { s.hookFails = "standby" })
-		s.moveDB("a", "b")
-		s.pass(7 * time.Second)
-		s.want(hookRuns, "standby 0s, standby 2s, standby 6s")
-		s.want(drainsOver, "")
-		s.WaiveStop("db")
-		s.pass(moment)
-		s.want(drainsOver, "db 0 on a")
+	withNode(t, "it fails until the move is forced", func(f *nodeFixture) {
+		f.serve(cluster.RoleByHook)
+		f.set(func() { f.hookFails = "standby" })
+		f.moveDB("a", "b")
+		f.pass(7 * time.Second)
+		f.want(hookRuns, "standby 0s, standby 2s, standby 6s")
+		f.want(drainsOver, "")
+		f.WaiveStop("db")
+		f.pass(moment)
+		f.want(drainsOver, "db 0 on a")
 	})
 }
 
 func TestANewOwnerOpensAsSoonAsItsDeadPredecessorHasStoppedO9R8(t *testing.T) {
-	for name, ends := range map[string]func(*liveScene){
-		"it says so": func(s *liveScene) {
-			s.set(func() { s.peerStopped = true })
-			s.pass(liveLease / 6)
+	for name, ends := range map[string]func(*nodeFixture){
+		"it says so": func(f *nodeFixture) {
+			f.set(func() { f.peerStopped = true })
+			f.pass(liveLease / 6)
 		},
-		"the move is forced": func(s *liveScene) {
-			s.WaiveStop("db")
-			s.pass(moment)
+		"the move is forced": func(f *nodeFixture) {
+			f.WaiveStop("db")
+			f.pass(moment)
 		},
 	} {
-		live(t, name, func(s *liveScene) {
-			s.defineDB("b", func(d *cluster.Definition) { d.Grace = time.Minute })
-			s.start()
-			s.moveDB("b", "a")
-			s.commit(func(st *cluster.State) {
+		withNode(t, name, func(f *nodeFixture) {
+			f.defineDB("b", func(d *cluster.Definition) { d.Grace = time.Minute })
+			f.start()
+			f.moveDB("b", "a")
+			f.commit(func(st *cluster.State) {
 				b, db := st.Nodes["b"], st.Services["db"]
 				b.Failed, b.Changed = true, st.Index
 				db.Map = coordtest.MapOf(cluster.Slot{Owner: "a", MovedAt: db.Map.At(0).MovedAt})
 				st.Nodes["b"], st.Services["db"] = b, db
 			})
-			s.pass(2*time.Second + moment)
-			s.want(dbInKernel, "absent, reset")
-			s.want(hookRuns, "standby 0s")
-			ends(s)
-			s.want(dbInKernel, "open")
-			s.want(hookRuns, "active 0s")
+			f.pass(2*time.Second + moment)
+			f.want(dbInKernel, "absent, reset")
+			f.want(hookRuns, "standby 0s")
+			ends(f)
+			f.want(dbInKernel, "open")
+			f.want(hookRuns, "active 0s")
 		})
 	}
 }
 
 func TestAFailedStartIsRepeatedWithLongerPausesR5(t *testing.T) {
-	live(t, "no other node takes over", func(s *liveScene) {
-		s.hookFails = "active"
-		s.defineDB("a")
-		s.start()
-		s.pass(6 * time.Second)
-		s.want(hookRuns, "active 0s, standby 0s, active 2s, standby 2s, active 6s, standby 6s")
+	withNode(t, "no other node takes over", func(f *nodeFixture) {
+		f.hookFails = "active"
+		f.defineDB("a")
+		f.start()
+		f.pass(6 * time.Second)
+		f.want(hookRuns, "active 0s, standby 0s, active 2s, standby 2s, active 6s, standby 6s")
 	})
 }
 
@@ -86,134 +86,134 @@ func TestASickServerStaysIfThatOfThePeerHasFailedBeforeR7(t *testing.T) {
 		"the peer's server has failed": {cause.RoleText, "active 0s"},
 		"it had another fault":         {"eth1 is down", "active 0s, standby 1m0s"},
 	} {
-		live(t, name, func(s *liveScene) {
+		withNode(t, name, func(f *nodeFixture) {
 			peerLacks := func(notReady map[string]string) {
-				s.commit(func(st *cluster.State) {
+				f.commit(func(st *cluster.State) {
 					b := st.Nodes["b"]
 					b.NotReady = notReady
 					st.Nodes["b"] = b
 				})
 			}
-			s.verdicts["db"] = serverSick
-			s.defineDB("a")
+			f.verdicts["db"] = serverSick
+			f.defineDB("a")
 			peerLacks(map[string]string{"db": c.peerWas})
-			s.start()
+			f.start()
 			peerLacks(nil)
-			s.pass(startLimit)
-			s.want(hookRuns, c.want)
+			f.pass(startLimit)
+			f.want(hookRuns, c.want)
 		})
 	}
 }
 
 func TestAServerIsWatchedAsSoonAsTheHookDecidesR7(t *testing.T) {
-	live(t, "role_by changes", func(s *liveScene) {
-		s.verdicts["db"] = serverDead
-		s.serve(cluster.RoleByEarshot)
-		s.changeService("db", func(v *cluster.Service) { v.RoleBy = cluster.RoleByHook })
-		s.pass(moment)
-		s.want(dbInKernel, dbCloses)
-		s.want(hookRuns, "standby 0s")
+	withNode(t, "role_by changes", func(f *nodeFixture) {
+		f.verdicts["db"] = serverDead
+		f.serve(cluster.RoleByEarshot)
+		f.changeService("db", func(v *cluster.Service) { v.RoleBy = cluster.RoleByHook })
+		f.pass(moment)
+		f.want(dbInKernel, dbCloses)
+		f.want(hookRuns, "standby 0s")
 	})
 }
 
 func TestAFencedServerStopsAlthoughTheKernelTakesNoMapQ7R6(t *testing.T) {
 	for roleBy, want := range map[string]string{"": "standby 0s", cluster.RoleByEarshot: "standby 19s"} {
-		live(t, "role_by="+roleBy, func(s *liveScene) {
-			s.serve(roleBy)
-			s.kernel.set(func() { s.kernel.ApplyError = errors.ErrUnsupported })
-			s.Fence(true)
-			s.pass(time.Minute)
-			s.want(hookRuns, want)
-			assert.False(s.t, s.Fence(true), "fenced")
+		withNode(t, "role_by="+roleBy, func(f *nodeFixture) {
+			f.serve(roleBy)
+			f.kernel.set(func() { f.kernel.ApplyError = errors.ErrUnsupported })
+			f.Fence(true)
+			f.pass(time.Minute)
+			f.want(hookRuns, want)
+			assert.False(f.t, f.Fence(true), "fenced")
 		})
 	}
 }
 
 func TestACutEndsTheConnectionsAndOpensAgainO11(t *testing.T) {
-	live(t, "by the map", func(s *liveScene) {
-		s.serve(cluster.RoleByHook)
-		s.CutRole("db")
-		s.pass(moment)
-		s.want(dbInKernel, dbCloses+", open")
-		s.want(hookRuns, "standby 0s, active 0s")
+	withNode(t, "by the map", func(f *nodeFixture) {
+		f.serve(cluster.RoleByHook)
+		f.CutRole("db")
+		f.pass(moment)
+		f.want(dbInKernel, dbCloses+", open")
+		f.want(hookRuns, "standby 0s, active 0s")
 	})
-	live(t, "while a claim has lapsed", func(s *liveScene) {
-		s.defineDB("b", survives)
-		s.start()
-		s.claim(s.store.State())
-		assert.Equal(s.t, []string{"db"}, s.ClaimedRoles(), "claimed roles")
-		s.pass(moment)
-		s.want(dbInKernel, "absent, reset, open")
-		s.want(hookRuns, "standby 0s, active 1s")
+	withNode(t, "while a claim has lapsed", func(f *nodeFixture) {
+		f.defineDB("b", survives)
+		f.start()
+		f.claim(f.store.State())
+		assert.Equal(f.t, []string{"db"}, f.ClaimedRoles(), "claimed roles")
+		f.pass(moment)
+		f.want(dbInKernel, "absent, reset, open")
+		f.want(hookRuns, "standby 0s, active 1s")
 
-		assert.NoError(s.t, s.kernel.EndLease(), "the lease ends")
-		s.pass(time.Second)
-		s.want(dbInKernel, "open without the address")
-		s.CutRoles(time.Second)
-		s.pass(moment)
-		s.want(dbInKernel, "absent, reset, reset, open without the address")
-		assert.NoError(s.t, s.kernel.Lease(time.Now().Add(time.Hour)), "it returns")
-		s.Announce()
-		s.pass(moment)
-		s.want(dbInKernel, "open")
+		assert.NoError(f.t, f.kernel.EndLease(), "the lease ends")
+		f.pass(time.Second)
+		f.want(dbInKernel, "open without the address")
+		f.CutRoles(time.Second)
+		f.pass(moment)
+		f.want(dbInKernel, "absent, reset, reset, open without the address")
+		assert.NoError(f.t, f.kernel.Lease(time.Now().Add(time.Hour)), "it returns")
+		f.Announce()
+		f.pass(moment)
+		f.want(dbInKernel, "open")
 	})
 }
 
 func TestARoleRestsAfterALostLinkUntilThePeerTellsO11(t *testing.T) {
 	const grace = 2 * time.Second
-	serve := func(s *liveScene) {
-		s.defineDB("a", survives, func(d *cluster.Definition) { d.Grace = grace })
-		s.start()
-		s.want(dbInKernel, "absent, reset, open")
+	serve := func(f *nodeFixture) {
+		f.defineDB("a", survives, func(d *cluster.Definition) { d.Grace = grace })
+		f.start()
+		f.want(dbInKernel, "absent, reset, open")
 	}
-	live(t, "the link was down for the grace", func(s *liveScene) {
-		serve(s)
-		s.DoubtRoles(grace)
-		s.pass(2 * grace)
-		s.want(dbInKernel, "")
+	withNode(t, "the link was down for the grace", func(f *nodeFixture) {
+		serve(f)
+		f.DoubtRoles(grace)
+		f.pass(2 * grace)
+		f.want(dbInKernel, "")
 	})
-	live(t, "the peer is back", func(s *liveScene) {
-		serve(s)
-		s.cutOff.Store(time.Now())
-		s.DoubtRoles(grace + 1)
-		s.pass(grace - switchover.ServerPoll)
-		s.want(dbInKernel, "absent")
-		s.DoubtRoles(0)
-		s.pass(2 * grace)
-		s.want(dbInKernel, "open")
+	withNode(t, "the peer is back", func(f *nodeFixture) {
+		serve(f)
+		f.cutOff.Store(time.Now())
+		f.DoubtRoles(grace + 1)
+		f.pass(grace - switchover.ServerPoll)
+		f.want(dbInKernel, "absent")
+		f.DoubtRoles(0)
+		f.pass(2 * grace)
+		f.want(dbInKernel, "open")
 	})
-	live(t, "it stays silent", func(s *liveScene) {
-		serve(s)
-		s.cutOff.Store(time.Now())
-		s.DoubtRoles(grace + 1)
-		s.pass(grace - switchover.ServerPoll)
-		s.want(dbInKernel, "absent")
-		s.pass(2*switchover.ServerPoll + moment)
-		s.want(dbInKernel, "reset, reset, open")
+	withNode(t, "it stays silent", func(f *nodeFixture) {
+		serve(f)
+		f.cutOff.Store(time.Now())
+		f.DoubtRoles(grace + 1)
+		f.pass(grace - switchover.ServerPoll)
+		f.want(dbInKernel, "absent")
+		f.pass(2*switchover.ServerPoll + moment)
+		f.want(dbInKernel, "reset, reset, open")
 	})
 }
 
 func TestOnlyARoleThatTheKernelHasOpenNeedsNoResetO2R2O12(t *testing.T) {
 	for name, byClaim := range map[string]bool{"a map has opened it": false, "a claim has": true} {
-		live(t, name, func(s *liveScene) {
-			s.defineDB("a")
-			s.kernel.inherit(map[bool]uint64{false: s.store.State().Index}[byClaim], "db", 0)
-			s.start()
-			s.want(dbInKernel, "open")
-			s.want(hookRuns, "active 0s")
+		withNode(t, name, func(f *nodeFixture) {
+			f.defineDB("a")
+			f.kernel.inherit(map[bool]uint64{false: f.store.State().Index}[byClaim], "db", 0)
+			f.start()
+			f.want(dbInKernel, "open")
+			f.want(hookRuns, "active 0s")
 
-			s.commit(func(st *cluster.State) { delete(st.Services, "db") })
-			s.want(hookRuns, "standby 0s")
-			s.defineDB("a")
-			s.pass(moment)
-			s.want(dbInKernel, "none, absent, reset, open")
-			s.want(hookRuns, "active 0s")
+			f.commit(func(st *cluster.State) { delete(st.Services, "db") })
+			f.want(hookRuns, "standby 0s")
+			f.defineDB("a")
+			f.pass(moment)
+			f.want(dbInKernel, "none, absent, reset, open")
+			f.want(hookRuns, "active 0s")
 		})
 	}
-	live(t, "a new service", func(s *liveScene) {
-		s.start()
-		s.defineDB("a")
-		s.pass(moment)
-		s.want(dbInKernel, "absent, reset, open")
+	withNode(t, "a new service", func(f *nodeFixture) {
+		f.start()
+		f.defineDB("a")
+		f.pass(moment)
+		f.want(dbInKernel, "absent, reset, open")
 	})
 }

@@ -27,9 +27,9 @@ type roleCase struct {
 	claim       bool
 }
 
-type steps []func(*roleCase)
+type roleSteps []func(*roleCase)
 
-func (all steps) build(t *testing.T) *roleCase {
+func (all roleSteps) build(t *testing.T) *roleCase {
 	h := coordtest.NewHistory(t)
 	c := &roleCase{
 		db:   cluster.Service{Definition: coordtest.Definition("db", 1)},
@@ -91,26 +91,26 @@ func adminFails(c *roleCase) { c.node.Readiness.SetRoleFailed("admin", true) }
 
 func TestWhenAClaimTakesARoleO4O7O8O9(t *testing.T) {
 	for name, c := range map[string]struct {
-		steps     steps
+		steps     roleSteps
 		db, admin bool
 	}{
-		"a primary":                          {steps{byDatabase, peerOwns}, true, true},
-		"a barred primary":                   {steps{byDatabase, peerOwns, barred}, false, false},
-		"a replica":                          {steps{byDatabase, peerOwns, dbFails}, false, false},
-		"a primary whose follower fails":     {steps{byDatabase, peerOwns, adminFails}, true, false},
-		"a demoted owner":                    {steps{byDatabase, dbFails}, false, false},
-		"the hook's owner fails":             {steps{byHook, dbFails}, true, true},
-		"the hook's follower fails":          {steps{byHook, peerOwns, adminFails}, true, true},
-		"the peer's grace runs":              {steps{byHook, peerOwns, longGrace, hasEntry}, false, false},
-		"an owner waits for no grace":        {steps{byDatabase, longGrace}, true, true},
-		"the peer was dead before the claim": {steps{byHook, peerOwns, peerDead}, true, true},
-		"the log lacks the claim":            {steps{byHook, peerOwns, logMoves}, true, true},
-		"the log has the claim":              {steps{byHook, peerOwns, logMoves, peerDead}, false, false},
-		"but the role was taken before":      {steps{byHook, peerOwns, logMoves, peerDead, hasTaken}, true, true},
-		"a taken role's server fails":        {steps{byHook, peerOwns, hasTaken, dbFails}, true, true},
-		"a primary has taken the role":       {steps{byDatabase, peerOwns, hasTaken}, true, true},
-		"but there is no role_by":            {steps{peerOwns, logMoves, peerDead}, true, true},
-		"no role_by, and its check fails":    {steps{peerOwns, dbFails}, false, false},
+		"a primary":                          {roleSteps{byDatabase, peerOwns}, true, true},
+		"a barred primary":                   {roleSteps{byDatabase, peerOwns, barred}, false, false},
+		"a replica":                          {roleSteps{byDatabase, peerOwns, dbFails}, false, false},
+		"a primary whose follower fails":     {roleSteps{byDatabase, peerOwns, adminFails}, true, false},
+		"a demoted owner":                    {roleSteps{byDatabase, dbFails}, false, false},
+		"the hook's owner fails":             {roleSteps{byHook, dbFails}, true, true},
+		"the hook's follower fails":          {roleSteps{byHook, peerOwns, adminFails}, true, true},
+		"the peer's grace runs":              {roleSteps{byHook, peerOwns, longGrace, hasEntry}, false, false},
+		"an owner waits for no grace":        {roleSteps{byDatabase, longGrace}, true, true},
+		"the peer was dead before the claim": {roleSteps{byHook, peerOwns, peerDead}, true, true},
+		"the log lacks the claim":            {roleSteps{byHook, peerOwns, logMoves}, true, true},
+		"the log has the claim":              {roleSteps{byHook, peerOwns, logMoves, peerDead}, false, false},
+		"but the role was taken before":      {roleSteps{byHook, peerOwns, logMoves, peerDead, hasTaken}, true, true},
+		"a taken role's server fails":        {roleSteps{byHook, peerOwns, hasTaken, dbFails}, true, true},
+		"a primary has taken the role":       {roleSteps{byDatabase, peerOwns, hasTaken}, true, true},
+		"but there is no role_by":            {roleSteps{peerOwns, logMoves, peerDead}, true, true},
+		"no role_by, and its check fails":    {roleSteps{peerOwns, dbFails}, false, false},
 	} {
 		built := c.steps.build(t)
 		claimed := new(*built.state)
@@ -129,33 +129,33 @@ func TestWhenARoleOpensAndClosesO2O10R6(t *testing.T) {
 	for name, c := range map[string]struct {
 		was   stage
 		owns  bool
-		steps steps
+		steps roleSteps
 		want  outcome
 	}{
-		"a standby":                       {idle, false, steps{peerOwns}, waits},
+		"a standby":                       {idle, false, roleSteps{peerOwns}, waits},
 		"a new owner":                     {idle, true, nil, serves},
-		"another address is not free":     {idle, true, steps{adminWaits}, waits},
-		"a claim waits for nobody":        {idle, true, steps{adminWaits, claims}, serves},
-		"its agent ends":                  {serving, true, steps{resigned}, resets},
-		"its hook has failed":             {serving, true, steps{dbFails}, resets},
-		"the service was changed":         {serving, true, steps{byHook, remapped}, resets},
-		"it has no quorum":                {serving, true, steps{noQuorum}, outcome{serving, true, false}},
-		"it is dead":                      {serving, false, steps{withSurvive, isDead}, resets},
-		"it is dead, and no claim has db": {serving, false, steps{isDead}, outcome{stage: serving}},
-		"its primary has no link":         {serving, false, steps{byDatabase, noLink}, outcome{stage: serving}},
-		"the peer takes over then":        {serving, false, steps{byDatabase, noLink, peerOwns}, resets},
-		"its primary fails its check":     {serving, false, steps{byDatabase, failsCheck}, resets},
-		"then it returns":                 {serving, true, steps{wasDead}, serves},
-		"but the peer may have claimed":   {serving, true, steps{withSurvive, wasDead}, resets},
-		"it claims another service":       {serving, false, steps{claimsWeb}, outcome{stage: serving}},
-		"and the peer has db":             {serving, false, steps{claimsWeb, peerOwns}, resets},
-		"it was dead, and claims":         {serving, true, steps{wasDead, claims}, serves},
-		"it is dead with the role":        {serving, false, steps{byHook, isDead}, outcome{stage: serving}},
-		"it is dead, and its agent ends":  {serving, true, steps{byHook, isDead, resigned}, outcome{stage: serving}},
-		"it is dead, and claims":          {serving, true, steps{byHook, isDead, claims}, serves},
-		"it is dead without the role":     {serving, false, steps{byHook, isDead, peerOwns}, resets},
-		"it was dead with the role":       {serving, true, steps{byHook, wasDead}, serves},
-		"the peer had the role between":   {serving, true, steps{byHook, wasDead, movedBack}, resets},
+		"another address is not free":     {idle, true, roleSteps{adminWaits}, waits},
+		"a claim waits for nobody":        {idle, true, roleSteps{adminWaits, claims}, serves},
+		"its agent ends":                  {serving, true, roleSteps{resigned}, resets},
+		"its hook has failed":             {serving, true, roleSteps{dbFails}, resets},
+		"the service was changed":         {serving, true, roleSteps{byHook, remapped}, resets},
+		"it has no quorum":                {serving, true, roleSteps{noQuorum}, outcome{serving, true, false}},
+		"it is dead":                      {serving, false, roleSteps{withSurvive, isDead}, resets},
+		"it is dead, and no claim has db": {serving, false, roleSteps{isDead}, outcome{stage: serving}},
+		"its primary has no link":         {serving, false, roleSteps{byDatabase, noLink}, outcome{stage: serving}},
+		"the peer takes over then":        {serving, false, roleSteps{byDatabase, noLink, peerOwns}, resets},
+		"its primary fails its check":     {serving, false, roleSteps{byDatabase, failsCheck}, resets},
+		"then it returns":                 {serving, true, roleSteps{wasDead}, serves},
+		"but the peer may have claimed":   {serving, true, roleSteps{withSurvive, wasDead}, resets},
+		"it claims another service":       {serving, false, roleSteps{claimsWeb}, outcome{stage: serving}},
+		"and the peer has db":             {serving, false, roleSteps{claimsWeb, peerOwns}, resets},
+		"it was dead, and claims":         {serving, true, roleSteps{wasDead, claims}, serves},
+		"it is dead with the role":        {serving, false, roleSteps{byHook, isDead}, outcome{stage: serving}},
+		"it is dead, and its agent ends":  {serving, true, roleSteps{byHook, isDead, resigned}, outcome{stage: serving}},
+		"it is dead, and claims":          {serving, true, roleSteps{byHook, isDead, claims}, serves},
+		"it is dead without the role":     {serving, false, roleSteps{byHook, isDead, peerOwns}, resets},
+		"it was dead with the role":       {serving, true, roleSteps{byHook, wasDead}, serves},
+		"the peer had the role between":   {serving, true, roleSteps{byHook, wasDead, movedBack}, resets},
 	} {
 		built := c.steps.build(t)
 		table := &built.node.table
@@ -176,7 +176,7 @@ func TestWhenARoleOpensAndClosesO2O10R6(t *testing.T) {
 
 func TestANewRoleResetsBeforeItOpensO2(t *testing.T) {
 	returns := func(c *roleCase) { c.node.table.get("db").stage = idle }
-	for name, steps := range map[string]steps{"a new service": nil, "one that was removed": {returns}} {
+	for name, steps := range map[string]roleSteps{"a new service": nil, "one that was removed": {returns}} {
 		built := steps.build(t)
 		db := spec.Service{Name: "db", Single: true, Own: hashmode.Range(0, 0)}
 		rs, _ := built.node.table.over(spec.Ruleset{Services: []spec.Service{db}}, built.input())
@@ -185,7 +185,7 @@ func TestANewRoleResetsBeforeItOpensO2(t *testing.T) {
 }
 
 func TestAFormerOwnerReportsOnlyWhenAllHasStoppedR4(t *testing.T) {
-	now := steps{byHook, givenAway}.build(t).input()
+	now := roleSteps{byHook, givenAway}.build(t).input()
 	testenv.Equal(t, 9, now.next(kernelState{}, request{service: "db"}).formerOwnerAt, "a former owner")
 	testenv.Equal(t, 0, now.next(kernelState{}, request{service: "db", wanted: true, nodeClaims: true}).formerOwnerAt, "a claimant")
 	follower := now.next(kernelState{}, request{service: "admin"})
@@ -212,13 +212,13 @@ func TestAFormerOwnerReportsOnlyWhenAllHasStoppedR4(t *testing.T) {
 func TestWhichRolesALapseCutsO11(t *testing.T) {
 	for name, c := range map[string]struct {
 		was   stage
-		steps steps
+		steps roleSteps
 		want  stage
 	}{
-		"survive":          {serving, steps{withSurvive}, closed},
+		"survive":          {serving, roleSteps{withSurvive}, closed},
 		"fence":            {serving, nil, serving},
-		"within the grace": {serving, steps{withSurvive, byHook, longGrace}, serving},
-		"a reset is done":  {reset, steps{withSurvive}, released},
+		"within the grace": {serving, roleSteps{withSurvive, byHook, longGrace}, serving},
+		"a reset is done":  {reset, roleSteps{withSurvive}, released},
 	} {
 		built := c.steps.build(t)
 		table := &built.node.table
@@ -237,7 +237,7 @@ func TestWhichRolesALapseCutsO11(t *testing.T) {
 }
 
 func TestOnlyTheNamedRoleIsCutO11(t *testing.T) {
-	node := steps{withSurvive}.build(t).node
+	node := roleSteps{withSurvive}.build(t).node
 	p := node.table.get("db")
 	node.CutRole("mail")
 	assert.False(t, p.outdated, "cut for another service")
@@ -246,7 +246,7 @@ func TestOnlyTheNamedRoleIsCutO11(t *testing.T) {
 }
 
 func TestAClaimRemembersThatItHasServedO11(t *testing.T) {
-	built := steps{withSurvive}.build(t)
+	built := roleSteps{withSurvive}.build(t)
 	table := &built.node.table
 	for _, c := range []struct {
 		name   string
@@ -272,16 +272,16 @@ func TestWhichRolesADoubtSuspendsO11(t *testing.T) {
 	}
 	suspended, resets := outcome{stage: serving}, outcome{closed, true}
 	for name, c := range map[string]struct {
-		steps    steps
+		steps    roleSteps
 		outdated bool
 		want     outcome
 	}{
 		"its own by the map":     {nil, false, suspended},
-		"its own by a claim":     {steps{peerOwns, claims}, false, suspended},
-		"the log has moved it":   {steps{peerOwns}, false, resets},
+		"its own by a claim":     {roleSteps{peerOwns, claims}, false, suspended},
+		"the log has moved it":   {roleSteps{peerOwns}, false, resets},
 		"the peer has served it": {nil, true, resets},
 	} {
-		built := append(steps{withSurvive}, c.steps...).build(t)
+		built := append(roleSteps{withSurvive}, c.steps...).build(t)
 		r := built.node.table.get("db")
 		r.kernelState = kernelState{stage: serving, hasVIP: true}
 		r.doubted, r.outdated = true, c.outdated

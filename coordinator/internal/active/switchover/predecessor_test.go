@@ -18,16 +18,16 @@ func TestWhoseServerANewOwnerWaitsForO9(t *testing.T) {
 	b, none := predecessor{"b", 5}, predecessor{}
 	failover := func(c *roleCase) { c.peer.Failed, c.peer.Changed = true, 5 }
 	for name, c := range map[string]struct {
-		steps     steps
+		steps     roleSteps
 		was, want predecessor
 	}{
-		"the former owner stops":    {steps{byHook, longGrace, peerStops}, none, b},
-		"it has stopped":            {steps{byHook, longGrace}, b, none},
-		"it has died before that":   {steps{byHook, longGrace, peerDiedSince}, b, b},
-		"its death was the move":    {steps{byHook, longGrace, failover}, b, none},
-		"there is no grace":         {steps{byHook, peerStops}, none, none},
-		"no hook stops the server":  {steps{byDatabase, longGrace, peerStops}, none, none},
-		"another node is the owner": {steps{byHook, longGrace, givenAway}, none, none},
+		"the former owner stops":    {roleSteps{byHook, longGrace, peerStops}, none, b},
+		"it has stopped":            {roleSteps{byHook, longGrace}, b, none},
+		"it has died before that":   {roleSteps{byHook, longGrace, peerDiedSince}, b, b},
+		"its death was the move":    {roleSteps{byHook, longGrace, failover}, b, none},
+		"there is no grace":         {roleSteps{byHook, peerStops}, none, none},
+		"no hook stops the server":  {roleSteps{byDatabase, longGrace, peerStops}, none, none},
+		"another node is the owner": {roleSteps{byHook, longGrace, givenAway}, none, none},
 	} {
 		now := c.steps.build(t).input()
 		assert.Equal(t, c.want, now.predecessor("db", c.was), name)
@@ -47,7 +47,7 @@ func TestARoleOpensOnlyAfterItsPredecessorO9(t *testing.T) {
 		"there is none":     {idle, predecessor{}, earlier, serving},
 		"it is open by now": {serving, b, earlier, serving},
 	} {
-		built := steps{byHook, longGrace, peerDiedSince}.build(t)
+		built := roleSteps{byHook, longGrace, peerDiedSince}.build(t)
 		table := &built.node.table
 		p := table.get("db")
 		p.kernelState, p.waitedOut = kernelState{stage: c.was, predecessor: c.awaited}, c.waitedOut
@@ -79,24 +79,24 @@ func TestHowLongAPredecessorIsAskedO9(t *testing.T) {
 		"its agent cannot tell": {err: protocol.ErrOldVersion, want: renew},
 		"another move has come": {moves: true, want: renew},
 	} {
-		withHook(t, name, steps{withGrace}, func(s *hookScene) {
-			s.Timing = protocol.Timing{Lease: lease, Renew: renew}
-			s.role.predecessor = predecessor{"b", 5}
+		withHook(t, name, roleSteps{withGrace}, func(f *hookFixture) {
+			f.Timing = protocol.Timing{Lease: lease, Renew: renew}
+			f.role.predecessor = predecessor{"b", 5}
 			change := time.Now().Add(stopsFor)
-			s.Peers = stoppingPeer(func() (bool, error) {
+			f.Peers = stoppingPeer(func() (bool, error) {
 				if !time.Now().After(change) {
 					return false, nil
 				}
 				if c.moves {
-					s.role.predecessor.movedAt++
+					f.role.predecessor.movedAt++
 				}
 				return c.stopped, c.err
 			})
-			ctx, cancel := context.WithTimeout(s.t.Context(), time.Minute)
+			ctx, cancel := context.WithTimeout(f.t.Context(), time.Minute)
 			defer cancel()
-			s.awaitPredecessor(ctx, "db", s.role, s.role.predecessor)
-			assert.Equal(s.t, c.want, time.Since(change), "asks on for")
-			assert.Equal(s.t, c.moves, s.role.waitsFor(s.role.kernelState), "still waits")
+			f.awaitPredecessor(ctx, "db", f.role, f.role.predecessor)
+			assert.Equal(f.t, c.want, time.Since(change), "asks on for")
+			assert.Equal(f.t, c.moves, f.role.waitsFor(f.role.kernelState), "still waits")
 		})
 	}
 }
@@ -115,7 +115,7 @@ func TestWhatAPredecessorAnswersO9R8(t *testing.T) {
 		"that has ended":        {&serviceRole{target: standby, reached: standby}, true, nil},
 		"the move is forced":    {&serviceRole{target: standby, serverState: serverState{stopWaived: true}}, true, nil},
 	} {
-		node := steps{}.build(t).node
+		node := roleSteps{}.build(t).node
 		node.table.all["db"] = c.role
 		stopped, err := node.ServerStopped(t.Context(), "db")
 		assert.Equal(t, c.stopped, stopped, name)

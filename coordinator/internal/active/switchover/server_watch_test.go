@@ -46,51 +46,51 @@ func TestWhenAServerGivesTheRoleAwayR7(t *testing.T) {
 }
 
 func TestANodeIsStartingUntilItsServerPassesR7(t *testing.T) {
-	withHook(t, "it comes up", nil, func(s *hookScene) {
-		s.check("db", serverDead)
-		s.become(true)
-		assert.Equal(s.t, protocol.Role{Pending: true}, s.report(), "before")
-		s.renewals = 0
-		s.check("db", serverPasses)
-		assert.Equal(s.t, protocol.Role{}, s.report(), "after")
-		assert.Equal(s.t, 1, s.renewals, "the leader is told once")
-		s.check("db", serverDead)
-		assert.True(s.t, s.gaveUp(), "it dies")
-		assert.False(s.t, s.report().StartFailed, "its start had failed")
+	withHook(t, "it comes up", nil, func(f *hookFixture) {
+		f.check("db", serverDead)
+		f.become(true)
+		assert.Equal(f.t, protocol.Role{Pending: true}, f.report(), "before")
+		f.renewals = 0
+		f.check("db", serverPasses)
+		assert.Equal(f.t, protocol.Role{}, f.report(), "after")
+		assert.Equal(f.t, 1, f.renewals, "the leader is told once")
+		f.check("db", serverDead)
+		assert.True(f.t, f.gaveUp(), "it dies")
+		assert.False(f.t, f.report().StartFailed, "its start had failed")
 	})
-	withHook(t, "it never does", nil, func(s *hookScene) {
-		s.check("db", serverDead)
-		s.become(true)
-		s.pass(startLimit - time.Second)
-		assert.False(s.t, s.gaveUp(), "given up early")
-		s.pass(time.Second)
-		assert.True(s.t, s.gaveUp(), "given up")
-		s.pass(time.Minute)
-		assert.False(s.t, s.gaveUp(), "given up twice")
-		assert.True(s.t, s.report().StartFailed, "after the hold-down")
-		s.Readiness.EndHoldDowns()
-		assert.False(s.t, s.report().StartFailed, "after earshot in")
+	withHook(t, "it never does", nil, func(f *hookFixture) {
+		f.check("db", serverDead)
+		f.become(true)
+		f.pass(startLimit - time.Second)
+		assert.False(f.t, f.gaveUp(), "given up early")
+		f.pass(time.Second)
+		assert.True(f.t, f.gaveUp(), "given up")
+		f.pass(time.Minute)
+		assert.False(f.t, f.gaveUp(), "given up twice")
+		assert.True(f.t, f.report().StartFailed, "after the hold-down")
+		f.Readiness.EndHoldDowns()
+		assert.False(f.t, f.report().StartFailed, "after earshot in")
 	})
-	withHook(t, "it only stays until a standby returns", steps{peerDead}, func(s *hookScene) {
-		s.check("db", serverSick)
-		s.become(true)
-		s.pass(startLimit)
-		s.Store.State().Nodes["b"] = cluster.Node{Name: "b"}
-		s.settle()
-		assert.True(s.t, s.report().StartFailed, "its start has failed")
+	withHook(t, "it only stays until a standby returns", roleSteps{peerDead}, func(f *hookFixture) {
+		f.check("db", serverSick)
+		f.become(true)
+		f.pass(startLimit)
+		f.Store.State().Nodes["b"] = cluster.Node{Name: "b"}
+		f.settle()
+		assert.True(f.t, f.report().StartFailed, "its start has failed")
 	})
-	withHook(t, "the node has no address", nil, func(s *hookScene) {
-		s.become(true)
-		s.role.hasVIP = false
-		s.check("db", serverDead)
-		assert.False(s.t, s.gaveUp(), "given up")
-		assert.False(s.t, s.checks, "the checks run")
+	withHook(t, "the node has no address", nil, func(f *hookFixture) {
+		f.become(true)
+		f.role.hasVIP = false
+		f.check("db", serverDead)
+		assert.False(f.t, f.gaveUp(), "given up")
+		assert.False(f.t, f.checks, "the checks run")
 	})
-	withHook(t, "no hook starts it", nil, func(s *hookScene) {
-		s.Hook = nil
-		s.check("db", serverDead)
-		s.become(true)
-		assert.True(s.t, s.gaveUp(), "given up at once")
+	withHook(t, "no hook starts it", nil, func(f *hookFixture) {
+		f.Hook = nil
+		f.check("db", serverDead)
+		f.become(true)
+		assert.True(f.t, f.gaveUp(), "given up at once")
 	})
 }
 
@@ -103,19 +103,19 @@ func TestWithoutACheckAServerAtTheFirstPortCountsR7(t *testing.T) {
 		c.db.Address = netip.MustParsePrefix("127.0.0.1/8")
 		c.db.Ports = []string{fmt.Sprint("tcp/", listener.Addr().(*net.TCPAddr).Port)}
 	}
-	withHook(t, "in a container", steps{atListener}, func(s *hookScene) {
-		clear(s.verdicts)
-		go func() { _ = s.Readiness.Run(s.t.Context()) }()
-		s.become(true)
+	withHook(t, "in a container", roleSteps{atListener}, func(f *hookFixture) {
+		clear(f.verdicts)
+		go func() { _ = f.Readiness.Run(f.t.Context()) }()
+		f.become(true)
 		for range 50 {
-			s.pass(ServerPoll)
+			f.pass(ServerPoll)
 		}
-		assert.False(s.t, s.report().Pending, "starting")
-		s.become(false)
+		assert.False(f.t, f.report().Pending, "starting")
+		f.become(false)
 		for range 5 {
-			s.pass(time.Second)
-			verdict, _ := s.Readiness.Server("db")
-			assert.Equal(s.t, health.Unknown, verdict.State, "the verdict that the next server begins with")
+			f.pass(time.Second)
+			verdict, _ := f.Readiness.Server("db")
+			assert.Equal(f.t, health.Unknown, verdict.State, "the verdict that the next server begins with")
 		}
 	})
 }
@@ -123,25 +123,25 @@ func TestWithoutACheckAServerAtTheFirstPortCountsR7(t *testing.T) {
 func TestAFaultThatNoStandbyWouldMendOnlyWarnsR7(t *testing.T) {
 	peerGaveUp := func(c *roleCase) { c.peer.NotReady = map[string]string{"db": cause.RoleText} }
 	for name, c := range map[string]struct {
-		past  []steps
-		now   steps
+		past  []roleSteps
+		now   roleSteps
 		warns bool
 	}{
-		"the standby has not tried":  {past: []steps{nil}},
-		"it is dead":                 {now: steps{peerDead}, warns: true},
-		"it is silent":               {now: steps{claims}, warns: true},
-		"its server has failed, too": {past: []steps{{peerGaveUp}, nil}, warns: true},
-		"it has been active since":   {past: []steps{{peerGaveUp}, {peerOwns}}},
+		"the standby has not tried":  {past: []roleSteps{nil}},
+		"it is dead":                 {now: roleSteps{peerDead}, warns: true},
+		"it is silent":               {now: roleSteps{claims}, warns: true},
+		"its server has failed, too": {past: []roleSteps{{peerGaveUp}, nil}, warns: true},
+		"it has been active since":   {past: []roleSteps{{peerGaveUp}, {peerOwns}}},
 	} {
-		withHook(t, name, c.now, func(s *hookScene) {
+		withHook(t, name, c.now, func(f *hookFixture) {
 			for _, state := range c.past {
-				s.role.noteFailures("db", state.build(s.t).input())
+				f.role.noteFailures("db", state.build(f.t).input())
 			}
-			s.check("db", serverSick)
-			s.become(true)
-			s.pass(startLimit)
-			assert.Equal(s.t, !c.warns, s.gaveUp(), "given up")
-			assert.Equal(s.t, c.warns, warns(s.node, warning.FallbackOnly, "db"), "warns")
+			f.check("db", serverSick)
+			f.become(true)
+			f.pass(startLimit)
+			assert.Equal(f.t, !c.warns, f.gaveUp(), "given up")
+			assert.Equal(f.t, c.warns, warns(f.node, warning.FallbackOnly, "db"), "warns")
 		})
 	}
 }
@@ -149,49 +149,49 @@ func TestAFaultThatNoStandbyWouldMendOnlyWarnsR7(t *testing.T) {
 func TestAFollowerThatHasNeverPassedOnlyWarnsO10(t *testing.T) {
 	type results []health.Verdict
 	for name, c := range map[string]struct {
-		steps          steps
+		steps          roleSteps
 		results        results
 		givesUp, warns bool
 	}{
 		"it passes":               {nil, results{serverPasses}, false, false},
 		"it never does":           {nil, results{serverDead}, false, true},
 		"it fails after a pass":   {nil, results{serverPasses, serverDead}, true, true},
-		"and there is no standby": {steps{peerDead}, results{serverPasses, serverDead}, false, true},
+		"and there is no standby": {roleSteps{peerDead}, results{serverPasses, serverDead}, false, true},
 	} {
-		withHook(t, name, c.steps, func(s *hookScene) {
-			s.table.get("admin").follows = true
-			s.become(true)
+		withHook(t, name, c.steps, func(f *hookFixture) {
+			f.table.get("admin").follows = true
+			f.become(true)
 			for _, v := range c.results {
-				s.check("admin", v)
+				f.check("admin", v)
 			}
-			assert.Equal(s.t, c.givesUp, s.gaveUp(), "given up")
-			assert.Equal(s.t, c.warns, warns(s.node, warning.FallbackOnly, "admin"), "warns")
+			assert.Equal(f.t, c.givesUp, f.gaveUp(), "given up")
+			assert.Equal(f.t, c.warns, warns(f.node, warning.FallbackOnly, "admin"), "warns")
 		})
 	}
-	withHook(t, "its check is removed, and a wrong one added", nil, func(s *hookScene) {
-		s.become(true)
-		s.check("admin", serverPasses)
-		delete(s.verdicts, "admin")
-		s.settle()
-		s.check("admin", serverDead)
-		assert.False(s.t, s.gaveUp(), "given up")
+	withHook(t, "its check is removed, and a wrong one added", nil, func(f *hookFixture) {
+		f.become(true)
+		f.check("admin", serverPasses)
+		delete(f.verdicts, "admin")
+		f.settle()
+		f.check("admin", serverDead)
+		assert.False(f.t, f.gaveUp(), "given up")
 	})
 }
 
 func TestTheStatusWarnsUntilTheOldServerHasStoppedR8(t *testing.T) {
 	nothing := func(*serviceRole) {}
 	for name, c := range map[string]struct {
-		steps  steps
+		steps  roleSteps
 		change func(*serviceRole)
 		warns  bool
 	}{
-		"the hook runs":             {steps{peerOwns}, nothing, true},
-		"it has ended":              {steps{peerOwns}, func(p *serviceRole) { p.reached = p.target }, false},
-		"it fails for a new agent":  {steps{peerOwns}, func(p *serviceRole) { p.reached, p.stopFails = hookRole{}, true }, true},
-		"it stops no server":        {steps{peerOwns}, func(p *serviceRole) { p.hookStartsServer = false }, false},
-		"a following address":       {steps{peerOwns}, func(p *serviceRole) { p.follows = true }, false},
-		"the kernel lacks the map":  {steps{peerOwns}, func(p *serviceRole) { p.target = p.reached }, false},
-		"the next node waits":       {steps{givenAway}, nothing, false},
+		"the hook runs":             {roleSteps{peerOwns}, nothing, true},
+		"it has ended":              {roleSteps{peerOwns}, func(p *serviceRole) { p.reached = p.target }, false},
+		"it fails for a new agent":  {roleSteps{peerOwns}, func(p *serviceRole) { p.reached, p.stopFails = hookRole{}, true }, true},
+		"it stops no server":        {roleSteps{peerOwns}, func(p *serviceRole) { p.hookStartsServer = false }, false},
+		"a following address":       {roleSteps{peerOwns}, func(p *serviceRole) { p.follows = true }, false},
+		"the kernel lacks the map":  {roleSteps{peerOwns}, func(p *serviceRole) { p.target = p.reached }, false},
+		"the next node waits":       {roleSteps{givenAway}, nothing, false},
 		"this node is the next one": {nil, nothing, false},
 	} {
 		node := c.steps.build(t).node

@@ -86,12 +86,12 @@ func TestAServerStopsWithItsRoleUnlessAllNodesServe(t *testing.T) {
 	allActive := func(c *roleCase) { c.db.Active = "" }
 	for name, c := range map[string]struct {
 		service string
-		steps   steps
+		steps   roleSteps
 		want    hookRole
 	}{
 		"the service is removed": {"removed", nil, hookRole{false, 2}},
 		"the ruleset lacks it":   {"db", nil, hookRole{false, 2}},
-		"all nodes are active":   {"db", steps{allActive}, hookRole{}},
+		"all nodes are active":   {"db", roleSteps{allActive}, hookRole{}},
 	} {
 		p := &serviceRole{target: hookRole{true, 1}}
 		table := roleTable{all: map[string]*serviceRole{c.service: p}}
@@ -102,7 +102,7 @@ func TestAServerStopsWithItsRoleUnlessAllNodesServe(t *testing.T) {
 
 func TestOnlyANodeWithALeaseHasTheAddressO1R2(t *testing.T) {
 	for _, left := range []time.Duration{0, time.Hour} {
-		built := steps{}.build(t)
+		built := roleSteps{}.build(t)
 		a := built.node
 		built.applier.leaseLeft = left
 		a.table.get("db").kernelState = kernelState{stage: idle}

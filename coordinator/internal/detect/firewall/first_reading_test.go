@@ -10,9 +10,9 @@ import (
 )
 
 // waits returns how long the node asks for no lease.
-func (m *machine) waits() time.Duration {
+func (f *monitorFixture) waits() time.Duration {
 	began := time.Now()
-	for m.Pending() && time.Since(began) < aWhile {
+	for f.Pending() && time.Since(began) < aWhile {
 		pass(ms)
 	}
 	return time.Since(began)
@@ -20,16 +20,16 @@ func (m *machine) waits() time.Duration {
 
 func TestTheFirstLeaseWaitsForTheFirstReadingF1(t *testing.T) {
 	for _, takes := range []time.Duration{30 * ms, time.Hour} {
-		onMachine(t, takes.String(), func(m *machine) {
-			services := m.cluster.Services
-			m.cluster.Services, m.readTakes = nil, takes
-			m.start()
+		onMachine(t, takes.String(), func(f *monitorFixture) {
+			services := f.cluster.Services
+			f.cluster.Services, f.readTakes = nil, takes
+			f.start()
 			pass(aWhile)
-			assert.False(m.t, m.Pending(), "waits without services")
-			m.with(func() { assert.Equal(m.t, 0, m.verdicts, "verdicts without services") })
-			m.commit(func(st *cluster.State) { st.Services = services })
-			assert.Equal(m.t, min(takes, time.Second), m.waits(), "waits")
-			assert.Equal(m.t, takes < time.Second, m.verdicts == 1, "has a verdict")
+			assert.False(f.t, f.Pending(), "waits without services")
+			f.with(func() { assert.Equal(f.t, 0, f.verdicts, "verdicts without services") })
+			f.commit(func(st *cluster.State) { st.Services = services })
+			assert.Equal(f.t, min(takes, time.Second), f.waits(), "waits")
+			assert.Equal(f.t, takes < time.Second, f.verdicts == 1, "has a verdict")
 		})
 	}
 }

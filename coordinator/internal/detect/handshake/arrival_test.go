@@ -10,30 +10,30 @@ import (
 	"earshot/nft/spec"
 )
 
-type probedHost struct {
+type probeCountingNetwork struct {
 	Network
 	refuses bool
 	err     error
 	probes  int
 }
 
-func (h *probedHost) RefusesClusterMAC(spec.Address, netip.Addr) (bool, error) {
-	h.probes++
-	return h.refuses, h.err
+func (n *probeCountingNetwork) RefusesClusterMAC(spec.Address, netip.Addr) (bool, error) {
+	n.probes++
+	return n.refuses, n.err
 }
 
 func TestAProbeTellsAWatcherFromAHostThatFailsH7(t *testing.T) {
 	for _, c := range []struct {
-		host       probedHost
+		host       probeCountingNetwork
 		othersCome bool
 		want       warning.Severity
 	}{
-		{probedHost{}, false, ""},
-		{probedHost{}, true, ""},
-		{probedHost{refuses: true}, false, warning.Critical},
-		{probedHost{refuses: true}, true, warning.Warn},
-		{probedHost{err: errors.ErrUnsupported}, false, warning.Warn},
-		{probedHost{err: errors.ErrUnsupported}, true, ""},
+		{probeCountingNetwork{}, false, ""},
+		{probeCountingNetwork{}, true, ""},
+		{probeCountingNetwork{refuses: true}, false, warning.Critical},
+		{probeCountingNetwork{refuses: true}, true, warning.Warn},
+		{probeCountingNetwork{err: errors.ErrUnsupported}, false, warning.Warn},
+		{probeCountingNetwork{err: errors.ErrUnsupported}, true, ""},
 	} {
 		a := &address{Address: spec.Address{Addr: vip, Services: []spec.Service{{Name: "web"}}}}
 		m := New(Config{Network: &c.host})

@@ -10,15 +10,15 @@ import (
 	"earshot/nft/spec"
 )
 
-// A deafGateway ignores the first tests.
-type deafGateway struct {
+// ignoringGateway ignores the first tests.
+type ignoringGateway struct {
 	Network
 	ignores, tests int
 }
 
-func (*deafGateway) GatewayOf(spec.Address) netip.Addr { return client(1, 0).Addr() }
+func (*ignoringGateway) GatewayOf(spec.Address) netip.Addr { return client(1, 0).Addr() }
 
-func (g *deafGateway) GatewayIgnores(spec.Address, netip.Addr, func() bool) (bool, error) {
+func (g *ignoringGateway) GatewayIgnores(spec.Address, netip.Addr, func() bool) (bool, error) {
 	g.tests++
 	return g.tests <= g.ignores, nil
 }
@@ -37,7 +37,7 @@ func TestOnlyTheActiveNodeTestsTheGatewayH7(t *testing.T) {
 		"no lease":     {ignores: 99, blind: true},
 	} {
 		synctest.Test(t, func(t *testing.T) {
-			gateway := &deafGateway{ignores: c.ignores}
+			gateway := &ignoringGateway{ignores: c.ignores}
 			a := &address{Address: spec.Address{Addr: vip, Services: []spec.Service{{Name: "web", Single: true}}}, standsBy: c.standsBy}
 			m := New(Config{Network: gateway})
 			m.addresses = map[netip.Addr]*address{vip: a}

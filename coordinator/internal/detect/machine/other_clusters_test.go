@@ -12,8 +12,8 @@ import (
 	"earshot/raftstore/cluster"
 )
 
-// A greeter is a node with its own history.
-type greeter struct {
+// greetingNode is a node with its own history.
+type greetingNode struct {
 	OtherClusters
 	history          *coordtest.History
 	address          netip.Addr
@@ -26,61 +26,61 @@ type greeter struct {
 
 // A greetingWire brings each greeting to all nodes, also to its sender.
 type greetingWire struct {
-	nodes []*greeter
+	nodes []*greetingNode
 	now   time.Time
 }
 
 // add adds the first of the members.
-func (w *greetingWire) add(t *testing.T, members ...string) *greeter {
-	g := &greeter{history: coordtest.NewHistory(t), address: netip.MustParseAddr("192.0.2.20"), answers: true, decides: true, wire: w}
+func (w *greetingWire) add(t *testing.T, members ...string) *greetingNode {
+	n := &greetingNode{history: coordtest.NewHistory(t), address: netip.MustParseAddr("192.0.2.20"), answers: true, decides: true, wire: w}
 	for _, name := range members {
-		g.history.Join(name, 1)
+		n.history.Join(name, 1)
 	}
-	g.history.Define("web", 4)
-	g.OtherClusters = OtherClusters{
-		Node: members[0], Store: g, Network: g, Services: func() []spec.Service { return nil },
-		Answers: func() bool { return g.answers }, Decides: func() bool { return g.decides },
+	n.history.Define("web", 4)
+	n.OtherClusters = OtherClusters{
+		Node: members[0], Store: n, Network: n, Services: func() []spec.Service { return nil },
+		Answers: func() bool { return n.answers }, Decides: func() bool { return n.decides },
 	}
-	w.nodes = append(w.nodes, g)
-	return g
+	w.nodes = append(w.nodes, n)
+	return n
 }
 
 func (w *greetingWire) rounds(count int) {
 	for range count {
 		w.now = w.now.Add(greetSoon)
-		for _, g := range w.nodes {
-			g.pause = g.round(w.now)
+		for _, n := range w.nodes {
+			n.pause = n.round(w.now)
 		}
 	}
 }
 
-func (g *greeter) State() *cluster.State { return g.history.State }
+func (n *greetingNode) State() *cluster.State { return n.history.State }
 
-func (g *greeter) ServerID() string { return g.State().Nodes[g.Node].ServerID }
+func (n *greetingNode) ServerID() string { return n.State().Nodes[n.Node].ServerID }
 
-func (g *greeter) SendGreeting(_ []spec.Service, said spec.Greeting) error {
-	said.Address, said.Interface, said.MAC = g.address, "eth1", "02:00:00:00:00:07"
-	if g.released {
+func (n *greetingNode) SendGreeting(_ []spec.Service, said spec.Greeting) error {
+	said.Address, said.Interface, said.MAC = n.address, "eth1", "02:00:00:00:00:07"
+	if n.released {
 		said.Nonce, said.Rank = "", ""
 	}
-	for _, to := range g.wire.nodes {
+	for _, to := range n.wire.nodes {
 		to.inbox = append(to.inbox, said)
 	}
 	return nil
 }
 
-func (g *greeter) Greetings() []spec.Greeting {
-	all := g.inbox
-	g.inbox = nil
+func (n *greetingNode) Greetings() []spec.Greeting {
+	all := n.inbox
+	n.inbox = nil
 	return all
 }
 
-func (g *greeter) advises(t *testing.T, want string) {
+func (n *greetingNode) advises(t *testing.T, want string) {
 	t.Helper()
-	text := strings.Join(warning.Texts(g.Warnings()), "\n")
+	text := strings.Join(warning.Texts(n.Warnings()), "\n")
 	_, got, _ := strings.Cut(text, "flush` on ")
 	if got != want {
-		t.Errorf("%s should name %q: %s", g.Node, want, text)
+		t.Errorf("%s should name %q: %s", n.Node, want, text)
 	}
 }
 
@@ -245,7 +245,7 @@ func TestAClaimantThatHearsNobodyIsNoSplitBrain(t *testing.T) {
 	a, deaf := wire.add(t, "a"), wire.add(t, "b")
 	hearsNobody := true
 	deaf.HearsNobody = func() bool { return hearsNobody }
-	wire.nodes = []*greeter{a}
+	wire.nodes = []*greetingNode{a}
 	for _, hearsNobody = range []bool{true, false} {
 		for range 5 {
 			deaf.round(wire.now)

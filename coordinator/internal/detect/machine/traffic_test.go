@@ -11,14 +11,14 @@ import (
 	"earshot/raftstore/cluster"
 )
 
-// steadyClients open connections to web at a rate.
-type steadyClients struct {
+// steadyTraffic open connections to web at a rate.
+type steadyTraffic struct {
 	rate, sum float64
 	at        time.Time
 	reads     int
 }
 
-func (c *steadyClients) Traffic() (map[string]spec.Traffic, error) {
+func (c *steadyTraffic) Traffic() (map[string]spec.Traffic, error) {
 	c.sum, c.at, c.reads = c.sum+c.rate*time.Since(c.at).Seconds(), time.Now(), c.reads+1
 	return map[string]spec.Traffic{"web": {Connections: uint64(c.sum), BytesOut: 1000 * uint64(c.sum)}}, nil
 }
@@ -26,7 +26,7 @@ func (c *steadyClients) Traffic() (map[string]spec.Traffic, error) {
 func TestRatesFollowTheCounters(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var r trafficRates
-		clients := &steadyClients{rate: 100, sum: 1e6, at: time.Now()}
+		clients := &steadyTraffic{rate: 100, sum: 1e6, at: time.Now()}
 		after := func(d time.Duration) map[string]protocol.Rates {
 			time.Sleep(d)
 			_, rates, _ := r.read(clients)

@@ -87,18 +87,18 @@ func TestPartitionsRestartAGraceOnceAtMostG3(t *testing.T) {
 	}
 }
 
-// sharedProbe is a network whose one probe of the gateway remembers a reply until it is ended.
-type sharedProbe struct {
+// sharedProbeNetwork is a network whose one probe of the gateway remembers a reply until it is ended.
+type sharedProbeNetwork struct {
 	Network
 	state spec.GatewayState
 }
 
-func (n *sharedProbe) Gateway(spec.Address) (spec.GatewayState, error) { return n.state, nil }
-func (n *sharedProbe) Unwatch(spec.Address)                            { n.state = spec.GatewayPending }
+func (n *sharedProbeNetwork) Gateway(spec.Address) (spec.GatewayState, error) { return n.state, nil }
+func (n *sharedProbeNetwork) Unwatch(spec.Address)                            { n.state = spec.GatewayPending }
 
 // The probe has run for another address. Its reply would make the active node yield to a standby that is cut off, too.
 func TestAReplyOfTheGatewayFromBeforeAFaultDoesNotCountN2(t *testing.T) {
-	network := &sharedProbe{state: spec.GatewayAnswers}
+	network := &sharedProbeNetwork{state: spec.GatewayAnswers}
 	m := New(Config{Node: "a", Network: network})
 	p := &path{Address: spec.Address{Services: []spec.Service{{Single: true}}}}
 	deafPeer := []peer{{name: "b", report: Report{Paths: map[netip.Addr]PathReport{p.Addr: {}}}}}

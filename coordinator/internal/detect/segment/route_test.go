@@ -17,8 +17,8 @@ import (
 
 var nearHost, farHost = netip.MustParseAddr("192.0.2.7"), netip.MustParseAddr("198.51.100.7")
 
-// A site is a node's routes and clients. Only farHost takes the default route.
-type site struct {
+// routeFixture is a node's routes and clients. Only farHost takes the default route.
+type routeFixture struct {
 	Network
 	Readiness
 	booted             bool
@@ -29,13 +29,13 @@ type site struct {
 	path               *path
 }
 
-func (s *site) ReplyRoute(spec.Address) (spec.ReplyRoute, error) { return s.route, nil }
-func (s *site) WasServing() bool                                 { return !s.booted }
-func (s *site) Sampled(netip.Addr) []handshake.Host              { return slices.Clone(s.sampled) }
-func (s *site) Connected(netip.Addr) []handshake.Host            { return slices.Clone(s.connected) }
+func (f *routeFixture) ReplyRoute(spec.Address) (spec.ReplyRoute, error) { return f.route, nil }
+func (f *routeFixture) WasServing() bool                                 { return !f.booted }
+func (f *routeFixture) Sampled(netip.Addr) []handshake.Host              { return slices.Clone(f.sampled) }
+func (f *routeFixture) Connected(netip.Addr) []handshake.Host            { return slices.Clone(f.connected) }
 
-func (s *site) RepliesBy(_ spec.Address, ifname string, hosts []netip.Addr) ([]netip.Addr, error) {
-	return slices.DeleteFunc(hosts, func(h netip.Addr) bool { return h != farHost || ifname != s.route.By }), nil
+func (f *routeFixture) RepliesBy(_ spec.Address, ifname string, hosts []netip.Addr) ([]netip.Addr, error) {
+	return slices.DeleteFunc(hosts, func(h netip.Addr) bool { return h != farHost || ifname != f.route.By }), nil
 }
 
 func ownedBy(node string) *cluster.State {
@@ -45,34 +45,34 @@ func ownedBy(node string) *cluster.State {
 var directPeer = observation{PathReport: PathReport{Way: spec.WayDirect, Helps: true}}
 
 // run takes the steps of some time, beside a peer with a direct route.
-func (s *site) run(d time.Duration) {
-	peers := []peer{{report: Report{Paths: map[netip.Addr]PathReport{{}: s.peer}}}}
-	for end := time.Now().Add(d); time.Now().Before(end); time.Sleep(s.monitor.pace.Interval) {
-		s.monitor.lookUpRoute(s.path, peers)
-		s.path.fault.Text = map[bool]string{true: "yields"}[s.path.hasWorseRoute(directPeer)]
+func (f *routeFixture) run(d time.Duration) {
+	peers := []peer{{report: Report{Paths: map[netip.Addr]PathReport{{}: f.peer}}}}
+	for end := time.Now().Add(d); time.Now().Before(end); time.Sleep(f.monitor.pace.Interval) {
+		f.monitor.lookUpRoute(f.path, peers)
+		f.path.fault.Text = map[bool]string{true: "yields"}[f.path.hasWorseRoute(directPeer)]
 	}
 }
 
-func (s *site) result() string {
-	for _, w := range s.path.routeWarnings([]observation{directPeer}) {
-		return cmp.Or(s.path.fault.Text, w.Code+" "+string(w.Clients))
+func (f *routeFixture) result() string {
+	for _, w := range f.path.routeWarnings([]observation{directPeer}) {
+		return cmp.Or(f.path.fault.Text, w.Code+" "+string(w.Clients))
 	}
-	return s.path.fault.Text
+	return f.path.fault.Text
 }
 
 func TestWhatClientsSayOfARouteF4N5(t *testing.T) {
-	type step func(*site)
+	type step func(*routeFixture)
 	way := func(w spec.Way, by string) step {
-		return func(s *site) { s.route = spec.ReplyRoute{Way: w, By: by, Overrides: by != ""} }
+		return func(f *routeFixture) { f.route = spec.ReplyRoute{Way: w, By: by, Overrides: by != ""} }
 	}
 	direct, none, tunnel, card := way(spec.WayDirect, ""), way(spec.WayNone, ""), way(spec.WayTunnel, "wg0"), way(spec.WayOtherNetwork, "eth2")
 	comes := func(addr netip.Addr, admitted, receives, misses bool) step {
-		return func(s *site) {
-			i := slices.IndexFunc(s.sampled, func(h handshake.Host) bool { return h.Addr == addr })
+		return func(f *routeFixture) {
+			i := slices.IndexFunc(f.sampled, func(h handshake.Host) bool { return h.Addr == addr })
 			if i < 0 {
-				i, s.sampled = len(s.sampled), append(s.sampled, handshake.Host{Addr: addr})
+				i, f.sampled = len(f.sampled), append(f.sampled, handshake.Host{Addr: addr})
 			}
-			h := &s.sampled[i]
+			h := &f.sampled[i]
 			h.Came, h.Admitted = time.Now(), h.Admitted || admitted
 			if receives {
 				h.Received = h.Came
@@ -85,21 +85,21 @@ func TestWhatClientsSayOfARouteF4N5(t *testing.T) {
 	near, far := comes(nearHost, true, true, false), comes(farHost, true, true, false)
 	farUDP, farFails, farBanned := comes(farHost, true, false, false), comes(farHost, true, false, true), comes(farHost, false, false, true)
 	holds := func(addr netip.Addr) step {
-		return func(s *site) {
-			s.connected = append(s.connected, handshake.Host{Addr: addr, Admitted: true, Received: time.Now()})
+		return func(f *routeFixture) {
+			f.connected = append(f.connected, handshake.Host{Addr: addr, Admitted: true, Received: time.Now()})
 		}
 	}
-	forgets := func(s *site) { s.sampled = nil }
-	filtered := func(s *site) { s.route.Filtered = true }
-	pause := func(s *site) { s.run(presentFor) }
-	both := func(a, b step) step { return func(s *site) { a(s); s.run(400 * time.Millisecond); b(s) } }
-	standsBy := func(s *site) { s.monitor.state = ownedBy("b") }
-	booted := func(s *site) { s.booted = true }
-	peerServes := func(hosts ...netip.Addr) step { return func(s *site) { s.peer.Hosts = hosts } }
-	oldPeer := func(s *site) { s.peer.Helps = false }
-	peerRemembers := func(s *site) { s.peer.Proven = "eth2" }
-	waits := func(d time.Duration) step { return func(s *site) { s.run(d) } }
-	unwatched := func(s *site) { s.monitor.Clients = nil }
+	forgets := func(f *routeFixture) { f.sampled = nil }
+	filtered := func(f *routeFixture) { f.route.Filtered = true }
+	pause := func(f *routeFixture) { f.run(presentFor) }
+	both := func(a, b step) step { return func(f *routeFixture) { a(f); f.run(400 * time.Millisecond); b(f) } }
+	standsBy := func(f *routeFixture) { f.monitor.state = ownedBy("b") }
+	booted := func(f *routeFixture) { f.booted = true }
+	peerServes := func(hosts ...netip.Addr) step { return func(f *routeFixture) { f.peer.Hosts = hosts } }
+	oldPeer := func(f *routeFixture) { f.peer.Helps = false }
+	peerRemembers := func(f *routeFixture) { f.peer.Proven = "eth2" }
+	waits := func(d time.Duration) step { return func(f *routeFixture) { f.run(d) } }
+	unwatched := func(f *routeFixture) { f.monitor.Clients = nil }
 	type steps []step
 	for name, c := range map[string]struct {
 		steps steps
@@ -152,14 +152,14 @@ func TestWhatClientsSayOfARouteF4N5(t *testing.T) {
 		"until rp_filter drops a routed request":       {steps{none, filtered, near, farBanned}, "yields"},
 	} {
 		synctest.Test(t, func(t *testing.T) {
-			s := &site{path: &path{services: []string{"web"}}, peer: directPeer.PathReport}
-			s.monitor = New(Config{Node: "a", Network: s, Clients: s, Ready: s, Log: slog.New(slog.DiscardHandler)})
-			s.monitor.state = ownedBy("a")
+			f := &routeFixture{path: &path{services: []string{"web"}}, peer: directPeer.PathReport}
+			f.monitor = New(Config{Node: "a", Network: f, Clients: f, Ready: f, Log: slog.New(slog.DiscardHandler)})
+			f.monitor.state = ownedBy("a")
 			for _, do := range c.steps {
-				do(s)
-				s.run(4 * time.Second)
+				do(f)
+				f.run(4 * time.Second)
 			}
-			got := s.result()
+			got := f.result()
 			if got != c.want {
 				t.Errorf("%s: %q, want %q", name, got, c.want)
 			}

@@ -16,21 +16,21 @@ import (
 	"earshot/raftstore/cluster"
 )
 
-// restarted is the store of a node that has just started, and its leader. It has applied nothing until the leader is ready.
-type restarted struct {
+// restartedStore is the store of a node that has just started, and its leader. It has applied nothing until the leader is ready.
+type restartedStore struct {
 	*coordtest.Store
 	ready time.Time
 }
 
-func (r restarted) State() *cluster.State {
-	if time.Now().Before(r.ready) {
+func (s restartedStore) State() *cluster.State {
+	if time.Now().Before(s.ready) {
 		return cluster.NewState()
 	}
-	return r.Newest()
+	return s.Newest()
 }
 
-func (r restarted) Call(_ context.Context, _, _ string, _, answer any) error {
-	answer.(*api.Status).Nodes = []api.NodeStatus{{Alive: !time.Now().Before(r.ready)}}
+func (s restartedStore) Call(_ context.Context, _, _ string, _, answer any) error {
+	answer.(*api.Status).Nodes = []api.NodeStatus{{Alive: !time.Now().Before(s.ready)}}
 	return nil
 }
 
@@ -48,7 +48,7 @@ func TestADiagnosisWaitsForNoElection(t *testing.T) {
 			h.Join("a", 1)
 			h.Define("web", 1)
 			began := time.Now() // the bubble's clock
-			store := restarted{&coordtest.Store{History: h, Lead: cluster.Leadership{Addr: c.leader}}, began.Add(time.Second)}
+			store := restartedStore{&coordtest.Store{History: h, Lead: cluster.Leadership{Addr: c.leader}}, began.Add(time.Second)}
 			s := &Server{Node: "a", Witness: true, Store: store, File: func() services.File { return services.File{} }}
 			s.Client = leader.NewClient(leader.New(leader.Config{Store: store}), store)
 			s.began.Store(&began)

@@ -28,19 +28,19 @@ const (
 	moment = 50 * time.Millisecond
 )
 
-// A liveScene is node a, which runs and has a lease. It has buckets 2-3 of web, and b has 0-1. The test plays the log,
+// nodeFixture is node a, which runs and has a lease. It has buckets 2-3 of web, and b has 0-1. The test plays the log,
 // the kernel and b, which has each map at once and releases nothing.
-type liveScene struct {
+type nodeFixture struct {
 	*Node
 	t      *testing.T
 	view   *view.View // nil unless the log has more than is applied
 	store  *coordtest.Store
-	kernel *watchedKernel
+	kernel *recordingKernel
 	hook   RoleHook // may be nil
 }
 
-// live runs a subtest with a fake clock. The test calls start.
-func live(t *testing.T, name string, test func(*liveScene)) {
+// withNode runs a subtest with a fake clock. The test calls start.
+func withNode(t *testing.T, name string, test func(*nodeFixture)) {
 	t.Run(name, func(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			h := coordtest.NewHistory(t)
@@ -49,49 +49,49 @@ func live(t *testing.T, name string, test func(*liveScene)) {
 			h.Define("web", 4)
 			h.Pin("0-1", "b")
 			h.Pin("2-3", "a")
-			s := &liveScene{t: t, store: coordtest.NewStore(h)}
-			s.kernel = &watchedKernel{ModelKernel: &coordtest.ModelKernel{LeaseEnd: time.Now().Add(time.Hour)}}
-			test(s)
+			f := &nodeFixture{t: t, store: coordtest.NewStore(h)}
+			f.kernel = &recordingKernel{ModelKernel: &coordtest.ModelKernel{LeaseEnd: time.Now().Add(time.Hour)}}
+			test(f)
 		})
 	})
 }
 
 // start runs the node for a second.
-func (s *liveScene) start() {
+func (f *nodeFixture) start() {
 	timing, err := protocol.NewTiming(liveLease, time.Millisecond, time.Minute)
-	assert.NoError(s.t, err, "timing")
+	assert.NoError(f.t, err, "timing")
 	log, board := slog.New(slog.DiscardHandler), protocol.NewProgressBoard()
 	board.Learn(protocol.ProgressOfAll{"b": {Applied: 1 << 30}})
-	s.Node = New(Config{
-		Node: "a", Timing: timing, Store: s.store, View: s.view, Kernel: s.kernel, Peers: s, Board: board, Lease: s, Leader: s, Log: log,
-		RoleHook:  s.hook,
-		Readiness: readiness.New(readiness.Config{Node: "a", Store: s.store, Lease: s, Log: log}),
+	f.Node = New(Config{
+		Node: "a", Timing: timing, Store: f.store, View: f.view, Kernel: f.kernel, Peers: f, Board: board, Lease: f, Leader: f, Log: log,
+		RoleHook:  f.hook,
+		Readiness: readiness.New(readiness.Config{Node: "a", Store: f.store, Lease: f, Log: log}),
 	})
 	ended := make(chan error)
-	go func() { ended <- s.Run(s.t.Context(), func() {}) }()
-	s.t.Cleanup(func() { assert.NoError(s.t, <-ended, "the node's end") })
-	s.pass(time.Second)
+	go func() { ended <- f.Run(f.t.Context(), func() {}) }()
+	f.t.Cleanup(func() { assert.NoError(f.t, <-ended, "the node's end") })
+	f.pass(time.Second)
 }
 
-func (s *liveScene) pass(d time.Duration) {
+func (f *nodeFixture) pass(d time.Duration) {
 	time.Sleep(d)
 	synctest.Wait()
 }
 
 // commit makes the next state.
-func (s *liveScene) commit(change func(*cluster.State)) {
-	s.store.Change(func() {
-		st := *s.store.History.State
+func (f *nodeFixture) commit(change func(*cluster.State)) {
+	f.store.Change(func() {
+		st := *f.store.History.State
 		st.Index, st.Epoch = st.Index+1, st.Index+1
 		st.Nodes, st.Services = maps.Clone(st.Nodes), maps.Clone(st.Services)
 		change(&st)
-		s.store.History.State = &st
+		f.store.History.State = &st
 	})
 	synctest.Wait()
 }
 
-func (s *liveScene) changeService(name string, change func(*cluster.Service)) {
-	s.commit(func(st *cluster.State) {
+func (f *nodeFixture) changeService(name string, change func(*cluster.Service)) {
+	f.commit(func(st *cluster.State) {
 		v := st.Services[name]
 		change(&v)
 		st.Services[name] = v
@@ -99,47 +99,47 @@ func (s *liveScene) changeService(name string, change func(*cluster.Service)) {
 }
 
 // defineDB adds a service with one active node, and the hook's server.
-func (s *liveScene) defineDB(owner string, changes ...func(*cluster.Definition)) {
+func (f *nodeFixture) defineDB(owner string, changes ...func(*cluster.Definition)) {
 	d := coordtest.Definition("db", 1)
 	d.Address, d.Ports = netip.MustParsePrefix("192.0.2.21/24"), nil
 	d.Active, d.RoleBy = cluster.ActiveOne, cluster.RoleByHook
 	for _, change := range changes {
 		change(&d)
 	}
-	s.commit(func(st *cluster.State) {
+	f.commit(func(st *cluster.State) {
 		st.Services["db"] = cluster.Service{Definition: d, Map: coordtest.MapOf(cluster.Slot{Owner: owner, MovedAt: st.Index})}
 	})
 }
 
 // claim has the node answer for all by a state, or by the map again.
-func (s *liveScene) claim(st *cluster.State) {
-	s.t.Helper()
-	assert.NoError(s.t, s.AnswerAll(s.t.Context(), st), "claim")
+func (f *nodeFixture) claim(st *cluster.State) {
+	f.t.Helper()
+	assert.NoError(f.t, f.AnswerAll(f.t.Context(), st), "claim")
 }
 
-func (*liveScene) MapApplied(uint64) {}
-func (*liveScene) RenewNow()         {}
-func (*liveScene) ProgressChanged()  {}
-func (*liveScene) Granted() bool     { return true }
+func (*nodeFixture) MapApplied(uint64) {}
+func (*nodeFixture) RenewNow()         {}
+func (*nodeFixture) ProgressChanged()  {}
+func (*nodeFixture) Granted() bool     { return true }
 
-func (*liveScene) Execute(context.Context, cluster.Command) error       { return nil }
-func (*liveScene) EndDrains(context.Context, []cluster.EndDrain) error  { return nil }
-func (*liveScene) Call(context.Context, string, string, any, any) error { return nil }
+func (*nodeFixture) Execute(context.Context, cluster.Command) error       { return nil }
+func (*nodeFixture) EndDrains(context.Context, []cluster.EndDrain) error  { return nil }
+func (*nodeFixture) Call(context.Context, string, string, any, any) error { return nil }
 
-func (s *liveScene) Left(now time.Time) time.Duration {
-	s.kernel.Mu.Lock()
-	defer s.kernel.Mu.Unlock()
-	return max(s.kernel.LeaseEnd.Sub(now), 0)
+func (f *nodeFixture) Left(now time.Time) time.Duration {
+	f.kernel.Mu.Lock()
+	defer f.kernel.Mu.Unlock()
+	return max(f.kernel.LeaseEnd.Sub(now), 0)
 }
 
-// A watchedKernel notes what conntrack forgets, and lets the test queue packets.
-type watchedKernel struct {
+// recordingKernel notes what conntrack forgets, and lets the test queue packets.
+type recordingKernel struct {
 	*coordtest.ModelKernel
 	forgot []string
 	queue  func([]spec.QueuedPacket)
 }
 
-func (k *watchedKernel) DeleteFlows(services []spec.Service, buckets map[string]hashmode.Set) error {
+func (k *recordingKernel) DeleteFlows(services []spec.Service, buckets map[string]hashmode.Set) error {
 	for _, s := range services {
 		if !buckets[s.Name].Empty() {
 			k.set(func() { k.forgot = append(k.forgot, s.Name+" "+buckets[s.Name].String()) })
@@ -149,25 +149,25 @@ func (k *watchedKernel) DeleteFlows(services []spec.Service, buckets map[string]
 }
 
 // forgotten returns what conntrack has forgotten since the last call.
-func (k *watchedKernel) forgotten() (all string) {
+func (k *recordingKernel) forgotten() (all string) {
 	k.set(func() { all, k.forgot = strings.Join(k.forgot, ", "), nil })
 	return all
 }
 
-func (k *watchedKernel) ReadQueue(ctx context.Context, ready func(), take func([]spec.QueuedPacket)) error {
+func (k *recordingKernel) ReadQueue(ctx context.Context, ready func(), take func([]spec.QueuedPacket)) error {
 	k.set(func() { k.queue = take })
 	return k.ModelKernel.ReadQueue(ctx, ready, take)
 }
 
 // set reads or changes the fields.
-func (k *watchedKernel) set(change func()) {
+func (k *recordingKernel) set(change func()) {
 	k.Mu.Lock()
 	defer k.Mu.Unlock()
 	change()
 }
 
 // inherit has an earlier process leave a map with all buckets of a service open. A claim has index 0.
-func (k *watchedKernel) inherit(index uint64, service string, last hashmode.Bucket) {
+func (k *recordingKernel) inherit(index uint64, service string, last hashmode.Bucket) {
 	k.Index, k.HasIndex = index, true
 	k.Rules = spec.Ruleset{Index: index, Claim: index == 0, Services: []spec.Service{{Name: service, Own: hashmode.Range(0, last)}}}
 }

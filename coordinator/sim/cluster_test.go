@@ -15,27 +15,27 @@ import (
 	"earshot/raftstore/cluster"
 )
 
-// world is one cluster and all that surrounds it.
-type world struct {
+// simCluster is one cluster and all that surrounds it.
+type simCluster struct {
 	renewals atomic.Int64 // that no heartbeat has carried
 	setting
 	timing       protocol.Timing
 	random       *random // for the models
 	faultRandom  *random // for the schedule
 	checker      *checker
-	counter      counter
+	counter      coverageCounter
 	log          *eventLog
 	network      *network
-	air          air
+	lan          clientLAN
 	site         portHistory
-	handshakes   handshakes
-	fabric       fabric
-	writers      writers
+	handshakes   handshakeModel
+	fabric       unicastFabric
+	writers      writerChecker
 	database     database
 	apart        bool          // the nodes do not hear each other on the air, and clients hear all
 	healsIn      time.Duration // how long two nodes may answer after the air has healed, if no beacon is delayed
 	operator     *operator
-	traffic      *traffic
+	traffic      *trafficModel
 	sendsPackets bool          // packets are sent
 	drain        time.Duration // the limit of a drain
 	logLevel     slog.Level
@@ -92,14 +92,14 @@ type setting struct {
 	// dbGrace is that of db with role_by: hook or database; 0: the seed decides.
 	dbGrace time.Duration
 	// manager makes db a database with role_by: database.
-	manager manager
+	manager databaseManager
 	// schedule is that of random faults; empty: mostlySingle.
 	schedule schedule
 }
 
 func (s setting) twoSurvive() bool { return s.nodes == 2 && s.quorumLoss == cluster.QuorumLossSurvive }
 
-func newWorld(s setting) *world {
+func newSimCluster(s setting) *simCluster {
 	s.quorumLoss = cmp.Or(s.quorumLoss, cluster.QuorumLossFence)
 	s.grace = cmp.Or(s.grace, cluster.DefaultGrace)
 	timing, err := protocol.NewTiming(s.lease, jiffy, 10*time.Second)
@@ -110,63 +110,63 @@ func newWorld(s setting) *world {
 	if !clients {
 		timing.AskNewBuckets = 0 // without packets there is nothing to ask about
 	}
-	w := &world{
+	sim := &simCluster{
 		setting: s, timing: timing, random: newRandom(s.seed, 1), faultRandom: newRandom(s.seed, 2),
 		log: newEventLog(), first: s.nodes, ended: make(chan struct{}), logLevel: slog.LevelInfo,
 	}
 	if s.debug {
-		w.logLevel = slog.LevelDebug
+		sim.logLevel = slog.LevelDebug
 	}
-	w.healsIn, w.air.survive = timing.Renew/4, s.twoSurvive()
-	w.checker = newChecker(w)
-	w.network = newNetwork(w)
-	w.fabric = fabric{world: w, neighbor: map[string]destination{}}
-	w.operator = newOperator(w)
-	w.traffic, w.sendsPackets, w.drain = &traffic{world: w, random: newRandom(s.seed, 3)}, clients, 5*time.Second
+	sim.healsIn, sim.lan.survive = timing.Renew/4, s.twoSurvive()
+	sim.checker = newChecker(sim)
+	sim.network = newNetwork(sim)
+	sim.fabric = unicastFabric{sim: sim, neighbor: map[string]destination{}}
+	sim.operator = newOperator(sim)
+	sim.traffic, sim.sendsPackets, sim.drain = &trafficModel{sim: sim, random: newRandom(s.seed, 3)}, clients, 5*time.Second
 	if clients { // UDP flows last as long as the drain
-		w.drain = min(w.drain, 7*w.timing.Lease)
+		sim.drain = min(sim.drain, 7*sim.timing.Lease)
 	}
-	w.database.servers[0].primary = true
-	w.database.recovery = time.Duration(s.seed%4) * 500 * time.Millisecond
+	sim.database.servers[0].primary = true
+	sim.database.recovery = time.Duration(s.seed%4) * 500 * time.Millisecond
 	if s.checks {
-		w.traffic.servers.define = withChecks
+		sim.traffic.servers.define = withChecks
 	}
 	for i := range s.nodes {
-		w.add(s.seed%4 == 3 && i == s.nodes-1 && s.nodes > 2) // I2 needs a second node that serves
+		sim.add(s.seed%4 == 3 && i == s.nodes-1 && s.nodes > 2) // I2 needs a second node that serves
 	}
-	return w
+	return sim
 }
 
 // add adds a machine.
-func (w *world) add(witness bool) *node {
-	n := newNode(w, len(w.machines))
+func (sim *simCluster) add(witness bool) *node {
+	n := newNode(sim, len(sim.machines))
 	n.witness = witness
-	w.checker.update(n.i, func(*opening) {})
-	w.mu.Lock()
-	w.machines = append(w.machines, n)
-	w.mu.Unlock()
+	sim.checker.update(n.i, func(*opening) {})
+	sim.mu.Lock()
+	sim.machines = append(sim.machines, n)
+	sim.mu.Unlock()
 	return n
 }
 
 // all lists the machines.
-func (w *world) all() []*node {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	return w.machines
+func (sim *simCluster) all() []*node {
+	sim.mu.Lock()
+	defer sim.mu.Unlock()
+	return sim.machines
 }
 
 // peers are the addresses in every node's config.
-func (w *world) peers() []string {
+func (sim *simCluster) peers() []string {
 	var all []string
-	for _, n := range w.all()[:w.first] {
+	for _, n := range sim.all()[:sim.first] {
 		all = append(all, n.addr)
 	}
 	return all
 }
 
 // at is the machine that has the address.
-func (w *world) at(addr string) *node {
-	for _, n := range w.onNetwork() {
+func (sim *simCluster) at(addr string) *node {
+	for _, n := range sim.onNetwork() {
 		if n.addr == addr {
 			return n
 		}
@@ -175,9 +175,9 @@ func (w *world) at(addr string) *node {
 }
 
 // over reports whether the run is ending.
-func (w *world) over() bool {
+func (sim *simCluster) over() bool {
 	select {
-	case <-w.ended:
+	case <-sim.ended:
 		return true
 	default:
 		return false
@@ -185,37 +185,37 @@ func (w *world) over() bool {
 }
 
 // after does something later, or at the end of the run.
-func (w *world) after(d time.Duration, f func()) {
-	w.timers.Go(func() {
-		_ = wait(d, w.ended)
+func (sim *simCluster) after(d time.Duration, f func()) {
+	sim.timers.Go(func() {
+		_ = wait(d, sim.ended)
 		f()
 	})
 }
 
 // startAfter starts a node later. Another fault's repair may start it sooner, so this can outlast a rest.
-func (w *world) startAfter(d time.Duration, n *node) {
-	w.lastStart.Store(max(w.lastStart.Load(), time.Now().Add(d).UnixNano()))
-	w.after(d, n.start)
+func (sim *simCluster) startAfter(d time.Duration, n *node) {
+	sim.lastStart.Store(max(sim.lastStart.Load(), time.Now().Add(d).UnixNano()))
+	sim.after(d, n.start)
 }
 
 // deliverLater delivers a message from the buffer of a connection that was given up, as soon as the
 // link and the receiver are free.
-func (w *world) deliverLater(from, to *node, f func()) {
-	w.timers.Go(func() {
+func (sim *simCluster) deliverLater(from, to *node, f func()) {
+	sim.timers.Go(func() {
 		giveUp := make(chan struct{})
 		timer := time.AfterFunc(5*time.Second, func() { close(giveUp) })
 		defer timer.Stop()
-		if w.network.carry(from.i, to.i, giveUp) == nil && !w.over() {
+		if sim.network.carry(from.i, to.i, giveUp) == nil && !sim.over() {
 			f()
 		}
 	})
 }
 
 // leader is the node that leads in the newest term; nil if none does.
-func (w *world) leader() *node {
+func (sim *simCluster) leader() *node {
 	var found *node
 	term := uint64(0)
-	for _, n := range w.all() {
+	for _, n := range sim.all() {
 		p := n.running()
 		if p == nil {
 			continue
@@ -231,37 +231,37 @@ func (w *world) leader() *node {
 const everything = 1<<(webBuckets+dnsBuckets) - 1
 
 // startCluster starts the nodes and waits until they answer for all buckets.
-func (w *world) startCluster() bool {
-	for _, n := range w.all() {
-		w.after(w.faultRandom.upTo(2*time.Second), n.start)
+func (sim *simCluster) startCluster() bool {
+	for _, n := range sim.all() {
+		sim.after(sim.faultRandom.upTo(2*time.Second), n.start)
 	}
-	w.checker.require(everything)
-	if w.one {
-		w.checker.require(everything | dbBucket)
+	sim.checker.require(everything)
+	if sim.one {
+		sim.checker.require(everything | dbBucket)
 	}
-	if w.roles() {
-		w.timers.Go(w.watchHooks)
+	if sim.roles() {
+		sim.timers.Go(sim.watchHooks)
 	}
-	if w.manager != "" {
-		w.timers.Go(w.runDatabase)
+	if sim.manager != "" {
+		sim.timers.Go(sim.runDatabase)
 	}
-	w.timers.Go(w.judgeStatus)
-	w.timers.Go(w.fabric.run)
-	if w.sendsPackets {
-		w.timers.Go(w.traffic.run)
+	sim.timers.Go(sim.judgeStatus)
+	sim.timers.Go(sim.fabric.run)
+	if sim.sendsPackets {
+		sim.timers.Go(sim.traffic.run)
 	}
-	return w.settle("start", 60*time.Second+30*w.timing.Lease)
+	return sim.settle("start", 60*time.Second+30*sim.timing.Lease)
 }
 
 // end ends everything. synctest panics if a goroutine is left in the bubble.
-func (w *world) end() {
-	w.checker.expect("end", 0)
-	close(w.ended)
-	for _, n := range w.onNetwork() {
+func (sim *simCluster) end() {
+	sim.checker.expect("end", 0)
+	close(sim.ended)
+	for _, n := range sim.onNetwork() {
 		n.kill()
 	}
-	w.processes.Wait()
-	w.timers.Wait()
+	sim.processes.Wait()
+	sim.timers.Wait()
 	// Calls that nobody waits for end by themselves. They need time, which stands still when the
 	// bubble's first goroutine has ended.
 	time.Sleep(time.Minute)
@@ -269,30 +269,30 @@ func (w *world) end() {
 
 // settle waits until the cluster is at rest: all nodes live and have the newest state, and each
 // bucket has an owner and no former owner.
-func (w *world) settle(after string, limit time.Duration) bool {
+func (sim *simCluster) settle(after string, limit time.Duration) bool {
 	began := time.Now()
 	deadline := began.Add(limit)
-	for w.checker.ok() {
+	for sim.checker.ok() {
 		synctest.Wait()
-		w.judgeRecovery()
-		w.followRouteHints()
-		why := w.unsettled()
+		sim.judgeRecovery()
+		sim.followRouteHints()
+		why := sim.unsettled()
 		if why == "" {
-			w.air.change(func(a *air) { a.survive = w.twoSurvive() })
-			w.burst.Store(false)
-			w.database.rest()
-			w.excusedIf(time.Since(began) > limit, trialAwaited)
+			sim.lan.change(func(lan *clientLAN) { lan.survive = sim.twoSurvive() })
+			sim.burst.Store(false)
+			sim.database.rest()
+			sim.excusedIf(time.Since(began) > limit, trialAwaited)
 			return true
 		}
 		if strings.HasSuffix(why, awaitsTrial) && time.Since(began) < lastTrial {
 			deadline = time.Now().Add(limit)
 		}
 		if time.Now().After(deadline) {
-			w.checker.fail("I2: not at rest %v after %s: %s", limit, after, why)
+			sim.checker.fail("I2: not at rest %v after %s: %s", limit, after, why)
 			return false
 		}
-		time.Sleep(w.timing.Lease / 2)
-		w.checker.findGaps()
+		time.Sleep(sim.timing.Lease / 2)
+		sim.checker.findGaps()
 	}
 	return false
 }
@@ -304,16 +304,16 @@ const (
 )
 
 // unsettled says why the cluster is not at rest, or nothing.
-func (w *world) unsettled() string {
-	if n := w.active.Load(); n > 0 {
+func (sim *simCluster) unsettled() string {
+	if n := sim.active.Load(); n > 0 {
 		return fmt.Sprintf("%d faults last", n)
 	}
-	leader := w.leader()
+	leader := sim.leader()
 	if leader == nil {
 		return "no leader"
 	}
 	st := leader.running().store.State()
-	for _, n := range w.all() {
+	for _, n := range sim.all() {
 		p := n.running()
 		switch {
 		case p == nil:
@@ -330,43 +330,43 @@ func (w *world) unsettled() string {
 			return n.name + " is restarting"
 		case len(st.Nodes[n.name].NotReady) > 0 && strings.Contains(fmt.Sprint(st.Nodes[n.name].NotReady), "handshakes on"):
 			return n.name + awaitsTrial
-		case len(st.Nodes[n.name].NotReady) != w.replicasOn(n):
+		case len(st.Nodes[n.name].NotReady) != sim.replicasOn(n):
 			return n.name + " cannot serve"
 		}
 		if p.store.State().Epoch != st.Epoch {
 			return n.name + " has an older state"
 		}
 	}
-	if votes := voters(leader.running().store.Servers()); votes < min((len(w.all())+1)/2*2-1, cluster.MaxVoters) {
+	if votes := voters(leader.running().store.Servers()); votes < min((len(sim.all())+1)/2*2-1, cluster.MaxVoters) {
 		// If a vote is missing, the cluster may not survive the next lost disk.
 		return fmt.Sprintf("%d nodes vote", votes)
 	}
-	if len(st.Services) != len(services(w)) {
+	if len(st.Services) != len(services(sim)) {
 		return "services are not defined"
 	}
 	if why := unowned(st); why != "" {
 		return why
 	}
-	if ownerless := w.checker.findGaps(); ownerless != 0 {
+	if ownerless := sim.checker.findGaps(); ownerless != 0 {
 		return fmt.Sprintf("nobody opens %016x", ownerless)
 	}
-	if why := w.writers.unsettled(w, st); why != "" {
+	if why := sim.writers.unsettled(sim, st); why != "" {
 		return why
 	}
-	if why := w.database.unsettled(w, st.Services["db"].Barred); w.manager != "" && why != "" {
+	if why := sim.database.unsettled(sim, st.Services["db"].Barred); sim.manager != "" && why != "" {
 		return why
 	}
-	if why := w.operator.check(st); why != "" {
-		w.checker.fail("I5: %s", why)
+	if why := sim.operator.check(st); why != "" {
+		sim.checker.fail("I5: %s", why)
 	}
-	w.compare(leader.name, st)
-	w.checker.rest(st)
+	sim.compare(leader.name, st)
+	sim.checker.rest(st)
 	return ""
 }
 
 // replicasOn is how many services a node does not serve at rest.
-func (w *world) replicasOn(n *node) int {
-	if w.manager == "" || n.witness || w.database.server(n).primary {
+func (sim *simCluster) replicasOn(n *node) int {
+	if sim.manager == "" || n.witness || sim.database.server(n).primary {
 		return 0
 	}
 	return 1
@@ -382,16 +382,16 @@ func voters(servers []cluster.Server) (n int) {
 }
 
 // compare demands that all nodes have the same state after the same log.
-func (w *world) compare(leader string, st *cluster.State) {
+func (sim *simCluster) compare(leader string, st *cluster.State) {
 	want, err := st.Encode()
-	for _, n := range w.all() {
+	for _, n := range sim.all() {
 		got := n.running().store.State()
 		if got.Index != st.Index {
 			continue
 		}
 		have, err2 := got.Encode()
 		if err != nil || err2 != nil || !bytes.Equal(want, have) {
-			w.checker.fail("I5: %s and %s have different states of index %d:\n%s\n%s", leader, n.name, st.Index, want, have)
+			sim.checker.fail("I5: %s and %s have different states of index %d:\n%s\n%s", leader, n.name, st.Index, want, have)
 		}
 	}
 }

@@ -1,0 +1,94 @@
+package switchover
+
+import (
+	"context"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+
+	"earshot/coordinator/health"
+	"earshot/coordinator/protocol"
+	"earshot/coordinator/readiness"
+	"earshot/internal/cause"
+)
+
+const (
+	startLimit    = time.Minute
+	hookStopDelay = 4 * time.Second
+)
+
+// hookFixture is the service db of a roleCase with role_by: hook. The test plays the applier, the hook and the checks.
+type hookFixture struct {
+	*hookRunner
+	t         *testing.T
+	node      *Controller
+	verdicts  fixedVerdicts
+	runs      []string
+	hookFails bool
+	renewals  int
+}
+
+type fixedVerdicts map[string]health.Verdict
+
+func (fixedVerdicts) Run(context.Context, func()) error     { return nil }
+func (fixedVerdicts) Measure() map[string]health.Measured   { return nil }
+func (v fixedVerdicts) Verdicts() map[string]health.Verdict { return v }
+
+// withHook runs a subtest with a fake clock.
+func withHook(t *testing.T, name string, more roleSteps, test func(*hookFixture)) {
+	allPorts := func(c *roleCase) { c.db.Ports = nil } // so only the check tells whether the server listens
+	t.Run(name, func(t *testing.T) {
+		synctest.Test(t, func(t *testing.T) {
+			c := append(roleSteps{byHook, allPorts}, more...).build(t)
+			f := &hookFixture{t: t, node: c.node, verdicts: fixedVerdicts{"db": serverPasses}}
+			f.hookRunner = &hookRunner{Controller: c.node, service: "db", role: c.node.table.get("db")}
+			f.role.kernelState = kernelState{hasVIP: true, allowed: true, hookStartsServer: true, claimed: c.claim, stopDelay: hookStopDelay}
+			f.Readiness = newReadiness(c.applier.store, readiness.Config{Health: f.verdicts})
+			f.Lease = countingLease{&f.renewals}
+			c.node.OnRole(hookFunc(f.onRole), f.Store.State)
+			test(f)
+		})
+	})
+}
+
+func (f *hookFixture) onRole(active bool) bool {
+	f.runs = append(f.runs, map[bool]string{true: "active", false: "standby"}[active])
+	return !f.hookFails
+}
+
+// settle makes more steps than any change needs, and reports whether the runner goes on polling.
+func (f *hookFixture) settle() (polls bool) {
+	for range 3 {
+		polls = f.step(f.t.Context())
+	}
+	return polls
+}
+
+func (f *hookFixture) become(active bool) {
+	f.role.setActive(active)
+	f.settle()
+}
+
+func (f *hookFixture) check(service string, v health.Verdict) {
+	f.verdicts[service] = v
+	f.settle()
+}
+
+func (f *hookFixture) pass(d time.Duration) {
+	time.Sleep(d)
+	f.settle()
+}
+
+func (f *hookFixture) gaveUp() bool { return f.Readiness.Has("db", cause.Role) }
+
+func (f *hookFixture) report() protocol.Role { return f.node.Roles()["db"] }
+
+// wantRuns checks what the hook was told since the last call.
+func (f *hookFixture) wantRuns(when, want string) {
+	f.t.Helper()
+	assert.Equal(f.t, want, strings.Join(f.runs, " "), when+": the hook is told")
+	f.runs = nil
+}
