@@ -51,9 +51,9 @@ func TestHealthThatFlapsMovesLittleAndDelaysNoFailover(t *testing.T) {
 					}
 					time.Sleep(10 * time.Millisecond)
 				}
-				sc.checkDeaths("b", "c")
-				sc.checkPace()
-				sc.checkCalm()
+				sc.assertDeathsInTime("b", "c")
+				sc.assertMovesDamped()
+				sc.assertNoRebalanceAfterDeath()
 				for name, n := range losses(sc.logged()[began:]) {
 					if n > mostLosses {
 						t.Errorf("%s was lost to the service %d times in a minute", name, n)
@@ -74,9 +74,9 @@ func TestHealthThatFlapsMovesLittleAndDelaysNoFailover(t *testing.T) {
 	}
 }
 
-// checkDeaths demands that each of the nodes was judged no later than by its
+// assertDeathsInTime demands that each of the nodes was judged no later than by its
 // lease, and that its buckets had a living owner at once.
-func (sc *scriptedCluster) checkDeaths(names ...string) {
+func (sc *scriptedCluster) assertDeathsInTime(names ...string) {
 	sc.t.Helper()
 	judged := map[string]bool{}
 	for _, e := range sc.logged() {
@@ -137,10 +137,10 @@ func TestRandomHistoriesKeepThePace(t *testing.T) {
 					}
 					time.Sleep(time.Duration(dice.IntN(8000)) * time.Millisecond)
 					time.Sleep(3 * sc.timing.Lease)
-					sc.checkOwners()
+					sc.requireLivingOwners()
 				}
-				sc.checkPace()
-				sc.checkCalm()
+				sc.assertMovesDamped()
+				sc.assertNoRebalanceAfterDeath()
 				if len(rebalanceTimes(sc.logged())) == 0 {
 					t.Error("nothing was ever evened out: the test shows nothing")
 				}
@@ -176,7 +176,7 @@ func TestNodeThatFlapsIsKeptOutLongerEachTime(t *testing.T) {
 			if n := sc.statusOf("b"); n.State != api.StateFailed {
 				t.Errorf("failure %d: it is %s", i+1, n.State)
 			}
-			sc.checkOwners()
+			sc.requireLivingOwners()
 			sc.revive("b")
 			came := time.Now()
 			time.Sleep(500 * time.Millisecond)
@@ -283,7 +283,7 @@ func TestSharesAreEvenedOutInRounds(t *testing.T) {
 		if !hasPreferred() {
 			t.Errorf("it prefers %v, and has %v after its return", preferred, sc.bucketsOf("a"))
 		}
-		sc.checkPace()
+		sc.assertMovesDamped()
 	})
 }
 
@@ -440,7 +440,7 @@ func TestNothingIsEvenedOutWhileANodeIsSilent(t *testing.T) {
 		if before == 0 || death.IsZero() {
 			t.Errorf("%d moves before the death, at %v: the test shows nothing", before, death)
 		}
-		sc.checkCalm()
+		sc.assertNoRebalanceAfterDeath()
 	})
 }
 

@@ -105,8 +105,8 @@ func TestLeaderEvensOutASkewedLoad(t *testing.T) {
 		}
 		time.Sleep(5 * time.Minute)
 		even("after five minutes")
-		sc.checkShifts()
-		sc.checkPace()
+		sc.assertFewShifts()
+		sc.assertMovesDamped()
 		before := len(sc.logged())
 		time.Sleep(2 * time.Minute)
 		if after := sc.logged()[before:]; len(rebalanceTimes(after)) > 0 {
@@ -130,8 +130,8 @@ func TestLeaderEvensOutASkewedLoad(t *testing.T) {
 	})
 }
 
-// checkShifts demands that no bucket moves twice within a minute, and that few do once.
-func (sc *scriptedCluster) checkShifts() {
+// assertFewShifts demands that no bucket moves twice within a minute, and that few do once.
+func (sc *scriptedCluster) assertFewShifts() {
 	sc.t.Helper()
 	var times []time.Time
 	last := map[hashmode.Bucket]time.Time{}

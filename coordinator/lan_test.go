@@ -329,8 +329,8 @@ func (m *lanMachine) suffer(f lanFaults) {
 // unchecked is the verdict before the first result.
 var unchecked = health.Verdict{State: health.Unknown}
 
-// check sets the verdict of a health check.
-func (m *lanMachine) check(service string, v health.Verdict) {
+// setVerdict sets the verdict of a health check.
+func (m *lanMachine) setVerdict(service string, v health.Verdict) {
 	m.lan.locked(func() { m.verdict[service] = v })
 }
 
@@ -413,7 +413,7 @@ func when(holds bool, word string) string {
 	return ""
 }
 
-func (m *lanMachine) wantView(want string) {
+func (m *lanMachine) assertView(want string) {
 	m.lan.t.Helper()
 	if got := m.view(); got != want {
 		m.lan.t.Errorf("%s: %q, want %q", m.name, got, want)

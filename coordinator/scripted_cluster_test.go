@@ -208,9 +208,9 @@ func rebalanceTimes(entries []appliedCommand) map[hashmode.Bucket][]time.Time {
 	return all
 }
 
-// checkPace demands that in no round more buckets were moved for evenness than
+// assertMovesDamped demands that in no round more buckets were moved for evenness than
 // the damping allows, and none twice.
-func (sc *scriptedCluster) checkPace() {
+func (sc *scriptedCluster) assertMovesDamped() {
 	sc.t.Helper()
 	var all []time.Time
 	for b, times := range rebalanceTimes(sc.logged()) {
@@ -230,8 +230,8 @@ func (sc *scriptedCluster) checkPace() {
 	}
 }
 
-// checkCalm demands that nothing was evened out in the middle of a failure.
-func (sc *scriptedCluster) checkCalm() {
+// assertNoRebalanceAfterDeath demands that nothing was evened out in the middle of a failure.
+func (sc *scriptedCluster) assertNoRebalanceAfterDeath() {
 	sc.t.Helper()
 	var death time.Time
 	for _, e := range sc.logged() {
@@ -244,8 +244,8 @@ func (sc *scriptedCluster) checkCalm() {
 	}
 }
 
-// checkOwners demands that every bucket has an owner that lives (I2).
-func (sc *scriptedCluster) checkOwners() {
+// requireLivingOwners demands that every bucket has an owner that lives (I2).
+func (sc *scriptedCluster) requireLivingOwners() {
 	sc.t.Helper()
 	st := sc.Store.State()
 	for b, slot := range st.Services["web"].Map.All() {

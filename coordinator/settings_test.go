@@ -73,7 +73,7 @@ func TestReloadNamesWhatNeedsMore(t *testing.T) {
 	f := newReloadFixture(t)
 	l := listen(t, f.Coordinator)
 	defer l.Close()
-	want := func(changed api.Reloaded, problem string) {
+	requireReload := func(changed api.Reloaded, problem string) {
 		t.Helper()
 		got, err := f.Reload()
 		if err != nil || !reflect.DeepEqual(got, changed) {
@@ -83,7 +83,7 @@ func TestReloadNamesWhatNeedsMore(t *testing.T) {
 			t.Fatalf("the status says %q, want %q", problems, problem)
 		}
 	}
-	want(api.Reloaded{Changed: []string{}, Restart: []string{}, Apply: []string{}, Left: []string{}}, "")
+	requireReload(api.Reloaded{Changed: []string{}, Restart: []string{}, Apply: []string{}, Left: []string{}}, "")
 	f.set("lease", api.Setting{Text: "2s"})
 	f.set("services.web.hash", api.Setting{Text: "sourceip-sourceport", Effect: api.AfterApply})
 	web := coordtest.Definition("web", 4)
@@ -92,23 +92,23 @@ func TestReloadNamesWhatNeedsMore(t *testing.T) {
 	f.editFile("services.web.interface", "eth7")
 	restart := api.Reloaded{Changed: []string{"services.web.interface"}, Restart: []string{"lease"}, Apply: []string{"services.web.hash", "services.dns"}, Left: []string{}}
 	warning := "config file has changed: restart the agent to put lease into effect"
-	want(restart, warning)
+	requireReload(restart, warning)
 	if e := l.Take(); len(e) != 2 || e[1].Type != event.Reload || !strings.HasPrefix(e[1].Reason, "services.web.interface changed; services.web.hash, services.dns differ from the cluster") {
 		t.Errorf("events: %+v", e)
 	}
 	// What needs a restart is still to come; the rest was told.
 	restart.Changed = []string{}
-	want(restart, warning)
+	requireReload(restart, warning)
 	// As before: nothing to do.
 	f.next.Services = []cluster.Definition{coordtest.Definition("web", 4)}
 	f.set("lease", api.Setting{Text: "1s"})
 	delete(f.next.Values, "services.web.interface")
-	want(api.Reloaded{Changed: []string{"services.web.interface"}, Restart: []string{}, Apply: []string{}, Left: []string{}}, "")
+	requireReload(api.Reloaded{Changed: []string{"services.web.interface"}, Restart: []string{}, Apply: []string{}, Left: []string{}}, "")
 	// A service that one side does not have is named as a whole.
 	f.editFile("services.web.interface", "eth1")
 	f.editFile("services.dns.interface", "eth1")
 	f.next.Services = []cluster.Definition{coordtest.Definition("dns", 4)}
-	want(api.Reloaded{Changed: []string{}, Restart: []string{}, Apply: []string{"services.dns"}, Left: []string{"web"}}, "")
+	requireReload(api.Reloaded{Changed: []string{}, Restart: []string{}, Apply: []string{"services.dns"}, Left: []string{"web"}}, "")
 }
 
 func TestBadConfigChangesNothing(t *testing.T) {
@@ -144,19 +144,19 @@ func TestBadConfigChangesNothing(t *testing.T) {
 // again when either changes.
 func TestDifferencesFollowFileAndCluster(t *testing.T) {
 	f := newReloadFixture(t)
-	want := func(when string, n int) {
+	assertDifferences := func(when string, n int) {
 		t.Helper()
 		if got := f.file.differences(f.cfg.Node, f.store.State()); len(got) != n {
 			t.Errorf("%s: %q", when, got)
 		}
 	}
-	want("as in the cluster", 0)
+	assertDifferences("as in the cluster", 0)
 	f.next.Services = []cluster.Definition{coordtest.Definition("web", 4), coordtest.Definition("mail", 4)}
 	_, err := f.Reload()
 	require.NoError(t, err)
-	want("the file has a second service", 1)
+	assertDifferences("the file has a second service", 1)
 	f.Define("mail", 4)
-	want("the cluster has it, too", 0)
+	assertDifferences("the cluster has it, too", 0)
 	st := f.store.State()
 	first := f.file.differences(f.cfg.Node, st)
 	if n := testing.AllocsPerRun(10, func() { f.file.differences(f.cfg.Node, st) }); n > 0 || len(first) != 0 {

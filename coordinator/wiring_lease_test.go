@@ -35,7 +35,7 @@ func TestWiredHeartbeatsAloneRenewAllLeases(t *testing.T) {
 			}
 			l.keepsShares(3*lanLease, "web", shares)
 			for _, m := range l.machines {
-				m.wantView("answers")
+				m.assertView("answers")
 				if calls := take(m, &m.calls); slices.Contains(calls, protocol.PathRenew) || slices.Contains(calls, protocol.PathProbe) {
 					t.Errorf("%s of %s has called %q", m.name, names, calls)
 				}
@@ -61,7 +61,7 @@ func TestWiredRenewalTellsOfItsNode(t *testing.T) {
 		b.configure = func(c *Config) { c.Weight, c.Prefer = func() (int, error) { return weight, nil }, prefer }
 		b.kernel.XDPWorks = true
 		l.start()
-		b.check("web", ill)
+		b.setVerdict("web", ill)
 		l.awaitShares("web", "a6")
 		time.Sleep(lanLease)
 		b.suffer(lanFaults{diskHangs: time.Minute})
@@ -290,7 +290,7 @@ func TestWiredNodeReturnsP3(t *testing.T) {
 		if n := b.facts(); n.HasMap() || n.Restarting() {
 			t.Errorf("a new agent has a map: %v, restarts: %v", n.HasMap(), n.Restarting())
 		}
-		b.wantView("leaderless")
+		b.assertView("leaderless")
 		l.awaitShares("web", "a2 b2 c2")
 		if n := b.facts(); !n.HasMap() || n.Changed() != l.state().Nodes["b"].Changed || b.kernel.announcements() == before {
 			t.Errorf("b has a map: %v, has changed at %d, has announced %d times", n.HasMap(), n.Changed(), b.kernel.announcements()-before)

@@ -37,8 +37,8 @@ func faultySettings() Settings {
 	}
 }
 
-// wantWarnings fails unless the node warns of each kind.
-func (m *lanMachine) wantWarnings(kinds ...warning.Kind) {
+// assertWarnings fails unless the node warns of each kind.
+func (m *lanMachine) assertWarnings(kinds ...warning.Kind) {
 	m.lan.t.Helper()
 	for _, kind := range kinds {
 		if m.warns(kind) == nil {
@@ -73,7 +73,7 @@ func TestWiredEachPartRuns(t *testing.T) {
 		l.awaitShares("dns", "a6")
 		l.await("a warns of its handshakes", func() bool { return a.warns(warning.WrongSource) != nil })
 		l.locked(func() { a.agent.store.halted = errors.New("too old") })
-		a.wantWarnings(warning.HookFailed, warning.HTTPFailed, warning.WeightUnreadable, warning.KeyFileStale, warning.ConfigInvalid,
+		a.assertWarnings(warning.HookFailed, warning.HTTPFailed, warning.WeightUnreadable, warning.KeyFileStale, warning.ConfigInvalid,
 			warning.RotationStuck, warning.LogHalted, warning.LeaseMayStall, warning.PreferInvalid, warning.ServerBusy, warning.CheckBlind)
 		time.Sleep(2 * interfacesEvery)
 		if got := slices.Sorted(slices.Values(read(a, &a.agent.wire.interfaces))); !slices.Equal(got, []string{"eth2", "eth3"}) {
@@ -168,11 +168,11 @@ func TestWiredReloadReachesEachPart(t *testing.T) {
 	onLAN(t, "ab", services, func(t *testing.T, l *lanCluster) {
 		a, b := l.node("a"), l.node("b")
 		var keyFile error
-		file := &fakeConfigFile{checks: func() { a.check("web", unchecked) }}
+		file := &fakeConfigFile{checks: func() { a.setVerdict("web", unchecked) }}
 		a.configure = func(c *Config) {
 			c.File, c.Children, c.KeyFile = file, &subprocess.Runner{}, func() error { return read(a, &keyFile) }
 		}
-		b.configure = func(c *Config) { c.File = &fakeConfigFile{checks: func() { b.check("web", unchecked) }} }
+		b.configure = func(c *Config) { c.File = &fakeConfigFile{checks: func() { b.setVerdict("web", unchecked) }} }
 		b.noLeases = true
 		a.start()
 		b.start()
@@ -189,13 +189,13 @@ func TestWiredReloadReachesEachPart(t *testing.T) {
 		l.locked(func() { keyFile = errors.New("stale") })
 		reload(a)
 		reload(b)
-		a.wantWarnings(warning.KeyFileStale)
+		a.assertWarnings(warning.KeyFileStale)
 		// New checks have no verdict yet. Only a node that answers may go on meanwhile.
 		if ofA, ofB := a.facts().Renewal().NotReady, b.facts().Renewal().NotReady; ofA["web"] != "" || ofB["web"] == "" {
 			t.Errorf("a is not ready for %q, and b for %q", ofA, ofB)
 		}
 		time.Sleep(lanLease)
-		a.wantWarnings(warning.HookFailed, warning.HTTPFailed, warning.WeightUnreadable, warning.PreferInvalid)
+		a.assertWarnings(warning.HookFailed, warning.HTTPFailed, warning.WeightUnreadable, warning.PreferInvalid)
 		if told, at := take(a, &a.roles), a.kernel.Service("web").Interface; len(told) > 0 || at != "eth2" {
 			t.Errorf("the same on_role was told %q, and web is on %s", told, at)
 		}
@@ -282,7 +282,7 @@ func TestWiredWarningsFollowTheState(t *testing.T) {
 	onLAN(t, "ab", services, func(t *testing.T, l *lanCluster) {
 		l.start()
 		b := l.node("b")
-		b.check("db", ill) // as on a standby
+		b.setVerdict("db", ill) // as on a standby
 		st := b.suppose(func(st *cluster.State) {
 			st.Index++
 			servedOnlyBy("a")(st)
@@ -298,6 +298,6 @@ func TestWiredWarningsFollowTheState(t *testing.T) {
 			web.LocalClients = cluster.LocalClientsRedirect
 			st.Services["web"] = web
 		})
-		b.wantWarnings(warning.RedirectFamily)
+		b.assertWarnings(warning.RedirectFamily)
 	})
 }

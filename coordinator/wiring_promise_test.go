@@ -25,7 +25,7 @@ func TestWiredNodesServeWithoutTCPQ1Q7(t *testing.T) {
 		}
 		l.keepsShares(3*lanLease, "web", "a2 b2 c2")
 		l.keepsShares(lanLease, "dns", "")
-		a.wantView("answers promised leaderless")
+		a.assertView("answers promised leaderless")
 		fails := func(m *lanMachine, want bool) {
 			t.Helper()
 			time.Sleep(2 * lanLease)
@@ -34,12 +34,12 @@ func TestWiredNodesServeWithoutTCPQ1Q7(t *testing.T) {
 				t.Errorf("a hears that clients fail on %v, want %v", got, all)
 			}
 		}
-		b.check("mail", ill)              // it has no bucket of that
+		b.setVerdict("mail", ill)         // it has no bucket of that
 		c.suppose(servedOnlyBy("a", "b")) // it serves its buckets until they move
 		fails(b, false)
-		b.check("web", ill)
+		b.setVerdict("web", ill)
 		fails(b, true)
-		b.check("web", well)
+		b.setVerdict("web", well)
 		c.suffer(lanFaults{noTCP: true, portsClosed: true})
 		fails(c, true)
 
@@ -47,7 +47,7 @@ func TestWiredNodesServeWithoutTCPQ1Q7(t *testing.T) {
 			m.suffer(lanFaults{})
 		}
 		l.awaitShares("dns", "a2 b2 c2")
-		a.wantView("answers")
+		a.assertView("answers")
 	})
 }
 
@@ -96,6 +96,6 @@ func TestWiredNodeWaitsUntilItIsNoticedS23(t *testing.T) {
 		l.start()
 		c := l.node("c")
 		c.suppose(func(st *cluster.State) { st.Pair.Unaware = []string{"a"} })
-		c.wantView("answers waits")
+		c.assertView("answers waits")
 	})
 }

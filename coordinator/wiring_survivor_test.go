@@ -33,7 +33,7 @@ func TestWiredOneOfTwoServesUntilTheVoterReturnsS8S12(t *testing.T) {
 	onLAN(t, "ab", webWith(cluster.QuorumLossSurvive), func(t *testing.T, l *lanCluster) {
 		l.start()
 		a, b := l.node("a"), l.node("b")
-		b.wantView("answers")
+		b.assertView("answers")
 		for _, beacon := range read(b, &b.agent.wire.sent) {
 			if !strings.Contains(string(beacon), "id-b") {
 				t.Fatalf("the survivor sends beside the segment test, which names the sender: %q", beacon)
@@ -43,14 +43,14 @@ func TestWiredOneOfTwoServesUntilTheVoterReturnsS8S12(t *testing.T) {
 		l.awaitShares("web", "b6")
 		began := time.Now()
 		time.Sleep(lanLease)
-		b.wantView("answers alone waits claims survives=a claimant=b leaderless")
-		b.check("web", health.Verdict{State: health.Failing, Reason: "too slow", Alive: true})
+		b.assertView("answers alone waits claims survives=a claimant=b leaderless")
+		b.setVerdict("web", health.Verdict{State: health.Failing, Reason: "too slow", Alive: true})
 		s := b.status()
 		if _, since := b.facts().Survives(); began.Sub(since).Abs() > lanPoll || s.Cluster.Survivor != "b" || s.Nodes[0].Alive {
 			t.Errorf("it has claimed for %v, and the status is %+v", time.Since(since), s)
 		}
 		earlier := b.served()
-		b.check("web", well)
+		b.setVerdict("web", well)
 		if now, was := b.served().Nodes["b"], earlier.Nodes["b"]; !now.Serves("web") || was.NotReady["web"] != "too slow" || !was.FallbackReady["web"] {
 			t.Errorf("the status goes by %+v, and went by %+v", now, was)
 		}
@@ -59,8 +59,8 @@ func TestWiredOneOfTwoServesUntilTheVoterReturnsS8S12(t *testing.T) {
 		l.await("a hears of the claim", func() bool { return a.view() == "waits peer-claims claimant=b" })
 		l.throughout(4*lanLease, "web is served", func() bool { return l.shares("web") != "" && l.shares("web") != "a3 b6" })
 		l.awaitShares("web", "a3 b3")
-		a.wantView("answers")
-		b.wantView("answers")
+		a.assertView("answers")
+		b.assertView("answers")
 		if got := b.events(event.Survive, event.Survived); !slices.Equal(got, []event.Type{event.Survive, event.Survived}) {
 			t.Errorf("events: %q", got)
 		}
@@ -77,7 +77,7 @@ func TestWiredClaimThatExpiresIsNoNewsS10(t *testing.T) {
 		time.Sleep(4 * lanLease)
 		b.suffer(lanFaults{noLeases: true})
 		time.Sleep(5 * lanLease)
-		b.wantView("alone waits claims claimant=b leaderless")
+		b.assertView("alone waits claims claimant=b leaderless")
 		b.suffer(lanFaults{})
 		l.awaitShares("web", "b6")
 		time.Sleep(4 * lanLease)
@@ -175,7 +175,7 @@ func TestWiredNodesThatHearNoBeaconsWarnS7(t *testing.T) {
 			warns := func() bool { return len(a.warns(warning.PeerUnheard)) == 1 }
 			l.throughout(10*lanLease, "a is patient", func() bool { return a.warns(warning.PeerUnheard) == nil && !a.facts().Alone() })
 			l.await("a warns", warns)
-			a.wantWarnings(warning.FramesLost)
+			a.assertWarnings(warning.FramesLost)
 			a.suffer(lanFaults{})
 			l.await("the warning ends", func() bool { return !warns() })
 		})
@@ -220,12 +220,12 @@ func TestWiredLastNodeServesUntilTheOthersReturnL1L6(t *testing.T) {
 		b.powerOff()
 		c.claimsInTime()
 		time.Sleep(lanLease)
-		c.wantView("answers alone waits claims as-last holds-back survives=a, b leaderless")
+		c.assertView("answers alone waits claims as-last holds-back survives=a, b leaderless")
 
 		b.suffer(lanFaults{noTCP: true})
 		b.start()
 		time.Sleep(lanLease)
-		b.wantView("waits holds-back peer-claims last=c leaderless")
+		b.assertView("waits holds-back peer-claims last=c leaderless")
 		if parts := b.facts(); !parts.hasClaimed("id-c") || parts.hasClaimed("id-a") {
 			t.Errorf("c has claimed: %v, a has: %v", parts.hasClaimed("id-c"), parts.hasClaimed("id-a"))
 		}
@@ -235,7 +235,7 @@ func TestWiredLastNodeServesUntilTheOthersReturnL1L6(t *testing.T) {
 		l.await("the log has the claim", func() bool { return l.state().Nodes["b"].Failed })
 		l.awaitShares("web", "b3 c3")
 		time.Sleep(3 * lanLease)
-		c.wantView("answers")
+		c.assertView("answers")
 	})
 }
 
@@ -260,7 +260,7 @@ func TestWiredNodeThatOverhearsServedClientsDoesNotClaimL2(t *testing.T) {
 		l.await("c claims when a client fails", c.kernel.leased)
 		c.suffer(lanFaults{noTCP: true, deaf: true})
 		time.Sleep(lanLease)
-		l.node("a").wantView("answers waits holds-back peer-claims")
+		l.node("a").assertView("answers waits holds-back peer-claims")
 	})
 }
 
@@ -322,7 +322,7 @@ func TestWiredVoterGivesWayWithoutAClaimS18(t *testing.T) {
 		time.Sleep(l.timing.Renew * 3 / 2) // b may need that much longer to count its clients as reached
 		a.suffer(lanFaults{noTCP: true})
 		l.within(lanLease, "a gives way", func() bool { return !a.kernel.leased() })
-		a.wantView("waits peer-claims claimant=b")
+		a.assertView("waits peer-claims claimant=b")
 	})
 }
 
@@ -366,7 +366,7 @@ func TestWiredVoterWhoseDiskHangsEndsOnlyIfThatHelpsP10(t *testing.T) {
 		"it has no vote":        {before: nothing, other: true},
 		"the peer is off":       {before: peerDiesUnlogged},
 		"the peer is out":       {before: func(l *lanCluster) { l.commit(cluster.Command{SetOut: &cluster.SetOut{Node: "b", Out: true}}) }},
-		"the peer is ill":       {before: func(l *lanCluster) { l.node("b").check("dns", ill); time.Sleep(lanLease) }},
+		"the peer is ill":       {before: func(l *lanCluster) { l.node("b").setVerdict("dns", ill); time.Sleep(lanLease) }},
 		"the peer is not armed": {before: func(l *lanCluster) { l.node("b").suffer(lanFaults{noBeacons: true}); time.Sleep(3 * lanLease) }},
 		"the peer claims":       {before: peerClaimsBeforeABoot},
 		"no service survives":   {before: fenceAll},
@@ -383,7 +383,7 @@ func TestWiredVoterWhoseDiskHangsEndsOnlyIfThatHelpsP10(t *testing.T) {
 				row.fault.diskHangs = time.Minute
 				m.suffer(row.fault)
 				if !row.well {
-					m.check("web", ill)
+					m.setVerdict("web", ill)
 				}
 				time.Sleep(1500 * time.Millisecond)
 				if ends := read(m, &m.agent) == nil; ends != row.ends || ends && !strings.Contains(agent.err.Error(), "cannot write to its disk") {

@@ -45,7 +45,7 @@ func addAndSave(t *testing.T, h *History, events ...int) {
 	require.NoError(t, h.save())
 }
 
-func wantEvents(t *testing.T, h *History, want ...int) {
+func assertEvents(t *testing.T, h *History, want ...int) {
 	t.Helper()
 	if got := numbers(h.Since(t.Context(), epoch).Events); !slices.Equal(got, want) {
 		t.Errorf("events %v, want %v", got, want)
@@ -60,9 +60,9 @@ func TestHistoryOutlivesARestart(t *testing.T) {
 	h.load()
 	addAndSave(t, h, 4)
 	addAndSave(t, h)
-	wantEvents(t, h, 1, 2, 3, 4)
+	assertEvents(t, h, 1, 2, 3, 4)
 	h = opened(path)
-	wantEvents(t, h, 1, 2, 3, 4)
+	assertEvents(t, h, 1, 2, 3, 4)
 	past := h.Since(t.Context(), numbered(3).Time)
 	if !slices.Equal(numbers(past.Events), []int{3, 4}) || past.LastSeq != 0 || past.Notes != nil {
 		t.Errorf("since the third: %+v", past)
@@ -89,7 +89,7 @@ func TestHistorySurvivesDamage(t *testing.T) {
 			require.NoError(t, os.WriteFile(path, []byte(tt.file), 0o600))
 			addAndSave(t, opened(path), 3)
 			h := opened(path)
-			wantEvents(t, h, append(tt.want, 3)...)
+			assertEvents(t, h, append(tt.want, 3)...)
 			if h.file.damaged {
 				t.Error("the file is still damaged")
 			}
@@ -140,7 +140,7 @@ func TestHistoryCatchesUpAfterAFullDisk(t *testing.T) {
 	}
 	h.file.path = path
 	addAndSave(t, h, 3)
-	wantEvents(t, opened(path), 1, 2, 3)
+	assertEvents(t, opened(path), 1, 2, 3)
 	if notes := h.Since(t.Context(), epoch).Notes; notes != nil {
 		t.Errorf("notes %q", notes)
 	}

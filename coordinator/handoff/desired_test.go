@@ -285,7 +285,7 @@ func TestAServiceThatNobodyCanServeIsRefused(t *testing.T) {
 			Node: node, NotReady: map[string]string{"web": "refused"}, FallbackReady: map[string]bool{"web": false},
 		}})
 	}
-	check := func(when string, stands, refuses bool) {
+	assertRefusal := func(when string, stands, refuses bool) {
 		t.Helper()
 		all := hashmode.Set{}
 		for _, node := range []string{"a", "b"} {
@@ -301,11 +301,11 @@ func TestAServiceThatNobodyCanServeIsRefused(t *testing.T) {
 	}
 	ill("a")
 	ill("b")
-	check("it is to be kept", false, false)
+	assertRefusal("it is to be kept", false, false)
 	h.Change("web", func(d *cluster.Definition) { d.Fallback = cluster.FallbackRefuse })
-	check("nobody serves it", true, true)
+	assertRefusal("nobody serves it", true, true)
 	h.Must(cluster.Command{SetReadiness: &cluster.SetReadiness{Node: "b"}})
-	check("b serves it", true, false)
+	assertRefusal("b serves it", true, false)
 }
 
 func same(a, b protocol.Progress) bool { return a.Reaches(b) && b.Reaches(a) }

@@ -123,7 +123,7 @@ func neverTwoOpeners(t *rapid.T) {
 			if o.states[len(o.states)-1] != o.State {
 				o.states = append(o.states, o.State)
 			}
-			o.check(t)
+			o.requireOneOpener(t)
 		},
 	})
 }
@@ -153,7 +153,7 @@ func (o *openersModel) level(node string) protocol.Progress {
 	return l
 }
 
-func (o *openersModel) check(t *rapid.T) {
+func (o *openersModel) requireOneOpener(t *rapid.T) {
 	opens := map[string]hashmode.Set{}
 	for n, rs := range o.kernel {
 		if o.leased[n] {

@@ -29,7 +29,7 @@ func TestAWitnessTellsWhichMapItHas(t *testing.T) {
 		done := make(chan error, 1)
 		ready := false
 		go func() { done <- n.Run(ctx, func() { ready = true }) }()
-		check := func(when string) {
+		assertUpToDate := func(when string) {
 			t.Helper()
 			synctest.Wait()
 			want := protocol.Progress{Applied: h.State.Index, Released: h.State.Index}
@@ -37,12 +37,12 @@ func TestAWitnessTellsWhichMapItHas(t *testing.T) {
 				t.Errorf("%s: %+v, want %+v; ready: %v", when, got, want, ready)
 			}
 		}
-		check("at first")
+		assertUpToDate("at first")
 		n.shared.Store.(*coordtest.Store).Change(func() {
 			h.Join("a", 1)
 			h.Pin("0-1", "a")
 		})
-		check("after a move")
+		assertUpToDate("after a move")
 		if len(deps.told) != 1 || deps.told[0] != "0-1" {
 			t.Errorf("ends of drains: %q", deps.told)
 		}

@@ -101,28 +101,28 @@ func TestMonitor(t *testing.T) {
 		})
 		defer stop()
 		synctest.Wait()
-		expect := func(want State, times int64) {
+		assertVerdict := func(want State, times int64) {
 			t.Helper()
 			got := m.Verdicts()
 			if _, there := got["bare"]; there || got["web"].State != want || changes.Load() != times {
 				t.Errorf("%v after %d changes, not %v after %d", got, changes.Load(), want, times)
 			}
 		}
-		expect(Passing, 1)
+		assertVerdict(Passing, 1)
 		say(errors.New("refused"))
 		after(time.Second + time.Millisecond)
-		expect(Passing, 1)
+		assertVerdict(Passing, 1)
 		after(time.Second)
-		expect(Failing, 2)
+		assertVerdict(Failing, 2)
 		if why := m.Verdicts()["web"].Reason; why != "refused" {
 			t.Errorf("the reason is %q", why)
 		}
 		say(errors.New("refused in other words"))
 		after(5 * time.Second)
-		expect(Failing, 2)
+		assertVerdict(Failing, 2)
 		say(nil)
 		after(2 * time.Second)
-		expect(Passing, 3)
+		assertVerdict(Passing, 3)
 	})
 }
 

@@ -39,7 +39,7 @@ func TestAClaimIsEnteredAfterThePeersGrantsS12(t *testing.T) {
 	withLeader(t, "the leader's own claim", func(f *leaderFixture) {
 		f.parts.claimant = "a"
 		assert.Equal(f.t, "a", f.claimant(), "claimant")
-		f.wantDeathAfter(fixtureWait)
+		f.assertDeathAfter(fixtureWait)
 		dead := cluster.Command{NodeDead: &cluster.NodeDead{Node: "b"}}
 		assert.ErrorIs(f.t, f.commitClaim(f.t.Context(), "a", dead), errDeclaredDead, "a second death")
 		before := f.history.State.Index

@@ -74,7 +74,7 @@ func TestARequestCountsFromItsArrivalP1V3(t *testing.T) {
 		came := time.Now()
 		_, err := f.Grant(f.t.Context(), f.request("b"))
 		assert.NoError(f.t, err, "grant")
-		f.wantDeathAfter(fixtureWait - time.Since(came))
+		f.assertDeathAfter(fixtureWait - time.Since(came))
 	})
 	withLeader(t, "one that was overtaken is no snapshot's", func(f *leaderFixture) {
 		r := f.request("b")
@@ -214,7 +214,7 @@ func TestTheLatestAnswerToAFormerLeaderCountsP6(t *testing.T) {
 	})
 	withLeader(t, "but only in its term", func(f *leaderFixture) {
 		f.leases.setFormerConfirmed(fixtureTerm-1, "b", time.Now().Add(-time.Minute))
-		f.wantDeathAfter(fixtureWait)
+		f.assertDeathAfter(fixtureWait)
 	})
 }
 

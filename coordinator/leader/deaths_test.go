@@ -53,7 +53,7 @@ func TestTheNextLeaderWaitsForARestartLeaseP6(t *testing.T) {
 			f.leases.begin(fixtureTerm+1, time.Now(), time.Time{})
 			f.leases.setReady(fixtureTerm + 1)
 			f.leases.delayDeaths(time.Now().Add(pause))
-			f.wantDeathAfter(max(pause, fixtureWait) + 10*fixtureWait)
+			f.assertDeathAfter(max(pause, fixtureWait) + 10*fixtureWait)
 		})
 	}
 	withLeader(t, "so none is granted without a commit", func(f *leaderFixture) {
@@ -74,7 +74,7 @@ func TestWhichOutcomeOfADeathAllowsGrantsAgainP4(t *testing.T) {
 		"unknown, and then refused": {true, cluster.ErrNotLeader, errDeclaredDead},
 	} {
 		withLeader(t, name, func(f *leaderFixture) {
-			f.wantDeathAfter(fixtureWait)
+			f.assertDeathAfter(fixtureWait)
 			f.leases.endDeath(fixtureTerm, death{"b", c.again}, f.history.State.Epoch, c.outcome)
 			assert.ErrorIs(f.t, f.renew(f.request("b")), c.want, "grant")
 		})
@@ -89,7 +89,7 @@ func TestWhichOutcomeOfADeathAllowsGrantsAgainP4(t *testing.T) {
 // The end of a second command would allow grants while the first one may still be applied.
 func TestOneDeathOfANodeAtATimeP4(t *testing.T) {
 	withLeader(t, "a death is under way", func(f *leaderFixture) {
-		f.wantDeathAfter(fixtureWait)
+		f.assertDeathAfter(fixtureWait)
 		f.history.Die("b")
 		assert.ErrorIs(f.t, f.BeginReplacement(fixtureTerm, f.b()), errDeclaredDead, "replace")
 		assert.ErrorIs(f.t, f.forgetOnce(f.t.Context(), "b"), errDeclaredDead, "forget")
@@ -114,7 +114,7 @@ func TestTheClaimantsPeerIsGrantedNothingP4S12(t *testing.T) {
 
 func TestADeathThatHasEndedLeavesNoMarkP4(t *testing.T) {
 	withLeader(t, "of an unknown outcome", func(f *leaderFixture) {
-		f.wantDeathAfter(fixtureWait)
+		f.assertDeathAfter(fixtureWait)
 		f.leases.endDeath(fixtureTerm, death{node: "b"}, f.history.State.Epoch, cluster.ErrOutcomeUnknown)
 		f.leases.endDeath(fixtureTerm, death{node: "b", again: true}, f.history.State.Epoch, nil)
 		assert.True(f.t, f.declaresB(), "the next death")

@@ -140,8 +140,8 @@ func (f *leaderFixture) declaresB() bool {
 	return false
 }
 
-// wantDeathAfter checks that b is declared dead when that time has passed, and no sooner.
-func (f *leaderFixture) wantDeathAfter(wait time.Duration) {
+// assertDeathAfter checks that b is declared dead when that time has passed, and no sooner.
+func (f *leaderFixture) assertDeathAfter(wait time.Duration) {
 	f.t.Helper()
 	time.Sleep(wait - time.Millisecond)
 	assert.False(f.t, f.declaresB(), "dead before its lease has ended")

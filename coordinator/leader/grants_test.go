@@ -78,7 +78,7 @@ func (f *leaseTableFixture) renewAll(nodes ...string) {
 	}
 }
 
-func (f *leaseTableFixture) wantDead(why string, want ...string) {
+func (f *leaseTableFixture) requireDead(why string, want ...string) {
 	f.Helper()
 	var got []string
 	for _, d := range f.table.declareDead(f.now, f.history.State) {
@@ -96,10 +96,10 @@ func TestSilentNodeIsJudgedWhenItsLeaseIsOver(t *testing.T) {
 	f.pass(100)
 	f.renewAll("a", "b")
 	f.pass(1)
-	f.wantDead("its lease may run for longer than L")
+	f.requireDead("its lease may run for longer than L")
 	f.pass(2)
-	f.wantDead("it cannot run any more", "c")
-	f.wantDead("once is enough")
+	f.requireDead("it cannot run any more", "c")
+	f.requireDead("once is enough")
 }
 
 // The time that a quorum takes makes no death later: the node counts from before
@@ -116,9 +116,9 @@ func TestALeaseIsWaitedForFromItsRequestP1(t *testing.T) {
 	}
 	f.pass(93)
 	f.renewAll("a", "b")
-	f.wantDead("the lease of the second request may run still")
+	f.requireDead("the lease of the second request may run still")
 	f.pass(2)
-	f.wantDead("it cannot run any more", "c")
+	f.requireDead("it cannot run any more", "c")
 }
 
 // All wait for a leader that is slow, for what they ask next, too.
@@ -130,9 +130,9 @@ func TestWhoIsKeptWaitingIsNotDead(t *testing.T) {
 	require.NoError(t, f.grant(came, f.renewal("c")))
 	f.pass(89)
 	f.renewAll("a", "b")
-	f.wantDead("it waits for the next answer")
+	f.requireDead("it waits for the next answer")
 	f.pass(2)
-	f.wantDead("that should have come", "c")
+	f.requireDead("that should have come", "c")
 }
 
 // Its requests arrive, and the answers do not, or too late: it is silent, and
@@ -153,7 +153,7 @@ func TestNodeThatGetsNoLeaseIsDeadP5(t *testing.T) {
 		}
 		f.pass(17)
 	}
-	f.wantDead("the last lease that it was granted is over", "c")
+	f.requireDead("the last lease that it was granted is over", "c")
 	f.history.Die("c")
 	f.table.endDeath(coordtest.Term, death{node: "c"}, 0, nil)
 	f.renewAll("a", "b")
@@ -200,7 +200,7 @@ func TestJudgedNodeIsGrantedNothingP4(t *testing.T) {
 	f := newLeaseTableFixture(t)
 	f.pass(120)
 	f.renewAll("a", "b")
-	f.wantDead("silent since the election", "c")
+	f.requireDead("silent since the election", "c")
 	f.table.endDeath(coordtest.Term-1, death{node: "c"}, 0, nil) // of an earlier term, and late
 	if err := f.ask(f.renewal("c")); !errors.Is(err, errDeclaredDead) {
 		t.Fatalf("a node whose buckets are being given away: %v", err)
@@ -237,17 +237,17 @@ func TestOnlyStartersAreWaitedFor(t *testing.T) {
 		f.pass(20)
 		f.renewAll("a")
 	}
-	f.wantDead("b had a lease, and fell silent", "b")
+	f.requireDead("b had a lease, and fell silent", "b")
 	for range 35 {
 		f.pass(20)
 		f.renewAll("a")
-		f.wantDead("c may be starting")
+		f.requireDead("c may be starting")
 	}
 	for range 2 {
 		f.pass(60)
 		f.renewAll("a")
 	}
-	f.wantDead("ten leases are over", "c")
+	f.requireDead("ten leases are over", "c")
 }
 
 func TestNodeThatDoesNotFollowIsRefusedP5(t *testing.T) {
@@ -267,7 +267,7 @@ func TestNodeThatDoesNotFollowIsRefusedP5(t *testing.T) {
 	}
 	f.pass(110)
 	f.renewAll("a", "b")
-	f.wantDead("refused for a lease", "c")
+	f.requireDead("refused for a lease", "c")
 }
 
 // A large map may take a kernel longer than a lease.
@@ -405,15 +405,15 @@ func TestRestartingNodeIsWaitedFor(t *testing.T) {
 	for range 33 { // 9.9 s
 		f.pass(100)
 		f.renewAll("a", "b")
-		f.wantDead("its kernel answers by the restart lease")
+		f.requireDead("its kernel answers by the restart lease")
 	}
 	// A hundredth of 10 s is more than a lease's ordinary margin.
 	f.pass(60)
 	f.renewAll("a", "b")
-	f.wantDead("its clock may be slow")
+	f.requireDead("its clock may be slow")
 	f.pass(60)
 	f.renewAll("a", "b")
-	f.wantDead("the restart lease is over", "c")
+	f.requireDead("the restart lease is over", "c")
 }
 
 func TestLateRenewalFromBeforeTheRestartShortensNothing(t *testing.T) {
@@ -428,7 +428,7 @@ func TestLateRenewalFromBeforeTheRestartShortensNothing(t *testing.T) {
 	require.NoError(t, f.ask(late))
 	f.pass(200)
 	f.renewAll("a", "b")
-	f.wantDead("a request from before the restart cannot end it")
+	f.requireDead("a request from before the restart cannot end it")
 	if got := f.table.restartsOver(f.history.State); len(got) != 0 {
 		t.Fatalf("restart ended by a late request: %v", got)
 	}
@@ -440,12 +440,12 @@ func TestNextLeaderWaitsForARestartingNode(t *testing.T) {
 	f.elect()
 	f.pass(200)
 	f.renewAll("a", "b")
-	f.wantDead("the state says that it restarts")
+	f.requireDead("the state says that it restarts")
 	late := f.renewal("c")
 	require.NoError(t, f.ask(late))
 	f.pass(200)
 	f.renewAll("a", "b")
-	f.wantDead("a late request shortens nothing under the next leader either")
+	f.requireDead("a late request shortens nothing under the next leader either")
 }
 
 func TestRestartEndsWhenTheNewProcessHasAnOrdinaryLease(t *testing.T) {
@@ -457,7 +457,7 @@ func TestRestartEndsWhenTheNewProcessHasAnOrdinaryLease(t *testing.T) {
 	require.NoError(t, f.ask(back))
 	f.pass(150)
 	f.renewAll("a", "b")
-	f.wantDead("its kernel may hold the restart lease still")
+	f.requireDead("its kernel may hold the restart lease still")
 	back.Restarting = false
 	require.NoError(t, f.ask(back))
 	if got := f.table.restartsOver(f.history.State); len(got) != 1 || got[0].Name != "c" {
@@ -465,7 +465,7 @@ func TestRestartEndsWhenTheNewProcessHasAnOrdinaryLease(t *testing.T) {
 	}
 	f.pass(120)
 	f.renewAll("a", "b")
-	f.wantDead("back under an ordinary lease", "c")
+	f.requireDead("back under an ordinary lease", "c")
 }
 
 func TestFailedNodeReturnsOnceItHoldsTheMapThatTookItsBuckets(t *testing.T) {
@@ -473,7 +473,7 @@ func TestFailedNodeReturnsOnceItHoldsTheMapThatTookItsBuckets(t *testing.T) {
 	before := f.history.State.Index
 	f.pass(120)
 	f.renewAll("a", "b")
-	f.wantDead("silent", "c")
+	f.requireDead("silent", "c")
 	f.history.Die("c")
 	f.table.endDeath(coordtest.Term, death{node: "c"}, 0, nil)
 	stale := f.renewal("c")
@@ -492,7 +492,7 @@ func TestAccountOfANodeThatWasNeverHeardIsEmpty(t *testing.T) {
 	f := newLeaseTableFixture(t)
 	f.pass(200)
 	f.renewAll("a")
-	f.wantDead("never heard", "b", "c")
+	f.requireDead("never heard", "b", "c")
 	reports := f.table.report(f.now, f.history.State, plan.Damping{})
 	if left := reports["c"].LeaseLeft; left != 0 {
 		t.Fatalf("%v of a lease are left to a node that was never heard", left)

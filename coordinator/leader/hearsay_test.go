@@ -55,24 +55,24 @@ func TestNoAnswerFromBeforeTheVotersChangedCountsP6(t *testing.T) {
 		v.Lead = cluster.Leadership{Term: coordtest.Term}
 		q := v.quorum(t)
 		q.voter = lease.NewVoter("a", v, time.Now().Add(-time.Hour))
-		want := func(why string, want time.Duration) {
+		assertConfirmedAgo := func(why string, assertConfirmedAgo time.Duration) {
 			t.Helper()
 			now := time.Now()
-			if got, err := q.lastConfirmation(coordtest.Term); err != nil || now.Sub(got) != want {
-				t.Errorf("%s: %v ago, %v; want %v", why, now.Sub(got), err, want)
+			if got, err := q.lastConfirmation(coordtest.Term); err != nil || now.Sub(got) != assertConfirmedAgo {
+				t.Errorf("%s: %v ago, %v; want %v", why, now.Sub(got), err, assertConfirmedAgo)
 			}
 			synctest.Wait()
 		}
 		q.votersSince()
 		time.Sleep(time.Minute)
-		want("since the start", time.Minute)
+		assertConfirmedAgo("since the start", time.Minute)
 		v.more = []cluster.Server{{ID: "id-e", Addr: "e:7440"}}
 		time.Sleep(time.Minute)
-		want("one has come that has no vote", 2*time.Minute)
+		assertConfirmedAgo("one has come that has no vote", 2*time.Minute)
 		v.more[0].Voter = true
 		q.votersSince()
 		time.Sleep(time.Minute)
-		want("it has got one", time.Minute)
+		assertConfirmedAgo("it has got one", time.Minute)
 	})
 }
 

@@ -51,7 +51,7 @@ func TestNobodyGetsALeaseUntilTheLogHasTheClaimL6(t *testing.T) {
 	l := &Leader{store: coordtest.NewStore(f.history), timing: f.table.timing}
 	l.leases.timing = l.timing
 	f.of(l)
-	expect := func(node string, want error) {
+	assertAnswer := func(node string, want error) {
 		t.Helper()
 		r := protocol.Renewal{Node: node, ServerID: f.history.State.Nodes[node].ServerID, LastNode: node == "a", NoLease: node != "a"}
 		if err := l.checkLastNode(f.now, r); !errors.Is(err, want) {
@@ -60,16 +60,16 @@ func TestNobodyGetsALeaseUntilTheLogHasTheClaimL6(t *testing.T) {
 	}
 	f.pass(1000)
 	_ = l.checkLastNode(f.now, protocol.Renewal{Node: "a", ServerID: "a forgotten disk", LastNode: true})
-	expect("b", nil)
-	expect("a", errClaims)
-	expect("b", errLastNodeServes)
-	expect("w", nil)
-	f.wantDead("all but the claimant", "b", "c", "w")
+	assertAnswer("b", nil)
+	assertAnswer("a", errClaims)
+	assertAnswer("b", errLastNodeServes)
+	assertAnswer("w", nil)
+	f.requireDead("all but the claimant", "b", "c", "w")
 	f.history.Die("b")
-	expect("a", errClaims)
+	assertAnswer("a", errClaims)
 	f.history.Die("c")
-	expect("a", nil)
-	expect("b", errLastNodeServes)
+	assertAnswer("a", nil)
+	assertAnswer("b", errLastNodeServes)
 }
 
 func TestALastNodeGetsAGrantBesideANodeThatServesL6L7(t *testing.T) {
@@ -129,7 +129,7 @@ func TestAClaimDoesNotWaitForARestartLeaseThatIsOverL6V4(t *testing.T) {
 			c.change(&r)
 			assert.ErrorIs(f.t, f.renew(r), errLastNodeServes, "the other node")
 			if c.over {
-				f.wantDeathAfter(fixtureWait)
+				f.assertDeathAfter(fixtureWait)
 				return
 			}
 			time.Sleep(restart - settled)
@@ -148,7 +148,7 @@ func TestRefusedRequestsDoNotDelayTheDeathThatAClaimNeedsL6(t *testing.T) {
 		claim.Claims, claim.LastNode = true, true
 		assert.ErrorIs(f.t, f.renew(claim), errClaims, "the claimant")
 		assert.ErrorIs(f.t, f.renew(r), errLastNodeServes, "during the claim")
-		f.wantDeathAfter(fixtureWait - fixtureLease/2)
+		f.assertDeathAfter(fixtureWait - fixtureLease/2)
 	})
 }
 

@@ -37,11 +37,11 @@ func TestALongerLeaseIsWaitedFor(t *testing.T) {
 	f.leases("c", 10*f.table.timing.Lease)
 	require.NoError(t, f.ask(f.long("c")))
 	f.pass(120)
-	f.wantDead("the others are silent", "a", "b")
+	f.requireDead("the others are silent", "a", "b")
 	f.pass(880)
-	f.wantDead("its lease may run for ten times as long")
+	f.requireDead("its lease may run for ten times as long")
 	f.pass(30)
-	f.wantDead("it is over", "c")
+	f.requireDead("it is over", "c")
 }
 
 // A leader with a short lease of its own comes after one that granted long ones.
@@ -50,11 +50,11 @@ func TestANewLeaderWaitsForLongerLeases(t *testing.T) {
 	f.leases("c", 10*f.table.timing.Lease)
 	f.elect()
 	f.pass(120)
-	f.wantDead("those of its own length", "a", "b")
+	f.requireDead("those of its own length", "a", "b")
 	f.pass(880)
-	f.wantDead("c may have been granted one just before")
+	f.requireDead("c may have been granted one just before")
 	f.pass(30)
-	f.wantDead("it is over", "c")
+	f.requireDead("it is over", "c")
 }
 
 // A node that is to have a shorter lease says so when its kernel has no longer
@@ -120,7 +120,7 @@ func TestASupersededNodeIsGrantedNothingP4(t *testing.T) {
 	f.table.endReplacement(coordtest.Term, "c")
 	f.renewAll("c")
 	f.pass(120)
-	f.wantDead("silent", "a", "b")
+	f.requireDead("silent", "a", "b")
 	f.table.endReplacement(coordtest.Term, "b")
 	if err := f.ask(f.renewal("b")); !errors.Is(err, errDeclaredDead) {
 		t.Fatalf("what was settled was no death: %v", err)
@@ -151,12 +151,12 @@ func TestAJudgementInDoubtEndsWithItsEpochP4(t *testing.T) {
 	require.NoError(t, err)
 	f.table.endDeath(coordtest.Term+1, death{node: "c"}, 1, cluster.ErrOutcomeUnknown) // of another term
 	f.table.endDeath(coordtest.Term, death{node: "c"}, f.history.State.Epoch, cluster.ErrOutcomeUnknown)
-	f.wantDead("the command is repeated", "c")
+	f.requireDead("the command is repeated", "c")
 	if err := f.ask(f.renewal("c")); !errors.Is(err, errDeclaredDead) {
 		t.Fatalf("granted while it may be forgotten yet: %v", err)
 	}
 	f.leases("b", time.Second) // another epoch
-	f.wantDead("c is dead already")
+	f.requireDead("c is dead already")
 	require.NoError(t, f.ask(f.renewal("c")), "refused though it can no longer be forgotten")
 }
 

@@ -40,7 +40,7 @@ func TestARestartingNodeMayReadItsLogForLongP5(t *testing.T) {
 		f.pass(17)
 		f.renewAll("a", "b")
 	}
-	f.wantDead("c is back in time")
+	f.requireDead("c is back in time")
 }
 
 // One that gets no lease by the end of its restart lease is waited for no
@@ -54,13 +54,13 @@ func TestARestartThatReadsForEverEndsWithItsLeaseP5(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	f.wantDead("its clock may be slow")
+	f.requireDead("its clock may be slow")
 	f.pass(40)
 	f.renewAll("a", "b")
 	if err := f.ask(back); !errors.Is(err, errNoLease) {
 		t.Fatalf("granted more than its restart lease: %v", err)
 	}
-	f.wantDead("the restart lease is over", "c")
+	f.requireDead("the restart lease is over", "c")
 }
 
 // changingStore is a store in which a node's rest is entered and granted right after

@@ -20,7 +20,7 @@ func (f *leaseTableFixture) numbered(process int64, number uint64) protocol.Rene
 	return r
 }
 
-func (f *leaseTableFixture) wantAnswer(why string, r protocol.Renewal, want error) {
+func (f *leaseTableFixture) requireAnswer(why string, r protocol.Renewal, want error) {
 	f.Helper()
 	for _, err := range []error{f.table.checkSender(f.now, f.State(), r), f.ask(r)} {
 		if !errors.Is(err, want) {
@@ -32,28 +32,28 @@ func (f *leaseTableFixture) wantAnswer(why string, r protocol.Renewal, want erro
 func TestTheLeaderTellsWhatItRemembersV1(t *testing.T) {
 	const later = 1 << 60
 	f := newLeaseTableFixture(t)
-	f.wantAnswer("the first", f.numbered(later, 50), nil)
+	f.requireAnswer("the first", f.numbered(later, 50), nil)
 	f.pass(100)
-	f.wantAnswer("overtaken on its way", f.numbered(later, 49), nil)
+	f.requireAnswer("overtaken on its way", f.numbered(later, 49), nil)
 	f.pass(1)
-	f.wantAnswer("from a snapshot", f.numbered(later, 10), errOvertaken)
-	f.wantAnswer("doubled", f.numbered(later, 50), nil)
+	f.requireAnswer("from a snapshot", f.numbered(later, 10), errOvertaken)
+	f.requireAnswer("doubled", f.numbered(later, 50), nil)
 	f.pass(101)
 	own := incarnation.New(1)
 	own.Answered(1, f.ask(f.numbered(1, 1)))
-	f.wantAnswer("after one refusal", f.numbered(own.Load(), 2), nil)
-	f.wantAnswer("a late one of the other life", f.numbered(later, 51), errOvertaken)
+	f.requireAnswer("after one refusal", f.numbered(own.Load(), 2), nil)
+	f.requireAnswer("a late one of the other life", f.numbered(later, 51), errOvertaken)
 
 	wiped := f.numbered(1, 1)
 	wiped.ServerID = "new"
-	f.wantAnswer("a stranger", wiped, protocol.ErrNotMember)
+	f.requireAnswer("a stranger", wiped, protocol.ErrNotMember)
 	f.table.ready = false
-	f.wantAnswer("it may be in the log", wiped, protocol.ErrNotReady)
+	f.requireAnswer("it may be in the log", wiped, protocol.ErrNotReady)
 	err := f.table.checkSender(f.now, f.State(), f.numbered(own.Load(), 3))
 	assert.NoError(t, err, "a member, before the leader is ready")
 	f.table.ready = true
 	f.change("c", func(n *cluster.Node) { n.ServerID = "new" })
-	f.wantAnswer("a new disk", wiped, nil)
+	f.requireAnswer("a new disk", wiped, nil)
 }
 
 func (f *leaseTableFixture) change(node string, edit func(*cluster.Node)) {
@@ -73,7 +73,7 @@ func TestALeaseNeedsTheMapOfEachReleaseV2(t *testing.T) {
 			t.Errorf("%s: it needs map %d, want %d (%v)", why, got, want, err)
 		}
 	}
-	f.wantDead("the term begins")
+	f.requireDead("the term begins")
 	f.history.Must(cluster.Command{SetOut: &cluster.SetOut{Node: "c", Out: true}})
 	f.history.Replan()
 	moved := f.State().Index
@@ -84,7 +84,7 @@ func TestALeaseNeedsTheMapOfEachReleaseV2(t *testing.T) {
 
 	foreign := f.renewal("c")
 	foreign.Applied += 100
-	f.wantAnswer("a map of another history", foreign, nil)
+	f.requireAnswer("a map of another history", foreign, nil)
 	needs("that locks nobody out", coordtest.Term, f.LastChange())
 
 	f.table.begin(coordtest.Term+1, f.now, time.Time{})
@@ -125,20 +125,20 @@ func TestACloneLeavesNoTraceV3(t *testing.T) {
 	if !errors.Is(err, errWrongAddress) || store.State().Nodes["c"].Restarting() {
 		t.Errorf("a restart lease: %v, and the log has %+v", err, store.State().Nodes["c"])
 	}
-	f.wantAnswer("the original", f.numbered(1, 1), nil)
+	f.requireAnswer("the original", f.numbered(1, 1), nil)
 }
 
 func TestANewAddressWaitsForTheLeaseOfTheOldOneV3(t *testing.T) {
 	f := newLeaseTableFixture(t)
-	f.wantAnswer("the original", f.numbered(1, 1), nil)
+	f.requireAnswer("the original", f.numbered(1, 1), nil)
 	f.change("c", func(n *cluster.Node) { n.Listen = "second" })
-	f.wantAnswer("beside its lease", f.numbered(2, 1), errWrongAddress)
+	f.requireAnswer("beside its lease", f.numbered(2, 1), errWrongAddress)
 	f.pass(103)
-	f.wantAnswer("after it", f.numbered(2, 2), nil)
+	f.requireAnswer("after it", f.numbered(2, 2), nil)
 	f.change("c", func(n *cluster.Node) { n.Listen = "third" })
 	restarted := f.numbered(3, 1)
 	restarted.Restarting = true
-	f.wantAnswer("the same kernel", restarted, nil)
+	f.requireAnswer("the same kernel", restarted, nil)
 }
 
 func TestARequestEndsOnlyARestartThatItNamesV4(t *testing.T) {
@@ -157,7 +157,7 @@ func TestARequestEndsOnlyARestartThatItNamesV4(t *testing.T) {
 		f.history.Must(cluster.Command{RestartLease: &cluster.RestartLease{Node: "c", For: time.Minute, Process: c.by}})
 		r := f.numbered(9, 1)
 		r.KnownRestarts = c.known
-		f.wantAnswer(name, r, nil)
+		f.requireAnswer(name, r, nil)
 		over, waits := f.table.restartsOver(f.State()), f.table.nodes["c"].until.Sub(f.now)
 		if (len(over) == 1) != c.ends || (waits < time.Minute) != c.ends {
 			t.Errorf("%s: %d restarts are over, and the leader waits %v", name, len(over), waits)

@@ -136,7 +136,7 @@ func TestWhatANodeReportsOfALostLease(t *testing.T) {
 
 func TestTheMarginsOfRenewals(t *testing.T) {
 	withHolder(t, "from all sources", func(t *testing.T, f *holderFixture) {
-		want := func(when string, losses uint64, silent time.Duration, sum, count string) {
+		assertMargins := func(when string, losses uint64, silent time.Duration, sum, count string) {
 			t.Helper()
 			m := f.Margins(time.Now())
 			assert.Equal(t, losses, m.Losses, when+": losses")
@@ -148,18 +148,18 @@ func TestTheMarginsOfRenewals(t *testing.T) {
 				t.Errorf("%s: want %s renewals with %s leases left:\n%s", when, count, sum, page)
 			}
 		}
-		want("at the start", 0, 0, "0", "0")
+		assertMargins("at the start", 0, 0, "0", "0")
 		f.grantFor(held, 7)
 		time.Sleep(held / 2)
 		f.grantFor(held, 7)
-		want("a grant in time", 0, 0, "0.5", "1")
+		assertMargins("a grant in time", 0, 0, "0.5", "1")
 		time.Sleep(held + moment)
-		want("during a loss", 1, moment, "0.5", "1")
+		assertMargins("during a loss", 1, moment, "0.5", "1")
 		assert.NoError(t, f.TakePromised(time.Now()))
-		want("after it", 1, moment, "0.5", "2")
+		assertMargins("after it", 1, moment, "0.5", "2")
 		assert.NoError(t, f.restartLease(t.Context(), false))
 		f.grantFor(held, 7)
-		want("a restart lease counts as one", 1, moment, "1.5", "3")
+		assertMargins("a restart lease counts as one", 1, moment, "1.5", "3")
 	})
 }
 

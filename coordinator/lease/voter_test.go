@@ -101,18 +101,18 @@ func TestVoterSaysWhenItLastAnsweredAnEarlierTermP6(t *testing.T) {
 
 func TestWhoLedBeforeATerm(t *testing.T) {
 	f := newVoterFixture(t)
-	want := func(term uint64, want string) {
+	assertFormerLeader := func(term uint64, assertFormerLeader string) {
 		t.Helper()
-		if got := f.FormerLeader(term); got != want {
-			t.Errorf("before term %d led %q, want %q", term, got, want)
+		if got := f.FormerLeader(term); got != assertFormerLeader {
+			t.Errorf("before term %d led %q, want %q", term, got, assertFormerLeader)
 		}
 	}
-	want(coordtest.Term, "")
+	assertFormerLeader(coordtest.Term, "")
 	f.probe(coordtest.Term, "b")
-	want(coordtest.Term+2, "b")
+	assertFormerLeader(coordtest.Term+2, "b")
 	f.probe(coordtest.Term+2, "a")
-	want(coordtest.Term+2, "b")
-	want(coordtest.Term+3, "a")
+	assertFormerLeader(coordtest.Term+2, "b")
+	assertFormerLeader(coordtest.Term+3, "a")
 }
 
 func TestOnlyOtherLeadersCount(t *testing.T) {

@@ -21,20 +21,20 @@ func TestNodeOnProbationGetsNothingThatAnotherCanHave(t *testing.T) {
 	h.formed()
 	h.Join("c", 1)
 	h.Replan()
-	h.wants("c has just come", map[string]int{"a": 4, "b": 4})
+	h.requireCounts("c has just come", map[string]int{"a": 4, "b": 4})
 	h.Die("a")
-	h.wants("a has died", map[string]int{"b": 8})
+	h.requireCounts("a has died", map[string]int{"b": 8})
 	h.Die("b")
-	h.wants("b has died, too, and there is only c", map[string]int{"c": 8})
+	h.requireCounts("b has died, too, and there is only c", map[string]int{"c": 8})
 	h.Must(cluster.Command{NodeBack: &cluster.NodeBack{Node: "a", Term: coordtest.Term}})
 	h.Replan()
-	h.wants("a is back and on probation, as c is", map[string]int{"c": 4, "a": 4})
+	h.requireCounts("a is back and on probation, as c is", map[string]int{"c": 4, "a": 4})
 	h.trust("a")
 	h.Replan()
-	h.wants("a is trusted: what c has got it keeps", map[string]int{"c": 4, "a": 4})
+	h.requireCounts("a is trusted: what c has got it keeps", map[string]int{"c": 4, "a": 4})
 	h.trust("c")
 	h.Replan()
-	h.wants("c is trusted", map[string]int{"c": 4, "a": 4})
+	h.requireCounts("c is trusted", map[string]int{"c": 4, "a": 4})
 }
 
 // A node on probation that has more than its share gives the surplus to others.
@@ -48,11 +48,11 @@ func TestNodeOnProbationKeepsNoMoreThanItsShare(t *testing.T) {
 	h.Die("a")
 	h.Must(cluster.Command{NodeBack: &cluster.NodeBack{Node: "a", Term: coordtest.Term}})
 	h.Die("b")
-	h.wants("b has died", map[string]int{"a": 8})
+	h.requireCounts("b has died", map[string]int{"a": 8})
 	h.Must(cluster.Command{NodeBack: &cluster.NodeBack{Node: "b", Term: coordtest.Term}})
 	h.trust("b")
 	h.Replan()
-	h.wants("b is trusted before a", map[string]int{"a": 4, "b": 4})
+	h.requireCounts("b is trusted before a", map[string]int{"a": 4, "b": 4})
 }
 
 // With a small budget the plan goes on in the next round. It needs less than twice the moves of a
@@ -84,11 +84,11 @@ func TestASmallBudgetTakesMoreRoundsAndFewMoreMoves(t *testing.T) {
 				t.Fatalf("%d moves and no end: %d would do", total, needed)
 			}
 		}
-		h.checkEven("web")
+		h.requireEven("web")
 		if again := plan.Plan(h.State, nil, even()); len(again) > 0 {
 			t.Fatalf("not at rest: %v", again)
 		}
-		h.checkPreferences(t)
+		h.requirePreferences(t)
 	})
 }
 

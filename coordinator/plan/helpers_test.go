@@ -38,9 +38,9 @@ func (h *history) serving() []string {
 	})
 }
 
-// checkEven demands that each bucket has an owner that serves, and that each share is right to less
+// requireEven demands that each bucket has an owner that serves, and that each share is right to less
 // than a bucket (I2).
-func (h *history) checkEven(service string) {
+func (h *history) requireEven(service string) {
 	nodes, counts := plan.Receivers(h.State, service), h.counts(service)
 	total, sum := 0, 0
 	for _, n := range nodes {
@@ -121,7 +121,7 @@ func (h *history) trust(name string) {
 	h.Must(cluster.Command{EndProbation: &cluster.EndProbation{Node: name, Term: coordtest.Term, Since: h.State.Nodes[name].Changed, Trust: true}})
 }
 
-func (h *history) wants(when string, counts map[string]int) {
+func (h *history) requireCounts(when string, counts map[string]int) {
 	if got := h.counts("web"); !maps.Equal(got, counts) {
 		h.t.Fatalf("%s: %v, not %v", when, got, counts)
 	}
@@ -152,9 +152,9 @@ func (h *history) prefer(name, text string) {
 	}})
 }
 
-// checkPreferences demands that each node has as many of its preferred buckets as it can, apart
+// requirePreferences demands that each node has as many of its preferred buckets as it can, apart
 // from those that a node before it by name prefers, too.
-func (h *history) checkPreferences(t *rapid.T) {
+func (h *history) requirePreferences(t *rapid.T) {
 	m := h.State.Services["web"].Map
 	wants := map[string]hashmode.Set{}
 	for name, n := range h.State.Nodes {

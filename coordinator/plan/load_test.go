@@ -158,14 +158,14 @@ func TestSkewedLoadEvensOutAndStaysSo(t *testing.T) {
 						t.Errorf("bucket %d moved %d times: %s", b, n, where)
 					}
 				}
-				m.checkBound(t)
+				m.assertBound(t)
 			}
 		}
 	}
 }
 
-// checkBound demands that no minute has more moves than maxLoadMoves allows.
-func (m *loadModel) checkBound(t *testing.T) {
+// assertBound demands that no minute has more moves than maxLoadMoves allows.
+func (m *loadModel) assertBound(t *testing.T) {
 	t.Helper()
 	most := 7 * max(1, len(m.rate)/64)
 	for i := range m.moves {

@@ -24,8 +24,8 @@ func TestPlanKeepsSharesEvenOverRandomHistories(t *testing.T) {
 		for range rapid.IntRange(1, 30).Draw(t, "steps") {
 			h.randomStep(t)
 			h.Replan()
-			h.checkEven("web")
-			h.checkEven("mail")
+			h.requireEven("web")
+			h.requireEven("mail")
 			if again := plan.Plan(h.State, nil, even()); len(again) != 0 {
 				t.Fatalf("a second plan still moves: %v", again)
 			}
@@ -40,7 +40,7 @@ func TestOutMovesTheLeavingNodesBucketsAndNoOther(t *testing.T) {
 		before := h.owners("web")
 		h.Must(cluster.Command{SetOut: &cluster.SetOut{Node: leaver, Out: true}})
 		h.Replan()
-		h.checkEven("web")
+		h.requireEven("web")
 		for b, owner := range h.owners("web") {
 			if owner != before[b] && before[b] != leaver {
 				t.Fatalf("bucket %d moved from %s to %s, though %s left", b, before[b], owner, leaver)
@@ -55,7 +55,7 @@ func TestDeathMovesTheDeadNodesBucketsAndNoOther(t *testing.T) {
 		dead := rapid.SampledFrom(h.serving()).Draw(t, "dead")
 		before := h.owners("web")
 		h.Die(dead)
-		h.checkEven("web")
+		h.requireEven("web")
 		for b, slot := range h.State.Services["web"].Map.All() {
 			if slot.Owner != before[b] && before[b] != dead {
 				t.Fatalf("bucket %d moved from %s to %s, though %s died", b, before[b], slot.Owner, dead)
@@ -73,7 +73,7 @@ func TestInMovesOnlyWhatEvensTheShares(t *testing.T) {
 		before, counts := h.owners("web"), h.counts("web")
 		h.Join("zz", 1)
 		h.Replan()
-		h.checkEven("web")
+		h.requireEven("web")
 		after := h.counts("web")
 		for b, owner := range h.owners("web") {
 			if owner != before[b] && owner != "zz" {
@@ -181,7 +181,7 @@ func TestNodeThatIsNotReadyGivesUpThatServiceAlone(t *testing.T) {
 	}
 	h.Must(cluster.Command{SetReadiness: &cluster.SetReadiness{Node: "b"}})
 	h.Replan()
-	h.checkEven("web")
+	h.requireEven("web")
 }
 
 func TestServiceThatNoNodeCanServeStaysWhereItIs(t *testing.T) {
@@ -220,11 +220,11 @@ func TestLargeMapsMoveInParts(t *testing.T) {
 			fits(moves)
 			h.Must(cluster.Command{Assign: &cluster.Assign{Epoch: h.State.Epoch, Moves: moves}})
 		}
-		h.checkEven("web")
+		h.requireEven("web")
 	}
 	// In a new cluster, nobody waits for a smaller step.
 	h.Must(cluster.Command{Assign: &cluster.Assign{Epoch: h.State.Epoch, Moves: plan.Plan(h.State, nil, even())}})
-	h.checkEven("web")
+	h.requireEven("web")
 	fits(plan.AfterDeath(h.State, "n1"))
 	h.Die("n1")
 	deal(buckets / nodes / (nodes - 1) / most)

@@ -67,7 +67,7 @@ func TestABucketStaysWhileAFormerOwnerRestarts(t *testing.T) {
 		if moves := h.Replan(); len(moves) == 0 {
 			t.Errorf("%s: nothing moves when a is back", name)
 		}
-		h.checkEven("web")
+		h.requireEven("web")
 	}
 }
 

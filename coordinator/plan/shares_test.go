@@ -22,7 +22,7 @@ func TestSharesFollowWeightsWithTheFewestMoves(t *testing.T) {
 		before, counts := h.owners("web"), h.counts("web")
 		h.weigh(name, rapid.IntRange(0, 7).Draw(t, "weight"))
 		h.Replan()
-		h.checkEven("web")
+		h.requireEven("web")
 		moved, gained := 0, 0
 		for b, owner := range h.owners("web") {
 			if owner != before[b] {
@@ -45,24 +45,24 @@ func TestLastResortHasBucketsOnlyWhileNoOtherNodeServes(t *testing.T) {
 	h.Join("sorry", 0)
 	h.Define("web", 9)
 	h.Replan()
-	want := func(when string, counts map[string]int) {
+	requireCounts := func(when string, counts map[string]int) {
 		t.Helper()
 		if got := h.counts("web"); !maps.Equal(got, counts) {
 			t.Fatalf("%s: %v, not %v", when, got, counts)
 		}
 	}
-	want("both serve", map[string]int{"a": 6, "b": 3})
+	requireCounts("both serve", map[string]int{"a": 6, "b": 3})
 	h.Die("a")
-	want("a has died", map[string]int{"b": 9})
+	requireCounts("a has died", map[string]int{"b": 9})
 	h.Must(cluster.Command{SetReadiness: &cluster.SetReadiness{Node: "b", NotReady: map[string]string{"web": "no carrier"}}})
 	h.Replan()
-	want("b cannot serve, either", map[string]int{"sorry": 9})
+	requireCounts("b cannot serve, either", map[string]int{"sorry": 9})
 	h.Must(cluster.Command{SetReadiness: &cluster.SetReadiness{Node: "b"}})
 	h.Replan()
-	want("b can serve again", map[string]int{"b": 9})
+	requireCounts("b can serve again", map[string]int{"b": 9})
 	h.Must(cluster.Command{Pin: &cluster.Pin{Service: "web", Buckets: "0-1", Node: "sorry"}})
 	h.Replan()
-	want("two are pinned to the last resort", map[string]int{"b": 7, "sorry": 2})
+	requireCounts("two are pinned to the last resort", map[string]int{"b": 7, "sorry": 2})
 }
 
 func TestLastResortsShareEvenly(t *testing.T) {
@@ -71,7 +71,7 @@ func TestLastResortsShareEvenly(t *testing.T) {
 	h.Join("b", 0)
 	h.Define("web", 10)
 	h.Replan()
-	h.checkEven("web")
+	h.requireEven("web")
 }
 
 func TestPreferSaysWhichBucketsAndNotHowMany(t *testing.T) {
@@ -83,18 +83,18 @@ func TestPreferSaysWhichBucketsAndNotHowMany(t *testing.T) {
 	h.Replan()
 	h.prefer("b", "0-2")
 	h.Replan()
-	h.checkEven("web")
+	h.requireEven("web")
 	owners := h.owners("web")
 	if !slices.Equal(owners[:3], []string{"b", "b", "b"}) {
 		t.Fatalf("b would rather have 0-2: %v", owners)
 	}
 	h.prefer("c", "0-11")
 	h.Replan()
-	h.checkEven("web")
+	h.requireEven("web")
 	h.Die("b")
 	h.Must(cluster.Command{NodeBack: &cluster.NodeBack{Node: "b", Term: coordtest.Term}})
 	h.Replan()
-	h.checkEven("web")
+	h.requireEven("web")
 	if owners := h.owners("web"); !slices.Equal(owners[:3], []string{"b", "b", "b"}) {
 		t.Fatalf("b is back and would rather have 0-2: %v", owners)
 	}

@@ -43,7 +43,7 @@ func TestTheActiveNodeReportsAnAbsenceAfterTheGraceO9(t *testing.T) {
 			assert.Equal(t, c.waits, len(f.Warnings()) > 0, "a warning instead")
 			time.Sleep(time.Millisecond)
 			assert.True(t, reported(), "reported after it")
-			f.wantWarning("", "")
+			f.assertWarning("", "")
 		})
 	}
 }

@@ -139,7 +139,7 @@ func TestABarredNodeNamesTheNewerDataO8(t *testing.T) {
 		"a long tenure":              {given{barred, passes, later(cluster.RecoveryGap - 1)}, "second_primary", "b has the newer data"},
 		"only of another service":    {given{barred, passes, webSurvives}, "second_primary", "b has the newer data"},
 	} {
-		c.given.then(t, name, func(_ *testing.T, f *roleFixture) { f.wantWarning(c.code, c.words) })
+		c.given.then(t, name, func(_ *testing.T, f *roleFixture) { f.assertWarning(c.code, c.words) })
 	}
 }
 

@@ -174,8 +174,8 @@ func (f *roleFixture) listen() {
 	}()
 }
 
-// wantWarning checks that there is one warning with this code and these words, or none without a code.
-func (f *roleFixture) wantWarning(code, words string) {
+// assertWarning checks that there is one warning with this code and these words, or none without a code.
+func (f *roleFixture) assertWarning(code, words string) {
 	f.t.Helper()
 	all := f.Warnings()
 	if len(all) == 0 && code == "" {

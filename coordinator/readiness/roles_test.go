@@ -152,7 +152,7 @@ func TestWhoWarnsOfAMissingHookR7(t *testing.T) {
 		"a following address":           {given{byHook, follower}, ""},
 		"the service is on other nodes": {given{byHook, elsewhere}, ""},
 	} {
-		c.given.then(t, name, func(_ *testing.T, f *roleFixture) { f.wantWarning(c.code, "no hook on_role") })
+		c.given.then(t, name, func(_ *testing.T, f *roleFixture) { f.assertWarning(c.code, "no hook on_role") })
 	}
 }
 
@@ -161,12 +161,12 @@ func TestAFailedStartWarnsUntilEarshotInR5(t *testing.T) {
 		given{roleBy(who), hasHook}.then(t, "role_by="+who, func(t *testing.T, f *roleFixture) {
 			wait := f.HoldDown("db", cause.Role, cause.RoleText, false)
 			f.SetStartFailed("db", true)
-			f.wantWarning("", "") // the node is not ready, which has its own warning
+			f.assertWarning("", "") // the node is not ready, which has its own warning
 			time.Sleep(wait)
-			f.wantWarning(code, cause.RoleText+". After a repair: earshot in a")
+			f.assertWarning(code, cause.RoleText+". After a repair: earshot in a")
 			f.EndHoldDowns()
 			assert.False(t, f.Memory().Of("db").StartFailed, "failed, after earshot in")
-			f.wantWarning("", "")
+			f.assertWarning("", "")
 		})
 	}
 }
@@ -174,9 +174,9 @@ func TestAFailedStartWarnsUntilEarshotInR5(t *testing.T) {
 func TestAFailedStartOutlastsItsAgentR5(t *testing.T) {
 	recalled := func(f *roleFixture) { f.Memory().Change("db", func(r *role.Record) { r.StartFailed = true }) }
 	given{byHook, hasHook, recalled}.then(t, "until earshot in", func(_ *testing.T, f *roleFixture) {
-		f.wantWarning("failover_at_risk", "its server did not come up")
+		f.assertWarning("failover_at_risk", "its server did not come up")
 		f.EndHoldDowns()
-		f.wantWarning("", "")
+		f.assertWarning("", "")
 	})
 }
 

@@ -25,7 +25,7 @@ func TestATrialOfOneActiveNodeDoubtsWhatFailsForEqualPeers(t *testing.T) {
 	peers := h.State.Services["web"].Definition
 	one := peers
 	one.Active = cluster.ActiveOne
-	expect := func(d cluster.Definition, want Trial) {
+	assertTrial := func(d cluster.Definition, want Trial) {
 		t.Helper()
 		if got := n.Try(t.Context(), d, true); got != want {
 			t.Errorf("with active %q: %+v, want %+v", d.Active, got, want)
@@ -33,10 +33,10 @@ func TestATrialOfOneActiveNodeDoubtsWhatFailsForEqualPeers(t *testing.T) {
 	}
 
 	n.SetSegment(map[string]string{"web": "no relay"}, nil)
-	expect(peers, Trial{Fails: "no relay"})
-	expect(one, Trial{Unknown: "while all nodes are active, no relay"})
+	assertTrial(peers, Trial{Fails: "no relay"})
+	assertTrial(one, Trial{Unknown: "while all nodes are active, no relay"})
 	n.SetUnreachable(map[string]string{"web": "no carrier"})
-	expect(one, Trial{Fails: "no carrier"})
+	assertTrial(one, Trial{Fails: "no carrier"})
 }
 
 // A socket that is bound to an interface takes the address when the node gets that, and a new service does not have it yet.

@@ -9,7 +9,7 @@ import (
 )
 
 func TestANewPortWithoutACheckIsNamed(t *testing.T) {
-	check := func(kind, target string) cluster.Definition {
+	withCheck := func(kind, target string) cluster.Definition {
 		return cluster.Definition{Checks: []cluster.Check{{Kind: kind, Target: target}}}
 	}
 	for _, c := range []struct {
@@ -19,18 +19,18 @@ func TestANewPortWithoutACheckIsNamed(t *testing.T) {
 		want    string
 	}{
 		{"udp/53", cluster.Definition{}, fromCommand, "`earshot service set web 'check=[{socket: udp/53}]'`"},
-		{"tcp/90-99", check("socket", "tcp/81"), fromCommand, "'check=[{socket: tcp/81}, {socket: tcp/90}]'"},
-		{"tcp/90", check("http", "http://localhost/it's"), fromCommand, `it'\''s`},
-		{"tcp/90", check("socket", "udp/90"), fromFile, "`check: [{socket: udp/90}, {socket: tcp/90}]` in the file"},
+		{"tcp/90-99", withCheck("socket", "tcp/81"), fromCommand, "'check=[{socket: tcp/81}, {socket: tcp/90}]'"},
+		{"tcp/90", withCheck("http", "http://localhost/it's"), fromCommand, `it'\''s`},
+		{"tcp/90", withCheck("socket", "udp/90"), fromFile, "`check: [{socket: udp/90}, {socket: tcp/90}]` in the file"},
 		{"tcp/90", cluster.Definition{LocalCheck: true}, fromCommand, "each node's config file"},
 		{"esp", cluster.Definition{}, fromCommand, "`exec` or `process`"},
 		{"tcp/90", cluster.Definition{Follows: "db"}, fromCommand, ""},
 		{"tcp/90", cluster.Definition{RoleBy: cluster.RoleByHook}, fromCommand, ""},
-		{"tcp/90-99", check("tcp", "[::1]:95"), fromCommand, ""},
-		{"tcp/80", check("http", "http://this-node/"), fromCommand, ""},
-		{"tcp/443", check("https", "https://this-node/"), fromCommand, ""},
-		{"udp/53", check("dns", "127.0.0.1"), fromCommand, ""},
-		{"tcp/25", check("banner", "smtp"), fromCommand, ""},
+		{"tcp/90-99", withCheck("tcp", "[::1]:95"), fromCommand, ""},
+		{"tcp/80", withCheck("http", "http://this-node/"), fromCommand, ""},
+		{"tcp/443", withCheck("https", "https://this-node/"), fromCommand, ""},
+		{"udp/53", withCheck("dns", "127.0.0.1"), fromCommand, ""},
+		{"tcp/25", withCheck("banner", "smtp"), fromCommand, ""},
 	} {
 		was, is := c.service, c.service
 		was.Ports = []string{"tcp/81"}

@@ -66,7 +66,7 @@ func TestAPlannedAbsenceIsNoFailureP35(t *testing.T) {
 			{"stop", (*node).halt, sim.timing.RestartLease + 5*sim.timing.Lease},
 		} {
 			for _, n := range []*node{sim.leader(), sim.all()[len(sim.all())-1]} {
-				sim.checker.expect(way.name, sim.moveGap())
+				sim.checker.setBound(way.name, sim.moveGap())
 				sim.log.fault("%s of %s", way.name, n.name)
 				way.end(n)
 				if sim.watchAbsence(way.away); !sim.checker.ok() {
@@ -92,7 +92,7 @@ func TestStopAndStartOnAllNodesCostNothing(t *testing.T) {
 func TestEitherOfTwoServesAloneAfterAShutdown(t *testing.T) {
 	twoSurvive(t, func(sim *simCluster) {
 		for i := range 2 {
-			sim.checker.expect("both shut down", 0)
+			sim.checker.setBound("both shut down", 0)
 			first, last := sim.leader(), sim.followers()[0]
 			first.shutDown()
 			time.Sleep(10 * sim.timing.Lease)
@@ -103,7 +103,7 @@ func TestEitherOfTwoServesAloneAfterAShutdown(t *testing.T) {
 			if gaps := sim.checker.findGaps(); gaps != 0 {
 				sim.checker.fail("%s is back alone, and nobody opens %x", alone.name, gaps)
 			}
-			sim.checker.expect("the other one boots", sim.moveGap())
+			sim.checker.setBound("the other one boots", sim.moveGap())
 			other.start()
 			time.Sleep(12 * sim.timing.Lease)
 			sim.settle("both are back", time.Minute)

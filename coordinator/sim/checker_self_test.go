@@ -89,8 +89,8 @@ func wordsOfPackageComments(t *testing.T) (words []string) {
 	return words
 }
 
-// wantViolation demands a violation of an invariant, or none if that is empty.
-func wantViolation(t *testing.T, name string, o outcome, invariant string) {
+// assertViolation demands a violation of an invariant, or none if that is empty.
+func assertViolation(t *testing.T, name string, o outcome, invariant string) {
 	t.Helper()
 	got, _, _ := strings.Cut(o.violation, ":")
 	if got != invariant {
@@ -154,7 +154,7 @@ func TestSurviveExcusesOnlyItsServicesInAPartition(t *testing.T) {
 				}
 			}
 		})
-		wantViolation(t, name, o, c.want)
+		assertViolation(t, name, o, c.want)
 	}
 }
 
@@ -185,7 +185,7 @@ func TestTwoNodesAnswerAFlowOnlyInAClaimAndApart(t *testing.T) {
 					tm.accept(n, p)
 				}
 			})
-			wantViolation(t, name, o, c.want)
+			assertViolation(t, name, o, c.want)
 		}
 	}
 }
@@ -217,7 +217,7 @@ func TestAUDPFlowMovesOnlyForAReason(t *testing.T) {
 			agent := kernelPort{n.running(), n.kernel}
 			assert.NoError(t, agent.DeleteFlows(nil, map[string]hashmode.Set{"web": own}))
 		})
-		wantViolation(t, name, o, c.want)
+		assertViolation(t, name, o, c.want)
 	}
 }
 
@@ -233,7 +233,7 @@ func TestALongFaultShowsAMissingFailover(t *testing.T) {
 		sim.startCluster()
 		sim.judgeFault(standstill, sim.leader(), sim.longLength(standstill))
 	})
-	wantViolation(t, standstill.name, o, "I2")
+	assertViolation(t, standstill.name, o, "I2")
 }
 
 // The test takes the agent's place, and resets the connections of a drain.
@@ -252,7 +252,7 @@ func TestADrainIsCutOnlyAtItsLimit(t *testing.T) {
 			_, err := agent.ResetFlows(nil, "web", own)
 			assert.NoError(t, err)
 		})
-		wantViolation(t, early.String()+" early", o, want)
+		assertViolation(t, early.String()+" early", o, want)
 	}
 }
 
@@ -274,5 +274,5 @@ func TestHiccupsDoNotAddUp(t *testing.T) {
 			t.Error("the checker would excuse a cut")
 		}
 	})
-	wantViolation(t, "two hiccups", o, "")
+	assertViolation(t, "two hiccups", o, "")
 }

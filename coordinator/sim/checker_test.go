@@ -245,8 +245,8 @@ func (c *checker) findGaps() (ownerless uint64) {
 	return ownerless
 }
 
-// expect says how long gaps may be from now on, and which fault they come from.
-func (c *checker) expect(fault string, bound time.Duration) {
+// setBound says how long gaps may be from now on, and which fault they come from.
+func (c *checker) setBound(fault string, bound time.Duration) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.noteOpen(time.Now())
@@ -279,8 +279,8 @@ func (c *checker) requires(buckets uint64) bool {
 	return c.all&buckets != 0
 }
 
-// expectSurvivor gives some buckets the bound of a node that survives its peer.
-func (c *checker) expectSurvivor(buckets uint64) {
+// setSurvivorBound gives some buckets the bound of a node that survives its peer.
+func (c *checker) setSurvivorBound(buckets uint64) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.claimed = buckets

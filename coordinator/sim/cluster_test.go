@@ -255,7 +255,7 @@ func (sim *simCluster) startCluster() bool {
 
 // end ends everything. synctest panics if a goroutine is left in the bubble.
 func (sim *simCluster) end() {
-	sim.checker.expect("end", 0)
+	sim.checker.setBound("end", 0)
 	close(sim.ended)
 	for _, n := range sim.onNetwork() {
 		n.kill()
@@ -356,7 +356,7 @@ func (sim *simCluster) unsettled() string {
 	if why := sim.database.unsettled(sim, st.Services["db"].Barred); sim.manager != "" && why != "" {
 		return why
 	}
-	if why := sim.operator.check(st); why != "" {
+	if why := sim.operator.findMismatch(st); why != "" {
 		sim.checker.fail("I5: %s", why)
 	}
 	sim.compare(leader.name, st)

@@ -91,7 +91,7 @@ func (f *commandFixture) sequence() {
 
 // fault lets one node at a time die, and come back: with its disk, or as a new node after it was forgotten.
 func (f *commandFixture) fault() {
-	f.checker.expect("a fault", 0)
+	f.checker.setBound("a fault", 0)
 	n := f.down
 	if n == nil {
 		f.down = pick(f, f.all())
@@ -285,9 +285,9 @@ func (f *commandFixture) protect(st *cluster.State, effects []cluster.ServiceCha
 			}
 		}
 	}
-	f.checker.expect("a command", 0)
+	f.checker.setBound("a command", 0)
 	f.checker.require(mask)
-	f.checker.expect("a command", spec.VerdictTimeout/2)
+	f.checker.setBound("a command", spec.VerdictTimeout/2)
 }
 
 // rest waits until nothing moves any more.

@@ -50,7 +50,7 @@ func dropInput(sim *simCluster, n *node, length time.Duration) func() {
 
 // faultsOfTheLastTwo has one of three nodes in maintenance. It returns amid faults of the others.
 func (sim *simCluster) faultsOfTheLastTwo() bool {
-	sim.checker.expect("maintenance", 0)
+	sim.checker.setBound("maintenance", 0)
 	off := sim.pickNode()
 	if leader := sim.leader(); leader != nil {
 		sim.operator.propose(leader, cluster.Command{SetOut: &cluster.SetOut{Node: off.name, Out: true}}, map[string]string{"out " + off.name: "true"})
@@ -69,7 +69,7 @@ func surviving(t *testing.T, s setting, play func(sim *simCluster)) {
 		if sim.startCluster() {
 			time.Sleep(20 * s.lease)
 			play(sim)
-			sim.checker.expect("end of the script", 0)
+			sim.checker.setBound("end of the script", 0)
 			sim.settle("script", time.Minute)
 		}
 	}).report(t)
@@ -95,12 +95,12 @@ func TestNodesServeWithoutTCPQ1Q6(t *testing.T) {
 				time.Sleep(2 * sim.grace)
 				sim.connect(hashmode.Range(0, webBuckets-1), 30*time.Second)
 				before := sim.shares()
-				sim.checker.expect(noTCP, time.Nanosecond)
+				sim.checker.setBound(noTCP, time.Nanosecond)
 				repair := blockTCP(sim, nil, 0)
 				if sim.servedWithin(20 * time.Second); !slices.Equal(before, sim.shares()) {
 					sim.checker.fail("the shares were %x, and are %x", before, sim.shares())
 				}
-				sim.checker.expect("the repair", sim.timing.Lease/2)
+				sim.checker.setBound("the repair", sim.timing.Lease/2)
 				repair()
 				sim.servedWithin(3 * time.Second)
 			})
@@ -126,11 +126,11 @@ func TestOneOfTwoNodesTakesAllWithoutTCPQ6S21(t *testing.T) {
 				time.Sleep(2 * sim.grace)
 				sim.connect(hashmode.Range(0, webBuckets-1), 30*time.Second)
 				had, _ := sim.connections(other)
-				sim.checker.expect(noTCP, bound)
+				sim.checker.setBound(noTCP, bound)
 				repair := blockTCP(sim, nil, 0)
 				time.Sleep(sim.grace - time.Second) // the drain time is shorter here
-				sim.wantServes("without TCP", winner, everything)
-				sim.wantConnections(other, had, 0)
+				sim.assertServes("without TCP", winner, everything)
+				sim.assertConnections(other, had, 0)
 				sim.servedWithin(20 * time.Second)
 				repair()
 				sim.servedWithin(3 * time.Second)
@@ -145,7 +145,7 @@ func TestANonVoterThatDropsAllInputFailsOverQ6(t *testing.T) {
 		voter := sim.leader()
 		defer dropInput(sim, sim.followers()[0], 0)()
 		time.Sleep(2 * sim.timing.Lease)
-		sim.wantServes("beside a peer that drops all input", voter, everything)
+		sim.assertServes("beside a peer that drops all input", voter, everything)
 	})
 }
 
@@ -195,7 +195,7 @@ func TestTheLastTwoNodesSurviveEachOtherS23(t *testing.T) {
 				return
 			}
 			sim.checker.require(everything)
-			sim.checker.expect("one of the last two dies", 2*sim.timing.Lease)
+			sim.checker.setBound("one of the last two dies", 2*sim.timing.Lease)
 			defer reboot(sim, map[bool]*node{true: voter, false: other}[voterDies], 0)()
 			if sim.servedWithin(time.Second); voterDies && sim.serves(other)&dbBucket != 0 {
 				sim.checker.fail("a claim has made %s the active node", other.name)
@@ -218,7 +218,7 @@ func TestAnEndedPairMakesNoSplitBrainS23(t *testing.T) {
 		third.start()
 		sim.setOut(third, false)
 		sim.within(time.Minute, "the third node serves", func() bool { return sim.serves(third) != 0 })
-		sim.checker.expect("all are off", 0)
+		sim.checker.setBound("all are off", 0)
 		reboot(sim, voter, 0)
 		reboot(sim, third, 0)
 		defer cutOff(sim, stale, 0)()
@@ -236,10 +236,10 @@ func TestOfTwoNodesTheWorkingOneWinsS21(t *testing.T) {
 	for _, voterFails := range []bool{true, false} {
 		surviving(t, setting{nodes: 2}, func(sim *simCluster) {
 			broken := map[bool]*node{true: sim.leader(), false: sim.followers()[0]}[voterFails]
-			sim.checker.expect("a node drops all input", 5*time.Second)
+			sim.checker.setBound("a node drops all input", 5*time.Second)
 			defer amidClients(0, dropInput)(sim, broken, 0)()
 			sim.servedWithin(5 * time.Second)
-			sim.checker.expect("it stays out", time.Nanosecond)
+			sim.checker.setBound("it stays out", time.Nanosecond)
 			sim.servedWithin(time.Minute)
 		})
 	}
@@ -252,7 +252,7 @@ func TestAVoterThatDropsItsConnectionsStandsAsideS21(t *testing.T) {
 		sim.connect(hashmode.Range(0, webBuckets-1), 30*time.Second)
 		defer dropInput(sim, sim.leader(), 0)()
 		time.Sleep(2 * time.Second)
-		sim.wantServes("beside a voter that drops all input", other, everything)
+		sim.assertServes("beside a voter that drops all input", other, everything)
 	})
 }
 

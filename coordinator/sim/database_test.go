@@ -97,7 +97,7 @@ func TestASwitchoverThereAndBackIsServedO8(t *testing.T) {
 	for _, m := range managers {
 		t.Run(string(m), func(t *testing.T) {
 			withActiveNode(t, setting{seed: 3, nodes: 3, manager: m}, func(sim *simCluster, first, second *node) {
-				sim.checker.expect("switchover", bounded(2)(sim))
+				sim.checker.setBound("switchover", bounded(2)(sim))
 				for _, to := range []*node{second, first, second} {
 					sim.within(5*time.Second, "a replica", func() bool { return sim.database.server(to).verdict().Replica })
 					time.Sleep(2 * checkInterval) // a check must see it

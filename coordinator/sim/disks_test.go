@@ -94,7 +94,7 @@ func (sim *simCluster) undisturbed(what string, play func()) {
 		agents = append(agents, n.running())
 	}
 	before := agents[0].store.State()
-	sim.checker.expect(what, sim.timing.Lease/5)
+	sim.checker.setBound(what, sim.timing.Lease/5)
 	play()
 	if !sim.settle(what, time.Minute) {
 		return
@@ -160,7 +160,7 @@ func TestANodeReturnsWhileAllDisksHangP10(t *testing.T) {
 	testenv.Smoke(t)
 	once(t, 5, func(sim *simCluster) {
 		defer spoil(sim.all(), hungDisk)()
-		sim.checker.expect("a node is stopped", 0)
+		sim.checker.setBound("a node is stopped", 0)
 		thaw := sim.followers()[0].running().freeze()
 		time.Sleep(10 * sim.timing.Lease)
 		thaw()
@@ -175,17 +175,17 @@ func TestLeasesOutlastRaftsLeadP2(t *testing.T) {
 	once(t, 3, func(sim *simCluster) {
 		leader := sim.leader()
 		defer spoil(sim.all(), hungDisk)()
-		sim.checker.expect("the leader is cut off", 0)
+		sim.checker.setBound("the leader is cut off", 0)
 		heal := cutOff(sim, leader, 0)
 		time.Sleep(2 * sim.timing.Lease)
 		heal()
 		sim.servedWithin(3 * sim.timing.Lease)
-		sim.checker.expect("no leader", sim.timing.Lease/10)
+		sim.checker.setBound("no leader", sim.timing.Lease/10)
 		time.Sleep(20 * sim.timing.Lease)
 		if sim.checker.findGaps(); sim.leader() != nil {
 			sim.checker.fail("the script did not work: a node leads")
 		}
-		sim.checker.expect("the disks go on", bounded(4)(sim))
+		sim.checker.setBound("the disks go on", bounded(4)(sim))
 	})
 }
 
@@ -214,10 +214,10 @@ func TestElectionsAllowForSlowDisks(t *testing.T) {
 				}
 				defer spoil(sim.all(), slowDisk(c.write))()
 				old := sim.leader()
-				sim.checker.expect("the leader dies", c.limit)
+				sim.checker.setBound("the leader dies", c.limit)
 				old.kill()
 				sim.servedWithin(c.limit + sim.timing.Lease)
-				sim.checker.expect("it returns", 0)
+				sim.checker.setBound("it returns", 0)
 				old.start()
 			})
 		})
@@ -231,7 +231,7 @@ func TestClientsWaitForANodeWhoseDiskHangsP5(t *testing.T) {
 	once(t, 5, func(sim *simCluster) {
 		stuck, dead := sim.followers()[0], sim.followers()[1]
 		defer stuck.disk.stall()()
-		sim.checker.expect("a death beside a disk that hangs", bounded(7)(sim))
+		sim.checker.setBound("a death beside a disk that hangs", bounded(7)(sim))
 		dead.kill()
 		sim.servedWithin(10 * sim.timing.Lease)
 		dead.start()
@@ -244,7 +244,7 @@ func TestTheOnlyVoterCannotServeAndItsDiskHangs(t *testing.T) {
 	once(t, 2, func(sim *simCluster) {
 		voter := sim.leader()
 		release := voter.disk.stall()
-		sim.checker.expect("no server and no disk", 0)
+		sim.checker.setBound("no server and no disk", 0)
 		voter.kernel.setNoCarrier(true)
 		time.Sleep(time.Second)
 		sim.servedWithin(12 * time.Second)
@@ -266,7 +266,7 @@ func TestAClusterShrinksToOneNode(t *testing.T) {
 	}
 	for _, c := range testenv.Repeats(shrinking{3, stop}, shrinking{3, (*node).kill}, shrinking{5, (*node).kill}) {
 		once(t, c.nodes, func(sim *simCluster) {
-			sim.checker.expect("out and off", bounded(4)(sim))
+			sim.checker.setBound("out and off", bounded(4)(sim))
 			var off []*node
 			for len(off) < c.nodes-1 && sim.checker.ok() {
 				n := sim.leader()
@@ -282,13 +282,13 @@ func TestAClusterShrinksToOneNode(t *testing.T) {
 				n.kernel.reboot()
 				off = append(off, n)
 				sim.servedWithin(2 * time.Second)
-				sim.wantGone(n)
+				sim.assertGone(n)
 				if len(off) >= c.nodes-2 && !sim.hasWarning("will not fail over if") {
 					sim.checker.fail("the status does not warn of the only vote, with %d nodes off", len(off))
 				}
 			}
 			sim.servedWithin(15 * time.Second)
-			sim.wantServes("the others are off", sim.allBut(off...)[0], everything)
+			sim.assertServes("the others are off", sim.allBut(off...)[0], everything)
 			for _, n := range off {
 				n.start()
 				time.Sleep(time.Second)
@@ -299,8 +299,8 @@ func TestAClusterShrinksToOneNode(t *testing.T) {
 	}
 }
 
-// wantGone demands that the status has a quorum, and shows a node as failed.
-func (sim *simCluster) wantGone(n *node) {
+// assertGone demands that the status has a quorum, and shows a node as failed.
+func (sim *simCluster) assertGone(n *node) {
 	var s api.Status
 	if leader := sim.leader(); leader != nil {
 		s, _ = sim.status(leader)
@@ -342,7 +342,7 @@ func (sim *simCluster) drained(n *node) bool {
 // A site is shut down node by node without `out`. The two nodes that went first are a majority.
 func TestAnyMajorityStartsAfterAShutdown(t *testing.T) {
 	once(t, 3, func(sim *simCluster) {
-		sim.checker.expect("shutdown", 0)
+		sim.checker.setBound("shutdown", 0)
 		order := append(sim.followers(), sim.leader())
 		for _, n := range order {
 			n.stop()

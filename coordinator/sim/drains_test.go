@@ -253,7 +253,7 @@ func TestAShutdownDrainsWhileTheOtherServersFail(t *testing.T) {
 	withServers(t, func(*cluster.Definition) {}, func(sim *simCluster) {
 		n := sim.followers()[0]
 		sim.connect(sim.owned(n), 1500*time.Millisecond)
-		sim.checker.expect("no server is left", 0)
+		sim.checker.setBound("no server is left", 0)
 		sim.after(sim.timing.Lease, func() {
 			for _, other := range sim.all() {
 				sim.traffic.setServer(other, false, other != n)
@@ -316,7 +316,7 @@ func TestNodesThatTakeBackDoNotWaitForEachOtherP32(t *testing.T) {
 	testenv.Smoke(t)
 	withServers(t, whenIdle, func(sim *simCluster) {
 		a, b := sim.all()[0], sim.all()[1]
-		sim.checker.expect("swaps", 2*sim.timing.Lease)
+		sim.checker.setBound("swaps", 2*sim.timing.Lease)
 		for range 12 {
 			sim.settle("a swap", time.Minute)
 			sim.moveOne(a, b) // b has one too many then, and gives one to a
@@ -372,7 +372,7 @@ func TestABucketThatKeepsMovingIsServed(t *testing.T) {
 		if !sim.startCluster() {
 			return
 		}
-		sim.checker.expect("moves", time.Minute)
+		sim.checker.setBound("moves", time.Minute)
 		for move := range 5 {
 			to := sim.all()[move%3]
 			sim.operator.propose(sim.leader(), cluster.Command{Pin: &cluster.Pin{Service: "web", Buckets: "0", Node: to.name}}, map[string]string{"pin 0": to.name})

@@ -27,7 +27,7 @@ func typing(t *testing.T, s setting, script func(sim *simCluster) error) {
 			return
 		}
 		time.Sleep(12 * sim.timing.Lease) // the cluster has formed
-		sim.checker.expect("a script", 0)
+		sim.checker.setBound("a script", 0)
 		if err := script(sim); err != nil {
 			sim.checker.fail("%v", err)
 		}

@@ -23,7 +23,7 @@ func onSite(t *testing.T, s setting, play func(sim *simCluster, active, standby 
 	t.Helper()
 	withActiveNode(t, s, func(sim *simCluster, active, standby *node) {
 		sim.makeActive(active)
-		sim.checker.expect("a fact about a node", 0)
+		sim.checker.setBound("a fact about a node", 0)
 		play(sim, active, standby)
 	})
 }
@@ -59,7 +59,7 @@ func (sim *simCluster) yieldsAll(n, to *node, reason string) {
 	sim.warns(reason)
 }
 
-func (sim *simCluster) wantVerdict(served, code string) {
+func (sim *simCluster) assertVerdict(served, code string) {
 	if !sim.verdictIs(served, code) {
 		s, _ := sim.status(sim.leader())
 		sim.checker.fail("the status lacks served: %s with the warning %q: %+v", served, code, s.Details)
@@ -81,7 +81,7 @@ func TestARouteMovesNothingWhileClientsAreServedF4(t *testing.T) {
 		do(sim, active, 0)
 		sim.keepsAll(active, 10*time.Second)
 		code := map[bool]string{true: "route_lost"}[active.defaultRoute().Way == spec.WayNone]
-		sim.wantVerdict(api.ServedAll, code)
+		sim.assertVerdict(api.ServedAll, code)
 		sim.clientsCome(0)
 		sim.keepsAll(active, 3*time.Second)
 	})
@@ -118,7 +118,7 @@ func TestANodeThatBootsWithADoubtfulRouteTakesOverOnlyFromADeadNodeN5(t *testing
 		if sim.wish(active, true) == nil {
 			sim.checker.fail("%s could be taken out", active.name)
 		}
-		sim.checker.expect("the active node dies", 0)
+		sim.checker.setBound("the active node dies", 0)
 		defer reboot(sim, active, 0)()
 		sim.within(2*time.Second, n.name+" takes over", func() bool { return sim.serves(n)&dbBucket != 0 })
 	})
@@ -130,7 +130,7 @@ func TestASecondUplinkOnAllNodesIsHealthyF4(t *testing.T) {
 		reroute(bySecondUplink)(sim, active, 0)
 		reroute(bySecondUplink)(sim, standby, 0)
 		sim.keepsAll(active, 5*time.Second)
-		sim.wantVerdict(api.ServedAll, "")
+		sim.assertVerdict(api.ServedAll, "")
 	})
 }
 
@@ -197,7 +197,7 @@ func TestAStandbyIsNotJudgedByAPortThatItsHookOpensF4(t *testing.T) {
 		for _, n := range []*node{standby, active} {
 			sim.makeActive(n)
 			sim.keepsAll(n, 3*time.Second)
-			sim.wantVerdict(api.ServedAll, "")
+			sim.assertVerdict(api.ServedAll, "")
 		}
 	})
 }

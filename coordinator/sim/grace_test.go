@@ -42,7 +42,7 @@ func (sim *simCluster) connections(n *node) (all, cut int) {
 	return all, cut
 }
 
-func (sim *simCluster) wantConnections(n *node, all, cut int) {
+func (sim *simCluster) assertConnections(n *node, all, cut int) {
 	if a, c := sim.connections(n); a != all || c != cut {
 		sim.checker.fail("%s has %d connections, %d of them cut; want %d and %d", n.name, a, c, all, cut)
 	}
@@ -58,7 +58,7 @@ func TestAHiccupCostsNoConnectionAndNoBucketG1G5(t *testing.T) {
 				repair()
 				time.Sleep(2 * time.Second)
 				sim.within(time.Minute, "the node has its own buckets again", func() bool { return sim.owned(n).Equal(had) })
-				sim.wantConnections(n, had.Len(), 0)
+				sim.assertConnections(n, had.Len(), 0)
 			}
 		}
 	})
@@ -73,12 +73,12 @@ func TestALateNodeDropsItsConnectionsG3G4(t *testing.T) {
 			handOver(sim, sim.leader(), 0) // it must not start the grace again
 		}
 		time.Sleep(sim.grace / 2)
-		sim.wantConnections(n, had, 0)
+		sim.assertConnections(n, had, 0)
 		time.Sleep(time.Second)
-		sim.wantConnections(n, had, had)
+		sim.assertConnections(n, had, had)
 		thaw()
 		sim.settle("a long pause", time.Minute)
-		sim.wantConnections(n, 0, 0)
+		sim.assertConnections(n, 0, 0)
 	})
 }
 
@@ -90,9 +90,9 @@ func TestBeaconsRenewTheGraceUpToTheDrainTimeG3(t *testing.T) {
 		had := sim.owned(n).Len()
 		defer cutOff(sim, n, 0)()
 		time.Sleep(sim.drain)
-		sim.wantConnections(n, had, 0)
+		sim.assertConnections(n, had, 0)
 		time.Sleep(2 * time.Second)
-		sim.wantConnections(n, had, had)
+		sim.assertConnections(n, had, had)
 	})
 }
 
@@ -102,9 +102,9 @@ func TestADeafNodesBeaconsRenewNoGraceG3(t *testing.T) {
 		defer cutOff(sim, n, 0)()
 		defer getsNothing(sim, n, 0)()
 		time.Sleep(sim.grace)
-		sim.wantConnections(n, had, 0)
+		sim.assertConnections(n, had, 0)
 		time.Sleep(2 * time.Second)
-		sim.wantConnections(n, had, had)
+		sim.assertConnections(n, had, had)
 	})
 }
 
@@ -113,9 +113,9 @@ func TestANodeThatDropsAllInputRenewsNoGraceG3(t *testing.T) {
 		had := sim.owned(n).Len()
 		defer dropInput(sim, n, 0)()
 		time.Sleep(sim.grace + 10*time.Second)
-		sim.wantConnections(n, had, 0)
+		sim.assertConnections(n, had, 0)
 		time.Sleep(2 * time.Second)
-		sim.wantConnections(n, had, had)
+		sim.assertConnections(n, had, had)
 	})
 }
 
@@ -136,10 +136,10 @@ func TestANodeWithoutTCPOutlastsHiccupsG3(t *testing.T) {
 		time.Sleep(2 * sim.grace)
 		sim.after(2*sim.grace, stop(sim, voter, 0))
 		time.Sleep(4 * sim.grace)
-		sim.wantConnections(other, had, 0)
+		sim.assertConnections(other, had, 0)
 		defer getsNothing(sim, other, 0)()
 		time.Sleep(sim.grace + time.Second)
-		sim.wantConnections(other, had, had)
+		sim.assertConnections(other, had, had)
 	}).report(t)
 }
 
@@ -159,6 +159,6 @@ func TestAClaimantDrainsWhatItHasAcceptedG6(t *testing.T) {
 		time.Sleep(sim.timing.Lease)
 		heal()
 		time.Sleep(2 * sim.grace)
-		sim.wantConnections(other, foreign.Len(), 0)
+		sim.assertConnections(other, foreign.Len(), 0)
 	})
 }

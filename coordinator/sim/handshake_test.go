@@ -86,7 +86,7 @@ func TestANodeWhoseHandshakesFailYieldsH2H3H4(t *testing.T) {
 		for _, nodes := range testenv.Repeats(2, 3) {
 			withClients(t, nodes, func(sim *simCluster) {
 				n := sim.pickNode()
-				sim.checker.expect(name, 0)
+				sim.checker.setBound(name, 0)
 				repair := block(b)(sim, n, 0)
 				sim.within(noticeBound, "it gives its buckets up", func() bool { return sim.owned(n).Empty() })
 				sim.warns(n.name + ": cannot serve web: handshakes on tcp/80 fail")
@@ -113,7 +113,7 @@ func TestAFaultThatMeetsTheFirstTestIsFoundH2(t *testing.T) {
 		time.Sleep(time.Second)
 		sim.handshakes.change(func(h *handshakeModel) { h.rate = 0 })
 		n := sim.followers()[0]
-		sim.checker.expect("firewall", 0)
+		sim.checker.setBound("firewall", 0)
 		defer block(blockages["a firewall resets"])(sim, n, 0)()
 		time.Sleep(2 * time.Second)
 		sim.handshakes.change(clients)
@@ -130,7 +130,7 @@ func TestOneClientIsEnoughH3(t *testing.T) {
 		sim.handshakes.change(func(h *handshakeModel) { h.clients = 1 })
 		for _, n := range sim.all() {
 			if sim.owned(n).Has(0) {
-				sim.checker.expect("firewall", 0)
+				sim.checker.setBound("firewall", 0)
 				defer block(blockages["a firewall drops"])(sim, n, 0)()
 				sim.within(noticeBound, "it gives its buckets up", func() bool { return sim.owned(n).Empty() })
 				return
@@ -143,7 +143,7 @@ func TestOneClientIsEnoughH3(t *testing.T) {
 func TestANodeThatStartsBehindAFirewallYieldsH4(t *testing.T) {
 	withClients(t, 3, func(sim *simCluster) {
 		n := sim.followers()[0]
-		sim.checker.expect("reboot", 0)
+		sim.checker.setBound("reboot", 0)
 		start := reboot(sim, n, 0)
 		defer block(blockages["a hypervisor drops"])(sim, n, 0)()
 		time.Sleep(2 * time.Second)
@@ -158,7 +158,7 @@ func TestANodeThatStartsBehindAFirewallReturnsAtTheRepairH5(t *testing.T) {
 	withClients(t, 3, func(sim *simCluster) {
 		n := sim.followers()[0]
 		sim.handshakes.change(func(h *handshakeModel) { h.rate, h.clients = 200, 2*webBuckets })
-		sim.checker.expect("reboot", 0)
+		sim.checker.setBound("reboot", 0)
 		start := reboot(sim, n, 0)
 		repair := block(blockages["a firewall drops"])(sim, n, 0)
 		time.Sleep(2 * time.Second)
@@ -177,7 +177,7 @@ func TestTrialsFailFewClientsH5(t *testing.T) {
 	}
 	for _, name := range testenv.Repeats("a firewall drops", "routed replies are lost") {
 		withClients(t, 3, func(sim *simCluster) {
-			sim.checker.expect(name, 0)
+			sim.checker.setBound(name, 0)
 			defer block(blockages[name])(sim, sim.pickNode(), 0)()
 			time.Sleep(noticeBound)
 			sim.failures()
@@ -201,7 +201,7 @@ func TestTrialsFailFewClientsH5(t *testing.T) {
 func TestNothingMovesIfAllHandshakesFailH3(t *testing.T) {
 	eachBlockage(t, func(t *testing.T, name string, b blockage) {
 		withClients(t, 3, func(sim *simCluster) {
-			sim.checker.expect(name, 0)
+			sim.checker.setBound(name, 0)
 			var repairs []func()
 			for _, n := range sim.all() {
 				repairs = append(repairs, block(b)(sim, n, 0))
@@ -221,7 +221,7 @@ func TestNothingMovesIfAllHandshakesFailH3(t *testing.T) {
 
 func TestAFullQueueMovesNothingH3(t *testing.T) {
 	withClients(t, 3, func(sim *simCluster) {
-		sim.checker.expect("overload", 0)
+		sim.checker.setBound("overload", 0)
 		defer block(blockage{step: spec.StepNoReply, queued: true})(sim, sim.pickNode(), 0)()
 		sim.staysReady(8 * time.Second)
 		sim.warns("its server accepts connections too slowly")
@@ -233,7 +233,7 @@ func TestTheLastNodeTakesItsClientsBackH5(t *testing.T) {
 	for _, nodes := range testenv.Repeats(2, 3) {
 		withClients(t, nodes, func(sim *simCluster) {
 			n := sim.followers()[0]
-			sim.checker.expect("two faults", 0)
+			sim.checker.setBound("two faults", 0)
 			repair := block(blockages["routed replies are lost"])(sim, n, 0)
 			sim.within(noticeBound, "it gives its buckets up", func() bool { return sim.owned(n).Empty() })
 			repair()
@@ -304,7 +304,7 @@ func TestAPortThatDropsLargeFramesN7(t *testing.T) {
 	for _, nodes := range testenv.Repeats(2, 3) {
 		withClients(t, nodes, func(sim *simCluster) {
 			n := sim.followers()[0]
-			sim.checker.expect("MTU", 0)
+			sim.checker.setBound("MTU", 0)
 			repair := smallMTU(sim, n, 0)
 			time.Sleep(9 * time.Second)
 			want, words := n.name, "full-size frames do not reach"
@@ -324,7 +324,7 @@ func TestAPortThatDropsLargeFramesN7(t *testing.T) {
 func TestANodeReturnsWhenItsClientsFailElsewhereH5(t *testing.T) {
 	withClients(t, 2, func(sim *simCluster) {
 		first, second, fault := sim.followers()[0], sim.leader(), block(blockages["routed replies are lost"])
-		sim.checker.expect("two faults", 0)
+		sim.checker.setBound("two faults", 0)
 		repair := fault(sim, first, 0)
 		sim.within(noticeBound, "the first one gives its buckets up", func() bool { return sim.owned(first).Empty() })
 		repair()
@@ -342,7 +342,7 @@ func TestTheFirstClientsOfANodeFailH1(t *testing.T) {
 			}
 			time.Sleep(idle)
 			n := sim.pickNode()
-			sim.checker.expect("firewall", 0)
+			sim.checker.setBound("firewall", 0)
 			defer block(blockages["a firewall drops"])(sim, n, 0)()
 			sim.handshakes.change(func(h *handshakeModel) { h.rate, h.banned, h.clients = 20, 10, 24 })
 			sim.within(noticeBound, "it gives its buckets up", func() bool { return sim.owned(n).Empty() })

@@ -15,7 +15,7 @@ import (
 func TestAClaimantThatIsCutOffSaysJustThat(t *testing.T) {
 	sitesOfAClaim(t, func(sim *simCluster) {
 		n := sim.followers()[0]
-		sim.checker.expect("a port is blocked", 0)
+		sim.checker.setBound("a port is blocked", 0)
 		defer sim.onEach([]*node{n}, late(wrongVLAN))()
 		time.Sleep(2 * sim.lastNodeBound())
 		s := sim.statusOf(n)
@@ -23,10 +23,10 @@ func TestAClaimantThatIsCutOffSaysJustThat(t *testing.T) {
 			sim.checker.fail("the status is %+v", s)
 			return
 		}
-		sim.wantText("the first warning", s.Details[0].Text, n.name+" hears no peer and no client", true)
+		sim.assertText("the first warning", s.Details[0].Text, n.name+" hears no peer and no client", true)
 		for _, d := range s.Details {
 			for _, untrue := range []string{"recover", "failed", "serves all"} {
-				sim.wantText("a warning", d.Text+d.Remedy, untrue, false)
+				sim.assertText("a warning", d.Text+d.Remedy, untrue, false)
 			}
 		}
 		refusal, refused := errors.AsType[*api.RemoteError](sim.wish(n, true))
@@ -40,7 +40,7 @@ func TestTheFirstClientConfirmsAClaim(t *testing.T) {
 	for _, nodes := range []int{2, 3} {
 		surviving(t, setting{nodes: nodes, lastNode: true, noClients: true}, func(sim *simCluster) {
 			n := sim.followers()[0]
-			sim.checker.expect("the others lose power", 0)
+			sim.checker.setBound("the others lose power", 0)
 			sim.lan.change(func(lan *clientLAN) { lan.env.idle, lan.env.noGateway = true, true })
 			defer sim.onEach(sim.allBut(n), reboot)()
 			time.Sleep(2 * sim.lastNodeBound())
@@ -63,7 +63,7 @@ func TestTheGatewayConfirmsAClaim(t *testing.T) {
 	for _, nodes := range []int{2, 3} {
 		surviving(t, setting{nodes: nodes, lastNode: true, noClients: true}, func(sim *simCluster) {
 			n := sim.followers()[0]
-			sim.checker.expect("the others lose power", 0)
+			sim.checker.setBound("the others lose power", 0)
 			sim.lan.change(func(lan *clientLAN) { lan.env.idle = true })
 			defer sim.onEach(sim.allBut(n), reboot)()
 			time.Sleep(2 * sim.lastNodeBound())
@@ -80,7 +80,7 @@ func TestTheGatewayConfirmsAClaim(t *testing.T) {
 func TestAClaimantLeavesItsGuardBesideAVoterWithoutTCPS17(t *testing.T) {
 	surviving(t, setting{nodes: 2, noClients: true}, func(sim *simCluster) {
 		voter, other := sim.leader(), sim.followers()[0]
-		sim.checker.expect("the voter boots without TCP", 0)
+		sim.checker.setBound("the voter boots without TCP", 0)
 		sim.lan.change(func(lan *clientLAN) { lan.env.idle = true })
 		boot := reboot(sim, voter, 0)
 		time.Sleep(2 * time.Second)
@@ -90,6 +90,6 @@ func TestAClaimantLeavesItsGuardBesideAVoterWithoutTCPS17(t *testing.T) {
 		sim.lan.change(func(lan *clientLAN) { lan.env.idle = false })
 		sim.connect(hashmode.Range(0, webBuckets-1), 10*time.Second)
 		time.Sleep(time.Second)
-		sim.wantConnections(other, webBuckets, 0)
+		sim.assertConnections(other, webBuckets, 0)
 	})
 }

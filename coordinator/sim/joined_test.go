@@ -80,7 +80,7 @@ func TestARestartedAgentHearsBeaconsAtOnceG3(t *testing.T) {
 		if !sim.startCluster() {
 			return
 		}
-		sim.checker.expect("restart", 0)
+		sim.checker.setBound("restart", 0)
 		for _, n := range slices.Repeat(sim.all(), 4) { // the socket's goroutine may see the state before the applier does
 			n.stop()
 			n.start()

@@ -53,7 +53,7 @@ func (sim *simCluster) faultsOfTheLastNode(thenBurst bool) bool {
 	}
 	time.Sleep(bounded)
 	sim.checker.findGaps()
-	sim.checker.expectSeveral("most nodes were gone")
+	sim.checker.suspendBound("most nodes were gone")
 	if !thenBurst {
 		return sim.recover("most nodes were gone")
 	}
@@ -61,12 +61,12 @@ func (sim *simCluster) faultsOfTheLastNode(thenBurst bool) bool {
 	return sim.severalFaults()
 }
 
-// expectLossOfAllBut demands that a node that stays serves within the bound of a last node, if one of them can.
-func (sim *simCluster) expectLossOfAllBut(stay ...*node) {
-	sim.checker.expectSeveral("most nodes are gone")
+// boundLossOfAllBut demands that a node that stays serves within the bound of a last node, if one of them can.
+func (sim *simCluster) boundLossOfAllBut(stay ...*node) {
+	sim.checker.suspendBound("most nodes are gone")
 	sim.burst.Store(true)
 	if slices.ContainsFunc(stay, sim.checker.canServe) {
-		sim.checker.expectLastNode()
+		sim.checker.setLastNodeBound()
 	} else {
 		sim.excuse(severalAtOnce)
 	}
@@ -74,7 +74,7 @@ func (sim *simCluster) expectLossOfAllBut(stay ...*node) {
 
 // loseAllBut takes the other nodes away, each for a time of its own.
 func (sim *simCluster) loseAllBut(stay ...*node) (firstReturn time.Duration) {
-	sim.expectLossOfAllBut(stay...)
+	sim.boundLossOfAllBut(stay...)
 	kinds := []fault{{name: "power lost", do: reboot}, {name: "stop", do: stop}, {name: "shutdown", do: planned((*node).shutDown)}}
 	var lengths []time.Duration
 	for _, n := range sim.allBut(stay...) {
@@ -108,18 +108,18 @@ func (sim *simCluster) awaitLastNode(limit time.Duration, among ...*node) (last 
 
 // staysServed demands that all equal peers' buckets have a node that accepts or queues their flows.
 func (sim *simCluster) staysServed(length time.Duration) {
-	sim.checker.expect("the others return", sim.timing.AskNewBuckets+sim.timing.Lease/3)
+	sim.checker.setBound("the others return", sim.timing.AskNewBuckets+sim.timing.Lease/3)
 	sim.checker.waive(roleBuckets)
 	time.Sleep(length)
 	sim.checker.findGaps()
-	sim.checker.expect("they have returned", 0)
+	sim.checker.setBound("they have returned", 0)
 }
 
 func TestTheLastNodeServesUntilTheOthersReturnL1L6(t *testing.T) {
 	lastNodeSites(t, func(sim *simCluster) {
 		for _, leads := range []bool{true, false} {
 			last := map[bool]*node{true: sim.leader(), false: sim.followers()[0]}[leads]
-			sim.checker.expect("the others lose power", 0)
+			sim.checker.setBound("the others lose power", 0)
 			powerOn := sim.onEach(sim.allBut(last), reboot)
 			sim.awaitLastNode(sim.lastNodeBound(), last)
 			if sim.serves(last)&roleBuckets != 0 {
@@ -141,7 +141,7 @@ func TestTheLastNodeServesUntilTheOthersReturnL1L6(t *testing.T) {
 func TestANodeThatHasJustRestartedClaimsInTimeL1(t *testing.T) {
 	lastNodeSites(t, func(sim *simCluster) {
 		last := sim.followers()[0]
-		sim.checker.expect("the others lose power after a restart", 0)
+		sim.checker.setBound("the others lose power after a restart", 0)
 		last.stop()
 		last.start()
 		time.Sleep(3 * sim.timing.Lease)
@@ -155,7 +155,7 @@ func TestANodeThatHasJustRestartedClaimsInTimeL1(t *testing.T) {
 func TestAClaimFollowsARestartLeaseL1(t *testing.T) {
 	lastNodeSites(t, func(sim *simCluster) {
 		last := sim.followers()[0]
-		sim.checker.expect("the others lose power during a restart", 0)
+		sim.checker.setBound("the others lose power during a restart", 0)
 		last.stop()
 		powerOn := sim.onEach(sim.allBut(last), reboot)
 		last.start()
@@ -174,7 +174,7 @@ func TestAClaimBeginsAlthoughItsRulesTakeLongS10(t *testing.T) {
 		t.Run(fmt.Sprint(nodes), func(t *testing.T) {
 			surviving(t, setting{nodes: nodes, lastNode: true, clients: true}, func(sim *simCluster) {
 				last, write := sim.followers()[0], 3*sim.timing.Lease
-				sim.checker.expect("the others lose power", 0)
+				sim.checker.setBound("the others lose power", 0)
 				last.kernel.takeTime(write)
 				powerOn := sim.onEach(sim.allBut(last), reboot)
 				sim.awaitLastNode(sim.lastNodeBound()+4*write, last)
@@ -189,7 +189,7 @@ func TestAClaimBeginsAlthoughItsRulesTakeLongS10(t *testing.T) {
 func TestOneNodeBootsAloneL1L6(t *testing.T) {
 	lastNodeSites(t, func(sim *simCluster) {
 		last := sim.pickNode()
-		sim.checker.expect("a power cut", 0)
+		sim.checker.setBound("a power cut", 0)
 		sim.onEach(sim.all(), reboot)
 		last.start()
 		sim.awaitLastNode(sim.lastNodeBound()+time.Second, last)
@@ -204,7 +204,7 @@ func TestIfTheLastNodeFailsTheNextOneClaimsL3(t *testing.T) {
 	for name, fails := range map[string]func(*simCluster, *node, time.Duration) func(){"power": reboot, "server": serverFails} {
 		surviving(t, setting{nodes: 5, lastNode: true, checks: true}, func(sim *simCluster) {
 			left := sim.all()[3:]
-			sim.checker.expect(name, 0)
+			sim.checker.setBound(name, 0)
 			defer sim.onEach(sim.allBut(left...), reboot)()
 			first := sim.awaitLastNode(sim.lastNodeBound(), left...)
 			defer fails(sim, first, 0)()
@@ -217,7 +217,7 @@ func TestAPauseOfMostNodesBreaksNoConnectionL6(t *testing.T) {
 	lastNodeSites(t, func(sim *simCluster) {
 		for _, length := range []time.Duration{time.Second, 1600 * time.Millisecond, 1900 * time.Millisecond, 4 * time.Second} {
 			sim.connect(hashmode.Range(0, webBuckets-1), length+2*time.Second) // the checker of I3 follows them
-			sim.checker.expect("a pause", 0)
+			sim.checker.setBound("a pause", 0)
 			thaw := sim.onEach(sim.allBut(sim.pickNode()), stop)
 			time.Sleep(length)
 			thaw()
@@ -230,7 +230,7 @@ func TestAPauseOfMostNodesBreaksNoConnectionL6(t *testing.T) {
 func TestThreeNodesWithSurviveDoNotClaimL1(t *testing.T) {
 	surviving(t, setting{nodes: 3}, func(sim *simCluster) {
 		last := sim.pickNode()
-		sim.checker.expect("the others lose power", 0)
+		sim.checker.setBound("the others lose power", 0)
 		defer sim.onEach(sim.allBut(last), reboot)()
 		time.Sleep(2 * sim.lastNodeBound())
 		if sim.serves(last) != 0 {
@@ -243,7 +243,7 @@ func TestThreeNodesWithSurviveDoNotClaimL1(t *testing.T) {
 func TestANodeThatWasCutOffServesNobodyL7(t *testing.T) {
 	lastNodeSites(t, func(sim *simCluster) {
 		n := sim.pickNode()
-		sim.checker.expect("a port is blocked", 0)
+		sim.checker.setBound("a port is blocked", 0)
 		open := sim.onEach([]*node{n}, late(wrongVLAN))
 		time.Sleep(2 * sim.lastNodeBound())
 		if !n.kernel.answersAll() {
@@ -269,7 +269,7 @@ func TestALastNodeWithoutTCPKeepsItsConnectionsL7G6(t *testing.T) {
 		}
 		time.Sleep(20 * s.lease)
 		last := sim.pickNode()
-		sim.checker.expect("the others lose power", 0)
+		sim.checker.setBound("the others lose power", 0)
 		powerOn := sim.onEach(sim.allBut(last), reboot)
 		sim.awaitLastNode(sim.lastNodeBound(), last)
 		sim.connect(hashmode.Range(0, webBuckets-1), time.Hour)
@@ -278,7 +278,7 @@ func TestALastNodeWithoutTCPKeepsItsConnectionsL7G6(t *testing.T) {
 		sim.within(60*s.lease, "it yields", func() bool { return sim.serves(last) == 0 })
 		sim.within(bounded(4)(sim), "the others serve", func() bool { return sim.checker.findGaps() == 0 })
 		time.Sleep(2 * sim.grace)
-		sim.wantConnections(last, webBuckets, 0)
+		sim.assertConnections(last, webBuckets, 0)
 	}).report(t)
 }
 
@@ -291,7 +291,7 @@ func TestALastNodeKeepsItsConnectionsWhenTheNextOneClaimsG6(t *testing.T) {
 		}
 		time.Sleep(20 * s.lease)
 		left := sim.all()[3:]
-		sim.checker.expect("the others lose power", 0)
+		sim.checker.setBound("the others lose power", 0)
 		powerOn := sim.onEach(sim.allBut(left...), reboot)
 		first := sim.awaitLastNode(sim.lastNodeBound(), left...)
 		sim.connect(hashmode.Range(0, webBuckets-1), time.Hour)
@@ -300,10 +300,10 @@ func TestALastNodeKeepsItsConnectionsWhenTheNextOneClaimsG6(t *testing.T) {
 		sim.awaitLastNode(2*sim.lastNodeBound(), left[1-slices.Index(left, first)])
 		thaw()
 		time.Sleep(2 * sim.grace)
-		sim.wantConnections(first, webBuckets, 0)
+		sim.assertConnections(first, webBuckets, 0)
 		powerOn()
 		time.Sleep(2 * sim.grace)
-		sim.wantConnections(first, webBuckets, 0)
+		sim.assertConnections(first, webBuckets, 0)
 	}).report(t)
 }
 
@@ -318,7 +318,7 @@ func TestAHealedIsolationEndsSoonL7(t *testing.T) {
 			time.Sleep(time.Second + phase)
 			heal()
 			time.Sleep(sim.nextBeacon())
-			sim.wantServes("one beacon after the repair", last, 0)
+			sim.assertServes("one beacon after the repair", last, 0)
 		})
 	}
 }

@@ -108,7 +108,7 @@ func (sim *simCluster) returnsLate(away *node, how fault, length time.Duration, 
 	sim.lan.change(func(lan *clientLAN) { lan.env.idle = idle })
 	c := connections{node: sim.all()[1-away.i], all: map[hashmode.Bucket]packet{}}
 	c.open()
-	sim.checker.expect(how.name, bounded(5)(sim))
+	sim.checker.setBound(how.name, bounded(5)(sim))
 	sim.begin(how, away, length)
 	if idle { // the clients send again just when the port opens
 		time.Sleep(length)
@@ -165,10 +165,10 @@ func TestTheFirstClientOfASilentNetworkIsServedS17(t *testing.T) {
 	twoSurviveWithoutClients(t, func(sim *simCluster) {
 		voter, other := sim.leader(), sim.followers()[0]
 		sim.lan.change(func(lan *clientLAN) { lan.env.idle = true })
-		sim.checker.expect("the voter loses power", sim.survived())
+		sim.checker.setBound("the voter loses power", sim.survived())
 		defer reboot(sim, voter, 0)()
 		time.Sleep(4 * sim.timing.Lease)
-		sim.wantServes("having heard no client", other, 0)
+		sim.assertServes("having heard no client", other, 0)
 		tm := sim.traffic
 		tm.mu.Lock()
 		p := tm.syn("web", 0)
@@ -183,7 +183,7 @@ func TestTheFirstClientOfASilentNetworkIsServedS17(t *testing.T) {
 			sim.checker.fail("S17: the first SYN still waits")
 		}
 		time.Sleep(sim.timing.Renew * 2 / 5)
-		sim.wantServes("to reset the clients of the dead node", other, everything)
+		sim.assertServes("to reset the clients of the dead node", other, everything)
 	})
 }
 
@@ -192,7 +192,7 @@ func TestAClaimantOnGuardAcceptsNoFlowS17(t *testing.T) {
 	twoSurviveWithoutClients(t, func(sim *simCluster) {
 		voter, other := sim.leader(), sim.followers()[0]
 		sim.lan.change(func(lan *clientLAN) { lan.env.idle = true })
-		sim.checker.expect("the voter's port is blocked", bounded(5)(sim))
+		sim.checker.setBound("the voter's port is blocked", bounded(5)(sim))
 		opens := late(wrongVLAN)(sim, voter, 0)
 		time.Sleep(4 * sim.timing.Lease)
 		sim.lan.change(func(lan *clientLAN) { lan.env.idle = false })
@@ -300,7 +300,7 @@ func meetWithoutADisk(t *testing.T, meet func(sim *simCluster, voter *node, open
 					}
 					time.Sleep(12*sim.timing.Lease + sim.faultRandom.upTo(sim.timing.Lease))
 					voter := sim.leader()
-					sim.checker.expect("link only sends, "+disk.name, 0)
+					sim.checker.setBound("link only sends, "+disk.name, 0)
 					opens := lateOneWay(getsNothing, cutIn)(sim, voter, length)
 					time.Sleep(length)
 					meet(sim, voter, opens, disk.fails)

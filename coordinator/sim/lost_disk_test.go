@@ -15,7 +15,7 @@ import (
 // other node would take all services over.
 func (sim *simCluster) shrink() (voter, other, off *node, ok bool) {
 	off = sim.followers()[0]
-	sim.checker.expect("out and off", bounded(4)(sim))
+	sim.checker.setBound("out and off", bounded(4)(sim))
 	if sim.setOut(off, true); !sim.drained(off) {
 		return nil, nil, nil, false
 	}
@@ -44,7 +44,7 @@ func TestAShrunkClusterLosesDisksWithoutAVote(t *testing.T) {
 		if !ok {
 			return
 		}
-		sim.checker.expect("a disk is lost", bounded(4)(sim))
+		sim.checker.setBound("a disk is lost", bounded(4)(sim))
 		reboot(sim, other, 0)
 		other.wipe()
 		other.start()
@@ -69,7 +69,7 @@ func TestAShrunkClusterLosesTheDiskWithTheVote(t *testing.T) {
 		if !ok {
 			return
 		}
-		sim.checker.expect("the only vote is lost", 0)
+		sim.checker.setBound("the only vote is lost", 0)
 		reboot(sim, voter, 0)
 		lost := voter.disk.on
 		voter.wipe()
@@ -90,7 +90,7 @@ func TestAForgetThatTimesOutLocksNobodyOutP4(t *testing.T) {
 	testenv.Smoke(t)
 	once(t, 3, func(sim *simCluster) {
 		leader, n := sim.leader(), sim.followers()[0]
-		sim.checker.expect("a node is replaced", 0)
+		sim.checker.setBound("a node is replaced", 0)
 		n.kill()
 		time.Sleep(8 * sim.timing.Lease)
 		repair := spoil(sim.all(), fullDisk)
@@ -115,7 +115,7 @@ func TestAReinstalledNodeRejoinsP39(t *testing.T) {
 				n := sim.all()[m.i]
 				sim.pinSome(sim.all()[1-m.i])
 				sim.comeToRest()
-				sim.checker.expect("a reinstall", bounded(7)(sim))
+				sim.checker.setBound("a reinstall", bounded(7)(sim))
 				sim.checker.waive(sim.awaitRepair(fault{name: "reboot"}, n))
 				boot := reboot(sim, n, 0)
 				n.wipe()

@@ -205,7 +205,7 @@ func (n *node) supervise(ctx context.Context, p *process) {
 	err := p.run(ctx)
 	p.kill()
 	close(p.ended)
-	if !n.wants(p) {
+	if !n.shouldRestart(p) {
 		return
 	}
 	n.sim.log.note(n, "ended: %v", err)
@@ -221,14 +221,14 @@ func (n *node) supervise(ctx context.Context, p *process) {
 		n.wipe() // the operator does what the error says
 	}
 	n.sim.after(time.Second, func() {
-		if n.wants(p) {
+		if n.shouldRestart(p) {
 			n.start()
 		}
 	})
 }
 
-// wants reports whether a process has to be started again when it ends.
-func (n *node) wants(p *process) bool {
+// shouldRestart reports whether a process has to be started again when it ends.
+func (n *node) shouldRestart(p *process) bool {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	return n.proc == p && !n.down

@@ -156,8 +156,8 @@ func pinOf(c cluster.Command) string {
 	return fmt.Sprintf("%+v", *c.Pin)
 }
 
-// check compares a state that all nodes have with the acknowledged commands.
-func (o *operator) check(st *cluster.State) string {
+// findMismatch compares a state that all nodes have with the acknowledged commands.
+func (o *operator) findMismatch(st *cluster.State) string {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	for _, n := range o.sim.all() {

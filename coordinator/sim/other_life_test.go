@@ -23,8 +23,8 @@ func (sim *simCluster) liveAhead(n *node) {
 	save(0)
 }
 
-// wantHeard demands that the node has an ordinary lease.
-func (sim *simCluster) wantHeard(n *node) {
+// assertHeard demands that the node has an ordinary lease.
+func (sim *simCluster) assertHeard(n *node) {
 	sim.within(2*time.Second, n.name+" is heard again", func() bool {
 		leader := sim.leader()
 		if leader == nil {
@@ -43,7 +43,7 @@ func TestANodeThatBootsWithAnEarlierClockIsHeardV1V4(t *testing.T) {
 		t.Run(fmt.Sprintf("%+v", c), func(t *testing.T) {
 			surviving(t, setting{nodes: c.nodes}, func(sim *simCluster) {
 				n := sim.followers()[0]
-				sim.checker.expect("another life", 0)
+				sim.checker.setBound("another life", 0)
 				sim.liveAhead(n)
 				for c.leads && sim.leader() != n && sim.checker.ok() {
 					former := sim.leader()
@@ -55,13 +55,13 @@ func TestANodeThatBootsWithAnEarlierClockIsHeardV1V4(t *testing.T) {
 					n.stop()
 				}
 				reboot(sim, n, 0)()
-				sim.wantHeard(n)
+				sim.assertHeard(n)
 				sim.servedWithin(5 * time.Second)
 				s, ok := sim.status(sim.leader())
 				if !ok || !healthy(s) {
 					sim.checker.fail("not healthy: %+v", s)
 				}
-				sim.checker.expect("a power loss", bounded(4)(sim))
+				sim.checker.setBound("a power loss", bounded(4)(sim))
 				boot := reboot(sim, n, 0)
 				sim.servedWithin(bounded(4)(sim))
 				boot()
@@ -76,7 +76,7 @@ func TestANodeThatBootsWithAnEarlierClockIsHeardV1V4(t *testing.T) {
 func TestAnEarlierClockNeedsNoTCPV1(t *testing.T) {
 	surviving(t, setting{nodes: 3}, func(sim *simCluster) {
 		n := sim.followers()[0]
-		sim.checker.expect("another life", 0)
+		sim.checker.setBound("another life", 0)
 		sim.liveAhead(n)
 		defer blockTCP(sim, nil, 0)()
 		reboot(sim, n, 0)()
@@ -128,7 +128,7 @@ func TestASnapshotGetsNoLeaseForItsOldMapV2(t *testing.T) {
 		t.Run(c.name, func(t *testing.T) {
 			surviving(t, setting{nodes: 5}, func(sim *simCluster) {
 				n, heir := sim.followers()[0], sim.followers()[1]
-				sim.checker.expect("a snapshot", 0)
+				sim.checker.setBound("a snapshot", 0)
 				rollBack := sim.snapshotWithRAM(n)
 				time.Sleep(2 * time.Second)
 				sim.operator.pinAll(heir)
@@ -139,7 +139,7 @@ func TestASnapshotGetsNoLeaseForItsOldMapV2(t *testing.T) {
 				time.Sleep(2 * time.Second)
 				release()
 				repair()
-				sim.wantHeard(n)
+				sim.assertHeard(n)
 			})
 		})
 	}

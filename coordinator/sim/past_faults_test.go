@@ -54,7 +54,7 @@ func pastShare() float64 {
 func (sim *simCluster) randomPastFault() {
 	all := slices.DeleteFunc(pastFaults(), func(f pastFault) bool { return !strings.Contains(f.name, option[string]("only")) })
 	f := all[sim.faultRandom.below(len(all))]
-	sim.checker.expect("rest", 0)
+	sim.checker.setBound("rest", 0)
 	time.Sleep(time.Until(time.Unix(0, sim.lastStart.Load()))) // a node that is off must stay off
 	for _, n := range sim.all() {
 		sim.operator.restore(n)
@@ -174,20 +174,20 @@ func (sim *simCluster) isStanding(warning string) bool {
 	return fenced && ofVoter || ofCrash || slices.Contains(sim.warnedBefore, warning)
 }
 
-// expectNoSplit takes the exception of two nodes away until the returned function is called.
-func (sim *simCluster) expectNoSplit() (end func()) {
+// forbidSplit takes the exception of two nodes away until the returned function is called.
+func (sim *simCluster) forbidSplit() (end func()) {
 	sim.lan.change(func(lan *clientLAN) { lan.agentsTalk = true })
 	return func() { sim.lan.change(func(lan *clientLAN) { lan.agentsTalk = false }) }
 }
 
 // bootFrom switches nodes off, and boots them with their disks of the backup.
 func (sim *simCluster) bootFrom(b backup, nodes ...*node) {
-	defer sim.expectNoSplit()()
+	defer sim.forbidSplit()()
 	sim.connectFor(20 * sim.timing.Lease)
-	sim.checker.expect("an older disk", bounded(7)(sim))
+	sim.checker.setBound("an older disk", bounded(7)(sim))
 	sim.checker.waive(sim.awaitRepair(fault{name: "reboot"}, nodes[0]))
 	if len(nodes) > 1 {
-		sim.checker.expect("older disks", 0)
+		sim.checker.setBound("older disks", 0)
 		sim.olderDisks.Store(true)
 		defer sim.olderDisks.Store(false)
 		sim.excuse(historyLost)
@@ -240,9 +240,9 @@ func (sim *simCluster) connectClone(n *node, b backup) {
 
 // besideClone lets a clone appear, and switches it off later. Clients must notice neither.
 func (sim *simCluster) besideClone(c *node, appear func()) {
-	defer sim.expectNoSplit()()
+	defer sim.forbidSplit()()
 	sim.connectFor(20 * sim.timing.Lease)
-	sim.checker.expect("a clone", bounded(1)(sim))
+	sim.checker.setBound("a clone", bounded(1)(sim))
 	sim.calmDown()
 	sim.log.fault("the clone appears")
 	appear()
@@ -262,7 +262,7 @@ func (sim *simCluster) servable() uint64 {
 
 // recoverOn loses all nodes but one, and recovers the cluster there.
 func (sim *simCluster) recoverOn(survivor *node) {
-	sim.checker.expect("the majority is lost", 0)
+	sim.checker.setBound("the majority is lost", 0)
 	sim.excuse(historyLost)
 	sim.burst.Store(true)
 	defer sim.burst.Store(false)
@@ -281,7 +281,7 @@ func (sim *simCluster) recoverOn(survivor *node) {
 
 // leaveBehind switches a node off, and has the others make more changes than a recovery will. They are meant to be lost.
 func (sim *simCluster) leaveBehind(n *node) {
-	sim.checker.expect("a node is left behind", 0)
+	sim.checker.setBound("a node is left behind", 0)
 	reboot(sim, n, 0)
 	for bucket := range webBuckets {
 		time.Sleep(sim.timing.Lease / 3)
@@ -303,11 +303,11 @@ func (sim *simCluster) returnAfterRecovery(survivor *node, pause time.Duration) 
 	}
 	sim.recoverOn(survivor)
 	sim.pinSome(survivor)
-	defer sim.expectNoSplit()()
+	defer sim.forbidSplit()()
 	if sim.sendsPackets {
 		sim.connect(hashmode.Range(0, webBuckets-1), 20*sim.timing.Lease)
 	}
-	sim.checker.expect("the lost nodes return", bounded(1)(sim))
+	sim.checker.setBound("the lost nodes return", bounded(1)(sim))
 	sim.calmDown()
 	lost := sim.allBut(survivor)
 	first := sim.faultRandom.below(len(lost))
@@ -321,7 +321,7 @@ func (sim *simCluster) returnAfterRecovery(survivor *node, pause time.Duration) 
 
 // recoverForgotten forgets a node, which then recovers itself. It must stay out until its disk is emptied.
 func (sim *simCluster) recoverForgotten(n *node) {
-	sim.checker.expect("a node is forgotten", 0)
+	sim.checker.setBound("a node is forgotten", 0)
 	if sim.votesAlone(n) { // as the manual removes the only voter
 		sim.recoverOn(sim.allBut(n)[0])
 	}
@@ -334,9 +334,9 @@ func (sim *simCluster) recoverForgotten(n *node) {
 	})
 	n.maybeForgotten.Store(false) // this operator does not empty the disk when the agent ends
 	sim.within(sim.healingTime(), "the others serve", func() bool { return sim.checker.findGaps()&sim.servable() == 0 })
-	defer sim.expectNoSplit()()
+	defer sim.forbidSplit()()
 	sim.connectFor(20 * sim.timing.Lease)
-	sim.checker.expect("a forgotten node recovers itself", bounded(1)(sim))
+	sim.checker.setBound("a forgotten node recovers itself", bounded(1)(sim))
 	n.recoverDisk()
 	n.start()
 	time.Sleep(20 * sim.timing.Lease)

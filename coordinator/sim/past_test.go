@@ -61,7 +61,7 @@ func TestARecoveryTakesAWorkingServiceAlongP41(t *testing.T) {
 			others := sim.allBut(n)
 			added := services(sim)[0]
 			added.Name, added.Address, added.Buckets, added.Managed = "db", netip.MustParsePrefix("192.0.2.22/24"), 1, true
-			sim.checker.expect("the wrong VLAN", 0)
+			sim.checker.setBound("the wrong VLAN", 0)
 			sim.lan.change(func(lan *clientLAN) { lan.apart[n.i] = true })
 			repair := cutOff(sim, n, 0)
 			time.Sleep(10 * sim.timing.Lease)
@@ -159,7 +159,7 @@ func TestATakenStateIsNotReplacedByAnOlderSnapshotP41(t *testing.T) {
 		n.stop()
 		n.start()
 		sim.comeToRest()
-		sim.checker.expect("an older disk", 0)
+		sim.checker.setBound("an older disk", 0)
 		reboot(sim, n, 0)
 		time.Sleep(4 * sim.timing.Lease)
 		sim.bootFrom(old, n)
@@ -194,7 +194,7 @@ func TestABarOutlastsAMachineFromThePastO8(t *testing.T) {
 			time.Sleep(5 * time.Second)
 			sim.barred = true
 			f.play(sim, sim.all()[m.i], old)
-			sim.checker.expect("the primary ends", 0)
+			sim.checker.setBound("the primary ends", 0)
 			repair := databaseEnds(sim, promoted, 0)
 			time.Sleep(5 * time.Second)
 			repair()
@@ -207,7 +207,7 @@ func TestABarOutlastsAMachineFromThePastO8(t *testing.T) {
 func TestNoPromisedLeaseComesBeforeTheLeaderHasComparedP40(t *testing.T) {
 	testenv.Smoke(t)
 	surviving(t, setting{nodes: 3}, func(sim *simCluster) {
-		sim.checker.expect("a power cut", 0)
+		sim.checker.setBound("a power cut", 0)
 		for _, n := range sim.all() {
 			reboot(sim, n, 0)
 		}

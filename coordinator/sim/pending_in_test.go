@@ -20,12 +20,12 @@ func (sim *simCluster) wish(n *node, out bool) error {
 	_, err := tell[struct{}](n, "/v1/wish", api.WishRequest{Out: out})
 	sim.log.fault("operator: out %v on %s: %v", out, n.name, err)
 	if err == nil {
-		sim.operator.expectOut(n, allowedValues{acked: fmt.Sprint(out)})
+		sim.operator.allowOut(n, allowedValues{acked: fmt.Sprint(out)})
 	}
 	return err
 }
 
-func (o *operator) expectOut(n *node, want allowedValues) {
+func (o *operator) allowOut(n *node, want allowedValues) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	o.wants["out "+n.name] = &want
@@ -40,7 +40,7 @@ func (sim *simCluster) comeIn(n *node) {
 
 // leaveAlone takes a node out, and the power of all others away.
 func (sim *simCluster) leaveAlone(n *node) (powerOn func()) {
-	sim.checker.expect("a node is out, and the others lose power", 0)
+	sim.checker.setBound("a node is out, and the others lose power", 0)
 	sim.setOut(n, true)
 	sim.drained(n)
 	time.Sleep(time.Second) // the leader may pass its vote on
@@ -62,15 +62,15 @@ func (sim *simCluster) statusOf(n *node) api.Status {
 	return s
 }
 
-func (sim *simCluster) wantText(what, text, part string, has bool) {
+func (sim *simCluster) assertText(what, text, part string, has bool) {
 	if strings.Contains(text, part) != has {
 		sim.checker.fail("%s has %q: %v, in %q", what, part, !has, text)
 	}
 }
 
-// wantOut demands that the log comes to have the node out or in, and keeps it so.
-func (sim *simCluster) wantOut(n *node, out bool) {
-	sim.checker.expect("the others are back", 0)
+// assertOut demands that the log comes to have the node out or in, and keeps it so.
+func (sim *simCluster) assertOut(n *node, out bool) {
+	sim.checker.setBound("the others are back", 0)
 	sim.comeToRest()
 	time.Sleep(5 * time.Second)
 	store := n.running().store
@@ -106,10 +106,10 @@ func TestInEndsTheOutageOfANodeThatIsLeftS24(t *testing.T) {
 					n := map[bool]*node{true: sim.leader(), false: sim.followers()[0]}[leads]
 					powerOn := sim.leaveAlone(n)
 					time.Sleep(2 * inBound)
-					sim.wantServes("while it is out", n, 0)
+					sim.assertServes("while it is out", n, 0)
 					said := strings.Join(sim.statusOf(n).Warnings, "\n")
-					sim.wantText("the status", said, "`earshot in", true)
-					sim.wantText("the status", said, "recover", false)
+					sim.assertText("the status", said, "`earshot in", true)
+					sim.assertText("the status", said, "recover", false)
 
 					sim.comeInAndServe(n)
 					if sim.serves(n)&roleBuckets != 0 {
@@ -119,7 +119,7 @@ func TestInEndsTheOutageOfANodeThatIsLeftS24(t *testing.T) {
 					sim.connect(hashmode.Range(0, webBuckets-1), 4*time.Second) // the checker of I3 follows them
 					powerOn()
 					sim.staysServed(5 * time.Second)
-					sim.wantOut(n, false)
+					sim.assertOut(n, false)
 				})
 			})
 		}
@@ -135,7 +135,7 @@ func TestInRightAfterTheDeathS24(t *testing.T) {
 		sim.comeIn(n) // a second one does no harm
 		sim.awaitLastNode(0, n)
 		powerOn()
-		sim.wantOut(n, false)
+		sim.assertOut(n, false)
 	})
 }
 
@@ -145,7 +145,7 @@ func TestInOnOneOfTheLastTwoS23S24(t *testing.T) {
 		if !ok {
 			return
 		}
-		sim.checker.expect("one of the last two is out, and the other one dies", 0)
+		sim.checker.setBound("one of the last two is out, and the other one dies", 0)
 		sim.setOut(other, true)
 		sim.drained(other)
 		powerOn := reboot(sim, voter, 0)
@@ -155,7 +155,7 @@ func TestInOnOneOfTheLastTwoS23S24(t *testing.T) {
 		}
 		powerOn()
 		off.start()
-		sim.wantOut(other, false)
+		sim.assertOut(other, false)
 	})
 }
 
@@ -172,7 +172,7 @@ func TestInGivesOneOfTwoTheRoleS24O12(t *testing.T) {
 				sim.within(inBound, "it is active", active)
 				time.Sleep(time.Second)
 				powerOn()
-				sim.wantOut(n, false)
+				sim.assertOut(n, false)
 				if !active() {
 					sim.checker.fail("%s has lost the role", n.name)
 				}
@@ -193,13 +193,13 @@ func TestInIsRefusedWhereItWouldServeNobodyS24(t *testing.T) {
 			powerOn := sim.leaveAlone(n)
 			time.Sleep(15 * time.Second)
 			began := time.Now()
-			sim.wantText("the refusal", fmt.Sprint(sim.wish(n, false)), want, true)
+			sim.assertText("the refusal", fmt.Sprint(sim.wish(n, false)), want, true)
 			if took := time.Since(began); took > 2*time.Second {
 				sim.checker.fail("the refusal took %v", took)
 			}
-			sim.wantText("the status", strings.Join(sim.statusOf(n).Warnings, ""), "serve alone", false)
+			sim.assertText("the status", strings.Join(sim.statusOf(n).Warnings, ""), "serve alone", false)
 			powerOn()
-			sim.wantOut(n, true)
+			sim.assertOut(n, true)
 		}).report(t)
 	}
 }
@@ -208,34 +208,34 @@ func TestInIsRefusedWhereItWouldServeNobodyS24(t *testing.T) {
 func TestInIsRefusedOnANodeThatNeverHeardItsPeerS7S24(t *testing.T) {
 	surviving(t, setting{nodes: 2}, func(sim *simCluster) {
 		n := sim.followers()[0]
-		sim.checker.expect("the switch isolates the nodes", 0)
+		sim.checker.setBound("the switch isolates the nodes", 0)
 		heal := sim.isolate(n, sim.leader(), false)
 		sim.within(time.Minute, "it is not armed", func() bool { return !n.running().store.Armed() })
 		powerOn := sim.leaveAlone(n)
-		sim.wantText("the refusal", fmt.Sprint(sim.wish(n, false)), "did not hear its peers", true)
+		sim.assertText("the refusal", fmt.Sprint(sim.wish(n, false)), "did not hear its peers", true)
 		heal()
 		powerOn()
-		sim.wantOut(n, true)
+		sim.assertOut(n, true)
 	})
 }
 
 func TestWithoutAQuorumANodeBringsOnlyItselfInS24(t *testing.T) {
 	surviving(t, setting{nodes: 5, lastNode: true, clients: true}, func(sim *simCluster) {
 		n, other := sim.followers()[0], sim.followers()[1]
-		sim.checker.expect("two nodes are out, and the others lose power", 0)
+		sim.checker.setBound("two nodes are out, and the others lose power", 0)
 		sim.setOut(n, true)
 		sim.setOut(other, true)
 		sim.comeToRest()
 		powerOn := sim.onEach(sim.allBut(n, other), reboot)
 		_, err := tell[struct{}](other, "/v1/wish", api.WishRequest{Node: n.name})
-		sim.wantText("the refusal", fmt.Sprint(err), "can only bring itself in", true)
+		sim.assertText("the refusal", fmt.Sprint(err), "can only bring itself in", true)
 		sim.comeInAndServe(n)
 		sim.comeIn(other) // it stands by
 		time.Sleep(inBound)
-		sim.wantServes("beside the last node", other, 0)
+		sim.assertServes("beside the last node", other, 0)
 		powerOn()
-		sim.wantOut(n, false)
-		sim.wantOut(other, false)
+		sim.assertOut(n, false)
+		sim.assertOut(other, false)
 	})
 }
 
@@ -254,7 +254,7 @@ func TestInOutlastsARestartAndARebootS24I5(t *testing.T) {
 		powerOn()
 		time.Sleep(10 * time.Second)
 		n.start()
-		sim.wantOut(n, false)
+		sim.assertOut(n, false)
 	})
 }
 
@@ -264,23 +264,23 @@ func TestOutAfterSuchAnInS24(t *testing.T) {
 		n := sim.followers()[0]
 		powerOn := sim.leaveAlone(n)
 		sim.comeInAndServe(n)
-		sim.wantText("out", fmt.Sprint(sim.wish(n, true)), "nothing can be changed", true)
+		sim.assertText("out", fmt.Sprint(sim.wish(n, true)), "nothing can be changed", true)
 		sim.awaitLastNode(0, n)
 		powerOn()
-		sim.wantOut(n, false)
+		sim.assertOut(n, false)
 
 		powerOn = sim.leaveAlone(n)
 		reboot(sim, n, 0)()
 		time.Sleep(2 * inBound)
-		sim.wantServes("after a later out", n, 0)
+		sim.assertServes("after a later out", n, 0)
 		powerOn()
-		sim.wantOut(n, true)
+		sim.assertOut(n, true)
 	})
 }
 
 // cutOffAndIn has the operator take a node whose port is blocked for the last one.
 func (sim *simCluster) cutOffAndIn(n *node) (open func()) {
-	sim.checker.expect("a node is out, and its port is blocked", 0)
+	sim.checker.setBound("a node is out, and its port is blocked", 0)
 	sim.setOut(n, true)
 	sim.drained(n)
 	open = sim.onEach([]*node{n}, late(wrongVLAN))
@@ -296,7 +296,7 @@ func TestInOnANodeThatWasOnlyCutOffS24(t *testing.T) {
 		time.Sleep(time.Second)
 		sim.connect(hashmode.Range(0, webBuckets-1), 4*time.Second) // the checker of I3 follows them
 		open()
-		sim.wantOut(n, false)
+		sim.assertOut(n, false)
 	})
 }
 
@@ -315,7 +315,7 @@ func TestALaterOutOfTheMajorityWinsS24(t *testing.T) {
 			}
 			sim.setOut(n, true)
 			open()
-			sim.wantOut(n, true)
+			sim.assertOut(n, true)
 		})
 	}
 }
@@ -324,7 +324,7 @@ func TestALaterOutOfTheMajorityWinsS24(t *testing.T) {
 func TestAnOutThatTheNodeHasMissedEndsItsClaimS24(t *testing.T) {
 	sitesOfAClaim(t, func(sim *simCluster) {
 		n := sim.followers()[0]
-		sim.checker.expect("a node is out and off", 0)
+		sim.checker.setBound("a node is out and off", 0)
 		sim.setOut(n, true)
 		sim.drained(n)
 		reboot(sim, n, 0)
@@ -334,10 +334,10 @@ func TestAnOutThatTheNodeHasMissedEndsItsClaimS24(t *testing.T) {
 		n.start()
 		time.Sleep(time.Second)
 		sim.comeInAndServe(n)
-		sim.operator.expectOut(n, allowedValues{acked: "true"})
+		sim.operator.allowOut(n, allowedValues{acked: "true"})
 		powerOn()
 		sim.within(10*time.Second, "the others serve", func() bool { return sim.serves(n) == 0 && sim.checker.findGaps() == 0 })
-		sim.wantOut(n, true)
+		sim.assertOut(n, true)
 	})
 }
 
@@ -358,7 +358,7 @@ func TestTheVoterReturnsWithoutTCPAfterSuchAnInS24(t *testing.T) {
 		}
 		connect()
 		sim.staysServed(5 * time.Second)
-		sim.wantOut(n, false)
+		sim.assertOut(n, false)
 	})
 }
 
@@ -383,7 +383,7 @@ func (sim *simCluster) shortConnections() {
 func TestAnIsolatedNodeDoesNotClaimAfterInL2S24(t *testing.T) {
 	surviving(t, setting{nodes: 3, lastNode: true, clients: true}, func(sim *simCluster) {
 		n := sim.followers()[0]
-		sim.checker.expect("a node is out and isolated", 0)
+		sim.checker.setBound("a node is out and isolated", 0)
 		sim.setOut(n, true)
 		sim.drained(n)
 		time.Sleep(time.Second)
@@ -398,20 +398,20 @@ func TestAnIsolatedNodeDoesNotClaimAfterInL2S24(t *testing.T) {
 			}
 		}
 		heal()
-		sim.wantOut(n, false)
+		sim.assertOut(n, false)
 	})
 }
 
 // faultsAfterAnIn is a step of the random schedules: faults and commands meet a node that was brought in while alone.
 func (sim *simCluster) faultsAfterAnIn() bool {
-	sim.checker.expect("rest", 0)
+	sim.checker.setBound("rest", 0)
 	if !sim.comeToRest() {
 		return false
 	}
 	n := sim.pickNode()
 	sim.setOut(n, true)
 	time.Sleep(4 * sim.timing.Lease)
-	sim.checker.expectSeveral("a node is out, and the others are gone")
+	sim.checker.suspendBound("a node is out, and the others are gone")
 	sim.burst.Store(true)
 	sim.excuse(severalAtOnce)
 	for _, other := range sim.allBut(n) {
@@ -420,7 +420,7 @@ func (sim *simCluster) faultsAfterAnIn() bool {
 	if n.running() != nil {
 		_ = sim.wish(n, false) // a witness refuses
 		// The burst may take the only disk that has the command. An `out` in it is acknowledged later, and must hold.
-		sim.operator.expectOut(n, allowedValues{acked: "false", maybe: []string{"true"}})
+		sim.operator.allowOut(n, allowedValues{acked: "false", maybe: []string{"true"}})
 	}
 	time.Sleep(sim.faultRandom.upTo(14 * sim.timing.Lease))
 	return sim.severalFaults()

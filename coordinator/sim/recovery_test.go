@@ -13,16 +13,16 @@ import (
 // recoveryBound counts from the last repair. It is that of the slowest single fault.
 func recoveryBound(sim *simCluster) time.Duration { return handshakeBound(sim) }
 
-// expectSeveral says that several faults come at once. Gaps have no bound until the last of them is repaired.
-func (c *checker) expectSeveral(faults string) {
-	c.expect(faults, 0)
+// suspendBound says that several faults come at once. Gaps have no bound until the last of them is repaired.
+func (c *checker) suspendBound(faults string) {
+	c.setBound(faults, 0)
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.several, c.repaired = true, time.Time{}
 }
 
-// expectLastNode gives the equal peers' buckets the bound of a last node, until expectSeveral takes it away.
-func (c *checker) expectLastNode() {
+// setLastNodeBound gives the equal peers' buckets the bound of a last node, until suspendBound takes it away.
+func (c *checker) setLastNodeBound() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.bound, c.waived = c.sim.lastNodeBound()+c.sim.timing.AskNewBuckets, roleBuckets
@@ -54,7 +54,7 @@ func (sim *simCluster) isRepaired() bool {
 // isAway reports whether the agent is off, stands still, or ends.
 func (n *node) isAway() bool {
 	p := n.running()
-	return p == nil || p.stopped() || !n.wants(p)
+	return p == nil || p.stopped() || !n.shouldRestart(p)
 }
 
 func (c *checker) noteLastRepair() {
@@ -90,7 +90,7 @@ func TestTheBoundOfSeveralFaultsCountsFromTheLastRepair(t *testing.T) {
 		o := bubble(t, setting{nodes: 3, lease: 300 * time.Millisecond, noClients: true}, func(sim *simCluster) {
 			sim.randomFaults = true
 			sim.startCluster()
-			sim.checker.expectSeveral("two faults")
+			sim.checker.suspendBound("two faults")
 			harmless, length := fault{name: "harmless", do: doubled}, 2*recoveryBound(sim)
 			sim.begin(harmless, sim.all()[0], sim.timing.Lease)
 			sim.after(length+recoveryBound(sim)+late, blockTCP(sim, nil, 0))
@@ -98,7 +98,7 @@ func TestTheBoundOfSeveralFaultsCountsFromTheLastRepair(t *testing.T) {
 			sim.begin(harmless, sim.all()[0], length*2/5)
 			sim.recover("two faults")
 		})
-		wantViolation(t, late.String()+" late", o, want)
+		assertViolation(t, late.String()+" late", o, want)
 	}
 }
 
@@ -121,11 +121,11 @@ func TestTheCheckerDemandsTheClaimOfALastNode(t *testing.T) {
 			if c.stands {
 				defer stop(sim, last, 0)()
 			}
-			sim.expectLossOfAllBut(last)
+			sim.boundLossOfAllBut(last)
 			sim.onEach(sim.allBut(last), reboot)
 			time.Sleep(sim.lastNodeBound() + 2*sim.timing.Lease)
 			sim.checker.findGaps()
 		})
-		wantViolation(t, name, o, c.want)
+		assertViolation(t, name, o, c.want)
 	}
 }

@@ -85,7 +85,7 @@ func (sim *simCluster) allGoUnnoticed(gap time.Duration, end func(*node)) {
 		{300 * time.Millisecond, 300 * time.Millisecond}, {3 * time.Second, 3 * time.Second}, {time.Second, 5 * time.Second},
 	} {
 		what := fmt.Sprintf("all agents go within %v, for up to %v", times[0], times[1])
-		sim.checker.expect(what, gap)
+		sim.checker.setBound(what, gap)
 		if sim.allGo(times[0], times[1], end); !sim.settle(what, time.Minute) {
 			return
 		}
@@ -108,7 +108,7 @@ func TestANodeUnderARestartLeaseStillTakesOverP33(t *testing.T) {
 	testenv.Smoke(t)
 	twoSurvive(t, func(sim *simCluster) {
 		voter, other := sim.leader(), sim.followers()[0]
-		sim.checker.expect("the voter does not return", restBound(sim))
+		sim.checker.setBound("the voter does not return", restBound(sim))
 		other.stop()
 		stopped := make(chan struct{})
 		sim.timers.Go(func() {
@@ -130,12 +130,12 @@ func TestANodeUnderARestartLeaseStillTakesOverP33(t *testing.T) {
 func TestARestartBesideADeadNodeCostsNothingP33(t *testing.T) {
 	testenv.Smoke(t)
 	script(t, 3, func(sim *simCluster) {
-		sim.checker.expect("a node dies", bounded(4)(sim))
+		sim.checker.setBound("a node dies", bounded(4)(sim))
 		dead := sim.all()[sim.seed%2]
 		repair := reboot(sim, dead, 0)
 		time.Sleep(30 * sim.timing.Lease)
 		sim.checker.findGaps()
-		sim.checker.expect("a restart beside a dead node", time.Nanosecond)
+		sim.checker.setBound("a restart beside a dead node", time.Nanosecond)
 		for _, n := range sim.all() {
 			if n == dead {
 				continue
@@ -151,7 +151,7 @@ func TestARestartBesideADeadNodeCostsNothingP33(t *testing.T) {
 				}
 			}
 		}
-		sim.checker.expect("it returns", bounded(1)(sim))
+		sim.checker.setBound("it returns", bounded(1)(sim))
 		repair()
 	})
 }
@@ -161,7 +161,7 @@ func TestAnEndingAgentClosesNoBucket(t *testing.T) {
 	script(t, 3, func(sim *simCluster) {
 		leader, n := sim.leader(), sim.followers()[0]
 		for late := time.Duration(0); late < 20*time.Millisecond && sim.checker.ok(); late += time.Millisecond {
-			sim.checker.expect("a move beside a restart", bounded(1)(sim))
+			sim.checker.setBound("a move beside a restart", bounded(1)(sim))
 			sim.operator.pin(leader, 0, n)
 			time.Sleep(2 * sim.timing.Lease)
 			sim.after(late, func() { sim.operator.pin(leader, 0, leader) })

@@ -59,7 +59,7 @@ func (sim *simCluster) chosenFaults() []fault {
 func (sim *simCluster) oneFault(long bool) bool {
 	all := sim.chosenFaults()
 	f := all[sim.faultRandom.below(len(all))]
-	sim.checker.expect("rest", 0)
+	sim.checker.setBound("rest", 0)
 	for _, n := range sim.all() {
 		if sim.in() < min(3, sim.answering()) {
 			sim.operator.restore(n)
@@ -109,8 +109,8 @@ func (sim *simCluster) connectFor(life time.Duration) {
 // judgeFault makes a fault in a cluster at rest, and judges it against its bound.
 func (sim *simCluster) judgeFault(f fault, victim *node, length time.Duration) bool {
 	bound, waiting := f.bound(sim), sim.awaitRepair(f, victim)
-	sim.checker.expect(f.name, bound)
-	sim.checker.expectSurvivor(sim.survivorTakes(f))
+	sim.checker.setBound(f.name, bound)
+	sim.checker.setSurvivorBound(sim.survivorTakes(f))
 	sim.lan.change(func(lan *clientLAN) { lan.agentsTalk = true })
 	defer sim.lan.change(func(lan *clientLAN) { lan.agentsTalk = false })
 	if sim.checker.requires(waiting) {
@@ -135,7 +135,7 @@ func (sim *simCluster) judgeFault(f fault, victim *node, length time.Duration) b
 
 // severalFaults makes a burst of faults, and waits until the cluster is at rest again.
 func (sim *simCluster) severalFaults() bool {
-	sim.checker.expectSeveral("several faults")
+	sim.checker.suspendBound("several faults")
 	sim.burst.Store(true)
 	sim.count(func(c *coverage) { c.Bursts++ })
 	all := sim.chosenFaults()
@@ -157,7 +157,7 @@ func (sim *simCluster) severalFaults() bool {
 // burstInLongFault begins a burst at any moment of a fault that outlasts its bound. So the burst meets that fault's
 // failover, the end of its grace, or its repair.
 func (sim *simCluster) burstInLongFault() bool {
-	sim.checker.expectSeveral("a long fault")
+	sim.checker.suspendBound("a long fault")
 	sim.burst.Store(true)
 	lasting := slices.DeleteFunc(sim.chosenFaults(), fault.isEvent)
 	if len(lasting) > 0 { // -sim.only may leave none
@@ -179,14 +179,14 @@ func (sim *simCluster) faultsOfTheSwitch() bool {
 	if reboots < 0 { // -sim.only has left it out
 		return sim.severalFaults()
 	}
-	sim.checker.expect("rest", 0)
+	sim.checker.setBound("rest", 0)
 	if !sim.comeToRest() {
 		return false
 	}
 	length := sim.longLength(kinds[reboots])
 	sim.connectFor(length + 6*time.Second)
 	sim.site.rest()
-	sim.checker.expectSeveral("faults of the switch")
+	sim.checker.suspendBound("faults of the switch")
 	sim.burst.Store(true)
 	sim.begin(kinds[reboots], sim.pickNode(), length)
 	for range sim.faultRandom.below(3) {
@@ -198,7 +198,7 @@ func (sim *simCluster) faultsOfTheSwitch() bool {
 
 // killAll kills all nodes at once.
 func (sim *simCluster) killAll() bool {
-	sim.checker.expectSeveral("all killed")
+	sim.checker.suspendBound("all killed")
 	sim.log.fault("kill everything")
 	sim.countFault()
 	sim.excuse(severalAtOnce)
@@ -288,7 +288,7 @@ func (sim *simCluster) recover(after string) bool {
 // join adds a node to the cluster.
 func (sim *simCluster) join() bool {
 	n := sim.add(sim.faultRandom.chance(0.25))
-	sim.checker.expect("join", bounded(4)(sim))
+	sim.checker.setBound("join", bounded(4)(sim))
 	sim.log.fault("join of %s", n.name)
 	n.start()
 	return sim.settle("join", 60*time.Second+60*sim.timing.Lease)

@@ -118,7 +118,7 @@ func TestFollowerWhoseDiskHangsP5(t *testing.T) {
 	script(t, 3, func(sim *simCluster) {
 		stuck := sim.followers()[0]
 		release := stuck.disk.stall()
-		sim.checker.expect("a disk that hangs", sim.timing.Lease/5+sim.timing.AskNewBuckets)
+		sim.checker.setBound("a disk that hangs", sim.timing.Lease/5+sim.timing.AskNewBuckets)
 		sim.operator.pinAll(stuck)
 		time.Sleep(20 * sim.timing.Lease)
 		sim.checker.findGaps()
@@ -137,7 +137,7 @@ func TestAnswersThatComeTooLateP5(t *testing.T) {
 			sim.network.change(far.i, o.i, func(l *link) { l.slow += time.Duration(sign) * slow })
 			sim.network.change(o.i, far.i, func(l *link) { l.slow += time.Duration(sign) * slow })
 		})
-		sim.checker.expect("a node that is far away", bounded(4)(sim))
+		sim.checker.setBound("a node that is far away", bounded(4)(sim))
 		time.Sleep(20 * sim.timing.Lease)
 		sim.checker.findGaps()
 		repair()
@@ -154,7 +154,7 @@ func TestLeaderWhoseDiskHangsP10(t *testing.T) {
 		dead.kill()
 		// One lease until the node is missed, two for the proof that nothing can be committed; then an
 		// election, and the next leader's wait.
-		sim.checker.expect("a leader that cannot commit a death", bounded(7)(sim))
+		sim.checker.setBound("a leader that cannot commit a death", bounded(7)(sim))
 		time.Sleep(20 * sim.timing.Lease)
 		sim.checker.findGaps()
 		release()
@@ -361,7 +361,7 @@ func TestAGiverThatDiesP14(t *testing.T) {
 	testenv.Smoke(t)
 	script(t, 3, func(sim *simCluster) {
 		former, next := sim.followers()[0], sim.followers()[1]
-		sim.checker.expect("a former owner that dies", bounded(4)(sim))
+		sim.checker.setBound("a former owner that dies", bounded(4)(sim))
 		former.kill()
 		sim.operator.pinAll(next)
 		time.Sleep(20 * sim.timing.Lease)
@@ -403,7 +403,7 @@ func TestSlowDisksElectALeader(t *testing.T) {
 // A transfer that hangs in Raft leaves a goroutine, which fails the bubble.
 func TestRepeatedTransfersToLaggingVotersEnd(t *testing.T) {
 	script(t, 3, func(sim *simCluster) {
-		sim.checker.expect("no quorum", 0)
+		sim.checker.setBound("no quorum", 0)
 		for range 4 {
 			leader := sim.leader()
 			store := leader.running().store

@@ -52,9 +52,9 @@ func (sim *simCluster) warns(words string) {
 
 // strike gives the nodes a fault for 8 s. Exactly those in yield must give their buckets up.
 func (sim *simCluster) strike(do func(*simCluster, *node, time.Duration) func(), victims, yield []*node, warning string) {
-	sim.checker.expect("a fault of the segment", 0)
+	sim.checker.setBound("a fault of the segment", 0)
 	if len(yield) > 0 {
-		sim.checker.expect(warning, segmentBound(sim))
+		sim.checker.setBound(warning, segmentBound(sim))
 	}
 	var repairs []func()
 	for _, n := range victims {
@@ -152,7 +152,7 @@ func TestADeadUplinkIsNotHealthyN6(t *testing.T) {
 	for _, nodes := range []int{2, 3} {
 		onSegment(t, nodes, lanEnvironment{}, func(sim *simCluster) {
 			sim.strike(deadUplink, sim.all()[:1], nil, "the default gateway on")
-			sim.checker.expect("the node that asks is dead", 0)
+			sim.checker.setBound("the node that asks is dead", 0)
 			start := reboot(sim, sim.all()[0], 0)
 			time.Sleep(3 * time.Second)
 			repair := deadUplink(sim, nil, 0)
@@ -168,7 +168,7 @@ func TestADeadUplinkIsNotHealthyN6(t *testing.T) {
 // A DHCP client replaces the route. The peers do not notice that, so they leave the gateway to this node.
 func TestAReplacedRouteDoesNotPauseTheGatewayProbeN6(t *testing.T) {
 	onSegment(t, 3, lanEnvironment{}, func(sim *simCluster) {
-		sim.checker.expect("a route is replaced", 0)
+		sim.checker.setBound("a route is replaced", 0)
 		restore := routeLost(sim, sim.all()[0], 0)
 		time.Sleep(2 * sim.beaconInterval())
 		restore()
@@ -184,7 +184,7 @@ func TestAReplacedRouteDoesNotPauseTheGatewayProbeN6(t *testing.T) {
 func TestSilentAgentsAndLossMoveNothingN1(t *testing.T) {
 	onSegment(t, 3, lanEnvironment{idle: true, noGateway: true}, func(sim *simCluster) {
 		sim.lan.change(func(lan *clientLAN) { lan.loss = 0.01 })
-		sim.checker.expect("pauses", 0)
+		sim.checker.setBound("pauses", 0)
 		for end := time.Now().Add(time.Minute); time.Now().Before(end) && sim.checker.ok(); {
 			// The test's goroutine starves on all nodes or on some, while the leases go on.
 			for _, n := range sim.all() {
@@ -206,7 +206,7 @@ func TestSilentAgentsAndLossMoveNothingN1(t *testing.T) {
 func TestARestartingNodeIsNotHealthy(t *testing.T) {
 	onSegment(t, 3, lanEnvironment{}, func(sim *simCluster) {
 		n := sim.followers()[0]
-		sim.checker.expect("power lost in a restart", 0)
+		sim.checker.setBound("power lost in a restart", 0)
 		n.stop()
 		n.kernel.reboot()
 		time.Sleep(sim.timing.RestartLease * 3 / 4)
@@ -218,7 +218,7 @@ func TestARestartingNodeIsNotHealthy(t *testing.T) {
 // All machines start, and their disks hang right after the election. The leader knows no node yet.
 func TestALeaderThatHasNotReadItsLogIsNotHealthy(t *testing.T) {
 	onSegment(t, 3, lanEnvironment{}, func(sim *simCluster) {
-		sim.checker.expect("power cut", 0)
+		sim.checker.setBound("power cut", 0)
 		for _, n := range sim.all() {
 			reboot(sim, n, 0)
 		}
@@ -249,7 +249,7 @@ func TestARepairBeforeALateMoveCostsNoConnectionN8(t *testing.T) {
 	const short, long = 2500 * time.Millisecond, 5100 * time.Millisecond
 	for _, s := range testenv.Repeats(schedule{filtered, short}, schedule{wrongVLAN, long}, schedule{sendsNothing, short}, schedule{sendsNothing, long}) {
 		withServers(t, unchanged, func(sim *simCluster) {
-			sim.checker.expect("several faults", 0)
+			sim.checker.setBound("several faults", 0)
 			n := sim.followers()[0]
 			buckets := sim.owned(n)
 			var resumes []func()

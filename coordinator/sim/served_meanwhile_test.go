@@ -45,8 +45,8 @@ func (sim *simCluster) requestUntil(what string, done func() bool) (all []probeP
 	return all
 }
 
-// wantAnswers demands that the calls outside of some buckets were answered at the first attempt, and not reset.
-func (sim *simCluster) wantAnswers(all []probePacket, except hashmode.Set) {
+// assertAnswered demands that the calls outside of some buckets were answered at the first attempt, and not reset.
+func (sim *simCluster) assertAnswered(all []probePacket, except hashmode.Set) {
 	time.Sleep(synRepeat)
 	all = slices.DeleteFunc(all, func(c probePacket) bool { return except.Has(c.bucket) })
 	if len(all) == 0 {
@@ -76,7 +76,7 @@ func TestClientsAreServedWhileSharesAreEvenedOut(t *testing.T) {
 			shares[share.Len()] = true
 			return share.Len() >= webBuckets/3 && share.Within(setOf("web", sim.serves(n)))
 		})...)
-		sim.wantAnswers(all, hashmode.Set{})
+		sim.assertAnswered(all, hashmode.Set{})
 		if delete(shares, 0); len(shares) < 2 {
 			sim.checker.fail("the script did not work: its share came at once")
 		}
@@ -96,7 +96,7 @@ func TestTheLeaderDiesInTheMiddleOfADrain(t *testing.T) {
 				if sim.draining(leaves).Empty() {
 					sim.checker.fail("the script did not work: %s does not drain", leaves.name)
 				}
-				sim.checker.expect("the leader dies in a drain", bounded(4)(sim))
+				sim.checker.setBound("the leader dies in a drain", bounded(4)(sim))
 				leader.kill()
 				var ofLeader hashmode.Set
 				all := sim.requestUntil("one node serves all buckets", func() bool {
@@ -107,7 +107,7 @@ func TestTheLeaderDiesInTheMiddleOfADrain(t *testing.T) {
 					}
 					return sim.serves(stays)&everything == everything
 				})
-				sim.wantAnswers(all, ofLeader)
+				sim.assertAnswered(all, ofLeader)
 				leader.start()
 				sim.operator.restore(leaves)
 				sim.settle("both are back", time.Minute)

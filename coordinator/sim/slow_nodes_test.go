@@ -17,11 +17,11 @@ func TestBucketsMoveOnWhileAFormerOwnersDiskHangsP5(t *testing.T) {
 	testenv.Smoke(t)
 	once(t, 5, func(sim *simCluster) {
 		first, second, away := sim.followers()[0], sim.followers()[1], sim.followers()[2]
-		sim.checker.expect("a node dies", bounded(4)(sim))
+		sim.checker.setBound("a node dies", bounded(4)(sim))
 		away.kill()
 		time.Sleep(5 * time.Second)
 		before := sim.leader().running().store.State().Nodes[first.name].Changed
-		sim.checker.expect("a former owner's disk hangs", sim.timing.Lease/5)
+		sim.checker.setBound("a former owner's disk hangs", sim.timing.Lease/5)
 		sim.setOut(first, true)
 		time.Sleep(sim.timing.Lease)
 		release := first.disk.stall()
@@ -49,7 +49,7 @@ func (sim *simCluster) tooSlow(n *node) bool { return sim.hasWarning(n.name + ":
 
 // outpace has a node miss one map, so that it is declared dead. From then on it takes so long for each.
 func (sim *simCluster) outpace(slow *node, takes time.Duration) {
-	sim.checker.expect("a slow kernel", bounded(7)(sim))
+	sim.checker.setBound("a slow kernel", bounded(7)(sim))
 	slow.kernel.takeTime(3 * sim.timing.Lease)
 	sim.operator.pin(sim.leader(), 0, sim.leader())
 	time.Sleep(sim.timing.Lease)
@@ -68,7 +68,7 @@ func TestASlowNodeComesToRestP5(t *testing.T) {
 				once(t, nodes, func(sim *simCluster) {
 					slow, store := sim.followers()[0], sim.leader().running().store
 					sim.outpace(slow, takes)
-					sim.checker.expect("at rest", sim.timing.Lease/10)
+					sim.checker.setBound("at rest", sim.timing.Lease/10)
 					time.Sleep(sim.grace) // its end is a change
 					before := store.State().Epoch
 					time.Sleep(25 * time.Second)
@@ -88,7 +88,7 @@ func TestASlowNodeServesIfNoOtherCanP5(t *testing.T) {
 	once(t, 2, func(sim *simCluster) {
 		fast, slow := sim.leader(), sim.followers()[0]
 		sim.outpace(slow, 250*time.Millisecond)
-		sim.checker.expect("only the slow node can serve", 0)
+		sim.checker.setBound("only the slow node can serve", 0)
 		fast.kernel.setNoCarrier(true)
 		sim.servedWithin(5 * time.Second)
 		fast.kernel.setNoCarrier(false)

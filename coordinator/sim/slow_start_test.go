@@ -14,7 +14,7 @@ func TestAServerMayTakeTwelveSecondsToStartR7(t *testing.T) {
 		sim.makeActive(sim.all()[0])
 		next := sim.all()[1]
 		sim.writers.change(next, func(me *writerState) { me.slow = start })
-		sim.checker.expect("a slow start", 0)
+		sim.checker.setBound("a slow start", 0)
 		if _, err := tell[struct{}](next, "/v1/move", api.MoveRequest{Service: "db", Buckets: "0", Node: next.name}); err != nil {
 			sim.checker.fail("the move: %v", err)
 		}

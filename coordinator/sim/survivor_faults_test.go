@@ -99,7 +99,7 @@ func TestTwoNodesUnderQuickFaults(t *testing.T) {
 				return slowMachine(n, sim.faultRandom.upTo(sim.timing.Lease))
 			}})
 			for round, ok := 0, sim.startCluster(); ok && round < 20; round++ {
-				sim.checker.expect("quick faults", 0)
+				sim.checker.setBound("quick faults", 0)
 				for range 1 + sim.faultRandom.below(5) {
 					sim.begin(kinds[sim.faultRandom.below(len(kinds))], sim.all()[sim.faultRandom.below(2)], sim.faultRandom.upTo(6*sim.timing.Lease))
 					time.Sleep(sim.faultRandom.upTo(4 * sim.timing.Lease))
@@ -141,12 +141,12 @@ func (k *kernel) isSlow() bool {
 // outlive has a node lose its power and come back.
 func (sim *simCluster) outlive(n *node) bool {
 	time.Sleep(12 * sim.timing.Lease) // a leader that has just started declares nobody dead
-	sim.checker.expect("a node loses power", sim.survived())
+	sim.checker.setBound("a node loses power", sim.survived())
 	sim.log.fault("%s loses power", n.name)
 	start := reboot(sim, n, 0)
 	sim.servedWithin(sim.survived())
 	time.Sleep(sim.faultRandom.upTo(6 * sim.timing.Lease))
-	sim.checker.expect("it comes back", 0)
+	sim.checker.setBound("it comes back", 0)
 	switch sim.faultRandom.below(3) {
 	case 0:
 		sim.log.fault("it comes back, and the other one stands still")

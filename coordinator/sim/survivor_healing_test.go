@@ -10,12 +10,12 @@ func (sim *simCluster) partition() (voter, other *node, heal func()) {
 	voter, other = sim.leader(), sim.followers()[0]
 	heal = cableCut(sim, other, 0)
 	time.Sleep(4 * sim.timing.Lease)
-	sim.wantServes("in its half", voter, everything)
-	sim.wantServes("in its half", other, everything)
+	sim.assertServes("in its half", voter, everything)
+	sim.assertServes("in its half", other, everything)
 	return voter, other, heal
 }
 
-func (sim *simCluster) wantServes(when string, n *node, want uint64) {
+func (sim *simCluster) assertServes(when string, n *node, want uint64) {
 	if got := sim.serves(n); got != want {
 		sim.checker.fail("%s, %s serves %x instead of %x", when, n.name, got, want)
 	}
@@ -52,10 +52,10 @@ func TestADeafVoterLearnsOfAClaimByTCPS13S18(t *testing.T) {
 		defer wrongVLAN(sim, voter, 0)()
 		heal := cutOff(sim, voter, 0)
 		time.Sleep(10 * sim.timing.Lease)
-		sim.wantServes("alone", other, everything)
+		sim.assertServes("alone", other, everything)
 		heal()
 		sim.within(5*sim.timing.Lease, "the log has the claim", func() bool { return sim.owned(voter).Empty() })
-		sim.wantServes("with the claim in the log", other, everything)
+		sim.assertServes("with the claim in the log", other, everything)
 	})
 }
 
@@ -65,10 +65,10 @@ func TestHalvesHealWhileTheVoterRestarts(t *testing.T) {
 	once(t, 2, func(sim *simCluster) {
 		voter, other, heal := sim.partition()
 		voter.stop()
-		sim.wantServes("while it restarts", voter, everything)
+		sim.assertServes("while it restarts", voter, everything)
 		heal()
 		time.Sleep(150*time.Millisecond + sim.timing.Renew/2) // it asks once in 150 ms
-		sim.wantServes("beside the kernel of the voter", other, 0)
+		sim.assertServes("beside the kernel of the voter", other, 0)
 		voter.start()
 	})
 }
@@ -87,7 +87,7 @@ func TestAClaimIsNotCommittedBesideARestartLeaseS15(t *testing.T) {
 		free()
 		sim.within(10*sim.timing.Lease, "the voter leads", func() bool { return sim.leader() == voter })
 		time.Sleep(2 * sim.timing.Lease)
-		sim.wantServes("while the port is blocked", voter, everything)
+		sim.assertServes("while the port is blocked", voter, everything)
 		open()
 		sim.within(sim.timing.Lease, "the split brain ends", func() bool { return sim.splitBrain() == 0 })
 		other.start()
@@ -137,7 +137,7 @@ func TestARestartLeaseGivesWayS18(t *testing.T) {
 		}
 		plugIn()
 		sim.judgeHealing()
-		sim.wantServes("having reached clients", other, everything)
+		sim.assertServes("having reached clients", other, everything)
 	})
 }
 
@@ -149,10 +149,10 @@ func TestLostBeaconsDelayTheEndOfASplitBrain(t *testing.T) {
 		sim.lan.change(func(lan *clientLAN) { lan.loss = 1 })
 		heal()
 		time.Sleep(3 * sim.timing.Renew)
-		sim.wantServes("having heard nothing", other, everything)
+		sim.assertServes("having heard nothing", other, everything)
 		sim.lan.change(func(lan *clientLAN) { lan.loss = 0 })
 		time.Sleep(sim.timing.Renew + time.Millisecond)
-		sim.wantServes("one beacon later", other, 0)
+		sim.assertServes("one beacon later", other, 0)
 	})
 }
 
@@ -166,10 +166,10 @@ func TestANodeWithoutCablesFallsSilentS16(t *testing.T) {
 			plugIn := unplug(sim, voter, 0)
 			time.Sleep(length)
 			if length > sim.timing.Lease {
-				sim.wantServes("without cables", voter, 0)
+				sim.assertServes("without cables", voter, 0)
 			}
 			if length > 2*sim.timing.Lease {
-				sim.wantServes("alone", other, everything)
+				sim.assertServes("alone", other, everything)
 			}
 			plugIn()
 			if !sim.shareEvenly() || !sim.settle("the cables are in", time.Minute) {
@@ -190,7 +190,7 @@ func TestAnInheritedLeaseEndsWithoutCablesS16(t *testing.T) {
 		defer fullDisk(voter.disk)()
 		voter.start()
 		time.Sleep(2 * sim.timing.Lease)
-		sim.wantServes("without cables", voter, 0)
+		sim.assertServes("without cables", voter, 0)
 	})
 }
 
@@ -198,7 +198,7 @@ func TestAnInheritedLeaseEndsWithoutCablesS16(t *testing.T) {
 func TestAClaimEndsWithTheGrantThatReplacesItS12(t *testing.T) {
 	twoSurviveWithoutClients(t, func(sim *simCluster) {
 		voter, other := sim.leader(), sim.followers()[0]
-		sim.checker.expect("the voter returns over a slow link", 0)
+		sim.checker.setBound("the voter returns over a slow link", 0)
 		start := reboot(sim, voter, 0)
 		time.Sleep(4 * sim.timing.Lease)
 		slow := sim.timing.Lease / 5

@@ -96,7 +96,7 @@ func TestTheOtherNodeAnswersForTheOneWithTheVote(t *testing.T) {
 	twoSurvive(t, func(sim *simCluster) {
 		for range 3 {
 			voter := sim.leader()
-			sim.checker.expect("the node with the vote loses power", sim.survived()+sim.timing.AskNewBuckets)
+			sim.checker.setBound("the node with the vote loses power", sim.survived()+sim.timing.AskNewBuckets)
 			voter.kill()
 			voter.kernel.reboot()
 			time.Sleep(10 * sim.timing.Lease)
@@ -114,7 +114,7 @@ func TestTheVoterIsBackWhileTheOtherNodeClaims(t *testing.T) {
 	twoSurvive(t, func(sim *simCluster) {
 		for i := range 6 {
 			voter := sim.leader()
-			sim.checker.expect("the voter's agent is killed", sim.survived()+sim.timing.AskNewBuckets)
+			sim.checker.setBound("the voter's agent is killed", sim.survived()+sim.timing.AskNewBuckets)
 			voter.kill()
 			time.Sleep(sim.timing.Lease * time.Duration(2+i) / 2)
 			voter.start()
@@ -131,7 +131,7 @@ func TestALeaderCommitsItsOwnClaimS12(t *testing.T) {
 	twoSurvive(t, func(sim *simCluster) {
 		for i := range 6 {
 			voter, other := sim.leader(), sim.followers()[0]
-			sim.checker.expect("the voter claims", 0)
+			sim.checker.setBound("the voter claims", 0)
 			thaw := other.running().freeze()
 			voter.kill()
 			free := spoil([]*node{voter}, fullDisk)
@@ -158,7 +158,7 @@ func TestAVoterThatStoodStillMeetsAClaim(t *testing.T) {
 	twoSurvive(t, func(sim *simCluster) {
 		for i := range 6 {
 			voter := sim.leader()
-			sim.checker.expect("the voter stands still", sim.survived()+sim.timing.AskNewBuckets)
+			sim.checker.setBound("the voter stands still", sim.survived()+sim.timing.AskNewBuckets)
 			thaw := voter.running().freeze()
 			time.Sleep(sim.timing.Lease * time.Duration(3+i) / 2)
 			thaw()
@@ -171,7 +171,7 @@ func TestAVoterThatStoodStillMeetsAClaim(t *testing.T) {
 
 // comesBackAlone cuts the power of all nodes. One comes back, and must answer for all.
 func (sim *simCluster) comesBackAlone(one *node) {
-	sim.checker.expect("power cut", 0)
+	sim.checker.setBound("power cut", 0)
 	for _, n := range sim.all() {
 		n.kill()
 		n.kernel.reboot()
@@ -202,10 +202,10 @@ func TestTheNodeWithoutAVoteServesAlone(t *testing.T) {
 func TestTheClaimantRestarts(t *testing.T) {
 	twoSurvive(t, func(sim *simCluster) {
 		voter, other := sim.leader(), sim.followers()[0]
-		sim.checker.expect("the node with the vote loses power", sim.survived()+sim.timing.AskNewBuckets)
+		sim.checker.setBound("the node with the vote loses power", sim.survived()+sim.timing.AskNewBuckets)
 		repair := reboot(sim, voter, 0)
 		time.Sleep(10 * sim.timing.Lease)
-		sim.checker.expect("the claimant restarts", 5*sim.timing.Lease/2)
+		sim.checker.setBound("the claimant restarts", 5*sim.timing.Lease/2)
 		other.stop()
 		other.start()
 		time.Sleep(10 * sim.timing.Lease)
@@ -229,18 +229,18 @@ func TestTheNodeWithTheVoteServesAlone(t *testing.T) {
 func TestTheVoterRestartsWhileTheOtherNodeIsDead(t *testing.T) {
 	twoSurvive(t, func(sim *simCluster) {
 		voter, other := sim.leader(), sim.followers()[0]
-		sim.checker.expect("the node without a vote dies", bounded(4)(sim))
+		sim.checker.setBound("the node without a vote dies", bounded(4)(sim))
 		other.kill()
 		other.kernel.reboot()
 		time.Sleep(10 * sim.timing.Lease)
 		sim.checker.findGaps()
-		sim.checker.expect("restart", sim.timing.Lease/10)
+		sim.checker.setBound("restart", sim.timing.Lease/10)
 		voter.stop()
 		time.Sleep(5 * sim.timing.Lease)
 		voter.start()
 		time.Sleep(20 * sim.timing.Lease)
 		sim.checker.findGaps()
-		sim.checker.expect("return", sim.timing.Lease/10+sim.timing.AskNewBuckets)
+		sim.checker.setBound("return", sim.timing.Lease/10+sim.timing.AskNewBuckets)
 		other.start()
 		sim.settle("it is back", time.Minute)
 	})
@@ -252,7 +252,7 @@ func TestHalvesOfANetworkHeal(t *testing.T) {
 	twoSurviveWithoutClients(t, func(sim *simCluster) {
 		for range 3 {
 			voter, other := sim.leader(), sim.followers()[0]
-			sim.checker.expect("the network falls into halves", sim.survived())
+			sim.checker.setBound("the network falls into halves", sim.survived())
 			heal := cableCut(sim, other, 0)
 			time.Sleep(10 * sim.timing.Lease)
 			for _, n := range []*node{voter, other} {
@@ -310,14 +310,14 @@ func TestAPortFailsRightAfterALastingFaultN1(t *testing.T) {
 	twoSurvive(t, func(sim *simCluster) {
 		for _, i := range testenv.Repeats(0, 1, 2, 3, 4, 5, 6, 7) {
 			first, second := sim.leader(), sim.followers()[0]
-			sim.checker.expect("both ports", 0)
+			sim.checker.setBound("both ports", 0)
 			repairs := []func(){filtered(sim, first, 0), filtered(sim, second, 0)}
 			time.Sleep(25*sim.beaconInterval() + time.Duration(i)*sim.beaconInterval()*5/8)
 			for _, repair := range repairs {
 				repair()
 			}
 			time.Sleep(4 * sim.beaconInterval())
-			sim.checker.expect("port sends nothing", segmentBound(sim))
+			sim.checker.setBound("port sends nothing", segmentBound(sim))
 			repair := sendsNothing(sim, first, 0)
 			time.Sleep(segmentBound(sim) + sim.timing.Lease)
 			sim.checker.findGaps()

@@ -39,19 +39,19 @@ func throughReboot(t *testing.T, s setting, env lanEnvironment, length time.Dura
 			time.Sleep(20 * s.lease)
 			sim.connect(hashmode.Range(0, webBuckets-1), length+20*time.Second)
 			sim.site.rest()
-			sim.checker.expect(switchReboots, 0)
+			sim.checker.setBound(switchReboots, 0)
 			open := how(sim).begin(sim)
 			time.Sleep(length)
 			open()
 			time.Sleep(15 * time.Second)
-			sim.wantWhole(webBuckets)
+			sim.assertNoneCut(webBuckets)
 			sim.settle(switchReboots, time.Minute)
 		}).report(t)
 	})
 }
 
-// wantWhole demands that the nodes have so many connections, and that none is cut.
-func (sim *simCluster) wantWhole(want int) {
+// assertNoneCut demands that the nodes have so many connections, and that none is cut.
+func (sim *simCluster) assertNoneCut(want int) {
 	whole := 0
 	for _, n := range sim.all() {
 		all, cut := sim.connections(n)
@@ -244,13 +244,13 @@ func TestASilentGatewayDelaysOnlyTheEndOfAGraceInTheLogG3(t *testing.T) {
 		sim.connect(hashmode.Range(0, webBuckets-1), time.Hour)
 		dead := sim.followers()[0]
 		had := sim.owned(dead).Len()
-		sim.checker.expect("a node and the gateway die", 0)
+		sim.checker.setBound("a node and the gateway die", 0)
 		sim.lan.change(func(lan *clientLAN) { lan.env.silentGateway = true })
 		defer stop(sim, dead, 0)()
 		time.Sleep(sim.grace)
-		sim.wantConnections(dead, had, 0)
+		sim.assertConnections(dead, had, 0)
 		time.Sleep(4 * time.Second)
-		sim.wantConnections(dead, had, had)
+		sim.assertConnections(dead, had, had)
 		time.Sleep(4 * time.Minute)
 		sim.within(0, "the log has the grace", func() bool { return sim.draining(dead).Len() == had })
 		sim.within(time.Minute+sim.grace, "it ends there, too", func() bool { return sim.draining(dead).Empty() })
@@ -269,10 +269,10 @@ func TestAGatewayThatHasNeverRepliedDelaysNoGraceG3(t *testing.T) {
 		sim.connect(hashmode.Range(0, webBuckets-1), time.Hour)
 		dead := sim.all()[0] // it asks the gateway for all
 		had := sim.owned(dead).Len()
-		sim.checker.expect("a node dies", 0)
+		sim.checker.setBound("a node dies", 0)
 		defer stop(sim, dead, 0)()
 		time.Sleep(sim.grace + 6*time.Second)
-		sim.wantConnections(dead, had, had)
+		sim.assertConnections(dead, had, had)
 	}).report(t)
 }
 
@@ -287,7 +287,7 @@ func TestARoleDoesNotWaitForADeadGatewayWhileClientsComeO9(t *testing.T) {
 			dead := sim.leader()
 			sim.activeOn(dead)
 			sim.site.disturb()
-			sim.checker.expect("the active node and the gateway die", 0)
+			sim.checker.setBound("the active node and the gateway die", 0)
 			sim.lan.change(func(lan *clientLAN) { lan.env.silentGateway = true })
 			defer reboot(sim, dead, 0)()
 			sim.awaitOtherActive(dead, s.dbGrace+3*time.Second)
@@ -323,7 +323,7 @@ func TestAFaultThatComesAgainDoesNotRenewTheGraceOfARoleO9(t *testing.T) {
 				active := sim.followers()[0]
 				sim.activeOn(active)
 				sim.site.disturb()
-				sim.checker.expect(name, 0)
+				sim.checker.setBound(name, 0)
 				if c.withoutTCP {
 					defer cutOff(sim, active, 0)()
 				}

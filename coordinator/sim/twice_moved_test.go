@@ -49,7 +49,7 @@ func TestTheNodeInBetweenServesWhileTheNextOwnersDiskHangsP24(t *testing.T) {
 	testenv.Smoke(t)
 	surviving(t, setting{nodes: 3, clients: true}, func(sim *simCluster) {
 		first, between, next := sim.leader(), sim.followers()[0], sim.followers()[1]
-		sim.checker.expect("a bucket moves twice", bounded(7)(sim))
+		sim.checker.setBound("a bucket moves twice", bounded(7)(sim))
 		sim.setOut(next, true)
 		time.Sleep(time.Minute)
 		release := next.disk.stall()

@@ -12,7 +12,7 @@ func TestTwoNodesOutliveTheOneWithoutAVote(t *testing.T) {
 	script(t, 2, func(sim *simCluster) {
 		for range 3 {
 			other := sim.followers()[0]
-			sim.checker.expect("the node without a vote dies", bounded(4)(sim))
+			sim.checker.setBound("the node without a vote dies", bounded(4)(sim))
 			other.kill()
 			time.Sleep(10 * sim.timing.Lease)
 			sim.checker.findGaps()
@@ -33,7 +33,7 @@ func TestEitherOfTwoNodesCanRestart(t *testing.T) {
 			if i%3 == 2 {
 				restarts, other = other, restarts
 			}
-			sim.checker.expect("a restart", sim.timing.Lease/10)
+			sim.checker.setBound("a restart", sim.timing.Lease/10)
 			restarts.stop()
 			time.Sleep(5 * sim.timing.Lease)
 			if leader := sim.leader(); leader != other {
@@ -73,7 +73,7 @@ func TestTheVoteMovesAndANodeGoes(t *testing.T) {
 func (sim *simCluster) goWhileTheVoteMoves(moment time.Duration, what string, goes *node, how func(*simCluster, *node, time.Duration) func()) bool {
 	time.Sleep(12 * sim.timing.Lease)
 	voter, stays := sim.leader(), sim.all()[1-goes.i]
-	sim.checker.expect(what, 0)
+	sim.checker.setBound(what, 0)
 	sim.log.fault("%s stops, and %v later %s", voter.name, moment, what)
 	stopped := make(chan struct{})
 	sim.timers.Go(func() {

@@ -177,7 +177,7 @@ func entryRestartsAndIsKilled(sim *simCluster) {
 	entry.start()
 	sim.settle("a restart", time.Minute)
 	sim.fabric.change(func() { sim.fabric.exact = false })
-	sim.checker.expect("the entry is killed", bounded(4)(sim))
+	sim.checker.setBound("the entry is killed", bounded(4)(sim))
 	entry.kill()
 	time.Sleep(8 * sim.timing.Lease)
 	sim.checker.findGaps()
@@ -196,7 +196,7 @@ func entryIsLateForAMove(sim *simCluster) {
 
 func entryLosesPower(sim *simCluster) {
 	entry, _ := sim.entryThatFollows()
-	sim.checker.expect("the entry loses power", sim.timing.Lease*12/10)
+	sim.checker.setBound("the entry loses power", sim.timing.Lease*12/10)
 	restore := reboot(sim, entry, 0)
 	time.Sleep(5 * sim.timing.Lease)
 	sim.checker.findGaps()
@@ -206,7 +206,7 @@ func entryLosesPower(sim *simCluster) {
 // Each node that gets a lease announces, and so must leave the router alone.
 func followersReturn(sim *simCluster) {
 	_, other := sim.entryThatFollows()
-	sim.checker.expect("a node is killed", 0)
+	sim.checker.setBound("a node is killed", 0)
 	other.kill()
 	time.Sleep(8 * sim.timing.Lease)
 	other.start()
@@ -219,7 +219,7 @@ func voterAndEntryLosesPower(sim *simCluster) {
 	voter := sim.leader()
 	sim.operator.pin(voter, 0, voter)
 	sim.settle("a pin", time.Minute)
-	sim.checker.expect("the voter loses power", sim.survived())
+	sim.checker.setBound("the voter loses power", sim.survived())
 	restore := reboot(sim, voter, 0)
 	time.Sleep(5 * sim.timing.Lease)
 	sim.checker.findGaps()
@@ -340,7 +340,7 @@ func TestClientsWaitForAnEntryWhoseDiskHangsU4(t *testing.T) {
 		sim.operator.propose(sim.leader(), cluster.Command{SetOut: &cluster.SetOut{Node: entry.name, Out: true}}, map[string]string{"out " + entry.name: "true"})
 		sim.settle("out", time.Minute)
 		release := entry.disk.stall()
-		sim.checker.expect("a death", bounded(7)(sim))
+		sim.checker.setBound("a death", bounded(7)(sim))
 		restore := reboot(sim, other, 0)
 		time.Sleep(12 * sim.timing.Lease)
 		sim.checker.findGaps()
@@ -413,7 +413,7 @@ func TestFlowsGoOnWhileTheEntryReachesTheirNodeU10(t *testing.T) {
 func TestANewMACThatIsCommittedLateMovesNothingU10(t *testing.T) {
 	o := onStrictSwitch(t, 3, "", lanEnvironment{}, func(sim *simCluster) {
 		_, other := sim.entryThatFollows()
-		sim.checker.expect("disks hang", 0)
+		sim.checker.setBound("disks hang", 0)
 		var releases []func()
 		for _, n := range sim.all() {
 			releases = append(releases, n.disk.stall())

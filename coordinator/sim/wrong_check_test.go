@@ -24,7 +24,7 @@ func TestAWrongCheckCostsNoFailoverO7S8(t *testing.T) {
 				voter, other := sim.leader(), sim.followers()[0]
 				sim.makeActive(voter)
 				sim.site.disturb()
-				sim.checker.expect("a wrong check, and "+name, 0)
+				sim.checker.setBound("a wrong check, and "+name, 0)
 				defer sim.failChecks(other, true)()
 				time.Sleep(time.Second)
 				defer sim.failChecks(voter, true)()

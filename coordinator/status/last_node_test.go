@@ -60,7 +60,7 @@ func ofThree(t *testing.T, node Node, dead ...string) Config {
 	}
 }
 
-func expectVerdicts(t *testing.T, s api.Status, ofLastNode string, warnings ...string) {
+func assertVerdicts(t *testing.T, s api.Status, ofLastNode string, warnings ...string) {
 	t.Helper()
 	var got []string
 	for _, v := range s.Services {
@@ -73,14 +73,14 @@ func expectVerdicts(t *testing.T, s api.Status, ofLastNode string, warnings ...s
 
 func TestTheStatusOfTheLastNode(t *testing.T) {
 	r := Reporter{Config: ofThree(t, &claimantNode{hasLease: true}, "b", "c")}
-	expectVerdicts(t, r.Status(t.Context()), api.ServedAll, "a serves alone, and nothing can be changed until the quorum is back", "has quorum_loss: fence", "lacks quorum_loss: last_node")
+	assertVerdicts(t, r.Status(t.Context()), api.ServedAll, "a serves alone, and nothing can be changed until the quorum is back", "has quorum_loss: fence", "lacks quorum_loss: last_node")
 }
 
 func TestANodeBesideTheLastOneNamesIt(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := Reporter{Config: ofThree(t, &bystanderNode{})}
 		for _, s := range []api.Status{r.Status(t.Context()), r.Local()} {
-			expectVerdicts(t, s, api.ServedUnknown, "b serves as the last node", "has quorum_loss: fence", "lacks quorum_loss: last_node")
+			assertVerdicts(t, s, api.ServedUnknown, "b serves as the last node", "has quorum_loss: fence", "lacks quorum_loss: last_node")
 		}
 	})
 }

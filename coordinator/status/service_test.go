@@ -17,7 +17,7 @@ func TestStatusTellsThatAServiceIsRefused(t *testing.T) {
 	h.Join("a", 1)
 	h.Define("web", 4)
 	h.Replan()
-	check := func(when string, want bool) {
+	assertRefuses := func(when string, want bool) {
 		t.Helper()
 		if got := (facts{state: h.State}).status().Services[0].Refuses; got != want {
 			t.Errorf("%s: the status says refused: %v", when, got)
@@ -26,16 +26,16 @@ func TestStatusTellsThatAServiceIsRefused(t *testing.T) {
 	h.Must(cluster.Command{SetReadiness: &cluster.SetReadiness{
 		Node: "a", NotReady: map[string]string{"web": "refused"}, FallbackReady: map[string]bool{"web": false},
 	}})
-	check("it is to be kept", false)
+	assertRefuses("it is to be kept", false)
 	was := h.State.Services["web"].Definition
 	now := was
 	now.Fallback = cluster.FallbackRefuse
 	h.Must(cluster.Command{ChangeServices: &cluster.ChangeServices{Changes: []cluster.ServiceChange{
 		{Service: "web", Was: &was, Definition: &now},
 	}}})
-	check("nobody serves it", true)
+	assertRefuses("nobody serves it", true)
 	h.Must(cluster.Command{SetReadiness: &cluster.SetReadiness{Node: "a"}})
-	check("a serves it", false)
+	assertRefuses("a serves it", false)
 }
 
 func TestWitnessIsNeverPlannedFor(t *testing.T) {

@@ -19,7 +19,7 @@ func TestAStallCountsOnlyWhileThisNodeSendsG3(t *testing.T) {
 			c.noteSent(now, pace)
 		}
 	}
-	want := func(when string, own, peers time.Duration) {
+	assertStalls := func(when string, own, peers time.Duration) {
 		t.Helper()
 		gotOwn, gotPeers := c.ownStall(now, pace), c.stallOf(now, "b", pace)
 		if gotOwn != own || gotPeers != peers {
@@ -27,20 +27,20 @@ func TestAStallCountsOnlyWhileThisNodeSendsG3(t *testing.T) {
 		}
 	}
 	sendFor(3 * time.Second)
-	want("nobody is heard", 3*time.Second, 0)
+	assertStalls("nobody is heard", 3*time.Second, 0)
 	c.hear(now, Beacon{Mark: Mark{Process: uint64(now.UnixNano())}, Server: "b", stalled: time.Second})
-	want("the peer is deaf", 0, time.Second)
+	assertStalls("the peer is deaf", 0, time.Second)
 	c.hear(now, Beacon{Mark: Mark{Process: uint64(now.UnixNano()), Number: 1}, Server: "b", stalled: time.Minute})
-	want("it had nothing to hear", 0, 3*time.Second)
+	assertStalls("it had nothing to hear", 0, 3*time.Second)
 	sendFor(2 * time.Second)
-	want("its word is old", 2*time.Second, 0)
+	assertStalls("its word is old", 2*time.Second, 0)
 	now = now.Add(time.Minute)
 	c.hear(now, Beacon{Mark: Mark{Process: uint64(now.UnixNano())}, Server: "b", stalled: time.Minute})
-	want("this agent stood still", 0, 0)
+	assertStalls("this agent stood still", 0, 0)
 	sendFor(pace.Interval)
-	want("it goes on", 0, pace.Interval)
+	assertStalls("it goes on", 0, pace.Interval)
 	c.hear(now, Beacon{Mark: Mark{Process: uint64(now.UnixNano())}, Server: "b"})
-	want("the peer hears again", 0, 0)
+	assertStalls("the peer hears again", 0, 0)
 }
 
 func TestAStallFollowsWhatOlderAgentsReadG3(t *testing.T) {

@@ -42,8 +42,8 @@ func open(dir string, entries ...cluster.Definition) *Record {
 	return Open(dir, entries, slog.New(slog.DiscardHandler))
 }
 
-// expect demands one warning that has the text, or none for an empty text.
-func expect(t *testing.T, when string, got []warning.Warning, want string) {
+// assertWarning demands one warning that has the text, or none for an empty text.
+func assertWarning(t *testing.T, when string, got []warning.Warning, want string) {
 	t.Helper()
 	texts := warning.Texts(got)
 	if want == "" && len(texts) > 0 || want != "" && (len(texts) != 1 || !strings.Contains(texts[0], want)) {
@@ -74,7 +74,7 @@ func TestOnlyAnIgnoredEditWarns(t *testing.T) {
 	} {
 		r := open("", web())
 		for range 2 { // a warning lasts
-			expect(t, name, r.Ignored([]cluster.Definition{c.entry}, c.st), c.want)
+			assertWarning(t, name, r.Ignored([]cluster.Definition{c.entry}, c.st), c.want)
 		}
 	}
 }
@@ -82,9 +82,9 @@ func TestOnlyAnIgnoredEditWarns(t *testing.T) {
 func TestAnEditThatTheClusterHasTakenIsForgotten(t *testing.T) {
 	tls := ports("tcp/443")
 	r, file := open("", web()), []cluster.Definition{web(tls)}
-	expect(t, "edited", r.Ignored(file, stateWith()), "ports")
-	expect(t, "applied", r.Ignored(file, stateWith(tls)), "")
-	expect(t, "changed by a command", r.Ignored(file, stateWith(ports("tcp/8080"))), "")
+	assertWarning(t, "edited", r.Ignored(file, stateWith()), "ports")
+	assertWarning(t, "applied", r.Ignored(file, stateWith(tls)), "")
+	assertWarning(t, "changed by a command", r.Ignored(file, stateWith(ports("tcp/8080"))), "")
 }
 
 func TestTheRecordOutlastsARestart(t *testing.T) {
@@ -96,15 +96,15 @@ func TestTheRecordOutlastsARestart(t *testing.T) {
 		require.NoError(t, err)
 		return ignored
 	}
-	expect(t, "the first start after an upgrade", start(web()), "")
-	expect(t, "a restart", start(web()), "")
-	expect(t, "an edit", start(web(ports("tcp/443"))), "ports=tcp/443")
-	expect(t, "another restart", start(web(ports("tcp/443"))), "ports=tcp/443")
-	expect(t, "the edit is undone", start(web()), "")
+	assertWarning(t, "the first start after an upgrade", start(web()), "")
+	assertWarning(t, "a restart", start(web()), "")
+	assertWarning(t, "an edit", start(web(ports("tcp/443"))), "ports=tcp/443")
+	assertWarning(t, "another restart", start(web(ports("tcp/443"))), "ports=tcp/443")
+	assertWarning(t, "the edit is undone", start(web()), "")
 	err := os.WriteFile(filepath.Join(dir, recordFile), []byte(`{"web": {"na`), 0o600)
 	require.NoError(t, err)
-	expect(t, "a damaged record", start(web(ports("tcp/443"))), "")
-	expect(t, "the entry is deleted", start(), "")
+	assertWarning(t, "a damaged record", start(web(ports("tcp/443"))), "")
+	assertWarning(t, "the entry is deleted", start(), "")
 	left, _ := os.ReadDir(dir)
 	if len(left) > 0 {
 		t.Errorf("the data directory keeps %v", left)

@@ -125,7 +125,7 @@ type sentBeacon struct {
 
 func (w *fakeWire) SendPromises(to []spec.Address, data []byte) {
 	m, ok := decode(data)
-	w.fixture.want("the message can be read", ok, true)
+	w.fixture.assertEqual("the message can be read", ok, true)
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.sent = append(w.sent, sentBeacon{m, to, time.Now()})
@@ -190,7 +190,7 @@ func newExchangeFixture(t *testing.T) *exchangeFixture {
 	f.store.fixture, f.kernel.fixture, f.wire.fixture = f, f, f
 	f.timer.HasIndex = true
 	timing, err := protocol.NewTiming(testLease, time.Millisecond, 0)
-	f.want("error", err, nil)
+	f.assertEqual("error", err, nil)
 	log := slog.New(slog.NewTextHandler(f, nil))
 	f.Exchange = New(Config{
 		Node: "a", Timing: timing, Store: &f.store, Kernel: &f.kernel, Wire: &f.wire, Log: log,
@@ -215,7 +215,7 @@ func (f *exchangeFixture) Write(line []byte) (n int, err error) {
 	return n, err
 }
 
-func (f *exchangeFixture) want(what string, got, want any) {
+func (f *exchangeFixture) assertEqual(what string, got, want any) {
 	f.t.Helper()
 	f.records.Lock()
 	defer f.records.Unlock()
@@ -236,7 +236,7 @@ func (f *exchangeFixture) start() (stop func()) {
 	go func() { done <- f.Run(ctx) }()
 	stop = sync.OnceFunc(func() {
 		cancel()
-		f.want("error of Run", <-done, nil)
+		f.assertEqual("error of Run", <-done, nil)
 	})
 	f.t.Cleanup(stop)
 	synctest.Wait()
@@ -259,12 +259,12 @@ func (f *exchangeFixture) inheritLease(left time.Duration) {
 	f.timer.LeaseEnd = time.Now().Add(left)
 	ended, cancel := context.WithCancel(f.t.Context())
 	cancel()
-	f.want("error", f.Lease.Run(ended), nil)
+	f.assertEqual("error", f.Lease.Run(ended), nil)
 }
 
 // serveForAWhile lets this process have a lease, which then ends.
 func (f *exchangeFixture) serveForAWhile() {
-	f.want("error", f.Lease.TakePromised(time.Now()), nil)
+	f.assertEqual("error", f.Lease.TakePromised(time.Now()), nil)
 	time.Sleep(testLease)
 }
 

@@ -34,7 +34,7 @@ func TestNoPromiseForAStateOlderThanAReleaseV2(t *testing.T) {
 			f.Progress.Learn(protocol.ProgressOfAll{"b": {Applied: c.had}})
 			f.hearRequest()
 			f.peers["b"].Index = c.has
-			f.want("promises", f.promises(true), c.promises)
+			f.assertEqual("promises", f.promises(true), c.promises)
 		})
 	}
 }
@@ -45,20 +45,20 @@ func TestANodeFromThePastCountsNoVoterWithANewerStateV2(t *testing.T) {
 		f.request()
 		f.Lease.Process.Pass(f.Lease.Process.Load())
 		f.answer(f.request(), "bc", f.state.Epoch+1)
-		f.want("granted", f.newestMajority(true), time.Time{})
+		f.assertEqual("granted", f.newestMajority(true), time.Time{})
 	})
 	withExchange(t, "nor by a later request", func(f *exchangeFixture) {
 		f.request()
 		f.state.Epoch++
 		f.answer(f.request(), "bc", f.state.Epoch)
-		f.want("promises for the first", len(f.requests[0].promised), 0)
+		f.assertEqual("promises for the first", len(f.requests[0].promised), 0)
 	})
 }
 
 func TestACloneAsksForNoPromiseV3(t *testing.T) {
 	withExchange(t, "at another address", func(f *exchangeFixture) {
 		f.Address = func() string { return "elsewhere" }
-		f.want("request", f.request(), uint64(0))
+		f.assertEqual("request", f.request(), uint64(0))
 	})
 }
 
@@ -77,9 +77,9 @@ func TestAFirstLeaseWaitsForTheLeaderP40(t *testing.T) {
 			c.before(f)
 			first := time.Now().Add(-ms)
 			end := first.Add(2 * testLease)
-			f.want("waits at first", f.deferToLeader(first).IsZero(), c.waits)
-			f.want("waits to the end", f.deferToLeader(end.Add(-1)).IsZero(), c.waits)
-			f.want("after two leases", f.deferToLeader(end), end)
+			f.assertEqual("waits at first", f.deferToLeader(first).IsZero(), c.waits)
+			f.assertEqual("waits to the end", f.deferToLeader(end.Add(-1)).IsZero(), c.waits)
+			f.assertEqual("after two leases", f.deferToLeader(end), end)
 		})
 	}
 }

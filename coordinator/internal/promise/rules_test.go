@@ -30,7 +30,7 @@ func TestALeaseNeedsPromisesOfAMajorityQ1(t *testing.T) {
 			f.store.voters, f.store.refuses = c.voters, c.ownLogRefuses
 			f.answer(f.request(), c.answers, 4)
 			f.renew(true)
-			f.want("lease", f.leaseLeft(), c.want)
+			f.assertEqual("lease", f.leaseLeft(), c.want)
 		})
 	}
 }
@@ -41,39 +41,39 @@ func TestWhichRequestAPromiseCountsForQ1(t *testing.T) {
 		time.Sleep(testLease / 3)
 		f.request()
 		f.answer(first, "b", 4)
-		f.want("the last lease was promised", f.renew(true), false)
-		f.want("lease", f.leaseLeft(), held-testLease/3)
-		f.want("the last lease was promised", f.renew(true), true)
+		f.assertEqual("the last lease was promised", f.renew(true), false)
+		f.assertEqual("lease", f.leaseLeft(), held-testLease/3)
+		f.assertEqual("the last lease was promised", f.renew(true), true)
 	})
 	withExchange(t, "not for one with other voters", func(f *exchangeFixture) {
 		f.request()
 		f.store.voters = "abcde"
 		f.answer(f.request(), "bc", 4)
-		f.want("missing promises", f.requests[0].missing(), 2)
+		f.assertEqual("missing promises", f.requests[0].missing(), 2)
 	})
 	withExchange(t, "not for one that has expired", func(f *exchangeFixture) {
 		f.answer(f.request(), "b", 4)
 		time.Sleep(testLease)
-		f.want("granted", f.newestMajority(true), time.Time{})
+		f.assertEqual("granted", f.newestMajority(true), time.Time{})
 	})
 	withExchange(t, "not when a leader is back", func(f *exchangeFixture) {
 		f.answer(f.request(), "b", 4)
-		f.want("granted", f.newestMajority(false), time.Time{})
+		f.assertEqual("granted", f.newestMajority(false), time.Time{})
 	})
 	withExchange(t, "no promise of its own for an older request", func(f *exchangeFixture) {
 		f.answer(f.request(), "b", 4)
 		time.Sleep(time.Millisecond)
 		f.state.Nodes["a"] = cluster.Node{Name: "a", ServerID: "a", Changed: 7}
 		f.answer(f.request(), "bc", 4)
-		f.want("granted", f.newestMajority(true), time.Now())
-		f.want("own promises", len(f.store.given), 0)
+		f.assertEqual("granted", f.newestMajority(true), time.Now())
+		f.assertEqual("own promises", len(f.store.given), 0)
 	})
 	withExchange(t, "not in a truncated message", func(f *exchangeFixture) {
 		data := message{promised: []uint64{f.request()}}.encode()[0]
 		for length := range data {
 			f.Hear("b", data[:length])
 		}
-		f.want("peers", len(f.peers), 0)
+		f.assertEqual("peers", len(f.peers), 0)
 	})
 }
 
@@ -104,7 +104,7 @@ func TestANodeAsksOnlyWithAGoodMapQ5(t *testing.T) {
 				f.serveForAWhile()
 			}
 			c.change(f)
-			f.want("asks", f.request() != 0, c.asks)
+			f.assertEqual("asks", f.request() != 0, c.asks)
 		})
 	}
 }
@@ -113,23 +113,23 @@ func TestANodeThatStartsCountsNoVoterWithANewerStateQ5(t *testing.T) {
 	withExchange(t, "its first lease", func(f *exchangeFixture) {
 		f.answer(f.request(), "bc", 5)
 		f.renew(true)
-		f.want("lease", f.leaseLeft(), time.Duration(0))
+		f.assertEqual("lease", f.leaseLeft(), time.Duration(0))
 	})
 	withExchange(t, "a majority from backups", func(f *exchangeFixture) {
 		f.Hear("c", message{header: header{Epoch: 5, Lease: testLease}}.encode()[0])
 		f.answer(f.request(), "b", 4)
 		f.renew(true)
-		f.want("lease beside the newer node", f.leaseLeft(), time.Duration(0))
+		f.assertEqual("lease beside the newer node", f.leaseLeft(), time.Duration(0))
 		time.Sleep(2 * testLease)
 		f.answer(f.request(), "b", 4)
 		f.renew(true)
-		f.want("lease when that one is gone", f.leaseLeft(), held)
+		f.assertEqual("lease when that one is gone", f.leaseLeft(), held)
 	})
 	withExchange(t, "a later one", func(f *exchangeFixture) {
 		f.serveForAWhile()
 		f.answer(f.request(), "bc", 5)
 		f.renew(true)
-		f.want("lease", f.leaseLeft(), held)
+		f.assertEqual("lease", f.leaseLeft(), held)
 	})
 }
 
@@ -140,30 +140,30 @@ func TestAPromisedLeaseWaitsForTheFenceQ7(t *testing.T) {
 		f.kernel.slow = true
 		f.answer(f.request(), "b", 4)
 		f.renew(true)
-		f.want("fenced under the leader's lease", f.kernel.fenced, false)
-		f.want("first lease", f.leaseLeft(), held)
+		f.assertEqual("fenced under the leader's lease", f.kernel.fenced, false)
+		f.assertEqual("first lease", f.leaseLeft(), held)
 
 		time.Sleep(rest)
 		f.answer(f.request(), "b", 4)
 		f.renew(true)
-		f.want("fenced after it", f.kernel.fenced, true)
-		f.want("lease before the kernel has the fence", f.leaseLeft(), held-rest)
+		f.assertEqual("fenced after it", f.kernel.fenced, true)
+		f.assertEqual("lease before the kernel has the fence", f.leaseLeft(), held-rest)
 		f.kernel.slow = false
 		f.renew(true)
-		f.want("lease with the fence", f.leaseLeft(), held)
+		f.assertEqual("lease with the fence", f.leaseLeft(), held)
 		f.renew(false)
-		f.want("fenced until a grant is in the kernel", f.kernel.fenced, true)
+		f.assertEqual("fenced until a grant is in the kernel", f.kernel.fenced, true)
 	})
 	withExchange(t, "there was none", func(f *exchangeFixture) {
 		f.kernel.slow = true
 		f.renew(true)
-		f.want("fenced without a promise", f.kernel.fenced, false)
-		f.want("a lease without a promise", f.Lease.Granted(), false)
+		f.assertEqual("fenced without a promise", f.kernel.fenced, false)
+		f.assertEqual("a lease without a promise", f.Lease.Granted(), false)
 		f.answer(f.request(), "b", 4)
 		f.renew(true)
-		f.want("fenced", f.kernel.fenced, true)
-		f.want("warnings that it serves", f.warnings(), 0)
-		f.want("lease", f.leaseLeft(), time.Duration(0))
+		f.assertEqual("fenced", f.kernel.fenced, true)
+		f.assertEqual("warnings that it serves", f.warnings(), 0)
+		f.assertEqual("lease", f.leaseLeft(), time.Duration(0))
 	})
 }
 
@@ -180,12 +180,12 @@ func (f *exchangeFixture) promises(leaderless bool) bool {
 func TestOnlyAVoterWithoutGrantsPromisesQ6(t *testing.T) {
 	withExchange(t, "once, on the terms of the request", func(f *exchangeFixture) {
 		f.hearRequest()
-		f.want("beside a leader", f.promises(false), false)
-		f.want("without one", f.promises(true), true)
+		f.assertEqual("beside a leader", f.promises(false), false)
+		f.assertEqual("without one", f.promises(true), true)
 		f.hearRequest()
-		f.want("again", f.promises(true), false)
-		f.want("last change", f.store.given[0].Changed, uint64(3))
-		f.want("lease", f.store.given[0].Lease, 2*testLease)
+		f.assertEqual("again", f.promises(true), false)
+		f.assertEqual("last change", f.store.given[0].Changed, uint64(3))
+		f.assertEqual("lease", f.store.given[0].Lease, 2*testLease)
 	})
 	for name, obstacle := range map[string]func(*exchangeFixture){
 		"no request":              func(f *exchangeFixture) { f.peers["b"].Request = 0 },
@@ -197,7 +197,7 @@ func TestOnlyAVoterWithoutGrantsPromisesQ6(t *testing.T) {
 		withExchange(t, name, func(f *exchangeFixture) {
 			f.hearRequest()
 			obstacle(f)
-			f.want("promises", len(f.promise(f.freshPeers(), true)), 0)
+			f.assertEqual("promises", len(f.promise(f.freshPeers(), true)), 0)
 		})
 	}
 }
@@ -207,12 +207,12 @@ func TestThereAreNoPromisesWithOneVoterQ6(t *testing.T) {
 		f.store.voters = "a"
 		f.inheritLease(held)
 		f.hearRequest()
-		f.want("without grants", f.promises(true), false)
-		f.want("as the leader", f.promises(false), false)
+		f.assertEqual("without grants", f.promises(true), false)
+		f.assertEqual("as the leader", f.promises(false), false)
 	})
 	withExchange(t, "its peer", func(f *exchangeFixture) {
 		f.store.voters = "b"
-		f.want("request", f.request(), uint64(0))
+		f.assertEqual("request", f.request(), uint64(0))
 	})
 }
 
@@ -221,9 +221,9 @@ func TestAPeerTellsTheEndOfAPairS23(t *testing.T) {
 		f.state.Pair = cluster.Pair{Nodes: []string{"a", "b"}, Since: 6}
 		for i, since := range []uint64{6, 7, 6} {
 			f.Hear("c", message{header: header{Pair: since}}.encode()[0])
-			f.want("ended", f.PairEnded(f.state), i > 0)
+			f.assertEqual("ended", f.PairEnded(f.state), i > 0)
 		}
-		f.want("ended without a pair", f.PairEnded(cluster.NewState()), false)
+		f.assertEqual("ended without a pair", f.PairEnded(cluster.NewState()), false)
 	})
 }
 
@@ -244,7 +244,7 @@ func TestANodeOfAFormerPairGetsTimeToNoticeS23(t *testing.T) {
 			f.store.newest = new(*f.state) // the entry that ends the wait is not committed
 			f.state.Pair.Unaware = []string{c.unaware}
 			f.present.from, f.present.until = time.Now().Add(-c.from), time.Now().Add(-c.until)
-			f.want("noticed", f.Noticed(), c.noticed)
+			f.assertEqual("noticed", f.Noticed(), c.noticed)
 		})
 	}
 }

@@ -12,7 +12,7 @@ import (
 func (f *exchangeFixture) serving() map[string]bool {
 	f.t.Helper()
 	faulty, serving := f.Serving()
-	f.want("serving", serving, faulty != nil)
+	f.assertEqual("serving", serving, faulty != nil)
 	return faulty
 }
 
@@ -29,39 +29,39 @@ func TestANodeServesByPromisesUntilALeaderIsBackQ1Q7(t *testing.T) {
 		for outages := range 2 {
 			f.wire.take()
 			pass(100 * ms)
-			f.want("steps under a fresh grant", f.wire.polls, 0)
-			f.want("fenced under it", f.kernel.fenced, false)
+			f.assertEqual("steps under a fresh grant", f.wire.polls, 0)
+			f.assertEqual("fenced under it", f.kernel.fenced, false)
 
 			f.Lease.Overdue <- struct{}{}
 			pass(held - 101*ms)
-			f.want("calls of Overdue", overdue, outages+1)
-			f.want("renewed before the grant ends", f.leaseLeft() > held/2, true)
-			f.want("fenced before it ends", f.kernel.fenced, false)
-			f.want("serves before it ends", f.serving() != nil, false)
-			f.want("warnings before it ends", f.warnings(), outages)
+			f.assertEqual("calls of Overdue", overdue, outages+1)
+			f.assertEqual("renewed before the grant ends", f.leaseLeft() > held/2, true)
+			f.assertEqual("fenced before it ends", f.kernel.fenced, false)
+			f.assertEqual("serves before it ends", f.serving() != nil, false)
+			f.assertEqual("warnings before it ends", f.warnings(), outages)
 
 			pass(20 * ms)
-			f.want("fenced after it", f.kernel.fenced, true)
+			f.assertEqual("fenced after it", f.kernel.fenced, true)
 			f.wire.take()
 			for range 10 {
 				pass(100 * ms)
-				f.want("serves after it", f.serving() != nil, true)
+				f.assertEqual("serves after it", f.serving() != nil, true)
 			}
-			f.want("requests in a second", len(f.wire.take()), 20)
-			f.want("warnings", f.warnings(), outages+1)
+			f.assertEqual("requests in a second", len(f.wire.take()), 20)
+			f.assertEqual("warnings", f.warnings(), outages+1)
 
 			f.wire.answeredBy("")
 			pass(2 * testLease)
-			f.want("lease without promises", f.leaseLeft(), time.Duration(0))
-			f.want("serves without promises", f.serving() != nil, false)
+			f.assertEqual("lease without promises", f.leaseLeft(), time.Duration(0))
+			f.assertEqual("serves without promises", f.serving() != nil, false)
 			sent := f.wire.take()
-			f.want("says that it serves", sent[len(sent)-1].Serves, false)
+			f.assertEqual("says that it serves", sent[len(sent)-1].Serves, false)
 
 			f.grantFor(9)
 			f.wire.answeredBy("b")
 			pass(70 * ms)
-			f.want("fenced when the leader is back", f.kernel.fenced, false)
-			f.want("serves by promises then", f.serving() != nil, false)
+			f.assertEqual("fenced when the leader is back", f.kernel.fenced, false)
+			f.assertEqual("serves by promises then", f.serving() != nil, false)
 			f.grantFor(9)
 		}
 	})
@@ -70,8 +70,8 @@ func TestANodeServesByPromisesUntilALeaderIsBackQ1Q7(t *testing.T) {
 		f.start()
 		f.Lease.Overdue <- struct{}{}
 		pass(time.Second)
-		f.want("fenced", f.kernel.fenced, false)
-		f.want("beacons", len(f.wire.take()), 0)
+		f.assertEqual("fenced", f.kernel.fenced, false)
+		f.assertEqual("beacons", len(f.wire.take()), 0)
 	})
 }
 
@@ -85,23 +85,23 @@ func TestWhatABeaconSaysQ1Q3Q5S23(t *testing.T) {
 		f.start()
 		first := f.wire.take()[0]
 		want := header{Request: first.Request, Changed: 7, Voters: f.store.votersSum(), Lease: testLease, Index: 9, Term: 2, Epoch: 4, Pair: 8}
-		f.want("the first one", first.header, want)
-		f.want("it goes to", first.to, virtualIPs)
-		f.want("the node listens at", f.listens, virtualIPs)
+		f.assertEqual("the first one", first.header, want)
+		f.assertEqual("it goes to", first.to, virtualIPs)
+		f.assertEqual("the node listens at", f.listens, virtualIPs)
 
 		pass(20 * ms)
 		self.Lease = testLease
-		f.want("its own promise is for", f.store.given[0], self)
-		f.want("lease", f.leaseLeft(), held-20*ms)
+		f.assertEqual("its own promise is for", f.store.given[0], self)
+		f.assertEqual("lease", f.leaseLeft(), held-20*ms)
 		pass(testLease + 40*ms)
-		f.want("a later one says that it serves", f.wire.take()[0].Serves, true)
-		f.want("the addresses, once in a lease, are of", f.kernel.sought, []*cluster.State{f.store.newest, f.store.newest})
+		f.assertEqual("a later one says that it serves", f.wire.take()[0].Serves, true)
+		f.assertEqual("the addresses, once in a lease, are of", f.kernel.sought, []*cluster.State{f.store.newest, f.store.newest})
 	})
 	withExchange(t, "its clients fail", func(f *exchangeFixture) {
 		f.survive()
 		f.Faulty = func() bool { return true }
 		f.start()
-		f.want("faulty", f.wire.take()[0].Faulty, true)
+		f.assertEqual("faulty", f.wire.take()[0].Faulty, true)
 	})
 }
 
@@ -114,16 +114,16 @@ func TestAVoterAnswersEachRequestOnceQ2Q5(t *testing.T) {
 		request := header{Request: 21, Changed: 3, Voters: f.store.votersSum(), Lease: testLease, Index: 11, Term: 3}
 		f.hear("b", header{Request: 23, Voters: request.Voters, Lease: testLease, Index: 12, Term: 3})
 		f.hear("new disk", request)
-		f.want("it catches up to", f.store.caughtUp, map[logPosition]bool{{11, 3}: true})
+		f.assertEqual("it catches up to", f.store.caughtUp, map[logPosition]bool{{11, 3}: true})
 
 		pass(testLease)
 		var promised []uint64
 		for _, m := range f.wire.take() {
 			promised = append(promised, m.promised...)
 		}
-		f.want("promises", promised, []uint64{21})
+		f.assertEqual("promises", promised, []uint64{21})
 		b.Changed, b.Lease = 3, testLease
-		f.want("its log has promised", f.store.given, []cluster.Node{b})
+		f.assertEqual("its log has promised", f.store.given, []cluster.Node{b})
 	})
 }
 
@@ -134,8 +134,8 @@ func TestWhichPeersServeByPromises(t *testing.T) {
 		pass(testLease)
 		f.hear("d", header{Serves: true, Faulty: true, Lease: testLease})
 		f.hear("e", header{Lease: testLease})
-		f.want("error", f.Lease.TakePromised(time.Now()), nil)
-		f.want("faulty", f.serving(), map[string]bool{"b": false, "d": true})
+		f.assertEqual("error", f.Lease.TakePromised(time.Now()), nil)
+		f.assertEqual("faulty", f.serving(), map[string]bool{"b": false, "d": true})
 	})
 }
 
@@ -152,14 +152,14 @@ func TestBeaconsOrALeaseMakeANodeNoticedS23(t *testing.T) {
 			f.state.Pair.Unaware = []string{"b"}
 			stop := f.start()
 			pass(390 * ms)
-			f.want("noticed before 4/3 of a lease", f.Noticed(), false)
+			f.assertEqual("noticed before 4/3 of a lease", f.Noticed(), false)
 			pass(20 * ms)
-			f.want("noticed after it", f.Noticed(), true)
+			f.assertEqual("noticed after it", f.Noticed(), true)
 			stop()
 			f.inheritLease(c.lease)
 			pass(c.pause)
 			f.start()
-			f.want("noticed after the break", f.Noticed(), c.noticed)
+			f.assertEqual("noticed after the break", f.Noticed(), c.noticed)
 		})
 	}
 }

@@ -20,22 +20,22 @@ import (
 // shared is a cluster whose nodes have even shares of its services.
 func shared(t testing.TB, nodes, services int) *cluster.State {
 	st := cluster.NewState()
-	must := func(c cluster.Command) {
+	mustApply := func(c cluster.Command) {
 		var err error
 		st, err = st.Apply(st.Index+1, 1, c)
 		require.NoError(t, err)
 	}
 	for i := range nodes {
 		name := fmt.Sprint("n", i)
-		must(cluster.Command{Join: &cluster.Join{Name: name, ServerID: name, Listen: fmt.Sprintf("10.0.0.%d:7440", i+1), Weight: 1}})
+		mustApply(cluster.Command{Join: &cluster.Join{Name: name, ServerID: name, Listen: fmt.Sprintf("10.0.0.%d:7440", i+1), Weight: 1}})
 	}
 	for i := range services {
-		must(cluster.Command{Define: &cluster.Define{Seed: 1, Definition: cluster.Definition{
+		mustApply(cluster.Command{Define: &cluster.Define{Seed: 1, Definition: cluster.Definition{
 			Name: fmt.Sprint("s", i), Address: netip.MustParsePrefix(fmt.Sprintf("192.0.2.%d/24", i+1)), Hash: hashmode.SourceIP,
 			Buckets: 1024, MAC: "01:00:5e:00:02:14", QuorumLoss: cluster.QuorumLossSurvive,
 		}}})
 	}
-	must(cluster.Command{Assign: &cluster.Assign{Epoch: st.Epoch, Moves: plan.Plan(st, nil, plan.MoveBudget{})}})
+	mustApply(cluster.Command{Assign: &cluster.Assign{Epoch: st.Epoch, Moves: plan.Plan(st, nil, plan.MoveBudget{})}})
 	return st
 }
 
@@ -75,7 +75,7 @@ func TestTheEndOfADrainTakesNoPlanK1(t *testing.T) {
 	h.Join("new", 1)
 	plans := 0
 	p := planner{node: "n0", rest: func(time.Duration) { plans++ }}
-	check := func(when string, want int) {
+	assertPlans := func(when string, want int) {
 		plans = 0
 		got := p.bucketsOf(h.State)
 		if plans != want {
@@ -88,15 +88,15 @@ func TestTheEndOfADrainTakesNoPlanK1(t *testing.T) {
 	end := func(node string) {
 		h.Must(cluster.Command{EndDrain: &cluster.EndDrain{Node: node, Service: "web", Buckets: "0-63", Seen: h.State.Index}})
 	}
-	check("beside a node without buckets", others)
+	assertPlans("beside a node without buckets", others)
 	h.Replan()
-	check("during the drain", 2*(others+1))
+	assertPlans("during the drain", 2*(others+1))
 	end("n0")
-	check("after its first end", others+1)
+	assertPlans("after its first end", others+1)
 	for i := range others {
 		end(fmt.Sprint("n", i+1))
 	}
-	check("after its last end", 0)
+	assertPlans("after its last end", 0)
 }
 
 func BenchmarkBucketsOf(b *testing.B) {

@@ -72,7 +72,7 @@ func (f *hookFixture) become(active bool) {
 	f.settle()
 }
 
-func (f *hookFixture) check(service string, v health.Verdict) {
+func (f *hookFixture) setVerdict(service string, v health.Verdict) {
 	f.verdicts[service] = v
 	f.settle()
 }
@@ -86,8 +86,8 @@ func (f *hookFixture) gaveUp() bool { return f.Readiness.Has("db", cause.Role) }
 
 func (f *hookFixture) report() protocol.Role { return f.node.Roles()["db"] }
 
-// wantRuns checks what the hook was told since the last call.
-func (f *hookFixture) wantRuns(when, want string) {
+// assertRuns checks what the hook was told since the last call.
+func (f *hookFixture) assertRuns(when, want string) {
 	f.t.Helper()
 	assert.Equal(f.t, want, strings.Join(f.runs, " "), when+": the hook is told")
 	f.runs = nil

@@ -86,7 +86,7 @@ func TestAServerStopsWhenItsLeaseStaysAwayR6(t *testing.T) {
 		assert.Equal(f.t, hookRole{true, 1}, f.table.snapshot()["db"].reached, "stopped early")
 		time.Sleep(ServerPoll)
 		synctest.Wait()
-		f.wantRuns("in the end", "active standby")
+		f.assertRuns("in the end", "active standby")
 	})
 }
 
@@ -116,13 +116,13 @@ func TestAFailedStopIsRepeatedWithLongerPausesR8(t *testing.T) {
 		f.become(true)
 		f.hookFails = true
 		f.become(false)
-		f.wantRuns("at first", "active standby")
+		f.assertRuns("at first", "active standby")
 		for _, pause := range []time.Duration{2 * time.Second, 4 * time.Second, 8 * time.Second} {
 			assert.True(f.t, f.settle(), "polls")
 			f.pass(pause - time.Millisecond)
-			f.wantRuns("in the pause", "")
+			f.assertRuns("in the pause", "")
 			f.pass(time.Millisecond)
-			f.wantRuns("after it", "standby")
+			f.assertRuns("after it", "standby")
 		}
 		assert.True(f.t, f.report().StopFails, "reported")
 		f.hookFails = false
@@ -136,7 +136,7 @@ func TestAFailedStopIsRepeatedWithLongerPausesR8(t *testing.T) {
 			f.hookFails = true
 			f.become(false)
 			f.pass(2 * time.Second)
-			f.wantRuns("after the first pause", "active standby standby")
+			f.assertRuns("after the first pause", "active standby standby")
 		}
 	})
 	withHook(t, "a start ends a forced stop", nil, func(f *hookFixture) {
@@ -168,10 +168,10 @@ func TestWhenAFailedStartCostsTheRoleR5R6(t *testing.T) {
 				f.role.stopDelay = 0
 			}
 			if c.serverDead {
-				f.check("db", serverDead)
+				f.setVerdict("db", serverDead)
 			}
 			f.become(true)
-			f.wantRuns("once", "active")
+			f.assertRuns("once", "active")
 			assert.Equal(f.t, c.givesUp, f.gaveUp(), "given up")
 			assert.Equal(f.t, c.givesUp && !c.alreadyRuns, f.report().StartFailed, "it never came up")
 		})
@@ -182,11 +182,11 @@ func TestWhatShowsTheRepairOfAFailedStartR5R7(t *testing.T) {
 	withHook(t, "the check", nil, func(f *hookFixture) {
 		f.Readiness.SetRoleFailed("db", true)
 		f.Readiness.SetStartFailed("db", true)
-		f.check("db", serverDead)
+		f.setVerdict("db", serverDead)
 		f.become(true)
 		assert.True(f.t, f.gaveUp(), "failed, after the hook")
 		assert.True(f.t, f.report().StartFailed, "reported, after the hook")
-		f.check("db", serverPasses)
+		f.setVerdict("db", serverPasses)
 		assert.False(f.t, f.gaveUp(), "failed, after a pass")
 		assert.False(f.t, f.report().StartFailed, "reported, after a pass")
 	})
@@ -196,7 +196,7 @@ func TestWhatShowsTheRepairOfAFailedStartR5R7(t *testing.T) {
 		f.become(true)
 		f.become(false)
 		f.hookFails = false
-		f.check("db", serverDead)
+		f.setVerdict("db", serverDead)
 		f.become(true)
 		assert.False(f.t, f.gaveUp(), "failed, after the hook")
 		f.pass(startLimit)
@@ -208,49 +208,49 @@ func TestWhatShowsTheRepairOfAFailedStartR5R7(t *testing.T) {
 func TestWhichRolesRunTheHookR1O10(t *testing.T) {
 	withHook(t, "a standby", nil, func(f *hookFixture) {
 		f.become(false)
-		f.wantRuns("after the agent's start", "standby")
+		f.assertRuns("after the agent's start", "standby")
 		f.role.follows = true
 		f.node.TellRoles()
 		f.settle()
-		f.wantRuns("as a follower", "")
+		f.assertRuns("as a follower", "")
 	})
 	withHook(t, "a node outside the service's nodes", nil, func(f *hookFixture) {
 		f.role.allowed = false
 		f.become(false)
-		f.wantRuns("as a standby", "")
+		f.assertRuns("as a standby", "")
 		f.become(true)
 		f.become(false)
-		f.wantRuns("until it has a successor", "active standby")
+		f.assertRuns("until it has a successor", "active standby")
 	})
 	withHook(t, "a following address", nil, func(f *hookFixture) {
 		f.role.follows = true
 		f.become(true)
-		f.check("db", serverDead)
+		f.setVerdict("db", serverDead)
 		assert.False(f.t, f.gaveUp(), "it judges the server")
 		f.become(false)
-		f.wantRuns("ever", "")
+		f.assertRuns("ever", "")
 	})
 	withHook(t, "an active service begins to follow", nil, func(f *hookFixture) {
 		f.become(true)
 		f.role.follows = true
 		f.node.TellRoles()
 		f.settle()
-		f.wantRuns("while it is active", "active")
+		f.assertRuns("while it is active", "active")
 		f.hookFails = true
 		f.become(false)
 		f.hookFails = false
 		f.pass(time.Minute)
-		f.wantRuns("until its server has stopped", "standby standby")
+		f.assertRuns("until its server has stopped", "standby standby")
 		f.become(true)
 		f.become(false)
-		f.wantRuns("after that", "")
+		f.assertRuns("after that", "")
 	})
 	withHook(t, "one that was never started does", nil, func(f *hookFixture) {
 		f.hookFails = true
 		f.become(false)
 		f.role.follows = true
 		f.pass(time.Minute)
-		f.wantRuns("before that", "standby")
+		f.assertRuns("before that", "standby")
 	})
 }
 
@@ -269,7 +269,7 @@ func TestWhatHappensDuringAStartR1(t *testing.T) {
 			return f.onRole(active)
 		})
 		f.become(true)
-		f.wantRuns("no stop", "active")
+		f.assertRuns("no stop", "active")
 		assert.False(f.t, f.settle(), "it watches the server")
 	})
 }

@@ -21,22 +21,22 @@ func TestClientsAreResetAtOnceAndTheLeaderIsToldAfterTheStopO2R4(t *testing.T) {
 		f.set(func() { f.hookTakes = 3 * time.Second })
 		f.moveDB("a", "b")
 		f.pass(moment)
-		f.want(dbInKernel, dbCloses)
-		f.want(hookRuns, "standby 0s")
-		f.want(drainsOver, "")
+		f.assertSeen(dbInKernel, dbCloses)
+		f.assertSeen(hookRuns, "standby 0s")
+		f.assertSeen(drainsOver, "")
 		f.pass(3 * time.Second)
-		f.want(drainsOver, "db 0 on a")
+		f.assertSeen(drainsOver, "db 0 on a")
 	})
 	withNode(t, "it fails until the move is forced", func(f *nodeFixture) {
 		f.serve(cluster.RoleByHook)
 		f.set(func() { f.hookFails = "standby" })
 		f.moveDB("a", "b")
 		f.pass(7 * time.Second)
-		f.want(hookRuns, "standby 0s, standby 2s, standby 6s")
-		f.want(drainsOver, "")
+		f.assertSeen(hookRuns, "standby 0s, standby 2s, standby 6s")
+		f.assertSeen(drainsOver, "")
 		f.WaiveStop("db")
 		f.pass(moment)
-		f.want(drainsOver, "db 0 on a")
+		f.assertSeen(drainsOver, "db 0 on a")
 	})
 }
 
@@ -62,11 +62,11 @@ func TestANewOwnerOpensAsSoonAsItsDeadPredecessorHasStoppedO9R8(t *testing.T) {
 				st.Nodes["b"], st.Services["db"] = b, db
 			})
 			f.pass(2*time.Second + moment)
-			f.want(dbInKernel, "absent, reset")
-			f.want(hookRuns, "standby 0s")
+			f.assertSeen(dbInKernel, "absent, reset")
+			f.assertSeen(hookRuns, "standby 0s")
 			ends(f)
-			f.want(dbInKernel, "open")
-			f.want(hookRuns, "active 0s")
+			f.assertSeen(dbInKernel, "open")
+			f.assertSeen(hookRuns, "active 0s")
 		})
 	}
 }
@@ -77,7 +77,7 @@ func TestAFailedStartIsRepeatedWithLongerPausesR5(t *testing.T) {
 		f.defineDB("a")
 		f.start()
 		f.pass(6 * time.Second)
-		f.want(hookRuns, "active 0s, standby 0s, active 2s, standby 2s, active 6s, standby 6s")
+		f.assertSeen(hookRuns, "active 0s, standby 0s, active 2s, standby 2s, active 6s, standby 6s")
 	})
 }
 
@@ -100,7 +100,7 @@ func TestASickServerStaysIfThatOfThePeerHasFailedBeforeR7(t *testing.T) {
 			f.start()
 			peerLacks(nil)
 			f.pass(startLimit)
-			f.want(hookRuns, c.want)
+			f.assertSeen(hookRuns, c.want)
 		})
 	}
 }
@@ -111,8 +111,8 @@ func TestAServerIsWatchedAsSoonAsTheHookDecidesR7(t *testing.T) {
 		f.serve(cluster.RoleByEarshot)
 		f.changeService("db", func(v *cluster.Service) { v.RoleBy = cluster.RoleByHook })
 		f.pass(moment)
-		f.want(dbInKernel, dbCloses)
-		f.want(hookRuns, "standby 0s")
+		f.assertSeen(dbInKernel, dbCloses)
+		f.assertSeen(hookRuns, "standby 0s")
 	})
 }
 
@@ -123,7 +123,7 @@ func TestAFencedServerStopsAlthoughTheKernelTakesNoMapQ7R6(t *testing.T) {
 			f.kernel.set(func() { f.kernel.ApplyError = errors.ErrUnsupported })
 			f.Fence(true)
 			f.pass(time.Minute)
-			f.want(hookRuns, want)
+			f.assertSeen(hookRuns, want)
 			assert.False(f.t, f.Fence(true), "fenced")
 		})
 	}
@@ -134,8 +134,8 @@ func TestACutEndsTheConnectionsAndOpensAgainO11(t *testing.T) {
 		f.serve(cluster.RoleByHook)
 		f.CutRole("db")
 		f.pass(moment)
-		f.want(dbInKernel, dbCloses+", open")
-		f.want(hookRuns, "standby 0s, active 0s")
+		f.assertSeen(dbInKernel, dbCloses+", open")
+		f.assertSeen(hookRuns, "standby 0s, active 0s")
 	})
 	withNode(t, "while a claim has lapsed", func(f *nodeFixture) {
 		f.defineDB("b", survives)
@@ -143,19 +143,19 @@ func TestACutEndsTheConnectionsAndOpensAgainO11(t *testing.T) {
 		f.claim(f.store.State())
 		assert.Equal(f.t, []string{"db"}, f.ClaimedRoles(), "claimed roles")
 		f.pass(moment)
-		f.want(dbInKernel, "absent, reset, open")
-		f.want(hookRuns, "standby 0s, active 1s")
+		f.assertSeen(dbInKernel, "absent, reset, open")
+		f.assertSeen(hookRuns, "standby 0s, active 1s")
 
 		assert.NoError(f.t, f.kernel.EndLease(), "the lease ends")
 		f.pass(time.Second)
-		f.want(dbInKernel, "open without the address")
+		f.assertSeen(dbInKernel, "open without the address")
 		f.CutRoles(time.Second)
 		f.pass(moment)
-		f.want(dbInKernel, "absent, reset, reset, open without the address")
+		f.assertSeen(dbInKernel, "absent, reset, reset, open without the address")
 		assert.NoError(f.t, f.kernel.Lease(time.Now().Add(time.Hour)), "it returns")
 		f.Announce()
 		f.pass(moment)
-		f.want(dbInKernel, "open")
+		f.assertSeen(dbInKernel, "open")
 	})
 }
 
@@ -164,32 +164,32 @@ func TestARoleRestsAfterALostLinkUntilThePeerTellsO11(t *testing.T) {
 	serve := func(f *nodeFixture) {
 		f.defineDB("a", survives, func(d *cluster.Definition) { d.Grace = grace })
 		f.start()
-		f.want(dbInKernel, "absent, reset, open")
+		f.assertSeen(dbInKernel, "absent, reset, open")
 	}
 	withNode(t, "the link was down for the grace", func(f *nodeFixture) {
 		serve(f)
 		f.DoubtRoles(grace)
 		f.pass(2 * grace)
-		f.want(dbInKernel, "")
+		f.assertSeen(dbInKernel, "")
 	})
 	withNode(t, "the peer is back", func(f *nodeFixture) {
 		serve(f)
 		f.cutOff.Store(time.Now())
 		f.DoubtRoles(grace + 1)
 		f.pass(grace - switchover.ServerPoll)
-		f.want(dbInKernel, "absent")
+		f.assertSeen(dbInKernel, "absent")
 		f.DoubtRoles(0)
 		f.pass(2 * grace)
-		f.want(dbInKernel, "open")
+		f.assertSeen(dbInKernel, "open")
 	})
 	withNode(t, "it stays silent", func(f *nodeFixture) {
 		serve(f)
 		f.cutOff.Store(time.Now())
 		f.DoubtRoles(grace + 1)
 		f.pass(grace - switchover.ServerPoll)
-		f.want(dbInKernel, "absent")
+		f.assertSeen(dbInKernel, "absent")
 		f.pass(2*switchover.ServerPoll + moment)
-		f.want(dbInKernel, "reset, reset, open")
+		f.assertSeen(dbInKernel, "reset, reset, open")
 	})
 }
 
@@ -199,21 +199,21 @@ func TestOnlyARoleThatTheKernelHasOpenNeedsNoResetO2R2O12(t *testing.T) {
 			f.defineDB("a")
 			f.kernel.inherit(map[bool]uint64{false: f.store.State().Index}[byClaim], "db", 0)
 			f.start()
-			f.want(dbInKernel, "open")
-			f.want(hookRuns, "active 0s")
+			f.assertSeen(dbInKernel, "open")
+			f.assertSeen(hookRuns, "active 0s")
 
 			f.commit(func(st *cluster.State) { delete(st.Services, "db") })
-			f.want(hookRuns, "standby 0s")
+			f.assertSeen(hookRuns, "standby 0s")
 			f.defineDB("a")
 			f.pass(moment)
-			f.want(dbInKernel, "none, absent, reset, open")
-			f.want(hookRuns, "active 0s")
+			f.assertSeen(dbInKernel, "none, absent, reset, open")
+			f.assertSeen(hookRuns, "active 0s")
 		})
 	}
 	withNode(t, "a new service", func(f *nodeFixture) {
 		f.start()
 		f.defineDB("a")
 		f.pass(moment)
-		f.want(dbInKernel, "absent, reset, open")
+		f.assertSeen(dbInKernel, "absent, reset, open")
 	})
 }

@@ -108,7 +108,7 @@ func (f *nodeFixture) start() {
 func (f *nodeFixture) serve(roleBy string) {
 	f.defineDB("a", func(d *cluster.Definition) { d.RoleBy = roleBy })
 	f.start()
-	f.want(dbInKernel, "absent, reset, open")
+	f.assertSeen(dbInKernel, "absent, reset, open")
 	runs := f.news(hookRuns)
 	if roleBy == "" { // such a hook may be told of the time of the reset, too
 		runs = strings.TrimPrefix(runs, "standby 0s, ")
@@ -144,7 +144,7 @@ func (f *nodeFixture) news(who observer) string {
 	return all
 }
 
-func (f *nodeFixture) want(who observer, want string) {
+func (f *nodeFixture) assertSeen(who observer, want string) {
 	f.t.Helper()
 	assert.Equal(f.t, want, f.news(who), string(who))
 }

@@ -47,19 +47,19 @@ func TestWhenAServerGivesTheRoleAwayR7(t *testing.T) {
 
 func TestANodeIsStartingUntilItsServerPassesR7(t *testing.T) {
 	withHook(t, "it comes up", nil, func(f *hookFixture) {
-		f.check("db", serverDead)
+		f.setVerdict("db", serverDead)
 		f.become(true)
 		assert.Equal(f.t, protocol.Role{Pending: true}, f.report(), "before")
 		f.renewals = 0
-		f.check("db", serverPasses)
+		f.setVerdict("db", serverPasses)
 		assert.Equal(f.t, protocol.Role{}, f.report(), "after")
 		assert.Equal(f.t, 1, f.renewals, "the leader is told once")
-		f.check("db", serverDead)
+		f.setVerdict("db", serverDead)
 		assert.True(f.t, f.gaveUp(), "it dies")
 		assert.False(f.t, f.report().StartFailed, "its start had failed")
 	})
 	withHook(t, "it never does", nil, func(f *hookFixture) {
-		f.check("db", serverDead)
+		f.setVerdict("db", serverDead)
 		f.become(true)
 		f.pass(startLimit - time.Second)
 		assert.False(f.t, f.gaveUp(), "given up early")
@@ -72,7 +72,7 @@ func TestANodeIsStartingUntilItsServerPassesR7(t *testing.T) {
 		assert.False(f.t, f.report().StartFailed, "after earshot in")
 	})
 	withHook(t, "it only stays until a standby returns", roleSteps{peerDead}, func(f *hookFixture) {
-		f.check("db", serverSick)
+		f.setVerdict("db", serverSick)
 		f.become(true)
 		f.pass(startLimit)
 		f.Store.State().Nodes["b"] = cluster.Node{Name: "b"}
@@ -82,13 +82,13 @@ func TestANodeIsStartingUntilItsServerPassesR7(t *testing.T) {
 	withHook(t, "the node has no address", nil, func(f *hookFixture) {
 		f.become(true)
 		f.role.hasVIP = false
-		f.check("db", serverDead)
+		f.setVerdict("db", serverDead)
 		assert.False(f.t, f.gaveUp(), "given up")
 		assert.False(f.t, f.checks, "the checks run")
 	})
 	withHook(t, "no hook starts it", nil, func(f *hookFixture) {
 		f.Hook = nil
-		f.check("db", serverDead)
+		f.setVerdict("db", serverDead)
 		f.become(true)
 		assert.True(f.t, f.gaveUp(), "given up at once")
 	})
@@ -137,7 +137,7 @@ func TestAFaultThatNoStandbyWouldMendOnlyWarnsR7(t *testing.T) {
 			for _, state := range c.past {
 				f.role.noteFailures("db", state.build(f.t).input())
 			}
-			f.check("db", serverSick)
+			f.setVerdict("db", serverSick)
 			f.become(true)
 			f.pass(startLimit)
 			assert.Equal(f.t, !c.warns, f.gaveUp(), "given up")
@@ -162,7 +162,7 @@ func TestAFollowerThatHasNeverPassedOnlyWarnsO10(t *testing.T) {
 			f.table.get("admin").follows = true
 			f.become(true)
 			for _, v := range c.results {
-				f.check("admin", v)
+				f.setVerdict("admin", v)
 			}
 			assert.Equal(f.t, c.givesUp, f.gaveUp(), "given up")
 			assert.Equal(f.t, c.warns, warns(f.node, warning.FallbackOnly, "admin"), "warns")
@@ -170,10 +170,10 @@ func TestAFollowerThatHasNeverPassedOnlyWarnsO10(t *testing.T) {
 	}
 	withHook(t, "its check is removed, and a wrong one added", nil, func(f *hookFixture) {
 		f.become(true)
-		f.check("admin", serverPasses)
+		f.setVerdict("admin", serverPasses)
 		delete(f.verdicts, "admin")
 		f.settle()
-		f.check("admin", serverDead)
+		f.setVerdict("admin", serverDead)
 		assert.False(f.t, f.gaveUp(), "given up")
 	})
 }

@@ -63,7 +63,7 @@ func TestTheChartKeepsThePastOfAFailedNode(t *testing.T) {
 	web := func(rate float64, age time.Duration) protocol.NodeTraffic {
 		return protocol.NodeTraffic{Connections: map[string]float64{"web": rate}, Age: age}
 	}
-	want := func(node string, rates ...float64) {
+	assertRates := func(node string, rates ...float64) {
 		t.Helper()
 		if got := c.charts()["web"].Nodes[node]; !slices.Equal(got, rates) {
 			t.Errorf("%s has %v, want %v", node, got, rates)
@@ -75,11 +75,11 @@ func TestTheChartKeepsThePastOfAFailedNode(t *testing.T) {
 	step(1, protocol.TrafficNews{"a": web(12, 0)})
 	step(2, nil)
 	step(1, nil) // a's report has run out
-	want("a", 5, 5, 12, 12, 12, 0)
-	want("b", 0, 7, 0, 0, 0, 0)
+	assertRates("a", 5, 5, 12, 12, 12, 0)
+	assertRates("b", 0, 7, 0, 0, 0, 0)
 	step(chartPoints-1, protocol.TrafficNews{"a": web(3, 0)})
-	want("a", append([]float64{0}, slices.Repeat([]float64{3}, chartPoints-1)...)...)
-	want("b")
+	assertRates("a", append([]float64{0}, slices.Repeat([]float64{3}, chartPoints-1)...)...)
+	assertRates("b")
 	step(10*chartPoints, nil)
 	if len(c.series)+len(c.reports) != 0 {
 		t.Errorf("left over: %v, %v", c.series, c.reports)
