@@ -60,8 +60,8 @@ var (
 	ill  = health.Verdict{State: health.Failing, Reason: "connection refused"}
 )
 
-// startTwoWithChecks is node a beside b, which follows silently, with half of the
-// four buckets each, and a's physician.
+// startTwoWithChecks starts node a beside b, which follows silently, with half of the
+// four buckets each, and a's fakeHealth.
 func startTwoWithChecks(t *testing.T, onFail string) (*coordinatorFixture, *fakeHealth) {
 	h := coordtest.NewHistory(t)
 	h.Join("a", 1)

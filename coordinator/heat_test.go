@@ -58,7 +58,7 @@ func (sc *scriptedCluster) Buckets([]spec.Service) (map[string]map[hashmode.Buck
 	return map[string]map[hashmode.Bucket]float64{"web": sc.heatOf("a")}, nil
 }
 
-// startClusterByLoad is a cluster whose service goes by load; a has the hot buckets.
+// startClusterByLoad starts a cluster whose service goes by load; a has the hot buckets.
 func startClusterByLoad(t *testing.T, rate func(hashmode.Bucket) float64) *scriptedCluster {
 	h := coordtest.NewHistory(t)
 	for _, n := range []string{"a", "b", "c"} {

@@ -19,7 +19,7 @@ import (
 	"earshot/nft/spec"
 )
 
-// A lanKernel adds the faults of its machine to the model, and counts calls. The lan's lock guards its own fields.
+// A lanKernel adds the faults of its machine to the model, and counts calls. The cluster's lock guards its own fields.
 type lanKernel struct {
 	*coordtest.ModelKernel
 	m *lanMachine
@@ -77,7 +77,7 @@ func (k *lanKernel) leased() bool {
 	return left > 0
 }
 
-// A lanWire is an agent's view of the clients' network and of its firewall. The lan's lock guards it.
+// A lanWire is an agent's view of the clients' network and of its firewall. The cluster's lock guards it.
 type lanWire struct {
 	m                  *lanMachine
 	news, rulesChanged chan struct{}

@@ -17,7 +17,7 @@ import (
 	"earshot/raftstore/cluster"
 )
 
-// The machines of a lan share one log. Each has as much of it as has reached it by TCP.
+// The machines of a lanCluster share one log. Each has as much of it as has reached it by TCP.
 
 // lanDisk is what a machine's store keeps.
 type lanDisk struct {
@@ -148,6 +148,7 @@ func lanPeers(m *lanMachine) protocol.Peers {
 
 var errNoTCP = errors.New("connection refused")
 
+// lanTransport carries a machine's HTTP requests to the other agents.
 type lanTransport struct{ m *lanMachine }
 
 func (c lanTransport) RoundTrip(r *http.Request) (*http.Response, error) {
@@ -181,7 +182,7 @@ func (c lanTransport) RoundTrip(r *http.Request) (*http.Response, error) {
 	return answer.Result(), nil
 }
 
-// A lanStore is the Store of one agent. The lan's lock guards it.
+// A lanStore is the Store of one agent. The cluster's lock guards it.
 type lanStore struct {
 	m       *lanMachine
 	applied *cluster.State
@@ -218,7 +219,7 @@ func (s *lanStore) Process() int64 {
 	return read(s.m, &s.m.process)
 }
 
-// The log of a lan has no entries to compare, so Propose settles a pending in.
+// The log of a lanCluster has no entries to compare, so Propose settles a pending in.
 func (s *lanStore) SetPendingIn() error {
 	return s.write(func() {
 		s.m.pendingIn = true

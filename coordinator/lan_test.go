@@ -49,7 +49,7 @@ const (
 	lanLease = 300 * time.Millisecond
 	// lanBuckets can be shared evenly by two or three nodes.
 	lanBuckets = 6
-	// witnessName is the node that only votes, if a lan has it.
+	// witnessName is the node that only votes, if a lanCluster has it.
 	witnessName = "w"
 )
 
@@ -176,7 +176,7 @@ func (l *lanCluster) node(name string) *lanMachine {
 	return l.machines[slices.IndexFunc(l.machines, func(m *lanMachine) bool { return m.name == name })]
 }
 
-// locked reads or changes the fields of the lan and its machines.
+// locked reads or changes the fields of the cluster and its machines.
 func (l *lanCluster) locked(do func()) {
 	l.mu.Lock()
 	defer l.mu.Unlock()

@@ -14,7 +14,7 @@ import (
 	"earshot/raftstore/cluster"
 )
 
-// startWithSilentB is node a, which leads, and b, which is judged dead.
+// startWithSilentB starts node a, which leads, beside b, which is judged dead.
 func startWithSilentB(t *testing.T) (*coordinatorFixture, *coordtest.History) {
 	h := coordtest.NewHistory(t)
 	h.Join("a", 1)

@@ -14,7 +14,7 @@ import (
 	"earshot/raftstore/cluster"
 )
 
-// startAlone is a node alone in its cluster, with a lease.
+// startAlone starts a node alone in its cluster, with a lease.
 func startAlone(t *testing.T) *coordinatorFixture {
 	h := coordtest.NewHistory(t)
 	h.Join("a", 1)

@@ -97,7 +97,7 @@ func (p modelPeers) Call(ctx context.Context, addr, path string, request, answer
 	return json.Unmarshal(data, answer)
 }
 
-// newNetworkTestNodes are the nodes a and b with network tests, w a witness, f that failed and
+// newNetworkTestNodes returns the nodes a and b with network tests, w a witness, f that failed and
 // d that does not answer; a leads.
 func newNetworkTestNodes(t *testing.T, wire *modelWire) (map[string]*Coordinator, *modelNetworkTest) {
 	h := coordtest.NewHistory(t)

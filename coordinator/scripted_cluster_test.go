@@ -20,7 +20,7 @@ import (
 	"earshot/raftstore/cluster"
 )
 
-// scriptedCluster is a cluster that node a leads in earnest, while the test plays the
+// scriptedCluster is a cluster that a real node a leads, while the test plays the
 // other nodes: they renew, fall ill, die and come back. Every command is kept
 // with its time. The test runs in a synctest bubble.
 type scriptedCluster struct {
@@ -146,14 +146,14 @@ func (sc *scriptedCluster) runFollower(ctx context.Context, name string) {
 	}
 }
 
-// set changes a player.
+// set changes a follower.
 func (sc *scriptedCluster) set(name string, change func(*fakeFollower)) {
 	sc.mu.Lock()
 	defer sc.mu.Unlock()
 	change(sc.followers[name])
 }
 
-// mute reports whether a player does not tell its load.
+// mute reports whether a follower does not tell its load.
 func (sc *scriptedCluster) mute(name string) bool {
 	sc.mu.Lock()
 	defer sc.mu.Unlock()
@@ -269,5 +269,5 @@ func losses(entries []appliedCommand) map[string]int {
 // names are all nodes.
 func (sc *scriptedCluster) names() []string { return sc.Store.State().NodeNames() }
 
-// dice are random numbers that a seed repeats.
+// seeded returns random numbers that a seed repeats.
 func seeded(seed uint64) *rand.Rand { return rand.New(rand.NewPCG(seed, 0)) }

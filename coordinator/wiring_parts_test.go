@@ -47,10 +47,12 @@ func (m *lanMachine) assertWarnings(kinds ...warning.Kind) {
 	}
 }
 
+// faultyKeys always report a problem.
 type faultyKeys struct{ Keys }
 
 func (faultyKeys) Problems() []string { return []string{"b lacks the new key"} }
 
+// blankPage is a status page without content.
 type blankPage struct{ web.Page }
 
 func (blankPage) Policy() string { return "" }

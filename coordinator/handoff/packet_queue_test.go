@@ -100,7 +100,7 @@ func newQueueFixture(t *testing.T) *queueFixture {
 	return newQueueFixtureFrom(t, h)
 }
 
-// newQueueFixtureFrom is the packet queue of node b.
+// newQueueFixtureFrom returns the packet queue of node b.
 func newQueueFixtureFrom(t *testing.T, h *coordtest.History) *queueFixture {
 	q := &queueFixture{History: h, kernel: &coordtest.ModelKernel{}, deps: &fakeDeps{}, theirs: map[spec.Flow]bool{}}
 	q.deps.hasFlows = func(_ string, flows []spec.Flow) ([]bool, error) {

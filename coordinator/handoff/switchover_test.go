@@ -63,6 +63,7 @@ func TestANodeThatStartsAloneGoesByItsClaimsStateO12(t *testing.T) {
 	})
 }
 
+// growingLog is a store whose newest state may be ahead of the applied state.
 type growingLog struct{ applied, newest *cluster.State }
 
 func (l *growingLog) State() *cluster.State  { return l.applied }

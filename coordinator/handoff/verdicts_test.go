@@ -41,6 +41,7 @@ func (q *queueFixture) endDrain() {
 	q.Must(cluster.Command{EndDrain: &cluster.EndDrain{Node: "a", Service: "web", Buckets: "0", Seen: 1000}})
 }
 
+// runningLease always has a second left.
 type runningLease struct{ *fakeDeps }
 
 func (runningLease) Left(time.Time) time.Duration { return time.Second }

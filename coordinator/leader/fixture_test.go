@@ -35,6 +35,7 @@ type leaderFixture struct {
 	probes []protocol.Probe
 }
 
+// fakeStore has the voters that the test names, and can lose commands.
 type fakeStore struct {
 	*coordtest.Store
 	voters   string // one letter each
@@ -60,6 +61,7 @@ func (s *fakeStore) Servers() (all []cluster.Server) {
 	return all
 }
 
+// fakeParts are the other parts of node a. They answer as the test says, and record calls.
 type fakeParts struct {
 	noopParts
 	silent   bool

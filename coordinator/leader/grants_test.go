@@ -36,7 +36,7 @@ func newLeaseTableFixture(t *testing.T) *leaseTableFixture {
 	return f
 }
 
-// of has the office look at a leader's own table.
+// of has the fixture look at a leader's own table.
 func (f *leaseTableFixture) of(l *Leader) {
 	f.table = &l.leases
 	f.elect()

@@ -160,7 +160,7 @@ func TestAJudgementInDoubtEndsWithItsEpochP4(t *testing.T) {
 	require.NoError(t, f.ask(f.renewal("c")), "refused though it can no longer be forgotten")
 }
 
-// noForgetStore is a store whose forgetting has no effect, and this outcome.
+// noForgetStore does not apply commands that forget, and returns a fixed outcome for them.
 type noForgetStore struct {
 	*coordtest.Store
 	outcome error

@@ -12,7 +12,7 @@ import (
 	"earshot/raftstore/cluster"
 )
 
-// newRestartFixture is an office in which c has been granted a restart lease, and what its
+// newRestartFixture returns a fixture in which c has been granted a restart lease, and what its
 // new process asks while it reads its log.
 func newRestartFixture(t *testing.T) (*leaseTableFixture, protocol.Renewal) {
 	f := newLeaseTableFixture(t)

@@ -12,7 +12,7 @@ import (
 	"earshot/coordinator/protocol"
 )
 
-// withHeartbeats is a Holder that runs, and whose leader sends heartbeats.
+// withHeartbeats runs a test with a running Holder, whose leader sends heartbeats.
 func withHeartbeats(t *testing.T, test func(f *holderFixture)) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newHolderFixture(t)

@@ -34,6 +34,7 @@ func TestAnInheritedLeaseIsNotTheProcessOwnS9(t *testing.T) {
 	})
 }
 
+// unreadableKernel cannot tell how much of its lease is left.
 type unreadableKernel struct{ noKernel }
 
 func (unreadableKernel) LeaseLeft() (time.Duration, error) { return 0, errors.ErrUnsupported }

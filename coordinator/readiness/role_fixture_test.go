@@ -36,6 +36,7 @@ type roleFixture struct {
 	socket  int // of the server
 }
 
+// fakeHealth has the verdicts that the test sets.
 type fakeHealth map[string]health.Verdict
 
 func (fakeHealth) Run(context.Context, func()) error     { return nil }
@@ -45,7 +46,7 @@ func (fakeHealth) Measure() map[string]health.Measured {
 	return map[string]health.Measured{"db": {Passes: passesSeen}}
 }
 
-// given are the changes to a scene before its node runs.
+// given are the changes to a roleFixture before its node runs.
 type given []func(*roleFixture)
 
 // then runs a subtest with a fake clock.
@@ -76,6 +77,7 @@ func (all given) then(t *testing.T, name string, test func(*testing.T, *roleFixt
 	})
 }
 
+// idleLease ignores requests for a renewal.
 type idleLease struct{}
 
 func (idleLease) RenewNow() {}

@@ -40,6 +40,7 @@ type writerChecker struct {
 	hooks int // runs that have ended
 }
 
+// writerState is what the writerChecker knows of one node.
 type writerState struct {
 	connected     bool     // it has connections
 	stale         bool     // and another node has served since one of them was opened

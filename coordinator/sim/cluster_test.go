@@ -32,8 +32,8 @@ type simCluster struct {
 	fabric       unicastFabric
 	writers      writerChecker
 	database     database
-	apart        bool          // the nodes do not hear each other on the air, and clients hear all
-	healsIn      time.Duration // how long two nodes may answer after the air has healed, if no beacon is delayed
+	apart        bool          // the nodes do not hear each other on the clientLAN, and clients hear all
+	healsIn      time.Duration // how long two nodes may answer after that LAN has healed, if no beacon is delayed
 	operator     *operator
 	traffic      *trafficModel
 	sendsPackets bool          // packets are sent

@@ -64,7 +64,7 @@ func firstService(sim *simCluster) cluster.Definition {
 	return d
 }
 
-// commandFixture is an operator who types all commands.
+// commandFixture is a cluster in which an operator types all commands.
 type commandFixture struct {
 	*simCluster
 	down *node
@@ -115,7 +115,7 @@ func pick[T any](f *commandFixture, all []T) T { return all[f.faultRandom.below(
 
 func (f *commandFixture) state() *cluster.State { return f.leader().running().store.State() }
 
-// somewhere is a node on which the admin can type.
+// somewhere is a node on which the operator can type.
 func (f *commandFixture) somewhere() *node {
 	return pick(f, slices.DeleteFunc(slices.Clone(f.all()), func(n *node) bool { return n == f.down || n.witness }))
 }

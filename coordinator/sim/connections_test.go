@@ -190,7 +190,7 @@ func (c *checker) noteOutage(i int, now time.Time) {
 	if began.Before(now) {
 		a.extend(began, now)
 	}
-	if n := sim.machine(i); n != nil { // nil while the world is made
+	if n := sim.machine(i); n != nil { // nil while the cluster is made
 		a.noteLeaderless(time.Unix(0, n.leaderless.Load()))
 	}
 	if !a.pending {

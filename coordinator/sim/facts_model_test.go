@@ -21,6 +21,7 @@ type machineFacts struct {
 	factValues
 }
 
+// factValues are the machineFacts at one moment.
 type factValues struct {
 	routes []*spec.ReplyRoute // that have taken the default route's place, the newest last
 	closed int                // rules that close all ports of the services
@@ -116,6 +117,7 @@ func (sim *simCluster) configureFirewall(p *process, cfg *coordinator.Config) {
 	}
 }
 
+// firewallPort is a process's way to its machine's firewall.
 type firewallPort struct{ *process }
 
 // firewallRules say what is closed. Open connections always pass.

@@ -22,7 +22,7 @@ type blockage struct {
 	queued   bool      // it is the server's full accept queue
 }
 
-// handshakeModel is the model of what clients and kernels do with them. Clients come only while rate is set.
+// handshakeModel is what clients and kernels do with handshakes. Clients come only while rate is set.
 type handshakeModel struct {
 	mu      sync.Mutex
 	rate    int // new connections a second, to all nodes

@@ -29,7 +29,7 @@ type operator struct {
 	forgotten    map[string]bool // server ids of the nodes that are forgotten for certain
 }
 
-// allowedValues is what a value must be: the last acknowledged one, or one whose outcome is unknown.
+// allowedValues are what a value must be: the last acknowledged one, or one whose outcome is unknown.
 type allowedValues struct {
 	acked string
 	maybe []string

@@ -36,7 +36,7 @@ func (c *checker) canServe(n *node) bool {
 	return known && member.Serves("web") && member.Serves("dns")
 }
 
-// judgeRecovery starts the bound when the last of several faults is repaired. A script may have faults that the world
+// judgeRecovery starts the bound when the last of several faults is repaired. A script may have faults that simCluster
 // does not know of, so its gaps get no bound.
 func (sim *simCluster) judgeRecovery() {
 	if sim.randomFaults && sim.isRepaired() {

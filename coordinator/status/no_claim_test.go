@@ -10,6 +10,7 @@ import (
 	"earshot/raftstore/cluster"
 )
 
+// fakeIsolation says whether the node is isolated.
 type fakeIsolation bool
 
 func (i fakeIsolation) Isolated() bool { return bool(i) }

@@ -60,7 +60,7 @@ func (n *fakeNode) Which(client netip.Addr) map[string]You {
 
 func (n *fakeNode) History() History { return History{} }
 
-// fakePage is one that shows only whose it is.
+// fakePage shows only the name of its node.
 type fakePage struct{}
 
 func (fakePage) HTML(s api.Status, you map[string]You, _ time.Time) []byte {

@@ -67,6 +67,7 @@ func TestAStallFollowsWhatOlderAgentsReadG3(t *testing.T) {
 	}
 }
 
+// closedNetwork has no interface to send on.
 type closedNetwork struct{ Network }
 
 func (closedNetwork) SendBeacon([]spec.Address, []byte) error { return spec.NoInterface("eth1") }

@@ -85,6 +85,7 @@ func TestAPageHasTheNewestTextAndVerdict(t *testing.T) {
 	}
 }
 
+// recordingHooks keep the pages that they get.
 type recordingHooks struct {
 	set   chan struct{}
 	pages []hook.Page

@@ -85,6 +85,7 @@ func (s *fakeStore) Promise(n cluster.Node, voters uint64) bool {
 	return true
 }
 
+// fakeKernel has the map that the test sets, and records what it is asked.
 type fakeKernel struct {
 	fixture      *exchangeFixture
 	applied      uint64
@@ -157,6 +158,7 @@ func (w *fakeWire) take() []sentBeacon {
 	return sent
 }
 
+// fakeNode is the rest of the node, as far as the lease needs it.
 type fakeNode struct{ lease.Node }
 
 func (fakeNode) MayBegin() bool            { return true }
@@ -167,13 +169,14 @@ func (fakeNode) Changed() uint64           { return 5 }
 func (fakeNode) HasMap() bool              { return false }
 func (fakeNode) Restarting() bool          { return false }
 
+// noLeader grants no lease.
 type noLeader struct{}
 
 func (noLeader) Renew(context.Context, protocol.Renewal) (protocol.Grant, error) {
 	return protocol.Grant{}, protocol.ErrNotLeader
 }
 
-// withExchange runs a subtest with a new site and a fake clock.
+// withExchange runs a subtest with a new fixture and a fake clock.
 func withExchange(t *testing.T, name string, test func(*exchangeFixture)) {
 	t.Run(name, func(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) { test(newExchangeFixture(t)) })

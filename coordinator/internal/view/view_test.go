@@ -6,6 +6,7 @@ import (
 	"earshot/raftstore/cluster"
 )
 
+// fakeLog is a store whose indexes the test sets.
 type fakeLog struct{ applied, last uint64 }
 
 func (l *fakeLog) State() *cluster.State  { return &cluster.State{Index: l.applied} }

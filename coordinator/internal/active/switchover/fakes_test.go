@@ -28,6 +28,7 @@ func (a *fakeApplier) Fenced(v cluster.Service) bool { return a.noQuorum && v.Ne
 
 func (a *fakeApplier) OpenBuckets([]string) (map[string]hashmode.Set, error) { return a.open, a.err }
 
+// countingLease counts the renewals that are asked for.
 type countingLease struct{ renewals *int }
 
 func (l countingLease) RenewNow() { *l.renewals++ }

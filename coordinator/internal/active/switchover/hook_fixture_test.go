@@ -31,6 +31,7 @@ type hookFixture struct {
 	renewals  int
 }
 
+// fixedVerdicts are health checks whose verdicts the test sets.
 type fixedVerdicts map[string]health.Verdict
 
 func (fixedVerdicts) Run(context.Context, func()) error     { return nil }

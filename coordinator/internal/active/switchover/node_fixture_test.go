@@ -132,7 +132,7 @@ func (f *nodeFixture) note(who observer, what string) {
 	f.set(func() { f.seen[who] = append(f.seen[who], what) })
 }
 
-// news is what a neighbour has seen since the last call.
+// news is what an observer has seen since the last call.
 func (f *nodeFixture) news(who observer) string {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -236,7 +236,7 @@ func (f *nodeFixture) Role(ctx context.Context, service string, active bool) (ok
 	return protocol.Pause(ctx, takes) && ok
 }
 
-// recordingKernel tells its scene what clients would notice.
+// recordingKernel tells its fixture what clients would notice.
 type recordingKernel struct {
 	*coordtest.ModelKernel
 	fixture *nodeFixture

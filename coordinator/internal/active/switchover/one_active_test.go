@@ -27,6 +27,7 @@ type roleCase struct {
 	claim       bool
 }
 
+// roleSteps change a roleCase before it is built.
 type roleSteps []func(*roleCase)
 
 func (all roleSteps) build(t *testing.T) *roleCase {

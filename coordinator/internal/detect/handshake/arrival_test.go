@@ -10,6 +10,7 @@ import (
 	"earshot/nft/spec"
 )
 
+// probeCountingNetwork counts the probes of a host, and answers them as the test says.
 type probeCountingNetwork struct {
 	Network
 	refuses bool

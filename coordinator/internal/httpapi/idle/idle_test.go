@@ -8,6 +8,7 @@ import (
 	"time"
 )
 
+// fakeConn notes that it was closed.
 type fakeConn struct {
 	net.Conn
 	closed bool
