@@ -27,7 +27,7 @@ type simCluster struct {
 	log          *eventLog
 	network      *network
 	lan          clientLAN
-	site         portHistory
+	ports        portHistory
 	handshakes   handshakeModel
 	fabric       unicastFabric
 	writers      writerChecker

@@ -103,7 +103,7 @@ func (s *portHistory) account(nodes []*node) {
 
 // harm says why a node must not lose the connections of a service with that grace; empty if it may.
 func (sim *simCluster) harm(n *node, grace time.Duration) string {
-	nodes, s := sim.all(), &sim.site
+	nodes, s := sim.all(), &sim.ports
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.account(nodes)
@@ -122,15 +122,15 @@ func (sim *simCluster) harm(n *node, grace time.Duration) string {
 // grace only for so long (rule G3). A drain is seven leases here, and five nodes take longer to commit a claim.
 func (sim *simCluster) outlastsDrain(n *node) bool {
 	leased := sim.checker.leaseLeft(n.i) > 0
-	sim.site.mu.Lock()
-	defer sim.site.mu.Unlock()
-	allOpen := sim.site.ports == [mostNodes]switchPort{}
-	return !leased && allOpen && time.Since(sim.site.changed)+sim.timing.Lease >= sim.drain
+	sim.ports.mu.Lock()
+	defer sim.ports.mu.Unlock()
+	allOpen := sim.ports.ports == [mostNodes]switchPort{}
+	return !leased && allOpen && time.Since(sim.ports.changed)+sim.timing.Lease >= sim.drain
 }
 
 // judgeRoleCut judges an active node that resets its connections. After one move for a cause, a pin may bring the role back.
 func (sim *simCluster) judgeRoleCut(n *node) {
-	harm, s := sim.harm(n, sim.dbGraceInEffect()), &sim.site
+	harm, s := sim.harm(n, sim.dbGraceInEffect()), &sim.ports
 	s.mu.Lock()
 	first := !s.roleCut
 	s.roleCut = true

@@ -111,7 +111,7 @@ func (o *operator) propose(leader *node, cmd cluster.Command, sets map[string]st
 	if p == nil || p.stopped() {
 		return
 	}
-	o.sim.site.disturb()
+	o.sim.ports.disturb()
 	if cmd.SetOut != nil && cmd.SetOut.DropFlows {
 		o.mu.Lock()
 		o.flowsDropped[cmd.SetOut.Node] = true

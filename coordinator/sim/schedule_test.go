@@ -118,7 +118,7 @@ func (sim *simCluster) judgeFault(f fault, victim *node, length time.Duration) b
 		sim.checker.waive(waiting)
 	}
 	sim.hit.Store(f.hits(victim))
-	sim.site.rest()
+	sim.ports.rest()
 	sim.begin(f, victim, length)
 	for range sim.faultRandom.below(mostCommands + 1) {
 		time.Sleep(sim.faultRandom.upTo(sim.timing.Lease))
@@ -185,7 +185,7 @@ func (sim *simCluster) faultsOfTheSwitch() bool {
 	}
 	length := sim.longLength(kinds[reboots])
 	sim.connectFor(length + 6*time.Second)
-	sim.site.rest()
+	sim.ports.rest()
 	sim.checker.suspendBound("faults of the switch")
 	sim.burst.Store(true)
 	sim.begin(kinds[reboots], sim.pickNode(), length)
@@ -232,7 +232,7 @@ func (sim *simCluster) isCalm() bool {
 
 // countFault tells the checkers that a fault is about to come.
 func (sim *simCluster) countFault() {
-	sim.site.disturb()
+	sim.ports.disturb()
 	sim.countSwitchFault()
 }
 

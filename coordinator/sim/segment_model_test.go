@@ -51,7 +51,7 @@ func (e lanEnvironment) answers(from switchPort) bool {
 func (sim *simCluster) changePort(n *node, change func(*switchPort)) {
 	var now switchPort
 	sim.lan.change(func(lan *clientLAN) { change(&lan.ports[n.i]); now = lan.ports[n.i] })
-	sim.site.notePort(sim.all(), n.i, now)
+	sim.ports.notePort(sim.all(), n.i, now)
 	sim.checker.update(n.i, func(o *opening) { o.unreachable = now != switchPort{smallMTU: now.smallMTU} }) // small requests pass
 	sim.fabric.refresh()
 }

@@ -27,7 +27,7 @@ type switchReboot struct {
 func (r switchReboot) begin(sim *simCluster) (open func()) {
 	sim.setGuests(r.guests, 1)
 	if r.management { // a quorum stays, and may hear of the active node's fault before the others'
-		sim.site.outvoteAll()
+		sim.ports.outvoteAll()
 	}
 	var steps []func()
 	later := func(d time.Duration, do func()) {
@@ -93,7 +93,7 @@ func (sim *simCluster) setGuests(beside []*node, by int) {
 		}
 	})
 	for _, n := range beside {
-		sim.site.noteGuest(sim.all(), n, sim.lan.hasGuest(n))
+		sim.ports.noteGuest(sim.all(), n, sim.lan.hasGuest(n))
 	}
 }
 

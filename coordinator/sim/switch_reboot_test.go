@@ -38,7 +38,7 @@ func throughReboot(t *testing.T, s setting, env lanEnvironment, length time.Dura
 			}
 			time.Sleep(20 * s.lease)
 			sim.connect(hashmode.Range(0, webBuckets-1), length+20*time.Second)
-			sim.site.rest()
+			sim.ports.rest()
 			sim.checker.setBound(switchReboots, 0)
 			open := how(sim).begin(sim)
 			time.Sleep(length)
@@ -132,7 +132,7 @@ func (sim *simCluster) activeOn(n *node) {
 		sim.operator.propose(sim.leader(), cluster.Command{Pin: &cluster.Pin{Service: "db", Buckets: "0", Node: pin}}, nil)
 		sim.settle("a move of db", time.Minute)
 	}
-	sim.site.rest()
+	sim.ports.rest()
 }
 
 // One of the other nodes has a guest, so the log gets its claim. The check of a healthy site sees each reset of db.
@@ -286,7 +286,7 @@ func TestARoleDoesNotWaitForADeadGatewayWhileClientsComeO9(t *testing.T) {
 			}
 			dead := sim.leader()
 			sim.activeOn(dead)
-			sim.site.disturb()
+			sim.ports.disturb()
 			sim.checker.setBound("the active node and the gateway die", 0)
 			sim.lan.change(func(lan *clientLAN) { lan.env.silentGateway = true })
 			defer reboot(sim, dead, 0)()
@@ -322,7 +322,7 @@ func TestAFaultThatComesAgainDoesNotRenewTheGraceOfARoleO9(t *testing.T) {
 				}
 				active := sim.followers()[0]
 				sim.activeOn(active)
-				sim.site.disturb()
+				sim.ports.disturb()
 				sim.checker.setBound(name, 0)
 				if c.withoutTCP {
 					defer cutOff(sim, active, 0)()

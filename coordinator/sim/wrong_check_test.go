@@ -23,7 +23,7 @@ func TestAWrongCheckCostsNoFailoverO7S8(t *testing.T) {
 			surviving(t, setting{nodes: 2, one: true, asInit: true}, func(sim *simCluster) {
 				voter, other := sim.leader(), sim.followers()[0]
 				sim.makeActive(voter)
-				sim.site.disturb()
+				sim.ports.disturb()
 				sim.checker.setBound("a wrong check, and "+name, 0)
 				defer sim.failChecks(other, true)()
 				time.Sleep(time.Second)

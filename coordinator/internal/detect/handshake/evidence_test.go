@@ -19,9 +19,9 @@ func client(host byte, port int) netip.AddrPort {
 	return netip.AddrPortFrom(netip.AddrFrom4([4]byte{198, 51, 100, host}), uint16(1024+port))
 }
 
-// story reads outcomes, five a second up to the epoch: a digit or a sign is a completion of that host, a small letter a
+// parseOutcomes reads outcomes, five a second up to the epoch: a digit or a sign is a completion of that host, a small letter a
 // failure of the host with its place in the alphabet, and a capital one silence. A dot is a pause of 10 s.
-func story(text string) *port {
+func parseOutcomes(text string) *port {
 	p, at := &port{}, epoch.Add(-time.Duration(len(text)+49*strings.Count(text, "."))*busyStep)
 	for i, c := range []byte(text) {
 		at = at.Add(busyStep)
@@ -84,7 +84,7 @@ func TestProofOfServiceOutweighsSuspicionH2H3(t *testing.T) {
 		"tests are lost, and old failures arrived": {"123" + lost + ".", isLost, idle, nil, inDoubt},
 		"tests are lost between two rare clients":  {"1.2.3.", isLost, busy, nil, serves},
 	} {
-		p := story(c.story)
+		p := parseOutcomes(c.story)
 		p.test = c.test
 		e := p.evidence(epoch, epoch.Add(-time.Hour), c.open)
 		if got := e.judge(comparison{peers: []Report{c.peer}}, c.test.hasPassed); got != c.want {
@@ -94,7 +94,7 @@ func TestProofOfServiceOutweighsSuspicionH2H3(t *testing.T) {
 }
 
 func TestABotnetPushesNoProofOutH2(t *testing.T) {
-	p := story("9")
+	p := parseOutcomes("9")
 	for _, kind := range []kind{completed, failed} {
 		for i := range 2 * maxVisits {
 			p.note(outcome{client(byte(100+i%100), i), epoch, spec.StepDropped, kind})
@@ -121,7 +121,7 @@ func TestWhichPeerIsBetterH3(t *testing.T) {
 		{"ABCDEFGH", true, Report{Completed: 8}, false}, // a flood at this node
 		{"ABCDEFGH", true, Report{Completed: 20, Crowded: true}, true},
 	} {
-		if got := story(c.own).failureRun(epoch).beatenBy(c.peer, c.crowded); got != c.better {
+		if got := parseOutcomes(c.own).failureRun(epoch).beatenBy(c.peer, c.crowded); got != c.better {
 			t.Errorf("%+v: %t", c, got)
 		}
 	}
@@ -318,7 +318,7 @@ func TestWhenANodeWithoutItsPeerFailsClientsS21(t *testing.T) {
 		"only strangers come":    {strangers, time.Hour, true},
 		"right after a takeover": {strangers, time.Second, false},
 	} {
-		if got := story(c.story).failsWithoutPeer(epoch, epoch.Add(-c.owns)); got != c.want {
+		if got := parseOutcomes(c.story).failsWithoutPeer(epoch, epoch.Add(-c.owns)); got != c.want {
 			t.Errorf("%s: %t", name, got)
 		}
 	}
@@ -360,7 +360,7 @@ func TestACalibrationIsRepeatedAfterAYieldH3(t *testing.T) {
 // A refusal counts at once, and a completion only after a while.
 func TestNoVerdictWhileAClientMayCompleteH2(t *testing.T) {
 	for ago, want := range map[time.Duration]bool{0: false, handshakeTimeout - time.Millisecond: false, handshakeTimeout: true} {
-		p := story("xyzxyzxyzxyz")
+		p := parseOutcomes("xyzxyzxyzxyz")
 		p.noteSYNACK(epoch.Add(-ago))
 		if got := p.evidence(epoch, epoch.Add(-time.Hour), nil).suspect; got != want {
 			t.Errorf("%v after a SYN-ACK: suspect is %v", ago, got)
@@ -400,7 +400,7 @@ func TestAnAllowListIsPresumedUntilAServedClientFailsH2(t *testing.T) {
 		"after another was served": {[]outcome{after(time.Second, 2, completed), after(2*time.Second, 1, failed)}, true},
 		"a stranger fails":         {[]outcome{after(time.Second, 9, failed)}, true},
 	} {
-		p := story("1")
+		p := parseOutcomes("1")
 		p.noteTest(epoch, spec.StepReset, false)
 		p.test.calibrate()
 		for _, o := range c.then {
