@@ -20,7 +20,7 @@ import (
 const cureTime = 5 * time.Second
 
 // keeps fails unless only this node serves from a change on, for longer than any cure takes.
-func (c *oneActive) keeps(active *lab.Node, change string) {
+func (c *oneActiveCluster) keeps(active *lab.Node, change string) {
 	c.t.Helper()
 	began := time.Now()
 	shell(c.t, active, change)
@@ -42,7 +42,7 @@ const firewalldReloads = "nft 'add table inet firewalld_policy_drop; " +
 func TestAnActiveNodeKeepsItsRoleWhileItsClientsAreServedF1F4(t *testing.T) {
 	longTest(t)
 	testenv.Tool(t, "nft")
-	c := newOneActive(t, lab.Options{Nodes: 2}, serviceAddr)
+	c := newOneActiveCluster(t, lab.Options{Nodes: 2}, serviceAddr)
 	router, err := c.AddRouter(1500)
 	require.NoError(c.t, err)
 	for _, n := range c.Nodes {

@@ -16,7 +16,7 @@ import (
 )
 
 // survivorOfTwo has the active voter lose its power, and returns when the other node serves.
-func (c *oneActive) survivorOfTwo(activate, promote func(*lab.Node)) (voter, survivor *lab.Node) {
+func (c *oneActiveCluster) survivorOfTwo(activate, promote func(*lab.Node)) (voter, survivor *lab.Node) {
 	c.t.Helper()
 	c.start()
 	singleVote(c.t, c.Lab)
@@ -32,7 +32,7 @@ func (c *oneActive) survivorOfTwo(activate, promote func(*lab.Node)) (voter, sur
 	return voter, survivor
 }
 
-func (c *oneActive) logs(n *lab.Node, text string, times int) {
+func (c *oneActiveCluster) logs(n *lab.Node, text string, times int) {
 	c.t.Helper()
 	lab.Eventually(c.t, moveLimit, n.Name+" logs "+text, func() error {
 		if got := strings.Count(n.Log(), text); got < times {

@@ -15,25 +15,25 @@ const addressPair = "allowed address pair"
 // ownAddressesOnly is a port on which nobody has allowed the virtual IPs.
 var ownAddressesOnly = strings.NewReplacer(", VIP4", "", ", VIP6", "").Replace(portSecurity)
 
-func withBothVIPs(t *testing.T, story func(*testing.T, *guests)) {
+func withBothVIPs(t *testing.T, story func(*testing.T, *guestCluster)) {
 	t.Helper()
 	for name, vip := range map[string]netip.Addr{"v4": serviceAddr, "v6": sixthAddr} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			story(t, newGuests(t, vip))
+			story(t, newGuestCluster(t, vip))
 		})
 	}
 }
 
 // initUDP makes a service that no test handshake can judge.
-func (g *guests) initUDP(keys string) string {
+func (g *guestCluster) initUDP(keys string) string {
 	g.t.Helper()
 	return g.n1.sh(fmt.Sprintf("earshot init %s udp/7000 %s", g.vip, keys))
 }
 
 const oneSurvivor = "active=one role_by=earshot quorum_loss=survive"
 
-func (g *guests) checkFails(texts ...string) {
+func (g *guestCluster) assertCheckFails(texts ...string) {
 	g.t.Helper()
 	for _, m := range g.both() {
 		said, code := m.try("earshot check")
@@ -45,7 +45,7 @@ func (g *guests) checkFails(texts ...string) {
 }
 
 // statusSays waits for a text in the status. No client comes meanwhile.
-func (g *guests) statusSays(text string) {
+func (g *guestCluster) statusSays(text string) {
 	g.t.Helper()
 	took := lab.Eventually(g.t, 2*formLimit, "the status says "+text, func() error {
 		said, _ := g.n1.try("earshot status")
@@ -57,16 +57,16 @@ func (g *guests) statusSays(text string) {
 	g.t.Logf("the status says it after %v", took)
 }
 
-func (g *guests) missesAddressPair(allow func()) {
+func (g *guestCluster) missesAddressPair(allow func()) {
 	g.t.Helper()
-	attracted := (&ovn{guests: g}).attracts(g.n2)
+	attracted := (&ovn{guestCluster: g}).attracts(g.n2)
 	ignored := "answers n1, but not " + g.vip.String()
 	said := g.initUDP(oneSurvivor)
 	testenv.Contains(g.t, said, ignored, addressPair)
 	g.statusSays(addressPair)
 	g.statusSays("OUTAGE")
 	testenv.Contains(g.t, g.n2.join(said), ignored, addressPair)
-	g.checkFails(ignored, addressPair)
+	g.assertCheckFails(ignored, addressPair)
 	allow()
 	allHealthy(g.t, 1, g.Nodes...)
 	testenv.NotContains(g.t, g.n2.sh("earshot check"), ignored)
@@ -77,7 +77,7 @@ func (g *guests) missesAddressPair(allow func()) {
 
 func TestTheActiveNodeFindsAFilteredAddressH7(t *testing.T) {
 	longTest(t)
-	withBothVIPs(t, func(t *testing.T, g *guests) {
+	withBothVIPs(t, func(t *testing.T, g *guestCluster) {
 		g.filterPorts(ownAddressesOnly)
 		g.missesAddressPair(func() { runAtBridge(t, g.Lab, "nft", "delete table bridge ports") })
 	})
@@ -113,7 +113,7 @@ func TestAnOddGatewayIsNoAddressFilter(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			g := newGuests(t, c.vip)
+			g := newGuestCluster(t, c.vip)
 			g.script(g.router.Namespace, strings.NewReplacer("VIP", c.vip.String(), "NODE", g.n1.Port.Addr.String()).Replace(c.router))
 			said := g.n1.sh(g.initCommand() + " --interface eth1 " + oneSurvivor)
 			testenv.NotContains(t, said+g.n1.sh("earshot check"), addressPair)
@@ -124,7 +124,7 @@ func TestAnOddGatewayIsNoAddressFilter(t *testing.T) {
 
 func TestAGatewayThatHoldsTheAddressIsNoProxy(t *testing.T) {
 	full := inFull(t)
-	g := newGuests(t, serviceAddr)
+	g := newGuestCluster(t, serviceAddr)
 	g.filterPorts(ipFilter)
 	g.script(g.router.Namespace, fmt.Sprintf("ip addr add %s/24 dev eth1", g.vip))
 	holder := "the host with MAC " + g.router.Port.MAC.String()
@@ -148,13 +148,13 @@ func TestAGatewayThatHoldsTheAddressIsNoProxy(t *testing.T) {
 
 func TestAPeerStandsInForTheGateway(t *testing.T) {
 	longTest(t)
-	withBothVIPs(t, func(t *testing.T, g *guests) {
+	withBothVIPs(t, func(t *testing.T, g *guestCluster) {
 		for _, m := range g.both() {
 			m.sh("ip route del default; ip -6 route del default")
 		}
 		g.filterPorts(portSecurity)
 		testenv.Contains(t, g.n2.join(g.initUDP("")), "does not carry the cluster MAC")
-		g.checkFails("switch ports drop")
+		g.assertCheckFails("switch ports drop")
 		runAtBridge(t, g.Lab, "nft", "delete table bridge ports")
 		g.filterPorts(ipFilter)
 		allHealthy(t, 1, g.Nodes...)

@@ -17,7 +17,7 @@ import (
 // withRoleHook gives all nodes an on_role that notes its begin and its end in one file. It waits while the node has
 // the file hold-ROLE, and fails if it has fail-ROLE. The result returns the lines since its last call, once the last of
 // them are there.
-func (c *oneActive) withRoleHook() (lines func(last ...string) []string) {
+func (c *oneActiveCluster) withRoleHook() (lines func(last ...string) []string) {
 	file := filepath.Join(c.t.TempDir(), "roles")
 	for _, n := range c.Nodes {
 		script := fmt.Sprintf(`echo "$EARSHOT_SELF $EARSHOT_SERVICE $EARSHOT_ROLE begins" >>%[1]s
@@ -54,9 +54,9 @@ func runs(words ...string) (lines []string) {
 
 func TestTheRoleHookStopsBeforeItStartsR1R2R4(t *testing.T) {
 	t.Parallel()
-	c := newOneActive(t, lab.Options{Nodes: 3}, serviceAddr)
+	c := newOneActiveCluster(t, lab.Options{Nodes: 3}, serviceAddr)
 	lines := c.withRoleHook()
-	expect := func(what string, want ...string) {
+	assertHookRuns := func(what string, want ...string) {
 		t.Helper()
 		if got := lines(want...); !slices.Equal(got, want) {
 			t.Errorf("%s: %q", what, got)
@@ -73,7 +73,7 @@ func TestTheRoleHookStopsBeforeItStartsR1R2R4(t *testing.T) {
 	awaitLine(t, b.Path("move"), "db: waiting until "+a.Name+" has stopped")
 	c.holders()
 	c.setFile(a, "hold-standby", false)
-	expect("a move", runs(a.Name, "standby", b.Name, "active")...)
+	assertHookRuns("a move", runs(a.Name, "standby", b.Name, "active")...)
 	if code, err := moving.Wait(t.Context()); code != 0 || err != nil {
 		t.Errorf("earshot move: %d, %v", code, err)
 	}
@@ -83,14 +83,14 @@ func TestTheRoleHookStopsBeforeItStartsR1R2R4(t *testing.T) {
 	command(t, a, "move", "db", "0", b.Name)
 	c.holders()
 	c.setFile(a, "hold-active", false)
-	expect("there and back", runs(b.Name, "standby", a.Name, "active", a.Name, "standby", b.Name, "active")...)
+	assertHookRuns("there and back", runs(b.Name, "standby", a.Name, "active", a.Name, "standby", b.Name, "active")...)
 
 	c.served(a)
 	restarts := time.Now()
 	for n, role := range map[*lab.Node]string{a: "standby", b: "active"} {
 		require.NoError(c.t, n.Stop())
 		require.NoError(c.t, n.Start())
-		expect("a restart", runs(n.Name, role)...)
+		assertHookRuns("a restart", runs(n.Name, role)...)
 		c.healthy()
 	}
 	if c.watch.ResetsSince(restarts) > 0 {
@@ -99,13 +99,13 @@ func TestTheRoleHookStopsBeforeItStartsR1R2R4(t *testing.T) {
 
 	require.NoError(c.t, b.ShutDown())
 	next := c.served(b)
-	expect("a shutdown", runs(b.Name, "standby", next.Name, "active")...)
+	assertHookRuns("a shutdown", runs(b.Name, "standby", next.Name, "active")...)
 }
 
 // A server that does not stop must not keep the address from the next node for ever.
 func TestAMoveGoesOnAtTheHooksTimeoutR4(t *testing.T) {
 	t.Parallel()
-	c := newOneActive(t, lab.Options{Nodes: 3}, serviceAddr)
+	c := newOneActiveCluster(t, lab.Options{Nodes: 3}, serviceAddr)
 	lines := c.withRoleHook()
 	for _, n := range c.Nodes {
 		n.Config.HookTimeout = lab.Duration(2 * time.Second)
@@ -124,7 +124,7 @@ func TestAMoveGoesOnAtTheHooksTimeoutR4(t *testing.T) {
 
 func TestTheRoleHookFollowsFaultsR2R3R5(t *testing.T) {
 	t.Parallel()
-	c := newOneActive(t, lab.Options{Nodes: 3, Apart: true}, serviceAddr)
+	c := newOneActiveCluster(t, lab.Options{Nodes: 3, Apart: true}, serviceAddr)
 	lines := c.withRoleHook()
 	a := c.start()
 	lines(runs(a.Name, "active")...)

@@ -16,15 +16,15 @@ import (
 	"earshot/internal/devtools/testenv"
 )
 
-// newRoles is newOneActive with role_by. With a hook, the file "primary" stands for the server: on_role makes and removes it.
-func newRoles(t *testing.T, nodes int, by string, change func(*lab.Service)) (c *oneActive, lines func(last ...string) []string) {
+// newRoles is newOneActiveCluster with role_by. With a hook, the file "primary" stands for the server: on_role makes and removes it.
+func newRoles(t *testing.T, nodes int, by string, change func(*lab.Service)) (c *oneActiveCluster, lines func(last ...string) []string) {
 	t.Helper()
 	return newRolesIn(t, lab.Options{Nodes: nodes}, by, change)
 }
 
-func newRolesIn(t *testing.T, o lab.Options, by string, change func(*lab.Service)) (c *oneActive, lines func(last ...string) []string) {
+func newRolesIn(t *testing.T, o lab.Options, by string, change func(*lab.Service)) (c *oneActiveCluster, lines func(last ...string) []string) {
 	t.Helper()
-	c = newOneActive(t, o, serviceAddr)
+	c = newOneActiveCluster(t, o, serviceAddr)
 	if by == "hook" {
 		lines = c.withRoleHook()
 	}
@@ -43,13 +43,13 @@ func newRolesIn(t *testing.T, o lab.Options, by string, change func(*lab.Service
 	return c, lines
 }
 
-func (c *oneActive) runsServer(n *lab.Node) bool {
+func (c *oneActiveCluster) runsServer(n *lab.Node) bool {
 	_, err := os.Stat(n.Path("primary"))
 	return err == nil
 }
 
 // undisturbed fails unless only this node has served since then, and has reset nothing.
-func (c *oneActive) undisturbed(n *lab.Node, since time.Time) {
+func (c *oneActiveCluster) undisturbed(n *lab.Node, since time.Time) {
 	c.t.Helper()
 	c.served(nil)
 	if got := c.watch.Answers().Since(since).Turns(); !slices.Equal(got, []string{n.Name}) || c.watch.ResetsSince(since) > 0 {
@@ -57,7 +57,7 @@ func (c *oneActive) undisturbed(n *lab.Node, since time.Time) {
 	}
 }
 
-func (c *oneActive) refuses(n *lab.Node, why string, args ...string) {
+func (c *oneActiveCluster) refuses(n *lab.Node, why string, args ...string) {
 	c.t.Helper()
 	if text := refusedCommand(c.t, n, args...); !strings.Contains(text, why) {
 		c.t.Errorf("%q says:\n%s", args, text)
@@ -223,7 +223,7 @@ func TestAGraceDelaysTheTakeoverO9(t *testing.T) {
 func TestAddressesOfOneRoleMoveTogetherO10(t *testing.T) {
 	t.Parallel()
 	c, _ := newRoles(t, 3, "earshot", nil)
-	six := &oneActive{Lab: c.Lab, t: t, vip: netip.MustParseAddr("fd00:38::20")}
+	six := &oneActiveCluster{Lab: c.Lab, t: t, vip: netip.MustParseAddr("fd00:38::20")}
 	for _, n := range c.Nodes {
 		n.Config.Services["a6"] = lab.Service{
 			Address: six.vip.String(), Interface: "eth1", Follows: "db", Ports: []string{fmt.Sprint(dbPort + 1)},
@@ -252,7 +252,7 @@ func TestAddressesOfOneRoleMoveTogetherO10(t *testing.T) {
 	if said := command(t, first, append(add, "active=one", "--dry-run")...); !strings.Contains(said, "follows=db") {
 		t.Errorf("service add does not offer it:\n%s", said)
 	}
-	began, third := time.Now(), &oneActive{Lab: c.Lab, t: t, vip: secondAddr}
+	began, third := time.Now(), &oneActiveCluster{Lab: c.Lab, t: t, vip: secondAddr}
 	command(t, first, append(add, "follows=db", "name=more", "--yes")...)
 	third.holders(second)
 	c.undisturbed(second, began)

@@ -23,23 +23,23 @@ import (
 
 const dbPort = 7100
 
-// oneActive is a cluster with the service db, of which one node is active.
-type oneActive struct {
+// oneActiveCluster is a cluster with the service db, of which one node is active.
+type oneActiveCluster struct {
 	*lab.Lab
 	t     *testing.T
 	vip   netip.Addr
 	watch *writers.Watch
 }
 
-// newOneActive starts no agent. The check of db passes while a node has the file "primary", as all do at first. At the
+// newOneActiveCluster starts no agent. The check of db passes while a node has the file "primary", as all do at first. At the
 // end of the test, no node may have served after another one.
-func newOneActive(t *testing.T, o lab.Options, vip netip.Addr) *oneActive {
+func newOneActiveCluster(t *testing.T, o lab.Options, vip netip.Addr) *oneActiveCluster {
 	t.Helper()
 	if o.Services == nil {
 		o.Services = map[string]lab.Service{}
 	}
 	o.Clients, o.Mature = 1+o.Nodes, "200ms"
-	c := &oneActive{Lab: newEmptyLab(t, o), t: t, vip: vip}
+	c := &oneActiveCluster{Lab: newEmptyLab(t, o), t: t, vip: vip}
 	for _, n := range c.Nodes {
 		n.Config.Services["db"] = lab.Service{
 			Address: vip.String(), Interface: "eth1", Active: "one", Ports: []string{fmt.Sprint(dbPort)},
@@ -58,7 +58,7 @@ func newOneActive(t *testing.T, o lab.Options, vip netip.Addr) *oneActive {
 	return c
 }
 
-func (c *oneActive) setFile(n *lab.Node, name string, there bool) {
+func (c *oneActiveCluster) setFile(n *lab.Node, name string, there bool) {
 	c.t.Helper()
 	if require.NoError(c.t, os.WriteFile(n.Path(name), nil, 0o644)); !there {
 		require.NoError(c.t, os.Remove(n.Path(name)))
@@ -66,7 +66,7 @@ func (c *oneActive) setFile(n *lab.Node, name string, there bool) {
 }
 
 // start starts all agents, and returns the active node.
-func (c *oneActive) start() *lab.Node {
+func (c *oneActiveCluster) start() *lab.Node {
 	c.t.Helper()
 	require.NoError(c.t, c.StartAll())
 	c.healthy()
@@ -74,7 +74,7 @@ func (c *oneActive) start() *lab.Node {
 }
 
 // healthy waits until all nodes say so, and none is on probation.
-func (c *oneActive) healthy() {
+func (c *oneActiveCluster) healthy() {
 	c.t.Helper()
 	lab.Eventually(c.t, formLimit, "the status is healthy", func() error {
 		for _, n := range c.Nodes {
@@ -98,7 +98,7 @@ func (c *oneActive) healthy() {
 }
 
 // served waits until the usual client gets an answer from any node but one, and returns that node.
-func (c *oneActive) served(not *lab.Node) (by *lab.Node) {
+func (c *oneActiveCluster) served(not *lab.Node) (by *lab.Node) {
 	c.t.Helper()
 	began := time.Now()
 	lab.Eventually(c.t, moveLimit, "the client is served", func() error {
@@ -113,7 +113,7 @@ func (c *oneActive) served(not *lab.Node) (by *lab.Node) {
 }
 
 // replaced does something to the active node, and returns the next one.
-func (c *oneActive) replaced(active *lab.Node, what string, do func() error) *lab.Node {
+func (c *oneActiveCluster) replaced(active *lab.Node, what string, do func() error) *lab.Node {
 	c.t.Helper()
 	began := time.Now()
 	c.served(nil)
@@ -124,7 +124,7 @@ func (c *oneActive) replaced(active *lab.Node, what string, do func() error) *la
 }
 
 // has reports whether a node has the address.
-func (c *oneActive) has(n *lab.Node) bool {
+func (c *oneActiveCluster) has(n *lab.Node) bool {
 	c.t.Helper()
 	var all []net.Addr
 	require.NoError(c.t, n.Do(func() (err error) { all, err = net.InterfaceAddrs(); return err }))
@@ -132,7 +132,7 @@ func (c *oneActive) has(n *lab.Node) bool {
 }
 
 // holders waits until exactly these nodes have the address.
-func (c *oneActive) holders(want ...*lab.Node) {
+func (c *oneActiveCluster) holders(want ...*lab.Node) {
 	c.t.Helper()
 	lab.Eventually(c.t, moveLimit, "who has the address", func() error {
 		for _, n := range c.Nodes {
@@ -144,16 +144,16 @@ func (c *oneActive) holders(want ...*lab.Node) {
 	})
 }
 
-func (c *oneActive) others(n *lab.Node) []*lab.Node {
+func (c *oneActiveCluster) others(n *lab.Node) []*lab.Node {
 	return slices.DeleteFunc(slices.Clone(c.Nodes), func(m *lab.Node) bool { return m == n })
 }
 
-func (c *oneActive) does(n *lab.Node, args ...string) func() error {
+func (c *oneActiveCluster) does(n *lab.Node, args ...string) func() error {
 	return func() error { _, err := n.Command(args...); return err }
 }
 
 // reaches waits until a program on a node is served by the active one.
-func (c *oneActive) reaches(from, active *lab.Node) {
+func (c *oneActiveCluster) reaches(from, active *lab.Node) {
 	c.t.Helper()
 	began := time.Now()
 	lab.Eventually(c.t, moveLimit, "a program on "+from.Name+" reaches "+active.Name, func() error {
@@ -171,7 +171,7 @@ func TestOneNodeIsActiveO1O2(t *testing.T) {
 	for name, vip := range map[string]netip.Addr{"IPv4": serviceAddr, "IPv6": netip.MustParseAddr("fd00:38::20")} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			c := newOneActive(t, lab.Options{Nodes: 3, Apart: true, Strict: true}, vip)
+			c := newOneActiveCluster(t, lab.Options{Nodes: 3, Apart: true, Strict: true}, vip)
 			first := c.start()
 			c.holders(first)
 			for _, n := range c.Nodes {
@@ -213,7 +213,7 @@ func TestOneNodeIsActiveO1O2(t *testing.T) {
 // A replica fails the check of a primary, and that is no warning. While there is no primary, nobody answers.
 func TestOnlyAPrimaryIsActiveO4(t *testing.T) {
 	t.Parallel()
-	c := newOneActive(t, lab.Options{Nodes: 3}, serviceAddr)
+	c := newOneActiveCluster(t, lab.Options{Nodes: 3}, serviceAddr)
 	n1, n3 := c.Nodes[0], c.Nodes[2]
 	n3.Config.HTTP = "127.0.0.1:7441"
 	for _, n := range c.others(n1) {
@@ -249,7 +249,7 @@ func TestOneOfTwoNodesIsActiveO5(t *testing.T) {
 	longTest(t)
 	for name, nodes := range map[string]int{"survive": 2, "witness": 3} {
 		t.Run(name, func(t *testing.T) {
-			c := newOneActive(t, lab.Options{Nodes: nodes}, serviceAddr)
+			c := newOneActiveCluster(t, lab.Options{Nodes: nodes}, serviceAddr)
 			for i, n := range c.Nodes {
 				if db := n.Config.Services["db"]; nodes == 2 {
 					db.QuorumLoss = "survive"
@@ -290,7 +290,7 @@ func TestOneOfTwoNodesIsActiveO5(t *testing.T) {
 }
 
 // followsItsCheck has the last node fail its check and pass again. One that serves alone has no leader to tell.
-func (c *oneActive) followsItsCheck(last, dead *lab.Node) {
+func (c *oneActiveCluster) followsItsCheck(last, dead *lab.Node) {
 	c.t.Helper()
 	resets := c.watch.Resets()
 	c.setFile(last, "primary", false)
@@ -307,7 +307,7 @@ func (c *oneActive) followsItsCheck(last, dead *lab.Node) {
 // Without that key and without a witness, a partition leaves only the voter, whichever node was active.
 func TestTwoNodesAreFencedByDefaultO5(t *testing.T) {
 	t.Parallel()
-	c := newOneActive(t, lab.Options{Nodes: 2, Apart: true}, serviceAddr)
+	c := newOneActiveCluster(t, lab.Options{Nodes: 2, Apart: true}, serviceAddr)
 	c.start()
 	singleVote(t, c.Lab)
 	voter, other := leaderOf(t, c.Lab)
@@ -327,7 +327,7 @@ func TestOneActiveNodeNeedsLittleO3(t *testing.T) {
 	for name, vip := range map[string]netip.Addr{"IPv4": serviceAddr, "IPv6": netip.MustParseAddr("fd00:38::20")} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			c := newOneActive(t, lab.Options{Nodes: 3, Strict: true, UserNamespaces: true}, vip)
+			c := newOneActiveCluster(t, lab.Options{Nodes: 3, Strict: true, UserNamespaces: true}, vip)
 			for _, n := range c.Nodes {
 				require.NoError(c.t, n.Port.CheckSources(vip))
 			}
@@ -351,7 +351,7 @@ func TestOneActiveNodeNeedsLittleO3(t *testing.T) {
 // The active node keeps its carrier and its peers, and no client reaches it.
 func TestAnActiveNodeInTheWrongVLANYields(t *testing.T) {
 	t.Parallel()
-	c := newOneActive(t, lab.Options{Nodes: 3, Apart: true}, serviceAddr)
+	c := newOneActiveCluster(t, lab.Options{Nodes: 3, Apart: true}, serviceAddr)
 	first := c.start()
 	c.holders(c.replaced(first, "wrong VLAN", func() error { return c.CutOffClients(first) }))
 	require.NoError(c.t, c.Heal())
@@ -361,7 +361,7 @@ func TestAnActiveNodeInTheWrongVLANYields(t *testing.T) {
 // A node that joins cannot know that the cluster has services which its kernel refuses.
 func TestAContainerLeavesEqualPeersToOthersO3(t *testing.T) {
 	t.Parallel()
-	c := newOneActive(t, lab.Options{Nodes: 1, UserNamespaces: true}, serviceAddr)
+	c := newOneActiveCluster(t, lab.Options{Nodes: 1, UserNamespaces: true}, serviceAddr)
 	n := c.start()
 	rewrite := "add table arp try; add chain arp try c; add rule arp try c arp saddr ether set 02:00:00:00:00:01; delete table arp try"
 	r, err := n.Namespace.Run(t.Context(), lab.Command{Path: testenv.Tool(t, "nft"), Args: []string{rewrite}})
@@ -383,7 +383,7 @@ func TestAContainerLeavesEqualPeersToOthersO3(t *testing.T) {
 // A running service changes to one active node and back, beside one that stays with equal peers.
 func TestAServiceChangesToOneActiveNodeAndBack(t *testing.T) {
 	longTest(t)
-	c := newOneActive(t, lab.Options{Nodes: 3, Services: map[string]lab.Service{"web": web("sourceip", "tcp/80")}}, secondAddr)
+	c := newOneActiveCluster(t, lab.Options{Nodes: 3, Services: map[string]lab.Service{"web": web("sourceip", "tcp/80")}}, secondAddr)
 	serveOn(t, c.Nodes...)
 	for _, n := range c.Nodes {
 		delete(n.Config.Services, "db")

@@ -33,7 +33,7 @@ func (m *machine) follows(said string) {
 	testenv.NotContains(m.t, plan, "If the filters must stay")
 }
 
-func (m *machine) checked() string {
+func (m *machine) checkOutput() string {
 	m.t.Helper()
 	said, _ := m.try("earshot check")
 	m.t.Log(said)
@@ -42,7 +42,7 @@ func (m *machine) checked() string {
 
 func TestAdviceReplacesACheckOfTheVirtualIP(t *testing.T) {
 	longTest(t)
-	g := newGuests(t, serviceAddr)
+	g := newGuestCluster(t, serviceAddr)
 	g.filterPorts(portSecurity)
 	for _, m := range g.both() {
 		m.sh("echo 1 >/proc/sys/net/ipv4/ip_nonlocal_bind")
@@ -63,7 +63,7 @@ func TestAdviceForAgentsStartedByHand(t *testing.T) {
 	for _, vip := range []netip.Addr{serviceAddr, sixthAddr} {
 		t.Run(vip.String(), func(t *testing.T) {
 			t.Parallel()
-			g := newGuests(t, vip)
+			g := newGuestCluster(t, vip)
 			g.filterPorts(portSecurity)
 			first := g.n1.sh(g.initCommand() + " --no-start")
 			g.n1.sh("systemctl start earshot")
@@ -71,7 +71,7 @@ func TestAdviceForAgentsStartedByHand(t *testing.T) {
 			second := g.n2.sh("earshot join --no-start " + g.n1.sh("earshot invite -q"))
 			g.n2.sh("systemctl start earshot")
 			awaitShares(t, "both serve", g.both()...)
-			said := g.n2.checked()
+			said := g.n2.checkOutput()
 			refused, code := g.n1.try("earshot service set web mac_mode=unicast --yes")
 			if code == 0 {
 				t.Fatalf("unicast is applied:\n%s", refused)
@@ -89,19 +89,19 @@ func TestAdviceWithoutAGateway(t *testing.T) {
 	longTest(t)
 	l, n1, n2 := newMachines(t)
 	serveOn(t, l.Nodes...)
-	g := &guests{Lab: l, t: t, vip: serviceAddr}
+	g := &guestCluster{Lab: l, t: t, vip: serviceAddr}
 	g.filterPorts(portSecurity)
 	said := n2.join(n1.sh(g.initCommand()))
-	testenv.Contains(t, advised(t, n1.checked()), advised(t, said))
+	testenv.Contains(t, advised(t, n1.checkOutput()), advised(t, said))
 	n2.follows(said)
 	allHealthy(t, 1, l.Nodes...)
 	allAnswered(t, l, oneRequestEach(l, load.HTTP, webPort))
 }
 
 // threeBehindFilters is a healthy cluster that does not have the guests' virtual IP yet.
-func threeBehindFilters(t *testing.T) *guests {
+func threeBehindFilters(t *testing.T) *guestCluster {
 	t.Helper()
-	g := &guests{Lab: newEmptyLab(t, lab.Options{Nodes: 3}), t: t, vip: serviceAddr}
+	g := &guestCluster{Lab: newEmptyLab(t, lab.Options{Nodes: 3}), t: t, vip: serviceAddr}
 	var err error
 	g.router, err = g.AddRouter(1500)
 	require.NoError(g.t, err)
@@ -119,7 +119,9 @@ func threeBehindFilters(t *testing.T) *guests {
 	return g
 }
 
-func (g *guests) addCommand() string { return fmt.Sprintf("earshot service add %s 80 --yes", g.vip) }
+func (g *guestCluster) addCommand() string {
+	return fmt.Sprintf("earshot service add %s 80 --yes", g.vip)
+}
 
 func TestAdviceOfServiceAddBehindPortFilters(t *testing.T) {
 	longTest(t)
@@ -138,7 +140,7 @@ func TestAdviceComesOnceForThreeNodes(t *testing.T) {
 	g.warns("relayed frames do not pass")
 	status, _ := g.n1.try("earshot status")
 	testenv.NotContains(t, status, "active=one")
-	said := g.n1.checked()
+	said := g.n1.checkOutput()
 	testenv.Contains(t, added, advised(t, said))
 	g.n1.follows(said)
 	allHealthy(t, 2, g.Nodes...)
@@ -157,12 +159,12 @@ func TestOVNAdviceOfServiceAdd(t *testing.T) {
 
 func TestAdviceMergesTheServicesOfAnAddress(t *testing.T) {
 	longTest(t)
-	g := newGuests(t, serviceAddr)
+	g := newGuestCluster(t, serviceAddr)
 	g.filterPorts(portSecurity)
 	invitation := g.n1.sh(g.initCommand())
 	g.n1.sh(fmt.Sprintf(`earshot service add %s 8080 --name api --check "http://127.0.0.1:8080/?it's;\$text" --yes`, g.vip))
 	said := g.n2.join(invitation)
-	testenv.Contains(t, g.n1.checked(), advised(t, said))
+	testenv.Contains(t, g.n1.checkOutput(), advised(t, said))
 	g.warns("relayed frames do not pass")
 	status, _ := g.n1.try("earshot status --json")
 	testenv.NotContains(t, status+g.n1.Log()+g.n2.Log(), "$text")
@@ -174,7 +176,7 @@ func TestAdviceMergesTheServicesOfAnAddress(t *testing.T) {
 
 func TestAdviceAdmitsTheNodesFirst(t *testing.T) {
 	longTest(t)
-	g := newGuests(t, serviceAddr)
+	g := newGuestCluster(t, serviceAddr)
 	g.filterPorts("iifname PORT tcp dport 80 drop;")
 	before, _, _ := strings.Cut(g.n2.join(g.n1.sh(g.initCommand())), "active=one")
 	testenv.Contains(t, before, "if a firewall admits only some clients, admit the nodes' own addresses")

@@ -24,7 +24,8 @@ import (
 // frames to all ports. That is 10 s after its first query.
 const snoopLimit = time.Minute
 
-type checked struct {
+// checkReport is the output of `earshot check --json`.
+type checkReport struct {
 	Agent    bool
 	Findings []finding
 }
@@ -32,11 +33,11 @@ type checked struct {
 type finding struct{ Severity, Node, Service, What, Mend, Note string }
 
 // runCheck runs `earshot check --json` on a node. It returns the result and the exit status.
-func runCheck(t *testing.T, n *lab.Node) (checked, int) {
+func runCheck(t *testing.T, n *lab.Node) (checkReport, int) {
 	t.Helper()
 	r, err := n.Run("check", "--json", "--config", n.ConfigFile())
 	require.NoError(t, err)
-	var c checked
+	var c checkReport
 	if err := json.Unmarshal([]byte(r.Stdout), &c); err != nil {
 		t.Fatalf("exit status %d, %v: %s%s", r.Code, err, r.Stdout, r.Stderr)
 	}
@@ -44,7 +45,7 @@ func runCheck(t *testing.T, n *lab.Node) (checked, int) {
 }
 
 // failures returns the findings with which the service cannot work.
-func (c checked) failures() (failed []finding) {
+func (c checkReport) failures() (failed []finding) {
 	for _, f := range c.Findings {
 		if f.Severity == "fail" {
 			failed = append(failed, f)
@@ -54,16 +55,16 @@ func (c checked) failures() (failed []finding) {
 }
 
 // says reports whether a finding of this severity contains the words.
-func (c checked) says(severity, words string) bool {
+func (c checkReport) says(severity, words string) bool {
 	return slices.ContainsFunc(c.Findings, func(f finding) bool {
 		return f.Severity == severity && strings.Contains(f.What, words)
 	})
 }
 
-// checkPasses waits until `earshot check` finds that frames reach every node, and no failure.
-func checkPasses(t *testing.T, n *lab.Node) checked {
+// awaitCheckPasses waits until `earshot check` finds that frames reach every node, and no failure.
+func awaitCheckPasses(t *testing.T, n *lab.Node) checkReport {
 	t.Helper()
-	var last checked
+	var last checkReport
 	lab.Eventually(t, snoopLimit, "the doctor is content", func() error {
 		c, code := runCheck(t, n)
 		if last = c; code != 0 || len(c.failures()) > 0 || !c.says("ok", "reach every node (n1, n2, n3)") {
@@ -113,7 +114,7 @@ func TestCheckNamesTheBridgeThatSnoops(t *testing.T) {
 		}
 	}
 	runAtBridge(t, l, strings.Fields(strings.ReplaceAll(failed[0].Mend, "BRIDGE", l.Service.Name))...)
-	checkPasses(t, l.Nodes[0])
+	awaitCheckPasses(t, l.Nodes[0])
 	allAnswered(t, l, oneRequestEach(l, load.HTTP, webPort))
 }
 
@@ -124,7 +125,7 @@ func TestChecksOtherCommandMendsSnoopingToo(t *testing.T) {
 	for _, n := range l.Nodes {
 		runAtBridge(t, l, "bridge", "link", "set", "dev", n.Port.SwitchPort(), "mcast_router", "2")
 	}
-	checkPasses(t, l.Nodes[0])
+	awaitCheckPasses(t, l.Nodes[0])
 	allAnswered(t, l, oneRequestEach(l, load.HTTP, webPort))
 }
 
@@ -135,7 +136,7 @@ func TestCheckIsContentWithAStealthMAC(t *testing.T) {
 	stealthy.MACMode = "stealth"
 	l := newCluster(t, lab.Options{Nodes: 3, Snooping: true, Services: map[string]lab.Service{"web": stealthy}})
 	for _, n := range l.Nodes {
-		checkPasses(t, n)
+		awaitCheckPasses(t, n)
 	}
 }
 
@@ -167,7 +168,7 @@ func TestChecksAtOnce(t *testing.T) {
 func TestCheckFindsTheNodeThatHearsNothing(t *testing.T) {
 	t.Parallel()
 	l := newCluster(t, lab.Options{Nodes: 3, Apart: true, Services: webAndEcho(string(hashmode.SourceIP))})
-	before := checkPasses(t, l.Nodes[0])
+	before := awaitCheckPasses(t, l.Nodes[0])
 	if !before.says("ok", "no multicast querier") {
 		t.Errorf("a querier where there is none: %+v", before.Findings)
 	}

@@ -263,7 +263,7 @@ func TestUnwantedUDPClientsMoveNothingH2F2(t *testing.T) {
 				}
 				t.Parallel()
 				s := newDNSPair(t)
-				everydaySite{wanted: queries, pauses: true, begin: func(*webSite) { begin(s) }}.run(s.webSite, pause)
+				healthySiteCase{wanted: queries, pauses: true, begin: func(*webSite) { begin(s) }}.run(s.webSite, pause)
 			})
 		}
 	}

@@ -137,7 +137,7 @@ func TestNothingMovesIfClientsFailOnAllNodes(t *testing.T) {
 		s.says("", "handshakes_fail", causes()[name].step)
 		t.Logf("%s: not healthy after %v", name, time.Since(began).Round(time.Millisecond))
 		s.says(api.ServedNone, "handshakes_fail", "")
-		s.checkFails("no clients are served")
+		s.assertCheckFails("no clients are served")
 		for _, n := range s.Nodes {
 			if log := n.DebugLog()[judged[n]:]; strings.Contains(log, gaveUp) {
 				t.Errorf("%s: %s has given up:\n%s", name, n.Name, log)
@@ -161,7 +161,7 @@ func TestNothingMovesIfClientsFailOnAllNodes(t *testing.T) {
 func TestCheckMakesAHandshakeWithEachNode(t *testing.T) {
 	t.Parallel()
 	s := newRoutedSite(t, lab.Options{Nodes: 3}, web("sourceip", "tcp/80", "tcp/8080"))
-	if c := checkPasses(t, s.Nodes[0]); !c.says("ok", "tcp/8080: another node completes a handshake with each node (n1, n2, n3)") {
+	if c := awaitCheckPasses(t, s.Nodes[0]); !c.says("ok", "tcp/8080: another node completes a handshake with each node (n1, n2, n3)") {
 		t.Errorf("%+v", c.Findings)
 	}
 	defer s.inflict(causes()["a hypervisor's firewall"], s.Nodes[2])()
@@ -179,7 +179,7 @@ func TestOnlyTheNodeThatExpectsATestHandshakeAnswersH6(t *testing.T) {
 	service.Buckets = 1
 	l := newLab(t, lab.Options{Nodes: 3, Services: map[string]lab.Service{"web": service}})
 	require.NoError(t, l.StartAll())
-	checkPasses(t, l.Nodes[0])
+	awaitCheckPasses(t, l.Nodes[0])
 	owner := ownersOf(t, l.Nodes[0], "web")[0]
 	for _, n := range l.Nodes {
 		if n.Name != owner {
@@ -199,10 +199,10 @@ func TestAStatefulHypervisorBreaksTheRelay(t *testing.T) {
 	service.MACMode = "unicast"
 	s := newRoutedSite(t, lab.Options{Nodes: 3, Mature: "0s"}, service)
 	makeEntry(t, s.Nodes[0])
-	c := cause{atSwitch: true}
+	c := clientFault{atSwitch: true}
 	c.do, c.undo = filter("bridge", "fault", "type filter hook forward priority 0", `iifname "PORT" ip daddr VIP tcp flags & syn == 0 ip saddr != `+s.Nodes[0].Port.Addr.String()+` drop`)
 	defer s.inflict(c, s.Nodes[0])()
-	s.checkFails(noACK)
+	s.assertCheckFails(noACK)
 	run := s.start(load.Plan{Kind: load.HTTP, Target: netip.AddrPortFrom(s.vip, webPort), Timeout: time.Second})
 	givesUp(t, s.Lab, s.Nodes[1], noACK)
 	s.served(run)

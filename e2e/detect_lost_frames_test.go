@@ -58,7 +58,7 @@ func TestFramesThatNeverComeAreNoticed(t *testing.T) {
 			}
 			shellBy(t, s.router.Run, fault)
 			t.Logf("not healthy after %v", s.says(api.ServedSome, code, words).Round(time.Millisecond))
-			s.checkFails("some clients are not served")
+			s.assertCheckFails("some clients are not served")
 			s.cure(code)
 			s.served(run)
 			s.says(api.ServedAll, "", "")

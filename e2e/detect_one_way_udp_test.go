@@ -62,7 +62,7 @@ func TestATestDatagramFindsAFilterH4H6(t *testing.T) {
 			fault := causes()[c.cause]
 			fault.do = strings.Replace(fault.do, "tcp dport 80", "udp dport 514", 1)
 			repair := s.inflict(fault, s.Nodes[1])
-			s.checkFails("udp/514: a datagram from")
+			s.assertCheckFails("udp/514: a datagram from")
 			keepVisiting(t, clients, 300*time.Millisecond, sendsTo(logPort))
 			givesUp(t, s.Lab, s.Nodes[1], "datagrams to udp/514 reach no server")
 			repair()

@@ -16,7 +16,7 @@ import (
 func TestLossOfMulticastFramesIsAWarning(t *testing.T) {
 	longTest(t)
 	s := newRoutedSite(t, lab.Options{Nodes: 2}, web("sourceip", "udp/53"))
-	c := cause{atSwitch: true}
+	c := clientFault{atSwitch: true}
 	c.do, c.undo = filter("bridge", "wifi", "type filter hook forward priority 0", `oifname "PORT" meta pkttype multicast numgen random mod 5 0 drop`)
 	s.inflict(c, s.Nodes[1])
 	took := lab.Eventually(t, 3*time.Minute, "the status advises unicast", func() error {

@@ -193,8 +193,8 @@ func (s *webSite) calm(since time.Time) {
 	}
 }
 
-// An everydaySite serves all clients that it wants.
-type everydaySite struct {
+// A healthySiteCase is a site that serves all clients that it wants.
+type healthySiteCase struct {
 	listen string
 	mptcp  bool  // nginx accepts MPTCP
 	wanted visit // nil: a plain request
@@ -203,7 +203,7 @@ type everydaySite struct {
 	begin  func(*webSite)
 }
 
-func everydaySites() map[string]everydaySite {
+func everydaySites() map[string]healthySiteCase {
 	const input, often = "input priority 0", 150 * time.Millisecond
 	page := asksAfter(0, "/")
 	allowList := func(withNodes bool, count int, pause time.Duration) func(*webSite) {
@@ -217,7 +217,7 @@ func everydaySites() map[string]everydaySite {
 			s.keepTrying(slices.Concat(s.strangers("n1", count), s.strangers("n2", count)), pause, page)
 		}
 	}
-	return map[string]everydaySite{
+	return map[string]healthySiteCase{
 		"fail2ban bans four hosts": {begin: func(s *webSite) {
 			s.n2.startFail2ban()
 			s.keepTrying(s.strangers("n2", 4), often, asksAfter(0, "/login"))
@@ -281,7 +281,7 @@ func TestUnwantedClientsMoveNothingH2(t *testing.T) {
 	}
 }
 
-func (site everydaySite) run(s *webSite, pause time.Duration) {
+func (site healthySiteCase) run(s *webSite, pause time.Duration) {
 	began, use, length := time.Now(), site.wanted, *watchFor
 	if use == nil {
 		use = asksAfter(0, "/")

@@ -20,22 +20,22 @@ import (
 	"earshot/internal/devtools/testenv"
 )
 
-// A readerSite has clients that only read.
-type readerSite struct {
+// An idleClientSite has clients that only read.
+type idleClientSite struct {
 	*lab.Lab
 	t   *testing.T
 	vip netip.Addr
 }
 
-func newReaderSite(t *testing.T, nodes int, vip netip.Addr, change func(*lab.Service)) readerSite {
+func newIdleClientSite(t *testing.T, nodes int, vip netip.Addr, change func(*lab.Service)) idleClientSite {
 	s := web("sourceip-sourceport", "tcp/22")
 	s.Address = vip.String()
 	change(&s)
-	return readerSite{newEmptyLab(t, lab.Options{Nodes: nodes, Services: map[string]lab.Service{"web": s}}), t, vip}
+	return idleClientSite{newEmptyLab(t, lab.Options{Nodes: nodes, Services: map[string]lab.Service{"web": s}}), t, vip}
 }
 
 // publishTalk runs a node's server in a container.
-func (s readerSite) publishTalk(n *lab.Node) {
+func (s idleClientSite) publishTalk(n *lab.Node) {
 	_, err := load.Serve(newContainer(s.t, n), load.Service{Name: n.Name, Talk: []string{":2222"}})
 	require.NoError(s.t, err)
 	shellBy(s.t, n.Namespace.Run, testenv.Tool(s.t, "nft")+` 'table inet engine {
@@ -47,7 +47,7 @@ func (s readerSite) publishTalk(n *lab.Node) {
 	}'`)
 }
 
-func (s readerSite) readers(from *lab.Namespace, count int) *load.Idle {
+func (s idleClientSite) readers(from *lab.Namespace, count int) *load.Idle {
 	s.t.Helper()
 	ctx, cancel := context.WithTimeout(s.t.Context(), formLimit)
 	defer cancel()
@@ -58,7 +58,7 @@ func (s readerSite) readers(from *lab.Namespace, count int) *load.Idle {
 }
 
 // awaitTold demands that all readers of a node are told.
-func (s readerSite) awaitTold(idle *load.Idle, of *lab.Node, since time.Time) {
+func (s idleClientSite) awaitTold(idle *load.Idle, of *lab.Node, since time.Time) {
 	s.t.Helper()
 	lab.Eventually(s.t, moveLimit, "the clients of "+of.Name+" are told", func() error {
 		count, resets := idle.Of(of.Name)
@@ -71,7 +71,7 @@ func (s readerSite) awaitTold(idle *load.Idle, of *lab.Node, since time.Time) {
 }
 
 // awaitResets also demands that no others are.
-func (s readerSite) awaitResets(idle *load.Idle, of *lab.Node, since time.Time) {
+func (s idleClientSite) awaitResets(idle *load.Idle, of *lab.Node, since time.Time) {
 	s.t.Helper()
 	s.awaitTold(idle, of, since)
 	for _, other := range s.Names(of) {
@@ -97,7 +97,7 @@ func TestTheClientsOfAContainerAreToldK7(t *testing.T) {
 				continue
 			}
 			t.Run(name+" "+vip.String(), func(t *testing.T) {
-				s := newReaderSite(t, 2, vip, change)
+				s := newIdleClientSite(t, 2, vip, change)
 				for _, n := range s.Nodes {
 					s.publishTalk(n)
 				}
@@ -133,7 +133,7 @@ func TestClientsThatConntrackHasLostAreToldK5(t *testing.T) {
 				continue
 			}
 			t.Run(name+" "+vip.String(), func(t *testing.T) {
-				s, shared := newReaderSite(t, nodes, vip, change), name != "active one"
+				s, shared := newIdleClientSite(t, nodes, vip, change), name != "active one"
 				for _, n := range s.Nodes {
 					n.Config.XDP = name == "xdp"
 					if shared {
@@ -148,7 +148,7 @@ func TestClientsThatConntrackHasLostAreToldK5(t *testing.T) {
 				startAgents(t, s.Lab)
 				awaitFirstMoves(t, s.Lab)
 				if shared {
-					powerLoss{Lab: s.Lab, t: t}.awaitSuccessors()
+					powerLossCluster{Lab: s.Lab, t: t}.awaitSuccessors()
 				}
 				idle := s.readers(router.Far, 60)
 				n := s.Nodes[slices.IndexFunc(s.Nodes, func(n *lab.Node) bool {
@@ -178,7 +178,7 @@ func TestTheClientsOfARemovedServiceAreToldK10(t *testing.T) {
 				continue
 			}
 			t.Run(name+" "+vip.String(), func(t *testing.T) {
-				s := newReaderSite(t, 2, vip, change)
+				s := newIdleClientSite(t, 2, vip, change)
 				s.publishTalk(s.Nodes[0])
 				require.NoError(s.t, load.NewServers(load.Service{Talk: []string{":22"}}).Start(s.Nodes[1]))
 				startAgents(t, s.Lab)
@@ -208,7 +208,7 @@ func TestRedirectedClientsAreToldOfADeathK8(t *testing.T) {
 			continue
 		}
 		t.Run(vip.String(), func(t *testing.T) {
-			s := newReaderSite(t, nodes, vip, func(s *lab.Service) {
+			s := newIdleClientSite(t, nodes, vip, func(s *lab.Service) {
 				s.LocalClients, s.Grace, s.QuorumLoss, s.Ports = "redirect", "2s", "survive", []string{"tcp/22", "tcp/80"}
 				s.Check = map[string]any{"tcp": "this-node:80", "interval": "100ms", "timeout": "10s"}
 			})

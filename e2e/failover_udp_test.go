@@ -22,9 +22,9 @@ const (
 	logSenders = 24
 )
 
-// logFarm is a cluster of two log servers. Its clients send numbered lines, each from one port, and
+// logCluster is a cluster of two log servers. Its clients send numbered lines, each from one port, and
 // expect no answer.
-type logFarm struct {
+type logCluster struct {
 	*lab.Lab
 	t       *testing.T
 	sockets map[string]net.PacketConn
@@ -35,45 +35,46 @@ type logFarm struct {
 	latest map[string]arrival // by client
 }
 
+// An arrival says where and when a line came in.
 type arrival struct {
 	node string
 	at   time.Time
 }
 
-// newLogFarm starts one. The check, if there is one, passes while a file exists. The first node
+// newLogCluster starts one. The check, if there is one, passes while a file exists. The first node
 // runs a release, if one is named.
-func newLogFarm(t *testing.T, onFail string, checked bool, commit string) *logFarm {
+func newLogCluster(t *testing.T, onFail string, checked bool, commit string) *logCluster {
 	t.Helper()
 	service := web("sourceip", "udp/514", "tcp/80")
 	service.OnFail = onFail
-	f := &logFarm{
+	lc := &logCluster{
 		Lab: newLab(t, lab.Options{Nodes: 2, Services: map[string]lab.Service{"web": service}}),
 		t:   t, sockets: map[string]net.PacketConn{}, got: map[int]string{}, latest: map[string]arrival{},
 	}
-	for _, n := range f.Nodes {
+	for _, n := range lc.Nodes {
 		if checked {
 			service.Check = map[string]any{"file": n.Path("alive"), "interval": checkEvery.String(), "fall": checkFalls}
 		}
 		n.Config.Services = map[string]lab.Service{"web": service}
-		require.NoError(f.t, os.WriteFile(n.Path("alive"), nil, 0o644))
-		f.listen(n)
+		require.NoError(lc.t, os.WriteFile(n.Path("alive"), nil, 0o644))
+		lc.listen(n)
 	}
 	if commit != "" {
-		f.Nodes[0].SetBin(releasedProgram(t, commit))
+		lc.Nodes[0].SetBin(releasedProgram(t, commit))
 	}
-	startAgents(t, f.Lab)
-	awaitFirstMoves(t, f.Lab)
+	startAgents(t, lc.Lab)
+	awaitFirstMoves(t, lc.Lab)
 	for i := range logSenders {
-		f.send(i)
+		lc.send(i)
 	}
-	return f
+	return lc
 }
 
-func (f *logFarm) listen(n *lab.Node) {
+func (lc *logCluster) listen(n *lab.Node) {
 	conn, err := n.ListenPacket("udp", fmt.Sprint(":", logPort))
-	require.NoError(f.t, err)
-	f.sockets[n.Name] = conn
-	f.t.Cleanup(func() { conn.Close() })
+	require.NoError(lc.t, err)
+	lc.sockets[n.Name] = conn
+	lc.t.Cleanup(func() { conn.Close() })
 	go func() {
 		buf := make([]byte, 20)
 		for {
@@ -82,27 +83,27 @@ func (f *logFarm) listen(n *lab.Node) {
 				return
 			}
 			line, _ := strconv.Atoi(string(buf[:size]))
-			f.mu.Lock()
-			if first := f.got[line]; first != "" {
-				f.twice = append(f.twice, fmt.Sprintf("line %d of %s at %s and %s", line, from, first, n.Name))
+			lc.mu.Lock()
+			if first := lc.got[line]; first != "" {
+				lc.twice = append(lc.twice, fmt.Sprintf("line %d of %s at %s and %s", line, from, first, n.Name))
 			}
-			f.got[line] = n.Name
-			if f.latest[from.String()].node != n.Name {
-				f.latest[from.String()] = arrival{n.Name, time.Now()}
+			lc.got[line] = n.Name
+			if lc.latest[from.String()].node != n.Name {
+				lc.latest[from.String()] = arrival{n.Name, time.Now()}
 			}
-			f.mu.Unlock()
+			lc.mu.Unlock()
 		}
 	}()
 }
 
-func (f *logFarm) send(client int) {
-	conn, err := f.Clients[0].ListenPacket("udp", netip.AddrPortFrom(f.Clients[0].Source(client), 0).String())
-	require.NoError(f.t, err)
-	f.t.Cleanup(func() { conn.Close() })
+func (lc *logCluster) send(client int) {
+	conn, err := lc.Clients[0].ListenPacket("udp", netip.AddrPortFrom(lc.Clients[0].Source(client), 0).String())
+	require.NoError(lc.t, err)
+	lc.t.Cleanup(func() { conn.Close() })
 	go func() {
 		tick := time.NewTicker(50 * time.Millisecond)
 		defer tick.Stop()
-		for line := client; f.t.Context().Err() == nil; line += logSenders {
+		for line := client; lc.t.Context().Err() == nil; line += logSenders {
 			// A line that is lost shows in what the servers get.
 			_, _ = conn.WriteTo([]byte(strconv.Itoa(line)), net.UDPAddrFromAddrPort(netip.AddrPortFrom(serviceAddr, logPort)))
 			<-tick.C
@@ -111,10 +112,10 @@ func (f *logFarm) send(client int) {
 }
 
 // clientsOf counts the clients whose last line reached a node, and tells when the last of them came to it.
-func (f *logFarm) clientsOf(n *lab.Node) (count int, last time.Time) {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	for _, a := range f.latest {
+func (lc *logCluster) clientsOf(n *lab.Node) (count int, last time.Time) {
+	lc.mu.Lock()
+	defer lc.mu.Unlock()
+	for _, a := range lc.latest {
 		if a.node != n.Name {
 			continue
 		}
@@ -144,39 +145,39 @@ func TestUDPClientsLeaveADeadServer(t *testing.T) {
 				onlyInStories(t) // the release asks again only after 10 s
 			}
 			t.Parallel()
-			f := newLogFarm(t, c.onFail, c.checked, c.release)
-			good, bad := f.Nodes[0], f.Nodes[1]
-			open := generate(t, f.Lab, openConnections(f.Lab))
+			lc := newLogCluster(t, c.onFail, c.checked, c.release)
+			good, bad := lc.Nodes[0], lc.Nodes[1]
+			open := generate(t, lc.Lab, openConnections(lc.Lab))
 			wait(t, open)
 			if c.outAtFirst {
 				command(t, good, "out", bad.Name)
 				shareBecomes(t, good, bad.Name, func(own int) bool { return own == 0 })
 				wait(t, open)
 			}
-			if count, _ := f.clientsOf(bad); count == 0 {
+			if count, _ := lc.clientsOf(bad); count == 0 {
 				t.Fatalf("%s has no clients", bad.Name)
 			}
 			if text := command(t, bad, "status"); strings.Contains(text, "on_fail") {
 				t.Errorf("the nodes have the same file, but status is\n%s", text)
 			}
 			failed := time.Now()
-			require.NoError(f.t, os.Remove(bad.Path("alive")))
+			require.NoError(lc.t, os.Remove(bad.Path("alive")))
 			if c.stops {
-				require.NoError(f.t, f.sockets[bad.Name].Close())
+				require.NoError(lc.t, lc.sockets[bad.Name].Close())
 			}
 			lab.Eventually(t, moveLimit, "all clients reach the other server", func() error {
-				if count, _ := f.clientsOf(good); count < logSenders {
+				if count, _ := lc.clientsOf(good); count < logSenders {
 					return fmt.Errorf("%d of %d do", count, logSenders)
 				}
 				return nil
 			})
-			_, last := f.clientsOf(good)
+			_, last := lc.clientsOf(good)
 			t.Logf("the last client moved after %v; the check takes up to %v", last.Sub(failed), checkFalls*checkEvery)
 			wait(t, open)
 			noFailure(t, "open connections", finish(t, "open connections", open))
-			f.mu.Lock()
-			defer f.mu.Unlock()
-			listErrors(t, "lines that two servers got", f.twice)
+			lc.mu.Lock()
+			defer lc.mu.Unlock()
+			listErrors(t, "lines that two servers got", lc.twice)
 		})
 	}
 }

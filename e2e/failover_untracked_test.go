@@ -38,7 +38,7 @@ func TestAContainersSocketsNameTheClientsThatConntrackHasLostK11(t *testing.T) {
 				continue
 			}
 			t.Run(name+" "+vip.String(), func(t *testing.T) {
-				s := newReaderSite(t, 3, vip, c.change)
+				s := newIdleClientSite(t, 3, vip, c.change)
 				for _, n := range s.Nodes {
 					number++
 					s.publishTalkAsDocker(n, number)
@@ -68,7 +68,7 @@ func TestAContainersSocketsNameTheClientsThatConntrackHasLostK11(t *testing.T) {
 
 // publishTalkAsDocker makes a container that has a process, and gets the node's own packets, too. All agents see
 // that process, so the container's addresses end in a number of its own.
-func (s readerSite) publishTalkAsDocker(n *lab.Node, number int) {
+func (s idleClientSite) publishTalkAsDocker(n *lab.Node, number int) {
 	container := newContainer(s.t, n)
 	inhabit(s.t, container)
 	scriptIn(s.t, container, fmt.Sprintf("ip address add 172.17.0.%d/24 dev eth0; ip address add fd17::%[1]d/64 dev eth0 nodad", number))

@@ -146,34 +146,34 @@ func TestAStoppedServerIsNotBusy(t *testing.T) {
 	t.Parallel()
 	service := web("sourceip", "tcp/80")
 	service.Check = map[string]any{"socket": "tcp/80"}
-	w := &checkedCluster{t: t, servers: map[string]*load.Server{}, Lab: newEmptyLab(t, lab.Options{Nodes: 2, Services: map[string]lab.Service{"web": service}})}
-	for _, n := range w.Nodes {
-		w.serve(n)
+	c := &checkedCluster{t: t, servers: map[string]*load.Server{}, Lab: newEmptyLab(t, lab.Options{Nodes: 2, Services: map[string]lab.Service{"web": service}})}
+	for _, n := range c.Nodes {
+		c.serve(n)
 	}
-	startAgents(t, w.Lab)
-	news, open := newConnections(w.Lab), openConnections(w.Lab)
+	startAgents(t, c.Lab)
+	news, open := newConnections(c.Lab), openConnections(c.Lab)
 	news.Rate, open.Timeout = 50, time.Minute
-	generate(t, w.Lab, news)
-	wait(t, generate(t, w.Lab, open))
-	require.NoError(t, w.servers[w.Nodes[0].Name].Signal(unix.SIGSTOP))
-	shareBecomes(t, w.Nodes[1], w.Nodes[0].Name, func(own int) bool { return own == 0 })
-	w.awaitStatus(w.Nodes[0], "hangs")
+	generate(t, c.Lab, news)
+	wait(t, generate(t, c.Lab, open))
+	require.NoError(t, c.servers[c.Nodes[0].Name].Signal(unix.SIGSTOP))
+	shareBecomes(t, c.Nodes[1], c.Nodes[0].Name, func(own int) bool { return own == 0 })
+	c.awaitStatus(c.Nodes[0], "hangs")
 }
 
 // The check is wrong, so it fails on all nodes, one after another.
 func TestWhileAllFailOnlyADeadServerLosesItsShareP36(t *testing.T) {
 	t.Parallel()
-	w := newCheckedCluster(t, 3, web("sourceip", "tcp/80"))
-	dead, last := w.Nodes[0], w.Nodes[2]
-	for _, n := range w.Nodes {
-		w.setAlive(n, false)
-		w.awaitStatus(n, "status is 404")
+	c := newCheckedCluster(t, 3, web("sourceip", "tcp/80"))
+	dead, last := c.Nodes[0], c.Nodes[2]
+	for _, n := range c.Nodes {
+		c.setAlive(n, false)
+		c.awaitStatus(n, "status is 404")
 	}
 	shareBecomes(t, last, dead.Name, func(own int) bool { return own >= 1024/3 })
-	require.NoError(t, w.servers[dead.Name].Close())
+	require.NoError(t, c.servers[dead.Name].Close())
 	shareBecomes(t, last, dead.Name, func(own int) bool { return own == 0 })
-	w.awaitStatus(dead, "connection refused")
-	allAnswered(t, w.Lab, oneRequestEach(w.Lab, load.HTTP, webPort))
+	c.awaitStatus(dead, "connection refused")
+	allAnswered(t, c.Lab, oneRequestEach(c.Lab, load.HTTP, webPort))
 }
 
 // One node's server started before the virtual IP was there, and bound the addresses that it found.
@@ -183,20 +183,20 @@ func TestASocketCheckWantsTheVirtualIP(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			service := web("sourceip", "tcp/80")
 			service.Initial, service.Check = initial, map[string]any{"socket": "tcp/80", "interval": checkEvery.String()}
-			w := &checkedCluster{t: t, Lab: newEmptyLab(t, lab.Options{Nodes: 2, Services: map[string]lab.Service{"web": service}})}
-			early := w.Nodes[0]
-			serveOn(t, w.Nodes[1])
+			c := &checkedCluster{t: t, Lab: newEmptyLab(t, lab.Options{Nodes: 2, Services: map[string]lab.Service{"web": service}})}
+			early := c.Nodes[0]
+			serveOn(t, c.Nodes[1])
 			bind := func(address netip.Addr) {
 				ln, err := early.Listen("tcp", netip.AddrPortFrom(address, webPort).String())
 				require.NoError(t, err)
 				t.Cleanup(func() { ln.Close() })
 			}
 			bind(early.Port.Addr)
-			require.NoError(t, w.StartAll())
-			w.awaitStatus(early, "no server listens on tcp/80 at "+serviceAddr.String())
-			shareBecomes(t, early, w.Nodes[1].Name, func(own int) bool { return own == 1024 })
+			require.NoError(t, c.StartAll())
+			c.awaitStatus(early, "no server listens on tcp/80 at "+serviceAddr.String())
+			shareBecomes(t, early, c.Nodes[1].Name, func(own int) bool { return own == 1024 })
 			bind(serviceAddr)
-			whole(t, w.Lab, formLimit)
+			whole(t, c.Lab, formLimit)
 		})
 	}
 }
@@ -207,21 +207,21 @@ func TestChecksAreNeverRedirected(t *testing.T) {
 	service := web("sourceip", "tcp/80")
 	service.LocalClients = "redirect"
 	service.Check = map[string]any{"http": "http://" + serviceAddr.String() + "/alive.html", "interval": "50ms", "timeout": "10s", "rise": 1}
-	w := &checkedCluster{t: t, servers: map[string]*load.Server{}, Lab: newEmptyLab(t, lab.Options{Nodes: 2, Services: map[string]lab.Service{"web": service}})}
-	for _, n := range w.Nodes {
-		w.setAlive(n, true)
-		w.serve(n)
+	c := &checkedCluster{t: t, servers: map[string]*load.Server{}, Lab: newEmptyLab(t, lab.Options{Nodes: 2, Services: map[string]lab.Service{"web": service}})}
+	for _, n := range c.Nodes {
+		c.setAlive(n, true)
+		c.serve(n)
 	}
-	startAgents(t, w.Lab)
-	ill := w.Nodes[0]
+	startAgents(t, c.Lab)
+	ill := c.Nodes[0]
 	passes := strings.Count(ill.Log(), "health check passed")
-	w.setAlive(ill, false)
+	c.setAlive(ill, false)
 	for range 10 { // each takes longer than an interval
-		awaitAnswers(t, ill.Namespace, serviceAddr, load.HTTP, netip.AddrPortFrom(serviceAddr, webPort), w.Nodes[1].Name)
+		awaitAnswers(t, ill.Namespace, serviceAddr, load.HTTP, netip.AddrPortFrom(serviceAddr, webPort), c.Nodes[1].Name)
 	}
 	if strings.Count(ill.Log(), "health check passed") > passes {
 		t.Error("the other node's server has passed the check")
 	}
-	w.setAlive(ill, true)
-	whole(t, w.Lab, formLimit)
+	c.setAlive(ill, true)
+	whole(t, c.Lab, formLimit)
 }

@@ -19,16 +19,16 @@ func TestAllNodesAreIllAndRefuse(t *testing.T) {
 	t.Parallel()
 	service := web("sourceip", "tcp/80")
 	service.Fallback = "refuse"
-	w := newCheckedCluster(t, 3, service)
-	open := generate(t, w.Lab, openConnections(w.Lab))
+	c := newCheckedCluster(t, 3, service)
+	open := generate(t, c.Lab, openConnections(c.Lab))
 	wait(t, open)
-	for _, n := range w.Nodes {
-		w.setAlive(n, false)
+	for _, n := range c.Nodes {
+		c.setAlive(n, false)
 	}
 	refuses := func(want bool) {
 		t.Helper()
 		lab.Eventually(t, moveLimit, fmt.Sprintf("the status says that the service is refused: %v", want), func() error {
-			s, err := statusOf(w.Nodes[0])
+			s, err := statusOf(c.Nodes[0])
 			if err == nil && s.service("web").Refuses != want {
 				err = fmt.Errorf("%+v", s.service("web"))
 			}
@@ -36,27 +36,27 @@ func TestAllNodesAreIllAndRefuse(t *testing.T) {
 		})
 	}
 	refuses(true)
-	if text := command(t, w.Nodes[0], "status"); !strings.Contains(text, "connections are refused") {
+	if text := command(t, c.Nodes[0], "status"); !strings.Contains(text, "connections are refused") {
 		t.Errorf("the status does not say so:\n%s", text)
 	}
-	allRefused(t, w)
+	allRefused(t, c)
 
-	for _, n := range w.Nodes {
-		w.setAlive(n, true)
+	for _, n := range c.Nodes {
+		c.setAlive(n, true)
 	}
 	refuses(false)
-	t.Logf("whole again after %v", whole(t, w.Lab, formLimit))
-	lab.Eventually(t, moveLimit, "every client is served", func() error { return countRefused(t, w, 100, 0) })
+	t.Logf("whole again after %v", whole(t, c.Lab, formLimit))
+	lab.Eventually(t, moveLimit, "every client is served", func() error { return countRefused(t, c, 100, 0) })
 	noFailure(t, "open connections", finish(t, "open connections", open))
 }
 
 // allRefused waits until every node refuses clients. Then it demands that each of a thousand
 // clients is refused at once by one node.
-func allRefused(t *testing.T, w *checkedCluster) {
+func allRefused(t *testing.T, c *checkedCluster) {
 	t.Helper()
-	lab.Eventually(t, moveLimit, "every client is refused", func() error { return countRefused(t, w, 100, 100) })
-	wire := watch(t, w.Lab)
-	records, err := generate(t, w.Lab, oneRequestEach(w.Lab, load.HTTP, webPort)).Wait()
+	lab.Eventually(t, moveLimit, "every client is refused", func() error { return countRefused(t, c, 100, 100) })
+	wire := watch(t, c.Lab)
+	records, err := generate(t, c.Lab, oneRequestEach(c.Lab, load.HTTP, webPort)).Wait()
 	require.NoError(t, err)
 	slowest := time.Duration(0)
 	for _, r := range records {
@@ -73,11 +73,11 @@ func allRefused(t *testing.T, w *checkedCluster) {
 }
 
 // countRefused returns an error unless this many of the clients are refused.
-func countRefused(t *testing.T, w *checkedCluster, clients, want int) error {
+func countRefused(t *testing.T, c *checkedCluster, clients, want int) error {
 	t.Helper()
-	p := oneRequestEach(w.Lab, load.HTTP, webPort)
+	p := oneRequestEach(c.Lab, load.HTTP, webPort)
 	p.Count, p.Sources = clients, p.Sources[:clients]
-	records, err := generate(t, w.Lab, p).Wait()
+	records, err := generate(t, c.Lab, p).Wait()
 	if err != nil {
 		return err
 	}

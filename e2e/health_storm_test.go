@@ -149,7 +149,7 @@ func TestAStormOfHealth(t *testing.T) {
 			t.Errorf("%s saw only %.0f changes per second: no storm", n.Name, rate)
 		}
 	}
-	checkMoves(t, events()[first:], lasted)
+	assertMovesDamped(t, events()[first:], lasted)
 	t.Logf("a kill's last client that waited began %v after it (%.2f leases), in the storm %v (%.2f)",
 		calm, calm.Seconds()/testLease.Seconds(), stormy, stormy.Seconds()/testLease.Seconds())
 	if stormy > calm+2*testLease {
@@ -189,7 +189,7 @@ func killAndWait(t *testing.T, operator, dead *lab.Node, news *load.Run) time.Du
 	wait(t, news)
 	last := time.Duration(0)
 	for _, r := range news.Records().Since(at) {
-		theirs := spec.expect(owners, r.Client, webPort) == dead.Name
+		theirs := spec.ownerOf(owners, r.Client, webPort) == dead.Name
 		if theirs && (r.Failure != "" || r.Latency >= 900*time.Millisecond) {
 			last = max(last, r.Start.Sub(at))
 		}
@@ -197,9 +197,9 @@ func killAndWait(t *testing.T, operator, dead *lab.Node, news *load.Run) time.Du
 	return last
 }
 
-// checkMoves compares the number of moves of each bucket with what the damping allows. A bucket
+// assertMovesDamped compares the number of moves of each bucket with what the damping allows. A bucket
 // moves at most once each time when a node cannot serve, can serve again, or dies.
-func checkMoves(t *testing.T, events []eventLine, within time.Duration) {
+func assertMovesDamped(t *testing.T, events []eventLine, within time.Duration) {
 	t.Helper()
 	falls := map[string]int{}
 	for i := range stormServices {

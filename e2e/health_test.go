@@ -35,39 +35,39 @@ func newCheckedCluster(t *testing.T, nodes int, service lab.Service) *checkedClu
 		"http": "http://127.0.0.1/alive.html", "expect": "foobar3000",
 		"interval": checkEvery.String(), "timeout": "1s", "fall": checkFalls, "rise": 2,
 	}
-	w := &checkedCluster{t: t, servers: map[string]*load.Server{}, Lab: newEmptyLab(t, lab.Options{
+	c := &checkedCluster{t: t, servers: map[string]*load.Server{}, Lab: newEmptyLab(t, lab.Options{
 		Nodes: nodes, Services: map[string]lab.Service{"web": service},
 	})}
-	for _, n := range w.Nodes {
-		w.setAlive(n, true)
-		w.serve(n)
+	for _, n := range c.Nodes {
+		c.setAlive(n, true)
+		c.serve(n)
 	}
-	startAgents(t, w.Lab)
-	return w
+	startAgents(t, c.Lab)
+	return c
 }
 
-func (w *checkedCluster) serve(n *lab.Node) {
-	w.t.Helper()
+func (c *checkedCluster) serve(n *lab.Node) {
+	c.t.Helper()
 	s, err := load.Serve(n.Namespace, load.Service{Name: n.Name, HTTP: []string{":80"}, Alive: n.Path("alive.html")})
-	require.NoError(w.t, err)
-	w.servers[n.Name] = s
+	require.NoError(c.t, err)
+	c.servers[n.Name] = s
 }
 
 // setAlive creates a node's page or removes it.
-func (w *checkedCluster) setAlive(n *lab.Node, there bool) {
-	w.t.Helper()
+func (c *checkedCluster) setAlive(n *lab.Node, there bool) {
+	c.t.Helper()
 	err := os.WriteFile(n.Path("alive.html"), []byte("<html>foobar3000</html>\n"), 0o644)
 	if !there {
 		err = os.Remove(n.Path("alive.html"))
 	}
-	require.NoError(w.t, err)
+	require.NoError(c.t, err)
 }
 
 // awaitStatus waits until the status has these words about the node's service.
-func (w *checkedCluster) awaitStatus(n *lab.Node, words string) {
-	w.t.Helper()
-	lab.Eventually(w.t, moveLimit, fmt.Sprintf("status of %s says %q", n.Name, words), func() error {
-		s, err := statusOf(w.Nodes[len(w.Nodes)-1])
+func (c *checkedCluster) awaitStatus(n *lab.Node, words string) {
+	c.t.Helper()
+	lab.Eventually(c.t, moveLimit, fmt.Sprintf("status of %s says %q", n.Name, words), func() error {
+		s, err := statusOf(c.Nodes[len(c.Nodes)-1])
 		if err != nil {
 			return err
 		}
@@ -84,17 +84,17 @@ func (w *checkedCluster) awaitStatus(n *lab.Node, words string) {
 // open connections stay, and no client notices.
 func TestAliveHTMLDisappearsAndComesBack(t *testing.T) {
 	t.Parallel()
-	w := newCheckedCluster(t, 3, web("sourceip-sourceport", "tcp/80"))
-	n, operator := w.Nodes[0], w.Nodes[1]
-	wire := watch(t, w.Lab)
-	news, open := generate(t, w.Lab, newConnections(w.Lab)), generate(t, w.Lab, openConnections(w.Lab))
+	c := newCheckedCluster(t, 3, web("sourceip-sourceport", "tcp/80"))
+	n, operator := c.Nodes[0], c.Nodes[1]
+	wire := watch(t, c.Lab)
+	news, open := generate(t, c.Lab, newConnections(c.Lab)), generate(t, c.Lab, openConnections(c.Lab))
 	wait(t, news)
 
 	before := ownersOf(t, operator, "web")
-	w.setAlive(n, false)
+	c.setAlive(n, false)
 	silent := shareBecomes(t, operator, n.Name, func(own int) bool { return own == 0 })
 	onlyMoved(t, before, ownersOf(t, operator, "web"), func(old, _ string) bool { return old == n.Name })
-	w.awaitStatus(n, "status is 404")
+	c.awaitStatus(n, "status is 404")
 	if text := command(t, operator, "status"); !strings.Contains(text, "cannot serve web: health check failed: status is 404") {
 		t.Errorf("status does not say why:\n%s", text)
 	}
@@ -106,10 +106,10 @@ func TestAliveHTMLDisappearsAndComesBack(t *testing.T) {
 	}
 
 	before = ownersOf(t, operator, "web")
-	w.setAlive(n, true)
+	c.setAlive(n, true)
 	shareBecomes(t, operator, n.Name, func(own int) bool { return own >= len(before)/3 })
 	onlyMoved(t, before, ownersOf(t, operator, "web"), func(_, now string) bool { return now == n.Name })
-	w.awaitStatus(n, "")
+	c.awaitStatus(n, "")
 	wait(t, news)
 	noFailure(t, "new connections", finish(t, "new connections", news))
 	noFailure(t, "open connections", finish(t, "open connections", open))
@@ -124,20 +124,20 @@ func TestAServerDies(t *testing.T) {
 			// The source port of a refused client is unknown, so the bucket must not depend on it.
 			service := web("sourceip", "tcp/80")
 			service.OnFail = onFail
-			w := newCheckedCluster(t, 3, service)
-			n, operator := w.Nodes[0], w.Nodes[1]
+			c := newCheckedCluster(t, 3, service)
+			n, operator := c.Nodes[0], c.Nodes[1]
 			owners := ownersOf(t, operator, "web")
 			spec := ask(t, operator).service("web")
-			news, open := generate(t, w.Lab, newConnections(w.Lab)), generate(t, w.Lab, openConnections(w.Lab))
+			news, open := generate(t, c.Lab, newConnections(c.Lab)), generate(t, c.Lab, openConnections(c.Lab))
 			wait(t, news)
 			died := time.Now()
-			require.NoError(t, w.servers[n.Name].Close())
+			require.NoError(t, c.servers[n.Name].Close())
 			moved := shareBecomes(t, operator, n.Name, func(own int) bool { return own == 0 })
 			wait(t, news)
 
 			last, slow := time.Duration(0), 0
 			for _, r := range finish(t, "new connections", news) {
-				switch theirs := spec.expect(owners, r.Client, webPort) == n.Name; {
+				switch theirs := spec.ownerOf(owners, r.Client, webPort) == n.Name; {
 				case r.Failure == "":
 					if theirs && r.Start.After(died) && r.Latency >= 900*time.Millisecond {
 						slow++ // its SYN was lost and repeated after a second
@@ -153,12 +153,12 @@ func TestAServerDies(t *testing.T) {
 			t.Logf("the last new connection that failed began %v after the death; fall × interval is %v", last, checkFalls*checkEvery)
 			t.Logf("connections that were answered after a second only: %d", slow)
 			for _, r := range finish(t, "open connections", open) {
-				if r.Failure != "" && spec.expect(owners, r.Client, webPort) != n.Name {
+				if r.Failure != "" && spec.ownerOf(owners, r.Client, webPort) != n.Name {
 					t.Errorf("%s, open with another node: %s %s", r.Client, r.Failure, r.Detail)
 				}
 			}
-			w.serve(n)
-			t.Logf("whole again after %v", whole(t, w.Lab, formLimit))
+			c.serve(n)
+			t.Logf("whole again after %v", whole(t, c.Lab, formLimit))
 		})
 	}
 }
@@ -169,21 +169,21 @@ func TestAServerHangs(t *testing.T) {
 	longTest(t)
 	service := web("sourceip", "tcp/80")
 	service.OnFail = "cut"
-	w := newCheckedCluster(t, 3, service)
-	n, operator := w.Nodes[0], w.Nodes[1]
+	c := newCheckedCluster(t, 3, service)
+	n, operator := c.Nodes[0], c.Nodes[1]
 	owners := ownersOf(t, operator, "web")
 	spec := ask(t, operator).service("web")
-	p := openConnections(w.Lab)
+	p := openConnections(c.Lab)
 	p.Timeout = time.Minute // no client stops waiting
-	open := generate(t, w.Lab, p)
+	open := generate(t, c.Lab, p)
 	wait(t, open)
 	hung := time.Now()
-	require.NoError(t, w.servers[n.Name].Signal(unix.SIGSTOP))
-	w.awaitStatus(n, "no complete answer in time")
+	require.NoError(t, c.servers[n.Name].Signal(unix.SIGSTOP))
+	c.awaitStatus(n, "no complete answer in time")
 	lab.Eventually(t, moveLimit, "the clients of "+n.Name+" are reset", func() error {
 		waiting := map[netip.AddrPort]bool{}
 		for _, r := range open.Records() {
-			if spec.expect(owners, r.Client, webPort) != n.Name {
+			if spec.ownerOf(owners, r.Client, webPort) != n.Name {
 				continue
 			}
 			waiting[r.Client] = r.Failure == ""
@@ -207,35 +207,35 @@ func TestAServerHangs(t *testing.T) {
 	}
 	t.Logf("the last client was reset within %v; the check's timeout is 1s, and it must fail %d times", time.Since(hung), checkFalls)
 	for _, r := range finish(t, "open connections", open) {
-		if r.Failure != "" && spec.expect(owners, r.Client, webPort) != n.Name {
+		if r.Failure != "" && spec.ownerOf(owners, r.Client, webPort) != n.Name {
 			t.Errorf("%s, open with another node: %s %s", r.Client, r.Failure, r.Detail)
 		}
 	}
-	require.NoError(t, w.servers[n.Name].Signal(unix.SIGCONT))
-	t.Logf("whole again after %v", whole(t, w.Lab, formLimit))
+	require.NoError(t, c.servers[n.Name].Signal(unix.SIGCONT))
+	t.Logf("whole again after %v", whole(t, c.Lab, formLimit))
 }
 
 // No node passes its check. Then all answer. The first one that passes again gets all buckets until
 // others do.
 func TestAllNodesAreIll(t *testing.T) {
 	t.Parallel()
-	w := newCheckedCluster(t, 3, web("sourceip-sourceport", "tcp/80"))
-	news := generate(t, w.Lab, newConnections(w.Lab))
-	for _, n := range w.Nodes {
-		w.setAlive(n, false)
+	c := newCheckedCluster(t, 3, web("sourceip-sourceport", "tcp/80"))
+	news := generate(t, c.Lab, newConnections(c.Lab))
+	for _, n := range c.Nodes {
+		c.setAlive(n, false)
 	}
-	for _, n := range w.Nodes {
-		w.awaitStatus(n, "status is 404")
+	for _, n := range c.Nodes {
+		c.awaitStatus(n, "status is 404")
 	}
 	wait(t, news)
-	first := w.Nodes[2]
-	w.setAlive(first, true)
+	first := c.Nodes[2]
+	c.setAlive(first, true)
 	shareBecomes(t, first, first.Name, func(own int) bool { return own == 1024 })
 	wait(t, news)
-	for _, n := range w.Nodes {
-		w.setAlive(n, true)
+	for _, n := range c.Nodes {
+		c.setAlive(n, true)
 	}
-	t.Logf("whole again after %v", whole(t, w.Lab, formLimit))
+	t.Logf("whole again after %v", whole(t, c.Lab, formLimit))
 	noFailure(t, "new connections", finish(t, "new connections", news))
 }
 
@@ -245,28 +245,28 @@ func TestTheLighterCheckDecidesWhileAllAreIll(t *testing.T) {
 	t.Parallel()
 	service := web("sourceip", "tcp/80")
 	service.FallbackCheck = map[string]any{"tcp": "127.0.0.1:80", "interval": checkEvery.String(), "fall": 1, "rise": 1}
-	w := newCheckedCluster(t, 3, service)
-	last := w.Nodes[2]
-	for _, n := range w.Nodes {
-		w.setAlive(n, false)
+	c := newCheckedCluster(t, 3, service)
+	last := c.Nodes[2]
+	for _, n := range c.Nodes {
+		c.setAlive(n, false)
 	}
-	for _, n := range w.Nodes {
-		w.awaitStatus(n, "status is 404")
+	for _, n := range c.Nodes {
+		c.awaitStatus(n, "status is 404")
 	}
-	for _, n := range w.Nodes[:2] {
-		require.NoError(t, w.servers[n.Name].Close())
+	for _, n := range c.Nodes[:2] {
+		require.NoError(t, c.servers[n.Name].Close())
 	}
 	shareBecomes(t, last, last.Name, func(own int) bool { return own == 1024 })
-	for _, r := range allAnswered(t, w.Lab, oneRequestEach(w.Lab, load.HTTP, webPort)) {
+	for _, r := range allAnswered(t, c.Lab, oneRequestEach(c.Lab, load.HTTP, webPort)) {
 		if r.Node != last.Name {
 			t.Errorf("%s was answered by %s", r.Client, r.Node)
 		}
 	}
-	for _, n := range w.Nodes {
-		w.setAlive(n, true)
+	for _, n := range c.Nodes {
+		c.setAlive(n, true)
 	}
-	for _, n := range w.Nodes[:2] {
-		w.serve(n)
+	for _, n := range c.Nodes[:2] {
+		c.serve(n)
 	}
-	t.Logf("whole again after %v", whole(t, w.Lab, formLimit))
+	t.Logf("whole again after %v", whole(t, c.Lab, formLimit))
 }

@@ -51,8 +51,8 @@ if (cluster.isPrimary) {
 }
 `
 
-// farm builds a cluster whose nodes run this program as their server.
-func farm(t *testing.T, nodes int, service lab.Service, command func(*lab.Node) lab.Command) (*lab.Lab, map[string]*lab.Process) {
+// appCluster builds a cluster whose nodes run this program as their server.
+func appCluster(t *testing.T, nodes int, service lab.Service, command func(*lab.Node) lab.Command) (*lab.Lab, map[string]*lab.Process) {
 	t.Helper()
 	l := newEmptyLab(t, lab.Options{Nodes: nodes, Services: map[string]lab.Service{"web": service}})
 	servers := map[string]*lab.Process{}
@@ -111,14 +111,14 @@ func TestAFarmOfSlowFlaskServers(t *testing.T) {
 	service := web("sourceip", "tcp/80")
 	service.OnFail = "cut"
 	service.Check = map[string]any{"tcp": "127.0.0.1:80", "interval": "200ms"}
-	l, servers := farm(t, 6, service, func(n *lab.Node) lab.Command {
+	l, servers := appCluster(t, 6, service, func(n *lab.Node) lab.Command {
 		return lab.Command{Path: python, Args: []string{script(t, n, "farm.py", flaskFarm), n.Name}, Log: n.Path("server.log")}
 	})
 	owners, spec := ownersOf(t, l.Nodes[0], "web"), ask(t, l.Nodes[0]).service("web")
 	one := map[string]netip.Addr{} // one client for each node
 	for i := 0; len(one) < len(l.Nodes); i++ {
 		source := l.Clients[0].Source(i)
-		one[spec.expect(owners, netip.AddrPortFrom(source, 0), webPort)] = source
+		one[spec.ownerOf(owners, netip.AddrPortFrom(source, 0), webPort)] = source
 	}
 	round := func(what string) map[netip.Addr]load.Record {
 		p := newConnections(l)
@@ -136,7 +136,7 @@ func TestAFarmOfSlowFlaskServers(t *testing.T) {
 		return by
 	}
 	for source, r := range round("six nodes") {
-		if want := spec.expect(owners, netip.AddrPortFrom(source, 0), webPort); r.Node != want {
+		if want := spec.ownerOf(owners, netip.AddrPortFrom(source, 0), webPort); r.Node != want {
 			t.Errorf("%s was answered by %q, not by %s", source, r.Node, want)
 		}
 	}
@@ -147,7 +147,7 @@ func TestAFarmOfSlowFlaskServers(t *testing.T) {
 	require.NoError(t, servers[dead.Name].Kill())
 	shareBecomes(t, l.Nodes[0], dead.Name, func(own int) bool { return own == 0 })
 	for source, r := range round("five nodes") {
-		if was := spec.expect(owners, netip.AddrPortFrom(source, 0), webPort); r.Node == dead.Name || was != dead.Name && r.Node != was {
+		if was := spec.ownerOf(owners, netip.AddrPortFrom(source, 0), webPort); r.Node == dead.Name || was != dead.Name && r.Node != was {
 			t.Errorf("%s was answered by %q, before by %s", source, r.Node, was)
 		}
 	}
@@ -163,7 +163,7 @@ func TestANodeJSClusterWithCrashingWorkers(t *testing.T) {
 	service := web("sourceip", "tcp/80")
 	service.OnFail = "cut"
 	service.Check = map[string]any{"http": "http://127.0.0.1/", "expect": "n", "interval": "500ms", "timeout": "5s"}
-	l, _ := farm(t, 3, service, func(n *lab.Node) lab.Command {
+	l, _ := appCluster(t, 3, service, func(n *lab.Node) lab.Command {
 		return lab.Command{Path: node, Args: []string{script(t, n, "farm.js", nodeCluster), n.Name, n.Path("broken")}, Log: n.Path("server.log")}
 	})
 	weak, operator := l.Nodes[0], l.Nodes[1]
@@ -200,7 +200,7 @@ func TestANodeJSClusterWithCrashingWorkers(t *testing.T) {
 	require.NoError(t, os.Remove(weak.Path("broken")))
 	t.Logf("whole again after %v", whole(t, l, serverLimit))
 	for _, r := range finish(t, "new connections", news) {
-		switch theirs := spec.expect(owners, r.Client, webPort) == weak.Name; {
+		switch theirs := spec.ownerOf(owners, r.Client, webPort) == weak.Name; {
 		case r.Failure == "":
 		case !theirs:
 			t.Errorf("%s, a client of another node: %s %s", r.Client, r.Failure, r.Detail)

@@ -37,21 +37,21 @@ const (
 // stop stops all clients and logs their results. No question may have been answered twice (I1).
 func (c *clientMix) stop() clientResults {
 	c.t.Helper()
-	p := clientResults{lab: c.lab, wire: c.capture, at: c.at, records: map[string]load.Records{}}
+	r := clientResults{lab: c.lab, wire: c.capture, at: c.at, records: map[string]load.Records{}}
 	for _, what := range slices.Sorted(maps.Keys(c.open)) {
-		p.records[what] = finish(c.t, what, c.open[what])
+		r.records[what] = finish(c.t, what, c.open[what])
 	}
-	p.records[newTCP], p.records[newUDP] = finish(c.t, newTCP, c.news), finish(c.t, newUDP, c.once)
-	p.tcp, p.udp = c.verdict(load.TCP), c.verdict(load.Datagram)
+	r.records[newTCP], r.records[newUDP] = finish(c.t, newTCP, c.news), finish(c.t, newUDP, c.once)
+	r.tcp, r.udp = c.verdict(load.TCP), c.verdict(load.Datagram)
 	late := 0
-	for _, records := range p.records {
+	for _, records := range r.records {
 		late += len(records.Slower(lateAfter))
 	}
 	c.t.Logf("%d answers later than %v; on the wire %d connections, %d with more than one SYN; %d datagrams, %d not answered",
-		late, lateAfter, p.tcp.Asked, len(p.tcp.Repeated), p.udp.Asked, p.udp.Unanswered)
+		late, lateAfter, r.tcp.Asked, len(r.tcp.Repeated), r.udp.Asked, r.udp.Unanswered)
 	// The times on the wire leave out how long clients waited for their own processor.
-	c.t.Logf("on the wire: SYNs %s; datagrams %s", p.tcp.Waited(lateAfter), p.udp.Waited(lateAfter))
-	return p
+	c.t.Logf("on the wire: SYNs %s; datagrams %s", r.tcp.Waited(lateAfter), r.udp.Waited(lateAfter))
+	return r
 }
 
 func (c *clientMix) verdict(proto load.Proto) load.Answers {
@@ -74,39 +74,39 @@ func listErrors(t *testing.T, what string, list []string) {
 }
 
 // unharmed demands that no request failed, no flow changed its node, and no SYN was repeated.
-func (p clientResults) unharmed(t *testing.T) {
+func (r clientResults) unharmed(t *testing.T) {
 	t.Helper()
-	for what, records := range p.records {
+	for what, records := range r.records {
 		noFailure(t, what, records)
 	}
-	p.keptTheirNodes(t)
-	listErrors(t, "SYNs sent again", p.tcp.Repeated)
-	if p.tcp.Unanswered+p.udp.Unanswered > 0 {
-		t.Errorf("%d SYNs and %d datagrams were not answered", p.tcp.Unanswered, p.udp.Unanswered)
+	r.keptTheirNodes(t)
+	listErrors(t, "SYNs sent again", r.tcp.Repeated)
+	if r.tcp.Unanswered+r.udp.Unanswered > 0 {
+		t.Errorf("%d SYNs and %d datagrams were not answered", r.tcp.Unanswered, r.udp.Unanswered)
 	}
 }
 
 // keptTheirNodes demands that no flow changed its node, and that no open flow of a living node
 // failed.
-func (p clientResults) keptTheirNodes(t *testing.T, dead ...string) {
+func (r clientResults) keptTheirNodes(t *testing.T, dead ...string) {
 	t.Helper()
 	ofDead := func(why string) bool {
 		return slices.ContainsFunc(dead, func(name string) bool { return strings.Contains(why, name) })
 	}
-	listErrors(t, "TCP answered by several nodes", slices.DeleteFunc(slices.Clone(p.tcp.Mixed), ofDead))
-	listErrors(t, "UDP answered by several nodes", slices.DeleteFunc(slices.Clone(p.udp.Mixed), ofDead))
-	for what, records := range p.records {
+	listErrors(t, "TCP answered by several nodes", slices.DeleteFunc(slices.Clone(r.tcp.Mixed), ofDead))
+	listErrors(t, "UDP answered by several nodes", slices.DeleteFunc(slices.Clone(r.udp.Mixed), ofDead))
+	for what, records := range r.records {
 		if brief(what) {
 			continue
 		}
 		listErrors(t, what+" moved", slices.DeleteFunc(records.Moved(), ofDead))
-		listErrors(t, what+" broken", p.broken(records, dead))
+		listErrors(t, what+" broken", r.broken(records, dead))
 	}
-	listErrors(t, newTCP+" broken", p.cut(dead))
+	listErrors(t, newTCP+" broken", r.cut(dead))
 }
 
 // broken returns the failures of open flows whose node lives.
-func (p clientResults) broken(records load.Records, dead []string) []string {
+func (r clientResults) broken(records load.Records, dead []string) []string {
 	node := map[netip.AddrPort]string{}
 	for _, r := range records {
 		if r.Node != "" && node[r.Client] == "" {
@@ -124,12 +124,12 @@ func (p clientResults) broken(records load.Records, dead []string) []string {
 
 // cut returns the new connections that were refused or reset, or that failed after a living node
 // had accepted them. A timeout of a connection that nobody accepted does not count.
-func (p clientResults) cut(dead []string) []string {
+func (r clientResults) cut(dead []string) []string {
 	var list []string
-	for _, r := range p.records[newTCP].Failed() {
-		who, answered := p.wire.Answerer(load.TCP, r.Client, netip.AddrPortFrom(p.at, webPort))
-		if answered && !slices.Contains(dead, who) || !answered && r.Failure != load.Timeout {
-			list = append(list, fmt.Sprintf("%s accepted by %q: %s", r.Client, who, r.Detail))
+	for _, record := range r.records[newTCP].Failed() {
+		who, answered := r.wire.Answerer(load.TCP, record.Client, netip.AddrPortFrom(r.at, webPort))
+		if answered && !slices.Contains(dead, who) || !answered && record.Failure != load.Timeout {
+			list = append(list, fmt.Sprintf("%s accepted by %q: %s", record.Client, who, record.Detail))
 		}
 	}
 	return list

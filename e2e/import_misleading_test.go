@@ -6,7 +6,7 @@ import (
 )
 
 // misleadingShapes have a name or a number that suggests something else, or need a step that no config can do.
-func misleadingShapes() map[string]shape {
+func misleadingShapes() map[string]oldCluster {
 	const (
 		pair = "node 1: n1\nnode 2: n2\nprimitive ip IPaddr2 params ip=VIP cidr_netmask=24\nprimitive web ocf:heartbeat:nginx\n" +
 			"group site ip web\nproperty no-quorum-policy=ignore stonith-enabled=false\n"
@@ -25,7 +25,7 @@ func misleadingShapes() map[string]shape {
 	}
 	nginx, proxy := nginxAt(80), nginxAt(80)
 	proxy.tools, proxy.start = []string{"nginx", "haproxy"}, "haproxy -D -p /run/server.pid -f /run/old/haproxy.cfg"
-	return map[string]shape{
+	return map[string]oldCluster{
 		"Postfix's master":  {server: postfixServer(), files: keepalived(tracking("master"))},
 		"a router's number": {server: proxy, vip: "192.168.56.254", files: files{"keepalived.conf": tracking("haproxy"), "haproxy.cfg": tcpProxy}, only: "keepalived.conf"},
 		"a router's name":   {server: nginx, files: keepalived(strings.Replace(trackingScript("pidof nginx"), "web", "api_gateway", 1))},

@@ -21,8 +21,8 @@ import (
 	"earshot/internal/devtools/testenv"
 )
 
-// A shape is a kind of old cluster. In its files, VIP is the virtual IP, N1 and N2 are the machines with the server, and N3 is a backend.
-type shape struct {
+// An oldCluster is a cluster to import. In its files, VIP is the virtual IP, N1 and N2 are the machines with the server, and N3 is a backend.
+type oldCluster struct {
 	files  map[string]string
 	server oldServer
 	one    bool   // one node must have all clients
@@ -73,7 +73,7 @@ func trackingScript(command string) string {
 
 func tracking(process string) string { return trackingScript("killall -0 " + process) }
 
-func shapes() map[string]shape {
+func oldClusters() map[string]oldCluster {
 	const (
 		ip  = "primitive ip IPaddr2 params ip=VIP cidr_netmask=24\n"
 		lvs = "virtual_server VIP 80 {\n lb_algo rr\n lb_kind DR\n delay_loop 1\n real_server N1 80 {\n TCP_CHECK {\n }\n }\n real_server N2 80 {\n TCP_CHECK {\n }\n }\n}\n"
@@ -88,7 +88,7 @@ func shapes() map[string]shape {
 	replicated := redisWith(`$([ $(hostname) = n2 ] || echo --replicaof N2 6379)`)
 	replicated.promote = "redis-cli replicaof no one"
 	type files = map[string]string
-	return map[string]shape{
+	return map[string]oldCluster{
 		"CLUSTERIP":           {server: nginx, piped: true, files: files{"rules": "-A INPUT -d VIP/32 -i eth1 -p tcp --dport 80 -j CLUSTERIP --new --hashmode sourceip --clustermac 01:00:5E:11:22:33\n"}},
 		"Wackamole":           {server: nginx, files: files{"wackamole.conf": "VirtualInterfaces {\n eth1:VIP/24\n}\n"}},
 		"VRRP":                {server: nginx, files: files{"keepalived.conf": tracking("nginx")}},
@@ -122,7 +122,7 @@ func shapes() map[string]shape {
 // the loss of either node.
 func TestWhatImportWritesServesClients(t *testing.T) {
 	t.Parallel()
-	all := shapes()
+	all := oldClusters()
 	maps.Copy(all, misleadingShapes())
 	for name, s := range all {
 		t.Run(name, func(t *testing.T) {
@@ -139,7 +139,7 @@ func TestWhatImportWritesServesClients(t *testing.T) {
 	}
 }
 
-func (s shape) failOver(t *testing.T, l *lab.Lab) {
+func (s oldCluster) failOver(t *testing.T, l *lab.Lab) {
 	machines := s.migrate(t, l)
 	awaitAllHealthy(t, l, machines)
 	first, second := machines[0], machines[1]
@@ -163,7 +163,7 @@ func (s shape) failOver(t *testing.T, l *lab.Lab) {
 	s.lose(t, l, second, first)
 }
 
-func (s shape) lose(t *testing.T, l *lab.Lab, lost, left *machine) {
+func (s oldCluster) lose(t *testing.T, l *lab.Lab, lost, left *machine) {
 	t.Helper()
 	require.NoError(t, lost.Port.Unplug())
 	lost.killAll()
@@ -200,7 +200,7 @@ const bootOldServer = "grep -q /run/role /etc/earshot/earshot.yaml || EARSHOT_RO
 const stopOldServer = `for file in /run/server*.pid; do [ ! -e $file ] || { read pid <$file || true; kill -9 -$pid 2>/dev/null || kill -9 $pid; rm $file; }; done`
 
 // migrate starts the servers and the agents. A third machine takes part if the old config or a TODO asks for it.
-func (s shape) migrate(t *testing.T, l *lab.Lab) (machines []*machine) {
+func (s oldCluster) migrate(t *testing.T, l *lab.Lab) (machines []*machine) {
 	t.Helper()
 	addresses := strings.NewReplacer("VIP", s.vip, "N1", l.Nodes[0].Port.Addr.String(), "N2", l.Nodes[1].Port.Addr.String(), "N3", l.Nodes[2].Port.Addr.String())
 	for _, n := range l.Nodes {
@@ -246,7 +246,7 @@ func (s shape) migrate(t *testing.T, l *lab.Lab) (machines []*machine) {
 }
 
 // awaitServed waits until all clients are served, by two servers or by one. It returns their names.
-func (s shape) awaitServed(t *testing.T, l *lab.Lab, by string) (names []string) {
+func (s oldCluster) awaitServed(t *testing.T, l *lab.Lab, by string) (names []string) {
 	t.Helper()
 	answer, want := regexp.MustCompile(s.server.answer), 2
 	if s.one {

@@ -177,7 +177,7 @@ func inVLAN(a netip.Addr, id byte) netip.Addr {
 }
 
 // complains reports whether a warning or a failure of the check has all these words.
-func (c checked) complains(words ...string) bool {
+func (c checkReport) complains(words ...string) bool {
 	return slices.ContainsFunc(c.Findings, func(f finding) bool {
 		text := f.What + " " + f.Mend + " " + f.Note
 		return (f.Severity == "warn" || f.Severity == "fail") &&
@@ -186,6 +186,6 @@ func (c checked) complains(words ...string) bool {
 }
 
 // complaints returns the warnings and failures of the check.
-func (c checked) complaints() []finding {
+func (c checkReport) complaints() []finding {
 	return slices.DeleteFunc(slices.Clone(c.Findings), func(f finding) bool { return f.Severity != "warn" && f.Severity != "fail" })
 }

@@ -14,23 +14,23 @@ import (
 	"earshot/e2e/lab"
 )
 
-// upper is an interface that lies on a host's card, eth1.
-type upper struct {
+// upperLink is an interface that lies on a host's card, eth1.
+type upperLink struct {
 	name string
 	kind string // the words after "ip link add ... type"
 }
 
 var (
-	onVLAN   = upper{"eth1.7", "vlan id 7"}
-	onBridge = upper{"br0", "bridge mcast_snooping 0"}
-	onBond   = upper{"bond0", "bond mode active-backup miimon 50"}
+	onVLAN   = upperLink{"eth1.7", "vlan id 7"}
+	onBridge = upperLink{"br0", "bridge mcast_snooping 0"}
+	onBond   = upperLink{"bond0", "bond mode active-backup miimon 50"}
 )
 
 // secondCard is the other port of a bond.
 const secondCard = "eth3"
 
 // build makes the interface on a node, and moves the node's address to it.
-func (u upper) build(t *testing.T, l *lab.Lab, node *lab.Node) {
+func (u upperLink) build(t *testing.T, l *lab.Lab, node *lab.Node) {
 	t.Helper()
 	n := node.Namespace
 	runIn(t, n, "ip address flush dev eth1")
@@ -110,7 +110,7 @@ func TestBondVLANAndBridge(t *testing.T) {
 // interface. For a port, the check and the agent fail.
 func TestCardBelowAnotherInterfaceIsNamed(t *testing.T) {
 	inGuest(t)
-	for _, u := range []upper{onVLAN, onBridge, onBond} {
+	for _, u := range []upperLink{onVLAN, onBridge, onBond} {
 		t.Run(u.name, func(t *testing.T) {
 			l := newEmptyLab(t, lab.Options{Nodes: 1, Services: map[string]lab.Service{"web": guestService(serviceAddr)}})
 			n := l.Nodes[0]

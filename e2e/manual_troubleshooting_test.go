@@ -14,20 +14,20 @@ import (
 	"earshot/e2e/lab"
 )
 
-// A trouble is a fault that the troubleshooting page has a row for.
-type trouble struct {
+// A troubleshootingCase is a fault that the troubleshooting page has a row for.
+type troubleshootingCase struct {
 	symptom, advice string // words of the row's first and last cell
 	strike, cure    func(routedSite, *lab.Node)
 }
 
-func troubles() map[string]trouble {
+func troubleshootingCases() map[string]troubleshootingCase {
 	firewall := func(rule string) func(routedSite, *lab.Node) {
 		return func(s routedSite, n *lab.Node) {
 			block, _ := filter("inet", "filter", "type filter hook input priority 0", rule)
 			shell(s.t, n, block)
 		}
 	}
-	return map[string]trouble{
+	return map[string]troubleshootingCase{
 		"a router refuses the cluster MAC": {
 			"unresolved", "`earshot check --for VENDOR`",
 			func(s routedSite, _ *lab.Node) {
@@ -82,8 +82,8 @@ func followCheck(words string) func(routedSite, *lab.Node) {
 	}
 }
 
-// hasRow reports whether the page gives the trouble's advice for its symptom.
-func (c trouble) hasRow(page string) bool {
+// hasRow reports whether the page gives the case's advice for its symptom.
+func (c troubleshootingCase) hasRow(page string) bool {
 	for line := range strings.Lines(page) {
 		if cells := strings.Split(line, " | "); strings.Contains(cells[0], "`"+c.symptom+"`") && strings.Contains(cells[len(cells)-1], c.advice) {
 			return true
@@ -97,7 +97,7 @@ func TestTroubleshootingLeadsToTheCure(t *testing.T) {
 	longTest(t)
 	page, err := os.ReadFile("../docs/troubleshooting.md")
 	require.NoError(t, err)
-	for name, c := range troubles() {
+	for name, c := range troubleshootingCases() {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			if !c.hasRow(string(page)) {

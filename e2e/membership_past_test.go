@@ -26,32 +26,32 @@ import (
 // rejoinLimit is the time limit until a cluster is healthy again, on a busy machine.
 const rejoinLimit = 45 * time.Second
 
-// A seat is a node's place in a cluster.
-type seat struct {
+// A nodePosition is a node's place in a cluster.
+type nodePosition struct {
 	nodes int
 	leads bool
 }
 
-var seats = map[string]seat{"voter": {2, true}, "non-voter": {2, false}, "leader": {3, true}, "follower": {3, false}}
+var nodePositions = map[string]nodePosition{"voter": {2, true}, "non-voter": {2, false}, "leader": {3, true}, "follower": {3, false}}
 
-// inEachSeat runs a test for the node in each seat. Only the seat named short runs with -short.
-func inEachSeat(t *testing.T, short string, test func(t *testing.T, l *lab.Lab, n, other *lab.Node)) {
+// inEachPosition runs a test for the node in each position. Only the position named short runs with -short.
+func inEachPosition(t *testing.T, short string, test func(t *testing.T, l *lab.Lab, n, other *lab.Node)) {
 	t.Parallel()
-	for name, s := range seats {
+	for name, p := range nodePositions {
 		t.Run(name, func(t *testing.T) {
 			if name != short {
 				onlyInStories(t)
 			}
 			t.Parallel()
-			l := newCluster(t, lab.Options{Nodes: s.nodes, Mature: "200ms", Services: map[string]lab.Service{"web": web("sourceip", "tcp/80")}})
-			if s.nodes == 2 {
+			l := newCluster(t, lab.Options{Nodes: p.nodes, Mature: "200ms", Services: map[string]lab.Service{"web": web("sourceip", "tcp/80")}})
+			if p.nodes == 2 {
 				singleVote(t, l)
 				armed(t, l)
 			}
 			awaitFirstMoves(t, l)
 			leader := l.Node(ask(t, l.Nodes[0]).Cluster.Leader)
 			follower := l.Node(l.Names(leader)[0])
-			if s.leads {
+			if p.leads {
 				test(t, l, leader, follower)
 			} else {
 				test(t, l, follower, leader)
@@ -107,7 +107,7 @@ func watchClients(t *testing.T, l *lab.Lab, connected []netip.Addr) (judge func(
 func clientsAt(t *testing.T, l *lab.Lab, n *lab.Node) []netip.Addr {
 	t.Helper()
 	service, owners := ask(t, n).service("web"), ownersOf(t, n, "web")
-	return slices.DeleteFunc(l.Clients[0].SourceList(200), func(a netip.Addr) bool { return service.expectBySource(owners, a) != n.Name })
+	return slices.DeleteFunc(l.Clients[0].SourceList(200), func(a netip.Addr) bool { return service.ownerOfSource(owners, a) != n.Name })
 }
 
 // imageOf copies the data directory of a running node.
@@ -219,18 +219,18 @@ func rollBackWithRAM(reboots bool) func(*testing.T, *lab.Lab, *lab.Node, *lab.No
 	}
 }
 
-func TestRollbackOfADisk(t *testing.T) { inEachSeat(t, "", rollBackDisk(false)) }
+func TestRollbackOfADisk(t *testing.T) { inEachPosition(t, "", rollBackDisk(false)) }
 
-func TestRollbackOfADiskAcrossAReboot(t *testing.T) { inEachSeat(t, "", rollBackDisk(true)) }
+func TestRollbackOfADiskAcrossAReboot(t *testing.T) { inEachPosition(t, "", rollBackDisk(true)) }
 
-func TestRollbackWithRAM(t *testing.T) { inEachSeat(t, "voter", rollBackWithRAM(false)) }
+func TestRollbackWithRAM(t *testing.T) { inEachPosition(t, "voter", rollBackWithRAM(false)) }
 
-func TestRollbackWithRAMAcrossAReboot(t *testing.T) { inEachSeat(t, "", rollBackWithRAM(true)) }
+func TestRollbackWithRAMAcrossAReboot(t *testing.T) { inEachPosition(t, "", rollBackWithRAM(true)) }
 
 // A machine without a clock battery boots from an image, with the image's time. The lab has one clock, so the process
 // after the image gets the number of tomorrow instead.
 func TestAnImageWithAnOldProcessNumber(t *testing.T) {
-	inEachSeat(t, "non-voter", func(t *testing.T, l *lab.Lab, n, other *lab.Node) {
+	inEachPosition(t, "non-voter", func(t *testing.T, l *lab.Lab, n, other *lab.Node) {
 		image := imageOf(t, n)
 		require.NoError(t, n.Kill())
 		require.NoError(t, setLastProcess(n, time.Now().Add(24*time.Hour)))
@@ -288,10 +288,12 @@ func failoverAfterAClone(originalDies bool) func(*testing.T, *lab.Lab, *lab.Node
 }
 
 func TestACloneHasRunAndItsOriginalDies(t *testing.T) {
-	inEachSeat(t, "voter", failoverAfterAClone(true))
+	inEachPosition(t, "voter", failoverAfterAClone(true))
 }
 
-func TestACloneHasRunAndAnotherNodeDies(t *testing.T) { inEachSeat(t, "", failoverAfterAClone(false)) }
+func TestACloneHasRunAndAnotherNodeDies(t *testing.T) {
+	inEachPosition(t, "", failoverAfterAClone(false))
+}
 
 // All nodes but one lose their power. The admin recovers that one, and then the power returns.
 func TestLostNodesBootAfterARecovery(t *testing.T) {
@@ -406,7 +408,7 @@ func TestARemovedNodeStaysOutAfterItsOwnRecovery(t *testing.T) {
 
 // After the first rollback, both logs begin behind one of Raft's snapshots. That is older than the state which the node takes next.
 func TestASecondRollback(t *testing.T) {
-	inEachSeat(t, "", func(t *testing.T, l *lab.Lab, n, other *lab.Node) {
+	inEachPosition(t, "", func(t *testing.T, l *lab.Lab, n, other *lab.Node) {
 		rollBackDisk(false)(t, l, n, other)
 		command(t, n, "service", "remove", "new", "--yes")
 		rollBackWithRAM(true)(t, l, n, other)

@@ -69,7 +69,7 @@ func TestNobodyNoticesThatNodesComeAndGo(t *testing.T) {
 			c.wait()
 		}
 		return c
-	}, func(t *testing.T, p clientResults) { p.unharmed(t) })
+	}, func(t *testing.T, r clientResults) { r.unharmed(t) })
 }
 
 // comeAndGo takes each node out and brings it back, with commands on another node.
@@ -100,7 +100,7 @@ func TestNobodyNoticesOverIPv6(t *testing.T) {
 				bringBack(t, c.lab.Nodes[0], c.lab.Nodes[2])
 				c.wait()
 				return c
-			}, func(t *testing.T, p clientResults) { p.unharmed(t) })
+			}, func(t *testing.T, r clientResults) { r.unharmed(t) })
 		})
 	}
 }
@@ -121,7 +121,7 @@ func TestNobodyNoticesThatTwoNodesGoAtATime(t *testing.T) {
 			}
 		}
 		return c
-	}, func(t *testing.T, p clientResults) { p.unharmed(t) })
+	}, func(t *testing.T, r clientResults) { r.unharmed(t) })
 }
 
 // P12: buckets move on while they drain, from A through B to C, and back from B to A, some before
@@ -146,7 +146,7 @@ func TestBucketsMoveOnAndBackAndNothingBreaks(t *testing.T) {
 		}
 		c.wait()
 		return c
-	}, func(t *testing.T, p clientResults) { p.unharmed(t) })
+	}, func(t *testing.T, r clientResults) { r.unharmed(t) })
 }
 
 // moves moves buckets to a node.

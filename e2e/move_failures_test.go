@@ -16,14 +16,14 @@ import (
 // handMoved are the buckets that these tests move, a third that n1 owns.
 const handMoved = "0-340"
 
-// handMove is a clientMix during a move of buckets 0-340 from one node to another. The third node
+// manualMove is a clientMix during a move of buckets 0-340 from one node to another. The third node
 // leads, so that a failure does not also end the leader.
-type handMove struct {
+type manualMove struct {
 	*clientMix
 	former, next, third *lab.Node
 }
 
-func handed(t *testing.T) handMove {
+func startManualMove(t *testing.T) manualMove {
 	t.Helper()
 	l := movingCluster(t, 3, movingServices("sourceip-sourceport"))
 	i := slices.Index(l.Nodes, l.Node(ask(t, l.Nodes[0]).Cluster.Leader))
@@ -35,11 +35,11 @@ func handed(t *testing.T) handMove {
 		moves(t, third, service, handMoved, former.Name)
 	}
 	sharesBecome(t, third, former.Name, func(own int) bool { return own >= 341 })
-	return handMove{startClients(t, l, serviceAddr), former, next, third}
+	return manualMove{startClients(t, l, serviceAddr), former, next, third}
 }
 
 // handOver starts the move and does not wait for it.
-func (c handMove) handOver() {
+func (c manualMove) handOver() {
 	c.t.Helper()
 	for _, service := range []string{"web", "echo"} {
 		moves(c.t, c.third, service, handMoved, c.next.Name)
@@ -94,7 +94,7 @@ func (c *clientMix) othersTookOver(dead, operator *lab.Node) {
 
 // killDuring kills a node, runs the given functions, waits until others own its buckets, and starts
 // it again.
-func (c handMove) killDuring(victim *lab.Node, meanwhile ...func() error) *lab.Node {
+func (c manualMove) killDuring(victim *lab.Node, meanwhile ...func() error) *lab.Node {
 	c.t.Helper()
 	require.NoError(c.t, victim.Kill())
 	for _, do := range meanwhile {
@@ -113,13 +113,13 @@ func TestAFailureInTheMiddleOfAMove(t *testing.T) {
 		name string
 		long bool // only with -moves.long
 		// fail returns the node whose flows are lost, if any
-		fail func(c handMove) *lab.Node
+		fail func(c manualMove) *lab.Node
 	}{
-		{"the new owner is killed", false, func(c handMove) *lab.Node {
+		{"the new owner is killed", false, func(c manualMove) *lab.Node {
 			c.handOver()
 			return c.killDuring(c.next)
 		}},
-		{"the new owner is killed with held packets", false, func(c handMove) *lab.Node {
+		{"the new owner is killed with held packets", false, func(c manualMove) *lab.Node {
 			c.handOver()
 			require.NoError(c.t, c.former.Pause()) // so that it does not answer questions about its flows
 			lab.Eventually(c.t, moveLimit, "packets are queued", func() error {
@@ -131,31 +131,31 @@ func TestAFailureInTheMiddleOfAMove(t *testing.T) {
 			})
 			return c.killDuring(c.next, c.former.Resume)
 		}},
-		{"the former owner is killed", false, func(c handMove) *lab.Node {
+		{"the former owner is killed", false, func(c manualMove) *lab.Node {
 			c.handOver()
 			return c.killDuring(c.former)
 		}},
-		{"the new owner stops for long", true, func(c handMove) *lab.Node {
+		{"the new owner stops for long", true, func(c manualMove) *lab.Node {
 			c.handOver()
 			require.NoError(c.t, c.next.Pause())
 			c.othersTookOver(c.next, c.third)
 			require.NoError(c.t, c.next.Resume())
 			return c.next
 		}},
-		{"the former owner stops for long", true, func(c handMove) *lab.Node {
+		{"the former owner stops for long", true, func(c manualMove) *lab.Node {
 			require.NoError(c.t, c.former.Pause()) // so that it does not release the buckets
 			c.handOver()
 			c.othersTookOver(c.former, c.third)
 			require.NoError(c.t, c.former.Resume())
 			return c.former
 		}},
-		{"the former owner stops for a moment", true, func(c handMove) *lab.Node {
+		{"the former owner stops for a moment", true, func(c manualMove) *lab.Node {
 			require.NoError(c.t, c.former.Pause())
 			c.handOver()
 			require.NoError(c.t, c.former.Resume())
 			return nil
 		}},
-		{"the new owner stops for a moment", true, func(c handMove) *lab.Node {
+		{"the new owner stops for a moment", true, func(c manualMove) *lab.Node {
 			c.handOver()
 			require.NoError(c.t, c.next.Pause())
 			_, err := statusOf(c.third)
@@ -169,7 +169,7 @@ func TestAFailureInTheMiddleOfAMove(t *testing.T) {
 		t.Run(tc.name, func(t *testing.T) {
 			var dead []string
 			undisturbed(t, func(t *testing.T) *clientMix {
-				c := handed(t)
+				c := startManualMove(t)
 				c.victim = tc.fail(c)
 				if c.victim != nil {
 					dead = []string{c.victim.Name}
@@ -177,7 +177,7 @@ func TestAFailureInTheMiddleOfAMove(t *testing.T) {
 				t.Logf("whole again after %v", whole(t, c.lab, formLimit))
 				c.wait()
 				return c.clientMix
-			}, func(t *testing.T, p clientResults) { p.keptTheirNodes(t, dead...) })
+			}, func(t *testing.T, r clientResults) { r.keptTheirNodes(t, dead...) })
 		})
 	}
 }

@@ -39,7 +39,7 @@ const (
 func TestAFloodAtMovingBuckets(t *testing.T) {
 	aloneTest(t)
 	undisturbed(t, func(t *testing.T) *clientMix {
-		c := handed(t)
+		c := startManualMove(t)
 		frames := c.spoofed()
 		ctx, stop := context.WithCancel(t.Context())
 		sent := make(chan int)
@@ -67,15 +67,15 @@ func TestAFloodAtMovingBuckets(t *testing.T) {
 		}
 		c.wait()
 		return c.clientMix
-	}, func(t *testing.T, p clientResults) {
-		p.keptTheirNodes(t)
-		noFailure(t, newTCP, p.records[newTCP])
+	}, func(t *testing.T, r clientResults) {
+		r.keptTheirNodes(t)
+		noFailure(t, newTCP, r.records[newTCP])
 	})
 }
 
 // spoofed returns datagrams and SYNs to the moving buckets, from addresses that no real client
 // uses.
-func (c handMove) spoofed() [][]byte {
+func (c manualMove) spoofed() [][]byte {
 	c.t.Helper()
 	st := ask(c.t, c.third)
 	moving, err := hashmode.ParseSet(handMoved, 1024)

@@ -35,7 +35,7 @@ func awaitWarning(t *testing.T, n *lab.Node, words string, wanted bool) {
 func TestAnotherProgramHasTheQueue(t *testing.T) {
 	longTest(t)
 	undisturbed(t, func(t *testing.T) *clientMix {
-		c := handed(t)
+		c := startManualMove(t)
 		require.NoError(c.t, c.next.Stop())
 		reader, err := c.next.ReadQueue(heldQueue)
 		require.NoError(c.t, err)
@@ -44,8 +44,8 @@ func TestAnotherProgramHasTheQueue(t *testing.T) {
 		whole(t, c.lab, formLimit)
 		words := c.next.Name + ": it cannot queue packets, so new connections are delayed while clients move: read the packet queue: bind queue 7440: the queue is taken by"
 		awaitWarning(t, c.third, words, true)
-		checkTells(t, c.third, c.next.Name)
-		checkTells(t, c.next, c.next.Name)
+		assertCheckReportsLostQueue(t, c.third, c.next.Name)
+		assertCheckReportsLostQueue(t, c.next, c.next.Name)
 		c.handOver()
 		sharesBecome(t, c.third, c.next.Name, func(own int) bool { return own >= 341 })
 		c.wait()
@@ -63,18 +63,18 @@ func TestAnotherProgramHasTheQueue(t *testing.T) {
 		require.NoError(c.t, err)
 		noFailure(t, "datagrams after it has gone", records)
 		return c.clientMix
-	}, func(t *testing.T, p clientResults) {
-		p.keptTheirNodes(t)
-		noFailure(t, newTCP, p.records[newTCP])
-		if p.tcp.Unanswered > 0 {
-			t.Errorf("%d SYNs were not answered", p.tcp.Unanswered)
+	}, func(t *testing.T, r clientResults) {
+		r.keptTheirNodes(t)
+		noFailure(t, newTCP, r.records[newTCP])
+		if r.tcp.Unanswered > 0 {
+			t.Errorf("%d SYNs were not answered", r.tcp.Unanswered)
 		}
 	})
 }
 
-// checkTells demands that `earshot check` on one node reports the lost queue of another, with the
+// assertCheckReportsLostQueue demands that `earshot check` on one node reports the lost queue of another, with the
 // next step.
-func checkTells(t *testing.T, n *lab.Node, about string) {
+func assertCheckReportsLostQueue(t *testing.T, n *lab.Node, about string) {
 	t.Helper()
 	found, _ := runCheck(t, n)
 	for _, f := range found.Findings {

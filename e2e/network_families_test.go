@@ -41,7 +41,7 @@ func asMapped(t *testing.T, l *lab.Lab, name string, address netip.Addr, sources
 	p := oneRequestEach(l, load.HTTP, webPort)
 	p.Target, p.Sources = netip.AddrPortFrom(address, webPort), sources
 	for _, r := range allAnswered(t, l, p) {
-		if want := service.expect(owners, r.Client, webPort); r.Node != want {
+		if want := service.ownerOf(owners, r.Client, webPort); r.Node != want {
 			t.Errorf("%s: answered by %s, not by %s", r.Client, r.Node, want)
 		}
 	}

@@ -36,7 +36,7 @@ func TestFragmentedDatagramsAreAnsweredOnceAsTheMapSays(t *testing.T) {
 				Kind: load.UDP, Target: netip.AddrPortFrom(c.target, echoPort), Sources: c.sources,
 				Rate: 2000, Count: c.count, Size: datagramLen,
 			}) {
-				if want := service.expect(owners, r.Client, echoPort); r.Node != want || r.Answers != 1 {
+				if want := service.ownerOf(owners, r.Client, echoPort); r.Node != want || r.Answers != 1 {
 					t.Errorf("%s: %d answers, by %s, not by %s", r.Client, r.Answers, r.Node, want)
 				}
 			}

@@ -17,7 +17,7 @@ import (
 // ovn is a chassis with the userspace datapath, which needs no kernel module. Its logical router is the nodes' gateway.
 // The lab's router is behind that, with the clients.
 type ovn struct {
-	*guests
+	*guestCluster
 	host *lab.Namespace
 	dir  string
 	env  []string
@@ -28,7 +28,7 @@ func newOVN(t *testing.T, vip netip.Addr) *ovn {
 	for _, tool := range []string{"ovn-northd", "ovn-controller", "ethtool"} {
 		testenv.Tool(t, tool)
 	}
-	o := &ovn{guests: newGuests(t, vip)}
+	o := &ovn{guestCluster: newGuestCluster(t, vip)}
 	o.dir = o.n1.Path("ovn")
 	require.NoError(o.t, os.Mkdir(o.dir, 0o755))
 	for _, name := range []string{"OVS_RUNDIR", "OVS_LOGDIR", "OVS_SYSCONFDIR", "OVN_RUNDIR", "OVN_LOGDIR", "OVN_SYSCONFDIR"} {

@@ -65,7 +65,7 @@ func TestWhatNodesSayByARP(t *testing.T) {
 			require.NoError(t, n.ForgetNeighbours())
 		}
 		allAnswered(t, l, oneRequestEach(l, load.HTTP, webPort))
-		checkARP(t, l, w, cluster)
+		assertARPFrames(t, l, w, cluster)
 	})
 	t.Run("healing", func(t *testing.T) {
 		before, logged := announcements(t, w, n.Port.MAC, cluster), len(n.Log())
@@ -111,8 +111,8 @@ func awaitAnnouncement(t *testing.T, w *load.Capture, from net.HardwareAddr, clu
 	})
 }
 
-// checkARP checks all ARP frames so far. Each node must have sent a request.
-func checkARP(t *testing.T, l *lab.Lab, w *load.Capture, cluster string) {
+// assertARPFrames checks all ARP frames so far. Each node must have sent a request.
+func assertARPFrames(t *testing.T, l *lab.Lab, w *load.Capture, cluster string) {
 	t.Helper()
 	all, err := w.ARPs()
 	require.NoError(t, err)

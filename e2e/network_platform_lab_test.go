@@ -15,8 +15,8 @@ import (
 	"earshot/internal/devtools/testenv"
 )
 
-// guests are two fresh machines with servers, in a hypervisor's network. Their clients are behind the default gateway.
-type guests struct {
+// guestCluster is two fresh machines with servers, in a hypervisor's network. Their clients are behind the default gateway.
+type guestCluster struct {
 	*lab.Lab
 	t      *testing.T
 	n1, n2 *machine
@@ -25,11 +25,11 @@ type guests struct {
 	rounds int // of requests
 }
 
-func newGuests(t *testing.T, vip netip.Addr) *guests {
+func newGuestCluster(t *testing.T, vip netip.Addr) *guestCluster {
 	t.Helper()
 	testenv.Tool(t, "ip")
 	testenv.Tool(t, "nft")
-	g := &guests{t: t, vip: vip}
+	g := &guestCluster{t: t, vip: vip}
 	g.Lab, g.n1, g.n2 = newMachines(t)
 	var err error
 	g.router, err = g.AddRouter(1500)
@@ -41,10 +41,10 @@ func newGuests(t *testing.T, vip netip.Addr) *guests {
 	return g
 }
 
-func (g *guests) both() []*machine { return []*machine{g.n1, g.n2} }
+func (g *guestCluster) both() []*machine { return []*machine{g.n1, g.n2} }
 
 // script runs shell commands on a host that is no node.
-func (g *guests) script(on *lab.Namespace, text string, env ...string) string {
+func (g *guestCluster) script(on *lab.Namespace, text string, env ...string) string {
 	g.t.Helper()
 	r, err := on.Run(g.t.Context(), lab.Command{Path: "sh", Args: []string{"-ec", "PATH=$PATH:/usr/sbin:/sbin\n" + text}, Env: env})
 	if err != nil || r.Code != 0 {
@@ -54,7 +54,7 @@ func (g *guests) script(on *lab.Namespace, text string, env ...string) string {
 }
 
 // newHost returns a namespace that has the switch's ends of some cables.
-func (g *guests) newHost(name string, ports ...*lab.Port) *lab.Namespace {
+func (g *guestCluster) newHost(name string, ports ...*lab.Port) *lab.Namespace {
 	g.t.Helper()
 	host, err := lab.NewNamespace(name)
 	require.NoError(g.t, err)
@@ -67,7 +67,7 @@ func (g *guests) newHost(name string, ports ...*lab.Port) *lab.Namespace {
 	return host
 }
 
-func (g *guests) initCommand() string { return fmt.Sprintf("earshot init %s 80", g.vip) }
+func (g *guestCluster) initCommand() string { return fmt.Sprintf("earshot init %s 80", g.vip) }
 
 // printedCure is the only command in a text that changes a service.
 func printedCure(t *testing.T, said string) string {
@@ -80,7 +80,7 @@ func printedCure(t *testing.T, said string) string {
 }
 
 // cure runs the command that join has printed. check must have the same.
-func (g *guests) cure(said string) {
+func (g *guestCluster) cure(said string) {
 	g.t.Helper()
 	testenv.Contains(g.t, said, "one node serves all clients")
 	command := printedCure(g.t, said)
@@ -90,7 +90,7 @@ func (g *guests) cure(said string) {
 }
 
 // refusesAddressInUse has n2 hold the address, as under keepalived.
-func (g *guests) refusesAddressInUse() {
+func (g *guestCluster) refusesAddressInUse() {
 	g.t.Helper()
 	g.n2.sh(fmt.Sprintf("ip addr add %s dev eth1", g.vip))
 	said, code := g.n1.try(g.initCommand())
@@ -101,7 +101,7 @@ func (g *guests) refusesAddressInUse() {
 	g.n2.sh(fmt.Sprintf("ip addr del %s/%d dev eth1", g.vip, g.vip.BitLen()))
 }
 
-func (g *guests) plan() load.Plan {
+func (g *guestCluster) plan() load.Plan {
 	p := load.Plan{Kind: load.HTTP, Target: netip.AddrPortFrom(g.vip, webPort), Count: 40, Rate: 400, Timeout: time.Second, Elastic: true}
 	for i := range p.Count {
 		source := g.router.Source(i)
@@ -113,7 +113,7 @@ func (g *guests) plan() load.Plan {
 	return p
 }
 
-func (g *guests) requests() load.Records {
+func (g *guestCluster) requests() load.Records {
 	g.t.Helper()
 	// Each round has its own ports: the userspace conntrack of Open vSwitch 3.1 can abort when they are used again.
 	g.rounds++
@@ -126,7 +126,7 @@ func (g *guests) requests() load.Records {
 	return records
 }
 
-func (g *guests) served(when string) {
+func (g *guestCluster) served(when string) {
 	g.t.Helper()
 	took := lab.Eventually(g.t, formLimit, "all clients are served "+when, func() error {
 		records := g.requests()
@@ -139,7 +139,7 @@ func (g *guests) served(when string) {
 }
 
 // healthy also waits until each node would stand in for the other.
-func (g *guests) healthy() {
+func (g *guestCluster) healthy() {
 	g.t.Helper()
 	allHealthy(g.t, 1, g.Nodes...)
 	armed(g.t, g.Lab)
@@ -147,7 +147,7 @@ func (g *guests) healthy() {
 }
 
 // works wants a healthy cluster, no false alarm, and a failover from either node.
-func (g *guests) works() {
+func (g *guestCluster) works() {
 	g.t.Helper()
 	g.healthy()
 	testenv.NotContains(g.t, g.n2.sh("earshot check"), "does not answer", "the host with MAC", "service set web active", "service set web mac_mode")
@@ -158,7 +158,7 @@ func (g *guests) works() {
 	g.losesPower(voter)
 }
 
-func (g *guests) voterFirst() (voter, other *machine) {
+func (g *guestCluster) voterFirst() (voter, other *machine) {
 	g.t.Helper()
 	s, err := g.n1.API.StatusWithoutFlows(g.t.Context())
 	require.NoError(g.t, err)
@@ -169,7 +169,7 @@ func (g *guests) voterFirst() (voter, other *machine) {
 }
 
 // losesPower ends a guest that has clients. Its link stays up.
-func (g *guests) losesPower(m *machine) {
+func (g *guestCluster) losesPower(m *machine) {
 	g.t.Helper()
 	g.giveClients(m)
 	m.sh(`nft 'add table netdev off
@@ -179,7 +179,7 @@ func (g *guests) losesPower(m *machine) {
 	g.served("without " + m.Name)
 }
 
-func (g *guests) giveClients(m *machine) {
+func (g *guestCluster) giveClients(m *machine) {
 	g.t.Helper()
 	s, err := m.API.Status(g.t.Context())
 	require.NoError(g.t, err)
@@ -193,7 +193,7 @@ func (g *guests) giveClients(m *machine) {
 }
 
 // warns waits for a text in the status, while clients come.
-func (g *guests) warns(text string) {
+func (g *guestCluster) warns(text string) {
 	g.t.Helper()
 	lab.Eventually(g.t, time.Minute, "the status says "+text, func() error {
 		g.requests()

@@ -28,7 +28,7 @@ const portSecurity = ipFilter + `
 	iifname PORT icmpv6 type { nd-neighbor-solicit, nd-neighbor-advert } @th,208,48 != HEX drop
 `
 
-func (g *guests) filterPorts(rules string) {
+func (g *guestCluster) filterPorts(rules string) {
 	g.t.Helper()
 	for _, n := range g.Nodes {
 		p := n.Port
@@ -43,7 +43,7 @@ func TestBehindPortFilters(t *testing.T) {
 	for _, vip := range []netip.Addr{serviceAddr, sixthAddr} {
 		t.Run(vip.String(), func(t *testing.T) {
 			t.Parallel()
-			g := newGuests(t, vip)
+			g := newGuestCluster(t, vip)
 			g.filterPorts(portSecurity)
 			g.refusesAddressInUse()
 			said := g.n2.join(g.n1.sh(g.initCommand()))
@@ -56,7 +56,7 @@ func TestBehindPortFilters(t *testing.T) {
 
 func TestBehindAFilterThatPassesTheClusterMAC(t *testing.T) {
 	longTest(t)
-	g := newGuests(t, serviceAddr)
+	g := newGuestCluster(t, serviceAddr)
 	g.filterPorts(ipFilter)
 	said := g.n1.sh(g.initCommand())
 	testenv.NotContains(t, said+g.n2.join(said), "unicast", "active=one")
@@ -70,7 +70,7 @@ func TestAKernelShowsItsLeaseBehindPortFiltersS15(t *testing.T) {
 	for name, keys := range map[string]string{"peers": " grace=1m", "one": " active=one quorum_loss=survive"} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			g := newGuests(t, serviceAddr)
+			g := newGuestCluster(t, serviceAddr)
 			g.filterPorts(ipFilter)
 			g.n2.join(g.n1.sh(g.initCommand() + keys))
 			g.healthy()
@@ -99,7 +99,7 @@ func TestTheAgentFindsAConflictBehindPortFilters(t *testing.T) {
 	for _, vip := range []netip.Addr{serviceAddr, sixthAddr} {
 		t.Run(vip.String(), func(t *testing.T) {
 			t.Parallel()
-			g := newGuests(t, vip)
+			g := newGuestCluster(t, vip)
 			g.filterPorts(portSecurity)
 			g.n1.sh(g.initCommand() + " active=one")
 			g.n2.sh(fmt.Sprintf("ip addr add %s dev eth1", vip))
@@ -116,7 +116,7 @@ func TestTheAgentFindsAConflictBehindPortFilters(t *testing.T) {
 // With private VLANs, the gateway answers requests for every address.
 func TestProxyARPIsNoConflict(t *testing.T) {
 	t.Parallel()
-	g := newGuests(t, serviceAddr)
+	g := newGuestCluster(t, serviceAddr)
 	require.NoError(g.t, g.router.Sysctl("net/ipv4/conf/eth1/proxy_arp_pvlan", "1"))
 	require.NoError(g.t, g.router.Sysctl("net/ipv4/neigh/eth1/proxy_delay", "0"))
 	testenv.Contains(t, g.n1.sh(g.initCommand()+" --dry-run"), "no other machine has it")
@@ -127,7 +127,7 @@ func TestProxyARPIsNoConflict(t *testing.T) {
 const allowInvalid = "nf_conntrack_allow_invalid: 1"
 
 // onProxmoxHosts puts each node behind a bridge with a stateful firewall. It returns what allowInvalid does.
-func (g *guests) onProxmoxHosts() (allow func()) {
+func (g *guestCluster) onProxmoxHosts() (allow func()) {
 	g.t.Helper()
 	if !g.n1.Exists("/proc/sys/net/bridge") {
 		g.t.Skip("br_netfilter is not loaded")
@@ -152,7 +152,7 @@ func (g *guests) onProxmoxHosts() (allow func()) {
 }
 
 // awaitGateway waits until new cables carry frames.
-func (g *guests) awaitGateway() {
+func (g *guestCluster) awaitGateway() {
 	g.t.Helper()
 	for _, m := range g.both() {
 		own := m.Port.Addr
@@ -171,7 +171,7 @@ func (g *guests) awaitGateway() {
 
 func TestTwoProxmoxHosts(t *testing.T) {
 	longTest(t)
-	g := newGuests(t, serviceAddr)
+	g := newGuestCluster(t, serviceAddr)
 	allow := g.onProxmoxHosts()
 	testenv.Contains(t, g.n2.join(g.n1.sh(g.initCommand())), "connections hang", allowInvalid)
 	allow()
@@ -180,7 +180,7 @@ func TestTwoProxmoxHosts(t *testing.T) {
 
 func TestTwoProxmoxHostsBehindFreeBSD(t *testing.T) {
 	full := inFull(t)
-	g := newGuests(t, serviceAddr)
+	g := newGuestCluster(t, serviceAddr)
 	allow := g.onProxmoxHosts()
 	g.script(g.router.Namespace, `nft 'table arp bsd { chain in { type filter hook input priority 0; @nh,64,8 & 1 == 1 drop; }; }'`)
 	said := g.n1.sh(g.initCommand())

@@ -61,7 +61,7 @@ func (s routedSite) evenSources(count int) (all []netip.Addr) {
 		if s.vip.Is6() {
 			source = s.router.Sources6[i]
 		}
-		node := service.expect(owners, netip.AddrPortFrom(source, 0), webPort)
+		node := service.ownerOf(owners, netip.AddrPortFrom(source, 0), webPort)
 		if has[node]*nodes < count {
 			all = append(all, source)
 			has[node]++
@@ -119,8 +119,8 @@ func (s routedSite) says(served, code, words string) time.Duration {
 	})
 }
 
-// checkFails demands a failure with some words, and the exit status for it.
-func (s routedSite) checkFails(words string) {
+// assertCheckFails demands a failure with some words, and the exit status for it.
+func (s routedSite) assertCheckFails(words string) {
 	s.t.Helper()
 	if c, code := runCheck(s.t, s.Nodes[0]); code != failed || !c.says("fail", words) {
 		s.t.Errorf("check: exit status %d, and no failure has %q: %+v", code, words, c.failures())
@@ -133,8 +133,8 @@ func filter(family, table, hook, rule string) (do, undo string) {
 		fmt.Sprintf("nft delete table %s %s", family, table)
 }
 
-// A cause makes the clients of one node fail, and passes all that the nodes tell each other.
-type cause struct {
+// A clientFault makes the clients of one node fail, and passes all that the nodes tell each other.
+type clientFault struct {
 	do, undo string
 	atSwitch bool   // the commands run there. PORT stands for the node's
 	step     string // that the status names
@@ -142,7 +142,7 @@ type cause struct {
 	routed bool
 }
 
-func (s routedSite) inflict(c cause, n *lab.Node) (repair func()) {
+func (s routedSite) inflict(c clientFault, n *lab.Node) (repair func()) {
 	s.t.Helper()
 	run := func(command string) {
 		s.t.Helper()
@@ -165,13 +165,13 @@ const (
 // unreadable matches every packet, but the reader of firewalls cannot tell. So only clients and tests show the rule.
 const unreadable = "meta mark 0 "
 
-func causes() map[string]cause {
-	onNode := func(step, hook, rule string) (c cause) {
+func causes() map[string]clientFault {
+	onNode := func(step, hook, rule string) (c clientFault) {
 		c.do, c.undo = filter("inet", "fault", "type "+hook, unreadable+rule)
 		c.step = step
 		return c
 	}
-	atSwitch := func(rule string) (c cause) {
+	atSwitch := func(rule string) (c clientFault) {
 		c.do, c.undo = filter("bridge", "fault_NODE", "type filter hook forward priority 0", rule)
 		c.atSwitch, c.step = true, noSYNACK
 		return c
@@ -183,7 +183,7 @@ func causes() map[string]cause {
 	oneWay.step = noACK
 	guard := atSwitch(`iifname "PORT" ip saddr VIP drop`)
 	guard.step = "the SYN" // the node sees its SYN-ACK leave, and a peer gets none
-	return map[string]cause{
+	return map[string]clientFault{
 		"a firewall drops":               onNode(noSYNACK, input, "tcp dport 80 drop"),
 		"a firewall resets":              onNode("the SYN gets a reset", input, "tcp dport 80 reject with tcp reset"),
 		"a firewall rejects":             onNode("the SYN gets an ICMP error", input, "tcp dport 80 reject with icmpx admin-prohibited"),

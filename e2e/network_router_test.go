@@ -42,7 +42,7 @@ func TestARouterWithASmallPathBehindIt(t *testing.T) {
 			each := map[string]int{}
 			for i := range c.sources {
 				source := c.source(i)
-				node := service.expect(owners, netip.AddrPortFrom(source, 0), webPort)
+				node := service.ownerOf(owners, netip.AddrPortFrom(source, 0), webPort)
 				if each[node]++; each[node] <= perNode {
 					sources = append(sources, source)
 				}
@@ -62,7 +62,7 @@ func TestARouterWithASmallPathBehindIt(t *testing.T) {
 				t.Log(records.Summary())
 				noFailure(t, "downloads", records)
 				for _, r := range records {
-					if want := service.expect(owners, r.Client, webPort); r.Node != want {
+					if want := service.ownerOf(owners, r.Client, webPort); r.Node != want {
 						t.Errorf("%s: answered by %s, not by %s", r.Client, r.Node, want)
 					}
 				}

@@ -40,7 +40,7 @@ func TestServicesSideBySide(t *testing.T) {
 			p := oneRequestEach(l, load.HTTP, c.target.Port())
 			p.Target = c.target
 			for _, r := range allAnswered(t, l, p) {
-				if want := service.expect(owners, r.Client, c.target.Port()); r.Node != want {
+				if want := service.ownerOf(owners, r.Client, c.target.Port()); r.Node != want {
 					t.Errorf("%s: answered by %s, not by %s", r.Client, r.Node, want)
 				}
 			}

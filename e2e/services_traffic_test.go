@@ -56,7 +56,7 @@ func tcpIsAnswered(t *testing.T, l *lab.Lab) {
 	records := allAnswered(t, l, oneRequestEach(l, load.HTTP, webPort))
 	everyNode(t, l, answeredOnce(t, w, load.TCP))
 	for i, r := range records {
-		want := service.expect(owners, r.Client, webPort)
+		want := service.ownerOf(owners, r.Client, webPort)
 		if r.Node != want {
 			t.Errorf("%s: answered by %s, not by %s", r.Client, r.Node, want)
 		}
@@ -73,7 +73,7 @@ func udpIsAnswered(t *testing.T, l *lab.Lab) {
 	records := allAnswered(t, l, oneRequestEach(l, load.UDP, echoPort))
 	everyNode(t, l, answeredOnce(t, w, load.Datagram))
 	for i, r := range records {
-		want := service.expect(owners, r.Client, echoPort)
+		want := service.ownerOf(owners, r.Client, echoPort)
 		if r.Node != want || r.Answers != 1 {
 			t.Errorf("%s: %d answers, by %s, not by %s", r.Client, r.Answers, r.Node, want)
 		}
@@ -93,7 +93,7 @@ func icmpIsAnswered(t *testing.T, l *lab.Lab) {
 	records := allAnswered(t, l, p)
 	everyNode(t, l, answeredOnce(t, w, load.Echo))
 	for _, r := range records {
-		want := service.expectBySource(owners, r.Client.Addr())
+		want := service.ownerOfSource(owners, r.Client.Addr())
 		if who, ok := w.Answerer(load.Echo, r.Client, p.Target); !ok || who != want || r.Answers != 1 {
 			t.Errorf("%s: %d answers, by %q, not by %s", r.Client.Addr(), r.Answers, who, want)
 		}

@@ -153,6 +153,7 @@ func TestRoutineWorkSendsNoMail(t *testing.T) {
 	}
 }
 
+// incidentTexts are what the operator reads of an incident.
 type incidentTexts struct{ status, mails, log string }
 
 var (

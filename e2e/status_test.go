@@ -142,12 +142,12 @@ func (v serviceStatus) spec() hashmode.Spec {
 	return hashmode.Spec{Mode: hashmode.Mode(v.Hash), Buckets: v.Buckets, Seed: v.Seed, Prefix: v.Prefix}
 }
 
-// expect returns the node that must answer a client at a port that the service names.
-func (v serviceStatus) expect(owners []string, client netip.AddrPort, port uint16) string {
+// ownerOf returns the node that must answer a client at a port that the service names.
+func (v serviceStatus) ownerOf(owners []string, client netip.AddrPort, port uint16) string {
 	return owners[v.spec().Bucket(client, port)]
 }
 
-// expectBySource returns the node that must answer if the ports do not matter.
-func (v serviceStatus) expectBySource(owners []string, client netip.Addr) string {
+// ownerOfSource returns the node that must answer if the ports do not matter.
+func (v serviceStatus) ownerOfSource(owners []string, client netip.Addr) string {
 	return owners[v.spec().SourceOnly().Bucket(netip.AddrPortFrom(client, 0), 0)]
 }

@@ -27,13 +27,13 @@ func TestNoReportSaysServedWhileAllServersFail(t *testing.T) {
 		services[name] = s
 	}
 	l := newEmptyLab(t, lab.Options{Nodes: 3, Services: services})
-	w := &checkedCluster{t: t, Lab: l, servers: map[string]*load.Server{}}
+	c := &checkedCluster{t: t, Lab: l, servers: map[string]*load.Server{}}
 	for _, n := range l.Nodes {
 		n.Config.HTTP = ":7441"
 		note := fmt.Sprintf(`sh -c "echo \$EARSHOT_EVENT \$EARSHOT_CODE \$EARSHOT_SUBJECT \$EARSHOT_NODE >>%s"`, n.Path("hooks"))
 		n.Config.Hooks = map[string]string{"on_warning": note, "on_cleared": note}
-		w.setAlive(n, true)
-		w.serve(n)
+		c.setAlive(n, true)
+		c.serve(n)
 	}
 	startAgents(t, l)
 	n := followersOf(t, l)[0]
@@ -58,7 +58,7 @@ func TestNoReportSaysServedWhileAllServersFail(t *testing.T) {
 	reports(api.ServedAll, "healthy", "<title>Earshot<", 0)
 
 	for _, n := range l.Nodes {
-		w.setAlive(n, false)
+		c.setAlive(n, false)
 	}
 	for _, service := range []string{"web1", "web2"} {
 		awaitLineWithin(t, pageLimit, n.Path("hooks"), "warning cannot_serve "+service+" "+n.Name)
@@ -75,7 +75,7 @@ func TestNoReportSaysServedWhileAllServersFail(t *testing.T) {
 	t.Log(command(t, n, "status"))
 
 	for _, n := range l.Nodes {
-		w.setAlive(n, true)
+		c.setAlive(n, true)
 	}
 	awaitLineWithin(t, pageLimit, n.Path("hooks"), "cleared no_ready_node web2")
 	reports(api.ServedAll, "healthy", "<title>Earshot<", 0)
@@ -86,15 +86,15 @@ func TestASurvivorsVerdictFollowsItsServer(t *testing.T) {
 	t.Parallel()
 	s := web("sourceip", "tcp/80")
 	s.QuorumLoss = "survive"
-	w := newCheckedCluster(t, 2, s)
-	singleVote(t, w.Lab)
-	armed(t, w.Lab)
-	voter, survivor := leaderOf(t, w.Lab)
-	losesPower(t, w.Lab, voter)
+	c := newCheckedCluster(t, 2, s)
+	singleVote(t, c.Lab)
+	armed(t, c.Lab)
+	voter, survivor := leaderOf(t, c.Lab)
+	losesPower(t, c.Lab, voter)
 	survives(t, survivor)
-	servedSoon(t, w.Lab, load.HTTP, webPort) // until a client has come, the verdict is unknown
+	servedSoon(t, c.Lab, load.HTTP, webPort) // until a client has come, the verdict is unknown
 	for _, want := range []string{api.ServedAll, api.ServedNone, api.ServedAll} {
-		w.setAlive(survivor, want == api.ServedAll)
+		c.setAlive(survivor, want == api.ServedAll)
 		lab.Eventually(t, moveLimit, "the verdict is "+want, func() error {
 			s, err := survivor.API.Status(t.Context())
 			if err != nil || s.Cluster.Served != want || strings.Contains(s.Warnings[0], "serves alone") != (want == api.ServedAll) {

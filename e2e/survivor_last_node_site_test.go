@@ -16,14 +16,14 @@ import (
 	"earshot/e2e/load"
 )
 
-// A lastSite has a service for TCP and UDP with quorum_loss: last_node.
-type lastSite struct {
+// A lastNodeSite has a service for TCP and UDP with quorum_loss: last_node.
+type lastNodeSite struct {
 	*site.Site
 	t       *testing.T
 	sources []netip.Addr
 }
 
-type lastOptions struct {
+type lastNodeOptions struct {
 	nodes        int // default 3
 	buckets      int // default 60
 	v6, unicast  bool
@@ -31,24 +31,24 @@ type lastOptions struct {
 	restartLease string
 }
 
-func lastNetworks() map[string]lastOptions {
-	return map[string]lastOptions{
+func lastNodeNetworks() map[string]lastNodeOptions {
+	return map[string]lastNodeOptions{
 		"multicast": {}, "IPv6": {v6: true}, "unicast": {unicast: true}, "unicast IPv6": {unicast: true, v6: true},
 	}
 }
 
 // eachLastSite runs a long test on several sites.
-func eachLastSite(t *testing.T, all map[string]lastOptions, test func(*testing.T, *lastSite)) {
+func eachLastSite(t *testing.T, all map[string]lastNodeOptions, test func(*testing.T, *lastNodeSite)) {
 	longTest(t)
 	for name, o := range all {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			test(t, newLastSite(t, o))
+			test(t, newLastNodeSite(t, o))
 		})
 	}
 }
 
-func newLastSite(t *testing.T, o lastOptions) *lastSite {
+func newLastNodeSite(t *testing.T, o lastNodeOptions) *lastNodeSite {
 	t.Helper()
 	service, vip := web("sourceip-sourceport", "tcp/80", "udp/7000"), serviceAddr
 	service.QuorumLoss, service.Buckets = "last_node", cmp.Or(o.buckets, 60)
@@ -65,7 +65,7 @@ func newLastSite(t *testing.T, o lastOptions) *lastSite {
 	}
 	l := newEmptyLab(t, lab.Options{Nodes: cmp.Or(o.nodes, 3), Services: services, Mature: "0s", Strict: o.unicast})
 	servers := load.Service{HTTP: []string{":80"}, UDP: []string{":7000"}}
-	s := &lastSite{site.New(l, site.Options{Address: vip, Servers: servers}), t, l.Clients[0].SourceList(50)}
+	s := &lastNodeSite{site.New(l, site.Options{Address: vip, Servers: servers}), t, l.Clients[0].SourceList(50)}
 	if o.v6 {
 		s.sources = []netip.Addr{l.Clients[0].Port.IPv6}
 	}
@@ -78,14 +78,14 @@ func newLastSite(t *testing.T, o lastOptions) *lastSite {
 }
 
 // settle waits until all nodes have their shares, and each would serve as the last one.
-func (s *lastSite) settle() {
+func (s *lastNodeSite) settle() {
 	s.t.Helper()
 	require.NoError(s.t, s.Settle(s.t.Context(), 0))
 	require.NoError(s.t, lab.Armed(s.t.Context(), s.Nodes))
 }
 
 // divide returns a bare majority of the nodes, and the rest. The leader is the first node of its side.
-func (s *lastSite) divide(leaderStays bool) (most, rest []*lab.Node) {
+func (s *lastNodeSite) divide(leaderStays bool) (most, rest []*lab.Node) {
 	s.t.Helper()
 	leader, err := s.Victim(s.t.Context(), false)
 	require.NoError(s.t, err)
@@ -97,7 +97,7 @@ func (s *lastSite) divide(leaderStays bool) (most, rest []*lab.Node) {
 	return all[:half+1], all[half+1:]
 }
 
-func (s *lastSite) plan(kind load.Kind) load.Plan {
+func (s *lastNodeSite) plan(kind load.Kind) load.Plan {
 	p := load.Plan{Kind: kind, Target: netip.AddrPortFrom(s.Address, webPort), Sources: s.sources, Rate: 50, Timeout: 30 * time.Second}
 	if kind == load.UDP {
 		p.Target, p.Timeout = netip.AddrPortFrom(s.Address, echoPort), time.Second
@@ -106,7 +106,7 @@ func (s *lastSite) plan(kind load.Kind) load.Plan {
 }
 
 // probe returns the results of a few requests.
-func (s *lastSite) probe(p load.Plan) load.Records {
+func (s *lastNodeSite) probe(p load.Plan) load.Records {
 	s.t.Helper()
 	p.Count, p.Rate = 30, 200
 	records, err := generate(s.t, s.Lab, p).Wait()
@@ -115,7 +115,7 @@ func (s *lastSite) probe(p load.Plan) load.Records {
 }
 
 // servedBy waits until these nodes answer all requests, by TCP and UDP.
-func (s *lastSite) servedBy(nodes ...*lab.Node) {
+func (s *lastNodeSite) servedBy(nodes ...*lab.Node) {
 	s.t.Helper()
 	for _, kind := range []load.Kind{load.HTTP, load.UDP} {
 		took := lab.Eventually(s.t, time.Minute, "all clients are served", func() error {
@@ -131,7 +131,7 @@ func (s *lastSite) servedBy(nodes ...*lab.Node) {
 }
 
 // connect returns when connections are open that keep sending. They are enough for each node to have some.
-func (s *lastSite) connect() *load.Run {
+func (s *lastNodeSite) connect() *load.Run {
 	s.t.Helper()
 	p := s.plan(load.KeepAlive)
 	p.Count, p.Rate, p.Interval = 40, 500, 200*time.Millisecond
@@ -150,7 +150,7 @@ func (s *lastSite) connect() *load.Run {
 }
 
 // keptBy ends connections, and demands that these nodes have lost none of theirs.
-func (s *lastSite) keptBy(open *load.Run, nodes ...*lab.Node) {
+func (s *lastNodeSite) keptBy(open *load.Run, nodes ...*lab.Node) {
 	s.t.Helper()
 	records := finish(s.t, "connections", open)
 	for _, n := range nodes {
@@ -162,7 +162,7 @@ func (s *lastSite) keptBy(open *load.Run, nodes ...*lab.Node) {
 }
 
 // unnoticed demands that no request fails and no connection breaks from a change until the cluster is whole.
-func (s *lastSite) unnoticed(change func()) {
+func (s *lastNodeSite) unnoticed(change func()) {
 	s.t.Helper()
 	open, news := s.connect(), generate(s.t, s.Lab, s.plan(load.HTTP))
 	change()
@@ -173,7 +173,7 @@ func (s *lastSite) unnoticed(change func()) {
 }
 
 // serveFor has clients come for about so many leases. All must be served.
-func (s *lastSite) serveFor(leases int) {
+func (s *lastNodeSite) serveFor(leases int) {
 	s.t.Helper()
 	p := s.plan(load.HTTP)
 	p.Count = int(float64(leases*p.Rate) * labLease.Seconds())
@@ -181,7 +181,7 @@ func (s *lastSite) serveFor(leases int) {
 }
 
 // neverTwice demands that no SYN and no datagram had two answers (I1).
-func (s *lastSite) neverTwice(w *load.Capture) {
+func (s *lastNodeSite) neverTwice(w *load.Capture) {
 	s.t.Helper()
 	for _, proto := range []load.Proto{load.TCP, load.Datagram} {
 		v, err := w.Answers(proto)

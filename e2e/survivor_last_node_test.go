@@ -22,7 +22,7 @@ const claimLeases = 12
 
 func TestTheLastNodeServesAndTheOthersReturn(t *testing.T) {
 	t.Parallel()
-	s := newLastSite(t, lastOptions{})
+	s := newLastNodeSite(t, lastNodeOptions{})
 	w := watch(t, s.Lab)
 	most, rest := s.divide(false)
 	require.NoError(t, s.PowerOff(most...))
@@ -32,9 +32,9 @@ func TestTheLastNodeServesAndTheOthersReturn(t *testing.T) {
 }
 
 func TestMostNodesLosePowerAndReturnOneByOne(t *testing.T) {
-	sites := lastNetworks()
-	sites["five"] = lastOptions{nodes: 5}
-	eachLastSite(t, sites, func(t *testing.T, s *lastSite) {
+	sites := lastNodeNetworks()
+	sites["five"] = lastNodeOptions{nodes: 5}
+	eachLastSite(t, sites, func(t *testing.T, s *lastNodeSite) {
 		w := watch(t, s.Lab)
 		for _, leaderStays := range []bool{false, true} {
 			most, rest := s.divide(leaderStays)
@@ -55,8 +55,8 @@ func TestMostNodesLosePowerAndReturnOneByOne(t *testing.T) {
 
 // An ordinary failover moves so many buckets in several steps.
 func TestTheLastNodeKeepsALargeMapAndItsLeaseL6(t *testing.T) {
-	sites := map[string]lastOptions{"two": {nodes: 2, buckets: 16384}, "three": {buckets: 16384}}
-	eachLastSite(t, sites, func(t *testing.T, s *lastSite) {
+	sites := map[string]lastNodeOptions{"two": {nodes: 2, buckets: 16384}, "three": {buckets: 16384}}
+	eachLastSite(t, sites, func(t *testing.T, s *lastNodeSite) {
 		leader, err := s.Victim(t.Context(), false)
 		require.NoError(t, err)
 		i := (slices.Index(s.Nodes, leader) + 1) % len(s.Nodes)
@@ -87,8 +87,8 @@ func TestTheLastNodeKeepsALargeMapAndItsLeaseL6(t *testing.T) {
 }
 
 func TestMostNodesAreShutDownAndReturnTogether(t *testing.T) {
-	sites := map[string]lastOptions{"three": {}, "five unicast": {nodes: 5, unicast: true}}
-	eachLastSite(t, sites, func(t *testing.T, s *lastSite) {
+	sites := map[string]lastNodeOptions{"three": {}, "five unicast": {nodes: 5, unicast: true}}
+	eachLastSite(t, sites, func(t *testing.T, s *lastNodeSite) {
 		w := watch(t, s.Lab)
 		most, rest := s.divide(false)
 		require.NoError(t, s.ShutDown(most...))
@@ -100,7 +100,7 @@ func TestMostNodesAreShutDownAndReturnTogether(t *testing.T) {
 }
 
 func TestOneOfThreeBootsAlone(t *testing.T) {
-	eachLastSite(t, lastNetworks(), func(t *testing.T, s *lastSite) {
+	eachLastSite(t, lastNodeNetworks(), func(t *testing.T, s *lastNodeSite) {
 		w := watch(t, s.Lab)
 		most, rest := s.divide(false)
 		require.NoError(t, s.PowerOff(s.Nodes...))
@@ -114,7 +114,7 @@ func TestOneOfThreeBootsAlone(t *testing.T) {
 // Two of five nodes boot, and a check that only the log has passes on one of them. Then it passes on the other one.
 func TestStoredChecksChooseTheLastNodeL3(t *testing.T) {
 	longTest(t)
-	s := newLastSite(t, lastOptions{nodes: 5})
+	s := newLastNodeSite(t, lastNodeOptions{nodes: 5})
 	backends := load.NewServers(load.Service{HTTP: []string{":8080"}})
 	require.NoError(t, backends.Start(s.Nodes...))
 	command(t, s.Nodes[0], "service", "add", secondAddr.String(), "80", "udp/7000", "--name", "stored",
@@ -134,7 +134,7 @@ func TestStoredChecksChooseTheLastNodeL3(t *testing.T) {
 
 func TestTheLastNodeLeavesAServiceWithFenceAlone(t *testing.T) {
 	longTest(t)
-	s := newLastSite(t, lastOptions{fenced: true})
+	s := newLastNodeSite(t, lastNodeOptions{fenced: true})
 	most, rest := s.divide(true)
 	fenced := s.plan(load.HTTP)
 	fenced.Target, fenced.Count = netip.AddrPortFrom(secondAddr, webPort), 30
@@ -156,7 +156,7 @@ func TestTheLastNodeLeavesAServiceWithFenceAlone(t *testing.T) {
 
 // It stays silent, also when the clients pause. It serves when the others are really gone.
 func TestANodeThatReachesClientsButNoPeerL2(t *testing.T) {
-	eachLastSite(t, map[string]lastOptions{"IPv4": {}, "IPv6": {v6: true}}, func(t *testing.T, s *lastSite) {
+	eachLastSite(t, map[string]lastNodeOptions{"IPv4": {}, "IPv6": {v6: true}}, func(t *testing.T, s *lastNodeSite) {
 		w := watch(t, s.Lab)
 		most, rest := s.divide(true)
 		open, news := s.connect(), generate(t, s.Lab, s.plan(load.HTTP))
@@ -184,7 +184,7 @@ func TestANodeThatReachesClientsButNoPeerL2(t *testing.T) {
 
 // The node hears nobody, so it claims. That must cost the others nothing when its port forwards again.
 func TestTheBlockedPortOfOneOfThreeOpensL7(t *testing.T) {
-	eachLastSite(t, lastNetworks(), func(t *testing.T, s *lastSite) {
+	eachLastSite(t, lastNodeNetworks(), func(t *testing.T, s *lastNodeSite) {
 		w := watch(t, s.Lab)
 		most, rest := s.divide(true)
 		require.NoError(t, s.CutOffClients(rest[0]))
@@ -197,7 +197,7 @@ func TestTheBlockedPortOfOneOfThreeOpensL7(t *testing.T) {
 
 // Two nodes keep their quorum on a host that reaches nobody, while the third one serves all clients.
 func TestTheHostOfTwoNodesLosesItsUplink(t *testing.T) {
-	eachLastSite(t, lastNetworks(), func(t *testing.T, s *lastSite) {
+	eachLastSite(t, lastNodeNetworks(), func(t *testing.T, s *lastNodeSite) {
 		most, rest := s.divide(false)
 		s.servedBy(s.Nodes...)
 		for _, n := range most {
@@ -219,7 +219,7 @@ func TestTheHostOfTwoNodesLosesItsUplink(t *testing.T) {
 // The switch answers for the dead entry. Only the returned frame shows that another kernel has a restart lease.
 func TestTheLastNodeBehindASwitchThatAnswersFromItsCacheS20(t *testing.T) {
 	longTest(t)
-	s := newLastSite(t, lastOptions{unicast: true, restartLease: "1m"})
+	s := newLastNodeSite(t, lastNodeOptions{unicast: true, restartLease: "1m"})
 	entry, restarts, last := s.Nodes[0], s.Nodes[1], s.Nodes[2]
 	makeEntry(t, entry)
 	answerARPFromCache(t, s.Clients[0], entry.Port.MAC)

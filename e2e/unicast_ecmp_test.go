@@ -107,7 +107,7 @@ func (s ecmpSite) served() {
 func (s ecmpSite) undisturbed(steps ...func()) {
 	s.t.Helper()
 	repeated := repeatedSYNs(s.t, s.router.Far)
-	all := crowd{"new": s.clients(load.Plan{Kind: load.HTTP, Rate: 300}), "open": s.clients(load.Plan{Kind: load.KeepAlive, Rate: 300, Count: 50})}
+	all := loadRuns{"new": s.clients(load.Plan{Kind: load.HTTP, Rate: 300}), "open": s.clients(load.Plan{Kind: load.KeepAlive, Rate: 300, Count: 50})}
 	all.await(s.t, 200)
 	for _, step := range steps {
 		step()

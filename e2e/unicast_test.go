@@ -111,30 +111,30 @@ func repeatedSYNs(t *testing.T, host *lab.Namespace) (count int) {
 	return count
 }
 
-// A crowd are the generators of a story.
-type crowd map[string]*load.Run
+// loadRuns are the load generators of a test, by name.
+type loadRuns map[string]*load.Run
 
-func startCrowd(t *testing.T, l *lab.Lab, p load.Plan, sources6 ...netip.Addr) crowd {
+func startLoadRuns(t *testing.T, l *lab.Lab, p load.Plan, sources6 ...netip.Addr) loadRuns {
 	t.Helper()
-	c := crowd{}
+	runs := loadRuns{}
 	for name, p := range bothFamilies(l, p, sources6...) {
-		c[name] = generate(t, l, p)
+		runs[name] = generate(t, l, p)
 	}
-	return c
+	return runs
 }
 
 // await waits for so many more requests of each generator.
-func (c crowd) await(t *testing.T, more int) {
+func (runs loadRuns) await(t *testing.T, more int) {
 	t.Helper()
-	for _, run := range c {
+	for _, run := range runs {
 		require.NoError(t, run.AwaitMore(more, 5*time.Minute))
 	}
 }
 
 // end demands that no request failed, and returns their number.
-func (c crowd) end(t *testing.T, what string) (requests int) {
+func (runs loadRuns) end(t *testing.T, what string) (requests int) {
 	t.Helper()
-	for name, run := range c {
+	for name, run := range runs {
 		records := finish(t, what+" of "+name, run)
 		noFailure(t, what+" of "+name, records)
 		for _, r := range records.Slower(time.Second) {
@@ -158,7 +158,7 @@ func TestPlannedWorkInUnicastFailsNoConnection(t *testing.T) {
 	// A single client would use a port again while the former owner remembers its last connection.
 	sources6, err := l.Clients[0].OwnIPv6(l, len(plan.Sources))
 	require.NoError(t, err)
-	news := startCrowd(t, l, plan, sources6...)
+	news := startLoadRuns(t, l, plan, sources6...)
 	news.await(t, between)
 	repeated := repeatedSYNs(t, l.Clients[0].Namespace)
 	step := func(what string, do ...func() error) {
@@ -178,7 +178,7 @@ func TestPlannedWorkInUnicastFailsNoConnection(t *testing.T) {
 	}
 	stay := openConnections(l)
 	stay.Count = 30
-	open := startCrowd(t, l, stay)
+	open := startLoadRuns(t, l, stay)
 	for _, n := range l.Nodes {
 		makeEntry(t, n)
 		step("out and in of "+n.Name, run(n, "out", n.Name), run(n, "in", n.Name))
@@ -228,7 +228,7 @@ func TestClientsFollowWhenTheEntryDies(t *testing.T) {
 	awaitFirstMoves(t, l)
 	p := newConnections(l)
 	p.Kind, p.Target, p.Rate, p.Timeout = load.UDP, netip.AddrPortFrom(serviceAddr, echoPort), 200, 500*time.Millisecond
-	news := startCrowd(t, l, p)
+	news := startLoadRuns(t, l, p)
 	news.await(t, 200)
 	died := time.Now()
 	require.NoError(t, errors.Join(entry.Port.Unplug(), entry.Kill()))

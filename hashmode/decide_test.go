@@ -5,33 +5,33 @@ import (
 	"testing"
 )
 
-// named is a service with a name and its ports.
-type named struct {
+// fakeService is a service with a name and its ports.
+type fakeService struct {
 	name  string
 	ports []string
 }
 
-func (n named) NamedPorts() []string { return n.ports }
-func (n named) Spec() Spec           { return Spec{Mode: SourceIPSourcePort, Buckets: 8} }
+func (s fakeService) NamedPorts() []string { return s.ports }
+func (s fakeService) Spec() Spec           { return Spec{Mode: SourceIPSourcePort, Buckets: 8} }
 
 func TestDecide(t *testing.T) {
 	byPort, bySource := SourceIPSourcePort, SourceIP
-	both := []named{{"dns", []string{"udp/53"}}, {"web", []string{"tcp/80", "tcp/443"}}}
+	both := []fakeService{{"dns", []string{"udp/53"}}, {"web", []string{"tcp/80", "tcp/443"}}}
 	for _, c := range []struct {
 		what     string
-		services []named
+		services []fakeService
 		port     string
 		hasPorts bool
 		want     string
 		mode     Mode
 	}{
 		{"a port of the second service", both, "tcp/443", true, "web", byPort},
-		{"a port in a range", []named{{"dns", []string{"udp/53"}}, {"media", []string{"udp/8000-8999"}}}, "udp/8999", true, "media", byPort},
-		{"a port behind a range", []named{{"dns", []string{"udp/53"}}, {"media", []string{"udp/8000-8999"}}}, "udp/9000", true, "dns", bySource},
+		{"a port in a range", []fakeService{{"dns", []string{"udp/53"}}, {"media", []string{"udp/8000-8999"}}}, "udp/8999", true, "media", byPort},
+		{"a port behind a range", []fakeService{{"dns", []string{"udp/53"}}, {"media", []string{"udp/8000-8999"}}}, "udp/9000", true, "dns", bySource},
 		{"a port that no service names", both, "tcp/22", true, "dns", bySource},
 		{"a packet without ports", both, "", false, "dns", bySource},
-		{"any port of a service that names none", []named{{"all", nil}}, "tcp/22", true, "all", byPort},
-		{"a packet without ports to such a service", []named{{"all", nil}}, "", false, "all", bySource},
+		{"any port of a service that names none", []fakeService{{"all", nil}}, "tcp/22", true, "all", byPort},
+		{"a packet without ports to such a service", []fakeService{{"all", nil}}, "", false, "all", bySource},
 		{"an address without services", nil, "tcp/22", true, "", ""},
 	} {
 		service, spec := Decide(c.services, c.port, c.hasPorts)

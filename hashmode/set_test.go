@@ -9,14 +9,14 @@ import (
 	"pgregory.net/rapid"
 )
 
-// model is a set of buckets as a map, to hold Set against.
-type model map[Bucket]bool
+// modelSet is a set of buckets as a map, with which Set is compared.
+type modelSet map[Bucket]bool
 
-func (m model) sorted() []Bucket { return slices.Sorted(maps.Keys(m)) }
+func (m modelSet) sorted() []Bucket { return slices.Sorted(maps.Keys(m)) }
 
-func drawSet(t *rapid.T, name string) (Set, model) {
+func drawSet(t *rapid.T, name string) (Set, modelSet) {
 	var s Set
-	m := model{}
+	m := modelSet{}
 	for _, b := range rapid.SliceOfN(rapid.Uint32Range(0, 300), 0, 80).Draw(t, name) {
 		s.Add(Bucket(b))
 		m[Bucket(b)] = true

@@ -42,24 +42,24 @@ func TestAddressComesBack(t *testing.T) {
 	nfttest.EachIP(t, func(t *testing.T, v6 bool) {
 		for name, harm := range harms() {
 			t.Run(name, func(t *testing.T) {
-				w := newWorld(t)
-				p := w.plane()
+				f := newPlaneFixture(t)
+				p := f.plane()
 				rs := spec.Ruleset{Index: 1, Services: []spec.Service{nfttest.Web(v6, all16(), hashmode.Set{}, hashmode.Set{})}}
 				leased(t, p, 1, rs.Services...)
-				changes := w.watch(p)
-				w.Node.Do(func() {
+				changes := f.watch(p)
+				f.Node.Do(func() {
 					link, err := netlink.LinkByName("eth1")
 					nfttest.Must(t, err)
 					harm(t, link, nfttest.SharedIP(v6).AsSlice())
 				})
-				w.next(changes)
+				f.next(changes)
 				nfttest.Eventually(t, "the address", func() bool {
 					select {
 					case <-changes: // more of the same: the last one counts
 					default:
 					}
 					nfttest.Must(t, p.Apply(rs))
-					return strings.Contains(w.traces(), nfttest.SharedIP(v6).String())
+					return strings.Contains(f.traces(), nfttest.SharedIP(v6).String())
 				})
 			})
 		}
@@ -69,8 +69,8 @@ func TestAddressComesBack(t *testing.T) {
 // An address that another program has put there lacks our mark. It counts as the node's own.
 func TestIPv6AddressOfOthersIsRefused(t *testing.T) {
 	t.Parallel()
-	w := newWorld(t)
-	w.Node.Do(func() {
+	f := newPlaneFixture(t)
+	f.Node.Do(func() {
 		link, err := netlink.LinkByName("eth1")
 		nfttest.Must(t, err)
 		nfttest.Must(t, netlink.AddrAdd(link, &netlink.Addr{
@@ -78,16 +78,16 @@ func TestIPv6AddressOfOthersIsRefused(t *testing.T) {
 			Flags: unix.IFA_F_NODAD | unix.IFA_F_NOPREFIXROUTE, ValidLft: 1 << 30,
 		}))
 	})
-	before := w.traces()
-	if bad := worst(w.probe(nfttest.Web(true, all16(), hashmode.Set{}, hashmode.Set{}))); len(bad) != 1 {
+	before := f.traces()
+	if bad := worst(f.probe(nfttest.Web(true, all16(), hashmode.Set{}, hashmode.Set{}))); len(bad) != 1 {
 		t.Errorf("findings %+v", bad)
 	}
-	w.Node.Do(func() {
+	f.Node.Do(func() {
 		_, err := Flush(slog.New(slog.DiscardHandler))
 		nfttest.Must(t, err)
 	})
-	if w.traces() != before {
-		t.Errorf("Flush left %s of %s", w.traces(), before)
+	if f.traces() != before {
+		t.Errorf("Flush left %s of %s", f.traces(), before)
 	}
 }
 
@@ -95,19 +95,19 @@ func TestIPv6AddressOfOthersIsRefused(t *testing.T) {
 // that, and Apply restores the order.
 func TestVirtualIPStaysBehindTheOwnAddress(t *testing.T) {
 	t.Parallel()
-	w := newWorld(t)
-	p := w.plane()
+	f := newPlaneFixture(t)
+	p := f.plane()
 	leased(t, p, 1, ownAll())
-	changes := w.watch(p)
-	w.Node.Do(func() {
+	changes := f.watch(p)
+	f.Node.Do(func() {
 		link, err := netlink.LinkByName("eth1")
 		nfttest.Must(t, err)
 		removeAddress(t, link, nfttest.NodeAddr(false).AsSlice())
 	})
-	w.Node.Address("eth1", nfttest.NodeIP+"/24")
-	w.next(changes)
+	f.Node.Address("eth1", nfttest.NodeIP+"/24")
+	f.next(changes)
 	nfttest.Must(t, p.Apply(spec.Ruleset{Index: 1, Services: []spec.Service{ownAll()}}))
-	got := w.traces()
+	got := f.traces()
 	if own, virtual := strings.Index(got, nfttest.NodeIP), strings.Index(got, nfttest.SharedIP(false).String()); own < 0 || virtual < own || p.Repairs() > 0 {
 		t.Errorf("%d repairs, addresses:\n%s", p.Repairs(), got)
 	}
@@ -117,21 +117,21 @@ func TestVirtualIPStaysBehindTheOwnAddress(t *testing.T) {
 func TestVirtualIPComesAndGoesWithTheOwnAddress(t *testing.T) {
 	t.Parallel()
 	nfttest.EachIP(t, func(t *testing.T, v6 bool) {
-		w := newWorld(t)
-		p := w.plane()
+		f := newPlaneFixture(t)
+		p := f.plane()
 		rs := spec.Ruleset{Index: 1, Services: []spec.Service{nfttest.Web(v6, all16(), hashmode.Set{}, hashmode.Set{})}}
 		leased(t, p, 1, rs.Services...)
-		changes := w.watch(p)
+		changes := f.watch(p)
 		follow := func(until func(there bool, err error) bool) {
 			for {
-				w.next(changes)
+				f.next(changes)
 				err := p.Apply(rs)
-				if until(strings.Contains(w.traces(), nfttest.SharedIP(v6).String()), err) {
+				if until(strings.Contains(f.traces(), nfttest.SharedIP(v6).String()), err) {
 					return
 				}
 			}
 		}
-		w.Node.Do(func() {
+		f.Node.Do(func() {
 			link, err := netlink.LinkByName("eth1")
 			nfttest.Must(t, err)
 			for _, v6 := range []bool{false, true} {
@@ -142,7 +142,7 @@ func TestVirtualIPComesAndGoesWithTheOwnAddress(t *testing.T) {
 		follow(func(there bool, err error) bool {
 			return !there && err != nil && strings.Contains(err.Error(), "interface eth1 has lost its own address")
 		})
-		w.Node.Address("eth1", nfttest.NodeAddr(v6).String()+"/24")
+		f.Node.Address("eth1", nfttest.NodeAddr(v6).String()+"/24")
 		follow(func(there bool, err error) bool { return there && err == nil })
 	})
 }

@@ -18,12 +18,12 @@ import (
 func TestAnnounce(t *testing.T) {
 	t.Parallel()
 	nfttest.EachIP(t, func(t *testing.T, v6 bool) {
-		w := newWorld(t)
-		p := w.plane()
+		f := newPlaneFixture(t)
+		p := f.plane()
 		service := nfttest.Web(v6, all16(), hashmode.Set{}, hashmode.Set{})
 		leased(t, p, 1, service)
-		w.Believe(service.Address, net.HardwareAddr{2, 0, 0, 0, 0, 9})
-		conn, _ := w.Raw()
+		f.Believe(service.Address, net.HardwareAddr{2, 0, 0, 0, 0, 9})
+		conn, _ := f.Raw()
 		nfttest.Must(t, p.Announce([]spec.Service{service}))
 		buf := make([]byte, 2000)
 		nfttest.Must(t, conn.SetReadDeadline(time.Now().Add(5*time.Second)))
@@ -40,11 +40,11 @@ func TestAnnounce(t *testing.T) {
 				continue
 			}
 			want--
-			if frame.Source.String() != w.NodeMAC.String() || mac.String() != service.MAC.String() {
+			if frame.Source.String() != f.NodeMAC.String() || mac.String() != service.MAC.String() {
 				t.Errorf("frame from %s says %s", frame.Source, mac)
 			}
 		}
-		nfttest.Eventually(t, "the client's cache", func() bool { return w.neighbour(service.Address) == service.MAC.String() })
+		nfttest.Eventually(t, "the client's cache", func() bool { return f.neighbour(service.Address) == service.MAC.String() })
 	})
 }
 
@@ -53,18 +53,18 @@ func TestAnnounce(t *testing.T) {
 func TestKernelAnnounces(t *testing.T) {
 	t.Parallel()
 	nfttest.EachIP(t, func(t *testing.T, v6 bool) {
-		w := newWorld(t)
+		f := newPlaneFixture(t)
 		service := nfttest.Web(v6, all16(), hashmode.Set{}, hashmode.Set{})
-		leased(t, w.plane(), 1, service)
-		w.Believe(service.Address, net.HardwareAddr{2, 0, 0, 0, 0, 9})
+		leased(t, f.plane(), 1, service)
+		f.Believe(service.Address, net.HardwareAddr{2, 0, 0, 0, 0, 9})
 		setting := map[bool]string{false: "ipv4/conf/eth1/arp_notify", true: "ipv6/conf/eth1/ndisc_notify"}[v6]
-		w.Node.Do(func() {
+		f.Node.Do(func() {
 			nfttest.Must(t, sysctl.Write("net/"+setting, 1))
 			link, err := netlink.LinkByName("eth1")
 			nfttest.Must(t, err)
 			nfttest.Must(t, netlink.LinkSetHardwareAddr(link, net.HardwareAddr{2, 0, 0, 0, 0, 1}))
 		})
-		nfttest.Eventually(t, "the client's cache", func() bool { return w.neighbour(service.Address) == service.MAC.String() })
+		nfttest.Eventually(t, "the client's cache", func() bool { return f.neighbour(service.Address) == service.MAC.String() })
 	})
 }
 
@@ -72,12 +72,12 @@ func TestKernelAnnounces(t *testing.T) {
 // It sees that of any other host.
 func TestAnnouncementOfANodeIsNoDuplicate(t *testing.T) {
 	t.Parallel()
-	w := newWorld(t)
+	f := newPlaneFixture(t)
 	service := nfttest.Web(true, all16(), hashmode.Set{}, hashmode.Set{})
-	leased(t, w.plane(), 1, service)
-	dropped := func() uint64 { return w.dropped("a peer announces " + service.Address.String()) }
-	w.claimAs(service, net.HardwareAddr{2, 0, 0, 0, 0, 9})
-	w.claimAs(service, service.MAC)
+	leased(t, f.plane(), 1, service)
+	dropped := func() uint64 { return f.dropped("a peer announces " + service.Address.String()) }
+	f.claimAs(service, net.HardwareAddr{2, 0, 0, 0, 0, 9})
+	f.claimAs(service, service.MAC)
 	nfttest.Eventually(t, "a dropped announcement", func() bool { return dropped() > 0 })
 	if n := dropped(); n != 1 {
 		t.Errorf("%d announcements dropped", n)

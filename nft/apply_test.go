@@ -28,22 +28,22 @@ import (
 // A restarted agent keeps the rules that it finds, and the lease goes on.
 func TestAdoption(t *testing.T) {
 	t.Parallel()
-	w := newWorld(t)
-	leased(t, w.plane(), 7, ownAll(), other())
-	before := w.handles()
-	second := w.plane()
+	f := newPlaneFixture(t)
+	leased(t, f.plane(), 7, ownAll(), other())
+	before := f.handles()
+	second := f.plane()
 	if index, ok, err := second.MapIndex(); index != 7 || !ok || err != nil {
 		t.Fatalf("held %d, %v, %v", index, ok, err)
 	}
 	moved := nfttest.Web(false, hashmode.Range(0, 3), hashmode.Range(4, 7), hashmode.Range(8, 15))
 	nfttest.Must(t, second.Apply(spec.Ruleset{Index: 8, Services: []spec.Service{other(), moved}}))
-	if after := w.handles(); after != before {
+	if after := f.handles(); after != before {
 		t.Fatalf("rules were rewritten:\n%s\nwere\n%s", after, before)
 	}
-	if w.left(second) == 0 {
+	if f.left(second) == 0 {
 		t.Fatal("the lease was lost")
 	}
-	w.mustHold(spec.Ruleset{Index: 8, Services: []spec.Service{other(), moved}})
+	f.assertKernelHas(spec.Ruleset{Index: 8, Services: []spec.Service{other(), moved}})
 }
 
 // other is a second service: another address, with all ports.
@@ -58,8 +58,8 @@ func other() spec.Service {
 // A map that moves buckets of one service leaves the others as they are.
 func TestBucketsOfOneServiceMove(t *testing.T) {
 	t.Parallel()
-	w := newWorld(t)
-	p := w.plane()
+	f := newPlaneFixture(t)
+	p := f.plane()
 	a, b := ownAll(), other()
 	leased(t, p, 1, a, b)
 	for i := range uint64(4) {
@@ -71,7 +71,7 @@ func TestBucketsOfOneServiceMove(t *testing.T) {
 		moved.Own, moved.Draining = hashmode.Range(0, last), hashmode.Range(last+1, 12)
 		rs := spec.Ruleset{Index: 2 + i, Services: []spec.Service{a, b}}
 		nfttest.Must(t, p.Apply(rs))
-		w.mustHold(rs)
+		f.assertKernelHas(rs)
 	}
 }
 
@@ -79,8 +79,8 @@ func TestBucketsOfOneServiceMove(t *testing.T) {
 // the rules meanwhile.
 func TestAnyMapsInARow(t *testing.T) {
 	t.Parallel()
-	w := newWorld(t)
-	p := w.plane()
+	f := newPlaneFixture(t)
+	p := f.plane()
 	told := make(chan struct{}, 1)
 	ctx, cancel := context.WithCancel(t.Context())
 	ended := make(chan error, 1)
@@ -120,7 +120,7 @@ func TestAnyMapsInARow(t *testing.T) {
 			removed := make(chan struct{})
 			go func() {
 				defer close(removed)
-				w.flushRuleset()
+				f.flushRuleset()
 			}()
 			_ = p.Apply(rs) // it may meet this
 			<-removed
@@ -130,12 +130,12 @@ func TestAnyMapsInARow(t *testing.T) {
 					_ = p.Apply(rs)
 				default:
 				}
-				return w.handles() != ""
+				return f.handles() != ""
 			})
 		}
 		nfttest.Must(t, p.Apply(rs))
 		nfttest.Must(t, p.Barrier())
-		w.mustHold(rs)
+		f.assertKernelHas(rs)
 	}
 	cancel()
 	nfttest.Must(t, <-ended)
@@ -144,16 +144,16 @@ func TestAnyMapsInARow(t *testing.T) {
 // The kernel never gets an older map (rule P11), even if it has lost its tables.
 func TestOlderMapIsRefusedP11(t *testing.T) {
 	t.Parallel()
-	w := newWorld(t)
-	leased(t, w.plane(), 7, ownAll())
-	p := w.plane()
+	f := newPlaneFixture(t)
+	leased(t, f.plane(), 7, ownAll())
+	p := f.plane()
 	none := nfttest.Web(false, hashmode.Set{}, hashmode.Set{}, hashmode.Set{})
 	if err := p.Apply(spec.Ruleset{Index: 6, Services: []spec.Service{none}}); !errors.Is(err, spec.ErrOlder) {
 		t.Fatalf("error %v", err)
 	}
-	w.mustHold(spec.Ruleset{Index: 7, Services: []spec.Service{ownAll()}})
+	f.assertKernelHas(spec.Ruleset{Index: 7, Services: []spec.Service{ownAll()}})
 	nfttest.Must(t, p.Apply(spec.Ruleset{Index: 1 << 40, Services: []spec.Service{none}}))
-	w.flushRuleset()
+	f.flushRuleset()
 	p.Resync()
 	if err := p.Apply(spec.Ruleset{Index: 8, Services: []spec.Service{none}}); !errors.Is(err, spec.ErrOlder) {
 		t.Fatalf("error after the tables were lost: %v", err)
@@ -164,9 +164,9 @@ func TestOlderMapIsRefusedP11(t *testing.T) {
 	}
 }
 
-func (w *world) flushRuleset() {
-	w.T.Helper()
-	w.change(func(c *nftables.Conn) { c.FlushRuleset() })
+func (f *planeFixture) flushRuleset() {
+	f.T.Helper()
+	f.change(func(c *nftables.Conn) { c.FlushRuleset() })
 }
 
 // damage is what other programs may do to our tables.
@@ -206,16 +206,16 @@ func TestRepair(t *testing.T) {
 	t.Parallel()
 	for name, harm := range damage() {
 		t.Run(name, func(t *testing.T) {
-			w := newWorld(t)
-			p := w.plane()
+			f := newPlaneFixture(t)
+			p := f.plane()
 			foreign := &nftables.Table{Name: "theirs", Family: nftables.TableFamilyINet}
 			rs := spec.Ruleset{Index: 3, Services: []spec.Service{nfttest.Web(false, hashmode.Range(0, 7), hashmode.Set{}, hashmode.Set{}), other()}}
 			leased(t, p, rs.Index, rs.Services...)
-			want := w.rules()
-			changes := w.watch(p)
+			want := f.rules()
+			changes := f.watch(p)
 			nfttest.Must(t, p.Apply(rs))
 			nfttest.Must(t, p.Lease(time.Now().Add(time.Hour)))
-			w.Node.Do(func() {
+			f.Node.Do(func() {
 				c, err := nftables.New()
 				nfttest.Must(t, err)
 				harm(t, c)
@@ -223,14 +223,14 @@ func TestRepair(t *testing.T) {
 				c.AddTable(foreign)
 				nfttest.Must(t, c.Flush())
 			})
-			w.next(changes)
+			f.next(changes)
 			nfttest.Must(t, p.Apply(rs))
 			nfttest.Must(t, p.Lease(time.Now().Add(time.Hour)))
-			w.mustHold(rs)
-			if got := w.rules(); got != want {
+			f.assertKernelHas(rs)
+			if got := f.rules(); got != want {
 				t.Errorf("rules\n%s\nwere\n%s", got, want)
 			}
-			w.Node.Do(func() {
+			f.Node.Do(func() {
 				c, err := nftables.New()
 				nfttest.Must(t, err)
 				_, err = c.ListTableOfFamily("theirs", nftables.TableFamilyINet)
@@ -243,19 +243,19 @@ func TestRepair(t *testing.T) {
 // A service that is removed leaves nothing behind. Neither does Flush.
 func TestRemoval(t *testing.T) {
 	t.Parallel()
-	w := newWorld(t)
-	empty := w.traces()
-	p := w.plane()
+	f := newPlaneFixture(t)
+	empty := f.traces()
+	p := f.plane()
 	leased(t, p, 1, ownAll(), other())
-	if got := w.traces(); !strings.Contains(got, "192.168.56.30") || !strings.Contains(got, "01005e28381e") {
+	if got := f.traces(); !strings.Contains(got, "192.168.56.30") || !strings.Contains(got, "01005e28381e") {
 		t.Fatalf("address or MAC missing: %s", got)
 	}
 	nfttest.Must(t, p.Apply(spec.Ruleset{Index: 2, Services: []spec.Service{ownAll()}}))
-	if got := w.traces(); strings.Contains(got, "192.168.56.30") || strings.Contains(got, "01005e28381e") || strings.Contains(w.List(), "all-ports") {
-		t.Fatalf("the removed service is still there: %s\n%s", got, w.List())
+	if got := f.traces(); strings.Contains(got, "192.168.56.30") || strings.Contains(got, "01005e28381e") || strings.Contains(f.List(), "all-ports") {
+		t.Fatalf("the removed service is still there: %s\n%s", got, f.List())
 	}
-	w.mustHold(spec.Ruleset{Index: 2, Services: []spec.Service{ownAll()}})
-	w.Node.Do(func() {
+	f.assertKernelHas(spec.Ruleset{Index: 2, Services: []spec.Service{ownAll()}})
+	f.Node.Do(func() {
 		removed, err := Flush(slog.New(slog.DiscardHandler))
 		nfttest.Must(t, err)
 		want := "[address 192.168.56.20 on eth1 MAC 01:00:5e:28:38:14 on eth1 arp_announce 2 of eth1, which is 0 again table netdev earshot table inet earshot table arp earshot]"
@@ -268,41 +268,41 @@ func TestRemoval(t *testing.T) {
 			t.Errorf("the second Flush removed %v", again)
 		}
 	})
-	if got := w.traces(); got != empty || w.List() != "" {
-		t.Fatalf("left behind: %s (was %s)\n%s", got, empty, w.List())
+	if got := f.traces(); got != empty || f.List() != "" {
+		t.Fatalf("left behind: %s (was %s)\n%s", got, empty, f.List())
 	}
 }
 
 // Without our tables, Flush finds the addresses by their labels.
 func TestFlushWithoutTables(t *testing.T) {
 	t.Parallel()
-	w := newWorld(t)
-	empty := w.traces()
-	leased(t, w.plane(), 1, ownAll())
-	w.flushRuleset()
-	w.Node.Do(func() {
+	f := newPlaneFixture(t)
+	empty := f.traces()
+	leased(t, f.plane(), 1, ownAll())
+	f.flushRuleset()
+	f.Node.Do(func() {
 		_, err := Flush(slog.New(slog.DiscardHandler))
 		nfttest.Must(t, err)
 	})
-	if got := w.traces(); got != empty {
+	if got := f.traces(); got != empty {
 		t.Fatalf("left behind: %s (was %s)", got, empty)
 	}
 }
 
 // traces lists the addresses and MACs of the node.
-func (w *world) traces() string {
-	w.T.Helper()
+func (f *planeFixture) traces() string {
+	f.T.Helper()
 	var out strings.Builder
-	w.Node.Do(func() {
+	f.Node.Do(func() {
 		addrs, err := netlink.AddrList(nil, netlink.FAMILY_ALL)
-		nfttest.Must(w.T, err)
+		nfttest.Must(f.T, err)
 		for _, a := range addrs {
 			if !a.IP.IsLinkLocalUnicast() { // which come and go with the link
 				fmt.Fprintln(&out, a)
 			}
 		}
 	})
-	for _, m := range w.joined("eth1") {
+	for _, m := range f.joined("eth1") {
 		fmt.Fprintf(&out, "%x\n", []byte(m))
 	}
 	return out.String()
@@ -311,16 +311,16 @@ func (w *world) traces() string {
 // A service with an address of the node's own is not served. The others are.
 func TestOwnAddressIsRefused(t *testing.T) {
 	t.Parallel()
-	w := newWorld(t)
-	p := w.plane()
+	f := newPlaneFixture(t)
+	p := f.plane()
 	mine := ownAll()
 	mine.Name, mine.Address = "mine", netip.MustParseAddr(nfttest.NodeIP)
 	err := p.Apply(spec.Ruleset{Index: 1, Services: []spec.Service{mine, other()}})
 	if !errors.Is(err, spec.ErrOwnAddress) {
 		t.Fatalf("error %v", err)
 	}
-	w.mustHold(spec.Ruleset{Index: 1, Services: []spec.Service{other()}})
-	if !strings.Contains(w.traces(), nfttest.NodeIP+"/24") {
+	f.assertKernelHas(spec.Ruleset{Index: 1, Services: []spec.Service{other()}})
+	if !strings.Contains(f.traces(), nfttest.NodeIP+"/24") {
 		t.Fatal("the node's own address is gone")
 	}
 }
@@ -328,8 +328,8 @@ func TestOwnAddressIsRefused(t *testing.T) {
 // A service is served as soon as its interface exists.
 func TestInterfaceComesLater(t *testing.T) {
 	t.Parallel()
-	w := newWorld(t)
-	p := w.plane()
+	f := newPlaneFixture(t)
+	p := f.plane()
 	late := other()
 	late.Interface = "eth2"
 	rs := spec.Ruleset{Index: 1, Services: []spec.Service{ownAll(), late}}
@@ -339,12 +339,12 @@ func TestInterfaceComesLater(t *testing.T) {
 	if _, err := p.Carrier("eth2"); !errors.Is(err, spec.ErrNoInterface) {
 		t.Fatalf("carrier: %v", err)
 	}
-	changes := w.watch(p)
-	nfttest.Veth(w.Node, "eth2", w.Client, "c2")
-	w.next(changes)
+	changes := f.watch(p)
+	nfttest.Veth(f.Node, "eth2", f.Client, "c2")
+	f.next(changes)
 	nfttest.Eventually(t, "carrier", func() bool { up, err := p.Carrier("eth2"); return up && err == nil })
 	nfttest.Must(t, p.Apply(rs))
-	w.mustHold(rs)
+	f.assertKernelHas(rs)
 	if up, err := p.Carrier("eth1"); !up || err != nil {
 		t.Fatalf("carrier of eth1: %v, %v", up, err)
 	}
@@ -353,31 +353,31 @@ func TestInterfaceComesLater(t *testing.T) {
 // An interface that was removed and made again gets its hook, address and MAC back.
 func TestInterfaceIsMadeAnew(t *testing.T) {
 	t.Parallel()
-	w := newWorld(t)
-	p := w.plane()
+	f := newPlaneFixture(t)
+	p := f.plane()
 	rs := spec.Ruleset{Index: 1, Services: []spec.Service{ownAll()}}
 	leased(t, p, 1, rs.Services...)
-	want := w.traces()
-	changes := w.watch(p)
-	w.Node.Do(func() {
+	want := f.traces()
+	changes := f.watch(p)
+	f.Node.Do(func() {
 		link, err := netlink.LinkByName("eth1")
 		nfttest.Must(t, err)
 		nfttest.Must(t, netlink.LinkDel(link))
 	})
-	w.next(changes)
+	f.next(changes)
 	if err := p.Apply(rs); !errors.Is(err, spec.ErrNoInterface) {
 		t.Fatalf("error %v", err)
 	}
-	nfttest.Veth(w.Node, "eth1", w.Client, "c1")
-	w.Addresses()
+	nfttest.Veth(f.Node, "eth1", f.Client, "c1")
+	f.Addresses()
 	// More than one change is told of the removal: the next may be one of those.
 	nfttest.Eventually(t, "carried again", func() bool { return p.Apply(rs) == nil })
-	w.mustHold(rs)
-	if got := w.traces(); !sameLines(got, want) {
+	f.assertKernelHas(rs)
+	if got := f.traces(); !sameLines(got, want) {
 		t.Fatalf("traces %s, want %s", got, want)
 	}
-	w.ClientMAC, w.NodeMAC = w.MAC(w.Client, "c1"), w.MAC(w.Node, "eth1")
-	if w.Observer().Passed(nfttest.TCPTo80(nfttest.ClientOf(false, ownAll().Hash, 3, 0), nfttest.SYN)) != 1 {
+	f.ClientMAC, f.NodeMAC = f.MAC(f.Client, "c1"), f.MAC(f.Node, "eth1")
+	if f.Observer().Passed(nfttest.TCPTo80(nfttest.ClientOf(false, ownAll().Hash, 3, 0), nfttest.SYN)) != 1 {
 		t.Fatal("nothing passes on the new interface")
 	}
 }
@@ -388,25 +388,25 @@ func sameLines(a, b string) bool { return strings.Count(a, "\n") == strings.Coun
 func TestDormantTableIsWoken(t *testing.T) {
 	t.Parallel()
 	path := testenv.Tool(t, "nft")
-	w := newWorld(t)
-	p := w.plane()
+	f := newPlaneFixture(t)
+	p := f.plane()
 	rs := spec.Ruleset{Index: 1, Services: []spec.Service{ownAll()}}
 	leased(t, p, 1, rs.Services...)
-	changes := w.watch(p)
-	w.Node.Do(func() {
+	changes := f.watch(p)
+	f.Node.Do(func() {
 		out, err := exec.Command(path, "add table inet earshot { flags dormant; }").CombinedOutput()
 		if err != nil {
 			t.Fatalf("%v: %s", err, out)
 		}
 	})
-	w.next(changes)
+	f.next(changes)
 	nfttest.Must(t, p.Apply(rs))
-	w.mustHold(rs)
-	if strings.Contains(w.List(), "dormant") {
-		t.Fatalf("still dormant:\n%s", w.List())
+	f.assertKernelHas(rs)
+	if strings.Contains(f.List(), "dormant") {
+		t.Fatalf("still dormant:\n%s", f.List())
 	}
 	endLease(t, p)
-	if w.Observer().Passed(nfttest.UDPTo(nfttest.ClientOf(false, ownAll().Hash, 3, 0), 80)) != 0 {
+	if f.Observer().Passed(nfttest.UDPTo(nfttest.ClientOf(false, ownAll().Hash, 3, 0), 80)) != 0 {
 		t.Fatal("the hooks are not back")
 	}
 }

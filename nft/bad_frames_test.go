@@ -25,22 +25,22 @@ var badFrames = flag.Int("badframes", 8000, "bad frames to send, for each family
 // (I7).
 func TestBadFrames(t *testing.T) {
 	nfttest.EachIP(t, func(t *testing.T, v6 bool) {
-		w := newWorld(t)
-		w.Serve()
-		p := w.plane()
+		f := newPlaneFixture(t)
+		f.Serve()
+		p := f.plane()
 		s := nfttest.Web(v6, all16(), hashmode.Set{}, hashmode.Set{})
 		rs := spec.Ruleset{Index: 1, Services: []spec.Service{s}}
 		nfttest.Must(t, p.Apply(rs))
-		o := w.Observer()
+		o := f.Observer()
 		warned := nfttest.KernelWarnings(t)
-		bad := nfttest.NewBadFrames(s.Address, w.ClientMAC, s.MAC, func(n uint32) netip.Addr { return nfttest.Remote(v6, n) })
-		conn, _ := w.Raw()
+		bad := nfttest.NewBadFrames(s.Address, f.ClientMAC, s.MAC, func(n uint32) netip.Addr { return nfttest.Remote(v6, n) })
+		conn, _ := f.Raw()
 		send := func() {
 			frame := bad.Next()
 			// What the client's own kernel or interface refuses to send is not sent.
 			_, _ = conn.WriteTo(frame, &packet.Addr{HardwareAddr: net.HardwareAddr(frame[:6])})
 		}
-		silence := w.voice(s)
+		silence := f.voice(s)
 		for range *badFrames / 4 {
 			send()
 		}
@@ -53,8 +53,8 @@ func TestBadFrames(t *testing.T) {
 			send()
 		}
 		t.Logf("%.0f frames/s, seed %d", float64(*badFrames)/time.Since(begun).Seconds(), bad.Seed)
-		w.Handshake(o, nfttest.ClientOf(v6, s.Hash, 3, 0))
-		w.mustHold(rs)
+		f.Handshake(o, nfttest.ClientOf(v6, s.Hash, 3, 0))
+		f.assertKernelHas(rs)
 		if text := warned(); text != "" {
 			t.Errorf("the kernel warned: %s", text)
 		}
@@ -63,20 +63,20 @@ func TestBadFrames(t *testing.T) {
 
 // voice returns a function that looks for frames since then that came from the virtual IP or gave
 // a MAC for it.
-func (w *world) voice(s spec.Service) func() string {
-	w.T.Helper()
-	conn, _ := w.Raw()
+func (f *planeFixture) voice(s spec.Service) func() string {
+	f.T.Helper()
+	conn, _ := f.Raw()
 	return func() string {
 		buf := make([]byte, 70000)
-		nfttest.Must(w.T, conn.SetReadDeadline(time.Now().Add(50*time.Millisecond)))
+		nfttest.Must(f.T, conn.SetReadDeadline(time.Now().Add(50*time.Millisecond)))
 		for {
 			n, from, err := conn.ReadFrom(buf)
 			if errors.Is(err, os.ErrDeadlineExceeded) {
 				return ""
 			}
-			nfttest.Must(w.T, err)
+			nfttest.Must(f.T, err)
 			var frame ethernet.Frame
-			if from.(*packet.Addr).HardwareAddr.String() != w.NodeMAC.String() || frame.UnmarshalBinary(buf[:n]) != nil {
+			if from.(*packet.Addr).HardwareAddr.String() != f.NodeMAC.String() || frame.UnmarshalBinary(buf[:n]) != nil {
 				continue
 			}
 			source := buf[26:30]

@@ -20,14 +20,14 @@ const betweenPackets, betweenChanges = 100_000, 1000
 
 // No packet is lost while a renewal selects the other slot.
 func TestNoPacketFallsBetweenTwoLeases(t *testing.T) {
-	w := newWorld(t)
-	p := w.plane()
-	w.Serve()
+	f := newPlaneFixture(t)
+	p := f.plane()
+	f.Serve()
 	leased(t, p, 1, ownAll())
-	w.during(w.flood(nfttest.UDPTo(nfttest.ClientOf(false, ownAll().Hash, 5, 0), 80)), func(int) {
+	f.during(f.flood(nfttest.UDPTo(nfttest.ClientOf(false, ownAll().Hash, 5, 0), 80)), func(int) {
 		nfttest.Must(t, p.Lease(time.Now().Add(time.Minute)))
 	})
-	if n := w.dropped("no lease"); n != 0 {
+	if n := f.dropped("no lease"); n != 0 {
 		t.Errorf("%d packets were dropped under a lease", n)
 	}
 }
@@ -51,22 +51,22 @@ func TestNoPacketFallsIntoAReplacedLease(t *testing.T) {
 // replaceLeases returns how many packets found no lease, and whether a renewal missed its window.
 func replaceLeases(t *testing.T) (dropped uint64, heldUp bool) {
 	const lease = time.Minute // so it does not run out on a busy machine
-	w := newWorld(t)
-	p := w.planeWithLease(lease)
-	w.Serve()
+	f := newPlaneFixture(t)
+	p := f.planeWithLease(lease)
+	f.Serve()
 	nfttest.Must(t, p.Apply(spec.Ruleset{Index: 1, Services: []spec.Service{ownAll()}}))
 	nfttest.Must(t, p.Lease(time.Now().Add(lease)))
-	send := w.flood(nfttest.UDPTo(nfttest.ClientOf(false, ownAll().Hash, 5, 0), 80))
+	send := f.flood(nfttest.UDPTo(nfttest.ClientOf(false, ownAll().Hash, 5, 0), 80))
 	const replacements = 200 // with their retries, the sets have room for them until the kernel collects the old elements
 	pace := time.NewTicker(200 * time.Microsecond)
 	defer pace.Stop()
-	w.during(send, func(i int) {
+	f.during(send, func(i int) {
 		if <-pace.C; i < replacements {
 			p.Resync()
 		}
 		nfttest.Must(t, p.Lease(time.Now().Add(lease)))
 	})
-	return w.dropped("no lease"), w.dropped("renewal: stopped on its way") > 0
+	return f.dropped("no lease"), f.dropped("renewal: stopped on its way") > 0
 }
 
 // A packet of a known flow, a SYN-ACK and a datagram of the server are not lost while their bucket
@@ -77,32 +77,32 @@ func TestNoPacketFallsBetweenTwoStates(t *testing.T) {
 	states := []string{"own", "take", "own", "inherit", "own", "drain", "take", "inherit", "take", "drain", "inherit", "drain"}
 	for _, c := range []struct {
 		name, drop string
-		packets    func(*world) func()
+		packets    func(*planeFixture) func()
 	}{
 		{"known", "foreign bucket",
-			func(w *world) func() { return w.flood(nfttest.UDPTo(client, 80)) }},
+			func(f *planeFixture) func() { return f.flood(nfttest.UDPTo(client, 80)) }},
 		{"SYN-ACK", "SYN-ACK: another node's bucket", // a bucket that was just given away answers what came before
-			func(w *world) func() {
-				return w.floodOut(nfttest.Packet{From: nfttest.ToShared(client, 80), To: client, Protocol: nfttest.TCP, Flags: nfttest.SYN | nfttest.ACK})
+			func(f *planeFixture) func() {
+				return f.floodOut(nfttest.Packet{From: nfttest.ToShared(client, 80), To: client, Protocol: nfttest.TCP, Flags: nfttest.SYN | nfttest.ACK})
 			}},
 		{"datagram of the server's", "sent from another node's bucket",
-			func(w *world) func() {
-				return w.floodOut(nfttest.Packet{From: nfttest.ToShared(client, 80), To: client, Protocol: nfttest.UDP})
+			func(f *planeFixture) func() {
+				return f.floodOut(nfttest.Packet{From: nfttest.ToShared(client, 80), To: client, Protocol: nfttest.UDP})
 			}},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			w := newWorld(t)
-			p := w.plane()
-			w.Serve()
+			f := newPlaneFixture(t)
+			p := f.plane()
+			f.Serve()
 			nfttest.Must(t, p.Apply(nfttest.WithQueue(1, ownAll())))
 			leaseLong(t, p)
-			if w.Observer().Passed(nfttest.UDPTo(client, 80)) != 1 {
+			if f.Observer().Passed(nfttest.UDPTo(client, 80)) != 1 {
 				t.Fatal("the flow that is to be known was not opened")
 			}
-			w.during(c.packets(w), func(i int) {
+			f.during(c.packets(f), func(i int) {
 				nfttest.Must(t, p.Apply(nfttest.WithQueue(uint64(i)+2, nfttest.InState(false, states[i%len(states)], 5))))
 			})
-			if n := w.dropped(c.drop); n != 0 {
+			if n := f.dropped(c.drop); n != 0 {
 				t.Errorf("%d packets were dropped: %s", n, c.drop)
 			}
 		})
@@ -110,8 +110,8 @@ func TestNoPacketFallsBetweenTwoStates(t *testing.T) {
 }
 
 // during sends packets while it changes something, until there were enough of both.
-func (w *world) during(send func(), change func(i int)) {
-	w.T.Helper()
+func (f *planeFixture) during(send func(), change func(i int)) {
+	f.T.Helper()
 	var sent atomic.Int64
 	stop := make(chan struct{})
 	var sending sync.WaitGroup
@@ -134,28 +134,28 @@ func (w *world) during(send func(), change func(i int)) {
 }
 
 // flood returns a function that sends a packet from the client.
-func (w *world) flood(p nfttest.Packet) func() {
-	conn, _ := w.Raw()
-	mac := w.ClusterMAC(p.To.Addr())
-	frame := p.Frames(w.ClientMAC, mac)[0]
+func (f *planeFixture) flood(p nfttest.Packet) func() {
+	conn, _ := f.Raw()
+	mac := f.ClusterMAC(p.To.Addr())
+	frame := p.Frames(f.ClientMAC, mac)[0]
 	return func() {
 		_, err := conn.WriteTo(frame, &packet.Addr{HardwareAddr: mac})
-		assert.NoError(w.T, err)
+		assert.NoError(f.T, err)
 	}
 }
 
 // floodOut returns a function that sends an IPv4 packet from the node. The counters of the rules
 // tell whether it left.
-func (w *world) floodOut(p nfttest.Packet) func() {
+func (f *planeFixture) floodOut(p nfttest.Packet) func() {
 	const eth = 14
-	raw := p.Frames(w.NodeMAC, w.ClientMAC)[0][eth:]
+	raw := p.Frames(f.NodeMAC, f.ClientMAC)[0][eth:]
 	var fd int
-	w.Node.Do(func() {
+	f.Node.Do(func() {
 		var err error
 		fd, err = unix.Socket(unix.AF_INET, unix.SOCK_RAW|unix.SOCK_CLOEXEC, unix.IPPROTO_RAW)
-		nfttest.Must(w.T, err)
+		nfttest.Must(f.T, err)
 	})
-	w.T.Cleanup(func() { unix.Close(fd) })
+	f.T.Cleanup(func() { unix.Close(fd) })
 	dst := &unix.SockaddrInet4{Addr: p.To.Addr().As4()}
 	return func() { _ = unix.Sendto(fd, raw, 0, dst) }
 }

@@ -45,11 +45,11 @@ func TestGuestsOnABridge(t *testing.T) {
 		"stealth":            {true, "0", false},
 	} {
 		t.Run(name, func(t *testing.T) {
-			w := newWorld(t)
+			f := newPlaneFixture(t)
 			guest, others := nfttest.New(t), nfttest.New(t)
-			nfttest.Veth(w.Node, "guest", guest, "e0")
-			nfttest.Veth(w.Node, "uplink", others, "e0")
-			w.Node.Do(func() {
+			nfttest.Veth(f.Node, "guest", guest, "e0")
+			nfttest.Veth(f.Node, "uplink", others, "e0")
+			f.Node.Do(func() {
 				attrs := netlink.NewLinkAttrs()
 				attrs.Name = "br0"
 				bridge := &netlink.Bridge{LinkAttrs: attrs}
@@ -70,11 +70,11 @@ func TestGuestsOnABridge(t *testing.T) {
 			if s.Interface = "br0"; tc.stealth {
 				s = stealthy(s)
 			}
-			leased(t, w.plane(), 1, s)
+			leased(t, f.plane(), 1, s)
 			if got := hears(t, guest, others, s.MAC); got != tc.passes {
 				t.Errorf("the other nodes hear the guest: %v", got)
 			}
-			if found := w.bad("guests", s); len(found) == 0 != tc.passes {
+			if found := f.bad("guests", s); len(found) == 0 != tc.passes {
 				t.Errorf("found %+v", found)
 			}
 		})
@@ -120,17 +120,17 @@ func TestStealthFramesLeaveABridge(t *testing.T) {
 	for _, tagged := range []bool{false, true} {
 		t.Run(fmt.Sprint("tagged=", tagged), func(t *testing.T) {
 			nfttest.EachIP(t, func(t *testing.T, v6 bool) {
-				w := newWorld(t)
+				f := newPlaneFixture(t)
 				bridge := &netlink.Bridge{LinkAttrs: named("br0")}
 				if tagged {
 					bridge.VlanFiltering = &tagged
 				}
-				w.stack(bridge, true)
+				f.stack(bridge, true)
 				peerOn := "c1"
 				if tagged {
 					peerOn = "c1.7"
-					ipIn(t, w.Client, "link add link c1 name c1.7 up type vlan id 7")
-					w.Node.Do(func() {
+					ipIn(t, f.Client, "link add link c1 name c1.7 up type vlan id 7")
+					f.Node.Do(func() {
 						card, err := netlink.LinkByName("eth1")
 						nfttest.Must(t, err)
 						nfttest.Must(t, netlink.BridgeVlanAdd(bridge, 7, true, true, true, false))
@@ -139,11 +139,11 @@ func TestStealthFramesLeaveABridge(t *testing.T) {
 				}
 				s := stealthy(nfttest.Web(v6, all16(), hashmode.Set{}, hashmode.Set{}))
 				s.Interface = "br0"
-				p := w.plane()
+				p := f.plane()
 				leased(t, p, 1, s)
 				theirs := s
 				theirs.Interface = peerOn
-				node, peer := p.NetworkTest(), frames.NewTester(frames.NewTaps(w.Client.Conn()))
+				node, peer := p.NetworkTest(), frames.NewTester(frames.NewTaps(f.Client.Conn()))
 				var running sync.WaitGroup
 				t.Cleanup(running.Wait)
 				running.Go(func() { _ = node.Run(t.Context(), []string{"br0"}) })
@@ -160,8 +160,8 @@ func TestStealthFramesLeaveABridge(t *testing.T) {
 					heard := peer.Exchange(t.Context(), spec.TestRequest{Node: "peer", Nonce: 5, Window: q.Window, Services: []spec.Service{theirs}})
 					return heard[0].From["me"].Cluster > 0
 				})
-				nfttest.Veth(w.Node, "guest", nfttest.New(t), "e0") // the bridge keeps its carrier
-				ipIn(t, w.Node, "link set guest master br0", "link set guest type bridge_slave flood off",
+				nfttest.Veth(f.Node, "guest", nfttest.New(t), "e0") // the bridge keeps its carrier
+				ipIn(t, f.Node, "link set guest master br0", "link set guest type bridge_slave flood off",
 					"link set br0 type bridge stp_state 1", "link set eth1 down", "link set eth1 up") // it listens and learns for 30 s
 				nfttest.Eventually(t, "no beacon leaves by a port that does not forward", func() bool { return node.SendBeacon(to, []byte("alive")) != nil })
 			})

@@ -16,27 +16,27 @@ import (
 )
 
 // accepted connects the client to port 80 of the virtual IP, and returns both ends. The server is in a namespace.
-func (w *world) accepted(in *nfttest.Namespace, v6 bool) (client, server net.Conn) {
-	w.T.Helper()
+func (f *planeFixture) accepted(in *nfttest.Namespace, v6 bool) (client, server net.Conn) {
+	f.T.Helper()
 	var l net.Listener
 	in.Do(func() {
 		var err error
 		l, err = net.Listen("tcp", ":80")
-		nfttest.Must(w.T, err)
+		nfttest.Must(f.T, err)
 	})
 	defer l.Close()
-	client = w.dial("tcp", netip.AddrPortFrom(nfttest.SharedIP(v6), 80).String())
+	client = f.dial("tcp", netip.AddrPortFrom(nfttest.SharedIP(v6), 80).String())
 	server, err := l.Accept()
-	nfttest.Must(w.T, err)
-	w.T.Cleanup(func() { server.Close() })
+	nfttest.Must(f.T, err)
+	f.T.Cleanup(func() { server.Close() })
 	return client, server
 }
 
 // A connection is busy from a request until its answer has arrived, and for the quiet time after that.
 func TestBusyConnections(t *testing.T) {
 	nfttest.EachIP(t, func(t *testing.T, v6 bool) {
-		w := newWorld(t)
-		p := w.plane()
+		f := newPlaneFixture(t)
+		p := f.plane()
 		s := nfttest.Web(v6, all16(), hashmode.Set{}, hashmode.Set{})
 		leased(t, p, 1, s)
 		busy := func(quiet time.Duration) int {
@@ -62,7 +62,7 @@ func TestBusyConnections(t *testing.T) {
 			_, err = io.ReadFull(to, make([]byte, 1))
 			nfttest.Must(t, err)
 		}
-		client, server := w.accepted(w.Node, v6)
+		client, server := f.accepted(f.Node, v6)
 		is("before any request", 0)
 		send(client, server)
 		is("the server works on the first request", 1)
@@ -88,19 +88,19 @@ func TestBusyConnections(t *testing.T) {
 func TestConnectionsOfAContainerAreBusy(t *testing.T) {
 	t.Parallel()
 	testenv.Tool(t, "nft")
-	w := newWorld(t)
-	p := w.plane()
+	f := newPlaneFixture(t)
+	p := f.plane()
 	s := nfttest.Web(false, all16(), hashmode.Set{}, hashmode.Set{})
 	leased(t, p, 1, s)
-	container := w.container(false)
-	w.route()
-	nfttest.Must(t, w.firewall(`table ip others {
+	container := f.container(false)
+	f.route()
+	nfttest.Must(t, f.firewall(`table ip others {
 		chain published {
 			type nat hook prerouting priority -100
 			tcp dport 80 dnat to 172.17.0.2
 		}
 	}`))
-	client, server := w.accepted(container, false)
+	client, server := f.accepted(container, false)
 	becomes := func(want int) {
 		nfttest.Eventually(t, fmt.Sprint(want, " are busy"), func() bool {
 			busy, err := p.BusyConnections([]spec.Service{s}, 0)
@@ -117,14 +117,14 @@ func TestConnectionsOfAContainerAreBusy(t *testing.T) {
 // The list has each flow as the packet queue names it, so that another node can look it up.
 func TestOtherFlowsAreNamedAsQueuedPackets(t *testing.T) {
 	nfttest.EachIP(t, func(t *testing.T, v6 bool) {
-		w := newWorld(t)
-		w.Serve()
-		p := w.plane()
+		f := newPlaneFixture(t)
+		f.Serve()
+		p := f.plane()
 		s := nfttest.Web(v6, all16(), hashmode.Set{}, hashmode.Set{})
 		leased(t, p, 1, s)
 		client, other := nfttest.ClientOf(v6, s.Hash, 3, 0), nfttest.ClientOf(v6, s.Hash, 4, 0)
-		o := w.Observer()
-		w.Handshake(o, client)
+		o := f.Observer()
+		f.Handshake(o, client)
 		o.Passed(nfttest.UDPTo(other, 80))
 		var want []spec.Flow
 		for _, packet := range []nfttest.Packet{nfttest.UDPTo(client, 80), nfttest.Echo(client, s.Address, 77, 1)} {

@@ -18,8 +18,8 @@ import (
 // S11). The process that made them goes back to its map, and to no older one (rule P11).
 func TestAClaimIsNoMapS11(t *testing.T) {
 	t.Parallel()
-	w := newWorld(t)
-	p := w.plane()
+	f := newPlaneFixture(t)
+	p := f.plane()
 	leased(t, p, 5, ownAll())
 	nfttest.Must(t, p.Apply(spec.Ruleset{Index: 6, Claim: true, Services: []spec.Service{ownAll()}}))
 	if index, _, err := p.MapIndex(); index != 0 || err != nil {
@@ -28,17 +28,17 @@ func TestAClaimIsNoMapS11(t *testing.T) {
 	if err := p.Apply(spec.Ruleset{Index: 4, Services: []spec.Service{ownAll()}}); !errors.Is(err, spec.ErrOlder) {
 		t.Errorf("an older map after a claim: %v", err)
 	}
-	if w.left(p) == 0 {
+	if f.left(p) == 0 {
 		t.Error("the lease has ended")
 	}
-	w.plane() // a later process
-	if left := w.left(p); left > 0 {
+	f.plane() // a later process
+	if left := f.left(p); left > 0 {
 		t.Errorf("a later process leaves the claim a lease of %v", left)
 	}
 	nfttest.Must(t, p.Apply(spec.Ruleset{Index: 5, Services: []spec.Service{ownAll()}}))
 	leaseLong(t, p)
-	w.plane()
-	if w.left(p) == 0 {
+	f.plane()
+	if f.left(p) == 0 {
 		t.Error("a later process has ended the lease of a map")
 	}
 }
@@ -47,11 +47,11 @@ func TestAClaimIsNoMapS11(t *testing.T) {
 // virtual IP only with a lease.
 func TestTwoNodesWatchEachOther(t *testing.T) {
 	nfttest.EachIP(t, func(t *testing.T, v6 bool) {
-		w := newWorld(t)
-		p := w.plane()
+		f := newPlaneFixture(t)
+		p := f.plane()
 		s := nfttest.Web(v6, all16(), hashmode.Set{}, hashmode.Set{})
 		nfttest.Must(t, p.Apply(spec.Ruleset{Index: 1, Services: []spec.Service{s}}))
-		here, peer := p.NetworkTest(), frames.NewTester(frames.NewTaps(w.Client.Conn()))
+		here, peer := p.NetworkTest(), frames.NewTester(frames.NewTaps(f.Client.Conn()))
 		go func() { _ = here.Run(t.Context(), []string{"eth1"}) }()
 		go peer.Run(t.Context(), []string{"c1"})
 		at, err := spec.Addresses([]spec.Service{s})
@@ -82,14 +82,14 @@ func TestTwoNodesWatchEachOther(t *testing.T) {
 
 		// The kernel takes a frame for an interface without a carrier, and drops it, if the interface has
 		// a queue as network cards do.
-		w.Node.Do(func() {
+		f.Node.Do(func() {
 			link, err := netlink.LinkByName("eth1")
 			nfttest.Must(t, err)
 			attrs := netlink.QdiscAttrs{LinkIndex: link.Attrs().Index, Handle: netlink.MakeHandle(1, 0), Parent: netlink.HANDLE_ROOT}
 			nfttest.Must(t, netlink.QdiscReplace(&netlink.GenericQdisc{QdiscAttrs: attrs, QdiscType: "pfifo"}))
 		})
 		nfttest.Must(t, here.SendBeacon(at, nil))
-		w.Client.Do(func() {
+		f.Client.Do(func() {
 			link, err := netlink.LinkByName("c1")
 			nfttest.Must(t, err)
 			nfttest.Must(t, netlink.LinkSetDown(link))

@@ -14,8 +14,8 @@ import (
 // A node hears a client of any of its addresses without a lease and without the bucket, and no beacon counts.
 func TestWatchClients(t *testing.T) {
 	nfttest.EachIP(t, func(t *testing.T, v6 bool) {
-		w := newWorld(t)
-		test := w.plane().NetworkTest()
+		f := newPlaneFixture(t)
+		test := f.plane().NetworkTest()
 		s := nfttest.Web(v6, hashmode.Set{}, hashmode.Set{}, hashmode.Set{})
 		services := []spec.Service{s}
 		for range 40 { // more than one filter takes
@@ -37,12 +37,12 @@ func TestWatchClients(t *testing.T) {
 		for _, to := range []spec.Service{services[0], services[7], services[40]} {
 			p := nfttest.UDPTo(client, 80)
 			p.To = netip.AddrPortFrom(to.Address, 80)
-			w.sendTo(to.MAC, p)
+			f.sendTo(to.MAC, p)
 			nfttest.Eventually(t, "a client of "+to.Address.String(), heard)
 		}
 		beacon := nfttest.ESPTo(client)
 		beacon.Protocol = spec.TestProtocol
-		if w.sendTo(s.MAC, beacon); heard() {
+		if f.sendTo(s.MAC, beacon); heard() {
 			t.Error("a beacon counts as a client")
 		}
 	})
@@ -50,11 +50,11 @@ func TestWatchClients(t *testing.T) {
 
 // With br_netfilter, the rules of a node without a lease drop a frame before the bridge's own interface has it.
 func TestWatchClientsOnABridge(t *testing.T) {
-	w := newWorld(t)
-	w.stack(&netlink.Bridge{LinkAttrs: named("br0")}, true)
+	f := newPlaneFixture(t)
+	f.stack(&netlink.Bridge{LinkAttrs: named("br0")}, true)
 	s := nfttest.Web(false, all16(), hashmode.Set{}, hashmode.Set{})
 	s.Interface = "br0"
-	p := w.plane()
+	p := f.plane()
 	nfttest.Must(t, p.Apply(spec.Ruleset{Index: 1, Services: []spec.Service{s}}))
 	addresses, err := spec.Addresses([]spec.Service{s})
 	nfttest.Must(t, err)
@@ -65,6 +65,6 @@ func TestWatchClientsOnABridge(t *testing.T) {
 		return got
 	}
 	heard() // opens the sockets
-	w.sendTo(s.MAC, nfttest.UDPTo(netip.AddrPortFrom(nfttest.Remote(false, 1), 2000), 80))
+	f.sendTo(s.MAC, nfttest.UDPTo(netip.AddrPortFrom(nfttest.Remote(false, 1), 2000), 80))
 	nfttest.Eventually(t, "a client", heard)
 }

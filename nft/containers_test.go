@@ -41,12 +41,12 @@ func answers(t *testing.T, from *nfttest.Namespace, network string, to netip.Add
 }
 
 // serveBack makes the node an echo server for UDP.
-func (w *world) serveBack(at netip.AddrPort) {
-	w.T.Helper()
-	w.Node.Do(func() {
+func (f *planeFixture) serveBack(at netip.AddrPort) {
+	f.T.Helper()
+	f.Node.Do(func() {
 		conn, err := net.ListenUDP("udp", net.UDPAddrFromAddrPort(at))
-		nfttest.Must(w.T, err)
-		w.T.Cleanup(func() { conn.Close() })
+		nfttest.Must(f.T, err)
+		f.T.Cleanup(func() { conn.Close() })
 		go func() {
 			b := make([]byte, 100)
 			for {
@@ -61,18 +61,18 @@ func (w *world) serveBack(at netip.AddrPort) {
 }
 
 // container makes a host behind the node, on a network of its own.
-func (w *world) container(v6 bool) *nfttest.Namespace {
-	w.T.Helper()
-	container := nfttest.New(w.T)
-	nfttest.Veth(w.Node, "guests", container, "c2")
+func (f *planeFixture) container(v6 bool) *nfttest.Namespace {
+	f.T.Helper()
+	container := nfttest.New(f.T)
+	nfttest.Veth(f.Node, "guests", container, "c2")
 	gateway := nfttest.Pick(v6, "172.17.0.1", "fd17::1")
 	bits := map[bool]string{false: "/24", true: "/64"}[v6]
-	w.Node.Address("guests", gateway.String()+bits)
+	f.Node.Address("guests", gateway.String()+bits)
 	container.Address("c2", nfttest.Pick(v6, "172.17.0.2", "fd17::2").String()+bits)
 	container.Do(func() {
 		link, err := netlink.LinkByName("c2")
-		nfttest.Must(w.T, err)
-		nfttest.Must(w.T, netlink.RouteAdd(&netlink.Route{LinkIndex: link.Attrs().Index, Gw: gateway.AsSlice()}))
+		nfttest.Must(f.T, err)
+		nfttest.Must(f.T, netlink.RouteAdd(&netlink.Route{LinkIndex: link.Attrs().Index, Gw: gateway.AsSlice()}))
 	})
 	return container
 }
@@ -81,10 +81,10 @@ func (w *world) container(v6 bool) *nfttest.Namespace {
 // bucket is. It needs no lease for them.
 func TestClientsBehindThisNode(t *testing.T) {
 	nfttest.EachIP(t, func(t *testing.T, v6 bool) {
-		w := newWorld(t)
-		p := w.plane()
-		container := w.container(v6)
-		w.serveEcho()
+		f := newPlaneFixture(t)
+		p := f.plane()
+		container := f.container(v6)
+		f.serveEcho()
 		server := netip.AddrPortFrom(nfttest.SharedIP(v6), 80)
 		for i, s := range []spec.Service{
 			nfttest.InState(v6, "", 0), // every bucket is another node's
@@ -92,13 +92,13 @@ func TestClientsBehindThisNode(t *testing.T) {
 		} {
 			leased(t, p, uint64(i+1), s)
 			if i == 0 {
-				w.serveBack(server)
+				f.serveBack(server)
 			}
 			for _, network := range []string{"tcp", "udp"} {
 				if !answers(t, container, network, server) {
 					t.Errorf("%s, draining %q: a client behind this node is not answered", network, s.Draining)
 				}
-				if answers(t, w.Client, network, server) {
+				if answers(t, f.Client, network, server) {
 					t.Errorf("%s, draining %q: another node's client is answered", network, s.Draining)
 				}
 			}
@@ -109,7 +109,7 @@ func TestClientsBehindThisNode(t *testing.T) {
 			if !answers(t, container, network, server) {
 				t.Errorf("%s: a client behind this node needs a lease", network)
 			}
-			if answers(t, w.Client, network, server) {
+			if answers(t, f.Client, network, server) {
 				t.Errorf("%s: a client of the network is answered without a lease", network)
 			}
 		}
@@ -119,15 +119,15 @@ func TestClientsBehindThisNode(t *testing.T) {
 // A node may hear a frame by two interfaces, as with macvlan beside its parent. It answers once.
 func TestAFrameThatTwoInterfacesHear(t *testing.T) {
 	nfttest.EachIP(t, func(t *testing.T, v6 bool) {
-		w := newWorld(t)
-		nfttest.Veth(w.Node, "eth2", w.Client, "c2")
-		leased(t, w.plane(), 1, nfttest.Web(v6, all16(), hashmode.Set{}, hashmode.Set{}))
-		o := w.Observer()
+		f := newPlaneFixture(t)
+		nfttest.Veth(f.Node, "eth2", f.Client, "c2")
+		leased(t, f.plane(), 1, nfttest.Web(v6, all16(), hashmode.Set{}, hashmode.Set{}))
+		o := f.Observer()
 		datagram := nfttest.UDPTo(nfttest.ClientOf(v6, ownAll().Hash, 3, 0), 80)
 		before, _ := o.Counters()
-		second, _ := w.RawOn(w.Client, "c2")
-		mac := w.ClusterMAC(datagram.To.Addr())
-		_, err := second.WriteTo(datagram.Frames(w.ClientMAC, mac)[0], &packet.Addr{HardwareAddr: mac})
+		second, _ := f.RawOn(f.Client, "c2")
+		mac := f.ClusterMAC(datagram.To.Addr())
+		_, err := second.WriteTo(datagram.Frames(f.ClientMAC, mac)[0], &packet.Addr{HardwareAddr: mac})
 		nfttest.Must(t, err)
 		o.Passed(datagram)
 		if after, _ := o.Counters(); after-before != 1 {
@@ -137,15 +137,15 @@ func TestAFrameThatTwoInterfacesHear(t *testing.T) {
 }
 
 // redirect sends packets for one port to another port of the node, as firewalls do.
-func (w *world) redirect(v6 bool, from, to uint16) {
-	w.T.Helper()
+func (f *planeFixture) redirect(v6 bool, from, to uint16) {
+	f.T.Helper()
 	family := nftables.TableFamilyIPv4
 	if v6 {
 		family = nftables.TableFamilyIPv6
 	}
-	w.Node.Do(func() {
+	f.Node.Do(func() {
 		c, err := nftables.New()
-		nfttest.Must(w.T, err)
+		nfttest.Must(f.T, err)
 		table := c.AddTable(&nftables.Table{Name: "others", Family: family})
 		chain := c.AddChain(&nftables.Chain{
 			Name: "redirects", Table: table, Type: nftables.ChainTypeNAT,
@@ -157,7 +157,7 @@ func (w *world) redirect(v6 bool, from, to uint16) {
 			&expr.Immediate{Register: unix.NFT_REG_1, Data: binary.BigEndian.AppendUint16(nil, to)},
 			&expr.Redir{RegisterProtoMin: unix.NFT_REG_1},
 		}})
-		nfttest.Must(w.T, c.Flush())
+		nfttest.Must(f.T, c.Flush())
 	})
 }
 
@@ -175,20 +175,20 @@ func TestTranslatedPorts(t *testing.T) {
 			"silent":  {all16(), false},
 		} {
 			t.Run(name, func(t *testing.T) {
-				w := newWorld(t)
-				p := w.plane()
-				w.serveEcho()
+				f := newPlaneFixture(t)
+				p := f.plane()
+				f.serveEcho()
 				s := nfttest.Web(v6, tc.own, hashmode.Set{}, hashmode.Set{})
 				s.Ports = []spec.Port{{Protocol: spec.TCP, Number: 8080}}
 				leased(t, p, 1, s)
-				w.redirect(v6, 8080, 80)
+				f.redirect(v6, 8080, 80)
 				if !tc.leased {
 					endLease(t, p)
 				}
-				if got, want := answers(t, w.Client, "tcp", netip.AddrPortFrom(nfttest.SharedIP(v6), 8080)), name == "own"; got != want {
+				if got, want := answers(t, f.Client, "tcp", netip.AddrPortFrom(nfttest.SharedIP(v6), 8080)), name == "own"; got != want {
 					t.Errorf("the service is answered: %v", got)
 				}
-				if !answers(t, w.Client, "tcp", netip.AddrPortFrom(nfttest.NodeAddr(v6), 8080)) {
+				if !answers(t, f.Client, "tcp", netip.AddrPortFrom(nfttest.NodeAddr(v6), 8080)) {
 					t.Error("the node's own address is not answered")
 				}
 			})
@@ -199,18 +199,18 @@ func TestTranslatedPorts(t *testing.T) {
 // No output hook sees what a server in a container sends. Without a lease it is silent all the
 // same.
 func TestAServerInAContainer(t *testing.T) {
-	w := newWorld(t)
-	p := w.plane()
+	f := newPlaneFixture(t)
+	p := f.plane()
 	container := nfttest.New(t)
-	nfttest.Veth(w.Node, "guests", container, "c2")
-	w.Node.Address("guests", "172.17.0.1/24")
+	nfttest.Veth(f.Node, "guests", container, "c2")
+	f.Node.Address("guests", "172.17.0.1/24")
 	container.Address("c2", "172.17.0.2/24")
 	container.Do(func() {
 		link, err := netlink.LinkByName("c2")
 		nfttest.Must(t, err)
 		nfttest.Must(t, netlink.RouteAdd(&netlink.Route{LinkIndex: link.Attrs().Index, Gw: net.IPv4(172, 17, 0, 1)}))
 	})
-	w.publish(netip.MustParseAddrPort("172.17.0.2:80"))
+	f.publish(netip.MustParseAddrPort("172.17.0.2:80"))
 	leased(t, p, 1, ownAll())
 	var server *net.UDPConn
 	container.Do(func() {
@@ -219,7 +219,7 @@ func TestAServerInAContainer(t *testing.T) {
 		nfttest.Must(t, err)
 	})
 	defer server.Close()
-	w.Client.Do(func() {
+	f.Client.Do(func() {
 		client, err := net.Dial("udp", netip.AddrPortFrom(nfttest.SharedIP(false), 80).String())
 		nfttest.Must(t, err)
 		defer client.Close()
@@ -246,11 +246,11 @@ func TestAServerInAContainer(t *testing.T) {
 }
 
 // publish sends UDP packets for the virtual IP to a container.
-func (w *world) publish(to netip.AddrPort) {
-	w.Node.Do(func() {
-		nfttest.Must(w.T, os.WriteFile("/proc/sys/net/ipv4/ip_forward", []byte("1"), 0))
+func (f *planeFixture) publish(to netip.AddrPort) {
+	f.Node.Do(func() {
+		nfttest.Must(f.T, os.WriteFile("/proc/sys/net/ipv4/ip_forward", []byte("1"), 0))
 		c, err := nftables.New()
-		nfttest.Must(w.T, err)
+		nfttest.Must(f.T, err)
 		table := c.AddTable(&nftables.Table{Name: "others", Family: nftables.TableFamilyIPv4})
 		chain := c.AddChain(&nftables.Chain{
 			Name: "published", Table: table, Type: nftables.ChainTypeNAT,
@@ -263,16 +263,16 @@ func (w *world) publish(to netip.AddrPort) {
 			&expr.Immediate{Register: unix.NFT_REG_2, Data: binary.BigEndian.AppendUint16(nil, to.Port())},
 			&expr.NAT{Type: expr.NATTypeDestNAT, Family: unix.NFPROTO_IPV4, RegAddrMin: unix.NFT_REG_1, RegProtoMin: unix.NFT_REG_2},
 		}})
-		nfttest.Must(w.T, c.Flush())
+		nfttest.Must(f.T, c.Flush())
 	})
 }
 
 // An interface may have several names. The rules know only the first.
 func TestAnotherNameOfAnInterface(t *testing.T) {
 	t.Parallel()
-	w := newWorld(t)
-	p := w.plane()
-	w.Node.Do(func() {
+	f := newPlaneFixture(t)
+	p := f.plane()
+	f.Node.Do(func() {
 		link, err := netlink.LinkByName("eth1")
 		nfttest.Must(t, err)
 		nfttest.Must(t, netlink.LinkAddAltName(link, "enp3s0"))
@@ -290,16 +290,16 @@ func TestAnotherNameOfAnInterface(t *testing.T) {
 // A program of the node that connects to a port which is published at the virtual IP has that address as its source.
 func TestTheNodeFindsAContainerFromTheVirtualIP(t *testing.T) {
 	nfttest.EachIP(t, func(t *testing.T, v6 bool) {
-		w := newWorld(t)
-		container := w.container(v6)
-		leased(t, w.plane(), 1, nfttest.Web(v6, all16(), hashmode.Set{}, hashmode.Set{}))
+		f := newPlaneFixture(t)
+		container := f.container(v6)
+		leased(t, f.plane(), 1, nfttest.Web(v6, all16(), hashmode.Set{}, hashmode.Set{}))
 		server := netip.AddrPortFrom(nfttest.Pick(v6, "172.17.0.2", "fd17::2"), 80).String()
 		container.Do(func() {
 			l, err := net.Listen("tcp", server)
 			nfttest.Must(t, err)
 			t.Cleanup(func() { l.Close() })
 		})
-		w.Node.Do(func() {
+		f.Node.Do(func() {
 			d := net.Dialer{LocalAddr: &net.TCPAddr{IP: nfttest.SharedIP(v6).AsSlice()}, Timeout: 10 * time.Second}
 			conn, err := d.Dial("tcp", server)
 			nfttest.Must(t, err)
@@ -311,12 +311,12 @@ func TestTheNodeFindsAContainerFromTheVirtualIP(t *testing.T) {
 // Such a program needs no lease (I4). Nothing else that the node begins from the virtual IP may leave without one.
 func TestTheNodeReachesItsContainerWithoutALease(t *testing.T) {
 	nfttest.EachIP(t, func(t *testing.T, v6 bool) {
-		w := newWorld(t)
-		p := w.plane()
-		container := w.container(v6)
+		f := newPlaneFixture(t)
+		p := f.plane()
+		container := f.container(v6)
 		vip, inside := nfttest.SharedIP(v6), nfttest.Pick(v6, "172.17.0.2", "fd17::2")
 		family := map[bool]string{false: "ip", true: "ip6"}[v6]
-		_, err := w.Node.NFT(fmt.Sprintf(`table %s engine { chain out { type nat hook output priority -100;
+		_, err := f.Node.NFT(fmt.Sprintf(`table %s engine { chain out { type nat hook output priority -100;
 			tcp dport 80 dnat to %s; udp dport 80 dnat to %[2]s; udp dport 81 dnat to %s; }; }`, family, inside, nfttest.ClientAddr(v6)), "-f", "-")
 		nfttest.Must(t, err)
 		container.Do(func() {
@@ -326,7 +326,7 @@ func TestTheNodeReachesItsContainerWithoutALease(t *testing.T) {
 		})
 		leased(t, p, 1, nfttest.Web(v6, all16(), hashmode.Set{}, hashmode.Set{}))
 		endLease(t, p)
-		w.Node.Do(func() {
+		f.Node.Do(func() {
 			from, err := net.ListenUDP("udp", &net.UDPAddr{IP: vip.AsSlice()})
 			nfttest.Must(t, err)
 			defer from.Close()

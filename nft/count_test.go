@@ -33,7 +33,7 @@ func counts(t *testing.T, p *Plane, s spec.Service) map[hashmode.Bucket]uint64 {
 	return all[s.Name]
 }
 
-func wantCounts(t *testing.T, when string, p *Plane, s spec.Service, want map[hashmode.Bucket]uint64) {
+func assertCounts(t *testing.T, when string, p *Plane, s spec.Service, want map[hashmode.Bucket]uint64) {
 	t.Helper()
 	if got := counts(t, p, s); !maps.Equal(got, want) {
 		t.Errorf("%s: counted %v, want %v", when, got, want)
@@ -49,34 +49,34 @@ func bucketOf(s spec.Service, c net.Conn) hashmode.Bucket {
 func TestNewFlowsAreCounted(t *testing.T) {
 	t.Parallel()
 	nfttest.EachIP(t, func(t *testing.T, v6 bool) {
-		w := newWorld(t)
-		p := w.plane()
+		f := newPlaneFixture(t)
+		p := f.plane()
 		service := countingNew(nfttest.Web(v6, all16(), hashmode.Set{}, hashmode.Set{}))
 		leased(t, p, 1, service)
 		target := netip.AddrPortFrom(service.Address, 80).String()
-		w.echo(target)
+		f.echo(target)
 		want := map[hashmode.Bucket]uint64{}
 		for range 20 {
-			c := w.dial("tcp", target)
+			c := f.dial("tcp", target)
 			nfttest.Must(t, talk(c))
 			nfttest.Must(t, c.Close())
 			want[bucketOf(service, c)]++
 		}
 		for range 5 {
-			c := w.dial("udp", target)
+			c := f.dial("udp", target)
 			for range 4 {
 				nfttest.Must(t, talk(c))
 			}
 			want[bucketOf(service, c)]++
 		}
-		silent := w.dial("udp", target) // to conntrack, new still with every packet
+		silent := f.dial("udp", target) // to conntrack, new still with every packet
 		for range 3 {
 			_, err := silent.Write([]byte(oneWay))
 			nfttest.Must(t, err)
 		}
 		nfttest.Must(t, talk(silent)) // so that all of them have come
 		want[bucketOf(service, silent)]++
-		wantCounts(t, "all", p, service, want)
+		assertCounts(t, "all", p, service, want)
 	})
 }
 
@@ -84,12 +84,12 @@ func TestNewFlowsAreCounted(t *testing.T) {
 func TestOnlyFlowsHereAreCounted(t *testing.T) {
 	t.Parallel()
 	nfttest.EachIP(t, func(t *testing.T, v6 bool) {
-		w := newWorld(t)
-		p := w.plane()
+		f := newPlaneFixture(t)
+		p := f.plane()
 		service := countingNew(nfttest.Web(v6, hashmode.Range(0, 7), hashmode.Range(8, 9), hashmode.Range(10, 11)))
 		leased(t, p, 1, service)
-		w.echo(netip.AddrPortFrom(service.Address, 80).String()) // a SYN that is refused begins a flow each time
-		o := w.Observer()
+		f.echo(netip.AddrPortFrom(service.Address, 80).String()) // a SYN that is refused begins a flow each time
+		o := f.Observer()
 		for b := range all16().All() {
 			client := nfttest.ClientOf(v6, service.Hash, b, 0)
 			o.Passed(nfttest.TCPTo80(client, nfttest.SYN))
@@ -106,49 +106,49 @@ func TestOnlyFlowsHereAreCounted(t *testing.T) {
 		for b := range hashmode.Range(8, 9).All() {
 			want[b] = 2
 		}
-		wantCounts(t, "each", p, service, want)
+		assertCounts(t, "each", p, service, want)
 	})
 }
 
 // A queued packet counts when it passes, and not before.
 func TestQueuedPacketsAreCountedWhenPassed(t *testing.T) {
 	t.Parallel()
-	w := newWorld(t)
-	p := w.plane()
-	k := w.Keep(p)
+	f := newPlaneFixture(t)
+	p := f.plane()
+	k := f.Keep(p)
 	service := countingNew(holding(nfttest.Web(false, hashmode.Set{}, hashmode.Set{}, hashmode.Set{})))
 	leasedQueue(t, p, service)
-	o := w.Observer()
+	o := f.Observer()
 	o.Send(nfttest.TCPTo80(nfttest.ClientOf(false, service.Hash, 12, 0), nfttest.SYN))
 	held := k.Wait(1)
-	wantCounts(t, "held", p, service, map[hashmode.Bucket]uint64{})
+	assertCounts(t, "held", p, service, map[hashmode.Bucket]uint64{})
 	k.Decide(spec.Pass, held...)
-	wantCounts(t, "passed", p, service, map[hashmode.Bucket]uint64{12: 1})
+	assertCounts(t, "passed", p, service, map[hashmode.Bucket]uint64{12: 1})
 	o.Send(nfttest.TCPTo80(nfttest.ClientOf(false, service.Hash, 13, 0), nfttest.SYN))
 	k.Decide(spec.Drop, k.Wait(1)...)
-	wantCounts(t, "dropped", p, service, map[hashmode.Bucket]uint64{12: 1})
+	assertCounts(t, "dropped", p, service, map[hashmode.Bucket]uint64{12: 1})
 }
 
 // Changes of the map, of other services and repairs leave the counters alone, and the counters
 // never look like somebody else's change. A bucket that comes back starts from zero.
 func TestCountersStand(t *testing.T) {
 	t.Parallel()
-	w := newWorld(t)
-	p := w.plane()
+	f := newPlaneFixture(t)
+	p := f.plane()
 	service := countingNew(nfttest.Web(false, hashmode.Range(0, 7), hashmode.Set{}, hashmode.Set{}))
 	leased(t, p, 1, service)
-	o := w.Observer()
+	o := f.Observer()
 	for b := range hashmode.Range(2, 3).All() {
 		o.Passed(nfttest.UDPTo(nfttest.ClientOf(false, service.Hash, b, 0), 80))
 	}
 	both := map[hashmode.Bucket]uint64{2: 1, 3: 1}
-	wantCounts(t, "at first", p, service, both)
+	assertCounts(t, "at first", p, service, both)
 	apply := func(when string, index uint64, want map[hashmode.Bucket]uint64, services ...spec.Service) {
 		t.Helper()
 		nfttest.Must(t, p.Apply(spec.Ruleset{Index: index, Services: services}))
 		nfttest.Must(t, p.Barrier()) // nothing is being closed any more
-		w.mustHold(spec.Ruleset{Index: index, Services: services})
-		wantCounts(t, when, p, service, want)
+		f.assertKernelHas(spec.Ruleset{Index: index, Services: services})
+		assertCounts(t, when, p, service, want)
 		if n := p.Repairs(); n != 0 {
 			t.Errorf("%s: %d repairs", when, n)
 		}
@@ -168,7 +168,7 @@ func TestCountersStand(t *testing.T) {
 	uncounted := service
 	uncounted.CountNew = false
 	nfttest.Must(t, p.Apply(spec.Ruleset{Index: 8, Services: []spec.Service{uncounted}}))
-	w.mustHold(spec.Ruleset{Index: 8, Services: []spec.Service{uncounted}})
+	f.assertKernelHas(spec.Ruleset{Index: 8, Services: []spec.Service{uncounted}})
 	if all, err := p.NewFlows([]spec.Service{service, uncounted}); err != nil || len(all) != 0 {
 		t.Errorf("not counted: %v, %v", all, err)
 	}
@@ -177,44 +177,44 @@ func TestCountersStand(t *testing.T) {
 // The next process reads the same counters.
 func TestCountersOutliveTheProcess(t *testing.T) {
 	t.Parallel()
-	w := newWorld(t)
+	f := newPlaneFixture(t)
 	service := countingNew(nfttest.Web(false, hashmode.Range(0, 7), hashmode.Set{}, hashmode.Set{}))
-	leased(t, w.plane(), 1, service)
-	w.Observer().Passed(nfttest.UDPTo(nfttest.ClientOf(false, service.Hash, 3, 0), 80))
-	p := w.plane()
-	wantCounts(t, "before Apply", p, service, map[hashmode.Bucket]uint64{3: 1})
+	leased(t, f.plane(), 1, service)
+	f.Observer().Passed(nfttest.UDPTo(nfttest.ClientOf(false, service.Hash, 3, 0), 80))
+	p := f.plane()
+	assertCounts(t, "before Apply", p, service, map[hashmode.Bucket]uint64{3: 1})
 	nfttest.Must(t, p.Apply(spec.Ruleset{Index: 1, Services: []spec.Service{service}}))
-	wantCounts(t, "after Apply", p, service, map[hashmode.Bucket]uint64{3: 1})
+	assertCounts(t, "after Apply", p, service, map[hashmode.Bucket]uint64{3: 1})
 }
 
 // Without our tables there is nothing to read, which is no error. After the repair, the counters
 // start from zero.
 func TestCountersAfterFlush(t *testing.T) {
 	t.Parallel()
-	w := newWorld(t)
-	p := w.plane()
+	f := newPlaneFixture(t)
+	p := f.plane()
 	service := countingNew(nfttest.Web(false, hashmode.Range(0, 7), hashmode.Set{}, hashmode.Set{}))
 	leased(t, p, 1, service)
-	o := w.Observer()
+	o := f.Observer()
 	o.Passed(nfttest.UDPTo(nfttest.ClientOf(false, service.Hash, 3, 0), 80))
-	w.change(func(c *nftables.Conn) { c.DelTable(inet()) })
+	f.change(func(c *nftables.Conn) { c.DelTable(inet()) })
 	if all, err := p.NewFlows([]spec.Service{service}); err != nil || len(all) != 0 {
 		t.Errorf("no rules: %v, %v", all, err)
 	}
 	p.Resync()
 	nfttest.Must(t, p.Apply(spec.Ruleset{Index: 1, Services: []spec.Service{service}}))
-	wantCounts(t, "repaired", p, service, map[hashmode.Bucket]uint64{})
+	assertCounts(t, "repaired", p, service, map[hashmode.Bucket]uint64{})
 }
 
 // nft lists the number of flows of each bucket.
 func TestCountersListWell(t *testing.T) {
 	t.Parallel()
-	w := newWorld(t)
-	p := w.plane()
+	f := newPlaneFixture(t)
+	p := f.plane()
 	service := countingNew(nfttest.Web(false, hashmode.Range(0, 7), hashmode.Set{}, hashmode.Set{}))
 	leased(t, p, 1, service)
-	w.Observer().Passed(nfttest.UDPTo(nfttest.ClientOf(false, service.Hash, 3, 0), 80))
-	list := w.List()
+	f.Observer().Passed(nfttest.UDPTo(nfttest.ClientOf(false, service.Hash, 3, 0), 80))
+	list := f.List()
 	for _, want := range []string{
 		" 3 counter packets 1 ", " 4 counter packets 0 ",
 		fmt.Sprintf("ct state new jhash ip saddr . th sport mod 16 seed 0x%x @web_new accept comment \"counted in the set\"", service.Hash.Seed),

@@ -26,16 +26,16 @@ func familyOf(v6 bool) uint8 {
 // from the same port, on another node. It leaves those that ended just now (see HasFlows).
 func TestDeleteFlowsThatHaveEnded(t *testing.T) {
 	nfttest.EachIP(t, func(t *testing.T, v6 bool) {
-		w := newWorld(t)
-		w.Serve()
-		p := w.plane()
+		f := newPlaneFixture(t)
+		f.Serve()
+		p := f.plane()
 		s := nfttest.Web(v6, all16(), hashmode.Set{}, hashmode.Set{})
 		leased(t, p, 1, s)
-		o := w.Observer()
-		remembered := func(client netip.AddrPort) bool { return w.tracked(client) != nil }
+		o := f.Observer()
+		remembered := func(client netip.AddrPort) bool { return f.tracked(client) != nil }
 		open, ended := nfttest.ClientOf(v6, ownAll().Hash, 3, 0), nfttest.ClientOf(v6, ownAll().Hash, 3, 1)
-		w.Handshake(o, open)
-		reset := w.Handshake(o, ended)
+		f.Handshake(o, open)
+		reset := f.Handshake(o, ended)
 		reset.Flags, reset.Payload = nfttest.RST, nil
 		if o.Passed(reset) != 1 {
 			t.Fatal("the reset does not pass")
@@ -45,9 +45,9 @@ func TestDeleteFlowsThatHaveEnded(t *testing.T) {
 		if !remembered(open) || !remembered(ended) {
 			t.Fatalf("open: %v, ended just now: %v", remembered(open), remembered(ended))
 		}
-		flow := w.tracked(ended)
+		flow := f.tracked(ended)
 		flow.TimeOut = 2 // as if it had ended some seconds ago
-		w.Node.Do(func() {
+		f.Node.Do(func() {
 			nfttest.Must(t, netlink.ConntrackUpdate(netlink.ConntrackTable, netlink.InetFamily(familyOf(v6)), flow))
 		})
 		nfttest.Must(t, p.DeleteFlows([]spec.Service{s}, gone))
@@ -58,11 +58,11 @@ func TestDeleteFlowsThatHaveEnded(t *testing.T) {
 }
 
 // tracked is a client's flow in the node's conntrack, or nil.
-func (w *world) tracked(client netip.AddrPort) (found *netlink.ConntrackFlow) {
-	w.T.Helper()
-	w.Node.Do(func() {
+func (f *planeFixture) tracked(client netip.AddrPort) (found *netlink.ConntrackFlow) {
+	f.T.Helper()
+	f.Node.Do(func() {
 		flows, err := netlink.ConntrackTableList(netlink.ConntrackTable, netlink.InetFamily(familyOf(client.Addr().Is6())))
-		nfttest.Must(w.T, err)
+		nfttest.Must(f.T, err)
 		for _, f := range flows {
 			addr, _ := netip.AddrFromSlice(f.Forward.SrcIP)
 			if netip.AddrPortFrom(addr.Unmap(), f.Forward.SrcPort) == client {
@@ -77,28 +77,28 @@ func (w *world) tracked(client netip.AddrPort) (found *netlink.ConntrackFlow) {
 // It keeps those to other addresses as long as its settings say.
 func TestEndedConnectionsAreForgottenSoon(t *testing.T) {
 	nfttest.EachIP(t, func(t *testing.T, v6 bool) {
-		w := newWorld(t)
-		p := w.plane()
-		w.serveEcho()
+		f := newPlaneFixture(t)
+		p := f.plane()
+		f.serveEcho()
 		leased(t, p, 1, nfttest.Web(v6, all16(), hashmode.Set{}, hashmode.Set{}))
 		for server, soon := range map[netip.Addr]bool{nfttest.SharedIP(v6): true, nfttest.NodeAddr(v6): false} {
 			var c net.Conn
-			w.Client.Do(func() {
+			f.Client.Do(func() {
 				var err error
 				c, err = net.DialTimeout("tcp", netip.AddrPortFrom(server, 80).String(), 5*time.Second)
 				nfttest.Must(t, err)
 			})
 			client := c.LocalAddr().(*net.TCPAddr).AddrPort()
-			if left := w.tracked(client).TimeOut; left < 3600 {
+			if left := f.tracked(client).TimeOut; left < 3600 {
 				t.Errorf("%s: an open connection is forgotten after %d s", server, left)
 			}
 			nfttest.Must(t, c.Close())
 			const timeWait = 7
 			nfttest.Eventually(t, "the end in conntrack", func() bool {
-				info, ok := w.tracked(client).ProtoInfo.(*netlink.ProtoInfoTCP)
+				info, ok := f.tracked(client).ProtoInfo.(*netlink.ProtoInfoTCP)
 				return ok && info.State == timeWait
 			})
-			if left := time.Duration(w.tracked(client).TimeOut) * time.Second; left <= spec.EndedTime != soon {
+			if left := time.Duration(f.tracked(client).TimeOut) * time.Second; left <= spec.EndedTime != soon {
 				t.Errorf("%s: a closed connection is forgotten after %v", server, left)
 			}
 		}
@@ -108,14 +108,14 @@ func TestEndedConnectionsAreForgottenSoon(t *testing.T) {
 // DeleteFlows leaves the flows of other buckets, and open connections.
 func TestDeleteFlows(t *testing.T) {
 	nfttest.EachIP(t, func(t *testing.T, v6 bool) {
-		w := newWorld(t)
-		w.Serve()
-		p := w.plane()
+		f := newPlaneFixture(t)
+		f.Serve()
+		p := f.plane()
 		s := nfttest.Web(v6, all16(), hashmode.Set{}, hashmode.Set{})
 		leased(t, p, 1, s)
-		o := w.Observer()
+		o := f.Observer()
 		connection := nfttest.ClientOf(v6, ownAll().Hash, 3, 0)
-		w.Handshake(o, connection)
+		f.Handshake(o, connection)
 		datagrams := map[hashmode.Bucket]spec.Flow{}
 		for b := range hashmode.Bucket(16) {
 			d := nfttest.UDPTo(nfttest.ClientOf(v6, ownAll().Hash, b, 1), 80)
@@ -140,12 +140,12 @@ func TestDeleteFlows(t *testing.T) {
 // by the same rule.
 func TestFlowsThatTheServerBegan(t *testing.T) {
 	nfttest.EachIP(t, func(t *testing.T, v6 bool) {
-		w := newWorld(t)
-		p := w.plane()
+		f := newPlaneFixture(t)
+		p := f.plane()
 		s := nfttest.Web(v6, all16(), hashmode.Set{}, hashmode.Set{})
 		leased(t, p, 1, s)
 		client := netip.AddrPortFrom(nfttest.Remote(v6, 9), 4000)
-		w.Node.Do(func() {
+		f.Node.Do(func() {
 			conn, err := net.DialUDP("udp", net.UDPAddrFromAddrPort(netip.AddrPortFrom(nfttest.SharedIP(v6), 80)), net.UDPAddrFromAddrPort(client))
 			nfttest.Must(t, err)
 			defer conn.Close()
@@ -179,13 +179,13 @@ func TestAServerBeginsNoFlowInAnothersBucket(t *testing.T) {
 		for name, ports := range map[string][]spec.Port{"port": {{Protocol: spec.UDP, Number: 80}}, "all ports": nil} {
 			t.Run(state+" "+name, func(t *testing.T) {
 				nfttest.EachIP(t, func(t *testing.T, v6 bool) {
-					w := newWorld(t)
-					p := w.plane()
+					f := newPlaneFixture(t)
+					p := f.plane()
 					s := nfttest.InState(v6, state, 5)
 					s.Ports = ports
 					leasedQueue(t, p, s)
 					client := nfttest.ClientOf(v6, s.Hash, 5, 0)
-					err := w.serverSends(client)
+					err := f.serverSends(client)
 					known, knownErr := p.HasFlows([]spec.Flow{nfttest.UDPTo(client, 80).Flow()})
 					nfttest.Must(t, knownErr)
 					if known[0] != leaves || (err == nil) != leaves {
@@ -198,12 +198,12 @@ func TestAServerBeginsNoFlowInAnothersBucket(t *testing.T) {
 }
 
 // serverSends sends a datagram from the virtual IP to a client that did not ask.
-func (w *world) serverSends(client netip.AddrPort) (err error) {
-	w.T.Helper()
-	w.Node.Do(func() {
+func (f *planeFixture) serverSends(client netip.AddrPort) (err error) {
+	f.T.Helper()
+	f.Node.Do(func() {
 		from := netip.AddrPortFrom(nfttest.SharedIP(client.Addr().Is6()), 80)
 		conn, dialErr := net.DialUDP("udp", net.UDPAddrFromAddrPort(from), net.UDPAddrFromAddrPort(client))
-		nfttest.Must(w.T, dialErr)
+		nfttest.Must(f.T, dialErr)
 		defer conn.Close()
 		_, err = conn.Write([]byte("news"))
 	})
@@ -216,16 +216,16 @@ func TestPacketOfAServerWaitsForAVerdict(t *testing.T) {
 	for _, state := range []string{"inherit", "take"} {
 		t.Run(state, func(t *testing.T) {
 			nfttest.EachIP(t, func(t *testing.T, v6 bool) {
-				w := newWorld(t)
-				p := w.plane()
-				k := w.Keep(p)
+				f := newPlaneFixture(t)
+				p := f.plane()
+				k := f.Keep(p)
 				s := nfttest.InState(v6, state, 5)
 				leasedQueue(t, p, s)
 				client := nfttest.ClientOf(v6, s.Hash, 5, 0)
 				flow := nfttest.UDPTo(client, 80).Flow()
 				send := func(what string) spec.QueuedPacket {
 					t.Helper()
-					nfttest.Must(t, w.serverSends(client))
+					nfttest.Must(t, f.serverSends(client))
 					held := k.Wait(1)[0]
 					if held.Flow != flow || held.Service != s.Name || held.Bucket != 5 || held.Opens || !held.Leaves {
 						t.Fatalf("%s: held as %+v", what, held)
@@ -236,14 +236,14 @@ func TestPacketOfAServerWaitsForAVerdict(t *testing.T) {
 					return held
 				}
 				k.Decide(spec.PeerOwns, send("at first"))
-				if err := w.serverSends(client); !errors.Is(err, unix.EPERM) {
+				if err := f.serverSends(client); !errors.Is(err, unix.EPERM) {
 					t.Errorf("to a peer's client: %v", err)
 				}
 				nfttest.Must(t, p.ForgetPeerFlows())
 				k.Decide(spec.Pass, send("after ForgetPeerFlows"))
 				known, err := p.HasFlows([]spec.Flow{flow})
 				nfttest.Must(t, err)
-				nfttest.Must(t, w.serverSends(client))
+				nfttest.Must(t, f.serverSends(client))
 				if last, _ := p.Queued(); !known[0] || uint32(last) != 2 {
 					t.Errorf("after Pass: known is %v, %d were held", known[0], uint32(last))
 				}
@@ -256,19 +256,19 @@ func TestPacketOfAServerWaitsForAVerdict(t *testing.T) {
 // leaves those of other buckets.
 func TestDeleteFlowsThatAreHalfOpen(t *testing.T) {
 	nfttest.EachIP(t, func(t *testing.T, v6 bool) {
-		w := newWorld(t)
-		w.Serve()
-		p := w.plane()
+		f := newPlaneFixture(t)
+		f.Serve()
+		p := f.plane()
 		s := nfttest.Web(v6, all16(), hashmode.Set{}, hashmode.Set{})
 		leased(t, p, 1, s)
-		o := w.Observer()
+		o := f.Observer()
 		for b := range hashmode.Bucket(4) {
 			if o.Passed(nfttest.TCPTo80(nfttest.ClientOf(v6, ownAll().Hash, b, 0), nfttest.SYN)) != 1 {
 				t.Fatalf("SYN of bucket %d does not pass", b)
 			}
 		}
 		open := func() (found hashmode.Set) {
-			w.Node.Do(func() { // a server on [::] has IPv4 connections of family AF_INET6
+			f.Node.Do(func() { // a server on [::] has IPv4 connections of family AF_INET6
 				for _, v6 := range []bool{false, true} {
 					sockets, err := netlink.SocketDiagTCP(familyOf(v6))
 					nfttest.Must(t, err)

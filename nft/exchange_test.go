@@ -15,13 +15,13 @@ import (
 )
 
 // exchange makes both hosts exchange test frames, and returns their results.
-func (w *world) exchange(p *Plane, s spec.Service) (node, client spec.TestResult) {
-	w.T.Helper()
-	peer := frames.NewTester(frames.NewTaps(w.Client.Conn()))
+func (f *planeFixture) exchange(p *Plane, s spec.Service) (node, client spec.TestResult) {
+	f.T.Helper()
+	peer := frames.NewTester(frames.NewTaps(f.Client.Conn()))
 	exchange := func(t *frames.Tester, name, ifname string) spec.TestResult {
 		s := s
 		s.Interface = ifname
-		return t.Exchange(w.T.Context(), spec.TestRequest{Node: name, Nonce: 5, Window: 600 * time.Millisecond, Services: []spec.Service{s}})[0]
+		return t.Exchange(f.T.Context(), spec.TestRequest{Node: name, Nonce: 5, Window: 600 * time.Millisecond, Services: []spec.Service{s}})[0]
 	}
 	done := make(chan spec.TestResult, 1)
 	go func() { done <- exchange(peer, "peer", "c1") }()
@@ -38,12 +38,12 @@ func TestExchange(t *testing.T) {
 			"stealth":   stealthy(nfttest.Web(v6, all16(), hashmode.Set{}, hashmode.Set{})),
 		} {
 			t.Run(name, func(t *testing.T) {
-				w := newWorld(t)
-				p := w.plane()
+				f := newPlaneFixture(t)
+				p := f.plane()
 				leased(t, p, 1, s)
-				o := w.Observer()
+				o := f.Observer()
 				before, _ := o.Counters()
-				node, client := w.exchange(p, s)
+				node, client := f.exchange(p, s)
 				for _, h := range []spec.TestResult{node, client} {
 					if h.Error != "" || len(h.From) != 1 {
 						t.Fatalf("%+v", h)
@@ -62,7 +62,7 @@ func TestExchange(t *testing.T) {
 					answers++ // its advertisement
 				}
 				for _, from := range node.Senders {
-					if from.MAC != w.ClientMAC.String() || from.Cluster != 2 || from.Other != 0 {
+					if from.MAC != f.ClientMAC.String() || from.Cluster != 2 || from.Other != 0 {
 						t.Errorf("test frames are taken for a client's: %+v", node.Senders)
 					}
 					answers += uint64(from.Cluster)
@@ -70,8 +70,8 @@ func TestExchange(t *testing.T) {
 				if after, _ := o.Counters(); after != before+answers {
 					t.Errorf("%d test frames passed", after-before-answers)
 				}
-				if node.Gateway == nil || node.Gateway.MAC != w.ClientMAC.String() {
-					t.Errorf("gateway is %+v, want %s", node.Gateway, w.ClientMAC)
+				if node.Gateway == nil || node.Gateway.MAC != f.ClientMAC.String() {
+					t.Errorf("gateway is %+v, want %s", node.Gateway, f.ClientMAC)
 				}
 			})
 		}
@@ -81,38 +81,38 @@ func TestExchange(t *testing.T) {
 // If the network drops frames to the cluster MAC, only broadcasts are counted.
 func TestExchangeWithoutClusterMAC(t *testing.T) {
 	nfttest.NeedLinux(t, 5, 16, "the egress hook, with which the test drops frames")
-	w := newWorld(t)
+	f := newPlaneFixture(t)
 	s := nfttest.Web(false, all16(), hashmode.Set{}, hashmode.Set{})
-	p := w.plane()
+	p := f.plane()
 	leased(t, p, 1, s)
-	w.swallow(s.MAC)
-	node, _ := w.exchange(p, s)
+	f.swallow(s.MAC)
+	node, _ := f.exchange(p, s)
 	if got := node.From["peer"]; got.Cluster != 0 || got.Group != 0 || got.Broadcast == 0 {
 		t.Errorf("heard %+v", got)
 	}
 }
 
 // swallow drops the frames that the client sends to a MAC.
-func (w *world) swallow(mac net.HardwareAddr) {
-	w.Client.Do(func() {
+func (f *planeFixture) swallow(mac net.HardwareAddr) {
+	f.Client.Do(func() {
 		c, err := nftables.New()
-		nfttest.Must(w.T, err)
+		nfttest.Must(f.T, err)
 		table := c.AddTable(&nftables.Table{Name: "swallow", Family: nftables.TableFamilyNetdev})
 		egress := nftables.ChainHookRef(1)
 		ch := c.AddChain(&nftables.Chain{Name: "out", Table: table, Type: nftables.ChainTypeFilter, Hooknum: egress, Priority: nftables.ChainPriorityFilter, Device: "c1"})
 		c.AddRule(&nftables.Rule{Table: table, Chain: ch, Exprs: []expr.Any{nfttest.Load(expr.PayloadBaseLLHeader, 0, 6), nfttest.Equal(mac...), &expr.Verdict{Kind: expr.VerdictDrop}}})
-		nfttest.Must(w.T, c.Flush())
+		nfttest.Must(f.T, c.Flush())
 	})
 }
 
 // An exchange shows to which MACs a client sends: to the cluster MAC, or wrongly to that of a node.
 func TestExchangeFindsSenders(t *testing.T) {
-	w := newWorld(t)
+	f := newPlaneFixture(t)
 	s := nfttest.Web(false, all16(), hashmode.Set{}, hashmode.Set{})
-	p := w.plane()
+	p := f.plane()
 	leased(t, p, 1, s)
 	stop, stopped := make(chan struct{}), make(chan struct{})
-	send := w.Sender()
+	send := f.Sender()
 	go func() {
 		defer close(stopped)
 		tick := time.NewTicker(20 * time.Millisecond)
@@ -123,16 +123,16 @@ func TestExchangeFindsSenders(t *testing.T) {
 				return
 			case <-tick.C:
 				send(nfttest.UDPTo(nfttest.ClientOf(false, s.Hash, 3, 0), 80))
-				w.sendTo(w.NodeMAC, nfttest.UDPTo(nfttest.ClientOf(false, s.Hash, 4, 0), 80))
+				f.sendTo(f.NodeMAC, nfttest.UDPTo(nfttest.ClientOf(false, s.Hash, 4, 0), 80))
 			}
 		}
 	}()
-	node, _ := w.exchange(p, s)
+	node, _ := f.exchange(p, s)
 	close(stop)
 	<-stopped
 	for _, sender := range node.Senders {
-		if sender.MAC == w.ClientMAC.String() {
-			if sender.Cluster == 0 || sender.Other == 0 || sender.To != w.NodeMAC.String() {
+		if sender.MAC == f.ClientMAC.String() {
+			if sender.Cluster == 0 || sender.Other == 0 || sender.To != f.NodeMAC.String() {
 				t.Errorf("%+v", sender)
 			}
 			return

@@ -11,18 +11,18 @@ import (
 )
 
 // flows sends a packet from each of n clients, and returns their flows when conntrack has them all.
-func (w *world) flows(p *Plane, v6 bool, n int) []spec.Flow {
-	w.T.Helper()
-	send := w.Sender()
+func (f *planeFixture) flows(p *Plane, v6 bool, n int) []spec.Flow {
+	f.T.Helper()
+	send := f.Sender()
 	var flows []spec.Flow
 	for i := range n {
 		from := netip.AddrPortFrom(nfttest.Remote(v6, uint32(1+i%1000)), uint16(2000+i/1000))
 		send(nfttest.UDPTo(from, 80))
 		flows = append(flows, nfttest.UDPTo(from, 80).Flow())
 	}
-	nfttest.Eventually(w.T, "flows", func() bool {
+	nfttest.Eventually(f.T, "flows", func() bool {
 		known, err := p.HasFlows(flows)
-		nfttest.Must(w.T, err)
+		nfttest.Must(f.T, err)
 		return !hasFalse(known)
 	})
 	return flows
@@ -40,11 +40,11 @@ func hasFalse(all []bool) bool {
 // HasFlows tells thousands of flows from as many that do not exist.
 func TestHasFlows(t *testing.T) {
 	nfttest.EachIP(t, func(t *testing.T, v6 bool) {
-		w := newWorld(t)
-		w.Serve()
-		p := w.plane()
+		f := newPlaneFixture(t)
+		f.Serve()
+		p := f.plane()
 		leased(t, p, 1, nfttest.Web(v6, all16(), hashmode.Set{}, hashmode.Set{}))
-		have := w.flows(p, v6, 3000)
+		have := f.flows(p, v6, 3000)
 		var asked []spec.Flow
 		var want []bool
 		for i, f := range have {
@@ -78,11 +78,11 @@ func TestHasFlows(t *testing.T) {
 // have its SYN in the queue. A refused connection is never known.
 func TestHasTCPFlows(t *testing.T) {
 	nfttest.EachIP(t, func(t *testing.T, v6 bool) {
-		w := newWorld(t)
-		w.Serve()
-		p := w.plane()
+		f := newPlaneFixture(t)
+		f.Serve()
+		p := f.plane()
 		leased(t, p, 1, nfttest.Web(v6, all16(), hashmode.Set{}, hashmode.Set{}))
-		o := w.Observer()
+		o := f.Observer()
 		known := func(f spec.Flow) bool {
 			t.Helper()
 			k, err := p.HasFlows([]spec.Flow{f})
@@ -94,7 +94,7 @@ func TestHasTCPFlows(t *testing.T) {
 		if known(flow) {
 			t.Fatal("known before it began")
 		}
-		data := w.Handshake(o, client)
+		data := f.Handshake(o, client)
 		if !known(flow) {
 			t.Fatal("not known")
 		}
@@ -115,19 +115,19 @@ func TestHasTCPFlows(t *testing.T) {
 // Packets of foreign buckets make no entries in conntrack.
 func TestForeignFramesLeaveConntrackAlone(t *testing.T) {
 	nfttest.EachIP(t, func(t *testing.T, v6 bool) {
-		w := newWorld(t)
-		w.Serve()
-		p := w.plane()
+		f := newPlaneFixture(t)
+		f.Serve()
+		p := f.plane()
 		s := nfttest.Web(v6, hashmode.Range(0, 0), hashmode.Set{}, hashmode.Set{})
 		leasedQueue(t, p, s)
-		o := w.Observer()
+		o := f.Observer()
 		o.Passed(nfttest.UDPTo(nfttest.ClientOf(v6, ownAll().Hash, 0, 0), 80)) // and the marker's flow
 		before, err := p.Conntrack()
 		nfttest.Must(t, err)
 		if before.Count == 0 || before.Max < before.Count || before.NearlyFull() {
 			t.Fatalf("conntrack: %+v", before)
 		}
-		send := w.Sender()
+		send := f.Sender()
 		for i := range 2000 {
 			from := netip.AddrPortFrom(nfttest.Remote(v6, uint32(1+i)), 3000)
 			fragments := nfttest.UDPTo(from, 80)
@@ -157,11 +157,11 @@ func TestForeignFramesLeaveConntrackAlone(t *testing.T) {
 func BenchmarkHasFlows(b *testing.B) {
 	for _, n := range []int{1, 100, 5000} {
 		b.Run(fmt.Sprint(n), func(b *testing.B) {
-			w := newWorld(b)
-			p := w.plane()
+			f := newPlaneFixture(b)
+			p := f.plane()
 			nfttest.Must(b, p.Apply(spec.Ruleset{Index: 1, Services: []spec.Service{ownAll()}}))
 			leaseLong(b, p)
-			flows := w.flows(p, false, n)
+			flows := f.flows(p, false, n)
 			for b.Loop() {
 				_, err := p.HasFlows(flows)
 				nfttest.Must(b, err)
@@ -175,11 +175,11 @@ func BenchmarkHasFlows(b *testing.B) {
 func BenchmarkFlows(b *testing.B) {
 	for _, n := range []int{100, 20_000} {
 		b.Run(fmt.Sprint(n), func(b *testing.B) {
-			w := newWorld(b)
-			p := w.plane()
+			f := newPlaneFixture(b)
+			p := f.plane()
 			nfttest.Must(b, p.Apply(spec.Ruleset{Index: 1, Services: []spec.Service{ownAll()}}))
 			leaseLong(b, p)
-			w.flows(p, false, n)
+			f.flows(p, false, n)
 			for b.Loop() {
 				_, err := p.Flows([]spec.Service{ownAll()})
 				nfttest.Must(b, err)

@@ -19,11 +19,11 @@ import (
 )
 
 // program returns the number of the XDP program on the node's interface, or 0.
-func (w *world) program() (id uint32) {
-	w.T.Helper()
-	w.Node.Do(func() {
+func (f *planeFixture) program() (id uint32) {
+	f.T.Helper()
+	f.Node.Do(func() {
 		link, err := netlink.LinkByName("eth1")
-		nfttest.Must(w.T, err)
+		nfttest.Must(f.T, err)
 		if xdp := link.Attrs().Xdp; xdp != nil && xdp.Attached {
 			id = xdp.ProgId
 		}
@@ -36,9 +36,9 @@ func passAll() *ebpf.ProgramSpec {
 }
 
 // gated opens the node's data plane with XDP.
-func (w *world) gated() *Plane {
-	w.T.Helper()
-	p := w.plane()
+func (f *planeFixture) gated() *Plane {
+	f.T.Helper()
+	p := f.plane()
 	p.UseXDP()
 	return p
 }
@@ -54,7 +54,7 @@ func TestXDPChangesNoVerdict(t *testing.T) {
 		s.Ports = append(s.Ports, spec.Port{Protocol: spec.TCP, Number: 8000, Last: 8999})
 		other := s
 		other.Name, other.Ports = "zone", []spec.Port{{Protocol: spec.SCTP, Number: 80}}
-		plain, gated := newWorld(t), newWorld(t)
+		plain, gated := newPlaneFixture(t), newPlaneFixture(t)
 		planes := []*Plane{plain.plane(), gated.gated()}
 		for _, p := range planes {
 			leased(t, p, 1, s, other)
@@ -97,29 +97,29 @@ func TestXDPChangesNoVerdict(t *testing.T) {
 func TestXDPProgramOutlivesItsAgent(t *testing.T) {
 	t.Parallel()
 	nfttest.NeedXDP(t)
-	w := newWorld(t)
+	f := newPlaneFixture(t)
 	service := nfttest.Web(false, hashmode.NewSet(5), hashmode.Set{}, hashmode.Set{})
 	var last uint32
 	for range 2 {
-		p := w.gated()
+		p := f.gated()
 		leased(t, p, 1, service)
-		now := w.program()
+		now := f.program()
 		if now == 0 || now == last {
 			t.Fatalf("program %d after program %d", now, last)
 		}
 		p.Resync()
 		nfttest.Must(t, p.Apply(spec.Ruleset{Index: 1, Services: []spec.Service{service}}))
-		if again := w.program(); again != now {
+		if again := f.program(); again != now {
 			t.Errorf("program %d has become %d, though nothing changed", now, again)
 		}
 		p.gates.Close()
-		if w.program() != now {
+		if f.program() != now {
 			t.Error("the program has gone with its agent")
 		}
 		last = now
 	}
-	leased(t, w.plane(), 1, service)
-	if w.program() != 0 {
+	leased(t, f.plane(), 1, service)
+	if f.program() != 0 {
 		t.Error("an agent without XDP leaves the program of an earlier one")
 	}
 }
@@ -127,11 +127,11 @@ func TestXDPProgramOutlivesItsAgent(t *testing.T) {
 func TestFlushRemovesXDPProgram(t *testing.T) {
 	t.Parallel()
 	nfttest.NeedXDP(t)
-	w := newWorld(t)
-	leased(t, w.gated(), 1, nfttest.Web(false, hashmode.NewSet(5), hashmode.Set{}, hashmode.Set{}))
-	removed := w.flush()
-	if w.program() != 0 || !slices.Contains(removed, "XDP program on eth1") {
-		t.Errorf("program %d is left after %q", w.program(), removed)
+	f := newPlaneFixture(t)
+	leased(t, f.gated(), 1, nfttest.Web(false, hashmode.NewSet(5), hashmode.Set{}, hashmode.Set{}))
+	removed := f.flush()
+	if f.program() != 0 || !slices.Contains(removed, "XDP program on eth1") {
+		t.Errorf("program %d is left after %q", f.program(), removed)
 	}
 }
 
@@ -139,34 +139,34 @@ func TestFlushRemovesXDPProgram(t *testing.T) {
 func TestOthersXDPProgramStays(t *testing.T) {
 	t.Parallel()
 	nfttest.NeedXDP(t)
-	w := newWorld(t)
+	f := newPlaneFixture(t)
 	theirs, err := ebpf.NewProgram(passAll())
 	nfttest.Must(t, err)
 	defer theirs.Close()
-	w.Node.Do(func() {
+	f.Node.Do(func() {
 		link, err := netlink.LinkByName("eth1")
 		nfttest.Must(t, err)
 		nfttest.Must(t, netlink.LinkSetXdpFdWithFlags(link, theirs.FD(), unix.XDP_FLAGS_DRV_MODE))
 	})
-	before := w.program()
-	p := w.gated()
+	before := f.program()
+	p := f.gated()
 	leased(t, p, 1, nfttest.Web(false, hashmode.NewSet(5), hashmode.Set{}, hashmode.Set{}))
 	if works, err := p.XDP(); works || err == nil || !strings.Contains(err.Error(), "another XDP program") {
 		t.Errorf("the problem is %v", err)
 	}
-	w.flush()
-	if w.program() != before {
-		t.Errorf("program %d has become %d", before, w.program())
+	f.flush()
+	if f.program() != before {
+		t.Errorf("program %d has become %d", before, f.program())
 	}
 }
 
 // flush removes everything from the node, and returns what that was.
-func (w *world) flush() (removed []string) {
-	w.T.Helper()
-	w.Node.Do(func() {
+func (f *planeFixture) flush() (removed []string) {
+	f.T.Helper()
+	f.Node.Do(func() {
 		var err error
 		removed, err = Flush(slog.New(slog.DiscardHandler))
-		nfttest.Must(w.T, err)
+		nfttest.Must(f.T, err)
 	})
 	return removed
 }
@@ -175,19 +175,19 @@ func (w *world) flush() (removed []string) {
 func TestRemovedXDPProgramComesBack(t *testing.T) {
 	t.Parallel()
 	nfttest.NeedXDP(t)
-	w := newWorld(t)
-	p := w.gated()
+	f := newPlaneFixture(t)
+	p := f.gated()
 	ruleset := spec.Ruleset{Index: 1, Services: []spec.Service{nfttest.Web(false, hashmode.NewSet(5), hashmode.Set{}, hashmode.Set{})}}
 	nfttest.Must(t, p.Apply(ruleset))
-	changes := w.watch(p)
-	w.Node.Do(func() {
+	changes := f.watch(p)
+	f.Node.Do(func() {
 		link, err := netlink.LinkByName("eth1")
 		nfttest.Must(t, err)
 		nfttest.Must(t, netlink.LinkSetXdpFdWithFlags(link, -1, unix.XDP_FLAGS_DRV_MODE))
 	})
-	w.next(changes)
+	f.next(changes)
 	nfttest.Must(t, p.Apply(ruleset))
-	if w.program() == 0 {
+	if f.program() == 0 {
 		t.Error("the program is still missing")
 	}
 }

@@ -42,26 +42,26 @@ func graced(v6 bool, state string) spec.Service {
 	return s
 }
 
-// A connected pair has both ends of a connection to the virtual IP.
-type connected struct{ client, server net.Conn }
+// A connPair has both ends of a connection to the virtual IP.
+type connPair struct{ client, server net.Conn }
 
 // connected also leaves the listener open. It is bound to the virtual IP.
-func (w *world) connected(v6 bool) (c connected) {
+func (f *planeFixture) connected(v6 bool) (c connPair) {
 	at := netip.AddrPortFrom(nfttest.SharedIP(v6), 80).String()
 	var listener net.Listener
 	var err error
-	w.Node.Do(func() { listener, err = net.Listen("tcp", at) })
-	nfttest.Must(w.T, err)
-	w.Client.Do(func() { c.client, err = net.DialTimeout("tcp", at, time.Minute) })
-	nfttest.Must(w.T, err)
+	f.Node.Do(func() { listener, err = net.Listen("tcp", at) })
+	nfttest.Must(f.T, err)
+	f.Client.Do(func() { c.client, err = net.DialTimeout("tcp", at, time.Minute) })
+	nfttest.Must(f.T, err)
 	c.server, err = listener.Accept()
-	nfttest.Must(w.T, err)
-	w.T.Cleanup(func() { c.client.Close(); c.server.Close(); listener.Close() })
+	nfttest.Must(f.T, err)
+	f.T.Cleanup(func() { c.client.Close(); c.server.Close(); listener.Close() })
 	return c
 }
 
 // talk has the client speak first.
-func (c connected) talk(t *testing.T) {
+func (c connPair) talk(t *testing.T) {
 	t.Helper()
 	for _, way := range [][2]net.Conn{{c.client, c.server}, {c.server, c.client}} {
 		_, err := way[0].Write([]byte("x"))
@@ -71,16 +71,16 @@ func (c connected) talk(t *testing.T) {
 	}
 }
 
-func (c connected) flow() spec.Flow {
+func (c connPair) flow() spec.Flow {
 	return spec.Flow{Protocol: spec.TCP, Client: netip.MustParseAddrPort(c.client.LocalAddr().String()), Server: netip.MustParseAddrPort(c.client.RemoteAddr().String())}
 }
 
 // forgetNeighbours has both hosts ask for each other's MAC again.
-func (w *world) forgetNeighbours() {
-	for _, host := range []*nfttest.Namespace{w.Node, w.Client} {
+func (f *planeFixture) forgetNeighbours() {
+	for _, host := range []*nfttest.Namespace{f.Node, f.Client} {
 		host.Do(func() {
 			all, err := netlink.NeighList(0, netlink.FAMILY_ALL)
-			nfttest.Must(w.T, err)
+			nfttest.Must(f.T, err)
 			for _, n := range all {
 				_ = netlink.NeighDel(&n) // some are the kernel's own
 			}
@@ -91,19 +91,19 @@ func (w *world) forgetNeighbours() {
 func TestOpenConnectionsNeedNoLeaseG2(t *testing.T) {
 	t.Parallel()
 	nfttest.EachIP(t, func(t *testing.T, v6 bool) {
-		w := newWorld(t)
-		p, o, s := w.plane(), w.Observer(), graced(v6, "own")
-		w.forward(v6, true) // with the egress rules
+		f := newPlaneFixture(t)
+		p, o, s := f.plane(), f.Observer(), graced(v6, "own")
+		f.forward(v6, true) // with the egress rules
 		leased(t, p, 1, s)
-		c, from := w.connected(v6), nfttest.ClientOf(v6, s.Hash, 3, 0)
-		data := w.Handshake(o, from)
+		c, from := f.connected(v6), nfttest.ClientOf(v6, s.Hash, 3, 0)
+		data := f.Handshake(o, from)
 		o.Passed(nfttest.UDPTo(from, 80))
 		nfttest.Must(t, p.EndLease())
 
 		if data.From, data.To = data.To, data.From; o.Passed(nfttest.TooBig(nfttest.ClientAddr(v6), data)) != 1 {
 			t.Error("an ICMP error about an open connection is dropped")
 		}
-		wire, stranger := w.listen(v6), nfttest.ClientOf(v6, s.Hash, 4, 0)
+		wire, stranger := f.listen(v6), nfttest.ClientOf(v6, s.Hash, 4, 0)
 		for _, packet := range []nfttest.Packet{
 			nfttest.TCPTo80(stranger, nfttest.SYN), nfttest.TCPTo80(stranger, nfttest.ACK), nfttest.TCPTo80(from, nfttest.SYN),
 			nfttest.UDPTo(from, 80), nfttest.Echo(from, s.Address, 1, 1),
@@ -112,11 +112,11 @@ func TestOpenConnectionsNeedNoLeaseG2(t *testing.T) {
 				t.Errorf("%+v passes without a lease", packet)
 			}
 		}
-		w.Probe(s.Address)
-		if w.speak(v6); len(wire.answers()) > 0 {
+		f.Probe(s.Address)
+		if f.speak(v6); len(wire.answers()) > 0 {
 			t.Error("a peer's probe is answered, or a datagram leaves")
 		}
-		w.forgetNeighbours()
+		f.forgetNeighbours()
 		c.talk(t)
 	})
 }
@@ -126,13 +126,13 @@ func TestEachServiceOfAnAddressHasItsOwnGraceG2(t *testing.T) {
 	t.Parallel()
 	for _, grace := range []bool{false, true} {
 		for _, main := range []bool{false, true} {
-			w := newWorld(t)
-			p, o, s, other := w.plane(), w.Observer(), graced(false, "own"), graced(false, "own")
+			f := newPlaneFixture(t)
+			p, o, s, other := f.plane(), f.Observer(), graced(false, "own"), graced(false, "own")
 			s.Grace, s.Main = grace, main
 			other.Name, other.Ports, other.Grace = "mail", []spec.Port{{Protocol: spec.TCP, Number: 25}}, !grace
-			w.Serve()
+			f.Serve()
 			leased(t, p, 1, s, other)
-			data := w.Handshake(o, nfttest.ClientOf(false, s.Hash, 3, 0))
+			data := f.Handshake(o, nfttest.ClientOf(false, s.Hash, 3, 0))
 			if nfttest.Must(t, p.EndLease()); (o.Passed(data) == 1) != grace {
 				t.Errorf("grace %v, main %v: the other service decides", grace, main)
 			}
@@ -145,7 +145,7 @@ func TestAnEntryWithoutALeaseAnswersTheSecondQuestionG2(t *testing.T) {
 	nfttest.EachIP(t, func(t *testing.T, v6 bool) {
 		s := nfttest.Unicast(v6)
 		s.Grace, s.Relay.Entry = true, true
-		r := newRelayWorld(t, s)
+		r := newRelayFixture(t, s)
 		r.awaitAnswers()
 		nfttest.Must(t, r.p.EndLease())
 		if client := r.question(macOf(77)); r.told(client) != "" || r.told(client, client) == "" {
@@ -161,12 +161,12 @@ func TestSparedAndFencedBucketsG1(t *testing.T) {
 	t.Parallel()
 	nfttest.EachIP(t, func(t *testing.T, v6 bool) {
 		for _, state := range []string{"spared", "fenced"} {
-			w := newWorld(t)
-			p, o := w.plane(), w.Observer()
-			w.Serve()
+			f := newPlaneFixture(t)
+			p, o := f.plane(), f.Observer()
+			f.Serve()
 			leased(t, p, 1, graced(v6, "own"))
 			client := func(i int) netip.AddrPort { return nfttest.ClientOf(v6, ownAll().Hash, 3, i) }
-			open, foreignFIN := w.Handshake(o, client(0)), w.HalfOpen(o, client(1))
+			open, foreignFIN := f.Handshake(o, client(0)), f.HalfOpen(o, client(1))
 			foreignFIN.Flags, foreignFIN.Ack = nfttest.FIN|nfttest.ACK, foreignFIN.Ack-1<<30
 			o.Passed(nfttest.UDPTo(client(0), 80))
 			nfttest.Must(t, p.Apply(nfttest.WithQueue(2, graced(v6, state))))
@@ -187,7 +187,7 @@ func TestSparedAndFencedBucketsG1(t *testing.T) {
 				}
 			}
 			name := graced(v6, state).Name
-			if found, err := w.plane().OpenBuckets([]string{name}); err != nil || found[name].Empty() == spared {
+			if found, err := f.plane().OpenBuckets([]string{name}); err != nil || found[name].Empty() == spared {
 				t.Errorf("%s: the next agent finds %v open, %v", state, found, err)
 			}
 		}
@@ -196,12 +196,12 @@ func TestSparedAndFencedBucketsG1(t *testing.T) {
 
 func TestTheNextAgentFindsTheDrainingBuckets(t *testing.T) {
 	t.Parallel()
-	w := newWorld(t)
+	f := newPlaneFixture(t)
 	s := graced(false, "own")
 	s.Own, s.TakenOver, s.TakingOver = hashmode.NewSet(0), hashmode.NewSet(1), hashmode.NewSet(2)
 	s.Draining, s.Fenced = hashmode.NewSet(3, 4), hashmode.NewSet(4)
-	nfttest.Must(t, w.plane().Apply(nfttest.WithQueue(1, s)))
-	found, err := w.plane().DrainingBuckets([]string{s.Name})
+	nfttest.Must(t, f.plane().Apply(nfttest.WithQueue(1, s)))
+	found, err := f.plane().DrainingBuckets([]string{s.Name})
 	nfttest.Must(t, err)
 	if found[s.Name].String() != "2-3" {
 		t.Errorf("the next agent finds %v draining", found)
@@ -209,15 +209,15 @@ func TestTheNextAgentFindsTheDrainingBuckets(t *testing.T) {
 }
 
 // lose has the node forget a connection without a word.
-func (w *world) lose(p *Plane, c connected) {
+func (f *planeFixture) lose(p *Plane, c connPair) {
 	raw, err := c.server.(*net.TCPConn).SyscallConn()
-	nfttest.Must(w.T, err)
+	nfttest.Must(f.T, err)
 	const repair = 19 // TCP_REPAIR
-	nfttest.Must(w.T, raw.Control(func(fd uintptr) { err = syscall.SetsockoptInt(int(fd), syscall.IPPROTO_TCP, repair, 1) }))
-	nfttest.Must(w.T, errors.Join(err, c.server.Close(), p.RemoveFlows([]spec.Flow{c.flow()})))
+	nfttest.Must(f.T, raw.Control(func(fd uintptr) { err = syscall.SetsockoptInt(int(fd), syscall.IPPROTO_TCP, repair, 1) }))
+	nfttest.Must(f.T, errors.Join(err, c.server.Close(), p.RemoveFlows([]spec.Flow{c.flow()})))
 }
 
-func (c connected) awaitReset(t *testing.T) {
+func (c connPair) awaitReset(t *testing.T) {
 	t.Helper()
 	nfttest.Must(t, c.client.SetReadDeadline(time.Now().Add(20*time.Second)))
 	if _, err := c.client.Read(make([]byte, 1)); !errors.Is(err, syscall.ECONNRESET) {
@@ -228,11 +228,11 @@ func (c connected) awaitReset(t *testing.T) {
 func TestAnUnknownConnectionIsResetOnlyAfterALeaseG7(t *testing.T) {
 	t.Parallel()
 	nfttest.EachIP(t, func(t *testing.T, v6 bool) {
-		w := newWorld(t)
-		p := w.plane()
+		f := newPlaneFixture(t)
+		p := f.plane()
 		leased(t, p, 1, graced(v6, "own"))
-		c := w.connected(v6)
-		w.lose(p, c)
+		c := f.connected(v6)
+		f.lose(p, c)
 		sent := time.Now()
 		_, err := c.client.Write([]byte("x"))
 		nfttest.Must(t, err)
@@ -245,14 +245,14 @@ func TestAnUnknownConnectionIsResetOnlyAfterALeaseG7(t *testing.T) {
 func TestATicklePassesStrictFirewallsK5(t *testing.T) {
 	t.Parallel()
 	nfttest.EachIP(t, func(t *testing.T, v6 bool) {
-		w := newWorld(t)
-		p, s := w.plane(), graced(v6, "own")
+		f := newPlaneFixture(t)
+		p, s := f.plane(), graced(v6, "own")
 		leased(t, p, 1, s)
-		c := w.connected(v6)
-		w.lose(p, c)
+		c := f.connected(v6)
+		f.lose(p, c)
 		for host, rule := range map[*nfttest.Namespace]string{
-			w.Node:   "ct state new tcp flags & syn == 0 drop",
-			w.Client: "tcp flags & syn != 0 drop", // as pf does outside of the window
+			f.Node:   "ct state new tcp flags & syn == 0 drop",
+			f.Client: "tcp flags & syn != 0 drop", // as pf does outside of the window
 		} {
 			_, err := host.NFT("table inet strict {\nchain input {\ntype filter hook input priority 0\n"+rule+"\n}\n}\n", "-f", "-")
 			nfttest.Must(t, err)
@@ -265,15 +265,15 @@ func TestATicklePassesStrictFirewallsK5(t *testing.T) {
 func TestAFlushOfConntrackStopsNoConnectionG8(t *testing.T) {
 	t.Parallel()
 	nfttest.EachIP(t, func(t *testing.T, v6 bool) {
-		w := newWorld(t)
-		p := w.plane()
+		f := newPlaneFixture(t)
+		p := f.plane()
 		leased(t, p, 1, graced(v6, "own"))
-		c := w.connected(v6)
+		c := f.connected(v6)
 		for i, state := range []string{"drain", "inherit", "fenced", "spared", "own"} {
 			if leased(t, p, uint64(2+i), graced(v6, state)); state == "own" {
 				nfttest.Must(t, p.EndLease())
 			}
-			w.Node.Do(func() { nfttest.Must(t, netlink.ConntrackTableFlush(netlink.ConntrackTable)) })
+			f.Node.Do(func() { nfttest.Must(t, netlink.ConntrackTableFlush(netlink.ConntrackTable)) })
 			nfttest.Must(t, p.RemoveFlows([]spec.Flow{c.flow()})) // the library flushes only IPv4
 			(&restorer{plane: p}).look()
 			c.talk(t)
@@ -285,11 +285,11 @@ func TestAFlushOfConntrackStopsNoConnectionG8(t *testing.T) {
 func TestAQuestionToAnIdleClientStopsNoConnectionS21(t *testing.T) {
 	t.Parallel()
 	nfttest.EachIP(t, func(t *testing.T, v6 bool) {
-		w := newWorld(t)
-		p := w.plane()
+		f := newPlaneFixture(t)
+		p := f.plane()
 		leased(t, p, 1, graced(v6, "own"))
-		c := w.connected(v6)
-		w.change(func(c *nftables.Conn) { c.FlushRuleset() })
+		c := f.connected(v6)
+		f.change(func(c *nftables.Conn) { c.FlushRuleset() })
 		p.Resync()
 		s := graced(v6, "drain")
 		leased(t, p, 2, s)
@@ -306,35 +306,35 @@ func TestAQuestionToAnIdleClientStopsNoConnectionS21(t *testing.T) {
 func TestARequestAtTheEndOfTheLeaseGetsItsReplyG2(t *testing.T) {
 	t.Parallel()
 	nfttest.EachIP(t, func(t *testing.T, v6 bool) {
-		w, s := newSuccessorWorld(t, 2000), graced(v6, "own")
+		f, s := newSuccessorFixture(t, 2000), graced(v6, "own")
 		s.Ports = append(s.Ports, spec.Port{Protocol: spec.UDP, Number: 53})
 		from := nfttest.ClientOf(v6, s.Hash, 3, 0)
 		for _, s.RepeatUDP = range []bool{false, true} {
-			w.has(s)
-			leaseLong(t, w.plane)
-			w.Node.Do(func() {
+			f.has(s)
+			leaseLong(t, f.plane)
+			f.Node.Do(func() {
 				server, err := net.ListenUDP("udp", net.UDPAddrFromAddrPort(nfttest.ToShared(from, 53)))
 				nfttest.Must(t, err)
 				defer server.Close()
-				w.seen.Passed(nfttest.UDPTo(from, 53))
-				nfttest.Must(t, w.plane.EndLease())
+				f.seen.Passed(nfttest.UDPTo(from, 53))
+				nfttest.Must(t, f.plane.EndLease())
 				if _, err := server.WriteToUDPAddrPort([]byte("x"), from); errors.Is(err, os.ErrPermission) == s.RepeatUDP {
 					t.Errorf("udp_repeat %v: the reply: %v", s.RepeatUDP, err)
 				}
 			})
 		}
-		leaseLong(t, w.plane)
-		ack := w.HalfOpen(w.seen, from)
-		nfttest.Must(t, w.plane.EndLease())
+		leaseLong(t, f.plane)
+		ack := f.HalfOpen(f.seen, from)
+		nfttest.Must(t, f.plane.EndLease())
 		var kept spec.KeptPacket
 		nfttest.Eventually(t, "the next SYN-ACK is kept", func() bool {
-			nfttest.Must(t, w.queue.Read(func(k spec.KeptPacket) { kept = k }))
+			nfttest.Must(t, f.queue.Read(func(k spec.KeptPacket) { kept = k }))
 			return kept.Flow == ack.Flow() && kept.Kind == spec.KeptDatagram
 		})
-		leaseLong(t, w.plane)
-		w.seen.Passed(ack) // so the kernel sends no other one
-		wire, _ := w.Raw()
-		nfttest.Must(t, errors.Join(w.queue.Release([]uint32{kept.ID}), wire.SetReadDeadline(time.Now().Add(20*time.Second))))
+		leaseLong(t, f.plane)
+		f.seen.Passed(ack) // so the kernel sends no other one
+		wire, _ := f.Raw()
+		nfttest.Must(t, errors.Join(f.queue.Release([]uint32{kept.ID}), wire.SetReadDeadline(time.Now().Add(20*time.Second))))
 		for frame := make([]byte, 2000); !bytes.Contains(frame, binary.BigEndian.AppendUint32(nil, ack.Ack-1)); {
 			_, _, err := wire.ReadFrom(frame)
 			nfttest.Must(t, err)
@@ -344,20 +344,20 @@ func TestARequestAtTheEndOfTheLeaseGetsItsReplyG2(t *testing.T) {
 
 func TestAResetForgetsConnectionsToContainersG4(t *testing.T) {
 	t.Parallel()
-	w := newWorld(t)
-	p, s := w.plane(), graced(false, "own")
-	w.container(false).Do(func() {
+	f := newPlaneFixture(t)
+	p, s := f.plane(), graced(false, "own")
+	f.container(false).Do(func() {
 		listener, err := net.Listen("tcp", ":80")
 		nfttest.Must(t, err)
 		t.Cleanup(func() { listener.Close() })
 	})
-	w.Node.Do(func() { nfttest.Must(t, sysctl.Write("net/ipv4/ip_forward", 1)) })
-	_, err := w.Node.NFT("table ip engine {\nchain ports {\ntype nat hook prerouting priority -100\ntcp dport 80 dnat to 172.17.0.2\n}\n}\n", "-f", "-")
+	f.Node.Do(func() { nfttest.Must(t, sysctl.Write("net/ipv4/ip_forward", 1)) })
+	_, err := f.Node.NFT("table ip engine {\nchain ports {\ntype nat hook prerouting priority -100\ntcp dport 80 dnat to 172.17.0.2\n}\n}\n", "-f", "-")
 	nfttest.Must(t, err)
 	leased(t, p, 1, s)
-	o := w.Observer()
+	o := f.Observer()
 	for b := range hashmode.Bucket(2) {
-		w.Handshake(o, nfttest.ClientOf(false, s.Hash, b, 0))
+		f.Handshake(o, nfttest.ClientOf(false, s.Hash, b, 0))
 	}
 	_, err = p.ResetFlows([]spec.Service{s}, s.Name, hashmode.NewSet(0))
 	nfttest.Must(t, err)

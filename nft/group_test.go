@@ -17,42 +17,42 @@ import (
 func TestMembership(t *testing.T) {
 	t.Parallel()
 	nfttest.EachIP(t, func(t *testing.T, v6 bool) {
-		w := newWorld(t)
+		f := newPlaneFixture(t)
 		var p *Plane
-		w.Node.Do(func() {
+		f.Node.Do(func() {
 			var err error
 			p, err = Open(slog.New(slog.DiscardHandler), 0, 0)
 			nfttest.Must(t, err)
 		})
 		s := nfttest.Web(v6, all16(), hashmode.Set{}, hashmode.Set{})
 		with, without := spec.Ruleset{Index: 1, Services: []spec.Service{s}}, spec.Ruleset{Index: 1, Services: []spec.Service{stealthy(s)}}
-		expect := func(what string, want bool) {
+		requireMember := func(what string, want bool) {
 			t.Helper()
-			if w.IsMember(s.MAC) != want {
+			if f.IsMember(s.MAC) != want {
 				t.Fatalf("%s: member is %v", what, !want)
 			}
 		}
-		expect("before", false)
+		requireMember("before", false)
 		nfttest.Must(t, p.Apply(with))
-		expect("served", true)
+		requireMember("served", true)
 		nfttest.Must(t, p.Apply(without))
-		expect("stealth", false)
+		requireMember("stealth", false)
 		nfttest.Must(t, p.Apply(with))
-		w.Node.Do(func() {
+		f.Node.Do(func() {
 			link, err := netlink.LinkByName("eth1")
 			nfttest.Must(t, err)
 			nfttest.Must(t, netlink.LinkDel(link))
 		})
-		nfttest.Veth(w.Node, "eth1", w.Client, "c1")
+		nfttest.Veth(f.Node, "eth1", f.Client, "c1")
 		p.Resync()
 		nfttest.Must(t, p.Apply(with))
-		expect("interface made anew", true)
+		requireMember("interface made anew", true)
 		nfttest.Must(t, p.Close())
-		expect("closed", true)
-		w.Node.Do(func() {
+		requireMember("closed", true)
+		f.Node.Do(func() {
 			_, err := Flush(slog.New(slog.DiscardHandler))
 			nfttest.Must(t, err)
 		})
-		expect("flushed", false)
+		requireMember("flushed", false)
 	})
 }

@@ -28,24 +28,24 @@ func ourTable(f nftables.TableFamily) *nftables.Table {
 func inet() *nftables.Table { return ourTable(nftables.TableFamilyINet) }
 
 // change makes changes as another program does.
-func (w *world) change(f func(c *nftables.Conn)) {
-	w.T.Helper()
-	w.Node.Do(func() {
+func (f *planeFixture) change(edit func(c *nftables.Conn)) {
+	f.T.Helper()
+	f.Node.Do(func() {
 		c, err := nftables.New()
-		nfttest.Must(w.T, err)
-		f(c)
-		nfttest.Must(w.T, c.Flush())
+		nfttest.Must(f.T, err)
+		edit(c)
+		nfttest.Must(f.T, c.Flush())
 	})
 }
 
 // handles lists our rules by their handles. A rule that was written again has another one.
-func (w *world) handles() string {
-	return w.eachRule(func(r *nftables.Rule) string { return fmt.Sprint(r.Handle) })
+func (f *planeFixture) handles() string {
+	return f.eachRule(func(r *nftables.Rule) string { return fmt.Sprint(r.Handle) })
 }
 
 // rules lists our rules by what they do.
-func (w *world) rules() string {
-	return w.eachRule(func(r *nftables.Rule) string {
+func (f *planeFixture) rules() string {
+	return f.eachRule(func(r *nftables.Rule) string {
 		var text []byte
 		for _, e := range r.Exprs {
 			switch v := e.(type) { // without what the kernel fills in
@@ -57,28 +57,28 @@ func (w *world) rules() string {
 				e = &named
 			}
 			b, err := expr.Marshal(byte(r.Table.Family), e)
-			nfttest.Must(w.T, err)
+			nfttest.Must(f.T, err)
 			text = append(text, b...)
 		}
 		return fmt.Sprintf("%x", text)
 	})
 }
 
-func (w *world) eachRule(tell func(*nftables.Rule) string) string {
-	w.T.Helper()
+func (f *planeFixture) eachRule(tell func(*nftables.Rule) string) string {
+	f.T.Helper()
 	var lines []string
-	w.change(func(c *nftables.Conn) {
-		for _, f := range families() {
-			chains, err := c.ListChainsOfTableFamily(f)
-			nfttest.Must(w.T, err)
+	f.change(func(c *nftables.Conn) {
+		for _, family := range families() {
+			chains, err := c.ListChainsOfTableFamily(family)
+			nfttest.Must(f.T, err)
 			for _, ch := range chains {
 				if ch.Table.Name != "earshot" {
 					continue
 				}
 				rules, err := c.GetRules(ch.Table, ch)
-				nfttest.Must(w.T, err)
+				nfttest.Must(f.T, err)
 				for i, r := range rules {
-					lines = append(lines, fmt.Sprint(f, " ", ch.Name, " ", i, " ", tell(r)))
+					lines = append(lines, fmt.Sprint(family, " ", ch.Name, " ", i, " ", tell(r)))
 				}
 			}
 		}
@@ -88,12 +88,12 @@ func (w *world) eachRule(tell func(*nftables.Rule) string) string {
 }
 
 // sets lists the elements of the sets that change with the map.
-func (w *world) sets() string {
-	w.T.Helper()
+func (f *planeFixture) sets() string {
+	f.T.Helper()
 	var lines []string
-	w.change(func(c *nftables.Conn) {
-		for _, f := range families() {
-			sets, err := c.GetSets(ourTable(f))
+	f.change(func(c *nftables.Conn) {
+		for _, family := range families() {
+			sets, err := c.GetSets(ourTable(family))
 			if err != nil {
 				continue // no table
 			}
@@ -102,9 +102,9 @@ func (w *world) sets() string {
 					continue
 				}
 				elements, err := c.GetSetElements(s)
-				nfttest.Must(w.T, err)
+				nfttest.Must(f.T, err)
 				for _, e := range elements {
-					lines = append(lines, fmt.Sprintf("%d %s %x %s", f, s.Name, e.Key, e.Comment))
+					lines = append(lines, fmt.Sprintf("%d %s %x %s", family, s.Name, e.Key, e.Comment))
 				}
 			}
 		}
@@ -114,11 +114,11 @@ func (w *world) sets() string {
 }
 
 // bucketsIn returns the buckets in a set of the inet table, whose service has few.
-func (w *world) bucketsIn(set string) (buckets hashmode.Set) {
-	w.T.Helper()
-	w.change(func(c *nftables.Conn) {
+func (f *planeFixture) bucketsIn(set string) (buckets hashmode.Set) {
+	f.T.Helper()
+	f.change(func(c *nftables.Conn) {
 		elements, err := c.GetSetElements(&nftables.Set{Table: inet(), Name: set})
-		nfttest.Must(w.T, err)
+		nfttest.Must(f.T, err)
 		for _, e := range elements {
 			buckets.Add(hashmode.Bucket(binary.NativeEndian.Uint16(e.Key)))
 		}
@@ -126,17 +126,17 @@ func (w *world) bucketsIn(set string) (buckets hashmode.Set) {
 	return buckets
 }
 
-// mustHold checks that the kernel has a ruleset: an agent that starts and
+// assertKernelHas checks that the kernel has a ruleset: an agent that starts and
 // applies it finds nothing to change.
-func (w *world) mustHold(rs spec.Ruleset) {
-	w.T.Helper()
-	rules, sets := w.handles(), w.sets()
-	err := w.plane().Apply(rs)
+func (f *planeFixture) assertKernelHas(rs spec.Ruleset) {
+	f.T.Helper()
+	rules, sets := f.handles(), f.sets()
+	err := f.plane().Apply(rs)
 	var partial *spec.PartialError
 	if err != nil && !errors.As(err, &partial) {
-		w.T.Error(err)
+		f.T.Error(err)
 	}
-	if nowRules, nowSets := w.handles(), w.sets(); nowRules != rules || nowSets != sets {
-		w.T.Errorf("the kernel did not have the ruleset:\n%s\n%s\nare now\n%s\n%s", rules, sets, nowRules, nowSets)
+	if nowRules, nowSets := f.handles(), f.sets(); nowRules != rules || nowSets != sets {
+		f.T.Errorf("the kernel did not have the ruleset:\n%s\n%s\nare now\n%s\n%s", rules, sets, nowRules, nowSets)
 	}
 }

@@ -18,8 +18,8 @@ import (
 // A renewal changes no ruleset. Each change would make `nft list` of any program begin again.
 func TestRenewalsChangeNoRuleset(t *testing.T) {
 	nfttest.NeedPacketRenewal(t)
-	w := newWorld(t)
-	p := w.plane()
+	f := newPlaneFixture(t)
+	p := f.plane()
 	nfttest.Must(t, p.Apply(nfttest.WithQueue(1, ownAll())))
 	renew := func() { nfttest.Must(t, p.Lease(time.Now().Add(300*time.Millisecond))) }
 	renew() // the first one looks for a long lease of an earlier process
@@ -52,10 +52,10 @@ func intervals(n uint32) (all []nftables.SetElement) {
 // is renewed all the same.
 func TestLeaseWhileALargeFirewallLoads(t *testing.T) {
 	nfttest.NeedPacketRenewal(t)
-	w := newWorld(t)
-	p := w.plane()
+	f := newPlaneFixture(t)
+	p := f.plane()
 	nfttest.Must(t, p.Apply(spec.Ruleset{Index: 1, Services: []spec.Service{ownAll()}}))
-	firewall := w.Node.Conn().NFTables()
+	firewall := f.Node.Conn().NFTables()
 	defer firewall.Close()
 	elements := intervals(60_000)
 	load := func() error {

@@ -14,7 +14,7 @@ import (
 func TestAKernelReturnsTheLeaseQuestionS20(t *testing.T) {
 	t.Parallel()
 	nfttest.EachIP(t, func(t *testing.T, v6 bool) {
-		r := newRelayWorld(t, nfttest.Unicast(v6))
+		r := newRelayFixture(t, nfttest.Unicast(v6))
 		s := nfttest.Unicast(v6)
 		third := spec.NodeMAC{2, 0, 0, 0, 0, 1}
 		s.Relay.Peers, s.Relay.Sole = []spec.NodeMAC{third, spec.NodeMAC(r.ClientMAC)}, nil

@@ -18,29 +18,29 @@ func all16() hashmode.Set { return hashmode.Range(0, 15) }
 
 func ownAll() spec.Service { return nfttest.Web(false, all16(), hashmode.Set{}, hashmode.Set{}) }
 
-func (w *world) left(p *Plane) time.Duration {
-	w.T.Helper()
+func (f *planeFixture) left(p *Plane) time.Duration {
+	f.T.Helper()
 	left, err := p.LeaseLeft()
-	nfttest.Must(w.T, err)
+	nfttest.Must(f.T, err)
 	return left
 }
 
 func TestLeaseIsReplacedByAShorterOne(t *testing.T) {
-	w := newWorld(t)
-	p := w.plane()
+	f := newPlaneFixture(t)
+	p := f.plane()
 	nfttest.Must(t, p.Apply(spec.Ruleset{Index: 1, Services: []spec.Service{ownAll()}}))
 	nfttest.Must(t, p.Lease(time.Now().Add(10*time.Second)))
 	nfttest.Must(t, p.Lease(time.Now().Add(100*time.Millisecond)))
-	if left := w.left(p); left == 0 || left > 100*time.Millisecond {
+	if left := f.left(p); left == 0 || left > 100*time.Millisecond {
 		t.Fatalf("%v left", left)
 	}
-	nfttest.Eventually(t, "expiry", func() bool { return w.left(p) == 0 })
+	nfttest.Eventually(t, "expiry", func() bool { return f.left(p) == 0 })
 }
 
 func TestLateLeaseIsRefused(t *testing.T) {
 	t.Parallel()
-	w := newWorld(t)
-	p := w.plane()
+	f := newPlaneFixture(t)
+	p := f.plane()
 	if err := p.Lease(time.Now().Add(time.Second)); !errors.Is(err, spec.ErrNoTable) {
 		t.Fatalf("lease without rules: %v", err)
 	}
@@ -51,30 +51,30 @@ func TestLateLeaseIsRefused(t *testing.T) {
 	nfttest.Must(t, p.Lease(time.Now().Add(time.Hour)))
 	endLease(t, p)
 	nfttest.Must(t, p.Lease(time.Now().Add(time.Hour)))
-	if w.left(p) == 0 {
+	if f.left(p) == 0 {
 		t.Fatal("no lease after one that has ended")
 	}
 }
 
 // A restart lease follows a lease that runs, and no other: meanwhile another node may answer.
 func TestALeaseIsExtendedOnlyWhileItRunsS2(t *testing.T) {
-	w := newWorld(t)
-	p := w.plane()
+	f := newPlaneFixture(t)
+	p := f.plane()
 	nfttest.Must(t, p.Apply(spec.Ruleset{Index: 1, Services: []spec.Service{ownAll()}}))
 	for _, length := range []time.Duration{250 * time.Millisecond, 2 * time.Second} { // by packets, and by transactions
 		nfttest.Must(t, p.Lease(time.Now().Add(length)))
 		nfttest.Must(t, p.Extend(time.Now().Add(10*time.Second)))
-		if left := w.left(p); left < 9*time.Second {
+		if left := f.left(p); left < 9*time.Second {
 			t.Errorf("after %v: %v left", length, left)
 		}
 		endLease(t, p)
-		if err := p.Extend(time.Now().Add(10 * time.Second)); !errors.Is(err, spec.ErrLate) || w.left(p) != 0 {
-			t.Errorf("extended without a lease: %v, %v left", err, w.left(p))
+		if err := p.Extend(time.Now().Add(10 * time.Second)); !errors.Is(err, spec.ErrLate) || f.left(p) != 0 {
+			t.Errorf("extended without a lease: %v, %v left", err, f.left(p))
 		}
 		nfttest.Must(t, p.Lease(time.Now().Add(200*time.Millisecond)))
-		nfttest.Eventually(t, "expiry", func() bool { return w.left(p) == 0 })
-		if err := p.Extend(time.Now().Add(10 * time.Second)); !errors.Is(err, spec.ErrLate) || w.left(p) != 0 {
-			t.Errorf("extended after its end: %v, %v left", err, w.left(p))
+		nfttest.Eventually(t, "expiry", func() bool { return f.left(p) == 0 })
+		if err := p.Extend(time.Now().Add(10 * time.Second)); !errors.Is(err, spec.ErrLate) || f.left(p) != 0 {
+			t.Errorf("extended after its end: %v, %v left", err, f.left(p))
 		}
 	}
 }
@@ -85,16 +85,16 @@ func TestExpiryIsSilenceP18(t *testing.T) { nfttest.EachIP(t, expiryIsSilence) }
 
 func expiryIsSilence(t *testing.T, v6 bool) {
 	service := nfttest.Web(v6, all16(), hashmode.Set{}, hashmode.Set{})
-	w := newWorld(t)
-	p := w.plane()
-	o := w.Observer()
+	f := newPlaneFixture(t)
+	p := f.plane()
+	o := f.Observer()
 	nfttest.Must(t, p.Apply(spec.Ruleset{Index: 1, Services: []spec.Service{service}}))
-	wire := w.listen(v6)
+	wire := f.listen(v6)
 	client := nfttest.ClientOf(v6, service.Hash, 3, 0)
 	loud := func() (answers []string) {
 		o.Passed(nfttest.Echo(client, service.Address, 1, 1))
-		w.Probe(service.Address)
-		w.speak(v6)
+		f.Probe(service.Address)
+		f.speak(v6)
 		return wire.answers()
 	}
 	if got := loud(); len(got) != 0 {
@@ -105,7 +105,7 @@ func expiryIsSilence(t *testing.T, v6 bool) {
 		t.Fatalf("answers under a lease: %v", got)
 	}
 	nfttest.Must(t, p.Lease(time.Now().Add(100*time.Millisecond)))
-	nfttest.Eventually(t, "expiry", func() bool { return w.left(p) == 0 })
+	nfttest.Eventually(t, "expiry", func() bool { return f.left(p) == 0 })
 	if got := loud(); len(got) != 0 {
 		t.Fatalf("answers after the lease: %v", got)
 	}
@@ -120,9 +120,9 @@ func expiryIsSilence(t *testing.T, v6 bool) {
 
 // Packets pass for as long as the lease says, and no longer.
 func TestLeaseLetsPacketsThroughNoLonger(t *testing.T) {
-	w := newWorld(t)
-	p := w.plane()
-	o := w.Observer()
+	f := newPlaneFixture(t)
+	p := f.plane()
+	o := f.Observer()
 	nfttest.Must(t, p.Apply(spec.Ruleset{Index: 1, Services: []spec.Service{ownAll()}}))
 	client := nfttest.ClientOf(false, ownAll().Hash, 3, 0)
 	for range 3 {
@@ -150,7 +150,7 @@ func BenchmarkLease(b *testing.B) {
 }
 
 func BenchmarkApply(b *testing.B) {
-	p := newWorld(b).plane()
+	p := newPlaneFixture(b).plane()
 	index := uint64(0)
 	nfttest.Must(b, p.Apply(spec.Ruleset{Services: []spec.Service{big(0, 511)}}))
 	for b.Loop() {
@@ -164,7 +164,7 @@ func BenchmarkApply(b *testing.B) {
 func BenchmarkApplyOneBucket(b *testing.B) {
 	for _, services := range []int{1, 5, 50} {
 		b.Run(fmt.Sprint(services), func(b *testing.B) {
-			p := newWorld(b).plane()
+			p := newPlaneFixture(b).plane()
 			var all []spec.Service
 			for addr := nfttest.SharedIP(false); len(all) < services; addr = addr.Next() {
 				s := big(0, hashmode.MaxBuckets/3)
@@ -201,8 +201,8 @@ func BenchmarkApplyAfterResync(b *testing.B) {
 
 // A renewal does not wait for a map.
 func TestLeaseBesideApply(t *testing.T) {
-	w := newWorld(t)
-	p := w.plane()
+	f := newPlaneFixture(t)
+	p := f.plane()
 	nfttest.Must(t, p.Apply(spec.Ruleset{Index: 1, Services: []spec.Service{big(0, 511)}}))
 	stop := make(chan struct{})
 	var applying sync.WaitGroup
@@ -231,8 +231,8 @@ func TestLeaseBesideApply(t *testing.T) {
 // The agent of a new cluster may write an older map, but not while a lease runs.
 func TestForgetMapIndex(t *testing.T) {
 	t.Parallel()
-	w := newWorld(t)
-	p := w.plane()
+	f := newPlaneFixture(t)
+	p := f.plane()
 	nfttest.Must(t, p.ForgetMapIndex())
 	leased(t, p, 9, ownAll())
 	if err := p.ForgetMapIndex(); !errors.Is(err, spec.ErrLeased) {

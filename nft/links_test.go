@@ -32,15 +32,15 @@ func ipIn(t *testing.T, n *nfttest.Namespace, commands ...string) {
 func TestHintForAnAddressOnLoopback(t *testing.T) {
 	t.Parallel()
 	nfttest.EachIP(t, func(t *testing.T, v6 bool) {
-		w := newWorld(t)
+		f := newPlaneFixture(t)
 		s := nfttest.Web(v6, all16(), hashmode.Set{}, hashmode.Set{})
-		w.Node.Address("lo", netip.PrefixFrom(s.Address, 30).String())
-		bad := worst(w.probe(s))
+		f.Node.Address("lo", netip.PrefixFrom(s.Address, 30).String())
+		bad := worst(f.probe(s))
 		if len(bad) != 1 {
 			t.Fatalf("findings %+v", bad)
 		}
-		ipIn(t, w.Node, regexp.MustCompile(`addr del [^,]*`).FindString(bad[0].Fix))
-		if bad := worst(w.probe(s)); len(bad) > 0 {
+		ipIn(t, f.Node, regexp.MustCompile(`addr del [^,]*`).FindString(bad[0].Fix))
+		if bad := worst(f.probe(s)); len(bad) > 0 {
 			t.Errorf("findings %+v", bad)
 		}
 	})
@@ -49,11 +49,11 @@ func TestHintForAnAddressOnLoopback(t *testing.T) {
 // A new bond shows LRO although its ports have none.
 func TestUnicastOnANewBond(t *testing.T) {
 	t.Parallel()
-	w := newWorld(t)
-	w.stack(netlink.NewLinkBond(named("bond0")), true)
+	f := newPlaneFixture(t)
+	f.stack(netlink.NewLinkBond(named("bond0")), true)
 	s := ownAll()
 	s.Interface, s.Relay = "bond0", spec.Relay{Unicast: true}
-	if found := w.bad("LRO", s); len(found) > 0 {
+	if found := f.bad("LRO", s); len(found) > 0 {
 		t.Errorf("findings %+v", found)
 	}
 }
@@ -62,17 +62,17 @@ func TestUnicastOnANewBond(t *testing.T) {
 func TestRoutesInAVRF(t *testing.T) {
 	t.Parallel()
 	nfttest.EachIP(t, func(t *testing.T, v6 bool) {
-		w := newWorld(t)
-		w.stack(&netlink.Vrf{LinkAttrs: named("blue"), Table: 9}, true)
+		f := newPlaneFixture(t)
+		f.stack(&netlink.Vrf{LinkAttrs: named("blue"), Table: 9}, true)
 		gateway := nfttest.ClientAddr(v6)
-		ipIn(t, w.Node, "address flush dev blue", "address add "+nfttest.NodeIP+"/24 dev eth1", "address replace "+nfttest.NodeIP6+"/64 dev eth1 nodad",
+		ipIn(t, f.Node, "address flush dev blue", "address add "+nfttest.NodeIP+"/24 dev eth1", "address replace "+nfttest.NodeIP6+"/64 dev eth1 nodad",
 			"route add default via "+gateway.String()+" vrf blue")
 		s := nfttest.Web(v6, all16(), hashmode.Set{}, hashmode.Set{})
-		p := w.plane()
+		p := f.plane()
 		leased(t, p, 1, s)
 		near, far := netip.PrefixFrom(s.Address, s.Address.BitLen()-8), netip.PrefixFrom(nfttest.Remote(v6, 9), s.Address.BitLen()-8)
 		probe := func(vip netip.Prefix) (found []spec.Finding) {
-			w.Node.Do(func() { found = ProbeRoute(s.Name, vip, "eth1") })
+			f.Node.Do(func() { found = ProbeRoute(s.Name, vip, "eth1") })
 			return found
 		}
 		if found := probe(near); len(found) > 0 {
@@ -83,10 +83,10 @@ func TestRoutesInAVRF(t *testing.T) {
 		if has, err := p.NetworkTest().HasDefaultRoute(all[0]); !has || err != nil {
 			t.Errorf("default route: %v, %v", has, err)
 		}
-		if node, _ := w.exchange(p, s); node.Gateway == nil || node.Gateway.Address != gateway || !v6 && !node.GatewayPings {
+		if node, _ := f.exchange(p, s); node.Gateway == nil || node.Gateway.Address != gateway || !v6 && !node.GatewayPings {
 			t.Errorf("the test frames do not ask the gateway: %+v", node)
 		}
-		ipIn(t, w.Node, "route del default via "+gateway.String()+" vrf blue")
+		ipIn(t, f.Node, "route del default via "+gateway.String()+" vrf blue")
 		if has, err := p.NetworkTest().HasDefaultRoute(all[0]); has || err != nil {
 			t.Errorf("default route after its removal: %v, %v", has, err)
 		}
@@ -94,7 +94,7 @@ func TestRoutesInAVRF(t *testing.T) {
 		if len(found) != 1 {
 			t.Fatalf("findings %+v", found)
 		}
-		ipIn(t, w.Node, regexp.MustCompile("route add [^`]*").FindString(found[0].Fix))
+		ipIn(t, f.Node, regexp.MustCompile("route add [^`]*").FindString(found[0].Fix))
 		if found := probe(far); len(found) > 0 {
 			t.Errorf("findings with the hint's route: %+v", found)
 		}

@@ -20,7 +20,7 @@ func TestBootWithListedRules(t *testing.T) {
 	t.Parallel()
 	nfttest.EachIP(t, func(t *testing.T, v6 bool) {
 		file := filepath.Join(t.TempDir(), "nftables.conf")
-		before := newWorld(t)
+		before := newPlaneFixture(t)
 		rs := listedRuleset()
 		before.forward(v6, true)
 		p := before.plane()
@@ -28,27 +28,27 @@ func TestBootWithListedRules(t *testing.T) {
 		leaseLong(t, p)
 		nfttest.Must(t, os.WriteFile(file, []byte("flush ruleset\n"+nfttest.Loadable(before.List(), p.QueueKind())), 0o600))
 
-		w := newWorld(t)
-		w.forward(v6, true)
-		if out, err := w.Node.NFT("", "-f", file); err != nil {
+		f := newPlaneFixture(t)
+		f.forward(v6, true)
+		if out, err := f.Node.NFT("", "-f", file); err != nil {
 			t.Fatalf("nft -f: %v\n%s", err, out)
 		}
-		w.serveEcho()
-		nfttest.Eventually(t, "answer for the node's own address", func() bool { return w.connects(nfttest.NodeAddr(v6)) })
-		if w.connects(nfttest.SharedIP(v6)) {
+		f.serveEcho()
+		nfttest.Eventually(t, "answer for the node's own address", func() bool { return f.connects(nfttest.NodeAddr(v6)) })
+		if f.connects(nfttest.SharedIP(v6)) {
 			t.Error("the node answers without an agent")
 		}
-		p = w.plane()
-		if left := w.left(p); left != 0 {
+		p = f.plane()
+		if left := f.left(p); left != 0 {
 			t.Errorf("the agent found a lease of %v in the file", left)
 		}
 		nfttest.Must(t, p.Apply(rs))
-		if w.connects(nfttest.SharedIP(v6)) {
+		if f.connects(nfttest.SharedIP(v6)) {
 			t.Error("the node answers without a lease")
 		}
 		leaseLong(t, p)
-		nfttest.Eventually(t, "answer under a lease", func() bool { return w.connects(nfttest.SharedIP(v6)) })
-		w.mustHold(rs)
+		nfttest.Eventually(t, "answer under a lease", func() bool { return f.connects(nfttest.SharedIP(v6)) })
+		f.assertKernelHas(rs)
 	})
 }
 
@@ -74,8 +74,8 @@ func listedRuleset() spec.Ruleset {
 }
 
 // connects reports whether the client can connect to port 80 of an address.
-func (w *world) connects(a netip.Addr) (is bool) {
-	w.Client.Do(func() {
+func (f *planeFixture) connects(a netip.Addr) (is bool) {
+	f.Client.Do(func() {
 		c, err := net.DialTimeout("tcp", netip.AddrPortFrom(a, 80).String(), 300*time.Millisecond)
 		if is = err == nil; is {
 			c.Close()

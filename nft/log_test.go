@@ -32,9 +32,9 @@ func groupQuery(v6 bool) []byte {
 }
 
 // sockets lists the protocols whose frames go to sockets on the node.
-func (w *world) sockets() (protocols []string) {
-	w.T.Helper()
-	for line := range strings.Lines(w.Node.Net("packet")) {
+func (f *planeFixture) sockets() (protocols []string) {
+	f.T.Helper()
+	for line := range strings.Lines(f.Node.Net("packet")) {
 		if f := strings.Fields(line); f[5] == "1" { // running
 			protocols = append(protocols, f[3])
 		}
@@ -50,18 +50,18 @@ func TestTheAgentHearsByTheLog(t *testing.T) {
 	nfttest.EachIP(t, func(t *testing.T, v6 bool) {
 		for name, taken := range map[string]bool{"log": false, "another program has the log": true} {
 			t.Run(name, func(t *testing.T) {
-				w := newWorld(t)
+				f := newPlaneFixture(t)
 				if taken {
-					go frames.NewTaps(w.Node.Conn()).ReadLog(t.Context())
-					nfttest.Eventually(t, "another reader", func() bool { return w.Node.Net("netfilter/nfnetlink_log") != "" })
+					go frames.NewTaps(f.Node.Conn()).ReadLog(t.Context())
+					nfttest.Eventually(t, "another reader", func() bool { return f.Node.Net("netfilter/nfnetlink_log") != "" })
 				}
-				p := w.plane()
+				p := f.plane()
 				s := nfttest.Web(v6, all16(), hashmode.Set{}, hashmode.Set{})
 				leased(t, p, 1, s)
-				here, peer := p.NetworkTest(), frames.NewTester(frames.NewTaps(w.Client.Conn()))
+				here, peer := p.NetworkTest(), frames.NewTester(frames.NewTaps(f.Client.Conn()))
 				go func() { _ = here.Run(t.Context(), []string{"eth1"}) }()
 				go peer.Run(t.Context(), []string{"c1"})
-				w.watch(p)
+				f.watch(p)
 				want := []string{"88b5", "88b5"} // no frame has this protocol
 				if taken {
 					want = []string{"0800", "86dd"}
@@ -71,7 +71,7 @@ func TestTheAgentHearsByTheLog(t *testing.T) {
 				} else {
 					want = slices.Sorted(slices.Values(append(want, "0806")))
 				}
-				nfttest.Eventually(t, fmt.Sprintf("sockets for %v", want), func() bool { return slices.Equal(w.sockets(), want) })
+				nfttest.Eventually(t, fmt.Sprintf("sockets for %v", want), func() bool { return slices.Equal(f.sockets(), want) })
 
 				at, err := spec.Addresses([]spec.Service{s})
 				nfttest.Must(t, err)
@@ -80,7 +80,7 @@ func TestTheAgentHearsByTheLog(t *testing.T) {
 					_ = peer.SendBeacon(at, []byte("hello"))
 					return slices.ContainsFunc(here.Beacons(), func(b []byte) bool { return string(b[:5]) == "hello" })
 				})
-				conn, _ := w.Raw()
+				conn, _ := f.Raw()
 				query := groupQuery(v6)
 				_, err = conn.WriteTo(query, &packet.Addr{HardwareAddr: net.HardwareAddr(query[:6])})
 				nfttest.Must(t, err)

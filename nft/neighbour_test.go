@@ -19,20 +19,20 @@ import (
 func TestNeighboursAreAskedForAnew(t *testing.T) {
 	t.Parallel()
 	nfttest.EachIP(t, func(t *testing.T, v6 bool) {
-		w := newWorld(t)
-		p := w.plane()
+		f := newPlaneFixture(t)
+		p := f.plane()
 		nfttest.Must(t, p.Apply(spec.Ruleset{Index: 1, Services: []spec.Service{nfttest.Web(false, hashmode.Set{}, hashmode.Set{}, hashmode.Set{})}}))
-		w.watch(p)
+		f.watch(p)
 		peer := nfttest.Pick(v6, "192.168.56.2", "fd56::2")
 		var link netlink.Link
-		w.Node.Do(func() {
+		f.Node.Do(func() {
 			nfttest.Must(t, sysctl.Write("net/"+ipVersion(nfttest.SharedIP(v6))+"/neigh/eth1/retrans_time_ms", 3_600_000))
 			var err error
 			link, err = netlink.LinkByName("eth1")
 			nfttest.Must(t, err)
 		})
 		call := func() {
-			w.Node.Do(func() {
+			f.Node.Do(func() {
 				conn, err := net.Dial("udp", netip.AddrPortFrom(peer, 9).String())
 				nfttest.Must(t, err)
 				defer conn.Close()
@@ -40,7 +40,7 @@ func TestNeighboursAreAskedForAnew(t *testing.T) {
 			})
 		}
 		state := func() (state int) {
-			w.Node.Do(func() {
+			f.Node.Do(func() {
 				all, err := netlink.NeighList(link.Attrs().Index, netlink.FAMILY_ALL)
 				nfttest.Must(t, err)
 				for _, n := range all {
@@ -52,7 +52,7 @@ func TestNeighboursAreAskedForAnew(t *testing.T) {
 			return state
 		}
 		plugged := func(in bool) {
-			w.Client.Do(func() {
+			f.Client.Do(func() {
 				c1, err := netlink.LinkByName("c1")
 				nfttest.Must(t, err)
 				if !in {

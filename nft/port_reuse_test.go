@@ -20,21 +20,21 @@ import (
 	"earshot/nft/sysctl"
 )
 
-// A sharing is a situation in which a node knows its connections only by conntrack.
-type sharing struct {
+// A conntrackCase is a situation in which a node knows its connections only by conntrack.
+type conntrackCase struct {
 	state        string
 	grace, lease bool
 }
 
-func sharings() []sharing {
-	all := []sharing{{state: "own", grace: true}, {state: "spared", grace: true, lease: true}, {state: "fenced", grace: true, lease: true}}
+func sharings() []conntrackCase {
+	all := []conntrackCase{{state: "own", grace: true}, {state: "spared", grace: true, lease: true}, {state: "fenced", grace: true, lease: true}}
 	for _, state := range []string{"inherit", "take", "drain"} {
-		all = append(all, sharing{state: state, lease: true}, sharing{state: state, grace: true, lease: true})
+		all = append(all, conntrackCase{state: state, lease: true}, conntrackCase{state: state, grace: true, lease: true})
 	}
 	return all
 }
 
-func (s sharing) enter(t *testing.T, p *Plane, v6 bool) {
+func (s conntrackCase) enter(t *testing.T, p *Plane, v6 bool) {
 	service := graced(v6, s.state)
 	service.Grace = s.grace
 	nfttest.Must(t, p.Apply(nfttest.WithQueue(2, service)))
@@ -46,18 +46,18 @@ func (s sharing) enter(t *testing.T, p *Plane, v6 bool) {
 }
 
 // watchResets returns a function that reports whether a reset has left the node since this call.
-func (w *world) watchResets() func() bool {
-	_, err := w.Node.NFT("table inet resets {\nchain leaving {\ntype filter hook postrouting priority 2000\ntcp flags & rst != 0 counter\n}\n}\n", "-f", "-")
-	nfttest.Must(w.T, err)
+func (f *planeFixture) watchResets() func() bool {
+	_, err := f.Node.NFT("table inet resets {\nchain leaving {\ntype filter hook postrouting priority 2000\ntcp flags & rst != 0 counter\n}\n}\n", "-f", "-")
+	nfttest.Must(f.T, err)
 	return func() bool {
-		out, err := w.Node.NFT("", "list", "table", "inet", "resets")
-		nfttest.Must(w.T, err)
+		out, err := f.Node.NFT("", "list", "table", "inet", "resets")
+		nfttest.Must(f.T, err)
 		return !strings.Contains(out, "packets 0 ")
 	}
 }
 
 // closeByClient leaves no socket on the node: TIME_WAIT is the client's.
-func (c connected) closeByClient(t *testing.T) {
+func (c connPair) closeByClient(t *testing.T) {
 	t.Helper()
 	for _, way := range [][2]net.Conn{{c.client, c.server}, {c.server, c.client}} {
 		nfttest.Must(t, way[0].(*net.TCPConn).CloseWrite())
@@ -68,43 +68,43 @@ func (c connected) closeByClient(t *testing.T) {
 }
 
 // closeAndExpire has only the server close a connection, and waits until its socket is gone.
-func (w *world) closeAndExpire(c connected) {
-	w.Node.Do(func() { nfttest.Must(w.T, sysctl.Write("net/ipv4/tcp_max_tw_buckets", 0)) }) // it expires at once
+func (f *planeFixture) closeAndExpire(c connPair) {
+	f.Node.Do(func() { nfttest.Must(f.T, sysctl.Write("net/ipv4/tcp_max_tw_buckets", 0)) }) // it expires at once
 	// If the client's ACK meets the socket while it is locked, the socket stays whole until this timeout.
-	w.Node.Do(func() { nfttest.Must(w.T, sysctl.Write("net/ipv4/tcp_fin_timeout", 1)) })
-	nfttest.Must(w.T, c.server.Close())
-	w.awaitSocket(c, 0)
+	f.Node.Do(func() { nfttest.Must(f.T, sysctl.Write("net/ipv4/tcp_fin_timeout", 1)) })
+	nfttest.Must(f.T, c.server.Close())
+	f.awaitSocket(c, 0)
 }
 
 // awaitSocket waits for a state of the server's socket. State 0 is its end.
-func (w *world) awaitSocket(c connected, state sockets.States) {
-	nfttest.Eventually(w.T, fmt.Sprintf("the socket has state %#x", state), func() (is bool) {
-		w.Node.Do(func() { is = sockets.StateOf(c.flow().Server, c.flow().Client) == state })
+func (f *planeFixture) awaitSocket(c connPair, state sockets.States) {
+	nfttest.Eventually(f.T, fmt.Sprintf("the socket has state %#x", state), func() (is bool) {
+		f.Node.Do(func() { is = sockets.StateOf(c.flow().Server, c.flow().Client) == state })
 		return is
 	})
 }
 
 // sendAfterPause sends a segment when the rules have forgotten the last one.
-func (w *world) sendAfterPause(o *nfttest.Observer, segment nfttest.Packet) {
+func (f *planeFixture) sendAfterPause(o *nfttest.Observer, segment nfttest.Packet) {
 	set := "reused"
 	if segment.From.Addr().Is6() {
 		set += "6"
 	}
-	nfttest.Eventually(w.T, "the client has paused", func() bool {
-		out, err := w.Node.NFT("", "list", "set", "inet", "earshot", set)
-		nfttest.Must(w.T, err)
+	nfttest.Eventually(f.T, "the client has paused", func() bool {
+		out, err := f.Node.NFT("", "list", "set", "inet", "earshot", set)
+		nfttest.Must(f.T, err)
 		return !strings.Contains(out, "elements")
 	})
 	if o.Passed(segment) != 1 {
-		w.T.Errorf("%+v is dropped", segment)
+		f.T.Errorf("%+v is dropped", segment)
 	}
 }
 
 // repeatUntil retransmits as a client does. Conntrack may find the reset of a made-up segment invalid, and then rule G7
 // holds it back for a lease.
-func (w *world) repeatUntil(hasReset func() bool, o *nfttest.Observer, segment nfttest.Packet) {
-	nfttest.Eventually(w.T, "a client that retransmits is reset", func() bool {
-		w.sendAfterPause(o, segment)
+func (f *planeFixture) repeatUntil(hasReset func() bool, o *nfttest.Observer, segment nfttest.Packet) {
+	nfttest.Eventually(f.T, "a client that retransmits is reset", func() bool {
+		f.sendAfterPause(o, segment)
 		return hasReset()
 	})
 }
@@ -113,25 +113,25 @@ func (w *world) repeatUntil(hasReset func() bool, o *nfttest.Observer, segment n
 func TestAnEndedConnectionResetsNoLaterOneG9(t *testing.T) {
 	t.Parallel()
 	nfttest.EachIP(t, func(t *testing.T, v6 bool) {
-		alone := sharing{state: "own", grace: true, lease: true}
+		alone := conntrackCase{state: "own", grace: true, lease: true}
 		for _, s := range append(sharings(), alone) {
-			w := newWorld(t)
-			p := w.plane()
+			f := newPlaneFixture(t)
+			p := f.plane()
 			leased(t, p, 1, graced(v6, "own"))
 			// Otherwise it depends on the kernel and on the sequence numbers whether conntrack matches the later connection.
-			w.Node.Do(func() { nfttest.Must(t, sysctl.Write("net/netfilter/nf_conntrack_tcp_be_liberal", 1)) })
-			closed := w.connected(v6)
-			w.change(func(c *nftables.Conn) { c.FlushRuleset() }) // its entry falls back to the kernel's timeouts
+			f.Node.Do(func() { nfttest.Must(t, sysctl.Write("net/netfilter/nf_conntrack_tcp_be_liberal", 1)) })
+			closed := f.connected(v6)
+			f.change(func(c *nftables.Conn) { c.FlushRuleset() }) // its entry falls back to the kernel's timeouts
 			p.Resync()
 			leased(t, p, 1, graced(v6, "own"))
 			closed.closeByClient(t)
-			o := w.Observer()
-			aborted := w.Handshake(o, nfttest.ClientOf(v6, ownAll().Hash, 3, 0))
+			o := f.Observer()
+			aborted := f.Handshake(o, nfttest.ClientOf(v6, ownAll().Hash, 3, 0))
 			aborted.Flags, aborted.Payload = nfttest.RST, nil
 			o.Passed(aborted)
 
 			s.enter(t, p, v6)
-			hasReset := w.watchResets()
+			hasReset := f.watchResets()
 			for _, client := range []netip.AddrPort{closed.flow().Client, aborted.From} {
 				if o.Passed(nfttest.TCPTo80(client, nfttest.ACK)) != 1 {
 					t.Errorf("%+v: the segment is dropped, and so would be the last ACK of every connection", s)
@@ -140,10 +140,10 @@ func TestAnEndedConnectionResetsNoLaterOneG9(t *testing.T) {
 			data := nfttest.TCPTo80(aborted.From, nfttest.ACK|nfttest.PSH)
 			data.Payload = []byte("x")
 			for range 2 { // the other node's connection has lost a segment
-				w.sendAfterPause(o, data)
+				f.sendAfterPause(o, data)
 			}
 			if s == alone {
-				w.repeatUntil(hasReset, o, data)
+				f.repeatUntil(hasReset, o, data)
 			} else if hasReset() {
 				t.Errorf("%+v: a client that another node serves is reset", s)
 			}
@@ -161,26 +161,26 @@ func TestAHalfClosedConnectionResetsNoLaterOneG9(t *testing.T) {
 	}{{nfttest.ACK, 0, 500}, {nfttest.ACK | nfttest.PSH, 1, 0}, {nfttest.ACK, 500, 0}}
 	nfttest.EachIP(t, func(t *testing.T, v6 bool) {
 		for i, s := range sharings() {
-			w, kind := newWorld(t), kinds[i%len(kinds)]
-			p := w.plane()
+			f, kind := newPlaneFixture(t), kinds[i%len(kinds)]
+			p := f.plane()
 			leased(t, p, 1, graced(v6, "own"))
-			w.Node.Do(func() { nfttest.Must(t, sysctl.Write("net/netfilter/nf_conntrack_tcp_be_liberal", 1)) })
-			c := w.connected(v6)
-			w.closeAndExpire(c)
+			f.Node.Do(func() { nfttest.Must(t, sysctl.Write("net/netfilter/nf_conntrack_tcp_be_liberal", 1)) })
+			c := f.connected(v6)
+			f.closeAndExpire(c)
 			segment := nfttest.TCPTo80(c.flow().Client, kind.flags)
 			segment.Payload = make([]byte, kind.size)
 			s.enter(t, p, v6)
-			o, hasReset := w.Observer(), w.watchResets()
+			o, hasReset := f.Observer(), f.watchResets()
 			for range 2 {
 				segment.Seq += uint32(kind.size)
 				segment.Ack += kind.read
-				w.sendAfterPause(o, segment)
+				f.sendAfterPause(o, segment)
 			}
 			if hasReset() {
 				t.Errorf("%+v, %+v: a client that another node serves is reset", s, kind)
 			}
 			if kind.size > 0 { // an ACK is too late: the dropped reset has closed the entry
-				w.repeatUntil(hasReset, o, segment)
+				f.repeatUntil(hasReset, o, segment)
 			}
 		}
 	})
@@ -191,10 +191,10 @@ func TestAClientThatWritesToAClosedSocketIsResetG9(t *testing.T) {
 	t.Parallel()
 	nfttest.EachIP(t, func(t *testing.T, v6 bool) {
 		for _, s := range sharings() {
-			w := newWorld(t)
-			p := w.plane()
+			f := newPlaneFixture(t)
+			p := f.plane()
 			leased(t, p, 1, graced(v6, "own"))
-			c := w.connected(v6)
+			c := f.connected(v6)
 			s.enter(t, p, v6)
 			nfttest.Must(t, c.server.Close())
 			err := c.client.SetWriteDeadline(time.Now().Add(20 * time.Second))
@@ -214,13 +214,13 @@ func TestAKeepaliveToAClosedSocketIsResetG9(t *testing.T) {
 	nfttest.EachIP(t, func(t *testing.T, v6 bool) {
 		var hasReset []func() bool
 		for _, s := range sharings() {
-			w := newWorld(t)
-			p := w.plane()
+			f := newPlaneFixture(t)
+			p := f.plane()
 			leased(t, p, 1, graced(v6, "own"))
-			c := w.connected(v6)
+			c := f.connected(v6)
 			s.enter(t, p, v6)
-			hasReset = append(hasReset, w.watchResets())
-			w.closeAndExpire(c)
+			hasReset = append(hasReset, f.watchResets())
+			f.closeAndExpire(c)
 			nfttest.Must(t, c.client.(*net.TCPConn).SetKeepAlivePeriod(time.Second))
 		}
 		for i, s := range sharings() {
@@ -233,25 +233,25 @@ func TestAKeepaliveToAClosedSocketIsResetG9(t *testing.T) {
 func TestTheEntryOfAClosedSocketIsRestoredAsEndedG8G9(t *testing.T) {
 	t.Parallel()
 	nfttest.EachIP(t, func(t *testing.T, v6 bool) {
-		w := newWorld(t)
-		p, s := w.plane(), graced(v6, "drain")
+		f := newPlaneFixture(t)
+		p, s := f.plane(), graced(v6, "drain")
 		leased(t, p, 1, graced(v6, "own"))
-		c := w.connected(v6)
+		c := f.connected(v6)
 		// The FIN is lost. Conntrack sees none, as after the last retransmission.
-		_, err := w.Node.NFT("table inet unseen {\nchain leaving {\ntype filter hook output priority -300\ntcp flags & fin != 0 notrack\n}\n}\n", "-f", "-")
+		_, err := f.Node.NFT("table inet unseen {\nchain leaving {\ntype filter hook output priority -300\ntcp flags & fin != 0 notrack\n}\n}\n", "-f", "-")
 		nfttest.Must(t, err)
-		_, err = w.Client.NFT("table inet deaf {\nchain arriving {\ntype filter hook input priority 0\ntcp sport 80 drop\n}\n}\n", "-f", "-")
+		_, err = f.Client.NFT("table inet deaf {\nchain arriving {\ntype filter hook input priority 0\ntcp sport 80 drop\n}\n}\n", "-f", "-")
 		nfttest.Must(t, err)
 		nfttest.Must(t, c.server.Close())
-		w.awaitSocket(c, sockets.FinWait1)
+		f.awaitSocket(c, sockets.FinWait1)
 		nfttest.Must(t, p.RemoveFlows([]spec.Flow{c.flow()}))
 		_, err = p.flows.Restore([]spec.Service{s}, map[string]hashmode.Set{s.Name: all16()})
 		nfttest.Must(t, err)
 		leased(t, p, 2, s)
-		w.Node.Do(func() { nfttest.Must(t, sysctl.Write("net/ipv4/tcp_orphan_retries", 1)) })
-		w.awaitSocket(c, 0)
-		o, hasReset := w.Observer(), w.watchResets()
-		w.sendAfterPause(o, nfttest.TCPTo80(c.flow().Client, nfttest.ACK))
+		f.Node.Do(func() { nfttest.Must(t, sysctl.Write("net/ipv4/tcp_orphan_retries", 1)) })
+		f.awaitSocket(c, 0)
+		o, hasReset := f.Observer(), f.watchResets()
+		f.sendAfterPause(o, nfttest.TCPTo80(c.flow().Client, nfttest.ACK))
 		if hasReset() {
 			t.Error("a client that another node serves is reset")
 		}
@@ -262,10 +262,10 @@ func TestTheEntryOfAClosedSocketIsRestoredAsEndedG8G9(t *testing.T) {
 func TestAClosedSocketGetsNoEntryG8(t *testing.T) {
 	t.Parallel()
 	nfttest.EachIP(t, func(t *testing.T, v6 bool) {
-		w := newWorld(t)
-		p, s := w.plane(), graced(v6, "own")
+		f := newPlaneFixture(t)
+		p, s := f.plane(), graced(v6, "own")
 		leased(t, p, 1, s)
-		c := w.connected(v6)
+		c := f.connected(v6)
 		restored := func() int {
 			nfttest.Must(t, p.RemoveFlows([]spec.Flow{c.flow()}))
 			n, err := p.flows.Restore([]spec.Service{s}, map[string]hashmode.Set{s.Name: all16()})
@@ -273,7 +273,7 @@ func TestAClosedSocketGetsNoEntryG8(t *testing.T) {
 			return n
 		}
 		waitsForFIN := func() (is bool) {
-			w.Node.Do(func() { is = sockets.StateOf(c.flow().Server, c.flow().Client) == sockets.FinWait2 })
+			f.Node.Do(func() { is = sockets.StateOf(c.flow().Server, c.flow().Client) == sockets.FinWait2 })
 			return is
 		}
 		nfttest.Must(t, c.server.(*net.TCPConn).CloseWrite())

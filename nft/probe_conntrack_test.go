@@ -16,8 +16,8 @@ import (
 // What conntrack's settings would break is named, with what mends it.
 func TestProbeConntrack(t *testing.T) {
 	t.Parallel()
-	w := newWorld(t)
-	p := w.plane()
+	f := newPlaneFixture(t)
+	p := f.plane()
 	nfttest.Must(t, p.Apply(spec.Ruleset{Index: 1, Services: []spec.Service{ownAll()}})) // conntrack works from now on
 	warned := func() (what []string) {
 		for _, f := range p.probeConntrack() {
@@ -35,7 +35,7 @@ func TestProbeConntrack(t *testing.T) {
 	}
 	for name, bad := range map[string]int{"tcp_loose": 0, "tcp_be_liberal": 1, "tcp_timeout_established": 600, "udp_timeout": 10, "udp_timeout_stream": 5, "icmp_timeout": 10, "icmpv6_timeout": 10, "generic_timeout": 1} {
 		path := "net/netfilter/nf_conntrack_" + name
-		w.Node.Do(func() {
+		f.Node.Do(func() {
 			good, err := sysctl.Read(path)
 			nfttest.Must(t, err)
 			nfttest.Must(t, sysctl.Write(path, bad))
@@ -50,9 +50,9 @@ func TestProbeConntrack(t *testing.T) {
 // Some kernels cannot reset connections, such as that of Raspberry Pi OS.
 func TestProbeOfResets(t *testing.T) {
 	t.Parallel()
-	w := newWorld(t)
-	p := w.plane()
-	w.Node.Do(func() {
+	f := newPlaneFixture(t)
+	p := f.plane()
+	f.Node.Do(func() {
 		server, err := net.Listen("tcp4", "127.0.0.1:0")
 		nfttest.Must(t, err)
 		defer server.Close()

@@ -15,9 +15,9 @@ import (
 )
 
 // bad returns the findings that have a word in their text and are not OK.
-func (w *world) bad(word string, services ...spec.Service) (found []spec.Finding) {
-	w.T.Helper()
-	for _, f := range w.probe(services...) {
+func (f *planeFixture) bad(word string, services ...spec.Service) (found []spec.Finding) {
+	f.T.Helper()
+	for _, f := range f.probe(services...) {
 		if strings.Contains(f.What, word) && f.Severity != spec.OK {
 			found = append(found, f)
 		}
@@ -45,27 +45,27 @@ func TestSettingsAreFixedByTheirCommands(t *testing.T) {
 	} {
 		t.Run(c.word, func(t *testing.T) {
 			t.Parallel()
-			w := newWorld(t)
+			f := newPlaneFixture(t)
 			s := nfttest.Web(c.v6, all16(), hashmode.Set{}, hashmode.Set{})
-			if found := w.bad(c.word, s); len(found) > 0 {
+			if found := f.bad(c.word, s); len(found) > 0 {
 				t.Fatalf("found before anything was wrong: %+v", found)
 			}
-			w.Node.Do(func() {
+			f.Node.Do(func() {
 				for path, v := range c.wrong {
 					nfttest.Must(t, sysctl.Write(path, v))
 				}
 			})
-			found := w.bad(c.word, s)
+			found := f.bad(c.word, s)
 			if len(found) != 1 || !strings.HasPrefix(found[0].Fix, "sysctl -w net.") {
 				t.Fatalf("found %+v", found)
 			}
-			w.Node.Do(func() { // as sysctl would
+			f.Node.Do(func() { // as sysctl would
 				for _, setting := range strings.Fields(found[0].Fix)[2:] {
 					name, value, _ := strings.Cut(setting, "=")
 					nfttest.Must(t, sysctl.Write(strings.ReplaceAll(name, ".", "/"), int(value[0]-'0')))
 				}
 			})
-			if found := w.bad(c.word, s); len(found) > 0 {
+			if found := f.bad(c.word, s); len(found) > 0 {
 				t.Errorf("still wrong after %v: %+v", found[0].Fix, found)
 			}
 		})
@@ -76,13 +76,13 @@ func TestSettingsAreFixedByTheirCommands(t *testing.T) {
 // the shared one and of the host that asks.
 func TestARPIgnoreWithoutOwnAddress(t *testing.T) {
 	t.Parallel()
-	w := newWorld(t)
+	f := newPlaneFixture(t)
 	s := nfttest.Web(false, all16(), hashmode.Set{}, hashmode.Set{})
-	w.Node.Do(func() { nfttest.Must(t, sysctl.Write("net/ipv4/conf/eth1/arp_ignore", 2)) })
-	if found := w.bad("arp_ignore", s); len(found) > 0 {
+	f.Node.Do(func() { nfttest.Must(t, sysctl.Write("net/ipv4/conf/eth1/arp_ignore", 2)) })
+	if found := f.bad("arp_ignore", s); len(found) > 0 {
 		t.Errorf("a node with an address of its own: %+v", found)
 	}
-	w.Node.Do(func() {
+	f.Node.Do(func() {
 		link, err := netlink.LinkByName("eth1")
 		nfttest.Must(t, err)
 		own, err := netlink.AddrList(link, netlink.FAMILY_V4)
@@ -91,7 +91,7 @@ func TestARPIgnoreWithoutOwnAddress(t *testing.T) {
 			nfttest.Must(t, netlink.AddrDel(link, &a))
 		}
 	})
-	if found := w.bad("arp_ignore", s); len(found) != 1 || !strings.HasSuffix(found[0].Fix, "eth1.arp_ignore=1") {
+	if found := f.bad("arp_ignore", s); len(found) != 1 || !strings.HasSuffix(found[0].Fix, "eth1.arp_ignore=1") {
 		t.Errorf("a node without one: %+v", found)
 	}
 }
@@ -100,30 +100,30 @@ func TestARPIgnoreWithoutOwnAddress(t *testing.T) {
 func TestBridgeOfThisMachine(t *testing.T) {
 	t.Parallel()
 	ip := testenv.Tool(t, "ip")
-	w := newWorld(t)
+	f := newPlaneFixture(t)
 	s := nfttest.Web(false, all16(), hashmode.Set{}, hashmode.Set{})
 	s.Interface = "br0"
 	snooping := true
-	w.Node.Do(func() {
+	f.Node.Do(func() {
 		attrs := netlink.NewLinkAttrs()
 		attrs.Name = "br0"
 		nfttest.Must(t, netlink.LinkAdd(&netlink.Bridge{LinkAttrs: attrs, MulticastSnooping: &snooping}))
 	})
 	stealthy := stealthy(s)
-	if found := w.bad("snoops", stealthy); len(found) > 0 {
+	if found := f.bad("snoops", stealthy); len(found) > 0 {
 		t.Errorf("with a stealth MAC: %+v", found)
 	}
-	found := w.bad("snoops", s)
+	found := f.bad("snoops", s)
 	if len(found) != 1 {
 		t.Fatalf("found %+v", found)
 	}
-	w.Node.Do(func() {
+	f.Node.Do(func() {
 		words := strings.Fields(found[0].Fix)
 		if out, err := exec.Command(ip, words[1:]...).CombinedOutput(); err != nil || words[0] != "ip" {
 			t.Fatalf("%s: %v: %s", found[0].Fix, err, out)
 		}
 	})
-	if found := w.bad("snoops", s); len(found) > 0 {
+	if found := f.bad("snoops", s); len(found) > 0 {
 		t.Errorf("still found: %+v", found)
 	}
 }

@@ -16,8 +16,8 @@ import (
 	"earshot/nft/sysctl"
 )
 
-func (w *world) probe(services ...spec.Service) (findings []spec.Finding) {
-	w.Node.Do(func() { findings = Probe(services) })
+func (f *planeFixture) probe(services ...spec.Service) (findings []spec.Finding) {
+	f.Node.Do(func() { findings = Probe(services) })
 	return findings
 }
 
@@ -33,18 +33,18 @@ func worst(findings []spec.Finding) (bad []spec.Finding) {
 // Probe finds no failure on a sound node, and leaves no trace.
 func TestProbeOfASoundNode(t *testing.T) {
 	t.Parallel()
-	w := newWorld(t)
-	before := w.traces()
-	findings := w.probe(ownAll(), other(), nfttest.Web(true, all16(), hashmode.Set{}, hashmode.Set{}))
+	f := newPlaneFixture(t)
+	before := f.traces()
+	findings := f.probe(ownAll(), other(), nfttest.Web(true, all16(), hashmode.Set{}, hashmode.Set{}))
 	if bad := worst(findings); len(bad) > 0 {
 		t.Fatalf("failures: %+v", bad)
 	}
-	if w.traces() != before || w.List() != "" {
-		t.Fatalf("the probe left %s\n%s", w.traces(), w.List())
+	if f.traces() != before || f.List() != "" {
+		t.Fatalf("the probe left %s\n%s", f.traces(), f.List())
 	}
 	// A node that serves is sound, too.
-	leased(t, w.plane(), 1, ownAll())
-	if bad := worst(w.probe(ownAll())); len(bad) > 0 {
+	leased(t, f.plane(), 1, ownAll())
+	if bad := worst(f.probe(ownAll())); len(bad) > 0 {
 		t.Fatalf("failures while serving: %+v", bad)
 	}
 }
@@ -66,9 +66,9 @@ func withOwnAddresses(count int) (services []spec.Service) {
 func BenchmarkProbe(b *testing.B) {
 	for _, count := range []int{1, 100} {
 		b.Run(fmt.Sprint(count, " addresses"), func(b *testing.B) {
-			w, services := newWorld(b), withOwnAddresses(count)
+			f, services := newPlaneFixture(b), withOwnAddresses(count)
 			for b.Loop() {
-				w.probe(services...)
+				f.probe(services...)
 			}
 		})
 	}
@@ -76,7 +76,7 @@ func BenchmarkProbe(b *testing.B) {
 
 func TestProbeAsksForAllAddresses(t *testing.T) {
 	services := withOwnAddresses(100)
-	findings := newWorld(t).probe(services...)
+	findings := newPlaneFixture(t).probe(services...)
 	for _, s := range services {
 		if !slices.ContainsFunc(findings, func(f spec.Finding) bool { return f.What == "no other host has "+s.Address.String() }) {
 			t.Errorf("nobody asked for %s", s.Address)
@@ -88,8 +88,8 @@ func TestProbeAsksForAllAddresses(t *testing.T) {
 // a lease.
 func TestAnAgentAsksForNewAddressesAlone(t *testing.T) {
 	t.Parallel()
-	w := newWorld(t)
-	p, had := w.plane(), nfttest.Web(false, all16(), hashmode.Set{}, hashmode.Set{})
+	f := newPlaneFixture(t)
+	p, had := f.plane(), nfttest.Web(false, all16(), hashmode.Set{}, hashmode.Set{})
 	added := had
 	added.Name, added.Address = "added", had.Address.Next()
 	added.MAC = spec.DefaultMAC(added.Address)
@@ -105,11 +105,11 @@ func TestAnAgentAsksForNewAddressesAlone(t *testing.T) {
 	if got := asked(p.Probe([]spec.Service{had, added})); !slices.Equal(got, []string{"added"}) {
 		t.Errorf("asked for %q", got)
 	}
-	if got := asked(w.probe(had, added)); len(got) != 2 {
+	if got := asked(f.probe(had, added)); len(got) != 2 {
 		t.Errorf("asked for %q", got)
 	}
 	listsFlows := func(f spec.Finding) bool { return f.What == "list of flows" }
-	if slices.ContainsFunc(p.Probe([]spec.Service{had}), listsFlows) || !slices.ContainsFunc(w.probe(had), listsFlows) {
+	if slices.ContainsFunc(p.Probe([]spec.Service{had}), listsFlows) || !slices.ContainsFunc(f.probe(had), listsFlows) {
 		t.Error("conntrack is for `earshot check` to list, and not for an agent that clients wait for")
 	}
 }
@@ -117,7 +117,7 @@ func TestAnAgentAsksForNewAddressesAlone(t *testing.T) {
 func TestProbeFindings(t *testing.T) { nfttest.EachIP(t, probeFindings) }
 
 func probeFindings(t *testing.T, v6 bool) {
-	w := newWorld(t)
+	f := newPlaneFixture(t)
 	sound := nfttest.Web(v6, all16(), hashmode.Set{}, hashmode.Set{})
 	mine, taken, missing := sound, sound, sound
 	mine.Address = nfttest.NodeAddr(v6)
@@ -129,10 +129,10 @@ func probeFindings(t *testing.T, v6 bool) {
 		text    string
 	}{
 		{mine, spec.ErrOwnAddress, nfttest.NodeAddr(v6).String()},
-		{taken, nil, w.ClientMAC.String()},
+		{taken, nil, f.ClientMAC.String()},
 		{missing, spec.ErrNoInterface, "eth9"},
 	} {
-		bad := worst(w.probe(c.service))
+		bad := worst(f.probe(c.service))
 		if len(bad) == 0 {
 			t.Errorf("%s on %s: no failure", c.service.Address, c.service.Interface)
 			continue
@@ -141,12 +141,12 @@ func probeFindings(t *testing.T, v6 bool) {
 			t.Errorf("finding %+v, want %v and %q", f, c.want, c.text)
 		}
 	}
-	w.Node.Do(func() {
+	f.Node.Do(func() {
 		link, err := netlink.LinkByName("eth1")
 		nfttest.Must(t, err)
 		nfttest.Must(t, netlink.LinkSetDown(link))
 	})
-	if bad := worst(w.probe(sound)); len(bad) != 1 || bad[0].What != "interface eth1" {
+	if bad := worst(f.probe(sound)); len(bad) != 1 || bad[0].What != "interface eth1" {
 		t.Errorf("interface down: %+v", bad)
 	}
 }
@@ -154,10 +154,10 @@ func probeFindings(t *testing.T, v6 bool) {
 // Probe finds what keeps IPv6 from working.
 func TestProbeOfIPv6(t *testing.T) {
 	t.Parallel()
-	w := newWorld(t)
+	f := newPlaneFixture(t)
 	service := nfttest.Web(true, all16(), hashmode.Set{}, hashmode.Set{})
 	find := func(text string) (found spec.Finding) {
-		for _, f := range w.probe(service) {
+		for _, f := range f.probe(service) {
 			if strings.Contains(f.What, text) {
 				found = f
 			}
@@ -167,7 +167,7 @@ func TestProbeOfIPv6(t *testing.T) {
 	if f := find("own IPv6 address"); f.Severity != spec.OK {
 		t.Errorf("finding %+v", f)
 	}
-	w.Node.Do(func() {
+	f.Node.Do(func() {
 		link, err := netlink.LinkByName("eth1")
 		nfttest.Must(t, err)
 		nfttest.Must(t, netlink.AddrDel(link, &netlink.Addr{IPNet: &net.IPNet{IP: nfttest.NodeAddr(true).AsSlice(), Mask: net.CIDRMask(64, 128)}}))
@@ -175,7 +175,7 @@ func TestProbeOfIPv6(t *testing.T) {
 	if f := find("IPv6 address of the node's own"); f.Severity != spec.Warn {
 		t.Errorf("finding %+v", f)
 	}
-	w.Node.Do(func() { nfttest.Must(t, sysctl.Write("net/ipv6/conf/eth1/disable_ipv6", 1)) })
+	f.Node.Do(func() { nfttest.Must(t, sysctl.Write("net/ipv6/conf/eth1/disable_ipv6", 1)) })
 	if f := find("disable_ipv6"); f.Severity != spec.Fail {
 		t.Errorf("finding %+v", f)
 	}
@@ -184,12 +184,12 @@ func TestProbeOfIPv6(t *testing.T) {
 // A claim has no map, like a lease from a file. `earshot check` beside the agent must not end it.
 func TestProbeLeavesTheLeaseOfAClaim(t *testing.T) {
 	t.Parallel()
-	w := newWorld(t)
-	p := w.plane()
+	f := newPlaneFixture(t)
+	p := f.plane()
 	nfttest.Must(t, p.Apply(spec.Ruleset{Claim: true, Services: []spec.Service{ownAll()}}))
 	leaseLong(t, p)
-	w.probe()
-	if w.left(p) == 0 {
+	f.probe()
+	if f.left(p) == 0 {
 		t.Error("the probe ended the lease")
 	}
 }

@@ -20,12 +20,12 @@ import (
 func TestEveryProtocol(t *testing.T) {
 	t.Parallel()
 	nfttest.EachIP(t, func(t *testing.T, v6 bool) {
-		w := newWorld(t)
-		p := w.plane()
+		f := newPlaneFixture(t)
+		p := f.plane()
 		s := nfttest.Web(v6, hashmode.Range(0, 7), hashmode.Set{}, hashmode.Set{})
 		s.Ports, s.Hash.Mode = nil, hashmode.SourceIPSourcePortDestPort
 		leased(t, p, 1, s)
-		o := w.Observer()
+		o := f.Observer()
 		all, err := specpkg.Addresses([]specpkg.Service{s})
 		nfttest.Must(t, err)
 		for _, protocol := range []uint8{6, 17, 33, 132, 136, nfttest.ESP, nfttest.AH, nfttest.GRE, 253} {
@@ -49,12 +49,12 @@ func TestEveryProtocol(t *testing.T) {
 func TestFlowsOfOtherProtocols(t *testing.T) {
 	t.Parallel()
 	nfttest.EachIP(t, func(t *testing.T, v6 bool) {
-		w := newWorld(t)
-		p := w.plane()
+		f := newPlaneFixture(t)
+		p := f.plane()
 		s := nfttest.Web(v6, all16(), hashmode.Set{}, hashmode.Set{})
 		s.Ports = nil
 		leased(t, p, 1, s)
-		o := w.Observer()
+		o := f.Observer()
 		want := map[hashmode.Bucket]specpkg.FlowCount{}
 		for i, protocol := range []specpkg.Protocol{specpkg.SCTP, nfttest.GRE} {
 			client := netip.AddrPortFrom(nfttest.Remote(v6, uint32(7+i)), uint16(3000+i))
@@ -84,36 +84,36 @@ func TestFlowsOfOtherProtocols(t *testing.T) {
 func TestUnicastInMulticastFrames(t *testing.T) {
 	t.Parallel()
 	nfttest.EachIP(t, func(t *testing.T, v6 bool) {
-		w := newWorld(t)
-		w.Serve()
-		w.Node.Do(func() {
+		f := newPlaneFixture(t)
+		f.Serve()
+		f.Node.Do(func() {
 			nfttest.Must(t, sysctl.Write("net/"+ipVersion(nfttest.SharedIP(v6))+"/conf/eth1/drop_unicast_in_l2_multicast", 1))
 		})
 		s := nfttest.Web(v6, all16(), hashmode.Set{}, hashmode.Set{})
-		leased(t, w.plane(), 1, s)
-		w.Handshake(w.Observer(), nfttest.ClientOf(v6, s.Hash, 3, 0))
+		leased(t, f.plane(), 1, s)
+		f.Handshake(f.Observer(), nfttest.ClientOf(v6, s.Hash, 3, 0))
 	})
 }
 
 // A service of each family on one interface, one with a stealth MAC.
 func TestBothFamilies(t *testing.T) {
-	w := newWorld(t)
-	w.Serve()
-	p := w.plane()
+	f := newPlaneFixture(t)
+	f.Serve()
+	p := f.plane()
 	four, six := ownAll(), stealthy(nfttest.Web(true, all16(), hashmode.Set{}, hashmode.Set{}))
-	w.ClusterMAC = func(a netip.Addr) net.HardwareAddr {
+	f.ClusterMAC = func(a netip.Addr) net.HardwareAddr {
 		if a.Is6() {
 			return six.MAC
 		}
 		return four.MAC
 	}
 	leased(t, p, 1, four, six)
-	o := w.Observer()
+	o := f.Observer()
 	client4, client6 := nfttest.ClientOf(false, four.Hash, 3, 0), nfttest.ClientOf(true, six.Hash, 3, 0)
-	w.Handshake(o, client4)
-	w.Handshake(o, client6)
+	f.Handshake(o, client4)
+	f.Handshake(o, client6)
 	nfttest.Must(t, p.Lease(time.Now().Add(100*time.Millisecond)))
-	nfttest.Eventually(t, "expiry", func() bool { return w.left(p) == 0 })
+	nfttest.Eventually(t, "expiry", func() bool { return f.left(p) == 0 })
 	if o.Passed(nfttest.TCPTo80(client4, nfttest.SYN))+o.Passed(nfttest.TCPTo80(client6, nfttest.SYN)) != 0 {
 		t.Error("passed without a lease")
 	}
@@ -126,20 +126,20 @@ func TestForeignFragmentsStayTogetherP20(t *testing.T) {
 	t.Parallel()
 	for _, ports := range []uint16{1, 9} {
 		nfttest.EachIP(t, func(t *testing.T, v6 bool) {
-			w := newWorld(t)
+			f := newPlaneFixture(t)
 			s := nfttest.Web(v6, hashmode.Range(0, 7), hashmode.Set{}, hashmode.Set{})
 			s.Ports = nil
 			for n := range ports {
 				s.Ports = append(s.Ports, specpkg.Port{Protocol: specpkg.UDP, Number: 80 + n})
 			}
-			leased(t, w.plane(), 1, s)
-			o := w.Observer()
+			leased(t, f.plane(), 1, s)
+			o := f.Observer()
 			p := nfttest.UDPTo(nfttest.ClientOf(v6, s.Hash, 9, 0), 80)
-			if o.Passed(p) != 0 || w.droppedIn("foreign bucket", nftables.TableFamilyNetdev) != 1 {
+			if o.Passed(p) != 0 || f.droppedIn("foreign bucket", nftables.TableFamilyNetdev) != 1 {
 				t.Error("a foreign packet was not dropped at ingress")
 			}
 			p.Fragments, p.ID = 24, 78
-			if o.Passed(p) != 0 || w.droppedIn("foreign bucket", nftables.TableFamilyNetdev) != 1 || w.droppedIn("foreign bucket", nftables.TableFamilyINet) != 1 {
+			if o.Passed(p) != 0 || f.droppedIn("foreign bucket", nftables.TableFamilyNetdev) != 1 || f.droppedIn("foreign bucket", nftables.TableFamilyINet) != 1 {
 				t.Error("foreign fragments were not dropped when whole again")
 			}
 		})

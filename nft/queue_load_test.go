@@ -29,21 +29,21 @@ func TestJoinedPacketsWaitAsOne(t *testing.T) {
 	nfttest.NeedLinux(t, 5, 11, "a veth that passes joined datagrams on")
 	nfttest.EachIP(t, func(t *testing.T, v6 bool) {
 		const datagrams, size = 10, 1000
-		w := newWorld(t)
-		p := w.plane()
+		f := newPlaneFixture(t)
+		p := f.plane()
 		s := nfttest.Web(v6, hashmode.Set{}, hashmode.Set{}, hashmode.Set{})
 		s.TakingOver = all16()
 		leasedQueue(t, p, s)
-		k := w.Keep(p)
-		w.Believe(s.Address, s.MAC)
+		k := f.Keep(p)
+		f.Believe(s.Address, s.MAC)
 		var server net.PacketConn
-		w.Node.Do(func() {
+		f.Node.Do(func() {
 			var err error
 			server, err = net.ListenPacket("udp", netip.AddrPortFrom(s.Address, 80).String())
 			nfttest.Must(t, err)
 		})
 		defer server.Close()
-		w.Client.Do(func() {
+		f.Client.Do(func() {
 			c, err := net.Dial("udp", netip.AddrPortFrom(s.Address, 80).String())
 			nfttest.Must(t, err)
 			defer c.Close()
@@ -71,13 +71,13 @@ func TestJoinedPacketsWaitAsOne(t *testing.T) {
 
 // A flood at a moving bucket is queued only up to the rate. SYNs have a rate of their own.
 func TestQueueRate(t *testing.T) {
-	w := newWorld(t)
-	p := w.plane()
+	f := newPlaneFixture(t)
+	p := f.plane()
 	leasedQueue(t, p, nfttest.InState(false, "take", 5))
 	// Nobody reads the queue: what is held is dropped, and counted before.
 	nfttest.Must(t, p.tables.SetQueueRead(time.Hour))
 	from := nfttest.ClientOf(false, ownAll().Hash, 5, 0)
-	datagram, syn := w.flood(nfttest.UDPTo(from, 80)), w.flood(nfttest.TCPTo80(from, nfttest.SYN))
+	datagram, syn := f.flood(nfttest.UDPTo(from, 80)), f.flood(nfttest.TCPTo80(from, nfttest.SYN))
 	send := func(n int, one func()) {
 		for range n {
 			one()
@@ -90,7 +90,7 @@ func TestQueueRate(t *testing.T) {
 	// More come in a time than may be held in it: the burst, and the rate.
 	tooMany := fmt.Sprintf("held: more than %d in a second", mostHeld)
 	// Each burst is too large by itself: the limit recovers while a busy machine reads the counter.
-	for sent := 0; w.dropped(tooMany) == 0; sent += 2 * mostHeld {
+	for sent := 0; f.dropped(tooMany) == 0; sent += 2 * mostHeld {
 		if sent > 100*mostHeld {
 			t.Fatalf("%d packets were sent, none was too many", sent)
 		}
@@ -102,18 +102,18 @@ func TestQueueRate(t *testing.T) {
 		send(1, syn)
 	}
 	nfttest.Eventually(t, "all SYNs beside the flood held", func() bool {
-		return w.dropped(fmt.Sprintf("held: SYN, queue %d", spec.QueueNumber)) == syns
+		return f.dropped(fmt.Sprintf("held: SYN, queue %d", spec.QueueNumber)) == syns
 	})
 }
 
 // Each packet goes through the queue and passes.
 func BenchmarkQueue(b *testing.B) {
-	w := newWorld(b)
-	p := w.plane()
+	f := newPlaneFixture(b)
+	p := f.plane()
 	s := ownAll()
 	nfttest.Must(b, p.Apply(nfttest.WithQueue(1, s)))
 	leaseLong(b, p)
-	w.queueAll(p.QueueKind())
+	f.queueAll(p.QueueKind())
 	ctx, cancel := context.WithCancel(context.Background())
 	ready, ended := make(chan struct{}), make(chan error, 1)
 	var decisions []spec.Decision
@@ -129,11 +129,11 @@ func BenchmarkQueue(b *testing.B) {
 		})
 	}()
 	<-ready
-	conn, _ := w.Raw()
-	mac := w.ClusterMAC(s.Address)
+	conn, _ := f.Raw()
+	mac := f.ClusterMAC(s.Address)
 	var frames [][]byte
 	for port := range 1000 {
-		frames = append(frames, nfttest.UDPTo(netip.AddrPortFrom(nfttest.Remote(false, 1), uint16(2000+port)), 80).Frames(w.ClientMAC, mac)[0])
+		frames = append(frames, nfttest.UDPTo(netip.AddrPortFrom(nfttest.Remote(false, 1), uint16(2000+port)), 80).Frames(f.ClientMAC, mac)[0])
 	}
 	sent := uint64(0)
 	for b.Loop() {
@@ -150,7 +150,7 @@ func BenchmarkQueue(b *testing.B) {
 }
 
 // queueAll queues all datagrams to the virtual IP, without the rate of our rules.
-func (w *world) queueAll(kind spec.QueueKind) {
+func (f *planeFixture) queueAll(kind spec.QueueKind) {
 	var queue expr.Any = &expr.Queue{Num: spec.QueueNumber, Total: 1}
 	if kind == spec.QueueTarget {
 		info := xt.Unknown(binary.NativeEndian.AppendUint16(nil, spec.QueueNumber))
@@ -158,7 +158,7 @@ func (w *world) queueAll(kind spec.QueueKind) {
 		queue = &expr.Target{Name: "NFQUEUE", Rev: 3, Info: &info}
 	}
 	behind := nftables.ChainPriority(-140)
-	w.change(func(c *nftables.Conn) {
+	f.change(func(c *nftables.Conn) {
 		table := c.AddTable(&nftables.Table{Name: "all", Family: nftables.TableFamilyINet})
 		chain := c.AddChain(&nftables.Chain{Name: "prerouting", Table: table, Type: nftables.ChainTypeFilter, Hooknum: nftables.ChainHookPrerouting, Priority: &behind})
 		c.AddRule(&nftables.Rule{Table: table, Chain: chain, Exprs: append(nfttest.CountTo(nfttest.SharedIP(false)), queue)})
@@ -168,11 +168,11 @@ func (w *world) queueAll(kind spec.QueueKind) {
 // A bucket that drains has the UDP flows that are still served.
 func TestDrainCountsDatagrams(t *testing.T) {
 	nfttest.EachIP(t, func(t *testing.T, v6 bool) {
-		w := newWorld(t)
-		w.Serve()
-		p := w.plane()
+		f := newPlaneFixture(t)
+		f.Serve()
+		p := f.plane()
 		leased(t, p, 1, nfttest.Web(v6, all16(), hashmode.Set{}, hashmode.Set{}))
-		o := w.Observer()
+		o := f.Observer()
 		client := nfttest.ClientOf(v6, ownAll().Hash, 5, 0)
 		o.Passed(nfttest.UDPTo(client, 80))
 		s := nfttest.InState(v6, "drain", 5)

@@ -12,12 +12,12 @@ import (
 func TestQueueProgramDead(t *testing.T) {
 	t.Parallel()
 	nfttest.EachIP(t, func(t *testing.T, v6 bool) {
-		w := newWorld(t)
-		w.Serve()
-		p := w.plane()
-		k := w.Keep(p)
+		f := newPlaneFixture(t)
+		f.Serve()
+		p := f.plane()
+		k := f.Keep(p)
 		leasedQueue(t, p, nfttest.InState(v6, "take", 5))
-		o := w.Observer()
+		o := f.Observer()
 		client := nfttest.ClientOf(v6, ownAll().Hash, 5, 0)
 		_, held := k.Send(o, nfttest.UDPTo(client, 80))
 		nfttest.Must(t, k.Stop())
@@ -30,7 +30,7 @@ func TestQueueProgramDead(t *testing.T) {
 		if shared, _ := o.Counters(); shared != 0 {
 			t.Error("what waited has passed")
 		}
-		k = w.Keep(p)
+		k = f.Keep(p)
 		if last, _ := p.Queued(); last == 0 {
 			t.Fatal("not bound again")
 		}
@@ -53,16 +53,16 @@ func TestQueueProgramDead(t *testing.T) {
 // Queued tells which packets are still to be read. With a new program it starts anew.
 func TestQueued(t *testing.T) {
 	t.Parallel()
-	w := newWorld(t)
-	w.Serve()
-	p := w.plane()
+	f := newPlaneFixture(t)
+	f.Serve()
+	p := f.plane()
 	if last, taken := p.Queued(); last != 0 || taken != 0 {
 		t.Fatalf("%x, %x without a program", last, taken)
 	}
 	leasedQueue(t, p, nfttest.InState(false, "take", 5))
 	pause := make(chan struct{})
-	k := w.KeepWith(p, pause)
-	o := w.Observer()
+	k := f.KeepWith(p, pause)
+	o := f.Observer()
 	begin, taken := p.Queued()
 	if begin != taken {
 		t.Fatalf("%x, %x before anything came", begin, taken)
@@ -82,7 +82,7 @@ func TestQueued(t *testing.T) {
 		return last == begin+1 && taken == last
 	})
 	nfttest.Must(t, k.Stop())
-	w.Keep(p)
+	f.Keep(p)
 	if last, taken := p.Queued(); last != taken || last <= begin+1 {
 		t.Errorf("%x, %x with a new program", last, taken)
 	}

@@ -35,18 +35,18 @@ func verdictTableWithQueue(t *testing.T, v6 bool) {
 	}
 	for state, want := range states {
 		t.Run(state, func(t *testing.T) {
-			w := newWorld(t)
-			p := w.plane()
-			w.Serve()
+			f := newPlaneFixture(t)
+			p := f.plane()
+			f.Serve()
 			leased(t, p, 1, nfttest.Web(v6, all16(), hashmode.Set{}, hashmode.Set{}))
-			o := w.Observer()
+			o := f.Observer()
 			spec := ownAll().Hash
 			known, other := nfttest.ClientOf(v6, spec, bucket, 0), nfttest.ClientOf(v6, spec, bucket, 1)
-			data := w.Handshake(o, known)
+			data := f.Handshake(o, known)
 			if o.Passed(nfttest.UDPTo(known, 80)) != 1 {
 				t.Fatal("the flow that is to be known was not opened")
 			}
-			k := w.Keep(p)
+			k := f.Keep(p)
 			nfttest.Must(t, p.Apply(nfttest.WithQueue(2, nfttest.InState(v6, state, bucket))))
 			kinds := packets(known, other)
 			kinds["known"], kinds["ESP"] = data, nfttest.ESPTo(other)
@@ -57,7 +57,7 @@ func verdictTableWithQueue(t *testing.T, v6 bool) {
 				}
 				for _, h := range held {
 					opens := name == "SYN" || name == "known SYN" || name == "options"
-					if h.Service != w.serviceName(v6) || h.Bucket != bucket || h.Opens != opens || h.Flow != kinds[name].Flow() {
+					if h.Service != f.serviceName(v6) || h.Bucket != bucket || h.Opens != opens || h.Flow != kinds[name].Flow() {
 						t.Errorf("%s is held as %+v", name, h)
 					}
 				}
@@ -66,23 +66,23 @@ func verdictTableWithQueue(t *testing.T, v6 bool) {
 	}
 }
 
-func (w *world) serviceName(v6 bool) string {
+func (f *planeFixture) serviceName(v6 bool) string {
 	return nfttest.Web(v6, hashmode.Set{}, hashmode.Set{}, hashmode.Set{}).Name
 }
 
 // The rules change between the two forms in place.
 func TestRulesWithAndWithoutQueue(t *testing.T) {
 	t.Parallel()
-	w := newWorld(t)
-	p := w.plane()
+	f := newPlaneFixture(t)
+	p := f.plane()
 	s := holding(nfttest.Web(false, hashmode.Range(0, 7), hashmode.Range(8, 9), hashmode.Range(10, 11)))
 	for i := range 4 {
 		rs := spec.Ruleset{Index: uint64(i + 1), QueuePackets: i%2 == 1, Services: []spec.Service{s}}
 		nfttest.Must(t, p.Apply(rs))
-		w.mustHold(rs)
+		f.assertKernelHas(rs)
 		if i%2 == 1 { // another process finds it so
-			nfttest.Must(t, w.plane().Apply(rs))
-			w.mustHold(rs)
+			nfttest.Must(t, f.plane().Apply(rs))
+			f.assertKernelHas(rs)
 		}
 	}
 }

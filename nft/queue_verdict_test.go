@@ -62,17 +62,17 @@ func TestVerdicts(t *testing.T) {
 
 func verdicts(t *testing.T, v6, stealth bool, three [3]nfttest.Packet) {
 	s := nfttest.InState(v6, "take", 5)
-	w := newWorld(t)
+	f := newPlaneFixture(t)
 	if stealth {
-		s, w.ClusterMAC = stealthy(s), spec.StealthMAC
+		s, f.ClusterMAC = stealthy(s), spec.StealthMAC
 	}
-	w.Serve()
-	p := w.plane()
-	k := w.Keep(p)
+	f.Serve()
+	p := f.plane()
+	k := f.Keep(p)
 	nfttest.Must(t, p.Apply(nfttest.WithQueue(1, s)))
 	nfttest.Must(t, p.Lease(time.Now().Add(time.Hour)))
-	o := w.Observer()
-	expect := func(what string, packet nfttest.Packet, want string) []spec.QueuedPacket {
+	o := f.Observer()
+	requireVerdict := func(what string, packet nfttest.Packet, want string) []spec.QueuedPacket {
 		t.Helper()
 		got, held := k.Send(o, packet)
 		if got != want {
@@ -82,18 +82,18 @@ func verdicts(t *testing.T, v6, stealth bool, three [3]nfttest.Packet) {
 	}
 	tcp := three[0].Protocol == nfttest.TCP
 
-	k.Decide(spec.Drop, expect("first", three[0], "hold")...)
-	k.Decide(spec.PeerOwns, expect("after Drop", three[1], "hold")...)
+	k.Decide(spec.Drop, requireVerdict("first", three[0], "hold")...)
+	k.Decide(spec.PeerOwns, requireVerdict("after Drop", three[1], "hold")...)
 	if tcp { // what opens a flow is of nobody yet
-		k.Decide(spec.Drop, expect("SYN after PeerOwns", three[1], "hold")...)
-		if n := w.remembered(v6); n > 0 {
+		k.Decide(spec.Drop, requireVerdict("SYN after PeerOwns", three[1], "hold")...)
+		if n := f.remembered(v6); n > 0 {
 			t.Fatalf("%d flows are remembered as a peer's", n)
 		}
 	} else {
-		expect("after PeerOwns", three[1], "drop")
-		k.Decide(spec.Drop, expect("another flow", three[2], "hold")...)
+		requireVerdict("after PeerOwns", three[1], "drop")
+		k.Decide(spec.Drop, requireVerdict("another flow", three[2], "hold")...)
 		nfttest.Must(t, p.ForgetPeerFlows())
-		k.Decide(spec.Drop, expect("after ForgetPeerFlows", three[1], "hold")...)
+		k.Decide(spec.Drop, requireVerdict("after ForgetPeerFlows", three[1], "hold")...)
 	}
 	if shared, _ := o.Counters(); shared != 0 {
 		t.Fatalf("%d packets passed without a Pass", shared)
@@ -101,7 +101,7 @@ func verdicts(t *testing.T, v6, stealth bool, three [3]nfttest.Packet) {
 	if known, err := p.HasFlows([]spec.Flow{three[0].Flow()}); err != nil || known[0] {
 		t.Fatalf("a flow of dropped packets is known: %v, %v", known, err)
 	}
-	k.Decide(spec.Pass, expect("again", three[0], "hold")...)
+	k.Decide(spec.Pass, requireVerdict("again", three[0], "hold")...)
 	if shared, _ := o.Counters(); shared != 1 {
 		t.Fatalf("%d packets passed, want 1", shared)
 	}
@@ -109,18 +109,18 @@ func verdicts(t *testing.T, v6, stealth bool, three [3]nfttest.Packet) {
 		t.Fatalf("known are %v, %v", known, err)
 	}
 	if tcp { // it may be of a connection that others have by now
-		k.Decide(spec.Drop, expect("SYN after Pass", three[1], "hold")...)
+		k.Decide(spec.Drop, requireVerdict("SYN after Pass", three[1], "hold")...)
 	} else {
-		expect("after Pass", three[1], "pass")
+		requireVerdict("after Pass", three[1], "pass")
 	}
 }
 
 // remembered counts the flows of other nodes that the kernel has noted.
-func (w *world) remembered(v6 bool) (n int) {
+func (f *planeFixture) remembered(v6 bool) (n int) {
 	set := map[bool]string{false: "theirs", true: "theirs6"}[v6]
-	w.change(func(c *nftables.Conn) {
+	f.change(func(c *nftables.Conn) {
 		elements, err := c.GetSetElements(&nftables.Set{Table: inet(), Name: set})
-		nfttest.Must(w.T, err)
+		nfttest.Must(f.T, err)
 		n = len(elements)
 	})
 	return n
@@ -151,12 +151,12 @@ func TestLatePass(t *testing.T) {
 		"twice":   func(t *testing.T, p *Plane) {},
 	} {
 		t.Run(name, func(t *testing.T) {
-			w := newWorld(t)
-			w.Serve()
-			p := w.plane()
-			k := w.Keep(p)
+			f := newPlaneFixture(t)
+			f.Serve()
+			p := f.plane()
+			k := f.Keep(p)
 			leasedQueue(t, p, nfttest.InState(false, "take", 5))
-			o := w.Observer()
+			o := f.Observer()
 			syn := nfttest.TCPTo80(nfttest.ClientOf(false, ownAll().Hash, 5, 0), nfttest.SYN)
 			_, held := k.Send(o, syn)
 			if len(held) != 1 {
@@ -182,12 +182,12 @@ func TestLatePass(t *testing.T) {
 func TestALatePacketOfAKnownFlow(t *testing.T) {
 	t.Parallel()
 	for _, verdict := range []spec.Verdict{spec.Pass, spec.IfKnown} {
-		w := newWorld(t)
-		w.Serve()
-		p := w.plane()
-		k := w.Keep(p)
+		f := newPlaneFixture(t)
+		f.Serve()
+		p := f.plane()
+		k := f.Keep(p)
 		leasedQueue(t, p, nfttest.InState(false, "take", 5))
-		o := w.Observer()
+		o := f.Observer()
 		hold := func(client int) spec.QueuedPacket {
 			t.Helper()
 			_, held := k.Send(o, nfttest.UDPTo(nfttest.ClientOf(false, ownAll().Hash, 5, client), 80))
@@ -217,12 +217,12 @@ func TestALatePacketOfAKnownFlow(t *testing.T) {
 // Packets stay in the queue while their bucket is taken over.
 func TestPassAfterTake(t *testing.T) {
 	t.Parallel()
-	w := newWorld(t)
-	w.Serve()
-	p := w.plane()
-	k := w.Keep(p)
+	f := newPlaneFixture(t)
+	f.Serve()
+	p := f.plane()
+	k := f.Keep(p)
 	leasedQueue(t, p, nfttest.InState(false, "take", 5))
-	o := w.Observer()
+	o := f.Observer()
 	for i, state := range []string{"inherit", "own"} {
 		nfttest.Must(t, p.Apply(nfttest.WithQueue(uint64(2*i+2), nfttest.InState(false, "take", 5))))
 		_, held := k.Send(o, nfttest.TCPTo80(nfttest.ClientOf(false, ownAll().Hash, 5, i), nfttest.SYN))

@@ -15,8 +15,8 @@ import (
 // Another hash, number of buckets or list of ports takes one transaction. The lease goes on.
 func TestServiceIsRedefined(t *testing.T) {
 	t.Parallel()
-	w := newWorld(t)
-	p := w.plane()
+	f := newPlaneFixture(t)
+	p := f.plane()
 	s := nfttest.Web(false, hashmode.Range(0, 7), hashmode.Set{}, hashmode.Set{})
 	leased(t, p, 1, s, other())
 	nfttest.Must(t, p.Lease(time.Now().Add(time.Hour)))
@@ -37,7 +37,7 @@ func TestServiceIsRedefined(t *testing.T) {
 		index++
 		rs := spec.Ruleset{Index: index, Services: []spec.Service{changed, other()}}
 		nfttest.Must(t, p.Apply(rs))
-		w.mustHold(rs)
+		f.assertKernelHas(rs)
 		if left, err := p.LeaseLeft(); err != nil || left < 50*time.Minute {
 			t.Errorf("%s: %v of the lease are left, %v", name, left, err)
 		}
@@ -50,10 +50,10 @@ func TestServiceIsRedefined(t *testing.T) {
 // Two large services that get another hash at once change in many steps. The log tells of one change.
 func TestLargeServicesChangeTheirHashInSteps(t *testing.T) {
 	t.Parallel()
-	w := newWorld(t)
+	f := newPlaneFixture(t)
 	var log bytes.Buffer
 	var p *Plane
-	w.Node.Do(func() {
+	f.Node.Do(func() {
 		var err error
 		p, err = Open(slog.New(slog.NewTextHandler(&log, &slog.HandlerOptions{Level: slog.LevelDebug})), 300*time.Millisecond, 0)
 		nfttest.Must(t, err)
@@ -73,5 +73,5 @@ func TestLargeServicesChangeTheirHashInSteps(t *testing.T) {
 	if n := strings.Count(log.String(), "rules rewritten"); n != 1 {
 		t.Errorf("the log tells of %d changes:\n%s", n, &log)
 	}
-	w.mustHold(rs)
+	f.assertKernelHas(rs)
 }

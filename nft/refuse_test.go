@@ -37,28 +37,28 @@ func TestRefusal(t *testing.T) {
 }
 
 func refusal16(t *testing.T, share spec.Service) {
-	w := newWorld(t)
-	p := w.plane()
+	f := newPlaneFixture(t)
+	p := f.plane()
 	well := share
 	well.MayRefuse = true
 	target := netip.AddrPortFrom(share.Address, 80).String()
 	leased(t, p, 1, well)
-	w.echo(target)
-	tcpBefore, udpBefore := w.dial("tcp", target), w.dial("udp", target)
+	f.echo(target)
+	tcpBefore, udpBefore := f.dial("tcp", target), f.dial("udp", target)
 	nfttest.Must(t, talk(tcpBefore))
 	nfttest.Must(t, talk(udpBefore))
-	unanswered := w.dial("udp", target) // to conntrack, new still
+	unanswered := f.dial("udp", target) // to conntrack, new still
 	_, err := unanswered.Write([]byte(oneWay))
 	nfttest.Must(t, err)
 
 	nfttest.Must(t, p.Apply(spec.Ruleset{Index: 2, Services: []spec.Service{refusing(share)}}))
-	w.mustHold(spec.Ruleset{Index: 2, Services: []spec.Service{refusing(share)}})
-	w.Client.Do(func() {
+	f.assertKernelHas(spec.Ruleset{Index: 2, Services: []spec.Service{refusing(share)}})
+	f.Client.Do(func() {
 		if _, err := net.DialTimeout("tcp", target, 5*time.Second); !errors.Is(err, unix.ECONNREFUSED) {
 			t.Errorf("a new connection: %v", err)
 		}
 	})
-	if err := talk(w.dial("udp", target)); !errors.Is(err, unix.ECONNREFUSED) {
+	if err := talk(f.dial("udp", target)); !errors.Is(err, unix.ECONNREFUSED) {
 		t.Errorf("a new datagram: %v", err)
 	}
 	for name, c := range map[string]net.Conn{"TCP": tcpBefore, "UDP": udpBefore, "UDP, not answered yet": unanswered} {
@@ -67,7 +67,7 @@ func refusal16(t *testing.T, share spec.Service) {
 
 	nfttest.Must(t, p.Apply(spec.Ruleset{Index: 3, Services: []spec.Service{well}}))
 	for _, network := range []string{"tcp", "udp"} {
-		assert.NoError(t, talk(w.dial(network, target)), "%s, well again", network)
+		assert.NoError(t, talk(f.dial(network, target)), "%s, well again", network)
 	}
 }
 
@@ -75,12 +75,12 @@ func refusal16(t *testing.T, share spec.Service) {
 func TestForeignBucketsAreNotRefused(t *testing.T) {
 	t.Parallel()
 	nfttest.EachIP(t, func(t *testing.T, v6 bool) {
-		w := newWorld(t)
-		p := w.plane()
+		f := newPlaneFixture(t)
+		p := f.plane()
 		leased(t, p, 1, refusing(nfttest.Web(v6, hashmode.Range(0, 7), hashmode.Set{}, hashmode.Range(8, 9))))
-		w.echo(netip.AddrPortFrom(nfttest.SharedIP(v6), 80).String())
-		hear := w.answers()
-		send := w.Sender()
+		f.echo(netip.AddrPortFrom(nfttest.SharedIP(v6), 80).String())
+		hear := f.answers()
+		send := f.Sender()
 		spec := nfttest.Web(v6, hashmode.Set{}, hashmode.Set{}, hashmode.Set{}).Hash
 		for bucket, want := range map[hashmode.Bucket]bool{3: true, 8: false, 12: false} {
 			client := nfttest.ClientOf(v6, spec, bucket, 0)
@@ -100,16 +100,16 @@ func TestForeignBucketsAreNotRefused(t *testing.T) {
 // A queued packet is refused when it passes.
 func TestAQueuedPacketIsRefused(t *testing.T) {
 	t.Parallel()
-	w := newWorld(t)
-	p := w.plane()
-	k := w.Keep(p)
+	f := newPlaneFixture(t)
+	p := f.plane()
+	k := f.Keep(p)
 	service := nfttest.Web(false, hashmode.Set{}, hashmode.Set{}, hashmode.Set{})
 	service.TakingOver = all16()
 	leasedQueue(t, p, refusing(service))
 	target := netip.AddrPortFrom(service.Address, 80).String()
-	w.echo(target)
+	f.echo(target)
 	refused := make(chan error, 1)
-	go w.Client.Do(func() {
+	go f.Client.Do(func() {
 		_, err := net.DialTimeout("tcp", target, 5*time.Second)
 		refused <- err
 	})
@@ -123,12 +123,12 @@ func TestAQueuedPacketIsRefused(t *testing.T) {
 const oneWay = "one way"
 
 // echo makes the node an echo server for TCP and UDP.
-func (w *world) echo(target string) {
-	w.T.Helper()
-	w.Node.Do(func() {
+func (f *planeFixture) echo(target string) {
+	f.T.Helper()
+	f.Node.Do(func() {
 		l, err := net.Listen("tcp", target)
-		nfttest.Must(w.T, err)
-		w.T.Cleanup(func() { l.Close() })
+		nfttest.Must(f.T, err)
+		f.T.Cleanup(func() { l.Close() })
 		go func() {
 			for {
 				c, err := l.Accept()
@@ -139,8 +139,8 @@ func (w *world) echo(target string) {
 			}
 		}()
 		u, err := net.ListenPacket("udp", target) // else it would answer from another address
-		nfttest.Must(w.T, err)
-		w.T.Cleanup(func() { u.Close() })
+		nfttest.Must(f.T, err)
+		f.T.Cleanup(func() { u.Close() })
 		go func() {
 			b := make([]byte, 100)
 			for {
@@ -157,22 +157,22 @@ func (w *world) echo(target string) {
 }
 
 // dial connects the client.
-func (w *world) dial(network, target string) net.Conn {
-	w.T.Helper()
-	return w.dialFrom(nil, network, target)
+func (f *planeFixture) dial(network, target string) net.Conn {
+	f.T.Helper()
+	return f.dialFrom(nil, network, target)
 }
 
 // dialFrom binds the client's socket first, unless local is nil.
-func (w *world) dialFrom(local net.Addr, network, target string) net.Conn {
-	w.T.Helper()
+func (f *planeFixture) dialFrom(local net.Addr, network, target string) net.Conn {
+	f.T.Helper()
 	dialer := net.Dialer{LocalAddr: local, Timeout: 5 * time.Second}
 	var c net.Conn
-	w.Client.Do(func() {
+	f.Client.Do(func() {
 		var err error
 		c, err = dialer.Dial(network, target)
-		nfttest.Must(w.T, err)
+		nfttest.Must(f.T, err)
 	})
-	w.T.Cleanup(func() { c.Close() })
+	f.T.Cleanup(func() { c.Close() })
 	return c
 }
 
@@ -190,16 +190,16 @@ func talk(c net.Conn) error {
 
 // answers returns a function that lists the clients that the virtual IPs have answered. It
 // reads until the marked client is answered.
-func (w *world) answers() func(marker netip.Addr) map[netip.Addr]bool {
-	w.T.Helper()
-	conn, _ := w.Raw()
+func (f *planeFixture) answers() func(marker netip.Addr) map[netip.Addr]bool {
+	f.T.Helper()
+	conn, _ := f.Raw()
 	return func(marker netip.Addr) map[netip.Addr]bool {
 		heard := map[netip.Addr]bool{}
-		nfttest.Must(w.T, conn.SetReadDeadline(time.Now().Add(5*time.Second)))
+		nfttest.Must(f.T, conn.SetReadDeadline(time.Now().Add(5*time.Second)))
 		for !heard[marker] {
 			b := make([]byte, 2000)
 			n, _, err := conn.ReadFrom(b)
-			nfttest.Must(w.T, err)
+			nfttest.Must(f.T, err)
 			if from, to, ok := endsOf(b[:n]); ok && from == nfttest.SharedIP(from.Is6()) {
 				heard[to] = true
 			}

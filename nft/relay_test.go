@@ -22,50 +22,50 @@ import (
 
 const toAll = "2* 3*"
 
-// expectMap checks the map of nfttest.Unicast with one bucket of each kind.
-func (r *relayWorld) expectMap() {
+// assertMap checks the map of nfttest.Unicast with one bucket of each kind.
+func (r *relayFixture) assertMap() {
 	r.T.Helper()
-	r.expect("an own bucket", r.syn(1), "here")
-	r.expect("a bucket of node 2", r.syn(5), "2")
-	r.expect("a bucket of node 3", r.syn(9), "3")
-	r.expect("a bucket of several nodes", r.syn(13), toAll+" here")
+	r.assertPacketGoesTo("an own bucket", r.syn(1), "here")
+	r.assertPacketGoesTo("a bucket of node 2", r.syn(5), "2")
+	r.assertPacketGoesTo("a bucket of node 3", r.syn(9), "3")
+	r.assertPacketGoesTo("a bucket of several nodes", r.syn(13), toAll+" here")
 }
 
 // Rule U1, for every kind of packet.
 func TestRelayGoesByTheMapU1(t *testing.T) {
 	t.Parallel()
 	nfttest.EachIP(t, func(t *testing.T, v6 bool) {
-		r := newRelayWorld(t, nfttest.Unicast(v6))
-		r.expectMap()
+		r := newRelayFixture(t, nfttest.Unicast(v6))
+		r.assertMap()
 		if n, err := r.p.Packets(); err != nil || n[spec.Packets{Reason: spec.Relayed}] != 2 || n[spec.Packets{Reason: spec.Copied}] != 1 {
 			t.Errorf("counted %v, %v", n, err)
 		}
 		client := r.client(5)
-		r.expect("a datagram", nfttest.UDPTo(client, 80), "2")
-		r.expect("a ping", nfttest.Echo(client, r.s.Address, 1, 1), "2")
-		r.expect("a ping of an own bucket", nfttest.Echo(r.client(1), r.s.Address, 1, 1), "here")
-		r.expect("a packet to another port", nfttest.UDPTo(client, 81), "2")
+		r.assertPacketGoesTo("a datagram", nfttest.UDPTo(client, 80), "2")
+		r.assertPacketGoesTo("a ping", nfttest.Echo(client, r.s.Address, 1, 1), "2")
+		r.assertPacketGoesTo("a ping of an own bucket", nfttest.Echo(r.client(1), r.s.Address, 1, 1), "here")
+		r.assertPacketGoesTo("a packet to another port", nfttest.UDPTo(client, 81), "2")
 		options := r.syn(5)
 		options.Options = true
-		r.expect("a packet with options", options, "2")
+		r.assertPacketGoesTo("a packet with options", options, "2")
 		split := nfttest.UDPTo(client, 80)
 		split.Fragments = 16
-		r.expect("two fragments", split, toAll+" "+toAll)
+		r.assertPacketGoesTo("two fragments", split, toAll+" "+toAll)
 		answer := nfttest.Packet{From: nfttest.ToShared(client, 80), To: client, Protocol: nfttest.TCP, Flags: nfttest.ACK}
-		r.expect("an ICMP error", nfttest.TooBig(client.Addr(), answer), toAll)
-		r.expect("a test frame", nfttest.Packet{From: client, To: nfttest.ToShared(client, 0), Protocol: spec.TestProtocol, Payload: []byte{0x1d, 0x10, 0x1d, 0x10}}, "")
+		r.assertPacketGoesTo("an ICMP error", nfttest.TooBig(client.Addr(), answer), toAll)
+		r.assertPacketGoesTo("a test frame", nfttest.Packet{From: client, To: nfttest.ToShared(client, 0), Protocol: spec.TestProtocol, Payload: []byte{0x1d, 0x10, 0x1d, 0x10}}, "")
 		if v6 {
-			r.expect("a neighbour solicitation", nfttest.Solicit(client, r.s.Address, r.ClientMAC), "here")
+			r.assertPacketGoesTo("a neighbour solicitation", nfttest.Solicit(client, r.s.Address, r.ClientMAC), "here")
 		}
-		r.expectOf("a foreign frame to the cluster MAC", r.syn(5).Frames(r.ClientMAC, r.s.MAC), "")
-		r.expectOf("an own frame to the cluster MAC", r.syn(13).Frames(r.ClientMAC, r.s.MAC), "here")
+		r.assertFramesGoTo("a foreign frame to the cluster MAC", r.syn(5).Frames(r.ClientMAC, r.s.MAC), "")
+		r.assertFramesGoTo("an own frame to the cluster MAC", r.syn(13).Frames(r.ClientMAC, r.s.MAC), "here")
 
 		rules, moved := r.handles(), nfttest.Unicast(v6)
 		moved.Relay.Sole = map[spec.NodeMAC]hashmode.Set{nfttest.NodeMAC(3): hashmode.Range(4, 7)}
 		r.apply(moved)
-		r.expect("a bucket that has moved", r.syn(5), "3")
-		r.expect("a bucket that has left the map", r.syn(9), toAll)
-		r.expect("an own bucket that has left the map", r.syn(1), toAll+" here")
+		r.assertPacketGoesTo("a bucket that has moved", r.syn(5), "3")
+		r.assertPacketGoesTo("a bucket that has left the map", r.syn(9), toAll)
+		r.assertPacketGoesTo("an own bucket that has left the map", r.syn(1), toAll+" here")
 		sets := r.sets()
 		nfttest.Must(t, r.planeWithLease(relayLease).Apply(r.ruleset()))
 		if r.handles() != rules || r.sets() != sets {
@@ -78,7 +78,7 @@ func TestRelayGoesByTheMapU1(t *testing.T) {
 func TestRelayInEveryHashMode(t *testing.T) {
 	t.Parallel()
 	nfttest.EachIP(t, func(t *testing.T, v6 bool) {
-		r := newRelayWorld(t, nfttest.Unicast(v6))
+		r := newRelayFixture(t, nfttest.Unicast(v6))
 		var services []spec.Service
 		for i, mode := range hashmode.Modes() {
 			s := nfttest.Unicast(v6)
@@ -94,7 +94,7 @@ func TestRelayInEveryHashMode(t *testing.T) {
 		for _, s := range services {
 			for i := range uint16(20) {
 				client, port := netip.AddrPortFrom(nfttest.Remote(v6, 1+uint32(i)*1001), 2000+i), s.Ports[0].Number+i
-				r.expect(string(s.Hash.Mode), nfttest.UDPTo(client, port), []string{"here", "2", "3"}[s.Hash.Bucket(client, port)/500])
+				r.assertPacketGoesTo(string(s.Hash.Mode), nfttest.UDPTo(client, port), []string{"here", "2", "3"}[s.Hash.Bucket(client, port)/500])
 			}
 		}
 	})
@@ -104,15 +104,15 @@ func TestRelayInEveryHashMode(t *testing.T) {
 func TestFramesAreRelayedOnceU2(t *testing.T) {
 	t.Parallel()
 	nfttest.EachIP(t, func(t *testing.T, v6 bool) {
-		r := newRelayWorld(t, nfttest.Unicast(v6))
-		r.expectOf("a peer's frame", r.syn(5).Frames(macOf(3), r.NodeMAC), "")
-		r.expectOf("a peer's frame of a bucket with flows here", r.syn(13).Frames(macOf(3), r.NodeMAC), "here")
+		r := newRelayFixture(t, nfttest.Unicast(v6))
+		r.assertFramesGoTo("a peer's frame", r.syn(5).Frames(macOf(3), r.NodeMAC), "")
+		r.assertFramesGoTo("a peer's frame of a bucket with flows here", r.syn(13).Frames(macOf(3), r.NodeMAC), "here")
 		// A device between the nodes has changed the source MAC. The copy must also be a valid packet.
 		for _, f := range r.exchange(r.syn(13).Frames(r.ClientMAC, r.NodeMAC)...) {
 			if bytes.Equal(f[:6], macOf(2)) {
 				copy(f, r.NodeMAC)
 				copy(f[6:], r.ClientMAC)
-				r.expectOf("a copy from an unknown MAC", [][]byte{f}, "here")
+				r.assertFramesGoTo("a copy from an unknown MAC", [][]byte{f}, "here")
 				return
 			}
 		}
@@ -126,7 +126,7 @@ func TestRelayTrustsItsMapOnlyUnderAnOrdinaryLeaseU3(t *testing.T) {
 	for name, restart := range map[string]func(*Plane, time.Time) error{"lease": (*Plane).Lease, "extend": (*Plane).Extend} {
 		for _, packets := range []bool{true, false} {
 			t.Run(fmt.Sprint(name, " packets=", packets), func(t *testing.T) {
-				r := newRelayWorld(t, nfttest.Unicast(false), func(r *relayWorld) {
+				r := newRelayFixture(t, nfttest.Unicast(false), func(r *relayFixture) {
 					if !packets {
 						r.link("lo", netlink.LinkSetDown)
 					}
@@ -136,16 +136,16 @@ func TestRelayTrustsItsMapOnlyUnderAnOrdinaryLeaseU3(t *testing.T) {
 				}
 				for range 2 { // once for each slot
 					r.lease(relayLease)
-					r.expectMap()
+					r.assertMap()
 				}
 				nfttest.Must(t, restart(r.p, time.Now().Add(time.Hour)))
-				r.expect("a foreign bucket during a restart", r.syn(5), toAll)
-				r.expect("an own bucket during a restart", r.syn(1), toAll+" here")
+				r.assertPacketGoesTo("a foreign bucket during a restart", r.syn(5), toAll)
+				r.assertPacketGoesTo("an own bucket during a restart", r.syn(1), toAll+" here")
 				r.lease(relayLease)
-				r.expectMap()
+				r.assertMap()
 				nfttest.Must(t, r.p.EndLease())
-				r.expect("a foreign bucket without a lease", r.syn(5), toAll)
-				r.expect("an own bucket without a lease", r.syn(1), toAll)
+				r.assertPacketGoesTo("a foreign bucket without a lease", r.syn(5), toAll)
+				r.assertPacketGoesTo("an own bucket without a lease", r.syn(1), toAll)
 			})
 		}
 	}
@@ -156,7 +156,7 @@ func TestOnlyTheEntryTellsItsMACU5U8U9(t *testing.T) {
 	t.Parallel()
 	nfttest.EachIP(t, func(t *testing.T, v6 bool) {
 		s := nfttest.Unicast(v6)
-		r := newRelayWorld(t, s)
+		r := newRelayFixture(t, s)
 		r.awaitAnswers()
 		announced := func() string { nfttest.Must(t, r.p.Announce([]spec.Service{r.s})); return r.told() }
 		check := r.question(r.ClientMAC) // of an entry in the client's cache
@@ -184,8 +184,8 @@ func TestOnlyTheEntryTellsItsMACU5U8U9(t *testing.T) {
 		s.Relay.Unicast, s.Relay.Sole = false, nil
 		r.apply(s)
 		assert.Equal(t, s.MAC.String(), r.told(r.question(r.ClientMAC)), "after a change to multicast")
-		r.expect("a frame of a client that has not noticed", r.syn(5), toAll)
-		r.expectOf("a foreign frame to the cluster MAC", r.syn(5).Frames(r.ClientMAC, s.MAC), "")
+		r.assertPacketGoesTo("a frame of a client that has not noticed", r.syn(5), toAll)
+		r.assertFramesGoTo("a foreign frame to the cluster MAC", r.syn(5).Frames(r.ClientMAC, s.MAC), "")
 
 		r.apply(nfttest.Unicast(v6))
 		nfttest.Must(t, r.p.EndLease())
@@ -199,7 +199,7 @@ func TestKernelAnnouncesNoUnicastAddressU7(t *testing.T) {
 	nfttest.EachIP(t, func(t *testing.T, v6 bool) {
 		s := nfttest.Unicast(v6)
 		s.Relay.Entry = false
-		r := newRelayWorld(t, s)
+		r := newRelayFixture(t, s)
 		r.awaitAnswers()
 		r.Node.Do(func() {
 			nfttest.Must(t, os.WriteFile(map[bool]string{false: "/proc/sys/net/ipv4/conf/eth1/arp_notify", true: "/proc/sys/net/ipv6/conf/eth1/ndisc_notify"}[v6], []byte("1"), 0))
@@ -226,7 +226,7 @@ func TestNodeAsksFromItsOwnAddressU7(t *testing.T) {
 	t.Parallel()
 	s := nfttest.Unicast(true)
 	s.Own, s.Relay.Entry = hashmode.Range(0, 15), false
-	r := newRelayWorld(t, s)
+	r := newRelayFixture(t, s)
 	r.awaitAnswers()
 	r.link("eth1", func(l netlink.Link) error { // the change of the MAC may have removed the entry
 		_ = netlink.NeighDel(&netlink.Neigh{LinkIndex: l.Attrs().Index, IP: nfttest.ClientAddr(true).AsSlice()})
@@ -251,7 +251,7 @@ func TestNodeAsksFromItsOwnAddressU7(t *testing.T) {
 func TestEntryIsNoAddressConflict(t *testing.T) {
 	t.Parallel()
 	nfttest.EachIP(t, func(t *testing.T, v6 bool) {
-		r := newRelayWorld(t, nfttest.Unicast(v6))
+		r := newRelayFixture(t, nfttest.Unicast(v6))
 		r.awaitAnswers()
 		joining := nfttest.Unicast(v6)
 		joining.Interface, joining.Relay = "c1", spec.Relay{Unicast: true}
@@ -283,7 +283,7 @@ func TestEntryIsNoAddressConflict(t *testing.T) {
 		joining.Relay = spec.Relay{Unicast: true, Self: spec.NodeMAC(r.ClientMAC), Peers: []spec.NodeMAC{s.Relay.Self}}
 		about, err := spec.Addresses([]spec.Service{joining})
 		nfttest.Must(t, err)
-		peer := (&world{&nfttest.World{T: t, Node: r.Client}}).plane().NetworkTest()
+		peer := (&planeFixture{&nfttest.World{T: t, Node: r.Client}}).plane().NetworkTest()
 		r.exchange()
 		nfttest.Eventually(t, "the answer of the other kernel", func() bool {
 			nfttest.Must(t, peer.AskKernel(about))
@@ -299,7 +299,7 @@ func TestEntryIsNoAddressConflict(t *testing.T) {
 
 func TestCopiesAreLimited(t *testing.T) {
 	t.Parallel()
-	r := newRelayWorld(t, nfttest.Unicast(false))
+	r := newRelayFixture(t, nfttest.Unicast(false))
 	client := r.client(5)
 	split := nfttest.UDPTo(client, 80)
 	split.Fragments = 16
@@ -325,7 +325,7 @@ func TestRelayIsRepaired(t *testing.T) {
 	t.Parallel()
 	for _, damage := range []string{"flush ruleset", "flush map netdev earshot web_relay", "flush chain netdev earshot copy_eth1", "flush set netdev earshot _nodes_eth1"} {
 		t.Run(damage, func(t *testing.T) {
-			r := newRelayWorld(t, nfttest.Unicast(false))
+			r := newRelayFixture(t, nfttest.Unicast(false))
 			if out, err := r.Node.NFT(damage, "-f", "-"); err != nil {
 				t.Fatalf("%v: %s", err, out)
 			}
@@ -333,8 +333,8 @@ func TestRelayIsRepaired(t *testing.T) {
 			r.p.Resync()
 			nfttest.Must(t, r.p.Apply(r.ruleset()))
 			r.lease(relayLease)
-			r.expectMap()
-			r.expectOf("a peer's frame", r.syn(5).Frames(macOf(3), r.NodeMAC), "")
+			r.assertMap()
+			r.assertFramesGoTo("a peer's frame", r.syn(5).Frames(macOf(3), r.NodeMAC), "")
 			if r.p.Repairs() != 1 {
 				t.Errorf("%d repairs", r.p.Repairs())
 			}
@@ -346,29 +346,29 @@ func TestRelayIsRepaired(t *testing.T) {
 func TestSavedRelayRulesLoad(t *testing.T) {
 	t.Parallel()
 	nfttest.EachIP(t, func(t *testing.T, v6 bool) {
-		before := newRelayWorld(t, nfttest.Unicast(v6))
+		before := newRelayFixture(t, nfttest.Unicast(v6))
 		nfttest.Must(t, before.p.EndLease())
 		saved := "flush ruleset\n" + nfttest.Loadable(before.List(), before.p.QueueKind())
-		r := newRelayWorld(t, nfttest.Unicast(v6))
+		r := newRelayFixture(t, nfttest.Unicast(v6))
 		if out, err := r.Node.NFT(saved, "-f", "-"); err != nil {
 			t.Fatalf("nft -f: %v\n%s", err, out)
 		}
-		r.expect("a frame after the boot", r.syn(5), toAll)
+		r.assertPacketGoesTo("a frame after the boot", r.syn(5), toAll)
 		r.p = r.planeWithLease(relayLease)
 		r.apply(r.s)
 		r.lease(relayLease)
-		r.expectMap()
+		r.assertMap()
 	})
 }
 
 func TestRelayBehindXDP(t *testing.T) {
 	t.Parallel()
 	nfttest.NeedXDP(t)
-	r := newRelayWorld(t, nfttest.Unicast(false), func(r *relayWorld) { r.p.UseXDP() })
+	r := newRelayFixture(t, nfttest.Unicast(false), func(r *relayFixture) { r.p.UseXDP() })
 	if r.program() == 0 {
 		t.Fatal("there is no XDP program")
 	}
-	r.expectMap()
+	r.assertMap()
 }
 
 // The service's interface is a bridge whose frames meet the inet table first, as beside Docker. A port that
@@ -379,7 +379,7 @@ func TestRelayOnABridge(t *testing.T) {
 	nfttest.EachIP(t, func(t *testing.T, v6 bool) {
 		s := nfttest.Unicast(v6)
 		s.Interface = "br0"
-		r := newRelayWorld(t, s, func(r *relayWorld) {
+		r := newRelayFixture(t, s, func(r *relayFixture) {
 			r.Node.Do(func() {
 				for _, setting := range []string{"iptables", "ip6tables"} {
 					err := os.WriteFile("/proc/sys/net/bridge/bridge-nf-call-"+setting, []byte("1"), 0)
@@ -408,13 +408,13 @@ func TestRelayOnABridge(t *testing.T) {
 		}
 		r.lease(relayLease)
 		r.awaitAnswers()
-		r.expectMap()
+		r.assertMap()
 		split := nfttest.UDPTo(r.client(1), 80)
 		split.Fragments = 16
-		r.expect("two fragments", split, toAll+" "+toAll+" here")
+		r.assertPacketGoesTo("two fragments", split, toAll+" "+toAll+" here")
 		client := r.client(5)
 		test := nfttest.Packet{From: client, To: nfttest.ToShared(client, 0), Protocol: spec.TestProtocol, Payload: []byte{0x1d, 0x10, 0x1d, 0x10}}
-		r.expectOf("a peer's test frame", test.Frames(macOf(2), r.NodeMAC), "here")
+		r.assertFramesGoTo("a peer's test frame", test.Frames(macOf(2), r.NodeMAC), "here")
 		if out, err := r.Node.NFT("flush ruleset\n"+nfttest.Loadable(r.List(), r.p.QueueKind()), "-c", "-f", "-"); err != nil {
 			t.Errorf("nft -f: %v\n%s", err, out)
 		}
@@ -423,7 +423,7 @@ func TestRelayOnABridge(t *testing.T) {
 
 func TestUnicastNeedsAnIPv6AddressOfTheNode(t *testing.T) {
 	t.Parallel()
-	r := newRelayWorld(t, nfttest.Unicast(true))
+	r := newRelayFixture(t, nfttest.Unicast(true))
 	r.link("eth1", func(l netlink.Link) error {
 		nfttest.Eventually(t, "a link-local address", func() bool { return strings.Contains(r.Node.Net("if_inet6"), "fe80") })
 		all, err := netlink.AddrList(l, netlink.FAMILY_V6)

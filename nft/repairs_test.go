@@ -15,8 +15,8 @@ import (
 // Changes of others count once. Our own changes do not count.
 func TestRepairsAreCounted(t *testing.T) {
 	t.Parallel()
-	w := newWorld(t)
-	p := w.plane()
+	f := newPlaneFixture(t)
+	p := f.plane()
 	want := uint64(0)
 	index := uint64(0)
 	apply := func(what string, services ...spec.Service) {
@@ -27,11 +27,11 @@ func TestRepairsAreCounted(t *testing.T) {
 			t.Fatalf("%s: %d repairs, want %d", what, got, want)
 		}
 	}
-	harm := func(f func(c *nftables.Conn)) {
-		w.Node.Do(func() {
+	harm := func(edit func(c *nftables.Conn)) {
+		f.Node.Do(func() {
 			c, err := nftables.New()
 			nfttest.Must(t, err)
-			f(c)
+			edit(c)
 			nfttest.Must(t, c.Flush())
 		})
 		p.Resync()

@@ -20,54 +20,54 @@ import (
 // buckets, and those to the node's own address.
 func TestResetFlowsReachesClientsThatWait(t *testing.T) {
 	nfttest.EachIP(t, func(t *testing.T, v6 bool) {
-		for name, change := range map[string]func(w *world, v6 bool) (port uint16){
-			"as served": func(*world, bool) uint16 { return 80 },
-			"redirected by a firewall": func(w *world, v6 bool) uint16 {
-				w.redirect(v6, 8080, 80)
+		for name, change := range map[string]func(f *planeFixture, v6 bool) (port uint16){
+			"as served": func(*planeFixture, bool) uint16 { return 80 },
+			"redirected by a firewall": func(f *planeFixture, v6 bool) uint16 {
+				f.redirect(v6, 8080, 80)
 				return 8080
 			},
-			"answered by another interface": func(w *world, v6 bool) uint16 {
-				w.detour(v6)
+			"answered by another interface": func(f *planeFixture, v6 bool) uint16 {
+				f.detour(v6)
 				return 80
 			},
 		} {
 			t.Run(name, func(t *testing.T) {
-				w := newWorld(t)
-				resetReachesClients(t, w, v6, change(w, v6))
+				f := newPlaneFixture(t)
+				resetReachesClients(t, f, v6, change(f, v6))
 			})
 		}
 	})
 }
 
 // detour routes the node's answers to the client through another network.
-func (w *world) detour(v6 bool) {
-	w.T.Helper()
-	nfttest.Veth(w.Node, "eth9", w.Client, "c9")
+func (f *planeFixture) detour(v6 bool) {
+	f.T.Helper()
+	nfttest.Veth(f.Node, "eth9", f.Client, "c9")
 	bits := map[bool]string{false: "/24", true: "/64"}[v6]
 	router := nfttest.Pick(v6, "172.16.9.1", "fd16::1")
-	w.Node.Address("eth9", nfttest.Pick(v6, "172.16.9.2", "fd16::2").String()+bits)
-	w.Client.Address("c9", router.String()+bits)
-	w.Node.Do(func() {
+	f.Node.Address("eth9", nfttest.Pick(v6, "172.16.9.2", "fd16::2").String()+bits)
+	f.Client.Address("c9", router.String()+bits)
+	f.Node.Do(func() {
 		link, err := netlink.LinkByName("eth9")
-		nfttest.Must(w.T, err)
+		nfttest.Must(f.T, err)
 		length := nfttest.ClientAddr(v6).BitLen()
-		nfttest.Must(w.T, netlink.RouteAdd(&netlink.Route{
+		nfttest.Must(f.T, netlink.RouteAdd(&netlink.Route{
 			LinkIndex: link.Attrs().Index, Gw: router.AsSlice(),
 			Dst: &net.IPNet{IP: nfttest.ClientAddr(v6).AsSlice(), Mask: net.CIDRMask(length, length)},
 		}))
 	})
 }
 
-func resetReachesClients(t *testing.T, w *world, v6 bool, port uint16) {
-	p := w.plane()
+func resetReachesClients(t *testing.T, f *planeFixture, v6 bool, port uint16) {
+	p := f.plane()
 	service := nfttest.Web(v6, all16(), hashmode.Set{}, hashmode.Set{})
 	service.Ports = []spec.Port{{Protocol: spec.TCP, Number: port}}
 	leased(t, p, 1, service)
-	w.Believe(service.Address, service.MAC)
-	w.serveEcho()
+	f.Believe(service.Address, service.MAC)
+	f.serveEcho()
 	connect := func(to netip.Addr) net.Conn {
 		var c net.Conn
-		w.Client.Do(func() {
+		f.Client.Do(func() {
 			var err error
 			c, err = net.DialTimeout("tcp", netip.AddrPortFrom(to, port).String(), 5*time.Second)
 			nfttest.Must(t, err)
@@ -111,10 +111,10 @@ func resetReachesClients(t *testing.T, w *world, v6 bool, port uint16) {
 // ResetFlows leaves connections of containers on this node, because no other node hears them.
 func TestResetFlowsLeavesContainers(t *testing.T) {
 	nfttest.EachIP(t, func(t *testing.T, v6 bool) {
-		w := newWorld(t)
-		p := w.plane()
-		container := w.container(v6)
-		w.serveEcho()
+		f := newPlaneFixture(t)
+		p := f.plane()
+		container := f.container(v6)
+		f.serveEcho()
 		given := nfttest.InState(v6, "", 0)
 		leased(t, p, 1, given)
 		var c net.Conn

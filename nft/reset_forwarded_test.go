@@ -17,67 +17,67 @@ import (
 	"earshot/nft/sysctl"
 )
 
-// published is a node whose port 80 leads into a container. The node and the client drop invalid packets.
-type published struct {
-	*world
+// containerFixture is a node whose port 80 leads into a container. The node and the client drop invalid packets.
+type containerFixture struct {
+	*planeFixture
 	plane    *Plane
 	service  spec.Service
 	inside   *nfttest.Namespace
 	listener net.Listener
 }
 
-func newPublished(t *testing.T, v6 bool, s spec.Service) published {
-	w := newWorld(t)
-	p := published{world: w, plane: w.plane(), service: s, inside: w.container(v6)}
+func newContainerFixture(t *testing.T, v6 bool, s spec.Service) containerFixture {
+	base := newPlaneFixture(t)
+	f := containerFixture{planeFixture: base, plane: base.plane(), service: s, inside: base.container(v6)}
 	var err error
-	p.inside.Do(func() { p.listener, err = net.Listen("tcp", ":8080") })
+	f.inside.Do(func() { f.listener, err = net.Listen("tcp", ":8080") })
 	nfttest.Must(t, err)
-	t.Cleanup(func() { p.listener.Close() })
-	w.Node.Do(func() {
+	t.Cleanup(func() { f.listener.Close() })
+	base.Node.Do(func() {
 		nfttest.Must(t, errors.Join(sysctl.Write("net/ipv4/ip_forward", 1), sysctl.Write("net/ipv6/conf/all/forwarding", 1)))
 	})
-	p.rule(w.Node, "nat", "prerouting", fmt.Sprint("tcp dport 80 dnat to ", netip.AddrPortFrom(nfttest.Pick(v6, "172.17.0.2", "fd17::2"), 8080)))
-	p.rule(w.Node, "filter", "postrouting", "meta l4proto tcp ct state invalid drop")
-	p.rule(w.Client, "filter", "input", "meta l4proto tcp ct state invalid drop")
+	f.rule(base.Node, "nat", "prerouting", fmt.Sprint("tcp dport 80 dnat to ", netip.AddrPortFrom(nfttest.Pick(v6, "172.17.0.2", "fd17::2"), 8080)))
+	f.rule(base.Node, "filter", "postrouting", "meta l4proto tcp ct state invalid drop")
+	f.rule(base.Client, "filter", "input", "meta l4proto tcp ct state invalid drop")
 	if s.Single {
-		p.service.Relay.Self, err = p.plane.NodeMAC(s.Interface)
+		f.service.Relay.Self, err = f.plane.NodeMAC(s.Interface)
 		nfttest.Must(t, err)
 	}
-	leased(t, p.plane, 1, p.service)
-	return p
+	leased(t, f.plane, 1, f.service)
+	return f
 }
 
-func (p published) rule(host *nfttest.Namespace, kind, hook, rule string) {
-	family := map[bool]string{false: "ip", true: "ip6"}[p.service.Address.Is6()]
+func (f containerFixture) rule(host *nfttest.Namespace, kind, hook, rule string) {
+	family := map[bool]string{false: "ip", true: "ip6"}[f.service.Address.Is6()]
 	_, err := host.NFT(fmt.Sprintf("table %s other {\nchain %s_%s {\ntype %[2]s hook %[3]s priority 0\n%s\n}\n}\n", family, kind, hook, rule), "-f", "-")
-	nfttest.Must(p.T, err)
+	nfttest.Must(f.T, err)
 }
 
-func (p published) connect() (client, server net.Conn) {
-	return p.connectTo(netip.AddrPortFrom(p.service.Address, 80))
+func (f containerFixture) connect() (client, server net.Conn) {
+	return f.connectTo(netip.AddrPortFrom(f.service.Address, 80))
 }
 
-func (p published) connectTo(port netip.AddrPort) (client, server net.Conn) {
+func (f containerFixture) connectTo(port netip.AddrPort) (client, server net.Conn) {
 	// A socket that binds first has its port alone. Otherwise clients of two addresses may share one. DNAT to the
 	// same server then changes one's port, and that connection cannot survive a flush of conntrack.
-	client = p.dialFrom(&net.TCPAddr{}, "tcp", port.String())
-	server, err := p.listener.Accept()
-	nfttest.Must(p.T, err)
-	p.T.Cleanup(func() { server.Close() })
+	client = f.dialFrom(&net.TCPAddr{}, "tcp", port.String())
+	server, err := f.listener.Accept()
+	nfttest.Must(f.T, err)
+	f.T.Cleanup(func() { server.Close() })
 	for _, c := range []net.Conn{client, server} {
-		nfttest.Must(p.T, c.(*net.TCPConn).SetKeepAlive(false))
+		nfttest.Must(f.T, c.(*net.TCPConn).SetKeepAlive(false))
 	}
 	return client, server
 }
 
 // giveUp closes buckets, lets something happen, and resets their connections.
-func (p published) giveUp(buckets hashmode.Set, meanwhile func()) int {
-	s := p.service
+func (f containerFixture) giveUp(buckets hashmode.Set, meanwhile func()) int {
+	s := f.service
 	s.Own, s.Relay.Entry = s.Own.Minus(buckets), false
-	nfttest.Must(p.T, p.plane.Apply(spec.Ruleset{Index: 2, Services: []spec.Service{s}}))
+	nfttest.Must(f.T, f.plane.Apply(spec.Ruleset{Index: 2, Services: []spec.Service{s}}))
 	meanwhile()
-	ended, err := p.plane.ResetFlows([]spec.Service{s}, s.Name, buckets)
-	nfttest.Must(p.T, err)
+	ended, err := f.plane.ResetFlows([]spec.Service{s}, s.Name, buckets)
+	nfttest.Must(f.T, err)
 	return ended
 }
 
@@ -96,21 +96,21 @@ func TestBothEndsOfAForwardedConnectionAreResetK7(t *testing.T) {
 	t.Parallel()
 	nfttest.EachIP(t, func(t *testing.T, v6 bool) {
 		for _, masqueraded := range []bool{false, true} { // as by kube-proxy
-			p, given := newPublished(t, v6, graced(v6, "own")), hashmode.Range(0, 11)
+			f, given := newContainerFixture(t, v6, graced(v6, "own")), hashmode.Range(0, 11)
 			if masqueraded {
-				p.rule(p.Node, "nat", "postrouting", "tcp dport 8080 masquerade random")
+				f.rule(f.Node, "nat", "postrouting", "tcp dport 8080 masquerade random")
 			}
 			var lost, kept []net.Conn
 			for range 200 {
-				client, server := p.connect()
-				if given.Has(p.service.Hash.Bucket(client.LocalAddr().(*net.TCPAddr).AddrPort(), 80)) {
+				client, server := f.connect()
+				if given.Has(f.service.Hash.Bucket(client.LocalAddr().(*net.TCPAddr).AddrPort(), 80)) {
 					lost = append(lost, client, server)
 					continue
 				}
 				kept = append(kept, client)
 				go func() { _, _ = io.CopyN(server, server, 1) }()
 			}
-			ended := p.giveUp(given, func() {})
+			ended := f.giveUp(given, func() {})
 			if ended != len(lost)/2 {
 				t.Errorf("%d of %d connections count as reset", ended, len(lost)/2)
 			}
@@ -134,17 +134,17 @@ func TestAContainerWithAFirewallIsResetK7(t *testing.T) {
 	nfttest.EachIP(t, func(t *testing.T, v6 bool) {
 		for _, s := range []spec.Service{graced(v6, "own"), withOneActive(v6)} {
 			for _, strict := range []bool{false, true} {
-				p := newPublished(t, v6, s)
-				p.rule(p.inside, "filter", "input", "meta l4proto tcp ct state invalid drop")
+				f := newContainerFixture(t, v6, s)
+				f.rule(f.inside, "filter", "input", "meta l4proto tcp ct state invalid drop")
 				if strict { // as the conntrack of Linux 5.10, which passes no FIN outside of the window
-					p.rule(p.inside, "filter", "input", "tcp flags & fin == fin drop")
+					f.rule(f.inside, "filter", "input", "tcp flags & fin == fin drop")
 				}
 				var ends []net.Conn
 				for range 20 {
-					client, server := p.connect()
+					client, server := f.connect()
 					ends = append(ends, client, server)
 				}
-				p.giveUp(s.Own, func() {})
+				f.giveUp(s.Own, func() {})
 				readUntilReset(t, ends...)
 			}
 		}
@@ -154,15 +154,15 @@ func TestAContainerWithAFirewallIsResetK7(t *testing.T) {
 func TestTheClientsOfASilentContainerAreResetK7(t *testing.T) {
 	t.Parallel()
 	nfttest.EachIP(t, func(t *testing.T, v6 bool) {
-		p := newPublished(t, v6, graced(v6, "own"))
-		p.Client.Do(func() { nfttest.Must(t, sysctl.Write("net/netfilter/nf_conntrack_tcp_be_liberal", 1)) }) // for Linux 5.10
+		f := newContainerFixture(t, v6, graced(v6, "own"))
+		f.Client.Do(func() { nfttest.Must(t, sysctl.Write("net/netfilter/nf_conntrack_tcp_be_liberal", 1)) }) // for Linux 5.10
 		var clients []net.Conn
 		for range 200 {
-			client, _ := p.connect()
+			client, _ := f.connect()
 			clients = append(clients, client)
 		}
-		p.rule(p.inside, "filter", "input", "drop")
-		ended := p.giveUp(all16(), func() {})
+		f.rule(f.inside, "filter", "input", "drop")
+		ended := f.giveUp(all16(), func() {})
 		if ended != len(clients) {
 			t.Errorf("%d of %d connections count as reset", ended, len(clients))
 		}
@@ -175,9 +175,9 @@ func TestAClientThatHasMissedDataIsResetK7(t *testing.T) {
 	t.Parallel()
 	nfttest.EachIP(t, func(t *testing.T, v6 bool) {
 		db := withOneActive(v6)
-		p := newPublished(t, v6, db)
-		client, server := p.connect()
-		p.giveUp(db.Own, func() {
+		f := newContainerFixture(t, v6, db)
+		client, server := f.connect()
+		f.giveUp(db.Own, func() {
 			_, err := server.Write([]byte("news"))
 			nfttest.Must(t, err)
 		})
@@ -187,10 +187,10 @@ func TestAClientThatHasMissedDataIsResetK7(t *testing.T) {
 
 func TestDownloadsFromAContainerAreResetK7(t *testing.T) {
 	t.Parallel()
-	p := newPublished(t, false, ownAll())
+	f := newContainerFixture(t, false, ownAll())
 	var clients []net.Conn
 	for i := range 16 { // some fill their client's window, and some still send
-		client, server := p.connect()
+		client, server := f.connect()
 		clients = append(clients, client)
 		go func() {
 			for range time.Tick(time.Millisecond) {
@@ -200,22 +200,22 @@ func TestDownloadsFromAContainerAreResetK7(t *testing.T) {
 			}
 		}()
 	}
-	p.giveUp(all16(), func() {})
+	f.giveUp(all16(), func() {})
 	readUntilReset(t, clients...)
 }
 
 func TestASilentContainerStopsNoDrainK7(t *testing.T) {
 	t.Parallel()
-	p := newPublished(t, false, ownAll())
-	p.connect()
-	p.rule(p.inside, "filter", "input", "drop")
-	p.rule(p.Client, "filter", "input", "drop")
-	ended, err := p.plane.ResetFlows([]spec.Service{p.service}, p.service.Name, all16())
+	f := newContainerFixture(t, false, ownAll())
+	f.connect()
+	f.rule(f.inside, "filter", "input", "drop")
+	f.rule(f.Client, "filter", "input", "drop")
+	ended, err := f.plane.ResetFlows([]spec.Service{f.service}, f.service.Name, all16())
 	if err == nil {
 		t.Error("no error says that a client was not told")
 	}
-	flows, err := p.plane.Flows([]spec.Service{p.service})
-	if ended > 0 || err != nil || len(flows[p.service.Name]) > 0 {
+	flows, err := f.plane.Flows([]spec.Service{f.service})
+	if ended > 0 || err != nil || len(flows[f.service.Name]) > 0 {
 		t.Errorf("%d count as reset, and a drain would wait for %v: %v", ended, flows, err)
 	}
 }
@@ -226,14 +226,14 @@ func TestRedirectedConnectionsStayWhileTheirTargetAnswersK8(t *testing.T) {
 	nfttest.EachIP(t, func(t *testing.T, v6 bool) {
 		s := graced(v6, "own")
 		s.MayRedirect, s.RedirectTo = true, nfttest.ClientAddr(v6)
-		p := newPublished(t, v6, s)
+		f := newContainerFixture(t, v6, s)
 		var target net.Listener
 		var client net.Conn
 		var err error
-		p.Client.Do(func() { target, err = net.Listen("tcp", ":80") })
+		f.Client.Do(func() { target, err = net.Listen("tcp", ":80") })
 		nfttest.Must(t, err)
 		defer target.Close()
-		p.inside.Do(func() { client, err = net.Dial("tcp", netip.AddrPortFrom(s.Address, 80).String()) })
+		f.inside.Do(func() { client, err = net.Dial("tcp", netip.AddrPortFrom(s.Address, 80).String()) })
 		nfttest.Must(t, err)
 		defer client.Close()
 		server, err := target.Accept()
@@ -242,7 +242,7 @@ func TestRedirectedConnectionsStayWhileTheirTargetAnswersK8(t *testing.T) {
 		go func() { _, _ = io.Copy(server, server) }()
 		look := func(wantEnded int, wantLeft bool) {
 			t.Helper()
-			ended, left, err := p.plane.ResetRedirected([]spec.Service{s}, s.Name, s.RedirectTo)
+			ended, left, err := f.plane.ResetRedirected([]spec.Service{s}, s.Name, s.RedirectTo)
 			if ended != wantEnded || left != wantLeft || err != nil {
 				t.Fatalf("%d are reset, some are left: %v, %v", ended, left, err)
 			}
@@ -251,7 +251,7 @@ func TestRedirectedConnectionsStayWhileTheirTargetAnswersK8(t *testing.T) {
 		target.Close() // a refusal is an answer, too
 		look(0, true)
 		echoes(t, client)
-		p.rule(p.Client, "filter", "input", "drop")
+		f.rule(f.Client, "filter", "input", "drop")
 		look(1, false)
 		readUntilReset(t, client)
 	})
@@ -259,26 +259,26 @@ func TestRedirectedConnectionsStayWhileTheirTargetAnswersK8(t *testing.T) {
 
 // enableMPTCP must come before a server listens, because some kernels start each namespace with MPTCP off. It skips
 // the test on a kernel without MPTCP.
-func (w *world) enableMPTCP(server *nfttest.Namespace) {
-	for _, host := range []*nfttest.Namespace{w.Client, server} {
+func (f *planeFixture) enableMPTCP(server *nfttest.Namespace) {
+	for _, host := range []*nfttest.Namespace{f.Client, server} {
 		var err error
 		host.Do(func() { err = sysctl.Write("net/mptcp/enabled", 1) })
 		if err != nil {
-			w.T.Skip("the kernel has no MPTCP: ", err)
+			f.T.Skip("the kernel has no MPTCP: ", err)
 		}
 	}
 }
 
 // dialMPTCP connects to port 80.
-func (w *world) dialMPTCP(to netip.Addr) (client net.Conn, multipath bool) {
+func (f *planeFixture) dialMPTCP(to netip.Addr) (client net.Conn, multipath bool) {
 	var dialer net.Dialer
 	var err error
 	dialer.SetMultipathTCP(true)
-	w.Client.Do(func() { client, err = dialer.Dial("tcp", netip.AddrPortFrom(to, 80).String()) })
-	nfttest.Must(w.T, err)
-	w.T.Cleanup(func() { client.Close() })
+	f.Client.Do(func() { client, err = dialer.Dial("tcp", netip.AddrPortFrom(to, 80).String()) })
+	nfttest.Must(f.T, err)
+	f.T.Cleanup(func() { client.Close() })
 	multipath, err = client.(*net.TCPConn).MultipathTCP()
-	nfttest.Must(w.T, err)
+	nfttest.Must(f.T, err)
 	return client, multipath
 }
 
@@ -286,18 +286,18 @@ func (w *world) dialMPTCP(to netip.Addr) (client net.Conn, multipath bool) {
 func TestClientsThatOfferMPTCPAreResetK9(t *testing.T) {
 	t.Parallel()
 	nfttest.EachIP(t, func(t *testing.T, v6 bool) {
-		w := newWorld(t)
-		p, s := w.plane(), nfttest.Web(v6, all16(), hashmode.Set{}, hashmode.Set{})
+		f := newPlaneFixture(t)
+		p, s := f.plane(), nfttest.Web(v6, all16(), hashmode.Set{}, hashmode.Set{})
 		leased(t, p, 1, s)
-		w.enableMPTCP(w.Node)
-		w.serveEcho()
-		if _, multipath := w.dialMPTCP(nfttest.NodeAddr(v6)); !multipath {
+		f.enableMPTCP(f.Node)
+		f.serveEcho()
+		if _, multipath := f.dialMPTCP(nfttest.NodeAddr(v6)); !multipath {
 			t.Error("the node's own address has no MPTCP")
 		}
 		// Each makes the SYN-ACK shorter, but for the first.
 		for _, without := range []string{"tcp_ecn", "tcp_timestamps", "tcp_sack", "tcp_window_scaling"} {
-			w.Client.Do(func() { nfttest.Must(t, sysctl.Write("net/ipv4/"+without, 0)) })
-			client, _ := w.dialMPTCP(s.Address)
+			f.Client.Do(func() { nfttest.Must(t, sysctl.Write("net/ipv4/"+without, 0)) })
+			client, _ := f.dialMPTCP(s.Address)
 			echoes(t, client)
 			_, err := p.ResetFlows([]spec.Service{s}, s.Name, all16())
 			nfttest.Must(t, err)
@@ -308,17 +308,17 @@ func TestClientsThatOfferMPTCPAreResetK9(t *testing.T) {
 
 func TestClientsThatOfferMPTCPToAContainerAreResetK9(t *testing.T) {
 	t.Parallel()
-	p := newPublished(t, false, ownAll())
-	p.enableMPTCP(p.inside)
-	err := p.listener.Close() // it may be older than the setting
+	f := newContainerFixture(t, false, ownAll())
+	f.enableMPTCP(f.inside)
+	err := f.listener.Close() // it may be older than the setting
 	nfttest.Must(t, err)
-	p.inside.Do(func() { p.listener, err = net.Listen("tcp", ":8080") })
+	f.inside.Do(func() { f.listener, err = net.Listen("tcp", ":8080") })
 	nfttest.Must(t, err)
-	defer p.listener.Close()
-	client, _ := p.dialMPTCP(p.service.Address)
-	server, err := p.listener.Accept()
+	defer f.listener.Close()
+	client, _ := f.dialMPTCP(f.service.Address)
+	server, err := f.listener.Accept()
 	nfttest.Must(t, err)
 	defer server.Close()
-	p.giveUp(all16(), func() {})
+	f.giveUp(all16(), func() {})
 	readUntilReset(t, client)
 }

@@ -34,12 +34,12 @@ func TestServing(t *testing.T) {
 }
 
 // serveEcho makes the node an echo server at TCP port 80.
-func (w *world) serveEcho() {
-	w.T.Helper()
-	w.Node.Do(func() {
+func (f *planeFixture) serveEcho() {
+	f.T.Helper()
+	f.Node.Do(func() {
 		l, err := net.Listen("tcp", ":80") // both families, as most servers do
-		nfttest.Must(w.T, err)
-		w.T.Cleanup(func() { l.Close() })
+		nfttest.Must(f.T, err)
+		f.T.Cleanup(func() { l.Close() })
 		go func() {
 			for {
 				c, err := l.Accept()
@@ -53,15 +53,15 @@ func (w *world) serveEcho() {
 }
 
 func serving(t *testing.T, service spec.Service) {
-	w := newWorld(t)
-	p := w.plane()
+	f := newPlaneFixture(t)
+	p := f.plane()
 	v6 := service.Address.Is6()
-	sources := w.sources()
+	sources := f.sources()
 	leased(t, p, 1, service)
-	w.forgetClient()
-	w.serveEcho()
+	f.forgetClient()
+	f.serveEcho()
 	var client net.Conn
-	w.Client.Do(func() {
+	f.Client.Do(func() {
 		var err error
 		client, err = net.DialTimeout("tcp", netip.AddrPortFrom(service.Address, 80).String(), 5*time.Second)
 		nfttest.Must(t, err)
@@ -70,10 +70,10 @@ func serving(t *testing.T, service spec.Service) {
 		_, err = io.ReadFull(client, make([]byte, 5))
 		nfttest.Must(t, err)
 	})
-	if mac := w.neighbour(service.Address); mac != service.MAC.String() {
+	if mac := f.neighbour(service.Address); mac != service.MAC.String() {
 		t.Errorf("the client learned %s", mac)
 	}
-	w.Node.Do(func() {
+	f.Node.Do(func() {
 		c, err := net.Dial("udp", netip.AddrPortFrom(nfttest.ClientAddr(v6), 9).String())
 		nfttest.Must(t, err)
 		defer c.Close()
@@ -81,47 +81,47 @@ func serving(t *testing.T, service spec.Service) {
 			t.Errorf("own connections come from %s", got)
 		}
 	})
-	w.checkFlows(p, service, client)
-	w.checkReachability(service)
-	if got := sources(); got[service.MAC.String()] || !got[w.NodeMAC.String()] {
+	f.assertFlowCounts(p, service, client)
+	f.probeNeighbour(service)
+	if got := sources(); got[service.MAC.String()] || !got[f.NodeMAC.String()] {
 		t.Errorf("frames came from %v", got)
 	}
 }
 
 // sources returns a function that lists the MACs from which frames have come since.
-func (w *world) sources() func() map[string]bool {
-	w.T.Helper()
-	conn, _ := w.Raw()
+func (f *planeFixture) sources() func() map[string]bool {
+	f.T.Helper()
+	conn, _ := f.Raw()
 	return func() map[string]bool {
 		macs := map[string]bool{}
-		nfttest.Must(w.T, conn.SetReadDeadline(time.Now().Add(50*time.Millisecond)))
+		nfttest.Must(f.T, conn.SetReadDeadline(time.Now().Add(50*time.Millisecond)))
 		for {
 			_, from, err := conn.ReadFrom(make([]byte, 2000))
 			if errors.Is(err, os.ErrDeadlineExceeded) {
 				return macs
 			}
-			nfttest.Must(w.T, err)
+			nfttest.Must(f.T, err)
 			macs[from.(*packet.Addr).HardwareAddr.String()] = true
 		}
 	}
 }
 
-// checkReachability makes the client check the MAC that it knows.
-func (w *world) checkReachability(s spec.Service) {
-	w.T.Helper()
-	w.Client.Do(func() {
-		nfttest.Must(w.T, os.WriteFile("/proc/sys/net/"+ipVersion(s.Address)+"/neigh/c1/delay_first_probe_time", []byte("0"), 0))
+// probeNeighbour makes the client check the MAC that it knows.
+func (f *planeFixture) probeNeighbour(s spec.Service) {
+	f.T.Helper()
+	f.Client.Do(func() {
+		nfttest.Must(f.T, os.WriteFile("/proc/sys/net/"+ipVersion(s.Address)+"/neigh/c1/delay_first_probe_time", []byte("0"), 0))
 		link, err := netlink.LinkByName("c1")
-		nfttest.Must(w.T, err)
-		nfttest.Must(w.T, netlink.NeighSet(&netlink.Neigh{LinkIndex: link.Attrs().Index, IP: s.Address.AsSlice(), HardwareAddr: s.MAC, State: netlink.NUD_STALE}))
+		nfttest.Must(f.T, err)
+		nfttest.Must(f.T, netlink.NeighSet(&netlink.Neigh{LinkIndex: link.Attrs().Index, IP: s.Address.AsSlice(), HardwareAddr: s.MAC, State: netlink.NUD_STALE}))
 		c, err := net.Dial("udp", netip.AddrPortFrom(s.Address, 9).String())
-		nfttest.Must(w.T, err)
+		nfttest.Must(f.T, err)
 		defer c.Close()
 		_, err = c.Write([]byte("anybody there?"))
-		nfttest.Must(w.T, err)
+		nfttest.Must(f.T, err)
 	})
-	nfttest.Eventually(w.T, "reachability confirmed", func() bool {
-		n := w.entry(s.Address)
+	nfttest.Eventually(f.T, "reachability confirmed", func() bool {
+		n := f.entry(s.Address)
 		return n.State == netlink.NUD_REACHABLE && n.HardwareAddr.String() == s.MAC.String()
 	})
 }
@@ -131,43 +131,43 @@ func (w *world) checkReachability(s spec.Service) {
 func TestQuestionsTellNoMAC(t *testing.T) {
 	t.Parallel()
 	nfttest.EachIP(t, func(t *testing.T, v6 bool) {
-		w := newWorld(t)
-		w.Serve()
+		f := newPlaneFixture(t)
+		f.Serve()
 		service := nfttest.Web(v6, all16(), hashmode.Set{}, hashmode.Set{})
-		leased(t, w.plane(), 1, service)
-		w.Believe(service.Address, service.MAC)
-		w.forgetClient()
-		w.Client.Do(func() {
+		leased(t, f.plane(), 1, service)
+		f.Believe(service.Address, service.MAC)
+		f.forgetClient()
+		f.Client.Do(func() {
 			c, err := net.DialTimeout("tcp", netip.AddrPortFrom(service.Address, 80).String(), 5*time.Second)
 			nfttest.Must(t, err)
 			nfttest.Must(t, c.Close())
 		})
-		if mac := w.neighbour(service.Address); mac != service.MAC.String() {
+		if mac := f.neighbour(service.Address); mac != service.MAC.String() {
 			t.Errorf("the client learned %s", mac)
 		}
 	})
 }
 
 // forgetClient removes the client from the node's neighbour cache.
-func (w *world) forgetClient() {
-	w.Node.Do(func() {
+func (f *planeFixture) forgetClient() {
+	f.Node.Do(func() {
 		link, err := netlink.LinkByName("eth1")
-		nfttest.Must(w.T, err)
+		nfttest.Must(f.T, err)
 		for _, ip := range []string{nfttest.ClientIP, nfttest.ClientIP6} {
-			nfttest.Must(w.T, netlink.NeighDel(&netlink.Neigh{LinkIndex: link.Attrs().Index, IP: net.ParseIP(ip)}))
+			nfttest.Must(f.T, netlink.NeighDel(&netlink.Neigh{LinkIndex: link.Attrs().Index, IP: net.ParseIP(ip)}))
 		}
 	})
 }
 
-func (w *world) neighbour(a netip.Addr) string { return w.entry(a).HardwareAddr.String() }
+func (f *planeFixture) neighbour(a netip.Addr) string { return f.entry(a).HardwareAddr.String() }
 
 // entry returns what the client's neighbour cache has for an address.
-func (w *world) entry(a netip.Addr) (entry netlink.Neigh) {
-	w.Client.Do(func() {
+func (f *planeFixture) entry(a netip.Addr) (entry netlink.Neigh) {
+	f.Client.Do(func() {
 		link, err := netlink.LinkByName("c1")
-		nfttest.Must(w.T, err)
+		nfttest.Must(f.T, err)
 		all, err := netlink.NeighList(link.Attrs().Index, netlink.FAMILY_ALL)
-		nfttest.Must(w.T, err)
+		nfttest.Must(f.T, err)
 		for _, n := range all {
 			if n.IP.String() == a.String() {
 				entry = n
@@ -177,10 +177,10 @@ func (w *world) entry(a netip.Addr) (entry netlink.Neigh) {
 	return entry
 }
 
-// checkFlows follows a connection: active, half closed, half closed without its conntrack entry,
+// assertFlowCounts follows a connection: active, half closed, half closed without its conntrack entry,
 // gone.
-func (w *world) checkFlows(p *Plane, service spec.Service, client net.Conn) {
-	t := w.T
+func (f *planeFixture) assertFlowCounts(p *Plane, service spec.Service, client net.Conn) {
+	t := f.T
 	t.Helper()
 	from := client.LocalAddr().(*net.TCPAddr).AddrPort()
 	bucket := service.Hash.Bucket(from, 80)
@@ -189,22 +189,22 @@ func (w *world) checkFlows(p *Plane, service spec.Service, client net.Conn) {
 		nfttest.Must(t, err)
 		return fmt.Sprint(flows)
 	}
-	want := func(c spec.FlowCount) string {
+	formatted := func(c spec.FlowCount) string {
 		m := map[string]map[hashmode.Bucket]spec.FlowCount{service.Name: {bucket: c}, "all-ports": {}}
 		if c == (spec.FlowCount{}) {
 			m[service.Name] = map[hashmode.Bucket]spec.FlowCount{}
 		}
 		return fmt.Sprint(m)
 	}
-	if got := count(); got != want(spec.FlowCount{Active: 1}) {
+	if got := count(); got != formatted(spec.FlowCount{Active: 1}) {
 		t.Fatalf("active: %s", got)
 	}
-	w.Node.Do(func() { nfttest.Must(t, flushConntrack()) })
-	if got := count(); got != want(spec.FlowCount{Active: 1}) {
+	f.Node.Do(func() { nfttest.Must(t, flushConntrack()) })
+	if got := count(); got != formatted(spec.FlowCount{Active: 1}) {
 		t.Fatalf("active, without conntrack: %s", got)
 	}
 	nfttest.Must(t, client.(*net.TCPConn).Close())
-	nfttest.Eventually(t, "gone: "+want(spec.FlowCount{}), func() bool { return count() == want(spec.FlowCount{}) })
+	nfttest.Eventually(t, "gone: "+formatted(spec.FlowCount{}), func() bool { return count() == formatted(spec.FlowCount{}) })
 }
 
 func flushConntrack() error { return netlink.ConntrackTableFlush(netlink.ConntrackTable) } // both families
@@ -214,8 +214,8 @@ func flushConntrack() error { return netlink.ConntrackTableFlush(netlink.Conntra
 func TestServicesOfOneAddressP22(t *testing.T) { nfttest.EachIP(t, servicesOfOneAddress) }
 
 func servicesOfOneAddress(t *testing.T, v6 bool) {
-	w := newWorld(t)
-	p := w.plane()
+	f := newPlaneFixture(t)
+	p := f.plane()
 	none := hashmode.Set{}
 	a := nfttest.Web(v6, hashmode.NewSet(1), none, none)
 	a.Name, a.Ports = "a", []spec.Port{{Protocol: spec.TCP, Number: 80}}
@@ -223,7 +223,7 @@ func servicesOfOneAddress(t *testing.T, v6 bool) {
 	b.Name, b.Ports, b.Hash.Seed = "b", []spec.Port{{Protocol: spec.TCP, Number: 443}, {Protocol: spec.UDP, Number: 53}, {Protocol: spec.SCTP, Number: 36412}}, 77
 	nfttest.Must(t, p.Apply(spec.Ruleset{Index: 1, Services: []spec.Service{b, a, other()}}))
 	nfttest.Must(t, p.Lease(time.Now().Add(time.Hour)))
-	o := w.Observer()
+	o := f.Observer()
 	all, err := spec.Addresses([]spec.Service{b, a})
 	nfttest.Must(t, err)
 	for i := range 300 {
@@ -245,30 +245,30 @@ func servicesOfOneAddress(t *testing.T, v6 bool) {
 // A frame to the MAC of another host stays that host's.
 func TestFramesToOtherHosts(t *testing.T) {
 	t.Parallel()
-	w := newWorld(t)
-	p := w.plane()
+	f := newPlaneFixture(t)
+	p := f.plane()
 	leased(t, p, 1, ownAll())
-	o := w.Observer()
-	w.Node.Do(func() {
+	o := f.Observer()
+	f.Node.Do(func() {
 		link, err := netlink.LinkByName("eth1")
 		nfttest.Must(t, err)
 		nfttest.Must(t, netlink.SetPromiscOn(link))
 	})
 	mine := nfttest.UDPTo(nfttest.ClientOf(false, ownAll().Hash, 3, 0), 4711)
 	before, _ := o.Counters()
-	w.sendTo(net.HardwareAddr{2, 0, 0, 0, 0, 9}, mine)
+	f.sendTo(net.HardwareAddr{2, 0, 0, 0, 0, 9}, mine)
 	o.Passed(mine)
 	if after, _ := o.Counters(); after-before != 1 {
 		t.Fatalf("%d packets of one to another host and one to the cluster MAC were taken", after-before)
 	}
 }
 
-func (w *world) sendTo(mac net.HardwareAddr, p nfttest.Packet) {
-	w.T.Helper()
-	conn, _ := w.Raw()
-	for _, f := range p.Frames(w.ClientMAC, mac) {
-		_, err := conn.WriteTo(f, &packet.Addr{HardwareAddr: mac})
-		nfttest.Must(w.T, err)
+func (f *planeFixture) sendTo(mac net.HardwareAddr, p nfttest.Packet) {
+	f.T.Helper()
+	conn, _ := f.Raw()
+	for _, frame := range p.Frames(f.ClientMAC, mac) {
+		_, err := conn.WriteTo(frame, &packet.Addr{HardwareAddr: mac})
+		nfttest.Must(f.T, err)
 	}
 }
 
@@ -286,17 +286,17 @@ func TestSYNACKsLeaveOnlyFromOwnBucketsP17(t *testing.T) {
 		"own":     {nfttest.Web(false, all16(), none, none), false},
 	} {
 		t.Run(name, func(t *testing.T) {
-			w := newWorld(t)
-			p := w.plane()
-			w.Serve()
+			f := newPlaneFixture(t)
+			p := f.plane()
+			f.Serve()
 			leased(t, p, 1, ownAll())
-			o := w.Observer()
+			o := f.Observer()
 			if o.Passed(nfttest.TCPTo80(nfttest.ClientOf(false, ownAll().Hash, 3, 0), nfttest.SYN)) != 1 {
 				t.Fatal("SYN did not pass")
 			}
 			nfttest.Must(t, p.Apply(spec.Ruleset{Index: 2, Services: []spec.Service{tc.service}}))
 			nfttest.Must(t, p.Barrier())
-			dropped := func() uint64 { return w.dropped("SYN-ACK: another node's bucket") }
+			dropped := func() uint64 { return f.dropped("SYN-ACK: another node's bucket") }
 			if tc.stays {
 				// The kernel sends its SYN-ACK again after a second.
 				nfttest.Eventually(t, "a dropped SYN-ACK", func() bool { return dropped() > 0 })
@@ -310,18 +310,18 @@ func TestSYNACKsLeaveOnlyFromOwnBucketsP17(t *testing.T) {
 }
 
 // dropped counts the packets that rules with a comment have dropped.
-func (w *world) dropped(comment string) uint64 { return w.droppedIn(comment, families()...) }
+func (f *planeFixture) dropped(comment string) uint64 { return f.droppedIn(comment, families()...) }
 
-func (w *world) droppedIn(comment string, in ...nftables.TableFamily) (packets uint64) {
-	w.Node.Do(func() {
+func (f *planeFixture) droppedIn(comment string, in ...nftables.TableFamily) (packets uint64) {
+	f.Node.Do(func() {
 		c, err := nftables.New()
-		nfttest.Must(w.T, err)
-		for _, f := range in {
-			chains, err := c.ListChainsOfTableFamily(f)
-			nfttest.Must(w.T, err)
+		nfttest.Must(f.T, err)
+		for _, family := range in {
+			chains, err := c.ListChainsOfTableFamily(family)
+			nfttest.Must(f.T, err)
 			for _, ch := range chains {
 				rules, err := c.GetRules(ch.Table, ch)
-				nfttest.Must(w.T, err)
+				nfttest.Must(f.T, err)
 				for _, r := range rules {
 					if text, _ := userdata.GetString(r.UserData, userdata.TypeComment); !strings.HasPrefix(text, comment) {
 						continue

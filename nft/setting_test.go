@@ -18,36 +18,36 @@ import (
 const arpAnnounce = "net/ipv4/conf/eth1/arp_announce"
 
 // announcing reads arp_announce of the node's eth1.
-func (w *world) announcing() (v int) {
-	w.T.Helper()
-	w.Node.Do(func() {
+func (f *planeFixture) announcing() (v int) {
+	f.T.Helper()
+	f.Node.Do(func() {
 		var err error
 		v, err = sysctl.Read(arpAnnounce)
-		nfttest.Must(w.T, err)
+		nfttest.Must(f.T, err)
 	})
 	return v
 }
 
 // announce writes it.
-func (w *world) announce(v int) {
-	w.T.Helper()
-	w.Node.Do(func() { nfttest.Must(w.T, sysctl.Write(arpAnnounce, v)) })
+func (f *planeFixture) announce(v int) {
+	f.T.Helper()
+	f.Node.Do(func() { nfttest.Must(f.T, sysctl.Write(arpAnnounce, v)) })
 }
 
 // In a container, /proc/sys is read-only. All tests share the mount, so this one runs alone.
 func TestARPAnnounceIsRaisedWithoutProc(t *testing.T) {
-	w := newWorld(t)
+	f := newPlaneFixture(t)
 	const settings = "/proc/sys"
 	nfttest.Must(t, unix.Mount(settings, settings, "", unix.MS_BIND|unix.MS_REC, ""))
 	t.Cleanup(func() { nfttest.Must(t, unix.Unmount(settings, unix.MNT_DETACH)) })
 	nfttest.Must(t, unix.Mount("", settings, "", unix.MS_BIND|unix.MS_REMOUNT|unix.MS_RDONLY, ""))
-	p := w.plane()
+	p := f.plane()
 	for _, step := range []struct {
 		rules spec.Ruleset
 		want  int
 	}{{spec.Ruleset{Index: 1, Services: []spec.Service{ownAll()}}, 2}, {spec.Ruleset{Index: 2}, 0}} {
 		nfttest.Must(t, p.Apply(step.rules))
-		if got := w.announcing(); got != step.want {
+		if got := f.announcing(); got != step.want {
 			t.Errorf("with %d services, arp_announce is %d, want %d", len(step.rules.Services), got, step.want)
 		}
 	}
@@ -58,41 +58,41 @@ func TestARPAnnounceIsRaisedWithoutProc(t *testing.T) {
 func TestARPAnnounceIsRaisedAndRestored(t *testing.T) {
 	t.Parallel()
 	served, none := spec.Ruleset{Index: 1, Services: []spec.Service{ownAll(), other()}}, spec.Ruleset{Index: 2}
-	ends := map[string]func(*world, *Plane){
-		"service removed": func(w *world, p *Plane) { nfttest.Must(w.T, p.Apply(none)) },
-		"by another process": func(w *world, _ *Plane) {
-			p := w.plane()
-			nfttest.Must(w.T, p.Apply(served))
-			nfttest.Must(w.T, p.Apply(none))
+	ends := map[string]func(*planeFixture, *Plane){
+		"service removed": func(f *planeFixture, p *Plane) { nfttest.Must(f.T, p.Apply(none)) },
+		"by another process": func(f *planeFixture, _ *Plane) {
+			p := f.plane()
+			nfttest.Must(f.T, p.Apply(served))
+			nfttest.Must(f.T, p.Apply(none))
 		},
-		"flush": func(w *world, _ *Plane) {
-			w.Node.Do(func() {
+		"flush": func(f *planeFixture, _ *Plane) {
+			f.Node.Do(func() {
 				_, err := Flush(slog.New(slog.DiscardHandler))
-				nfttest.Must(w.T, err)
+				nfttest.Must(f.T, err)
 			})
 		},
-		"tables lost": func(w *world, p *Plane) {
-			w.flushRuleset()
+		"tables lost": func(f *planeFixture, p *Plane) {
+			f.flushRuleset()
 			p.Resync()
-			nfttest.Must(w.T, p.Apply(served))
-			w.Node.Do(func() {
+			nfttest.Must(f.T, p.Apply(served))
+			f.Node.Do(func() {
 				_, err := Flush(slog.New(slog.DiscardHandler))
-				nfttest.Must(w.T, err)
+				nfttest.Must(f.T, err)
 			})
 		},
 	}
 	for name, end := range ends {
 		for _, before := range []int{0, 1, 2} {
 			t.Run(name, func(t *testing.T) {
-				w := newWorld(t)
-				w.announce(before)
-				p := w.plane()
+				f := newPlaneFixture(t)
+				f.announce(before)
+				p := f.plane()
 				nfttest.Must(t, p.Apply(served))
-				if got := w.announcing(); got != 2 {
+				if got := f.announcing(); got != 2 {
 					t.Errorf("arp_announce is %d", got)
 				}
-				end(w, p)
-				if got := w.announcing(); got != before {
+				end(f, p)
+				if got := f.announcing(); got != before {
 					t.Errorf("arp_announce was %d before and is %d after", before, got)
 				}
 			})
@@ -103,12 +103,12 @@ func TestARPAnnounceIsRaisedAndRestored(t *testing.T) {
 // A value that somebody else has set since stays.
 func TestARPAnnounceOfOthersStays(t *testing.T) {
 	t.Parallel()
-	w := newWorld(t)
-	p := w.plane()
+	f := newPlaneFixture(t)
+	p := f.plane()
 	nfttest.Must(t, p.Apply(spec.Ruleset{Index: 1, Services: []spec.Service{ownAll()}}))
-	w.announce(1)
+	f.announce(1)
 	nfttest.Must(t, p.Apply(spec.Ruleset{Index: 2}))
-	if got := w.announcing(); got != 1 {
+	if got := f.announcing(); got != 1 {
 		t.Errorf("arp_announce is %d, others had set it to 1", got)
 	}
 }
@@ -118,30 +118,30 @@ func TestChangesThatTheKernelDoesNotReport(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct {
 		service spec.Service
-		harm    func(*world, spec.Service)
+		harm    func(*planeFixture, spec.Service)
 	}{
-		"multicast MAC":  {ownAll(), (*world).dropMAC},
-		"IPv6 multicast": {nfttest.Web(true, all16(), hashmode.Set{}, hashmode.Set{}), (*world).dropMAC},
-		"stealth MAC":    {stealthy(ownAll()), (*world).dropMAC},
-		"arp_announce":   {ownAll(), func(w *world, _ spec.Service) { w.announce(0) }},
+		"multicast MAC":  {ownAll(), (*planeFixture).dropMAC},
+		"IPv6 multicast": {nfttest.Web(true, all16(), hashmode.Set{}, hashmode.Set{}), (*planeFixture).dropMAC},
+		"stealth MAC":    {stealthy(ownAll()), (*planeFixture).dropMAC},
+		"arp_announce":   {ownAll(), func(f *planeFixture, _ spec.Service) { f.announce(0) }},
 	} {
 		t.Run(name, func(t *testing.T) {
-			w := newWorld(t)
-			p := w.plane()
+			f := newPlaneFixture(t)
+			p := f.plane()
 			rs := spec.Ruleset{Index: 1, Services: []spec.Service{c.service}}
 			leased(t, p, 1, rs.Services...)
-			changes := w.watch(p)
+			changes := f.watch(p)
 			nfttest.Must(t, p.Apply(rs))
-			if !w.whole(c.service) {
+			if !f.whole(c.service) {
 				t.Fatal("something was missing before")
 			}
-			c.harm(w, c.service)
-			if w.whole(c.service) {
+			c.harm(f, c.service)
+			if f.whole(c.service) {
 				t.Fatal("nothing was harmed")
 			}
-			w.next(changes)
+			f.next(changes)
 			nfttest.Must(t, p.Apply(rs))
-			if !w.whole(c.service) {
+			if !f.whole(c.service) {
 				t.Error("something is still missing")
 			}
 		})
@@ -151,15 +151,15 @@ func TestChangesThatTheKernelDoesNotReport(t *testing.T) {
 // However many addresses an interface has, its setting is read once.
 func TestWhatIsMissingIsNamedOnce(t *testing.T) {
 	t.Parallel()
-	w := newWorld(t)
-	p := w.plane()
+	f := newPlaneFixture(t)
+	p := f.plane()
 	leased(t, p, 1, ownAll(), other())
 	if missing := p.addresses.Missing(); missing != "" {
 		t.Fatalf("%s is missing", missing)
 	}
-	w.dropMAC(ownAll())
-	w.dropMAC(other())
-	w.announce(0)
+	f.dropMAC(ownAll())
+	f.dropMAC(other())
+	f.announce(0)
 	missing := p.addresses.Missing()
 	if strings.Count(missing, "arp_announce") != 1 || strings.Count(missing, "eth1 01:") != 2 {
 		t.Errorf("missing: %s", missing)
@@ -169,8 +169,8 @@ func TestWhatIsMissingIsNamedOnce(t *testing.T) {
 // What is just being added or removed is not missing: to look at all addresses again takes time.
 func TestWhatChangesIsNotMissing(t *testing.T) {
 	t.Parallel()
-	w := newWorld(t)
-	p := w.plane()
+	f := newPlaneFixture(t)
+	p := f.plane()
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
@@ -195,15 +195,15 @@ func TestWhatChangesIsNotMissing(t *testing.T) {
 // Watch reports that an interface has another MAC, because the address must be announced again.
 func TestAnotherMACIsTold(t *testing.T) {
 	t.Parallel()
-	w := newWorld(t)
-	p := w.plane()
+	f := newPlaneFixture(t)
+	p := f.plane()
 	leased(t, p, 1, ownAll())
-	changes := w.watch(p)
+	changes := f.watch(p)
 	nfttest.Must(t, p.Apply(spec.Ruleset{Index: 1, Services: []spec.Service{ownAll()}}))
-	w.Node.Do(func() {
+	f.Node.Do(func() {
 		link, err := netlink.LinkByName("eth1")
 		nfttest.Must(t, err)
 		nfttest.Must(t, netlink.LinkSetHardwareAddr(link, spec.StealthMAC(nfttest.SharedIP(false))))
 	})
-	w.next(changes)
+	f.next(changes)
 }

@@ -19,8 +19,8 @@ import (
 func TestOnlyResetsLeaveAStandbyO2(t *testing.T) {
 	t.Parallel()
 	nfttest.EachIP(t, func(t *testing.T, v6 bool) {
-		w := newWorld(t)
-		p := w.plane()
+		f := newPlaneFixture(t)
+		p := f.plane()
 		db := nfttest.Web(v6, hashmode.Range(0, 0), hashmode.Set{}, hashmode.Set{})
 		db.Single, db.Hash.Buckets, db.Hash.Mode = true, 1, hashmode.SourceIP
 		self, err := p.NodeMAC(db.Interface)
@@ -29,10 +29,10 @@ func TestOnlyResetsLeaveAStandbyO2(t *testing.T) {
 		leased(t, p, 1, db)
 		target := netip.AddrPortFrom(db.Address, 80).String()
 		var ln net.Listener
-		w.Node.Do(func() { ln, err = net.Listen("tcp", target) })
+		f.Node.Do(func() { ln, err = net.Listen("tcp", target) })
 		nfttest.Must(t, err)
 		defer ln.Close()
-		client := w.dial("tcp", target)
+		client := f.dial("tcp", target)
 		server, err := ln.Accept()
 		nfttest.Must(t, err)
 		defer server.Close()
@@ -56,10 +56,10 @@ func TestOnlyResetsLeaveAStandbyO2(t *testing.T) {
 func TestAStandbyKnowsItsRouteAndItsGateway(t *testing.T) {
 	t.Parallel()
 	nfttest.EachIP(t, func(t *testing.T, v6 bool) {
-		w := newWorld(t)
-		p := w.plane()
+		f := newPlaneFixture(t)
+		p := f.plane()
 		gateway := nfttest.ClientAddr(v6)
-		ipIn(t, w.Node, "route replace default via "+gateway.String())
+		ipIn(t, f.Node, "route replace default via "+gateway.String())
 		db := nfttest.Web(v6, hashmode.Set{}, hashmode.Set{}, hashmode.Set{})
 		db.Single, db.Absent, db.Hash.Buckets, db.Hash.Mode, db.Address = true, true, 1, hashmode.SourceIP, db.Address.Next().Next()
 		self, err := p.NodeMAC(db.Interface)
@@ -74,7 +74,7 @@ func TestAStandbyKnowsItsRouteAndItsGateway(t *testing.T) {
 		if state, err := p.NetworkTest().Gateway(all[0]); state == spec.GatewayNone || err != nil {
 			t.Errorf("the gateway is not asked: %v", err)
 		}
-		ipIn(t, w.Node, "route del default via "+gateway.String())
+		ipIn(t, f.Node, "route del default via "+gateway.String())
 		if has, err := p.NetworkTest().HasDefaultRoute(all[0]); has || err != nil {
 			t.Errorf("default route after its removal: %v, %v", has, err)
 		}

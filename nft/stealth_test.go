@@ -17,12 +17,12 @@ import (
 )
 
 // taken reports whether eth1 takes frames to a unicast MAC.
-func (w *world) taken(mac net.HardwareAddr) (found bool) {
-	w.Node.Do(func() {
+func (f *planeFixture) taken(mac net.HardwareAddr) (found bool) {
+	f.Node.Do(func() {
 		link, err := netlink.LinkByName("eth1")
-		nfttest.Must(w.T, err)
+		nfttest.Must(f.T, err)
 		all, err := netlink.NeighListExecute(netlink.Ndmsg{Family: unix.AF_BRIDGE, Index: uint32(link.Attrs().Index)})
-		nfttest.Must(w.T, err)
+		nfttest.Must(f.T, err)
 		for _, n := range all {
 			found = found || bytes.Equal(n.HardwareAddr, mac)
 		}
@@ -34,20 +34,20 @@ func (w *world) taken(mac net.HardwareAddr) (found bool) {
 func TestStealth(t *testing.T) {
 	t.Parallel()
 	nfttest.EachIP(t, func(t *testing.T, v6 bool) {
-		w := newWorld(t)
-		w.Serve()
-		w.ClusterMAC = spec.StealthMAC
+		f := newPlaneFixture(t)
+		f.Serve()
+		f.ClusterMAC = spec.StealthMAC
 		s := stealthy(nfttest.Web(v6, hashmode.Range(0, 7), hashmode.Set{}, hashmode.Set{}))
-		p := w.plane()
+		p := f.plane()
 		leased(t, p, 1, s)
-		o := w.Observer()
+		o := f.Observer()
 		mine, foreign := nfttest.ClientOf(v6, s.Hash, 3, 0), nfttest.ClientOf(v6, s.Hash, 9, 0)
-		w.Handshake(o, mine)
+		f.Handshake(o, mine)
 		if o.Passed(nfttest.TCPTo80(foreign, nfttest.SYN)) != 0 {
 			t.Error("a foreign frame passed")
 		}
 		before, _ := o.Counters()
-		w.sendTo(net.HardwareAddr{2, 0, 0, 0, 0, 9}, nfttest.UDPTo(mine, 80))
+		f.sendTo(net.HardwareAddr{2, 0, 0, 0, 0, 9}, nfttest.UDPTo(mine, 80))
 		o.Passed(nfttest.TCPTo80(foreign, nfttest.SYN))
 		if after, _ := o.Counters(); after != before {
 			t.Error("a frame to another host was taken")
@@ -60,24 +60,24 @@ func TestStealth(t *testing.T) {
 func TestStealthComesAndGoes(t *testing.T) {
 	t.Parallel()
 	nfttest.EachIP(t, func(t *testing.T, v6 bool) {
-		w := newWorld(t)
-		empty := w.traces()
-		p := w.plane()
+		f := newPlaneFixture(t)
+		empty := f.traces()
+		p := f.plane()
 		s := nfttest.Web(v6, all16(), hashmode.Set{}, hashmode.Set{})
 		for i, mode := range []spec.Service{s, stealthy(s), s, stealthy(s)} {
 			nfttest.Must(t, p.Apply(spec.Ruleset{Index: uint64(i), Services: []spec.Service{mode}}))
-			multicast := strings.Contains(w.traces(), strings.ReplaceAll(s.MAC.String(), ":", ""))
-			if want := spec.Stealth(mode.MAC); w.taken(spec.StealthMAC(s.Address)) != want || multicast == want {
-				t.Fatalf("step %d: stealth MAC %v, multicast MAC %v", i, w.taken(spec.StealthMAC(s.Address)), multicast)
+			multicast := strings.Contains(f.traces(), strings.ReplaceAll(s.MAC.String(), ":", ""))
+			if want := spec.Stealth(mode.MAC); f.taken(spec.StealthMAC(s.Address)) != want || multicast == want {
+				t.Fatalf("step %d: stealth MAC %v, multicast MAC %v", i, f.taken(spec.StealthMAC(s.Address)), multicast)
 			}
 		}
-		w.flushRuleset()
-		w.Node.Do(func() {
+		f.flushRuleset()
+		f.Node.Do(func() {
 			_, err := Flush(slog.New(slog.DiscardHandler))
 			nfttest.Must(t, err)
 		})
-		if w.taken(spec.StealthMAC(s.Address)) || w.traces() != empty {
-			t.Errorf("left behind: %s (was %s)", w.traces(), empty)
+		if f.taken(spec.StealthMAC(s.Address)) || f.traces() != empty {
+			t.Errorf("left behind: %s (was %s)", f.traces(), empty)
 		}
 	})
 }
@@ -85,20 +85,20 @@ func TestStealthComesAndGoes(t *testing.T) {
 // An interface that takes only one MAC is named in the error. The other services are served.
 func TestStealthNeedsTheInterface(t *testing.T) {
 	t.Parallel()
-	w := newWorld(t)
-	w.Node.Do(func() {
+	f := newPlaneFixture(t)
+	f.Node.Do(func() {
 		parent, err := netlink.LinkByName("eth1")
 		nfttest.Must(t, err)
 		nfttest.Must(t, netlink.LinkAdd(&netlink.Macvlan{LinkAttrs: netlink.LinkAttrs{Name: "mv1", ParentIndex: parent.Attrs().Index}, Mode: netlink.MACVLAN_MODE_BRIDGE}))
 	})
 	s := stealthy(other())
 	s.Interface = "mv1"
-	err := w.plane().Apply(spec.Ruleset{Index: 1, Services: []spec.Service{s, ownAll()}})
+	err := f.plane().Apply(spec.Ruleset{Index: 1, Services: []spec.Service{s, ownAll()}})
 	var unsupported *spec.UnsupportedError
 	if !errors.As(err, &unsupported) || !errors.Is(err, errors.ErrUnsupported) {
 		t.Errorf("error %v", err)
 	}
-	if traces := w.traces(); !strings.Contains(traces, nfttest.SharedIP(false).String()) || strings.Contains(traces, s.Address.String()) {
+	if traces := f.traces(); !strings.Contains(traces, nfttest.SharedIP(false).String()) || strings.Contains(traces, s.Address.String()) {
 		t.Errorf("traces %s", traces)
 	}
 }

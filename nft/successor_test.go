@@ -15,9 +15,9 @@ import (
 	"earshot/nft/spec"
 )
 
-// A successorWorld has a node whose rules keep packets.
-type successorWorld struct {
-	*world
+// A successorFixture has a node whose rules keep packets.
+type successorFixture struct {
+	*planeFixture
 	t     *testing.T
 	plane *Plane
 	queue Successor
@@ -26,40 +26,40 @@ type successorWorld struct {
 	syns  int
 }
 
-func newSuccessorWorld(t *testing.T, syns int) *successorWorld {
-	w := &successorWorld{world: newWorld(t), t: t, syns: syns}
-	w.plane = w.world.plane()
-	w.queue = w.plane.Successor()
-	nfttest.Must(t, w.queue.Open(syns))
-	t.Cleanup(w.queue.Close)
-	w.Serve()
-	w.seen = w.Observer()
-	w.Keep(w.plane)
-	return w
+func newSuccessorFixture(t *testing.T, syns int) *successorFixture {
+	f := &successorFixture{planeFixture: newPlaneFixture(t), t: t, syns: syns}
+	f.plane = f.planeFixture.plane()
+	f.queue = f.plane.Successor()
+	nfttest.Must(t, f.queue.Open(syns))
+	t.Cleanup(f.queue.Close)
+	f.Serve()
+	f.seen = f.Observer()
+	f.Keep(f.plane)
+	return f
 }
 
-func (w *successorWorld) has(s spec.Service) {
-	w.t.Helper()
-	w.index++
-	nfttest.Must(w.t, w.plane.Apply(spec.Ruleset{Index: w.index, QueuePackets: true, KeepSYNs: w.syns, Services: []spec.Service{s}}))
+func (f *successorFixture) has(s spec.Service) {
+	f.t.Helper()
+	f.index++
+	nfttest.Must(f.t, f.plane.Apply(spec.Ruleset{Index: f.index, QueuePackets: true, KeepSYNs: f.syns, Services: []spec.Service{s}}))
 }
 
 // kept sends a packet that must not pass, and returns what the rules have kept.
-func (w *successorWorld) kept(p nfttest.Packet) (all []spec.KeptPacket) {
-	w.t.Helper()
-	if w.seen.Passed(p) != 0 {
-		w.t.Fatalf("%+v passes", p)
+func (f *successorFixture) kept(p nfttest.Packet) (all []spec.KeptPacket) {
+	f.t.Helper()
+	if f.seen.Passed(p) != 0 {
+		f.t.Fatalf("%+v passes", p)
 	}
-	nfttest.Must(w.t, w.queue.Read(func(k spec.KeptPacket) { all = append(all, k) }))
+	nfttest.Must(f.t, f.queue.Read(func(k spec.KeptPacket) { all = append(all, k) }))
 	return all
 }
 
 // passes reports whether a kept packet gets through when it is released.
-func (w *successorWorld) passes(k spec.KeptPacket) bool {
-	w.t.Helper()
-	before, _ := w.seen.Counters()
-	nfttest.Must(w.t, w.queue.Release([]uint32{k.ID}))
-	after, _ := w.seen.Counters()
+func (f *successorFixture) passes(k spec.KeptPacket) bool {
+	f.t.Helper()
+	before, _ := f.seen.Counters()
+	nfttest.Must(f.t, f.queue.Release([]uint32{k.ID}))
+	after, _ := f.seen.Counters()
 	return after > before
 }
 
@@ -81,15 +81,15 @@ func TestWhichPacketsAreKeptK2(t *testing.T) {
 		withData, large := nfttest.TCPTo80(from, nfttest.SYN), nfttest.UDPTo(from, 80)
 		withData.Payload, large.Payload, large.Fragments = []byte("GET /"), make([]byte, 2400), 1200
 		for _, state := range []string{"foreign", "drain", "no lease"} {
-			w := newSuccessorWorld(t, 2000)
+			f := newSuccessorFixture(t, 2000)
 			s := next(v6, state)
 			if state == "no lease" {
 				s = nfttest.InState(v6, "own", successorBucket)
 			}
 			for _, repeats := range []bool{false, true} {
 				s.RepeatUDP = repeats
-				if w.has(s); state != "no lease" {
-					leaseLong(t, w.plane)
+				if f.has(s); state != "no lease" {
+					leaseLong(t, f.plane)
 				}
 				for name, c := range map[string]struct {
 					packet nfttest.Packet
@@ -105,7 +105,7 @@ func TestWhichPacketsAreKeptK2(t *testing.T) {
 					"datagram":       {nfttest.UDPTo(from, 80), map[bool]spec.KeptKind{false: nothing, true: spec.KeptDatagram}[repeats]},
 					"large datagram": {large, nothing},
 				} {
-					got := w.kept(c.packet)
+					got := f.kept(c.packet)
 					if c.want == nothing && len(got) == 0 {
 						continue
 					}
@@ -120,12 +120,12 @@ func TestWhichPacketsAreKeptK2(t *testing.T) {
 
 func TestANewOwnerHearsTheEndsOfDrainingConnectionsK2(t *testing.T) {
 	t.Parallel()
-	w := newSuccessorWorld(t, 2000)
+	f := newSuccessorFixture(t, 2000)
 	for _, state := range []string{"take", "inherit"} {
 		s := nfttest.InState(false, state, successorBucket)
-		w.has(s)
-		leaseLong(t, w.plane)
-		got := w.kept(nfttest.TCPTo80(nfttest.ClientOf(false, s.Hash, successorBucket, 0), nfttest.FIN|nfttest.ACK))
+		f.has(s)
+		leaseLong(t, f.plane)
+		got := f.kept(nfttest.TCPTo80(nfttest.ClientOf(false, s.Hash, successorBucket, 0), nfttest.FIN|nfttest.ACK))
 		if len(got) != 1 || got[0].Kind != spec.KeptEnd {
 			t.Errorf("%s: a FIN is kept as %+v", state, got)
 		}
@@ -135,26 +135,26 @@ func TestANewOwnerHearsTheEndsOfDrainingConnectionsK2(t *testing.T) {
 // Rule K4: whatever the agent releases, only a node that owns the bucket and has a lease answers.
 func TestKeptPacketsMeetTheRulesAgainK4(t *testing.T) {
 	nfttest.EachIP(t, func(t *testing.T, v6 bool) {
-		w := newSuccessorWorld(t, 2000)
-		w.has(next(v6, "foreign"))
-		leaseLong(t, w.plane)
+		f := newSuccessorFixture(t, 2000)
+		f.has(next(v6, "foreign"))
+		leaseLong(t, f.plane)
 		var all []spec.KeptPacket
 		for i := range 5 {
-			all = append(all, w.kept(nfttest.TCPTo80(nfttest.ClientOf(v6, ownAll().Hash, successorBucket, i), nfttest.SYN))...)
+			all = append(all, f.kept(nfttest.TCPTo80(nfttest.ClientOf(v6, ownAll().Hash, successorBucket, i), nfttest.SYN))...)
 		}
 		if len(all) != 5 {
 			t.Fatalf("kept: %+v", all)
 		}
-		nfttest.Must(t, w.queue.DropUpTo(all[0].ID))
-		if w.passes(all[1]) {
+		nfttest.Must(t, f.queue.DropUpTo(all[0].ID))
+		if f.passes(all[1]) {
 			t.Error("a SYN passes in another node's bucket")
 		}
-		w.has(next(v6, "own"))
-		if w.passes(all[0]) || !w.passes(all[2]) {
+		f.has(next(v6, "own"))
+		if f.passes(all[0]) || !f.passes(all[2]) {
 			t.Error("in an own bucket, a SYN that was dropped passes, or one that was kept does not")
 		}
-		nfttest.Must(t, w.plane.EndLease())
-		if w.passes(all[3]) {
+		nfttest.Must(t, f.plane.EndLease())
+		if f.passes(all[3]) {
 			t.Error("a SYN passes without a lease")
 		}
 	})
@@ -164,14 +164,14 @@ func TestKeptPacketsMeetTheRulesAgainK4(t *testing.T) {
 func TestTheBudgetOfKeptSYNs(t *testing.T) {
 	t.Parallel()
 	const budget, flood = 10, 200
-	w := newSuccessorWorld(t, budget)
-	w.has(next(false, "foreign"))
-	leaseLong(t, w.plane)
+	f := newSuccessorFixture(t, budget)
+	f.has(next(false, "foreign"))
+	leaseLong(t, f.plane)
 	from, began := nfttest.ClientOf(false, ownAll().Hash, successorBucket, 0), time.Now()
 	for range flood {
-		w.seen.Send(nfttest.TCPTo80(from, nfttest.SYN))
+		f.seen.Send(nfttest.TCPTo80(from, nfttest.SYN))
 	}
-	all := w.kept(nfttest.TCPTo80(from, nfttest.RST))
+	all := f.kept(nfttest.TCPTo80(from, nfttest.RST))
 	if most := budget + int(budget*time.Since(began).Seconds()); len(all) < 2 || len(all) > most || all[len(all)-1].Kind != spec.KeptEnd {
 		t.Errorf("%d packets of %d are kept, and at most %d may be: %+v", len(all), flood+1, most, all)
 	}
@@ -180,12 +180,12 @@ func TestTheBudgetOfKeptSYNs(t *testing.T) {
 // Rule K5: the client of a connection that this node lacks gets a reset. One that it has goes on.
 func TestATickleEndsALostConnection(t *testing.T) {
 	nfttest.EachIP(t, func(t *testing.T, v6 bool) {
-		w := newWorld(t)
-		p := w.plane()
+		f := newPlaneFixture(t)
+		p := f.plane()
 		s := nfttest.Web(v6, all16(), hashmode.Set{}, hashmode.Set{})
 		leased(t, p, 1, s)
 		var listener net.Listener
-		w.Node.Do(func() {
+		f.Node.Do(func() {
 			var err error
 			listener, err = net.Listen("tcp", ":80")
 			nfttest.Must(t, err)
@@ -194,7 +194,7 @@ func TestATickleEndsALostConnection(t *testing.T) {
 		var tickles []spec.Tickle
 		connect := func() (client, server net.Conn) {
 			var err error
-			w.Client.Do(func() {
+			f.Client.Do(func() {
 				client, err = net.DialTimeout("tcp", netip.AddrPortFrom(s.Address, 80).String(), 10*time.Second)
 			})
 			nfttest.Must(t, err)
@@ -224,17 +224,17 @@ func TestATickleEndsALostConnection(t *testing.T) {
 // The client has been told already, and its firewall drops the tickles. They come before and during its next handshake.
 func TestATickleLeavesThePortUsableK5(t *testing.T) {
 	nfttest.EachIP(t, func(t *testing.T, v6 bool) {
-		w, s := newSuccessorWorld(t, 2000), next(v6, "own")
-		w.has(s)
-		leaseLong(t, w.plane)
-		_, err := w.Client.NFT("table inet strict {\nchain in {\ntype filter hook prerouting priority 0\ntcp sport 80 drop\n}\n}\n", "-f", "-")
+		f, s := newSuccessorFixture(t, 2000), next(v6, "own")
+		f.has(s)
+		leaseLong(t, f.plane)
+		_, err := f.Client.NFT("table inet strict {\nchain in {\ntype filter hook prerouting priority 0\ntcp sport 80 drop\n}\n}\n", "-f", "-")
 		nfttest.Must(t, err)
 		syn := nfttest.TCPTo80(nfttest.ClientOf(v6, s.Hash, successorBucket, 0), nfttest.SYN)
 		tickles, interfaces := []spec.Tickle{{Flow: syn.Flow(), Drained: true}}, map[netip.Addr]string{s.Address: s.Interface}
-		nfttest.Must(t, w.queue.Tickle(tickles, interfaces))
-		w.seen.Passed(syn)
-		nfttest.Must(t, w.queue.Tickle(tickles, interfaces))
-		has, err := w.plane.HasFlows([]spec.Flow{syn.Flow()})
+		nfttest.Must(t, f.queue.Tickle(tickles, interfaces))
+		f.seen.Passed(syn)
+		nfttest.Must(t, f.queue.Tickle(tickles, interfaces))
+		has, err := f.plane.HasFlows([]spec.Flow{syn.Flow()})
 		nfttest.Must(t, err)
 		if !has[0] {
 			t.Error("conntrack lacks the new connection")
@@ -245,22 +245,22 @@ func TestATickleLeavesThePortUsableK5(t *testing.T) {
 // udp_timeout holds for the UDP flows of its service, can change, and goes away with it.
 func TestAServiceHasItsOwnUDPTimeout(t *testing.T) {
 	nfttest.EachIP(t, func(t *testing.T, v6 bool) {
-		w := newWorld(t)
-		p := w.plane()
-		w.Serve()
+		f := newPlaneFixture(t)
+		p := f.plane()
+		f.Serve()
 		s := nfttest.Web(v6, all16(), hashmode.Set{}, hashmode.Set{})
-		o := w.Observer()
+		o := f.Observer()
 		for i, seconds := range []uint32{9, 20, 0} {
 			s.UDPTimeout = time.Duration(seconds) * time.Second
 			leased(t, p, uint64(i+1), s)
 			from := nfttest.ClientOf(v6, s.Hash, 3, i)
 			o.Passed(nfttest.UDPTo(from, 80))
-			if left := w.tracked(from).TimeOut; left > cmp.Or(seconds, 30) || left+8 < cmp.Or(seconds, 30) {
+			if left := f.tracked(from).TimeOut; left > cmp.Or(seconds, 30) || left+8 < cmp.Or(seconds, 30) {
 				t.Errorf("with udp_timeout %d s, a flow is forgotten after %d s", seconds, left)
 			}
 			p.Resync()
-			if leased(t, p, uint64(i+1), s); p.Repairs() > 0 || strings.Contains(w.List(), "udp_9s") != (seconds == 9) {
-				t.Errorf("%d repairs, and the rules are\n%s", p.Repairs(), w.List())
+			if leased(t, p, uint64(i+1), s); p.Repairs() > 0 || strings.Contains(f.List(), "udp_9s") != (seconds == 9) {
+				t.Errorf("%d repairs, and the rules are\n%s", p.Repairs(), f.List())
 			}
 		}
 	})

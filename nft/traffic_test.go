@@ -29,21 +29,21 @@ func besides(s spec.Service, n int) []spec.Service {
 func TestTrafficIsCounted(t *testing.T) {
 	t.Parallel()
 	nfttest.EachIP(t, func(t *testing.T, v6 bool) {
-		w := newWorld(t)
-		p := w.plane()
+		f := newPlaneFixture(t)
+		p := f.plane()
 		service := nfttest.Web(v6, all16(), hashmode.Set{}, hashmode.Set{})
 		target := netip.AddrPortFrom(service.Address, 80).String()
 		var before spec.Traffic
 		for round, others := range []int{0, 4} {
 			leased(t, p, uint64(1+round), besides(service, others)...)
 			if round == 0 {
-				w.echo(target)
+				f.echo(target)
 			}
 			if got := trafficOf(t, p, service.Name); got.Connections != before.Connections || got.BytesOut < before.BytesOut {
 				t.Errorf("new rules changed the sums from %+v to %+v", before, got)
 			}
 			for _, network := range []string{"tcp", "tcp", "udp"} {
-				c := w.dial(network, target)
+				c := f.dial(network, target)
 				for range 4 {
 					nfttest.Must(t, talk(c))
 				}
@@ -64,13 +64,13 @@ func TestTrafficIsCounted(t *testing.T) {
 // A repeated SYN, a stray ACK and the clients of other nodes are no connections.
 func TestOnlyServedConnectionsAreTraffic(t *testing.T) {
 	t.Parallel()
-	w := newWorld(t)
-	p := w.plane()
+	f := newPlaneFixture(t)
+	p := f.plane()
 	service := nfttest.Web(false, hashmode.Range(0, 7), hashmode.Range(8, 9), hashmode.Range(10, 11))
 	leased(t, p, 1, service)
-	w.echo(netip.AddrPortFrom(service.Address, 80).String())
+	f.echo(netip.AddrPortFrom(service.Address, 80).String())
 	trafficOf(t, p, service.Name)
-	o := w.Observer()
+	o := f.Observer()
 	for b := range all16().All() {
 		client := nfttest.ClientOf(false, service.Hash, b, 0)
 		o.Passed(nfttest.TCPTo80(client, nfttest.SYN))

@@ -18,11 +18,11 @@ import (
 )
 
 // firewall loads rules of another program into the node's kernel.
-func (w *world) firewall(rules string) (err error) {
-	w.T.Helper()
-	cmd := exec.Command(testenv.Tool(w.T, "nft"), "-f", "-")
+func (f *planeFixture) firewall(rules string) (err error) {
+	f.T.Helper()
+	cmd := exec.Command(testenv.Tool(f.T, "nft"), "-f", "-")
 	cmd.Stdin = strings.NewReader(rules)
-	w.Node.Do(func() {
+	f.Node.Do(func() {
 		if out, failed := cmd.CombinedOutput(); failed != nil {
 			err = fmt.Errorf("%w: %s", failed, out)
 		}
@@ -44,9 +44,9 @@ func listenUDP(t *testing.T, in *nfttest.Namespace, network, address string) (co
 // A port is closed only if the server's socket would be on this host, wherever the firewall sends the flow.
 func TestUDPFlowsToClosedPorts(t *testing.T) {
 	nfttest.EachIP(t, func(t *testing.T, v6 bool) {
-		w := newWorld(t)
-		p := w.plane()
-		w.container(v6)
+		f := newPlaneFixture(t)
+		p := f.plane()
+		f.container(v6)
 		s := nfttest.Web(v6, all16(), hashmode.Set{}, hashmode.Set{})
 		leased(t, p, 1, s)
 		family, at := "ip", func(a netip.Addr, port uint16) string { return netip.AddrPortFrom(a, port).String() }
@@ -54,8 +54,8 @@ func TestUDPFlowsToClosedPorts(t *testing.T) {
 			family = "ip6"
 		}
 		guest, own, shared := nfttest.Pick(v6, "172.17.0.2", "fd17::2"), nfttest.NodeAddr(v6), nfttest.SharedIP(v6)
-		w.route()
-		nfttest.Must(t, w.firewall(fmt.Sprintf(`table %s others {
+		f.route()
+		nfttest.Must(t, f.firewall(fmt.Sprintf(`table %s others {
 			chain published {
 				type nat hook prerouting priority -100
 				udp dport 5 dnat to %s
@@ -64,10 +64,10 @@ func TestUDPFlowsToClosedPorts(t *testing.T) {
 			}
 		}`, family, at(own, 105), at(own, 106), at(guest, 107))))
 		for _, address := range []string{":1", at(shared, 2), at(own, 3), at(own, 105), ":6"} {
-			listenUDP(t, w.Node, "udp", address)
+			listenUDP(t, f.Node, "udp", address)
 		}
 		want := map[uint16]bool{1: false, 2: false, 3: true, 4: true, 5: false, 6: true, 7: false}
-		w.Client.Do(func() {
+		f.Client.Do(func() {
 			for port := range want {
 				c, err := net.Dial("udp", at(shared, port))
 				nfttest.Must(t, err)
@@ -103,34 +103,34 @@ func TestUDPFlowsToClosedPorts(t *testing.T) {
 }
 
 // route makes the node a router.
-func (w *world) route() {
-	w.Node.Do(func() {
-		nfttest.Must(w.T, os.WriteFile("/proc/sys/net/ipv4/ip_forward", []byte("1"), 0))
-		nfttest.Must(w.T, os.WriteFile("/proc/sys/net/ipv6/conf/all/forwarding", []byte("1"), 0))
+func (f *planeFixture) route() {
+	f.Node.Do(func() {
+		nfttest.Must(f.T, os.WriteFile("/proc/sys/net/ipv4/ip_forward", []byte("1"), 0))
+		nfttest.Must(f.T, os.WriteFile("/proc/sys/net/ipv6/conf/all/forwarding", []byte("1"), 0))
 	})
 }
 
 // Conntrack gives no TCP state for a flow in a flowtable, and a container's socket is not listed here.
 func TestConnectionsInAFlowtableAreOpen(t *testing.T) {
-	w := newWorld(t)
-	p := w.plane()
-	container := w.container(false)
-	w.route()
+	f := newPlaneFixture(t)
+	p := f.plane()
+	container := f.container(false)
+	f.route()
 	s := ownAll()
 	leased(t, p, 1, s)
-	err := w.firewall("table ip fast {\nflowtable t { hook ingress priority 0; devices = { eth1, guests }; }\n" +
+	err := f.firewall("table ip fast {\nflowtable t { hook ingress priority 0; devices = { eth1, guests }; }\n" +
 		"chain forwarded { type filter hook forward priority 0; flow add @t; }\n}")
 	if err != nil && strings.Contains(err.Error(), "Could not process rule") { // the kernel refused, not nft
 		t.Skipf("this kernel has no flowtables (CONFIG_NFT_FLOW_OFFLOAD): %v", err)
 	}
 	nfttest.Must(t, err)
-	nfttest.Must(t, w.firewall("table ip others { chain published { type nat hook prerouting priority -100; tcp dport 80 dnat to 172.17.0.2; }; }"))
+	nfttest.Must(t, f.firewall("table ip others { chain published { type nat hook prerouting priority -100; tcp dport 80 dnat to 172.17.0.2; }; }"))
 	var listener net.Listener
 	var client net.Conn
 	container.Do(func() { listener, err = net.Listen("tcp", ":80") })
 	nfttest.Must(t, err)
 	defer listener.Close()
-	w.Client.Do(func() {
+	f.Client.Do(func() {
 		client, err = net.DialTimeout("tcp", netip.AddrPortFrom(s.Address, 80).String(), 10*time.Second)
 	})
 	nfttest.Must(t, err)

@@ -15,30 +15,30 @@ import (
 // its rules do not come back.
 func TestAddressNeverStaysWithoutRules(t *testing.T) {
 	t.Parallel()
-	for name, next := range map[string]func(t *testing.T, w *world, p *Plane){
-		"the service is removed": func(t *testing.T, _ *world, p *Plane) {
+	for name, next := range map[string]func(t *testing.T, f *planeFixture, p *Plane){
+		"the service is removed": func(t *testing.T, _ *planeFixture, p *Plane) {
 			nfttest.Must(t, p.Apply(spec.Ruleset{Index: 6, Services: []spec.Service{other()}}))
 		},
-		"the node has the address of its own, too": func(t *testing.T, w *world, p *Plane) {
-			w.Node.Address("lo", nfttest.SharedIP(false).String()+"/8")
+		"the node has the address of its own, too": func(t *testing.T, f *planeFixture, p *Plane) {
+			f.Node.Address("lo", nfttest.SharedIP(false).String()+"/8")
 			require.Error(t, p.Apply(spec.Ruleset{Index: 6, Services: []spec.Service{ownAll()}}))
 		},
-		"the map is too old": func(t *testing.T, _ *world, p *Plane) {
+		"the map is too old": func(t *testing.T, _ *planeFixture, p *Plane) {
 			require.Error(t, p.Apply(spec.Ruleset{Index: 4, Services: []spec.Service{ownAll()}}))
 		},
-		"the ruleset is invalid": func(t *testing.T, _ *world, p *Plane) {
+		"the ruleset is invalid": func(t *testing.T, _ *planeFixture, p *Plane) {
 			require.Error(t, p.Apply(spec.Ruleset{Index: 6, Services: []spec.Service{ownAll(), ownAll()}}))
 		},
-		"the next agent has no map yet": func(_ *testing.T, w *world, _ *Plane) { w.watch(w.plane()) },
+		"the next agent has no map yet": func(_ *testing.T, f *planeFixture, _ *Plane) { f.watch(f.plane()) },
 	} {
 		t.Run(name, func(t *testing.T) {
-			w := newWorld(t)
-			p := w.plane()
+			f := newPlaneFixture(t)
+			p := f.plane()
 			leased(t, p, 5, ownAll())
-			w.flushRuleset()
+			f.flushRuleset()
 			p.Resync()
-			next(t, w, p)
-			if got := w.traces(); strings.Contains(got, nfttest.SharedIP(false).String()+"/32") || w.IsMember(ownAll().MAC) {
+			next(t, f, p)
+			if got := f.traces(); strings.Contains(got, nfttest.SharedIP(false).String()+"/32") || f.IsMember(ownAll().MAC) {
 				t.Errorf("left behind: %s", got)
 			}
 		})
@@ -48,15 +48,15 @@ func TestAddressNeverStaysWithoutRules(t *testing.T) {
 // An agent without a map keeps the address that its predecessor left, until the rules stop working.
 func TestLeftoverAddressStaysWithItsRules(t *testing.T) {
 	t.Parallel()
-	w := newWorld(t)
-	leased(t, w.plane(), 5, ownAll())
-	there := func() bool { return strings.Contains(w.traces(), nfttest.SharedIP(false).String()+"/32") }
-	p := w.plane()
-	w.watch(p)
+	f := newPlaneFixture(t)
+	leased(t, f.plane(), 5, ownAll())
+	there := func() bool { return strings.Contains(f.traces(), nfttest.SharedIP(false).String()+"/32") }
+	p := f.plane()
+	f.watch(p)
 	require.Error(t, p.Apply(spec.Ruleset{Index: 4, Services: []spec.Service{ownAll()}}))
 	if !there() {
 		t.Fatal("the address is gone although it has its rules")
 	}
-	w.change(func(c *nftables.Conn) { c.FlushTable(inet()) })
+	f.change(func(c *nftables.Conn) { c.FlushTable(inet()) })
 	nfttest.Eventually(t, "the address is gone", func() bool { return !there() })
 }

@@ -18,8 +18,8 @@ import (
 )
 
 // setDisabled turns IPv6 of eth1 off (1) or on (0).
-func (w *world) setDisabled(value string) {
-	w.Node.Do(func() { nfttest.Must(w.T, os.WriteFile("/proc/sys/net/ipv6/conf/eth1/disable_ipv6", []byte(value), 0)) })
+func (f *planeFixture) setDisabled(value string) {
+	f.Node.Do(func() { nfttest.Must(f.T, os.WriteFile("/proc/sys/net/ipv6/conf/eth1/disable_ipv6", []byte(value), 0)) })
 }
 
 // If the node cannot serve a service, it serves the others, and they follow later maps. As soon as
@@ -27,39 +27,39 @@ func (w *world) setDisabled(value string) {
 func TestAServiceThatCannotBeServedLeavesTheOthers(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct {
-		spoil, mend func(*world, *spec.Service)
+		spoil, mend func(*planeFixture, *spec.Service)
 		why         error // nil: whatever the kernel says
 	}{
 		"no interface": {
-			func(_ *world, s *spec.Service) { s.Interface = "eth2" },
-			func(w *world, _ *spec.Service) { nfttest.Veth(w.Node, "eth2", w.Client, "c2") }, spec.ErrNoInterface,
+			func(_ *planeFixture, s *spec.Service) { s.Interface = "eth2" },
+			func(f *planeFixture, _ *spec.Service) { nfttest.Veth(f.Node, "eth2", f.Client, "c2") }, spec.ErrNoInterface,
 		},
 		"own address": {
-			func(w *world, s *spec.Service) { w.Node.Address("eth1", s.Address.String()+"/24") },
-			func(w *world, s *spec.Service) {
-				w.Node.Do(func() {
+			func(f *planeFixture, s *spec.Service) { f.Node.Address("eth1", s.Address.String()+"/24") },
+			func(f *planeFixture, s *spec.Service) {
+				f.Node.Do(func() {
 					link, err := netlink.LinkByName("eth1")
-					nfttest.Must(w.T, err)
+					nfttest.Must(f.T, err)
 					addr, err := netlink.ParseAddr(s.Address.String() + "/24")
-					nfttest.Must(w.T, err)
-					nfttest.Must(w.T, netlink.AddrDel(link, addr))
+					nfttest.Must(f.T, err)
+					nfttest.Must(f.T, netlink.AddrDel(link, addr))
 				})
 			}, spec.ErrOwnAddress,
 		},
 		"no IPv6": {
-			func(w *world, s *spec.Service) {
+			func(f *planeFixture, s *spec.Service) {
 				*s = nfttest.Web(true, all16(), hashmode.Set{}, hashmode.Set{})
-				w.setDisabled("1")
+				f.setDisabled("1")
 			},
-			func(w *world, _ *spec.Service) { w.setDisabled("0") }, nil,
+			func(f *planeFixture, _ *spec.Service) { f.setDisabled("0") }, nil,
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			w := newWorld(t)
-			w.serveEcho()
-			p := w.plane()
+			f := newPlaneFixture(t)
+			f.serveEcho()
+			p := f.plane()
 			bad := ownAll()
-			c.spoil(w, &bad)
+			c.spoil(f, &bad)
 			good := other()
 			refused := func(index uint64) {
 				t.Helper()
@@ -74,14 +74,14 @@ func TestAServiceThatCannotBeServedLeavesTheOthers(t *testing.T) {
 			}
 			refused(1)
 			nfttest.Must(t, p.Lease(time.Now().Add(time.Hour)))
-			w.mustServe(good.Address)
+			f.mustServe(good.Address)
 			good.Own = hashmode.Range(0, 31)
 			refused(2) // without a look at all that there is
-			if got := w.bucketsIn(good.Name + "_own"); !got.Equal(good.Own) {
+			if got := f.bucketsIn(good.Name + "_own"); !got.Equal(good.Own) {
 				t.Errorf("the other service's buckets are %v", got)
 			}
-			if strings.Contains(w.traces(), bad.Address.String()+"/32") || strings.Contains(w.traces(), bad.Address.String()+"/128") {
-				t.Errorf("the address is there: %s", w.traces())
+			if strings.Contains(f.traces(), bad.Address.String()+"/32") || strings.Contains(f.traces(), bad.Address.String()+"/128") {
+				t.Errorf("the address is there: %s", f.traces())
 			}
 			good.Own = hashmode.Range(0, 63)
 			p.Resync()
@@ -89,29 +89,29 @@ func TestAServiceThatCannotBeServedLeavesTheOthers(t *testing.T) {
 			if n := p.Repairs(); n != 0 {
 				t.Errorf("%d repairs", n)
 			}
-			c.mend(w, &bad)
+			c.mend(f, &bad)
 			p.Resync()
 			rs := spec.Ruleset{Index: 4, Services: []spec.Service{bad, good}}
 			nfttest.Must(t, p.Apply(rs))
-			w.mustHold(rs)
-			w.mustServe(good.Address)
-			if !strings.Contains(w.traces(), bad.Address.String()) {
-				t.Errorf("the address is not there: %s", w.traces())
+			f.assertKernelHas(rs)
+			f.mustServe(good.Address)
+			if !strings.Contains(f.traces(), bad.Address.String()) {
+				t.Errorf("the address is not there: %s", f.traces())
 			}
 		})
 	}
 }
 
 // mustServe connects the client to port 80 of an address.
-func (w *world) mustServe(a netip.Addr) {
-	w.T.Helper()
-	w.Client.Do(func() {
+func (f *planeFixture) mustServe(a netip.Addr) {
+	f.T.Helper()
+	f.Client.Do(func() {
 		c, err := net.DialTimeout("tcp", netip.AddrPortFrom(a, 80).String(), 5*time.Second)
 		if err != nil {
-			w.T.Error(err)
+			f.T.Error(err)
 			return
 		}
-		nfttest.Must(w.T, c.Close())
+		nfttest.Must(f.T, c.Close())
 	})
 }
 
@@ -119,18 +119,18 @@ func (w *world) mustServe(a netip.Addr) {
 // its place is lost.
 func TestAnAddressLeavesForAnInterfaceThatIsNotThere(t *testing.T) {
 	t.Parallel()
-	w := newWorld(t)
-	p := w.plane()
+	f := newPlaneFixture(t)
+	p := f.plane()
 	s := ownAll()
 	leased(t, p, 1, s)
-	w.flushRuleset()
+	f.flushRuleset()
 	s.Interface = "eth9"
 	p.Resync()
 	if err := p.Apply(spec.Ruleset{Index: 2, Services: []spec.Service{s}}); !errors.Is(err, spec.ErrNoInterface) {
 		t.Fatalf("error %v", err)
 	}
-	if strings.Contains(w.traces(), s.Address.String()) {
-		t.Errorf("left behind: %s", w.traces())
+	if strings.Contains(f.traces(), s.Address.String()) {
+		t.Errorf("left behind: %s", f.traces())
 	}
 }
 
@@ -138,11 +138,11 @@ func TestAnAddressLeavesForAnInterfaceThatIsNotThere(t *testing.T) {
 // for that.
 func TestChangingInterfacesAreNoReasonToGiveUp(t *testing.T) {
 	t.Parallel()
-	w := newWorld(t)
-	p := w.plane()
+	f := newPlaneFixture(t)
+	p := f.plane()
 	leased(t, p, 1, ownAll(), other())
 	stop, stopped := make(chan struct{}), make(chan struct{})
-	w.Node.Do(func() {
+	f.Node.Do(func() {
 		h, err := netlink.NewHandle()
 		nfttest.Must(t, err)
 		pair := func(name string) netlink.Link {

@@ -20,38 +20,38 @@ import (
 
 // publishAsDocker gives the container a process, and publishes port 81 on all addresses, also for the node's own packets.
 // Each test needs its own inner address, because the agent sees the containers of all.
-func (p published) publishAsDocker(inner netip.Addr) {
-	p.inside.Address("c2", netip.PrefixFrom(inner, inner.BitLen()).String())
+func (f containerFixture) publishAsDocker(inner netip.Addr) {
+	f.inside.Address("c2", netip.PrefixFrom(inner, inner.BitLen()).String())
 	for _, hook := range []string{"prerouting", "output"} {
-		p.rule(p.Node, "nat", hook, fmt.Sprint("tcp dport 81 dnat to ", netip.AddrPortFrom(inner, 8080)))
+		f.rule(f.Node, "nat", hook, fmt.Sprint("tcp dport 81 dnat to ", netip.AddrPortFrom(inner, 8080)))
 	}
 	process := exec.Command("cat")
 	input, err := process.StdinPipe()
-	nfttest.Must(p.T, err)
-	p.inside.Do(func() { nfttest.Must(p.T, process.Start()) })
-	p.T.Cleanup(func() { nfttest.Must(p.T, errors.Join(input.Close(), process.Wait())) })
+	nfttest.Must(f.T, err)
+	f.inside.Do(func() { nfttest.Must(f.T, process.Start()) })
+	f.T.Cleanup(func() { nfttest.Must(f.T, errors.Join(input.Close(), process.Wait())) })
 }
 
 // idleClients connects to port 81 of an address. The server echoes one byte.
-func (p published) idleClients(to netip.Addr) (clients []net.Conn) {
+func (f containerFixture) idleClients(to netip.Addr) (clients []net.Conn) {
 	for range 40 {
-		client, server := p.connectTo(netip.AddrPortFrom(to, 81))
+		client, server := f.connectTo(netip.AddrPortFrom(to, 81))
 		go func() { _, _ = io.CopyN(server, server, 1) }()
 		clients = append(clients, client)
 	}
 	return clients
 }
 
-func (p published) flushConntrack() {
-	p.Node.Do(func() { nfttest.Must(p.T, netlink.ConntrackTableFlush(netlink.ConntrackTable)) })
+func (f containerFixture) flushConntrack() {
+	f.Node.Do(func() { nfttest.Must(f.T, netlink.ConntrackTableFlush(netlink.ConntrackTable)) })
 }
 
 // holdPort opens the socket by which an engine keeps other programs from a published port.
-func (p published) holdPort() {
-	p.Node.Do(func() {
+func (f containerFixture) holdPort() {
+	f.Node.Do(func() {
 		holder, err := net.Listen("tcp", ":81")
-		nfttest.Must(p.T, err)
-		p.T.Cleanup(func() { holder.Close() })
+		nfttest.Must(f.T, err)
+		f.T.Cleanup(func() { holder.Close() })
 	})
 }
 
@@ -64,19 +64,19 @@ func TestClientsThatConntrackHasLostAreTickledK11(t *testing.T) {
 				if kind != "held port" {
 					s.Ports = []spec.Port{{Protocol: spec.TCP, Number: 81}}
 				}
-				p := newPublished(t, v6, s)
-				p.Client.Do(func() { nfttest.Must(t, sysctl.Write("net/netfilter/nf_conntrack_tcp_be_liberal", 1)) }) // for Linux 5.10
-				p.publishAsDocker(nfttest.Pick(v6, "172.17.0.81", "fd17::81"))
+				f := newContainerFixture(t, v6, s)
+				f.Client.Do(func() { nfttest.Must(t, sysctl.Write("net/netfilter/nf_conntrack_tcp_be_liberal", 1)) }) // for Linux 5.10
+				f.publishAsDocker(nfttest.Pick(v6, "172.17.0.81", "fd17::81"))
 				if kind == "held port" {
-					p.holdPort()
+					f.holdPort()
 				}
-				ours, others := p.idleClients(s.Address), p.idleClients(nfttest.NodeAddr(v6))
-				p.flushConntrack()
-				p.giveUp(s.Own, func() {})
+				ours, others := f.idleClients(s.Address), f.idleClients(nfttest.NodeAddr(v6))
+				f.flushConntrack()
+				f.giveUp(s.Own, func() {})
 
 				done := make(chan error, 1)
 				go func() {
-					_, err := p.plane.TickleUntracked(t.Context(), []spec.Service{p.service}, map[string]hashmode.Set{s.Name: s.Own})
+					_, err := f.plane.TickleUntracked(t.Context(), []spec.Service{f.service}, map[string]hashmode.Set{s.Name: s.Own})
 					done <- err
 				}()
 				pace := time.Tick(5 * time.Millisecond)
@@ -89,7 +89,7 @@ func TestClientsThatConntrackHasLostAreTickledK11(t *testing.T) {
 					readUntilReset(t, ours...)
 					return
 				}
-				leased(t, p.plane, 3, s)
+				leased(t, f.plane, 3, s)
 				for _, c := range ours { // as if the new owner had these connections
 					echoes(t, c)
 				}
@@ -105,17 +105,17 @@ func TestAServerThatWritesAfterAFlushHidesNoClientK11(t *testing.T) {
 		t.Run(fmt.Sprint("IPv6 ", v6), func(t *testing.T) {
 			s := withOneActive(v6)
 			s.Ports = []spec.Port{{Protocol: spec.TCP, Number: 81}}
-			p := newPublished(t, v6, s)
-			p.Client.Do(func() { nfttest.Must(t, sysctl.Write("net/netfilter/nf_conntrack_tcp_be_liberal", 1)) }) // for Linux 5.10
-			p.publishAsDocker(nfttest.Pick(v6, "172.17.0.82", "fd17::82"))
-			p.rule(p.Client, "filter", "input", "tcp sport 8080 drop")
-			client, server := p.connectTo(netip.AddrPortFrom(s.Address, 81))
-			p.flushConntrack()
+			f := newContainerFixture(t, v6, s)
+			f.Client.Do(func() { nfttest.Must(t, sysctl.Write("net/netfilter/nf_conntrack_tcp_be_liberal", 1)) }) // for Linux 5.10
+			f.publishAsDocker(nfttest.Pick(v6, "172.17.0.82", "fd17::82"))
+			f.rule(f.Client, "filter", "input", "tcp sport 8080 drop")
+			client, server := f.connectTo(netip.AddrPortFrom(s.Address, 81))
+			f.flushConntrack()
 			_, err := server.Write([]byte("news"))
 			nfttest.Must(t, err)
-			p.giveUp(s.Own, func() {})
+			f.giveUp(s.Own, func() {})
 
-			_, err = p.plane.TickleUntracked(t.Context(), []spec.Service{p.service}, map[string]hashmode.Set{s.Name: s.Own})
+			_, err = f.plane.TickleUntracked(t.Context(), []spec.Service{f.service}, map[string]hashmode.Set{s.Name: s.Own})
 			nfttest.Must(t, err)
 			readUntilReset(t, client)
 		})

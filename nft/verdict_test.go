@@ -51,14 +51,14 @@ func verdictTable(t *testing.T, v6 bool, beside ...specpkg.Service) {
 	}
 	for _, state := range states {
 		t.Run(state.name, func(t *testing.T) {
-			w := newWorld(t)
-			p := w.plane()
-			w.Serve()
+			f := newPlaneFixture(t)
+			p := f.plane()
+			f.Serve()
 			leased(t, p, 1, append(beside, nfttest.Web(v6, all, none, none))...)
-			o := w.Observer()
+			o := f.Observer()
 			spec := state.service.Hash
 			known, other := nfttest.ClientOf(v6, spec, bucket, 0), nfttest.ClientOf(v6, spec, bucket, 1)
-			data := w.Handshake(o, known)
+			data := f.Handshake(o, known)
 			if o.Passed(nfttest.UDPTo(known, 80)) != 1 {
 				t.Fatal("the flow that is to be known was not opened")
 			}
@@ -66,7 +66,7 @@ func verdictTable(t *testing.T, v6 bool, beside ...specpkg.Service) {
 			kinds := packets(known, other)
 			kinds["known"] = data
 			if v6 { // every node needs it
-				kinds["solicitation"] = nfttest.Solicit(netip.AddrPortFrom(nfttest.ClientAddr(v6), 0), nfttest.SharedIP(v6), w.ClientMAC)
+				kinds["solicitation"] = nfttest.Solicit(netip.AddrPortFrom(nfttest.ClientAddr(v6), 0), nfttest.SharedIP(v6), f.ClientMAC)
 				state.want["solicitation"] = true
 			}
 			for _, name := range slices.Sorted(maps.Keys(kinds)) {
@@ -123,12 +123,12 @@ func TestHalfOpenHereAndOpenThere(t *testing.T) {
 	nfttest.EachIP(t, func(t *testing.T, v6 bool) {
 		for _, state := range []string{"inherit", "take", "drain"} {
 			t.Run(state, func(t *testing.T) {
-				w := newWorld(t)
-				w.Serve()
-				p := w.plane()
+				f := newPlaneFixture(t)
+				f.Serve()
+				p := f.plane()
 				leased(t, p, 1, nfttest.Web(v6, all16(), hashmode.Set{}, hashmode.Set{}))
-				o := w.Observer()
-				ours := w.HalfOpen(o, nfttest.ClientOf(v6, ownAll().Hash, 5, 0))
+				o := f.Observer()
+				ours := f.HalfOpen(o, nfttest.ClientOf(v6, ownAll().Hash, 5, 0))
 				nfttest.Must(t, p.Apply(nfttest.WithQueue(2, nfttest.InState(v6, state, 5))))
 				theirs := ours
 				theirs.Ack -= 1 << 30 // of another node's SYN-ACK

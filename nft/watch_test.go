@@ -16,8 +16,8 @@ import (
 
 // watch runs Watch until the test ends. The channel tells of changes. It returns when Watch
 // listens.
-func (w *world) watch(p *Plane) <-chan struct{} {
-	w.T.Helper()
+func (f *planeFixture) watch(p *Plane) <-chan struct{} {
+	f.T.Helper()
 	changes := make(chan struct{}, 1000)
 	ctx, cancel := context.WithCancel(context.Background())
 	var running sync.WaitGroup
@@ -28,40 +28,40 @@ func (w *world) watch(p *Plane) <-chan struct{} {
 			default:
 			}
 		})
-		assert.NoError(w.T, err, "Watch")
+		assert.NoError(f.T, err, "Watch")
 	})
-	w.T.Cleanup(func() { cancel(); running.Wait() })
-	w.next(changes)
+	f.T.Cleanup(func() { cancel(); running.Wait() })
+	f.next(changes)
 	return changes
 }
 
 // next waits for a change.
-func (w *world) next(changes <-chan struct{}) {
-	w.T.Helper()
+func (f *planeFixture) next(changes <-chan struct{}) {
+	f.T.Helper()
 	select {
 	case <-changes:
 	case <-time.After(time.Minute):
-		w.T.Fatal("no change told in a minute")
+		f.T.Fatal("no change told in a minute")
 	}
 }
 
 // Watch does not report our own transactions.
 func TestOwnChangesAreNotTold(t *testing.T) {
 	t.Parallel()
-	w := newWorld(t)
-	p := w.plane()
+	f := newPlaneFixture(t)
+	p := f.plane()
 	nfttest.Must(t, p.Apply(spec.Ruleset{Index: 1, Services: []spec.Service{ownAll()}}))
-	changes := w.watch(p)
+	changes := f.watch(p)
 	for i := range uint64(10) {
 		nfttest.Must(t, p.Apply(spec.Ruleset{Index: 2 + i, Services: []spec.Service{nfttest.Web(false, hashmode.Range(0, hashmode.Bucket(i)), hashmode.Set{}, hashmode.Set{})}}))
 		nfttest.Must(t, p.Lease(time.Now().Add(time.Hour)))
 	}
 	nfttest.Must(t, p.Apply(spec.Ruleset{Index: 20, Services: []spec.Service{ownAll(), other()}}))
-	w.change(func(c *nftables.Conn) {
+	f.change(func(c *nftables.Conn) {
 		c.AddTable(&nftables.Table{Name: "theirs", Family: nftables.TableFamilyINet}) // not ours: not told
 		c.AddChain(&nftables.Chain{Table: inet(), Name: "foreign"})
 	})
-	w.next(changes)
+	f.next(changes)
 	select {
 	case <-changes:
 		t.Error("told twice of one foreign change")

@@ -16,15 +16,15 @@ import (
 
 // A tap reads what comes to the client.
 type tap struct {
-	w    *world
+	f    *planeFixture
 	v6   bool
 	conn *packet.Conn
 }
 
-func (w *world) listen(v6 bool) *tap {
-	w.T.Helper()
-	conn, _ := w.Raw()
-	return &tap{w, v6, conn}
+func (f *planeFixture) listen(v6 bool) *tap {
+	f.T.Helper()
+	conn, _ := f.Raw()
+	return &tap{f, v6, conn}
 }
 
 // answers are the kinds of frames from the virtual IP since the last
@@ -32,9 +32,9 @@ func (w *world) listen(v6 bool) *tap {
 // "echo", "own" for what the node itself sends from it. A frame from the node
 // tells that all have come.
 func (tp *tap) answers() []string {
-	t := tp.w.T
+	t := tp.f.T
 	t.Helper()
-	tp.w.Node.Do(func() {
+	tp.f.Node.Do(func() {
 		c, err := net.Dial("udp4", nfttest.ClientIP+":7777")
 		nfttest.Must(t, err)
 		defer c.Close()
@@ -47,7 +47,7 @@ func (tp *tap) answers() []string {
 	for {
 		n, from, err := tp.conn.ReadFrom(buf)
 		nfttest.Must(t, err)
-		if from.(*packet.Addr).HardwareAddr.String() != tp.w.NodeMAC.String() {
+		if from.(*packet.Addr).HardwareAddr.String() != tp.f.NodeMAC.String() {
 			continue
 		}
 		switch kind := kindOf(t, buf[:n], tp.v6); kind {
@@ -95,11 +95,11 @@ func kindOf(t testing.TB, f []byte, v6 bool) string {
 }
 
 // speak has the node send from the virtual IP of its own accord.
-func (w *world) speak(v6 bool) {
-	w.T.Helper()
-	w.Node.Do(func() {
+func (f *planeFixture) speak(v6 bool) {
+	f.T.Helper()
+	f.Node.Do(func() {
 		c, err := net.ListenPacket("udp", netip.AddrPortFrom(nfttest.SharedIP(v6), 0).String())
-		nfttest.Must(w.T, err)
+		nfttest.Must(f.T, err)
 		defer c.Close()
 		// Without a lease the kernel says "operation not permitted".
 		_, _ = c.WriteTo([]byte("hello"), net.UDPAddrFromAddrPort(netip.AddrPortFrom(nfttest.ClientAddr(v6), 7778)))

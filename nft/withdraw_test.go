@@ -24,15 +24,15 @@ func TestWithdraw(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			nfttest.EachIP(t, func(t *testing.T, v6 bool) {
-				w := newWorld(t)
-				p := w.plane()
+				f := newPlaneFixture(t)
+				p := f.plane()
 				others := nfttest.Web(!v6, all16(), hashmode.Set{}, hashmode.Set{})
 				nfttest.Must(t, p.Apply(spec.Ruleset{Index: 1, Services: []spec.Service{nfttest.Web(v6, c.own, hashmode.Set{}, hashmode.Set{}), others}}))
 				if c.lease > 0 {
 					nfttest.Must(t, p.Lease(time.Now().Add(c.lease)))
 				}
 				nfttest.Must(t, p.Withdraw())
-				if is := strings.Contains(w.traces(), nfttest.SharedIP(v6).String()+"/"); is != c.stays {
+				if is := strings.Contains(f.traces(), nfttest.SharedIP(v6).String()+"/"); is != c.stays {
 					t.Errorf("the address is there: %v, want %v", is, c.stays)
 				}
 			})

@@ -109,13 +109,14 @@ func TestDecide(t *testing.T) {
 	}
 }
 
-// simNodes form clusters by decide. A node gets one answer at a time, and anything may happen in
+// A simCluster has nodes that form clusters by decide. A node gets one answer at a time, and anything may happen in
 // between.
-type simNodes struct {
+type simCluster struct {
 	nodes []*simNode
 	next  int // for ids and ballots
 }
 
+// A simNode is one node of a simCluster.
 type simNode struct {
 	number  int
 	self    nodeInfo // what is on disk, and the list
@@ -124,13 +125,13 @@ type simNode struct {
 	looking *survey
 }
 
-func (w *simNodes) newName(kind string) string {
-	w.next++
-	return fmt.Sprint(kind, w.next)
+func (c *simCluster) newName(kind string) string {
+	c.next++
+	return fmt.Sprint(kind, c.next)
 }
 
 // move lets one node do one thing: begin a survey, ask one more address, or act.
-func (w *simNodes) move(n *simNode) {
+func (c *simCluster) move(n *simNode) {
 	if !n.up || n.self.Member {
 		return
 	}
@@ -138,22 +139,22 @@ func (w *simNodes) move(n *simNode) {
 		n.looking = &survey{self: n.self, answers: map[string]nodeInfo{}, silent: map[string]error{}}
 	}
 	if todo := n.looking.unasked(); len(todo) > 0 {
-		w.ask(n, todo[w.next%len(todo)])
-		w.next++
+		c.ask(n, todo[c.next%len(todo)])
+		c.next++
 		return
 	}
 	next := decide(*n.looking)
 	n.looking = nil
 	switch next.do {
 	case doStand:
-		n.self.Promise = promise{ServerID: n.self.ServerID, Listen: n.self.Listen, Ballot: w.newName("ballot")}
+		n.self.Promise = promise{ServerID: n.self.ServerID, Listen: n.self.Listen, Ballot: c.newName("ballot")}
 	case doPromise:
 		n.self.Promise = next.promise
 	case doBootstrap:
-		w.next++
-		n.self.Member, n.cluster = true, w.next
+		c.next++
+		n.self.Member, n.cluster = true, c.next
 	case doJoin:
-		for _, m := range w.nodes {
+		for _, m := range c.nodes {
 			if m.up && m.self.Member && slices.Contains(next.nodes, m.self.Listen) {
 				n.self.Member, n.cluster = true, m.cluster
 				return
@@ -162,8 +163,8 @@ func (w *simNodes) move(n *simNode) {
 	}
 }
 
-func (w *simNodes) ask(n *simNode, address string) {
-	for _, m := range w.nodes {
+func (c *simCluster) ask(n *simNode, address string) {
+	for _, m := range c.nodes {
 		if m.up && m.self.Listen == address {
 			n.looking.answers[address] = m.self
 			return
@@ -172,9 +173,9 @@ func (w *simNodes) ask(n *simNode, address string) {
 	n.looking.silent[address] = errSilent
 }
 
-func (w *simNodes) clusters() []int {
+func (c *simCluster) clusters() []int {
 	var all []int
-	for _, n := range w.nodes {
+	for _, n := range c.nodes {
 		if n.cluster != 0 {
 			all = append(all, n.cluster)
 		}
@@ -183,23 +184,23 @@ func (w *simNodes) clusters() []int {
 	return slices.Compact(all)
 }
 
-// newWorld makes nodes. All of their lists name the first one, and others at random.
-func newWorld(t *rapid.T) *simNodes {
-	w := &simNodes{next: 1}
+// newSimCluster makes nodes. All of their lists name the first one, and others at random.
+func newSimCluster(t *rapid.T) *simCluster {
+	c := &simCluster{next: 1}
 	numbers := rapid.Permutation([]int{1, 2, 3, 4, 5}).Draw(t, "numbers")
 	for _, number := range numbers[:rapid.IntRange(1, 5).Draw(t, "nodes")] {
-		w.nodes = append(w.nodes, &simNode{number: number, self: info(number, nil)})
+		c.nodes = append(c.nodes, &simNode{number: number, self: info(number, nil)})
 	}
-	for _, n := range w.nodes {
-		w.relist(t, n)
+	for _, n := range c.nodes {
+		c.relist(t, n)
 	}
-	return w
+	return c
 }
 
 // relist gives a node a new list.
-func (w *simNodes) relist(t *rapid.T, n *simNode) {
-	n.self.Peers = []string{w.nodes[0].self.Listen}
-	for _, m := range w.nodes {
+func (c *simCluster) relist(t *rapid.T, n *simNode) {
+	n.self.Peers = []string{c.nodes[0].self.Listen}
+	for _, m := range c.nodes {
 		if rapid.Bool().Draw(t, "lists") {
 			n.self.Peers = append(n.self.Peers, m.self.Listen)
 		}
@@ -211,63 +212,63 @@ func (w *simNodes) relist(t *rapid.T, n *simNode) {
 // keeps its disk: a node that loses both its promise and the names of the others is on its own.)
 func TestFormingNeverMakesTwoClusters(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
-		w := newWorld(t)
+		c := newSimCluster(t)
 		for range rapid.IntRange(0, 300).Draw(t, "steps") {
-			n := w.nodes[rapid.IntRange(0, len(w.nodes)-1).Draw(t, "node")]
+			n := c.nodes[rapid.IntRange(0, len(c.nodes)-1).Draw(t, "node")]
 			switch what := rapid.IntRange(0, 29).Draw(t, "what"); {
 			case what == 0: // a crash: what is on disk stays
 				n.up, n.looking = false, nil
 			case what <= 2:
 				n.up = true
-			case what == 3 && !n.up && n.cluster == 0 && n != w.nodes[0]: // its disk is wiped
-				n.self.ServerID, n.self.Promise = w.newName("disk"), promise{}
+			case what == 3 && !n.up && n.cluster == 0 && n != c.nodes[0]: // its disk is wiped
+				n.self.ServerID, n.self.Promise = c.newName("disk"), promise{}
 			case what == 4 && n.cluster == 0: // a restart with another list
 				n.up, n.looking = true, nil
-				w.relist(t, n)
+				c.relist(t, n)
 			default:
-				w.move(n)
+				c.move(n)
 			}
-			if c := w.clusters(); len(c) > 1 {
+			if c := c.clusters(); len(c) > 1 {
 				t.Fatalf("%d clusters", len(c))
 			}
 		}
 		for range 200 {
-			for _, n := range w.nodes {
+			for _, n := range c.nodes {
 				n.up = true
-				w.move(n)
+				c.move(n)
 			}
 		}
-		for _, n := range w.nodes {
-			if n.cluster == 0 || len(w.clusters()) != 1 {
-				t.Fatalf("n%d belongs to %d of clusters %v: %+v", n.number, n.cluster, w.clusters(), n.self)
+		for _, n := range c.nodes {
+			if n.cluster == 0 || len(c.clusters()) != 1 {
+				t.Fatalf("n%d belongs to %d of clusters %v: %+v", n.number, n.cluster, c.clusters(), n.self)
 			}
 		}
 	})
 }
 
-// schedule moves nodes in an order that the test chooses.
-type schedule struct {
-	*simNodes
+// scriptedCluster moves nodes in an order that the test chooses.
+type scriptedCluster struct {
+	*simCluster
 	t *testing.T
 }
 
-func newSchedule(t *testing.T, lists map[int][]int) *schedule {
-	s := &schedule{simNodes: &simNodes{next: 1}, t: t}
+func newScriptedCluster(t *testing.T, lists map[int][]int) *scriptedCluster {
+	c := &scriptedCluster{simCluster: &simCluster{next: 1}, t: t}
 	for number, list := range lists {
 		n := &simNode{number: number, up: true, self: info(number, nil)}
-		s.nodes = append(s.nodes, n)
-		s.restart(number, list...)
+		c.nodes = append(c.nodes, n)
+		c.restart(number, list...)
 	}
-	return s
+	return c
 }
 
-func (s *schedule) node(number int) *simNode {
-	return s.nodes[slices.IndexFunc(s.nodes, func(n *simNode) bool { return n.number == number })]
+func (c *scriptedCluster) node(number int) *simNode {
+	return c.nodes[slices.IndexFunc(c.nodes, func(n *simNode) bool { return n.number == number })]
 }
 
 // restart starts a node again with another list.
-func (s *schedule) restart(number int, list ...int) {
-	n := s.node(number)
+func (c *scriptedCluster) restart(number int, list ...int) {
+	n := c.node(number)
 	n.looking, n.self.Peers = nil, nil
 	for _, m := range list {
 		n.self.Peers = append(n.self.Peers, at(m))
@@ -275,38 +276,38 @@ func (s *schedule) restart(number int, list ...int) {
 }
 
 // look lets nodes finish their survey, but not act on it.
-func (s *schedule) look(numbers ...int) {
+func (c *scriptedCluster) look(numbers ...int) {
 	for _, number := range numbers {
-		n := s.node(number)
+		n := c.node(number)
 		for !n.self.Member && (n.looking == nil || len(n.looking.unasked()) > 0) {
-			s.move(n)
+			c.move(n)
 		}
 	}
 }
 
 // act lets nodes act on their last survey, which may be old.
-func (s *schedule) act(numbers ...int) {
+func (c *scriptedCluster) act(numbers ...int) {
 	for _, number := range numbers {
-		s.look(number)
-		s.move(s.node(number))
+		c.look(number)
+		c.move(c.node(number))
 	}
-	if c := s.clusters(); len(c) > 1 {
-		s.t.Fatalf("%d clusters", len(c))
+	if clusters := c.clusters(); len(clusters) > 1 {
+		c.t.Fatalf("%d clusters", len(clusters))
 	}
 }
 
 // Node 3 knows the promise of node 5 and acts on it late. Meanwhile node 5 restarts with a list
 // that makes it follow node 2. If it did, there would be two clusters.
 func TestFormingKeepsPromises(t *testing.T) {
-	s := newSchedule(t, map[int][]int{2: {5}, 3: {5}, 5: {3}})
-	s.act(3, 5)
-	s.look(3)
-	s.restart(5, 2)
-	s.act(2, 5, 2, 5, 2, 5, 2)
-	s.act(3)
-	s.act(2, 5)
-	if c := s.clusters(); len(c) != 1 {
-		t.Errorf("%d clusters", len(c))
+	c := newScriptedCluster(t, map[int][]int{2: {5}, 3: {5}, 5: {3}})
+	c.act(3, 5)
+	c.look(3)
+	c.restart(5, 2)
+	c.act(2, 5, 2, 5, 2, 5, 2)
+	c.act(3)
+	c.act(2, 5)
+	if clusters := c.clusters(); len(clusters) != 1 {
+		t.Errorf("%d clusters", len(clusters))
 	}
 }
 

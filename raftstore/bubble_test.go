@@ -38,6 +38,7 @@ func socketsOf(t testing.TB) *memorySockets {
 	return m
 }
 
+// memorySockets replaces the sockets of the machine within a bubble.
 type memorySockets struct {
 	mu        sync.Mutex
 	listeners map[string]*memoryListener
@@ -100,6 +101,7 @@ func carry(from, to net.Conn) {
 	}
 }
 
+// A memoryListener listens at one address of memorySockets.
 type memoryListener struct {
 	sockets *memorySockets
 	address string

@@ -37,8 +37,8 @@ func entries(first, last uint64) []*raft.Log {
 	return all
 }
 
-// checkLog makes sure that the log has the entries from first to last, and no others.
-func checkLog(t *testing.T, d *database, first, last uint64) {
+// assertLogRange makes sure that the log has the entries from first to last, and no others.
+func assertLogRange(t *testing.T, d *database, first, last uint64) {
 	t.Helper()
 	gotFirst, err1 := d.FirstIndex()
 	gotLast, err2 := d.LastIndex()
@@ -65,9 +65,9 @@ func TestDatabaseKeepsTheLog(t *testing.T) {
 	t.Parallel()
 	path := filepath.Join(t.TempDir(), "raft.db")
 	d := testDatabase(t, path)
-	checkLog(t, d, 0, 0)
+	assertLogRange(t, d, 0, 0)
 	require.NoError(t, errors.Join(d.StoreLogs(entries(1, 2000)), d.StoreLog(entries(2001, 2001)[0])))
-	checkLog(t, d, 1, 2001)
+	assertLogRange(t, d, 1, 2001)
 	for _, step := range []struct{ from, to, first, last uint64 }{
 		{1, 1200, 1201, 2001},    // the beginning, after a snapshot
 		{1900, 2001, 1201, 1899}, // the end, which a new leader does not have
@@ -75,15 +75,15 @@ func TestDatabaseKeepsTheLog(t *testing.T) {
 		{1900, 5000, 1201, 1899}, // nothing
 	} {
 		require.NoError(t, d.DeleteRange(step.from, step.to))
-		checkLog(t, d, step.first, step.last)
+		assertLogRange(t, d, step.first, step.last)
 	}
 	require.NoError(t, d.Close())
 	d = testDatabase(t, path)
-	checkLog(t, d, 1201, 1899)
+	assertLogRange(t, d, 1201, 1899)
 	require.NoError(t, errors.Join(d.StoreLogs(entries(1899, 1950)), d.DeleteRange(1201, 1949)))
-	checkLog(t, d, 1950, 1950)
+	assertLogRange(t, d, 1950, 1950)
 	require.NoError(t, d.DeleteRange(0, 1950))
-	checkLog(t, d, 0, 0)
+	assertLogRange(t, d, 0, 0)
 }
 
 func TestDatabaseKeepsSettings(t *testing.T) {
@@ -213,7 +213,7 @@ func TestDatabaseSurvivesACrashWithinAWrite(t *testing.T) {
 		copied := filepath.Join(dir, "crashed.db")
 		require.NoError(t, os.WriteFile(copied, crashed, 0o600))
 		d := testDatabase(t, copied)
-		checkLog(t, d, 1, 300)
+		assertLogRange(t, d, 1, 300)
 		require.NoError(t, errors.Join(d.StoreLogs(entries(301, 400)), d.Close()), "after %d pages", i)
 		copy(crashed[at:at+page], after[at:at+page])
 	}

@@ -37,7 +37,7 @@ func (v *loneVoter) restore(data []byte) error {
 	return fsm{v.Store}.Restore(io.NopCloser(bytes.NewReader(data)))
 }
 
-func (v *loneVoter) wantApplied(index uint64, nodes string) {
+func (v *loneVoter) assertApplied(index uint64, nodes string) {
 	v.t.Helper()
 	last, term := v.Applied()
 	assert.Equal(v.t, position{index, 1}, position{last, term}, "applied")
@@ -45,7 +45,7 @@ func (v *loneVoter) wantApplied(index uint64, nodes string) {
 	assert.Equal(v.t, nodes, namesIn(v.State()), "nodes")
 }
 
-func (v *loneVoter) wantSnapshot(want error) {
+func (v *loneVoter) assertSnapshot(want error) {
 	v.t.Helper()
 	_, err := fsm{v.Store}.Snapshot()
 	require.ErrorIs(v.t, err, want)
@@ -70,15 +70,15 @@ func TestEveryCommittedCommandGivesItsIndexP3(t *testing.T) {
 		index, term := v.Applied()
 		assert.Equal(v.t, position{}, position{index, term}, "applied at first")
 		v.commit(joinEntry("c"))
-		v.wantApplied(3, "abc")
+		v.assertApplied(3, "abc")
 		v.write(commandEntry(cluster.Command{SetOut: &cluster.SetOut{Node: "nobody"}}))
 		require.ErrorIs(v.t, v.apply(4), cluster.ErrUnknownNode)
-		v.wantApplied(4, "abc")
+		v.assertApplied(4, "abc")
 		garbled := []byte("?")
 		_, unreadable := cluster.DecodeCommand(garbled)
 		v.write(raft.Log{Data: garbled})
 		assert.Equal(v.t, unreadable.Error(), v.apply(5).Error(), "the proposer's error")
-		v.wantApplied(5, "abc")
+		v.assertApplied(5, "abc")
 	})
 }
 
@@ -94,22 +94,22 @@ func TestRaftDoesNotRepeatWhatWasCaughtUpWithQ5(t *testing.T) {
 	asVoter(t, "it applies the log", func(v *loneVoter) {
 		caughtUp(v)
 		for _, index := range []uint64{3, 4} {
-			v.wantSnapshot(raft.ErrNothingNewToSnapshot) // Raft would give it the index that it has reached
+			v.assertSnapshot(raft.ErrNothingNewToSnapshot) // Raft would give it the index that it has reached
 			before := v.State()
 			require.ErrorIs(v.t, v.apply(index), nil)
 			assert.True(v.t, v.State() == before, "the same state")
-			v.wantApplied(4, "abcd")
+			v.assertApplied(4, "abcd")
 		}
-		v.wantSnapshot(nil)
+		v.assertSnapshot(nil)
 		require.ErrorIs(v.t, v.apply(5), nil)
-		v.wantApplied(5, "abcde")
+		v.assertApplied(5, "abcde")
 	})
 	asVoter(t, "it gets a snapshot", func(v *loneVoter) {
 		caughtUp(v)
 		require.ErrorIs(v.t, v.restore(stateOf(2, "ab")), nil)
-		v.wantSnapshot(nil)
+		v.assertSnapshot(nil)
 		require.ErrorIs(v.t, v.apply(3), nil)
-		v.wantApplied(3, "abc")
+		v.assertApplied(3, "abc")
 	})
 }
 
@@ -157,7 +157,7 @@ func TestANewerFormatHaltsTheStateUntilAReadableSnapshotI5(t *testing.T) {
 			v.write(joinEntry("c"))
 			require.ErrorIs(v.t, v.apply(v.LastCommand()), cluster.ErrVersion)
 			assert.Equal(v.t, uint64(2), v.State().Index, "index")
-			v.wantSnapshot(cluster.ErrVersion)
+			v.assertSnapshot(cluster.ErrVersion)
 			require.ErrorIs(v.t, v.restore(stateOf(9, "x")), nil)
 			require.ErrorIs(v.t, v.Halted(), nil)
 		})

@@ -12,34 +12,34 @@ import (
 	"earshot/raftstore/transport"
 )
 
-// lateVotes is a network with two other nodes that vote for this one. Their votes (not pre-votes)
+// lateVotesNetwork is a network with two other nodes that vote for this one. Their votes (not pre-votes)
 // arrive when the test lets them.
-type lateVotes struct {
+type lateVotesNetwork struct {
 	*raft.InmemTransport
 	heartbeat func(raft.RPC)
 	asked     chan uint64 // the term of an election
 	votes     chan struct{}
 }
 
-func (b *lateVotes) SetHeartbeatHandler(handle func(raft.RPC)) { b.heartbeat = handle }
-func (b *lateVotes) CloseStreams()                             {}
+func (n *lateVotesNetwork) SetHeartbeatHandler(handle func(raft.RPC)) { n.heartbeat = handle }
+func (n *lateVotesNetwork) CloseStreams()                             {}
 
-func (b *lateVotes) RequestPreVote(_ raft.ServerID, _ raft.ServerAddress, q *raft.RequestPreVoteRequest, a *raft.RequestPreVoteResponse) error {
+func (n *lateVotesNetwork) RequestPreVote(_ raft.ServerID, _ raft.ServerAddress, q *raft.RequestPreVoteRequest, a *raft.RequestPreVoteResponse) error {
 	a.Term, a.Granted = q.Term, true
 	return nil
 }
 
-func (b *lateVotes) RequestVote(_ raft.ServerID, _ raft.ServerAddress, q *raft.RequestVoteRequest, a *raft.RequestVoteResponse) error {
+func (n *lateVotesNetwork) RequestVote(_ raft.ServerID, _ raft.ServerAddress, q *raft.RequestVoteRequest, a *raft.RequestVoteResponse) error {
 	select {
-	case b.asked <- q.Term:
+	case n.asked <- q.Term:
 	default:
 	}
-	<-b.votes
+	<-n.votes
 	a.Term, a.Granted = q.Term, true
 	return nil
 }
 
-func (b *lateVotes) AppendEntries(raft.ServerID, raft.ServerAddress, *raft.AppendEntriesRequest, *raft.AppendEntriesResponse) error {
+func (n *lateVotesNetwork) AppendEntries(raft.ServerID, raft.ServerAddress, *raft.AppendEntriesRequest, *raft.AppendEntriesResponse) error {
 	return raft.ErrTransportShutdown
 }
 
@@ -54,8 +54,8 @@ func TestALateVoteMakesNoSecondLeaderOfATerm(t *testing.T) {
 	require.NoError(t, err)
 	defer s.Close()
 	_, network := raft.NewInmemTransport("a")
-	b := &lateVotes{InmemTransport: network, asked: make(chan uint64, 1), votes: make(chan struct{})}
-	e := &runningRaft{transport: transport.NewTransport(b, n.options.Lease)}
+	peers := &lateVotesNetwork{InmemTransport: network, asked: make(chan uint64, 1), votes: make(chan struct{})}
+	e := &runningRaft{transport: transport.NewTransport(peers, n.options.Lease)}
 	e.transport.Start(nil)
 	servers := raft.Configuration{Servers: []raft.Server{
 		{ID: raft.ServerID(s.ServerID()), Address: "a"}, {ID: "b", Address: "b"}, {ID: "c", Address: "c"},
@@ -71,9 +71,9 @@ func TestALateVoteMakesNoSecondLeaderOfATerm(t *testing.T) {
 	}))
 	e.transport.Attach(e.raft)
 
-	term := <-b.asked
+	term := <-peers.asked
 	answer := make(chan raft.RPCResponse, 1)
-	b.heartbeat(raft.RPC{
+	peers.heartbeat(raft.RPC{
 		Command: &raft.AppendEntriesRequest{
 			RPCHeader: raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax, ID: []byte("c"), Addr: []byte("c")},
 			Term:      term + 1,
@@ -84,7 +84,7 @@ func TestALateVoteMakesNoSecondLeaderOfATerm(t *testing.T) {
 	if got := e.raft.CurrentTerm(); got != term+1 {
 		t.Fatalf("term %d after a heartbeat of term %d", got, term+1)
 	}
-	close(b.votes)
+	close(peers.votes)
 	for end := time.Now().Add(200 * time.Millisecond); time.Now().Before(end); time.Sleep(time.Millisecond) {
 		if e.raft.State() == raft.Leader {
 			t.Fatalf("leads in term %d, which is c's", e.raft.CurrentTerm())
@@ -98,28 +98,28 @@ type countingNetwork struct {
 	sent int
 }
 
-func (l *countingNetwork) AppendEntries(raft.ServerID, raft.ServerAddress, *raft.AppendEntriesRequest, *raft.AppendEntriesResponse) error {
-	l.sent++
+func (n *countingNetwork) AppendEntries(raft.ServerID, raft.ServerAddress, *raft.AppendEntriesRequest, *raft.AppendEntriesResponse) error {
+	n.sent++
 	return nil
 }
 
-func (l *countingNetwork) InstallSnapshot(raft.ServerID, raft.ServerAddress, *raft.InstallSnapshotRequest, *raft.InstallSnapshotResponse, io.Reader) error {
-	l.sent++
+func (n *countingNetwork) InstallSnapshot(raft.ServerID, raft.ServerAddress, *raft.InstallSnapshotRequest, *raft.InstallSnapshotResponse, io.Reader) error {
+	n.sent++
 	return nil
 }
 
-func (l *countingNetwork) RequestVote(raft.ServerID, raft.ServerAddress, *raft.RequestVoteRequest, *raft.RequestVoteResponse) error {
-	l.sent++
+func (n *countingNetwork) RequestVote(raft.ServerID, raft.ServerAddress, *raft.RequestVoteRequest, *raft.RequestVoteResponse) error {
+	n.sent++
 	return nil
 }
 
-func (l *countingNetwork) RequestPreVote(raft.ServerID, raft.ServerAddress, *raft.RequestPreVoteRequest, *raft.RequestPreVoteResponse) error {
-	l.sent++
+func (n *countingNetwork) RequestPreVote(raft.ServerID, raft.ServerAddress, *raft.RequestPreVoteRequest, *raft.RequestPreVoteResponse) error {
+	n.sent++
 	return nil
 }
 
-func (l *countingNetwork) TimeoutNow(raft.ServerID, raft.ServerAddress, *raft.TimeoutNowRequest, *raft.TimeoutNowResponse) error {
-	l.sent++
+func (n *countingNetwork) TimeoutNow(raft.ServerID, raft.ServerAddress, *raft.TimeoutNowRequest, *raft.TimeoutNowResponse) error {
+	n.sent++
 	return nil
 }
 

@@ -10,35 +10,36 @@ import (
 )
 
 func TestACloneEndsItsLeaseP40(t *testing.T) {
-	inMeeting(t, "its original runs at the old address", nil, func(m *meeting) {
-		m.peer.ServerID = "a"
-		m.write(raft.Log{Type: raft.LogConfiguration, Data: raft.EncodeConfiguration(onlyServer("a", "b"))})
-		err := m.resume(m.t.Context())
-		require.ErrorIs(m.t, m.endIfCopied(err), nil)
-		m.wantEnd(ErrCopied)
-		m.running = nil // so it knows no member
-		m.notifyGone(m.t.Context(), "")
-		assert.Equal(m.t, "gone", m.requests[len(m.requests)-1], "the original is told")
+	inComparison(t, "its original runs at the old address", nil, func(f *compareFixture) {
+		f.peer.ServerID = "a"
+		f.write(raft.Log{Type: raft.LogConfiguration, Data: raft.EncodeConfiguration(onlyServer("a", "b"))})
+		err := f.resume(f.t.Context())
+		require.ErrorIs(f.t, f.endIfCopied(err), nil)
+		f.assertEnding(ErrCopied)
+		f.running = nil // so it knows no member
+		f.notifyGone(f.t.Context(), "")
+		assert.Equal(f.t, "gone", f.requests[len(f.requests)-1], "the original is told")
 	})
-	inMeeting(t, "another error ends no history", nil, func(m *meeting) {
-		require.ErrorIs(m.t, m.endIfCopied(errMedium), errMedium)
-		m.wantEnd(nil)
+	inComparison(t, "another error ends no history", nil, func(f *compareFixture) {
+		require.ErrorIs(f.t, f.endIfCopied(errMedium), errMedium)
+		f.assertEnding(nil)
 	})
 }
 
-type announcingAgent struct {
+// An announcingCoordinator counts the calls of AnnounceAgain.
+type announcingCoordinator struct {
 	Coordinator
 	announced int
 }
 
-func (a *announcingAgent) AnnounceAgain() { a.announced++ }
+func (c *announcingCoordinator) AnnounceAgain() { c.announced++ }
 
 func TestANodeAnnouncesWhenALoserHasGoneP41U6(t *testing.T) {
-	agent := &announcingAgent{}
+	agent := &announcingCoordinator{}
 	for name, a := range map[string]Coordinator{"with an agent": agent, "without one": nil} {
-		inMeeting(t, name, nil, func(m *meeting) {
-			m.agent = a
-			assert.Equal(m.t, http.StatusOK, m.serve(pathGone, struct{}{}), "status")
+		inComparison(t, name, nil, func(f *compareFixture) {
+			f.agent = a
+			assert.Equal(f.t, http.StatusOK, f.serve(pathGone, struct{}{}), "status")
 		})
 	}
 	if agent.announced != 1 {

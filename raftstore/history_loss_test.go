@@ -48,7 +48,7 @@ func wordsOf(losses []Loss) string {
 	return strings.Join(all, " | ")
 }
 
-func (n *node) wantLosses(want string) {
+func (n *node) assertLosses(want string) {
 	n.t.Helper()
 	got := wordsOf(n.Losses())
 	if got != want {
@@ -128,16 +128,16 @@ func TestWhatARecoveryEndsIsNotedUntilItIsSeenP41(t *testing.T) {
 					n.start().endsWith(ErrRolledBack).start()
 				}
 				settle(t, append(others, survivor))
-				survivor.wantLosses("")
+				survivor.assertLosses("")
 				n := others[0]
 				n.stop()
-				n.start().wantLosses(c.want)
+				n.start().assertLosses(c.want)
 				err := n.ClearLosses()
 				require.NoError(t, err)
-				n.wantLosses("")
+				n.assertLosses("")
 				n.stop()
-				n.start().wantLosses("")
-				others[1].wantLosses(c.want)
+				n.start().assertLosses("")
+				others[1].assertLosses(c.want)
 			})
 		})
 	}
@@ -167,7 +167,7 @@ func TestForgottenNodesLeaveTheirServicesWithTheWinner(t *testing.T) {
 					others[0].start().endsWith(ErrForgotten)
 				}
 				survivor.stop()
-				survivor.start().wantLosses(c.want)
+				survivor.start().assertLosses(c.want)
 			})
 		})
 	}
@@ -190,7 +190,7 @@ func TestAnOldImageLosesOnlyWhatItWasToldSince(t *testing.T) {
 				voter.start().awaitLead()
 				commitOn(t, voter, nil, alone...)
 				other.start()
-				voter.endsWith(ErrRolledBack).start().wantLosses(want)
+				voter.endsWith(ErrRolledBack).start().assertLosses(want)
 			})
 		})
 	}
@@ -198,53 +198,57 @@ func TestAnOldImageLosesOnlyWhatItWasToldSince(t *testing.T) {
 
 func TestWhatCountsAsLostP41(t *testing.T) {
 	const gone = "service db existed at 192.0.2.1"
-	database := func(barred ...string) twist {
-		return func(m *meeting) {
-			v := serviceWith(m.t, "a", "")
+	database := func(barred ...string) setup {
+		return func(f *compareFixture) {
+			v := serviceWith(f.t, "a", "")
 			v.Name, v.Barred = "db", barred
-			m.Newest().Services["db"] = v
+			f.Newest().Services["db"] = v
 		}
 	}
-	out := func(m *meeting) { m.peer.state.Nodes["b"] = cluster.Node{Out: true} }
-	removed := func(m *meeting) { m.peer.state.Removed = map[string]bool{"db": true} }
-	hasOrders := func(m *meeting) { m.peer.HasOperatorCommand = true }
-	both := func(m *meeting) { m.peer.state.Services = m.Newest().Services }
-	slow := func(m *meeting) { m.before = func() { time.Sleep(transport.DialTimeout(testLease) + testLease/2) } }
-	garbled := func(m *meeting) { m.client = &http.Client{Transport: fixedAnswer(`{"has_order":true,"has_order":1}`)} }
+	out := func(f *compareFixture) { f.peer.state.Nodes["b"] = cluster.Node{Out: true} }
+	removed := func(f *compareFixture) { f.peer.state.Removed = map[string]bool{"db": true} }
+	hasOrders := func(f *compareFixture) { f.peer.HasOperatorCommand = true }
+	both := func(f *compareFixture) { f.peer.state.Services = f.Newest().Services }
+	slow := func(f *compareFixture) {
+		f.before = func() { time.Sleep(transport.DialTimeout(testLease) + testLease/2) }
+	}
+	garbled := func(f *compareFixture) {
+		f.client = &http.Client{Transport: fixedAnswerTransport(`{"has_order":true,"has_order":1}`)}
+	}
 	served := ending{err: ErrRolledBack, served: true}
 	for name, c := range map[string]struct {
-		twists []twist
-		end    ending
-		want   string
+		given []setup
+		end   ending
+		want  string
 	}{
 		"no difference":             {nil, served, ""},
-		"an image":                  {[]twist{out, hasOrders}, served, ""},
-		"the winner cannot tell":    {[]twist{out}, served, "b was in"},
-		"or does not answer":        {[]twist{out, hasOrders, failing(1, errSilent)}, served, "b was in"},
-		"or sends nonsense":         {[]twist{out, garbled}, served, "b was in"},
-		"it answers late":           {[]twist{out, hasOrders, slow}, served, ""},
-		"a service that both have":  {[]twist{database(), both}, served, ""},
-		"a removed node's settings": {[]twist{out}, ending{err: ErrForgotten}, ""},
-		"its service":               {[]twist{database()}, ending{err: ErrForgotten}, gone},
-		"a service with clients":    {[]twist{database(), hasOrders}, served, gone + " [db]"},
-		"a database with a bar":     {[]twist{database("b")}, served, gone},
-		"a service removed since":   {[]twist{database(), removed, hasOrders}, served, ""},
-		"and added again here":      {[]twist{database(), removed}, served, gone},
+		"an image":                  {[]setup{out, hasOrders}, served, ""},
+		"the winner cannot tell":    {[]setup{out}, served, "b was in"},
+		"or does not answer":        {[]setup{out, hasOrders, failing(1, errSilent)}, served, "b was in"},
+		"or sends nonsense":         {[]setup{out, garbled}, served, "b was in"},
+		"it answers late":           {[]setup{out, hasOrders, slow}, served, ""},
+		"a service that both have":  {[]setup{database(), both}, served, ""},
+		"a removed node's settings": {[]setup{out}, ending{err: ErrForgotten}, ""},
+		"its service":               {[]setup{database()}, ending{err: ErrForgotten}, gone},
+		"a service with clients":    {[]setup{database(), hasOrders}, served, gone + " [db]"},
+		"a database with a bar":     {[]setup{database("b")}, served, gone},
+		"a service removed since":   {[]setup{database(), removed, hasOrders}, served, ""},
+		"and added again here":      {[]setup{database(), removed}, served, gone},
 	} {
-		inMeeting(t, name, c.twists, func(m *meeting) {
-			c.end.winner, c.end.at = m.peer, "b"
-			require.ErrorIs(m.t, m.noteLoss(m.lossBy(m.t.Context(), c.end)), nil)
-			assert.Equal(m.t, c.want, wordsOf(m.Losses()), "noted")
-			assert.Equal(m.t, c.want != "", len(m.Losses()) > 0, "there is a note")
-			assert.True(m.t, m.lossBy(m.t.Context(), ending{err: ErrCopied}) == nil, "without a comparison")
+		inComparison(t, name, c.given, func(f *compareFixture) {
+			c.end.winner, c.end.at = f.peer, "b"
+			require.ErrorIs(f.t, f.noteLoss(f.lossBy(f.t.Context(), c.end)), nil)
+			assert.Equal(f.t, c.want, wordsOf(f.Losses()), "noted")
+			assert.Equal(f.t, c.want != "", len(f.Losses()) > 0, "there is a note")
+			assert.True(f.t, f.lossBy(f.t.Context(), ending{err: ErrCopied}) == nil, "without a comparison")
 		})
 	}
 }
 
-// A fixedAnswer is the body of each response.
-type fixedAnswer string
+// A fixedAnswerTransport answers each request with this body.
+type fixedAnswerTransport string
 
-func (a fixedAnswer) RoundTrip(*http.Request) (*http.Response, error) {
+func (a fixedAnswerTransport) RoundTrip(*http.Request) (*http.Response, error) {
 	w := httptest.NewRecorder()
 	_, err := w.WriteString(string(a))
 	return w.Result(), err
@@ -252,10 +256,10 @@ func (a fixedAnswer) RoundTrip(*http.Request) (*http.Response, error) {
 
 func TestAnEndingKnowsWhetherItsNodeServedP41(t *testing.T) {
 	for _, answers := range []bool{false, true} {
-		inMeeting(t, fmt.Sprint(answers), nil, func(m *meeting) {
-			m.answers = answers
-			hasEnded(m)
-			assert.Equal(m.t, answers, (<-m.histories.ending).served, "served")
+		inComparison(t, fmt.Sprint(answers), nil, func(f *compareFixture) {
+			f.answers = answers
+			hasEnded(f)
+			assert.Equal(f.t, answers, (<-f.histories.ending).served, "served")
 		})
 	}
 }
@@ -284,20 +288,20 @@ func TestLostServicesAreNamedInOrderP41(t *testing.T) {
 }
 
 func TestEachLossIsNotedOnceP41(t *testing.T) {
-	inMeeting(t, "by the winner", nil, func(m *meeting) {
-		changed, cancel := m.Changed()
+	inComparison(t, "by the winner", nil, func(f *compareFixture) {
+		changed, cancel := f.Changed()
 		defer cancel()
 		with := Loss{Changes: []string{"x"}, Services: []cluster.Definition{{Name: "new"}}}
 		for _, loss := range []Loss{{Changes: []string{"x"}}, {Changes: []string{"y"}}, with, {Changes: []string{"x"}}} {
-			assert.Equal(m.t, http.StatusOK, m.serve(pathGone, goneRequest{Loss: &loss}), "status")
+			assert.Equal(f.t, http.StatusOK, f.serve(pathGone, goneRequest{Loss: &loss}), "status")
 		}
-		assert.Equal(m.t, 1, len(changed), "the agent is told")
-		assert.Equal(m.t, http.StatusConflict, m.serve(pathGone, json.RawMessage(`{"loss":{"changes":["z"],"node":1}}`)), "a garbled request")
-		assert.Equal(m.t, "x [new] | y", wordsOf(m.Losses()), "noted")
-		d, _ := m.revert(0, "")
-		m.disk.db = &dyingDisk{d, 1}
-		require.ErrorIs(m.t, m.ClearLosses(), errMedium)
-		assert.Equal(m.t, "x [new] | y", wordsOf(m.Losses()), "after a failed write")
+		assert.Equal(f.t, 1, len(changed), "the agent is told")
+		assert.Equal(f.t, http.StatusConflict, f.serve(pathGone, json.RawMessage(`{"loss":{"changes":["z"],"node":1}}`)), "a garbled request")
+		assert.Equal(f.t, "x [new] | y", wordsOf(f.Losses()), "noted")
+		d, _ := f.revert(0, "")
+		f.disk.db = &writeLosingDisk{d, 1}
+		require.ErrorIs(f.t, f.ClearLosses(), errMedium)
+		assert.Equal(f.t, "x [new] | y", wordsOf(f.Losses()), "after a failed write")
 	})
 }
 
@@ -326,12 +330,12 @@ func TestTheLastOrderStandsForALogP41(t *testing.T) {
 			t.Errorf("without an order up to %d: entry %d, want %d", last, got.Index, want)
 		}
 	}
-	inMeeting(t, "the winner looks it up", nil, func(m *meeting) {
-		own, recovered := m.sumOf(2), entrySum{70, 1, 1}
-		m.histories.origins = []origin{{}, {OperatorCommand: recovered}}
+	inComparison(t, "the winner looks it up", nil, func(f *compareFixture) {
+		own, recovered := f.sumOf(2), entrySum{70, 1, 1}
+		f.histories.origins = []origin{{}, {OperatorCommand: recovered}}
 		for e, want := range map[entrySum]bool{own: true, recovered: true, {own.Index, own.Term, own.Sum + 1}: false, {Index: 99}: false, {}: false} {
-			m.serve(pathLog, logRequest{OperatorCommand: e})
-			assert.Equal(m.t, want, m.served.HasOperatorCommand, fmt.Sprint(e))
+			f.serve(pathLog, logRequest{OperatorCommand: e})
+			assert.Equal(f.t, want, f.served.HasOperatorCommand, fmt.Sprint(e))
 		}
 	})
 }

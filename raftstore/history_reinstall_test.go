@@ -59,8 +59,8 @@ func keepCalling(t *testing.T, nodes []*node) {
 	}
 }
 
-// wantFormerState demands that all nodes are one cluster with the state of clusterWithWeb.
-func wantFormerState(t *testing.T, nodes []*node) {
+// assertFormerState demands that all nodes are one cluster with the state of clusterWithWeb.
+func assertFormerState(t *testing.T, nodes []*node) {
 	t.Helper()
 	staysUp(t, nodes...)
 	for _, n := range nodes {
@@ -68,7 +68,7 @@ func wantFormerState(t *testing.T, nodes []*node) {
 		if !n.isKnown() || st.Services["web"].Seed != 1 || !st.Nodes[nodes[1].options.Name].Out {
 			t.Errorf("%s is no member, or has the state %+v", n.options.Name, st)
 		}
-		n.wantLosses("")
+		n.assertLosses("")
 	}
 }
 
@@ -96,7 +96,7 @@ func TestAReinstalledNodeCreatesNoCluster(t *testing.T) {
 		if hadOnlyVote {
 			n.endsWith(ErrRolledBack).start()
 		}
-		wantFormerState(t, nodes)
+		assertFormerState(t, nodes)
 	})
 }
 
@@ -108,7 +108,7 @@ func TestAReinstalledNodeGivesItsClusterUp(t *testing.T) {
 		commitOn(t, n, nil, append(noOps(50), webAnew())...)
 		startAll(others)
 		n.endsWith(ErrRolledBack).start()
-		wantFormerState(t, nodes)
+		assertFormerState(t, nodes)
 	})
 }
 
@@ -148,7 +148,7 @@ func TestAReinstalledNodeAndAClusterWithoutAQuorum(t *testing.T) {
 				if hasCluster {
 					n.endsWith(ErrRolledBack).start()
 				}
-				wantFormerState(t, nodes)
+				assertFormerState(t, nodes)
 			})
 		})
 	}

@@ -15,13 +15,13 @@ import (
 	"earshot/raftstore/cluster"
 )
 
-// A dyingDisk loses one write, and reports that.
-type dyingDisk struct {
+// A writeLosingDisk loses one write, and reports that.
+type writeLosingDisk struct {
 	*revertedDisk
 	failsIn int // counts down
 }
 
-func (d *dyingDisk) write(do func() error) error {
+func (d *writeLosingDisk) write(do func() error) error {
 	d.failsIn--
 	if d.failsIn == 0 {
 		return errMedium
@@ -29,18 +29,18 @@ func (d *dyingDisk) write(do func() error) error {
 	return do()
 }
 
-func (d *dyingDisk) Set(key, value []byte) error {
+func (d *writeLosingDisk) Set(key, value []byte) error {
 	return d.write(func() error { return d.revertedDisk.Set(key, value) })
 }
 
-func (d *dyingDisk) DeleteRange(first, last uint64) error {
+func (d *writeLosingDisk) DeleteRange(first, last uint64) error {
 	return d.write(func() error { return d.revertedDisk.DeleteRange(first, last) })
 }
 
-func (d *dyingDisk) RemoveAll() error { return d.write(d.revertedDisk.RemoveAll) }
+func (d *writeLosingDisk) RemoveAll() error { return d.write(d.revertedDisk.RemoveAll) }
 
-// wantStored checks the nodes that Raft would find on the disk.
-func (v *loneVoter) wantStored(nodes int) {
+// assertNodesOnDisk checks the nodes that Raft would find on the disk.
+func (v *loneVoter) assertNodesOnDisk(nodes int) {
 	v.t.Helper()
 	r, err := v.readForRecovery()
 	if nodes > 0 {
@@ -60,7 +60,7 @@ func TestACrashLeavesOneWholeHistoryP41(t *testing.T) {
 	} {
 		for fails := 1; fails <= c.writes+1; fails++ {
 			asVoter(t, name, func(v *loneVoter) {
-				d := &dyingDisk{v.lostCluster().revertedDisk, fails}
+				d := &writeLosingDisk{v.lostCluster().revertedDisk, fails}
 				v.disk.db, v.disk.snapshots = d, d
 				err := v.replaceHistory(ending{winner: c.winner, at: "b"})
 				if err == nil {
@@ -70,10 +70,10 @@ func TestACrashLeavesOneWholeHistoryP41(t *testing.T) {
 				d.failsIn = 0
 				require.ErrorIs(v.t, v.openHistories(), nil)
 				if fails <= noted {
-					v.wantStored(3)
+					v.assertNodesOnDisk(3)
 					return
 				}
-				v.wantStored(c.nodes)
+				v.assertNodesOnDisk(c.nodes)
 				assert.Equal(v.t, c.nodes == 0, v.ServerID() != "a", "a new id")
 				assert.Equal(v.t, c.nodes == 0, v.joinOnly && len(v.options.Peers) > 0, "it only joins")
 
@@ -124,7 +124,7 @@ func TestAnUnreadableDiskKeepsItsHistoryP41(t *testing.T) {
 		require.ErrorIs(v.t, d.Set(keyOrigins, []byte("?")), nil)
 		r, _ := v.readForRecovery()
 		assert.True(v.t, r.commit("a") != nil, "a recovery fails")
-		v.wantStored(3)
+		v.assertNodesOnDisk(3)
 	})
 }
 
@@ -159,7 +159,7 @@ func TestAnImageStandsInForItsLaterDiskOnlyWithoutALeaderP41(t *testing.T) {
 			winner.state.Nodes["a"], winner.Leaderless = cluster.Node{Name: "a", ServerID: c.later}, c.leaderless
 			require.ErrorIs(v.t, v.replaceHistory(ending{winner: winner, at: "b"}), nil)
 			require.ErrorIs(v.t, v.openHistories(), nil)
-			v.wantStored(c.nodes)
+			v.assertNodesOnDisk(c.nodes)
 			assert.Equal(v.t, c.nodes > 0, v.ServerID() == "A", "the later id")
 		})
 	}

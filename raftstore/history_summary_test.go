@@ -59,9 +59,9 @@ func TestANodeTellsOnlyWhatIsCommittedP39(t *testing.T) {
 		_, err := v.ownHistory(false)
 		require.ErrorIs(v.t, err, errNoLeader)
 	})
-	inMeeting(t, "a leader", nil, func(m *meeting) {
-		h, _ := m.ownHistory(false)
-		assert.False(m.t, h.Leaderless, "leaderless")
+	inComparison(t, "a leader", nil, func(f *compareFixture) {
+		h, _ := f.ownHistory(false)
+		assert.False(f.t, h.Leaderless, "leaderless")
 	})
 }
 
@@ -112,21 +112,21 @@ func (l halfReadLog) GetLog(index uint64, entry *raft.Log) error {
 }
 
 func TestHowAHistoryIsFetchedP39(t *testing.T) {
-	inMeeting(t, "a garbled request", nil, func(m *meeting) {
-		assert.Equal(m.t, http.StatusConflict, m.serve(pathLog, map[string]string{"with_state": "?"}), "status")
+	inComparison(t, "a garbled request", nil, func(f *compareFixture) {
+		assert.Equal(f.t, http.StatusConflict, f.serve(pathLog, map[string]string{"with_state": "?"}), "status")
 	})
-	inMeeting(t, "the state comes on request", nil, func(m *meeting) {
-		m.write(votersEntry("ab"))
-		m.serve(pathLog, logRequest{})
-		assert.False(m.t, m.served.State != nil, "a state without one")
-		m.serve(pathLog, logRequest{WithState: true})
-		assert.True(m.t, m.served.State != nil, "a state")
-		assert.Equal(m.t, uint64(3), m.served.ServersIndex, "the entry of its servers")
+	inComparison(t, "the state comes on request", nil, func(f *compareFixture) {
+		f.write(votersEntry("ab"))
+		f.serve(pathLog, logRequest{})
+		assert.False(f.t, f.served.State != nil, "a state without one")
+		f.serve(pathLog, logRequest{WithState: true})
+		assert.True(f.t, f.served.State != nil, "a state")
+		assert.Equal(f.t, uint64(3), f.served.ServersIndex, "the entry of its servers")
 	})
-	inMeeting(t, "0.5.0 tells no name", nil, func(m *meeting) {
-		m.peer.Name = ""
-		h, err := m.fetchHistory(m.t.Context(), "b")
-		require.ErrorIs(m.t, err, nil)
-		assert.Equal(m.t, "b", h.Name, "name")
+	inComparison(t, "0.5.0 tells no name", nil, func(f *compareFixture) {
+		f.peer.Name = ""
+		h, err := f.fetchHistory(f.t.Context(), "b")
+		require.ErrorIs(f.t, err, nil)
+		assert.Equal(f.t, "b", h.Name, "name")
 	})
 }

@@ -9,7 +9,8 @@ import (
 	"earshot/raftstore/cluster"
 )
 
-// historyOf has index and epoch 100. A server id is a letter: that of its node, or the capital one for a later disk.
+// historyOf returns the history that server id has, at index and epoch 100. Each letter of voters and members is a server id.
+// Node a has the id "a", and "A" with a later disk. So historyOf("b", "b", "abc") is that of b, the only voter of three nodes.
 func historyOf(id, voters, members string) history {
 	h := history{summary{ServerID: id, Name: strings.ToLower(id), Servers: configuration(voters), Judges: true}, cluster.NewState()}
 	for member := range strings.SplitSeq(members, "") {

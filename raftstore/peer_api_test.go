@@ -17,7 +17,7 @@ import (
 
 func TestAnotherKeyIsNamedOnBothSides(t *testing.T) {
 	t.Parallel()
-	var theirs, ours logText
+	var theirs, ours logBuffer
 	first := newNode(t, transport.GenerateKey(), "n1", freeAddress(t))
 	first.options.Log = theirs.logger()
 	settle(t, []*node{first.start()})

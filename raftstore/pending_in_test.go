@@ -53,7 +53,7 @@ func TestAPendingInLastsUntilTheLogHasALaterWordS24(t *testing.T) {
 		nodes, leader := newCluster(t, 3)
 		n := follower(nodes, leader)
 		name := n.options.Name
-		want := func(when string, pending bool) {
+		requirePending := func(when string, pending bool) {
 			t.Helper()
 			err := n.AwaitLeadersLog(t.Context())
 			if err != nil || n.PendingIn() != pending {
@@ -71,17 +71,17 @@ func TestAPendingInLastsUntilTheLogHasALaterWordS24(t *testing.T) {
 			settle(t, nodes)
 		}
 		setOut(name, true)
-		want("at first", false)
+		requirePending("at first", false)
 		err := n.SetPendingIn()
 		require.NoError(t, err)
-		want("after the command", true)
+		requirePending("after the command", true)
 		setOut(leader.options.Name, false)
 		restart()
-		want("after a restart", true)
+		requirePending("after a restart", true)
 		setOut(name, true)
-		want("after another out", false)
+		requirePending("after another out", false)
 		restart()
-		want("after the next restart", false)
+		requirePending("after the next restart", false)
 	})
 }
 

@@ -10,25 +10,25 @@ import (
 	"github.com/hashicorp/go-hclog"
 )
 
-// logText is a log that can be read.
-type logText struct {
+// logBuffer is a log that can be read.
+type logBuffer struct {
 	mu   sync.Mutex
 	text bytes.Buffer
 }
 
-func (p *logText) Write(b []byte) (int, error) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	return p.text.Write(b)
+func (l *logBuffer) Write(b []byte) (int, error) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.text.Write(b)
 }
 
-func (p *logText) String() string {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	return p.text.String()
+func (l *logBuffer) String() string {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.text.String()
 }
 
-func (p *logText) logger() *slog.Logger { return slog.New(slog.NewTextHandler(p, nil)) }
+func (l *logBuffer) logger() *slog.Logger { return slog.New(slog.NewTextHandler(l, nil)) }
 
 func TestRaftsChatterIsDebug(t *testing.T) {
 	for _, c := range []struct {
@@ -45,10 +45,10 @@ func TestRaftsChatterIsDebug(t *testing.T) {
 			t.Errorf("%s %q is logged at %s, not %s", c.from, c.message, got, c.want)
 		}
 	}
-	var p logText
-	l := (newRaftLog(p.logger())).With("a", 1).Named("x")
+	var logged logBuffer
+	l := (newRaftLog(logged.logger())).With("a", 1).Named("x")
 	l.Error("failed to commit logs", "servers", hclog.Fmt("%d-%d", 1, 2))
-	if got := p.String(); !strings.Contains(got, `level=WARN msg="raft: failed to commit logs" a=1 servers=1-2`) {
+	if got := logged.String(); !strings.Contains(got, `level=WARN msg="raft: failed to commit logs" a=1 servers=1-2`) {
 		t.Errorf("logged: %s", got)
 	}
 }

@@ -65,6 +65,7 @@ func (d *flakyDisk) Open(id string) (*raft.SnapshotMeta, io.ReadCloser, error) {
 	return meta, openSnapshot{source, d}, errors.Join(err, d.access())
 }
 
+// An openSnapshot tells its flakyDisk when it is closed.
 type openSnapshot struct {
 	io.Reader
 	disk *flakyDisk

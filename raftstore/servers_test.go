@@ -120,21 +120,21 @@ func TestEveryChangeOfVotersIsConfirmedP38(t *testing.T) {
 
 // Raft begins no change while the one before is not committed.
 func TestAChangeThatWaitsIsConfirmedAgainP38(t *testing.T) {
-	inMeeting(t, "four times in a lease", []twist{bothVote}, func(m *meeting) {
-		m.raft().AddNonvoter("d", "d", 0, 0) // b never answers
+	inComparison(t, "four times in a lease", []setup{bothVote}, func(f *compareFixture) {
+		f.raft().AddNonvoter("d", "d", 0, 0) // b never answers
 		confirmations := 0
-		m.confirms = func(uint64, []cluster.Server) error {
+		f.confirms = func(uint64, []cluster.Server) error {
 			confirmations++
 			return nil
 		}
-		for _, agent := range []Coordinator{m, nil} {
-			m.agent = agent
-			ctx, cancel := context.WithCancel(m.t.Context())
+		for _, agent := range []Coordinator{f, nil} {
+			f.agent = agent
+			ctx, cancel := context.WithCancel(f.t.Context())
 			time.AfterFunc(testLease*7/8, cancel)
-			require.ErrorIs(m.t, m.addServer(ctx, cluster.Server{ID: "c", Addr: "c", Voter: true}), context.Canceled)
+			require.ErrorIs(f.t, f.addServer(ctx, cluster.Server{ID: "c", Addr: "c", Voter: true}), context.Canceled)
 			time.Sleep(testLease) // no further attempt follows
 			synctest.Wait()
-			assert.Equal(m.t, 4, confirmations, "confirmations")
+			assert.Equal(f.t, 4, confirmations, "confirmations")
 		}
 	})
 }

@@ -71,8 +71,8 @@ func TestMain(m *testing.M) {
 	os.Exit(m.Run())
 }
 
-// testAgent is the coordinator of a store under test.
-type testAgent struct {
+// fakeCoordinator is the coordinator of a store under test.
+type fakeCoordinator struct {
 	api     http.Handler
 	answers bool                                                // its node serves clients
 	file    []cluster.Definition                                // the services of its config file
@@ -83,53 +83,53 @@ type testAgent struct {
 	confirms func(term uint64, voters []cluster.Server) error
 }
 
-func (a testAgent) PeerAPI() http.Handler {
-	if a.api == nil {
+func (c fakeCoordinator) PeerAPI() http.Handler {
+	if c.api == nil {
 		return http.NotFoundHandler()
 	}
-	return a.api
+	return c.api
 }
 
-func (a testAgent) Admit(_ context.Context, j cluster.Join) (func(error), error) {
-	if a.admits != nil {
-		return a.admits(j)
+func (c fakeCoordinator) Admit(_ context.Context, j cluster.Join) (func(error), error) {
+	if c.admits != nil {
+		return c.admits(j)
 	}
-	return func(error) {}, a.refuses
+	return func(error) {}, c.refuses
 }
 
-func (a testAgent) MayGrow() error {
-	if a.grows == nil {
+func (c fakeCoordinator) MayGrow() error {
+	if c.grows == nil {
 		return nil
 	}
-	return a.grows()
+	return c.grows()
 }
 
-func (a testAgent) ConfirmedBy(term uint64, voters []cluster.Server) error {
-	if a.confirms == nil {
+func (c fakeCoordinator) ConfirmedBy(term uint64, voters []cluster.Server) error {
+	if c.confirms == nil {
 		return nil
 	}
-	return a.confirms(term, voters)
+	return c.confirms(term, voters)
 }
 
-func (a testAgent) Answers() bool { return a.answers }
+func (c fakeCoordinator) Answers() bool { return c.answers }
 
-func (a testAgent) FileServices() []cluster.Definition { return a.file }
+func (c fakeCoordinator) FileServices() []cluster.Definition { return c.file }
 
-func (a testAgent) GiveUp(*cluster.State) []byte { return nil }
+func (c fakeCoordinator) GiveUp(*cluster.State) []byte { return nil }
 
-func (a testAgent) Confirm(uint64, string) bool { return true }
+func (c fakeCoordinator) Confirm(uint64, string) bool { return true }
 
-func (a testAgent) Confirmed(uint64, string, time.Time, []byte) {}
+func (c fakeCoordinator) Confirmed(uint64, string, time.Time, []byte) {}
 
-func (a testAgent) MessageTo(string, uint64) []byte { return nil }
+func (c fakeCoordinator) MessageTo(string, uint64) []byte { return nil }
 
-func (a testAgent) Answer(uint64, string, []byte) []byte { return nil }
+func (c fakeCoordinator) Answer(uint64, string, []byte) []byte { return nil }
 
 // node is a store under test that can be stopped and started again.
 type node struct {
 	t       testing.TB
 	options Options
-	agent   testAgent
+	agent   fakeCoordinator
 	alone   bool // the store runs without the agent
 
 	*Store

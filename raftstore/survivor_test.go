@@ -54,13 +54,13 @@ func TestTheDiskKnowsWhetherTheNodeIsArmedS7(t *testing.T) {
 	})
 }
 
-// An illegibleDisk cannot read one key.
-type illegibleDisk struct {
+// An unreadableKeyDisk cannot read one key.
+type unreadableKeyDisk struct {
 	*flakyDisk
 	key string
 }
 
-func (d illegibleDisk) Get(key []byte) ([]byte, error) {
+func (d unreadableKeyDisk) Get(key []byte) ([]byte, error) {
 	if string(key) == d.key {
 		return nil, errMedium
 	}
@@ -69,18 +69,18 @@ func (d illegibleDisk) Get(key []byte) ([]byte, error) {
 
 // A node must not start as if it had saved nothing.
 func TestAStoreThatCannotReadItsDiskDoesNotOpenS7O12Q4(t *testing.T) {
-	open := func(d illegibleDisk) error {
-		parts := Parts{Disk: d, Snapshots: d, Network: fixedNetwork{}}
+	open := func(d unreadableKeyDisk) error {
+		parts := Parts{Disk: d, Snapshots: d, Network: fakeNetwork{}}
 		_, err := Assemble(Options{Name: "a", Listen: at(1), Lease: testLease}, parts)
 		return err
 	}
 	for _, key := range [][]byte{keyArmed, keyRoles, keyOrigins, keyPendingIn} {
 		asVoter(t, string(key), func(v *loneVoter) {
-			require.ErrorIs(v.t, open(illegibleDisk{v.lostCluster(), string(key)}), errMedium)
+			require.ErrorIs(v.t, open(unreadableKeyDisk{v.lostCluster(), string(key)}), errMedium)
 		})
 	}
 	asVoter(t, "its log or its snapshots", func(v *loneVoter) {
-		d := illegibleDisk{flakyDisk: v.lostCluster()}
+		d := unreadableKeyDisk{flakyDisk: v.lostCluster()}
 		const savesProcess = 1 // the last access, which may fail
 		d.failsIn = 0
 		require.ErrorIs(v.t, open(d), nil)

@@ -12,38 +12,38 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// idleVoters elect and follow any node, and never take the lead that it offers.
-type idleVoters struct {
+// fakeVoters elect and follow any node, and never take the lead that it offers.
+type fakeVoters struct {
 	raft.Transport
 	lag    atomic.Bool   // only b takes entries
 	term   atomic.Uint64 // a higher one deposes the leader
 	offers atomic.Int32
 }
 
-func (*idleVoters) AppendEntriesPipeline(raft.ServerID, raft.ServerAddress) (raft.AppendPipeline, error) {
+func (*fakeVoters) AppendEntriesPipeline(raft.ServerID, raft.ServerAddress) (raft.AppendPipeline, error) {
 	return nil, raft.ErrPipelineReplicationNotSupported
 }
 
-func (*idleVoters) RequestVote(_ raft.ServerID, _ raft.ServerAddress, q *raft.RequestVoteRequest, a *raft.RequestVoteResponse) error {
+func (*fakeVoters) RequestVote(_ raft.ServerID, _ raft.ServerAddress, q *raft.RequestVoteRequest, a *raft.RequestVoteResponse) error {
 	a.Term, a.Granted = q.Term, true
 	return nil
 }
 
-func (p *idleVoters) AppendEntries(id raft.ServerID, _ raft.ServerAddress, q *raft.AppendEntriesRequest, a *raft.AppendEntriesResponse) error {
-	if p.lag.Load() && id != "b" && len(q.Entries) > 0 {
+func (v *fakeVoters) AppendEntries(id raft.ServerID, _ raft.ServerAddress, q *raft.AppendEntriesRequest, a *raft.AppendEntriesResponse) error {
+	if v.lag.Load() && id != "b" && len(q.Entries) > 0 {
 		return errSilent
 	}
-	a.Term, a.Success = max(q.Term, p.term.Load()), true
+	a.Term, a.Success = max(q.Term, v.term.Load()), true
 	return nil
 }
 
-func (p *idleVoters) TimeoutNow(raft.ServerID, raft.ServerAddress, *raft.TimeoutNowRequest, *raft.TimeoutNowResponse) error {
-	p.offers.Add(1)
+func (v *fakeVoters) TimeoutNow(raft.ServerID, raft.ServerAddress, *raft.TimeoutNowRequest, *raft.TimeoutNowResponse) error {
+	v.offers.Add(1)
 	return nil
 }
 
 // leadQuickly starts a Raft as the first of the voters. Its elections and transfers take a small part of a lease.
-func (v *loneVoter) leadQuickly(voters string) *idleVoters {
+func (v *loneVoter) leadQuickly(voters string) *fakeVoters {
 	const timeout = testLease / 20
 	config := raft.DefaultConfig()
 	config.LocalID, config.LogOutput = raft.ServerID(voters[:1]), io.Discard
@@ -51,7 +51,7 @@ func (v *loneVoter) leadQuickly(voters string) *idleVoters {
 	config.LeaderLeaseTimeout, config.CommitTimeout = timeout, timeout
 	log, snapshots := raft.NewInmemStore(), raft.NewInmemSnapshotStore()
 	_, wire := raft.NewInmemTransport(raft.ServerAddress(config.LocalID))
-	peers := &idleVoters{Transport: wire}
+	peers := &fakeVoters{Transport: wire}
 	require.ErrorIs(v.t, raft.BootstrapCluster(config, log, log, snapshots, peers, configuration(voters)), nil)
 	r, err := raft.NewRaft(config, &raft.MockFSM{}, log, log, snapshots, peers)
 	require.ErrorIs(v.t, err, nil)
@@ -82,10 +82,10 @@ func TestATransferIsRepeatedOnlyWithAllCommitted(t *testing.T) {
 }
 
 func TestATransferEndsWithTheLead(t *testing.T) {
-	for name, end := range map[string]func(*loneVoter, *idleVoters){
-		"Raft is about to stop": func(v *loneVoter, _ *idleVoters) { v.running = nil },
-		"it leads no more":      func(v *loneVoter, _ *idleVoters) { require.ErrorIs(v.t, v.raft().Shutdown().Error(), nil) },
-		"it leads a later term": func(v *loneVoter, peers *idleVoters) {
+	for name, end := range map[string]func(*loneVoter, *fakeVoters){
+		"Raft is about to stop": func(v *loneVoter, _ *fakeVoters) { v.running = nil },
+		"it leads no more":      func(v *loneVoter, _ *fakeVoters) { require.ErrorIs(v.t, v.raft().Shutdown().Error(), nil) },
+		"it leads a later term": func(v *loneVoter, peers *fakeVoters) {
 			peers.term.Store(v.Term() + 1)
 			for leads := false; !leads; {
 				leads = <-v.raft().LeaderCh()

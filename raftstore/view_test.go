@@ -86,7 +86,7 @@ func TestOnlyANodeWithAPortInvitesI7(t *testing.T) {
 		if code, err := s.Invite(i); err != nil || code == (transport.Code{}) {
 			t.Errorf("code %v: %v", code, err)
 		}
-		simulated := Store{network: fixedNetwork{}}
+		simulated := Store{network: fakeNetwork{}}
 		if _, err := simulated.Invite(i); err == nil {
 			t.Error("a simulated node invites")
 		}
@@ -188,9 +188,9 @@ func TestEveryNodeTellsWhoLeadsP2P6(t *testing.T) {
 
 // Raft changes its role and its term a moment before the store learns of that.
 func TestOnlyTheLeaderOfTheTermSaysThatItLeadsP2(t *testing.T) {
-	inMeeting(t, "it led an earlier term", nil, func(m *meeting) {
-		m.leads.Store(&cluster.Leadership{Self: true, Term: m.Term() - 1})
-		assert.Equal(m.t, cluster.Leadership{Term: m.Term()}, m.Leadership(), "leadership")
+	inComparison(t, "it led an earlier term", nil, func(f *compareFixture) {
+		f.leads.Store(&cluster.Leadership{Self: true, Term: f.Term() - 1})
+		assert.Equal(f.t, cluster.Leadership{Term: f.Term()}, f.Leadership(), "leadership")
 	})
 	asVoter(t, "it has stepped down", func(v *loneVoter) {
 		v.leads.Store(&cluster.Leadership{Self: true, Term: v.Term()})

@@ -22,6 +22,7 @@ type loneVoter struct {
 	medium  *faultyLog
 }
 
+// A faultyLog fails in the calls that the test chooses.
 type faultyLog struct {
 	raft.LogStore
 	writeError error

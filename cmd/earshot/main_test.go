@@ -23,7 +23,7 @@ func TestMain(m *testing.M) {
 		a := app{
 			stdout: os.Stdout,
 			stderr: os.Stderr,
-			kernel: scriptKernel(os.Getenv("KERNEL")),
+			kernel: fakeKernel(os.Getenv("KERNEL")),
 			question: func(string) (string, bool) {
 				answer, asked := os.LookupEnv("ANSWER")
 				return answer, asked
@@ -44,12 +44,12 @@ func scriptBoot(context.Context, config.Config) []spec.Finding {
 	return nil
 }
 
-// scriptKernel is a fake kernel. A script chooses it: "empty", "used" or "poor".
-type scriptKernel string
+// fakeKernel stands in for the kernel. A script chooses its kind: "empty", "used" or "poor".
+type fakeKernel string
 
-func (scriptKernel) WhoHas(string, netip.Addr) (net.HardwareAddr, error) { return nil, nil }
+func (fakeKernel) WhoHas(string, netip.Addr) (net.HardwareAddr, error) { return nil, nil }
 
-func (k scriptKernel) Probe(services []cluster.Definition) []spec.Finding {
+func (k fakeKernel) Probe(services []cluster.Definition) []spec.Finding {
 	findings := []spec.Finding{{Severity: spec.OK, What: "nf_tables"}}
 	for _, s := range services {
 		f := spec.Finding{Service: s.Name, Severity: spec.Warn, What: "rp_filter is 1", Fix: "set it to 2"}
@@ -61,7 +61,7 @@ func (k scriptKernel) Probe(services []cluster.Definition) []spec.Finding {
 	return findings
 }
 
-func (k scriptKernel) Flush() ([]string, error) {
+func (k fakeKernel) Flush() ([]string, error) {
 	switch k {
 	case "used":
 		return []string{"address 192.168.56.20 on eth1", "table inet earshot"}, nil

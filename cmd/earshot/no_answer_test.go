@@ -31,7 +31,7 @@ func TestNoCommandHangsBesideAStoppedAgent(t *testing.T) {
 		"check", "leave", "init 192.0.2.20 --dry-run", "join 192.0.2.11 CODE --dry-run", "status --nagios",
 	} {
 		var stdout, stderr strings.Builder
-		a := app{stdout: &stdout, stderr: &stderr, kernel: scriptKernel("empty"), checkBoot: scriptBoot}
+		a := app{stdout: &stdout, stderr: &stderr, kernel: fakeKernel("empty"), checkBoot: scriptBoot}
 		running.Go(func() {
 			code := a.run(t.Context(), strings.Fields(line))
 			isRight := code == exitFailed && strings.HasPrefix(stderr.String(), failure)

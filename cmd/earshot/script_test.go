@@ -60,7 +60,7 @@ func exits(ts *testscript.TestScript, _ bool, args []string) {
 // last one. While there is a file refuse.json, it refuses all other requests with it. It
 // writes the requests to a file of that name, and makes the file counted at a status with flows.
 func startAgent(ts *testscript.TestScript, _ bool, args []string) {
-	a := &scriptAgent{dir: ts.Getenv("WORK"), statuses: args}
+	a := &fakeAgent{dir: ts.Getenv("WORK"), statuses: args}
 	listener, err := net.Listen("unix", ts.Getenv(config.EnvSocket))
 	ts.Check(err)
 	server := &http.Server{Handler: a.handler()}
@@ -73,14 +73,15 @@ func makeMember(ts *testscript.TestScript, _ bool, args []string) {
 	ts.Check(leaveMember(ts.MkAbs(args[0])))
 }
 
-type scriptAgent struct {
+// fakeAgent serves the API from the files in a script's directory, and notes the requests there.
+type fakeAgent struct {
 	dir string
 
 	mu       sync.Mutex // guards statuses and the file requests
 	statuses []string
 }
 
-func (a *scriptAgent) handler() http.Handler {
+func (a *fakeAgent) handler() http.Handler {
 	mux := http.NewServeMux()
 	mux.HandleFunc("GET /v1/status", func(w http.ResponseWriter, r *http.Request) {
 		a.mu.Lock()
@@ -149,7 +150,7 @@ func (a *scriptAgent) handler() http.Handler {
 }
 
 // note writes down a request. It refuses the request if there is a file refuse.json.
-func (a *scriptAgent) note(w http.ResponseWriter, request string) (welcome bool) {
+func (a *fakeAgent) note(w http.ResponseWriter, request string) (welcome bool) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	requests := filepath.Join(a.dir, "requests")
@@ -164,7 +165,7 @@ func (a *scriptAgent) note(w http.ResponseWriter, request string) (welcome bool)
 	return false
 }
 
-func (a *scriptAgent) file(w http.ResponseWriter, name string) {
+func (a *fakeAgent) file(w http.ResponseWriter, name string) {
 	data, err := os.ReadFile(filepath.Join(a.dir, name))
 	if err != nil {
 		http.Error(w, err.Error(), http.StatusInternalServerError)

@@ -127,23 +127,23 @@ func TestFailuresAreToldApart(t *testing.T) {
 	require.NoError(t, err)
 	defer ln.Close()
 	go hangUp(t, ln)
-	expect := func(want Failure, p Plan) {
+	assertAllFail := func(want Failure, p Plan) {
 		t.Helper()
 		p.Count, p.Timeout = 20, 300*time.Millisecond
 		if s := finish(t, l, p).Summary(); s.Requests != 20 || s.Failures[want] != 20 {
 			t.Errorf("want %s: %v", want, s)
 		}
 	}
-	expect(Refused, plan(l, HTTP, 82))
-	expect(Refused, plan(l, UDP, 7001))
-	expect(Reset, plan(l, HTTP, 81))
+	assertAllFail(Refused, plan(l, HTTP, 82))
+	assertAllFail(Refused, plan(l, UDP, 7001))
+	assertAllFail(Reset, plan(l, HTTP, 81))
 	notFound := plan(l, HTTP, 80)
 	notFound.Path = "/slow"
-	expect(Other, notFound)
+	assertAllFail(Other, notFound)
 	require.NoError(t, l.Sever(l.Clients[0].Port, l.Nodes[0].Port))
-	expect(Timeout, plan(l, HTTP, 80))
-	expect(Timeout, plan(l, UDP, 7000))
-	expect(Timeout, plan(l, ICMP, 0))
+	assertAllFail(Timeout, plan(l, HTTP, 80))
+	assertAllFail(Timeout, plan(l, UDP, 7000))
+	assertAllFail(Timeout, plan(l, ICMP, 0))
 }
 
 // Serve fails if the server cannot listen.

@@ -56,7 +56,7 @@ func TestTheAnsibleGuide(t *testing.T) {
 			t.Errorf("a second run changes something:\n%s", out)
 		}
 	}
-	r := reader{t: t, machines: map[string]*Machine{"admin": admin}}
+	r := pageRunner{t: t, machines: map[string]*Machine{"admin": admin}}
 	r.hands = map[string]func(){
 		"all nodes serve, and a second run changes nothing": func() {
 			l.AwaitShares(nodes...)

@@ -41,7 +41,7 @@ func composedPair(t *testing.T, server string) *Lab {
 		m.Run(server)
 		m.socket = "/run/earshot/earshot.sock"
 	})
-	r := pairReader(l)
+	r := pairPageRunner(l)
 	r.dir = packageDir
 	r.follow("containers.md#Earshot in Docker")
 	l.AwaitShares()
@@ -147,7 +147,7 @@ func TestEarshotInDockerStopsAndLeaves(t *testing.T) {
 	n1, n2 := l.Nodes[0], l.Nodes[1]
 	const compose = "cd " + packageDir + " && docker compose "
 	leave := func() {
-		r := pairReader(l)
+		r := pairPageRunner(l)
 		r.dir = packageDir
 		r.follow("containers.md#Remove a node whose Earshot runs in Docker")
 		left := n2.Run("nft list tables && ip -brief address && ls /var/lib/earshot && docker ps --all")

@@ -83,19 +83,19 @@ const neighbour = "docker run -d --name client --network apps --dns " + VIP + " 
 func TestTheDNSPairInDocker(t *testing.T) {
 	t.Parallel()
 	t.Run("host network", func(t *testing.T) {
-		testDNSPair(t, func(r *reader) { r.follow("containers.md#Two DNS servers in Docker") }, "bridge", "apps")
+		testDNSPair(t, func(r *pageRunner) { r.follow("containers.md#Two DNS servers in Docker") }, "bridge", "apps")
 	})
 	t.Run("published", func(t *testing.T) {
-		testDNSPair(t, func(r *reader) { r.follow("containers.md#Published UDP ports") }, "bridge", "apps", "root_default")
+		testDNSPair(t, func(r *pageRunner) { r.follow("containers.md#Published UDP ports") }, "bridge", "apps", "root_default")
 	})
 }
 
 // testDNSPair follows a section of the manual. Containers in some of Docker's networks are among the clients.
-func testDNSPair(t *testing.T, setUp func(*reader), networks ...string) {
+func testDNSPair(t *testing.T, setUp func(*pageRunner), networks ...string) {
 	t.Parallel()
 	l := Start(t, Options{Nodes: 2, Docker: true})
 	l.serveSlowUpstream()
-	r := pairReader(l)
+	r := pairPageRunner(l)
 	setUp(r)
 	if strings.Contains(r.printed, "warning") || strings.Contains(r.printed, "unchecked") {
 		t.Errorf("the commands print\n%s", r.printed)
@@ -112,7 +112,7 @@ func testDNSPair(t *testing.T, setUp func(*reader), networks ...string) {
 		defer l.resolveAll(t)()
 		l.RunAll(neighbour)
 		for _, m := range l.Nodes {
-			r := reader{t: t, machines: map[string]*Machine{"n1": m}}
+			r := pageRunner{t: t, machines: map[string]*Machine{"n1": m}}
 			r.follow("containers.md#Update a server's container")
 			l.AwaitShares()
 		}

@@ -28,7 +28,7 @@ func TestRollbackKeepsTheFailoverWhileItWaits(t *testing.T) {
 	startKeepalived(l, plainConfig)
 	migrate(l, "")
 	// waiting has n1 wait for the connections of n2, and then calls f.
-	waiting := func(t *testing.T, f func(first session)) Seen {
+	waiting := func(t *testing.T, f func(first terminalSession)) Seen {
 		l.AwaitShares()
 		clients := l.Load(Traffic{Open: true})
 		first := typeIn(n1, leaveTo)
@@ -43,7 +43,7 @@ func TestRollbackKeepsTheFailoverWhileItWaits(t *testing.T) {
 	}
 	for name, how := range map[string]string{"Ctrl-C": ctrlC, "a lost terminal": hangUp, "kill": "pkill -KILL -f '^earshot leave'"} {
 		l.Step(name, func(t *testing.T) {
-			seen := waiting(t, func(first session) {
+			seen := waiting(t, func(first terminalSession) {
 				first.endAt("waiting", how)
 				n1.Await("earshot status --nagios")
 				l.AwaitShares()
@@ -54,8 +54,8 @@ func TestRollbackKeepsTheFailoverWhileItWaits(t *testing.T) {
 		})
 	}
 	l.Step("the master loses power", func(t *testing.T) {
-		seen := waiting(t, func(session) {
-			gaps := startGauge(l, netip.MustParseAddr(VIP), sources(1))
+		seen := waiting(t, func(terminalSession) {
+			gaps := startOutageMeter(l, netip.MustParseAddr(VIP), sources(1))
 			n1.CutPower()
 			l.AwaitServed(n2)
 			gaps.report("the master dies while the rollback waits")
@@ -79,7 +79,7 @@ func TestRollbackKeepsTheFailoverWhileItWaits(t *testing.T) {
 	})
 	l.Step("the master loses power, and the backup goes back alone", func(t *testing.T) {
 		migrate(l, "")
-		waiting(t, func(session) {
+		waiting(t, func(terminalSession) {
 			n1.CutPower()
 			l.AwaitServed(n2)
 			underLoad(l, "back alone", false, func() {

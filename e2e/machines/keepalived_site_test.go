@@ -42,16 +42,16 @@ func startKeepalived(l *Lab, config func(*Machine) string) {
 	l.AwaitServed(l.Nodes[0])
 }
 
-// A session is a command on a terminal, as an operator runs it through SSH.
-type session struct {
+// A terminalSession is a command on a terminal, as an operator runs it through SSH.
+type terminalSession struct {
 	m   *Machine
 	log string
 }
 
 // typeIn starts a command, and answers its question with yes.
-func typeIn(m *Machine, command string) session {
+func typeIn(m *Machine, command string) terminalSession {
 	m.t().Helper()
-	s := session{m, fmt.Sprintf("/tmp/session%d", time.Now().UnixNano())}
+	s := terminalSession{m, fmt.Sprintf("/tmp/session%d", time.Now().UnixNano())}
 	m.Write(s.log, "")
 	m.Run(fmt.Sprintf(`mkfifo %[1]s.keys; exec 3<>%[1]s.keys; echo y >&3; setsid --fork sh -c %[2]s <&3 >%[1]s 2>&1`,
 		s.log, shell.Quote("script --quiet --return --flush --command "+shell.Quote(command)+" /dev/null; echo exit status $?")))
@@ -64,12 +64,12 @@ func typeIn(m *Machine, command string) session {
 	return s
 }
 
-func (s session) printed() string { return strings.ReplaceAll(s.m.Read(s.log), "\r", "") }
+func (s terminalSession) printed() string { return strings.ReplaceAll(s.m.Read(s.log), "\r", "") }
 
 var ended = regexp.MustCompile(`exit status (\d+)\n`)
 
 // await returns the first match of a pattern in what the command prints.
-func (s session) await(pattern string) (match string) {
+func (s terminalSession) await(pattern string) (match string) {
 	s.m.t().Helper()
 	s.m.lab.Eventually(s.m.Name+" prints "+pattern, func() error {
 		printed := s.printed()
@@ -78,7 +78,7 @@ func (s session) await(pattern string) (match string) {
 			s.m.t().Fatalf("%s has not printed %q", s.m.Name, pattern)
 		}
 		if match == "" {
-			return differs(printed)
+			return outputMismatch(printed)
 		}
 		return nil
 	})
@@ -86,10 +86,10 @@ func (s session) await(pattern string) (match string) {
 }
 
 // line is what the master prints for its backups.
-func (s session) line() string { return strings.TrimSpace(s.await(`sudo earshot join .*\n`)) }
+func (s terminalSession) line() string { return strings.TrimSpace(s.await(`sudo earshot join .*\n`)) }
 
 // end waits for an exit status, and returns all that was printed.
-func (s session) end(status int) string {
+func (s terminalSession) end(status int) string {
 	s.m.t().Helper()
 	got := s.await(ended.String())
 	s.m.lab.Logf("%s has printed:\n%s", s.m.Name, s.printed())
@@ -103,7 +103,7 @@ func (s session) end(status int) string {
 func migrate(l *Lab, flags string) string {
 	l.t.Helper()
 	master := typeIn(l.Nodes[0], initFrom+flags)
-	var backups []session
+	var backups []terminalSession
 	for _, m := range l.Nodes[1:] {
 		backups = append(backups, typeIn(m, master.line()))
 	}
@@ -139,27 +139,27 @@ func awaitAsBefore(l *Lab, machines ...*Machine) {
 	l.AwaitServed(machines[0])
 }
 
-// A gauge times the gaps in which nobody serves an address, with a hundred connections a second.
-type gauge struct {
+// An outageMeter times the gaps in which nobody serves an address, with a hundred connections a second.
+type outageMeter struct {
 	l   *Lab
 	to  netip.Addr
 	run *load.Run
 }
 
-func startGauge(l *Lab, to netip.Addr, from []netip.Addr) gauge {
+func startOutageMeter(l *Lab, to netip.Addr, from []netip.Addr) outageMeter {
 	l.t.Helper()
 	run, err := load.Start(l.Wire.Clients[1].Namespace, load.Plan{Kind: load.HTTP, Target: netip.AddrPortFrom(to, 80), Sources: from, Rate: 100, Timeout: timeout})
 	l.must(err)
 	l.must(run.Await(len(from), Patience))
-	return gauge{l, to, run}
+	return outageMeter{l, to, run}
 }
 
 // report logs the longest time between two handshakes. It is a measurement, so it fails no test.
-func (g gauge) report(what string) {
-	g.l.t.Helper()
-	g.l.must(g.run.AwaitMore(addresses, Patience))
-	records, err := g.run.Stop()
-	g.l.must(err)
+func (m outageMeter) report(what string) {
+	m.l.t.Helper()
+	m.l.must(m.run.AwaitMore(addresses, Patience))
+	records, err := m.run.Stop()
+	m.l.must(err)
 	var opened []time.Time
 	for _, r := range records {
 		if r.Failure == "" {
@@ -171,14 +171,14 @@ func (g gauge) report(what string) {
 	for i := 1; i < len(opened); i++ {
 		longest = max(longest, opened[i].Sub(opened[i-1]))
 	}
-	g.l.Logf("GAP %s: nobody served %s for %v; %d of %d connections failed", what, g.to, longest.Round(time.Millisecond), len(records.Failed()), len(records))
+	m.l.Logf("GAP %s: nobody served %s for %v; %d of %d connections failed", what, m.to, longest.Round(time.Millisecond), len(records.Failed()), len(records))
 }
 
 // underLoad runs f while clients open connections and download. None may fail. held are connections that stay open.
 func underLoad(l *Lab, what string, held bool, f func()) {
 	l.t.Helper()
 	clients := l.Load(Traffic{Open: held, Downloads: true})
-	gaps := startGauge(l, netip.MustParseAddr(VIP), sources(1))
+	gaps := startOutageMeter(l, netip.MustParseAddr(VIP), sources(1))
 	f()
 	gaps.report(what)
 	seen := clients.Stop()

@@ -42,7 +42,7 @@ func TestFromKeepalivedWithHAProxy(t *testing.T) {
 		}
 		return commands, prompt.Split(block, -1)[1:]
 	}
-	asOnThePage := func(s session, want string) {
+	asOnThePage := func(s terminalSession, want string) {
 		printed := ended.ReplaceAllString(strings.TrimLeft(s.end(0), "y\n"), "")
 		if want != "" && !matches(printed, want) {
 			t.Errorf("%s has printed\n%s\nThe page has\n%s", s.m.Name, printed, want)
@@ -121,16 +121,17 @@ func TestFromKeepalivedWithDnsmasq(t *testing.T) {
 	}
 }
 
-type queries struct {
+// queryResults are the outcomes of DNS queries.
+type queryResults struct {
 	answers  map[string]int // by the address of the node
 	failures []error
 }
 
 // askAllAlong sends queries from all addresses of a client, until stop is called. Like any resolver, it asks twice.
-func askAllAlong(l *Lab) (stop func() map[string]*queries) {
+func askAllAlong(l *Lab) (stop func() map[string]*queryResults) {
 	ctx, cancel := context.WithCancel(context.Background())
 	l.t.Cleanup(cancel)
-	all := map[string]*queries{"udp": {answers: map[string]int{}}, "tcp": {answers: map[string]int{}}}
+	all := map[string]*queryResults{"udp": {answers: map[string]int{}}, "tcp": {answers: map[string]int{}}}
 	var asking sync.WaitGroup
 	for network, q := range all {
 		asking.Go(func() {
@@ -147,7 +148,7 @@ func askAllAlong(l *Lab) (stop func() map[string]*queries) {
 			}
 		})
 	}
-	return func() map[string]*queries {
+	return func() map[string]*queryResults {
 		cancel()
 		asking.Wait()
 		return all
@@ -209,7 +210,7 @@ func TestFromKeepalivedWithThreeNodesAndIPv6(t *testing.T) {
 		held, err := load.Start(l.Wire.Clients[1].Namespace, plan)
 		l.must(err)
 		l.must(held.Await(2*len(from), Patience))
-		gaps := startGauge(l, vip6, from)
+		gaps := startOutageMeter(l, vip6, from)
 		f()
 		gaps.report(what)
 		nodes := map[string]int{}
@@ -256,7 +257,7 @@ func TestFromKeepalivedWithThreeNodesAndIPv6(t *testing.T) {
 			l.must(held.Await(2*len(plan.Sources), Patience))
 			master := typeIn(n1, initFrom+" --nodes 3")
 			master.endAt("testing", ctrlC)
-			for _, s := range []session{typeIn(n2, master.line()), typeIn(n3, master.line()), master} {
+			for _, s := range []terminalSession{typeIn(n2, master.line()), typeIn(n3, master.line()), master} {
 				testenv.Contains(t, s.end(1), "keepalived runs")
 			}
 			awaitAsBefore(l)

@@ -20,7 +20,7 @@ const (
 )
 
 // endAt runs a shell command that ends the session's command, as soon as that prints a line.
-func (s session) endAt(line, how string) {
+func (s terminalSession) endAt(line, how string) {
 	s.m.Run(fmt.Sprintf(`log=%s; (until grep -q %s "$log"; do sleep 0.005; done; %s) >/dev/null 2>&1 &`, s.log, shell.Quote(line+" "), how))
 }
 
@@ -48,7 +48,7 @@ func TestAnInterruptedMigrationLeavesKeepalivedServing(t *testing.T) {
 		name := fmt.Sprintf("%s at %s by %.11s", c.on.Name, c.at, c.how)
 		l.Step(name, func(t *testing.T) {
 			underLoad(l, name, true, func() {
-				sessions := map[*Machine]session{n1: typeIn(n1, initFrom)}
+				sessions := map[*Machine]terminalSession{n1: typeIn(n1, initFrom)}
 				if c.on == n1 {
 					sessions[n1].endAt(c.at, c.how)
 				}
@@ -92,7 +92,7 @@ func TestAnInterruptedMigrationLeavesKeepalivedServing(t *testing.T) {
 			return instance("web", 51, priorityOf(m), VIP+"/24", " advert_int 0.2\n version 3\n")
 		}
 		startKeepalived(l, fast)
-		gaps := startGauge(l, netip.MustParseAddr(VIP), sources(1))
+		gaps := startOutageMeter(l, netip.MustParseAddr(VIP), sources(1))
 		master := typeIn(n1, initFrom)
 		master.endAt("testing", `nft 'add table inet cut; add chain inet cut in { type filter hook input priority 0; }; `+
 			`add rule inet cut in tcp dport 7440 drop; add rule inet cut in tcp sport 7440 drop'`)
@@ -108,7 +108,7 @@ func TestAnInterruptedMigrationLeavesKeepalivedServing(t *testing.T) {
 		master := typeIn(n1, initFrom+" --nodes 3")
 		backup := typeIn(n2, master.line())
 		backup.await("waiting")
-		gaps := startGauge(l, netip.MustParseAddr(VIP), sources(1))
+		gaps := startOutageMeter(l, netip.MustParseAddr(VIP), sources(1))
 		n1.CutPower()
 		backup.end(1)
 		awaitAsBefore(l, n2)
@@ -224,7 +224,7 @@ func TestAMigrationStopsAtWhatItCannotSettle(t *testing.T) {
 		backup.end(0)
 		l.AwaitShares()
 		l.RunAll("grep on_sick " + Config)
-		for _, s := range []session{master, backup} {
+		for _, s := range []terminalSession{master, backup} {
 			testenv.Contains(t, s.printed(), "nginx.service does not start at boot")
 		}
 	})
@@ -259,7 +259,7 @@ func TestAMigrationTakesUnicastIfTheSwitchDoesNotFlood(t *testing.T) {
 		return instance("web", 51, priorityOf(m), VIP+"/24", " unicast_peer {\n  "+peer.Addr+"\n }\n")
 	})
 	clients := l.Load(Traffic{Open: true})
-	gaps := startGauge(l, netip.MustParseAddr(VIP), sources(1))
+	gaps := startOutageMeter(l, netip.MustParseAddr(VIP), sources(1))
 	testenv.Contains(t, migrate(l, ""), "mac_mode: unicast")
 	l.AwaitShares()
 	l.AwaitServed()

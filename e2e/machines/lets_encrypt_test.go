@@ -48,7 +48,7 @@ func TestTheLetsEncryptGuide(t *testing.T) {
 		t.Fatalf("the usual way does not fail with a 404 on %s:\n%s", far.Name, out)
 	}
 
-	r := reader{t: t, each: nodes}
+	r := pageRunner{t: t, each: nodes}
 	r.follow("recipes.md#Let's Encrypt")
 
 	// serves waits until the machine presents the certificate that it has last got, and returns that.

@@ -11,16 +11,16 @@ import (
 	"earshot/e2e/load"
 )
 
-// reapplication is what an administrator, netplan or a package upgrade makes a manager do.
-type reapplication struct {
+// managerReload is what an administrator, netplan or a package upgrade makes a manager do.
+type managerReload struct {
 	command string
 	// drops says that the manager takes the node's own address away for a moment. If that lasts for a lease, the
 	// node has failed, and its connections are reset.
 	drops bool
 }
 
-func reapplications(manager Manager) []reapplication {
-	return map[Manager][]reapplication{
+func managerReloads(manager Manager) []managerReload {
+	return map[Manager][]managerReload{
 		Networkd: {
 			{"networkctl reload && networkctl renew " + Device, false},
 			{"networkctl reconfigure " + Device, true},
@@ -74,7 +74,7 @@ func TestBesideANetworkManager(t *testing.T) {
 				recovers()
 			})
 			l.Step("the manager applies its settings again", func(t *testing.T) {
-				for _, r := range reapplications(o.Manager) {
+				for _, r := range managerReloads(o.Manager) {
 					l.restore()
 					clients := l.Load(Traffic{Open: true})
 					l.RunAll(r.command)
@@ -108,7 +108,7 @@ func TestBehindAFirewall(t *testing.T) {
 			l := Start(t, Options{Nodes: 2, Suite: c.suite})
 			l.RunAll(c.enable)
 			l.Form(Joined)
-			p := pair{Lab: l}
+			p := nodePair{Lab: l}
 			p.step("check passes", func(_ *testing.T, voter, _ *Machine) {
 				l.AwaitServed()
 				voter.Run("earshot check")

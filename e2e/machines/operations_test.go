@@ -16,7 +16,7 @@ func TestTheGuideToOperations(t *testing.T) {
 	l := Start(t, Options{Nodes: 3})
 	l.Form(Joined)
 	n1, n2, n3 := l.Nodes[0], l.Nodes[1], l.Nodes[2]
-	r := reader{t: t, machines: map[string]*Machine{"n1": n1, "n2": n2, "n3": n3, "new": n3}}
+	r := pageRunner{t: t, machines: map[string]*Machine{"n1": n1, "n2": n2, "n3": n3, "new": n3}}
 
 	clients := l.Load(Traffic{Downloads: true})
 	r.follow("operations.md#Patch and reboot a node")
@@ -53,7 +53,7 @@ func TestTheGuideToALostLeaderOfTwo(t *testing.T) {
 	l.Form(Joined)
 	lost, others := l.Leader()
 	left := others[0]
-	r := reader{t: t, machines: map[string]*Machine{"n2": left}, each: l.Nodes}
+	r := pageRunner{t: t, machines: map[string]*Machine{"n2": left}, each: l.Nodes}
 	l.RunAll("systemctl start postfix")
 	r.follow("monitoring.md#Get paged")
 	lost.Run("systemctl stop nginx")
@@ -80,7 +80,7 @@ func TestTheGuideToProxmox(t *testing.T) {
 	l := Start(t, Options{Nodes: 3})
 	host := l.Nodes[2]
 	host.Run("ip link add vmbr0 type bridge")
-	r := reader{t: t, machines: map[string]*Machine{"n1": l.Nodes[0], "n2": l.Nodes[1], "host": host}}
+	r := pageRunner{t: t, machines: map[string]*Machine{"n1": l.Nodes[0], "n2": l.Nodes[1], "host": host}}
 	r.follow("network.md#Proxmox VE")
 	host.Run("ip -details link show vmbr0 | grep 'mcast_snooping 0'")
 	l.AwaitServed(l.Nodes[:2]...)

@@ -12,12 +12,12 @@ import (
 	"earshot/internal/devtools/guide"
 )
 
-// A reader does what a page of the manual says. The page has three kinds of steps:
+// A pageRunner does what a page of the manual says. The page has three kinds of steps:
 //   - a block "console", with lines such as "n1$ COMMAND", each followed by its output if that matters.
 //     "…" stands for any text;
 //   - a block that begins with "# n1: FILE", perhaps after a line with #!, which is that file;
 //   - a comment "<!-- WHAT -->", for what the reader does by hand, or sees.
-type reader struct {
+type pageRunner struct {
 	t        *testing.T
 	machines map[string]*Machine // by their prompts
 	each     []*Machine          // those of the prompt "each"
@@ -37,7 +37,7 @@ var (
 	file   = regexp.MustCompile(`^(?:#!.*\n)?# (\w+): (\S+)\n`)
 )
 
-func (r *reader) at(host string) []*Machine {
+func (r *pageRunner) at(host string) []*Machine {
 	if host == "each" {
 		return r.each
 	}
@@ -45,7 +45,7 @@ func (r *reader) at(host string) []*Machine {
 }
 
 // follow does what a page says, or with "PAGE#HEADING" one section of it.
-func (r *reader) follow(page string) {
+func (r *pageRunner) follow(page string) {
 	r.t.Helper()
 	text := guide.Read(r.t, "../../docs/"+page)
 	if !step.MatchString(text) {
@@ -83,7 +83,7 @@ func (r *reader) follow(page string) {
 // looks matches commands that change nothing, so a reader repeats them until the cluster has settled.
 var looks = regexp.MustCompile(`^(curl|sudo (docker exec earshot /)?earshot (status|which|events))\b`)
 
-func (r *reader) run(m *Machine, command, want string) {
+func (r *pageRunner) run(m *Machine, command, want string) {
 	r.t.Helper()
 	if command == "sudo reboot" {
 		m.Reboot()
@@ -105,7 +105,7 @@ func (r *reader) run(m *Machine, command, want string) {
 			return err
 		}
 		if !matches(r.last, want) {
-			return differs(r.last)
+			return outputMismatch(r.last)
 		}
 		return nil
 	})
@@ -116,9 +116,10 @@ func aptInstall(m *Machine, packages string) {
 	m.Run("apt-get install --yes --no-install-recommends " + packages)
 }
 
-type differs string
+// An outputMismatch is what a command has printed in place of the page's text.
+type outputMismatch string
 
-func (d differs) Error() string { return "it prints\n" + string(d) }
+func (m outputMismatch) Error() string { return "it prints\n" + string(m) }
 
 // varying is what differs from run to run: codes, numbers but those in names, and what is aligned to them.
 var varying = regexp.MustCompile(`(\b[A-Z2-7]{4}-){6}[A-Z2-7]{2}|\b[0-9][0-9.]*(ms|s)?|[█░]+`)

@@ -21,11 +21,11 @@ import (
 // These are the recipes with one active node. TestRecipes in e2e has the others.
 
 // recipeLab has two nodes and a witness, which is also their client.
-func recipeLab(t *testing.T) (l *Lab, r *reader, n1, n2, w *Machine) {
+func recipeLab(t *testing.T) (l *Lab, r *pageRunner, n1, n2, w *Machine) {
 	t.Helper()
 	l = Start(t, Options{Nodes: 3})
 	n1, n2, w = l.Nodes[0], l.Nodes[1], l.Nodes[2]
-	return l, &reader{t: t, machines: map[string]*Machine{"n1": n1, "n2": n2, "w": w}, each: l.Nodes[:2]}, n1, n2, w
+	return l, &pageRunner{t: t, machines: map[string]*Machine{"n1": n1, "n2": n2, "w": w}, each: l.Nodes[:2]}, n1, n2, w
 }
 
 // awaitActive waits until a node is active in a cluster of three voters without a warning.
@@ -296,13 +296,13 @@ func TestTheRecipeForRedis(t *testing.T) {
 
 const floatingIP = "203.0.113.10"
 
-// provider is a router with an API. It sends the floating IP to the machine that has last asked for it.
-type provider struct {
+// fakeProvider is a router with an API. It sends the floating IP to the machine that has last asked for it.
+type fakeProvider struct {
 	*lab.Router
 	refused atomic.Value // the name of a machine whose requests fail
 }
 
-func startProvider(t *testing.T, l *Lab, nodes []*Machine) *provider {
+func startFakeProvider(t *testing.T, l *Lab, nodes []*Machine) *fakeProvider {
 	t.Helper()
 	router, err := l.Wire.AddRouter(1500)
 	l.must(err)
@@ -314,7 +314,7 @@ func startProvider(t *testing.T, l *Lab, nodes []*Machine) *provider {
 		return err
 	}
 	l.must(ip(l.Wire.Clients[0].Namespace, "address", "del", router.Port.Addr.String()+"/24", "dev", Device)) // one of its sources
-	p := &provider{Router: router}
+	p := &fakeProvider{Router: router}
 	server := httptest.NewUnstartedServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		for _, m := range nodes {
 			if r.FormValue("server") == m.Name && p.refused.Load() != m.Name &&
@@ -342,7 +342,7 @@ func startProvider(t *testing.T, l *Lab, nodes []*Machine) *provider {
 func TestTheRecipeForAFloatingIP(t *testing.T) {
 	t.Parallel()
 	l, r, n1, n2, _ := recipeLab(t)
-	p := startProvider(t, l, r.each)
+	p := startFakeProvider(t, l, r.each)
 	r.follow("recipes.md#A floating IP")
 	client := http.Client{Timeout: timeout, Transport: &http.Transport{DialContext: p.Far.Dial, DisableKeepAlives: true}}
 	servedBy := func(m *Machine) {

@@ -82,17 +82,17 @@ func TestUpgradeFromTheRelease(t *testing.T) {
 				m.Run("mv " + m.Put(Deb()) + " " + home + "/earshot-new.deb")
 			})
 			clients := l.Load(Traffic{Open: true})
-			nodeByNode := func(install func(*reader)) {
+			nodeByNode := func(install func(*pageRunner)) {
 				for _, m := range l.Nodes {
 					before := m.agentPID()
-					install(&reader{t: t, machines: map[string]*Machine{"n1": m}})
+					install(&pageRunner{t: t, machines: map[string]*Machine{"n1": m}})
 					m.awaitOtherAgent(before)
 					l.AwaitShares()
 				}
 			}
-			nodeByNode(func(r *reader) { r.follow("upgrading.md#Upgrade") })
-			nodeByNode(func(r *reader) { r.follow("upgrading.md#Going back") })
-			nodeByNode(func(r *reader) {
+			nodeByNode(func(r *pageRunner) { r.follow("upgrading.md#Upgrade") })
+			nodeByNode(func(r *pageRunner) { r.follow("upgrading.md#Going back") })
+			nodeByNode(func(r *pageRunner) {
 				m := r.machines["n1"]
 				m.apt("install " + m.Put(Deb())) // this one also fails if apt warns
 			})
@@ -130,7 +130,7 @@ func TestGoingBackWithAnOutage(t *testing.T) {
 	today := n1.Run("earshot version")
 	l.Each(func(m *Machine) { m.Run("mv " + m.Put(deb) + " " + home + "/earshot-old.deb") })
 
-	r := reader{t: t, machines: map[string]*Machine{"n1": n1}, each: l.Nodes}
+	r := pageRunner{t: t, machines: map[string]*Machine{"n1": n1}, each: l.Nodes}
 	r.follow("upgrading.md#Going back with an outage")
 	l.AwaitShares()
 	l.AwaitServed()

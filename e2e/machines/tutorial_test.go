@@ -13,7 +13,7 @@ func TestTheTutorial(t *testing.T) {
 	t.Parallel()
 	l := Start(t, Options{Nodes: 3, Suite: Debian13, Bare: true})
 	n1, n2 := l.Nodes[0], l.Nodes[1]
-	r := reader{t: t, machines: map[string]*Machine{"n1": n1, "n2": n2, "client": l.Nodes[2]}}
+	r := pageRunner{t: t, machines: map[string]*Machine{"n1": n1, "n2": n2, "client": l.Nodes[2]}}
 	for _, m := range l.Nodes[:2] {
 		m.Run("mv " + m.Put(Deb()) + " " + home + "/earshot.deb")
 	}

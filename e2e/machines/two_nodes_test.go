@@ -16,14 +16,14 @@ import (
 
 // The promises of docs/failover.md. Restarts, upgrades and reboots are with those of three nodes.
 
-// pair is a cluster of two nodes.
-type pair struct {
+// nodePair is a cluster of two nodes.
+type nodePair struct {
 	*Lab
 	fences bool
 }
 
 // onPairs runs a test on both kinds of cluster. The kind from files gets the other release of Debian.
-func onPairs(t *testing.T, joined Suite, quorumLoss string, test func(pair)) {
+func onPairs(t *testing.T, joined Suite, quorumLoss string, test func(nodePair)) {
 	t.Parallel()
 	onBothKinds(t, Options{Nodes: 2, Suite: joined}, func(l *Lab, kind Kind) {
 		if quorumLoss == "" {
@@ -31,12 +31,12 @@ func onPairs(t *testing.T, joined Suite, quorumLoss string, test func(pair)) {
 		} else {
 			l.Form(kind, "quorum_loss="+quorumLoss)
 		}
-		test(pair{l, quorumLoss == "fence"})
+		test(nodePair{l, quorumLoss == "fence"})
 	})
 }
 
 // step runs a subtest that begins with a whole cluster.
-func (p pair) step(name string, f func(t *testing.T, voter, other *Machine)) {
+func (p nodePair) step(name string, f func(t *testing.T, voter, other *Machine)) {
 	p.Step(name, func(t *testing.T) {
 		p.restore()
 		p.Nodes[0].AwaitStatus("one vote", func(s api.Status) error {
@@ -56,7 +56,7 @@ func (p pair) step(name string, f func(t *testing.T, voter, other *Machine)) {
 var reachability = regexp.MustCompile(`is (un)?reachable on the clients' network`)
 
 // awaitArmed waits until a node would take over. Only its log says so.
-func (p pair) awaitArmed(m *Machine) {
+func (p nodePair) awaitArmed(m *Machine) {
 	p.Eventually(m.Name+" hears its peer", func() error {
 		said := reachability.FindAllStringSubmatch(m.Journal("--unit=earshot", "--output=cat"), -1)
 		if len(said) == 0 || said[len(said)-1][1] != "" {
@@ -67,7 +67,7 @@ func (p pair) awaitArmed(m *Machine) {
 }
 
 // bootsAlone demands that a machine serves all clients while its peer is off.
-func (p pair) bootsAlone(m *Machine) {
+func (p nodePair) bootsAlone(m *Machine) {
 	m.PowerOn() // without a quorum, the end of the boot is another test's matter
 	m.AwaitStatus("the agent runs", func(api.Status) error { return nil })
 	p.Logf("%s: the agent runs", m.Name)
@@ -75,7 +75,7 @@ func (p pair) bootsAlone(m *Machine) {
 }
 
 // failsOver demands that after a fault no new connection fails. Its second or third SYN finds the survivor.
-func (p pair) failsOver(t *testing.T, fault func(), survivor *Machine) {
+func (p nodePair) failsOver(t *testing.T, fault func(), survivor *Machine) {
 	t.Helper()
 	clients := p.Load(Traffic{Open: true})
 	fault()
@@ -88,7 +88,7 @@ func (p pair) failsOver(t *testing.T, fault func(), survivor *Machine) {
 }
 
 // staysSilent demands that a node without a quorum serves nobody, for ten times as long as a takeover needs.
-func (p pair) staysSilent(t *testing.T, m *Machine, client int) {
+func (p nodePair) staysSilent(t *testing.T, m *Machine, client int) {
 	t.Helper()
 	m.AwaitStatus("no quorum", func(s api.Status) error {
 		if s.Cluster.Quorum {
@@ -103,7 +103,7 @@ func (p pair) staysSilent(t *testing.T, m *Machine, client int) {
 }
 
 // split divides the segment. Client 0 and the gateway are on the voter's side, and client 1 on the other.
-func (p pair) split(voter, other *Machine) {
+func (p nodePair) split(voter, other *Machine) {
 	near, far := p.Wire.Clients[0].Port, p.Wire.Clients[1].Port
 	p.Logf("partition")
 	p.must(errors.Join(
@@ -113,7 +113,7 @@ func (p pair) split(voter, other *Machine) {
 
 func TestOneOfTwoNodesBootsAloneAfterAPowerCut(t *testing.T) {
 	testenv.Smoke(t)
-	onPairs(t, Debian12, "", func(p pair) {
+	onPairs(t, Debian12, "", func(p nodePair) {
 		p.step("the non-voter", func(_ *testing.T, _, other *Machine) {
 			p.Each((*Machine).CutPower)
 			p.bootsAlone(other)
@@ -131,7 +131,7 @@ func TestOneOfTwoNodesBootsAloneAfterAPowerCut(t *testing.T) {
 }
 
 func TestOneOfTwoNodesBootsAloneAfterAShutdown(t *testing.T) {
-	onPairs(t, Debian13, "", func(p pair) {
+	onPairs(t, Debian13, "", func(p nodePair) {
 		p.step("of both at once, the voter", func(_ *testing.T, voter, _ *Machine) {
 			p.Each((*Machine).PowerOff)
 			p.bootsAlone(voter)
@@ -155,7 +155,7 @@ func TestOneOfTwoNodesBootsAloneAfterAShutdown(t *testing.T) {
 }
 
 func TestOneOfTwoNodesCrashes(t *testing.T) {
-	onPairs(t, Debian13, "", func(p pair) {
+	onPairs(t, Debian13, "", func(p nodePair) {
 		p.step("the voter", func(t *testing.T, voter, survivor *Machine) {
 			survivor.Append(Config, "hooks:\n  on_survive: touch /run/survives\n")
 			survivor.Run("systemctl reload earshot")
@@ -219,7 +219,7 @@ func TestOneOfTwoNodesCrashes(t *testing.T) {
 }
 
 // agentsCrash kills each agent in turn. Only the connections that were open or opening may suffer.
-func (p pair) agentsCrash(t *testing.T, machines ...*Machine) {
+func (p nodePair) agentsCrash(t *testing.T, machines ...*Machine) {
 	t.Helper()
 	for _, m := range machines {
 		clients := p.Load(Traffic{})
@@ -235,7 +235,7 @@ func (p pair) agentsCrash(t *testing.T, machines ...*Machine) {
 }
 
 func TestTheNetworkOfTwoNodesFails(t *testing.T) {
-	onPairs(t, Debian12, "", func(p pair) {
+	onPairs(t, Debian12, "", func(p nodePair) {
 		p.step("the voter loses its link", func(t *testing.T, voter, other *Machine) { p.failsOver(t, voter.Unplug, other) })
 		p.step("the non-voter loses its link", func(t *testing.T, voter, other *Machine) { p.failsOver(t, other.Unplug, voter) })
 		p.step("the voter reaches only its peer", func(_ *testing.T, voter, other *Machine) { p.losesClients(voter, other) })
@@ -262,7 +262,7 @@ func TestTheNetworkOfTwoNodesFails(t *testing.T) {
 }
 
 // losesClients demands that a node gives up its buckets while the switch does not deliver the cluster MAC to it.
-func (p pair) losesClients(m, peer *Machine) {
+func (p nodePair) losesClients(m, peer *Machine) {
 	clients := p.Load(Traffic{}) // their frames show which node is cut off
 	p.must(m.Port.SetPort("multicast_flood", "0"))
 	p.AwaitServed(peer)
@@ -271,7 +271,7 @@ func (p pair) losesClients(m, peer *Machine) {
 }
 
 func TestTwoNodesThatFence(t *testing.T) {
-	onPairs(t, Debian12, "fence", func(p pair) {
+	onPairs(t, Debian12, "fence", func(p nodePair) {
 		p.step("restarts and a reboot", func(t *testing.T, voter, other *Machine) {
 			clients := p.Load(Traffic{Downloads: true})
 			for _, m := range []*Machine{voter, other} {

@@ -27,25 +27,25 @@ func eachPossible(visit func(cell)) {
 	fill(0)
 }
 
-// meeting is two or three values by their places in a cell.
-type meeting [3]string
+// combination is two or three values by their places in a cell.
+type combination [3]string
 
-func meetings(c cell, note func(meeting)) {
+func combinations(c cell, note func(combination)) {
 	values := c.values()
 	for i, first := range values {
 		for _, second := range values[i+1:] {
-			note(meeting{first, second})
+			note(combination{first, second})
 		}
 	}
-	note(meeting{c.Event, c.Service, c.Target})
-	note(meeting{c.Event, c.Service, c.Role})
+	note(combination{c.Event, c.Service, c.Target})
+	note(combination{c.Event, c.Service, c.Role})
 }
 
 func TestAllPairsOccurAndEachEventMeetsEachServiceOnEachTarget(t *testing.T) {
 	t.Parallel()
-	generated := map[meeting]bool{}
+	generated := map[combination]bool{}
 	for _, c := range defaultCells() {
-		meetings(c, func(m meeting) { generated[m] = true })
+		combinations(c, func(m combination) { generated[m] = true })
 	}
 	possible := 0
 	eachPossible(func(c cell) {
@@ -53,7 +53,7 @@ func TestAllPairsOccurAndEachEventMeetsEachServiceOnEachTarget(t *testing.T) {
 		if possible++; possible%7 != 0 {
 			return
 		}
-		meetings(c, func(m meeting) {
+		combinations(c, func(m combination) {
 			if !generated[m] {
 				t.Errorf("no cell has %q", m)
 				generated[m] = true

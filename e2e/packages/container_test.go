@@ -51,14 +51,14 @@ func documented(t *testing.T, words string) string {
 	return ""
 }
 
-// engine is a machine with podman. Its commands have the machine's root as their only one, because a container
+// podmanHost is a machine with podman. Its commands have the machine's root as their only one, because a container
 // that begins in a chroot cannot be entered later.
-type engine struct {
+type podmanHost struct {
 	*machine
 	root *lab.Process // keeps that root
 }
 
-func newEngine(m *machine) engine {
+func newPodmanHost(m *machine) podmanHost {
 	m.t.Helper()
 	if !m.has("/usr/bin/podman") {
 		testenv.Missing(m.t, "this Debian has no podman")
@@ -81,15 +81,15 @@ func newEngine(m *machine) engine {
 		}
 		return nil
 	})
-	e := engine{m, root}
-	m.t.Cleanup(func() { e.shell("podman rm --force --all") })
-	return e
+	h := podmanHost{m, root}
+	m.t.Cleanup(func() { h.shell("podman rm --force --all") })
+	return h
 }
 
 // shell runs a command as somebody types it. It must succeed.
-func (e engine) shell(command string) string {
-	e.t.Helper()
-	return e.does("nsenter", "--mount=/proc/"+strconv.Itoa(e.root.Pid())+"/ns/mnt", "sh", "-c", command)
+func (h podmanHost) shell(command string) string {
+	h.t.Helper()
+	return h.does("nsenter", "--mount=/proc/"+strconv.Itoa(h.root.Pid())+"/ns/mnt", "sh", "-c", command)
 }
 
 // Three machines run the image as the container file says, and are a cluster.
@@ -103,9 +103,9 @@ func TestTheContainer(t *testing.T) {
 		mounts += " -v " + at + ":" + at
 	}
 	machines[0].bind(filepath.Join(os.Getenv(envBuild), "source"), "/src")
-	var all []engine
+	var all []podmanHost
 	for _, m := range machines {
-		all = append(all, newEngine(m))
+		all = append(all, newPodmanHost(m))
 	}
 	first := all[0]
 	first.shell(goImage)

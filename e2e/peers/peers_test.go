@@ -53,15 +53,15 @@ func prepare() error {
 	return lab.Build(bin)
 }
 
-// stage is a cluster with a server for each program.
-type stage struct {
+// serverCluster is a cluster with a server for each program.
+type serverCluster struct {
 	t      *testing.T
 	lab    *lab.Lab
 	agent  *api.Client
 	client *lab.Namespace
 }
 
-func newStage(t *testing.T) *stage {
+func newServerCluster(t *testing.T) *serverCluster {
 	program, err := filepath.Abs(bin)
 	require.NoError(t, err)
 	of := func(hash hashmode.Mode, ports ...string) lab.Service {
@@ -74,27 +74,27 @@ func newStage(t *testing.T) *stage {
 		"web": of(hashmode.SourceIPSourcePort, "tcp/80"), "names": of(hashmode.SourceIPSourcePort, "udp/53"),
 		"quic": of(hashmode.SourceIPSourcePort, "udp/4433"), "speed": of(hashmode.SourceIP, "tcp/5201", "udp/5201", "tcp/5202", "udp/5202"),
 	}})
-	s := &stage{t: t, lab: l, agent: l.Nodes[0].API, client: l.Clients[0].Namespace}
+	c := &serverCluster{t: t, lab: l, agent: l.Nodes[0].API, client: l.Clients[0].Namespace}
 	require.NoError(t, l.StartAll())
-	s.await()
+	c.await()
 	for _, n := range l.Nodes {
-		s.serve(n)
+		c.serve(n)
 	}
-	return s
+	return c
 }
 
 // await waits until the cluster is whole without the nodes that are out.
-func (s *stage) await(out ...*lab.Node) {
-	s.t.Helper()
-	lab.Eventually(s.t, limit, "the cluster is whole", func() error {
-		st, err := s.agent.Status(s.t.Context())
+func (c *serverCluster) await(out ...*lab.Node) {
+	c.t.Helper()
+	lab.Eventually(c.t, limit, "the cluster is whole", func() error {
+		st, err := c.agent.Status(c.t.Context())
 		if err != nil {
 			return err
 		}
-		if len(st.Services) != len(s.lab.Nodes[0].Config.Services) {
+		if len(st.Services) != len(c.lab.Nodes[0].Config.Services) {
 			return errors.New("not all services are there")
 		}
-		return lab.Whole(st, s.lab.Names(out...)...)
+		return lab.Whole(st, c.lab.Names(out...)...)
 	})
 }
 
@@ -110,26 +110,26 @@ http {
 const largeFile = 40 << 20
 
 // serve starts the servers that are installed.
-func (s *stage) serve(n *lab.Node) {
-	s.t.Helper()
+func (c *serverCluster) serve(n *lab.Node) {
+	c.t.Helper()
 	start := func(name string, args ...string) {
 		if path, err := lab.FindProgram(name); err == nil {
 			_, err := n.Namespace.Start(lab.Command{Path: path, Args: args, Log: n.Path(name + ".log")})
-			require.NoError(s.t, err)
+			require.NoError(c.t, err)
 		}
 	}
 	config := n.Path("nginx.conf")
-	require.NoError(s.t, os.WriteFile(config, fmt.Appendf(nil, nginxConfig, n.Path("."), n.Name), 0o644))
-	require.NoError(s.t, os.WriteFile(n.Path("large"), make([]byte, 0), 0o644))
-	require.NoError(s.t, os.Truncate(n.Path("large"), largeFile))
+	require.NoError(c.t, os.WriteFile(config, fmt.Appendf(nil, nginxConfig, n.Path("."), n.Name), 0o644))
+	require.NoError(c.t, os.WriteFile(n.Path("large"), make([]byte, 0), 0o644))
+	require.NoError(c.t, os.Truncate(n.Path("large"), largeFile))
 	start("nginx", "-c", config, "-p", n.Path("."), "-e", "stderr")
 	start("dnsmasq", "-k", "-p", "53", "--no-resolv", "--no-hosts", "--conf-file=/dev/null", "--address=/#/192.0.2.1", "--listen-address="+address, "--bind-interfaces", "-u", "root", "--pid-file=")
 	for _, port := range []string{"5201", "5202"} {
 		start("iperf3", "-s", "-B", address, "-p", port)
 	}
 	_, err := n.Namespace.Start(lab.Command{Role: "quic-server", Args: []string{address + ":4433"}, Log: n.Path("quic.log")})
-	require.NoError(s.t, err)
-	lab.Eventually(s.t, limit, "QUIC server of "+n.Name, func() error {
+	require.NoError(c.t, err)
+	lab.Eventually(c.t, limit, "QUIC server of "+n.Name, func() error {
 		if text, err := os.ReadFile(n.Path("quic.log")); err != nil || !bytes.Contains(text, []byte("ready")) {
 			return fmt.Errorf("not ready: %s, %w", text, err)
 		}
@@ -137,33 +137,33 @@ func (s *stage) serve(n *lab.Node) {
 	})
 }
 
-// peer is a program that runs at the client.
-type peer struct {
+// clientProgram is a program that runs at the client.
+type clientProgram struct {
 	name   string
 	done   chan struct{}
 	result lab.Result
 	err    error
 }
 
-func (s *stage) run(name string, args ...string) *peer {
-	s.t.Helper()
-	p := &peer{name: name, done: make(chan struct{})}
+func (c *serverCluster) run(name string, args ...string) *clientProgram {
+	c.t.Helper()
+	p := &clientProgram{name: name, done: make(chan struct{})}
 	path, err := lab.FindProgram(name)
 	if err != nil {
-		s.t.Logf("SKIPPED: %s is not installed and could not be", name)
+		c.t.Logf("SKIPPED: %s is not installed and could not be", name)
 		return nil
 	}
 	go func() {
 		defer close(p.done)
 		ctx, cancel := context.WithTimeout(context.Background(), 2*limit)
 		defer cancel()
-		p.result, p.err = s.client.Run(ctx, lab.Command{Path: path, Args: args})
+		p.result, p.err = c.client.Run(ctx, lab.Command{Path: path, Args: args})
 	}()
 	return p
 }
 
 // ends waits for the end and returns what went wrong.
-func (p *peer) ends(wrong func(out string) string) string {
+func (p *clientProgram) ends(wrong func(out string) string) string {
 	if p == nil {
 		return ""
 	}
@@ -199,8 +199,8 @@ func TestPeersNoticeNothing(t *testing.T) {
 
 // tell runs the test once. It returns the programs' errors and the number of lost leases.
 func tell(t *testing.T) (complaints []string, disturbed int) {
-	s := newStage(t)
-	check := func(p *peer, wrong func(out string) string) {
+	c := newServerCluster(t)
+	collectComplaint := func(p *clientProgram, wrong func(out string) string) {
 		if why := p.ends(wrong); why != "" {
 			complaints = append(complaints, why)
 		}
@@ -215,43 +215,43 @@ func tell(t *testing.T) (complaints []string, disturbed int) {
 	// Without a limit, wrk would leave no processor time to the nodes.
 	restraint := filepath.Join(t.TempDir(), "restraint.lua")
 	require.NoError(t, os.WriteFile(restraint, []byte("function delay() return 20 end\n"), 0o644))
-	wrk := s.run("wrk", "-t", "1", "-c", "20", "-s", restraint, "-d", seconds+"s", "--timeout", "10s", "http://"+address+"/")
-	curl := s.run("curl", "-sS", "--fail", "-o", "/dev/null", "-w", "%{size_download}", "--limit-rate", "2M", "http://"+address+"/large")
-	tcp := s.run("iperf3", "-c", address, "-p", "5201", "-t", seconds, "-b", "20M", "--json")
-	udp := s.run("iperf3", "-c", address, "-p", "5202", "-t", seconds, "-u", "-b", "2M", "--json")
-	dig := s.run("dig", "@"+address, "+short", "-f", questions)
-	stop, report := s.quic()
-	s.connected(tcp, "tcp", 5201, 2)
-	s.connected(udp, "tcp", 5202, 1)
-	s.connected(udp, "udp", 5202, 1)
-	for _, n := range s.lab.Nodes {
+	wrk := c.run("wrk", "-t", "1", "-c", "20", "-s", restraint, "-d", seconds+"s", "--timeout", "10s", "http://"+address+"/")
+	curl := c.run("curl", "-sS", "--fail", "-o", "/dev/null", "-w", "%{size_download}", "--limit-rate", "2M", "http://"+address+"/large")
+	tcp := c.run("iperf3", "-c", address, "-p", "5201", "-t", seconds, "-b", "20M", "--json")
+	udp := c.run("iperf3", "-c", address, "-p", "5202", "-t", seconds, "-u", "-b", "2M", "--json")
+	dig := c.run("dig", "@"+address, "+short", "-f", questions)
+	stop, report := c.quic()
+	c.connected(tcp, "tcp", 5201, 2)
+	c.connected(udp, "tcp", 5202, 1)
+	c.connected(udp, "udp", 5202, 1)
+	for _, n := range c.lab.Nodes {
 		for _, verb := range []string{"out", "in"} {
 			if r, err := n.Run(verb); err != nil || r.Code != 0 {
 				t.Fatalf("%s %s: %v %s", verb, n.Name, err, r.Stderr)
 			}
 			if verb == "out" {
-				s.await(n)
+				c.await(n)
 			} else {
-				s.await()
+				c.await()
 			}
 		}
 	}
-	check(wrk, func(out string) string {
+	collectComplaint(wrk, func(out string) string {
 		t.Logf("wrk: %s", out)
 		if strings.Contains(out, "Socket errors") || strings.Contains(out, "Non-2xx") {
 			return "errors"
 		}
 		return ""
 	})
-	check(curl, func(out string) string {
+	collectComplaint(curl, func(out string) string {
 		if out != fmt.Sprint(largeFile) {
 			return "received " + out
 		}
 		return ""
 	})
-	check(tcp, iperfError(t))
-	check(udp, iperfError(t))
-	check(dig, func(out string) string {
+	collectComplaint(tcp, iperfError(t))
+	collectComplaint(udp, iperfError(t))
+	collectComplaint(dig, func(out string) string {
 		if answers := strings.Count(out, "192.0.2.1\n"); answers != 2000 {
 			return fmt.Sprintf("%d answers of 2000", answers)
 		}
@@ -263,7 +263,7 @@ func tell(t *testing.T) (complaints []string, disturbed int) {
 	if r.Error != "" || r.Exchanges == 0 {
 		complaints = append(complaints, fmt.Sprintf("QUIC: %+v", r))
 	}
-	for _, n := range s.lab.Nodes {
+	for _, n := range c.lab.Nodes {
 		disturbed += strings.Count(n.Log(), lease.LogLost)
 	}
 	return complaints, disturbed
@@ -271,14 +271,14 @@ func tell(t *testing.T) (complaints []string, disturbed int) {
 
 // connected waits until a client has a number of connections to a port. iperf3 opens two, one after
 // the other, and its server hangs if they reach different nodes. So no bucket may move in between.
-func (s *stage) connected(p *peer, proto string, port, count int) {
-	s.t.Helper()
+func (c *serverCluster) connected(p *clientProgram, proto string, port, count int) {
+	c.t.Helper()
 	if p == nil {
 		return
 	}
-	lab.Eventually(s.t, limit, fmt.Sprintf("%d %s connections to port %d", count, proto, port), func() error {
+	lab.Eventually(c.t, limit, fmt.Sprintf("%d %s connections to port %d", count, proto, port), func() error {
 		var table []byte
-		err := s.client.Do(func() (err error) {
+		err := c.client.Do(func() (err error) {
 			table, err = os.ReadFile("/proc/thread-self/net/" + proto)
 			return err
 		})
@@ -311,19 +311,19 @@ func iperfError(t *testing.T) func(string) string {
 }
 
 // quic starts the QUIC client. Closing stop ends it.
-func (s *stage) quic() (stop *os.File, report func() quicReport) {
-	s.t.Helper()
+func (c *serverCluster) quic() (stop *os.File, report func() quicReport) {
+	c.t.Helper()
 	in, stop, err := os.Pipe()
-	require.NoError(s.t, err)
+	require.NoError(c.t, err)
 	defer in.Close()
 	var out bytes.Buffer
-	p, err := s.client.Start(lab.Command{Role: "quic-client", Args: []string{address + ":4433"}, Stdin: in, Stdout: &out, Stderr: os.Stderr})
-	require.NoError(s.t, err)
+	p, err := c.client.Start(lab.Command{Role: "quic-client", Args: []string{address + ":4433"}, Stdin: in, Stdout: &out, Stderr: os.Stderr})
+	require.NoError(c.t, err)
 	return stop, func() quicReport {
 		<-p.Done()
 		var r quicReport
 		if err := json.Unmarshal(out.Bytes(), &r); err != nil {
-			s.t.Fatalf("QUIC client: %v, %q", err, out.String())
+			c.t.Fatalf("QUIC client: %v, %q", err, out.String())
 		}
 		return r
 	}

@@ -23,7 +23,7 @@ func inUnit() limits {
 `)}
 }
 
-func expect(t *testing.T, what any, got, want string) {
+func assertHint(t *testing.T, what any, got, want string) {
 	t.Helper()
 	if !strings.Contains(got, want) || (got == "") != (want == "") {
 		t.Errorf("%v: the hint is %q, want one with %q", what, got, want)
@@ -51,8 +51,8 @@ func TestErrorsAboutFiles(t *testing.T) {
 
 		&net.OpError{Op: "listen", Net: "unix", Addr: &net.UnixAddr{Name: "/var/e/sock"}, Err: syscall.EROFS}: "ReadWritePaths=/var/e with",
 	} {
-		expect(t, err, inUnit().file(err), want)
-		expect(t, err, limits{}.file(err), "")
+		assertHint(t, err, inUnit().file(err), want)
+		assertHint(t, err, limits{}.file(err), "")
 	}
 }
 
@@ -69,13 +69,13 @@ func TestFailuresOfPrograms(t *testing.T) {
 		{"/usr/bin/systemd-run --wait cat /etc/x", "Permission denied", ""},
 		{"/etc/passwd", "cannot start: permission denied", ""},
 	} {
-		expect(t, c, inUnit().program(strings.Fields(c.command), c.said), c.want)
-		expect(t, c, limits{}.program(strings.Fields(c.command), c.said), "")
+		assertHint(t, c, inUnit().program(strings.Fields(c.command), c.said), c.want)
+		assertHint(t, c, limits{}.program(strings.Fields(c.command), c.said), "")
 	}
 }
 
 func TestNoHintOutsideAUnit(t *testing.T) {
 	t.Setenv("INVOCATION_ID", "")
-	expect(t, "a file", Hint(&fs.PathError{Op: "open", Path: "/etc/x", Err: syscall.EACCES}), "")
-	expect(t, "a program", ProgramHint([]string{"kill"}, "Operation not permitted"), "")
+	assertHint(t, "a file", Hint(&fs.PathError{Op: "open", Path: "/etc/x", Err: syscall.EACCES}), "")
+	assertHint(t, "a program", ProgramHint([]string{"kill"}, "Operation not permitted"), "")
 }

@@ -13,7 +13,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-func must[T any](t *testing.T) func(T, error) T {
+func mustSucceed[T any](t *testing.T) func(T, error) T {
 	return func(v T, err error) T {
 		t.Helper()
 		require.NoError(t, err)
@@ -37,12 +37,12 @@ func await(t *testing.T, what string, done func() bool) {
 
 func TestAKernelWithoutSockDiagListsTheSame(t *testing.T) {
 	for _, address := range []string{"127.0.0.1:0", "[::1]:0", ":0"} {
-		tcp, udp := must[net.Listener](t)(net.Listen("tcp", address)), must[net.PacketConn](t)(net.ListenPacket("udp", address))
+		tcp, udp := mustSucceed[net.Listener](t)(net.Listen("tcp", address)), mustSucceed[net.PacketConn](t)(net.ListenPacket("udp", address))
 		for network, at := range map[string]net.Addr{"tcp": tcp.Addr(), "udp": udp.LocalAddr()} {
-			must[int](t)(must[net.Conn](t)(net.Dial(network, at.String())).Write([]byte("x")))
+			mustSucceed[int](t)(mustSucceed[net.Conn](t)(net.Dial(network, at.String())).Write([]byte("x")))
 			var want []Listener
 			await(t, "a client in the queue", func() bool {
-				want = must[[]Listener](t)(Listeners(network, portOf(at)))
+				want = mustSucceed[[]Listener](t)(Listeners(network, portOf(at)))
 				return len(want) == 1 && want[0].Queued > 0
 			})
 			want[0].Cgroup = 0
@@ -74,32 +74,32 @@ func TestASocketOfAnotherInterfaceTakesNothing(t *testing.T) {
 		t.Skip("cannot bind a socket to an interface:", err)
 	}
 	defer ln.Close()
-	l := must[[]Listener](t)(Listeners("tcp", portOf(ln.Addr())))[0]
+	l := mustSucceed[[]Listener](t)(Listeners("tcp", portOf(ln.Addr())))[0]
 	if !l.Takes(netip.MustParseAddr("127.0.0.1")) || l.Takes(netip.MustParseAddr("192.0.2.20")) {
 		t.Errorf("%+v", l)
 	}
 }
 
 func TestAConnectionTellsWhoseTurnItIs(t *testing.T) {
-	ln := must[net.Listener](t)(net.Listen("tcp", ":0"))
+	ln := mustSucceed[net.Listener](t)(net.Listen("tcp", ":0"))
 	becomes := func(what string, is func(Connection) bool) {
 		t.Helper()
 		await(t, what, func() (found bool) {
 			err := Query{States: Open | TimeWait, Port: portOf(ln.Addr()), Data: true}.Each(func(c Connection) { found = found || is(c) })
-			return must[bool](t)(found, err)
+			return mustSucceed[bool](t)(found, err)
 		})
 	}
 	at := netip.AddrPortFrom(netip.MustParseAddr("127.0.0.1"), portOf(ln.Addr()))
-	client := must[net.Conn](t)(net.Dial("tcp", at.String()))
-	must[int](t)(client.Write([]byte("x")))
+	client := mustSucceed[net.Conn](t)(net.Dial("tcp", at.String()))
+	mustSucceed[int](t)(client.Write([]byte("x")))
 	becomes("in the queue", func(c Connection) bool { return c.Local == at && !c.Held && c.Unread == 1 })
-	server := must[net.Conn](t)(ln.Accept())
-	must[int](t)(server.Read(make([]byte, 1)))
+	server := mustSucceed[net.Conn](t)(ln.Accept())
+	mustSucceed[int](t)(server.Read(make([]byte, 1)))
 	becomes("unanswered", func(c Connection) bool { return c.Held && c.Unread == 0 && c.Data.Unanswered() })
-	must[int](t)(server.Write([]byte("y")))
+	mustSucceed[int](t)(server.Write([]byte("y")))
 	becomes("answered", func(c Connection) bool { return c.State == Established && !c.Data.Unanswered() })
 	server.Close()
-	must[[]byte](t)(io.ReadAll(client))
+	mustSucceed[[]byte](t)(io.ReadAll(client))
 	client.Close()
 	becomes("ended", func(c Connection) bool { return c.State == TimeWait && c.Data.SinceOut < timeWaitLasts/2 })
 }

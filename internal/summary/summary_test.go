@@ -9,18 +9,19 @@ import (
 	"earshot/internal/warning"
 )
 
-type change func(*api.Status)
+// A statusChange edits a status for one case.
+type statusChange func(*api.Status)
 
-func state(node int, state string) change {
+func state(node int, state string) statusChange {
 	return func(s *api.Status) { s.Nodes[node].State = state }
 }
 
-func warns(all ...warning.Warning) change {
+func warns(all ...warning.Warning) statusChange {
 	return func(s *api.Status) { s.Details = append(s.Details, all...) }
 }
 
 // served gives the verdicts of the cluster, of db and of web.
-func served(cluster, db, web string) change {
+func served(cluster, db, web string) statusChange {
 	return func(s *api.Status) {
 		s.Cluster.Served, s.Services[0].Verdict.Served, s.Services[1].Verdict.Served = cluster, db, web
 	}
@@ -28,18 +29,18 @@ func served(cluster, db, web string) change {
 
 func TestTheFirstLine(t *testing.T) {
 	since := time.Now().Add(-time.Minute)
-	trouble := func(kind, why string) change {
+	trouble := func(kind, why string) statusChange {
 		return func(s *api.Status) {
 			s.Cluster.Quorum = false
 			s.Cluster.Trouble = &api.Trouble{Kind: kind, Since: since.Format(time.RFC3339), Why: []string{why}}
 		}
 	}
-	survivor := func(node string) change {
+	survivor := func(node string) statusChange {
 		return func(s *api.Status) { s.Cluster.Quorum, s.Cluster.Survivor = false, node }
 	}
 	clock, dead := since.Format(time.TimeOnly), warning.NodeFailed.New("")
 	unfit := func(node string) warning.Warning { return warning.Unfit("web", "refused").On(node) }
-	for want, changes := range map[string][]change{
+	for want, changes := range map[string][]statusChange{
 		"healthy: 3 nodes, all clients are served":                    nil,
 		"healthy: 3 nodes, n2 and n3 are out, all clients are served": {state(1, api.StateOut), state(2, api.StateDraining)},
 		"DEGRADED: n3 is down, n2 is out, all clients are served": {

@@ -20,16 +20,16 @@ import (
 
 func TestMain(m *testing.M) { os.Exit(nfttest.Main(m)) }
 
-// A tracked world is one whose node tracks flows.
-type tracked struct {
+// A tableFixture is a node that tracks flows, with its conntrack table.
+type tableFixture struct {
 	*nfttest.World
 	table *Table
 }
 
-func newTracked(t testing.TB) tracked {
-	w := tracked{World: nfttest.NewWorld(t)}
-	ns := w.Node.Conn()
-	w.Node.Do(func() {
+func newTableFixture(t testing.TB) tableFixture {
+	f := tableFixture{World: nfttest.NewWorld(t)}
+	ns := f.Node.Conn()
+	f.Node.Do(func() {
 		// The kernel tracks flows only in namespaces that have a rule about them.
 		c, err := nftables.New()
 		nfttest.Must(t, err)
@@ -44,28 +44,28 @@ func newTracked(t testing.TB) tracked {
 		links, err := netlink.NewHandle(unix.NETLINK_ROUTE)
 		nfttest.Must(t, err)
 		t.Cleanup(links.Close)
-		w.table = New(ns, links)
-		t.Cleanup(w.table.Close)
+		f.table = New(ns, links)
+		t.Cleanup(f.table.Close)
 	})
-	w.Serve()
-	return w
+	f.Serve()
+	return f
 }
 
 // connect opens a connection to port 80 of the node.
-func (w tracked) connect(v6 bool) (c *net.TCPConn) {
-	w.Client.Do(func() {
+func (f tableFixture) connect(v6 bool) (c *net.TCPConn) {
+	f.Client.Do(func() {
 		d, err := net.DialTimeout("tcp", netip.AddrPortFrom(nfttest.NodeAddr(v6), 80).String(), 5*time.Second)
-		nfttest.Must(w.T, err)
+		nfttest.Must(f.T, err)
 		c = d.(*net.TCPConn)
 	})
-	w.T.Cleanup(func() { c.Close() })
+	f.T.Cleanup(func() { c.Close() })
 	return c
 }
 
 // entries lists conntrack by this package.
-func (w tracked) entries() (all []entry, bodies [][]byte) {
-	w.T.Helper()
-	nfttest.Must(w.T, w.table.list(func(e entry, body []byte) {
+func (f tableFixture) entries() (all []entry, bodies [][]byte) {
+	f.T.Helper()
+	nfttest.Must(f.T, f.table.list(func(e entry, body []byte) {
 		all, bodies = append(all, e), append(bodies, slices.Clone(body))
 	}))
 	return all, bodies
@@ -83,18 +83,18 @@ func texts(all []entry) (list []string, left time.Duration) {
 }
 
 // listed lists conntrack by another library.
-func (w tracked) listed() ([]string, time.Duration) {
-	w.T.Helper()
+func (f tableFixture) listed() ([]string, time.Duration) {
+	f.T.Helper()
 	var all []entry
 	tell := func(t netlink.IPTuple) tuple {
 		source, _ := netip.AddrFromSlice(t.SrcIP)
 		dest, _ := netip.AddrFromSlice(t.DstIP)
 		return tuple{client: netip.AddrPortFrom(source.Unmap(), t.SrcPort), server: netip.AddrPortFrom(dest.Unmap(), t.DstPort)}
 	}
-	w.Node.Do(func() {
+	f.Node.Do(func() {
 		for _, family := range []netlink.InetFamily{netlink.FAMILY_V4, netlink.FAMILY_V6} {
 			flows, err := netlink.ConntrackTableList(netlink.ConntrackTable, family)
-			nfttest.Must(w.T, err)
+			nfttest.Must(f.T, err)
 			for _, f := range flows {
 				e := entry{protocol: f.Forward.Protocol, original: tell(f.Forward), reply: tell(f.Reverse), left: time.Duration(f.TimeOut) * time.Second}
 				if info, ok := f.ProtoInfo.(*netlink.ProtoInfoTCP); ok {
@@ -113,12 +113,12 @@ func (w tracked) listed() ([]string, time.Duration) {
 // The list of conntrack is the same as that of another library, for both IP versions and for flows
 // with and without ports, open and closed.
 func TestList(t *testing.T) {
-	w := newTracked(t)
+	f := newTableFixture(t)
 	before := time.Now()
-	send := w.Sender()
+	send := f.Sender()
 	for _, v6 := range []bool{false, true} {
 		for i := range 3 {
-			if c := w.connect(v6); i == 0 {
+			if c := f.connect(v6); i == 0 {
 				nfttest.Must(t, c.SetLinger(0)) // Close resets it
 				nfttest.Must(t, c.Close())
 			}
@@ -133,9 +133,9 @@ func TestList(t *testing.T) {
 	}
 	var all []entry
 	nfttest.Eventually(t, "the same list twice", func() bool {
-		want, most := w.listed()
-		all, _ = w.entries()
-		_, least := w.listed() // the time goes on
+		want, most := f.listed()
+		all, _ = f.entries()
+		_, least := f.listed() // the time goes on
 		got, left := texts(all)
 		return len(got) >= 306 && slices.Equal(got, want) && least <= left && left <= most
 	})
@@ -154,9 +154,9 @@ func TestList(t *testing.T) {
 
 // Messages that are cut off or damaged do no harm.
 func TestDamagedMessages(t *testing.T) {
-	w := newTracked(t)
-	w.connect(false)
-	_, bodies := w.entries()
+	f := newTableFixture(t)
+	f.connect(false)
+	_, bodies := f.entries()
 	whole := bodies[0]
 	for n := range whole {
 		readEntry(whole[:n])

@@ -21,15 +21,15 @@ import (
 // of a kernel that destroys nothing.
 func TestHalfClosedConnectionsStopNoReset(t *testing.T) {
 	const each = 20 // the kernel lists sockets in random order
-	w := newTracked(t)
+	f := newTableFixture(t)
 	at := netip.AddrPortFrom(nfttest.NodeAddr(false), 5432)
 	var listener net.Listener
 	var err error
-	w.Node.Do(func() { listener, err = net.Listen("tcp", at.String()) })
+	f.Node.Do(func() { listener, err = net.Listen("tcp", at.String()) })
 	nfttest.Must(t, err)
 	defer listener.Close()
 	connect := func() (client, server net.Conn) {
-		w.Client.Do(func() { client, err = net.Dial("tcp", at.String()) })
+		f.Client.Do(func() { client, err = net.Dial("tcp", at.String()) })
 		nfttest.Must(t, err)
 		server, err = listener.Accept()
 		nfttest.Must(t, err)
@@ -47,7 +47,7 @@ func TestHalfClosedConnectionsStopNoReset(t *testing.T) {
 		server.Close()
 	}
 	nfttest.Eventually(t, "the orphans", func() bool {
-		orphans, err := w.table.sockets(sockets.FinWait2)
+		orphans, err := f.table.sockets(sockets.FinWait2)
 		nfttest.Must(t, err)
 		return len(orphans) == each
 	})
@@ -55,8 +55,8 @@ func TestHalfClosedConnectionsStopNoReset(t *testing.T) {
 	service := nfttest.Web(false, hashmode.Range(0, 15), hashmode.Set{}, hashmode.Set{})
 	service.Address = at.Addr()
 	service.Ports = []spec.Port{{Protocol: spec.TCP, Number: at.Port()}}
-	ended, err := w.table.Reset([]spec.Service{service}, service.Name, hashmode.Range(0, 15))
-	if errors.Is(err, errors.ErrUnsupported) && errors.Is(w.table.CanReset(), errors.ErrUnsupported) {
+	ended, err := f.table.Reset([]spec.Service{service}, service.Name, hashmode.Range(0, 15))
+	if errors.Is(err, errors.ErrUnsupported) && errors.Is(f.table.CanReset(), errors.ErrUnsupported) {
 		t.Skip(err)
 	}
 	if err != nil || ended < each {
@@ -72,7 +72,7 @@ func TestHalfClosedConnectionsStopNoReset(t *testing.T) {
 }
 
 func TestOneResetEndsAndCountsTheConnectionsOfSeveralServices(t *testing.T) {
-	w := newTracked(t)
+	f := newTableFixture(t)
 	var services []spec.Service
 	for i, name := range []string{"one", "two", "spared"} {
 		at := netip.AddrPortFrom(nfttest.NodeAddr(false), uint16(8001+i))
@@ -81,12 +81,12 @@ func TestOneResetEndsAndCountsTheConnectionsOfSeveralServices(t *testing.T) {
 		services = append(services, s)
 		var listener net.Listener
 		var err error
-		w.Node.Do(func() { listener, err = net.Listen("tcp", at.String()) })
+		f.Node.Do(func() { listener, err = net.Listen("tcp", at.String()) })
 		nfttest.Must(t, err)
 		defer listener.Close()
 		for range i + 1 {
 			var client net.Conn
-			w.Client.Do(func() { client, err = net.Dial("tcp", at.String()) })
+			f.Client.Do(func() { client, err = net.Dial("tcp", at.String()) })
 			nfttest.Must(t, err)
 			defer client.Close()
 			server, err := listener.Accept()
@@ -94,30 +94,30 @@ func TestOneResetEndsAndCountsTheConnectionsOfSeveralServices(t *testing.T) {
 			defer server.Close()
 		}
 	}
-	ended, err := w.table.ResetAll(services, map[string]hashmode.Set{"one": hashmode.Range(0, 15), "two": hashmode.Range(0, 15)})
-	if errors.Is(err, errors.ErrUnsupported) && errors.Is(w.table.CanReset(), errors.ErrUnsupported) {
+	ended, err := f.table.ResetAll(services, map[string]hashmode.Set{"one": hashmode.Range(0, 15), "two": hashmode.Range(0, 15)})
+	if errors.Is(err, errors.ErrUnsupported) && errors.Is(f.table.CanReset(), errors.ErrUnsupported) {
 		t.Skip(err)
 	}
 	if want := map[string]int{"one": 1, "two": 2}; err != nil || !maps.Equal(ended, want) {
 		t.Errorf("ended %v, want %v: %v", ended, want, err)
 	}
-	open, err := w.table.sockets(sockets.Open)
+	open, err := f.table.sockets(sockets.Open)
 	if err != nil || len(open) != 3 {
 		t.Errorf("%d connections of the third service are left: %v", len(open), err)
 	}
 }
 
 func TestARefusedDeletionStopsNoOther(t *testing.T) {
-	w := newTracked(t)
+	f := newTableFixture(t)
 	server := netip.AddrPortFrom(nfttest.NodeAddr(false), 80)
 	flows := []spec.Flow{{Protocol: spec.TCP, Server: server}} // it has no client, so the kernel refuses it
 	for range 2 * batchSize {
-		client := netip.MustParseAddrPort(w.connect(false).LocalAddr().String())
+		client := netip.MustParseAddrPort(f.connect(false).LocalAddr().String())
 		flows = append(flows, spec.Flow{Protocol: spec.TCP, Client: client, Server: server})
 	}
 	deleted := time.Now()
-	err := w.table.Remove(flows)
-	left, _ := w.entries()
+	err := f.table.Remove(flows)
+	left, _ := f.entries()
 	// A late segment makes a new entry.
 	left = slices.DeleteFunc(left, func(e entry) bool { return e.original.server != server || e.began.After(deleted) })
 	if err == nil || len(left) > 0 {

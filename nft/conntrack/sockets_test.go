@@ -11,14 +11,14 @@ import (
 
 // One list has the connections of both families, each with its ends, and no socket that listens.
 func TestSocketsOfBothFamilies(t *testing.T) {
-	w := newTracked(t)
+	f := newTableFixture(t)
 	want := map[tuple]bool{}
 	for _, v6 := range []bool{false, true} {
-		client := w.connect(v6).LocalAddr().(*net.TCPAddr).AddrPort()
+		client := f.connect(v6).LocalAddr().(*net.TCPAddr).AddrPort()
 		want[tuple{client: client, server: netip.AddrPortFrom(nfttest.NodeAddr(v6), 80)}] = v6
 	}
 	nfttest.Eventually(t, "both connections", func() bool {
-		open, err := w.table.sockets(sockets.Open &^ sockets.HalfOpen)
+		open, err := f.table.sockets(sockets.Open &^ sockets.HalfOpen)
 		nfttest.Must(t, err)
 		found := 0
 		for _, s := range open {

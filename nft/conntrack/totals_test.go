@@ -9,15 +9,15 @@ import (
 
 // The totals tell of each connection that begins or ends, in both families.
 func TestTotalsFollowConnections(t *testing.T) {
-	w := newTracked(t)
+	f := newTableFixture(t)
 	totals := func() spec.FlowTotals {
-		now, err := w.table.Totals()
+		now, err := f.table.Totals()
 		nfttest.Must(t, err)
 		return now
 	}
 	for _, v6 := range []bool{false, true} {
 		before := totals()
-		c := w.connect(v6)
+		c := f.connect(v6)
 		nfttest.Eventually(t, "a connection more", func() bool {
 			now := totals()
 			return now.Connections == before.Connections+1 && now.Tracked > before.Tracked

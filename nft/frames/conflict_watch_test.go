@@ -12,10 +12,10 @@ import (
 	"earshot/nft/spec"
 )
 
-// wanted are the addresses of a node.
-type wanted []spec.Address
+// fakeAddresses are the addresses of a node.
+type fakeAddresses []spec.Address
 
-func (w wanted) Wanted() []spec.Address { return w }
+func (a fakeAddresses) Wanted() []spec.Address { return a }
 
 func TestMain(m *testing.M) { os.Exit(nfttest.Main(m)) }
 
@@ -25,7 +25,7 @@ func TestNodesAreNoConflict(t *testing.T) {
 	nfttest.EachIP(t, func(t *testing.T, v6 bool) {
 		w := nfttest.NewWorld(t)
 		vip := spec.Address{Addr: nfttest.SharedIP(v6), Interface: "eth1", MAC: spec.DefaultMAC(nfttest.SharedIP(v6))}
-		watcher := NewConflictWatcher(NewTaps(w.Node.Conn()), wanted{vip}, slog.New(slog.DiscardHandler))
+		watcher := NewConflictWatcher(NewTaps(w.Node.Conn()), fakeAddresses{vip}, slog.New(slog.DiscardHandler))
 		ctx, cancel := context.WithCancel(t.Context())
 		var running sync.WaitGroup
 		running.Go(func() { watcher.Run(ctx) })

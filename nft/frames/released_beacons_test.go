@@ -109,7 +109,7 @@ func TestReleasedBeaconsAreHeard(t *testing.T) {
 				return len(beacons)+len(tests)+len(greetings) > 0
 			})
 			if s.Kind == beacontest.Greeting {
-				checkGreeting(t, s, greetings)
+				assertGreeting(t, s, greetings)
 				return
 			}
 			messages := heard[s.Kind]
@@ -124,7 +124,7 @@ func TestReleasedBeaconsAreHeard(t *testing.T) {
 	}
 }
 
-func checkGreeting(t *testing.T, s beacontest.Frame, heard []spec.Greeting) {
+func assertGreeting(t *testing.T, s beacontest.Frame, heard []spec.Greeting) {
 	want := spec.Greeting{
 		Node: "n1", ServerID: beacontest.Server1, Address: s.To, Interface: "eth1", MAC: beacontest.MAC1.String(), Nonce: s.Nonce, Rank: s.Rank,
 	}

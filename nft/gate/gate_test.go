@@ -159,25 +159,25 @@ func TestBucketsOpenBeforeTheRulesAndCloseAfterThem(t *testing.T) {
 		}
 		return all
 	}
-	want := func(when, buckets string) {
+	assertPassing := func(when, buckets string) {
 		t.Helper()
 		if got := passing().String(); got != buckets {
 			t.Errorf("%s: buckets %q pass, want %q", when, got, buckets)
 		}
 	}
-	want("before the first rules", "0-15")
+	assertPassing("before the first rules", "0-15")
 	nfttest.Must(t, g.Follow([]spec.Service{before}, func() error { return nil }))
-	want("after them", "1")
+	assertPassing("after them", "1")
 	failed := errors.New("no rules")
-	if err := g.Follow([]spec.Service{after}, func() error { want("while the rules change", "1-2"); return failed }); !errors.Is(err, failed) {
+	if err := g.Follow([]spec.Service{after}, func() error { assertPassing("while the rules change", "1-2"); return failed }); !errors.Is(err, failed) {
 		t.Errorf("the error is %v", err)
 	}
-	want("after a change that failed", "1-2")
+	assertPassing("after a change that failed", "1-2")
 	nfttest.Must(t, g.Follow([]spec.Service{after}, func() error { return nil }))
-	want("after the change", "2")
+	assertPassing("after the change", "2")
 	after.Hash.Seed++
-	nfttest.Must(t, g.Follow([]spec.Service{after}, func() error { want("while another hash comes", "0-15"); return nil }))
-	want("with another hash, until the gate fits", "0-15")
+	nfttest.Must(t, g.Follow([]spec.Service{after}, func() error { assertPassing("while another hash comes", "0-15"); return nil }))
+	assertPassing("with another hash, until the gate fits", "0-15")
 }
 
 // A gate whose agent has been away for long lets everything pass.

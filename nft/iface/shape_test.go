@@ -31,8 +31,8 @@ func eth1(w *nfttest.World) (link netlink.Link) {
 	return link
 }
 
-// mustList compares the IPv4 addresses of eth1, as other programs see them: with label and scope, in order.
-func mustList(t *testing.T, w *nfttest.World, want string) {
+// assertAddresses compares the IPv4 addresses of eth1, as other programs see them: with label and scope, in order.
+func assertAddresses(t *testing.T, w *nfttest.World, want string) {
 	t.Helper()
 	link, got := eth1(w), ""
 	w.Node.Do(func() {
@@ -47,8 +47,8 @@ func mustList(t *testing.T, w *nfttest.World, want string) {
 	}
 }
 
-// mustNotBeSource asks which address the node would use on a route without gateway or preferred source.
-func mustNotBeSource(t *testing.T, w *nfttest.World) {
+// assertNotSource asks which address the node would use on a route without gateway or preferred source.
+func assertNotSource(t *testing.T, w *nfttest.World) {
 	t.Helper()
 	link := eth1(w)
 	w.Node.Do(func() {
@@ -97,15 +97,15 @@ func TestVirtualIPIsASecondAddress(t *testing.T) {
 			}
 			put(t, s, all)
 			s.renewAll()
-			mustList(t, w, step.want)
-			mustNotBeSource(t, w)
+			assertAddresses(t, w, step.want)
+			assertNotSource(t, w)
 			if s.outOfShape(link.Attrs().Index) {
 				t.Error("still out of shape")
 			}
 		}
 		_, err = open(w, 0).Flush(nil, nil) // without any record
 		nfttest.Must(t, err)
-		mustList(t, w, "192.168.56.11 eth1 universe, ")
+		assertAddresses(t, w, "192.168.56.11 eth1 universe, ")
 		if routes, _ := s.links.RouteGet(all[0].Addr.AsSlice()); len(routes) > 0 && routes[0].Type == unix.RTN_LOCAL {
 			t.Errorf("left behind: %v", routes)
 		}
@@ -131,13 +131,13 @@ func TestConversionLeavesNoGap(t *testing.T) {
 			if added, failed, err := s.Put(all); added != 0 || len(failed) > 0 || err != nil {
 				t.Fatalf("%d added, %v, %v", added, failed, err)
 			}
-			mustList(t, w, ownFirst)
+			assertAddresses(t, w, ownFirst)
 			atStart := believed()
 			nfttest.Must(t, s.Park())
 			if atStop := believed(); !atStart || !atStop {
 				t.Errorf("by the kernel's events, the address is there after a start: %v, after a stop: %v", atStart, atStop)
 			}
-			mustList(t, w, parked+"192.168.56.11 eth1 universe, ")
+			assertAddresses(t, w, parked+"192.168.56.11 eth1 universe, ")
 			here, err := s.list()
 			nfttest.Must(t, err)
 			if !slices.ContainsFunc(here, assigned.ofRelease) || group.IsValid() && !w.IsMember(all[0].MAC) {
@@ -205,7 +205,7 @@ func TestAStandInThatIsLeft(t *testing.T) {
 		nfttest.Must(t, s.assign4(s.request4(eth1(w).Attrs().Index, all[0].Addr, standInPeer(), unix.RT_SCOPE_HOST)))
 		lost := watchLocalRoute(t, w)
 		put(t, s, all)
-		mustList(t, w, ownFirst)
+		assertAddresses(t, w, ownFirst)
 		if lost() {
 			t.Error("the address was not local for a moment")
 		}
@@ -222,24 +222,24 @@ func TestVirtualIPIsDeprecated(t *testing.T) {
 			nfttest.Must(t, err)
 			return copiesOf(all[0].Addr, here)[0]
 		}
-		expect := func(when string, deprecated bool) {
+		assertDeprecated := func(when string, deprecated bool) {
 			t.Helper()
 			if a := shared(); a.Flags&unix.IFA_F_DEPRECATED != 0 != deprecated {
 				t.Errorf("%s: flags %x", when, a.Flags)
 			}
 		}
 		put(t, s, all)
-		expect("added", true)
+		assertDeprecated("added", true)
 		s.renewAll()
-		expect("renewed", true)
+		assertDeprecated("renewed", true)
 
 		// A released agent has renewed it, and was killed. The library cannot write the mark.
 		ip := exec.Command(testenv.Tool(t, "ip"), "address", "change", all[0].Addr.String(), "peer", cmp.Or(shared().peer(), all[0].Addr).String(),
 			"dev", link.Attrs().Name, "metric", "7440", "valid_lft", "60", "preferred_lft", "60")
 		w.Node.Do(func() { nfttest.Must(t, ip.Run()) })
-		expect("left by a release", false)
+		assertDeprecated("left by a release", false)
 		put(t, open(w, 0), all)
-		expect("taken over", true)
-		mustList(t, w, ownFirst)
+		assertDeprecated("taken over", true)
+		assertAddresses(t, w, ownFirst)
 	})
 }

@@ -18,8 +18,8 @@ import (
 	"earshot/nft/spec"
 )
 
-// A site is a node whose interface the test configures, as a network manager would.
-type site struct {
+// An addressesFixture is a node whose interface the test configures, as a network manager would.
+type addressesFixture struct {
 	*nfttest.World
 	t    *testing.T
 	s    *Addresses
@@ -27,160 +27,160 @@ type site struct {
 	link netlink.Link
 }
 
-func eachSite(t *testing.T, test func(n site, v6 bool)) {
+func eachSite(t *testing.T, test func(f addressesFixture, v6 bool)) {
 	t.Parallel()
 	nfttest.EachIP(t, func(t *testing.T, v6 bool) {
 		w := nfttest.NewWorld(t)
-		n := site{w, t, open(w, 0), onNode(t, nfttest.SharedIP(v6).String()), eth1(w)}
-		n.s.managerDevices = t.TempDir()
-		n.carrier(true)
-		test(n, v6)
+		f := addressesFixture{w, t, open(w, 0), onNode(t, nfttest.SharedIP(v6).String()), eth1(w)}
+		f.s.managerDevices = t.TempDir()
+		f.carrier(true)
+		test(f, v6)
 	})
 }
 
-func (n site) carrier(on bool) {
-	n.Client.Do(func() {
+func (f addressesFixture) carrier(on bool) {
+	f.Client.Do(func() {
 		link, err := netlink.LinkByName("c1")
-		nfttest.Must(n.t, err)
+		nfttest.Must(f.t, err)
 		set := netlink.LinkSetDown
 		if on {
 			set = netlink.LinkSetUp
 		}
-		nfttest.Must(n.t, set(link))
+		nfttest.Must(f.t, set(link))
 	})
-	nfttest.Eventually(n.t, "the carrier", func() bool { return conn.HasCarrier(eth1(n.World).Attrs().RawFlags) == on })
+	nfttest.Eventually(f.t, "the carrier", func() bool { return conn.HasCarrier(eth1(f.World).Attrs().RawFlags) == on })
 }
 
 // unconfigure removes the node's routes and its own addresses, but for the link-local one.
-func (n site) unconfigure() {
+func (f addressesFixture) unconfigure() {
 	for _, v6 := range []bool{false, true} {
-		routes, err := n.s.routesBy(n.link.Attrs().Index, v6)
-		nfttest.Must(n.t, err)
+		routes, err := f.s.routesBy(f.link.Attrs().Index, v6)
+		nfttest.Must(f.t, err)
 		for _, r := range routes {
 			if r.Gw != nil {
 				r.Flags = 0
-				nfttest.Must(n.t, n.s.links.RouteDel(&r))
+				nfttest.Must(f.t, f.s.links.RouteDel(&r))
 			}
 		}
 	}
-	all, err := n.s.list()
-	nfttest.Must(n.t, err)
+	all, err := f.s.list()
+	nfttest.Must(f.t, err)
 	for _, a := range all {
 		if a.ofNode() {
-			nfttest.Must(n.t, n.s.links.AddrDel(n.link, &a.Addr))
+			nfttest.Must(f.t, f.s.links.AddrDel(f.link, &a.Addr))
 		}
 	}
 }
 
 // route adds a route to the clients that needs no address.
-func (n site) route(v6 bool) {
+func (f addressesFixture) route(v6 bool) {
 	to := &net.IPNet{IP: net.IP{192, 168, 56, 0}, Mask: net.CIDRMask(24, 32)}
 	if v6 {
 		to = &net.IPNet{IP: net.ParseIP("fd56::"), Mask: net.CIDRMask(64, 128)}
 	}
-	nfttest.Must(n.t, n.s.links.RouteAdd(&netlink.Route{LinkIndex: n.link.Attrs().Index, Dst: to, Scope: netlink.SCOPE_LINK}))
+	nfttest.Must(f.t, f.s.links.RouteAdd(&netlink.Route{LinkIndex: f.link.Attrs().Index, Dst: to, Scope: netlink.SCOPE_LINK}))
 }
 
 // passTime makes the waits longer than a network manager gets.
-func (n site) passTime() {
-	for addr, w := range n.s.waits {
+func (f addressesFixture) passTime() {
+	for addr, w := range f.s.waits {
 		if !w.since.IsZero() {
-			n.s.waits[addr] = wait{w.why, w.since.Add(-settleTime)}
+			f.s.waits[addr] = wait{w.why, w.since.Add(-settleTime)}
 		}
 	}
 }
 
-// expect calls Put, and compares whether the interface has any address of Earshot, and why the node cannot serve.
-func (n site) expect(when string, there bool, why error) {
-	n.t.Helper()
-	_, failed, err := n.s.Put(n.all)
-	nfttest.Must(n.t, err)
-	n.s.renewAll()
-	all, err := n.s.list()
-	nfttest.Must(n.t, err)
+// assertPut calls Put, and compares whether the interface has any address of Earshot, and why the node cannot serve.
+func (f addressesFixture) assertPut(when string, there bool, why error) {
+	f.t.Helper()
+	_, failed, err := f.s.Put(f.all)
+	nfttest.Must(f.t, err)
+	f.s.renewAll()
+	all, err := f.s.list()
+	nfttest.Must(f.t, err)
 	var ours []string
 	for _, a := range all {
 		if a.shared() {
 			ours = append(ours, a.ip.String())
 		}
 	}
-	got := failed[n.all[0].Addr]
-	if len(ours) > 0 != there || there != (life(n.World, n.all[0].Addr.Is6()) > 0) || !errors.Is(got, why) {
-		n.t.Fatalf("%s: addresses %v, cannot serve: %v; want %v, %v", when, ours, got, there, why)
+	got := failed[f.all[0].Addr]
+	if len(ours) > 0 != there || there != (life(f.World, f.all[0].Addr.Is6()) > 0) || !errors.Is(got, why) {
+		f.t.Fatalf("%s: addresses %v, cannot serve: %v; want %v, %v", when, ours, got, there, why)
 	}
 }
 
 func TestAnAddressWaitsForTheNodesOwn(t *testing.T) {
-	eachSite(t, func(n site, v6 bool) {
-		n.expect("at first", true, nil)
-		n.carrier(false)
-		n.expect("without a carrier", true, nil)
-		n.unconfigure()
-		n.expect("without a carrier and an own address", false, nil)
-		n.passTime()
-		n.carrier(true)
-		n.expect("while the network manager has its time", false, nil)
-		n.passTime()
-		n.expect("while no DHCP server answers", false, errOwnLost)
-		n.Node.Address("eth1", "169.254.7.7/16")
-		n.expect("with a link-local address", false, errOwnLost)
-		n.Node.Address("eth1", nfttest.NodeAddr(v6).String()+"/24")
-		n.expect("with the own address", true, nil)
-		if !n.IsMember(n.all[0].MAC) {
-			n.t.Error("the node is not in the group")
+	eachSite(t, func(f addressesFixture, v6 bool) {
+		f.assertPut("at first", true, nil)
+		f.carrier(false)
+		f.assertPut("without a carrier", true, nil)
+		f.unconfigure()
+		f.assertPut("without a carrier and an own address", false, nil)
+		f.passTime()
+		f.carrier(true)
+		f.assertPut("while the network manager has its time", false, nil)
+		f.passTime()
+		f.assertPut("while no DHCP server answers", false, errOwnLost)
+		f.Node.Address("eth1", "169.254.7.7/16")
+		f.assertPut("with a link-local address", false, errOwnLost)
+		f.Node.Address("eth1", nfttest.NodeAddr(v6).String()+"/24")
+		f.assertPut("with the own address", true, nil)
+		if !f.IsMember(f.all[0].MAC) {
+			f.t.Error("the node is not in the group")
 		}
-		n.unconfigure()
-		n.expect("when the DHCP lease has ended", false, nil)
-		n.route(v6)
-		n.expect("with a route in place of the address", true, nil)
+		f.unconfigure()
+		f.assertPut("when the DHCP lease has ended", false, nil)
+		f.route(v6)
+		f.assertPut("with a route in place of the address", true, nil)
 	})
 }
 
 func TestAnInterfaceWithoutAnAddressIsServed(t *testing.T) {
-	eachSite(t, func(n site, _ bool) {
-		n.unconfigure()
-		n.expect("at first", true, nil)
-		n.carrier(false)
-		n.expect("without a carrier", true, nil)
-		n.carrier(true)
-		n.expect("with a carrier", true, nil)
+	eachSite(t, func(f addressesFixture, _ bool) {
+		f.unconfigure()
+		f.assertPut("at first", true, nil)
+		f.carrier(false)
+		f.assertPut("without a carrier", true, nil)
+		f.carrier(true)
+		f.assertPut("with a carrier", true, nil)
 	})
 }
 
 // The agent starts before the interface has a carrier, so it cannot know whether an address will come.
 func TestAStartBeforeTheCarrier(t *testing.T) {
-	eachSite(t, func(n site, _ bool) {
-		n.unconfigure()
-		n.carrier(false)
-		n.expect("without a carrier", false, nil)
-		n.carrier(true)
-		n.expect("while the network manager has its time", false, errUnsettled)
-		if n.s.lookAgain.IsZero() {
-			n.t.Error("nothing ends the wait")
+	eachSite(t, func(f addressesFixture, _ bool) {
+		f.unconfigure()
+		f.carrier(false)
+		f.assertPut("without a carrier", false, nil)
+		f.carrier(true)
+		f.assertPut("while the network manager has its time", false, errUnsettled)
+		if f.s.lookAgain.IsZero() {
+			f.t.Error("nothing ends the wait")
 		}
-		n.s.lookAgain = time.Now()
-		if n.s.Missing() == "" {
-			n.t.Error("the watch does not learn of the end of the wait")
+		f.s.lookAgain = time.Now()
+		if f.s.Missing() == "" {
+			f.t.Error("the watch does not learn of the end of the wait")
 		}
-		n.passTime()
-		state := filepath.Join(n.s.managerDevices, strconv.Itoa(n.link.Attrs().Index))
-		nfttest.Must(n.t, os.WriteFile(state, []byte("[device]\nmanaged=true\n"), 0o600))
-		n.expect("while NetworkManager has no profile", false, errManagerIdle)
-		nfttest.Must(n.t, os.WriteFile(state, []byte("[device]\nmanaged=true\nconnection-uuid=1\n"), 0o600))
-		n.expect("with a profile without addresses", true, nil)
+		f.passTime()
+		state := filepath.Join(f.s.managerDevices, strconv.Itoa(f.link.Attrs().Index))
+		nfttest.Must(f.t, os.WriteFile(state, []byte("[device]\nmanaged=true\n"), 0o600))
+		f.assertPut("while NetworkManager has no profile", false, errManagerIdle)
+		nfttest.Must(f.t, os.WriteFile(state, []byte("[device]\nmanaged=true\nconnection-uuid=1\n"), 0o600))
+		f.assertPut("with a profile without addresses", true, nil)
 	})
 }
 
 // The kernel deletes all routes of an interface with its last IPv4 address.
 func TestRoutesOutlastTheAddress(t *testing.T) {
-	eachSite(t, func(n site, v6 bool) {
-		n.unconfigure()
-		n.route(v6)
-		gateway := &netlink.Route{LinkIndex: n.link.Attrs().Index, Gw: nfttest.ClientAddr(v6).AsSlice(), Table: 9}
-		nfttest.Must(n.t, n.s.links.RouteAdd(gateway))
+	eachSite(t, func(f addressesFixture, v6 bool) {
+		f.unconfigure()
+		f.route(v6)
+		gateway := &netlink.Route{LinkIndex: f.link.Attrs().Index, Gw: nfttest.ClientAddr(v6).AsSlice(), Table: 9}
+		nfttest.Must(f.t, f.s.links.RouteAdd(gateway))
 		list := func() string {
-			routes, err := n.s.routesBy(n.link.Attrs().Index, v6)
-			nfttest.Must(n.t, err)
+			routes, err := f.s.routesBy(f.link.Attrs().Index, v6)
+			nfttest.Must(f.t, err)
 			var all []string
 			for _, r := range routes {
 				if r.Protocol != unix.RTPROT_KERNEL {
@@ -191,13 +191,13 @@ func TestRoutesOutlastTheAddress(t *testing.T) {
 		}
 		before := list()
 		for _, remove := range []func() error{
-			func() error { return n.s.Keep(nil) },
-			func() error { _, err := open(n.World, 0).Flush(nil, nil); return err },
+			func() error { return f.s.Keep(nil) },
+			func() error { _, err := open(f.World, 0).Flush(nil, nil); return err },
 		} {
-			n.expect("with routes", true, nil)
-			nfttest.Must(n.t, remove())
-			if after := list(); after != before || life(n.World, v6) > 0 {
-				n.t.Fatalf("routes before:\n%s\nafter:\n%s", before, after)
+			f.assertPut("with routes", true, nil)
+			nfttest.Must(f.t, remove())
+			if after := list(); after != before || life(f.World, v6) > 0 {
+				f.t.Fatalf("routes before:\n%s\nafter:\n%s", before, after)
 			}
 		}
 	})

@@ -24,17 +24,17 @@ import (
 
 func TestMain(m *testing.M) { os.Exit(nfttest.Main(m)) }
 
-// A reader has the queue and the rules of a node, and nothing else of its data plane.
-type reader struct {
+// A queueFixture has the queue and the rules of a node, and nothing else of its data plane.
+type queueFixture struct {
 	*Queue
 	t     testing.TB
 	flows *conntrack.Table
 }
 
-// open returns a reader of the node's queue. The node has the virtual IPs.
-func open(w *nfttest.World) reader {
+// newQueueFixture opens the node's queue. The node has the virtual IPs.
+func newQueueFixture(w *nfttest.World) queueFixture {
 	w.T.Helper()
-	r := reader{t: w.T}
+	f := queueFixture{t: w.T}
 	w.Node.Do(func() {
 		ns, err := conn.CurrentNamespace()
 		nfttest.Must(w.T, err)
@@ -42,31 +42,31 @@ func open(w *nfttest.World) reader {
 		nfttest.Must(w.T, err)
 		tables, err := rules.New(slog.New(slog.NewTextHandler(w.T.Output(), nil)), ns, 300*time.Millisecond, Served(ns))
 		nfttest.Must(w.T, err)
-		r.flows = conntrack.New(ns, links)
-		r.Queue = New(ns, tables, r.flows, time.Minute) // more than a test takes on a busy machine
-		w.T.Cleanup(func() { r.flows.Close(); tables.Close(); links.Close(); ns.Close() })
+		f.flows = conntrack.New(ns, links)
+		f.Queue = New(ns, tables, f.flows, time.Minute) // more than a test takes on a busy machine
+		w.T.Cleanup(func() { f.flows.Close(); tables.Close(); links.Close(); ns.Close() })
 	})
-	return r
+	return f
 }
 
 // ReadQueue makes it an nfttest.QueueReader.
-func (r reader) ReadQueue(ctx context.Context, ready func(), take func([]spec.QueuedPacket)) error {
-	return r.Read(ctx, ready, take)
+func (f queueFixture) ReadQueue(ctx context.Context, ready func(), take func([]spec.QueuedPacket)) error {
+	return f.Read(ctx, ready, take)
 }
 
 // apply brings services into the kernel with a long lease.
-func (r reader) apply(index uint64, services ...spec.Service) {
-	r.t.Helper()
+func (f queueFixture) apply(index uint64, services ...spec.Service) {
+	f.t.Helper()
 	rs := nfttest.WithQueue(index, services...)
-	nfttest.Must(r.t, r.Follow(rs, func() error { return r.write(rs) }))
-	nfttest.Must(r.t, r.KeepQueueing())
-	nfttest.Must(r.t, r.tables.Lease(time.Now().Add(time.Hour)))
+	nfttest.Must(f.t, f.Follow(rs, func() error { return f.write(rs) }))
+	nfttest.Must(f.t, f.KeepQueueing())
+	nfttest.Must(f.t, f.tables.Lease(time.Now().Add(time.Hour)))
 }
 
-func (r reader) write(rs spec.Ruleset) error {
-	_, err := r.tables.Read()
-	nfttest.Must(r.t, err)
-	_, _, err = r.tables.Write(rs, nil, nil)
+func (f queueFixture) write(rs spec.Ruleset) error {
+	_, err := f.tables.Read()
+	nfttest.Must(f.t, err)
+	_, _, err = f.tables.Write(rs, nil, nil)
 	return err
 }
 
@@ -79,7 +79,7 @@ func clientOf(v6 bool, bucket hashmode.Bucket, skip int) nfttest.Packet {
 func TestQueueTaken(t *testing.T) {
 	t.Parallel()
 	w := nfttest.NewWorld(t)
-	first, second := open(w), open(w)
+	first, second := newQueueFixture(w), newQueueFixture(w)
 	k := w.Keep(first)
 	for range 2 {
 		err := second.Read(t.Context(), func() { t.Error("ready") }, func([]spec.QueuedPacket) {})
@@ -99,9 +99,9 @@ func TestQueueOfAnotherProgram(t *testing.T) {
 	t.Parallel()
 	nfttest.EachIP(t, func(t *testing.T, v6 bool) {
 		w := nfttest.NewWorld(t)
-		r, other := open(w), open(w)
+		f, other := newQueueFixture(w), newQueueFixture(w)
 		take := nfttest.InState(v6, "take", 5)
-		r.apply(1, take)
+		f.apply(1, take)
 		o := w.Observer()
 		datagram := clientOf(v6, 5, 0)
 		nothing := func(when string) {
@@ -110,18 +110,18 @@ func TestQueueOfAnotherProgram(t *testing.T) {
 			nfttest.Must(t, err)
 			defer func() { nfttest.Must(t, s.Close()) }()
 			nfttest.Must(t, s.receive(func(packet) {})) // the answer to the binding
-			if err := r.Read(t.Context(), func() { t.Error("ready") }, func([]spec.QueuedPacket) {}); !errors.Is(err, errTaken) {
+			if err := f.Read(t.Context(), func() { t.Error("ready") }, func([]spec.QueuedPacket) {}); !errors.Is(err, errTaken) {
 				t.Fatalf("error %v", err)
 			}
 			for _, p := range []nfttest.Packet{datagram, nfttest.TCPTo80(datagram.From, nfttest.SYN)} {
 				o.Passed(p)
 			}
-			if use, ok := readUse(r.ns, spec.QueueNumber); !ok || use.sequence != 0 {
+			if use, ok := readUse(f.ns, spec.QueueNumber); !ok || use.sequence != 0 {
 				t.Errorf("%s: another program was given %d packets", when, use.sequence)
 			}
 		}
 		nothing("before us")
-		k := w.Keep(r)
+		k := w.Keep(f)
 		_, held := k.Send(o, datagram)
 		k.Decide(spec.Drop, held...)
 		nfttest.Must(t, k.Stop())
@@ -129,7 +129,7 @@ func TestQueueOfAnotherProgram(t *testing.T) {
 		// It is the same with new rules, and our own program then gets packets.
 		for _, ours := range []bool{false, true} {
 			if ours {
-				k = w.Keep(r)
+				k = w.Keep(f)
 			}
 			w.Node.Do(func() {
 				c, err := nftables.New()
@@ -137,8 +137,8 @@ func TestQueueOfAnotherProgram(t *testing.T) {
 				c.DelTable(&nftables.Table{Name: rules.TableName, Family: nftables.TableFamilyINet})
 				nfttest.Must(t, c.Flush())
 			})
-			r.tables.Resync()
-			r.apply(2, take)
+			f.tables.Resync()
+			f.apply(2, take)
 			if !ours {
 				nothing("rules made anew")
 				continue
@@ -160,11 +160,11 @@ func TestQueueFull(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			w := nfttest.NewWorld(t)
-			r := open(w)
-			limit(&r.limits)
+			f := newQueueFixture(w)
+			limit(&f.limits)
 			pause := make(chan struct{})
-			k := w.KeepWith(r, pause)
-			r.apply(1, nfttest.InState(false, "take", 5))
+			k := w.KeepWith(f, pause)
+			f.apply(1, nfttest.InState(false, "take", 5))
 			o := w.Observer()
 			const sent = 60
 			for i := range sent {
@@ -173,7 +173,7 @@ func TestQueueFull(t *testing.T) {
 				}
 			}
 			close(pause)
-			use, _ := readUse(r.ns, spec.QueueNumber)
+			use, _ := readUse(f.ns, spec.QueueNumber)
 			if use.lost == 0 || use.lost >= sent {
 				t.Fatalf("%d of %d packets lost", use.lost, sent)
 			}
@@ -191,38 +191,38 @@ func TestQueueFull(t *testing.T) {
 func TestPassBesideRelease(t *testing.T) {
 	t.Parallel()
 	w := nfttest.NewWorld(t)
-	r := open(w)
-	k := w.Keep(r)
-	r.apply(1, nfttest.InState(false, "take", 5))
+	f := newQueueFixture(w)
+	k := w.Keep(f)
+	f.apply(1, nfttest.InState(false, "take", 5))
 	o := w.Observer()
 	_, held := k.Send(o, nfttest.TCPTo80(clientOf(false, 5, 0).From, nfttest.SYN))
 	if len(held) != 1 {
 		t.Fatal("not queued")
 	}
 	rs := nfttest.WithQueue(2, nfttest.InState(false, "drain", 5))
-	nfttest.Must(t, r.Follow(rs, func() error {
+	nfttest.Must(t, f.Follow(rs, func() error {
 		k.Decide(spec.Pass, held...)
-		return r.write(rs)
+		return f.write(rs)
 	}))
-	if shared, _ := o.Counters(); shared != 0 || len(r.waiting) != 0 {
-		t.Errorf("%d packets passed, %d wait", shared, len(r.waiting))
+	if shared, _ := o.Counters(); shared != 0 || len(f.waiting) != 0 {
+		t.Errorf("%d packets passed, %d wait", shared, len(f.waiting))
 	}
 }
 
 // A packet without a verdict is dropped after some time.
 func TestQueuedPacketsExpire(t *testing.T) {
 	w := nfttest.NewWorld(t)
-	r := open(w)
-	r.limits.wait = spec.VerdictTimeout / 30
-	k := w.Keep(r)
-	r.apply(1, nfttest.InState(false, "take", 5))
+	f := newQueueFixture(w)
+	f.limits.wait = spec.VerdictTimeout / 30
+	k := w.Keep(f)
+	f.apply(1, nfttest.InState(false, "take", 5))
 	o := w.Observer()
 	o.Passed(clientOf(false, 5, 0))
 	held := k.Wait(1)
 	nfttest.Eventually(t, "the packet's end", func() bool {
-		r.mu.Lock()
-		defer r.mu.Unlock()
-		return len(r.waiting) == 0
+		f.mu.Lock()
+		defer f.mu.Unlock()
+		return len(f.waiting) == 0
 	})
 	k.Decide(spec.Pass, held...)
 	if shared, _ := o.Counters(); shared != 0 {
@@ -237,11 +237,11 @@ func TestQueuedPacketsAreAsTheKernelSeesThem(t *testing.T) {
 	nfttest.EachIP(t, func(t *testing.T, v6 bool) {
 		w := nfttest.NewWorld(t)
 		w.Share()
-		r := open(w)
+		f := newQueueFixture(w)
 		s := nfttest.Web(v6, hashmode.Set{}, hashmode.Set{}, hashmode.Set{})
 		s.TakingOver, s.Ports, s.Hash.Mode = hashmode.Range(0, 7), nil, hashmode.SourceIPSourcePortDestPort
-		r.apply(1, s)
-		k, o := w.Keep(r), w.Observer()
+		f.apply(1, s)
+		k, o := w.Keep(f), w.Observer()
 		all, err := spec.Addresses([]spec.Service{s})
 		nfttest.Must(t, err)
 		tracked, held := map[uint8]int{}, map[uint8]int{}
@@ -265,7 +265,7 @@ func TestQueuedPacketsAreAsTheKernelSeesThem(t *testing.T) {
 			}
 			k.Decide(spec.Pass, waiting...)
 			held[packet.Protocol]++
-			known, err := r.flows.Has([]spec.Flow{waiting[0].Flow})
+			known, err := f.flows.Has([]spec.Flow{waiting[0].Flow})
 			nfttest.Must(t, err)
 			if known[0] {
 				tracked[packet.Protocol]++

@@ -19,14 +19,14 @@ func TestACopyOfTheSocketKeepsNoQueue(t *testing.T) {
 	}
 	t.Run("queued", func(t *testing.T) {
 		w := nfttest.NewWorld(t)
-		r := open(w)
-		k := w.Keep(r)
-		nfttest.Must(t, r.socket.Raw().Control(func(fd uintptr) { holdCopy(t, fd) }))
+		f := newQueueFixture(w)
+		k := w.Keep(f)
+		nfttest.Must(t, f.socket.Raw().Control(func(fd uintptr) { holdCopy(t, fd) }))
 		nfttest.Must(t, k.Stop())
-		w.Keep(r)
+		w.Keep(f)
 	})
 	t.Run("kept", func(t *testing.T) {
-		kept := open(nfttest.NewWorld(t)).Kept()
+		kept := newQueueFixture(nfttest.NewWorld(t)).Kept()
 		defer kept.Close()
 		nfttest.Must(t, kept.Open(100))
 		holdCopy(t, uintptr(kept.fd))

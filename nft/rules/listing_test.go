@@ -109,7 +109,7 @@ func TestListingLoadsAfterAnyRenewal(t *testing.T) {
 		for _, percent := range percents {
 			nfttest.Must(t, tables.Lease(time.Now().Add(lease*percent/100)))
 			nfttest.Must(t, tables.LeaseProblem())
-			checkLeaseElements(t, tables)
+			assertLeaseElements(t, tables)
 		}
 	}
 	renew(30, 50, 100, 30, 100)
@@ -124,7 +124,7 @@ func TestListingLoadsAfterAnyRenewal(t *testing.T) {
 	}
 }
 
-func checkLeaseElements(t *testing.T, tables *Tables) {
+func assertLeaseElements(t *testing.T, tables *Tables) {
 	t.Helper()
 	nfttest.Must(t, tables.conn.Read(func(c *nftables.Conn) error {
 		for _, f := range []nftables.TableFamily{netdev, inet} {

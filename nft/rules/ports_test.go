@@ -12,9 +12,9 @@ import (
 	"earshot/nft/spec"
 )
 
-// checkPorts sends packets to the ports at both ends of each range, and beside them. The node owns the
+// assertPortRanges sends packets to the ports at both ends of each range, and beside them. The node owns the
 // client's bucket for the service's ports, but not its bucket for other ports.
-func checkPorts(t *testing.T, w *nfttest.World, tables *Tables, ports []spec.Port) {
+func assertPortRanges(t *testing.T, w *nfttest.World, tables *Tables, ports []spec.Port) {
 	t.Helper()
 	s := ownAll()
 	client := netip.AddrPortFrom(nfttest.Remote(false, 1), 1024)
@@ -58,7 +58,7 @@ func TestPortRanges(t *testing.T) {
 				ports = append(ports, p)
 			}
 			w := nfttest.NewWorld(t)
-			checkPorts(t, w, open(w), ports)
+			assertPortRanges(t, w, open(w), ports)
 		})
 	}
 }
@@ -77,5 +77,5 @@ func TestUpgradeReplacesTheSetOfRanges(t *testing.T) {
 		}
 		nfttest.Must(t, c.Flush())
 	})
-	checkPorts(t, w, open(w), []spec.Port{{Protocol: spec.TCP, Number: 80, Last: 89}})
+	assertPortRanges(t, w, open(w), []spec.Port{{Protocol: spec.TCP, Number: 80, Last: 89}})
 }

@@ -63,7 +63,7 @@ func TestALargeServiceChangesItsHash(t *testing.T) {
 		return id
 	}
 	before := generation()
-	check := func(index uint64) {
+	assertLoadedInSteps := func(index uint64) {
 		t.Helper()
 		now := generation()
 		if now-before < 2 {
@@ -81,18 +81,18 @@ func TestALargeServiceChangesItsHash(t *testing.T) {
 	s.Hash.Mode = hashmode.SourceIP
 	s.Own, s.TakingOver, s.Draining = hashmode.Set{}, third, all.Minus(third)
 	write(t, tables, spec.Ruleset{Index: 2, QueuePackets: true, Services: []spec.Service{s}})
-	check(2)
+	assertLoadedInSteps(2)
 	s.TakingOver, s.TakenOver = hashmode.Set{}, third
 	nfttest.Must(t, tables.Update(spec.Ruleset{Index: 3, QueuePackets: true, Services: []spec.Service{s}}))
-	check(3)
+	assertLoadedInSteps(3)
 	s.TakenOver, s.Own, s.Draining = hashmode.Set{}, third, hashmode.Set{}
 	nfttest.Must(t, tables.Update(spec.Ruleset{Index: 4, QueuePackets: true, Services: []spec.Service{s}}))
-	check(4)
+	assertLoadedInSteps(4)
 	s.Own, s.Draining = all.Minus(third), third
 	nfttest.Must(t, tables.Update(spec.Ruleset{Index: 5, QueuePackets: true, Services: []spec.Service{s}}))
 	s.Own, s.Draining = third, all.Minus(third)
 	write(t, tables, spec.Ruleset{Index: 6, QueuePackets: true, Services: []spec.Service{s}}) // the rules stand
-	check(6)
+	assertLoadedInSteps(6)
 }
 
 // Rules that somebody has removed come back without their buckets if these are many, so that the node soon

@@ -119,7 +119,7 @@ func TestNoLeaseOutOfAPauseP8(t *testing.T) {
 			write(t, tables, spec.Ruleset{Index: 1, Services: []spec.Service{ownAll()}})
 			r, process := startRenewer(t, w, outDevice)
 			margin := 2*tables.tick + time.Millisecond
-			check := func() {
+			assertLeaseEndsInTime := func() {
 				now := monotonic()
 				if left := left(t, tables); left > 0 && now+left > time.Duration(r.promised.Load())+margin {
 					t.Errorf("the lease outlasts its time by %v", now+left-time.Duration(r.promised.Load()))
@@ -128,9 +128,9 @@ func TestNoLeaseOutOfAPauseP8(t *testing.T) {
 			for range *stops {
 				<-time.After(rand.N(8 * time.Millisecond))
 				nfttest.Must(t, process.Signal(unix.SIGSTOP))
-				check()
+				assertLeaseEndsInTime()
 				<-time.After(rand.N(shortLease * 3 / 2))
-				check()
+				assertLeaseEndsInTime()
 				nfttest.Must(t, process.Signal(unix.SIGCONT))
 			}
 			if over := time.Duration(r.excess.Load()); over > margin {

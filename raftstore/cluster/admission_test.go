@@ -7,7 +7,7 @@ import (
 	"testing"
 )
 
-func checked(nodes ...string) Definition {
+func checkedService(nodes ...string) Definition {
 	d := web(8)
 	d.Name, d.Address = "api", netip.MustParsePrefix("192.0.2.99/24")
 	d.Checks, d.Nodes = []Check{{Kind: "tcp", Target: "127.0.0.1:80"}}, nodes
@@ -21,12 +21,12 @@ func eligible(s *State, service string) []string {
 func report(t *testing.T, s *State, index uint64, r SetReadiness) *State {
 	t.Helper()
 	r = s.Readiness(r, index)
-	return must(t, s, Command{SetReadiness: &r})
+	return mustApply(t, s, Command{SetReadiness: &r})
 }
 
 func TestANewServiceWaitsForItsChecks(t *testing.T) {
 	before := three(t)
-	s := must(t, before, Command{Define: &Define{Definition: checked(), Seed: 1}})
+	s := mustApply(t, before, Command{Define: &Define{Definition: checkedService(), Seed: 1}})
 	if s = report(t, s, before.Index, SetReadiness{Node: "a"}); len(eligible(s, "api")) > 0 {
 		t.Fatalf("%v are eligible by a report from before the service", eligible(s, "api"))
 	}
@@ -37,31 +37,31 @@ func TestANewServiceWaitsForItsChecks(t *testing.T) {
 	if s = report(t, s, s.Index, SetReadiness{Node: "a"}); !slices.Equal(eligible(s, "api"), []string{"a"}) {
 		t.Errorf("%v are eligible, want a", eligible(s, "api"))
 	}
-	s = must(t, s, Command{Join: &Join{Name: "d", ServerID: "4", Listen: "d", Weight: 1}})
+	s = mustApply(t, s, Command{Join: &Join{Name: "d", ServerID: "4", Listen: "d", Weight: 1}})
 	if s = report(t, s, s.Index-1, SetReadiness{Node: "d"}); s.Nodes["d"].Serves("api") {
 		t.Error("a node that joins serves before its check")
 	}
 }
 
 func TestAServiceNamesItsNodes(t *testing.T) {
-	was, is := checked("a"), checked("b")
-	s := must(t, three(t), Command{Define: &Define{Definition: was, Seed: 1}})
+	was, is := checkedService("a"), checkedService("b")
+	s := mustApply(t, three(t), Command{Define: &Define{Definition: was, Seed: 1}})
 	for _, node := range s.NodeNames() {
-		s = must(t, s, Command{SetReadiness: &SetReadiness{Node: node}})
+		s = mustApply(t, s, Command{SetReadiness: &SetReadiness{Node: node}})
 	}
 	if got := eligible(s, "api"); !slices.Equal(got, []string{"a"}) {
 		t.Fatalf("%v are eligible, want a", got)
 	}
-	s = must(t, s, Command{ChangeServices: &ChangeServices{Changes: []ServiceChange{{Service: "api", Was: &was, Definition: &is}}}})
+	s = mustApply(t, s, Command{ChangeServices: &ChangeServices{Changes: []ServiceChange{{Service: "api", Was: &was, Definition: &is}}}})
 	if a, b := s.Nodes["a"].NotReady["api"], s.Nodes["b"].NotReady["api"]; a != NotInNodes || b != AwaitsCheck {
 		t.Errorf("a: %q, b: %q", a, b)
 	}
 }
 
 func TestLocalClientsGoToAReadyNode(t *testing.T) {
-	d := checked()
+	d := checkedService()
 	d.LocalClients = LocalClientsRedirect
-	s := must(t, three(t), Command{Define: &Define{Definition: d, Seed: 1}})
+	s := mustApply(t, three(t), Command{Define: &Define{Definition: d, Seed: 1}})
 	for name, listen := range map[string]string{"a": "192.0.2.1:7440", "b": "192.0.2.2:7440", "c": "[2001:db8::3]:7440"} {
 		n := s.Nodes[name]
 		n.Listen, n.NotReady = listen, nil

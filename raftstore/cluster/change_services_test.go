@@ -38,9 +38,9 @@ func add(name string, ports ...string) ServiceChange {
 func spread(t *testing.T) *State {
 	s := replay(t, join("a"), join("b"), join("c"), join("idle"), Command{Define: &Define{Definition: web(9), Seed: 7}})
 	for _, m := range [][2]string{{"0", "c"}, {"0-2", "a"}, {"3-5", "b"}, {"6-8", "c"}} {
-		s = must(t, s, assign(s, m[0], m[1]))
+		s = mustApply(t, s, assign(s, m[0], m[1]))
 	}
-	return must(t, s, Command{Pin: &Pin{Service: "web", Buckets: "8", Node: "c"}})
+	return mustApply(t, s, Command{Pin: &Pin{Service: "web", Buckets: "8", Node: "c"}})
 }
 
 // text writes the map as owner<former owners for each bucket, with ! for a pin.
@@ -80,7 +80,7 @@ func TestChangeServices(t *testing.T) {
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
 			before := spread(t)
-			after := must(t, before, change(before, tt.edit))
+			after := mustApply(t, before, change(before, tt.edit))
 			got := after.Services["web"]
 			if got.Map.text() != tt.want {
 				t.Errorf("got  %s\nwant %s", got.Map.text(), tt.want)
@@ -109,14 +109,14 @@ func TestChangeServices(t *testing.T) {
 // that is added or removed moves its flows to other buckets.
 func TestChangedPortsMoveTheirPacketsP22(t *testing.T) {
 	s := spread(t)
-	s = must(t, s, change(s, func(d *Definition) { d.Hash = hashmode.SourceIPSourcePort }))
-	s = must(t, s, assign(s, "0", "b")) // so that it shows whether the map is made anew
+	s = mustApply(t, s, change(s, func(d *Definition) { d.Hash = hashmode.SourceIPSourcePort }))
+	s = mustApply(t, s, assign(s, "0", "b")) // so that it shows whether the map is made anew
 	for name, edit := range map[string]func(*Definition){
 		"more":    func(d *Definition) { d.Ports = append(d.Ports, "udp/53") },
 		"less":    func(d *Definition) { d.Ports = d.Ports[1:] },
 		"a range": func(d *Definition) { d.Ports = append(d.Ports, "udp/5000-5009") },
 	} {
-		after := must(t, s, change(s, edit))
+		after := mustApply(t, s, change(s, edit))
 		for b, slot := range after.Services["web"].Map.All() {
 			if slot.MovedAt != after.Index || len(slot.FormerOwners) != 2 {
 				t.Errorf("%s: bucket %d: %+v", name, b, slot)
@@ -131,7 +131,7 @@ func TestAChangedRangeMovesItsPackets(t *testing.T) {
 	ports := func(all ...string) Command {
 		return change(s, func(d *Definition) { d.Hash, d.Ports = hashmode.SourceIPSourcePort, all })
 	}
-	s = must(t, s, ports("tcp/5000-5009"))
+	s = mustApply(t, s, ports("tcp/5000-5009"))
 	for name, now := range map[string][]string{"shorter": {"tcp/5000-5008"}, "later": {"tcp/5001-5009"}, "a hole": {"tcp/5000-5004", "tcp/5006-5009"}} {
 		if moved, err := s.Rehashed(*ports(now...).ChangeServices); err != nil || len(moved) != 1 {
 			t.Errorf("%s: %q move, %v", name, moved, err)
@@ -149,7 +149,7 @@ func TestChangeOfServicesThatShareAnAddressP22(t *testing.T) {
 	s := spread(t)
 	// A new service takes what web decided: all that have flows of web may have flows of it. Web
 	// decides about no new packet.
-	s = must(t, s, Command{ChangeServices: &ChangeServices{Changes: []ServiceChange{add("xmpp", "tcp/5222")}}})
+	s = mustApply(t, s, Command{ChangeServices: &ChangeServices{Changes: []ServiceChange{add("xmpp", "tcp/5222")}}})
 	if got := s.Services["xmpp"].Map.text(); got != "<abc <abc <abc <abc" {
 		t.Errorf("the new service: %s", got)
 	}
@@ -157,12 +157,12 @@ func TestChangeOfServicesThatShareAnAddressP22(t *testing.T) {
 		t.Errorf("web: %s", got)
 	}
 	// One whose name comes before decides about strays: web's do not.
-	t1 := must(t, s, Command{ChangeServices: &ChangeServices{Changes: []ServiceChange{add("dns", "udp/53")}}})
+	t1 := mustApply(t, s, Command{ChangeServices: &ChangeServices{Changes: []ServiceChange{add("dns", "udp/53")}}})
 	if got := t1.Services["dns"].Map.At(0); !slices.Equal(got.FormerOwners, []string{"a", "b", "c"}) {
 		t.Errorf("the first service: %+v", got)
 	}
 	// The removal of one gives its packets to the first.
-	t2 := must(t, s, remove(s, "xmpp"))
+	t2 := mustApply(t, s, remove(s, "xmpp"))
 	if got := t2.Services["web"].Map.text(); got != "a<bc a<bc a<bc b<ac b<ac b<ac c<ab c<ab c<ab!" {
 		t.Errorf("web after the removal: %s", got)
 	}
@@ -171,7 +171,7 @@ func TestChangeOfServicesThatShareAnAddressP22(t *testing.T) {
 	}
 	// A removal and a new service of the same ports, in one step.
 	both := Command{ChangeServices: &ChangeServices{Changes: append(remove(s, "xmpp").ChangeServices.Changes, add("jabber", "tcp/5222"))}}
-	t3 := must(t, s, both)
+	t3 := mustApply(t, s, both)
 	if _, there := t3.Services["xmpp"]; there || t3.Services["jabber"].Map.text() != "<abc <abc <abc <abc" {
 		t.Errorf("services: %v, %s", t3.ServiceNames(), t3.Services["jabber"].Map.text())
 	}
@@ -184,8 +184,8 @@ func TestChangeServicesIsRefused(t *testing.T) {
 		return Command{ChangeServices: &ChangeServices{Changes: []ServiceChange{c}}}
 	}
 	s := spread(t)
-	restarting := must(t, s, Command{RestartLease: &RestartLease{Node: "b", For: 1e9}})
-	later := must(t, s, change(s, func(d *Definition) { d.Drain++ }))
+	restarting := mustApply(t, s, Command{RestartLease: &RestartLease{Node: "b", For: 1e9}})
+	later := mustApply(t, s, change(s, func(d *Definition) { d.Drain++ }))
 	clash := func(d *Definition) { d.Hash = hashmode.SourceIPSourcePort }
 	tests := []struct {
 		name  string
@@ -199,7 +199,7 @@ func TestChangeServicesIsRefused(t *testing.T) {
 		{"no bucket", s, change(s, func(d *Definition) { d.Buckets = 0 }), ErrDefinition},
 		{"made from something else", later, change(s, func(d *Definition) { d.Drain = 1 }), ErrServiceChanged},
 		{"new and known", s, Command{ChangeServices: &ChangeServices{Changes: []ServiceChange{add("web", "tcp/1")}}}, ErrServiceChanged},
-		{"gone", must(t, s, remove(s, "web")), change(s, func(d *Definition) { d.Drain = 1 }), ErrServiceChanged},
+		{"gone", mustApply(t, s, remove(s, "web")), change(s, func(d *Definition) { d.Drain = 1 }), ErrServiceChanged},
 		{"overlap", s, Command{ChangeServices: &ChangeServices{Changes: []ServiceChange{add("two", "tcp/80")}}}, ErrDefinition},
 		{"no memory has so many buckets", s, tooMany(), ErrDefinition},
 		{"no seed", s, Command{ChangeServices: &ChangeServices{Changes: []ServiceChange{{Service: "x", Definition: add("x", "tcp/1").Definition}}}}, ErrDefinition},
@@ -222,15 +222,15 @@ func TestChangeServicesIsRefused(t *testing.T) {
 		})
 	}
 	// Nothing has to be taken in for these: a restart does not matter.
-	must(t, restarting, change(restarting, func(d *Definition) { d.Drain++ }))
-	must(t, restarting, remove(restarting, "web"))
+	mustApply(t, restarting, change(restarting, func(d *Definition) { d.Drain++ }))
+	mustApply(t, restarting, remove(restarting, "web"))
 }
 
 // A service that one command removes and adds again keeps its owners.
 func TestRemovedAndBackAtOnce(t *testing.T) {
 	s := spread(t)
 	was := s.Services["web"]
-	s = must(t, s, Command{ChangeServices: &ChangeServices{Changes: []ServiceChange{
+	s = mustApply(t, s, Command{ChangeServices: &ChangeServices{Changes: []ServiceChange{
 		{Service: "web", Was: &was.Definition},
 		{Service: "web", Definition: &was.Definition, Seed: was.Seed},
 	}}})
@@ -241,8 +241,8 @@ func TestRemovedAndBackAtOnce(t *testing.T) {
 
 func TestChangeDoesNotWaitForDeadNodes(t *testing.T) {
 	s := spread(t)
-	s = must(t, s, Command{NodeDead: &NodeDead{Node: "b", Term: 1, Epoch: s.Epoch}}) // and no node gets its buckets
-	s = must(t, s, change(s, func(d *Definition) { d.Hash = hashmode.SourceIPSourcePort }))
+	s = mustApply(t, s, Command{NodeDead: &NodeDead{Node: "b", Term: 1, Epoch: s.Epoch}}) // and no node gets its buckets
+	s = mustApply(t, s, change(s, func(d *Definition) { d.Hash = hashmode.SourceIPSourcePort }))
 	if got := s.Services["web"].Map.text(); got != "a<c a<c a<c b<ac b<ac b<ac c<a c<a c<a" {
 		t.Errorf("got %s", got)
 	}
@@ -251,7 +251,7 @@ func TestChangeDoesNotWaitForDeadNodes(t *testing.T) {
 // A node that still has a removed service in its config does not bring it back.
 func TestRemovedServiceStaysAway(t *testing.T) {
 	s := spread(t)
-	s = must(t, s, remove(s, "web"))
+	s = mustApply(t, s, remove(s, "web"))
 	again := Command{Define: &Define{Definition: web(9), Seed: 7}}
 	if _, err := s.Apply(s.Index+1, 1, again); !errors.Is(err, ErrRemoved) {
 		t.Fatalf("defined again: %v", err)
@@ -261,7 +261,7 @@ func TestRemovedServiceStaysAway(t *testing.T) {
 	if s, err = DecodeState(data); err != nil || !s.Removed["web"] {
 		t.Fatalf("forgotten in a snapshot: %v, %v", s, err)
 	}
-	s = must(t, s, Command{ChangeServices: &ChangeServices{Changes: []ServiceChange{add("web", "tcp/1")}}})
+	s = mustApply(t, s, Command{ChangeServices: &ChangeServices{Changes: []ServiceChange{add("web", "tcp/1")}}})
 	if s.Removed["web"] || s.Services["web"].Map.Len() != 4 {
 		t.Errorf("not brought back on purpose: %+v", s)
 	}
@@ -271,8 +271,8 @@ func TestRemovedServiceStaysAway(t *testing.T) {
 func TestEndOfADrainFromBeforeAChangeDoesNothing(t *testing.T) {
 	s := spread(t)
 	seen := s.Index
-	s = must(t, s, change(s, func(d *Definition) { d.Buckets = 18 }))
-	s = must(t, s, Command{EndDrain: &EndDrain{Node: "c", Service: "web", Buckets: "0", Seen: seen}})
+	s = mustApply(t, s, change(s, func(d *Definition) { d.Buckets = 18 }))
+	s = mustApply(t, s, Command{EndDrain: &EndDrain{Node: "c", Service: "web", Buckets: "0", Seen: seen}})
 	if from := s.Services["web"].Map.At(0).FormerOwners; !slices.Equal(from, []string{"b", "c"}) {
 		t.Errorf("bucket 0 is from %q", from)
 	}
@@ -295,6 +295,6 @@ func TestGoldenChangeServices(t *testing.T) {
 	if want := golden(t, "redefine-3.jsonl", lines); string(want) != string(lines) {
 		t.Errorf("commands are written\n%s\nnot\n%s", lines, want)
 	}
-	s = must(t, s, remove(s, "web"))
+	s = mustApply(t, s, remove(s, "web"))
 	goldenSnapshot(t, "removed-3.json", s)
 }

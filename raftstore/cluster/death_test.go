@@ -8,8 +8,8 @@ import (
 
 func TestP14ADeathMovesAndEndsDrainsInOneEntry(t *testing.T) {
 	s := three(t)
-	s = must(t, s, assign(s, "0-3", "b")) // from a
-	s = must(t, s, Command{NodeDead: &NodeDead{Node: "a", Term: 1, Epoch: s.Epoch, Moves: []Move{{Service: "web", Buckets: "4-7", To: "c"}}}})
+	s = mustApply(t, s, assign(s, "0-3", "b")) // from a
+	s = mustApply(t, s, Command{NodeDead: &NodeDead{Node: "a", Term: 1, Epoch: s.Epoch, Moves: []Move{{Service: "web", Buckets: "4-7", To: "c"}}}})
 	if !s.Nodes["a"].Failed || s.Nodes["a"].Changed != s.Index {
 		t.Errorf("a is %+v", s.Nodes["a"])
 	}
@@ -28,8 +28,8 @@ func TestP14ADeathMovesAndEndsDrainsInOneEntry(t *testing.T) {
 // not wait for the dead one to release them.
 func TestP14ADeadOwnerIsNotWaitedFor(t *testing.T) {
 	s := three(t)
-	s = must(t, s, Command{NodeDead: &NodeDead{Node: "a", Term: 1, Epoch: s.Epoch}})
-	s = must(t, s, assign(s, "0-7", "b"))
+	s = mustApply(t, s, Command{NodeDead: &NodeDead{Node: "a", Term: 1, Epoch: s.Epoch}})
+	s = mustApply(t, s, assign(s, "0-7", "b"))
 	if slot := s.Services["web"].Map.At(0); slot.Owner != "b" || len(slot.FormerOwners) > 0 {
 		t.Errorf("bucket of a node that is dead: %+v", slot)
 	}
@@ -61,8 +61,8 @@ func TestP7ADecisionOfAnotherTermDoesNothing(t *testing.T) {
 // P14: one entry removes a node from the nodes, the owners and the former owners.
 func TestForgetTakesANodeOutOfEverything(t *testing.T) {
 	s := three(t)
-	s = must(t, s, Command{Pin: &Pin{Service: "web", Buckets: "0-7", Node: "b"}})
-	s = must(t, s, Command{Pin: &Pin{Service: "web", Buckets: "7", Node: "c"}}) // from b
+	s = mustApply(t, s, Command{Pin: &Pin{Service: "web", Buckets: "0-7", Node: "b"}})
+	s = mustApply(t, s, Command{Pin: &Pin{Service: "web", Buckets: "7", Node: "c"}}) // from b
 	term := uint64(3)
 	apply := func(c Forget) (*State, error) {
 		return s.Apply(s.Index+1, term, Command{Forget: &c})

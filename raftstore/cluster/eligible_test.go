@@ -30,7 +30,7 @@ func TestEligibleNodes(t *testing.T) {
 			for _, node := range slices.Sorted(maps.Keys(tt.notReady)) {
 				f := tt.notReady[node]
 				f.Node, f.NotReady = node, map[string]string{"web": "no"}
-				st = must(t, st, Command{SetReadiness: &f})
+				st = mustApply(t, st, Command{SetReadiness: &f})
 			}
 			if got := slices.Sorted(maps.Keys(st.Eligible("web"))); !slices.Equal(got, tt.want) {
 				t.Errorf("%v, not %v", got, tt.want)

@@ -77,15 +77,15 @@ func TestGoldenCommands(t *testing.T) {
 
 func TestGoldenSnapshot(t *testing.T) {
 	s := three(t)
-	s = must(t, s, assign(s, "0-3", "b"))
-	s = must(t, s, Command{Pin: &Pin{Service: "web", Buckets: "7", Node: "c"}})
-	s = must(t, s, Command{SetOut: &SetOut{Node: "c", Out: true}})
-	s = must(t, s, Command{RestartLease: &RestartLease{Node: "b", For: 3 * time.Second}})
+	s = mustApply(t, s, assign(s, "0-3", "b"))
+	s = mustApply(t, s, Command{Pin: &Pin{Service: "web", Buckets: "7", Node: "c"}})
+	s = mustApply(t, s, Command{SetOut: &SetOut{Node: "c", Out: true}})
+	s = mustApply(t, s, Command{RestartLease: &RestartLease{Node: "b", For: 3 * time.Second}})
 	goldenSnapshot(t, "snapshot-1.json", s)
 }
 
 func TestGoldenSnapshot2(t *testing.T) {
-	s := must(t, three(t), format2()[1])
+	s := mustApply(t, three(t), format2()[1])
 	goldenSnapshot(t, "snapshot-2.json", s)
 }
 
@@ -112,7 +112,7 @@ func TestRangesOfPortsNeedFormat5(t *testing.T) {
 		if define.Format() != want || c.Format() != want {
 			t.Errorf("%s: formats %d and %d, want %d", ports, define.Format(), c.Format(), want)
 		}
-		if s := must(t, replay(t, join("a")), define); s.Format() != want {
+		if s := mustApply(t, replay(t, join("a")), define); s.Format() != want {
 			t.Errorf("%s: a state with it has format %d", ports, s.Format())
 		}
 	}
@@ -124,7 +124,7 @@ func TestFallbackReadinessNeedsFormat3(t *testing.T) {
 	if plain.Format() != 1 || fallback.Format() != 3 {
 		t.Errorf("formats %d and %d", plain.Format(), fallback.Format())
 	}
-	s := must(t, three(t), fallback)
+	s := mustApply(t, three(t), fallback)
 	if s.Format() != 3 {
 		t.Errorf("a state with it has format %d", s.Format())
 	}

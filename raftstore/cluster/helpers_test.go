@@ -19,13 +19,13 @@ func replay(t *testing.T, commands ...Command) *State {
 	t.Helper()
 	s := NewState()
 	for _, c := range commands {
-		s = must(t, s, c)
+		s = mustApply(t, s, c)
 	}
 	return s
 }
 
-// must applies a command that has to succeed, in the next entry of term 1.
-func must(t *testing.T, s *State, c Command) *State {
+// mustApply applies a command that has to succeed, in the next entry of term 1.
+func mustApply(t *testing.T, s *State, c Command) *State {
 	t.Helper()
 	next, err := s.Apply(s.Index+1, 1, c)
 	require.NoError(t, err, "apply %+v", c)
@@ -52,7 +52,7 @@ func assign(s *State, buckets, to string) Command {
 // three is a state of nodes a, b and c in which a owns all of web's 8 buckets.
 func three(t *testing.T) *State {
 	s := replay(t, join("a"), join("b"), join("c"), Command{Define: &Define{Definition: web(8), Seed: 7}})
-	return must(t, s, assign(s, "0-7", "a"))
+	return mustApply(t, s, assign(s, "0-7", "a"))
 }
 
 var update = flag.Bool("update", false, "write the golden files anew")

@@ -13,98 +13,98 @@ import (
 	"earshot/hashmode"
 )
 
-// history draws commands, valid and invalid ones, and applies them one by one.
-type history struct {
+// commandGenerator draws commands, valid and invalid ones, and applies them one by one.
+type commandGenerator struct {
 	t    *rapid.T
 	term uint64
 }
 
-func (h *history) node() string {
-	return rapid.SampledFrom([]string{"a", "b", "c", "d", ""}).Draw(h.t, "node")
+func (g *commandGenerator) node() string {
+	return rapid.SampledFrom([]string{"a", "b", "c", "d", ""}).Draw(g.t, "node")
 }
 
-func (h *history) buckets() string {
-	return rapid.SampledFrom([]string{"0-7", "0", "1-3", "2,5", "7", "0-99", "x"}).Draw(h.t, "buckets")
+func (g *commandGenerator) buckets() string {
+	return rapid.SampledFrom([]string{"0-7", "0", "1-3", "2,5", "7", "0-99", "x"}).Draw(g.t, "buckets")
 }
 
-func (h *history) moves() []Move {
+func (g *commandGenerator) moves() []Move {
 	var moves []Move
-	for range rapid.IntRange(0, 2).Draw(h.t, "moves") {
-		moves = append(moves, Move{Service: "web", Buckets: h.buckets(), To: h.node()})
+	for range rapid.IntRange(0, 2).Draw(g.t, "moves") {
+		moves = append(moves, Move{Service: "web", Buckets: g.buckets(), To: g.node()})
 	}
 	return moves
 }
 
 // near is the number itself in most cases, and else the next one.
-func (h *history) near(n uint64, what string) uint64 {
-	return n + uint64(rapid.SampledFrom([]int{0, 0, 0, 0, 1}).Draw(h.t, what))
+func (g *commandGenerator) near(n uint64, what string) uint64 {
+	return n + uint64(rapid.SampledFrom([]int{0, 0, 0, 0, 1}).Draw(g.t, what))
 }
 
 // change changes, removes or adds web.
-func (h *history) change(s *State) Command {
-	is := web(rapid.SampledFrom([]int{8, 8, 5, 16, 0}).Draw(h.t, "size"))
-	is.Hash = rapid.SampledFrom(hashmode.Modes()).Draw(h.t, "hash")
-	is.Ports = rapid.SampledFrom([][]string{nil, {"tcp/80"}, {"tcp/80", "udp/53"}}).Draw(h.t, "ports")
+func (g *commandGenerator) change(s *State) Command {
+	is := web(rapid.SampledFrom([]int{8, 8, 5, 16, 0}).Draw(g.t, "size"))
+	is.Hash = rapid.SampledFrom(hashmode.Modes()).Draw(g.t, "hash")
+	is.Ports = rapid.SampledFrom([][]string{nil, {"tcp/80"}, {"tcp/80", "udp/53"}}).Draw(g.t, "ports")
 	change := ServiceChange{Service: "web", Definition: &is, Seed: 3}
-	if have, ok := s.Services["web"]; ok || rapid.IntRange(0, 9).Draw(h.t, "wrong") == 0 {
+	if have, ok := s.Services["web"]; ok || rapid.IntRange(0, 9).Draw(g.t, "wrong") == 0 {
 		change.Was = &have.Definition
-		if rapid.IntRange(0, 5).Draw(h.t, "remove") == 0 {
+		if rapid.IntRange(0, 5).Draw(g.t, "remove") == 0 {
 			change.Definition = nil
 		}
 	}
 	return Command{ChangeServices: &ChangeServices{Changes: []ServiceChange{change}}}
 }
 
-func (h *history) command(s *State) Command {
-	switch rapid.IntRange(0, 15).Draw(h.t, "kind") {
+func (g *commandGenerator) command(s *State) Command {
+	switch rapid.IntRange(0, 15).Draw(g.t, "kind") {
 	case 0:
 		return Command{NoOp: &NoOp{}}
 	case 1:
-		return Command{Join: &Join{Name: h.node(), ServerID: "id-" + h.node(), Listen: h.node(), Weight: 1}}
+		return Command{Join: &Join{Name: g.node(), ServerID: "id-" + g.node(), Listen: g.node(), Weight: 1}}
 	case 2:
 		return Command{Define: &Define{Definition: web(8), Seed: uint32(s.Index) + 1}}
 	case 3:
-		return Command{SetOut: &SetOut{Node: h.node(), Out: rapid.Bool().Draw(h.t, "out"), DropFlows: rapid.Bool().Draw(h.t, "cut")}}
+		return Command{SetOut: &SetOut{Node: g.node(), Out: rapid.Bool().Draw(g.t, "out"), DropFlows: rapid.Bool().Draw(g.t, "cut")}}
 	case 4:
-		return Command{Pin: &Pin{Service: "web", Buckets: h.buckets(), Node: h.node()}}
+		return Command{Pin: &Pin{Service: "web", Buckets: g.buckets(), Node: g.node()}}
 	case 5:
-		return Command{EndDrain: &EndDrain{Node: h.node(), Service: "web", Buckets: h.buckets(), Seen: h.near(s.Index, "seen") / 2}}
+		return Command{EndDrain: &EndDrain{Node: g.node(), Service: "web", Buckets: g.buckets(), Seen: g.near(s.Index, "seen") / 2}}
 	case 6:
-		return Command{NodeDead: &NodeDead{Node: h.node(), Term: h.near(h.term, "term"), Epoch: h.near(s.Epoch, "epoch"), Moves: h.moves()}}
+		return Command{NodeDead: &NodeDead{Node: g.node(), Term: g.near(g.term, "term"), Epoch: g.near(s.Epoch, "epoch"), Moves: g.moves()}}
 	case 7:
-		return Command{NodeBack: &NodeBack{Node: h.node(), Term: h.near(h.term, "term")}}
+		return Command{NodeBack: &NodeBack{Node: g.node(), Term: g.near(g.term, "term")}}
 	case 8:
-		return Command{RestartLease: &RestartLease{Node: h.node(), For: time.Duration(s.Index%3) * time.Second}}
+		return Command{RestartLease: &RestartLease{Node: g.node(), For: time.Duration(s.Index%3) * time.Second}}
 	case 14:
-		return h.change(s)
+		return g.change(s)
 	case 9:
-		return Command{Forget: &Forget{Node: h.node(), Term: h.near(h.term, "term"), Epoch: h.near(s.Epoch, "epoch"), Moves: h.moves()}}
+		return Command{Forget: &Forget{Node: g.node(), Term: g.near(g.term, "term"), Epoch: g.near(s.Epoch, "epoch"), Moves: g.moves()}}
 	case 10:
-		return Command{Formed: &Formed{Term: h.near(h.term, "term")}}
+		return Command{Formed: &Formed{Term: g.near(g.term, "term")}}
 	case 11:
-		n := h.node()
-		return Command{EndProbation: &EndProbation{Node: n, Term: h.near(h.term, "term"), Since: s.Nodes[n].Changed, Trust: rapid.Bool().Draw(h.t, "trust"), Forgive: []string{""}}}
+		n := g.node()
+		return Command{EndProbation: &EndProbation{Node: n, Term: g.near(g.term, "term"), Since: s.Nodes[n].Changed, Trust: rapid.Bool().Draw(g.t, "trust"), Forgive: []string{""}}}
 	case 12:
-		n := h.node()
-		return Command{NodeSettings: &NodeSettings{Node: n, ServerID: s.Nodes[n].ServerID, Weight: int(s.Index % 5), Prefer: map[string]string{"web": h.buckets()}}}
+		n := g.node()
+		return Command{NodeSettings: &NodeSettings{Node: n, ServerID: s.Nodes[n].ServerID, Weight: int(s.Index % 5), Prefer: map[string]string{"web": g.buckets()}}}
 	case 13:
-		return Command{SetReadiness: &SetReadiness{Node: h.node(), NotReady: map[string]string{"web": "no carrier"}}}
+		return Command{SetReadiness: &SetReadiness{Node: g.node(), NotReady: map[string]string{"web": "no carrier"}}}
 	}
-	return Command{Assign: &Assign{Epoch: h.near(s.Epoch, "epoch"), Moves: h.moves()}}
+	return Command{Assign: &Assign{Epoch: g.near(s.Epoch, "epoch"), Moves: g.moves()}}
 }
 
 // over runs f on each step of random histories.
 func over(t *testing.T, f func(t *rapid.T, before *State, c Command, after *State, err error)) {
 	rapid.Check(t, func(t *rapid.T) {
-		h := &history{t: t, term: 1}
+		g := &commandGenerator{t: t, term: 1}
 		s := NewState()
 		for _, c := range []Command{join("a"), join("b"), {Define: &Define{Definition: web(8), Seed: 7}}} {
-			s, _ = s.Apply(s.Index+1, h.term, c)
+			s, _ = s.Apply(s.Index+1, g.term, c)
 		}
 		for range rapid.IntRange(1, 40).Draw(t, "length") {
-			h.term += uint64(rapid.SampledFrom([]int{0, 0, 0, 1}).Draw(t, "elections"))
-			c := h.command(s)
-			next, err := s.Apply(s.Index+1, h.term, c)
+			g.term += uint64(rapid.SampledFrom([]int{0, 0, 0, 1}).Draw(t, "elections"))
+			c := g.command(s)
+			next, err := s.Apply(s.Index+1, g.term, c)
 			f(t, s, c, next, err)
 			s = next
 		}

@@ -11,7 +11,7 @@ func idle(t *testing.T) *State {
 	d := web(8)
 	d.MoveWhen = MoveWhenIdle
 	s := replay(t, join("a"), join("b"), join("c"), Command{Define: &Define{Definition: d, Seed: 7}})
-	return must(t, s, assign(s, "0-7", "a"))
+	return mustApply(t, s, assign(s, "0-7", "a"))
 }
 
 func handOver(s *State, node, buckets, to string) Command {
@@ -28,7 +28,7 @@ func ownersIn(s *State) (owners string) {
 func TestOnlyTheOwnerHandsOver(t *testing.T) {
 	s := idle(t)
 	stale := handOver(s, "a", "4", "c")
-	s = must(t, s, handOver(s, "a", "0-3", "b"))
+	s = mustApply(t, s, handOver(s, "a", "0-3", "b"))
 	if got := ownersIn(s); got != "bbbbaaaa" {
 		t.Errorf("owners are %s", got)
 	}
@@ -45,32 +45,32 @@ func TestOnlyTheOwnerHandsOver(t *testing.T) {
 }
 
 func TestANodeThatIsOutTakesBackWhatHasNotMovedAgain(t *testing.T) {
-	s := must(t, idle(t), Command{SetOut: &SetOut{Node: "a", Out: true}})
-	s = must(t, s, handOver(s, "a", "0-3", "b"))
+	s := mustApply(t, idle(t), Command{SetOut: &SetOut{Node: "a", Out: true}})
+	s = mustApply(t, s, handOver(s, "a", "0-3", "b"))
 	back := Command{TakeBack: &TakeBack{Node: "a", Service: "web", Buckets: "0-1", Since: s.Index}}
-	s = must(t, s, handOver(s, "b", "0", "c"))
-	after := must(t, s, back)
+	s = mustApply(t, s, handOver(s, "b", "0", "c"))
+	after := mustApply(t, s, back)
 	if got, slot := ownersIn(after), after.Services["web"].Map.At(1); got != "cabbaaaa" || !slices.Equal(slot.FormerOwners, []string{"b"}) {
 		t.Errorf("owners are %s, bucket 1 is %+v", got, slot)
 	}
-	ill := must(t, s, Command{SetReadiness: &SetReadiness{Node: "a", NotReady: map[string]string{"web": "no"}}})
-	if got := ownersIn(must(t, ill, back)); got != "cbbbaaaa" {
+	ill := mustApply(t, s, Command{SetReadiness: &SetReadiness{Node: "a", NotReady: map[string]string{"web": "no"}}})
+	if got := ownersIn(mustApply(t, ill, back)); got != "cbbbaaaa" {
 		t.Errorf("a node that cannot serve took buckets back: %s", got)
 	}
 }
 
 func TestAPinWaitsForAnIdleBucket(t *testing.T) {
 	pin := Command{Pin: &Pin{Service: "web", Buckets: "7", Node: "b"}}
-	if slot := must(t, idle(t), pin).Services["web"].Map.At(7); slot.Owner != "a" || slot.Pin != "b" {
+	if slot := mustApply(t, idle(t), pin).Services["web"].Map.At(7); slot.Owner != "a" || slot.Pin != "b" {
 		t.Errorf("the slot is %+v", slot)
 	}
-	now := must(t, idle(t), Command{SetOut: &SetOut{Node: "a", Out: true, DropFlows: true}})
-	if slot := must(t, now, pin).Services["web"].Map.At(7); slot.Owner != "b" {
+	now := mustApply(t, idle(t), Command{SetOut: &SetOut{Node: "a", Out: true, DropFlows: true}})
+	if slot := mustApply(t, now, pin).Services["web"].Map.At(7); slot.Owner != "b" {
 		t.Errorf("after out --now the slot is %+v", slot)
 	}
 }
 
 func TestGoldenSnapshot6(t *testing.T) {
 	s := idle(t)
-	goldenSnapshot(t, "snapshot-6.json", must(t, s, handOver(s, "a", "0-3", "b")))
+	goldenSnapshot(t, "snapshot-6.json", mustApply(t, s, handOver(s, "a", "0-3", "b")))
 }

@@ -12,25 +12,25 @@ import (
 
 func TestP12AMoveAddsAFormerOwner(t *testing.T) {
 	s := three(t)
-	s = must(t, s, assign(s, "3", "b"))
-	s = must(t, s, assign(s, "3", "c"))
+	s = mustApply(t, s, assign(s, "3", "b"))
+	s = mustApply(t, s, assign(s, "3", "c"))
 	slot := s.Services["web"].Map.At(3)
 	if slot.Owner != "c" || !slices.Equal(slot.FormerOwners, []string{"a", "b"}) || slot.MovedAt != s.Index {
 		t.Errorf("after a→b→c: %+v", slot)
 	}
-	s = must(t, s, assign(s, "3", "a"))
+	s = mustApply(t, s, assign(s, "3", "a"))
 	slot = s.Services["web"].Map.At(3)
 	if slot.Owner != "a" || !slices.Equal(slot.FormerOwners, []string{"b", "c"}) {
 		t.Errorf("back at a: %+v", slot)
 	}
-	s = must(t, s, assign(s, "3", "b"))
+	s = mustApply(t, s, assign(s, "3", "b"))
 	assert.Equal(t, []string{"a", "c"}, s.Services["web"].Map.At(3).FormerOwners, "former owners, sorted")
 }
 
 func TestTheLastMoveOfABucketCountsP12(t *testing.T) {
 	s := three(t)
 	moves := []Move{{Service: "web", Buckets: "0-1", To: "b"}, {Service: "web", Buckets: "1-2", To: "c"}}
-	s = must(t, s, Command{Assign: &Assign{Epoch: s.Epoch, Moves: moves}})
+	s = mustApply(t, s, Command{Assign: &Assign{Epoch: s.Epoch, Moves: moves}})
 	assert.Equal(t, "bccaaaaa", ownersIn(s), "owners")
 	assert.Equal(t, []string{"a"}, s.Services["web"].Map.At(1).FormerOwners, "former owners")
 }
@@ -38,9 +38,9 @@ func TestTheLastMoveOfABucketCountsP12(t *testing.T) {
 func TestABucketRemembersWhoHadToGiveItUpG5(t *testing.T) {
 	s := three(t)
 	editService(s, "web", func(v *Service) { v.Grace = time.Second })
-	s = must(t, s, assign(s, "0", "b"))
+	s = mustApply(t, s, assign(s, "0", "b"))
 	failChecks(s, "web", "a")
-	s = must(t, s, assign(s, "1", "b"))
+	s = mustApply(t, s, assign(s, "1", "b"))
 	assert.Equal(t, "", s.Services["web"].Map.At(0).Home, "after a move from a node that serves")
 	assert.Equal(t, "a", s.Services["web"].Map.At(1).Home, "after a failed check")
 }
@@ -48,7 +48,7 @@ func TestABucketRemembersWhoHadToGiveItUpG5(t *testing.T) {
 func TestP15APlanOfAnotherEpochIsRefused(t *testing.T) {
 	s := three(t)
 	stale := assign(s, "1", "b")
-	s = must(t, s, assign(s, "0", "c"))
+	s = mustApply(t, s, assign(s, "0", "c"))
 	next, err := s.Apply(s.Index+1, 1, stale)
 	if !errors.Is(err, ErrMapChanged) {
 		t.Fatalf("stale plan: %v", err)
@@ -63,17 +63,17 @@ func TestP15APlanOfAnotherEpochIsRefused(t *testing.T) {
 func TestARestartingNodeIsGivenNothingByHand(t *testing.T) {
 	s := three(t)
 	pin := Command{Pin: &Pin{Service: "web", Buckets: "7", Node: "b"}}
-	s = must(t, s, Command{RestartLease: &RestartLease{Node: "b", For: 3 * time.Second}})
+	s = mustApply(t, s, Command{RestartLease: &RestartLease{Node: "b", For: 3 * time.Second}})
 	if next, err := s.Apply(s.Index+1, 1, pin); !errors.Is(err, ErrNotServing) || next.Epoch != s.Epoch {
 		t.Errorf("bucket 7 to a restarting node: %v, %+v", err, next.Services["web"].Map.At(7))
 	}
-	s = must(t, s, Command{RestartLease: &RestartLease{Node: "b"}})
-	must(t, s, pin)
+	s = mustApply(t, s, Command{RestartLease: &RestartLease{Node: "b"}})
+	mustApply(t, s, pin)
 }
 
 func TestSharesAreKeptWithTheMovesThatMadeThem(t *testing.T) {
 	s := replay(t, join("a"), join("b"), byLoad())
-	s = must(t, s, assign(s, "0-7", "a"))
+	s = mustApply(t, s, assign(s, "0-7", "a"))
 	keep := func(epoch uint64, shares map[string]Share) (*State, error) {
 		return s.Apply(s.Index+1, 1, Command{Assign: &Assign{
 			Epoch: epoch, Moves: []Move{{Service: "web", Buckets: "0-1", To: "b"}}, Shares: map[string]map[string]Share{"web": shares},
@@ -102,11 +102,11 @@ func TestSharesAreKeptWithTheMovesThatMadeThem(t *testing.T) {
 
 func TestEndDrainIsNotForALaterMove(t *testing.T) {
 	s := three(t)
-	s = must(t, s, assign(s, "0-1", "b"))
+	s = mustApply(t, s, assign(s, "0-1", "b"))
 	seen := s.Index // here a had no flow left
-	s = must(t, s, assign(s, "0", "a"))
-	s = must(t, s, assign(s, "0", "b")) // a may have flows again
-	s = must(t, s, Command{EndDrain: &EndDrain{Node: "a", Service: "web", Buckets: "0-1", Seen: seen}})
+	s = mustApply(t, s, assign(s, "0", "a"))
+	s = mustApply(t, s, assign(s, "0", "b")) // a may have flows again
+	s = mustApply(t, s, Command{EndDrain: &EndDrain{Node: "a", Service: "web", Buckets: "0-1", Seen: seen}})
 	if slot := s.Services["web"].Map.At(0); !slices.Equal(slot.FormerOwners, []string{"a"}) {
 		t.Errorf("late end of the drain before last: %+v", slot)
 	}

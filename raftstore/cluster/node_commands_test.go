@@ -10,8 +10,8 @@ import (
 
 func TestANodeWithANewDiskBeginsAnew(t *testing.T) {
 	s := three(t)
-	s = must(t, s, Command{NodeDead: &NodeDead{Node: "a", Term: 1, Epoch: s.Epoch, Moves: []Move{{Service: "web", Buckets: "0-7", To: "b"}}}})
-	s = must(t, s, Command{Join: &Join{Name: "a", ServerID: "new", Listen: "a", Weight: 1}})
+	s = mustApply(t, s, Command{NodeDead: &NodeDead{Node: "a", Term: 1, Epoch: s.Epoch, Moves: []Move{{Service: "web", Buckets: "0-7", To: "b"}}}})
+	s = mustApply(t, s, Command{Join: &Join{Name: "a", ServerID: "new", Listen: "a", Weight: 1}})
 	if n := s.Nodes["a"]; n.Failed || n.ServerID != "new" || n.Changed != s.Index {
 		t.Errorf("after a new disk: %+v", n)
 	}

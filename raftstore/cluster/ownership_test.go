@@ -32,19 +32,19 @@ func TestWhenTheLogHasAClaimS12(t *testing.T) {
 	s = died(t, s, "b")
 	assert.True(t, s.ClaimEntered("a"), "the peer is dead")
 	assert.False(t, died(t, s, "a").ClaimEntered("a"), "both are dead")
-	s = must(t, s, Command{RestartLease: &RestartLease{Node: "a", For: time.Second, Process: 1}})
+	s = mustApply(t, s, Command{RestartLease: &RestartLease{Node: "a", For: time.Second, Process: 1}})
 	assert.False(t, s.ClaimEntered("a"), "the claimant restarts")
 }
 
 // Leases and promises name a node's last change, so nothing else may move it.
 func TestOnlyDeathReturnAndANewDiskChangeANodeP3P9(t *testing.T) {
 	s := died(t, three(t), "c")
-	assert.Equal(t, s.Nodes["c"], must(t, s, join("c")).Nodes["c"], "a dead node joins again")
+	assert.Equal(t, s.Nodes["c"], mustApply(t, s, join("c")).Nodes["c"], "a dead node joins again")
 	back := Command{NodeBack: &NodeBack{Node: "b", Term: 1}}
-	assert.Equal(t, s.Nodes["b"], must(t, s, back).Nodes["b"], "a living node returns")
-	expectRefusal(t, s, Command{Join: &Join{Name: "c"}}, ErrCommand)
-	expectRefusal(t, s, Command{Join: &Join{ServerID: "new"}}, ErrCommand)
-	s = must(t, s, Command{Join: &Join{Name: "c", ServerID: "new", Term: 1}})
+	assert.Equal(t, s.Nodes["b"], mustApply(t, s, back).Nodes["b"], "a living node returns")
+	assertRefused(t, s, Command{Join: &Join{Name: "c"}}, ErrCommand)
+	assertRefused(t, s, Command{Join: &Join{ServerID: "new"}}, ErrCommand)
+	s = mustApply(t, s, Command{Join: &Join{Name: "c", ServerID: "new", Term: 1}})
 	assert.Equal(t, s.Index, s.Nodes["c"].Changed, "a new disk")
 }
 
@@ -65,24 +65,24 @@ func TestADeadNodeLeavesOnlyItsOwnPlacesP14(t *testing.T) {
 		s := died(t, withSlot(t, c.before), "c")
 		assert.Nil(t, s.Services["web"].Map.At(1).Fenced, "fenced in another bucket")
 		forget := Forget{Node: "c", Term: 1, Epoch: s.Epoch}
-		assert.Equal(t, c.after, must(t, s, Command{Forget: &forget}).Services["web"].Map.At(0), "forgotten")
+		assert.Equal(t, c.after, mustApply(t, s, Command{Forget: &forget}).Services["web"].Map.At(0), "forgotten")
 		forget.Moves = []Move{{Service: "web", Buckets: "0", To: "c"}}
-		expectRefusal(t, s, Command{Forget: &forget}, ErrNotServing)
+		assertRefused(t, s, Command{Forget: &forget}, ErrNotServing)
 	}
 }
 
 func TestABucketRemembersItsHomeUntilItReturnsG5(t *testing.T) {
 	s := withSlot(t, Slot{Owner: "a", Home: "b"})
-	assert.Equal(t, "b", must(t, s, assign(s, "0", "c")).Services["web"].Map.At(0).Home, "at a third node")
-	assert.Equal(t, "", must(t, s, assign(s, "0", "b")).Services["web"].Map.At(0).Home, "at home")
+	assert.Equal(t, "b", mustApply(t, s, assign(s, "0", "c")).Services["web"].Map.At(0).Home, "at a third node")
+	assert.Equal(t, "", mustApply(t, s, assign(s, "0", "b")).Services["web"].Map.At(0).Home, "at home")
 	failChecks(s, "web", "abc")
-	assert.Equal(t, "", must(t, s, assign(s, "1", "a")).Services["web"].Map.At(1).Home, "it has not left")
+	assert.Equal(t, "", mustApply(t, s, assign(s, "1", "a")).Services["web"].Map.At(1).Home, "it has not left")
 }
 
 func TestTheEndOfADrainVoidsOlderPlansP15(t *testing.T) {
 	s := withSlot(t, Slot{Owner: "a", FormerOwners: []string{"b"}})
 	end := EndDrain{Node: "b", Service: "web", Buckets: "0-7", Seen: s.Index}
-	expectRefusal(t, must(t, s, Command{EndDrain: &end}), assign(s, "0", "c"), ErrMapChanged)
+	assertRefused(t, mustApply(t, s, Command{EndDrain: &end}), assign(s, "0", "c"), ErrMapChanged)
 	end.Service = "mail"
-	expectRefusal(t, s, Command{EndDrain: &end}, ErrUnknownService)
+	assertRefused(t, s, Command{EndDrain: &end}, ErrUnknownService)
 }

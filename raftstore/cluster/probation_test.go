@@ -10,7 +10,7 @@ import (
 
 // grown is a cluster that has formed.
 func grown(t *testing.T) *State {
-	return must(t, three(t), Command{Formed: &Formed{Term: 1}})
+	return mustApply(t, three(t), Command{Formed: &Formed{Term: 1}})
 }
 
 func TestNodesThatFormAClusterAreTrusted(t *testing.T) {
@@ -18,7 +18,7 @@ func TestNodesThatFormAClusterAreTrusted(t *testing.T) {
 	die := func(s *State) *State {
 		s, err := s.Apply(s.Index+1, 1, Command{NodeDead: &NodeDead{Node: "b", Term: 1, Epoch: s.Epoch}})
 		require.NoError(t, err)
-		return must(t, s, Command{NodeBack: &NodeBack{Node: "b", Term: 1}})
+		return mustApply(t, s, Command{NodeBack: &NodeBack{Node: "b", Term: 1}})
 	}
 	if n := die(s).Nodes["b"]; n.OnProbation || n.Failures != nil {
 		t.Errorf("before the cluster has formed: %+v", n)
@@ -26,16 +26,16 @@ func TestNodesThatFormAClusterAreTrusted(t *testing.T) {
 	if n := die(grown(t)).Nodes["b"]; !n.OnProbation || n.Failures[""] != 1 {
 		t.Errorf("after: %+v", n)
 	}
-	s = must(t, grown(t), Command{Join: &Join{Name: "d", ServerID: "id-d", Listen: "d", Weight: 1}})
-	s = must(t, s, Command{Join: &Join{Name: "w", ServerID: "id-w", Listen: "w", Weight: 1, Witness: true}})
+	s = mustApply(t, grown(t), Command{Join: &Join{Name: "d", ServerID: "id-d", Listen: "d", Weight: 1}})
+	s = mustApply(t, s, Command{Join: &Join{Name: "w", ServerID: "id-w", Listen: "w", Weight: 1, Witness: true}})
 	if !s.Nodes["d"].OnProbation || s.Nodes["w"].OnProbation {
 		t.Errorf("new nodes: %+v", s.Nodes)
 	}
-	s = must(t, s, Command{Join: &Join{Name: "a", ServerID: "other", Listen: "a", Weight: 1}})
+	s = mustApply(t, s, Command{Join: &Join{Name: "a", ServerID: "other", Listen: "a", Weight: 1}})
 	if !s.Nodes["a"].OnProbation {
 		t.Error("a node with a new disk is trusted")
 	}
-	if s = must(t, s, Command{SetOut: &SetOut{Node: "a"}}); s.Nodes["a"].OnProbation {
+	if s = mustApply(t, s, Command{SetOut: &SetOut{Node: "a"}}); s.Nodes["a"].OnProbation {
 		t.Error("the operator does not bring it in")
 	}
 }
@@ -47,7 +47,7 @@ func TestFailuresToServeAreCounted(t *testing.T) {
 		for _, service := range services {
 			reasons[service] = "no carrier"
 		}
-		s = must(t, s, Command{SetReadiness: &SetReadiness{Node: "a", NotReady: reasons}})
+		s = mustApply(t, s, Command{SetReadiness: &SetReadiness{Node: "a", NotReady: reasons}})
 	}
 	notReady("web")
 	notReady("web", "dns") // web is not counted again
@@ -86,21 +86,21 @@ func TestEndProbationIsForItsTerm(t *testing.T) {
 	if _, err := s.Apply(s.Index+1, 1, Command{Formed: &Formed{Term: 2}}); !errors.Is(err, errTerm) {
 		t.Errorf("formed in another term: %v", err)
 	}
-	after := must(t, s, Command{EndProbation: &EndProbation{Node: "a", Term: 1, Since: n.Changed, Forgive: []string{"", "web"}}})
+	after := mustApply(t, s, Command{EndProbation: &EndProbation{Node: "a", Term: 1, Since: n.Changed, Forgive: []string{"", "web"}}})
 	if got := after.Nodes["a"]; !got.OnProbation || !maps.Equal(got.Failures, map[string]int{"": 1}) {
 		t.Errorf("forgiven: %+v", got)
 	}
-	after = must(t, after, Command{EndProbation: &EndProbation{Node: "a", Term: 1, Since: n.Changed, Trust: true, Forgive: []string{""}}})
+	after = mustApply(t, after, Command{EndProbation: &EndProbation{Node: "a", Term: 1, Since: n.Changed, Trust: true, Forgive: []string{""}}})
 	if got := after.Nodes["a"]; got.OnProbation || got.Failures != nil {
 		t.Errorf("trusted: %+v", got)
 	}
 }
 
 func TestGoldenSnapshotOfProbation(t *testing.T) {
-	s := must(t, grown(t), Command{Join: &Join{Name: "d", ServerID: "id-d", Listen: "d", Weight: 1, Reads: 3}})
-	s = must(t, s, Command{SetReadiness: &SetReadiness{Node: "a", NotReady: map[string]string{"web": "no carrier"}}})
-	s = must(t, s, Command{NodeSettings: &NodeSettings{Node: "a", ServerID: "id-a", Weight: 4, Prefer: map[string]string{"web": "0-3"}}})
-	s = must(t, s, Command{Assign: &Assign{
+	s := mustApply(t, grown(t), Command{Join: &Join{Name: "d", ServerID: "id-d", Listen: "d", Weight: 1, Reads: 3}})
+	s = mustApply(t, s, Command{SetReadiness: &SetReadiness{Node: "a", NotReady: map[string]string{"web": "no carrier"}}})
+	s = mustApply(t, s, Command{NodeSettings: &NodeSettings{Node: "a", ServerID: "id-a", Weight: 4, Prefer: map[string]string{"web": "0-3"}}})
+	s = mustApply(t, s, Command{Assign: &Assign{
 		Epoch: s.Epoch, Moves: []Move{{Service: "web", Buckets: "0-1", To: "b"}}, Shares: map[string]map[string]Share{"web": {"a": {Buckets: 6, Weight: 1}, "b": {Buckets: 2, Weight: 1}}},
 	}})
 	goldenSnapshot(t, "snapshot-3-conduct.json", s)

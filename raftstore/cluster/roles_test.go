@@ -13,7 +13,7 @@ import (
 	"earshot/hashmode"
 )
 
-func expectRefusal(t *testing.T, s *State, c Command, want error) {
+func assertRefused(t *testing.T, s *State, c Command, want error) {
 	t.Helper()
 	_, err := s.Apply(s.Index+1, 1, c)
 	if !errors.Is(err, want) {
@@ -56,7 +56,7 @@ func setRole(s *State, c SetRole) Command {
 }
 
 func died(t *testing.T, s *State, node string) *State {
-	return must(t, s, Command{NodeDead: &NodeDead{Node: node, Term: 1, Epoch: s.Epoch}})
+	return mustApply(t, s, Command{NodeDead: &NodeDead{Node: node, Term: 1, Epoch: s.Epoch}})
 }
 
 func TestWhoMayGetTheRoleO7O8O10(t *testing.T) {
@@ -75,7 +75,7 @@ func TestWhoMayGetTheRoleO7O8O10(t *testing.T) {
 		"or Earshot does not decide":  {dbFails: "abc", want: "abc"},
 	} {
 		s := withRole(t, c.by)
-		s = must(t, s, setRole(s, SetRole{Bar: []string{c.barred}}))
+		s = mustApply(t, s, setRole(s, SetRole{Bar: []string{c.barred}}))
 		if c.dead != "" {
 			s = died(t, s, c.dead)
 		}
@@ -96,15 +96,15 @@ func TestWhoMayGetTheRoleO7O8O10(t *testing.T) {
 func TestTheLogBarsFormerPrimariesO8(t *testing.T) {
 	s := withRole(t, RoleByDatabase)
 	failChecks(s, "db", "b") // the last that a leader has heard of it
-	s = must(t, s, setRole(s, SetRole{Active: "b"}))
+	s = mustApply(t, s, setRole(s, SetRole{Active: "b"}))
 	assert.True(t, s.Nodes["b"].Serves("db"), "the claimant serves")
 	assert.Equal(t, []string{"a"}, s.Services["db"].Barred, "after a move")
 	assert.Nil(t, s.Services["admin"].Barred, "the follower's")
 	assert.False(t, s.Services["admin"].FollowsPrimary(), "the follower has a primary of its own")
 	late := setRole(s, SetRole{Clear: []string{"c"}})
-	s = must(t, s, setRole(s, SetRole{Bar: []string{"b", "c", "stranger"}, Clear: []string{"a"}}))
+	s = mustApply(t, s, setRole(s, SetRole{Bar: []string{"b", "c", "stranger"}, Clear: []string{"a"}}))
 	assert.Equal(t, []string{"c"}, s.Services["db"].Barred, "after a report")
-	expectRefusal(t, s, late, ErrMapChanged)
+	assertRefused(t, s, late, ErrMapChanged)
 
 	byEarshot := s.clone()
 	editService(byEarshot, "db", func(v *Service) { v.RoleBy = RoleByEarshot })
@@ -113,7 +113,7 @@ func TestTheLogBarsFormerPrimariesO8(t *testing.T) {
 
 	allActive := withRole(t, RoleByDatabase)
 	editService(allActive, "db", func(v *Service) { v.Active = ActiveAll })
-	expectRefusal(t, allActive, setRole(allActive, SetRole{}), ErrUnknownService)
+	assertRefused(t, allActive, setRole(allActive, SetRole{}), ErrUnknownService)
 	s.settleRoles(s.Index, allActive)
 	assert.Nil(t, s.Services["db"].Barred, "after all nodes were active")
 }
@@ -124,31 +124,31 @@ func TestOnlyForceMovesToASecondPrimaryO8(t *testing.T) {
 	}
 	s := withRole(t, RoleByDatabase)
 	failChecks(s, "db", "c")
-	expectRefusal(t, s, move("b", false), ErrSecondPrimary)
-	expectRefusal(t, s, move("c", false), ErrNotServing)
-	must(t, s, move("a", false))
-	must(t, s, move("", false))
-	assert.Equal(t, "b", must(t, s, move("b", true)).Services["db"].Map.At(0).Owner, "owner")
+	assertRefused(t, s, move("b", false), ErrSecondPrimary)
+	assertRefused(t, s, move("c", false), ErrNotServing)
+	mustApply(t, s, move("a", false))
+	mustApply(t, s, move("", false))
+	assert.Equal(t, "b", mustApply(t, s, move("b", true)).Services["db"].Map.At(0).Owner, "owner")
 
 	s = withRole(t, RoleByEarshot)
 	failChecks(s, "admin", "b")
-	expectRefusal(t, s, move("b", false), ErrNotServing)
+	assertRefused(t, s, move("b", false), ErrNotServing)
 }
 
 func TestAFollowerMovesInTheEntryOfItsLeadO10(t *testing.T) {
 	alive := withRole(t, RoleByEarshot)
 	for s, former := range map[*State][]string{alive: {"a"}, died(t, alive, "a"): nil} {
 		moves := []Move{{Service: "db", Buckets: "0", To: "b"}}
-		s = must(t, s, Command{Assign: &Assign{Epoch: s.Epoch, Moves: moves}})
+		s = mustApply(t, s, Command{Assign: &Assign{Epoch: s.Epoch, Moves: moves}})
 		want := Slot{Owner: "b", FormerOwners: former, MovedAt: s.Index}
-		s = must(t, s, join("d")) // a later entry moves nothing
+		s = mustApply(t, s, join("d")) // a later entry moves nothing
 		for name, v := range s.Services {
 			assert.Equal(t, want, v.Map.At(0), name)
 		}
 	}
-	pinned := must(t, alive, Command{Pin: &Pin{Service: "db", Buckets: "0", Node: "b"}})
+	pinned := mustApply(t, alive, Command{Pin: &Pin{Service: "db", Buckets: "0", Node: "b"}})
 	assert.Equal(t, "b", pinned.Services["admin"].Map.At(0).Pin, "the follower's pin")
 	editService(alive, "db", func(v *Service) { v.Nodes = []string{"a", "b"} })
-	s := must(t, alive, join("d"))
+	s := mustApply(t, alive, join("d"))
 	assert.Equal(t, NotInNodes, s.Nodes["c"].NotReady["admin"], "a node that the lead lacks")
 }

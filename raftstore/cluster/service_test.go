@@ -43,7 +43,7 @@ func TestFallbackRefuse(t *testing.T) {
 	if !s.RejectsFlows("web") {
 		t.Error("without any node it is not refused")
 	}
-	s = must(t, s, Command{Join: &Join{Name: "a", ServerID: "1", Listen: "a", Weight: 1}})
+	s = mustApply(t, s, Command{Join: &Join{Name: "a", ServerID: "1", Listen: "a", Weight: 1}})
 	if s.RejectsFlows("web") || three(t).RejectsFlows("web") {
 		t.Error("it is refused though a node serves it")
 	}

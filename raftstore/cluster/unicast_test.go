@@ -13,8 +13,8 @@ import (
 	"earshot/hashmode"
 )
 
-// relayed is a cluster of three nodes that share the buckets of the service web.
-type relayed struct {
+// unicastFixture is a cluster of three nodes that share the buckets of the service web.
+type unicastFixture struct {
 	*testing.T
 	*State
 }
@@ -25,112 +25,112 @@ func relayedService(name, mode string, address netip.Prefix) Definition {
 	return Definition{Name: name, Address: address, Hash: hashmode.SourceIP, Buckets: 6, MAC: "01:00:5e:00:02:14", MACMode: mode, Ports: []string{"tcp/80"}}
 }
 
-func newRelayed(t *testing.T) *relayed {
-	r := &relayed{t, NewState()}
+func newUnicastFixture(t *testing.T) *unicastFixture {
+	f := &unicastFixture{t, NewState()}
 	for _, name := range []string{"a", "b", "c"} {
-		r.must(Command{Join: &Join{Name: name, ServerID: name, Weight: 1, Reads: CommandFormat}})
+		f.mustApply(Command{Join: &Join{Name: name, ServerID: name, Weight: 1, Reads: CommandFormat}})
 	}
-	r.must(Command{Define: &Define{Definition: relayedService("web", "multicast", relayedAddress), Seed: 1}})
-	r.deal("web")
-	return r
+	f.mustApply(Command{Define: &Define{Definition: relayedService("web", "multicast", relayedAddress), Seed: 1}})
+	f.deal("web")
+	return f
 }
 
-func (r *relayed) must(c Command) {
-	r.Helper()
+func (f *unicastFixture) mustApply(c Command) {
+	f.Helper()
 	var err error
-	r.State, err = r.Apply(r.Index+1, 1, c)
-	require.NoError(r, err)
+	f.State, err = f.Apply(f.Index+1, 1, c)
+	require.NoError(f, err)
 }
 
-func (r *relayed) deal(service string) {
-	r.Helper()
-	r.must(Command{Assign: &Assign{Epoch: r.Epoch, Moves: []Move{{service, "0-1", "a"}, {service, "2-3", "b"}, {service, "4-5", "c"}}}})
+func (f *unicastFixture) deal(service string) {
+	f.Helper()
+	f.mustApply(Command{Assign: &Assign{Epoch: f.Epoch, Moves: []Move{{service, "0-1", "a"}, {service, "2-3", "b"}, {service, "4-5", "c"}}}})
 }
 
-func (r *relayed) mode(mode string) Command {
-	was, is := r.Services["web"].Definition, r.Services["web"].Definition
+func (f *unicastFixture) mode(mode string) Command {
+	was, is := f.Services["web"].Definition, f.Services["web"].Definition
 	is.MACMode = mode
 	return Command{ChangeServices: &ChangeServices{Changes: []ServiceChange{{Service: "web", Was: &was, Definition: &is}}}}
 }
 
-func (r *relayed) report(address netip.Addr, nodes ...string) {
-	r.Helper()
+func (f *unicastFixture) report(address netip.Addr, nodes ...string) {
+	f.Helper()
 	c := SetMACs{Nodes: map[string]map[string]string{}}
 	for _, name := range nodes {
 		c.Nodes[name] = map[string]string{address.String(): "02:00:00:00:00:0" + name}
 	}
-	r.must(Command{SetMACs: &c})
+	f.mustApply(Command{SetMACs: &c})
 }
 
 func TestARunningServiceBecomesUnicastWhenAllMACsAreKnownU9(t *testing.T) {
-	r := newRelayed(t)
-	r.must(r.mode(MACModeUnicast))
-	r.report(relayedAddress.Addr(), "a", "b")
-	if v := r.Services["web"]; !v.Relay.On() || v.Relay.Unicast || len(r.Eligible("web")) != 3 {
-		t.Fatalf("without the MAC of c: %+v, eligible %v", v.Relay, r.Eligible("web"))
+	f := newUnicastFixture(t)
+	f.mustApply(f.mode(MACModeUnicast))
+	f.report(relayedAddress.Addr(), "a", "b")
+	if v := f.Services["web"]; !v.Relay.On() || v.Relay.Unicast || len(f.Eligible("web")) != 3 {
+		t.Fatalf("without the MAC of c: %+v, eligible %v", v.Relay, f.Eligible("web"))
 	}
-	r.report(relayedAddress.Addr(), "c")
-	if !r.Services["web"].Relay.Unicast {
+	f.report(relayedAddress.Addr(), "c")
+	if !f.Services["web"].Relay.Unicast {
 		t.Fatal("not unicast with all MACs")
 	}
-	r.must(Command{Join: &Join{Name: "d", ServerID: "d", Weight: 1, Reads: CommandFormat}})
-	if r.Eligible("web")["d"] || !r.Services["web"].Relay.Unicast {
-		t.Errorf("after a join: eligible %v, %+v", r.Eligible("web"), r.Services["web"].Relay)
+	f.mustApply(Command{Join: &Join{Name: "d", ServerID: "d", Weight: 1, Reads: CommandFormat}})
+	if f.Eligible("web")["d"] || !f.Services["web"].Relay.Unicast {
+		t.Errorf("after a join: eligible %v, %+v", f.Eligible("web"), f.Services["web"].Relay)
 	}
-	r.must(r.mode("multicast"))
-	if v := r.Services["web"]; v.Relay != (Relay{Since: r.Index}) || r.Format() != 7 || len(r.Entries()) > 0 {
-		t.Errorf("after the change back: %+v, format %d, entries %v", v.Relay, r.Format(), r.Entries())
+	f.mustApply(f.mode("multicast"))
+	if v := f.Services["web"]; v.Relay != (Relay{Since: f.Index}) || f.Format() != 7 || len(f.Entries()) > 0 {
+		t.Errorf("after the change back: %+v, format %d, entries %v", v.Relay, f.Format(), f.Entries())
 	}
-	data, _ := r.Encode()
-	if read, err := DecodeState(data); err != nil || !reflect.DeepEqual(read.Nodes, r.Nodes) || read.Sum() != r.Sum() {
+	data, _ := f.Encode()
+	if read, err := DecodeState(data); err != nil || !reflect.DeepEqual(read.Nodes, f.Nodes) || read.Sum() != f.Sum() {
 		t.Errorf("the snapshot differs: %v", err)
 	}
-	was := r.Services["web"].Definition
-	r.must(Command{ChangeServices: &ChangeServices{Changes: []ServiceChange{{Service: "web", Was: &was}}}})
-	if macs := r.Nodes["a"].MACs; macs != nil {
+	was := f.Services["web"].Definition
+	f.mustApply(Command{ChangeServices: &ChangeServices{Changes: []ServiceChange{{Service: "web", Was: &was}}}})
+	if macs := f.Nodes["a"].MACs; macs != nil {
 		t.Errorf("MACs of a removed address: %v", macs)
 	}
 }
 
 func TestAllServicesOfAnAddressAreUnicastIfOneIs(t *testing.T) {
-	r := newRelayed(t)
-	r.must(r.mode(MACModeUnicast))
-	r.report(relayedAddress.Addr(), "a", "b", "c")
+	f := newUnicastFixture(t)
+	f.mustApply(f.mode(MACModeUnicast))
+	f.report(relayedAddress.Addr(), "a", "b", "c")
 	mail := relayedService("mail", "multicast", relayedAddress)
 	mail.Ports = []string{"tcp/25"}
-	r.must(Command{Define: &Define{Definition: mail, Seed: 1}})
-	if got := r.Services["mail"].Relay; !got.Unicast || got != r.Services["web"].Relay {
-		t.Errorf("mail has %+v, web %+v", got, r.Services["web"].Relay)
+	f.mustApply(Command{Define: &Define{Definition: mail, Seed: 1}})
+	if got := f.Services["mail"].Relay; !got.Unicast || got != f.Services["web"].Relay {
+		t.Errorf("mail has %+v, web %+v", got, f.Services["web"].Relay)
 	}
 }
 
 func TestOnlyMACsOfRelayedAddressesAreKept(t *testing.T) {
-	r := newRelayed(t)
-	r.report(relayedAddress.Addr(), "a")
-	r.must(r.mode(MACModeUnicast))
+	f := newUnicastFixture(t)
+	f.report(relayedAddress.Addr(), "a")
+	f.mustApply(f.mode(MACModeUnicast))
 	for _, mac := range []string{"", "nonsense", "01:00:5e:00:00:01"} {
-		r.must(Command{SetMACs: &SetMACs{Nodes: map[string]map[string]string{"a": {relayedAddress.Addr().String(): mac}}}})
+		f.mustApply(Command{SetMACs: &SetMACs{Nodes: map[string]map[string]string{"a": {relayedAddress.Addr().String(): mac}}}})
 	}
-	if macs := r.Nodes["a"].MACs; macs != nil {
+	if macs := f.Nodes["a"].MACs; macs != nil {
 		t.Errorf("a has %v", macs)
 	}
 }
 
 func TestUnicastIsRefusedWithTheNamesOfOlderNodes(t *testing.T) {
-	r := newRelayed(t)
+	f := newUnicastFixture(t)
 	for _, name := range []string{"a", "c"} {
-		r.must(Command{Join: &Join{Name: name, ServerID: name, Weight: 1, Reads: 6}})
+		f.mustApply(Command{Join: &Join{Name: name, ServerID: name, Weight: 1, Reads: 6}})
 	}
-	err := r.CheckReadable(r.mode(MACModeUnicast), nil)
+	err := f.CheckReadable(f.mode(MACModeUnicast), nil)
 	if !errors.Is(err, ErrOldNode) || !strings.Contains(err.Error(), "a, c must run 0.3.0 or later") {
 		t.Errorf("got %v", err)
 	}
 }
 
 func TestTheEntryU5(t *testing.T) {
-	r := newRelayed(t)
-	r.must(r.mode(MACModeUnicast))
-	r.report(relayedAddress.Addr(), "a", "b", "c")
+	f := newUnicastFixture(t)
+	f.mustApply(f.mode(MACModeUnicast))
+	f.report(relayedAddress.Addr(), "a", "b", "c")
 	for _, step := range []struct {
 		do   Command
 		want string
@@ -140,25 +140,25 @@ func TestTheEntryU5(t *testing.T) {
 		{Command{SetReadiness: &SetReadiness{Node: "a", NotReady: map[string]string{"web": "cut off"}}}, "b"},
 		{Command{SetOut: &SetOut{Node: "b", Out: true}}, "c"},
 	} {
-		if r.must(step.do); r.Entries()[relayedAddress.Addr()] != step.want {
-			t.Fatalf("entries %v, want %s", r.Entries(), step.want)
+		if f.mustApply(step.do); f.Entries()[relayedAddress.Addr()] != step.want {
+			t.Fatalf("entries %v, want %s", f.Entries(), step.want)
 		}
 	}
-	if entry := r.WithFailed("c").Entries()[relayedAddress.Addr()]; entry != "a" {
+	if entry := f.WithFailed("c").Entries()[relayedAddress.Addr()]; entry != "a" {
 		t.Errorf("after the death of c: %q", entry)
 	}
 }
 
 func TestAddressesGetDifferentEntriesU5(t *testing.T) {
-	r := newRelayed(t)
+	f := newUnicastFixture(t)
 	for i := range 9 {
 		d := relayedService(fmt.Sprint("s", i), MACModeUnicast, netip.MustParsePrefix(fmt.Sprintf("192.0.2.3%d/24", i)))
-		r.must(Command{Define: &Define{Definition: d, Seed: 1}})
-		r.report(d.Address.Addr(), "a", "b", "c")
-		r.deal(d.Name)
+		f.mustApply(Command{Define: &Define{Definition: d, Seed: 1}})
+		f.report(d.Address.Addr(), "a", "b", "c")
+		f.deal(d.Name)
 	}
 	count := map[string]int{}
-	for _, entry := range r.Entries() {
+	for _, entry := range f.Entries() {
 		count[entry]++
 	}
 	if len(count) != 3 {

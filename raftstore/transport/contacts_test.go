@@ -11,21 +11,21 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// A watchedPeer answers after a time, and notes what the contacts learn. Its answer repeats the call.
-type watchedPeer struct {
+// A fakePeer answers after a time, and notes what the contacts learn. Its answer repeats the call.
+type fakePeer struct {
 	Network
 	takes time.Duration
 	err   error
 	news  chan string
 }
 
-func (p watchedPeer) Voted(id string, term uint64) {
+func (p fakePeer) Voted(id string, term uint64) {
 	p.news <- fmt.Sprintf("%s voted in %d ", id, term)
 }
-func (p watchedPeer) Broke(id string) { p.news <- id + " broke " }
-func (p watchedPeer) Silent()         { p.news <- "silent " }
+func (p fakePeer) Broke(id string) { p.news <- id + " broke " }
+func (p fakePeer) Silent()         { p.news <- "silent " }
 
-func (p watchedPeer) AppendEntries(id raft.ServerID, at raft.ServerAddress, q *raft.AppendEntriesRequest, a *raft.AppendEntriesResponse) error {
+func (p fakePeer) AppendEntries(id raft.ServerID, at raft.ServerAddress, q *raft.AppendEntriesRequest, a *raft.AppendEntriesResponse) error {
 	time.Sleep(p.takes)
 	a.ID, a.Addr, a.Term = []byte(id), []byte(at), q.Term
 	return p.err
@@ -47,7 +47,7 @@ func TestWhichCallsEndAnApprovalP40(t *testing.T) {
 		"a slow disk":      {1, slow, io.EOF, ""},
 	} {
 		synctest.Test(t, func(t *testing.T) {
-			p := watchedPeer{takes: c.takes, err: c.err, news: make(chan string, 2)}
+			p := fakePeer{takes: c.takes, err: c.err, news: make(chan string, 2)}
 			from := NewTransport(p, lease)
 			q := &raft.AppendEntriesRequest{Term: 7, Entries: make([]*raft.Log, c.entries)}
 			for _, contacts := range []Contacts{nil, p} {

@@ -9,15 +9,15 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// electionTimes are the election timeouts that were set.
-type electionTimes []time.Duration
+// timeoutRecorder records the election timeouts that were set.
+type timeoutRecorder []time.Duration
 
-func (e *electionTimes) setElectionTimeout(d time.Duration) { *e = append(*e, d) }
+func (r *timeoutRecorder) setElectionTimeout(d time.Duration) { *r = append(*r, d) }
 
 // Elections that fail are given more time, until there is a leader. Each counts
 // once, whoever asks for votes.
 func TestElectionsThatFailGetMoreTime(t *testing.T) {
-	var times electionTimes
+	var times timeoutRecorder
 	e := electionBackoff{first: time.Second, timer: &times}
 	for term := range uint64(8) {
 		for range 2 {
@@ -41,7 +41,7 @@ func TestElectionsThatFailGetMoreTime(t *testing.T) {
 // Nobody else stands in the middle of an election that takes long.
 func TestALongElectionIsNotDisturbed(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		e := electionBackoff{first: time.Second, timer: &electionTimes{}}
+		e := electionBackoff{first: time.Second, timer: &timeoutRecorder{}}
 		refused := func() (ids []string) {
 			for _, id := range []string{"a", "b"} {
 				q := &raft.RequestPreVoteRequest{RPCHeader: raft.RPCHeader{ID: []byte(id)}, Term: 9}

@@ -7,35 +7,35 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// talkers is a node that has a word with each heartbeat, as leader and as follower.
-type talkers struct {
+// fakeHeartbeats is a node that adds a message to each heartbeat, as leader and as follower.
+type fakeHeartbeats struct {
 	refuse    bool // it does not confirm the leader
 	confirmed []string
 	heard     []string
 }
 
-func (n *talkers) Confirm(uint64, string) bool { return !n.refuse }
+func (h *fakeHeartbeats) Confirm(uint64, string) bool { return !h.refuse }
 
-func (n *talkers) Confirmed(_ uint64, server string, _ time.Time, message []byte) {
-	n.confirmed = append(n.confirmed, server+" says "+string(message))
+func (h *fakeHeartbeats) Confirmed(_ uint64, server string, _ time.Time, message []byte) {
+	h.confirmed = append(h.confirmed, server+" says "+string(message))
 }
 
-func (n *talkers) MessageTo(string, uint64) []byte { return []byte(`{"for":"b"}`) }
+func (h *fakeHeartbeats) MessageTo(string, uint64) []byte { return []byte(`{"for":"b"}`) }
 
-func (n *talkers) Answer(_ uint64, _ string, message []byte) []byte {
-	n.heard = append(n.heard, string(message))
+func (h *fakeHeartbeats) Answer(_ uint64, _ string, message []byte) []byte {
+	h.heard = append(h.heard, string(message))
 	return []byte(`{"from":"b"}`)
 }
 
-// followerPort carries the calls of a leader to a follower.
-type followerPort struct {
+// directNetwork carries the calls of a leader to a follower.
+type directNetwork struct {
 	Network
 	to *Transport
 }
 
-func (p followerPort) AppendEntries(_ raft.ServerID, _ raft.ServerAddress, q *raft.AppendEntriesRequest, a *raft.AppendEntriesResponse) error {
+func (n directNetwork) AppendEntries(_ raft.ServerID, _ raft.ServerAddress, q *raft.AppendEntriesRequest, a *raft.AppendEntriesResponse) error {
 	answer := make(chan raft.RPCResponse, 1)
-	p.to.receiveHeartbeat(raft.RPC{Command: q, RespChan: answer})
+	n.to.receiveHeartbeat(raft.RPC{Command: q, RespChan: answer})
 	r := <-answer
 	*a = *r.Response.(*raft.AppendEntriesResponse)
 	return r.Error
@@ -51,7 +51,7 @@ func beatOnce(t *testing.T, leader, follower Heartbeats) {
 	to.heartbeat = func(call raft.RPC) {
 		call.Respond(&raft.AppendEntriesResponse{RPCHeader: raft.RPCHeader{Addr: []byte("b:7440")}, Term: r.CurrentTerm(), Success: true}, nil)
 	}
-	from := NewTransport(followerPort{to: to}, time.Second)
+	from := NewTransport(directNetwork{to: to}, time.Second)
 	from.heartbeats = leader
 	q := raft.AppendEntriesRequest{Term: r.CurrentTerm()}
 	q.Addr = []byte("a:7440")
@@ -69,18 +69,18 @@ func beatOnce(t *testing.T, leader, follower Heartbeats) {
 // heartbeat is a heartbeat: those do not note it as a confirmation (rule P2), and have an address in
 // place of a message.
 func TestHeartbeatsCarryMessages(t *testing.T) {
-	a, b := &talkers{}, &talkers{}
+	a, b := &fakeHeartbeats{}, &fakeHeartbeats{}
 	beatOnce(t, a, b)
 	if len(b.heard) != 1 || b.heard[0] != `{"for":"b"}` || len(a.confirmed) != 1 || a.confirmed[0] != `b says {"from":"b"}` {
 		t.Errorf("the leader heard %q, the follower %q", a.confirmed, b.heard)
 	}
-	a, b = &talkers{}, &talkers{}
+	a, b = &fakeHeartbeats{}, &fakeHeartbeats{}
 	beatOnce(t, a, nil)
 	beatOnce(t, nil, b)
 	if len(a.confirmed)+len(b.heard) > 0 {
 		t.Errorf("with an older version: the leader heard %q, the follower %q", a.confirmed, b.heard)
 	}
-	a, b = &talkers{}, &talkers{refuse: true}
+	a, b = &fakeHeartbeats{}, &fakeHeartbeats{refuse: true}
 	beatOnce(t, a, b)
 	if len(a.confirmed) > 0 {
 		t.Errorf("confirmed by a voter that knows of a later leader: %q", a.confirmed)

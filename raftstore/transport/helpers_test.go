@@ -17,35 +17,35 @@ import (
 // patient is how long a test waits for what should take far less.
 const patient = 5 * time.Minute
 
-// logText is a log that can be read.
-type logText struct {
+// logBuffer is a log that can be read.
+type logBuffer struct {
 	mu   sync.Mutex
 	text bytes.Buffer
 }
 
-func (l *logText) Write(b []byte) (int, error) {
+func (l *logBuffer) Write(b []byte) (int, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.text.Write(b)
 }
 
-func (l *logText) String() string {
+func (l *logBuffer) String() string {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.text.String()
 }
 
-// localhost is a cluster whose nodes are at 127.0.0.1.
-type localhost struct{}
+// localhostNodes says that the nodes of the cluster are at 127.0.0.1.
+type localhostNodes struct{}
 
-func (localhost) IsNode(a netip.Addr) bool { return a == netip.MustParseAddr("127.0.0.1") }
+func (localhostNodes) IsNode(a netip.Addr) bool { return a == netip.MustParseAddr("127.0.0.1") }
 
 // testPort opens a port for server id "s1". run makes it accept.
 func testPort(t *testing.T, key Key, log io.Writer) *Port {
 	t.Helper()
 	p, err := Listen(Options{
 		Listen: "127.0.0.1:0", Key: key, Name: "n1", ServerID: "s1", Lease: time.Second, Log: slog.New(slog.NewTextHandler(log, nil)),
-	}, localhost{})
+	}, localhostNodes{})
 	require.NoError(t, err)
 	t.Cleanup(func() { p.Close() })
 	return p

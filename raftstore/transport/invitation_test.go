@@ -11,13 +11,14 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-type hello struct{}
+// fakeGreeter greets with "hello".
+type fakeGreeter struct{}
 
-func (hello) Greeting() ([]byte, error) { return []byte("hello"), nil }
+func (fakeGreeter) Greeting() ([]byte, error) { return []byte("hello"), nil }
 
 func invite(t *testing.T, p *Port, until time.Duration, nodes int) Code {
 	t.Helper()
-	code, err := p.Invite(Invitation{Until: time.Now().Add(until), Nodes: nodes, Greeter: hello{}, Secret: []byte("secret")})
+	code, err := p.Invite(Invitation{Until: time.Now().Add(until), Nodes: nodes, Greeter: fakeGreeter{}, Secret: []byte("secret")})
 	require.NoError(t, err)
 	return code
 }
@@ -104,7 +105,7 @@ func TestACodeIsUsedUpWhenItsMachineHasJoined(t *testing.T) {
 func TestFailedJoinsBlockNoInvitation(t *testing.T) {
 	p := testPort(t, GenerateKey(), io.Discard).run(t)
 	for ticket := range byte(2 * maxInvitations) {
-		code, err := p.Invite(Invitation{Until: time.Now().Add(time.Hour), Nodes: 1, Greeter: hello{}, Secret: []byte("secret"), Shared: true})
+		code, err := p.Invite(Invitation{Until: time.Now().Add(time.Hour), Nodes: 1, Greeter: fakeGreeter{}, Secret: []byte("secret"), Shared: true})
 		if err == nil {
 			err = borrow(t, code, p, ticket, false)
 		}

@@ -112,10 +112,10 @@ func TestRequestsMoveToThePreferredKey(t *testing.T) {
 
 func TestAChangeOfKeysEndsInvitations(t *testing.T) {
 	old, next := GenerateKey(), GenerateKey()
-	var log logText
+	var log logBuffer
 	p := testPort(t, old, &log).run(t)
 	open := func() Code {
-		code, err := p.Invite(Invitation{Until: time.Now().Add(time.Hour), Nodes: 1, Greeter: hello{}, Shared: true})
+		code, err := p.Invite(Invitation{Until: time.Now().Add(time.Hour), Nodes: 1, Greeter: fakeGreeter{}, Shared: true})
 		require.NoError(t, err)
 		return code
 	}

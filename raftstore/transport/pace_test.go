@@ -10,8 +10,8 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// looking is a Raft that notes when it looks at its timeouts: whenever one becomes shorter.
-type looking struct {
+// fakeRaft notes when it looks at its timeouts: whenever one becomes shorter.
+type fakeRaft struct {
 	mu      sync.Mutex
 	role    raft.RaftState
 	config  raft.ReloadableConfig
@@ -19,47 +19,47 @@ type looking struct {
 	looks   []time.Time
 }
 
-func (l *looking) State() raft.RaftState { return l.role }
+func (r *fakeRaft) State() raft.RaftState { return r.role }
 
-func (l *looking) LastContact() time.Time {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return l.contact
+func (r *fakeRaft) LastContact() time.Time {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.contact
 }
 
-func (l *looking) hear() {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	l.contact = time.Now()
+func (r *fakeRaft) hear() {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.contact = time.Now()
 }
 
-func (l *looking) looked() []time.Time {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return slices.Clone(l.looks)
+func (r *fakeRaft) looked() []time.Time {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return slices.Clone(r.looks)
 }
 
-func (l *looking) ReloadableConfig() raft.ReloadableConfig {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return l.config
+func (r *fakeRaft) ReloadableConfig() raft.ReloadableConfig {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.config
 }
 
-func (l *looking) ReloadConfig(c raft.ReloadableConfig) error {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	if c.HeartbeatTimeout < l.config.HeartbeatTimeout {
-		l.looks = append(l.looks, time.Now())
+func (r *fakeRaft) ReloadConfig(c raft.ReloadableConfig) error {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if c.HeartbeatTimeout < r.config.HeartbeatTimeout {
+		r.looks = append(r.looks, time.Now())
 	}
-	l.config = c
+	r.config = c
 	return nil
 }
 
 // paced runs a test with the pace of a Raft, at a lease of 1.4 s.
-func paced(t *testing.T, test func(t *testing.T, p *pace, r *looking)) {
+func paced(t *testing.T, test func(t *testing.T, p *pace, r *fakeRaft)) {
 	const lease = 1400 * time.Millisecond
 	synctest.Test(t, func(t *testing.T) {
-		r := &looking{role: raft.Follower}
+		r := &fakeRaft{role: raft.Follower}
 		r.config.HeartbeatTimeout = HeartbeatTimeout(lease)
 		p := &pace{lease: lease, election: ElectionTimeout(lease)}
 		p.attach(r)
@@ -70,7 +70,7 @@ func paced(t *testing.T, test func(t *testing.T, p *pace, r *looking)) {
 
 // One timer for all followers saves a wake-up for each.
 func TestALeaderSendsAllHeartbeatsAtOnce(t *testing.T) {
-	paced(t, func(t *testing.T, p *pace, r *looking) {
+	paced(t, func(t *testing.T, p *pace, r *fakeRaft) {
 		began := time.Now()
 		p.changeRole(raft.Leader)
 		time.Sleep(1100 * time.Millisecond)
@@ -87,7 +87,7 @@ func TestALeaderSendsAllHeartbeatsAtOnce(t *testing.T) {
 
 // Raft alone would look at random times, and no two followers at the same one.
 func TestAFollowerMissesItsLeaderAtOnce(t *testing.T) {
-	paced(t, func(t *testing.T, p *pace, r *looking) {
+	paced(t, func(t *testing.T, p *pace, r *fakeRaft) {
 		for range 20 {
 			r.hear()
 			p.heard()

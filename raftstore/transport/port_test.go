@@ -23,7 +23,7 @@ import (
 
 // I7: bad bytes and half-open connections cost no more than a log line.
 func TestI7StrangersAtThePort(t *testing.T) {
-	var log logText
+	var log logBuffer
 	p := testPort(t, GenerateKey(), &log).run(t)
 	var open []net.Conn
 	defer func() {

@@ -15,17 +15,17 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// dials is a stream that counts the connections that it makes.
-type dials struct {
+// countingStream counts the connections that it makes.
+type countingStream struct {
 	made atomic.Int32
 }
 
-func (d *dials) Dial(at raft.ServerAddress, timeout time.Duration) (net.Conn, error) {
-	d.made.Add(1)
+func (s *countingStream) Dial(at raft.ServerAddress, timeout time.Duration) (net.Conn, error) {
+	s.made.Add(1)
 	return net.DialTimeout("tcp", string(at), timeout)
 }
 
-func (d *dials) closeAll() {}
+func (s *countingStream) closeAll() {}
 
 // libraryTransport is a peer that knows nothing of rpcClient.
 func libraryTransport(t *testing.T) *raft.NetworkTransport {
@@ -39,17 +39,17 @@ func libraryTransport(t *testing.T) *raft.NetworkTransport {
 	return network
 }
 
-func newTestClient(t *testing.T) (*rpcClient, *dials) {
-	d := &dials{}
-	c := newRPCClient(libraryTransport(t), d, patient)
+func newTestClient(t *testing.T) (*rpcClient, *countingStream) {
+	s := &countingStream{}
+	c := newRPCClient(libraryTransport(t), s, patient)
 	t.Cleanup(c.CloseStreams)
-	return c, d
+	return c, s
 }
 
 // The library's receiver reads each call as it was meant, and its answer
 // comes back, over one connection.
 func TestCallsAreWhatTheLibraryReads(t *testing.T) {
-	c, d := newTestClient(t)
+	c, s := newTestClient(t)
 	peer := libraryTransport(t)
 	at := peer.LocalAddr()
 	header := raft.RPCHeader{ProtocolVersion: 3, ID: []byte("s1"), Addr: []byte("192.0.2.1:7440")}
@@ -109,14 +109,14 @@ func TestCallsAreWhatTheLibraryReads(t *testing.T) {
 			t.Errorf("the answer to %T came as %+v", call.question, call.got)
 		}
 	}
-	if n := d.made.Load(); n != 1 {
+	if n := s.made.Load(); n != 1 {
 		t.Errorf("%d connections for calls one after the other", n)
 	}
 }
 
 // A peer that refuses a call can be asked again over the same connection.
 func TestARefusalLeavesTheConnection(t *testing.T) {
-	c, d := newTestClient(t)
+	c, s := newTestClient(t)
 	peer := libraryTransport(t)
 	go func() {
 		for range 2 {
@@ -129,7 +129,7 @@ func TestARefusalLeavesTheConnection(t *testing.T) {
 			t.Errorf("a refusal comes as %v", err)
 		}
 	}
-	if n := d.made.Load(); n != 1 {
+	if n := s.made.Load(); n != 1 {
 		t.Errorf("%d connections", n)
 	}
 }
@@ -142,7 +142,7 @@ func TestABadConnectionIsNotUsedAgain(t *testing.T) {
 		"half an answer":    {0xa0, 0x81},
 		"more than answers": {0xa0, 0x80, 0xc0}, // an empty reason, an empty answer, nil
 	} {
-		c, d := newTestClient(t)
+		c, s := newTestClient(t)
 		l, err := net.Listen("tcp", "127.0.0.1:0")
 		require.NoError(t, err)
 		defer l.Close()
@@ -163,7 +163,7 @@ func TestABadConnectionIsNotUsedAgain(t *testing.T) {
 				t.Errorf("%s: taken for an answer", what)
 			}
 		}
-		if n := d.made.Load(); n != 2 {
+		if n := s.made.Load(); n != 2 {
 			t.Errorf("%s: %d connections for two calls", what, n)
 		}
 	}
@@ -172,7 +172,7 @@ func TestABadConnectionIsNotUsedAgain(t *testing.T) {
 // Calls that are under way at once have a connection each, of which no more
 // than idlePerNode are kept.
 func TestIdleConnectionsAreFew(t *testing.T) {
-	c, d := newTestClient(t)
+	c, s := newTestClient(t)
 	peer := libraryTransport(t)
 	at := peer.LocalAddr()
 	const calls = idlePerNode + 2
@@ -192,7 +192,7 @@ func TestIdleConnectionsAreFew(t *testing.T) {
 	for range calls {
 		assert.NoError(t, <-done)
 	}
-	if made, kept := d.made.Load(), len(c.idle[at]); made != calls || kept != idlePerNode {
+	if made, kept := s.made.Load(), len(c.idle[at]); made != calls || kept != idlePerNode {
 		t.Errorf("%d connections for %d calls, %d of them kept", made, calls, kept)
 	}
 }
@@ -200,7 +200,7 @@ func TestIdleConnectionsAreFew(t *testing.T) {
 // A peer that has started again answers the first call, however many
 // connections to its former process are left.
 func TestAPeerThatHasStartedAgainIsAskedAtOnce(t *testing.T) {
-	c, d := newTestClient(t)
+	c, s := newTestClient(t)
 	peer := libraryTransport(t)
 	at := peer.LocalAddr()
 	ask := func() error {
@@ -233,7 +233,7 @@ func TestAPeerThatHasStartedAgainIsAskedAtOnce(t *testing.T) {
 		call.Respond(&raft.RequestVoteResponse{Granted: true}, nil)
 	}()
 	assert.NoError(t, ask(), "the first call failed")
-	if n := d.made.Load(); n != idlePerNode+1 {
+	if n := s.made.Load(); n != idlePerNode+1 {
 		t.Errorf("%d connections, want %d", n, idlePerNode+1)
 	}
 }

@@ -119,7 +119,7 @@ func TestEntriesAreBroughtUntilTheyArrive(t *testing.T) {
 
 // P9: what is meant for a server reaches no other one at its address.
 func TestP9AWipedVoterGetsNoCallsOfItsFormer(t *testing.T) {
-	var log logText
+	var log logBuffer
 	p := testPort(t, GenerateKey(), &log).run(t)
 	tr := p.NewTransport(hclog.NewNullLogger())
 	tr.Start(nil)

@@ -23,7 +23,7 @@ func TestAFileMayHaveAsManyServicesAsItsCluster(t *testing.T) {
 	socket := filepath.Join(dir, "s")
 	t.Setenv("EARSHOT_SOCKET", socket)
 	t.Setenv("EARSHOT_DATA_DIR", dir)
-	expect := func(count int, refused bool) {
+	assertRefused := func(count int, refused bool) {
 		t.Helper()
 		services := "services:\n" + repeated(count, func(i int) string {
 			return fmt.Sprintf("  s%d: {address: 10.1.%d.%d, interface: eth1}\n", i, i/200, 1+i%200)
@@ -36,7 +36,7 @@ func TestAFileMayHaveAsManyServicesAsItsCluster(t *testing.T) {
 			}
 		}
 	}
-	expect(capacity.Services+1, true)
+	assertRefused(capacity.Services+1, true)
 
 	agent, err := net.Listen("unix", socket)
 	require.NoError(t, err)
@@ -45,6 +45,6 @@ func TestAFileMayHaveAsManyServicesAsItsCluster(t *testing.T) {
 	})}
 	go func() { _ = server.Serve(agent) }()
 	defer server.Close()
-	expect(capacity.Services+1, false)
-	expect(capacity.Services+2, true)
+	assertRefused(capacity.Services+1, false)
+	assertRefused(capacity.Services+2, true)
 }

@@ -6,8 +6,8 @@ import (
 	"testing"
 )
 
-// row is a small config, and what its result must and must not contain.
-type row struct {
+// importCase is a small config, and what its result must and must not contain.
+type importCase struct {
 	name      string
 	files     []string
 	want, not []string
@@ -31,21 +31,21 @@ func result(t testing.TB, as string, files ...File) (config, all string) {
 	return config, all
 }
 
-func runRows(t *testing.T, rows []row) {
+func runRows(t *testing.T, rows []importCase) {
 	t.Setenv("EARSHOT_PEERS", "192.0.2.1")
-	for _, r := range rows {
-		t.Run(r.name, func(t *testing.T) {
+	for _, c := range rows {
+		t.Run(c.name, func(t *testing.T) {
 			var files []File
-			for i, text := range r.files {
+			for i, text := range c.files {
 				files = append(files, File{fmt.Sprintf("f%d.conf", i+1), text})
 			}
 			config, all := result(t, "", files...)
-			for _, want := range r.want {
+			for _, want := range c.want {
 				if !strings.Contains(all, want) {
 					t.Errorf("missing: %s", want)
 				}
 			}
-			for _, not := range r.not {
+			for _, not := range c.not {
 				if strings.Contains(all, not) {
 					t.Errorf("unwanted: %s", not)
 				}
@@ -78,7 +78,7 @@ func virtual(port, body, check string) string {
 }
 
 func TestKeepalived(t *testing.T) {
-	runRows(t, []row{
+	runRows(t, []importCase{
 		{"track_process", in("vrrp_track_process p {\n process /usr/sbin/nginx\n}\n" + instance("track_process {\n p\n}")), in("check: {process: nginx}"), in("not needed")},
 		{"Postfix's master is no primary", in(script(`script "killall -0 master"`)), in("process: master"), in("\n    role_by: database", "select a primary")},
 		{"a script that asks for the primary", in(script(`script "redis-cli role | grep master"`)), in("\n    role_by: database"), nil},
@@ -133,7 +133,7 @@ func director(port, body string) string {
 }
 
 func TestLdirectord(t *testing.T) {
-	runRows(t, []row{
+	runRows(t, []importCase{
 		{"FTP", in(director("21", "service=ftp")), in("hash: sourceip\n", "move_when: idle", "banner: ftp"), nil},
 		{"FTP on another port", in(director("2121", "service=ftp")), in("hash: sourceip\n", `address: "127.0.0.1:2121"`), nil},
 		{"SMTP on 587", in(director("587", "")), in(`banner: smtp, address: "127.0.0.1:587"`), nil},
@@ -158,7 +158,7 @@ func listen(port, body, options string) string {
 
 func TestHAProxy(t *testing.T) {
 	replaced, kept := in("replaces HAProxy"), in("keep it, on every node")
-	rows := []row{
+	rows := []importCase{
 		{"it is checked where it listens", in(listen("80", "mode http", "")), in(`check: {tcp: "10.77.0.50:80"}`), replaced},
 		{"defaults are inherited", in("defaults\n balance source\n option httpchk GET /up\n default-server check inter 5s\n" + listen("80", "", "")),
 			in("replaces HAProxy", "hash: sourceip\n", `/up", status: "200-399", interval: 5s, timeout: 5s, fall: 3`), in("left to HAProxy")},
@@ -192,11 +192,11 @@ func TestHAProxy(t *testing.T) {
 	}
 	for _, line := range []string{"option tcp-check\n tcp-check expect string master", "option ssl-hello-chk", "balance first", "balance hdr(host)", "source 10.77.0.50",
 		"tcp-request connection reject", "option httpchk\n http-check send hdr X-Key 1", "option httpchk\n http-check expect ! string down", "option external-check"} {
-		rows = append(rows, row{line, in(listen("8000", line, "check")), kept, replaced})
+		rows = append(rows, importCase{line, in(listen("8000", line, "check")), kept, replaced})
 	}
 	for _, option := range []string{"send-proxy", "send-proxy-v2", "ssl", "backup", "disabled", "weight 0", "addr 10.77.0.9", "agent-check", "check-ssl", "track a/b"} {
-		rows = append(rows, row{option, in(listen("8000", "", "check "+option)), kept, replaced},
-			row{"default " + option, in("defaults\n default-server " + option + "\n" + listen("8000", "", "check")), kept, replaced})
+		rows = append(rows, importCase{option, in(listen("8000", "", "check "+option)), kept, replaced},
+			importCase{"default " + option, in("defaults\n default-server " + option + "\n" + listen("8000", "", "check")), kept, replaced})
 	}
 	runRows(t, rows)
 }
@@ -205,7 +205,7 @@ const clonedIP = "primitive ip IPaddr2 params ip=10.77.0.50 cidr_netmask=255.255
 
 func TestOtherFormats(t *testing.T) {
 	const rule = "iptables -A INPUT -d 10.77.0.50 -j CLUSTERIP --new"
-	runRows(t, []row{
+	runRows(t, []importCase{
 		{"the default of clusterip_hash", in(clonedIP), in(shared+"/24", "hash: sourceip-sourceport"), nil},
 		{"a hash without a clone", in("primitive ip IPaddr2 params ip=10.77.0.50 clusterip_hash=sourceip\n"), in("\n    active: one"), in("hash:")},
 		{"a stopped clone", in(strings.Replace(clonedIP, "ips ip", "ips ip meta target-role=Stopped", 1)), in("stopped"), in(shared)},
@@ -229,7 +229,7 @@ func TestASingleWriterIsNeverShared(t *testing.T) {
 	const cib = `<resources><clone id="c"><primitive id="ip" type="IPaddr2"><instance_attributes><nvpair name="ip" value="10.77.0.50"/></instance_attributes></primitive></clone>
 		<clone id="m"><primitive id="db" type="pgsql"/><meta_attributes><nvpair name="promotable" value="true"/></meta_attributes></clone></resources>
 		<constraints><rsc_colocation score="INFINITY"><resource_set><resource_ref id="c"/><resource_ref id="m"/></resource_set></rsc_colocation></constraints>`
-	var rows []row
+	var rows []importCase
 	for name, files := range map[string][]string{
 		"a database in heartbeat":   in("n1 IPaddr::10.77.0.50 mysqld\n"),
 		"an address of one machine": in("primitive ip IPaddr2 params ip=10.77.0.50\n"),
@@ -247,7 +247,7 @@ func TestASingleWriterIsNeverShared(t *testing.T) {
 		"a fallback database":    in("virtual=10.77.0.50:5432\n\treal=10.77.0.1 gate\n\tfallback=10.77.0.2\n"),
 		"a stick table":          in(listen("3306", "stick-table type ip size 1\n stick on dst", "")),
 	} {
-		rows = append(rows, row{name, files, in(shared, one, "witness"), in("local_clients", "all nodes serve it:", "Earshot refuses", "!")})
+		rows = append(rows, importCase{name, files, in(shared, one, "witness"), in("local_clients", "all nodes serve it:", "Earshot refuses", "!")})
 	}
 	for name, files := range map[string][]string{
 		"a disk in heartbeat":        in("n1 IPaddr::10.77.0.50 drbddisk::r0\n"),
@@ -260,36 +260,36 @@ func TestASingleWriterIsNeverShared(t *testing.T) {
 		"a database on a gateway":    in(instance("notify_master /bin/redis-promote\nvirtual_routes {\n src 10.77.0.50 0.0.0.0/0 via 10.77.0.9\n}")),
 		"a gateway in Pacemaker":     in("primitive ip IPaddr2 params ip=10.77.0.50\nprimitive r Route\ngroup g ip r\n"),
 	} {
-		rows = append(rows, row{name, files, in("writ"), in(shared, "  active: one")})
+		rows = append(rows, importCase{name, files, in("writ"), in(shared, "  active: one")})
 	}
 	notify := "notify_master /bin/redis-up\nnotify_backup /bin/down\nnotify_fault /bin/broken\nnotify /bin/any"
 	runRows(t, append(rows,
-		row{"beside a balanced service", in(virtual("3306", "lb_algo fo", "") + virtual("80", "", "")), in("#   ports: [tcp/3306]", "\n    ports: [tcp/80]"), in(one)},
-		row{"each notify script", in(instance(notify)), in(
+		importCase{"beside a balanced service", in(virtual("3306", "lb_algo fo", "") + virtual("80", "", "")), in("#   ports: [tcp/3306]", "\n    ports: [tcp/80]"), in(one)},
+		importCase{"each notify script", in(instance(notify)), in(
 			"is active. It may run twice in a row\n    #   f1.conf:6  notify_master /bin/redis-up\n",
 			"stop. It may run twice in a row\n    #   f1.conf:7  notify_backup /bin/down\n    #   f1.conf:8  notify_fault /bin/broken\n",
 			"for one role\n    #   f1.conf:9  notify /bin/any\n"), in("every node is active")},
-		row{"scripts of equal peers", in(instance("notify_master /bin/up")), in("every node is active"), in(one, "EARSHOT_ROLE")},
-		row{"a sync group with a writer", in("vrrp_sync_group G {\n group {\n VI\n mysql\n }\n notify_master /bin/up\n}\n" + instance("") +
+		importCase{"scripts of equal peers", in(instance("notify_master /bin/up")), in("every node is active"), in(one, "EARSHOT_ROLE")},
+		importCase{"a sync group with a writer", in("vrrp_sync_group G {\n group {\n VI\n mysql\n }\n notify_master /bin/up\n}\n" + instance("") +
 			"vrrp_instance mysql {\n interface eth0\n virtual_ipaddress {\n 10.77.0.51/24\n }\n}\n"), in(one, "EARSHOT_ROLE", "follows: vi"), in("every node is active")},
-		row{"two addresses of an instance", in("vrrp_instance mysql {\n interface eth0\n virtual_ipaddress {\n 10.77.0.51/24\n 10.77.0.52/24\n }\n}\n"),
+		importCase{"two addresses of an instance", in("vrrp_instance mysql {\n interface eth0\n virtual_ipaddress {\n 10.77.0.51/24\n 10.77.0.52/24\n }\n}\n"),
 			in("role_by: earshot", "follows: mysql\n"), nil},
-		row{"a group of Pacemaker", in("primitive ip IPaddr2 params ip=10.77.0.50\nprimitive ip2 IPaddr2 params ip=10.77.0.51\nprimitive a nginx\ngroup g ip ip2 a\n"),
+		importCase{"a group of Pacemaker", in("primitive ip IPaddr2 params ip=10.77.0.50\nprimitive ip2 IPaddr2 params ip=10.77.0.51\nprimitive a nginx\ngroup g ip ip2 a\n"),
 			in("role_by: hook", "follows: ip\n"), nil},
-		row{"addresses that moved apart", in("primitive ip IPaddr2 params ip=10.77.0.50\nprimitive ip2 IPaddr2 params ip=10.77.0.51\n"), in(one), in("follows:")},
-		row{"what heartbeat started", in("n1 IPaddr::10.77.0.50 mysqld\n"), in("all nodes\n    #   f1.conf:1  mysqld"), in("at boot")},
-		row{"what Pacemaker started", in("primitive ip IPaddr2 params ip=10.77.0.50\nprimitive a asterisk\ngroup g ip a\n"),
+		importCase{"addresses that moved apart", in("primitive ip IPaddr2 params ip=10.77.0.50\nprimitive ip2 IPaddr2 params ip=10.77.0.51\n"), in(one), in("follows:")},
+		importCase{"what heartbeat started", in("n1 IPaddr::10.77.0.50 mysqld\n"), in("all nodes\n    #   f1.conf:1  mysqld"), in("at boot")},
+		importCase{"what Pacemaker started", in("primitive ip IPaddr2 params ip=10.77.0.50\nprimitive a asterisk\ngroup g ip a\n"),
 			in(one, "all nodes\n    #   f1.conf:2  primitive a asterisk"), in("at boot")},
-		row{"a standby has no address to test", in(listen("3306", "stick-table type ip size 1\n stick on dst", "")), in("check: {socket: tcp/3306}"), nil},
-		row{"HAProxy finds the primary", in(listen("5432", "option httpchk", "check port 8008")), in("keep it"), in("replaces HAProxy")},
-		row{"apart from the disk", in(clonedIP + disk + "colocation a -inf: ips fs\n"), in(shared), in(one)},
-		row{"a cluster file system", in(clonedIP + disk + "clone f fs\ncolocation a inf: ips f\n"), in(shared), in(one)},
+		importCase{"a standby has no address to test", in(listen("3306", "stick-table type ip size 1\n stick on dst", "")), in("check: {socket: tcp/3306}"), nil},
+		importCase{"HAProxy finds the primary", in(listen("5432", "option httpchk", "check port 8008")), in("keep it"), in("replaces HAProxy")},
+		importCase{"apart from the disk", in(clonedIP + disk + "colocation a -inf: ips fs\n"), in(shared), in(one)},
+		importCase{"a cluster file system", in(clonedIP + disk + "clone f fs\ncolocation a inf: ips f\n"), in(shared), in(one)},
 	))
 }
 
 func TestAVirtualIPIsNoGateway(t *testing.T) {
 	inner := strings.NewReplacer("VI", "VI2", "eth0", "eth1", "10.77.0.50", "10.78.0.50").Replace(instance(""))
-	var rows []row
+	var rows []importCase
 	for name, files := range map[string][]string{
 		"routes":           in(instance("virtual_routes {\n src 10.77.0.50 0.0.0.0/0 via 10.77.0.9\n}")),
 		"SNAT":             in("-A INPUT -d 10.77.0.50 -j CLUSTERIP\n-A POSTROUTING -j SNAT --to-source 10.77.0.50\n"),
@@ -297,13 +297,13 @@ func TestAVirtualIPIsNoGateway(t *testing.T) {
 		"IPsrcaddr":        in("n1 IPaddr::10.77.0.50 IPsrcaddr::10.77.0.50\n"),
 		"a Route resource": in(clonedIP + "primitive r Route params source=10.77.0.50\n"),
 	} {
-		rows = append(rows, row{name, files, in("# " + maybeGateway), in(shared)})
+		rows = append(rows, importCase{name, files, in("# " + maybeGateway), in(shared)})
 	}
 	runRows(t, append(rows,
-		row{"HAProxy's source", in(listen("80", "", "source 10.77.0.50")), in(shared, "    # "+maybeGateway), nil},
-		row{"a web server on two interfaces", in(script(`script "pidof nginx"`) + inner), in(shared, maybeGateway+"\n    #   f1.conf:16  10.78.0.50"), nil},
-		row{"behind NAT", in("virtual_server 10.78.0.50 80 {\n real_server 10.77.0.1 80 {\n}\n}\n" + instance("") + inner), in("no gateway"), in(shared)},
-		row{"a web server", in(script(`script "pidof nginx"`)), in(shared), in("gateway")},
+		importCase{"HAProxy's source", in(listen("80", "", "source 10.77.0.50")), in(shared, "    # "+maybeGateway), nil},
+		importCase{"a web server on two interfaces", in(script(`script "pidof nginx"`) + inner), in(shared, maybeGateway+"\n    #   f1.conf:16  10.78.0.50"), nil},
+		importCase{"behind NAT", in("virtual_server 10.78.0.50 80 {\n real_server 10.77.0.1 80 {\n}\n}\n" + instance("") + inner), in("no gateway"), in(shared)},
+		importCase{"a web server", in(script(`script "pidof nginx"`)), in(shared), in("gateway")},
 	))
 }
 
@@ -313,7 +313,7 @@ func TestWhatTheOldToolGuaranteedIsKept(t *testing.T) {
 	}
 	elsewhere := strings.NewReplacer("10.77.0.50", "10.77.0.51", "10.77.0.1", "10.77.0.3", "10.77.0.2", "10.77.0.4").Replace
 	closed, groups, retry := "\n    other_ports: closed", "only these machines served it", "repeats a failed check"
-	runRows(t, []row{
+	runRows(t, []importCase{
 		{"LVS passes one port", in(virtual("80", "", "")), in(closed), nil},
 		{"so does ldirectord", in("virtual=10.77.0.50:80\n\treal=10.77.0.1 gate\n"), in(closed), nil},
 		{"and HAProxy", in(listen("25", "", "")), in(closed), nil},

@@ -23,13 +23,13 @@ func TestAPortBehindTheAddress(t *testing.T) {
 	}
 }
 
-// neighbour is a kernel on whose network a host has each address.
-type neighbour struct {
+// addressInUseKernel is a kernel on whose network a host has each address.
+type addressInUseKernel struct {
 	Kernel
 	mac net.HardwareAddr
 }
 
-func (n neighbour) WhoHas(string, netip.Addr) (net.HardwareAddr, error) { return n.mac, nil }
+func (k addressInUseKernel) WhoHas(string, netip.Addr) (net.HardwareAddr, error) { return k.mac, nil }
 
 // Who types `earshot init` on each machine must not make as many clusters, which all answer the same
 // clients.
@@ -43,7 +43,7 @@ func TestNoSecondClusterAtAnAddress(t *testing.T) {
 		{net.HardwareAddr{2, 0, 0, 0, 0, 9}, false}, // the probe refuses other hosts
 		{spec.DefaultMAC(address), true},
 	} {
-		if _, err := (Machine{Kernel: neighbour{mac: tt.mac}}).checkNoCluster("eth1", address); (err != nil) != tt.refused {
+		if _, err := (Machine{Kernel: addressInUseKernel{mac: tt.mac}}).checkNoCluster("eth1", address); (err != nil) != tt.refused {
 			t.Errorf("MAC %s: %v", tt.mac, err)
 		}
 	}

@@ -233,8 +233,8 @@ func assertTook(t *testing.T, began time.Time, want time.Duration) {
 	}
 }
 
-// A step is one call of the package, on a cluster that the case prepares.
-type step struct {
+// A stepCase is one call of the package, on a cluster that the case prepares.
+type stepCase struct {
 	name     string
 	services []cluster.Definition
 	prepare  func(a *fakeAgent)
@@ -244,20 +244,20 @@ type step struct {
 	changes []string
 }
 
-func runSteps(t *testing.T, call func(ctx context.Context, c Cluster) error, steps []step) {
+func runSteps(t *testing.T, call func(ctx context.Context, c Cluster) error, steps []stepCase) {
 	t.Helper()
-	for _, s := range steps {
-		t.Run(s.name, func(t *testing.T) {
-			inBubble(t, s.services, func(t *testing.T, c Cluster, a *fakeAgent) {
-				if s.prepare != nil {
+	for _, tc := range steps {
+		t.Run(tc.name, func(t *testing.T) {
+			inBubble(t, tc.services, func(t *testing.T, c Cluster, a *fakeAgent) {
+				if tc.prepare != nil {
 					a.mu.Lock()
-					s.prepare(a)
+					tc.prepare(a)
 					a.mu.Unlock()
 				}
 				began := time.Now()
-				assertError(t, call(t.Context(), c), s.err)
-				assertTook(t, began, s.takes)
-				a.assertChanges(t, s.changes...)
+				assertError(t, call(t.Context(), c), tc.err)
+				assertTook(t, began, tc.takes)
+				a.assertChanges(t, tc.changes...)
 			})
 		})
 	}

@@ -33,7 +33,7 @@ func TestBeginRollbackElectsOneNodeAndKeepsTheOthers(t *testing.T) {
 	}
 	marked := []string{"web [keepalived-on-n1 n1 n2]", "in n1"}
 	third := func(a *fakeAgent) { a.nodes = append(a.nodes, api.NodeStatus{Name: "n3"}) }
-	runSteps(t, begin, []step{
+	runSteps(t, begin, []stepCase{
 		{name: "the first", services: services(web(), follower()), changes: marked},
 		{name: "a service for some nodes", services: services(web("n2")), prepare: third, changes: marked},
 		{name: "again after a power loss", services: services(web(onN1, "n1", "n2")), prepare: third, changes: marked[1:]},
@@ -91,7 +91,7 @@ func TestPinAllHereWaitsForTheOtherNodes(t *testing.T) {
 	}
 	mail := web(onN1, "n1", "n2")
 	mail.Name = "mail"
-	runSteps(t, pin, []step{
+	runSteps(t, pin, []stepCase{
 		{name: "the first of two services drains", services: services(begun[0], mail), takes: time.Minute, changes: []string{pinned[0], "pin mail 0-15 to n1"},
 			prepare: func(a *fakeAgent) {
 				draining(a, "", time.Minute)
@@ -149,7 +149,7 @@ func TestPinAllHereEndsWithItsContext(t *testing.T) {
 		ctx, cancel := context.WithTimeout(ctx, time.Second+pause)
 		defer cancel()
 		return c.PinAllHere(ctx, func(int) {})
-	}, []step{{name: "Ctrl-C", services: services(web(onN1, "n1", "n2")), err: "deadline", takes: time.Second, changes: []string{"pin web 0-15 to n1"}}})
+	}, []stepCase{{name: "Ctrl-C", services: services(web(onN1, "n1", "n2")), err: "deadline", takes: time.Second, changes: []string{"pin web 0-15 to n1"}}})
 }
 
 func TestExcludeOthersGivesThemALeaseToLearnOfIt(t *testing.T) {
@@ -159,7 +159,7 @@ func TestExcludeOthersGivesThemALeaseToLearnOfIt(t *testing.T) {
 		draining(a, "", 0)
 		a.after(5*time.Second, func() { a.verdicts["db"] = api.ServiceStatus{ActiveNode: "n1"} })
 	}
-	runSteps(t, func(ctx context.Context, c Cluster) error { return c.ExcludeOthers(ctx) }, []step{
+	runSteps(t, func(ctx context.Context, c Cluster) error { return c.ExcludeOthers(ctx) }, []stepCase{
 		{name: "the role comes", services: begun, prepare: roleComes, takes: 5*time.Second + lease,
 			changes: []string{"web [keepalived-again n1] drain=0s, db [keepalived-again n1]"}},
 		{name: "another command has taken over", services: services(web(onN2, "n1", "n2")), err: "another command has changed"},
@@ -211,7 +211,7 @@ func TestRestoreSharesUndoesOnlyThisNodesRollback(t *testing.T) {
 	}
 	begun, cut := services(web(onN1, "n1", "n2"), db(onN1, "n1", "n2")), services(web(withdrawn, "n1"))
 	cut[0].Drain = 0
-	runSteps(t, restore(db("n2"), web("n1", "n2"), follower()), []step{
+	runSteps(t, restore(db("n2"), web("n1", "n2"), follower()), []stepCase{
 		{name: "while it waits", services: begun, changes: []string{"unpin web 0-15", "web [n1 n2], db [n2]", "pin web 7 to n2"}},
 		{name: "after --now", services: cut, changes: []string{"unpin web 0-15", "web [n1 n2] drain=1m0s", "pin web 7 to n2"}},
 		{name: "another node's", services: services(web(onN2, "n1", "n2"))},
@@ -220,7 +220,7 @@ func TestRestoreSharesUndoesOnlyThisNodesRollback(t *testing.T) {
 		{name: "no move", services: begun, prepare: failing("Move"), err: errAgent.Error()},
 		{name: "no change", services: begun, prepare: failing("Apply"), err: errAgent.Error(), takes: stepLimit, changes: []string{"unpin web 0-15"}},
 	})
-	runSteps(t, restore(begun...), []step{{name: "after an earlier one", services: begun, changes: []string{"unpin web 0-15", "web [], db []"}}})
+	runSteps(t, restore(begun...), []stepCase{{name: "after an earlier one", services: begun, changes: []string{"unpin web 0-15", "web [], db []"}}})
 }
 
 func TestAwaitEndFollowsOnlyANodeThatHasHandedBack(t *testing.T) {
@@ -242,7 +242,7 @@ func TestAwaitEndFollowsOnlyANodeThatHasHandedBack(t *testing.T) {
 	becomes := func(d cluster.Definition) func(*fakeAgent) { return func(a *fakeAgent) { a.services[0] = d } }
 	handsBack := becomes(web(withdrawn, "n2"))
 	begun := services(web(onN2, "n1", "n2"))
-	runSteps(t, await, []step{
+	runSteps(t, await, []stepCase{
 		{name: "it hands back", services: begun, prepare: later(handsBack, failed("n2")), takes: time.Minute},
 		{name: "it hands back, and was the leader", services: begun, prepare: later(handsBack, failing("Status")), takes: time.Minute},
 		{name: "its agent still runs", services: begun, prepare: later(handsBack), err: "deadline", takes: 2 * time.Minute},

@@ -20,7 +20,7 @@ func TestDefineUnassignedGivesTheServicesToNoNode(t *testing.T) {
 	given := services(web("n1", "n2"), db(), follower())
 	given[0].LocalCheck, given[1].Managed = true, true
 	define := func(ctx context.Context, c Cluster) error { return c.DefineUnassigned(ctx, given) }
-	runSteps(t, define, []step{
+	runSteps(t, define, []stepCase{
 		{name: "a new cluster", changes: []string{"web [keepalived], db [keepalived], db6 []"}},
 		{name: "a refusal", prepare: func(a *fakeAgent) { a.plan.Refused = "too many" }, err: "too many"},
 		{name: "no plan", prepare: failing("PlanServices"), err: errAgent.Error()},
@@ -56,7 +56,7 @@ func TestChecksCountOnlyASuccess(t *testing.T) {
 			a.after(d, func() { then(a) })
 		}
 	}
-	runSteps(t, func(ctx context.Context, c Cluster) error { return c.TestChecks(ctx, []string{"web"}, checkTime) }, []step{
+	runSteps(t, func(ctx context.Context, c Cluster) error { return c.TestChecks(ctx, []string{"web"}, checkTime) }, []stepCase{
 		{name: "a success", prepare: trial(api.TrialYes, "")},
 		{name: "a failure", prepare: trial(api.TrialNo, "exit status 1"), err: "n1 could not serve web: exit status 1"},
 		{name: "a slow success", prepare: unknownUntil(checkTime, trial(api.TrialYes, "")), takes: checkTime},
@@ -66,7 +66,7 @@ func TestChecksCountOnlyASuccess(t *testing.T) {
 		{name: "a refused plan", prepare: func(a *fakeAgent) { a.plan.Refused = "too many" }, err: "too many"},
 		{name: "no plan", prepare: failing("PlanApply"), err: errAgent.Error()},
 	})
-	runSteps(t, func(ctx context.Context, c Cluster) error { return c.TestChecks(ctx, []string{"web", "db"}, checkTime) }, []step{
+	runSteps(t, func(ctx context.Context, c Cluster) error { return c.TestChecks(ctx, []string{"web", "db"}, checkTime) }, []stepCase{
 		{name: "a second service fails", prepare: trial(api.TrialYes, ""), err: "n1 could not serve db"},
 	})
 }
@@ -78,7 +78,7 @@ func TestAwaitSignalEndsWhenTheMasterBringsTheBackupIn(t *testing.T) {
 	}
 	out := []string{"out=true"}
 	waiting := services(web(pending))
-	runSteps(t, func(ctx context.Context, c Cluster) error { return c.AwaitSignal(ctx) }, []step{
+	runSteps(t, func(ctx context.Context, c Cluster) error { return c.AwaitSignal(ctx) }, []stepCase{
 		{name: "the signal", services: waiting, prepare: at(func(a *fakeAgent) { a.setState("n1", api.StateIn) }), takes: later, changes: out},
 		{name: "no signal", services: waiting, prepare: slowly, err: "have not joined in time", takes: JoinLimit, changes: out},
 		{name: "the master gives up", services: waiting, prepare: at(func(a *fakeAgent) { a.services[0] = web(withdrawn) }),
@@ -96,7 +96,7 @@ func TestAwaitSignalEndsWhenTheMasterBringsTheBackupIn(t *testing.T) {
 }
 
 func TestAwaitOutlastsAShortElection(t *testing.T) {
-	runSteps(t, func(ctx context.Context, c Cluster) error { return c.AwaitCommit(ctx, 0) }, []step{{
+	runSteps(t, func(ctx context.Context, c Cluster) error { return c.AwaitCommit(ctx, 0) }, []stepCase{{
 		name: "one second", services: services(web(pending, "n2")), takes: 9 * time.Second,
 		prepare: func(a *fakeAgent) {
 			a.after(5*time.Second, func() { a.noQuorum = true })
@@ -117,7 +117,7 @@ func TestSignalWaitsForAllBackups(t *testing.T) {
 		one(a)
 		a.after(time.Minute, func() { a.nodes = append(a.nodes, api.NodeStatus{Name: "n3", State: api.StateOut}) })
 	}
-	runSteps(t, signal, []step{
+	runSteps(t, signal, []stepCase{
 		{name: "one is missing", prepare: func(a *fakeAgent) { one(a); slowly(a) }, err: "1 of 2 backups", takes: JoinLimit},
 		{name: "no signal passes", prepare: func(a *fakeAgent) { both(a); failing("In")(a) }, err: errAgent.Error(), takes: time.Minute},
 		{name: "both join", prepare: both, takes: time.Minute, changes: []string{"in n2", "in n3"}},
@@ -135,7 +135,7 @@ func TestTakeAddressesPinsOnlyWhatThisNodeServes(t *testing.T) {
 		}
 	}
 	const taken = "web [keepalived n1]"
-	runSteps(t, func(ctx context.Context, c Cluster) error { return c.TakeAddresses(ctx, []netip.Addr{webIP}) }, []step{
+	runSteps(t, func(ctx context.Context, c Cluster) error { return c.TakeAddresses(ctx, []netip.Addr{webIP}) }, []stepCase{
 		{name: "all buckets", services: both, prepare: serves("n1", "0-15"), takes: time.Second, changes: []string{taken, "pin web 0-15 to n1"}},
 		{name: "no bucket", services: both, err: "n1 does not serve web", takes: stepLimit, changes: []string{taken}},
 		{name: "some buckets", services: both, prepare: serves("n1", "0-14"), err: "n1 does not serve web", takes: stepLimit, changes: []string{taken}},
@@ -153,7 +153,7 @@ func TestTakeAddressesPinsOnlyWhatThisNodeServes(t *testing.T) {
 				serves("n1", "0-15")(a)
 			}},
 	})
-	runSteps(t, func(ctx context.Context, c Cluster) error { return c.TakeAddresses(ctx, []netip.Addr{webIP, dbIP}) }, []step{{
+	runSteps(t, func(ctx context.Context, c Cluster) error { return c.TakeAddresses(ctx, []netip.Addr{webIP, dbIP}) }, []stepCase{{
 		name: "a role, too", services: both, takes: time.Second,
 		prepare: func(a *fakeAgent) {
 			serves("n1", "0-15")(a)
@@ -170,7 +170,7 @@ func TestServedByNeedsTheServiceInTheStatus(t *testing.T) {
 func TestShareWaitsUntilEachAddressIsTaken(t *testing.T) {
 	taken := services(web(pending, "n1"), db(pending, "n2"), follower())
 	pinWeb := func(a *fakeAgent) { a.setShare("web", "n1", api.ShareStatus{Pinned: "0-15"}) }
-	runSteps(t, func(ctx context.Context, c Cluster) error { return c.Share(ctx, services(db("n3"), web())) }, []step{
+	runSteps(t, func(ctx context.Context, c Cluster) error { return c.Share(ctx, services(db("n3"), web())) }, []stepCase{
 		{name: "all are", services: taken, takes: time.Second, changes: []string{"web [keepalived n1 n2], db [keepalived n2 n3]"},
 			prepare: func(a *fakeAgent) {
 				pinWeb(a)
@@ -190,7 +190,7 @@ func TestAwaitSharedWaitsForTheAddressOnThisMachine(t *testing.T) {
 		return func(a *fakeAgent) { a.after(time.Second, func() { a.services[0] = d }) }
 	}
 	taken := services(web(pending, "n2"), db(pending, "n1"))
-	runSteps(t, await, []step{
+	runSteps(t, await, []stepCase{
 		{name: "it is shared", services: taken, prepare: becomes(web(pending, "n1", "n2")), takes: 3 * time.Second},
 		{name: "it is for other nodes", services: taken[:1], prepare: becomes(web("n2")), takes: time.Second},
 		{name: "it is never shared", services: taken, err: "has not shared", takes: 2 * stepLimit},
@@ -198,7 +198,7 @@ func TestAwaitSharedWaitsForTheAddressOnThisMachine(t *testing.T) {
 }
 
 func TestAwaitCommitHasALimit(t *testing.T) {
-	runSteps(t, func(ctx context.Context, c Cluster) error { return c.AwaitCommit(ctx, time.Minute) }, []step{
+	runSteps(t, func(ctx context.Context, c Cluster) error { return c.AwaitCommit(ctx, time.Minute) }, []stepCase{
 		{name: "no commit", services: services(web(pending, "n1", "n2")), err: "has not finished", takes: 6*stepLimit + time.Minute},
 	})
 }
@@ -209,13 +209,13 @@ func TestUnpinKeepsTheRoleOfAMasterThatPreempted(t *testing.T) {
 		return func(ctx context.Context, c Cluster) error { return c.Unpin(ctx, served, preempted) }
 	}
 	every := []netip.Addr{webIP, dbIP, follower().Address.Addr()}
-	runSteps(t, unpin(every, nil), []step{
+	runSteps(t, unpin(every, nil), []stepCase{
 		{name: "a master with nopreempt", services: all, changes: []string{"unpin web 0-15", "unpin db 0-0"}},
 		{name: "no services", services: all, prepare: failing("KnownServices"), err: errAgent.Error()},
 		{name: "no move", services: all, prepare: failing("Move"), err: errAgent.Error()},
 	})
-	runSteps(t, unpin(every, every[:2]), []step{{name: "a master that preempted", services: all, changes: []string{"unpin web 0-15"}}})
-	runSteps(t, unpin(nil, nil), []step{{name: "a backup", services: all, changes: []string{"unpin web 0-15"}}})
+	runSteps(t, unpin(every, every[:2]), []stepCase{{name: "a master that preempted", services: all, changes: []string{"unpin web 0-15"}}})
+	runSteps(t, unpin(nil, nil), []stepCase{{name: "a backup", services: all, changes: []string{"unpin web 0-15"}}})
 }
 
 func TestWithdrawLeavesEachAddressWithItsClients(t *testing.T) {
@@ -226,7 +226,7 @@ func TestWithdrawLeavesEachAddressWithItsClients(t *testing.T) {
 		return nil
 	}
 	inTest := services(web(pending, "n1", "n2"), db(pending, "n1", "n2"), follower())
-	runSteps(t, withdraw, []step{
+	runSteps(t, withdraw, []stepCase{
 		{name: "before the takeover", services: services(web(pending)), changes: []string{"web [keepalived-again]"}},
 		{name: "during the test", services: inTest, changes: []string{"web [keepalived-again n2], db [keepalived-again n1]"},
 			prepare: func(a *fakeAgent) {

@@ -44,7 +44,7 @@ func TestVerifyPassesOnlyAfterAllTests(t *testing.T) {
 	}
 	withReplica := services(web(pending, "n1", "n2"), db(pending, "n1", "n2"))
 	withReplica[1].RoleBy = cluster.RoleByDatabase
-	runSteps(t, complete, []step{
+	runSteps(t, complete, []stepCase{
 		{name: "all pass", services: shared, takes: advert, changes: []string{commit}},
 		{name: "a backup fails its check", services: shared, prepare: unfit("web", "502"), err: "n2 cannot serve web: 502", takes: stepLimit + checkTime},
 		{name: "a backup's check is slow", services: shared, takes: checkTime, changes: []string{commit},

@@ -37,8 +37,8 @@ func packet(text string) Packet {
 	return p
 }
 
-// expect checks packets against the start of their cure, or "" if they may pass.
-func expect(t *testing.T, r Rules, cures map[string]string) {
+// assertCures checks packets against the start of their cure, or "" if they may pass.
+func assertCures(t *testing.T, r Rules, cures map[string]string) {
 	t.Helper()
 	for text, want := range cures {
 		var got string
@@ -53,7 +53,7 @@ func expect(t *testing.T, r Rules, cures map[string]string) {
 
 func TestUFW(t *testing.T) {
 	r := Rules{tables: append(parseIPTables("iptables", recorded(t, "ufw.iptables")), parseIPTables("ip6tables", recorded(t, "ufw.ip6tables"))...)}
-	expect(t, r, map[string]string{
+	assertCures(t, r, map[string]string{
 		"tcp/80": "", "tcp/80 ::/0": "", "tcp/465": "", // profiles
 		"tcp/22": "", "udp/6003": "", "udp/6005-6010": "",
 		"tcp/7440 192.168.56.12/32": "", "tcp/7440 192.168.56.13/32": "",
@@ -71,7 +71,7 @@ func TestUFW(t *testing.T) {
 func TestAPublishedPortIsOpen(t *testing.T) {
 	const docker = "*nat\n:PREROUTING ACCEPT [0:0]\n:DOCKER - [0:0]\n-A PREROUTING -m addrtype --dst-type LOCAL -j DOCKER\n" +
 		"-A DOCKER -i docker0 -j RETURN\n-A DOCKER ! -i docker0 -p tcp -m tcp --dport 443 -j DNAT --to-destination 172.17.0.2:443\nCOMMIT\n"
-	expect(t, Rules{tables: parseIPTables("iptables", recorded(t, "ufw.iptables")+docker)}, map[string]string{"tcp/443": "", "tcp/444": "sudo ufw"})
+	assertCures(t, Rules{tables: parseIPTables("iptables", recorded(t, "ufw.iptables")+docker)}, map[string]string{"tcp/443": "", "tcp/444": "sudo ufw"})
 }
 
 func TestIPTables(t *testing.T) {
@@ -90,14 +90,14 @@ func TestIPTables(t *testing.T) {
 -A inner -j LOG
 COMMIT
 `
-	expect(t, Rules{tables: parseIPTables("iptables-legacy", rules)}, map[string]string{
+	assertCures(t, Rules{tables: parseIPTables("iptables-legacy", rules)}, map[string]string{
 		"tcp/1": "", "tcp/2": "", "tcp/3": "", "tcp/4": "", "tcp/6": "", "udp/9": "", "tcp/5 ::/0": "",
 		"tcp/5": "sudo iptables-legacy -t filter -I INPUT -p tcp --dport 5 -j ACCEPT", "udp/8": "sudo", "tcp/6 192.168.56.0/24": "sudo",
 	})
 }
 
 func TestFirewalldsRules(t *testing.T) {
-	expect(t, Rules{tables: parseNFT(recorded(t, "firewalld.json")).tables()}, map[string]string{
+	assertCures(t, Rules{tables: parseNFT(recorded(t, "firewalld.json")).tables()}, map[string]string{
 		"tcp/80": "", "tcp/80 ::/0": "", "tcp/25": "", "tcp/8080": "", "tcp/7440 192.168.56.12/32": "",
 		"tcp/7440 192.168.56.13/32": "sudo firewall-cmd --zone=public --add-port=7440/tcp && sudo firewall-cmd --permanent --zone=public --add-port=7440/tcp",
 		"tcp/7441 192.168.56.12/32": "sudo firewall-cmd --zone=internal --add-port=7441/tcp",
@@ -107,7 +107,7 @@ func TestFirewalldsRules(t *testing.T) {
 }
 
 func TestNFTables(t *testing.T) {
-	expect(t, Rules{tables: parseNFT(recorded(t, "plain.json")).tables()}, map[string]string{
+	assertCures(t, Rules{tables: parseNFT(recorded(t, "plain.json")).tables()}, map[string]string{
 		"tcp/80": "", "tcp/443": "", "udp/53": "", "tcp/853": "", "tcp/8050": "", "tcp/7440 192.168.56.12/32": "",
 		"tcp/22": "", "tcp/81": "", "tcp/8443": "", // these cannot be told
 		"tcp/53": "sudo nft insert rule inet filter input tcp dport 53 accept",
@@ -117,7 +117,7 @@ func TestNFTables(t *testing.T) {
 
 func TestWhatCannotBeReadClosesNothing(t *testing.T) {
 	for _, text := range []string{"", "*filter\n:INPUT\n-A\n-A INPUT -j\nCOMMIT\n", "COMMIT\n-A a b\n", `{"nftables": [{"table": 1}]}`} {
-		expect(t, Rules{tables: append(parseIPTables("iptables", text), parseNFT(text).tables()...)}, map[string]string{"tcp/80": ""})
+		assertCures(t, Rules{tables: append(parseIPTables("iptables", text), parseNFT(text).tables()...)}, map[string]string{"tcp/80": ""})
 	}
 }
 

@@ -105,6 +105,7 @@ func (h *fakeHost) newStandIn(d cluster.Definition, life time.Duration) (standIn
 	return fakeStandIn{h, d.Address.Addr()}, h.do("stand in for %s, at most %v", d.Address.Addr(), life)
 }
 
+// fakeStandIn stands in for one address. Its fakeHost records the steps.
 type fakeStandIn struct {
 	*fakeHost
 	address netip.Addr

@@ -46,7 +46,8 @@ var (
 	ofNone = []string{"earshot.yaml.old"}
 )
 
-type run struct {
+// A watchdogCase is one run of the watchdog on a fakeHost, and what it must leave.
+type watchdogCase struct {
 	name    string
 	changes cutover.Changes
 	// The fields of the fakeHost.
@@ -63,41 +64,41 @@ type run struct {
 
 func failing(step string) map[string]time.Duration { return map[string]time.Duration{step: forever} }
 
-func (r run) check(t *testing.T) {
+func (c watchdogCase) run(t *testing.T) {
 	dir := t.TempDir()
 	for _, name := range ofNode {
 		require.NoError(t, os.WriteFile(filepath.Join(dir, name), nil, 0o600))
 	}
-	r.changes.Config, r.changes.DataDir, r.changes.Made = filepath.Join(dir, "earshot.yaml"), dir, []string{filepath.Join(dir, "key")}
-	r.changes.Advert = 2 * time.Second
-	h := &fakeHost{began: time.Now(), failsUntil: r.failsUntil, committed: r.committed, holderAt: r.holderAt, takesAfter: r.takesAfter}
-	w := &watchdog{Changes: r.changes, cluster: h, host: h, state: agent.Removal{DataDir: dir}}
+	c.changes.Config, c.changes.DataDir, c.changes.Made = filepath.Join(dir, "earshot.yaml"), dir, []string{filepath.Join(dir, "key")}
+	c.changes.Advert = 2 * time.Second
+	h := &fakeHost{began: time.Now(), failsUntil: c.failsUntil, committed: c.committed, holderAt: c.holderAt, takesAfter: c.takesAfter}
+	w := &watchdog{Changes: c.changes, cluster: h, host: h, state: agent.Removal{DataDir: dir}}
 	err := w.run(t.Context())
-	if (err == nil) != (r.err == "") || err != nil && !strings.Contains(err.Error(), r.err) {
-		t.Errorf("error %v, want %q", err, r.err)
+	if (err == nil) != (c.err == "") || err != nil && !strings.Contains(err.Error(), c.err) {
+		t.Errorf("error %v, want %q", err, c.err)
 	}
-	if !slices.Equal(h.steps, r.steps) {
-		t.Errorf("steps\n%q, want\n%q", h.steps, r.steps)
+	if !slices.Equal(h.steps, c.steps) {
+		t.Errorf("steps\n%q, want\n%q", h.steps, c.steps)
 	}
-	if took := time.Since(h.began).Truncate(time.Second); r.takes > 0 && took != r.takes {
-		t.Errorf("it took %v, want %v", took, r.takes)
+	if took := time.Since(h.began).Truncate(time.Second); c.takes > 0 && took != c.takes {
+		t.Errorf("it took %v, want %v", took, c.takes)
 	}
-	if !strings.Contains(w.report.String(), r.says) {
-		t.Errorf("the report is %q, want %q", &w.report, r.says)
+	if !strings.Contains(w.report.String(), c.says) {
+		t.Errorf("the report is %q, want %q", &w.report, c.says)
 	}
 	var files []string
 	entries, _ := os.ReadDir(dir)
 	for _, e := range entries {
 		files = append(files, e.Name())
 	}
-	if !slices.Equal(files, slices.Sorted(slices.Values(r.files))) {
-		t.Errorf("files %q, want %q", files, r.files)
+	if !slices.Equal(files, slices.Sorted(slices.Values(c.files))) {
+		t.Errorf("files %q, want %q", files, c.files)
 	}
 }
 
-func checkAll(t *testing.T, runs []run) {
-	for _, r := range runs {
-		t.Run(r.name, func(t *testing.T) { synctest.Test(t, func(t *testing.T) { r.check(t) }) })
+func runCases(t *testing.T, runs []watchdogCase) {
+	for _, c := range runs {
+		t.Run(c.name, func(t *testing.T) { synctest.Test(t, func(t *testing.T) { c.run(t) }) })
 	}
 }
 
@@ -117,7 +118,7 @@ func TestWatchdogCompletesACommittedMigration(t *testing.T) {
 	steps := []string{"enable agent", "mask keepalived", "unpin served=[10.0.0.20 10.0.0.30] preempted=[10.0.0.20]"}
 	unseen := seen
 	unseen.Committed = false
-	checkAll(t, []run{
+	runCases(t, []watchdogCase{
 		{name: "the command has seen the commit", changes: seen, steps: steps, files: ofNode},
 		{name: "it was killed before", changes: unseen, committed: true, steps: append([]string{"withdraw"}, steps...), files: ofNode, err: cutover.ErrCommitted.Error()},
 		{name: "it was killed before, and a step fails", changes: unseen, committed: true, failsUntil: failing("enable"), steps: []string{"withdraw"}, files: ofNode, err: errHost.Error()},
@@ -132,7 +133,7 @@ func TestWatchdogUndoesAMigrationOnTheMaster(t *testing.T) {
 	crossed := stopped
 	crossed.Services = []cluster.Definition{service(ipB), service(ipA)}
 	undo := []string{"withdraw", standInA, kill, "flush", "start keepalived"}
-	checkAll(t, []run{
+	runCases(t, []watchdogCase{
 		{name: "keepalived still runs", changes: cutover.Changes{Services: oneVIP}, steps: []string{"withdraw", kill, "flush", "disable agent"}, files: ofNone},
 		{name: "keepalived takes the address", changes: stopped, takesAfter: 7 * time.Second, holderAt: always(clusterNodes), takes: 7 * time.Second,
 			steps: append(undo, "7s: disable agent", "7s: "+endStandInA), files: ofNone},
@@ -160,7 +161,7 @@ func TestWatchdogGivesTheMasterAHeadStartOnABackup(t *testing.T) {
 		}
 		return otherKeepalived
 	}
-	checkAll(t, []run{
+	runCases(t, []watchdogCase{
 		{name: "the master goes back", changes: stopped, holderAt: withGap, steps: undo("8s: start keepalived", "8s: disable agent"), files: ofNone},
 		{name: "the master is dead", changes: stopped, takesAfter: 7 * time.Second, files: ofNone,
 			steps: undo(standInA, "start keepalived", "7s: disable agent", "7s: "+endStandInA)},
@@ -185,7 +186,7 @@ func TestWatchdogRollsBackOrResumes(t *testing.T) {
 		return append([]string{"unmask keepalived", standInA, kill, "flush"}, more...)
 	}
 	resumed := []string{"disable agent", endStandInA, "stop keepalived", "mask keepalived", resumeAgent}
-	checkAll(t, []run{
+	runCases(t, []watchdogCase{
 		{name: "the command ends while it waits", changes: waiting, steps: []string{"restore 1 pin"}, files: ofNode},
 		{name: "it ends during an election", changes: waiting, failsUntil: map[string]time.Duration{"restore": 4 * time.Second},
 			steps: []string{"4s: restore 1 pin"}, files: ofNode},

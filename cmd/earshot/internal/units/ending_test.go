@@ -18,7 +18,7 @@ func TestWhyTheAgentEnds(t *testing.T) {
 		"kill":                  {"running\n", "", Restart},
 		"systemd does not tell": {"Failed to connect to bus\n", "Failed to connect to bus\n", Restart},
 	} {
-		s := newFake(t, "/sys/fs/cgroup").Systemd
+		s := newFakeSystemd(t, "/sys/fs/cgroup").Systemd
 		s.Ctl = func(_ context.Context, args ...string) (string, error) {
 			if args[0] == "is-system-running" {
 				return tc.state, errors.New("exit status 1")

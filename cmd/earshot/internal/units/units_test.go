@@ -25,8 +25,8 @@ import (
 	"earshot/raftstore/cluster"
 )
 
-// fake is a machine with systemd. Like the real one, it knows a drop-in only after a reload.
-type fake struct {
+// fakeSystemd is a machine with systemd. Like the real one, it knows a drop-in only after a reload.
+type fakeSystemd struct {
 	Systemd
 	t     *testing.T
 	mount string // of the cgroups
@@ -39,8 +39,8 @@ type fake struct {
 	broken  bool
 }
 
-func newFake(t *testing.T, mount string) *fake {
-	f := &fake{t: t, mount: mount, units: map[string]Properties{
+func newFakeSystemd(t *testing.T, mount string) *fakeSystemd {
+	f := &fakeSystemd{t: t, mount: mount, units: map[string]Properties{
 		Agent:               {"MainPID": strconv.Itoa(os.Getpid()), "Before": "multi-user.target", "ActiveState": "active"},
 		"multi-user.target": {"Before": "late.service"},
 		"late.service":      {"ActiveState": "active"},
@@ -55,11 +55,11 @@ func newFake(t *testing.T, mount string) *fake {
 	return f
 }
 
-func (f *fake) write(path, text string) {
+func (f *fakeSystemd) write(path, text string) {
 	require.NoError(f.t, errors.Join(os.MkdirAll(filepath.Dir(f.path(path)), 0o755), os.WriteFile(f.path(path), []byte(text), 0o644)))
 }
 
-func (f *fake) ctl(_ context.Context, args ...string) (out string, _ error) {
+func (f *fakeSystemd) ctl(_ context.Context, args ...string) (out string, _ error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if f.broken {
@@ -85,7 +85,7 @@ func (f *fake) ctl(_ context.Context, args ...string) (out string, _ error) {
 }
 
 // socket makes one of a cgroup.
-func (f *fake) socket(port uint16, cgroup string) Socket {
+func (f *fakeSystemd) socket(port uint16, cgroup string) Socket {
 	f.write(f.mount+cgroup+"/cgroup.procs", "")
 	var st syscall.Stat_t
 	require.NoError(f.t, syscall.Stat(f.path(f.mount+cgroup), &st))
@@ -95,7 +95,7 @@ func (f *fake) socket(port uint16, cgroup string) Socket {
 }
 
 // keep runs the agent's part until the test ends.
-func (f *fake) keep() {
+func (f *fakeSystemd) keep() {
 	go f.Keep(f.t.Context(), func() ([]Socket, error) {
 		f.mu.Lock()
 		defer f.mu.Unlock()
@@ -104,7 +104,7 @@ func (f *fake) keep() {
 }
 
 // after changes the machine, lets time pass, and checks the drop-in and the number of reloads.
-func (f *fake) after(d time.Duration, change func(), want string, reloads int) {
+func (f *fakeSystemd) after(d time.Duration, change func(), want string, reloads int) {
 	f.t.Helper()
 	f.mu.Lock()
 	change()
@@ -120,7 +120,7 @@ func (f *fake) after(d time.Duration, change func(), want string, reloads int) {
 
 func TestTheUnitsOfASocket(t *testing.T) {
 	for _, mount := range []string{"/sys/fs/cgroup", "/sys/fs/cgroup/unified"} {
-		f := newFake(t, mount)
+		f := newFakeSystemd(t, mount)
 		f.units["web.socket"] = Properties{"ActiveState": "active", "Listen": "/run/web (Stream)\n[::]:80 (Stream)", "Triggers": "app.service"}
 		f.units["other.socket"] = Properties{"ActiveState": "active", "Listen": "[::]:8080 (Stream)\n[::]:80 (Datagram)"}
 		f.units["off.socket"] = Properties{"ActiveState": "inactive", "Listen": "[::]:80 (Stream)"}
@@ -158,7 +158,7 @@ func TestListsAreUnquoted(t *testing.T) {
 
 func TestTheOrderFollowsTheServers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		f := newFake(t, "/sys/fs/cgroup")
+		f := newFakeSystemd(t, "/sys/fs/cgroup")
 		nginx, dns := f.socket(80, "/system.slice/nginx.service"), f.socket(53, "/system.slice/dns.service")
 		late := f.socket(25, "/system.slice/late.service")
 		f.keep()
@@ -174,7 +174,7 @@ func TestTheOrderFollowsTheServers(t *testing.T) {
 
 func TestAnUnknownServerMayBeAnyService(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		f := newFake(t, "/sys/fs/cgroup/none") // cgroup v1
+		f := newFakeSystemd(t, "/sys/fs/cgroup/none") // cgroup v1
 		f.write("/proc/1/cgroup", "1:name=systemd:/init.scope\n0::/\n")
 		f.write("/proc/self/cgroup", "2:cpu:/\n1:name=systemd:/system.slice/earshot.service\n0::/\n")
 		f.keep()
@@ -184,7 +184,7 @@ func TestAnUnknownServerMayBeAnyService(t *testing.T) {
 
 func TestAMaskedDropInCostsOneReload(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		f := newFake(t, "/sys/fs/cgroup")
+		f := newFakeSystemd(t, "/sys/fs/cgroup")
 		f.masked, f.sockets = true, []Socket{f.socket(80, "/system.slice/nginx.service")}
 		f.keep()
 		f.after(3*askPause, func() {}, "nginx.service", 1)
@@ -192,14 +192,14 @@ func TestAMaskedDropInCostsOneReload(t *testing.T) {
 }
 
 func TestOnlyTheMainProcessOfAServiceOrdersIt(t *testing.T) {
-	for name, change := range map[string]func(*fake){
-		"another's unit": func(f *fake) { f.units[Agent]["MainPID"] = "1" },
-		"a session":      func(f *fake) { f.write("/proc/self/cgroup", "0::/user.slice/session-1.scope\n") },
-		"no systemd":     func(f *fake) { f.write("/proc/1/cgroup", "0::/\n") },
+	for name, change := range map[string]func(*fakeSystemd){
+		"another's unit": func(f *fakeSystemd) { f.units[Agent]["MainPID"] = "1" },
+		"a session":      func(f *fakeSystemd) { f.write("/proc/self/cgroup", "0::/user.slice/session-1.scope\n") },
+		"no systemd":     func(f *fakeSystemd) { f.write("/proc/1/cgroup", "0::/\n") },
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				f := newFake(t, "/sys/fs/cgroup")
+				f := newFakeSystemd(t, "/sys/fs/cgroup")
 				f.sockets = []Socket{f.socket(80, "/system.slice/nginx.service")}
 				change(f)
 				f.keep()
@@ -210,7 +210,7 @@ func TestOnlyTheMainProcessOfAServiceOrdersIt(t *testing.T) {
 }
 
 func TestUnorderLeavesOtherDropIns(t *testing.T) {
-	f := newFake(t, "/sys/fs/cgroup")
+	f := newFakeSystemd(t, "/sys/fs/cgroup")
 	f.write("/run/systemd/system/earshot.service.d/override.conf", "")
 	require.NoError(t, errors.Join(f.put(t.Context(), Agent, []string{"a.service"}), f.Unorder(t.Context(), Agent), f.Unorder(t.Context(), Agent)))
 	left, _ := os.ReadDir(filepath.Dir(f.dropInOf(Agent)))

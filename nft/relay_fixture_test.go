@@ -18,13 +18,13 @@ import (
 	"earshot/nft/spec"
 )
 
-// relayLease is the usual lease of a relayWorld: about the longest that packets can renew.
+// relayLease is the usual lease of a relayFixture: about the longest that packets can renew.
 const relayLease = time.Minute
 
-// A relayWorld is the first node of nfttest.Unicast. The client's end of the cable stands for the switch, and
+// A relayFixture is the first node of nfttest.Unicast. The client's end of the cable stands for the switch, and
 // sees what the node sends to its peers.
-type relayWorld struct {
-	*world
+type relayFixture struct {
+	*planeFixture
 	p       *Plane
 	s       spec.Service
 	o       *nfttest.Observer
@@ -38,10 +38,10 @@ func macOf(node byte) net.HardwareAddr {
 	return mac[:]
 }
 
-// newRelayWorld applies a service under an ordinary lease. prepare runs before.
-func newRelayWorld(t *testing.T, s spec.Service, prepare ...func(*relayWorld)) *relayWorld {
+// newRelayFixture applies a service under an ordinary lease. prepare runs before.
+func newRelayFixture(t *testing.T, s spec.Service, prepare ...func(*relayFixture)) *relayFixture {
 	t.Helper()
-	r := &relayWorld{world: newWorld(t), s: s}
+	r := &relayFixture{planeFixture: newPlaneFixture(t), s: s}
 	r.NodeMAC = macOf(1)
 	r.link("eth1", func(l netlink.Link) error { return netlink.LinkSetHardwareAddr(l, r.NodeMAC) })
 	r.p = r.planeWithLease(relayLease)
@@ -56,7 +56,7 @@ func newRelayWorld(t *testing.T, s spec.Service, prepare ...func(*relayWorld)) *
 	return r
 }
 
-func (r *relayWorld) link(name string, change func(netlink.Link) error) {
+func (r *relayFixture) link(name string, change func(netlink.Link) error) {
 	r.T.Helper()
 	r.Node.Do(func() {
 		l, err := netlink.LinkByName(name)
@@ -65,34 +65,34 @@ func (r *relayWorld) link(name string, change func(netlink.Link) error) {
 	})
 }
 
-func (r *relayWorld) ruleset() spec.Ruleset {
+func (r *relayFixture) ruleset() spec.Ruleset {
 	return spec.Ruleset{Index: r.index, Services: []spec.Service{r.s}}
 }
 
-func (r *relayWorld) apply(s spec.Service) {
+func (r *relayFixture) apply(s spec.Service) {
 	r.T.Helper()
 	r.s = s
 	r.index++
 	nfttest.Must(r.T, r.p.Apply(r.ruleset()))
 }
 
-func (r *relayWorld) lease(length time.Duration) {
+func (r *relayFixture) lease(length time.Duration) {
 	r.T.Helper()
 	nfttest.Must(r.T, r.p.Lease(time.Now().Add(length)))
 }
 
 // client is one whose packets are in a bucket.
-func (r *relayWorld) client(b hashmode.Bucket) netip.AddrPort {
+func (r *relayFixture) client(b hashmode.Bucket) netip.AddrPort {
 	return nfttest.ClientOf(r.s.Address.Is6(), r.s.Hash, b, 0)
 }
 
-func (r *relayWorld) syn(b hashmode.Bucket) nfttest.Packet {
+func (r *relayFixture) syn(b hashmode.Bucket) nfttest.Packet {
 	return nfttest.TCPTo80(r.client(b), nfttest.SYN)
 }
 
 // exchange sends frames, and returns all that the node has sent by the time it has handled them. The answer to
 // a ping tells when that is.
-func (r *relayWorld) exchange(frames ...[]byte) (sent [][]byte) {
+func (r *relayFixture) exchange(frames ...[]byte) (sent [][]byte) {
 	r.T.Helper()
 	r.marker++
 	ping := nfttest.Echo(netip.AddrPortFrom(nfttest.ClientAddr(false), 0), nfttest.NodeAddr(false), 7440, r.marker)
@@ -125,7 +125,7 @@ func ttlAt(frame []byte) int {
 
 // fateOf sends frames, and tells where they went: "2" to that peer, "2*" as a marked copy, "here" through this
 // node's rules.
-func (r *relayWorld) fateOf(frames ...[]byte) string {
+func (r *relayFixture) fateOf(frames ...[]byte) string {
 	r.T.Helper()
 	before, _ := r.o.Counters()
 	var fate []string
@@ -153,13 +153,13 @@ func (r *relayWorld) fateOf(frames ...[]byte) string {
 	return strings.Join(fate, " ")
 }
 
-// expect sends a client's packet to the node's own MAC.
-func (r *relayWorld) expect(what string, p nfttest.Packet, want string) {
+// assertPacketGoesTo sends a client's packet to the node's own MAC.
+func (r *relayFixture) assertPacketGoesTo(what string, p nfttest.Packet, want string) {
 	r.T.Helper()
-	r.expectOf(what, p.Frames(r.ClientMAC, r.NodeMAC), want)
+	r.assertFramesGoTo(what, p.Frames(r.ClientMAC, r.NodeMAC), want)
 }
 
-func (r *relayWorld) expectOf(what string, frames [][]byte, want string) {
+func (r *relayFixture) assertFramesGoTo(what string, frames [][]byte, want string) {
 	r.T.Helper()
 	if got := r.fateOf(frames...); got != want {
 		r.T.Errorf("%s went to %q, want %q", what, got, want)
@@ -167,7 +167,7 @@ func (r *relayWorld) expectOf(what string, frames [][]byte, want string) {
 }
 
 // question asks for the virtual IP as a host does that has a MAC.
-func (r *relayWorld) question(from net.HardwareAddr) []byte {
+func (r *relayFixture) question(from net.HardwareAddr) []byte {
 	a := r.s.Address
 	if a.Is6() {
 		b := a.As16()
@@ -180,7 +180,7 @@ func (r *relayWorld) question(from net.HardwareAddr) []byte {
 }
 
 // told returns the MAC that the node gives for the virtual IP after some frames, or "".
-func (r *relayWorld) told(frames ...[]byte) string {
+func (r *relayFixture) told(frames ...[]byte) string {
 	r.T.Helper()
 	for _, f := range r.exchange(frames...) {
 		if mac := nfttest.ClaimedMAC(f, r.s.Address); mac != nil {
@@ -191,7 +191,7 @@ func (r *relayWorld) told(frames ...[]byte) string {
 }
 
 // awaitAnswers waits until the kernel has the address: IPv6 adds its route and group in a worker.
-func (r *relayWorld) awaitAnswers() {
+func (r *relayFixture) awaitAnswers() {
 	r.T.Helper()
 	nfttest.Eventually(r.T, "an answer for the address", func() bool { return r.told(r.question(macOf(2))) != "" })
 }

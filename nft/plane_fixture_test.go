@@ -25,30 +25,30 @@ func TestMain(m *testing.M) {
 	os.Exit(nfttest.Main(m))
 }
 
-// world is a node with a data plane, and a client.
-type world struct{ *nfttest.World }
+// planeFixture is a node with a data plane, and a client.
+type planeFixture struct{ *nfttest.World }
 
-func newWorld(t testing.TB) *world {
+func newPlaneFixture(t testing.TB) *planeFixture {
 	t.Helper()
-	return &world{World: nfttest.NewWorld(t)}
+	return &planeFixture{World: nfttest.NewWorld(t)}
 }
 
 // plane opens the node's data plane.
-func (w *world) plane() *Plane {
-	w.T.Helper()
-	return w.planeWithLease(300 * time.Millisecond)
+func (f *planeFixture) plane() *Plane {
+	f.T.Helper()
+	return f.planeWithLease(300 * time.Millisecond)
 }
 
-func (w *world) planeWithLease(lease time.Duration) *Plane {
-	w.T.Helper()
+func (f *planeFixture) planeWithLease(lease time.Duration) *Plane {
+	f.T.Helper()
 	var p *Plane
-	w.Node.Do(func() {
+	f.Node.Do(func() {
 		var err error
-		p, err = Open(slog.New(slog.NewTextHandler(w.T.Output(), nil)), lease, 0)
-		nfttest.Must(w.T, err)
+		p, err = Open(slog.New(slog.NewTextHandler(f.T.Output(), nil)), lease, 0)
+		nfttest.Must(f.T, err)
 	})
 	p.queue = queue.New(p.ns, p.tables, p.flows, time.Minute) // more than a test takes on a busy machine
-	w.T.Cleanup(func() { nfttest.Must(w.T, p.Close()) })
+	f.T.Cleanup(func() { nfttest.Must(f.T, p.Close()) })
 	return p
 }
 
@@ -66,7 +66,7 @@ func stealthy(s spec.Service) spec.Service {
 
 // benchWorld is a data plane with a service of 1,024 buckets.
 func benchWorld(b *testing.B) *Plane {
-	p := newWorld(b).plane()
+	p := newPlaneFixture(b).plane()
 	nfttest.Must(b, p.Apply(spec.Ruleset{Index: 1, Services: []spec.Service{big(0, 511)}}))
 	return p
 }
