@@ -15,10 +15,10 @@ import (
 
 var fiveVoters = []cluster.Server{{ID: "a"}, {ID: "b"}, {ID: "c"}, {ID: "d"}, {ID: "e"}}
 
-func tick(n int) time.Time { return time.Unix(1e9, 0).Add(time.Duration(n) * interval) }
+func tick(n int) time.Time { return time.Unix(1e9, 0).Add(time.Duration(n) * B) }
 
 const (
-	leaseTicks = int(testLease / interval)
+	leaseTicks = int(L / B)
 	never      = 1000
 )
 
@@ -88,7 +88,7 @@ func (n *modelNode) review(at int, c claimant) {
 func (s schedule) play() (served [2]bool, splitBrain bool) {
 	var nodes [2]modelNode
 	for i := range nodes {
-		nodes[i].lastNodeMonitor = lastNodeMonitor{lease: testLease, interval: interval, self: fiveVoters[i].ID, peers: map[string]peerStatus{}}
+		nodes[i].lastNodeMonitor = lastNodeMonitor{lease: L, interval: B, self: fiveVoters[i].ID, peers: map[string]peerStatus{}}
 		if i == 0 || s.offered == never {
 			nodes[i].own.ability = servesAll
 		}

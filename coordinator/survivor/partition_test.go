@@ -6,9 +6,9 @@ import (
 )
 
 // hearsClients lets time pass for a, which hears clients or none. beacon is called once in each interval.
-func (p *pair) hearsClients(clients bool, d time.Duration, beacon func()) {
-	for step := range d / (interval / 10) {
-		p.pass(interval / 10)
+func (p *peerMonitorPair) hearsClients(clients bool, d time.Duration, beacon func()) {
+	for step := range d / (B / 10) {
+		p.advance(B / 10)
 		if beacon != nil && step%10 == 0 {
 			beacon()
 		}
@@ -17,57 +17,57 @@ func (p *pair) hearsClients(clients bool, d time.Duration, beacon func()) {
 }
 
 func TestWhenANodeHasReachedClientsS17(t *testing.T) {
-	p := newPair(t)
-	p.talk(time.Second)
-	p.hearsClients(true, 2*interval, nil)
+	p := newPeerMonitorPair(t)
+	p.exchangeBeacons(time.Second)
+	p.hearsClients(true, 2*B, nil)
 	p.hearsClients(false, time.Second, nil)
 	p.want("clients from before the fault count", p.a.partition.clientContact, contactNever)
 	p.want("doubts", p.a.mayBeCutOff(p.now), true)
 
-	p.hearsClients(true, interval/4, nil)
+	p.hearsClients(true, B/4, nil)
 	p.want("lets flows pass before the other node could answer", p.a.passes(p.now), false)
-	p.hearsClients(false, interval/2, nil)
+	p.hearsClients(false, B/2, nil)
 	p.want("lets flows pass", p.a.passes(p.now), true)
 	p.want("doubts before two beacons are due", p.a.mayBeCutOff(p.now), true)
-	p.hearsClients(false, 2*interval, nil)
+	p.hearsClients(false, 2*B, nil)
 	p.want("reach", p.a.partition.clientContact, contactNow)
 
-	p.hearsClients(false, clientsIdleAfter*interval, nil)
+	p.hearsClients(false, clientsIdleAfter*B, nil)
 	p.want("reach after a long pause", p.a.partition.clientContact, contactEarlier)
 	p.want("doubts again", p.a.mayBeCutOff(p.now), true)
 }
 
 // The beacons of b come, and name none of a's: a's link only receives, or b's only sends.
-func TestALinkThatCarriesOneDirectionS17(t *testing.T) {
+func TestClientContactOverOneWayLinkS17(t *testing.T) {
 	for other, want := range map[clientContact]clientContact{contactNow: contactNever, contactNever: contactNow, contactUnreported: contactNow} {
-		p := newPair(t)
-		p.talk(time.Second)
-		p.hearsClients(true, 2*time.Second, func() { p.fromB(flags{claims: true, clientContact: other}) })
+		p := newPeerMonitorPair(t)
+		p.exchangeBeacons(time.Second)
+		p.hearsClients(true, 2*time.Second, func() { p.beaconFromB(flags{claims: true, clientContact: other}) })
 		p.want("reach", p.a.partition.clientContact, want)
 	}
 }
 
 // With a unicast MAC, b hears clients only when it has taken over. Until then a hears them, and cannot serve them.
 func TestANodeThatIsNotHeardHasReachedNoClientS17(t *testing.T) {
-	p := newPair(t)
-	p.talk(time.Second)
-	tells := func(r clientContact) func() { return func() { p.fromB(flags{claims: true, clientContact: r}) } }
-	p.hearsClients(true, 13*interval, tells(contactNever))
+	p := newPeerMonitorPair(t)
+	p.exchangeBeacons(time.Second)
+	tells := func(r clientContact) func() { return func() { p.beaconFromB(flags{claims: true, clientContact: r}) } }
+	p.hearsClients(true, 13*B, tells(contactNever))
 	p.want("reach before the other node could tell its own", p.a.partition.clientContact, contactNever)
 	p.hearsClients(true, time.Second, tells(contactNever))
 	p.want("reach beside a node that hears no client", p.a.partition.clientContact, contactNow)
 
-	p.hearsClients(true, interval, tells(contactNow))
+	p.hearsClients(true, B, tells(contactNow))
 	p.want("reach after one beacon, as when a partition heals", p.a.partition.clientContact, contactNow)
-	p.hearsClients(true, 3*interval, tells(contactNow))
+	p.hearsClients(true, 3*B, tells(contactNow))
 	p.want("reach", p.a.partition.clientContact, contactNever)
 	p.want("yields", p.a.yields(p.now, contactNever), true)
 }
 
 // Recordings of two processes of the peer are replayed in turn.
-func TestARecordingTellsNoReachS5(t *testing.T) {
-	p := newPair(t)
-	p.talk(time.Second)
+func TestReplayedBeaconsReportNoClientContactS5(t *testing.T) {
+	p := newPeerMonitorPair(t)
+	p.exchangeBeacons(time.Second)
 	p.hearsClients(true, 2*time.Second, func() {
 		for _, process := range []uint64{98, 99} {
 			p.a.hear(p.now, beacon{flags: flags{clientContact: contactNow}, process: process, number: 1}, true, time.Time{})
@@ -85,17 +85,17 @@ func TestTheNodeThatReachedClientsGoesOnS18(t *testing.T) {
 		{contactNever, contactNow, true}, {contactNow, contactNow, true}, {contactNever, contactNever, true},
 		{contactNow, contactUnreported, true}, // a voter of release 0.3.0 never gives way
 	} {
-		p := newPair(t)
-		p.talk(time.Second)
-		p.a.hearKernel(p.now.Add(-interval))
-		p.fromB(flags{serves: true, leads: true, clientContact: c.voter})
+		p := newPeerMonitorPair(t)
+		p.exchangeBeacons(time.Second)
+		p.a.hearKernel(p.now.Add(-B))
+		p.beaconFromB(flags{serves: true, leads: true, clientContact: c.voter})
 		if got := p.a.yields(p.now, c.own); got != c.yields {
 			t.Errorf("%+v: yields is %v", c, got)
 		}
 	}
 }
 
-func TestWhichReachANodeTellsS18(t *testing.T) {
+func TestOwnContactInBeaconsS18(t *testing.T) {
 	for _, c := range []struct {
 		has           clientContact
 		able, guarded bool
@@ -119,7 +119,7 @@ func TestWhichReachANodeTellsS18(t *testing.T) {
 }
 
 // Release 0.3.0 reads the three flags below the contact with clients, and reports no such contact itself.
-func TestTheReachIsBesideTheOtherFlags(t *testing.T) {
+func TestClientContactLeavesReleasedFlagBitsAlone(t *testing.T) {
 	key := []byte("key")
 	for r := range contactNow + 1 {
 		m := beacon{flags: flags{claims: true, clientContact: r}}.encode(key, "a")
@@ -131,11 +131,11 @@ func TestTheReachIsBesideTheOtherFlags(t *testing.T) {
 
 // When a partition heals, the peer's first beacon names none of this node's, however long ago the last step was.
 func TestOneBeaconDoesNotShowThatANodeIsUnheardS17(t *testing.T) {
-	p := newPair(t)
-	p.talk(time.Second)
+	p := newPeerMonitorPair(t)
+	p.exchangeBeacons(time.Second)
 	p.hearsClients(true, time.Second, nil)
-	p.pass(2 * interval)
-	p.fromB(flags{clientContact: contactNow})
+	p.advance(2 * B)
+	p.beaconFromB(flags{clientContact: contactNow})
 	p.a.updatePartition(p.now, true)
 	p.want("reach", p.a.partition.clientContact, contactNow)
 }

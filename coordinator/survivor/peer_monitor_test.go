@@ -8,50 +8,52 @@ import (
 )
 
 const (
-	testLease = 300 * time.Millisecond
-	interval  = testLease / 6
+	L = 300 * time.Millisecond
+	B = L / 6
 )
 
-// pair has the monitors of two nodes whose beacons the test carries.
-type pair struct {
+// peerMonitorPair has the monitors of two nodes whose beacons the test carries.
+type peerMonitorPair struct {
 	*testing.T
 	now     time.Time
 	a, b    *peerMonitor
 	elected time.Time // a leads since then
 }
 
-func newPair(t *testing.T) *pair {
-	p := &pair{T: t, now: time.Unix(1000, 0)}
-	p.a = &peerMonitor{lease: testLease, interval: interval, process: incarnation.New(7)}
-	p.b = &peerMonitor{lease: testLease, interval: interval, process: incarnation.New(9), second: true}
+func newPeerMonitorPair(t *testing.T) *peerMonitorPair {
+	p := &peerMonitorPair{T: t, now: time.Unix(1000, 0)}
+	p.a = &peerMonitor{lease: L, interval: B, process: incarnation.New(7)}
+	p.b = &peerMonitor{lease: L, interval: B, process: incarnation.New(9), second: true}
 	p.a.listenAnew(p.now)
 	p.b.listenAnew(p.now)
 	return p
 }
 
-// pass lets time pass. The loops of both nodes run meanwhile.
-func (p *pair) pass(d time.Duration) {
+// advance lets time pass. The loops of both nodes run meanwhile.
+func (p *peerMonitorPair) advance(d time.Duration) {
 	for end := p.now.Add(d); p.now.Before(end); {
-		p.now = p.now.Add(min(interval, end.Sub(p.now)))
+		p.now = p.now.Add(min(B, end.Sub(p.now)))
 		p.a.wake(p.now)
 		p.b.wake(p.now)
 	}
 }
 
-func (p *pair) fromA(f flags) { p.b.hear(p.now, p.a.next(p.now, f), true, time.Time{}) }
+func (p *peerMonitorPair) beaconFromA(f flags) {
+	p.b.hear(p.now, p.a.next(p.now, f), true, time.Time{})
+}
 
-func (p *pair) fromB(f flags) { p.a.hear(p.now, p.b.next(p.now, f), true, p.elected) }
+func (p *peerMonitorPair) beaconFromB(f flags) { p.a.hear(p.now, p.b.next(p.now, f), true, p.elected) }
 
-// talk has the nodes hear each other for a while.
-func (p *pair) talk(d time.Duration) {
-	for range d / interval {
-		p.fromA(flags{serves: true})
-		p.fromB(flags{serves: true})
-		p.pass(interval)
+// exchangeBeacons has the nodes hear each other for a while.
+func (p *peerMonitorPair) exchangeBeacons(d time.Duration) {
+	for range d / B {
+		p.beaconFromA(flags{serves: true})
+		p.beaconFromB(flags{serves: true})
+		p.advance(B)
 	}
 }
 
-func (p *pair) want(what string, got, want any) {
+func (p *peerMonitorPair) want(what string, got, want any) {
 	p.Helper()
 	if got != want {
 		p.Errorf("%s: %v, want %v", what, got, want)
@@ -90,25 +92,25 @@ func TestBeaconIsSigned(t *testing.T) {
 // A process that was stopped reads beacons that are old by then. They name none that it has sent
 // lately, so they do not show that its peer hears it.
 func TestOldBeaconsProveNothingS5(t *testing.T) {
-	p := newPair(t)
-	p.talk(time.Second)
+	p := newPeerMonitorPair(t)
+	p.exchangeBeacons(time.Second)
 	old := p.b.next(p.now, flags{serves: true})
 	p.now = p.now.Add(2 * p.a.claimTimeout()) // a stands still
 	p.a.wake(p.now)
 	p.a.hear(p.now, old, true, p.elected)
 	p.want("to be answered at once", p.a.beaconDue, true)
 	p.want("sure by an old beacon", p.a.mayStartServing(p.now, p.elected), false)
-	p.fromA(flags{})
-	p.fromB(flags{})
+	p.beaconFromA(flags{})
+	p.beaconFromB(flags{})
 	p.want("sure by a new one", p.a.mayStartServing(p.now, p.elected), true)
 }
 
 // A recording must not keep a node silent for ever.
-func TestRecordingCountsForAWhileOnlyS5(t *testing.T) {
-	p := newPair(t)
-	p.talk(time.Second)
+func TestReplayedBeaconsCountForTAtMostS5(t *testing.T) {
+	p := newPeerMonitorPair(t)
+	p.exchangeBeacons(time.Second)
 	for range 40 {
-		p.pass(interval)
+		p.advance(B)
 		p.b.number++ // as if a node without peerMonitor went on sending
 		p.a.hear(p.now, beacon{process: 9, number: p.b.number, heard: beaconID{7, 1}}, true, p.elected)
 	}
@@ -118,43 +120,43 @@ func TestRecordingCountsForAWhileOnlyS5(t *testing.T) {
 }
 
 func TestLateBeaconTakesNothingBackS5(t *testing.T) {
-	p := newPair(t)
-	p.talk(time.Second)
+	p := newPeerMonitorPair(t)
+	p.exchangeBeacons(time.Second)
 	late := p.b.next(p.now, flags{serves: true})
-	p.fromB(flags{claims: true})
+	p.beaconFromB(flags{claims: true})
 	p.a.hear(p.now, late, true, p.elected)
 	p.want("the other one claims", p.a.peerClaims(p.now), true)
 }
 
 func TestSilenceCountsWhileTheLoopRunsS6(t *testing.T) {
-	p := newPair(t)
-	p.talk(time.Second)
+	p := newPeerMonitorPair(t)
+	p.exchangeBeacons(time.Second)
 	p.now = p.now.Add(2 * p.a.claimTimeout())
 	p.want("silence after a pause", p.a.silence(p.now), time.Duration(0))
 	p.a.wake(p.now)
 	p.want("silence when the loop runs again", p.a.silence(p.now), time.Duration(0))
-	p.pass(p.a.claimTimeout())
+	p.advance(p.a.claimTimeout())
 	p.want("silence", p.a.silence(p.now), p.a.claimTimeout())
 	p.a.noteSignOfLife(p.now)
 	p.want("silence after another sign of life", p.a.silence(p.now), time.Duration(0))
 }
 
 func TestOnlyTheClientsNetworkArmsS7(t *testing.T) {
-	p := newPair(t)
-	p.fromA(flags{})
+	p := newPeerMonitorPair(t)
+	p.beaconFromA(flags{})
 	p.a.hear(p.now, p.b.next(p.now, flags{}), false, p.elected)
 	p.want("hears by another way", p.a.beaconsPass(p.now), false)
 	p.want("sure by another way", p.a.mayStartServing(p.now, p.elected), true)
-	p.fromB(flags{})
+	p.beaconFromB(flags{})
 	p.want("hears", p.a.beaconsPass(p.now), true)
-	p.pass(p.a.claimTimeout())
+	p.advance(p.a.claimTimeout())
 	p.want("hears after a long silence", p.a.beaconsPass(p.now), false)
 }
 
 // A call that was sent after a beacon may overtake it. The beacon has come by the clients' network all the same.
 func TestAnOvertakenBeaconArmsS7(t *testing.T) {
-	p := newPair(t)
-	p.fromA(flags{})
+	p := newPeerMonitorPair(t)
+	p.beaconFromA(flags{})
 	beacon, call := p.b.next(p.now, flags{}), p.b.next(p.now, flags{})
 	p.a.hear(p.now, call, false, p.elected)
 	p.want("hears by the call alone", p.a.beaconsPass(p.now), false)
@@ -164,21 +166,21 @@ func TestAnOvertakenBeaconArmsS7(t *testing.T) {
 
 // A node that calls its peer all the time still sends beacons on the clients' network.
 func TestACallReplacesNoBeaconS4(t *testing.T) {
-	p := newPair(t)
+	p := newPeerMonitorPair(t)
 	p.a.noteSent(p.now)
 	spoke := p.now
-	p.pass(interval)
+	p.advance(B)
 	p.a.next(p.now, flags{})
 	p.want("spoke", p.a.lastSent, spoke)
 }
 
 // When a partition heals, TCP may be faster than a beacon. It ends the fast beacons, but no split brain.
-func TestTheEndOfASilenceBringsABeaconS4(t *testing.T) {
-	p := newPair(t)
+func TestSignOfLifeAfterSilenceTriggersBeaconS4(t *testing.T) {
+	p := newPeerMonitorPair(t)
 	old := p.now
 	p.a.noteSignOfLife(old)
 	p.want("a beacon for an ordinary word", p.a.beaconDue, false)
-	p.pass(p.a.claimTimeout())
+	p.advance(p.a.claimTimeout())
 	p.a.noteSignOfLife(old)
 	p.want("a beacon for an old word", p.a.beaconDue, false)
 	p.a.noteSignOfLife(p.now)
@@ -187,90 +189,90 @@ func TestTheEndOfASilenceBringsABeaconS4(t *testing.T) {
 
 // The peer may be on guard after a gap shorter than T, while its beacons still acknowledge one of ours.
 func TestTheFirstBeaconAfterAGapGetsAReplyS17(t *testing.T) {
-	p := newPair(t)
-	p.talk(time.Second)
-	p.pass(testLease)
+	p := newPeerMonitorPair(t)
+	p.exchangeBeacons(time.Second)
+	p.advance(L)
 	for _, first := range []bool{true, false} {
 		p.a.noteSent(p.now)
-		p.fromB(flags{})
+		p.beaconFromB(flags{})
 		p.want("a reply at once", p.a.beaconDue, first)
 	}
 }
 
 // A lease after a beacon that the peer heard T - L ago ends before the peer may claim, also if all is lost after that.
 func TestWhenANodeMayBeginS9(t *testing.T) {
-	p := newPair(t)
+	p := newPeerMonitorPair(t)
 	p.want("sure after the start", p.a.mayStartServing(p.now, p.elected), false)
-	p.talk(time.Second)
+	p.exchangeBeacons(time.Second)
 	heard := p.a.lastAcked
-	p.pass(4*interval - p.now.Sub(heard))
+	p.advance(4*B - p.now.Sub(heard))
 	p.want("sure 4 B after the last word", p.a.mayStartServing(p.now, p.elected), true)
-	p.pass(time.Millisecond)
+	p.advance(time.Millisecond)
 	p.want("sure later", p.a.mayStartServing(p.now, p.elected), false)
-	p.pass(p.a.claimTimeout())
+	p.advance(p.a.claimTimeout())
 	p.want("sure after T without a word", p.a.mayStartServing(p.now, p.elected), true)
-	p.fromA(flags{})
-	p.fromB(flags{claims: true})
+	p.beaconFromA(flags{})
+	p.beaconFromB(flags{claims: true})
 	p.want("sure beside a claim", p.a.mayStartServing(p.now, p.elected), false)
 }
 
-func TestALeaderIsNotSureBesideAnotherS9(t *testing.T) {
-	p := newPair(t)
-	p.talk(time.Second)
-	p.pass(time.Millisecond)
+func TestLeaderTakesNoLeaseBesideSecondLeaderS9(t *testing.T) {
+	p := newPeerMonitorPair(t)
+	p.exchangeBeacons(time.Second)
+	p.advance(time.Millisecond)
 	p.elected = p.now
 	p.want("sure by a word from before the election", p.a.mayStartServing(p.now, p.elected), false)
-	p.fromA(flags{leads: true})
-	p.fromB(flags{})
+	p.beaconFromA(flags{leads: true})
+	p.beaconFromB(flags{})
 	p.want("sure", p.a.mayStartServing(p.now, p.elected), true)
-	p.fromB(flags{leads: true})
+	p.beaconFromB(flags{leads: true})
 	p.want("sure beside another leader", p.a.mayStartServing(p.now, p.elected), false)
 }
 
 func TestWhoYieldsS13(t *testing.T) {
-	p := newPair(t)
+	p := newPeerMonitorPair(t)
 	p.want("first yields to nobody", p.a.yields(p.now, contactUnreported), false)
-	p.fromA(flags{claims: true})
-	p.fromB(flags{claims: true})
+	p.beaconFromA(flags{claims: true})
+	p.beaconFromB(flags{claims: true})
 	p.want("the first of two claimants yields", p.a.yields(p.now, contactUnreported), false)
 	p.want("the second of two claimants yields", p.b.yields(p.now, contactUnreported), true)
-	p.fromB(flags{serves: true})
+	p.beaconFromB(flags{serves: true})
 	p.want("yields to a node with a lease", p.a.yields(p.now, contactUnreported), true)
 }
 
 // The other kernel may have a restart lease while its agent is silent.
-func TestKernelIsAskedForLongEnoughS15(t *testing.T) {
-	p := newPair(t)
-	p.talk(time.Second)
-	last := p.now.Add(-interval)
+func TestKernelSilenceNeedsEnoughProbesS15(t *testing.T) {
+	p := newPeerMonitorPair(t)
+	p.exchangeBeacons(time.Second)
+	last := p.now.Add(-B)
 	for !p.b.kernelSilent(p.now) {
 		if every := p.b.probeInterval(p.now, false, false); every > 0 && p.now.Sub(p.b.lastProbeAt) >= every {
 			p.b.noteProbe(p.now)
 		}
-		p.pass(interval / 2)
+		p.advance(B / 2)
 	}
-	if took := p.now.Sub(last); took < 7*interval || took > 9*interval {
+	if took := p.now.Sub(last); took < 7*B || took > 9*B {
 		t.Errorf("the kernel counts as silent %v after the last word", took)
 	}
 	p.b.hearKernel(p.now)
 	p.want("silent after an answer", p.b.kernelSilent(p.now), false)
 	p.want("yields at once, although another claimant may have answered", p.b.yields(p.now, contactUnreported), false)
-	p.pass(interval / 4)
+	p.advance(B / 4)
 	p.want("yields", p.b.yields(p.now, contactUnreported), true)
 	p.want("a leader that claims asks", p.b.probeInterval(p.now, true, true), slowProbeInterval)
 	p.want("a leader asks", p.b.probeInterval(p.now, false, true), time.Duration(0))
 }
 
 func TestTheFirstBeaconOfAProcessCanShowBothDirectionsS7(t *testing.T) {
-	p := newPair(t)
-	p.fromA(flags{})
-	p.fromB(flags{})
+	p := newPeerMonitorPair(t)
+	p.beaconFromA(flags{})
+	p.beaconFromB(flags{})
 	if !p.a.beaconsPass(p.now) || p.b.beaconsPass(p.now) {
 		t.Errorf("a is heard: %t, b is heard: %t", p.a.beaconsPass(p.now), p.b.beaconsPass(p.now))
 	}
 }
 
-func TestTheAnswerOfAKernelThatYieldsIsForgottenS13S18(t *testing.T) {
+func TestKernelReplyIsForgottenIfBeaconsDecideS13S18(t *testing.T) {
 	for _, c := range []struct {
 		peer      flags
 		own       clientContact
@@ -279,10 +281,10 @@ func TestTheAnswerOfAKernelThatYieldsIsForgottenS13S18(t *testing.T) {
 		{flags{}, contactNow, false}, {flags{claims: true}, contactNow, true},
 		{flags{clientContact: contactNever}, contactNow, true}, {flags{clientContact: contactNow}, contactNever, true},
 	} {
-		p := newPair(t)
-		p.talk(time.Second)
+		p := newPeerMonitorPair(t)
+		p.exchangeBeacons(time.Second)
 		p.a.hearKernel(p.now)
-		p.fromB(c.peer)
+		p.beaconFromB(c.peer)
 		p.a.explainKernelReply(p.now, c.own)
 		if p.a.kernelRepliedAt.IsZero() != c.forgotten {
 			t.Errorf("%+v: it is not so", c)
@@ -291,8 +293,8 @@ func TestTheAnswerOfAKernelThatYieldsIsForgottenS13S18(t *testing.T) {
 }
 
 func TestWhenOnlyTCPPassesS13(t *testing.T) {
-	p := newPair(t)
-	p.pass(p.a.claimTimeout())
+	p := newPeerMonitorPair(t)
+	p.advance(p.a.claimTimeout())
 	p.want("with a silent peer", p.a.onlyTCPPasses(p.now), false)
 	p.a.noteSignOfLife(p.now)
 	p.want("with TCP", p.a.onlyTCPPasses(p.now), true)

@@ -15,7 +15,7 @@ import (
 	"earshot/raftstore/cluster"
 )
 
-// A story runs a Survivor in a world, by a fake clock, and compares what it does and when. Times are in milliseconds:
+// A story runs a Survivor with a fakeAgent, by a fake clock, and compares what it does and when. Times are in milliseconds:
 // B is 50, L is 300, T is 500, and a lease is held for 270. "50..200/50 beacon" is a beacon at 50, 100, 150 and 200.
 //
 // A node with a lease reads beacons only in its steps. So it hears the last one of a peer that dies at 0 at 50.
@@ -25,17 +25,17 @@ type stories map[string]struct {
 	want   string
 }
 
-// check compares the events of some topics. Those are the topics of the world's fakes, and the names of questions.
+// check compares the events of some topics. Those are the topics of the fakeAgent's fakes, and the names of questions.
 func (all stories) check(t *testing.T, topics ...string) {
 	for name, story := range all {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				w := newWorld(t)
-				w.topics = topics
-				story.script(w)
-				w.mu.Lock()
-				got := w.String()
-				w.mu.Unlock()
+				a := newFakeAgent(t)
+				a.topics = topics
+				story.script(a)
+				a.mu.Lock()
+				got := a.String()
+				a.mu.Unlock()
 				if got != strings.Join(strings.Fields(story.want), " ") {
 					t.Errorf("\n got: %s\nwant: %s", got, story.want)
 				}
@@ -44,37 +44,37 @@ func (all stories) check(t *testing.T, topics ...string) {
 	}
 }
 
-// questions are asked after each tick. A changed answer is an event.
-var questions = map[string]func(*world) any{
-	"MayBegin":          func(w *world) any { return w.s.MayBegin() },
-	"HoldsBack":         func(w *world) any { return w.s.HoldsBack() },
-	"Alone":             func(w *world) any { return w.s.Alone() },
-	"Reclaims":          func(w *world) any { return w.s.Reclaims() },
-	"Isolated":          func(w *world) any { return w.s.Isolated() },
-	"HeardClaim":        func(w *world) any { return w.s.HeardClaim() },
-	"MayMissClaim":      func(w *world) any { return w.s.MayMissClaim() },
-	"OtherWouldClaim":   func(w *world) any { return w.s.OtherWouldClaim() },
-	"ServesAsLastNode":  func(w *world) any { return w.s.ServesAsLastNode() },
-	"CountsAsIn":        func(w *world) any { return w.s.CountsAsIn() },
-	"ClaimsByPendingIn": func(w *world) any { return w.s.ClaimsByPendingIn() },
-	"HearsNobody":       func(w *world) any { return w.s.HearsNobody() },
-	"HasClaimed":        func(w *world) any { return words("b c", w.s.HasClaimed("id-b"), w.s.HasClaimed("id-c")) },
-	"Claimant":          func(w *world) any { return "[" + w.s.Claimant() + "]" },
-	"LastNode":          func(w *world) any { return "[" + w.s.LastNode() + "]" },
-	"Problem":           func(w *world) any { return w.s.Problem() != "" },
+// queries are asked after each tick. A changed answer is an event.
+var queries = map[string]func(*fakeAgent) any{
+	"MayBegin":          func(a *fakeAgent) any { return a.s.MayBegin() },
+	"HoldsBack":         func(a *fakeAgent) any { return a.s.HoldsBack() },
+	"Alone":             func(a *fakeAgent) any { return a.s.Alone() },
+	"Reclaims":          func(a *fakeAgent) any { return a.s.Reclaims() },
+	"Isolated":          func(a *fakeAgent) any { return a.s.Isolated() },
+	"HeardClaim":        func(a *fakeAgent) any { return a.s.HeardClaim() },
+	"MayMissClaim":      func(a *fakeAgent) any { return a.s.MayMissClaim() },
+	"OtherWouldClaim":   func(a *fakeAgent) any { return a.s.OtherWouldClaim() },
+	"ServesAsLastNode":  func(a *fakeAgent) any { return a.s.ServesAsLastNode() },
+	"CountsAsIn":        func(a *fakeAgent) any { return a.s.CountsAsIn() },
+	"ClaimsByPendingIn": func(a *fakeAgent) any { return a.s.ClaimsByPendingIn() },
+	"HearsNobody":       func(a *fakeAgent) any { return a.s.HearsNobody() },
+	"HasClaimed":        func(a *fakeAgent) any { return namesOf("b c", a.s.HasClaimed("id-b"), a.s.HasClaimed("id-c")) },
+	"Claimant":          func(a *fakeAgent) any { return "[" + a.s.Claimant() + "]" },
+	"LastNode":          func(a *fakeAgent) any { return "[" + a.s.LastNode() + "]" },
+	"Problem":           func(a *fakeAgent) any { return a.s.Problem() != "" },
 	"Unheard":           unheardPeers,
-	"Standing":          func(w *world) any { return standingText(w.s.Standing(w.Answers(time.Now()))) },
-	"lease":             func(w *world) any { return w.Answers(time.Now()) },
-	"Owed":              func(w *world) any { return owners(w.s.Owed()) },
-	"Serves": func(w *world) any {
-		st, since := w.s.Serves()
+	"Standing":          func(a *fakeAgent) any { return standingText(a.s.Standing(a.Answers(time.Now()))) },
+	"lease":             func(a *fakeAgent) any { return a.Answers(time.Now()) },
+	"Owed":              func(a *fakeAgent) any { return owners(a.s.Owed()) },
+	"Serves": func(a *fakeAgent) any {
+		st, since := a.s.Serves()
 		if st == nil {
 			return "nothing"
 		}
-		return owners(st) + " since " + millis(since.Sub(w.zero))
+		return owners(st) + " since " + millis(since.Sub(a.zero))
 	},
-	"Known": func(w *world) any {
-		st, addresses := w.s.Known()
+	"Known": func(a *fakeAgent) any {
+		st, addresses := a.s.Known()
 		if st == nil {
 			return "nothing"
 		}
@@ -98,8 +98,8 @@ func owners(st *cluster.State) string {
 	return strings.Join(all, " ")
 }
 
-// A timeline has the events of some topics.
-type timeline struct {
+// A transcript has the events of some topics.
+type transcript struct {
 	topics  []string
 	zero    time.Time
 	moments []moment
@@ -111,7 +111,7 @@ type moment struct {
 	events string
 }
 
-func (l *timeline) add(topic, event string) {
+func (l *transcript) add(topic, event string) {
 	if !slices.Contains(l.topics, topic) {
 		return
 	}
@@ -124,14 +124,14 @@ func (l *timeline) add(topic, event string) {
 }
 
 // set adds a value that differs from the last one.
-func (l *timeline) set(topic string, value any) {
+func (l *transcript) set(topic string, value any) {
 	if l.values[topic] != value {
 		l.values[topic] = value
 		l.add(topic, fmt.Sprint(topic, " ", value))
 	}
 }
 
-func (l *timeline) String() string {
+func (l *transcript) String() string {
 	var parts []string
 	for rest := l.moments; len(rest) > 0; {
 		n := 1
@@ -153,144 +153,144 @@ func (l *timeline) String() string {
 func millis(d time.Duration) string { return fmt.Sprint(float64(d) / float64(time.Millisecond)) }
 
 // An action is a part of a story.
-type action func(*world)
+type action func(*fakeAgent)
 
 func do(actions ...action) action {
-	return func(w *world) {
+	return func(a *fakeAgent) {
 		for _, act := range actions {
-			act(w)
+			act(a)
 		}
 	}
 }
 
 // settle lets the Survivor do all that is due now. The lock orders the story's changes before its next reads.
-func (w *world) settle() {
+func (a *fakeAgent) settle() {
 	synctest.Wait()
-	w.lock()()
+	a.lock()()
 }
 
 // wait lets some milliseconds pass. The first one starts the Survivor.
 func wait(ms time.Duration) action {
 	const tick = 10 * time.Millisecond
-	return func(w *world) {
-		if w.s == nil {
-			w.start()
+	return func(a *fakeAgent) {
+		if a.s == nil {
+			a.start()
 		}
-		asks := slices.ContainsFunc(w.topics, func(topic string) bool { return questions[topic] != nil })
+		asks := slices.ContainsFunc(a.topics, func(topic string) bool { return queries[topic] != nil })
 		for end := time.Now().Add(ms * time.Millisecond); time.Now().Before(end); {
-			w.settle()
+			a.settle()
 			pause := tick
 			if !asks {
-				pause = min(time.Until(end), interval-time.Since(w.zero)%interval)
+				pause = min(time.Until(end), B-time.Since(a.zero)%B)
 			}
 			time.Sleep(pause)
-			w.settle()
-			if time.Since(w.zero)%interval == 0 {
-				w.othersAct()
+			a.settle()
+			if time.Since(a.zero)%B == 0 {
+				a.runPeers()
 			}
-			w.askQuestions()
+			a.runQueries()
 		}
-		w.settle()
+		a.settle()
 	}
 }
 
-func (w *world) askQuestions() {
-	for _, topic := range w.topics {
-		ask := questions[topic]
+func (a *fakeAgent) runQueries() {
+	for _, topic := range a.topics {
+		ask := queries[topic]
 		if ask == nil {
 			continue
 		}
-		w.settle()
-		answer := ask(w)
-		w.mu.Lock()
-		w.set(topic, answer)
-		w.mu.Unlock()
+		a.settle()
+		answer := ask(a)
+		a.mu.Lock()
+		a.set(topic, answer)
+		a.mu.Unlock()
 	}
 }
 
 // repeat does something after each interval.
 func repeat(ms time.Duration, act action) action {
-	return func(w *world) {
-		for range ms * time.Millisecond / interval {
-			do(wait(interval/time.Millisecond), act)(w)
+	return func(a *fakeAgent) {
+		for range ms * time.Millisecond / B {
+			do(wait(B/time.Millisecond), act)(a)
 		}
 	}
 }
 
-// fromHere forgets the events so far, and counts the time anew.
-func fromHere(w *world) { w.zero, w.moments = time.Now(), nil }
+// restartClock forgets the events so far, and counts the time anew.
+func restartClock(a *fakeAgent) { a.zero, a.moments = time.Now(), nil }
 
-func fails(step string) action { return func(w *world) { w.fails[step] = true } }
-func works(step string) action { return func(w *world) { w.fails[step] = false } }
+func fails(step string) action { return func(a *fakeAgent) { a.fails[step] = true } }
+func works(step string) action { return func(a *fakeAgent) { a.fails[step] = false } }
 
 // takes makes a step slow. A multiple of the interval would leave it to chance whether its end or a tick comes first.
 func takes(step string, ms time.Duration) action {
-	return func(w *world) { w.takes[step] = ms * time.Millisecond }
+	return func(a *fakeAgent) { a.takes[step] = ms * time.Millisecond }
 }
 
 func stalls(ms time.Duration) action {
-	return func(w *world) { w.stallEnd = time.Now().Add(ms * time.Millisecond) }
+	return func(a *fakeAgent) { a.stallEnd = time.Now().Add(ms * time.Millisecond) }
 }
 
-func configured(adapt func(*Config)) action { return func(w *world) { w.adapt = adapt } }
+func configured(adapt func(*Config)) action { return func(a *fakeAgent) { a.adapt = adapt } }
 
-// bare leaves out all that a Config may lack.
-var bare = configured(func(c *Config) {
+// minimalConfig leaves out all that a Config may lack.
+var minimalConfig = configured(func(c *Config) {
 	c.Key, c.Keys = c.Keys()[0], nil
 	c.Learned, c.Failing, c.PairEnded, c.Lapsed, c.Unplugged, c.Roles, c.Neighbours = nil, nil, nil, nil, nil, nil, nil
 })
 
 // What happens to this node.
 
-func unarmed(w *world)      { w.armed = false }
-func granted(w *world)      { w.granting = true }
-func notGranted(w *world)   { w.granting = false }
-func clientsCome(w *world)  { w.clients = true }
-func clientsPause(w *world) { w.clients = false }
-func clientsFail(w *world)  { w.failing = true }
-func recovers(w *world)     { w.failing, w.notReady = false, map[string]string{} }
-func pairEnds(w *world)     { w.pairEnded = true }
-func hasRole(w *world)      { w.roles = []string{"db"} }
-func isSecond(w *world)     { w.self, w.other = "b", "a" }
-func leads(w *world)        { w.lead = cluster.Leadership{Self: true, Since: time.Now()} }
-func follows(w *world)      { w.lead.Self, w.lead.Addr = false, w.other+":7440" }
-func hasNoLeader(w *world)  { w.lead = cluster.Leadership{} }
-func agentEnds(w *world)    { w.s.Leave() }
+func unarmed(a *fakeAgent)      { a.armed = false }
+func granted(a *fakeAgent)      { a.granting = true }
+func notGranted(a *fakeAgent)   { a.granting = false }
+func clientsCome(a *fakeAgent)  { a.clients = true }
+func clientsPause(a *fakeAgent) { a.clients = false }
+func clientsFail(a *fakeAgent)  { a.failing = true }
+func recovers(a *fakeAgent)     { a.failing, a.notReady = false, map[string]string{} }
+func pairEnds(a *fakeAgent)     { a.pairEnded = true }
+func hasRole(a *fakeAgent)      { a.roles = []string{"db"} }
+func isSecond(a *fakeAgent)     { a.self, a.other = "b", "a" }
+func leads(a *fakeAgent)        { a.lead = cluster.Leadership{Self: true, Since: time.Now()} }
+func follows(a *fakeAgent)      { a.lead.Self, a.lead.Addr = false, a.other+":7440" }
+func hasNoLeader(a *fakeAgent)  { a.lead = cluster.Leadership{} }
+func agentEnds(a *fakeAgent)    { a.s.Leave() }
 
-func packetWaits(w *world) {
-	protocol.Signal(w.held)
-	w.settle()
+func packetIsQueued(a *fakeAgent) {
+	protocol.Signal(a.held)
+	a.settle()
 }
 
 func checkFails(service string) action {
-	return func(w *world) { w.notReady[service] = "its check fails" }
+	return func(a *fakeAgent) { a.notReady[service] = "its check fails" }
 }
 
 func restartLease(ms time.Duration) action {
-	return func(w *world) { w.restartEnd = time.Now().Add(ms * time.Millisecond) }
+	return func(a *fakeAgent) { a.restartEnd = time.Now().Add(ms * time.Millisecond) }
 }
 
-func hasUnicast(w *world) {
-	w.addresses[0].Services = []spec.Service{{Relay: spec.Relay{Self: spec.NodeMAC{2}, Unicast: true}}}
+func hasUnicast(a *fakeAgent) {
+	a.addresses[0].Services = []spec.Service{{Relay: spec.Relay{Self: spec.NodeMAC{2}, Unicast: true}}}
 }
 
-func hasTwoNetworks(w *world) {
-	w.addresses = []spec.Address{address(1, "eth1"), address(2, "eth1"), address(3, "eth2")}
+func hasTwoNetworks(a *fakeAgent) {
+	a.addresses = []spec.Address{address(1, "eth1"), address(2, "eth1"), address(3, "eth2")}
 }
 
 // What the log gets.
 
-func logs(change func(*coordtest.History)) action {
-	return func(w *world) {
-		change(w.history)
-		protocol.Signal(w.changed)
-		w.settle()
+func commits(change func(*coordtest.History)) action {
+	return func(a *fakeAgent) {
+		change(a.history)
+		protocol.Signal(a.changed)
+		a.settle()
 	}
 }
 
-// edits makes an entry that changes no map.
-func edits(change func(*cluster.State)) action {
-	return logs(func(h *coordtest.History) {
+// editsState makes an entry that changes no map.
+func editsState(change func(*cluster.State)) action {
+	return commits(func(h *coordtest.History) {
 		st := *h.State
 		st.Nodes, st.Services = maps.Clone(st.Nodes), maps.Clone(st.Services)
 		st.Index++
@@ -300,7 +300,7 @@ func edits(change func(*cluster.State)) action {
 }
 
 func nodeIs(name string, change func(*cluster.Node)) action {
-	return edits(func(st *cluster.State) {
+	return editsState(func(st *cluster.State) {
 		n := st.Nodes[name]
 		change(&n)
 		st.Nodes[name] = n
@@ -308,7 +308,7 @@ func nodeIs(name string, change func(*cluster.Node)) action {
 }
 
 func serviceIs(name string, change func(*cluster.Service)) action {
-	return edits(func(st *cluster.State) {
+	return editsState(func(st *cluster.State) {
 		v := st.Services[name]
 		change(&v)
 		st.Services[name] = v
@@ -326,51 +326,51 @@ func oneActive(v *cluster.Service)      { v.Active = cluster.ActiveOne }
 func database(v *cluster.Service)       { v.Active, v.RoleBy = cluster.ActiveOne, cluster.RoleByDatabase }
 
 func hasService(name string, changes ...func(*cluster.Service)) action {
-	all := []action{logs(func(h *coordtest.History) { h.Define(name, 4); h.Replan() })}
+	all := []action{commits(func(h *coordtest.History) { h.Define(name, 4); h.Replan() })}
 	for _, change := range changes {
 		all = append(all, serviceIs(name, change))
 	}
 	return do(all...)
 }
 
-func joins(node string) action      { return logs(func(h *coordtest.History) { h.Join(node, 1) }) }
-func loggedDead(node string) action { return logs(func(h *coordtest.History) { h.Die(node) }) }
+func joins(node string) action      { return commits(func(h *coordtest.History) { h.Join(node, 1) }) }
+func loggedDead(node string) action { return commits(func(h *coordtest.History) { h.Die(node) }) }
 
 func loggedBack(node string) action {
-	return logs(func(h *coordtest.History) {
+	return commits(func(h *coordtest.History) {
 		h.Must(cluster.Command{NodeBack: &cluster.NodeBack{Node: node, Term: h.Term}})
 	})
 }
 
 // applyingStops has later entries in the log, but not in the applied state.
-func applyingStops(w *world) { w.applied = w.history.State }
+func applyingStops(a *fakeAgent) { a.applied = a.history.State }
 
 // What the peer of one of two nodes does.
 
-func peerSays(f flags) action {
-	return func(w *world) { w.peer.flags, w.peer.sends, w.peer.reads = f, true, true }
+func peerSends(f flags) action {
+	return func(a *fakeAgent) { a.peer.flags, a.peer.sends, a.peer.reads = f, true, true }
 }
 
-func peerIsDeaf(w *world)    { w.peer.reads = false }
-func beaconsStop(w *world)   { w.peer.sends, w.peer.reads = false, false }
-func tcpWorks(w *world)      { w.peer.tcp = true }
-func tcpStops(w *world)      { w.peer.tcp = false }
-func kernelAnswers(w *world) { w.peer.kernel = true }
-func kernelStops(w *world)   { w.peer.kernel = false }
-func peerSpeaks(w *world)    { w.s.Hear() }
+func peerIsDeaf(a *fakeAgent)       { a.peer.reads = false }
+func beaconsStop(a *fakeAgent)      { a.peer.sends, a.peer.reads = false, false }
+func tcpWorks(a *fakeAgent)         { a.peer.tcp = true }
+func tcpStops(a *fakeAgent)         { a.peer.tcp = false }
+func kernelAnswers(a *fakeAgent)    { a.peer.kernel = true }
+func kernelStops(a *fakeAgent)      { a.peer.kernel = false }
+func peerSendsRequest(a *fakeAgent) { a.s.Hear() }
 
 // The beginnings of stories of two nodes.
 var (
 	leading   = flags{serves: true, leads: true}
 	following = flags{serves: true}
 
-	follower = do(follows, peerSays(leading), tcpWorks, kernelAnswers, granted, wait(200), fromHere)
-	voter    = do(leads, peerSays(following), tcpWorks, kernelAnswers, granted, wait(200), fromHere)
+	asFollower = do(follows, peerSends(leading), tcpWorks, kernelAnswers, granted, wait(200), restartClock)
+	asVoter    = do(leads, peerSends(following), tcpWorks, kernelAnswers, granted, wait(200), restartClock)
 
 	peerDies   = do(beaconsStop, tcpStops, kernelStops)
 	leaderDies = do(peerDies, notGranted, hasNoLeader)
 
-	// claimer has claimed, and loneVoter has declared its peer dead. Either is on guard unless clients have come.
-	claimer   = do(follower, leaderDies, wait(850), fromHere)
-	loneVoter = do(voter, peerDies, wait(400), loggedDead("b"), wait(600), fromHere)
+	// asClaimant has claimed, and asLoneVoter has declared its peer dead. Either is on guard unless clients have come.
+	asClaimant  = do(asFollower, leaderDies, wait(850), restartClock)
+	asLoneVoter = do(asVoter, peerDies, wait(400), loggedDead("b"), wait(600), restartClock)
 )

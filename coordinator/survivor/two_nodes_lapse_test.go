@@ -52,42 +52,42 @@ func TestAPeerThatWasNeverHeardHasTakenNoRoleO11(t *testing.T) {
 }
 
 func TestALapseIsReportedOnceWhenThePeerFallsSilentO11(t *testing.T) {
-	unleased := do(follower, notGranted, wait(1000), leaderDies, wait(400))
+	unleased := do(asFollower, notGranted, wait(1000), leaderDies, wait(400))
 	stories{
 		"the leader has gone on":   {unleased, `1150 lapse 780`},
-		"nobody listens":           {do(bare, unleased), ``},
-		"it dies first":            {do(follower, leaderDies, wait(1000)), ``},
-		"after a restart lease":    {do(restartLease(500), peerSays(leading), wait(1000), leaderDies, wait(400)), `1150 lapse 600`},
-		"this node has no link":    {do(follower, leaderDies, fails("beacon"), wait(1000), works("beacon"), wait(400)), ``},
-		"but it still has a lease": {do(follower, leaderDies, fails("beacon"), fails("revoke"), wait(230), works("beacon"), wait(400)), ``},
+		"nobody listens":           {do(minimalConfig, unleased), ``},
+		"it dies first":            {do(asFollower, leaderDies, wait(1000)), ``},
+		"after a restart lease":    {do(restartLease(500), peerSends(leading), wait(1000), leaderDies, wait(400)), `1150 lapse 600`},
+		"this node has no link":    {do(asFollower, leaderDies, fails("beacon"), wait(1000), works("beacon"), wait(400)), ``},
+		"but it still has a lease": {do(asFollower, leaderDies, fails("beacon"), fails("revoke"), wait(230), works("beacon"), wait(400)), ``},
 	}.check(t, "lapse")
 }
 
 func TestATimeWithoutALinkIsReportedUntilThePeerIsBackO11(t *testing.T) {
 	const whileUnplugged = `287.5 unplugged 67.5; 300 unplugged 80; 350 unplugged 130; 400 unplugged 180; 450 unplugged 230`
-	unplugged := do(follower, leaderDies, fails("beacon"), wait(400), works("beacon"))
+	unplugged := do(asFollower, leaderDies, fails("beacon"), wait(400), works("beacon"))
 	stories{
 		"the peer stays silent":  {do(unplugged, wait(2000)), whileUnplugged},
-		"it leads again":         {do(unplugged, wait(100), peerSays(leading), tcpWorks, granted, wait(1000)), whileUnplugged + `; 600 unplugged 0`},
-		"nobody listens":         {do(bare, unplugged), ``},
-		"this node claims":       {do(unplugged, wait(2000), peerSays(flags{leads: true}), wait(300)), whileUnplugged},
+		"it leads again":         {do(unplugged, wait(100), peerSends(leading), tcpWorks, granted, wait(1000)), whileUnplugged + `; 600 unplugged 0`},
+		"nobody listens":         {do(minimalConfig, unplugged), ``},
+		"this node claims":       {do(unplugged, wait(2000), peerSends(flags{leads: true}), wait(300)), whileUnplugged},
 		"it has a lease alone":   {do(unplugged, wait(100), restartLease(200), wait(200)), whileUnplugged},
-		"it only lacked a lease": {do(follower, notGranted, wait(500), granted, wait(300)), ``},
+		"it only lacked a lease": {do(asFollower, notGranted, wait(500), granted, wait(300)), ``},
 	}.check(t, "unplugged")
 }
 
-func TestAClaimThatHasEndedWasHeardK4(t *testing.T) {
+func TestHeardClaimIncludesEndedClaimK4(t *testing.T) {
 	stories{
 		"after a stall": {
-			do(voter, stalls(200), peerSays(flags{claims: true}), wait(50), peerSays(following), wait(800)),
+			do(asVoter, stalls(200), peerSends(flags{claims: true}), wait(50), peerSends(following), wait(800)),
 			`200 HeardClaim true; 700 HeardClaim false`,
 		},
 	}.check(t, "HeardClaim")
 }
 
-func TestAClaimWithoutAnAgentIsNotHeardK4(t *testing.T) {
+func TestPeerClaimMayBeMissedAfterStartK4(t *testing.T) {
 	stories{
 		"the peer is silent": {wait(400), `10 MayMissClaim true; 300 MayMissClaim false`},
-		"it is heard":        {do(wait(100), peerSays(following), wait(100)), `10 MayMissClaim true; 150 MayMissClaim false`},
+		"it is heard":        {do(wait(100), peerSends(following), wait(100)), `10 MayMissClaim true; 150 MayMissClaim false`},
 	}.check(t, "MayMissClaim")
 }

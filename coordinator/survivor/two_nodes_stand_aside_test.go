@@ -7,36 +7,36 @@ import (
 	"earshot/raftstore/cluster"
 )
 
-var peerCouldServe = peerSays(flags{fit: true})
+var peerCouldServe = peerSends(flags{fit: true})
 
 func TestWhoStandsAsideS21O12(t *testing.T) {
 	fault := do(checkFails("web"), peerCouldServe, wait(400))
-	replica := func(w *world) { w.notReady["db"] = cause.ReplicaText }
-	stopped := func(w *world) { w.notReady["web"] = cause.StopText }
+	replica := func(a *fakeAgent) { a.notReady["db"] = cause.ReplicaText }
+	stopped := func(a *fakeAgent) { a.notReady["web"] = cause.StopText }
 	aside, stays := `50 revoke, close, end`, ``
 	stories{
-		"a claimant":                 {do(claimer, fault), aside},
-		"with the fewest parts":      {do(bare, claimer, fault), aside},
-		"its clients fail":           {do(claimer, clientsFail, peerCouldServe, wait(400)), aside},
-		"it is out":                  {do(claimer, nodeIs("a", out), peerCouldServe, wait(400)), aside},
-		"with a role":                {do(hasService("db", oneActive), claimer, hasRole, fault), `50 revoke, close, yield roles, end`},
-		"that of a primary":          {do(hasService("db", database), claimer, hasRole, fault), stays},
-		"it can serve":               {do(claimer, peerCouldServe, wait(400)), stays},
-		"its absence is planned":     {do(claimer, stopped, peerCouldServe, wait(400)), stays},
-		"TCP works":                  {do(claimer, peerSpeaks, tcpWorks, fault), stays},
-		"the peer hears nothing":     {do(claimer, checkFails("web"), peerCouldServe, peerIsDeaf, wait(400)), stays},
-		"the peer cannot serve":      {do(claimer, checkFails("web"), peerSays(flags{}), wait(400)), stays},
-		"a voter with all buckets":   {do(loneVoter, fault), `50 revoke`},
-		"one with its share":         {do(voter, tcpStops, fault), stays},
-		"neither voter nor claimant": {do(loneVoter, follows, fault), stays},
+		"a claimant":                 {do(asClaimant, fault), aside},
+		"with the fewest parts":      {do(minimalConfig, asClaimant, fault), aside},
+		"its clients fail":           {do(asClaimant, clientsFail, peerCouldServe, wait(400)), aside},
+		"it is out":                  {do(asClaimant, nodeIs("a", out), peerCouldServe, wait(400)), aside},
+		"with a role":                {do(hasService("db", oneActive), asClaimant, hasRole, fault), `50 revoke, close, yield roles, end`},
+		"that of a primary":          {do(hasService("db", database), asClaimant, hasRole, fault), stays},
+		"it can serve":               {do(asClaimant, peerCouldServe, wait(400)), stays},
+		"its absence is planned":     {do(asClaimant, stopped, peerCouldServe, wait(400)), stays},
+		"TCP works":                  {do(asClaimant, peerSendsRequest, tcpWorks, fault), stays},
+		"the peer hears nothing":     {do(asClaimant, checkFails("web"), peerCouldServe, peerIsDeaf, wait(400)), stays},
+		"the peer cannot serve":      {do(asClaimant, checkFails("web"), peerSends(flags{}), wait(400)), stays},
+		"a voter with all buckets":   {do(asLoneVoter, fault), `50 revoke`},
+		"one with its share":         {do(asVoter, tcpStops, fault), stays},
+		"neither voter nor claimant": {do(asLoneVoter, follows, fault), stays},
 
-		"only it can serve another service": {do(hasService("db"), loneVoter, fault), stays},
-		"it cannot serve that either":       {do(hasService("db"), loneVoter, checkFails("db"), fault), `50 revoke`},
-		"a claim does not include that":     {do(hasService("db"), claimer, fault), aside},
-		"it is a primary":                   {do(hasService("db", surviving, database), loneVoter, fault), stays},
-		"it is a replica":                   {do(hasService("db", surviving, database), loneVoter, replica, fault), `50 revoke`},
-		"a replica is no fault":             {do(hasService("db", surviving, database), loneVoter, replica, peerCouldServe, wait(400)), stays},
-		"it has only databases":             {do(hasService("db"), serviceIs("web", database), checkFails("db"), loneVoter, fault), `50 revoke`},
+		"only it can serve another service": {do(hasService("db"), asLoneVoter, fault), stays},
+		"it cannot serve that either":       {do(hasService("db"), asLoneVoter, checkFails("db"), fault), `50 revoke`},
+		"a claim does not include that":     {do(hasService("db"), asClaimant, fault), aside},
+		"it is a primary":                   {do(hasService("db", surviving, database), asLoneVoter, fault), stays},
+		"it is a replica":                   {do(hasService("db", surviving, database), asLoneVoter, replica, fault), `50 revoke`},
+		"a replica is no fault":             {do(hasService("db", surviving, database), asLoneVoter, replica, peerCouldServe, wait(400)), stays},
+		"it has only databases":             {do(hasService("db"), serviceIs("web", database), checkFails("db"), asLoneVoter, fault), `50 revoke`},
 	}.check(t, "claim")
 }
 
@@ -44,36 +44,36 @@ func TestANodeStandsAsideUntilItsPeerHasTakenOverS21(t *testing.T) {
 	aside := do(clientsFail, peerCouldServe, wait(50))
 	stories{
 		"the peer does not claim": {
-			do(loneVoter, aside, wait(1550)),
+			do(asLoneVoter, aside, wait(1550)),
 			`5..45/5 beacon; 50 beacon, MayBegin false; 1550 beacon, MayBegin true; 1550.1 call; 1600 MayBegin false`,
 		},
 		"it claims": {
-			do(loneVoter, aside, peerSays(flags{claims: true}), wait(1200)),
+			do(asLoneVoter, aside, peerSends(flags{claims: true}), wait(1200)),
 			`5..45/5 beacon; 50 beacon, MayBegin false; 1100..1250/50 beacon`,
 		},
 		"its lease stays": {
-			do(loneVoter, fails("revoke"), aside, wait(100), peerSays(flags{claims: true}), wait(1200)),
+			do(asLoneVoter, fails("revoke"), aside, wait(100), peerSends(flags{claims: true}), wait(1200)),
 			`5..45/5 beacon; 50 beacon, MayBegin false; 1100..1350/50 beacon`,
 		},
 		"TCP works again": {
-			do(loneVoter, aside, wait(200), tcpWorks, wait(200)),
+			do(asLoneVoter, aside, wait(200), tcpWorks, wait(200)),
 			`5..45/5 beacon; 50 beacon, MayBegin false; 300.1 call; 310 MayBegin true; 350..450/50 beacon`,
 		},
-		"a follower still speaks": {do(claimer, aside, wait(200)), `5..45/5 beacon; 50 beacon, beacon; 100..250/50 beacon`},
+		"a follower still speaks": {do(asClaimant, aside, wait(200)), `5..45/5 beacon; 50 beacon, beacon; 100..250/50 beacon`},
 		"it has had no lease": {
-			do(loneVoter, notGranted, wait(300), fromHere, aside, wait(200)),
+			do(asLoneVoter, notGranted, wait(300), restartClock, aside, wait(200)),
 			`5..45/5 beacon; 50 beacon, beacon; 100..250/50 beacon`,
 		},
 	}.check(t, "beacon", "call", "MayBegin")
 }
 
-func TestWhenANodeOffersItselfS21(t *testing.T) {
-	blocked := do(peerSays(leading), wait(100), fromHere)
+func TestBeaconOffersTakeoverOnlyIfFitS21(t *testing.T) {
+	blocked := do(peerSends(leading), wait(100), restartClock)
 	stoodAside := func(fault action) action {
-		return do(claimer, fault, peerCouldServe, wait(100), recovers, fromHere, wait(31000))
+		return do(asClaimant, fault, peerCouldServe, wait(100), recovers, restartClock, wait(31000))
 	}
 	stories{
-		"TCP stops and works": {do(follower, tcpStops, wait(400), tcpWorks, wait(200)), `300 tells answers fit; 500 tells answers`},
+		"TCP stops and works": {do(asFollower, tcpStops, wait(400), tcpWorks, wait(200)), `300 tells answers fit; 500 tells answers`},
 		"it is not armed":     {do(blocked, unarmed, wait(100)), `50 tells nothing`},
 		"it is out":           {do(blocked, nodeIs("a", out), wait(100)), `50 tells nothing`},
 		"one service fails": {
@@ -128,7 +128,7 @@ func faultsOf(notReady map[string]string) cause.Faults {
 	return faults
 }
 
-func (w *world) Faults() (cause.Faults, map[string]bool) {
-	notReady, fallback := w.NotReady()
+func (a *fakeAgent) Faults() (cause.Faults, map[string]bool) {
+	notReady, fallback := a.NotReady()
 	return faultsOf(notReady), fallback
 }

@@ -21,16 +21,16 @@ import (
 	"earshot/raftstore/cluster"
 )
 
-// A world is all that a running Survivor works with. It records what the Survivor does, and fails the test for what no
+// A fakeAgent is all that a running Survivor works with. It records what the Survivor does, and fails the test for what no
 // story may do. A story changes the fields while the Survivor waits.
-type world struct {
+type fakeAgent struct {
 	t           *testing.T
 	s           *Survivor
 	adapt       func(*Config) // may be nil
 	self, other string
 
 	mu sync.Mutex
-	timeline
+	transcript
 	fails    map[string]bool          // by the text of an event
 	takes    map[string]time.Duration // likewise
 	stallEnd time.Time
@@ -67,13 +67,13 @@ type world struct {
 	clients, watching     bool
 	overheard, synRepeats time.Time
 
-	peer      peer
+	peer      fakePeer
 	standings map[string][]byte // what the peers of a last node send, by server id
 	unread    map[string][]byte
 }
 
-// peer is the second of two nodes, which the test plays.
-type peer struct {
+// fakePeer is the second of two nodes, which the test plays.
+type fakePeer struct {
 	beacon       // its newest one
 	key          []byte
 	sends, reads bool // on the clients' network
@@ -81,7 +81,7 @@ type peer struct {
 	kernel       bool // replies to probes
 }
 
-func (p *peer) next(sender string) []byte {
+func (p *fakePeer) next(sender string) []byte {
 	p.number++
 	return p.encode(p.key, sender)
 }
@@ -89,19 +89,19 @@ func (p *peer) next(sender string) []byte {
 // latency delays the disk, a call and the peer's kernel. It keeps their events apart from the loop's.
 const latency = 100 * time.Microsecond
 
-func newWorld(t *testing.T) *world {
+func newFakeAgent(t *testing.T) *fakeAgent {
 	key := []byte("key")
-	w := &world{
-		t: t, self: "a", other: "b", timeline: timeline{zero: time.Now(), values: map[string]any{}},
+	a := &fakeAgent{
+		t: t, self: "a", other: "b", transcript: transcript{zero: time.Now(), values: map[string]any{}},
 		fails: map[string]bool{}, takes: map[string]time.Duration{"save": latency, "call": latency},
 		history: coordtest.ShorterLease(t), servers: voters("id-b"), armed: true,
 		changed: make(chan struct{}, 1), held: make(chan struct{}, 1), news: make(chan struct{}, 1),
 		addresses: []spec.Address{address(1, "eth1")}, notReady: map[string]string{},
-		keys: [][]byte{key}, peer: peer{beacon: beacon{process: 9}, key: key},
+		keys: [][]byte{key}, peer: fakePeer{beacon: beacon{process: 9}, key: key},
 		standings: map[string][]byte{}, unread: map[string][]byte{},
 	}
-	w.history.Change("web", func(d *cluster.Definition) { d.QuorumLoss = cluster.QuorumLossSurvive })
-	return w
+	a.history.Change("web", func(d *cluster.Definition) { d.QuorumLoss = cluster.QuorumLossSurvive })
+	return a
 }
 
 func address(host byte, link string) spec.Address {
@@ -115,90 +115,90 @@ func voters(ids ...string) (servers []cluster.Server) {
 	return servers
 }
 
-var testTiming = protocol.Timing{Lease: testLease, Renew: interval}
+var testTiming = protocol.Timing{Lease: L, Renew: B}
 
-func (w *world) start() {
+func (a *fakeAgent) start() {
 	c := Config{
-		Node: w.self, Timing: testTiming, Log: slog.New(logEvents{w: w}),
-		Store: w, Wire: w, Peers: w, Lease: w, Kernel: w, Ready: w, Roles: w, Neighbours: w,
-		Keys:      func() [][]byte { return read(w, &w.keys) },
-		Failing:   func() bool { return read(w, &w.failing) },
-		PairEnded: func(st *cluster.State) bool { return st.OfTwo(w.self) && read(w, &w.pairEnded) },
-		Learned:   func() { w.note("lookup", "learned") },
-		Lapsed:    func(d time.Duration) { w.note("lapse", "lapse "+millis(d)) },
-		Unplugged: func(d time.Duration) { w.note("unplugged", "unplugged "+millis(d)) },
+		Node: a.self, Timing: testTiming, Log: slog.New(fakeLogHandler{a: a}),
+		Store: a, Wire: a, Peers: a, Lease: a, Kernel: a, Ready: a, Roles: a, Neighbours: a,
+		Keys:      func() [][]byte { return read(a, &a.keys) },
+		Failing:   func() bool { return read(a, &a.failing) },
+		PairEnded: func(st *cluster.State) bool { return st.OfTwo(a.self) && read(a, &a.pairEnded) },
+		Learned:   func() { a.note("lookup", "learned") },
+		Lapsed:    func(d time.Duration) { a.note("lapse", "lapse "+millis(d)) },
+		Unplugged: func(d time.Duration) { a.note("unplugged", "unplugged "+millis(d)) },
 	}
-	if w.adapt != nil {
-		w.adapt(&c)
+	if a.adapt != nil {
+		a.adapt(&c)
 	}
-	w.s = New(c)
+	a.s = New(c)
 	ended := make(chan error)
-	go func() { ended <- w.s.Run(w.t.Context()) }()
-	w.t.Cleanup(func() {
-		w.check(<-ended == nil, "Run has failed")
+	go func() { ended <- a.s.Run(a.t.Context()) }()
+	a.t.Cleanup(func() {
+		a.check(<-ended == nil, "Run has failed")
 		time.Sleep(time.Minute) // for a slow disk or call
-		w.check(read(w, &w.changed) == nil, "Run still watches the store")
+		a.check(read(a, &a.changed) == nil, "Run still watches the store")
 	})
 }
 
-func read[T any](w *world, field *T) T {
-	w.mu.Lock()
-	defer w.mu.Unlock()
+func read[T any](a *fakeAgent, field *T) T {
+	a.mu.Lock()
+	defer a.mu.Unlock()
 	return *field
 }
 
-func (w *world) lock() (unlock func()) {
-	w.mu.Lock()
-	return w.mu.Unlock
+func (a *fakeAgent) lock() (unlock func()) {
+	a.mu.Lock()
+	return a.mu.Unlock
 }
 
-func (w *world) check(holds bool, fault string) {
+func (a *fakeAgent) check(holds bool, fault string) {
 	if !holds {
-		w.t.Errorf("at %s: %s", millis(time.Since(w.zero)), fault)
+		a.t.Errorf("at %s: %s", millis(time.Since(a.zero)), fault)
 	}
 }
 
-func (w *world) note(topic, text string) {
-	defer w.lock()()
-	w.add(topic, text)
+func (a *fakeAgent) note(topic, text string) {
+	defer a.lock()()
+	a.add(topic, text)
 }
 
 // try records a step that a story may have fail. The caller holds the lock.
-func (w *world) try(topic, step string) error {
-	if w.fails[step] {
-		w.add(topic, step+" fails")
+func (a *fakeAgent) try(topic, step string) error {
+	if a.fails[step] {
+		a.add(topic, step+" fails")
 		return errors.New("refused")
 	}
-	w.add(topic, step)
+	a.add(topic, step)
 	return nil
 }
 
-func (w *world) delay(step string) {
-	w.mu.Lock()
-	d := w.takes[step]
-	w.mu.Unlock()
+func (a *fakeAgent) delay(step string) {
+	a.mu.Lock()
+	d := a.takes[step]
+	a.mu.Unlock()
 	time.Sleep(d)
 }
 
-type logEvents struct {
+type fakeLogHandler struct {
 	slog.Handler
-	w *world
+	a *fakeAgent
 }
 
-func (logEvents) Enabled(context.Context, slog.Level) bool { return true }
+func (fakeLogHandler) Enabled(context.Context, slog.Level) bool { return true }
 
-func (l logEvents) Handle(_ context.Context, r slog.Record) error {
+func (l fakeLogHandler) Handle(_ context.Context, r slog.Record) error {
 	beginning, _, _ := strings.Cut(r.Message, ":")
 	kind := "log"
 	if r.Level < slog.LevelInfo {
 		kind = "debug"
 	}
-	l.w.note(kind, beginning)
+	l.a.note(kind, beginning)
 	return nil
 }
 
-// words joins the names whose facts hold.
-func words(names string, facts ...bool) string {
+// namesOf joins the names whose facts hold.
+func namesOf(names string, facts ...bool) string {
 	var all []string
 	for i, name := range strings.Fields(names) {
 		if facts[i] {
@@ -221,173 +221,173 @@ func hosts(addresses []spec.Address) string {
 
 // The store.
 
-func (w *world) State() *cluster.State {
-	defer w.lock()()
-	if w.applied != nil {
-		return w.applied
+func (a *fakeAgent) State() *cluster.State {
+	defer a.lock()()
+	if a.applied != nil {
+		return a.applied
 	}
-	return w.history.State
+	return a.history.State
 }
 
-func (w *world) Newest() *cluster.State         { return read(w, &w.history.State) }
-func (w *world) Leadership() cluster.Leadership { return read(w, &w.lead) }
-func (w *world) Servers() []cluster.Server      { return read(w, &w.servers) }
-func (w *world) Process() int64                 { return 7 }
-func (w *world) LeaderHeard() time.Time         { return read(w, &w.leaderHeard) }
-func (w *world) Armed() bool                    { return read(w, &w.armed) }
+func (a *fakeAgent) Newest() *cluster.State         { return read(a, &a.history.State) }
+func (a *fakeAgent) Leadership() cluster.Leadership { return read(a, &a.lead) }
+func (a *fakeAgent) Servers() []cluster.Server      { return read(a, &a.servers) }
+func (a *fakeAgent) Process() int64                 { return 7 }
+func (a *fakeAgent) LeaderHeard() time.Time         { return read(a, &a.leaderHeard) }
+func (a *fakeAgent) Armed() bool                    { return read(a, &a.armed) }
 
-func (w *world) Changed() (<-chan struct{}, func()) {
-	return read(w, &w.changed), func() {
-		defer w.lock()()
-		w.changed = nil
+func (a *fakeAgent) Changed() (<-chan struct{}, func()) {
+	return read(a, &a.changed), func() {
+		defer a.lock()()
+		a.changed = nil
 	}
 }
 
-func (w *world) SetArmed(armed bool) error {
-	w.delay("save")
-	defer w.lock()()
-	err := w.try("armed", words("arm disarm", armed, !armed))
+func (a *fakeAgent) SetArmed(armed bool) error {
+	a.delay("save")
+	defer a.lock()()
+	err := a.try("armed", namesOf("arm disarm", armed, !armed))
 	if err == nil {
-		w.armed = armed
+		a.armed = armed
 	}
 	return err
 }
 
 // The lease.
 
-func (w *world) Left(now time.Time) time.Duration { return max(read(w, &w.leaseEnd).Sub(now), 0) }
+func (a *fakeAgent) Left(now time.Time) time.Duration { return max(read(a, &a.leaseEnd).Sub(now), 0) }
 
-func (w *world) Answers(now time.Time) bool {
-	return w.Left(now) > 0 || now.Before(read(w, &w.restartEnd))
+func (a *fakeAgent) Answers(now time.Time) bool {
+	return a.Left(now) > 0 || now.Before(read(a, &a.restartEnd))
 }
 
-func (w *world) BeginClaim() bool {
-	defer w.lock()()
-	w.claiming = w.try("claim", "begin") == nil
-	return w.claiming
+func (a *fakeAgent) BeginClaim() bool {
+	defer a.lock()()
+	a.claiming = a.try("claim", "begin") == nil
+	return a.claiming
 }
 
-func (w *world) Claim(until time.Time) error {
-	defer w.lock()()
-	w.check(w.claiming && w.announced && w.rules != nil, "a lease for a claim that is not announced, or has no rules")
-	w.check(time.Until(until) <= testTiming.HoldFor(testLease), "the claim's lease is too long")
+func (a *fakeAgent) Claim(until time.Time) error {
+	defer a.lock()()
+	a.check(a.claiming && a.announced && a.rules != nil, "a lease for a claim that is not announced, or has no rules")
+	a.check(time.Until(until) <= testTiming.HoldFor(L), "the claim's lease is too long")
 	topic, step := "renew", "renew"
-	if !time.Now().Before(w.leaseEnd) {
+	if !time.Now().Before(a.leaseEnd) {
 		topic, step = "claim", "serve"
 	}
-	err := w.try(topic, step)
+	err := a.try(topic, step)
 	if err == nil {
-		w.leaseEnd, w.byClaim = until, true
+		a.leaseEnd, a.byClaim = until, true
 	}
 	return err
 }
 
-func (w *world) Revoke() error {
-	defer w.lock()()
-	err := w.try("claim", "revoke")
+func (a *fakeAgent) Revoke() error {
+	defer a.lock()()
+	err := a.try("claim", "revoke")
 	if err == nil {
-		w.leaseEnd, w.restartEnd, w.grantEnd = time.Time{}, time.Time{}, time.Time{}
+		a.leaseEnd, a.restartEnd, a.grantEnd = time.Time{}, time.Time{}, time.Time{}
 	}
 	return err
 }
 
-func (w *world) GrantWaits(index uint64) bool { return w.GrantedUntil(index).After(time.Now()) }
+func (a *fakeAgent) GrantWaits(index uint64) bool { return a.GrantedUntil(index).After(time.Now()) }
 
-func (w *world) GrantedUntil(index uint64) time.Time {
-	defer w.lock()()
-	return when(w.grantIndex <= index, w.grantEnd)
+func (a *fakeAgent) GrantedUntil(index uint64) time.Time {
+	defer a.lock()()
+	return when(a.grantIndex <= index, a.grantEnd)
 }
 
-func (w *world) EndClaim() {
-	defer w.lock()()
-	w.check(w.rules == nil, "a leader's lease may get the rules of the claim")
-	w.add("claim", "end")
-	w.claiming = false
+func (a *fakeAgent) EndClaim() {
+	defer a.lock()()
+	a.check(a.rules == nil, "a leader's lease may get the rules of the claim")
+	a.add("claim", "end")
+	a.claiming = false
 }
 
 // The kernel, the checks and the roles.
 
-func (w *world) AnswerAll(_ context.Context, st *cluster.State) error {
-	step := words("open close", st != nil, st == nil)
-	newest := w.Newest()
-	isNewest := st == newest || newest.Nodes[w.self].Out && reflect.DeepEqual(st, newest.WithIn(w.self))
-	w.check(st == nil || isNewest && read(w, &w.announced), "rules of an old state, or before the announcement")
-	w.delay(step)
-	defer w.lock()()
-	err := w.try("claim", step)
+func (a *fakeAgent) AnswerAll(_ context.Context, st *cluster.State) error {
+	step := namesOf("open close", st != nil, st == nil)
+	newest := a.Newest()
+	isNewest := st == newest || newest.Nodes[a.self].Out && reflect.DeepEqual(st, newest.WithIn(a.self))
+	a.check(st == nil || isNewest && read(a, &a.announced), "rules of an old state, or before the announcement")
+	a.delay(step)
+	defer a.lock()()
+	err := a.try("claim", step)
 	if err == nil {
-		w.rules = st
+		a.rules = st
 	}
 	return err
 }
 
-func (w *world) Addresses(st *cluster.State) []spec.Address {
-	defer w.lock()()
-	w.add("lookup", fmt.Sprint("looks up entry ", st.Index))
-	w.lookedUp = w.addresses
-	return w.addresses
+func (a *fakeAgent) Addresses(st *cluster.State) []spec.Address {
+	defer a.lock()()
+	a.add("lookup", fmt.Sprint("looks up entry ", st.Index))
+	a.lookedUp = a.addresses
+	return a.addresses
 }
 
-func (w *world) Guard(on, apart, passes bool) {
-	defer w.lock()()
-	w.set("guard", guard{on, apart, passes})
+func (a *fakeAgent) Guard(on, apart, passes bool) {
+	defer a.lock()()
+	a.set("guard", guard{on, apart, passes})
 }
 
 type guard struct{ on, apart, passes bool }
 
-func (g guard) String() string { return words("on off apart passes", g.on, !g.on, g.apart, g.passes) }
+func (g guard) String() string { return namesOf("on off apart passes", g.on, !g.on, g.apart, g.passes) }
 
 // Held is called in each turn of the loop, so that stalls here.
-func (w *world) Held() <-chan struct{} {
-	time.Sleep(time.Until(read(w, &w.stallEnd)))
-	defer w.lock()()
-	if !w.lastTurn.Equal(time.Now()) {
-		w.lastTurn, w.turns = time.Now(), 0
-		w.add("wakes", "wakes")
+func (a *fakeAgent) Held() <-chan struct{} {
+	time.Sleep(time.Until(read(a, &a.stallEnd)))
+	defer a.lock()()
+	if !a.lastTurn.Equal(time.Now()) {
+		a.lastTurn, a.turns = time.Now(), 0
+		a.add("wakes", "wakes")
 	}
-	w.turns++
-	if w.turns > 100 {
+	a.turns++
+	if a.turns > 100 {
 		panic("the loop spins")
 	}
-	return w.held
+	return a.held
 }
 
-func (w *world) Released(slot cluster.Slot) bool {
-	return slot.Owner != w.other || !read(w, &w.unreleased)
+func (a *fakeAgent) Released(slot cluster.Slot) bool {
+	return slot.Owner != a.other || !read(a, &a.unreleased)
 }
 
-func (w *world) AnnounceAgain() { w.note("announce", "announce") }
+func (a *fakeAgent) AnnounceAgain() { a.note("announce", "announce") }
 
-func (w *world) NotReady() (map[string]string, map[string]bool) {
-	defer w.lock()()
-	return maps.Clone(w.notReady), nil
+func (a *fakeAgent) NotReady() (map[string]string, map[string]bool) {
+	defer a.lock()()
+	return maps.Clone(a.notReady), nil
 }
 
-func (w *world) ClaimedRoles() []string { return read(w, &w.roles) }
+func (a *fakeAgent) ClaimedRoles() []string { return read(a, &a.roles) }
 
-func (w *world) YieldRoles() {
-	defer w.lock()()
-	if len(w.roles) > 0 {
-		w.add("claim", "yield roles")
+func (a *fakeAgent) YieldRoles() {
+	defer a.lock()()
+	if len(a.roles) > 0 {
+		a.add("claim", "yield roles")
 	}
-	w.roles = nil
+	a.roles = nil
 }
 
 // The clients' network, and TCP.
 
-func (w *world) News() <-chan struct{} { return w.news }
+func (a *fakeAgent) News() <-chan struct{} { return a.news }
 
 // send records a beacon. The caller holds the lock.
-func (w *world) send(to []spec.Address, tells any, claims bool) error {
-	w.check(hosts(to) == hosts(w.lookedUp), "a beacon to other addresses")
-	w.announced = claims
-	w.set("tells", tells)
-	return w.try("beacon", "beacon")
+func (a *fakeAgent) send(to []spec.Address, tells any, claims bool) error {
+	a.check(hosts(to) == hosts(a.lookedUp), "a beacon to other addresses")
+	a.announced = claims
+	a.set("tells", tells)
+	return a.try("beacon", "beacon")
 }
 
-func (w *world) decode(message []byte) beacon {
-	b, err := decode(message, w.keys[0], w.self)
-	w.check(err == nil, "a beacon without the node's signature by the first key")
+func (a *fakeAgent) decode(message []byte) beacon {
+	b, err := decode(message, a.keys[0], a.self)
+	a.check(err == nil, "a beacon without the node's signature by the first key")
 	return b
 }
 
@@ -396,87 +396,87 @@ type told flags
 
 func (b told) String() string {
 	r := b.clientContact
-	return words("answers claims leads fit none earlier now", b.serves, b.claims, b.leads, b.fit, r == contactNever, r == contactEarlier, r == contactNow)
+	return namesOf("answers claims leads fit none earlier now", b.serves, b.claims, b.leads, b.fit, r == contactNever, r == contactEarlier, r == contactNow)
 }
 
-func (w *world) SendBeacon(to []spec.Address, message []byte) error {
-	defer w.lock()()
-	b := w.decode(message)
-	w.set("process", b.process)
-	err := w.send(to, told(b.flags), b.claims)
-	if err == nil && w.peer.reads {
-		w.peer.heard = beaconID{b.process, b.number}
+func (a *fakeAgent) SendBeacon(to []spec.Address, message []byte) error {
+	defer a.lock()()
+	b := a.decode(message)
+	a.set("process", b.process)
+	err := a.send(to, told(b.flags), b.claims)
+	if err == nil && a.peer.reads {
+		a.peer.heard = beaconID{b.process, b.number}
 	}
 	return err
 }
 
-func (w *world) Beacons() [][]byte {
-	defer w.delay("read")
-	defer w.lock()()
-	all := w.inbox
-	w.inbox = nil
+func (a *fakeAgent) Beacons() [][]byte {
+	defer a.delay("read")
+	defer a.lock()()
+	all := a.inbox
+	a.inbox = nil
 	return all
 }
 
-func (w *world) AskKernel(about []spec.Address) error {
-	w.delay("probe")
-	defer w.lock()()
-	w.add("probe", "probe "+hosts(about))
-	if w.peer.kernel {
+func (a *fakeAgent) AskKernel(about []spec.Address) error {
+	a.delay("probe")
+	defer a.lock()()
+	a.add("probe", "probe "+hosts(about))
+	if a.peer.kernel {
 		time.AfterFunc(latency, func() {
-			defer w.lock()()
-			w.kernelAnswered = true
-			protocol.Signal(w.news)
+			defer a.lock()()
+			a.kernelAnswered = true
+			protocol.Signal(a.news)
 		})
 	}
 	return nil
 }
 
-func (w *world) KernelAnswered() bool {
-	defer w.lock()()
-	answered := w.kernelAnswered
-	w.kernelAnswered = false
+func (a *fakeAgent) KernelAnswered() bool {
+	defer a.lock()()
+	answered := a.kernelAnswered
+	a.kernelAnswered = false
 	return answered
 }
 
-func (w *world) WatchClients(to []spec.Address) (bool, error) {
-	defer w.lock()()
-	w.set("watch", hosts(to))
-	watched := w.watching
-	w.watching = len(to) > 0
-	if w.watching && w.fails["watch"] {
+func (a *fakeAgent) WatchClients(to []spec.Address) (bool, error) {
+	defer a.lock()()
+	a.set("watch", hosts(to))
+	watched := a.watching
+	a.watching = len(to) > 0
+	if a.watching && a.fails["watch"] {
 		return false, errors.New("refused")
 	}
-	return w.clients && watched && w.watching, nil
+	return a.clients && watched && a.watching, nil
 }
 
-func (w *world) Call(ctx context.Context, addr, path string, request, answer any) error {
+func (a *fakeAgent) Call(ctx context.Context, addr, path string, request, answer any) error {
 	deadline, _ := ctx.Deadline()
-	w.check(addr == w.other+":7440" && path == protocol.PathBeacon && time.Until(deadline) == testLease, "a wrong call")
-	w.delay("call")
-	defer w.lock()()
-	b := w.decode(request.(protocol.Beacon).Message)
-	w.add("call", "call")
-	if !w.peer.tcp {
+	a.check(addr == a.other+":7440" && path == protocol.PathBeacon && time.Until(deadline) == L, "a wrong call")
+	a.delay("call")
+	defer a.lock()()
+	b := a.decode(request.(protocol.Beacon).Message)
+	a.add("call", "call")
+	if !a.peer.tcp {
 		return errors.New("no route")
 	}
-	w.peer.heard = beaconID{b.process, b.number}
-	answer.(*protocol.Beacon).Message = w.peer.next(w.other)
+	a.peer.heard = beaconID{b.process, b.number}
+	answer.(*protocol.Beacon).Message = a.peer.next(a.other)
 	return nil
 }
 
 // The neighbours of a last node.
 
-func (w *world) ServerID() string { return "id-" + w.self }
+func (a *fakeAgent) ServerID() string { return "id-" + a.self }
 
-func (w *world) Poll() {
-	w.delay("poll")
-	w.mu.Lock()
-	unread := w.unread
-	w.unread = map[string][]byte{}
-	w.mu.Unlock()
+func (a *fakeAgent) Poll() {
+	a.delay("poll")
+	a.mu.Lock()
+	unread := a.unread
+	a.unread = map[string][]byte{}
+	a.mu.Unlock()
 	for _, server := range slices.Sorted(maps.Keys(unread)) {
-		w.s.HearStanding(server, unread[server])
+		a.s.HearStanding(server, unread[server])
 	}
 }
 
@@ -485,65 +485,65 @@ func standingText(part []byte) string {
 	if !has {
 		return "no standing"
 	}
-	return words("claims begun reached quorum some all", s.claims, s.begun, s.reached, s.hasQuorum, s.ability == servesSome, s.ability == servesAll)
+	return namesOf("claims begun reached quorum some all", s.claims, s.begun, s.reached, s.hasQuorum, s.ability == servesSome, s.ability == servesAll)
 }
 
-func (w *world) SendStanding(to []spec.Address) error {
-	part := w.s.Standing(w.Answers(time.Now()))
+func (a *fakeAgent) SendStanding(to []spec.Address) error {
+	part := a.s.Standing(a.Answers(time.Now()))
 	own, _ := decodeStanding(part)
-	defer w.lock()()
-	return w.send(to, standingText(part), own.claims)
+	defer a.lock()()
+	return a.send(to, standingText(part), own.claims)
 }
 
-func (w *world) HeardLately(server string) bool {
-	defer w.lock()()
-	_, sends := w.standings[server]
+func (a *fakeAgent) HeardLately(server string) bool {
+	defer a.lock()()
+	_, sends := a.standings[server]
 	return sends
 }
 
-func (w *world) Overheard() (served, repeated time.Time) {
-	defer w.lock()()
-	return w.overheard, w.synRepeats
+func (a *fakeAgent) Overheard() (served, repeated time.Time) {
+	defer a.lock()()
+	return a.overheard, a.synRepeats
 }
 
-func (w *world) OrdinaryLeaseEnd() time.Time {
-	defer w.lock()()
-	return when(!w.byClaim, protocol.Latest(w.leaseEnd, w.restartEnd))
+func (a *fakeAgent) OrdinaryLeaseEnd() time.Time {
+	defer a.lock()()
+	return when(!a.byClaim, protocol.Latest(a.leaseEnd, a.restartEnd))
 }
 
-// othersAct is what the peers and the leader do in each interval.
-func (w *world) othersAct() {
+// runPeers is what the peers and the leader do in each interval.
+func (a *fakeAgent) runPeers() {
 	now := time.Now()
-	w.mu.Lock()
-	if w.peer.sends {
-		w.inbox = append(w.inbox, w.peer.next(w.other))
+	a.mu.Lock()
+	if a.peer.sends {
+		a.inbox = append(a.inbox, a.peer.next(a.other))
 	}
-	maps.Copy(w.unread, w.standings)
-	hasNews := w.peer.sends || len(w.standings) > 0
-	if w.peer.tcp && !w.lead.Self {
-		w.leaderHeard = now
+	maps.Copy(a.unread, a.standings)
+	hasNews := a.peer.sends || len(a.standings) > 0
+	if a.peer.tcp && !a.lead.Self {
+		a.leaderHeard = now
 	}
-	w.mu.Unlock()
-	if w.peer.tcp && w.lead.Self {
-		w.s.Answered(now)
+	a.mu.Unlock()
+	if a.peer.tcp && a.lead.Self {
+		a.s.Answered(now)
 	}
 	if hasNews {
-		protocol.Signal(w.news)
+		protocol.Signal(a.news)
 	}
-	w.settle()
-	if w.granting {
-		w.grant(now.Add(testTiming.HoldFor(testLease)))
+	a.settle()
+	if a.granting {
+		a.grant(now.Add(testTiming.HoldFor(L)))
 	}
 }
 
 // grant does with a leader's lease what the lease's holder does.
-func (w *world) grant(until time.Time) {
-	if w.claiming {
-		w.grantEnd, w.grantIndex = until, w.history.State.Index
+func (a *fakeAgent) grant(until time.Time) {
+	if a.claiming {
+		a.grantEnd, a.grantIndex = until, a.history.State.Index
 		return
 	}
-	if w.Left(time.Now()) > 0 || w.s.MayBegin() {
-		defer w.lock()()
-		w.leaseEnd, w.byClaim = until, false
+	if a.Left(time.Now()) > 0 || a.s.MayBegin() {
+		defer a.lock()()
+		a.leaseEnd, a.byClaim = until, false
 	}
 }
