@@ -5,55 +5,43 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+
 	"earshot/coordinator/coordtest"
 	"earshot/internal/cause"
 	"earshot/raftstore/cluster"
 )
 
 func TestAFollowerTakesOverFromADeadLeaderS8S10(t *testing.T) {
-	stories{
-		"with all parts": {
-			do(asFollower, leaderDies, wait(700)),
-			`300 tells fit none; 500 begin, tells claims fit none, open, serve, Serves web=aaaa since 500, Claimant [a], Alone true;
-			550..700/50 renew`,
-		},
-		"with the fewest": {
-			do(minimalConfig, asFollower, leaderDies, wait(700)),
-			`300 tells fit none; 500 begin, tells claims fit none, open, serve, Serves web=aaaa since 500, Claimant [a], Alone true;
-			550..700/50 renew`,
-		},
-		"it starts alone": {
-			wait(700),
-			`0 tells fit; 10 Serves nothing, Claimant [], Alone false; 300 tells fit none;
-			500 begin, tells claims fit none, open, serve, Serves web=aaaa since 500, Claimant [a], Alone true; 550..700/50 renew`,
-		},
-	}.check(t, "claim", "renew", "tells", "Serves", "Claimant", "Alone")
+	g := newGoldenTest(t, "claim", "renewals", "beacon contents", "Serves", "Claimant", "Alone")
+	g.run("with all parts", asFollower, leaderDies, wait(700*ms))
+	g.run("with the fewest", minimalConfig, asFollower, leaderDies, wait(700*ms))
+	g.run("it starts alone", wait(700*ms))
 }
 
 func TestClaimPreconditionsS7S8S15S18(t *testing.T) {
-	stories{
-		"nothing":                      {wait(1500), `500 begin, open, serve`},
-		"it leads":                     {do(leads, wait(1500)), ``},
-		"beacons never came through":   {do(unarmed, wait(1500)), ``},
-		"it has a lease":               {do(asFollower, peerDies, wait(1000), notGranted, wait(500)), `1270 begin, open, serve`},
-		"it is out":                    {do(nodeIs("a", out), wait(1500)), ``},
-		"it cannot serve":              {do(checkFails("web"), wait(1500)), ``},
-		"only what needs a quorum":     {do(hasService("db"), checkFails("web"), wait(1500)), ``},
-		"only one of two services":     {do(hasService("db", surviving), checkFails("web"), wait(1500)), `500 begin, open, serve`},
-		"no service wants it":          {do(serviceIs("web", fenced), wait(1500)), ``},
-		"its loop stands still":        {do(wait(300), stalls(200), wait(1200)), `1000 begin, open, serve`},
-		"its beacons cannot leave":     {do(fails("beacon"), wait(500), works("beacon"), wait(1000)), `1000 begin, open, serve`},
-		"the peer's kernel answers":    {do(kernelAnswers, wait(800), kernelStops, wait(700)), `1050 begin, open, serve`},
-		"Raft hears the peer":          {do(tcpWorks, wait(500), tcpStops, wait(1000)), `1000 begin, open, serve`},
-		"the peer asks something":      {do(repeat(500, peerSendsRequest), wait(1000)), `1000 begin, open, serve`},
-		"the pair has ended":           {do(pairEnds, wait(1500)), ``},
-		"a deaf peer has clients":      {do(peerSends(flags{clientContact: contactNow}), peerIsDeaf, wait(1500)), ``},
-		"a deaf peer has none":         {do(peerSends(flags{clientContact: contactNever}), peerIsDeaf, wait(1500)), `1050 begin, open, serve`},
-		"the node cannot hear a third": {do(minimalConfig, pairAndThirdNode, wait(600)), `500 begin, open, serve`},
-		"a third node may claim":       {do(pairAndThirdNode, wait(1500)), `800 begin, open, serve`},
-		"it announces, and is deaf":    {do(pairAndThirdNode, sendsStanding("c", standing{claims: true}), wait(1500)), `1350 begin, open, serve`},
-		"it serves as the last node":   {do(pairAndThirdNode, sendsStanding("c", servingClaim), wait(1500)), ``},
-	}.check(t, "claim")
+	g := newGoldenTest(t, "claim")
+	g.run("nothing", wait(1500*ms))
+	g.run("it leads", leads, wait(1500*ms))
+	g.run("beacons never came through", unarmed, wait(1500*ms))
+	g.run("it has a lease", asFollower, peerDies, wait(1000*ms), notGranted, wait(500*ms))
+	g.run("it is out", nodeIs("a", out), wait(1500*ms))
+	g.run("it cannot serve", checkFails("web"), wait(1500*ms))
+	g.run("only what needs a quorum", hasService("db"), checkFails("web"), wait(1500*ms))
+	g.run("only one of two services", hasService("db", surviving), checkFails("web"), wait(1500*ms))
+	g.run("no service wants it", serviceIs("web", fenced), wait(1500*ms))
+	g.run("its loop stands still", wait(300*ms), stalls(200*ms), wait(1200*ms))
+	g.run("its beacons cannot leave", fails(sendBeacon), wait(500*ms), works(sendBeacon), wait(1000*ms))
+	g.run("the peer's kernel answers", kernelAnswers, wait(800*ms), kernelStops, wait(700*ms))
+	g.run("Raft hears the peer", tcpWorks, wait(500*ms), tcpStops, wait(1000*ms))
+	g.run("the peer asks something", repeat(500*ms, peerSendsRequest), wait(1000*ms))
+	g.run("the pair has ended", pairEnds, wait(1500*ms))
+	g.run("a deaf peer has clients", peerSends(flags{clientContact: contactNow}), peerIsDeaf, wait(1500*ms))
+	g.run("a deaf peer has none", peerSends(flags{clientContact: contactNever}), peerIsDeaf, wait(1500*ms))
+	g.run("the node cannot hear a third", minimalConfig, pairAndThirdNode, wait(600*ms))
+	g.run("a third node may claim", pairAndThirdNode, wait(1500*ms))
+	g.run("it announces, and is deaf", pairAndThirdNode, sendsStanding("c", standing{claims: true}), wait(1500*ms))
+	g.run("it serves as the last node", pairAndThirdNode, sendsStanding("c", servingClaim), wait(1500*ms))
 }
 
 // pairAndThirdNode has a third node that the pair leaves out, and that may claim as the last one.
@@ -63,165 +51,118 @@ func TestAClaimIsJudgedBeforeEachRenewalS12S13(t *testing.T) {
 	claims := peerSends(flags{claims: true})
 	leaderReturns := do(follows, peerSends(flags{leads: true}))
 	byTCP := do(func(a *fakeAgent) { a.peer.flags = leading }, tcpWorks)
-	stories{
-		"nothing happens": {do(asClaimant, wait(500)), ``},
-		"its lease expires": {
-			do(asClaimant, stalls(300), wait(1000)),
-			`270 lease false; 300 revoke, close, end; 800 begin, open, serve, lease true`,
-		},
-		"it counts from before the beacons are read": {
-			do(asClaimant, takes("read", 190), wait(500)),
-			`270 lease false; 386 serve; 390 lease true; 470 lease false`,
-		},
-		"the peer serves":             {do(asClaimant, peerSends(leading), wait(200)), `50 revoke, close, end, lease false`},
-		"it says so by TCP":           {do(asClaimant, byTCP, wait(200)), `105 revoke, close, end; 110 lease false`},
-		"its kernel answers":          {do(asClaimant, kernelAnswers, wait(300)), `137.6 revoke, close, end; 140 lease false`},
-		"the peer reaches clients":    {do(asClaimant, peerSends(flags{clientContact: contactNow}), wait(200)), `50 revoke, close, end, lease false`},
-		"it has reached some earlier": {do(asClaimant, peerSends(flags{clientContact: contactEarlier}), wait(200)), `50 revoke, close, end, lease false`},
-		"but does not hear this node": {do(asClaimant, peerSends(flags{clientContact: contactEarlier}), peerIsDeaf, wait(200)), ``},
-		"neither has":                 {do(asClaimant, peerSends(flags{clientContact: contactNever}), wait(200)), ``},
-		"only this node does":         {do(clientsCome, asClaimant, kernelAnswers, peerSends(flags{serves: true, clientContact: contactNever}), wait(400)), ``},
-		"the first of two claimants":  {do(asClaimant, claims, kernelAnswers, wait(300), peerDies, wait(1000)), ``},
-		"the second of them":          {do(isSecond, asClaimant, claims, wait(200)), `50 revoke, close, end, lease false`},
-		"the pair has ended":          {do(asClaimant, pairEnds, wait(200)), `5 revoke, close, end; 10 lease false`},
-		"a grant without the entry":   {do(asClaimant, leaderReturns, granted, wait(500)), ``},
-		"the entry without a grant":   {do(asClaimant, leaderReturns, loggedDead("b"), wait(500)), ``},
-		"the entry is not applied":    {do(asClaimant, leaderReturns, applyingStops, loggedDead("b"), granted, wait(500)), ``},
-		"the leader takes over again": {do(asClaimant, leaderReturns, loggedDead("b"), granted, wait(500)), `100 close, end`},
-		"the service needs a quorum":  {do(asClaimant, serviceIs("web", fenced), wait(200)), `0 revoke, close, end; 10 lease false`},
-		"a third node joins":          {do(asClaimant, serviceIs("web", lastNodeServes), joins("c"), wait(200)), `0 revoke, close, end; 10 lease false`},
-	}.check(t, "claim", "lease")
+	g := newGoldenTest(t, "claim", "kernel has lease")
+	g.run("nothing happens", asClaimant, wait(500*ms))
+	g.run("its lease expires", asClaimant, stalls(300*ms), wait(1000*ms))
+	g.run("it counts from before the beacons are read", asClaimant, takes(readBeacons, 190*ms), wait(500*ms))
+	g.run("the peer serves", asClaimant, peerSends(leading), wait(200*ms))
+	g.run("it says so by TCP", asClaimant, byTCP, wait(200*ms))
+	g.run("its kernel answers", asClaimant, kernelAnswers, wait(300*ms))
+	g.run("the peer reaches clients", asClaimant, peerSends(flags{clientContact: contactNow}), wait(200*ms))
+	g.run("it has reached some earlier", asClaimant, peerSends(flags{clientContact: contactEarlier}), wait(200*ms))
+	g.run("but does not hear this node", asClaimant, peerSends(flags{clientContact: contactEarlier}), peerIsDeaf, wait(200*ms))
+	g.run("neither has", asClaimant, peerSends(flags{clientContact: contactNever}), wait(200*ms))
+	g.run("only this node does", clientsCome, asClaimant, kernelAnswers, peerSends(flags{serves: true, clientContact: contactNever}), wait(400*ms))
+	g.run("the first of two claimants", asClaimant, claims, kernelAnswers, wait(300*ms), peerDies, wait(1000*ms))
+	g.run("the second of them", isSecond, asClaimant, claims, wait(200*ms))
+	g.run("the pair has ended", asClaimant, pairEnds, wait(200*ms))
+	g.run("a grant without the entry", asClaimant, leaderReturns, granted, wait(500*ms))
+	g.run("the entry without a grant", asClaimant, leaderReturns, loggedDead("b"), wait(500*ms))
+	g.run("the entry is not applied", asClaimant, leaderReturns, applyingStops, loggedDead("b"), granted, wait(500*ms))
+	g.run("the leader takes over again", asClaimant, leaderReturns, loggedDead("b"), granted, wait(500*ms))
+	g.run("the service needs a quorum", asClaimant, serviceIs("web", fenced), wait(200*ms))
+	g.run("a third node joins", asClaimant, serviceIs("web", lastNodeServes), joins("c"), wait(200*ms))
 }
 
 func TestAClaimIsAnnouncedWhileTheKernelMayHaveItS10(t *testing.T) {
 	failsAtFirst := func(step string) action {
-		return do(wait(450), restartClock, fails(step), wait(60), works(step), wait(140))
+		return do(wait(450*ms), restartClock, fails(step), wait(60*ms), works(step), wait(140*ms))
 	}
 	yieldFails := func(step string) action {
-		return do(asClaimant, hasRole, fails(step), peerSends(leading), wait(50), beaconsStop, wait(70), works(step), wait(200))
+		return do(asClaimant, hasRole, fails(step), peerSends(leading), wait(50*ms), beaconsStop, wait(70*ms), works(step), wait(200*ms))
 	}
-	stories{
-		"a grant is faster": {failsAtFirst("begin"), `50..60/5 begin fails; 65 begin, tells claims fit none, open, serve`},
-		"the kernel refuses rules": {
-			failsAtFirst("open"),
-			`50..60/5 begin, tells claims fit none, open fails, revoke, close, end, tells fit none; 65 begin, tells claims fit none, open, serve`,
-		},
-		"or the lease":        {failsAtFirst("serve"), `50 begin, tells claims fit none, open, serve fails; 55 serve fails; 60 serve fails; 65 serve`},
-		"the rules take long": {do(takes("open", 910), wait(450), restartClock, wait(1100)), `50 begin, tells claims fit none; 960 open, serve`},
-		"the peer is heard then": {
-			do(takes("open", 210), wait(450), restartClock, wait(100), peerSendsRequest, wait(300)),
-			`50 begin, tells claims fit none; 260 open, revoke, close, end, tells none`,
-		},
-		"its lease stays": {
-			yieldFails("revoke"),
-			`50 revoke fails; 100 revoke fails; 125 revoke, close, yield roles, end, tells fit none; 175 tells fit`,
-		},
-		"its rules stay": {
-			yieldFails("close"),
-			`50 revoke, close fails; 100 revoke, close fails; 125 revoke, close, yield roles, end, tells fit none; 175 tells fit`,
-		},
-		"the map cannot be taken": {
-			do(asClaimant, fails("close"), loggedDead("b"), granted, wait(120), works("close"), wait(20)),
-			`55..120/5 close fails; 125 close, end, tells answers fit none`,
-		},
-		"no service wants it": {
-			do(asClaimant, fails("close"), serviceIs("web", fenced), wait(70), works("close"), wait(200)),
-			`0 revoke, close fails; 50 revoke, close fails; 100 revoke, close, end, tells fit none`,
-		},
-		"other rules apply": {
-			do(asClaimant, fails("close"), serviceIs("web", lastNodeServes), joins("c"), wait(70), works("close"), wait(200)),
-			`0 revoke, close fails; 50 revoke, close fails; 100 revoke, close, end, tells nothing; 150 tells all`,
-		},
-	}.check(t, "claim", "tells")
+	g := newGoldenTest(t, "claim", "beacon contents")
+	g.run("a grant is faster", failsAtFirst(startClaim))
+	g.run("the kernel refuses rules", failsAtFirst(writeRules))
+	g.run("or the lease", failsAtFirst(serveByClaim))
+	g.run("the rules take long", takes(writeRules, 910*ms), wait(450*ms), restartClock, wait(1100*ms))
+	g.run("the peer is heard then", takes(writeRules, 210*ms), wait(450*ms), restartClock, wait(100*ms), peerSendsRequest, wait(300*ms))
+	g.run("its lease stays", yieldFails(revokeLease))
+	g.run("its rules stay", yieldFails(restoreRules))
+	g.run("the map cannot be taken", asClaimant, fails(restoreRules), loggedDead("b"), granted, wait(120*ms), works(restoreRules), wait(20*ms))
+	g.run("no service wants it", asClaimant, fails(restoreRules), serviceIs("web", fenced), wait(70*ms), works(restoreRules), wait(200*ms))
+	g.run("other rules apply", asClaimant, fails(restoreRules), serviceIs("web", lastNodeServes), joins("c"), wait(70*ms), works(restoreRules), wait(200*ms))
 }
 
 func TestAClaimIsRenewedAfterABeaconS4S10(t *testing.T) {
-	stories{
-		"once in an interval": {
-			do(asClaimant, peerSends(flags{}), wait(100), restartClock, wait(20), nodeIs("b", out), wait(180)),
-			`25 beacon; 50..150/50 beacon, renew; 175 beacon; 200 beacon, renew`,
-		},
-		"a renewal fails": {
-			do(asClaimant, peerSends(flags{}), wait(100), restartClock, fails("renew"), wait(50), works("renew"), wait(100)),
-			`25 beacon; 50 beacon, renew fails; 100 beacon, renew; 150 beacon, renew`,
-		},
-	}.check(t, "beacon", "renew")
-	stories{"its lease counts from the last one": {do(asClaimant, fails("renew"), wait(280)), `270 lease false`}}.check(t, "lease")
+	g := newGoldenTest(t, "beacons", "renewals")
+	g.run("once in an interval", asClaimant, peerSends(flags{}), wait(100*ms), restartClock, wait(20*ms), nodeIs("b", out), wait(180*ms))
+	g.run("a renewal fails", asClaimant, peerSends(flags{}), wait(100*ms), restartClock, fails(renewLease), wait(50*ms), works(renewLease), wait(100*ms))
+}
+
+func TestAClaimsLeaseCountsFromItsLastRenewalS10(t *testing.T) {
+	g := newGoldenTest(t, "kernel has lease")
+	g.run("its lease counts from the last one", asClaimant, fails(renewLease), wait(280*ms))
 }
 
 func TestGrantsProlongAClaimWhileItsMapIsWrittenS12(t *testing.T) {
-	asIfCommitted := do(takes("close", 910), asClaimant, loggedDead("b"), granted, wait(100))
-	stories{
-		"grants go on":          {do(asIfCommitted, wait(1000)), `50 renew; 105..955/50 renew; 965 close, end`},
-		"they stop":             {do(asIfCommitted, wait(100), notGranted, wait(500)), `50 renew; 105..205/50 renew; 470 lease false`},
-		"the claim has expired": {do(asIfCommitted, notGranted, wait(400), granted, wait(300)), `50 renew; 105 renew; 370 lease false`},
-		"the peer is back":      {do(asIfCommitted, loggedBack("b"), wait(500)), `50 renew; 320 lease false`},
-	}.check(t, "claim", "renew", "lease")
+	asIfCommitted := do(takes(restoreRules, 910*ms), asClaimant, loggedDead("b"), granted, wait(100*ms))
+	g := newGoldenTest(t, "claim", "renewals", "kernel has lease")
+	g.run("grants go on", asIfCommitted, wait(1000*ms))
+	g.run("they stop", asIfCommitted, wait(100*ms), notGranted, wait(500*ms))
+	g.run("the claim has expired", asIfCommitted, notGranted, wait(400*ms), granted, wait(300*ms))
+	g.run("the peer is back", asIfCommitted, loggedBack("b"), wait(500*ms))
 }
 
 // The leader counts from the request, so a grant that has come late ends before the claim's lease.
 func TestACommittedClaimEndsWithItsGrantS12(t *testing.T) {
 	lateGrant := do(follows, peerSends(flags{leads: true}), func(a *fakeAgent) { a.grant(time.Now().Add(120 * time.Millisecond)) })
-	stories{
-		"the lease is cut": {do(asClaimant, lateGrant, loggedDead("b"), wait(200)), `0 close, end; 120 lease false`},
-		"the map waits for that": {
-			do(asClaimant, fails("renew"), lateGrant, loggedDead("b"), wait(70), works("renew"), wait(130)),
-			`100 close, end; 120 lease false`,
-		},
-	}.check(t, "claim", "lease")
+	g := newGoldenTest(t, "claim", "kernel has lease")
+	g.run("the lease is cut", asClaimant, lateGrant, loggedDead("b"), wait(200*ms))
+	g.run("the map waits for that", asClaimant, fails(renewLease), lateGrant, loggedDead("b"), wait(70*ms), works(renewLease), wait(130*ms))
 }
 
 func TestAClaimantHearsNobodyUntilAClientComesS17L4(t *testing.T) {
-	stories{
-		"one of two":  {do(wait(800), clientsCome, wait(500)), `10 HearsNobody false; 500 HearsNobody true; 910 HearsNobody false`},
-		"a last node": {do(threeNodes, wait(1700), clientsCome, wait(500)), `10 HearsNobody false; 1600 HearsNobody true; 1950 HearsNobody false`},
-	}.check(t, "HearsNobody")
+	g := newGoldenTest(t, "HearsNobody")
+	g.run("one of two", wait(800*ms), clientsCome, wait(500*ms))
+	g.run("a last node", threeNodes, wait(1700*ms), clientsCome, wait(500*ms))
 }
 
 // A voter whose port opens waits only half an interval for the reply. Then it accepts the claimant's clients.
 func TestAClaimantRepliesWhileItsRulesAreWrittenS17(t *testing.T) {
-	writes := do(takes("open", 910), wait(500), restartClock)
-	stories{
-		"nobody is heard": {
-			do(writes, wait(310)),
-			`50 beacon; 100 beacon; 150 probe [1], beacon; 200 beacon; 250 beacon; 300 probe [1], beacon`,
-		},
-		"the peer returns": {do(writes, peerSends(flags{}), wait(160)), `50 beacon, beacon; 100 beacon; 150 probe [1], beacon`},
-	}.check(t, "beacon", "probe")
+	writes := do(takes(writeRules, 910*ms), wait(500*ms), restartClock)
+	g := newGoldenTest(t, "beacons", "probes")
+	g.run("nobody is heard", writes, wait(310*ms))
+	g.run("the peer returns", writes, peerSends(flags{}), wait(160*ms))
 }
 
 func TestProbeRateS15(t *testing.T) {
-	stories{
-		"the peer is heard": {do(asFollower, wait(500)), ``},
-		"this node leads":   {do(asVoter, peerDies, wait(1000)), ``},
-		"before and in a claim": {
-			do(hasTwoNetworks, asFollower, leaderDies, wait(1000)),
-			`200..375/25 probe [1 3]; 525 probe [3]; 675 probe [1]; 825 probe [3]; 975 probe [1]`,
-		},
-		"a claim that begins again": {do(hasTwoNetworks, hasRole, peerSends(flags{}), wait(750)), `550 probe [3]; 700 probe [1]`},
-		"a probe takes long":        {do(takes("probe", 30), wait(260)), `180..242/31 probe [1]`},
-		"a claimant that leads":     {do(asClaimant, leads, wait(500)), `125..425/150 probe [1]`},
-		"the peer restarts":         {do(asFollower, leaderDies, kernelAnswers, wait(1500)), `200..1025/25 probe [1]; 1175..1475/150 probe [1]`},
-		"a second silence":          {do(unarmed, wait(600), peerSendsRequest, restartClock, wait(600)), `155..330/25 probe [1]; 480 probe [1]`},
-		"the node has no address":   {do(func(a *fakeAgent) { a.addresses = nil }, asClaimant, wait(300)), `125 probe []; 275 probe []`},
-	}.check(t, "probe")
+	g := newGoldenTest(t, "probes")
+	g.run("the peer is heard", asFollower, wait(500*ms))
+	g.run("this node leads", asVoter, peerDies, wait(1000*ms))
+	g.run("before and in a claim", hasTwoNetworks, asFollower, leaderDies, wait(1000*ms))
+	g.run("a claim that begins again", hasTwoNetworks, hasRole, peerSends(flags{}), wait(750*ms))
+	g.run("a probe takes long", takes(probeKernel, 30*ms), wait(260*ms))
+	g.run("a claimant that leads", asClaimant, leads, wait(500*ms))
+	g.run("the peer restarts", asFollower, leaderDies, kernelAnswers, wait(1500*ms))
+	g.run("a second silence", unarmed, wait(600*ms), peerSendsRequest, restartClock, wait(600*ms))
+	g.run("the node has no address", func(a *fakeAgent) { a.addresses = nil }, asClaimant, wait(300*ms))
 }
 
 // No leader can take a fault out of the log during a claim, although it may have ended with the peer.
 func TestServesShowsBucketsOfClaim(t *testing.T) {
 	faulty := nodeIs("a", func(n *cluster.Node) { n.NotReady = map[string]string{"web": cause.RouteText, "db": cause.RouteText} })
-	keepsFaults := func(a *fakeAgent) { a.check(len(a.Newest().Nodes["a"].NotReady) == 2, "the log's state was changed") }
+	keepsFaults := func(a *fakeAgent) { assert.Len(a.t, a.Newest().Nodes["a"].NotReady, 2, "the log's state was changed") }
 	ofB := func(v *cluster.Service) { v.Map = coordtest.MapOf(cluster.Slot{Owner: "b"}) }
 	onlyOnB := func(v *cluster.Service) { v.Nodes = []string{"b"} }
-	claims := do(wait(10), restartClock, wait(1600))
-	stories{
-		"one of two":               {do(hasService("db"), claims), `490 Serves db=aaaa web=aaaa since 490`},
-		"despite a logged fault":   {do(hasService("db", ofB), faulty, claims, keepsFaults), `490 Serves db=b web=aaaa since 490`},
-		"but not of one active":    {do(hasService("db", surviving, oneActive, ofB), faulty, claims), `490 Serves db=b web=aaaa since 490`},
-		"nor of another's service": {do(hasService("db", surviving, onlyOnB, ofB), faulty, claims), `490 Serves db=b web=aaaa since 490`},
-		"after its restart":        {do(nodeIs("a", func(n *cluster.Node) { n.RestartLease = time.Minute }), claims), `490 Serves web=aaaa since 490`},
-		"a last node":              {do(threeNodes, claims), `1590 Serves db=aabc web=aaaa since 1590`},
-	}.check(t, "Serves")
+	claims := do(wait(10*ms), restartClock, wait(1600*ms))
+	g := newGoldenTest(t, "Serves")
+	g.run("one of two", hasService("db"), claims)
+	g.run("despite a logged fault", hasService("db", ofB), faulty, claims, keepsFaults)
+	g.run("but not of one active", hasService("db", surviving, oneActive, ofB), faulty, claims)
+	g.run("nor of another's service", hasService("db", surviving, onlyOnB, ofB), faulty, claims)
+	g.run("after its restart", nodeIs("a", func(n *cluster.Node) { n.RestartLease = time.Minute }), claims)
+	g.run("a last node", threeNodes, claims)
 }
 
 // All parts of the agent read a state without a lock. Only the race detector sees a write of the same value.
@@ -231,15 +172,15 @@ func TestAsIfCommittedDoesNotWriteToItsArgument(t *testing.T) {
 		before := owners(st)
 		var both sync.WaitGroup
 		for range 2 {
-			both.Go(func() { a.check(owners(asIfCommitted(st, "a")) == before, "the claim moves buckets") })
+			both.Go(func() { assert.Equal(a.t, before, owners(asIfCommitted(st, "a")), "the claim moves buckets") })
 		}
 		both.Wait()
 	}
-	stories{"a last node": {do(threeNodes, loggedDead("b"), loggedDead("c"), reads), ``}}.check(t)
+	runScenario(t, nil, threeNodes, loggedDead("b"), loggedDead("c"), reads)
 }
 
 func TestSilentListsPeersOfClaimant(t *testing.T) {
 	for want, nodes := range map[string]action{"b": pairAndThirdNode, "b, c": threeNodes} {
-		stories{want: {do(nodes, func(a *fakeAgent) { a.check(Silent(a.Newest(), "a") == want, "other nodes are silent") }), ``}}.check(t)
+		runScenario(t, nil, nodes, func(a *fakeAgent) { assert.Equal(a.t, want, Silent(a.Newest(), "a")) })
 	}
 }

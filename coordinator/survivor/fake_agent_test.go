@@ -9,11 +9,12 @@ import (
 	"net/netip"
 	"reflect"
 	"slices"
-	"strconv"
 	"strings"
 	"sync"
 	"testing"
 	"time"
+
+	"github.com/stretchr/testify/assert"
 
 	"earshot/coordinator/coordtest"
 	"earshot/coordinator/protocol"
@@ -21,8 +22,8 @@ import (
 	"earshot/raftstore/cluster"
 )
 
-// A fakeAgent is all that a running Survivor works with. It records what the Survivor does, and fails the test for what no
-// story may do. A story changes the fields while the Survivor waits.
+// A fakeAgent replaces all other parts of the agent. It records what the Survivor does, and fails the test for what no
+// scenario may do. A scenario changes the fields while the Survivor waits. Begin with scenario_test.go.
 type fakeAgent struct {
 	t           *testing.T
 	s           *Survivor
@@ -92,8 +93,8 @@ const latency = 100 * time.Microsecond
 func newFakeAgent(t *testing.T) *fakeAgent {
 	key := []byte("key")
 	a := &fakeAgent{
-		t: t, self: "a", other: "b", transcript: transcript{zero: time.Now(), values: map[string]any{}},
-		fails: map[string]bool{}, takes: map[string]time.Duration{"save": latency, "call": latency},
+		t: t, self: "a", other: "b", transcript: transcript{zero: time.Now(), states: map[string]string{}},
+		fails: map[string]bool{}, takes: map[string]time.Duration{saveArmed: latency, callByTCP: latency},
 		history: coordtest.ShorterLease(t), servers: voters("id-b"), armed: true,
 		changed: make(chan struct{}, 1), held: make(chan struct{}, 1), news: make(chan struct{}, 1),
 		addresses: []spec.Address{address(1, "eth1")}, notReady: map[string]string{},
@@ -124,9 +125,9 @@ func (a *fakeAgent) start() {
 		Keys:      func() [][]byte { return read(a, &a.keys) },
 		Failing:   func() bool { return read(a, &a.failing) },
 		PairEnded: func(st *cluster.State) bool { return st.OfTwo(a.self) && read(a, &a.pairEnded) },
-		Learned:   func() { a.note("lookup", "learned") },
-		Lapsed:    func(d time.Duration) { a.note("lapse", "lapse "+millis(d)) },
-		Unplugged: func(d time.Duration) { a.note("unplugged", "unplugged "+millis(d)) },
+		Learned:   func() { a.note("look-ups", "report new virtual IPs") },
+		Lapsed:    func(d time.Duration) { a.note("lapses", "report lapse of "+millis(d)) },
+		Unplugged: func(d time.Duration) { a.note("time without link", "report "+millis(d)+" without link") },
 	}
 	if a.adapt != nil {
 		a.adapt(&c)
@@ -135,9 +136,9 @@ func (a *fakeAgent) start() {
 	ended := make(chan error)
 	go func() { ended <- a.s.Run(a.t.Context()) }()
 	a.t.Cleanup(func() {
-		a.check(<-ended == nil, "Run has failed")
+		assert.NoError(a.t, <-ended)
 		time.Sleep(time.Minute) // for a slow disk or call
-		a.check(read(a, &a.changed) == nil, "Run still watches the store")
+		assert.Nil(a.t, read(a, &a.changed), "Run still watches the store")
 	})
 }
 
@@ -152,21 +153,15 @@ func (a *fakeAgent) lock() (unlock func()) {
 	return a.mu.Unlock
 }
 
-func (a *fakeAgent) check(holds bool, fault string) {
-	if !holds {
-		a.t.Errorf("at %s: %s", millis(time.Since(a.zero)), fault)
-	}
-}
-
 func (a *fakeAgent) note(topic, text string) {
 	defer a.lock()()
 	a.add(topic, text)
 }
 
-// try records a step that a story may have fail. The caller holds the lock.
+// try records a step that a scenario can make fail. The caller holds the lock.
 func (a *fakeAgent) try(topic, step string) error {
 	if a.fails[step] {
-		a.add(topic, step+" fails")
+		a.add(topic, step+": fails")
 		return errors.New("refused")
 	}
 	a.add(topic, step)
@@ -191,32 +186,18 @@ func (l fakeLogHandler) Handle(_ context.Context, r slog.Record) error {
 	beginning, _, _ := strings.Cut(r.Message, ":")
 	kind := "log"
 	if r.Level < slog.LevelInfo {
-		kind = "debug"
+		kind = "debug log"
 	}
-	l.a.note(kind, beginning)
+	l.a.note(kind, kind+": "+beginning)
 	return nil
 }
 
-// namesOf joins the names whose facts hold.
-func namesOf(names string, facts ...bool) string {
+func addressText(addresses []spec.Address) string {
 	var all []string
-	for i, name := range strings.Fields(names) {
-		if facts[i] {
-			all = append(all, name)
-		}
+	for _, address := range addresses {
+		all = append(all, address.Addr.String())
 	}
-	if len(all) == 0 {
-		return "nothing"
-	}
-	return strings.Join(all, " ")
-}
-
-func hosts(addresses []spec.Address) string {
-	var all []string
-	for _, a := range addresses {
-		all = append(all, strconv.Itoa(int(a.Addr.As4()[3])))
-	}
-	return "[" + strings.Join(all, " ") + "]"
+	return list(all...)
 }
 
 // The store.
@@ -244,9 +225,9 @@ func (a *fakeAgent) Changed() (<-chan struct{}, func()) {
 }
 
 func (a *fakeAgent) SetArmed(armed bool) error {
-	a.delay("save")
+	a.delay(saveArmed)
 	defer a.lock()()
-	err := a.try("armed", namesOf("arm disarm", armed, !armed))
+	err := a.try("arming", fmt.Sprint(saveArmed, " = ", armed))
 	if err == nil {
 		a.armed = armed
 	}
@@ -263,17 +244,17 @@ func (a *fakeAgent) Answers(now time.Time) bool {
 
 func (a *fakeAgent) BeginClaim() bool {
 	defer a.lock()()
-	a.claiming = a.try("claim", "begin") == nil
+	a.claiming = a.try("claim", startClaim) == nil
 	return a.claiming
 }
 
 func (a *fakeAgent) Claim(until time.Time) error {
 	defer a.lock()()
-	a.check(a.claiming && a.announced && a.rules != nil, "a lease for a claim that is not announced, or has no rules")
-	a.check(time.Until(until) <= testTiming.HoldFor(L), "the claim's lease is too long")
-	topic, step := "renew", "renew"
+	assert.True(a.t, a.claiming && a.announced && a.rules != nil, "a lease for a claim that is not announced, or has no rules")
+	assert.LessOrEqual(a.t, time.Until(until), testTiming.HoldFor(L), "the claim's lease is too long")
+	topic, step := "renewals", renewLease
 	if !time.Now().Before(a.leaseEnd) {
-		topic, step = "claim", "serve"
+		topic, step = "claim", serveByClaim
 	}
 	err := a.try(topic, step)
 	if err == nil {
@@ -284,7 +265,7 @@ func (a *fakeAgent) Claim(until time.Time) error {
 
 func (a *fakeAgent) Revoke() error {
 	defer a.lock()()
-	err := a.try("claim", "revoke")
+	err := a.try("claim", revokeLease)
 	if err == nil {
 		a.leaseEnd, a.restartEnd, a.grantEnd = time.Time{}, time.Time{}, time.Time{}
 	}
@@ -300,18 +281,21 @@ func (a *fakeAgent) GrantedUntil(index uint64) time.Time {
 
 func (a *fakeAgent) EndClaim() {
 	defer a.lock()()
-	a.check(a.rules == nil, "a leader's lease may get the rules of the claim")
-	a.add("claim", "end")
+	assert.Nil(a.t, a.rules, "a leader's lease may get the rules of the claim")
+	a.add("claim", endClaim)
 	a.claiming = false
 }
 
 // The kernel, the checks and the roles.
 
 func (a *fakeAgent) AnswerAll(_ context.Context, st *cluster.State) error {
-	step := namesOf("open close", st != nil, st == nil)
+	step := writeRules
+	if st == nil {
+		step = restoreRules
+	}
 	newest := a.Newest()
 	isNewest := st == newest || newest.Nodes[a.self].Out && reflect.DeepEqual(st, newest.WithIn(a.self))
-	a.check(st == nil || isNewest && read(a, &a.announced), "rules of an old state, or before the announcement")
+	assert.True(a.t, st == nil || isNewest && read(a, &a.announced), "rules of an old state, or before the announcement")
 	a.delay(step)
 	defer a.lock()()
 	err := a.try("claim", step)
@@ -323,19 +307,15 @@ func (a *fakeAgent) AnswerAll(_ context.Context, st *cluster.State) error {
 
 func (a *fakeAgent) Addresses(st *cluster.State) []spec.Address {
 	defer a.lock()()
-	a.add("lookup", fmt.Sprint("looks up entry ", st.Index))
+	a.add("look-ups", fmt.Sprint("look up virtual IPs of log entry ", st.Index))
 	a.lookedUp = a.addresses
 	return a.addresses
 }
 
 func (a *fakeAgent) Guard(on, apart, passes bool) {
 	defer a.lock()()
-	a.set("guard", guard{on, apart, passes})
+	a.set("guard", list(wordIf(on, "guard on"), wordIf(!on, "guard off"), wordIf(apart, "partitioned"), wordIf(passes, "new flows pass")))
 }
-
-type guard struct{ on, apart, passes bool }
-
-func (g guard) String() string { return namesOf("on off apart passes", g.on, !g.on, g.apart, g.passes) }
 
 // Held is called in each turn of the loop, so that stalls here.
 func (a *fakeAgent) Held() <-chan struct{} {
@@ -343,7 +323,7 @@ func (a *fakeAgent) Held() <-chan struct{} {
 	defer a.lock()()
 	if !a.lastTurn.Equal(time.Now()) {
 		a.lastTurn, a.turns = time.Now(), 0
-		a.add("wakes", "wakes")
+		a.add("wake-ups", "loop wakes up")
 	}
 	a.turns++
 	if a.turns > 100 {
@@ -356,7 +336,7 @@ func (a *fakeAgent) Released(slot cluster.Slot) bool {
 	return slot.Owner != a.other || !read(a, &a.unreleased)
 }
 
-func (a *fakeAgent) AnnounceAgain() { a.note("announce", "announce") }
+func (a *fakeAgent) AnnounceAgain() { a.note("announcements", announceIPs) }
 
 func (a *fakeAgent) NotReady() (map[string]string, map[string]bool) {
 	defer a.lock()()
@@ -368,7 +348,7 @@ func (a *fakeAgent) ClaimedRoles() []string { return read(a, &a.roles) }
 func (a *fakeAgent) YieldRoles() {
 	defer a.lock()()
 	if len(a.roles) > 0 {
-		a.add("claim", "yield roles")
+		a.add("claim", yieldRoles)
 	}
 	a.roles = nil
 }
@@ -378,32 +358,32 @@ func (a *fakeAgent) YieldRoles() {
 func (a *fakeAgent) News() <-chan struct{} { return a.news }
 
 // send records a beacon. The caller holds the lock.
-func (a *fakeAgent) send(to []spec.Address, tells any, claims bool) error {
-	a.check(hosts(to) == hosts(a.lookedUp), "a beacon to other addresses")
+func (a *fakeAgent) send(to []spec.Address, says string, claims bool) error {
+	assert.Equal(a.t, addressText(a.lookedUp), addressText(to), "a beacon to other addresses")
 	a.announced = claims
-	a.set("tells", tells)
-	return a.try("beacon", "beacon")
+	a.set("beacon contents", "beacon says: "+says)
+	return a.try("beacons", sendBeacon)
 }
 
 func (a *fakeAgent) decode(message []byte) beacon {
 	b, err := decode(message, a.keys[0], a.self)
-	a.check(err == nil, "a beacon without the node's signature by the first key")
+	assert.NoError(a.t, err, "a beacon without the node's signature by the first key")
 	return b
 }
 
-// told are the flags of a beacon, with a text.
-type told flags
-
-func (b told) String() string {
-	r := b.clientContact
-	return namesOf("answers claims leads fit none earlier now", b.serves, b.claims, b.leads, b.fit, r == contactNever, r == contactEarlier, r == contactNow)
+func beaconText(f flags) string {
+	contact := map[clientContact]string{contactNever: "no client reached", contactEarlier: "clients reached earlier", contactNow: "reaches clients"}
+	return list(
+		wordIf(f.serves, "serving"), wordIf(f.claims, "claiming"), wordIf(f.leads, "leader"), wordIf(f.fit, "could take over"),
+		contact[f.clientContact],
+	)
 }
 
 func (a *fakeAgent) SendBeacon(to []spec.Address, message []byte) error {
 	defer a.lock()()
 	b := a.decode(message)
-	a.set("process", b.process)
-	err := a.send(to, told(b.flags), b.claims)
+	a.set("process", fmt.Sprint("beacon has process number ", b.process))
+	err := a.send(to, beaconText(b.flags), b.claims)
 	if err == nil && a.peer.reads {
 		a.peer.heard = beaconID{b.process, b.number}
 	}
@@ -411,7 +391,7 @@ func (a *fakeAgent) SendBeacon(to []spec.Address, message []byte) error {
 }
 
 func (a *fakeAgent) Beacons() [][]byte {
-	defer a.delay("read")
+	defer a.delay(readBeacons)
 	defer a.lock()()
 	all := a.inbox
 	a.inbox = nil
@@ -419,9 +399,9 @@ func (a *fakeAgent) Beacons() [][]byte {
 }
 
 func (a *fakeAgent) AskKernel(about []spec.Address) error {
-	a.delay("probe")
+	a.delay(probeKernel)
 	defer a.lock()()
-	a.add("probe", "probe "+hosts(about))
+	a.add("probes", probeKernel+" "+addressText(about))
 	if a.peer.kernel {
 		time.AfterFunc(latency, func() {
 			defer a.lock()()
@@ -441,10 +421,14 @@ func (a *fakeAgent) KernelAnswered() bool {
 
 func (a *fakeAgent) WatchClients(to []spec.Address) (bool, error) {
 	defer a.lock()()
-	a.set("watch", hosts(to))
+	state := watchClients + " of " + addressText(to)
+	if len(to) == 0 {
+		state = "stop watching clients"
+	}
+	a.set("client watch", state)
 	watched := a.watching
 	a.watching = len(to) > 0
-	if a.watching && a.fails["watch"] {
+	if a.watching && a.fails[watchClients] {
 		return false, errors.New("refused")
 	}
 	return a.clients && watched && a.watching, nil
@@ -452,11 +436,13 @@ func (a *fakeAgent) WatchClients(to []spec.Address) (bool, error) {
 
 func (a *fakeAgent) Call(ctx context.Context, addr, path string, request, answer any) error {
 	deadline, _ := ctx.Deadline()
-	a.check(addr == a.other+":7440" && path == protocol.PathBeacon && time.Until(deadline) == L, "a wrong call")
-	a.delay("call")
+	assert.Equal(a.t, a.other+":7440", addr)
+	assert.Equal(a.t, protocol.PathBeacon, path)
+	assert.Equal(a.t, L, time.Until(deadline), "the timeout of a call")
+	a.delay(callByTCP)
 	defer a.lock()()
 	b := a.decode(request.(protocol.Beacon).Message)
-	a.add("call", "call")
+	a.add("calls", callByTCP)
 	if !a.peer.tcp {
 		return errors.New("no route")
 	}
@@ -470,7 +456,7 @@ func (a *fakeAgent) Call(ctx context.Context, addr, path string, request, answer
 func (a *fakeAgent) ServerID() string { return "id-" + a.self }
 
 func (a *fakeAgent) Poll() {
-	a.delay("poll")
+	a.delay(pollPeers)
 	a.mu.Lock()
 	unread := a.unread
 	a.unread = map[string][]byte{}
@@ -483,9 +469,12 @@ func (a *fakeAgent) Poll() {
 func standingText(part []byte) string {
 	s, has := decodeStanding(part)
 	if !has {
-		return "no standing"
+		return "serving by an ordinary lease"
 	}
-	return namesOf("claims begun reached quorum some all", s.claims, s.begun, s.reached, s.hasQuorum, s.ability == servesSome, s.ability == servesAll)
+	return list(
+		wordIf(s.claims, "claiming"), wordIf(s.begun, "claim serves"), wordIf(s.reached, "clients reached"), wordIf(s.hasQuorum, "has quorum"),
+		wordIf(s.ability == servesSome, "can serve some services"), wordIf(s.ability == servesAll, "can serve all services"),
+	)
 }
 
 func (a *fakeAgent) SendStanding(to []spec.Address) error {

@@ -8,8 +8,9 @@ import (
 )
 
 const (
-	L = 300 * time.Millisecond
-	B = L / 6
+	ms = time.Millisecond
+	L  = 300 * ms
+	B  = L / 6
 )
 
 // peerMonitorPair has the monitors of two nodes whose beacons the test carries.

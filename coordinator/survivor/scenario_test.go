@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strconv"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -15,57 +16,46 @@ import (
 	"earshot/raftstore/cluster"
 )
 
-// A story runs a Survivor with a fakeAgent, by a fake clock, and compares what it does and when. Times are in milliseconds:
-// B is 50, L is 300, T is 500, and a lease is held for 270. "50..200/50 beacon" is a beacon at 50, 100, 150 and 200.
+// A scenario is a list of actions. It runs a Survivor with a fakeAgent under a fake clock, and gives a transcript of what
+// the Survivor does. The transcripts are golden files in testdata, which `go test ./coordinator/survivor -update` rewrites.
+// See "Golden transcripts" in docs/internals/contributing.md.
 //
-// A node with a lease reads beacons only in its steps. So it hears the last one of a peer that dies at 0 at 50.
+// The fake peers act once in each B. A node with a lease reads their beacons only in its next step.
 
-type stories map[string]struct {
-	script action
-	want   string
+// runScenario returns the transcript of some topics.
+func runScenario(t *testing.T, topics []string, actions ...action) (transcript string) {
+	synctest.Test(t, func(t *testing.T) {
+		a := newFakeAgent(t)
+		a.topics = topics
+		do(actions...)(a)
+		defer a.lock()()
+		transcript = a.String()
+	})
+	return transcript
 }
 
-// check compares the events of some topics. Those are the topics of the fakeAgent's fakes, and the names of questions.
-func (all stories) check(t *testing.T, topics ...string) {
-	for name, story := range all {
-		t.Run(name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
-				a := newFakeAgent(t)
-				a.topics = topics
-				story.script(a)
-				a.mu.Lock()
-				got := a.String()
-				a.mu.Unlock()
-				if got != strings.Join(strings.Fields(story.want), " ") {
-					t.Errorf("\n got: %s\nwant: %s", got, story.want)
-				}
-			})
-		})
-	}
-}
-
-// queries are asked after each tick. A changed answer is an event.
+// queries call the methods of the Survivor every 10 ms, if they are topics of the scenario. A changed answer is an event.
 var queries = map[string]func(*fakeAgent) any{
-	"MayBegin":          func(a *fakeAgent) any { return a.s.MayBegin() },
-	"HoldsBack":         func(a *fakeAgent) any { return a.s.HoldsBack() },
-	"Alone":             func(a *fakeAgent) any { return a.s.Alone() },
-	"Reclaims":          func(a *fakeAgent) any { return a.s.Reclaims() },
-	"Isolated":          func(a *fakeAgent) any { return a.s.Isolated() },
-	"HeardClaim":        func(a *fakeAgent) any { return a.s.HeardClaim() },
-	"MayMissClaim":      func(a *fakeAgent) any { return a.s.MayMissClaim() },
-	"OtherWouldClaim":   func(a *fakeAgent) any { return a.s.OtherWouldClaim() },
-	"ServesAsLastNode":  func(a *fakeAgent) any { return a.s.ServesAsLastNode() },
-	"CountsAsIn":        func(a *fakeAgent) any { return a.s.CountsAsIn() },
-	"ClaimsByPendingIn": func(a *fakeAgent) any { return a.s.ClaimsByPendingIn() },
-	"HearsNobody":       func(a *fakeAgent) any { return a.s.HearsNobody() },
-	"HasClaimed":        func(a *fakeAgent) any { return namesOf("b c", a.s.HasClaimed("id-b"), a.s.HasClaimed("id-c")) },
-	"Claimant":          func(a *fakeAgent) any { return "[" + a.s.Claimant() + "]" },
-	"LastNode":          func(a *fakeAgent) any { return "[" + a.s.LastNode() + "]" },
-	"Problem":           func(a *fakeAgent) any { return a.s.Problem() != "" },
-	"Unheard":           unheardPeers,
-	"Standing":          func(a *fakeAgent) any { return standingText(a.s.Standing(a.Answers(time.Now()))) },
-	"lease":             func(a *fakeAgent) any { return a.Answers(time.Now()) },
-	"Owed":              func(a *fakeAgent) any { return owners(a.s.Owed()) },
+	"MayBegin":                 func(a *fakeAgent) any { return a.s.MayBegin() },
+	"HoldsBack":                func(a *fakeAgent) any { return a.s.HoldsBack() },
+	"Alone":                    func(a *fakeAgent) any { return a.s.Alone() },
+	"Reclaims":                 func(a *fakeAgent) any { return a.s.Reclaims() },
+	"Isolated":                 func(a *fakeAgent) any { return a.s.Isolated() },
+	"HeardClaim":               func(a *fakeAgent) any { return a.s.HeardClaim() },
+	"MayMissClaim":             func(a *fakeAgent) any { return a.s.MayMissClaim() },
+	"OtherWouldClaim":          func(a *fakeAgent) any { return a.s.OtherWouldClaim() },
+	"ServesAsLastNode":         func(a *fakeAgent) any { return a.s.ServesAsLastNode() },
+	"CountsAsIn":               func(a *fakeAgent) any { return a.s.CountsAsIn() },
+	"ClaimsByPendingIn":        func(a *fakeAgent) any { return a.s.ClaimsByPendingIn() },
+	"HearsNobody":              func(a *fakeAgent) any { return a.s.HearsNobody() },
+	"HasClaimed":               formerClaimants,
+	"Claimant":                 func(a *fakeAgent) any { return strconv.Quote(a.s.Claimant()) },
+	"LastNode":                 func(a *fakeAgent) any { return strconv.Quote(a.s.LastNode()) },
+	"Problem is reported":      func(a *fakeAgent) any { return a.s.Problem() != "" },
+	"peers in UnarmedWarnings": unheardPeers,
+	"Standing":                 func(a *fakeAgent) any { return standingText(a.s.Standing(a.Answers(time.Now()))) },
+	"kernel has lease":         func(a *fakeAgent) any { return a.Answers(time.Now()) },
+	"Owed":                     func(a *fakeAgent) any { return owners(a.s.Owed()) },
 	"Serves": func(a *fakeAgent) any {
 		st, since := a.s.Serves()
 		if st == nil {
@@ -78,8 +68,12 @@ var queries = map[string]func(*fakeAgent) any{
 		if st == nil {
 			return "nothing"
 		}
-		return fmt.Sprint("entry ", st.Index, " ", hosts(addresses))
+		return fmt.Sprint("log entry ", st.Index, " with ", addressText(addresses))
 	},
+}
+
+func formerClaimants(a *fakeAgent) any {
+	return list(wordIf(a.s.HasClaimed("id-b"), "b"), wordIf(a.s.HasClaimed("id-c"), "c"))
 }
 
 // owners names the owner of each bucket.
@@ -95,64 +89,10 @@ func owners(st *cluster.State) string {
 		}
 		all = append(all, text)
 	}
-	return strings.Join(all, " ")
+	return "bucket owners " + strings.Join(all, " ")
 }
 
-// A transcript has the events of some topics.
-type transcript struct {
-	topics  []string
-	zero    time.Time
-	moments []moment
-	values  map[string]any // by topic
-}
-
-type moment struct {
-	at     time.Duration
-	events string
-}
-
-func (l *transcript) add(topic, event string) {
-	if !slices.Contains(l.topics, topic) {
-		return
-	}
-	at, last := time.Since(l.zero), len(l.moments)-1
-	if last >= 0 && l.moments[last].at == at {
-		l.moments[last].events += ", " + event
-		return
-	}
-	l.moments = append(l.moments, moment{at, event})
-}
-
-// set adds a value that differs from the last one.
-func (l *transcript) set(topic string, value any) {
-	if l.values[topic] != value {
-		l.values[topic] = value
-		l.add(topic, fmt.Sprint(topic, " ", value))
-	}
-}
-
-func (l *transcript) String() string {
-	var parts []string
-	for rest := l.moments; len(rest) > 0; {
-		n := 1
-		for n < len(rest) && rest[n].events == rest[0].events && rest[n].at-rest[n-1].at == rest[1].at-rest[0].at {
-			n++
-		}
-		at := millis(rest[0].at)
-		if n > 2 {
-			at += ".." + millis(rest[n-1].at) + "/" + millis(rest[1].at-rest[0].at)
-		} else {
-			n = 1
-		}
-		parts = append(parts, at+" "+rest[0].events)
-		rest = rest[n:]
-	}
-	return strings.Join(parts, "; ")
-}
-
-func millis(d time.Duration) string { return fmt.Sprint(float64(d) / float64(time.Millisecond)) }
-
-// An action is a part of a story.
+// An action is a part of a scenario.
 type action func(*fakeAgent)
 
 func do(actions ...action) action {
@@ -163,21 +103,21 @@ func do(actions ...action) action {
 	}
 }
 
-// settle lets the Survivor do all that is due now. The lock orders the story's changes before its next reads.
+// settle lets the Survivor do all that is due now. The lock orders the scenario's changes before its next reads.
 func (a *fakeAgent) settle() {
 	synctest.Wait()
 	a.lock()()
 }
 
-// wait lets some milliseconds pass. The first one starts the Survivor.
-func wait(ms time.Duration) action {
-	const tick = 10 * time.Millisecond
+// wait lets time pass. The first wait starts the Survivor.
+func wait(d time.Duration) action {
+	const tick = 10 * ms
 	return func(a *fakeAgent) {
 		if a.s == nil {
 			a.start()
 		}
 		asks := slices.ContainsFunc(a.topics, func(topic string) bool { return queries[topic] != nil })
-		for end := time.Now().Add(ms * time.Millisecond); time.Now().Before(end); {
+		for end := time.Now().Add(d); time.Now().Before(end); {
 			a.settle()
 			pause := tick
 			if !asks {
@@ -203,33 +143,33 @@ func (a *fakeAgent) runQueries() {
 		a.settle()
 		answer := ask(a)
 		a.mu.Lock()
-		a.set(topic, answer)
+		a.set(topic, fmt.Sprint(topic, " = ", answer))
 		a.mu.Unlock()
 	}
 }
 
 // repeat does something after each interval.
-func repeat(ms time.Duration, act action) action {
+func repeat(d time.Duration, act action) action {
 	return func(a *fakeAgent) {
-		for range ms * time.Millisecond / B {
-			do(wait(B/time.Millisecond), act)(a)
+		for range d / B {
+			do(wait(B), act)(a)
 		}
 	}
 }
 
 // restartClock forgets the events so far, and counts the time anew.
-func restartClock(a *fakeAgent) { a.zero, a.moments = time.Now(), nil }
+func restartClock(a *fakeAgent) { a.zero, a.events = time.Now(), nil }
 
 func fails(step string) action { return func(a *fakeAgent) { a.fails[step] = true } }
 func works(step string) action { return func(a *fakeAgent) { a.fails[step] = false } }
 
 // takes makes a step slow. A multiple of the interval would leave it to chance whether its end or a tick comes first.
-func takes(step string, ms time.Duration) action {
-	return func(a *fakeAgent) { a.takes[step] = ms * time.Millisecond }
+func takes(step string, d time.Duration) action {
+	return func(a *fakeAgent) { a.takes[step] = d }
 }
 
-func stalls(ms time.Duration) action {
-	return func(a *fakeAgent) { a.stallEnd = time.Now().Add(ms * time.Millisecond) }
+func stalls(d time.Duration) action {
+	return func(a *fakeAgent) { a.stallEnd = time.Now().Add(d) }
 }
 
 func configured(adapt func(*Config)) action { return func(a *fakeAgent) { a.adapt = adapt } }
@@ -266,8 +206,8 @@ func checkFails(service string) action {
 	return func(a *fakeAgent) { a.notReady[service] = "its check fails" }
 }
 
-func restartLease(ms time.Duration) action {
-	return func(a *fakeAgent) { a.restartEnd = time.Now().Add(ms * time.Millisecond) }
+func restartLease(d time.Duration) action {
+	return func(a *fakeAgent) { a.restartEnd = time.Now().Add(d) }
 }
 
 func hasUnicast(a *fakeAgent) {
@@ -359,18 +299,18 @@ func kernelAnswers(a *fakeAgent)    { a.peer.kernel = true }
 func kernelStops(a *fakeAgent)      { a.peer.kernel = false }
 func peerSendsRequest(a *fakeAgent) { a.s.Hear() }
 
-// The beginnings of stories of two nodes.
+// The beginnings of scenarios of two nodes.
 var (
 	leading   = flags{serves: true, leads: true}
 	following = flags{serves: true}
 
-	asFollower = do(follows, peerSends(leading), tcpWorks, kernelAnswers, granted, wait(200), restartClock)
-	asVoter    = do(leads, peerSends(following), tcpWorks, kernelAnswers, granted, wait(200), restartClock)
+	asFollower = do(follows, peerSends(leading), tcpWorks, kernelAnswers, granted, wait(200*ms), restartClock)
+	asVoter    = do(leads, peerSends(following), tcpWorks, kernelAnswers, granted, wait(200*ms), restartClock)
 
 	peerDies   = do(beaconsStop, tcpStops, kernelStops)
 	leaderDies = do(peerDies, notGranted, hasNoLeader)
 
 	// asClaimant has claimed, and asLoneVoter has declared its peer dead. Either is on guard unless clients have come.
-	asClaimant  = do(asFollower, leaderDies, wait(850), restartClock)
-	asLoneVoter = do(asVoter, peerDies, wait(400), loggedDead("b"), wait(600), restartClock)
+	asClaimant  = do(asFollower, leaderDies, wait(850*ms), restartClock)
+	asLoneVoter = do(asVoter, peerDies, wait(400*ms), loggedDead("b"), wait(600*ms), restartClock)
 )

@@ -10,199 +10,98 @@ import (
 )
 
 func TestANodeWithoutItsPeerIsOnGuardUntilItReachesClientsS17(t *testing.T) {
-	cut := do(asVoter, peerDies, wait(400), restartClock)
-	stories{
-		"no client": {
-			do(asVoter, peerDies, wait(1000)),
-			`175 watch [1], guard off apart; 300 guard on apart, tells answers leads fit none; 555 tells answers leads none`,
-		},
-		"clients all the time": {
-			do(clientsCome, asVoter, peerDies, wait(1000)),
-			`175 watch [1], guard off apart; 200 guard off apart passes; 275 guard off apart, tells answers leads now;
-			325 tells answers leads fit now; 580 tells answers leads now`,
-		},
-		"they come and go": {
-			do(cut, clientsCome, wait(200), clientsPause, wait(5100), clientsCome, wait(200)),
-			`75 guard on apart passes; 150 guard off apart, tells answers leads fit now; 155 tells answers leads now;
-			5200 guard on apart, tells answers leads earlier; 5330 guard on apart passes; 5405 guard off apart, tells answers leads now`,
-		},
-		"a packet is queued": {
-			do(cut, wait(10), packetIsQueued, wait(5200)),
-			`35 guard on apart passes; 110 guard off apart, tells answers leads fit now; 165 tells answers leads now;
-			5010 guard on apart, tells answers leads earlier`,
-		},
-		"it cannot watch": {
-			do(cut, fails("watch"), wait(200)),
-			`75 guard on apart passes; 150 guard off apart, tells answers leads fit now; 155 tells answers leads now`,
-		},
-		"a claimant passes none":   {do(asClaimant, clientsCome, wait(200)), `105 guard off apart, tells claims fit now`},
-		"it stalls after a client": {do(cut, packetIsQueued, stalls(200), wait(400)), `250 tells answers leads none`},
-		"it could not take over": {
-			do(checkFails("web"), cut, clientsCome, wait(200)),
-			`75 guard on apart passes; 150 guard off apart, tells answers leads`,
-		},
-		"it is not armed": {
-			do(unarmed, wait(400), restartClock, clientsCome, wait(200)),
-			`75 guard on apart passes; 150 guard off apart, tells nothing`,
-		},
-		"its agent ends":      {do(cut, agentEnds, wait(100)), `50 guard off apart, tells answers leads fit`},
-		"no service wants it": {do(cut, serviceIs("web", fenced), wait(100)), `0 watch [], guard off`},
-		"it stands aside": {
-			do(clientsCome, asClaimant, clientsFail, peerCouldServe, wait(100), beaconsStop, wait(400)),
-			`5 tells claims now; 50 watch [], guard off, tells now; 100 tells nothing; 275 watch [1], guard off apart;
-			312.5 guard off apart passes; 387.5 guard off apart`,
-		},
-		"the log tells of a restart": {do(cut, nodeIs("b", restarting), wait(100)), `0 guard off apart; 50 tells answers leads fit`},
-		"a service wants it again": {
-			do(cut, serviceIs("web", fenced), wait(100), serviceIs("web", surviving), wait(400)),
-			`0 watch [], guard off; 100 tells answers leads fit; 200 tells answers leads; 275 watch [1], guard off apart;
-			400 guard on apart, tells answers leads none`,
-		},
-		"the peer restarts": {
-			do(asVoter, nodeIs("b", restarting), peerDies, wait(1000)),
-			`175 watch [1], guard off apart; 300 tells answers leads fit; 505 tells answers leads`,
-		},
-		"and this node claims": {
-			do(nodeIs("b", restarting), wait(400), restartClock, wait(200)),
-			`100 tells claims fit, guard on apart, tells claims fit none`,
-		},
-	}.check(t, "guard", "watch", "tells")
+	cut := do(asVoter, peerDies, wait(400*ms), restartClock)
+	g := newGoldenTest(t, "guard", "client watch", "beacon contents")
+	g.run("no client", asVoter, peerDies, wait(1000*ms))
+	g.run("clients all the time", clientsCome, asVoter, peerDies, wait(1000*ms))
+	g.run("they come and go", cut, clientsCome, wait(200*ms), clientsPause, wait(5100*ms), clientsCome, wait(200*ms))
+	g.run("a packet is queued", cut, wait(10*ms), packetIsQueued, wait(5200*ms))
+	g.run("it cannot watch", cut, fails(watchClients), wait(200*ms))
+	g.run("a claimant passes none", asClaimant, clientsCome, wait(200*ms))
+	g.run("it stalls after a client", cut, packetIsQueued, stalls(200*ms), wait(400*ms))
+	g.run("it could not take over", checkFails("web"), cut, clientsCome, wait(200*ms))
+	g.run("it is not armed", unarmed, wait(400*ms), restartClock, clientsCome, wait(200*ms))
+	g.run("its agent ends", cut, agentEnds, wait(100*ms))
+	g.run("no service wants it", cut, serviceIs("web", fenced), wait(100*ms))
+	g.run("it stands aside", clientsCome, asClaimant, clientsFail, peerCouldServe, wait(100*ms), beaconsStop, wait(400*ms))
+	g.run("the log tells of a restart", cut, nodeIs("b", restarting), wait(100*ms))
+	g.run("a service wants it again", cut, serviceIs("web", fenced), wait(100*ms), serviceIs("web", surviving), wait(400*ms))
+	g.run("the peer restarts", asVoter, nodeIs("b", restarting), peerDies, wait(1000*ms))
+	g.run("and this node claims", nodeIs("b", restarting), wait(400*ms), restartClock, wait(200*ms))
 }
 
 func TestGuardStaysOffOnlyWithTwoWayContactS17(t *testing.T) {
 	answeredLate := func(a *fakeAgent) { a.s.Answered(time.Now().Add(-L)) }
-	stories{
-		"a follower's leases": {do(asFollower, beaconsStop, wait(1000)), ``},
-		"not without TCP":     {do(asFollower, peerDies, wait(1000)), `175 guard off apart; 300 guard on apart`},
-		"nor TCP without leases": {
-			do(asFollower, beaconsStop, notGranted, takes("call", 5000), wait(1000)),
-			`175 guard off apart; 300 guard on apart`,
-		},
-		"answers to a leader":       {do(asVoter, beaconsStop, wait(1000)), ``},
-		"not late ones":             {do(asVoter, peerDies, repeat(1000, answeredLate)), `175 guard off apart; 300 guard on apart`},
-		"nor requests":              {do(asVoter, peerDies, repeat(1000, peerSendsRequest)), `175 guard off apart; 300 guard on apart`},
-		"also one that leads":       {do(asClaimant, leads, repeat(200, peerSendsRequest)), `55 guard on`},
-		"a late answer undoes none": {do(asVoter, beaconsStop, repeat(1000, answeredLate)), ``},
-		"but for a claimant":        {do(asClaimant, repeat(200, peerSendsRequest)), `55 guard on`},
-		"no deaf peer's beacons":    {do(asVoter, tcpStops, peerIsDeaf, wait(1000)), `175 guard off apart; 300 guard on apart`},
-	}.check(t, "guard")
+	g := newGoldenTest(t, "guard")
+	g.run("a follower's leases", asFollower, beaconsStop, wait(1000*ms))
+	g.run("not without TCP", asFollower, peerDies, wait(1000*ms))
+	g.run("nor TCP without leases", asFollower, beaconsStop, notGranted, takes(callByTCP, 5000*ms), wait(1000*ms))
+	g.run("answers to a leader", asVoter, beaconsStop, wait(1000*ms))
+	g.run("not late ones", asVoter, peerDies, repeat(1000*ms, answeredLate))
+	g.run("nor requests", asVoter, peerDies, repeat(1000*ms, peerSendsRequest))
+	g.run("also one that leads", asClaimant, leads, repeat(200*ms, peerSendsRequest))
+	g.run("a late answer undoes none", asVoter, beaconsStop, repeat(1000*ms, answeredLate))
+	g.run("but for a claimant", asClaimant, repeat(200*ms, peerSendsRequest))
+	g.run("no deaf peer's beacons", asVoter, tcpStops, peerIsDeaf, wait(1000*ms))
 }
 
 func TestALinkThatOnlyReceivesKeepsANodeOnGuardS17(t *testing.T) {
 	oneWay := func(r clientContact) action { return do(peerSends(flags{claims: true, clientContact: r}), peerIsDeaf) }
-	stories{
-		"the peer has the clients": {
-			do(clientsCome, asVoter, tcpStops, oneWay(contactNow), wait(1500)),
-			`175 guard off apart; 300 guard on apart, revoke`,
-		},
-		"the peer has none": {
-			do(clientsCome, asVoter, tcpStops, oneWay(contactNever), wait(1500)),
-			`175 guard off apart; 200 guard off apart passes; 300 guard on apart passes; 750 guard off apart`,
-		},
-		"and this node gets some": {
-			do(asLoneVoter, oneWay(contactNever), wait(100), clientsCome, wait(400)),
-			`175 guard on apart passes; 400 guard off apart`,
-		},
-		"it gets them before T": {
-			do(clientsCome, asVoter, peerDies, wait(300), oneWay(contactNow), wait(400)),
-			`175 guard off apart; 200 guard off apart passes; 275 guard off apart; 500 guard on apart, revoke`,
-		},
-		"or right after this node": {do(asLoneVoter, wait(40), packetIsQueued, oneWay(contactNow), wait(10), beaconsStop, wait(500)), `50 revoke`},
-		"it gets them later":       {do(clientsCome, asLoneVoter, oneWay(contactNow), wait(500)), `150 guard on apart, revoke`},
-		"Raft still hears the peer": {
-			do(clientsCome, unarmed, tcpWorks, takes("call", 5000), wait(1000), restartClock, oneWay(contactNow), wait(300)),
-			`150 guard on apart`,
-		},
-		"but this node stalls": {do(clientsCome, asLoneVoter, oneWay(contactNow), wait(100), stalls(200), wait(500)), `400 guard on apart, revoke`},
-		"and loses them again": {
-			do(asLoneVoter, oneWay(contactNow), wait(300), beaconsStop, clientsCome, wait(500)),
-			`50 revoke; 475 guard on apart passes; 550 guard off apart`,
-		},
-	}.check(t, "guard", "claim")
+	g := newGoldenTest(t, "guard", "claim")
+	g.run("the peer has the clients", clientsCome, asVoter, tcpStops, oneWay(contactNow), wait(1500*ms))
+	g.run("the peer has none", clientsCome, asVoter, tcpStops, oneWay(contactNever), wait(1500*ms))
+	g.run("and this node gets some", asLoneVoter, oneWay(contactNever), wait(100*ms), clientsCome, wait(400*ms))
+	g.run("it gets them before T", clientsCome, asVoter, peerDies, wait(300*ms), oneWay(contactNow), wait(400*ms))
+	g.run("or right after this node", asLoneVoter, wait(40*ms), packetIsQueued, oneWay(contactNow), wait(10*ms), beaconsStop, wait(500*ms))
+	g.run("it gets them later", clientsCome, asLoneVoter, oneWay(contactNow), wait(500*ms))
+	g.run("Raft still hears the peer", clientsCome, unarmed, tcpWorks, takes(callByTCP, 5000*ms), wait(1000*ms), restartClock, oneWay(contactNow), wait(300*ms))
+	g.run("but this node stalls", clientsCome, asLoneVoter, oneWay(contactNow), wait(100*ms), stalls(200*ms), wait(500*ms))
+	g.run("and loses them again", asLoneVoter, oneWay(contactNow), wait(300*ms), beaconsStop, clientsCome, wait(500*ms))
 }
 
 func TestUnicastAddressesAreReannouncedBesideDeafPeerS18(t *testing.T) {
 	oneWay := func(r clientContact) action {
-		return do(asVoter, tcpStops, peerSends(flags{clientContact: r}), peerIsDeaf, wait(1000))
+		return do(asVoter, tcpStops, peerSends(flags{clientContact: r}), peerIsDeaf, wait(1000*ms))
 	}
-	stories{
-		"unicast":              {do(hasUnicast, oneWay(contactNever)), `175 announce; 500 announce; 800 announce`},
-		"a cluster MAC":        {oneWay(contactNever), ``},
-		"the peer has clients": {do(hasUnicast, oneWay(contactNow)), ``},
-		"the peer hears it":    {do(hasUnicast, asVoter, peerSends(flags{clientContact: contactNever}), wait(1000)), ``},
-	}.check(t, "announce")
+	g := newGoldenTest(t, "announcements")
+	g.run("unicast", hasUnicast, oneWay(contactNever))
+	g.run("a cluster MAC", oneWay(contactNever))
+	g.run("the peer has clients", hasUnicast, oneWay(contactNow))
+	g.run("the peer hears it", hasUnicast, asVoter, peerSends(flags{clientContact: contactNever}), wait(1000*ms))
 }
 
 // Renewals may overtake the first beacon that reports the peer's contact with clients.
 func TestTheVoterGivesWayToAPeerThatIsBackInTheLogS18(t *testing.T) {
-	meets := do(peerSends(flags{clientContact: contactNow}), wait(200))
-	stories{
-		"it was declared dead":    {do(asLoneVoter, loggedBack("b"), meets), `50 revoke`},
-		"before this agent began": {do(loggedDead("b"), leads, granted, wait(1000), restartClock, meets), `50 revoke`},
-		"it never was":            {do(asVoter, peerDies, wait(1000), restartClock, meets, peerSends(following), wait(300)), ``},
-		"that was long ago":       {do(asLoneVoter, peerSends(following), wait(500), loggedBack("b"), peerDies, wait(1000), restartClock, meets), ``},
-	}.check(t, "claim")
+	meets := do(peerSends(flags{clientContact: contactNow}), wait(200*ms))
+	g := newGoldenTest(t, "claim")
+	g.run("it was declared dead", asLoneVoter, loggedBack("b"), meets)
+	g.run("before this agent began", loggedDead("b"), leads, granted, wait(1000*ms), restartClock, meets)
+	g.run("it never was", asVoter, peerDies, wait(1000*ms), restartClock, meets, peerSends(following), wait(300*ms))
+	g.run("that was long ago", asLoneVoter, peerSends(following), wait(500*ms), loggedBack("b"), peerDies, wait(1000*ms), restartClock, meets)
 }
 
 func TestHealedPartitionLastsUntilSettledS18(t *testing.T) {
 	better, worse := peerSends(flags{claims: true, clientContact: contactNow}), peerSends(flags{clientContact: contactNever})
-	gaveWay := do(asLoneVoter, better, wait(100), restartClock, peerSends(following))
-	stories{
-		"the peer has served clients": {do(asLoneVoter, better, wait(1500)), `50 guard on, revoke, tells leads none, Claimant [b]`},
-		"by a claim that is too new": {
-			do(asVoter, peerDies, wait(400), restartClock, better, wait(200)),
-			`50 guard on, revoke, tells leads fit none, Claimant [b]`,
-		},
-		"the log gets that": {
-			do(gaveWay, wait(300), loggedBack("b"), loggedDead("a"), wait(200)),
-			`300 guard off; 310 Claimant []; 350 tells leads; 400 tells answers leads; 450 tells answers leads fit`,
-		},
-		"it does not": {
-			do(gaveWay, wait(1200)),
-			`950 guard off, tells leads, Claimant []; 1000 tells answers leads; 1050 tells answers leads fit`,
-		},
-		"they meet at the first client": {
-			do(asLoneVoter, wait(40), packetIsQueued, peerSends(flags{claims: true}), wait(100), peerDies, wait(300)),
-			`50 guard on, Claimant [b]; 100 tells answers leads fit none; 275 guard on apart`,
-		},
-		"the peer restarts all the time": {
-			do(asVoter, nodeIs("b", restarting), peerDies, wait(1000), restartClock, tcpWorks, wait(200)),
-			`55 guard off`,
-		},
-		"the peer is lost again": {do(gaveWay, peerDies, wait(800)), `175 guard on apart; 500 Claimant []; 505 tells answers leads none`},
-		"this node does not lead": {
-			do(unarmed, wait(600), restartClock, better, wait(100), peerSends(following), wait(500)),
-			`50 guard on, Claimant [b]; 250 guard off, tells nothing, Claimant []`,
-		},
-		"it has lost them before they meet": {
-			do(asLoneVoter, better, peerIsDeaf, wait(100), peerSends(following), peerIsDeaf, wait(200), peerSends(following), wait(200)),
-			`50 revoke, tells leads none, Claimant [b]; 250 Claimant []; 350 guard off; 400 tells answers leads; 450 tells answers leads fit`,
-		},
-		"its beacon names an older one": {
-			do(asLoneVoter, peerSends(following), wait(40), peerIsDeaf, wait(60)),
-			`50 guard off, tells answers leads; 100 tells answers leads fit`,
-		},
-		"the peer tells nothing": {
-			do(asLoneVoter, peerSends(following), wait(200)),
-			`50 guard off, tells answers leads; 100 tells answers leads fit`,
-		},
-		"but claims": {
-			do(asLoneVoter, peerSends(flags{claims: true}), wait(1200)),
-			`50 guard on, Claimant [b]; 100 tells answers leads fit none; 1050 guard off, tells answers leads fit`,
-		},
-		"they meet by TCP alone": {do(asLoneVoter, tcpWorks, wait(1200)), `55 guard on; 1055 guard off, tells answers leads`},
-		"and the peer restarts":  {do(asLoneVoter, tcpWorks, wait(100), nodeIs("b", restarting), wait(300)), `55 guard on`},
-		"this node has served": {
-			do(clientsCome, asLoneVoter, worse, wait(200)),
-			`50 guard off, tells answers leads; 100 tells answers leads fit`,
-		},
-		"but has no lease yet": {
-			do(clientsCome, asLoneVoter, notGranted, wait(300), restartClock, worse, wait(300), granted, wait(200)),
-			`50 guard off; 400 tells answers leads; 450 tells answers leads fit`,
-		},
-		"neither has a lease": {do(unarmed, wait(600), restartClock, worse, wait(200)), `50 guard off, tells nothing`},
-		"a claimant goes on":  {do(asClaimant, peerSends(flags{}), wait(1200)), `50 guard on; 1050 guard off, tells claims fit`},
-	}.check(t, "guard", "claim", "tells", "Claimant")
+	gaveWay := do(asLoneVoter, better, wait(100*ms), restartClock, peerSends(following))
+	g := newGoldenTest(t, "guard", "claim", "beacon contents", "Claimant")
+	g.run("the peer has served clients", asLoneVoter, better, wait(1500*ms))
+	g.run("by a claim that is too new", asVoter, peerDies, wait(400*ms), restartClock, better, wait(200*ms))
+	g.run("the log gets that", gaveWay, wait(300*ms), loggedBack("b"), loggedDead("a"), wait(200*ms))
+	g.run("it does not", gaveWay, wait(1200*ms))
+	g.run("they meet at the first client", asLoneVoter, wait(40*ms), packetIsQueued, peerSends(flags{claims: true}), wait(100*ms), peerDies, wait(300*ms))
+	g.run("the peer restarts all the time", asVoter, nodeIs("b", restarting), peerDies, wait(1000*ms), restartClock, tcpWorks, wait(200*ms))
+	g.run("the peer is lost again", gaveWay, peerDies, wait(800*ms))
+	g.run("this node does not lead", unarmed, wait(600*ms), restartClock, better, wait(100*ms), peerSends(following), wait(500*ms))
+	g.run("it has lost them before they meet", asLoneVoter, better, peerIsDeaf, wait(100*ms), peerSends(following), peerIsDeaf, wait(200*ms), peerSends(following), wait(200*ms))
+	g.run("its beacon names an older one", asLoneVoter, peerSends(following), wait(40*ms), peerIsDeaf, wait(60*ms))
+	g.run("the peer tells nothing", asLoneVoter, peerSends(following), wait(200*ms))
+	g.run("but claims", asLoneVoter, peerSends(flags{claims: true}), wait(1200*ms))
+	g.run("they meet by TCP alone", asLoneVoter, tcpWorks, wait(1200*ms))
+	g.run("and the peer restarts", asLoneVoter, tcpWorks, wait(100*ms), nodeIs("b", restarting), wait(300*ms))
+	g.run("this node has served", clientsCome, asLoneVoter, worse, wait(200*ms))
+	g.run("but has no lease yet", clientsCome, asLoneVoter, notGranted, wait(300*ms), restartClock, worse, wait(300*ms), granted, wait(200*ms))
+	g.run("neither has a lease", unarmed, wait(600*ms), restartClock, worse, wait(200*ms))
+	g.run("a claimant goes on", asClaimant, peerSends(flags{}), wait(1200*ms))
 }
 
 func TestAVoterGivesBucketsBackIfNeitherHasReachedAClientS19(t *testing.T) {
@@ -214,26 +113,16 @@ func TestAVoterGivesBucketsBackIfNeitherHasReachedAClientS19(t *testing.T) {
 	}
 	released := func(is bool) action { return func(a *fakeAgent) { a.unreleased = !is } }
 	idle := peerSends(flags{clientContact: contactNever})
-	meets := do(asLoneVoter, idle, wait(100), peerSends(following), wait(100))
-	stories{
-		"at once": {do(meets, loggedBack("b"), wait(100), givesBack, wait(100)), `50 guard on, Owed web=aabb; 300 guard off; 310 Owed nothing`},
-		"its kernel is slow": {
-			do(meets, released(false), loggedBack("b"), givesBack, wait(200), released(true), wait(100)),
-			`50 guard on, Owed web=aabb; 450 guard off, Owed nothing`,
-		},
-		"a third node joins":     {do(meets, joins("c"), wait(100)), `50 guard on, Owed web=aabb; 200 guard off; 210 Owed nothing`},
-		"the log has it dead":    {do(meets, wait(1000)), `50 guard on, Owed web=aabb; 1050 guard off, Owed nothing`},
-		"the peer is lost again": {do(meets, peerDies, wait(300)), `50 guard on, Owed web=aabb; 375 guard on apart; 380 Owed nothing`},
-		"it waits long for its lease": {
-			do(asVoter, peerDies, wait(400), restartClock, idle, wait(100), peerSends(flags{}), wait(400), peerSends(following), wait(100)),
-			`50 guard on; 550 guard off`,
-		},
-		"it was never dead": {
-			do(asVoter, peerDies, wait(400), restartClock, idle, wait(300), peerSends(following), wait(100)),
-			`50 guard on; 350 guard off`,
-		},
-		"the peer tells nothing": {do(asLoneVoter, peerSends(flags{}), wait(200)), `50 guard off`},
-		"this node has clients":  {do(clientsCome, asLoneVoter, idle, wait(200)), `50 guard off`},
-		"this node follows":      {do(asLoneVoter, follows, idle, wait(200)), `50 guard off`},
-	}.check(t, "guard", "Owed")
+	meets := do(asLoneVoter, idle, wait(100*ms), peerSends(following), wait(100*ms))
+	g := newGoldenTest(t, "guard", "Owed")
+	g.run("at once", meets, loggedBack("b"), wait(100*ms), givesBack, wait(100*ms))
+	g.run("its kernel is slow", meets, released(false), loggedBack("b"), givesBack, wait(200*ms), released(true), wait(100*ms))
+	g.run("a third node joins", meets, joins("c"), wait(100*ms))
+	g.run("the log has it dead", meets, wait(1000*ms))
+	g.run("the peer is lost again", meets, peerDies, wait(300*ms))
+	g.run("it waits long for its lease", asVoter, peerDies, wait(400*ms), restartClock, idle, wait(100*ms), peerSends(flags{}), wait(400*ms), peerSends(following), wait(100*ms))
+	g.run("it was never dead", asVoter, peerDies, wait(400*ms), restartClock, idle, wait(300*ms), peerSends(following), wait(100*ms))
+	g.run("the peer tells nothing", asLoneVoter, peerSends(flags{}), wait(200*ms))
+	g.run("this node has clients", clientsCome, asLoneVoter, idle, wait(200*ms))
+	g.run("this node follows", asLoneVoter, follows, idle, wait(200*ms))
 }

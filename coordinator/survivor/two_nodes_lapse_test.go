@@ -8,7 +8,6 @@ import (
 )
 
 func TestWhenASilentPeerMayHaveTakenARoleO11(t *testing.T) {
-	const ms = time.Millisecond
 	leader := flags{serves: true, leads: true}
 	// This node's lease ends at 200 ms.
 	for name, c := range map[string]struct {
@@ -52,42 +51,34 @@ func TestAPeerThatWasNeverHeardHasTakenNoRoleO11(t *testing.T) {
 }
 
 func TestALapseIsReportedOnceWhenThePeerFallsSilentO11(t *testing.T) {
-	unleased := do(asFollower, notGranted, wait(1000), leaderDies, wait(400))
-	stories{
-		"the leader has gone on":   {unleased, `1150 lapse 780`},
-		"nobody listens":           {do(minimalConfig, unleased), ``},
-		"it dies first":            {do(asFollower, leaderDies, wait(1000)), ``},
-		"after a restart lease":    {do(restartLease(500), peerSends(leading), wait(1000), leaderDies, wait(400)), `1150 lapse 600`},
-		"this node has no link":    {do(asFollower, leaderDies, fails("beacon"), wait(1000), works("beacon"), wait(400)), ``},
-		"but it still has a lease": {do(asFollower, leaderDies, fails("beacon"), fails("revoke"), wait(230), works("beacon"), wait(400)), ``},
-	}.check(t, "lapse")
+	unleased := do(asFollower, notGranted, wait(1000*ms), leaderDies, wait(400*ms))
+	g := newGoldenTest(t, "lapses")
+	g.run("the leader has gone on", unleased)
+	g.run("nobody listens", minimalConfig, unleased)
+	g.run("it dies first", asFollower, leaderDies, wait(1000*ms))
+	g.run("after a restart lease", restartLease(500*ms), peerSends(leading), wait(1000*ms), leaderDies, wait(400*ms))
+	g.run("this node has no link", asFollower, leaderDies, fails(sendBeacon), wait(1000*ms), works(sendBeacon), wait(400*ms))
+	g.run("but it still has a lease", asFollower, leaderDies, fails(sendBeacon), fails(revokeLease), wait(230*ms), works(sendBeacon), wait(400*ms))
 }
 
 func TestATimeWithoutALinkIsReportedUntilThePeerIsBackO11(t *testing.T) {
-	const whileUnplugged = `287.5 unplugged 67.5; 300 unplugged 80; 350 unplugged 130; 400 unplugged 180; 450 unplugged 230`
-	unplugged := do(asFollower, leaderDies, fails("beacon"), wait(400), works("beacon"))
-	stories{
-		"the peer stays silent":  {do(unplugged, wait(2000)), whileUnplugged},
-		"it leads again":         {do(unplugged, wait(100), peerSends(leading), tcpWorks, granted, wait(1000)), whileUnplugged + `; 600 unplugged 0`},
-		"nobody listens":         {do(minimalConfig, unplugged), ``},
-		"this node claims":       {do(unplugged, wait(2000), peerSends(flags{leads: true}), wait(300)), whileUnplugged},
-		"it has a lease alone":   {do(unplugged, wait(100), restartLease(200), wait(200)), whileUnplugged},
-		"it only lacked a lease": {do(asFollower, notGranted, wait(500), granted, wait(300)), ``},
-	}.check(t, "unplugged")
+	unplugged := do(asFollower, leaderDies, fails(sendBeacon), wait(400*ms), works(sendBeacon))
+	g := newGoldenTest(t, "time without link")
+	g.run("the peer stays silent", unplugged, wait(2000*ms))
+	g.run("it leads again", unplugged, wait(100*ms), peerSends(leading), tcpWorks, granted, wait(1000*ms))
+	g.run("nobody listens", minimalConfig, unplugged)
+	g.run("this node claims", unplugged, wait(2000*ms), peerSends(flags{leads: true}), wait(300*ms))
+	g.run("it has a lease alone", unplugged, wait(100*ms), restartLease(200*ms), wait(200*ms))
+	g.run("it only lacked a lease", asFollower, notGranted, wait(500*ms), granted, wait(300*ms))
 }
 
 func TestHeardClaimIncludesEndedClaimK4(t *testing.T) {
-	stories{
-		"after a stall": {
-			do(asVoter, stalls(200), peerSends(flags{claims: true}), wait(50), peerSends(following), wait(800)),
-			`200 HeardClaim true; 700 HeardClaim false`,
-		},
-	}.check(t, "HeardClaim")
+	g := newGoldenTest(t, "HeardClaim")
+	g.run("after a stall", asVoter, stalls(200*ms), peerSends(flags{claims: true}), wait(50*ms), peerSends(following), wait(800*ms))
 }
 
 func TestPeerClaimMayBeMissedAfterStartK4(t *testing.T) {
-	stories{
-		"the peer is silent": {wait(400), `10 MayMissClaim true; 300 MayMissClaim false`},
-		"it is heard":        {do(wait(100), peerSends(following), wait(100)), `10 MayMissClaim true; 150 MayMissClaim false`},
-	}.check(t, "MayMissClaim")
+	g := newGoldenTest(t, "MayMissClaim")
+	g.run("the peer is silent", wait(400*ms))
+	g.run("it is heard", wait(100*ms), peerSends(following), wait(100*ms))
 }

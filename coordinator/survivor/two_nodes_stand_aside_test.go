@@ -10,79 +10,57 @@ import (
 var peerCouldServe = peerSends(flags{fit: true})
 
 func TestWhoStandsAsideS21O12(t *testing.T) {
-	fault := do(checkFails("web"), peerCouldServe, wait(400))
+	fault := do(checkFails("web"), peerCouldServe, wait(400*ms))
 	replica := func(a *fakeAgent) { a.notReady["db"] = cause.ReplicaText }
 	stopped := func(a *fakeAgent) { a.notReady["web"] = cause.StopText }
-	aside, stays := `50 revoke, close, end`, ``
-	stories{
-		"a claimant":                 {do(asClaimant, fault), aside},
-		"with the fewest parts":      {do(minimalConfig, asClaimant, fault), aside},
-		"its clients fail":           {do(asClaimant, clientsFail, peerCouldServe, wait(400)), aside},
-		"it is out":                  {do(asClaimant, nodeIs("a", out), peerCouldServe, wait(400)), aside},
-		"with a role":                {do(hasService("db", oneActive), asClaimant, hasRole, fault), `50 revoke, close, yield roles, end`},
-		"that of a primary":          {do(hasService("db", database), asClaimant, hasRole, fault), stays},
-		"it can serve":               {do(asClaimant, peerCouldServe, wait(400)), stays},
-		"its absence is planned":     {do(asClaimant, stopped, peerCouldServe, wait(400)), stays},
-		"TCP works":                  {do(asClaimant, peerSendsRequest, tcpWorks, fault), stays},
-		"the peer hears nothing":     {do(asClaimant, checkFails("web"), peerCouldServe, peerIsDeaf, wait(400)), stays},
-		"the peer cannot serve":      {do(asClaimant, checkFails("web"), peerSends(flags{}), wait(400)), stays},
-		"a voter with all buckets":   {do(asLoneVoter, fault), `50 revoke`},
-		"one with its share":         {do(asVoter, tcpStops, fault), stays},
-		"neither voter nor claimant": {do(asLoneVoter, follows, fault), stays},
+	g := newGoldenTest(t, "claim")
+	g.run("a claimant", asClaimant, fault)
+	g.run("with the fewest parts", minimalConfig, asClaimant, fault)
+	g.run("its clients fail", asClaimant, clientsFail, peerCouldServe, wait(400*ms))
+	g.run("it is out", asClaimant, nodeIs("a", out), peerCouldServe, wait(400*ms))
+	g.run("with a role", hasService("db", oneActive), asClaimant, hasRole, fault)
+	g.run("that of a primary", hasService("db", database), asClaimant, hasRole, fault)
+	g.run("it can serve", asClaimant, peerCouldServe, wait(400*ms))
+	g.run("its absence is planned", asClaimant, stopped, peerCouldServe, wait(400*ms))
+	g.run("TCP works", asClaimant, peerSendsRequest, tcpWorks, fault)
+	g.run("the peer hears nothing", asClaimant, checkFails("web"), peerCouldServe, peerIsDeaf, wait(400*ms))
+	g.run("the peer cannot serve", asClaimant, checkFails("web"), peerSends(flags{}), wait(400*ms))
+	g.run("a voter with all buckets", asLoneVoter, fault)
+	g.run("one with its share", asVoter, tcpStops, fault)
+	g.run("neither voter nor claimant", asLoneVoter, follows, fault)
 
-		"only it can serve another service": {do(hasService("db"), asLoneVoter, fault), stays},
-		"it cannot serve that either":       {do(hasService("db"), asLoneVoter, checkFails("db"), fault), `50 revoke`},
-		"a claim does not include that":     {do(hasService("db"), asClaimant, fault), aside},
-		"it is a primary":                   {do(hasService("db", surviving, database), asLoneVoter, fault), stays},
-		"it is a replica":                   {do(hasService("db", surviving, database), asLoneVoter, replica, fault), `50 revoke`},
-		"a replica is no fault":             {do(hasService("db", surviving, database), asLoneVoter, replica, peerCouldServe, wait(400)), stays},
-		"it has only databases":             {do(hasService("db"), serviceIs("web", database), checkFails("db"), asLoneVoter, fault), `50 revoke`},
-	}.check(t, "claim")
+	g.run("only it can serve another service", hasService("db"), asLoneVoter, fault)
+	g.run("it cannot serve that either", hasService("db"), asLoneVoter, checkFails("db"), fault)
+	g.run("a claim does not include that", hasService("db"), asClaimant, fault)
+	g.run("it is a primary", hasService("db", surviving, database), asLoneVoter, fault)
+	g.run("it is a replica", hasService("db", surviving, database), asLoneVoter, replica, fault)
+	g.run("a replica is no fault", hasService("db", surviving, database), asLoneVoter, replica, peerCouldServe, wait(400*ms))
+	g.run("it has only databases", hasService("db"), serviceIs("web", database), checkFails("db"), asLoneVoter, fault)
 }
 
 func TestANodeStandsAsideUntilItsPeerHasTakenOverS21(t *testing.T) {
-	aside := do(clientsFail, peerCouldServe, wait(50))
-	stories{
-		"the peer does not claim": {
-			do(asLoneVoter, aside, wait(1550)),
-			`5..45/5 beacon; 50 beacon, MayBegin false; 1550 beacon, MayBegin true; 1550.1 call; 1600 MayBegin false`,
-		},
-		"it claims": {
-			do(asLoneVoter, aside, peerSends(flags{claims: true}), wait(1200)),
-			`5..45/5 beacon; 50 beacon, MayBegin false; 1100..1250/50 beacon`,
-		},
-		"its lease stays": {
-			do(asLoneVoter, fails("revoke"), aside, wait(100), peerSends(flags{claims: true}), wait(1200)),
-			`5..45/5 beacon; 50 beacon, MayBegin false; 1100..1350/50 beacon`,
-		},
-		"TCP works again": {
-			do(asLoneVoter, aside, wait(200), tcpWorks, wait(200)),
-			`5..45/5 beacon; 50 beacon, MayBegin false; 300.1 call; 310 MayBegin true; 350..450/50 beacon`,
-		},
-		"a follower still speaks": {do(asClaimant, aside, wait(200)), `5..45/5 beacon; 50 beacon, beacon; 100..250/50 beacon`},
-		"it has had no lease": {
-			do(asLoneVoter, notGranted, wait(300), restartClock, aside, wait(200)),
-			`5..45/5 beacon; 50 beacon, beacon; 100..250/50 beacon`,
-		},
-	}.check(t, "beacon", "call", "MayBegin")
+	aside := do(clientsFail, peerCouldServe, wait(50*ms))
+	g := newGoldenTest(t, "beacons", "calls", "MayBegin")
+	g.run("the peer does not claim", asLoneVoter, aside, wait(1550*ms))
+	g.run("it claims", asLoneVoter, aside, peerSends(flags{claims: true}), wait(1200*ms))
+	g.run("its lease stays", asLoneVoter, fails(revokeLease), aside, wait(100*ms), peerSends(flags{claims: true}), wait(1200*ms))
+	g.run("TCP works again", asLoneVoter, aside, wait(200*ms), tcpWorks, wait(200*ms))
+	g.run("a follower still speaks", asClaimant, aside, wait(200*ms))
+	g.run("it has had no lease", asLoneVoter, notGranted, wait(300*ms), restartClock, aside, wait(200*ms))
 }
 
 func TestBeaconOffersTakeoverOnlyIfFitS21(t *testing.T) {
-	blocked := do(peerSends(leading), wait(100), restartClock)
+	blocked := do(peerSends(leading), wait(100*ms), restartClock)
 	stoodAside := func(fault action) action {
-		return do(asClaimant, fault, peerCouldServe, wait(100), recovers, restartClock, wait(31000))
+		return do(asClaimant, fault, peerCouldServe, wait(100*ms), recovers, restartClock, wait(31000*ms))
 	}
-	stories{
-		"TCP stops and works": {do(asFollower, tcpStops, wait(400), tcpWorks, wait(200)), `300 tells answers fit; 500 tells answers`},
-		"it is not armed":     {do(blocked, unarmed, wait(100)), `50 tells nothing`},
-		"it is out":           {do(blocked, nodeIs("a", out), wait(100)), `50 tells nothing`},
-		"one service fails": {
-			do(hasService("db", surviving), blocked, checkFails("db"), wait(100), recovers, checkFails("web"), wait(500)),
-			`50 tells nothing`,
-		},
-		"its check has failed":   {stoodAside(checkFails("web")), `50 tells fit`},
-		"its clients had failed": {stoodAside(clientsFail), `30000 tells fit`},
-	}.check(t, "tells")
+	g := newGoldenTest(t, "beacon contents")
+	g.run("TCP stops and works", asFollower, tcpStops, wait(400*ms), tcpWorks, wait(200*ms))
+	g.run("it is not armed", blocked, unarmed, wait(100*ms))
+	g.run("it is out", blocked, nodeIs("a", out), wait(100*ms))
+	g.run("one service fails", hasService("db", surviving), blocked, checkFails("db"), wait(100*ms), recovers, checkFails("web"), wait(500*ms))
+	g.run("its check has failed", stoodAside(checkFails("web")))
+	g.run("its clients had failed", stoodAside(clientsFail))
 }
 
 // The services come in any order, so each of many has the deciding one.
