@@ -51,6 +51,7 @@ type fakeAgent struct {
 	byClaim, claiming    bool
 	grantEnd             time.Time
 	grantIndex           uint64
+	unassertedClaims     int // see assertClaim
 
 	addresses, lookedUp []spec.Address
 	rules               *cluster.State
@@ -59,6 +60,7 @@ type fakeAgent struct {
 	notReady            map[string]string
 	roles               []string
 	failing, pairEnded  bool
+	pendingIn           bool
 
 	keys                  [][]byte
 	news                  chan struct{}
@@ -251,7 +253,7 @@ func (a *fakeAgent) BeginClaim() bool {
 func (a *fakeAgent) Claim(until time.Time) error {
 	defer a.lock()()
 	assert.True(a.t, a.claiming && a.announced && a.rules != nil, "a lease for a claim that is not announced, or has no rules")
-	assert.LessOrEqual(a.t, time.Until(until), testTiming.HoldFor(L), "the claim's lease is too long")
+	assert.LessOrEqual(a.t, time.Until(until), holdTime, "the claim's lease is too long")
 	topic, step := "renewals", renewLease
 	if !time.Now().Before(a.leaseEnd) {
 		topic, step = "claim", serveByClaim
@@ -259,6 +261,9 @@ func (a *fakeAgent) Claim(until time.Time) error {
 	err := a.try(topic, step)
 	if err == nil {
 		a.leaseEnd, a.byClaim = until, true
+	}
+	if err == nil && step == serveByClaim {
+		a.unassertedClaims++
 	}
 	return err
 }
@@ -521,7 +526,7 @@ func (a *fakeAgent) runPeers() {
 	}
 	a.settle()
 	if a.granting {
-		a.grant(now.Add(testTiming.HoldFor(L)))
+		a.grant(now.Add(holdTime))
 	}
 }
 

@@ -5,7 +5,16 @@ import (
 	"time"
 )
 
-// lastNodeFixture is node b of five, which could serve all clients.
+// The times of the rules in ticks of B. A fixture takes its first step at tick 1.
+const (
+	gapTicks    = int(G / B)
+	quietTicks  = int(quietPeriod / B)
+	noticeTicks = int(noticePeriod / B)
+	memoryTicks = int(claimMemory / B)
+	commitTicks = int(commitTimeout / B)
+)
+
+// lastNodeFixture runs the monitor of node b of five, which could serve all clients.
 type lastNodeFixture struct {
 	lastNodeMonitor
 	at       int
@@ -75,32 +84,32 @@ func TestQuietPeriodBeforeClaimL1L3(t *testing.T) {
 	equal := standing{ability: servesAll, index: 5}
 	majority := together(hearsStanding("c", standing{}), hearsStanding("d", standing{}))
 	for name, c := range (tickCases{
-		"nothing":           {silence, 18},
+		"nothing":           {silence, quietTicks},
 		"a peer serves":     {hearsService, never},
-		"a peer has served": {atTick(11, hearsService), 28},
+		"a peer has served": {atTick(11, hearsService), 10 + quietTicks},
 		"a kernel answers":  {kernelReplies, never},
 		"a leader":          {hearsLeader, never},
-		"its own lease":     {atTick(5, func(m *lastNodeFixture) { m.wake(m.now(), tick(11)) }), 28},
+		"its own lease":     {atTick(5, func(m *lastNodeFixture) { m.wake(m.now(), tick(11)) }), 10 + quietTicks},
 		"a replaced restart lease": {atTick(5, func(m *lastNodeFixture) {
 			m.wake(m.now(), tick(200))
 			m.judge(m.now(), fiveVoters)
 			m.wake(m.now(), tick(11))
-		}), 28},
-		"a clone of itself":     {hearsStanding("b", equal), 18},
+		}), 10 + quietTicks},
+		"a clone of itself":     {hearsStanding("b", equal), quietTicks},
 		"a peer has a quorum":   {hearsStanding("c", standing{hasQuorum: true}), never},
 		"a peer claims":         {hearsStanding("c", standing{claims: true}), never},
 		"a majority runs":       {majority, never},
-		"a majority has run":    {atTick(11, majority), 32},
+		"a majority has run":    {atTick(11, majority), 10 + gapTicks + quietTicks},
 		"no link":               {func(m *lastNodeFixture) { m.linkDown = true }, never},
 		"it cannot serve":       {func(m *lastNodeFixture) { m.own.ability = unable }, never},
-		"a peer that cannot":    {hearsStanding("a", standing{ability: servesSome, index: 9}), 18},
+		"a peer that cannot":    {hearsStanding("a", standing{ability: servesSome, index: 9}), quietTicks},
 		"a newer log":           {hearsStanding("c", standing{ability: servesAll, index: 6}), never},
-		"an older log":          {hearsStanding("a", standing{ability: servesAll, index: 4}), 18},
+		"an older log":          {hearsStanding("a", standing{ability: servesAll, index: 4}), quietTicks},
 		"a lower id":            {hearsStanding("a", equal), never},
-		"a lower id has died":   {atTick(11, hearsStanding("a", equal)), 32},
-		"a higher id":           {hearsStanding("c", equal), 18},
-		"a stall of two leases": {atTick(1, func(m *lastNodeFixture) { m.at += 11 }), 7},
-		"a longer stall":        {atTick(1, func(m *lastNodeFixture) { m.at += 12 }), 19},
+		"a lower id has died":   {atTick(11, hearsStanding("a", equal)), 10 + gapTicks + quietTicks},
+		"a higher id":           {hearsStanding("c", equal), quietTicks},
+		"a stall of two leases": {atTick(1, func(m *lastNodeFixture) { m.at += 11 }), quietTicks - 11},
+		"a longer stall":        {atTick(1, func(m *lastNodeFixture) { m.at += 12 }), 1 + quietTicks},
 	}) {
 		m := newLastNodeFixture()
 		if got := m.ticksUntil(m.mayClaim, c.news); got != c.ticks {
@@ -114,9 +123,9 @@ func TestClientsShowThatANodeIsIsolatedL2(t *testing.T) {
 		return together(atTick(1, hearsService), func(m *lastNodeFixture) { m.overhear(tick(served), tick(repeated)) })
 	}
 	for name, c := range (tickCases{
-		"a peer's last connection":   {overhears(7, 0), 24},
+		"a peer's last connection":   {overhears(7, 0), 6 + quietTicks},
 		"a later one":                {overhears(8, 0), never},
-		"and then a client fails":    {overhears(8, 9), 25},
+		"and then a client fails":    {overhears(8, 9), 7 + quietTicks},
 		"a client has failed before": {overhears(8, 8), never},
 	}) {
 		m := newLastNodeFixture()
@@ -136,11 +145,11 @@ func newClaimingLastNode(reached bool) *lastNodeFixture {
 
 func TestNoticePeriodExcludesStallsL4(t *testing.T) {
 	for name, c := range (tickCases{
-		"steady":             {silence, 13},
-		"a late step":        {atTick(20, func(m *lastNodeFixture) { m.at++ }), 12},
-		"a later step":       {atTick(20, func(m *lastNodeFixture) { m.at += 2 }), 13},
+		"steady":             {silence, noticeTicks - 1},
+		"a late step":        {atTick(20, func(m *lastNodeFixture) { m.at++ }), noticeTicks - 2},
+		"a later step":       {atTick(20, func(m *lastNodeFixture) { m.at += 2 }), noticeTicks - 1},
 		"only such steps":    {func(m *lastNodeFixture) { m.at += 2 }, 11},
-		"a stall of a lease": {atTick(25, func(m *lastNodeFixture) { m.at += 5 }), 20},
+		"a stall of a lease": {atTick(25, func(m *lastNodeFixture) { m.at += 5 }), 6 + noticeTicks},
 	}) {
 		m := newClaimingLastNode(false)
 		begins := func(now time.Time) bool {
@@ -150,9 +159,9 @@ func TestNoticePeriodExcludesStallsL4(t *testing.T) {
 			t.Errorf("%s: it begins after %d ticks, want %d", name, got, c.ticks)
 		}
 	}
-	short := lastNodeMonitor{lease: 60 * time.Millisecond, interval: 10 * time.Millisecond}
+	short := lastNodeMonitor{lease: 60 * ms, interval: 10 * ms}
 	long := lastNodeMonitor{lease: 6 * time.Second, interval: time.Second}
-	if short.noticePeriod() != 600*time.Millisecond || short.quietPeriod() != 900*time.Millisecond || long.quietPeriod() != 18*time.Second {
+	if short.noticePeriod() != 600*ms || short.quietPeriod() != 900*ms || long.quietPeriod() != 18*time.Second {
 		t.Errorf("other leases have the times %v, %v and %v", short.noticePeriod(), short.quietPeriod(), long.quietPeriod())
 	}
 }
@@ -169,10 +178,10 @@ func TestWhenALastNodeYieldsL7(t *testing.T) {
 		"before its claimant's beacon":  {together(atTick(20, kernelReplies), atTick(21, hearsStanding("a", standing{claims: true}))), never},
 		"a claimant with a lower id":    {hearsStanding("a", serving), 0},
 		"one with a higher id":          {hearsStanding("c", serving), never},
-		"a leader":                      {hearsLeader, 300},
-		"a peer has a quorum":           {hearsStanding("a", standing{hasQuorum: true}), 300},
+		"a leader":                      {hearsLeader, commitTicks},
+		"a peer has a quorum":           {hearsStanding("a", standing{hasQuorum: true}), commitTicks},
 		"a leader for a moment":         {atTick(20, hearsLeader), never},
-		"its server fails":              {together(hearsStanding("c", standing{ability: servesSome}), func(m *lastNodeFixture) { m.own.ability = unable }), 18},
+		"its server fails":              {together(hearsStanding("c", standing{ability: servesSome}), func(m *lastNodeFixture) { m.own.ability = unable }), quietTicks},
 	}) {
 		m := newClaimingLastNode(true)
 		yields := func(now time.Time) bool { return m.asClaimant(now, claimant{}, false).mustYield }
@@ -202,7 +211,7 @@ func TestALastNodeLeavesItsGuardWhileItHearsClientsL7(t *testing.T) {
 		m.ticksUntil(m.reachesClients, clients(false)), m.ticksUntil(m.reachesClients, clients(true)),
 		m.ticksUntil(guards, clients(true)), m.ticksUntil(guards, clients(false)),
 	}
-	if want := [...]int{never, 4, never, 99}; got != want {
+	if want := [...]int{never, gapTicks, never, 100 - 1}; got != want {
 		t.Errorf("%v ticks, want %v", got, want)
 	}
 }
@@ -210,21 +219,21 @@ func TestALastNodeLeavesItsGuardWhileItHearsClientsL7(t *testing.T) {
 func TestFirstLeaseWaitIsBoundedL5(t *testing.T) {
 	announces, serves := hearsStanding("a", standing{claims: true}), hearsStanding("a", standing{claims: true, reached: true})
 	for name, c := range (tickCases{
-		"nobody is heard":            {silence, 16},
-		"one of two peers":           {hearsStanding("a", standing{}), 16},
+		"nobody is heard":            {silence, memoryTicks},
+		"one of two peers":           {hearsStanding("a", standing{}), memoryTicks},
 		"both":                       {together(hearsStanding("a", standing{}), hearsStanding("c", standing{})), 1},
-		"the second of them":         {hearsStanding("c", standing{}), 16},
+		"the second of them":         {hearsStanding("c", standing{}), memoryTicks},
 		"one that serves":            {hearsService, 1},
-		"its old beacon":             {atTick(1, hearsService), 16},
+		"its old beacon":             {atTick(1, hearsService), memoryTicks},
 		"its next one":               {atTick(2, hearsService), 1},
-		"the link comes late":        {atTick(10, func(m *lastNodeFixture) { m.noteSent(m.now(), false) }), 26},
-		"it stays down":              {func(m *lastNodeFixture) { m.linkDown = true }, 16},
-		"a peer claims later":        {together(hearsLeader, func(m *lastNodeFixture) { hearsStanding("a", standing{claims: m.at > 10})(m) }), 27},
-		"a claimant has died":        {atTick(11, serves), 26},
+		"the link comes late":        {atTick(10, func(m *lastNodeFixture) { m.noteSent(m.now(), false) }), 10 + memoryTicks},
+		"it stays down":              {func(m *lastNodeFixture) { m.linkDown = true }, memoryTicks},
+		"a peer claims later":        {together(hearsLeader, func(m *lastNodeFixture) { hearsStanding("a", standing{claims: m.at > 10})(m) }), 10 + memoryTicks + 1},
+		"a claimant has died":        {atTick(11, serves), 10 + memoryTicks},
 		"one has withdrawn":          {together(atTick(11, serves), atTick(20, hearsStanding("a", standing{}))), 19},
 		"one knows of no quorum":     {announces, never},
-		"a deaf one":                 {together(hearsLeader, announces), 17},
-		"a deaf one with clients":    {together(hearsLeader, serves), 317},
+		"a deaf one":                 {together(hearsLeader, announces), memoryTicks + 1},
+		"a deaf one with clients":    {together(hearsLeader, serves), commitTicks + memoryTicks + 1},
 		"this node claims by itself": {func(m *lastNodeFixture) { m.announce(m.now(), true) }, never},
 	}) {
 		m := newLastNodeFixture()
@@ -296,7 +305,7 @@ func TestALongClaimTakesNoMoreMemoryG6(t *testing.T) {
 func TestTheClientsOfAnEarlierClaimDoNotCountL7(t *testing.T) {
 	m := newLastNodeFixture()
 	m.hearClients(m.now(), true)
-	later := m.now().Add(m.maxGap())
+	later := m.now().Add(G)
 	before := m.reachesClients(later)
 	m.announce(later, true)
 	if after := m.reachesClients(later); !before || after {

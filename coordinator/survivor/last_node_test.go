@@ -20,7 +20,7 @@ func fallsSilent(node string) action { return func(a *fakeAgent) { delete(a.stan
 
 func hasVoters(ids ...string) action { return func(a *fakeAgent) { a.servers = voters(ids...) } }
 
-// The beginnings of scenarios of a last node. It is quiet for 900 ms, and announces its claim for 700.
+// The beginnings of scenarios of a last node.
 var (
 	// threeNodes has more voters than nodes, so that a node that hears one peer hears no majority.
 	threeNodes = do(joins("c"), commits(func(h *coordtest.History) { h.Replan() }), serviceIs("web", lastNodeServes), hasService("db"),
@@ -29,7 +29,7 @@ var (
 	asOneOfThree = do(threeNodes, follows, peerServes("b"), peerServes("c"), tcpWorks, granted, wait(1000*ms), restartClock)
 	othersDie    = do(fallsSilent("b"), fallsSilent("c"), leaderDies, wait(100*ms), wakeUp)
 
-	asLastNode     = do(threeNodes, wait(1700*ms), restartClock)
+	asLastNode     = do(threeNodes, wait(1700*ms), assertClaim, restartClock)
 	asBusyLastNode = do(clientsCome, asLastNode)
 
 	servingClaim = standing{claims: true, begun: true, reached: true}
@@ -46,17 +46,17 @@ func wakeUp(a *fakeAgent) {
 func TestLastNodeClaimLifecycleL4L6L7(t *testing.T) {
 	leaderGrants := do(follows, tcpWorks, granted)
 	g := newGoldenTest(t, "claim", "guard", "client watch", "beacon contents", "ServesAsLastNode")
-	g.run("the others die", asOneOfThree, othersDie, wait(2000*ms))
-	g.run("clients come and go", asLastNode, clientsCome, wait(300*ms), clientsPause, wait(5100*ms))
-	g.run("they come in the notice", threeNodes, clientsCome, wait(800*ms), restartClock, wait(1000*ms))
+	g.run("the others die", asOneOfThree, othersDie, wait(2000*ms), assertClaim)
+	g.run("clients come and go", asLastNode, clientsCome, wait(300*ms), clientsPause, wait(5100*ms), assertAt(guardOff, B+G), assertAt(guardOn, 300*ms+100*B))
+	g.run("they come in the notice", threeNodes, clientsCome, wait(800*ms), restartClock, wait(1000*ms), assertClaim)
 	g.run("a packet is queued", asLastNode, wait(10*ms), packetIsQueued, wait(300*ms))
 	g.run("its agent ends", asLastNode, agentEnds, wait(100*ms))
 	g.run("the log gets the claim", asBusyLastNode, loggedDead("b"), loggedDead("c"), leaderGrants, wait(300*ms))
-	g.run("a grant without that", asBusyLastNode, leaderGrants, wait(300*ms))
-	g.run("a lease before a claim", threeNodes, wait(1000*ms), restartClock, peerServes("b"), leaderGrants, wait(300*ms))
-	g.run("the rules take long", threeNodes, takes(writeRules, 1010*ms), wait(800*ms), restartClock, wait(1200*ms))
-	g.run("a peer serves meanwhile", threeNodes, takes(writeRules, 1010*ms), wait(1000*ms), restartClock, kernelAnswers, wait(200*ms), kernelStops, wait(1000*ms))
-	g.run("only two nodes are left", asBusyLastNode, editsState(func(st *cluster.State) { delete(st.Nodes, "c") }), wait(100*ms))
+	g.run("a grant without that", asBusyLastNode, leaderGrants, wait(300*ms), assertRevoked)
+	g.run("a lease before a claim", threeNodes, wait(1000*ms), restartClock, peerServes("b"), leaderGrants, wait(300*ms), assertRevoked)
+	g.run("the rules take long", threeNodes, takes(writeRules, 1010*ms), wait(800*ms), restartClock, wait(1200*ms), assertClaim)
+	g.run("a peer serves meanwhile", threeNodes, takes(writeRules, 1010*ms), wait(1000*ms), restartClock, kernelAnswers, wait(200*ms), kernelStops, wait(1000*ms), assertRevoked)
+	g.run("only two nodes are left", asBusyLastNode, editsState(func(st *cluster.State) { delete(st.Nodes, "c") }), wait(100*ms), assertRevoked)
 }
 
 func TestLastNodeClaimPreconditionsL1L2L3(t *testing.T) {
@@ -67,26 +67,26 @@ func TestLastNodeClaimPreconditionsL1L2L3(t *testing.T) {
 	}
 	starts := do(threeNodes, wait(10*ms))
 	g := newGoldenTest(t, "claim")
-	g.run("nothing", starts, wait(2000*ms))
+	g.run("nothing", starts, wait(2000*ms), assertAt(startClaim, quietPeriod), assertClaimAt(quietPeriod+noticePeriod))
 	g.run("it is not armed", starts, unarmed, wait(2000*ms))
 	g.run("its servers fail", starts, checkFails("web"), wait(2000*ms))
 	g.run("it leads", starts, leads, wait(2000*ms))
 	g.run("it hears a leader", starts, tcpWorks, wait(2000*ms))
 	g.run("it is offered a lease", starts, repeat(2000*ms, leaseIsOffered))
-	g.run("it has had one", restartLease(500*ms), starts, wait(2500*ms))
+	g.run("it has had one", restartLease(500*ms), starts, wait(2500*ms), assertClaimAt(500*ms+quietPeriod+noticePeriod))
 	g.run("a kernel answers", starts, kernelAnswers, wait(2000*ms))
 	g.run("a peer serves", starts, peerServes("b"), wait(2000*ms))
 	g.run("a majority runs", starts, hasVoters("id-a", "id-b", "id-c"), sendsStanding("b", standing{}), wait(2000*ms))
-	g.run("a peer is as good", starts, peerWith(0), wait(2000*ms))
+	g.run("a peer is as good", starts, peerWith(0), wait(2000*ms), assertClaim)
 	g.run("its log is newer", starts, peerWith(1), wait(2000*ms))
-	g.run("it has no link", starts, fails(sendBeacon), wait(500*ms), works(sendBeacon), wait(2000*ms))
+	g.run("it has no link", starts, fails(sendBeacon), wait(500*ms), works(sendBeacon), wait(2000*ms), assertClaim)
 }
 
 func TestAnIsolatedNodeClaimsOnlyAfterARepeatedSYNL2(t *testing.T) {
 	served := func(a *fakeAgent) { a.overheard = time.Now() }
 	repeats := func(a *fakeAgent) { a.synRepeats = time.Now() }
 	g := newGoldenTest(t, "claim", "Isolated")
-	g.run("clients are served", threeNodes, wait(10*ms), restartClock, wait(400*ms), served, wait(1000*ms), repeats, wait(2000*ms))
+	g.run("clients are served", threeNodes, wait(10*ms), restartClock, wait(400*ms), served, wait(1000*ms), repeats, wait(2000*ms), assertClaim)
 }
 
 func TestStandingReportsAbilityL3(t *testing.T) {
@@ -99,7 +99,7 @@ func TestStandingReportsAbilityL3(t *testing.T) {
 	g.run("nothing judges its clients", configured(func(c *Config) { c.Failing = nil }), asLastNode, wait(100*ms))
 	g.run("it leads", starts, leads, wait(100*ms))
 	g.run("it has no claim", starts, clientsFail, wait(100*ms))
-	g.run("the kernel refuses one", starts, fails(writeRules), wait(800*ms), works(writeRules), wait(1000*ms))
+	g.run("the kernel refuses one", starts, fails(writeRules), wait(800*ms), works(writeRules), wait(1000*ms), assertClaim)
 }
 
 func TestFirstLeaseWaitsForLastNodeClaimL5(t *testing.T) {
@@ -107,12 +107,12 @@ func TestFirstLeaseWaitsForLastNodeClaimL5(t *testing.T) {
 	waits := sendsStanding("b", standing{})
 	leased := do(asOneOfThree, fallsSilent("c"))
 	g := newGoldenTest(t, "MayBegin", "HoldsBack", "HeardClaim", "LastNode")
-	g.run("it hears nobody", threeNodes, wait(900*ms))
-	g.run("it hears all peers", threeNodes, waits, sendsStanding("c", standing{}), wait(100*ms))
-	g.run("it hears one", threeNodes, waits, wait(900*ms))
-	g.run("the other is a witness", threeNodes, nodeIs("c", witness), waits, wait(100*ms))
-	g.run("a peer announces", leased, sendsStanding("c", standing{claims: true}), wait(100*ms))
-	g.run("it serves, and dies", leased, sendsStanding("c", servingClaim), wait(100*ms), fallsSilent("c"), wait(1000*ms))
+	g.run("it hears nobody", threeNodes, wait(900*ms), assertAt(mayBegin, claimMemory))
+	g.run("it hears all peers", threeNodes, waits, sendsStanding("c", standing{}), wait(100*ms), assertAt(mayBegin, B))
+	g.run("it hears one", threeNodes, waits, wait(900*ms), assertAt(mayBegin, claimMemory))
+	g.run("the other is a witness", threeNodes, nodeIs("c", witness), waits, wait(100*ms), assertAt(mayBegin, B))
+	g.run("a peer announces", leased, sendsStanding("c", standing{claims: true}), wait(100*ms), assertAnswer(mayNotBegin))
+	g.run("it serves, and dies", leased, sendsStanding("c", servingClaim), wait(100*ms), fallsSilent("c"), wait(1000*ms), assertAt(mayBegin, 100*ms+claimMemory))
 }
 
 func TestStandingExpiresDuringStallL1L7(t *testing.T) {
@@ -139,7 +139,7 @@ func TestBeaconsQueuedDuringStallAllowNoLeaseL5(t *testing.T) {
 		a.note("answers", fmt.Sprintf("MayBegin = %t, HoldsBack = %t", a.s.MayBegin(), a.s.HoldsBack()))
 	}
 	g := newGoldenTest(t, "answers")
-	g.run("a slow reading", threeNodes, stalls(5000*ms), wait(10*ms), takes(pollPeers, 50*ms), asks, asks)
+	g.run("a slow reading", threeNodes, stalls(5000*ms), wait(10*ms), takes(pollPeers, 50*ms), asks, asks, assertEvent("MayBegin = false, HoldsBack = true"))
 }
 
 func TestAPeerCountsAsAClaimantUntilItHasALeaseG6(t *testing.T) {
@@ -193,7 +193,7 @@ func TestLastNodeSendsBeaconsWhileAClaimIsPossibleL5L7(t *testing.T) {
 
 func TestUnicastAddressesAreReannouncedBesideClaimantL7(t *testing.T) {
 	g := newGoldenTest(t, "announcements")
-	g.run("unicast", hasUnicast, rests, contested)
+	g.run("unicast", hasUnicast, rests, contested, assertEvery(announceIPs, L, B, 700*ms))
 	g.run("a cluster MAC", rests, contested)
 	g.run("no claim", hasUnicast, rests, wait(1500*ms))
 }
@@ -215,14 +215,15 @@ func TestOnlyBeaconsOfAllServingPeersArmALastNodeS7(t *testing.T) {
 	allSilent := do(cIsSilent, fallsSilent("b"))
 	g := newGoldenTest(t, "arming")
 	g.run("all are heard", asOneOfThree, unarmed, wait(1100*ms))
-	g.run("one is not", cIsSilent, unarmed, wait(5000*ms))
-	g.run("for long", asOneOfThree, wait(2000*ms), fallsSilent("c"), wait(5000*ms))
-	g.run("since this node is back", threeNodes, peerServes("b"), granted, wait(5000*ms))
+	g.run("one is not", cIsSilent, unarmed, wait(5000*ms), assertNever(arms))
+	g.run("for long", asOneOfThree, wait(2000*ms), fallsSilent("c"), wait(5000*ms), assertEvent(disarms))
+	g.run("for long, with a step in each B", asOneOfThree, wakeUp, fallsSilent("c"), repeat(11*L, wakeUp), assertAt(disarms, 10*L+B+latency))
+	g.run("since this node is back", threeNodes, peerServes("b"), granted, wait(5000*ms), assertEvent(disarms))
 	g.run("because it is dead", cIsSilent, unarmed, loggedDead("c"), wait(100*ms))
 	g.run("it restarts", cIsSilent, unarmed, nodeIs("c", restarting), wait(100*ms))
 	g.run("it serves nothing shared", cIsSilent, unarmed, nodeIs("c", notReady), wait(100*ms))
 	g.run("this node does not", cIsSilent, unarmed, serviceIs("web", elsewhere), wait(100*ms))
 	g.run("all are dead", allSilent, loggedDead("b"), loggedDead("c"), wait(5000*ms))
-	g.run("and were never heard", allSilent, loggedDead("b"), loggedDead("c"), unarmed, wait(5000*ms))
+	g.run("and were never heard", allSilent, loggedDead("b"), loggedDead("c"), unarmed, wait(5000*ms), assertNever(arms))
 	g.run("all are witnesses", allSilent, nodeIs("b", witness), unarmed, nodeIs("c", witness), wait(100*ms))
 }

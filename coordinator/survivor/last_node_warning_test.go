@@ -15,7 +15,7 @@ func TestOnlyANodeThatStaysUnarmedWarnsS7(t *testing.T) {
 		awaited []string
 		want    int
 	}{{peer, 0}, {peer, 1}, {nil, 0}, {peer, 0}} {
-		now = now.Add(armsWithin * time.Second)
+		now = now.Add(20 * time.Second)
 		got := u.warnings(now, time.Second, step.awaited)
 		if len(got) != step.want {
 			t.Errorf("step %d: %v", i, got)
@@ -36,7 +36,7 @@ func TestUnarmedWarningNamesUnheardPeersS7(t *testing.T) {
 	notReady := func(n *cluster.Node) { n.NotReady = map[string]string{"web": "its check fails"} }
 	cIsSilent := do(threeNodes, peerServes("b"), unarmed)
 	g := newGoldenTest(t, "peers in UnarmedWarnings")
-	g.run("a peer is silent", cIsSilent, wait(6100*ms))
+	g.run("a peer is silent", cIsSilent, wait(6100*ms), assertAt("peers in UnarmedWarnings = c", queryInterval+20*L))
 	g.run("it has no Neighbours", minimalConfig, cIsSilent, wait(6100*ms))
 	g.run("the node is armed", threeNodes, peerServes("b"), wait(6100*ms))
 	g.run("the peer restarts", cIsSilent, nodeIs("c", restarting), wait(6100*ms))

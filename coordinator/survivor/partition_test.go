@@ -32,7 +32,7 @@ func TestWhenANodeHasReachedClientsS17(t *testing.T) {
 	p.hearsClients(false, 2*B, nil)
 	p.want("reach", p.a.partition.clientContact, contactNow)
 
-	p.hearsClients(false, clientsIdleAfter*B, nil)
+	p.hearsClients(false, 100*B, nil)
 	p.want("reach after a long pause", p.a.partition.clientContact, contactEarlier)
 	p.want("doubts again", p.a.mayBeCutOff(p.now), true)
 }

@@ -7,12 +7,6 @@ import (
 	"earshot/internal/incarnation"
 )
 
-const (
-	ms = time.Millisecond
-	L  = 300 * ms
-	B  = L / 6
-)
-
 // peerMonitorPair has the monitors of two nodes whose beacons the test carries.
 type peerMonitorPair struct {
 	*testing.T
@@ -96,7 +90,7 @@ func TestOldBeaconsProveNothingS5(t *testing.T) {
 	p := newPeerMonitorPair(t)
 	p.exchangeBeacons(time.Second)
 	old := p.b.next(p.now, flags{serves: true})
-	p.now = p.now.Add(2 * p.a.claimTimeout()) // a stands still
+	p.now = p.now.Add(2 * T) // a stands still
 	p.a.wake(p.now)
 	p.a.hear(p.now, old, true, p.elected)
 	p.want("to be answered at once", p.a.beaconDue, true)
@@ -115,7 +109,7 @@ func TestReplayedBeaconsCountForTAtMostS5(t *testing.T) {
 		p.b.number++ // as if a node without peerMonitor went on sending
 		p.a.hear(p.now, beacon{process: 9, number: p.b.number, heard: beaconID{7, 1}}, true, p.elected)
 	}
-	if got := p.a.silence(p.now); got < p.a.claimTimeout() {
+	if got := p.a.silence(p.now); got < T {
 		t.Errorf("silent for %v only", got)
 	}
 }
@@ -132,14 +126,24 @@ func TestLateBeaconTakesNothingBackS5(t *testing.T) {
 func TestSilenceCountsWhileTheLoopRunsS6(t *testing.T) {
 	p := newPeerMonitorPair(t)
 	p.exchangeBeacons(time.Second)
-	p.now = p.now.Add(2 * p.a.claimTimeout())
+	p.now = p.now.Add(2 * T)
 	p.want("silence after a pause", p.a.silence(p.now), time.Duration(0))
 	p.a.wake(p.now)
 	p.want("silence when the loop runs again", p.a.silence(p.now), time.Duration(0))
-	p.advance(p.a.claimTimeout())
-	p.want("silence", p.a.silence(p.now), p.a.claimTimeout())
+	p.advance(T)
+	p.want("silence", p.a.silence(p.now), T)
 	p.a.noteSignOfLife(p.now)
 	p.want("silence after another sign of life", p.a.silence(p.now), time.Duration(0))
+}
+
+func TestSilenceStartsAgainAfterAStallOfOver2BS6(t *testing.T) {
+	for stall, silence := range map[time.Duration]time.Duration{2 * B: 2 * B, 2*B + ms: 0} {
+		p := newPeerMonitorPair(t)
+		p.now = p.now.Add(stall)
+		p.want("silence during the stall", p.a.silence(p.now), silence)
+		p.a.wake(p.now)
+		p.want("silence after the stall", p.a.silence(p.now), silence)
+	}
 }
 
 func TestOnlyTheClientsNetworkArmsS7(t *testing.T) {
@@ -150,7 +154,7 @@ func TestOnlyTheClientsNetworkArmsS7(t *testing.T) {
 	p.want("sure by another way", p.a.mayStartServing(p.now, p.elected), true)
 	p.beaconFromB(flags{})
 	p.want("hears", p.a.beaconsPass(p.now), true)
-	p.advance(p.a.claimTimeout())
+	p.advance(T)
 	p.want("hears after a long silence", p.a.beaconsPass(p.now), false)
 }
 
@@ -181,7 +185,7 @@ func TestSignOfLifeAfterSilenceTriggersBeaconS4(t *testing.T) {
 	old := p.now
 	p.a.noteSignOfLife(old)
 	p.want("a beacon for an ordinary word", p.a.beaconDue, false)
-	p.advance(p.a.claimTimeout())
+	p.advance(T)
 	p.a.noteSignOfLife(old)
 	p.want("a beacon for an old word", p.a.beaconDue, false)
 	p.a.noteSignOfLife(p.now)
@@ -206,11 +210,11 @@ func TestWhenANodeMayBeginS9(t *testing.T) {
 	p.want("sure after the start", p.a.mayStartServing(p.now, p.elected), false)
 	p.exchangeBeacons(time.Second)
 	heard := p.a.lastAcked
-	p.advance(4*B - p.now.Sub(heard))
-	p.want("sure 4 B after the last word", p.a.mayStartServing(p.now, p.elected), true)
-	p.advance(time.Millisecond)
+	p.advance(T - L - p.now.Sub(heard))
+	p.want("sure T - L after the last word", p.a.mayStartServing(p.now, p.elected), true)
+	p.advance(ms)
 	p.want("sure later", p.a.mayStartServing(p.now, p.elected), false)
-	p.advance(p.a.claimTimeout())
+	p.advance(T)
 	p.want("sure after T without a word", p.a.mayStartServing(p.now, p.elected), true)
 	p.beaconFromA(flags{})
 	p.beaconFromB(flags{claims: true})
@@ -220,7 +224,7 @@ func TestWhenANodeMayBeginS9(t *testing.T) {
 func TestLeaderTakesNoLeaseBesideSecondLeaderS9(t *testing.T) {
 	p := newPeerMonitorPair(t)
 	p.exchangeBeacons(time.Second)
-	p.advance(time.Millisecond)
+	p.advance(ms)
 	p.elected = p.now
 	p.want("sure by a word from before the election", p.a.mayStartServing(p.now, p.elected), false)
 	p.beaconFromA(flags{leads: true})
@@ -260,7 +264,7 @@ func TestKernelSilenceNeedsEnoughProbesS15(t *testing.T) {
 	p.want("yields at once, although another claimant may have answered", p.b.yields(p.now, contactUnreported), false)
 	p.advance(B / 4)
 	p.want("yields", p.b.yields(p.now, contactUnreported), true)
-	p.want("a leader that claims asks", p.b.probeInterval(p.now, true, true), slowProbeInterval)
+	p.want("a leader that claims asks", p.b.probeInterval(p.now, true, true), 150*ms)
 	p.want("a leader asks", p.b.probeInterval(p.now, false, true), time.Duration(0))
 }
 
@@ -295,7 +299,7 @@ func TestKernelReplyIsForgottenIfBeaconsDecideS13S18(t *testing.T) {
 
 func TestWhenOnlyTCPPassesS13(t *testing.T) {
 	p := newPeerMonitorPair(t)
-	p.advance(p.a.claimTimeout())
+	p.advance(T)
 	p.want("with a silent peer", p.a.onlyTCPPasses(p.now), false)
 	p.a.noteSignOfLife(p.now)
 	p.want("with TCP", p.a.onlyTCPPasses(p.now), true)

@@ -18,7 +18,7 @@ func TestPeerWithRolledBackNumbersIsHeardAgainV1(t *testing.T) {
 		p.exchangeBeacons(time.Minute)
 		recorded := p.b.next(p.now, flags{claims: true})
 		fault(p)
-		p.advance(2 * p.a.claimTimeout())
+		p.advance(2 * T)
 		p.exchangeBeacons(3 * B)
 		p.want(name+": they hear each other", p.a.beaconsPass(p.now) && p.b.beaconsPass(p.now), true)
 		p.a.hear(p.now, recorded, true, p.elected)

@@ -10,6 +10,8 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+
 	"earshot/coordinator/coordtest"
 	"earshot/coordinator/protocol"
 	"earshot/nft/spec"
@@ -18,7 +20,8 @@ import (
 
 // A scenario is a list of actions. It runs a Survivor with a fakeAgent under a fake clock, and gives a transcript of what
 // the Survivor does. The transcripts are golden files in testdata, which `go test ./coordinator/survivor -update` rewrites.
-// See "Golden transcripts" in docs/internals/contributing.md.
+// What must not change is asserted by the actions of rules_test.go. See "Golden transcripts" in
+// docs/internals/contributing.md.
 //
 // The fake peers act once in each B. A node with a lease reads their beacons only in its next step.
 
@@ -29,12 +32,15 @@ func runScenario(t *testing.T, topics []string, actions ...action) (transcript s
 		a.topics = topics
 		do(actions...)(a)
 		defer a.lock()()
+		assert.Zero(t, a.unassertedClaims, "a claim has served, and the scenario has no assertClaim for it")
 		transcript = a.String()
 	})
 	return transcript
 }
 
-// queries call the methods of the Survivor every 10 ms, if they are topics of the scenario. A changed answer is an event.
+const queryInterval = 10 * ms
+
+// queries call the methods of the Survivor in each queryInterval, if they are topics of the scenario. A changed answer is an event.
 var queries = map[string]func(*fakeAgent) any{
 	"MayBegin":                 func(a *fakeAgent) any { return a.s.MayBegin() },
 	"HoldsBack":                func(a *fakeAgent) any { return a.s.HoldsBack() },
@@ -111,7 +117,6 @@ func (a *fakeAgent) settle() {
 
 // wait lets time pass. The first wait starts the Survivor.
 func wait(d time.Duration) action {
-	const tick = 10 * ms
 	return func(a *fakeAgent) {
 		if a.s == nil {
 			a.start()
@@ -119,7 +124,7 @@ func wait(d time.Duration) action {
 		asks := slices.ContainsFunc(a.topics, func(topic string) bool { return queries[topic] != nil })
 		for end := time.Now().Add(d); time.Now().Before(end); {
 			a.settle()
-			pause := tick
+			pause := queryInterval
 			if !asks {
 				pause = min(time.Until(end), B-time.Since(a.zero)%B)
 			}
@@ -311,6 +316,6 @@ var (
 	leaderDies = do(peerDies, notGranted, hasNoLeader)
 
 	// asClaimant has claimed, and asLoneVoter has declared its peer dead. Either is on guard unless clients have come.
-	asClaimant  = do(asFollower, leaderDies, wait(850*ms), restartClock)
+	asClaimant  = do(asFollower, leaderDies, wait(850*ms), assertClaim, restartClock)
 	asLoneVoter = do(asVoter, peerDies, wait(400*ms), loggedDead("b"), wait(600*ms), restartClock)
 )

@@ -38,7 +38,7 @@ func TestANodeThatReachesNobodyIsCutOffS16(t *testing.T) {
 
 func TestProbesOutlastAGapOfTheNetworkS15(t *testing.T) {
 	p := newPeerMonitorPair(t)
-	for _, pause := range []time.Duration{3*B + time.Millisecond, B, B} {
+	for _, pause := range []time.Duration{3*B + ms, B, B} {
 		p.want("silent within the gap and the clocks' drift", p.a.kernelSilent(p.now), false)
 		p.a.noteProbe(p.now)
 		p.advance(pause)
@@ -85,11 +85,11 @@ func TestBeaconsThatAcknowledgeNothingS5(t *testing.T) {
 	p.advance(B)
 	hear(beacon{process: 10, number: 1})
 	p.want("silence after the peer's restart", p.a.silence(p.now), time.Duration(0))
-	p.advance(2 * p.a.claimTimeout())
+	p.advance(2 * T)
 	hear(beacon{process: 10, number: 2})
 	p.want("silence after the first since long", p.a.silence(p.now), time.Duration(0))
 
-	p.advance(p.a.claimTimeout())
+	p.advance(T)
 	hear(beacon{process: 10, number: 3})
 	p.advance(B)
 	p.a.read = beaconID{} // as when the node meets its peer anew

@@ -28,6 +28,18 @@ const (
 	saveArmed    = "save armed flag"
 )
 
+// Further events that scenarios assert.
+const (
+	arms        = saveArmed + " = true"
+	disarms     = saveArmed + " = false"
+	guardOn     = "guard on, partitioned"
+	guardOff    = "guard off, partitioned"
+	healed      = "guard off"
+	leaseEnds   = "kernel has lease = false"
+	mayBegin    = "MayBegin = true"
+	mayNotBegin = "MayBegin = false"
+)
+
 // A transcript has the events of a scenario.
 type transcript struct {
 	topics []string

@@ -2,6 +2,7 @@ package survivor
 
 import (
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/assert"
 
@@ -15,8 +16,9 @@ func TestWhenANodeSendsBeaconsS4S17(t *testing.T) {
 	renews := func(a *fakeAgent) { a.s.BeforeRenewal() }
 	oneBeacon := func(f flags) action { return do(peerSends(f), wait(50*ms), beaconsStop) }
 	g := newGoldenTest(t, "beacons")
-	g.run("beside its peer", asFollower, wait(300*ms))
-	g.run("before a renewal", asFollower, wait(20*ms), renews, wait(10*ms), renews, wait(100*ms))
+	g.run("beside its peer", asFollower, wait(300*ms), assertEvery(sendBeacon, B, B, 300*ms))
+	// The first renewal comes less than B/2 after a beacon, and the second one later.
+	g.run("before a renewal", asFollower, wait(20*ms), renews, wait(10*ms), renews, wait(100*ms), assertEvery(sendBeacon, B, 30*ms, 130*ms))
 	g.run("it watches no peer", serviceIs("web", fenced), wait(100*ms), renews, wait(100*ms))
 	g.run("the first after a gap", asFollower, beaconsStop, notGranted, wait(300*ms), restartClock, oneBeacon(leading), wait(100*ms))
 	g.run("a sign of life after T", unarmed, wait(600*ms), restartClock, peerSendsRequest, wait(110*ms))
@@ -28,8 +30,9 @@ func TestWhenANodeSendsBeaconsS4S17(t *testing.T) {
 }
 
 func TestBeaconsAreFastForAMinuteOfSilenceS4(t *testing.T) {
+	const lastFast = T + time.Minute - B/10
 	g := newGoldenTest(t, "beacons")
-	g.run("alone", unarmed, wait(60600*ms))
+	g.run("alone", unarmed, wait(60600*ms), assertEvery(sendBeacon, B, 0, T), assertEvery(sendBeacon, B/10, T, lastFast), assertEvery(sendBeacon, B, lastFast, lastFast+2*B))
 }
 
 // Another caller may read the beacons between two steps. The reply is still due in the next one.
@@ -55,7 +58,7 @@ func TestAnIdleNodeWakesUpSeldom(t *testing.T) {
 	g.run("a voter that is cut", asVoter, peerDies, wait(400*ms), restartClock, interrupted)
 	g.run("a claimant", asClaimant, peerSends(flags{}), wait(1000*ms), restartClock, interrupted)
 	g.run("it watches no peer", serviceIs("web", fenced), interrupted)
-	g.run("one that was never alone", hasRole, peerSends(flags{}), wait(600*ms), restartClock, interrupted)
+	g.run("one that was never alone", hasRole, peerSends(flags{}), wait(600*ms), restartClock, interrupted, assertClaim)
 	g.run("a last node", threeNodes, wait(100*ms), restartClock, interrupted)
 	g.run("packets wait", asLoneVoter, peerSendsRequest, wait(10*ms), restartClock, wait(10*ms), packetIsQueued, wait(10*ms), packetIsQueued, wait(10*ms))
 }
@@ -63,12 +66,12 @@ func TestAnIdleNodeWakesUpSeldom(t *testing.T) {
 func TestWhenANodeEndsItsLeaseS9S16(t *testing.T) {
 	cablesOut := do(peerDies, fails(sendBeacon))
 	g := newGoldenTest(t, "claim")
-	g.run("its cables are out", asVoter, cablesOut, wait(300*ms))
-	g.run("in a restart lease", restartLease(5000*ms), cablesOut, wait(300*ms))
+	g.run("its cables are out", asVoter, cablesOut, wait(300*ms), assertRevoked)
+	g.run("in a restart lease", restartLease(5000*ms), cablesOut, wait(300*ms), assertAt(revokeLease, 3*B))
 	g.run("but TCP works", asVoter, beaconsStop, fails(sendBeacon), wait(1000*ms))
 	g.run("they are in again", asVoter, cablesOut, wait(100*ms), works(sendBeacon), wait(1000*ms))
 	g.run("it has no lease to end", cablesOut, wait(1000*ms))
-	g.run("the second of two leaders", isSecond, asVoter, peerSends(leading), wait(300*ms))
+	g.run("the second of two leaders", isSecond, asVoter, peerSends(leading), wait(300*ms), assertRevoked)
 	g.run("the first of them", asVoter, peerSends(leading), wait(300*ms))
 	g.run("its rival has no lease", isSecond, asVoter, peerSends(flags{leads: true}), wait(300*ms))
 	g.run("its follower serves", isSecond, asVoter, wait(300*ms))
@@ -76,35 +79,34 @@ func TestWhenANodeEndsItsLeaseS9S16(t *testing.T) {
 }
 
 func TestArmingOfTwoNodesS7(t *testing.T) {
-	const arms = saveArmed + " = true"
 	handsOverVote := func(a *fakeAgent) { a.servers = voters("id-a", "id-b") }
 	g := newGoldenTest(t, "arming", "OtherWouldClaim", "log")
 	g.run("beacons come through", asFollower, unarmed, wait(200*ms))
-	g.run("but it has no lease", unarmed, peerSends(leading), wait(1000*ms))
-	g.run("only beacons are lost", asFollower, beaconsStop, wait(1000*ms))
+	g.run("but it has no lease", unarmed, peerSends(leading), wait(1000*ms), assertNever(arms))
+	g.run("only beacons are lost", asFollower, beaconsStop, wait(1000*ms), assertEvent(disarms))
 	g.run("a vote is handed over", asFollower, handsOverVote, beaconsStop, wait(1000*ms))
 	g.run("and beacons come through", asFollower, handsOverVote, unarmed, wait(200*ms))
 	g.run("they have come until lately", clientsCome, asFollower, peerDies, wait(400*ms), unarmed, wait(100*ms))
 	g.run("a claimant hears only TCP", asClaimant, repeat(500*ms, peerSendsRequest))
 	g.run("its leader may be dead", clientsCome, asFollower, peerDies, wait(1000*ms))
-	g.run("it leads", clientsCome, asVoter, peerDies, wait(1000*ms))
+	g.run("it leads", clientsCome, asVoter, peerDies, wait(1000*ms), assertEvent(disarms))
 	g.run("its disk is slow", asFollower, unarmed, takes(saveArmed, 220*ms), wait(1000*ms))
 	g.run("its disk fails", asFollower, unarmed, fails(arms), wait(170*ms), works(arms), wait(200*ms))
 }
 
 func TestWhatPreventsAFirstLeaseS9(t *testing.T) {
 	g := newGoldenTest(t, "MayBegin")
-	g.run("the peer hears it", peerSends(leading), wait(100*ms))
-	g.run("only by TCP", tcpWorks, wait(100*ms))
-	g.run("the peer is silent", leads, wait(600*ms))
-	g.run("it has just gone", asVoter, peerDies, wait(600*ms))
-	g.run("the peer claims", asVoter, peerSends(flags{claims: true}), wait(100*ms))
-	g.run("the peer leads, too", asVoter, peerSends(leading), wait(100*ms))
-	g.run("and says so by TCP", leads, tcpWorks, func(a *fakeAgent) { a.peer.flags = leading }, wait(300*ms))
-	g.run("this node claims", asClaimant, peerSends(flags{}), wait(300*ms))
-	g.run("it is one of three", joins("c"), wait(100*ms))
-	g.run("it has no neighbours", minimalConfig, threeNodes, wait(100*ms))
-	g.run("a pair hears the third", pairAndThirdNode, sendsStanding("b", standing{}), sendsStanding("c", standing{}), peerSends(leading), wait(200*ms))
+	g.run("the peer hears it", peerSends(leading), wait(100*ms), assertAt(mayBegin, B))
+	g.run("only by TCP", tcpWorks, wait(100*ms), assertAnswer(mayBegin))
+	g.run("the peer is silent", leads, wait(600*ms), assertAt(mayBegin, T))
+	g.run("it has just gone", asVoter, peerDies, wait(600*ms), assertAt(mayNotBegin, T-L+queryInterval), assertAt(mayBegin, T))
+	g.run("the peer claims", asVoter, peerSends(flags{claims: true}), wait(100*ms), assertAnswer(mayNotBegin))
+	g.run("the peer leads, too", asVoter, peerSends(leading), wait(100*ms), assertAnswer(mayNotBegin))
+	g.run("and says so by TCP", leads, tcpWorks, func(a *fakeAgent) { a.peer.flags = leading }, wait(300*ms), assertAnswer(mayNotBegin))
+	g.run("this node claims", asClaimant, peerSends(flags{}), wait(300*ms), assertAnswer(mayNotBegin))
+	g.run("it is one of three", joins("c"), wait(100*ms), assertAnswer(mayBegin))
+	g.run("it has no neighbours", minimalConfig, threeNodes, wait(100*ms), assertAnswer(mayBegin))
+	g.run("a pair hears the third", pairAndThirdNode, sendsStanding("b", standing{}), sendsStanding("c", standing{}), peerSends(leading), wait(200*ms), assertAt(mayBegin, B))
 }
 
 func TestWhenANodeCallsItsPeerS9S13(t *testing.T) {
@@ -139,7 +141,7 @@ func TestACallIsAnsweredWithABeaconS9(t *testing.T) {
 
 func TestACallArmsNoNodeS7S9(t *testing.T) {
 	g := newGoldenTest(t, "arming", "kernel has lease")
-	g.run("it arms nobody", unarmed, follows, tcpWorks, granted, wait(1000*ms))
+	g.run("it arms nobody", unarmed, follows, tcpWorks, granted, wait(1000*ms), assertNever(arms))
 }
 
 // Whoever asks gets an answer by all beacons that have come, also while the loop is late.
@@ -149,7 +151,7 @@ func TestQueriesReadBeaconsFirstS4S9(t *testing.T) {
 	// Only one query runs in each scenario, because it would read the beacons for the others.
 	asksOnly := func(query string) action { return func(a *fakeAgent) { a.topics = []string{query} } }
 	g := newGoldenTest(t, "MayBegin", "Alone", "Claimant", "HeardClaim")
-	g.run("MayBegin", asksOnly("MayBegin"), late)
+	g.run("MayBegin", asksOnly("MayBegin"), late, assertAnswer(mayNotBegin))
 	g.run("Alone", asksOnly("Alone"), late)
 	g.run("Claimant", asksOnly("Claimant"), late)
 	g.run("BeforeRenewal", asksOnly("HeardClaim"), late, renews, wait(10*ms))
@@ -205,7 +207,7 @@ func TestKnownReturnsStateForTakeover(t *testing.T) {
 	g.run("it claims", asClaimant, follows, unapplied)
 	g.run("the map changes", asFollower, newAddress, loggedDead("b"), wait(20*ms))
 	g.run("no service wants a claim", asFollower, serviceIs("web", fenced), wait(20*ms), loggedDead("b"), wait(20*ms), serviceIs("web", surviving), wait(20*ms))
-	g.run("an interface comes late", fails(sendBeacon), wait(1200*ms), newAddress, wait(1000*ms), works(sendBeacon), wait(2000*ms))
+	g.run("an interface comes late", fails(sendBeacon), wait(1200*ms), newAddress, wait(1000*ms), works(sendBeacon), wait(2000*ms), assertClaim)
 	g.run("but no service wants it", fails(sendBeacon), wait(100*ms), serviceIs("web", fenced), wait(2000*ms), loggedDead("b"), wait(20*ms))
 	g.run("a last node", threeNodes, wait(20*ms), nodeIs("b", out), wait(20*ms), loggedDead("b"), wait(20*ms))
 	g.run("the log has another disk", threeNodes, nodeIs("a", func(n *cluster.Node) { n.ServerID = "id-old" }), wait(20*ms))
@@ -217,7 +219,7 @@ func TestProblemWarnsOfLostBeaconsS7(t *testing.T) {
 	lost := do(asFollower, beaconsStop, wait(6000*ms), restartClock)
 	stopped := func(n *cluster.Node) { n.NotReady = map[string]string{"web": cause.StopText} }
 	g := newGoldenTest(t, "Problem is reported")
-	g.run("after 20 leases", follows, tcpWorks, wait(6100*ms))
+	g.run("after 20 leases", follows, tcpWorks, wait(6100*ms), assertAt("Problem is reported = true", 20*L))
 	g.run("beacons come through", lost, peerSends(leading), wait(200*ms))
 	g.run("the peer is silent", lost, tcpStops, wait(600*ms))
 	g.run("it is dead and back", lost, loggedDead("b"), wait(6100*ms), loggedBack("b"), wait(6100*ms))
@@ -231,14 +233,14 @@ func TestProblemWarnsOfLostBeaconsS7(t *testing.T) {
 // The tests with real agents read these steps from the log.
 func TestWhatANodeLogsAtTheDebugLevel(t *testing.T) {
 	g := newGoldenTest(t, "log", "debug log")
-	g.run("a takeover and its end", asFollower, leaderDies, wait(1000*ms), peerSends(leading), wait(200*ms))
+	g.run("a takeover and its end", asFollower, leaderDies, wait(1000*ms), peerSends(leading), wait(200*ms), assertClaim)
 	g.run("a claim that never was", takes(writeRules, 210*ms), wait(550*ms), peerSends(leading), wait(300*ms))
 	g.run("a pause of the clients", clientsCome, asClaimant, clientsPause, wait(6000*ms))
 }
 
 func TestWhatANodeLogs(t *testing.T) {
 	g := newGoldenTest(t, "log")
-	g.run("a takeover and its end are events", asFollower, leaderDies, wait(1000*ms), peerSends(leading), wait(200*ms))
+	g.run("a takeover and its end are events", asFollower, leaderDies, wait(1000*ms), peerSends(leading), wait(200*ms), assertClaim)
 
 	g.run("no lease for the claim", wait(450*ms), restartClock, fails(serveByClaim), wait(200*ms))
 	g.run("no rules for it", wait(450*ms), restartClock, fails(writeRules), wait(200*ms))
