@@ -4,6 +4,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+
 	"earshot/internal/incarnation"
 )
 
@@ -15,8 +17,9 @@ func FuzzBeacon(f *testing.F) {
 			data = append(data[:n:n], sign(data[:n], key, "n1")...)
 		}
 		b, err := decode(data, key, "n1")
-		if again, _ := decode(b.encode(key, "n1"), key, "n1"); err == nil && again != b {
-			t.Errorf("%+v comes back as %+v", b, again)
+		if err == nil {
+			again, _ := decode(b.encode(key, "n1"), key, "n1")
+			assert.Equal(t, b, again)
 		}
 		m := peerMonitor{lease: time.Second, process: incarnation.New(1), number: 9}
 		m.hear(time.Now(), b, true, time.Time{})

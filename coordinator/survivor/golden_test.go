@@ -78,7 +78,7 @@ func TestEachGoldenFileHasATest(t *testing.T) {
 		case *update:
 			require.NoError(t, os.Remove(path))
 		default:
-			t.Errorf("%s has no test: %s", path, updateHint)
+			assert.Fail(t, path+" has no test", updateHint)
 		}
 	}
 }

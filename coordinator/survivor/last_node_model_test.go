@@ -6,6 +6,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"earshot/raftstore/cluster"
 )
 
@@ -160,9 +163,7 @@ func TestModelOfAClaimBesideOtherLeasesL4L5(t *testing.T) {
 		var wins [2]int
 		for _, s := range some {
 			served, splitBrain := s.play()
-			if splitBrain {
-				t.Fatalf("%s: split brain: %+v", name, s)
-			}
+			require.False(t, splitBrain, "%s: split brain in %+v", name, s)
 			for i, has := range served {
 				if has {
 					wins[i]++
@@ -170,13 +171,13 @@ func TestModelOfAClaimBesideOtherLeasesL4L5(t *testing.T) {
 			}
 		}
 		t.Logf("%s: in %d schedules, the nodes serve %v times", name, len(some), wins)
-		if min(wins[0], wins[1]) == 0 {
-			t.Errorf("%s: a node never serves", name)
-		}
+		assert.NotContains(t, wins, 0, "%s: a node never serves", name)
+	}
+	hasSplitBrain := func(s schedule) bool {
+		_, splitBrain := s.play()
+		return splitBrain
 	}
 	for name, some := range schedules(never) {
-		if !slices.ContainsFunc(some, func(s schedule) bool { _, splitBrain := s.play(); return splitBrain }) {
-			t.Errorf("%s: the model does not find the split brain of an isolation", name)
-		}
+		assert.True(t, slices.ContainsFunc(some, hasSplitBrain), "%s: the model must find the split brain of an isolation", name)
 	}
 }

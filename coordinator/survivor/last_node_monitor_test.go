@@ -3,6 +3,8 @@ package survivor
 import (
 	"testing"
 	"time"
+
+	"github.com/stretchr/testify/assert"
 )
 
 // The times of the rules in ticks of B. A fixture takes its first step at tick 1.
@@ -76,45 +78,43 @@ func atTick(at int, news func(*lastNodeFixture)) func(*lastNodeFixture) {
 }
 
 type tickCases map[string]struct {
-	news  func(*lastNodeFixture)
-	ticks int
+	news  func(*lastNodeFixture) // is called in each step
+	ticks int                    // until the condition of the test holds
 }
 
 func TestQuietPeriodBeforeClaimL1L3(t *testing.T) {
 	equal := standing{ability: servesAll, index: 5}
 	majority := together(hearsStanding("c", standing{}), hearsStanding("d", standing{}))
 	for name, c := range (tickCases{
-		"nothing":           {silence, quietTicks},
-		"a peer serves":     {hearsService, never},
-		"a peer has served": {atTick(11, hearsService), 10 + quietTicks},
-		"a kernel answers":  {kernelReplies, never},
-		"a leader":          {hearsLeader, never},
-		"its own lease":     {atTick(5, func(m *lastNodeFixture) { m.wake(m.now(), tick(11)) }), 10 + quietTicks},
-		"a replaced restart lease": {atTick(5, func(m *lastNodeFixture) {
+		"nothing":           {news: silence, ticks: quietTicks},
+		"a peer serves":     {news: hearsService, ticks: never},
+		"a peer has served": {news: atTick(11, hearsService), ticks: 10 + quietTicks},
+		"a kernel answers":  {news: kernelReplies, ticks: never},
+		"a leader":          {news: hearsLeader, ticks: never},
+		"its own lease":     {news: atTick(5, func(m *lastNodeFixture) { m.wake(m.now(), tick(11)) }), ticks: 10 + quietTicks},
+		"a replaced restart lease": {news: atTick(5, func(m *lastNodeFixture) {
 			m.wake(m.now(), tick(200))
 			m.judge(m.now(), fiveVoters)
 			m.wake(m.now(), tick(11))
-		}), 10 + quietTicks},
-		"a clone of itself":     {hearsStanding("b", equal), quietTicks},
-		"a peer has a quorum":   {hearsStanding("c", standing{hasQuorum: true}), never},
-		"a peer claims":         {hearsStanding("c", standing{claims: true}), never},
-		"a majority runs":       {majority, never},
-		"a majority has run":    {atTick(11, majority), 10 + gapTicks + quietTicks},
-		"no link":               {func(m *lastNodeFixture) { m.linkDown = true }, never},
-		"it cannot serve":       {func(m *lastNodeFixture) { m.own.ability = unable }, never},
-		"a peer that cannot":    {hearsStanding("a", standing{ability: servesSome, index: 9}), quietTicks},
-		"a newer log":           {hearsStanding("c", standing{ability: servesAll, index: 6}), never},
-		"an older log":          {hearsStanding("a", standing{ability: servesAll, index: 4}), quietTicks},
-		"a lower id":            {hearsStanding("a", equal), never},
-		"a lower id has died":   {atTick(11, hearsStanding("a", equal)), 10 + gapTicks + quietTicks},
-		"a higher id":           {hearsStanding("c", equal), quietTicks},
-		"a stall of two leases": {atTick(1, func(m *lastNodeFixture) { m.at += 11 }), quietTicks - 11},
-		"a longer stall":        {atTick(1, func(m *lastNodeFixture) { m.at += 12 }), 1 + quietTicks},
+		}), ticks: 10 + quietTicks},
+		"a clone of itself":     {news: hearsStanding("b", equal), ticks: quietTicks},
+		"a peer has a quorum":   {news: hearsStanding("c", standing{hasQuorum: true}), ticks: never},
+		"a peer claims":         {news: hearsStanding("c", standing{claims: true}), ticks: never},
+		"a majority runs":       {news: majority, ticks: never},
+		"a majority has run":    {news: atTick(11, majority), ticks: 10 + gapTicks + quietTicks},
+		"no link":               {news: func(m *lastNodeFixture) { m.linkDown = true }, ticks: never},
+		"it cannot serve":       {news: func(m *lastNodeFixture) { m.own.ability = unable }, ticks: never},
+		"a peer that cannot":    {news: hearsStanding("a", standing{ability: servesSome, index: 9}), ticks: quietTicks},
+		"a newer log":           {news: hearsStanding("c", standing{ability: servesAll, index: 6}), ticks: never},
+		"an older log":          {news: hearsStanding("a", standing{ability: servesAll, index: 4}), ticks: quietTicks},
+		"a lower id":            {news: hearsStanding("a", equal), ticks: never},
+		"a lower id has died":   {news: atTick(11, hearsStanding("a", equal)), ticks: 10 + gapTicks + quietTicks},
+		"a higher id":           {news: hearsStanding("c", equal), ticks: quietTicks},
+		"a stall of two leases": {news: atTick(1, func(m *lastNodeFixture) { m.at += 11 }), ticks: quietTicks - 11},
+		"a longer stall":        {news: atTick(1, func(m *lastNodeFixture) { m.at += 12 }), ticks: 1 + quietTicks},
 	}) {
 		m := newLastNodeFixture()
-		if got := m.ticksUntil(m.mayClaim, c.news); got != c.ticks {
-			t.Errorf("%s: a claim after %d ticks, want %d", name, got, c.ticks)
-		}
+		assert.Equal(t, c.ticks, m.ticksUntil(m.mayClaim, c.news), name)
 	}
 }
 
@@ -123,15 +123,13 @@ func TestClientsShowThatANodeIsIsolatedL2(t *testing.T) {
 		return together(atTick(1, hearsService), func(m *lastNodeFixture) { m.overhear(tick(served), tick(repeated)) })
 	}
 	for name, c := range (tickCases{
-		"a peer's last connection":   {overhears(7, 0), 6 + quietTicks},
-		"a later one":                {overhears(8, 0), never},
-		"and then a client fails":    {overhears(8, 9), 7 + quietTicks},
-		"a client has failed before": {overhears(8, 8), never},
+		"a peer's last connection":   {news: overhears(7, 0), ticks: 6 + quietTicks},
+		"a later one":                {news: overhears(8, 0), ticks: never},
+		"and then a client fails":    {news: overhears(8, 9), ticks: 7 + quietTicks},
+		"a client has failed before": {news: overhears(8, 8), ticks: never},
 	}) {
 		m := newLastNodeFixture()
-		if got := m.ticksUntil(m.mayClaim, c.news); got != c.ticks {
-			t.Errorf("%s: a claim after %d ticks, want %d", name, got, c.ticks)
-		}
+		assert.Equal(t, c.ticks, m.ticksUntil(m.mayClaim, c.news), name)
 	}
 }
 
@@ -145,59 +143,55 @@ func newClaimingLastNode(reached bool) *lastNodeFixture {
 
 func TestNoticePeriodExcludesStallsL4(t *testing.T) {
 	for name, c := range (tickCases{
-		"steady":             {silence, noticeTicks - 1},
-		"a late step":        {atTick(20, func(m *lastNodeFixture) { m.at++ }), noticeTicks - 2},
-		"a later step":       {atTick(20, func(m *lastNodeFixture) { m.at += 2 }), noticeTicks - 1},
-		"only such steps":    {func(m *lastNodeFixture) { m.at += 2 }, 11},
-		"a stall of a lease": {atTick(25, func(m *lastNodeFixture) { m.at += 5 }), 6 + noticeTicks},
+		"steady":             {news: silence, ticks: noticeTicks - 1},
+		"a late step":        {news: atTick(20, func(m *lastNodeFixture) { m.at++ }), ticks: noticeTicks - 2},
+		"a later step":       {news: atTick(20, func(m *lastNodeFixture) { m.at += 2 }), ticks: noticeTicks - 1},
+		"only such steps":    {news: func(m *lastNodeFixture) { m.at += 2 }, ticks: 11},
+		"a stall of a lease": {news: atTick(25, func(m *lastNodeFixture) { m.at += 5 }), ticks: 6 + noticeTicks},
 	}) {
 		m := newClaimingLastNode(false)
 		begins := func(now time.Time) bool {
 			return m.asClaimant(now, claimant{mayBegin: true}, false).next() == renewClaim
 		}
-		if got := m.ticksUntil(begins, c.news); got != c.ticks {
-			t.Errorf("%s: it begins after %d ticks, want %d", name, got, c.ticks)
-		}
+		assert.Equal(t, c.ticks, m.ticksUntil(begins, c.news), name)
 	}
 	short := lastNodeMonitor{lease: 60 * ms, interval: 10 * ms}
 	long := lastNodeMonitor{lease: 6 * time.Second, interval: time.Second}
-	if short.noticePeriod() != 600*ms || short.quietPeriod() != 900*ms || long.quietPeriod() != 18*time.Second {
-		t.Errorf("other leases have the times %v, %v and %v", short.noticePeriod(), short.quietPeriod(), long.quietPeriod())
-	}
+	assert.Equal(t, 600*ms, short.noticePeriod(), "the minimum")
+	assert.Equal(t, 900*ms, short.quietPeriod(), "the minimum")
+	assert.Equal(t, 3*long.lease, long.quietPeriod())
 }
 
 func TestWhenALastNodeYieldsL7(t *testing.T) {
 	serving := standing{claims: true, reached: true, ability: servesAll}
+	announces, waits := hearsStanding("a", standing{claims: true}), hearsStanding("a", standing{})
+	serverFails := func(m *lastNodeFixture) { m.own.ability = unable }
 	for name, c := range (tickCases{
-		"nothing":                       {silence, never},
-		"a peer serves":                 {hearsService, 0},
-		"a kernel answers":              {kernelReplies, 1},
-		"that of a claimant on guard":   {together(kernelReplies, hearsStanding("a", standing{claims: true})), never},
-		"which has yielded since":       {together(hearsStanding("a", standing{}), atTick(20, together(kernelReplies, hearsStanding("a", standing{claims: true})))), never},
-		"beside a peer without a claim": {together(kernelReplies, hearsStanding("a", standing{})), 1},
-		"before its claimant's beacon":  {together(atTick(20, kernelReplies), atTick(21, hearsStanding("a", standing{claims: true}))), never},
-		"a claimant with a lower id":    {hearsStanding("a", serving), 0},
-		"one with a higher id":          {hearsStanding("c", serving), never},
-		"a leader":                      {hearsLeader, commitTicks},
-		"a peer has a quorum":           {hearsStanding("a", standing{hasQuorum: true}), commitTicks},
-		"a leader for a moment":         {atTick(20, hearsLeader), never},
-		"its server fails":              {together(hearsStanding("c", standing{ability: servesSome}), func(m *lastNodeFixture) { m.own.ability = unable }), quietTicks},
+		"nothing":                       {news: silence, ticks: never},
+		"a peer serves":                 {news: hearsService, ticks: 0},
+		"a kernel answers":              {news: kernelReplies, ticks: 1},
+		"that of a claimant on guard":   {news: together(kernelReplies, announces), ticks: never},
+		"which has yielded since":       {news: together(waits, atTick(20, together(kernelReplies, announces))), ticks: never},
+		"beside a peer without a claim": {news: together(kernelReplies, waits), ticks: 1},
+		"before its claimant's beacon":  {news: together(atTick(20, kernelReplies), atTick(21, announces)), ticks: never},
+		"a claimant with a lower id":    {news: hearsStanding("a", serving), ticks: 0},
+		"one with a higher id":          {news: hearsStanding("c", serving), ticks: never},
+		"a leader":                      {news: hearsLeader, ticks: commitTicks},
+		"a peer has a quorum":           {news: hearsStanding("a", standing{hasQuorum: true}), ticks: commitTicks},
+		"a leader for a moment":         {news: atTick(20, hearsLeader), ticks: never},
+		"its server fails":              {news: together(hearsStanding("c", standing{ability: servesSome}), serverFails), ticks: quietTicks},
 	}) {
 		m := newClaimingLastNode(true)
 		yields := func(now time.Time) bool { return m.asClaimant(now, claimant{}, false).mustYield }
-		if got := m.ticksUntil(yields, c.news); got != c.ticks {
-			t.Errorf("%s: it yields after %d ticks, want %d", name, got, c.ticks)
-		}
+		assert.Equal(t, c.ticks, m.ticksUntil(yields, c.news), name)
 	}
 	idle := newClaimingLastNode(false)
-	if idle.ticksUntil(idle.yields, silence) != never || idle.ticksUntil(idle.yields, hearsLeader) != 0 {
-		t.Error("a claim without clients must last until the first sign")
-	}
+	assert.Equal(t, never, idle.ticksUntil(idle.yields, silence), "a claim without clients lasts")
+	assert.Zero(t, idle.ticksUntil(idle.yields, hearsLeader), "it ends at the first sign of service")
 	for committed, want := range map[bool]claimAction{true: replaceClaim, false: yieldClaim} {
 		m := newClaimingLastNode(true)
-		if got := m.asClaimant(m.now(), claimant{begun: true, leased: true, committed: committed}, true).next(); got != want {
-			t.Errorf("a grant, committed %v: action %d, want %d", committed, got, want)
-		}
+		got := m.asClaimant(m.now(), claimant{begun: true, leased: true, committed: committed}, true).next()
+		assert.Equal(t, want, got, "a grant, committed: %t", committed)
 	}
 }
 
@@ -207,66 +201,56 @@ func TestALastNodeLeavesItsGuardWhileItHearsClientsL7(t *testing.T) {
 		return func(m *lastNodeFixture) { m.hearClients(m.now(), heard) }
 	}
 	guards := func(now time.Time) bool { return !m.reachesClients(now) }
-	got := [...]int{
-		m.ticksUntil(m.reachesClients, clients(false)), m.ticksUntil(m.reachesClients, clients(true)),
-		m.ticksUntil(guards, clients(true)), m.ticksUntil(guards, clients(false)),
-	}
-	if want := [...]int{never, gapTicks, never, 100 - 1}; got != want {
-		t.Errorf("%v ticks, want %v", got, want)
-	}
+	assert.Equal(t, never, m.ticksUntil(m.reachesClients, clients(false)))
+	assert.Equal(t, gapTicks, m.ticksUntil(m.reachesClients, clients(true)))
+	assert.Equal(t, never, m.ticksUntil(guards, clients(true)))
+	assert.Equal(t, 100-1, m.ticksUntil(guards, clients(false)), "100 B after the last client")
 }
 
 func TestFirstLeaseWaitIsBoundedL5(t *testing.T) {
 	announces, serves := hearsStanding("a", standing{claims: true}), hearsStanding("a", standing{claims: true, reached: true})
+	announcesLater := func(m *lastNodeFixture) { hearsStanding("a", standing{claims: m.at > 10})(m) }
 	for name, c := range (tickCases{
-		"nobody is heard":            {silence, memoryTicks},
-		"one of two peers":           {hearsStanding("a", standing{}), memoryTicks},
-		"both":                       {together(hearsStanding("a", standing{}), hearsStanding("c", standing{})), 1},
-		"the second of them":         {hearsStanding("c", standing{}), memoryTicks},
-		"one that serves":            {hearsService, 1},
-		"its old beacon":             {atTick(1, hearsService), memoryTicks},
-		"its next one":               {atTick(2, hearsService), 1},
-		"the link comes late":        {atTick(10, func(m *lastNodeFixture) { m.noteSent(m.now(), false) }), 10 + memoryTicks},
-		"it stays down":              {func(m *lastNodeFixture) { m.linkDown = true }, memoryTicks},
-		"a peer claims later":        {together(hearsLeader, func(m *lastNodeFixture) { hearsStanding("a", standing{claims: m.at > 10})(m) }), 10 + memoryTicks + 1},
-		"a claimant has died":        {atTick(11, serves), 10 + memoryTicks},
-		"one has withdrawn":          {together(atTick(11, serves), atTick(20, hearsStanding("a", standing{}))), 19},
-		"one knows of no quorum":     {announces, never},
-		"a deaf one":                 {together(hearsLeader, announces), memoryTicks + 1},
-		"a deaf one with clients":    {together(hearsLeader, serves), commitTicks + memoryTicks + 1},
-		"this node claims by itself": {func(m *lastNodeFixture) { m.announce(m.now(), true) }, never},
+		"nobody is heard":            {news: silence, ticks: memoryTicks},
+		"one of two peers":           {news: hearsStanding("a", standing{}), ticks: memoryTicks},
+		"both":                       {news: together(hearsStanding("a", standing{}), hearsStanding("c", standing{})), ticks: 1},
+		"the second of them":         {news: hearsStanding("c", standing{}), ticks: memoryTicks},
+		"one that serves":            {news: hearsService, ticks: 1},
+		"its old beacon":             {news: atTick(1, hearsService), ticks: memoryTicks},
+		"its next one":               {news: atTick(2, hearsService), ticks: 1},
+		"the link comes late":        {news: atTick(10, func(m *lastNodeFixture) { m.noteSent(m.now(), false) }), ticks: 10 + memoryTicks},
+		"it stays down":              {news: func(m *lastNodeFixture) { m.linkDown = true }, ticks: memoryTicks},
+		"a peer claims later":        {news: together(hearsLeader, announcesLater), ticks: 10 + memoryTicks + 1},
+		"a claimant has died":        {news: atTick(11, serves), ticks: 10 + memoryTicks},
+		"one has withdrawn":          {news: together(atTick(11, serves), atTick(20, hearsStanding("a", standing{}))), ticks: 19},
+		"one knows of no quorum":     {news: announces, ticks: never},
+		"a deaf one":                 {news: together(hearsLeader, announces), ticks: memoryTicks + 1},
+		"a deaf one with clients":    {news: together(hearsLeader, serves), ticks: commitTicks + memoryTicks + 1},
+		"this node claims by itself": {news: func(m *lastNodeFixture) { m.announce(m.now(), true) }, ticks: never},
 	}) {
 		m := newLastNodeFixture()
-		if got := m.ticksUntil(m.mayStart, c.news); got != c.ticks {
-			t.Errorf("%s: a lease after %d ticks, want %d", name, got, c.ticks)
-		}
+		assert.Equal(t, c.ticks, m.ticksUntil(m.mayStart, c.news), name)
 	}
 }
 
 func TestAnOrdinaryFailoverWaitsForNoLastNodeL5(t *testing.T) {
 	m := newLastNodeFixture()
 	m.wake(tick(0), time.Time{})
-	if !m.mayStartServing(tick(0), nil) {
-		t.Error("a node waits, although no other one can claim")
-	}
+	assert.True(t, m.mayStartServing(tick(0), nil), "no other node can claim")
 	m.wake(tick(100), tick(98))
-	if !m.mayStart(tick(100)) {
-		t.Error("a node waits, although its lease has just ended")
-	}
+	assert.True(t, m.mayStart(tick(100)), "its lease has just ended")
 	m.wake(tick(101), time.Time{})
-	if !m.hasQuorum(tick(103)) || m.hasQuorum(tick(104)) {
-		t.Error("a lease must show a quorum for L after its end")
-	}
+	assert.True(t, m.hasQuorum(tick(98).Add(L-B)), "a lease shows a quorum for L after its end")
+	assert.False(t, m.hasQuorum(tick(98).Add(L)))
 }
 
 func TestStandingDecodesWithTrailingBytes(t *testing.T) {
 	want := standing{claims: true, hasQuorum: true, ability: servesSome, index: 1 << 40}
-	if got, ok := decodeStanding(append(want.encode(), 1, 2)); !ok || got != want {
-		t.Errorf("read %+v", got)
-	}
-	if _, ok := decodeStanding(want.encode()[:standingSize-1]); ok {
-		t.Error("a short one is read")
-	}
+	got, ok := decodeStanding(append(want.encode(), 1, 2))
+	assert.True(t, ok)
+	assert.Equal(t, want, got)
+	_, ok = decodeStanding(want.encode()[:standingSize-1])
+	assert.False(t, ok, "a standing that is too short")
 }
 
 func TestALastNodeIsOnGuardUntilItServesClientsL7(t *testing.T) {
@@ -275,30 +259,25 @@ func TestALastNodeIsOnGuardUntilItServesClientsL7(t *testing.T) {
 		news   func(*lastNodeFixture)
 		serves bool
 	}{
-		"no client":                     {silence, false},
-		"clients":                       {hearsClient, true},
-		"clients of a peer that serves": {together(hearsClient, hearsService), false},
+		"no client":                     {news: silence, serves: false},
+		"clients":                       {news: hearsClient, serves: true},
+		"clients of a peer that serves": {news: together(hearsClient, hearsService), serves: false},
 	} {
 		m := newLastNodeFixture()
 		m.ticksUntil(m.mayClaim, silence)
-		if !m.guards(m.now()) {
-			t.Errorf("%s: the rules of the claim would come before the guard", name)
-		}
+		assert.True(t, m.guards(m.now()), "%s: the guard comes before the rules of the claim", name)
 		m.announce(m.now(), true)
 		m.ticksUntil(m.reachesClients, c.news)
 		m.noteClaim(m.now(), true)
-		if m.own.reached != c.serves || m.guards(m.now()) == c.serves {
-			t.Errorf("%s: it has served clients: %v, it is on guard: %v", name, m.own.reached, m.guards(m.now()))
-		}
+		assert.Equal(t, c.serves, m.own.reached, name)
+		assert.Equal(t, !c.serves, m.guards(m.now()), name)
 	}
 }
 
 func TestALongClaimTakesNoMoreMemoryG6(t *testing.T) {
 	m := newLastNodeFixture()
 	m.ticksUntil(m.mayClaim, hearsStanding("a", servingClaim))
-	if len(m.claimants) != 1 {
-		t.Errorf("%d claimants", len(m.claimants))
-	}
+	assert.Len(t, m.claimants, 1)
 }
 
 // The port may have been blocked between the two claims.
@@ -306,9 +285,7 @@ func TestTheClientsOfAnEarlierClaimDoNotCountL7(t *testing.T) {
 	m := newLastNodeFixture()
 	m.hearClients(m.now(), true)
 	later := m.now().Add(G)
-	before := m.reachesClients(later)
+	assert.True(t, m.reachesClients(later), "before the new claim")
 	m.announce(later, true)
-	if after := m.reachesClients(later); !before || after {
-		t.Errorf("it reaches clients before the new claim: %t, after it: %t", before, after)
-	}
+	assert.False(t, m.reachesClients(later), "after the new claim")
 }

@@ -5,6 +5,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+
 	"earshot/raftstore/cluster"
 )
 
@@ -12,14 +14,16 @@ func TestOnlyANodeThatStaysUnarmedWarnsS7(t *testing.T) {
 	var u unarmedTimer
 	now, peer := time.Now(), []string{"n2"}
 	for i, step := range []struct {
-		awaited []string
-		want    int
-	}{{peer, 0}, {peer, 1}, {nil, 0}, {peer, 0}} {
+		awaited  []string
+		warnings int
+	}{
+		{awaited: peer, warnings: 0},
+		{awaited: peer, warnings: 1},
+		{awaited: nil, warnings: 0},
+		{awaited: peer, warnings: 0},
+	} {
 		now = now.Add(20 * time.Second)
-		got := u.warnings(now, time.Second, step.awaited)
-		if len(got) != step.want {
-			t.Errorf("step %d: %v", i, got)
-		}
+		assert.Len(t, u.warnings(now, time.Second, step.awaited), step.warnings, "step %d", i)
 	}
 }
 

@@ -3,6 +3,10 @@ package survivor
 import (
 	"testing"
 	"time"
+
+	"github.com/stretchr/testify/assert"
+
+	"earshot/internal/devtools/testenv"
 )
 
 // hearsClients lets time pass for a, which hears clients or none. beacon is called once in each interval.
@@ -17,63 +21,67 @@ func (p *peerMonitorPair) hearsClients(clients bool, d time.Duration, beacon fun
 }
 
 func TestWhenANodeHasReachedClientsS17(t *testing.T) {
-	p := newPeerMonitorPair(t)
+	p := newPeerMonitorPair()
 	p.exchangeBeacons(time.Second)
 	p.hearsClients(true, 2*B, nil)
 	p.hearsClients(false, time.Second, nil)
-	p.want("clients from before the fault count", p.a.partition.clientContact, contactNever)
-	p.want("doubts", p.a.mayBeCutOff(p.now), true)
+	assert.Equal(t, contactNever, p.a.partition.clientContact, "clients from before the fault count")
+	assert.True(t, p.a.mayBeCutOff(p.now))
 
 	p.hearsClients(true, B/4, nil)
-	p.want("lets flows pass before the other node could answer", p.a.passes(p.now), false)
+	assert.False(t, p.a.passes(p.now), "lets flows pass before the other node could answer")
 	p.hearsClients(false, B/2, nil)
-	p.want("lets flows pass", p.a.passes(p.now), true)
-	p.want("doubts before two beacons are due", p.a.mayBeCutOff(p.now), true)
+	assert.True(t, p.a.passes(p.now))
+	assert.True(t, p.a.mayBeCutOff(p.now), "before two beacons are due")
 	p.hearsClients(false, 2*B, nil)
-	p.want("reach", p.a.partition.clientContact, contactNow)
+	assert.Equal(t, contactNow, p.a.partition.clientContact)
 
 	p.hearsClients(false, 100*B, nil)
-	p.want("reach after a long pause", p.a.partition.clientContact, contactEarlier)
-	p.want("doubts again", p.a.mayBeCutOff(p.now), true)
+	assert.Equal(t, contactEarlier, p.a.partition.clientContact, "after a long pause")
+	assert.True(t, p.a.mayBeCutOff(p.now))
 }
 
 // The beacons of b come, and name none of a's: a's link only receives, or b's only sends.
 func TestClientContactOverOneWayLinkS17(t *testing.T) {
-	for other, want := range map[clientContact]clientContact{contactNow: contactNever, contactNever: contactNow, contactUnreported: contactNow} {
-		p := newPeerMonitorPair(t)
+	for _, c := range []struct{ peer, own clientContact }{
+		{peer: contactNow, own: contactNever},
+		{peer: contactNever, own: contactNow},
+		{peer: contactUnreported, own: contactNow},
+	} {
+		p := newPeerMonitorPair()
 		p.exchangeBeacons(time.Second)
-		p.hearsClients(true, 2*time.Second, func() { p.beaconFromB(flags{claims: true, clientContact: other}) })
-		p.want("reach", p.a.partition.clientContact, want)
+		p.hearsClients(true, 2*time.Second, func() { p.beaconFromB(flags{claims: true, clientContact: c.peer}) })
+		assert.Equal(t, c.own, p.a.partition.clientContact, "%+v", c)
 	}
 }
 
 // With a unicast MAC, b hears clients only when it has taken over. Until then a hears them, and cannot serve them.
 func TestANodeThatIsNotHeardHasReachedNoClientS17(t *testing.T) {
-	p := newPeerMonitorPair(t)
+	p := newPeerMonitorPair()
 	p.exchangeBeacons(time.Second)
-	tells := func(r clientContact) func() { return func() { p.beaconFromB(flags{claims: true, clientContact: r}) } }
-	p.hearsClients(true, 13*B, tells(contactNever))
-	p.want("reach before the other node could tell its own", p.a.partition.clientContact, contactNever)
-	p.hearsClients(true, time.Second, tells(contactNever))
-	p.want("reach beside a node that hears no client", p.a.partition.clientContact, contactNow)
+	reports := func(r clientContact) func() { return func() { p.beaconFromB(flags{claims: true, clientContact: r}) } }
+	p.hearsClients(true, 13*B, reports(contactNever))
+	assert.Equal(t, contactNever, p.a.partition.clientContact, "before the other node could tell its own")
+	p.hearsClients(true, time.Second, reports(contactNever))
+	assert.Equal(t, contactNow, p.a.partition.clientContact, "beside a node that hears no client")
 
-	p.hearsClients(true, B, tells(contactNow))
-	p.want("reach after one beacon, as when a partition heals", p.a.partition.clientContact, contactNow)
-	p.hearsClients(true, 3*B, tells(contactNow))
-	p.want("reach", p.a.partition.clientContact, contactNever)
-	p.want("yields", p.a.yields(p.now, contactNever), true)
+	p.hearsClients(true, B, reports(contactNow))
+	assert.Equal(t, contactNow, p.a.partition.clientContact, "after one beacon, as when a partition heals")
+	p.hearsClients(true, 3*B, reports(contactNow))
+	assert.Equal(t, contactNever, p.a.partition.clientContact)
+	assert.True(t, p.a.yields(p.now, contactNever))
 }
 
 // Recordings of two processes of the peer are replayed in turn.
 func TestReplayedBeaconsReportNoClientContactS5(t *testing.T) {
-	p := newPeerMonitorPair(t)
+	p := newPeerMonitorPair()
 	p.exchangeBeacons(time.Second)
 	p.hearsClients(true, 2*time.Second, func() {
 		for _, process := range []uint64{98, 99} {
 			p.a.hear(p.now, beacon{flags: flags{clientContact: contactNow}, process: process, number: 1}, true, time.Time{})
 		}
 	})
-	p.want("reach", p.a.partition.clientContact, contactNow)
+	assert.Equal(t, contactNow, p.a.partition.clientContact)
 }
 
 func TestTheNodeThatReachedClientsGoesOnS18(t *testing.T) {
@@ -81,17 +89,19 @@ func TestTheNodeThatReachedClientsGoesOnS18(t *testing.T) {
 		own, voter clientContact
 		yields     bool
 	}{
-		{contactNow, contactNever, false}, {contactNow, contactEarlier, false}, {contactEarlier, contactNever, false},
-		{contactNever, contactNow, true}, {contactNow, contactNow, true}, {contactNever, contactNever, true},
-		{contactNow, contactUnreported, true}, // a voter of release 0.3.0 never gives way
+		{own: contactNow, voter: contactNever, yields: false},
+		{own: contactNow, voter: contactEarlier, yields: false},
+		{own: contactEarlier, voter: contactNever, yields: false},
+		{own: contactNever, voter: contactNow, yields: true},
+		{own: contactNow, voter: contactNow, yields: true},
+		{own: contactNever, voter: contactNever, yields: true},
+		{own: contactNow, voter: contactUnreported, yields: true}, // a voter of release 0.3.0 never gives way
 	} {
-		p := newPeerMonitorPair(t)
+		p := newPeerMonitorPair()
 		p.exchangeBeacons(time.Second)
 		p.a.hearKernel(p.now.Add(-B))
 		p.beaconFromB(flags{serves: true, leads: true, clientContact: c.voter})
-		if got := p.a.yields(p.now, c.own); got != c.yields {
-			t.Errorf("%+v: yields is %v", c, got)
-		}
+		assert.Equal(t, c.yields, p.a.yields(p.now, c.own), "%+v", c)
 	}
 }
 
@@ -99,22 +109,20 @@ func TestOwnContactInBeaconsS18(t *testing.T) {
 	for _, c := range []struct {
 		has           clientContact
 		able, guarded bool
-		tells         clientContact
+		reports       clientContact
 	}{
-		{has: contactNow, able: true, tells: contactNow},
+		{has: contactNow, able: true, reports: contactNow},
 		{has: contactNow},
-		{has: contactEarlier, able: true, guarded: true, tells: contactEarlier},
+		{has: contactEarlier, able: true, guarded: true, reports: contactEarlier},
 		{has: contactEarlier, able: true},
 		{has: contactEarlier, guarded: true},
-		{has: contactNever, able: true, guarded: true, tells: contactNever},
+		{has: contactNever, able: true, guarded: true, reports: contactNever},
 		{has: contactNever, able: true},
-		{has: contactNever, guarded: true, tells: contactNever},
+		{has: contactNever, guarded: true, reports: contactNever},
 	} {
 		s := twoNodes{couldTakeOver: c.able, guarded: c.guarded}
 		s.monitor.partition.clientContact = c.has
-		if got := s.ownContact(); got != c.tells {
-			t.Errorf("%+v: tells %d", c, got)
-		}
+		assert.Equal(t, c.reports, s.ownContact(), "%+v", c)
 	}
 }
 
@@ -123,19 +131,20 @@ func TestClientContactLeavesReleasedFlagBitsAlone(t *testing.T) {
 	key := []byte("key")
 	for r := range contactNow + 1 {
 		m := beacon{flags: flags{claims: true, clientContact: r}}.encode(key, "a")
-		if b, err := decode(m, key, "a"); err != nil || b.clientContact != r || m[1]&7 != 2 {
-			t.Errorf("reach %d: flags %08b, %+v, %v", r, m[1], b, err)
-		}
+		b, err := decode(m, key, "a")
+		assert.NoError(t, err)
+		assert.Equal(t, r, b.clientContact)
+		testenv.Equal(t, 0b010, m[1]&0b111, "the released flags beside contact %d", r)
 	}
 }
 
 // When a partition heals, the peer's first beacon names none of this node's, however long ago the last step was.
 func TestOneBeaconDoesNotShowThatANodeIsUnheardS17(t *testing.T) {
-	p := newPeerMonitorPair(t)
+	p := newPeerMonitorPair()
 	p.exchangeBeacons(time.Second)
 	p.hearsClients(true, time.Second, nil)
 	p.advance(2 * B)
 	p.beaconFromB(flags{clientContact: contactNow})
 	p.a.updatePartition(p.now, true)
-	p.want("reach", p.a.partition.clientContact, contactNow)
+	assert.Equal(t, contactNow, p.a.partition.clientContact)
 }

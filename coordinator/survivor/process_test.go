@@ -4,6 +4,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+
 	"earshot/internal/incarnation"
 )
 
@@ -14,20 +16,20 @@ func TestPeerWithRolledBackNumbersIsHeardAgainV1(t *testing.T) {
 		"a snapshot":    func(p *peerMonitorPair) { p.b.number = 1 },
 		"both are back": func(p *peerMonitorPair) { p.a.number, p.b.number = 1, 1 },
 	} {
-		p := newPeerMonitorPair(t)
+		p := newPeerMonitorPair()
 		p.exchangeBeacons(time.Minute)
 		recorded := p.b.next(p.now, flags{claims: true})
 		fault(p)
 		p.advance(2 * T)
 		p.exchangeBeacons(3 * B)
-		p.want(name+": they hear each other", p.a.beaconsPass(p.now) && p.b.beaconsPass(p.now), true)
+		assert.True(t, p.a.beaconsPass(p.now) && p.b.beaconsPass(p.now), name+": they hear each other")
 		p.a.hear(p.now, recorded, true, p.elected)
-		p.want(name+": a recording counts", p.a.peerClaims(p.now), false)
+		assert.False(t, p.a.peerClaims(p.now), name+": a recording counts")
 	}
 }
 
 func TestReplayFromSameDiskImageAllowsNoLeaseV1(t *testing.T) {
-	first, second := newPeerMonitorPair(t), newPeerMonitorPair(t)
+	first, second := newPeerMonitorPair(), newPeerMonitorPair()
 	for _, p := range []*peerMonitorPair{first, second} {
 		p.a.process = incarnation.New(incarnation.First(7, p.now))
 	}
@@ -35,6 +37,6 @@ func TestReplayFromSameDiskImageAllowsNoLeaseV1(t *testing.T) {
 		first.beaconFromA(flags{})
 		second.a.next(second.now, flags{})
 		second.a.hear(second.now, first.b.next(first.now, flags{}), true, time.Time{})
-		second.want("sure", second.a.mayStartServing(second.now, time.Time{}), false)
+		assert.False(t, second.a.mayStartServing(second.now, time.Time{}))
 	}
 }

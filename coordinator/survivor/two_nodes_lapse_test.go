@@ -4,6 +4,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+
 	"earshot/internal/incarnation"
 )
 
@@ -35,9 +37,7 @@ func TestWhenASilentPeerMayHaveTakenARoleO11(t *testing.T) {
 		now := start.Add(c.heard + c.silent)
 		e.lastStep = now
 		e.noteLease(now, c.renewed, 0)
-		if got := e.unloggedLapse(now); got != c.want {
-			t.Errorf("%s: a lapse of %v, want %v", name, got, c.want)
-		}
+		assert.Equal(t, c.want, e.unloggedLapse(now), name)
 	}
 }
 
@@ -45,9 +45,7 @@ func TestWhenASilentPeerMayHaveTakenARoleO11(t *testing.T) {
 func TestAPeerThatWasNeverHeardHasTakenNoRoleO11(t *testing.T) {
 	now := time.Now()
 	e := peerMonitor{lease: time.Second, interval: time.Second / 6, lastStep: now, process: incarnation.New(7)}
-	if got := e.unloggedLapse(now); got != 0 {
-		t.Errorf("a lapse of %v", got)
-	}
+	assert.Zero(t, e.unloggedLapse(now))
 }
 
 func TestALapseIsReportedOnceWhenThePeerFallsSilentO11(t *testing.T) {

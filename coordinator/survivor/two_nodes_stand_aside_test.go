@@ -3,6 +3,8 @@ package survivor
 import (
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+
 	"earshot/internal/cause"
 	"earshot/raftstore/cluster"
 )
@@ -90,9 +92,8 @@ func TestOneServiceDecidesTheFitnessS21(t *testing.T) {
 				notReady["web"] = "its check fails"
 			}
 			fit, unfit := fitnessBy(st, faultsOf(notReady), false)
-			if fit != c.fit || unfit != c.unfit {
-				t.Errorf("not ready for %v: fit %v, unfit %v", notReady, fit, unfit)
-			}
+			assert.Equal(t, c.fit, fit, "fit, with the faults %v", notReady)
+			assert.Equal(t, c.unfit, unfit, "unfit, with the faults %v", notReady)
 		}
 	}
 }
