@@ -14,36 +14,36 @@ import (
 
 func TestAFollowerTakesOverFromADeadLeaderS8S10(t *testing.T) {
 	g := newGoldenTest(t, "claim", "renewals", "beacon contents", "Serves", "Claimant", "Alone")
-	g.run("with all parts", asFollower, leaderDies, wait(700*ms), assertClaimAt(T))
-	g.run("with the fewest", minimalConfig, asFollower, leaderDies, wait(700*ms), assertClaimAt(T))
+	g.run("a full Config", asFollower, leaderDies, wait(700*ms), assertClaimAt(T))
+	g.run("a minimal Config", minimalConfig, asFollower, leaderDies, wait(700*ms), assertClaimAt(T))
 	g.run("it starts alone", wait(700*ms), assertClaimAt(T))
 }
 
 func TestClaimPreconditionsS7S8S15S18(t *testing.T) {
 	g := newGoldenTest(t, "claim")
-	g.run("nothing", wait(1500*ms), assertClaimAt(T))
+	g.run("the peer is silent", wait(1500*ms), assertClaimAt(T))
 	g.run("it leads", leads, wait(1500*ms))
 	g.run("beacons never came through", unarmed, wait(1500*ms))
 	g.run("it has a lease", asFollower, peerDies, wait(1000*ms), notGranted, wait(500*ms), assertClaimAt(1000*ms+holdTime))
 	g.run("it is out", nodeIs("a", out), wait(1500*ms))
 	g.run("it cannot serve", checkFails("web"), wait(1500*ms))
-	g.run("only what needs a quorum", hasService("db"), checkFails("web"), wait(1500*ms))
-	g.run("only one of two services", hasService("db", surviving), checkFails("web"), wait(1500*ms), assertClaimAt(T))
-	g.run("no service wants it", serviceIs("web", fenced), wait(1500*ms))
-	g.run("its loop stands still", wait(300*ms), stalls(200*ms), wait(1200*ms), assertClaimAt(500*ms+T))
+	g.run("it can serve only a fenced service", hasService("db"), checkFails("web"), wait(1500*ms))
+	g.run("it can serve one of two services", hasService("db", surviving), checkFails("web"), wait(1500*ms), assertClaimAt(T))
+	g.run("all services are fenced", serviceIs("web", fenced), wait(1500*ms))
+	g.run("its loop stalls", wait(300*ms), stalls(200*ms), wait(1200*ms), assertClaimAt(500*ms+T))
 	g.run("its beacons cannot leave", fails(sendBeacon), wait(500*ms), works(sendBeacon), wait(1000*ms), assertClaimAt(500*ms+T))
 	// The probes must go unanswered for more than 3 B, which takes them 4 B. The last one gets B for its reply.
 	g.run("the peer's kernel answers", kernelAnswers, wait(800*ms), kernelStops, wait(700*ms), assertClaimAt(800*ms+4*B+B))
 	g.run("Raft hears the peer", tcpWorks, wait(500*ms), tcpStops, wait(1000*ms), assertClaimAt(500*ms+T))
-	g.run("the peer asks something", repeat(500*ms, peerSendsRequest), wait(1000*ms), assertClaimAt(500*ms+T))
+	g.run("the peer sends requests", repeat(500*ms, peerSendsRequest), wait(1000*ms), assertClaimAt(500*ms+T))
 	g.run("the pair has ended", pairEnds, wait(1500*ms))
 	g.run("a deaf peer has clients", peerSends(flags{clientContact: contactNow}), peerIsDeaf, wait(1500*ms))
 	// The first beacon comes at B. The beacons count for T although they acknowledge nothing (S5).
 	g.run("a deaf peer has none", peerSends(flags{clientContact: contactNever}), peerIsDeaf, wait(1500*ms), assertClaimAt(B+T+T))
 	g.run("the node cannot hear a third", minimalConfig, pairAndThirdNode, wait(600*ms), assertClaimAt(T))
 	g.run("a third node may claim", pairAndThirdNode, wait(1500*ms), assertClaimAt(claimMemory))
-	g.run("it announces, and is deaf", pairAndThirdNode, sendsStanding("c", standing{claims: true}), wait(1500*ms), assertClaim)
-	g.run("it serves as the last node", pairAndThirdNode, sendsStanding("c", servingClaim), wait(1500*ms))
+	g.run("a deaf third node announces a claim", pairAndThirdNode, sendsStanding("c", standing{claims: true}), wait(1500*ms), assertClaim)
+	g.run("a third node serves as the last node", pairAndThirdNode, sendsStanding("c", servingClaim), wait(1500*ms))
 }
 
 // pairAndThirdNode has a third node that the pair leaves out, and that may claim as the last one.
@@ -55,22 +55,25 @@ func TestAClaimIsJudgedBeforeEachRenewalS12S13(t *testing.T) {
 	byTCP := do(func(a *fakeAgent) { a.peer.flags = leading }, tcpWorks)
 	g := newGoldenTest(t, "claim", "kernel has lease")
 	g.run("nothing happens", asClaimant, wait(500*ms))
-	g.run("its lease expires", asClaimant, stalls(300*ms), wait(1000*ms), assertAt(leaseEnds, holdTime), assertClaimAt(300*ms+T), assertRevoked)
-	g.run("it counts from before the beacons are read", asClaimant, takes(readBeacons, 190*ms), wait(500*ms), assertEvent(leaseEnds), assertClaim)
+	g.run("its lease expires", asClaimant, stalls(300*ms), wait(1000*ms),
+		assertAt(leaseEnds, holdTime), assertClaimAt(300*ms+T), assertRevoked)
+	g.run("its lease counts from before a slow read", asClaimant, takes(readBeacons, 190*ms), wait(500*ms),
+		assertEvent(leaseEnds), assertClaim)
 	g.run("the peer serves", asClaimant, peerSends(leading), wait(200*ms), assertRevoked)
-	g.run("it says so by TCP", asClaimant, byTCP, wait(200*ms), assertRevoked)
-	g.run("its kernel answers", asClaimant, kernelAnswers, wait(300*ms), assertRevoked)
+	g.run("the peer says by TCP that it serves", asClaimant, byTCP, wait(200*ms), assertRevoked)
+	g.run("the peer's kernel answers", asClaimant, kernelAnswers, wait(300*ms), assertRevoked)
 	g.run("the peer reaches clients", asClaimant, peerSends(flags{clientContact: contactNow}), wait(200*ms), assertRevoked)
-	g.run("it has reached some earlier", asClaimant, peerSends(flags{clientContact: contactEarlier}), wait(200*ms), assertRevoked)
-	g.run("but does not hear this node", asClaimant, peerSends(flags{clientContact: contactEarlier}), peerIsDeaf, wait(200*ms))
-	g.run("neither has", asClaimant, peerSends(flags{clientContact: contactNever}), wait(200*ms))
-	g.run("only this node does", clientsCome, asClaimant, kernelAnswers, peerSends(flags{serves: true, clientContact: contactNever}), wait(400*ms))
+	g.run("the peer has reached clients earlier", asClaimant, peerSends(flags{clientContact: contactEarlier}), wait(200*ms), assertRevoked)
+	g.run("a deaf peer has reached clients earlier", asClaimant, peerSends(flags{clientContact: contactEarlier}), peerIsDeaf, wait(200*ms))
+	g.run("neither node has reached clients", asClaimant, peerSends(flags{clientContact: contactNever}), wait(200*ms))
+	g.run("only this node reaches clients",
+		clientsCome, asClaimant, kernelAnswers, peerSends(flags{serves: true, clientContact: contactNever}), wait(400*ms))
 	g.run("the first of two claimants", asClaimant, claims, kernelAnswers, wait(300*ms), peerDies, wait(1000*ms))
-	g.run("the second of them", isSecond, asClaimant, claims, wait(200*ms), assertRevoked)
+	g.run("the second of two claimants", isSecond, asClaimant, claims, wait(200*ms), assertRevoked)
 	g.run("the pair has ended", asClaimant, pairEnds, wait(200*ms), assertRevoked)
-	g.run("a grant without the entry", asClaimant, leaderReturns, granted, wait(500*ms))
-	g.run("the entry without a grant", asClaimant, leaderReturns, loggedDead("b"), wait(500*ms))
-	g.run("the entry is not applied", asClaimant, leaderReturns, applyingStops, loggedDead("b"), granted, wait(500*ms))
+	g.run("a grant, but the claim is not in the log", asClaimant, leaderReturns, granted, wait(500*ms))
+	g.run("the claim is in the log, but no grant comes", asClaimant, leaderReturns, loggedDead("b"), wait(500*ms))
+	g.run("the claim's log entry is not applied", asClaimant, leaderReturns, applyingStops, loggedDead("b"), granted, wait(500*ms))
 	g.run("the leader takes over again", asClaimant, leaderReturns, loggedDead("b"), granted, wait(500*ms))
 	g.run("the service needs a quorum", asClaimant, serviceIs("web", fenced), wait(200*ms), assertRevoked)
 	g.run("a third node joins", asClaimant, serviceIs("web", lastNodeServes), joins("c"), wait(200*ms), assertRevoked)
@@ -86,32 +89,37 @@ func TestAClaimIsAnnouncedWhileTheKernelMayHaveItS10(t *testing.T) {
 	g := newGoldenTest(t, "claim", "beacon contents")
 	g.run("a grant is faster", failsAtFirst(startClaim), assertClaim)
 	g.run("the kernel refuses rules", failsAtFirst(writeRules), assertClaim)
-	g.run("or the lease", failsAtFirst(serveByClaim), assertClaim)
+	g.run("the kernel refuses the lease", failsAtFirst(serveByClaim), assertClaim)
 	g.run("the rules take long", takes(writeRules, 910*ms), wait(450*ms), restartClock, wait(1100*ms), assertClaim)
-	g.run("the peer is heard then", takes(writeRules, 210*ms), wait(450*ms), restartClock, wait(100*ms), peerSendsRequest, wait(300*ms), assertRevoked)
-	g.run("its lease stays", yieldFails(revokeLease), assertRevoked)
-	g.run("its rules stay", yieldFails(restoreRules), assertRevoked)
-	g.run("the map cannot be taken", asClaimant, fails(restoreRules), loggedDead("b"), granted, wait(120*ms), works(restoreRules), wait(20*ms))
-	g.run("no service wants it", asClaimant, fails(restoreRules), serviceIs("web", fenced), wait(70*ms), works(restoreRules), wait(200*ms), assertRevoked)
-	g.run("other rules apply", asClaimant, fails(restoreRules), serviceIs("web", lastNodeServes), joins("c"), wait(70*ms), works(restoreRules), wait(200*ms), assertRevoked)
+	g.run("the peer is heard while the rules are written",
+		takes(writeRules, 210*ms), wait(450*ms), restartClock, wait(100*ms), peerSendsRequest, wait(300*ms), assertRevoked)
+	g.run("the lease cannot be revoked", yieldFails(revokeLease), assertRevoked)
+	g.run("the rules cannot be restored", yieldFails(restoreRules), assertRevoked)
+	g.run("the rules cannot be restored after the commit",
+		asClaimant, fails(restoreRules), loggedDead("b"), granted, wait(120*ms), works(restoreRules), wait(20*ms))
+	g.run("the service becomes fenced",
+		asClaimant, fails(restoreRules), serviceIs("web", fenced), wait(70*ms), works(restoreRules), wait(200*ms), assertRevoked)
+	g.run("the protocol changes to last node",
+		asClaimant, fails(restoreRules), serviceIs("web", lastNodeServes), joins("c"), wait(70*ms), works(restoreRules), wait(200*ms), assertRevoked)
 }
 
 func TestAClaimIsRenewedAfterABeaconS4S10(t *testing.T) {
 	g := newGoldenTest(t, "beacons", "renewals")
 	g.run("once in an interval", asClaimant, peerSends(flags{}), wait(100*ms), restartClock, wait(20*ms), nodeIs("b", out), wait(180*ms))
-	g.run("a renewal fails", asClaimant, peerSends(flags{}), wait(100*ms), restartClock, fails(renewLease), wait(50*ms), works(renewLease), wait(100*ms))
+	g.run("a renewal fails",
+		asClaimant, peerSends(flags{}), wait(100*ms), restartClock, fails(renewLease), wait(50*ms), works(renewLease), wait(100*ms))
 }
 
 func TestAClaimsLeaseCountsFromItsLastRenewalS10(t *testing.T) {
 	g := newGoldenTest(t, "kernel has lease")
-	g.run("its lease counts from the last one", asClaimant, fails(renewLease), wait(280*ms), assertAt(leaseEnds, holdTime))
+	g.run("all renewals fail", asClaimant, fails(renewLease), wait(280*ms), assertAt(leaseEnds, holdTime))
 }
 
 func TestGrantsProlongAClaimWhileItsMapIsWrittenS12(t *testing.T) {
 	asIfCommitted := do(takes(restoreRules, 910*ms), asClaimant, loggedDead("b"), granted, wait(100*ms))
 	g := newGoldenTest(t, "claim", "renewals", "kernel has lease")
 	g.run("grants go on", asIfCommitted, wait(1000*ms))
-	g.run("they stop", asIfCommitted, wait(100*ms), notGranted, wait(500*ms), assertAt(leaseEnds, 200*ms+holdTime))
+	g.run("grants stop", asIfCommitted, wait(100*ms), notGranted, wait(500*ms), assertAt(leaseEnds, 200*ms+holdTime))
 	g.run("the claim has expired", asIfCommitted, notGranted, wait(400*ms), granted, wait(300*ms), assertAt(leaseEnds, 100*ms+holdTime))
 	g.run("the peer is back", asIfCommitted, loggedBack("b"), wait(500*ms), assertEvent(leaseEnds))
 }
@@ -121,7 +129,8 @@ func TestACommittedClaimEndsWithItsGrantS12(t *testing.T) {
 	lateGrant := do(follows, peerSends(flags{leads: true}), func(a *fakeAgent) { a.grant(time.Now().Add(120 * ms)) })
 	g := newGoldenTest(t, "claim", "kernel has lease")
 	g.run("the lease is cut", asClaimant, lateGrant, loggedDead("b"), wait(200*ms), assertAt(leaseEnds, 120*ms))
-	g.run("the map waits for that", asClaimant, fails(renewLease), lateGrant, loggedDead("b"), wait(70*ms), works(renewLease), wait(130*ms), assertAt(leaseEnds, 120*ms))
+	g.run("the map waits until the lease is cut",
+		asClaimant, fails(renewLease), lateGrant, loggedDead("b"), wait(70*ms), works(renewLease), wait(130*ms), assertAt(leaseEnds, 120*ms))
 }
 
 func TestAClaimantHearsNobodyUntilAClientComesS17L4(t *testing.T) {
@@ -164,8 +173,8 @@ func TestServesShowsBucketsOfClaim(t *testing.T) {
 	g := newGoldenTest(t, "Serves")
 	g.run("one of two", hasService("db"), claims)
 	g.run("despite a logged fault", hasService("db", ofB), faulty, claims, keepsFaults)
-	g.run("but not of one active", hasService("db", surviving, oneActive, ofB), faulty, claims)
-	g.run("nor of another's service", hasService("db", surviving, onlyOnB, ofB), faulty, claims)
+	g.run("a logged fault counts with one active node", hasService("db", surviving, oneActive, ofB), faulty, claims)
+	g.run("a service that only the peer may serve", hasService("db", surviving, onlyOnB, ofB), faulty, claims)
 	g.run("after its restart", nodeIs("a", func(n *cluster.Node) { n.RestartLease = time.Minute }), claims)
 	g.run("a last node", threeNodes, claims)
 }

@@ -52,19 +52,20 @@ func TestALapseIsReportedOnceWhenThePeerFallsSilentO11(t *testing.T) {
 	unleased := do(asFollower, notGranted, wait(1000*ms), leaderDies, wait(400*ms))
 	g := newGoldenTest(t, "lapses")
 	g.run("the leader has gone on", unleased)
-	g.run("nobody listens", minimalConfig, unleased)
-	g.run("it dies first", asFollower, leaderDies, wait(1000*ms), assertClaim)
+	g.run("Config has no Lapsed", minimalConfig, unleased)
+	g.run("the leader dies first", asFollower, leaderDies, wait(1000*ms), assertClaim)
 	g.run("after a restart lease", restartLease(500*ms), peerSends(leading), wait(1000*ms), leaderDies, wait(400*ms))
 	g.run("this node has no link", asFollower, leaderDies, fails(sendBeacon), wait(1000*ms), works(sendBeacon), wait(400*ms))
-	g.run("but it still has a lease", asFollower, leaderDies, fails(sendBeacon), fails(revokeLease), wait(230*ms), works(sendBeacon), wait(400*ms))
+	g.run("this node has no link, but a lease",
+		asFollower, leaderDies, fails(sendBeacon), fails(revokeLease), wait(230*ms), works(sendBeacon), wait(400*ms))
 }
 
 func TestATimeWithoutALinkIsReportedUntilThePeerIsBackO11(t *testing.T) {
 	unplugged := do(asFollower, leaderDies, fails(sendBeacon), wait(400*ms), works(sendBeacon))
 	g := newGoldenTest(t, "time without link")
 	g.run("the peer stays silent", unplugged, wait(2000*ms), assertClaim)
-	g.run("it leads again", unplugged, wait(100*ms), peerSends(leading), tcpWorks, granted, wait(1000*ms))
-	g.run("nobody listens", minimalConfig, unplugged)
+	g.run("the peer leads again", unplugged, wait(100*ms), peerSends(leading), tcpWorks, granted, wait(1000*ms))
+	g.run("Config has no Unplugged", minimalConfig, unplugged)
 	g.run("this node claims", unplugged, wait(2000*ms), peerSends(flags{leads: true}), wait(300*ms), assertClaim)
 	g.run("it has a lease alone", unplugged, wait(100*ms), restartLease(200*ms), wait(200*ms))
 	g.run("it only lacked a lease", asFollower, notGranted, wait(500*ms), granted, wait(300*ms))

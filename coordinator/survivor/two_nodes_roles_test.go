@@ -24,14 +24,15 @@ func TestOnlyAYieldEndsAClaimedRoleO12S13(t *testing.T) {
 	g := newGoldenTest(t, "claim")
 	g.run("the claim expires", asClaimant, hasRole, stalls(300*ms), wait(400*ms), assertRevoked)
 	g.run("after an earlier yield", yieldedBefore, hasRole, stalls(300*ms), wait(400*ms), assertRevoked)
-	g.run("it does not begin", hasRole, takes(writeRules, 210*ms), wait(550*ms), peerSendsRequest, wait(300*ms), assertRevoked)
+	g.run("the claim does not begin", hasRole, takes(writeRules, 210*ms), wait(550*ms), peerSendsRequest, wait(300*ms), assertRevoked)
 	g.run("the peer serves", asClaimant, hasRole, peerSends(leading), wait(100*ms), assertRevoked)
 	g.run("the pair has ended", asClaimant, hasRole, pairEnds, wait(100*ms), assertRevoked)
 	g.run("there are no roles", minimalConfig, asClaimant, peerSends(leading), wait(100*ms), assertRevoked)
 	g.run("no claim, a silent peer", hasRole, wait(400*ms))
-	g.run("no claim, and it serves", hasRole, wait(100*ms), peerSends(leading), wait(100*ms))
-	g.run("its kernel serves", hasRole, kernelAnswers, wait(400*ms))
-	g.run("that of a claimant", hasRole, kernelAnswers, peerSends(flags{claims: true}), wait(50*ms), beaconsStop, wait(400*ms), kernelStops, wait(200*ms))
+	g.run("no claim, and the peer serves", hasRole, wait(100*ms), peerSends(leading), wait(100*ms))
+	g.run("no claim, and the peer's kernel serves", hasRole, kernelAnswers, wait(400*ms))
+	g.run("no claim, and a claimant's kernel serves",
+		hasRole, kernelAnswers, peerSends(flags{claims: true}), wait(50*ms), beaconsStop, wait(400*ms), kernelStops, wait(200*ms))
 }
 
 func TestAClaimBeginsAgainIfThePeerOnlyWaitsO12(t *testing.T) {
@@ -41,18 +42,19 @@ func TestAClaimBeginsAgainIfThePeerOnlyWaitsO12(t *testing.T) {
 		return do(hasRole, waits, wait(300*ms), by, wait(d), waits, wait(800*ms))
 	}
 	g := newGoldenTest(t, "claim")
-	g.run("it has waited for T", hasRole, waits, wait(700*ms), assertClaimAt(B+T))
-	g.run("and this node's check fails", hasRole, checkFails("web"), waits, wait(700*ms), assertClaim)
+	g.run("the peer has waited for T", hasRole, waits, wait(700*ms), assertClaimAt(B+T))
+	g.run("the peer waits, and this node's check fails", hasRole, checkFails("web"), waits, wait(700*ms), assertClaim)
 	g.run("this node leads", hasRole, leads, waits, wait(700*ms))
 	g.run("the peer claims", hasRole, peerSends(flags{claims: true}), wait(700*ms))
-	g.run("a beacon cannot leave", hasRole, waits, wait(300*ms), fails(sendBeacon), wait(50*ms), works(sendBeacon), wait(700*ms), assertClaim)
+	g.run("a beacon cannot leave", hasRole, waits, wait(300*ms), fails(sendBeacon), wait(50*ms), works(sendBeacon), wait(700*ms),
+		assertClaim)
 	g.run("this node has no role", waits, wait(700*ms))
-	g.run("it has served", peerSends(following), wait(300*ms), waits, wait(100*ms), hasRole, wait(700*ms), assertClaim)
-	g.run("it claims in between", interrupted(peerSends(flags{claims: true}), 50*ms), assertClaim)
-	g.run("its new agent hears nothing", interrupted(do(peerRestarts, peerIsDeaf), 50*ms), assertClaim)
+	g.run("the peer has served", peerSends(following), wait(300*ms), waits, wait(100*ms), hasRole, wait(700*ms), assertClaim)
+	g.run("the peer claims in between", interrupted(peerSends(flags{claims: true}), 50*ms), assertClaim)
+	g.run("the peer's new agent hears nothing", interrupted(do(peerRestarts, peerIsDeaf), 50*ms), assertClaim)
 	g.run("beacons are lost in between", interrupted(beaconsStop, 150*ms), assertClaim)
-	g.run("they are lost at the end", hasRole, checkFails("web"), waits, wait(350*ms), beaconsStop, wait(700*ms))
-	g.run("this node stands still", interrupted(stalls(110*ms), 100*ms), assertClaim)
+	g.run("beacons are lost at the end", hasRole, checkFails("web"), waits, wait(350*ms), beaconsStop, wait(700*ms))
+	g.run("this node stalls", interrupted(stalls(110*ms), 100*ms), assertClaim)
 }
 
 func TestReclaimsAfterClaimExpiresO12(t *testing.T) {
@@ -71,8 +73,9 @@ func TestAVoterAwaitsAPeerThatMayHaveItsRoleO12(t *testing.T) {
 	hears := func(f flags) action { return do(wait(50*ms), peerSends(f), wait(50*ms), beaconsStop) }
 	g := newGoldenTest(t, "MayBegin")
 	g.run("it has never heard the peer", starts, wait(1700*ms), assertAt(mayBegin, T+time.Second))
-	g.run("last with a claim", starts, hears(flags{claims: true}), wait(1700*ms), assertAt(mayBegin, 100*ms+T+time.Second))
-	g.run("last without one", starts, hears(flags{}), wait(1700*ms), assertAt(mayBegin, 100*ms, 100*ms+T))
+	g.run("the peer was last heard with a claim", starts, hears(flags{claims: true}), wait(1700*ms),
+		assertAt(mayBegin, 100*ms+T+time.Second))
+	g.run("the peer was last heard without a claim", starts, hears(flags{}), wait(1700*ms), assertAt(mayBegin, 100*ms, 100*ms+T))
 	g.run("the log has the peer dead", starts, loggedDead("b"), wait(600*ms), assertAt(mayBegin, T))
 	g.run("a long grace", starts, serviceIs("db", grace(time.Hour)), wait(10600*ms), assertAt(mayBegin, T+10*time.Second))
 	g.run("the peer has the role", starts, serviceIs("db", ownedBy("b")), wait(600*ms), assertAt(mayBegin, T))

@@ -17,23 +17,23 @@ func TestWhoStandsAsideS21O12(t *testing.T) {
 	stopped := func(a *fakeAgent) { a.notReady["web"] = cause.StopText }
 	g := newGoldenTest(t, "claim")
 	g.run("a claimant", asClaimant, fault, assertRevoked)
-	g.run("with the fewest parts", minimalConfig, asClaimant, fault, assertRevoked)
+	g.run("a minimal Config", minimalConfig, asClaimant, fault, assertRevoked)
 	g.run("its clients fail", asClaimant, clientsFail, peerCouldServe, wait(400*ms), assertRevoked)
 	g.run("it is out", asClaimant, nodeIs("a", out), peerCouldServe, wait(400*ms), assertRevoked)
 	g.run("with a role", hasService("db", oneActive), asClaimant, hasRole, fault, assertRevoked)
-	g.run("that of a primary", hasService("db", database), asClaimant, hasRole, fault)
+	g.run("with the role of a primary", hasService("db", database), asClaimant, hasRole, fault)
 	g.run("it can serve", asClaimant, peerCouldServe, wait(400*ms))
 	g.run("its absence is planned", asClaimant, stopped, peerCouldServe, wait(400*ms))
 	g.run("TCP works", asClaimant, peerSendsRequest, tcpWorks, fault)
 	g.run("the peer hears nothing", asClaimant, checkFails("web"), peerCouldServe, peerIsDeaf, wait(400*ms))
 	g.run("the peer cannot serve", asClaimant, checkFails("web"), peerSends(flags{}), wait(400*ms))
 	g.run("a voter with all buckets", asLoneVoter, fault, assertRevoked)
-	g.run("one with its share", asVoter, tcpStops, fault)
+	g.run("a voter with only its share", asVoter, tcpStops, fault)
 	g.run("neither voter nor claimant", asLoneVoter, follows, fault)
 
 	g.run("only it can serve another service", hasService("db"), asLoneVoter, fault)
-	g.run("it cannot serve that either", hasService("db"), asLoneVoter, checkFails("db"), fault, assertRevoked)
-	g.run("a claim does not include that", hasService("db"), asClaimant, fault, assertRevoked)
+	g.run("it cannot serve the other service either", hasService("db"), asLoneVoter, checkFails("db"), fault, assertRevoked)
+	g.run("its claim does not include the other service", hasService("db"), asClaimant, fault, assertRevoked)
 	g.run("it is a primary", hasService("db", surviving, database), asLoneVoter, fault)
 	g.run("it is a replica", hasService("db", surviving, database), asLoneVoter, replica, fault, assertRevoked)
 	g.run("a replica is no fault", hasService("db", surviving, database), asLoneVoter, replica, peerCouldServe, wait(400*ms))
@@ -44,10 +44,11 @@ func TestANodeStandsAsideUntilItsPeerHasTakenOverS21(t *testing.T) {
 	aside := do(clientsFail, peerCouldServe, wait(50*ms))
 	g := newGoldenTest(t, "beacons", "calls", "MayBegin")
 	g.run("the peer does not claim", asLoneVoter, aside, wait(1550*ms), assertAt(mayBegin, B+3*T))
-	g.run("it claims", asLoneVoter, aside, peerSends(flags{claims: true}), wait(1200*ms), assertAnswer(mayNotBegin))
-	g.run("its lease stays", asLoneVoter, fails(revokeLease), aside, wait(100*ms), peerSends(flags{claims: true}), wait(1200*ms), assertAnswer(mayNotBegin))
+	g.run("the peer claims", asLoneVoter, aside, peerSends(flags{claims: true}), wait(1200*ms), assertAnswer(mayNotBegin))
+	g.run("the lease cannot be revoked", asLoneVoter, fails(revokeLease), aside, wait(100*ms), peerSends(flags{claims: true}), wait(1200*ms),
+		assertAnswer(mayNotBegin))
 	g.run("TCP works again", asLoneVoter, aside, wait(200*ms), tcpWorks, wait(200*ms))
-	g.run("a follower still speaks", asClaimant, aside, wait(200*ms))
+	g.run("a claimant still sends beacons", asClaimant, aside, wait(200*ms))
 	g.run("it has had no lease", asLoneVoter, notGranted, wait(300*ms), restartClock, aside, wait(200*ms))
 }
 
@@ -57,10 +58,12 @@ func TestBeaconOffersTakeoverOnlyIfFitS21(t *testing.T) {
 		return do(asClaimant, fault, peerCouldServe, wait(100*ms), recovers, restartClock, wait(31000*ms))
 	}
 	g := newGoldenTest(t, "beacon contents")
-	g.run("TCP stops and works", asFollower, tcpStops, wait(400*ms), tcpWorks, wait(200*ms), assertAt("beacon says: serving, could take over", L))
+	g.run("TCP stops and works", asFollower, tcpStops, wait(400*ms), tcpWorks, wait(200*ms),
+		assertAt("beacon says: serving, could take over", L))
 	g.run("it is not armed", blocked, unarmed, wait(100*ms))
 	g.run("it is out", blocked, nodeIs("a", out), wait(100*ms))
-	g.run("one service fails", hasService("db", surviving), blocked, checkFails("db"), wait(100*ms), recovers, checkFails("web"), wait(500*ms))
+	g.run("one service fails",
+		hasService("db", surviving), blocked, checkFails("db"), wait(100*ms), recovers, checkFails("web"), wait(500*ms))
 	g.run("its check has failed", stoodAside(checkFails("web")))
 	g.run("its clients had failed", stoodAside(clientsFail))
 }

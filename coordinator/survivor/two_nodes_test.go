@@ -20,19 +20,22 @@ func TestWhenANodeSendsBeaconsS4S17(t *testing.T) {
 	// The first renewal comes less than B/2 after a beacon, and the second one later.
 	g.run("before a renewal", asFollower, wait(20*ms), renews, wait(10*ms), renews, wait(100*ms), assertEvery(sendBeacon, B, 30*ms, 130*ms))
 	g.run("it watches no peer", serviceIs("web", fenced), wait(100*ms), renews, wait(100*ms))
-	g.run("the first after a gap", asFollower, beaconsStop, notGranted, wait(300*ms), restartClock, oneBeacon(leading), wait(100*ms))
+	g.run("the peer's first beacon after a gap",
+		asFollower, beaconsStop, notGranted, wait(300*ms), restartClock, oneBeacon(leading), wait(100*ms))
 	g.run("a sign of life after T", unarmed, wait(600*ms), restartClock, peerSendsRequest, wait(110*ms))
 	g.run("the peer hears none", peerSends(flags{}), peerIsDeaf, wait(150*ms))
 	g.run("the first client", asVoter, peerDies, wait(300*ms), restartClock, wait(20*ms), packetIsQueued, wait(130*ms))
-	g.run("it comes with a probe", wait(210*ms), restartClock, clientsCome, wait(50*ms))
-	g.run("the node has reached it", asVoter, peerDies, wait(300*ms), restartClock, wait(20*ms), packetIsQueued, wait(30*ms), renews, wait(100*ms))
-	g.run("it has failed to leave", asFollower, fails(sendBeacon), wait(70*ms), works(sendBeacon), nodeIs("b", out), wait(100*ms))
+	g.run("the first client comes with a probe", wait(210*ms), restartClock, clientsCome, wait(50*ms))
+	g.run("the first client is confirmed",
+		asVoter, peerDies, wait(300*ms), restartClock, wait(20*ms), packetIsQueued, wait(30*ms), renews, wait(100*ms))
+	g.run("a beacon could not be sent", asFollower, fails(sendBeacon), wait(70*ms), works(sendBeacon), nodeIs("b", out), wait(100*ms))
 }
 
 func TestBeaconsAreFastForAMinuteOfSilenceS4(t *testing.T) {
 	const lastFast = T + time.Minute - B/10
 	g := newGoldenTest(t, "beacons")
-	g.run("alone", unarmed, wait(60600*ms), assertEvery(sendBeacon, B, 0, T), assertEvery(sendBeacon, B/10, T, lastFast), assertEvery(sendBeacon, B, lastFast, lastFast+2*B))
+	g.run("alone", unarmed, wait(60600*ms),
+		assertEvery(sendBeacon, B, 0, T), assertEvery(sendBeacon, B/10, T, lastFast), assertEvery(sendBeacon, B, lastFast, lastFast+2*B))
 }
 
 // Another caller may read the beacons between two steps. The reply is still due in the next one.
@@ -54,39 +57,41 @@ func TestAnIdleNodeWakesUpSeldom(t *testing.T) {
 	interrupted := do(wait(20*ms), drained, news, wait(80*ms))
 	g := newGoldenTest(t, "wake-ups")
 	g.run("with a lease", asFollower, interrupted)
-	g.run("without one", asFollower, notGranted, wait(500*ms), restartClock, interrupted)
-	g.run("a voter that is cut", asVoter, peerDies, wait(400*ms), restartClock, interrupted)
+	g.run("without a lease", asFollower, notGranted, wait(500*ms), restartClock, interrupted)
+	g.run("a voter that is cut off", asVoter, peerDies, wait(400*ms), restartClock, interrupted)
 	g.run("a claimant", asClaimant, peerSends(flags{}), wait(1000*ms), restartClock, interrupted)
 	g.run("it watches no peer", serviceIs("web", fenced), interrupted)
-	g.run("one that was never alone", hasRole, peerSends(flags{}), wait(600*ms), restartClock, interrupted, assertClaim)
+	g.run("a claimant that was never alone", hasRole, peerSends(flags{}), wait(600*ms), restartClock, interrupted, assertClaim)
 	g.run("a last node", threeNodes, wait(100*ms), restartClock, interrupted)
-	g.run("packets wait", asLoneVoter, peerSendsRequest, wait(10*ms), restartClock, wait(10*ms), packetIsQueued, wait(10*ms), packetIsQueued, wait(10*ms))
+	g.run("packets wait",
+		asLoneVoter, peerSendsRequest, wait(10*ms), restartClock, wait(10*ms), packetIsQueued, wait(10*ms), packetIsQueued, wait(10*ms))
 }
 
 func TestWhenANodeEndsItsLeaseS9S16(t *testing.T) {
 	cablesOut := do(peerDies, fails(sendBeacon))
 	g := newGoldenTest(t, "claim")
 	g.run("its cables are out", asVoter, cablesOut, wait(300*ms), assertRevoked)
-	g.run("in a restart lease", restartLease(5000*ms), cablesOut, wait(300*ms), assertAt(revokeLease, 3*B))
-	g.run("but TCP works", asVoter, beaconsStop, fails(sendBeacon), wait(1000*ms))
-	g.run("they are in again", asVoter, cablesOut, wait(100*ms), works(sendBeacon), wait(1000*ms))
+	g.run("its cables are out during a restart lease", restartLease(5000*ms), cablesOut, wait(300*ms), assertAt(revokeLease, 3*B))
+	g.run("beacons fail, but TCP works", asVoter, beaconsStop, fails(sendBeacon), wait(1000*ms))
+	g.run("its cables are in again", asVoter, cablesOut, wait(100*ms), works(sendBeacon), wait(1000*ms))
 	g.run("it has no lease to end", cablesOut, wait(1000*ms))
 	g.run("the second of two leaders", isSecond, asVoter, peerSends(leading), wait(300*ms), assertRevoked)
-	g.run("the first of them", asVoter, peerSends(leading), wait(300*ms))
+	g.run("the first of two leaders", asVoter, peerSends(leading), wait(300*ms))
 	g.run("its rival has no lease", isSecond, asVoter, peerSends(flags{leads: true}), wait(300*ms))
 	g.run("its follower serves", isSecond, asVoter, wait(300*ms))
-	g.run("it has stepped down", isSecond, asVoter, fails(revokeLease), peerSends(leading), wait(50*ms), beaconsStop, wait(50*ms), follows, wait(300*ms))
+	g.run("it has stepped down",
+		isSecond, asVoter, fails(revokeLease), peerSends(leading), wait(50*ms), beaconsStop, wait(50*ms), follows, wait(300*ms))
 }
 
 func TestArmingOfTwoNodesS7(t *testing.T) {
 	handsOverVote := func(a *fakeAgent) { a.servers = voters("id-a", "id-b") }
 	g := newGoldenTest(t, "arming", "OtherWouldClaim", "log")
 	g.run("beacons come through", asFollower, unarmed, wait(200*ms))
-	g.run("but it has no lease", unarmed, peerSends(leading), wait(1000*ms), assertNever(arms))
+	g.run("beacons come through, but it has no lease", unarmed, peerSends(leading), wait(1000*ms), assertNever(arms))
 	g.run("only beacons are lost", asFollower, beaconsStop, wait(1000*ms), assertEvent(disarms))
 	g.run("a vote is handed over", asFollower, handsOverVote, beaconsStop, wait(1000*ms))
-	g.run("and beacons come through", asFollower, handsOverVote, unarmed, wait(200*ms))
-	g.run("they have come until lately", clientsCome, asFollower, peerDies, wait(400*ms), unarmed, wait(100*ms))
+	g.run("a vote is handed over, and beacons come through", asFollower, handsOverVote, unarmed, wait(200*ms))
+	g.run("beacons have come until lately", clientsCome, asFollower, peerDies, wait(400*ms), unarmed, wait(100*ms))
 	g.run("a claimant hears only TCP", asClaimant, repeat(500*ms, peerSendsRequest))
 	g.run("its leader may be dead", clientsCome, asFollower, peerDies, wait(1000*ms))
 	g.run("it leads", clientsCome, asVoter, peerDies, wait(1000*ms), assertEvent(disarms))
@@ -97,27 +102,29 @@ func TestArmingOfTwoNodesS7(t *testing.T) {
 func TestWhatPreventsAFirstLeaseS9(t *testing.T) {
 	g := newGoldenTest(t, "MayBegin")
 	g.run("the peer hears it", peerSends(leading), wait(100*ms), assertAt(mayBegin, B))
-	g.run("only by TCP", tcpWorks, wait(100*ms), assertAnswer(mayBegin))
+	g.run("the peer hears it only by TCP", tcpWorks, wait(100*ms), assertAnswer(mayBegin))
 	g.run("the peer is silent", leads, wait(600*ms), assertAt(mayBegin, T))
-	g.run("it has just gone", asVoter, peerDies, wait(600*ms), assertAt(mayNotBegin, T-L+queryInterval), assertAt(mayBegin, T))
+	g.run("the peer has just died", asVoter, peerDies, wait(600*ms), assertAt(mayNotBegin, T-L+queryInterval), assertAt(mayBegin, T))
 	g.run("the peer claims", asVoter, peerSends(flags{claims: true}), wait(100*ms), assertAnswer(mayNotBegin))
 	g.run("the peer leads, too", asVoter, peerSends(leading), wait(100*ms), assertAnswer(mayNotBegin))
-	g.run("and says so by TCP", leads, tcpWorks, func(a *fakeAgent) { a.peer.flags = leading }, wait(300*ms), assertAnswer(mayNotBegin))
+	g.run("the peer says by TCP that it leads, too", leads, tcpWorks, func(a *fakeAgent) { a.peer.flags = leading }, wait(300*ms),
+		assertAnswer(mayNotBegin))
 	g.run("this node claims", asClaimant, peerSends(flags{}), wait(300*ms), assertAnswer(mayNotBegin))
 	g.run("it is one of three", joins("c"), wait(100*ms), assertAnswer(mayBegin))
 	g.run("it has no neighbours", minimalConfig, threeNodes, wait(100*ms), assertAnswer(mayBegin))
-	g.run("a pair hears the third", pairAndThirdNode, sendsStanding("b", standing{}), sendsStanding("c", standing{}), peerSends(leading), wait(200*ms), assertAt(mayBegin, B))
+	g.run("a pair hears the third",
+		pairAndThirdNode, sendsStanding("b", standing{}), sendsStanding("c", standing{}), peerSends(leading), wait(200*ms), assertAt(mayBegin, B))
 }
 
 func TestWhenANodeCallsItsPeerS9S13(t *testing.T) {
 	g := newGoldenTest(t, "calls")
 	g.run("it has a lease", asFollower, beaconsStop, wait(1000*ms))
 	g.run("it is heard", asFollower, notGranted, wait(1000*ms))
-	g.run("it is not", asFollower, notGranted, beaconsStop, wait(1000*ms))
+	g.run("it is not heard", asFollower, notGranted, beaconsStop, wait(1000*ms))
 	g.run("a call takes long", leads, takes(callByTCP, 220*ms), wait(800*ms))
 	g.run("a claimant hears nothing", asClaimant, wait(500*ms))
-	g.run("it hears only TCP", asClaimant, peerSends(flags{}), beaconsStop, tcpWorks, wait(220*ms))
-	g.run("it hears beacons, too", asClaimant, peerSends(flags{}), wait(100*ms), tcpWorks, wait(500*ms))
+	g.run("a claimant hears only TCP", asClaimant, peerSends(flags{}), beaconsStop, tcpWorks, wait(220*ms))
+	g.run("a claimant hears TCP and beacons", asClaimant, peerSends(flags{}), wait(100*ms), tcpWorks, wait(500*ms))
 }
 
 func TestACallIsAnsweredWithABeaconS9(t *testing.T) {
@@ -141,7 +148,7 @@ func TestACallIsAnsweredWithABeaconS9(t *testing.T) {
 
 func TestACallArmsNoNodeS7S9(t *testing.T) {
 	g := newGoldenTest(t, "arming", "kernel has lease")
-	g.run("it arms nobody", unarmed, follows, tcpWorks, granted, wait(1000*ms), assertNever(arms))
+	g.run("only TCP works", unarmed, follows, tcpWorks, granted, wait(1000*ms), assertNever(arms))
 }
 
 // Whoever asks gets an answer by all beacons that have come, also while the loop is late.
@@ -170,9 +177,9 @@ func TestReplacedPeerMayHaveLowerNumbersS5(t *testing.T) {
 	older := func(a *fakeAgent) { a.peer.process-- }
 	replaced := nodeIs("b", func(n *cluster.Node) { n.ServerID = "id-new" })
 	g := newGoldenTest(t, "Alone", "guard")
-	g.run("the same one is not", asVoter, tcpStops, older, nodeIs("b", out), wait(1000*ms))
-	g.run("it has another disk", asVoter, tcpStops, older, replaced, wait(1000*ms))
-	g.run("the old one is dead", asVoter, peerDies, wait(1000*ms), restartClock, replaced, wait(600*ms))
+	g.run("the same peer is ignored", asVoter, tcpStops, older, nodeIs("b", out), wait(1000*ms))
+	g.run("the peer has another disk", asVoter, tcpStops, older, replaced, wait(1000*ms))
+	g.run("the old peer is dead", asVoter, peerDies, wait(1000*ms), restartClock, replaced, wait(600*ms))
 }
 
 func TestBeaconsFollowAKeyRotation(t *testing.T) {
@@ -186,14 +193,14 @@ func TestBeaconsFollowAKeyRotation(t *testing.T) {
 	}
 	g := newGoldenTest(t, "Alone")
 	g.run("it has the next key", asVoter, tcpStops, has("key", "next"), wait(600*ms))
-	g.run("it signs with that", asVoter, tcpStops, has("next", "key"), wait(600*ms))
-	g.run("the old one has gone", asVoter, tcpStops, has("next"), wait(600*ms))
+	g.run("it signs with the next key", asVoter, tcpStops, has("next", "key"), wait(600*ms))
+	g.run("the old key has gone", asVoter, tcpStops, has("next"), wait(600*ms))
 }
 
 func TestBeaconsHaveTheNumberOfTheProcessV1(t *testing.T) {
 	g := newGoldenTest(t, "process")
-	g.run("the store's", wait(10*ms))
-	g.run("the agent's", configured(func(c *Config) { c.Process = incarnation.New(8) }), wait(10*ms))
+	g.run("the number of the store", wait(10*ms))
+	g.run("the number of the agent", configured(func(c *Config) { c.Process = incarnation.New(8) }), wait(10*ms))
 }
 
 func TestKnownReturnsStateForTakeover(t *testing.T) {
@@ -203,12 +210,15 @@ func TestKnownReturnsStateForTakeover(t *testing.T) {
 	g.run("at its start", wait(10*ms))
 	g.run("it has a leader", asFollower, unapplied)
 	g.run("it leads", asVoter, unapplied)
-	g.run("it has none", asFollower, hasNoLeader, unapplied)
+	g.run("it has no leader", asFollower, hasNoLeader, unapplied)
 	g.run("it claims", asClaimant, follows, unapplied)
 	g.run("the map changes", asFollower, newAddress, loggedDead("b"), wait(20*ms))
-	g.run("no service wants a claim", asFollower, serviceIs("web", fenced), wait(20*ms), loggedDead("b"), wait(20*ms), serviceIs("web", surviving), wait(20*ms))
-	g.run("an interface comes late", fails(sendBeacon), wait(1200*ms), newAddress, wait(1000*ms), works(sendBeacon), wait(2000*ms), assertClaim)
-	g.run("but no service wants it", fails(sendBeacon), wait(100*ms), serviceIs("web", fenced), wait(2000*ms), loggedDead("b"), wait(20*ms))
+	g.run("no service wants a claim",
+		asFollower, serviceIs("web", fenced), wait(20*ms), loggedDead("b"), wait(20*ms), serviceIs("web", surviving), wait(20*ms))
+	g.run("an interface comes late", fails(sendBeacon), wait(1200*ms), newAddress, wait(1000*ms), works(sendBeacon), wait(2000*ms),
+		assertClaim)
+	g.run("no interface, and the service becomes fenced",
+		fails(sendBeacon), wait(100*ms), serviceIs("web", fenced), wait(2000*ms), loggedDead("b"), wait(20*ms))
 	g.run("a last node", threeNodes, wait(20*ms), nodeIs("b", out), wait(20*ms), loggedDead("b"), wait(20*ms))
 	g.run("the log has another disk", threeNodes, nodeIs("a", func(n *cluster.Node) { n.ServerID = "id-old" }), wait(20*ms))
 	g.run("it has no neighbours", minimalConfig, threeNodes, wait(20*ms))
@@ -243,8 +253,8 @@ func TestWhatANodeLogs(t *testing.T) {
 	g.run("a takeover and its end are events", asFollower, leaderDies, wait(1000*ms), peerSends(leading), wait(200*ms), assertClaim)
 
 	g.run("no lease for the claim", wait(450*ms), restartClock, fails(serveByClaim), wait(200*ms))
-	g.run("no rules for it", wait(450*ms), restartClock, fails(writeRules), wait(200*ms))
-	g.run("its lease stays", asClaimant, fails(revokeLease), serviceIs("web", fenced), wait(200*ms))
-	g.run("its rules stay", asClaimant, fails(restoreRules), serviceIs("web", fenced), wait(200*ms))
+	g.run("no rules for the claim", wait(450*ms), restartClock, fails(writeRules), wait(200*ms))
+	g.run("the lease cannot be revoked", asClaimant, fails(revokeLease), serviceIs("web", fenced), wait(200*ms))
+	g.run("the rules cannot be restored", asClaimant, fails(restoreRules), serviceIs("web", fenced), wait(200*ms))
 	g.run("the map is refused", asClaimant, fails(restoreRules), loggedDead("b"), granted, wait(200*ms))
 }
