@@ -47,7 +47,8 @@ func TestClaimPreconditionsS7S8S15S18(t *testing.T) {
 }
 
 // pairAndThirdNode has a third node that the pair leaves out, and that may claim as the last one.
-var pairAndThirdNode = do(joins("c"), serviceIs("web", lastNodeServes), editsState(func(st *cluster.State) { st.Pair.Nodes = []string{"a", "b"} }))
+var pairAndThirdNode = do(joins("c"), serviceIs("web", lastNodeServes),
+	editsState(func(st *cluster.State) { st.Pair.Nodes = []string{"a", "b"} }))
 
 func TestAClaimIsJudgedBeforeEachRenewalS12S13(t *testing.T) {
 	claims := peerSends(flags{claims: true})
@@ -100,7 +101,8 @@ func TestAClaimIsAnnouncedWhileTheKernelMayHaveItS10(t *testing.T) {
 	g.run("the service becomes fenced",
 		asClaimant, fails(restoreRules), serviceIs("web", fenced), wait(70*ms), works(restoreRules), wait(200*ms), assertRevoked)
 	g.run("the protocol changes to last node",
-		asClaimant, fails(restoreRules), serviceIs("web", lastNodeServes), joins("c"), wait(70*ms), works(restoreRules), wait(200*ms), assertRevoked)
+		asClaimant, fails(restoreRules), serviceIs("web", lastNodeServes), joins("c"), wait(70*ms), works(restoreRules), wait(200*ms),
+		assertRevoked)
 }
 
 func TestAClaimIsRenewedAfterABeaconS4S10(t *testing.T) {

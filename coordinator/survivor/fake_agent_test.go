@@ -377,7 +377,9 @@ func (a *fakeAgent) decode(message []byte) beacon {
 }
 
 func beaconText(f flags) string {
-	contact := map[clientContact]string{contactNever: "no client reached", contactEarlier: "clients reached earlier", contactNow: "reaches clients"}
+	contact := map[clientContact]string{
+		contactNever: "no client reached", contactEarlier: "clients reached earlier", contactNow: "reaches clients",
+	}
 	return list(
 		wordIf(f.serves, "serving"), wordIf(f.claims, "claiming"), wordIf(f.leads, "leader"), wordIf(f.fit, "could take over"),
 		contact[f.clientContact],

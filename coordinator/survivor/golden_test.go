@@ -17,11 +17,12 @@ var update = flag.Bool("update", false, "write the golden files")
 
 const updateHint = "if the change is intended, run `go test ./coordinator/survivor -update` and read the diff of testdata"
 
-// A goldenTest compares the transcripts of a test's scenarios with the file testdata/TestName.golden.
+// A goldenTest compares the transcripts of a test's scenarios with the file testdata/TestName.golden. Each scenario has
+// a heading, and its events are indented.
 type goldenTest struct {
 	t      *testing.T
 	topics []string
-	stored map[string]string // the file's transcripts, by the name of the scenario
+	stored map[string]string // the file's transcripts, by their headings
 	text   string            // the file as this run would write it
 }
 
@@ -29,10 +30,14 @@ type goldenTest struct {
 func newGoldenTest(t *testing.T, topics ...string) *goldenTest {
 	path := filepath.Join("testdata", t.Name()+".golden")
 	file, _ := os.ReadFile(path) // a missing file has no transcripts
-	g := &goldenTest{t: t, topics: topics, stored: map[string]string{}, text: "Topics: " + strings.Join(topics, ", ") + "\n"}
-	for _, section := range strings.Split(string(file), "\n# ")[1:] {
-		name, events, _ := strings.Cut(section, "\n")
-		g.stored[name] = events
+	g := &goldenTest{t: t, topics: topics, stored: map[string]string{}, text: "# Topics: " + strings.Join(topics, ", ") + "\n"}
+	heading := ""
+	for line := range strings.Lines(string(file)) {
+		if strings.HasPrefix(line, "\t") {
+			g.stored[heading] += line
+		} else {
+			heading = line
+		}
 	}
 	t.Cleanup(func() {
 		if *update {
@@ -47,14 +52,14 @@ func newGoldenTest(t *testing.T, topics ...string) *goldenTest {
 // run runs one scenario as a subtest.
 func (g *goldenTest) run(name string, actions ...action) {
 	g.t.Helper()
-	heading := "\n# " + name + "\n"
-	require.NotContains(g.t, g.text, heading, "two scenarios have the same name")
-	events := g.stored[name] // they stay if -run leaves the scenario out
+	heading := name + ":\n"
+	require.NotContains(g.t, g.text, "\n"+heading, "two scenarios have the same name")
+	events := g.stored[heading] // they stay if -run leaves the scenario out
 	g.t.Run(name, func(t *testing.T) {
 		t.Helper()
-		events = cmp.Or(runScenario(t, g.topics, actions...), "no events\n")
+		events = cmp.Or(runScenario(t, g.topics, actions...), "\tno events\n")
 		if !*update {
-			assert.Equal(t, g.stored[name], events, updateHint)
+			assert.Equal(t, g.stored[heading], events, updateHint)
 		}
 	})
 	g.text += heading + events

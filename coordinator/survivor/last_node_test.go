@@ -57,7 +57,8 @@ func TestLastNodeClaimLifecycleL4L6L7(t *testing.T) {
 	g.run("a lease before a claim", threeNodes, wait(1000*ms), restartClock, peerServes("b"), leaderGrants, wait(300*ms), assertRevoked)
 	g.run("the rules take long", threeNodes, takes(writeRules, 1010*ms), wait(800*ms), restartClock, wait(1200*ms), assertClaim)
 	g.run("a peer serves meanwhile",
-		threeNodes, takes(writeRules, 1010*ms), wait(1000*ms), restartClock, kernelAnswers, wait(200*ms), kernelStops, wait(1000*ms), assertRevoked)
+		threeNodes, takes(writeRules, 1010*ms), wait(1000*ms), restartClock, kernelAnswers, wait(200*ms), kernelStops, wait(1000*ms),
+		assertRevoked)
 	g.run("only two nodes are left", asBusyLastNode, editsState(func(st *cluster.State) { delete(st.Nodes, "c") }), wait(100*ms),
 		assertRevoked)
 }
@@ -150,10 +151,11 @@ func TestBeaconsQueuedDuringStallAllowNoLeaseL5(t *testing.T) {
 }
 
 func TestAPeerCountsAsAClaimantUntilItHasALeaseG6(t *testing.T) {
-	in := func(a action) action { return do(a, wait(100*ms)) }
+	then := func(act action) action { return do(act, wait(100*ms)) }
 	g := newGoldenTest(t, "HasClaimed")
 	g.run("two claimants",
-		threeNodes, in(sendsStanding("c", servingClaim)), in(sendsStanding("b", standing{claims: true})), in(sendsStanding("b", servingClaim)), in(sendsStanding("b", standing{})), in(peerServes("b")))
+		threeNodes, then(sendsStanding("c", servingClaim)), then(sendsStanding("b", standing{claims: true})),
+		then(sendsStanding("b", servingClaim)), then(sendsStanding("b", standing{})), then(peerServes("b")))
 }
 
 func TestALastNodeIsAloneUntilAPeerServes(t *testing.T) {

@@ -25,11 +25,11 @@ func TestWhenANodeHasReachedClientsS17(t *testing.T) {
 	p.exchangeBeacons(time.Second)
 	p.hearsClients(true, 2*B, nil)
 	p.hearsClients(false, time.Second, nil)
-	assert.Equal(t, contactNever, p.a.partition.clientContact, "clients from before the fault count")
+	assert.Equal(t, contactNever, p.a.partition.clientContact, "clients from before the fault")
 	assert.True(t, p.a.mayBeCutOff(p.now))
 
 	p.hearsClients(true, B/4, nil)
-	assert.False(t, p.a.passes(p.now), "lets flows pass before the other node could answer")
+	assert.False(t, p.a.passes(p.now), "before the other node could answer")
 	p.hearsClients(false, B/2, nil)
 	assert.True(t, p.a.passes(p.now))
 	assert.True(t, p.a.mayBeCutOff(p.now), "before two beacons are due")

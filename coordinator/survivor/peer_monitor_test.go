@@ -80,10 +80,10 @@ func TestOldBeaconsProveNothingS5(t *testing.T) {
 	p := newPeerMonitorPair()
 	p.exchangeBeacons(time.Second)
 	old := p.b.next(p.now, flags{serves: true})
-	p.now = p.now.Add(2 * T) // a stands still
+	p.now = p.now.Add(2 * T) // a stalls
 	p.a.wake(p.now)
 	p.a.hear(p.now, old, true, p.elected)
-	assert.True(t, p.a.beaconDue, "to be answered at once")
+	assert.True(t, p.a.beaconDue, "a reply is due at once")
 	assert.False(t, p.a.mayStartServing(p.now, p.elected), "by an old beacon")
 	p.beaconFromA(flags{})
 	p.beaconFromB(flags{})
@@ -161,10 +161,10 @@ func TestAnOvertakenBeaconArmsS7(t *testing.T) {
 func TestACallReplacesNoBeaconS4(t *testing.T) {
 	p := newPeerMonitorPair()
 	p.a.noteSent(p.now)
-	spoke := p.now
+	sent := p.now
 	p.advance(B)
 	p.a.next(p.now, flags{})
-	assert.Equal(t, spoke, p.a.lastSent)
+	assert.Equal(t, sent, p.a.lastSent)
 }
 
 // When a partition heals, TCP may be faster than a beacon. It ends the fast beacons, but no split brain.
@@ -224,13 +224,13 @@ func TestLeaderTakesNoLeaseBesideSecondLeaderS9(t *testing.T) {
 
 func TestWhoYieldsS13(t *testing.T) {
 	p := newPeerMonitorPair()
-	assert.False(t, p.a.yields(p.now, contactUnreported), "first yields to nobody")
+	assert.False(t, p.a.yields(p.now, contactUnreported), "beside a silent peer")
 	p.beaconFromA(flags{claims: true})
 	p.beaconFromB(flags{claims: true})
-	assert.False(t, p.a.yields(p.now, contactUnreported), "the first of two claimants yields")
-	assert.True(t, p.b.yields(p.now, contactUnreported), "the second of two claimants yields")
+	assert.False(t, p.a.yields(p.now, contactUnreported), "the first of two claimants")
+	assert.True(t, p.b.yields(p.now, contactUnreported), "the second of two claimants")
 	p.beaconFromB(flags{serves: true})
-	assert.True(t, p.a.yields(p.now, contactUnreported), "yields to a node with a lease")
+	assert.True(t, p.a.yields(p.now, contactUnreported), "beside a node with a lease")
 }
 
 // The other kernel may have a restart lease while its agent is silent.
@@ -246,20 +246,20 @@ func TestKernelSilenceNeedsEnoughProbesS15(t *testing.T) {
 	}
 	assert.WithinRange(t, p.now, last.Add(7*B), last.Add(9*B), "when the kernel counts as silent")
 	p.b.hearKernel(p.now)
-	assert.False(t, p.b.kernelSilent(p.now), "silent after an answer")
-	assert.False(t, p.b.yields(p.now, contactUnreported), "yields at once, although another claimant may have answered")
+	assert.False(t, p.b.kernelSilent(p.now), "after a reply")
+	assert.False(t, p.b.yields(p.now, contactUnreported), "at once, when the reply may be another claimant's")
 	p.advance(B / 4)
 	assert.True(t, p.b.yields(p.now, contactUnreported))
-	assert.Equal(t, 150*ms, p.b.probeInterval(p.now, true, true), "a leader that claims asks")
-	assert.Zero(t, p.b.probeInterval(p.now, false, true), "a leader asks")
+	assert.Equal(t, 150*ms, p.b.probeInterval(p.now, true, true), "a leader that claims")
+	assert.Zero(t, p.b.probeInterval(p.now, false, true), "a leader without a claim")
 }
 
 func TestTheFirstBeaconOfAProcessCanShowBothDirectionsS7(t *testing.T) {
 	p := newPeerMonitorPair()
 	p.beaconFromA(flags{})
 	p.beaconFromB(flags{})
-	assert.True(t, p.a.beaconsPass(p.now), "a is heard")
-	assert.False(t, p.b.beaconsPass(p.now), "b is heard")
+	assert.True(t, p.a.beaconsPass(p.now), "b has acknowledged a beacon")
+	assert.False(t, p.b.beaconsPass(p.now), "a has acknowledged none")
 }
 
 func TestKernelReplyIsForgottenIfBeaconsDecideS13S18(t *testing.T) {

@@ -24,7 +24,7 @@ func TestPeerWithRolledBackNumbersIsHeardAgainV1(t *testing.T) {
 		p.exchangeBeacons(3 * B)
 		assert.True(t, p.a.beaconsPass(p.now) && p.b.beaconsPass(p.now), name+": they hear each other")
 		p.a.hear(p.now, recorded, true, p.elected)
-		assert.False(t, p.a.peerClaims(p.now), name+": a recording counts")
+		assert.False(t, p.a.peerClaims(p.now), name+": a replayed claim")
 	}
 }
 

@@ -18,12 +18,13 @@ import (
 	"earshot/raftstore/cluster"
 )
 
-// A scenario is a list of actions. It runs a Survivor with a fakeAgent under a fake clock, and gives a transcript of what
-// the Survivor does. The transcripts are golden files in testdata, which `go test ./coordinator/survivor -update` rewrites.
-// What must not change is asserted by the actions of rules_test.go. See "Golden transcripts" in
-// docs/internals/contributing.md.
+// A scenario is a list of actions. It runs the Survivor of node a with a fakeAgent under a fake clock, and gives a
+// transcript of what the Survivor does. The transcripts are golden files in testdata, which
+// `go test ./coordinator/survivor -update` rewrites. The actions of rules_test.go assert what must not change.
+// See "Golden transcripts" in docs/internals/contributing.md.
 //
-// The fake peers act once in each B. A node with a lease reads their beacons only in its next step.
+// Unless a scenario changes that, node a is armed, has no lease and no leader, and its only peer b is silent. The one
+// service is web, with `quorum_loss: survive`. The fake peers act once in each B.
 
 // runScenario returns the transcript of some topics.
 func runScenario(t *testing.T, topics []string, actions ...action) (transcript string) {
@@ -40,7 +41,8 @@ func runScenario(t *testing.T, topics []string, actions ...action) (transcript s
 
 const queryInterval = 10 * ms
 
-// queries call the methods of the Survivor in each queryInterval, if they are topics of the scenario. A changed answer is an event.
+// queries call the methods of the Survivor in each queryInterval, if they are topics of the scenario.
+// A changed answer is an event.
 var queries = map[string]func(*fakeAgent) any{
 	"MayBegin":                 func(a *fakeAgent) any { return a.s.MayBegin() },
 	"HoldsBack":                func(a *fakeAgent) any { return a.s.HoldsBack() },
@@ -153,7 +155,7 @@ func (a *fakeAgent) runQueries() {
 	}
 }
 
-// repeat does something after each interval.
+// repeat lets time pass, and does something after each B.
 func repeat(d time.Duration, act action) action {
 	return func(a *fakeAgent) {
 		for range d / B {
@@ -173,6 +175,7 @@ func takes(step string, d time.Duration) action {
 	return func(a *fakeAgent) { a.takes[step] = d }
 }
 
+// stalls stops the loop of the Survivor in its next turn, until so long after now.
 func stalls(d time.Duration) action {
 	return func(a *fakeAgent) { a.stallEnd = time.Now().Add(d) }
 }

@@ -41,12 +41,12 @@ func TestANodeThatReachesNobodyIsCutOffS16(t *testing.T) {
 func TestProbesOutlastAGapOfTheNetworkS15(t *testing.T) {
 	p := newPeerMonitorPair()
 	for _, pause := range []time.Duration{3*B + ms, B, B} {
-		assert.False(t, p.a.kernelSilent(p.now), "silent within the gap and the clocks' drift")
+		assert.False(t, p.a.kernelSilent(p.now), "within the gap and the clocks' drift")
 		p.a.noteProbe(p.now)
 		p.advance(pause)
 	}
 	p.a.noteProbe(p.now)
-	assert.True(t, p.a.kernelSilent(p.now), "silent after that, while probes go on")
+	assert.True(t, p.a.kernelSilent(p.now), "after that, while probes go on")
 }
 
 func TestANodeThatHasSteppedDownIsNoSecondLeaderS9(t *testing.T) {
@@ -89,7 +89,7 @@ func TestBeaconsThatAcknowledgeNothingS5(t *testing.T) {
 	assert.Zero(t, p.a.silence(p.now), "after the peer's restart")
 	p.advance(2 * T)
 	hear(beacon{process: 10, number: 2})
-	assert.Zero(t, p.a.silence(p.now), "after the first since long")
+	assert.Zero(t, p.a.silence(p.now), "after the first beacon for 2 T")
 
 	p.advance(T)
 	hear(beacon{process: 10, number: 3})

@@ -86,7 +86,7 @@ func (tr *transcript) moments() (all []moment) {
 	return all
 }
 
-// String has one event a line. A moment that comes three or more times at equal distances is written once.
+// String has one event a line, indented. A moment that repeats at equal distances is written once.
 func (tr *transcript) String() string {
 	var lines strings.Builder
 	for rest := tr.moments(); len(rest) > 0; {
@@ -100,7 +100,7 @@ func (tr *transcript) String() string {
 			n = 1
 		}
 		for _, text := range rest[0].texts {
-			fmt.Fprintf(&lines, "%s %s%s\n", millis(rest[0].at), text, repeats)
+			fmt.Fprintf(&lines, "\t%s %s%s\n", millis(rest[0].at), text, repeats)
 		}
 		rest = rest[n:]
 	}

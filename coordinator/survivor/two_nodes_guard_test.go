@@ -103,7 +103,8 @@ func TestHealedPartitionLastsUntilSettledS18(t *testing.T) {
 	g.run("the peer is lost again", gaveWay, peerDies, wait(800*ms))
 	g.run("this node does not lead", unarmed, wait(600*ms), restartClock, better, wait(100*ms), peerSends(following), wait(500*ms))
 	g.run("the peer has lost its clients before they meet",
-		asLoneVoter, better, peerIsDeaf, wait(100*ms), peerSends(following), peerIsDeaf, wait(200*ms), peerSends(following), wait(200*ms), assertRevoked)
+		asLoneVoter, better, peerIsDeaf, wait(100*ms), peerSends(following), peerIsDeaf, wait(200*ms), peerSends(following), wait(200*ms),
+		assertRevoked)
 	g.run("the peer acknowledges an older beacon", asLoneVoter, peerSends(following), wait(40*ms), peerIsDeaf, wait(60*ms))
 	g.run("the peer reports no client contact", asLoneVoter, peerSends(following), wait(200*ms))
 	g.run("the peer claims, and reports no client contact", asLoneVoter, peerSends(flags{claims: true}), wait(1200*ms),
