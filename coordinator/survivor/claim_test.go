@@ -153,9 +153,8 @@ func TestProbeRateS15(t *testing.T) {
 	g := newGoldenTest(t, "probes")
 	g.run("the peer is heard", asFollower, wait(500*ms))
 	g.run("this node leads", asVoter, peerDies, wait(1000*ms))
-	const probe = probeKernel + " 192.0.2.1"
-	g.run("the node starts alone", wait(3*B-ms), assertNever(probe), wait(T+ms), assertClaim,
-		assertEvery(probe, B/2, 3*B, 6*B+B/2), assertEvery(probe, 150*ms, 6*B+B/2, 3*B+T))
+	g.run("the node starts alone", wait(3*B-ms), assertNever(probesIP), wait(T+ms), assertClaim,
+		assertEvery(probesIP, B/2, 3*B, 6*B+B/2), assertEvery(probesIP, 150*ms, 6*B+B/2, 3*B+T))
 	g.run("before and in a claim", hasTwoNetworks, asFollower, leaderDies, wait(1000*ms), assertClaim)
 	g.run("a claim that begins again", hasTwoNetworks, hasRole, peerSends(flags{}), wait(750*ms), assertClaim)
 	g.run("a probe takes long", takes(probeKernel, 30*ms), wait(260*ms))

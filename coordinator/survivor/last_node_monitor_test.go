@@ -147,6 +147,7 @@ func TestNoticePeriodExcludesStallsL4(t *testing.T) {
 		"a late step":        {news: atTick(20, func(m *lastNodeFixture) { m.at++ }), ticks: noticeTicks - 2},
 		"a later step":       {news: atTick(20, func(m *lastNodeFixture) { m.at += 2 }), ticks: noticeTicks - 1},
 		"only such steps":    {news: func(m *lastNodeFixture) { m.at += 2 }, ticks: 11},
+		"a shorter stall":    {news: atTick(25, func(m *lastNodeFixture) { m.at += 4 }), ticks: noticeTicks - 1},
 		"a stall of a lease": {news: atTick(25, func(m *lastNodeFixture) { m.at += 5 }), ticks: 6 + noticeTicks},
 	}) {
 		m := newClaimingLastNode(false)

@@ -100,7 +100,8 @@ func TestStandingReportsAbilityL3(t *testing.T) {
 	g.run("a fenced service fails", starts, checkFails("db"), wait(100*ms))
 	g.run("one of two services fails", starts, checkFails("mail"), wait(100*ms))
 	g.run("both services fail", starts, checkFails("mail"), checkFails("web"), wait(100*ms))
-	g.run("the clients of its claim fail", asLastNode, clientsFail, wait(100*ms), recovers, wait(30100*ms))
+	g.run("the clients of its claim fail", asLastNode, clientsFail, wait(100*ms), recovers, wait(30100*ms),
+		assertAt("beacon says: claiming, claim serves, can serve all services", 100*ms+firstHoldDown))
 	g.run("nothing judges its clients", configured(func(c *Config) { c.Failing = nil }), asLastNode, wait(100*ms))
 	g.run("it leads", starts, leads, wait(100*ms))
 	g.run("clients fail without a claim", starts, clientsFail, wait(100*ms))
@@ -176,7 +177,7 @@ func TestLastNodeProbesOnlyIfItWouldClaimS15(t *testing.T) {
 	g.run("its rules take long", threeNodes, takes(writeRules, 1010*ms), wait(900*ms), restartClock, wait(500*ms))
 	g.run("a packet before the claim", threeNodes, wait(300*ms), restartClock, packetIsQueued, wait(300*ms))
 	g.run("the first client", asLastNode, clientsCome, wait(700*ms))
-	g.run("its servers fail", asBusyLastNode, checkFails("web"), wait(500*ms))
+	g.run("its servers fail", asBusyLastNode, checkFails("web"), wait(500*ms), assertEvery(probesIP, 150*ms, B, 500*ms))
 }
 
 var (

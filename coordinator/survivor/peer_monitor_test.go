@@ -190,6 +190,13 @@ func TestTheFirstBeaconAfterAGapGetsAReplyS17(t *testing.T) {
 		p.beaconFromB(flags{})
 		assert.Equal(t, first, p.a.beaconDue, "a reply at once")
 	}
+	for gap, replies := range map[time.Duration]bool{3 * B: false, 3*B + ms: true} {
+		p.advance(gap)
+		p.a.noteSent(p.now)
+		p.beaconFromA(flags{})
+		p.beaconFromB(flags{})
+		assert.Equal(t, replies, p.a.beaconDue, "after a gap of %v", gap)
+	}
 }
 
 // A lease after a beacon that the peer heard T - L ago ends before the peer may claim, also if all is lost after that.

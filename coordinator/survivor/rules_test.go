@@ -17,11 +17,12 @@ const (
 	T = L + 4*B
 	G = 4 * B
 
-	holdTime      = L - L/10 // how long the kernel keeps a lease
-	quietPeriod   = 3 * L    // L1
-	noticePeriod  = L + 2*G  // L4
-	claimMemory   = 2*L + G  // L5
-	commitTimeout = 50 * L   // L7
+	holdTime      = L - L/10         // how long the kernel keeps a lease
+	quietPeriod   = 3 * L            // L1
+	noticePeriod  = L + 2*G          // L4
+	claimMemory   = 2*L + G          // L5
+	commitTimeout = 50 * L           // L7
+	firstHoldDown = 30 * time.Second // H5
 )
 
 // The actions in this file assert what -update must not change: the times of the rules, and whether a node serves.

@@ -24,6 +24,8 @@ func TestOnlyARememberedBeaconCanBeAcknowledgedS5(t *testing.T) {
 	} {
 		assert.Equal(t, c.known, !p.a.sentAt(p.now, c.acknowledged).IsZero(), name)
 	}
+	assert.NotZero(t, p.a.sentAt(p.now.Add(T), beaconID{7, 300}), "after T")
+	assert.Zero(t, p.a.sentAt(p.now.Add(T+ms), beaconID{7, 300}), "later")
 }
 
 func TestANodeThatReachesNobodyIsCutOffS16(t *testing.T) {
@@ -36,6 +38,10 @@ func TestANodeThatReachesNobodyIsCutOffS16(t *testing.T) {
 	assert.True(t, p.a.cutOff(p.now), "after three")
 	p.a.noteSignOfLife(p.now)
 	assert.False(t, p.a.cutOff(p.now), "while TCP works")
+	p.advance(3*B - ms)
+	assert.False(t, p.a.cutOff(p.now), "within 3 B of a sign of life")
+	p.advance(ms)
+	assert.True(t, p.a.cutOff(p.now), "3 B after a sign of life")
 }
 
 func TestProbesOutlastAGapOfTheNetworkS15(t *testing.T) {

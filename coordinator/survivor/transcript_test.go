@@ -32,6 +32,7 @@ const (
 const (
 	arms        = saveArmed + " = true"
 	disarms     = saveArmed + " = false"
+	probesIP    = probeKernel + " 192.0.2.1"
 	guardOn     = "guard on, partitioned"
 	guardOff    = "guard off, partitioned"
 	healed      = "guard off"

@@ -65,7 +65,7 @@ func TestBeaconOffersTakeoverOnlyIfFitS21(t *testing.T) {
 	g.run("one service fails",
 		hasService("db", surviving), blocked, checkFails("db"), wait(100*ms), recovers, checkFails("web"), wait(500*ms))
 	g.run("its check has failed", stoodAside(checkFails("web")))
-	g.run("its clients had failed", stoodAside(clientsFail))
+	g.run("its clients had failed", stoodAside(clientsFail), assertAt("beacon says: could take over", firstHoldDown))
 }
 
 // The services come in any order, so each of many has the deciding one.
