@@ -64,9 +64,9 @@ func TestEachJumpIsSavedAndTheFirstIsLoggedV1(t *testing.T) {
 
 func TestWhoWaitsForAPeerAfterAJumpP40(t *testing.T) {
 	for name, row := range map[string]struct {
-		change  func(*restoredStore)
-		granted bool
-		leases  time.Duration
+		change      func(*restoredStore)
+		granted     bool
+		waitsLeases time.Duration
 	}{
 		"the only voter":         {func(*restoredStore) {}, true, doubtLeases},
 		"before its first grant": {func(*restoredStore) {}, false, 0},
@@ -83,7 +83,7 @@ func TestWhoWaitsForAPeerAfterAJumpP40(t *testing.T) {
 			}
 			began := time.Now()
 			c.node.confirmHistory(t.Context())
-			got, want := time.Since(began), row.leases*c.node.cfg.Timing.Lease
+			got, want := time.Since(began), row.waitsLeases*c.node.cfg.Timing.Lease
 			if got != want {
 				t.Errorf("%s: it waits %v, want %v", name, got, want)
 			}

@@ -80,7 +80,7 @@ func TestAStatusWithoutFlows(t *testing.T) {
 		for _, c := range []struct {
 			routes               http.Handler
 			method, target, body string
-			counts               bool
+			countsFlows          bool
 		}{
 			{control, http.MethodGet, "/v1/status?flows=false", "", false},
 			{control, http.MethodGet, "/v1/status", "", true},
@@ -90,7 +90,7 @@ func TestAStatusWithoutFlows(t *testing.T) {
 			time.Sleep(time.Minute) // the last count gets old
 			answer, began := httptest.NewRecorder(), time.Now()
 			c.routes.ServeHTTP(answer, httptest.NewRequestWithContext(t.Context(), c.method, c.target, strings.NewReader(c.body)))
-			if took := time.Since(began); took >= countTime != c.counts || !strings.Contains(answer.Body.String(), `"services":[{`) {
+			if took := time.Since(began); took >= countTime != c.countsFlows || !strings.Contains(answer.Body.String(), `"services":[{`) {
 				t.Errorf("%s %s took %v: %s", c.target, c.body, took, answer.Body)
 			}
 		}

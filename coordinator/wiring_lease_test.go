@@ -391,9 +391,9 @@ func TestWiredAgentFinishesItsMovesBeforeARestartP34(t *testing.T) {
 		return cluster.Command{Pin: &cluster.Pin{Service: service, Buckets: buckets, Node: node}}
 	}
 	for name, row := range map[string]struct {
-		move         cluster.Command
-		restartLease time.Duration
-		lists, waits bool
+		move              cluster.Command
+		restartLease      time.Duration
+		listsFlows, waits bool
 	}{
 		"it gives buckets":                    {pin("web", "0-4", "a"), time.Minute, true, true},
 		"it gives buckets, and ends for good": {pin("web", "0-4", "a"), 0, false, true},
@@ -426,7 +426,7 @@ func TestWiredAgentFinishesItsMovesBeforeARestartP34(t *testing.T) {
 			began := time.Now()
 			b.agent.Leave(t.Context())
 			took, lists := time.Since(began), slices.Contains(read(b, &b.calls), protocol.PathFlowList)
-			if lists != row.lists || took >= lanLease != row.waits {
+			if lists != row.listsFlows || took >= lanLease != row.waits {
 				t.Errorf("%s: it takes %v, and lists its flows: %v", name, took, lists)
 			}
 			l.commit(pin("web", "5", "a"))

@@ -68,7 +68,7 @@ func TestFlowsOfADrainThatHasEndedAreAskedAboutAgain(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		q := ownerAfterTwo(t, coordtest.Released("a", 1000, "c", 1000))
 		for _, step := range []struct {
-			what string
+			name string
 			do   func()
 			want int
 		}{
@@ -78,7 +78,7 @@ func TestFlowsOfADrainThatHasEndedAreAskedAboutAgain(t *testing.T) {
 			{"c's end", func() { q.ends("c") }, 1},
 		} {
 			if q.seen(step.do); q.kernel.PeerFlowsForgotten != step.want {
-				t.Fatalf("after %s: asked again %d times, want %d", step.what, q.kernel.PeerFlowsForgotten, step.want)
+				t.Fatalf("after %s: asked again %d times, want %d", step.name, q.kernel.PeerFlowsForgotten, step.want)
 			}
 		}
 	})

@@ -43,7 +43,7 @@ func TestABucketThatMovesOnAtOnceIsAskedAboutUntilItsNewOwnerHasTheMap(t *testin
 	replayed := asks
 	replayed.hadLease = false
 	for name, tc := range map[string]struct {
-		know        protocol.ProgressOfAll
+		progress    protocol.ProgressOfAll
 		opened      openBuckets
 		busy        map[string]hashmode.Set
 		take, drain string
@@ -57,24 +57,24 @@ func TestABucketThatMovesOnAtOnceIsAskedAboutUntilItsNewOwnerHasTheMap(t *testin
 		"b never asked about it": {coordtest.Released("a", 1000), openBuckets{index: moved - 1, hadLease: true}, nil, "", "0", moved},
 		"b replays its log":      {coordtest.Released("a", 1000), replayed, nil, "", "0", moved},
 	} {
-		rs := desired(h.State, "b", localFacts{progress: tc.know, opened: tc.opened, busy: tc.busy})
+		rs := desired(h.State, "b", localFacts{progress: tc.progress, opened: tc.opened, busy: tc.busy})
 		s := rs.Services[0]
 		if s.TakingOver.String() != tc.take || s.Draining.String() != tc.drain || !s.Own.Union(s.TakenOver).Empty() {
 			t.Errorf("%s: take %q, drain %q, own %q, inherit %q", name, s.TakingOver, s.Draining, s.Own, s.TakenOver)
 		}
 		now := openedBy(rs)
-		now.decidable = decidableIn(h.State, "b", tc.know, tc.opened, rs)
+		now.decidable = decidableIn(h.State, "b", tc.progress, tc.opened, rs)
 		if got := releasedBy(h.State, "b", now); got.Released != tc.released {
 			t.Errorf("%s: released %+v, want map %d", name, got, tc.released)
 		}
 		want := stepKnown
 		switch {
-		case tc.take != "" && tc.know == nil:
+		case tc.take != "" && tc.progress == nil:
 			want = stepWait
 		case tc.take != "":
 			want = stepAsk
 		}
-		got, whom := stepFor(h.State, "b", tc.know, now, packet)
+		got, whom := stepFor(h.State, "b", tc.progress, now, packet)
 		if slices.Sort(whom); got != want || want == stepAsk && !slices.Equal(whom, []string{"a", "c"}) {
 			t.Errorf("%s: a held SYN is %v, asked of %v", name, got, whom)
 		}
@@ -85,9 +85,9 @@ func TestABucketThatMovesOnAtOnceIsAskedAboutUntilItsNewOwnerHasTheMap(t *testin
 // even if it had the bucket before, too, and still has it open.
 func TestANewOwnerWaitsOnlyForEarlierOwners(t *testing.T) {
 	for name, tc := range map[string]struct {
-		then []string // the next owners
-		know protocol.ProgressOfAll
-		asks string
+		nextOwners []string // the next owners
+		progress   protocol.ProgressOfAll
+		asks       string
 	}{
 		"back to who has it open":        {[]string{"a"}, nil, ""},
 		"back to who has let go":         {[]string{"a"}, coordtest.Released("a", 1000), "0"},
@@ -104,11 +104,11 @@ func TestANewOwnerWaitsOnlyForEarlierOwners(t *testing.T) {
 			first := desired(h.State, "b", localFacts{})
 			o := openedBy(first)
 			o.hadLease, o.slots = true, openBuckets{}.slotsIn(h.State, "b", first)
-			for _, n := range tc.then {
+			for _, n := range tc.nextOwners {
 				h.Pin("0", n)
 				web := map[string]hashmode.Set{"web": hashmode.NewSet(0)} // packets wait
-				next := desired(h.State, "b", localFacts{progress: tc.know, opened: o, busy: web})
-				if got := decidableIn(h.State, "b", tc.know, o, next)["web"].String(); got != tc.asks {
+				next := desired(h.State, "b", localFacts{progress: tc.progress, opened: o, busy: web})
+				if got := decidableIn(h.State, "b", tc.progress, o, next)["web"].String(); got != tc.asks {
 					t.Errorf("given to %s: b decides about packets in %q, want %q", n, got, tc.asks)
 				}
 				now := openedBy(next)
@@ -161,7 +161,7 @@ func TestPacketsFromBeforeAreDecidedAbout(t *testing.T) {
 	h.Pin("0", "b")
 	there := protocol.ProgressOfAll{"b": {Applied: h.State.Index}}
 	type look struct {
-		know         protocol.ProgressOfAll
+		progress     protocol.ProgressOfAll
 		after        time.Duration // since the look before
 		newest, read spec.PacketID
 		oldest       spec.PacketID // of bucket 0; 0: none
@@ -189,7 +189,7 @@ func TestPacketsFromBeforeAreDecidedAbout(t *testing.T) {
 					oldest[bucketID{"web", 0}] = tc.oldest
 				}
 				*queue = fixedQueue{tc.newest, tc.read, oldest}
-				got := d.look(h.State, "a", tc.know, o, now)["web"].String()
+				got := d.look(h.State, "a", tc.progress, o, now)["web"].String()
 				if got != tc.want || d.waits != (tc.want != "") {
 					t.Errorf("look %d: %q, want %q", i, got, tc.want)
 				}

@@ -72,7 +72,7 @@ func TestAFormerOwnerAnswersUntilTheNewOneHasTheMap(t *testing.T) {
 	h.Pin("0", "b")
 	moved := h.State.Index
 	for name, tc := range map[string]struct {
-		know                protocol.ProgressOfAll
+		progress            protocol.ProgressOfAll
 		opened              openBuckets
 		own, inherit, drain string
 		released            uint64
@@ -85,7 +85,7 @@ func TestAFormerOwnerAnswersUntilTheNewOneHasTheMap(t *testing.T) {
 		"in an earlier life it did so": {nil, openBuckets{index: h.State.Nodes["a"].Changed - 1, open: a.open, hadLease: true}, "1-3", "", "0", moved},
 		"it replays its log":           {nil, openBuckets{index: a.index, open: a.open}, "1-3", "", "0", moved},
 	} {
-		rs := desired(h.State, "a", localFacts{progress: tc.know, opened: tc.opened})
+		rs := desired(h.State, "a", localFacts{progress: tc.progress, opened: tc.opened})
 		s := rs.Services[0]
 		if s.Own.String() != tc.own || s.TakenOver.String() != tc.inherit || s.Draining.String() != tc.drain {
 			t.Errorf("%s: own %q, inherit %q, drain %q", name, s.Own, s.TakenOver, s.Draining)

@@ -62,10 +62,10 @@ func closedOf(e *drainEnds) bucketSets {
 func TestABucketThatComesBackAsItsDrainEndsIsCleanedUp(t *testing.T) {
 	slot := cluster.Slot{Owner: "b", MovedAt: 10, FormerOwners: []string{"a"}}
 	for name, tc := range map[string]struct {
-		stage  endStage
-		then   []cluster.Slot
-		lost   string
-		remaps uint64
+		stage     endStage
+		nextSlots []cluster.Slot
+		lost      string
+		remaps    uint64
 	}{
 		"it is back":                {endCommitted, []cluster.Slot{{Owner: "a", MovedAt: 12, FormerOwners: []string{"b"}}}, "0", 0},
 		"back, perhaps not told":    {endClosed, []cluster.Slot{{Owner: "a", MovedAt: 12, FormerOwners: []string{"b"}}}, "0", 0},
@@ -83,7 +83,7 @@ func TestABucketThatComesBackAsItsDrainEndsIsCleanedUp(t *testing.T) {
 		for stage := endDecided; stage < tc.stage; stage++ {
 			e.raise(set, stage, stage+1)
 		}
-		v.Map, v.Remapped = coordtest.MapOf(tc.then...), tc.remaps
+		v.Map, v.Remapped = coordtest.MapOf(tc.nextSlots...), tc.remaps
 		st.Services["web"] = v
 		left, lost := e.of(st, "a")
 		if got := lost["web"].String(); got != tc.lost || !left["web"].Empty() || len(e.all) > 0 {

@@ -73,12 +73,12 @@ func TestAFenceClosesAtOnceAndCostsNoFlowQ7(t *testing.T) {
 		f.start()
 		f.kernel.forgotten()
 		for _, step := range []struct {
-			on   bool
-			open string
+			fenced bool
+			open   string
 		}{{true, ""}, {false, "2-3"}} {
-			f.Fence(step.on)
+			f.Fence(step.fenced)
 			f.pass(moment)
-			assert.True(f.t, f.Fence(step.on), "done")
+			assert.True(f.t, f.Fence(step.fenced), "done")
 			assert.Equal(f.t, step.open, f.kernel.Service("web").Own.String(), "open")
 			assert.Equal(f.t, "", f.kernel.forgotten(), "conntrack forgets")
 		}

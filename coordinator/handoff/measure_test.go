@@ -94,7 +94,7 @@ func TestACountOfFlowsLastsForItsAge(t *testing.T) {
 		metrics := func() error { _, err := n.Measure(); return err }
 		status := func() error { _, err := n.Flows(); return err }
 		for _, step := range []struct {
-			what   string
+			name   string
 			after  time.Duration
 			ask    func() error
 			counts int
@@ -109,7 +109,7 @@ func TestACountOfFlowsLastsForItsAge(t *testing.T) {
 			time.Sleep(step.after)
 			require.NoError(t, step.ask())
 			if kernel.Counts != step.counts {
-				t.Errorf("%s: %d counts, want %d", step.what, kernel.Counts, step.counts)
+				t.Errorf("%s: %d counts, want %d", step.name, kernel.Counts, step.counts)
 			}
 		}
 	})

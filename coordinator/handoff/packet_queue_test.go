@@ -25,12 +25,12 @@ func TestStepsOfAQueuedPacket(t *testing.T) {
 	udp, tcp := flowOf(spec.UDP, "192.0.2.1:1"), flowOf(spec.TCP, "192.0.2.1:1")
 	here := openBuckets{open: map[string]hashmode.Set{"web": hashmode.NewSet(0)}}
 	for name, tc := range map[string]struct {
-		slot   cluster.Slot
-		know   protocol.ProgressOfAll
-		opened openBuckets
-		packet spec.QueuedPacket
-		want   step
-		whom   []string
+		slot     cluster.Slot
+		progress protocol.ProgressOfAll
+		opened   openBuckets
+		packet   spec.QueuedPacket
+		want     step
+		asks     []string
 	}{
 		"released":                               {cluster.Slot{Owner: "b", MovedAt: 5, FormerOwners: []string{"a"}}, coordtest.Released("a", 5), openBuckets{}, spec.QueuedPacket{Flow: udp}, stepAsk, []string{"a"}},
 		"not released":                           {cluster.Slot{Owner: "b", MovedAt: 5, FormerOwners: []string{"a"}}, coordtest.Released("a", 4), openBuckets{}, spec.QueuedPacket{Flow: udp}, stepWait, nil},
@@ -50,9 +50,9 @@ func TestStepsOfAQueuedPacket(t *testing.T) {
 		if tc.packet.Service == "" {
 			tc.packet.Service = "web"
 		}
-		got, whom := stepFor(st, "b", tc.know, tc.opened, tc.packet)
-		if got != tc.want || !slices.Equal(whom, tc.whom) {
-			t.Errorf("%s: %d, asking %q; want %d, %q", name, got, whom, tc.want, tc.whom)
+		got, whom := stepFor(st, "b", tc.progress, tc.opened, tc.packet)
+		if got != tc.want || !slices.Equal(whom, tc.asks) {
+			t.Errorf("%s: %d, asking %q; want %d, %q", name, got, whom, tc.want, tc.asks)
 		}
 	}
 }
@@ -365,8 +365,8 @@ func TestAReleasedBucketIsAskedAboutForALease(t *testing.T) {
 		return v.TakingOver.String(), v.TakenOver.String()
 	}
 	for _, tc := range []struct {
-		what          string
-		know          protocol.ProgressOfAll
+		name          string
+		progress      protocol.ProgressOfAll
 		opened        openBuckets
 		at            time.Duration
 		take, inherit string
@@ -376,8 +376,8 @@ func TestAReleasedBucketIsAskedAboutForALease(t *testing.T) {
 		{"a moment later", coordtest.Released("a", 1000), openBuckets{}, 5900 * time.Millisecond, "0", ""},
 		{"a lease later", coordtest.Released("a", 1000), openBuckets{}, 6 * time.Second, "", "0"},
 	} {
-		if take, inherit := shares(tc.know, tc.opened, now.Add(tc.at)); take != tc.take || inherit != tc.inherit {
-			t.Errorf("%s: take %q, inherit %q", tc.what, take, inherit)
+		if take, inherit := shares(tc.progress, tc.opened, now.Add(tc.at)); take != tc.take || inherit != tc.inherit {
+			t.Errorf("%s: take %q, inherit %q", tc.name, take, inherit)
 		}
 	}
 	s = newBuckets{time: time.Second}

@@ -30,7 +30,7 @@ func TestASocketCheckOnAStandbyO13(t *testing.T) {
 	)
 	type look struct {
 		after         time.Duration
-		has           bool
+		role          bool
 		sockets, want string
 	}
 	for name, tt := range map[string]struct {
@@ -73,7 +73,7 @@ func TestASocketCheckOnAStandbyO13(t *testing.T) {
 			var s standby
 			for i, l := range tt.looks {
 				after(l.after)
-				found, err := s.acceptingSockets(socketsAt(l.sockets), port{"udp", 53}, netip.MustParseAddr(tt.vip), l.has)
+				found, err := s.acceptingSockets(socketsAt(l.sockets), port{"udp", 53}, netip.MustParseAddr(tt.vip), l.role)
 				got := map[string]bool{"passes": err == nil && len(found) > 0, "unsure": errors.Is(err, errUnsure), "fails": errors.Is(err, errNoListener)}
 				if !got[l.want] {
 					t.Errorf("%s: look %d: %v, %v, want: %s", name, i, found, err, l.want)

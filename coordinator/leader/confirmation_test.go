@@ -102,9 +102,9 @@ func TestAGrantPassesOnHowFarTheOthersAreP13(t *testing.T) {
 func TestARoundOfProbesConfirmsOnlyEarlierRequestsP2(t *testing.T) {
 	asked := time.Now()
 	for name, c := range map[string]struct {
-		came time.Duration
-		term uint64
-		want int
+		arrival time.Duration
+		term    uint64
+		want    int
 	}{
 		"before the round": {-1, fixtureTerm, 1},
 		"with it":          {0, fixtureTerm, 0},
@@ -112,7 +112,7 @@ func TestARoundOfProbesConfirmsOnlyEarlierRequestsP2(t *testing.T) {
 		"in another term":  {-1, fixtureTerm + 1, 0},
 	} {
 		h := heartbeats{term: c.term, followers: map[string]*follower{
-			"asks": {request: &protocol.Renewal{}, arrived: asked.Add(c.came)}, "does not ask": {},
+			"asks": {request: &protocol.Renewal{}, arrived: asked.Add(c.arrival)}, "does not ask": {},
 		}}
 		confirmed := h.takeRequests(fixtureTerm, asked)
 		if len(confirmed) != c.want {

@@ -38,8 +38,8 @@ func (l *remoteLeader) Call(ctx context.Context, _, path string, request, _ any)
 func TestTheEndsOfDrainsReachALeaderOfAnyRelease(t *testing.T) {
 	const drains = 8
 	for name, c := range map[string]struct {
-		old, refused bool
-		requests     map[string]int
+		oldLeader, refused bool
+		requests           map[string]int
 	}{
 		"this release":           {false, false, map[string]int{protocol.PathEndDrains: 1}},
 		"which refuses one":      {false, true, map[string]int{protocol.PathEndDrains: 1}},
@@ -62,7 +62,7 @@ func TestTheEndsOfDrainsReachALeaderOfAnyRelease(t *testing.T) {
 			}
 			follower := coordtest.NewStore(coordtest.NewHistory(t))
 			follower.Lead = cluster.Leadership{Term: coordtest.Term, Addr: "a:7440"}
-			leader := &remoteLeader{newLeader(t, 300*time.Millisecond, coordtest.NewLeader(h)), c.old, map[string]int{}}
+			leader := &remoteLeader{newLeader(t, 300*time.Millisecond, coordtest.NewLeader(h)), c.oldLeader, map[string]int{}}
 
 			err := NewClient(newLeader(t, 300*time.Millisecond, follower), leader).EndDrains(t.Context(), ends)
 			if (err != nil) != c.refused {

@@ -51,7 +51,7 @@ func TestOnlyARefusedNodeStaysSlowP5(t *testing.T) {
 	var g lag
 	now := time.Now()
 	for _, step := range []struct {
-		what            string
+		name            string
 		applied, due    uint64
 		slow, staysSlow bool
 	}{
@@ -64,7 +64,7 @@ func TestOnlyARefusedNodeStaysSlowP5(t *testing.T) {
 		now = now.Add(time.Second)
 		g.observe(now, protocol.Renewal{Progress: protocol.Progress{Applied: step.applied}, SlowMaps: step.slow}, true, &cluster.State{Index: step.due})
 		if g.refuses(now, lagContext{lease: 300 * time.Millisecond}); g.staysSlow() != step.staysSlow {
-			t.Errorf("%s: stays slow: %v", step.what, g.staysSlow())
+			t.Errorf("%s: stays slow: %v", step.name, g.staysSlow())
 		}
 	}
 }

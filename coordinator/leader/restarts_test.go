@@ -23,7 +23,7 @@ func TestWhenRestartsEndTheQuorumP33(t *testing.T) {
 	leader := leaves
 	leader.leader = true
 	for name, tc := range map[string]struct {
-		all             []agentPresence
+		agents          []agentPresence
 		ends, uncovered bool
 	}{
 		"one of three leaves":                 {[]agentPresence{leaves, runs, runs}, false, false},
@@ -42,12 +42,12 @@ func TestWhenRestartsEndTheQuorumP33(t *testing.T) {
 		"the third of five, one still silent": {[]agentPresence{away, away, leaves, covered, unheard}, true, false},
 	} {
 		voters := 0
-		for _, a := range tc.all {
+		for _, a := range tc.agents {
 			if a.voter {
 				voters++
 			}
 		}
-		if ends, uncovered := assessRestarts(tc.all, voters); ends != tc.ends || uncovered != tc.uncovered {
+		if ends, uncovered := assessRestarts(tc.agents, voters); ends != tc.ends || uncovered != tc.uncovered {
 			t.Errorf("%s: the quorum ends: %v, a node is uncovered: %v", name, ends, uncovered)
 		}
 	}

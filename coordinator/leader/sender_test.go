@@ -143,9 +143,9 @@ func TestANewAddressWaitsForTheLeaseOfTheOldOneV3(t *testing.T) {
 
 func TestARequestEndsOnlyARestartThatItNamesV4(t *testing.T) {
 	for name, c := range map[string]struct {
-		by    int64
-		known []int64
-		ends  bool
+		process int64
+		known   []int64
+		ends    bool
 	}{
 		"a late one of an earlier life": {5, []int64{0}, false},
 		"it knows another restart":      {5, []int64{8}, false},
@@ -154,7 +154,7 @@ func TestARequestEndsOnlyARestartThatItNamesV4(t *testing.T) {
 		"the log names no process":      {0, []int64{8}, true},
 	} {
 		f := newLeaseTableFixture(t)
-		f.history.Must(cluster.Command{RestartLease: &cluster.RestartLease{Node: "c", For: time.Minute, Process: c.by}})
+		f.history.Must(cluster.Command{RestartLease: &cluster.RestartLease{Node: "c", For: time.Minute, Process: c.process}})
 		r := f.numbered(9, 1)
 		r.KnownRestarts = c.known
 		f.requireAnswer(name, r, nil)

@@ -122,8 +122,8 @@ func TestATokenEndsSoonP25(t *testing.T) {
 // No time passes here, so the token's age refuses nothing.
 func TestWhatVoidsAFreshTokenP25(t *testing.T) {
 	for name, c := range map[string]struct {
-		happens func(*leaderFixture, *protocol.FencingToken)
-		pin     string
+		change func(*leaderFixture, *protocol.FencingToken)
+		pin    string
 	}{
 		"nothing":                {func(*leaderFixture, *protocol.FencingToken) {}, "a"},
 		"it was never given out": {func(_ *leaderFixture, token *protocol.FencingToken) { token.Given++ }, ""},
@@ -133,7 +133,7 @@ func TestWhatVoidsAFreshTokenP25(t *testing.T) {
 	} {
 		withLeader(t, name, func(f *leaderFixture) {
 			late := protocol.FencedCommand{Token: f.gate.token(fixtureTerm), Command: pin("a")}
-			c.happens(f, &late.Token)
+			c.change(f, &late.Token)
 			_, err := f.ProposeFenced(f.t.Context(), late)
 			assert.NoError(f.t, err, "late command")
 			assert.Equal(f.t, c.pin, f.history.State.Services["web"].Map.At(2).Pin, "pin")

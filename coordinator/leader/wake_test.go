@@ -21,7 +21,7 @@ func TestWhichNewsDoesNotWaitForTheLeadersTimer(t *testing.T) {
 	}
 	for name, c := range map[string]struct {
 		news  func(*leaderFixture)
-		steps bool
+		wakes bool
 	}{
 		"a plain renewal":       {renewal(func(*leaderFixture, *protocol.Renewal) {}), false},
 		"a node fails a check":  {renewal(func(_ *leaderFixture, r *protocol.Renewal) { r.NotReady = map[string]string{"web": "refused"} }), true},
@@ -43,7 +43,7 @@ func TestWhichNewsDoesNotWaitForTheLeadersTimer(t *testing.T) {
 			before := f.parts.steps.Load()
 			c.news(f)
 			synctest.Wait()
-			assert.Equal(f.t, c.steps, f.parts.steps.Load() > before, "a step follows at once")
+			assert.Equal(f.t, c.wakes, f.parts.steps.Load() > before, "a step follows at once")
 		})
 	}
 }

@@ -40,9 +40,9 @@ func servers(text string) []Server {
 
 func TestVotes(t *testing.T) {
 	for _, c := range []struct {
-		what, all string
-		want      VoterChange
-		whose     int
+		name, servers string
+		want          VoterChange
+		wantID        int
 	}{
 		{"nothing to do", "V V V", NoChange, 0},
 		{"one of two votes", "V n", NoChange, 0},
@@ -85,10 +85,10 @@ func TestVotes(t *testing.T) {
 		{"a join that broke off", "V V V@", Remove, 2},
 		{"a forgotten one without a vote", "V V V n@", Remove, 3},
 	} {
-		t.Run(c.what, func(t *testing.T) {
-			what, who := NextVoterChange(servers(c.all), "id0")
-			if what != c.want || what != NoChange && who.ID != fmt.Sprint("id", c.whose) {
-				t.Errorf("%s: %q of %s, want %q of id%d", c.all, what, who.ID, c.want, c.whose)
+		t.Run(c.name, func(t *testing.T) {
+			what, who := NextVoterChange(servers(c.servers), "id0")
+			if what != c.want || what != NoChange && who.ID != fmt.Sprint("id", c.wantID) {
+				t.Errorf("%s: %q of %s, want %q of id%d", c.servers, what, who.ID, c.want, c.wantID)
 			}
 		})
 	}

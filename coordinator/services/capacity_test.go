@@ -27,29 +27,29 @@ func numbered(count int) (all []cluster.Definition) {
 func TestAClusterCannotGrowBeyondItsCapacity(t *testing.T) {
 	const most = capacity.Services
 	for _, c := range []struct {
-		have, want int
-		refused    bool
+		before, after int
+		refused       bool
 	}{
 		{most - 1, most, false}, {most, most + 1, true}, {0, 18000, true},
 		{most + 2, most + 2, false}, {most + 2, most + 1, false}, {most + 2, most + 3, true},
 	} {
 		st := &cluster.State{Services: map[string]cluster.Service{}}
-		for _, d := range numbered(c.have) {
+		for _, d := range numbered(c.before) {
 			st.Services[d.Name] = cluster.Service{Definition: d}
 		}
-		wanted := numbered(c.want)
+		wanted := numbered(c.after)
 		wanted[0].Drain++
 		bySet, err := PlanSet(st, api.ServiceSet{Services: wanted, Prune: true}, nil)
 		require.NoError(t, err)
 		plans := []api.ApplyPlan{bySet, PlanApply(st, wanted, true, nil)}
-		if c.want == c.have+1 {
-			added := wanted[c.have]
+		if c.after == c.before+1 {
+			added := wanted[c.before]
 			byCommand, _ := PlanChange(st, cluster.ServiceChange{Service: added.Name, Definition: &added}, nil)
 			plans = append(plans, byCommand)
 		}
 		for i, p := range plans {
 			if strings.Contains(p.Refused, "too many") != c.refused || (len(p.Changes) == 0) != c.refused {
-				t.Errorf("%d to %d, plan %d: %d changes, refused: %q", c.have, c.want, i, len(p.Changes), p.Refused)
+				t.Errorf("%d to %d, plan %d: %d changes, refused: %q", c.before, c.after, i, len(p.Changes), p.Refused)
 			}
 		}
 	}

@@ -112,8 +112,8 @@ func TestAReinstalledNodeRejoinsP39(t *testing.T) {
 	for _, m := range testenv.Repeats(nodeCase{2, 0}, nodeCase{3, 0}, nodeCase{2, 1}, nodeCase{3, 1}) {
 		t.Run(m.String(), func(t *testing.T) {
 			surviving(t, setting{nodes: m.nodes, clients: true, one: true}, func(sim *simCluster) {
-				n := sim.all()[m.i]
-				sim.pinSome(sim.all()[1-m.i])
+				n := sim.all()[m.index]
+				sim.pinSome(sim.all()[1-m.index])
 				sim.comeToRest()
 				sim.checker.setBound("a reinstall", bounded(7)(sim))
 				sim.checker.waive(sim.awaitRepair(fault{name: "reboot"}, n))

@@ -13,9 +13,9 @@ import (
 )
 
 // nodeCase is one node of a cluster of some size.
-type nodeCase struct{ nodes, i int }
+type nodeCase struct{ nodes, index int }
 
-func (m nodeCase) String() string { return fmt.Sprintf("n%d_of_%d", m.i+1, m.nodes) }
+func (m nodeCase) String() string { return fmt.Sprintf("n%d_of_%d", m.index+1, m.nodes) }
 
 // onMembers plays each fault from the past on the first node, which leads, and on another one.
 // A short run has one member for each fault, and they take turns.
@@ -33,7 +33,7 @@ var anyMember = []nodeCase{{5, 0}, {2, 0}, {3, 1}, {3, 0}, {2, 1}, {5, 1}}
 func TestAMachineFromThePastSplitsNoCluster(t *testing.T) {
 	onMembers(t, anyMember, func(t *testing.T, f pastFault, m nodeCase) {
 		surviving(t, setting{nodes: m.nodes, clients: true, joined: true}, func(sim *simCluster) {
-			n := sim.all()[m.i]
+			n := sim.all()[m.index]
 			old := sim.backUp()
 			for _, to := range sim.all() {
 				sim.pinSome(to)
@@ -193,7 +193,7 @@ func TestABarOutlastsAMachineFromThePastO8(t *testing.T) {
 			boot()
 			time.Sleep(5 * time.Second)
 			sim.barred = true
-			f.play(sim, sim.all()[m.i], old)
+			f.play(sim, sim.all()[m.index], old)
 			sim.checker.setBound("the primary ends", 0)
 			repair := databaseEnds(sim, promoted, 0)
 			time.Sleep(5 * time.Second)

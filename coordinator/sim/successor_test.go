@@ -107,15 +107,15 @@ func losesPower(n *node) {
 // Whichever node loses its power, each SYN is answered without a retransmission. The node's older connections are reset.
 func TestAFailoverLosesNoConnectionK1K2K5(t *testing.T) {
 	for name, c := range map[string]struct {
-		nodes  int
-		leader bool
+		nodes      int
+		leaderDies bool
 	}{
 		"a follower": {3, false}, "the leader": {3, true}, "one of five": {5, false}, "the voter of two": {2, true}, "the other of two": {2, false},
 	} {
 		t.Run(name, func(t *testing.T) {
 			withSuccessors(t, c.nodes, func(sim *simCluster) {
 				dead := sim.followers()[0]
-				if c.leader {
+				if c.leaderDies {
 					dead = sim.leader()
 				}
 				idle := sim.callAll("web", setOf("web", 1<<64-1), plain)

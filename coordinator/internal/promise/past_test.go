@@ -18,8 +18,8 @@ func TestNoPromiseForAStateOlderThanAReleaseV2(t *testing.T) {
 	// No node has released anything for a move that is not committed.
 	later := map[string]cluster.Service{"web": {Map: coordtest.MapOf(cluster.Slot{Owner: "a", MovedAt: moved + 1})}}
 	for name, c := range map[string]struct {
-		had, has uint64
-		promises bool
+		applied, index uint64
+		promises       bool
 	}{
 		"it lags":                     {moved - 1, moved - 1, true},
 		"it has gone back":            {moved, moved - 1, false},
@@ -31,9 +31,9 @@ func TestNoPromiseForAStateOlderThanAReleaseV2(t *testing.T) {
 			f.state.Services = h.State.Services
 			f.store.newest = new(*f.state)
 			f.store.newest.Services = later
-			f.Progress.Learn(protocol.ProgressOfAll{"b": {Applied: c.had}})
+			f.Progress.Learn(protocol.ProgressOfAll{"b": {Applied: c.applied}})
 			f.hearRequest()
-			f.peers["b"].Index = c.has
+			f.peers["b"].Index = c.index
 			f.assertEqual("promises", f.promises(true), c.promises)
 		})
 	}

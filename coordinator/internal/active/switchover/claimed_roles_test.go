@@ -152,8 +152,8 @@ func TestAClaimantsGraceRunsWhileClientsReachItG3O9(t *testing.T) {
 func TestAnOpenRoleKeepsItsConnectionsO2R6(t *testing.T) {
 	backWithTheMap := func(c *roleCase) { c.self.Changed = 5 }
 	for name, c := range map[string]struct {
-		steps           roleSteps
-		wanted, address bool
+		steps          roleSteps
+		wanted, hasVIP bool
 	}{
 		"the kernel has the map of its return":   {roleSteps{withSurvive, backWithTheMap}, true, true},
 		"it is dead, and role_by keeps the role": {roleSteps{withSurvive, byHook, isDead}, false, false},
@@ -161,6 +161,6 @@ func TestAnOpenRoleKeepsItsConnectionsO2R6(t *testing.T) {
 	} {
 		p := c.steps.build(t).input().next(kernelState{stage: serving, hasVIP: true}, request{service: "db", wanted: c.wanted})
 		assert.Equal(t, serving, p.stage, name)
-		assert.Equal(t, c.address, p.hasVIP, name+": it has the address")
+		assert.Equal(t, c.hasVIP, p.hasVIP, name+": it has the address")
 	}
 }

@@ -51,11 +51,11 @@ func TestProofOfServiceOutweighsSuspicionH2H3(t *testing.T) {
 		return map[netip.Addr]time.Duration{client(9, 0).Addr(): idle}
 	}
 	for name, c := range map[string]struct {
-		story string
-		test  testRecord
-		peer  Report
-		open  map[netip.Addr]time.Duration
-		want  verdict
+		outcomes string
+		test     testRecord
+		peer     Report
+		open     map[netip.Addr]time.Duration
+		want     verdict
 	}{
 		"all served clients fail":                  {"123" + lost, passes, busy, nil, yields},
 		"and do so on all nodes":                   {"123" + lost, passes, alike, nil, outage},
@@ -84,7 +84,7 @@ func TestProofOfServiceOutweighsSuspicionH2H3(t *testing.T) {
 		"tests are lost, and old failures arrived": {"123" + lost + ".", isLost, idle, nil, inDoubt},
 		"tests are lost between two rare clients":  {"1.2.3.", isLost, busy, nil, serves},
 	} {
-		p := parseOutcomes(c.story)
+		p := parseOutcomes(c.outcomes)
 		p.test = c.test
 		e := p.evidence(epoch, epoch.Add(-time.Hour), c.open)
 		if got := e.judge(comparison{peers: []Report{c.peer}}, c.test.hasPassed); got != c.want {
@@ -213,12 +213,12 @@ func TestWhichPortsGetATestHandshake(t *testing.T) {
 	ftp := newService(spec.Service{Ports: []spec.Port{{Protocol: spec.TCP, Number: 2121}, {Protocol: spec.TCP, Number: 40000, Last: 40100}}}, &address{})
 	all := newService(spec.Service{}, &address{})
 	for _, c := range []struct {
-		s    *service
-		port string
-		want bool
+		service *service
+		port    string
+		want    bool
 	}{{ftp, "tcp/2121", true}, {ftp, "tcp/40000", false}, {ftp, "tcp/22", false}, {all, "tcp/443", true}, {all, "tcp/40000", false}, {all, "udp/53", true}, {ftp, "udp/53", false}} {
-		if p, _ := spec.ParsePort(c.port); c.s.testable(p) != c.want {
-			t.Errorf("%s of %v: want %t", c.port, c.s.named, c.want)
+		if p, _ := spec.ParsePort(c.port); c.service.testable(p) != c.want {
+			t.Errorf("%s of %v: want %t", c.port, c.service.named, c.want)
 		}
 	}
 }
@@ -307,9 +307,9 @@ func TestWhatADatagramWithoutReplyCountsForH1(t *testing.T) {
 func TestWhenANodeWithoutItsPeerFailsClientsS21(t *testing.T) {
 	const strangers = "xyzxyzxyzxyz"
 	for name, c := range map[string]struct {
-		story string
-		owns  time.Duration
-		want  bool
+		outcomes string
+		ownedFor time.Duration
+		want     bool
 	}{
 		"served clients fail":    {"9123abca", time.Hour, true},
 		"a while ago":            {"9123abca.", time.Hour, false},
@@ -318,7 +318,7 @@ func TestWhenANodeWithoutItsPeerFailsClientsS21(t *testing.T) {
 		"only strangers come":    {strangers, time.Hour, true},
 		"right after a takeover": {strangers, time.Second, false},
 	} {
-		if got := parseOutcomes(c.story).failsWithoutPeer(epoch, epoch.Add(-c.owns)); got != c.want {
+		if got := parseOutcomes(c.outcomes).failsWithoutPeer(epoch, epoch.Add(-c.ownedFor)); got != c.want {
 			t.Errorf("%s: %t", name, got)
 		}
 	}

@@ -12,10 +12,10 @@ import (
 
 func TestUnevenLoadIsNotedAfterMinutes(t *testing.T) {
 	for name, c := range map[string]struct {
-		a, b   float64
-		weight int
-		steps  int
-		want   string
+		rateA, rateB float64
+		weightA      int
+		steps        int
+		want         string
 	}{
 		"skewed":      {90, 10, 1, 30, "a has had 1.8 times its share of new connections for 2 minutes. If a client may use several nodes: `earshot service set web hash=sourceip-sourceport`"},
 		"a burst":     {90, 10, 1, 10, ""},
@@ -25,13 +25,13 @@ func TestUnevenLoadIsNotedAfterMinutes(t *testing.T) {
 	} {
 		v := cluster.Service{Definition: cluster.Definition{Name: "web", Hash: hashmode.SourceIP}}
 		st := &cluster.State{
-			Nodes: map[string]cluster.Node{"a": {Name: "a", Weight: c.weight}, "b": {Name: "b", Weight: 1}}, Services: map[string]cluster.Service{"web": v},
+			Nodes: map[string]cluster.Node{"a": {Name: "a", Weight: c.weightA}, "b": {Name: "b", Weight: 1}}, Services: map[string]cluster.Service{"web": v},
 		}
 		var u unevenLoad
 		now := time.Now()
 		for range c.steps {
 			now = now.Add(trafficStep)
-			u.note(now, st, protocol.TrafficNews{"a": {Connections: map[string]float64{"web": c.a}}, "b": {Connections: map[string]float64{"web": c.b}}})
+			u.note(now, st, protocol.TrafficNews{"a": {Connections: map[string]float64{"web": c.rateA}}, "b": {Connections: map[string]float64{"web": c.rateB}}})
 		}
 		if got := u.text(now, v); !strings.HasPrefix(got, c.want) || (got == "") != (c.want == "") {
 			t.Errorf("%s: %q", name, got)
