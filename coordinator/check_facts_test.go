@@ -15,7 +15,12 @@ func TestAStandbyThatHasFailedIsNoBetterForSomeTime(t *testing.T) {
 		after time.Duration
 		node  cluster.Node
 		want  bool
-	}{{0, forgiven, false}, {0, failed, true}, {standbyMemory - time.Second, forgiven, true}, {time.Second, forgiven, false}} {
+	}{
+		{node: forgiven, want: false},
+		{node: failed, want: true},
+		{after: standbyMemory - time.Second, node: forgiven, want: true},
+		{after: time.Second, node: forgiven, want: false},
+	} {
 		now = now.Add(step.after)
 		if got := r.lately(now, step.node, "db"); got != step.want {
 			t.Errorf("%+v: %v", step, got)

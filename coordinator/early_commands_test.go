@@ -78,13 +78,13 @@ func TestCommandsWaitForWhatANodeHasYetToReport(t *testing.T) {
 		works         bool
 		takes         time.Duration
 	}{
-		"the check of a new service": {reports(cause.AwaitsCheckText), passes, move, true, time.Second},
-		"the check after a boot":     {reports(cause.UncheckedText), passes, move, true, time.Second},
-		"a first check that fails":   {reports(cause.UncheckedText), fails, move, false, time.Second},
-		"a first check that hangs":   {reports(cause.UncheckedText), restarts(0), move, false, 5 * time.Second},
-		"a check that has failed":    {fails, passes, move, false, 0},
-		"the MAC":                    {unicast, reportsMAC, move, true, time.Second},
-		"the end of a restart":       {restarts(time.Minute), restarts(0), rehash, true, time.Second},
+		"the check of a new service": {before: reports(cause.AwaitsCheckText), later: passes, command: move, works: true, takes: time.Second},
+		"the check after a boot":     {before: reports(cause.UncheckedText), later: passes, command: move, works: true, takes: time.Second},
+		"a first check that fails":   {before: reports(cause.UncheckedText), later: fails, command: move, takes: time.Second},
+		"a first check that hangs":   {before: reports(cause.UncheckedText), later: restarts(0), command: move, takes: 5 * time.Second},
+		"a check that has failed":    {before: fails, later: passes, command: move},
+		"the MAC":                    {before: unicast, later: reportsMAC, command: move, works: true, takes: time.Second},
+		"the end of a restart":       {before: restarts(time.Minute), later: restarts(0), command: rehash, works: true, takes: time.Second},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {

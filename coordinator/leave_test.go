@@ -42,10 +42,10 @@ func TestLeavingNodeAnswersTheLastQuestions(t *testing.T) {
 		before      time.Duration // from the move until the stop
 		least, most time.Duration
 	}{
-		"at once":     {5 * time.Millisecond, 450 * time.Millisecond, 600 * time.Millisecond},
-		"soon":        {250 * time.Millisecond, 200 * time.Millisecond, 350 * time.Millisecond},
-		"much later":  {time.Second, 0, 100 * time.Millisecond},
-		"long before": {time.Minute, 0, 100 * time.Millisecond},
+		"at once":     {before: 5 * time.Millisecond, least: 450 * time.Millisecond, most: 600 * time.Millisecond},
+		"soon":        {before: 250 * time.Millisecond, least: 200 * time.Millisecond, most: 350 * time.Millisecond},
+		"much later":  {before: time.Second, most: 100 * time.Millisecond},
+		"long before": {before: time.Minute, most: 100 * time.Millisecond},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {

@@ -68,11 +68,11 @@ func TestWhoWaitsForAPeerAfterAJumpP40(t *testing.T) {
 		granted     bool
 		waitsLeases time.Duration
 	}{
-		"the only voter":         {func(*restoredStore) {}, true, doubtLeases},
-		"before its first grant": {func(*restoredStore) {}, false, 0},
-		"a peer has its history": {func(s *restoredStore) { s.shares = true }, true, 0},
-		"a follower":             {func(s *restoredStore) { s.Lead.Self = false }, true, 0},
-		"one of several voters":  {func(s *restoredStore) { s.others = []cluster.Server{{ID: "id-b", Voter: true}} }, true, 0},
+		"the only voter":         {change: func(*restoredStore) {}, granted: true, waitsLeases: doubtLeases},
+		"before its first grant": {change: func(*restoredStore) {}, granted: false, waitsLeases: 0},
+		"a peer has its history": {change: func(s *restoredStore) { s.shares = true }, granted: true, waitsLeases: 0},
+		"a follower":             {change: func(s *restoredStore) { s.Lead.Self = false }, granted: true, waitsLeases: 0},
+		"one of several voters":  {change: func(s *restoredStore) { s.others = []cluster.Server{{ID: "id-b", Voter: true}} }, granted: true, waitsLeases: 0},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			c, store := newRestoredCoordinator(t)

@@ -82,10 +82,10 @@ func TestAStatusWithoutFlows(t *testing.T) {
 			method, target, body string
 			countsFlows          bool
 		}{
-			{control, http.MethodGet, "/v1/status?flows=false", "", false},
-			{control, http.MethodGet, "/v1/status", "", true},
-			{peer, http.MethodPost, protocol.PathStatus, `{"no_flows":true}`, false},
-			{peer, http.MethodPost, protocol.PathStatus, `{}`, true},
+			{routes: control, method: http.MethodGet, target: "/v1/status?flows=false"},
+			{routes: control, method: http.MethodGet, target: "/v1/status", countsFlows: true},
+			{routes: peer, method: http.MethodPost, target: protocol.PathStatus, body: `{"no_flows":true}`},
+			{routes: peer, method: http.MethodPost, target: protocol.PathStatus, body: `{}`, countsFlows: true},
 		} {
 			time.Sleep(time.Minute) // the last count gets old
 			answer, began := httptest.NewRecorder(), time.Now()

@@ -96,10 +96,10 @@ func TestWiredNewsIsToldAtOnce(t *testing.T) {
 			do   func()
 			asks bool
 		}{
-			{func() { b.facts().FollowLeader(elected, false, 2) }, false},
-			{func() { b.facts().FollowLeader(elected, true, 2) }, true},
-			{reload, false},
-			{func() { file.next.Prefer = map[string]string{"web": "0"}; reload() }, true},
+			{do: func() { b.facts().FollowLeader(elected, false, 2) }, asks: false},
+			{do: func() { b.facts().FollowLeader(elected, true, 2) }, asks: true},
+			{do: reload, asks: false},
+			{do: func() { file.next.Prefer = map[string]string{"web": "0"}; reload() }, asks: true},
 		} {
 			take(b, &b.calls)
 			synctest.Wait()
@@ -122,7 +122,7 @@ func TestWiredFollowerConfirmsOnlyTheNewestLeaderP2(t *testing.T) {
 			message        string
 			term, confirms uint64
 			asks           bool
-		}{{"{}", term, term, true}, {"{}", term - 1, 0, true}, {"{no", term, 0, false}} {
+		}{{message: "{}", term: term, confirms: term, asks: true}, {message: "{}", term: term - 1, asks: true}, {message: "{no", term: term}} {
 			time.Sleep(l.timing.Renew)
 			if got := b.agent.Confirm(row.term, "id-a"); got != (row.term == term) {
 				t.Errorf("%+v: confirmed: %v", row, got)
@@ -232,7 +232,7 @@ func TestWiredNamesakeIsAdmittedOnlyForADeadNodeP7(t *testing.T) {
 			for _, row := range []struct {
 				name, id string
 				want     error
-			}{{"b", "id-b", nil}, {"d", "id-d", nil}, {"b", "new", raftstore.ErrNameTaken}} {
+			}{{name: "b", id: "id-b"}, {name: "d", id: "id-d"}, {name: "b", id: "new", want: raftstore.ErrNameTaken}} {
 				if _, err := admit(row.name, row.id); !errors.Is(err, row.want) {
 					t.Errorf("%+v: %v", row, err)
 				}
@@ -314,9 +314,9 @@ func TestWiredKernelsServeWhileAgentsRestartP33(t *testing.T) {
 		names, quorumLoss, shares string
 		ofTwo                     bool
 	}{
-		{"abc", cluster.QuorumLossFence, "a2 b2 c2", false},
-		{"abc", cluster.QuorumLossLastNode, "a2 b2 c2", true},
-		{"ab", cluster.QuorumLossSurvive, "a3 b3", true},
+		{names: "abc", quorumLoss: cluster.QuorumLossFence, shares: "a2 b2 c2"},
+		{names: "abc", quorumLoss: cluster.QuorumLossLastNode, shares: "a2 b2 c2", ofTwo: true},
+		{names: "ab", quorumLoss: cluster.QuorumLossSurvive, shares: "a3 b3", ofTwo: true},
 	} {
 		onLAN(t, row.names, webWith(row.quorumLoss), func(t *testing.T, l *lanCluster) {
 			l.start()
@@ -349,10 +349,10 @@ func TestWiredAgentThatEndsHandsAllOverP35(t *testing.T) {
 		restartLease          time.Duration
 		keepsLease, handsOver bool
 	}{
-		"stop":                           {(*Coordinator).Stop, 10 * time.Second, true, true},
-		"stop without restart leases":    {(*Coordinator).Stop, 0, false, true},
-		"shutdown":                       {(*Coordinator).Retire, 10 * time.Second, false, true},
-		"restart without restart leases": {(*Coordinator).Leave, 0, false, false},
+		"stop":                           {prepare: (*Coordinator).Stop, restartLease: 10 * time.Second, keepsLease: true, handsOver: true},
+		"stop without restart leases":    {prepare: (*Coordinator).Stop, handsOver: true},
+		"shutdown":                       {prepare: (*Coordinator).Retire, restartLease: 10 * time.Second, handsOver: true},
+		"restart without restart leases": {prepare: (*Coordinator).Leave},
 	} {
 		onLAN(t, "ab", services, func(t *testing.T, l *lanCluster) {
 			l.timing.RestartLease = row.restartLease
@@ -395,10 +395,10 @@ func TestWiredAgentFinishesItsMovesBeforeARestartP34(t *testing.T) {
 		restartLease      time.Duration
 		listsFlows, waits bool
 	}{
-		"it gives buckets":                    {pin("web", "0-4", "a"), time.Minute, true, true},
-		"it gives buckets, and ends for good": {pin("web", "0-4", "a"), 0, false, true},
-		"it takes buckets, and ends for good": {pin("web", "0-5", "b"), 0, false, false},
-		"it takes a role":                     {pin("db", "0", "b"), time.Minute, false, false},
+		"it gives buckets":                    {move: pin("web", "0-4", "a"), restartLease: time.Minute, listsFlows: true, waits: true},
+		"it gives buckets, and ends for good": {move: pin("web", "0-4", "a"), waits: true},
+		"it takes buckets, and ends for good": {move: pin("web", "0-5", "b")},
+		"it takes a role":                     {move: pin("db", "0", "b"), restartLease: time.Minute},
 	} {
 		onLAN(t, "ab", services, func(t *testing.T, l *lanCluster) {
 			l.timing.RestartLease = row.restartLease

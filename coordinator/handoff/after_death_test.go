@@ -72,10 +72,10 @@ func TestFlowsOfADrainThatHasEndedAreAskedAboutAgain(t *testing.T) {
 			do   func()
 			want int
 		}{
-			{"another service", func() { q.Define("mail", 1) }, 0},
-			{"a's end", func() { q.ends("a") }, 1},
-			{"nothing more", func() { q.Join("d", 1) }, 1},
-			{"c's end", func() { q.ends("c") }, 1},
+			{name: "another service", do: func() { q.Define("mail", 1) }, want: 0},
+			{name: "a's end", do: func() { q.ends("a") }, want: 1},
+			{name: "nothing more", do: func() { q.Join("d", 1) }, want: 1},
+			{name: "c's end", do: func() { q.ends("c") }, want: 1},
 		} {
 			if q.seen(step.do); q.kernel.PeerFlowsForgotten != step.want {
 				t.Fatalf("after %s: asked again %d times, want %d", step.name, q.kernel.PeerFlowsForgotten, step.want)

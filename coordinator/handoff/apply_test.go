@@ -70,10 +70,10 @@ func TestAProofWritesNothingToTheKernel(t *testing.T) {
 			command cluster.Command
 			writes  bool
 		}{
-			{cluster.Command{NoOp: &cluster.NoOp{}}, true}, // the first map
-			{cluster.Command{NoOp: &cluster.NoOp{}}, false},
-			{cluster.Command{NodeSettings: &cluster.NodeSettings{Node: "a", ServerID: "id-a", Weight: 2}}, true},
-			{cluster.Command{NoOp: &cluster.NoOp{}}, false},
+			{command: cluster.Command{NoOp: &cluster.NoOp{}}, writes: true}, // the first map
+			{command: cluster.Command{NoOp: &cluster.NoOp{}}, writes: false},
+			{command: cluster.Command{NodeSettings: &cluster.NodeSettings{Node: "a", ServerID: "id-a", Weight: 2}}, writes: true},
+			{command: cluster.Command{NoOp: &cluster.NoOp{}}, writes: false},
 		} {
 			before := kernel.Index
 			store.Change(func() { h.Must(step.command) })

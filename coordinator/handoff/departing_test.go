@@ -49,13 +49,13 @@ func TestABucketThatMovesOnAtOnceIsAskedAboutUntilItsNewOwnerHasTheMap(t *testin
 		take, drain string
 		released    uint64
 	}{
-		"c is not there":         {coordtest.Released("a", 1000), asks, nil, "0", "", 0},
-		"a may not have let go":  {nil, waits, nil, "0", "", 0},
-		"a lets go late":         {coordtest.Released("a", 1000), waits, nil, "0", "", 0},
-		"packets from before":    {there, asks, web, "0", "", 0},
-		"c is there":             {there, asks, nil, "", "0", moved},
-		"b never asked about it": {coordtest.Released("a", 1000), openBuckets{index: moved - 1, hadLease: true}, nil, "", "0", moved},
-		"b replays its log":      {coordtest.Released("a", 1000), replayed, nil, "", "0", moved},
+		"c is not there":         {progress: coordtest.Released("a", 1000), opened: asks, take: "0"},
+		"a may not have let go":  {opened: waits, take: "0"},
+		"a lets go late":         {progress: coordtest.Released("a", 1000), opened: waits, take: "0"},
+		"packets from before":    {progress: there, opened: asks, busy: web, take: "0"},
+		"c is there":             {progress: there, opened: asks, drain: "0", released: moved},
+		"b never asked about it": {progress: coordtest.Released("a", 1000), opened: openBuckets{index: moved - 1, hadLease: true}, drain: "0", released: moved},
+		"b replays its log":      {progress: coordtest.Released("a", 1000), opened: replayed, drain: "0", released: moved},
 	} {
 		rs := desired(h.State, "b", localFacts{progress: tc.progress, opened: tc.opened, busy: tc.busy})
 		s := rs.Services[0]
@@ -89,9 +89,9 @@ func TestANewOwnerWaitsOnlyForEarlierOwners(t *testing.T) {
 		progress   protocol.ProgressOfAll
 		asks       string
 	}{
-		"back to who has it open":        {[]string{"a"}, nil, ""},
-		"back to who has let go":         {[]string{"a"}, coordtest.Released("a", 1000), "0"},
-		"by way of c, which waits for b": {[]string{"c", "a"}, coordtest.Released("a", 1000), "0"},
+		"back to who has it open":        {nextOwners: []string{"a"}},
+		"back to who has let go":         {nextOwners: []string{"a"}, progress: coordtest.Released("a", 1000), asks: "0"},
+		"by way of c, which waits for b": {nextOwners: []string{"c", "a"}, progress: coordtest.Released("a", 1000), asks: "0"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			h := coordtest.NewHistory(t)
@@ -142,7 +142,7 @@ func TestPacketsWithoutADecisionKeepABucketForAMoment(t *testing.T) {
 	for _, look := range []struct {
 		after time.Duration
 		want  string
-	}{{0, "0"}, {d.undecidableWait - 1, "0"}, {d.undecidableWait, ""}} {
+	}{{want: "0"}, {after: d.undecidableWait - 1, want: "0"}, {after: d.undecidableWait}} {
 		if got := d.look(h.State, "b", there, o, now.Add(look.after))["web"].String(); got != look.want {
 			t.Errorf("after %v %q is kept, want %q", look.after, got, look.want)
 		}
@@ -169,13 +169,36 @@ func TestPacketsFromBeforeAreDecidedAbout(t *testing.T) {
 	}
 	const soon = 10 * time.Millisecond
 	for name, looks := range map[string][]look{
-		"nothing waits":                      {{there, 0, 7, 7, 0, ""}},
-		"one from before":                    {{nil, 0, 7, 7, 7, ""}, {there, soon, 7, 7, 7, "0"}, {there, soon, 9, 9, 7, "0"}, {there, soon, 9, 9, 0, ""}},
-		"one from after":                     {{there, 0, 7, 7, 5, "0"}, {there, soon, 8, 8, 8, ""}},
-		"one is still unread":                {{there, 0, 8, 7, 0, "0"}, {there, soon, 9, 8, 8, "0"}, {there, soon, 10, 8, 0, ""}},
-		"what is unread is another bucket's": {{there, 0, 8, 7, 0, "0"}, {there, soon, 9, 8, 0, ""}},
-		"one is never read":                  {{there, 0, 8, 7, 0, "0"}, {there, queueLimit - 1, 8, 7, 0, "0"}, {there, 1, 8, 7, 0, ""}},
-		"the new owner is gone for a while":  {{there, 0, 7, 7, 7, "0"}, {nil, soon, 8, 8, 7, ""}, {there, soon, 8, 8, 8, "0"}},
+		"nothing waits": {{progress: there, newest: 7, read: 7}},
+		"one from before": {
+			{newest: 7, read: 7, oldest: 7},
+			{progress: there, after: soon, newest: 7, read: 7, oldest: 7, want: "0"},
+			{progress: there, after: soon, newest: 9, read: 9, oldest: 7, want: "0"},
+			{progress: there, after: soon, newest: 9, read: 9},
+		},
+		"one from after": {
+			{progress: there, newest: 7, read: 7, oldest: 5, want: "0"},
+			{progress: there, after: soon, newest: 8, read: 8, oldest: 8},
+		},
+		"one is still unread": {
+			{progress: there, newest: 8, read: 7, want: "0"},
+			{progress: there, after: soon, newest: 9, read: 8, oldest: 8, want: "0"},
+			{progress: there, after: soon, newest: 10, read: 8},
+		},
+		"what is unread is another bucket's": {
+			{progress: there, newest: 8, read: 7, want: "0"},
+			{progress: there, after: soon, newest: 9, read: 8},
+		},
+		"one is never read": {
+			{progress: there, newest: 8, read: 7, want: "0"},
+			{progress: there, after: queueLimit - 1, newest: 8, read: 7, want: "0"},
+			{progress: there, after: 1, newest: 8, read: 7},
+		},
+		"the new owner is gone for a while": {
+			{progress: there, newest: 7, read: 7, oldest: 7, want: "0"},
+			{after: soon, newest: 8, read: 8, oldest: 7},
+			{progress: there, after: soon, newest: 8, read: 8, oldest: 8, want: "0"},
+		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			now := time.Now()

@@ -77,13 +77,15 @@ func TestAFormerOwnerAnswersUntilTheNewOneHasTheMap(t *testing.T) {
 		own, inherit, drain string
 		released            uint64
 	}{
-		"b does not know":              {nil, a, "0-3", "", "", moved - 1},
-		"and others had flows":         {nil, inherited, "1-3", "0", "", moved - 1},
-		"b holds an older map":         {protocol.ProgressOfAll{"b": {Applied: moved - 1}}, a, "0-3", "", "", moved - 1},
-		"b is there":                   {protocol.ProgressOfAll{"b": {Applied: moved}}, a, "1-3", "", "0", moved},
-		"the kernel let through less":  {nil, openBuckets{index: moved - 1, open: map[string]hashmode.Set{"web": hashmode.NewSet(1, 2)}, hadLease: true}, "1-3", "", "0", moved},
-		"in an earlier life it did so": {nil, openBuckets{index: h.State.Nodes["a"].Changed - 1, open: a.open, hadLease: true}, "1-3", "", "0", moved},
-		"it replays its log":           {nil, openBuckets{index: a.index, open: a.open}, "1-3", "", "0", moved},
+		"b does not know":      {opened: a, own: "0-3", released: moved - 1},
+		"and others had flows": {opened: inherited, own: "1-3", inherit: "0", released: moved - 1},
+		"b holds an older map": {progress: protocol.ProgressOfAll{"b": {Applied: moved - 1}}, opened: a, own: "0-3", released: moved - 1},
+		"b is there":           {progress: protocol.ProgressOfAll{"b": {Applied: moved}}, opened: a, own: "1-3", drain: "0", released: moved},
+		"the kernel let through less": {opened: openBuckets{index: moved - 1, open: map[string]hashmode.Set{"web": hashmode.NewSet(1, 2)}, hadLease: true},
+			own: "1-3", drain: "0", released: moved},
+		"in an earlier life it did so": {opened: openBuckets{index: h.State.Nodes["a"].Changed - 1, open: a.open, hadLease: true},
+			own: "1-3", drain: "0", released: moved},
+		"it replays its log": {opened: openBuckets{index: a.index, open: a.open}, own: "1-3", drain: "0", released: moved},
 	} {
 		rs := desired(h.State, "a", localFacts{progress: tc.progress, opened: tc.opened})
 		s := rs.Services[0]

@@ -67,13 +67,13 @@ func TestABucketThatComesBackAsItsDrainEndsIsCleanedUp(t *testing.T) {
 		lost      string
 		remaps    uint64
 	}{
-		"it is back":                {endCommitted, []cluster.Slot{{Owner: "a", MovedAt: 12, FormerOwners: []string{"b"}}}, "0", 0},
-		"back, perhaps not told":    {endClosed, []cluster.Slot{{Owner: "a", MovedAt: 12, FormerOwners: []string{"b"}}}, "0", 0},
-		"back before it was closed": {endDecided, []cluster.Slot{{Owner: "a", MovedAt: 12, FormerOwners: []string{"b"}}}, "", 0},
-		"back, and gone on":         {endCommitted, []cluster.Slot{{Owner: "c", MovedAt: 13, FormerOwners: []string{"a", "b"}}}, "0", 0},
-		"over":                      {endCommitted, []cluster.Slot{{Owner: "b", MovedAt: 10}}, "", 0},
-		"the service is gone":       {endCommitted, nil, "", 0},
-		"of other packets":          {endCommitted, []cluster.Slot{{Owner: "a", MovedAt: 12, FormerOwners: []string{"b"}}}, "", 12},
+		"it is back":                {stage: endCommitted, nextSlots: []cluster.Slot{{Owner: "a", MovedAt: 12, FormerOwners: []string{"b"}}}, lost: "0"},
+		"back, perhaps not told":    {stage: endClosed, nextSlots: []cluster.Slot{{Owner: "a", MovedAt: 12, FormerOwners: []string{"b"}}}, lost: "0"},
+		"back before it was closed": {stage: endDecided, nextSlots: []cluster.Slot{{Owner: "a", MovedAt: 12, FormerOwners: []string{"b"}}}},
+		"back, and gone on":         {stage: endCommitted, nextSlots: []cluster.Slot{{Owner: "c", MovedAt: 13, FormerOwners: []string{"a", "b"}}}, lost: "0"},
+		"over":                      {stage: endCommitted, nextSlots: []cluster.Slot{{Owner: "b", MovedAt: 10}}},
+		"the service is gone":       {stage: endCommitted},
+		"of other packets":          {stage: endCommitted, nextSlots: []cluster.Slot{{Owner: "a", MovedAt: 12, FormerOwners: []string{"b"}}}, remaps: 12},
 	} {
 		e := newDrainEnds()
 		v := cluster.Service{Definition: cluster.Definition{Name: "web"}, Map: coordtest.MapOf(slot)}

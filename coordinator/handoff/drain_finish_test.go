@@ -68,12 +68,12 @@ func TestAClaimUndoesTheEndOfADrainP16(t *testing.T) {
 		events events
 		ends   bool
 	}{
-		"no claim":                    {events{count, count}, true},
-		"decided before the claim":    {events{count, count, begin, end}, false},
-		"and closed":                  {events{count, count, apply, begin, end}, false},
-		"counted during it":           {events{begin, count, count, end}, false},
-		"an older count is forgotten": {events{count, begin, count, end, logged, count}, false},
-		"two counts after it":         {events{begin, count, end, logged, count, count}, true},
+		"no claim":                    {events: events{count, count}, ends: true},
+		"decided before the claim":    {events: events{count, count, begin, end}, ends: false},
+		"and closed":                  {events: events{count, count, apply, begin, end}, ends: false},
+		"counted during it":           {events: events{begin, count, count, end}, ends: false},
+		"an older count is forgotten": {events: events{count, begin, count, end, logged, count}, ends: false},
+		"two counts after it":         {events: events{begin, count, end, logged, count, count}, ends: true},
 	} {
 		withDrain(t, name, func(f *drainFixture) {
 			for _, happen := range c.events {
@@ -104,8 +104,8 @@ func TestADrainThatCutsFlowsIsReportedAfterHalfALeaseP30(t *testing.T) {
 		cuts bool
 		wait time.Duration
 	}{
-		"flows are left": {true, drainLease / 2},
-		"none is":        {false, 0},
+		"flows are left": {cuts: true, wait: drainLease / 2},
+		"none is":        {cuts: false, wait: 0},
 	} {
 		withDrain(t, name, func(f *drainFixture) {
 			st, leader := f.history.State, &recordingLeader{}

@@ -38,11 +38,11 @@ func TestEachReleaseIsResetAtOnceAndToldLater(t *testing.T) {
 			told     []string
 			next     time.Duration
 		}{
-			{0, hashmode.Range(0, 1), []string{"web 0-1"}, nil, time.Hour},
-			{30 * time.Minute, hashmode.Set{}, []string{"web 0-1"}, nil, time.Hour},
-			{50 * time.Minute, hashmode.Range(2, 3), []string{"web 0-1", "web 2-3"}, nil, time.Hour},
-			{time.Hour, hashmode.Set{}, []string{"web 0-1", "web 2-3"}, []string{"0-1"}, 110 * time.Minute},
-			{110 * time.Minute, hashmode.Set{}, []string{"web 0-1", "web 2-3"}, []string{"0-1", "2-3"}, 0},
+			{released: hashmode.Range(0, 1), cut: []string{"web 0-1"}, next: time.Hour},
+			{after: 30 * time.Minute, cut: []string{"web 0-1"}, next: time.Hour},
+			{after: 50 * time.Minute, released: hashmode.Range(2, 3), cut: []string{"web 0-1", "web 2-3"}, next: time.Hour},
+			{after: time.Hour, cut: []string{"web 0-1", "web 2-3"}, told: []string{"0-1"}, next: 110 * time.Minute},
+			{after: 110 * time.Minute, cut: []string{"web 0-1", "web 2-3"}, told: []string{"0-1", "2-3"}},
 		} {
 			time.Sleep(time.Until(begin.Add(step.after)))
 			n.progress.lastReported = time.Now()

@@ -18,14 +18,14 @@ func TestANodeWaitsOnlyForBucketsThatReturnP32(t *testing.T) {
 		meanwhile func(h *coordtest.History)
 		waits     bool
 	}{
-		"nothing happens":     {nothing, true},
-		"the bucket moves on": {func(h *coordtest.History) { handOver(h, "b", "c") }, false},
-		"the node drops its flows": {func(h *coordtest.History) {
+		"nothing happens":     {meanwhile: nothing, waits: true},
+		"the bucket moves on": {meanwhile: func(h *coordtest.History) { handOver(h, "b", "c") }, waits: false},
+		"the node drops its flows": {meanwhile: func(h *coordtest.History) {
 			h.Must(cluster.Command{SetOut: &cluster.SetOut{Node: "a", Out: true, DropFlows: true}})
-		}, false},
-		"the service moves at once": {func(h *coordtest.History) {
+		}, waits: false},
+		"the service moves at once": {meanwhile: func(h *coordtest.History) {
 			h.Change("web", func(d *cluster.Definition) { d.MoveWhen = "" })
-		}, false},
+		}, waits: false},
 	} {
 		h := coordtest.NewHistory(t)
 		for _, node := range []string{"a", "b", "c"} {

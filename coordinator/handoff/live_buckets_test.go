@@ -75,7 +75,7 @@ func TestAFenceClosesAtOnceAndCostsNoFlowQ7(t *testing.T) {
 		for _, step := range []struct {
 			fenced bool
 			open   string
-		}{{true, ""}, {false, "2-3"}} {
+		}{{fenced: true}, {fenced: false, open: "2-3"}} {
 			f.Fence(step.fenced)
 			f.pass(moment)
 			assert.True(f.t, f.Fence(step.fenced), "done")

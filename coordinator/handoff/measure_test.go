@@ -99,12 +99,12 @@ func TestACountOfFlowsLastsForItsAge(t *testing.T) {
 			ask    func() error
 			counts int
 		}{
-			{"the first metrics", 0, metrics, 1},
-			{"metrics again", 9 * time.Second, metrics, 1},
-			{"later metrics", time.Second, metrics, 2},
-			{"the status", 900 * time.Millisecond, status, 2},
-			{"a later status", 100 * time.Millisecond, status, 3},
-			{"the status of another map", 500 * time.Millisecond, func() error { h.Define("other", 4); return status() }, 4},
+			{name: "the first metrics", ask: metrics, counts: 1},
+			{name: "metrics again", after: 9 * time.Second, ask: metrics, counts: 1},
+			{name: "later metrics", after: time.Second, ask: metrics, counts: 2},
+			{name: "the status", after: 900 * time.Millisecond, ask: status, counts: 2},
+			{name: "a later status", after: 100 * time.Millisecond, ask: status, counts: 3},
+			{name: "the status of another map", after: 500 * time.Millisecond, ask: func() error { h.Define("other", 4); return status() }, counts: 4},
 		} {
 			time.Sleep(step.after)
 			require.NoError(t, step.ask())

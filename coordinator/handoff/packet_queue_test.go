@@ -24,6 +24,11 @@ func flowOf(protocol spec.Protocol, client string) spec.Flow {
 func TestStepsOfAQueuedPacket(t *testing.T) {
 	udp, tcp := flowOf(spec.UDP, "192.0.2.1:1"), flowOf(spec.TCP, "192.0.2.1:1")
 	here := openBuckets{open: map[string]hashmode.Set{"web": hashmode.NewSet(0)}}
+	fromA := cluster.Slot{Owner: "b", MovedAt: 5, FormerOwners: []string{"a"}}
+	fromAC := cluster.Slot{Owner: "b", MovedAt: 5, FormerOwners: []string{"a", "c"}}
+	movedOn := cluster.Slot{Owner: "c", MovedAt: 9, FormerOwners: []string{"a", "b"}}
+	datagram := spec.QueuedPacket{Flow: udp}
+	syn := spec.QueuedPacket{Flow: tcp, Opens: true}
 	for name, tc := range map[string]struct {
 		slot     cluster.Slot
 		progress protocol.ProgressOfAll
@@ -32,18 +37,18 @@ func TestStepsOfAQueuedPacket(t *testing.T) {
 		want     step
 		asks     []string
 	}{
-		"released":                               {cluster.Slot{Owner: "b", MovedAt: 5, FormerOwners: []string{"a"}}, coordtest.Released("a", 5), openBuckets{}, spec.QueuedPacket{Flow: udp}, stepAsk, []string{"a"}},
-		"not released":                           {cluster.Slot{Owner: "b", MovedAt: 5, FormerOwners: []string{"a"}}, coordtest.Released("a", 4), openBuckets{}, spec.QueuedPacket{Flow: udp}, stepWait, nil},
-		"one of two released":                    {cluster.Slot{Owner: "b", MovedAt: 5, FormerOwners: []string{"a", "c"}}, coordtest.Released("a", 6), openBuckets{}, spec.QueuedPacket{Flow: udp}, stepWait, nil},
-		"two released":                           {cluster.Slot{Owner: "b", MovedAt: 5, FormerOwners: []string{"a", "c"}}, coordtest.Released("a", 6, "c", 5), openBuckets{}, spec.QueuedPacket{Flow: udp}, stepAsk, []string{"a", "c"}},
-		"a SYN":                                  {cluster.Slot{Owner: "b", MovedAt: 5, FormerOwners: []string{"a"}}, coordtest.Released("a", 5), openBuckets{}, spec.QueuedPacket{Flow: tcp, Opens: true}, stepAsk, []string{"a"}},
-		"a segment in the middle":                {cluster.Slot{Owner: "b", MovedAt: 5, FormerOwners: []string{"a"}}, coordtest.Released("a", 5), openBuckets{}, spec.QueuedPacket{Flow: tcp}, stepDrop, nil},
-		"the former owner is dead":               {cluster.Slot{Owner: "b", MovedAt: 5}, nil, openBuckets{}, spec.QueuedPacket{Flow: udp}, stepPass, nil},
-		"a SYN, and nobody to ask any more":      {cluster.Slot{Owner: "b", MovedAt: 5}, nil, openBuckets{}, spec.QueuedPacket{Flow: tcp, Opens: true}, stepDrop, nil},
-		"moved on":                               {cluster.Slot{Owner: "c", MovedAt: 9, FormerOwners: []string{"a", "b"}}, coordtest.Released("a", 9), openBuckets{}, spec.QueuedPacket{Flow: udp}, stepKnown, nil},
-		"moved on, and the new owner is to come": {cluster.Slot{Owner: "c", MovedAt: 9, FormerOwners: []string{"a", "b"}}, nil, here, spec.QueuedPacket{Flow: udp}, stepAsk, []string{"a", "c"}},
-		"of no service":                          {cluster.Slot{Owner: "b"}, nil, openBuckets{}, spec.QueuedPacket{Service: "mail", Flow: udp}, stepDrop, nil},
-		"of no bucket":                           {cluster.Slot{Owner: "b"}, nil, openBuckets{}, spec.QueuedPacket{Bucket: 1, Flow: udp}, stepDrop, nil},
+		"released":                               {slot: fromA, progress: coordtest.Released("a", 5), packet: datagram, want: stepAsk, asks: []string{"a"}},
+		"not released":                           {slot: fromA, progress: coordtest.Released("a", 4), packet: datagram, want: stepWait},
+		"one of two released":                    {slot: fromAC, progress: coordtest.Released("a", 6), packet: datagram, want: stepWait},
+		"two released":                           {slot: fromAC, progress: coordtest.Released("a", 6, "c", 5), packet: datagram, want: stepAsk, asks: []string{"a", "c"}},
+		"a SYN":                                  {slot: fromA, progress: coordtest.Released("a", 5), packet: syn, want: stepAsk, asks: []string{"a"}},
+		"a segment in the middle":                {slot: fromA, progress: coordtest.Released("a", 5), packet: spec.QueuedPacket{Flow: tcp}, want: stepDrop},
+		"the former owner is dead":               {slot: cluster.Slot{Owner: "b", MovedAt: 5}, packet: datagram, want: stepPass},
+		"a SYN, and nobody to ask any more":      {slot: cluster.Slot{Owner: "b", MovedAt: 5}, packet: syn, want: stepDrop},
+		"moved on":                               {slot: movedOn, progress: coordtest.Released("a", 9), packet: datagram, want: stepKnown},
+		"moved on, and the new owner is to come": {slot: movedOn, opened: here, packet: datagram, want: stepAsk, asks: []string{"a", "c"}},
+		"of no service":                          {slot: cluster.Slot{Owner: "b"}, packet: spec.QueuedPacket{Service: "mail", Flow: udp}, want: stepDrop},
+		"of no bucket":                           {slot: cluster.Slot{Owner: "b"}, packet: spec.QueuedPacket{Bucket: 1, Flow: udp}, want: stepDrop},
 	} {
 		st := cluster.NewState()
 		st.Services["web"] = cluster.Service{Map: coordtest.MapOf(tc.slot)}
@@ -371,10 +376,10 @@ func TestAReleasedBucketIsAskedAboutForALease(t *testing.T) {
 		at            time.Duration
 		take, inherit string
 	}{
-		{"not released", nil, openBuckets{}, 0, "0", ""},
-		{"released just now", coordtest.Released("a", 1000), openBuckets{}, 5 * time.Second, "0", ""},
-		{"a moment later", coordtest.Released("a", 1000), openBuckets{}, 5900 * time.Millisecond, "0", ""},
-		{"a lease later", coordtest.Released("a", 1000), openBuckets{}, 6 * time.Second, "", "0"},
+		{name: "not released", take: "0"},
+		{name: "released just now", progress: coordtest.Released("a", 1000), at: 5 * time.Second, take: "0"},
+		{name: "a moment later", progress: coordtest.Released("a", 1000), at: 5900 * time.Millisecond, take: "0"},
+		{name: "a lease later", progress: coordtest.Released("a", 1000), at: 6 * time.Second, inherit: "0"},
 	} {
 		if take, inherit := shares(tc.progress, tc.opened, now.Add(tc.at)); take != tc.take || inherit != tc.inherit {
 			t.Errorf("%s: take %q, inherit %q", tc.name, take, inherit)

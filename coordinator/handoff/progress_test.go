@@ -160,7 +160,7 @@ func TestTheKernelsMapStaysUnlessItIsOfAnotherClusterP11(t *testing.T) {
 	kernel.LeaseEnd = time.Time{}
 	assert.Equal(t, errBehind, a.catchUp(a.Store.LastCommand()), "the log reaches it")
 	broken := errors.New("netlink fails")
-	for _, k := range []brokenKernel{{kernel, broken, nil}, {kernel, nil, broken}} {
+	for _, k := range []brokenKernel{{Kernel: kernel, read: broken}, {Kernel: kernel, forget: broken}} {
 		a.Kernel = k
 		assert.Equal(t, broken, a.apply(), "error")
 		assert.Equal(t, later, a.progress.applied.Load(), "map")

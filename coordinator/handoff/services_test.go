@@ -56,9 +56,9 @@ func TestWhatAKernelHasToWrite(t *testing.T) {
 		before, now spec.Ruleset
 		least, most int
 	}{
-		"nothing":       {ruleset(50, some), ruleset(50, some), 0, 0},
-		"buckets":       {ruleset(50, none), ruleset(50, some), 500, 500},
-		"more services": {ruleset(1, none), ruleset(50, none), 5000, 20_000},
+		"nothing":       {before: ruleset(50, some), now: ruleset(50, some)},
+		"buckets":       {before: ruleset(50, none), now: ruleset(50, some), least: 500, most: 500},
+		"more services": {before: ruleset(1, none), now: ruleset(50, none), least: 5000, most: 20_000},
 	} {
 		if n := changedBuckets(c.before, c.now); n < c.least || n > c.most {
 			t.Errorf("%s: %d, want %d to %d", what, n, c.least, c.most)

@@ -35,10 +35,10 @@ func TestOneActiveNodeKnowsNoDrainO2O4(t *testing.T) {
 		notReady map[string]string
 		open     bool
 	}{
-		"the owner":                          {cluster.Slot{Owner: "a", MovedAt: 5}, nil, true},
-		"it fails its check":                 {cluster.Slot{Owner: "a", MovedAt: 5}, map[string]string{"db": "read only"}, false},
-		"the former owner has only released": {cluster.Slot{Owner: "a", FormerOwners: []string{"b"}, MovedAt: 5}, nil, false},
-		"the next owner lacks the map":       {cluster.Slot{Owner: "b", FormerOwners: []string{"a"}, MovedAt: 8}, nil, true},
+		"the owner":                          {slot: cluster.Slot{Owner: "a", MovedAt: 5}, open: true},
+		"it fails its check":                 {slot: cluster.Slot{Owner: "a", MovedAt: 5}, notReady: map[string]string{"db": "read only"}, open: false},
+		"the former owner has only released": {slot: cluster.Slot{Owner: "a", FormerOwners: []string{"b"}, MovedAt: 5}, open: false},
+		"the next owner lacks the map":       {slot: cluster.Slot{Owner: "b", FormerOwners: []string{"a"}, MovedAt: 8}, open: true},
 	} {
 		_, st := oneActive(t, c.slot)
 		st.Nodes["a"] = cluster.Node{Name: "a", NotReady: c.notReady}

@@ -26,22 +26,22 @@ func TestWhichLateAttemptsAreExcused(t *testing.T) {
 		work          work
 		answers, want string
 	}{
-		{"all workers have a request", owes, "+qq+qq+", "+ee+ee+"},
-		{"and never finish it", owes, "+qqqq", "+eeFF"},
-		{"downloads have all workers", work{held: 4, sending: true}, "+q", "+e"},
-		{"one worker hangs, and the others send", work{held: 4, sending: true}, "+p", "+F"},
-		{"a stopped server", work{}, "+q+q", "+F+F"},
-		{"a stopped proxy with requests under way", work{held: 4, owed: 1, neglected: true}, "+q+q", "+F+F"},
-		{"idle connections have all workers", idle, "+q+q", "+F+e"},
-		{"a restart teaches nothing", idle, "+q-+q", "+FF+F"},
-		{"a lesson ends", idle, "+q" + strings.Repeat("+", 61) + "q", "+F" + strings.Repeat("+", 61) + "F"},
-		{"the check waits in the queue", work{crowded: true}, "+ttttt", "+eeeee"},
-		{"a proxy whose backend hangs", work{held: 9, owed: 9, answered: true}, "+ttttt", "+FFFFF"},
-		{"one whose backend was overloaded", work{held: 9, owed: 9, answered: true}, "+t+TTTTT", "+F+eeeee"},
-		{"until a peer does better", work{held: 9, owed: 9, answered: true}, "+t+TTTTt", "+F+eeeeF"},
-		{"an application hangs twice behind its files", work{held: 9, owed: 9, answered: true}, "+t+tttt", "+F+eeFF"},
-		{"and then answers nobody", owes, "+t+TTTT", "+F+eeFF"},
-		{"a slow page without clients", work{}, "+t+t", "+F+F"},
+		{name: "all workers have a request", work: owes, answers: "+qq+qq+", want: "+ee+ee+"},
+		{name: "and never finish it", work: owes, answers: "+qqqq", want: "+eeFF"},
+		{name: "downloads have all workers", work: work{held: 4, sending: true}, answers: "+q", want: "+e"},
+		{name: "one worker hangs, and the others send", work: work{held: 4, sending: true}, answers: "+p", want: "+F"},
+		{name: "a stopped server", answers: "+q+q", want: "+F+F"},
+		{name: "a stopped proxy with requests under way", work: work{held: 4, owed: 1, neglected: true}, answers: "+q+q", want: "+F+F"},
+		{name: "idle connections have all workers", work: idle, answers: "+q+q", want: "+F+e"},
+		{name: "a restart teaches nothing", work: idle, answers: "+q-+q", want: "+FF+F"},
+		{name: "a lesson ends", work: idle, answers: "+q" + strings.Repeat("+", 61) + "q", want: "+F" + strings.Repeat("+", 61) + "F"},
+		{name: "the check waits in the queue", work: work{crowded: true}, answers: "+ttttt", want: "+eeeee"},
+		{name: "a proxy whose backend hangs", work: work{held: 9, owed: 9, answered: true}, answers: "+ttttt", want: "+FFFFF"},
+		{name: "one whose backend was overloaded", work: work{held: 9, owed: 9, answered: true}, answers: "+t+TTTTT", want: "+F+eeeee"},
+		{name: "until a peer does better", work: work{held: 9, owed: 9, answered: true}, answers: "+t+TTTTt", want: "+F+eeeeF"},
+		{name: "an application hangs twice behind its files", work: work{held: 9, owed: 9, answered: true}, answers: "+t+tttt", want: "+F+eeFF"},
+		{name: "and then answers nobody", work: owes, answers: "+t+TTTT", want: "+F+eeFF"},
+		{name: "a slow page without clients", answers: "+t+t", want: "+F+F"},
 	} {
 		now, got := time.Unix(0, 0), ""
 		var p busyTolerance

@@ -284,10 +284,10 @@ func TestAReasonOnlyGetsMorePrecise(t *testing.T) {
 		reason  string
 		changes int64
 	}{
-		"busy at times":       {[]probe{slow, quick}, overtime.Error(), 2},
-		"always busy":         {[]probe{slow}, overtime.Error(), 2},
-		"the program can end": {[]probe{slow, quick, exits}, "exit status 1", 3},
-		"precise at once":     {[]probe{exits, exits, slow, quick}, "exit status 1", 1},
+		"busy at times":       {inTurn: []probe{slow, quick}, reason: overtime.Error(), changes: 2},
+		"always busy":         {inTurn: []probe{slow}, reason: overtime.Error(), changes: 2},
+		"the program can end": {inTurn: []probe{slow, quick, exits}, reason: "exit status 1", changes: 3},
+		"precise at once":     {inTurn: []probe{exits, exits, slow, quick}, reason: "exit status 1", changes: 1},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			turn := -1

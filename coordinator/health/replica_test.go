@@ -63,21 +63,21 @@ func TestWhichValuesShowAReplica(t *testing.T) {
 		expect, text string
 		want         bool
 	}{
-		{"/^f/", "t\n", true},
-		{"true", "false\n", true},
-		{" f", " pg_is_in_recovery \n-------------------\n t\n(1 row)\n\n", true},
-		{"| f", "-[ RECORD 1 ]-----+--\npg_is_in_recovery | t\n\n", true},
-		{"0", "mysql: [Warning] Using a password on the command line interface can be insecure.\n@@read_only\n1\n", true},
-		{"0", "+-------------+\n| @@read_only |\n+-------------+\n|           1 |\n+-------------+\n", true},
-		{"OFF", "Variable_name\tValue\nread_only\tON\n", true},
-		{"OFF", "*************************** 1. row ***************************\nVariable_name: read_only\n        Value: ON\n", true},
-		{"Value: OFF", "*************************** 1. row ***************************\nVariable_name: read_only\n        Value: ON\n", true},
-		{"OFF", "*************************** 1. row ***************************\nVariable_name: log_bin\n        Value: ON\n", false},
-		{"/^f/", "WARNING:  database \"postgres\" has a collation version mismatch\nf\n", false},
-		{"/^f/", "\n", false},
-		{"/^0/", "17\n", false},
-		{"/^master/", "connected_slaves:1\r\n", false},
-		{"/^1/", "ERROR 1040 (HY000): Too many connections\n0\n", false},
+		{expect: "/^f/", text: "t\n", want: true},
+		{expect: "true", text: "false\n", want: true},
+		{expect: " f", text: " pg_is_in_recovery \n-------------------\n t\n(1 row)\n\n", want: true},
+		{expect: "| f", text: "-[ RECORD 1 ]-----+--\npg_is_in_recovery | t\n\n", want: true},
+		{expect: "0", text: "mysql: [Warning] Using a password on the command line interface can be insecure.\n@@read_only\n1\n", want: true},
+		{expect: "0", text: "+-------------+\n| @@read_only |\n+-------------+\n|           1 |\n+-------------+\n", want: true},
+		{expect: "OFF", text: "Variable_name\tValue\nread_only\tON\n", want: true},
+		{expect: "OFF", text: "*************************** 1. row ***************************\nVariable_name: read_only\n        Value: ON\n", want: true},
+		{expect: "Value: OFF", text: "*************************** 1. row ***************************\nVariable_name: read_only\n        Value: ON\n", want: true},
+		{expect: "OFF", text: "*************************** 1. row ***************************\nVariable_name: log_bin\n        Value: ON\n", want: false},
+		{expect: "/^f/", text: "WARNING:  database \"postgres\" has a collation version mismatch\nf\n", want: false},
+		{expect: "/^f/", text: "\n", want: false},
+		{expect: "/^0/", text: "17\n", want: false},
+		{expect: "/^master/", text: "connected_slaves:1\r\n", want: false},
+		{expect: "/^1/", text: "ERROR 1040 (HY000): Too many connections\n0\n", want: false},
 	} {
 		expect, _ := parseExpect(tt.expect)
 		answer := expect.inAnswer([]byte(tt.text), "it")
@@ -145,10 +145,10 @@ func TestOnlyTheLatestAttemptMakesAReplica(t *testing.T) {
 		asksRole      bool
 		answers, want string
 	}{
-		{true, "srrsr-r", "?RRFRFR"},
-		{true, "+r++s", "PRpPP"},
-		{true, "r+s+r", "RpFFR"},
-		{false, "r+rr", "?PPF"},
+		{asksRole: true, answers: "srrsr-r", want: "?RRFRFR"},
+		{asksRole: true, answers: "+r++s", want: "PRpPP"},
+		{asksRole: true, answers: "r+s+r", want: "RpFFR"},
+		{asksRole: false, answers: "r+rr", want: "?PPF"},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			began := time.Now()

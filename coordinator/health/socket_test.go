@@ -58,8 +58,8 @@ func TestABusyServerPassesASocketCheck(t *testing.T) {
 		looks  [][]uint32 // the queues of two sockets
 		passes bool
 	}{
-		"busy":             {[][]uint32{{5, 9}, {7, 8}, {6, 12}}, true},
-		"one worker hangs": {[][]uint32{{5, 9}, {3, 9}, {0, 12}}, false},
+		"busy":             {looks: [][]uint32{{5, 9}, {7, 8}, {6, 12}}, passes: true},
+		"one worker hangs": {looks: [][]uint32{{5, 9}, {3, 9}, {0, 12}}, passes: false},
 	} {
 		ctx, cancel := context.WithCancel(t.Context())
 		look := 0

@@ -38,35 +38,46 @@ func TestASocketCheckOnAStandbyO13(t *testing.T) {
 		looks []look
 	}{
 		"BIND takes over, and hands back": {vip4, []look{
-			{0, standBy, bind, "passes"},
-			{time.Hour, active, bind, "unsure"},
-			{bindLimit - time.Second, active, bind, "unsure"},
-			{0, active, bind + " " + vip4, "passes"},
-			{time.Hour, standBy, bind + " " + vip4, "passes"},
-			{time.Hour, standBy, bind, "passes"},
-			{time.Hour, active, bind, "unsure"},
+			{role: standBy, sockets: bind, want: "passes"},
+			{after: time.Hour, role: active, sockets: bind, want: "unsure"},
+			{after: bindLimit - time.Second, role: active, sockets: bind, want: "unsure"},
+			{role: active, sockets: bind + " " + vip4, want: "passes"},
+			{after: time.Hour, role: standBy, sockets: bind + " " + vip4, want: "passes"},
+			{after: time.Hour, role: standBy, sockets: bind, want: "passes"},
+			{after: time.Hour, role: active, sockets: bind, want: "unsure"},
 		}},
-		"dnsmasq has only loopback":        {vip6, []look{{0, standBy, "127.0.0.1", "passes"}, {0, standBy, "::1", "passes"}}},
-		"no server":                        {vip4, []look{{0, standBy, "", "fails"}, {0, standBy, "127.0.0.53", "fails"}, {0, active, "", "fails"}}},
-		"the other family":                 {vip6, []look{{0, standBy, "0.0.0.0", "fails"}}},
-		"the first look of an active node": {vip4, []look{{0, active, bind, "fails"}}},
+		"dnsmasq has only loopback": {vip6, []look{
+			{role: standBy, sockets: "127.0.0.1", want: "passes"},
+			{role: standBy, sockets: "::1", want: "passes"},
+		}},
+		"no server": {vip4, []look{
+			{role: standBy, want: "fails"},
+			{role: standBy, sockets: "127.0.0.53", want: "fails"},
+			{role: active, want: "fails"},
+		}},
+		"the other family":                 {vip6, []look{{role: standBy, sockets: "0.0.0.0", want: "fails"}}},
+		"the first look of an active node": {vip4, []look{{role: active, sockets: bind, want: "fails"}}},
 		"a server ignores the address until its restart": {vip4, []look{
-			{0, standBy, bind, "passes"},
-			{0, active, bind, "unsure"},
-			{bindLimit, active, bind, "fails"},
-			{time.Hour, standBy, bind, "fails"},
-			{0, standBy, "127.0.0.1' 192.0.2.11'", "passes"},
+			{role: standBy, sockets: bind, want: "passes"},
+			{role: active, sockets: bind, want: "unsure"},
+			{after: bindLimit, role: active, sockets: bind, want: "fails"},
+			{after: time.Hour, role: standBy, sockets: bind, want: "fails"},
+			{role: standBy, sockets: "127.0.0.1' 192.0.2.11'", want: "passes"},
 		}},
 		"a server is very late": {vip4, []look{
-			{0, active, bind, "fails"}, {0, active, bind + " " + vip4, "passes"}, {0, standBy, bind, "passes"},
+			{role: active, sockets: bind, want: "fails"},
+			{role: active, sockets: bind + " " + vip4, want: "passes"},
+			{role: standBy, sockets: bind, want: "passes"},
 		}},
 		"the active proxy ends, and its backend stays": {vip4, []look{
-			{0, active, vip4 + " 192.0.2.11", "passes"}, {0, active, "192.0.2.11", "fails"}, {0, standBy, "192.0.2.11", "fails"},
+			{role: active, sockets: vip4 + " 192.0.2.11", want: "passes"},
+			{role: active, sockets: "192.0.2.11", want: "fails"},
+			{role: standBy, sockets: "192.0.2.11", want: "fails"},
 		}},
 		"the proxy of a standby ends": {vip4, []look{
-			{0, standBy, vip4 + "/haproxy 192.0.2.11/backend", "passes"},
-			{0, standBy, "192.0.2.11/backend", "fails"},
-			{0, standBy, vip4 + "/haproxy' 192.0.2.11/backend", "passes"},
+			{role: standBy, sockets: vip4 + "/haproxy 192.0.2.11/backend", want: "passes"},
+			{role: standBy, sockets: "192.0.2.11/backend", want: "fails"},
+			{role: standBy, sockets: vip4 + "/haproxy' 192.0.2.11/backend", want: "passes"},
 		}},
 	} {
 		synctest.Test(t, func(t *testing.T) {
@@ -99,7 +110,11 @@ func TestOnlyAStandbyNeedsNoSocketAtTheAddress(t *testing.T) {
 	for _, tt := range []struct {
 		address           string
 		oneActive, passes bool
-	}{{"198.51.100.20", true, true}, {"198.51.100.20", false, false}, {"::1", true, false}} {
+	}{
+		{address: "198.51.100.20", oneActive: true, passes: true},
+		{address: "198.51.100.20", oneActive: false, passes: false},
+		{address: "::1", oneActive: true, passes: false},
+	} {
 		address := netip.MustParseAddr(tt.address)
 		if address.IsLoopback() && !ownAddresses()[address] {
 			continue // this machine has no IPv6

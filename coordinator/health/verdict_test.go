@@ -17,16 +17,16 @@ type verdictCase struct {
 
 func TestVerdict(t *testing.T) {
 	for _, tt := range []verdictCase{
-		{"the first success decides", thresholds{fall: 3, rise: 3}, "+", "w"},
-		{"failures in a row", thresholds{fall: 3, rise: 1}, "+---", "wwwi"},
-		{"a success between failures", thresholds{fall: 3, rise: 1}, "+--+--", "wwwwww"},
-		{"unknown falls as well", thresholds{fall: 2, rise: 1}, "--", "?i"},
-		{"one failure is enough", thresholds{fall: 1, rise: 1}, "-+-", "iwi"},
-		{"successes in a row", thresholds{fall: 1, rise: 3}, "-+++", "iiiw"},
-		{"a failure between successes", thresholds{fall: 1, rise: 3}, "-++-++", "iiiiii"},
-		{"risen, it falls only after all failures again", thresholds{fall: 2, rise: 2}, "--++-", "?iiww"},
-		{"grace: failures do not count", thresholds{fall: 2, rise: 1, grace: 3 * time.Second}, "-----", "????i"},
-		{"grace: a success ends it", thresholds{fall: 2, rise: 1, grace: time.Minute}, "-+--", "?wwi"},
+		{name: "the first success decides", rules: thresholds{fall: 3, rise: 3}, answers: "+", states: "w"},
+		{name: "failures in a row", rules: thresholds{fall: 3, rise: 1}, answers: "+---", states: "wwwi"},
+		{name: "a success between failures", rules: thresholds{fall: 3, rise: 1}, answers: "+--+--", states: "wwwwww"},
+		{name: "unknown falls as well", rules: thresholds{fall: 2, rise: 1}, answers: "--", states: "?i"},
+		{name: "one failure is enough", rules: thresholds{fall: 1, rise: 1}, answers: "-+-", states: "iwi"},
+		{name: "successes in a row", rules: thresholds{fall: 1, rise: 3}, answers: "-+++", states: "iiiw"},
+		{name: "a failure between successes", rules: thresholds{fall: 1, rise: 3}, answers: "-++-++", states: "iiiiii"},
+		{name: "risen, it falls only after all failures again", rules: thresholds{fall: 2, rise: 2}, answers: "--++-", states: "?iiww"},
+		{name: "grace: failures do not count", rules: thresholds{fall: 2, rise: 1, grace: 3 * time.Second}, answers: "-----", states: "????i"},
+		{name: "grace: a success ends it", rules: thresholds{fall: 2, rise: 1, grace: time.Minute}, answers: "-+--", states: "?wwi"},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			var v Verdict

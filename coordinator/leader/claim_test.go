@@ -98,9 +98,9 @@ func TestOnlyALeaderThatYieldsMayLeaveItsGrantsUnusedP5(t *testing.T) {
 		node, claimant string
 		want           error
 	}{
-		"it yields":     {"a", "b", nil},
-		"nobody claims": {"a", "", errNoLease},
-		"another node":  {"b", "b", errNoLease},
+		"it yields":     {node: "a", claimant: "b"},
+		"nobody claims": {node: "a", want: errNoLease},
+		"another node":  {node: "b", claimant: "b", want: errNoLease},
 	} {
 		withLeader(t, name, func(f *leaderFixture) {
 			f.parts = fakeParts{claimant: c.claimant, silent: true}

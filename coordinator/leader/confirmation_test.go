@@ -106,10 +106,10 @@ func TestARoundOfProbesConfirmsOnlyEarlierRequestsP2(t *testing.T) {
 		term    uint64
 		want    int
 	}{
-		"before the round": {-1, fixtureTerm, 1},
-		"with it":          {0, fixtureTerm, 0},
-		"during it":        {1, fixtureTerm, 0},
-		"in another term":  {-1, fixtureTerm + 1, 0},
+		"before the round": {arrival: -1, term: fixtureTerm, want: 1},
+		"with it":          {term: fixtureTerm, want: 0},
+		"during it":        {arrival: 1, term: fixtureTerm, want: 0},
+		"in another term":  {arrival: -1, term: fixtureTerm + 1, want: 0},
 	} {
 		h := heartbeats{term: c.term, followers: map[string]*follower{
 			"asks": {request: &protocol.Renewal{}, arrived: asked.Add(c.arrival)}, "does not ask": {},
@@ -226,11 +226,11 @@ func TestACommandWaitsForASecondDiskI5(t *testing.T) {
 		afterCommit cluster.Leadership
 		copy, want  time.Duration
 	}{
-		"there is none":           {"a", leads, copying, 0},
-		"until it has the entry":  {"ab", leads, copying, copying},
-		"for a lease at most":     {"ab", leads, time.Hour, fixtureLease},
-		"also if nobody leads":    {"ab", cluster.Leadership{}, copying, copying},
-		"the next leader has all": {"ab", cluster.Leadership{Addr: "b"}, copying, 0},
+		"there is none":           {servers: "a", afterCommit: leads, copy: copying, want: 0},
+		"until it has the entry":  {servers: "ab", afterCommit: leads, copy: copying, want: copying},
+		"for a lease at most":     {servers: "ab", afterCommit: leads, copy: time.Hour, want: fixtureLease},
+		"also if nobody leads":    {servers: "ab", copy: copying, want: copying},
+		"the next leader has all": {servers: "ab", afterCommit: cluster.Leadership{Addr: "b"}, copy: copying, want: 0},
 	} {
 		withLeader(t, name, func(f *leaderFixture) {
 			began := time.Now()

@@ -67,11 +67,11 @@ func TestWhichOutcomeOfADeathAllowsGrantsAgainP4(t *testing.T) {
 		again         bool
 		outcome, want error
 	}{
-		"applied":                   {false, nil, nil},
-		"refused":                   {false, cluster.ErrMapChanged, nil},
-		"unknown":                   {false, cluster.ErrOutcomeUnknown, errDeclaredDead},
-		"unknown, and then applied": {true, nil, nil},
-		"unknown, and then refused": {true, cluster.ErrNotLeader, errDeclaredDead},
+		"applied":                   {again: false, want: nil},
+		"refused":                   {again: false, outcome: cluster.ErrMapChanged},
+		"unknown":                   {again: false, outcome: cluster.ErrOutcomeUnknown, want: errDeclaredDead},
+		"unknown, and then applied": {again: true},
+		"unknown, and then refused": {again: true, outcome: cluster.ErrNotLeader, want: errDeclaredDead},
 	} {
 		withLeader(t, name, func(f *leaderFixture) {
 			f.assertDeathAfter(fixtureWait)

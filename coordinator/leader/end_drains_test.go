@@ -41,10 +41,10 @@ func TestTheEndsOfDrainsReachALeaderOfAnyRelease(t *testing.T) {
 		oldLeader, refused bool
 		requests           map[string]int
 	}{
-		"this release":           {false, false, map[string]int{protocol.PathEndDrains: 1}},
-		"which refuses one":      {false, true, map[string]int{protocol.PathEndDrains: 1}},
-		"an older one":           {true, false, map[string]int{protocol.PathEndDrains: 1, protocol.PathPropose: drains}},
-		"which refuses one, too": {true, true, map[string]int{protocol.PathEndDrains: 1, protocol.PathPropose: drains + 1}},
+		"this release":           {oldLeader: false, refused: false, requests: map[string]int{protocol.PathEndDrains: 1}},
+		"which refuses one":      {oldLeader: false, refused: true, requests: map[string]int{protocol.PathEndDrains: 1}},
+		"an older one":           {oldLeader: true, refused: false, requests: map[string]int{protocol.PathEndDrains: 1, protocol.PathPropose: drains}},
+		"which refuses one, too": {oldLeader: true, refused: true, requests: map[string]int{protocol.PathEndDrains: 1, protocol.PathPropose: drains + 1}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			h := coordtest.NewHistory(t)

@@ -22,9 +22,9 @@ func TestTheLastAnswerOfAMajorityCountsP6(t *testing.T) {
 		want   time.Duration // ago
 		fails  bool
 	}{
-		"the other's is later":             {map[string]time.Duration{"b:7440": 2 * sec}, 2 * sec, false},
-		"its own is later":                 {map[string]time.Duration{"c:7440": 20 * sec}, 10 * sec, false},
-		"the others are of an old version": {nil, 0, true},
+		"the other's is later":             {before: map[string]time.Duration{"b:7440": 2 * sec}, want: 2 * sec, fails: false},
+		"its own is later":                 {before: map[string]time.Duration{"c:7440": 20 * sec}, want: 10 * sec, fails: false},
+		"the others are of an old version": {want: 0, fails: true},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {

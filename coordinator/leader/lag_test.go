@@ -55,11 +55,11 @@ func TestOnlyARefusedNodeStaysSlowP5(t *testing.T) {
 		applied, due    uint64
 		slow, staysSlow bool
 	}{
-		{"slow, but in time", 1, 2, true, false},
-		{"refused", 1, 2, true, true},
-		{"it has caught up slowly", 2, 2, true, true},
-		{"a comparison was fast", 2, 2, false, false},
-		{"slow once more", 2, 3, true, false},
+		{name: "slow, but in time", applied: 1, due: 2, slow: true},
+		{name: "refused", applied: 1, due: 2, slow: true, staysSlow: true},
+		{name: "it has caught up slowly", applied: 2, due: 2, slow: true, staysSlow: true},
+		{name: "a comparison was fast", applied: 2, due: 2},
+		{name: "slow once more", applied: 2, due: 3, slow: true},
 	} {
 		now = now.Add(time.Second)
 		g.observe(now, protocol.Renewal{Progress: protocol.Progress{Applied: step.applied}, SlowMaps: step.slow}, true, &cluster.State{Index: step.due})

@@ -113,10 +113,10 @@ func TestAClaimDoesNotWaitForARestartLeaseThatIsOverL6V4(t *testing.T) {
 		change func(*protocol.Renewal)
 		over   bool
 	}{
-		"its kernel has no lease":  {func(*protocol.Renewal) {}, true},
-		"its kernel has the lease": {func(r *protocol.Renewal) { r.Restarting = true }, false},
-		"the same process asks":    {func(r *protocol.Renewal) { r.Process = 1 }, false},
-		"an earlier life asks":     {func(r *protocol.Renewal) { r.KnownRestarts = []int64{7} }, false},
+		"its kernel has no lease":  {change: func(*protocol.Renewal) {}, over: true},
+		"its kernel has the lease": {change: func(r *protocol.Renewal) { r.Restarting = true }, over: false},
+		"the same process asks":    {change: func(r *protocol.Renewal) { r.Process = 1 }, over: false},
+		"an earlier life asks":     {change: func(r *protocol.Renewal) { r.KnownRestarts = []int64{7} }, over: false},
 	} {
 		withLeader(t, name, func(f *leaderFixture) {
 			f.history.Must(cluster.Command{RestartLease: &cluster.RestartLease{Node: "b", For: restart, Process: 1}})

@@ -38,11 +38,11 @@ func TestAMoveByHandWaitsForNobodyThatRestarts(t *testing.T) {
 		pin     cluster.Pin
 		refused bool
 	}{
-		"a former owner restarts": {cluster.Pin{Service: "web", Buckets: "3", Node: "c"}, true},
-		"it stays with its owner": {cluster.Pin{Service: "web", Buckets: "3", Node: "b"}, false},
-		"unpinned":                {cluster.Pin{Service: "web", Buckets: "3"}, false},
-		"no such service":         {cluster.Pin{Service: "mail", Buckets: "3", Node: "c"}, false}, // apply says so
-		"no such bucket":          {cluster.Pin{Service: "web", Buckets: "8", Node: "c"}, false},
+		"a former owner restarts": {pin: cluster.Pin{Service: "web", Buckets: "3", Node: "c"}, refused: true},
+		"it stays with its owner": {pin: cluster.Pin{Service: "web", Buckets: "3", Node: "b"}, refused: false},
+		"unpinned":                {pin: cluster.Pin{Service: "web", Buckets: "3"}, refused: false},
+		"no such service":         {pin: cluster.Pin{Service: "mail", Buckets: "3", Node: "c"}, refused: false}, // apply says so
+		"no such bucket":          {pin: cluster.Pin{Service: "web", Buckets: "8", Node: "c"}, refused: false},
 	} {
 		err := checkMove(h.State, tc.pin)
 		if refused := errors.Is(err, cluster.ErrRestarting); refused != tc.refused || err != nil && !strings.HasSuffix(err.Error(), ": a") {

@@ -26,20 +26,20 @@ func TestWhenRestartsEndTheQuorumP33(t *testing.T) {
 		agents          []agentPresence
 		ends, uncovered bool
 	}{
-		"one of three leaves":                 {[]agentPresence{leaves, runs, runs}, false, false},
-		"and a new leader has heard nobody":   {[]agentPresence{away, runs, unheard}, false, false},
-		"the second of three leaves":          {[]agentPresence{away, leaves, runs}, true, true},
-		"the third has its restart lease":     {[]agentPresence{away, leaves, covered}, true, false},
-		"a non-voter has none":                {[]agentPresence{away, leaves, covered, nonVoter}, true, true},
-		"nobody waits for it":                 {[]agentPresence{away, away, runs}, true, false},
-		"a new leader has not heard it yet":   {[]agentPresence{away, leaves, expected}, true, true},
-		"one is back":                         {[]agentPresence{away, covered, covered}, false, false},
-		"one leaves beside a dead one":        {[]agentPresence{dead, leaves, runs}, true, true},
-		"one shuts down beside a restart":     {[]agentPresence{away, shuts, runs}, true, true},
-		"one shuts down beside a dead one":    {[]agentPresence{dead, shuts, covered}, false, false},
-		"two of five leave":                   {[]agentPresence{away, leaves, runs, runs, runs}, false, false},
-		"the leader could not pass it on":     {[]agentPresence{leader, runs, runs}, true, true},
-		"the third of five, one still silent": {[]agentPresence{away, away, leaves, covered, unheard}, true, false},
+		"one of three leaves":                 {agents: []agentPresence{leaves, runs, runs}, ends: false, uncovered: false},
+		"and a new leader has heard nobody":   {agents: []agentPresence{away, runs, unheard}, ends: false, uncovered: false},
+		"the second of three leaves":          {agents: []agentPresence{away, leaves, runs}, ends: true, uncovered: true},
+		"the third has its restart lease":     {agents: []agentPresence{away, leaves, covered}, ends: true, uncovered: false},
+		"a non-voter has none":                {agents: []agentPresence{away, leaves, covered, nonVoter}, ends: true, uncovered: true},
+		"nobody waits for it":                 {agents: []agentPresence{away, away, runs}, ends: true, uncovered: false},
+		"a new leader has not heard it yet":   {agents: []agentPresence{away, leaves, expected}, ends: true, uncovered: true},
+		"one is back":                         {agents: []agentPresence{away, covered, covered}, ends: false, uncovered: false},
+		"one leaves beside a dead one":        {agents: []agentPresence{dead, leaves, runs}, ends: true, uncovered: true},
+		"one shuts down beside a restart":     {agents: []agentPresence{away, shuts, runs}, ends: true, uncovered: true},
+		"one shuts down beside a dead one":    {agents: []agentPresence{dead, shuts, covered}, ends: false, uncovered: false},
+		"two of five leave":                   {agents: []agentPresence{away, leaves, runs, runs, runs}, ends: false, uncovered: false},
+		"the leader could not pass it on":     {agents: []agentPresence{leader, runs, runs}, ends: true, uncovered: true},
+		"the third of five, one still silent": {agents: []agentPresence{away, away, leaves, covered, unheard}, ends: true, uncovered: false},
 	} {
 		voters := 0
 		for _, a := range tc.agents {

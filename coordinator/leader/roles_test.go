@@ -139,9 +139,9 @@ func TestAServerThatDidNotComeUpReplacesNoWorkingOneR7(t *testing.T) {
 		roleBy                 string
 		startFailed, permitted bool
 	}{
-		"it has not failed":   {cluster.RoleByHook, false, true},
-		"it has":              {cluster.RoleByHook, true, false},
-		"there is no role_by": {"", true, true},
+		"it has not failed":   {roleBy: cluster.RoleByHook, startFailed: false, permitted: true},
+		"it has":              {roleBy: cluster.RoleByHook, startFailed: true, permitted: false},
+		"there is no role_by": {startFailed: true, permitted: true},
 	} {
 		withLeader(t, name, func(f *leaderFixture) {
 			db := database()
@@ -219,11 +219,11 @@ func TestAStandbyWhoseLinkHasJustReturnedWaitsO9(t *testing.T) {
 		ready              time.Duration
 		want               bool
 	}{
-		"within the grace":         {cluster.RoleByHook, noLink, false, grace - 1, true},
-		"after it":                 {cluster.RoleByHook, noLink, false, grace, false},
-		"the owner's server fails": {cluster.RoleByHook, "connection refused", false, 0, false},
-		"the owner is out":         {cluster.RoleByHook, noLink, true, 0, false},
-		"a promoted replica":       {cluster.RoleByDatabase, noLink, false, 0, false},
+		"within the grace":         {roleBy: cluster.RoleByHook, ownerFault: noLink, ready: grace - 1, want: true},
+		"after it":                 {roleBy: cluster.RoleByHook, ownerFault: noLink, ready: grace, want: false},
+		"the owner's server fails": {roleBy: cluster.RoleByHook, ownerFault: "connection refused", want: false},
+		"the owner is out":         {roleBy: cluster.RoleByHook, ownerFault: noLink, ownerOut: true, want: false},
+		"a promoted replica":       {roleBy: cluster.RoleByDatabase, ownerFault: noLink, want: false},
 	} {
 		v, st := database(), cluster.NewState()
 		v.RoleBy, v.Grace = c.roleBy, grace

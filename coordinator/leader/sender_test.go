@@ -147,11 +147,11 @@ func TestARequestEndsOnlyARestartThatItNamesV4(t *testing.T) {
 		known   []int64
 		ends    bool
 	}{
-		"a late one of an earlier life": {5, []int64{0}, false},
-		"it knows another restart":      {5, []int64{8}, false},
-		"it knows this one":             {5, []int64{0, 5}, true},
-		"of an older release":           {5, nil, true},
-		"the log names no process":      {0, []int64{8}, true},
+		"a late one of an earlier life": {process: 5, known: []int64{0}, ends: false},
+		"it knows another restart":      {process: 5, known: []int64{8}, ends: false},
+		"it knows this one":             {process: 5, known: []int64{0, 5}, ends: true},
+		"of an older release":           {process: 5, ends: true},
+		"the log names no process":      {known: []int64{8}, ends: true},
 	} {
 		f := newLeaseTableFixture(t)
 		f.history.Must(cluster.Command{RestartLease: &cluster.RestartLease{Node: "c", For: time.Minute, Process: c.process}})

@@ -18,15 +18,15 @@ func TestANodeWithAnotherState(t *testing.T) {
 		state   cluster.Digest
 		want    error
 	}{
-		{"b", 1, cluster.Digest{Index: 9, Sum: 1}, nil},
-		{"c", 1, cluster.Digest{Index: 8, Sum: 2}, nil}, // it may only be behind
-		{"c", 1, cluster.Digest{Index: 9, Sum: 2}, protocol.ErrStateDiffers},
-		{"c", 1, cluster.Digest{}, protocol.ErrStateDiffers}, // it has fetched the state, and sums up
-		{"c", 1, cluster.Digest{Index: 9, Sum: 1}, nil},
-		{"c", 1, cluster.Digest{}, nil},
-		{"c", 1, cluster.Digest{Index: 9, Sum: 2}, protocol.ErrStateDiffers},
-		{"c", 2, cluster.Digest{}, nil}, // an older version, which has no digest
-		{"b", 1, cluster.Digest{Index: 9, Sum: 2}, errOutvoted},
+		{node: "b", process: 1, state: cluster.Digest{Index: 9, Sum: 1}},
+		{node: "c", process: 1, state: cluster.Digest{Index: 8, Sum: 2}}, // it may only be behind
+		{node: "c", process: 1, state: cluster.Digest{Index: 9, Sum: 2}, want: protocol.ErrStateDiffers},
+		{node: "c", process: 1, want: protocol.ErrStateDiffers}, // it has fetched the state, and sums up
+		{node: "c", process: 1, state: cluster.Digest{Index: 9, Sum: 1}},
+		{node: "c", process: 1},
+		{node: "c", process: 1, state: cluster.Digest{Index: 9, Sum: 2}, want: protocol.ErrStateDiffers},
+		{node: "c", process: 2}, // an older version, which has no digest
+		{node: "b", process: 1, state: cluster.Digest{Index: 9, Sum: 2}, want: errOutvoted},
 	} {
 		r := protocol.Renewal{Node: step.node, Process: step.process, State: step.state}
 		if err := states.check(own, r); !errors.Is(err, step.want) {

@@ -108,7 +108,7 @@ func TestATokenEndsSoonP25(t *testing.T) {
 		for _, tc := range []struct {
 			late time.Duration
 			want string
-		}{{tokenLifetime, ""}, {tokenLifetime - 1, "a"}} {
+		}{{late: tokenLifetime}, {late: tokenLifetime - 1, want: "a"}} {
 			answer, err := a.ProposeFenced(t.Context(), protocol.FencedCommand{Command: pin("a")})
 			require.NoError(t, err)
 			time.Sleep(tc.late)
@@ -125,11 +125,11 @@ func TestWhatVoidsAFreshTokenP25(t *testing.T) {
 		change func(*leaderFixture, *protocol.FencingToken)
 		pin    string
 	}{
-		"nothing":                {func(*leaderFixture, *protocol.FencingToken) {}, "a"},
-		"it was never given out": {func(_ *leaderFixture, token *protocol.FencingToken) { token.Given++ }, ""},
-		"a newer command": {func(f *leaderFixture, _ *protocol.FencingToken) {
+		"nothing":                {change: func(*leaderFixture, *protocol.FencingToken) {}, pin: "a"},
+		"it was never given out": {change: func(_ *leaderFixture, token *protocol.FencingToken) { token.Given++ }},
+		"a newer command": {change: func(f *leaderFixture, _ *protocol.FencingToken) {
 			assert.NoError(f.t, NewClient(f.Leader, nil).ExecuteInOrder(f.t.Context(), pin("b")), "newer command")
-		}, "b"},
+		}, pin: "b"},
 	} {
 		withLeader(t, name, func(f *leaderFixture) {
 			late := protocol.FencedCommand{Token: f.gate.token(fixtureTerm), Command: pin("a")}

@@ -23,17 +23,17 @@ func TestWhichNewsDoesNotWaitForTheLeadersTimer(t *testing.T) {
 		news  func(*leaderFixture)
 		wakes bool
 	}{
-		"a plain renewal":       {renewal(func(*leaderFixture, *protocol.Renewal) {}), false},
-		"a node fails a check":  {renewal(func(_ *leaderFixture, r *protocol.Renewal) { r.NotReady = map[string]string{"web": "refused"} }), true},
-		"it passes a fallback":  {renewal(func(_ *leaderFixture, r *protocol.Renewal) { r.FallbackReady = map[string]bool{"web": true} }), true},
-		"it has a full plan":    {renewal(func(f *leaderFixture, r *protocol.Renewal) { f.installing.Store(r.Applied) }), true},
-		"it answers heartbeats": {func(f *leaderFixture) { f.Confirmed(fixtureTerm, "id-b", time.Now(), nil) }, true},
-		"two nodes have another state": {renewal(func(f *leaderFixture, r *protocol.Renewal) {
+		"a plain renewal":       {news: renewal(func(*leaderFixture, *protocol.Renewal) {}), wakes: false},
+		"a node fails a check":  {news: renewal(func(_ *leaderFixture, r *protocol.Renewal) { r.NotReady = map[string]string{"web": "refused"} }), wakes: true},
+		"it passes a fallback":  {news: renewal(func(_ *leaderFixture, r *protocol.Renewal) { r.FallbackReady = map[string]bool{"web": true} }), wakes: true},
+		"it has a full plan":    {news: renewal(func(f *leaderFixture, r *protocol.Renewal) { f.installing.Store(r.Applied) }), wakes: true},
+		"it answers heartbeats": {news: func(f *leaderFixture) { f.Confirmed(fixtureTerm, "id-b", time.Now(), nil) }, wakes: true},
+		"two nodes have another state": {news: renewal(func(f *leaderFixture, r *protocol.Renewal) {
 			own := f.request("a")
 			own.State = cluster.Digest{Index: r.Applied, Sum: 1}
 			r.State = own.State
 			assert.ErrorIs(f.t, f.renew(own), protocol.ErrStateDiffers, "the first")
-		}), true},
+		}), wakes: true},
 	} {
 		withLeader(t, name, func(f *leaderFixture) {
 			f.term = 0 // the loop begins the term

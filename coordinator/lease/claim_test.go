@@ -121,13 +121,13 @@ func TestWhichLeaseCountsAsOrdinary(t *testing.T) {
 		take     func(*holderFixture) error
 		want     time.Duration
 	}{
-		"its own":                    {0, func(f *holderFixture) error { return f.TakePromised(time.Now()) }, held},
-		"that of the process before": {held, func(*holderFixture) error { return nil }, noLease},
-		"an inherited restart lease": {time.Second, func(*holderFixture) error { return nil }, time.Second},
-		"a claim": {0, func(f *holderFixture) error {
+		"its own":                    {take: func(f *holderFixture) error { return f.TakePromised(time.Now()) }, want: held},
+		"that of the process before": {inherits: held, take: func(*holderFixture) error { return nil }, want: noLease},
+		"an inherited restart lease": {inherits: time.Second, take: func(*holderFixture) error { return nil }, want: time.Second},
+		"a claim": {take: func(f *holderFixture) error {
 			f.BeginClaim()
 			return f.Claim(time.Now().Add(held))
-		}, noLease},
+		}, want: noLease},
 	} {
 		withHolder(t, name, func(t *testing.T, f *holderFixture) {
 			f.kernel.LeaseEnd = time.Now().Add(c.inherits)

@@ -126,10 +126,10 @@ func TestOnlyAFirstLeaseWaitsUntilTheNodeIsPreparedF1(t *testing.T) {
 		before func(*holderFixture)
 		asks   bool
 	}{
-		"unprepared":         {func(*holderFixture) {}, false},
-		"prepared":           {func(f *holderFixture) { f.Unprepared = func() bool { return false } }, true},
-		"an inherited lease": {func(f *holderFixture) { f.held = heldLease{source: inherited, until: time.Now().Add(time.Millisecond)} }, true},
-		"a lease of its own": {func(f *holderFixture) { f.held = heldLease{source: granted, until: time.Now()} }, true},
+		"unprepared":         {before: func(*holderFixture) {}, asks: false},
+		"prepared":           {before: func(f *holderFixture) { f.Unprepared = func() bool { return false } }, asks: true},
+		"an inherited lease": {before: func(f *holderFixture) { f.held = heldLease{source: inherited, until: time.Now().Add(time.Millisecond)} }, asks: true},
+		"a lease of its own": {before: func(f *holderFixture) { f.held = heldLease{source: granted, until: time.Now()} }, asks: true},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			f := newHolderFixture(t)

@@ -17,18 +17,18 @@ func TestEachNewLeaderIsAskedOnceAtOnce(t *testing.T) {
 			ready bool
 			asks  bool
 		}{
-			{cluster.Leadership{Term: 1}, false, false},
-			{cluster.Leadership{Term: 1, Addr: "a:7440"}, false, true},
-			{cluster.Leadership{Term: 1, Addr: "a:7440"}, false, false},
-			{cluster.Leadership{Term: 1}, false, false},
-			{cluster.Leadership{Term: 2}, false, false},
-			{cluster.Leadership{Term: 2, Addr: "b:7440", Self: true}, false, false},
-			{cluster.Leadership{Term: 2, Addr: "b:7440", Self: true}, true, true},
-			{cluster.Leadership{Term: 2, Addr: "b:7440", Self: true}, true, false},
-			{cluster.Leadership{Term: 3, Addr: "b:7440", Self: true}, true, true},
-			{cluster.Leadership{Term: 4, Addr: "c:7440"}, false, true},
-			{cluster.Leadership{Term: 4, Addr: "d:7440"}, false, true},
-			{cluster.Leadership{Term: 5}, true, false},
+			{lead: cluster.Leadership{Term: 1}, ready: false, asks: false},
+			{lead: cluster.Leadership{Term: 1, Addr: "a:7440"}, ready: false, asks: true},
+			{lead: cluster.Leadership{Term: 1, Addr: "a:7440"}, ready: false, asks: false},
+			{lead: cluster.Leadership{Term: 1}, ready: false, asks: false},
+			{lead: cluster.Leadership{Term: 2}, ready: false, asks: false},
+			{lead: cluster.Leadership{Term: 2, Addr: "b:7440", Self: true}, ready: false, asks: false},
+			{lead: cluster.Leadership{Term: 2, Addr: "b:7440", Self: true}, ready: true, asks: true},
+			{lead: cluster.Leadership{Term: 2, Addr: "b:7440", Self: true}, ready: true, asks: false},
+			{lead: cluster.Leadership{Term: 3, Addr: "b:7440", Self: true}, ready: true, asks: true},
+			{lead: cluster.Leadership{Term: 4, Addr: "c:7440"}, ready: false, asks: true},
+			{lead: cluster.Leadership{Term: 4, Addr: "d:7440"}, ready: false, asks: true},
+			{lead: cluster.Leadership{Term: 5}, ready: true, asks: false},
 		} {
 			f.FollowLeader(tc.lead, tc.ready, 3)
 			time.Sleep(f.timing.Renew/10 + 1)

@@ -100,13 +100,13 @@ func TestHowLongALeavingAgentWaitsForTheOthersP33(t *testing.T) {
 		first, then leaderReply // the second after 310 ms
 		want        time.Duration
 	}{
-		"they need nothing":     {300 * ms, leaderReply{}, waits, 0},
-		"they get their leases": {300 * ms, waits, leaderReply{Grant: quorumEnds}, 325 * ms},
-		"they never do":         {300 * ms, waits, waits, 1200 * ms},
-		"with a short lease":    {120 * ms, waits, waits, time.Second},
-		"there is no leader":    {300 * ms, gone, gone, 625 * ms},
-		"the leader is lost":    {300 * ms, waits, gone, 925 * ms},
-		"one request is lost":   {300 * ms, leaderReply{takes: never}, leaderReply{}, 325 * ms},
+		"they need nothing":     {lease: 300 * ms, then: waits, want: 0},
+		"they get their leases": {lease: 300 * ms, first: waits, then: leaderReply{Grant: quorumEnds}, want: 325 * ms},
+		"they never do":         {lease: 300 * ms, first: waits, then: waits, want: 1200 * ms},
+		"with a short lease":    {lease: 120 * ms, first: waits, then: waits, want: time.Second},
+		"there is no leader":    {lease: 300 * ms, first: gone, then: gone, want: 625 * ms},
+		"the leader is lost":    {lease: 300 * ms, first: waits, then: gone, want: 925 * ms},
+		"one request is lost":   {lease: 300 * ms, first: leaderReply{takes: never}, want: 325 * ms},
 	} {
 		withHolder(t, name, func(t *testing.T, f *holderFixture) {
 			f.configure(t, f.kernel, c.lease, 10*time.Second)

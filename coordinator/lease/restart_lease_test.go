@@ -12,9 +12,9 @@ import (
 // The leader waits for the node from when it got the request, however long the commit takes.
 func TestARestartLeaseCountsFromItsRequestP1(t *testing.T) {
 	for name, c := range map[string]struct{ commits, sent time.Duration }{
-		"a slow commit":                {400 * ms, 0},
-		"it needs a second request":    {700 * ms, 650 * ms},
-		"and a third, which waits 8 L": {2 * time.Second, 1900 * ms},
+		"a slow commit":                {commits: 400 * ms, sent: 0},
+		"it needs a second request":    {commits: 700 * ms, sent: 650 * ms},
+		"and a third, which waits 8 L": {commits: 2 * time.Second, sent: 1900 * ms},
 	} {
 		withHolder(t, name, func(t *testing.T, f *holderFixture) {
 			f.leaderReplies(leaderReply{commits: c.commits})

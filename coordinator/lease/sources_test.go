@@ -201,10 +201,10 @@ func TestWhichGrantEndsARestartLeaseP33(t *testing.T) {
 		grants map[time.Duration]protocol.Grant // by the time of the request, from the restart lease
 		stays  bool
 	}{
-		"a later one":                  {map[time.Duration]protocol.Grant{1: {}}, false},
-		"an earlier one":               {map[time.Duration]protocol.Grant{-1: {}}, true},
-		"the quorum ends by this one":  {map[time.Duration]protocol.Grant{1: ends, 2: {Bound: 8}}, true},
-		"the quorum ends by the newer": {map[time.Duration]protocol.Grant{1: {}, 2: ends}, true},
+		"a later one":                  {grants: map[time.Duration]protocol.Grant{1: {}}, stays: false},
+		"an earlier one":               {grants: map[time.Duration]protocol.Grant{-1: {}}, stays: true},
+		"the quorum ends by this one":  {grants: map[time.Duration]protocol.Grant{1: ends, 2: {Bound: 8}}, stays: true},
+		"the quorum ends by the newer": {grants: map[time.Duration]protocol.Grant{1: {}, 2: ends}, stays: true},
 	} {
 		withHolder(t, name, func(t *testing.T, f *holderFixture) {
 			assert.NoError(t, f.restartLease(t.Context(), false))

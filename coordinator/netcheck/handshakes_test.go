@@ -50,10 +50,10 @@ func TestAFilteredClusterMACIsNoFaultOfAFirewall(t *testing.T) {
 		frames   spec.TestCounts
 		findings int
 	}{
-		{"echo, web", spec.TestCounts{Broadcast: 3}, 0},
-		{"echo, web", spec.TestCounts{Broadcast: 3, Cluster: 3}, 1},
-		{"echo, web", spec.TestCounts{}, 1}, // a firewall may drop the test frames, too
-		{"web2", spec.TestCounts{Broadcast: 3}, 1},
+		{services: "echo, web", frames: spec.TestCounts{Broadcast: 3}, findings: 0},
+		{services: "echo, web", frames: spec.TestCounts{Broadcast: 3, Cluster: 3}, findings: 1},
+		{services: "echo, web", findings: 1}, // a firewall may drop the test frames, too
+		{services: "web2", frames: spec.TestCounts{Broadcast: 3}, findings: 1},
 	} {
 		got := Handshakes([]Report{{
 			Node:       "n1",

@@ -17,14 +17,14 @@ func TestTheLogGivesAClaimantAllBucketsS12(t *testing.T) {
 		change   func(*cluster.Node)
 		commands int
 	}{
-		"it lives":         {func(*cluster.Node) {}, 1},
-		"it restarts":      {func(n *cluster.Node) { n.RestartLease = time.Second }, 2},
-		"it is dead":       {func(n *cluster.Node) { n.Failed = true }, 2},
-		"it was shut down": {shutDown, 2},
-		"and is on probation": {func(n *cluster.Node) {
+		"it lives":         {change: func(*cluster.Node) {}, commands: 1},
+		"it restarts":      {change: func(n *cluster.Node) { n.RestartLease = time.Second }, commands: 2},
+		"it is dead":       {change: func(n *cluster.Node) { n.Failed = true }, commands: 2},
+		"it was shut down": {change: shutDown, commands: 2},
+		"and is on probation": {change: func(n *cluster.Node) {
 			shutDown(n)
 			n.OnProbation = true
-		}, 3},
+		}, commands: 3},
 	} {
 		t.Run(name, func(t *testing.T) {
 			h := coordtest.ShorterLease(t)
@@ -72,14 +72,14 @@ func TestWhichRolesTheLogGivesAClaimantS12(t *testing.T) {
 		change func(db *cluster.Service, claimant *cluster.Node)
 		needed bool
 	}{
-		"the dead peer's":      {func(*cluster.Service, *cluster.Node) {}, true},
-		"without role_by":      {func(v *cluster.Service, _ *cluster.Node) { v.RoleBy = "" }, false},
-		"all nodes are active": {func(v *cluster.Service, _ *cluster.Node) { v.Active = "" }, false},
-		"a follower":           {func(v *cluster.Service, _ *cluster.Node) { v.Follows = "other" }, false},
-		"before its return":    {func(_ *cluster.Service, n *cluster.Node) { n.Failed = true }, false},
-		"its own": {func(v *cluster.Service, _ *cluster.Node) {
+		"the dead peer's":      {change: func(*cluster.Service, *cluster.Node) {}, needed: true},
+		"without role_by":      {change: func(v *cluster.Service, _ *cluster.Node) { v.RoleBy = "" }, needed: false},
+		"all nodes are active": {change: func(v *cluster.Service, _ *cluster.Node) { v.Active = "" }, needed: false},
+		"a follower":           {change: func(v *cluster.Service, _ *cluster.Node) { v.Follows = "other" }, needed: false},
+		"before its return":    {change: func(_ *cluster.Service, n *cluster.Node) { n.Failed = true }, needed: false},
+		"its own": {change: func(v *cluster.Service, _ *cluster.Node) {
 			v.Map = coordtest.MapOf(cluster.Slot{Owner: "b"})
-		}, false},
+		}, needed: false},
 	} {
 		db := cluster.Service{Map: coordtest.MapOf(cluster.Slot{Owner: "a"})}
 		db.Active, db.RoleBy = cluster.ActiveOne, cluster.RoleByHook

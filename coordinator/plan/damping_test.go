@@ -117,7 +117,14 @@ func TestOnlyTheDefaultLimitGrowsWithTheMap(t *testing.T) {
 		buckets int
 		scales  bool
 		rounds  int
-	}{{256, true, 1}, {1024, true, 2}, {1536, true, 2}, {16384, true, 2}, {1024, false, 2}, {16384, false, 32}} {
+	}{
+		{buckets: 256, scales: true, rounds: 1},
+		{buckets: 1024, scales: true, rounds: 2},
+		{buckets: 1536, scales: true, rounds: 2},
+		{buckets: 16384, scales: true, rounds: 2},
+		{buckets: 1024, scales: false, rounds: 2},
+		{buckets: 16384, scales: false, rounds: 32},
+	} {
 		h := newHistory(t)
 		h.Join("a", 1)
 		h.Define("web", c.buckets)

@@ -12,10 +12,10 @@ func TestEveryFormerOwnerMustReleaseP13(t *testing.T) {
 		ofB  Progress
 		want bool
 	}{
-		"the map of the move": {Progress{Released: 7}, true},
-		"the map before":      {Progress{Applied: 9, Released: 6}, false},
-		"this handoff alone":  {Progress{ReleasedLater: []Handoff{{7, "c"}}}, true},
-		"other handoffs":      {Progress{ReleasedLater: []Handoff{{7, "d"}, {8, "c"}}}, false},
+		"the map of the move": {ofB: Progress{Released: 7}, want: true},
+		"the map before":      {ofB: Progress{Applied: 9, Released: 6}, want: false},
+		"this handoff alone":  {ofB: Progress{ReleasedLater: []Handoff{{7, "c"}}}, want: true},
+		"other handoffs":      {ofB: Progress{ReleasedLater: []Handoff{{7, "d"}, {8, "c"}}}, want: false},
 	} {
 		all := ProgressOfAll{"a": {Released: 9}, "b": c.ofB}
 		if all.Released(slot) != c.want {

@@ -11,12 +11,12 @@ func TestTroubleIsNewsOnce(t *testing.T) {
 		err  error
 		news bool
 	}{
-		{nil, false},
-		{errors.New("no disk"), true},
-		{errors.New("no disk"), false},
-		{errors.New("no space"), true},
-		{nil, true},
-		{nil, false},
+		{news: false},
+		{err: errors.New("no disk"), news: true},
+		{err: errors.New("no disk"), news: false},
+		{err: errors.New("no space"), news: true},
+		{news: true},
+		{news: false},
 	} {
 		if news := trouble.Note(tc.err); news != tc.news || !errors.Is(trouble.Err(), tc.err) {
 			t.Errorf("%d, %v: news %v, keeps %v", i, tc.err, news, trouble.Err())

@@ -22,15 +22,15 @@ func TestTheActiveNodeReportsAnAbsenceAfterTheGraceO9(t *testing.T) {
 		fault func(*roleFixture)
 		waits bool
 	}{
-		"its link":                       {given{active}, link, true},
-		"its switch port":                {given{active}, func(f *roleFixture) { f.SetSegment(fault, nil) }, true},
-		"its route":                      {given{active}, func(f *roleFixture) { f.SetSegment(nil, fault) }, true},
-		"its firewall":                   {given{active}, func(f *roleFixture) { f.SetFirewall(fault) }, true},
-		"a claimant's link":              {given{claimed}, link, true},
-		"its server":                     {given{active}, func(f *roleFixture) { f.SetRoleFailed("db", true) }, false},
-		"a standby's link":               {nil, link, false},
-		"that of an equal peer":          {given{active, allActive}, link, false},
-		"the last agent has reported it": {given{active, logged("a", cause.RouteText)}, link, false},
+		"its link":                       {given: given{active}, fault: link, waits: true},
+		"its switch port":                {given: given{active}, fault: func(f *roleFixture) { f.SetSegment(fault, nil) }, waits: true},
+		"its route":                      {given: given{active}, fault: func(f *roleFixture) { f.SetSegment(nil, fault) }, waits: true},
+		"its firewall":                   {given: given{active}, fault: func(f *roleFixture) { f.SetFirewall(fault) }, waits: true},
+		"a claimant's link":              {given: given{claimed}, fault: link, waits: true},
+		"its server":                     {given: given{active}, fault: func(f *roleFixture) { f.SetRoleFailed("db", true) }, waits: false},
+		"a standby's link":               {fault: link, waits: false},
+		"that of an equal peer":          {given: given{active, allActive}, fault: link, waits: false},
+		"the last agent has reported it": {given: given{active, logged("a", cause.RouteText)}, fault: link, waits: false},
 	} {
 		append(given{withGrace}, c.given...).then(t, name, func(t *testing.T, f *roleFixture) {
 			reported := func() bool {

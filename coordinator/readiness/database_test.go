@@ -70,11 +70,11 @@ func TestAReplicaThatComesUpAsAPrimaryIsNoSwitchoverO8(t *testing.T) {
 		given, answers given
 		promoted       bool
 	}{
-		"it was overloaded":         {nil, given{replica, answers503, getsBarred, passes}, true},
-		"it was down":               {nil, given{replica, refused, getsBarred, passes}, false},
-		"only its manager answered": {given{portClosed}, given{replica, answers503, getsBarred, passes}, false},
-		"too briefly for a bar":     {nil, given{replica, refused, passes}, true},
-		"its node was off":          {given{barred}, given{passes}, false},
+		"it was overloaded":         {answers: given{replica, answers503, getsBarred, passes}, promoted: true},
+		"it was down":               {answers: given{replica, refused, getsBarred, passes}, promoted: false},
+		"only its manager answered": {given: given{portClosed}, answers: given{replica, answers503, getsBarred, passes}, promoted: false},
+		"too briefly for a bar":     {answers: given{replica, refused, passes}, promoted: true},
+		"its node was off":          {given: given{barred}, answers: given{passes}, promoted: false},
 	} {
 		append(given{wasReplica}, c.given...).then(t, name, func(t *testing.T, f *roleFixture) {
 			for _, answer := range c.answers {
@@ -98,17 +98,17 @@ func TestWhichFailedCheckIsNoWarningO4O7(t *testing.T) {
 		given   given
 		excused bool
 	}{
-		"a replica":                {given{replica, portOpen}, true},
-		"no result yet":            {given{unchecked, boots}, true},
-		"a dead database":          {given{refused}, false},
-		"only its manager answers": {given{answers503, portClosed}, false},
-		"a replica without a link": {given{replica, linkDown}, false},
-		"there is no primary":      {given{replica, noneServes}, false},
-		"Earshot decides":          {given{answers503, roleBy(cluster.RoleByEarshot)}, false},
-		"no role_by":               {given{refused, roleBy("")}, true},
-		"and no link":              {given{refused, roleBy(""), linkDown}, false},
-		"and no node passes":       {given{refused, roleBy(""), noneServes}, false},
-		"equal peers":              {given{refused, roleBy(""), allActive}, false},
+		"a replica":                {given: given{replica, portOpen}, excused: true},
+		"no result yet":            {given: given{unchecked, boots}, excused: true},
+		"a dead database":          {given: given{refused}, excused: false},
+		"only its manager answers": {given: given{answers503, portClosed}, excused: false},
+		"a replica without a link": {given: given{replica, linkDown}, excused: false},
+		"there is no primary":      {given: given{replica, noneServes}, excused: false},
+		"Earshot decides":          {given: given{answers503, roleBy(cluster.RoleByEarshot)}, excused: false},
+		"no role_by":               {given: given{refused, roleBy("")}, excused: true},
+		"and no link":              {given: given{refused, roleBy(""), linkDown}, excused: false},
+		"and no node passes":       {given: given{refused, roleBy(""), noneServes}, excused: false},
+		"equal peers":              {given: given{refused, roleBy(""), allActive}, excused: false},
 	} {
 		c.given.then(t, name, func(t *testing.T, f *roleFixture) {
 			_, byCheck := f.NotReady()
@@ -175,11 +175,11 @@ func TestABarOfALostHistoryHoldsP41O8(t *testing.T) {
 		given       given
 		fails, kept bool
 	}{
-		"a primary":           {given{passes}, true, true},
-		"it is down":          {given{refused}, false, true},
-		"a replica":           {given{replica}, false, false},
-		"the log has the bar": {given{passes, barred}, true, false},
-		"Earshot decides":     {given{passes, roleBy(cluster.RoleByEarshot)}, false, false},
+		"a primary":           {given: given{passes}, fails: true, kept: true},
+		"it is down":          {given: given{refused}, fails: false, kept: true},
+		"a replica":           {given: given{replica}, fails: false, kept: false},
+		"the log has the bar": {given: given{passes, barred}, fails: true, kept: false},
+		"Earshot decides":     {given: given{passes, roleBy(cluster.RoleByEarshot)}, fails: false, kept: false},
 	} {
 		append(c.given, wasBarred).then(t, name, func(t *testing.T, f *roleFixture) {
 			_, verdicts, _, _ := f.verdicts()

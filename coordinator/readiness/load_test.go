@@ -27,48 +27,48 @@ func TestFlowsHadInARound(t *testing.T) {
 		want        loadOf
 	}{
 		"short ones": {
-			serviceFlows{begun: begunIn{1: 100, 2: 7}}, serviceFlows{begun: begunIn{1: 150, 2: 7}},
-			protocol.LoadRound, loadOf{1: 50},
+			before: serviceFlows{begun: begunIn{1: 100, 2: 7}}, now: serviceFlows{begun: begunIn{1: 150, 2: 7}},
+			elapsed: protocol.LoadRound, want: loadOf{1: 50},
 		},
 		"long ones, some of which began": {
-			serviceFlows{open: openIn{1: 10}, begun: begunIn{1: 10}}, serviceFlows{open: openIn{1: 30}, begun: begunIn{1: 30}},
-			protocol.LoadRound, loadOf{1: 30},
+			before: serviceFlows{open: openIn{1: 10}, begun: begunIn{1: 10}}, now: serviceFlows{open: openIn{1: 30}, begun: begunIn{1: 30}},
+			elapsed: protocol.LoadRound, want: loadOf{1: 30},
 		},
 		"long ones that ended": {
-			serviceFlows{open: openIn{1: 10}, begun: begunIn{1: 10}}, serviceFlows{open: openIn{1: 4}, begun: begunIn{1: 10}},
-			protocol.LoadRound, loadOf{1: 10},
+			before: serviceFlows{open: openIn{1: 10}, begun: begunIn{1: 10}}, now: serviceFlows{open: openIn{1: 4}, begun: begunIn{1: 10}},
+			elapsed: protocol.LoadRound, want: loadOf{1: 10},
 		},
 		"all kinds": {
-			serviceFlows{open: openIn{1: 10}, begun: begunIn{1: 40}}, serviceFlows{open: openIn{1: 12}, begun: begunIn{1: 65}},
-			protocol.LoadRound, loadOf{1: 35},
+			before: serviceFlows{open: openIn{1: 10}, begun: begunIn{1: 40}}, now: serviceFlows{open: openIn{1: 12}, begun: begunIn{1: 65}},
+			elapsed: protocol.LoadRound, want: loadOf{1: 35},
 		},
 		"twice the time, half of them in a round": {
-			serviceFlows{open: openIn{1: 10}, begun: begunIn{1: 10}}, serviceFlows{open: openIn{1: 10}, begun: begunIn{1: 50}},
-			2 * protocol.LoadRound, loadOf{1: 30},
+			before: serviceFlows{open: openIn{1: 10}, begun: begunIn{1: 10}}, now: serviceFlows{open: openIn{1: 10}, begun: begunIn{1: 50}},
+			elapsed: 2 * protocol.LoadRound, want: loadOf{1: 30},
 		},
 		"half the time": {
-			serviceFlows{begun: begunIn{1: 10}}, serviceFlows{begun: begunIn{1: 50}},
-			protocol.LoadRound / 2, loadOf{1: 80},
+			before: serviceFlows{begun: begunIn{1: 10}}, now: serviceFlows{begun: begunIn{1: 50}},
+			elapsed: protocol.LoadRound / 2, want: loadOf{1: 80},
 		},
 		"a counter that started anew": {
-			serviceFlows{begun: begunIn{1: 1000}}, serviceFlows{begun: begunIn{1: 20}},
-			protocol.LoadRound, loadOf{1: 20},
+			before: serviceFlows{begun: begunIn{1: 1000}}, now: serviceFlows{begun: begunIn{1: 20}},
+			elapsed: protocol.LoadRound, want: loadOf{1: 20},
 		},
 		"a bucket that came": {
-			serviceFlows{begun: begunIn{}}, serviceFlows{open: openIn{1: 1}, begun: begunIn{1: 20}},
-			protocol.LoadRound, loadOf{1: 20},
+			before: serviceFlows{begun: begunIn{}}, now: serviceFlows{open: openIn{1: 1}, begun: begunIn{1: 20}},
+			elapsed: protocol.LoadRound, want: loadOf{1: 20},
 		},
 		"a bucket given away, with flows that stay": {
-			serviceFlows{open: openIn{1: 5}, begun: begunIn{1: 20}}, serviceFlows{open: openIn{1: 3}, begun: begunIn{}},
-			protocol.LoadRound, loadOf{1: 5},
+			before: serviceFlows{open: openIn{1: 5}, begun: begunIn{1: 20}}, now: serviceFlows{open: openIn{1: 3}, begun: begunIn{}},
+			elapsed: protocol.LoadRound, want: loadOf{1: 5},
 		},
 		"a kernel that does not count": {
-			serviceFlows{open: openIn{1: 5, 2: 1}}, serviceFlows{open: openIn{1: 3}},
-			protocol.LoadRound, loadOf{1: 3},
+			before: serviceFlows{open: openIn{1: 5, 2: 1}}, now: serviceFlows{open: openIn{1: 3}},
+			elapsed: protocol.LoadRound, want: loadOf{1: 3},
 		},
 		"more open than known of": { // conntrack believes in some again
-			serviceFlows{begun: begunIn{1: 5}}, serviceFlows{open: openIn{1: 3}, begun: begunIn{1: 5}},
-			protocol.LoadRound, loadOf{1: 3},
+			before: serviceFlows{begun: begunIn{1: 5}}, now: serviceFlows{open: openIn{1: 3}, begun: begunIn{1: 5}},
+			elapsed: protocol.LoadRound, want: loadOf{1: 3},
 		},
 	} {
 		if got := flowsHad(c.before, c.now, c.elapsed); !maps.Equal(got, c.want) {

@@ -28,13 +28,13 @@ func TestAPortIsWatchedOnlyWhereAServerShouldRunR7(t *testing.T) {
 		given   given
 		watched bool
 	}{
-		"a database":              {given{hasHook}, true},
-		"on other nodes":          {given{elsewhere}, false},
-		"a following address":     {given{follower}, false},
-		"Earshot decides":         {given{roleBy(cluster.RoleByEarshot)}, false},
-		"the hook's standby":      {given{byHook, hasHook}, false},
-		"its active node":         {given{byHook, hasHook, started}, true},
-		"a node without the hook": {given{byHook}, true},
+		"a database":              {given: given{hasHook}, watched: true},
+		"on other nodes":          {given: given{elsewhere}, watched: false},
+		"a following address":     {given: given{follower}, watched: false},
+		"Earshot decides":         {given: given{roleBy(cluster.RoleByEarshot)}, watched: false},
+		"the hook's standby":      {given: given{byHook, hasHook}, watched: false},
+		"its active node":         {given: given{byHook, hasHook, started}, watched: true},
+		"a node without the hook": {given: given{byHook}, watched: true},
 	} {
 		append(given{portClosed}, c.given...).then(t, name, func(t *testing.T, f *roleFixture) {
 			assert.Equal(t, c.watched, !f.listens("db"), "the server is missed")
@@ -47,12 +47,12 @@ func TestANodeWithoutTheHookNeedsARunningServerR7(t *testing.T) {
 		given given
 		fails bool
 	}{
-		"it runs":                  {given{byHook, portOpen}, false},
-		"it does not":              {given{byHook, portClosed}, true},
-		"the file's check decides": {given{byHook, portClosed, passes}, false},
-		"the service has a check":  {given{byHook, portClosed, localCheck}, false},
-		"the node has the hook":    {given{byHook, portClosed, hasHook, started}, false},
-		"a database":               {given{portClosed}, false},
+		"it runs":                  {given: given{byHook, portOpen}, fails: false},
+		"it does not":              {given: given{byHook, portClosed}, fails: true},
+		"the file's check decides": {given: given{byHook, portClosed, passes}, fails: false},
+		"the service has a check":  {given: given{byHook, portClosed, localCheck}, fails: false},
+		"the node has the hook":    {given: given{byHook, portClosed, hasHook, started}, fails: false},
+		"a database":               {given: given{portClosed}, fails: false},
 	} {
 		c.given.then(t, name, func(t *testing.T, f *roleFixture) {
 			_, verdicts, _, _ := f.verdicts()
@@ -76,12 +76,12 @@ func TestTheVerdictOnAServerOfTheHookR7(t *testing.T) {
 		want              health.State
 		guessed, connects bool
 	}{
-		"its check decides":           {given{byHook, refused, portOpen}, health.Failing, false, false},
-		"it listens":                  {given{byHook, portOpen}, health.Passing, true, false},
-		"it does not":                 {given{byHook, portClosed}, health.Failing, true, true},
-		"it is in a container":        {given{byHook, inContainer}, health.Passing, true, true},
-		"it has no single port":       {given{byHook}, health.Passing, false, false},
-		"the hook has not started it": {given{refused, portClosed}, health.Passing, false, false},
+		"its check decides":           {given: given{byHook, refused, portOpen}, want: health.Failing},
+		"it listens":                  {given: given{byHook, portOpen}, want: health.Passing, guessed: true},
+		"it does not":                 {given: given{byHook, portClosed}, want: health.Failing, guessed: true, connects: true},
+		"it is in a container":        {given: given{byHook, inContainer}, want: health.Passing, guessed: true, connects: true},
+		"it has no single port":       {given: given{byHook}, want: health.Passing},
+		"the hook has not started it": {given: given{refused, portClosed}, want: health.Passing},
 	} {
 		append(given{hasHook, started}, c.given...).then(t, name, func(t *testing.T, f *roleFixture) {
 			v, guessed := f.server()
@@ -129,11 +129,11 @@ func TestWhetherAFailingServerAcceptsConnectionsR7(t *testing.T) {
 		given   given
 		listens bool
 	}{
-		"the check has a wrong port":    {given{refused, portOpen}, true},
-		"another program answers it":    {given{answers503, portClosed}, false},
-		"no single port, but an answer": {given{answers503}, true},
-		"and none":                      {given{refused}, false},
-		"it does not fail":              {given{passes, portOpen}, false},
+		"the check has a wrong port":    {given: given{refused, portOpen}, listens: true},
+		"another program answers it":    {given: given{answers503, portClosed}, listens: false},
+		"no single port, but an answer": {given: given{answers503}, listens: true},
+		"and none":                      {given: given{refused}, listens: false},
+		"it does not fail":              {given: given{passes, portOpen}, listens: false},
 	} {
 		append(given{byHook, hasHook, started}, c.given...).then(t, name, func(t *testing.T, f *roleFixture) {
 			assert.Equal(t, c.listens, f.Listens("db", f.results["db"]), "listens")

@@ -30,8 +30,10 @@ func TestAClusterCannotGrowBeyondItsCapacity(t *testing.T) {
 		before, after int
 		refused       bool
 	}{
-		{most - 1, most, false}, {most, most + 1, true}, {0, 18000, true},
-		{most + 2, most + 2, false}, {most + 2, most + 1, false}, {most + 2, most + 3, true},
+		{before: most - 1, after: most, refused: false}, {before: most, after: most + 1, refused: true}, {after: 18000, refused: true},
+		{before: most + 2, after: most + 2, refused: false},
+		{before: most + 2, after: most + 1, refused: false},
+		{before: most + 2, after: most + 3, refused: true},
 	} {
 		st := &cluster.State{Services: map[string]cluster.Service{}}
 		for _, d := range numbered(c.before) {

@@ -18,19 +18,19 @@ func TestANewPortWithoutACheckIsNamed(t *testing.T) {
 		from    source
 		want    string
 	}{
-		{"udp/53", cluster.Definition{}, fromCommand, "`earshot service set web 'check=[{socket: udp/53}]'`"},
-		{"tcp/90-99", withCheck("socket", "tcp/81"), fromCommand, "'check=[{socket: tcp/81}, {socket: tcp/90}]'"},
-		{"tcp/90", withCheck("http", "http://localhost/it's"), fromCommand, `it'\''s`},
-		{"tcp/90", withCheck("socket", "udp/90"), fromFile, "`check: [{socket: udp/90}, {socket: tcp/90}]` in the file"},
-		{"tcp/90", cluster.Definition{LocalCheck: true}, fromCommand, "each node's config file"},
-		{"esp", cluster.Definition{}, fromCommand, "`exec` or `process`"},
-		{"tcp/90", cluster.Definition{Follows: "db"}, fromCommand, ""},
-		{"tcp/90", cluster.Definition{RoleBy: cluster.RoleByHook}, fromCommand, ""},
-		{"tcp/90-99", withCheck("tcp", "[::1]:95"), fromCommand, ""},
-		{"tcp/80", withCheck("http", "http://this-node/"), fromCommand, ""},
-		{"tcp/443", withCheck("https", "https://this-node/"), fromCommand, ""},
-		{"udp/53", withCheck("dns", "127.0.0.1"), fromCommand, ""},
-		{"tcp/25", withCheck("banner", "smtp"), fromCommand, ""},
+		{port: "udp/53", from: fromCommand, want: "`earshot service set web 'check=[{socket: udp/53}]'`"},
+		{port: "tcp/90-99", service: withCheck("socket", "tcp/81"), from: fromCommand, want: "'check=[{socket: tcp/81}, {socket: tcp/90}]'"},
+		{port: "tcp/90", service: withCheck("http", "http://localhost/it's"), from: fromCommand, want: `it'\''s`},
+		{port: "tcp/90", service: withCheck("socket", "udp/90"), from: fromFile, want: "`check: [{socket: udp/90}, {socket: tcp/90}]` in the file"},
+		{port: "tcp/90", service: cluster.Definition{LocalCheck: true}, from: fromCommand, want: "each node's config file"},
+		{port: "esp", from: fromCommand, want: "`exec` or `process`"},
+		{port: "tcp/90", service: cluster.Definition{Follows: "db"}, from: fromCommand},
+		{port: "tcp/90", service: cluster.Definition{RoleBy: cluster.RoleByHook}, from: fromCommand},
+		{port: "tcp/90-99", service: withCheck("tcp", "[::1]:95"), from: fromCommand},
+		{port: "tcp/80", service: withCheck("http", "http://this-node/"), from: fromCommand},
+		{port: "tcp/443", service: withCheck("https", "https://this-node/"), from: fromCommand},
+		{port: "udp/53", service: withCheck("dns", "127.0.0.1"), from: fromCommand},
+		{port: "tcp/25", service: withCheck("banner", "smtp"), from: fromCommand},
 	} {
 		was, is := c.service, c.service
 		was.Ports = []string{"tcp/81"}

@@ -26,14 +26,14 @@ func TestTheCheckerDecidesWhetherANodeHasFailed(t *testing.T) {
 		told  bool // the checker knows of a fault
 		want  excuse
 	}{
-		"power loss": {reboot, 0, true, machineOff},
-		"long pause": {stop, 2 * lease, true, graceOver},
-		"no grace":   {stop, cluster.NoGrace, true, withoutGrace},
-		"no fault":   {stop, cluster.NoGrace, false, noExcuse},
-		"false death": {func(sim *simCluster, n *node, d time.Duration) func() {
+		"power loss": {fault: reboot, told: true, want: machineOff},
+		"long pause": {fault: stop, grace: 2 * lease, told: true, want: graceOver},
+		"no grace":   {fault: stop, grace: cluster.NoGrace, told: true, want: withoutGrace},
+		"no fault":   {fault: stop, grace: cluster.NoGrace, want: noExcuse},
+		"false death": {fault: func(sim *simCluster, n *node, d time.Duration) func() {
 			sim.grace = cluster.DefaultGrace // only the checker has it
 			return stop(sim, n, d)
-		}, cluster.NoGrace, true, noExcuse},
+		}, grace: cluster.NoGrace, told: true, want: noExcuse},
 	} {
 		o := bubble(t, setting{nodes: 3, lease: lease, grace: c.grace}, func(sim *simCluster) {
 			sim.startCluster()

@@ -86,7 +86,12 @@ func TestNodesServeWithoutTCPQ1Q6(t *testing.T) {
 	for _, c := range []struct {
 		setting
 		dead int
-	}{{setting{nodes: 3}, 0}, {setting{nodes: 3, seed: 3}, 0}, {setting{nodes: 3, unicast: true}, 1}, {setting{nodes: 5, joined: true}, 2}} {
+	}{
+		{setting: setting{nodes: 3}, dead: 0},
+		{setting: setting{nodes: 3, seed: 3}, dead: 0},
+		{setting: setting{nodes: 3, unicast: true}, dead: 1},
+		{setting: setting{nodes: 5, joined: true}, dead: 2},
+	} {
 		t.Run(fmt.Sprintf("%d nodes, %d dead", c.nodes, c.dead), func(t *testing.T) {
 			surviving(t, c.setting, func(sim *simCluster) {
 				for _, n := range sim.followers()[:c.dead] {

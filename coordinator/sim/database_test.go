@@ -50,9 +50,9 @@ func TestAStalePrimaryGetsNoClientO8(t *testing.T) {
 		fault  func(*simCluster, *node, time.Duration) func()
 		beside bool // the new primary runs meanwhile
 	}{
-		"it recovers":            {databaseEnds, false},
-		"it is overloaded":       {databaseOverloaded, true},
-		"it starts as read-only": {readOnly, false},
+		"it recovers":            {fault: databaseEnds, beside: false},
+		"it is overloaded":       {fault: databaseOverloaded, beside: true},
+		"it starts as read-only": {fault: readOnly, beside: false},
 	} {
 		t.Run(name, func(t *testing.T) {
 			withActiveNode(t, twoAndAWitness, func(sim *simCluster, old, promoted *node) {

@@ -203,9 +203,9 @@ func TestElectionsAllowForSlowDisks(t *testing.T) {
 		nodes        int
 		write, limit time.Duration
 	}{
-		{3, 200 * time.Millisecond, 2500 * time.Millisecond},
-		{5, 200 * time.Millisecond, 5 * time.Second},
-		{3, time.Second, 15 * time.Second},
+		{nodes: 3, write: 200 * time.Millisecond, limit: 2500 * time.Millisecond},
+		{nodes: 5, write: 200 * time.Millisecond, limit: 5 * time.Second},
+		{nodes: 3, write: time.Second, limit: 15 * time.Second},
 	} {
 		t.Run(fmt.Sprint(c.nodes, "/", c.write), func(t *testing.T) {
 			once(t, c.nodes, func(sim *simCluster) {

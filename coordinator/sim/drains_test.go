@@ -201,9 +201,9 @@ func TestUDPFlowsLeaveAFailedServerP31(t *testing.T) {
 		onFail        string
 		closed, moves bool
 	}{
-		"hung, move_udp": {cluster.OnFailMoveUDP, false, true},
-		"stopped, drain": {cluster.OnFailDrain, true, true},
-		"hung, drain":    {cluster.OnFailDrain, false, false},
+		"hung, move_udp": {onFail: cluster.OnFailMoveUDP, closed: false, moves: true},
+		"stopped, drain": {onFail: cluster.OnFailDrain, closed: true, moves: true},
+		"hung, drain":    {onFail: cluster.OnFailDrain, closed: false, moves: false},
 	} {
 		t.Run(name, func(t *testing.T) {
 			withServers(t, func(d *cluster.Definition) { d.OnFail = c.onFail }, func(sim *simCluster) {

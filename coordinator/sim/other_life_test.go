@@ -39,7 +39,12 @@ func TestANodeThatBootsWithAnEarlierClockIsHeardV1V4(t *testing.T) {
 	for _, c := range []struct {
 		nodes        int
 		leads, stops bool
-	}{{2, true, false}, {2, false, true}, {3, true, true}, {3, false, false}} {
+	}{
+		{nodes: 2, leads: true, stops: false},
+		{nodes: 2, leads: false, stops: true},
+		{nodes: 3, leads: true, stops: true},
+		{nodes: 3, leads: false, stops: false},
+	} {
 		t.Run(fmt.Sprintf("%+v", c), func(t *testing.T) {
 			surviving(t, setting{nodes: c.nodes}, func(sim *simCluster) {
 				n := sim.followers()[0]

@@ -28,7 +28,14 @@ func onMembers(t *testing.T, members []nodeCase, play func(t *testing.T, f pastF
 	}
 }
 
-var anyMember = []nodeCase{{5, 0}, {2, 0}, {3, 1}, {3, 0}, {2, 1}, {5, 1}}
+var anyMember = []nodeCase{
+	{nodes: 5, index: 0},
+	{nodes: 2, index: 0},
+	{nodes: 3, index: 1},
+	{nodes: 3, index: 0},
+	{nodes: 2, index: 1},
+	{nodes: 5, index: 1},
+}
 
 func TestAMachineFromThePastSplitsNoCluster(t *testing.T) {
 	onMembers(t, anyMember, func(t *testing.T, f pastFault, m nodeCase) {

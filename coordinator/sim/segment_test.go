@@ -92,14 +92,14 @@ func TestANodeThatIsCutOffYieldsN2N3(t *testing.T) {
 		fault   func(*simCluster, *node, time.Duration) func()
 		warning string
 	}{
-		{2, lanEnvironment{noGateway: true}, wrongVLAN, "client traffic for"},
-		{2, idle, wrongVLAN, "neither the gateway nor"},
-		{2, idle, filtered, "frames to the cluster MAC"},
-		{2, lanEnvironment{}, sendsNothing, "neither the gateway nor"},
-		{3, alone, wrongVLAN, "frames to the cluster MAC"},
-		{3, idle, filtered, "frames to the cluster MAC"},
-		{3, lanEnvironment{noGateway: true}, sendsNothing, "no other node receives"},
-		{5, lanEnvironment{}, wrongVLAN, "cannot serve"},
+		{nodes: 2, env: lanEnvironment{noGateway: true}, fault: wrongVLAN, warning: "client traffic for"},
+		{nodes: 2, env: idle, fault: wrongVLAN, warning: "neither the gateway nor"},
+		{nodes: 2, env: idle, fault: filtered, warning: "frames to the cluster MAC"},
+		{nodes: 2, fault: sendsNothing, warning: "neither the gateway nor"},
+		{nodes: 3, env: alone, fault: wrongVLAN, warning: "frames to the cluster MAC"},
+		{nodes: 3, env: idle, fault: filtered, warning: "frames to the cluster MAC"},
+		{nodes: 3, env: lanEnvironment{noGateway: true}, fault: sendsNothing, warning: "no other node receives"},
+		{nodes: 5, fault: wrongVLAN, warning: "cannot serve"},
 	} {
 		t.Run(fmt.Sprint(c.nodes, " ", c.warning), func(t *testing.T) {
 			onSegment(t, c.nodes, c.env, func(sim *simCluster) {

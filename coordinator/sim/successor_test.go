@@ -110,7 +110,11 @@ func TestAFailoverLosesNoConnectionK1K2K5(t *testing.T) {
 		nodes      int
 		leaderDies bool
 	}{
-		"a follower": {3, false}, "the leader": {3, true}, "one of five": {5, false}, "the voter of two": {2, true}, "the other of two": {2, false},
+		"a follower":       {nodes: 3, leaderDies: false},
+		"the leader":       {nodes: 3, leaderDies: true},
+		"one of five":      {nodes: 5, leaderDies: false},
+		"the voter of two": {nodes: 2, leaderDies: true},
+		"the other of two": {nodes: 2, leaderDies: false},
 	} {
 		t.Run(name, func(t *testing.T) {
 			withSuccessors(t, c.nodes, func(sim *simCluster) {

@@ -261,17 +261,17 @@ func TestUnicastRules(t *testing.T) {
 		play  func(*simCluster)
 		fails string
 	}{
-		{"U1", 3, outAndIn, "do not reach"},
-		{"U2", 3, entryIsLateForAMove, "relayed twice"},
-		{"U3", 3, entryRestartsAndIsKilled, "I2"},
-		{"U4", 3, entryIsLateForAMove, "do not reach"},
-		{"U5", 3, entryLosesPower, "I2"},
-		{"U6", 3, entryLosesPower, "I2"},
-		{"U7", 3, followersReturn, "the router has"},
-		{"U8", 2, voterAndEntryLosesPower, "I2"},
-		{"U9", 3, modeChangesWithAStaticNeighbor, "do not reach"},
-		{"U10", 3, entryIsIsolatedFromAFollower(false), "not ready"},
-		{"U10", 3, entryIsIsolatedFromAFollower(true), "not ready"},
+		{rule: "U1", nodes: 3, play: outAndIn, fails: "do not reach"},
+		{rule: "U2", nodes: 3, play: entryIsLateForAMove, fails: "relayed twice"},
+		{rule: "U3", nodes: 3, play: entryRestartsAndIsKilled, fails: "I2"},
+		{rule: "U4", nodes: 3, play: entryIsLateForAMove, fails: "do not reach"},
+		{rule: "U5", nodes: 3, play: entryLosesPower, fails: "I2"},
+		{rule: "U6", nodes: 3, play: entryLosesPower, fails: "I2"},
+		{rule: "U7", nodes: 3, play: followersReturn, fails: "the router has"},
+		{rule: "U8", nodes: 2, play: voterAndEntryLosesPower, fails: "I2"},
+		{rule: "U9", nodes: 3, play: modeChangesWithAStaticNeighbor, fails: "do not reach"},
+		{rule: "U10", nodes: 3, play: entryIsIsolatedFromAFollower(false), fails: "not ready"},
+		{rule: "U10", nodes: 3, play: entryIsIsolatedFromAFollower(true), fails: "not ready"},
 	} {
 		t.Run(c.rule, func(t *testing.T) {
 			if o := onStrictSwitch(t, c.nodes, "", lanEnvironment{}, c.play); o.violation != "" {
@@ -316,9 +316,9 @@ func TestTheNodeWithTheFaultyPortYieldsU10(t *testing.T) {
 		env   lanEnvironment
 		fault func(*simCluster, *node, time.Duration) func()
 	}{
-		{2, lanEnvironment{}, wrongVLAN},
-		{3, alone, wrongVLAN},
-		{3, alone, sendsNothing},
+		{nodes: 2, fault: wrongVLAN},
+		{nodes: 3, env: alone, fault: wrongVLAN},
+		{nodes: 3, env: alone, fault: sendsNothing},
 	} {
 		t.Run(fmt.Sprint(i), func(t *testing.T) {
 			o := onStrictSwitch(t, c.nodes, "", c.env, func(sim *simCluster) {

@@ -13,7 +13,11 @@ func TestAHiccupIsOneEventWithItsLength(t *testing.T) {
 	for _, c := range []struct {
 		grace, silent time.Duration
 		hiccups       uint64
-	}{{cluster.DefaultGrace, 2 * time.Second, 1}, {cluster.DefaultGrace, time.Minute, 0}, {0, time.Second, 0}} {
+	}{
+		{grace: cluster.DefaultGrace, silent: 2 * time.Second, hiccups: 1},
+		{grace: cluster.DefaultGrace, silent: time.Minute, hiccups: 0},
+		{silent: time.Second, hiccups: 0},
+	} {
 		for _, self := range []string{"a", "b"} {
 			h := coordtest.NewHistory(t)
 			h.Join("a", 1)

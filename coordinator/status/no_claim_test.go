@@ -23,11 +23,12 @@ func TestTheStatusSaysWhyANodeDoesNotTakeOver(t *testing.T) {
 		isolated, peersRun bool
 		why, next          string
 	}{
-		"isolated":         {"a", cluster.QuorumLossLastNode, true, false, "is isolated", "repair the network between the nodes, and look for port isolation on the switch"},
-		"out":              {"b", cluster.QuorumLossLastNode, false, false, "is out", inLetsItServe + "; then start them"},
-		"out beside peers": {"b", cluster.QuorumLossLastNode, false, true, "is out", "start them" + orRecover},
-		"out with fence":   {"b", cluster.QuorumLossFence, false, false, "only after `earshot in`", "start them" + orRecover},
-		"any other":        {"a", cluster.QuorumLossLastNode, false, false, "are missing", "start them" + orRecover},
+		"isolated": {node: "a", quorumLoss: cluster.QuorumLossLastNode, isolated: true, why: "is isolated",
+			next: "repair the network between the nodes, and look for port isolation on the switch"},
+		"out":              {node: "b", quorumLoss: cluster.QuorumLossLastNode, why: "is out", next: inLetsItServe + "; then start them"},
+		"out beside peers": {node: "b", quorumLoss: cluster.QuorumLossLastNode, peersRun: true, why: "is out", next: "start them" + orRecover},
+		"out with fence":   {node: "b", quorumLoss: cluster.QuorumLossFence, why: "only after `earshot in`", next: "start them" + orRecover},
+		"any other":        {node: "a", quorumLoss: cluster.QuorumLossLastNode, why: "are missing", next: "start them" + orRecover},
 	} {
 		st := &cluster.State{
 			Nodes:    map[string]cluster.Node{"a": {}, "b": {Out: true}, "c": {}},

@@ -21,7 +21,7 @@ func TestAGrantThatIsNotInTheKernelServesNobody(t *testing.T) {
 	for own, want := range map[string]struct {
 		served   string
 		warnings int
-	}{"0-7": {api.ServedNone, 1}, "": {api.ServedAll, 0}} {
+	}{"0-7": {served: api.ServedNone, warnings: 1}, "": {served: api.ServedAll, warnings: 0}} {
 		web := api.ServiceStatus{Name: "web", Buckets: 8, Nodes: []api.ShareStatus{{Name: "a", Own: own}}}
 		s := conclude(api.Status{Cluster: api.ClusterStatus{Quorum: true}, Nodes: []api.NodeStatus{n}, Services: []api.ServiceStatus{web}}, nil)
 		if s.Cluster.Served != want.served || len(s.Details) != want.warnings {

@@ -92,10 +92,10 @@ func TestNoNodeFailsBeforeAClientConfirmsTheClaim(t *testing.T) {
 		after               time.Duration
 		want                string
 	}{
-		{true, false, lease / 2, "[]"},
-		{true, true, lease, "[survive a warning survivor]"},
-		{true, true, 2 * lease, "[]"},
-		{false, false, 3 * lease, "[fail b fail c warning fenced cleared only_vote cleared survivor]"},
+		{lonely: true, after: lease / 2, want: "[]"},
+		{lonely: true, heardNobody: true, after: lease, want: "[survive a warning survivor]"},
+		{lonely: true, heardNobody: true, after: 2 * lease, want: "[]"},
+		{after: 3 * lease, want: "[fail b fail c warning fenced cleared only_vote cleared survivor]"},
 	} {
 		node.lonely = step.lonely
 		o.observe(began.Add(step.after))

@@ -12,24 +12,24 @@ import (
 // on without a quorum.
 func TestVoteWarnings(t *testing.T) {
 	for _, c := range []struct{ nodes, services, want string }{
-		{"V", "db", ""},
-		{"V n", "db", "db will not fail over if n0 fails; quorum_loss: survive prevents that"},
-		{"V n", "", "services will not fail over if n0 fails"},
-		{"n V n!", "db web+", "db will not fail over if n1 fails: start n2,"},
-		{"n V n!", "dns+ web+", ""},
-		{"V n n", "db dns", "db and dns will not fail over if n0 fails: wait"},
-		{"V V", "db", ""}, // for a moment, until one of them loses its vote
-		{"V V V", "db", ""},
-		{"V V V n", "db", ""},
-		{"V V V V V", "db", ""},
-		{"V V V V V n", "db", ""},
-		{"V V V!", "db", "without n2, another failure stops all services"},
-		{"V V V!", "db web+", "without n2, web would survive another failure; db would not"},
-		{"V V V!", "web+", "without n2, all services would survive another failure"},
-		{"V V V V!", "db", "without n3, another failure stops all services"},
-		{"V V V V V!", "db", ""},
-		{"V V V V! V!", "db", "without n3 and n4, another failure stops all services"},
-		{"V V! V!", "db", "without n1 and n2 there is no quorum: nothing can be changed"},
+		{nodes: "V", services: "db"},
+		{nodes: "V n", services: "db", want: "db will not fail over if n0 fails; quorum_loss: survive prevents that"},
+		{nodes: "V n", want: "services will not fail over if n0 fails"},
+		{nodes: "n V n!", services: "db web+", want: "db will not fail over if n1 fails: start n2,"},
+		{nodes: "n V n!", services: "dns+ web+"},
+		{nodes: "V n n", services: "db dns", want: "db and dns will not fail over if n0 fails: wait"},
+		{nodes: "V V", services: "db"}, // for a moment, until one of them loses its vote
+		{nodes: "V V V", services: "db"},
+		{nodes: "V V V n", services: "db"},
+		{nodes: "V V V V V", services: "db"},
+		{nodes: "V V V V V n", services: "db"},
+		{nodes: "V V V!", services: "db", want: "without n2, another failure stops all services"},
+		{nodes: "V V V!", services: "db web+", want: "without n2, web would survive another failure; db would not"},
+		{nodes: "V V V!", services: "web+", want: "without n2, all services would survive another failure"},
+		{nodes: "V V V V!", services: "db", want: "without n3, another failure stops all services"},
+		{nodes: "V V V V V!", services: "db"},
+		{nodes: "V V V V! V!", services: "db", want: "without n3 and n4, another failure stops all services"},
+		{nodes: "V V! V!", services: "db", want: "without n1 and n2 there is no quorum: nothing can be changed"},
 	} {
 		var s api.Status
 		for i, word := range strings.Fields(c.nodes) {

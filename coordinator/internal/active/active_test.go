@@ -29,15 +29,15 @@ func TestWhoMayBeActiveO4O7(t *testing.T) {
 		node                  cluster.Node
 		byDatabase, byEarshot bool
 	}{
-		"ready":                   {cluster.Node{Name: "a"}, true, true},
-		"no member":               {cluster.Node{}, false, false},
-		"dead":                    {cluster.Node{Name: "a", Failed: true}, false, false},
-		"its check fails":         {notReady("read only", passes), false, true},
-		"its hook has failed":     {notReady(cause.RoleText, nil), false, false},
-		"it leaves the service":   {notReady(cause.NotInNodesText, nil), true, true},
-		"it stops, with no check": {notReady(cause.StopText, nil), true, true},
-		"it stops, and passes":    {notReady(cause.StopText, passes), true, true},
-		"it stops, and fails":     {notReady(cause.StopText, fails), false, true},
+		"ready":                   {node: cluster.Node{Name: "a"}, byDatabase: true, byEarshot: true},
+		"no member":               {byDatabase: false, byEarshot: false},
+		"dead":                    {node: cluster.Node{Name: "a", Failed: true}, byDatabase: false, byEarshot: false},
+		"its check fails":         {node: notReady("read only", passes), byDatabase: false, byEarshot: true},
+		"its hook has failed":     {node: notReady(cause.RoleText, nil), byDatabase: false, byEarshot: false},
+		"it leaves the service":   {node: notReady(cause.NotInNodesText, nil), byDatabase: true, byEarshot: true},
+		"it stops, with no check": {node: notReady(cause.StopText, nil), byDatabase: true, byEarshot: true},
+		"it stops, and passes":    {node: notReady(cause.StopText, passes), byDatabase: true, byEarshot: true},
+		"it stops, and fails":     {node: notReady(cause.StopText, fails), byDatabase: false, byEarshot: true},
 	} {
 		for roleBy, want := range map[string]bool{"database": c.byDatabase, "earshot": c.byEarshot} {
 			st := role(cluster.Definition{RoleBy: roleBy})

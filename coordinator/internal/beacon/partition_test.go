@@ -12,11 +12,11 @@ func TestWhichBeaconEndsAPartitionG3(t *testing.T) {
 		next  Mark
 		want  bool
 	}{
-		"beacons were lost":       {pace.Window(), Mark{7, 100 + MinLost + 1}, true},
-		"only a few":              {pace.Window(), Mark{7, 100 + MinLost}, false},
-		"only for a moment":       {pace.Window() - 1, Mark{7, 200}, false},
-		"the agent stood still":   {time.Minute, Mark{7, 101}, false},
-		"the agent has restarted": {time.Minute, Mark{8, 200}, false},
+		"beacons were lost":       {pause: pace.Window(), next: Mark{7, 100 + MinLost + 1}, want: true},
+		"only a few":              {pause: pace.Window(), next: Mark{7, 100 + MinLost}, want: false},
+		"only for a moment":       {pause: pace.Window() - 1, next: Mark{7, 200}, want: false},
+		"the agent stood still":   {pause: time.Minute, next: Mark{7, 101}, want: false},
+		"the agent has restarted": {pause: time.Minute, next: Mark{8, 200}, want: false},
 	} {
 		last := lastBeacon{Mark: Mark{7, 100}, came: now.Add(-c.pause)}
 		if got := last.endsPartition(now, c.next, pace); got != c.want {

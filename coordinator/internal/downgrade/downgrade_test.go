@@ -67,11 +67,11 @@ func TestOnlyTheFirstServicesOfAClusterNeedNoPlan(t *testing.T) {
 		state   cluster.State
 		allowed bool
 	}{
-		"it never had a service": {cluster.State{Formed: true}, true},
-		"it forms":               {cluster.State{Services: map[string]cluster.Service{"dns": {}}}, true},
-		"it has the service":     {cluster.State{Services: map[string]cluster.Service{"web": {}}}, false},
-		"it has formed":          {cluster.State{Formed: true, Services: map[string]cluster.Service{"dns": {}}}, false},
-		"it had a service":       {cluster.State{Formed: true, Removed: map[string]bool{"dns": true}}, false},
+		"it never had a service": {state: cluster.State{Formed: true}, allowed: true},
+		"it forms":               {state: cluster.State{Services: map[string]cluster.Service{"dns": {}}}, allowed: true},
+		"it has the service":     {state: cluster.State{Services: map[string]cluster.Service{"web": {}}}, allowed: false},
+		"it has formed":          {state: cluster.State{Formed: true, Services: map[string]cluster.Service{"dns": {}}}, allowed: false},
+		"it had a service":       {state: cluster.State{Formed: true, Removed: map[string]bool{"dns": true}}, allowed: false},
 	} {
 		if err := Check(&c.state, define); (err == nil) != c.allowed {
 			t.Errorf("%s: %v", name, err)

@@ -21,11 +21,11 @@ func TestNoPromiseForAStateOlderThanAReleaseV2(t *testing.T) {
 		applied, index uint64
 		promises       bool
 	}{
-		"it lags":                     {moved - 1, moved - 1, true},
-		"it has gone back":            {moved, moved - 1, false},
-		"but not behind a move":       {moved + 1, moved, true},
-		"unknown, without the move":   {0, moved - 1, false},
-		"unknown, with the last move": {0, moved, true},
+		"it lags":                     {applied: moved - 1, index: moved - 1, promises: true},
+		"it has gone back":            {applied: moved, index: moved - 1, promises: false},
+		"but not behind a move":       {applied: moved + 1, index: moved, promises: true},
+		"unknown, without the move":   {index: moved - 1, promises: false},
+		"unknown, with the last move": {index: moved, promises: true},
 	} {
 		withExchange(t, name, func(f *exchangeFixture) {
 			f.state.Services = h.State.Services
@@ -67,10 +67,10 @@ func TestAFirstLeaseWaitsForTheLeaderP40(t *testing.T) {
 		before func(*exchangeFixture)
 		waits  bool
 	}{
-		"a first lease":          {func(*exchangeFixture) {}, true},
-		"it has had one":         {(*exchangeFixture).serveForAWhile, false},
-		"it has inherited one":   {func(f *exchangeFixture) { f.inheritLease(held) }, false},
-		"no leader will compare": {func(f *exchangeFixture) { f.HasLeader = func() bool { return false } }, false},
+		"a first lease":          {before: func(*exchangeFixture) {}, waits: true},
+		"it has had one":         {before: (*exchangeFixture).serveForAWhile, waits: false},
+		"it has inherited one":   {before: func(f *exchangeFixture) { f.inheritLease(held) }, waits: false},
+		"no leader will compare": {before: func(f *exchangeFixture) { f.HasLeader = func() bool { return false } }, waits: false},
 	} {
 		withExchange(t, name, func(f *exchangeFixture) {
 			f.HasLeader = func() bool { return true }

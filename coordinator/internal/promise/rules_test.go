@@ -233,11 +233,11 @@ func TestANodeOfAFormerPairGetsTimeToNoticeS23(t *testing.T) {
 		from, until time.Duration // how long ago this node could be heard
 		noticed     bool
 	}{
-		"for long":                {"b", 2 * testLease, 0, true},
-		"for barely a lease":      {"b", testLease + time.Millisecond, 0, false},
-		"not lately":              {"b", 3 * testLease, testLease, false},
-		"for less than its lease": {"c", 2 * testLease, 0, false},
-		"by itself":               {"a", 0, 0, true},
+		"for long":                {unaware: "b", from: 2 * testLease, noticed: true},
+		"for barely a lease":      {unaware: "b", from: testLease + time.Millisecond},
+		"not lately":              {unaware: "b", from: 3 * testLease, until: testLease},
+		"for less than its lease": {unaware: "c", from: 2 * testLease},
+		"by itself":               {unaware: "a", noticed: true},
 	} {
 		withExchange(t, name, func(f *exchangeFixture) {
 			f.state.Nodes["c"] = cluster.Node{Lease: 2 * testLease}

@@ -144,9 +144,9 @@ func TestBeaconsOrALeaseMakeANodeNoticedS23(t *testing.T) {
 		lease, pause time.Duration // from the end of the first beacons
 		noticed      bool
 	}{
-		"a short break":              {0, 40 * ms, true},
-		"a long one":                 {0, 110 * ms, false},
-		"a long one beneath a lease": {held, testLease, true},
+		"a short break":              {pause: 40 * ms, noticed: true},
+		"a long one":                 {pause: 110 * ms, noticed: false},
+		"a long one beneath a lease": {lease: held, pause: testLease, noticed: true},
 	} {
 		withExchange(t, name, func(f *exchangeFixture) {
 			f.state.Pair.Unaware = []string{"b"}

@@ -119,11 +119,11 @@ func TestAnEndingAgentSavesWhatIsLeftO12(t *testing.T) {
 		runs            time.Duration
 		refuses, writes int
 	}{
-		"all is saved":                {saveRetry / 2, 0, 1},
-		"a change in its last moment": {0, 0, 1},
-		"a retry is due":              {saveRetry / 2, 1, 2},
-		"a retry has worked":          {2 * saveRetry, 1, 2},
-		"the disk stays full":         {saveRetry / 2, 9, 2},
+		"all is saved":                {runs: saveRetry / 2, writes: 1},
+		"a change in its last moment": {writes: 1},
+		"a retry is due":              {runs: saveRetry / 2, refuses: 1, writes: 2},
+		"a retry has worked":          {runs: 2 * saveRetry, refuses: 1, writes: 2},
+		"the disk stays full":         {runs: saveRetry / 2, refuses: 9, writes: 2},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			for range 20 { // select takes the change or the end by chance

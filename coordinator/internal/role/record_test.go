@@ -68,10 +68,10 @@ func TestWhichPrimaryCountsAsPromotedO8(t *testing.T) {
 		was              Record
 		barred, promoted bool
 	}{
-		"its server has run all the time":  {Record{Trusted: true, watched: true}, true, true},
-		"it was away":                      {Record{Trusted: true}, true, false},
-		"too briefly for a bar":            {Record{Trusted: true}, false, true},
-		"the last agent saw the promotion": {Record{}, true, true},
+		"its server has run all the time":  {was: Record{Trusted: true, watched: true}, barred: true, promoted: true},
+		"it was away":                      {was: Record{Trusted: true}, barred: true, promoted: false},
+		"too briefly for a bar":            {was: Record{Trusted: true}, barred: false, promoted: true},
+		"the last agent saw the promotion": {barred: true, promoted: true},
 	} {
 		c.was.ReplicaIn = tenure
 		c.was.NotePrimary(Facts{Barred: c.barred}, time.Now())

@@ -13,13 +13,13 @@ func TestAnAnswerIsLastingAfterALeaseAndTwoChecksO8(t *testing.T) {
 		last    Sample
 		lasting bool
 	}{
-		"two checks":                   {[]uint64{5, 5, 6}, Sample{Passes: 7}, true},
-		"one may have begun before":    {[]uint64{5, 5, 6}, Sample{Passes: 6}, false},
-		"reports of the first lease":   {[]uint64{5, 9, 9}, Sample{Passes: 9}, false},
-		"a new agent counts anew":      {[]uint64{5, 5, 1}, Sample{Passes: 3}, true},
-		"the incumbent was no primary": {[]uint64{5, 5, 0}, Sample{Passes: 7}, false},
-		"another answer":               {[]uint64{5, 5, 6}, Sample{Passes: 7, Answer: Replica}, false},
-		"another incumbent":            {[]uint64{5, 5, 6}, Sample{Passes: 7, Tenure: 8}, false},
+		"two checks":                   {passes: []uint64{5, 5, 6}, last: Sample{Passes: 7}, lasting: true},
+		"one may have begun before":    {passes: []uint64{5, 5, 6}, last: Sample{Passes: 6}, lasting: false},
+		"reports of the first lease":   {passes: []uint64{5, 9, 9}, last: Sample{Passes: 9}, lasting: false},
+		"a new agent counts anew":      {passes: []uint64{5, 5, 1}, last: Sample{Passes: 3}, lasting: true},
+		"the incumbent was no primary": {passes: []uint64{5, 5, 0}, last: Sample{Passes: 7}, lasting: false},
+		"another answer":               {passes: []uint64{5, 5, 6}, last: Sample{Passes: 7, Answer: Replica}, lasting: false},
+		"another incumbent":            {passes: []uint64{5, 5, 6}, last: Sample{Passes: 7, Tenure: 8}, lasting: false},
 	} {
 		var s Streak
 		now := time.Now()

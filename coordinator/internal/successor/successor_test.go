@@ -184,9 +184,9 @@ func TestASuccessorReleasesNothingFromALastNodesClaimK4(t *testing.T) {
 		claims bool
 		want   int
 	}{
-		"no claim":                  {3, false, 1},
-		"a claim":                   {3, true, 0},
-		"of two, the claimant died": {2, true, 1},
+		"no claim":                  {nodes: 3, claims: false, want: 1},
+		"a claim":                   {nodes: 3, claims: true, want: 0},
+		"of two, the claimant died": {nodes: 2, claims: true, want: 1},
 	} {
 		st, l, now := shared(t, c.nodes, 1), newLedger("n0", time.Second), time.Now()
 		syn, buckets := synTo(st, "n1")

@@ -88,14 +88,14 @@ func TestAClaimedRoleOutlastsItsClaimO12(t *testing.T) {
 		wanted    bool
 		want      outcome
 	}{
-		"a claim begins":                  {roleSteps{peerOwns, claims}, 0, true, outcome{serving, true, 9}},
-		"it expires":                      {roleSteps{peerOwns, hasTaken}, 9, false, rests},
-		"it began with the node's return": {roleSteps{peerOwns, hasTaken, backAtClaim}, 9, false, rests},
-		"a new agent applies old maps":    {roleSteps{peerOwns, replays}, 9, false, rests},
-		"the node has yielded":            {roleSteps{peerOwns}, 9, false, resets},
-		"it has been declared dead":       {roleSteps{peerOwns, hasTaken, diedSince}, 9, false, resets},
-		"no claim has opened the role":    {roleSteps{peerOwns, hasTaken}, 0, false, resets},
-		"the log has the role":            {roleSteps{wasDead, movedBack}, 7, true, outcome{serving, true, 0}},
+		"a claim begins":                  {steps: roleSteps{peerOwns, claims}, wanted: true, want: outcome{serving, true, 9}},
+		"it expires":                      {steps: roleSteps{peerOwns, hasTaken}, claimedAt: 9, want: rests},
+		"it began with the node's return": {steps: roleSteps{peerOwns, hasTaken, backAtClaim}, claimedAt: 9, want: rests},
+		"a new agent applies old maps":    {steps: roleSteps{peerOwns, replays}, claimedAt: 9, want: rests},
+		"the node has yielded":            {steps: roleSteps{peerOwns}, claimedAt: 9, want: resets},
+		"it has been declared dead":       {steps: roleSteps{peerOwns, hasTaken, diedSince}, claimedAt: 9, want: resets},
+		"no claim has opened the role":    {steps: roleSteps{peerOwns, hasTaken}, want: resets},
+		"the log has the role":            {steps: roleSteps{wasDead, movedBack}, claimedAt: 7, wanted: true, want: outcome{serving, true, 0}},
 	} {
 		built := append(roleSteps{byHook}, c.steps...).build(t)
 		p := built.input().next(kernelState{stage: serving, hasVIP: true, claimedAt: c.claimedAt}, request{service: "db", wanted: c.wanted, nodeClaims: built.claim})
@@ -130,9 +130,9 @@ func TestAClaimantsGraceRunsWhileClientsReachItG3O9(t *testing.T) {
 		grace, inReach time.Duration
 		takes          bool
 	}{
-		"they have for the grace":    {time.Minute, time.Minute, true},
-		"it was cut off in between":  {time.Minute, time.Minute - 1, false},
-		"no grace waits for clients": {0, 0, true},
+		"they have for the grace":    {grace: time.Minute, inReach: time.Minute, takes: true},
+		"it was cut off in between":  {grace: time.Minute, inReach: time.Minute - 1, takes: false},
+		"no grace waits for clients": {takes: true},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			built := roleSteps{byHook, peerOwns, func(r *roleCase) { r.db.Grace = c.grace }}.build(t)
@@ -155,9 +155,9 @@ func TestAnOpenRoleKeepsItsConnectionsO2R6(t *testing.T) {
 		steps          roleSteps
 		wanted, hasVIP bool
 	}{
-		"the kernel has the map of its return":   {roleSteps{withSurvive, backWithTheMap}, true, true},
-		"it is dead, and role_by keeps the role": {roleSteps{withSurvive, byHook, isDead}, false, false},
-		"it serves although the log has no link": {roleSteps{byHook, noLink}, true, true},
+		"the kernel has the map of its return":   {steps: roleSteps{withSurvive, backWithTheMap}, wanted: true, hasVIP: true},
+		"it is dead, and role_by keeps the role": {steps: roleSteps{withSurvive, byHook, isDead}, wanted: false, hasVIP: false},
+		"it serves although the log has no link": {steps: roleSteps{byHook, noLink}, wanted: true, hasVIP: true},
 	} {
 		p := c.steps.build(t).input().next(kernelState{stage: serving, hasVIP: true}, request{service: "db", wanted: c.wanted})
 		assert.Equal(t, serving, p.stage, name)

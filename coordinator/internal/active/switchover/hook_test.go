@@ -60,10 +60,10 @@ func TestHowLongAServerRunsWithoutALeaseR6(t *testing.T) {
 		roleBy, nodes string
 		grace, want   time.Duration
 	}{
-		"three leases and a second": {cluster.RoleByHook, "abc", 2 * s, 7 * s},
-		"a longer grace":            {cluster.RoleByHook, "abc", 9 * s, 9 * s},
-		"one of two waits for both": {cluster.RoleByHook, "ab", 9 * s, 16 * s},
-		"no role_by":                {"", "abc", 0, 0},
+		"three leases and a second": {roleBy: cluster.RoleByHook, nodes: "abc", grace: 2 * s, want: 7 * s},
+		"a longer grace":            {roleBy: cluster.RoleByHook, nodes: "abc", grace: 9 * s, want: 9 * s},
+		"one of two waits for both": {roleBy: cluster.RoleByHook, nodes: "ab", grace: 9 * s, want: 16 * s},
+		"no role_by":                {nodes: "abc", want: 0},
 	} {
 		st := cluster.NewState()
 		for _, node := range c.nodes {

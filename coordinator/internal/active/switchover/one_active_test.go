@@ -95,23 +95,23 @@ func TestWhenAClaimTakesARoleO4O7O8O9(t *testing.T) {
 		steps     roleSteps
 		db, admin bool
 	}{
-		"a primary":                          {roleSteps{byDatabase, peerOwns}, true, true},
-		"a barred primary":                   {roleSteps{byDatabase, peerOwns, barred}, false, false},
-		"a replica":                          {roleSteps{byDatabase, peerOwns, dbFails}, false, false},
-		"a primary whose follower fails":     {roleSteps{byDatabase, peerOwns, adminFails}, true, false},
-		"a demoted owner":                    {roleSteps{byDatabase, dbFails}, false, false},
-		"the hook's owner fails":             {roleSteps{byHook, dbFails}, true, true},
-		"the hook's follower fails":          {roleSteps{byHook, peerOwns, adminFails}, true, true},
-		"the peer's grace runs":              {roleSteps{byHook, peerOwns, longGrace, hasEntry}, false, false},
-		"an owner waits for no grace":        {roleSteps{byDatabase, longGrace}, true, true},
-		"the peer was dead before the claim": {roleSteps{byHook, peerOwns, peerDead}, true, true},
-		"the log lacks the claim":            {roleSteps{byHook, peerOwns, logMoves}, true, true},
-		"the log has the claim":              {roleSteps{byHook, peerOwns, logMoves, peerDead}, false, false},
-		"but the role was taken before":      {roleSteps{byHook, peerOwns, logMoves, peerDead, hasTaken}, true, true},
-		"a taken role's server fails":        {roleSteps{byHook, peerOwns, hasTaken, dbFails}, true, true},
-		"a primary has taken the role":       {roleSteps{byDatabase, peerOwns, hasTaken}, true, true},
-		"but there is no role_by":            {roleSteps{peerOwns, logMoves, peerDead}, true, true},
-		"no role_by, and its check fails":    {roleSteps{peerOwns, dbFails}, false, false},
+		"a primary":                          {steps: roleSteps{byDatabase, peerOwns}, db: true, admin: true},
+		"a barred primary":                   {steps: roleSteps{byDatabase, peerOwns, barred}, db: false, admin: false},
+		"a replica":                          {steps: roleSteps{byDatabase, peerOwns, dbFails}, db: false, admin: false},
+		"a primary whose follower fails":     {steps: roleSteps{byDatabase, peerOwns, adminFails}, db: true, admin: false},
+		"a demoted owner":                    {steps: roleSteps{byDatabase, dbFails}, db: false, admin: false},
+		"the hook's owner fails":             {steps: roleSteps{byHook, dbFails}, db: true, admin: true},
+		"the hook's follower fails":          {steps: roleSteps{byHook, peerOwns, adminFails}, db: true, admin: true},
+		"the peer's grace runs":              {steps: roleSteps{byHook, peerOwns, longGrace, hasEntry}, db: false, admin: false},
+		"an owner waits for no grace":        {steps: roleSteps{byDatabase, longGrace}, db: true, admin: true},
+		"the peer was dead before the claim": {steps: roleSteps{byHook, peerOwns, peerDead}, db: true, admin: true},
+		"the log lacks the claim":            {steps: roleSteps{byHook, peerOwns, logMoves}, db: true, admin: true},
+		"the log has the claim":              {steps: roleSteps{byHook, peerOwns, logMoves, peerDead}, db: false, admin: false},
+		"but the role was taken before":      {steps: roleSteps{byHook, peerOwns, logMoves, peerDead, hasTaken}, db: true, admin: true},
+		"a taken role's server fails":        {steps: roleSteps{byHook, peerOwns, hasTaken, dbFails}, db: true, admin: true},
+		"a primary has taken the role":       {steps: roleSteps{byDatabase, peerOwns, hasTaken}, db: true, admin: true},
+		"but there is no role_by":            {steps: roleSteps{peerOwns, logMoves, peerDead}, db: true, admin: true},
+		"no role_by, and its check fails":    {steps: roleSteps{peerOwns, dbFails}, db: false, admin: false},
 	} {
 		built := c.steps.build(t)
 		claimed := new(*built.state)
@@ -133,30 +133,30 @@ func TestWhenARoleOpensAndClosesO2O10R6(t *testing.T) {
 		steps roleSteps
 		want  outcome
 	}{
-		"a standby":                       {idle, false, roleSteps{peerOwns}, waits},
-		"a new owner":                     {idle, true, nil, serves},
-		"another address is not free":     {idle, true, roleSteps{adminWaits}, waits},
-		"a claim waits for nobody":        {idle, true, roleSteps{adminWaits, claims}, serves},
-		"its agent ends":                  {serving, true, roleSteps{resigned}, resets},
-		"its hook has failed":             {serving, true, roleSteps{dbFails}, resets},
-		"the service was changed":         {serving, true, roleSteps{byHook, remapped}, resets},
-		"it has no quorum":                {serving, true, roleSteps{noQuorum}, outcome{serving, true, false}},
-		"it is dead":                      {serving, false, roleSteps{withSurvive, isDead}, resets},
-		"it is dead, and no claim has db": {serving, false, roleSteps{isDead}, outcome{stage: serving}},
-		"its primary has no link":         {serving, false, roleSteps{byDatabase, noLink}, outcome{stage: serving}},
-		"the peer takes over then":        {serving, false, roleSteps{byDatabase, noLink, peerOwns}, resets},
-		"its primary fails its check":     {serving, false, roleSteps{byDatabase, failsCheck}, resets},
-		"then it returns":                 {serving, true, roleSteps{wasDead}, serves},
-		"but the peer may have claimed":   {serving, true, roleSteps{withSurvive, wasDead}, resets},
-		"it claims another service":       {serving, false, roleSteps{claimsWeb}, outcome{stage: serving}},
-		"and the peer has db":             {serving, false, roleSteps{claimsWeb, peerOwns}, resets},
-		"it was dead, and claims":         {serving, true, roleSteps{wasDead, claims}, serves},
-		"it is dead with the role":        {serving, false, roleSteps{byHook, isDead}, outcome{stage: serving}},
-		"it is dead, and its agent ends":  {serving, true, roleSteps{byHook, isDead, resigned}, outcome{stage: serving}},
-		"it is dead, and claims":          {serving, true, roleSteps{byHook, isDead, claims}, serves},
-		"it is dead without the role":     {serving, false, roleSteps{byHook, isDead, peerOwns}, resets},
-		"it was dead with the role":       {serving, true, roleSteps{byHook, wasDead}, serves},
-		"the peer had the role between":   {serving, true, roleSteps{byHook, wasDead, movedBack}, resets},
+		"a standby":                       {was: idle, steps: roleSteps{peerOwns}, want: waits},
+		"a new owner":                     {was: idle, owns: true, want: serves},
+		"another address is not free":     {was: idle, owns: true, steps: roleSteps{adminWaits}, want: waits},
+		"a claim waits for nobody":        {was: idle, owns: true, steps: roleSteps{adminWaits, claims}, want: serves},
+		"its agent ends":                  {was: serving, owns: true, steps: roleSteps{resigned}, want: resets},
+		"its hook has failed":             {was: serving, owns: true, steps: roleSteps{dbFails}, want: resets},
+		"the service was changed":         {was: serving, owns: true, steps: roleSteps{byHook, remapped}, want: resets},
+		"it has no quorum":                {was: serving, owns: true, steps: roleSteps{noQuorum}, want: outcome{serving, true, false}},
+		"it is dead":                      {was: serving, steps: roleSteps{withSurvive, isDead}, want: resets},
+		"it is dead, and no claim has db": {was: serving, steps: roleSteps{isDead}, want: outcome{stage: serving}},
+		"its primary has no link":         {was: serving, steps: roleSteps{byDatabase, noLink}, want: outcome{stage: serving}},
+		"the peer takes over then":        {was: serving, steps: roleSteps{byDatabase, noLink, peerOwns}, want: resets},
+		"its primary fails its check":     {was: serving, steps: roleSteps{byDatabase, failsCheck}, want: resets},
+		"then it returns":                 {was: serving, owns: true, steps: roleSteps{wasDead}, want: serves},
+		"but the peer may have claimed":   {was: serving, owns: true, steps: roleSteps{withSurvive, wasDead}, want: resets},
+		"it claims another service":       {was: serving, steps: roleSteps{claimsWeb}, want: outcome{stage: serving}},
+		"and the peer has db":             {was: serving, steps: roleSteps{claimsWeb, peerOwns}, want: resets},
+		"it was dead, and claims":         {was: serving, owns: true, steps: roleSteps{wasDead, claims}, want: serves},
+		"it is dead with the role":        {was: serving, steps: roleSteps{byHook, isDead}, want: outcome{stage: serving}},
+		"it is dead, and its agent ends":  {was: serving, owns: true, steps: roleSteps{byHook, isDead, resigned}, want: outcome{stage: serving}},
+		"it is dead, and claims":          {was: serving, owns: true, steps: roleSteps{byHook, isDead, claims}, want: serves},
+		"it is dead without the role":     {was: serving, steps: roleSteps{byHook, isDead, peerOwns}, want: resets},
+		"it was dead with the role":       {was: serving, owns: true, steps: roleSteps{byHook, wasDead}, want: serves},
+		"the peer had the role between":   {was: serving, owns: true, steps: roleSteps{byHook, wasDead, movedBack}, want: resets},
 	} {
 		built := c.steps.build(t)
 		table := &built.node.table
@@ -197,12 +197,12 @@ func TestAFormerOwnerReportsOnlyWhenAllHasStoppedR4(t *testing.T) {
 		change  func(*serviceRole)
 		stopped bool
 	}{
-		"the hook has ended":      {func(*serviceRole) {}, true},
-		"connections may be left": {func(p *serviceRole) { p.stage = released }, false},
-		"it is active":            {func(p *serviceRole) { p.target.active, p.reached.active = true, true }, false},
-		"its server runs on":      {func(p *serviceRole) { p.leaseLostAt = time.Now() }, false},
-		"the hook is due":         {func(p *serviceRole) { p.target.generation++ }, false},
-		"the move is forced":      {func(p *serviceRole) { p.target.generation, p.stopWaived = 1, true }, true},
+		"the hook has ended":      {change: func(*serviceRole) {}, stopped: true},
+		"connections may be left": {change: func(p *serviceRole) { p.stage = released }, stopped: false},
+		"it is active":            {change: func(p *serviceRole) { p.target.active, p.reached.active = true, true }, stopped: false},
+		"its server runs on":      {change: func(p *serviceRole) { p.leaseLostAt = time.Now() }, stopped: false},
+		"the hook is due":         {change: func(p *serviceRole) { p.target.generation++ }, stopped: false},
+		"the move is forced":      {change: func(p *serviceRole) { p.target.generation, p.stopWaived = 1, true }, stopped: true},
 	} {
 		p := &serviceRole{kernelState: kernelState{stage: idle}}
 		c.change(p)
@@ -254,12 +254,12 @@ func TestAClaimRemembersThatItHasServedO11(t *testing.T) {
 		now    kernelState
 		served bool
 	}{
-		{"open by the map", kernelState{stage: serving, hasVIP: true}, false},
-		{"closed in a claim", kernelState{stage: closed, hasVIP: true, claimed: true}, false},
-		{"open without the address", kernelState{stage: serving, claimed: true}, false},
-		{"open in the claim", kernelState{stage: serving, hasVIP: true, claimed: true}, true},
-		{"closed since", kernelState{stage: closed, claimed: true}, true},
-		{"the claim is over", kernelState{stage: closed}, false},
+		{name: "open by the map", now: kernelState{stage: serving, hasVIP: true}, served: false},
+		{name: "closed in a claim", now: kernelState{stage: closed, hasVIP: true, claimed: true}, served: false},
+		{name: "open without the address", now: kernelState{stage: serving, claimed: true}, served: false},
+		{name: "open in the claim", now: kernelState{stage: serving, hasVIP: true, claimed: true}, served: true},
+		{name: "closed since", now: kernelState{stage: closed, claimed: true}, served: true},
+		{name: "the claim is over", now: kernelState{stage: closed}, served: false},
 	} {
 		table.record(map[string]kernelState{"db": c.now}, built.input())
 		assert.Equal(t, c.served, table.get("db").servedByClaim, c.name)
@@ -277,10 +277,10 @@ func TestWhichRolesADoubtSuspendsO11(t *testing.T) {
 		outdated bool
 		want     outcome
 	}{
-		"its own by the map":     {nil, false, suspended},
-		"its own by a claim":     {roleSteps{peerOwns, claims}, false, suspended},
-		"the log has moved it":   {roleSteps{peerOwns}, false, resets},
-		"the peer has served it": {nil, true, resets},
+		"its own by the map":     {outdated: false, want: suspended},
+		"its own by a claim":     {steps: roleSteps{peerOwns, claims}, outdated: false, want: suspended},
+		"the log has moved it":   {steps: roleSteps{peerOwns}, outdated: false, want: resets},
+		"the peer has served it": {outdated: true, want: resets},
 	} {
 		built := append(roleSteps{withSurvive}, c.steps...).build(t)
 		r := built.node.table.get("db")

@@ -42,10 +42,10 @@ func TestARoleOpensOnlyAfterItsPredecessorO9(t *testing.T) {
 		awaited, waitedOut predecessor
 		want               stage
 	}{
-		"it waits":          {idle, b, earlier, idle},
-		"the wait is over":  {idle, b, b, serving},
-		"there is none":     {idle, predecessor{}, earlier, serving},
-		"it is open by now": {serving, b, earlier, serving},
+		"it waits":          {was: idle, awaited: b, waitedOut: earlier, want: idle},
+		"the wait is over":  {was: idle, awaited: b, waitedOut: b, want: serving},
+		"there is none":     {was: idle, waitedOut: earlier, want: serving},
+		"it is open by now": {was: serving, awaited: b, waitedOut: earlier, want: serving},
 	} {
 		built := roleSteps{byHook, longGrace, peerDiedSince}.build(t)
 		table := &built.node.table
@@ -108,12 +108,12 @@ func TestWhatAPredecessorAnswersO9R8(t *testing.T) {
 		stopped bool
 		err     error
 	}{
-		"its agent starts":      {nil, false, errNotStopping},
-		"its role is not known": {&serviceRole{}, false, errNotStopping},
-		"it lacks the map":      {&serviceRole{target: isActive, reached: isActive}, false, errNotStopping},
-		"its hook runs":         {&serviceRole{target: standby, reached: isActive}, false, nil},
-		"that has ended":        {&serviceRole{target: standby, reached: standby}, true, nil},
-		"the move is forced":    {&serviceRole{target: standby, serverState: serverState{stopWaived: true}}, true, nil},
+		"its agent starts":      {stopped: false, err: errNotStopping},
+		"its role is not known": {role: &serviceRole{}, stopped: false, err: errNotStopping},
+		"it lacks the map":      {role: &serviceRole{target: isActive, reached: isActive}, stopped: false, err: errNotStopping},
+		"its hook runs":         {role: &serviceRole{target: standby, reached: isActive}, stopped: false},
+		"that has ended":        {role: &serviceRole{target: standby, reached: standby}, stopped: true},
+		"the move is forced":    {role: &serviceRole{target: standby, serverState: serverState{stopWaived: true}}, stopped: true},
 	} {
 		node := roleSteps{}.build(t).node
 		node.table.all["db"] = c.role

@@ -153,10 +153,10 @@ func TestAFollowerThatHasNeverPassedOnlyWarnsO10(t *testing.T) {
 		results        results
 		givesUp, warns bool
 	}{
-		"it passes":               {nil, results{serverPasses}, false, false},
-		"it never does":           {nil, results{serverDead}, false, true},
-		"it fails after a pass":   {nil, results{serverPasses, serverDead}, true, true},
-		"and there is no standby": {roleSteps{peerDead}, results{serverPasses, serverDead}, false, true},
+		"it passes":               {results: results{serverPasses}},
+		"it never does":           {results: results{serverDead}, warns: true},
+		"it fails after a pass":   {results: results{serverPasses, serverDead}, givesUp: true, warns: true},
+		"and there is no standby": {steps: roleSteps{peerDead}, results: results{serverPasses, serverDead}, warns: true},
 	} {
 		withHook(t, name, c.steps, func(f *hookFixture) {
 			f.table.get("admin").follows = true
@@ -185,14 +185,14 @@ func TestTheStatusWarnsUntilTheOldServerHasStoppedR8(t *testing.T) {
 		change func(*serviceRole)
 		warns  bool
 	}{
-		"the hook runs":             {roleSteps{peerOwns}, nothing, true},
-		"it has ended":              {roleSteps{peerOwns}, func(p *serviceRole) { p.reached = p.target }, false},
-		"it fails for a new agent":  {roleSteps{peerOwns}, func(p *serviceRole) { p.reached, p.stopFails = hookRole{}, true }, true},
-		"it stops no server":        {roleSteps{peerOwns}, func(p *serviceRole) { p.hookStartsServer = false }, false},
-		"a following address":       {roleSteps{peerOwns}, func(p *serviceRole) { p.follows = true }, false},
-		"the kernel lacks the map":  {roleSteps{peerOwns}, func(p *serviceRole) { p.target = p.reached }, false},
-		"the next node waits":       {roleSteps{givenAway}, nothing, false},
-		"this node is the next one": {nil, nothing, false},
+		"the hook runs":             {steps: roleSteps{peerOwns}, change: nothing, warns: true},
+		"it has ended":              {steps: roleSteps{peerOwns}, change: func(p *serviceRole) { p.reached = p.target }, warns: false},
+		"it fails for a new agent":  {steps: roleSteps{peerOwns}, change: func(p *serviceRole) { p.reached, p.stopFails = hookRole{}, true }, warns: true},
+		"it stops no server":        {steps: roleSteps{peerOwns}, change: func(p *serviceRole) { p.hookStartsServer = false }, warns: false},
+		"a following address":       {steps: roleSteps{peerOwns}, change: func(p *serviceRole) { p.follows = true }, warns: false},
+		"the kernel lacks the map":  {steps: roleSteps{peerOwns}, change: func(p *serviceRole) { p.target = p.reached }, warns: false},
+		"the next node waits":       {steps: roleSteps{givenAway}, change: nothing, warns: false},
+		"this node is the next one": {change: nothing, warns: false},
 	} {
 		node := c.steps.build(t).node
 		p := node.table.get("db")

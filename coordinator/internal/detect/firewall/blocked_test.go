@@ -122,11 +122,11 @@ func TestAnObstacleCountsAtTheStartOrWhenItLastsF1(t *testing.T) {
 		ports        []string
 		due, settled bool
 	}{
-		{0, []string{"udp/53"}, false, true},
-		{time.Second, []string{"tcp/53"}, false, false},
-		{2 * time.Second, []string{"tcp/53"}, false, false},
-		{3 * time.Second, []string{"tcp/53"}, true, true},
-		{time.Hour, []string{"tcp/53"}, false, true},
+		{ports: []string{"udp/53"}, settled: true},
+		{at: time.Second, ports: []string{"tcp/53"}},
+		{at: 2 * time.Second, ports: []string{"tcp/53"}},
+		{at: 3 * time.Second, ports: []string{"tcp/53"}, due: true, settled: true},
+		{at: time.Hour, ports: []string{"tcp/53"}, settled: true},
 	} {
 		now := start.Add(c.at)
 		due := r.due(now, false)

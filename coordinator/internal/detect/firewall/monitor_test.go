@@ -287,9 +287,9 @@ func TestAScriptGetsLongerBesideTheConnectionsOfARoleF1(t *testing.T) {
 		sparesOpen bool
 		want       time.Duration
 	}{
-		"one active node":         {cluster.ActiveOne, true, roleSettleTime},
-		"its connections are cut": {cluster.ActiveOne, false, settleTime},
-		"equal peers":             {"", true, settleTime},
+		"one active node":         {active: cluster.ActiveOne, sparesOpen: true, want: roleSettleTime},
+		"its connections are cut": {active: cluster.ActiveOne, sparesOpen: false, want: settleTime},
+		"equal peers":             {sparesOpen: true, want: settleTime},
 	} {
 		onMachine(t, name, func(f *monitorFixture) {
 			dns := f.cluster.Services["dns"]

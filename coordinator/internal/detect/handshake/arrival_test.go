@@ -29,12 +29,12 @@ func TestAProbeTellsAWatcherFromAHostThatFailsH7(t *testing.T) {
 		othersCome bool
 		want       warning.Severity
 	}{
-		{probeCountingNetwork{}, false, ""},
-		{probeCountingNetwork{}, true, ""},
-		{probeCountingNetwork{refuses: true}, false, warning.Critical},
-		{probeCountingNetwork{refuses: true}, true, warning.Warn},
-		{probeCountingNetwork{err: errors.ErrUnsupported}, false, warning.Warn},
-		{probeCountingNetwork{err: errors.ErrUnsupported}, true, ""},
+		{othersCome: false, want: ""},
+		{othersCome: true},
+		{host: probeCountingNetwork{refuses: true}, othersCome: false, want: warning.Critical},
+		{host: probeCountingNetwork{refuses: true}, othersCome: true, want: warning.Warn},
+		{host: probeCountingNetwork{err: errors.ErrUnsupported}, othersCome: false, want: warning.Warn},
+		{host: probeCountingNetwork{err: errors.ErrUnsupported}, othersCome: true},
 	} {
 		a := &address{Address: spec.Address{Addr: vip, Services: []spec.Service{{Name: "web"}}}}
 		m := New(Config{Network: &c.host})

@@ -57,32 +57,32 @@ func TestProofOfServiceOutweighsSuspicionH2H3(t *testing.T) {
 		open     map[netip.Addr]time.Duration
 		want     verdict
 	}{
-		"all served clients fail":                  {"123" + lost, passes, busy, nil, yields},
-		"and do so on all nodes":                   {"123" + lost, passes, alike, nil, outage},
-		"and the peer has no client":               {"123" + lost, passes, idle, nil, inDoubt},
-		"for a moment":                             {"123abcabc", failsHere, busy, nil, serves},
-		"a while ago":                              {"123" + lost + ".", passes, busy, nil, serves},
-		"and then one is served":                   {"123" + lost + "1", passes, busy, nil, serves},
-		"bans, and one other client before":        {"9" + strings.Repeat("123", 200) + lost, passes, busy, nil, inDoubt},
-		"and that one came minutes ago":            {"9" + minutes + "123" + lost, passes, busy, nil, yields},
-		"and it gets data":                         {"9" + minutes + "123" + lost, passes, busy, open(0), inDoubt},
-		"and its connection stands still":          {"9" + minutes + "123" + lost, passes, busy, open(3 * time.Second), yields},
-		"and the port is closed for tests, too":    {"9123" + lost, failsHere, idle, nil, yields},
-		"which were never admitted":                {"9123" + lost, banned, busy, nil, inDoubt},
-		"bans from before the last client":         {"123abc9" + minutes + lost, failsHere, busy, nil, serves},
-		"strangers, minutes after the last client": {"9" + minutes + strangers, passes, busy, nil, serves},
-		"strangers beside an idle connection":      {strangers, passes, busy, open(time.Hour), serves},
-		"strangers and tests":                      {"9" + strangers, failsHere, busy, nil, inDoubt},
-		"strangers on a node that never served":    {strangers, passes, busy, nil, yields},
-		"a crowd gets banned":                      {crowd + strangers + lost, passes, busy, nil, inDoubt},
-		"a crowd stays away, and tests fail":       {crowd + strangers + strangers, failsHere, busy, nil, yields},
-		"a flood":                                  {"1ABCDEFGHIJKL", passes, busy, nil, inDoubt},
-		"the peer is banned, and clients pause":    {"123123123.", failsHere, busy, nil, serves},
-		"nothing arrives":                          {"123123123.", isLost, busy, nil, yields},
-		"nor on the peer":                          {"123123123.", isLost, Report{Test: spec.StepNoReply}, nil, outage},
-		"tests are lost, and all clients pause":    {"123123123.", isLost, idle, nil, inDoubt},
-		"tests are lost, and old failures arrived": {"123" + lost + ".", isLost, idle, nil, inDoubt},
-		"tests are lost between two rare clients":  {"1.2.3.", isLost, busy, nil, serves},
+		"all served clients fail":                  {outcomes: "123" + lost, test: passes, peer: busy, want: yields},
+		"and do so on all nodes":                   {outcomes: "123" + lost, test: passes, peer: alike, want: outage},
+		"and the peer has no client":               {outcomes: "123" + lost, test: passes, peer: idle, want: inDoubt},
+		"for a moment":                             {outcomes: "123abcabc", test: failsHere, peer: busy, want: serves},
+		"a while ago":                              {outcomes: "123" + lost + ".", test: passes, peer: busy, want: serves},
+		"and then one is served":                   {outcomes: "123" + lost + "1", test: passes, peer: busy, want: serves},
+		"bans, and one other client before":        {outcomes: "9" + strings.Repeat("123", 200) + lost, test: passes, peer: busy, want: inDoubt},
+		"and that one came minutes ago":            {outcomes: "9" + minutes + "123" + lost, test: passes, peer: busy, want: yields},
+		"and it gets data":                         {outcomes: "9" + minutes + "123" + lost, test: passes, peer: busy, open: open(0), want: inDoubt},
+		"and its connection stands still":          {outcomes: "9" + minutes + "123" + lost, test: passes, peer: busy, open: open(3 * time.Second), want: yields},
+		"and the port is closed for tests, too":    {outcomes: "9123" + lost, test: failsHere, peer: idle, want: yields},
+		"which were never admitted":                {outcomes: "9123" + lost, test: banned, peer: busy, want: inDoubt},
+		"bans from before the last client":         {outcomes: "123abc9" + minutes + lost, test: failsHere, peer: busy, want: serves},
+		"strangers, minutes after the last client": {outcomes: "9" + minutes + strangers, test: passes, peer: busy, want: serves},
+		"strangers beside an idle connection":      {outcomes: strangers, test: passes, peer: busy, open: open(time.Hour), want: serves},
+		"strangers and tests":                      {outcomes: "9" + strangers, test: failsHere, peer: busy, want: inDoubt},
+		"strangers on a node that never served":    {outcomes: strangers, test: passes, peer: busy, want: yields},
+		"a crowd gets banned":                      {outcomes: crowd + strangers + lost, test: passes, peer: busy, want: inDoubt},
+		"a crowd stays away, and tests fail":       {outcomes: crowd + strangers + strangers, test: failsHere, peer: busy, want: yields},
+		"a flood":                                  {outcomes: "1ABCDEFGHIJKL", test: passes, peer: busy, want: inDoubt},
+		"the peer is banned, and clients pause":    {outcomes: "123123123.", test: failsHere, peer: busy, want: serves},
+		"nothing arrives":                          {outcomes: "123123123.", test: isLost, peer: busy, want: yields},
+		"nor on the peer":                          {outcomes: "123123123.", test: isLost, peer: Report{Test: spec.StepNoReply}, want: outage},
+		"tests are lost, and all clients pause":    {outcomes: "123123123.", test: isLost, peer: idle, want: inDoubt},
+		"tests are lost, and old failures arrived": {outcomes: "123" + lost + ".", test: isLost, peer: idle, want: inDoubt},
+		"tests are lost between two rare clients":  {outcomes: "1.2.3.", test: isLost, peer: busy, want: serves},
 	} {
 		p := parseOutcomes(c.outcomes)
 		p.test = c.test
@@ -112,14 +112,14 @@ func TestWhichPeerIsBetterH3(t *testing.T) {
 		peer    Report
 		better  bool
 	}{
-		{"abcabcab", false, Report{Completed: 8}, true},
-		{"abcabcab", false, Report{}, false},
-		{"abcabcab", false, Report{Completed: 8, Failed: 2}, false},
-		{"abcabcabcabcabcabc", false, Report{Completed: 16, Failed: 2}, true},
-		{"abcabcab", true, Report{Completed: 8}, true},
-		{"ABCDEFGH", false, Report{Completed: 8}, true},
-		{"ABCDEFGH", true, Report{Completed: 8}, false}, // a flood at this node
-		{"ABCDEFGH", true, Report{Completed: 20, Crowded: true}, true},
+		{own: "abcabcab", peer: Report{Completed: 8}, better: true},
+		{own: "abcabcab"},
+		{own: "abcabcab", peer: Report{Completed: 8, Failed: 2}},
+		{own: "abcabcabcabcabcabc", peer: Report{Completed: 16, Failed: 2}, better: true},
+		{own: "abcabcab", crowded: true, peer: Report{Completed: 8}, better: true},
+		{own: "ABCDEFGH", peer: Report{Completed: 8}, better: true},
+		{own: "ABCDEFGH", crowded: true, peer: Report{Completed: 8}}, // a flood at this node
+		{own: "ABCDEFGH", crowded: true, peer: Report{Completed: 20, Crowded: true}, better: true},
 	} {
 		if got := parseOutcomes(c.own).failureRun(epoch).beatenBy(c.peer, c.crowded); got != c.better {
 			t.Errorf("%+v: %t", c, got)
@@ -169,22 +169,22 @@ func TestWhatASampleCountsForH1(t *testing.T) {
 		later    []spec.Step
 		want     string
 	}{
-		{spec.TCP, 2, 80, spec.StepDropped, []spec.Step{spec.StepReset}, "nothing"}, // no client is known to use the port
-		{spec.TCP, known, 80, spec.StepComplete, nil, "completed"},
-		{spec.TCP, 2, 80, spec.StepDropped, []spec.Step{spec.StepReset}, "failed reset"},
-		{spec.TCP, 2, 80, spec.StepDropped, []spec.Step{repeat}, "failed dropped"},
-		{spec.TCP, 2, 80, spec.StepDropped, nil, "nothing"},
-		{spec.TCP, known, 80, spec.StepDropped, nil, "failed dropped"},
-		{spec.TCP, 2, 80, spec.StepNoACK, nil, "silent"},
-		{spec.TCP, 2, 80, spec.StepNoACK, []spec.Step{repeat}, "failed no_ack"},
-		{spec.TCP, known, 80, spec.StepNoACK, nil, "failed no_ack"},
-		{spec.TCP, known, 80, spec.StepAborted, nil, "nothing"},
-		{spec.TCP, 3, 80, spec.StepComplete, []spec.Step{spec.StepReset}, "completed"}, // the server has ended it
-		{spec.TCP, 2, 80, spec.StepComplete, []spec.Step{spec.StepNoACK}, "failed no_ack"},
-		{spec.TCP, deferred, 80, spec.StepComplete, []spec.Step{spec.StepNoACK}, "completed"},
-		{spec.UDP, 2, 1194, spec.StepWrongSource, nil, "failed wrong_source"},
-		{spec.UDP, known, 1194, spec.StepNoReply, nil, "nothing"},
-		{spec.UDP, 3, 1194, spec.StepDropped, nil, "silent"},
+		{protocol: spec.TCP, host: 2, port: 80, step: spec.StepDropped, later: []spec.Step{spec.StepReset}, want: "nothing"}, // no client is known to use the port
+		{protocol: spec.TCP, host: known, port: 80, step: spec.StepComplete, want: "completed"},
+		{protocol: spec.TCP, host: 2, port: 80, step: spec.StepDropped, later: []spec.Step{spec.StepReset}, want: "failed reset"},
+		{protocol: spec.TCP, host: 2, port: 80, step: spec.StepDropped, later: []spec.Step{repeat}, want: "failed dropped"},
+		{protocol: spec.TCP, host: 2, port: 80, step: spec.StepDropped, want: "nothing"},
+		{protocol: spec.TCP, host: known, port: 80, step: spec.StepDropped, want: "failed dropped"},
+		{protocol: spec.TCP, host: 2, port: 80, step: spec.StepNoACK, want: "silent"},
+		{protocol: spec.TCP, host: 2, port: 80, step: spec.StepNoACK, later: []spec.Step{repeat}, want: "failed no_ack"},
+		{protocol: spec.TCP, host: known, port: 80, step: spec.StepNoACK, want: "failed no_ack"},
+		{protocol: spec.TCP, host: known, port: 80, step: spec.StepAborted, want: "nothing"},
+		{protocol: spec.TCP, host: 3, port: 80, step: spec.StepComplete, later: []spec.Step{spec.StepReset}, want: "completed"}, // the server has ended it
+		{protocol: spec.TCP, host: 2, port: 80, step: spec.StepComplete, later: []spec.Step{spec.StepNoACK}, want: "failed no_ack"},
+		{protocol: spec.TCP, host: deferred, port: 80, step: spec.StepComplete, later: []spec.Step{spec.StepNoACK}, want: "completed"},
+		{protocol: spec.UDP, host: 2, port: 1194, step: spec.StepWrongSource, want: "failed wrong_source"},
+		{protocol: spec.UDP, host: known, port: 1194, step: spec.StepNoReply, want: "nothing"},
+		{protocol: spec.UDP, host: 3, port: 1194, step: spec.StepDropped, want: "silent"},
 	} {
 		f := spec.Flow{Protocol: c.protocol, Client: client(c.host, i), Server: netip.AddrPortFrom(vip, c.port)}
 		if got := counted(s, f, c.step, c.later...); got != c.want {
@@ -216,7 +216,15 @@ func TestWhichPortsGetATestHandshake(t *testing.T) {
 		service *service
 		port    string
 		want    bool
-	}{{ftp, "tcp/2121", true}, {ftp, "tcp/40000", false}, {ftp, "tcp/22", false}, {all, "tcp/443", true}, {all, "tcp/40000", false}, {all, "udp/53", true}, {ftp, "udp/53", false}} {
+	}{
+		{service: ftp, port: "tcp/2121", want: true},
+		{service: ftp, port: "tcp/40000", want: false},
+		{service: ftp, port: "tcp/22", want: false},
+		{service: all, port: "tcp/443", want: true},
+		{service: all, port: "tcp/40000", want: false},
+		{service: all, port: "udp/53", want: true},
+		{service: ftp, port: "udp/53", want: false},
+	} {
 		if p, _ := spec.ParsePort(c.port); c.service.testable(p) != c.want {
 			t.Errorf("%s of %v: want %t", c.port, c.service.named, c.want)
 		}
@@ -243,14 +251,14 @@ func TestWhoKeepsAskingH7(t *testing.T) {
 		samples byte // the host from which they come meanwhile
 		want    bool
 	}{
-		{gateway, 4, 2 * time.Second, 0, true},
-		{gateway, 4, 2 * time.Second, 2, true},
-		{gateway, 9, time.Second, 1, false}, // and its clients come
-		{gateway, 3, 2 * time.Second, 0, false},
-		{gateway, 9, 10 * time.Second, 0, false},
-		{gateway, 9, time.Millisecond, 0, false},
-		{host, 9, time.Second, 0, true},
-		{host, 9, time.Second, 1, false}, // it only watches the address
+		{asker: gateway, times: 4, every: 2 * time.Second, want: true},
+		{asker: gateway, times: 4, every: 2 * time.Second, samples: 2, want: true},
+		{asker: gateway, times: 9, every: time.Second, samples: 1, want: false}, // and its clients come
+		{asker: gateway, times: 3, every: 2 * time.Second, want: false},
+		{asker: gateway, times: 9, every: 10 * time.Second, want: false},
+		{asker: gateway, times: 9, every: time.Millisecond, want: false},
+		{asker: host, times: 9, every: time.Second, want: true},
+		{asker: host, times: 9, every: time.Second, samples: 1, want: false}, // it only watches the address
 	} {
 		a, now := &address{gateway: gateway}, epoch
 		for range c.times {
@@ -273,7 +281,7 @@ func TestReleasedSYNsAreNoSamplesH1(t *testing.T) {
 	for i, c := range []struct {
 		released uint64
 		samples  int
-	}{{0, 1}, {12, 1}, {12, 1}, {12, 2}} {
+	}{{samples: 1}, {released: 12, samples: 1}, {released: 12, samples: 1}, {released: 12, samples: 2}} {
 		syn := spec.Sighting{Flow: spec.Flow{Protocol: spec.TCP, Client: client(1, i), Server: netip.AddrPortFrom(vip, 80)}}
 		if r.leaveOut(all, all.noteSightings(time.Now(), []spec.Sighting{syn}), c.released); len(all) != c.samples {
 			t.Errorf("step %d: %d samples, want %d", i, len(all), c.samples)
@@ -311,12 +319,12 @@ func TestWhenANodeWithoutItsPeerFailsClientsS21(t *testing.T) {
 		ownedFor time.Duration
 		want     bool
 	}{
-		"served clients fail":    {"9123abca", time.Hour, true},
-		"a while ago":            {"9123abca.", time.Hour, false},
-		"clients come once":      {"123456789" + strangers, time.Hour, true},
-		"bans on a quiet site":   {"9" + strangers, time.Hour, false},
-		"only strangers come":    {strangers, time.Hour, true},
-		"right after a takeover": {strangers, time.Second, false},
+		"served clients fail":    {outcomes: "9123abca", ownedFor: time.Hour, want: true},
+		"a while ago":            {outcomes: "9123abca.", ownedFor: time.Hour, want: false},
+		"clients come once":      {outcomes: "123456789" + strangers, ownedFor: time.Hour, want: true},
+		"bans on a quiet site":   {outcomes: "9" + strangers, ownedFor: time.Hour, want: false},
+		"only strangers come":    {outcomes: strangers, ownedFor: time.Hour, want: true},
+		"right after a takeover": {outcomes: strangers, ownedFor: time.Second, want: false},
 	} {
 		if got := parseOutcomes(c.outcomes).failsWithoutPeer(epoch, epoch.Add(-c.ownedFor)); got != c.want {
 			t.Errorf("%s: %t", name, got)
@@ -328,7 +336,10 @@ func TestWhenANodeWithoutItsPeerFailsClientsS21(t *testing.T) {
 func TestNoFaultBeginsWithoutALeaseS21(t *testing.T) {
 	m := New(Config{})
 	for i, step := range []struct{ failing, blind, want bool }{
-		{true, true, false}, {true, false, true}, {true, true, true}, {false, true, false},
+		{failing: true, blind: true, want: false},
+		{failing: true, blind: false, want: true},
+		{failing: true, blind: true, want: true},
+		{failing: false, blind: true, want: false},
 	} {
 		m.noteFailing(step.failing, step.blind)
 		if m.Failing() != step.want {
@@ -374,10 +385,10 @@ func TestAResetCountsAfterTestsThatEndedOtherwiseH2(t *testing.T) {
 		before, then spec.Step
 		unwanted     bool
 	}{
-		{spec.StepNoReply, spec.StepReset, false},
-		{spec.StepReset, spec.StepReset, true},
-		{"", spec.StepReset, true},
-		{spec.StepUnreachable, spec.StepNoReply, true},
+		{before: spec.StepNoReply, then: spec.StepReset, unwanted: false},
+		{before: spec.StepReset, then: spec.StepReset, unwanted: true},
+		{then: spec.StepReset, unwanted: true},
+		{before: spec.StepUnreachable, then: spec.StepNoReply, unwanted: true},
 	} {
 		p := &port{test: testRecord{step: c.before, unwanted: true}}
 		p.noteTest(epoch, c.then, false)
@@ -395,10 +406,10 @@ func TestAnAllowListIsPresumedUntilAServedClientFailsH2(t *testing.T) {
 		then     []outcome
 		unwanted bool
 	}{
-		"a served client fails":    {[]outcome{after(time.Second, 1, failed)}, false},
-		"much later":               {[]outcome{after(window, 1, failed)}, true},
-		"after another was served": {[]outcome{after(time.Second, 2, completed), after(2*time.Second, 1, failed)}, true},
-		"a stranger fails":         {[]outcome{after(time.Second, 9, failed)}, true},
+		"a served client fails":    {then: []outcome{after(time.Second, 1, failed)}, unwanted: false},
+		"much later":               {then: []outcome{after(window, 1, failed)}, unwanted: true},
+		"after another was served": {then: []outcome{after(time.Second, 2, completed), after(2*time.Second, 1, failed)}, unwanted: true},
+		"a stranger fails":         {then: []outcome{after(time.Second, 9, failed)}, unwanted: true},
 	} {
 		p := parseOutcomes("1")
 		p.noteTest(epoch, spec.StepReset, false)

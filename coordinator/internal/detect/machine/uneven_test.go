@@ -11,17 +11,18 @@ import (
 )
 
 func TestUnevenLoadIsNotedAfterMinutes(t *testing.T) {
+	const advice = "a has had 1.8 times its share of new connections for 2 minutes. If a client may use several nodes: `earshot service set web hash=sourceip-sourceport`"
 	for name, c := range map[string]struct {
 		rateA, rateB float64
 		weightA      int
 		steps        int
 		want         string
 	}{
-		"skewed":      {90, 10, 1, 30, "a has had 1.8 times its share of new connections for 2 minutes. If a client may use several nodes: `earshot service set web hash=sourceip-sourceport`"},
-		"a burst":     {90, 10, 1, 10, ""},
-		"nearly even": {60, 40, 1, 30, ""},
-		"by weight":   {90, 10, 9, 30, ""},
-		"few clients": {4, 0, 1, 30, ""},
+		"skewed":      {rateA: 90, rateB: 10, weightA: 1, steps: 30, want: advice},
+		"a burst":     {rateA: 90, rateB: 10, weightA: 1, steps: 10},
+		"nearly even": {rateA: 60, rateB: 40, weightA: 1, steps: 30},
+		"by weight":   {rateA: 90, rateB: 10, weightA: 9, steps: 30},
+		"few clients": {rateA: 4, weightA: 1, steps: 30},
 	} {
 		v := cluster.Service{Definition: cluster.Definition{Name: "web", Hash: hashmode.SourceIP}}
 		st := &cluster.State{

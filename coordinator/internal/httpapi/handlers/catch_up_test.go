@@ -39,9 +39,9 @@ func TestADiagnosisWaitsForNoElection(t *testing.T) {
 		query, leader string
 		takes         time.Duration
 	}{
-		"a change without a leader":       {"", "", commandTimeout},
-		"a diagnosis without a leader":    {"?wait=false", "", 0},
-		"a diagnosis beside a new leader": {"?wait=false", "b:7440", time.Second},
+		"a change without a leader":       {takes: commandTimeout},
+		"a diagnosis without a leader":    {query: "?wait=false", takes: 0},
+		"a diagnosis beside a new leader": {query: "?wait=false", leader: "b:7440", takes: time.Second},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			h := coordtest.NewHistory(t)
