@@ -2,7 +2,6 @@ package plan_test
 
 import (
 	"fmt"
-	"maps"
 	"slices"
 	"testing"
 
@@ -45,24 +44,18 @@ func TestLastResortHasBucketsOnlyWhileNoOtherNodeServes(t *testing.T) {
 	h.Join("sorry", 0)
 	h.Define("web", 9)
 	h.Replan()
-	requireCounts := func(when string, counts map[string]int) {
-		t.Helper()
-		if got := h.counts("web"); !maps.Equal(got, counts) {
-			t.Fatalf("%s: %v, not %v", when, got, counts)
-		}
-	}
-	requireCounts("both serve", map[string]int{"a": 6, "b": 3})
+	h.requireCounts("both serve", map[string]int{"a": 6, "b": 3})
 	h.Die("a")
-	requireCounts("a has died", map[string]int{"b": 9})
+	h.requireCounts("a has died", map[string]int{"b": 9})
 	h.Must(cluster.Command{SetReadiness: &cluster.SetReadiness{Node: "b", NotReady: map[string]string{"web": "no carrier"}}})
 	h.Replan()
-	requireCounts("b cannot serve, either", map[string]int{"sorry": 9})
+	h.requireCounts("b cannot serve, either", map[string]int{"sorry": 9})
 	h.Must(cluster.Command{SetReadiness: &cluster.SetReadiness{Node: "b"}})
 	h.Replan()
-	requireCounts("b can serve again", map[string]int{"b": 9})
+	h.requireCounts("b can serve again", map[string]int{"b": 9})
 	h.Must(cluster.Command{Pin: &cluster.Pin{Service: "web", Buckets: "0-1", Node: "sorry"}})
 	h.Replan()
-	requireCounts("two are pinned to the last resort", map[string]int{"b": 7, "sorry": 2})
+	h.requireCounts("two are pinned to the last resort", map[string]int{"b": 7, "sorry": 2})
 }
 
 func TestLastResortsShareEvenly(t *testing.T) {
