@@ -20,7 +20,7 @@ func (f *monitorFixture) waits() time.Duration {
 
 func TestTheFirstLeaseWaitsForTheFirstReadingF1(t *testing.T) {
 	for _, takes := range []time.Duration{30 * ms, time.Hour} {
-		onMachine(t, takes.String(), func(f *monitorFixture) {
+		withMonitor(t, takes.String(), func(f *monitorFixture) {
 			services := f.cluster.Services
 			f.cluster.Services, f.readTakes = nil, takes
 			f.start()

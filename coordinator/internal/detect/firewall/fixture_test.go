@@ -63,8 +63,8 @@ type fakePeer struct {
 	serves bool // it has had clients at udp/53
 }
 
-// onMachine runs a subtest with a fake clock. The Monitor runs from the call of start on.
-func onMachine(t *testing.T, name string, test func(*monitorFixture)) {
+// withMonitor runs a subtest with a fake clock. The Monitor runs from the call of start on.
+func withMonitor(t *testing.T, name string, test func(*monitorFixture)) {
 	t.Run(name, func(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) { test(newMonitorFixture(t)) })
 	})

@@ -29,7 +29,7 @@ const (
 var closesUDP = fakePeer{report: Report{Read: true, Closed: map[string][]string{"dns": {"udp/53"}}}}
 
 func TestANodeYieldsUntilItsFirewallIsRepairedF1F2(t *testing.T) {
-	onMachine(t, "a lasting fault", func(f *monitorFixture) {
+	withMonitor(t, "a lasting fault", func(f *monitorFixture) {
 		assert.Equal(f.t, `{}`, f.tells(), "report before the first reading")
 		assert.Equal(f.t, "", f.shows(), "before the first reading")
 		f.start()
@@ -53,7 +53,7 @@ func TestANodeYieldsUntilItsFirewallIsRepairedF1F2(t *testing.T) {
 		assert.Equal(f.t, 1, f.verdicts, "first verdicts")
 		assert.Equal(f.t, "", f.log.String(), "log")
 	})
-	onMachine(t, "a reload beside a lasting NOTRACK", func(f *monitorFixture) {
+	withMonitor(t, "a reload beside a lasting NOTRACK", func(f *monitorFixture) {
 		f.obstacles = closed("udp/53")
 		f.obstacles[0].Kind = obstacle.Untracked
 		f.start()
@@ -63,7 +63,7 @@ func TestANodeYieldsUntilItsFirewallIsRepairedF1F2(t *testing.T) {
 		pass(aWhile)
 		assert.Equal(f.t, 0, f.yields, "calls of Yield")
 	})
-	onMachine(t, "the service leaves the node", func(f *monitorFixture) {
+	withMonitor(t, "the service leaves the node", func(f *monitorFixture) {
 		f.obstacles = closed("udp/53")
 		f.start()
 		assert.Equal(f.t, "yields failing", f.shows(), "at the start")
@@ -75,7 +75,7 @@ func TestANodeYieldsUntilItsFirewallIsRepairedF1F2(t *testing.T) {
 		assert.Equal(f.t, 0, len(f.reads(aWhile)), "readings without a port")
 		assert.Equal(f.t, "", f.shows(), "without the service")
 	})
-	onMachine(t, "the log has the yield", func(f *monitorFixture) {
+	withMonitor(t, "the log has the yield", func(f *monitorFixture) {
 		f.cluster.Nodes["a"] = cluster.Node{NotReady: map[string]string{"dns": cause.FirewallText}}
 		f.start()
 		f.load(closed("udp/53"))
@@ -109,7 +109,7 @@ func TestWhatThePeersAnswersDecideF2F3(t *testing.T) {
 		"it is old, and has had clients":  {[]fakePeer{oldServes, old}, yields},
 		"it cannot read, but has clients": {[]fakePeer{{serves: true}}, yields},
 	} {
-		onMachine(t, name, func(f *monitorFixture) {
+		withMonitor(t, name, func(f *monitorFixture) {
 			f.obstacles, f.b = closed("udp/53"), c.peerReports[0]
 			f.start()
 			for _, answer := range c.peerReports {
@@ -128,7 +128,7 @@ func TestAnAnswerEndsWithItsFaultF2S21(t *testing.T) {
 		"a repair":            func(f *monitorFixture) { f.load(nil) },
 		"the server has gone": func(f *monitorFixture) { f.with(func() { f.servers = nil }) },
 	} {
-		onMachine(t, name, func(f *monitorFixture) {
+		withMonitor(t, name, func(f *monitorFixture) {
 			f.obstacles, f.b = closed("udp/53"), closesUDP
 			f.start()
 			interrupt(f)
@@ -166,7 +166,7 @@ func TestWhatServersAndClientsSayOfAnObstacleF2F3(t *testing.T) {
 		"and another client has come":  {changes{forNodes, clients(time.Second, -time.Second)}, "port_closed some", tellsClosed},
 		"the port is open but NOTRACK": {changes{untracked}, "port_untracked none", tellsOpen},
 	} {
-		onMachine(t, name, func(f *monitorFixture) {
+		withMonitor(t, name, func(f *monitorFixture) {
 			f.obstacles = closed("udp/53")
 			for _, change := range c.changes {
 				change(f)
@@ -181,7 +181,7 @@ func TestWhatServersAndClientsSayOfAnObstacleF2F3(t *testing.T) {
 
 // Its hook may open the port, and a node that is not ready does not claim.
 func TestANodeDoesNotYieldToAPeerThatIsGoneF2(t *testing.T) {
-	onMachine(t, "the voter of two dies", func(f *monitorFixture) {
+	withMonitor(t, "the voter of two dies", func(f *monitorFixture) {
 		f.obstacles = closed("udp/53")
 		f.start()
 		pass(aWhile)
@@ -197,7 +197,7 @@ func TestANodeWithAHookIsJudgedWhenItIsActiveF4(t *testing.T) {
 		"the hook ends":     func(f *monitorFixture, on bool) { f.awaitsHook = !on },
 		"the server starts": func(f *monitorFixture, on bool) { f.servers = map[bool][]obstacle.Obstacle{true: closed("udp/53")}[on] },
 	} {
-		onMachine(t, name, func(f *monitorFixture) {
+		withMonitor(t, name, func(f *monitorFixture) {
 			f.obstacles = closed("udp/53")
 			begin(f, false)
 			f.start()
@@ -217,7 +217,7 @@ func TestANodeWithAHookIsJudgedWhenItIsActiveF4(t *testing.T) {
 			assert.Equal(f.t, "", f.shows(), "after a repair, it is a standby like any other")
 		})
 	}
-	onMachine(t, "an older agent has yielded as a standby", func(f *monitorFixture) {
+	withMonitor(t, "an older agent has yielded as a standby", func(f *monitorFixture) {
 		f.cluster.Nodes["a"] = cluster.Node{NotReady: map[string]string{"dns": cause.FirewallText}}
 		f.obstacles, f.awaitsHook = closed("udp/53"), true
 		f.start()
@@ -229,7 +229,7 @@ func TestANodeWithAHookIsJudgedWhenItIsActiveF4(t *testing.T) {
 func TestAReloadCountsOnlyIfItHangsF1(t *testing.T) {
 	loading := closed("udp/53")
 	loading[0].Loading = true
-	onMachine(t, "the agent starts in it", func(f *monitorFixture) {
+	withMonitor(t, "the agent starts in it", func(f *monitorFixture) {
 		f.obstacles = loading
 		f.start()
 		pass(29 * time.Second)
@@ -237,7 +237,7 @@ func TestAReloadCountsOnlyIfItHangsF1(t *testing.T) {
 		pass(2 * time.Second)
 		assert.Equal(f.t, "yields failing", f.shows(), "it hangs")
 	})
-	onMachine(t, "it ends with a closed port", func(f *monitorFixture) {
+	withMonitor(t, "it ends with a closed port", func(f *monitorFixture) {
 		f.start()
 		f.load(loading)
 		pass(aWhile)
@@ -270,7 +270,7 @@ func TestOpenConnectionsKeepAClosedPortUntilAClientFailsF4(t *testing.T) {
 			f.cluster.Nodes["a"] = cluster.Node{NotReady: map[string]string{"dns": cause.FirewallText}}
 		}, yields},
 	} {
-		onMachine(t, name, func(f *monitorFixture) {
+		withMonitor(t, name, func(f *monitorFixture) {
 			f.obstacles, f.connected = closed("tcp/53"), true
 			f.obstacles[0].SparesOpen = true
 			c.change(f)
@@ -291,7 +291,7 @@ func TestAScriptGetsLongerBesideTheConnectionsOfARoleF1(t *testing.T) {
 		"its connections are cut": {active: cluster.ActiveOne, sparesOpen: false, want: settleTime},
 		"equal peers":             {sparesOpen: true, want: settleTime},
 	} {
-		onMachine(t, name, func(f *monitorFixture) {
+		withMonitor(t, name, func(f *monitorFixture) {
 			dns := f.cluster.Services["dns"]
 			dns.Active = c.active
 			f.cluster.Services["dns"] = dns
@@ -309,7 +309,7 @@ func TestAScriptGetsLongerBesideTheConnectionsOfARoleF1(t *testing.T) {
 }
 
 func TestTheWarningNamesAPortThatIsSureToFailF3(t *testing.T) {
-	onMachine(t, "the other one admits the nodes", func(f *monitorFixture) {
+	withMonitor(t, "the other one admits the nodes", func(f *monitorFixture) {
 		f.obstacles, f.b = closed("tcp/53", "udp/53"), fakePeer{}
 		f.obstacles[0].AdmitsNodes = true
 		f.start()
@@ -320,7 +320,7 @@ func TestTheWarningNamesAPortThatIsSureToFailF3(t *testing.T) {
 		"service dns: ufw blocks udp/53, so this node's clients get no answer: allow it": {"tcp/53", "udp/53"},
 		"service dns: ufw blocks tcp/53, so only open connections are served: allow it":  {"tcp/53"},
 	} {
-		onMachine(t, "connections go on at tcp/53", func(f *monitorFixture) {
+		withMonitor(t, "connections go on at tcp/53", func(f *monitorFixture) {
 			f.obstacles, f.b, f.connected = closed(ports...), fakePeer{}, true
 			f.obstacles[0].SparesOpen = true
 			f.start()
@@ -331,7 +331,7 @@ func TestTheWarningNamesAPortThatIsSureToFailF3(t *testing.T) {
 
 // A standby may keep its port closed for months.
 func TestAClosedPortWithoutAServerLetsTheMonitorRestF4(t *testing.T) {
-	onMachine(t, "for a minute", func(f *monitorFixture) {
+	withMonitor(t, "for a minute", func(f *monitorFixture) {
 		steps := 0
 		f.obstacles, f.servers = closed("udp/53"), nil
 		f.State = func() *cluster.State {
@@ -345,7 +345,7 @@ func TestAClosedPortWithoutAServerLetsTheMonitorRestF4(t *testing.T) {
 }
 
 func TestWhenTheFirewallIsReadF1(t *testing.T) {
-	onMachine(t, "soon after the first state", func(f *monitorFixture) {
+	withMonitor(t, "soon after the first state", func(f *monitorFixture) {
 		first := f.cluster
 		f.cluster = &cluster.State{}
 		f.start()
@@ -353,7 +353,7 @@ func TestWhenTheFirewallIsReadF1(t *testing.T) {
 		f.with(func() { f.cluster = first })
 		assert.Equal(f.t, 1, len(f.reads(400*ms)), "readings")
 	})
-	onMachine(t, "after a change of the query", func(f *monitorFixture) {
+	withMonitor(t, "after a change of the query", func(f *monitorFixture) {
 		f.cluster.Nodes["c"] = cluster.Node{Listen: "[fe80::3%eth0]:7440"}
 		f.cluster.Nodes["d"] = cluster.Node{Listen: "d.example:7440"}
 		f.start()
@@ -369,7 +369,7 @@ func TestWhenTheFirewallIsReadF1(t *testing.T) {
 		assert.Equal(f.t, 0, len(f.reads(aWhile)), "another interface, at once")
 		assert.Equal(f.t, 1, len(f.reads(aWhile)), "and after ten seconds")
 	})
-	onMachine(t, "once after a burst of changes", func(f *monitorFixture) {
+	withMonitor(t, "once after a burst of changes", func(f *monitorFixture) {
 		f.start()
 		f.reads(aWhile)
 		for range 10 {
@@ -378,20 +378,20 @@ func TestWhenTheFirewallIsReadF1(t *testing.T) {
 		}
 		assert.Equal(f.t, 1, len(f.reads(aWhile)), "readings")
 	})
-	onMachine(t, "after a change during a reading", func(f *monitorFixture) {
+	withMonitor(t, "after a change during a reading", func(f *monitorFixture) {
 		f.readTakes = 100 * ms
 		f.start()
 		f.load(nil)
 		assert.Equal(f.t, 2, len(f.reads(400*ms)), "readings")
 	})
-	onMachine(t, "within its share of the CPU", func(f *monitorFixture) {
+	withMonitor(t, "within its share of the CPU", func(f *monitorFixture) {
 		f.readTakes, f.readCPU = 7*time.Second, 7*time.Second // 2 % of 350 s, of which the window gives 300
 		f.start()
 		f.load(nil)
 		assert.Equal(f.t, 1, len(f.reads(49999*ms)), "readings")
 		assert.Equal(f.t, 1, len(f.reads(ms)), "further ones")
 	})
-	onMachine(t, "a minute after a failure", func(f *monitorFixture) {
+	withMonitor(t, "a minute after a failure", func(f *monitorFixture) {
 		f.readTakes, f.readError = aWhile, errors.ErrUnsupported
 		stop := f.start()
 		assert.Equal(f.t, 2, len(f.reads(119*time.Second)), "readings")
