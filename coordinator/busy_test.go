@@ -20,7 +20,7 @@ import (
 
 // On a node with very many flows a count takes long. Its drains and whoever
 // asks for the status leave most of a processor to its servers.
-func TestCountingFlowsLeavesTheProcessorAlone(t *testing.T) {
+func TestFlowCountsAreRateLimited(t *testing.T) {
 	const take, span = 500 * time.Millisecond, time.Minute
 	const most = int(span/(10*take)) + 2
 	for name, tc := range map[string]struct {

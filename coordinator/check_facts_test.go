@@ -7,7 +7,7 @@ import (
 	"earshot/raftstore/cluster"
 )
 
-func TestAStandbyThatHasFailedIsNoBetterForSomeTime(t *testing.T) {
+func TestStandbyFailureIsRememberedForSomeTime(t *testing.T) {
 	var r recentFailures
 	now := time.Now()
 	forgiven, failed := cluster.Node{Name: "b"}, cluster.Node{Name: "b", Failures: map[string]int{"db": 1}}

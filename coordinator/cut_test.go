@@ -16,7 +16,7 @@ import (
 // Where flows are given up the drain could end as soon as the buckets are
 // released. The new owner still asks about each SYN then, for a lease: with
 // nobody to ask it would drop what it holds, and the client would wait a second.
-func TestACutDrainOutlastsTheQuestions(t *testing.T) {
+func TestCutDrainLastsWhileNewOwnerAsksAboutSYNs(t *testing.T) {
 	for name, lost := range map[string]func(t *testing.T, f *coordinatorFixture){
 		"out --now": func(t *testing.T, f *coordinatorFixture) {
 			require.NoError(t, f.client.Execute(t.Context(), cluster.Command{SetOut: &cluster.SetOut{Node: "a", Out: true, DropFlows: true}}))
@@ -98,7 +98,7 @@ func TestAMomentWithoutCarrierEndsNoFlow(t *testing.T) {
 
 // While the lease is changed on one node after the other, a new owner may have
 // one that is longer, and asks for so long.
-func TestQuestionsOfANodeWithALongerLeaseAreWaitedFor(t *testing.T) {
+func TestDrainWaitsForNewOwnerWithLongerLease(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f, _ := startTwoWithChecks(t, cluster.OnFailDrain)
 		defer f.stop()
@@ -126,7 +126,7 @@ func TestQuestionsOfANodeWithALongerLeaseAreWaitedFor(t *testing.T) {
 }
 
 // What was released long ago is settled: its drain is cut at once.
-func TestALateCutEndsAtOnce(t *testing.T) {
+func TestCutEndsDrainOfLongReleasedBucketsAtOnce(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f, _ := startTwoWithChecks(t, cluster.OnFailDrain)
 		defer f.stop()

@@ -115,7 +115,7 @@ func (sc *scriptedCluster) inherited(name string, death time.Time) time.Duration
 
 // Nodes die, come back and fall ill at random: no round moves more than it
 // may, nothing is evened out in the middle of a failure, and no bucket waits.
-func TestRandomHistoriesKeepThePace(t *testing.T) {
+func TestDampingLimitsMovesUnderRandomFaults(t *testing.T) {
 	for _, seed := range testenv.Repeats[uint64](0, 1, 2, 3, 4, 5, 6, 7) {
 		t.Run(fmt.Sprint("seed=", seed), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {

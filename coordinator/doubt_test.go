@@ -68,10 +68,10 @@ func heardAgain(t *testing.T, lost, told int) (err error) {
 	return err
 }
 
-// TestAJudgementOfUnknownOutcomeEnds: the leader's disk hung while it committed
+// TestUncertainDeathDoesNotLockNodeOut: the leader's disk hung while it committed
 // a death. It was carried out all the same, and the node was refused for as
 // long as that leader led (P4).
-func TestAJudgementOfUnknownOutcomeEnds(t *testing.T) {
+func TestUncertainDeathDoesNotLockNodeOut(t *testing.T) {
 	require.NoError(t, heardAgain(t, 0, 1), "a node whose death was applied, and that is heard again")
 }
 
@@ -81,10 +81,10 @@ func TestADeathThatWasLostIsProposedAgain(t *testing.T) {
 	require.NoError(t, heardAgain(t, 2, 0), "a node whose death was applied at last, and that is heard again")
 }
 
-// TestTheKernelHoldsWhatIsSaidOfIt: entries that change something, but nothing for this node, raise
+// TestKernelMapIndexMatchesReportedIndex: entries that change something, but nothing for this node, raise
 // the index in its kernel, too. Else a later process would replay what lies between, under a lease
 // that still runs (P11).
-func TestTheKernelHoldsWhatIsSaidOfIt(t *testing.T) {
+func TestKernelMapIndexMatchesReportedIndex(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		h := coordtest.NewHistory(t)
 		h.Join("a", 1)

@@ -80,7 +80,7 @@ func startTwoWithChecks(t *testing.T, onFail string) (*coordinatorFixture, *fake
 	return f, checks
 }
 
-func TestIllNodeGivesUpItsShareAndGetsItBack(t *testing.T) {
+func TestUnhealthyNodeGivesUpItsShareAndGetsItBack(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f, checks := startTwoWithChecks(t, cluster.OnFailDrain)
 		defer f.stop()
@@ -159,7 +159,7 @@ func TestTheLastNodeKeepsItsBuckets(t *testing.T) {
 
 // A server that is not judged yet: a node whose kernel answers goes on, any
 // other waits for the first success.
-func TestBeforeTheFirstVerdict(t *testing.T) {
+func TestReadinessBeforeFirstHealthVerdict(t *testing.T) {
 	for _, answering := range []bool{true, false} {
 		t.Run(fmt.Sprint("answering ", answering), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -194,7 +194,7 @@ func TestBeforeTheFirstVerdict(t *testing.T) {
 // Checks that a reload has changed know nothing at first. That costs a node that
 // answers neither its share nor a connection, though its agent began on a machine that
 // had just booted.
-func TestOtherChecksCostNothing(t *testing.T) {
+func TestChangedChecksCostNoShareOrConnection(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f, checks := startTwoWithChecks(t, cluster.OnFailCut)
 		defer f.stop()
@@ -210,7 +210,7 @@ func TestOtherChecksCostNothing(t *testing.T) {
 }
 
 // An illness that the cluster knows of outlasts a restart of the agent.
-func TestARestartForgetsNoIllness(t *testing.T) {
+func TestFailedCheckOutlastsAgentRestart(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		h := coordtest.NewHistory(t)
 		h.Join("a", 1)

@@ -14,7 +14,7 @@ import (
 )
 
 // The agent stood still while an operator gave a command and gave it up. It does nothing when it wakes up.
-func TestACommandThatWasGivenUp(t *testing.T) {
+func TestCommandOfDisconnectedClientIsNotRun(t *testing.T) {
 	c, store := threeNodes(t)
 	socket, err := net.Listen("unix", filepath.Join(t.TempDir(), "agent.sock"))
 	require.NoError(t, err)

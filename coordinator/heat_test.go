@@ -159,7 +159,7 @@ func (sc *scriptedCluster) assertFewShifts() {
 }
 
 // Without the word of a node that may have flows, nobody is taken for cool.
-func TestSurveyIsCompleteOrNone(t *testing.T) {
+func TestLoadMovesNeedReportsOfAllNodes(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		sc := startClusterByLoad(t, hotThird)
 		defer sc.stop()

@@ -44,7 +44,7 @@ func (f *coordinatorFixture) drifts(harm func(*coordtest.ModelKernel)) int {
 // What others changed may have told the segment something else: the address
 // is announced again, but not by a node that is to be silent (I4), nor on an
 // interface that nobody hears.
-func TestMendedIsAnnounced(t *testing.T) {
+func TestAddressIsAnnouncedAfterKernelRepair(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := startAlone(t)
 		defer f.stop()
@@ -89,7 +89,7 @@ func TestANewAddressIsAnnounced(t *testing.T) {
 	})
 }
 
-func TestStrangersAreWarnedOf(t *testing.T) {
+func TestAddressConflictsAreWarnedOf(t *testing.T) {
 	warnsOf(t, "a: the host with MAC 02:00:00:00:00:07 on eth1 has 192.168.56.20", func(k *coordtest.ModelKernel) {
 		k.Conflicts = []spec.Conflict{{
 			Address: netip.MustParseAddr("192.168.56.20"), Interface: "eth1", MAC: net.HardwareAddr{2, 0, 0, 0, 0, 7},

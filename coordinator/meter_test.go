@@ -105,7 +105,7 @@ func TestTheManualHasTheMetricsOfTheAlerts(t *testing.T) {
 }
 
 // The asker learns who answers it, where its address alone decides that.
-func TestAnAskerLearnsWhoAnswersIt(t *testing.T) {
+func TestClientLearnsWhichNodeServesIt(t *testing.T) {
 	h := coordtest.NewHistory(t)
 	h.Join("a", 1)
 	h.Define("web", 4)

@@ -39,7 +39,7 @@ func listen(t *testing.T, c *Coordinator) *event.Listener {
 	return l
 }
 
-func TestEventsOfALifetime(t *testing.T) {
+func TestEventsFromAgentStartToEnd(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		h := coordtest.NewHistory(t)
 		h.Join("a", 1)
@@ -86,7 +86,7 @@ func TestEventsOfALifetime(t *testing.T) {
 }
 
 // What a starting agent reads from its log is long past.
-func TestHistoryIsNoEvent(t *testing.T) {
+func TestLogReplayPublishesNoEvents(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		h := coordtest.NewHistory(t)
 		h.Join("a", 1)

@@ -42,7 +42,7 @@ func newRestoredCoordinator(t *testing.T) (*Coordinator, *restoredStore) {
 	return New(Config{Node: "a", Timing: timing}, store, kernel, coordtest.NoPeers{}, slog.New(slog.DiscardHandler)), store
 }
 
-func TestEachJumpIsSavedAndTheFirstIsLoggedV1(t *testing.T) {
+func TestProcessNumberJumpsAreSavedAndLoggedOnceV1(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c, store := newRestoredCoordinator(t)
 		n := c.node
@@ -62,7 +62,7 @@ func TestEachJumpIsSavedAndTheFirstIsLoggedV1(t *testing.T) {
 	})
 }
 
-func TestWhoWaitsForAPeerAfterAJumpP40(t *testing.T) {
+func TestOnlyVoterWaitsForPeerAfterProcessNumberJumpP40(t *testing.T) {
 	for name, row := range map[string]struct {
 		change      func(*restoredStore)
 		granted     bool

@@ -23,7 +23,7 @@ func patient(t *testing.T) (*Coordinator, *coordtest.Store) {
 }
 
 // It looks often enough to know that it was not stopped.
-func TestALeaderWithALongerLeaseJudges(t *testing.T) {
+func TestLeaderWithLongerLeaseDeclaresSilentNodeDead(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c, store := patient(t)
 		ctx, cancel := context.WithCancel(t.Context())

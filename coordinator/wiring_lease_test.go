@@ -82,7 +82,7 @@ func TestWiredRenewalTellsOfItsNode(t *testing.T) {
 }
 
 // An election leaves little of the leases, and a new weight or preference is to count soon.
-func TestWiredNewsIsToldAtOnce(t *testing.T) {
+func TestWiredElectionAndReloadRenewAtOnce(t *testing.T) {
 	onLAN(t, "ab", webWith(cluster.QuorumLossFence), func(t *testing.T, l *lanCluster) {
 		b, file := l.node("b"), &fakeConfigFile{}
 		b.configure = func(c *Config) { c.File = file }

@@ -68,7 +68,7 @@ func TestWiredOneOfTwoServesUntilTheVoterReturnsS8S12(t *testing.T) {
 }
 
 // A claim that expires and begins again is one for the operator.
-func TestWiredClaimThatExpiresIsNoNewsS10(t *testing.T) {
+func TestWiredRepeatedClaimPublishesNoNewEventS10(t *testing.T) {
 	onLAN(t, "ab", webWith(cluster.QuorumLossSurvive), func(t *testing.T, l *lanCluster) {
 		l.start()
 		b := l.node("b")

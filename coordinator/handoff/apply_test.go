@@ -58,7 +58,7 @@ func TestTheMapOfAnOldClusterIsForgottenAfterItsLease(t *testing.T) {
 
 // A leader's proof changes nothing. The kernel's tables stay as they are, and the node follows all the
 // same.
-func TestAProofWritesNothingToTheKernel(t *testing.T) {
+func TestNoOpEntryWritesNothingToTheKernel(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		h := coordtest.NewHistory(t)
 		h.Join("a", 1)

@@ -151,7 +151,7 @@ func TestPacketsWithoutADecisionKeepABucketForAMoment(t *testing.T) {
 
 // Only packets that came before the new owner had the map keep a bucket open, even if they are not
 // read yet. None keeps it for ever.
-func TestPacketsFromBeforeAreDecidedAbout(t *testing.T) {
+func TestDepartingBucketStaysOpenForEarlierPackets(t *testing.T) {
 	h := coordtest.NewHistory(t)
 	h.Join("a", 1)
 	h.Join("b", 1)

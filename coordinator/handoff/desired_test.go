@@ -104,7 +104,7 @@ func TestAFormerOwnerAnswersUntilTheNewOneHasTheMap(t *testing.T) {
 
 // A bucket is released as soon as its own new owner has the map. If it waited for other nodes, its
 // clients might have to wait until one of them is declared dead.
-func TestEachNewOwnerIsToldForItself(t *testing.T) {
+func TestBucketReleaseWaitsOnlyForItsOwnNewOwner(t *testing.T) {
 	h := coordtest.NewHistory(t)
 	for _, n := range []string{"a", "b", "c"} {
 		h.Join(n, 1)

@@ -16,7 +16,7 @@ import (
 
 // Each end is told with what was released when its flows were counted. An end that was counted
 // before another bucket moved must not hide that bucket's end.
-func TestEndsAreToldEachByItsOwnLook(t *testing.T) {
+func TestDrainEndsAreReportedWithTheirOwnRelease(t *testing.T) {
 	e := newDrainEnds()
 	slots := []cluster.Slot{
 		{Owner: "b", MovedAt: 10, FormerOwners: []string{"a"}},

@@ -17,7 +17,7 @@ import (
 
 // Buckets are released one after another. The connections of each are reset once, as soon as it is
 // released. The end of its drain is told when no new owner asks about earlier SYNs any more.
-func TestEachReleaseIsResetAtOnceAndToldLater(t *testing.T) {
+func TestReleasedBucketsAreResetAtOnceAndReportedLater(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		h := coordtest.NewHistory(t)
 		h.Join("a", 1)
@@ -60,7 +60,7 @@ func TestEachReleaseIsResetAtOnceAndToldLater(t *testing.T) {
 }
 
 // An idle agent has no timer for drains. One that begins after a rest is looked at like any other.
-func TestADrainAfterARestIsCounted(t *testing.T) {
+func TestDrainAfterIdleTimeHasItsFlowsCounted(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		h := coordtest.NewHistory(t)
 		h.Join("a", 1)

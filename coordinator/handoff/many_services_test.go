@@ -118,7 +118,7 @@ func TestTheCarrierOfAnInterfaceIsReadOnce(t *testing.T) {
 }
 
 // On one processor, renewals and a handoff's messages would wait behind the work.
-func TestAllButASmallComparisonGetsAllProcessors(t *testing.T) {
+func TestApplierGetsAllProcessorsExceptForSmallResync(t *testing.T) {
 	compare := func(t *testing.T, n *Node) {
 		n.applier.resync()
 		assert.NoError(t, n.applier.apply())

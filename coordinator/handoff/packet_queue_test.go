@@ -220,7 +220,7 @@ func TestAPacketWaitsUntilTheLogHasTheKernelsMapP11(t *testing.T) {
 	}
 }
 
-func TestAQuestionWithoutAnAnswerCostsThePacketAndNoMore(t *testing.T) {
+func TestUnansweredFlowQueryDropsOnlyItsPacket(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		q := newQueueFixture(t)
 		q.Board.Learn(coordtest.Released("a", 1000))

@@ -12,7 +12,7 @@ import (
 )
 
 // A node that a service no longer allows gets its frames until it has drained, and none after that.
-func TestCopiesGoToTheNodesThatHaveTheAddress(t *testing.T) {
+func TestRelayCopiesFramesToNodesWithTheAddress(t *testing.T) {
 	h := coordtest.NewHistory(t)
 	for _, name := range []string{"a", "b", "c"} {
 		h.Join(name, 1)

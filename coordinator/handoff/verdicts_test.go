@@ -80,7 +80,7 @@ func TestVerdictsOnGuardS17(t *testing.T) {
 	}
 }
 
-func TestVerdictsWithoutAQuestionP24(t *testing.T) {
+func TestPacketVerdictsWithoutFlowQueryP24(t *testing.T) {
 	withQueue(t, "a segment of no flow", func(t *testing.T, q *queueFixture, p *queuedPacket) {
 		p.Flow.Protocol = spec.TCP
 		assert.Equal(t, spec.Drop, q.lookAt(t, p), "verdict")
@@ -160,7 +160,7 @@ func TestOnlyAWholeAnswerLetsAPacketPassP24(t *testing.T) {
 	})
 }
 
-func TestAListAnswersForANodeThatRestartsP34(t *testing.T) {
+func TestFlowListAnswersForRestartingNodeP34(t *testing.T) {
 	withQueue(t, "UDP flows of released buckets", func(t *testing.T, q *queueFixture, p *queuedPacket) {
 		running := q.State
 		q.Must(cluster.Command{RestartLease: &cluster.RestartLease{Node: "a", For: time.Minute, Process: 1}})
@@ -192,7 +192,7 @@ func TestAListAnswersForANodeThatRestartsP34(t *testing.T) {
 	})
 }
 
-func TestADeathShowsBetweenAnyTwoStatesP24(t *testing.T) {
+func TestDeathIsDetectedAcrossSkippedStatesP24(t *testing.T) {
 	dead := cluster.Node{Name: "a", Failed: true, Changed: 9}
 	assert.True(t, hasDied(nil, dead), "the first state")
 	last := cluster.NewState()
@@ -202,7 +202,7 @@ func TestADeathShowsBetweenAnyTwoStatesP24(t *testing.T) {
 	assert.False(t, hasDied(last, cluster.Node{Name: "a", Changed: 9}), "only back")
 }
 
-func TestADeadNodeMayHaveHadWhatMovedUnseenP24(t *testing.T) {
+func TestDeadNodeMayHaveOwnedBucketsThatMovedUnseenP24(t *testing.T) {
 	slot, moved := cluster.Slot{Owner: "b", MovedAt: 5}, cluster.Slot{Owner: "b", MovedAt: 7}
 	last := cluster.Service{Map: coordtest.MapOf(slot, slot)}
 	for want, now := range map[string]cluster.Service{

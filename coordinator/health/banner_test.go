@@ -78,7 +78,7 @@ func TestGreetings(t *testing.T) {
 }
 
 // Faults that servers of every kind can have.
-func TestGreetingsThatAreNone(t *testing.T) {
+func TestBannerCheckFailsWithoutValidGreeting(t *testing.T) {
 	const late = "no complete answer in time"
 	for protocol := range protocols() {
 		for name, tt := range map[string]struct {

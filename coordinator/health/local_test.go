@@ -87,7 +87,7 @@ func TestProcess(t *testing.T) {
 	}
 }
 
-func TestPidFilesThatAreNone(t *testing.T) {
+func TestProcessCheckRejectsInvalidPidFiles(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "pid")
 	spec := Spec{Kind: kindProcess, Target: path}
 	judges(t, spec, "no such file")

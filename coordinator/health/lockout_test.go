@@ -22,7 +22,7 @@ func TestWhichChecksRiskALockout(t *testing.T) {
 	}
 }
 
-func TestTheUsualSourceIsOnlyForWhatLoopbackCannotReach(t *testing.T) {
+func TestSourceAddressFallsBackFromLoopbackToDefault(t *testing.T) {
 	for _, tt := range []struct {
 		own, late       bool
 		loopback, usual error

@@ -6,7 +6,7 @@ import (
 	"testing"
 )
 
-func TestThisNodeStandsOnlyForTheHost(t *testing.T) {
+func TestThisNodePlaceholderIsReplacedOnlyAsHost(t *testing.T) {
 	node := netip.MustParseAddr("2001:db8::1")
 	for _, pair := range [][2]Spec{
 		{{Kind: kindHTTP, Target: "http://This-Node:81/this-node"}, {Kind: kindHTTP, Target: "http://[2001:db8::1]:81/this-node"}},

@@ -88,7 +88,7 @@ func TestSplitWords(t *testing.T) {
 	}
 }
 
-func TestEveryKindTakesTheKeysOfWhenToAsk(t *testing.T) {
+func TestEveryCheckKindAcceptsTimingKeys(t *testing.T) {
 	for _, k := range Kinds() {
 		if !k.Takes("interval") || k.Takes("colour") {
 			t.Error(k)

@@ -50,7 +50,7 @@ func TestVerdict(t *testing.T) {
 }
 
 // Later failures do not change the reason.
-func TestTheReasonStays(t *testing.T) {
+func TestVerdictKeepsFirstFailureReason(t *testing.T) {
 	r := thresholds{fall: 2, rise: 2}
 	v := Verdict{State: Passing}
 	for _, why := range []string{"refused", "hangs", "refused again"} {

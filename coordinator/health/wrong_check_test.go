@@ -12,7 +12,7 @@ import (
 	"time"
 )
 
-func TestWhichFailuresMayBeTheChecksOwn(t *testing.T) {
+func TestFailuresThatSuggestMisconfiguredCheck(t *testing.T) {
 	const web, backend = "http://127.0.0.1/", "http://127.0.0.1:9000/"
 	for name, tt := range map[string]struct {
 		url             string

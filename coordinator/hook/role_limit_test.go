@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-func TestOnlyAServiceWithRoleByGetsTheTimeOfAServer(t *testing.T) {
+func TestRoleHookTimeoutIsLongerOnlyWithRoleBy(t *testing.T) {
 	hasRoleBy := func(service string) bool { return service == "db" }
 	h := NewForAgent("n1", "/run/x.sock", nil, Agent{HasRoleBy: hasRoleBy}, slog.New(slog.DiscardHandler))
 	h.Set(Config{Timeout: DefaultTimeout})

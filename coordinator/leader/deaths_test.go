@@ -112,7 +112,7 @@ func TestTheClaimantsPeerIsGrantedNothingP4S12(t *testing.T) {
 	})
 }
 
-func TestADeathThatHasEndedLeavesNoMarkP4(t *testing.T) {
+func TestFinishedDeathLeavesNoStateInLeaseTableP4(t *testing.T) {
 	withLeader(t, "of an unknown outcome", func(f *leaderFixture) {
 		f.assertDeathAfter(fixtureWait)
 		f.leases.endDeath(fixtureTerm, death{node: "b"}, f.history.State.Epoch, cluster.ErrOutcomeUnknown)

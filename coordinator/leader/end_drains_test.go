@@ -79,7 +79,7 @@ func TestTheEndsOfDrainsReachALeaderOfAnyRelease(t *testing.T) {
 }
 
 // Every other bucket of the largest map is the longest text that an end can have.
-func TestEachRequestWithEndsFitsAPeersLimit(t *testing.T) {
+func TestEndDrainsRequestsFitPeerSizeLimit(t *testing.T) {
 	end := cluster.EndDrain{Node: "b", Service: "web", Buckets: strings.Repeat("65534,", 1<<15)}
 	ends := slices.Repeat([]cluster.EndDrain{end}, 20)
 	requests := splitEnds(ends)

@@ -122,7 +122,7 @@ func TestALeaseIsWaitedForFromItsRequestP1(t *testing.T) {
 }
 
 // All wait for a leader that is slow, for what they ask next, too.
-func TestWhoIsKeptWaitingIsNotDead(t *testing.T) {
+func TestNodeWaitingForSlowLeaderIsNotDead(t *testing.T) {
 	f := newLeaseTableFixture(t)
 	f.pass(200)
 	came := f.now
@@ -222,7 +222,7 @@ func TestLeaderGrantsNothingBeforeAnEntryOfItsTermP3(t *testing.T) {
 }
 
 // While a whole cluster starts, slow starters are waited for, and nobody else.
-func TestOnlyStartersAreWaitedFor(t *testing.T) {
+func TestClusterStartWaitsOnlyForStartingNodes(t *testing.T) {
 	f := newLeaseTableFixture(t)
 	f.table.begin(coordtest.Term, f.now, f.now.Add(10*f.table.timing.Lease))
 	f.table.setReady(coordtest.Term)
@@ -377,7 +377,7 @@ func TestNodeThatFollowsAMovingMapIsNotBehindP5(t *testing.T) {
 	}
 }
 
-func TestStrangersAreGrantedNothing(t *testing.T) {
+func TestUnknownNodesAreGrantedNothing(t *testing.T) {
 	f := newLeaseTableFixture(t)
 	wiped := f.renewal("a")
 	wiped.ServerID = "another"
@@ -488,7 +488,7 @@ func TestFailedNodeReturnsOnceItHoldsTheMapThatTookItsBuckets(t *testing.T) {
 	}
 }
 
-func TestAccountOfANodeThatWasNeverHeardIsEmpty(t *testing.T) {
+func TestReportShowsNoLeaseForNodeThatWasNeverHeard(t *testing.T) {
 	f := newLeaseTableFixture(t)
 	f.pass(200)
 	f.renewAll("a")
@@ -502,7 +502,7 @@ func TestAccountOfANodeThatWasNeverHeardIsEmpty(t *testing.T) {
 	}
 }
 
-func TestRestIsNotEndedByWhatTheNodeSaidBefore(t *testing.T) {
+func TestRestartLeaseIsNotEndedByEarlierRenewal(t *testing.T) {
 	f := newLeaseTableFixture(t)
 	f.renewAll("a", "b", "c")
 	f.history.Must(cluster.Command{RestartLease: &cluster.RestartLease{Node: "c", For: time.Second, Process: 1}})

@@ -142,7 +142,7 @@ func TestALateRenewalOfAnEarlierProcessIsRefused(t *testing.T) {
 }
 
 // A judgement whose command may still come through stands for as long.
-func TestAJudgementInDoubtEndsWithItsEpochP4(t *testing.T) {
+func TestUncertainDeathExpiresWithEpochP4(t *testing.T) {
 	f := newLeaseTableFixture(t)
 	f.history.Die("c")
 	f.pass(120)
@@ -173,7 +173,7 @@ func (s *noForgetStore) Propose(ctx context.Context, c cluster.Command) (uint64,
 	return s.Store.Propose(ctx, c)
 }
 
-func TestForgettingInDoubtKeepsTheNodeJudgedAndCanBeRepeated(t *testing.T) {
+func TestUncertainForgetBlocksGrantsAndCanBeRepeated(t *testing.T) {
 	f := newLeaseTableFixture(t)
 	f.history.Die("c")
 	f.pass(120)
@@ -203,7 +203,7 @@ func TestForgettingInDoubtKeepsTheNodeJudgedAndCanBeRepeated(t *testing.T) {
 }
 
 // A rest that is over does not end the one that the node asked for since.
-func TestTheEndOfARestEndsNoOther(t *testing.T) {
+func TestEndOfRestartLeaseKeepsNewerOne(t *testing.T) {
 	f := newLeaseTableFixture(t)
 	rest := func(r cluster.RestartLease) time.Duration {
 		f.history.Must(cluster.Command{RestartLease: &r})

@@ -17,7 +17,7 @@ import (
 
 // P4: a node that is heard again is not forgotten, and one that is being
 // forgotten is granted nothing.
-func TestP4ForgettingAndGrantingExcludeEachOther(t *testing.T) {
+func TestForgettingAndGrantingExcludeEachOtherP4(t *testing.T) {
 	h := coordtest.NewHistory(t)
 	h.Join("a", 1)
 	h.Join("b", 1)

@@ -79,7 +79,7 @@ func TestFullPlansWaitForTheNodes(t *testing.T) {
 }
 
 // The founders of a cluster join one after another. They get their first buckets together.
-func TestTheFirstDealWaitsForTheFounders(t *testing.T) {
+func TestFirstAssignmentWaitsForFoundingNodes(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newProposeFixture(t)
 		step := func() (dealt bool) {

@@ -12,7 +12,7 @@ import (
 
 // Of many nodes that fall ill at once each has its turn, one at a time; none
 // has two before all have had one.
-func TestEveryNodeHasItsTurn(t *testing.T) {
+func TestReadinessChangesAreCommittedRoundRobin(t *testing.T) {
 	f := newLeaseTableFixture(t)
 	sick := func(reason string) {
 		for _, n := range []string{"a", "b", "c"} {
@@ -55,7 +55,7 @@ func TestEveryNodeHasItsTurn(t *testing.T) {
 
 // A renewal that was overtaken by a newer one says nothing of the node's
 // fitness any more; one of a later process does.
-func TestAnOvertakenRenewalIsOld(t *testing.T) {
+func TestOvertakenRenewalDoesNotChangeReadiness(t *testing.T) {
 	f := newLeaseTableFixture(t)
 	say := func(process int64, number uint64, why string) {
 		t.Helper()

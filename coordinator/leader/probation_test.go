@@ -12,7 +12,7 @@ import (
 
 // A machine that was shut down is not ill when it is heard again, as one would be
 // that had no carrier until a moment ago.
-func TestAShutdownIsOverWithTheBoot(t *testing.T) {
+func TestShutdownDoesNotKeepNodeUnreadyAfterBoot(t *testing.T) {
 	h := coordtest.NewHistory(t)
 	h.Join("a", 1)
 	h.Join("b", 1)
@@ -31,7 +31,7 @@ func TestAShutdownIsOverWithTheBoot(t *testing.T) {
 
 // Another leader counts a hold anew, from when it has heard the node, and
 // knows how often the node was lost.
-func TestHoldOutlivesTheLeader(t *testing.T) {
+func TestHoldDownOutlivesTheLeader(t *testing.T) {
 	d := plan.Damping{Probation: 5 * time.Second}
 	st := cluster.NewState()
 	n := cluster.Node{Name: "b", OnProbation: true, Failures: map[string]int{"": 3}}

@@ -90,7 +90,7 @@ func TestANewServiceBesideAnotherIsHandedItsPackets(t *testing.T) {
 
 // Where a service was removed, and one comes to its address again, every node is
 // to have taken in the removal: one that has not answers still.
-func TestAServiceComesBackWhenAllKnowThatItWent(t *testing.T) {
+func TestServiceAddressIsReusedAfterAllAppliedRemoval(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newProposeFixture(t)
 		f.Join("b", 1)

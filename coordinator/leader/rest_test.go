@@ -84,7 +84,7 @@ func (s *changingStore) State() *cluster.State {
 
 // An ordinary request of the process that goes to rest is answered by the
 // state in which it rests, or before its rest is granted.
-func TestARequestBesideARestShortensNothingP4(t *testing.T) {
+func TestConcurrentRenewalDoesNotShortenRestartLeaseP4(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newLeaseTableFixture(t)
 		store := &changingStore{Store: coordtest.NewLeader(f.history)}

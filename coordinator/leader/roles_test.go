@@ -188,7 +188,7 @@ func TestTheLastWorkingServerIsNotTakenOutR7(t *testing.T) {
 	}
 }
 
-func TestAStandbyIsReadyOnlyByItsOwnWordO9(t *testing.T) {
+func TestStandbyIsReadyOnlyByItsOwnReportO9(t *testing.T) {
 	withLeader(t, "the active node has no link", func(f *leaderFixture) {
 		db := database()
 		db.RoleBy, db.Grace = cluster.RoleByHook, 4*fixtureLease

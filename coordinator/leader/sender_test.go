@@ -29,7 +29,7 @@ func (f *leaseTableFixture) requireAnswer(why string, r protocol.Renewal, want e
 	}
 }
 
-func TestTheLeaderTellsWhatItRemembersV1(t *testing.T) {
+func TestRefusalOfOldRenewalNamesKnownProcessV1(t *testing.T) {
 	const later = 1 << 60
 	f := newLeaseTableFixture(t)
 	f.requireAnswer("the first", f.numbered(later, 50), nil)
@@ -108,7 +108,7 @@ func TestAReleaseToTheLeadersOwnNodeCountsV2(t *testing.T) {
 	}
 }
 
-func TestACloneLeavesNoTraceV3(t *testing.T) {
+func TestCloneRenewalChangesNoStateV3(t *testing.T) {
 	f := newLeaseTableFixture(t)
 	store := coordtest.NewLeader(f.history)
 	l := newLeader(t, f.table.timing.Lease, store)

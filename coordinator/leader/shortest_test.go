@@ -19,7 +19,7 @@ func patient(t *testing.T) (*Leader, *coordtest.Store) {
 
 // A leader that was stopped for a third of the node's lease, be that a moment of
 // its own, has not heard the node for as long.
-func TestALeaderThatWasStoppedJudgesNoShorterLease(t *testing.T) {
+func TestPausedLeaderSparesNodeWithShorterLease(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l, store := patient(t)
 		work := func(d time.Duration, heard ...string) {

@@ -45,7 +45,7 @@ func TestTheTimeOfTheElectionCountsP6(t *testing.T) {
 
 // A judgement that was put off is not brought forward by what is told then, nor
 // by what is told of another term, and none is put off by it.
-func TestTheLastAnswerIsToldLateP6(t *testing.T) {
+func TestLateConfirmationOfFormerLeaderKeepsDeathDelayP6(t *testing.T) {
 	f := newLeaseTableFixture(t)
 	f.table.delayDeaths(f.now.Add(f.table.timing.Lease))
 	f.table.setFormerConfirmed(coordtest.Term, "c", time.Time{})
@@ -72,7 +72,7 @@ func TestTheLastAnswerIsToldLateP6(t *testing.T) {
 }
 
 // The leader looks when somebody is to be judged, and not at its next turn.
-func TestTheNextJudgementIsDue(t *testing.T) {
+func TestNextDeathDeadline(t *testing.T) {
 	f := newLeaseTableFixture(t)
 	assertNextDeath := func(why string, hundredths int) {
 		t.Helper()

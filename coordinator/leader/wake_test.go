@@ -11,7 +11,7 @@ import (
 	"earshot/raftstore/cluster"
 )
 
-func TestWhichNewsDoesNotWaitForTheLeadersTimer(t *testing.T) {
+func TestEventsThatWakeLeaderLoop(t *testing.T) {
 	renewal := func(change func(*leaderFixture, *protocol.Renewal)) func(*leaderFixture) {
 		return func(f *leaderFixture) {
 			r := f.request("b")

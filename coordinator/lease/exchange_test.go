@@ -67,7 +67,7 @@ func TestAGrantIsForItsRequestAlone(t *testing.T) {
 }
 
 // While heartbeats bring leases, the node asks in no other way. When they cease, it does.
-func TestRequestsOfTheirOwnAreSentOnlyWithoutHeartbeats(t *testing.T) {
+func TestSeparateRenewalsAreSentOnlyWithoutHeartbeats(t *testing.T) {
 	withHeartbeats(t, func(f *holderFixture) {
 		var last protocol.Renewal
 		for i := range 50 {

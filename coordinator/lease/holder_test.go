@@ -32,7 +32,7 @@ func TestLeaseCountsFromTheSendingP1(t *testing.T) {
 
 // An answer is waited for as long as its lease would last until the next one may
 // come. By shorter ones the node would serve now and then, for ever.
-func TestALateAnswerLastsUntilTheNextOrIsNone(t *testing.T) {
+func TestLateGrantCountsOnlyIfItLastsUntilTheNext(t *testing.T) {
 	for late, want := range map[int]time.Duration{70: 60 * time.Millisecond, 76: 0} {
 		synctest.Test(t, func(t *testing.T) {
 			f := newHolderFixture(t)
@@ -119,7 +119,7 @@ func TestALeaseFromBeforeADeathWaitsForItsMapP3(t *testing.T) {
 
 // Each lease is for the map that comes next, as long as maps follow each other
 // faster than the kernel takes them.
-func TestAStreamOfMapsSilencesNobodyP3(t *testing.T) {
+func TestRapidMapChangesCostNoLeaseP3(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newHolderFixture(t)
 		for range 100 {
@@ -176,7 +176,7 @@ func TestLateAnswerShortensNoLease(t *testing.T) {
 	})
 }
 
-func TestRestingNodeTakesNoOrdinaryLease(t *testing.T) {
+func TestNodeWithRestartLeaseTakesNoOrdinaryLease(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newHolderFixture(t)
 		f.answer = func(_ context.Context, r protocol.Renewal) (protocol.Grant, error) {
@@ -293,7 +293,7 @@ func TestARestartLeaseLastsUntilTheFirstMap(t *testing.T) {
 
 // A restart lease takes a commit, and so as long as the leader's disk. The node
 // goes on serving meanwhile.
-func TestAStoppingNodeAnswersWhileItsRestIsEntered(t *testing.T) {
+func TestStoppingNodeServesWhileRestartLeaseIsCommitted(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newHolderFixture(t)
 		f.answer = func(ctx context.Context, r protocol.Renewal) (protocol.Grant, error) {

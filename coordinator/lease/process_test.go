@@ -28,7 +28,7 @@ func TestARefusedNodeAsksAgainWithAHigherNumberV1(t *testing.T) {
 	}
 }
 
-func TestANodeThatLearnsOfAnotherLifeDoubtsItsMapV2(t *testing.T) {
+func TestProcessNumberJumpInvalidatesMapV2(t *testing.T) {
 	for name, take := range map[string]func(*holderFixture, time.Time){
 		"a grant":  func(f *holderFixture, asked time.Time) { f.take(f.leaseOf(asked, protocol.Grant{})) },
 		"promises": func(f *holderFixture, asked time.Time) { _ = f.TakePromised(asked) },
@@ -49,7 +49,7 @@ func TestANodeThatLearnsOfAnotherLifeDoubtsItsMapV2(t *testing.T) {
 	}
 }
 
-func TestANodePassesOnlyTheRestartOfAnotherLifeV4(t *testing.T) {
+func TestProcessNumberJumpsOnlyPastForeignRestartV4(t *testing.T) {
 	for _, own := range []bool{false, true} {
 		f := newHolderFixture(t)
 		logged := f.Process.Load()

@@ -99,7 +99,7 @@ func TestVoterSaysWhenItLastAnsweredAnEarlierTermP6(t *testing.T) {
 	})
 }
 
-func TestWhoLedBeforeATerm(t *testing.T) {
+func TestFormerLeaderOfATerm(t *testing.T) {
 	f := newVoterFixture(t)
 	assertFormerLeader := func(term uint64, assertFormerLeader string) {
 		t.Helper()
@@ -115,7 +115,7 @@ func TestWhoLedBeforeATerm(t *testing.T) {
 	assertFormerLeader(coordtest.Term+3, "a")
 }
 
-func TestOnlyOtherLeadersCount(t *testing.T) {
+func TestHeardOtherLeaderIgnoresOwnProbes(t *testing.T) {
 	f := newVoterFixture(t)
 	f.probe(coordtest.Term, "a")
 	if f.HeardOtherLeader() {

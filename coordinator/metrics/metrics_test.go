@@ -39,7 +39,7 @@ process_cpu_seconds_total 1.5
 	}
 }
 
-func TestTheProcessKnowsItself(t *testing.T) {
+func TestProcessMetrics(t *testing.T) {
 	var page Text
 	page.Process()
 	values := map[string]float64{}

@@ -92,7 +92,7 @@ func TestASmallBudgetTakesMoreRoundsAndFewMoreMoves(t *testing.T) {
 	})
 }
 
-func TestSpentBucketsStay(t *testing.T) {
+func TestBucketsMovedThisRoundStay(t *testing.T) {
 	h := newHistory(t)
 	h.Join("a", 1)
 	h.Define("web", 8)

@@ -219,7 +219,7 @@ func TestMovesOfASteadyLoadEnd(t *testing.T) {
 }
 
 // A few flows differ by chance. That moves nothing.
-func TestChanceMovesNothing(t *testing.T) {
+func TestLoadNoiseMovesNothing(t *testing.T) {
 	moves := 0
 	for seed := range uint64(50) {
 		m := newLoadModel(seed, 4, 1024, 4000, 0, 60, 0) // even, and few

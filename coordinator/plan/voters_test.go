@@ -125,7 +125,7 @@ func votes(all []Server) (voters, living int) {
 // In every cluster with a majority the changes come to an end. No step takes the majority or the
 // leader's vote, or lets the cluster depend on a new voter at once. At the end the number of voters
 // is odd, and as large as it can be.
-func TestVotesNeverCostWhatMayFail(t *testing.T) {
+func TestVoterChangesKeepFaultTolerance(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		word := rapid.SampledFrom([]string{"V", "V", "V~", "V!", "Vx", "V?", "V@", "n", "n", "n~", "n!", "nx", "n@"})
 		all := servers("V " + strings.Join(rapid.SliceOfN(word, 0, 9).Draw(t, "servers"), " "))

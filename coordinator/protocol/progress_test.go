@@ -2,9 +2,9 @@ package protocol
 
 import "testing"
 
-// TestLevelsRiseP13: whatever is heard, in whatever order, nothing that was said is
+// TestProgressNeverDecreasesP13: whatever is heard, in whatever order, nothing that was said is
 // forgotten (P13).
-func TestLevelsRiseP13(t *testing.T) {
+func TestProgressNeverDecreasesP13(t *testing.T) {
 	early := Progress{Applied: 9, Released: 3, ReleasedLater: []Handoff{{Since: 5, To: "b"}, {Since: 8, To: "c"}}}
 	late := Progress{Applied: 12, Released: 5, ReleasedLater: []Handoff{{Since: 8, To: "a"}}}
 	want := Progress{Applied: 12, Released: 5, ReleasedLater: []Handoff{{Since: 8, To: "a"}, {Since: 8, To: "c"}}}

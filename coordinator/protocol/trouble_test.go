@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-func TestTroubleIsNewsOnce(t *testing.T) {
+func TestTroubleReportsRepeatedErrorOnce(t *testing.T) {
 	var trouble Trouble
 	for i, tc := range []struct {
 		err  error

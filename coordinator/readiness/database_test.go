@@ -143,7 +143,7 @@ func TestABarredNodeNamesTheNewerDataO8(t *testing.T) {
 	}
 }
 
-func TestOnlyADatabaseKeepsItsPastO8O12(t *testing.T) {
+func TestRoleRecordIsKeptOnlyForDatabaseO8O12(t *testing.T) {
 	whole := role.Record{ReplicaIn: tenure, Trusted: true, WasReplica: true, StartFailed: true, ClaimedAt: tenure}
 	for name, c := range map[string]struct {
 		given given
@@ -162,7 +162,7 @@ func TestOnlyADatabaseKeepsItsPastO8O12(t *testing.T) {
 	}
 }
 
-func TestAForgottenPastIsNoFailedStartR5(t *testing.T) {
+func TestClearedDatabaseRecordIsNoFailedStartR5(t *testing.T) {
 	given{wasReplica, byHook}.then(t, "role_by has changed", func(t *testing.T, f *roleFixture) {
 		f.WithDatabases(nil)
 		assert.Equal(t, role.Record{}, f.Memory().Of("db"), "record")

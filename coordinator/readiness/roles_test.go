@@ -92,7 +92,7 @@ func TestTheVerdictOnAServerOfTheHookR7(t *testing.T) {
 	}
 }
 
-func TestAPassOfTheLastServerSaysNothingOfTheNextR7(t *testing.T) {
+func TestPassedCheckDoesNotCountForNextServerR7(t *testing.T) {
 	storedCheck := func(f *roleFixture) { f.db.Checks = []cluster.Check{{Kind: "socket", Target: f.db.Ports[0]}} }
 	given{byHook, hasHook, started, portOpen, storedCheck}.then(t, "a stored check", func(t *testing.T, f *roleFixture) {
 		v, _ := f.server()

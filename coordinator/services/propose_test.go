@@ -15,7 +15,7 @@ import (
 
 // What the cluster does not take is tried again, ever more rarely, and the reason
 // told once, when it has come twice.
-func TestTriesOfAService(t *testing.T) {
+func TestRefusedServiceIsRetriedWithBackoff(t *testing.T) {
 	tries, now := tries{}, time.Now()
 	var waits []time.Duration
 	var told []int

@@ -131,7 +131,7 @@ func TestOnlyOperatorsAndChecksLimitADrainP30(t *testing.T) {
 }
 
 // A check that fails for a moment leaves no limit behind, and neither does a restart of the agent.
-func TestALimitEndsWithItsCauseP30(t *testing.T) {
+func TestDrainLimitEndsWithItsCauseP30(t *testing.T) {
 	testenv.Smoke(t)
 	withServers(t, unchanged, func(sim *simCluster) {
 		n := sim.rebalance(sim.followers()[0])

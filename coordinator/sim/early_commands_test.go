@@ -127,7 +127,7 @@ func TestAChangeRightAfterAnUpgrade(t *testing.T) {
 	})
 }
 
-func TestALastingRefusalDoesNotWait(t *testing.T) {
+func TestCommandWithPermanentErrorIsRefusedAtOnce(t *testing.T) {
 	typing(t, setting{nodes: 3}, func(sim *simCluster) error {
 		leader, out, stopped := sim.leader(), sim.followers()[0], sim.followers()[1]
 		if _, err := tell[struct{}](leader, "/v1/wish", api.WishRequest{Node: out.name, Out: true}); err != nil {

@@ -135,7 +135,7 @@ func TestASecondUplinkOnAllNodesIsHealthyF4(t *testing.T) {
 }
 
 // The agent has seen no handshake of these clients.
-func TestOpenConnectionsSpeakForARouteF4(t *testing.T) {
+func TestOpenConnectionsProveRouteHarmlessF4(t *testing.T) {
 	routes := map[string]factChange{"a VPN": reroute(byTunnel), "no route": reroute(byNoRoute)}
 	eachChange(t, routes, func(sim *simCluster, do factChange, active, _ *node) {
 		sim.clientsCome(0)
@@ -152,7 +152,7 @@ var harmfulFacts = map[string]factChange{
 	"the port is closed":         portClosed,
 }
 
-func TestAFactThatFailsClientsIsCuredF2N5(t *testing.T) {
+func TestHarmfulRouteOrFirewallMakesNodeYieldF2N5(t *testing.T) {
 	all := maps.Clone(harmfulFacts)
 	all["a second uplink loses the replies"] = together(reroute(bySecondUplink), repliesLost)
 	eachChange(t, all, func(sim *simCluster, do factChange, active, standby *node) {
@@ -165,7 +165,7 @@ func TestAFactThatFailsClientsIsCuredF2N5(t *testing.T) {
 	})
 }
 
-func TestTheFirstClientsShowThatAFactHarmsF2N5(t *testing.T) {
+func TestFirstClientsRevealHarmfulRouteOrFirewallF2N5(t *testing.T) {
 	eachChange(t, harmfulFacts, func(sim *simCluster, do factChange, active, standby *node) {
 		do(sim, active, 0)
 		time.Sleep(10 * time.Second)

@@ -125,7 +125,7 @@ func TestAFaultThatMeetsTheFirstTestIsFoundH2(t *testing.T) {
 }
 
 // One client shows too little for the sample, so test handshakes decide.
-func TestOneClientIsEnoughH3(t *testing.T) {
+func TestOneFailingClientTriggersTestHandshakesH3(t *testing.T) {
 	withClients(t, 3, func(sim *simCluster) {
 		sim.handshakes.change(func(h *handshakeModel) { h.clients = 1 })
 		for _, n := range sim.all() {

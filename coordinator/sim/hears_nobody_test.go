@@ -12,7 +12,7 @@ import (
 	"earshot/internal/warning"
 )
 
-func TestAClaimantThatIsCutOffSaysJustThat(t *testing.T) {
+func TestCutOffClaimantReportsOnlyItsIsolation(t *testing.T) {
 	sitesOfAClaim(t, func(sim *simCluster) {
 		n := sim.followers()[0]
 		sim.checker.setBound("a port is blocked", 0)

@@ -259,7 +259,7 @@ func TestInOutlastsARestartAndARebootS24I5(t *testing.T) {
 }
 
 // Only a quorum can promise that no client comes. The next `out` must also hold when the node is alone again.
-func TestOutAfterSuchAnInS24(t *testing.T) {
+func TestOutAfterInWithoutQuorumS24(t *testing.T) {
 	sitesOfAClaim(t, func(sim *simCluster) {
 		n := sim.followers()[0]
 		powerOn := sim.leaveAlone(n)
@@ -342,7 +342,7 @@ func TestAnOutThatTheNodeHasMissedEndsItsClaimS24(t *testing.T) {
 }
 
 // Until TCP passes, the leader must not commit a claim that would leave the node without a bucket.
-func TestTheVoterReturnsWithoutTCPAfterSuchAnInS24(t *testing.T) {
+func TestVoterReturnsWithoutTCPAfterInWithoutQuorumS24(t *testing.T) {
 	surviving(t, setting{nodes: 2, clients: true, grace: -1}, func(sim *simCluster) {
 		n := sim.followers()[0]
 		powerOn := sim.leaveAlone(n)

@@ -53,9 +53,9 @@ func TestLeaderWithAHungDiskIsCutOffP2(t *testing.T) {
 	})
 }
 
-// TestAVoterThatStartsP2: such a leader is back while a voter restarts that has elected another
+// TestStartingVoterDoesNotConfirmDeposedLeaderP2: such a leader is back while a voter restarts that has elected another
 // leader. The voter has not read its term yet, and the new leader does not reach it.
-func TestAVoterThatStartsP2(t *testing.T) {
+func TestStartingVoterDoesNotConfirmDeposedLeaderP2(t *testing.T) {
 	testenv.Smoke(t)
 	script(t, 3, func(sim *simCluster) {
 		old, repair, release := sim.unaware()
@@ -93,10 +93,10 @@ func (sim *simCluster) unaware() (old *node, repair, release func()) {
 	return old, repair, release
 }
 
-// TestHeardWhileItsDeathWaitsForTheDiskP4: a node is declared dead, and the command of its death waits
+// TestNodeGetsNoLeaseWhileItsDeathWaitsForDiskP4: a node is declared dead, and the command of its death waits
 // for the leader's disk. Meanwhile the node asks for a lease. The leader's log does not have the death
 // yet.
-func TestHeardWhileItsDeathWaitsForTheDiskP4(t *testing.T) {
+func TestNodeGetsNoLeaseWhileItsDeathWaitsForDiskP4(t *testing.T) {
 	testenv.Smoke(t)
 	script(t, 3, func(sim *simCluster) {
 		leader, stopped := sim.leader(), sim.followers()[0]
@@ -126,9 +126,9 @@ func TestFollowerWhoseDiskHangsP5(t *testing.T) {
 	})
 }
 
-// TestAnswersThatComeTooLateP5: a node's requests arrive and it follows the map, but each grant comes
+// TestNodeWhoseGrantsComeTooLateFailsOverP5: a node's requests arrive and it follows the map, but each grant comes
 // after the node has given up.
-func TestAnswersThatComeTooLateP5(t *testing.T) {
+func TestNodeWhoseGrantsComeTooLateFailsOverP5(t *testing.T) {
 	testenv.Smoke(t)
 	script(t, 3, func(sim *simCluster) {
 		far := sim.followers()[0]
@@ -246,10 +246,10 @@ func TestALeaderThatIsStuckLeavesNobodyWaiting(t *testing.T) {
 	})
 }
 
-// TestADeathThatIsHeldUpP7: a leader declares a node dead, and is delayed before it proposes that.
+// TestDelayedDeathFromEarlierTermIsRefusedP7: a leader declares a node dead, and is delayed before it proposes that.
 // Meanwhile another node leads, gives the living node a lease, and hands the leadership back. So the
 // first leader leads again when its proposal comes.
-func TestADeathThatIsHeldUpP7(t *testing.T) {
+func TestDelayedDeathFromEarlierTermIsRefusedP7(t *testing.T) {
 	testenv.Smoke(t)
 	script(t, 3, func(sim *simCluster) {
 		first, stopped := sim.leader(), sim.followers()[0]
@@ -302,9 +302,9 @@ func (sim *simCluster) fresh(n *node) {
 	}
 }
 
-// TestALeaderOfAMomentP6: a node leads for a moment and dies. Its kernel still has a full lease from
+// TestLeaseOfShortLivedLeaderIsWaitedForP6: a node leads for a moment and dies. Its kernel still has a full lease from
 // the leader before.
-func TestALeaderOfAMomentP6(t *testing.T) {
+func TestLeaseOfShortLivedLeaderIsWaitedForP6(t *testing.T) {
 	testenv.Smoke(t)
 	script(t, 3, func(sim *simCluster) {
 		for range 4 {
@@ -355,9 +355,9 @@ func TestTwoMovesInARowP12(t *testing.T) {
 	})
 }
 
-// TestAGiverThatDiesP14: a node dies before it has released buckets that move to another node. The new
+// TestFormerOwnerDiesBeforeReleaseP14: a node dies before it has released buckets that move to another node. The new
 // owner waits until the death is committed.
-func TestAGiverThatDiesP14(t *testing.T) {
+func TestFormerOwnerDiesBeforeReleaseP14(t *testing.T) {
 	testenv.Smoke(t)
 	script(t, 3, func(sim *simCluster) {
 		former, next := sim.followers()[0], sim.followers()[1]

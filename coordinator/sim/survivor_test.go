@@ -92,7 +92,7 @@ func beaconsLost(sim *simCluster, _ *node, _ time.Duration) func() {
 // survived is how long clients of a node that lost its power may wait.
 func (sim *simCluster) survived() time.Duration { return 19*sim.timing.Lease/10 + 10*time.Millisecond }
 
-func TestTheOtherNodeAnswersForTheOneWithTheVote(t *testing.T) {
+func TestNonVoterTakesOverFromDeadVoter(t *testing.T) {
 	twoSurvive(t, func(sim *simCluster) {
 		for range 3 {
 			voter := sim.leader()

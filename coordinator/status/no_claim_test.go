@@ -42,7 +42,7 @@ func TestTheStatusSaysWhyANodeDoesNotTakeOver(t *testing.T) {
 	}
 }
 
-func TestAnOutageThatInWouldEndNamesIt(t *testing.T) {
+func TestOutageStatusSuggestsEarshotInIfThatHelps(t *testing.T) {
 	ill := func(node string) cluster.Command {
 		return cluster.Command{SetReadiness: &cluster.SetReadiness{Node: node, NotReady: map[string]string{"web": "refused"}}}
 	}

@@ -277,7 +277,7 @@ func TestProgramHasNoneOfTheAgentsPriority(t *testing.T) {
 
 // A unit can protect the agent when memory runs out. The programs that it starts lose that. A
 // positive score stays, because lowering it needs a privilege.
-func TestOnlyProtectionIsLost(t *testing.T) {
+func TestOnlyNegativeOOMScoreIsReset(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "score")
 	for agent, program := range map[string]string{"-900\n": "0", "300\n": "300\n", "0\n": "0\n"} {
 		require.NoError(t, os.WriteFile(file, []byte(agent), 0o600))
@@ -304,7 +304,7 @@ func TestProgramHasNoneOfTheAgentsProtection(t *testing.T) {
 }
 
 // Only the program name makes a helper, so that no argument of a user does.
-func TestOrdinaryCommandLinesAreNoStages(t *testing.T) {
+func TestOrdinaryCommandLinesDoNotStartHelper(t *testing.T) {
 	for _, args := range [][]string{{"earshot"}, {"earshot", helperName, "x"}, {helperName}, {helperName, "x"}} {
 		if IsHelper(args) {
 			t.Errorf("%q is taken for a helper", args)

@@ -90,7 +90,7 @@ func body(t *testing.T, r *http.Response) string {
 }
 
 // A foreign web page whose name leads here reads nothing.
-func TestOnlyThisMachineIsMeant(t *testing.T) {
+func TestForeignHostHeaderIsRefused(t *testing.T) {
 	pages := Pages("n1", &fakeNode{}, fakePage{})
 	for host, want := range map[string]int{
 		"192.168.56.11": 200, "192.168.56.11:7441": 200, "[::1]:7441": 200, "localhost:8080": 200, "N1": 200, "n1.local": 200,
@@ -136,7 +136,7 @@ func TestTheStatusSaysWhoAnswersTheAsker(t *testing.T) {
 }
 
 // Many askers cost one status a second. Who asked first may go away meanwhile.
-func TestAskersShareAnAnswer(t *testing.T) {
+func TestConcurrentRequestsShareOneStatus(t *testing.T) {
 	n := &fakeNode{slow: 50 * time.Millisecond}
 	pages := Pages("n1", n, fakePage{})
 	gone, leave := context.WithCancel(t.Context())

@@ -43,7 +43,7 @@ func TestAStallCountsOnlyWhileThisNodeSendsG3(t *testing.T) {
 	assertStalls("the peer hears again", 0, 0)
 }
 
-func TestAStallFollowsWhatOlderAgentsReadG3(t *testing.T) {
+func TestStallFieldIsEncodedAfterReleasedBytesG3(t *testing.T) {
 	key := []byte("key")
 	for _, promises := range []string{"", "some"} {
 		b := Beacon{Mark: Mark{Process: 1}, Server: "a", promises: promises}

@@ -40,7 +40,7 @@ func statusOf(letters string) api.Status {
 }
 
 // Each word is a look, and 5 s lie between two. A page has its second, and * if its status has changed.
-func TestWhatPages(t *testing.T) {
+func TestWarningsThatRunPagingHook(t *testing.T) {
 	for name, tt := range map[string]struct{ looks, want string }{
 		"routine":                     {"d d d" + strings.Repeat(" -", 61) + " d d d - - - -", ""},
 		"a fault that comes again":    {"d d - - - - - d d - - - - - d d", "40* warning disk_slow n1, 60* cleared disk_slow n1"},

@@ -7,7 +7,7 @@ import (
 	"github.com/stretchr/testify/assert"
 )
 
-func TestAnAnswerIsLastingAfterALeaseAndTwoChecksO8(t *testing.T) {
+func TestDatabaseAnswerIsStableAfterALeaseAndTwoChecksO8(t *testing.T) {
 	for name, c := range map[string]struct {
 		passes  []uint64 // of the incumbent, half a lease apart
 		last    Sample

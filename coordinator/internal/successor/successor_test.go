@@ -358,7 +358,7 @@ func TestAConnectionThatALivingNodeMayHaveGetsNoTickleK5(t *testing.T) {
 }
 
 // The SYN is still kept when its bucket moves. Its node lives, so it must not pass.
-func TestWhatIsLeftAfterADrainIsTickledK4K5(t *testing.T) {
+func TestConnectionsLeftAfterDrainAreTickledK4K5(t *testing.T) {
 	st, l, now := shared(t, 2, 1), newLedger("n0", time.Second), time.Now()
 	open, theirs := synTo(st, "n1")
 	closed := open

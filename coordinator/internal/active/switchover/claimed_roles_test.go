@@ -59,7 +59,7 @@ func TestAClaimedRoleIsKeptUntilTheLogMovesItO12(t *testing.T) {
 	}
 }
 
-func TestAYieldKeepsTheDatabasesPastO12(t *testing.T) {
+func TestYieldKeepsDatabaseRecordO12(t *testing.T) {
 	built := roleSteps{byDatabase, hasTaken}.build(t)
 	node := built.node
 	node.memory().Change("db", func(r *role.Record) { r.ReplicaIn = 5 })

@@ -254,7 +254,7 @@ func TestWhichRolesRunTheHookR1O10(t *testing.T) {
 	})
 }
 
-func TestWhatHappensDuringAStartR1(t *testing.T) {
+func TestChangesWhileHookStartsServerR1(t *testing.T) {
 	withHook(t, "the agent ends", nil, func(f *hookFixture) {
 		ctx, cancel := context.WithCancel(f.t.Context())
 		cancel()

@@ -210,7 +210,7 @@ func TestAFormerOwnerReportsOnlyWhenAllHasStoppedR4(t *testing.T) {
 	}
 }
 
-func TestWhichRolesALapseCutsO11(t *testing.T) {
+func TestRolesCutAfterLeaseLossO11(t *testing.T) {
 	for name, c := range map[string]struct {
 		was   stage
 		steps roleSteps
@@ -266,7 +266,7 @@ func TestAClaimRemembersThatItHasServedO11(t *testing.T) {
 	}
 }
 
-func TestWhichRolesADoubtSuspendsO11(t *testing.T) {
+func TestRolesSuspendedWhilePeerMayHaveServedO11(t *testing.T) {
 	type outcome struct {
 		stage   stage
 		address bool

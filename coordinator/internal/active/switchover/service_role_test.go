@@ -58,7 +58,7 @@ func TestTheRoleFollowsTheKernelR3R6(t *testing.T) {
 	}
 }
 
-func TestALapseCountsFromItsBeginningR6(t *testing.T) {
+func TestLeaseLossCountsFromItsBeginningR6(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p := serviceRole{kernelState: kernelState{stopDelay: time.Minute}}
 		p.loseLease()

@@ -123,7 +123,7 @@ func TestWhatThePeersAnswersDecideF2F3(t *testing.T) {
 }
 
 // The peer may have changed its rules meanwhile, and its silence must not delay the beacons.
-func TestAnAnswerEndsWithItsFaultF2S21(t *testing.T) {
+func TestPeerAnswerExpiresWithItsFaultF2S21(t *testing.T) {
 	for name, interrupt := range map[string]func(*monitorFixture){
 		"a repair":            func(f *monitorFixture) { f.load(nil) },
 		"the server has gone": func(f *monitorFixture) { f.with(func() { f.servers = nil }) },

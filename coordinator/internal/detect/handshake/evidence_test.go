@@ -242,7 +242,7 @@ func TestAServiceKeepsFewPorts(t *testing.T) {
 	}
 }
 
-func TestWhoKeepsAskingH7(t *testing.T) {
+func TestHostsThatKeepAskingForVirtualIPH7(t *testing.T) {
 	gateway, host := client(1, 0).Addr(), client(2, 0).Addr()
 	for _, c := range []struct {
 		asker   netip.Addr

@@ -86,7 +86,7 @@ func (n *greetingNode) advises(t *testing.T, want string) {
 
 // A node of another cluster is named when it was heard for a while, and forgotten when it is silent. A node
 // of this cluster may greet before the log names it.
-func TestStrangersAreNamed(t *testing.T) {
+func TestNodesOfOtherClustersAreNamed(t *testing.T) {
 	var w greetingWire
 	a, other := w.add(t, "a"), w.add(t, "other")
 	w.add(t, "new", "a")
@@ -161,7 +161,7 @@ func TestLostNodesDoNotNameTheRecoveredOne(t *testing.T) {
 	recovered.advises(t, "a of the other side")
 }
 
-func TestACopyIsARivalAndAnEchoIsNone(t *testing.T) {
+func TestCloneIsARivalButOwnGreetingIsNot(t *testing.T) {
 	var w greetingWire
 	a := w.add(t, "a")
 	w.rounds(2 * keptNonces)
@@ -222,7 +222,7 @@ func TestOnlyNodesThatServeAreNamed(t *testing.T) {
 	}
 }
 
-func TestOnlyARecentEchoIsNoRival(t *testing.T) {
+func TestOnlyRecentOwnGreetingIsNoRival(t *testing.T) {
 	var w greetingWire
 	a := w.add(t, "a")
 	w.rounds(1)

@@ -30,7 +30,7 @@ func TestALateLookAtTheReplyToAProbeDoesNotRestartAGraceG3(t *testing.T) {
 }
 
 // The time outlasts the watch, so it would count for the next grace.
-func TestAWatchWithoutAClientRegainsNothingG3(t *testing.T) {
+func TestContactWatchWithoutClientRecordsNoContactG3(t *testing.T) {
 	pace, began := paceOf(300*time.Millisecond), time.Now()
 	var r clientContact
 	r.note(began, spec.Outside{}, time.Minute, pace)

@@ -19,7 +19,7 @@ func (c *fakeConn) Close() error {
 	return nil
 }
 
-func TestTheOldestIsClosedAfterItsGrace(t *testing.T) {
+func TestOldestIdleConnectionIsClosedAfterItsGrace(t *testing.T) {
 	const limit = 4
 	for _, grace := range []time.Duration{0, time.Second} {
 		synctest.Test(t, func(t *testing.T) {
