@@ -36,8 +36,8 @@ func TestClaimPreconditionsS7S8S15S18(t *testing.T) {
 	g.run("the peer's kernel answers", kernelAnswers, wait(800*ms), kernelStops, wait(700*ms), assertClaimAt(800*ms+4*B+B))
 	g.run("Raft hears the peer", tcpWorks, wait(500*ms), tcpStops, wait(1000*ms), assertClaimAt(500*ms+T))
 	g.run("the peer sends requests", repeat(500*ms, peerSendsRequest), wait(1000*ms), assertClaimAt(500*ms+T))
-	g.run("the pair has ended", pairEnds, wait(1500*ms))
-	g.run("a deaf peer has clients", peerSends(flags{clientContact: contactNow}), peerIsDeaf, wait(1500*ms))
+	g.run("the pair has ended", pairEnds, wait(1500*ms), assertNever(startClaim))
+	g.run("a deaf peer has clients", peerSends(flags{clientContact: contactNow}), peerIsDeaf, wait(1500*ms), assertNever(startClaim))
 	// The first beacon comes at B. The beacons count for T although they acknowledge nothing (S5).
 	g.run("a deaf peer has none", peerSends(flags{clientContact: contactNever}), peerIsDeaf, wait(1500*ms), assertClaimAt(B+T+T))
 	g.run("the node cannot hear a third", minimalConfig, pairAndThirdNode, wait(600*ms), assertClaimAt(T))

@@ -143,7 +143,7 @@ func TestACallIsAnsweredWithABeaconS9(t *testing.T) {
 	}
 	g := newGoldenTest(t, "answer", "Claimant")
 	g.run("its peer", asVoter, beaconsStop, wait(100*ms), calledBy("b"), wait(10*ms))
-	g.run("a third node", asVoter, beaconsStop, wait(100*ms), calledBy("c"), wait(10*ms))
+	g.run("a third node", asVoter, beaconsStop, wait(100*ms), calledBy("c"), wait(10*ms), assertEvent("Answer returns an error"))
 }
 
 func TestACallArmsNoNodeS7S9(t *testing.T) {
