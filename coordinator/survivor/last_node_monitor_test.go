@@ -104,7 +104,7 @@ func TestQuietPeriodBeforeClaimL1L3(t *testing.T) {
 		"a majority has run":    {news: atTick(11, majority), ticks: 10 + gapTicks + quietTicks},
 		"no link":               {news: func(m *lastNodeFixture) { m.linkDown = true }, ticks: never},
 		"it cannot serve":       {news: func(m *lastNodeFixture) { m.own.ability = unable }, ticks: never},
-		"a peer that cannot":    {news: hearsStanding("a", standing{ability: servesSome, index: 9}), ticks: quietTicks},
+		"a less able peer":      {news: hearsStanding("a", standing{ability: servesSome, index: 9}), ticks: quietTicks},
 		"a newer log":           {news: hearsStanding("c", standing{ability: servesAll, index: 6}), ticks: never},
 		"an older log":          {news: hearsStanding("a", standing{ability: servesAll, index: 4}), ticks: quietTicks},
 		"a lower id":            {news: hearsStanding("a", equal), ticks: never},
@@ -123,10 +123,10 @@ func TestClientsShowThatANodeIsIsolatedL2(t *testing.T) {
 		return together(atTick(1, hearsService), func(m *lastNodeFixture) { m.overhear(tick(served), tick(repeated)) })
 	}
 	for name, c := range (tickCases{
-		"a peer's last connection":   {news: overhears(7, 0), ticks: 6 + quietTicks},
-		"a later one":                {news: overhears(8, 0), ticks: never},
-		"and then a client fails":    {news: overhears(8, 9), ticks: 7 + quietTicks},
-		"a client has failed before": {news: overhears(8, 8), ticks: never},
+		"a peer's last connection":           {news: overhears(7, 0), ticks: 6 + quietTicks},
+		"a later connection":                 {news: overhears(8, 0), ticks: never},
+		"a later connection, then a failure": {news: overhears(8, 9), ticks: 7 + quietTicks},
+		"a client has failed before":         {news: overhears(8, 8), ticks: never},
 	}) {
 		m := newLastNodeFixture()
 		assert.Equal(t, c.ticks, m.ticksUntil(m.mayClaim, c.news), name)
@@ -168,19 +168,19 @@ func TestWhenALastNodeYieldsL7(t *testing.T) {
 	announces, waits := hearsStanding("a", standing{claims: true}), hearsStanding("a", standing{})
 	serverFails := func(m *lastNodeFixture) { m.own.ability = unable }
 	for name, c := range (tickCases{
-		"nothing":                       {news: silence, ticks: never},
-		"a peer serves":                 {news: hearsService, ticks: 0},
-		"a kernel answers":              {news: kernelReplies, ticks: 1},
-		"that of a claimant on guard":   {news: together(kernelReplies, announces), ticks: never},
-		"which has yielded since":       {news: together(waits, atTick(20, together(kernelReplies, announces))), ticks: never},
-		"beside a peer without a claim": {news: together(kernelReplies, waits), ticks: 1},
-		"before its claimant's beacon":  {news: together(atTick(20, kernelReplies), atTick(21, announces)), ticks: never},
-		"a claimant with a lower id":    {news: hearsStanding("a", serving), ticks: 0},
-		"one with a higher id":          {news: hearsStanding("c", serving), ticks: never},
-		"a leader":                      {news: hearsLeader, ticks: commitTicks},
-		"a peer has a quorum":           {news: hearsStanding("a", standing{hasQuorum: true}), ticks: commitTicks},
-		"a leader for a moment":         {news: atTick(20, hearsLeader), ticks: never},
-		"its server fails":              {news: together(hearsStanding("c", standing{ability: servesSome}), serverFails), ticks: quietTicks},
+		"nothing":                              {news: silence, ticks: never},
+		"a peer serves":                        {news: hearsService, ticks: 0},
+		"a kernel answers":                     {news: kernelReplies, ticks: 1},
+		"a claimant's kernel answers":          {news: together(kernelReplies, announces), ticks: never},
+		"the kernel of a new claimant answers": {news: together(waits, atTick(20, together(kernelReplies, announces))), ticks: never},
+		"a kernel answers, and no peer claims": {news: together(kernelReplies, waits), ticks: 1},
+		"a kernel answers before its beacon":   {news: together(atTick(20, kernelReplies), atTick(21, announces)), ticks: never},
+		"a claimant with a lower id":           {news: hearsStanding("a", serving), ticks: 0},
+		"a claimant with a higher id":          {news: hearsStanding("c", serving), ticks: never},
+		"a leader":                             {news: hearsLeader, ticks: commitTicks},
+		"a peer has a quorum":                  {news: hearsStanding("a", standing{hasQuorum: true}), ticks: commitTicks},
+		"a leader for a moment":                {news: atTick(20, hearsLeader), ticks: never},
+		"its server fails":                     {news: together(hearsStanding("c", standing{ability: servesSome}), serverFails), ticks: quietTicks},
 	}) {
 		m := newClaimingLastNode(true)
 		yields := func(now time.Time) bool { return m.asClaimant(now, claimant{}, false).mustYield }
@@ -212,22 +212,22 @@ func TestFirstLeaseWaitIsBoundedL5(t *testing.T) {
 	announces, serves := hearsStanding("a", standing{claims: true}), hearsStanding("a", standing{claims: true, reached: true})
 	announcesLater := func(m *lastNodeFixture) { hearsStanding("a", standing{claims: m.at > 10})(m) }
 	for name, c := range (tickCases{
-		"nobody is heard":            {news: silence, ticks: memoryTicks},
-		"one of two peers":           {news: hearsStanding("a", standing{}), ticks: memoryTicks},
-		"both":                       {news: together(hearsStanding("a", standing{}), hearsStanding("c", standing{})), ticks: 1},
-		"the second of them":         {news: hearsStanding("c", standing{}), ticks: memoryTicks},
-		"one that serves":            {news: hearsService, ticks: 1},
-		"its old beacon":             {news: atTick(1, hearsService), ticks: memoryTicks},
-		"its next one":               {news: atTick(2, hearsService), ticks: 1},
-		"the link comes late":        {news: atTick(10, func(m *lastNodeFixture) { m.noteSent(m.now(), false) }), ticks: 10 + memoryTicks},
-		"it stays down":              {news: func(m *lastNodeFixture) { m.linkDown = true }, ticks: memoryTicks},
-		"a peer claims later":        {news: together(hearsLeader, announcesLater), ticks: 10 + memoryTicks + 1},
-		"a claimant has died":        {news: atTick(11, serves), ticks: 10 + memoryTicks},
-		"one has withdrawn":          {news: together(atTick(11, serves), atTick(20, hearsStanding("a", standing{}))), ticks: 19},
-		"one knows of no quorum":     {news: announces, ticks: never},
-		"a deaf one":                 {news: together(hearsLeader, announces), ticks: memoryTicks + 1},
-		"a deaf one with clients":    {news: together(hearsLeader, serves), ticks: commitTicks + memoryTicks + 1},
-		"this node claims by itself": {news: func(m *lastNodeFixture) { m.announce(m.now(), true) }, ticks: never},
+		"nobody is heard":              {news: silence, ticks: memoryTicks},
+		"one of two peers":             {news: hearsStanding("a", standing{}), ticks: memoryTicks},
+		"both peers":                   {news: together(hearsStanding("a", standing{}), hearsStanding("c", standing{})), ticks: 1},
+		"the other of two peers":       {news: hearsStanding("c", standing{}), ticks: memoryTicks},
+		"a peer that serves":           {news: hearsService, ticks: 1},
+		"an old beacon of that peer":   {news: atTick(1, hearsService), ticks: memoryTicks},
+		"a new beacon of that peer":    {news: atTick(2, hearsService), ticks: 1},
+		"the link comes late":          {news: atTick(10, func(m *lastNodeFixture) { m.noteSent(m.now(), false) }), ticks: 10 + memoryTicks},
+		"the link stays down":          {news: func(m *lastNodeFixture) { m.linkDown = true }, ticks: memoryTicks},
+		"a peer claims later":          {news: together(hearsLeader, announcesLater), ticks: 10 + memoryTicks + 1},
+		"a claimant has died":          {news: atTick(11, serves), ticks: 10 + memoryTicks},
+		"a claimant has withdrawn":     {news: together(atTick(11, serves), atTick(20, hearsStanding("a", standing{}))), ticks: 19},
+		"a claimant, and no quorum":    {news: announces, ticks: never},
+		"a deaf claimant":              {news: together(hearsLeader, announces), ticks: memoryTicks + 1},
+		"a deaf claimant with clients": {news: together(hearsLeader, serves), ticks: commitTicks + memoryTicks + 1},
+		"this node claims by itself":   {news: func(m *lastNodeFixture) { m.announce(m.now(), true) }, ticks: never},
 	}) {
 		m := newLastNodeFixture()
 		assert.Equal(t, c.ticks, m.ticksUntil(m.mayStart, c.news), name)
