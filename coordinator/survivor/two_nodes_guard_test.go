@@ -116,6 +116,7 @@ func TestHealedPartitionLastsUntilSettledS18(t *testing.T) {
 		clientsCome, asLoneVoter, notGranted, wait(300*ms), restartClock, worse, wait(300*ms), granted, wait(200*ms))
 	g.run("neither has a lease", unarmed, wait(600*ms), restartClock, worse, wait(200*ms))
 	g.run("a claimant goes on", asClaimant, peerSends(flags{}), wait(1200*ms), assertAt(healed, B+20*B))
+	g.run("a claimant with clients reports them beyond 20 B", clientsCome, asClaimant, peerSends(flags{}), wait(1200*ms))
 }
 
 func TestAVoterGivesBucketsBackIfNeitherHasReachedAClientS19(t *testing.T) {
