@@ -24,8 +24,8 @@ type damage struct {
 	name string
 	// do damages the directory, and returns what undoes it before the next run; nil: nothing.
 	do func(dir string, r *rand.Rand) (undo func() error, err error)
-	// must: the agent cannot run with it.
-	must bool
+	// fatal: the agent cannot run with it.
+	fatal bool
 }
 
 // damages are the kinds, the frequent ones several times.
@@ -186,7 +186,7 @@ func runsDamaged(t *testing.T, n *lab.Node, d damage) bool {
 	require.NoError(t, err)
 	says := string(text)
 	crashed := strings.Contains(says, "goroutine ") || strings.Contains("\n"+says, "\npanic")
-	if crashed || !ran && !strings.Contains(says, "\nhint: ") || ran && d.must {
+	if crashed || !ran && !strings.Contains(says, "\nhint: ") || ran && d.fatal {
 		t.Errorf("%s: runs: %v. It says\n%s", d.name, ran, says)
 	}
 	return ran

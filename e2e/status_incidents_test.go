@@ -23,8 +23,8 @@ import (
 type incident struct {
 	nodes, reader int
 	fault, repair func(s *mailingSite, n []*machine)
-	// plugin is the exit status of `status --nagios` during the fault.
-	plugin int
+	// nagiosExit is the exit status of `status --nagios` during the fault.
+	nagiosExit int
 }
 
 func loses(nodes ...int) func(*mailingSite, []*machine) {
@@ -109,7 +109,7 @@ func TestTheTextsOfOrdinaryIncidents(t *testing.T) {
 			reader.awaitMail("Earshot on " + reader.Name)
 			want := readIncident(t, name)
 			status := reader.awaitStatusText(want.status)
-			if line, code := reader.try("earshot status --nagios"); code != in.plugin || strings.Count(line, "\n") != 1 {
+			if line, code := reader.try("earshot status --nagios"); code != in.nagiosExit || strings.Count(line, "\n") != 1 {
 				t.Errorf("--nagios exits with %d: %s", code, line)
 			}
 			in.repair(s, s.machines)

@@ -26,7 +26,7 @@ type conntrackCase struct {
 	grace, lease bool
 }
 
-func sharings() []conntrackCase {
+func conntrackCases() []conntrackCase {
 	all := []conntrackCase{{state: "own", grace: true}, {state: "spared", grace: true, lease: true}, {state: "fenced", grace: true, lease: true}}
 	for _, state := range []string{"inherit", "take", "drain"} {
 		all = append(all, conntrackCase{state: state, lease: true}, conntrackCase{state: state, grace: true, lease: true})
@@ -114,7 +114,7 @@ func TestAnEndedConnectionResetsNoLaterOneG9(t *testing.T) {
 	t.Parallel()
 	nfttest.EachIP(t, func(t *testing.T, v6 bool) {
 		alone := conntrackCase{state: "own", grace: true, lease: true}
-		for _, s := range append(sharings(), alone) {
+		for _, s := range append(conntrackCases(), alone) {
 			f := newPlaneFixture(t)
 			p := f.plane()
 			leased(t, p, 1, graced(v6, "own"))
@@ -157,10 +157,10 @@ func TestAHalfClosedConnectionResetsNoLaterOneG9(t *testing.T) {
 	kinds := []struct {
 		flags uint8
 		size  int
-		read  uint32
+		acked uint32
 	}{{nfttest.ACK, 0, 500}, {nfttest.ACK | nfttest.PSH, 1, 0}, {nfttest.ACK, 500, 0}}
 	nfttest.EachIP(t, func(t *testing.T, v6 bool) {
-		for i, s := range sharings() {
+		for i, s := range conntrackCases() {
 			f, kind := newPlaneFixture(t), kinds[i%len(kinds)]
 			p := f.plane()
 			leased(t, p, 1, graced(v6, "own"))
@@ -173,7 +173,7 @@ func TestAHalfClosedConnectionResetsNoLaterOneG9(t *testing.T) {
 			o, hasReset := f.Observer(), f.watchResets()
 			for range 2 {
 				segment.Seq += uint32(kind.size)
-				segment.Ack += kind.read
+				segment.Ack += kind.acked
 				f.sendAfterPause(o, segment)
 			}
 			if hasReset() {
@@ -190,7 +190,7 @@ func TestAHalfClosedConnectionResetsNoLaterOneG9(t *testing.T) {
 func TestAClientThatWritesToAClosedSocketIsResetG9(t *testing.T) {
 	t.Parallel()
 	nfttest.EachIP(t, func(t *testing.T, v6 bool) {
-		for _, s := range sharings() {
+		for _, s := range conntrackCases() {
 			f := newPlaneFixture(t)
 			p := f.plane()
 			leased(t, p, 1, graced(v6, "own"))
@@ -213,7 +213,7 @@ func TestAKeepaliveToAClosedSocketIsResetG9(t *testing.T) {
 	t.Parallel()
 	nfttest.EachIP(t, func(t *testing.T, v6 bool) {
 		var hasReset []func() bool
-		for _, s := range sharings() {
+		for _, s := range conntrackCases() {
 			f := newPlaneFixture(t)
 			p := f.plane()
 			leased(t, p, 1, graced(v6, "own"))
@@ -223,7 +223,7 @@ func TestAKeepaliveToAClosedSocketIsResetG9(t *testing.T) {
 			f.closeAndExpire(c)
 			nfttest.Must(t, c.client.(*net.TCPConn).SetKeepAlivePeriod(time.Second))
 		}
-		for i, s := range sharings() {
+		for i, s := range conntrackCases() {
 			nfttest.Eventually(t, fmt.Sprintf("%+v: a reset", s), hasReset[i])
 		}
 	})

@@ -305,10 +305,10 @@ func TestCopiesAreLimited(t *testing.T) {
 	split.Fragments = 16
 	tooBig := nfttest.TooBig(client.Addr(), nfttest.Packet{From: nfttest.ToShared(client, 80), To: client, Protocol: nfttest.TCP})
 	for _, c := range []struct {
-		p          nfttest.Packet
+		packet     nfttest.Packet
 		rate, sent uint64
 	}{{split, 20_000, 20_000}, {tooBig, 1000, 1000}} {
-		frame, began := c.p.Frames(r.ClientMAC, r.NodeMAC)[0], time.Now()
+		frame, began := c.packet.Frames(r.ClientMAC, r.NodeMAC)[0], time.Now()
 		before := r.dropped("copied to all nodes")
 		for range c.sent {
 			_, err := r.out.WriteTo(frame, &packet.Addr{HardwareAddr: r.NodeMAC})

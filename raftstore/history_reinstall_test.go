@@ -73,11 +73,11 @@ func assertFormerState(t *testing.T, nodes []*node) {
 }
 
 func onEachMember(t *testing.T, test func(t *testing.T, nodes []*node, n *node, others []*node)) {
-	for _, m := range []struct{ size, i int }{{2, 0}, {2, 1}, {3, 0}, {3, 1}} {
-		t.Run(fmt.Sprintf("node %d of %d", m.i+1, m.size), func(t *testing.T) {
+	for _, m := range []struct{ size, node int }{{2, 0}, {2, 1}, {3, 0}, {3, 1}} {
+		t.Run(fmt.Sprintf("node %d of %d", m.node+1, m.size), func(t *testing.T) {
 			inBubble(t, func(t *testing.T) {
 				nodes := clusterWithWeb(t, m.size)
-				test(t, nodes, nodes[m.i], slices.Delete(slices.Clone(nodes), m.i, m.i+1))
+				test(t, nodes, nodes[m.node], slices.Delete(slices.Clone(nodes), m.node, m.node+1))
 			})
 		})
 	}

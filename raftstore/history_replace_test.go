@@ -52,13 +52,13 @@ func (v *loneVoter) assertNodesOnDisk(nodes int) {
 func TestACrashLeavesOneWholeHistoryP41(t *testing.T) {
 	const noted = 2 // writes: the roles, and what is to be done
 	for name, c := range map[string]struct {
-		winner        history
-		writes, nodes int
+		winner                  history
+		diskWrites, nodesOnDisk int
 	}{
 		"it takes the state": {historyOf("b", "b", "abxyz").at(2, 9), 6, 5},
 		"it begins anew":     {historyOf("B", "B", "B").recovered("a"), 8, 0},
 	} {
-		for fails := 1; fails <= c.writes+1; fails++ {
+		for fails := 1; fails <= c.diskWrites+1; fails++ {
 			asVoter(t, name, func(v *loneVoter) {
 				d := &writeLosingDisk{v.lostCluster().revertedDisk, fails}
 				v.disk.db, v.disk.snapshots = d, d
@@ -66,16 +66,16 @@ func TestACrashLeavesOneWholeHistoryP41(t *testing.T) {
 				if err == nil {
 					err = v.openHistories()
 				}
-				assert.Equal(v.t, fails <= c.writes, err != nil, "fails")
+				assert.Equal(v.t, fails <= c.diskWrites, err != nil, "fails")
 				d.failsIn = 0
 				require.ErrorIs(v.t, v.openHistories(), nil)
 				if fails <= noted {
 					v.assertNodesOnDisk(3)
 					return
 				}
-				v.assertNodesOnDisk(c.nodes)
-				assert.Equal(v.t, c.nodes == 0, v.ServerID() != "a", "a new id")
-				assert.Equal(v.t, c.nodes == 0, v.joinOnly && len(v.options.Peers) > 0, "it only joins")
+				v.assertNodesOnDisk(c.nodesOnDisk)
+				assert.Equal(v.t, c.nodesOnDisk == 0, v.ServerID() != "a", "a new id")
+				assert.Equal(v.t, c.nodesOnDisk == 0, v.joinOnly && len(v.options.Peers) > 0, "it only joins")
 
 				v.disk.rec.Joined, v.joinOnly = true, false
 				require.ErrorIs(v.t, d.StoreLog(&raft.Log{Index: 3}), nil)
@@ -148,19 +148,19 @@ func TestARecoveryNotesWhatTheNodeWasP39(t *testing.T) {
 
 func TestAnImageStandsInForItsLaterDiskOnlyWithoutALeaderP41(t *testing.T) {
 	for name, c := range map[string]struct {
-		later      string
-		leaderless bool
-		nodes      int
+		laterID     string
+		leaderless  bool
+		nodesOnDisk int
 	}{"no leader": {"A", true, 2}, "a leader": {"A", false, 0}, "no later disk": {"", true, 0}} {
 		asVoter(t, name, func(v *loneVoter) {
 			d := v.lostCluster().revertedDisk
 			v.disk.db, v.disk.snapshots, v.options.Name = d, d, "a"
 			winner := historyOf("b", "b", "ab").at(2, 9)
-			winner.state.Nodes["a"], winner.Leaderless = cluster.Node{Name: "a", ServerID: c.later}, c.leaderless
+			winner.state.Nodes["a"], winner.Leaderless = cluster.Node{Name: "a", ServerID: c.laterID}, c.leaderless
 			require.ErrorIs(v.t, v.replaceHistory(ending{winner: winner, at: "b"}), nil)
 			require.ErrorIs(v.t, v.openHistories(), nil)
-			v.assertNodesOnDisk(c.nodes)
-			assert.Equal(v.t, c.nodes > 0, v.ServerID() == "A", "the later id")
+			v.assertNodesOnDisk(c.nodesOnDisk)
+			assert.Equal(v.t, c.nodesOnDisk > 0, v.ServerID() == "A", "the later id")
 		})
 	}
 }

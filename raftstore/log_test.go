@@ -33,8 +33,8 @@ func TestP3TheLogKnowsItsNewestCommand(t *testing.T) {
 		name string
 		do   func() error
 		want uint64
-		// change is the newest command that is no Tick, if that is another.
-		change uint64
+		// nonTick is the newest command that is no Tick, if that is another.
+		nonTick uint64
 	}{
 		{"an empty log", func() error { return nil }, 0, 0},
 		{"entries of Raft's", func() error { return l.StoreLogs(all[:2]) }, 0, 0},
@@ -75,11 +75,11 @@ func TestP3TheLogKnowsItsNewestCommand(t *testing.T) {
 		if len(failed) > 0 {
 			t.Fatalf("%s: failed: %v", step.name, <-failed)
 		}
-		if step.change == 0 {
-			step.change = step.want
+		if step.nonTick == 0 {
+			step.nonTick = step.want
 		}
-		if got := l.change.Load(); got != step.change {
-			t.Errorf("%s: newest change %d, want %d", step.name, got, step.change)
+		if got := l.change.Load(); got != step.nonTick {
+			t.Errorf("%s: newest change %d, want %d", step.name, got, step.nonTick)
 		}
 	}
 }

@@ -188,10 +188,10 @@ func TestChangeServicesIsRefused(t *testing.T) {
 	later := mustApply(t, s, change(s, func(d *Definition) { d.Drain++ }))
 	clash := func(d *Definition) { d.Hash = hashmode.SourceIPSourcePort }
 	tests := []struct {
-		name  string
-		state *State
-		c     Command
-		want  error
+		name    string
+		state   *State
+		command Command
+		want    error
 	}{
 		{"address", s, change(s, func(d *Definition) { d.Address = netip.MustParsePrefix("192.168.56.30/24") }), ErrFixed},
 		{"mac", s, change(s, func(d *Definition) { d.MAC = "01:00:5e:00:00:99" }), ErrFixed},
@@ -210,7 +210,7 @@ func TestChangeServicesIsRefused(t *testing.T) {
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
-			after, err := tt.state.Apply(tt.state.Index+1, 1, tt.c)
+			after, err := tt.state.Apply(tt.state.Index+1, 1, tt.command)
 			if !errors.Is(err, tt.want) {
 				t.Errorf("got %v, want %v", err, tt.want)
 			}

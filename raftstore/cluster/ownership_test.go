@@ -12,8 +12,8 @@ import (
 func TestWhichServicesAClaimTakesO5S23(t *testing.T) {
 	two := replay(t, join("a"), join("b"))
 	for _, c := range []struct {
-		active, quorumLoss string
-		ofTwo, ofThree     bool
+		active, quorumLoss               string
+		claimableOfTwo, claimableOfThree bool
 	}{
 		{ActiveAll, QuorumLossFence, false, false},
 		{ActiveOne, QuorumLossFence, false, false},
@@ -21,8 +21,8 @@ func TestWhichServicesAClaimTakesO5S23(t *testing.T) {
 		{ActiveOne, QuorumLossSurvive, true, false},
 	} {
 		v := Service{Definition: Definition{Active: c.active, QuorumLoss: c.quorumLoss}}
-		assert.Equal(t, c.ofTwo, two.Claimable(v), c.active+", "+c.quorumLoss+", two nodes")
-		assert.Equal(t, c.ofThree, three(t).Claimable(v), c.active+", "+c.quorumLoss+", three nodes")
+		assert.Equal(t, c.claimableOfTwo, two.Claimable(v), c.active+", "+c.quorumLoss+", two nodes")
+		assert.Equal(t, c.claimableOfThree, three(t).Claimable(v), c.active+", "+c.quorumLoss+", three nodes")
 	}
 }
 

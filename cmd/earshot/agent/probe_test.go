@@ -44,7 +44,7 @@ func TestStartFailure(t *testing.T) {
 	dns, mail := finding("dns", spec.ErrNoInterface), finding("mail", syscall.ENETDOWN)
 	for name, tt := range map[string]struct {
 		findings []spec.Finding
-		later    int
+		deferred int
 		fails    bool
 	}{
 		"fine":               {[]spec.Finding{{Service: "web", Severity: spec.Warn}, {Severity: spec.OK}}, 0, false},
@@ -56,7 +56,7 @@ func TestStartFailure(t *testing.T) {
 		"no Ethernet at all": {[]spec.Finding{finding("mail", &spec.UnsupportedError{})}, 0, true},
 	} {
 		later, err := startFailure(tt.findings, services)
-		if len(later) != tt.later || (err != nil) != tt.fails {
+		if len(later) != tt.deferred || (err != nil) != tt.fails {
 			t.Errorf("%s: %d to come later, %v", name, len(later), err)
 		}
 	}

@@ -20,8 +20,8 @@ import (
 func TestHowLongSystemdWaitsForANodeWithoutRules(t *testing.T) {
 	const never = time.Hour
 	for name, c := range map[string]struct {
-		boots              bool
-		opens, rules, want time.Duration
+		boots                        bool
+		opensAfter, rulesAfter, want time.Duration
 	}{
 		"a boot without a quorum":    {true, 0, never, bootWait},
 		"a boot without the key":     {true, never, never, bootWait},
@@ -33,8 +33,8 @@ func TestHowLongSystemdWaitsForANodeWithoutRules(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			began, ended := time.Now(), never
 			job := &startJob{answers: make(chan struct{}), end: func() { ended = time.Since(began) }}
-			defer time.AfterFunc(c.opens, func() { close(job.answers) }).Stop()
-			ctx, cancel := context.WithTimeout(t.Context(), c.rules)
+			defer time.AfterFunc(c.opensAfter, func() { close(job.answers) }).Stop()
+			ctx, cancel := context.WithTimeout(t.Context(), c.rulesAfter)
 			defer cancel()
 			job.limit(ctx, func(context.Context) bool { return c.boots })
 			if ended != c.want {

@@ -31,7 +31,7 @@ func result(t testing.TB, as string, files ...File) (config, all string) {
 	return config, all
 }
 
-func runRows(t *testing.T, rows []importCase) {
+func runCases(t *testing.T, rows []importCase) {
 	t.Setenv("EARSHOT_PEERS", "192.0.2.1")
 	for _, c := range rows {
 		t.Run(c.name, func(t *testing.T) {
@@ -78,7 +78,7 @@ func virtual(port, body, check string) string {
 }
 
 func TestKeepalived(t *testing.T) {
-	runRows(t, []importCase{
+	runCases(t, []importCase{
 		{"track_process", in("vrrp_track_process p {\n process /usr/sbin/nginx\n}\n" + instance("track_process {\n p\n}")), in("check: {process: nginx}"), in("not needed")},
 		{"Postfix's master is no primary", in(script(`script "killall -0 master"`)), in("process: master"), in("\n    role_by: database", "select a primary")},
 		{"a script that asks for the primary", in(script(`script "redis-cli role | grep master"`)), in("\n    role_by: database"), nil},
@@ -133,7 +133,7 @@ func director(port, body string) string {
 }
 
 func TestLdirectord(t *testing.T) {
-	runRows(t, []importCase{
+	runCases(t, []importCase{
 		{"FTP", in(director("21", "service=ftp")), in("hash: sourceip\n", "move_when: idle", "banner: ftp"), nil},
 		{"FTP on another port", in(director("2121", "service=ftp")), in("hash: sourceip\n", `address: "127.0.0.1:2121"`), nil},
 		{"SMTP on 587", in(director("587", "")), in(`banner: smtp, address: "127.0.0.1:587"`), nil},
@@ -198,14 +198,14 @@ func TestHAProxy(t *testing.T) {
 		rows = append(rows, importCase{option, in(listen("8000", "", "check "+option)), kept, replaced},
 			importCase{"default " + option, in("defaults\n default-server " + option + "\n" + listen("8000", "", "check")), kept, replaced})
 	}
-	runRows(t, rows)
+	runCases(t, rows)
 }
 
 const clonedIP = "primitive ip IPaddr2 params ip=10.77.0.50 cidr_netmask=255.255.255.0\nclone ips ip\n"
 
 func TestOtherFormats(t *testing.T) {
 	const rule = "iptables -A INPUT -d 10.77.0.50 -j CLUSTERIP --new"
-	runRows(t, []importCase{
+	runCases(t, []importCase{
 		{"the default of clusterip_hash", in(clonedIP), in(shared+"/24", "hash: sourceip-sourceport"), nil},
 		{"a hash without a clone", in("primitive ip IPaddr2 params ip=10.77.0.50 clusterip_hash=sourceip\n"), in("\n    active: one"), in("hash:")},
 		{"a stopped clone", in(strings.Replace(clonedIP, "ips ip", "ips ip meta target-role=Stopped", 1)), in("stopped"), in(shared)},
@@ -263,7 +263,7 @@ func TestASingleWriterIsNeverShared(t *testing.T) {
 		rows = append(rows, importCase{name, files, in("writ"), in(shared, "  active: one")})
 	}
 	notify := "notify_master /bin/redis-up\nnotify_backup /bin/down\nnotify_fault /bin/broken\nnotify /bin/any"
-	runRows(t, append(rows,
+	runCases(t, append(rows,
 		importCase{"beside a balanced service", in(virtual("3306", "lb_algo fo", "") + virtual("80", "", "")), in("#   ports: [tcp/3306]", "\n    ports: [tcp/80]"), in(one)},
 		importCase{"each notify script", in(instance(notify)), in(
 			"is active. It may run twice in a row\n    #   f1.conf:6  notify_master /bin/redis-up\n",
@@ -299,7 +299,7 @@ func TestAVirtualIPIsNoGateway(t *testing.T) {
 	} {
 		rows = append(rows, importCase{name, files, in("# " + maybeGateway), in(shared)})
 	}
-	runRows(t, append(rows,
+	runCases(t, append(rows,
 		importCase{"HAProxy's source", in(listen("80", "", "source 10.77.0.50")), in(shared, "    # "+maybeGateway), nil},
 		importCase{"a web server on two interfaces", in(script(`script "pidof nginx"`) + inner), in(shared, maybeGateway+"\n    #   f1.conf:16  10.78.0.50"), nil},
 		importCase{"behind NAT", in("virtual_server 10.78.0.50 80 {\n real_server 10.77.0.1 80 {\n}\n}\n" + instance("") + inner), in("no gateway"), in(shared)},
@@ -313,7 +313,7 @@ func TestWhatTheOldToolGuaranteedIsKept(t *testing.T) {
 	}
 	elsewhere := strings.NewReplacer("10.77.0.50", "10.77.0.51", "10.77.0.1", "10.77.0.3", "10.77.0.2", "10.77.0.4").Replace
 	closed, groups, retry := "\n    other_ports: closed", "only these machines served it", "repeats a failed check"
-	runRows(t, []importCase{
+	runCases(t, []importCase{
 		{"LVS passes one port", in(virtual("80", "", "")), in(closed), nil},
 		{"so does ldirectord", in("virtual=10.77.0.50:80\n\treal=10.77.0.1 gate\n"), in(closed), nil},
 		{"and HAProxy", in(listen("25", "", "")), in(closed), nil},

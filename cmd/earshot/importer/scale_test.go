@@ -72,7 +72,7 @@ func TestLimits(t *testing.T) {
 	for i := range 30 {
 		doubling += fmt.Sprintf("$V%d=${V%d}${V%[2]d}\n", i+1, i)
 	}
-	runRows(t, []importCase{
+	runCases(t, []importCase{
 		{"services", in(repeat(mostServices+9, director("3N", ""))), in("tcp/31000", "more than 1000 services"), in("tcp/31001")},
 		{"parameters that double", in(doubling + instance("$V30")), in("expand to more than 8 MiB"), nil},
 		{"a long loop", in(instance("~SEQ(I, 2000000000) priority $I")), in("expand to more than 8 MiB"), nil},

@@ -11,7 +11,7 @@ import (
 const plainIP = "primitive ip IPaddr2 params ip=10.77.0.50\n"
 
 func TestAFileOfNoSureFormatIsSkipped(t *testing.T) {
-	runRows(t, []importCase{
+	runCases(t, []importCase{
 		{"beside heartbeat's", in("n1 IPaddr::10.77.0.50\n", ucarp), in(shared, "TODO: skipped f2.conf"), in("10.0.0.", "!")},
 		{"before keepalived's", in(ucarp, instance("")), in(shared, "TODO: skipped f1.conf"), in("10.0.0.", "!")},
 		{"a script", in("#!/bin/sh\nping 10.0.0.1\n", instance("")), in(shared, "# skipped f1.conf"), in("10.0.0.", "!")},
@@ -33,7 +33,7 @@ func TestAFileOfNoSureFormatIsSkipped(t *testing.T) {
 
 func TestAnOwnAddressIsNotShared(t *testing.T) {
 	const admin = "frontend admin\n mode http\n bind 10.77.0.7:8080\n"
-	runRows(t, []importCase{
+	runCases(t, []importCase{
 		{"the cluster does not move it", in(instance(""), admin), in(shared, "may be a machine's own"), in("\n    address: 10.77.0.7")},
 		{"nothing tells", in(admin), in("TODO: if a machine has this address as its own"), nil},
 		{"the cluster moves it", in(instance(""), listen("80", "mode http", "")), in(shared), in("as its own", "machine's own")},
@@ -48,7 +48,7 @@ func TestABannedNodeDoesNotServe(t *testing.T) {
 		<primitive id="ip" type="IPaddr2"><instance_attributes><nvpair name="ip" value="10.77.0.50"/></instance_attributes></primitive>
 		<constraints>BAN</constraints></cib>`
 	two, none, todo := in("\n    nodes: [n1, n2]\n"), in("\n    nodes:"), in("TODO: Pacemaker may keep it off")
-	runRows(t, []importCase{
+	runCases(t, []importCase{
 		{"the address", in(nodes + plainIP + "location never ip -inf: q\n"), two, in("preferred node")},
 		{"a clone", in(nodes + clonedIP + "location cli-ban ips role=Started -INFINITY: q\n"), two, nil},
 		{"its server", in(nodes + plainIP + "primitive w nginx\ngroup g ip w\nlocation never w -inf: q\n"), two, nil},
@@ -66,7 +66,7 @@ func TestABannedNodeDoesNotServe(t *testing.T) {
 func TestTheOldWriterIsTheActiveNode(t *testing.T) {
 	const one, standby = "\n    active: one\n", "TODO: this server was a standby. Write weight: 0 into its node's file\n    #   f1.conf:3  10.77.0.2\n"
 	const first = "virtual=10.77.0.50:3306\n\treal=10.77.0.1 gate 65535\n"
-	runRows(t, []importCase{
+	runCases(t, []importCase{
 		{"weights", in(first + "\treal=10.77.0.2 gate 1\n"), in(one, standby), in("shares")},
 		{"weight 0", in(first + "\treal=10.77.0.2 gate 0\n"), in(one, standby), in("shares")},
 		{"a fallback server", in(first + "\tfallback=10.77.0.2:3306\n"), in(one, "was a standby", "peers: [10.77.0.1, 10.77.0.2]"), in("fallback: refuse")},
@@ -82,14 +82,14 @@ func TestTheOldWriterIsTheActiveNode(t *testing.T) {
 
 func TestProgramsOnAServerReachAnotherOne(t *testing.T) {
 	redirect := in("\n    local_clients: redirect")
-	runRows(t, []importCase{
+	runCases(t, []importCase{
 		{"HAProxy sent them there", in(instance(""), strings.Replace(listen("6443", "", "check"), "10.77.0.50", "*", 1)), redirect, nil},
 		{"without a check it did not", in(listen("6443", "", "")), in(shared), redirect},
 	})
 }
 
 func TestNotesAdviseValuesThatWork(t *testing.T) {
-	runRows(t, []importCase{
+	runCases(t, []importCase{
 		{"weights", in("virtual=10.77.0.50:80\n\treal=10.77.0.1 gate 6000\n\treal=10.77.0.2 gate 600\n"), in("weight: 1000 into", "weight: 100 into"), nil},
 		{"several long checks", in(virtual("80", "", "TCP_CHECK {\n}\nHTTP_GET {\n url {\n path /SERVER/"+strings.Repeat("a", 200)+"\n}\n}")), in("  check: [{tcp:"), in("…")},
 	})

@@ -20,7 +20,7 @@ func TestAGuessTakesNoServiceAway(t *testing.T) {
 		broker = "virtual_server 10.77.0.50 1883 {\n real_server 10.77.0.1 1883 {\n}\n}\n"
 	)
 	gateway, disk, lost := in(maybeGateway), in(maybeDisk, oneActive), in("Not shared", "!")
-	runRows(t, []importCase{
+	runCases(t, []importCase{
 		{"a router's number", in(strings.Replace(tracked("killall -0 haproxy"), ".50", ".254", 1)), gateway, lost},
 		{"the same without a check", in(strings.Replace(instance(""), ".50", ".1", 1)), gateway, lost},
 		{"the same for a database", in(strings.Replace(tracked("pidof mysqld"), ".50", ".254", 1)), in(maybeGateway, oneActive), lost},
@@ -42,7 +42,7 @@ func TestAGuessTakesNoServiceAway(t *testing.T) {
 
 func TestAGuessTakesNoFailoverAway(t *testing.T) {
 	const byDatabase = "\n    role_by: database"
-	runRows(t, []importCase{
+	runCases(t, []importCase{
 		{"a master of no database", in(tracked("/etc/keepalived/check_master.sh")), in(survives), in(byDatabase)},
 		{"a database's name", in(strings.Replace(instance(""), "VI", "db", 1)), in("TODO: one node serves", survives), nil},
 		{"a broker's name", in(tracked("pidof kamailio")), in(oneActive, survives), nil},
@@ -60,7 +60,7 @@ func TestAGuessTakesNoFailoverAway(t *testing.T) {
 func TestANeededStepIsATODO(t *testing.T) {
 	const floating = "vrrp_instance web {\n interface eth1\n notify_master /bin/assign\n}\n"
 	lvs := virtual("80", "", "")
-	runRows(t, []importCase{
+	runCases(t, []importCase{
 		{"a witness", in(plainIP), in("TODO: with two nodes, add a witness"), in(survives)},
 		{"another port", in(strings.Replace(lvs, ".2 80", ".2 8080", 1)), in("TODO: the server has another port"), nil},
 		{"another network", in(strings.Replace(lvs, "77.0.2", "78.0.2", 1)), in("TODO: this server is outside 10.77.0.0/24"), nil},
@@ -81,7 +81,7 @@ func TestANeededStepIsATODO(t *testing.T) {
 
 func TestAWeightIsANoteOfTheCheckThatIsWritten(t *testing.T) {
 	note := in("left out: checks have no weight")
-	runRows(t, []importCase{
+	runCases(t, []importCase{
 		{"a script", in(script("script \"test -f /etc/prefer\"\n weight 50")), note, nil},
 		{"an interface", in(instance("track_interface {\n eth2 weight 5\n}")), note, nil},
 		{"a script that is left out", in(script("script \"pidof keepalived\"\n weight 50")), in("it tests keepalived itself"), note},
@@ -91,7 +91,7 @@ func TestAWeightIsANoteOfTheCheckThatIsWritten(t *testing.T) {
 func TestCLUSTERIPOnARouterGetsATODO(t *testing.T) {
 	const outer, inner = "-A INPUT -d 10.77.0.50 -i eth0 -j CLUSTERIP\n", "-A INPUT -d 10.78.0.50 -i eth1 -j CLUSTERIP\n"
 	const forward = "-A FORWARD -i eth0 -o eth1 -j ACCEPT\n"
-	runRows(t, []importCase{
+	runCases(t, []importCase{
 		{"forwarding between its interfaces", in(outer + inner + forward), in(maybeGateway, "address: 10.78.0.50"), nil},
 		{"no forwarding", in(outer + inner), nil, in(maybeGateway)},
 		{"one interface", in(outer + forward), nil, in(maybeGateway)},
@@ -109,7 +109,7 @@ func TestACommandLineIsNoHaresources(t *testing.T) {
 func TestHAProxyStaysUnlessItsServersCanBeACluster(t *testing.T) {
 	replaced, kept := in(replacesHAProxy), in(keepHAProxy)
 	far := strings.NewReplacer("77.0.2", "77.9.2", "10.77.0.50", "*").Replace(listen("80", "", ""))
-	runRows(t, []importCase{
+	runCases(t, []importCase{
 		{"one server", in(instance(""), "listen p\n bind *:80\n server a 10.77.0.1\n"), kept, replaced},
 		{"one in the subnet", in(instance(""), far), kept, replaced},
 		{"a larger subnet", in(strings.Replace(instance(""), "/24", "/16", 1), far), replaced, kept},
@@ -119,7 +119,7 @@ func TestHAProxyStaysUnlessItsServersCanBeACluster(t *testing.T) {
 // MariaDB would count each connection of the check against HAProxy's address.
 func TestTheCheckOfHAProxyDoesNotLockItOut(t *testing.T) {
 	const kept = "listen a\n bind 10.77.0.50:PORT\n mode tcp\n server a 10.77.0.1:3307 send-proxy\n"
-	runRows(t, []importCase{
+	runCases(t, []importCase{
 		{"MariaDB", in(strings.Replace(kept, "PORT", "3306", 1)), in("socket: tcp/3306"), in("tcp: ")},
 		{"another server", in(strings.Replace(kept, "PORT", "25", 1)), in("10.77.0.50:25"), in("socket: ")},
 	})
