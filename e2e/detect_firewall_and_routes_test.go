@@ -114,10 +114,11 @@ func TestAFactMovesAShareWithoutAClientF2N5(t *testing.T) {
 	// With a policy of drop, these rules also lose the replies to the agent's own requests.
 	s.n2.sh("for rule in '-i lo' '-p tcp --dport 53' '-p tcp --dport 7440' '-p icmp'; do iptables-legacy -A INPUT $rule -j ACCEPT; done")
 	for _, c := range []struct{ do, undo, cause, cure string }{
-		{vpnUp, vpnDown, "leave by wg0", "ip rule add from " + serviceAddr.String()},
-		{"nft delete element inet site open { 53 }", "nft add element inet site open { 53 }", "nftables blocks udp/53", "nft insert rule inet site c"},
-		{"iptables-legacy -P INPUT DROP", "iptables-legacy -P INPUT ACCEPT", "iptables-legacy blocks udp/53", "--dport 53 -j ACCEPT"},
-		{ufwWithoutUDP, "ufw allow 53/udp", "ufw blocks udp/53", "sudo ufw allow 53/udp"},
+		{do: vpnUp, undo: vpnDown, cause: "leave by wg0", cure: "ip rule add from " + serviceAddr.String()},
+		{do: "nft delete element inet site open { 53 }", undo: "nft add element inet site open { 53 }", cause: "nftables blocks udp/53",
+			cure: "nft insert rule inet site c"},
+		{do: "iptables-legacy -P INPUT DROP", undo: "iptables-legacy -P INPUT ACCEPT", cause: "iptables-legacy blocks udp/53", cure: "--dport 53 -j ACCEPT"},
+		{do: ufwWithoutUDP, undo: "ufw allow 53/udp", cause: "ufw blocks udp/53", cure: "sudo ufw allow 53/udp"},
 	} {
 		allServed(t, "before", s.wanted(), resolves)
 		s.n2.sh(c.do)

@@ -99,8 +99,8 @@ func TestHandshakesAreWatchedInEveryMode(t *testing.T) {
 		mode    string
 		v6, xdp bool
 	}{
-		"unicast": {3, "unicast", false, false}, "unicast, IPv6, two nodes": {2, "unicast", true, false},
-		"IPv6 with XDP": {3, "", true, true}, "stealth with XDP, two nodes": {2, "stealth", false, true},
+		"unicast": {nodes: 3, mode: "unicast"}, "unicast, IPv6, two nodes": {nodes: 2, mode: "unicast", v6: true},
+		"IPv6 with XDP": {nodes: 3, v6: true, xdp: true}, "stealth with XDP, two nodes": {nodes: 2, mode: "stealth", xdp: true},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()

@@ -93,10 +93,10 @@ func TestInitIsNotFooledByARouter(t *testing.T) {
 		router  string
 		unicast bool
 	}{
-		"it has an old entry":           {refuse + " && ip neigh replace 192.168.56.20 lladdr NODE nud reachable dev eth1", true},
-		"it ignores pings":              {refuse + " && " + noPings, true},
-		"it only ignores pings":         {noPings, false},
-		"it only has an old entry, too": {noPings + " && ip neigh replace 192.168.56.20 lladdr NODE nud reachable dev eth1", false},
+		"it has an old entry":           {router: refuse + " && ip neigh replace 192.168.56.20 lladdr NODE nud reachable dev eth1", unicast: true},
+		"it ignores pings":              {router: refuse + " && " + noPings, unicast: true},
+		"it only ignores pings":         {router: noPings, unicast: false},
+		"it only has an old entry, too": {router: noPings + " && ip neigh replace 192.168.56.20 lladdr NODE nud reachable dev eth1", unicast: false},
 	} {
 		t.Run(name, func(t *testing.T) {
 			if !c.unicast {

@@ -43,8 +43,8 @@ func TestATestDatagramFindsAFilterH4H6(t *testing.T) {
 		mode, cause string
 		v6          bool
 	}{
-		"in front of the node": {2, "", "a hypervisor's firewall", false},
-		"on the node":          {3, "unicast", "a firewall drops", true},
+		"in front of the node": {nodes: 2, cause: "a hypervisor's firewall"},
+		"on the node":          {nodes: 3, mode: "unicast", cause: "a firewall drops", v6: true},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()

@@ -44,22 +44,22 @@ func damages() []damage {
 		}
 	}
 	return []damage{
-		{"raft.db is cut off", func(dir string, r *rand.Rand) (func() error, error) {
+		{name: "raft.db is cut off", do: func(dir string, r *rand.Rand) (func() error, error) {
 			path := filepath.Join(dir, "raft.db")
 			info, err := os.Stat(path)
 			if err != nil {
 				return nil, err
 			}
 			return nil, os.Truncate(path, r.Int64N(info.Size()))
-		}, false},
-		{"a page is empty", changePage(func(page, _ []byte, _ *rand.Rand) { clear(page) }), false},
-		{"a page is at the place of another", changePage(func(page, other []byte, _ *rand.Rand) { copy(page, other) }), false},
-		{"some bytes are others", changePage(func(page, _ []byte, r *rand.Rand) {
+		}},
+		{name: "a page is empty", do: changePage(func(page, _ []byte, _ *rand.Rand) { clear(page) })},
+		{name: "a page is at the place of another", do: changePage(func(page, other []byte, _ *rand.Rand) { copy(page, other) })},
+		{name: "some bytes are others", do: changePage(func(page, _ []byte, r *rand.Rand) {
 			for range 16 {
 				page[r.IntN(len(page))] = byte(r.Uint32())
 			}
-		}), false},
-		{"a file is missing", func(dir string, r *rand.Rand) (func() error, error) {
+		})},
+		{name: "a file is missing", do: func(dir string, r *rand.Rand) (func() error, error) {
 			var files []string
 			err := filepath.WalkDir(dir, func(path string, _ fs.DirEntry, err error) error {
 				if path != dir {
@@ -68,21 +68,21 @@ func damages() []damage {
 				return err
 			})
 			return nil, errors.Join(err, os.RemoveAll(files[r.IntN(len(files))]))
-		}, false},
-		{"it belongs to another user", func(dir string, _ *rand.Rand) (func() error, error) {
+		}},
+		{name: "it belongs to another user", do: func(dir string, _ *rand.Rand) (func() error, error) {
 			return nil, filepath.WalkDir(dir, func(path string, _ fs.DirEntry, err error) error {
 				return errors.Join(err, os.Chown(path, 65534, 65534))
 			})
-		}, true},
-		{"it can only be read", onDisk(func(dir string) error {
+		}, fatal: true},
+		{name: "it can only be read", do: onDisk(func(dir string) error {
 			return unix.Mount("", dir, "", unix.MS_REMOUNT|unix.MS_RDONLY, "")
-		}), true},
-		{"its disk is full", onDisk(func(dir string) error {
+		}), fatal: true},
+		{name: "its disk is full", do: onDisk(func(dir string) error {
 			if err := os.WriteFile(filepath.Join(dir, "fill"), make([]byte, 16<<20), 0o600); !errors.Is(err, unix.ENOSPC) {
 				return fmt.Errorf("the disk is not full: %w", err)
 			}
 			return nil
-		}), false},
+		})},
 	}
 }
 

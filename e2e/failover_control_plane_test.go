@@ -37,24 +37,24 @@ func unharmed(t *testing.T, r duel.Result) {
 func TestTroubleInTheControlPlaneIsNoOutage(t *testing.T) {
 	brief, long := inTurn(duel.BlockTCP(9*time.Second)), inTurn(duel.BlockAgents(2*time.Minute), duel.BadConfig(14*time.Second))
 	runDuels(t, unharmed, []duelCase{
-		{"2 nodes", duel.Options{Nodes: 2}, nil, long},
-		{"3 nodes", duel.Options{Nodes: 3}, nil, long},
-		{"5 nodes", duel.Options{Nodes: 5}, nil, long},
-		{"IPv6", duel.Options{Nodes: 3, IPv6: true}, nil, brief},
-		{"unicast", duel.Options{Nodes: 3, MACMode: "unicast"}, nil, brief},
-		{"IPv6 on 2", duel.Options{Nodes: 2, IPv6: true}, nil, brief},
-		{"unicast on 2", duel.Options{Nodes: 2, MACMode: "unicast"}, nil, brief},
-		{"xdp", duel.Options{Nodes: 3, XDP: true}, nil, brief},
+		{name: "2 nodes", site: duel.Options{Nodes: 2}, full: long},
+		{name: "3 nodes", site: duel.Options{Nodes: 3}, full: long},
+		{name: "5 nodes", site: duel.Options{Nodes: 5}, full: long},
+		{name: "IPv6", site: duel.Options{Nodes: 3, IPv6: true}, full: brief},
+		{name: "unicast", site: duel.Options{Nodes: 3, MACMode: "unicast"}, full: brief},
+		{name: "IPv6 on 2", site: duel.Options{Nodes: 2, IPv6: true}, full: brief},
+		{name: "unicast on 2", site: duel.Options{Nodes: 2, MACMode: "unicast"}, full: brief},
+		{name: "xdp", site: duel.Options{Nodes: 3, XDP: true}, full: brief},
 	})
 }
 
 func TestTheLastTwoOfThreeNodesFailOverS23(t *testing.T) {
-	runDuels(t, noneFailed, []duelCase{{"3 nodes", duel.Options{Nodes: 3}, nil, ofEither(duel.OneOutOneDies())}})
+	runDuels(t, noneFailed, []duelCase{{name: "3 nodes", site: duel.Options{Nodes: 3}, full: ofEither(duel.OneOutOneDies())}})
 }
 
 // The node's own connections cannot go on meanwhile, but they outlast it.
 func TestAFirewallThatDropsAllBreaksNoConnectionS21(t *testing.T) {
-	runDuels(t, noneBroken, []duelCase{{"2 nodes", duel.Options{Nodes: 2}, nil, ofEither(duel.DropInput(10 * time.Second))}})
+	runDuels(t, noneBroken, []duelCase{{name: "2 nodes", site: duel.Options{Nodes: 2}, full: ofEither(duel.DropInput(10 * time.Second))}})
 }
 
 // statusSays waits until a node's status has all these texts, however its lines are wrapped.
@@ -124,7 +124,10 @@ func TestOneOfTwoNodesDropsAllInputS21(t *testing.T) {
 		voter bool
 		proto load.Kind
 		port  uint16
-	}{{true, load.HTTP, webPort}, {false, load.UDP, echoPort}, {false, load.HTTP, webPort}, {true, load.UDP, echoPort}} {
+	}{
+		{voter: true, proto: load.HTTP, port: webPort}, {voter: false, proto: load.UDP, port: echoPort},
+		{voter: false, proto: load.HTTP, port: webPort}, {voter: true, proto: load.UDP, port: echoPort},
+	} {
 		t.Run(fmt.Sprint(c), func(t *testing.T) {
 			if i > 1 {
 				onlyInStories(t)

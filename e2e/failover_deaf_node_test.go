@@ -10,19 +10,19 @@ import (
 func TestADeafNodesConnectionsAreResetG3(t *testing.T) {
 	either, follower := ofEither(duel.Deafen()), inTurn(duel.Deafen().OfFollower())
 	runDuels(t, victimsAreReset, []duelCase{
-		{"2 nodes", duel.Options{Nodes: 2}, nil, either},
-		{"3 nodes", duel.Options{Nodes: 3}, nil, either},
-		{"quiet", duel.Options{Nodes: 3, Quiet: true}, nil, follower},
-		{"IPv6", duel.Options{Nodes: 2, IPv6: true}, nil, follower},
+		{name: "2 nodes", site: duel.Options{Nodes: 2}, full: either},
+		{name: "3 nodes", site: duel.Options{Nodes: 3}, full: either},
+		{name: "quiet", site: duel.Options{Nodes: 3, Quiet: true}, full: follower},
+		{name: "IPv6", site: duel.Options{Nodes: 2, IPv6: true}, full: follower},
 	})
 }
 
 func TestConnectionsBehindAPolicyOfDropAreResetG3(t *testing.T) {
 	once := inTurn(duel.KeepDroppingInput())
 	runDuels(t, victimsAreReset, []duelCase{
-		{"2 nodes", duel.Options{Nodes: 2}, nil, ofEither(duel.KeepDroppingInput())},
-		{"quiet", duel.Options{Nodes: 3, Quiet: true}, nil, once},
-		{"IPv6", duel.Options{Nodes: 3, IPv6: true}, nil, once},
+		{name: "2 nodes", site: duel.Options{Nodes: 2}, full: ofEither(duel.KeepDroppingInput())},
+		{name: "quiet", site: duel.Options{Nodes: 3, Quiet: true}, full: once},
+		{name: "IPv6", site: duel.Options{Nodes: 3, IPv6: true}, full: once},
 	})
 }
 
@@ -32,16 +32,16 @@ func TestADeafUnicastNodesBusyConnectionsAreResetG3(t *testing.T) {
 		if r.Busy.Count < r.Busy.Of {
 			t.Errorf("reset: %v", r.Busy)
 		}
-	}, []duelCase{{"3 nodes", duel.Options{Nodes: 3, MACMode: "unicast"}, nil, ofEither(duel.Deafen())}})
+	}, []duelCase{{name: "3 nodes", site: duel.Options{Nodes: 3, MACMode: "unicast"}, full: ofEither(duel.Deafen())}})
 }
 
 func TestConnectionsThatWorkOutlastTheGraceG3(t *testing.T) {
 	firewall := inTurn(duel.KeepOnlyConnections(10 * time.Second).OfFollower())
 	runDuels(t, noneBroken, []duelCase{
-		{"2 nodes", duel.Options{Nodes: 2}, nil, ofEither(duel.KeepOnlyConnections(10 * time.Second))},
-		{"quiet", duel.Options{Nodes: 2, Quiet: true}, nil, firewall},
-		{"IPv6", duel.Options{Nodes: 3, IPv6: true, Quiet: true}, nil, firewall},
-		{"unicast", duel.Options{Nodes: 3, MACMode: "unicast"}, nil, firewall},
-		{"containers", duel.Options{Nodes: 3, Containers: true}, nil, firewall},
+		{name: "2 nodes", site: duel.Options{Nodes: 2}, full: ofEither(duel.KeepOnlyConnections(10 * time.Second))},
+		{name: "quiet", site: duel.Options{Nodes: 2, Quiet: true}, full: firewall},
+		{name: "IPv6", site: duel.Options{Nodes: 3, IPv6: true, Quiet: true}, full: firewall},
+		{name: "unicast", site: duel.Options{Nodes: 3, MACMode: "unicast"}, full: firewall},
+		{name: "containers", site: duel.Options{Nodes: 3, Containers: true}, full: firewall},
 	})
 }

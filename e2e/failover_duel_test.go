@@ -44,15 +44,16 @@ func TestAHiccupBreaksNoConnection(t *testing.T) {
 	}
 	some := append(ofEither(duel.Stun(2*s)), duel.Stall(2*s), duel.Flap(2*s).OfFollower())
 	runDuels(t, noneBroken, []duelCase{
-		{"2 nodes", duel.Options{Nodes: 2}, append(ofEither(duel.Stun(s)), duel.Flap(s)), all()},
-		{"3 nodes", duel.Options{Nodes: 3}, inTurn(duel.Stun(s), duel.Stall(s).OfFollower(), duel.FlushInDrain()), all(ofEither(duel.Isolate(5 * s))...)},
-		{"IPv6 on 2", duel.Options{Nodes: 2, IPv6: true}, nil, some},
-		{"IPv6 on 3", duel.Options{Nodes: 3, IPv6: true}, nil, some},
-		{"stealth", duel.Options{Nodes: 3, MACMode: "stealth"}, nil, some},
-		{"unicast on 2", duel.Options{Nodes: 2, MACMode: "unicast"}, nil, some},
-		{"unicast on 3", duel.Options{Nodes: 3, MACMode: "unicast"}, nil, some},
-		{"xdp", duel.Options{Nodes: 3, XDP: true}, nil, some},
-		{"containers", duel.Options{Nodes: 3, Containers: true}, nil, some},
+		{name: "2 nodes", site: duel.Options{Nodes: 2}, short: append(ofEither(duel.Stun(s)), duel.Flap(s)), full: all()},
+		{name: "3 nodes", site: duel.Options{Nodes: 3}, short: inTurn(duel.Stun(s), duel.Stall(s).OfFollower(), duel.FlushInDrain()),
+			full: all(ofEither(duel.Isolate(5 * s))...)},
+		{name: "IPv6 on 2", site: duel.Options{Nodes: 2, IPv6: true}, full: some},
+		{name: "IPv6 on 3", site: duel.Options{Nodes: 3, IPv6: true}, full: some},
+		{name: "stealth", site: duel.Options{Nodes: 3, MACMode: "stealth"}, full: some},
+		{name: "unicast on 2", site: duel.Options{Nodes: 2, MACMode: "unicast"}, full: some},
+		{name: "unicast on 3", site: duel.Options{Nodes: 3, MACMode: "unicast"}, full: some},
+		{name: "xdp", site: duel.Options{Nodes: 3, XDP: true}, full: some},
+		{name: "containers", site: duel.Options{Nodes: 3, Containers: true}, full: some},
 	})
 }
 
@@ -61,12 +62,12 @@ func TestASwitchRebootBreaksNoConnection(t *testing.T) {
 	const s = time.Second
 	reboot, hosts := duel.SwitchReboot(14*s, 2*s), duel.Hypervisors(14*s)
 	runDuels(t, noneBroken, []duelCase{
-		{"2 nodes", duel.Options{Nodes: 2}, nil, ofEither(reboot)},
-		{"3 nodes", duel.Options{Nodes: 3}, nil, inTurn(reboot, hosts)},
-		{"survive on 3", duel.Options{Nodes: 3, QuorumLoss: "survive"}, nil, inTurn(reboot)},
-		{"unicast on 2", duel.Options{Nodes: 2, MACMode: "unicast"}, nil, inTurn(reboot)},
-		{"unicast on 3", duel.Options{Nodes: 3, MACMode: "unicast"}, nil, inTurn(reboot, hosts)},
-		{"IPv6 on 3", duel.Options{Nodes: 3, IPv6: true}, nil, inTurn(reboot, hosts)},
+		{name: "2 nodes", site: duel.Options{Nodes: 2}, full: ofEither(reboot)},
+		{name: "3 nodes", site: duel.Options{Nodes: 3}, full: inTurn(reboot, hosts)},
+		{name: "survive on 3", site: duel.Options{Nodes: 3, QuorumLoss: "survive"}, full: inTurn(reboot)},
+		{name: "unicast on 2", site: duel.Options{Nodes: 2, MACMode: "unicast"}, full: inTurn(reboot)},
+		{name: "unicast on 3", site: duel.Options{Nodes: 3, MACMode: "unicast"}, full: inTurn(reboot, hosts)},
+		{name: "IPv6 on 3", site: duel.Options{Nodes: 3, IPv6: true}, full: inTurn(reboot, hosts)},
 	})
 }
 
@@ -79,13 +80,13 @@ func TestOpenConnectionsGoOnWithoutAgents(t *testing.T) {
 			t.Errorf("%d busy connections stood still", r.Stood)
 		}
 	}, []duelCase{
-		{"2 nodes", duel.Options{Nodes: 2}, nil, long},
-		{"3 nodes", duel.Options{Nodes: 3}, brief, long},
-		{"IPv6", duel.Options{Nodes: 3, IPv6: true}, nil, brief},
-		{"stealth", duel.Options{Nodes: 3, MACMode: "stealth"}, nil, brief},
-		{"unicast", duel.Options{Nodes: 3, MACMode: "unicast"}, nil, brief},
-		{"xdp", duel.Options{Nodes: 3, XDP: true}, nil, brief},
-		{"containers", duel.Options{Nodes: 3, Containers: true}, nil, brief},
+		{name: "2 nodes", site: duel.Options{Nodes: 2}, full: long},
+		{name: "3 nodes", site: duel.Options{Nodes: 3}, short: brief, full: long},
+		{name: "IPv6", site: duel.Options{Nodes: 3, IPv6: true}, full: brief},
+		{name: "stealth", site: duel.Options{Nodes: 3, MACMode: "stealth"}, full: brief},
+		{name: "unicast", site: duel.Options{Nodes: 3, MACMode: "unicast"}, full: brief},
+		{name: "xdp", site: duel.Options{Nodes: 3, XDP: true}, full: brief},
+		{name: "containers", site: duel.Options{Nodes: 3, Containers: true}, full: brief},
 	})
 }
 
@@ -93,10 +94,10 @@ func TestOpenConnectionsGoOnWithoutAgents(t *testing.T) {
 func TestAPowerLossResetsTheNodesConnections(t *testing.T) {
 	either := ofEither(duel.PowerLoss())
 	runDuels(t, victimsAreReset, []duelCase{
-		{"2 nodes", duel.Options{Nodes: 2}, nil, either},
-		{"3 nodes", duel.Options{Nodes: 3}, inTurn(duel.PowerLoss()), either},
-		{"quiet on 2", duel.Options{Nodes: 2, Quiet: true}, inTurn(duel.PowerLoss()), either},
-		{"quiet on 3", duel.Options{Nodes: 3, Quiet: true}, nil, either},
+		{name: "2 nodes", site: duel.Options{Nodes: 2}, full: either},
+		{name: "3 nodes", site: duel.Options{Nodes: 3}, short: inTurn(duel.PowerLoss()), full: either},
+		{name: "quiet on 2", site: duel.Options{Nodes: 2, Quiet: true}, short: inTurn(duel.PowerLoss()), full: either},
+		{name: "quiet on 3", site: duel.Options{Nodes: 3, Quiet: true}, full: either},
 	})
 }
 

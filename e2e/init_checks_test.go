@@ -175,13 +175,13 @@ func TestAServerThatWaitsForItsAddressFailsOver(t *testing.T) {
 		setUp setUp
 		ipv6  bool
 	}{
-		"BIND":                   {bindServer(), byInit, false},
-		"BIND with IPv6":         {bindServer(), byInit, true},
-		"BIND by service add":    {bindServer(), byServiceAdd, false},
-		"BIND by 0.6.0":          {bindServer(), byTheSixthRelease, false},
-		"dnsmasq":                {dnsmasqServer(), byInit, false},
-		"dnsmasq by service add": {dnsmasqServer(), byServiceAdd, true},
-		"ntpd":                   {ntpServer(), byInit, false},
+		"BIND":                   {waitingServer: bindServer(), setUp: byInit},
+		"BIND with IPv6":         {waitingServer: bindServer(), setUp: byInit, ipv6: true},
+		"BIND by service add":    {waitingServer: bindServer(), setUp: byServiceAdd},
+		"BIND by 0.6.0":          {waitingServer: bindServer(), setUp: byTheSixthRelease},
+		"dnsmasq":                {waitingServer: dnsmasqServer(), setUp: byInit},
+		"dnsmasq by service add": {waitingServer: dnsmasqServer(), setUp: byServiceAdd, ipv6: true},
+		"ntpd":                   {waitingServer: ntpServer(), setUp: byInit},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()

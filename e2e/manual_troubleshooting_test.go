@@ -29,39 +29,40 @@ func troubleshootingCases() map[string]troubleshootingCase {
 	}
 	return map[string]troubleshootingCase{
 		"a router refuses the cluster MAC": {
-			"unresolved", "`earshot check --for VENDOR`",
-			func(s routedSite, _ *lab.Node) {
+			symptom: "unresolved", advice: "`earshot check --for VENDOR`",
+			strike: func(s routedSite, _ *lab.Node) {
 				refuse, _ := refusesMulticastMACs()
 				shellBy(s.t, s.router.Run, refuse+" && ip neigh flush dev eth1")
 			},
-			func(s routedSite, n *lab.Node) {
+			cure: func(s routedSite, n *lab.Node) {
 				_, entry, _ := strings.Cut(command(s.t, n, "check", "--for", "linux", "--config", n.ConfigFile()), "(service web)\n")
 				shellBy(s.t, s.router.Run, strings.ReplaceAll(entry, "DEVICE", "eth1"))
 			},
 		},
 		"a router has the MAC of the former master": {
-			"wrong_mac", "Delete the entry",
-			func(s routedSite, n *lab.Node) {
+			symptom: "wrong_mac", advice: "Delete the entry",
+			strike: func(s routedSite, n *lab.Node) {
 				shellBy(s.t, s.router.Run, fmt.Sprintf("ip neigh replace %s lladdr %s nud permanent dev eth1", s.vip, n.Port.MAC))
 			},
-			func(s routedSite, _ *lab.Node) {
+			cure: func(s routedSite, _ *lab.Node) {
 				shellBy(s.t, s.router.Run, fmt.Sprintf("ip neigh del %s dev eth1", s.vip))
 			},
 		},
 		"replies leave by the management network": {
-			"handshakes_fail", "`earshot check`",
-			func(s routedSite, _ *lab.Node) {
+			symptom: "handshakes_fail", advice: "`earshot check`",
+			strike: func(s routedSite, _ *lab.Node) {
 				for _, n := range s.Nodes {
 					shell(s.t, n, fmt.Sprintf("ip route del %s && ip route replace default via 192.168.57.1", s.router.Sources))
 				}
 			},
-			followCheck("not by eth1"),
+			cure: followCheck("not by eth1"),
 		},
 		"a firewall closes the service's port": {
-			"cannot serve", "`earshot check` on that node", firewall("tcp dport 80 drop"), followCheck("blocks tcp/80"),
+			symptom: "cannot serve", advice: "`earshot check` on that node", strike: firewall("tcp dport 80 drop"), cure: followCheck("blocks tcp/80"),
 		},
 		"a firewall closes the nodes' port": {
-			"cannot reach this node", "`earshot check` on that node", firewall("tcp dport 7440 drop"), followCheck("blocks tcp/7440"),
+			symptom: "cannot reach this node", advice: "`earshot check` on that node", strike: firewall("tcp dport 7440 drop"),
+			cure: followCheck("blocks tcp/7440"),
 		},
 	}
 }

@@ -32,7 +32,12 @@ type nodePosition struct {
 	leads bool
 }
 
-var nodePositions = map[string]nodePosition{"voter": {2, true}, "non-voter": {2, false}, "leader": {3, true}, "follower": {3, false}}
+var nodePositions = map[string]nodePosition{
+	"voter":     {nodes: 2, leads: true},
+	"non-voter": {nodes: 2, leads: false},
+	"leader":    {nodes: 3, leads: true},
+	"follower":  {nodes: 3, leads: false},
+}
 
 // inEachPosition runs a test for the node in each position. Only the position named short runs with -short.
 func inEachPosition(t *testing.T, short string, test func(t *testing.T, l *lab.Lab, n, other *lab.Node)) {

@@ -115,11 +115,11 @@ func TestAFailureInTheMiddleOfAMove(t *testing.T) {
 		// fail returns the node whose flows are lost, if any
 		fail func(c manualMove) *lab.Node
 	}{
-		{"the new owner is killed", false, func(c manualMove) *lab.Node {
+		{name: "the new owner is killed", fail: func(c manualMove) *lab.Node {
 			c.handOver()
 			return c.killDuring(c.next)
 		}},
-		{"the new owner is killed with held packets", false, func(c manualMove) *lab.Node {
+		{name: "the new owner is killed with held packets", fail: func(c manualMove) *lab.Node {
 			c.handOver()
 			require.NoError(c.t, c.former.Pause()) // so that it does not answer questions about its flows
 			lab.Eventually(c.t, moveLimit, "packets are queued", func() error {
@@ -131,31 +131,31 @@ func TestAFailureInTheMiddleOfAMove(t *testing.T) {
 			})
 			return c.killDuring(c.next, c.former.Resume)
 		}},
-		{"the former owner is killed", false, func(c manualMove) *lab.Node {
+		{name: "the former owner is killed", fail: func(c manualMove) *lab.Node {
 			c.handOver()
 			return c.killDuring(c.former)
 		}},
-		{"the new owner stops for long", true, func(c manualMove) *lab.Node {
+		{name: "the new owner stops for long", long: true, fail: func(c manualMove) *lab.Node {
 			c.handOver()
 			require.NoError(c.t, c.next.Pause())
 			c.othersTookOver(c.next, c.third)
 			require.NoError(c.t, c.next.Resume())
 			return c.next
 		}},
-		{"the former owner stops for long", true, func(c manualMove) *lab.Node {
+		{name: "the former owner stops for long", long: true, fail: func(c manualMove) *lab.Node {
 			require.NoError(c.t, c.former.Pause()) // so that it does not release the buckets
 			c.handOver()
 			c.othersTookOver(c.former, c.third)
 			require.NoError(c.t, c.former.Resume())
 			return c.former
 		}},
-		{"the former owner stops for a moment", true, func(c manualMove) *lab.Node {
+		{name: "the former owner stops for a moment", long: true, fail: func(c manualMove) *lab.Node {
 			require.NoError(c.t, c.former.Pause())
 			c.handOver()
 			require.NoError(c.t, c.former.Resume())
 			return nil
 		}},
-		{"the new owner stops for a moment", true, func(c manualMove) *lab.Node {
+		{name: "the new owner stops for a moment", long: true, fail: func(c manualMove) *lab.Node {
 			c.handOver()
 			require.NoError(c.t, c.next.Pause())
 			_, err := statusOf(c.third)

@@ -26,8 +26,8 @@ func TestFragmentedDatagramsAreAnsweredOnceAsTheMapSays(t *testing.T) {
 		sources []netip.Addr
 		count   int
 	}{
-		{"four", serviceAddr, l.Clients[0].SourceList(1000), fragmented},
-		{"six", sixthAddr, []netip.Addr{l.Clients[0].Port.IPv6}, fragmented / 5},
+		{service: "four", target: serviceAddr, sources: l.Clients[0].SourceList(1000), count: fragmented},
+		{service: "six", target: sixthAddr, sources: []netip.Addr{l.Clients[0].Port.IPv6}, count: fragmented / 5},
 	} {
 		t.Run(c.service, func(t *testing.T) {
 			w := watch(t, l)

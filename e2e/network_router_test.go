@@ -33,8 +33,8 @@ func TestARouterWithASmallPathBehindIt(t *testing.T) {
 		source  func(i int) netip.Addr
 		sources int
 	}{
-		{"four", serviceAddr, r.Source, 1000},
-		{"six", sixthAddr, func(i int) netip.Addr { return r.Sources6[i] }, len(r.Sources6)},
+		{service: "four", target: serviceAddr, source: r.Source, sources: 1000},
+		{service: "six", target: sixthAddr, source: func(i int) netip.Addr { return r.Sources6[i] }, sources: len(r.Sources6)},
 	} {
 		t.Run(c.service, func(t *testing.T) {
 			service, owners := ask(t, l.Nodes[0]).service(c.service), ownersOf(t, l.Nodes[0], c.service)

@@ -66,12 +66,13 @@ func TestApplyBreaksNoConnection(t *testing.T) {
 		moves  bool
 		seen   func(serviceStatus) bool
 	}{
-		{"hash", func(s *lab.Service) { s.Hash = "sourceip-sourceport" }, true, func(v serviceStatus) bool { return v.Hash == "sourceip-sourceport" }},
-		{"ports", func(s *lab.Service) { s.Ports = []string{"tcp/80", "tcp/8080"} }, true, func(serviceStatus) bool { return true }},
-		{"more buckets", func(s *lab.Service) { s.Buckets = 4096 }, true, func(v serviceStatus) bool { return v.Buckets == 4096 }},
-		{"drain", func(s *lab.Service) { s.Drain = lab.Duration(2 * time.Minute) }, false, func(serviceStatus) bool { return true }},
-		{"fewer buckets and a hash", func(s *lab.Service) { s.Hash, s.Buckets = "sourceip", 512 }, true,
-			func(v serviceStatus) bool { return v.Hash == "sourceip" && v.Buckets == 512 }},
+		{what: "hash", change: func(s *lab.Service) { s.Hash = "sourceip-sourceport" }, moves: true,
+			seen: func(v serviceStatus) bool { return v.Hash == "sourceip-sourceport" }},
+		{what: "ports", change: func(s *lab.Service) { s.Ports = []string{"tcp/80", "tcp/8080"} }, moves: true, seen: func(serviceStatus) bool { return true }},
+		{what: "more buckets", change: func(s *lab.Service) { s.Buckets = 4096 }, moves: true, seen: func(v serviceStatus) bool { return v.Buckets == 4096 }},
+		{what: "drain", change: func(s *lab.Service) { s.Drain = lab.Duration(2 * time.Minute) }, seen: func(serviceStatus) bool { return true }},
+		{what: "fewer buckets and a hash", change: func(s *lab.Service) { s.Hash, s.Buckets = "sourceip", 512 }, moves: true,
+			seen: func(v serviceStatus) bool { return v.Hash == "sourceip" && v.Buckets == 512 }},
 	} {
 		out := redefined(t, l.Nodes[i%len(l.Nodes)], func(s *lab.Service) {
 			*s = l.Nodes[0].Config.Services["web"]

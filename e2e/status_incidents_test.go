@@ -59,37 +59,37 @@ func incidents() map[string]incident {
 	// One rule hits all nodes at once. Otherwise the first one would be declared dead.
 	block, open := filter("bridge", "block", "type filter hook forward priority 0", "tcp dport 7440 drop; add rule bridge block c tcp sport 7440 drop")
 	return map[string]incident{
-		"2-the-follower-dies": {2, 1, loses(2), each(boot, 2), 1},
-		"2-the-leader-dies":   {2, 2, loses(1), each(boot, 1), 1},
-		"2-one-server-fails":  {2, 2, each(stop, 2), each(start, 2), 1},
-		"2-all-servers-fail":  {2, 2, each(stop, 1, 2), each(start, 1, 2), 2},
-		"3-two-nodes-die":     {3, 3, loses(1, 2), each(boot, 1, 2), 1},
-		"2-one-out-and-one-dies": {2, 2, func(s *mailingSite, n []*machine) {
+		"2-the-follower-dies": {nodes: 2, reader: 1, fault: loses(2), repair: each(boot, 2), nagiosExit: 1},
+		"2-the-leader-dies":   {nodes: 2, reader: 2, fault: loses(1), repair: each(boot, 1), nagiosExit: 1},
+		"2-one-server-fails":  {nodes: 2, reader: 2, fault: each(stop, 2), repair: each(start, 2), nagiosExit: 1},
+		"2-all-servers-fail":  {nodes: 2, reader: 2, fault: each(stop, 1, 2), repair: each(start, 1, 2), nagiosExit: 2},
+		"3-two-nodes-die":     {nodes: 3, reader: 3, fault: loses(1, 2), repair: each(boot, 1, 2), nagiosExit: 1},
+		"2-one-out-and-one-dies": {nodes: 2, reader: 2, fault: func(s *mailingSite, n []*machine) {
 			n[1].sh("earshot out --wait")
 			s.cutPower(n[0])
-		}, func(s *mailingSite, n []*machine) {
+		}, repair: func(s *mailingSite, n []*machine) {
 			n[1].sh("earshot in")
 			servedSoon(s.t, s.Lab, load.HTTP, webPort)
 			s.boot(n[0])
-		}, 2},
-		"2-a-typo-in-the-config": {2, 2, func(_ *mailingSite, n []*machine) {
+		}, nagiosExit: 2},
+		"2-a-typo-in-the-config": {nodes: 2, reader: 2, fault: func(_ *mailingSite, n []*machine) {
 			n[1].sh("cd /etc/earshot; cp earshot.yaml good; sed -i '1i wieght: 2' earshot.yaml; ! earshot reload")
-		}, func(_ *mailingSite, n []*machine) {
+		}, repair: func(_ *mailingSite, n []*machine) {
 			n[1].sh("mv /etc/earshot/good /etc/earshot/earshot.yaml; earshot reload")
-		}, 1},
-		"3-one-dies-beside-a-database": {3, 1, func(s *mailingSite, n []*machine) {
+		}, nagiosExit: 1},
+		"3-one-dies-beside-a-database": {nodes: 3, reader: 1, fault: func(s *mailingSite, n []*machine) {
 			n[0].sh("earshot service add 192.168.56.21 80 --name db active=one --yes; earshot move db n1")
 			loses(3)(s, n)
-		}, each(boot, 3), 1},
-		"3-a-cable-is-pulled": {3, 3, func(s *mailingSite, n []*machine) {
+		}, repair: each(boot, 3), nagiosExit: 1},
+		"3-a-cable-is-pulled": {nodes: 3, reader: 3, fault: func(s *mailingSite, n []*machine) {
 			require.NoError(s.t, s.SetLink(n[2].Node, false))
-		}, func(s *mailingSite, n []*machine) {
+		}, repair: func(s *mailingSite, n []*machine) {
 			require.NoError(s.t, s.SetLink(n[2].Node, true))
-		}, 3},
-		"3-a-firewall-blocks-one-agent": {3, 3, func(s *mailingSite, _ []*machine) {
+		}, nagiosExit: 3},
+		"3-a-firewall-blocks-one-agent": {nodes: 3, reader: 3, fault: func(s *mailingSite, _ []*machine) {
 			blockAgents(s.t, s.Nodes[2])
-		}, each(unblock, 3), 3},
-		"3-a-firewall-blocks-the-agents": {3, 2, atSwitch(block), atSwitch(open), 1},
+		}, repair: each(unblock, 3), nagiosExit: 3},
+		"3-a-firewall-blocks-the-agents": {nodes: 3, reader: 2, fault: atSwitch(block), repair: atSwitch(open), nagiosExit: 1},
 	}
 }
 

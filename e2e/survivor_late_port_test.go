@@ -318,7 +318,7 @@ func lastLogged(t *testing.T, n *lab.Node, message string, about *lab.Node) time
 // two agents of the release.
 func TestANodeReturnsBesideARelease(t *testing.T) {
 	longTest(t)
-	for _, c := range []struct{ unicast, releaseVotes bool }{{false, false}, {false, true}, {true, false}, {true, true}} {
+	for _, c := range []struct{ unicast, releaseVotes bool }{{}, {releaseVotes: true}, {unicast: true}, {unicast: true, releaseVotes: true}} {
 		t.Run(fmt.Sprintf("%+v", c), func(t *testing.T) {
 			t.Parallel()
 			s := web("sourceip-sourceport", "tcp/80", "udp/7000")

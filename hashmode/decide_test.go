@@ -25,14 +25,16 @@ func TestDecide(t *testing.T) {
 		want     string
 		mode     Mode
 	}{
-		{"a port of the second service", both, "tcp/443", true, "web", byPort},
-		{"a port in a range", []fakeService{{"dns", []string{"udp/53"}}, {"media", []string{"udp/8000-8999"}}}, "udp/8999", true, "media", byPort},
-		{"a port behind a range", []fakeService{{"dns", []string{"udp/53"}}, {"media", []string{"udp/8000-8999"}}}, "udp/9000", true, "dns", bySource},
-		{"a port that no service names", both, "tcp/22", true, "dns", bySource},
-		{"a packet without ports", both, "", false, "dns", bySource},
-		{"any port of a service that names none", []fakeService{{"all", nil}}, "tcp/22", true, "all", byPort},
-		{"a packet without ports to such a service", []fakeService{{"all", nil}}, "", false, "all", bySource},
-		{"an address without services", nil, "tcp/22", true, "", ""},
+		{what: "a port of the second service", services: both, port: "tcp/443", hasPorts: true, want: "web", mode: byPort},
+		{what: "a port in a range", services: []fakeService{{"dns", []string{"udp/53"}}, {"media", []string{"udp/8000-8999"}}}, port: "udp/8999",
+			hasPorts: true, want: "media", mode: byPort},
+		{what: "a port behind a range", services: []fakeService{{"dns", []string{"udp/53"}}, {"media", []string{"udp/8000-8999"}}}, port: "udp/9000",
+			hasPorts: true, want: "dns", mode: bySource},
+		{what: "a port that no service names", services: both, port: "tcp/22", hasPorts: true, want: "dns", mode: bySource},
+		{what: "a packet without ports", services: both, want: "dns", mode: bySource},
+		{what: "any port of a service that names none", services: []fakeService{{"all", nil}}, port: "tcp/22", hasPorts: true, want: "all", mode: byPort},
+		{what: "a packet without ports to such a service", services: []fakeService{{"all", nil}}, want: "all", mode: bySource},
+		{what: "an address without services", port: "tcp/22", hasPorts: true},
 	} {
 		service, spec := Decide(c.services, c.port, c.hasPorts)
 		if service.name != c.want || spec.Mode != c.mode {

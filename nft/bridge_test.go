@@ -40,9 +40,9 @@ func TestGuestsOnABridge(t *testing.T) {
 		filters string // bridge-nf-call-iptables
 		passes  bool
 	}{
-		"multicast":          {false, "0", true},
-		"multicast filtered": {false, "1", false},
-		"stealth":            {true, "0", false},
+		"multicast":          {filters: "0", passes: true},
+		"multicast filtered": {filters: "1", passes: false},
+		"stealth":            {stealth: true, filters: "0", passes: false},
 	} {
 		t.Run(name, func(t *testing.T) {
 			f := newPlaneFixture(t)

@@ -170,9 +170,9 @@ func TestTranslatedPorts(t *testing.T) {
 			own    hashmode.Set
 			leased bool
 		}{
-			"own":     {all16(), true},
-			"foreign": {hashmode.Set{}, true},
-			"silent":  {all16(), false},
+			"own":     {own: all16(), leased: true},
+			"foreign": {own: hashmode.Set{}, leased: true},
+			"silent":  {own: all16(), leased: false},
 		} {
 			t.Run(name, func(t *testing.T) {
 				f := newPlaneFixture(t)

@@ -175,12 +175,12 @@ func TestSparedAndFencedBucketsG1(t *testing.T) {
 				packet nfttest.Packet
 				passes bool
 			}{
-				"an open connection":                 {open, true},
-				"another node's connection":          {nfttest.TCPTo80(client(2), nfttest.ACK), false},
-				"its FIN, after a released SYN here": {foreignFIN, false},
-				"a SYN":                              {nfttest.TCPTo80(client(3), nfttest.SYN), spared},
-				"an old UDP flow":                    {nfttest.UDPTo(client(0), 80), spared},
-				"a new UDP flow":                     {nfttest.UDPTo(client(4), 80), spared},
+				"an open connection":                 {packet: open, passes: true},
+				"another node's connection":          {packet: nfttest.TCPTo80(client(2), nfttest.ACK), passes: false},
+				"its FIN, after a released SYN here": {packet: foreignFIN, passes: false},
+				"a SYN":                              {packet: nfttest.TCPTo80(client(3), nfttest.SYN), passes: spared},
+				"an old UDP flow":                    {packet: nfttest.UDPTo(client(0), 80), passes: spared},
+				"a new UDP flow":                     {packet: nfttest.UDPTo(client(4), 80), passes: spared},
 			} {
 				if passes := o.Passed(c.packet) == 1; passes != c.passes {
 					t.Errorf("%s: %s: passes is %v", state, name, passes)

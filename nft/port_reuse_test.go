@@ -158,7 +158,7 @@ func TestAHalfClosedConnectionResetsNoLaterOneG9(t *testing.T) {
 		flags uint8
 		size  int
 		acked uint32
-	}{{nfttest.ACK, 0, 500}, {nfttest.ACK | nfttest.PSH, 1, 0}, {nfttest.ACK, 500, 0}}
+	}{{flags: nfttest.ACK, size: 0, acked: 500}, {flags: nfttest.ACK | nfttest.PSH, size: 1, acked: 0}, {flags: nfttest.ACK, size: 500, acked: 0}}
 	nfttest.EachIP(t, func(t *testing.T, v6 bool) {
 		for i, s := range conntrackCases() {
 			f, kind := newPlaneFixture(t), kinds[i%len(kinds)]

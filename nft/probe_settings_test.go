@@ -33,15 +33,15 @@ func TestSettingsAreFixedByTheirCommands(t *testing.T) {
 		wrong map[string]int // path below /proc/sys to value
 		word  string
 	}{
-		{false, map[string]int{"net/ipv4/conf/eth1/rp_filter": 1}, "rp_filter"},
-		{false, map[string]int{"net/ipv4/conf/all/rp_filter": 1}, "rp_filter"},
-		{false, map[string]int{"net/ipv4/conf/eth1/arp_ignore": 8}, "arp_ignore"},
-		{false, map[string]int{"net/ipv4/conf/all/arp_ignore": 3, "net/ipv4/conf/eth1/arp_ignore": 4}, "arp_ignore"},
-		{false, map[string]int{"net/ipv4/conf/all/arp_filter": 1}, "arp_filter"},
-		{false, map[string]int{"net/ipv4/icmp_echo_ignore_all": 1}, "icmp_echo_ignore_all"},
-		{false, map[string]int{"net/netfilter/nf_conntrack_tcp_loose": 0}, "nf_conntrack_tcp_loose"},
-		{true, map[string]int{"net/ipv6/conf/eth1/disable_ipv6": 1}, "disable_ipv6"},
-		{true, map[string]int{"net/ipv6/icmp/echo_ignore_all": 1}, "echo_ignore_all"},
+		{wrong: map[string]int{"net/ipv4/conf/eth1/rp_filter": 1}, word: "rp_filter"},
+		{wrong: map[string]int{"net/ipv4/conf/all/rp_filter": 1}, word: "rp_filter"},
+		{wrong: map[string]int{"net/ipv4/conf/eth1/arp_ignore": 8}, word: "arp_ignore"},
+		{wrong: map[string]int{"net/ipv4/conf/all/arp_ignore": 3, "net/ipv4/conf/eth1/arp_ignore": 4}, word: "arp_ignore"},
+		{wrong: map[string]int{"net/ipv4/conf/all/arp_filter": 1}, word: "arp_filter"},
+		{wrong: map[string]int{"net/ipv4/icmp_echo_ignore_all": 1}, word: "icmp_echo_ignore_all"},
+		{wrong: map[string]int{"net/netfilter/nf_conntrack_tcp_loose": 0}, word: "nf_conntrack_tcp_loose"},
+		{v6: true, wrong: map[string]int{"net/ipv6/conf/eth1/disable_ipv6": 1}, word: "disable_ipv6"},
+		{v6: true, wrong: map[string]int{"net/ipv6/icmp/echo_ignore_all": 1}, word: "echo_ignore_all"},
 	} {
 		t.Run(c.word, func(t *testing.T) {
 			t.Parallel()

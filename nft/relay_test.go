@@ -307,7 +307,7 @@ func TestCopiesAreLimited(t *testing.T) {
 	for _, c := range []struct {
 		packet     nfttest.Packet
 		rate, sent uint64
-	}{{split, 20_000, 20_000}, {tooBig, 1000, 1000}} {
+	}{{packet: split, rate: 20_000, sent: 20_000}, {packet: tooBig, rate: 1000, sent: 1000}} {
 		frame, began := c.packet.Frames(r.ClientMAC, r.NodeMAC)[0], time.Now()
 		before := r.dropped("copied to all nodes")
 		for range c.sent {

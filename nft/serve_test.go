@@ -280,10 +280,10 @@ func TestSYNACKsLeaveOnlyFromOwnBucketsP17(t *testing.T) {
 		service spec.Service
 		stays   bool
 	}{
-		"drain":   {nfttest.Web(false, all16().Minus(three), none, three), true},
-		"foreign": {nfttest.Web(false, all16().Minus(three), none, none), true},
-		"inherit": {nfttest.Web(false, all16().Minus(three), three, none), false},
-		"own":     {nfttest.Web(false, all16(), none, none), false},
+		"drain":   {service: nfttest.Web(false, all16().Minus(three), none, three), stays: true},
+		"foreign": {service: nfttest.Web(false, all16().Minus(three), none, none), stays: true},
+		"inherit": {service: nfttest.Web(false, all16().Minus(three), three, none), stays: false},
+		"own":     {service: nfttest.Web(false, all16(), none, none), stays: false},
 	} {
 		t.Run(name, func(t *testing.T) {
 			f := newPlaneFixture(t)

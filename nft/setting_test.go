@@ -45,7 +45,7 @@ func TestARPAnnounceIsRaisedWithoutProc(t *testing.T) {
 	for _, step := range []struct {
 		rules spec.Ruleset
 		want  int
-	}{{spec.Ruleset{Index: 1, Services: []spec.Service{ownAll()}}, 2}, {spec.Ruleset{Index: 2}, 0}} {
+	}{{rules: spec.Ruleset{Index: 1, Services: []spec.Service{ownAll()}}, want: 2}, {rules: spec.Ruleset{Index: 2}, want: 0}} {
 		nfttest.Must(t, p.Apply(step.rules))
 		if got := f.announcing(); got != step.want {
 			t.Errorf("with %d services, arp_announce is %d, want %d", len(step.rules.Services), got, step.want)

@@ -51,10 +51,10 @@ func TestInterfaceBelowAnother(t *testing.T) {
 		upper  netlink.Link
 		master bool
 	}{
-		{&netlink.Bridge{LinkAttrs: named("up0")}, true},
-		{netlink.NewLinkBond(named("up0")), true},
-		{&netlink.Vlan{LinkAttrs: named("up0"), VlanId: 7}, false},
-		{&netlink.Macvlan{LinkAttrs: named("up0")}, false},
+		{upper: &netlink.Bridge{LinkAttrs: named("up0")}, master: true},
+		{upper: netlink.NewLinkBond(named("up0")), master: true},
+		{upper: &netlink.Vlan{LinkAttrs: named("up0"), VlanId: 7}, master: false},
+		{upper: &netlink.Macvlan{LinkAttrs: named("up0")}, master: false},
 	} {
 		t.Run(c.upper.Type(), func(t *testing.T) {
 			const fix = "write `interface: up0`"

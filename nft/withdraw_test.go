@@ -17,10 +17,10 @@ func TestWithdraw(t *testing.T) {
 		lease time.Duration
 		stays bool
 	}{
-		"answers":           {all16(), time.Hour, true},
-		"no buckets":        {hashmode.Set{}, time.Hour, false},
-		"no lease":          {all16(), 0, false},
-		"an ordinary lease": {all16(), 200 * time.Millisecond, false},
+		"answers":           {own: all16(), lease: time.Hour, stays: true},
+		"no buckets":        {own: hashmode.Set{}, lease: time.Hour, stays: false},
+		"no lease":          {own: all16(), lease: 0, stays: false},
+		"an ordinary lease": {own: all16(), lease: 200 * time.Millisecond, stays: false},
 	} {
 		t.Run(name, func(t *testing.T) {
 			nfttest.EachIP(t, func(t *testing.T, v6 bool) {

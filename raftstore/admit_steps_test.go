@@ -167,11 +167,11 @@ func TestADiskRunsAtOneAddressOnlyI1(t *testing.T) {
 		running    fakePeers
 		want       error
 	}{
-		"the original runs":            {"b", "new", fakePeers{"b": original}, ErrCopied},
-		"the leader is the original":   {"a", "new", nil, ErrCopied},
-		"it has moved":                 {"b", "new", nil, nil},
-		"another node has its address": {"b", "new", fakePeers{"b": {ServerID: "c", Listen: "b"}}, nil},
-		"both addresses lead to it":    {"b", "new", fakePeers{"b": {ServerID: "b", Listen: "new"}}, nil},
+		"the original runs":            {id: "b", listen: "new", running: fakePeers{"b": original}, want: ErrCopied},
+		"the leader is the original":   {id: "a", listen: "new", want: ErrCopied},
+		"it has moved":                 {id: "b", listen: "new"},
+		"another node has its address": {id: "b", listen: "new", running: fakePeers{"b": {ServerID: "c", Listen: "b"}}},
+		"both addresses lead to it":    {id: "b", listen: "new", running: fakePeers{"b": {ServerID: "b", Listen: "new"}}},
 	} {
 		asVoter(t, name, func(v *loneVoter) {
 			v.network, v.client = fakeNetwork{}, &http.Client{Transport: c.running}

@@ -45,23 +45,27 @@ func TestAdmit(t *testing.T) {
 		want    admission
 		err     error
 	}{
-		{"a new node", two, r("n3", "id3", at(3), 1), admission{add: true, vote: true, propose: true}, nil},
-		{"a new node while one of three voters is dead", oneDead, r("n3", "id3", at(3), 1), admission{add: true, propose: true}, nil},
-		{"a new node while one of four voters is dead", oneDeadOfFour, r("n3", "id3", at(3), 1), admission{add: true, vote: true, propose: true}, nil},
-		{"a fourth vote helps nobody", servers, r("n3", "id3", at(3), 1), admission{add: true, propose: true}, nil},
-		{"a sixth", five, r("n3", "id3", at(3), 1), admission{add: true, propose: true}, nil},
-		{"again", servers, r("n2", "id2", at(2), 1), admission{vote: true}, nil},
-		{"another weight", servers, r("n2", "id2", at(2), 4), admission{vote: true, propose: true}, nil},
-		{"another release", servers, with(func(r *joinRequest) { r.Reads++ }), admission{vote: true, propose: true}, nil},
-		{"another kernel", servers, with(func(r *joinRequest) { r.NoQueue = true }), admission{vote: true, propose: true}, nil},
-		{"a longer lease", servers, with(func(r *joinRequest) { r.Lease++ }), admission{vote: true, propose: true}, nil},
-		{"another address", servers, r("n2", "id2", at(6), 1), admission{add: true, vote: true, propose: true}, nil},
-		{"a wiped disk: the other node is a majority only without it", two, r("n2", "id7", at(2), 1), admission{ask: true, remove: []string{"id2"}, add: true, propose: true}, nil},
-		{"a wiped disk of five voters", five, r("n2", "id7", at(2), 1), admission{ask: true, remove: []string{"id2"}, add: true, vote: true, propose: true}, nil},
-		{"at the address of one that never was a member", servers, r("n3", "id3", at(9), 1), admission{remove: []string{"ghost"}, add: true, propose: true}, nil},
-		{"replaced", servers, resumed, admission{}, ErrReplaced},
-		{"at another's address", servers, r("n3", "id3", at(1), 1), admission{}, ErrAddressTaken},
-		{"with another's disk", servers, r("n3", "id1", at(3), 1), admission{}, ErrOtherNode},
+		{name: "a new node", servers: two, request: r("n3", "id3", at(3), 1), want: admission{add: true, vote: true, propose: true}},
+		{name: "a new node while one of three voters is dead", servers: oneDead, request: r("n3", "id3", at(3), 1), want: admission{add: true, propose: true}},
+		{name: "a new node while one of four voters is dead", servers: oneDeadOfFour, request: r("n3", "id3", at(3), 1),
+			want: admission{add: true, vote: true, propose: true}},
+		{name: "a fourth vote helps nobody", servers: servers, request: r("n3", "id3", at(3), 1), want: admission{add: true, propose: true}},
+		{name: "a sixth", servers: five, request: r("n3", "id3", at(3), 1), want: admission{add: true, propose: true}},
+		{name: "again", servers: servers, request: r("n2", "id2", at(2), 1), want: admission{vote: true}},
+		{name: "another weight", servers: servers, request: r("n2", "id2", at(2), 4), want: admission{vote: true, propose: true}},
+		{name: "another release", servers: servers, request: with(func(r *joinRequest) { r.Reads++ }), want: admission{vote: true, propose: true}},
+		{name: "another kernel", servers: servers, request: with(func(r *joinRequest) { r.NoQueue = true }), want: admission{vote: true, propose: true}},
+		{name: "a longer lease", servers: servers, request: with(func(r *joinRequest) { r.Lease++ }), want: admission{vote: true, propose: true}},
+		{name: "another address", servers: servers, request: r("n2", "id2", at(6), 1), want: admission{add: true, vote: true, propose: true}},
+		{name: "a wiped disk: the other node is a majority only without it", servers: two, request: r("n2", "id7", at(2), 1),
+			want: admission{ask: true, remove: []string{"id2"}, add: true, propose: true}},
+		{name: "a wiped disk of five voters", servers: five, request: r("n2", "id7", at(2), 1),
+			want: admission{ask: true, remove: []string{"id2"}, add: true, vote: true, propose: true}},
+		{name: "at the address of one that never was a member", servers: servers, request: r("n3", "id3", at(9), 1),
+			want: admission{remove: []string{"ghost"}, add: true, propose: true}},
+		{name: "replaced", servers: servers, request: resumed, want: admission{}, err: ErrReplaced},
+		{name: "at another's address", servers: servers, request: r("n3", "id3", at(1), 1), want: admission{}, err: ErrAddressTaken},
+		{name: "with another's disk", servers: servers, request: r("n3", "id1", at(3), 1), want: admission{}, err: ErrOtherNode},
 	} {
 		got, err := decideAdmission(state, c.servers, c.request)
 		if !errors.Is(err, c.err) || err == nil && fmt.Sprint(got) != fmt.Sprint(c.want) {
@@ -78,10 +82,10 @@ func TestANodeWithoutAQueueWaitsForARestartP24(t *testing.T) {
 		restart time.Duration
 		want    error
 	}{
-		{"without a queue", cluster.Join{NoQueue: true}, time.Second, errAwaitsRestart},
-		{"with one", cluster.Join{}, time.Second, nil},
-		{"a witness", cluster.Join{NoQueue: true, Witness: true}, time.Second, nil},
-		{"after the restart", cluster.Join{NoQueue: true}, 0, nil},
+		{name: "without a queue", join: cluster.Join{NoQueue: true}, restart: time.Second, want: errAwaitsRestart},
+		{name: "with one", join: cluster.Join{}, restart: time.Second},
+		{name: "a witness", join: cluster.Join{NoQueue: true, Witness: true}, restart: time.Second},
+		{name: "after the restart", join: cluster.Join{NoQueue: true}},
 	} {
 		state := cluster.NewState()
 		state.Nodes["n1"] = cluster.Node{Name: "n1", ServerID: "id1", Listen: at(1), RestartLease: c.restart}

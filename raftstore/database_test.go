@@ -69,10 +69,10 @@ func TestDatabaseKeepsTheLog(t *testing.T) {
 	require.NoError(t, errors.Join(d.StoreLogs(entries(1, 2000)), d.StoreLog(entries(2001, 2001)[0])))
 	assertLogRange(t, d, 1, 2001)
 	for _, step := range []struct{ from, to, first, last uint64 }{
-		{1, 1200, 1201, 2001},    // the beginning, after a snapshot
-		{1900, 2001, 1201, 1899}, // the end, which a new leader does not have
-		{1, 1200, 1201, 1899},    // nothing
-		{1900, 5000, 1201, 1899}, // nothing
+		{from: 1, to: 1200, first: 1201, last: 2001},    // the beginning, after a snapshot
+		{from: 1900, to: 2001, first: 1201, last: 1899}, // the end, which a new leader does not have
+		{from: 1, to: 1200, first: 1201, last: 1899},    // nothing
+		{from: 1900, to: 5000, first: 1201, last: 1899}, // nothing
 	} {
 		require.NoError(t, d.DeleteRange(step.from, step.to))
 		assertLogRange(t, d, step.first, step.last)
@@ -140,10 +140,10 @@ func TestDatabaseWritesNothingTwice(t *testing.T) {
 		write func() error
 		want  int
 	}{
-		{"a term", func() error { return d.SetUint64(keyCurrentTerm, 4) }, 1},
-		{"the same term", func() error { return d.SetUint64(keyCurrentTerm, 4) }, 0},
-		{"a vote", vote(4, "n1"), 1},
-		{"a vote for the same node", vote(5, "n1"), 1},
+		{name: "a term", write: func() error { return d.SetUint64(keyCurrentTerm, 4) }, want: 1},
+		{name: "the same term", write: func() error { return d.SetUint64(keyCurrentTerm, 4) }, want: 0},
+		{name: "a vote", write: vote(4, "n1"), want: 1},
+		{name: "a vote for the same node", write: vote(5, "n1"), want: 1},
 	} {
 		if got := writes(t, d, step.write); got != step.want {
 			t.Errorf("%s: %d transactions, not %d", step.name, got, step.want)

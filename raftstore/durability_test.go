@@ -52,7 +52,7 @@ func TestAFailedWriteIsNotAcknowledgedI5(t *testing.T) {
 	})
 	asVoter(t, "a candidate", func(v *loneVoter) {
 		d, _ := v.revert(0, "")
-		stable := &stableStore{StableStore: &writeLosingDisk{d, 2}, failures: make(diskFailures, 1)}
+		stable := &stableStore{StableStore: &writeLosingDisk{revertedDisk: d, failsIn: 2}, failures: make(diskFailures, 1)}
 		require.ErrorIs(v.t, stable.Set([]byte(keyVoteCandidate), []byte("a")), nil)
 		require.ErrorIs(v.t, stable.Set([]byte(keyVoteCandidate), []byte("b")), errMedium)
 		stored, _ := d.Get([]byte(keyVoteCandidate))

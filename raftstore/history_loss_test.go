@@ -112,10 +112,10 @@ func TestWhatARecoveryEndsIsNotedUntilItIsSeenP41(t *testing.T) {
 		answers bool
 		want    string
 	}{
-		"a service with clients": {[]cluster.Command{addService("new", 2)}, true, gone + "; n2 was in [new]"},
-		"a rollback on purpose":  {[]cluster.Command{addService("new", 2)}, false, gone + "; n2 was in"},
-		"a setting":              {[]cluster.Command{takeOut("n1")}, true, "n1 was out; n2 was in"},
-		"nothing":                {nil, true, ""},
+		"a service with clients": {lost: []cluster.Command{addService("new", 2)}, answers: true, want: gone + "; n2 was in [new]"},
+		"a rollback on purpose":  {lost: []cluster.Command{addService("new", 2)}, want: gone + "; n2 was in"},
+		"a setting":              {lost: []cluster.Command{takeOut("n1")}, answers: true, want: "n1 was out; n2 was in"},
+		"nothing":                {answers: true},
 	} {
 		t.Run(name, func(t *testing.T) {
 			inBubble(t, func(t *testing.T) {
@@ -299,7 +299,7 @@ func TestEachLossIsNotedOnceP41(t *testing.T) {
 		assert.Equal(f.t, http.StatusConflict, f.serve(pathGone, json.RawMessage(`{"loss":{"changes":["z"],"node":1}}`)), "a garbled request")
 		assert.Equal(f.t, "x [new] | y", wordsOf(f.Losses()), "noted")
 		d, _ := f.revert(0, "")
-		f.disk.db = &writeLosingDisk{d, 1}
+		f.disk.db = &writeLosingDisk{revertedDisk: d, failsIn: 1}
 		require.ErrorIs(f.t, f.ClearLosses(), errMedium)
 		assert.Equal(f.t, "x [new] | y", wordsOf(f.Losses()), "after a failed write")
 	})
@@ -331,7 +331,7 @@ func TestTheLastOrderStandsForALogP41(t *testing.T) {
 		}
 	}
 	inComparison(t, "the winner looks it up", nil, func(f *compareFixture) {
-		own, recovered := f.sumOf(2), entrySum{70, 1, 1}
+		own, recovered := f.sumOf(2), entrySum{Index: 70, Term: 1, Sum: 1}
 		f.histories.origins = []origin{{}, {OperatorCommand: recovered}}
 		for e, want := range map[entrySum]bool{own: true, recovered: true, {own.Index, own.Term, own.Sum + 1}: false, {Index: 99}: false, {}: false} {
 			f.serve(pathLog, logRequest{OperatorCommand: e})

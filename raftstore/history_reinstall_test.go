@@ -73,7 +73,7 @@ func assertFormerState(t *testing.T, nodes []*node) {
 }
 
 func onEachMember(t *testing.T, test func(t *testing.T, nodes []*node, n *node, others []*node)) {
-	for _, m := range []struct{ size, node int }{{2, 0}, {2, 1}, {3, 0}, {3, 1}} {
+	for _, m := range []struct{ size, node int }{{size: 2, node: 0}, {size: 2, node: 1}, {size: 3, node: 0}, {size: 3, node: 1}} {
 		t.Run(fmt.Sprintf("node %d of %d", m.node+1, m.size), func(t *testing.T) {
 			inBubble(t, func(t *testing.T) {
 				nodes := clusterWithWeb(t, m.size)
@@ -206,9 +206,9 @@ func TestOnlyANodeThatMayBeReinstalledWaitsForACall(t *testing.T) {
 		file          []cluster.Definition
 		byInit, waits bool
 	}{
-		"a config by hand": {[]cluster.Definition{definitionOf("web", 1)}, false, true},
-		"no service":       {nil, false, false},
-		"init":             {[]cluster.Definition{definitionOf("web", 1)}, true, false},
+		"a config by hand": {file: []cluster.Definition{definitionOf("web", 1)}, waits: true},
+		"no service":       {waits: false},
+		"init":             {file: []cluster.Definition{definitionOf("web", 1)}, byInit: true, waits: false},
 	} {
 		t.Run(name, func(t *testing.T) {
 			inBubble(t, func(t *testing.T) {
@@ -257,20 +257,20 @@ func TestWhatANewClusterHasOfItsOwnP39(t *testing.T) {
 		file          []cluster.Definition
 		want          bool
 	}{
-		"nothing yet":                      {withWeb(), stateAfter(t), file, false},
-		"the same service":                 {withWeb(), withWeb(), nil, false},
-		"the former cluster changed it":    {withWeb(change(&other)), withWeb(), file, false},
-		"the former cluster removed it":    {withWeb(change(nil)), withWeb(), file, false},
-		"both removed it":                  {withWeb(change(nil)), withWeb(change(nil)), file, false},
-		"the node is out in both":          {withWeb(takeOut("a")), withWeb(takeOut("a")), file, false},
-		"another service in the file":      {withWeb(), stateAfter(t), []cluster.Definition{definitionOf("new", 2)}, true},
-		"another address in the file":      {withWeb(), stateAfter(t), []cluster.Definition{moved}, true},
-		"another service by a command":     {withWeb(), withWeb(addService("new", 2)), file, true},
-		"a setting":                        {withWeb(), withWeb(change(&other)), file, true},
-		"a service with other settings":    {withWeb(change(&other)), withWeb(), nil, true},
-		"the new cluster removed it":       {withWeb(), withWeb(change(nil)), file, true},
-		"a pin":                            {withWeb(), withWeb(pin), file, true},
-		"the node is out in the new state": {withWeb(), withWeb(takeOut("a")), file, true},
+		"nothing yet":                      {former: withWeb(), fresh: stateAfter(t), file: file, want: false},
+		"the same service":                 {former: withWeb(), fresh: withWeb(), want: false},
+		"the former cluster changed it":    {former: withWeb(change(&other)), fresh: withWeb(), file: file, want: false},
+		"the former cluster removed it":    {former: withWeb(change(nil)), fresh: withWeb(), file: file, want: false},
+		"both removed it":                  {former: withWeb(change(nil)), fresh: withWeb(change(nil)), file: file, want: false},
+		"the node is out in both":          {former: withWeb(takeOut("a")), fresh: withWeb(takeOut("a")), file: file, want: false},
+		"another service in the file":      {former: withWeb(), fresh: stateAfter(t), file: []cluster.Definition{definitionOf("new", 2)}, want: true},
+		"another address in the file":      {former: withWeb(), fresh: stateAfter(t), file: []cluster.Definition{moved}, want: true},
+		"another service by a command":     {former: withWeb(), fresh: withWeb(addService("new", 2)), file: file, want: true},
+		"a setting":                        {former: withWeb(), fresh: withWeb(change(&other)), file: file, want: true},
+		"a service with other settings":    {former: withWeb(change(&other)), fresh: withWeb(), want: true},
+		"the new cluster removed it":       {former: withWeb(), fresh: withWeb(change(nil)), file: file, want: true},
+		"a pin":                            {former: withWeb(), fresh: withWeb(pin), file: file, want: true},
+		"the node is out in the new state": {former: withWeb(), fresh: withWeb(takeOut("a")), file: file, want: true},
 	} {
 		if addsTo(c.former, c.fresh, c.file) != c.want {
 			t.Errorf("%s: it counts as its own: %v", name, !c.want)
@@ -304,10 +304,10 @@ func TestAReinstalledVoterTakesNoRoleWithDataP39(t *testing.T) {
 		roleBy, quorumLoss string
 		want               bool
 	}{
-		{cluster.RoleByDatabase, cluster.QuorumLossSurvive, true},
-		{cluster.RoleByHook, cluster.QuorumLossFence, true},
-		{cluster.RoleByHook, cluster.QuorumLossSurvive, false},
-		{cluster.RoleByEarshot, cluster.QuorumLossFence, false},
+		{roleBy: cluster.RoleByDatabase, quorumLoss: cluster.QuorumLossSurvive, want: true},
+		{roleBy: cluster.RoleByHook, quorumLoss: cluster.QuorumLossFence, want: true},
+		{roleBy: cluster.RoleByHook, quorumLoss: cluster.QuorumLossSurvive, want: false},
+		{roleBy: cluster.RoleByEarshot, quorumLoss: cluster.QuorumLossFence, want: false},
 	} {
 		db := addService("db", 2)
 		d := &db.Define.Definition

@@ -51,12 +51,14 @@ func (v *loneVoter) assertNodesOnDisk(nodes int) {
 
 func TestACrashLeavesOneWholeHistoryP41(t *testing.T) {
 	const noted = 2 // writes: the roles, and what is to be done
+	// Node b is the winner's only voter. Either its cluster has kept node a and has five nodes,
+	// or b's later disk has recovered without a.
 	for name, c := range map[string]struct {
 		winner                  history
 		diskWrites, nodesOnDisk int
 	}{
-		"it takes the state": {historyOf("b", "b", "abxyz").at(2, 9), 6, 5},
-		"it begins anew":     {historyOf("B", "B", "B").recovered("a"), 8, 0},
+		"it takes the state": {winner: historyOf("b", "b", "abxyz").at(2, 9), diskWrites: 6, nodesOnDisk: 5},
+		"it begins anew":     {winner: historyOf("B", "B", "B").recovered("a"), diskWrites: 8, nodesOnDisk: 0},
 	} {
 		for fails := 1; fails <= c.diskWrites+1; fails++ {
 			asVoter(t, name, func(v *loneVoter) {
@@ -132,7 +134,7 @@ func TestARecoveryNotesWhatTheNodeWasP39(t *testing.T) {
 	for name, c := range map[string]struct {
 		node        string
 		stamp, want uint64
-	}{"its snapshot": {"a", 0, 2}, "its join": {"c", 0, 3}, "a stamp": {"a", 4, 4}} {
+	}{"its snapshot": {node: "a", stamp: 0, want: 2}, "its join": {node: "c", stamp: 0, want: 3}, "a stamp": {node: "a", stamp: 4, want: 4}} {
 		asVoter(t, name, func(v *loneVoter) {
 			v.lostCluster()
 			v.disk.rec.Name = c.node
@@ -151,7 +153,11 @@ func TestAnImageStandsInForItsLaterDiskOnlyWithoutALeaderP41(t *testing.T) {
 		laterID     string
 		leaderless  bool
 		nodesOnDisk int
-	}{"no leader": {"A", true, 2}, "a leader": {"A", false, 0}, "no later disk": {"", true, 0}} {
+	}{
+		"no leader":     {laterID: "A", leaderless: true, nodesOnDisk: 2},
+		"a leader":      {laterID: "A", nodesOnDisk: 0},
+		"no later disk": {leaderless: true, nodesOnDisk: 0},
+	} {
 		asVoter(t, name, func(v *loneVoter) {
 			d := v.lostCluster().revertedDisk
 			v.disk.db, v.disk.snapshots, v.options.Name = d, d, "a"

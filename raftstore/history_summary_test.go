@@ -16,7 +16,7 @@ import (
 func TestWhatALogLacksP39(t *testing.T) {
 	asVoter(t, "two entries and epoch 2", func(v *loneVoter) {
 		lacks := func(e entrySum, epoch uint64) bool { return v.lacks(summary{Entries: []entrySum{e}, Epoch: epoch}) }
-		another := entrySum{2, 1, 7}
+		another := entrySum{Index: 2, Term: 1, Sum: 7}
 		assert.False(v.t, lacks(v.sumOf(2), 2), "its own entry")
 		assert.True(v.t, lacks(entrySum{Index: 3}, 2), "a later entry")
 		assert.True(v.t, lacks(another, 2), "another entry")
@@ -25,7 +25,7 @@ func TestWhatALogLacksP39(t *testing.T) {
 		v.logs.restored(1)
 		require.ErrorIs(v.t, v.logs.DeleteRange(1, 1), nil)
 		assert.True(v.t, lacks(another, 2), "another entry after its snapshot")
-		assert.False(v.t, lacks(entrySum{1, 1, 7}, 2), "an entry in its snapshot")
+		assert.False(v.t, lacks(entrySum{Index: 1, Term: 1, Sum: 7}, 2), "an entry in its snapshot")
 		v.write(raft.Log{Data: []byte(`{"v":999}`)})
 		assert.False(v.t, lacks(entrySum{Index: 3}, 3), "the changes of a later release")
 		v.logs.restored(9)

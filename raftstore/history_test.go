@@ -20,6 +20,7 @@ func historyOf(id, voters, members string) history {
 	return h.at(100, 100)
 }
 
+// at sets the index and the epoch of the state.
 func (h history) at(index, epoch uint64) history {
 	h.state = new(*h.state)
 	h.state.Index, h.state.Epoch = index, epoch

@@ -17,10 +17,10 @@ func TestANodeWithoutALeaderMeetsTheOnlyVoterP40(t *testing.T) {
 		change   setup
 		requests int
 	}{
-		"no leader":             {func(f *compareFixture) { f.losesVote() }, 1},
-		"a leader":              {func(f *compareFixture) { f.leadQuickly("b") }, 0},
-		"several voters":        {func(f *compareFixture) { f.raftSees("ba") }, 0},
-		"the only voter itself": {moved, 0},
+		"no leader":             {change: func(f *compareFixture) { f.losesVote() }, requests: 1},
+		"a leader":              {change: func(f *compareFixture) { f.leadQuickly("b") }, requests: 0},
+		"several voters":        {change: func(f *compareFixture) { f.raftSees("ba") }, requests: 0},
+		"the only voter itself": {change: moved, requests: 0},
 	} {
 		inComparison(t, name, []setup{notLeading, c.change}, func(f *compareFixture) {
 			f.compareVoter(f.t.Context())
@@ -34,9 +34,9 @@ func TestOneMemberWithTheSameHistoryIsEnoughP40(t *testing.T) {
 		given  []setup
 		shares bool
 	}{
-		"the same log":    {nil, true},
-		"no answer":       {[]setup{failing(1, errSilent)}, false},
-		"a newer history": {[]setup{peerAhead}, false},
+		"the same log":    {shares: true},
+		"no answer":       {given: []setup{failing(1, errSilent)}, shares: false},
+		"a newer history": {given: []setup{peerAhead}, shares: false},
 	} {
 		inComparison(t, name, c.given, func(f *compareFixture) {
 			f.State().Nodes["silent"] = cluster.Node{Listen: "silent"}

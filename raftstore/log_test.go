@@ -36,32 +36,32 @@ func TestP3TheLogKnowsItsNewestCommand(t *testing.T) {
 		// nonTick is the newest command that is no Tick, if that is another.
 		nonTick uint64
 	}{
-		{"an empty log", func() error { return nil }, 0, 0},
-		{"entries of Raft's", func() error { return l.StoreLogs(all[:2]) }, 0, 0},
-		{"commands, and what comes after", func() error { return l.StoreLogs(all[2:]) }, 6, 0},
-		{"the end is another leader's", func() error { return l.DeleteRange(6, 7) }, 4, 0},
-		{"and so is more of it", func() error { return l.DeleteRange(4, 5) }, 3, 0},
-		{"an entry of Raft's again", func() error { return l.StoreLog(entry(4, raft.LogNoop)) }, 3, 0},
-		{"a restart", func() (err error) { l, err = newLogStore(disk, failed); return err }, 3, 0},
-		{"the beginning goes, after a snapshot", func() error { return l.DeleteRange(1, 3) }, 3, 0},
-		{"an entry of Raft's comes and goes", func() error {
+		{name: "an empty log", do: func() error { return nil }, want: 0},
+		{name: "entries of Raft's", do: func() error { return l.StoreLogs(all[:2]) }, want: 0},
+		{name: "commands, and what comes after", do: func() error { return l.StoreLogs(all[2:]) }, want: 6},
+		{name: "the end is another leader's", do: func() error { return l.DeleteRange(6, 7) }, want: 4},
+		{name: "and so is more of it", do: func() error { return l.DeleteRange(4, 5) }, want: 3},
+		{name: "an entry of Raft's again", do: func() error { return l.StoreLog(entry(4, raft.LogNoop)) }, want: 3},
+		{name: "a restart", do: func() (err error) { l, err = newLogStore(disk, failed); return err }, want: 3},
+		{name: "the beginning goes, after a snapshot", do: func() error { return l.DeleteRange(1, 3) }, want: 3},
+		{name: "an entry of Raft's comes and goes", do: func() error {
 			return errors.Join(l.StoreLog(entry(5, raft.LogNoop)), l.DeleteRange(5, 5))
-		}, 3, 0},
-		{"a restart without the command, and the snapshot", func() (err error) {
+		}, want: 3},
+		{name: "a restart without the command, and the snapshot", do: func() (err error) {
 			l, err = newLogStore(disk, failed)
 			l.restored(3)
 			return err
-		}, 3, 0},
-		{"a command after it", func() error { return l.StoreLog(entry(5, raft.LogCommand)) }, 5, 0},
-		{"the end goes, down to the snapshot", func() error { return l.DeleteRange(4, 5) }, 3, 0},
-		{"a snapshot of the leader's", func() error { l.restored(20); return nil }, 20, 0},
+		}, want: 3},
+		{name: "a command after it", do: func() error { return l.StoreLog(entry(5, raft.LogCommand)) }, want: 5},
+		{name: "the end goes, down to the snapshot", do: func() error { return l.DeleteRange(4, 5) }, want: 3},
+		{name: "a snapshot of the leader's", do: func() error { l.restored(20); return nil }, want: 20},
 		{name: "what follows it", do: func() error { return l.StoreLog(entry(21, raft.LogCommand)) }, want: 21},
-		{"Ticks", func() error { return l.StoreLogs([]*raft.Log{tick(22), tick(23)}) }, 23, 21},
-		{"the last one goes", func() error { return l.DeleteRange(23, 23) }, 22, 21},
-		{"a restart with a Tick at the end", func() (err error) {
+		{name: "Ticks", do: func() error { return l.StoreLogs([]*raft.Log{tick(22), tick(23)}) }, want: 23, nonTick: 21},
+		{name: "the last one goes", do: func() error { return l.DeleteRange(23, 23) }, want: 22, nonTick: 21},
+		{name: "a restart with a Tick at the end", do: func() (err error) {
 			l, err = newLogStore(disk, failed)
 			return err
-		}, 22, 21},
+		}, want: 22, nonTick: 21},
 		{name: "a snapshot up to a Tick", do: func() error { l.restored(22); return nil }, want: 22},
 		{name: "an older snapshot", do: func() error { l.restored(3); return nil }, want: 22},
 		{name: "the log goes", do: func() error { return l.DeleteRange(21, 22) }, want: 22},

@@ -22,17 +22,17 @@ func TestWhatSettlesAPendingInS24(t *testing.T) {
 		last    uint64
 		settled bool
 	}{
-		"the out that the node knew":   {[]entry{{5, 2, out("a")}}, 5, false},
-		"the out of another node":      {[]entry{{5, 2, out("a")}, {6, 3, out("b")}}, 6, false},
-		"a command of another kind":    {[]entry{{5, 2, out("a")}, {6, 3, cluster.Command{NoOp: &cluster.NoOp{}}}}, 6, false},
-		"a later out":                  {[]entry{{5, 2, out("a")}, {6, 2, out("a")}, {7, 3, out("b")}}, 7, true},
-		"a later in":                   {[]entry{{5, 2, out("a")}, {6, 3, cluster.Command{SetOut: &cluster.SetOut{Node: "a"}}}}, 6, true},
-		"an out in a replaced end":     {[]entry{{3, 2, out("b")}, {4, 3, out("a")}, {5, 3, out("b")}}, 5, true},
-		"a replaced end without one":   {[]entry{{3, 2, out("a")}, {4, 3, out("b")}}, 4, false},
-		"a snapshot of known entries":  {[]entry{{6, 3, out("b")}}, 6, false},
-		"a snapshot of unknown ones":   {[]entry{{5, 2, out("a")}, {7, 3, out("b")}}, 7, true},
-		"nothing but such a snapshot":  {nil, 6, true},
-		"nothing but the old snapshot": {nil, 5, false},
+		"the out that the node knew":   {log: []entry{{5, 2, out("a")}}, last: 5, settled: false},
+		"the out of another node":      {log: []entry{{5, 2, out("a")}, {6, 3, out("b")}}, last: 6, settled: false},
+		"a command of another kind":    {log: []entry{{5, 2, out("a")}, {6, 3, cluster.Command{NoOp: &cluster.NoOp{}}}}, last: 6, settled: false},
+		"a later out":                  {log: []entry{{5, 2, out("a")}, {6, 2, out("a")}, {7, 3, out("b")}}, last: 7, settled: true},
+		"a later in":                   {log: []entry{{5, 2, out("a")}, {6, 3, cluster.Command{SetOut: &cluster.SetOut{Node: "a"}}}}, last: 6, settled: true},
+		"an out in a replaced end":     {log: []entry{{3, 2, out("b")}, {4, 3, out("a")}, {5, 3, out("b")}}, last: 5, settled: true},
+		"a replaced end without one":   {log: []entry{{3, 2, out("a")}, {4, 3, out("b")}}, last: 4, settled: false},
+		"a snapshot of known entries":  {log: []entry{{6, 3, out("b")}}, last: 6, settled: false},
+		"a snapshot of unknown ones":   {log: []entry{{5, 2, out("a")}, {7, 3, out("b")}}, last: 7, settled: true},
+		"nothing but such a snapshot":  {last: 6, settled: true},
+		"nothing but the old snapshot": {last: 5, settled: false},
 	} {
 		log := raft.NewInmemStore()
 		for _, e := range c.log {

@@ -26,12 +26,12 @@ func TestTheLogKeepsItsPromisesQ2Q3Q4(t *testing.T) {
 		write func(promisingLog) error
 		waits bool
 	}{
-		"its death":       {store(cluster.Command{NodeDead: &cluster.NodeDead{Node: "n2"}}), true},
-		"another death":   {store(cluster.Command{NodeDead: &cluster.NodeDead{Node: "n3"}}), false},
-		"its replacement": {store(cluster.Command{Join: &cluster.Join{Name: "n2", ServerID: "9"}}), true},
-		"its own join":    {store(cluster.Command{Join: &cluster.Join{Name: "n2", ServerID: "2"}}), false},
-		"other voters":    {func(l promisingLog) error { return l.StoreLog(voters) }, true},
-		"a truncation":    {func(l promisingLog) error { return l.DeleteRange(1, 1) }, true},
+		"its death":       {write: store(cluster.Command{NodeDead: &cluster.NodeDead{Node: "n2"}}), waits: true},
+		"another death":   {write: store(cluster.Command{NodeDead: &cluster.NodeDead{Node: "n3"}}), waits: false},
+		"its replacement": {write: store(cluster.Command{Join: &cluster.Join{Name: "n2", ServerID: "9"}}), waits: true},
+		"its own join":    {write: store(cluster.Command{Join: &cluster.Join{Name: "n2", ServerID: "2"}}), waits: false},
+		"other voters":    {write: func(l promisingLog) error { return l.StoreLog(voters) }, waits: true},
+		"a truncation":    {write: func(l promisingLog) error { return l.DeleteRange(1, 1) }, waits: true},
 	} {
 		for _, restarted := range []bool{false, true} {
 			synctest.Test(t, func(t *testing.T) {
@@ -120,15 +120,15 @@ func TestWhichWritesWaitForAPromiseQ2(t *testing.T) {
 		write func(*loneVoter)
 		wait  time.Duration
 	}{
-		"a death":                     {(*loneVoter).writeDeathOfB, promised},
-		"an unreadable command":       {store(raft.Log{Data: []byte("?")}), promised},
-		"a new node":                  {store(joinEntry("d")), 0},
-		"an entry of Raft's own":      {store(raft.Log{Type: raft.LogNoop}), 0},
-		"new voters are truncated":    {remove(3, 4), promised},
-		"unreadable entries are":      {remove(4, 5), promised},
-		"a command is":                {remove(4, 4), 0},
-		"the log's end stays":         {remove(3, 3), 0},
-		"a snapshot replaces the log": {remove(2, 4), 0},
+		"a death":                     {write: (*loneVoter).writeDeathOfB, wait: promised},
+		"an unreadable command":       {write: store(raft.Log{Data: []byte("?")}), wait: promised},
+		"a new node":                  {write: store(joinEntry("d")), wait: 0},
+		"an entry of Raft's own":      {write: store(raft.Log{Type: raft.LogNoop}), wait: 0},
+		"new voters are truncated":    {write: remove(3, 4), wait: promised},
+		"unreadable entries are":      {write: remove(4, 5), wait: promised},
+		"a command is":                {write: remove(4, 4), wait: 0},
+		"the log's end stays":         {write: remove(3, 3), wait: 0},
+		"a snapshot replaces the log": {write: remove(2, 4), wait: 0},
 	} {
 		asVoter(t, name, func(v *loneVoter) {
 			v.write(votersEntry("ab"))
@@ -163,23 +163,23 @@ func TestAVoterThatStartsHasPromisedAllNodesQ4(t *testing.T) {
 		before func(*loneVoter)
 		wait   time.Duration
 	}{
-		"it votes":       {func(*loneVoter) {}, promised},
-		"it has no vote": {(*loneVoter).losesVote, 0},
-		"it is new":      {func(v *loneVoter) { v.promises.forgotten = false }, 0},
-		"it has promised since": {func(v *loneVoter) {
+		"it votes":       {before: func(*loneVoter) {}, wait: promised},
+		"it has no vote": {before: (*loneVoter).losesVote, wait: 0},
+		"it is new":      {before: func(v *loneVoter) { v.promises.forgotten = false }, wait: 0},
+		"it has promised since": {before: func(v *loneVoter) {
 			time.Sleep(time.Second)
 			v.promiseTo(v.State().Nodes["b"])
-		}, time.Second + promised},
-		"it gets its vote later": {func(v *loneVoter) {
+		}, wait: time.Second + promised},
+		"it gets its vote later": {before: func(v *loneVoter) {
 			v.losesVote()
 			v.write(votersEntry("ab"))
 			v.raftSees("ab")
-		}, 0},
-		"it writes before it knows its vote": {func(v *loneVoter) {
+		}, wait: 0},
+		"it writes before it knows its vote": {before: func(v *loneVoter) {
 			v.losesVote()
 			v.write(joinEntry("c"))
 			v.raftSees("ab")
-		}, promised},
+		}, wait: promised},
 	} {
 		asVoter(t, name, func(v *loneVoter) {
 			v.promises.forgotten = true
@@ -202,13 +202,13 @@ func TestOnlyWhatAPeerHasAppliedIsCaughtUpWithQ5(t *testing.T) {
 		wantIndex uint64
 		wantAhead bool
 	}{
-		"a part of the log":      {position{3, 1}, nil, 3, true},
-		"more than the log":      {position{9, 1}, nil, 4, true},
-		"nothing new":            {position{2, 1}, nil, 2, false},
-		"another leader's entry": {position{3, 2}, nil, 2, false},
-		"an unreadable entry":    {position{5, 1}, unreadable, 2, false},
-		"Raft does not run":      {position{3, 1}, func(v *loneVoter) { v.running = nil }, 2, false},
-		"Raft is faster":         {position{3, 1}, raftApplies, 4, false},
+		"a part of the log":      {peer: position{index: 3, term: 1}, wantIndex: 3, wantAhead: true},
+		"more than the log":      {peer: position{index: 9, term: 1}, wantIndex: 4, wantAhead: true},
+		"nothing new":            {peer: position{index: 2, term: 1}, wantIndex: 2},
+		"another leader's entry": {peer: position{index: 3, term: 2}, wantIndex: 2},
+		"an unreadable entry":    {peer: position{index: 5, term: 1}, before: unreadable, wantIndex: 2},
+		"Raft does not run":      {peer: position{index: 3, term: 1}, before: func(v *loneVoter) { v.running = nil }, wantIndex: 2},
+		"Raft is faster":         {peer: position{index: 3, term: 1}, before: raftApplies, wantIndex: 4},
 	} {
 		asVoter(t, name, func(v *loneVoter) {
 			v.write(joinEntry("c"))

@@ -68,10 +68,10 @@ func TestATakenStateIsNewerThanBothLogsP41(t *testing.T) {
 		change func(*loneVoter)
 		want   numbers
 	}{
-		"the peer is ahead":      {9, "a", nothing, numbers{10, 10, 10}},
-		"its own log is ahead":   {1, "a", longerLog, numbers{4, 3, 3}},
-		"its own state is ahead": {1, "a", noLog, numbers{3, 3, 3}},
-		"the peer has the vote":  {9, "b", nothing, numbers{9, 9, 9}},
+		"the peer is ahead":      {peerAt: 9, voters: "a", change: nothing, want: numbers{index: 10, epoch: 10, term: 10}},
+		"its own log is ahead":   {peerAt: 1, voters: "a", change: longerLog, want: numbers{index: 4, epoch: 3, term: 3}},
+		"its own state is ahead": {peerAt: 1, voters: "a", change: noLog, want: numbers{index: 3, epoch: 3, term: 3}},
+		"the peer has the vote":  {peerAt: 9, voters: "b", change: nothing, want: numbers{index: 9, epoch: 9, term: 9}},
 	} {
 		asVoter(t, name, func(v *loneVoter) {
 			d, peer := v.revert(c.peerAt, c.voters)

@@ -66,7 +66,7 @@ func TestATransferIsRepeatedOnlyWithAllCommitted(t *testing.T) {
 	for name, c := range map[string]struct {
 		lag    bool
 		offers []int32 // in all, after each call
-	}{"all is committed": {false, []int32{1, 2}}, "voters lag": {true, []int32{1, 1}}} {
+	}{"all is committed": {offers: []int32{1, 2}}, "voters lag": {lag: true, offers: []int32{1, 1}}} {
 		asVoter(t, name, func(v *loneVoter) {
 			peers := v.leadQuickly("abcd")
 			peers.lag.Store(c.lag)

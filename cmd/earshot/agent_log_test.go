@@ -19,9 +19,11 @@ func TestOnlyTheJournalGetsPriorities(t *testing.T) {
 		journal bool
 		want    string
 	}{
-		{"text", true, `<7>level=DEBUG msg=a\n<6>level=INFO msg=b time=soon\n<4>level=WARN msg="c\\nd"\n<3>level=ERROR msg=e\n<3>earshot: f\n<3>g\n<3>hint: h\n`},
-		{"json", true, `<7>{"time":"[^"]+","level":"DEBUG","msg":"a"}\n<6>{"time".*\n<4>{"time".*\n<3>{"time".*\n<3>earshot: f\n<3>g\n<3>hint: h\n`},
-		{"text", false, `(time=\S+ level=.*\n){4}earshot: f\ng\nhint: h\n`},
+		{format: "text", journal: true,
+			want: `<7>level=DEBUG msg=a\n<6>level=INFO msg=b time=soon\n<4>level=WARN msg="c\\nd"\n<3>level=ERROR msg=e\n<3>earshot: f\n<3>g\n<3>hint: h\n`},
+		{format: "json", journal: true,
+			want: `<7>{"time":"[^"]+","level":"DEBUG","msg":"a"}\n<6>{"time".*\n<4>{"time".*\n<3>{"time".*\n<3>earshot: f\n<3>g\n<3>hint: h\n`},
+		{format: "text", want: `(time=\S+ level=.*\n){4}earshot: f\ng\nhint: h\n`},
 	} {
 		file, err := os.Create(t.TempDir() + "/log")
 		require.NoError(t, err)

@@ -21,10 +21,10 @@ func TestAFounderIsWarned(t *testing.T) {
 		status api.Status
 		want   int
 	}{
-		"a cluster of three": {alone, cmdtest.ThreeNodes(), 1},
-		"still alone":        {alone, api.Status{Nodes: make([]api.NodeStatus, 1)}, 0},
-		"it may only join":   {joining, cmdtest.ThreeNodes(), 0},
-		"it names another":   {more, cmdtest.ThreeNodes(), 0},
+		"a cluster of three": {cfg: alone, status: cmdtest.ThreeNodes(), want: 1},
+		"still alone":        {cfg: alone, status: api.Status{Nodes: make([]api.NodeStatus, 1)}, want: 0},
+		"it may only join":   {cfg: joining, status: cmdtest.ThreeNodes(), want: 0},
+		"it names another":   {cfg: more, status: cmdtest.ThreeNodes(), want: 0},
 	} {
 		if got := founderFinding(tt.cfg, tt.status); len(got) != tt.want {
 			t.Errorf("%s: %+v", name, got)

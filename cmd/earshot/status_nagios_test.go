@@ -22,15 +22,15 @@ func TestThePluginsState(t *testing.T) {
 		status api.Status
 		want   pluginState
 	}{
-		"healthy":          {with(api.ServedAll), 0},
-		"a failover":       {with(api.ServedAll, warning.NodeFailed), 1},
-		"a doubt":          {with(api.ServedUnknown, warning.GatewaySilent), 1},
-		"TCP is blocked":   {with(api.ServedAll, warning.ControlPathBlocked), 1},
-		"a second primary": {with(api.ServedAll, warning.SecondPrimary), 2},
-		"a partial outage": {with(api.ServedSome), 2},
-		"an outage":        {with(api.ServedNone), 2},
-		"no quorum":        {troubled(api.NoQuorum), 2},
-		"an agent's start": {troubled(api.Starting), 3},
+		"healthy":          {status: with(api.ServedAll), want: 0},
+		"a failover":       {status: with(api.ServedAll, warning.NodeFailed), want: 1},
+		"a doubt":          {status: with(api.ServedUnknown, warning.GatewaySilent), want: 1},
+		"TCP is blocked":   {status: with(api.ServedAll, warning.ControlPathBlocked), want: 1},
+		"a second primary": {status: with(api.ServedAll, warning.SecondPrimary), want: 2},
+		"a partial outage": {status: with(api.ServedSome), want: 2},
+		"an outage":        {status: with(api.ServedNone), want: 2},
+		"no quorum":        {status: troubled(api.NoQuorum), want: 2},
+		"an agent's start": {status: troubled(api.Starting), want: 3},
 	} {
 		if got := pluginStateOf(tt.status); got != tt.want {
 			t.Errorf("%s: %v, want %v", name, got, tt.want)

@@ -24,7 +24,16 @@ func TestRequestsCountInTheirPhase(t *testing.T) {
 	acts := []phase{{began: at(0)}, {began: at(1000)}, {began: at(2000), hitsOpen: true}, {began: at(3000)}}
 	for _, c := range []struct {
 		start, took, want int
-	}{{-5, 1, 0}, {10, 5, 0}, {999, 5, 0}, {1000, 5, 1}, {1999, 0, 1}, {1500, 700, 2}, {2100, 2000, 2}, {3000, 1, 3}} {
+	}{
+		{start: -5, took: 1, want: 0},
+		{start: 10, took: 5, want: 0},
+		{start: 999, took: 5, want: 0},
+		{start: 1000, took: 5, want: 1},
+		{start: 1999, took: 0, want: 1},
+		{start: 1500, took: 700, want: 2},
+		{start: 2100, took: 2000, want: 2},
+		{start: 3000, took: 1, want: 3},
+	} {
 		if got := phaseOf(acts, asked(1, c.start, c.took, "n1", "")); got != c.want {
 			t.Errorf("request at %d ms for %d ms counts in phase %d, not %d", c.start, c.took, got, c.want)
 		}
@@ -89,7 +98,12 @@ func TestVerdict(t *testing.T) {
 		faultless bool
 		count     count
 		want      bool
-	}{{true, good, true}, {true, bad, false}, {false, bad, true}, {true, count{}, false}} {
+	}{
+		{faultless: true, count: good, want: true},
+		{faultless: true, count: bad, want: false},
+		{faultless: false, count: bad, want: true},
+		{faultless: true, count: count{}, want: false},
+	} {
 		if err := verdict([]phase{{mustNotFail: c.faultless}}, []count{c.count}); (err == nil) != c.want {
 			t.Errorf("%+v: %v", c, err)
 		}

@@ -35,9 +35,9 @@ func TestOverlaps(t *testing.T) {
 		a, b  *timeline
 		found []Interval
 	}{
-		{"handoff", always(ms(0), ms(100)), always(ms(102), ms(300)), nil},
-		{"within the brackets", always(ms(0), ms(100)), always(ms(99), ms(300)), nil},
-		{"overlap", always(ms(0), ms(100)), always(ms(90), ms(300)), []Interval{{91 * time.Millisecond, 100 * time.Millisecond}}},
+		{name: "handoff", a: always(ms(0), ms(100)), b: always(ms(102), ms(300))},
+		{name: "within the brackets", a: always(ms(0), ms(100)), b: always(ms(99), ms(300))},
+		{name: "overlap", a: always(ms(0), ms(100)), b: always(ms(90), ms(300)), found: []Interval{{91 * time.Millisecond, 100 * time.Millisecond}}},
 	} {
 		got := Record{"n1": c.a, "n2": c.b}.Overlaps([]Bucket{first, {echo, 7}})
 		var found []Interval
@@ -133,7 +133,16 @@ func TestKernelSets(t *testing.T) {
 // The kernel does not tell when packets renew a lease, so it is looked at.
 func TestRenewedLeases(t *testing.T) {
 	s := newKernelSets(4 * time.Millisecond)
-	for _, look := range []struct{ at, left int }{{5, 0}, {10, 100}, {15, 95}, {60, 100}, {65, 95}, {170, 0}, {175, 50}, {180, 0}} {
+	for _, look := range []struct{ at, left int }{
+		{at: 5, left: 0},
+		{at: 10, left: 100},
+		{at: 15, left: 95},
+		{at: 60, left: 100},
+		{at: 65, left: 95},
+		{at: 170, left: 0},
+		{at: 175, left: 50},
+		{at: 180, left: 0},
+	} {
 		s.seeLease(ms(look.at), time.Duration(look.left)*time.Millisecond)
 	}
 	if got := certain(s.leases); len(got) != 1 || got[0] != (Interval{11 * time.Millisecond, 156 * time.Millisecond}) {

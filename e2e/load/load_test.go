@@ -23,7 +23,11 @@ func TestEveryKindIsAnswered(t *testing.T) {
 		port  uint16
 		proto Proto
 		named bool
-	}{{HTTP, 80, TCP, true}, {UDP, 7000, Datagram, true}, {ICMP, 0, Echo, false}} {
+	}{
+		{kind: HTTP, port: 80, proto: TCP, named: true},
+		{kind: UDP, port: 7000, proto: Datagram, named: true},
+		{kind: ICMP, proto: Echo},
+	} {
 		t.Run(string(c.kind), func(t *testing.T) {
 			w := watch(t, l)
 			records := finish(t, l, plan(l, c.kind, c.port))
@@ -58,10 +62,10 @@ func TestConnectTime(t *testing.T) {
 		record Record
 		want   time.Duration
 	}{
-		"the client waited for a CPU": {Record{RTT: 2, Opened: 50, Latency: 60}, 2},
-		"the SYN was repeated":        {Record{RTT: 2, Opened: 1002, Latency: 1010, Resent: 1}, 1002},
-		"no connection":               {Record{Latency: 5000, Failure: Timeout}, 5000},
-		"no answer on the connection": {Record{RTT: 2, Opened: 3, Latency: 5000, Failure: Timeout}, 2},
+		"the client waited for a CPU": {record: Record{RTT: 2, Opened: 50, Latency: 60}, want: 2},
+		"the SYN was repeated":        {record: Record{RTT: 2, Opened: 1002, Latency: 1010, Resent: 1}, want: 1002},
+		"no connection":               {record: Record{Latency: 5000, Failure: Timeout}, want: 5000},
+		"no answer on the connection": {record: Record{RTT: 2, Opened: 3, Latency: 5000, Failure: Timeout}, want: 2},
 	} {
 		if got := c.record.Connect(); got != c.want {
 			t.Errorf("%s: %v, want %v", name, got, c.want)

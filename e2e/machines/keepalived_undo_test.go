@@ -34,16 +34,16 @@ func TestAnInterruptedMigrationLeavesKeepalivedServing(t *testing.T) {
 		at, how   string
 		needsJoin bool
 	}{
-		{n1, "wrote", ctrlC, false},
-		{n1, "Leave this", hangUp, false},
-		{n2, "wrote", ctrlC, true},
-		{n2, "started", kill, true},
-		{n2, "waiting", hangUp, true},
-		{n1, "joined", ctrlC, true},
-		{n1, "joined", kill, true},
-		{n1, "serving", hangUp, true},
-		{n1, "testing", ctrlC, true},
-		{n1, "testing", kill, true},
+		{on: n1, at: "wrote", how: ctrlC},
+		{on: n1, at: "Leave this", how: hangUp},
+		{on: n2, at: "wrote", how: ctrlC, needsJoin: true},
+		{on: n2, at: "started", how: kill, needsJoin: true},
+		{on: n2, at: "waiting", how: hangUp, needsJoin: true},
+		{on: n1, at: "joined", how: ctrlC, needsJoin: true},
+		{on: n1, at: "joined", how: kill, needsJoin: true},
+		{on: n1, at: "serving", how: hangUp, needsJoin: true},
+		{on: n1, at: "testing", how: ctrlC, needsJoin: true},
+		{on: n1, at: "testing", how: kill, needsJoin: true},
 	} {
 		name := fmt.Sprintf("%s at %s by %.11s", c.on.Name, c.at, c.how)
 		l.Step(name, func(t *testing.T) {

@@ -22,17 +22,17 @@ type managerReload struct {
 func managerReloads(manager Manager) []managerReload {
 	return map[Manager][]managerReload{
 		Networkd: {
-			{"networkctl reload && networkctl renew " + Device, false},
-			{"networkctl reconfigure " + Device, true},
-			{"systemctl restart systemd-networkd", true},
+			{command: "networkctl reload && networkctl renew " + Device},
+			{command: "networkctl reconfigure " + Device, drops: true},
+			{command: "systemctl restart systemd-networkd", drops: true},
 		},
 		NetworkManager: {
-			{"nmcli device reapply " + Device, false},
-			{"systemctl restart NetworkManager", false},
-			{"nmcli connection up lan", true},
+			{command: "nmcli device reapply " + Device},
+			{command: "systemctl restart NetworkManager"},
+			{command: "nmcli connection up lan", drops: true},
 		},
-		Ifupdown: {{"systemctl restart networking", true}},
-		Dhcpcd:   {{"dhcpcd --rebind " + Device, false}, {"systemctl restart dhcpcd", true}},
+		Ifupdown: {{command: "systemctl restart networking", drops: true}},
+		Dhcpcd:   {{command: "dhcpcd --rebind " + Device}, {command: "systemctl restart dhcpcd", drops: true}},
 	}[manager]
 }
 
@@ -100,8 +100,9 @@ func TestBehindAFirewall(t *testing.T) {
 		name, enable, reload string
 		suite                Suite
 	}{
-		{"ufw", "ufw allow 7440/tcp && ufw allow 80/tcp && ufw --force enable && systemctl enable ufw", "ufw reload", Debian12},
-		{"firewalld", "firewall-offline-cmd --add-port=7440/tcp --add-port=80/tcp && systemctl enable --now firewalld", "firewall-cmd --reload", Debian13},
+		{name: "ufw", enable: "ufw allow 7440/tcp && ufw allow 80/tcp && ufw --force enable && systemctl enable ufw", reload: "ufw reload", suite: Debian12},
+		{name: "firewalld", enable: "firewall-offline-cmd --add-port=7440/tcp --add-port=80/tcp && systemctl enable --now firewalld",
+			reload: "firewall-cmd --reload", suite: Debian13},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			t.Parallel()

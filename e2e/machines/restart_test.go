@@ -64,12 +64,12 @@ func TestUpgradeFromTheRelease(t *testing.T) {
 		kind         Kind
 		suite        Suite
 	}{
-		{release.Latest, "3 nodes from files", 3, FromFiles, Debian13},
-		{release.Latest, "2 nodes joined", 2, Joined, Debian12},
-		{release.Sixth, "3 nodes from files", 3, FromFiles, Debian13},
-		{release.Sixth, "2 nodes joined", 2, Joined, Debian12},
-		{release.Fifth, "3 nodes from files", 3, FromFiles, Debian13},
-		{release.Fifth, "2 nodes joined", 2, Joined, Debian12},
+		{commit: release.Latest, name: "3 nodes from files", nodes: 3, kind: FromFiles, suite: Debian13},
+		{commit: release.Latest, name: "2 nodes joined", nodes: 2, kind: Joined, suite: Debian12},
+		{commit: release.Sixth, name: "3 nodes from files", nodes: 3, kind: FromFiles, suite: Debian13},
+		{commit: release.Sixth, name: "2 nodes joined", nodes: 2, kind: Joined, suite: Debian12},
+		{commit: release.Fifth, name: "3 nodes from files", nodes: 3, kind: FromFiles, suite: Debian13},
+		{commit: release.Fifth, name: "2 nodes joined", nodes: 2, kind: Joined, suite: Debian12},
 	} {
 		t.Run(c.name+" of "+c.commit, func(t *testing.T) {
 			t.Parallel()

@@ -49,9 +49,9 @@ func TestLintianReportsNoError(t *testing.T) {
 func TestEachWayOfInstallingBringsTheLicences(t *testing.T) {
 	needPackages(t)
 	for _, c := range []struct{ unpack, from, file, text string }{
-		{`dpkg-deb --extract "$0" "$1"`, built("deb"), copyright, "/usr/share/common-licenses/MPL-2.0"},
-		{`rpm2cpio "$0" | cpio -idm --quiet -D "$1"`, built("rpm"), "/usr/share/licenses/earshot/copyright", fullMPL},
-		{`make -C "$0" install PREFIX=/usr DESTDIR="$1"`, filepath.Join(os.Getenv(envBuild), "source"), copyright, fullMPL},
+		{unpack: `dpkg-deb --extract "$0" "$1"`, from: built("deb"), file: copyright, text: "/usr/share/common-licenses/MPL-2.0"},
+		{unpack: `rpm2cpio "$0" | cpio -idm --quiet -D "$1"`, from: built("rpm"), file: "/usr/share/licenses/earshot/copyright", text: fullMPL},
+		{unpack: `make -C "$0" install PREFIX=/usr DESTDIR="$1"`, from: filepath.Join(os.Getenv(envBuild), "source"), file: copyright, text: fullMPL},
 	} {
 		root := t.TempDir()
 		if out, err := exec.Command("sh", "-c", c.unpack, c.from, root).CombinedOutput(); err != nil {

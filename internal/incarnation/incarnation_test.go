@@ -37,15 +37,15 @@ func TestOnlyAnotherLifeIsPassedV1(t *testing.T) {
 		beacon  uint32
 		passes  bool
 	}{
-		"nothing":             {0, 0, false},
-		"an earlier process":  {6, 99, false},
-		"an earlier beacon":   {7, 4, false},
-		"the last beacon":     {7, 5, false},
-		"one that is to come": {7, 6, true},
-		"a later process":     {1 << 40, 1, true},
-		"the highest":         {highest, 1, true},
-		"an overflow":         {math.MaxInt64, 1, false},
-		"a negative number":   {math.MaxUint64, 1, false},
+		"nothing":             {process: 0, beacon: 0, passes: false},
+		"an earlier process":  {process: 6, beacon: 99, passes: false},
+		"an earlier beacon":   {process: 7, beacon: 4, passes: false},
+		"the last beacon":     {process: 7, beacon: 5, passes: false},
+		"one that is to come": {process: 7, beacon: 6, passes: true},
+		"a later process":     {process: 1 << 40, beacon: 1, passes: true},
+		"the highest":         {process: highest, beacon: 1, passes: true},
+		"an overflow":         {process: math.MaxInt64, beacon: 1, passes: false},
+		"a negative number":   {process: math.MaxUint64, beacon: 1, passes: false},
 	} {
 		n := New(7)
 		n.Remembered(c.process, c.beacon, 5)

@@ -15,18 +15,18 @@ func TestAPromiseOutlastsItsLeaseQ2(t *testing.T) {
 }
 
 func TestWhatALogMustAgreeWithQ3(t *testing.T) {
-	asked := Terms{cluster.Node{ServerID: "a", Changed: 5, Lease: time.Second}, 7}
+	asked := Terms{Node: cluster.Node{ServerID: "a", Changed: 5, Lease: time.Second}, Voters: 7}
 	for name, c := range map[string]struct {
 		change func(*Terms)
 		agrees bool
 	}{
-		"the same":        {func(*Terms) {}, true},
-		"a longer lease":  {func(l *Terms) { l.Node.Lease++ }, true},
-		"a shorter lease": {func(l *Terms) { l.Node.Lease-- }, false},
-		"another disk":    {func(l *Terms) { l.Node.ServerID = "b" }, false},
-		"another life":    {func(l *Terms) { l.Node.Changed++ }, false},
-		"a death":         {func(l *Terms) { l.Node.Failed = true }, false},
-		"other voters":    {func(l *Terms) { l.Voters++ }, false},
+		"the same":        {change: func(*Terms) {}, agrees: true},
+		"a longer lease":  {change: func(l *Terms) { l.Node.Lease++ }, agrees: true},
+		"a shorter lease": {change: func(l *Terms) { l.Node.Lease-- }, agrees: false},
+		"another disk":    {change: func(l *Terms) { l.Node.ServerID = "b" }, agrees: false},
+		"another life":    {change: func(l *Terms) { l.Node.Changed++ }, agrees: false},
+		"a death":         {change: func(l *Terms) { l.Node.Failed = true }, agrees: false},
+		"other voters":    {change: func(l *Terms) { l.Voters++ }, agrees: false},
 	} {
 		logged := asked
 		c.change(&logged)

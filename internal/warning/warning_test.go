@@ -33,15 +33,15 @@ func TestWhichWarningsAreTheSame(t *testing.T) {
 		a, b Warning
 		same bool
 	}{
-		{Unfit("web1", "refused"), Unfit("web2", "refused"), false},
-		{Unfit("web", "refused").On("n1"), Unfit("web", "refused").On("n2"), false},
-		{Unfit("web", "refused"), Unfit("web", "timeout"), true},
-		{DiskSlow.New("disk"), DiskFull.New("disk"), false},
-		{old("service web1 is not in this node's config"), old("service web2 is not in this node's config"), false},
-		{old("another cluster serves 10.0.0.1, too"), old("another cluster serves 10.0.0.2, too"), false},
-		{old("another cluster serves fd00::1, too"), old("another cluster serves fd00::2, too"), false},
-		{old("has 90 of 100 entries; `sysctl max=200` helps"), old("has 195 of 200 entries; `sysctl max=400` helps"), true},
-		{old("no node serves buckets 0-3"), old("no node serves buckets 0-7,9"), true},
+		{a: Unfit("web1", "refused"), b: Unfit("web2", "refused"), same: false},
+		{a: Unfit("web", "refused").On("n1"), b: Unfit("web", "refused").On("n2"), same: false},
+		{a: Unfit("web", "refused"), b: Unfit("web", "timeout"), same: true},
+		{a: DiskSlow.New("disk"), b: DiskFull.New("disk"), same: false},
+		{a: old("service web1 is not in this node's config"), b: old("service web2 is not in this node's config"), same: false},
+		{a: old("another cluster serves 10.0.0.1, too"), b: old("another cluster serves 10.0.0.2, too"), same: false},
+		{a: old("another cluster serves fd00::1, too"), b: old("another cluster serves fd00::2, too"), same: false},
+		{a: old("has 90 of 100 entries; `sysctl max=200` helps"), b: old("has 195 of 200 entries; `sysctl max=400` helps"), same: true},
+		{a: old("no node serves buckets 0-3"), b: old("no node serves buckets 0-7,9"), same: true},
 	} {
 		if same := tt.a.ID() == tt.b.ID(); same != tt.same {
 			t.Errorf("%q and %q are the same: %v", tt.a.Text, tt.b.Text, same)

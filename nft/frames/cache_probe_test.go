@@ -16,13 +16,13 @@ func TestASwitchsCacheIsToldFromAKernelS20(t *testing.T) {
 		returns bool
 		want    string
 	}{
-		"a dead peer":               {func(int, bool) bool { return false }, false, "........"},
-		"a kernel":                  {func(_ int, marked bool) bool { return !marked }, true, "++++++++"},
-		"a kernel behind a filter":  {func(_ int, marked bool) bool { return !marked }, false, "+m++++++"},
-		"and an answer that's late": {func(i int, marked bool) bool { return !marked || i == 1 }, false, "+mm+++++"},
-		"a cache":                   {func(int, bool) bool { return true }, false, "+mmmmmmm"},
-		"that loses two answers":    {func(i int, _ bool) bool { return i != 3 && i != 4 }, false, "+mmmmmmm"},
-		"that forgets the address":  {func(i int, _ bool) bool { return i < 3 }, false, "+mmmmm.."},
+		"a dead peer":               {answers: func(int, bool) bool { return false }, want: "........"},
+		"a kernel":                  {answers: func(_ int, marked bool) bool { return !marked }, returns: true, want: "++++++++"},
+		"a kernel behind a filter":  {answers: func(_ int, marked bool) bool { return !marked }, want: "+m++++++"},
+		"and an answer that's late": {answers: func(i int, marked bool) bool { return !marked || i == 1 }, want: "+mm+++++"},
+		"a cache":                   {answers: func(int, bool) bool { return true }, want: "+mmmmmmm"},
+		"that loses two answers":    {answers: func(i int, _ bool) bool { return i != 3 && i != 4 }, want: "+mmmmmmm"},
+		"that forgets the address":  {answers: func(i int, _ bool) bool { return i < 3 }, want: "+mmmmm.."},
 	} {
 		var c cacheProbe
 		got, now := "", time.Unix(1e6, 0)
@@ -77,10 +77,10 @@ func TestAnOlderKernelReturnsQuestionsOnlyToASinglePeerS20(t *testing.T) {
 		peers []spec.NodeMAC
 		want  bool
 	}{
-		{[]spec.NodeMAC{older}, true},
-		{[]spec.NodeMAC{oldest}, false},
-		{[]spec.NodeMAC{current, unheard}, true},
-		{[]spec.NodeMAC{current, older}, false},
+		{peers: []spec.NodeMAC{older}, want: true},
+		{peers: []spec.NodeMAC{oldest}, want: false},
+		{peers: []spec.NodeMAC{current, unheard}, want: true},
+		{peers: []spec.NodeMAC{current, older}, want: false},
 	} {
 		if got := b.allReturnProbes(tt.peers, at); got != tt.want {
 			t.Errorf("%v: %t", tt.peers, got)

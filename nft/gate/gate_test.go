@@ -191,7 +191,7 @@ func TestGateWithoutAgentOpens(t *testing.T) {
 	for _, c := range []struct {
 		until int64
 		want  uint32
-	}{{now.Nano() + int64(patience), xdpDrop}, {now.Nano() - int64(time.Second), xdpPass}, {0, xdpPass}} {
+	}{{until: now.Nano() + int64(patience), want: xdpDrop}, {until: now.Nano() - int64(time.Second), want: xdpPass}, {until: 0, want: xdpPass}} {
 		g.dropUntil(c.until)
 		got, _, err := g.program.Test(frame)
 		nfttest.Must(t, err)

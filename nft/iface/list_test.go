@@ -18,10 +18,10 @@ func TestSharedAddressesAreKnownAfterARename(t *testing.T) {
 		life   int
 		shared bool
 	}{
-		{"eth1:earshot", unix.RT_SCOPE_HOST, life, true},
-		{"lan1", unix.RT_SCOPE_HOST, life, true},
-		{"lan1", unix.RT_SCOPE_HOST, -1, false},       // somebody's own
-		{"lan1", unix.RT_SCOPE_UNIVERSE, life, false}, // by DHCP
+		{label: "eth1:earshot", scope: unix.RT_SCOPE_HOST, life: life, shared: true},
+		{label: "lan1", scope: unix.RT_SCOPE_HOST, life: life, shared: true},
+		{label: "lan1", scope: unix.RT_SCOPE_HOST, life: -1},       // somebody's own
+		{label: "lan1", scope: unix.RT_SCOPE_UNIVERSE, life: life}, // by DHCP
 	} {
 		ip := netip.MustParseAddr("192.168.56.20")
 		a := assigned{Addr: netlink.Addr{

@@ -16,16 +16,16 @@ func TestPlainSYNK3(t *testing.T) {
 		segment []byte
 		plain   bool
 	}{
-		"no options":           {segment(""), true},
-		"usual options":        {segment("", 2, 4, 5, 180, 1, 3, 3, 7, 4, 2, 0, 0), true},
-		"asks for a cookie":    {segment("", 34, 2, 1, 1), true},
-		"data":                 {segment("GET"), false},
-		"a cookie":             {segment("", 1, 1, 34, 6, 1, 2, 3, 4), false},
-		"an early cookie":      {segment("", 254, 8, 0xf9, 0x89, 1, 2, 3, 4), false},
-		"an option of no size": {segment("", 2, 0, 0, 0), false},
-		"an option too long":   {segment("", 1, 1, 8, 10), false},
-		"half an option":       {segment("", 1, 1, 1, 8), false},
-		"cut off":              {segment("")[:14], false},
+		"no options":           {segment: segment(""), plain: true},
+		"usual options":        {segment: segment("", 2, 4, 5, 180, 1, 3, 3, 7, 4, 2, 0, 0), plain: true},
+		"asks for a cookie":    {segment: segment("", 34, 2, 1, 1), plain: true},
+		"data":                 {segment: segment("GET"), plain: false},
+		"a cookie":             {segment: segment("", 1, 1, 34, 6, 1, 2, 3, 4), plain: false},
+		"an early cookie":      {segment: segment("", 254, 8, 0xf9, 0x89, 1, 2, 3, 4), plain: false},
+		"an option of no size": {segment: segment("", 2, 0, 0, 0), plain: false},
+		"an option too long":   {segment: segment("", 1, 1, 8, 10), plain: false},
+		"half an option":       {segment: segment("", 1, 1, 1, 8), plain: false},
+		"cut off":              {segment: segment("")[:14], plain: false},
 	} {
 		if got := plainSYN(c.segment); got != c.plain {
 			t.Errorf("%s: plain is %v", name, got)

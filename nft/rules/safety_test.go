@@ -124,10 +124,10 @@ func TestATransactionLeavesTimeForItselfP8(t *testing.T) {
 			at            leasePoint
 			stop, reserve time.Duration
 		}{
-			{leaseComputed, 0, leaseTolerance},
-			{leaseComputed, time.Second, 2 * leaseTolerance},
-			{leaseStaged, time.Second, 2 * leaseTolerance},
-			{leaseChecked, time.Second, leaseTolerance},
+			{at: leaseComputed, stop: 0, reserve: leaseTolerance},
+			{at: leaseComputed, stop: time.Second, reserve: 2 * leaseTolerance},
+			{at: leaseStaged, stop: time.Second, reserve: 2 * leaseTolerance},
+			{at: leaseChecked, stop: time.Second, reserve: leaseTolerance},
 		} {
 			began := time.Now()
 			tables.stopOnce(c.at, c.stop)

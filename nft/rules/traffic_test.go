@@ -12,12 +12,12 @@ func TestTrafficSumsSurviveResetsWithoutJumps(t *testing.T) {
 		now  map[trafficRule]reading
 		want uint64
 	}{
-		{"the rules of an earlier process", counted(7, 1000), 0},
-		{"more connections", counted(7, 1010), 10},
-		{"the table was made anew", counted(7, 3), 13},
-		{"the rule was replaced", counted(9, 5), 18},
-		{"the table is gone", map[trafficRule]reading{}, 18},
-		{"it is back", counted(9, 6), 24},
+		{what: "the rules of an earlier process", now: counted(7, 1000), want: 0},
+		{what: "more connections", now: counted(7, 1010), want: 10},
+		{what: "the table was made anew", now: counted(7, 3), want: 13},
+		{what: "the rule was replaced", now: counted(9, 5), want: 18},
+		{what: "the table is gone", now: map[trafficRule]reading{}, want: 18},
+		{what: "it is back", now: counted(9, 6), want: 24},
 	} {
 		if got := c.add(step.now)["web"].Connections; got != step.want {
 			t.Errorf("%s: %d connections, want %d", step.what, got, step.want)

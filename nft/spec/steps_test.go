@@ -23,7 +23,12 @@ func TestLargeServicesChangeTheirHashInSteps(t *testing.T) {
 		return rs
 	}
 	for _, c := range []struct{ services, buckets, steps int }{
-		{1, 1024, 0}, {50, 1024, 12}, {1, hashmode.MaxBuckets, 0}, {5, hashmode.MaxBuckets, 4}, {5, hashmode.MaxBuckets / 2, 4}, {5, hashmode.MaxBuckets / 4, 1},
+		{services: 1, buckets: 1024, steps: 0},
+		{services: 50, buckets: 1024, steps: 12},
+		{services: 1, buckets: hashmode.MaxBuckets, steps: 0},
+		{services: 5, buckets: hashmode.MaxBuckets, steps: 4},
+		{services: 5, buckets: hashmode.MaxBuckets / 2, steps: 4},
+		{services: 5, buckets: hashmode.MaxBuckets / 4, steps: 1},
 	} {
 		before, rs := ruleset(7, c.services, c.buckets, hashmode.SourceIP), ruleset(8, c.services, c.buckets, hashmode.SourceIPSourcePort)
 		steps, former := rs.Steps(before), before

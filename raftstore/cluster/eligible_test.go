@@ -15,15 +15,15 @@ func TestEligibleNodes(t *testing.T) {
 		want     []string
 		none     bool
 	}{
-		{"all serve", nil, []string{"a", "b", "c"}, false},
-		{"a is not ready", map[string]SetReadiness{"a": {FallbackReady: map[string]bool{"web": true}}}, []string{"b", "c"}, false},
-		{"none is ready", map[string]SetReadiness{
+		{name: "all serve", want: []string{"a", "b", "c"}},
+		{name: "a is not ready", notReady: map[string]SetReadiness{"a": {FallbackReady: map[string]bool{"web": true}}}, want: []string{"b", "c"}},
+		{name: "none is ready", notReady: map[string]SetReadiness{
 			"a": {FallbackReady: map[string]bool{"web": false}}, "b": {FallbackReady: map[string]bool{"web": false}}, "c": {},
-		}, []string{"a", "b"}, true},
-		{"one passes the fallback check", map[string]SetReadiness{
+		}, want: []string{"a", "b"}, none: true},
+		{name: "one passes the fallback check", notReady: map[string]SetReadiness{
 			"a": {FallbackReady: map[string]bool{"web": false}}, "b": {FallbackReady: map[string]bool{"web": true}}, "c": {},
-		}, []string{"b"}, false},
-		{"none can answer", map[string]SetReadiness{"a": {}, "b": {}, "c": {}}, nil, true},
+		}, want: []string{"b"}},
+		{name: "none can answer", notReady: map[string]SetReadiness{"a": {}, "b": {}, "c": {}}, none: true},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			st := s

@@ -79,15 +79,15 @@ func TestSharesAreKeptWithTheMovesThatMadeThem(t *testing.T) {
 			Epoch: epoch, Moves: []Move{{Service: "web", Buckets: "0-1", To: "b"}}, Shares: map[string]map[string]Share{"web": shares},
 		}})
 	}
-	want := map[string]Share{"a": {6, 1}, "b": {2, 1}}
+	want := map[string]Share{"a": {Buckets: 6, Weight: 1}, "b": {Buckets: 2, Weight: 1}}
 	for _, c := range []struct {
 		epoch  uint64
 		shares map[string]Share
 		want   error
 	}{
 		{s.Epoch - 1, want, ErrMapChanged},
-		{s.Epoch, map[string]Share{"x": {2, 1}}, ErrUnknownNode},
-		{s.Epoch, map[string]Share{"a": {-1, 1}}, ErrCommand},
+		{s.Epoch, map[string]Share{"x": {Buckets: 2, Weight: 1}}, ErrUnknownNode},
+		{s.Epoch, map[string]Share{"a": {Buckets: -1, Weight: 1}}, ErrCommand},
 	} {
 		after, err := keep(c.epoch, c.shares)
 		if !errors.Is(err, c.want) || after.Services["web"].Shares != nil || after.Services["web"].Map.At(0).Owner != "a" {

@@ -15,10 +15,10 @@ func TestWhichServicesAClaimTakesO5S23(t *testing.T) {
 		active, quorumLoss               string
 		claimableOfTwo, claimableOfThree bool
 	}{
-		{ActiveAll, QuorumLossFence, false, false},
-		{ActiveOne, QuorumLossFence, false, false},
-		{ActiveAll, QuorumLossSurvive, true, true},
-		{ActiveOne, QuorumLossSurvive, true, false},
+		{active: ActiveAll, quorumLoss: QuorumLossFence, claimableOfTwo: false, claimableOfThree: false},
+		{active: ActiveOne, quorumLoss: QuorumLossFence, claimableOfTwo: false, claimableOfThree: false},
+		{active: ActiveAll, quorumLoss: QuorumLossSurvive, claimableOfTwo: true, claimableOfThree: true},
+		{active: ActiveOne, quorumLoss: QuorumLossSurvive, claimableOfTwo: true, claimableOfThree: false},
 	} {
 		v := Service{Definition: Definition{Active: c.active, QuorumLoss: c.quorumLoss}}
 		assert.Equal(t, c.claimableOfTwo, two.Claimable(v), c.active+", "+c.quorumLoss+", two nodes")

@@ -10,11 +10,11 @@ func TestMayAddVoter(t *testing.T) {
 		voters, living int
 		want           bool
 	}{
-		{"the first", 0, 0, true},
-		{"a fifth beside four that live", 4, 4, true},
-		{"a sixth", 5, 5, false},
-		{"a fourth where two of three live: the new one would have to follow at once", 3, 2, false},
-		{"a fifth where three of four live", 4, 3, true},
+		{what: "the first", voters: 0, living: 0, want: true},
+		{what: "a fifth beside four that live", voters: 4, living: 4, want: true},
+		{what: "a sixth", voters: 5, living: 5, want: false},
+		{what: "a fourth where two of three live: the new one would have to follow at once", voters: 3, living: 2, want: false},
+		{what: "a fifth where three of four live", voters: 4, living: 3, want: true},
 	} {
 		if got := MayAddVoter(c.voters, c.living); got != c.want {
 			t.Errorf("%s may vote: %v", c.what, got)

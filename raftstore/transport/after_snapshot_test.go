@@ -17,7 +17,14 @@ import (
 func TestEntriesThatASnapshotHasAreLeftOutP41(t *testing.T) {
 	type outcome struct{ previous, entries, commit uint64 }
 	q := &raft.AppendEntriesRequest{PrevLogEntry: 5, PrevLogTerm: 2, Entries: []*raft.Log{{Index: 6}, {Index: 7}}, LeaderCommitIndex: 9}
-	for index, want := range map[uint64]outcome{0: {5, 2, 9}, 4: {5, 2, 9}, 5: {0, 2, 7}, 6: {0, 1, 7}, 7: {0, 0, 7}, 12: {0, 0, 9}} {
+	for index, want := range map[uint64]outcome{
+		0:  {previous: 5, entries: 2, commit: 9},
+		4:  {previous: 5, entries: 2, commit: 9},
+		5:  {previous: 0, entries: 2, commit: 7},
+		6:  {previous: 0, entries: 1, commit: 7},
+		7:  {previous: 0, entries: 0, commit: 7},
+		12: {previous: 0, entries: 0, commit: 9},
+	} {
 		rest := afterSnapshot(q, index)
 		got := outcome{rest.PrevLogEntry, uint64(len(rest.Entries)), rest.LeaderCommitIndex}
 		if got != want {
@@ -40,11 +47,11 @@ func TestRaftGetsNoSnapshotOlderThanItsOwnP41(t *testing.T) {
 		change      func(*Transport)
 		passes      bool
 	}{
-		"an older one":          {1, 8, func(*Transport) {}, false},
-		"the same one":          {1, 9, func(*Transport) {}, true},
-		"a deposed leader's":    {0, 8, func(*Transport) {}, true}, // Raft tells it the term
-		"Raft does not run yet": {1, 8, func(tr *Transport) { tr.raft.Store(nil) }, true},
-		"its own is not known":  {1, 8, func(tr *Transport) { tr.SetRestored(nil) }, true},
+		"an older one":          {term: 1, index: 8, change: func(*Transport) {}, passes: false},
+		"the same one":          {term: 1, index: 9, change: func(*Transport) {}, passes: true},
+		"a deposed leader's":    {term: 0, index: 8, change: func(*Transport) {}, passes: true}, // Raft tells it the term
+		"Raft does not run yet": {term: 1, index: 8, change: func(tr *Transport) { tr.raft.Store(nil) }, passes: true},
+		"its own is not known":  {term: 1, index: 8, change: func(tr *Transport) { tr.SetRestored(nil) }, passes: true},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			r := newRaft(t)

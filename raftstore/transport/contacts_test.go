@@ -40,11 +40,11 @@ func TestWhichCallsEndAnApprovalP40(t *testing.T) {
 		err     error
 		want    string
 	}{
-		"a heartbeat":      {0, lease/4 - 1, nil, ""},
-		"a late one":       {0, lease/4 + 1, nil, "silent "},
-		"a lost one":       {0, slow + lease, io.EOF, "silent b broke "},
-		"entries are lost": {1, slow - 1, io.EOF, "b broke "},
-		"a slow disk":      {1, slow, io.EOF, ""},
+		"a heartbeat":      {takes: lease/4 - 1},
+		"a late one":       {takes: lease/4 + 1, want: "silent "},
+		"a lost one":       {takes: slow + lease, err: io.EOF, want: "silent b broke "},
+		"entries are lost": {entries: 1, takes: slow - 1, err: io.EOF, want: "b broke "},
+		"a slow disk":      {entries: 1, takes: slow, err: io.EOF},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			p := fakePeer{takes: c.takes, err: c.err, news: make(chan string, 2)}

@@ -20,13 +20,13 @@ func TestPrecedence(t *testing.T) {
 		after    time.Duration
 		refused  bool
 	}{
-		{"both have asked: the lower id", "a", false, false, 0, true},
-		{"both have asked: the higher id", "c", false, false, 0, false},
-		{"has b's: the lower id", "a", true, true, 0, true},
-		{"has b's: the higher id", "c", true, true, 0, true},
-		{"was refused by b", "a", false, true, 0, false},
-		{"asked long ago", "a", false, false, lease / 8, false},
-		{"has b's from long ago", "c", true, true, lease / 8, false},
+		{name: "both have asked: the lower id", self: "a", refused: true},
+		{name: "both have asked: the higher id", self: "c"},
+		{name: "has b's: the lower id", self: "a", granted: true, answered: true, refused: true},
+		{name: "has b's: the higher id", self: "c", granted: true, answered: true, refused: true},
+		{name: "was refused by b", self: "a", answered: true},
+		{name: "asked long ago", self: "a", after: lease / 8},
+		{name: "has b's from long ago", self: "c", granted: true, answered: true, after: lease / 8},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {

@@ -62,29 +62,29 @@ func TestCallsAreWhatTheLibraryReads(t *testing.T) {
 		say                   func(q, a any) error
 	}{
 		{
-			&raft.AppendEntriesRequest{RPCHeader: header, Term: 4, PrevLogEntry: 7, PrevLogTerm: 3, LeaderCommitIndex: 6, Entries: []*raft.Log{entry}},
-			&raft.AppendEntriesResponse{RPCHeader: header, Term: 4, LastLog: 8, Success: true}, &raft.AppendEntriesResponse{},
-			func(q, a any) error {
+			question: &raft.AppendEntriesRequest{RPCHeader: header, Term: 4, PrevLogEntry: 7, PrevLogTerm: 3, LeaderCommitIndex: 6, Entries: []*raft.Log{entry}},
+			answer:   &raft.AppendEntriesResponse{RPCHeader: header, Term: 4, LastLog: 8, Success: true}, got: &raft.AppendEntriesResponse{},
+			say: func(q, a any) error {
 				return c.AppendEntries("", at, q.(*raft.AppendEntriesRequest), a.(*raft.AppendEntriesResponse))
 			},
 		},
 		{
-			&raft.RequestVoteRequest{RPCHeader: header, Term: 5, LastLogIndex: 8, LastLogTerm: 4, LeadershipTransfer: true},
-			&raft.RequestVoteResponse{RPCHeader: header, Term: 5, Granted: true}, &raft.RequestVoteResponse{},
-			func(q, a any) error {
+			question: &raft.RequestVoteRequest{RPCHeader: header, Term: 5, LastLogIndex: 8, LastLogTerm: 4, LeadershipTransfer: true},
+			answer:   &raft.RequestVoteResponse{RPCHeader: header, Term: 5, Granted: true}, got: &raft.RequestVoteResponse{},
+			say: func(q, a any) error {
 				return c.RequestVote("", at, q.(*raft.RequestVoteRequest), a.(*raft.RequestVoteResponse))
 			},
 		},
 		{
-			&raft.RequestPreVoteRequest{RPCHeader: header, Term: 5, LastLogIndex: 8, LastLogTerm: 4},
-			&raft.RequestPreVoteResponse{RPCHeader: header, Term: 5, Granted: true}, &raft.RequestPreVoteResponse{},
-			func(q, a any) error {
+			question: &raft.RequestPreVoteRequest{RPCHeader: header, Term: 5, LastLogIndex: 8, LastLogTerm: 4},
+			answer:   &raft.RequestPreVoteResponse{RPCHeader: header, Term: 5, Granted: true}, got: &raft.RequestPreVoteResponse{},
+			say: func(q, a any) error {
 				return c.RequestPreVote("", at, q.(*raft.RequestPreVoteRequest), a.(*raft.RequestPreVoteResponse))
 			},
 		},
 		{
-			&raft.TimeoutNowRequest{RPCHeader: header}, &raft.TimeoutNowResponse{RPCHeader: header}, &raft.TimeoutNowResponse{},
-			func(q, a any) error {
+			question: &raft.TimeoutNowRequest{RPCHeader: header}, answer: &raft.TimeoutNowResponse{RPCHeader: header}, got: &raft.TimeoutNowResponse{},
+			say: func(q, a any) error {
 				return c.TimeoutNow("", at, q.(*raft.TimeoutNowRequest), a.(*raft.TimeoutNowResponse))
 			},
 		},

@@ -45,11 +45,11 @@ func TestAContainerEndsAsItsServersDo(t *testing.T) {
 		err           error
 		want          units.Ending
 	}{
-		"the servers stay":        {on(80, 53), on(53, 80), nil, units.Restart},
-		"one server ends":         {on(80, 53), on(80), nil, units.Stop},
-		"one worker ends":         {on(80, 80), on(80), nil, units.Restart},
-		"no server has a socket":  {nil, nil, nil, units.Restart},
-		"the sockets are unknown": {on(80), nil, syscall.ENOMEM, units.Restart},
+		"the servers stay":        {before: on(80, 53), later: on(53, 80), want: units.Restart},
+		"one server ends":         {before: on(80, 53), later: on(80), want: units.Stop},
+		"one worker ends":         {before: on(80, 80), later: on(80), want: units.Restart},
+		"no server has a socket":  {want: units.Restart},
+		"the sockets are unknown": {before: on(80), err: syscall.ENOMEM, want: units.Restart},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			began := time.Now()

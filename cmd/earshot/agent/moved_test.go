@@ -12,10 +12,10 @@ func TestANodeStaysWithTheIPVersionOfItsPeers(t *testing.T) {
 		name, peer, listen, now string
 		want                    bool
 	}{
-		{"DHCP is away", "localhost:7441", gone4, own6, false},
-		{"DHCP was away at the start", "localhost:7441", own6, own4, true},
-		{"IPv4 comes to a cluster of IPv6", "[2001:db8::2]:7440", gone6, new4, false},
-		{"a further address", new4, own4, gone4, false},
+		{name: "DHCP is away", peer: "localhost:7441", listen: gone4, now: own6, want: false},
+		{name: "DHCP was away at the start", peer: "localhost:7441", listen: own6, now: own4, want: true},
+		{name: "IPv4 comes to a cluster of IPv6", peer: "[2001:db8::2]:7440", listen: gone6, now: new4, want: false},
+		{name: "a further address", peer: new4, listen: own4, now: gone4, want: false},
 	} {
 		got := hasMoved(t.Context(), config.Config{Peers: []string{c.peer}}, c.listen, c.now)
 		if got != c.want {

@@ -47,13 +47,13 @@ func TestStartFailure(t *testing.T) {
 		deferred int
 		fails    bool
 	}{
-		"fine":               {[]spec.Finding{{Service: "web", Severity: spec.Warn}, {Severity: spec.OK}}, 0, false},
-		"one address":        {[]spec.Finding{dns}, 1, false},
-		"own address":        {[]spec.Finding{finding("mail", spec.ErrOwnAddress)}, 1, false},
-		"all addresses":      {[]spec.Finding{dns, mail}, 0, true},
-		"the kernel":         {[]spec.Finding{mail, finding("", spec.ErrNoInterface)}, 1, true},
-		"a stranger":         {[]spec.Finding{finding("mail", errors.New("taken"))}, 0, true},
-		"no Ethernet at all": {[]spec.Finding{finding("mail", &spec.UnsupportedError{})}, 0, true},
+		"fine":               {findings: []spec.Finding{{Service: "web", Severity: spec.Warn}, {Severity: spec.OK}}, deferred: 0, fails: false},
+		"one address":        {findings: []spec.Finding{dns}, deferred: 1, fails: false},
+		"own address":        {findings: []spec.Finding{finding("mail", spec.ErrOwnAddress)}, deferred: 1, fails: false},
+		"all addresses":      {findings: []spec.Finding{dns, mail}, deferred: 0, fails: true},
+		"the kernel":         {findings: []spec.Finding{mail, finding("", spec.ErrNoInterface)}, deferred: 1, fails: true},
+		"a stranger":         {findings: []spec.Finding{finding("mail", errors.New("taken"))}, deferred: 0, fails: true},
+		"no Ethernet at all": {findings: []spec.Finding{finding("mail", &spec.UnsupportedError{})}, deferred: 0, fails: true},
 	} {
 		later, err := startFailure(tt.findings, services)
 		if len(later) != tt.deferred || (err != nil) != tt.fails {

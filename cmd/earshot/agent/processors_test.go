@@ -35,12 +35,12 @@ func TestAnIdleAgentUsesOneProcessor(t *testing.T) {
 			takes time.Duration
 			want  int
 		}{
-			{200 * time.Millisecond, all},
-			{100 * time.Millisecond, 1},
-			{200 * time.Millisecond, 1},
-			{400 * time.Millisecond, all},
-			{200 * time.Millisecond, all},
-			{0, 1},
+			{takes: 200 * time.Millisecond, want: all},
+			{takes: 100 * time.Millisecond, want: 1},
+			{takes: 200 * time.Millisecond, want: 1},
+			{takes: 400 * time.Millisecond, want: all},
+			{takes: 200 * time.Millisecond, want: all},
+			{takes: 0, want: 1},
 		} {
 			used.Add(int64(second.takes))
 			time.Sleep(loadInterval)

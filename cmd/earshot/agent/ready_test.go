@@ -23,12 +23,12 @@ func TestHowLongSystemdWaitsForANodeWithoutRules(t *testing.T) {
 		boots                        bool
 		opensAfter, rulesAfter, want time.Duration
 	}{
-		"a boot without a quorum":    {true, 0, never, bootWait},
-		"a boot without the key":     {true, never, never, bootWait},
-		"a restart that takes long":  {false, 0, 8 * time.Second, never},
-		"a restart without a quorum": {false, 0, never, startWait},
-		"a restart with a late key":  {false, 20 * time.Second, never, 20 * time.Second},
-		"a restart without the key":  {false, 2 * never, never, never},
+		"a boot without a quorum":    {boots: true, rulesAfter: never, want: bootWait},
+		"a boot without the key":     {boots: true, opensAfter: never, rulesAfter: never, want: bootWait},
+		"a restart that takes long":  {rulesAfter: 8 * time.Second, want: never},
+		"a restart without a quorum": {rulesAfter: never, want: startWait},
+		"a restart with a late key":  {opensAfter: 20 * time.Second, rulesAfter: never, want: 20 * time.Second},
+		"a restart without the key":  {opensAfter: 2 * never, rulesAfter: never, want: never},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			began, ended := time.Now(), never

@@ -43,18 +43,18 @@ func TestWorkGrowsLinearly(t *testing.T) {
 		text  func(n int) string
 		valid bool
 	}{
-		"addresses": {func(n int) string {
+		"addresses": {text: func(n int) string {
 			return repeated(n, func(i int) string { return service(i, fmt.Sprintf("10.1.%d.%d", i/200, 1+i%200), "80") })
-		}, true},
-		"services of one address": {func(n int) string {
+		}, valid: true},
+		"services of one address": {text: func(n int) string {
 			return repeated(n, func(i int) string { return service(i, "10.1.0.1", fmt.Sprint(i)) })
-		}, true},
-		"ranges of one service": {func(n int) string {
+		}, valid: true},
+		"ranges of one service": {text: func(n int) string {
 			return service(1, "10.1.0.1", repeated(n, func(i int) string { return fmt.Sprintf("%d-%d,", 2*i, 2*i+1) }))
-		}, true},
-		"one port in all services": {func(n int) string {
+		}, valid: true},
+		"one port in all services": {text: func(n int) string {
 			return repeated(n, func(i int) string { return service(i, "10.1.0.1", "80") })
-		}, false},
+		}, valid: false},
 	} {
 		work := func(n int) float64 {
 			text := []byte(largeHead + "services:\n" + c.text(n))

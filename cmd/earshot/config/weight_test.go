@@ -21,14 +21,14 @@ func TestWeightFromAFile(t *testing.T) {
 		want int // below zero: refused
 		says string
 	}{
-		{"7", 7, ""},
-		{"  0\n", 0, ""},
-		{"1000\n", 1000, ""},
-		{"1001", -1, `"1001" is not a weight (0 to 1000)`},
-		{"-1", -1, `"-1" is not a weight`},
-		{"", -1, `"" is not a weight`},
-		{"many", -1, `"many" is not a weight`},
-		{strings.Repeat(" ", 100) + "7", -1, "more than 64 bytes"},
+		{text: "7", want: 7},
+		{text: "  0\n", want: 0},
+		{text: "1000\n", want: 1000},
+		{text: "1001", want: -1, says: `"1001" is not a weight (0 to 1000)`},
+		{text: "-1", want: -1, says: `"-1" is not a weight`},
+		{text: "", want: -1, says: `"" is not a weight`},
+		{text: "many", want: -1, says: `"many" is not a weight`},
+		{text: strings.Repeat(" ", 100) + "7", want: -1, says: "more than 64 bytes"},
 	} {
 		require.NoError(t, os.WriteFile(path, []byte(c.text), 0o644))
 		got, err := w.Read()

@@ -79,17 +79,17 @@ func TestFilesOfSeveralNodesMerge(t *testing.T) {
 
 func TestWhatIsNoConfigIsRefused(t *testing.T) {
 	for _, tt := range []struct{ text, as, want, hint string }{
-		{"hello", "", "no known config", "--as"},
-		{"include mime.types;\nserver {\n\tlisten 80;\n}\n", "", "no known config", "--as"},
-		{"", "", "no known config", "--as"},
-		{"pcs resource create vip IPaddr2 ip=192.0.2.20", "", "pcs commands", "pcs cluster cib | earshot import -"},
-		{"x", "nginx", `unknown kind "nginx"`, ""},
-		{strings.Repeat("#", MaxSize+1), "", "more than 1 MiB", ""},
-		{"vrrp_instance a {\n", "", "f:1: the { has no }", ""},
-		{"vrrp_instance a {\n}\n}\n", "", "f:3: a } without its {", ""},
-		{"global_defs " + strings.Repeat("{\n", 100), "", "nested blocks", ""},
-		{"<cib>" + strings.Repeat("<a>", 100), "", "nested elements", ""},
-		{"<cib>\n<resources></cib>", "", "f:2: ", ""},
+		{text: "hello", want: "no known config", hint: "--as"},
+		{text: "include mime.types;\nserver {\n\tlisten 80;\n}\n", want: "no known config", hint: "--as"},
+		{text: "", want: "no known config", hint: "--as"},
+		{text: "pcs resource create vip IPaddr2 ip=192.0.2.20", want: "pcs commands", hint: "pcs cluster cib | earshot import -"},
+		{text: "x", as: "nginx", want: `unknown kind "nginx"`},
+		{text: strings.Repeat("#", MaxSize+1), want: "more than 1 MiB"},
+		{text: "vrrp_instance a {\n", want: "f:1: the { has no }"},
+		{text: "vrrp_instance a {\n}\n}\n", want: "f:3: a } without its {"},
+		{text: "global_defs " + strings.Repeat("{\n", 100), want: "nested blocks"},
+		{text: "<cib>" + strings.Repeat("<a>", 100), want: "nested elements"},
+		{text: "<cib>\n<resources></cib>", want: "f:2: "},
 	} {
 		_, _, err := Import([]File{{"f", tt.text}}, tt.as)
 		if err == nil || !hint.IsMisuse(err) || !strings.Contains(err.Error(), tt.want) || !strings.Contains(hint.Of(err), tt.hint) {

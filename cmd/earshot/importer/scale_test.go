@@ -73,9 +73,9 @@ func TestLimits(t *testing.T) {
 		doubling += fmt.Sprintf("$V%d=${V%d}${V%[2]d}\n", i+1, i)
 	}
 	runCases(t, []importCase{
-		{"services", in(repeat(mostServices+9, director("3N", ""))), in("tcp/31000", "more than 1000 services"), in("tcp/31001")},
-		{"parameters that double", in(doubling + instance("$V30")), in("expand to more than 8 MiB"), nil},
-		{"a long loop", in(instance("~SEQ(I, 2000000000) priority $I")), in("expand to more than 8 MiB"), nil},
+		{name: "services", files: in(repeat(mostServices+9, director("3N", ""))), want: in("tcp/31000", "more than 1000 services"), not: in("tcp/31001")},
+		{name: "parameters that double", files: in(doubling + instance("$V30")), want: in("expand to more than 8 MiB")},
+		{name: "a long loop", files: in(instance("~SEQ(I, 2000000000) priority $I")), want: in("expand to more than 8 MiB")},
 	})
 }
 

@@ -12,19 +12,21 @@ const plainIP = "primitive ip IPaddr2 params ip=10.77.0.50\n"
 
 func TestAFileOfNoSureFormatIsSkipped(t *testing.T) {
 	runCases(t, []importCase{
-		{"beside heartbeat's", in("n1 IPaddr::10.77.0.50\n", ucarp), in(shared, "TODO: skipped f2.conf"), in("10.0.0.", "!")},
-		{"before keepalived's", in(ucarp, instance("")), in(shared, "TODO: skipped f1.conf"), in("10.0.0.", "!")},
-		{"a script", in("#!/bin/sh\nping 10.0.0.1\n", instance("")), in(shared, "# skipped f1.conf"), in("10.0.0.", "!")},
-		{"pcs commands", in(plainIP, "pcs status\n"), in(shared, "TODO: skipped f2.conf"), in("!")},
-		{"haresources by another name", in("n1 10.77.0.50 httpd\n"), in(shared, "TODO: f1.conf is read as"), in("!")},
-		{"a list of hosts", in("10.77.0.50 www\n"), in("! f1.conf: no known config"), in("address:")},
-		{"Pacemaker's groups", in(plainIP+"primitive w nginx\n", "group g ip w\n"), in("\n    role_by: hook"), in("skipped")},
-		{"included, after another format", in(instance("include f3.conf"), listen("80", "mode http", ""), "unicast_src_ip 10.77.0.7\n"), in("peers: [10.77.0.7]"), in("!")},
-		{"a node with the name of a key", in("gateway IPaddr::10.77.0.50\n"), in(shared), in("!")},
-		{"only comments", in(instance(""), "# empty\n\n"), in(shared), in("!")},
-		{"a part of HAProxy's", in(listen("80", "", ""), "resolvers dns\n nameserver a 10.77.0.53:53\n"), in(shared), in("!")},
-		{"constraints", in(plainIP, "location never ip -inf: q\n"), in(shared), in("!")},
-		{"one that only looks like HAProxy's", in("listen on 10.77.0.1\n"), in("read as haproxy", "keepalived, ldirectord"), in("address:")},
+		{name: "beside heartbeat's", files: in("n1 IPaddr::10.77.0.50\n", ucarp), want: in(shared, "TODO: skipped f2.conf"), not: in("10.0.0.", "!")},
+		{name: "before keepalived's", files: in(ucarp, instance("")), want: in(shared, "TODO: skipped f1.conf"), not: in("10.0.0.", "!")},
+		{name: "a script", files: in("#!/bin/sh\nping 10.0.0.1\n", instance("")), want: in(shared, "# skipped f1.conf"), not: in("10.0.0.", "!")},
+		{name: "pcs commands", files: in(plainIP, "pcs status\n"), want: in(shared, "TODO: skipped f2.conf"), not: in("!")},
+		{name: "haresources by another name", files: in("n1 10.77.0.50 httpd\n"), want: in(shared, "TODO: f1.conf is read as"), not: in("!")},
+		{name: "a list of hosts", files: in("10.77.0.50 www\n"), want: in("! f1.conf: no known config"), not: in("address:")},
+		{name: "Pacemaker's groups", files: in(plainIP+"primitive w nginx\n", "group g ip w\n"), want: in("\n    role_by: hook"), not: in("skipped")},
+		{name: "included, after another format", files: in(instance("include f3.conf"), listen("80", "mode http", ""), "unicast_src_ip 10.77.0.7\n"),
+			want: in("peers: [10.77.0.7]"), not: in("!")},
+		{name: "a node with the name of a key", files: in("gateway IPaddr::10.77.0.50\n"), want: in(shared), not: in("!")},
+		{name: "only comments", files: in(instance(""), "# empty\n\n"), want: in(shared), not: in("!")},
+		{name: "a part of HAProxy's", files: in(listen("80", "", ""), "resolvers dns\n nameserver a 10.77.0.53:53\n"), want: in(shared), not: in("!")},
+		{name: "constraints", files: in(plainIP, "location never ip -inf: q\n"), want: in(shared), not: in("!")},
+		{name: "one that only looks like HAProxy's", files: in("listen on 10.77.0.1\n"), want: in("read as haproxy", "keepalived, ldirectord"),
+			not: in("address:")},
 	})
 	if config, all := result(t, "haresources", File{"interfaces", ucarp}); config != "" {
 		t.Errorf("--as haresources:\n%s", all)
@@ -34,11 +36,11 @@ func TestAFileOfNoSureFormatIsSkipped(t *testing.T) {
 func TestAnOwnAddressIsNotShared(t *testing.T) {
 	const admin = "frontend admin\n mode http\n bind 10.77.0.7:8080\n"
 	runCases(t, []importCase{
-		{"the cluster does not move it", in(instance(""), admin), in(shared, "may be a machine's own"), in("\n    address: 10.77.0.7")},
-		{"nothing tells", in(admin), in("TODO: if a machine has this address as its own"), nil},
-		{"the cluster moves it", in(instance(""), listen("80", "mode http", "")), in(shared), in("as its own", "machine's own")},
-		{"a director's", in(instance("unicast_src_ip 10.77.0.7") + virtual("80", "", "") + "virtual_server 10.77.0.7 80 {\n}\n"),
-			in(shared, "! f1.conf"), in("address: 10.77.0.7")},
+		{name: "the cluster does not move it", files: in(instance(""), admin), want: in(shared, "may be a machine's own"), not: in("\n    address: 10.77.0.7")},
+		{name: "nothing tells", files: in(admin), want: in("TODO: if a machine has this address as its own")},
+		{name: "the cluster moves it", files: in(instance(""), listen("80", "mode http", "")), want: in(shared), not: in("as its own", "machine's own")},
+		{name: "a director's", files: in(instance("unicast_src_ip 10.77.0.7") + virtual("80", "", "") + "virtual_server 10.77.0.7 80 {\n}\n"),
+			want: in(shared, "! f1.conf"), not: in("address: 10.77.0.7")},
 	})
 }
 
@@ -49,17 +51,18 @@ func TestABannedNodeDoesNotServe(t *testing.T) {
 		<constraints>BAN</constraints></cib>`
 	two, none, todo := in("\n    nodes: [n1, n2]\n"), in("\n    nodes:"), in("TODO: Pacemaker may keep it off")
 	runCases(t, []importCase{
-		{"the address", in(nodes + plainIP + "location never ip -inf: q\n"), two, in("preferred node")},
-		{"a clone", in(nodes + clonedIP + "location cli-ban ips role=Started -INFINITY: q\n"), two, nil},
-		{"its server", in(nodes + plainIP + "primitive w nginx\ngroup g ip w\nlocation never w -inf: q\n"), two, nil},
-		{"before HAProxy", in(nodes+plainIP+"location never ip -inf: q\n", listen("80", "mode http", "")), two, nil},
-		{"XML", in(strings.Replace(cib, "BAN", `<rsc_location id="x" rsc="ip" node="q" score="-INFINITY"/>`, 1)), two, nil},
-		{"another resource", in(nodes + plainIP + "primitive f stonith:ipmi\nlocation never f -inf: q\n"), in(shared), none},
-		{"a preference", in(nodes + plainIP + "location rather ip 100: n1\n"), in("preferred node"), none},
-		{"a director", in(nodes+plainIP+"location never ip -inf: q\n", director("80", "")), in(shared), none},
-		{"unknown nodes", in(plainIP + "location never ip -inf: q\n"), todo, none},
-		{"a rule", in(nodes + plainIP + "location never ip rule -inf: #uname eq q\n"), todo, none},
-		{"a rule in XML", in(strings.Replace(cib, "BAN", `<rsc_location id="x" rsc="ip"><rule score="-INFINITY"/></rsc_location>`, 1)), todo, none},
+		{name: "the address", files: in(nodes + plainIP + "location never ip -inf: q\n"), want: two, not: in("preferred node")},
+		{name: "a clone", files: in(nodes + clonedIP + "location cli-ban ips role=Started -INFINITY: q\n"), want: two},
+		{name: "its server", files: in(nodes + plainIP + "primitive w nginx\ngroup g ip w\nlocation never w -inf: q\n"), want: two},
+		{name: "before HAProxy", files: in(nodes+plainIP+"location never ip -inf: q\n", listen("80", "mode http", "")), want: two},
+		{name: "XML", files: in(strings.Replace(cib, "BAN", `<rsc_location id="x" rsc="ip" node="q" score="-INFINITY"/>`, 1)), want: two},
+		{name: "another resource", files: in(nodes + plainIP + "primitive f stonith:ipmi\nlocation never f -inf: q\n"), want: in(shared), not: none},
+		{name: "a preference", files: in(nodes + plainIP + "location rather ip 100: n1\n"), want: in("preferred node"), not: none},
+		{name: "a director", files: in(nodes+plainIP+"location never ip -inf: q\n", director("80", "")), want: in(shared), not: none},
+		{name: "unknown nodes", files: in(plainIP + "location never ip -inf: q\n"), want: todo, not: none},
+		{name: "a rule", files: in(nodes + plainIP + "location never ip rule -inf: #uname eq q\n"), want: todo, not: none},
+		{name: "a rule in XML", files: in(strings.Replace(cib, "BAN", `<rsc_location id="x" rsc="ip"><rule score="-INFINITY"/></rsc_location>`, 1)), want: todo,
+			not: none},
 	})
 }
 
@@ -67,31 +70,37 @@ func TestTheOldWriterIsTheActiveNode(t *testing.T) {
 	const one, standby = "\n    active: one\n", "TODO: this server was a standby. Write weight: 0 into its node's file\n    #   f1.conf:3  10.77.0.2\n"
 	const first = "virtual=10.77.0.50:3306\n\treal=10.77.0.1 gate 65535\n"
 	runCases(t, []importCase{
-		{"weights", in(first + "\treal=10.77.0.2 gate 1\n"), in(one, standby), in("shares")},
-		{"weight 0", in(first + "\treal=10.77.0.2 gate 0\n"), in(one, standby), in("shares")},
-		{"a fallback server", in(first + "\tfallback=10.77.0.2:3306\n"), in(one, "was a standby", "peers: [10.77.0.1, 10.77.0.2]"), in("fallback: refuse")},
-		{"a sorry server", in("virtual_server 10.77.0.50 3306 {\n real_server 10.77.0.1 3306 {}\n sorry_server 10.77.0.2 3306\n}\n"), in(one, standby), nil},
-		{"HAProxy's backup", in(listen("3306", "", "check") + " server c 10.77.0.3:3306 check backup\n"), in(shared), in(one)},
-		{"HAProxy's only server and its backup", in("listen p\n bind 10.77.0.50:3306\n server a 10.77.0.1\n server b 10.77.0.2 backup\n"), in(one), in("all get clients")},
-		{"HAProxy's first server", in(listen("5432", "balance first", "check")), in(one), nil},
-		{"Pacemaker goes on", in(plainIP + "primitive db pgsql\nprimitive w nginx\ngroup g ip db w\n"),
-			in("role_by: database", "keep Pacemaker running"), in("\n    check:", "disable --now pacemaker")},
-		{"a check of the address", in(plainIP + "primitive w apache params statusurl=http://10.77.0.50/up\ngroup g ip w\n"), in(one, `{http: "http://127.0.0.1/up"}`), nil},
+		{name: "weights", files: in(first + "\treal=10.77.0.2 gate 1\n"), want: in(one, standby), not: in("shares")},
+		{name: "weight 0", files: in(first + "\treal=10.77.0.2 gate 0\n"), want: in(one, standby), not: in("shares")},
+		{name: "a fallback server", files: in(first + "\tfallback=10.77.0.2:3306\n"), want: in(one, "was a standby", "peers: [10.77.0.1, 10.77.0.2]"),
+			not: in("fallback: refuse")},
+		{name: "a sorry server", files: in("virtual_server 10.77.0.50 3306 {\n real_server 10.77.0.1 3306 {}\n sorry_server 10.77.0.2 3306\n}\n"),
+			want: in(one, standby)},
+		{name: "HAProxy's backup", files: in(listen("3306", "", "check") + " server c 10.77.0.3:3306 check backup\n"), want: in(shared), not: in(one)},
+		{name: "HAProxy's only server and its backup", files: in("listen p\n bind 10.77.0.50:3306\n server a 10.77.0.1\n server b 10.77.0.2 backup\n"), want: in(one),
+			not: in("all get clients")},
+		{name: "HAProxy's first server", files: in(listen("5432", "balance first", "check")), want: in(one)},
+		{name: "Pacemaker goes on", files: in(plainIP + "primitive db pgsql\nprimitive w nginx\ngroup g ip db w\n"),
+			want: in("role_by: database", "keep Pacemaker running"), not: in("\n    check:", "disable --now pacemaker")},
+		{name: "a check of the address", files: in(plainIP + "primitive w apache params statusurl=http://10.77.0.50/up\ngroup g ip w\n"),
+			want: in(one, `{http: "http://127.0.0.1/up"}`)},
 	})
 }
 
 func TestProgramsOnAServerReachAnotherOne(t *testing.T) {
 	redirect := in("\n    local_clients: redirect")
 	runCases(t, []importCase{
-		{"HAProxy sent them there", in(instance(""), strings.Replace(listen("6443", "", "check"), "10.77.0.50", "*", 1)), redirect, nil},
-		{"without a check it did not", in(listen("6443", "", "")), in(shared), redirect},
+		{name: "HAProxy sent them there", files: in(instance(""), strings.Replace(listen("6443", "", "check"), "10.77.0.50", "*", 1)), want: redirect},
+		{name: "without a check it did not", files: in(listen("6443", "", "")), want: in(shared), not: redirect},
 	})
 }
 
 func TestNotesAdviseValuesThatWork(t *testing.T) {
 	runCases(t, []importCase{
-		{"weights", in("virtual=10.77.0.50:80\n\treal=10.77.0.1 gate 6000\n\treal=10.77.0.2 gate 600\n"), in("weight: 1000 into", "weight: 100 into"), nil},
-		{"several long checks", in(virtual("80", "", "TCP_CHECK {\n}\nHTTP_GET {\n url {\n path /SERVER/"+strings.Repeat("a", 200)+"\n}\n}")), in("  check: [{tcp:"), in("…")},
+		{name: "weights", files: in("virtual=10.77.0.50:80\n\treal=10.77.0.1 gate 6000\n\treal=10.77.0.2 gate 600\n"),
+			want: in("weight: 1000 into", "weight: 100 into")},
+		{name: "several long checks", files: in(virtual("80", "", "TCP_CHECK {\n}\nHTTP_GET {\n url {\n path /SERVER/"+strings.Repeat("a", 200)+"\n}\n}")),
+			want: in("  check: [{tcp:"), not: in("…")},
 	})
 }
 

@@ -40,10 +40,10 @@ func TestDrainWatchEnds(t *testing.T) {
 		want   string
 		after  time.Duration
 	}{
-		{"node failed", withState(api.StateFailed), nil, "n2 cannot drain: it has failed, and its connections are lost", 0},
-		{"node removed", api.Status{}, nil, "n2 cannot drain: it is no longer a node of the cluster", 0},
-		{"node back in", withState(api.StateIn), nil, "n2 is in: somebody has brought it back", drainPatience},
-		{"agent away for long", api.Status{}, away, "no agent", drainPatience},
+		{name: "node failed", status: withState(api.StateFailed), want: "n2 cannot drain: it has failed, and its connections are lost"},
+		{name: "node removed", status: api.Status{}, want: "n2 cannot drain: it is no longer a node of the cluster"},
+		{name: "node back in", status: withState(api.StateIn), want: "n2 is in: somebody has brought it back", after: drainPatience},
+		{name: "agent away for long", status: api.Status{}, err: away, want: "no agent", after: drainPatience},
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
@@ -121,13 +121,19 @@ func TestWhatBecameOfTheFlows(t *testing.T) {
 		cut   bool
 		want  string
 	}{
-		"they ended":              {[]api.ShareStatus{{Drain: "1", Flows: 3, Closing: 1, DrainLeftMS: 60_000, OldestMS: 7_200_000}, {Drain: "1", Closing: 1, DrainLeftMS: 59_000}}, false, "web: 3 connections left and 1 closing (the oldest is 2h0m old, 1m until the drain timeout)\nweb: 0 connections left and 1 closing (59s until the drain timeout)\nn2 has drained: 4 connections finished, none dropped. You can switch it off.\n"},
-		"the limit was over":      {[]api.ShareStatus{{Drain: "1", Flows: 3, DrainLeftMS: 1_400}, {Drain: "1", Flows: 3, DrainLeftMS: 900}, {Drain: "1", Flows: 2, DrainLeftMS: 400}}, false, "web: 3 connections left (1s until the drain timeout)\nweb: 2 connections left (0s until the drain timeout)\nn2 has drained: 1 connection finished, 2 dropped at the drain timeout. You can switch it off.\n"},
-		"its end was seen late":   {[]api.ShareStatus{{Drain: "1", Flows: 2, DrainLeftMS: 400}, {Drain: "1", Flows: 2}, {Drain: "1"}}, false, "web: 2 connections left (0s until the drain timeout)\nweb: 0 connections left\nn2 has drained: 0 connections finished, 2 dropped at the drain timeout. You can switch it off.\n"},
-		"they ended just in time": {[]api.ShareStatus{{Drain: "1", Flows: 2, DrainLeftMS: 900}}, false, "web: 2 connections left (1s until the drain timeout)\nn2 has drained: 2 connections finished, none dropped. You can switch it off.\n"},
-		"nobody waits":            {[]api.ShareStatus{{Drain: "1", Flows: 3}}, true, "web: 3 connections left\nn2 has drained: 3 connections dropped. You can switch it off.\n"},
-		"there were none":         {[]api.ShareStatus{{Drain: "1"}}, false, "web: 0 connections left\nn2 has drained: it had no connections. You can switch it off.\n"},
-		"nothing to be waited":    {nil, false, "n2 has drained: it had no connections. You can switch it off.\n"},
+		"they ended": {looks: []api.ShareStatus{{Drain: "1", Flows: 3, Closing: 1, DrainLeftMS: 60_000, OldestMS: 7_200_000}, {Drain: "1", Closing: 1, DrainLeftMS: 59_000}},
+			want: "web: 3 connections left and 1 closing (the oldest is 2h0m old, 1m until the drain timeout)\nweb: 0 connections left and 1 closing (59s until the drain timeout)\nn2 has drained: 4 connections finished, none dropped. You can switch it off.\n"},
+		"the limit was over": {looks: []api.ShareStatus{{Drain: "1", Flows: 3, DrainLeftMS: 1_400}, {Drain: "1", Flows: 3, DrainLeftMS: 900}, {Drain: "1", Flows: 2, DrainLeftMS: 400}},
+			want: "web: 3 connections left (1s until the drain timeout)\nweb: 2 connections left (0s until the drain timeout)\nn2 has drained: 1 connection finished, 2 dropped at the drain timeout. You can switch it off.\n"},
+		"its end was seen late": {looks: []api.ShareStatus{{Drain: "1", Flows: 2, DrainLeftMS: 400}, {Drain: "1", Flows: 2}, {Drain: "1"}},
+			want: "web: 2 connections left (0s until the drain timeout)\nweb: 0 connections left\nn2 has drained: 0 connections finished, 2 dropped at the drain timeout. You can switch it off.\n"},
+		"they ended just in time": {looks: []api.ShareStatus{{Drain: "1", Flows: 2, DrainLeftMS: 900}},
+			want: "web: 2 connections left (1s until the drain timeout)\nn2 has drained: 2 connections finished, none dropped. You can switch it off.\n"},
+		"nobody waits": {looks: []api.ShareStatus{{Drain: "1", Flows: 3}}, cut: true,
+			want: "web: 3 connections left\nn2 has drained: 3 connections dropped. You can switch it off.\n"},
+		"there were none": {looks: []api.ShareStatus{{Drain: "1"}},
+			want: "web: 0 connections left\nn2 has drained: it had no connections. You can switch it off.\n"},
+		"nothing to be waited": {want: "n2 has drained: it had no connections. You can switch it off.\n"},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			ask := func(context.Context) (api.Status, error) {

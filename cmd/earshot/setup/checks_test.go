@@ -47,11 +47,11 @@ func TestEachPortGetsACheckOrAReason(t *testing.T) {
 		port, about string
 		checks      int
 	}{
-		{fmt.Sprint("tcp/", tcp), "listens and takes its clients", 1},
-		{fmt.Sprint("udp/", udp), "listens and takes its clients", 1},
-		{fmt.Sprint("tcp/", local), "loopback only", 0},
-		{fmt.Sprint("udp/", tcp), "no server listens", 0},
-		{"sctp/3868", "no built-in check", 0},
+		{port: fmt.Sprint("tcp/", tcp), about: "listens and takes its clients", checks: 1},
+		{port: fmt.Sprint("udp/", udp), about: "listens and takes its clients", checks: 1},
+		{port: fmt.Sprint("tcp/", local), about: "loopback only", checks: 0},
+		{port: fmt.Sprint("udp/", tcp), about: "no server listens", checks: 0},
+		{port: "sctp/3868", about: "no built-in check", checks: 0},
 	} {
 		got := draft{address: netip.MustParsePrefix("192.0.2.20/24"), ports: []string{tt.port}}.chooseChecks(t.Context())
 		if len(got) != 1 || len(got[0].checks) != tt.checks || !strings.Contains(got[0].about, tt.about) {
@@ -72,7 +72,11 @@ func TestTheStrictestHTTPCheckThatPassesIsChosen(t *testing.T) {
 		head, get int
 		want      string
 	}{
-		{200, 200, "HEAD 200-399"}, {301, 301, "HEAD 200-399"}, {501, 200, " 200-399"}, {401, 401, "HEAD 200-499"}, {502, 502, " "},
+		{head: 200, get: 200, want: "HEAD 200-399"},
+		{head: 301, get: 301, want: "HEAD 200-399"},
+		{head: 501, get: 200, want: " 200-399"},
+		{head: 401, get: 401, want: "HEAD 200-499"},
+		{head: 502, get: 502, want: " "},
 	} {
 		server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 			w.WriteHeader(map[string]int{"HEAD": tt.head, "GET": tt.get}[r.Method])
@@ -144,14 +148,14 @@ func TestChecksSuitAStandby(t *testing.T) {
 		oldStandbys     bool
 		want            string
 	}{
-		{"127.0.0.1 192.0.2.11", "one", false, "socket 0s, http 10s"},
-		{"127.0.0.1", "one", false, "socket 0s"},
-		{"::1", "one", false, "socket 0s"},
-		{"127.0.0.53", "one", false, ""},
-		{"127.0.0.1", "all", false, ""},
-		{"127.0.0.1 192.0.2.11", "one", true, "http 2s"},
-		{"0.0.0.0", "one", true, "socket 0s, http 10s"},
-		{"127.0.0.1 192.0.2.11", "all", true, "socket 0s, http 10s"},
+		{sockets: "127.0.0.1 192.0.2.11", active: "one", want: "socket 0s, http 10s"},
+		{sockets: "127.0.0.1", active: "one", want: "socket 0s"},
+		{sockets: "::1", active: "one", want: "socket 0s"},
+		{sockets: "127.0.0.53", active: "one"},
+		{sockets: "127.0.0.1", active: "all"},
+		{sockets: "127.0.0.1 192.0.2.11", active: "one", oldStandbys: true, want: "http 2s"},
+		{sockets: "0.0.0.0", active: "one", oldStandbys: true, want: "socket 0s, http 10s"},
+		{sockets: "127.0.0.1 192.0.2.11", active: "all", oldStandbys: true, want: "socket 0s, http 10s"},
 	} {
 		d := draft{address: netip.MustParsePrefix("192.0.2.20/24"), settings: []string{"active=" + tt.active}, oldStandbys: tt.oldStandbys}
 		c := serverAt(port, strings.Fields(tt.sockets)...).choose(t.Context(), d)
@@ -172,7 +176,13 @@ func TestNoRequestRisksALockout(t *testing.T) {
 		port uint16
 		at   string
 		want bool
-	}{{3306, "127.0.0.1", true}, {3306, "::1", true}, {3306, vip.String(), false}, {22, vip.String(), false}, {25, vip.String(), true}} {
+	}{
+		{port: 3306, at: "127.0.0.1", want: true},
+		{port: 3306, at: "::1", want: true},
+		{port: 3306, at: vip.String(), want: false},
+		{port: 22, at: vip.String(), want: false},
+		{port: 25, at: vip.String(), want: true},
+	} {
 		at := netip.MustParseAddr(tt.at)
 		if got := serverAt(tt.port, "0.0.0.0").mayAsk(at); got != tt.want {
 			t.Errorf("%+v: %v", tt, got)
@@ -211,14 +221,14 @@ func TestWhichSocketsAreOneServer(t *testing.T) {
 		both    bool
 		program string
 	}{
-		{80, "0.0.0.0=", true, ""},
-		{80, "192.0.2.20=master 192.0.2.11=worker,master", true, "master"},
-		{80, "192.0.2.20=proxy 192.0.2.11=backend", false, "proxy"},
-		{80, "192.0.2.20=proxy 0.0.0.0=backend", false, "proxy"},
-		{80, "0.0.0.0=proxy 192.0.2.11=backend", false, "proxy"},
-		{80, "192.0.2.20= 192.0.2.11=", false, ""},
-		{80, "192.0.2.11=backend", false, ""},
-		{53, "192.0.2.11=named", true, ""},
+		{port: 80, sockets: "0.0.0.0=", both: true},
+		{port: 80, sockets: "192.0.2.20=master 192.0.2.11=worker,master", both: true, program: "master"},
+		{port: 80, sockets: "192.0.2.20=proxy 192.0.2.11=backend", both: false, program: "proxy"},
+		{port: 80, sockets: "192.0.2.20=proxy 0.0.0.0=backend", both: false, program: "proxy"},
+		{port: 80, sockets: "0.0.0.0=proxy 192.0.2.11=backend", both: false, program: "proxy"},
+		{port: 80, sockets: "192.0.2.20= 192.0.2.11=", both: false},
+		{port: 80, sockets: "192.0.2.11=backend", both: false},
+		{port: 53, sockets: "192.0.2.11=named", both: true},
 	} {
 		s := server{port: hashmode.Ports{Protocol: "tcp", First: tt.port}, holders: map[uint32][]process{}}
 		for i, socket := range strings.Fields(tt.sockets) {

@@ -39,9 +39,9 @@ func TestNoSecondClusterAtAnAddress(t *testing.T) {
 		mac     net.HardwareAddr
 		refused bool
 	}{
-		{nil, false},
-		{net.HardwareAddr{2, 0, 0, 0, 0, 9}, false}, // the probe refuses other hosts
-		{spec.DefaultMAC(address), true},
+		{refused: false},
+		{mac: net.HardwareAddr{2, 0, 0, 0, 0, 9}, refused: false}, // the probe refuses other hosts
+		{mac: spec.DefaultMAC(address), refused: true},
 	} {
 		if _, err := (Machine{Kernel: addressInUseKernel{mac: tt.mac}}).checkNoCluster("eth1", address); (err != nil) != tt.refused {
 			t.Errorf("MAC %s: %v", tt.mac, err)

@@ -25,17 +25,18 @@ func TestJudge(t *testing.T) {
 		step         step
 		want         verdict
 	}{
-		{"pass", "6.1", step{passes, "", "0"}, passed},
-		{"exit status", "6.1", step{passes, "", "2"}, failed},
-		{"no such test", "6.1", step{"testing: warning: no tests to run\nPASS\n", "", "0"}, failed},
-		{"only a longer name", "6.1", step{"--- PASS: TestAB (0.10s)\n", "", "0"}, failed},
-		{"expected skip", "5.10", step{skips, "", "0"}, skipped},
-		{"skip on another kernel", "6.1", step{skips, "", "0"}, failed},
-		{"skip for another reason", "5.10", step{strings.Replace(skips, "Linux 5.16", "nft", 1), "", "0"}, failed},
-		{"skipped subtest", "6.1", step{passes + "    --- SKIP: TestA/v6 (0.00s)\n", "", "0"}, failed},
-		{"WARNING", "6.1", step{passes, warns, "0"}, failed},
-		{"BUG", "6.1", step{passes, "[    1.000000] BUG: kernel NULL pointer dereference, address: 0\n", "0"}, failed},
-		{"note about the CPU", "6.1", step{passes, "[    0.100000] RETBleed: WARNING: Spectre v2 mitigation leaves CPU vulnerable\n", "0"}, passed},
+		{name: "pass", kernel: "6.1", step: step{passes, "", "0"}, want: passed},
+		{name: "exit status", kernel: "6.1", step: step{passes, "", "2"}, want: failed},
+		{name: "no such test", kernel: "6.1", step: step{"testing: warning: no tests to run\nPASS\n", "", "0"}, want: failed},
+		{name: "only a longer name", kernel: "6.1", step: step{"--- PASS: TestAB (0.10s)\n", "", "0"}, want: failed},
+		{name: "expected skip", kernel: "5.10", step: step{skips, "", "0"}, want: skipped},
+		{name: "skip on another kernel", kernel: "6.1", step: step{skips, "", "0"}, want: failed},
+		{name: "skip for another reason", kernel: "5.10", step: step{strings.Replace(skips, "Linux 5.16", "nft", 1), "", "0"}, want: failed},
+		{name: "skipped subtest", kernel: "6.1", step: step{passes + "    --- SKIP: TestA/v6 (0.00s)\n", "", "0"}, want: failed},
+		{name: "WARNING", kernel: "6.1", step: step{passes, warns, "0"}, want: failed},
+		{name: "BUG", kernel: "6.1", step: step{passes, "[    1.000000] BUG: kernel NULL pointer dereference, address: 0\n", "0"}, want: failed},
+		{name: "note about the CPU", kernel: "6.1", step: step{passes, "[    0.100000] RETBleed: WARNING: Spectre v2 mitigation leaves CPU vulnerable\n", "0"},
+			want: passed},
 	} {
 		if got := judge(selected, kernel{name: tt.kernel}, tt.step); got.verdict != tt.want {
 			t.Errorf("%s: got %s (%s), want %s", tt.name, got.verdict, got.reason, tt.want)
@@ -52,12 +53,14 @@ func printed(output, kernel string) string {
 func TestSummaryOfAGuest(t *testing.T) {
 	booted, quiet, pass := "\x1bc"+markBooted+"Linux 6.1\n", printed("", ""), printed(passes, "")
 	for _, tt := range []struct{ name, console, last, shows string }{
-		{"whole", booted + quiet + pass + pass + quiet, "3 passed, 0 failed, 0 skipped", "Linux 6.1"},
-		{"no boot", "qemu: cannot load the kernel", "0 passed, 3 failed, 0 skipped", "cannot load"},
-		{"panic", booted + quiet + pass + "[ 9.0] Kernel panic - not syncing\n", "1 passed, 2 failed, 0 skipped", "not syncing"},
-		{"no last step", booted + quiet + pass + pass, "2 passed, 1 failed, 0 skipped", "ended early"},
-		{"warning at the boot", booted + printed("", warns) + pass + pass + quiet, "2 passed, 1 failed, 0 skipped", "nft_set_destroy"},
-		{"warning at the end", booted + quiet + pass + pass + printed("", warns), "2 passed, 1 failed, 0 skipped", "nft_set_destroy"},
+		{name: "whole", console: booted + quiet + pass + pass + quiet, last: "3 passed, 0 failed, 0 skipped", shows: "Linux 6.1"},
+		{name: "no boot", console: "qemu: cannot load the kernel", last: "0 passed, 3 failed, 0 skipped", shows: "cannot load"},
+		{name: "panic", console: booted + quiet + pass + "[ 9.0] Kernel panic - not syncing\n", last: "1 passed, 2 failed, 0 skipped", shows: "not syncing"},
+		{name: "no last step", console: booted + quiet + pass + pass, last: "2 passed, 1 failed, 0 skipped", shows: "ended early"},
+		{name: "warning at the boot", console: booted + printed("", warns) + pass + pass + quiet, last: "2 passed, 1 failed, 0 skipped",
+			shows: "nft_set_destroy"},
+		{name: "warning at the end", console: booted + quiet + pass + pass + printed("", warns), last: "2 passed, 1 failed, 0 skipped",
+			shows: "nft_set_destroy"},
 	} {
 		var out strings.Builder
 		r := &report{out: &out, began: time.Now()}

@@ -14,9 +14,9 @@ func TestWhichAnswersAreLate(t *testing.T) {
 		third Answer
 		late  int
 	}{
-		"an old connection goes on":   {answer("n1", 0, 6, 7), 1},
-		"the node is active again":    {answer("n1", 6, 7, 8), 0},
-		"the client has read it late": {answer("n1", 0, 2, 9), 0},
+		"an old connection goes on":   {third: answer("n1", 0, 6, 7), late: 1},
+		"the node is active again":    {third: answer("n1", 6, 7, 8), late: 0},
+		"the client has read it late": {third: answer("n1", 0, 2, 9), late: 0},
 	} {
 		if late := (Answers{first, second, c.third}).Late(); len(late) != c.late {
 			t.Errorf("%s: %v", name, late)

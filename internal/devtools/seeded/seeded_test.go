@@ -112,8 +112,8 @@ func TestAGoThatDoesNotTakeTheOverlay(t *testing.T) {
 	fitting := edits
 	defer func() { edits = fitting }()
 	for name, e := range map[string]edit{
-		"a line is gone":      {"runtime/proc.go", "\nfunc ready(", "gdestroy(gp)", ""}, // another function has it
-		"it does not compile": {"testing/synctest/synctest.go", "\nfunc Wait(", "{", "{ missing();"},
+		"a line is gone":      {file: "runtime/proc.go", after: "\nfunc ready(", old: "gdestroy(gp)"}, // another function has it
+		"it does not compile": {file: "testing/synctest/synctest.go", after: "\nfunc Wait(", old: "{", new: "{ missing();"},
 	} {
 		edits = append([]edit{e}, fitting...)
 		if out, err := seeded(t, 2, "", "-vet=off", "-run=Second"); err != nil || strings.Count(out, "without the overlay") != 1 {

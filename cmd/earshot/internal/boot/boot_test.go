@@ -25,22 +25,22 @@ func TestWhatTheSandboxRefuses(t *testing.T) {
 		unit   units.Properties // what differs from ours
 		fix    string           // a part of it; "" if the path is allowed
 	}{
-		{"/var/lib/earshot/a", true, nil, ""},
-		{"/var/lib/earshot2", true, nil, "ReadWritePaths=/var/lib/earshot2 "},
-		{"/run/earshot", true, nil, ""},
-		{"/srv/key", false, nil, ""},
-		{"/srv/100% it's", true, nil, `'ReadWritePaths="/srv/100%% it'\''s"'`},
-		{"/srv/a b/c", true, units.Properties{"ReadWritePaths": `/run "-/srv/a b"`}, ""},
-		{"/srv/a", true, units.Properties{"ProtectSystem": "full"}, ""},
-		{"/etc/a", true, units.Properties{"ProtectSystem": "full"}, "ReadWritePaths="},
-		{"/srv/a", true, units.Properties{"BindPaths": "/mnt/disk:/srv/a:rbind"}, ""},
-		{"/root/key", false, nil, "ProtectHome=tmpfs BindReadOnlyPaths=/root/key"},
-		{"/home/a/b", true, units.Properties{"ReadWritePaths": "/home/a"}, "ProtectHome=tmpfs BindPaths=/home/a/b"},
-		{"/home/a/b", true, units.Properties{"ProtectHome": "tmpfs", "BindPaths": "/home/a:/home/a:rbind"}, ""},
-		{"/home/a/b", true, units.Properties{"ProtectHome": "read-only"}, "ReadWritePaths="},
-		{"/home/a/b", false, units.Properties{"ProtectHome": "read-only"}, ""},
-		{"/var/tmp/key", false, nil, "move it"},
-		{"/var/tmp/key", false, units.Properties{"PrivateTmp": "no"}, ""},
+		{path: "/var/lib/earshot/a", writes: true},
+		{path: "/var/lib/earshot2", writes: true, fix: "ReadWritePaths=/var/lib/earshot2 "},
+		{path: "/run/earshot", writes: true},
+		{path: "/srv/key"},
+		{path: "/srv/100% it's", writes: true, fix: `'ReadWritePaths="/srv/100%% it'\''s"'`},
+		{path: "/srv/a b/c", writes: true, unit: units.Properties{"ReadWritePaths": `/run "-/srv/a b"`}},
+		{path: "/srv/a", writes: true, unit: units.Properties{"ProtectSystem": "full"}},
+		{path: "/etc/a", writes: true, unit: units.Properties{"ProtectSystem": "full"}, fix: "ReadWritePaths="},
+		{path: "/srv/a", writes: true, unit: units.Properties{"BindPaths": "/mnt/disk:/srv/a:rbind"}},
+		{path: "/root/key", fix: "ProtectHome=tmpfs BindReadOnlyPaths=/root/key"},
+		{path: "/home/a/b", writes: true, unit: units.Properties{"ReadWritePaths": "/home/a"}, fix: "ProtectHome=tmpfs BindPaths=/home/a/b"},
+		{path: "/home/a/b", writes: true, unit: units.Properties{"ProtectHome": "tmpfs", "BindPaths": "/home/a:/home/a:rbind"}},
+		{path: "/home/a/b", writes: true, unit: units.Properties{"ProtectHome": "read-only"}, fix: "ReadWritePaths="},
+		{path: "/home/a/b", unit: units.Properties{"ProtectHome": "read-only"}},
+		{path: "/var/tmp/key", fix: "move it"},
+		{path: "/var/tmp/key", unit: units.Properties{"PrivateTmp": "no"}},
 	} {
 		unit := units.Properties{"ProtectSystem": "strict", "ProtectHome": "yes", "PrivateTmp": "yes", "ReadWritePaths": "/run", "StateDirectory": "earshot"}
 		maps.Copy(unit, c.unit)
@@ -63,14 +63,14 @@ func TestWhatStartsAtBoot(t *testing.T) {
 		unit  units.Properties
 		warns bool
 	}{
-		{units.Properties{"UnitFileState": "enabled"}, false},
-		{units.Properties{"UnitFileState": "generated"}, false},
-		{units.Properties{"UnitFileState": "disabled"}, true},
-		{units.Properties{"UnitFileState": "disabled", "RequiredBy": "app.service"}, false},
-		{units.Properties{"UnitFileState": "enabled-runtime", "WantedBy": "multi-user.target"}, true},
-		{units.Properties{"UnitFileState": "enabled-runtime", "WantedBy": "postfix.service"}, false},
-		{units.Properties{"UnitFileState": "masked"}, true},
-		{units.Properties{"Transient": "yes"}, true},
+		{unit: units.Properties{"UnitFileState": "enabled"}, warns: false},
+		{unit: units.Properties{"UnitFileState": "generated"}, warns: false},
+		{unit: units.Properties{"UnitFileState": "disabled"}, warns: true},
+		{unit: units.Properties{"UnitFileState": "disabled", "RequiredBy": "app.service"}, warns: false},
+		{unit: units.Properties{"UnitFileState": "enabled-runtime", "WantedBy": "multi-user.target"}, warns: true},
+		{unit: units.Properties{"UnitFileState": "enabled-runtime", "WantedBy": "postfix.service"}, warns: false},
+		{unit: units.Properties{"UnitFileState": "masked"}, warns: true},
+		{unit: units.Properties{"Transient": "yes"}, warns: true},
 	} {
 		if got := starts(c.unit); len(got) > 0 != c.warns {
 			t.Errorf("%v: got %+v", c.unit, got)

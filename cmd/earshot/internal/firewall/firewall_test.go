@@ -128,19 +128,19 @@ func TestWhatFirewalldForgets(t *testing.T) {
 		runtime, permanent string // of the default zone, and then of others
 		forgets            bool
 	}{
-		{"  ports: 80/tcp\n", "  ports: 80/udp\n", true},
-		{"  ports: 80/tcp\n", "  ports: 1-100/tcp\n", false},
-		{"  services: ssh http\n", "  services: ssh\n", true},
-		{"  services: suite\n", "", true},
-		{"  ports: 80/tcp\n", "  services: suite\n", false},
-		{"  services: ssh\n", "", false}, // a policy has opened it
-		{rich(`source address="10.0.0.0/8" port port="80" protocol="tcp" accept`), "", true},
-		{"  ports: 80/tcp\n", rich(`service name="http" accept`), false},
-		{"  ports: 80/tcp\n", rich(`source address="192.168.56.12" accept`), true}, // only a node
-		{trusted + "  sources: 10.0.0.0/8\n", trusted, true},
-		{trusted + "  interfaces: eth0\n", trusted, true},
-		{trusted + "  interfaces: eth0\n", trusted + "  interfaces: eth0\n", false},
-		{"\nby-profile\n  target: ACCEPT\n  interfaces: eth0\n", "\nby-profile\n  target: ACCEPT\n", false},
+		{runtime: "  ports: 80/tcp\n", permanent: "  ports: 80/udp\n", forgets: true},
+		{runtime: "  ports: 80/tcp\n", permanent: "  ports: 1-100/tcp\n", forgets: false},
+		{runtime: "  services: ssh http\n", permanent: "  services: ssh\n", forgets: true},
+		{runtime: "  services: suite\n", forgets: true},
+		{runtime: "  ports: 80/tcp\n", permanent: "  services: suite\n", forgets: false},
+		{runtime: "  services: ssh\n", forgets: false}, // a policy has opened it
+		{runtime: rich(`source address="10.0.0.0/8" port port="80" protocol="tcp" accept`), forgets: true},
+		{runtime: "  ports: 80/tcp\n", permanent: rich(`service name="http" accept`), forgets: false},
+		{runtime: "  ports: 80/tcp\n", permanent: rich(`source address="192.168.56.12" accept`), forgets: true}, // only a node
+		{runtime: trusted + "  sources: 10.0.0.0/8\n", permanent: trusted, forgets: true},
+		{runtime: trusted + "  interfaces: eth0\n", permanent: trusted, forgets: true},
+		{runtime: trusted + "  interfaces: eth0\n", permanent: trusted + "  interfaces: eth0\n", forgets: false},
+		{runtime: "\nby-profile\n  target: ACCEPT\n  interfaces: eth0\n", permanent: "\nby-profile\n  target: ACCEPT\n", forgets: false},
 	} {
 		answers := map[string]string{
 			"--list-all-zones": "public (default, active)\n" + c.runtime, "--permanent --list-all-zones": "public (default)\n" + c.permanent,
