@@ -4,6 +4,7 @@ import (
 	"log/slog"
 	"testing"
 
+	"github.com/stretchr/testify/require"
 	"github.com/vishvananda/netlink"
 
 	"earshot/hashmode"
@@ -28,9 +29,7 @@ func TestMembership(t *testing.T) {
 		with, without := spec.Ruleset{Index: 1, Services: []spec.Service{s}}, spec.Ruleset{Index: 1, Services: []spec.Service{stealthy(s)}}
 		requireMember := func(what string, want bool) {
 			t.Helper()
-			if f.IsMember(s.MAC) != want {
-				t.Fatalf("%s: member is %v", what, !want)
-			}
+			require.Equal(t, want, f.IsMember(s.MAC), what)
 		}
 		requireMember("before", false)
 		nfttest.Must(t, p.Apply(with))

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/mdlayher/packet"
+	"github.com/stretchr/testify/assert"
 	"github.com/vishvananda/netlink"
 
 	"earshot/hashmode"
@@ -161,9 +162,7 @@ func (r *relayFixture) assertPacketGoesTo(what string, p nfttest.Packet, want st
 
 func (r *relayFixture) assertFramesGoTo(what string, frames [][]byte, want string) {
 	r.T.Helper()
-	if got := r.fateOf(frames...); got != want {
-		r.T.Errorf("%s went to %q, want %q", what, got, want)
-	}
+	assert.Equal(r.T, want, r.fateOf(frames...), what)
 }
 
 // question asks for the virtual IP as a host does that has a MAC.

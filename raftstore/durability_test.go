@@ -53,7 +53,7 @@ func TestAFailedWriteIsNotAcknowledgedI5(t *testing.T) {
 	asVoter(t, "a candidate", func(v *loneVoter) {
 		d, _ := v.revert(0, "")
 		stable := &stableStore{StableStore: &writeLosingDisk{revertedDisk: d, failsIn: 2}, failures: make(diskFailures, 1)}
-		require.ErrorIs(v.t, stable.Set([]byte(keyVoteCandidate), []byte("a")), nil)
+		require.NoError(v.t, stable.Set([]byte(keyVoteCandidate), []byte("a")))
 		require.ErrorIs(v.t, stable.Set([]byte(keyVoteCandidate), []byte("b")), errMedium)
 		stored, _ := d.Get([]byte(keyVoteCandidate))
 		assert.Equal(v.t, "a", string(stored), "on the disk")

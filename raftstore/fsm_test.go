@@ -21,7 +21,7 @@ import (
 // apply is Raft when it learns that an entry of the log is committed. It returns what the proposer gets.
 func (v *loneVoter) apply(index uint64) error {
 	var entry raft.Log
-	require.ErrorIs(v.t, v.raftLog.GetLog(index, &entry), nil)
+	require.NoError(v.t, v.raftLog.GetLog(index, &entry))
 	err, _ := fsm{v.Store}.Apply(&entry).(error)
 	return err
 }
@@ -29,7 +29,7 @@ func (v *loneVoter) apply(index uint64) error {
 // commit writes and applies a command that must not be refused.
 func (v *loneVoter) commit(entry raft.Log) {
 	v.write(entry)
-	require.ErrorIs(v.t, v.apply(v.LastCommand()), nil)
+	require.NoError(v.t, v.apply(v.LastCommand()))
 }
 
 // restore is Raft with a snapshot.
@@ -96,19 +96,19 @@ func TestRaftDoesNotRepeatWhatWasCaughtUpWithQ5(t *testing.T) {
 		for _, index := range []uint64{3, 4} {
 			v.assertSnapshot(raft.ErrNothingNewToSnapshot) // Raft would give it the index that it has reached
 			before := v.State()
-			require.ErrorIs(v.t, v.apply(index), nil)
+			require.NoError(v.t, v.apply(index))
 			assert.True(v.t, v.State() == before, "the same state")
 			v.assertApplied(4, "abcd")
 		}
 		v.assertSnapshot(nil)
-		require.ErrorIs(v.t, v.apply(5), nil)
+		require.NoError(v.t, v.apply(5))
 		v.assertApplied(5, "abcde")
 	})
 	asVoter(t, "it gets a snapshot", func(v *loneVoter) {
 		caughtUp(v)
-		require.ErrorIs(v.t, v.restore(stateOf(2, "ab")), nil)
+		require.NoError(v.t, v.restore(stateOf(2, "ab")))
 		v.assertSnapshot(nil)
-		require.ErrorIs(v.t, v.apply(3), nil)
+		require.NoError(v.t, v.apply(3))
 		v.assertApplied(3, "abc")
 	})
 }
@@ -118,13 +118,13 @@ func TestASnapshotReplacesTheStateAndTheLogP3Q3(t *testing.T) {
 		"the log had other voters": func(v *loneVoter) { v.write(votersEntry("abc")) },
 		"the log had lost its voters": func(v *loneVoter) {
 			v.write(votersEntry("ab"))
-			require.ErrorIs(v.t, v.raftLog.DeleteRange(3, 3), nil)
+			require.NoError(v.t, v.raftLog.DeleteRange(3, 3))
 		},
 	} {
 		asVoter(t, name, func(v *loneVoter) {
 			before(v)
 			v.updateChecksum(v.State().Epoch)
-			require.ErrorIs(v.t, v.restore(stateOf(9, "bx")), nil)
+			require.NoError(v.t, v.restore(stateOf(9, "bx")))
 			assert.Equal(v.t, "bx", namesIn(v.State()), "nodes")
 			assert.Equal(v.t, [3]uint64{9, 9, 9}, [3]uint64{v.State().Index, v.LastCommand(), v.LastChange()}, "index, last command, last change")
 			assert.Equal(v.t, cluster.Digest{}, v.Digest(), "digest")
@@ -135,7 +135,7 @@ func TestASnapshotReplacesTheStateAndTheLogP3Q3(t *testing.T) {
 		cutShort := io.MultiReader(bytes.NewReader(stateOf(9, "x")), iotest.ErrReader(errMedium))
 		require.ErrorIs(v.t, fsm{v.Store}.Restore(io.NopCloser(cutShort)), errMedium)
 		assert.True(v.t, v.restore([]byte("?")) != nil, "refused")
-		require.ErrorIs(v.t, v.Halted(), nil)
+		require.NoError(v.t, v.Halted())
 		assert.Equal(v.t, "ab", namesIn(v.State()), "nodes")
 	})
 }
@@ -158,8 +158,8 @@ func TestANewerFormatHaltsTheStateUntilAReadableSnapshotI5(t *testing.T) {
 			require.ErrorIs(v.t, v.apply(v.LastCommand()), cluster.ErrVersion)
 			assert.Equal(v.t, uint64(2), v.State().Index, "index")
 			v.assertSnapshot(cluster.ErrVersion)
-			require.ErrorIs(v.t, v.restore(stateOf(9, "x")), nil)
-			require.ErrorIs(v.t, v.Halted(), nil)
+			require.NoError(v.t, v.restore(stateOf(9, "x")))
+			require.NoError(v.t, v.Halted())
 		})
 	}
 }
@@ -199,10 +199,10 @@ func TestOnlyAWholeSnapshotIsKeptI5(t *testing.T) {
 		asVoter(t, name, func(v *loneVoter) {
 			v.write(joinEntry("c"))
 			taken, err := fsm{v.Store}.Snapshot()
-			require.ErrorIs(v.t, errors.Join(err, v.apply(3)), nil)
+			require.NoError(v.t, errors.Join(err, v.apply(3)))
 			require.ErrorIs(v.t, taken.Persist(&c.sink), cmp.Or(c.sink.writeError, c.sink.closeError))
 			assert.Equal(v.t, c.ends, c.sink.ends, "it ends")
-			require.ErrorIs(v.t, v.restore(c.sink.data), nil)
+			require.NoError(v.t, v.restore(c.sink.data))
 			assert.Equal(v.t, "ab", namesIn(v.State()), "nodes")
 		})
 	}

@@ -62,11 +62,11 @@ func (f *compareFixture) leadWith(b raft.ServerSuffrage) {
 	config.LeaderLeaseTimeout, config.CommitTimeout, config.SnapshotInterval = time.Hour, time.Hour, time.Hour
 	log, snapshots := raft.NewInmemStore(), raft.NewInmemSnapshotStore()
 	_, wire := raft.NewInmemTransport("a")
-	require.ErrorIs(f.t, f.raft().Shutdown().Error(), nil)
-	require.ErrorIs(f.t, raft.BootstrapCluster(config, log, log, snapshots, wire, configuration("a")), nil)
+	require.NoError(f.t, f.raft().Shutdown().Error())
+	require.NoError(f.t, raft.BootstrapCluster(config, log, log, snapshots, wire, configuration("a")))
 	r, err := raft.NewRaft(config, fsm{f.Store}, log, log, snapshots, wire)
-	require.ErrorIs(f.t, err, nil)
-	f.t.Cleanup(func() { require.ErrorIs(f.t, r.Shutdown().Error(), nil) })
+	require.NoError(f.t, err)
+	f.t.Cleanup(func() { require.NoError(f.t, r.Shutdown().Error()) })
 	<-r.LeaderCh()
 	if b == raft.Voter {
 		r.AddVoter("b", "b", 0, 0)
@@ -130,11 +130,11 @@ func (f *compareFixture) assertEnding(want error) {
 
 func (f *compareFixture) serve(path string, request any) (status int) {
 	q, err := jsonhttp.NewRequest(f.t.Context(), http.MethodPost, "https://a"+path, request)
-	require.ErrorIs(f.t, err, nil)
+	require.NoError(f.t, err)
 	w := httptest.NewRecorder()
 	map[string]http.HandlerFunc{pathLog: f.serveLog, pathCompare: f.serveCompare, pathGone: f.serveGone}[path](w, q)
 	f.served = summary{}
-	require.ErrorIs(f.t, json.Unmarshal(w.Body.Bytes(), &f.served), nil)
+	require.NoError(f.t, json.Unmarshal(w.Body.Bytes(), &f.served))
 	return w.Code
 }
 
@@ -332,14 +332,14 @@ func TestALeaderMeetsAllBeforeItsFirstGrantP40(t *testing.T) {
 		f.noteLeader() // none
 		require.ErrorIs(f.t, confirm(f, testLease/2), context.DeadlineExceeded)
 		for range 2 {
-			require.ErrorIs(f.t, confirm(f, 2*testLease), nil)
+			require.NoError(f.t, confirm(f, 2*testLease))
 			assert.Equal(f.t, 2, len(f.requests), "requests")
 		}
 	})
 	inComparison(t, "it has followed another leader", nil, func(f *compareFixture) {
 		f.leads.Store(&cluster.Leadership{Term: f.Term(), Addr: "b"})
 		f.noteLeader()
-		require.ErrorIs(f.t, confirm(f, testLease), nil)
+		require.NoError(f.t, confirm(f, testLease))
 		assert.Equal(f.t, 0, len(f.requests), "requests")
 	})
 	inComparison(t, "a store without an agent loses", []setup{peerAhead}, func(f *compareFixture) {
@@ -372,7 +372,7 @@ func TestWhoLooksForOtherHistoriesP40(t *testing.T) {
 			defer cancel()
 			f.compareGivenUp(ctx)
 			givenUp := len(f.requests)
-			require.ErrorIs(f.t, f.compareSilent(ctx), nil)
+			require.NoError(f.t, f.compareSilent(ctx))
 			assert.Equal(f.t, c.requests, len(f.requests), "requests")
 			assert.Equal(f.t, c.requests > givenUp, f.reconnected, "new connections after a silence")
 		})
@@ -384,8 +384,8 @@ func TestOnlyAnotherMachineIsAnOriginalP40(t *testing.T) {
 		original := nodeInfo{ServerID: "a", Listen: "old"}
 		v.network = fakeNetwork{}
 		v.client = &http.Client{Transport: fakePeers{"a": original, "alias": {ServerID: "a", Listen: "a"}}}
-		require.ErrorIs(v.t, v.checkOriginal(v.t.Context(), onlyServer("a", "alias")), nil)
-		require.ErrorIs(v.t, v.checkOriginal(v.t.Context(), onlyServer("a", "a")), nil) // it asks nobody
+		require.NoError(v.t, v.checkOriginal(v.t.Context(), onlyServer("a", "alias")))
+		require.NoError(v.t, v.checkOriginal(v.t.Context(), onlyServer("a", "a"))) // it asks nobody
 	})
 }
 

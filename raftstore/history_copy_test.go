@@ -22,13 +22,13 @@ func TestTheLastThreeHistoriesAreKeptP41(t *testing.T) {
 	asVoter(t, "a failed copy replaces none", func(v *loneVoter) {
 		dir := v.t.TempDir()
 		v.options.DataDir, v.log = dir, logger("a")
-		require.ErrorIs(v.t, os.Mkdir(filepath.Join(dir, "snapshots"), 0o700), nil)
+		require.NoError(v.t, os.Mkdir(filepath.Join(dir, "snapshots"), 0o700))
 		files := []string{"raft.db", "snapshots/state"}
 		for _, name := range files {
-			require.ErrorIs(v.t, os.WriteFile(filepath.Join(dir, name), []byte(name), 0o600), nil)
+			require.NoError(v.t, os.WriteFile(filepath.Join(dir, name), []byte(name), 0o600))
 		}
 		archive := filepath.Join(dir, copyPrefix+"old.tar") // an operator's file is no copy
-		require.ErrorIs(v.t, os.WriteFile(archive, nil, 0o600), nil)
+		require.NoError(v.t, os.WriteFile(archive, nil, 0o600))
 		var made []string
 		for range 4 {
 			made = append(made, filepath.Base(v.keepCopy()))
@@ -36,7 +36,7 @@ func TestTheLastThreeHistoriesAreKeptP41(t *testing.T) {
 		}
 		for _, name := range files {
 			data, err := os.ReadFile(filepath.Join(dir, made[3], name))
-			require.ErrorIs(v.t, errors.Join(err, os.Remove(filepath.Join(dir, name))), nil)
+			require.NoError(v.t, errors.Join(err, os.Remove(filepath.Join(dir, name))))
 			assert.Equal(v.t, name, string(data), "content")
 		}
 		assert.Equal(v.t, "none", v.keepCopy(), "a copy without raft.db")
@@ -98,7 +98,7 @@ func TestACopyEndsAtItsFirstErrorP41(t *testing.T) {
 	asVoter(t, "of a file", func(v *loneVoter) {
 		file := filepath.Join(v.t.TempDir(), "file")
 		require.ErrorIs(v.t, copyFile(file, file), os.ErrNotExist)
-		require.ErrorIs(v.t, os.WriteFile(file, nil, 0o600), nil)
+		require.NoError(v.t, os.WriteFile(file, nil, 0o600))
 		require.ErrorIs(v.t, copyFile(file, file), os.ErrExist)
 	})
 }

@@ -14,7 +14,7 @@ func TestACloneEndsItsLeaseP40(t *testing.T) {
 		f.peer.ServerID = "a"
 		f.write(raft.Log{Type: raft.LogConfiguration, Data: raft.EncodeConfiguration(onlyServer("a", "b"))})
 		err := f.resume(f.t.Context())
-		require.ErrorIs(f.t, f.endIfCopied(err), nil)
+		require.NoError(f.t, f.endIfCopied(err))
 		f.assertEnding(ErrCopied)
 		f.running = nil // so it knows no member
 		f.notifyGone(f.t.Context(), "")

@@ -50,10 +50,7 @@ func wordsOf(losses []Loss) string {
 
 func (n *node) assertLosses(want string) {
 	n.t.Helper()
-	got := wordsOf(n.Losses())
-	if got != want {
-		n.t.Errorf("%s has noted %q, want %q", n.options.Name, got, want)
-	}
+	assert.Equal(n.t, want, wordsOf(n.Losses()), "losses that %s has noted", n.options.Name)
 }
 
 // staysUp gives the nodes time to meet.
@@ -237,7 +234,7 @@ func TestWhatCountsAsLostP41(t *testing.T) {
 	} {
 		inComparison(t, name, c.given, func(f *compareFixture) {
 			c.end.winner, c.end.at = f.peer, "b"
-			require.ErrorIs(f.t, f.noteLoss(f.lossBy(f.t.Context(), c.end)), nil)
+			require.NoError(f.t, f.noteLoss(f.lossBy(f.t.Context(), c.end)))
 			assert.Equal(f.t, c.want, wordsOf(f.Losses()), "noted")
 			assert.Equal(f.t, c.want != "", len(f.Losses()) > 0, "there is a note")
 			assert.True(f.t, f.lossBy(f.t.Context(), ending{err: ErrCopied}) == nil, "without a comparison")

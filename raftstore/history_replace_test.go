@@ -44,7 +44,7 @@ func (v *loneVoter) assertNodesOnDisk(nodes int) {
 	v.t.Helper()
 	r, err := v.readForRecovery()
 	if nodes > 0 {
-		require.ErrorIs(v.t, err, nil)
+		require.NoError(v.t, err)
 	}
 	assert.Equal(v.t, nodes, len(r.State.Nodes), "nodes on the disk")
 }
@@ -70,7 +70,7 @@ func TestACrashLeavesOneWholeHistoryP41(t *testing.T) {
 				}
 				assert.Equal(v.t, fails <= c.diskWrites, err != nil, "fails")
 				d.failsIn = 0
-				require.ErrorIs(v.t, v.openHistories(), nil)
+				require.NoError(v.t, v.openHistories())
 				if fails <= noted {
 					v.assertNodesOnDisk(3)
 					return
@@ -80,9 +80,9 @@ func TestACrashLeavesOneWholeHistoryP41(t *testing.T) {
 				assert.Equal(v.t, c.nodesOnDisk == 0, v.joinOnly && len(v.options.Peers) > 0, "it only joins")
 
 				v.disk.rec.Joined, v.joinOnly = true, false
-				require.ErrorIs(v.t, d.StoreLog(&raft.Log{Index: 3}), nil)
-				require.ErrorIs(v.t, v.openHistories(), nil)
-				require.ErrorIs(v.t, d.GetLog(3, &raft.Log{}), nil)
+				require.NoError(v.t, d.StoreLog(&raft.Log{Index: 3}))
+				require.NoError(v.t, v.openHistories())
+				require.NoError(v.t, d.GetLog(3, &raft.Log{}))
 				assert.False(v.t, v.joinOnly, "a member only joins")
 			})
 		}
@@ -117,13 +117,13 @@ func TestAnUnreadableDiskKeepsItsHistoryP41(t *testing.T) {
 	asVoter(t, "its log or its notes", func(v *loneVoter) {
 		d := v.lostCluster()
 		v.disk.rec.Joined = false
-		require.ErrorIs(v.t, v.openHistories(), nil)
+		require.NoError(v.t, v.openHistories())
 		assert.False(v.t, v.joinOnly, "it only joins")
 		d.failsIn = 1
 		require.ErrorIs(v.t, v.takeState(historyOf("b", "b", "ab")), errMedium)
-		require.ErrorIs(v.t, d.Set(keyTaken, []byte(`{"server_id":"a"}`)), nil)
+		require.NoError(v.t, d.Set(keyTaken, []byte(`{"server_id":"a"}`)))
 		assert.True(v.t, v.openHistories() != nil, "opening fails")
-		require.ErrorIs(v.t, d.Set(keyOrigins, []byte("?")), nil)
+		require.NoError(v.t, d.Set(keyOrigins, []byte("?")))
 		r, _ := v.readForRecovery()
 		assert.True(v.t, r.commit("a") != nil, "a recovery fails")
 		v.assertNodesOnDisk(3)
@@ -140,8 +140,8 @@ func TestARecoveryNotesWhatTheNodeWasP39(t *testing.T) {
 			v.disk.rec.Name = c.node
 			v.write(raft.Log{Type: raft.LogNoop, Extensions: stamp(c.stamp)})
 			r, _ := v.readForRecovery()
-			require.ErrorIs(v.t, r.commit("a"), nil)
-			require.ErrorIs(v.t, v.openHistories(), nil)
+			require.NoError(v.t, r.commit("a"))
+			require.NoError(v.t, v.openHistories())
 			o := v.histories.origins[0]
 			assert.Equal(v.t, [3]any{"a", c.want, 3}, [3]any{o.ServerID, o.Index, len(o.Members)}, "id, index, members")
 		})
@@ -163,8 +163,8 @@ func TestAnImageStandsInForItsLaterDiskOnlyWithoutALeaderP41(t *testing.T) {
 			v.disk.db, v.disk.snapshots, v.options.Name = d, d, "a"
 			winner := historyOf("b", "b", "ab").at(2, 9)
 			winner.state.Nodes["a"], winner.Leaderless = cluster.Node{Name: "a", ServerID: c.laterID}, c.leaderless
-			require.ErrorIs(v.t, v.replaceHistory(ending{winner: winner, at: "b"}), nil)
-			require.ErrorIs(v.t, v.openHistories(), nil)
+			require.NoError(v.t, v.replaceHistory(ending{winner: winner, at: "b"}))
+			require.NoError(v.t, v.openHistories())
 			v.assertNodesOnDisk(c.nodesOnDisk)
 			assert.Equal(v.t, c.nodesOnDisk > 0, v.ServerID() == "A", "the later id")
 		})
@@ -174,9 +174,9 @@ func TestAnImageStandsInForItsLaterDiskOnlyWithoutALeaderP41(t *testing.T) {
 func TestTheRemovalOfSnapshotFilesIsSyncedP41(t *testing.T) {
 	asVoter(t, "a directory that cannot be synced", func(v *loneVoter) {
 		v.disk.path = filepath.Join(v.t.TempDir(), "raft.db")
-		require.ErrorIs(v.t, v.disk.removeSnapshots(), nil) // these are in memory
+		require.NoError(v.t, v.disk.removeSnapshots()) // these are in memory
 		files, err := raft.NewFileSnapshotStore(v.t.TempDir(), 1, io.Discard)
-		require.ErrorIs(v.t, err, nil)
+		require.NoError(v.t, err)
 		v.disk.snapshots = files
 		require.ErrorIs(v.t, v.disk.removeSnapshots(), os.ErrNotExist)
 	})

@@ -23,7 +23,7 @@ func TestWhatALogLacksP39(t *testing.T) {
 		assert.False(v.t, lacks(entrySum{Index: 2}, 2), "the peer's snapshot")
 		assert.True(v.t, lacks(entrySum{Index: 2}, 3), "one with more changes")
 		v.logs.restored(1)
-		require.ErrorIs(v.t, v.logs.DeleteRange(1, 1), nil)
+		require.NoError(v.t, v.logs.DeleteRange(1, 1))
 		assert.True(v.t, lacks(another, 2), "another entry after its snapshot")
 		assert.False(v.t, lacks(entrySum{Index: 1, Term: 1, Sum: 7}, 2), "an entry in its snapshot")
 		v.write(raft.Log{Data: []byte(`{"v":999}`)})
@@ -40,7 +40,7 @@ func TestANodeTellsOnlyWhatIsCommittedP39(t *testing.T) {
 			v.t.Helper()
 			for _, withState := range []bool{false, true} {
 				h, err := v.ownHistory(withState)
-				require.ErrorIs(v.t, err, nil)
+				require.NoError(v.t, err)
 				assert.Equal(v.t, [2]entrySum{v.sumOf(last), v.sumOf(change)}, [2]entrySum(h.Entries), "entries")
 				assert.Equal(v.t, withState, h.state != nil && h.state.Index == last, "has that state")
 				assert.True(v.t, h.Leaderless, "leaderless")
@@ -77,14 +77,14 @@ func TestTheNewestServersAreReadWithoutRaftP40(t *testing.T) {
 		v.write(votersEntry("a"))
 		v.write(joinEntry("c"))
 		has(1, 3)
-		require.ErrorIs(v.t, v.disk.writeSnapshot(v.Newest(), 1, configuration("ab")), nil)
+		require.NoError(v.t, v.disk.writeSnapshot(v.Newest(), 1, configuration("ab")))
 		has(2, 4)
 		v.write(votersEntry("abc"))
 		has(3, 5)
-		require.ErrorIs(v.t, v.disk.writeSnapshot(&cluster.State{Index: 5}, 1, configuration("ab")), nil)
+		require.NoError(v.t, v.disk.writeSnapshot(&cluster.State{Index: 5}, 1, configuration("ab")))
 		has(2, 5)
 		v.write(votersEntry("a"))
-		require.ErrorIs(v.t, v.logs.StoreLog(&raft.Log{Index: 8}), nil)
+		require.NoError(v.t, v.logs.StoreLog(&raft.Log{Index: 8}))
 		has(2, 5) // nothing counts that lies before a gap
 	})
 }
@@ -126,7 +126,7 @@ func TestHowAHistoryIsFetchedP39(t *testing.T) {
 	inComparison(t, "0.5.0 tells no name", nil, func(f *compareFixture) {
 		f.peer.Name = ""
 		h, err := f.fetchHistory(f.t.Context(), "b")
-		require.ErrorIs(f.t, err, nil)
+		require.NoError(f.t, err)
 		assert.Equal(f.t, "b", h.Name, "name")
 	})
 }

@@ -93,7 +93,7 @@ func TestASnapshotDuringAWriteStaysTheNewestP3(t *testing.T) {
 		},
 		"a truncation": func(v *loneVoter, meanwhile func()) {
 			v.medium.onRead = func(uint64) { meanwhile() }
-			require.ErrorIs(v.t, v.logs.DeleteRange(3, 3), nil)
+			require.NoError(v.t, v.logs.DeleteRange(3, 3))
 		},
 	} {
 		asVoter(t, name, func(v *loneVoter) {

@@ -68,7 +68,7 @@ func TestAVoterPromisesOnlyWhatItsWholeLogAgreesWithQ3(t *testing.T) {
 		"the log has other voters": func(v *loneVoter, _ *cluster.Node) { v.write(votersEntry("abc")) },
 		"the log has lost its voters": func(v *loneVoter, _ *cluster.Node) {
 			v.write(votersEntry("ab"))
-			require.ErrorIs(v.t, v.raftLog.DeleteRange(3, 3), nil)
+			require.NoError(v.t, v.raftLog.DeleteRange(3, 3))
 		},
 		"the node knows that it is dead": func(v *loneVoter, n *cluster.Node) {
 			v.writeDeathOfB()
@@ -114,7 +114,7 @@ const promised = testLease * 102 / 100
 func TestWhichWritesWaitForAPromiseQ2(t *testing.T) {
 	store := func(entry raft.Log) func(*loneVoter) { return func(v *loneVoter) { v.write(entry) } }
 	remove := func(first, last uint64) func(*loneVoter) {
-		return func(v *loneVoter) { require.ErrorIs(v.t, v.raftLog.DeleteRange(first, last), nil) }
+		return func(v *loneVoter) { require.NoError(v.t, v.raftLog.DeleteRange(first, last)) }
 	}
 	for name, c := range map[string]struct {
 		write func(*loneVoter)

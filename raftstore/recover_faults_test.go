@@ -81,11 +81,11 @@ func (v *loneVoter) lostCluster() *flakyDisk {
 	reverted, _ := v.revert(0, "a")
 	d := &flakyDisk{revertedDisk: reverted}
 	v.disk.db, v.disk.snapshots = d, d
-	require.ErrorIs(v.t, v.disk.update(func(r *record) { r.Name, r.Joined = "a", true }), nil)
-	require.ErrorIs(v.t, v.disk.writeSnapshot(v.State(), 1, configuration("ab")), nil)
+	require.NoError(v.t, v.disk.update(func(r *record) { r.Name, r.Joined = "a", true }))
+	require.NoError(v.t, v.disk.writeSnapshot(v.State(), 1, configuration("ab")))
 	v.write(joinEntry("c"))
 	v.write(votersEntry("abc"))
-	require.ErrorIs(v.t, d.DeleteRange(1, 2), nil)
+	require.NoError(v.t, d.DeleteRange(1, 2))
 	return d
 }
 
@@ -99,7 +99,7 @@ func TestARecoveryHasTheWholeLogOrFailsI5(t *testing.T) {
 		d := v.lostCluster()
 		d.failsIn = 0
 		r, err := v.readForRecovery()
-		require.ErrorIs(v.t, err, nil)
+		require.NoError(v.t, err)
 		assert.Equal(v.t, [3]int{3, 3, 0}, [3]int{len(r.State.Nodes), len(r.Servers), len(r.Skipped)}, "nodes, servers, skipped")
 		assert.Equal(v.t, position{4, 1}, position{r.Index, r.Term}, "last entry")
 		assert.Equal(v.t, 0, d.open, "open snapshots")
@@ -128,7 +128,7 @@ func TestOnlyAMembersDiskIsRecoveredI1(t *testing.T) {
 	}
 	emptied := func(v *loneVoter) {
 		v.disk.snapshots = raft.NewInmemSnapshotStore()
-		require.ErrorIs(v.t, v.disk.deleteLog(), nil)
+		require.NoError(v.t, v.disk.deleteLog())
 	}
 	for name, c := range map[string]struct {
 		change func(*loneVoter)
@@ -153,7 +153,7 @@ func TestARecoveryDeletesTheLogLastI5(t *testing.T) {
 	asVoter(t, "each step fails in turn", func(v *loneVoter) {
 		d := v.lostCluster()
 		r, err := v.readForRecovery()
-		require.ErrorIs(v.t, err, nil)
+		require.NoError(v.t, err)
 		var backup string
 		commit := func() error {
 			backup = filepath.Join(v.t.TempDir(), "backup")
@@ -161,8 +161,8 @@ func TestARecoveryDeletesTheLogLastI5(t *testing.T) {
 		}
 		r.dir = filepath.Join(v.t.TempDir(), "data")
 		require.ErrorIs(v.t, commit(), fs.ErrNotExist)
-		require.ErrorIs(v.t, os.Mkdir(r.dir, 0o700), nil)
-		require.ErrorIs(v.t, os.WriteFile(filepath.Join(r.dir, keysFile), nil, 0o600), nil)
+		require.NoError(v.t, os.Mkdir(r.dir, 0o700))
+		require.NoError(v.t, os.WriteFile(filepath.Join(r.dir, keysFile), nil, 0o600))
 		require.ErrorIs(v.t, r.Commit(backup, "a"), fs.ErrExist)
 		d.snapshotError = errMedium
 		require.ErrorIs(v.t, commit(), errMedium)
@@ -170,16 +170,16 @@ func TestARecoveryDeletesTheLogLastI5(t *testing.T) {
 		require.ErrorIs(v.t, commit(), errMedium)
 		d.failsIn = 4 // the record
 		require.ErrorIs(v.t, commit(), errMedium)
-		require.ErrorIs(v.t, d.GetLog(3, &raft.Log{}), nil)
+		require.NoError(v.t, d.GetLog(3, &raft.Log{}))
 
-		require.ErrorIs(v.t, commit(), nil)
+		require.NoError(v.t, commit())
 		require.ErrorIs(v.t, d.GetLog(3, &raft.Log{}), raft.ErrLogNotFound)
 		after, err := v.readForRecovery()
-		require.ErrorIs(v.t, err, nil)
+		require.NoError(v.t, err)
 		assert.Equal(v.t, r.Index+recoveryGap, after.Index, "index")
 		for name, want := range map[string]fs.FileMode{".": 0o700, keysFile: 0o600} {
 			info, err := os.Stat(filepath.Join(backup, name))
-			require.ErrorIs(v.t, err, nil)
+			require.NoError(v.t, err)
 			assert.Equal(v.t, want, info.Mode().Perm(), "mode of "+name)
 		}
 	})

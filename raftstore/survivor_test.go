@@ -83,7 +83,7 @@ func TestAStoreThatCannotReadItsDiskDoesNotOpenS7O12Q4(t *testing.T) {
 		d := unreadableKeyDisk{flakyDisk: v.lostCluster()}
 		const savesProcess = 1 // the last access, which may fail
 		d.failsIn = 0
-		require.ErrorIs(v.t, open(d), nil)
+		require.NoError(v.t, open(d))
 		for failing := range -d.failsIn - savesProcess {
 			d.failsIn = failing + 1
 			require.ErrorIs(v.t, open(d), errMedium)
@@ -117,7 +117,7 @@ func TestTheNewestStateFollowsTheLogQ3(t *testing.T) {
 		v.medium.onRead = func(index uint64) { v.t.Errorf("entry %d is read again", index) }
 		assert.Equal(v.t, "abc", namesIn(v.Newest()), "nodes again")
 		v.medium.onRead = nil
-		require.ErrorIs(v.t, v.raftLog.DeleteRange(4, 4), nil)
+		require.NoError(v.t, v.raftLog.DeleteRange(4, 4))
 		v.write(joinEntry("d"))
 		assert.Equal(v.t, "abd", namesIn(v.Newest()), "with another entry at that index")
 		v.write(joinEntry("e"))
@@ -140,7 +140,7 @@ func TestTheNewestStateFollowsTheLogQ3(t *testing.T) {
 	}
 	asVoter(t, "a snapshot replaces the log meanwhile", func(v *loneVoter) {
 		v.write(joinEntry("c"))
-		v.medium.onRead = func(uint64) { require.ErrorIs(v.t, v.restore(stateOf(9, "xy")), nil) }
+		v.medium.onRead = func(uint64) { require.NoError(v.t, v.restore(stateOf(9, "xy"))) }
 		assert.Equal(v.t, "xy", namesIn(v.Newest()), "nodes")
 	})
 }

@@ -51,7 +51,7 @@ func (d *revertedDisk) Create(
 func (v *loneVoter) revert(peerAt uint64, voters string) (*revertedDisk, history) {
 	d := &revertedDisk{InmemStore: v.medium.LogStore.(*raft.InmemStore), SnapshotStore: v.disk.snapshots}
 	v.disk.db, v.disk.snapshots, v.log = d, d, slog.New(slog.DiscardHandler)
-	require.ErrorIs(v.t, d.SetUint64(keyCurrentTerm, 2), nil)
+	require.NoError(v.t, d.SetUint64(keyCurrentTerm, 2))
 	st := cluster.NewState()
 	st.Index, st.Epoch = peerAt, peerAt
 	return d, history{summary{Servers: configuration(voters), Term: peerAt, LastIndex: peerAt}, st}
@@ -61,7 +61,7 @@ func TestATakenStateIsNewerThanBothLogsP41(t *testing.T) {
 	type numbers struct{ index, epoch, term uint64 }
 	nothing := func(*loneVoter) {}
 	longerLog := func(v *loneVoter) { v.write(raft.Log{Type: raft.LogNoop}) }
-	noLog := func(v *loneVoter) { require.ErrorIs(v.t, v.disk.deleteLog(), nil) }
+	noLog := func(v *loneVoter) { require.NoError(v.t, v.disk.deleteLog()) }
 	for name, c := range map[string]struct {
 		peerAt uint64
 		voters string
@@ -76,9 +76,9 @@ func TestATakenStateIsNewerThanBothLogsP41(t *testing.T) {
 		asVoter(t, name, func(v *loneVoter) {
 			d, peer := v.revert(c.peerAt, c.voters)
 			c.change(v)
-			require.ErrorIs(v.t, v.takeState(peer), nil)
+			require.NoError(v.t, v.takeState(peer))
 			stored := Recovery{disk: v.disk, State: cluster.NewState()}
-			require.ErrorIs(v.t, stored.readSnapshot(), nil)
+			require.NoError(v.t, stored.readSnapshot())
 			assert.Equal(v.t, c.want, numbers{stored.Index, stored.State.Epoch, stored.Term}, "snapshot")
 			require.ErrorIs(v.t, d.GetLog(2, &raft.Log{}), raft.ErrLogNotFound)
 		})
@@ -94,7 +94,7 @@ func TestTheLogStaysUntilTheTakenStateIsStoredP41(t *testing.T) {
 			d, peer := v.revert(9, "a")
 			fault(d, &peer)
 			assert.True(v.t, v.takeState(peer) != nil, "fails")
-			require.ErrorIs(v.t, d.GetLog(2, &raft.Log{}), nil)
+			require.NoError(v.t, d.GetLog(2, &raft.Log{}))
 		})
 	}
 }

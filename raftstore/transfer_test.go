@@ -52,10 +52,10 @@ func (v *loneVoter) leadQuickly(voters string) *fakeVoters {
 	log, snapshots := raft.NewInmemStore(), raft.NewInmemSnapshotStore()
 	_, wire := raft.NewInmemTransport(raft.ServerAddress(config.LocalID))
 	peers := &fakeVoters{Transport: wire}
-	require.ErrorIs(v.t, raft.BootstrapCluster(config, log, log, snapshots, peers, configuration(voters)), nil)
+	require.NoError(v.t, raft.BootstrapCluster(config, log, log, snapshots, peers, configuration(voters)))
 	r, err := raft.NewRaft(config, &raft.MockFSM{}, log, log, snapshots, peers)
-	require.ErrorIs(v.t, err, nil)
-	v.t.Cleanup(func() { require.ErrorIs(v.t, r.Shutdown().Error(), nil) })
+	require.NoError(v.t, err)
+	v.t.Cleanup(func() { require.NoError(v.t, r.Shutdown().Error()) })
 	<-r.LeaderCh()
 	synctest.Wait()
 	v.running, v.options.Lease = &runningRaft{raft: r}, testLease
@@ -84,7 +84,7 @@ func TestATransferIsRepeatedOnlyWithAllCommitted(t *testing.T) {
 func TestATransferEndsWithTheLead(t *testing.T) {
 	for name, end := range map[string]func(*loneVoter, *fakeVoters){
 		"Raft is about to stop": func(v *loneVoter, _ *fakeVoters) { v.running = nil },
-		"it leads no more":      func(v *loneVoter, _ *fakeVoters) { require.ErrorIs(v.t, v.raft().Shutdown().Error(), nil) },
+		"it leads no more":      func(v *loneVoter, _ *fakeVoters) { require.NoError(v.t, v.raft().Shutdown().Error()) },
 		"it leads a later term": func(v *loneVoter, peers *fakeVoters) {
 			peers.term.Store(v.Term() + 1)
 			for leads := false; !leads; {
@@ -99,14 +99,14 @@ func TestATransferEndsWithTheLead(t *testing.T) {
 			synctest.Wait()
 			end(v, peers)
 			v.signal()
-			require.ErrorIs(v.t, <-result, nil)
+			require.NoError(v.t, <-result)
 			assert.Equal(v.t, 0, len(v.listeners), "listeners that are left")
 		})
 	}
 	asVoter(t, "it never had the lead", func(v *loneVoter) {
-		require.ErrorIs(v.t, v.Transfer(v.t.Context()), nil)
+		require.NoError(v.t, v.Transfer(v.t.Context()))
 		assert.False(v.t, v.transferTerm.Load() == v.Term(), "counts as the first of its term")
 		v.running = nil
-		require.ErrorIs(v.t, v.Transfer(v.t.Context()), nil)
+		require.NoError(v.t, v.Transfer(v.t.Context()))
 	})
 }

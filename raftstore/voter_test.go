@@ -79,7 +79,7 @@ func newLoneVoter(t *testing.T) *loneVoter {
 	v := &loneVoter{Store: s, t: t, medium: &faultyLog{LogStore: raft.NewInmemStore()}}
 	var err error
 	s.logs, err = newLogStore(v.medium, make(diskFailures, 1))
-	require.ErrorIs(v.t, err, nil)
+	require.NoError(v.t, err)
 	v.raftLog = promisingLog{s.logs, s}
 	v.raftSees("ab")
 	v.write(joinEntry("a"))
@@ -103,10 +103,10 @@ func (v *loneVoter) raftSees(voters string, others ...raft.Server) {
 	servers.Servers = append(servers.Servers, others...)
 	log, snapshots := raft.NewInmemStore(), raft.NewInmemSnapshotStore()
 	_, wire := raft.NewInmemTransport("observer")
-	require.ErrorIs(v.t, raft.BootstrapCluster(config, log, log, snapshots, wire, servers), nil)
+	require.NoError(v.t, raft.BootstrapCluster(config, log, log, snapshots, wire, servers))
 	r, err := raft.NewRaft(config, fsm{v.Store}, log, log, snapshots, wire)
-	require.ErrorIs(v.t, err, nil)
-	v.t.Cleanup(func() { require.ErrorIs(v.t, r.Shutdown().Error(), nil) })
+	require.NoError(v.t, err)
+	v.t.Cleanup(func() { require.NoError(v.t, r.Shutdown().Error()) })
 	v.running = &runningRaft{raft: r}
 }
 
@@ -117,7 +117,7 @@ func (v *loneVoter) losesVote() {
 // write appends an entry of term 1.
 func (v *loneVoter) write(entry raft.Log) {
 	last, err := v.logs.LastIndex()
-	require.ErrorIs(v.t, err, nil)
+	require.NoError(v.t, err)
 	entry.Index, entry.Term = last+1, 1
 	require.ErrorIs(v.t, v.raftLog.StoreLog(&entry), v.medium.writeError)
 }

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/mdlayher/packet"
+	"github.com/stretchr/testify/assert"
 	"github.com/vishvananda/netlink"
 
 	"earshot/internal/devtools/beacontest"
@@ -128,7 +129,5 @@ func assertGreeting(t *testing.T, s beacontest.Frame, heard []spec.Greeting) {
 	want := spec.Greeting{
 		Node: "n1", ServerID: beacontest.Server1, Address: s.To, Interface: "eth1", MAC: beacontest.MAC1.String(), Nonce: s.Nonce, Rank: s.Rank,
 	}
-	if len(heard) != 1 || heard[0] != want {
-		t.Errorf("heard %+v, not %+v", heard, want)
-	}
+	assert.Equal(t, []spec.Greeting{want}, heard)
 }

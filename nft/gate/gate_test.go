@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
 	"golang.org/x/sys/unix"
 
 	"earshot/hashmode"
@@ -161,9 +162,7 @@ func TestBucketsOpenBeforeTheRulesAndCloseAfterThem(t *testing.T) {
 	}
 	assertPassing := func(when, buckets string) {
 		t.Helper()
-		if got := passing().String(); got != buckets {
-			t.Errorf("%s: buckets %q pass, want %q", when, got, buckets)
-		}
+		assert.Equal(t, buckets, passing().String(), when)
 	}
 	assertPassing("before the first rules", "0-15")
 	nfttest.Must(t, g.Follow([]spec.Service{before}, func() error { return nil }))

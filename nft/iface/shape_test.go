@@ -9,6 +9,7 @@ import (
 	"sync"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
 
@@ -42,9 +43,7 @@ func assertAddresses(t *testing.T, w *nfttest.World, want string) {
 			got += fmt.Sprintf("%s %s %s, ", a.IP, a.Label, netlink.Scope(a.Scope))
 		}
 	})
-	if got != want {
-		t.Errorf("eth1 has %q, want %q", got, want)
-	}
+	assert.Equal(t, want, got, "addresses of eth1")
 }
 
 // assertNotSource asks which address the node would use on a route without gateway or preferred source.
@@ -224,9 +223,7 @@ func TestVirtualIPIsDeprecated(t *testing.T) {
 		}
 		assertDeprecated := func(when string, deprecated bool) {
 			t.Helper()
-			if a := shared(); a.Flags&unix.IFA_F_DEPRECATED != 0 != deprecated {
-				t.Errorf("%s: flags %x", when, a.Flags)
-			}
+			assert.Equal(t, deprecated, shared().Flags&unix.IFA_F_DEPRECATED != 0, when)
 		}
 		put(t, s, all)
 		assertDeprecated("added", true)

@@ -1,7 +1,6 @@
 package cluster
 
 import (
-	"errors"
 	"maps"
 	"slices"
 	"strings"
@@ -16,9 +15,7 @@ import (
 func assertRefused(t *testing.T, s *State, c Command, want error) {
 	t.Helper()
 	_, err := s.Apply(s.Index+1, 1, c)
-	if !errors.Is(err, want) {
-		t.Errorf("error %v, want %v", err, want)
-	}
+	assert.ErrorIs(t, err, want)
 }
 
 // withRole is a state of nodes a, b and c. Node a is active for db, and for admin, which follows it.

@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/hashicorp/raft"
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 )
 
@@ -143,9 +144,7 @@ func TestOnlyAConfirmedEntryOfThisTermIsCopiedI5(t *testing.T) {
 	f := newNotifierFixture(t)
 	assertCopied := func(why string, index uint64, copied bool) {
 		t.Helper()
-		if f.notifier.copied(index) != copied {
-			t.Errorf("%s: entry %d is copied: %v", why, index, !copied)
-		}
+		assert.Equal(t, copied, f.notifier.copied(index), "%s: entry %d", why, index)
 	}
 	send := func(previous uint64) {
 		q := raft.AppendEntriesRequest{Term: 2, PrevLogEntry: previous, LeaderCommitIndex: 6}
