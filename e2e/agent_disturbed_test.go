@@ -66,7 +66,7 @@ func owns(t *testing.T, n *lab.Node, wanted bool) {
 
 // The agent repairs all changes that others make in a node's kernel under load, and logs each once
 // (I6). Afterwards each client is answered.
-func TestWhatOthersDoIsRepaired(t *testing.T) {
+func TestAgentRepairsForeignKernelChanges(t *testing.T) {
 	t.Parallel()
 	four, six := web("sourceip-sourceport", "tcp/80"), web("sourceip-sourceport", "tcp/80")
 	six.Address = sixthAddr.String() + "/64"

@@ -61,7 +61,7 @@ func oneNode(t *testing.T) (*lab.Lab, *lab.Node) {
 
 // The program that reads the agent's log ends or hangs: `earshot agent | tee file`, or a log
 // collector. The agent goes on.
-func TestTheReaderOfTheLog(t *testing.T) {
+func TestAgentSurvivesADeadOrHungLogReader(t *testing.T) {
 	t.Parallel()
 	for name, fault := range map[string]func(*os.File){
 		"ends": func(f *os.File) { f.Close() }, "hangs": func(*os.File) {},

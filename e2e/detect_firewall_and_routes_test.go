@@ -96,7 +96,7 @@ func vpn(allowed string) (up, down string) {
 const ufwWithoutUDP = "ufw allow 7440/tcp; ufw allow 53/tcp; ufw --force enable"
 
 // No client comes between the fault and the move. Those that came before show that the tunnel would take replies.
-func TestAFactMovesAShareWithoutAClientF2N5(t *testing.T) {
+func TestFirewallOrRouteFaultMovesAShareWithoutClientsF2N5(t *testing.T) {
 	t.Parallel()
 	testenv.Tool(t, "ufw")
 	s := newDNSPair(t)

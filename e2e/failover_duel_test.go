@@ -33,7 +33,7 @@ func ofEither(each ...duel.Disturbance) (both []duel.Disturbance) {
 }
 
 // While all machines stay on, no open connection breaks.
-func TestAHiccupBreaksNoConnection(t *testing.T) {
+func TestTransientFaultsBreakNoConnection(t *testing.T) {
 	const s = time.Second
 	all := func(more ...duel.Disturbance) []duel.Disturbance {
 		return append(append(ofEither(

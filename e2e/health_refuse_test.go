@@ -15,7 +15,7 @@ import (
 // No node can serve, and the service is to refuse clients then. Each client gets a reset at once
 // from one node, although the servers run. Open connections stay, and new ones work as soon as the
 // nodes can serve again.
-func TestAllNodesAreIllAndRefuse(t *testing.T) {
+func TestClientsAreRefusedWhenAllChecksFail(t *testing.T) {
 	t.Parallel()
 	service := web("sourceip", "tcp/80")
 	service.Fallback = "refuse"

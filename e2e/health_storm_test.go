@@ -105,7 +105,7 @@ func mostFalls(mature, within time.Duration) int {
 // A hundred check results change every second on each node, for a minute. No bucket moves more
 // often than the damping allows. When a node is killed meanwhile, the others take its clients over
 // as fast as usual.
-func TestAStormOfHealth(t *testing.T) {
+func TestFlappingChecksAreDamped(t *testing.T) {
 	aloneTest(t)
 	l := newStorm(t)
 	operator, dead := followers(t, l)
@@ -253,7 +253,7 @@ func assertMovesDamped(t *testing.T, events []eventLine, within time.Duration) {
 	}
 }
 
-func TestMostFalls(t *testing.T) {
+func TestMostFallsFollowsTheHoldDown(t *testing.T) {
 	t.Parallel()
 	for within, want := range map[time.Duration]int{0: 2, 4 * time.Second: 2, 6 * time.Second: 3, 16 * time.Second: 4, time.Minute: 5, 76 * time.Second: 6} {
 		if got := mostFalls(5*time.Second, within); got != want {

@@ -217,7 +217,7 @@ func TestAServerHangs(t *testing.T) {
 
 // No node passes its check. Then all answer. The first one that passes again gets all buckets until
 // others do.
-func TestAllNodesAreIll(t *testing.T) {
+func TestAllNodesAnswerWhenAllChecksFail(t *testing.T) {
 	t.Parallel()
 	c := newCheckedCluster(t, 3, web("sourceip-sourceport", "tcp/80"))
 	news := generate(t, c.Lab, newConnections(c.Lab))
@@ -241,7 +241,7 @@ func TestAllNodesAreIll(t *testing.T) {
 
 // No node passes its check, and two have no server at all. The node that passes the fallback check
 // answers all clients.
-func TestTheLighterCheckDecidesWhileAllAreIll(t *testing.T) {
+func TestFallbackCheckDecidesWhenAllChecksFail(t *testing.T) {
 	t.Parallel()
 	service := web("sourceip", "tcp/80")
 	service.FallbackCheck = map[string]any{"tcp": "127.0.0.1:80", "interval": checkEvery.String(), "fall": 1, "rise": 1}

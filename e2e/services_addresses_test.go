@@ -83,7 +83,7 @@ func TestAnAddressOutlivesItsServices(t *testing.T) {
 	testenv.Contains(t, command(t, n1, "service", "add", secondAddr.String(), "80", "--name", "next", "--dry-run"), "mac_mode: unicast, as web has there")
 }
 
-func TestAPlanIsATrial(t *testing.T) {
+func TestPlanTriesChecksBeforeItApplies(t *testing.T) {
 	t.Parallel()
 	l := newLab(t, lab.Options{Nodes: 3})
 	n1 := l.Nodes[0]

@@ -32,7 +32,7 @@ func says(t *testing.T, n *lab.Node, situation string, words ...string) {
 }
 
 // Who has no leader learns why, and what to do: each situation has words of its own.
-func TestEachTroubleHasItsWords(t *testing.T) {
+func TestStatusExplainsWhyThereIsNoLeader(t *testing.T) {
 	t.Parallel()
 	l := newLab(t, lab.Options{Nodes: 3, Services: map[string]lab.Service{"web": web("sourceip", "tcp/80")}})
 	n1, n2, n3 := l.Nodes[0], l.Nodes[1], l.Nodes[2]
@@ -80,7 +80,7 @@ func TestEachTroubleHasItsWords(t *testing.T) {
 }
 
 // A machine that was renamed, and one that was forgotten.
-func TestTroubleOfThoseWhoWereMembers(t *testing.T) {
+func TestStatusExplainsARenamedOrForgottenNode(t *testing.T) {
 	t.Parallel()
 	l := threeNodes(t)
 	n1, n3 := l.Nodes[0], l.Nodes[2]

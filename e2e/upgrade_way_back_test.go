@@ -17,7 +17,7 @@ import (
 
 // After an upgrade, a node is taken out and switched off, and the agents restart with a further service in their
 // files. No plan has raised the stored format, so all nodes can go back.
-func TestTheWayBackStaysOpen(t *testing.T) {
+func TestDowngradeStaysPossibleAfterAnUpgrade(t *testing.T) {
 	t.Parallel()
 	forEachRelease(t, func(t *testing.T, l *lab.Lab, old, current string) {
 		n1, n3 := l.Nodes[0], l.Nodes[2]

@@ -28,7 +28,7 @@ func drawSet(t *rapid.T, name string) (Set, modelSet) {
 	return s, m
 }
 
-func TestSetIsAsAModel(t *testing.T) {
+func TestSetMatchesItsModel(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		s, m := drawSet(t, "set")
 		u, n := drawSet(t, "other")

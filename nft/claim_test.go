@@ -16,7 +16,7 @@ import (
 
 // The rules of a claim are no map. A later process does not go by them, and ends their lease (rule
 // S11). The process that made them goes back to its map, and to no older one (rule P11).
-func TestAClaimIsNoMapS11(t *testing.T) {
+func TestClaimRulesAreNotAdoptedAsAMapS11(t *testing.T) {
 	t.Parallel()
 	f := newPlaneFixture(t)
 	p := f.plane()

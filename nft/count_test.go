@@ -131,7 +131,7 @@ func TestQueuedPacketsAreCountedWhenPassed(t *testing.T) {
 
 // Changes of the map, of other services and repairs leave the counters alone, and the counters
 // never look like somebody else's change. A bucket that comes back starts from zero.
-func TestCountersStand(t *testing.T) {
+func TestCountersSurviveMapChangesAndRepairs(t *testing.T) {
 	t.Parallel()
 	f := newPlaneFixture(t)
 	p := f.plane()
@@ -207,7 +207,7 @@ func TestCountersAfterFlush(t *testing.T) {
 }
 
 // nft lists the number of flows of each bucket.
-func TestCountersListWell(t *testing.T) {
+func TestNFTListsTheCounters(t *testing.T) {
 	t.Parallel()
 	f := newPlaneFixture(t)
 	p := f.plane()

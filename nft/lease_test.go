@@ -81,9 +81,9 @@ func TestALeaseIsExtendedOnlyWhileItRunsS2(t *testing.T) {
 
 // Without a lease the node is silent: it takes no packets, and sends no ARP and no answers (rule
 // P18).
-func TestExpiryIsSilenceP18(t *testing.T) { nfttest.EachIP(t, expiryIsSilence) }
+func TestExpiredLeaseSilencesTheNodeP18(t *testing.T) { nfttest.EachIP(t, expiredLeaseSilences) }
 
-func expiryIsSilence(t *testing.T, v6 bool) {
+func expiredLeaseSilences(t *testing.T, v6 bool) {
 	service := nfttest.Web(v6, all16(), hashmode.Set{}, hashmode.Set{})
 	f := newPlaneFixture(t)
 	p := f.plane()
@@ -119,7 +119,7 @@ func expiryIsSilence(t *testing.T, v6 bool) {
 }
 
 // Packets pass for as long as the lease says, and no longer.
-func TestLeaseLetsPacketsThroughNoLonger(t *testing.T) {
+func TestLeasePassesPacketsUntilItExpires(t *testing.T) {
 	f := newPlaneFixture(t)
 	p := f.plane()
 	o := f.Observer()
@@ -143,7 +143,7 @@ func TestLeaseLetsPacketsThroughNoLonger(t *testing.T) {
 }
 
 func BenchmarkLease(b *testing.B) {
-	w := benchWorld(b)
+	w := benchPlane(b)
 	for b.Loop() {
 		nfttest.Must(b, w.Lease(time.Now().Add(time.Minute)))
 	}
@@ -185,14 +185,14 @@ func BenchmarkApplyOneBucket(b *testing.B) {
 }
 
 func BenchmarkApplyUnchanged(b *testing.B) {
-	p := benchWorld(b)
+	p := benchPlane(b)
 	for b.Loop() {
 		nfttest.Must(b, p.Apply(spec.Ruleset{Index: 1, Services: []spec.Service{big(0, 511)}}))
 	}
 }
 
 func BenchmarkApplyAfterResync(b *testing.B) {
-	p := benchWorld(b)
+	p := benchPlane(b)
 	for b.Loop() {
 		p.Resync()
 		nfttest.Must(b, p.Apply(spec.Ruleset{Index: 1, Services: []spec.Service{big(0, 511)}}))
@@ -248,7 +248,7 @@ func TestForgetMapIndex(t *testing.T) {
 
 // A scrape of the metrics reads the counters of all rules.
 func BenchmarkPackets(b *testing.B) {
-	p := benchWorld(b)
+	p := benchPlane(b)
 	for b.Loop() {
 		_, err := p.Packets()
 		nfttest.Must(b, err)

@@ -45,7 +45,7 @@ func (f *planeFixture) sockets() (protocols []string) {
 
 // The agent hears beacons and queriers without a socket for all frames, which would cost time for each. It
 // needs one only while another program has the log.
-func TestTheAgentHearsByTheLog(t *testing.T) {
+func TestBeaconsAndQueriersArriveByNFLOG(t *testing.T) {
 	t.Parallel()
 	nfttest.EachIP(t, func(t *testing.T, v6 bool) {
 		for name, taken := range map[string]bool{"log": false, "another program has the log": true} {

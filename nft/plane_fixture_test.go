@@ -64,8 +64,8 @@ func stealthy(s spec.Service) spec.Service {
 	return s
 }
 
-// benchWorld is a data plane with a service of 1,024 buckets.
-func benchWorld(b *testing.B) *Plane {
+// benchPlane is a data plane with a service of 1,024 buckets.
+func benchPlane(b *testing.B) *Plane {
 	p := newPlaneFixture(b).plane()
 	nfttest.Must(b, p.Apply(spec.Ruleset{Index: 1, Services: []spec.Service{big(0, 511)}}))
 	return p

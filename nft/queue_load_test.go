@@ -25,7 +25,7 @@ import (
 
 // Datagrams that the client's kernel joined into one packet (GSO) wait as one, and all of them
 // arrive.
-func TestJoinedPacketsWaitAsOne(t *testing.T) {
+func TestGSODatagramsAreQueuedAsOnePacket(t *testing.T) {
 	nfttest.NeedLinux(t, 5, 11, "a veth that passes joined datagrams on")
 	nfttest.EachIP(t, func(t *testing.T, v6 bool) {
 		const datagrams, size = 10, 1000

@@ -128,7 +128,7 @@ func (f *planeFixture) probeNeighbour(s spec.Service) {
 
 // A node that does not know the MAC of a client asks for it before it answers. The client must not
 // learn the node's own MAC from that question: it would send all its frames only to this node.
-func TestQuestionsTellNoMAC(t *testing.T) {
+func TestNeighbourRequestsHideTheNodesMAC(t *testing.T) {
 	t.Parallel()
 	nfttest.EachIP(t, func(t *testing.T, v6 bool) {
 		f := newPlaneFixture(t)

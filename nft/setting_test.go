@@ -149,7 +149,7 @@ func TestChangesThatTheKernelDoesNotReport(t *testing.T) {
 }
 
 // However many addresses an interface has, its setting is read once.
-func TestWhatIsMissingIsNamedOnce(t *testing.T) {
+func TestMissingNamesASettingOnce(t *testing.T) {
 	t.Parallel()
 	f := newPlaneFixture(t)
 	p := f.plane()
@@ -167,7 +167,7 @@ func TestWhatIsMissingIsNamedOnce(t *testing.T) {
 }
 
 // What is just being added or removed is not missing: to look at all addresses again takes time.
-func TestWhatChangesIsNotMissing(t *testing.T) {
+func TestMissingIgnoresAddressesThatAreChanging(t *testing.T) {
 	t.Parallel()
 	f := newPlaneFixture(t)
 	p := f.plane()
@@ -193,7 +193,7 @@ func TestWhatChangesIsNotMissing(t *testing.T) {
 }
 
 // Watch reports that an interface has another MAC, because the address must be announced again.
-func TestAnotherMACIsTold(t *testing.T) {
+func TestWatchReportsAChangedMAC(t *testing.T) {
 	t.Parallel()
 	f := newPlaneFixture(t)
 	p := f.plane()

@@ -78,7 +78,7 @@ func TestInterfaceBelowAnother(t *testing.T) {
 }
 
 // The agent notices when its interface becomes a port.
-func TestBecomingAPortIsTold(t *testing.T) {
+func TestWatchReportsThatAnInterfaceJoinsABridge(t *testing.T) {
 	t.Parallel()
 	f := newPlaneFixture(t)
 	p := f.plane()

@@ -118,7 +118,7 @@ func portIn(addr netip.Addr, b hashmode.Bucket) netip.AddrPort {
 // A connection is half open here when its bucket goes, and another node opens it at the client's
 // next SYN. The client's ACK to that node must not come in, because our kernel would reset the
 // connection. Its ACK to this node must.
-func TestHalfOpenHereAndOpenThere(t *testing.T) {
+func TestHalfOpenConnectionDropsTheACKForAnotherNode(t *testing.T) {
 	t.Parallel()
 	nfttest.EachIP(t, func(t *testing.T, v6 bool) {
 		for _, state := range []string{"inherit", "take", "drain"} {

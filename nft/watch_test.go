@@ -46,7 +46,7 @@ func (f *planeFixture) next(changes <-chan struct{}) {
 }
 
 // Watch does not report our own transactions.
-func TestOwnChangesAreNotTold(t *testing.T) {
+func TestWatchIgnoresOwnTransactions(t *testing.T) {
 	t.Parallel()
 	f := newPlaneFixture(t)
 	p := f.plane()

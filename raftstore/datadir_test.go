@@ -87,7 +87,7 @@ func TestABrokenDiskEndsTheStoreInOrder(t *testing.T) {
 	}
 }
 
-func TestAWitnessIsOneForGood(t *testing.T) {
+func TestWitnessCannotBecomeAServingNode(t *testing.T) {
 	t.Parallel()
 	nodes := testCluster(t, 3)
 	nodes[2].options.Witness = true

@@ -82,7 +82,7 @@ func TestEveryCommittedCommandGivesItsIndexP3(t *testing.T) {
 	})
 }
 
-func TestRaftDoesNotRepeatWhatWasCaughtUpWithQ5(t *testing.T) {
+func TestCaughtUpEntriesAreNotAppliedTwiceQ5(t *testing.T) {
 	caughtUp := func(v *loneVoter) {
 		for _, name := range []string{"c", "d", "e"} {
 			v.write(joinEntry(name))

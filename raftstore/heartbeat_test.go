@@ -124,7 +124,7 @@ func (n *countingNetwork) TimeoutNow(raft.ServerID, raft.ServerAddress, *raft.Ti
 }
 
 // After Resign nothing is sent, whatever Raft does (rule P10).
-func TestWhoHasResignedSaysNothing(t *testing.T) {
+func TestResignedLeaderSendsNothing(t *testing.T) {
 	network := &countingNetwork{}
 	tr := transport.NewTransport(network, time.Second)
 	s := &Store{running: &runningRaft{transport: tr}}

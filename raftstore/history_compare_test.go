@@ -166,7 +166,7 @@ func bothVote(f *compareFixture) {
 	}
 }
 
-func TestWhatComesOfAMeetingP39(t *testing.T) {
+func TestCompareOutcomesP39(t *testing.T) {
 	olderRelease, retired := failing(1, errNoSuchPath), failing(1, transport.ErrRetiredKey)
 	overtakes := func(f *compareFixture) {
 		f.before = func() {
@@ -272,7 +272,7 @@ func TestARefusalStandsUnlessAHistoryEndsP40(t *testing.T) {
 	}
 }
 
-func TestWhenRaftWaitsForAMeetingP40(t *testing.T) {
+func TestApproveComparesHistoriesWhenInDoubtP40(t *testing.T) {
 	followed := func(f *compareFixture) { f.histories.mayBeStale.Store(false) }
 	voted := func(f *compareFixture) { contacts{f.Store}.Voted("b", f.Term()) }
 	votedEarlier := func(f *compareFixture) { contacts{f.Store}.Voted("b", f.Term()-1) }
@@ -319,7 +319,7 @@ func TestWhenRaftWaitsForAMeetingP40(t *testing.T) {
 	})
 }
 
-func TestALeaderMeetsAllBeforeItsFirstGrantP40(t *testing.T) {
+func TestLeaderComparesAllHistoriesBeforeItsFirstGrantP40(t *testing.T) {
 	confirm := func(f *compareFixture, limit time.Duration) error {
 		ctx, cancel := context.WithTimeout(f.t.Context(), limit)
 		defer cancel()
@@ -352,7 +352,7 @@ func TestALeaderMeetsAllBeforeItsFirstGrantP40(t *testing.T) {
 	})
 }
 
-func TestWhoLooksForOtherHistoriesP40(t *testing.T) {
+func TestHistoriesAreComparedAfterRecoveryOrSilenceP40(t *testing.T) {
 	diskOfB := func(id string) setup {
 		return func(f *compareFixture) { f.State().Nodes["b"] = cluster.Node{ServerID: id, Listen: "b"} }
 	}

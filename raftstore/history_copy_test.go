@@ -68,7 +68,7 @@ func serviceWith(t *testing.T, owner, pin string) (v cluster.Service) {
 	return v
 }
 
-func TestOnlyWhatAnOperatorCanRepeatIsNamedP41(t *testing.T) {
+func TestLostChangesNameOnlyOperatorCommandsP41(t *testing.T) {
 	lost, kept := cluster.NewState(), cluster.NewState()
 	lost.Nodes["c"] = cluster.Node{Out: true}
 	lost.Services["gone"] = serviceWith(t, "a", "a")

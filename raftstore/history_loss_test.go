@@ -102,7 +102,7 @@ func cutOffAndRecovered(t *testing.T, commands ...cluster.Command) (others []*no
 	return others, survivor
 }
 
-func TestWhatARecoveryEndsIsNotedUntilItIsSeenP41(t *testing.T) {
+func TestLossesOfARecoveryAreKeptUntilClearedP41(t *testing.T) {
 	const gone = "service new existed at 192.0.2.2"
 	for name, c := range map[string]struct {
 		lost    []cluster.Command
@@ -171,7 +171,7 @@ func TestForgottenNodesLeaveTheirServicesWithTheWinner(t *testing.T) {
 }
 
 // The image differs from the cluster, but only in what the cluster has changed since.
-func TestAnOldImageLosesOnlyWhatItWasToldSince(t *testing.T) {
+func TestOldImageLosesOnlyCommandsSinceItsRestore(t *testing.T) {
 	for want, alone := range map[string][]cluster.Command{"": nil, "service new existed at 192.0.2.2; n2 was in": {addService("new", 2)}, "n1 was out; n2 was in": {takeOut("n1")}} {
 		t.Run(want, func(t *testing.T) {
 			inBubble(t, func(t *testing.T) {
@@ -193,7 +193,7 @@ func TestAnOldImageLosesOnlyWhatItWasToldSince(t *testing.T) {
 	}
 }
 
-func TestWhatCountsAsLostP41(t *testing.T) {
+func TestLossByListsWhatAnEndedHistoryLosesP41(t *testing.T) {
 	const gone = "service db existed at 192.0.2.1"
 	database := func(barred ...string) setup {
 		return func(f *compareFixture) {
@@ -251,7 +251,7 @@ func (a fixedAnswerTransport) RoundTrip(*http.Request) (*http.Response, error) {
 	return w.Result(), err
 }
 
-func TestAnEndingKnowsWhetherItsNodeServedP41(t *testing.T) {
+func TestHistoryEndRecordsWhetherTheNodeServedP41(t *testing.T) {
 	for _, answers := range []bool{false, true} {
 		inComparison(t, fmt.Sprint(answers), nil, func(f *compareFixture) {
 			f.answers = answers
@@ -302,7 +302,7 @@ func TestEachLossIsNotedOnceP41(t *testing.T) {
 	})
 }
 
-func TestTheLastOrderStandsForALogP41(t *testing.T) {
+func TestLastOperatorCommandIdentifiesALogP41(t *testing.T) {
 	noOp := cluster.Command{NoOp: &cluster.NoOp{}}
 	logOf := func(commands ...cluster.Command) *raft.InmemStore {
 		log := raft.NewInmemStore()

@@ -239,7 +239,7 @@ func stateAfter(t *testing.T, commands ...cluster.Command) *cluster.State {
 	return st
 }
 
-func TestWhatANewClusterHasOfItsOwnP39(t *testing.T) {
+func TestAddsToFindsChangesOfANewClusterP39(t *testing.T) {
 	web, other := definitionOf("web", 1), definitionOf("web", 1)
 	other.Drain = time.Hour
 	moved := web

@@ -13,7 +13,7 @@ import (
 	"earshot/raftstore/cluster"
 )
 
-func TestWhatALogLacksP39(t *testing.T) {
+func TestLacksFindsMissingEntriesP39(t *testing.T) {
 	asVoter(t, "two entries and epoch 2", func(v *loneVoter) {
 		lacks := func(e entrySum, epoch uint64) bool { return v.lacks(summary{Entries: []entrySum{e}, Epoch: epoch}) }
 		another := entrySum{Index: 2, Term: 1, Sum: 7}

@@ -202,7 +202,7 @@ func TestTwoHistoriesNeverBothLoseP39(t *testing.T) {
 	}
 }
 
-func TestWhichLoserGoesOnP41(t *testing.T) {
+func TestWinningHistoryAdmitsOnlyItsMembersP41(t *testing.T) {
 	winner := historyOf("a", "a", "ab").recovered("c")
 	for _, c := range []struct {
 		id, listen string

@@ -11,7 +11,7 @@ import (
 	"earshot/raftstore/cluster"
 )
 
-func TestANodeWithoutALeaderMeetsTheOnlyVoterP40(t *testing.T) {
+func TestLeaderlessNodeComparesWithTheOnlyVoterP40(t *testing.T) {
 	moved := func(f *compareFixture) { f.raftSees("", raft.Server{ID: "a", Address: "b"}) }
 	for name, c := range map[string]struct {
 		change   setup

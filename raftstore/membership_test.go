@@ -38,7 +38,7 @@ func follower(nodes []*node, leader *node) *node {
 	return nil
 }
 
-func TestNobodyFormsBeforeAllAreThere(t *testing.T) {
+func TestFormingWaitsForAllPeers(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		nodes := testCluster(t, 3)
 		for _, i := range []int{2, 0} {
@@ -178,7 +178,7 @@ func TestAllNodesGetOtherAddresses(t *testing.T) {
 
 // A node with an empty disk comes back under its name as a new server. The old disk is not let in
 // again (P9).
-func TestAWipedDiskReplacesAndItsFormerIsReplaced(t *testing.T) {
+func TestWipedDiskJoinsAndTheOldDiskIsRefused(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		nodes, leader := newCluster(t, 3)
 		wiped := follower(nodes, leader)
@@ -231,7 +231,7 @@ func (n *node) copyDisk(original *node) {
 
 // Machines may be copies of one on which the agent has run without finding others. With names of
 // their own they form one cluster. Of two with the same name, one gives up.
-func TestCopiesOfANodeThatWaited(t *testing.T) {
+func TestClonesOfAnUnformedNodeFormACluster(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		nodes := testCluster(t, 3)
 		nodes[0].start()

@@ -9,7 +9,7 @@ import (
 	"earshot/raftstore/cluster"
 )
 
-func TestWhatSettlesAPendingInS24(t *testing.T) {
+func TestPendingInIsSettledByALaterCommandS24(t *testing.T) {
 	out := func(node string) cluster.Command {
 		return cluster.Command{SetOut: &cluster.SetOut{Node: node, Out: true}}
 	}
@@ -48,7 +48,7 @@ func TestWhatSettlesAPendingInS24(t *testing.T) {
 	}
 }
 
-func TestAPendingInLastsUntilTheLogHasALaterWordS24(t *testing.T) {
+func TestPendingInSurvivesRestartsUntilSettledS24(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		nodes, leader := newCluster(t, 3)
 		n := follower(nodes, leader)

@@ -96,7 +96,7 @@ func TestAVoterPromisesOnlyWhatItsWholeLogAgreesWithQ3(t *testing.T) {
 }
 
 // It has no fake clock, because it holds the promise at a mutex.
-func TestADeathBetweenTheLookAndThePromiseCountsQ3(t *testing.T) {
+func TestPromiseIsRefusedAfterAConcurrentDeathQ3(t *testing.T) {
 	v := newLoneVoter(t)
 	b, dead := v.State().Nodes["b"], v.State().WithFailed("b")
 	v.promises.mu.Lock()
@@ -190,7 +190,7 @@ func TestAVoterThatStartsHasPromisedAllNodesQ4(t *testing.T) {
 	}
 }
 
-func TestOnlyWhatAPeerHasAppliedIsCaughtUpWithQ5(t *testing.T) {
+func TestCatchUpAppliesOnlyWhatThePeerHasAppliedQ5(t *testing.T) {
 	raftApplies := func(v *loneVoter) {
 		newest := v.Newest()
 		v.medium.onRead = func(uint64) { v.publish(newest) }

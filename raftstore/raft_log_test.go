@@ -30,7 +30,7 @@ func (l *logBuffer) String() string {
 
 func (l *logBuffer) logger() *slog.Logger { return slog.New(slog.NewTextHandler(l, nil)) }
 
-func TestRaftsChatterIsDebug(t *testing.T) {
+func TestRaftLogLevels(t *testing.T) {
 	for _, c := range []struct {
 		from    hclog.Level
 		message string

@@ -10,7 +10,7 @@ import (
 	"earshot/internal/devtools/testenv"
 )
 
-func TestWhoHasResignedCanLeadAgainP10(t *testing.T) {
+func TestResignedLeaderCanLeadAgainP10(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		nodes, leader := newCluster(t, 3)
 		for range nodes { // so one must lead twice

@@ -48,7 +48,7 @@ func TestVotesComeAndGoP38(t *testing.T) {
 
 // A voter was away when another node got its vote. Both must be able to elect a leader without the
 // one that knew.
-func TestANodeThatMissedAVoteElectsItsOwner(t *testing.T) {
+func TestElectionWorksAfterAMissedChangeOfVoters(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		nodes, leader := newCluster(t, 3)
 		var others []*node

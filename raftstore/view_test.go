@@ -57,7 +57,7 @@ func TestAProcessStartsAboveTheNumberThatWasSavedV1(t *testing.T) {
 	})
 }
 
-func TestANodeIsWhatItsOptionsSayI1(t *testing.T) {
+func TestOptionsSetRoleWeightAndJoinOnlyI1(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		s := openNew(t)
 		s.options.JoinOnly, s.options.Witness, s.options.Weight = true, true, 7

@@ -51,7 +51,7 @@ func TestRecipes(t *testing.T) {
 }
 
 // A mistyped section or value would stay in the text.
-func TestRecipesKnowTheirWords(t *testing.T) {
+func TestRecipesHaveNoUnknownPlaceholders(t *testing.T) {
 	unknown := regexp.MustCompile(`(?m)\{\w+\}|^\w[\w ]*:$`)
 	if got := (recipe{text: "ipv5:\n{mc}\n"}).fill(sharedAddress{mac: make([]byte, 6)}); got != "" {
 		t.Errorf("text before the first section is written: %s", got)
@@ -91,7 +91,7 @@ func TestEveryRecipe(t *testing.T) {
 }
 
 // Services with the same address share a recipe. Each vendor's form of a MAC is right.
-func TestShared(t *testing.T) {
+func TestSharedAddressesAndMACFormats(t *testing.T) {
 	all := sharedAddresses([]cluster.Definition{definition("echo", "192.168.56.20/24", false), definition("web", "192.168.56.20/24", false), definition("six", "fd56::20/64", true)})
 	if len(all) != 2 || all[0].services != "echo, web" || all[0].stealth() || !all[1].stealth() || !all[1].ip.Is6() {
 		t.Fatalf("%+v", all)

@@ -11,7 +11,7 @@ import (
 )
 
 // A founder that names only itself is warned when it is not alone any more.
-func TestAFounderIsWarned(t *testing.T) {
+func TestCheckWarnsAFounderThatListsOnlyItself(t *testing.T) {
 	alone := config.Config{Form: true, Listen: "127.0.0.1:7440", Peers: []string{"127.0.0.1:7440"}}
 	joining, more := alone, alone
 	joining.Form = false

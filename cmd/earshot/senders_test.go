@@ -8,7 +8,7 @@ import (
 )
 
 // A node that could not look for senders is not free to go. An older agent never can.
-func TestAFailedLookForSendersIsNoAnswer(t *testing.T) {
+func TestAwaitSendersFailsIfTheQueryFails(t *testing.T) {
 	for code, free := range map[int]bool{http.StatusOK: true, http.StatusNotFound: true, http.StatusInternalServerError: false} {
 		agent := agentThatAnswers(t, func(w http.ResponseWriter, _ *http.Request) {
 			w.WriteHeader(code)

@@ -7,7 +7,7 @@ import (
 	"earshot/internal/warning"
 )
 
-func TestThePluginsState(t *testing.T) {
+func TestNagiosExitStatus(t *testing.T) {
 	with := func(served string, kinds ...warning.Kind) api.Status {
 		s := api.Status{Cluster: api.ClusterStatus{Quorum: true, Served: served}}
 		for _, k := range kinds {

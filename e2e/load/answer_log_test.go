@@ -201,7 +201,7 @@ func TestASecondSYNACKNeedsADeath(t *testing.T) {
 }
 
 // Each question is listed, in the order of asking.
-func TestQuestionsInOrder(t *testing.T) {
+func TestAnswerLogListsRequestsInOrder(t *testing.T) {
 	l := newAnswerLog(clientMAC, map[[6]byte]string{nodeMACs["n1"]: "n1", nodeMACs["n2"]: "n2"})
 	begin := time.Unix(1e9, 0)
 	for i, f := range []frame{
@@ -226,7 +226,7 @@ func TestQuestionsInOrder(t *testing.T) {
 }
 
 // A wait lasts from the first question to the first reply, by the kernel's time.
-func TestWaits(t *testing.T) {
+func TestAnswerLogMeasuresWaits(t *testing.T) {
 	l := newAnswerLog(clientMAC, map[[6]byte]string{nodeMACs["n1"]: "n1"})
 	begin := time.Unix(1e9, 0)
 	for _, f := range []struct {

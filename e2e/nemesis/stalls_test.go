@@ -8,7 +8,7 @@ import (
 )
 
 // Stalls are added to the bound. A long one allows it twice.
-func TestAllowance(t *testing.T) {
+func TestAllowanceAddsStallsToTheBound(t *testing.T) {
 	const lease, bound = 300 * time.Millisecond, 900 * time.Millisecond
 	now := time.Now()
 	stall := func(length time.Duration) lab.Stall { return lab.Stall{From: now, To: now.Add(length)} }

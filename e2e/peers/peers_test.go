@@ -27,7 +27,7 @@ const (
 	lasts   = 20 // seconds for which the programs run
 	bin     = "../../bin/earshot"
 
-	stageLease = time.Second
+	clusterLease = time.Second
 )
 
 // packages has each program, and the package that it comes from.
@@ -70,7 +70,7 @@ func newServerCluster(t *testing.T) *serverCluster {
 			Drain: lab.Duration(5 * time.Minute),
 		}
 	}
-	l := lab.Start(t, lab.Options{Nodes: 3, Clients: 1, Bin: program, Lease: stageLease, Services: map[string]lab.Service{
+	l := lab.Start(t, lab.Options{Nodes: 3, Clients: 1, Bin: program, Lease: clusterLease, Services: map[string]lab.Service{
 		"web": of(hashmode.SourceIPSourcePort, "tcp/80"), "names": of(hashmode.SourceIPSourcePort, "udp/53"),
 		"quic": of(hashmode.SourceIPSourcePort, "udp/4433"), "speed": of(hashmode.SourceIP, "tcp/5201", "udp/5201", "tcp/5202", "udp/5202"),
 	}})
@@ -181,11 +181,11 @@ func (p *clientProgram) ends(wrong func(out string) string) string {
 
 // Each node is taken out and brought back while other programs use the services. None of them
 // reports an error.
-func TestPeersNoticeNothing(t *testing.T) {
+func TestClientProgramsNoticeNoDrain(t *testing.T) {
 	if testing.Short() {
 		t.Skip("a long test: run it with make stories")
 	}
-	lab.RepeatIfStalled(t, stageLease, func() error {
+	lab.RepeatIfStalled(t, clusterLease, func() error {
 		complaints, lost := tell(t)
 		if lost > 0 {
 			return fmt.Errorf("nodes lost their leases %d times; %s", lost, strings.Join(complaints, "\n"))

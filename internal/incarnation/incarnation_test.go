@@ -31,7 +31,7 @@ func TestTheFirstNumberIsJustAboveTheClockV1(t *testing.T) {
 	}
 }
 
-func TestOnlyAnotherLifeIsPassedV1(t *testing.T) {
+func TestNumberPassesOnlyAnotherIncarnationV1(t *testing.T) {
 	for name, c := range map[string]struct {
 		process uint64
 		beacon  uint32
@@ -74,7 +74,7 @@ func TestARefusalNamesTheNumberV1(t *testing.T) {
 	}
 }
 
-func TestAReleasedLeaderIsPassedByGuessesV1(t *testing.T) {
+func TestNumberIsGuessedIfARefusalNamesNoneV1(t *testing.T) {
 	n, refusal := New(0), errors.New("a later process of the node has asked already")
 	const year = 365 * 24 * time.Hour
 	for range 85 {

@@ -49,7 +49,7 @@ func TestStrangersDoNotFillTheMemory(t *testing.T) {
 	}
 }
 
-func TestOnlyTheDebugLevelHasGosWords(t *testing.T) {
+func TestRawErrorsAreLoggedOnlyAtDebugLevel(t *testing.T) {
 	var text strings.Builder
 	log := WithPlainErrors(slog.New(slog.NewTextHandler(&text, &slog.HandlerOptions{Level: slog.LevelDebug}))).With("node", "n1")
 	err := errors.New(`Post "https://login@192.0.2.1:7440/form/join": context deadline exceeded`)

@@ -14,7 +14,7 @@ func TestAPromiseOutlastsItsLeaseQ2(t *testing.T) {
 	}
 }
 
-func TestWhatALogMustAgreeWithQ3(t *testing.T) {
+func TestAgreesComparesTheTermsOfAPromiseQ3(t *testing.T) {
 	asked := Terms{Node: cluster.Node{ServerID: "a", Changed: 5, Lease: time.Second}, Voters: 7}
 	for name, c := range map[string]struct {
 		change func(*Terms)
@@ -36,7 +36,7 @@ func TestWhatALogMustAgreeWithQ3(t *testing.T) {
 	}
 }
 
-func TestWhomAWriteEndangersQ2(t *testing.T) {
+func TestEndangeredListsTheNodesThatAWriteAffectsQ2(t *testing.T) {
 	st := &cluster.State{Nodes: map[string]cluster.Node{"a": {Name: "a", ServerID: "1"}}}
 	join := func(name, server string) Write {
 		return Write{Command: cluster.Command{Join: &cluster.Join{Name: name, ServerID: server}}}

@@ -80,7 +80,7 @@ func TestASocketOfAnotherInterfaceTakesNothing(t *testing.T) {
 	}
 }
 
-func TestAConnectionTellsWhoseTurnItIs(t *testing.T) {
+func TestConnectionReportsUnansweredData(t *testing.T) {
 	ln := mustSucceed[net.Listener](t)(net.Listen("tcp", ":0"))
 	becomes := func(what string, is func(Connection) bool) {
 		t.Helper()

@@ -10,7 +10,7 @@ import (
 )
 
 // In the result, "+" is a question whose answer counts, "." one without such an answer, and "m" a marked one.
-func TestASwitchsCacheIsToldFromAKernelS20(t *testing.T) {
+func TestCacheProbeTellsASwitchFromAKernelS20(t *testing.T) {
 	for name, tt := range map[string]struct {
 		answers func(i int, marked bool) bool
 		returns bool

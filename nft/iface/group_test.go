@@ -61,7 +61,7 @@ func TestEachAddressHasItsGroup(t *testing.T) {
 
 // The life of an address ended, and the kernel stayed in its group. The next agent can use both,
 // and Flush ends both, also if no agent came.
-func TestAMembershipThatIsLeft(t *testing.T) {
+func TestLeftoverGroupMembershipIsReusedAndFlushed(t *testing.T) {
 	t.Parallel()
 	nfttest.EachIP(t, func(t *testing.T, v6 bool) {
 		for _, again := range []bool{true, false} {

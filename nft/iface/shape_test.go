@@ -197,7 +197,7 @@ func watchLocalRoute(t *testing.T, w *nfttest.World) (lost func() bool) {
 }
 
 // An agent was killed in the middle of a conversion.
-func TestAStandInThatIsLeft(t *testing.T) {
+func TestPutRemovesALeftoverStandIn(t *testing.T) {
 	t.Parallel()
 	eachMAC(t, func(t *testing.T, w *nfttest.World, all []spec.Address) {
 		s := open(w, 0)

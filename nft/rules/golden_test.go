@@ -186,7 +186,7 @@ func TestGoldenRuleset(t *testing.T) {
 }
 
 // Without a queue, a bucket to take over is like one that drains.
-func TestNoQueueHoldsNothing(t *testing.T) {
+func TestTakeoverWithoutAQueueHasTheRulesOfADrain(t *testing.T) {
 	rs := examples()["hold"]
 	got := textOf(t, rs, spec.QueueNone, false)
 	rs.QueuePackets = false
@@ -217,7 +217,7 @@ func golden(t *testing.T, name string, rs spec.Ruleset, q spec.QueueKind) {
 }
 
 // The kernel takes every example, and nft lists it in words.
-func TestExamplesListWell(t *testing.T) {
+func TestNFTListsTheExamplesWithoutRawExpressions(t *testing.T) {
 	t.Parallel()
 	for name, rs := range examples() {
 		t.Run(name, func(t *testing.T) {

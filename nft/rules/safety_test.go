@@ -246,7 +246,7 @@ func TestARenewalLeavesTimeForItsWindowP8(t *testing.T) {
 	}
 }
 
-func TestWhenPacketsRenewNothingP8(t *testing.T) {
+func TestPacketRenewalErrorsP8(t *testing.T) {
 	w := nfttest.NewWorld(t)
 	tables := open(w)
 	needPacketRenewal(t, tables)

@@ -107,7 +107,7 @@ func (r *renewer) run(outDevice string) error {
 
 // A process that renews the lease is stopped at random points (rule P8). No lease outlasts its time by
 // more than the margin that the protocol has for the kernel's timers.
-func TestNoLeaseOutOfAPauseP8(t *testing.T) {
+func TestLeaseEndsInTimeWhileItsProcessIsStoppedP8(t *testing.T) {
 	for _, outDevice := range []string{"packets", "transactions"} {
 		t.Run(outDevice, func(t *testing.T) {
 			w := nfttest.NewWorld(t)

@@ -39,7 +39,7 @@ func besideOthers(t *testing.T) (*Tables, spec.Service, *netlink.Conn, *nftables
 
 // The agent does not listen to its own large transactions. It learns all the same if another program
 // has written meanwhile.
-func TestLargeChangesGoUnheard(t *testing.T) {
+func TestWatchSkipsOwnLargeTransactions(t *testing.T) {
 	t.Parallel()
 	tables, s, socket, others := besideOthers(t)
 	// What was written before the change has been heard. To compare all rules for it would delay a handoff.
@@ -92,7 +92,7 @@ func TestLargeChangesGoUnheard(t *testing.T) {
 
 // The kernel raises the generation first, and sends its messages at the end of a commit. A large change
 // that begins in between must not leave the other program's write unnoticed.
-func TestACommitUnderWayIsHeard(t *testing.T) {
+func TestWatchNoticesAForeignCommitInProgress(t *testing.T) {
 	t.Parallel()
 	tables, s, socket, others := besideOthers(t)
 	table := others.AddTable(&nftables.Table{Name: "theirs", Family: nftables.TableFamilyINet})

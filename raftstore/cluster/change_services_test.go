@@ -232,7 +232,7 @@ func TestChangeServicesIsRefused(t *testing.T) {
 }
 
 // A service that one command removes and adds again keeps its owners.
-func TestRemovedAndBackAtOnce(t *testing.T) {
+func TestServiceRemovedAndAddedInOneCommandKeepsItsOwners(t *testing.T) {
 	s := spread(t)
 	was := s.Services["web"]
 	s = mustApply(t, s, Command{ChangeServices: &ChangeServices{Changes: []ServiceChange{

@@ -22,7 +22,7 @@ func mapOf(slots ...Slot) (m Map) {
 }
 
 // A map of runs does what a list of slots would do.
-func TestMapIsAsAList(t *testing.T) {
+func TestMapMatchesItsModel(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		var list []Slot
 		for _, owner := range rapid.SliceOfN(rapid.SampledFrom([]string{"a", "b"}), 1, 150).Draw(t, "owners") {

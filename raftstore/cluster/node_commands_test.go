@@ -74,7 +74,7 @@ func TestLeasesInTheState(t *testing.T) {
 }
 
 // P7: a data directory takes over a name only in the term in which the node was declared dead.
-func TestANameIsTakenOverInTheTermOfTheJudgementP7(t *testing.T) {
+func TestJoinTakesANameOverOnlyInTheTermOfTheDeathP7(t *testing.T) {
 	s := replay(t, join("a"))
 	takeover := func(term uint64) error {
 		c := Command{Join: &Join{Name: "a", ServerID: "other", Listen: "a:1", Weight: 1, Term: term}}

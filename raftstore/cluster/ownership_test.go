@@ -26,7 +26,7 @@ func TestWhichServicesAClaimTakesO5S23(t *testing.T) {
 	}
 }
 
-func TestWhenTheLogHasAClaimS12(t *testing.T) {
+func TestClaimEnteredNeedsADeadPeerS12(t *testing.T) {
 	s := replay(t, join("a"), join("b"))
 	assert.False(t, s.ClaimEntered("a"), "the peer lives")
 	s = died(t, s, "b")

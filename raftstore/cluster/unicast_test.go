@@ -127,7 +127,7 @@ func TestUnicastIsRefusedWithTheNamesOfOlderNodes(t *testing.T) {
 	}
 }
 
-func TestTheEntryU5(t *testing.T) {
+func TestUnicastEntryNodeSelectionU5(t *testing.T) {
 	f := newUnicastFixture(t)
 	f.mustApply(f.mode(MACModeUnicast))
 	f.report(relayedAddress.Addr(), "a", "b", "c")

@@ -31,7 +31,7 @@ func (p fakePeer) AppendEntries(id raft.ServerID, at raft.ServerAddress, q *raft
 	return p.err
 }
 
-func TestWhichCallsEndAnApprovalP40(t *testing.T) {
+func TestContactsReportSlowAndFailedCallsP40(t *testing.T) {
 	const lease = time.Second
 	slow := CallTimeout(lease) / 2
 	for name, c := range map[string]struct {

@@ -162,7 +162,7 @@ func TestAnInvitationHasItsLimits(t *testing.T) {
 	}
 }
 
-func TestCodesAreTyped(t *testing.T) {
+func TestParseCode(t *testing.T) {
 	code := newCode()
 	text := code.Text()
 	for _, typed := range []string{text, " " + text, "", text[:len(text)-1], text + "A"} {

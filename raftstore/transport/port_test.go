@@ -95,7 +95,7 @@ func TestNoAccessWithoutTheKey(t *testing.T) {
 
 // A request that was given up while it was on its way does not arrive later: the other node reads
 // a reset, and not what was left of the request.
-func TestWhatWasGivenUpDoesNotArrive(t *testing.T) {
+func TestCancelledRequestDoesNotArriveLater(t *testing.T) {
 	p := testPort(t, GenerateKey(), io.Discard)
 	accepted := make(chan net.Conn, 1)
 	go func() {
@@ -126,7 +126,7 @@ func TestWhatWasGivenUpDoesNotArrive(t *testing.T) {
 }
 
 // Certificates are valid whatever the clocks say, so their verification uses no clock.
-func TestCertificatesDoNotKnowTheTime(t *testing.T) {
+func TestCertificateVerificationIgnoresTheClock(t *testing.T) {
 	i := testPort(t, GenerateKey(), io.Discard).keys.Load().held[0].identity
 	for _, config := range []*tls.Config{i.serverConfig(), i.clientConfig(protocolHTTP, anyServer)} {
 		if now := config.Time(); now.Before(i.cert.Leaf.NotBefore) || now.After(i.cert.Leaf.NotAfter) {

@@ -10,7 +10,7 @@ import (
 
 // Of two that stand for election at the same moment one lets the other be elected,
 // and for a moment only.
-func TestPrecedence(t *testing.T) {
+func TestPreVoteGuardBreaksTies(t *testing.T) {
 	const lease = 800 * time.Millisecond
 	for _, tc := range []struct {
 		name     string

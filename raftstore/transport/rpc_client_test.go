@@ -48,7 +48,7 @@ func newTestClient(t *testing.T) (*rpcClient, *countingStream) {
 
 // The library's receiver reads each call as it was meant, and its answer
 // comes back, over one connection.
-func TestCallsAreWhatTheLibraryReads(t *testing.T) {
+func TestRPCClientSpeaksTheLibrarysProtocol(t *testing.T) {
 	c, s := newTestClient(t)
 	peer := libraryTransport(t)
 	at := peer.LocalAddr()

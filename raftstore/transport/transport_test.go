@@ -32,7 +32,7 @@ func newRaft(t *testing.T) *raft.Raft {
 // A heartbeat of a newer term must wait for Raft's main goroutine. If it did not, a candidate
 // whose last vote is still on its way would become a second leader of that term, and a former
 // leader would write entries of a term that is another's.
-func TestHeartbeatsThatChangeTheTermDoNotPassBy(t *testing.T) {
+func TestHeartbeatOfANewerTermSkipsTheFastPath(t *testing.T) {
 	r := newRaft(t)
 	require.NoError(t, r.BootstrapCluster(raft.Configuration{Servers: []raft.Server{{ID: "a", Address: "a"}}}).Error())
 	testenv.Eventually(t, "a leader", func() bool { return r.State() == raft.Leader })
@@ -92,7 +92,7 @@ func TestRolesWaitForHeartbeats(t *testing.T) {
 	}
 }
 
-func TestEntriesAreBroughtUntilTheyArrive(t *testing.T) {
+func TestInsistRetriesUntilSuccessOrClose(t *testing.T) {
 	tr := &Transport{closed: make(chan struct{}), retryPause: time.Millisecond}
 	errDown := errors.New("down")
 	calls := 0
@@ -118,7 +118,7 @@ func TestEntriesAreBroughtUntilTheyArrive(t *testing.T) {
 }
 
 // P9: what is meant for a server reaches no other one at its address.
-func TestP9AWipedVoterGetsNoCallsOfItsFormer(t *testing.T) {
+func TestWipedVoterGetsNoCallsForItsOldIDP9(t *testing.T) {
 	var log logBuffer
 	p := testPort(t, GenerateKey(), &log).run(t)
 	tr := p.NewTransport(hclog.NewNullLogger())

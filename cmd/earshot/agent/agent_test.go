@@ -51,7 +51,7 @@ func TestSecondSignalForces(t *testing.T) {
 	})
 }
 
-func TestAgentsOwnEnd(t *testing.T) {
+func TestSuperviseReturnsTheAgentsError(t *testing.T) {
 	boom := errors.New("boom")
 	err := supervise(t.Context(), nil, slog.New(slog.DiscardHandler), func(context.Context) error { return boom })
 	if !errors.Is(err, boom) {

@@ -9,7 +9,7 @@ import (
 	"earshot/internal/devtools/testenv"
 )
 
-func TestOnlyASmallHeapGetsMuchGarbage(t *testing.T) {
+func TestGCPercentFallsAsTheHeapGrows(t *testing.T) {
 	for mebibytes, want := range map[uint64]int{0: 200, 3: 200, 12: 200, 13: 150, 20: 100, 25: 50, 1000: 50} {
 		if got := gcPercentFor(mebibytes << 20); got != want {
 			t.Errorf("%d MiB: %d %%, want %d", mebibytes, got, want)

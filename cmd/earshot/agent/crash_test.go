@@ -16,7 +16,7 @@ const envCrash = "EARSHOT_TEST_CRASH"
 
 // A panic in any goroutine ends the agent by a signal, with its stack in the log and without
 // a core file. Status 2 would keep systemd from starting it again.
-func TestPanicIsNoMisuse(t *testing.T) {
+func TestPanicEndsTheAgentByASignal(t *testing.T) {
 	if os.Getenv(envCrash) != "" {
 		prepareCrash()
 		go func() {
@@ -38,7 +38,7 @@ func TestPanicIsNoMisuse(t *testing.T) {
 	if !ok || status.Signal() != syscall.SIGABRT || status.CoreDump() {
 		t.Errorf("ended with %v", cmd.ProcessState)
 	}
-	if !strings.Contains(log.String(), "panic: a fault") || !strings.Contains(log.String(), "TestPanicIsNoMisuse") {
+	if !strings.Contains(log.String(), "panic: a fault") || !strings.Contains(log.String(), "TestPanicEndsTheAgentByASignal") {
 		t.Errorf("the log has no stack:\n%s", &log)
 	}
 }

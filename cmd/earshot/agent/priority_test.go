@@ -78,7 +78,7 @@ func TestAgentsThatStartAtOnceAllRaiseTheirSessions(t *testing.T) {
 	}
 }
 
-func TestThreadsThatStartMeanwhileHaveTheirTurn(t *testing.T) {
+func TestEachThreadVisitsThreadsThatStartMeanwhile(t *testing.T) {
 	running, err := os.ReadDir("/proc/self/task")
 	require.NoError(t, err)
 	end := make(chan struct{})

@@ -60,7 +60,7 @@ func TestAnIdleAgentUsesOneProcessor(t *testing.T) {
 	})
 }
 
-func TestWorkTakesProcessorTime(t *testing.T) {
+func TestProcessorTimeGrowsWithWork(t *testing.T) {
 	before := processorTime()
 	for end := time.Now().Add(time.Minute); processorTime() < before+20*time.Millisecond; {
 		_ = strings.Repeat("work", 1<<16)

@@ -43,7 +43,7 @@ func TestStartsThatCrashSlowDown(t *testing.T) {
 }
 
 // An error counts as a crash does, also after the agent was ready, unless it has run for a while.
-func TestEveryEarlyEndSlowsDown(t *testing.T) {
+func TestStartBacksOffAfterEveryEarlyExit(t *testing.T) {
 	t.Setenv(envNotify, "/run/notify")
 	dir := t.TempDir()
 	words, log := LastWords{dir + "/sock"}, slog.New(slog.DiscardHandler)

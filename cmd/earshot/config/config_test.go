@@ -241,7 +241,7 @@ services:
 }
 
 // Commands that a hook runs have the event in their environment. It is no config.
-func TestWhatAHookIsToldIsNoKey(t *testing.T) {
+func TestHookVariablesAreNotConfigKeys(t *testing.T) {
 	cmdtest.ClearEnv(t)
 	for name, value := range map[string]string{"EVENT": "fail", "NODE": "n3", "SERVICE": "web", "COUNT": "0"} {
 		t.Setenv(envPrefix+name, value)

@@ -68,7 +68,7 @@ func TestAProgramThatWouldBeRedirectedIsNamed(t *testing.T) {
 	}
 }
 
-func TestAKeyOfAnotherPlaceIsSentThere(t *testing.T) {
+func TestHintSaysWhereAMisplacedKeyBelongs(t *testing.T) {
 	for key, want := range map[string]string{"weight": "config file", "lease": "config file", "interval": "check=", "check.fall": "check="} {
 		if got := hint.Of(settable(key, true, nil)); !strings.Contains(got, want) {
 			t.Errorf("%s: %q", key, got)

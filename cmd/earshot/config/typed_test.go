@@ -221,7 +221,7 @@ func TestMisspellings(t *testing.T) {
 }
 
 // A file means the same however it was saved.
-func TestSavedAnyway(t *testing.T) {
+func TestEncodingAndLayoutDoNotChangeAConfig(t *testing.T) {
 	cmdtest.ClearEnv(t)
 	t.Setenv("EARSHOT_NODE", "n1")
 	example, err := os.ReadFile("../../../docs/earshot.example.yaml")

@@ -119,7 +119,7 @@ func FuzzImport(f *testing.F) {
 
 const ucarp = "iface eth0 inet static\n address 10.0.0.1/24\n gateway 10.0.0.254\n ucarp-vip 10.0.0.20\n"
 
-func TestAWordAndAnAddressAreNoFormat(t *testing.T) {
+func TestFormatIsNotGuessedFromAWordAndAnAddress(t *testing.T) {
 	if text, _, err := Import([]File{{"interfaces", ucarp}}, ""); err == nil || !strings.Contains(hint.Of(err), "--as keepalived") {
 		t.Errorf("ucarp: %v\n%s", err, text)
 	}

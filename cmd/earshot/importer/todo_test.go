@@ -12,7 +12,7 @@ const (
 
 func tracked(command string) string { return script(`script "` + command + `"`) }
 
-func TestAGuessTakesNoServiceAway(t *testing.T) {
+func TestImportKeepsAServiceWhenInDoubt(t *testing.T) {
 	second := strings.NewReplacer("VI", "VI2", "eth0", "eth1", "10.77.0.50", "10.78.0.50").Replace(instance(""))
 	const (
 		route  = "virtual_routes {\n src 10.77.0.50 0.0.0.0/0 via 10.77.0.9\n}\n"
@@ -43,7 +43,7 @@ func TestAGuessTakesNoServiceAway(t *testing.T) {
 	})
 }
 
-func TestAGuessTakesNoFailoverAway(t *testing.T) {
+func TestImportKeepsTheFailoverWhenInDoubt(t *testing.T) {
 	const byDatabase = "\n    role_by: database"
 	runCases(t, []importCase{
 		{name: "a master of no database", files: in(tracked("/etc/keepalived/check_master.sh")), want: in(survives), not: in(byDatabase)},

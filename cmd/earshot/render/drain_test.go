@@ -115,7 +115,7 @@ func TestEachServiceHasItsOwnDrainTimeout(t *testing.T) {
 	})
 }
 
-func TestWhatBecameOfTheFlows(t *testing.T) {
+func TestDrainWatchReportsFinishedAndDroppedConnections(t *testing.T) {
 	for name, tc := range map[string]struct {
 		looks []api.ShareStatus
 		cut   bool

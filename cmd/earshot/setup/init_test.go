@@ -10,7 +10,7 @@ import (
 )
 
 // People who type an address and a port together mean both.
-func TestAPortBehindTheAddress(t *testing.T) {
+func TestInitAcceptsAnAddressWithAPort(t *testing.T) {
 	for typed, want := range map[string]First{
 		"192.168.56.20:80": {Address: "192.168.56.20", Ports: []string{"80", "443"}},
 		"[fd00::20]:80":    {Address: "fd00::20", Ports: []string{"80", "443"}},

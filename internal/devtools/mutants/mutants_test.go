@@ -179,7 +179,7 @@ func TestRetryTriesOnlyWhatAReportNames(t *testing.T) {
 	}
 }
 
-func TestAReasonMustBeNeeded(t *testing.T) {
+func TestReportRejectsAReasonForAKilledMutant(t *testing.T) {
 	j := job{out: t.Output()}
 	require.NoError(t, j.report([]*mutant{{killer: "TestOwn"}, {reason: "It cannot matter."}}))
 	if j.report([]*mutant{{killer: "TestOwn", reason: "It cannot matter."}}) == nil {

@@ -8,7 +8,7 @@ import (
 )
 
 // A burst of changes must not end a listing that is only slow.
-func TestOnlyChangesWithoutAPauseEndAListing(t *testing.T) {
+func TestListingIsAbortedOnlyByContinuousChanges(t *testing.T) {
 	const beforeTheEnd = 11
 	generations := []uint32{1, 2, 3, 4, 900, 900, 901, 902, 903, 904, 905, 906}
 	eachSecond := make(chan time.Time)

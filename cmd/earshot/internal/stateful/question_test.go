@@ -6,7 +6,7 @@ import (
 	"earshot/coordinator/health"
 )
 
-func TestANameIsNoQuestionForThePrimary(t *testing.T) {
+func TestAsksForPrimaryIgnoresMereNames(t *testing.T) {
 	run := func(command string) health.Spec { return health.Spec{Kind: "exec", Target: command} }
 	for want, checks := range map[bool][]health.Spec{
 		true: {

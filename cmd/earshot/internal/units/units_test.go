@@ -156,7 +156,7 @@ func TestListsAreUnquoted(t *testing.T) {
 	}
 }
 
-func TestTheOrderFollowsTheServers(t *testing.T) {
+func TestUnitOrderFollowsTheServers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newFakeSystemd(t, "/sys/fs/cgroup")
 		nginx, dns := f.socket(80, "/system.slice/nginx.service"), f.socket(53, "/system.slice/dns.service")
