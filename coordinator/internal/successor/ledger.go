@@ -11,20 +11,33 @@ import (
 )
 
 // A ledger decides about kept packets and remembered connections. It has neither clock nor kernel.
+//
+// The kernel keeps SYNs and datagrams of buckets that this node would get at their owner's death. The ledger releases
+// such a packet if no living node can have served it. It also remembers the connections that the SYNs open, so that a
+// tickle can have them reset when their node is gone. For both it compares the present with what held when the packet
+// came:
+//
+//   - A layout is the way in which a service hashes clients to buckets. Under another layout, the same bucket number
+//     stands for other clients. Each flow names its layout.
+//   - A tenure is a node's time between two of its deaths or returns. It tells an owner that has lived all along from
+//     one that has died and come back.
+//   - An opening is the record of a flow's first packet: its sequence number, its bucket, and the tenure of the
+//     bucket's owner.
 type ledger struct {
 	node string
-	// datagramTime covers an ordinary failover. A SYN may wait for a slow one, because it is never served twice.
+	// How long a packet may wait. datagramTime covers an ordinary failover. A SYN may wait for a slow one, because it is
+	// never served twice.
 	datagramTime, synTime time.Duration
 
-	view        *kernelView
-	batches     []batch // the oldest first
+	view        *kernelView // the ruleset that the kernel has, with its state of the cluster
+	batches     []batch     // the oldest first
 	connections connections
-	// Connections name their service and their node by numbers, to stay small.
+	// Flows and openings name their layout and tenure by an index into these tables, to stay small.
 	layouts interner[layout]
 	tenures interner[tenure]
 
-	repeats []repeat // the next one first
-	probed  time.Time
+	repeats []repeat  // tickles to send again, the next one first
+	probed  time.Time // when probes last returned any
 
 	mayRelease, mayTickle bool // release or firstTickles could find something
 	peerClaimed           bool // at the last call of noteClaim
@@ -41,7 +54,7 @@ type batch struct {
 type packet struct {
 	id       uint32
 	datagram bool
-	mayPass  bool
+	mayPass  bool // false if the packet must be dropped, whatever becomes of its bucket
 	flow     flow
 	opening
 }
@@ -53,13 +66,14 @@ func newLedger(node string, lease time.Duration) *ledger {
 	}
 }
 
-// observe records a kept packet. A FIN or RST cancels its connection, and a SYN with data may never pass (K3).
+// observe records a kept packet. A FIN or RST cancels its connection. A SYN with data may never pass, because the
+// owner's server may have run its request already (K3).
 func (l *ledger) observe(p spec.KeptPacket, came time.Time) {
 	if len(l.batches) == 0 || !l.batches[len(l.batches)-1].came.Equal(came) {
 		l.batches = append(l.batches, batch{came: came})
 	}
-	r := &l.batches[len(l.batches)-1]
-	r.last = p.ID
+	b := &l.batches[len(l.batches)-1]
+	b.last = p.ID
 	s, keeps := l.view.services[p.Service]
 	if !keeps || p.Kind == spec.KeptOther || int(p.Bucket) >= s.Hash.Buckets {
 		return
@@ -79,7 +93,7 @@ func (l *ledger) observe(p spec.KeptPacket, came time.Time) {
 		l.connections.add(f, o)
 	}
 	mayPass := p.Kind != spec.KeptFastOpen && (own || !l.view.othersDrain(l.node, p.Service, p.Bucket))
-	r.packets = append(r.packets, packet{p.ID, p.Kind == spec.KeptDatagram, mayPass, f, o})
+	b.packets = append(b.packets, packet{id: p.ID, datagram: p.Kind == spec.KeptDatagram, mayPass: mayPass, flow: f, opening: o})
 	l.mayRelease = l.mayRelease || own
 }
 
@@ -91,12 +105,13 @@ func (l *ledger) follow(v *kernelView) {
 	l.mayRelease = true
 	l.mayTickle = l.mayTickle || v.gains(l.view)
 	l.view = v
-	full := max(len(l.layouts.all), len(l.tenures.all)) > math.MaxUint16/2 // one view adds far fewer
+	// The tables only grow, so the ledger starts afresh before their indexes overflow. One view adds far fewer entries.
+	full := max(len(l.layouts.all), len(l.tenures.all)) > math.MaxUint16/2
 	for i := range l.batches {
 		l.batches[i].packets = slices.DeleteFunc(l.batches[i].packets, func(p packet) bool {
 			gone := full || l.wentElsewhere(p)
 			ownerDied := gone && l.view.ended(l.tenures.all[p.owner])
-			if ownerDied && !p.datagram { // the next owner may accept this SYN or its repetition (K5)
+			if ownerDied && !p.datagram { // the next owner may accept this SYN or its repetition, so it gets no tickle (K5)
 				l.connections.take(p.flow, p.seq)
 			}
 			return gone
@@ -110,8 +125,8 @@ func (l *ledger) follow(v *kernelView) {
 	}
 }
 
-// noteClaim keeps packets from passing that came while a peer claimed. The claim may end before the log has the death
-// of their bucket's owner (K4).
+// noteClaim keeps packets from passing that came while a peer claimed, that is, served all buckets without a quorum.
+// That peer may have served them, and its claim may end before the log has the death of their bucket's owner (K4).
 func (l *ledger) noteClaim(peerClaims bool) {
 	answered := peerClaims || l.peerClaimed
 	l.peerClaimed = peerClaims
@@ -119,11 +134,11 @@ func (l *ledger) noteClaim(peerClaims bool) {
 		return
 	}
 	ofTwo := l.view.state.OfTwo(l.node)
-	for _, r := range l.batches {
-		for i, p := range r.packets {
+	for _, b := range l.batches {
+		for i, p := range b.packets {
 			ownerClaims := ofTwo && l.tenures.all[p.owner].node != l.node // so the packet waits for the claimant's death
 			if !ownerClaims {
-				r.packets[i].mayPass = false
+				b.packets[i].mayPass = false
 			}
 		}
 	}
@@ -136,7 +151,9 @@ func (l *ledger) wentElsewhere(p packet) bool {
 	if fate != undecided {
 		return fate == forgotten || fate == drained
 	}
-	return l.view.ownerOf(l.node, l.layouts.all[p.flow.layout].service, hashmode.Bucket(p.bucket)).node != l.tenures.all[p.owner].node
+	service := l.layouts.all[p.flow.layout].service
+	ownerNow := l.view.ownerOf(l.node, service, hashmode.Bucket(p.bucket))
+	return ownerNow.node != l.tenures.all[p.owner].node
 }
 
 // A fate is what becomes of a packet or a connection.
@@ -156,22 +173,23 @@ func (f fate) lost() bool { return f == orphaned || f == drained }
 // unanswered reports that no living node can have served such a packet.
 func (f fate) unanswered() bool { return f == orphaned || f == unleased }
 
-// fateOf decides what becomes of a flow, by who owned its bucket then and who does now (K4). In a bucket that this node
-// owns outright, no other living node has a flow.
+// fateOf decides what becomes of a flow, by who owned its bucket at its opening and who does now (K4). In a bucket that
+// this node owns outright, no other living node has a flow.
 func (l *ledger) fateOf(f flow, o opening) fate {
-	was := l.layouts.all[f.layout]
-	owner := l.tenures.all[o.owner]
-	own := l.view.services[was.service].Own.Has(hashmode.Bucket(o.bucket))
+	layoutThen := l.layouts.all[f.layout]
+	ownerThen := l.tenures.all[o.owner]
+	ownsNow := l.view.services[layoutThen.service].Own.Has(hashmode.Bucket(o.bucket))
+	selfNow := tenure{node: l.node, changed: l.view.state.Nodes[l.node].Changed}
 	switch {
-	case was != layoutOf(l.view.state.Services[was.service]):
+	case layoutThen != layoutOf(l.view.state.Services[layoutThen.service]): // the bucket stands for other clients
 		return forgotten
-	case owner.node == l.node && own && owner.changed == l.view.state.Nodes[l.node].Changed:
+	case ownerThen == selfNow && ownsNow:
 		return unleased
-	case owner.node == l.node:
+	case ownerThen.node == l.node: // this node has lost the bucket since, or was declared dead
 		return forgotten
-	case !own:
+	case !ownsNow:
 		return undecided
-	case l.view.ended(owner):
+	case l.view.ended(ownerThen):
 		return orphaned
 	}
 	return drained
@@ -187,42 +205,49 @@ func (l *ledger) expire(now time.Time) (last uint32, some bool) {
 	return last, old > 0
 }
 
-// release returns the packets that may pass, the oldest first. Call it while the node has a lease. While the node is on
-// guard, it waits for proof that clients reach it. So the packets wait, too: they would count as that proof (S17).
+// release returns the packets that may pass, the oldest first, and forgets all whose fate is decided. Call it while the
+// node has a lease. A node that is on guard may be cut off, and waits for proof that clients reach it. So the packets
+// wait, too: they would count as that proof (S17).
 func (l *ledger) release(now time.Time) (ids []uint32) {
 	if !l.mayRelease || l.view.guarded {
 		return nil
 	}
 	l.mayRelease = false
 	var spared []packet
-	for i, r := range l.batches {
-		l.batches[i].packets = slices.DeleteFunc(r.packets, func(p packet) bool {
+	for i, b := range l.batches {
+		l.batches[i].packets = slices.DeleteFunc(b.packets, func(p packet) bool {
 			fate := l.fateOf(p.flow, p.opening)
-			switch {
-			case fate == undecided:
-				return false
-			case !p.mayPass, !fate.unanswered():
-			case p.datagram:
-				if now.Sub(r.came) <= l.datagramTime { // the client still waits for its reply (K6)
-					ids = append(ids, p.id)
-				}
-			default:
-				current := l.connections.take(p.flow, p.seq) // of a repeated SYN, only one copy passes
-				if !current {
-					break
-				}
+			passes := l.admit(p, fate, now.Sub(b.came))
+			if passes {
 				ids = append(ids, p.id)
-				if fate == orphaned && l.inGrace(p.flow, p.opening) {
-					spared = append(spared, p)
-				}
 			}
-			return true
+			if passes && l.mayNeedTickle(p, fate) {
+				spared = append(spared, p)
+			}
+			return fate != undecided
 		})
 	}
-	// The dead node may have accepted these SYNs. During its grace, this node's SYN-ACK leads to no reset, so the
-	// connections may still need a tickle.
-	for _, p := range spared {
+	for _, p := range spared { // only now, or another copy of the SYN would pass
 		l.connections.add(p.flow, p.opening)
 	}
 	return ids
+}
+
+// admit reports whether a packet passes. A SYN that passes takes its connection out of the ledger, so of a repeated SYN
+// only one copy passes.
+func (l *ledger) admit(p packet, f fate, age time.Duration) bool {
+	if !p.mayPass || !f.unanswered() {
+		return false
+	}
+	if p.datagram {
+		return age <= l.datagramTime // the client still waits for its reply (K6)
+	}
+	return l.connections.take(p.flow, p.seq)
+}
+
+// mayNeedTickle reports whether the ledger must remember the connection of a SYN that passes. The dead node may have
+// accepted that SYN. This node's SYN-ACK usually leads to a reset of such a connection, but not during the grace, in
+// which the dead node's connections are spared in case it returns.
+func (l *ledger) mayNeedTickle(p packet, f fate) bool {
+	return !p.datagram && f == orphaned && l.inGrace(p.flow, p.opening)
 }
