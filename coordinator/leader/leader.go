@@ -120,11 +120,11 @@ type Leader struct {
 	outvoted      atomic.Bool
 	grantsHeld    atomic.Bool // see HoldGrants
 	wake          chan struct{}
-	beats         chan struct{}            // nodes have replied to heartbeats
-	unconfirmed   chan struct{}            // such a reply has a request that needs probes
-	committing    chan struct{}            // the loop has begun to wait for a commit
-	commitInDoubt atomic.Bool              // a command was not committed in time: see proveCommit
-	claimedRoles  atomic.Pointer[[]string] // the services whose active role a claimant has taken
+	beats         chan struct{} // nodes have replied to heartbeats
+	unconfirmed   chan struct{} // such a reply has a request that needs probes
+	committing    chan struct{} // the loop has begun to wait for a commit
+	commitInDoubt atomic.Bool   // a command was not committed in time: see proveCommit
+	claimRequests claimRequests
 	lastNode      lastNodeClaim
 	lockouts      claimLockouts
 	// installing is the index of a map that was as large a step as a plan may make, until all nodes have it. It is 0

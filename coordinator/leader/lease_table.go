@@ -145,7 +145,7 @@ func (l *Leader) grant(arrived time.Time, term uint64, r protocol.Renewal) (prot
 	}
 	l.cutServedRoles(r)
 	if r.Claims && !r.LastNode { // a grant would end the claim, so the log must have the claim first (S12)
-		l.claimedRoles.Store(new(protocol.Claimed(r.Roles)))
+		l.claimRequests.note(protocol.Claimed(r.Roles))
 		if !l.claimEntered(r) {
 			return protocol.Grant{}, errClaims
 		}
