@@ -170,16 +170,19 @@ func (c *claim) renew(now time.Time, begins bool) {
 // replaceByGrant ends a claim that the leader has committed (S12). The kernel follows the map again, in which this node
 // owns the claimed buckets. The claim's lease runs until the leader's grant replaces it.
 func (c *claim) replaceByGrant(ctx context.Context) {
-	err := c.endWithGrant()
-	if err == nil {
-		err = c.writeRules(ctx, nil)
-	}
-	if err != nil {
+	if err := c.returnToMap(ctx); err != nil {
 		c.note("cannot restore the nftables rules after the takeover", err)
 		return
 	}
 	c.endClaim()
 	c.Log.Debug("the leader is back, and has committed this node's claim")
+}
+
+func (c *claim) returnToMap(ctx context.Context) error {
+	if err := c.endWithGrant(); err != nil {
+		return err
+	}
+	return c.writeRules(ctx, nil)
 }
 
 // endWithGrant cuts the claim's lease to the end of the leader's grant. A grant that came late may end sooner than the
