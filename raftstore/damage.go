@@ -50,11 +50,10 @@ func checkDatabase(path string) (err error) {
 		if tx.Size() > info.Size() {
 			return fmt.Errorf("%w: %d bytes of %d are left", ErrDamaged, info.Size(), tx.Size())
 		}
-		err := checkBuckets(tx)
-		if err == nil {
-			err = checkPages(tx)
+		if err := checkBuckets(tx); err != nil {
+			return fmt.Errorf("%w: %w", ErrDamaged, err)
 		}
-		if err != nil {
+		if err := checkPages(tx); err != nil {
 			return fmt.Errorf("%w: %w", ErrDamaged, err)
 		}
 		return nil

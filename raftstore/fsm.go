@@ -83,14 +83,19 @@ type snapshot struct{ state *cluster.State }
 
 // Persist implements raft.FSMSnapshot.
 func (s *snapshot) Persist(sink raft.SnapshotSink) error {
-	data, err := s.state.Encode()
-	if err == nil {
-		_, err = sink.Write(data)
-	}
-	if err != nil {
+	if err := s.writeTo(sink); err != nil {
 		return errors.Join(fmt.Errorf("write snapshot: %w", err), sink.Cancel())
 	}
 	return sink.Close()
+}
+
+func (s *snapshot) writeTo(w io.Writer) error {
+	data, err := s.state.Encode()
+	if err != nil {
+		return err
+	}
+	_, err = w.Write(data)
+	return err
 }
 
 // Release implements raft.FSMSnapshot.

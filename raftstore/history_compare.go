@@ -162,10 +162,7 @@ func (s *Store) endIfLoser(ctx context.Context, address string, mustHaveAll func
 
 // findLoss returns both histories, and no error if this node's history loses.
 func (s *Store) findLoss(ctx context.Context, address string, mustHaveAll func(summary) bool) (own, peer history, err error) {
-	peer, err = s.fetchHistory(ctx, address)
-	if err == nil {
-		own, err = s.ownHistory(true)
-	}
+	own, peer, err = s.bothHistories(ctx, address)
 	switch {
 	case s.histories.ended.Load():
 		err = ErrRolledBack
@@ -180,6 +177,15 @@ func (s *Store) findLoss(ctx context.Context, address string, mustHaveAll func(s
 	case !own.losesTo(peer, mustHaveAll(peer.summary) && s.lacks(peer.summary)):
 		err = errUnsettled
 	}
+	return own, peer, err
+}
+
+func (s *Store) bothHistories(ctx context.Context, address string) (own, peer history, err error) {
+	peer, err = s.fetchHistory(ctx, address)
+	if err != nil {
+		return own, peer, err
+	}
+	own, err = s.ownHistory(true)
 	return own, peer, err
 }
 
@@ -214,15 +220,19 @@ func (s *Store) notifyMembers(ctx context.Context, winner string) {
 func (s *Store) serveCompare(w http.ResponseWriter, r *http.Request) {
 	ctx, cancel := s.histories.longContext()
 	defer cancel()
-	var q compareRequest
-	err := jsonhttp.ReadRequest(w, r, &q)
-	if err == nil {
-		s.checkCaller(r, q.Address)
-		err = s.endIfLoser(ctx, q.Address, func(peer summary) bool { return q.showsFork(s.Leadership()) || s.mustHaveAll(peer) })
-	}
+	err := s.compareWithCaller(ctx, w, r)
 	if !s.histories.ended.Load() {
 		jsonhttp.Respond(w, http.StatusConflict, toRefusal(err))
 		return
 	}
 	jsonhttp.Respond(w, http.StatusOK, struct{}{})
+}
+
+func (s *Store) compareWithCaller(ctx context.Context, w http.ResponseWriter, r *http.Request) error {
+	var q compareRequest
+	if err := jsonhttp.ReadRequest(w, r, &q); err != nil {
+		return err
+	}
+	s.checkCaller(r, q.Address)
+	return s.endIfLoser(ctx, q.Address, func(peer summary) bool { return q.showsFork(s.Leadership()) || s.mustHaveAll(peer) })
 }

@@ -31,11 +31,7 @@ func (s *Store) keepCopy() string {
 		return "none"
 	}
 	old := copiesIn(dir)
-	to, err := os.MkdirTemp(dir, copyPrefix+time.Now().UTC().Format("20060102T150405Z")+"-")
-	if err == nil {
-		err = errors.Join(copyFile(filepath.Join(dir, "raft.db"), filepath.Join(to, "raft.db")),
-			os.CopyFS(filepath.Join(to, "snapshots"), os.DirFS(filepath.Join(dir, "snapshots"))))
-	}
+	to, err := makeCopy(dir)
 	if err != nil {
 		s.log.Error("cannot back up the outdated state of the cluster", "error", errors.Join(err, os.RemoveAll(to)))
 		return "none"
@@ -44,6 +40,16 @@ func (s *Store) keepCopy() string {
 		_ = os.RemoveAll(filepath.Join(dir, name)) // the next copy tries again
 	}
 	return to
+}
+
+// makeCopy returns the directory that it has made, also after a failure.
+func makeCopy(dir string) (to string, err error) {
+	to, err = os.MkdirTemp(dir, copyPrefix+time.Now().UTC().Format("20060102T150405Z")+"-")
+	if err != nil {
+		return "", err
+	}
+	return to, errors.Join(copyFile(filepath.Join(dir, "raft.db"), filepath.Join(to, "raft.db")),
+		os.CopyFS(filepath.Join(to, "snapshots"), os.DirFS(filepath.Join(dir, "snapshots"))))
 }
 
 // copiesIn names the copies in a data directory, the oldest first.

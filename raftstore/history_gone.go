@@ -74,14 +74,17 @@ func (s *Store) serveGone(w http.ResponseWriter, r *http.Request) {
 	if announces {
 		agent.AnnounceAgain()
 	}
-	var q goneRequest
-	err := jsonhttp.ReadRequest(w, r, &q)
-	if err == nil {
-		err = s.noteLoss(q.Loss)
-	}
-	if err != nil {
+	if err := s.noteReportedLoss(w, r); err != nil {
 		jsonhttp.Respond(w, http.StatusConflict, toRefusal(err))
 		return
 	}
 	jsonhttp.Respond(w, http.StatusOK, struct{}{})
+}
+
+func (s *Store) noteReportedLoss(w http.ResponseWriter, r *http.Request) error {
+	var q goneRequest
+	if err := jsonhttp.ReadRequest(w, r, &q); err != nil {
+		return err
+	}
+	return s.noteLoss(q.Loss)
 }

@@ -79,10 +79,11 @@ func (s *Store) takeState(winner history) error {
 		st.Index, st.Epoch, stateTerm = max(last, own.Index, winner.LastIndex)+1, max(own.Epoch, st.Epoch)+1, term
 	}
 	data, err := st.Encode()
-	if err == nil {
-		err = s.disk.setJSON(keyTaken, summary{ServerID: s.ServerID(), State: data, StateTerm: stateTerm, Term: term, Servers: winner.Servers, Through: winner.Through})
-	}
 	if err != nil {
+		return fmt.Errorf("take over a peer's state: %w", err)
+	}
+	taken := summary{ServerID: s.ServerID(), State: data, StateTerm: stateTerm, Term: term, Servers: winner.Servers, Through: winner.Through}
+	if err := s.disk.setJSON(keyTaken, taken); err != nil {
 		return fmt.Errorf("take over a peer's state: %w", err)
 	}
 	return s.disk.installTaken()
@@ -96,23 +97,28 @@ func (d *disk) installTaken() error {
 	if taken.ServerID != d.record().ServerID { // there is none, or a recovery came in between
 		return err
 	}
-	st, err := cluster.DecodeState(taken.State)
-	if err == nil {
-		err = errors.Join(d.db.SetUint64(keyCurrentTerm, taken.Term), d.removeSnapshots()) // Raft might prefer an old one
-	}
-	if err == nil {
-		err = d.writeSnapshotAt(st, max(st.Index, taken.Through.Index), taken.StateTerm, taken.Servers)
-	}
-	if err == nil {
-		err = d.deleteLog()
-	}
-	if err == nil {
-		err = d.update(func(r *record) { r.ServerID = cmp.Or(st.Nodes[r.Name].ServerID, r.ServerID) })
-	}
-	if err != nil {
+	if err := d.overwriteWith(taken); err != nil {
 		return fmt.Errorf("take over a peer's state: %w", err)
 	}
 	return d.setJSON(keyTaken, nil)
+}
+
+func (d *disk) overwriteWith(taken summary) error {
+	st, err := cluster.DecodeState(taken.State)
+	if err != nil {
+		return err
+	}
+	err = errors.Join(d.db.SetUint64(keyCurrentTerm, taken.Term), d.removeSnapshots()) // Raft might prefer an old one
+	if err != nil {
+		return err
+	}
+	if err := d.writeSnapshotAt(st, max(st.Index, taken.Through.Index), taken.StateTerm, taken.Servers); err != nil {
+		return err
+	}
+	if err := d.deleteLog(); err != nil {
+		return err
+	}
+	return d.update(func(r *record) { r.ServerID = cmp.Or(st.Nodes[r.Name].ServerID, r.ServerID) })
 }
 
 // openHistories reads what earlier processes have noted of other histories, and finishes what they have begun.
@@ -173,10 +179,10 @@ func (d *disk) getJSON(key []byte, value any) error {
 
 func (d *disk) setJSON(key []byte, value any) error {
 	data, err := json.Marshal(value)
-	if err == nil {
-		err = d.db.Set(key, data)
-	}
 	if err != nil {
+		return fmt.Errorf("write %s to %s: %w", key, d.path, err)
+	}
+	if err := d.db.Set(key, data); err != nil {
 		return fmt.Errorf("write %s to %s: %w", key, d.path, err)
 	}
 	return nil

@@ -154,20 +154,7 @@ func (s *Store) ownHistory(withState bool) (h history, _ error) {
 }
 
 func (s *Store) serveLog(w http.ResponseWriter, r *http.Request) {
-	var q logRequest
-	var own history
-	err := jsonhttp.ReadRequest(w, r, &q)
-	beginsComparison := err == nil && !q.WithState && q.OperatorCommand == entrySum{}
-	if beginsComparison {
-		s.checkCaller(r, q.Listen)
-	}
-	if err == nil {
-		own, err = s.ownHistory(q.WithState)
-		own.HasOperatorCommand = s.hasOperatorCommand(q.OperatorCommand)
-	}
-	if own.state != nil {
-		own.State, err = own.state.Encode()
-	}
+	own, err := s.requestedHistory(w, r)
 	if s.histories.yielding.Load() { // nobody may yield to this history meanwhile
 		err = ErrRolledBack
 	}
@@ -178,15 +165,39 @@ func (s *Store) serveLog(w http.ResponseWriter, r *http.Request) {
 	jsonhttp.Respond(w, http.StatusOK, own.summary)
 }
 
+func (s *Store) requestedHistory(w http.ResponseWriter, r *http.Request) (own history, err error) {
+	var q logRequest
+	if err := jsonhttp.ReadRequest(w, r, &q); err != nil {
+		return own, err
+	}
+	beginsComparison := !q.WithState && q.OperatorCommand == entrySum{}
+	if beginsComparison {
+		s.checkCaller(r, q.Listen)
+	}
+	own, err = s.ownHistory(q.WithState)
+	own.HasOperatorCommand = s.hasOperatorCommand(q.OperatorCommand)
+	if own.state != nil {
+		own.State, err = own.state.Encode()
+	}
+	return own, err
+}
+
 // fetchHistory asks the node at an address for its summary and its state.
-func (s *Store) fetchHistory(ctx context.Context, address string) (h history, err error) {
+func (s *Store) fetchHistory(ctx context.Context, address string) (history, error) {
+	h, err := s.fetchWithState(ctx, address)
+	if err != nil {
+		return h, err
+	}
+	h.Name = cmp.Or(h.Name, nameOf(h.state, h.ServerID))
+	return h, nil
+}
+
+func (s *Store) fetchWithState(ctx context.Context, address string) (h history, err error) {
 	err = s.post(ctx, address, pathLog, logRequest{WithState: true}, &h.summary)
-	if err == nil {
-		h.state, err = cluster.DecodeState(h.State)
+	if err != nil {
+		return h, err
 	}
-	if err == nil {
-		h.Name = cmp.Or(h.Name, nameOf(h.state, h.ServerID))
-	}
+	h.state, err = cluster.DecodeState(h.State)
 	return h, err
 }
 

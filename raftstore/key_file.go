@@ -97,12 +97,7 @@ func saveKeys(dir string, k keyState) error {
 	if err != nil {
 		return err
 	}
-	_, err = f.Write(append(data, '\n'))
-	err = errors.Join(err, f.Chmod(0o600), f.Sync(), f.Close())
-	if err == nil {
-		err = os.Rename(f.Name(), path)
-	}
-	if err != nil {
+	if err := writeAndRename(f, append(data, '\n'), path); err != nil {
 		os.Remove(f.Name())
 		return err
 	}
@@ -111,6 +106,15 @@ func saveKeys(dir string, k keyState) error {
 		return err
 	}
 	return errors.Join(d.Sync(), d.Close())
+}
+
+// writeAndRename closes the file in any case.
+func writeAndRename(f *os.File, data []byte, path string) error {
+	_, err := f.Write(data)
+	if err := errors.Join(err, f.Chmod(0o600), f.Sync(), f.Close()); err != nil {
+		return err
+	}
+	return os.Rename(f.Name(), path)
 }
 
 // Erase deletes the state and the rotated key from the data directory of a node that has left. Other

@@ -134,11 +134,9 @@ func (e nodeErrors) Unwrap() []error { return e }
 func (k keyState) blockers(members []string, answers []keyAnswer) error {
 	var all nodeErrors
 	for _, a := range answers {
-		err := a.err
-		if err == nil {
-			err = k.blockedBy(a.keyReport)
-		}
-		if err != nil {
+		if a.err != nil {
+			all = append(all, fmt.Errorf("%s %w", a.node, a.err))
+		} else if err := k.blockedBy(a.keyReport); err != nil {
 			all = append(all, fmt.Errorf("%s %w", a.node, err))
 		}
 	}

@@ -65,11 +65,10 @@ func Assemble(o Options, p Parts) (*Store, error) {
 // Recover is `earshot recover` for the disk of a node whose store does not run.
 func (p Parts) Recover(name, address string) error {
 	r := &Recovery{State: cluster.NewState(), disk: &disk{path: "model", db: p.Disk, snapshots: p.Snapshots}}
-	_, err := r.disk.openRecord(name)
-	if err == nil {
-		err = r.read()
+	if _, err := r.disk.openRecord(name); err != nil {
+		return fmt.Errorf("recover: %w", err)
 	}
-	if err != nil {
+	if err := r.read(); err != nil {
 		return fmt.Errorf("recover: %w", err)
 	}
 	return r.commit(address)

@@ -214,14 +214,7 @@ func (c Code) Call(ctx context.Context, address string) (*Visit, error) {
 	}
 	v := &Visit{conn: tls.Client(raw, own.clientConfig(protocolJoin, c.id()))}
 	v.read = bufio.NewReader(io.LimitReader(v.conn, maxGreeting))
-	err = v.conn.HandshakeContext(ctx)
-	if err == nil {
-		err = v.conn.SetDeadline(time.Now().Add(visitTime))
-	}
-	if err == nil {
-		v.Greeting, err = v.read.ReadBytes('\n')
-	}
-	if err != nil {
+	if err := v.readGreeting(ctx); err != nil {
 		raw.Close()
 		if errors.Is(err, context.DeadlineExceeded) {
 			return nil, err
@@ -229,6 +222,17 @@ func (c Code) Call(ctx context.Context, address string) (*Visit, error) {
 		return nil, fmt.Errorf("%w: %w", ErrCode, err)
 	}
 	return v, nil
+}
+
+func (v *Visit) readGreeting(ctx context.Context) (err error) {
+	if err := v.conn.HandshakeContext(ctx); err != nil {
+		return err
+	}
+	if err := v.conn.SetDeadline(time.Now().Add(visitTime)); err != nil {
+		return err
+	}
+	v.Greeting, err = v.read.ReadBytes('\n')
+	return err
 }
 
 // Take uses the code up, and returns the secret.
