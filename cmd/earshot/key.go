@@ -53,9 +53,10 @@ rotation, a machine with an empty data_dir needs it to join without an invitatio
 	}
 	return a.clientCommand(cmd, func(cmd *cobra.Command, c *api.Client, _ []string) error {
 		key, err := c.Key(cmd.Context())
-		if err == nil {
-			_, err = fmt.Fprintln(a.stdout, key.Key)
+		if err != nil {
+			return err
 		}
+		_, err = fmt.Fprintln(a.stdout, key.Key)
 		return err
 	})
 }

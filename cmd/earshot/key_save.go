@@ -45,26 +45,11 @@ or locked out, --stdin takes the key of another node.`,
 		if err := checkAnswers(a.socket); err != nil {
 			return err
 		}
-		c := api.NewClient(a.socket)
-		var given api.ClusterKey
-		if stdin {
-			var text []byte
-			text, err = io.ReadAll(io.LimitReader(cmd.InOrStdin(), maxKeyInput))
-			given.Key = string(text)
-		} else {
-			given, err = c.Key(cmd.Context())
-			if errors.Is(err, api.ErrNoAgent) {
-				err = hint.Add(err, "start the agent, or take another node's key: ssh NODE sudo earshot key show | sudo earshot key save --stdin")
-			}
-		}
-		var key transport.Key
-		if err == nil {
-			key, err = transport.ParseKey(given.Key)
-		}
-		if err == nil {
-			err = replaceKey(cfg.KeyFile, key.Text())
-		}
+		key, err := a.keyToSave(cmd, stdin)
 		if err != nil {
+			return fmt.Errorf("%s is unchanged: %w", cfg.KeyFile, err)
+		}
+		if err := replaceKey(cfg.KeyFile, key.Text()); err != nil {
 			return fmt.Errorf("%s is unchanged: %w", cfg.KeyFile, err)
 		}
 		fmt.Fprintf(a.stdout, "%s has key %s\n", cfg.KeyFile, key.ID())
@@ -73,6 +58,25 @@ or locked out, --stdin takes the key of another node.`,
 		}
 		return nil
 	})
+}
+
+// keyToSave reads the key from standard input, or asks the agent for it.
+func (a *app) keyToSave(cmd *cobra.Command, stdin bool) (transport.Key, error) {
+	if stdin {
+		text, err := io.ReadAll(io.LimitReader(cmd.InOrStdin(), maxKeyInput))
+		if err != nil {
+			return transport.Key{}, err
+		}
+		return transport.ParseKey(string(text))
+	}
+	given, err := api.NewClient(a.socket).Key(cmd.Context())
+	if errors.Is(err, api.ErrNoAgent) {
+		err = hint.Add(err, "start the agent, or take another node's key: ssh NODE sudo earshot key show | sudo earshot key save --stdin")
+	}
+	if err != nil {
+		return transport.Key{}, err
+	}
+	return transport.ParseKey(given.Key)
 }
 
 // replaceKey writes a key file in one step. A link stays a link, and the owner stays: a witness may not be root.

@@ -103,19 +103,24 @@ func (l leaving) run(ctx context.Context) error {
 	}
 	ctx, stop := signal.NotifyContext(ctx, syscall.SIGINT, syscall.SIGTERM)
 	defer stop()
-	if !l.removal.Done() {
-		err = l.remove(ctx, plan)
-	}
-	if err == nil {
-		err = l.cleanUp(ctx)
-	}
+	err = l.removeAndCleanUp(ctx, plan)
 	if err != nil && ctx.Err() != nil {
 		return hint.Add(errors.New("interrupted"), "run `earshot leave` again; while the node is still a member, `earshot in` brings it back")
 	}
-	if err == nil {
-		fmt.Fprintf(l.stdout, "%s has left the cluster.\nThis machine %s on another node.\n", l.cfg.Node, rotateAdvice)
+	if err != nil {
+		return err
 	}
-	return err
+	fmt.Fprintf(l.stdout, "%s has left the cluster.\nThis machine %s on another node.\n", l.cfg.Node, rotateAdvice)
+	return nil
+}
+
+func (l leaving) removeAndCleanUp(ctx context.Context, plan api.LeavePlan) error {
+	if !l.removal.Done() {
+		if err := l.remove(ctx, plan); err != nil {
+			return err
+		}
+	}
+	return l.cleanUp(ctx)
 }
 
 // plan says what is left to do, or why the node cannot leave.
@@ -146,17 +151,20 @@ func (l leaving) plan(ctx context.Context) (plan api.LeavePlan, err error) {
 
 // remove drains the node, and has the agent remove it from the cluster.
 func (l leaving) remove(ctx context.Context, plan api.LeavePlan) error {
-	err := l.drain(ctx, plan)
-	if err == nil && !l.now {
-		err = l.awaitSenders(ctx, l.agent, plan.Node)
-		if err != nil {
+	if err := l.drain(ctx, plan); err != nil {
+		return l.checkRemoved(ctx, plan, err)
+	}
+	if !l.now {
+		if err := l.awaitSenders(ctx, l.agent, plan.Node); err != nil {
 			return hint.Add(fmt.Errorf("%s is out, but has not left: %w", plan.Node, err), hint.Of(err)+"; `earshot leave --now` goes on regardless")
 		}
 	}
-	if err == nil {
-		fmt.Fprintf(l.stdout, "removing %s from the cluster\n", plan.Node)
-		err = l.agent.Leave(ctx)
-	}
+	fmt.Fprintf(l.stdout, "removing %s from the cluster\n", plan.Node)
+	return l.checkRemoved(ctx, plan, l.agent.Leave(ctx))
+}
+
+// checkRemoved returns nil if the agent has noted its removal, whatever the result err of the last request to it was.
+func (l leaving) checkRemoved(ctx context.Context, plan api.LeavePlan, err error) error {
 	var refused *api.RemoteError
 	if err != nil && !errors.As(err, &refused) { // the agent may end before it answers, or notes why
 		waiting, cancel := context.WithTimeout(ctx, 2*time.Second)

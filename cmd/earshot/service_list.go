@@ -60,9 +60,10 @@ start of a file that you keep in version control.`,
 	}
 	return a.clientCommand(cmd, func(cmd *cobra.Command, c *api.Client, _ []string) error {
 		have, err := c.Services(cmd.Context())
-		if err == nil {
-			_, err = fmt.Fprintln(a.stdout, strings.Join(config.Export(have.Services), "\n"))
+		if err != nil {
+			return err
 		}
+		_, err = fmt.Fprintln(a.stdout, strings.Join(config.Export(have.Services), "\n"))
 		return err
 	})
 }

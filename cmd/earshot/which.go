@@ -67,10 +67,11 @@ client can reach.`,
 				open = append(open, err)
 				continue
 			}
-			if err == nil {
-				err = printWhich(a.stdout, which, asJSON)
+			if err != nil {
+				errs = append(errs, err)
+				continue
 			}
-			errs = append(errs, err)
+			errs = append(errs, printWhich(a.stdout, which, asJSON))
 		}
 		if len(errs) == 0 {
 			errs, open = open, nil

@@ -36,15 +36,20 @@ func notifySystemd(log *slog.Logger, state string) {
 	if socket == "" {
 		return
 	}
-	conn, err := net.DialUnix("unixgram", nil, &net.UnixAddr{Name: socket, Net: "unixgram"})
-	if err == nil {
-		_ = conn.SetWriteDeadline(time.Now().Add(notifyLimit)) // fails only for a closed socket
-		_, err = conn.Write([]byte(state))
-		conn.Close()
-	}
-	if err != nil {
+	if err := sendState(socket, state); err != nil {
 		log.Warn("cannot notify systemd", "state", state, "error", err)
 	}
+}
+
+func sendState(socket, state string) error {
+	conn, err := net.DialUnix("unixgram", nil, &net.UnixAddr{Name: socket, Net: "unixgram"})
+	if err != nil {
+		return err
+	}
+	defer conn.Close()
+	_ = conn.SetWriteDeadline(time.Now().Add(notifyLimit)) // fails only for a closed socket
+	_, err = conn.Write([]byte(state))
+	return err
 }
 
 // notifyStatus sets the line that `systemctl status` shows. A line break would begin another state.

@@ -25,15 +25,20 @@ func (v value) nodeName() string {
 		}
 		return v.text()
 	}
-	name, err := os.Hostname()
-	if err == nil {
-		name = strings.ToLower(name)
-		err = checkNodeName(name)
-	}
+	name, err := nameOfHost()
 	if err != nil {
 		v.refuse("missing, and the host name is not a valid node name: %v", err)
 	}
 	return name
+}
+
+func nameOfHost() (string, error) {
+	name, err := os.Hostname()
+	if err != nil {
+		return name, err
+	}
+	name = strings.ToLower(name)
+	return name, checkNodeName(name)
 }
 
 func checkNodeName(name string) error {

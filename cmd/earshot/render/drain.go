@@ -52,15 +52,11 @@ func (d *DrainWatch) Run(ctx context.Context) error {
 	defer ticker.Stop()
 	patience := time.Now().Add(drainPatience)
 	for {
-		s, err := d.Ask(ctx)
+		s, left, err := d.look(ctx)
 		if ctx.Err() != nil {
 			d.endLine()
 			return hint.Add(fmt.Errorf("interrupted: %s stays out and keeps draining", d.Node),
 				fmt.Sprintf("`earshot out %s --wait` goes on watching, `earshot in %s` brings it back", d.Node, d.Node))
-		}
-		var left remaining
-		if err == nil {
-			left, err = remainingOf(s, d.Node)
 		}
 		if err == nil {
 			d.count(left)
@@ -95,6 +91,15 @@ func (d *DrainWatch) Run(ctx context.Context) error {
 		case <-ticker.C:
 		}
 	}
+}
+
+func (d *DrainWatch) look(ctx context.Context) (api.Status, remaining, error) {
+	s, err := d.Ask(ctx)
+	if err != nil {
+		return s, remaining{}, err
+	}
+	left, err := remainingOf(s, d.Node)
+	return s, left, err
 }
 
 // count takes in a look. What a timeout has dropped stays.

@@ -52,16 +52,20 @@ func replace(path string, data []byte, mode fs.FileMode) error {
 	if err != nil {
 		return fmt.Errorf("write %s: %w", path, err)
 	}
-	_, err = f.Write(data)
-	err = errors.Join(err, f.Chmod(mode), f.Sync(), f.Close())
-	if err == nil {
-		err = os.Rename(next, path)
-	}
-	if err != nil {
+	if err := writeAndRename(f, data, mode, path); err != nil {
 		os.Remove(next)
 		return fmt.Errorf("write %s: %w", path, err)
 	}
 	return nil
+}
+
+// writeAndRename closes the file in any case.
+func writeAndRename(f *os.File, data []byte, mode fs.FileMode, path string) error {
+	_, err := f.Write(data)
+	if err := errors.Join(err, f.Chmod(mode), f.Sync(), f.Close()); err != nil {
+		return err
+	}
+	return os.Rename(f.Name(), path)
 }
 
 // makeFolder makes a folder that is missing.

@@ -81,10 +81,11 @@ var errHasState = hint.Add(errors.New(dataDir+" has the state of a node"),
 // hasState reports whether this machine was a node. An agent that found no cluster leaves nothing.
 func (m Machine) hasState() bool {
 	r, err := raftstore.OpenRecovery(dataDir, m.Node)
-	if err == nil {
-		err = r.Close()
+	if err != nil {
+		return !errors.Is(err, raftstore.ErrNoCluster)
 	}
-	return !errors.Is(err, raftstore.ErrNoCluster)
+	_ = r.Close() // the state is there all the same
+	return true
 }
 
 // check reads the new config, and probes the kernel and the network as the agent would. failure makes the error

@@ -9,6 +9,7 @@ import (
 	"earshot/cmd/earshot/hint"
 	"earshot/cmd/earshot/internal/entry"
 	"earshot/cmd/earshot/typed"
+	"earshot/raftstore/cluster"
 )
 
 // splitSettings takes the words "KEY=VALUE" out of the ports. It keeps those by which the service's
@@ -58,10 +59,7 @@ func (m Machine) applySettings(d draft, choices []choice) (draft, error) {
 	if len(d.settings) == 0 {
 		return d, nil
 	}
-	service, err := d.definition(choices)
-	if err == nil {
-		service, err = m.withSettings(service, nil, d.settings)
-	}
+	service, err := m.definitionWithSettings(d, choices)
 	if errors.As(err, new(entry.Needed)) {
 		return d, hint.Add(err, "run this command without the check; then `earshot service set "+d.name+" check=...` says how to add it")
 	}
@@ -76,6 +74,14 @@ func (m Machine) applySettings(d draft, choices []choice) (draft, error) {
 	}
 	d.given = slices.DeleteFunc(config.StoredLines(service), func(line string) bool { return !d.sets(keyOf(line)) })
 	return d, nil
+}
+
+func (m Machine) definitionWithSettings(d draft, choices []choice) (cluster.Definition, error) {
+	service, err := d.definition(choices)
+	if err != nil {
+		return service, err
+	}
+	return m.withSettings(service, nil, d.settings)
 }
 
 // overridden replaces the lines that init has chosen with the user's settings.

@@ -70,13 +70,13 @@ func setMACMode(ctx context.Context, agent *api.Client, service, mode string) er
 	is := have.Services[i]
 	is.MACMode = mode
 	plan, err := agent.PlanChange(ctx, cluster.ServiceChange{Service: service, Was: &have.Services[i], Definition: &is})
-	if err == nil && plan.Refused != "" {
-		err = errors.New(plan.Refused)
-	}
-	if err == nil {
-		err = agent.Apply(ctx, plan.Changes)
-	}
 	if err != nil {
+		return err
+	}
+	if plan.Refused != "" {
+		return errors.New(plan.Refused)
+	}
+	if err := agent.Apply(ctx, plan.Changes); err != nil {
 		return err
 	}
 	ctx, cancel := context.WithTimeout(ctx, settleLimit)

@@ -44,17 +44,16 @@ func IsReader(args []string) bool { return len(args) == 2 && args[1] == readerAr
 // RunReader answers the query of a Watch, and returns the exit status.
 func RunReader(ctx context.Context, in io.Reader, out io.Writer) int {
 	var q obstacle.Query
-	err := json.NewDecoder(in).Decode(&q)
-	if err == nil {
-		rules := Read(ctx)
-		r := reading{Obstacles: rules.Obstacles(q), Unread: rules.unread}
-		if rules.unlisted != nil {
-			r.Unlisted = rules.unlisted.Error()
-		}
-		r.CPU = cpuTime(syscall.RUSAGE_SELF) + cpuTime(syscall.RUSAGE_CHILDREN)
-		err = json.NewEncoder(out).Encode(r)
+	if err := json.NewDecoder(in).Decode(&q); err != nil {
+		return 1
 	}
-	if err != nil {
+	rules := Read(ctx)
+	r := reading{Obstacles: rules.Obstacles(q), Unread: rules.unread}
+	if rules.unlisted != nil {
+		r.Unlisted = rules.unlisted.Error()
+	}
+	r.CPU = cpuTime(syscall.RUSAGE_SELF) + cpuTime(syscall.RUSAGE_CHILDREN)
+	if err := json.NewEncoder(out).Encode(r); err != nil {
 		return 1
 	}
 	return 0
