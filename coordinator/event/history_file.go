@@ -124,18 +124,21 @@ func (f *historyFile) replace(entries []entry) error {
 	for _, e := range entries {
 		lines = appendLine(lines, e.Event)
 	}
-	_, err = file.Write(lines)
-	if err == nil {
-		err = file.Sync()
-	}
-	err = errors.Join(err, file.Close())
-	if err == nil {
-		err = os.Rename(next, f.path)
-	}
-	if err != nil {
+	if err := writeAndRename(file, lines, f.path); err != nil {
 		os.Remove(next)
 		return err
 	}
 	f.torn, f.damaged = false, false
 	return nil
+}
+
+// writeAndRename closes the file in any case.
+func writeAndRename(file *os.File, data []byte, path string) error {
+	if _, err := file.Write(data); err != nil {
+		return errors.Join(err, file.Close())
+	}
+	if err := errors.Join(file.Sync(), file.Close()); err != nil {
+		return err
+	}
+	return os.Rename(file.Name(), path)
 }

@@ -168,11 +168,7 @@ func (c *conntrackCleaner) cleanUp() (next time.Time) {
 	services, first, buckets := c.takeDue()
 	var err error
 	if buckets.any() {
-		// A packet that is under way now may still make a conntrack entry.
-		err = c.kernel.Barrier()
-		if err == nil {
-			err = c.kernel.DeleteFlows(services, buckets)
-		}
+		err = c.deleteFlows(services, buckets)
 		c.cleaned(buckets)
 	}
 	c.mu.Lock()
@@ -195,6 +191,14 @@ func (c *conntrackCleaner) cleanUp() (next time.Time) {
 		next = c.again[0].at
 	}
 	return next
+}
+
+func (c *conntrackCleaner) deleteFlows(services []spec.Service, buckets bucketSets) error {
+	// A packet that is under way now may still make a conntrack entry.
+	if err := c.kernel.Barrier(); err != nil {
+		return err
+	}
+	return c.kernel.DeleteFlows(services, buckets)
 }
 
 // takeDue takes the buckets to clean. first are due for the first time. all adds the buckets that are due a second time

@@ -53,18 +53,29 @@ const longestDatagram = 1232
 // probe sends the query. The answer must have a record of the type, and no error.
 func (q dnsQuery) probe() probe {
 	return func(ctx context.Context) error {
-		answer, err := q.ask(ctx, q.network, q.network == "udp")
-		if err == nil && (answer.Rcode == dns.RcodeFormatError || answer.Rcode == dns.RcodeNotImplemented) {
-			answer, err = q.ask(ctx, q.network, false) // an old server may not know EDNS0
-		}
-		if err == nil && answer.Truncated {
-			answer, err = q.ask(ctx, "tcp", false)
-		}
+		answer, err := q.askWithFallbacks(ctx)
 		if err != nil {
 			return plainNetError(ctx, err)
 		}
 		return q.judge(answer)
 	}
+}
+
+func (q dnsQuery) askWithFallbacks(ctx context.Context) (*dns.Msg, error) {
+	answer, err := q.ask(ctx, q.network, q.network == "udp")
+	if err != nil {
+		return nil, err
+	}
+	if answer.Rcode == dns.RcodeFormatError || answer.Rcode == dns.RcodeNotImplemented {
+		answer, err = q.ask(ctx, q.network, false) // an old server may not know EDNS0
+		if err != nil {
+			return nil, err
+		}
+	}
+	if answer.Truncated {
+		return q.ask(ctx, "tcp", false)
+	}
+	return answer, nil
 }
 
 // ask sends one query. Without the size that EDNS0 names, a server cuts an answer off after 512 bytes.
