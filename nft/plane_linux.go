@@ -163,12 +163,10 @@ func (p *Plane) Apply(rs spec.Ruleset) error {
 		p.stale = true // somebody else has changed the kernel
 		err = p.apply(rs)
 	}
-	if err == nil {
-		err = p.unserved.err()
-	} else {
-		err = errors.Join(err, p.removeUnguarded())
-	}
 	if err != nil {
+		return fmt.Errorf("apply map %d: %w", rs.Index, errors.Join(err, p.removeUnguarded()))
+	}
+	if err := p.unserved.err(); err != nil {
 		return fmt.Errorf("apply map %d: %w", rs.Index, err)
 	}
 	return nil

@@ -105,15 +105,14 @@ func (l *Lister) HasAtMost(family nftables.TableFamily, table, set string, most 
 	m := StartMessage(nil, unix.NFNL_SUBSYS_NFTABLES<<8|unix.NFT_MSG_GETSETELEM, unix.NLM_F_DUMP, 0, uint8(family), 0)
 	m = appendText(appendText(m, unix.NFTA_SET_ELEM_LIST_TABLE, table), unix.NFTA_SET_ELEM_LIST_SET, set)
 	EndMessage(m, 0)
-	err := l.dial()
-	if err == nil {
-		err = l.open.Send(m)
+	if err := l.dial(); err != nil {
+		return false
 	}
-	if err != nil {
+	if err := l.open.Send(m); err != nil {
 		return false
 	}
 	count := 0
-	err = l.open.receiveAll(func(h unix.NlMsghdr, body []byte) (more bool, _ error) {
+	err := l.open.receiveAll(func(h unix.NlMsghdr, body []byte) (more bool, _ error) {
 		if h.Type == unix.NLMSG_DONE || h.Type == unix.NLMSG_ERROR {
 			return false, ErrorOf(body)
 		}

@@ -37,10 +37,10 @@ func (n *Namespace) DialNetfilter(receive int) (*Netfilter, error) {
 		_ = unix.SetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_RCVBUF, receive) // a small buffer only costs time
 	}
 	raw, err := file.SyscallConn()
-	if err == nil {
-		err = unix.Bind(fd, &unix.SockaddrNetlink{Family: unix.AF_NETLINK})
-	}
 	if err != nil {
+		return nil, errors.Join(fmt.Errorf("open netfilter connection: %w", err), file.Close())
+	}
+	if err := unix.Bind(fd, &unix.SockaddrNetlink{Family: unix.AF_NETLINK}); err != nil {
 		return nil, errors.Join(fmt.Errorf("open netfilter connection: %w", err), file.Close())
 	}
 	return &Netfilter{file: file, raw: raw, buf: make([]byte, 1<<16)}, nil

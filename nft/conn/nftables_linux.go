@@ -97,10 +97,11 @@ func (t *NFTables) Read(query func(c *nftables.Conn) error) error {
 		return err
 	}
 	// The library waits for a reply to each message of a transaction, but the kernel may give one for all.
-	err := t.socket.SetReadDeadline(time.Now().Add(t.timeout))
-	if err == nil {
-		err = query(t.conn)
+	if err := t.socket.SetReadDeadline(time.Now().Add(t.timeout)); err != nil {
+		t.close()
+		return err
 	}
+	err := query(t.conn)
 	if err != nil {
 		t.close()
 	}

@@ -62,13 +62,14 @@ func messagesOf(fill func(c *nftables.Conn) ([]netlink.Message, error)) ([]netli
 		}
 		return []netlink.Message{{Header: netlink.Header{Type: netlink.Error}, Data: make([]byte, 4)}}, nil
 	}))
-	var more []netlink.Message
-	if err == nil {
-		more, err = fill(c)
+	if err != nil {
+		return nil, err
 	}
-	if err == nil {
-		err = c.Flush()
+	more, err := fill(c)
+	if err != nil {
+		return nil, err
 	}
+	err = c.Flush()
 	return append(messages, more...), err
 }
 

@@ -33,10 +33,11 @@ func (t *Tester) AskKernel(about []spec.Address) error {
 	var failed []error
 	for _, a := range about {
 		q, err := t.beacons.leaseProbe(a)
-		if err == nil {
-			err = t.ask(q, a)
+		if err != nil {
+			failed = append(failed, err)
+			continue
 		}
-		failed = append(failed, err)
+		failed = append(failed, t.ask(q, a))
 	}
 	return errors.Join(failed...)
 }

@@ -58,10 +58,10 @@ func (s *Addresses) restoreARPAnnounce(ifname string, was int) (bool, error) {
 	if errors.Is(err, os.ErrNotExist) || err == nil && now != ownARPSource || was >= ownARPSource {
 		return false, nil // an interface that is gone took its setting with it
 	}
-	if err == nil {
-		err = s.setARPAnnounce(ifname, was)
-	}
 	if err != nil {
+		return false, fmt.Errorf("set arp_announce of %s back to %d: %w", ifname, was, err)
+	}
+	if err := s.setARPAnnounce(ifname, was); err != nil {
 		return false, fmt.Errorf("set arp_announce of %s back to %d: %w", ifname, was, err)
 	}
 	return true, nil
@@ -69,17 +69,22 @@ func (s *Addresses) restoreARPAnnounce(ifname string, was int) (bool, error) {
 
 // raiseARPAnnounce reports whether it changed the setting.
 func (s *Addresses) raiseARPAnnounce(ifname string) bool {
-	now, err := s.readSetting(arpAnnounce(ifname))
-	if err == nil && now < ownARPSource {
-		err = s.setARPAnnounce(ifname, ownARPSource)
-		if err == nil {
-			return true
-		}
-	}
-	if err != nil {
+	warn := func(err error) {
 		s.repeats.Warn(s.log, "cannot set arp_announce to 2: strict routers may ignore ARP requests of this node", "interface", ifname, "error", err)
 	}
-	return false
+	now, err := s.readSetting(arpAnnounce(ifname))
+	if err != nil {
+		warn(err)
+		return false
+	}
+	if now >= ownARPSource {
+		return false
+	}
+	if err := s.setARPAnnounce(ifname, ownARPSource); err != nil {
+		warn(err)
+		return false
+	}
+	return true
 }
 
 // setARPAnnounce changes the setting by netlink, because containers cannot write to /proc/sys.

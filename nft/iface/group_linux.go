@@ -115,10 +115,10 @@ func (s *Addresses) withMoreGroups(join func() error) error {
 	const limit = "net/ipv4/igmp_max_memberships"
 	return s.ns.Do(func() error {
 		was, err := sysctl.Read(limit)
-		if err == nil {
-			err = sysctl.Write(limit, math.MaxInt32)
-		}
 		if err != nil {
+			return fmt.Errorf("raise the limit of %d groups: %w", was, err)
+		}
+		if err := sysctl.Write(limit, math.MaxInt32); err != nil {
 			return fmt.Errorf("raise the limit of %d groups: %w", was, err)
 		}
 		return errors.Join(join(), sysctl.Write(limit, was))

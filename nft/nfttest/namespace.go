@@ -61,10 +61,7 @@ func Main(m *testing.M) int {
 const defaultParallel = "6"
 
 func runInside(m *testing.M) int {
-	err := unix.Mount("", "/", "", unix.MS_REC|unix.MS_PRIVATE, "")
-	if err == nil {
-		err = tryPayloadWrite()
-	}
+	err := prepareInside()
 	switch {
 	case errors.Is(err, os.ErrPermission):
 		return testenv.SkipPackage("they need root outside of a user namespace: this kernel refuses Earshot's rules inside one")
@@ -76,6 +73,13 @@ func runInside(m *testing.M) int {
 		panic(err)
 	}
 	return m.Run()
+}
+
+func prepareInside() error {
+	if err := unix.Mount("", "/", "", unix.MS_REC|unix.MS_PRIVATE, ""); err != nil {
+		return err
+	}
+	return tryPayloadWrite()
 }
 
 // tryPayloadWrite loads a rule that writes into a packet, which is what recent kernels refuse in a user

@@ -22,11 +22,7 @@ func KernelWarnings(t testing.TB) func() string {
 		return string(text)
 	}
 	before := tainted()
-	log, err := os.OpenFile("/dev/kmsg", os.O_RDONLY|unix.O_NONBLOCK, 0)
-	if err == nil {
-		t.Cleanup(func() { log.Close() })
-		_, err = log.Seek(0, 2)
-	}
+	log, err := openKernelLog(t)
 	if err != nil {
 		t.Logf("cannot read the kernel log: %v", err)
 		log = nil
@@ -40,6 +36,17 @@ func KernelWarnings(t testing.TB) func() string {
 		}
 		return complaint(log)
 	}
+}
+
+// openKernelLog opens the log at its end.
+func openKernelLog(t testing.TB) (*os.File, error) {
+	log, err := os.OpenFile("/dev/kmsg", os.O_RDONLY|unix.O_NONBLOCK, 0)
+	if err != nil {
+		return nil, err
+	}
+	t.Cleanup(func() { log.Close() })
+	_, err = log.Seek(0, 2)
+	return log, err
 }
 
 // complaint returns the first warning among the new lines of the kernel log.

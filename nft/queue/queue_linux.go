@@ -101,15 +101,16 @@ func (q *Queue) read(ctx context.Context, ready func(), take func([]spec.QueuedP
 		if ctx.Err() != nil {
 			return nil
 		}
-		if err == nil {
-			err = s.receive(func(p packet) {
-				newest = uint64(q.session) | uint64(p.id)
-				queued, ok := q.add(p)
-				if ok {
-					batch = append(batch, queued)
-				}
-			})
+		if err != nil {
+			return err
 		}
+		err = s.receive(func(p packet) {
+			newest = uint64(q.session) | uint64(p.id)
+			queued, ok := q.add(p)
+			if ok {
+				batch = append(batch, queued)
+			}
+		})
 		if err != nil && !errors.Is(err, os.ErrDeadlineExceeded) {
 			return err
 		}

@@ -165,13 +165,18 @@ func (t *Tables) tryTogether(all ...feature) error {
 		c.DelTable(&nftables.Table{Name: name, Family: arp})
 		return nil
 	})
-	err = butLast(err)
+	if err := butLast(err); err != nil {
+		return err
+	}
 	for _, f := range all {
-		if err == nil && f.confirm != nil && !release(f.since[0], f.since[1]) {
-			err = f.confirm(t)
+		if f.confirm == nil || release(f.since[0], f.since[1]) {
+			continue
+		}
+		if err := f.confirm(t); err != nil {
+			return err
 		}
 	}
-	return err
+	return nil
 }
 
 // butLast returns why the kernel refused a transaction, apart from its last refusal.

@@ -101,30 +101,41 @@ func (p pause) at(point leasePoint) {
 func (l *KernelLease) Lease(until time.Time) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	ends, err := l.renew(until)
-	if err == nil {
-		err = l.verifyRenewal(ends)
-	}
+	ends, err := l.renewAndVerify(until)
 	l.renewed = err == nil
 	switch {
 	case err == nil:
 		l.note(nil)
 		err = l.slots.endAt(until)
 	case !errors.Is(err, spec.ErrLate):
-		problem := err
-		ends, err = l.slots.lease(until)
-		if err == nil {
-			l.note(problem)
-		}
-		if err == nil && errors.Is(problem, errLong) {
-			l.distrustMap()
-		}
+		ends, err = l.leaseBySlots(until, err)
 	}
 	if err != nil {
 		return fmt.Errorf("install lease: %w", err)
 	}
 	l.ends.Store(&ends)
 	return nil
+}
+
+func (l *KernelLease) renewAndVerify(until time.Time) (ends time.Time, err error) {
+	ends, err = l.renew(until)
+	if err != nil {
+		return ends, err
+	}
+	return ends, l.verifyRenewal(ends)
+}
+
+// leaseBySlots installs a lease whose renewal has failed with the given problem.
+func (l *KernelLease) leaseBySlots(until time.Time, problem error) (ends time.Time, err error) {
+	ends, err = l.slots.lease(until)
+	if err != nil {
+		return ends, err
+	}
+	l.note(problem)
+	if errors.Is(problem, errLong) {
+		l.distrustMap()
+	}
+	return ends, nil
 }
 
 // Extend is Lease for a node that serves already. One transaction replaces the running lease. If the running lease ends

@@ -62,10 +62,11 @@ func New(log *slog.Logger, ns *conn.Namespace, lease time.Duration, served bool)
 		KernelLease: newKernelLease(log, ns, lease),
 	}
 	tick, err := conn.Jiffy()
-	if err == nil {
-		err = t.findNFTables()
-	}
 	if err != nil {
+		t.Close()
+		return nil, err
+	}
+	if err := t.findNFTables(); err != nil {
 		t.Close()
 		return nil, err
 	}

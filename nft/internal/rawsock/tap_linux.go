@@ -26,9 +26,10 @@ func OpenTap(ns *conn.Namespace, ifname string, protocol int, resting bool, filt
 	t := &Tap{Reader: Reader{take: take}, Protocol: protocol, resting: resting}
 	err := ns.Do(func() (err error) {
 		t.Interface, err = net.InterfaceByName(ifname)
-		if err == nil {
-			t.Conn, err = Listen(t.Interface, t.heard(), filter)
+		if err != nil {
+			return err
 		}
+		t.Conn, err = Listen(t.Interface, t.heard(), filter)
 		return err
 	})
 	if err != nil {

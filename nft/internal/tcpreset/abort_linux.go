@@ -54,11 +54,13 @@ func NewAborter(vrf int) (*Aborter, error) {
 			err = unix.SetsockoptInt(fd, unix.SOL_IPV6, unix.IPV6_TRANSPARENT, 1)
 		}
 	}
-	a := &Aborter{out: out, vrf: vrf, waitBudget: abortWaitBudget, bySender: map[End]*abortState{}}
-	if err == nil {
-		nothing := []bpf.RawInstruction{{Op: unix.BPF_RET}}
-		a.in, err = packet.Listen(&net.Interface{}, packet.Datagram, unix.ETH_P_ALL, &packet.Config{Filter: nothing})
+	if err != nil {
+		out.Close()
+		return nil, fmt.Errorf("open sockets for resets: %w", err)
 	}
+	a := &Aborter{out: out, vrf: vrf, waitBudget: abortWaitBudget, bySender: map[End]*abortState{}}
+	nothing := []bpf.RawInstruction{{Op: unix.BPF_RET}}
+	a.in, err = packet.Listen(&net.Interface{}, packet.Datagram, unix.ETH_P_ALL, &packet.Config{Filter: nothing})
 	if err != nil {
 		out.Close()
 		return nil, fmt.Errorf("open sockets for resets: %w", err)
