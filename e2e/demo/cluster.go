@@ -56,14 +56,17 @@ func newCluster(ctx context.Context, bin string) (*cluster, error) {
 		return nil, err
 	}
 	c := &cluster{Lab: l, servers: load.NewServers(load.Service{HTTP: []string{":80"}})}
-	err = errors.Join(c.servers.Start(c.Nodes...), c.StartAll())
-	if err == nil {
-		err = lab.Poll(ctx, formLimit, func() error { return c.formed(ctx) })
-	}
-	if err != nil {
+	if err := c.form(ctx); err != nil {
 		return nil, errors.Join(fmt.Errorf("start the cluster: %w%s", err, c.LogTails(logLines)), c.Close())
 	}
 	return c, nil
+}
+
+func (c *cluster) form(ctx context.Context) error {
+	if err := errors.Join(c.servers.Start(c.Nodes...), c.StartAll()); err != nil {
+		return err
+	}
+	return lab.Poll(ctx, formLimit, func() error { return c.formed(ctx) })
 }
 
 // formed returns nil when each node owns a third of the buckets. Then it chooses the nodes' parts.

@@ -24,10 +24,10 @@ func (n *Namespace) Connect(kind int, source netip.Addr, target netip.AddrPort) 
 	if err != nil {
 		return nil, err
 	}
-	err = unix.Bind(fd, sockaddr(netip.AddrPortFrom(source, 0)))
-	if err == nil {
-		err = unix.Connect(fd, sockaddr(target))
+	if err := unix.Bind(fd, sockaddr(netip.AddrPortFrom(source, 0))); err != nil {
+		return nil, errors.Join(err, unix.Close(fd))
 	}
+	err = unix.Connect(fd, sockaddr(target))
 	if err != nil && !errors.Is(err, unix.EINPROGRESS) {
 		return nil, errors.Join(err, unix.Close(fd))
 	}

@@ -1,6 +1,7 @@
 package lab
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"os"
@@ -50,17 +51,17 @@ func (t Tool) prepare() error {
 func (t Tool) run() int {
 	ctx, stop := signal.NotifyContext(context.Background(), unix.SIGINT, unix.SIGTERM, unix.SIGHUP)
 	defer stop()
-	bin := t.Bin
-	if bin == "" {
-		bin = DefaultBin
-	}
-	bin, err := filepath.Abs(bin)
-	if err == nil {
-		err = t.Run(ctx, bin)
-	}
-	if err != nil {
+	if err := t.runWithBin(ctx); err != nil {
 		fmt.Fprintf(os.Stderr, "\n%s: %v\n", t.Name, err)
 		return exitFailed
 	}
 	return 0
+}
+
+func (t Tool) runWithBin(ctx context.Context) error {
+	bin, err := filepath.Abs(cmp.Or(t.Bin, DefaultBin))
+	if err != nil {
+		return err
+	}
+	return t.Run(ctx, bin)
 }

@@ -21,11 +21,17 @@ func newOwner() (o owner, err error) {
 	if err := cmd.Start(); err != nil {
 		return o, fmt.Errorf("make a user namespace: %w", err)
 	}
-	if o.user, err = os.Open(fmt.Sprintf("/proc/%d/ns/user", cmd.Process.Pid)); err == nil {
-		o.net, err = os.Open(fmt.Sprintf("/proc/%d/ns/net", cmd.Process.Pid))
-	}
+	o, err = ownerOf(cmd.Process.Pid)
 	err = errors.Join(err, cmd.Process.Kill())
 	_ = cmd.Wait() // it says that the process was killed
+	return o, err
+}
+
+func ownerOf(pid int) (o owner, err error) {
+	if o.user, err = os.Open(fmt.Sprintf("/proc/%d/ns/user", pid)); err != nil {
+		return o, err
+	}
+	o.net, err = os.Open(fmt.Sprintf("/proc/%d/ns/net", pid))
 	return o, err
 }
 

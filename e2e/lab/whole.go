@@ -176,10 +176,10 @@ func (l *Lab) AllReport(ctx context.Context, check func(api.Status, ...string) e
 	for i, n := range l.Nodes {
 		// To count flows, each agent would walk the conntrack table that all namespaces share.
 		s, err := n.API.StatusWithoutFlows(ctx)
-		if err == nil {
-			err = check(s, l.Names()...)
-		}
 		if err != nil {
+			return fmt.Errorf("status of %s: %w", n.Name, err)
+		}
+		if err := check(s, l.Names()...); err != nil {
 			return fmt.Errorf("status of %s: %w", n.Name, err)
 		}
 		if len(s.Nodes) != len(l.Nodes) {

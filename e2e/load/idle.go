@@ -40,11 +40,11 @@ func OpenIdle(ctx context.Context, from *lab.Namespace, to netip.AddrPort, count
 		c, in := &idleConn{Conn: conn}, bufio.NewReader(conn)
 		idle.all = append(idle.all, c)
 		_ = conn.(*net.TCPConn).SetKeepAlive(false) // Go's probes would find a dead node
-		_, err = fmt.Fprintln(conn, "echo")
-		if err == nil {
-			c.node, err = in.ReadString('\n')
+		if _, err := fmt.Fprintln(conn, "echo"); err != nil {
+			idle.Close()
+			return nil, err
 		}
-		if err != nil {
+		if c.node, err = in.ReadString('\n'); err != nil {
 			idle.Close()
 			return nil, err
 		}

@@ -38,15 +38,7 @@ func NewInjector(ifname string) (*Injector, error) {
 		return nil, fmt.Errorf("open packet socket: %w", err)
 	}
 	i := &Injector{fd: fd}
-	for _, option := range []int{unix.PACKET_QDISC_BYPASS, unix.PACKET_VNET_HDR} {
-		if err == nil {
-			err = unix.SetsockoptInt(fd, unix.SOL_PACKET, option, 1)
-		}
-	}
-	if err == nil {
-		err = unix.Bind(fd, &unix.SockaddrLinklayer{Ifindex: link.Index})
-	}
-	if err != nil {
+	if err := bindForInjection(fd, link); err != nil {
 		i.Close()
 		return nil, fmt.Errorf("set packet socket up: %w", err)
 	}
@@ -55,6 +47,15 @@ func NewInjector(ifname string) (*Injector, error) {
 		i.messages[m].header.SetIovlen(1)
 	}
 	return i, nil
+}
+
+func bindForInjection(fd int, link *net.Interface) error {
+	for _, option := range []int{unix.PACKET_QDISC_BYPASS, unix.PACKET_VNET_HDR} {
+		if err := unix.SetsockoptInt(fd, unix.SOL_PACKET, option, 1); err != nil {
+			return err
+		}
+	}
+	return unix.Bind(fd, &unix.SockaddrLinklayer{Ifindex: link.Index})
 }
 
 // sendLimit is how long an interface may be full.

@@ -26,20 +26,24 @@ func Roles() map[string]lab.Role {
 // runRole reads a task from the first line of standard input and does it. The parent ends the task
 // by closing the pipe.
 func runRole[Order any](do func(order Order, parent io.Reader, out *json.Encoder) error) int {
-	in := bufio.NewReader(os.Stdin)
-	var order Order
-	line, err := in.ReadBytes('\n')
-	if err == nil {
-		err = json.Unmarshal(line, &order)
-	}
-	if err == nil {
-		err = do(order, in, json.NewEncoder(os.Stdout))
-	}
-	if err != nil {
+	if err := readAndDo(do); err != nil {
 		fmt.Fprintln(os.Stderr, err)
 		return 1
 	}
 	return 0
+}
+
+func readAndDo[Order any](do func(order Order, parent io.Reader, out *json.Encoder) error) error {
+	in := bufio.NewReader(os.Stdin)
+	line, err := in.ReadBytes('\n')
+	if err != nil {
+		return err
+	}
+	var order Order
+	if err := json.Unmarshal(line, &order); err != nil {
+		return err
+	}
+	return do(order, in, json.NewEncoder(os.Stdout))
 }
 
 // child is a process in a role, as its parent sees it.

@@ -102,12 +102,14 @@ func (m *Machine) start() (*boot, error) {
 	}
 	const enter = `echo 0 >"$0/cgroup.procs" && exec unshare --pid --mount --uts --ipc --cgroup --kill-child "$@"`
 	args := append([]string{"-c", enter, group, "sh", "-c", bootScript, "boot.sh", m.root}, confined()...)
-	if err = m.Port.Attach(b.network); err == nil {
-		b.keeper, err = b.network.Start(lab.Command{
-			Path: "/bin/sh", Args: append(args, "container=other", "/lib/systemd/systemd"),
-			Env: []string{"PATH=/usr/sbin:/usr/bin:/sbin:/bin"}, Log: filepath.Join(m.dir, "console"),
-		})
+	if err := m.Port.Attach(b.network); err != nil {
+		b.network.Close()
+		return nil, err
 	}
+	b.keeper, err = b.network.Start(lab.Command{
+		Path: "/bin/sh", Args: append(args, "container=other", "/lib/systemd/systemd"),
+		Env: []string{"PATH=/usr/sbin:/usr/bin:/sbin:/bin"}, Log: filepath.Join(m.dir, "console"),
+	})
 	if err != nil {
 		b.network.Close()
 		return nil, err

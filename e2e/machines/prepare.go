@@ -119,15 +119,16 @@ rm -rf --one-file-system "$0"`
 	cmd := exec.Command("sh", append([]string{"-c", script, work}, groups...)...)
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true}
 	alive, err := cmd.StdinPipe()
-	if err == nil {
-		err = cmd.Start()
+	if err != nil {
+		return func() {}, err
+	}
+	if err := cmd.Start(); err != nil {
+		return func() {}, err
 	}
 	return func() {
-		if err == nil {
-			alive.Close()
-			_ = cmd.Wait() // nobody could do better
-		}
-	}, err
+		alive.Close()
+		_ = cmd.Wait() // nobody could do better
+	}, nil
 }
 
 // mountGroups shows the run's control group to the machines, and enters its CPU group. The lab's own /sys hides them.

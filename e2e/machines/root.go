@@ -112,13 +112,15 @@ func (t tree) startBuild() (wait func() error) {
 	var out bytes.Buffer
 	cmd := enclosed(t.script, args...)
 	cmd.Stdout, cmd.Stderr = &out, &out
-	err := cmd.Start()
+	failed := func(err error) error {
+		return errors.Join(fmt.Errorf("build %s: %w\n%s", t.dir, err, out.Bytes()[max(0, out.Len()-2000):]), os.RemoveAll(partial))
+	}
+	if err := cmd.Start(); err != nil {
+		return func() error { return failed(err) }
+	}
 	return func() error {
-		if err == nil {
-			err = cmd.Wait()
-		}
-		if err != nil {
-			return errors.Join(fmt.Errorf("build %s: %w\n%s", t.dir, err, out.Bytes()[max(0, out.Len()-2000):]), os.RemoveAll(partial))
+		if err := cmd.Wait(); err != nil {
+			return failed(err)
 		}
 		return os.Rename(partial, t.dir)
 	}

@@ -69,7 +69,7 @@ func names(nodes []*lab.Node) []string {
 
 func (p *play) now() time.Duration { return since(p.zero) }
 
-func (p *play) run(ctx context.Context) (err error) {
+func (p *play) run(ctx context.Context) error {
 	ctx, cancel := context.WithCancel(ctx) // also ends the guests of a fault that stays
 	defer cancel()
 	traffic, stopTraffic := context.WithCancel(ctx)
@@ -78,19 +78,21 @@ func (p *play) run(ctx context.Context) (err error) {
 		working.Go(func() { p.clients.come(traffic) })
 		working.Go(func() { p.sessions.keepBusy(traffic) })
 	}
-	for _, s := range p.cell.script() {
-		if err = p.take(ctx, s); err != nil {
-			break
-		}
-	}
-	if err == nil {
-		err = p.awaitResets(ctx)
-	}
+	err := p.takeAll(ctx)
 	p.record.Sessions = p.sessions.finish(ctx)
 	stopTraffic()
 	working.Wait()
 	p.observe()
 	return err
+}
+
+func (p *play) takeAll(ctx context.Context) error {
+	for _, s := range p.cell.script() {
+		if err := p.take(ctx, s); err != nil {
+			return err
+		}
+	}
+	return p.awaitResets(ctx)
 }
 
 func (p *play) observe() {
@@ -100,17 +102,7 @@ func (p *play) observe() {
 
 func (p *play) take(ctx context.Context, s step) error {
 	ph := phase{From: p.now(), Leader: p.leader}
-	nodes := p.nodesOf(s.kind)
-	ph.Nodes = names(nodes)
-	var err error
-	ph.Refusal, err = p.change(ctx, s.kind, nodes)
-	before := p.world
-	p.world = p.world.after(s.kind, ph)
-	err = errors.Join(err, p.moveGateway(before))
-	ph.Changed = p.now()
-	if err == nil {
-		err = p.watch(ctx, s, &ph)
-	}
+	err := p.changeAndWatch(ctx, s, &ph)
 	ph.To = p.now()
 	p.record.Phases = append(p.record.Phases, ph)
 	if err != nil {
@@ -120,6 +112,20 @@ func (p *play) take(ctx context.Context, s step) error {
 		return errors.New("clients fail")
 	}
 	return nil
+}
+
+func (p *play) changeAndWatch(ctx context.Context, s step, ph *phase) (err error) {
+	nodes := p.nodesOf(s.kind)
+	ph.Nodes = names(nodes)
+	ph.Refusal, err = p.change(ctx, s.kind, nodes)
+	before := p.world
+	p.world = p.world.after(s.kind, *ph)
+	err = errors.Join(err, p.moveGateway(before))
+	ph.Changed = p.now()
+	if err != nil {
+		return err
+	}
+	return p.watch(ctx, s, ph)
 }
 
 // nodesOf chooses the nodes of a step.

@@ -62,10 +62,10 @@ func (b *build) read(c cell, play int) (r record, err error) {
 	}
 	defer file.Close()
 	unpacked, err := gzip.NewReader(file)
-	if err == nil {
-		err = json.NewDecoder(unpacked).Decode(&r)
-	}
 	if err != nil {
+		return r, fmt.Errorf("read %s: %w", file.Name(), err)
+	}
+	if err := json.NewDecoder(unpacked).Decode(&r); err != nil {
 		return r, fmt.Errorf("read %s: %w", file.Name(), err)
 	}
 	return r, nil

@@ -68,10 +68,10 @@ func newCampaign(ctx context.Context, o options, out io.Writer) (*campaign, erro
 		return nil, err
 	}
 	c := &campaign{testCluster: f, o: o, rand: rand.New(rand.NewPCG(o.seed, 0)), out: out, statistics: statistics{}, operator: newOperator(f, o.seed)}
-	if err = f.servers.Start(f.Nodes...); err == nil {
-		c.monitor, err = kernelwatch.Listen(f.Nodes)
+	if err := f.servers.Start(f.Nodes...); err != nil {
+		return nil, errors.Join(err, f.Close())
 	}
-	if err != nil {
+	if c.monitor, err = kernelwatch.Listen(f.Nodes); err != nil {
 		return nil, errors.Join(err, f.Close())
 	}
 	c.momentZero = time.Now().Add(-c.monitor.Now())
@@ -196,16 +196,7 @@ func (c *campaign) run(ctx context.Context, count int) (err error) {
 	if err != nil {
 		return err
 	}
-	for i := 0; (count == 0 || i < count) && ctx.Err() == nil && err == nil; i++ {
-		if i > 0 && i%rotation == 0 {
-			if err = c.keepGoing(c.stopClients()); err == nil {
-				err = c.startClients()
-			}
-		}
-		if err == nil {
-			err = c.keepGoing(c.inject(c.pick(all)))
-		}
-	}
+	err = c.injectAll(ctx, all, count)
 	err = errors.Join(err, c.keepGoing(c.stopClients()))
 	fmt.Fprintf(c.out, "\n%s\n%d questions were asked, and %d commands succeeded; this machine stalled %d times for %v or more\n%s",
 		c.monitor.Precision(), c.asked, c.operator.acked, len(c.stallsWithin(kernelwatch.Interval{To: kernelwatch.Never})), lab.ShortestStall, c.statistics)
@@ -221,6 +212,23 @@ func (c *campaign) run(ctx context.Context, count int) (err error) {
 		return c.explain(err)
 	}
 	fmt.Fprintln(c.out, "no rule was broken")
+	return nil
+}
+
+func (c *campaign) injectAll(ctx context.Context, all []fault, count int) error {
+	for i := 0; (count == 0 || i < count) && ctx.Err() == nil; i++ {
+		if i > 0 && i%rotation == 0 {
+			if err := c.keepGoing(c.stopClients()); err != nil {
+				return err
+			}
+			if err := c.startClients(); err != nil {
+				return err
+			}
+		}
+		if err := c.keepGoing(c.inject(c.pick(all))); err != nil {
+			return err
+		}
+	}
 	return nil
 }
 

@@ -60,16 +60,20 @@ func newFrameJudge(ctx context.Context, o options) (*frameJudge, error) {
 		return nil, err
 	}
 	j := &frameJudge{testCluster: f, o: o}
-	if j.answers, err = countAnswers(f.Nodes, o.frames); err == nil {
-		j.sender, err = newFrameSender(f.Clients[0], o)
-	}
-	if err == nil {
-		err = errors.Join(f.StartAll(), f.awaitWhole(ctx))
-	}
-	if err != nil {
+	if err := j.begin(ctx); err != nil {
 		return nil, errors.Join(fmt.Errorf("%w\n%s", err, f.LogTails(endLines)), j.close())
 	}
 	return j, nil
+}
+
+func (j *frameJudge) begin(ctx context.Context) (err error) {
+	if j.answers, err = countAnswers(j.Nodes, j.o.frames); err != nil {
+		return err
+	}
+	if j.sender, err = newFrameSender(j.Clients[0], j.o); err != nil {
+		return err
+	}
+	return errors.Join(j.StartAll(), j.awaitWhole(ctx))
 }
 
 func (j *frameJudge) close() (err error) {

@@ -76,12 +76,12 @@ func addGuest(ctx context.Context, s *site.Site, i int) (*lab.Namespace, *lab.Po
 		return nil, nil, err
 	}
 	port := s.Service.BarePort(guest.Name, byte(firstGuest+i))
-	err = port.Attach(guest)
-	if err == nil {
-		const script = "address add %s/24 dev %[3]s\naddress add %[2]s/64 dev %[3]s nodad\nlink set %[3]s up"
-		err = lab.IP(ctx, guest, fmt.Sprintf(script, port.Addr, port.IPv6, port.Device))
+	if err := port.Attach(guest); err != nil {
+		guest.Close()
+		return nil, nil, err
 	}
-	if err != nil {
+	const script = "address add %s/24 dev %[3]s\naddress add %[2]s/64 dev %[3]s nodad\nlink set %[3]s up"
+	if err := lab.IP(ctx, guest, fmt.Sprintf(script, port.Addr, port.IPv6, port.Device)); err != nil {
 		guest.Close()
 		return nil, nil, err
 	}

@@ -112,18 +112,25 @@ func unpack(ctx context.Context, file string, root *os.Root) error {
 	if err := cmd.Start(); err != nil {
 		return err
 	}
-	files := tar.NewReader(pipe)
-	for err == nil {
-		var h *tar.Header
-		if h, err = files.Next(); err == nil {
-			err = extract(root, h, files)
-		}
-	}
+	err = extractAll(root, tar.NewReader(pipe))
 	if errors.Is(err, io.EOF) {
 		err = nil
 	}
 	_, rest := io.Copy(io.Discard, pipe) // or dpkg-deb could not end
 	return errors.Join(err, rest, cmd.Wait())
+}
+
+// extractAll returns io.EOF at the end of the archive.
+func extractAll(root *os.Root, files *tar.Reader) error {
+	for {
+		h, err := files.Next()
+		if err != nil {
+			return err
+		}
+		if err := extract(root, h, files); err != nil {
+			return err
+		}
+	}
 }
 
 func extract(root *os.Root, h *tar.Header, content io.Reader) error {
