@@ -4,12 +4,12 @@ import (
 	"errors"
 	"fmt"
 	"net/netip"
-	"slices"
 	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"earshot/coordinator/api"
@@ -36,9 +36,7 @@ func (f *coordinatorFixture) leased(t *testing.T, when string) {
 	if left, _ := f.kernel.LeaseLeft(); left == 0 {
 		t.Errorf("%s: no lease", when)
 	}
-	if f.store.State().Nodes["a"].Failed {
-		t.Errorf("%s: dead", when)
-	}
+	assert.False(t, f.store.State().Nodes["a"].Failed, "%s: dead", when)
 }
 
 // A service that a node cannot carry costs that node its share of that service,
@@ -89,9 +87,7 @@ func TestAServiceThatANodeCannotCarryCostsThatServiceAlone(t *testing.T) {
 		f.kernel.SetUnsupported("mail", nil)
 		time.Sleep(2 * time.Second)
 		f.kernel.Mu.Lock()
-		if !slices.Contains(f.kernel.Announced, "mail") {
-			t.Errorf("announced again: %q", f.kernel.Announced)
-		}
+		assert.Contains(t, f.kernel.Announced, "mail", "announced again")
 		f.kernel.Mu.Unlock()
 		shares("when it can be again", 2, 2)
 		if problems := strings.Join(f.problems(), "\n"); strings.Contains(problems, "eht1") {
@@ -117,9 +113,7 @@ func TestAServiceThatNobodyCanCarry(t *testing.T) {
 		if n := f.owned("web", "a"); n != 4 {
 			t.Errorf("%d buckets of web", n)
 		}
-		if slices.Contains(kernel.Announced, "mail") {
-			t.Error("the address of mail was announced")
-		}
+		assert.NotContains(t, kernel.Announced, "mail", "the address of mail was announced")
 	})
 }
 

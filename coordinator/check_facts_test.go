@@ -4,6 +4,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+
 	"earshot/raftstore/cluster"
 )
 
@@ -22,8 +24,6 @@ func TestStandbyFailureIsRememberedForSomeTime(t *testing.T) {
 		{after: time.Second, node: forgiven, want: false},
 	} {
 		now = now.Add(step.after)
-		if got := r.lately(now, step.node, "db"); got != step.want {
-			t.Errorf("%+v: %v", step, got)
-		}
+		assert.Equal(t, step.want, r.lately(now, step.node, "db"), "%+v", step)
 	}
 }

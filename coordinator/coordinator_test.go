@@ -101,9 +101,7 @@ func TestLoneNodeTakesEverythingAndHoldsALease(t *testing.T) {
 		if left, _ := f.kernel.LeaseLeft(); left < 200*time.Millisecond || left > 270*time.Millisecond {
 			t.Fatalf("lease of %v", left)
 		}
-		if len(f.kernel.Announced) == 0 {
-			t.Fatal("the address was not announced")
-		}
+		require.NotEmpty(t, f.kernel.Announced, "the address was not announced")
 	})
 }
 
@@ -124,9 +122,7 @@ func TestSilentNodesBucketsAreTakenAtOnce(t *testing.T) {
 		if n := f.own().Len(); n != 16 {
 			t.Fatalf("%d buckets after b's time is over", n)
 		}
-		if !f.store.State().Nodes["b"].Failed {
-			t.Fatal("b is not marked failed")
-		}
+		require.True(t, f.store.State().Nodes["b"].Failed, "b is not marked failed")
 	})
 }
 
@@ -151,9 +147,7 @@ func TestDrainEndsWhenTwoLooksFindNoFlowP16(t *testing.T) {
 		}
 		f.setFlows(0)
 		time.Sleep(drainPoll + 50*time.Millisecond)
-		if from := f.slot(0).FormerOwners; len(from) != 1 {
-			t.Fatal("the drain ended after a single look without a flow")
-		}
+		require.Len(t, f.slot(0).FormerOwners, 1, "the drain ended after a single look without a flow")
 		time.Sleep(drainPoll)
 		if from := f.slot(0).FormerOwners; len(from) != 0 {
 			t.Fatalf("the drain goes on without a flow: %v", f.slot(0))
@@ -179,13 +173,9 @@ func TestDrainEndsAtItsLimit(t *testing.T) {
 		defer f.stop()
 		f.setFlows(3)
 		time.Sleep(55 * time.Second)
-		if from := f.slot(0).FormerOwners; len(from) != 1 {
-			t.Fatal("the drain ended before its limit of a minute")
-		}
+		require.Len(t, f.slot(0).FormerOwners, 1, "the drain ended before its limit of a minute")
 		time.Sleep(10 * time.Second)
-		if from := f.slot(0).FormerOwners; len(from) != 0 {
-			t.Fatal("the drain goes on beyond its limit")
-		}
+		require.Empty(t, f.slot(0).FormerOwners, "the drain goes on beyond its limit")
 		f.kernel.Mu.Lock()
 		defer f.kernel.Mu.Unlock()
 		if !slices.Equal(f.kernel.Resets, []string{"web 0"}) {

@@ -7,6 +7,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"earshot/hashmode"
@@ -49,9 +50,7 @@ func TestCutDrainLastsWhileNewOwnerAsksAboutSYNs(t *testing.T) {
 				drains(false)
 				f.kernel.Mu.Lock()
 				defer f.kernel.Mu.Unlock()
-				if len(f.kernel.Resets) == 0 {
-					t.Error("connections are left, whose clients hear of nothing")
-				}
+				assert.NotEmpty(t, f.kernel.Resets, "connections are left, whose clients hear of nothing")
 			})
 		})
 	}
@@ -85,14 +84,10 @@ func TestAMomentWithoutCarrierEndsNoFlow(t *testing.T) {
 		}
 		deaf(false)
 		time.Sleep(2 * flowsLostAfter)
-		if !keeps() {
-			t.Error("the flows are given up though the link is back")
-		}
+		assert.True(t, keeps(), "the flows are given up though the link is back")
 		deaf(true)
 		time.Sleep(flowsLostAfter + 2*drainPoll)
-		if keeps() {
-			t.Error("the flows of a link that stays down are not given up")
-		}
+		assert.False(t, keeps(), "the flows of a link that stays down are not given up")
 	})
 }
 

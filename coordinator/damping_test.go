@@ -7,6 +7,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"earshot/coordinator/api"
@@ -95,9 +96,7 @@ func (sc *scriptedCluster) assertDeathsInTime(names ...string) {
 		}
 	}
 	for _, name := range names {
-		if !judged[name] {
-			sc.t.Errorf("%s was not judged", name)
-		}
+		assert.True(sc.t, judged[name], "%s was not judged", name)
 	}
 }
 
@@ -141,9 +140,7 @@ func TestDampingLimitsMovesUnderRandomFaults(t *testing.T) {
 				}
 				sc.assertMovesDamped()
 				sc.assertNoRebalanceAfterDeath()
-				if len(rebalanceTimes(sc.logged())) == 0 {
-					t.Error("nothing was ever evened out: the test shows nothing")
-				}
+				assert.NotEmpty(t, rebalanceTimes(sc.logged()), "nothing was ever evened out: the test shows nothing")
 			})
 		})
 	}
@@ -262,9 +259,7 @@ func TestSharesAreEvenedOutInRounds(t *testing.T) {
 			_, err := sc.c.server.SetOut(t.Context(), api.WishRequest{Node: "a", Out: out})
 			require.NoError(t, err)
 		}
-		if hasPreferred() {
-			t.Fatal("it has these buckets anyway: the test shows nothing")
-		}
+		require.False(t, hasPreferred(), "it has these buckets anyway: the test shows nothing")
 		sc.c.node.setPrefer(map[string]string{"web": preferred.String()})
 		time.Sleep(startGrace*sc.timing.Lease + 10*d.Round)
 		if !hasPreferred() {
@@ -299,13 +294,9 @@ func TestFormationDoesNotWait(t *testing.T) {
 		sc.join("b")
 		time.Sleep(time.Second)
 		sc.hasBuckets("b", true)
-		if sc.Store.State().Formed {
-			t.Fatal("formed though a node has just come")
-		}
+		require.False(t, sc.Store.State().Formed, "formed though a node has just come")
 		time.Sleep(6 * time.Second)
-		if !sc.Store.State().Formed {
-			t.Fatal("not formed")
-		}
+		require.True(t, sc.Store.State().Formed, "not formed")
 		sc.join("c")
 		time.Sleep(4 * time.Second)
 		sc.hasBuckets("c", false)
@@ -400,9 +391,7 @@ func TestNoBucketWaitsForProbation(t *testing.T) {
 		sc.owns("b", 30)
 		sc.setIll("c", "web", false)
 		time.Sleep(2 * time.Second)
-		if sc.Store.State().Nodes["c"].Serves("web") {
-			t.Error("a node that flaps serves again before its time")
-		}
+		assert.False(t, sc.Store.State().Nodes["c"].Serves("web"), "a node that flaps serves again before its time")
 		// The death of b gives them to c, held or not.
 		sc.kill("b")
 		time.Sleep(sc.timing.DeadAfter(sc.timing.Lease) + 4*sc.timing.Renew)

@@ -7,6 +7,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"earshot/coordinator/coordtest"
@@ -56,9 +57,7 @@ func heardAgain(t *testing.T, lost, told int) (err error) {
 		go func() { done <- c.Run(ctx, coordtest.NewIdleListener(), func() {}) }()
 		time.Sleep((startGrace + 3) * timing.Lease)
 		st := store.State()
-		if !st.Nodes["b"].Failed {
-			t.Error("b is not dead")
-		}
+		assert.True(t, st.Nodes["b"].Failed, "b is not dead")
 		_, err = c.node.leader.Grant(ctx, protocol.Renewal{Node: "b", ServerID: "id-b", Process: 1, Progress: protocol.Progress{Applied: st.Index, Released: st.Index}})
 		cancel()
 		if ended := <-done; ended != nil {

@@ -4,11 +4,12 @@ import (
 	"log/slog"
 	"net/http"
 	"net/http/httptest"
-	"slices"
 	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/stretchr/testify/assert"
 
 	"earshot/coordinator/coordtest"
 	"earshot/coordinator/plan"
@@ -45,9 +46,7 @@ func TestServicesOfAFileRaiseNoFormatAtAStart(t *testing.T) {
 		newer := coordtest.Definition("mail", 4)
 		newer.Grace = time.Second
 		names := upgraded(t, newReloadFixture(t), 4, plain, newer).State().ServiceNames()
-		if !slices.Equal(names, []string{"admin", "web"}) {
-			t.Errorf("the services are %v", names)
-		}
+		assert.Equal(t, []string{"admin", "web"}, names, "the services")
 	})
 }
 
@@ -63,9 +62,7 @@ func TestTheLastTwoNodesAreAPairOnlyIfTheFormatHasPairsS23(t *testing.T) {
 			f.Join("c", 1)
 			f.Die("c")
 			pair := upgraded(t, f, reads).State().Pair
-			if pair.On() != (grace > 0) {
-				t.Errorf("with a grace of %v, the pair is %+v", grace, pair)
-			}
+			assert.Equal(t, grace > 0, pair.On(), "with a grace of %v, the pair is %+v", grace, pair)
 		})
 	}
 }

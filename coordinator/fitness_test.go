@@ -9,6 +9,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"earshot/coordinator/coordtest"
@@ -98,9 +99,7 @@ func TestUnhealthyNodeGivesUpItsShareAndGetsItBack(t *testing.T) {
 		if from := f.slot(0).FormerOwners; len(from) != 1 {
 			t.Errorf("the drain ended with a flow left: %+v", f.slot(0))
 		}
-		if len(f.kernel.Resets) > 0 {
-			t.Errorf("connections reset: %q", f.kernel.Resets)
-		}
+		assert.Empty(t, f.kernel.Resets, "connections reset")
 		checks.setVerdict(well)
 		time.Sleep(400 * time.Millisecond)
 		if n := f.own().Len(); n != 2 {

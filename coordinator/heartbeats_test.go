@@ -5,6 +5,8 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/stretchr/testify/require"
+
 	"earshot/coordinator/coordtest"
 	"earshot/coordinator/protocol"
 	"earshot/raftstore/cluster"
@@ -17,9 +19,7 @@ func TestRequestsToADeadLeaderDoNotConfirmIt(t *testing.T) {
 		c, store := threeNodes(t)
 		lead := cluster.Leadership{Term: coordtest.Term, Addr: "b:7440", ServerID: store.State().Nodes["b"].ServerID}
 		store.Change(func() { store.Lead = lead })
-		if !c.Confirm(lead.Term, lead.ServerID) {
-			t.Fatal("the leader is not confirmed")
-		}
+		require.True(t, c.Confirm(lead.Term, lead.ServerID), "the leader is not confirmed")
 		time.Sleep(100 * time.Millisecond)
 		if r := c.node.Renewal(); r.Confirms != 0 {
 			t.Errorf("the request confirms term %d", r.Confirms)

@@ -7,6 +7,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"earshot/coordinator/api"
@@ -153,9 +154,7 @@ func (sc *scriptedCluster) assertFewShifts() {
 			sc.t.Errorf("more than %d buckets were shifted within a minute", most)
 		}
 	}
-	if len(times) == 0 {
-		sc.t.Error("nothing was ever shifted: the test shows nothing")
-	}
+	assert.NotEmpty(sc.t, times, "nothing was ever shifted: the test shows nothing")
 }
 
 // Without the word of a node that may have flows, nobody is taken for cool.
@@ -165,8 +164,6 @@ func TestLoadMovesNeedReportsOfAllNodes(t *testing.T) {
 		defer sc.stop()
 		sc.set("c", func(follower *fakeFollower) { follower.mute = true })
 		time.Sleep(2 * time.Minute)
-		if moved := rebalanceTimes(sc.logged()); len(moved) > 0 {
-			t.Errorf("moved %v", moved)
-		}
+		assert.Empty(t, rebalanceTimes(sc.logged()), "moved")
 	})
 }

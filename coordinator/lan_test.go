@@ -15,6 +15,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"earshot/coordinator/api"
@@ -415,9 +416,7 @@ func when(holds bool, word string) string {
 
 func (m *lanMachine) assertView(want string) {
 	m.lan.t.Helper()
-	if got := m.view(); got != want {
-		m.lan.t.Errorf("%s: %q, want %q", m.name, got, want)
-	}
+	assert.Equal(m.lan.t, want, m.view(), m.name)
 }
 
 // realSurvivor is for tests that call the functions of its config.

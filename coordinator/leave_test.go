@@ -22,9 +22,7 @@ func TestLeavingNodeFinishesTaking(t *testing.T) {
 		pin := &cluster.Pin{Service: "web", Buckets: "0-3", Node: "a"}
 		require.NoError(t, f.client.Execute(t.Context(), cluster.Command{Pin: pin}))
 		time.Sleep(10 * time.Millisecond)
-		if f.kernel.Service("web").TakingOver.Empty() {
-			t.Fatal("nothing is being taken")
-		}
+		require.False(t, f.kernel.Service("web").TakingOver.Empty(), "nothing is being taken")
 		leaving, cancel := context.WithTimeout(t.Context(), 3*time.Second)
 		defer cancel()
 		f.Leave(leaving)

@@ -174,9 +174,7 @@ func TestNetworkTestsAreLimited(t *testing.T) {
 			})
 		}
 		synctest.Wait()
-		if err := takePart(); !errors.Is(err, handlers.ErrBusy) {
-			t.Errorf("one too many: %v", err)
-		}
+		assert.ErrorIs(t, takePart(), handlers.ErrBusy, "one too many")
 		close(wire.hold)
 		tests.Wait()
 		assert.NoError(t, takePart(), "afterwards")

@@ -52,9 +52,7 @@ func TestEventsFromAgentStartToEnd(t *testing.T) {
 		defer l.Close()
 		time.Sleep(time.Second)
 		// What the log had of the past is told as the state of things, not as news.
-		if got, want := heard(t, l), []string{"leader a", "quorum a", "lease a", "warning"}; !slices.Equal(got, want) {
-			t.Fatalf("at its start: %q, want %q", got, want)
-		}
+		require.Equal(t, []string{"leader a", "quorum a", "lease a", "warning"}, heard(t, l), "at its start")
 		time.Sleep(startGrace * 300 * time.Millisecond)
 		got := heard(t, l)
 		if len(got) < 3 || got[0] != "fail b" || got[1] != "lose b web 8-15" && got[1] != "lose b web 0-7" || !strings.HasPrefix(got[2], "gain a web ") {
@@ -62,16 +60,12 @@ func TestEventsFromAgentStartToEnd(t *testing.T) {
 		}
 		require.NoError(t, f.client.Execute(t.Context(), cluster.Command{SetOut: &cluster.SetOut{Node: "b", Out: true}}))
 		time.Sleep(time.Second)
-		if got, want := heard(t, l), []string{"out b"}; !slices.Equal(got, want) {
-			t.Fatalf("a wish: %q, want %q", got, want)
-		}
+		require.Equal(t, []string{"out b"}, heard(t, l), "a wish")
 		f.kernel.Mu.Lock()
 		f.kernel.NoCarrier = true
 		f.kernel.Mu.Unlock()
 		time.Sleep(20 * time.Second)
-		if got := heard(t, l); !slices.Contains(got, "sick a web") {
-			t.Fatalf("without a carrier: %q", got)
-		}
+		require.Contains(t, heard(t, l), "sick a web", "without a carrier")
 		f.store.Change(func() { f.store.Lead = cluster.Leadership{Term: coordtest.Term + 1} })
 		time.Sleep(time.Second)
 		if got := heard(t, l); !slices.Contains(got, "no_quorum a") || !slices.Contains(got, "no_lease a") {
@@ -103,9 +97,7 @@ func TestLogReplayPublishesNoEvents(t *testing.T) {
 			f.store.Mu.Unlock()
 			time.Sleep(time.Second)
 		}
-		if got := heard(t, l); len(got) != 0 {
-			t.Fatalf("before the first lease: %q", got)
-		}
+		require.Empty(t, heard(t, l), "before the first lease")
 		f.store.Change(func() { f.store.Lead = lead })
 		time.Sleep(time.Second)
 		if got := heard(t, l); slices.Contains(got, "join b") || !slices.Contains(got, "lease a") {

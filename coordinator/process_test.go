@@ -9,6 +9,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"earshot/coordinator/coordtest"
@@ -52,9 +53,7 @@ func TestProcessNumberJumpsAreSavedAndLoggedOnceV1(t *testing.T) {
 		for range 2 {
 			n.process.Pass(n.process.Load())
 			synctest.Wait()
-			if store.saved.Load() != n.process.Load() {
-				t.Errorf("saved %d, want %d", store.saved.Load(), n.process.Load())
-			}
+			assert.Equal(t, n.process.Load(), store.saved.Load(), "saved")
 			if strings.Count(log.String(), "a clone of it has run") != 1 {
 				t.Errorf("want one warning: %q", log.String())
 			}

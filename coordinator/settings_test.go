@@ -146,9 +146,7 @@ func TestDifferencesFollowFileAndCluster(t *testing.T) {
 	f := newReloadFixture(t)
 	assertDifferences := func(when string, n int) {
 		t.Helper()
-		if got := f.file.differences(f.cfg.Node, f.store.State()); len(got) != n {
-			t.Errorf("%s: %q", when, got)
-		}
+		assert.Len(t, f.file.differences(f.cfg.Node, f.store.State()), n, when)
 	}
 	assertDifferences("as in the cluster", 0)
 	f.next.Services = []cluster.Definition{coordtest.Definition("web", 4), coordtest.Definition("mail", 4)}
@@ -177,9 +175,7 @@ func TestAnOldStateIsNotCompared(t *testing.T) {
 			t.Errorf("problems %q", got)
 		}
 		f.progress.Learn(protocol.ProgressOfAll{"a": {Applied: f.store.State().Index + 1}})
-		if got := f.problems(); len(got) != 0 {
-			t.Errorf("problems by an old state: %q", got)
-		}
+		assert.Empty(t, f.problems(), "problems by an old state")
 	})
 }
 

@@ -30,9 +30,7 @@ func TestLeaderWithLongerLeaseDeclaresSilentNodeDead(t *testing.T) {
 		done := make(chan error, 1)
 		go func() { done <- c.Run(ctx, coordtest.NewIdleListener(), func() {}) }()
 		time.Sleep((startGrace + 2) * 3 * time.Second)
-		if !store.State().Nodes["b"].Failed {
-			t.Error("silent for half a minute, and not judged")
-		}
+		assert.True(t, store.State().Nodes["b"].Failed, "silent for half a minute, and not judged")
 		cancel()
 		assert.NoError(t, <-done)
 	})

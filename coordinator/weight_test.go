@@ -56,9 +56,7 @@ func TestWeightIsFollowed(t *testing.T) {
 			t.Helper()
 			time.Sleep(time.Second + timing.Lease)
 			s := c.server.Reporter.Status(ctx)
-			if got := s.Nodes[0].Weight; got != want {
-				t.Errorf("weight %d, not %d", got, want)
-			}
+			assert.Equal(t, want, s.Nodes[0].Weight, "weight")
 			told := slices.ContainsFunc(s.Nodes[0].Problems, func(p string) bool { return strings.Contains(p, problem) })
 			if problem != "" && !told || problem == "" && strings.Contains(strings.Join(s.Nodes[0].Problems, " "), "weight") {
 				t.Errorf("problems %q, want %q", s.Nodes[0].Problems, problem)

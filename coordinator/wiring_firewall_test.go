@@ -5,6 +5,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+
 	"earshot/internal/cause"
 	"earshot/internal/warning"
 	"earshot/raftstore/cluster"
@@ -48,9 +50,7 @@ func TestWiredFirstLeaseFollowsTheFirstReadingF1(t *testing.T) {
 		time.Sleep(lanBeat + lanPoll)
 		take(b, &b.renewals)
 		l.await("b asks for a lease", func() bool { return len(read(b, &b.renewals)) > 0 })
-		if len(read(b, &b.agent.wire.readings)) == 0 {
-			t.Error("b has not read its firewall")
-		}
+		assert.NotEmpty(t, read(b, &b.agent.wire.readings), "b has not read its firewall")
 	})
 }
 

@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"earshot/coordinator/api"
@@ -71,9 +72,7 @@ func TestWiredRecoveryLearnsThatTheLastAgentHeardNobody(t *testing.T) {
 			err = os.WriteFile(filepath.Join(dir, historyFile), append(line, '\n'), 0o600)
 		}
 		require.NoError(t, err)
-		if got := HeardNobody(dir); got != want {
-			t.Errorf("after the event %s: %v", last, got)
-		}
+		assert.Equal(t, want, HeardNobody(dir), "after the event %s", last)
 	}
 }
 

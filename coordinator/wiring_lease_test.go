@@ -124,17 +124,13 @@ func TestWiredFollowerConfirmsOnlyTheNewestLeaderP2(t *testing.T) {
 			asks           bool
 		}{{message: "{}", term: term, confirms: term, asks: true}, {message: "{}", term: term - 1, asks: true}, {message: "{no", term: term}} {
 			time.Sleep(l.timing.Renew)
-			if got := b.agent.Confirm(row.term, "id-a"); got != (row.term == term) {
-				t.Errorf("%+v: confirmed: %v", row, got)
-			}
+			assert.Equal(t, row.term == term, b.agent.Confirm(row.term, "id-a"), "%+v: confirmed", row)
 			var r protocol.Renewal
 			asks := json.Unmarshal(b.agent.Answer(row.term, "id-a", []byte(row.message)), &r) == nil
 			if asks != row.asks || r.Confirms != row.confirms {
 				t.Errorf("%+v: asks: %v, and confirms %d", row, asks, r.Confirms)
 			}
-			if again := b.agent.Answer(row.term, "id-a", []byte(row.message)); again != nil {
-				t.Errorf("%+v: asks again at once: %s", row, again)
-			}
+			assert.Nil(t, b.agent.Answer(row.term, "id-a", []byte(row.message)), "%+v: asks again at once", row)
 		}
 		for i, name := range slices.Repeat([]string{"c", "a"}, 8) {
 			next := term + uint64(i) + 1
@@ -261,9 +257,7 @@ func TestWiredStoreReachesLeaderAndKernel(t *testing.T) {
 		term, voters := a.agent.store.Term(), a.agent.store.Servers()
 		b.suffer(lanFaults{noTCP: true})
 		assert.NoError(t, a.agent.ConfirmedBy(term, voters), "a and c are a majority")
-		if a.agent.ConfirmedBy(term, voters[:2]) == nil {
-			t.Error("a is a majority of a and b")
-		}
+		assert.Error(t, a.agent.ConfirmedBy(term, voters[:2]), "a is a majority of a and b")
 		b.suffer(lanFaults{})
 		time.Sleep(2 * lanLease)
 		before := b.kernel.announcements()
@@ -325,9 +319,7 @@ func TestWiredKernelsServeWhileAgentsRestartP33(t *testing.T) {
 			if read(b, &l.leader) != b {
 				t.Errorf("%+v: b does not lead", row)
 			}
-			if extended := a.kernel.extended > 0; extended != row.ofTwo {
-				t.Errorf("%+v: the restart lease only extends a running one: %v", row, extended)
-			}
+			assert.Equal(t, row.ofTwo, a.kernel.extended > 0, "%+v: the restart lease only extends a running one", row)
 			b.end((*Coordinator).Leave) // the quorum ends with it
 			l.keepsShares(2*lanLease, "web", row.shares)
 			a.start()
@@ -370,9 +362,7 @@ func TestWiredAgentThatEndsHandsAllOverP35(t *testing.T) {
 			if !last.Leaving || read(a, &l.leader) == a || took > 4*lanLease {
 				t.Errorf("%s: it has taken %v, its last request is %+v", name, took, last)
 			}
-			if last.Process != a.process {
-				t.Errorf("%s: a request for a restart lease has failed", name)
-			}
+			assert.Equal(t, a.process, last.Process, "%s: a request for a restart lease has failed", name)
 			if !row.handsOver {
 				return
 			}
@@ -431,9 +421,7 @@ func TestWiredAgentFinishesItsMovesBeforeARestartP34(t *testing.T) {
 			}
 			l.commit(pin("web", "5", "a"))
 			time.Sleep(lanLease / 2)
-			if !b.kernel.Service("web").Own.Has(5) {
-				t.Errorf("%s: it closes a bucket that it cannot release any more", name)
-			}
+			assert.True(t, b.kernel.Service("web").Own.Has(5), "%s: it closes a bucket that it cannot release any more", name)
 		})
 	}
 }
@@ -462,8 +450,6 @@ func TestWiredAgentWithAQuorumGoesOnWaitingP35(t *testing.T) {
 		l.start()
 		done := time.Now().Add(2 * l.timing.Tick)
 		a.agent.awaitWithQuorum(t.Context(), func() bool { return time.Now().After(done) })
-		if time.Now().Before(done) {
-			t.Error("it gives up although it gets leases")
-		}
+		assert.False(t, time.Now().Before(done), "it gives up although it gets leases")
 	})
 }

@@ -6,6 +6,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+
 	"earshot/coordinator/event"
 	"earshot/coordinator/health"
 	"earshot/internal/warning"
@@ -61,9 +63,7 @@ func TestWiredOneOfTwoServesUntilTheVoterReturnsS8S12(t *testing.T) {
 		l.awaitShares("web", "a3 b3")
 		a.assertView("answers")
 		b.assertView("answers")
-		if got := b.events(event.Survive, event.Survived); !slices.Equal(got, []event.Type{event.Survive, event.Survived}) {
-			t.Errorf("events: %q", got)
-		}
+		assert.Equal(t, []event.Type{event.Survive, event.Survived}, b.events(event.Survive, event.Survived), "events")
 	})
 }
 
@@ -81,9 +81,7 @@ func TestWiredRepeatedClaimPublishesNoNewEventS10(t *testing.T) {
 		b.suffer(lanFaults{})
 		l.awaitShares("web", "b6")
 		time.Sleep(4 * lanLease)
-		if got := b.events(event.Survive, event.Survived); !slices.Equal(got, []event.Type{event.Survive}) {
-			t.Errorf("events: %q", got)
-		}
+		assert.Equal(t, []event.Type{event.Survive}, b.events(event.Survive, event.Survived), "events")
 	})
 }
 
@@ -146,9 +144,7 @@ func TestWiredThirdNodeDoesNotJoinBesideAClaimS9(t *testing.T) {
 		l.throughout(lanLease, "a node may join at rest", mayGrow)
 		a.powerOff()
 		l.awaitShares("web", "b6")
-		if b.agent.MayGrow() == nil {
-			t.Error("the claimant lets a node join")
-		}
+		assert.Error(t, b.agent.MayGrow(), "the claimant lets a node join")
 		b.suffer(lanFaults{noTCP: true, noBeacons: true})
 		a.start()
 		l.await("a has the state", func() bool { return a.facts().store.State().OfTwo("a") })
@@ -287,9 +283,7 @@ func TestWiredVoterThatFailsItsClientsStandsAsideS21(t *testing.T) {
 				l.awaitShares("web", "a6")
 				row.fault.noTCP = true
 				a.suffer(row.fault)
-				if a.facts().realSurvivor().PairEnded(l.state()) {
-					t.Error("the pair has ended")
-				}
+				assert.False(t, a.facts().realSurvivor().PairEnded(l.state()), "the pair has ended")
 				l.awaitShares("web", row.want)
 				l.keepsShares(5*lanLease, "web", row.want)
 			})

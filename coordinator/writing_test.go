@@ -6,6 +6,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"earshot/coordinator/coordtest"
@@ -50,8 +51,6 @@ func TestARenewalKnowsOfTheMapUnderWayP5(t *testing.T) {
 				t.Errorf("after %v: nothing is written, and map %d is missing", time.Since(began), due)
 			}
 		}
-		if seen == 0 {
-			t.Error("no map was written meanwhile")
-		}
+		assert.NotZero(t, seen, "no map was written meanwhile")
 	})
 }

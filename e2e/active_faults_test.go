@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"earshot/e2e/lab"
@@ -62,9 +63,7 @@ func TestASurvivorKeepsItsServerO12(t *testing.T) {
 		statusSays(t, survivor, "serves alone", survivor.Name+" active")
 		c.undisturbed(survivor, began)
 	}
-	if got := lines(); slices.Contains(got, survivor.Name+" db standby begins") {
-		t.Errorf("the last server was stopped: %q", got)
-	}
+	assert.NotContains(t, lines(), survivor.Name+" db standby begins", "the last server was stopped")
 }
 
 func TestASurvivorIsThePrimaryAfterAPowerCutO12(t *testing.T) {
@@ -174,9 +173,7 @@ func TestAGraceCoversTheLinkAndAMoveO9(t *testing.T) {
 	c.logs(next, active.Name+" is down", 1)
 	require.NoError(c.t, active.Resume())
 	statusSays(t, next, "[stop_pending]")
-	if got := lines(); len(got) > 0 {
-		t.Errorf("before the old server has stopped: %q", got)
-	}
+	assert.Empty(t, lines(), "before the old server has stopped")
 	c.setFile(active, "hold-standby", false)
 	c.served(active)
 }

@@ -6,6 +6,9 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"earshot/e2e/lab"
 	"earshot/internal/devtools/testenv"
 )
@@ -38,9 +41,7 @@ func (g *guestCluster) assertCheckFails(texts ...string) {
 	for _, m := range g.both() {
 		said, code := m.try("earshot check")
 		testenv.Contains(g.t, said, texts...)
-		if code == 0 {
-			g.t.Errorf("the check passes on %s:\n%s", m.Name, said)
-		}
+		assert.NotZero(g.t, code, "the check passes on %s:\n%s", m.Name, said)
 	}
 }
 
@@ -129,9 +130,7 @@ func TestAGatewayThatHoldsTheAddressIsNoProxy(t *testing.T) {
 	g.script(g.router.Namespace, fmt.Sprintf("ip addr add %s/24 dev eth1", g.vip))
 	holder := "the host with MAC " + g.router.Port.MAC.String()
 	said, code := g.n1.try(g.initCommand())
-	if code == 0 {
-		t.Fatalf("init takes the gateway's address:\n%s", said)
-	}
+	require.NotZero(t, code, "init takes the gateway's address:\n%s", said)
 	testenv.Contains(t, said, holder)
 	if !full {
 		return

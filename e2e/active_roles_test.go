@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"earshot/e2e/internal/writers"
@@ -93,14 +94,11 @@ func TestAMoveWaitsForBothServersR7R8(t *testing.T) {
 	c.setFile(a, "fail-standby", true)
 	c.setFile(b, "hold-active", true)
 	c.refuses(b, "has failed to stop db on "+a.Name, "move", "db", b.Name)
-	if got := lines(runs(a.Name, "standby")...); slices.Contains(got, b.Name+" db active begins") {
-		t.Errorf("two servers: %q", got)
-	}
+	assert.NotContains(t, lines(runs(a.Name, "standby")...), b.Name+" db active begins", "two servers")
 	c.holders()
 	c.setFile(a, "fail-standby", false)
-	if statusSays(t, a, "until "+b.Name+" has started"); c.runsServer(a) {
-		t.Error("the stop was not repeated")
-	}
+	statusSays(t, a, "until "+b.Name+" has started")
+	assert.False(t, c.runsServer(a), "the stop was not repeated")
 	c.setFile(b, "hold-active", false)
 	c.healthy()
 
@@ -134,9 +132,8 @@ func TestAWorkingServerIsNotStoppedR6(t *testing.T) {
 	c.undisturbed(active, began)
 	hasPower(t, c.Lab, voter)
 	statusSays(t, voter, voter.Name+" standby", active.Name+" active")
-	if c.undisturbed(active, began); slices.Contains(lines(), active.Name+" db standby begins") {
-		t.Error("the server was stopped")
-	}
+	c.undisturbed(active, began)
+	assert.NotContains(t, lines(), active.Name+" db standby begins", "the server was stopped")
 }
 
 func TestADeadStandbyIsAWarningO7(t *testing.T) {
@@ -207,9 +204,8 @@ func TestAGraceDelaysTheTakeoverO9(t *testing.T) {
 				time.Sleep(2 * time.Second) // the fault
 				require.NoError(c.t, n.Resume())
 				c.healthy()
-				if c.undisturbed(n, began); len(lines()) > 0 {
-					t.Errorf("a pause of %s has run the hook", n.Name)
-				}
+				c.undisturbed(n, began)
+				assert.Empty(t, lines(), "a pause of %s has run the hook", n.Name)
 			}
 			last, _ := leaderOf(t, c.Lab) // of two nodes, the other one has to claim
 			if command(t, last, "move", "db", last.Name); nodes == 2 {

@@ -400,9 +400,7 @@ func TestAServiceChangesToOneActiveNodeAndBack(t *testing.T) {
 	command(t, n1, "service", "set", "db", "active=all", "mac_mode=multicast", "--yes")
 	c.holders(c.Nodes...)
 	whole(t, c.Lab, formLimit)
-	if said := command(t, n1, "service", "set", "db", "active=one", "--yes"); !strings.Contains(said, "all open connections are reset") {
-		t.Errorf("the plan says:\n%s", said)
-	}
+	testenv.Contains(t, command(t, n1, "service", "set", "db", "active=one", "--yes"), "all open connections are reset")
 	c.healthy()
 	var err error
 	c.watch, err = writers.Start(c.Lab, netip.AddrPortFrom(c.vip, dbPort))

@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"earshot/e2e/lab"
@@ -136,9 +137,7 @@ func loggedOnce(t *testing.T, log, message string) {
 			t.Errorf("logged %d times: %s", n, what)
 		}
 	}
-	if told == 0 {
-		t.Errorf("no %q in the log:\n%s", message, log)
-	}
+	assert.NotZero(t, told, "no %q in the log:\n%s", message, log)
 }
 
 // Rules like those of firewalld and Docker are added and removed while Earshot runs. No request

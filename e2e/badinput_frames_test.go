@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/mdlayher/packet"
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 	"golang.org/x/sys/unix"
 
@@ -43,9 +44,7 @@ func TestBadFramesUnderLoad(t *testing.T) {
 	noFailure(t, "new connections", finish(t, "new connections", news))
 	noFailure(t, "new connections over IPv6", finish(t, "new connections over IPv6", news6))
 	noFailure(t, "held connections", finish(t, "held connections", old))
-	if text := warned(); text != "" {
-		t.Errorf("the kernel warned: %s", text)
-	}
+	assert.Empty(t, warned(), "the kernel warned")
 	whole(t, l, moveLimit)
 	allAnswered(t, l, oneRequestEach(l, load.HTTP, webPort))
 }

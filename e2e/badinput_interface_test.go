@@ -4,13 +4,13 @@ import (
 	"fmt"
 	"maps"
 	"net/netip"
-	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
 
 	"earshot/e2e/lab"
 	"earshot/e2e/load"
+	"earshot/internal/devtools/testenv"
 )
 
 // If the config has a wrong interface, only the service at that interface fails (I2, I3), even
@@ -32,9 +32,7 @@ func TestAMistypedInterfaceCostsItsServiceAlone(t *testing.T) {
 		require.NoError(t, n.WriteConfig())
 	}
 	file(n1, "eht1")
-	if out := command(t, n1, "apply", "--yes"); !strings.Contains(out, "n1 would not serve it: interface eht1: no such interface") {
-		t.Errorf("apply says:\n%s", out)
-	}
+	testenv.Contains(t, command(t, n1, "apply", "--yes"), "n1 would not serve it: interface eht1: no such interface")
 	inStatus(t, n1, "n1: cannot serve mail: interface eht1: no such interface", true)
 	awaitStatus(t, n1, "the others find the interface by the address", owners("mail", "n2", "n3"))
 	wait(t, news)

@@ -73,9 +73,7 @@ func TestAdviceForAgentsStartedByHand(t *testing.T) {
 			awaitShares(t, "both serve", g.both()...)
 			said := g.n2.checkOutput()
 			refused, code := g.n1.try("earshot service set web mac_mode=unicast --yes")
-			if code == 0 {
-				t.Fatalf("unicast is applied:\n%s", refused)
-			}
+			require.NotZero(t, code, "unicast is applied:\n%s", refused)
 			testenv.Contains(t, refused, "n1 and n2 cannot relay", advised(t, said))
 			testenv.Contains(t, first, "earshot check")
 			testenv.Contains(t, second, "earshot check")

@@ -45,9 +45,7 @@ func (s routedSite) yields(run *load.Run, name string, n *lab.Node) {
 	givesUp(s.t, s.Lab, n, "handshakes on tcp/80 fail, "+c.step)
 	s.served(run)
 	failures := run.Records().Since(began).Failed()
-	if len(failures) == 0 {
-		s.t.Fatalf("%s: no client has failed", name)
-	}
+	require.NotEmpty(s.t, failures, "%s: no client has failed", name)
 	last := slices.MaxFunc(failures, func(a, b load.Record) int { return a.Start.Compare(b.Start) })
 	s.t.Logf("%s: %d connections failed, the last one began after %v", name, len(failures), last.Start.Sub(began).Round(time.Millisecond))
 	s.says(api.ServedAll, "cannot_serve", n.Name)
@@ -300,9 +298,7 @@ func TestFloodsScansAndLossMoveNoBucket(t *testing.T) {
 			if neverGaveUp(t, s.Nodes...); !slices.Equal(before, ownersOf(t, s.Nodes[0], "web")) {
 				t.Error("buckets have moved")
 			}
-			if text := command(t, s.Nodes[0], "events", "--since", "1h"); strings.Contains(text, "handshakes on") {
-				t.Errorf("a false alarm:\n%s", text)
-			}
+			testenv.NotContains(t, command(t, s.Nodes[0], "events", "--since", "1h"), "handshakes on")
 		})
 	}
 }

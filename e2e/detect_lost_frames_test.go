@@ -12,6 +12,7 @@ import (
 	"earshot/coordinator/api"
 	"earshot/e2e/lab"
 	"earshot/e2e/load"
+	"earshot/internal/devtools/testenv"
 )
 
 // refusesMulticastMACs is a router as RFC 1812 has it.
@@ -131,9 +132,7 @@ func TestJoinNamesAPortThatIsClosedOnTheWire(t *testing.T) {
 	}
 	routedSite{Lab: l, t: t, router: &lab.Router{Port: l.Clients[0].Port}}.inflict(causes()["a hypervisor's firewall"], l.Nodes[1])
 	join := nextCommand(t, types(t, l.Nodes[0], 0, "init", serviceAddr.String(), "80"))
-	if text := types(t, l.Nodes[1], 0, join...); !strings.Contains(text, "service web on n2: tcp/80: a handshake from n1 fails, "+noSYNACK) {
-		t.Errorf("join says:\n%s", text)
-	}
+	testenv.Contains(t, types(t, l.Nodes[1], 0, join...), "service web on n2: tcp/80: a handshake from n1 fails, "+noSYNACK)
 }
 
 // The default route is on a management network, where nobody forwards the replies.

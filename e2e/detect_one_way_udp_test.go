@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"earshot/e2e/lab"
@@ -28,9 +29,7 @@ func swallow(t *testing.T, n *lab.Node) {
 			if err != nil {
 				return
 			}
-			if size == 0 {
-				t.Errorf("the server of %s got an empty datagram from %v", n.Name, from)
-			}
+			assert.NotZero(t, size, "the server of %s got an empty datagram from %v", n.Name, from)
 		}
 	}()
 }

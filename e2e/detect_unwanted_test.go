@@ -337,9 +337,7 @@ func TestRestartsOfAServerMoveNothingH2(t *testing.T) {
 	for i := 0; lab.Wait(ctx, 2*time.Second) == nil && i < 3; i++ {
 		s.n2.stopServer()
 		for _, v := range s.hosts["n2"][:wantedHosts] {
-			if page(v) == nil {
-				t.Fatalf("%s has moved", v.from)
-			}
+			require.Error(t, page(v), "%s has moved", v.from)
 		}
 		s.n2.serve(nginxUnit, 80)
 		allServed(t, "after a restart", s.wanted(), page)

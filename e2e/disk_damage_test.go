@@ -12,6 +12,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 	"golang.org/x/sys/unix"
 
@@ -177,9 +178,7 @@ func runsDamaged(t *testing.T, n *lab.Node, d damage) bool {
 		}
 		return err
 	}
-	if err := lab.Poll(t.Context(), 30*time.Second, joined); err != nil {
-		t.Errorf("%s: the agent neither runs nor ends: %v", d.name, err)
-	}
+	assert.NoError(t, lab.Poll(t.Context(), 30*time.Second, joined), "%s: the agent neither runs nor ends", d.name)
 	ran := agent.Alive()
 	require.NoError(t, agent.Kill())
 	text, err := os.ReadFile(log)
@@ -217,9 +216,7 @@ func TestANodeWithAnotherStateFetchesTheLeaders(t *testing.T) {
 	says := `"wish":{"node":"` + out.Name + `","out":true`
 	instead := strings.Replace(says, out.Name, wrong.Name, 1)
 	changed := strings.ReplaceAll(string(data), says, instead)
-	if changed == string(data) {
-		t.Fatal("the command is not in the log")
-	}
+	require.NotEqual(t, string(data), changed, "the command is not in the log")
 	require.NoError(t, os.WriteFile(path, []byte(changed), 0o600))
 	require.NoError(t, wrong.Start())
 	lab.Eventually(t, moveLimit, "the same answers from both nodes", func() error {

@@ -54,9 +54,7 @@ func TestAFullDiskEndsNoAgent(t *testing.T) {
 		assert.NoError(t, unix.Unmount(data, unix.MNT_DETACH))
 	})
 	startAgents(t, l)
-	if err := os.WriteFile(fill, make([]byte, 2<<20), 0o600); !errors.Is(err, unix.ENOSPC) {
-		t.Fatalf("the disk is not full: %v", err)
-	}
+	require.ErrorIs(t, os.WriteFile(fill, make([]byte, 2<<20), 0o600), unix.ENOSPC, "the disk is not full")
 	becomes(t, formLimit, operator, "a warning", func(s status) error {
 		if strings.Contains(strings.Join(s.Warnings, "\n"), n.Name+": the disk of "+data+" is full") {
 			return nil

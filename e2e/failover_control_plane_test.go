@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"earshot/coordinator/lease"
@@ -251,14 +252,11 @@ func TestRecoverDropsAService(t *testing.T) {
 		t.Errorf("the trial leaves a key out:\n%s", plan)
 	}
 	require.NoError(t, n.Kill())
-	if text := refusedCommand(t, n, "recover", "--config", n.ConfigFile(), "--yes", "--drop-service", "od"); !strings.Contains(text, "odd 192.168.56.30") {
-		t.Errorf("a wrong name:\n%s", text)
-	}
+	testenv.Contains(t, refusedCommand(t, n, "recover", "--config", n.ConfigFile(), "--yes", "--drop-service", "od"), "odd 192.168.56.30")
 	command(t, n, "recover", "--config", n.ConfigFile(), "--yes", "--drop-service", "odd")
 	require.NoError(t, n.Start())
-	if statusSays(t, n, "healthy"); len(ask(t, n).Services) != 1 {
-		t.Error("the service is still there")
-	}
+	statusSays(t, n, "healthy")
+	assert.Len(t, ask(t, n).Services, 1, "the service is still there")
 }
 
 func TestAPanicInEachSidePartCostsNoClient(t *testing.T) {

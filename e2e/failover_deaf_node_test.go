@@ -4,6 +4,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+
 	"earshot/e2e/internal/duel"
 )
 
@@ -29,9 +31,7 @@ func TestConnectionsBehindAPolicyOfDropAreResetG3(t *testing.T) {
 // No successor knows the idle ones.
 func TestADeafUnicastNodesBusyConnectionsAreResetG3(t *testing.T) {
 	runDuels(t, func(t *testing.T, r duel.Result) {
-		if r.Busy.Count < r.Busy.Of {
-			t.Errorf("reset: %v", r.Busy)
-		}
+		assert.GreaterOrEqual(t, r.Busy.Count, r.Busy.Of, "reset: %v", r.Busy)
 	}, []duelCase{{name: "3 nodes", site: duel.Options{Nodes: 3, MACMode: "unicast"}, full: ofEither(duel.Deafen())}})
 }
 

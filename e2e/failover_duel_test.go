@@ -143,9 +143,7 @@ func runDuels(t *testing.T, judge func(*testing.T, duel.Result), cases []duelCas
 						t.Fatal(err)
 					}
 					t.Log(r)
-					if r.Exposed == 0 {
-						t.Errorf("%s had no connections, so this shows nothing", r.Victim)
-					}
+					assert.NotZero(t, r.Exposed, "%s had no connections, so this shows nothing", r.Victim)
 					if r.Twice > 0 {
 						t.Errorf("%d SYNs were answered twice", r.Twice)
 					}

@@ -2,7 +2,6 @@ package e2e
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"net"
 	"net/netip"
@@ -11,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 	"golang.org/x/sys/unix"
 
@@ -240,9 +240,7 @@ func TestRedirectedClientsAreToldOfADeathK8(t *testing.T) {
 			s.awaitResets(guests, target, began)
 			require.NoError(s.t, own.SetReadDeadline(time.Now().Add(moveLimit)))
 			_, err = own.Read(make([]byte, 1))
-			if !errors.Is(err, unix.ECONNABORTED) {
-				t.Errorf("the node's own program reads: %v", err)
-			}
+			assert.ErrorIs(t, err, unix.ECONNABORTED, "the node's own program reads")
 		})
 	}
 }

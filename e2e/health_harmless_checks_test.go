@@ -15,6 +15,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 	"golang.org/x/sys/unix"
 
@@ -124,9 +125,7 @@ func TestChecksDoNoHarmUnderLoad(t *testing.T) {
 			whole(t, l, formLimit)
 			with := run()
 			t.Logf("of %d requests, %d failed without a check and %d with it: %.2f", requests*tt.small, without, with, float64(with)/float64(without))
-			if without == 0 {
-				t.Error("no server was overloaded")
-			}
+			assert.NotZero(t, without, "no server was overloaded")
 			busy := strings.Contains(command(t, operator, "status"), "its server for web is overloaded")
 			for _, n := range l.Nodes {
 				if strings.Contains(n.Log(), "health check failed") {
@@ -219,9 +218,7 @@ func TestChecksAreNeverRedirected(t *testing.T) {
 	for range 10 { // each takes longer than an interval
 		awaitAnswers(t, ill.Namespace, serviceAddr, load.HTTP, netip.AddrPortFrom(serviceAddr, webPort), c.Nodes[1].Name)
 	}
-	if strings.Count(ill.Log(), "health check passed") > passes {
-		t.Error("the other node's server has passed the check")
-	}
+	assert.LessOrEqual(t, strings.Count(ill.Log(), "health check passed"), passes, "the other node's server has passed the check")
 	c.setAlive(ill, true)
 	whole(t, c.Lab, formLimit)
 }

@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"earshot/e2e/lab"
@@ -156,9 +157,7 @@ func TestFlappingChecksAreDamped(t *testing.T) {
 		t.Errorf("the storm delayed the failover: %v, without it %v", stormy, calm)
 	}
 	for _, r := range finish(t, "new connections", news) {
-		if r.Failure == load.Refused {
-			t.Errorf("refused: %s", r.Client)
-		}
+		assert.NotEqual(t, load.Refused, r.Failure, "refused: %s", r.Client)
 	}
 }
 
@@ -256,8 +255,6 @@ func assertMovesDamped(t *testing.T, events []eventLine, within time.Duration) {
 func TestMostFallsFollowsTheHoldDown(t *testing.T) {
 	t.Parallel()
 	for within, want := range map[time.Duration]int{0: 2, 4 * time.Second: 2, 6 * time.Second: 3, 16 * time.Second: 4, time.Minute: 5, 76 * time.Second: 6} {
-		if got := mostFalls(5*time.Second, within); got != want {
-			t.Errorf("within %v: %d, want %d", within, got, want)
-		}
+		assert.Equal(t, want, mostFalls(5*time.Second, within), "within %v", within)
 	}
 }

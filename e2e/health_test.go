@@ -196,9 +196,7 @@ func TestAServerHangs(t *testing.T) {
 				return fmt.Errorf("%s waits", client)
 			}
 		}
-		if len(waiting) == 0 {
-			t.Fatal("no client was connected to it")
-		}
+		require.NotEmpty(t, waiting, "no client was connected to it")
 		return nil
 	})
 	// Without a reset, the keep-alive probes of the server would end the connections some time.

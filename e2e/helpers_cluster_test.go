@@ -104,9 +104,7 @@ func whole(t *testing.T, l *lab.Lab, limit time.Duration) time.Duration {
 	t.Helper()
 	return lab.Eventually(t, limit, "cluster is whole", func() error {
 		for _, n := range l.Nodes {
-			if !n.Running() {
-				t.Fatalf("the agent of %s has ended", n.Name)
-			}
+			require.True(t, n.Running(), "the agent of %s has ended", n.Name)
 			if err := n.AwaitReady(time.Millisecond); err != nil {
 				return err
 			}

@@ -69,9 +69,7 @@ func (m *machine) try(line string) (string, int) {
 	ctx, cancel := context.WithTimeout(context.Background(), 2*time.Minute)
 	defer cancel()
 	r, err := m.Namespace.Run(ctx, m.command(line))
-	if err != nil {
-		m.t.Fatalf("%s# %s: %v", m.Name, line, err)
-	}
+	require.NoError(m.t, err, "%s# %s", m.Name, line)
 	return r.Stdout + r.Stderr, r.Code
 }
 

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"earshot/coordinator/lease"
@@ -59,9 +60,7 @@ func (c *clientMix) verdict(proto load.Proto) load.Answers {
 	v, err := c.capture.Answers(proto)
 	require.NoError(c.t, err)
 	listErrors(c.t, string(proto)+" answered twice", v.Twice)
-	if v.Asked == 0 {
-		c.t.Errorf("%s: nothing was asked", proto)
-	}
+	assert.NotZero(c.t, v.Asked, "%s: nothing was asked", proto)
 	return v
 }
 

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"earshot/e2e/lab"
@@ -82,9 +83,8 @@ func TestIPsecThroughAnImportedLVSConfig(t *testing.T) {
 	tunnels := 0
 	for _, m := range servers {
 		here := strings.Count(m.sh("STRONGSWAN_CONF=/run/strongswan.conf swanctl --list-sas"), "INSTALLED")
-		if tunnels += here; here == 0 {
-			t.Errorf("%s has no tunnel", m.Name)
-		}
+		tunnels += here
+		assert.NotZero(t, here, "%s has no tunnel", m.Name)
 	}
 	if tunnels != clients {
 		t.Errorf("the nodes have %d tunnels of %d", tunnels, clients)

@@ -14,11 +14,13 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"earshot/coordinator/api"
 	"earshot/e2e/lab"
 	"earshot/e2e/load"
+	"earshot/internal/devtools/testenv"
 )
 
 // types runs an earshot command on a fresh machine. It must end with the status.
@@ -37,9 +39,7 @@ func types(t *testing.T, n *lab.Node, status int, args ...string) string {
 func nextCommand(t *testing.T, output string) []string {
 	t.Helper()
 	m := regexp.MustCompile(`(?m)^  sudo earshot (join \S+ \S+)$`).FindStringSubmatch(output)
-	if m == nil {
-		t.Fatalf("no command for the next node:\n%s", output)
-	}
+	require.NotNil(t, m, "no command for the next node:\n%s", output)
 	return strings.Fields(m[1])
 }
 
@@ -47,9 +47,7 @@ func nextCommand(t *testing.T, output string) []string {
 func untouched(t *testing.T, n *lab.Node) {
 	t.Helper()
 	for _, path := range []string{"/etc/earshot/earshot.yaml", "/etc/earshot/key", "/var/lib/earshot/raft.db"} {
-		if n.Exists(path) {
-			t.Errorf("%s has %s", n.Name, path)
-		}
+		assert.False(t, n.Exists(path), "%s has %s", n.Name, path)
 	}
 }
 
@@ -83,9 +81,7 @@ func TestThreeCommandsMakeACluster(t *testing.T) {
 		return err
 	})
 	second := nextCommand(t, types(t, n2, 0, first...))
-	if text := types(t, n3, failed, first...); !strings.Contains(text, "does not take this code") {
-		t.Errorf("a used code:\n%s", text)
-	}
+	testenv.Contains(t, types(t, n3, failed, first...), "does not take this code")
 	untouched(t, n3)
 	types(t, n3, 0, second...)
 	lab.Eventually(t, formLimit, "cluster is whole", func() error {
@@ -200,8 +196,6 @@ func readmeCommand(t *testing.T, name string) []string {
 	text, err := os.ReadFile("../README.md")
 	require.NoError(t, err)
 	m := regexp.MustCompile(`(?m)^sudo earshot (` + name + ` [^#\n]+)`).FindSubmatch(text)
-	if m == nil {
-		t.Fatalf("the README has no earshot %s", name)
-	}
+	require.NotNil(t, m, "the README has no earshot %s", name)
 	return strings.Fields(string(m[1]))
 }

@@ -37,9 +37,7 @@ func guestLease() time.Duration {
 // inGuest ends a test that was started on a real machine.
 func inGuest(t *testing.T) {
 	t.Helper()
-	if !testenv.InGuest() {
-		t.Fatal("this test changes the kernel that it runs on: start it with make kernels")
-	}
+	require.True(t, testenv.InGuest(), "this test changes the kernel that it runs on: start it with make kernels")
 }
 
 // guestLab builds a lab with servers on all nodes. No agent runs.
@@ -77,9 +75,7 @@ func sharedBy(t *testing.T, nodes ...*lab.Node) {
 	defer cancel()
 	for _, asked := range nodes {
 		for err := equalShares(ctx, asked, nodes); err != nil; err = equalShares(ctx, asked, nodes) {
-			if lab.Wait(ctx, 100*time.Millisecond) != nil {
-				t.Fatalf("after %v, %s says: %v", formLimit, asked.Name, err)
-			}
+			require.NoError(t, lab.Wait(ctx, 100*time.Millisecond), "after %v, %s says: %v", formLimit, asked.Name, err)
 		}
 	}
 }

@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"earshot/e2e/lab"
@@ -55,17 +56,14 @@ func TestListingsOfRunningNodesLoad(t *testing.T) {
 			t.Fatalf("listing %d lacks tables:\n%s", i, listing)
 		}
 		if why := loadRules(t, booting, listing, "--check"); why != "" {
-			if refused++; refused <= 3 {
-				t.Errorf("listing %d, of %s, is refused:\n%s", i, n.Name, why)
-			}
+			refused++
+			assert.Greater(t, refused, 3, "listing %d, of %s, is refused:\n%s", i, n.Name, why)
 		}
 	}
 	t.Logf("%d of %d listings were refused", refused, listings)
 	noFailure(t, "new connections", finish(t, "new connections", news))
 
-	if why := loadRules(t, booting, listing); why != "" {
-		t.Errorf("the last listing does not load:\n%s", why)
-	}
+	assert.Empty(t, loadRules(t, booting, listing), "the last listing does not load")
 	if own := runIn(t, l.Nodes[0].Namespace, "nft list table inet filter"); !strings.Contains(own, "chain input") {
 		t.Errorf("the user's own table is listed as:\n%s", own)
 	}

@@ -115,9 +115,7 @@ func TestMissingModulesAreNamed(t *testing.T) {
 			if module != "nf_tables" {
 				return
 			}
-			if code == 0 {
-				t.Error("check passes")
-			}
+			assert.NotZero(t, code, "check passes")
 			r, err := n.Run("agent", "--config", n.ConfigFile())
 			if err != nil || r.Code == 0 || !strings.Contains(r.Stderr, module) {
 				t.Errorf("want an agent that fails and names the module: exit status %d, %v\n%s", r.Code, err, r.Stderr)

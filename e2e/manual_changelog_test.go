@@ -22,9 +22,7 @@ func releasedCommands(t *testing.T, commit string) []string {
 	for _, match := range regexp.MustCompile(`(?m)^([a-z]+)\t`).FindAllStringSubmatch(string(out), -1) {
 		commands = append(commands, match[1])
 	}
-	if len(commands) == 0 {
-		t.Fatalf("%s lists no command:\n%s", commit, out)
-	}
+	require.NotEmpty(t, commands, "%s lists no command:\n%s", commit, out)
 	return commands
 }
 
@@ -36,9 +34,7 @@ func TestTheChangelogHasEachCommandInTheReleaseThatBroughtIt(t *testing.T) {
 	known := map[string]bool{"help": true, "completion": true} // these come from cobra
 	for _, commit := range release.All() {
 		_, section, found := strings.Cut(string(changelog), " ("+commit+")\n")
-		if !found {
-			t.Fatalf("no heading of the changelog ends with (%s)", commit)
-		}
+		require.True(t, found, "no heading of the changelog ends with (%s)", commit)
 		section, _, _ = strings.Cut(section, "\n## ")
 		if testing.Short() && commit != release.Latest {
 			// Without its program, an earlier release is taken to have what its section names.

@@ -7,6 +7,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/require"
+
 	"earshot/e2e/lab"
 	"earshot/internal/devtools/guide"
 	"earshot/internal/devtools/testenv"
@@ -67,8 +69,6 @@ func commandsOf(t *testing.T, page string) (lines []string) {
 			lines = append(lines, block.Commands()...)
 		}
 	}
-	if len(lines) == 0 {
-		t.Fatalf("%s has no command", page)
-	}
+	require.NotEmpty(t, lines, "%s has no command", page)
 	return lines
 }

@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"earshot/e2e/lab"
@@ -69,7 +70,5 @@ func TestRoutineJobsUnderLoad(t *testing.T) {
 		t.Errorf("the node that left returns with the old key: exit status %d\n%s", code, text)
 	}
 	noFailure(t, "the first service", finish(t, "the first service", first))
-	if files != n1.file("/etc/earshot/earshot.yaml")+n2.file("/etc/earshot/earshot.yaml") {
-		t.Error("a config file has changed")
-	}
+	assert.Equal(t, n1.file("/etc/earshot/earshot.yaml")+n2.file("/etc/earshot/earshot.yaml"), files, "a config file has changed")
 }

@@ -30,9 +30,7 @@ func (s recipeSection) file(t *testing.T, words string) (name, text string) {
 	t.Helper()
 	text = guide.BlockWith(t, s.path(), words).Text
 	head := namedFile.FindStringSubmatch(text)
-	if head == nil {
-		t.Fatalf("this block names no file:\n%s", text)
-	}
+	require.NotNil(t, head, "this block names no file:\n%s", text)
 	return head[1], text
 }
 

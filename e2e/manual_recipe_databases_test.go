@@ -213,9 +213,7 @@ func TestTheRecipeForMariaDB(t *testing.T) {
 	n2.sh("tail -n 1 /usr/local/sbin/db-promote | sh")
 	w.awaitDatabase("", warning.SecondPrimary, warning.CannotServe, warning.NoReadyNode)
 	err = insertsRow(clients[0])
-	if err == nil {
-		t.Fatal("a client has written to the stale copy")
-	}
+	require.Error(t, err, "a client has written to the stale copy")
 
 	t.Log("as a replica, it can take over again")
 	n2.stopWrites()

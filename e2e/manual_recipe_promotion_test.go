@@ -15,6 +15,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"earshot/e2e/lab"
@@ -182,9 +183,7 @@ func TestTheRecipeForMariaDBKnowsEachValueOfReadOnly(t *testing.T) {
 		check := exec.CommandContext(t.Context(), "sh", filepath.Join(dir, "role"))
 		check.Env = append(os.Environ(), "READ_ONLY="+value)
 		err := check.Run()
-		if (err == nil) != isPrimary {
-			t.Errorf("read_only is %q, and the check's error is %v", value, err)
-		}
+		assert.Equal(t, isPrimary, err == nil, "read_only is %q, and the check's error is %v", value, err)
 	}
 }
 
@@ -235,9 +234,7 @@ func TestTheRecipeForSentinelLosesNoWriteInASwitchover(t *testing.T) {
 	t.Log("no failover begins while a replica lags")
 	n2.signal(syscall.SIGSTOP)
 	lab.Eventually(t, recipeLimit, "n1 takes a write", func() error { return redisCounts(client) })
-	if run("sentinel failover") == 0 {
-		t.Error("a failover has begun")
-	}
+	assert.NotZero(t, run("sentinel failover"), "a failover has begun")
 	n2.signal(syscall.SIGCONT)
 	run("config rewrite")
 	n3.awaitDatabase("n1")
@@ -245,9 +242,7 @@ func TestTheRecipeForSentinelLosesNoWriteInASwitchover(t *testing.T) {
 	t.Log("a client writes during the switchover")
 	require.NoError(t, redisCounts(client))
 	acknowledged := 2
-	if run("sentinel failover") != 0 {
-		t.Fatal("no failover has begun")
-	}
+	require.Zero(t, run("sentinel failover"), "no failover has begun")
 	lab.Eventually(t, recipeLimit, "n1 is a replica", func() error {
 		if redisCounts(client) == nil {
 			acknowledged++

@@ -119,9 +119,7 @@ func (m *machine) requireLocalIssuer() {
 	}
 	for _, p := range policies {
 		isLocal := len(p.Issuers) == 1 && p.Issuers[0] == issuer{"acme", acmeDirectory, acmeDirectory}
-		if !isLocal {
-			m.t.Fatalf("Caddy has another issuer:\n%s", adapted)
-		}
+		require.True(m.t, isLocal, "Caddy has another issuer:\n%s", adapted)
 	}
 }
 

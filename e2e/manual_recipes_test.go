@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"earshot/e2e/lab"
@@ -129,9 +130,7 @@ func (r recipe) follow(t *testing.T, m *machine) (initCommand string) {
 			}
 		}
 	}
-	if initCommand == "" {
-		t.Fatalf("docs/recipes.md has no `earshot init` below %q", r.heading)
-	}
+	require.NotEmpty(t, initCommand, "docs/recipes.md has no `earshot init` below %q", r.heading)
 	return initCommand
 }
 
@@ -184,9 +183,7 @@ func (r recipe) run(t *testing.T) {
 	r.follow(t, n2)
 	said := n1.sh(r.follow(t, n1))
 	said += n2.join(said)
-	if m := regexp.MustCompile(`(?m)^(unchecked|warning +(tcp/|udp/|it cannot)).*`).FindString(said); m != "" {
-		t.Errorf("the set-up says: %s", m)
-	}
+	assert.Empty(t, regexp.MustCompile(`(?m)^(unchecked|warning +(tcp/|udp/|it cannot)).*`).FindString(said), "the set-up says")
 	awaitShares(t, "joined", n1, n2)
 	for _, m := range []*machine{n1, n2} {
 		if log := m.file(r.log); r.log != "" && strings.Count(log, r.noise) > r.joinNoise {

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"earshot/coordinator/api"
@@ -101,9 +102,7 @@ func TestTroubleshootingLeadsToTheCure(t *testing.T) {
 	for name, c := range troubleshootingCases() {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			if !c.hasRow(string(page)) {
-				t.Errorf("no row leads from `%s` to %q", c.symptom, c.advice)
-			}
+			assert.True(t, c.hasRow(string(page)), "no row leads from `%s` to %q", c.symptom, c.advice)
 			s := newRoutedSite(t, lab.Options{Nodes: 3, Apart: true, Mature: "0s"}, web("sourceip", "tcp/80"))
 			run, n := s.clients(), s.Nodes[1]
 			if ask(t, n).Cluster.Leader == n.Name { // a leader needs no incoming connection

@@ -11,11 +11,13 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"earshot/e2e/lab"
 	"earshot/e2e/load"
 	"earshot/internal/devtools/release"
+	"earshot/internal/devtools/testenv"
 )
 
 // rotationLimit is the time limit for a key rotation, also after a crash.
@@ -28,9 +30,7 @@ func rotateKey(t *testing.T, n *lab.Node) string {
 	lab.Eventually(t, rotationLimit, "a rotation can begin", func() error { _, err := settledKey(n); return err })
 	t.Log(command(t, n, "key", "rotate", "--yes"))
 	key := command(t, n, "key", "show")
-	if key == old {
-		t.Fatalf("%s has the same key as before", n.Name)
-	}
+	require.NotEqual(t, old, key, "%s has the same key as before", n.Name)
 	return key
 }
 
@@ -74,14 +74,10 @@ func TestKeyRotation(t *testing.T) {
 	require.NoError(t, n2.Start())
 	require.NoError(t, n3.Start())
 	whole(t, l, formLimit)
-	if text := refusedCommand(t, n1, "key", "rotate"); !strings.Contains(text, "--yes") {
-		t.Errorf("without a terminal:\n%s", text)
-	}
+	testenv.Contains(t, refusedCommand(t, n1, "key", "rotate"), "--yes")
 	key := rotateKey(t, n1)
 	for _, n := range l.Nodes {
-		if got := command(t, n, "key", "show"); got != key {
-			t.Errorf("%s has another key", n.Name)
-		}
+		assert.Equal(t, key, command(t, n, "key", "show"), "%s has another key", n.Name)
 		if info, err := os.Stat(n.Path("data/keys.json")); err != nil || info.Mode().Perm() != 0o600 {
 			t.Errorf("the rotated key of %s: %v, %v", n.Name, info, err)
 		}
@@ -107,9 +103,7 @@ func TestKeyRotation(t *testing.T) {
 	if text := refusedCommand(t, n2, "key", "rotate", "--yes"); !strings.Contains(text, "n3 does not answer") {
 		t.Errorf("with a missing member:\n%s", text)
 	}
-	if command(t, n2, "key", "show") != key {
-		t.Error("a refused rotation has changed the key")
-	}
+	assert.Equal(t, key, command(t, n2, "key", "show"), "a refused rotation has changed the key")
 	require.NoError(t, n3.Flush())
 	require.NoError(t, n3.Wipe())
 	endsSaying(t, n3, "another cluster key", "earshot key show")

@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"earshot/e2e/lab"
@@ -70,9 +71,7 @@ func TestLeaveAndJoinAgain(t *testing.T) {
 		t.Fatalf("leave does not ask first: status %d\n%s", code, question)
 	}
 	testenv.Contains(t, n1.sh("earshot leave --yes"), "disabled earshot.service", "earshot key rotate")
-	if text := n1.sh("earshot flush"); text != "nothing to remove\n" {
-		t.Errorf("left in the kernel:\n%s", text)
-	}
+	assert.Equal(t, "nothing to remove\n", n1.sh("earshot flush"), "left in the kernel")
 	if text, code := n1.try("earshot agent"); code != 2 || !strings.Contains(text, "has left its cluster") {
 		t.Errorf("the agent of a node that has left: status %d\n%s", code, text)
 	}
@@ -81,9 +80,7 @@ func TestLeaveAndJoinAgain(t *testing.T) {
 	n2.sh("earshot key rotate --yes")
 	n1.join(n2.sh("earshot invite"))
 	awaitShares(t, "both serve again", n1, n2)
-	if n1.file("/etc/earshot/key") != n2.sh("earshot key show") {
-		t.Error("the invitation has not given the rotated key")
-	}
+	assert.Equal(t, n2.sh("earshot key show"), n1.file("/etc/earshot/key"), "the invitation has not given the rotated key")
 }
 
 // A cluster shrinks to one node, each time by its leader, and no request fails. A node that has left cannot

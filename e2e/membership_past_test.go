@@ -12,6 +12,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 	"go.etcd.io/bbolt"
 
@@ -187,9 +188,7 @@ func stillOut(t *testing.T, n *lab.Node, members []*lab.Node) {
 	t.Helper()
 	allHealthy(t, 2, members...)
 	state := ask(t, n).node(n.Name).State
-	if state != api.StateOut {
-		t.Errorf("%s is %s", n.Name, state)
-	}
+	assert.Equal(t, api.StateOut, state, n.Name)
 	command(t, n, "in")
 	shareBecomes(t, n, n.Name, func(own int) bool { return own > 0 })
 	allHealthy(t, 2, members...)

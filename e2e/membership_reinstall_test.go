@@ -5,6 +5,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"earshot/coordinator/api"
@@ -63,9 +64,7 @@ func TestAReinstalledLeaderRejoins(t *testing.T) {
 			}
 			newIsServed(t, l)
 			created := strings.Contains(n.Log()[before:], "created a cluster")
-			if created != c.late {
-				t.Errorf("%s has created a cluster beside %s: %v", n.Name, other.Name, created)
-			}
+			assert.Equal(t, c.late, created, "%s has created a cluster beside %s", n.Name, other.Name)
 		})
 	}
 }

@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"earshot/e2e/lab"
@@ -31,9 +32,7 @@ func refusedCommand(t *testing.T, n *lab.Node, args ...string) string {
 	t.Helper()
 	r, err := n.Run(args...)
 	require.NoError(t, err)
-	if r.Code == 0 {
-		t.Errorf("earshot %q on %s: not refused\n%s", args, n.Name, r.Stdout)
-	}
+	assert.NotZero(t, r.Code, "earshot %q on %s: not refused\n%s", args, n.Name, r.Stdout)
 	return r.Stderr
 }
 

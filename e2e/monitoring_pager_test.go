@@ -55,9 +55,7 @@ func TestTheGuideToGettingPaged(t *testing.T) {
 	start("prometheus", "prometheus.yml", "--storage.tsdb.path="+dir+"/series")
 	p := &prometheus{t: t, host: host}
 	p.await("both nodes are scraped", "count(up == 1) == 2")
-	if paged.Load() {
-		t.Fatal("a healthy cluster pages")
-	}
+	require.False(t, paged.Load(), "a healthy cluster pages")
 
 	n1.sh("earshot service set web check=tcp://127.0.0.1:1 --yes")
 	took := lab.Eventually(t, 4*time.Minute, "an outage pages", func() error {

@@ -13,6 +13,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"earshot/e2e/lab"
@@ -77,9 +78,7 @@ func alertsOf(t *testing.T, severity string, nodes ...*lab.Node) []string {
 func nothingPages(t *testing.T, nodes ...*lab.Node) {
 	t.Helper()
 	pages := alertsOf(t, "page", nodes...)
-	if len(pages) > 0 {
-		t.Errorf("these alerts page: %v", pages)
-	}
+	assert.Empty(t, pages, "these alerts page")
 }
 
 // awaitPages waits until the named alerts page, and maybe others. Without names, it waits until none does.

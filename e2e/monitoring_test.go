@@ -18,6 +18,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"earshot/e2e/lab"
@@ -203,9 +204,7 @@ func TestMonitoringIsCalmDuringMaintenance(t *testing.T) {
 	require.NoError(t, l.Nodes[2].Start())
 	whole(t, l, moveLimit)
 	p.await("Prometheus sees the cluster whole", `count(earshot_answering == 1) == 3 and max(earshot_members{state="failed"}) == 0`)
-	if fired := p.fired(); len(fired) > 0 {
-		t.Errorf("alerts during maintenance: %v", fired)
-	}
+	assert.Empty(t, p.fired(), "alerts during maintenance")
 	dashboard, err := os.ReadFile("../docs/earshot-dashboard.json")
 	require.NoError(t, err)
 	var panels struct {

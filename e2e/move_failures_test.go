@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"earshot/e2e/lab"
@@ -195,9 +196,7 @@ func TestFlowsThatWereCutAreAnsweredOnce(t *testing.T) {
 		bringBack(t, n, n)
 		c.wait()
 	}
-	if moved := c.stop().records["quick flows"].Moved(); len(moved) == 0 {
-		t.Error("no flow was cut")
-	}
+	assert.NotEmpty(t, c.stop().records["quick flows"].Moved(), "no flow was cut")
 }
 
 // awaitFlowsLeave waits until other nodes answer all quick flows. A flow that loses a datagram in the cut

@@ -186,9 +186,7 @@ func TestFTPSessionsSurviveOut(t *testing.T) {
 			there++
 		}
 	}
-	if there == 0 {
-		t.Fatalf("%s has no session", leaves.Name)
-	}
+	require.NotZero(t, there, "%s has no session", leaves.Name)
 	defer shortSessions(t, l.Clients[0])()
 
 	command(t, stays, "out", leaves.Name)

@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"earshot/e2e/lab"
@@ -100,7 +101,5 @@ func onlyMoved(t *testing.T, before, after []string, may func(old, now string) b
 	for _, c := range counts {
 		lo, hi = min(lo, c), max(hi, c)
 	}
-	if hi-lo > 1 {
-		t.Errorf("uneven shares: %v", counts)
-	}
+	assert.LessOrEqual(t, hi-lo, 1, "uneven shares: %v", counts)
 }

@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"earshot/e2e/lab"
@@ -46,7 +47,5 @@ func TestAReturnResetsNoConnection(t *testing.T) {
 			t.Errorf("%s failed before the limit: %s", r.Client, r.Detail)
 		}
 	}
-	if len(records.Failed()) == 0 {
-		t.Error("out has ended no connection")
-	}
+	assert.NotEmpty(t, records.Failed(), "out has ended no connection")
 }

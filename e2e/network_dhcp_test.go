@@ -57,9 +57,7 @@ func TestAPairMeetsAgainAfterAnOutageOfDHCP(t *testing.T) {
 	err := lab.Wait(t.Context(), outage)
 	require.NoError(t, err)
 	for _, n := range l.Nodes {
-		if !n.Running() {
-			t.Fatalf("the agent of %s has given up its address", n.Name)
-		}
+		require.True(t, n.Running(), "the agent of %s has given up its address", n.Name)
 		inNode(t, n, "ip", "address", "add", n.Port.Addr.String()+"/24", "dev", "eth1")
 	}
 	for _, n := range l.Nodes {

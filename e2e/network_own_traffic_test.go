@@ -8,6 +8,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"earshot/coordinator/lease"
@@ -33,9 +34,7 @@ func TestOwnConnectionsLeaveWithTheNodesOwnAddress(t *testing.T) {
 			}
 			for _, network := range []string{"tcp", "udp"} {
 				conn, err := n.Dial(t.Context(), network, ln.Addr().String())
-				if err != nil {
-					t.Fatalf("%s to %s: %v", n.Name, to, err)
-				}
+				require.NoError(t, err, "%s to %s", n.Name, to)
 				if got := netip.MustParseAddrPort(conn.LocalAddr().String()).Addr(); got != want {
 					t.Errorf("%s: %s to %s leaves with %s", n.Name, network, to, got)
 				}
@@ -133,14 +132,10 @@ func assertARPFrames(t *testing.T, l *lab.Lab, w *load.Capture, cluster string) 
 				asked[n.Name]++
 			}
 		}
-		if a.From.String() == cluster {
-			t.Errorf("a frame comes from the cluster MAC: %+v", a)
-		}
+		assert.NotEqual(t, cluster, a.From.String(), "a frame comes from the cluster MAC: %+v", a)
 	}
 	for _, n := range l.Nodes {
-		if asked[n.Name] == 0 {
-			t.Errorf("%s sent no ARP request, so the test shows nothing", n.Name)
-		}
+		assert.NotZero(t, asked[n.Name], "%s sent no ARP request, so the test shows nothing", n.Name)
 	}
 }
 

@@ -94,9 +94,7 @@ func (g *guestCluster) refusesAddressInUse() {
 	g.t.Helper()
 	g.n2.sh(fmt.Sprintf("ip addr add %s dev eth1", g.vip))
 	said, code := g.n1.try(g.initCommand())
-	if code == 0 {
-		g.t.Fatalf("init takes an address that is in use:\n%s", said)
-	}
+	require.NotZero(g.t, code, "init takes an address that is in use:\n%s", said)
 	testenv.Contains(g.t, said, "the host with MAC "+g.n2.Port.MAC.String())
 	g.n2.sh(fmt.Sprintf("ip addr del %s/%d dev eth1", g.vip, g.vip.BitLen()))
 }

@@ -12,6 +12,7 @@ import (
 
 	"earshot/e2e/lab"
 	"earshot/e2e/load"
+	"earshot/internal/devtools/testenv"
 )
 
 const strayPort = 8080
@@ -124,9 +125,7 @@ func TestApplyRefusesAndRemoves(t *testing.T) {
 	// back.
 	delete(n1.Config.Services, "echo")
 	require.NoError(t, n1.WriteConfig())
-	if out := command(t, n1, "apply", "--yes"); !strings.Contains(out, "echo: not in the file; it stays in the cluster") {
-		t.Errorf("without --prune: %s", out)
-	}
+	testenv.Contains(t, command(t, n1, "apply", "--yes"), "echo: not in the file; it stays in the cluster")
 	command(t, n1, "apply", "--yes", "--prune")
 	inStatus(t, n1, "! n2, n3: service echo of this node's config was removed from the cluster", true)
 	require.NoError(t, n2.Stop())

@@ -11,6 +11,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"earshot/coordinator/api"
@@ -111,9 +112,7 @@ func neverOwned(t *testing.T, owner, other *lab.Node, service string) {
 		}
 		return nil
 	})
-	if everOwned(other, service) {
-		t.Errorf("%s had buckets of %s", other.Name, service)
-	}
+	assert.False(t, everOwned(other, service), "%s had buckets of %s", other.Name, service)
 }
 
 func hasVIP(t *testing.T, n *lab.Node, vip netip.Addr, want bool) {
@@ -227,9 +226,7 @@ func TestChecksComeWithAnAppliedService(t *testing.T) {
 	stored.Check, local.Check = "tcp://127.0.0.1:8443", map[string]any{"exec": "/bin/true"}
 	n1.Config.Services = map[string]lab.Service{"web": web("sourceip", "tcp/80"), "api": stored, "jobs": local}
 	require.NoError(t, n1.WriteConfig())
-	if out := command(t, n1, "apply", "--yes"); strings.Contains(out, "/bin/true") {
-		t.Errorf("the program travels:\n%s", out)
-	}
+	testenv.NotContains(t, command(t, n1, "apply", "--yes"), "/bin/true")
 	awaitStatus(t, n1, "the stored check decides", settledOn("api", "n1", "n2"))
 	awaitStatus(t, n1, "only the node with the program serves", settledOn("jobs", "n1"))
 	awaitStatus(t, n1, "the status says why", warns("n2: cannot serve jobs: its health check is not stored"))

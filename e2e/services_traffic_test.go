@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"earshot/e2e/lab"
@@ -104,9 +105,7 @@ func icmpIsAnswered(t *testing.T, l *lab.Lab) {
 func everyNode(t *testing.T, l *lab.Lab, v load.Answers) {
 	t.Helper()
 	for _, n := range l.Nodes {
-		if v.Nodes[n.Name] == 0 {
-			t.Errorf("%s answered no client: %v", n.Name, v.Nodes)
-		}
+		assert.NotZero(t, v.Nodes[n.Name], "%s answered no client: %v", n.Name, v.Nodes)
 	}
 	if v.Unanswered > 0 {
 		t.Errorf("%d of %d questions unanswered", v.Unanswered, v.Asked)

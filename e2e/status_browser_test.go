@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/coder/websocket"
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 	"golang.org/x/sys/unix"
 
@@ -165,9 +166,7 @@ func TestTheStatusPage(t *testing.T) {
 	b.eval("window.kept = document.querySelector('td')") // a reader's place
 	require.NoError(t, n3.Kill())
 	t.Logf("the page shows a death after %v", b.await("n3 is down"))
-	if b.eval("kept.isConnected") != "true" {
-		t.Error("the table was made anew")
-	}
+	assert.Equal(t, "true", b.eval("kept.isConnected"), "the table was made anew")
 	b.phone()
 	require.NoError(t, n1.Kill())
 	b.await("? Earshot")

@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"earshot/cmd/earshot/cmdtest"
@@ -222,9 +223,7 @@ func (got incidentTexts) compare(t *testing.T, name string, want incidentTexts) 
 		require.NoError(t, errors.Join(os.MkdirAll(filepath.Dir(incidentFile(name)), 0o755), os.WriteFile(incidentFile(name), []byte(all), 0o644)))
 		return
 	}
-	if got.mails != want.mails {
-		t.Errorf("the mails are\n%swant\n%s", got.mails, want.mails)
-	}
+	assert.Equal(t, want.mails, got.mails, "the mails")
 	for line := range strings.Lines(want.log) {
 		if line[0] != '?' && !slices.Contains(slices.Collect(strings.Lines(got.log)), line) {
 			t.Errorf("the log lacks\n%sIt is\n%s", line, got.log)

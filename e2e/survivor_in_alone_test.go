@@ -11,6 +11,7 @@ import (
 	"earshot/e2e/lab"
 	"earshot/e2e/load"
 	"earshot/internal/devtools/release"
+	"earshot/internal/devtools/testenv"
 )
 
 // outAndAlone takes the node without a vote out, and the voter's power away.
@@ -29,9 +30,7 @@ func comesIn(t *testing.T, l *lab.Lab, voter, left *lab.Node) {
 	p := newConnections(l)
 	p.Timeout = takeOverLimit
 	began := time.Now()
-	if said := command(t, left, "in"); !strings.Contains(said, "there is no quorum: "+left.Name+" takes over web") {
-		t.Errorf("in: %s", said)
-	}
+	testenv.Contains(t, command(t, left, "in"), "there is no quorum: "+left.Name+" takes over web")
 	news := generate(t, l, p)
 	wait(t, news)
 	t.Logf("clients were served %v after the start of `earshot in`", time.Since(began))

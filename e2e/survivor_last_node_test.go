@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"earshot/coordinator/api"
@@ -65,9 +66,7 @@ func TestTheLastNodeKeepsALargeMapAndItsLeaseL6(t *testing.T) {
 		s.servedBy(last)
 		status, err := last.API.StatusWithoutFlows(t.Context())
 		require.NoError(t, err)
-		if status.Cluster.Served != api.ServedAll {
-			t.Errorf("it serves all clients, and says %q", status.Warnings)
-		}
+		assert.Equal(t, api.ServedAll, status.Cluster.Served, "it serves all clients, and says %q", status.Warnings)
 		before := len(last.DebugLog())
 		open, news := s.connect(), generate(t, s.Lab, s.plan(load.HTTP))
 		require.NoError(t, site.Each(others, s.PowerOn))

@@ -14,6 +14,7 @@ import (
 
 	"github.com/cilium/ebpf"
 	"github.com/cilium/ebpf/features"
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"earshot/coordinator/leader"
@@ -207,9 +208,7 @@ func returnsWithFlows(t *testing.T, l *lab.Lab, stays, away *lab.Node) {
 func keepsAllFlows(t *testing.T, w *load.Capture, run *load.Run, stays, away *lab.Node) {
 	t.Helper()
 	require.NoError(t, run.AwaitMore(50*lateFlows, takeOverLimit))
-	if finish(t, "flows", run).Summary().Nodes[away.Name] == 0 {
-		t.Errorf("%s had no flow", away.Name)
-	}
+	assert.NotZero(t, finish(t, "flows", run).Summary().Nodes[away.Name], "%s had no flow", away.Name)
 	answers := answeredOnce(t, w, load.Datagram).Nodes
 	if answers[away.Name] > 0 || answers[stays.Name] == 0 {
 		t.Errorf("answers after the return of %s: %v", away.Name, answers)
@@ -268,9 +267,7 @@ func returnsLate(t *testing.T, l *lab.Lab, v6 bool, way latePort, voter bool, le
 	if left := append(tcp.Left(stays.Name), moved...); len(left) > 0 {
 		t.Fatalf("%s: %s lost %d, such as %+v", what, stays.Name, len(left), left[0])
 	}
-	if tcp.Summary().Nodes[stays.Name] == 0 {
-		t.Fatalf("%s: %s had no connection", what, stays.Name)
-	}
+	require.NotZero(t, tcp.Summary().Nodes[stays.Name], "%s: %s had no connection", what, stays.Name)
 	whole(t, l, formLimit)
 }
 

@@ -11,6 +11,7 @@ import (
 
 	"earshot/e2e/lab"
 	"earshot/e2e/load"
+	"earshot/internal/devtools/testenv"
 )
 
 // survivors builds two nodes of which each answers for both if the other one is silent.
@@ -74,9 +75,7 @@ func TestOneOfTwoNodesSurvivesTheVoter(t *testing.T) {
 		since := time.Now()
 		wait(t, news)
 		open := generate(t, l, openConnections(l))
-		if text := refusedCommand(t, survivor, "out"); !strings.Contains(text, voter.Name+" is unreachable: nothing can be changed") {
-			t.Errorf("out: %s", text)
-		}
+		testenv.Contains(t, refusedCommand(t, survivor, "out"), voter.Name+" is unreachable: nothing can be changed")
 		hasPower(t, l, voter)
 		whole(t, l, formLimit)
 		wait(t, news)

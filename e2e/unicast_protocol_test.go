@@ -8,11 +8,13 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 	"github.com/vishvananda/netlink"
 
 	"earshot/e2e/lab"
 	"earshot/e2e/load"
+	"earshot/internal/devtools/testenv"
 )
 
 // relayedWeb is the service web in mac_mode unicast.
@@ -62,16 +64,12 @@ func TestTwoNodesThatCannotReachEachOtherU10(t *testing.T) {
 	cut := time.Now()
 	givesUp(t, l, other, "relayed frames do not pass between its interface eth1 and "+entry.Name)
 	leader := l.Node(ask(t, entry).Cluster.Leader)
-	if text := command(t, leader, "status"); strings.Contains(text, "healthy") {
-		t.Errorf("the status is\n%s", text)
-	}
+	testenv.NotContains(t, command(t, leader, "status"), "healthy")
 	if c, code := runCheck(t, leader); code != failed || !c.says("fail", "receives no relayed frames from "+entry.Name) {
 		t.Errorf("exit status %d: %+v", code, c.Findings)
 	}
 	lost := finish(t, "while the ports were isolated", traffic).Failed()
-	if len(lost) == 0 {
-		t.Fatal("no request failed: the ports were not isolated")
-	}
+	require.NotEmpty(t, lost, "no request failed: the ports were not isolated")
 	last := slices.MaxFunc(lost, func(a, b load.Record) int { return a.Start.Compare(b.Start) })
 	t.Logf("the last request that failed began %v after the fault", last.Start.Sub(cut).Round(time.Millisecond))
 	allAnswered(t, l, oneRequestEach(l, load.HTTP, webPort))
@@ -102,9 +100,7 @@ func TestOneOfTwoUnicastNodesSurvivesTheEntryU8(t *testing.T) {
 	allAnswered(t, l, oneRequestEach(l, load.HTTP, webPort))
 	losesPower(t, l, voter)
 	survives(t, survivor)
-	if got := allAnswered(t, l, oneRequestEach(l, load.HTTP, webPort)).Summary().Nodes; len(got) != 1 {
-		t.Errorf("answers by node: %v", got)
-	}
+	assert.Len(t, allAnswered(t, l, oneRequestEach(l, load.HTTP, webPort)).Summary().Nodes, 1, "answers by node")
 	open, news := generate(t, l, openConnections(l)), generate(t, l, newConnections(l))
 	wait(t, open)
 	hasPower(t, l, voter)
@@ -161,13 +157,9 @@ func TestInitChoosesUnicast(t *testing.T) {
 	if !strings.Contains(text, "web has mac_mode: unicast") {
 		t.Fatalf("init says:\n%s", text)
 	}
-	if text := types(t, second, 0, nextCommand(t, text)...); strings.Contains(text, "cluster MAC") {
-		t.Errorf("join says:\n%s", text)
-	}
+	testenv.NotContains(t, types(t, second, 0, nextCommand(t, text)...), "cluster MAC")
 	bothAnswer(t, l)
-	if text := types(t, second, 0, "check"); strings.Contains(text, "default gateway") {
-		t.Errorf("check says:\n%s", text)
-	}
+	testenv.NotContains(t, types(t, second, 0, "check"), "default gateway")
 }
 
 // Without a gateway only the second machine can notice it. It prints the command that helps.

@@ -95,9 +95,7 @@ func refusesWhatIsNew(t *testing.T, l *lab.Lab, old string) {
 		}
 	}
 	named := func(n *lab.Node) bool { return strings.Contains(words, n.Name+" ") }
-	if !slices.ContainsFunc(l.Nodes, named) {
-		t.Errorf("the answer names no node: %s", r.Stderr)
-	}
+	assert.True(t, slices.ContainsFunc(l.Nodes, named), "the answer names no node: %s", r.Stderr)
 	if s := ask(t, operator); len(s.Services) != 2 {
 		t.Errorf("%d services after a change that was refused", len(s.Services))
 	}

@@ -1,11 +1,11 @@
 package hashmode
 
 import (
-	"errors"
 	"net/netip"
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
 	"pgregory.net/rapid"
 )
 
@@ -82,17 +82,11 @@ func TestBucketIsBelowTheirNumberAndHeedsOnlyWhatTheModeNames(t *testing.T) {
 
 func TestSpecRefusesImpossibleNumbers(t *testing.T) {
 	for _, n := range []int{-1, 0, MaxBuckets + 1} {
-		if err := (Spec{Mode: SourceIP, Buckets: n}).Validate(); err == nil {
-			t.Errorf("%d buckets are accepted", n)
-		}
+		assert.Error(t, (Spec{Mode: SourceIP, Buckets: n}).Validate(), "%d buckets are accepted", n)
 	}
 	for _, s := range []Spec{{Mode: SourceNet}, {Mode: SourceNet, Prefix: 129}, {Mode: SourceIP, Prefix: 24}} {
 		s.Buckets = 8
-		if err := s.Validate(); err == nil {
-			t.Errorf("mode %s takes prefix %d", s.Mode, s.Prefix)
-		}
+		assert.Error(t, s.Validate(), "mode %s takes prefix %d", s.Mode, s.Prefix)
 	}
-	if err := (Spec{Mode: "sourcemac", Buckets: 8}).Validate(); !errors.Is(err, ErrMode) {
-		t.Errorf("unknown mode: %v", err)
-	}
+	assert.ErrorIs(t, (Spec{Mode: "sourcemac", Buckets: 8}).Validate(), ErrMode, "unknown mode")
 }

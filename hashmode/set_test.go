@@ -6,6 +6,7 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/stretchr/testify/require"
 	"pgregory.net/rapid"
 )
 
@@ -67,16 +68,12 @@ func TestSetMatchesItsModel(t *testing.T) {
 		if s.Within(u) != (len(minus) == 0) || !s.Within(s) {
 			t.Fatalf("%v within %v: %v", s, u, s.Within(u))
 		}
-		if s.Equal(u) != maps.Equal(m, n) {
-			t.Fatalf("%v equal to %v: %v", s, u, s.Equal(u))
-		}
+		require.Equal(t, maps.Equal(m, n), s.Equal(u), "%v equal to %v", s, u)
 		before := s.String()
 		c := s.Clone()
 		c.Add(299)
 		c.Remove(0)
-		if s.String() != before {
-			t.Fatal("a clone's change shows in the set")
-		}
+		require.Equal(t, before, s.String(), "a clone's change shows in the set")
 	})
 }
 

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
 
@@ -79,9 +80,7 @@ func TestIPv6AddressOfOthersIsRefused(t *testing.T) {
 		}))
 	})
 	before := f.traces()
-	if bad := worst(f.probe(nfttest.Web(true, all16(), hashmode.Set{}, hashmode.Set{}))); len(bad) != 1 {
-		t.Errorf("findings %+v", bad)
-	}
+	assert.Len(t, worst(f.probe(nfttest.Web(true, all16(), hashmode.Set{}, hashmode.Set{}))), 1, "findings")
 	f.Node.Do(func() {
 		_, err := Flush(slog.New(slog.DiscardHandler))
 		nfttest.Must(t, err)

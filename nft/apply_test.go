@@ -17,6 +17,7 @@ import (
 	"github.com/google/nftables"
 	"github.com/google/nftables/expr"
 	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 	"github.com/vishvananda/netlink"
 
 	"earshot/hashmode"
@@ -40,9 +41,7 @@ func TestAdoption(t *testing.T) {
 	if after := f.handles(); after != before {
 		t.Fatalf("rules were rewritten:\n%s\nwere\n%s", after, before)
 	}
-	if f.left(second) == 0 {
-		t.Fatal("the lease was lost")
-	}
+	require.NotZero(t, f.left(second), "the lease was lost")
 	f.assertKernelHas(spec.Ruleset{Index: 8, Services: []spec.Service{other(), moved}})
 }
 
@@ -148,9 +147,7 @@ func TestOlderMapIsRefusedP11(t *testing.T) {
 	leased(t, f.plane(), 7, ownAll())
 	p := f.plane()
 	none := nfttest.Web(false, hashmode.Set{}, hashmode.Set{}, hashmode.Set{})
-	if err := p.Apply(spec.Ruleset{Index: 6, Services: []spec.Service{none}}); !errors.Is(err, spec.ErrOlder) {
-		t.Fatalf("error %v", err)
-	}
+	require.ErrorIs(t, p.Apply(spec.Ruleset{Index: 6, Services: []spec.Service{none}}), spec.ErrOlder)
 	f.assertKernelHas(spec.Ruleset{Index: 7, Services: []spec.Service{ownAll()}})
 	nfttest.Must(t, p.Apply(spec.Ruleset{Index: 1 << 40, Services: []spec.Service{none}}))
 	f.flushRuleset()
@@ -259,9 +256,7 @@ func TestRemoval(t *testing.T) {
 		removed, err := Flush(slog.New(slog.DiscardHandler))
 		nfttest.Must(t, err)
 		want := "[address 192.168.56.20 on eth1 MAC 01:00:5e:28:38:14 on eth1 arp_announce 2 of eth1, which is 0 again table netdev earshot table inet earshot table arp earshot]"
-		if got := fmt.Sprint(removed); got != want {
-			t.Errorf("removed %s, want %s", got, want)
-		}
+		assert.Equal(t, want, fmt.Sprint(removed), "removed")
 		again, err := Flush(slog.New(slog.DiscardHandler))
 		nfttest.Must(t, err)
 		if len(again) != 0 {
@@ -316,9 +311,7 @@ func TestOwnAddressIsRefused(t *testing.T) {
 	mine := ownAll()
 	mine.Name, mine.Address = "mine", netip.MustParseAddr(nfttest.NodeIP)
 	err := p.Apply(spec.Ruleset{Index: 1, Services: []spec.Service{mine, other()}})
-	if !errors.Is(err, spec.ErrOwnAddress) {
-		t.Fatalf("error %v", err)
-	}
+	require.ErrorIs(t, err, spec.ErrOwnAddress)
 	f.assertKernelHas(spec.Ruleset{Index: 1, Services: []spec.Service{other()}})
 	if !strings.Contains(f.traces(), nfttest.NodeIP+"/24") {
 		t.Fatal("the node's own address is gone")
@@ -333,9 +326,7 @@ func TestInterfaceComesLater(t *testing.T) {
 	late := other()
 	late.Interface = "eth2"
 	rs := spec.Ruleset{Index: 1, Services: []spec.Service{ownAll(), late}}
-	if err := p.Apply(rs); !errors.Is(err, spec.ErrNoInterface) {
-		t.Fatalf("error %v", err)
-	}
+	require.ErrorIs(t, p.Apply(rs), spec.ErrNoInterface)
 	if _, err := p.Carrier("eth2"); !errors.Is(err, spec.ErrNoInterface) {
 		t.Fatalf("carrier: %v", err)
 	}
@@ -365,9 +356,7 @@ func TestInterfaceIsMadeAnew(t *testing.T) {
 		nfttest.Must(t, netlink.LinkDel(link))
 	})
 	f.next(changes)
-	if err := p.Apply(rs); !errors.Is(err, spec.ErrNoInterface) {
-		t.Fatalf("error %v", err)
-	}
+	require.ErrorIs(t, p.Apply(rs), spec.ErrNoInterface)
 	nfttest.Veth(f.Node, "eth1", f.Client, "c1")
 	f.Addresses()
 	// More than one change is told of the removal: the next may be one of those.

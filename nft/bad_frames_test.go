@@ -12,6 +12,7 @@ import (
 
 	"github.com/mdlayher/ethernet"
 	"github.com/mdlayher/packet"
+	"github.com/stretchr/testify/assert"
 
 	"earshot/hashmode"
 	"earshot/nft/nfttest"
@@ -55,9 +56,7 @@ func TestBadFrames(t *testing.T) {
 		t.Logf("%.0f frames/s, seed %d", float64(*badFrames)/time.Since(begun).Seconds(), bad.Seed)
 		f.Handshake(o, nfttest.ClientOf(v6, s.Hash, 3, 0))
 		f.assertKernelHas(rs)
-		if text := warned(); text != "" {
-			t.Errorf("the kernel warned: %s", text)
-		}
+		assert.Empty(t, warned(), "the kernel warned")
 	})
 }
 

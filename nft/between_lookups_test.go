@@ -8,6 +8,7 @@ import (
 
 	"github.com/mdlayher/packet"
 	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 	"golang.org/x/sys/unix"
 
 	"earshot/nft/nfttest"
@@ -96,9 +97,7 @@ func TestNoPacketFallsBetweenTwoStates(t *testing.T) {
 			f.Serve()
 			nfttest.Must(t, p.Apply(nfttest.WithQueue(1, ownAll())))
 			leaseLong(t, p)
-			if f.Observer().Passed(nfttest.UDPTo(client, 80)) != 1 {
-				t.Fatal("the flow that is to be known was not opened")
-			}
+			require.Equal(t, 1, f.Observer().Passed(nfttest.UDPTo(client, 80)), "the flow that is to be known was not opened")
 			f.during(c.packets(f), func(i int) {
 				nfttest.Must(t, p.Apply(nfttest.WithQueue(uint64(i)+2, nfttest.InState(false, states[i%len(states)], 5))))
 			})

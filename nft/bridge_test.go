@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/mdlayher/packet"
+	"github.com/stretchr/testify/assert"
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
 
@@ -71,9 +72,7 @@ func TestGuestsOnABridge(t *testing.T) {
 				s = stealthy(s)
 			}
 			leased(t, f.plane(), 1, s)
-			if got := hears(t, guest, others, s.MAC); got != tc.passes {
-				t.Errorf("the other nodes hear the guest: %v", got)
-			}
+			assert.Equal(t, tc.passes, hears(t, guest, others, s.MAC), "the other nodes hear the guest")
 			if found := f.bad("guests", s); len(found) == 0 != tc.passes {
 				t.Errorf("found %+v", found)
 			}

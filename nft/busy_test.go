@@ -9,6 +9,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/require"
+
 	"earshot/hashmode"
 	"earshot/internal/devtools/testenv"
 	"earshot/nft/nfttest"
@@ -68,9 +70,7 @@ func TestBusyConnections(t *testing.T) {
 		is("the server works on the first request", 1)
 		send(server, client)
 		quiet("it is answered")
-		if busy(10*time.Minute) != 1 {
-			t.Fatal("not busy within the quiet time")
-		}
+		require.Equal(t, 1, busy(10*time.Minute), "not busy within the quiet time")
 		send(client, server)
 		is("the server works on the second request", 1)
 

@@ -6,6 +6,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 	"github.com/vishvananda/netlink"
 
 	"earshot/hashmode"
@@ -28,9 +30,7 @@ func TestClaimRulesAreNotAdoptedAsAMapS11(t *testing.T) {
 	if err := p.Apply(spec.Ruleset{Index: 4, Services: []spec.Service{ownAll()}}); !errors.Is(err, spec.ErrOlder) {
 		t.Errorf("an older map after a claim: %v", err)
 	}
-	if f.left(p) == 0 {
-		t.Error("the lease has ended")
-	}
+	assert.NotZero(t, f.left(p), "the lease has ended")
 	f.plane() // a later process
 	if left := f.left(p); left > 0 {
 		t.Errorf("a later process leaves the claim a lease of %v", left)
@@ -38,9 +38,7 @@ func TestClaimRulesAreNotAdoptedAsAMapS11(t *testing.T) {
 	nfttest.Must(t, p.Apply(spec.Ruleset{Index: 5, Services: []spec.Service{ownAll()}}))
 	leaseLong(t, p)
 	f.plane()
-	if f.left(p) == 0 {
-		t.Error("a later process has ended the lease of a map")
-	}
+	assert.NotZero(t, f.left(p), "a later process has ended the lease of a map")
 }
 
 // Beacons arrive by the clients' network. They pass no rule, and need no lease. A kernel answers for a
@@ -70,9 +68,7 @@ func TestTwoNodesWatchEachOther(t *testing.T) {
 		for range 5 {
 			nfttest.Must(t, peer.AskKernel(there))
 			time.Sleep(20 * time.Millisecond)
-			if peer.KernelAnswered() {
-				t.Fatal("a kernel without a lease has answered")
-			}
+			require.False(t, peer.KernelAnswered(), "a kernel without a lease has answered")
 		}
 		leaseLong(t, p)
 		nfttest.Eventually(t, "an answer", func() bool {

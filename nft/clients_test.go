@@ -4,6 +4,8 @@ import (
 	"net/netip"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 	"github.com/vishvananda/netlink"
 
 	"earshot/hashmode"
@@ -31,9 +33,7 @@ func TestWatchClients(t *testing.T) {
 			return got
 		}
 		client := netip.AddrPortFrom(nfttest.Remote(v6, 1), 2000)
-		if heard() {
-			t.Fatal("a client is heard before any has sent")
-		}
+		require.False(t, heard(), "a client is heard before any has sent")
 		for _, to := range []spec.Service{services[0], services[7], services[40]} {
 			p := nfttest.UDPTo(client, 80)
 			p.To = netip.AddrPortFrom(to.Address, 80)
@@ -42,9 +42,8 @@ func TestWatchClients(t *testing.T) {
 		}
 		beacon := nfttest.ESPTo(client)
 		beacon.Protocol = spec.TestProtocol
-		if f.sendTo(s.MAC, beacon); heard() {
-			t.Error("a beacon counts as a client")
-		}
+		f.sendTo(s.MAC, beacon)
+		assert.False(t, heard(), "a beacon counts as a client")
 	})
 }
 

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/mdlayher/ndp"
+	"github.com/stretchr/testify/require"
 	"github.com/vishvananda/netlink"
 
 	"earshot/hashmode"
@@ -46,9 +47,7 @@ func TestAddressConflictIsFound(t *testing.T) {
 				}
 				f.watch(p)
 				if speaks {
-					if got := p.AddressConflicts(); len(got) > 0 {
-						t.Fatalf("conflicts before there was one: %v", got)
-					}
+					require.Empty(t, p.AddressConflicts(), "conflicts before there was one")
 					f.take(v6)
 					f.claimAs(s, f.ClientMAC)
 				}

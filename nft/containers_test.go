@@ -14,6 +14,7 @@ import (
 	"github.com/google/nftables"
 	"github.com/google/nftables/expr"
 	"github.com/mdlayher/packet"
+	"github.com/stretchr/testify/assert"
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
 
@@ -106,9 +107,7 @@ func TestClientsBehindThisNode(t *testing.T) {
 		leased(t, p, 3, nfttest.Web(v6, all16(), hashmode.Set{}, hashmode.Set{}))
 		endLease(t, p)
 		for _, network := range []string{"tcp", "udp"} {
-			if !answers(t, container, network, server) {
-				t.Errorf("%s: a client behind this node needs a lease", network)
-			}
+			assert.True(t, answers(t, container, network, server), "%s: a client behind this node needs a lease", network)
 			if answers(t, f.Client, network, server) {
 				t.Errorf("%s: a client of the network is answered without a lease", network)
 			}
@@ -235,13 +234,9 @@ func TestAServerInAContainer(t *testing.T) {
 			_, err = client.Read(make([]byte, 9))
 			return err == nil
 		}
-		if !heard() {
-			t.Error("the server is not heard")
-		}
+		assert.True(t, heard(), "the server is not heard")
 		endLease(t, p)
-		if heard() {
-			t.Error("the server is heard without a lease")
-		}
+		assert.False(t, heard(), "the server is heard without a lease")
 	})
 }
 
@@ -336,9 +331,7 @@ func TestTheNodeReachesItsContainerWithoutALease(t *testing.T) {
 				netip.AddrPortFrom(inside, 82): unix.EPERM, // that may be a client behind another interface
 			} {
 				_, err = from.WriteToUDPAddrPort([]byte("hello"), to)
-				if !errors.Is(err, want) {
-					t.Errorf("to %s: %v, not %v", to, err, want)
-				}
+				assert.ErrorIs(t, err, want, "to %s", to)
 			}
 			d := net.Dialer{LocalAddr: &net.TCPAddr{IP: vip.AsSlice()}, Timeout: 20 * time.Second}
 			conn, err := d.Dial("tcp", netip.AddrPortFrom(vip, 80).String())

@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/google/nftables"
+	"github.com/stretchr/testify/require"
 
 	"earshot/hashmode"
 	"earshot/nft/nfttest"
@@ -26,9 +27,7 @@ func counts(t *testing.T, p *Plane, s spec.Service) map[hashmode.Bucket]uint64 {
 	t.Helper()
 	all, err := p.NewFlows([]spec.Service{s})
 	nfttest.Must(t, err)
-	if all[s.Name] == nil {
-		t.Fatalf("service %s is not counted", s.Name)
-	}
+	require.NotNil(t, all[s.Name], "service %s is not counted", s.Name)
 	maps.DeleteFunc(all[s.Name], func(_ hashmode.Bucket, n uint64) bool { return n == 0 })
 	return all[s.Name]
 }

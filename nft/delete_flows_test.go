@@ -1,12 +1,13 @@
 package nft
 
 import (
-	"errors"
 	"net"
 	"net/netip"
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
 
@@ -37,9 +38,7 @@ func TestDeleteFlowsThatHaveEnded(t *testing.T) {
 		f.Handshake(o, open)
 		reset := f.Handshake(o, ended)
 		reset.Flags, reset.Payload = nfttest.RST, nil
-		if o.Passed(reset) != 1 {
-			t.Fatal("the reset does not pass")
-		}
+		require.Equal(t, 1, o.Passed(reset), "the reset does not pass")
 		gone := map[string]hashmode.Set{s.Name: hashmode.NewSet(3)}
 		nfttest.Must(t, p.DeleteFlows([]spec.Service{s}, gone))
 		if !remembered(open) || !remembered(ended) {
@@ -119,9 +118,7 @@ func TestDeleteFlows(t *testing.T) {
 		datagrams := map[hashmode.Bucket]spec.Flow{}
 		for b := range hashmode.Bucket(16) {
 			d := nfttest.UDPTo(nfttest.ClientOf(v6, ownAll().Hash, b, 1), 80)
-			if o.Passed(d) != 1 {
-				t.Fatalf("datagram of bucket %d does not pass", b)
-			}
+			require.Equal(t, 1, o.Passed(d), "datagram of bucket %d does not pass", b)
 			datagrams[b] = d.Flow()
 		}
 		gone := hashmode.NewSet(3, 7)
@@ -166,9 +163,7 @@ func TestFlowsThatTheServerBegan(t *testing.T) {
 			t.Errorf("flows %v", flows)
 		}
 		nfttest.Must(t, p.DeleteFlows([]spec.Service{s}, map[string]hashmode.Set{s.Name: hashmode.NewSet(bucket)}))
-		if known() {
-			t.Error("deleted, but still known")
-		}
+		assert.False(t, known(), "deleted, but still known")
 	})
 }
 
@@ -236,9 +231,7 @@ func TestPacketOfAServerWaitsForAVerdict(t *testing.T) {
 					return held
 				}
 				k.Decide(spec.PeerOwns, send("at first"))
-				if err := f.serverSends(client); !errors.Is(err, unix.EPERM) {
-					t.Errorf("to a peer's client: %v", err)
-				}
+				assert.ErrorIs(t, f.serverSends(client), unix.EPERM, "to a peer's client")
 				nfttest.Must(t, p.ForgetPeerFlows())
 				k.Decide(spec.Pass, send("after ForgetPeerFlows"))
 				known, err := p.HasFlows([]spec.Flow{flow})

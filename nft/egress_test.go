@@ -11,6 +11,7 @@ import (
 
 	"github.com/google/nftables"
 	"github.com/mdlayher/packet"
+	"github.com/stretchr/testify/assert"
 	"golang.org/x/sys/unix"
 
 	"earshot/hashmode"
@@ -29,13 +30,9 @@ func TestNothingLeavesPastTheLease(t *testing.T) {
 		f.forward(v6, true)
 		leased(t, p, 1, nfttest.Web(v6, all16(), hashmode.Set{}, hashmode.Set{}))
 		heard := f.offloaded(v6)
-		if !heard() {
-			t.Error("not heard under a lease")
-		}
+		assert.True(t, heard(), "not heard under a lease")
 		endLease(t, p)
-		if heard() {
-			t.Error("heard without a lease")
-		}
+		assert.False(t, heard(), "heard without a lease")
 		if n := f.droppedIn("no lease", nftables.TableFamilyNetdev); n != 1 {
 			t.Errorf("%d frames dropped, not one", n)
 		}

@@ -5,6 +5,8 @@ import (
 	"net/netip"
 	"testing"
 
+	"github.com/stretchr/testify/require"
+
 	"earshot/hashmode"
 	"earshot/nft/nfttest"
 	"earshot/nft/spec"
@@ -91,13 +93,9 @@ func TestHasTCPFlows(t *testing.T) {
 		}
 		client := nfttest.ClientOf(v6, ownAll().Hash, 3, 0)
 		flow := nfttest.TCPTo80(client, nfttest.SYN).Flow()
-		if known(flow) {
-			t.Fatal("known before it began")
-		}
+		require.False(t, known(flow), "known before it began")
 		data := f.Handshake(o, client)
-		if !known(flow) {
-			t.Fatal("not known")
-		}
+		require.True(t, known(flow), "not known")
 		reset := data
 		reset.Flags, reset.Payload = nfttest.RST, nil
 		if o.Passed(reset) != 1 || !known(flow) {

@@ -10,6 +10,8 @@ import (
 
 	"github.com/cilium/ebpf"
 	"github.com/cilium/ebpf/asm"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
 
@@ -59,9 +61,7 @@ func TestXDPChangesNoVerdict(t *testing.T) {
 		for _, p := range planes {
 			leased(t, p, 1, s, other)
 		}
-		if gated.program() == 0 {
-			t.Fatal("no XDP program on the interface")
-		}
+		require.NotZero(t, gated.program(), "no XDP program on the interface")
 		a, b := plain.Observer(), gated.Observer()
 		for range packets {
 			planes[1].gates.Renew() // as Watch does: on a busy machine, the program would stop by itself
@@ -113,15 +113,11 @@ func TestXDPProgramOutlivesItsAgent(t *testing.T) {
 			t.Errorf("program %d has become %d, though nothing changed", now, again)
 		}
 		p.gates.Close()
-		if f.program() != now {
-			t.Error("the program has gone with its agent")
-		}
+		assert.Equal(t, now, f.program(), "the program has gone with its agent")
 		last = now
 	}
 	leased(t, f.plane(), 1, service)
-	if f.program() != 0 {
-		t.Error("an agent without XDP leaves the program of an earlier one")
-	}
+	assert.Zero(t, f.program(), "an agent without XDP leaves the program of an earlier one")
 }
 
 func TestFlushRemovesXDPProgram(t *testing.T) {
@@ -187,7 +183,5 @@ func TestRemovedXDPProgramComesBack(t *testing.T) {
 	})
 	f.next(changes)
 	nfttest.Must(t, p.Apply(ruleset))
-	if f.program() == 0 {
-		t.Error("the program is still missing")
-	}
+	assert.NotZero(t, f.program(), "the program is still missing")
 }

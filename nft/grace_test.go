@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/google/nftables"
+	"github.com/stretchr/testify/assert"
 	"github.com/vishvananda/netlink"
 
 	"earshot/hashmode"
@@ -108,14 +109,11 @@ func TestOpenConnectionsNeedNoLeaseG2(t *testing.T) {
 			nfttest.TCPTo80(stranger, nfttest.SYN), nfttest.TCPTo80(stranger, nfttest.ACK), nfttest.TCPTo80(from, nfttest.SYN),
 			nfttest.UDPTo(from, 80), nfttest.Echo(from, s.Address, 1, 1),
 		} {
-			if o.Passed(packet) != 0 {
-				t.Errorf("%+v passes without a lease", packet)
-			}
+			assert.Zero(t, o.Passed(packet), "%+v passes without a lease", packet)
 		}
 		f.Probe(s.Address)
-		if f.speak(v6); len(wire.answers()) > 0 {
-			t.Error("a peer's probe is answered, or a datagram leaves")
-		}
+		f.speak(v6)
+		assert.Empty(t, wire.answers(), "a peer's probe is answered, or a datagram leaves")
 		f.forgetNeighbours()
 		c.talk(t)
 	})
@@ -203,9 +201,7 @@ func TestTheNextAgentFindsTheDrainingBuckets(t *testing.T) {
 	nfttest.Must(t, f.plane().Apply(nfttest.WithQueue(1, s)))
 	found, err := f.plane().DrainingBuckets([]string{s.Name})
 	nfttest.Must(t, err)
-	if found[s.Name].String() != "2-3" {
-		t.Errorf("the next agent finds %v draining", found)
-	}
+	assert.Equal(t, "2-3", found[s.Name].String(), "the next agent finds %v draining", found)
 }
 
 // lose has the node forget a connection without a word.

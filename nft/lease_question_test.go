@@ -4,6 +4,8 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/stretchr/testify/require"
+
 	"earshot/nft/frames"
 	"earshot/nft/nfttest"
 	"earshot/nft/spec"
@@ -47,9 +49,7 @@ func TestAKernelReturnsTheLeaseQuestionS20(t *testing.T) {
 		r.exchange()
 		peer.KernelAnswered()
 		for range 3 {
-			if ask() {
-				t.Fatal("a kernel without a lease has answered")
-			}
+			require.False(t, ask(), "a kernel without a lease has answered")
 		}
 	})
 }

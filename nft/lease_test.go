@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"earshot/hashmode"
 	"earshot/nft/nfttest"
@@ -41,19 +42,13 @@ func TestLateLeaseIsRefused(t *testing.T) {
 	t.Parallel()
 	f := newPlaneFixture(t)
 	p := f.plane()
-	if err := p.Lease(time.Now().Add(time.Second)); !errors.Is(err, spec.ErrNoTable) {
-		t.Fatalf("lease without rules: %v", err)
-	}
+	require.ErrorIs(t, p.Lease(time.Now().Add(time.Second)), spec.ErrNoTable, "lease without rules")
 	nfttest.Must(t, p.Apply(spec.Ruleset{Index: 1, Services: []spec.Service{ownAll()}}))
-	if err := p.Lease(time.Now()); !errors.Is(err, spec.ErrLate) {
-		t.Fatalf("lease of the past: %v", err)
-	}
+	require.ErrorIs(t, p.Lease(time.Now()), spec.ErrLate, "lease of the past")
 	nfttest.Must(t, p.Lease(time.Now().Add(time.Hour)))
 	endLease(t, p)
 	nfttest.Must(t, p.Lease(time.Now().Add(time.Hour)))
-	if f.left(p) == 0 {
-		t.Fatal("no lease after one that has ended")
-	}
+	require.NotZero(t, f.left(p), "no lease after one that has ended")
 }
 
 // A restart lease follows a lease that runs, and no other: meanwhile another node may answer.
@@ -97,25 +92,15 @@ func expiredLeaseSilences(t *testing.T, v6 bool) {
 		f.speak(v6)
 		return wire.answers()
 	}
-	if got := loud(); len(got) != 0 {
-		t.Fatalf("answers without a lease: %v", got)
-	}
+	require.Empty(t, loud(), "answers without a lease")
 	nfttest.Must(t, p.Lease(time.Now().Add(10*time.Second)))
-	if got := fmt.Sprint(loud()); got != "[echo mac own]" {
-		t.Fatalf("answers under a lease: %v", got)
-	}
+	require.Equal(t, "[echo mac own]", fmt.Sprint(loud()), "answers under a lease")
 	nfttest.Must(t, p.Lease(time.Now().Add(100*time.Millisecond)))
 	nfttest.Eventually(t, "expiry", func() bool { return f.left(p) == 0 })
-	if got := loud(); len(got) != 0 {
-		t.Fatalf("answers after the lease: %v", got)
-	}
-	if o.Passed(nfttest.TCPTo80(client, nfttest.SYN)) != 0 {
-		t.Fatal("a SYN passed without a lease")
-	}
+	require.Empty(t, loud(), "answers after the lease")
+	require.Zero(t, o.Passed(nfttest.TCPTo80(client, nfttest.SYN)), "a SYN passed without a lease")
 	// At ingress, fragments pass on every node.
-	if o.Passed(packets(client, client)["fragments"]) != 0 {
-		t.Fatal("fragments passed without a lease")
-	}
+	require.Zero(t, o.Passed(packets(client, client)["fragments"]), "fragments passed without a lease")
 }
 
 // Packets pass for as long as the lease says, and no longer.
@@ -235,9 +220,7 @@ func TestForgetMapIndex(t *testing.T) {
 	p := f.plane()
 	nfttest.Must(t, p.ForgetMapIndex())
 	leased(t, p, 9, ownAll())
-	if err := p.ForgetMapIndex(); !errors.Is(err, spec.ErrLeased) {
-		t.Fatalf("error %v", err)
-	}
+	require.ErrorIs(t, p.ForgetMapIndex(), spec.ErrLeased)
 	endLease(t, p)
 	nfttest.Must(t, p.ForgetMapIndex())
 	nfttest.Must(t, p.Apply(spec.Ruleset{Index: 2, Services: []spec.Service{ownAll()}}))

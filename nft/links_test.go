@@ -7,6 +7,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 	"github.com/vishvananda/netlink"
 
 	"earshot/hashmode"
@@ -36,13 +38,9 @@ func TestHintForAnAddressOnLoopback(t *testing.T) {
 		s := nfttest.Web(v6, all16(), hashmode.Set{}, hashmode.Set{})
 		f.Node.Address("lo", netip.PrefixFrom(s.Address, 30).String())
 		bad := worst(f.probe(s))
-		if len(bad) != 1 {
-			t.Fatalf("findings %+v", bad)
-		}
+		require.Len(t, bad, 1, "findings")
 		ipIn(t, f.Node, regexp.MustCompile(`addr del [^,]*`).FindString(bad[0].Fix))
-		if bad := worst(f.probe(s)); len(bad) > 0 {
-			t.Errorf("findings %+v", bad)
-		}
+		assert.Empty(t, worst(f.probe(s)), "findings")
 	})
 }
 
@@ -53,9 +51,7 @@ func TestUnicastOnANewBond(t *testing.T) {
 	f.stack(netlink.NewLinkBond(named("bond0")), true)
 	s := ownAll()
 	s.Interface, s.Relay = "bond0", spec.Relay{Unicast: true}
-	if found := f.bad("LRO", s); len(found) > 0 {
-		t.Errorf("findings %+v", found)
-	}
+	assert.Empty(t, f.bad("LRO", s), "findings")
 }
 
 // The routes of an interface in a VRF are in the table of that.
@@ -75,9 +71,7 @@ func TestRoutesInAVRF(t *testing.T) {
 			f.Node.Do(func() { found = ProbeRoute(s.Name, vip, "eth1") })
 			return found
 		}
-		if found := probe(near); len(found) > 0 {
-			t.Errorf("findings %+v", found)
-		}
+		assert.Empty(t, probe(near), "findings")
 		all, err := spec.Addresses([]spec.Service{s})
 		nfttest.Must(t, err)
 		if has, err := p.NetworkTest().HasDefaultRoute(all[0]); !has || err != nil {
@@ -91,12 +85,8 @@ func TestRoutesInAVRF(t *testing.T) {
 			t.Errorf("default route after its removal: %v, %v", has, err)
 		}
 		found := probe(far)
-		if len(found) != 1 {
-			t.Fatalf("findings %+v", found)
-		}
+		require.Len(t, found, 1, "findings")
 		ipIn(t, f.Node, regexp.MustCompile("route add [^`]*").FindString(found[0].Fix))
-		if found := probe(far); len(found) > 0 {
-			t.Errorf("findings with the hint's route: %+v", found)
-		}
+		assert.Empty(t, probe(far), "findings with the hint's route")
 	})
 }

@@ -9,6 +9,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+
 	"earshot/hashmode"
 	"earshot/nft/nfttest"
 	"earshot/nft/spec"
@@ -35,17 +37,13 @@ func TestBootWithListedRules(t *testing.T) {
 		}
 		f.serveEcho()
 		nfttest.Eventually(t, "answer for the node's own address", func() bool { return f.connects(nfttest.NodeAddr(v6)) })
-		if f.connects(nfttest.SharedIP(v6)) {
-			t.Error("the node answers without an agent")
-		}
+		assert.False(t, f.connects(nfttest.SharedIP(v6)), "the node answers without an agent")
 		p = f.plane()
 		if left := f.left(p); left != 0 {
 			t.Errorf("the agent found a lease of %v in the file", left)
 		}
 		nfttest.Must(t, p.Apply(rs))
-		if f.connects(nfttest.SharedIP(v6)) {
-			t.Error("the node answers without a lease")
-		}
+		assert.False(t, f.connects(nfttest.SharedIP(v6)), "the node answers without a lease")
 		leaseLong(t, p)
 		nfttest.Eventually(t, "answer under a lease", func() bool { return f.connects(nfttest.SharedIP(v6)) })
 		f.assertKernelHas(rs)

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/google/nftables"
+	"github.com/stretchr/testify/assert"
 
 	"earshot/hashmode"
 	"earshot/internal/sockets"
@@ -95,9 +96,7 @@ func (f *planeFixture) sendAfterPause(o *nfttest.Observer, segment nfttest.Packe
 		nfttest.Must(f.T, err)
 		return !strings.Contains(out, "elements")
 	})
-	if o.Passed(segment) != 1 {
-		f.T.Errorf("%+v is dropped", segment)
-	}
+	assert.Equal(f.T, 1, o.Passed(segment), "%+v is dropped", segment)
 }
 
 // repeatUntil retransmits as a client does. Conntrack may find the reset of a made-up segment invalid, and then rule G7
@@ -252,9 +251,7 @@ func TestTheEntryOfAClosedSocketIsRestoredAsEndedG8G9(t *testing.T) {
 		f.awaitSocket(c, 0)
 		o, hasReset := f.Observer(), f.watchResets()
 		f.sendAfterPause(o, nfttest.TCPTo80(c.flow().Client, nfttest.ACK))
-		if hasReset() {
-			t.Error("a client that another node serves is reset")
-		}
+		assert.False(t, hasReset(), "a client that another node serves is reset")
 	})
 }
 
@@ -278,14 +275,10 @@ func TestAClosedSocketGetsNoEntryG8(t *testing.T) {
 		}
 		nfttest.Must(t, c.server.(*net.TCPConn).CloseWrite())
 		nfttest.Eventually(t, "the server's FIN is acknowledged", waitsForFIN)
-		if restored() != 1 {
-			t.Error("a server that still reads gets no entry")
-		}
+		assert.Equal(t, 1, restored(), "a server that still reads gets no entry")
 		nfttest.Must(t, c.server.Close())
 		// A child of a parallel test holds the socket until its exec.
 		nfttest.Eventually(t, "no entry is restored", func() bool { return restored() == 0 })
-		if !waitsForFIN() {
-			t.Error("the closed socket has got an entry until it expired")
-		}
+		assert.True(t, waitsForFIN(), "the closed socket has got an entry until it expired")
 	})
 }

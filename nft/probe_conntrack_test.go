@@ -6,6 +6,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 	"golang.org/x/sys/unix"
 
 	"earshot/nft/nfttest"
@@ -30,9 +32,7 @@ func TestProbeConntrack(t *testing.T) {
 		}
 		return what
 	}
-	if got := warned(); len(got) > 0 {
-		t.Fatalf("warnings about a sound node: %q", got)
-	}
+	require.Empty(t, warned(), "warnings about a sound node")
 	for name, bad := range map[string]int{"tcp_loose": 0, "tcp_be_liberal": 1, "tcp_timeout_established": 600, "udp_timeout": 10, "udp_timeout_stream": 5, "icmp_timeout": 10, "icmpv6_timeout": 10, "generic_timeout": 1} {
 		path := "net/netfilter/nf_conntrack_" + name
 		f.Node.Do(func() {
@@ -71,8 +71,6 @@ func TestProbeOfResets(t *testing.T) {
 
 func TestConntrackNearlyFull(t *testing.T) {
 	for use, want := range map[spec.ConntrackUse]bool{{Count: 79, Max: 100}: false, {Count: 80, Max: 100}: true, {Count: 100, Max: 100}: true, {Count: 0, Max: 0}: false, {Count: 4 << 28, Max: 1 << 31}: false, {Count: 3500000000, Max: 4294967295}: true} {
-		if got := use.NearlyFull(); got != want {
-			t.Errorf("%+v: %v", use, got)
-		}
+		assert.Equal(t, want, use.NearlyFull(), "%+v", use)
 	}
 }

@@ -5,6 +5,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 	"github.com/vishvananda/netlink"
 
 	"earshot/hashmode"
@@ -47,9 +49,7 @@ func TestSettingsAreFixedByTheirCommands(t *testing.T) {
 			t.Parallel()
 			f := newPlaneFixture(t)
 			s := nfttest.Web(c.v6, all16(), hashmode.Set{}, hashmode.Set{})
-			if found := f.bad(c.word, s); len(found) > 0 {
-				t.Fatalf("found before anything was wrong: %+v", found)
-			}
+			require.Empty(t, f.bad(c.word, s), "found before anything was wrong")
 			f.Node.Do(func() {
 				for path, v := range c.wrong {
 					nfttest.Must(t, sysctl.Write(path, v))
@@ -79,9 +79,7 @@ func TestARPIgnoreWithoutOwnAddress(t *testing.T) {
 	f := newPlaneFixture(t)
 	s := nfttest.Web(false, all16(), hashmode.Set{}, hashmode.Set{})
 	f.Node.Do(func() { nfttest.Must(t, sysctl.Write("net/ipv4/conf/eth1/arp_ignore", 2)) })
-	if found := f.bad("arp_ignore", s); len(found) > 0 {
-		t.Errorf("a node with an address of its own: %+v", found)
-	}
+	assert.Empty(t, f.bad("arp_ignore", s), "a node with an address of its own")
 	f.Node.Do(func() {
 		link, err := netlink.LinkByName("eth1")
 		nfttest.Must(t, err)
@@ -110,20 +108,14 @@ func TestBridgeOfThisMachine(t *testing.T) {
 		nfttest.Must(t, netlink.LinkAdd(&netlink.Bridge{LinkAttrs: attrs, MulticastSnooping: &snooping}))
 	})
 	stealthy := stealthy(s)
-	if found := f.bad("snoops", stealthy); len(found) > 0 {
-		t.Errorf("with a stealth MAC: %+v", found)
-	}
+	assert.Empty(t, f.bad("snoops", stealthy), "with a stealth MAC")
 	found := f.bad("snoops", s)
-	if len(found) != 1 {
-		t.Fatalf("found %+v", found)
-	}
+	require.Len(t, found, 1, "found")
 	f.Node.Do(func() {
 		words := strings.Fields(found[0].Fix)
 		if out, err := exec.Command(ip, words[1:]...).CombinedOutput(); err != nil || words[0] != "ip" {
 			t.Fatalf("%s: %v: %s", found[0].Fix, err, out)
 		}
 	})
-	if found := f.bad("snoops", s); len(found) > 0 {
-		t.Errorf("still found: %+v", found)
-	}
+	assert.Empty(t, f.bad("snoops", s), "still found")
 }

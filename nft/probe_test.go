@@ -8,6 +8,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 	"github.com/vishvananda/netlink"
 
 	"earshot/hashmode"
@@ -36,17 +38,13 @@ func TestProbeOfASoundNode(t *testing.T) {
 	f := newPlaneFixture(t)
 	before := f.traces()
 	findings := f.probe(ownAll(), other(), nfttest.Web(true, all16(), hashmode.Set{}, hashmode.Set{}))
-	if bad := worst(findings); len(bad) > 0 {
-		t.Fatalf("failures: %+v", bad)
-	}
+	require.Empty(t, worst(findings), "failures")
 	if f.traces() != before || f.List() != "" {
 		t.Fatalf("the probe left %s\n%s", f.traces(), f.List())
 	}
 	// A node that serves is sound, too.
 	leased(t, f.plane(), 1, ownAll())
-	if bad := worst(f.probe(ownAll())); len(bad) > 0 {
-		t.Fatalf("failures while serving: %+v", bad)
-	}
+	require.Empty(t, worst(f.probe(ownAll())), "failures while serving")
 }
 
 // withOwnAddresses returns so many services.
@@ -189,7 +187,5 @@ func TestProbeLeavesTheLeaseOfAClaim(t *testing.T) {
 	nfttest.Must(t, p.Apply(spec.Ruleset{Claim: true, Services: []spec.Service{ownAll()}}))
 	leaseLong(t, p)
 	f.probe()
-	if f.left(p) == 0 {
-		t.Error("the probe ended the lease")
-	}
+	assert.NotZero(t, f.left(p), "the probe ended the lease")
 }

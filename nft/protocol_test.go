@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/google/nftables"
+	"github.com/stretchr/testify/require"
 
 	"earshot/hashmode"
 	"earshot/nft/nfttest"
@@ -67,9 +68,7 @@ func TestFlowsOfOtherProtocols(t *testing.T) {
 				copy(packet.Payload, []byte{1, 0, 0, 20, 0, 0, 0, 7}) // a chunk that opens an association
 				packet.Payload = packet.Payload[:20]
 			}
-			if o.Passed(packet) != 1 {
-				t.Fatalf("%s did not pass", protocol)
-			}
+			require.Equal(t, 1, o.Passed(packet), "%s did not pass", protocol)
 		}
 		nfttest.Eventually(t, fmt.Sprint("flows ", want), func() bool {
 			got, err := p.Flows([]specpkg.Service{s})

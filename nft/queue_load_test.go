@@ -15,6 +15,7 @@ import (
 	"github.com/google/nftables/expr"
 	"github.com/google/nftables/xt"
 	"github.com/mdlayher/packet"
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 	"golang.org/x/sys/unix"
 
@@ -182,8 +183,6 @@ func TestDrainCountsDatagrams(t *testing.T) {
 		}
 		flows, err := p.Flows([]spec.Service{s})
 		nfttest.Must(t, err)
-		if got := flows[s.Name][5]; got != (spec.FlowCount{Other: 1}) {
-			t.Errorf("flows %+v", got)
-		}
+		assert.Equal(t, spec.FlowCount{Other: 1}, flows[s.Name][5], "flows")
 	})
 }

@@ -3,6 +3,8 @@ package nft
 import (
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+
 	"earshot/nft/nfttest"
 	"earshot/nft/spec"
 )
@@ -23,9 +25,7 @@ func TestQueueProgramDead(t *testing.T) {
 		nfttest.Must(t, k.Stop())
 		k.Decide(spec.Pass, held...)
 		for _, packet := range []nfttest.Packet{nfttest.UDPTo(client, 80), nfttest.TCPTo80(client, nfttest.SYN)} {
-			if o.Passed(packet) != 0 {
-				t.Error("a packet passed without a program")
-			}
+			assert.Zero(t, o.Passed(packet), "a packet passed without a program")
 		}
 		if shared, _ := o.Counters(); shared != 0 {
 			t.Error("what waited has passed")

@@ -5,6 +5,9 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"earshot/hashmode"
 	"earshot/nft/nfttest"
 	"earshot/nft/spec"
@@ -43,18 +46,14 @@ func verdictTableWithQueue(t *testing.T, v6 bool) {
 			spec := ownAll().Hash
 			known, other := nfttest.ClientOf(v6, spec, bucket, 0), nfttest.ClientOf(v6, spec, bucket, 1)
 			data := f.Handshake(o, known)
-			if o.Passed(nfttest.UDPTo(known, 80)) != 1 {
-				t.Fatal("the flow that is to be known was not opened")
-			}
+			require.Equal(t, 1, o.Passed(nfttest.UDPTo(known, 80)), "the flow that is to be known was not opened")
 			k := f.Keep(p)
 			nfttest.Must(t, p.Apply(nfttest.WithQueue(2, nfttest.InState(v6, state, bucket))))
 			kinds := packets(known, other)
 			kinds["known"], kinds["ESP"] = data, nfttest.ESPTo(other)
 			for _, name := range slices.Sorted(maps.Keys(kinds)) {
 				got, held := k.Send(o, kinds[name])
-				if got != want[name] {
-					t.Errorf("%s: %s, want %s", name, got, want[name])
-				}
+				assert.Equal(t, want[name], got, name)
 				for _, h := range held {
 					opens := name == "SYN" || name == "known SYN" || name == "options"
 					if h.Service != f.serviceName(v6) || h.Bucket != bucket || h.Opens != opens || h.Flow != kinds[name].Flow() {

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/google/nftables"
+	"github.com/stretchr/testify/require"
 
 	"earshot/hashmode"
 	"earshot/nft/nfttest"
@@ -75,9 +76,7 @@ func verdicts(t *testing.T, v6, stealth bool, three [3]nfttest.Packet) {
 	requireVerdict := func(what string, packet nfttest.Packet, want string) []spec.QueuedPacket {
 		t.Helper()
 		got, held := k.Send(o, packet)
-		if got != want {
-			t.Fatalf("%s: %s, want %s", what, got, want)
-		}
+		require.Equal(t, want, got, what)
 		return held
 	}
 	tcp := three[0].Protocol == nfttest.TCP
@@ -159,9 +158,7 @@ func TestLatePass(t *testing.T) {
 			o := f.Observer()
 			syn := nfttest.TCPTo80(nfttest.ClientOf(false, ownAll().Hash, 5, 0), nfttest.SYN)
 			_, held := k.Send(o, syn)
-			if len(held) != 1 {
-				t.Fatal("not held")
-			}
+			require.Len(t, held, 1, "not held")
 			end(t, p)
 			if name == "twice" {
 				k.Decide(spec.Drop, held...)
@@ -191,9 +188,7 @@ func TestALatePacketOfAKnownFlow(t *testing.T) {
 		hold := func(client int) spec.QueuedPacket {
 			t.Helper()
 			_, held := k.Send(o, nfttest.UDPTo(nfttest.ClientOf(false, ownAll().Hash, 5, client), 80))
-			if len(held) != 1 {
-				t.Fatal("not held")
-			}
+			require.Len(t, held, 1, "not held")
 			return held[0]
 		}
 		first, second, third, other := hold(0), hold(0), hold(0), hold(1)

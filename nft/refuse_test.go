@@ -58,9 +58,7 @@ func refusal16(t *testing.T, share spec.Service) {
 			t.Errorf("a new connection: %v", err)
 		}
 	})
-	if err := talk(f.dial("udp", target)); !errors.Is(err, unix.ECONNREFUSED) {
-		t.Errorf("a new datagram: %v", err)
-	}
+	assert.ErrorIs(t, talk(f.dial("udp", target)), unix.ECONNREFUSED, "a new datagram")
 	for name, c := range map[string]net.Conn{"TCP": tcpBefore, "UDP": udpBefore, "UDP, not answered yet": unanswered} {
 		assert.NoError(t, talk(c), "%s that was there before", name)
 	}
@@ -90,9 +88,7 @@ func TestForeignBucketsAreNotRefused(t *testing.T) {
 			marker := nfttest.ClientOf(v6, spec, 5, int(bucket))
 			send(nfttest.TCPTo80(marker, nfttest.SYN))
 			heard := hear(marker.Addr())
-			if got := heard[client.Addr()]; got != want {
-				t.Errorf("bucket %d: answered is %v", bucket, got)
-			}
+			assert.Equal(t, want, heard[client.Addr()], "bucket %d: answered", bucket)
 		}
 	})
 }

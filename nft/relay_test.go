@@ -13,6 +13,7 @@ import (
 
 	"github.com/mdlayher/packet"
 	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 	"github.com/vishvananda/netlink"
 
 	"earshot/hashmode"
@@ -166,9 +167,7 @@ func TestOnlyTheEntryTellsItsMACU5U8U9(t *testing.T) {
 		own := r.NodeMAC.String()
 		assert.Equal(t, own, r.told(r.question(r.ClientMAC)), "a client asks the entry")
 		assert.Equal(t, own, announced(), "the entry announces")
-		if len(r.exchange(check)) == 0 {
-			t.Error("the entry does not confirm its MAC")
-		}
+		assert.NotEmpty(t, r.exchange(check), "the entry does not confirm its MAC")
 
 		s.Relay.Entry = false
 		r.apply(s)
@@ -211,9 +210,7 @@ func TestKernelAnnouncesNoUnicastAddressU7(t *testing.T) {
 		nfttest.Eventually(t, "an announcement of the node's own address", func() bool {
 			for _, f := range r.exchange() {
 				ownAnnounced = ownAnnounced || nfttest.ClaimedMAC(f, nfttest.NodeAddr(v6)) != nil
-				if nfttest.ClaimedMAC(f, s.Address) != nil {
-					t.Fatalf("the node announces the shared address: %x", f)
-				}
+				require.Nil(t, nfttest.ClaimedMAC(f, s.Address), "the node announces the shared address: %x", f)
 			}
 			return ownAnnounced
 		})
@@ -264,9 +261,7 @@ func TestEntryIsNoAddressConflict(t *testing.T) {
 				nfttest.Must(t, r.p.Announce([]spec.Service{r.s}))
 			}
 			for _, f := range findings {
-				if f.Severity == spec.Fail {
-					t.Errorf("found %+v", f)
-				}
+				assert.NotEqual(t, spec.Fail, f.Severity, "found %+v", f)
 			}
 		}
 		nfttest.Eventually(t, "the entry's MAC", func() (found bool) {
@@ -365,9 +360,7 @@ func TestRelayBehindXDP(t *testing.T) {
 	t.Parallel()
 	nfttest.NeedXDP(t)
 	r := newRelayFixture(t, nfttest.Unicast(false), func(r *relayFixture) { r.p.UseXDP() })
-	if r.program() == 0 {
-		t.Fatal("there is no XDP program")
-	}
+	require.NotZero(t, r.program(), "there is no XDP program")
 	r.assertMap()
 }
 

@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
 	"golang.org/x/sys/unix"
 
 	"earshot/hashmode"
@@ -211,9 +212,7 @@ func TestASilentContainerStopsNoDrainK7(t *testing.T) {
 	f.rule(f.inside, "filter", "input", "drop")
 	f.rule(f.Client, "filter", "input", "drop")
 	ended, err := f.plane.ResetFlows([]spec.Service{f.service}, f.service.Name, all16())
-	if err == nil {
-		t.Error("no error says that a client was not told")
-	}
+	assert.Error(t, err, "no error says that a client was not told")
 	flows, err := f.plane.Flows([]spec.Service{f.service})
 	if ended > 0 || err != nil || len(flows[f.service.Name]) > 0 {
 		t.Errorf("%d count as reset, and a drain would wait for %v: %v", ended, flows, err)

@@ -15,6 +15,7 @@ import (
 	"github.com/google/nftables/expr"
 	"github.com/google/nftables/userdata"
 	"github.com/mdlayher/packet"
+	"github.com/stretchr/testify/require"
 	"github.com/vishvananda/netlink"
 
 	"earshot/hashmode"
@@ -196,13 +197,9 @@ func (f *planeFixture) assertFlowCounts(p *Plane, service spec.Service, client n
 		}
 		return fmt.Sprint(m)
 	}
-	if got := count(); got != formatted(spec.FlowCount{Active: 1}) {
-		t.Fatalf("active: %s", got)
-	}
+	require.Equal(t, formatted(spec.FlowCount{Active: 1}), count(), "active")
 	f.Node.Do(func() { nfttest.Must(t, flushConntrack()) })
-	if got := count(); got != formatted(spec.FlowCount{Active: 1}) {
-		t.Fatalf("active, without conntrack: %s", got)
-	}
+	require.Equal(t, formatted(spec.FlowCount{Active: 1}), count(), "active, without conntrack")
 	nfttest.Must(t, client.(*net.TCPConn).Close())
 	nfttest.Eventually(t, "gone: "+formatted(spec.FlowCount{}), func() bool { return count() == formatted(spec.FlowCount{}) })
 }

@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
 
@@ -88,9 +89,7 @@ func TestARPAnnounceIsRaisedAndRestored(t *testing.T) {
 				f.announce(before)
 				p := f.plane()
 				nfttest.Must(t, p.Apply(served))
-				if got := f.announcing(); got != 2 {
-					t.Errorf("arp_announce is %d", got)
-				}
+				assert.Equal(t, 2, f.announcing(), "arp_announce")
 				end(f, p)
 				if got := f.announcing(); got != before {
 					t.Errorf("arp_announce was %d before and is %d after", before, got)
@@ -132,18 +131,12 @@ func TestChangesThatTheKernelDoesNotReport(t *testing.T) {
 			leased(t, p, 1, rs.Services...)
 			changes := f.watch(p)
 			nfttest.Must(t, p.Apply(rs))
-			if !f.whole(c.service) {
-				t.Fatal("something was missing before")
-			}
+			require.True(t, f.whole(c.service), "something was missing before")
 			c.harm(f, c.service)
-			if f.whole(c.service) {
-				t.Fatal("nothing was harmed")
-			}
+			require.False(t, f.whole(c.service), "nothing was harmed")
 			f.next(changes)
 			nfttest.Must(t, p.Apply(rs))
-			if !f.whole(c.service) {
-				t.Error("something is still missing")
-			}
+			assert.True(t, f.whole(c.service), "something is still missing")
 		})
 	}
 }
@@ -154,9 +147,7 @@ func TestMissingNamesASettingOnce(t *testing.T) {
 	f := newPlaneFixture(t)
 	p := f.plane()
 	leased(t, p, 1, ownAll(), other())
-	if missing := p.addresses.Missing(); missing != "" {
-		t.Fatalf("%s is missing", missing)
-	}
+	require.Empty(t, p.addresses.Missing())
 	f.dropMAC(ownAll())
 	f.dropMAC(other())
 	f.announce(0)
@@ -186,9 +177,7 @@ func TestMissingIgnoresAddressesThatAreChanging(t *testing.T) {
 			return
 		default:
 		}
-		if missing := p.addresses.Missing(); missing != "" {
-			t.Fatalf("%s is missing", missing)
-		}
+		require.Empty(t, p.addresses.Missing())
 	}
 }
 

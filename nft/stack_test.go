@@ -5,6 +5,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
 
@@ -101,9 +102,7 @@ func TestStealthMACOnABond(t *testing.T) {
 	f.stack(bond, true)
 	s := ownAll()
 	s.Interface = bond.Name
-	if found := f.bad("balance-alb", s); len(found) > 0 {
-		t.Errorf("with a multicast MAC: %+v", found)
-	}
+	assert.Empty(t, f.bad("balance-alb", s), "with a multicast MAC")
 	if found := f.bad("bond bond7 has mode balance-alb", stealthy(s)); len(found) != 1 || !strings.Contains(found[0].Fix, "multicast") {
 		t.Errorf("found %+v", found)
 	}

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
 
@@ -43,9 +44,7 @@ func TestStealth(t *testing.T) {
 		o := f.Observer()
 		mine, foreign := nfttest.ClientOf(v6, s.Hash, 3, 0), nfttest.ClientOf(v6, s.Hash, 9, 0)
 		f.Handshake(o, mine)
-		if o.Passed(nfttest.TCPTo80(foreign, nfttest.SYN)) != 0 {
-			t.Error("a foreign frame passed")
-		}
+		assert.Zero(t, o.Passed(nfttest.TCPTo80(foreign, nfttest.SYN)), "a foreign frame passed")
 		before, _ := o.Counters()
 		f.sendTo(net.HardwareAddr{2, 0, 0, 0, 0, 9}, nfttest.UDPTo(mine, 80))
 		o.Passed(nfttest.TCPTo80(foreign, nfttest.SYN))

@@ -10,6 +10,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"earshot/hashmode"
 	"earshot/nft/nfttest"
 	"earshot/nft/spec"
@@ -47,9 +50,7 @@ func (f *successorFixture) has(s spec.Service) {
 // kept sends a packet that must not pass, and returns what the rules have kept.
 func (f *successorFixture) kept(p nfttest.Packet) (all []spec.KeptPacket) {
 	f.t.Helper()
-	if f.seen.Passed(p) != 0 {
-		f.t.Fatalf("%+v passes", p)
-	}
+	require.Zero(f.t, f.seen.Passed(p), "%+v passes", p)
 	nfttest.Must(f.t, f.queue.Read(func(k spec.KeptPacket) { all = append(all, k) }))
 	return all
 }
@@ -142,21 +143,15 @@ func TestKeptPacketsMeetTheRulesAgainK4(t *testing.T) {
 		for i := range 5 {
 			all = append(all, f.kept(nfttest.TCPTo80(nfttest.ClientOf(v6, ownAll().Hash, successorBucket, i), nfttest.SYN))...)
 		}
-		if len(all) != 5 {
-			t.Fatalf("kept: %+v", all)
-		}
+		require.Len(t, all, 5, "kept")
 		nfttest.Must(t, f.queue.DropUpTo(all[0].ID))
-		if f.passes(all[1]) {
-			t.Error("a SYN passes in another node's bucket")
-		}
+		assert.False(t, f.passes(all[1]), "a SYN passes in another node's bucket")
 		f.has(next(v6, "own"))
 		if f.passes(all[0]) || !f.passes(all[2]) {
 			t.Error("in an own bucket, a SYN that was dropped passes, or one that was kept does not")
 		}
 		nfttest.Must(t, f.plane.EndLease())
-		if f.passes(all[3]) {
-			t.Error("a SYN passes without a lease")
-		}
+		assert.False(t, f.passes(all[3]), "a SYN passes without a lease")
 	})
 }
 
@@ -236,9 +231,7 @@ func TestATickleLeavesThePortUsableK5(t *testing.T) {
 		nfttest.Must(t, f.queue.Tickle(tickles, interfaces))
 		has, err := f.plane.HasFlows([]spec.Flow{syn.Flow()})
 		nfttest.Must(t, err)
-		if !has[0] {
-			t.Error("conntrack lacks the new connection")
-		}
+		assert.True(t, has[0], "conntrack lacks the new connection")
 	})
 }
 

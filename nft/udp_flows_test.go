@@ -11,6 +11,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+
 	"earshot/hashmode"
 	"earshot/internal/devtools/testenv"
 	"earshot/nft/nfttest"
@@ -152,7 +154,5 @@ func TestConnectionsInAFlowtableAreOpen(t *testing.T) {
 	for _, n := range counts[s.Name] {
 		sum = sum.Add(n)
 	}
-	if sum.Active != 1 {
-		t.Errorf("counted %+v", sum)
-	}
+	assert.Equal(t, 1, sum.Active, "counted %+v", sum)
 }

@@ -54,9 +54,7 @@ func TestLeftoverAddressStaysWithItsRules(t *testing.T) {
 	p := f.plane()
 	f.watch(p)
 	require.Error(t, p.Apply(spec.Ruleset{Index: 4, Services: []spec.Service{ownAll()}}))
-	if !there() {
-		t.Fatal("the address is gone although it has its rules")
-	}
+	require.True(t, there(), "the address is gone although it has its rules")
 	f.change(func(c *nftables.Conn) { c.FlushTable(inet()) })
 	nfttest.Eventually(t, "the address is gone", func() bool { return !there() })
 }

@@ -10,9 +10,11 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/require"
 	"github.com/vishvananda/netlink"
 
 	"earshot/hashmode"
+	"earshot/internal/devtools/testenv"
 	"earshot/nft/nfttest"
 	"earshot/nft/spec"
 )
@@ -126,12 +128,8 @@ func TestAnAddressLeavesForAnInterfaceThatIsNotThere(t *testing.T) {
 	f.flushRuleset()
 	s.Interface = "eth9"
 	p.Resync()
-	if err := p.Apply(spec.Ruleset{Index: 2, Services: []spec.Service{s}}); !errors.Is(err, spec.ErrNoInterface) {
-		t.Fatalf("error %v", err)
-	}
-	if strings.Contains(f.traces(), s.Address.String()) {
-		t.Errorf("left behind: %s", f.traces())
-	}
+	require.ErrorIs(t, p.Apply(spec.Ruleset{Index: 2, Services: []spec.Service{s}}), spec.ErrNoInterface)
+	testenv.NotContains(t, f.traces(), s.Address.String())
 }
 
 // Other programs may make and remove interfaces while the agent lists them. No service is given up

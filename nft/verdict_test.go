@@ -6,6 +6,9 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"earshot/hashmode"
 	"earshot/nft/nfttest"
 	specpkg "earshot/nft/spec"
@@ -59,9 +62,7 @@ func verdictTable(t *testing.T, v6 bool, beside ...specpkg.Service) {
 			spec := state.service.Hash
 			known, other := nfttest.ClientOf(v6, spec, bucket, 0), nfttest.ClientOf(v6, spec, bucket, 1)
 			data := f.Handshake(o, known)
-			if o.Passed(nfttest.UDPTo(known, 80)) != 1 {
-				t.Fatal("the flow that is to be known was not opened")
-			}
+			require.Equal(t, 1, o.Passed(nfttest.UDPTo(known, 80)), "the flow that is to be known was not opened")
 			nfttest.Must(t, p.Apply(specpkg.Ruleset{Index: 2, Services: append(beside, state.service)}))
 			kinds := packets(known, other)
 			kinds["known"] = data
@@ -70,9 +71,7 @@ func verdictTable(t *testing.T, v6 bool, beside ...specpkg.Service) {
 				state.want["solicitation"] = true
 			}
 			for _, name := range slices.Sorted(maps.Keys(kinds)) {
-				if got := o.Passed(kinds[name]) == 1; got != state.want[name] {
-					t.Errorf("%s: passed is %v, want %v", name, got, state.want[name])
-				}
+				assert.Equal(t, state.want[name], o.Passed(kinds[name]) == 1, "%s: passed", name)
 			}
 		})
 	}
@@ -132,12 +131,8 @@ func TestHalfOpenConnectionDropsTheACKForAnotherNode(t *testing.T) {
 				nfttest.Must(t, p.Apply(nfttest.WithQueue(2, nfttest.InState(v6, state, 5))))
 				theirs := ours
 				theirs.Ack -= 1 << 30 // of another node's SYN-ACK
-				if o.Passed(theirs) != 0 {
-					t.Error("the answer to another node is let in")
-				}
-				if o.Passed(ours) != 1 {
-					t.Error("the answer to this node is not")
-				}
+				assert.Zero(t, o.Passed(theirs), "the answer to another node is let in")
+				assert.Equal(t, 1, o.Passed(ours), "the answer to this node is not")
 			})
 		}
 	})

@@ -5,6 +5,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+
 	"earshot/hashmode"
 	"earshot/nft/nfttest"
 	"earshot/nft/spec"
@@ -32,9 +34,7 @@ func TestWithdraw(t *testing.T) {
 					nfttest.Must(t, p.Lease(time.Now().Add(c.lease)))
 				}
 				nfttest.Must(t, p.Withdraw())
-				if is := strings.Contains(f.traces(), nfttest.SharedIP(v6).String()+"/"); is != c.stays {
-					t.Errorf("the address is there: %v, want %v", is, c.stays)
-				}
+				assert.Equal(t, c.stays, strings.Contains(f.traces(), nfttest.SharedIP(v6).String()+"/"), "the address is there")
 			})
 		})
 	}

@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/hashicorp/raft"
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"earshot/internal/devtools/testenv"
@@ -141,9 +142,7 @@ func TestAJoinThatIsNotCommittedIsNotAcknowledgedI5(t *testing.T) {
 		stale := f.leader.ownJoin()
 		stale.Weight++
 		stale.Term = f.leader.Term() + 1
-		if f.leader.admit(t.Context(), stale) == nil {
-			t.Error("no error, though the state has refused the join")
-		}
+		assert.Error(t, f.leader.admit(t.Context(), stale), "no error, though the state has refused the join")
 	})
 }
 

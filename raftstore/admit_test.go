@@ -173,9 +173,7 @@ func TestAForgottenNodeIsToldSoAndAWipedOneJoins(t *testing.T) {
 		nodes, leader := newCluster(t, 3)
 		gone := follower(nodes, leader)
 		name := gone.options.Name
-		if err := forget(leader, name); !errors.Is(err, cluster.ErrAlive) {
-			t.Errorf("forget one that lives: %v", err)
-		}
+		assert.ErrorIs(t, forget(leader, name), cluster.ErrAlive, "forget one that lives")
 		gone.stop()
 		kill(t, leader, name)
 		require.NoError(t, forget(leader, name))
@@ -183,9 +181,7 @@ func TestAForgottenNodeIsToldSoAndAWipedOneJoins(t *testing.T) {
 		if len(leader.Servers()) != 2 || len(leader.State().Nodes) != 2 {
 			t.Errorf("servers %+v, nodes %+v", leader.Servers(), leader.State().Nodes)
 		}
-		if err := gone.start().wait(); !errors.Is(err, ErrForgotten) {
-			t.Errorf("with its old disk: %v", err)
-		}
+		assert.ErrorIs(t, gone.start().wait(), ErrForgotten, "with its old disk")
 		gone.cancel = nil
 		gone.options.DataDir = filepath.Join(t.TempDir(), "new")
 		gone.start()
@@ -220,12 +216,8 @@ func TestNothingIsWrittenThatAMemberCannotRead(t *testing.T) {
 		leader.mu.Lock()
 		clear(leader.reads)
 		leader.mu.Unlock()
-		if err := forget(leader, third); !errors.Is(err, cluster.ErrOldNode) {
-			t.Errorf("forget: %v", err)
-		}
-		if err := forget(leader, second); errors.Is(err, cluster.ErrOldNode) {
-			t.Errorf("forget the old one itself: %v", err)
-		}
+		assert.ErrorIs(t, forget(leader, third), cluster.ErrOldNode, "forget")
+		assert.NotErrorIs(t, forget(leader, second), cluster.ErrOldNode, "forget the old one itself")
 		leader.state.Store(withOldNode(t, leader.State(), second))
 		if r, err := leader.readableJoin(join); err != nil || r.Reads != 0 {
 			t.Errorf("a newer node joins as %+v, %v", r, err)
@@ -266,9 +258,7 @@ func TestOnlyAnEmptyDiskReplacesAForgottenOneP9(t *testing.T) {
 	} {
 		join := cluster.Join{Name: name, ServerID: "id2", Listen: at(2)}
 		_, err := decideAdmission(state, nil, joinRequest{Join: join, Resumed: true})
-		if !errors.Is(err, ErrForgotten) {
-			t.Errorf("%s, with its old disk: %v", name, err)
-		}
+		assert.ErrorIs(t, err, ErrForgotten, "%s, with its old disk", name)
 		got, err := decideAdmission(state, nil, joinRequest{Join: join})
 		if err != nil || !reflect.DeepEqual(got, want) {
 			t.Errorf("%s, with an empty disk: %+v, %v, want %+v", name, got, err, want)

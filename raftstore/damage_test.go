@@ -61,9 +61,7 @@ func TestADamagedDatabase(t *testing.T) {
 			t.Errorf("damage %d: %v", i, err)
 		}
 	}
-	if found == 0 {
-		t.Error("no damage was found")
-	}
+	assert.NotZero(t, found, "no damage was found")
 	t.Logf("%d of 300 files were found damaged", found)
 	assert.NoError(t, open(whole), "the whole file")
 }

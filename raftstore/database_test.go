@@ -55,9 +55,7 @@ func assertLogRange(t *testing.T, d *database, first, last uint64) {
 		}
 	}
 	for _, index := range []uint64{first - 1, last + 1} {
-		if err := d.GetLog(index, &raft.Log{}); !errors.Is(err, raft.ErrLogNotFound) {
-			t.Errorf("entry %d, which is not there: %v", index, err)
-		}
+		assert.ErrorIs(t, d.GetLog(index, &raft.Log{}), raft.ErrLogNotFound, "entry %d, which is not there", index)
 	}
 }
 
@@ -217,9 +215,7 @@ func TestDatabaseSurvivesACrashWithinAWrite(t *testing.T) {
 		require.NoError(t, errors.Join(d.StoreLogs(entries(301, 400)), d.Close()), "after %d pages", i)
 		copy(crashed[at:at+page], after[at:at+page])
 	}
-	if !bytes.Equal(crashed, after) {
-		t.Error("the last step is not the whole write")
-	}
+	assert.True(t, bytes.Equal(crashed, after), "the last step is not the whole write")
 }
 
 func readFile(t *testing.T, path string) []byte {

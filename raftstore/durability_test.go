@@ -80,23 +80,15 @@ func TestAFailedWriteIsRepeatedInFullI5(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "raft.db")
 	d := testDatabase(t, path)
 	empty := func() error { return d.Set([]byte("key"), nil) }
-	if writes(t, d, empty) != 1 {
-		t.Error("an empty value is taken for a missing one")
-	}
+	assert.Equal(t, 1, writes(t, d, empty), "an empty value is taken for a missing one")
 	vote := func() error { return d.Set([]byte(keyVoteCandidate), []byte("b")) }
 	require.NoError(t, errors.Join(d.SetUint64([]byte(keyVoteTerm), 7), d.Close()))
-	if vote() == nil {
-		t.Fatal("a vote is acknowledged without a disk")
-	}
+	require.Error(t, vote(), "a vote is acknowledged without a disk")
 	reopened := testDatabase(t, path)
 	d.bolt, d.reserve.file = reopened.bolt, reopened.reserve.file
-	if writes(t, d, empty) != 1 {
-		t.Error("after a failed write, a value counts as synced because it can be read")
-	}
+	assert.Equal(t, 1, writes(t, d, empty), "after a failed write, a value counts as synced because it can be read")
 	writes(t, d, vote)
-	if writes(t, d, vote) != 0 {
-		t.Error("a vote that is on the disk is written again")
-	}
+	assert.Zero(t, writes(t, d, vote), "a vote that is on the disk is written again")
 	writes(t, d, func() error { return d.SetUint64(keyCurrentTerm, 8) })
 	term, err := reopened.GetUint64([]byte(keyVoteTerm))
 	if term != 7 {

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"earshot/raftstore/transport"
@@ -140,9 +141,7 @@ func TestResignedLeaderSendsNothing(t *testing.T) {
 	}
 	s.Resign()
 	for i, err := range all() {
-		if err == nil {
-			t.Errorf("call %d: sent by one that has resigned", i)
-		}
+		assert.Error(t, err, "call %d: sent by one that has resigned", i)
 	}
 	if network.sent != 6 {
 		t.Errorf("%d calls are sent by one that has resigned", network.sent-6)

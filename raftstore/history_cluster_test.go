@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/hashicorp/raft"
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"earshot/internal/devtools/testenv"
@@ -164,9 +165,7 @@ func TestARolledBackQuorumTakesTheNewerHistoryP39(t *testing.T) {
 				startAll(old)
 				leader := leaderOf(t, nodes)
 				commitOn(t, leader, nodes, cluster.Command{NoOp: &cluster.NoOp{}})
-				if !leader.State().Nodes["n1"].Out {
-					t.Error("the command is lost")
-				}
+				assert.True(t, leader.State().Nodes["n1"].Out, "the command is lost")
 			})
 		})
 	}

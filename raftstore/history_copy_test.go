@@ -54,9 +54,7 @@ func TestTheLostChangesAreNamedP41(t *testing.T) {
 		"service db had other pins; service old was removed"
 	for other, want := range map[*cluster.State]string{kept: want, lost: "nothing"} {
 		got := inWords(lostChanges(lost, other))
-		if got != want {
-			t.Errorf("%q, want %q", got, want)
-		}
+		assert.Equal(t, want, got)
 	}
 }
 
@@ -79,9 +77,7 @@ func TestLostChangesNameOnlyOperatorCommandsP41(t *testing.T) {
 	lost.Services["web"], kept.Services["web"] = before, now
 	got := inWords(lostChanges(lost, kept))
 	want := "service gone existed at 192.0.2.1; c was a member; service web had buckets: 1, not 2"
-	if got != want {
-		t.Errorf("%q, want %q", got, want)
-	}
+	assert.Equal(t, want, got)
 }
 
 func TestACopyEndsAtItsFirstErrorP41(t *testing.T) {
@@ -110,8 +106,6 @@ func TestACopyLeavesNoFileOpenP41(t *testing.T) {
 	descriptors, _ := filepath.Glob("/proc/self/fd/*") // the pattern is valid
 	for _, descriptor := range descriptors {
 		file, _ := os.Readlink(descriptor) // another test may have closed it
-		if filepath.Dir(file) == dir {
-			t.Errorf("%s is open", file)
-		}
+		assert.NotEqual(t, dir, filepath.Dir(file), "%s is open", file)
 	}
 }

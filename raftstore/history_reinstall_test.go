@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"earshot/internal/devtools/testenv"
@@ -195,9 +196,7 @@ func TestACallerWithoutAnAddressIsAskedAtTheSamePort(t *testing.T) {
 		q.RemoteAddr = "127.0.0.2:1"
 		n.serveLog(httptest.NewRecorder(), q)
 		_, asked := n.histories.looks.Load(strings.Replace(n.addr(), "127.0.0.1", "127.0.0.2", 1))
-		if !asked {
-			t.Error("the caller was not asked")
-		}
+		assert.True(t, asked, "the caller was not asked")
 	})
 }
 
@@ -219,9 +218,7 @@ func TestOnlyANodeThatMayBeReinstalledWaitsForACall(t *testing.T) {
 				n.start()
 				testenv.Eventually(t, "a cluster", n.logs.used.Load)
 				waited := time.Since(n.began) > time.Second
-				if waited != c.waits {
-					t.Errorf("it has waited: %v", waited)
-				}
+				assert.Equal(t, c.waits, waited, "it has waited")
 			})
 		})
 	}
@@ -293,9 +290,7 @@ func TestWhichClusterAwaitsAReinstalledNodeP39(t *testing.T) {
 		t.Error("the vote does not decide")
 	}
 	for name, h := range map[string]history{"a leader": led, "a third node": moreNodes, "a third server": moreServers} {
-		if h.isPairWithVoteOf("a") {
-			t.Errorf("the node takes its former vote despite %s", name)
-		}
+		assert.False(t, h.isPairWithVoteOf("a"), "the node takes its former vote despite %s", name)
 	}
 }
 

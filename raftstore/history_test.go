@@ -1,10 +1,11 @@
 package raftstore
 
 import (
-	"errors"
 	"math/rand/v2"
 	"strings"
 	"testing"
+
+	"github.com/stretchr/testify/assert"
 
 	"earshot/raftstore/cluster"
 )
@@ -135,9 +136,7 @@ func TestWhichHistoryEndsP39(t *testing.T) {
 			t.Errorf("%s: one ends", name)
 		}
 	}
-	if a.leaderless().losesTo(b.at(200, 200), false) {
-		t.Error("a node that lags ends")
-	}
+	assert.False(t, a.leaderless().losesTo(b.at(200, 200), false), "a node that lags ends")
 	if !b.leaderless().losesTo(h("a", "aBc", "aBc").at(101, 100), false) {
 		t.Error("an image with no more changes than its later disk waits for a fork")
 	}
@@ -160,9 +159,7 @@ func TestClustersThatWereMadeApartStayApartP39(t *testing.T) {
 		"a new cluster beside a recovery":     {h("A", "A", "A"), survivor().from("abc")},
 	} {
 		old, same, other := c.winner.seeded(1), c.loser.seeded(1), c.loser.seeded(2)
-		if !same.losesTo(old, true) {
-			t.Errorf("%s: with the same seed, it goes on", name)
-		}
+		assert.True(t, same.losesTo(old, true), "%s: with the same seed, it goes on", name)
 		if other.losesTo(old, true) || old.losesTo(other, true) {
 			t.Errorf("%s: one ends", name)
 		}
@@ -170,13 +167,9 @@ func TestClustersThatWereMadeApartStayApartP39(t *testing.T) {
 	for name, related := range map[string]history{
 		"itself": h("a", "", ""), "a node": h("x", "", "xa"), "a server": h("x", "xa", ""), "before a recovery": survivor().from("ac"),
 	} {
-		if related.isApartFrom(h("y", "", "ya").recovered("b")) {
-			t.Errorf("%s in common does not count", name)
-		}
+		assert.False(t, related.isApartFrom(h("y", "", "ya").recovered("b")), "%s in common does not count", name)
 	}
-	if !survivor().isApartFrom(h("y", "y", "y").recovered("b")) {
-		t.Error("two nodes without a disk count as one")
-	}
+	assert.True(t, survivor().isApartFrom(h("y", "y", "y").recovered("b")), "two nodes without a disk count as one")
 }
 
 func TestTwoHistoriesNeverBothLoseP39(t *testing.T) {
@@ -209,8 +202,6 @@ func TestWinningHistoryAdmitsOnlyItsMembersP41(t *testing.T) {
 		want       error
 	}{{"b", "new", nil}, {"c", "new", nil}, {"B", "b", nil}, {"B", "new", ErrReplaced}, {"d", "d", ErrForgotten}} {
 		err := winner.admits(historyOf(c.id, "", ""), c.listen)
-		if !errors.Is(err, c.want) {
-			t.Errorf("%+v: %v", c, err)
-		}
+		assert.ErrorIs(t, err, c.want, "%+v", c)
 	}
 }

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"earshot/internal/devtools/testenv"
@@ -56,9 +57,7 @@ func TestRotationRulesInAnyOrder(t *testing.T) {
 					t.Fatalf("seed %d: a node refuses the key of another", seed)
 				}
 			}
-			if steps > 10000 {
-				t.Fatalf("seed %d: the rotation does not end", seed)
-			}
+			require.LessOrEqual(t, steps, 10000, "seed %d: the rotation does not end", seed)
 		}
 		if nodes[0].key == old {
 			t.Fatalf("seed %d: the key is the old one", seed)
@@ -69,9 +68,7 @@ func TestRotationRulesInAnyOrder(t *testing.T) {
 func TestNoStepWhileNodesKnowDifferentMembers(t *testing.T) {
 	k := keyState{key: transport.GenerateKey()}
 	answers := []keyAnswer{{keyReport: keyReport{Keys: k.ids(), Members: []string{"a", "b", "c"}}}}
-	if err := k.blockers([]string{"a", "b"}, answers); !errors.Is(err, ErrMembersChange) {
-		t.Error(err)
-	}
+	assert.ErrorIs(t, k.blockers([]string{"a", "b"}, answers), ErrMembersChange)
 }
 
 func TestWhichKeyCountsAtTheStart(t *testing.T) {

@@ -66,9 +66,7 @@ func TestP3TheLogKnowsItsNewestCommand(t *testing.T) {
 		{name: "an older snapshot", do: func() error { l.restored(3); return nil }, want: 22},
 		{name: "the log goes", do: func() error { return l.DeleteRange(21, 22) }, want: 22},
 	} {
-		if err := step.do(); err != nil {
-			t.Fatalf("%s: %v", step.name, err)
-		}
+		require.NoError(t, step.do(), step.name)
 		if got := l.newest.Load(); got != step.want {
 			t.Errorf("%s: newest command %d, want %d", step.name, got, step.want)
 		}

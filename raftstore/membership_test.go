@@ -12,6 +12,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"earshot/internal/devtools/testenv"
@@ -190,9 +191,7 @@ func TestWipedDiskJoinsAndTheOldDiskIsRefused(t *testing.T) {
 			return leader.State().Nodes[wiped.options.Name].ServerID == wiped.ServerID()
 		})
 		settle(t, nodes)
-		if wiped.ServerID() == id {
-			t.Error("a new disk has the old id")
-		}
+		assert.NotEqual(t, id, wiped.ServerID(), "a new disk has the old id")
 		old := newNode(t, leader.options.Key, wiped.options.Name, freeAddress(t), wiped.options.Peers...)
 		old.options.DataDir = former
 		if err := old.start().wait(); !errors.Is(err, ErrReplaced) {

@@ -4,6 +4,7 @@ import (
 	"testing"
 
 	"github.com/hashicorp/raft"
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"earshot/raftstore/cluster"
@@ -42,9 +43,7 @@ func TestPendingInIsSettledByALaterCommandS24(t *testing.T) {
 			}
 			require.NoError(t, err)
 		}
-		if got := (pendingIn{Index: 5, Term: 2}).settledBy(log, c.last, "a"); got != c.settled {
-			t.Errorf("%s: settled: %v", name, got)
-		}
+		assert.Equal(t, c.settled, (pendingIn{Index: 5, Term: 2}).settledBy(log, c.last, "a"), "%s: settled", name)
 	}
 }
 

@@ -186,9 +186,7 @@ func TestANewerCommandHaltsTheState(t *testing.T) {
 	if leader.State() != before {
 		t.Error("the state went on")
 	}
-	if err := leader.raft().Snapshot().Error(); err == nil {
-		t.Error("a halted state was taken for a newer one in a snapshot")
-	}
+	assert.Error(t, leader.raft().Snapshot().Error(), "a halted state was taken for a newer one in a snapshot")
 	nodes[0].stop()
 	nodes[0].start()
 	testenv.Eventually(t, "the halt after a restart", func() bool { return errors.Is(nodes[0].Halted(), cluster.ErrVersion) })

@@ -3,11 +3,12 @@ package raftstore
 import (
 	"bytes"
 	"log/slog"
-	"strings"
 	"sync"
 	"testing"
 
 	"github.com/hashicorp/go-hclog"
+
+	"earshot/internal/devtools/testenv"
 )
 
 // logBuffer is a log that can be read.
@@ -48,7 +49,5 @@ func TestRaftLogLevels(t *testing.T) {
 	var logged logBuffer
 	l := (newRaftLog(logged.logger())).With("a", 1).Named("x")
 	l.Error("failed to commit logs", "servers", hclog.Fmt("%d-%d", 1, 2))
-	if got := logged.String(); !strings.Contains(got, `level=WARN msg="raft: failed to commit logs" a=1 servers=1-2`) {
-		t.Errorf("logged: %s", got)
-	}
+	testenv.Contains(t, logged.String(), `level=WARN msg="raft: failed to commit logs" a=1 servers=1-2`)
 }

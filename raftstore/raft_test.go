@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/hashicorp/raft"
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"earshot/internal/devtools/testenv"
@@ -33,9 +34,7 @@ func TestOnlyALeaderMakesElectionsShortAgainI2(t *testing.T) {
 		for _, leader := range []raft.ServerID{"", "b"} {
 			n.observe(r, raft.LeaderObservation{LeaderID: leader})
 			timeout := r.raft.ReloadableConfig().ElectionTimeout
-			if isShort := timeout < 2*testLease; isShort != (leader != "") {
-				t.Errorf("with the leader %q, an election lasts %v", leader, timeout)
-			}
+			assert.Equal(t, leader != "", timeout < 2*testLease, "with the leader %q, an election lasts %v", leader, timeout)
 		}
 	})
 }

@@ -4,9 +4,9 @@ import (
 	"errors"
 	"os"
 	"path/filepath"
-	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"earshot/internal/devtools/testenv"
@@ -49,9 +49,7 @@ func TestRecoverGoesOnWithOneNode(t *testing.T) {
 		if len(survivor.Servers()) != 1 || len(st.Nodes) != 3 || !st.Nodes["n2"].Out || survivor.ServerID() == id {
 			t.Errorf("servers %+v, state %+v", survivor.Servers(), st.Nodes)
 		}
-		if got := survivor.LastCommand(); got != now {
-			t.Errorf("LastCommand is %d, not %d", got, now)
-		}
+		assert.Equal(t, now, survivor.LastCommand(), "LastCommand")
 		for _, lost := range nodes {
 			if lost == survivor {
 				continue
@@ -134,7 +132,5 @@ func TestRecoverRefuses(t *testing.T) {
 	r, err := OpenRecovery(leader.options.DataDir, "n1")
 	require.NoError(t, err)
 	defer r.Close()
-	if err := r.Commit(empty, leader.options.Listen); err == nil || !strings.Contains(err.Error(), empty) {
-		t.Errorf("a backup that is there already: %v", err)
-	}
+	assert.ErrorContains(t, r.Commit(empty, leader.options.Listen), empty, "a backup that is there already")
 }

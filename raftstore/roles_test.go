@@ -23,8 +23,6 @@ func TestSavedRolesOutlastTheProcessO12(t *testing.T) {
 		assert.NoError(t, s.SetRoles([]byte(next)))
 		saved = next
 		s.Close()
-		if s.SetRoles([]byte("late")) == nil {
-			t.Error("a write to a closed store is no error")
-		}
+		assert.Error(t, s.SetRoles([]byte("late")), "a write to a closed store is no error")
 	}
 }

@@ -36,13 +36,9 @@ func TestVotesComeAndGoP38(t *testing.T) {
 			t.Errorf("give the vote: %v, votes %v", err, vote())
 		}
 		leader.admitting <- struct{}{}
-		if err := leader.Vote(t.Context(), server, false); !errors.Is(err, errAdmitting) {
-			t.Errorf("while a node is admitted: %v", err)
-		}
+		assert.ErrorIs(t, leader.Vote(t.Context(), server, false), errAdmitting, "while a node is admitted")
 		<-leader.admitting
-		if err := other.Vote(t.Context(), server, false); !errors.Is(err, cluster.ErrNotLeader) {
-			t.Errorf("on a follower: %v", err)
-		}
+		assert.ErrorIs(t, other.Vote(t.Context(), server, false), cluster.ErrNotLeader, "on a follower")
 	})
 }
 

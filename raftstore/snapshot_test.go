@@ -7,6 +7,7 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 	"github.com/hashicorp/raft"
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"earshot/internal/devtools/testenv"
@@ -56,7 +57,5 @@ func TestALeaderThatVanishesWithinASnapshot(t *testing.T) {
 		return false
 	})
 	close(rest.closed)
-	if err := <-sent; err == nil {
-		t.Error("half a snapshot was installed")
-	}
+	assert.Error(t, <-sent, "half a snapshot was installed")
 }

@@ -1,11 +1,11 @@
 package raftstore
 
 import (
-	"slices"
 	"testing"
 	"time"
 
 	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"earshot/raftstore/transport"
 )
@@ -13,9 +13,7 @@ import (
 // The leader, Raft's servers, the state and `peers` name the same nodes.
 func TestARejoinAsksEachMemberOnce(t *testing.T) {
 	got := distinctOthers("b:1", []string{"c:1", "", "a:1", "a:1", "b:1", "c:1", "d:1", "a:1"})
-	if want := []string{"c:1", "a:1", "d:1"}; !slices.Equal(got, want) {
-		t.Errorf("asks %q, want %q", got, want)
-	}
+	assert.Equal(t, []string{"c:1", "a:1", "d:1"}, got, "asks")
 }
 
 // All nodes of a cluster without a leader ask at the same time, each with a TLS handshake for each member.
@@ -29,9 +27,7 @@ func TestJoinRequestsToManyMembersArePaced(t *testing.T) {
 				down = append(down, freeAddress(t))
 			}
 			began := time.Now()
-			if err := n.join(t.Context(), down); err == nil {
-				t.Fatal("joined through members that are down")
-			}
+			require.Error(t, n.join(t.Context(), down), "joined through members that are down")
 			if took := time.Since(began).Round(retryPause); took != want {
 				t.Errorf("asked %d members in %v, want %v", size, took, want)
 			}

@@ -32,9 +32,7 @@ func openNew(t *testing.T) *Store {
 func TestTheDiskKnowsWhetherTheNodeIsArmedS7(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		s := openNew(t)
-		if s.Armed() {
-			t.Error("a new node is armed")
-		}
+		assert.False(t, s.Armed(), "a new node is armed")
 		for _, armed := range []bool{true, false, true} {
 			err := s.SetArmed(armed)
 			stored, _ := s.disk.db.Get([]byte("EarshotArmed")) // disks have this key, so it never changes

@@ -4,6 +4,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+
 	"earshot/coordinator/api"
 	"earshot/raftstore/cluster"
 )
@@ -24,7 +26,5 @@ func TestThePlanAndItsUndoShowValuesAsTheyAreTyped(t *testing.T) {
 to undo: earshot service remove dns
 to undo: earshot service set web ports=all 'check=[{tcp: "127.0.0.1:80", expect: "OK\n\e $x"}]'
 `
-	if out.String() != want {
-		t.Errorf("got\n%swant\n%s", out.String(), want)
-	}
+	assert.Equal(t, want, out.String())
 }

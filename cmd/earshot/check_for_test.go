@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"earshot/cmd/earshot/cmdtest"
@@ -65,9 +66,7 @@ func TestRecipesHaveNoUnknownPlaceholders(t *testing.T) {
 		}
 		var out bytes.Buffer
 		r.write(&out, everyKind())
-		if found := unknown.FindAllString(out.String(), -1); found != nil {
-			t.Errorf("%s: %q", vendor, found)
-		}
+		assert.Nil(t, unknown.FindAllString(out.String(), -1), vendor)
 	}
 }
 
@@ -97,9 +96,7 @@ func TestSharedAddressesAndMACFormats(t *testing.T) {
 		t.Fatalf("%+v", all)
 	}
 	r := recipe{text: "always:\n{dots}, {dashes}, {hyphens}, {group}\n"}
-	if got := r.fill(all[0]); got != "0100.5e28.3814, 01-00-5e-28-38-14, 0100-5e28-3814, 239.40.56.20\n" {
-		t.Error(got)
-	}
+	assert.Equal(t, "0100.5e28.3814, 01-00-5e-28-38-14, 0100-5e28-3814, 239.40.56.20\n", r.fill(all[0]))
 }
 
 func TestNetworkPageSaysWhichVendorsWereTried(t *testing.T) {

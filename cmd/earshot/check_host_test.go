@@ -4,6 +4,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+
 	"earshot/cmd/earshot/cmdtest"
 	"earshot/cmd/earshot/config"
 	"earshot/coordinator/api"
@@ -26,9 +28,7 @@ func TestCheckWarnsAFounderThatListsOnlyItself(t *testing.T) {
 		"it may only join":   {cfg: joining, status: cmdtest.ThreeNodes(), want: 0},
 		"it names another":   {cfg: more, status: cmdtest.ThreeNodes(), want: 0},
 	} {
-		if got := founderFinding(tt.cfg, tt.status); len(got) != tt.want {
-			t.Errorf("%s: %+v", name, got)
-		}
+		assert.Len(t, founderFinding(tt.cfg, tt.status), tt.want, name)
 	}
 }
 

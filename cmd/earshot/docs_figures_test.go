@@ -9,6 +9,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"earshot/cmd/earshot/cmdtest"
@@ -31,9 +32,7 @@ func quantities(t *testing.T, text string) (all []float64) {
 		}
 		all = append(all, value)
 	}
-	if len(all) == 0 {
-		t.Fatalf("%q has no number", text)
-	}
+	require.NotEmpty(t, all, "%q has no number", text)
 	return all
 }
 
@@ -53,9 +52,7 @@ func resultsIn(t *testing.T, section string) (rows resultTable) {
 		}
 		rows = append(rows, cells[1:len(cells)-1])
 	}
-	if len(rows) < 2 {
-		t.Fatalf("%s has no table", section)
-	}
+	require.GreaterOrEqual(t, len(rows), 2, "%s has no table", section)
 	return rows
 }
 
@@ -76,9 +73,7 @@ func resultAfter(t *testing.T, section, words string) []float64 {
 	t.Helper()
 	text := strings.Join(strings.Fields(guide.Read(t, section)), " ")
 	_, rest, found := strings.Cut(text, words)
-	if !found {
-		t.Fatalf("%s does not say %q", section, words)
-	}
+	require.True(t, found, "%s does not say %q", section, words)
 	rest, _, _ = strings.Cut(rest, ". ")
 	return quantities(t, rest)
 }
@@ -152,9 +147,7 @@ func TestTheReadmeQuotesTheFigures(t *testing.T) {
 	want, comparison := guide.Read(t, file), guide.Read(t, file+"#Beside keepalived")
 	for _, q := range quotations(t) {
 		passage := q.pattern()
-		if !passage.MatchString(want) {
-			t.Errorf("the README lacks %q", q.format)
-		}
+		assert.True(t, passage.MatchString(want), "the README lacks %q", q.format)
 		want = passage.ReplaceAllLiteralString(want, fmt.Sprintf(q.format, q.figures...))
 		comparison = passage.ReplaceAllLiteralString(comparison, "")
 	}

@@ -36,9 +36,7 @@ func readPages(t *testing.T, patterns ...string) map[string]string {
 			all[file] = string(text)
 		}
 	}
-	if len(all) < 2 {
-		t.Fatal("no pages found")
-	}
+	require.GreaterOrEqual(t, len(all), 2, "no pages found")
 	return all
 }
 
@@ -132,9 +130,7 @@ func TestPagesThatTheSourceNamesExist(t *testing.T) {
 	named := regexp.MustCompile(`\bdocs/[a-z/-]+\.md`)
 	for file, text := range sources(t) {
 		for _, page := range named.FindAllString(text, -1) {
-			if all["../../"+page] == "" {
-				t.Errorf("%s: there is no %s", file, page)
-			}
+			assert.NotEmpty(t, all["../../"+page], "%s: there is no %s", file, page)
 		}
 	}
 }
@@ -251,16 +247,12 @@ func TestCommandsOfTheManualExist(t *testing.T) {
 					cmd = sub
 				}
 				for _, f := range flag.FindAllStringSubmatch(m[2], -1) {
-					if cmd.Flags().Lookup(f[1]) == nil {
-						t.Errorf("%s: %q: no such flag", file, line)
-					}
+					assert.NotNil(t, cmd.Flags().Lookup(f[1]), "%s: %q: no such flag", file, line)
 				}
 			}
 		}
 	}
-	if found == 0 {
-		t.Error("the manual names no command")
-	}
+	assert.NotZero(t, found, "the manual names no command")
 }
 
 // sources has every Go file of the module, by path.
@@ -331,9 +323,7 @@ func TestThePackagesAreDocumented(t *testing.T) {
 		if strings.HasSuffix(file, "_test.go") || strings.HasPrefix(dir, "e2e/") || strings.HasPrefix(dir, "internal/") {
 			continue
 		}
-		if !tree[dir] {
-			t.Errorf("docs/internals/architecture.md: package %s is missing", dir)
-		}
+		assert.True(t, tree[dir], "docs/internals/architecture.md: package %s is missing", dir)
 	}
 	for dir := range tree {
 		_, err := os.Stat(filepath.Join("../..", dir))
@@ -355,9 +345,7 @@ func TestTheStatusIsExplained(t *testing.T) {
 	}
 	_, example, _ := strings.Cut(section, "```text\n")
 	example, _, found := strings.Cut(example, "```")
-	if !found {
-		t.Error("the page has no example")
-	}
+	assert.True(t, found, "the page has no example")
 	for line := range strings.Lines(example) {
 		if !strings.Contains(printed.String(), line) {
 			t.Errorf("no status has the line %q", line)

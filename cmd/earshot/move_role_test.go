@@ -28,9 +28,7 @@ func TestAMoveReportsAServerThatFailsOnItsNewNodeR7(t *testing.T) {
 	}}
 	assert.NoError(t, serverFault(s, move), "with a working server")
 	s.Details = append(s.Details, warning.FallbackOnly.Of("db", "status 500").On("n2"))
-	if err := serverFault(s, move); err == nil || err.Error() != "n2: status 500" {
-		t.Errorf("with a failing one: %v", err)
-	}
+	assert.EqualError(t, serverFault(s, move), "n2: status 500", "with a failing one")
 }
 
 // The command's own patience is shorter. It does not count while the node says that its server starts.

@@ -3,6 +3,8 @@ package main
 import (
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+
 	"earshot/coordinator/api"
 	"earshot/internal/warning"
 )
@@ -32,8 +34,6 @@ func TestNagiosExitStatus(t *testing.T) {
 		"no quorum":        {status: troubled(api.NoQuorum), want: 2},
 		"an agent's start": {status: troubled(api.Starting), want: 3},
 	} {
-		if got := pluginStateOf(tt.status); got != tt.want {
-			t.Errorf("%s: %v, want %v", name, got, tt.want)
-		}
+		assert.Equal(t, tt.want, pluginStateOf(tt.status), name)
 	}
 }

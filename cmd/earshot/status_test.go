@@ -10,6 +10,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"earshot/cmd/earshot/cmdtest"
@@ -41,9 +42,7 @@ func TestWatchStatus(t *testing.T) {
 		var out, lines, errs bytes.Buffer
 		people := &render.Screen{W: &out, Apart: true}
 		watch(people, people)
-		if want := "epoch 0\n\nno agent at the socket; trying again\n\nepoch 2\n"; out.String() != want {
-			t.Errorf("got %q\nwant %q", out.String(), want)
-		}
+		assert.Equal(t, "epoch 0\n\nno agent at the socket; trying again\n\nepoch 2\n", out.String())
 		watch(&render.Screen{W: &lines}, &render.Screen{W: &errs})
 		if lines.String() != "epoch 0\nepoch 2\n" || errs.String() != "no agent at the socket; trying again\n" {
 			t.Errorf("got %q and %q", &lines, &errs)

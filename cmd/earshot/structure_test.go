@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 )
 
@@ -16,9 +17,7 @@ func TestDecisionsReadNoClock(t *testing.T) {
 	clock := regexp.MustCompile(`\btime\.(Now|Since|Until|After|NewTimer|NewTicker)\b|\brand\.`)
 	for _, folder := range []string{"hashmode", "raftstore/cluster", "coordinator/plan"} {
 		files, _ := filepath.Glob(filepath.Join("..", "..", folder, "*.go"))
-		if len(files) == 0 {
-			t.Errorf("%s has no files", folder)
-		}
+		assert.NotEmpty(t, files, "%s has no files", folder)
 		for _, file := range files {
 			text, err := os.ReadFile(file)
 			require.NoError(t, err)

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"earshot/hashmode"
@@ -161,9 +162,7 @@ func TestDerive(t *testing.T) {
 				tt.after(&after)
 			}
 			events := Derive(before, after)
-			if got := say(events); got != tt.want {
-				t.Errorf("got  %s\nwant %s", got, tt.want)
-			}
+			assert.Equal(t, tt.want, say(events))
 			for _, e := range events {
 				if e.By != "a" || e.Epoch != after.Epoch || e.Buckets != "" && e.Count == 0 {
 					t.Errorf("%+v", e)
@@ -176,9 +175,7 @@ func TestDerive(t *testing.T) {
 // The types are a promise to programs.
 func TestTypesAreStable(t *testing.T) {
 	want := "[join leave fail stop back hiccup out in sick well leader quorum no_quorum lease no_lease survive survived define change remove gain lose drain drained entry active standby repair warning cleared reload missed]"
-	if got := fmt.Sprint(Types()); got != want {
-		t.Errorf("got  %s\nwant %s", got, want)
-	}
+	assert.Equal(t, want, fmt.Sprint(Types()))
 }
 
 // Both views are used again.
@@ -196,9 +193,7 @@ func TestDeriveLeavesViewsAlone(t *testing.T) {
 }
 
 func TestUsersTextInAnEventIsQuoted(t *testing.T) {
-	if got := (Event{Type: Change, Service: "web", Reason: "OK\n\x1b"}).Describe(); got != `service web was changed: "OK\n\x1b"` {
-		t.Errorf("%q", got)
-	}
+	assert.Equal(t, `service web was changed: "OK\n\x1b"`, (Event{Type: Change, Service: "web", Reason: "OK\n\x1b"}).Describe())
 }
 
 func TestAChangeHasItsUndo(t *testing.T) {
@@ -206,7 +201,5 @@ func TestAChangeHasItsUndo(t *testing.T) {
 	after.Services["web"] = Service{Definition: cluster.Definition{Name: "web", Hash: hashmode.SourceIP}}
 	before := healthy()
 	before.Services["web"] = Service{Definition: cluster.Definition{Name: "web", Hash: hashmode.SourceIP, Ports: []string{"tcp/80"}}}
-	if got := fmt.Sprint(Derive(before, after)[0].Undo); got != "&[earshot service set web ports=tcp/80]" {
-		t.Error(got)
-	}
+	assert.Equal(t, "&[earshot service set web ports=tcp/80]", fmt.Sprint(Derive(before, after)[0].Undo))
 }

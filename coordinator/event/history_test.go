@@ -47,9 +47,7 @@ func addAndSave(t *testing.T, h *History, events ...int) {
 
 func assertEvents(t *testing.T, h *History, want ...int) {
 	t.Helper()
-	if got := numbers(h.Since(t.Context(), epoch).Events); !slices.Equal(got, want) {
-		t.Errorf("events %v, want %v", got, want)
-	}
+	assert.Equal(t, want, numbers(h.Since(t.Context(), epoch).Events), "events")
 }
 
 func TestHistoryOutlivesARestart(t *testing.T) {
@@ -67,9 +65,7 @@ func TestHistoryOutlivesARestart(t *testing.T) {
 	if !slices.Equal(numbers(past.Events), []int{3, 4}) || past.LastSeq != 0 || past.Notes != nil {
 		t.Errorf("since the third: %+v", past)
 	}
-	if got := numbers(h.Latest(3)); !slices.Equal(got, []int{2, 3, 4}) {
-		t.Errorf("the latest three are %v", got)
-	}
+	assert.Equal(t, []int{2, 3, 4}, numbers(h.Latest(3)), "the latest three")
 }
 
 func TestHistorySurvivesDamage(t *testing.T) {
@@ -90,9 +86,7 @@ func TestHistorySurvivesDamage(t *testing.T) {
 			addAndSave(t, opened(path), 3)
 			h := opened(path)
 			assertEvents(t, h, append(tt.want, 3)...)
-			if h.file.damaged {
-				t.Error("the file is still damaged")
-			}
+			assert.False(t, h.file.damaged, "the file is still damaged")
 		})
 	}
 }
@@ -132,18 +126,14 @@ func TestHistoryCatchesUpAfterAFullDisk(t *testing.T) {
 	addAndSave(t, h, 1)
 	h.file.path = "/dev/full"
 	h.Add(numbered(2))
-	if err := h.save(); err == nil {
-		t.Fatal("no error")
-	}
+	require.Error(t, h.save())
 	if past := h.Since(t.Context(), epoch); len(past.Events) != 2 || !strings.Contains(strings.Join(past.Notes, ""), "no space") {
 		t.Errorf("on a full disk: %+v", past)
 	}
 	h.file.path = path
 	addAndSave(t, h, 3)
 	assertEvents(t, opened(path), 1, 2, 3)
-	if notes := h.Since(t.Context(), epoch).Notes; notes != nil {
-		t.Errorf("notes %q", notes)
-	}
+	assert.Nil(t, h.Since(t.Context(), epoch).Notes, "notes")
 }
 
 // To open a FIFO waits as a hung disk does. If anything else waited too, this test would never end.

@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 )
 
@@ -36,9 +37,7 @@ func TestListenersGetAllInOrder(t *testing.T) {
 				t.Errorf("event %d: %+v", i, e)
 			}
 		}
-		if again := l.Take(); len(again) != 0 {
-			t.Errorf("taken twice: %+v", again)
-		}
+		assert.Empty(t, l.Take(), "taken twice")
 	}
 }
 

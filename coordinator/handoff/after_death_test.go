@@ -4,6 +4,9 @@ import (
 	"testing"
 	"testing/synctest"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"earshot/coordinator/coordtest"
 	"earshot/coordinator/protocol"
 	"earshot/nft/spec"
@@ -32,9 +35,7 @@ func TestADeathCostsNothingWhereTheDeadNodeHadNoRole(t *testing.T) {
 					q.Must(cluster.Command{EndDrain: &cluster.EndDrain{Node: "a", Service: "web", Buckets: "0", Seen: 1000}})
 				})
 				q.packet(1, "192.0.2.1:1")
-				if v := q.after(queueRetry, 1); v != spec.Pass {
-					t.Errorf("verdict %d", v)
-				}
+				assert.Equal(t, spec.Pass, q.after(queueRetry, 1), "verdict")
 			})
 		})
 	}
@@ -92,9 +93,7 @@ func TestADrainThatEndsWhileAnotherNodeOwnsTheBucketIsNoticed(t *testing.T) {
 			q.Join("d", 1)
 			q.Pin("0", "d")
 		})
-		if q.kernel.PeerFlowsForgotten != 0 {
-			t.Fatal("asked again when the bucket moved")
-		}
+		require.Zero(t, q.kernel.PeerFlowsForgotten, "asked again when the bucket moved")
 		if q.seen(func() { q.ends("a") }); q.kernel.PeerFlowsForgotten != 1 {
 			t.Fatalf("asked again %d times after a's end", q.kernel.PeerFlowsForgotten)
 		}

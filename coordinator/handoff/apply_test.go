@@ -1,7 +1,6 @@
 package handoff
 
 import (
-	"errors"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -36,9 +35,7 @@ func restarted(t *testing.T) (a *applier, kernel *coordtest.ModelKernel, later u
 func TestARestartWritesNoOlderMapP11(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		a, kernel, later := restarted(t)
-		if err := a.apply(); !errors.Is(err, errBehind) {
-			t.Fatalf("applied with a newer map in the kernel: %v", err)
-		}
+		require.ErrorIs(t, a.apply(), errBehind, "applied with a newer map in the kernel")
 		if kernel.Index != later {
 			t.Fatalf("the kernel went back from map %d to %d", later, kernel.Index)
 		}

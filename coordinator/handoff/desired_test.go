@@ -4,6 +4,8 @@ import (
 	"reflect"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+
 	"earshot/coordinator/coordtest"
 	"earshot/coordinator/protocol"
 	"earshot/hashmode"
@@ -297,9 +299,7 @@ func TestAServiceThatNobodyCanServeIsRefused(t *testing.T) {
 			}
 			all = all.Union(s.Own)
 		}
-		if all.Len() != 4 {
-			t.Errorf("%s: %v have an owner", when, all)
-		}
+		assert.Equal(t, 4, all.Len(), "%s: %v have an owner", when, all)
 	}
 	ill("a")
 	ill("b")

@@ -10,6 +10,8 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/stretchr/testify/require"
+
 	"earshot/coordinator/coordtest"
 	"earshot/coordinator/protocol"
 	"earshot/hashmode"
@@ -298,9 +300,7 @@ func TestADeadNodesFlowsAreAskedAboutAgain(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		q := newQueueFixture(t)
 		q.seen(func() {})
-		if q.kernel.PeerFlowsForgotten != 0 {
-			t.Fatal("asked again though all live")
-		}
+		require.Zero(t, q.kernel.PeerFlowsForgotten, "asked again though all live")
 		q.seen(func() { q.Die("a") })
 		q.seen(func() {})
 		if q.kernel.PeerFlowsForgotten != 1 {

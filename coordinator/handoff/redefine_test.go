@@ -8,6 +8,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/require"
 	"pgregory.net/rapid"
 
 	"earshot/coordinator/coordtest"
@@ -307,9 +308,7 @@ func TestRedefinitionsBreakNoFlowAndDoubleNone(t *testing.T) {
 		}
 		for p, at := range m.flows {
 			m.send(p)
-			if got := roleFor(m.kernels[at], p); got == TakingOver {
-				t.Fatalf("%s waits for ever for the bucket of %v", at, p)
-			}
+			require.NotEqual(t, TakingOver, roleFor(m.kernels[at], p), "%s waits for ever for the bucket of %v", at, p)
 		}
 	})
 }

@@ -3,7 +3,6 @@ package handoff
 import (
 	"fmt"
 	"net/netip"
-	"slices"
 	"testing"
 
 	"github.com/stretchr/testify/assert"
@@ -37,9 +36,7 @@ func TestAnAddressIsOnOneInterface(t *testing.T) {
 		for _, s := range desired(h.State, "a", localFacts{interfaces: tt.own}).Services {
 			got = append(got, s.Interface)
 		}
-		if !slices.Equal(got, tt.want) {
-			t.Errorf("%v: on %q, want %q", tt.own, got, tt.want)
-		}
+		assert.Equal(t, tt.want, got, "%v: on", tt.own)
 	}
 }
 

@@ -6,6 +6,8 @@ import (
 	"io"
 	"net"
 	"testing"
+
+	"github.com/stretchr/testify/assert"
 )
 
 // mysqlPacket is a packet as MySQL frames them.
@@ -100,9 +102,7 @@ func TestBannerCheckFailsWithoutValidGreeting(t *testing.T) {
 				case late:
 					judges(t, short(spec), late)
 				case "":
-					if once(t, spec) == "" {
-						t.Error("it is well")
-					}
+					assert.NotEmpty(t, once(t, spec), "it is well")
 				default: // a busy machine may take longer than short allows
 					judges(t, spec, tt.want)
 				}

@@ -59,9 +59,7 @@ func TestWhichLateAttemptsAreExcused(t *testing.T) {
 				p.failed(answer)
 			}
 		}
-		if got != tt.want {
-			t.Errorf("%s: %s, want %s", tt.name, got, tt.want)
-		}
+		assert.Equal(t, tt.want, got, tt.name)
 	}
 }
 
@@ -86,9 +84,8 @@ func TestWhatAConnectionShowsOfItsServer(t *testing.T) {
 		"an unread request":  {open(80, 1, s, 5*s), work{neglected: true, answered: true}},
 	} {
 		var got work
-		if got.add(tt.c, s); got != tt.want {
-			t.Errorf("%s: %+v, want %+v", name, got, tt.want)
-		}
+		got.add(tt.c, s)
+		assert.Equal(t, tt.want, got, name)
 	}
 }
 
@@ -105,9 +102,7 @@ func TestAServerWhoseOnlyWorkerHasARequestIsBusy(t *testing.T) {
 		require.NoError(t, err)
 	}
 	spec := Spec{Kind: kindSocket, Target: fmt.Sprint("tcp/", portOf(ln.Addr())), Timeout: 200 * time.Millisecond}
-	if err := spec.Try(t.Context()); err == nil {
-		t.Error("a server that accepts nothing passes")
-	}
+	assert.Error(t, spec.Try(t.Context()), "a server that accepts nothing passes")
 	worker, err := ln.Accept()
 	require.NoError(t, err)
 	defer worker.Close()
@@ -153,9 +148,7 @@ func TestOnlySocketsOfTheVirtualIPCount(t *testing.T) {
 		if len(some) == 1 {
 			got = some[0].Address.Addr().String()
 		}
-		if got != tt.want {
-			t.Errorf("%s at %s: %s, want %s", tt.sockets, tt.vip, got, tt.want)
-		}
+		assert.Equal(t, tt.want, got, "%s at %s", tt.sockets, tt.vip)
 	}
 }
 

@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"github.com/miekg/dns"
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 )
 
@@ -100,9 +101,7 @@ func TestNameServersThatMisbehave(t *testing.T) {
 			zone(w, q)
 		}), "udp"),
 	} {
-		if once(t, s) == "" {
-			t.Errorf("%s: it is well", name)
-		}
+		assert.NotEmpty(t, once(t, s), "%s: it is well", name)
 	}
 }
 

@@ -12,6 +12,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 	"golang.org/x/sys/unix"
 
@@ -171,9 +172,7 @@ func TestExecEndsWithTheAgent(t *testing.T) {
 		return err == nil && strings.HasSuffix(string(text), "\n")
 	})
 	cancel()
-	if err := <-done; err == nil {
-		t.Error("it is well")
-	}
+	assert.Error(t, <-done, "it is well")
 	pid := readPids(t, list)[0]
 	testenv.Eventually(t, "the program is gone", func() bool { return gone(pid) })
 }

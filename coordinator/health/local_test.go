@@ -65,9 +65,7 @@ func TestProcess(t *testing.T) {
 			byName := Spec{Kind: kindProcess, Target: name}
 			c := makeCheck(t, byName)
 			a := attempts{check: c}
-			if err := a.once(t.Context()); err == nil {
-				t.Fatal("it runs before its start")
-			}
+			require.Error(t, a.once(t.Context()), "it runs before its start")
 			require.NoError(t, cmd.Start())
 			pidFile := filepath.Join(t.TempDir(), "pid")
 			write(t, pidFile, fmt.Sprintf(" %d\n", cmd.Process.Pid))

@@ -12,6 +12,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/stretchr/testify/assert"
 )
 
 // fake is a check whose answers the test gives.
@@ -79,9 +81,7 @@ func TestChecksAreReplaced(t *testing.T) {
 		if got := m.Verdicts(); got["web"].State != Failing || got["mail"].State != Passing {
 			t.Errorf("replaced: %v", got)
 		}
-		if asked.Load() != old {
-			t.Error("the old check is asked still")
-		}
+		assert.Equal(t, old, asked.Load(), "the old check is asked still")
 		m.replace(checked(map[string][]*check{"web": nil, "dns": {fake(good)}, "mail": mail}))
 		after(5 * time.Second)
 		if got := m.Verdicts(); len(got) != 2 || got["dns"].State != Passing {
@@ -114,9 +114,7 @@ func TestMonitor(t *testing.T) {
 		assertVerdict(Passing, 1)
 		after(time.Second)
 		assertVerdict(Failing, 2)
-		if why := m.Verdicts()["web"].Reason; why != "refused" {
-			t.Errorf("the reason is %q", why)
-		}
+		assert.Equal(t, "refused", m.Verdicts()["web"].Reason, "the reason")
 		say(errors.New("refused in other words"))
 		after(5 * time.Second)
 		assertVerdict(Failing, 2)
@@ -134,9 +132,8 @@ func TestAttemptsAreEvenAndNeverOverlap(t *testing.T) {
 		var starts []time.Duration
 		running := 0
 		asked := fake(func(ctx context.Context) error {
-			if running++; running > 1 {
-				t.Error("two at once")
-			}
+			running++
+			assert.LessOrEqual(t, running, 1, "two at once")
 			defer func() { running-- }()
 			i := len(starts)
 			starts = append(starts, time.Since(began))
@@ -206,9 +203,7 @@ func TestAttemptsAreMeasured(t *testing.T) {
 		})}})
 		defer stop()
 		after(2*time.Second + 100*time.Millisecond)
-		if got, want := m.Measure()["web"], (Measured{Took: 20 * time.Millisecond, Failures: 3, Failing: 1}); got != want {
-			t.Errorf("measured %+v, want %+v", got, want)
-		}
+		assert.Equal(t, Measured{Took: 20 * time.Millisecond, Failures: 3, Failing: 1}, m.Measure()["web"], "measured")
 	})
 }
 
@@ -233,9 +228,7 @@ func TestAnAbsentServerIsAskedAgainSoon(t *testing.T) {
 			}
 			up.Store(true)
 			after(2 * time.Second)
-			if got := m.Verdicts()["mail"].State; got != want {
-				t.Errorf("%v: %v, want %v", failure, got, want)
-			}
+			assert.Equal(t, want, m.Verdicts()["mail"].State, "%v", failure)
 		})
 	}
 }

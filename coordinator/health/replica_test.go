@@ -13,6 +13,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 )
 
@@ -51,9 +52,7 @@ func TestWhichTextsNameAReplica(t *testing.T) {
 		},
 	} {
 		for _, text := range texts {
-			if saysReplica(wrongAnswer{text: text}) != want {
-				t.Errorf("%q: want %v", text, want)
-			}
+			assert.Equal(t, want, saysReplica(wrongAnswer{text: text}), "%q: want", text)
 		}
 	}
 }
@@ -125,9 +124,7 @@ func TestEachKindOfCheckThatCanTellAReplica(t *testing.T) {
 	} {
 		for _, spec := range specs {
 			c, problems := newCheck(spec, runner)
-			if len(problems) > 0 {
-				t.Fatal(problems)
-			}
+			require.Empty(t, problems)
 			c.locate = func() Service { return Service{AsksRole: true} }
 			answer := c.probe(t.Context())
 			if answer == nil || saysReplica(answer) != want {
@@ -173,9 +170,7 @@ func TestOnlyTheLatestAttemptMakesAReplica(t *testing.T) {
 				}
 				got += string(letter)
 			}
-			if got[1:] != tt.want {
-				t.Errorf("%s: %s, want %s", tt.answers, got[1:], tt.want)
-			}
+			assert.Equal(t, tt.want, got[1:], tt.answers)
 		})
 	}
 }

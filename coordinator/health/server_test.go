@@ -100,9 +100,7 @@ func makeCheck(t *testing.T, s Spec) *check {
 		s.Timeout = testTimeout
 	}
 	c, problems := newCheck(s, runner)
-	if len(problems) > 0 {
-		t.Fatalf("%+v: %+v", s, problems)
-	}
+	require.Empty(t, problems, "%+v", s)
 	return c
 }
 

@@ -7,6 +7,7 @@ import (
 	"net/netip"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 )
 
@@ -73,9 +74,7 @@ func TestABusyServerPassesASocketCheck(t *testing.T) {
 			return all, nil
 		})(ctx)
 		cancel()
-		if (err == nil) != tt.passes {
-			t.Errorf("%s: %v", name, err)
-		}
+		assert.Equal(t, tt.passes, err == nil, "%s: %v", name, err)
 	}
 }
 
@@ -94,16 +93,12 @@ func TestListenersKnowTheirFamilies(t *testing.T) {
 				got = [2]bool{l.Takes(netip.MustParseAddr("192.0.2.1")), l.Takes(netip.MustParseAddr("2001:db8::1"))}
 			}
 		}
-		if got != want {
-			t.Errorf("%s takes IPv4 and IPv6: %v, want %v", network, got, want)
-		}
+		assert.Equal(t, want, got, "%s takes IPv4 and IPv6", network)
 	}
 }
 
 func TestASocketCheckNeedsAPort(t *testing.T) {
 	for _, target := range []string{"", "80", "tcp/0", "sctp/9", "udp/70000", "tcp/80-90", "127.0.0.1:80"} {
-		if len((Spec{Kind: kindSocket, Target: target}).Problems()) == 0 {
-			t.Errorf("%q is accepted", target)
-		}
+		assert.NotEmpty(t, (Spec{Kind: kindSocket, Target: target}).Problems(), "%q is accepted", target)
 	}
 }

@@ -8,6 +8,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/stretchr/testify/assert"
 )
 
 // socketsAt reads addresses. A name behind a slash is the socket's unit, and each mark ' stands for a restart.
@@ -99,9 +101,7 @@ func TestOnlyDNSAndNTPServersMayWaitForTheAddressO13(t *testing.T) {
 		for _, sockets := range []string{"127.0.0.1", "127.0.0.1 192.0.2.11", "192.0.2.11"} {
 			var s standby
 			_, err := s.acceptingSockets(socketsAt(sockets), port{"tcp", number}, netip.MustParseAddr("192.0.2.20"), false)
-			if (err == nil) != passes {
-				t.Errorf("port %d at %s: %v", number, sockets, err)
-			}
+			assert.Equal(t, passes, err == nil, "port %d at %s: %v", number, sockets, err)
 		}
 	}
 }
@@ -122,8 +122,6 @@ func TestOnlyAStandbyNeedsNoSocketAtTheAddress(t *testing.T) {
 		service := Service{Address: address, OneActive: tt.oneActive, Has: func(string, uint16) bool { return true }}
 		c := &check{port: port{"udp", 53}, locate: func() Service { return service }}
 		_, err := c.direct(socketsAt("127.0.0.1"))
-		if (err == nil) != tt.passes {
-			t.Errorf("%+v: %v", tt, err)
-		}
+		assert.Equal(t, tt.passes, err == nil, "%+v: %v", tt, err)
 	}
 }

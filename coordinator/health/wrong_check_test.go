@@ -10,6 +10,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/stretchr/testify/assert"
 )
 
 func TestFailuresThatSuggestMisconfiguredCheck(t *testing.T) {
@@ -78,8 +80,6 @@ func TestWhenAServerStopsAnsweringItsClients(t *testing.T) {
 			sent += map[rune]int64{'d': 100, 'e': -8}[letter]
 			c.note(now.Add(time.Duration(i)*time.Second), sent)
 		}
-		if c.answers != answers {
-			t.Errorf("%s: it answers: %v", seconds, c.answers)
-		}
+		assert.Equal(t, answers, c.answers, "%s: it answers", seconds)
 	}
 }

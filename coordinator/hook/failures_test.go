@@ -47,9 +47,7 @@ func TestWarningsAboutHooksDoNotLoop(t *testing.T) {
 	for outcomes := range 1 << runs { // a bit for each run
 		f, queue := failures{}, []event.Event{{Type: event.Warning, Reason: "n1: disk"}, {Type: event.Cleared, Reason: "n1: disk"}}
 		for run := 0; len(queue) > 0; run++ {
-			if run == runs {
-				t.Fatalf("the outcomes %b make a loop", outcomes)
-			}
+			require.NotEqual(t, runs, run, "the outcomes %b make a loop", outcomes)
 			e, why := queue[0], ""
 			if outcomes>>run&1 == 1 {
 				why = strings.Repeat("x", run+1)

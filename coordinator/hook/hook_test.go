@@ -13,6 +13,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"earshot/coordinator/event"
@@ -130,9 +131,7 @@ EARSHOT_SUBJECT=
 EARSHOT_TIME=1970-01-01T00:00:01Z
 EARSHOT_VERDICT=
 `
-	if got := f.file("done"); got != want {
-		t.Errorf("environment\n%s\nwant\n%s", got, want)
-	}
+	assert.Equal(t, want, f.file("done"), "environment")
 	var got event.Event
 	e.Seq, e.Time = 1, time.Unix(1, 0).UTC()
 	if err := json.Unmarshal([]byte(f.file("stdin")), &got); err != nil || got != e {
@@ -168,9 +167,7 @@ func TestOrder(t *testing.T) {
 		want += fmt.Sprintln(i)
 	}
 	f.eventually("all ran", func() bool { return f.file("gain") == want })
-	if f.file("lose") != "" {
-		t.Error("the hook that hangs has ended")
-	}
+	assert.Empty(t, f.file("lose"), "the hook that hangs has ended")
 	require.NoError(t, os.WriteFile(filepath.Join(f.dir, "go"), nil, 0o600))
 	f.eventually("it goes on", func() bool { return f.file("lose") != "" })
 }

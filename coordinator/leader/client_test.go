@@ -5,10 +5,11 @@ import (
 	"errors"
 	"net/http"
 	"net/http/httptest"
-	"slices"
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/stretchr/testify/assert"
 
 	"earshot/coordinator/api"
 	"earshot/coordinator/coordtest"
@@ -37,9 +38,7 @@ func TestAForgottenLeaderIsAsked(t *testing.T) {
 			t.Errorf("leader %q: %v", leader, err)
 		}
 	}
-	if want := []string{"b:7440", "b:7440", "c:7440", "c:7440"}; !slices.Equal(peers.asked, want) {
-		t.Errorf("asked %q, want %q", peers.asked, want)
-	}
+	assert.Equal(t, []string{"b:7440", "b:7440", "c:7440", "c:7440"}, peers.asked, "asked")
 }
 
 // An agent that does not know a path is older. The first release does not know PathPropose2, so it

@@ -4,11 +4,12 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
-	"maps"
 	"slices"
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/stretchr/testify/assert"
 
 	"earshot/coordinator/coordtest"
 	"earshot/coordinator/protocol"
@@ -65,12 +66,8 @@ func TestTheEndsOfDrainsReachALeaderOfAnyRelease(t *testing.T) {
 			leader := &remoteLeader{newLeader(t, 300*time.Millisecond, coordtest.NewLeader(h)), c.oldLeader, map[string]int{}}
 
 			err := NewClient(newLeader(t, 300*time.Millisecond, follower), leader).EndDrains(t.Context(), ends)
-			if (err != nil) != c.refused {
-				t.Errorf("error %v", err)
-			}
-			if !maps.Equal(leader.requests, c.requests) {
-				t.Errorf("requests %v, want %v", leader.requests, c.requests)
-			}
+			assert.Equal(t, c.refused, err != nil, "error %v", err)
+			assert.Equal(t, c.requests, leader.requests, "requests")
 			if h.State.Services["web"].Map.Any(func(slot cluster.Slot) bool { return slot.Names("b") }) {
 				t.Error("a drain goes on")
 			}
@@ -83,9 +80,7 @@ func TestEndDrainsRequestsFitPeerSizeLimit(t *testing.T) {
 	end := cluster.EndDrain{Node: "b", Service: "web", Buckets: strings.Repeat("65534,", 1<<15)}
 	ends := slices.Repeat([]cluster.EndDrain{end}, 20)
 	requests := splitEnds(ends)
-	if !slices.Equal(slices.Concat(requests...), ends) {
-		t.Error("the requests have other ends")
-	}
+	assert.Equal(t, ends, slices.Concat(requests...), "the requests have other ends")
 	for _, request := range requests {
 		body, err := json.Marshal(request)
 		if err != nil || len(body) > 1<<20 {

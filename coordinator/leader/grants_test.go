@@ -1,11 +1,11 @@
 package leader
 
 import (
-	"errors"
 	"slices"
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"earshot/coordinator/coordtest"
@@ -84,9 +84,7 @@ func (f *leaseTableFixture) requireDead(why string, want ...string) {
 	for _, d := range f.table.declareDead(f.now, f.history.State) {
 		got = append(got, d.node)
 	}
-	if !slices.Equal(got, want) {
-		f.Fatalf("%s: judged %v, want %v", why, got, want)
-	}
+	require.Equal(f, want, got, "%s: judged", why)
 }
 
 func TestSilentNodeIsJudgedWhenItsLeaseIsOver(t *testing.T) {
@@ -148,9 +146,7 @@ func TestNodeThatGetsNoLeaseIsDeadP5(t *testing.T) {
 	}
 	for range 7 {
 		f.renewAll("a", "b")
-		if err := f.ask(unreached); !errors.Is(err, errNoLease) {
-			t.Fatalf("silent for more than a lease, and granted another: %v", err)
-		}
+		require.ErrorIs(t, f.ask(unreached), errNoLease, "silent for more than a lease, and granted another")
 		f.pass(17)
 	}
 	f.requireDead("the last lease that it was granted is over", "c")
@@ -180,9 +176,7 @@ func TestASlowStartIsNotRefusedP5(t *testing.T) {
 		f.pass(17)
 	}
 	f.pass(17)
-	if err := f.ask(slow); !errors.Is(err, errNoLease) {
-		t.Errorf("still silent when the start is over, and granted a lease: %v", err)
-	}
+	assert.ErrorIs(t, f.ask(slow), errNoLease, "still silent when the start is over, and granted a lease")
 }
 
 // What it said before it was cut off says nothing of now.
@@ -202,9 +196,7 @@ func TestJudgedNodeIsGrantedNothingP4(t *testing.T) {
 	f.renewAll("a", "b")
 	f.requireDead("silent since the election", "c")
 	f.table.endDeath(coordtest.Term-1, death{node: "c"}, 0, nil) // of an earlier term, and late
-	if err := f.ask(f.renewal("c")); !errors.Is(err, errDeclaredDead) {
-		t.Fatalf("a node whose buckets are being given away: %v", err)
-	}
+	require.ErrorIs(t, f.ask(f.renewal("c")), errDeclaredDead, "a node whose buckets are being given away")
 	f.table.endDeath(coordtest.Term, death{node: "c"}, 0, nil)
 	f.renewAll("c")
 }
@@ -212,13 +204,9 @@ func TestJudgedNodeIsGrantedNothingP4(t *testing.T) {
 func TestLeaderGrantsNothingBeforeAnEntryOfItsTermP3(t *testing.T) {
 	f := newLeaseTableFixture(t)
 	f.table.begin(coordtest.Term, f.now, time.Time{})
-	if err := f.ask(f.renewal("a")); !errors.Is(err, protocol.ErrNotReady) {
-		t.Fatalf("before its own entry is applied: %v", err)
-	}
+	require.ErrorIs(t, f.ask(f.renewal("a")), protocol.ErrNotReady, "before its own entry is applied")
 	f.table.end()
-	if err := f.ask(f.renewal("a")); !errors.Is(err, protocol.ErrNotLeader) {
-		t.Fatalf("after its term: %v", err)
-	}
+	require.ErrorIs(t, f.ask(f.renewal("a")), protocol.ErrNotLeader, "after its term")
 }
 
 // While a whole cluster starts, slow starters are waited for, and nobody else.
@@ -262,9 +250,7 @@ func TestNodeThatDoesNotFollowIsRefusedP5(t *testing.T) {
 	}
 	f.pass(20)
 	f.renewAll("a", "b")
-	if err := f.ask(behind); !errors.Is(err, errBehind) {
-		t.Fatalf("behind for more than a lease: %v", err)
-	}
+	require.ErrorIs(t, f.ask(behind), errBehind, "behind for more than a lease")
 	f.pass(110)
 	f.renewAll("a", "b")
 	f.requireDead("refused for a lease", "c")
@@ -282,9 +268,7 @@ func TestANodeThatWritesALargeMapIsNotBehindP5(t *testing.T) {
 		require.NoError(t, f.ask(writes), "a node that writes a large map")
 	}
 	f.pass(50)
-	if err := f.ask(writes); !errors.Is(err, errBehind) {
-		t.Fatalf("a kernel that does not end: %v", err)
-	}
+	require.ErrorIs(t, f.ask(writes), errBehind, "a kernel that does not end")
 }
 
 // If all kernels are slow, a refusal would only stop the whole cluster. A node's time begins when another
@@ -313,9 +297,7 @@ func TestNodesThatAllWriteSlowlyAreNotBehindP5(t *testing.T) {
 	delete(writers, "a")
 	write(28, "w", "a")
 	f.pass(50)
-	if err := f.ask(writers["c"]); !errors.Is(err, errBehind) {
-		t.Fatalf("a kernel that is much slower than another: %v", err)
-	}
+	require.ErrorIs(t, f.ask(writers["c"]), errBehind, "a kernel that is much slower than another")
 }
 
 // It begins with the next map when it has written the large one.
@@ -334,9 +316,7 @@ func TestTheMapAfterALargeOneIsNotLateP5(t *testing.T) {
 	writes.Writing, writes.Applied = 0, large
 	require.NoError(t, f.ask(writes), "a node that has just written a large map")
 	f.pass(110)
-	if err := f.ask(writes); !errors.Is(err, errBehind) {
-		t.Fatalf("a node that does not follow: %v", err)
-	}
+	require.ErrorIs(t, f.ask(writes), errBehind, "a node that does not follow")
 }
 
 // A node that has had a lease goes on under the map that it has, unless it died since.
@@ -382,9 +362,7 @@ func TestUnknownNodesAreGrantedNothing(t *testing.T) {
 	wiped := f.renewal("a")
 	wiped.ServerID = "another"
 	for _, r := range []protocol.Renewal{wiped, {Node: "x", ServerID: "id-x"}} {
-		if err := f.ask(r); !errors.Is(err, protocol.ErrNotMember) {
-			t.Fatalf("%s with id %s: %v", r.Node, r.ServerID, err)
-		}
+		require.ErrorIs(t, f.ask(r), protocol.ErrNotMember, "%s with id %s", r.Node, r.ServerID)
 	}
 }
 
@@ -422,16 +400,12 @@ func TestLateRenewalFromBeforeTheRestartShortensNothing(t *testing.T) {
 	f.renewAll("a", "b", "c")
 	late := f.renewal("c") // under way while the node asks to rest
 	f.rest()
-	if got := f.table.restartsOver(f.history.State); len(got) != 0 {
-		t.Fatalf("restart ended before it began: %v", got)
-	}
+	require.Empty(t, f.table.restartsOver(f.history.State), "restart ended before it began")
 	require.NoError(t, f.ask(late))
 	f.pass(200)
 	f.renewAll("a", "b")
 	f.requireDead("a request from before the restart cannot end it")
-	if got := f.table.restartsOver(f.history.State); len(got) != 0 {
-		t.Fatalf("restart ended by a late request: %v", got)
-	}
+	require.Empty(t, f.table.restartsOver(f.history.State), "restart ended by a late request")
 }
 
 func TestNextLeaderWaitsForARestartingNode(t *testing.T) {
@@ -479,13 +453,9 @@ func TestFailedNodeReturnsOnceItHoldsTheMapThatTookItsBuckets(t *testing.T) {
 	stale := f.renewal("c")
 	stale.Applied = before
 	require.NoError(t, f.ask(stale))
-	if got := f.table.returned(f.now, f.history.State); len(got) != 0 {
-		t.Fatalf("back with the map in which it owns buckets: %v", got)
-	}
+	require.Empty(t, f.table.returned(f.now, f.history.State), "back with the map in which it owns buckets")
 	f.renewAll("c")
-	if got := f.table.returned(f.now, f.history.State); !slices.Equal(got, []string{"c"}) {
-		t.Fatalf("not back: %v", got)
-	}
+	require.Equal(t, []string{"c"}, f.table.returned(f.now, f.history.State), "not back")
 }
 
 func TestReportShowsNoLeaseForNodeThatWasNeverHeard(t *testing.T) {
@@ -506,9 +476,7 @@ func TestRestartLeaseIsNotEndedByEarlierRenewal(t *testing.T) {
 	f := newLeaseTableFixture(t)
 	f.renewAll("a", "b", "c")
 	f.history.Must(cluster.Command{RestartLease: &cluster.RestartLease{Node: "c", For: time.Second, Process: 1}})
-	if got := f.table.restartsOver(f.history.State); len(got) != 0 {
-		t.Fatalf("restart ended between its entry and its grant: %v", got)
-	}
+	require.Empty(t, f.table.restartsOver(f.history.State), "restart ended between its entry and its grant")
 }
 
 // A grant reaches the kernel only with its map, which may take long on a node that starts.

@@ -6,6 +6,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"earshot/coordinator/coordtest"
@@ -87,9 +88,7 @@ func TestHeartbeatsUnderWayDoNotConfirmP2(t *testing.T) {
 		f.Confirmed(coordtest.Term, "id-f", early, nil)
 		f.Confirmed(coordtest.Term-1, "id-e", time.Now(), nil)
 		f.Confirmed(coordtest.Term, "id-d", time.Now(), nil) // it has no vote
-		if got := f.granted(); got != 0 {
-			t.Fatal("granted by answers that were under way")
-		}
+		require.Zero(t, f.granted(), "granted by answers that were under way")
 		f.Confirmed(coordtest.Term, "id-e", time.Now(), nil)
 		if got := f.granted(); got != 1 {
 			t.Errorf("request %d is granted, want 1", got)
@@ -103,9 +102,7 @@ func TestARequestAloneConfirmsNobodyP2(t *testing.T) {
 		f := newHeartbeatFixture(t)
 		time.Sleep(time.Millisecond)
 		f.Confirmed(coordtest.Term, f.serverOfB(), time.Now().Add(-time.Millisecond), f.request(0))
-		if got := f.granted(); got != 0 {
-			t.Error("granted without a majority")
-		}
+		assert.Zero(t, f.granted(), "granted without a majority")
 	})
 }
 

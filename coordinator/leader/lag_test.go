@@ -4,6 +4,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+
 	"earshot/coordinator/protocol"
 	"earshot/raftstore/cluster"
 )
@@ -63,8 +65,7 @@ func TestOnlyARefusedNodeStaysSlowP5(t *testing.T) {
 	} {
 		now = now.Add(time.Second)
 		g.observe(now, protocol.Renewal{Progress: protocol.Progress{Applied: step.applied}, SlowMaps: step.slow}, true, &cluster.State{Index: step.due})
-		if g.refuses(now, lagContext{lease: 300 * time.Millisecond}); g.staysSlow() != step.staysSlow {
-			t.Errorf("%s: stays slow: %v", step.name, g.staysSlow())
-		}
+		g.refuses(now, lagContext{lease: 300 * time.Millisecond})
+		assert.Equal(t, step.staysSlow, g.staysSlow(), "%s: stays slow", step.name)
 	}
 }

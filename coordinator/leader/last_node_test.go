@@ -39,9 +39,7 @@ func TestWhichLastNodesClaimCountsL6(t *testing.T) {
 			now = now.Add(time.Second / 2)
 			last.observe(now, time.Second, st, r)
 		}
-		if got := last.claimant(now, time.Second); got != c.want {
-			t.Errorf("%s: %q, want %q", name, got, c.want)
-		}
+		assert.Equal(t, c.want, last.claimant(now, time.Second), name)
 	}
 }
 

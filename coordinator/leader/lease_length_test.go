@@ -2,7 +2,6 @@ package leader
 
 import (
 	"context"
-	"errors"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -31,9 +30,7 @@ func (f *leaseTableFixture) long(node string) protocol.Renewal {
 // will know of it, and waited for by its own length.
 func TestALongerLeaseIsWaitedFor(t *testing.T) {
 	f := newLeaseTableFixture(t)
-	if err := f.ask(f.long("c")); !errors.Is(err, errLeaseUnknown) {
-		t.Fatalf("granted a lease that the next leader does not know of: %v", err)
-	}
+	require.ErrorIs(t, f.ask(f.long("c")), errLeaseUnknown, "granted a lease that the next leader does not know of")
 	f.leases("c", 10*f.table.timing.Lease)
 	require.NoError(t, f.ask(f.long("c")))
 	f.pass(120)
@@ -66,9 +63,7 @@ func TestALeaseIsShortenedWhenTheLongOneIsOver(t *testing.T) {
 	r := f.renewal("c")
 	r.Lease, r.Restarting, r.Settings = lease, true, &protocol.NodeSettings{}
 	require.NoError(t, f.ask(r))
-	if p := f.table.changedSettings(f.now, f.history.State); len(p) > 0 {
-		t.Fatalf("entered while a longer lease may run: %+v", p)
-	}
+	require.Empty(t, f.table.changedSettings(f.now, f.history.State), "entered while a longer lease may run")
 	r.Restarting = false
 	require.NoError(t, f.ask(r))
 	p := f.table.changedSettings(f.now, f.history.State)
@@ -76,9 +71,7 @@ func TestALeaseIsShortenedWhenTheLongOneIsOver(t *testing.T) {
 		t.Fatalf("to be entered: %+v", p)
 	}
 	f.history.Must(cluster.Command{NodeSettings: &p[0]})
-	if p := f.table.changedSettings(f.now, f.history.State); len(p) > 0 {
-		t.Fatalf("entered again and again: %+v", p)
-	}
+	require.Empty(t, f.table.changedSettings(f.now, f.history.State), "entered again and again")
 }
 
 // A node whose name another server is to have may hold no lease, and is granted
@@ -90,41 +83,27 @@ func TestASupersededNodeIsGrantedNothingP4(t *testing.T) {
 	}
 	f.pass(120)
 	f.renewAll("a", "b", "c")
-	if err := supersede(coordtest.Term); !errors.Is(err, protocol.ErrMayLive) {
-		t.Fatalf("superseded with a lease: %v", err)
-	}
-	if err := supersede(coordtest.Term + 1); !errors.Is(err, protocol.ErrNotReady) {
-		t.Fatalf("superseded in a term in which nothing is known: %v", err)
-	}
+	require.ErrorIs(t, supersede(coordtest.Term), protocol.ErrMayLive, "superseded with a lease")
+	require.ErrorIs(t, supersede(coordtest.Term+1), protocol.ErrNotReady, "superseded in a term in which nothing is known")
 	f.pass(120)
 	require.NoError(t, supersede(coordtest.Term))
-	if err := f.ask(f.renewal("c")); !errors.Is(err, errDeclaredDead) {
-		t.Fatalf("granted while another takes its place: %v", err)
-	}
+	require.ErrorIs(t, f.ask(f.renewal("c")), errDeclaredDead, "granted while another takes its place")
 	require.NoError(t, supersede(coordtest.Term), "the other asks once more")
 	f.table.endReplacement(coordtest.Term, "c")
 	f.history.Die("c")
 	f.renewAll("c")
-	if err := supersede(coordtest.Term); !errors.Is(err, protocol.ErrMayLive) {
-		t.Fatalf("a dead one that is about to return: %v", err)
-	}
+	require.ErrorIs(t, supersede(coordtest.Term), protocol.ErrMayLive, "a dead one that is about to return")
 	f.pass(120)
 	require.NoError(t, supersede(coordtest.Term), "a dead one")
-	if err := f.ask(f.renewal("c")); !errors.Is(err, errDeclaredDead) {
-		t.Fatalf("a dead one comes back while another takes its place: %v", err)
-	}
+	require.ErrorIs(t, f.ask(f.renewal("c")), errDeclaredDead, "a dead one comes back while another takes its place")
 	f.table.endReplacement(coordtest.Term+1, "c")
-	if err := f.ask(f.renewal("c")); !errors.Is(err, errDeclaredDead) {
-		t.Fatalf("settled in another term: %v", err)
-	}
+	require.ErrorIs(t, f.ask(f.renewal("c")), errDeclaredDead, "settled in another term")
 	f.table.endReplacement(coordtest.Term, "c")
 	f.renewAll("c")
 	f.pass(120)
 	f.requireDead("silent", "a", "b")
 	f.table.endReplacement(coordtest.Term, "b")
-	if err := f.ask(f.renewal("b")); !errors.Is(err, errDeclaredDead) {
-		t.Fatalf("what was settled was no death: %v", err)
-	}
+	require.ErrorIs(t, f.ask(f.renewal("b")), errDeclaredDead, "what was settled was no death")
 }
 
 // What an earlier process asked for late says nothing of the one that runs.
@@ -134,9 +113,7 @@ func TestALateRenewalOfAnEarlierProcessIsRefused(t *testing.T) {
 	r.Lease, r.Process = f.table.timing.Lease, 2
 	require.NoError(t, f.ask(r))
 	r.Process = 1
-	if err := f.ask(r); !errors.Is(err, errOvertaken) {
-		t.Fatalf("granted to a process that is no more: %v", err)
-	}
+	require.ErrorIs(t, f.ask(r), errOvertaken, "granted to a process that is no more")
 	r.Lease = 0
 	require.NoError(t, f.ask(r), "of an older version, which goes by the clock")
 }
@@ -152,9 +129,7 @@ func TestUncertainDeathExpiresWithEpochP4(t *testing.T) {
 	f.table.endDeath(coordtest.Term+1, death{node: "c"}, 1, cluster.ErrOutcomeUnknown) // of another term
 	f.table.endDeath(coordtest.Term, death{node: "c"}, f.history.State.Epoch, cluster.ErrOutcomeUnknown)
 	f.requireDead("the command is repeated", "c")
-	if err := f.ask(f.renewal("c")); !errors.Is(err, errDeclaredDead) {
-		t.Fatalf("granted while it may be forgotten yet: %v", err)
-	}
+	require.ErrorIs(t, f.ask(f.renewal("c")), errDeclaredDead, "granted while it may be forgotten yet")
 	f.leases("b", time.Second) // another epoch
 	f.requireDead("c is dead already")
 	require.NoError(t, f.ask(f.renewal("c")), "refused though it can no longer be forgotten")
@@ -188,9 +163,7 @@ func TestUncertainForgetBlocksGrantsAndCanBeRepeated(t *testing.T) {
 		// A second one that is certainly not carried out says nothing of the first.
 		for _, outcome := range []error{cluster.ErrOutcomeUnknown, cluster.ErrNotLeader, cluster.ErrOutcomeUnknown} {
 			store.outcome = outcome
-			if err := l.forgetOnce(t.Context(), "c"); !errors.Is(err, outcome) {
-				t.Fatal(err)
-			}
+			require.ErrorIs(t, l.forgetOnce(t.Context(), "c"), outcome)
 			if got := f.table.nodes["c"]; !got.declaredDead || got.uncertainEpoch != f.history.State.Epoch {
 				t.Fatalf("%+v", got)
 			}
@@ -210,9 +183,7 @@ func TestEndOfRestartLeaseKeepsNewerOne(t *testing.T) {
 		return f.history.State.Nodes["c"].RestartLease
 	}
 	rest(cluster.RestartLease{Node: "c", For: time.Second, Process: 1})
-	if left := rest(cluster.RestartLease{Node: "c", For: 10 * time.Second, Process: 2}); left != 10*time.Second {
-		t.Fatal(left)
-	}
+	require.Equal(t, 10*time.Second, rest(cluster.RestartLease{Node: "c", For: 10 * time.Second, Process: 2}))
 	if left := rest(cluster.RestartLease{Node: "c", Process: 1}); left != 10*time.Second {
 		t.Fatalf("the end of the first rest leaves %v of the second", left)
 	}

@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"earshot/coordinator/coordtest"
@@ -45,9 +46,7 @@ func TestForgettingAndGrantingExcludeEachOtherP4(t *testing.T) {
 	later = later.Add(time.Second)
 	_, err := l.declareDeadAgain(later, coordtest.Term, h.State, b)
 	require.NoError(t, err)
-	if err := grant(later); !errors.Is(err, errDeclaredDead) {
-		t.Fatalf("granted while it is being forgotten: %v", err)
-	}
+	require.ErrorIs(t, grant(later), errDeclaredDead, "granted while it is being forgotten")
 	l.endDeath(coordtest.Term, death{node: "b"}, 0, nil)
 	if _, err := l.declareDeadAgain(later, coordtest.Term+1, h.State, b); !errors.Is(err, protocol.ErrNotReady) {
 		t.Fatalf("condemned in another term: %v", err)
@@ -130,29 +129,19 @@ func TestRegistrarWaitsBeforeItMovesAVote(t *testing.T) {
 	}{
 		{0, ""}, {59 * time.Second, ""}, {2 * time.Second, "demote id-e"}, {time.Second, "promote id-f"}, {time.Second, ""},
 	} {
-		if got := step(c.after); got != c.want {
-			t.Errorf("%v later: %q, want %q", c.after, got, c.want)
-		}
+		assert.Equal(t, c.want, step(c.after), "%v later", c.after)
 	}
 	store.servers = append(store.servers, cluster.Server{ID: "id-x"})
 	step(0)
-	if got := step(61 * time.Second); got != "remove id-x" {
-		t.Errorf("a server that is no node's: %q", got)
-	}
+	assert.Equal(t, "remove id-x", step(61*time.Second), "a server that is no node's")
 	store.servers = append(store.servers, cluster.Server{ID: "id-y"})
 	store.Lead.Self = false
 	step(0)
-	if got := step(61 * time.Second); got != "" {
-		t.Errorf("one that does not lead acts: %q", got)
-	}
+	assert.Empty(t, step(61*time.Second), "one that does not lead acts")
 	store.Lead.Self = true
-	if got := step(time.Second); got != "remove id-x" {
-		t.Errorf("what it has seen before it led: %q", got)
-	}
+	assert.Equal(t, "remove id-x", step(time.Second), "what it has seen before it led")
 	l.leases.ready = false
-	if got := step(time.Second); got != "" {
-		t.Errorf("a leader that does not know its own log acts: %q", got)
-	}
+	assert.Empty(t, step(time.Second), "a leader that does not know its own log acts")
 }
 
 // haltedStore cannot read its log any more.

@@ -5,6 +5,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"earshot/coordinator/coordtest"
@@ -36,9 +37,7 @@ func TestDampingCountsForTheRunningRound(t *testing.T) {
 	}
 	m.settled = h.State
 	m.setDamping(plan.Damping{Round: time.Second, MovesPerRound: 8})
-	if m.settled == nil {
-		t.Error("the same damping has it plan again")
-	}
+	assert.NotNil(t, m.settled, "the same damping has it plan again")
 	m.setDamping(plan.Damping{Round: time.Second, MovesPerRound: 20})
 	if left := moves(); left != 14 || m.settled != nil {
 		t.Errorf("%d more may move; settled: %v", left, m.settled != nil)
@@ -72,9 +71,7 @@ func TestFullPlansWaitForTheNodes(t *testing.T) {
 			t.Fatal("the third plan did not wait for the second alone")
 		}
 		time.Sleep(2 * f.timing.Lease)
-		if !plans() {
-			t.Fatal("a node that does not follow holds all moves up")
-		}
+		require.True(t, plans(), "a node that does not follow holds all moves up")
 	})
 }
 
@@ -88,21 +85,16 @@ func TestFirstAssignmentWaitsForFoundingNodes(t *testing.T) {
 			f.planMoves(t.Context(), now)
 			return f.store.State().Services["web"].Map.At(0).Owner != ""
 		}
-		if step() {
-			t.Fatal("the first node took all buckets")
-		}
+		require.False(t, step(), "the first node took all buckets")
 		time.Sleep(founderPause / 2)
 		f.join(t, "b")
-		if time.Sleep(founderPause / 2); step() {
-			t.Fatal("another one may be about to join")
-		}
-		if time.Sleep(founderPause); !step() {
-			t.Fatal("no bucket has an owner")
-		}
+		time.Sleep(founderPause / 2)
+		require.False(t, step(), "another one may be about to join")
+		time.Sleep(founderPause)
+		require.True(t, step(), "no bucket has an owner")
 		f.join(t, "c")
-		if step(); f.formation.awaitsFounders(time.Now(), f.store.State()) {
-			t.Error("moves wait for a later one, too")
-		}
+		step()
+		assert.False(t, f.formation.awaitsFounders(time.Now(), f.store.State()), "moves wait for a later one, too")
 	})
 }
 

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"earshot/coordinator/plan"
@@ -68,13 +69,9 @@ func TestOvertakenRenewalDoesNotChangeReadiness(t *testing.T) {
 	}
 	say(1, 7, "ill")
 	say(1, 6, "")
-	if got := f.table.nodes["a"].notReady["web"]; got != "ill" {
-		t.Errorf("after an older renewal: %q", got)
-	}
+	assert.Equal(t, "ill", f.table.nodes["a"].notReady["web"], "after an older renewal")
 	say(2, 1, "")
-	if got := f.table.nodes["a"].notReady["web"]; got != "" {
-		t.Errorf("after one of a later process: %q", got)
-	}
+	assert.Empty(t, f.table.nodes["a"].notReady["web"], "after one of a later process")
 }
 
 // A process that starts reads in its log, a moment later, that its server is ill.

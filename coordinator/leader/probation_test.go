@@ -4,6 +4,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+
 	"earshot/coordinator/coordtest"
 	"earshot/coordinator/plan"
 	"earshot/coordinator/protocol"
@@ -43,13 +45,9 @@ func TestHoldDownOutlivesTheLeader(t *testing.T) {
 		t.Errorf("held for %v after three losses", got)
 	}
 	c.observe(now.Add(time.Second), protocol.Renewal{Process: 1}, 1, now.Add(time.Minute))
-	if !c.since.Equal(now) {
-		t.Error("a renewal in time counts as a break")
-	}
+	assert.True(t, c.since.Equal(now), "a renewal in time counts as a break")
 	c.observe(now.Add(2*time.Second), protocol.Renewal{Process: 2}, 1, now.Add(time.Minute))
-	if c.since.Equal(now) {
-		t.Error("another process counts as no break")
-	}
+	assert.False(t, c.since.Equal(now), "another process counts as no break")
 }
 
 // A node that failed often waits only while another one serves.
@@ -68,13 +66,9 @@ func TestTheOnlyReadyNodeIsNotOnProbation(t *testing.T) {
 		notReady, _ := heard.readiness(now, h.State, a, nil, nil, plan.Damping{Probation: 5 * time.Second})
 		return len(notReady) > 0
 	}
-	if !waits() {
-		t.Error("a does not wait although b serves")
-	}
+	assert.True(t, waits(), "a does not wait although b serves")
 	b := h.State.Nodes["b"]
 	b.NotReady = failing
 	h.State.Nodes["b"] = b
-	if waits() {
-		t.Error("a waits although b cannot serve")
-	}
+	assert.False(t, waits(), "a waits although b cannot serve")
 }

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"earshot/coordinator/coordtest"
 	"earshot/coordinator/protocol"
@@ -80,9 +81,7 @@ func TestLeaderIsConfirmedByAMajorityOfVotersAlone(t *testing.T) {
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			v := &fakeVoters{terms: tc.terms}
-			if err := v.quorum(t).confirm(t.Context(), coordtest.Term); !errors.Is(err, tc.want) {
-				t.Errorf("%s: %v, want %v", name, err, tc.want)
-			}
+			assert.ErrorIs(t, v.quorum(t).confirm(t.Context(), coordtest.Term), tc.want, name)
 		})
 	}
 }
@@ -99,9 +98,7 @@ func TestAnswersUnderWayDoNotConfirmP2(t *testing.T) {
 		v.mu.Lock()
 		v.terms = map[string]uint64{"b:7440": coordtest.Term + 1, "c:7440": coordtest.Term + 1}
 		v.mu.Unlock()
-		if err := q.confirm(t.Context(), coordtest.Term); !errors.Is(err, errNoQuorum) {
-			t.Fatalf("a request after the election: %v", err)
-		}
+		require.ErrorIs(t, q.confirm(t.Context(), coordtest.Term), errNoQuorum, "a request after the election")
 		assert.NoError(t, <-first, "a request before the election")
 	})
 }

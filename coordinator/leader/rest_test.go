@@ -57,9 +57,7 @@ func TestARestartThatReadsForEverEndsWithItsLeaseP5(t *testing.T) {
 	f.requireDead("its clock may be slow")
 	f.pass(40)
 	f.renewAll("a", "b")
-	if err := f.ask(back); !errors.Is(err, errNoLease) {
-		t.Fatalf("granted more than its restart lease: %v", err)
-	}
+	require.ErrorIs(t, f.ask(back), errNoLease, "granted more than its restart lease")
 	f.requireDead("the restart lease is over", "c")
 }
 

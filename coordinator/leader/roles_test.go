@@ -232,8 +232,6 @@ func TestAStandbyWhoseLinkHasJustReturnedWaitsO9(t *testing.T) {
 			owner.FallbackReady = map[string]bool{v.Name: false}
 		}
 		st.Nodes["a"] = owner
-		if got := standbyMustWait(st, v, c.ready); got != c.want {
-			t.Errorf("%s: %v", name, got)
-		}
+		assert.Equal(t, c.want, standbyMustWait(st, v, c.ready), name)
 	}
 }

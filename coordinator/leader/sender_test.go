@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"earshot/coordinator/coordtest"
 	"earshot/coordinator/protocol"
@@ -23,9 +24,7 @@ func (f *leaseTableFixture) numbered(process int64, number uint64) protocol.Rene
 func (f *leaseTableFixture) requireAnswer(why string, r protocol.Renewal, want error) {
 	f.Helper()
 	for _, err := range []error{f.table.checkSender(f.now, f.State(), r), f.ask(r)} {
-		if !errors.Is(err, want) {
-			f.Fatalf("%s: %v, want %v", why, err, want)
-		}
+		require.ErrorIs(f, err, want, why)
 	}
 }
 

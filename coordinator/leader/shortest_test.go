@@ -5,6 +5,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"earshot/coordinator/coordtest"
@@ -38,13 +39,9 @@ func TestPausedLeaderSparesNodeWithShorterLease(t *testing.T) {
 		work((StartGrace+2)*3*time.Second, "a", "b")
 		time.Sleep(800 * time.Millisecond)
 		work(25 * time.Millisecond)
-		if store.State().Nodes["b"].Failed {
-			t.Error("judged by who did not listen")
-		}
+		assert.False(t, store.State().Nodes["b"].Failed, "judged by who did not listen")
 		work(2*time.Second, "a")
-		if !store.State().Nodes["b"].Failed {
-			t.Error("silent, and not judged")
-		}
+		assert.True(t, store.State().Nodes["b"].Failed, "silent, and not judged")
 		l.probing.Wait()
 	})
 }

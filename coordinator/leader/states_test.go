@@ -1,8 +1,9 @@
 package leader
 
 import (
-	"errors"
 	"testing"
+
+	"github.com/stretchr/testify/assert"
 
 	"earshot/coordinator/protocol"
 	"earshot/raftstore/cluster"
@@ -29,8 +30,6 @@ func TestANodeWithAnotherState(t *testing.T) {
 		{node: "b", process: 1, state: cluster.Digest{Index: 9, Sum: 2}, want: errOutvoted},
 	} {
 		r := protocol.Renewal{Node: step.node, Process: step.process, State: step.state}
-		if err := states.check(own, r); !errors.Is(err, step.want) {
-			t.Errorf("step %d: %v, want %v", i, err, step.want)
-		}
+		assert.ErrorIs(t, states.check(own, r), step.want, "step %d", i)
 	}
 }

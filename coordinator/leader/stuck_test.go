@@ -10,6 +10,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"earshot/coordinator/coordtest"
@@ -90,9 +91,7 @@ func TestALeaderGivesWayOnlyIfThatHelpsP10(t *testing.T) {
 					time.Sleep(l.timing.Renew)
 					f.now = time.Now()
 				}
-				if got := store.resigned.Load(); got != c.want {
-					t.Errorf("gave way: %v", got)
-				}
+				assert.Equal(t, c.want, store.resigned.Load(), "gave way")
 			})
 		})
 	}

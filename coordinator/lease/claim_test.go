@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"earshot/coordinator/protocol"
 )
@@ -18,13 +19,9 @@ func TestLeasesWaitForTheEndOfAClaim(t *testing.T) {
 		f := newHolderFixture(t)
 		long := f.timing.HoldFor(f.timing.Lease)
 		f.take(lease{until: time.Now().Add(long)})
-		if f.BeginClaim() {
-			t.Fatal("a claim beside a lease")
-		}
+		require.False(t, f.BeginClaim(), "a claim beside a lease")
 		time.Sleep(long)
-		if !f.BeginClaim() {
-			t.Fatal("no claim without a lease")
-		}
+		require.True(t, f.BeginClaim(), "no claim without a lease")
 		f.take(lease{until: time.Now().Add(long)})
 		if left := f.kernelLeft(); left > 0 {
 			t.Errorf("a lease of %v beside a claim", left)
@@ -32,9 +29,7 @@ func TestLeasesWaitForTheEndOfAClaim(t *testing.T) {
 		if err := f.Claim(time.Now().Add(long / 2)); err != nil || f.kernelLeft() != long/2 {
 			t.Errorf("claimed for %v, %v", f.kernelLeft(), err)
 		}
-		if !f.GrantWaits(0) {
-			t.Error("the grant is gone")
-		}
+		assert.True(t, f.GrantWaits(0), "the grant is gone")
 		f.EndClaim()
 		if left := f.kernelLeft(); left != long {
 			t.Errorf("after the claim there are %v left, want %v", left, long)
@@ -50,15 +45,11 @@ func TestARestartLeaseThatWasReplacedIsOver(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newHolderFixture(t)
 		f.held = heldLease{source: inherited, until: time.Now().Add(time.Hour), restartOpen: true}
-		if f.BeginClaim() {
-			t.Fatal("a claim beside a restart lease")
-		}
+		require.False(t, f.BeginClaim(), "a claim beside a restart lease")
 		f.take(lease{until: time.Now().Add(2 * time.Hour)})
 		time.Sleep(30 * time.Minute)
 		f.held.until = time.Now() // it has run out
-		if !f.BeginClaim() {
-			t.Error("no claim without a lease")
-		}
+		assert.True(t, f.BeginClaim(), "no claim without a lease")
 	})
 }
 

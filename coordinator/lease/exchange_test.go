@@ -83,9 +83,8 @@ func TestSeparateRenewalsAreSentOnlyWithoutHeartbeats(t *testing.T) {
 			t.Errorf("%d requests of their own beside heartbeats, %v of the lease are left", f.asked.Load(), f.kernelLeft())
 		}
 		time.Sleep(100 * time.Millisecond)
-		if synctest.Wait(); f.asked.Load() == 0 {
-			t.Error("no request without heartbeats")
-		}
+		synctest.Wait()
+		assert.NotZero(t, f.asked.Load(), "no request without heartbeats")
 	})
 }
 
@@ -115,9 +114,7 @@ func TestAHeartbeatDoesNotWaitForTheKernel(t *testing.T) {
 		f.mu.Lock() // as it is while the kernel takes a lease
 		_, due := f.Exchange(protocol.HeartbeatGrant{})
 		f.mu.Unlock()
-		if due {
-			t.Error("a request without knowing the lease")
-		}
+		assert.False(t, due, "a request without knowing the lease")
 	})
 }
 

@@ -3,7 +3,6 @@ package lease
 import (
 	"context"
 	"errors"
-	"slices"
 	"sync"
 	"testing"
 	"testing/synctest"
@@ -90,14 +89,10 @@ func TestANodeSaysWhetherItsLeaseGoesOnP3(t *testing.T) {
 		time.Sleep(time.Second)
 		f.renew(t.Context()) // it ran out, but the node has followed the map ever since
 		time.Sleep(time.Second)
-		if !f.BeginClaim() {
-			t.Fatal("no claim without a lease")
-		}
+		require.True(t, f.BeginClaim(), "no claim without a lease")
 		f.EndClaim()
 		f.renew(t.Context())
-		if want := []bool{false, false, true, true, false}; !slices.Equal(said, want) {
-			t.Errorf("said %v, want %v", said, want)
-		}
+		assert.Equal(t, []bool{false, false, true, true, false}, said, "said")
 	})
 }
 
@@ -157,9 +152,7 @@ func TestNodeSaysWhetherItHasALeaseP5(t *testing.T) {
 		f.renew(t.Context())
 		time.Sleep(time.Second)
 		f.renew(t.Context())
-		if want := []bool{true, false, true}; !slices.Equal(said, want) {
-			t.Errorf("silent: %v, want %v", said, want)
-		}
+		assert.Equal(t, []bool{true, false, true}, said, "silent")
 	})
 }
 
@@ -187,14 +180,10 @@ func TestNodeWithRestartLeaseTakesNoOrdinaryLease(t *testing.T) {
 		}
 		require.NoError(t, f.TakeRestartLease(t.Context()))
 		f.take(lease{until: time.Now().Add(200 * time.Millisecond), mapIndex: 7})
-		if got := f.kernelLeft(); got < 9*time.Second {
-			t.Fatalf("the kernel's lease after all: %v", got)
-		}
+		require.GreaterOrEqual(t, f.kernelLeft(), 9*time.Second, "the kernel's lease after all")
 		time.Sleep(time.Second) // the agent lingers
 		f.answer = func(_ context.Context, r protocol.Renewal) (protocol.Grant, error) {
-			if r.NoLease {
-				t.Error("says that it has no lease")
-			}
+			assert.False(t, r.NoLease, "says that it has no lease")
 			return protocol.Grant{Bound: 7}, nil
 		}
 		f.renew(t.Context())
@@ -251,9 +240,7 @@ func TestNewProcessSaysThatARestartLeaseIsLeft(t *testing.T) {
 		if len(said) < 2 || !said[0] || said[1] {
 			t.Fatalf("said of a restart lease in turn: %v; true once, then false, is right", said)
 		}
-		if got := f.kernelLeft(); got > 300*time.Millisecond {
-			t.Fatalf("the restart lease is not replaced: %v", got)
-		}
+		require.LessOrEqual(t, f.kernelLeft(), 300*time.Millisecond, "the restart lease is not replaced")
 	})
 }
 
@@ -320,9 +307,7 @@ func TestStoppingNodeServesWhileRestartLeaseIsCommitted(t *testing.T) {
 				require.NoError(t, err)
 				left = false
 			case <-time.After(time.Millisecond):
-				if f.kernelLeft() == 0 {
-					t.Fatal("silent while its rest is entered")
-				}
+				require.NotZero(t, f.kernelLeft(), "silent while its rest is entered")
 			}
 		}
 		time.Sleep(500 * time.Millisecond) // renewals go on, and shorten nothing

@@ -5,6 +5,8 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/stretchr/testify/require"
+
 	"earshot/raftstore/cluster"
 )
 
@@ -32,9 +34,7 @@ func TestEachNewLeaderIsAskedOnceAtOnce(t *testing.T) {
 		} {
 			f.FollowLeader(tc.lead, tc.ready, 3)
 			time.Sleep(f.timing.Renew/10 + 1)
-			if got := signalled(f.newLeader); got != tc.asks {
-				t.Fatalf("%d, %+v: asks: %v, want %v", i, tc.lead, got, tc.asks)
-			}
+			require.Equal(t, tc.asks, signalled(f.newLeader), "%d, %+v: asks", i, tc.lead)
 		}
 	})
 }

@@ -7,6 +7,8 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+
 	"earshot/coordinator/protocol"
 	"earshot/internal/incarnation"
 )
@@ -42,9 +44,7 @@ func TestProcessNumberJumpInvalidatesMapV2(t *testing.T) {
 				t.Errorf("it goes on by %s for an earlier request", name)
 			}
 			take(f, time.Now())
-			if !f.GoesOn() {
-				t.Errorf("it does not go on by %s for a later request", name)
-			}
+			assert.True(t, f.GoesOn(), "it does not go on by %s for a later request", name)
 		})
 	}
 }

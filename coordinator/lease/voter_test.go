@@ -118,13 +118,9 @@ func TestFormerLeaderOfATerm(t *testing.T) {
 func TestHeardOtherLeaderIgnoresOwnProbes(t *testing.T) {
 	f := newVoterFixture(t)
 	f.probe(coordtest.Term, "a")
-	if f.HeardOtherLeader() {
-		t.Error("it has heard itself alone")
-	}
+	assert.False(t, f.HeardOtherLeader(), "it has heard itself alone")
 	f.probe(coordtest.Term+1, "b")
-	if !f.HeardOtherLeader() {
-		t.Error("it has heard another")
-	}
+	assert.True(t, f.HeardOtherLeader(), "it has heard another")
 }
 
 // A node that joins gets heartbeats before it knows the nodes' names. The next leader needs the name

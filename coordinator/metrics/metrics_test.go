@@ -5,6 +5,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/stretchr/testify/assert"
 )
 
 func TestTheTextHasEveryKind(t *testing.T) {
@@ -34,9 +36,7 @@ earshot_wait_seconds_count 4
 # TYPE process_cpu_seconds_total counter
 process_cpu_seconds_total 1.5
 `
-	if got := string(page.Bytes()); got != want {
-		t.Errorf("got:\n%s\nwant:\n%s", got, want)
-	}
+	assert.Equal(t, want, string(page.Bytes()))
 }
 
 func TestProcessMetrics(t *testing.T) {

@@ -9,6 +9,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+
 	"earshot/nft/spec"
 )
 
@@ -239,9 +241,7 @@ func TestAnalyseReportsWhatIsRight(t *testing.T) {
 	if f := Analyse(all(fine(), func(h *spec.TestResult) { h.MAC = stealthMAC })); slices.ContainsFunc(f, func(f Finding) bool { return strings.Contains(f.What, "querier") }) {
 		t.Error("queriers matter to a stealth MAC")
 	}
-	if len(Analyse(nil)) != 0 {
-		t.Error("findings about nobody")
-	}
+	assert.Empty(t, Analyse(nil), "findings about nobody")
 }
 
 // The order in which nodes answer changes nothing.
@@ -249,22 +249,16 @@ func TestAnalyseIgnoresTheOrder(t *testing.T) {
 	reports := each(fine(), to(everywhere, byIP))
 	want := lines(Analyse(reports))
 	slices.Reverse(reports)
-	if got := lines(Analyse(reports)); got != want {
-		t.Errorf("%s\nwant %s", got, want)
-	}
+	assert.Equal(t, want, lines(Analyse(reports)))
 }
 
 func TestFromKernel(t *testing.T) {
 	got := FromKernel(spec.Finding{Service: "web", Severity: spec.Fail, What: "interface eth1", Fix: "m", Err: errors.New("interface eth1: gone")})
-	if want := (Finding{Severity: spec.Fail, Service: "web", What: "interface eth1: gone", Mend: "m"}); got != want {
-		t.Errorf("%+v", got)
-	}
+	assert.Equal(t, Finding{Severity: spec.Fail, Service: "web", What: "interface eth1: gone", Mend: "m"}, got)
 	if got := FromKernel(spec.Finding{Severity: spec.OK, What: "w", Fix: "m"}); got.Mend != "" {
 		t.Errorf("what is right needs no mending: %+v", got)
 	}
-	if got := Worst([]Finding{{Severity: spec.OK}, {Severity: spec.Fail}, {Severity: spec.Warn}}); got != spec.Fail {
-		t.Error(got)
-	}
+	assert.Equal(t, spec.Fail, Worst([]Finding{{Severity: spec.OK}, {Severity: spec.Fail}, {Severity: spec.Warn}}))
 }
 
 // Problems that an agent reports are findings about its node, also for the node that analyses.

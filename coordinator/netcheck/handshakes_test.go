@@ -5,6 +5,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+
 	"earshot/nft/spec"
 )
 
@@ -60,8 +62,6 @@ func TestAFilteredClusterMACIsNoFaultOfAFirewall(t *testing.T) {
 			Heard:      []spec.TestResult{{Service: c.services, From: map[string]spec.TestCounts{"n2": c.frames}}},
 			Handshakes: []Handshake{{Service: "web", From: "n2", Step: spec.StepNoReply, Named: true, Serves: true}},
 		}})
-		if len(got) != c.findings {
-			t.Errorf("%+v: %+v", c, got)
-		}
+		assert.Len(t, got, c.findings, "%+v", c)
 	}
 }

@@ -3,6 +3,8 @@ package netcheck
 import (
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+
 	"earshot/nft/spec"
 )
 
@@ -14,9 +16,7 @@ func TestOneActiveNodeIsAdvisedOnlyIfNothingElseExplainsTheSilence(t *testing.T)
 			Handshakes: []Handshake{{Service: "web", From: from, Listens: true, Step: spec.StepNoReply}},
 		}
 	}
-	if got := NeedOneActive([]Report{report("n1", "n2"), report("n2", "n1")}); len(got) != 1 {
-		t.Errorf("all are silent: %+v", got)
-	}
+	assert.Len(t, NeedOneActive([]Report{report("n1", "n2"), report("n2", "n1")}), 1, "all are silent")
 	for name, change := range map[string]func(*Report){
 		"one node answers":     func(r *Report) { r.Handshakes[0].Step = spec.StepComplete },
 		"a firewall rejects":   func(r *Report) { r.Handshakes[0].Step = spec.StepReset },
@@ -25,8 +25,6 @@ func TestOneActiveNodeIsAdvisedOnlyIfNothingElseExplainsTheSilence(t *testing.T)
 	} {
 		reports := []Report{report("n1", "n2"), report("n2", "n1")}
 		change(&reports[1])
-		if got := NeedOneActive(reports); len(got) > 0 {
-			t.Errorf("%s: %+v", name, got)
-		}
+		assert.Empty(t, NeedOneActive(reports), name)
 	}
 }

@@ -3,6 +3,8 @@ package netcheck
 import (
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+
 	"earshot/nft/spec"
 )
 
@@ -21,8 +23,6 @@ func TestSourceChecksNeedEvidence(t *testing.T) {
 			return Report{Node: node, Heard: []spec.TestResult{{Service: "api, web", TriesForeign: tries, From: map[string]spec.TestCounts{from: c.frames}}}}
 		}
 		got := SourceChecked("web", []Report{report("n1", "n2", true), report("n2", "n1", !c.old)})
-		if len(got) != c.want {
-			t.Errorf("%s: %v", name, got)
-		}
+		assert.Len(t, got, c.want, name)
 	}
 }

@@ -5,6 +5,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/require"
+
 	"earshot/coordinator/coordtest"
 	"earshot/coordinator/plan"
 	"earshot/internal/cause"
@@ -33,9 +35,7 @@ func TestTheLogGivesAClaimantAllBucketsS12(t *testing.T) {
 			h.State.Nodes["b"] = claimant
 			for i := range c.commands {
 				command, needed := plan.EnterClaim(h.State, "b", h.Term)
-				if !needed {
-					t.Fatalf("done after %d commands, want %d", i, c.commands)
-				}
+				require.True(t, needed, "done after %d commands, want %d", i, c.commands)
 				h.Must(command)
 			}
 			_, needed := plan.EnterClaim(h.State, "b", h.Term)

@@ -5,6 +5,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 	"pgregory.net/rapid"
 
 	"earshot/coordinator/coordtest"
@@ -85,9 +87,7 @@ func TestASmallBudgetTakesMoreRoundsAndFewMoreMoves(t *testing.T) {
 			}
 		}
 		h.requireEven("web")
-		if again := plan.Plan(h.State, nil, even()); len(again) > 0 {
-			t.Fatalf("not at rest: %v", again)
-		}
+		require.Empty(t, plan.Plan(h.State, nil, even()), "not at rest")
 		h.requirePreferences(t)
 	})
 }
@@ -104,9 +104,7 @@ func TestBucketsMovedThisRoundStay(t *testing.T) {
 	if len(moves) != 1 || moves[0].String() != "web 6-7 to b" {
 		t.Fatalf("moves %v", moves)
 	}
-	if moves := plan.Plan(h.State, nil, plan.MoveBudget{}); len(moves) != 0 {
-		t.Fatalf("moves without a budget: %v", moves)
-	}
+	require.Empty(t, plan.Plan(h.State, nil, plan.MoveBudget{}), "moves without a budget")
 	if got := fmt.Sprint(plan.Plan(h.State.WithFailed("a"), nil, plan.MoveBudget{})); got != "[web 0-7 to b]" {
 		t.Fatalf("buckets without an owner wait: %v", got)
 	}
@@ -150,14 +148,10 @@ func TestOnlyTheDefaultLimitGrowsWithTheMap(t *testing.T) {
 func TestProbationsDoubleUpToALimit(t *testing.T) {
 	d := plan.Damping{Probation: 5 * time.Second}
 	for failures, want := range []time.Duration{5, 5, 10, 20, 40, 80, 160, 320, 320} {
-		if got := d.ProbationAfter(failures); got != want*time.Second {
-			t.Errorf("%d failures: %v, not %v", failures, got, want*time.Second)
-		}
+		assert.Equal(t, want*time.Second, d.ProbationAfter(failures), "%d failures", failures)
 	}
 	if d.ServiceProbationAfter(1, true) != 0 || d.ServiceProbationAfter(1, false) != 5*time.Second || d.ServiceProbationAfter(7, true) != 0 {
 		t.Error("a service without another node waits")
 	}
-	if (plan.Damping{}).ProbationAfter(8) != 0 {
-		t.Error("no damping is some")
-	}
+	assert.Zero(t, (plan.Damping{}).ProbationAfter(8), "no damping is some")
 }

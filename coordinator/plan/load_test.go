@@ -7,6 +7,8 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+
 	"earshot/coordinator/protocol"
 	"earshot/hashmode"
 	"earshot/internal/devtools/testenv"
@@ -142,9 +144,7 @@ func TestSkewedLoadEvensOutAndStaysSo(t *testing.T) {
 				}
 				where := fmt.Sprintf("run queue %v, skew %v, seed %d, %d nodes: spread %.2f, then %.2f, moves %v",
 					slope, skew, seed, len(m.nodes), before, m.spread(), m.moves)
-				if m.spread() > unevenLoad+0.1 {
-					t.Errorf("not even: %s", where)
-				}
+				assert.LessOrEqual(t, m.spread(), unevenLoad+0.1, "not even: %s", where)
 				settled := slices.Max(m.moves[30:])
 				late := 0
 				for _, n := range m.moves[30:] {
@@ -207,9 +207,7 @@ func TestMovesOfASteadyLoadEnd(t *testing.T) {
 				quiet = 0
 			}
 		}
-		if quiet < 100 {
-			t.Errorf("seed %d: still moving", seed)
-		}
+		assert.GreaterOrEqual(t, quiet, 100, "seed %d: still moving", seed)
 		for b, n := range m.moved {
 			if n > 1 {
 				t.Errorf("seed %d: bucket %d moved %d times", seed, b, n)
@@ -238,9 +236,7 @@ func TestABucketWithTooMuchLoadStays(t *testing.T) {
 		nodes: []string{"a", "b"}, weight: map[string]float64{"a": 1, "b": 1}, runQueue: map[string]float64{}, maxMoves: 10,
 		owner: []string{"a", "a", "a", "b", "b"}, load: []float64{900, 100, 100, 50, 50},
 	}
-	if got := fmt.Sprint(c.moves()); got != "map[1:b 2:b]" {
-		t.Errorf("moves %s", got)
-	}
+	assert.Equal(t, "map[1:b 2:b]", fmt.Sprint(c.moves()), "moves")
 }
 
 // A node whose processors are busy with other work gives buckets away.
@@ -253,15 +249,11 @@ func TestBusyProcessorsGiveFlowsAway(t *testing.T) {
 		c.owner, c.load = append(c.owner, []string{"a", "b"}[b/16]), append(c.load, 100)
 	}
 	got := c.moves()
-	if got[1] != "b" {
-		t.Errorf("moves %v", got)
-	}
+	assert.Equal(t, "b", got[1], "moves %v", got)
 	c.runQueue["a"] = 0.8 // no more than noise
 	if got := c.moves(); len(got) != 0 {
 		t.Errorf("a short queue moves %v", got)
 	}
 	c.runQueue["a"], c.fixed = 3, hashmode.Range(0, 31)
-	if got := c.moves(); len(got) != 0 {
-		t.Errorf("buckets that stay move: %v", got)
-	}
+	assert.Empty(t, c.moves(), "buckets that stay move")
 }

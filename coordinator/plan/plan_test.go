@@ -5,6 +5,7 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/stretchr/testify/require"
 	"pgregory.net/rapid"
 
 	"earshot/coordinator/coordtest"
@@ -26,9 +27,7 @@ func TestPlanKeepsSharesEvenOverRandomHistories(t *testing.T) {
 			h.Replan()
 			h.requireEven("web")
 			h.requireEven("mail")
-			if again := plan.Plan(h.State, nil, even()); len(again) != 0 {
-				t.Fatalf("a second plan still moves: %v", again)
-			}
+			require.Empty(t, plan.Plan(h.State, nil, even()), "a second plan still moves")
 		}
 	})
 }
@@ -157,9 +156,7 @@ func TestPlanMovesNothingWithoutANodeThatServes(t *testing.T) {
 	h.Join("a", 1)
 	h.Define("web", 4)
 	h.Replan()
-	if moves := plan.AfterDeath(h.State, "a"); len(moves) != 0 {
-		t.Fatalf("moves without a node that could take them: %v", moves)
-	}
+	require.Empty(t, plan.AfterDeath(h.State, "a"), "moves without a node that could take them")
 }
 
 func TestNodeThatIsNotReadyGivesUpThatServiceAlone(t *testing.T) {
@@ -190,9 +187,7 @@ func TestServiceThatNoNodeCanServeStaysWhereItIs(t *testing.T) {
 	h.Define("web", 9)
 	h.Replan()
 	h.Must(cluster.Command{SetReadiness: &cluster.SetReadiness{Node: "a", NotReady: map[string]string{"web": "no carrier"}}})
-	if moves := plan.Plan(h.State, nil, even()); len(moves) != 0 {
-		t.Fatalf("moves without a node that serves: %v", moves)
-	}
+	require.Empty(t, plan.Plan(h.State, nil, even()), "moves without a node that serves")
 }
 
 // A large map is dealt in several commits, so that the kernels can follow. So are the buckets of a

@@ -4,6 +4,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+
 	"earshot/raftstore/cluster"
 )
 
@@ -64,9 +66,7 @@ func TestABucketStaysWhileAFormerOwnerRestarts(t *testing.T) {
 			t.Errorf("%s: moves %v while a restarts", name, moves)
 		}
 		h.Must(cluster.Command{RestartLease: &cluster.RestartLease{Node: "a"}})
-		if moves := h.Replan(); len(moves) == 0 {
-			t.Errorf("%s: nothing moves when a is back", name)
-		}
+		assert.NotEmpty(t, h.Replan(), "%s: nothing moves when a is back", name)
 		h.requireEven("web")
 	}
 }

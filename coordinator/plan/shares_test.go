@@ -5,6 +5,7 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/stretchr/testify/require"
 	"pgregory.net/rapid"
 
 	"earshot/coordinator/coordtest"
@@ -78,9 +79,7 @@ func TestPreferSaysWhichBucketsAndNotHowMany(t *testing.T) {
 	h.Replan()
 	h.requireEven("web")
 	owners := h.owners("web")
-	if !slices.Equal(owners[:3], []string{"b", "b", "b"}) {
-		t.Fatalf("b would rather have 0-2: %v", owners)
-	}
+	require.Equal(t, []string{"b", "b", "b"}, owners[:3], "b would rather have 0-2: %v", owners)
 	h.prefer("c", "0-11")
 	h.Replan()
 	h.requireEven("web")

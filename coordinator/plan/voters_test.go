@@ -5,6 +5,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/require"
 	"pgregory.net/rapid"
 
 	"earshot/raftstore/cluster"
@@ -138,9 +139,7 @@ func TestVoterChangesKeepFaultTolerance(t *testing.T) {
 			if what == NoChange {
 				break
 			}
-			if step > 20 {
-				t.Fatalf("no end: %+v", all)
-			}
+			require.LessOrEqual(t, step, 20, "no end: %+v", all)
 			if what != Promote && who.ID == "id0" || what == Promote && !who.Ready {
 				t.Fatalf("%s %+v", what, who)
 			}

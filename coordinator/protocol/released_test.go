@@ -3,6 +3,8 @@ package protocol
 import (
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+
 	"earshot/raftstore/cluster"
 )
 
@@ -21,8 +23,6 @@ func TestEveryFormerOwnerMustReleaseP13(t *testing.T) {
 		if all.Released(slot) != c.want {
 			t.Errorf("b has released %s: the bucket is released: %v", name, !c.want)
 		}
-		if !all.ReleasedTo("b", slot) {
-			t.Errorf("b has released %s, and waits for itself", name)
-		}
+		assert.True(t, all.ReleasedTo("b", slot), "b has released %s, and waits for itself", name)
 	}
 }

@@ -7,6 +7,8 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+
 	"earshot/coordinator/coordtest"
 	"earshot/coordinator/protocol"
 	"earshot/hashmode"
@@ -71,9 +73,7 @@ func TestFlowsHadInARound(t *testing.T) {
 			elapsed: protocol.LoadRound, want: loadOf{1: 3},
 		},
 	} {
-		if got := flowsHad(c.before, c.now, c.elapsed); !maps.Equal(got, c.want) {
-			t.Errorf("%s: %v, want %v", name, got, c.want)
-		}
+		assert.Equal(t, c.want, flowsHad(c.before, c.now, c.elapsed), name)
 	}
 }
 

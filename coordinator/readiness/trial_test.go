@@ -10,6 +10,7 @@ import (
 	"syscall"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"earshot/coordinator/coordtest"
@@ -27,9 +28,7 @@ func TestATrialOfOneActiveNodeDoubtsWhatFailsForEqualPeers(t *testing.T) {
 	one.Active = cluster.ActiveOne
 	assertTrial := func(d cluster.Definition, want Trial) {
 		t.Helper()
-		if got := n.Try(t.Context(), d, true); got != want {
-			t.Errorf("with active %q: %+v, want %+v", d.Active, got, want)
-		}
+		assert.Equal(t, want, n.Try(t.Context(), d, true), "with active %q", d.Active)
 	}
 
 	n.SetSegment(map[string]string{"web": "no relay"}, nil)
@@ -53,9 +52,7 @@ func TestATrialAllowsForAServerThatWaitsForItsAddress(t *testing.T) {
 	peers := cluster.Definition{Name: "dns", Address: netip.MustParsePrefix("198.51.100.20/24"), Checks: []cluster.Check{{Kind: "socket", Target: port}}}
 	one := peers
 	one.Active = cluster.ActiveOne
-	if got := n.Try(t.Context(), one, false); got != (Trial{}) {
-		t.Errorf("with one active node: %+v", got)
-	}
+	assert.Equal(t, Trial{}, n.Try(t.Context(), one, false), "with one active node")
 	if got := n.Try(t.Context(), peers, false); got.Fails != "" || !strings.Contains(got.Unknown, "as soon as the node has that address") {
 		t.Errorf("with equal peers: %+v", got)
 	}

@@ -1,9 +1,10 @@
 package services
 
 import (
-	"reflect"
 	"testing"
 	"time"
+
+	"github.com/stretchr/testify/assert"
 
 	"earshot/coordinator/coordtest"
 	"earshot/raftstore/cluster"
@@ -24,9 +25,7 @@ func TestConfigProblemsNameTheWayOut(t *testing.T) {
 		"service web: the cluster has buckets: 4, not 8; drain: 1m0s, not 1h0m0s as in this node's config; fix the file, or change the cluster with `earshot apply`",
 		"service gone is not in this node's config; add it, or remove it from the cluster with `earshot apply --prune`",
 	}
-	if !reflect.DeepEqual(got, want) {
-		t.Errorf("got  %q\nwant %q", got, want)
-	}
+	assert.Equal(t, want, got)
 }
 
 func ptr[T any](v T) *T { return &v }

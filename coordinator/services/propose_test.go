@@ -9,6 +9,8 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+
 	"earshot/coordinator/coordtest"
 	"earshot/raftstore/cluster"
 )
@@ -34,9 +36,7 @@ func TestRefusedServiceIsRetriedWithBackoff(t *testing.T) {
 		}
 	}
 	s := time.Second
-	if want := []time.Duration{s, 2 * s, 4 * s, 8 * s, 16 * s, 32 * s, 60 * s, 60 * s}; !slices.Equal(waits, want) {
-		t.Errorf("waits %v, want %v", waits, want)
-	}
+	assert.Equal(t, []time.Duration{s, 2 * s, 4 * s, 8 * s, 16 * s, 32 * s, 60 * s, 60 * s}, waits, "waits")
 	if !slices.Equal(told, []int{2}) || !tries.due("mail", now) {
 		t.Errorf("told after tries %v", told)
 	}

@@ -3,6 +3,8 @@ package services
 import (
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+
 	"earshot/raftstore/cluster"
 )
 
@@ -24,8 +26,6 @@ func TestQuorumLossOfAFileThatHasNone(t *testing.T) {
 			st.Services["web"] = cluster.Service{Definition: cluster.Definition{Name: "web", QuorumLoss: tt.have}}
 		}
 		got := filled(st, []cluster.Definition{{Name: "web", QuorumLoss: tt.inFile}})
-		if got[0].QuorumLoss != tt.want {
-			t.Errorf("%s: %q, want %q", name, got[0].QuorumLoss, tt.want)
-		}
+		assert.Equal(t, tt.want, got[0].QuorumLoss, name)
 	}
 }

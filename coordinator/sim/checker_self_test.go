@@ -270,9 +270,7 @@ func TestHiccupsDoNotAddUp(t *testing.T) {
 			thaw()
 		}
 		time.Sleep(time.Second)
-		if sim.checker.outageOf(n.i).tooLong.After(began) {
-			t.Error("the checker would excuse a cut")
-		}
+		assert.False(t, sim.checker.outageOf(n.i).tooLong.After(began), "the checker would excuse a cut")
 	})
 	assertViolation(t, "two hiccups", o, "")
 }

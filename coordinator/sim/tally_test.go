@@ -9,6 +9,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+
 	"earshot/internal/devtools/testenv"
 )
 
@@ -112,9 +114,7 @@ func (f findings) String() string {
 // report prints them. A run without a flow has shown nothing, and fails.
 func (f findings) report(t testing.TB) {
 	testenv.Report(fmt.Sprintf("%s: %v, %v", t.Name(), f, f.Coverage))
-	if f.Coverage.Flows == 0 {
-		t.Error("no flow was judged")
-	}
+	assert.NotZero(t, f.Coverage.Flows, "no flow was judged")
 	if f.Violations == 0 && f.LongMissing > 0 {
 		t.Error("less than a third of the faults outlasted their bound, in the clusters with single faults")
 	}

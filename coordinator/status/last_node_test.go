@@ -8,12 +8,14 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"earshot/coordinator/api"
 	"earshot/coordinator/coordtest"
 	"earshot/coordinator/leader"
 	"earshot/coordinator/protocol"
+	"earshot/internal/devtools/testenv"
 	"earshot/raftstore/cluster"
 )
 
@@ -117,12 +119,8 @@ func TestVoteWarningsWithLastNode(t *testing.T) {
 	after := func(dead ...string) string {
 		return VoteWarning(Reporter{Config: ofThree(t, &slowNode{}, dead...)}.Local())
 	}
-	if got := after("b"); !strings.Contains(got, "last_node would survive another failure; fence and survive would not") {
-		t.Errorf("one has failed: %q", got)
-	}
-	if got := after("b", "c"); got != "" {
-		t.Errorf("the log has a claim: %q", got)
-	}
+	testenv.Contains(t, after("b"), "last_node would survive another failure; fence and survive would not")
+	assert.Empty(t, after("b", "c"), "the log has a claim")
 }
 
 func TestTheLastNodeGainsOnlyWhatItServes(t *testing.T) {

@@ -6,6 +6,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+
 	"earshot/coordinator/event"
 	"earshot/internal/summary"
 	"earshot/internal/warning"
@@ -47,9 +49,7 @@ func TestAFailedNodeHasItsTimeAndTheRestOfItsGrace(t *testing.T) {
 	strand(h, "b")
 	died := time.Now().Add(-2 * time.Second)
 	s := concluded(facts{state: h.State, past: pastWith(event.Event{Type: event.Fail, Node: "b", Time: died}), now: died.Add(2 * time.Second)})
-	if want := "b is down since " + died.Format(time.TimeOnly); s.Details[0].Text != want {
-		t.Errorf("the warning is %q, want %q", s.Details[0].Text, want)
-	}
+	assert.Equal(t, "b is down since "+died.Format(time.TimeOnly), s.Details[0].Text, "the warning")
 	claimed := died.Add(-time.Minute)
 	late := facts{past: pastWith(event.Event{Type: event.Fail, Node: "b", Time: died}), claimed: claimed}
 	if since := late.downSince(h.State.Nodes["b"]); !since.Equal(claimed) {

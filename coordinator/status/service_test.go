@@ -5,6 +5,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"earshot/coordinator/api"
 	"earshot/coordinator/coordtest"
 	"earshot/coordinator/leader"
@@ -19,9 +22,7 @@ func TestStatusTellsThatAServiceIsRefused(t *testing.T) {
 	h.Replan()
 	assertRefuses := func(when string, want bool) {
 		t.Helper()
-		if got := (facts{state: h.State}).status().Services[0].Refuses; got != want {
-			t.Errorf("%s: the status says refused: %v", when, got)
-		}
+		assert.Equal(t, want, (facts{state: h.State}).status().Services[0].Refuses, "%s: the status says refused", when)
 	}
 	h.Must(cluster.Command{SetReadiness: &cluster.SetReadiness{
 		Node: "a", NotReady: map[string]string{"web": "refused"}, FallbackReady: map[string]bool{"web": false},
@@ -48,9 +49,7 @@ func TestWitnessIsNeverPlannedFor(t *testing.T) {
 		t.Fatalf("map %v", h.State.Services["web"].Map)
 	}
 	err := h.Apply(cluster.Command{Pin: &cluster.Pin{Service: "web", Buckets: "0", Node: "w"}})
-	if !errors.Is(err, cluster.ErrWitness) {
-		t.Fatalf("pin to a witness: %v", err)
-	}
+	require.ErrorIs(t, err, cluster.ErrWitness, "pin to a witness")
 	if err := h.Apply(cluster.Command{SetOut: &cluster.SetOut{Node: "a", Out: true}}); !errors.Is(err, cluster.ErrLastNode) {
 		t.Fatalf("take out the only node that answers: %v", err)
 	}

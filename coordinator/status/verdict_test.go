@@ -6,6 +6,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+
 	"earshot/coordinator/api"
 	"earshot/coordinator/coordtest"
 	"earshot/coordinator/leader"
@@ -112,9 +114,7 @@ func TestVerdicts(t *testing.T) {
 		if got := fmt.Sprintf("%s %s %v", v.Served, v.Unserved, codes); got != tt.want || (v.Why == "") != (v.Served == api.ServedAll) {
 			t.Errorf("%s: %s (%s), want %s", tt.name, got, v.Why, tt.want)
 		}
-		if s.Cluster.Served != v.Served {
-			t.Errorf("%s: the cluster's verdict is %s", tt.name, s.Cluster.Served)
-		}
+		assert.Equal(t, v.Served, s.Cluster.Served, "%s: the cluster's verdict", tt.name)
 	}
 }
 

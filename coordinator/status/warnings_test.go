@@ -5,6 +5,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+
 	"earshot/coordinator/api"
 )
 
@@ -60,7 +62,5 @@ func TestTheVoteWarningBesideAnOlderLeaderNamesNoService(t *testing.T) {
 		Cluster: api.ClusterStatus{LastNode: true}, Services: []api.ServiceStatus{{Name: "web"}},
 		Nodes: []api.NodeStatus{{Name: "a", Voter: true}, {Name: "b", Voter: true}, {Name: "c", Voter: true, State: api.StateFailed}},
 	}
-	if got := VoteWarning(s); got != "without c, another failure stops the services that need a quorum" {
-		t.Error(got)
-	}
+	assert.Equal(t, "without c, another failure stops the services that need a quorum", VoteWarning(s))
 }

@@ -179,9 +179,7 @@ func TestDaemonIsNotWaitedFor(t *testing.T) {
 	require.NoError(t, err)
 	daemon := pidIn(t, file)
 	defer func() { _ = unix.Kill(daemon, unix.SIGKILL) }()
-	if gone(daemon) {
-		t.Error("the daemon was killed")
-	}
+	assert.False(t, gone(daemon), "the daemon was killed")
 }
 
 func TestEndlessOutputEndsInTimeAndIsBounded(t *testing.T) {
@@ -207,9 +205,7 @@ func TestCancelledProgramIsKilled(t *testing.T) {
 	}()
 	pid := pidIn(t, file)
 	cancel(why)
-	if err := <-done; !errors.Is(err, why) {
-		t.Errorf("got %v", err)
-	}
+	assert.ErrorIs(t, <-done, why)
 	testenv.Eventually(t, "it is gone", func() bool { return gone(pid) })
 }
 
@@ -262,9 +258,7 @@ func TestProgramHasNoneOfTheAgentsPriority(t *testing.T) {
 			got, err := r.Run(t.Context(), Command{Args: []string{"sh", "-c", "cat /proc/$$/stat; cat /proc/self/stat"}, Timeout: patience, MaxOutput: 4096})
 			require.NoError(t, err)
 			lines := strings.Split(strings.TrimSpace(string(got.Output)), "\n")
-			if len(lines) != 2 {
-				t.Fatalf("got %q", got.Output)
-			}
+			require.Len(t, lines, 2, "got %q", got.Output)
 			for _, line := range lines {
 				fields := strings.Fields(line)
 				if fields[statPolicy-1] != "0" || fields[statNice-1] != "0" {

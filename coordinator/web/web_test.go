@@ -227,9 +227,7 @@ func TestTheServerMovesAndEnds(t *testing.T) {
 	testenv.Eventually(t, "the first address answers", func() bool { return answers(first) })
 	s.Follow(func() (string, error) { return second, nil })
 	testenv.Eventually(t, "the second address answers", func() bool { return answers(second) })
-	if answers(first) {
-		t.Error("the first address still answers")
-	}
+	assert.False(t, answers(first), "the first address still answers")
 	s.Follow(nil)
 	testenv.Eventually(t, "the pages are off", func() bool { return !answers(second) })
 }

@@ -7,6 +7,9 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 )
 
 // The dead n2 does not count, and the new n4 idles like the others.
@@ -30,12 +33,8 @@ func TestGrowthTable(t *testing.T) {
 	own := costs{small: {{value: 1}, {value: 1}}, large: {{value: 4, lost: 1, entries: 10}, {value: 8, lost: 2, entries: 20}}}
 	old := costs{small: {{value: 1}, {value: 1}}, large: {{value: 16}, {value: 16}}}
 	rows := growthTable([]scenario{{name: small}, {name: large}, {name: failed}}, own, old).Rows
-	if len(rows) != 4 {
-		t.Fatalf("%+v", rows)
-	}
-	if got, want := rows[1].Values[:7], []figure{6, 16, 0.375, 3, 0, 15, 0}; !slices.Equal(got, want) {
-		t.Errorf("%v, want %v", got, want)
-	}
+	require.Len(t, rows, 4)
+	assert.Equal(t, []figure{6, 16, 0.375, 3, 0, 15, 0}, rows[1].Values[:7])
 	if slices.ContainsFunc(rows[2].Values, func(f figure) bool { return !math.IsNaN(float64(f)) }) {
 		t.Errorf("a row that failed has figures: %v", rows[2].Values)
 	}
@@ -75,9 +74,7 @@ func TestRowsChooseParts(t *testing.T) {
 		if err != nil {
 			got = err.Error()
 		}
-		if got != c.want {
-			t.Errorf("%v: %s, want %s", c.args, got, c.want)
-		}
+		assert.Equal(t, c.want, got, "%v", c.args)
 	}
 }
 
@@ -90,7 +87,5 @@ dropped_total_other 500
 index 9
 `
 	got := []float64{metric(text, "dropped_total"), metric(text, "dropped_total", `reason="foreign"`), metric(text, "index")}
-	if want := []float64{1042, 1002, 9}; !slices.Equal(got, want) {
-		t.Errorf("%v, want %v", got, want)
-	}
+	assert.Equal(t, []float64{1042, 1002, 9}, got)
 }

@@ -7,6 +7,8 @@ import (
 	"time"
 	"unicode/utf8"
 
+	"github.com/stretchr/testify/assert"
+
 	"earshot/e2e/lab"
 	"earshot/e2e/load"
 )
@@ -91,9 +93,7 @@ func TestScreenIsRedrawn(t *testing.T) {
 
 // Only visible characters count.
 func TestCut(t *testing.T) {
-	if got := cut("\x1b[1mabc\x1b[0mdef", 4); got != "\x1b[1mabc\x1b[0md" {
-		t.Errorf("%q", got)
-	}
+	assert.Equal(t, "\x1b[1mabc\x1b[0md", cut("\x1b[1mabc\x1b[0mdef", 4))
 }
 
 // node is a node that has only a name.

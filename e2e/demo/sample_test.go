@@ -5,6 +5,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+
 	"earshot/e2e/load"
 )
 
@@ -61,9 +63,7 @@ func TestShares(t *testing.T) {
 	if s.share("n1") != 0.5 || s.share("n2") != 0.5 || s.share("n3") != 0 {
 		t.Errorf("%v", s.shares())
 	}
-	if s.allPrompt() {
-		t.Error("calm in spite of a failure")
-	}
+	assert.False(t, s.allPrompt(), "calm in spite of a failure")
 	s.fresh[5].Resent = 1
 	if longest, resent := s.waits(at(950)); longest != 500*time.Millisecond || resent != 1 {
 		t.Errorf("the longest wait is %v, and %d sent their SYN again", longest, resent)

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/mdlayher/netlink"
+	"github.com/stretchr/testify/assert"
 	"golang.org/x/sys/unix"
 )
 
@@ -60,9 +61,7 @@ func TestOverlapsOfLeases(t *testing.T) {
 		old.setOpen(first, ms(0), true)
 		old.lease(ms(0), ms(60))
 		old.lease(ms(50), ms(end)) // renewed
-		if got := (Record{"n1": old, "n2": heir}).Overlaps([]Bucket{first}); len(got) != want {
-			t.Errorf("lease until %d: %v", end, got)
-		}
+		assert.Len(t, (Record{"n1": old, "n2": heir}).Overlaps([]Bucket{first}), want, "lease until %d", end)
 	}
 }
 
@@ -74,9 +73,7 @@ func TestGaps(t *testing.T) {
 	if len(got) != 1 || got[0].Interval != (Interval{101 * time.Millisecond, 500 * time.Millisecond}) {
 		t.Errorf("%v", got)
 	}
-	if long := Longer(got, 300*time.Millisecond); len(long) != 1 {
-		t.Errorf("%v", long)
-	}
+	assert.Len(t, Longer(got, 300*time.Millisecond), 1)
 	if got := r.Gaps([]Bucket{first}, within, []Interval{{90 * time.Millisecond, 450 * time.Millisecond}}, 0); Longest(got) != 50*time.Millisecond {
 		t.Errorf("%v", got)
 	}

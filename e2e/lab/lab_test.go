@@ -188,9 +188,7 @@ func TestProcessEndsAsAsked(t *testing.T) {
 	if status, err := p.Wait(t.Context()); err != nil || status != 128+9 {
 		t.Errorf("namespace closed: status %d, %v", status, err)
 	}
-	if err := n.Do(func() error { return nil }); !errors.Is(err, ErrClosed) {
-		t.Errorf("Do in a closed namespace: %v", err)
-	}
+	assert.ErrorIs(t, n.Do(func() error { return nil }), ErrClosed, "Do in a closed namespace")
 }
 
 // Go never ends the main thread. A namespace on it would never go away, and neither would its

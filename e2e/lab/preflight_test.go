@@ -3,6 +3,8 @@ package lab
 import (
 	"strings"
 	"testing"
+
+	"earshot/internal/devtools/testenv"
 )
 
 // The hint names the settings that have to change, and no others.
@@ -12,7 +14,5 @@ func TestNamespaceHint(t *testing.T) {
 	if !strings.Contains(hint, "sysctl user.max_user_namespaces=10000") || strings.Contains(hint, "unprivileged_userns_clone") {
 		t.Error(hint)
 	}
-	if hint := namespaceHint(true, func(string) string { return "" }); !strings.Contains(hint, "CAP_SYS_ADMIN") {
-		t.Error(hint)
-	}
+	testenv.Contains(t, namespaceHint(true, func(string) string { return "" }), "CAP_SYS_ADMIN")
 }

@@ -1,9 +1,9 @@
 package lab
 
 import (
-	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"earshot/coordinator/api"
@@ -24,9 +24,7 @@ func wholePair() api.Status {
 
 func TestEachFlawOfAClusterIsNamed(t *testing.T) {
 	require.NoError(t, Even(wholePair(), "n1", "n2"))
-	if Whole(wholePair(), "n1") == nil {
-		t.Error("a node that should be away may own buckets")
-	}
+	assert.Error(t, Whole(wholePair(), "n1"), "a node that should be away may own buckets")
 	own := func(first, second string) func(*api.Status) {
 		return func(s *api.Status) {
 			s.Services[0].Nodes = []api.ShareStatus{{Name: "n1", Own: first}, {Name: "n2", Own: second}}
@@ -50,8 +48,6 @@ func TestEachFlawOfAClusterIsNamed(t *testing.T) {
 	} {
 		s := wholePair()
 		spoil(&s)
-		if err := Even(s, "n1", "n2"); err == nil || !strings.Contains(err.Error(), want) {
-			t.Errorf("want %q, got %v", want, err)
-		}
+		assert.ErrorContains(t, Even(s, "n1", "n2"), want)
 	}
 }

@@ -7,6 +7,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+
 	"earshot/coordinator/leader"
 	"earshot/coordinator/lease"
 )
@@ -241,9 +243,7 @@ func TestAnswerLogMeasuresWaits(t *testing.T) {
 		l.add(f.frame)
 	}
 	v := l.answers(TCP)
-	if want := []time.Duration{2 * time.Millisecond, 1003 * time.Millisecond}; !slices.Equal(v.Waits, want) {
-		t.Errorf("waits %v, want %v", v.Waits, want)
-	}
+	assert.Equal(t, []time.Duration{2 * time.Millisecond, 1003 * time.Millisecond}, v.Waits, "waits")
 	if got := v.Waited(200 * time.Millisecond); !strings.HasSuffix(got, "1.003s at the latest, 1 later than 200ms") {
 		t.Errorf("in words: %s", got)
 	}
@@ -266,7 +266,5 @@ func TestATraceHasTheSegmentsThatOpenAndClose(t *testing.T) {
 		segments.add(frame{proto: TCP, flags: flags, sequence: 1, acked: 2, at: time.Unix(int64(i), 0)}, "n1")
 	}
 	const want = "0s n1 SYN seq 1 ack 2, 2s n1 FIN seq 1 ack 2, 3s n1 RST seq 1 ack 2"
-	if segments.String() != want {
-		t.Errorf("got %q", segments)
-	}
+	assert.Equal(t, want, segments.String(), "got %q", segments)
 }

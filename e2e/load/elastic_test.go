@@ -5,6 +5,8 @@ import (
 	"runtime"
 	"sync/atomic"
 	"testing"
+
+	"github.com/stretchr/testify/assert"
 )
 
 // A generator whose clients all want a CPU holds back new ones. Clients that wait hold back none.
@@ -23,9 +25,7 @@ func TestAnElasticGeneratorLimitsOnlyItsOwnBacklog(t *testing.T) {
 		}
 		busy.Add(-1)
 	})
-	if overran.Load() {
-		t.Error("too many clients waited for a CPU")
-	}
+	assert.False(t, overran.Load(), "too many clients waited for a CPU")
 
 	all, allStarted := context.WithCancel(t.Context())
 	p.drive(t.Context(), func(number int) { // never returns if waiting clients hold back the last one

@@ -67,9 +67,7 @@ func TestConnectTime(t *testing.T) {
 		"no connection":               {record: Record{Latency: 5000, Failure: Timeout}, want: 5000},
 		"no answer on the connection": {record: Record{RTT: 2, Opened: 3, Latency: 5000, Failure: Timeout}, want: 2},
 	} {
-		if got := c.record.Connect(); got != c.want {
-			t.Errorf("%s: %v, want %v", name, got, c.want)
-		}
+		assert.Equal(t, c.want, c.record.Connect(), name)
 	}
 }
 

@@ -6,6 +6,8 @@ import (
 	"regexp"
 	"strings"
 	"testing"
+
+	"github.com/stretchr/testify/assert"
 )
 
 const playbook = "cd " + home + " && ansible-playbook -i hosts earshot.yml"
@@ -65,9 +67,7 @@ func TestTheAnsibleGuide(t *testing.T) {
 			changesNothing()
 		},
 		"the service has changed, and no agent has restarted": func() {
-			if hash := l.AwaitShares(nodes...).Services[0].Hash; hash != "sourceip-sourceport" {
-				t.Errorf("the hash is %s", hash)
-			}
+			assert.Equal(t, "sourceip-sourceport", l.AwaitShares(nodes...).Services[0].Hash, "the hash")
 			setupHas(t, r.last, "changed=1 ")
 			agents(1)
 		},

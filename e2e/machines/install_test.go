@@ -8,6 +8,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+
 	"earshot/internal/devtools/release"
 	"earshot/internal/devtools/testenv"
 )
@@ -61,9 +63,7 @@ func TestTheDebianPackage(t *testing.T) {
 	last.apt("purge earshot")
 	l.AwaitShares(l.Nodes[:2]...)
 	last.lacksEarshot()
-	if left := last.Run("find /etc /var/lib /usr -name '*earshot*'"); left != "" {
-		t.Errorf("the purge left:\n%s", left)
-	}
+	assert.Empty(t, last.Run("find /etc /var/lib /usr -name '*earshot*'"), "the purge left")
 	if seen := clients.Stop(); len(seen.Failed)+len(seen.Cut) > 0 {
 		t.Error(seen)
 	}
@@ -80,9 +80,7 @@ func TestTheScriptsFollowDebianPolicy(t *testing.T) {
 		m.Write("/usr/sbin/policy-rc.d", "#!/bin/sh\nexit 101\n")
 		before := m.agentPID()
 		m.Install(Deb())
-		if m.agentPID() != before {
-			t.Error("the agent has restarted")
-		}
+		assert.Equal(t, before, m.agentPID(), "the agent has restarted")
 		m.Run("rm /usr/sbin/policy-rc.d")
 	})
 	l.Step("a removal stops an agent that is activating, and a reinstallation starts it", func(*testing.T) {

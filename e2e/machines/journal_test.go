@@ -5,6 +5,8 @@ package machines
 import (
 	"strings"
 	"testing"
+
+	"earshot/internal/devtools/testenv"
 )
 
 // unitProperty is a command that prints a property of the agent's unit.
@@ -55,9 +57,7 @@ func TestWhatSystemdShows(t *testing.T) {
 	l.Step("the journal has priorities", func(t *testing.T) {
 		n1.Run("kill -ABRT $(" + unitProperty("MainPID") + ")")
 		n1.Await("journalctl -u earshot -p err -o cat | grep '^goroutine '")
-		if log := n1.Journal("-u", "earshot", "-p", "warning", "-o", "cat"); strings.Contains(log, "level=INFO") {
-			t.Errorf("among the warnings:\n%s", log)
-		}
+		testenv.NotContains(t, n1.Journal("-u", "earshot", "-p", "warning", "-o", "cat"), "level=INFO")
 		n1.Run("! journalctl -u earshot -o cat | grep -E '^(time=|<[0-9]>)'")
 		l.AwaitShares()
 	})

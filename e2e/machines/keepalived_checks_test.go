@@ -7,6 +7,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+
 	"earshot/internal/devtools/testenv"
 )
 
@@ -63,9 +65,7 @@ func TestMigrationRefusesABackupThatCannotServe(t *testing.T) {
 			testenv.Contains(t, master.end(1), "files, uploads and sessions", "active=one")
 			awaitAsBefore(l)
 		})
-		if keepalivedPID(n1)+keepalivedPID(n2) != before {
-			t.Error("a keepalived was stopped")
-		}
+		assert.Equal(t, before, keepalivedPID(n1)+keepalivedPID(n2), "a keepalived was stopped")
 	}
 	l.Step("its application is dead", func(t *testing.T) {
 		n2.Run("systemctl stop nginx")
@@ -107,9 +107,7 @@ func TestMigrationCountsOnlyTheSuccessOfACheck(t *testing.T) {
 				testenv.Contains(t, typeIn(n1, initFrom).end(1), "n1 could not serve web", script)
 				awaitAsBefore(l)
 			})
-			if keepalivedPID(n1) != before {
-				t.Error("keepalived was stopped")
-			}
+			assert.Equal(t, before, keepalivedPID(n1), "keepalived was stopped")
 		})
 	}
 	l.Step("it fails only on the backup", func(t *testing.T) {
@@ -121,9 +119,7 @@ func TestMigrationCountsOnlyTheSuccessOfACheck(t *testing.T) {
 			master.end(1)
 			awaitAsBefore(l)
 		})
-		if keepalivedPID(n1)+keepalivedPID(n2) != before {
-			t.Error("a keepalived was stopped")
-		}
+		assert.Equal(t, before, keepalivedPID(n1)+keepalivedPID(n2), "a keepalived was stopped")
 	})
 	l.Step("it passes after 6 s", func(t *testing.T) {
 		l.Each(func(m *Machine) { writeScript(m, "sleep 6") })

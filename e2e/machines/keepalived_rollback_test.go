@@ -7,6 +7,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+
 	"earshot/internal/devtools/testenv"
 )
 
@@ -35,9 +37,7 @@ func TestRollbackKeepsTheFailoverWhileItWaits(t *testing.T) {
 		first.await("waiting for")
 		status := n2.Run("earshot status || true")
 		testenv.Contains(t, status, "a rollback to keepalived is under way on n1")
-		if strings.Count(status, "!") != 1 {
-			t.Errorf("the status has other advice:\n%s", status)
-		}
+		assert.Equal(t, 1, strings.Count(status, "!"), "the status has other advice:\n%s", status)
 		f(first)
 		return clients.Stop()
 	}
@@ -61,9 +61,7 @@ func TestRollbackKeepsTheFailoverWhileItWaits(t *testing.T) {
 			gaps.report("the master dies while the rollback waits")
 		})
 		for _, broken := range seen.Broken {
-			if broken.Node == n2.Name {
-				t.Errorf("a connection of the living node broke: %v", broken)
-			}
+			assert.NotEqual(t, n2.Name, broken.Node, "a connection of the living node broke: %v", broken)
 		}
 	})
 	l.Step("the master returns, and goes back", func(t *testing.T) {
@@ -71,9 +69,7 @@ func TestRollbackKeepsTheFailoverWhileItWaits(t *testing.T) {
 		l.AwaitServed(n1)
 		typeIn(n1, leaveTo).end(0)
 		status := n2.Await("earshot status | grep 'leave --to'")
-		if whole := n2.Run("earshot status || true"); whole != status {
-			t.Errorf("the status has more than the one command:\n%s", whole)
-		}
+		assert.Equal(t, status, n2.Run("earshot status || true"), "the status has more than the one command")
 		typeIn(n2, leaveTo).end(0)
 		awaitAsBefore(l)
 	})

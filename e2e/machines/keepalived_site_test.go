@@ -10,6 +10,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+
 	"earshot/e2e/load"
 	"earshot/internal/shell"
 )
@@ -206,7 +208,5 @@ func thereAndBack(l *Lab, there, back func()) {
 	if broken := records.Failed(); len(broken) > 0 {
 		l.t.Errorf("of the connections that were open before: %s", describe("broken", broken))
 	}
-	if l.Nodes[0].Run(files) != before {
-		l.t.Error("keepalived's files have changed")
-	}
+	assert.Equal(l.t, before, l.Nodes[0].Run(files), "keepalived's files have changed")
 }

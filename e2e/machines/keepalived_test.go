@@ -13,6 +13,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+
 	"earshot/e2e/load"
 	"earshot/internal/devtools/guide"
 	"earshot/internal/devtools/testenv"
@@ -224,9 +226,7 @@ func TestFromKeepalivedWithThreeNodesAndIPv6(t *testing.T) {
 				l.t.Errorf("%s: IPv6 clients saw %s", what, describe("failed", failed))
 			}
 		}
-		if len(nodes) < len(l.Nodes) {
-			l.t.Errorf("%s: IPv6 clients were served by %v", what, nodes)
-		}
+		assert.GreaterOrEqual(l.t, len(nodes), len(l.Nodes), "%s: IPv6 clients were served by %v", what, nodes)
 	}
 	startKeepalived(l, config(n1))
 	l.Step("a backup that was not counted ends the migration", func(t *testing.T) {

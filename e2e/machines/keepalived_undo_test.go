@@ -8,6 +8,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+
 	"earshot/internal/devtools/testenv"
 	"earshot/internal/shell"
 )
@@ -133,9 +135,7 @@ func TestAMigrationStopsAtWhatItCannotSettle(t *testing.T) {
 		before := keepalivedPID(m)
 		testenv.Contains(l.t, typeIn(m, command).end(1), parts...)
 		m.Run("test ! -e " + Config + " -a ! -e /var/lib/earshot/raft.db")
-		if keepalivedPID(m) != before {
-			l.t.Errorf("the keepalived of %s was restarted", m.Name)
-		}
+		assert.Equal(l.t, before, keepalivedPID(m), "the keepalived of %s was restarted", m.Name)
 	}
 	l.Step("on a backup", func(*testing.T) { stops(n2, initFrom, "on the master") })
 	l.Step("a gateway", func(*testing.T) {
@@ -181,9 +181,7 @@ func TestAMigrationStopsAtWhatItCannotSettle(t *testing.T) {
 		n2.Run("systemd-run --unit=client bash -c 'exec sleep infinity </dev/tcp/" + VIP + "/7001'")
 		n2.Await("ss -tn | grep :7001")
 		out, err := n2.Try(strings.TrimSuffix(master.line(), " --servers tcp/7001"))
-		if err == nil {
-			t.Error("the backup has not asked")
-		}
+		assert.Error(t, err, "the backup has not asked")
 		testenv.Contains(t, out, "The takeover resets them", "--yes")
 		master.endAt("Leave this", ctrlC)
 		master.end(1)

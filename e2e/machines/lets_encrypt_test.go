@@ -5,6 +5,8 @@ package machines
 import (
 	"strings"
 	"testing"
+
+	"github.com/stretchr/testify/assert"
 )
 
 // pebble is an ACME server for tests. By default it also sleeps, refuses good requests and skips validations at random.
@@ -63,9 +65,7 @@ func TestTheLetsEncryptGuide(t *testing.T) {
 		t.Helper()
 		before := serves(m, m.Addr)
 		m.Run("certbot renew --force-renewal --no-random-sleep-on-renew")
-		if serves(m, m.Addr) == before {
-			t.Errorf("%s has its old certificate", m.Name)
-		}
+		assert.NotEqual(t, before, serves(m, m.Addr), "%s has its old certificate", m.Name)
 	}
 	serves(near, VIP)
 	renews(near)

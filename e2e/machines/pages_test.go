@@ -9,6 +9,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/require"
+
 	"earshot/internal/devtools/guide"
 )
 
@@ -48,9 +50,7 @@ func (r *pageRunner) at(host string) []*Machine {
 func (r *pageRunner) follow(page string) {
 	r.t.Helper()
 	text := guide.Read(r.t, "../../docs/"+page)
-	if !step.MatchString(text) {
-		r.t.Fatalf("%s has nothing to do", page)
-	}
+	require.True(r.t, step.MatchString(text), "%s has nothing to do", page)
 	for _, s := range step.FindAllStringSubmatch(text, -1) {
 		kind, block, byHand := s[1], s[2], s[3]
 		switch {

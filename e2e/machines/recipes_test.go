@@ -14,6 +14,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/require"
+
 	"earshot/coordinator/api"
 	"earshot/e2e/lab"
 )
@@ -99,9 +101,7 @@ func TestTheRecipeForPostgreSQL(t *testing.T) {
 		t.Helper()
 		for began := time.Now(); time.Since(began) < 10*time.Second; l.Lasts(pause) { // longer than a failover
 			out, err := w.Try(query(VIP, count))
-			if err == nil {
-				t.Fatalf("a client is served, and counts these rows: %s", out)
-			}
+			require.Error(t, err, "a client is served, and counts these rows: %s", out)
 		}
 	}
 	r.hands = map[string]func(){

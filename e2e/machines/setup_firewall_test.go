@@ -5,15 +5,15 @@ package machines
 import (
 	"strings"
 	"testing"
+
+	"github.com/stretchr/testify/require"
 )
 
 // setupFails runs a command that must fail.
 func setupFails(t *testing.T, m *Machine, command string) string {
 	t.Helper()
 	out, err := m.Try(command)
-	if err == nil {
-		t.Fatalf("%s: %s succeeds:\n%s", m.Name, command, out)
-	}
+	require.Error(t, err, "%s: %s succeeds:\n%s", m.Name, command, out)
 	return out
 }
 

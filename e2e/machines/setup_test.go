@@ -6,6 +6,11 @@ import (
 	"regexp"
 	"strings"
 	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"earshot/internal/devtools/testenv"
 )
 
 const setupDropIn = "/run/systemd/system/earshot.service.d/50-earshot-servers.conf"
@@ -14,9 +19,7 @@ const setupDropIn = "/run/systemd/system/earshot.service.d/50-earshot-servers.co
 func setupHint(t *testing.T, output, words string) string {
 	t.Helper()
 	m := regexp.MustCompile(regexp.QuoteMeta(words) + `.*\n *hint: (.*)`).FindStringSubmatch(output)
-	if m == nil {
-		t.Fatalf("no hint for %q:\n%s", words, output)
-	}
+	require.NotNil(t, m, "no hint for %q:\n%s", words, output)
 	return m[1]
 }
 
@@ -34,9 +37,7 @@ func setupCure(t *testing.T, m *Machine, faults ...string) {
 func setupHas(t *testing.T, output string, all ...string) {
 	t.Helper()
 	for _, words := range all {
-		if !strings.Contains(output, words) {
-			t.Errorf("%q is missing:\n%s", words, output)
-		}
+		testenv.Contains(t, output, words)
 	}
 }
 
@@ -150,23 +151,19 @@ func TestAFailedJoinLeavesAWaitingAgent(t *testing.T) {
 	waiting := func() (process string) {
 		t.Helper()
 		n2.Await("earshot status --json | grep '\"kind\": *\"waiting\"'")
-		if n2.Run("systemctl is-enabled earshot"); n2.Read(Config) != config {
-			t.Errorf("the config is\n%s", n2.Read(Config))
-		}
+		n2.Run("systemctl is-enabled earshot")
+		assert.Equal(t, config, n2.Read(Config), "the config")
 		return n2.Run("systemctl show --property=MainPID earshot")
 	}
 	fails := func(command, words string) {
 		t.Helper()
 		out, err := n2.Try(command)
-		if setupHas(t, out, words); err == nil {
-			t.Fatalf("%s succeeds", command)
-		}
+		setupHas(t, out, words)
+		require.Error(t, err, "%s succeeds", command)
 	}
 	first := waiting()
 	fails("earshot join "+n1.Addr+" NWIH-34E7-74GE-TX5Z-S7GF-GT3V-ZY", "does not take this code")
-	if waiting() != first {
-		t.Error("a wrong code has restarted the agent")
-	}
+	assert.Equal(t, first, waiting(), "a wrong code has restarted the agent")
 	fails(join+" --node n1", "has a node n1 already")
 	waiting()
 	const refusal = "/etc/systemd/system/earshot.service.d/refuse.conf"

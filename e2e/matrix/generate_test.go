@@ -4,6 +4,8 @@ import (
 	"slices"
 	"sync"
 	"testing"
+
+	"github.com/stretchr/testify/assert"
 )
 
 var defaultCells = sync.OnceValue(func() []cell { return generate(1) })
@@ -98,9 +100,7 @@ func TestEachValueAndEachCellHasANameOfItsOwn(t *testing.T) {
 	t.Parallel()
 	taken := map[string]bool{}
 	take := func(name string) {
-		if taken[name] {
-			t.Errorf("%s names two things", name)
-		}
+		assert.False(t, taken[name], "%s names two things", name)
 		taken[name] = true
 	}
 	for _, d := range dimensions {

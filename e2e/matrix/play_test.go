@@ -54,9 +54,7 @@ func TestSomeCellsHold(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			c, r, story := mustPlay(t, name, bin)
-			if len(judge(c, r)) > 0 {
-				t.Fatalf("the cell fails:\n%s", story)
-			}
+			require.Empty(t, judge(c, r), "the cell fails:\n%s", story)
 			// A lab in which nothing happens would hold, too.
 			event := r.Phases[1]
 			servesIn := func(l look) bool {

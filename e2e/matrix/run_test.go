@@ -13,6 +13,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 	"golang.org/x/sync/semaphore"
 
@@ -124,9 +125,7 @@ func TestWhichSymptomIsNew(t *testing.T) {
 		{name: "a new limit", today: []finding{excusedOutage}, want: unserved},
 		{name: "beyond the limit", today: []finding{outage}, release: []finding{excusedOutage}, want: unserved},
 	} {
-		if got := (comparison{outcomes{{findings: c.today}}, outcomes{{findings: c.release}}}).newSymptom(); got != c.want {
-			t.Errorf("%s: got %q, want %q", c.name, got, c.want)
-		}
+		assert.Equal(t, c.want, (comparison{outcomes{{findings: c.today}}, outcomes{{findings: c.release}}}).newSymptom(), c.name)
 	}
 }
 

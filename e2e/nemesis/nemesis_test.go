@@ -206,15 +206,11 @@ func TestOperatorFindsLoss(t *testing.T) {
 	p.pins[3].acknowledged()
 	p.out = setting{sure: no}
 	s := status(t, "7", "in")
-	if err := p.lost(s); err == nil || !strings.Contains(err.Error(), `bucket 3 is pinned to ""`) {
-		t.Error(err)
-	}
+	assert.ErrorContains(t, p.lost(s), `bucket 3 is pinned to ""`)
 	p.pins[3].found("")
 	p.pins[7].attempt("n1", "n1")
 	assert.NoError(t, p.lost(s))
-	if err := p.lost(status(t, "7", "out")); err == nil || !strings.Contains(err.Error(), "n3 is out") {
-		t.Error(err)
-	}
+	assert.ErrorContains(t, p.lost(status(t, "7", "out")), "n3 is out")
 }
 
 // Wrong options are refused. Without a seed, the tool chooses one.

@@ -4,6 +4,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+
 	"earshot/e2e/lab"
 )
 
@@ -17,9 +19,7 @@ func TestAllowanceAddsStallsToTheBound(t *testing.T) {
 		bound + 50*time.Millisecond:    {stall(20 * time.Millisecond), stall(30 * time.Millisecond)},
 		2*bound + 200*time.Millisecond: {stall(200 * time.Millisecond)},
 	} {
-		if got := allowance(stalls, lease, bound); got != want {
-			t.Errorf("%v: %v, want %v", stalls, got, want)
-		}
+		assert.Equal(t, want, allowance(stalls, lease, bound), "%v", stalls)
 	}
 }
 
@@ -34,13 +34,11 @@ func TestSettings(t *testing.T) {
 			t.Errorf("%q allowed: %v", value, !want)
 		}
 	}
-	if w.found("n1"); !w.allows("n2") {
-		t.Error("an attempt that may be late is not allowed")
-	}
+	w.found("n1")
+	assert.True(t, w.allows("n2"), "an attempt that may be late is not allowed")
 	w.tried = w.tried.Add(-lateBy)
-	if w.found("n1"); w.allows("n2") {
-		t.Error("an attempt that failed is still allowed")
-	}
+	w.found("n1")
+	assert.False(t, w.allows("n2"), "an attempt that failed is still allowed")
 }
 
 func TestAMoveByHandReplacesAPinBesideALateCommand(t *testing.T) {

@@ -121,9 +121,7 @@ func TestTheContainer(t *testing.T) {
 		begin := "init " + address + " 80"
 		if i > 0 {
 			invitation := joinLine.FindStringSubmatch(first.shell(strings.Replace(documented(t, "podman exec"), "status", "invite", 1)))
-			if invitation == nil {
-				t.Fatal("no invitation")
-			}
+			require.NotNil(t, invitation, "no invitation")
 			begin = invitation[1]
 		}
 		t.Log(m.shell(strings.Replace(documented(t, "podman run --rm"), "init ADDRESS PORT", begin+" --node "+m.Name, 1)))

@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 )
 
@@ -23,9 +24,8 @@ func TestReleasedSentencesKeepTheirCauses(t *testing.T) {
 		// A restarted agent repeats any stored sentence as if its check had found it.
 		for _, checked := range []bool{code == "check", code != "link"} {
 			got := Of(sentence, checked)
-			if seen[got] = true; got.Row().Code != code {
-				t.Errorf("%q is %s, want %s", sentence, got.Row().Code, code)
-			}
+			seen[got] = true
+			assert.Equal(t, code, got.Row().Code, "%q", sentence)
 		}
 	}
 	if len(seen) != int(None) || Of("", true) != None {
@@ -35,9 +35,7 @@ func TestReleasedSentencesKeepTheirCauses(t *testing.T) {
 
 func TestAHoldDownGrowsUpToItsLimit(t *testing.T) {
 	for relapses, want := range map[int]time.Duration{0: 30 * time.Second, 1: 2 * time.Minute, 3: 15 * time.Minute, 1000: 15 * time.Minute} {
-		if got := Handshakes.Row().HoldDown.After(relapses); got != want {
-			t.Errorf("%d relapses: %v, want %v", relapses, got, want)
-		}
+		assert.Equal(t, want, Handshakes.Row().HoldDown.After(relapses), "%d relapses", relapses)
 	}
 }
 

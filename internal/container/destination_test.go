@@ -7,6 +7,7 @@ import (
 	"os"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"earshot/internal/sockets"
@@ -41,8 +42,6 @@ func TestAProcessThatEndsHidesNoServer(t *testing.T) {
 		recount := func() census { return census{namespaces: tt.second} }
 		d := behindPasta.byPort(census{namespaces: tt.first}, recount, "tcp")
 		got := result{d.inside, d.empty, d.unsure}
-		if got != tt.want {
-			t.Errorf("%s: got %+v, want %+v", name, got, tt.want)
-		}
+		assert.Equal(t, tt.want, got, name)
 	}
 }

@@ -8,6 +8,8 @@ import (
 	"syscall"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+
 	"earshot/internal/sockets"
 )
 
@@ -44,9 +46,7 @@ func TestAProxyRunsAsTheUserOfThePort(t *testing.T) {
 		t.Skipf("no other user: %v", err)
 	}
 	defer func() { _, _ = child.Process.Kill(), child.Wait() }()
-	if ofRoot.sharesUser(sockets.Process(child.Process.Pid)) {
-		t.Error("another user's process counts")
-	}
+	assert.False(t, ofRoot.sharesUser(sockets.Process(child.Process.Pid)), "another user's process counts")
 }
 
 func BenchmarkCensus(b *testing.B) {

@@ -1,6 +1,10 @@
 package formats
 
-import "testing"
+import (
+	"testing"
+
+	"github.com/stretchr/testify/assert"
+)
 
 func TestReaders(t *testing.T) {
 	latest := Releases()[len(Releases())-1]
@@ -13,8 +17,6 @@ func TestReaders(t *testing.T) {
 		latest.Reads + 1: "a release after " + latest.Name,
 	} {
 		got := Readers(format)
-		if got != want {
-			t.Errorf("format %d: %q, want %q", format, got, want)
-		}
+		assert.Equal(t, want, got, "format %d", format)
 	}
 }

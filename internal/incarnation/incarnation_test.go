@@ -6,6 +6,8 @@ import (
 	"math"
 	"testing"
 	"time"
+
+	"github.com/stretchr/testify/assert"
 )
 
 func TestBootsOfOneImageHaveDifferentNumbersV1(t *testing.T) {
@@ -57,9 +59,7 @@ func TestNumberPassesOnlyAnotherIncarnationV1(t *testing.T) {
 			t.Errorf("%s: passed at %v, with %d signals", name, n.passedAt, len(n.Passed))
 		}
 		n.Remembered(c.process, c.beacon, 5)
-		if n.Load() != got {
-			t.Errorf("%s: a recording counts twice", name)
-		}
+		assert.Equal(t, got, n.Load(), "%s: a recording counts twice", name)
 	}
 }
 
@@ -86,7 +86,5 @@ func TestNumberIsGuessedIfARefusalNamesNoneV1(t *testing.T) {
 	}
 	n.Answered(reached, nil)
 	n.Answered(reached, refusal)
-	if n.Load()-reached > int64(2*time.Second) {
-		t.Error("the guesses do not begin anew after a grant")
-	}
+	assert.LessOrEqual(t, n.Load()-reached, int64(2*time.Second), "the guesses do not begin anew after a grant")
 }

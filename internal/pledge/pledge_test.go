@@ -1,9 +1,10 @@
 package pledge
 
 import (
-	"slices"
 	"testing"
 	"time"
+
+	"github.com/stretchr/testify/assert"
 
 	"earshot/raftstore/cluster"
 )
@@ -30,9 +31,7 @@ func TestAgreesComparesTheTermsOfAPromiseQ3(t *testing.T) {
 	} {
 		logged := asked
 		c.change(&logged)
-		if Agrees(logged, asked) != c.agrees {
-			t.Errorf("%s: want %v", name, c.agrees)
-		}
+		assert.Equal(t, c.agrees, Agrees(logged, asked), "%s: want", name)
 	}
 }
 
@@ -53,8 +52,6 @@ func TestEndangeredListsTheNodesThatAWriteAffectsQ2(t *testing.T) {
 		"a new node":      {join("b", "2"), nil},
 		"any other":       {Write{}, nil},
 	} {
-		if got := Endangered(c.write, func() *cluster.State { return st }); !slices.Equal(got, c.want) {
-			t.Errorf("%s: %q, want %q", name, got, c.want)
-		}
+		assert.Equal(t, c.want, Endangered(c.write, func() *cluster.State { return st }), name)
 	}
 }

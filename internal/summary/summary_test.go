@@ -5,6 +5,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+
 	"earshot/coordinator/api"
 	"earshot/internal/warning"
 )
@@ -93,9 +95,7 @@ func TestTheFirstLine(t *testing.T) {
 		for _, apply := range changes {
 			apply(&s)
 		}
-		if got := Of(s).String(); got != want {
-			t.Errorf("got  %s\nwant %s", got, want)
-		}
+		assert.Equal(t, want, Of(s).String())
 	}
 }
 
@@ -103,24 +103,18 @@ func TestWhatFailsClientsComesFirst(t *testing.T) {
 	want := []warning.Warning{warning.NoReadyNode.New(""), warning.NodeFailed.New(""), warning.DiskSlow.New(""), warning.MixedVersions.New("")}
 	reversed := slices.Clone(want)
 	slices.Reverse(reversed)
-	if got := ByUrgency(reversed); !slices.Equal(got, want) {
-		t.Errorf("%+v", got)
-	}
+	assert.Equal(t, want, ByUrgency(reversed))
 }
 
 func TestMoreThanThreeNamesAreCounted(t *testing.T) {
 	for count, want := range []string{"", "a", "a and b", "a, b and c", "4 nodes"} {
-		if got := Names([]string{"a", "b", "c", "d"}[:count], "node"); got != want {
-			t.Errorf("got %q, want %q", got, want)
-		}
+		assert.Equal(t, want, Names([]string{"a", "b", "c", "d"}[:count], "node"))
 	}
 }
 
 func TestATimeOfAnotherDayHasItsDate(t *testing.T) {
 	at := time.Date(2026, 11, 21, 2, 20, 41, 0, time.UTC)
 	for after, want := range map[time.Duration]string{8 * time.Hour: "02:20:41", 30 * time.Hour: "2026-11-21 02:20:41"} {
-		if got := Clock(at.Format(time.RFC3339), at.Add(after)); got != want {
-			t.Errorf("after %v: %s", after, got)
-		}
+		assert.Equal(t, want, Clock(at.Format(time.RFC3339), at.Add(after)), "after %v", after)
 	}
 }

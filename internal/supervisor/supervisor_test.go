@@ -10,6 +10,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/stretchr/testify/assert"
 )
 
 func TestAPartStartsAgainAfterAPanic(t *testing.T) {
@@ -22,9 +24,7 @@ func TestAPartStartsAgainAfterAPanic(t *testing.T) {
 			if runs = append(runs, ctx); len(runs) < 4 {
 				panic("a bug")
 			}
-			if runs[0].Err() == nil {
-				t.Error("the goroutines of the first run go on")
-			}
+			assert.Error(t, runs[0].Err(), "the goroutines of the first run go on")
 			return io.EOF
 		})
 		if !errors.Is(err, io.EOF) || time.Since(began) != 3*restartPause || !slices.Equal(Crashed(), []string{"watcher"}) {
@@ -33,9 +33,8 @@ func TestAPartStartsAgainAfterAPanic(t *testing.T) {
 		if strings.Count(log.String(), "a bug") != 1 || !strings.Contains(log.String(), "supervisor_test.go") {
 			t.Errorf("want one stack trace:\n%s", &log)
 		}
-		if time.Sleep(warnFor); len(Crashed()) > 0 {
-			t.Error("the warning stays")
-		}
+		time.Sleep(warnFor)
+		assert.Empty(t, Crashed(), "the warning stays")
 	})
 }
 

@@ -2,9 +2,10 @@ package warning
 
 import (
 	"regexp"
-	"slices"
 	"strings"
 	"testing"
+
+	"github.com/stretchr/testify/assert"
 )
 
 func TestEveryRowIsComplete(t *testing.T) {
@@ -52,12 +53,8 @@ func TestWhichWarningsAreTheSame(t *testing.T) {
 func TestWarningsTravelAsTextsAndTags(t *testing.T) {
 	newer := Kind{Code: "newer", About: Service, Severity: Critical, Clients: AllClients}
 	sent := []Warning{Unfit("web", "100%s"), newer.Of("web", "new")}
-	if got := Join(Texts(sent), Tags(sent)); !slices.Equal(got, sent) {
-		t.Errorf("%+v", got)
-	}
-	if got := Join(Texts(sent), nil); !slices.Equal(got, Untyped.Each(Texts(sent))) {
-		t.Errorf("from an older agent: %+v", got)
-	}
+	assert.Equal(t, sent, Join(Texts(sent), Tags(sent)))
+	assert.Equal(t, Untyped.Each(Texts(sent)), Join(Texts(sent), nil), "from an older agent")
 	if got := Recognize(Texts(sent), sent[:1]); got[0] != sent[0] || !got[1].Is(Untyped) {
 		t.Errorf("recognized: %+v", got)
 	}

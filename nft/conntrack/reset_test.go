@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/require"
 	"golang.org/x/sys/unix"
 
 	"earshot/hashmode"
@@ -65,9 +66,7 @@ func TestHalfClosedConnectionsStopNoReset(t *testing.T) {
 	for _, client := range idle {
 		nfttest.Must(t, client.SetReadDeadline(time.Now().Add(time.Minute)))
 		_, err := client.Read(make([]byte, 1))
-		if !errors.Is(err, unix.ECONNRESET) {
-			t.Fatalf("a client gets no reset: %v", err)
-		}
+		require.ErrorIs(t, err, unix.ECONNRESET, "a client gets no reset")
 	}
 }
 

@@ -6,6 +6,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+
 	"earshot/nft/spec"
 )
 
@@ -38,9 +40,7 @@ func TestCacheProbeTellsASwitchFromAKernelS20(t *testing.T) {
 				got += "."
 			}
 		}
-		if got != tt.want {
-			t.Errorf("%s: %s, want %s", name, got, tt.want)
-		}
+		assert.Equal(t, tt.want, got, name)
 	}
 }
 
@@ -82,8 +82,6 @@ func TestAnOlderKernelReturnsQuestionsOnlyToASinglePeerS20(t *testing.T) {
 		{peers: []spec.NodeMAC{current, unheard}, want: true},
 		{peers: []spec.NodeMAC{current, older}, want: false},
 	} {
-		if got := b.allReturnProbes(tt.peers, at); got != tt.want {
-			t.Errorf("%v: %t", tt.peers, got)
-		}
+		assert.Equal(t, tt.want, b.allReturnProbes(tt.peers, at), "%v", tt.peers)
 	}
 }

@@ -8,6 +8,8 @@ import (
 	"sync"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+
 	"earshot/nft/nfttest"
 	"earshot/nft/spec"
 )
@@ -40,8 +42,6 @@ func TestNodesAreNoConflict(t *testing.T) {
 			defer watcher.mu.Unlock()
 			return len(watcher.seen) == 1
 		})
-		if got := watcher.Conflicts(); len(got) > 0 {
-			t.Errorf("conflicts: %v", got)
-		}
+		assert.Empty(t, watcher.Conflicts(), "conflicts")
 	})
 }

@@ -4,6 +4,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/require"
+
 	"earshot/nft/nfttest"
 )
 
@@ -21,9 +23,7 @@ func TestTapsHearWhatTheRulesLetPass(t *testing.T) {
 				protocols[fields[3]] = true
 			}
 		}
-		if protocols[all] {
-			t.Fatalf("a socket hears all frames:\n%s", sockets)
-		}
+		require.False(t, protocols[all], "a socket hears all frames:\n%s", sockets)
 		return protocols["0800"] && protocols["86dd"]
 	})
 }

@@ -5,6 +5,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+
 	"earshot/nft/nfttest"
 	"earshot/nft/spec"
 )
@@ -45,13 +47,9 @@ func TestObservations(t *testing.T) {
 	if gone := s.forget(map[watchKey]bool{at: true}, start.Add(confirmAfter), probeEvery); len(gone) != 1 || reported() != 0 {
 		t.Errorf("a service that is no more: %v", gone)
 	}
-	if interval() != probeEvery {
-		t.Error("asked often, though nobody was heard")
-	}
+	assert.Equal(t, probeEvery, interval(), "asked often, though nobody was heard")
 	s.note(at, one, start)
-	if interval() != confirmAfter {
-		t.Error("a host that was heard once is not asked for again soon")
-	}
+	assert.Equal(t, confirmAfter, interval(), "a host that was heard once is not asked for again soon")
 	if gone := s.forget(map[watchKey]bool{at: true}, start.Add(doubtFor), probeEvery); len(gone) > 0 || interval() != probeEvery {
 		t.Errorf("doubted for too long: %v", gone)
 	}

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/mdlayher/ethernet"
+	"github.com/stretchr/testify/assert"
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
 
@@ -36,9 +37,7 @@ func TestATapEndsWithItsInterfaceWhoeverReadsFirst(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
 	defer cancel()
 	one.Run(ctx)
-	if ctx.Err() != nil {
-		t.Error("the tap stays on the deleted interface")
-	}
+	assert.NoError(t, ctx.Err(), "the tap stays on the deleted interface")
 }
 
 func TestClientsAreHeardOnAnInterfaceThatWasMadeAgain(t *testing.T) {

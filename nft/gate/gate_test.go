@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 	"golang.org/x/sys/unix"
 
 	"earshot/hashmode"
@@ -128,9 +129,7 @@ func compareVerdicts(t *testing.T, mode hashmode.Mode, v6 bool, buckets int) {
 		for _, f := range p.Frames(make(net.HardwareAddr, 6), to) {
 			got, _, err := g.program.Test(f)
 			nfttest.Must(t, err)
-			if drops := got == xdpDrop; drops != foreign {
-				t.Fatalf("%+v to %s: dropped is %v, want %v", p, to, drops, foreign)
-			}
+			require.Equal(t, foreign, got == xdpDrop, "%+v to %s: dropped", p, to)
 		}
 		if foreign {
 			dropped++
@@ -168,9 +167,7 @@ func TestBucketsOpenBeforeTheRulesAndCloseAfterThem(t *testing.T) {
 	nfttest.Must(t, g.Follow([]spec.Service{before}, func() error { return nil }))
 	assertPassing("after them", "1")
 	failed := errors.New("no rules")
-	if err := g.Follow([]spec.Service{after}, func() error { assertPassing("while the rules change", "1-2"); return failed }); !errors.Is(err, failed) {
-		t.Errorf("the error is %v", err)
-	}
+	assert.ErrorIs(t, g.Follow([]spec.Service{after}, func() error { assertPassing("while the rules change", "1-2"); return failed }), failed)
 	assertPassing("after a change that failed", "1-2")
 	nfttest.Must(t, g.Follow([]spec.Service{after}, func() error { return nil }))
 	assertPassing("after the change", "2")

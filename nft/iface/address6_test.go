@@ -3,6 +3,7 @@ package iface
 import (
 	"testing"
 
+	"github.com/stretchr/testify/require"
 	"golang.org/x/sys/unix"
 
 	"earshot/nft/nfttest"
@@ -34,8 +35,6 @@ func TestIPv6Address(t *testing.T) {
 				t.Fatalf("address %v, flags %x, shared %v", a, a.Flags, a.shared())
 			}
 		}
-		if !found {
-			t.Fatal("no address")
-		}
+		require.True(t, found, "no address")
 	}
 }

@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
 
@@ -77,9 +78,7 @@ func TestLeftoverGroupMembershipIsReusedAndFlushed(t *testing.T) {
 			s = open(w, time.Minute)
 			if again {
 				putShared(t, s, v6)
-				if !w.IsMember(spec.DefaultMAC(nfttest.SharedIP(v6))) {
-					t.Error("no member")
-				}
+				assert.True(t, w.IsMember(spec.DefaultMAC(nfttest.SharedIP(v6))), "no member")
 			}
 			addr := nfttest.SharedIP(v6)
 			_, err := s.Flush(map[netip.Addr]spec.Place{addr: {Interface: "eth1", MAC: spec.DefaultMAC(addr)}}, nil)

@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/require"
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
 
@@ -68,9 +69,7 @@ func TestAnAddressThatNobodyRenewsGoes(t *testing.T) {
 		s := open(w, 0)
 		s.life = time.Second
 		putShared(t, s, v6)
-		if life(w, v6) == 0 {
-			t.Fatal("no address")
-		}
+		require.NotZero(t, life(w, v6), "no address")
 		nfttest.Eventually(t, "the address is gone", func() bool { return life(w, v6) == 0 })
 	})
 }

@@ -5,6 +5,7 @@ import (
 	"net/netip"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
 )
@@ -27,8 +28,6 @@ func TestSharedAddressesAreKnownAfterARename(t *testing.T) {
 		a := assigned{Addr: netlink.Addr{
 			IPNet: &net.IPNet{IP: ip.AsSlice(), Mask: net.CIDRMask(32, 32)}, Label: tt.label, Scope: tt.scope, ValidLft: tt.life,
 		}, ip: ip, ifname: "lan1"}
-		if a.shared() != tt.shared {
-			t.Errorf("%+v: %v", tt, a.shared())
-		}
+		assert.Equal(t, tt.shared, a.shared(), "%+v", tt)
 	}
 }

@@ -91,16 +91,12 @@ func TestVirtualIPIsASecondAddress(t *testing.T) {
 			for _, change := range step.changes {
 				nfttest.Must(t, change(link, own))
 			}
-			if got := s.outOfShape(link.Attrs().Index); got != (step.changes != nil) {
-				t.Errorf("out of shape: %v", got)
-			}
+			assert.Equal(t, step.changes != nil, s.outOfShape(link.Attrs().Index), "out of shape")
 			put(t, s, all)
 			s.renewAll()
 			assertAddresses(t, w, step.want)
 			assertNotSource(t, w)
-			if s.outOfShape(link.Attrs().Index) {
-				t.Error("still out of shape")
-			}
+			assert.False(t, s.outOfShape(link.Attrs().Index), "still out of shape")
 		}
 		_, err = open(w, 0).Flush(nil, nil) // without any record
 		nfttest.Must(t, err)
@@ -143,9 +139,7 @@ func TestConversionLeavesNoGap(t *testing.T) {
 				t.Errorf("the previous release would not know the address, or its group is lost: %+v", here)
 			}
 		}
-		if lost() {
-			t.Error("the address was not local for a moment")
-		}
+		assert.False(t, lost(), "the address was not local for a moment")
 	})
 }
 
@@ -205,9 +199,7 @@ func TestPutRemovesALeftoverStandIn(t *testing.T) {
 		lost := watchLocalRoute(t, w)
 		put(t, s, all)
 		assertAddresses(t, w, ownFirst)
-		if lost() {
-			t.Error("the address was not local for a moment")
-		}
+		assert.False(t, lost(), "the address was not local for a moment")
 	})
 }
 

@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
 
@@ -126,9 +127,7 @@ func TestAnAddressWaitsForTheNodesOwn(t *testing.T) {
 		f.assertPut("with a link-local address", false, errOwnLost)
 		f.Node.Address("eth1", nfttest.NodeAddr(v6).String()+"/24")
 		f.assertPut("with the own address", true, nil)
-		if !f.IsMember(f.all[0].MAC) {
-			f.t.Error("the node is not in the group")
-		}
+		assert.True(f.t, f.IsMember(f.all[0].MAC), "the node is not in the group")
 		f.unconfigure()
 		f.assertPut("when the DHCP lease has ended", false, nil)
 		f.route(v6)
@@ -155,13 +154,9 @@ func TestAStartBeforeTheCarrier(t *testing.T) {
 		f.assertPut("without a carrier", false, nil)
 		f.carrier(true)
 		f.assertPut("while the network manager has its time", false, errUnsettled)
-		if f.s.lookAgain.IsZero() {
-			f.t.Error("nothing ends the wait")
-		}
+		assert.False(f.t, f.s.lookAgain.IsZero(), "nothing ends the wait")
 		f.s.lookAgain = time.Now()
-		if f.s.Missing() == "" {
-			f.t.Error("the watch does not learn of the end of the wait")
-		}
+		assert.NotEmpty(f.t, f.s.Missing(), "the watch does not learn of the end of the wait")
 		f.passTime()
 		state := filepath.Join(f.s.managerDevices, strconv.Itoa(f.link.Attrs().Index))
 		nfttest.Must(f.t, os.WriteFile(state, []byte("[device]\nmanaged=true\n"), 0o600))

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
 	"golang.org/x/sys/unix"
 )
 
@@ -20,8 +21,6 @@ func TestMountsStayWithTheTests(t *testing.T) {
 	for process, want := range map[int]bool{os.Getpid(): true, os.Getppid(): false} {
 		mounts, err := os.ReadFile(fmt.Sprintf("/proc/%d/mountinfo", process))
 		Must(t, err)
-		if got := strings.Contains(string(mounts), dir); got != want {
-			t.Errorf("process %d sees the mount: %v, want %v", process, got, want)
-		}
+		assert.Equal(t, want, strings.Contains(string(mounts), dir), "process %d sees the mount", process)
 	}
 }

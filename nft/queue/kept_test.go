@@ -3,6 +3,8 @@ package queue
 import (
 	"slices"
 	"testing"
+
+	"github.com/stretchr/testify/assert"
 )
 
 // A SYN is plain unless a server could accept it before the handshake ends (rule K3).
@@ -27,8 +29,6 @@ func TestPlainSYNK3(t *testing.T) {
 		"half an option":       {segment: segment("", 1, 1, 1, 8), plain: false},
 		"cut off":              {segment: segment("")[:14], plain: false},
 	} {
-		if got := plainSYN(c.segment); got != c.plain {
-			t.Errorf("%s: plain is %v", name, got)
-		}
+		assert.Equal(t, c.plain, plainSYN(c.segment), "%s: plain", name)
 	}
 }

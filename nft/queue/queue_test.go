@@ -2,7 +2,6 @@ package queue
 
 import (
 	"context"
-	"errors"
 	"log/slog"
 	"os"
 	"slices"
@@ -10,6 +9,8 @@ import (
 	"time"
 
 	"github.com/google/nftables"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
 	"pgregory.net/rapid"
@@ -83,13 +84,9 @@ func TestQueueTaken(t *testing.T) {
 	k := w.Keep(first)
 	for range 2 {
 		err := second.Read(t.Context(), func() { t.Error("ready") }, func([]spec.QueuedPacket) {})
-		if !errors.Is(err, errTaken) {
-			t.Fatalf("error %v", err)
-		}
+		require.ErrorIs(t, err, errTaken)
 	}
-	if err := first.Read(t.Context(), func() { t.Error("ready") }, func([]spec.QueuedPacket) {}); !errors.Is(err, errRunning) {
-		t.Fatalf("error %v", err)
-	}
+	require.ErrorIs(t, first.Read(t.Context(), func() { t.Error("ready") }, func([]spec.QueuedPacket) {}), errRunning)
 	nfttest.Must(t, k.Stop())
 	w.Keep(second)
 }
@@ -110,9 +107,7 @@ func TestQueueOfAnotherProgram(t *testing.T) {
 			nfttest.Must(t, err)
 			defer func() { nfttest.Must(t, s.Close()) }()
 			nfttest.Must(t, s.receive(func(packet) {})) // the answer to the binding
-			if err := f.Read(t.Context(), func() { t.Error("ready") }, func([]spec.QueuedPacket) {}); !errors.Is(err, errTaken) {
-				t.Fatalf("error %v", err)
-			}
+			require.ErrorIs(t, f.Read(t.Context(), func() { t.Error("ready") }, func([]spec.QueuedPacket) {}), errTaken)
 			for _, p := range []nfttest.Packet{datagram, nfttest.TCPTo80(datagram.From, nfttest.SYN)} {
 				o.Passed(p)
 			}
@@ -144,9 +139,7 @@ func TestQueueOfAnotherProgram(t *testing.T) {
 				continue
 			}
 			_, held := k.Send(o, datagram)
-			if len(held) != 1 {
-				t.Error("not queued with new rules")
-			}
+			assert.Len(t, held, 1, "not queued with new rules")
 			k.Decide(spec.Drop, held...)
 		}
 	})
@@ -168,9 +161,7 @@ func TestQueueFull(t *testing.T) {
 			o := w.Observer()
 			const sent = 60
 			for i := range sent {
-				if o.Passed(clientOf(false, 5, i%10)) != 0 {
-					t.Fatal("a packet passed")
-				}
+				require.Zero(t, o.Passed(clientOf(false, 5, i%10)), "a packet passed")
 			}
 			close(pause)
 			use, _ := readUse(f.ns, spec.QueueNumber)
@@ -196,9 +187,7 @@ func TestPassBesideRelease(t *testing.T) {
 	f.apply(1, nfttest.InState(false, "take", 5))
 	o := w.Observer()
 	_, held := k.Send(o, nfttest.TCPTo80(clientOf(false, 5, 0).From, nfttest.SYN))
-	if len(held) != 1 {
-		t.Fatal("not queued")
-	}
+	require.Len(t, held, 1, "not queued")
 	rs := nfttest.WithQueue(2, nfttest.InState(false, "drain", 5))
 	nfttest.Must(t, f.Follow(rs, func() error {
 		k.Decide(spec.Pass, held...)

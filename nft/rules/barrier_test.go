@@ -13,6 +13,7 @@ import (
 	"github.com/google/nftables"
 	"github.com/google/nftables/expr"
 	"github.com/mdlayher/packet"
+	"github.com/stretchr/testify/assert"
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
 
@@ -34,9 +35,7 @@ func TestBarrier(t *testing.T) {
 // Membarrier does not wait on a kernel with one processor.
 func TestOneProcessor(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "online")
-	if !oneProcessor(file) {
-		t.Error("without the kernel's list, membarrier is trusted")
-	}
+	assert.True(t, oneProcessor(file), "without the kernel's list, membarrier is trusted")
 	for online, one := range map[string]bool{"0\n": true, "0-1\n": false, "0,2\n": false} {
 		nfttest.Must(t, os.WriteFile(file, []byte(online), 0o600))
 		if oneProcessor(file) != one {

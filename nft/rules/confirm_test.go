@@ -1,12 +1,13 @@
 package rules
 
 import (
-	"errors"
 	"log/slog"
 	"testing"
 	"time"
 
 	"github.com/google/nftables"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 	"golang.org/x/sys/unix"
 
 	"earshot/nft/nfttest"
@@ -24,9 +25,7 @@ func TestFeaturesDoNotDependOnTheRelease(t *testing.T) {
 			t.Skip("cannot change the personality:", errno)
 		}
 		defer unix.RawSyscall(unix.SYS_PERSONALITY, was, 0, 0) //nolint:errcheck // it has just worked
-		if release(3, 0) {
-			t.Fatal("the kernel tells its real release")
-		}
+		require.False(t, release(3, 0), "the kernel tells its real release")
 		got, err := New(slog.New(slog.DiscardHandler), ns, 300*time.Millisecond, true)
 		nfttest.Must(t, err)
 		defer got.Close()
@@ -34,9 +33,7 @@ func TestFeaturesDoNotDependOnTheRelease(t *testing.T) {
 			t.Errorf("features %+v, %v; want %+v, %v", got.can, got.noPacketRenewal, want.can, want.noPacketRenewal)
 		}
 	})
-	if left := w.List(); left != "" {
-		t.Errorf("the trials have left:\n%s", left)
-	}
+	assert.Empty(t, w.List(), "the trials have left")
 }
 
 // No kernel that runs the tests lacks these features. So the trials ask for their like, which none has.
@@ -49,11 +46,7 @@ func TestTrialsFindWhatIsMissing(t *testing.T) {
 		"reject in postrouting": tables.tryRejectAt(*nftables.ChainHookPostrouting),
 		"an unknown attribute":  tables.tryExpressionInSet(unknownAttribute),
 	} {
-		if !errors.Is(err, unix.EOPNOTSUPP) {
-			t.Errorf("%s: %v", what, err)
-		}
+		assert.ErrorIs(t, err, unix.EOPNOTSUPP, what)
 	}
-	if left := w.List(); left != "" {
-		t.Errorf("the trials have left:\n%s", left)
-	}
+	assert.Empty(t, w.List(), "the trials have left")
 }

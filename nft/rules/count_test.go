@@ -47,9 +47,7 @@ func TestPacketsAreCountedAcrossRewrites(t *testing.T) {
 		leased(t, tables, services...)
 		_, err := tables.Packets()
 		require.NoError(t, err)
-		if o.Passed(foreign) != 0 {
-			t.Fatal("a foreign packet passed")
-		}
+		require.Zero(t, o.Passed(foreign), "a foreign packet passed")
 		sums, err := tables.Packets()
 		if got := sums[spec.Packets{Service: "web", Reason: spec.Foreign}]; err != nil || got != round+1 {
 			t.Fatalf("round %d: %d foreign packets, %v, in %v", round, got, err, sums)

@@ -7,6 +7,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+
 	"earshot/nft/nfttest"
 	"earshot/nft/spec"
 )
@@ -57,9 +59,7 @@ func TestFeaturesAreTriedTogether(t *testing.T) {
 		t.Error("the queue took a transaction of its own")
 	}
 	missing := feature{uses: withRules(inet, nil, when(inSet("no-such-set")))}
-	if err := tables.tryTogether(append(requiredFeatures(), missing)...); err == nil {
-		t.Error("a missing feature was found")
-	}
+	assert.Error(t, tables.tryTogether(append(requiredFeatures(), missing)...), "a missing feature was found")
 	if err := tables.tryTogether(requiredFeatures()...); err != nil || w.List() != "" {
 		t.Errorf("%v; left: %s", err, w.List())
 	}
@@ -89,9 +89,7 @@ func TestKernelWithoutQueue(t *testing.T) {
 	rs := nfttest.WithQueue(1, nfttest.InState(false, "take", 5))
 	write(t, tables, rs)
 	tables.Resync()
-	if repaired := write(t, tables, rs); repaired {
-		t.Error("the kernel does not have what was written")
-	}
+	assert.False(t, write(t, tables, rs), "the kernel does not have what was written")
 	nfttest.Must(t, tables.Lease(time.Now().Add(time.Hour)))
 	o := w.Observer()
 	client := nfttest.ClientOf(false, ownAll().Hash, 5, 0)
@@ -99,9 +97,7 @@ func TestKernelWithoutQueue(t *testing.T) {
 		t.Error("what is to be taken passed")
 	}
 	write(t, tables, nfttest.WithQueue(2, nfttest.InState(false, "inherit", 5)))
-	if o.Passed(nfttest.UDPTo(client, 80)) != 1 {
-		t.Error("what is inherited did not pass")
-	}
+	assert.Equal(t, 1, o.Passed(nfttest.UDPTo(client, 80)), "what is inherited did not pass")
 }
 
 func TestProbeQueue(t *testing.T) {

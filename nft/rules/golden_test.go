@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/google/nftables"
+	"github.com/stretchr/testify/assert"
 
 	"earshot/hashmode"
 	"earshot/nft/nfttest"
@@ -194,9 +195,7 @@ func TestTakeoverWithoutAQueueHasTheRulesOfADrain(t *testing.T) {
 		s := &rs.Services[i]
 		s.Draining, s.TakingOver = s.Draining.Union(s.TakingOver), hashmode.Set{}
 	}
-	if want := textOf(t, rs, spec.QueueTarget, false); got != want {
-		t.Errorf("the ruleset is\n%s", got)
-	}
+	assert.Equal(t, textOf(t, rs, spec.QueueTarget, false), got, "the ruleset")
 }
 
 func golden(t *testing.T, name string, rs spec.Ruleset, q spec.QueueKind) {
@@ -207,9 +206,7 @@ func golden(t *testing.T, name string, rs spec.Ruleset, q spec.QueueKind) {
 	}
 	want, err := os.ReadFile(path)
 	nfttest.Must(t, err)
-	if got != string(want) {
-		t.Errorf("ruleset differs from %s:\n%s", path, got)
-	}
+	assert.Equal(t, string(want), got, "ruleset differs from %s", path)
 	slices.Reverse(rs.Services)
 	if textOf(t, rs, q, name == "egress" || name == "grace") != string(want) {
 		t.Error("the order of the services changes the ruleset")
@@ -224,9 +221,7 @@ func TestNFTListsTheExamplesWithoutRawExpressions(t *testing.T) {
 			w := nfttest.NewWorld(t)
 			tables := open(w)
 			write(t, tables, rs)
-			if repaired := write(t, tables, rs); repaired {
-				t.Error("the kernel does not have what was written")
-			}
+			assert.False(t, write(t, tables, rs), "the kernel does not have what was written")
 			list := w.List()
 			// nft 1.0.6 has no words for what neighbour discovery says.
 			list = regexp.MustCompile(`icmpv6 type nd-neighbor-(advert @th,64,128 0x[0-9a-f]+|solicit) @th,192,16 0x[0-9a-f]+ @th,208,48 (set )?0x[0-9a-f]+`).ReplaceAllString(list, "")

@@ -5,6 +5,7 @@ import (
 
 	"github.com/google/nftables"
 	"github.com/google/nftables/expr"
+	"github.com/stretchr/testify/require"
 
 	"earshot/nft/nfttest"
 )
@@ -20,9 +21,7 @@ func TestRulesAreReadAgainAfterATransaction(t *testing.T) {
 		_, err := tables.Read()
 		nfttest.Must(t, err)
 		rules := tables.found.tables[inet].chains[chainService("web")].rules
-		if len(rules) == 0 {
-			t.Fatal("no rules")
-		}
+		require.NotEmpty(t, rules, "no rules")
 		return rules[0], len(rules)
 	}
 	before, count := first()

@@ -8,6 +8,7 @@ import (
 
 	"github.com/google/nftables"
 	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 	"github.com/vishvananda/netlink"
 
 	"earshot/nft/nfttest"
@@ -69,26 +70,20 @@ func TestLeaseWhilePacketsCannotRenewIt(t *testing.T) {
 				t.Helper()
 				tables.verifiedAt = time.Time{} // as if a second had passed
 				nfttest.Must(t, tables.Lease(time.Now().Add(usual)))
-				if left(t, tables) == 0 {
-					t.Error("no lease")
-				}
+				assert.NotZero(t, left(t, tables), "no lease")
 				if err := tables.LeaseIncident(); err != nil {
 					return err.Error()
 				}
 				return ""
 			}
-			if problem := renew(); problem != "" {
-				t.Fatalf("at first: %s", problem)
-			}
+			require.Empty(t, renew(), "at first")
 			allow := tc.prevent(t, w)
 			nfttest.Eventually(t, "the end of the lease before", func() bool { return left(t, tables) == 0 })
 			if problem := renew(); !strings.Contains(problem, tc.problem) || tc.problem == "" {
 				t.Errorf("problem %q, want %q", problem, tc.problem)
 			}
 			allow()
-			if problem := renew(); problem != "" {
-				t.Errorf("packets could renew the lease again: %s", problem)
-			}
+			assert.Empty(t, renew(), "packets could renew the lease again")
 		})
 	}
 }

@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/google/nftables"
+	"github.com/stretchr/testify/assert"
 
 	"earshot/hashmode"
 	"earshot/nft/nfttest"
@@ -34,9 +35,7 @@ func assertPortRanges(t *testing.T, w *nfttest.World, tables *Tables, ports []sp
 				packet := nfttest.UDPTo(client, number)
 				packet.Protocol, packet.Flags = uint8(protocol), nfttest.SYN
 				want := slices.ContainsFunc(ports, spec.Port{Protocol: protocol, Number: number}.Meets)
-				if got := seen.Passed(packet) == 1; got != want {
-					t.Errorf("%s/%d is a port of the service: %v, want %v", protocol, number, got, want)
-				}
+				assert.Equal(t, want, seen.Passed(packet) == 1, "%s/%d is a port of the service", protocol, number)
 			}
 		}
 	}

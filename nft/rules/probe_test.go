@@ -58,9 +58,7 @@ func TestProbeTriesEachKindOfSet(t *testing.T) {
 	nfttest.Must(t, err)
 	for _, table := range tables {
 		for _, s := range table.sets {
-			if !tried[kindOf(s)] {
-				t.Errorf("set %s: no required feature has such a set", s.name)
-			}
+			assert.True(t, tried[kindOf(s)], "set %s: no required feature has such a set", s.name)
 		}
 	}
 }
@@ -73,9 +71,7 @@ func TestProbeFindsAMissingFeature(t *testing.T) {
 		t.Error("a rule with a missing set passed")
 	}
 	for _, f := range requiredFeatures() {
-		if err := tables.try(f); err != nil {
-			t.Errorf("%s: %v", f.name, err)
-		}
+		assert.NoError(t, tables.try(f), f.name)
 	}
 }
 

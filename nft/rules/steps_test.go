@@ -5,6 +5,8 @@ import (
 	"testing"
 
 	"github.com/google/nftables"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"earshot/hashmode"
 	"earshot/nft/nfttest"
@@ -147,9 +149,8 @@ func TestKnownFlowsGoOnWhileALargeServiceIsFilled(t *testing.T) {
 		env := environment{queue: tables.can.queue, log: tables.can.log, sample: tables.can.sample, renewals: tables.lengths, timeouts: tables.timeoutsNow()}
 		all, err := render(rs, env)
 		nfttest.Must(t, err)
-		if env.filling = tables.rehashed(rs, all, want); !env.filling[s.Name] {
-			t.Fatalf("%d buckets do not come in steps", buckets)
-		}
+		env.filling = tables.rehashed(rs, all, want)
+		require.True(t, env.filling[s.Name], "%d buckets do not come in steps", buckets)
 		nfttest.Must(t, tables.beginFilling(rs, env, nil, want.over(tables.have)))
 		if o.Passed(known) != 1 || o.Passed(nfttest.TCPTo80(unknown, nfttest.SYN)) != 0 {
 			t.Errorf("%d buckets: a known connection is cut, or a new one opened, before the sets have all buckets", buckets)
@@ -202,12 +203,8 @@ func TestTheRulesOfOthersStay(t *testing.T) {
 	if len(stays) == 0 || !slices.Equal(handles(rs.Services[1]), stays) {
 		t.Errorf("the rules of a service that did not change are %v, and were %v", handles(rs.Services[1]), stays)
 	}
-	if slices.Equal(handles(rs.Services[0]), changes) {
-		t.Error("the service that changed has its old rules")
-	}
-	if write(t, tables, rs) {
-		t.Error("something was repaired")
-	}
+	assert.False(t, slices.Equal(handles(rs.Services[0]), changes), "the service that changed has its old rules")
+	assert.False(t, write(t, tables, rs), "something was repaired")
 }
 
 // The regular comparison renders no rule while the kernel's rules are known to be right. It still finds what another
@@ -231,15 +228,11 @@ func TestRulesAreComparedOnlyAfterAChange(t *testing.T) {
 		nfttest.Must(t, err)
 		return repaired
 	}
-	if !verified() {
-		t.Fatal("rules that nobody has touched are compared again")
-	}
+	require.True(t, verified(), "rules that nobody has touched are compared again")
 	rs.Index++
 	nfttest.Must(t, tables.Update(rs))
 	tables.found.tables[inet].chains[chainService(rs.Services[0].Name)] = kernelChain{} // only a comparison sees that
-	if repairs() {
-		t.Error("rules are compared again after a new map")
-	}
+	assert.False(t, repairs(), "rules are compared again after a new map")
 
 	nfttest.Must(t, tables.marks.Transact(func(c *nftables.Conn) error {
 		c.FlushChain(&nftables.Chain{Table: tableOf(inet), Name: chainService(rs.Services[1].Name)})
@@ -260,7 +253,5 @@ func TestRulesAreComparedOnlyAfterAChange(t *testing.T) {
 		return nil
 	}))
 	tables.seen = tables.generation() // as if the kernel had removed them, which only some versions do
-	if !repairs() {
-		t.Error("a chain that has gone without a transaction is not repaired")
-	}
+	assert.True(t, repairs(), "a chain that has gone without a transaction is not repaired")
 }

@@ -1,7 +1,6 @@
 package spec
 
 import (
-	"errors"
 	"net"
 	"net/netip"
 	"testing"
@@ -56,9 +55,7 @@ func TestInvalidRulesets(t *testing.T) {
 		"two MACs":       second(func(s *Service) { s.MAC = net.HardwareAddr{1, 0, 0x5e, 0, 1, 1} }),
 		"two interfaces": second(func(s *Service) { s.Interface = "eth2" }),
 	} {
-		if err := (Ruleset{Index: 1, Services: services}).Check(); !errors.Is(err, errInvalid) {
-			t.Errorf("%s: %v", name, err)
-		}
+		assert.ErrorIs(t, (Ruleset{Index: 1, Services: services}).Check(), errInvalid, name)
 	}
 	assert.NoError(t, (Ruleset{Services: second(func(*Service) {})}).Check(), "a sound ruleset")
 }

@@ -5,6 +5,7 @@ import (
 	"net/netip"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 )
 
@@ -36,8 +37,6 @@ func TestGroups(t *testing.T) {
 	} {
 		hw, err := net.ParseMAC(mac)
 		require.NoError(t, err)
-		if got := GroupOf(hw).String(); got != want {
-			t.Errorf("%s: %s, want %s", mac, got, want)
-		}
+		assert.Equal(t, want, GroupOf(hw).String(), mac)
 	}
 }

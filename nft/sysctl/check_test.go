@@ -1,12 +1,12 @@
 package sysctl
 
-import "testing"
+import (
+	"testing"
+
+	"github.com/stretchr/testify/assert"
+)
 
 func TestSysctlName(t *testing.T) {
-	if got := name("net/ipv4/conf/eth1/rp_filter"); got != "net.ipv4.conf.eth1.rp_filter" {
-		t.Error(got)
-	}
-	if got := name("net/ipv4/conf/eth1.7/rp_filter"); got != "net/ipv4/conf/eth1.7/rp_filter" {
-		t.Error(got)
-	}
+	assert.Equal(t, "net.ipv4.conf.eth1.rp_filter", name("net/ipv4/conf/eth1/rp_filter"))
+	assert.Equal(t, "net/ipv4/conf/eth1.7/rp_filter", name("net/ipv4/conf/eth1.7/rp_filter"))
 }

@@ -4,6 +4,8 @@ import (
 	"strings"
 	"testing"
 	"testing/fstest"
+
+	"github.com/stretchr/testify/assert"
 )
 
 func TestModuleHintNamesOnlyWhatIsNotLoaded(t *testing.T) {
@@ -13,8 +15,6 @@ func TestModuleHintNamesOnlyWhatIsNotLoaded(t *testing.T) {
 		"nft_queue nft_limit":                 "load its module (modprobe nft_limit), or use Linux 9",
 		"nfnetlink_queue nft_queue nft_limit": "load its modules (modprobe -a nfnetlink_queue nft_limit), or use Linux 9",
 	} {
-		if got := moduleHint(loaded, "Linux 9", strings.Fields(modules)); got != want {
-			t.Errorf("%s: got %q, want %q", modules, got, want)
-		}
+		assert.Equal(t, want, moduleHint(loaded, "Linux 9", strings.Fields(modules)), modules)
 	}
 }

@@ -5,6 +5,8 @@ import (
 	"net/netip"
 	"slices"
 	"testing"
+
+	"github.com/stretchr/testify/assert"
 )
 
 func checkedService(nodes ...string) Definition {
@@ -38,9 +40,8 @@ func TestANewServiceWaitsForItsChecks(t *testing.T) {
 		t.Errorf("%v are eligible, want a", eligible(s, "api"))
 	}
 	s = mustApply(t, s, Command{Join: &Join{Name: "d", ServerID: "4", Listen: "d", Weight: 1}})
-	if s = report(t, s, s.Index-1, SetReadiness{Node: "d"}); s.Nodes["d"].Serves("api") {
-		t.Error("a node that joins serves before its check")
-	}
+	s = report(t, s, s.Index-1, SetReadiness{Node: "d"})
+	assert.False(t, s.Nodes["d"].Serves("api"), "a node that joins serves before its check")
 }
 
 func TestAServiceNamesItsNodes(t *testing.T) {

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"earshot/hashmode"
@@ -82,9 +83,7 @@ func TestChangeServices(t *testing.T) {
 			before := spread(t)
 			after := mustApply(t, before, change(before, tt.edit))
 			got := after.Services["web"]
-			if got.Map.text() != tt.want {
-				t.Errorf("got  %s\nwant %s", got.Map.text(), tt.want)
-			}
+			assert.Equal(t, tt.want, got.Map.text())
 			for b, slot := range got.Map.All() {
 				if tt.want != asBefore && slot.MovedAt != after.Index {
 					t.Errorf("bucket %d is as old as %d, now %d", b, slot.MovedAt, after.Index)
@@ -150,12 +149,8 @@ func TestChangeOfServicesThatShareAnAddressP22(t *testing.T) {
 	// A new service takes what web decided: all that have flows of web may have flows of it. Web
 	// decides about no new packet.
 	s = mustApply(t, s, Command{ChangeServices: &ChangeServices{Changes: []ServiceChange{add("xmpp", "tcp/5222")}}})
-	if got := s.Services["xmpp"].Map.text(); got != "<abc <abc <abc <abc" {
-		t.Errorf("the new service: %s", got)
-	}
-	if got := s.Services["web"].Map.text(); got != "a<c a a b b b c c c!" {
-		t.Errorf("web: %s", got)
-	}
+	assert.Equal(t, "<abc <abc <abc <abc", s.Services["xmpp"].Map.text(), "the new service")
+	assert.Equal(t, "a<c a a b b b c c c!", s.Services["web"].Map.text(), "web")
 	// One whose name comes before decides about strays: web's do not.
 	t1 := mustApply(t, s, Command{ChangeServices: &ChangeServices{Changes: []ServiceChange{add("dns", "udp/53")}}})
 	if got := t1.Services["dns"].Map.At(0); !slices.Equal(got.FormerOwners, []string{"a", "b", "c"}) {
@@ -163,9 +158,7 @@ func TestChangeOfServicesThatShareAnAddressP22(t *testing.T) {
 	}
 	// The removal of one gives its packets to the first.
 	t2 := mustApply(t, s, remove(s, "xmpp"))
-	if got := t2.Services["web"].Map.text(); got != "a<bc a<bc a<bc b<ac b<ac b<ac c<ab c<ab c<ab!" {
-		t.Errorf("web after the removal: %s", got)
-	}
+	assert.Equal(t, "a<bc a<bc a<bc b<ac b<ac b<ac c<ab c<ab c<ab!", t2.Services["web"].Map.text(), "web after the removal")
 	if got, err := s.Rehashed(*remove(s, "xmpp").ChangeServices); err != nil || !slices.Equal(got, []string{"web"}) {
 		t.Errorf("told as moving: %q, %v", got, err)
 	}
@@ -216,14 +209,10 @@ func TestChangeServicesIsRefused(t *testing.T) {
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
 			after, err := tt.state.Apply(tt.state.Index+1, 1, tt.command)
-			if !errors.Is(err, tt.want) {
-				t.Errorf("got %v, want %v", err, tt.want)
-			}
+			assert.ErrorIs(t, err, tt.want)
 			want := *tt.state
 			want.Index++
-			if !reflect.DeepEqual(after, &want) {
-				t.Error("refused, and changed all the same")
-			}
+			assert.Equal(t, &want, after, "refused, and changed all the same")
 		})
 	}
 	// Nothing has to be taken in for these: a restart does not matter.
@@ -248,9 +237,7 @@ func TestChangeDoesNotWaitForDeadNodes(t *testing.T) {
 	s := spread(t)
 	s = mustApply(t, s, Command{NodeDead: &NodeDead{Node: "b", Term: 1, Epoch: s.Epoch}}) // and no node gets its buckets
 	s = mustApply(t, s, change(s, func(d *Definition) { d.Hash = hashmode.SourceIPSourcePort }))
-	if got := s.Services["web"].Map.text(); got != "a<c a<c a<c b<ac b<ac b<ac c<a c<a c<a" {
-		t.Errorf("got %s", got)
-	}
+	assert.Equal(t, "a<c a<c a<c b<ac b<ac b<ac c<a c<a c<a", s.Services["web"].Map.text())
 }
 
 // A node that still has a removed service in its config does not bring it back.

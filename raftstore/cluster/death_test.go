@@ -4,6 +4,8 @@ import (
 	"errors"
 	"slices"
 	"testing"
+
+	"github.com/stretchr/testify/assert"
 )
 
 func TestP14ADeathMovesAndEndsDrainsInOneEntry(t *testing.T) {
@@ -38,9 +40,7 @@ func TestP14ADeadOwnerIsNotWaitedFor(t *testing.T) {
 func TestP14ADeathThatCannotMoveChangesNothing(t *testing.T) {
 	s := three(t)
 	_, err := s.Apply(s.Index+1, 1, Command{NodeDead: &NodeDead{Node: "a", Term: 1, Epoch: s.Epoch, Moves: []Move{{Service: "web", Buckets: "0-7", To: "a"}}}})
-	if !errors.Is(err, ErrNotServing) {
-		t.Errorf("buckets of the dead given to the dead: %v", err)
-	}
+	assert.ErrorIs(t, err, ErrNotServing, "buckets of the dead given to the dead")
 }
 
 func TestP7ADecisionOfAnotherTermDoesNothing(t *testing.T) {

@@ -5,6 +5,8 @@ import (
 	"maps"
 	"slices"
 	"testing"
+
+	"github.com/stretchr/testify/assert"
 )
 
 func TestEligibleNodes(t *testing.T) {
@@ -32,12 +34,8 @@ func TestEligibleNodes(t *testing.T) {
 				f.Node, f.NotReady = node, map[string]string{"web": "no"}
 				st = mustApply(t, st, Command{SetReadiness: &f})
 			}
-			if got := slices.Sorted(maps.Keys(st.Eligible("web"))); !slices.Equal(got, tt.want) {
-				t.Errorf("%v, not %v", got, tt.want)
-			}
-			if got := st.noneServes("web"); got != tt.none {
-				t.Errorf("no node serves: %v", got)
-			}
+			assert.Equal(t, tt.want, slices.Sorted(maps.Keys(st.Eligible("web"))))
+			assert.Equal(t, tt.none, st.noneServes("web"), "no node serves")
 			for _, node := range []string{"a", "b", "c"} {
 				_, err := st.Apply(99, 1, Command{Pin: &Pin{Service: "web", Buckets: "0", Node: node}})
 				if refused := errors.Is(err, ErrNotServing); refused == slices.Contains(tt.want, node) {

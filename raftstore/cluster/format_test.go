@@ -69,9 +69,7 @@ func TestGoldenCommands(t *testing.T) {
 			lines = append(append(lines, data...), '\n')
 		}
 		want := golden(t, name, lines)
-		if string(want) != string(lines) {
-			t.Errorf("commands are written\n%s\nnot, as in %s,\n%s", lines, name, want)
-		}
+		assert.Equal(t, string(want), string(lines), "commands are written\n%s\nnot, as in %s,\n%s", lines, name, want)
 	}
 }
 
@@ -97,9 +95,7 @@ func TestGoldenSnapshot3(t *testing.T) {
 // An older node would refuse the definition, and from then on have another state than the others.
 func TestSourceNetWaitsForOlderNodes(t *testing.T) {
 	old := replay(t, join("a"))
-	if err := old.CheckReadable(byNetwork(), map[string]int{"id-a": 2}); !errors.Is(err, ErrOldNode) {
-		t.Errorf("a node that reads format 2: %v", err)
-	}
+	assert.ErrorIs(t, old.CheckReadable(byNetwork(), map[string]int{"id-a": 2}), ErrOldNode, "a node that reads format 2")
 	assert.NoError(t, old.CheckReadable(byNetwork(), map[string]int{"id-a": 3}), "a node that reads format 3")
 }
 

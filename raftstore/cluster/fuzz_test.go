@@ -42,9 +42,8 @@ func applyLines(t testing.TB, log string) (st *State, refused error) {
 		c, unread := DecodeCommand([]byte(line))
 		before := st.Sum()
 		next, err := st.Apply(st.Index+1, 1, c)
-		if c.Format(); st.Sum() != before {
-			t.Fatalf("%s has changed the state before it", line)
-		}
+		c.Format()
+		require.Equal(t, before, st.Sum(), "%s has changed the state before it", line)
 		st, refused = next, errors.Join(refused, unread, err)
 	}
 	return st, refused

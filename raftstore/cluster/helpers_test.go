@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"earshot/hashmode"
@@ -75,9 +76,7 @@ func goldenSnapshot(t *testing.T, name string, s *State) {
 	data, err := s.Encode()
 	require.NoError(t, err)
 	want := golden(t, name, data)
-	if string(want) != string(data) {
-		t.Errorf("a snapshot is written\n%s\nand not, as in %s,\n%s", data, name, want)
-	}
+	assert.Equal(t, string(want), string(data), "a snapshot is written\n%s\nand not, as in %s,\n%s", data, name, want)
 	if got, err := DecodeState(want); err != nil || !reflect.DeepEqual(got, s) {
 		t.Errorf("%s is read as %+v, %v", name, got, err)
 	}

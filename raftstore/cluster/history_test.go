@@ -187,9 +187,7 @@ func TestStatesAreSound(t *testing.T) {
 					t.Fatalf("bucket %d: %s is no node: %+v", b, n, slot)
 				}
 			}
-			if slices.Contains(slot.FormerOwners, slot.Owner) {
-				t.Fatalf("bucket %d: its owner is in from: %+v", b, slot)
-			}
+			require.NotContains(t, slot.FormerOwners, slot.Owner, "bucket %d: its owner is in from: %+v", b, slot)
 			if old.Owner != slot.Owner && slot.MovedAt != after.Index {
 				t.Fatalf("bucket %d: moved without a trace: %+v → %+v", b, old, slot)
 			}
@@ -224,9 +222,7 @@ func soundChange(t *rapid.T, before, after *State) {
 		return
 	}
 	for b, slot := range is.Map.All() {
-		if slot.MovedAt != after.Index {
-			t.Fatalf("bucket %d: no former owner is waited for: %+v", b, slot)
-		}
+		require.Equal(t, after.Index, slot.MovedAt, "bucket %d: no former owner is waited for: %+v", b, slot)
 		for _, old := range was.Map.All() {
 			for _, n := range append([]string{old.Owner}, old.FormerOwners...) {
 				if n != "" && n != slot.Owner && !after.Nodes[n].Failed && !slices.Contains(slot.FormerOwners, n) {

@@ -4,6 +4,8 @@ import (
 	"errors"
 	"slices"
 	"testing"
+
+	"github.com/stretchr/testify/assert"
 )
 
 // idle is three with a service whose buckets move when they are idle.
@@ -29,9 +31,7 @@ func TestOnlyTheOwnerHandsOver(t *testing.T) {
 	s := idle(t)
 	stale := handOver(s, "a", "4", "c")
 	s = mustApply(t, s, handOver(s, "a", "0-3", "b"))
-	if got := ownersIn(s); got != "bbbbaaaa" {
-		t.Errorf("owners are %s", got)
-	}
+	assert.Equal(t, "bbbbaaaa", ownersIn(s), "owners")
 	if _, err := s.Apply(s.Index+1, 1, stale); !errors.Is(err, ErrMapChanged) {
 		t.Errorf("a plan of an earlier state: %v", err)
 	}
@@ -54,9 +54,7 @@ func TestANodeThatIsOutTakesBackWhatHasNotMovedAgain(t *testing.T) {
 		t.Errorf("owners are %s, bucket 1 is %+v", got, slot)
 	}
 	ill := mustApply(t, s, Command{SetReadiness: &SetReadiness{Node: "a", NotReady: map[string]string{"web": "no"}}})
-	if got := ownersIn(mustApply(t, ill, back)); got != "cbbbaaaa" {
-		t.Errorf("a node that cannot serve took buckets back: %s", got)
-	}
+	assert.Equal(t, "cbbbaaaa", ownersIn(mustApply(t, ill, back)), "a node that cannot serve took buckets back")
 }
 
 func TestAPinWaitsForAnIdleBucket(t *testing.T) {

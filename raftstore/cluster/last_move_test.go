@@ -4,6 +4,8 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
+
+	"earshot/internal/devtools/testenv"
 )
 
 func TestTheLastMoveIsTheNewestOfAnyBucketV2(t *testing.T) {
@@ -12,7 +14,5 @@ func TestTheLastMoveIsTheNewestOfAnyBucketV2(t *testing.T) {
 	require.NoError(t, err)
 	st := NewState()
 	st.Services["web"] = web
-	if st.LastMove() != 9 {
-		t.Errorf("the last move is %d, want 9", st.LastMove())
-	}
+	testenv.Equal(t, 9, st.LastMove(), "the last move")
 }

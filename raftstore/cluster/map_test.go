@@ -61,9 +61,7 @@ func TestMapMatchesItsModel(t *testing.T) {
 				t.Fatalf("bucket %d is %+v, by itself %+v, want %+v", b, slot, m.At(b), list[b])
 			}
 		}
-		if !reflect.DeepEqual(m, mapOf(list...)) {
-			t.Fatalf("equal maps differ: %+v", m)
-		}
+		require.Equal(t, mapOf(list...), m, "equal maps differ")
 		first, last := hashmode.Bucket(rapid.IntRange(0, 160).Draw(t, "first")), hashmode.Bucket(rapid.IntRange(0, 160).Draw(t, "last"))
 		next := first
 		for run := range m.Between(first, last) {

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 )
 
 func TestP12AMoveAddsAFormerOwner(t *testing.T) {
@@ -50,9 +51,7 @@ func TestP15APlanOfAnotherEpochIsRefused(t *testing.T) {
 	stale := assign(s, "1", "b")
 	s = mustApply(t, s, assign(s, "0", "c"))
 	next, err := s.Apply(s.Index+1, 1, stale)
-	if !errors.Is(err, ErrMapChanged) {
-		t.Fatalf("stale plan: %v", err)
-	}
+	require.ErrorIs(t, err, ErrMapChanged, "stale plan")
 	if next.Index != s.Index+1 || next.Epoch != s.Epoch || next.Services["web"].Map.At(1).Owner != "a" {
 		t.Errorf("stale plan left index %d, epoch %d, %+v", next.Index, next.Epoch, next.Services["web"].Map.At(1))
 	}

@@ -52,25 +52,15 @@ func TestLeasesInTheState(t *testing.T) {
 		return Command{Join: &Join{Name: "a", ServerID: id, Listen: "a:1", Weight: 1, Reads: CommandFormat, Lease: lease}}
 	}
 	s := replay(t, with("1", time.Second), with("1", 3*time.Second))
-	if lease(s) != 3*time.Second {
-		t.Errorf("longer: %v", lease(s))
-	}
+	assert.Equal(t, 3*time.Second, lease(s), "longer")
 	s = replay(t, with("1", 3*time.Second), with("1", time.Second))
-	if lease(s) != 3*time.Second {
-		t.Errorf("shorter, of the same directory: %v", lease(s))
-	}
+	assert.Equal(t, 3*time.Second, lease(s), "shorter, of the same directory")
 	s = replay(t, with("1", 3*time.Second), with("2", time.Second))
-	if lease(s) != time.Second {
-		t.Errorf("of another directory: %v", lease(s))
-	}
+	assert.Equal(t, time.Second, lease(s), "of another directory")
 	s = replay(t, with("1", 3*time.Second), Command{NodeSettings: &NodeSettings{Node: "a", ServerID: "1", Lease: time.Second}})
-	if lease(s) != time.Second {
-		t.Errorf("when the old one is over: %v", lease(s))
-	}
+	assert.Equal(t, time.Second, lease(s), "when the old one is over")
 	s = replay(t, with("1", 3*time.Second), Command{NodeSettings: &NodeSettings{Node: "a", ServerID: "1", Weight: 2}})
-	if lease(s) != 3*time.Second {
-		t.Errorf("when nothing is said: %v", lease(s))
-	}
+	assert.Equal(t, 3*time.Second, lease(s), "when nothing is said")
 }
 
 // P7: a data directory takes over a name only in the term in which the node was declared dead.
@@ -81,8 +71,6 @@ func TestJoinTakesANameOverOnlyInTheTermOfTheDeathP7(t *testing.T) {
 		_, err := s.Apply(100, 7, c)
 		return err
 	}
-	if err := takeover(6); err == nil {
-		t.Error("by the word of a leader of an earlier term")
-	}
+	assert.Error(t, takeover(6), "by the word of a leader of an earlier term")
 	assert.NoError(t, takeover(7))
 }

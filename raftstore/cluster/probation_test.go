@@ -5,6 +5,7 @@ import (
 	"maps"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 )
 
@@ -32,12 +33,9 @@ func TestNodesThatFormAClusterAreTrusted(t *testing.T) {
 		t.Errorf("new nodes: %+v", s.Nodes)
 	}
 	s = mustApply(t, s, Command{Join: &Join{Name: "a", ServerID: "other", Listen: "a", Weight: 1}})
-	if !s.Nodes["a"].OnProbation {
-		t.Error("a node with a new disk is trusted")
-	}
-	if s = mustApply(t, s, Command{SetOut: &SetOut{Node: "a"}}); s.Nodes["a"].OnProbation {
-		t.Error("the operator does not bring it in")
-	}
+	assert.True(t, s.Nodes["a"].OnProbation, "a node with a new disk is trusted")
+	s = mustApply(t, s, Command{SetOut: &SetOut{Node: "a"}})
+	assert.False(t, s.Nodes["a"].OnProbation, "the operator does not bring it in")
 }
 
 func TestFailuresToServeAreCounted(t *testing.T) {
@@ -53,9 +51,7 @@ func TestFailuresToServeAreCounted(t *testing.T) {
 	notReady("web", "dns") // web is not counted again
 	notReady()
 	notReady("web")
-	if got := s.Nodes["a"].Failures; !maps.Equal(got, map[string]int{"web": 2, "dns": 1}) {
-		t.Errorf("failures %v", got)
-	}
+	assert.Equal(t, map[string]int{"web": 2, "dns": 1}, s.Nodes["a"].Failures, "failures")
 	for range 20 {
 		notReady()
 		notReady("web")
@@ -108,9 +104,7 @@ func TestGoldenSnapshotOfProbation(t *testing.T) {
 
 // The log must not get a command that an older node cannot read.
 func TestFormationDoesNotEndBesideAnOlderNode(t *testing.T) {
-	if err := three(t).CheckReadable(Command{Formed: &Formed{Term: 1}}, nil); !errors.Is(err, ErrOldNode) {
-		t.Errorf("formed: %v", err)
-	}
+	assert.ErrorIs(t, three(t).CheckReadable(Command{Formed: &Formed{Term: 1}}, nil), ErrOldNode, "formed")
 	if got := grown(t).Format(); got != 3 {
 		t.Errorf("a cluster that has formed has format %d", got)
 	}

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"earshot/hashmode"
 )
@@ -83,9 +84,7 @@ func TestWhoMayGetTheRoleO7O8O10(t *testing.T) {
 		failChecks(s, "admin", c.adminFails)
 		for range 100 { // the order of a map must not matter
 			got := strings.Join(slices.Sorted(maps.Keys(s.Eligible("admin"))), "")
-			if got != c.want {
-				t.Fatalf("%s: eligible are %q, want %q", name, got, c.want)
-			}
+			require.Equal(t, c.want, got, "%s: eligible", name)
 		}
 	}
 }

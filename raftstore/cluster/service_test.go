@@ -1,9 +1,10 @@
 package cluster
 
 import (
-	"errors"
 	"reflect"
 	"testing"
+
+	"github.com/stretchr/testify/assert"
 )
 
 // byLoad defines a service that is balanced by load.
@@ -16,9 +17,7 @@ func byLoad() Command {
 func TestBalanceLoad(t *testing.T) {
 	d := web(8)
 	d.Balance = "chance"
-	if err := d.Check(nil); !errors.Is(err, ErrDefinition) {
-		t.Errorf("balance by chance: %v", err)
-	}
+	assert.ErrorIs(t, d.Check(nil), ErrDefinition, "balance by chance")
 	s := replay(t, byLoad())
 	if diffs := s.Services["web"].Differences(web(8)); len(diffs) != 1 || diffs[0] != "balance: load, not even" {
 		t.Errorf("differences %q", diffs)
@@ -28,9 +27,7 @@ func TestBalanceLoad(t *testing.T) {
 func TestFallbackRefuse(t *testing.T) {
 	d := web(8)
 	d.Fallback = "hope"
-	if err := d.Check(nil); !errors.Is(err, ErrDefinition) {
-		t.Errorf("fallback to hope: %v", err)
-	}
+	assert.ErrorIs(t, d.Check(nil), ErrDefinition, "fallback to hope")
 	d.Fallback = FallbackRefuse
 	c := Command{Define: &Define{Definition: d, Seed: 7}}
 	s := replay(t, c)
@@ -40,9 +37,7 @@ func TestFallbackRefuse(t *testing.T) {
 	if diffs := s.Services["web"].Differences(web(8)); len(diffs) != 1 || diffs[0] != "fallback: refuse, not keep" {
 		t.Errorf("differences %q", diffs)
 	}
-	if !s.RejectsFlows("web") {
-		t.Error("without any node it is not refused")
-	}
+	assert.True(t, s.RejectsFlows("web"), "without any node it is not refused")
 	s = mustApply(t, s, Command{Join: &Join{Name: "a", ServerID: "1", Listen: "a", Weight: 1}})
 	if s.RejectsFlows("web") || three(t).RejectsFlows("web") {
 		t.Error("it is refused though a node serves it")

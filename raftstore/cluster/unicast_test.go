@@ -8,6 +8,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"earshot/hashmode"
@@ -70,9 +71,7 @@ func TestARunningServiceBecomesUnicastWhenAllMACsAreKnownU9(t *testing.T) {
 		t.Fatalf("without the MAC of c: %+v, eligible %v", v.Relay, f.Eligible("web"))
 	}
 	f.report(relayedAddress.Addr(), "c")
-	if !f.Services["web"].Relay.Unicast {
-		t.Fatal("not unicast with all MACs")
-	}
+	require.True(t, f.Services["web"].Relay.Unicast, "not unicast with all MACs")
 	f.mustApply(Command{Join: &Join{Name: "d", ServerID: "d", Weight: 1, Reads: CommandFormat}})
 	if f.Eligible("web")["d"] || !f.Services["web"].Relay.Unicast {
 		t.Errorf("after a join: eligible %v, %+v", f.Eligible("web"), f.Services["web"].Relay)
@@ -87,9 +86,7 @@ func TestARunningServiceBecomesUnicastWhenAllMACsAreKnownU9(t *testing.T) {
 	}
 	was := f.Services["web"].Definition
 	f.mustApply(Command{ChangeServices: &ChangeServices{Changes: []ServiceChange{{Service: "web", Was: &was}}}})
-	if macs := f.Nodes["a"].MACs; macs != nil {
-		t.Errorf("MACs of a removed address: %v", macs)
-	}
+	assert.Nil(t, f.Nodes["a"].MACs, "MACs of a removed address")
 }
 
 func TestAllServicesOfAnAddressAreUnicastIfOneIs(t *testing.T) {
@@ -111,9 +108,7 @@ func TestOnlyMACsOfRelayedAddressesAreKept(t *testing.T) {
 	for _, mac := range []string{"", "nonsense", "01:00:5e:00:00:01"} {
 		f.mustApply(Command{SetMACs: &SetMACs{Nodes: map[string]map[string]string{"a": {relayedAddress.Addr().String(): mac}}}})
 	}
-	if macs := f.Nodes["a"].MACs; macs != nil {
-		t.Errorf("a has %v", macs)
-	}
+	assert.Nil(t, f.Nodes["a"].MACs)
 }
 
 func TestUnicastIsRefusedWithTheNamesOfOlderNodes(t *testing.T) {
@@ -144,9 +139,7 @@ func TestUnicastEntryNodeSelectionU5(t *testing.T) {
 			t.Fatalf("entries %v, want %s", f.Entries(), step.want)
 		}
 	}
-	if entry := f.WithFailed("c").Entries()[relayedAddress.Addr()]; entry != "a" {
-		t.Errorf("after the death of c: %q", entry)
-	}
+	assert.Equal(t, "a", f.WithFailed("c").Entries()[relayedAddress.Addr()], "after the death of c")
 }
 
 func TestAddressesGetDifferentEntriesU5(t *testing.T) {
@@ -161,7 +154,5 @@ func TestAddressesGetDifferentEntriesU5(t *testing.T) {
 	for _, entry := range f.Entries() {
 		count[entry]++
 	}
-	if len(count) != 3 {
-		t.Errorf("entries by node: %v", count)
-	}
+	assert.Len(t, count, 3, "entries by node")
 }

@@ -2,6 +2,8 @@ package cluster
 
 import (
 	"testing"
+
+	"github.com/stretchr/testify/assert"
 )
 
 func TestMayAddVoter(t *testing.T) {
@@ -16,8 +18,6 @@ func TestMayAddVoter(t *testing.T) {
 		{what: "a fourth where two of three live: the new one would have to follow at once", voters: 3, living: 2, want: false},
 		{what: "a fifth where three of four live", voters: 4, living: 3, want: true},
 	} {
-		if got := MayAddVoter(c.voters, c.living); got != c.want {
-			t.Errorf("%s may vote: %v", c.what, got)
-		}
+		assert.Equal(t, c.want, MayAddVoter(c.voters, c.living), "%s may vote", c.what)
 	}
 }

@@ -27,9 +27,7 @@ func TestEntriesThatASnapshotHasAreLeftOutP41(t *testing.T) {
 	} {
 		rest := afterSnapshot(q, index)
 		got := outcome{rest.PrevLogEntry, uint64(len(rest.Entries)), rest.LeaderCommitIndex}
-		if got != want {
-			t.Errorf("snapshot %d: %+v, want %+v", index, got, want)
-		}
+		assert.Equal(t, want, got, "snapshot %d", index)
 	}
 }
 

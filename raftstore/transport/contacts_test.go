@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+	"github.com/stretchr/testify/assert"
 )
 
 // A fakePeer answers after a time, and notes what the contacts learn. Its answer repeats the call.
@@ -63,9 +64,7 @@ func TestContactsReportSlowAndFailedCallsP40(t *testing.T) {
 			for len(p.news) > 0 {
 				got += <-p.news
 			}
-			if got != c.want {
-				t.Errorf("%s: %q, want %q", name, got, c.want)
-			}
+			assert.Equal(t, c.want, got, name)
 		})
 	}
 }

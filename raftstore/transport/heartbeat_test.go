@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+	"github.com/stretchr/testify/assert"
 )
 
 // fakeHeartbeats is a node that adds a message to each heartbeat, as leader and as follower.
@@ -60,9 +61,7 @@ func beatOnce(t *testing.T, leader, follower Heartbeats) {
 	if err := from.AppendEntries("b", "b:7440", &q, &a); err != nil || !a.Success {
 		t.Fatalf("%+v, %v", a, err)
 	}
-	if string(*messageIn(&q)) != "a:7440" {
-		t.Errorf("Raft's own request has become %+v", q)
-	}
+	assert.Equal(t, "a:7440", string(*messageIn(&q)), "Raft's own request has become %+v", q)
 }
 
 // A leader and a follower of this version talk by heartbeats. Between them and older versions, a
@@ -82,7 +81,5 @@ func TestHeartbeatsCarryMessages(t *testing.T) {
 	}
 	a, b = &fakeHeartbeats{}, &fakeHeartbeats{refuse: true}
 	beatOnce(t, a, b)
-	if len(a.confirmed) > 0 {
-		t.Errorf("confirmed by a voter that knows of a later leader: %q", a.confirmed)
-	}
+	assert.Empty(t, a.confirmed, "confirmed by a voter that knows of a later leader")
 }

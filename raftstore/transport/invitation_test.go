@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 )
 
@@ -146,9 +147,7 @@ func TestACodeOpensNothingElse(t *testing.T) {
 			_, err = c.Read(make([]byte, 1)) // the server's refusal comes after the client's handshake
 			c.Close()
 		}
-		if err == nil {
-			t.Errorf("server %s takes the code for the key", serverID)
-		}
+		assert.Error(t, err, "server %s takes the code for the key", serverID)
 	}
 }
 

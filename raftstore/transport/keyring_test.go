@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"earshot/internal/devtools/testenv"
@@ -120,9 +121,7 @@ func TestAChangeOfKeysEndsInvitations(t *testing.T) {
 		return code
 	}
 	code := open()
-	if open() != code {
-		t.Error("a shared invitation is not used again")
-	}
+	assert.Equal(t, code, open(), "a shared invitation is not used again")
 	visit, err := code.Call(t.Context(), p.Addr())
 	require.NoError(t, err)
 	defer visit.Close()

@@ -95,9 +95,7 @@ func TestRPCClientSpeaksTheLibrarysProtocol(t *testing.T) {
 			heard <- rpc.Command
 			rpc.Respond(call.answer, nil)
 		}()
-		if err := call.say(call.question, call.got); err != nil {
-			t.Fatalf("%T: %v", call.question, err)
-		}
+		require.NoError(t, call.say(call.question, call.got), "%T", call.question)
 		question := <-heard
 		if q, ok := question.(*raft.AppendEntriesRequest); ok {
 			q.Entries[0].AppendedAt = q.Entries[0].AppendedAt.UTC()

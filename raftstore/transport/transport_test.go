@@ -47,9 +47,7 @@ func TestHeartbeatOfANewerTermSkipsTheFastPath(t *testing.T) {
 		}
 		return passed
 	}
-	if beat(r.CurrentTerm()) {
-		t.Error("passed by while Raft was not known yet")
-	}
+	assert.False(t, beat(r.CurrentTerm()), "passed by while Raft was not known yet")
 	tr.Attach(r)
 	if beat(r.CurrentTerm()) || beat(r.CurrentTerm()+1) {
 		t.Error("passed by a leader")
@@ -58,9 +56,7 @@ func TestHeartbeatOfANewerTermSkipsTheFastPath(t *testing.T) {
 	r.AddVoter("ghost", "ghost", 0, 0)
 	testenv.Eventually(t, "a follower or candidate", func() bool { return r.State() != raft.Leader })
 	testenv.Eventually(t, "a heartbeat that passes by a follower", func() bool { return r.State() == raft.Follower && beat(r.CurrentTerm()) })
-	if beat(r.CurrentTerm() + 1) {
-		t.Error("a newer term passed by")
-	}
+	assert.False(t, beat(r.CurrentTerm()+1), "a newer term passed by")
 }
 
 // While a heartbeat is passing by, the main goroutine cannot change its role. It waits in a way

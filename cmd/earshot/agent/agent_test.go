@@ -13,6 +13,7 @@ import (
 	"testing"
 	"testing/synctest"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"earshot/cmd/earshot/hint"
@@ -54,9 +55,7 @@ func TestSecondSignalForces(t *testing.T) {
 func TestSuperviseReturnsTheAgentsError(t *testing.T) {
 	boom := errors.New("boom")
 	err := supervise(t.Context(), nil, slog.New(slog.DiscardHandler), func(context.Context) error { return boom })
-	if !errors.Is(err, boom) {
-		t.Errorf("got %v", err)
-	}
+	assert.ErrorIs(t, err, boom)
 }
 
 func TestNotifySystemd(t *testing.T) {

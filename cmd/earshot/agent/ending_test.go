@@ -59,9 +59,7 @@ func TestAContainerEndsAsItsServersDo(t *testing.T) {
 				}
 				return c.later, c.err
 			})
-			if got != c.want {
-				t.Errorf("%s: %v, want %v", name, got, c.want)
-			}
+			assert.Equal(t, c.want, got, name)
 		})
 	}
 }

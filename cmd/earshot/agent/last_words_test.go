@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"earshot/cmd/earshot/hint"
@@ -42,7 +43,6 @@ func TestAMissingAgentHasLeftItsReason(t *testing.T) {
 	listener, err := listenControl(words.Socket)
 	require.NoError(t, err)
 	defer listener.Close()
-	if words.waits(why); words.Add(missing).Error() != missing.Error() {
-		t.Error("a second agent speaks for the one that runs")
-	}
+	words.waits(why)
+	assert.Equal(t, missing.Error(), words.Add(missing).Error(), "a second agent speaks for the one that runs")
 }

@@ -3,6 +3,8 @@ package agent
 import (
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+
 	"earshot/cmd/earshot/config"
 )
 
@@ -18,8 +20,6 @@ func TestANodeStaysWithTheIPVersionOfItsPeers(t *testing.T) {
 		{name: "a further address", peer: new4, listen: own4, now: gone4, want: false},
 	} {
 		got := hasMoved(t.Context(), config.Config{Peers: []string{c.peer}}, c.listen, c.now)
-		if got != c.want {
-			t.Errorf("%s: moved is %t", c.name, got)
-		}
+		assert.Equal(t, c.want, got, "%s: moved", c.name)
 	}
 }

@@ -98,9 +98,7 @@ func TestEachThreadVisitsThreadsThatStartMeanwhile(t *testing.T) {
 		return nil
 	})
 	for _, id := range started {
-		if !had[id] {
-			t.Errorf("thread %d had no turn", id)
-		}
+		assert.True(t, had[id], "thread %d had no turn", id)
 	}
 	assert.NoError(t, err)
 }

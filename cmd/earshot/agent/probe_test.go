@@ -3,7 +3,6 @@ package agent
 import (
 	"errors"
 	"net/netip"
-	"reflect"
 	"syscall"
 	"testing"
 
@@ -72,7 +71,5 @@ func TestKernelServices(t *testing.T) {
 	if len(got) != 1 || got[0].MAC.String() != d.MAC || got[0].Hash.Seed == 0 {
 		t.Fatalf("got %+v", got)
 	}
-	if want := []spec.Port{{Protocol: spec.TCP, Number: 80}, {Protocol: spec.UDP, Number: 53}}; !reflect.DeepEqual(got[0].Ports, want) {
-		t.Errorf("ports %v", got[0].Ports)
-	}
+	assert.Equal(t, []spec.Port{{Protocol: spec.TCP, Number: 80}, {Protocol: spec.UDP, Number: 53}}, got[0].Ports, "ports")
 }

@@ -7,6 +7,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/stretchr/testify/assert"
 )
 
 // One crash costs no time. An agent that crashes at each start tries less and less often.
@@ -28,9 +30,7 @@ func TestStartsThatCrashSlowDown(t *testing.T) {
 		}
 		s.end()
 		for range 2 {
-			if start() != 0 {
-				t.Error("an agent that was ready pauses after its first crash")
-			}
+			assert.Zero(t, start(), "an agent that was ready pauses after its first crash")
 		}
 	})
 	t.Setenv(envNotify, "")
@@ -70,8 +70,6 @@ func TestStartBacksOffAfterEveryEarlyExit(t *testing.T) {
 		}
 		begun := time.Now()
 		_ = startsIn(dir+"/missing").run(t.Context(), words, log, func(func()) error { return broken })
-		if time.Since(begun) == 0 {
-			t.Error("no pause where the count cannot be written")
-		}
+		assert.NotZero(t, time.Since(begun), "no pause where the count cannot be written")
 	})
 }

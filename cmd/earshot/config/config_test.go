@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
-	"reflect"
 	"strings"
 	"testing"
 	"time"
@@ -38,9 +37,7 @@ func TestBadConfigs(t *testing.T) {
 			if !errors.As(err, &faults) {
 				t.Fatalf("accepted: %v", err)
 			}
-			if !hint.IsMisuse(err) {
-				t.Error("the program would not end with status 2")
-			}
+			assert.True(t, hint.IsMisuse(err), "the program would not end with status 2")
 			var out strings.Builder
 			for _, fault := range faults.Unwrap() { // as the program reports them
 				fmt.Fprintf(&out, "earshot: %v\n", fault)
@@ -55,9 +52,7 @@ func TestBadConfigs(t *testing.T) {
 
 func TestMissingConfig(t *testing.T) {
 	_, err := Load("testdata/none.yaml")
-	if err == nil || err.Error() != "testdata/none.yaml: no such file or directory" {
-		t.Errorf("got %v", err)
-	}
+	assert.EqualError(t, err, "testdata/none.yaml: no such file or directory")
 }
 
 // The example of the documentation is valid.
@@ -73,9 +68,7 @@ func TestExampleConfig(t *testing.T) {
 	want.Services[0].Ports = []string{"tcp/443", "tcp/80"}
 	want.Services[0].QuorumLoss = cluster.QuorumLossLastNode
 	got.Values = nil // TestValues
-	if !reflect.DeepEqual(got, want) {
-		t.Errorf("got  %+v\nwant %+v", got, want)
-	}
+	assert.Equal(t, want, got)
 }
 
 // defaults is what cmdtest.SmallConfig becomes.
@@ -102,9 +95,7 @@ func TestDefaults(t *testing.T) {
 	want := defaults()
 	want.File = file
 	got.Values = nil // TestValues
-	if !reflect.DeepEqual(got, want) {
-		t.Errorf("got  %+v\nwant %+v", got, want)
-	}
+	assert.Equal(t, want, got)
 }
 
 // Every key can be given, and every value arrives.
@@ -187,9 +178,7 @@ services:
 		},
 	}
 	got.Values = nil // TestValues
-	if !reflect.DeepEqual(got, want) {
-		t.Errorf("got  %+v\nwant %+v", got, want)
-	}
+	assert.Equal(t, want, got)
 }
 
 func TestNodeDefaultsToHostName(t *testing.T) {
@@ -261,13 +250,9 @@ func TestValues(t *testing.T) {
 	for key, want := range map[string]string{
 		"lease": "1s", "restart_lease": "10s", "watch_config": "true", "services.web.buckets": "16", "services.web.hash": "sourceip",
 	} {
-		if got := cfg.Values[key].Text; got != want {
-			t.Errorf("%s: %q, want %q", key, got, want)
-		}
+		assert.Equal(t, want, cfg.Values[key].Text, key)
 	}
-	if !cfg.WatchConfig {
-		t.Error("watch_config: true is read as false")
-	}
+	assert.True(t, cfg.WatchConfig, "watch_config: true is read as false")
 	t.Setenv("EARSHOT_WATCH_CONFIG", "perhaps")
 	if _, err := Load(cfg.File); err == nil || !strings.Contains(err.Error(), `watch_config: "perhaps" is neither true nor false`) {
 		t.Errorf("got %v", err)
@@ -276,7 +261,5 @@ func TestValues(t *testing.T) {
 
 func TestLongestServiceName(t *testing.T) {
 	assert.NoError(t, checkServiceName(strings.Repeat("a", maxServiceName)))
-	if err := checkServiceName(strings.Repeat("a", maxServiceName+1)); err == nil {
-		t.Error("accepted")
-	}
+	assert.Error(t, checkServiceName(strings.Repeat("a", maxServiceName+1)), "accepted")
 }

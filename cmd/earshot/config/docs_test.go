@@ -19,9 +19,7 @@ func TestEveryKeyIsDocumented(t *testing.T) {
 		"Health checks": names(checkKeys()), "Hooks": names(hookKeys()),
 	} {
 		_, text, found := strings.Cut(string(page), "\n## "+section+"\n")
-		if !found {
-			t.Fatalf("docs/config.md has no section %q", section)
-		}
+		require.True(t, found, "docs/config.md has no section %q", section)
 		text, _, _ = strings.Cut(text, "\n## ")
 		documented := firstColumn(text)
 		for _, name := range keys {

@@ -2,11 +2,11 @@ package config
 
 import (
 	"net/netip"
-	"reflect"
 	"strings"
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"earshot/cmd/earshot/cmdtest"
@@ -46,9 +46,7 @@ func TestEnvironment(t *testing.T) {
 	web.Ports, web.Buckets, web.MAC, web.Drain = []string{"tcp/80", "udp/80"}, 16, "01:00:5e:01:01:01", 5*time.Second
 	got.Values = nil // TestValues
 	web.Balance, web.QuorumLoss, web.OnFail = "load", "fence", "drain"
-	if !reflect.DeepEqual(got, want) {
-		t.Errorf("got  %+v\nwant %+v", got, want)
-	}
+	assert.Equal(t, want, got)
 }
 
 // Variables write "-" and "." in the name of a service as "_". A service that the file does
@@ -85,9 +83,7 @@ func TestBadEnvironment(t *testing.T) {
 			cmdtest.ClearEnv(t)
 			t.Setenv(tt.name, tt.value)
 			_, err := Load(cmdtest.WriteConfig(t, cmdtest.SmallConfig))
-			if err == nil || !strings.Contains(err.Error(), tt.want) {
-				t.Errorf("got %v\nwant %s", err, tt.want)
-			}
+			assert.ErrorContains(t, err, tt.want)
 		})
 	}
 }

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"earshot/cmd/earshot/cmdtest"
@@ -21,9 +22,7 @@ func TestEveryLiveKeyIsLive(t *testing.T) {
 	for key, want := range map[string]api.Effect{
 		"lease": 0, "services.my.web.interface": api.AfterReload, "services.my.web.drain": api.AfterApply,
 	} {
-		if got := cfg.Values[key].Effect; got != want {
-			t.Errorf("%s: effect %d, want %d", key, got, want)
-		}
+		assert.Equal(t, want, cfg.Values[key].Effect, "%s: effect", key)
 	}
 	page, err := os.ReadFile("../../../docs/config.md")
 	require.NoError(t, err)

@@ -1,9 +1,9 @@
 package config
 
 import (
-	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"earshot/internal/servicetext"
@@ -22,7 +22,5 @@ func TestLastNodeIsOnlyForEqualPeers(t *testing.T) {
 		t.Errorf("after the undo: %q, %v", undone.QuorumLoss, err)
 	}
 	_, _, err = Change(one, []string{"quorum_loss=last_node"})
-	if err == nil || !strings.Contains(err.Error(), "does not go with active: one") {
-		t.Errorf("both: %v", err)
-	}
+	assert.ErrorContains(t, err, "does not go with active: one", "both")
 }

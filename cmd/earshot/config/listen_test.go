@@ -5,6 +5,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+
 	"earshot/cmd/earshot/hint"
 	"earshot/raftstore/cluster"
 )
@@ -51,8 +53,6 @@ func TestIPVersion(t *testing.T) {
 		"192.0.2.1:7440 n2:7440": 4, "[2001:db8::1]:7440": 6, "n1:7440": 0, "192.0.2.1:7440 [2001:db8::1]:7440 192.0.2.2:7440": 0,
 	} {
 		got := IPVersion(strings.Fields(peers)...)
-		if got != want {
-			t.Errorf("%s: %d, want %d", peers, got, want)
-		}
+		assert.Equal(t, want, got, peers)
 	}
 }

@@ -75,9 +75,7 @@ func roundTrip(t *testing.T, settings []string) {
 	fresh, _, _ := ParseService("web", []string{"address: 192.0.2.20", "interface: eth9", "ports: 80"})
 	was := set(fresh, "on_fail=", "quorum_loss=", "grace=")
 	is := set(was, settings...)
-	if len(servicetext.Changed(was, is)) == 0 {
-		t.Fatal("the plan shows no change")
-	}
+	require.NotEmpty(t, servicetext.Changed(was, is), "the plan shows no change")
 	same("undo", set(is, servicetext.Undo(&was, &is)[4:]...), was)
 	same("undo of the undo", set(was, servicetext.Undo(&is, &was)[4:]...), is)
 

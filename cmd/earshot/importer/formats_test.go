@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+
+	"earshot/internal/devtools/testenv"
 )
 
 // importCase is a small config, and what its result must and must not contain.
@@ -41,14 +43,10 @@ func runCases(t *testing.T, rows []importCase) {
 			}
 			config, all := result(t, "", files...)
 			for _, want := range c.want {
-				if !strings.Contains(all, want) {
-					t.Errorf("missing: %s", want)
-				}
+				testenv.Contains(t, all, want)
 			}
 			for _, not := range c.not {
-				if strings.Contains(all, not) {
-					t.Errorf("unwanted: %s", not)
-				}
+				testenv.NotContains(t, all, not)
 			}
 			if err := accepted(t, completed(config)); config != "" && err != nil {
 				t.Errorf("the agent refuses it: %v", err)

@@ -5,6 +5,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/stretchr/testify/assert"
 )
 
 func instanceWith(address, lines string) string {
@@ -75,15 +77,11 @@ func TestATakeoverRefusesWhatNoEditCanSettle(t *testing.T) {
 		"1 MiB":         strings.Repeat("#", MaxSize+1),
 	} {
 		_, err := takeOver(text, File{"keepalived.conf", text})
-		if err == nil || !strings.Contains(err.Error(), want) {
-			t.Errorf("want %q: %v", want, err)
-		}
+		assert.ErrorContains(t, err, want)
 	}
 	unreadable := errors.New("unreadable")
 	_, err := TakeOver(File{"keepalived.conf", "include x\n"}, "", func(string, string) ([]File, error) { return nil, unreadable })
-	if !errors.Is(err, unreadable) {
-		t.Errorf("an include that cannot be read: %v", err)
-	}
+	assert.ErrorIs(t, err, unreadable, "an include that cannot be read")
 }
 
 func TestTakeOverAsOneKeepsASiteActivePassive(t *testing.T) {

@@ -7,6 +7,7 @@ import (
 	"earshot/cmd/earshot/cmdtest"
 	"earshot/coordinator/api"
 	"earshot/coordinator/web"
+	"earshot/internal/devtools/testenv"
 	"earshot/internal/warning"
 )
 
@@ -43,8 +44,6 @@ func TestAStandbyThatCannotServeSaysWhetherOneIsLeft(t *testing.T) {
 		s := withRoles(api.RoleActive, api.RoleStandby)
 		s.Services[0].Nodes[1].Unfit = unfit
 		s.Details = []api.Warning{warning.Unfit("db", "status is 503").On("n3")}
-		if text := Status(s, View{}); !strings.Contains(text, want) {
-			t.Error(text)
-		}
+		testenv.Contains(t, Status(s, View{}), want)
 	}
 }

@@ -9,6 +9,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"earshot/cmd/earshot/hint"
@@ -83,9 +84,7 @@ func TestDrainWatchIsPatient(t *testing.T) {
 		var out bytes.Buffer
 		d := DrainWatch{Node: "n2", W: &out, Ask: ask}
 		require.NoError(t, d.Run(t.Context()))
-		if want := "web: 3 connections left\nn2 has drained: 3 connections finished, none dropped. You can switch it off.\n"; out.String() != want {
-			t.Errorf("got %q\nwant %q", out.String(), want)
-		}
+		assert.Equal(t, "web: 3 connections left\nn2 has drained: 3 connections finished, none dropped. You can switch it off.\n", out.String())
 	})
 }
 
@@ -166,8 +165,6 @@ func TestDrainWatchInterrupted(t *testing.T) {
 			t.Errorf("got %v, hint %q", err, hint.For(err))
 		}
 		// One line, which ends before the error is printed.
-		if want := "\rweb: 3 connections left\x1b[K\n"; out.String() != want {
-			t.Errorf("got %q", out.String())
-		}
+		assert.Equal(t, "\rweb: 3 connections left\x1b[K\n", out.String())
 	})
 }

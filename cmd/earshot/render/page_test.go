@@ -10,6 +10,7 @@ import (
 	"earshot/cmd/earshot/cmdtest"
 	"earshot/coordinator/api"
 	"earshot/coordinator/web"
+	"earshot/internal/devtools/testenv"
 )
 
 func pageOf(s api.Status, you map[string]web.You) string {
@@ -74,9 +75,7 @@ func TestCommandsInWarningsStandOut(t *testing.T) {
 	s.Warnings = []string{"start it, or `earshot forget` it", "a lonely ` stays", "`<b>` is text"}
 	page := pageOf(s, nil)
 	for _, want := range []string{"<li>start it, or <code>earshot forget</code> it</li>", "<li>a lonely ` stays</li>", "<li><code>&lt;b&gt;</code> is text</li>"} {
-		if !strings.Contains(page, want) {
-			t.Errorf("%q is missing", want)
-		}
+		testenv.Contains(t, page, want)
 	}
 }
 
@@ -128,9 +127,7 @@ func TestThePageSaysWhoAnswersItsReader(t *testing.T) {
 		"web": {Client: "192.0.2.7", Node: "n2", Bucket: &bucket}, "dns": {Client: "192.0.2.7"},
 	})
 	for _, want := range []string{"<strong>n2</strong> serves you (192.0.2.7)", "serves you (192.0.2.7) depends on the ports"} {
-		if !strings.Contains(page, want) {
-			t.Errorf("%q is missing", want)
-		}
+		testenv.Contains(t, page, want)
 	}
 }
 

@@ -5,6 +5,7 @@ import (
 	"io"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 )
 
@@ -16,7 +17,5 @@ func TestScreenRedraws(t *testing.T) {
 		require.NoError(t, s.Draw(func(w io.Writer) error { _, err := io.WriteString(w, text); return err }))
 	}
 	want := "\x1b[2J\x1b[Hlong line\x1b[K\nsecond\x1b[K\n\x1b[J" + "\x1b[Hshort\x1b[K\n\x1b[J"
-	if out.String() != want {
-		t.Errorf("got %q", out.String())
-	}
+	assert.Equal(t, want, out.String())
 }

@@ -11,6 +11,7 @@ import (
 	"earshot/coordinator/protocol"
 	"earshot/coordinator/status"
 	"earshot/hashmode"
+	"earshot/internal/devtools/testenv"
 	"earshot/internal/warning"
 )
 
@@ -209,9 +210,7 @@ func TestStatusTellsOfXDP(t *testing.T) {
 		t.Error(text)
 	}
 	s.Nodes[2].Foreign = 1_000_000
-	if text := Status(s, View{}); !strings.Contains(text, "\nn3: 1000000 frames a second") {
-		t.Error(text)
-	}
+	testenv.Contains(t, Status(s, View{}), "\nn3: 1000000 frames a second")
 }
 
 // What several nodes warn of alike stands there once.
@@ -219,9 +218,7 @@ func TestAWarningOfSeveralNodesIsOne(t *testing.T) {
 	s := cmdtest.ThreeNodes()
 	s.Nodes[1].Problems, s.Nodes[2].Problems = []string{"service web: old"}, []string{"service web: old", "new"}
 	s.Warnings = []string{"n2: service web: old", "n3: service web: old", "n3: new", "service web: old"}
-	if text := Status(s, View{}); !strings.Contains(text, "  ! n2, n3: service web: old\n  ! n3: new\n  ! service web: old\n") {
-		t.Error(text)
-	}
+	testenv.Contains(t, Status(s, View{}), "  ! n2, n3: service web: old\n  ! n3: new\n  ! service web: old\n")
 }
 
 func TestAnIgnoredConfigEntryIsNamedOnce(t *testing.T) {
@@ -252,9 +249,7 @@ func TestOneReasonForSeveralServicesIsOneFault(t *testing.T) {
 func TestOnProbationTheServerCanServe(t *testing.T) {
 	s := nodeHeld()
 	s.Services[1].Nodes[1].Unfit = "connection refused"
-	if text := Status(s, View{}); strings.Contains(text, "cannot serve\n") {
-		t.Error(text)
-	}
+	testenv.NotContains(t, Status(s, View{}), "cannot serve\n")
 }
 
 // A failed node keeps its buckets in the map while no other node can take them.
@@ -262,7 +257,5 @@ func TestNobodyTakesOverBucketsWithoutAnOwner(t *testing.T) {
 	s := nodeFailed()
 	s.Services[1].Nodes[2].Own = s.Services[1].Ownerless
 	text := Status(s, View{Verbose: true})
-	if strings.Contains(text, "taking over") {
-		t.Error(text)
-	}
+	testenv.NotContains(t, text, "taking over")
 }

@@ -10,6 +10,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"earshot/coordinator/health"
@@ -62,9 +63,7 @@ func TestEachPortGetsACheckOrAReason(t *testing.T) {
 
 func TestOfALongRangeTheFirstPortCounts(t *testing.T) {
 	single, skipped := singlePorts([]string{"tcp/8000-8002", "udp/10000-20000", "tcp/65535"})
-	if got := fmt.Sprint(single, skipped); got != "[tcp/8000 tcp/8001 tcp/8002 udp/10000 tcp/65535] [udp/10001-20000]" {
-		t.Error(got)
-	}
+	assert.Equal(t, "[tcp/8000 tcp/8001 tcp/8002 udp/10000 tcp/65535] [udp/10001-20000]", fmt.Sprint(single, skipped))
 }
 
 func TestTheStrictestHTTPCheckThatPassesIsChosen(t *testing.T) {
@@ -184,15 +183,11 @@ func TestNoRequestRisksALockout(t *testing.T) {
 		{port: 25, at: vip.String(), want: true},
 	} {
 		at := netip.MustParseAddr(tt.at)
-		if got := serverAt(tt.port, "0.0.0.0").mayAsk(at); got != tt.want {
-			t.Errorf("%+v: %v", tt, got)
-		}
+		assert.Equal(t, tt.want, serverAt(tt.port, "0.0.0.0").mayAsk(at), "%+v", tt)
 	}
 	contained := serverAt(3306, "0.0.0.0")
 	contained.behind.Sight = container.Seen
-	if contained.mayAsk(loopback(vip)) {
-		t.Error("a container is asked, to which no request comes from loopback")
-	}
+	assert.False(t, contained.mayAsk(loopback(vip)), "a container is asked, to which no request comes from loopback")
 }
 
 func TestNoRequestGoesThroughAProxyToAServerThatLocksOut(t *testing.T) {
@@ -202,15 +197,11 @@ func TestNoRequestGoesThroughAProxyToAServerThatLocksOut(t *testing.T) {
 	} {
 		s := serverAt(3306, "0.0.0.0")
 		s.program = program
-		if got := s.mayAsk(at); got != want {
-			t.Errorf("%s: %v", program, got)
-		}
+		assert.Equal(t, want, s.mayAsk(at), program)
 	}
 	mail := serverAt(25, "0.0.0.0")
 	mail.program = "haproxy"
-	if !mail.mayAsk(at) {
-		t.Error("a proxy of a server that locks nobody out is not asked")
-	}
+	assert.True(t, mail.mayAsk(at), "a proxy of a server that locks nobody out is not asked")
 }
 
 func TestWhichSocketsAreOneServer(t *testing.T) {

@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"earshot/cmd/earshot/cmdtest"
@@ -45,9 +46,7 @@ func TestHostsGetTheDefaultPort(t *testing.T) {
 	for typed, want := range map[string]string{
 		"fd00::11": "[fd00::11]:7440", "[fd00::11]": "[fd00::11]:7440", "[fd00::11]:9": "[fd00::11]:9", "n1": "n1:7440", "10.0.0.1:9": "10.0.0.1:9",
 	} {
-		if got := withPort(typed); got != want {
-			t.Errorf("%s: %s, want %s", typed, got, want)
-		}
+		assert.Equal(t, want, withPort(typed), typed)
 	}
 }
 

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"earshot/cmd/earshot/config"
@@ -76,9 +77,7 @@ func TestCompleteRedirectsLocalClientsOnlyInTheVersionOfListen(t *testing.T) {
 	d := migrationOf(t, "  web: {address: \"fd00::20\", interface: lo, local_clients: redirect}\n").cfg.Services[0]
 	for own, redirects := range map[string]bool{"fd00::11": true, "10.0.0.11": false} {
 		entry, _ := listening{}.complete(d, nil, nil, netip.MustParseAddr(own))
-		if slices.Contains(entry.lines, "local_clients: redirect") != redirects {
-			t.Errorf("listen %s: %q", own, entry.lines)
-		}
+		assert.Equal(t, redirects, slices.Contains(entry.lines, "local_clients: redirect"), "listen %s: %q", own, entry.lines)
 	}
 }
 

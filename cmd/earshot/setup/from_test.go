@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"earshot/cmd/earshot/config"
@@ -77,9 +78,7 @@ func TestTheServersThatNoServiceNames(t *testing.T) {
 		service cluster.Definition
 		want    string
 	}{{web, "[tcp/7001 udp/7002]"}, {closed, "[]"}, {one, "[]"}} {
-		if got := fmt.Sprint(l.others([]cluster.Definition{c.service})); got != c.want {
-			t.Errorf("%+v: %s, want %s", c.service, got, c.want)
-		}
+		assert.Equal(t, c.want, fmt.Sprint(l.others([]cluster.Definition{c.service})), "%+v", c.service)
 	}
 }
 
@@ -102,7 +101,5 @@ func TestABackupRunsNoProgramOfTheMaster(t *testing.T) {
       - {tcp: "127.0.0.1:80"}
       - {socket: tcp/80}
 `
-	if got != want {
-		t.Errorf("got\n%s\nwant\n%s", got, want)
-	}
+	assert.Equal(t, want, got)
 }

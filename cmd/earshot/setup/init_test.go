@@ -3,8 +3,9 @@ package setup
 import (
 	"net"
 	"net/netip"
-	"reflect"
 	"testing"
+
+	"github.com/stretchr/testify/assert"
 
 	"earshot/nft/spec"
 )
@@ -17,9 +18,7 @@ func TestInitAcceptsAnAddressWithAPort(t *testing.T) {
 		"fd00::20":         {Address: "fd00::20", Ports: []string{"443"}},
 		"192.168.56.20/24": {Address: "192.168.56.20/24", Ports: []string{"443"}},
 	} {
-		if got := (First{Address: typed, Ports: []string{"443"}}).withPortApart(); !reflect.DeepEqual(got, want) {
-			t.Errorf("%s: %+v, want %+v", typed, got, want)
-		}
+		assert.Equal(t, want, (First{Address: typed, Ports: []string{"443"}}).withPortApart(), typed)
 	}
 }
 

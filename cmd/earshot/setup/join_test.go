@@ -5,6 +5,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+
 	"earshot/coordinator/api"
 )
 
@@ -15,9 +17,7 @@ func TestANewNodeSaysWhatItCannotServe(t *testing.T) {
 		{Name: "web", Nodes: []api.ShareStatus{{Name: "n1", Unfit: "status is 404"}, {Name: "n3", Unfit: "connection refused"}}},
 		{Name: "dns", Nodes: []api.ShareStatus{{Name: "n3"}}},
 	}})
-	if want := "warning    it cannot serve web: connection refused\n"; out.String() != want {
-		t.Errorf("%q, want %q", out.String(), want)
-	}
+	assert.Equal(t, "warning    it cannot serve web: connection refused\n", out.String())
 }
 
 // Who typed `earshot init` on two machines and then joins one to the other must learn that they are two

@@ -6,6 +6,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+
 	"earshot/cmd/earshot/config"
 )
 
@@ -23,9 +25,7 @@ services:
 `
 	fresh := file{by: "join", node: "n3", listen: "eth1", peers: []string{"192.0.2.1"}, keyFile: config.DefaultKeyFile}.text()
 	merged, kept, dropped := mergeConfig([]byte(old), fresh, []offer{{Name: "web", Address: netip.MustParseAddr("192.0.2.20")}})
-	if got := fmt.Sprint(kept, dropped); got != "[http weight hooks service web] [data_dir service other]" {
-		t.Errorf("kept and dropped: %s", got)
-	}
+	assert.Equal(t, "[http weight hooks service web] [data_dir service other]", fmt.Sprint(kept, dropped), "kept and dropped")
 	for text, want := range map[string]bool{
 		"node: n3": true, "0.0.0.0:9000": true, "weight: 3 # the large one": true, "on_gain": true, "exec: /bin/true": true,
 		"192.0.2.9": false, "7441": false, "192.0.2.22": false, "first": false,

@@ -10,6 +10,7 @@ import (
 	"path/filepath"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"earshot/coordinator/api"
@@ -32,9 +33,7 @@ func TestAnAgentThatDoesNotKnowAKeyIsAnOldNode(t *testing.T) {
 		agent.Start()
 		got := tooNew(t.Context(), api.NewClient(socket), cluster.Definition{Name: "ntp", UDPRepeat: true}, "udp_")
 		agent.Close()
-		if got != want {
-			t.Errorf("after %q, the service is too new: %v", refusal, got)
-		}
+		assert.Equal(t, want, got, "after %q, the service is too new", refusal)
 	}
 }
 
@@ -58,8 +57,6 @@ func TestANewServiceGetsLastNodeUnlessAnAgentIsOlder(t *testing.T) {
 		agent.Start()
 		got := Machine{Out: io.Discard}.quorumLoss(t.Context(), api.NewClient(socket), cluster.Definition{Name: "web"})
 		agent.Close()
-		if got != tt.want {
-			t.Errorf("%s: %q, want %q", name, got, tt.want)
-		}
+		assert.Equal(t, tt.want, got, name)
 	}
 }

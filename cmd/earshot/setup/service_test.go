@@ -3,6 +3,8 @@ package setup
 import (
 	"fmt"
 	"testing"
+
+	"github.com/stretchr/testify/assert"
 )
 
 func TestTheLogSaysWhyTheAgentDidNotStart(t *testing.T) {
@@ -12,8 +14,6 @@ func TestTheLogSaysWhyTheAgentDidNotStart(t *testing.T) {
 		"earshot: old\ntime=1 level=WARN msg=\"cannot start yet\" reason=\"open \\\"x\\\": in use\" hint=\"\"\ntime=2 level=INFO msg=stopping\n": `open "x": in use`,
 		"time=1 level=WARN msg=\"cannot start yet\" reason=busy\nearshot: bind: in use\nhint: stop it\n":                                         "bind: in use",
 	} {
-		if got := fmt.Sprint(errorIn(log)); got != want {
-			t.Errorf("%q: %s, want %s", log, got, want)
-		}
+		assert.Equal(t, want, fmt.Sprint(errorIn(log)), "%q", log)
 	}
 }

@@ -3,6 +3,8 @@ package active_test
 import (
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+
 	"earshot/coordinator/coordtest"
 	"earshot/coordinator/internal/active"
 	"earshot/internal/cause"
@@ -51,27 +53,19 @@ func TestWhoMayBeActiveO4O7(t *testing.T) {
 	}
 	st := role(cluster.Definition{Fallback: cluster.FallbackRefuse})
 	st.Nodes["a"] = notReady(cause.StopText, nil)
-	if active.May(st, "a", "db") {
-		t.Error("a node may serve while the service refuses all clients")
-	}
+	assert.False(t, active.May(st, "a", "db"), "a node may serve while the service refuses all clients")
 }
 
 func TestAllAddressesOfARoleWaitForAFormerOwnerO10(t *testing.T) {
 	st := role(cluster.Definition{})
-	if active.Waits(st, "db") {
-		t.Error("db waits without a former owner")
-	}
+	assert.False(t, active.Waits(st, "db"), "db waits without a former owner")
 	admin := st.Services["admin"]
 	admin.Map = coordtest.MapOf(cluster.Slot{Owner: "a", FormerOwners: []string{"b"}})
 	st.Services["admin"] = admin
-	if !active.Waits(st, "db") {
-		t.Error("db does not wait for the former owner of admin")
-	}
+	assert.True(t, active.Waits(st, "db"), "db does not wait for the former owner of admin")
 	if !active.Stops(admin, "b") || active.Stops(admin, "a") {
 		t.Error("b must stop, and no other node")
 	}
 	admin.Active = ""
-	if active.Stops(admin, "b") {
-		t.Error("b must stop although all nodes are active")
-	}
+	assert.False(t, active.Stops(admin, "b"), "b must stop although all nodes are active")
 }

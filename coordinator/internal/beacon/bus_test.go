@@ -9,6 +9,8 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+
 	"earshot/nft/spec"
 	"earshot/raftstore/cluster"
 )
@@ -131,14 +133,10 @@ func TestWhatABusRemembersOfAPeerG3(t *testing.T) {
 		}
 		time.Sleep(f.to.pace.Window())
 		_ = f.from.SendTest(vip)
-		if !f.to.Rejoined().Equal(time.Now()) {
-			t.Error("the partition has not ended")
-		}
+		assert.True(t, f.to.Rejoined().Equal(time.Now()), "the partition has not ended")
 		_ = f.from.SendTest(vip)
 		time.Sleep(time.Second)
-		if !f.to.LastHeard("a").Equal(time.Now()) {
-			t.Error("LastHeard does not read the waiting beacon")
-		}
+		assert.True(t, f.to.LastHeard("a").Equal(time.Now()), "LastHeard does not read the waiting beacon")
 		for _, member := range []string{"a", "c"} {
 			f.to.Prune(&cluster.State{Nodes: map[string]cluster.Node{"n": {ServerID: member}}})
 			if heard := f.to.HeardLately("a"); heard != (member == "a") || len(f.to.contacts) > 0 {

@@ -3,6 +3,8 @@ package beacon
 import (
 	"testing"
 	"time"
+
+	"github.com/stretchr/testify/assert"
 )
 
 func TestWhichBeaconEndsAPartitionG3(t *testing.T) {
@@ -19,8 +21,6 @@ func TestWhichBeaconEndsAPartitionG3(t *testing.T) {
 		"the agent has restarted": {pause: time.Minute, next: Mark{8, 200}, want: false},
 	} {
 		last := lastBeacon{Mark: Mark{7, 100}, came: now.Add(-c.pause)}
-		if got := last.endsPartition(now, c.next, pace); got != c.want {
-			t.Errorf("%s: %v", name, got)
-		}
+		assert.Equal(t, c.want, last.endsPartition(now, c.next, pace), name)
 	}
 }

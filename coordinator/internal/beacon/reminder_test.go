@@ -5,6 +5,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/stretchr/testify/assert"
 )
 
 func TestANodeFromThePastIsRemindedV1(t *testing.T) {
@@ -31,9 +33,7 @@ func TestANodeFromThePastIsRemindedV1(t *testing.T) {
 				t.Errorf("%s: a has %v, b has %v, and c is %d", name, a.last, b.last, third.cfg.Process.Load())
 			}
 			time.Sleep(a.pace.Suspect())
-			if a.reminders(time.Now()) != "" {
-				t.Errorf("%s: the reminders go on", name)
-			}
+			assert.Empty(t, a.reminders(time.Now()), "%s: the reminders go on", name)
 			time.Sleep(time.Minute)
 			before := b.cfg.Process.Load()
 			a.receive(recorded, Direct)
@@ -53,9 +53,7 @@ func TestWhichBeaconsNeedAReminderV1(t *testing.T) {
 	}
 	m := busOf("a", 1)
 	m.hearReminders(later, Beacon{Server: "b", reminders: "cut"})
-	if m.reminders(later) != "" {
-		t.Error("a reminder without a reason")
-	}
+	assert.Empty(t, m.reminders(later), "a reminder without a reason")
 	for i := range 2 * maxReminders {
 		m.last[fmt.Sprint(i)] = lastBeacon{ignoredAt: time.Now().Add(time.Hour)}
 	}

@@ -6,6 +6,8 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+
 	"earshot/nft/spec"
 )
 
@@ -50,9 +52,7 @@ func TestStallFieldIsEncodedAfterReleasedBytesG3(t *testing.T) {
 		older := b.encode(key, nil)
 		b.stalled = 7 * time.Second
 		message := b.encode(key, nil)
-		if string(message[:len(older)]) != string(older) {
-			t.Errorf("%x does not begin with %x", message, older)
-		}
+		assert.Equal(t, string(older), string(message[:len(older)]), "%x does not begin with %x", message, older)
 		got, _ := decode(append(message, 0, 0), key)
 		if got.stalled != b.stalled || got.promises != promises {
 			t.Errorf("%+v comes back as %+v", b, got)

@@ -11,6 +11,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"earshot/internal/devtools/testenv"
 	"earshot/internal/warning"
 	"earshot/raftstore/cluster"
 )
@@ -113,9 +114,7 @@ func TestTheRecordOutlastsARestart(t *testing.T) {
 
 func TestANoteShowsAnEditFromBeforeTheRecord(t *testing.T) {
 	entries := []cluster.Definition{web(ports("tcp/443", "tcp/80"))}
-	if note := Note("n1", entries, stateWith(), "web"); !strings.Contains(note, "of n1 has other values for ports,") {
-		t.Errorf("the note is %q", note)
-	}
+	testenv.Contains(t, Note("n1", entries, stateWith(), "web"), "of n1 has other values for ports,")
 	if note := Note("n1", []cluster.Definition{web()}, stateWith(), "web") + Note("n1", entries, stateWith(), "dns"); note != "" {
 		t.Errorf("without a difference, the note is %q", note)
 	}

@@ -8,6 +8,8 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+
 	"earshot/coordinator/api"
 	"earshot/coordinator/hook"
 	"earshot/internal/warning"
@@ -107,9 +109,7 @@ func TestTheStatusIsAskedForOnlyWithAHook(t *testing.T) {
 			})
 		}()
 		synctest.Wait()
-		if asked {
-			t.Error("it asks without a hook")
-		}
+		assert.False(t, asked, "it asks without a hook")
 		close(hooks.set)
 		if err := <-done; err != nil || len(hooks.pages) != 1 {
 			t.Fatalf("%v, %+v", err, hooks.pages)

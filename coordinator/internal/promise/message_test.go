@@ -2,8 +2,9 @@ package promise
 
 import (
 	"bytes"
-	"slices"
 	"testing"
+
+	"github.com/stretchr/testify/assert"
 )
 
 func TestThePromisesOfALargeClusterFitIntoBeacons(t *testing.T) {
@@ -18,9 +19,7 @@ func TestThePromisesOfALargeClusterFitIntoBeacons(t *testing.T) {
 			t.Fatalf("%d bytes are %+v, %v", len(part), one, ok)
 		}
 	}
-	if !slices.Equal(got, m.promised) {
-		t.Errorf("promises %v", got)
-	}
+	assert.Equal(t, m.promised, got, "promises")
 }
 
 func FuzzMessage(f *testing.F) {

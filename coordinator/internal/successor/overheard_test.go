@@ -5,6 +5,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+
 	"earshot/nft/spec"
 )
 
@@ -46,7 +48,5 @@ func TestAFloodFillsNoMemoryAndHidesNoClientForLongL2(t *testing.T) {
 	later := began.Add(2 * spec.LongestKept)
 	o.observe(spec.KeptPacket{Kind: spec.KeptSYN}, later)
 	o.observe(spec.KeptPacket{Kind: spec.KeptEnd}, later)
-	if !o.served.Equal(later) {
-		t.Error("a later connection does not count")
-	}
+	assert.True(t, o.served.Equal(later), "a later connection does not count")
 }

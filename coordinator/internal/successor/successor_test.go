@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"earshot/coordinator/coordtest"
@@ -171,9 +172,7 @@ func TestANodeReleasesNothingFromItsPeersClaimK4(t *testing.T) {
 		l.noteClaim(c.before)
 		l.observe(syn, now)
 		l.noteClaim(c.after)
-		if ids := l.release(now); len(ids) != c.want {
-			t.Errorf("%s: released %v", name, ids)
-		}
+		assert.Len(t, l.release(now), c.want, "%s: released", name)
 	}
 }
 
@@ -199,9 +198,7 @@ func TestASuccessorReleasesNothingFromALastNodesClaimK4(t *testing.T) {
 		later.Nodes["n1"] = dead
 		l.follow(viewOf(later, buckets))
 		ids := l.release(now)
-		if len(ids) != c.want {
-			t.Errorf("%s: released %v", name, ids)
-		}
+		assert.Len(t, ids, c.want, "%s: released", name)
 	}
 }
 
@@ -213,9 +210,7 @@ func TestARepeatedSYNPassesOnceK3(t *testing.T) {
 	l.observe(syn, now)
 	syn.ID++
 	l.observe(syn, now)
-	if ids := l.release(now); len(ids) != 1 {
-		t.Errorf("released %v", ids)
-	}
+	assert.Len(t, l.release(now), 1, "released")
 }
 
 // This node's map lags. The owner that it knows is dead already, and a third node answers the SYN.
@@ -230,9 +225,7 @@ func TestASYNThatAThirdNodeMayHaveAnsweredNeverPassesK4(t *testing.T) {
 	require.NoError(t, err)
 	l.follow(viewOf(later, hashmode.Set{}))
 	l.follow(viewOf(later, theirs))
-	if ids := l.release(now); len(ids) > 0 {
-		t.Errorf("released %v", ids)
-	}
+	assert.Empty(t, l.release(now), "released")
 }
 
 // A former owner answers until it has released the bucket. Its drain ends, and then the owner dies.
@@ -246,9 +239,7 @@ func TestASYNThatAFormerOwnerMayHaveAnsweredNeverPassesK4(t *testing.T) {
 	l.follow(viewOf(moving, hashmode.Set{}))
 	l.observe(syn, now)
 	l.follow(viewOf(moving.WithFailed("n2"), theirs))
-	if ids := l.release(now); len(ids) > 0 {
-		t.Errorf("released %v", ids)
-	}
+	assert.Empty(t, l.release(now), "released")
 }
 
 // One of two nodes may itself be the one that is cut off.
@@ -289,9 +280,7 @@ func TestTicklesWaitForTheGraceAndAreRepeatedK5(t *testing.T) {
 			sent = append(sent, after)
 		}
 	}
-	if fmt.Sprint(sent) != "[0s 1s 2s 3s]" {
-		t.Errorf("tickled after %v", sent)
-	}
+	assert.Equal(t, "[0s 1s 2s 3s]", fmt.Sprint(sent), "tickled after %v", sent)
 }
 
 // A flood cannot make the table grow. It has the newest connections.

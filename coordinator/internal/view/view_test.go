@@ -3,6 +3,8 @@ package view
 import (
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+
 	"earshot/raftstore/cluster"
 )
 
@@ -30,8 +32,6 @@ func TestAViewNeverGoesBackBehindItsFloor(t *testing.T) {
 	} {
 		*log = step.log
 		v.Raise(step.raise)
-		if got := v.State().Index; got != step.want {
-			t.Errorf("%s: index %d, want %d", step.name, got, step.want)
-		}
+		assert.Equal(t, step.want, v.State().Index, "%s: index", step.name)
 	}
 }

@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 )
 
@@ -123,9 +124,7 @@ func TestPlanAgreesWithTheSource(t *testing.T) {
 		}
 	}
 	for name := range planned {
-		if declared[name] == "" {
-			t.Errorf("plan.go names %s, which does not exist", name)
-		}
+		assert.NotEmpty(t, declared[name], "plan.go names %s, which does not exist", name)
 	}
 	for name, file := range declared {
 		if strings.HasPrefix(name, "e2e.") && strings.HasPrefix(file, "kernels_") && !planned[name] {

@@ -81,9 +81,7 @@ func citations(t *testing.T, files []file) places {
 func TestEachRuleHasOneHeadingAndATest(t *testing.T) {
 	files := module(t)
 	explained, tested, cited := headings(files), tests(files), citations(t, files)
-	if len(cited) == 0 {
-		t.Fatal("no rule is cited")
-	}
+	require.NotEmpty(t, cited, "no rule is cited")
 	for _, c := range slices.Sorted(maps.Keys(cited)) {
 		if len(explained[c]) != 1 {
 			t.Errorf("%s cites rule %s, which needs one heading `// # %s: Title` in a doc.go, and has %v", cited[c][0], c, c, explained[c])

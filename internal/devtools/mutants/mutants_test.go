@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"earshot/internal/devtools/testenv"
@@ -217,9 +218,7 @@ func TestWaysToNameAPackage(t *testing.T) {
 		}
 	}
 	_, err := selectPackages("/src", targets, []string{"/elsewhere/vote"})
-	if err == nil || !strings.Contains(err.Error(), "outside of this checkout") {
-		t.Errorf("a package of another checkout: %v", err)
-	}
+	assert.ErrorContains(t, err, "outside of this checkout", "a package of another checkout")
 }
 
 func TestAnInterruptedRunLeavesNothing(t *testing.T) {

@@ -11,6 +11,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"earshot/internal/devtools/testenv"
@@ -113,8 +114,6 @@ func TestWhichChangesBreakThePromise(t *testing.T) {
 		"- package earshot/e2e/load: removed":                          false,
 		"- ./raftstore/cluster.CommandFormat: value changed from 5 to": false,
 	} {
-		if got := len(breaks(line)) > 0; got != want {
-			t.Errorf("%q breaks the promise: %v, want %v", line, got, want)
-		}
+		assert.Equal(t, want, len(breaks(line)) > 0, "%q breaks the promise", line)
 	}
 }

@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+
+	"github.com/stretchr/testify/assert"
 )
 
 // outcome records how a test would have ended.
@@ -19,9 +21,7 @@ func TestMissingSkipsButFailsInCI(t *testing.T) {
 		t.Setenv("CI", ci)
 		var got outcome
 		Missing(&got, "no %s", "nft")
-		if !strings.HasPrefix(got.text, want) {
-			t.Errorf("CI=%s: %q, want %q", ci, got.text, want)
-		}
+		assert.True(t, strings.HasPrefix(got.text, want), "CI=%s: %q, want %q", ci, got.text, want)
 	}
 }
 
@@ -34,9 +34,7 @@ func TestToolNamesWhatToDo(t *testing.T) {
 	} {
 		var got outcome
 		Tool(&got, name)
-		if !strings.HasPrefix(got.text, want) {
-			t.Errorf("%s: %q, want %q", name, got.text, want)
-		}
+		assert.True(t, strings.HasPrefix(got.text, want), "%s: %q, want %q", name, got.text, want)
 	}
 }
 

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"earshot/internal/devtools/testenv"
@@ -57,9 +58,7 @@ func TestTheSummaryHasEveryOutcome(t *testing.T) {
 			"FAILED: sample/broken\n", "undefined: missingName",
 			"    lint complains\n    exit status 1\n", "\nreplay: this way\n\n2 passed",
 		} {
-			if !strings.Contains(out, want) {
-				t.Errorf("no %q in\n%s", want, out)
-			}
+			testenv.Contains(t, out, want)
 		}
 		if !strings.HasSuffix(out, "\n2 passed, 4 failed, 2 skipped\n") || strings.Contains(out, "noise") {
 			t.Errorf("wrong last line, or output of a test that passed:\n%s", out)
@@ -70,9 +69,7 @@ func TestTheSummaryHasEveryOutcome(t *testing.T) {
 func TestSkipsAloneAreGreen(t *testing.T) {
 	r := newResults(new(bytes.Buffer))
 	r.addLine([]byte(`{"Action":"skip","Package":"p","Test":"TestA"}`))
-	if !r.summarize() {
-		t.Error("the run is red")
-	}
+	assert.True(t, r.summarize(), "the run is red")
 }
 
 // Each of the two steps waits for the other one, and the first has more output than a pipe holds.

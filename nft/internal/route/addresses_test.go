@@ -5,6 +5,7 @@ import (
 	"net/netip"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/vishvananda/netlink"
 
 	"earshot/nft/nfttest"
@@ -19,9 +20,7 @@ func TestDefaultGateway(t *testing.T) {
 			nfttest.Must(t, err)
 			return DefaultGateway(ifi, v6)
 		}
-		if got := gateway("eth1", false); got != nfttest.ClientAddr(false) {
-			t.Error(got)
-		}
+		assert.Equal(t, nfttest.ClientAddr(false), gateway("eth1", false))
 		if got := gateway("lo", false); got.IsValid() {
 			t.Error(got)
 		}

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"earshot/cmd/earshot/config"
@@ -53,9 +54,7 @@ func TestWhatTheSandboxRefuses(t *testing.T) {
 func TestALinkCountsByItsTarget(t *testing.T) {
 	link := filepath.Join(t.TempDir(), "link")
 	require.NoError(t, os.Symlink("/etc", link))
-	if got := resolved(link + "/missing/too"); got != "/etc/missing/too" {
-		t.Errorf("got %s", got)
-	}
+	assert.Equal(t, "/etc/missing/too", resolved(link+"/missing/too"))
 }
 
 func TestWhatStartsAtBoot(t *testing.T) {

@@ -8,6 +8,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+
 	"earshot/cmd/earshot/hint"
 	"earshot/coordinator/api"
 	"earshot/raftstore/cluster"
@@ -139,9 +141,7 @@ func TestPinAllHereWaitsForTheOtherNodes(t *testing.T) {
 		{name: "no status", services: begun, prepare: failing("Status"), err: errAgent.Error()},
 		{name: "connections drain", services: begun, prepare: func(a *fakeAgent) { draining(a, "", time.Minute) }, takes: time.Minute, changes: pinned},
 	})
-	if !slices.Equal(slices.Compact(counts), []int{4}) {
-		t.Errorf("it has counted %v connections", counts)
-	}
+	assert.Equal(t, []int{4}, slices.Compact(counts), "it has counted %v connections", counts)
 }
 
 func TestPinAllHereEndsWithItsContext(t *testing.T) {
@@ -250,7 +250,5 @@ func TestAwaitEndFollowsOnlyANodeThatHasHandedBack(t *testing.T) {
 		{name: "it gives up", services: begun, prepare: later(becomes(web())), err: "given up on n2", takes: time.Minute},
 		{name: "this node's agent ends", services: begun, prepare: later(failing("KnownServices")), takes: time.Minute},
 	})
-	if waits == 0 {
-		t.Error("it has not said that it waits")
-	}
+	assert.NotZero(t, waits, "it has not said that it waits")
 }

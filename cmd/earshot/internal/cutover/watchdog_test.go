@@ -9,6 +9,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"earshot/cmd/earshot/hint"
@@ -95,9 +96,7 @@ func TestServeIgnoresAnUpdateThatWasCutShort(t *testing.T) {
 }
 
 func TestIsWatchdogTakesNoCommandForOne(t *testing.T) {
-	if !IsWatchdog([]string{watchdogName}) {
-		t.Error("the watchdog runs as a command")
-	}
+	assert.True(t, IsWatchdog([]string{watchdogName}), "the watchdog runs as a command")
 	if IsWatchdog([]string{"earshot"}) || IsWatchdog([]string{watchdogName, "status"}) {
 		t.Error("a command runs as a watchdog")
 	}

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"earshot/hashmode"
@@ -148,9 +149,7 @@ func TestWhatFirewalldForgets(t *testing.T) {
 			"--info-service=http": "http\n  ports: 80/tcp\n", "--info-service=suite": "suite\n  ports: \n  includes: ssh http\n",
 		}
 		f := AskFirewalld(t.Context(), func(_ context.Context, args ...string) string { return answers[strings.Join(args[1:], " ")] })
-		if got := f.Forgets(t.Context(), packet("tcp/80")); got != c.forgets {
-			t.Errorf("%+v: got %v", c, got)
-		}
+		assert.Equal(t, c.forgets, f.Forgets(t.Context(), packet("tcp/80")), "%+v", c)
 	}
 }
 

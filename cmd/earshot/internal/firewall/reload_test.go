@@ -4,6 +4,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+
 	"earshot/internal/obstacle"
 )
 
@@ -59,9 +61,7 @@ func TestAReloadIsToldFromAClosedPortF1(t *testing.T) {
 			r.tables = append(r.tables, some...)
 		}
 		got := obstacleAt(r, c.port)
-		if !strings.HasPrefix(got, c.want) {
-			t.Errorf("%s: %q, want %q", name, got, c.want)
-		}
+		assert.True(t, strings.HasPrefix(got, c.want), "%s: %q, want %q", name, got, c.want)
 	}
 }
 
@@ -74,8 +74,6 @@ func TestTheCatchAllElementMayMatch(t *testing.T) {
 		`{"match": {"op": "==", "left": ` + state + `, "right": {"set": ["invalid", "*"]}}}, {"accept": null}`,
 	} {
 		got := obstacleAt(Rules{tables: nftTable("mine", "in", "input", rule)}, "tcp/80")
-		if got != "open" {
-			t.Errorf("%s: %s", rule, got)
-		}
+		assert.Equal(t, "open", got, rule)
 	}
 }

@@ -6,6 +6,7 @@ import (
 	"path/filepath"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"earshot/cmd/earshot/config"
@@ -18,9 +19,7 @@ func TestFinderListsTheAddressesOnlyOfARunningKeepalived(t *testing.T) {
 	f := &Finder{root: root}
 	assert := func(when, want string) {
 		t.Helper()
-		if got := fmt.Sprint(f.Addresses()); got != want {
-			t.Errorf("%s: %s, want %s", when, got, want)
-		}
+		assert.Equal(t, want, fmt.Sprint(f.Addresses()), when)
 	}
 	start := func(pid, program, address string) {
 		file := write(t, filepath.Join(root, pid+".conf"), instance("web", address))

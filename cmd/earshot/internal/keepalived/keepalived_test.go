@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"earshot/coordinator/health"
@@ -46,9 +47,7 @@ func TestImportReadsWhatTheRunningKeepalivedReads(t *testing.T) {
 		}
 	}
 	_, err := Daemon{arguments: []string{"-f", dir + "/other.conf"}}.Import(main)
-	if err == nil || !strings.Contains(err.Error(), "does not read") {
-		t.Errorf("another file: %v", err)
-	}
+	assert.ErrorContains(t, err, "does not read", "another file")
 }
 
 func TestAScriptThatNeedsKeepalivedIsATODO(t *testing.T) {
@@ -64,9 +63,7 @@ func TestAScriptThatNeedsKeepalivedIsATODO(t *testing.T) {
 	} {
 		script := write(t, t.TempDir()+"/check", "#!/bin/sh\n"+line+"\n")
 		todo := strings.Join(scriptFaults(health.Spec{Kind: "exec", Target: "/bin/sh " + script}), "\n")
-		if strings.Contains(todo, "controls or tests keepalived") != needs {
-			t.Errorf("%s: %q", line, todo)
-		}
+		assert.Equal(t, needs, strings.Contains(todo, "controls or tests keepalived"), "%s: %q", line, todo)
 	}
 }
 

@@ -11,6 +11,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"earshot/cmd/earshot/agent"
@@ -77,9 +78,7 @@ func (c watchdogCase) run(t *testing.T) {
 	if (err == nil) != (c.err == "") || err != nil && !strings.Contains(err.Error(), c.err) {
 		t.Errorf("error %v, want %q", err, c.err)
 	}
-	if !slices.Equal(h.steps, c.steps) {
-		t.Errorf("steps\n%q, want\n%q", h.steps, c.steps)
-	}
+	assert.Equal(t, c.steps, h.steps, "steps")
 	if took := time.Since(h.began).Truncate(time.Second); c.takes > 0 && took != c.takes {
 		t.Errorf("it took %v, want %v", took, c.takes)
 	}
@@ -218,9 +217,7 @@ func TestKillAgentSparesAnAgentWithAnotherDataDirectory(t *testing.T) {
 	h := &fakeHost{began: time.Now()}
 	w := &watchdog{host: h, state: agent.Removal{DataDir: filepath.Join(t.TempDir(), "missing")}}
 	w.killAgent(t.Context())
-	if len(h.steps) > 0 {
-		t.Errorf("steps %q", h.steps)
-	}
+	assert.Empty(t, h.steps, "steps")
 }
 
 func TestStandInAnnouncesIPv6MoreOften(t *testing.T) {

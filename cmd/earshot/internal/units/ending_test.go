@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 	"testing"
+
+	"github.com/stretchr/testify/assert"
 )
 
 func TestWhyTheAgentEnds(t *testing.T) {
@@ -25,8 +27,6 @@ func TestWhyTheAgentEnds(t *testing.T) {
 			}
 			return tc.jobs, nil
 		}
-		if got := s.Ending(t.Context()); got != tc.want {
-			t.Errorf("%s: %v, want %v", name, got, tc.want)
-		}
+		assert.Equal(t, tc.want, s.Ending(t.Context()), name)
 	}
 }

@@ -18,6 +18,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 	"golang.org/x/sys/unix"
 
@@ -151,9 +152,7 @@ func TestTheUnitsOfASocket(t *testing.T) {
 
 func TestListsAreUnquoted(t *testing.T) {
 	got := Properties{"After": `a.service "b@c\\x2dd.service" e@f\x2dg.service "/srv/my data"`}.List("After")
-	if want := []string{"a.service", `b@c\x2dd.service`, `e@f\x2dg.service`, "/srv/my data"}; !slices.Equal(got, want) {
-		t.Errorf("got %q", got)
-	}
+	assert.Equal(t, []string{"a.service", `b@c\x2dd.service`, `e@f\x2dg.service`, "/srv/my data"}, got)
 }
 
 func TestUnitOrderFollowsTheServers(t *testing.T) {

@@ -3,6 +3,8 @@ package switchover
 import (
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+
 	"earshot/coordinator/coordtest"
 	"earshot/raftstore/cluster"
 )
@@ -31,8 +33,6 @@ func TestStagesOfARoleO1O2(t *testing.T) {
 		c.want.wanted = c.wanted
 		c.want.allowed = true
 		now := applyInput{state: st, node: "a", installed: Installed{Index: c.kernelsMap}, leased: !c.unleased}
-		if got := now.next(c.was, request{service: "db", wanted: c.wanted}); got != c.want {
-			t.Errorf("%s: %+v", name, got)
-		}
+		assert.Equal(t, c.want, now.next(c.was, request{service: "db", wanted: c.wanted}), name)
 	}
 }

@@ -6,6 +6,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+
 	"earshot/coordinator/coordtest"
 	"earshot/internal/cause"
 	"earshot/internal/obstacle"
@@ -108,9 +110,7 @@ func TestWhenAClosedPortMovesAShareF2F3(t *testing.T) {
 			change(&s)
 		}
 		got := summary(decide(s))
-		if got != c.want {
-			t.Errorf("%s: %q, want %q", name, got, c.want)
-		}
+		assert.Equal(t, c.want, got, name)
 	}
 }
 

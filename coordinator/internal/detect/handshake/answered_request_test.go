@@ -5,6 +5,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+
 	"earshot/nft/spec"
 )
 
@@ -18,7 +20,5 @@ func TestAnAnsweredRequestHidesNoLaterFaultH7(t *testing.T) {
 	for second := 3; second <= 7; second++ {
 		a.hear(spec.Question{Asker: gateway, MAC: mac, At: at(second)})
 	}
-	if got := a.keepsAsking(at(7)); got != gateway {
-		t.Errorf("the host that keeps asking is %v", got)
-	}
+	assert.Equal(t, gateway, a.keepsAsking(at(7)), "the host that keeps asking")
 }

@@ -6,6 +6,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+
 	"earshot/nft/spec"
 )
 
@@ -121,9 +123,7 @@ func TestWhichPeerIsBetterH3(t *testing.T) {
 		{own: "ABCDEFGH", crowded: true, peer: Report{Completed: 8}}, // a flood at this node
 		{own: "ABCDEFGH", crowded: true, peer: Report{Completed: 20, Crowded: true}, better: true},
 	} {
-		if got := parseOutcomes(c.own).failureRun(epoch).beatenBy(c.peer, c.crowded); got != c.better {
-			t.Errorf("%+v: %t", c, got)
-		}
+		assert.Equal(t, c.better, parseOutcomes(c.own).failureRun(epoch).beatenBy(c.peer, c.crowded), "%+v", c)
 	}
 }
 
@@ -187,9 +187,7 @@ func TestWhatASampleCountsForH1(t *testing.T) {
 		{protocol: spec.UDP, host: 3, port: 1194, step: spec.StepDropped, want: "silent"},
 	} {
 		f := spec.Flow{Protocol: c.protocol, Client: client(c.host, i), Server: netip.AddrPortFrom(vip, c.port)}
-		if got := counted(s, f, c.step, c.later...); got != c.want {
-			t.Errorf("%+v: %s", c, got)
-		}
+		assert.Equal(t, c.want, counted(s, f, c.step, c.later...), "%+v", c)
 	}
 }
 
@@ -306,9 +304,7 @@ func TestWhatADatagramWithoutReplyCountsForH1(t *testing.T) {
 	} {
 		s := newService(spec.Service{Ports: []spec.Port{port}}, &address{})
 		c.before(s)
-		if got := counted(s, flow(1), spec.StepNoReply); got != c.want {
-			t.Errorf("%s: %s", name, got)
-		}
+		assert.Equal(t, c.want, counted(s, flow(1), spec.StepNoReply), name)
 	}
 }
 
@@ -326,9 +322,7 @@ func TestWhenANodeWithoutItsPeerFailsClientsS21(t *testing.T) {
 		"only strangers come":    {outcomes: strangers, ownedFor: time.Hour, want: true},
 		"right after a takeover": {outcomes: strangers, ownedFor: time.Second, want: false},
 	} {
-		if got := parseOutcomes(c.outcomes).failsWithoutPeer(epoch, epoch.Add(-c.ownedFor)); got != c.want {
-			t.Errorf("%s: %t", name, got)
-		}
+		assert.Equal(t, c.want, parseOutcomes(c.outcomes).failsWithoutPeer(epoch, epoch.Add(-c.ownedFor)), name)
 	}
 }
 
@@ -342,9 +336,7 @@ func TestNoFaultBeginsWithoutALeaseS21(t *testing.T) {
 		{failing: false, blind: true, want: false},
 	} {
 		m.noteFailing(step.failing, step.blind)
-		if m.Failing() != step.want {
-			t.Errorf("step %d: failing: %t", i, m.Failing())
-		}
+		assert.Equal(t, step.want, m.Failing(), "step %d: failing", i)
 	}
 }
 
@@ -355,17 +347,11 @@ func TestACalibrationIsRepeatedAfterAYieldH3(t *testing.T) {
 	p.test = testRecord{at: epoch, step: spec.StepNoReply, unwanted: true}
 	now := epoch.Add(retest)
 	p.lastServed = now
-	if p.needsCalibration(now) {
-		t.Error("a firewall that does not admit the nodes gets a test every 2 s")
-	}
+	assert.False(t, p.needsCalibration(now), "a firewall that does not admit the nodes gets a test every 2 s")
 	s.resume(epoch)
-	if !p.needsCalibration(now) {
-		t.Error("tests do not count for a minute after the yield")
-	}
+	assert.True(t, p.needsCalibration(now), "tests do not count for a minute after the yield")
 	p.noteTest(now, "", false)
-	if p.needsCalibration(now.Add(busyStep)) {
-		t.Error("a test that could not be made is repeated at each step")
-	}
+	assert.False(t, p.needsCalibration(now.Add(busyStep)), "a test that could not be made is repeated at each step")
 }
 
 // A refusal counts at once, and a completion only after a while.
@@ -373,9 +359,7 @@ func TestNoVerdictWhileAClientMayCompleteH2(t *testing.T) {
 	for ago, want := range map[time.Duration]bool{0: false, handshakeTimeout - time.Millisecond: false, handshakeTimeout: true} {
 		p := parseOutcomes("xyzxyzxyzxyz")
 		p.noteSYNACK(epoch.Add(-ago))
-		if got := p.evidence(epoch, epoch.Add(-time.Hour), nil).suspect; got != want {
-			t.Errorf("%v after a SYN-ACK: suspect is %v", ago, got)
-		}
+		assert.Equal(t, want, p.evidence(epoch, epoch.Add(-time.Hour), nil).suspect, "%v after a SYN-ACK: suspect", ago)
 	}
 }
 
@@ -392,9 +376,7 @@ func TestAResetCountsAfterTestsThatEndedOtherwiseH2(t *testing.T) {
 	} {
 		p := &port{test: testRecord{step: c.before, unwanted: true}}
 		p.noteTest(epoch, c.then, false)
-		if p.test.unwanted != c.unwanted {
-			t.Errorf("%q, then %q: unwanted is %v", c.before, c.then, p.test.unwanted)
-		}
+		assert.Equal(t, c.unwanted, p.test.unwanted, "%q, then %q: unwanted", c.before, c.then)
 	}
 }
 
@@ -417,8 +399,6 @@ func TestAnAllowListIsPresumedUntilAServedClientFailsH2(t *testing.T) {
 		for _, o := range c.then {
 			p.note(o)
 		}
-		if p.test.unwanted != c.unwanted {
-			t.Errorf("%s: tests count as not admitted: %t", name, p.test.unwanted)
-		}
+		assert.Equal(t, c.unwanted, p.test.unwanted, "%s: tests count as not admitted", name)
 	}
 }

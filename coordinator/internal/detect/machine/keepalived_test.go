@@ -5,6 +5,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+
 	"earshot/raftstore/cluster"
 )
 
@@ -23,8 +25,6 @@ func TestKeepalivedCountsOnlyWithAnAddressThatTheClusterServes(t *testing.T) {
 	} {
 		st := cluster.NewState()
 		st.Services["web"] = cluster.Service{Definition: cluster.Definition{Name: "web", Address: netip.PrefixFrom(vip, 24), Nodes: strings.Fields(c.nodes)}}
-		if got := keepalivedWarnings(SharedWithKeepalived(st, []netip.Addr{c.keepalived})); len(got) != c.warnings {
-			t.Errorf("%+v: %v", c, got)
-		}
+		assert.Len(t, keepalivedWarnings(SharedWithKeepalived(st, []netip.Addr{c.keepalived})), c.warnings, "%+v", c)
 	}
 }

@@ -5,6 +5,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+
 	"earshot/coordinator/coordtest"
 	"earshot/internal/warning"
 	"earshot/raftstore"
@@ -13,9 +15,7 @@ import (
 
 func TestOneWarningNamesAllLosses(t *testing.T) {
 	st := coordtest.ShorterLease(t).State
-	if got := LossWarnings(st, nil); got != nil {
-		t.Errorf("without a loss: %v", got)
-	}
+	assert.Nil(t, LossWarnings(st, nil), "without a loss")
 	at := time.Date(2026, 5, 4, 3, 2, 1, 0, time.UTC)
 	first := raftstore.Loss{Time: at, Node: "a", Changes: []string{"service web existed", "service mail existed"}, Services: []cluster.Definition{
 		coordtest.Definition("web", 4), coordtest.Definition("mail", 4),

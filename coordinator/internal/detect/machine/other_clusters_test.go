@@ -6,6 +6,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+
 	"earshot/coordinator/coordtest"
 	"earshot/internal/warning"
 	"earshot/nft/spec"
@@ -115,9 +117,7 @@ func TestBothSidesNameTheSameNodes(t *testing.T) {
 	var w greetingWire
 	a, x := w.add(t, "a", "b"), w.add(t, "x", "y")
 	w.rounds(5)
-	if a.side().rank() == x.side().rank() {
-		t.Error("of two equal sides, each names the other")
-	}
+	assert.NotEqual(t, x.side().rank(), a.side().rank(), "of two equal sides, each names the other")
 	x.history.Pin("0", "x")
 	w.rounds(2)
 	a.advises(t, "a, b of this side")
@@ -229,14 +229,10 @@ func TestOnlyRecentOwnGreetingIsNoRival(t *testing.T) {
 	echo := a.Greetings()
 	w.rounds(keptNonces - 1)
 	suspects := a.note(w.now, a.side(), echo)
-	if suspects {
-		t.Error("it has forgotten a recent greeting")
-	}
+	assert.False(t, suspects, "it has forgotten a recent greeting")
 	w.rounds(1)
 	suspects = a.note(w.now, a.side(), echo)
-	if !suspects {
-		t.Error("it remembers greetings without a limit")
-	}
+	assert.True(t, suspects, "it remembers greetings without a limit")
 }
 
 // A node that receives nothing claims, and its frames still reach the others.

@@ -3,6 +3,8 @@ package machine
 import (
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+
 	"earshot/internal/warning"
 	"earshot/nft/spec"
 )
@@ -20,8 +22,6 @@ func TestAFullConntrackTableIsToldAsItIs(t *testing.T) {
 		for _, w := range conntrackWarnings(before, use) {
 			got += w.Code
 		}
-		if got != want {
-			t.Errorf("%+v: %q, want %q", use, got, want)
-		}
+		assert.Equal(t, want, got, "%+v", use)
 	}
 }

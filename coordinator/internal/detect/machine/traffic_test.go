@@ -6,6 +6,8 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+
 	"earshot/coordinator/protocol"
 	"earshot/nft/spec"
 	"earshot/raftstore/cluster"
@@ -35,9 +37,7 @@ func TestRatesFollowTheCounters(t *testing.T) {
 		if after(0) != nil || after(readingsEvery/2) != nil || clients.reads != 1 {
 			t.Errorf("rates within the first second, or %d readings", clients.reads)
 		}
-		if got := after(readingsEvery / 2)["web"]; got != (protocol.Rates{Connections: 100, BytesOut: 100_000}) {
-			t.Errorf("after a second: %+v", got)
-		}
+		assert.Equal(t, protocol.Rates{Connections: 100, BytesOut: 100_000}, after(readingsEvery / 2)["web"], "after a second")
 		clients.rate = 10
 		for range 20 {
 			after(time.Second)
@@ -81,7 +81,5 @@ func TestTheChartKeepsThePastOfAFailedNode(t *testing.T) {
 	assertRates("a", append([]float64{0}, slices.Repeat([]float64{3}, chartPoints-1)...)...)
 	assertRates("b")
 	step(10*chartPoints, nil)
-	if len(c.series)+len(c.reports) != 0 {
-		t.Errorf("left over: %v, %v", c.series, c.reports)
-	}
+	assert.Zero(t, len(c.series)+len(c.reports), "left over: %v, %v", c.series, c.reports)
 }

@@ -5,6 +5,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+
 	"earshot/coordinator/protocol"
 	"earshot/hashmode"
 	"earshot/raftstore/cluster"
@@ -41,8 +43,6 @@ func TestUnevenLoadIsNotedAfterMinutes(t *testing.T) {
 			now = now.Add(trafficStep)
 			u.note(now, st, protocol.TrafficNews{"b": {Connections: map[string]float64{"web": 100}}})
 		}
-		if got := u.text(now, v); got != "" {
-			t.Errorf("%s, and then a burst on b: %q", name, got)
-		}
+		assert.Empty(t, u.text(now, v), "%s, and then a burst on b", name)
 	}
 }

@@ -5,6 +5,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/require"
+
 	"earshot/coordinator/coordtest"
 	"earshot/internal/warning"
 	"earshot/raftstore/cluster"
@@ -18,15 +20,11 @@ func TestADeadNodeThatKeepsLeasesFromBeingKnownIsNamed(t *testing.T) {
 	}
 	const lease = 300 * time.Millisecond
 	problems := func() []string { return warning.Texts(LeaseWarnings(h.State, "a", lease)) }
-	if got := problems(); len(got) > 0 {
-		t.Fatalf("older ones that live are being upgraded: %q", got)
-	}
+	require.Empty(t, problems(), "older ones that live are being upgraded")
 	h.Die("c")
 	if got := problems(); len(got) != 1 || !strings.Contains(got[0], "`earshot forget c`") {
 		t.Fatalf("with a dead one: %q", got)
 	}
 	h.Must(cluster.Command{NodeSettings: &cluster.NodeSettings{Node: "a", ServerID: "id-a", Weight: 1, Lease: lease}})
-	if got := problems(); len(got) > 0 {
-		t.Fatalf("the state has it: %q", got)
-	}
+	require.Empty(t, problems(), "the state has it")
 }

@@ -5,15 +5,15 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+
 	"earshot/nft/spec"
 )
 
 func TestNoClientIsProbedWithoutAGraceG3(t *testing.T) {
 	m := New(Config{Node: "a"})
 	m.paths = map[netip.Addr]*path{{}: {}}
-	if m.Doubts() {
-		t.Error("a path that watches nothing waits for a client")
-	}
+	assert.False(t, m.Doubts(), "a path that watches nothing waits for a client")
 }
 
 // The looks are an interval apart, and each may be a little late.

@@ -9,6 +9,8 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+
 	"earshot/coordinator/coordtest"
 	"earshot/coordinator/internal/detect/handshake"
 	"earshot/nft/spec"
@@ -160,9 +162,7 @@ func TestWhatClientsSayOfARouteF4N5(t *testing.T) {
 				f.run(4 * time.Second)
 			}
 			got := f.result()
-			if got != c.want {
-				t.Errorf("%s: %q, want %q", name, got, c.want)
-			}
+			assert.Equal(t, c.want, got, name)
 		})
 	}
 }

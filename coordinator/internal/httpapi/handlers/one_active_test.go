@@ -5,6 +5,7 @@ import (
 	"strings"
 	"testing"
 
+	"earshot/internal/devtools/testenv"
 	"earshot/raftstore/cluster"
 )
 
@@ -36,7 +37,5 @@ func TestNoMergeLosesNodesOrAFilesCheck(t *testing.T) {
 
 func TestTheCommandForOneActiveNodeReplacesLastNode(t *testing.T) {
 	got := oneActiveAt([]cluster.Definition{{Name: "web", QuorumLoss: cluster.QuorumLossLastNode}})
-	if !strings.Contains(got, " quorum_loss=survive`") {
-		t.Error(got)
-	}
+	testenv.Contains(t, got, " quorum_loss=survive`")
 }

@@ -6,6 +6,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/stretchr/testify/assert"
 )
 
 // fakeConn notes that it was closed.
@@ -32,9 +34,7 @@ func TestOldestIdleConnectionIsClosedAfterItsGrace(t *testing.T) {
 				t.Errorf("the last client waited for %v, want %v", waited, grace)
 			}
 			for i, c := range conns {
-				if c.closed != (i == 0) {
-					t.Errorf("grace %v: connection %d closed: %v", grace, i, c.closed)
-				}
+				assert.Equal(t, i == 0, c.closed, "grace %v: connection %d closed", grace, i)
 			}
 		})
 	}
@@ -53,9 +53,7 @@ func TestABurstOfGoodClientsLosesNone(t *testing.T) {
 		}
 		time.Sleep(time.Second)
 		for i, c := range conns {
-			if c.closed {
-				t.Errorf("connection %d is closed", i)
-			}
+			assert.False(t, c.closed, "connection %d is closed", i)
 		}
 	})
 }
