@@ -33,9 +33,8 @@ func TestForgetIsRefusedUntilTheNodeIsDead(t *testing.T) {
 		if !errors.Is(err, cluster.ErrAlive) || !strings.Contains(api.HintFor(err), "stop its agent first") {
 			t.Fatalf("forget one that is not judged yet: %v", err)
 		}
-		if _, err := f.server.Forget(t.Context(), api.ForgetRequest{Node: "c"}); !errors.Is(err, cluster.ErrUnknownNode) {
-			t.Fatalf("forget nobody: %v", err)
-		}
+		_, err = f.server.Forget(t.Context(), api.ForgetRequest{Node: "c"})
+		require.ErrorIs(t, err, cluster.ErrUnknownNode, "forget nobody")
 		time.Sleep(5 * time.Second)
 		_, err = f.server.Forget(t.Context(), api.ForgetRequest{Node: "b"})
 		require.NoError(t, err)

@@ -178,9 +178,8 @@ func TestNetworkTestsAreLimited(t *testing.T) {
 		close(wire.hold)
 		tests.Wait()
 		assert.NoError(t, takePart(), "afterwards")
-		if _, err := all["b"].server.TakePart(t.Context(), handlers.TestRequest{Nonce: 1}); err == nil {
-			t.Error("no window taken")
-		}
+		_, err := all["b"].server.TakePart(t.Context(), handlers.TestRequest{Nonce: 1})
+		assert.Error(t, err, "no window taken")
 	})
 }
 
@@ -198,8 +197,7 @@ func TestListensOnTheInterfacesOfTheServices(t *testing.T) {
 		cancel()
 		assert.NoError(t, <-done)
 		all["b"].server.NetworkTest = nil
-		if _, err := all["b"].server.TakePart(t.Context(), handlers.TestRequest{Nonce: 1, Window: time.Second}); !errors.Is(err, handlers.ErrWitness) {
-			t.Errorf("on a witness: %v", err)
-		}
+		_, err := all["b"].server.TakePart(t.Context(), handlers.TestRequest{Nonce: 1, Window: time.Second})
+		assert.ErrorIs(t, err, handlers.ErrWitness, "on a witness")
 	})
 }

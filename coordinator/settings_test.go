@@ -76,9 +76,8 @@ func TestReloadNamesWhatNeedsMore(t *testing.T) {
 	requireReload := func(changed api.Reloaded, problem string) {
 		t.Helper()
 		got, err := f.Reload()
-		if err != nil || !reflect.DeepEqual(got, changed) {
-			t.Fatalf("got %+v, %v, want %+v", got, err, changed)
-		}
+		require.NoError(t, err)
+		require.Equal(t, changed, got)
 		if problems := strings.Join(f.problems(), "\n"); problems != problem {
 			t.Fatalf("the status says %q, want %q", problems, problem)
 		}
@@ -115,9 +114,8 @@ func TestBadConfigChangesNothing(t *testing.T) {
 	f := newReloadFixture(t)
 	good := f.next
 	f.next, f.err = Settings{}, errors.New("/etc/x:3: lease: too short\n/etc/x:4: more")
-	if _, err := f.Reload(); !errors.Is(err, f.err) {
-		t.Fatalf("got %v", err)
-	}
+	_, err := f.Reload()
+	require.ErrorIs(t, err, f.err)
 	want := "config file has an error; the previous config stays active: /etc/x:3: lease: too short …"
 	if got := f.problems(); len(got) != 1 || got[0] != want {
 		t.Fatalf("the status says %q", got)
@@ -133,7 +131,7 @@ func TestBadConfigChangesNothing(t *testing.T) {
 		t.Errorf("apply says %v", err)
 	}
 	f.next, f.err = good, nil
-	_, err := f.Reload()
+	_, err = f.Reload()
 	require.NoError(t, err)
 	if got := f.problems(); len(got) != 0 {
 		t.Errorf("mended, and the status says %q", got)
@@ -205,9 +203,8 @@ func testApply(t *testing.T) {
 	want := []api.ServiceChange{
 		{Name: "dns1", Change: api.ChangeNew}, {Name: "web", Change: ChangeChanged, Moves: true}, {Name: "mail", Change: ChangeRemoved},
 	}
-	if len(p.Services) != 3 || p.Refused != "" {
-		t.Fatalf("%+v", p)
-	}
+	require.Len(t, p.Services, 3)
+	require.Empty(t, p.Refused)
 	for i, s := range p.Services {
 		if s.Name != want[i].Name || s.Change != want[i].Change {
 			t.Errorf("%+v, want %+v", s, want[i])
@@ -233,9 +230,8 @@ func testApply(t *testing.T) {
 	f.next.Services = []cluster.Definition{coordtest.Definition("dns1", 2), coordtest.Definition("web", 32)}
 	_, err = f.server.Apply(t.Context(), cluster.ChangeServices{Changes: plan(false).Changes})
 	require.NoError(t, err)
-	if _, err := f.server.Apply(t.Context(), cluster.ChangeServices{Changes: late.Changes}); !errors.Is(err, cluster.ErrServiceChanged) {
-		t.Errorf("a plan that is out of date: %v", err)
-	}
+	_, err = f.server.Apply(t.Context(), cluster.ChangeServices{Changes: late.Changes})
+	assert.ErrorIs(t, err, cluster.ErrServiceChanged, "a plan that is out of date")
 }
 
 func TestApplySaysWhyNot(t *testing.T) {

@@ -229,9 +229,8 @@ func TestWiredNamesakeIsAdmittedOnlyForADeadNodeP7(t *testing.T) {
 				name, id string
 				want     error
 			}{{name: "b", id: "id-b"}, {name: "d", id: "id-d"}, {name: "b", id: "new", want: raftstore.ErrNameTaken}} {
-				if _, err := admit(row.name, row.id); !errors.Is(err, row.want) {
-					t.Errorf("%+v: %v", row, err)
-				}
+				_, err := admit(row.name, row.id)
+				assert.ErrorIs(t, err, row.want, "%+v", row)
 			}
 			_, err := a.Admit(t.Context(), cluster.Join{Name: "d", ServerID: "id-d"})
 			assert.NoError(t, err, "a new name needs no term")

@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 	"golang.org/x/sync/errgroup"
 	"golang.org/x/sys/unix"
@@ -80,9 +81,8 @@ func TestACrashedAgentServesAgain(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), moveLimit)
 	defer cancel()
 	status, err := n.Agent().Wait(ctx)
-	if err != nil || status != 128+int(unix.SIGABRT) {
-		t.Fatalf("ended with status %d, %v", status, err)
-	}
+	require.NoError(t, err)
+	require.Equal(t, 128+int(unix.SIGABRT), status)
 	t.Logf("ended after %v", time.Since(begun))
 	if log := n.Log(); !strings.Contains(log, "SIGQUIT") || !strings.Contains(log, "coordinator.(*Coordinator).Run") {
 		t.Errorf("the log has no stack:\n%s", log)
@@ -197,9 +197,8 @@ func TestCrashesAtEachStartSlowDown(t *testing.T) {
 	if err := n.AwaitReady(formLimit); err != nil {
 		t.Fatalf("%v:\n%s", err, n.Log())
 	}
-	if _, err := os.Stat(n.Path("data") + "/starts"); !errors.Is(err, os.ErrNotExist) {
-		t.Errorf("the crashes are not forgotten: %v", err)
-	}
+	_, err := os.Stat(n.Path("data") + "/starts")
+	assert.ErrorIs(t, err, os.ErrNotExist, "the crashes are not forgotten")
 }
 
 // An agent that systemd started waits for a missing key file, and starts when the file is there.

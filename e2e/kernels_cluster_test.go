@@ -128,9 +128,8 @@ func TestOneOfTwoNodesLosesPower(t *testing.T) {
 // On a kernel that was booted with ipv6.disable=1, the check passes, an agent restarts, and rules
 // come back after `nft flush ruleset`. An address without its rules would answer every client.
 func TestKernelWithoutIPv6(t *testing.T) {
-	if _, err := os.Stat("/proc/sys/net/ipv6"); err == nil {
-		t.Fatal("this kernel has IPv6")
-	}
+	_, err := os.Stat("/proc/sys/net/ipv6")
+	require.Error(t, err, "this kernel has IPv6")
 	l := guestLab(t, 2, map[string]lab.Service{"web": guestService(serviceAddr)})
 	startAndShare(t, l)
 	_, n := leaderOf(t, l)

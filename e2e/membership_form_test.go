@@ -8,6 +8,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"earshot/e2e/lab"
@@ -26,9 +27,8 @@ func TestAFounderWithoutItsDiskFoundsNoSecondCluster(t *testing.T) {
 	require.NoError(t, errors.Join(os.Mkdir(founder.Path("data"), 0o700), os.WriteFile(founder.Path("data/"+raftstore.LeaveToForm), nil, 0o600)))
 	require.NoError(t, l.StartAll())
 	whole(t, l, formLimit)
-	if _, err := os.Stat(founder.Path("data/" + raftstore.LeaveToForm)); err == nil {
-		t.Error("the founder may still found a cluster")
-	}
+	_, err := os.Stat(founder.Path("data/" + raftstore.LeaveToForm))
+	assert.Error(t, err, "the founder may still found a cluster")
 	require.NoError(t, errors.Join(founder.Kill(), founder.Wipe()))
 	endsSaying(t, founder, "may only join", "hint: run `earshot invite` on a node that runs")
 	if status, err := founder.Agent().Wait(t.Context()); err != nil || status != misuse {

@@ -252,9 +252,8 @@ func refusesToRotate(t *testing.T, l *lab.Lab, current string) {
 	if !strings.Contains(text, "n2 runs an older release") || !strings.Contains(text, "n3 runs an older release") {
 		t.Errorf("beside older nodes:\n%s", text)
 	}
-	if _, err := os.Stat(n1.Path("data/keys.json")); err == nil {
-		t.Error("a refused rotation has written a key")
-	}
+	_, err := os.Stat(n1.Path("data/keys.json"))
+	assert.Error(t, err, "a refused rotation has written a key")
 }
 
 // An older node takes part in a rotation or is named, and can let a newer one leave.

@@ -172,9 +172,8 @@ func TestPromtoolTakesMetricsAndAlerts(t *testing.T) {
 	l := watchedCluster(t, 1)
 	startAgents(t, l)
 	status, text, err := get(t.Context(), l.Clients[0].Namespace, "http://"+l.Nodes[0].Port.Addr.String()+":7441/metrics")
-	if err != nil || status != http.StatusOK {
-		t.Fatalf("status %d, %v", status, err)
-	}
+	require.NoError(t, err)
+	require.Equal(t, http.StatusOK, status)
 	check := exec.Command(promtool, "check", "metrics")
 	check.Stdin = strings.NewReader(text)
 	if out, err := check.CombinedOutput(); err != nil || len(out) > 0 {

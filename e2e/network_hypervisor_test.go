@@ -13,6 +13,7 @@ import (
 	"github.com/mdlayher/arp"
 	"github.com/mdlayher/ethernet"
 	"github.com/mdlayher/packet"
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 	"golang.org/x/sys/unix"
 
@@ -93,9 +94,7 @@ func TestTwoNodesBehindASwitchThatAnswersFromItsCacheS20(t *testing.T) {
 			t.Logf("it took over after %v, at a lease of %v", time.Since(died), testLease)
 			plan.Rate = 50 // for longer than a claim takes to yield
 			allAnswered(t, l, plan)
-			if strings.Contains(survivor.DebugLog(), "withdraws its claim") {
-				t.Error("it took the switch for its peer")
-			}
+			assert.NotContains(t, survivor.DebugLog(), "withdraws its claim", "it took the switch for its peer")
 		})
 	}
 }

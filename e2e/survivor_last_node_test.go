@@ -79,9 +79,7 @@ func TestTheLastNodeKeepsALargeMapAndItsLeaseL6(t *testing.T) {
 		s.serveFor(3)
 		noFailure(t, "new connections", finish(t, "new connections", news))
 		s.keptBy(open, last)
-		if strings.Contains(last.DebugLog()[before:], "lease lost") {
-			t.Error("it has lost its lease when the others returned")
-		}
+		assert.NotContains(t, last.DebugLog()[before:], "lease lost", "it has lost its lease when the others returned")
 	})
 }
 
@@ -226,9 +224,7 @@ func TestTheLastNodeBehindASwitchThatAnswersFromItsCacheS20(t *testing.T) {
 	require.NoError(t, restarts.Stop())
 	require.NoError(t, s.PowerOff(entry))
 	require.NoError(t, lab.Wait(t.Context(), claimLeases**labLease))
-	if strings.Contains(last.DebugLog(), "taking over all buckets") {
-		t.Error("it claims beside a restart lease")
-	}
+	assert.NotContains(t, last.DebugLog(), "taking over all buckets", "it claims beside a restart lease")
 	require.NoError(t, s.PowerOff(restarts))
 	s.servedBy(last)
 	s.serveFor(3)

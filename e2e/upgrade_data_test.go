@@ -115,9 +115,8 @@ func TestAnOldMemberHoldsNewKeysBack(t *testing.T) {
 	testenv.Contains(t, added, "a node is too old for udp_repeat", "applied")
 	set := []string{"service", "set", "resolver", "udp_repeat=true", "udp_timeout=2s", "--yes"}
 	refusal, err := n.Run(set...)
-	if err != nil || refusal.Code != failed {
-		t.Fatalf("beside old members: %+v, %v", refusal, err)
-	}
+	require.NoError(t, err)
+	require.Equal(t, failed, refusal.Code)
 	testenv.Contains(t, refusal.Stderr, "n1, n3 must run 0.4.0 or later", "upgrade")
 	testenv.NotContains(t, command(t, n, "service", "list", "resolver"), "udp_")
 

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
 
@@ -20,8 +21,8 @@ func harms() map[string]func(t testing.TB, link netlink.Link, a net.IP) {
 	return map[string]func(testing.TB, netlink.Link, net.IP){
 		"removed": removeAddress,
 		"link down and up": func(t testing.TB, link netlink.Link, _ net.IP) { // IPv6 addresses go
-			nfttest.Must(t, netlink.LinkSetDown(link))
-			nfttest.Must(t, netlink.LinkSetUp(link))
+			require.NoError(t, netlink.LinkSetDown(link))
+			require.NoError(t, netlink.LinkSetUp(link))
 		},
 	}
 }
@@ -29,10 +30,10 @@ func harms() map[string]func(t testing.TB, link netlink.Link, a net.IP) {
 // removeAddress removes an address from an interface.
 func removeAddress(t testing.TB, link netlink.Link, ip net.IP) {
 	all, err := netlink.AddrList(link, netlink.FAMILY_ALL)
-	nfttest.Must(t, err)
+	require.NoError(t, err)
 	for _, a := range all {
 		if a.IP.Equal(ip) {
-			nfttest.Must(t, netlink.AddrDel(link, &a))
+			require.NoError(t, netlink.AddrDel(link, &a))
 		}
 	}
 }
@@ -50,7 +51,7 @@ func TestAddressComesBack(t *testing.T) {
 				changes := f.watch(p)
 				f.Node.Do(func() {
 					link, err := netlink.LinkByName("eth1")
-					nfttest.Must(t, err)
+					require.NoError(t, err)
 					harm(t, link, nfttest.SharedIP(v6).AsSlice())
 				})
 				f.next(changes)
@@ -59,7 +60,7 @@ func TestAddressComesBack(t *testing.T) {
 					case <-changes: // more of the same: the last one counts
 					default:
 					}
-					nfttest.Must(t, p.Apply(rs))
+					require.NoError(t, p.Apply(rs))
 					return strings.Contains(f.traces(), nfttest.SharedIP(v6).String())
 				})
 			})
@@ -73,8 +74,8 @@ func TestIPv6AddressOfOthersIsRefused(t *testing.T) {
 	f := newPlaneFixture(t)
 	f.Node.Do(func() {
 		link, err := netlink.LinkByName("eth1")
-		nfttest.Must(t, err)
-		nfttest.Must(t, netlink.AddrAdd(link, &netlink.Addr{
+		require.NoError(t, err)
+		require.NoError(t, netlink.AddrAdd(link, &netlink.Addr{
 			IPNet: &net.IPNet{IP: nfttest.SharedIP(true).AsSlice(), Mask: net.CIDRMask(128, 128)},
 			Flags: unix.IFA_F_NODAD | unix.IFA_F_NOPREFIXROUTE, ValidLft: 1 << 30,
 		}))
@@ -83,7 +84,7 @@ func TestIPv6AddressOfOthersIsRefused(t *testing.T) {
 	assert.Len(t, worst(f.probe(nfttest.Web(true, all16(), hashmode.Set{}, hashmode.Set{}))), 1, "findings")
 	f.Node.Do(func() {
 		_, err := Flush(slog.New(slog.DiscardHandler))
-		nfttest.Must(t, err)
+		require.NoError(t, err)
 	})
 	if f.traces() != before {
 		t.Errorf("Flush left %s of %s", f.traces(), before)
@@ -100,12 +101,12 @@ func TestVirtualIPStaysBehindTheOwnAddress(t *testing.T) {
 	changes := f.watch(p)
 	f.Node.Do(func() {
 		link, err := netlink.LinkByName("eth1")
-		nfttest.Must(t, err)
+		require.NoError(t, err)
 		removeAddress(t, link, nfttest.NodeAddr(false).AsSlice())
 	})
 	f.Node.Address("eth1", nfttest.NodeIP+"/24")
 	f.next(changes)
-	nfttest.Must(t, p.Apply(spec.Ruleset{Index: 1, Services: []spec.Service{ownAll()}}))
+	require.NoError(t, p.Apply(spec.Ruleset{Index: 1, Services: []spec.Service{ownAll()}}))
 	got := f.traces()
 	if own, virtual := strings.Index(got, nfttest.NodeIP), strings.Index(got, nfttest.SharedIP(false).String()); own < 0 || virtual < own || p.Repairs() > 0 {
 		t.Errorf("%d repairs, addresses:\n%s", p.Repairs(), got)
@@ -132,9 +133,9 @@ func TestVirtualIPComesAndGoesWithTheOwnAddress(t *testing.T) {
 		}
 		f.Node.Do(func() {
 			link, err := netlink.LinkByName("eth1")
-			nfttest.Must(t, err)
+			require.NoError(t, err)
 			for _, v6 := range []bool{false, true} {
-				nfttest.Must(t, netlink.RouteDel(&netlink.Route{LinkIndex: link.Attrs().Index, Gw: nfttest.ClientAddr(v6).AsSlice()}))
+				require.NoError(t, netlink.RouteDel(&netlink.Route{LinkIndex: link.Attrs().Index, Gw: nfttest.ClientAddr(v6).AsSlice()}))
 				removeAddress(t, link, nfttest.NodeAddr(v6).AsSlice())
 			}
 		})

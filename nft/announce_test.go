@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/mdlayher/ethernet"
+	"github.com/stretchr/testify/require"
 	"github.com/vishvananda/netlink"
 
 	"earshot/hashmode"
@@ -24,14 +25,14 @@ func TestAnnounce(t *testing.T) {
 		leased(t, p, 1, service)
 		f.Believe(service.Address, net.HardwareAddr{2, 0, 0, 0, 0, 9})
 		conn, _ := f.Raw()
-		nfttest.Must(t, p.Announce([]spec.Service{service}))
+		require.NoError(t, p.Announce([]spec.Service{service}))
 		buf := make([]byte, 2000)
-		nfttest.Must(t, conn.SetReadDeadline(time.Now().Add(5*time.Second)))
+		require.NoError(t, conn.SetReadDeadline(time.Now().Add(5*time.Second)))
 		for want := map[bool]int{false: 2, true: 1}[v6]; want > 0; {
 			n, _, err := conn.ReadFrom(buf)
-			nfttest.Must(t, err)
+			require.NoError(t, err)
 			var frame ethernet.Frame
-			nfttest.Must(t, frame.UnmarshalBinary(buf[:n]))
+			require.NoError(t, frame.UnmarshalBinary(buf[:n]))
 			if (frame.EtherType == ethernet.EtherTypeIPv6) != v6 {
 				continue
 			}
@@ -59,10 +60,10 @@ func TestKernelAnnounces(t *testing.T) {
 		f.Believe(service.Address, net.HardwareAddr{2, 0, 0, 0, 0, 9})
 		setting := map[bool]string{false: "ipv4/conf/eth1/arp_notify", true: "ipv6/conf/eth1/ndisc_notify"}[v6]
 		f.Node.Do(func() {
-			nfttest.Must(t, sysctl.Write("net/"+setting, 1))
+			require.NoError(t, sysctl.Write("net/"+setting, 1))
 			link, err := netlink.LinkByName("eth1")
-			nfttest.Must(t, err)
-			nfttest.Must(t, netlink.LinkSetHardwareAddr(link, net.HardwareAddr{2, 0, 0, 0, 0, 1}))
+			require.NoError(t, err)
+			require.NoError(t, netlink.LinkSetHardwareAddr(link, net.HardwareAddr{2, 0, 0, 0, 0, 1}))
 		})
 		nfttest.Eventually(t, "the client's cache", func() bool { return f.neighbour(service.Address) == service.MAC.String() })
 	})

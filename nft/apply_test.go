@@ -37,7 +37,7 @@ func TestAdoption(t *testing.T) {
 		t.Fatalf("held %d, %v, %v", index, ok, err)
 	}
 	moved := nfttest.Web(false, hashmode.Range(0, 3), hashmode.Range(4, 7), hashmode.Range(8, 15))
-	nfttest.Must(t, second.Apply(spec.Ruleset{Index: 8, Services: []spec.Service{other(), moved}}))
+	require.NoError(t, second.Apply(spec.Ruleset{Index: 8, Services: []spec.Service{other(), moved}}))
 	if after := f.handles(); after != before {
 		t.Fatalf("rules were rewritten:\n%s\nwere\n%s", after, before)
 	}
@@ -69,7 +69,7 @@ func TestBucketsOfOneServiceMove(t *testing.T) {
 		last := hashmode.Bucket(10 - i)
 		moved.Own, moved.Draining = hashmode.Range(0, last), hashmode.Range(last+1, 12)
 		rs := spec.Ruleset{Index: 2 + i, Services: []spec.Service{a, b}}
-		nfttest.Must(t, p.Apply(rs))
+		require.NoError(t, p.Apply(rs))
 		f.assertKernelHas(rs)
 	}
 }
@@ -132,12 +132,12 @@ func TestAnyMapsInARow(t *testing.T) {
 				return f.handles() != ""
 			})
 		}
-		nfttest.Must(t, p.Apply(rs))
-		nfttest.Must(t, p.Barrier())
+		require.NoError(t, p.Apply(rs))
+		require.NoError(t, p.Barrier())
 		f.assertKernelHas(rs)
 	}
 	cancel()
-	nfttest.Must(t, <-ended)
+	require.NoError(t, <-ended)
 }
 
 // The kernel never gets an older map (rule P11), even if it has lost its tables.
@@ -149,13 +149,13 @@ func TestOlderMapIsRefusedP11(t *testing.T) {
 	none := nfttest.Web(false, hashmode.Set{}, hashmode.Set{}, hashmode.Set{})
 	require.ErrorIs(t, p.Apply(spec.Ruleset{Index: 6, Services: []spec.Service{none}}), spec.ErrOlder)
 	f.assertKernelHas(spec.Ruleset{Index: 7, Services: []spec.Service{ownAll()}})
-	nfttest.Must(t, p.Apply(spec.Ruleset{Index: 1 << 40, Services: []spec.Service{none}}))
+	require.NoError(t, p.Apply(spec.Ruleset{Index: 1 << 40, Services: []spec.Service{none}}))
 	f.flushRuleset()
 	p.Resync()
 	if err := p.Apply(spec.Ruleset{Index: 8, Services: []spec.Service{none}}); !errors.Is(err, spec.ErrOlder) {
 		t.Fatalf("error after the tables were lost: %v", err)
 	}
-	nfttest.Must(t, p.Apply(spec.Ruleset{Index: 1 << 40, Services: []spec.Service{none}}))
+	require.NoError(t, p.Apply(spec.Ruleset{Index: 1 << 40, Services: []spec.Service{none}}))
 	if index, _, err := p.MapIndex(); index != 1<<40 || err != nil {
 		t.Fatalf("held %d, %v", index, err)
 	}
@@ -178,8 +178,8 @@ func damage() map[string]func(t testing.TB, c *nftables.Conn) {
 		"replaced rule": func(t testing.TB, c *nftables.Conn) {
 			ch := &nftables.Chain{Table: inet(), Name: "inherit"}
 			rules, err := c.GetRules(ch.Table, ch)
-			nfttest.Must(t, err)
-			nfttest.Must(t, c.DelRule(rules[len(rules)-1]))
+			require.NoError(t, err)
+			require.NoError(t, c.DelRule(rules[len(rules)-1]))
 			c.AddRule(&nftables.Rule{Table: ch.Table, Chain: ch, Exprs: accept})
 		},
 		"other rule": func(t testing.TB, c *nftables.Conn) {
@@ -187,10 +187,10 @@ func damage() map[string]func(t testing.TB, c *nftables.Conn) {
 		},
 		"other chain and set": func(t testing.TB, c *nftables.Conn) {
 			c.AddChain(&nftables.Chain{Table: ourTable(nftables.TableFamilyNetdev), Name: "foreign"})
-			nfttest.Must(t, c.AddSet(&nftables.Set{ID: 9, Table: inet(), Name: "foreign", KeyType: nftables.TypeMark}, nil))
+			require.NoError(t, c.AddSet(&nftables.Set{ID: 9, Table: inet(), Name: "foreign", KeyType: nftables.TypeMark}, nil))
 		},
 		"bucket added": func(t testing.TB, c *nftables.Conn) {
-			nfttest.Must(t, c.SetAddElements(&nftables.Set{Table: inet(), Name: "web_own"}, []nftables.SetElement{{Key: binary.NativeEndian.AppendUint16(nil, 9)}}))
+			require.NoError(t, c.SetAddElements(&nftables.Set{Table: inet(), Name: "web_own"}, []nftables.SetElement{{Key: binary.NativeEndian.AppendUint16(nil, 9)}}))
 		},
 		"other ICMP errors": func(t testing.TB, c *nftables.Conn) {
 			c.FlushSet(&nftables.Set{Table: inet(), Name: "icmp_error"})
@@ -210,26 +210,26 @@ func TestRepair(t *testing.T) {
 			leased(t, p, rs.Index, rs.Services...)
 			want := f.rules()
 			changes := f.watch(p)
-			nfttest.Must(t, p.Apply(rs))
-			nfttest.Must(t, p.Lease(time.Now().Add(time.Hour)))
+			require.NoError(t, p.Apply(rs))
+			require.NoError(t, p.Lease(time.Now().Add(time.Hour)))
 			f.Node.Do(func() {
 				c, err := nftables.New()
-				nfttest.Must(t, err)
+				require.NoError(t, err)
 				harm(t, c)
-				nfttest.Must(t, c.Flush())
+				require.NoError(t, c.Flush())
 				c.AddTable(foreign)
-				nfttest.Must(t, c.Flush())
+				require.NoError(t, c.Flush())
 			})
 			f.next(changes)
-			nfttest.Must(t, p.Apply(rs))
-			nfttest.Must(t, p.Lease(time.Now().Add(time.Hour)))
+			require.NoError(t, p.Apply(rs))
+			require.NoError(t, p.Lease(time.Now().Add(time.Hour)))
 			f.assertKernelHas(rs)
 			if got := f.rules(); got != want {
 				t.Errorf("rules\n%s\nwere\n%s", got, want)
 			}
 			f.Node.Do(func() {
 				c, err := nftables.New()
-				nfttest.Must(t, err)
+				require.NoError(t, err)
 				_, err = c.ListTableOfFamily("theirs", nftables.TableFamilyINet)
 				assert.NoError(t, err, "the foreign table")
 			})
@@ -247,18 +247,18 @@ func TestRemoval(t *testing.T) {
 	if got := f.traces(); !strings.Contains(got, "192.168.56.30") || !strings.Contains(got, "01005e28381e") {
 		t.Fatalf("address or MAC missing: %s", got)
 	}
-	nfttest.Must(t, p.Apply(spec.Ruleset{Index: 2, Services: []spec.Service{ownAll()}}))
+	require.NoError(t, p.Apply(spec.Ruleset{Index: 2, Services: []spec.Service{ownAll()}}))
 	if got := f.traces(); strings.Contains(got, "192.168.56.30") || strings.Contains(got, "01005e28381e") || strings.Contains(f.List(), "all-ports") {
 		t.Fatalf("the removed service is still there: %s\n%s", got, f.List())
 	}
 	f.assertKernelHas(spec.Ruleset{Index: 2, Services: []spec.Service{ownAll()}})
 	f.Node.Do(func() {
 		removed, err := Flush(slog.New(slog.DiscardHandler))
-		nfttest.Must(t, err)
+		require.NoError(t, err)
 		want := "[address 192.168.56.20 on eth1 MAC 01:00:5e:28:38:14 on eth1 arp_announce 2 of eth1, which is 0 again table netdev earshot table inet earshot table arp earshot]"
 		assert.Equal(t, want, fmt.Sprint(removed), "removed")
 		again, err := Flush(slog.New(slog.DiscardHandler))
-		nfttest.Must(t, err)
+		require.NoError(t, err)
 		if len(again) != 0 {
 			t.Errorf("the second Flush removed %v", again)
 		}
@@ -277,7 +277,7 @@ func TestFlushWithoutTables(t *testing.T) {
 	f.flushRuleset()
 	f.Node.Do(func() {
 		_, err := Flush(slog.New(slog.DiscardHandler))
-		nfttest.Must(t, err)
+		require.NoError(t, err)
 	})
 	if got := f.traces(); got != empty {
 		t.Fatalf("left behind: %s (was %s)", got, empty)
@@ -290,7 +290,7 @@ func (f *planeFixture) traces() string {
 	var out strings.Builder
 	f.Node.Do(func() {
 		addrs, err := netlink.AddrList(nil, netlink.FAMILY_ALL)
-		nfttest.Must(f.T, err)
+		require.NoError(f.T, err)
 		for _, a := range addrs {
 			if !a.IP.IsLinkLocalUnicast() { // which come and go with the link
 				fmt.Fprintln(&out, a)
@@ -313,9 +313,7 @@ func TestOwnAddressIsRefused(t *testing.T) {
 	err := p.Apply(spec.Ruleset{Index: 1, Services: []spec.Service{mine, other()}})
 	require.ErrorIs(t, err, spec.ErrOwnAddress)
 	f.assertKernelHas(spec.Ruleset{Index: 1, Services: []spec.Service{other()}})
-	if !strings.Contains(f.traces(), nfttest.NodeIP+"/24") {
-		t.Fatal("the node's own address is gone")
-	}
+	require.Contains(t, f.traces(), nfttest.NodeIP+"/24", "the node's own address is gone")
 }
 
 // A service is served as soon as its interface exists.
@@ -327,14 +325,13 @@ func TestInterfaceComesLater(t *testing.T) {
 	late.Interface = "eth2"
 	rs := spec.Ruleset{Index: 1, Services: []spec.Service{ownAll(), late}}
 	require.ErrorIs(t, p.Apply(rs), spec.ErrNoInterface)
-	if _, err := p.Carrier("eth2"); !errors.Is(err, spec.ErrNoInterface) {
-		t.Fatalf("carrier: %v", err)
-	}
+	_, err := p.Carrier("eth2")
+	require.ErrorIs(t, err, spec.ErrNoInterface, "carrier")
 	changes := f.watch(p)
 	nfttest.Veth(f.Node, "eth2", f.Client, "c2")
 	f.next(changes)
 	nfttest.Eventually(t, "carrier", func() bool { up, err := p.Carrier("eth2"); return up && err == nil })
-	nfttest.Must(t, p.Apply(rs))
+	require.NoError(t, p.Apply(rs))
 	f.assertKernelHas(rs)
 	if up, err := p.Carrier("eth1"); !up || err != nil {
 		t.Fatalf("carrier of eth1: %v, %v", up, err)
@@ -352,8 +349,8 @@ func TestInterfaceIsMadeAnew(t *testing.T) {
 	changes := f.watch(p)
 	f.Node.Do(func() {
 		link, err := netlink.LinkByName("eth1")
-		nfttest.Must(t, err)
-		nfttest.Must(t, netlink.LinkDel(link))
+		require.NoError(t, err)
+		require.NoError(t, netlink.LinkDel(link))
 	})
 	f.next(changes)
 	require.ErrorIs(t, p.Apply(rs), spec.ErrNoInterface)
@@ -389,7 +386,7 @@ func TestDormantTableIsWoken(t *testing.T) {
 		}
 	})
 	f.next(changes)
-	nfttest.Must(t, p.Apply(rs))
+	require.NoError(t, p.Apply(rs))
 	f.assertKernelHas(rs)
 	if strings.Contains(f.List(), "dormant") {
 		t.Fatalf("still dormant:\n%s", f.List())

@@ -13,6 +13,7 @@ import (
 	"github.com/mdlayher/ethernet"
 	"github.com/mdlayher/packet"
 	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"earshot/hashmode"
 	"earshot/nft/nfttest"
@@ -31,7 +32,7 @@ func TestBadFrames(t *testing.T) {
 		p := f.plane()
 		s := nfttest.Web(v6, all16(), hashmode.Set{}, hashmode.Set{})
 		rs := spec.Ruleset{Index: 1, Services: []spec.Service{s}}
-		nfttest.Must(t, p.Apply(rs))
+		require.NoError(t, p.Apply(rs))
 		o := f.Observer()
 		warned := nfttest.KernelWarnings(t)
 		bad := nfttest.NewBadFrames(s.Address, f.ClientMAC, s.MAC, func(n uint32) netip.Addr { return nfttest.Remote(v6, n) })
@@ -48,7 +49,7 @@ func TestBadFrames(t *testing.T) {
 		if said := silence(); said != "" {
 			t.Errorf("without a lease the node said %s", said)
 		}
-		nfttest.Must(t, p.Lease(time.Now().Add(time.Hour)))
+		require.NoError(t, p.Lease(time.Now().Add(time.Hour)))
 		begun := time.Now()
 		for range *badFrames {
 			send()
@@ -67,13 +68,13 @@ func (f *planeFixture) voice(s spec.Service) func() string {
 	conn, _ := f.Raw()
 	return func() string {
 		buf := make([]byte, 70000)
-		nfttest.Must(f.T, conn.SetReadDeadline(time.Now().Add(50*time.Millisecond)))
+		require.NoError(f.T, conn.SetReadDeadline(time.Now().Add(50*time.Millisecond)))
 		for {
 			n, from, err := conn.ReadFrom(buf)
 			if errors.Is(err, os.ErrDeadlineExceeded) {
 				return ""
 			}
-			nfttest.Must(f.T, err)
+			require.NoError(f.T, err)
 			var frame ethernet.Frame
 			if from.(*packet.Addr).HardwareAddr.String() != f.NodeMAC.String() || frame.UnmarshalBinary(buf[:n]) != nil {
 				continue

@@ -26,7 +26,7 @@ func TestNoPacketFallsBetweenTwoLeases(t *testing.T) {
 	f.Serve()
 	leased(t, p, 1, ownAll())
 	f.during(f.flood(nfttest.UDPTo(nfttest.ClientOf(false, ownAll().Hash, 5, 0), 80)), func(int) {
-		nfttest.Must(t, p.Lease(time.Now().Add(time.Minute)))
+		require.NoError(t, p.Lease(time.Now().Add(time.Minute)))
 	})
 	if n := f.dropped("no lease"); n != 0 {
 		t.Errorf("%d packets were dropped under a lease", n)
@@ -55,8 +55,8 @@ func replaceLeases(t *testing.T) (dropped uint64, heldUp bool) {
 	f := newPlaneFixture(t)
 	p := f.planeWithLease(lease)
 	f.Serve()
-	nfttest.Must(t, p.Apply(spec.Ruleset{Index: 1, Services: []spec.Service{ownAll()}}))
-	nfttest.Must(t, p.Lease(time.Now().Add(lease)))
+	require.NoError(t, p.Apply(spec.Ruleset{Index: 1, Services: []spec.Service{ownAll()}}))
+	require.NoError(t, p.Lease(time.Now().Add(lease)))
 	send := f.flood(nfttest.UDPTo(nfttest.ClientOf(false, ownAll().Hash, 5, 0), 80))
 	const replacements = 200 // with their retries, the sets have room for them until the kernel collects the old elements
 	pace := time.NewTicker(200 * time.Microsecond)
@@ -65,7 +65,7 @@ func replaceLeases(t *testing.T) (dropped uint64, heldUp bool) {
 		if <-pace.C; i < replacements {
 			p.Resync()
 		}
-		nfttest.Must(t, p.Lease(time.Now().Add(lease)))
+		require.NoError(t, p.Lease(time.Now().Add(lease)))
 	})
 	return f.dropped("no lease"), f.dropped("renewal: stopped on its way") > 0
 }
@@ -95,11 +95,11 @@ func TestNoPacketFallsBetweenTwoStates(t *testing.T) {
 			f := newPlaneFixture(t)
 			p := f.plane()
 			f.Serve()
-			nfttest.Must(t, p.Apply(nfttest.WithQueue(1, ownAll())))
+			require.NoError(t, p.Apply(nfttest.WithQueue(1, ownAll())))
 			leaseLong(t, p)
 			require.Equal(t, 1, f.Observer().Passed(nfttest.UDPTo(client, 80)), "the flow that is to be known was not opened")
 			f.during(c.packets(f), func(i int) {
-				nfttest.Must(t, p.Apply(nfttest.WithQueue(uint64(i)+2, nfttest.InState(false, states[i%len(states)], 5))))
+				require.NoError(t, p.Apply(nfttest.WithQueue(uint64(i)+2, nfttest.InState(false, states[i%len(states)], 5))))
 			})
 			if n := f.dropped(c.drop); n != 0 {
 				t.Errorf("%d packets were dropped: %s", n, c.drop)
@@ -152,7 +152,7 @@ func (f *planeFixture) floodOut(p nfttest.Packet) func() {
 	f.Node.Do(func() {
 		var err error
 		fd, err = unix.Socket(unix.AF_INET, unix.SOCK_RAW|unix.SOCK_CLOEXEC, unix.IPPROTO_RAW)
-		nfttest.Must(f.T, err)
+		require.NoError(f.T, err)
 	})
 	f.T.Cleanup(func() { unix.Close(fd) })
 	dst := &unix.SockaddrInet4{Addr: p.To.Addr().As4()}

@@ -13,6 +13,7 @@ import (
 
 	"github.com/mdlayher/packet"
 	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
 
@@ -27,7 +28,7 @@ import (
 // through the firewall, so there the tests run only if it is loaded already.
 func loadBridgeFilter(t *testing.T) {
 	if testenv.InGuest() {
-		nfttest.Must(t, exec.Command("modprobe", "br_netfilter").Run())
+		require.NoError(t, exec.Command("modprobe", "br_netfilter").Run())
 	}
 }
 
@@ -54,18 +55,18 @@ func TestGuestsOnABridge(t *testing.T) {
 				attrs := netlink.NewLinkAttrs()
 				attrs.Name = "br0"
 				bridge := &netlink.Bridge{LinkAttrs: attrs}
-				nfttest.Must(t, netlink.LinkAdd(bridge))
-				nfttest.Must(t, netlink.LinkSetUp(bridge))
+				require.NoError(t, netlink.LinkAdd(bridge))
+				require.NoError(t, netlink.LinkSetUp(bridge))
 				for _, port := range []string{"guest", "uplink"} {
 					link, err := netlink.LinkByName(port)
-					nfttest.Must(t, err)
-					nfttest.Must(t, netlink.LinkSetMaster(link, bridge))
+					require.NoError(t, err)
+					require.NoError(t, netlink.LinkSetMaster(link, bridge))
 				}
 				err := os.WriteFile("/proc/sys/net/bridge/bridge-nf-call-iptables", []byte(tc.filters), 0)
 				if errors.Is(err, os.ErrNotExist) {
 					t.Skip("this kernel does not filter what bridges pass on")
 				}
-				nfttest.Must(t, err)
+				require.NoError(t, err)
 			})
 			s := nfttest.InState(false, "", 0)
 			if s.Interface = "br0"; tc.stealth {
@@ -86,9 +87,9 @@ func hears(t *testing.T, from, to *nfttest.Namespace, mac net.HardwareAddr) bool
 	open := func(n *nfttest.Namespace) (conn *packet.Conn, own net.HardwareAddr) {
 		n.Do(func() {
 			ifi, err := net.InterfaceByName("e0")
-			nfttest.Must(t, err)
+			require.NoError(t, err)
 			conn, err = packet.Listen(ifi, packet.Raw, unix.ETH_P_ALL, nil)
-			nfttest.Must(t, err)
+			require.NoError(t, err)
 			own = ifi.HardwareAddr
 		})
 		t.Cleanup(func() { conn.Close() })
@@ -98,14 +99,14 @@ func hears(t *testing.T, from, to *nfttest.Namespace, mac net.HardwareAddr) bool
 	in, _ := open(to)
 	frame := nfttest.UDPTo(nfttest.ClientOf(false, ownAll().Hash, 3, 0), 80).Frames(own, mac)[0]
 	_, err := out.WriteTo(frame, &packet.Addr{HardwareAddr: mac})
-	nfttest.Must(t, err)
-	nfttest.Must(t, in.SetReadDeadline(time.Now().Add(300*time.Millisecond)))
+	require.NoError(t, err)
+	require.NoError(t, in.SetReadDeadline(time.Now().Add(300*time.Millisecond)))
 	for b := make([]byte, 2000); ; {
 		n, _, err := in.ReadFrom(b)
 		if errors.Is(err, os.ErrDeadlineExceeded) {
 			return false
 		}
-		nfttest.Must(t, err)
+		require.NoError(t, err)
 		if bytes.Equal(b[:n], frame) {
 			return true
 		}
@@ -131,9 +132,9 @@ func TestStealthFramesLeaveABridge(t *testing.T) {
 					ipIn(t, f.Client, "link add link c1 name c1.7 up type vlan id 7")
 					f.Node.Do(func() {
 						card, err := netlink.LinkByName("eth1")
-						nfttest.Must(t, err)
-						nfttest.Must(t, netlink.BridgeVlanAdd(bridge, 7, true, true, true, false))
-						nfttest.Must(t, netlink.BridgeVlanAddRange(card, 2, 100, false, false, false, true))
+						require.NoError(t, err)
+						require.NoError(t, netlink.BridgeVlanAdd(bridge, 7, true, true, true, false))
+						require.NoError(t, netlink.BridgeVlanAddRange(card, 2, 100, false, false, false, true))
 					})
 				}
 				s := stealthy(nfttest.Web(v6, all16(), hashmode.Set{}, hashmode.Set{}))
@@ -149,7 +150,7 @@ func TestStealthFramesLeaveABridge(t *testing.T) {
 				running.Go(func() { peer.Run(t.Context(), []string{peerOn}) })
 
 				to, err := spec.Addresses([]spec.Service{s})
-				nfttest.Must(t, err)
+				require.NoError(t, err)
 				nfttest.Eventually(t, "the other node hears a beacon", func() bool {
 					return node.SendBeacon(to, []byte("alive")) == nil && len(peer.Beacons()) > 0
 				})

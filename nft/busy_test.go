@@ -24,12 +24,12 @@ func (f *planeFixture) accepted(in *nfttest.Namespace, v6 bool) (client, server 
 	in.Do(func() {
 		var err error
 		l, err = net.Listen("tcp", ":80")
-		nfttest.Must(f.T, err)
+		require.NoError(f.T, err)
 	})
 	defer l.Close()
 	client = f.dial("tcp", netip.AddrPortFrom(nfttest.SharedIP(v6), 80).String())
 	server, err := l.Accept()
-	nfttest.Must(f.T, err)
+	require.NoError(f.T, err)
 	f.T.Cleanup(func() { server.Close() })
 	return client, server
 }
@@ -44,7 +44,7 @@ func TestBusyConnections(t *testing.T) {
 		busy := func(quiet time.Duration) int {
 			t.Helper()
 			all, err := p.BusyConnections([]spec.Service{s}, quiet)
-			nfttest.Must(t, err)
+			require.NoError(t, err)
 			return all[s.Name]
 		}
 		is := func(what string, want int) {
@@ -60,9 +60,9 @@ func TestBusyConnections(t *testing.T) {
 		send := func(from, to net.Conn) {
 			t.Helper()
 			_, err := from.Write([]byte("x"))
-			nfttest.Must(t, err)
+			require.NoError(t, err)
 			_, err = io.ReadFull(to, make([]byte, 1))
-			nfttest.Must(t, err)
+			require.NoError(t, err)
 		}
 		client, server := f.accepted(f.Node, v6)
 		is("before any request", 0)
@@ -74,12 +74,12 @@ func TestBusyConnections(t *testing.T) {
 		send(client, server)
 		is("the server works on the second request", 1)
 
-		nfttest.Must(t, server.SetWriteDeadline(time.Now().Add(200*time.Millisecond)))
+		require.NoError(t, server.SetWriteDeadline(time.Now().Add(200*time.Millisecond)))
 		_, _ = server.Write(make([]byte, 16<<20)) // until all buffers are full
 		server.Close()
 		is("the server has closed, and the client has not read all", 1)
 		_, err := io.Copy(io.Discard, client)
-		nfttest.Must(t, err)
+		require.NoError(t, err)
 		quiet("the download is complete")
 	})
 }
@@ -94,7 +94,7 @@ func TestConnectionsOfAContainerAreBusy(t *testing.T) {
 	leased(t, p, 1, s)
 	container := f.container(false)
 	f.route()
-	nfttest.Must(t, f.firewall(`table ip others {
+	require.NoError(t, f.firewall(`table ip others {
 		chain published {
 			type nat hook prerouting priority -100
 			tcp dport 80 dnat to 172.17.0.2
@@ -104,7 +104,7 @@ func TestConnectionsOfAContainerAreBusy(t *testing.T) {
 	becomes := func(want int) {
 		nfttest.Eventually(t, fmt.Sprint(want, " are busy"), func() bool {
 			busy, err := p.BusyConnections([]spec.Service{s}, 0)
-			nfttest.Must(t, err)
+			require.NoError(t, err)
 			return busy[s.Name] == want
 		})
 	}
@@ -132,7 +132,7 @@ func TestOtherFlowsAreNamedAsQueuedPackets(t *testing.T) {
 			want = append(want, packet.Flow())
 		}
 		got, err := p.OtherFlows([]spec.Service{s}, map[string]hashmode.Set{s.Name: hashmode.Range(3, 3)})
-		nfttest.Must(t, err)
+		require.NoError(t, err)
 		slices.SortFunc(got, spec.Flow.Compare)
 		if slices.SortFunc(want, spec.Flow.Compare); !slices.Equal(got, want) {
 			t.Errorf("got %v, want %v", got, want)

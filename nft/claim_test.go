@@ -23,7 +23,7 @@ func TestClaimRulesAreNotAdoptedAsAMapS11(t *testing.T) {
 	f := newPlaneFixture(t)
 	p := f.plane()
 	leased(t, p, 5, ownAll())
-	nfttest.Must(t, p.Apply(spec.Ruleset{Index: 6, Claim: true, Services: []spec.Service{ownAll()}}))
+	require.NoError(t, p.Apply(spec.Ruleset{Index: 6, Claim: true, Services: []spec.Service{ownAll()}}))
 	if index, _, err := p.MapIndex(); index != 0 || err != nil {
 		t.Errorf("the kernel has map %d, %v", index, err)
 	}
@@ -35,7 +35,7 @@ func TestClaimRulesAreNotAdoptedAsAMapS11(t *testing.T) {
 	if left := f.left(p); left > 0 {
 		t.Errorf("a later process leaves the claim a lease of %v", left)
 	}
-	nfttest.Must(t, p.Apply(spec.Ruleset{Index: 5, Services: []spec.Service{ownAll()}}))
+	require.NoError(t, p.Apply(spec.Ruleset{Index: 5, Services: []spec.Service{ownAll()}}))
 	leaseLong(t, p)
 	f.plane()
 	assert.NotZero(t, f.left(p), "a later process has ended the lease of a map")
@@ -48,12 +48,12 @@ func TestTwoNodesWatchEachOther(t *testing.T) {
 		f := newPlaneFixture(t)
 		p := f.plane()
 		s := nfttest.Web(v6, all16(), hashmode.Set{}, hashmode.Set{})
-		nfttest.Must(t, p.Apply(spec.Ruleset{Index: 1, Services: []spec.Service{s}}))
+		require.NoError(t, p.Apply(spec.Ruleset{Index: 1, Services: []spec.Service{s}}))
 		here, peer := p.NetworkTest(), frames.NewTester(frames.NewTaps(f.Client.Conn()))
 		go func() { _ = here.Run(t.Context(), []string{"eth1"}) }()
 		go peer.Run(t.Context(), []string{"c1"})
 		at, err := spec.Addresses([]spec.Service{s})
-		nfttest.Must(t, err)
+		require.NoError(t, err)
 		there := slices.Clone(at)
 		there[0].Interface = "c1"
 
@@ -66,7 +66,7 @@ func TestTwoNodesWatchEachOther(t *testing.T) {
 			return slices.ContainsFunc(peer.Beacons(), func(b []byte) bool { return string(b[:5]) == "world" })
 		})
 		for range 5 {
-			nfttest.Must(t, peer.AskKernel(there))
+			require.NoError(t, peer.AskKernel(there))
 			time.Sleep(20 * time.Millisecond)
 			require.False(t, peer.KernelAnswered(), "a kernel without a lease has answered")
 		}
@@ -80,15 +80,15 @@ func TestTwoNodesWatchEachOther(t *testing.T) {
 		// a queue as network cards do.
 		f.Node.Do(func() {
 			link, err := netlink.LinkByName("eth1")
-			nfttest.Must(t, err)
+			require.NoError(t, err)
 			attrs := netlink.QdiscAttrs{LinkIndex: link.Attrs().Index, Handle: netlink.MakeHandle(1, 0), Parent: netlink.HANDLE_ROOT}
-			nfttest.Must(t, netlink.QdiscReplace(&netlink.GenericQdisc{QdiscAttrs: attrs, QdiscType: "pfifo"}))
+			require.NoError(t, netlink.QdiscReplace(&netlink.GenericQdisc{QdiscAttrs: attrs, QdiscType: "pfifo"}))
 		})
-		nfttest.Must(t, here.SendBeacon(at, nil))
+		require.NoError(t, here.SendBeacon(at, nil))
 		f.Client.Do(func() {
 			link, err := netlink.LinkByName("c1")
-			nfttest.Must(t, err)
-			nfttest.Must(t, netlink.LinkSetDown(link))
+			require.NoError(t, err)
+			require.NoError(t, netlink.LinkSetDown(link))
 		})
 		nfttest.Eventually(t, "an error when the cable is out", func() bool { return here.SendBeacon(at, nil) != nil })
 	})

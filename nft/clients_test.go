@@ -26,10 +26,10 @@ func TestWatchClients(t *testing.T) {
 			services = append(services, other)
 		}
 		addresses, err := spec.Addresses(services)
-		nfttest.Must(t, err)
+		require.NoError(t, err)
 		heard := func() bool {
 			got, err := test.WatchClients(addresses)
-			nfttest.Must(t, err)
+			require.NoError(t, err)
 			return got
 		}
 		client := netip.AddrPortFrom(nfttest.Remote(v6, 1), 2000)
@@ -54,13 +54,13 @@ func TestWatchClientsOnABridge(t *testing.T) {
 	s := nfttest.Web(false, all16(), hashmode.Set{}, hashmode.Set{})
 	s.Interface = "br0"
 	p := f.plane()
-	nfttest.Must(t, p.Apply(spec.Ruleset{Index: 1, Services: []spec.Service{s}}))
+	require.NoError(t, p.Apply(spec.Ruleset{Index: 1, Services: []spec.Service{s}}))
 	addresses, err := spec.Addresses([]spec.Service{s})
-	nfttest.Must(t, err)
+	require.NoError(t, err)
 	test := p.NetworkTest()
 	heard := func() bool {
 		got, err := test.WatchClients(addresses)
-		nfttest.Must(t, err)
+		require.NoError(t, err)
 		return got
 	}
 	heard() // opens the sockets

@@ -25,7 +25,7 @@ func (f *planeFixture) take(v6 bool) {
 		return
 	}
 	group, err := ndp.SolicitedNodeMulticast(nfttest.SharedIP(true))
-	nfttest.Must(f.T, err)
+	require.NoError(f.T, err)
 	nfttest.Eventually(f.T, "the client in the group", func() bool {
 		return strings.Contains(f.Client.Net("igmp6"), hex.EncodeToString(group.AsSlice()))
 	})
@@ -64,7 +64,7 @@ func TestAddressConflictIsFound(t *testing.T) {
 func (f *planeFixture) claimAs(s spec.Service, mac net.HardwareAddr) {
 	f.T.Helper()
 	s.Interface, s.MAC = "c1", mac
-	nfttest.Must(f.T, frames.Announce(f.Client.Conn(), []spec.Service{s}))
+	require.NoError(f.T, frames.Announce(f.Client.Conn(), []spec.Service{s}))
 }
 
 // A conflict is found, too, after the interface was down.
@@ -77,9 +77,9 @@ func TestAddressConflictIsFoundAfterTheInterfaceWasDown(t *testing.T) {
 	f.take(false)
 	f.Node.Do(func() {
 		link, err := netlink.LinkByName("eth1")
-		nfttest.Must(t, err)
-		nfttest.Must(t, netlink.LinkSetDown(link))
-		nfttest.Must(t, netlink.LinkSetUp(link))
+		require.NoError(t, err)
+		require.NoError(t, netlink.LinkSetDown(link))
+		require.NoError(t, netlink.LinkSetUp(link))
 	})
 	nfttest.Eventually(t, "the conflict", func() bool { return len(p.AddressConflicts()) == 1 })
 }

@@ -15,6 +15,7 @@ import (
 	"github.com/google/nftables/expr"
 	"github.com/mdlayher/packet"
 	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
 
@@ -32,9 +33,9 @@ func answers(t *testing.T, from *nfttest.Namespace, network string, to netip.Add
 			return
 		}
 		defer conn.Close()
-		nfttest.Must(t, conn.SetDeadline(time.Now().Add(500*time.Millisecond)))
+		require.NoError(t, conn.SetDeadline(time.Now().Add(500*time.Millisecond)))
 		_, err = conn.Write([]byte("hello"))
-		nfttest.Must(t, err)
+		require.NoError(t, err)
 		_, err = io.ReadFull(conn, make([]byte, 5))
 		ok = err == nil
 	})
@@ -46,7 +47,7 @@ func (f *planeFixture) serveBack(at netip.AddrPort) {
 	f.T.Helper()
 	f.Node.Do(func() {
 		conn, err := net.ListenUDP("udp", net.UDPAddrFromAddrPort(at))
-		nfttest.Must(f.T, err)
+		require.NoError(f.T, err)
 		f.T.Cleanup(func() { conn.Close() })
 		go func() {
 			b := make([]byte, 100)
@@ -72,8 +73,8 @@ func (f *planeFixture) container(v6 bool) *nfttest.Namespace {
 	container.Address("c2", nfttest.Pick(v6, "172.17.0.2", "fd17::2").String()+bits)
 	container.Do(func() {
 		link, err := netlink.LinkByName("c2")
-		nfttest.Must(f.T, err)
-		nfttest.Must(f.T, netlink.RouteAdd(&netlink.Route{LinkIndex: link.Attrs().Index, Gw: gateway.AsSlice()}))
+		require.NoError(f.T, err)
+		require.NoError(f.T, netlink.RouteAdd(&netlink.Route{LinkIndex: link.Attrs().Index, Gw: gateway.AsSlice()}))
 	})
 	return container
 }
@@ -127,7 +128,7 @@ func TestAFrameThatTwoInterfacesHear(t *testing.T) {
 		second, _ := f.RawOn(f.Client, "c2")
 		mac := f.ClusterMAC(datagram.To.Addr())
 		_, err := second.WriteTo(datagram.Frames(f.ClientMAC, mac)[0], &packet.Addr{HardwareAddr: mac})
-		nfttest.Must(t, err)
+		require.NoError(t, err)
 		o.Passed(datagram)
 		if after, _ := o.Counters(); after-before != 1 {
 			t.Errorf("%d of the same packet by two interfaces were taken", after-before)
@@ -144,7 +145,7 @@ func (f *planeFixture) redirect(v6 bool, from, to uint16) {
 	}
 	f.Node.Do(func() {
 		c, err := nftables.New()
-		nfttest.Must(f.T, err)
+		require.NoError(f.T, err)
 		table := c.AddTable(&nftables.Table{Name: "others", Family: family})
 		chain := c.AddChain(&nftables.Chain{
 			Name: "redirects", Table: table, Type: nftables.ChainTypeNAT,
@@ -156,7 +157,7 @@ func (f *planeFixture) redirect(v6 bool, from, to uint16) {
 			&expr.Immediate{Register: unix.NFT_REG_1, Data: binary.BigEndian.AppendUint16(nil, to)},
 			&expr.Redir{RegisterProtoMin: unix.NFT_REG_1},
 		}})
-		nfttest.Must(f.T, c.Flush())
+		require.NoError(f.T, c.Flush())
 	})
 }
 
@@ -206,8 +207,8 @@ func TestAServerInAContainer(t *testing.T) {
 	container.Address("c2", "172.17.0.2/24")
 	container.Do(func() {
 		link, err := netlink.LinkByName("c2")
-		nfttest.Must(t, err)
-		nfttest.Must(t, netlink.RouteAdd(&netlink.Route{LinkIndex: link.Attrs().Index, Gw: net.IPv4(172, 17, 0, 1)}))
+		require.NoError(t, err)
+		require.NoError(t, netlink.RouteAdd(&netlink.Route{LinkIndex: link.Attrs().Index, Gw: net.IPv4(172, 17, 0, 1)}))
 	})
 	f.publish(netip.MustParseAddrPort("172.17.0.2:80"))
 	leased(t, p, 1, ownAll())
@@ -215,22 +216,22 @@ func TestAServerInAContainer(t *testing.T) {
 	container.Do(func() {
 		var err error
 		server, err = net.ListenUDP("udp", &net.UDPAddr{Port: 80})
-		nfttest.Must(t, err)
+		require.NoError(t, err)
 	})
 	defer server.Close()
 	f.Client.Do(func() {
 		client, err := net.Dial("udp", netip.AddrPortFrom(nfttest.SharedIP(false), 80).String())
-		nfttest.Must(t, err)
+		require.NoError(t, err)
 		defer client.Close()
 		_, err = client.Write([]byte("hello"))
-		nfttest.Must(t, err)
-		nfttest.Must(t, server.SetReadDeadline(time.Now().Add(5*time.Second)))
+		require.NoError(t, err)
+		require.NoError(t, server.SetReadDeadline(time.Now().Add(5*time.Second)))
 		_, from, err := server.ReadFromUDPAddrPort(make([]byte, 9))
-		nfttest.Must(t, err)
+		require.NoError(t, err)
 		heard := func() bool {
 			_, err := server.WriteToUDPAddrPort([]byte("news"), from)
-			nfttest.Must(t, err)
-			nfttest.Must(t, client.SetReadDeadline(time.Now().Add(300*time.Millisecond)))
+			require.NoError(t, err)
+			require.NoError(t, client.SetReadDeadline(time.Now().Add(300*time.Millisecond)))
 			_, err = client.Read(make([]byte, 9))
 			return err == nil
 		}
@@ -243,9 +244,9 @@ func TestAServerInAContainer(t *testing.T) {
 // publish sends UDP packets for the virtual IP to a container.
 func (f *planeFixture) publish(to netip.AddrPort) {
 	f.Node.Do(func() {
-		nfttest.Must(f.T, os.WriteFile("/proc/sys/net/ipv4/ip_forward", []byte("1"), 0))
+		require.NoError(f.T, os.WriteFile("/proc/sys/net/ipv4/ip_forward", []byte("1"), 0))
 		c, err := nftables.New()
-		nfttest.Must(f.T, err)
+		require.NoError(f.T, err)
 		table := c.AddTable(&nftables.Table{Name: "others", Family: nftables.TableFamilyIPv4})
 		chain := c.AddChain(&nftables.Chain{
 			Name: "published", Table: table, Type: nftables.ChainTypeNAT,
@@ -258,7 +259,7 @@ func (f *planeFixture) publish(to netip.AddrPort) {
 			&expr.Immediate{Register: unix.NFT_REG_2, Data: binary.BigEndian.AppendUint16(nil, to.Port())},
 			&expr.NAT{Type: expr.NATTypeDestNAT, Family: unix.NFPROTO_IPV4, RegAddrMin: unix.NFT_REG_1, RegProtoMin: unix.NFT_REG_2},
 		}})
-		nfttest.Must(f.T, c.Flush())
+		require.NoError(f.T, c.Flush())
 	})
 }
 
@@ -269,8 +270,8 @@ func TestAnotherNameOfAnInterface(t *testing.T) {
 	p := f.plane()
 	f.Node.Do(func() {
 		link, err := netlink.LinkByName("eth1")
-		nfttest.Must(t, err)
-		nfttest.Must(t, netlink.LinkAddAltName(link, "enp3s0"))
+		require.NoError(t, err)
+		require.NoError(t, netlink.LinkAddAltName(link, "enp3s0"))
 	})
 	s := ownAll()
 	s.Interface = "enp3s0"
@@ -291,13 +292,13 @@ func TestTheNodeFindsAContainerFromTheVirtualIP(t *testing.T) {
 		server := netip.AddrPortFrom(nfttest.Pick(v6, "172.17.0.2", "fd17::2"), 80).String()
 		container.Do(func() {
 			l, err := net.Listen("tcp", server)
-			nfttest.Must(t, err)
+			require.NoError(t, err)
 			t.Cleanup(func() { l.Close() })
 		})
 		f.Node.Do(func() {
 			d := net.Dialer{LocalAddr: &net.TCPAddr{IP: nfttest.SharedIP(v6).AsSlice()}, Timeout: 10 * time.Second}
 			conn, err := d.Dial("tcp", server)
-			nfttest.Must(t, err)
+			require.NoError(t, err)
 			conn.Close()
 		})
 	})
@@ -313,17 +314,17 @@ func TestTheNodeReachesItsContainerWithoutALease(t *testing.T) {
 		family := map[bool]string{false: "ip", true: "ip6"}[v6]
 		_, err := f.Node.NFT(fmt.Sprintf(`table %s engine { chain out { type nat hook output priority -100;
 			tcp dport 80 dnat to %s; udp dport 80 dnat to %[2]s; udp dport 81 dnat to %s; }; }`, family, inside, nfttest.ClientAddr(v6)), "-f", "-")
-		nfttest.Must(t, err)
+		require.NoError(t, err)
 		container.Do(func() {
 			l, err := net.Listen("tcp", netip.AddrPortFrom(inside, 80).String())
-			nfttest.Must(t, err)
+			require.NoError(t, err)
 			t.Cleanup(func() { l.Close() })
 		})
 		leased(t, p, 1, nfttest.Web(v6, all16(), hashmode.Set{}, hashmode.Set{}))
 		endLease(t, p)
 		f.Node.Do(func() {
 			from, err := net.ListenUDP("udp", &net.UDPAddr{IP: vip.AsSlice()})
-			nfttest.Must(t, err)
+			require.NoError(t, err)
 			defer from.Close()
 			for to, want := range map[netip.AddrPort]error{
 				netip.AddrPortFrom(vip, 80):    nil,
@@ -335,7 +336,7 @@ func TestTheNodeReachesItsContainerWithoutALease(t *testing.T) {
 			}
 			d := net.Dialer{LocalAddr: &net.TCPAddr{IP: vip.AsSlice()}, Timeout: 20 * time.Second}
 			conn, err := d.Dial("tcp", netip.AddrPortFrom(vip, 80).String())
-			nfttest.Must(t, err)
+			require.NoError(t, err)
 			conn.Close()
 		})
 	})

@@ -26,7 +26,7 @@ func countingNew(s spec.Service) spec.Service {
 func counts(t *testing.T, p *Plane, s spec.Service) map[hashmode.Bucket]uint64 {
 	t.Helper()
 	all, err := p.NewFlows([]spec.Service{s})
-	nfttest.Must(t, err)
+	require.NoError(t, err)
 	require.NotNil(t, all[s.Name], "service %s is not counted", s.Name)
 	maps.DeleteFunc(all[s.Name], func(_ hashmode.Bucket, n uint64) bool { return n == 0 })
 	return all[s.Name]
@@ -57,23 +57,23 @@ func TestNewFlowsAreCounted(t *testing.T) {
 		want := map[hashmode.Bucket]uint64{}
 		for range 20 {
 			c := f.dial("tcp", target)
-			nfttest.Must(t, talk(c))
-			nfttest.Must(t, c.Close())
+			require.NoError(t, talk(c))
+			require.NoError(t, c.Close())
 			want[bucketOf(service, c)]++
 		}
 		for range 5 {
 			c := f.dial("udp", target)
 			for range 4 {
-				nfttest.Must(t, talk(c))
+				require.NoError(t, talk(c))
 			}
 			want[bucketOf(service, c)]++
 		}
 		silent := f.dial("udp", target) // to conntrack, new still with every packet
 		for range 3 {
 			_, err := silent.Write([]byte(oneWay))
-			nfttest.Must(t, err)
+			require.NoError(t, err)
 		}
-		nfttest.Must(t, talk(silent)) // so that all of them have come
+		require.NoError(t, talk(silent)) // so that all of them have come
 		want[bucketOf(service, silent)]++
 		assertCounts(t, "all", p, service, want)
 	})
@@ -144,8 +144,8 @@ func TestCountersSurviveMapChangesAndRepairs(t *testing.T) {
 	assertCounts(t, "at first", p, service, both)
 	apply := func(when string, index uint64, want map[hashmode.Bucket]uint64, services ...spec.Service) {
 		t.Helper()
-		nfttest.Must(t, p.Apply(spec.Ruleset{Index: index, Services: services}))
-		nfttest.Must(t, p.Barrier()) // nothing is being closed any more
+		require.NoError(t, p.Apply(spec.Ruleset{Index: index, Services: services}))
+		require.NoError(t, p.Barrier()) // nothing is being closed any more
 		f.assertKernelHas(spec.Ruleset{Index: index, Services: services})
 		assertCounts(t, when, p, service, want)
 		if n := p.Repairs(); n != 0 {
@@ -166,7 +166,7 @@ func TestCountersSurviveMapChangesAndRepairs(t *testing.T) {
 	apply("and back", 7, map[hashmode.Bucket]uint64{2: 1}, service)
 	uncounted := service
 	uncounted.CountNew = false
-	nfttest.Must(t, p.Apply(spec.Ruleset{Index: 8, Services: []spec.Service{uncounted}}))
+	require.NoError(t, p.Apply(spec.Ruleset{Index: 8, Services: []spec.Service{uncounted}}))
 	f.assertKernelHas(spec.Ruleset{Index: 8, Services: []spec.Service{uncounted}})
 	if all, err := p.NewFlows([]spec.Service{service, uncounted}); err != nil || len(all) != 0 {
 		t.Errorf("not counted: %v, %v", all, err)
@@ -182,7 +182,7 @@ func TestCountersOutliveTheProcess(t *testing.T) {
 	f.Observer().Passed(nfttest.UDPTo(nfttest.ClientOf(false, service.Hash, 3, 0), 80))
 	p := f.plane()
 	assertCounts(t, "before Apply", p, service, map[hashmode.Bucket]uint64{3: 1})
-	nfttest.Must(t, p.Apply(spec.Ruleset{Index: 1, Services: []spec.Service{service}}))
+	require.NoError(t, p.Apply(spec.Ruleset{Index: 1, Services: []spec.Service{service}}))
 	assertCounts(t, "after Apply", p, service, map[hashmode.Bucket]uint64{3: 1})
 }
 
@@ -201,7 +201,7 @@ func TestCountersAfterFlush(t *testing.T) {
 		t.Errorf("no rules: %v, %v", all, err)
 	}
 	p.Resync()
-	nfttest.Must(t, p.Apply(spec.Ruleset{Index: 1, Services: []spec.Service{service}}))
+	require.NoError(t, p.Apply(spec.Ruleset{Index: 1, Services: []spec.Service{service}}))
 	assertCounts(t, "repaired", p, service, map[hashmode.Bucket]uint64{})
 }
 

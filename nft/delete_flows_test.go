@@ -40,16 +40,16 @@ func TestDeleteFlowsThatHaveEnded(t *testing.T) {
 		reset.Flags, reset.Payload = nfttest.RST, nil
 		require.Equal(t, 1, o.Passed(reset), "the reset does not pass")
 		gone := map[string]hashmode.Set{s.Name: hashmode.NewSet(3)}
-		nfttest.Must(t, p.DeleteFlows([]spec.Service{s}, gone))
+		require.NoError(t, p.DeleteFlows([]spec.Service{s}, gone))
 		if !remembered(open) || !remembered(ended) {
 			t.Fatalf("open: %v, ended just now: %v", remembered(open), remembered(ended))
 		}
 		flow := f.tracked(ended)
 		flow.TimeOut = 2 // as if it had ended some seconds ago
 		f.Node.Do(func() {
-			nfttest.Must(t, netlink.ConntrackUpdate(netlink.ConntrackTable, netlink.InetFamily(familyOf(v6)), flow))
+			require.NoError(t, netlink.ConntrackUpdate(netlink.ConntrackTable, netlink.InetFamily(familyOf(v6)), flow))
 		})
-		nfttest.Must(t, p.DeleteFlows([]spec.Service{s}, gone))
+		require.NoError(t, p.DeleteFlows([]spec.Service{s}, gone))
 		if !remembered(open) || remembered(ended) {
 			t.Errorf("open: %v, ended long ago: %v", remembered(open), remembered(ended))
 		}
@@ -61,7 +61,7 @@ func (f *planeFixture) tracked(client netip.AddrPort) (found *netlink.ConntrackF
 	f.T.Helper()
 	f.Node.Do(func() {
 		flows, err := netlink.ConntrackTableList(netlink.ConntrackTable, netlink.InetFamily(familyOf(client.Addr().Is6())))
-		nfttest.Must(f.T, err)
+		require.NoError(f.T, err)
 		for _, f := range flows {
 			addr, _ := netip.AddrFromSlice(f.Forward.SrcIP)
 			if netip.AddrPortFrom(addr.Unmap(), f.Forward.SrcPort) == client {
@@ -85,13 +85,13 @@ func TestEndedConnectionsAreForgottenSoon(t *testing.T) {
 			f.Client.Do(func() {
 				var err error
 				c, err = net.DialTimeout("tcp", netip.AddrPortFrom(server, 80).String(), 5*time.Second)
-				nfttest.Must(t, err)
+				require.NoError(t, err)
 			})
 			client := c.LocalAddr().(*net.TCPAddr).AddrPort()
 			if left := f.tracked(client).TimeOut; left < 3600 {
 				t.Errorf("%s: an open connection is forgotten after %d s", server, left)
 			}
-			nfttest.Must(t, c.Close())
+			require.NoError(t, c.Close())
 			const timeWait = 7
 			nfttest.Eventually(t, "the end in conntrack", func() bool {
 				info, ok := f.tracked(client).ProtoInfo.(*netlink.ProtoInfoTCP)
@@ -122,10 +122,10 @@ func TestDeleteFlows(t *testing.T) {
 			datagrams[b] = d.Flow()
 		}
 		gone := hashmode.NewSet(3, 7)
-		nfttest.Must(t, p.DeleteFlows([]spec.Service{s}, map[string]hashmode.Set{s.Name: gone}))
+		require.NoError(t, p.DeleteFlows([]spec.Service{s}, map[string]hashmode.Set{s.Name: gone}))
 		for b, f := range datagrams {
 			known, err := p.HasFlows([]spec.Flow{f, nfttest.TCPTo80(connection, nfttest.SYN).Flow()})
-			nfttest.Must(t, err)
+			require.NoError(t, err)
 			if known[0] == gone.Has(b) || !known[1] {
 				t.Errorf("bucket %d: its datagrams' flow is known: %v; the connection of bucket 3: %v", b, known[0], known[1])
 			}
@@ -144,25 +144,25 @@ func TestFlowsThatTheServerBegan(t *testing.T) {
 		client := netip.AddrPortFrom(nfttest.Remote(v6, 9), 4000)
 		f.Node.Do(func() {
 			conn, err := net.DialUDP("udp", net.UDPAddrFromAddrPort(netip.AddrPortFrom(nfttest.SharedIP(v6), 80)), net.UDPAddrFromAddrPort(client))
-			nfttest.Must(t, err)
+			require.NoError(t, err)
 			defer conn.Close()
 			_, err = conn.Write([]byte("block 1"))
-			nfttest.Must(t, err)
+			require.NoError(t, err)
 		})
 		flow := nfttest.UDPTo(client, 80).Flow()
 		known := func() bool {
 			k, err := p.HasFlows([]spec.Flow{flow})
-			nfttest.Must(t, err)
+			require.NoError(t, err)
 			return k[0]
 		}
 		nfttest.Eventually(t, "known", known)
 		bucket := s.Hash.Bucket(client, 80)
 		flows, err := p.Flows([]spec.Service{s})
-		nfttest.Must(t, err)
+		require.NoError(t, err)
 		if got := flows[s.Name][bucket]; got.Other != 1 {
 			t.Errorf("flows %v", flows)
 		}
-		nfttest.Must(t, p.DeleteFlows([]spec.Service{s}, map[string]hashmode.Set{s.Name: hashmode.NewSet(bucket)}))
+		require.NoError(t, p.DeleteFlows([]spec.Service{s}, map[string]hashmode.Set{s.Name: hashmode.NewSet(bucket)}))
 		assert.False(t, known(), "deleted, but still known")
 	})
 }
@@ -182,7 +182,7 @@ func TestAServerBeginsNoFlowInAnothersBucket(t *testing.T) {
 					client := nfttest.ClientOf(v6, s.Hash, 5, 0)
 					err := f.serverSends(client)
 					known, knownErr := p.HasFlows([]spec.Flow{nfttest.UDPTo(client, 80).Flow()})
-					nfttest.Must(t, knownErr)
+					require.NoError(t, knownErr)
 					if known[0] != leaves || (err == nil) != leaves {
 						t.Errorf("known: %v, sent: %v", known[0], err)
 					}
@@ -198,7 +198,7 @@ func (f *planeFixture) serverSends(client netip.AddrPort) (err error) {
 	f.Node.Do(func() {
 		from := netip.AddrPortFrom(nfttest.SharedIP(client.Addr().Is6()), 80)
 		conn, dialErr := net.DialUDP("udp", net.UDPAddrFromAddrPort(from), net.UDPAddrFromAddrPort(client))
-		nfttest.Must(f.T, dialErr)
+		require.NoError(f.T, dialErr)
 		defer conn.Close()
 		_, err = conn.Write([]byte("news"))
 	})
@@ -220,7 +220,7 @@ func TestPacketOfAServerWaitsForAVerdict(t *testing.T) {
 				flow := nfttest.UDPTo(client, 80).Flow()
 				send := func(what string) spec.QueuedPacket {
 					t.Helper()
-					nfttest.Must(t, f.serverSends(client))
+					require.NoError(t, f.serverSends(client))
 					held := k.Wait(1)[0]
 					if held.Flow != flow || held.Service != s.Name || held.Bucket != 5 || held.Opens || !held.Leaves {
 						t.Fatalf("%s: held as %+v", what, held)
@@ -232,11 +232,11 @@ func TestPacketOfAServerWaitsForAVerdict(t *testing.T) {
 				}
 				k.Decide(spec.PeerOwns, send("at first"))
 				assert.ErrorIs(t, f.serverSends(client), unix.EPERM, "to a peer's client")
-				nfttest.Must(t, p.ForgetPeerFlows())
+				require.NoError(t, p.ForgetPeerFlows())
 				k.Decide(spec.Pass, send("after ForgetPeerFlows"))
 				known, err := p.HasFlows([]spec.Flow{flow})
-				nfttest.Must(t, err)
-				nfttest.Must(t, f.serverSends(client))
+				require.NoError(t, err)
+				require.NoError(t, f.serverSends(client))
 				if last, _ := p.Queued(); !known[0] || uint32(last) != 2 {
 					t.Errorf("after Pass: known is %v, %d were held", known[0], uint32(last))
 				}
@@ -264,7 +264,7 @@ func TestDeleteFlowsThatAreHalfOpen(t *testing.T) {
 			f.Node.Do(func() { // a server on [::] has IPv4 connections of family AF_INET6
 				for _, v6 := range []bool{false, true} {
 					sockets, err := netlink.SocketDiagTCP(familyOf(v6))
-					nfttest.Must(t, err)
+					require.NoError(t, err)
 					for _, each := range sockets {
 						if each.State == netlink.TCP_SYN_RECV {
 							addr, _ := netip.AddrFromSlice(each.ID.Destination)
@@ -279,7 +279,7 @@ func TestDeleteFlowsThatAreHalfOpen(t *testing.T) {
 		lost := hashmode.NewSet(1, 2, 3)
 		now := s
 		now.Own = s.Own.Minus(hashmode.NewSet(1, 2)) // 3 is back
-		nfttest.Must(t, p.DeleteFlows([]spec.Service{now}, map[string]hashmode.Set{s.Name: lost}))
+		require.NoError(t, p.DeleteFlows([]spec.Service{now}, map[string]hashmode.Set{s.Name: lost}))
 		if left := open(); left.String() != "0,3" {
 			t.Errorf("half open are those of %v", left)
 		}

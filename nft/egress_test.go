@@ -12,6 +12,7 @@ import (
 	"github.com/google/nftables"
 	"github.com/mdlayher/packet"
 	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 	"golang.org/x/sys/unix"
 
 	"earshot/hashmode"
@@ -51,7 +52,7 @@ func TestEgressOnlyWhereTheNodeForwards(t *testing.T) {
 		for _, on := range []bool{false, true, false} {
 			f.forward(v6, on)
 			p.Resync()
-			nfttest.Must(t, p.Apply(rs))
+			require.NoError(t, p.Apply(rs))
 			if has := strings.Contains(f.rules(), "egress_eth1"); has != on {
 				t.Errorf("forwarding %v: rules where frames leave: %v", on, has)
 			}
@@ -68,7 +69,7 @@ func (f *planeFixture) forward(v6, on bool) {
 	f.T.Helper()
 	f.Node.Do(func() {
 		v := map[bool]int{true: 1}[on]
-		nfttest.Must(f.T, sysctl.Write("net/"+ipVersion(nfttest.SharedIP(v6))+"/conf/eth1/forwarding", v))
+		require.NoError(f.T, sysctl.Write("net/"+ipVersion(nfttest.SharedIP(v6))+"/conf/eth1/forwarding", v))
 	})
 }
 
@@ -81,7 +82,7 @@ func (f *planeFixture) offloaded(v6 bool) func() bool {
 	f.Client.Do(func() {
 		var err error
 		client, err = net.ListenUDP("udp", net.UDPAddrFromAddrPort(netip.AddrPortFrom(nfttest.ClientAddr(v6), 0)))
-		nfttest.Must(f.T, err)
+		require.NoError(f.T, err)
 	})
 	f.T.Cleanup(func() { client.Close() })
 	to := client.LocalAddr().(*net.UDPAddr).AddrPort()
@@ -90,12 +91,12 @@ func (f *planeFixture) offloaded(v6 bool) func() bool {
 		f.T.Helper()
 		_, err := wire.WriteTo(answer.Frames(f.NodeMAC, f.ClientMAC)[0], &packet.Addr{HardwareAddr: f.ClientMAC})
 		if !errors.Is(err, unix.ENOBUFS) { // as the kernel says that it was dropped
-			nfttest.Must(f.T, err)
+			require.NoError(f.T, err)
 		}
-		nfttest.Must(f.T, client.SetReadDeadline(time.Now().Add(500*time.Millisecond)))
+		require.NoError(f.T, client.SetReadDeadline(time.Now().Add(500*time.Millisecond)))
 		_, err = client.Read(make([]byte, 9))
 		if !errors.Is(err, os.ErrDeadlineExceeded) {
-			nfttest.Must(f.T, err)
+			require.NoError(f.T, err)
 		}
 		return err == nil
 	}

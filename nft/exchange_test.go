@@ -7,6 +7,7 @@ import (
 
 	"github.com/google/nftables"
 	"github.com/google/nftables/expr"
+	"github.com/stretchr/testify/require"
 
 	"earshot/hashmode"
 	"earshot/nft/frames"
@@ -45,9 +46,8 @@ func TestExchange(t *testing.T) {
 				before, _ := o.Counters()
 				node, client := f.exchange(p, s)
 				for _, h := range []spec.TestResult{node, client} {
-					if h.Error != "" || len(h.From) != 1 {
-						t.Fatalf("%+v", h)
-					}
+					require.Empty(t, h.Error)
+					require.Len(t, h.From, 1)
 				}
 				got := node.From["peer"]
 				if got.Cluster == 0 || got.Broadcast == 0 || (got.Group > 0) != (name == "multicast") {
@@ -96,12 +96,12 @@ func TestExchangeWithoutClusterMAC(t *testing.T) {
 func (f *planeFixture) swallow(mac net.HardwareAddr) {
 	f.Client.Do(func() {
 		c, err := nftables.New()
-		nfttest.Must(f.T, err)
+		require.NoError(f.T, err)
 		table := c.AddTable(&nftables.Table{Name: "swallow", Family: nftables.TableFamilyNetdev})
 		egress := nftables.ChainHookRef(1)
 		ch := c.AddChain(&nftables.Chain{Name: "out", Table: table, Type: nftables.ChainTypeFilter, Hooknum: egress, Priority: nftables.ChainPriorityFilter, Device: "c1"})
 		c.AddRule(&nftables.Rule{Table: table, Chain: ch, Exprs: []expr.Any{nfttest.Load(expr.PayloadBaseLLHeader, 0, 6), nfttest.Equal(mac...), &expr.Verdict{Kind: expr.VerdictDrop}}})
-		nfttest.Must(f.T, c.Flush())
+		require.NoError(f.T, c.Flush())
 	})
 }
 

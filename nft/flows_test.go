@@ -24,7 +24,7 @@ func (f *planeFixture) flows(p *Plane, v6 bool, n int) []spec.Flow {
 	}
 	nfttest.Eventually(f.T, "flows", func() bool {
 		known, err := p.HasFlows(flows)
-		nfttest.Must(f.T, err)
+		require.NoError(f.T, err)
 		return !hasFalse(known)
 	})
 	return flows
@@ -64,7 +64,7 @@ func TestHasFlows(t *testing.T) {
 			asked, want = append(asked, f, other), append(want, true, false)
 		}
 		known, err := p.HasFlows(asked)
-		nfttest.Must(t, err)
+		require.NoError(t, err)
 		if len(known) != len(want) {
 			t.Fatalf("%d answers to %d questions", len(known), len(want))
 		}
@@ -88,7 +88,7 @@ func TestHasTCPFlows(t *testing.T) {
 		known := func(f spec.Flow) bool {
 			t.Helper()
 			k, err := p.HasFlows([]spec.Flow{f})
-			nfttest.Must(t, err)
+			require.NoError(t, err)
 			return k[0]
 		}
 		client := nfttest.ClientOf(v6, ownAll().Hash, 3, 0)
@@ -121,7 +121,7 @@ func TestForeignFramesLeaveConntrackAlone(t *testing.T) {
 		o := f.Observer()
 		o.Passed(nfttest.UDPTo(nfttest.ClientOf(v6, ownAll().Hash, 0, 0), 80)) // and the marker's flow
 		before, err := p.Conntrack()
-		nfttest.Must(t, err)
+		require.NoError(t, err)
 		if before.Count == 0 || before.Max < before.Count || before.NearlyFull() {
 			t.Fatalf("conntrack: %+v", before)
 		}
@@ -139,12 +139,12 @@ func TestForeignFramesLeaveConntrackAlone(t *testing.T) {
 		}
 		o.Passed(nfttest.UDPTo(nfttest.ClientOf(v6, ownAll().Hash, 0, 0), 80))
 		flows, err := p.Flows([]spec.Service{s})
-		nfttest.Must(t, err)
+		require.NoError(t, err)
 		if got, want := fmt.Sprint(flows[s.Name]), fmt.Sprint(map[hashmode.Bucket]spec.FlowCount{0: {Other: 1}}); got != want {
 			t.Errorf("flows to the service: %s, want %s", got, want)
 		}
 		after, err := p.Conntrack()
-		nfttest.Must(t, err)
+		require.NoError(t, err)
 		// The node itself may have sent a membership report or the like.
 		if after.Count > before.Count+5 {
 			t.Errorf("conntrack went from %d to %d entries", before.Count, after.Count)
@@ -157,12 +157,12 @@ func BenchmarkHasFlows(b *testing.B) {
 		b.Run(fmt.Sprint(n), func(b *testing.B) {
 			f := newPlaneFixture(b)
 			p := f.plane()
-			nfttest.Must(b, p.Apply(spec.Ruleset{Index: 1, Services: []spec.Service{ownAll()}}))
+			require.NoError(b, p.Apply(spec.Ruleset{Index: 1, Services: []spec.Service{ownAll()}}))
 			leaseLong(b, p)
 			flows := f.flows(p, false, n)
 			for b.Loop() {
 				_, err := p.HasFlows(flows)
-				nfttest.Must(b, err)
+				require.NoError(b, err)
 			}
 			b.ReportMetric(float64(b.Elapsed().Nanoseconds())/float64(b.N)/float64(n), "ns/flow")
 		})
@@ -175,12 +175,12 @@ func BenchmarkFlows(b *testing.B) {
 		b.Run(fmt.Sprint(n), func(b *testing.B) {
 			f := newPlaneFixture(b)
 			p := f.plane()
-			nfttest.Must(b, p.Apply(spec.Ruleset{Index: 1, Services: []spec.Service{ownAll()}}))
+			require.NoError(b, p.Apply(spec.Ruleset{Index: 1, Services: []spec.Service{ownAll()}}))
 			leaseLong(b, p)
 			f.flows(p, false, n)
 			for b.Loop() {
 				_, err := p.Flows([]spec.Service{ownAll()})
-				nfttest.Must(b, err)
+				require.NoError(b, err)
 			}
 			b.ReportMetric(float64(b.Elapsed().Nanoseconds())/float64(b.N)/float64(n), "ns/flow")
 		})

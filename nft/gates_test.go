@@ -25,7 +25,7 @@ func (f *planeFixture) program() (id uint32) {
 	f.T.Helper()
 	f.Node.Do(func() {
 		link, err := netlink.LinkByName("eth1")
-		nfttest.Must(f.T, err)
+		require.NoError(f.T, err)
 		if xdp := link.Attrs().Xdp; xdp != nil && xdp.Attached {
 			id = xdp.ProgId
 		}
@@ -79,9 +79,9 @@ func TestXDPChangesNoVerdict(t *testing.T) {
 			}
 		}
 		want, err := planes[0].Packets()
-		nfttest.Must(t, err)
+		require.NoError(t, err)
 		got, err := planes[1].Packets()
-		nfttest.Must(t, err)
+		require.NoError(t, err)
 		for _, service := range []string{s.Name, other.Name} {
 			if kind := (spec.Packets{Service: service, Reason: spec.Foreign}); got[kind] != want[kind] || want[kind] == 0 {
 				t.Errorf("%s: %d foreign packets counted with XDP, and %d without", service, got[kind], want[kind])
@@ -108,7 +108,7 @@ func TestXDPProgramOutlivesItsAgent(t *testing.T) {
 			t.Fatalf("program %d after program %d", now, last)
 		}
 		p.Resync()
-		nfttest.Must(t, p.Apply(spec.Ruleset{Index: 1, Services: []spec.Service{service}}))
+		require.NoError(t, p.Apply(spec.Ruleset{Index: 1, Services: []spec.Service{service}}))
 		if again := f.program(); again != now {
 			t.Errorf("program %d has become %d, though nothing changed", now, again)
 		}
@@ -137,12 +137,12 @@ func TestOthersXDPProgramStays(t *testing.T) {
 	nfttest.NeedXDP(t)
 	f := newPlaneFixture(t)
 	theirs, err := ebpf.NewProgram(passAll())
-	nfttest.Must(t, err)
+	require.NoError(t, err)
 	defer theirs.Close()
 	f.Node.Do(func() {
 		link, err := netlink.LinkByName("eth1")
-		nfttest.Must(t, err)
-		nfttest.Must(t, netlink.LinkSetXdpFdWithFlags(link, theirs.FD(), unix.XDP_FLAGS_DRV_MODE))
+		require.NoError(t, err)
+		require.NoError(t, netlink.LinkSetXdpFdWithFlags(link, theirs.FD(), unix.XDP_FLAGS_DRV_MODE))
 	})
 	before := f.program()
 	p := f.gated()
@@ -162,7 +162,7 @@ func (f *planeFixture) flush() (removed []string) {
 	f.Node.Do(func() {
 		var err error
 		removed, err = Flush(slog.New(slog.DiscardHandler))
-		nfttest.Must(f.T, err)
+		require.NoError(f.T, err)
 	})
 	return removed
 }
@@ -174,14 +174,14 @@ func TestRemovedXDPProgramComesBack(t *testing.T) {
 	f := newPlaneFixture(t)
 	p := f.gated()
 	ruleset := spec.Ruleset{Index: 1, Services: []spec.Service{nfttest.Web(false, hashmode.NewSet(5), hashmode.Set{}, hashmode.Set{})}}
-	nfttest.Must(t, p.Apply(ruleset))
+	require.NoError(t, p.Apply(ruleset))
 	changes := f.watch(p)
 	f.Node.Do(func() {
 		link, err := netlink.LinkByName("eth1")
-		nfttest.Must(t, err)
-		nfttest.Must(t, netlink.LinkSetXdpFdWithFlags(link, -1, unix.XDP_FLAGS_DRV_MODE))
+		require.NoError(t, err)
+		require.NoError(t, netlink.LinkSetXdpFdWithFlags(link, -1, unix.XDP_FLAGS_DRV_MODE))
 	})
 	f.next(changes)
-	nfttest.Must(t, p.Apply(ruleset))
+	require.NoError(t, p.Apply(ruleset))
 	assert.NotZero(t, f.program(), "the program is still missing")
 }

@@ -14,6 +14,7 @@ import (
 
 	"github.com/google/nftables"
 	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 	"github.com/vishvananda/netlink"
 
 	"earshot/hashmode"
@@ -52,11 +53,11 @@ func (f *planeFixture) connected(v6 bool) (c connPair) {
 	var listener net.Listener
 	var err error
 	f.Node.Do(func() { listener, err = net.Listen("tcp", at) })
-	nfttest.Must(f.T, err)
+	require.NoError(f.T, err)
 	f.Client.Do(func() { c.client, err = net.DialTimeout("tcp", at, time.Minute) })
-	nfttest.Must(f.T, err)
+	require.NoError(f.T, err)
 	c.server, err = listener.Accept()
-	nfttest.Must(f.T, err)
+	require.NoError(f.T, err)
 	f.T.Cleanup(func() { c.client.Close(); c.server.Close(); listener.Close() })
 	return c
 }
@@ -66,9 +67,9 @@ func (c connPair) talk(t *testing.T) {
 	t.Helper()
 	for _, way := range [][2]net.Conn{{c.client, c.server}, {c.server, c.client}} {
 		_, err := way[0].Write([]byte("x"))
-		nfttest.Must(t, errors.Join(err, way[1].SetReadDeadline(time.Now().Add(20*time.Second))))
+		require.NoError(t, errors.Join(err, way[1].SetReadDeadline(time.Now().Add(20*time.Second))))
 		_, err = io.ReadFull(way[1], make([]byte, 1))
-		nfttest.Must(t, err)
+		require.NoError(t, err)
 	}
 }
 
@@ -81,7 +82,7 @@ func (f *planeFixture) forgetNeighbours() {
 	for _, host := range []*nfttest.Namespace{f.Node, f.Client} {
 		host.Do(func() {
 			all, err := netlink.NeighList(0, netlink.FAMILY_ALL)
-			nfttest.Must(f.T, err)
+			require.NoError(f.T, err)
 			for _, n := range all {
 				_ = netlink.NeighDel(&n) // some are the kernel's own
 			}
@@ -99,7 +100,7 @@ func TestOpenConnectionsNeedNoLeaseG2(t *testing.T) {
 		c, from := f.connected(v6), nfttest.ClientOf(v6, s.Hash, 3, 0)
 		data := f.Handshake(o, from)
 		o.Passed(nfttest.UDPTo(from, 80))
-		nfttest.Must(t, p.EndLease())
+		require.NoError(t, p.EndLease())
 
 		if data.From, data.To = data.To, data.From; o.Passed(nfttest.TooBig(nfttest.ClientAddr(v6), data)) != 1 {
 			t.Error("an ICMP error about an open connection is dropped")
@@ -131,7 +132,7 @@ func TestEachServiceOfAnAddressHasItsOwnGraceG2(t *testing.T) {
 			f.Serve()
 			leased(t, p, 1, s, other)
 			data := f.Handshake(o, nfttest.ClientOf(false, s.Hash, 3, 0))
-			if nfttest.Must(t, p.EndLease()); (o.Passed(data) == 1) != grace {
+			if require.NoError(t, p.EndLease()); (o.Passed(data) == 1) != grace {
 				t.Errorf("grace %v, main %v: the other service decides", grace, main)
 			}
 		}
@@ -145,7 +146,7 @@ func TestAnEntryWithoutALeaseAnswersTheSecondQuestionG2(t *testing.T) {
 		s.Grace, s.Relay.Entry = true, true
 		r := newRelayFixture(t, s)
 		r.awaitAnswers()
-		nfttest.Must(t, r.p.EndLease())
+		require.NoError(t, r.p.EndLease())
 		if client := r.question(macOf(77)); r.told(client) != "" || r.told(client, client) == "" {
 			t.Error("a client's first question is answered, or its next one is not")
 		}
@@ -167,7 +168,7 @@ func TestSparedAndFencedBucketsG1(t *testing.T) {
 			open, foreignFIN := f.Handshake(o, client(0)), f.HalfOpen(o, client(1))
 			foreignFIN.Flags, foreignFIN.Ack = nfttest.FIN|nfttest.ACK, foreignFIN.Ack-1<<30
 			o.Passed(nfttest.UDPTo(client(0), 80))
-			nfttest.Must(t, p.Apply(nfttest.WithQueue(2, graced(v6, state))))
+			require.NoError(t, p.Apply(nfttest.WithQueue(2, graced(v6, state))))
 			spared := state == "spared"
 			for name, c := range map[string]struct {
 				packet nfttest.Packet
@@ -198,27 +199,26 @@ func TestTheNextAgentFindsTheDrainingBuckets(t *testing.T) {
 	s := graced(false, "own")
 	s.Own, s.TakenOver, s.TakingOver = hashmode.NewSet(0), hashmode.NewSet(1), hashmode.NewSet(2)
 	s.Draining, s.Fenced = hashmode.NewSet(3, 4), hashmode.NewSet(4)
-	nfttest.Must(t, f.plane().Apply(nfttest.WithQueue(1, s)))
+	require.NoError(t, f.plane().Apply(nfttest.WithQueue(1, s)))
 	found, err := f.plane().DrainingBuckets([]string{s.Name})
-	nfttest.Must(t, err)
+	require.NoError(t, err)
 	assert.Equal(t, "2-3", found[s.Name].String(), "the next agent finds %v draining", found)
 }
 
 // lose has the node forget a connection without a word.
 func (f *planeFixture) lose(p *Plane, c connPair) {
 	raw, err := c.server.(*net.TCPConn).SyscallConn()
-	nfttest.Must(f.T, err)
+	require.NoError(f.T, err)
 	const repair = 19 // TCP_REPAIR
-	nfttest.Must(f.T, raw.Control(func(fd uintptr) { err = syscall.SetsockoptInt(int(fd), syscall.IPPROTO_TCP, repair, 1) }))
-	nfttest.Must(f.T, errors.Join(err, c.server.Close(), p.RemoveFlows([]spec.Flow{c.flow()})))
+	require.NoError(f.T, raw.Control(func(fd uintptr) { err = syscall.SetsockoptInt(int(fd), syscall.IPPROTO_TCP, repair, 1) }))
+	require.NoError(f.T, errors.Join(err, c.server.Close(), p.RemoveFlows([]spec.Flow{c.flow()})))
 }
 
 func (c connPair) awaitReset(t *testing.T) {
 	t.Helper()
-	nfttest.Must(t, c.client.SetReadDeadline(time.Now().Add(20*time.Second)))
-	if _, err := c.client.Read(make([]byte, 1)); !errors.Is(err, syscall.ECONNRESET) {
-		t.Fatalf("no reset: %v", err)
-	}
+	require.NoError(t, c.client.SetReadDeadline(time.Now().Add(20*time.Second)))
+	_, err := c.client.Read(make([]byte, 1))
+	require.ErrorIs(t, err, syscall.ECONNRESET, "no reset")
 }
 
 func TestAnUnknownConnectionIsResetOnlyAfterALeaseG7(t *testing.T) {
@@ -231,7 +231,7 @@ func TestAnUnknownConnectionIsResetOnlyAfterALeaseG7(t *testing.T) {
 		f.lose(p, c)
 		sent := time.Now()
 		_, err := c.client.Write([]byte("x"))
-		nfttest.Must(t, err)
+		require.NoError(t, err)
 		if c.awaitReset(t); time.Since(sent) < 270*time.Millisecond {
 			t.Errorf("reset after %v, within the lease that a paused node may have left", time.Since(sent))
 		}
@@ -251,9 +251,9 @@ func TestATicklePassesStrictFirewallsK5(t *testing.T) {
 			f.Client: "tcp flags & syn != 0 drop", // as pf does outside of the window
 		} {
 			_, err := host.NFT("table inet strict {\nchain input {\ntype filter hook input priority 0\n"+rule+"\n}\n}\n", "-f", "-")
-			nfttest.Must(t, err)
+			require.NoError(t, err)
 		}
-		nfttest.Must(t, p.Successor().Tickle([]spec.Tickle{{Flow: c.flow()}}, map[netip.Addr]string{s.Address: s.Interface}))
+		require.NoError(t, p.Successor().Tickle([]spec.Tickle{{Flow: c.flow()}}, map[netip.Addr]string{s.Address: s.Interface}))
 		c.awaitReset(t)
 	})
 }
@@ -267,10 +267,10 @@ func TestAFlushOfConntrackStopsNoConnectionG8(t *testing.T) {
 		c := f.connected(v6)
 		for i, state := range []string{"drain", "inherit", "fenced", "spared", "own"} {
 			if leased(t, p, uint64(2+i), graced(v6, state)); state == "own" {
-				nfttest.Must(t, p.EndLease())
+				require.NoError(t, p.EndLease())
 			}
-			f.Node.Do(func() { nfttest.Must(t, netlink.ConntrackTableFlush(netlink.ConntrackTable)) })
-			nfttest.Must(t, p.RemoveFlows([]spec.Flow{c.flow()})) // the library flushes only IPv4
+			f.Node.Do(func() { require.NoError(t, netlink.ConntrackTableFlush(netlink.ConntrackTable)) })
+			require.NoError(t, p.RemoveFlows([]spec.Flow{c.flow()})) // the library flushes only IPv4
 			(&restorer{plane: p}).look()
 			c.talk(t)
 		}
@@ -292,7 +292,7 @@ func TestAQuestionToAnIdleClientStopsNoConnectionS21(t *testing.T) {
 		watch, at := p.NetworkTest(), spec.Address{Addr: s.Address, Interface: s.Interface}
 		for _, to := range [][]netip.Addr{{s.Address}, nil} {
 			_, _, err := watch.WatchDelivery(at, to)
-			nfttest.Must(t, err)
+			require.NoError(t, err)
 		}
 		c.talk(t)
 	})
@@ -310,10 +310,10 @@ func TestARequestAtTheEndOfTheLeaseGetsItsReplyG2(t *testing.T) {
 			leaseLong(t, f.plane)
 			f.Node.Do(func() {
 				server, err := net.ListenUDP("udp", net.UDPAddrFromAddrPort(nfttest.ToShared(from, 53)))
-				nfttest.Must(t, err)
+				require.NoError(t, err)
 				defer server.Close()
 				f.seen.Passed(nfttest.UDPTo(from, 53))
-				nfttest.Must(t, f.plane.EndLease())
+				require.NoError(t, f.plane.EndLease())
 				if _, err := server.WriteToUDPAddrPort([]byte("x"), from); errors.Is(err, os.ErrPermission) == s.RepeatUDP {
 					t.Errorf("udp_repeat %v: the reply: %v", s.RepeatUDP, err)
 				}
@@ -321,19 +321,19 @@ func TestARequestAtTheEndOfTheLeaseGetsItsReplyG2(t *testing.T) {
 		}
 		leaseLong(t, f.plane)
 		ack := f.HalfOpen(f.seen, from)
-		nfttest.Must(t, f.plane.EndLease())
+		require.NoError(t, f.plane.EndLease())
 		var kept spec.KeptPacket
 		nfttest.Eventually(t, "the next SYN-ACK is kept", func() bool {
-			nfttest.Must(t, f.queue.Read(func(k spec.KeptPacket) { kept = k }))
+			require.NoError(t, f.queue.Read(func(k spec.KeptPacket) { kept = k }))
 			return kept.Flow == ack.Flow() && kept.Kind == spec.KeptDatagram
 		})
 		leaseLong(t, f.plane)
 		f.seen.Passed(ack) // so the kernel sends no other one
 		wire, _ := f.Raw()
-		nfttest.Must(t, errors.Join(f.queue.Release([]uint32{kept.ID}), wire.SetReadDeadline(time.Now().Add(20*time.Second))))
+		require.NoError(t, errors.Join(f.queue.Release([]uint32{kept.ID}), wire.SetReadDeadline(time.Now().Add(20*time.Second))))
 		for frame := make([]byte, 2000); !bytes.Contains(frame, binary.BigEndian.AppendUint32(nil, ack.Ack-1)); {
 			_, _, err := wire.ReadFrom(frame)
-			nfttest.Must(t, err)
+			require.NoError(t, err)
 		}
 	})
 }
@@ -344,19 +344,19 @@ func TestAResetForgetsConnectionsToContainersG4(t *testing.T) {
 	p, s := f.plane(), graced(false, "own")
 	f.container(false).Do(func() {
 		listener, err := net.Listen("tcp", ":80")
-		nfttest.Must(t, err)
+		require.NoError(t, err)
 		t.Cleanup(func() { listener.Close() })
 	})
-	f.Node.Do(func() { nfttest.Must(t, sysctl.Write("net/ipv4/ip_forward", 1)) })
+	f.Node.Do(func() { require.NoError(t, sysctl.Write("net/ipv4/ip_forward", 1)) })
 	_, err := f.Node.NFT("table ip engine {\nchain ports {\ntype nat hook prerouting priority -100\ntcp dport 80 dnat to 172.17.0.2\n}\n}\n", "-f", "-")
-	nfttest.Must(t, err)
+	require.NoError(t, err)
 	leased(t, p, 1, s)
 	o := f.Observer()
 	for b := range hashmode.Bucket(2) {
 		f.Handshake(o, nfttest.ClientOf(false, s.Hash, b, 0))
 	}
 	_, err = p.ResetFlows([]spec.Service{s}, s.Name, hashmode.NewSet(0))
-	nfttest.Must(t, err)
+	require.NoError(t, err)
 	if flows, err := p.Flows([]spec.Service{s}); err != nil || flows[s.Name][0].Active != 0 || flows[s.Name][1].Active != 1 {
 		t.Errorf("a drain would wait for %v, %v", flows, err)
 	}

@@ -23,7 +23,7 @@ func TestMembership(t *testing.T) {
 		f.Node.Do(func() {
 			var err error
 			p, err = Open(slog.New(slog.DiscardHandler), 0, 0)
-			nfttest.Must(t, err)
+			require.NoError(t, err)
 		})
 		s := nfttest.Web(v6, all16(), hashmode.Set{}, hashmode.Set{})
 		with, without := spec.Ruleset{Index: 1, Services: []spec.Service{s}}, spec.Ruleset{Index: 1, Services: []spec.Service{stealthy(s)}}
@@ -32,25 +32,25 @@ func TestMembership(t *testing.T) {
 			require.Equal(t, want, f.IsMember(s.MAC), what)
 		}
 		requireMember("before", false)
-		nfttest.Must(t, p.Apply(with))
+		require.NoError(t, p.Apply(with))
 		requireMember("served", true)
-		nfttest.Must(t, p.Apply(without))
+		require.NoError(t, p.Apply(without))
 		requireMember("stealth", false)
-		nfttest.Must(t, p.Apply(with))
+		require.NoError(t, p.Apply(with))
 		f.Node.Do(func() {
 			link, err := netlink.LinkByName("eth1")
-			nfttest.Must(t, err)
-			nfttest.Must(t, netlink.LinkDel(link))
+			require.NoError(t, err)
+			require.NoError(t, netlink.LinkDel(link))
 		})
 		nfttest.Veth(f.Node, "eth1", f.Client, "c1")
 		p.Resync()
-		nfttest.Must(t, p.Apply(with))
+		require.NoError(t, p.Apply(with))
 		requireMember("interface made anew", true)
-		nfttest.Must(t, p.Close())
+		require.NoError(t, p.Close())
 		requireMember("closed", true)
 		f.Node.Do(func() {
 			_, err := Flush(slog.New(slog.DiscardHandler))
-			nfttest.Must(t, err)
+			require.NoError(t, err)
 		})
 		requireMember("flushed", false)
 	})

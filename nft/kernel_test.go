@@ -9,9 +9,9 @@ import (
 
 	"github.com/google/nftables"
 	"github.com/google/nftables/expr"
+	"github.com/stretchr/testify/require"
 
 	"earshot/hashmode"
-	"earshot/nft/nfttest"
 	"earshot/nft/spec"
 )
 
@@ -32,9 +32,9 @@ func (f *planeFixture) change(edit func(c *nftables.Conn)) {
 	f.T.Helper()
 	f.Node.Do(func() {
 		c, err := nftables.New()
-		nfttest.Must(f.T, err)
+		require.NoError(f.T, err)
 		edit(c)
-		nfttest.Must(f.T, c.Flush())
+		require.NoError(f.T, c.Flush())
 	})
 }
 
@@ -57,7 +57,7 @@ func (f *planeFixture) rules() string {
 				e = &named
 			}
 			b, err := expr.Marshal(byte(r.Table.Family), e)
-			nfttest.Must(f.T, err)
+			require.NoError(f.T, err)
 			text = append(text, b...)
 		}
 		return fmt.Sprintf("%x", text)
@@ -70,13 +70,13 @@ func (f *planeFixture) eachRule(tell func(*nftables.Rule) string) string {
 	f.change(func(c *nftables.Conn) {
 		for _, family := range families() {
 			chains, err := c.ListChainsOfTableFamily(family)
-			nfttest.Must(f.T, err)
+			require.NoError(f.T, err)
 			for _, ch := range chains {
 				if ch.Table.Name != "earshot" {
 					continue
 				}
 				rules, err := c.GetRules(ch.Table, ch)
-				nfttest.Must(f.T, err)
+				require.NoError(f.T, err)
 				for i, r := range rules {
 					lines = append(lines, fmt.Sprint(family, " ", ch.Name, " ", i, " ", tell(r)))
 				}
@@ -102,7 +102,7 @@ func (f *planeFixture) sets() string {
 					continue
 				}
 				elements, err := c.GetSetElements(s)
-				nfttest.Must(f.T, err)
+				require.NoError(f.T, err)
 				for _, e := range elements {
 					lines = append(lines, fmt.Sprintf("%d %s %x %s", family, s.Name, e.Key, e.Comment))
 				}
@@ -118,7 +118,7 @@ func (f *planeFixture) bucketsIn(set string) (buckets hashmode.Set) {
 	f.T.Helper()
 	f.change(func(c *nftables.Conn) {
 		elements, err := c.GetSetElements(&nftables.Set{Table: inet(), Name: set})
-		nfttest.Must(f.T, err)
+		require.NoError(f.T, err)
 		for _, e := range elements {
 			buckets.Add(hashmode.Bucket(binary.NativeEndian.Uint16(e.Key)))
 		}

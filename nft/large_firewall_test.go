@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/google/nftables"
+	"github.com/stretchr/testify/require"
 	"golang.org/x/sys/unix"
 
 	"earshot/nft/nfttest"
@@ -20,19 +21,19 @@ func TestRenewalsChangeNoRuleset(t *testing.T) {
 	nfttest.NeedPacketRenewal(t)
 	f := newPlaneFixture(t)
 	p := f.plane()
-	nfttest.Must(t, p.Apply(nfttest.WithQueue(1, ownAll())))
-	renew := func() { nfttest.Must(t, p.Lease(time.Now().Add(300*time.Millisecond))) }
+	require.NoError(t, p.Apply(nfttest.WithQueue(1, ownAll())))
+	renew := func() { require.NoError(t, p.Lease(time.Now().Add(300*time.Millisecond))) }
 	renew() // the first one looks for a long lease of an earlier process
 	changes, err := p.subscribe(unix.NETLINK_NETFILTER, unix.NFNLGRP_NFTABLES)
-	nfttest.Must(t, err)
+	require.NoError(t, err)
 	defer changes.Close()
 	for range 50 {
 		renew()
 		p.Resync()
-		nfttest.Must(t, p.tables.SetQueueRead(spec.VerdictTimeout))
-		nfttest.Must(t, p.Apply(nfttest.WithQueue(1, ownAll())))
+		require.NoError(t, p.tables.SetQueueRead(spec.VerdictTimeout))
+		require.NoError(t, p.Apply(nfttest.WithQueue(1, ownAll())))
 	}
-	nfttest.Must(t, changes.SetReadDeadline(time.Now().Add(10*time.Millisecond)))
+	require.NoError(t, changes.SetReadDeadline(time.Now().Add(10*time.Millisecond)))
 	if messages, err := changes.Receive(); !errors.Is(err, os.ErrDeadlineExceeded) {
 		t.Errorf("%d changes, error %v", len(messages), err)
 	}
@@ -54,7 +55,7 @@ func TestLeaseWhileALargeFirewallLoads(t *testing.T) {
 	nfttest.NeedPacketRenewal(t)
 	f := newPlaneFixture(t)
 	p := f.plane()
-	nfttest.Must(t, p.Apply(spec.Ruleset{Index: 1, Services: []spec.Service{ownAll()}}))
+	require.NoError(t, p.Apply(spec.Ruleset{Index: 1, Services: []spec.Service{ownAll()}}))
 	firewall := f.Node.Conn().NFTables()
 	defer firewall.Close()
 	elements := intervals(60_000)
@@ -83,11 +84,11 @@ func TestLeaseWhileALargeFirewallLoads(t *testing.T) {
 		for loading := true; loading; <-time.After(time.Millisecond) {
 			select {
 			case err := <-loaded:
-				nfttest.Must(t, err)
+				require.NoError(t, err)
 				loading = false
 			default:
 				began := time.Now()
-				nfttest.Must(t, p.Lease(began.Add(300*time.Millisecond)))
+				require.NoError(t, p.Lease(began.Add(300*time.Millisecond)))
 				took = append(took, time.Since(began))
 			}
 		}

@@ -21,15 +21,15 @@ func TestAKernelReturnsTheLeaseQuestionS20(t *testing.T) {
 		third := spec.NodeMAC{2, 0, 0, 0, 0, 1}
 		s.Relay.Peers, s.Relay.Sole = []spec.NodeMAC{third, spec.NodeMAC(r.ClientMAC)}, nil
 		r.apply(s)
-		nfttest.Must(t, r.p.addresses.Keep(nil))
+		require.NoError(t, r.p.addresses.Keep(nil))
 		s.Interface, s.Relay = "c1", spec.Relay{Unicast: true, Self: spec.NodeMAC(r.ClientMAC), Peers: []spec.NodeMAC{s.Relay.Self, third}}
 		about, err := spec.Addresses([]spec.Service{s})
-		nfttest.Must(t, err)
+		require.NoError(t, err)
 		peer := frames.NewTester(frames.NewTaps(r.Client.Conn()))
 		go peer.Run(t.Context(), []string{"c1"})
 		var returned []byte
 		ask := func() bool {
-			nfttest.Must(t, peer.AskKernel(about))
+			require.NoError(t, peer.AskKernel(about))
 			sent := r.exchange()
 			if i := slices.IndexFunc(sent, func(f []byte) bool { return f[ttlAt(f)] == spec.CopiedTTL }); i >= 0 {
 				returned = sent[i]
@@ -45,7 +45,7 @@ func TestAKernelReturnsTheLeaseQuestionS20(t *testing.T) {
 				t.Error("two nodes with leases would send it to and fro")
 			}
 		}
-		nfttest.Must(t, r.p.EndLease())
+		require.NoError(t, r.p.EndLease())
 		r.exchange()
 		peer.KernelAnswered()
 		for range 3 {

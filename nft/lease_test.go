@@ -22,16 +22,16 @@ func ownAll() spec.Service { return nfttest.Web(false, all16(), hashmode.Set{}, 
 func (f *planeFixture) left(p *Plane) time.Duration {
 	f.T.Helper()
 	left, err := p.LeaseLeft()
-	nfttest.Must(f.T, err)
+	require.NoError(f.T, err)
 	return left
 }
 
 func TestLeaseIsReplacedByAShorterOne(t *testing.T) {
 	f := newPlaneFixture(t)
 	p := f.plane()
-	nfttest.Must(t, p.Apply(spec.Ruleset{Index: 1, Services: []spec.Service{ownAll()}}))
-	nfttest.Must(t, p.Lease(time.Now().Add(10*time.Second)))
-	nfttest.Must(t, p.Lease(time.Now().Add(100*time.Millisecond)))
+	require.NoError(t, p.Apply(spec.Ruleset{Index: 1, Services: []spec.Service{ownAll()}}))
+	require.NoError(t, p.Lease(time.Now().Add(10*time.Second)))
+	require.NoError(t, p.Lease(time.Now().Add(100*time.Millisecond)))
 	if left := f.left(p); left == 0 || left > 100*time.Millisecond {
 		t.Fatalf("%v left", left)
 	}
@@ -43,11 +43,11 @@ func TestLateLeaseIsRefused(t *testing.T) {
 	f := newPlaneFixture(t)
 	p := f.plane()
 	require.ErrorIs(t, p.Lease(time.Now().Add(time.Second)), spec.ErrNoTable, "lease without rules")
-	nfttest.Must(t, p.Apply(spec.Ruleset{Index: 1, Services: []spec.Service{ownAll()}}))
+	require.NoError(t, p.Apply(spec.Ruleset{Index: 1, Services: []spec.Service{ownAll()}}))
 	require.ErrorIs(t, p.Lease(time.Now()), spec.ErrLate, "lease of the past")
-	nfttest.Must(t, p.Lease(time.Now().Add(time.Hour)))
+	require.NoError(t, p.Lease(time.Now().Add(time.Hour)))
 	endLease(t, p)
-	nfttest.Must(t, p.Lease(time.Now().Add(time.Hour)))
+	require.NoError(t, p.Lease(time.Now().Add(time.Hour)))
 	require.NotZero(t, f.left(p), "no lease after one that has ended")
 }
 
@@ -55,10 +55,10 @@ func TestLateLeaseIsRefused(t *testing.T) {
 func TestALeaseIsExtendedOnlyWhileItRunsS2(t *testing.T) {
 	f := newPlaneFixture(t)
 	p := f.plane()
-	nfttest.Must(t, p.Apply(spec.Ruleset{Index: 1, Services: []spec.Service{ownAll()}}))
+	require.NoError(t, p.Apply(spec.Ruleset{Index: 1, Services: []spec.Service{ownAll()}}))
 	for _, length := range []time.Duration{250 * time.Millisecond, 2 * time.Second} { // by packets, and by transactions
-		nfttest.Must(t, p.Lease(time.Now().Add(length)))
-		nfttest.Must(t, p.Extend(time.Now().Add(10*time.Second)))
+		require.NoError(t, p.Lease(time.Now().Add(length)))
+		require.NoError(t, p.Extend(time.Now().Add(10*time.Second)))
 		if left := f.left(p); left < 9*time.Second {
 			t.Errorf("after %v: %v left", length, left)
 		}
@@ -66,7 +66,7 @@ func TestALeaseIsExtendedOnlyWhileItRunsS2(t *testing.T) {
 		if err := p.Extend(time.Now().Add(10 * time.Second)); !errors.Is(err, spec.ErrLate) || f.left(p) != 0 {
 			t.Errorf("extended without a lease: %v, %v left", err, f.left(p))
 		}
-		nfttest.Must(t, p.Lease(time.Now().Add(200*time.Millisecond)))
+		require.NoError(t, p.Lease(time.Now().Add(200*time.Millisecond)))
 		nfttest.Eventually(t, "expiry", func() bool { return f.left(p) == 0 })
 		if err := p.Extend(time.Now().Add(10 * time.Second)); !errors.Is(err, spec.ErrLate) || f.left(p) != 0 {
 			t.Errorf("extended after its end: %v, %v left", err, f.left(p))
@@ -83,7 +83,7 @@ func expiredLeaseSilences(t *testing.T, v6 bool) {
 	f := newPlaneFixture(t)
 	p := f.plane()
 	o := f.Observer()
-	nfttest.Must(t, p.Apply(spec.Ruleset{Index: 1, Services: []spec.Service{service}}))
+	require.NoError(t, p.Apply(spec.Ruleset{Index: 1, Services: []spec.Service{service}}))
 	wire := f.listen(v6)
 	client := nfttest.ClientOf(v6, service.Hash, 3, 0)
 	loud := func() (answers []string) {
@@ -93,9 +93,9 @@ func expiredLeaseSilences(t *testing.T, v6 bool) {
 		return wire.answers()
 	}
 	require.Empty(t, loud(), "answers without a lease")
-	nfttest.Must(t, p.Lease(time.Now().Add(10*time.Second)))
+	require.NoError(t, p.Lease(time.Now().Add(10*time.Second)))
 	require.Equal(t, "[echo mac own]", fmt.Sprint(loud()), "answers under a lease")
-	nfttest.Must(t, p.Lease(time.Now().Add(100*time.Millisecond)))
+	require.NoError(t, p.Lease(time.Now().Add(100*time.Millisecond)))
 	nfttest.Eventually(t, "expiry", func() bool { return f.left(p) == 0 })
 	require.Empty(t, loud(), "answers after the lease")
 	require.Zero(t, o.Passed(nfttest.TCPTo80(client, nfttest.SYN)), "a SYN passed without a lease")
@@ -108,11 +108,11 @@ func TestLeasePassesPacketsUntilItExpires(t *testing.T) {
 	f := newPlaneFixture(t)
 	p := f.plane()
 	o := f.Observer()
-	nfttest.Must(t, p.Apply(spec.Ruleset{Index: 1, Services: []spec.Service{ownAll()}}))
+	require.NoError(t, p.Apply(spec.Ruleset{Index: 1, Services: []spec.Service{ownAll()}}))
 	client := nfttest.ClientOf(false, ownAll().Hash, 3, 0)
 	for range 3 {
 		until := time.Now().Add(200 * time.Millisecond)
-		nfttest.Must(t, p.Lease(until))
+		require.NoError(t, p.Lease(until))
 		// Sent after begun: when the last was dropped, the lease had ended.
 		begun := time.Now()
 		for o.Passed(nfttest.UDPTo(client, 4711)) == 1 {
@@ -130,18 +130,18 @@ func TestLeasePassesPacketsUntilItExpires(t *testing.T) {
 func BenchmarkLease(b *testing.B) {
 	w := benchPlane(b)
 	for b.Loop() {
-		nfttest.Must(b, w.Lease(time.Now().Add(time.Minute)))
+		require.NoError(b, w.Lease(time.Now().Add(time.Minute)))
 	}
 }
 
 func BenchmarkApply(b *testing.B) {
 	p := newPlaneFixture(b).plane()
 	index := uint64(0)
-	nfttest.Must(b, p.Apply(spec.Ruleset{Services: []spec.Service{big(0, 511)}}))
+	require.NoError(b, p.Apply(spec.Ruleset{Services: []spec.Service{big(0, 511)}}))
 	for b.Loop() {
 		index++
 		first := hashmode.Bucket(index%2) * 512
-		nfttest.Must(b, p.Apply(spec.Ruleset{Index: index, Services: []spec.Service{big(first, first+511)}}))
+		require.NoError(b, p.Apply(spec.Ruleset{Index: index, Services: []spec.Service{big(first, first+511)}}))
 	}
 }
 
@@ -158,12 +158,12 @@ func BenchmarkApplyOneBucket(b *testing.B) {
 			}
 			third := all[0].Own
 			index := uint64(1)
-			nfttest.Must(b, p.Apply(spec.Ruleset{Index: index, QueuePackets: true, Services: all}))
+			require.NoError(b, p.Apply(spec.Ruleset{Index: index, QueuePackets: true, Services: all}))
 			for b.Loop() {
 				index++
 				moving := hashmode.NewSet(hashmode.Bucket(index % 1000))
 				all[0].Own, all[0].Draining = third.Minus(moving), moving
-				nfttest.Must(b, p.Apply(spec.Ruleset{Index: index, QueuePackets: true, Services: all}))
+				require.NoError(b, p.Apply(spec.Ruleset{Index: index, QueuePackets: true, Services: all}))
 			}
 		})
 	}
@@ -172,7 +172,7 @@ func BenchmarkApplyOneBucket(b *testing.B) {
 func BenchmarkApplyUnchanged(b *testing.B) {
 	p := benchPlane(b)
 	for b.Loop() {
-		nfttest.Must(b, p.Apply(spec.Ruleset{Index: 1, Services: []spec.Service{big(0, 511)}}))
+		require.NoError(b, p.Apply(spec.Ruleset{Index: 1, Services: []spec.Service{big(0, 511)}}))
 	}
 }
 
@@ -180,7 +180,7 @@ func BenchmarkApplyAfterResync(b *testing.B) {
 	p := benchPlane(b)
 	for b.Loop() {
 		p.Resync()
-		nfttest.Must(b, p.Apply(spec.Ruleset{Index: 1, Services: []spec.Service{big(0, 511)}}))
+		require.NoError(b, p.Apply(spec.Ruleset{Index: 1, Services: []spec.Service{big(0, 511)}}))
 	}
 }
 
@@ -188,7 +188,7 @@ func BenchmarkApplyAfterResync(b *testing.B) {
 func TestLeaseBesideApply(t *testing.T) {
 	f := newPlaneFixture(t)
 	p := f.plane()
-	nfttest.Must(t, p.Apply(spec.Ruleset{Index: 1, Services: []spec.Service{big(0, 511)}}))
+	require.NoError(t, p.Apply(spec.Ruleset{Index: 1, Services: []spec.Service{big(0, 511)}}))
 	stop := make(chan struct{})
 	var applying sync.WaitGroup
 	applying.Go(func() {
@@ -207,7 +207,7 @@ func TestLeaseBesideApply(t *testing.T) {
 	var longest time.Duration
 	for range 200 {
 		start := time.Now()
-		nfttest.Must(t, p.Lease(start.Add(time.Second)))
+		require.NoError(t, p.Lease(start.Add(time.Second)))
 		longest = max(longest, time.Since(start))
 	}
 	t.Logf("longest renewal %v", longest)
@@ -218,12 +218,12 @@ func TestForgetMapIndex(t *testing.T) {
 	t.Parallel()
 	f := newPlaneFixture(t)
 	p := f.plane()
-	nfttest.Must(t, p.ForgetMapIndex())
+	require.NoError(t, p.ForgetMapIndex())
 	leased(t, p, 9, ownAll())
 	require.ErrorIs(t, p.ForgetMapIndex(), spec.ErrLeased)
 	endLease(t, p)
-	nfttest.Must(t, p.ForgetMapIndex())
-	nfttest.Must(t, p.Apply(spec.Ruleset{Index: 2, Services: []spec.Service{ownAll()}}))
+	require.NoError(t, p.ForgetMapIndex())
+	require.NoError(t, p.Apply(spec.Ruleset{Index: 2, Services: []spec.Service{ownAll()}}))
 	if index, ok, err := p.MapIndex(); index != 2 || !ok || err != nil {
 		t.Fatalf("held %d, %v, %v", index, ok, err)
 	}
@@ -234,6 +234,6 @@ func BenchmarkPackets(b *testing.B) {
 	p := benchPlane(b)
 	for b.Loop() {
 		_, err := p.Packets()
-		nfttest.Must(b, err)
+		require.NoError(b, err)
 	}
 }

@@ -73,7 +73,7 @@ func TestRoutesInAVRF(t *testing.T) {
 		}
 		assert.Empty(t, probe(near), "findings")
 		all, err := spec.Addresses([]spec.Service{s})
-		nfttest.Must(t, err)
+		require.NoError(t, err)
 		if has, err := p.NetworkTest().HasDefaultRoute(all[0]); !has || err != nil {
 			t.Errorf("default route: %v, %v", has, err)
 		}

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"earshot/hashmode"
 	"earshot/nft/nfttest"
@@ -26,9 +27,9 @@ func TestBootWithListedRules(t *testing.T) {
 		rs := listedRuleset()
 		before.forward(v6, true)
 		p := before.plane()
-		nfttest.Must(t, p.Apply(rs))
+		require.NoError(t, p.Apply(rs))
 		leaseLong(t, p)
-		nfttest.Must(t, os.WriteFile(file, []byte("flush ruleset\n"+nfttest.Loadable(before.List(), p.QueueKind())), 0o600))
+		require.NoError(t, os.WriteFile(file, []byte("flush ruleset\n"+nfttest.Loadable(before.List(), p.QueueKind())), 0o600))
 
 		f := newPlaneFixture(t)
 		f.forward(v6, true)
@@ -42,7 +43,7 @@ func TestBootWithListedRules(t *testing.T) {
 		if left := f.left(p); left != 0 {
 			t.Errorf("the agent found a lease of %v in the file", left)
 		}
-		nfttest.Must(t, p.Apply(rs))
+		require.NoError(t, p.Apply(rs))
 		assert.False(t, f.connects(nfttest.SharedIP(v6)), "the node answers without a lease")
 		leaseLong(t, p)
 		nfttest.Eventually(t, "answer under a lease", func() bool { return f.connects(nfttest.SharedIP(v6)) })

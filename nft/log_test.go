@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/mdlayher/packet"
+	"github.com/stretchr/testify/require"
 
 	"earshot/hashmode"
 	"earshot/nft/frames"
@@ -74,7 +75,7 @@ func TestBeaconsAndQueriersArriveByNFLOG(t *testing.T) {
 				nfttest.Eventually(t, fmt.Sprintf("sockets for %v", want), func() bool { return slices.Equal(f.sockets(), want) })
 
 				at, err := spec.Addresses([]spec.Service{s})
-				nfttest.Must(t, err)
+				require.NoError(t, err)
 				at[0].Interface = "c1"
 				nfttest.Eventually(t, "a beacon", func() bool {
 					_ = peer.SendBeacon(at, []byte("hello"))
@@ -83,7 +84,7 @@ func TestBeaconsAndQueriersArriveByNFLOG(t *testing.T) {
 				conn, _ := f.Raw()
 				query := groupQuery(v6)
 				_, err = conn.WriteTo(query, &packet.Addr{HardwareAddr: net.HardwareAddr(query[:6])})
-				nfttest.Must(t, err)
+				require.NoError(t, err)
 				nfttest.Eventually(t, "the querier", func() bool {
 					r := here.Exchange(t.Context(), spec.TestRequest{Services: []spec.Service{s}})[0]
 					return len(r.Queriers) == 1 && r.Queriers[0].MAC == "02:00:00:00:00:07"

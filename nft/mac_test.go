@@ -8,10 +8,10 @@ import (
 	"strings"
 	"unsafe"
 
+	"github.com/stretchr/testify/require"
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
 
-	"earshot/nft/nfttest"
 	"earshot/nft/spec"
 )
 
@@ -23,7 +23,7 @@ func (f *planeFixture) joined(ifname string) (macs []net.HardwareAddr) {
 		fields := strings.Fields(line)
 		if len(fields) == 5 && fields[1] == ifname && fields[3] != "0" {
 			mac, err := hex.DecodeString(fields[4])
-			nfttest.Must(f.T, err)
+			require.NoError(f.T, err)
 			macs = append(macs, mac)
 		}
 	}
@@ -35,13 +35,13 @@ func (f *planeFixture) dropMAC(s spec.Service) {
 	f.T.Helper()
 	f.Node.Do(func() {
 		link, err := netlink.LinkByName(s.Interface)
-		nfttest.Must(f.T, err)
+		require.NoError(f.T, err)
 		if spec.Stealth(s.MAC) {
-			nfttest.Must(f.T, netlink.NeighDel(&netlink.Neigh{LinkIndex: link.Attrs().Index, Family: unix.AF_BRIDGE, Flags: netlink.NTF_SELF, State: netlink.NUD_PERMANENT, HardwareAddr: s.MAC}))
+			require.NoError(f.T, netlink.NeighDel(&netlink.Neigh{LinkIndex: link.Attrs().Index, Family: unix.AF_BRIDGE, Flags: netlink.NTF_SELF, State: netlink.NUD_PERMANENT, HardwareAddr: s.MAC}))
 			return
 		}
 		fd, err := unix.Socket(unix.AF_INET, unix.SOCK_DGRAM, 0)
-		nfttest.Must(f.T, err)
+		require.NoError(f.T, err)
 		defer unix.Close(fd)
 		var request [40]byte // name, family, MAC
 		copy(request[:], s.Interface)

@@ -5,6 +5,7 @@ import (
 	"net/netip"
 	"testing"
 
+	"github.com/stretchr/testify/require"
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
 
@@ -21,20 +22,20 @@ func TestNeighboursAreAskedForAnew(t *testing.T) {
 	nfttest.EachIP(t, func(t *testing.T, v6 bool) {
 		f := newPlaneFixture(t)
 		p := f.plane()
-		nfttest.Must(t, p.Apply(spec.Ruleset{Index: 1, Services: []spec.Service{nfttest.Web(false, hashmode.Set{}, hashmode.Set{}, hashmode.Set{})}}))
+		require.NoError(t, p.Apply(spec.Ruleset{Index: 1, Services: []spec.Service{nfttest.Web(false, hashmode.Set{}, hashmode.Set{}, hashmode.Set{})}}))
 		f.watch(p)
 		peer := nfttest.Pick(v6, "192.168.56.2", "fd56::2")
 		var link netlink.Link
 		f.Node.Do(func() {
-			nfttest.Must(t, sysctl.Write("net/"+ipVersion(nfttest.SharedIP(v6))+"/neigh/eth1/retrans_time_ms", 3_600_000))
+			require.NoError(t, sysctl.Write("net/"+ipVersion(nfttest.SharedIP(v6))+"/neigh/eth1/retrans_time_ms", 3_600_000))
 			var err error
 			link, err = netlink.LinkByName("eth1")
-			nfttest.Must(t, err)
+			require.NoError(t, err)
 		})
 		call := func() {
 			f.Node.Do(func() {
 				conn, err := net.Dial("udp", netip.AddrPortFrom(peer, 9).String())
-				nfttest.Must(t, err)
+				require.NoError(t, err)
 				defer conn.Close()
 				_, _ = conn.Write([]byte("hello"))
 			})
@@ -42,7 +43,7 @@ func TestNeighboursAreAskedForAnew(t *testing.T) {
 		state := func() (state int) {
 			f.Node.Do(func() {
 				all, err := netlink.NeighList(link.Attrs().Index, netlink.FAMILY_ALL)
-				nfttest.Must(t, err)
+				require.NoError(t, err)
 				for _, n := range all {
 					if n.IP.String() == peer.String() {
 						state = n.State
@@ -54,20 +55,20 @@ func TestNeighboursAreAskedForAnew(t *testing.T) {
 		plugged := func(in bool) {
 			f.Client.Do(func() {
 				c1, err := netlink.LinkByName("c1")
-				nfttest.Must(t, err)
+				require.NoError(t, err)
 				if !in {
-					nfttest.Must(t, netlink.LinkSetDown(c1))
+					require.NoError(t, netlink.LinkSetDown(c1))
 					return
 				}
 				addr := &netlink.Addr{IPNet: &net.IPNet{IP: peer.AsSlice(), Mask: net.CIDRMask(peer.BitLen(), peer.BitLen())}, Flags: unix.IFA_F_NODAD}
-				nfttest.Must(t, netlink.AddrAdd(c1, addr))
-				nfttest.Must(t, netlink.LinkSetUp(c1))
+				require.NoError(t, netlink.AddrAdd(c1, addr))
+				require.NoError(t, netlink.LinkSetUp(c1))
 			})
 		}
 		plugged(false)
 		nfttest.Eventually(t, "no carrier", func() bool {
 			heard, err := p.Carrier("eth1")
-			nfttest.Must(t, err)
+			require.NoError(t, err)
 			return !heard
 		})
 		nfttest.Eventually(t, "the peer is asked for with the cable out", func() bool {

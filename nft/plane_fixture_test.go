@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/google/nftables"
+	"github.com/stretchr/testify/require"
 	"golang.org/x/sys/unix"
 
 	"earshot/hashmode"
@@ -45,10 +46,10 @@ func (f *planeFixture) planeWithLease(lease time.Duration) *Plane {
 	f.Node.Do(func() {
 		var err error
 		p, err = Open(slog.New(slog.NewTextHandler(f.T.Output(), nil)), lease, 0)
-		nfttest.Must(f.T, err)
+		require.NoError(f.T, err)
 	})
 	p.queue = queue.New(p.ns, p.tables, p.flows, time.Minute) // more than a test takes on a busy machine
-	f.T.Cleanup(func() { nfttest.Must(f.T, p.Close()) })
+	f.T.Cleanup(func() { require.NoError(f.T, p.Close()) })
 	return p
 }
 
@@ -67,7 +68,7 @@ func stealthy(s spec.Service) spec.Service {
 // benchPlane is a data plane with a service of 1,024 buckets.
 func benchPlane(b *testing.B) *Plane {
 	p := newPlaneFixture(b).plane()
-	nfttest.Must(b, p.Apply(spec.Ruleset{Index: 1, Services: []spec.Service{big(0, 511)}}))
+	require.NoError(b, p.Apply(spec.Ruleset{Index: 1, Services: []spec.Service{big(0, 511)}}))
 	return p
 }
 
@@ -80,7 +81,7 @@ func big(first, last hashmode.Bucket) spec.Service {
 // leased applies services and gives a long lease.
 func leased(t *testing.T, p *Plane, index uint64, services ...spec.Service) {
 	t.Helper()
-	nfttest.Must(t, p.Apply(spec.Ruleset{Index: index, Services: services}))
+	require.NoError(t, p.Apply(spec.Ruleset{Index: index, Services: services}))
 	leaseLong(t, p)
 }
 
@@ -88,13 +89,13 @@ func leased(t *testing.T, p *Plane, index uint64, services ...spec.Service) {
 // packets renew gets one, too, because the rules have a short cut for it.
 func leaseLong(t testing.TB, p *Plane) {
 	t.Helper()
-	nfttest.Must(t, p.Lease(time.Now().Add(time.Hour)))
+	require.NoError(t, p.Lease(time.Now().Add(time.Hour)))
 	if !nfttest.HasPacketRenewal(t) {
 		return // no renewal would shorten the lease in that set
 	}
 	c := p.ns.NFTables()
 	defer c.Close()
-	nfttest.Must(t, c.Transact(func(c *nftables.Conn) error {
+	require.NoError(t, c.Transact(func(c *nftables.Conn) error {
 		var all []nftables.SetElement
 		for _, protocol := range []uint16{unix.ETH_P_IP, unix.ETH_P_IPV6} {
 			all = append(all, nftables.SetElement{Key: binary.BigEndian.AppendUint16(nil, protocol), Timeout: time.Hour})
@@ -112,7 +113,7 @@ func leaseLong(t testing.TB, p *Plane) {
 // leasedQueue applies services whose rules queue packets, and gives a long lease.
 func leasedQueue(t testing.TB, p *Plane, services ...spec.Service) {
 	t.Helper()
-	nfttest.Must(t, p.Apply(nfttest.WithQueue(1, services...)))
+	require.NoError(t, p.Apply(nfttest.WithQueue(1, services...)))
 	leaseLong(t, p)
 }
 
@@ -126,7 +127,7 @@ func endLease(t *testing.T, p *Plane) {
 	})
 	nfttest.Eventually(t, "end of the lease", func() bool {
 		left, err := p.LeaseLeft() // 0 already in the last jiffy
-		nfttest.Must(t, err)
+		require.NoError(t, err)
 		return left == 0 && time.Now().After(until)
 	})
 }

@@ -13,6 +13,7 @@ import (
 
 	"github.com/google/nftables"
 	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"earshot/hashmode"
 	"earshot/internal/sockets"
@@ -38,21 +39,21 @@ func conntrackCases() []conntrackCase {
 func (s conntrackCase) enter(t *testing.T, p *Plane, v6 bool) {
 	service := graced(v6, s.state)
 	service.Grace = s.grace
-	nfttest.Must(t, p.Apply(nfttest.WithQueue(2, service)))
+	require.NoError(t, p.Apply(nfttest.WithQueue(2, service)))
 	if s.lease {
 		leaseLong(t, p)
 	} else {
-		nfttest.Must(t, p.EndLease())
+		require.NoError(t, p.EndLease())
 	}
 }
 
 // watchResets returns a function that reports whether a reset has left the node since this call.
 func (f *planeFixture) watchResets() func() bool {
 	_, err := f.Node.NFT("table inet resets {\nchain leaving {\ntype filter hook postrouting priority 2000\ntcp flags & rst != 0 counter\n}\n}\n", "-f", "-")
-	nfttest.Must(f.T, err)
+	require.NoError(f.T, err)
 	return func() bool {
 		out, err := f.Node.NFT("", "list", "table", "inet", "resets")
-		nfttest.Must(f.T, err)
+		require.NoError(f.T, err)
 		return !strings.Contains(out, "packets 0 ")
 	}
 }
@@ -61,19 +62,19 @@ func (f *planeFixture) watchResets() func() bool {
 func (c connPair) closeByClient(t *testing.T) {
 	t.Helper()
 	for _, way := range [][2]net.Conn{{c.client, c.server}, {c.server, c.client}} {
-		nfttest.Must(t, way[0].(*net.TCPConn).CloseWrite())
-		nfttest.Must(t, way[1].SetReadDeadline(time.Now().Add(20*time.Second)))
+		require.NoError(t, way[0].(*net.TCPConn).CloseWrite())
+		require.NoError(t, way[1].SetReadDeadline(time.Now().Add(20*time.Second)))
 		_, err := io.ReadAll(way[1])
-		nfttest.Must(t, err)
+		require.NoError(t, err)
 	}
 }
 
 // closeAndExpire has only the server close a connection, and waits until its socket is gone.
 func (f *planeFixture) closeAndExpire(c connPair) {
-	f.Node.Do(func() { nfttest.Must(f.T, sysctl.Write("net/ipv4/tcp_max_tw_buckets", 0)) }) // it expires at once
+	f.Node.Do(func() { require.NoError(f.T, sysctl.Write("net/ipv4/tcp_max_tw_buckets", 0)) }) // it expires at once
 	// If the client's ACK meets the socket while it is locked, the socket stays whole until this timeout.
-	f.Node.Do(func() { nfttest.Must(f.T, sysctl.Write("net/ipv4/tcp_fin_timeout", 1)) })
-	nfttest.Must(f.T, c.server.Close())
+	f.Node.Do(func() { require.NoError(f.T, sysctl.Write("net/ipv4/tcp_fin_timeout", 1)) })
+	require.NoError(f.T, c.server.Close())
 	f.awaitSocket(c, 0)
 }
 
@@ -93,7 +94,7 @@ func (f *planeFixture) sendAfterPause(o *nfttest.Observer, segment nfttest.Packe
 	}
 	nfttest.Eventually(f.T, "the client has paused", func() bool {
 		out, err := f.Node.NFT("", "list", "set", "inet", "earshot", set)
-		nfttest.Must(f.T, err)
+		require.NoError(f.T, err)
 		return !strings.Contains(out, "elements")
 	})
 	assert.Equal(f.T, 1, o.Passed(segment), "%+v is dropped", segment)
@@ -118,7 +119,7 @@ func TestAnEndedConnectionResetsNoLaterOneG9(t *testing.T) {
 			p := f.plane()
 			leased(t, p, 1, graced(v6, "own"))
 			// Otherwise it depends on the kernel and on the sequence numbers whether conntrack matches the later connection.
-			f.Node.Do(func() { nfttest.Must(t, sysctl.Write("net/netfilter/nf_conntrack_tcp_be_liberal", 1)) })
+			f.Node.Do(func() { require.NoError(t, sysctl.Write("net/netfilter/nf_conntrack_tcp_be_liberal", 1)) })
 			closed := f.connected(v6)
 			f.change(func(c *nftables.Conn) { c.FlushRuleset() }) // its entry falls back to the kernel's timeouts
 			p.Resync()
@@ -163,7 +164,7 @@ func TestAHalfClosedConnectionResetsNoLaterOneG9(t *testing.T) {
 			f, kind := newPlaneFixture(t), kinds[i%len(kinds)]
 			p := f.plane()
 			leased(t, p, 1, graced(v6, "own"))
-			f.Node.Do(func() { nfttest.Must(t, sysctl.Write("net/netfilter/nf_conntrack_tcp_be_liberal", 1)) })
+			f.Node.Do(func() { require.NoError(t, sysctl.Write("net/netfilter/nf_conntrack_tcp_be_liberal", 1)) })
 			c := f.connected(v6)
 			f.closeAndExpire(c)
 			segment := nfttest.TCPTo80(c.flow().Client, kind.flags)
@@ -195,7 +196,7 @@ func TestAClientThatWritesToAClosedSocketIsResetG9(t *testing.T) {
 			leased(t, p, 1, graced(v6, "own"))
 			c := f.connected(v6)
 			s.enter(t, p, v6)
-			nfttest.Must(t, c.server.Close())
+			require.NoError(t, c.server.Close())
 			err := c.client.SetWriteDeadline(time.Now().Add(20 * time.Second))
 			for err == nil {
 				_, err = c.client.Write([]byte("x"))
@@ -220,7 +221,7 @@ func TestAKeepaliveToAClosedSocketIsResetG9(t *testing.T) {
 			s.enter(t, p, v6)
 			hasReset = append(hasReset, f.watchResets())
 			f.closeAndExpire(c)
-			nfttest.Must(t, c.client.(*net.TCPConn).SetKeepAlivePeriod(time.Second))
+			require.NoError(t, c.client.(*net.TCPConn).SetKeepAlivePeriod(time.Second))
 		}
 		for i, s := range conntrackCases() {
 			nfttest.Eventually(t, fmt.Sprintf("%+v: a reset", s), hasReset[i])
@@ -238,16 +239,16 @@ func TestTheEntryOfAClosedSocketIsRestoredAsEndedG8G9(t *testing.T) {
 		c := f.connected(v6)
 		// The FIN is lost. Conntrack sees none, as after the last retransmission.
 		_, err := f.Node.NFT("table inet unseen {\nchain leaving {\ntype filter hook output priority -300\ntcp flags & fin != 0 notrack\n}\n}\n", "-f", "-")
-		nfttest.Must(t, err)
+		require.NoError(t, err)
 		_, err = f.Client.NFT("table inet deaf {\nchain arriving {\ntype filter hook input priority 0\ntcp sport 80 drop\n}\n}\n", "-f", "-")
-		nfttest.Must(t, err)
-		nfttest.Must(t, c.server.Close())
+		require.NoError(t, err)
+		require.NoError(t, c.server.Close())
 		f.awaitSocket(c, sockets.FinWait1)
-		nfttest.Must(t, p.RemoveFlows([]spec.Flow{c.flow()}))
+		require.NoError(t, p.RemoveFlows([]spec.Flow{c.flow()}))
 		_, err = p.flows.Restore([]spec.Service{s}, map[string]hashmode.Set{s.Name: all16()})
-		nfttest.Must(t, err)
+		require.NoError(t, err)
 		leased(t, p, 2, s)
-		f.Node.Do(func() { nfttest.Must(t, sysctl.Write("net/ipv4/tcp_orphan_retries", 1)) })
+		f.Node.Do(func() { require.NoError(t, sysctl.Write("net/ipv4/tcp_orphan_retries", 1)) })
 		f.awaitSocket(c, 0)
 		o, hasReset := f.Observer(), f.watchResets()
 		f.sendAfterPause(o, nfttest.TCPTo80(c.flow().Client, nfttest.ACK))
@@ -264,19 +265,19 @@ func TestAClosedSocketGetsNoEntryG8(t *testing.T) {
 		leased(t, p, 1, s)
 		c := f.connected(v6)
 		restored := func() int {
-			nfttest.Must(t, p.RemoveFlows([]spec.Flow{c.flow()}))
+			require.NoError(t, p.RemoveFlows([]spec.Flow{c.flow()}))
 			n, err := p.flows.Restore([]spec.Service{s}, map[string]hashmode.Set{s.Name: all16()})
-			nfttest.Must(t, err)
+			require.NoError(t, err)
 			return n
 		}
 		waitsForFIN := func() (is bool) {
 			f.Node.Do(func() { is = sockets.StateOf(c.flow().Server, c.flow().Client) == sockets.FinWait2 })
 			return is
 		}
-		nfttest.Must(t, c.server.(*net.TCPConn).CloseWrite())
+		require.NoError(t, c.server.(*net.TCPConn).CloseWrite())
 		nfttest.Eventually(t, "the server's FIN is acknowledged", waitsForFIN)
 		assert.Equal(t, 1, restored(), "a server that still reads gets no entry")
-		nfttest.Must(t, c.server.Close())
+		require.NoError(t, c.server.Close())
 		// A child of a parallel test holds the socket until its exec.
 		nfttest.Eventually(t, "no entry is restored", func() bool { return restored() == 0 })
 		assert.True(t, waitsForFIN(), "the closed socket has got an entry until it expired")

@@ -10,7 +10,6 @@ import (
 	"github.com/stretchr/testify/require"
 	"golang.org/x/sys/unix"
 
-	"earshot/nft/nfttest"
 	"earshot/nft/spec"
 	"earshot/nft/sysctl"
 )
@@ -20,7 +19,7 @@ func TestProbeConntrack(t *testing.T) {
 	t.Parallel()
 	f := newPlaneFixture(t)
 	p := f.plane()
-	nfttest.Must(t, p.Apply(spec.Ruleset{Index: 1, Services: []spec.Service{ownAll()}})) // conntrack works from now on
+	require.NoError(t, p.Apply(spec.Ruleset{Index: 1, Services: []spec.Service{ownAll()}})) // conntrack works from now on
 	warned := func() (what []string) {
 		for _, f := range p.probeConntrack() {
 			if f.Severity == spec.Fail || f.Severity == spec.Warn && f.Fix == "" {
@@ -37,12 +36,12 @@ func TestProbeConntrack(t *testing.T) {
 		path := "net/netfilter/nf_conntrack_" + name
 		f.Node.Do(func() {
 			good, err := sysctl.Read(path)
-			nfttest.Must(t, err)
-			nfttest.Must(t, sysctl.Write(path, bad))
+			require.NoError(t, err)
+			require.NoError(t, sysctl.Write(path, bad))
 			if got := warned(); len(got) != 1 || !strings.Contains(got[0], name) {
 				t.Errorf("%s is %d: warnings %q", name, bad, got)
 			}
-			nfttest.Must(t, sysctl.Write(path, good))
+			require.NoError(t, sysctl.Write(path, good))
 		})
 	}
 }
@@ -54,13 +53,13 @@ func TestProbeOfResets(t *testing.T) {
 	p := f.plane()
 	f.Node.Do(func() {
 		server, err := net.Listen("tcp4", "127.0.0.1:0")
-		nfttest.Must(t, err)
+		require.NoError(t, err)
 		defer server.Close()
 		if f := resetFinding(p.flows.CanReset()); f.Severity != spec.OK && !errors.Is(f.Err, errors.ErrUnsupported) {
 			t.Errorf("finding %+v", f)
 		}
 		client, err := net.Dial("tcp4", server.Addr().String()) // the probe ends no server
-		nfttest.Must(t, err)
+		require.NoError(t, err)
 		client.Close()
 	})
 	none := resetFinding(&spec.UnsupportedError{Feature: "resetting connections", Needs: "a newer kernel", Err: unix.EOPNOTSUPP})

@@ -52,7 +52,7 @@ func TestSettingsAreFixedByTheirCommands(t *testing.T) {
 			require.Empty(t, f.bad(c.word, s), "found before anything was wrong")
 			f.Node.Do(func() {
 				for path, v := range c.wrong {
-					nfttest.Must(t, sysctl.Write(path, v))
+					require.NoError(t, sysctl.Write(path, v))
 				}
 			})
 			found := f.bad(c.word, s)
@@ -62,7 +62,7 @@ func TestSettingsAreFixedByTheirCommands(t *testing.T) {
 			f.Node.Do(func() { // as sysctl would
 				for _, setting := range strings.Fields(found[0].Fix)[2:] {
 					name, value, _ := strings.Cut(setting, "=")
-					nfttest.Must(t, sysctl.Write(strings.ReplaceAll(name, ".", "/"), int(value[0]-'0')))
+					require.NoError(t, sysctl.Write(strings.ReplaceAll(name, ".", "/"), int(value[0]-'0')))
 				}
 			})
 			if found := f.bad(c.word, s); len(found) > 0 {
@@ -78,15 +78,15 @@ func TestARPIgnoreWithoutOwnAddress(t *testing.T) {
 	t.Parallel()
 	f := newPlaneFixture(t)
 	s := nfttest.Web(false, all16(), hashmode.Set{}, hashmode.Set{})
-	f.Node.Do(func() { nfttest.Must(t, sysctl.Write("net/ipv4/conf/eth1/arp_ignore", 2)) })
+	f.Node.Do(func() { require.NoError(t, sysctl.Write("net/ipv4/conf/eth1/arp_ignore", 2)) })
 	assert.Empty(t, f.bad("arp_ignore", s), "a node with an address of its own")
 	f.Node.Do(func() {
 		link, err := netlink.LinkByName("eth1")
-		nfttest.Must(t, err)
+		require.NoError(t, err)
 		own, err := netlink.AddrList(link, netlink.FAMILY_V4)
-		nfttest.Must(t, err)
+		require.NoError(t, err)
 		for _, a := range own {
-			nfttest.Must(t, netlink.AddrDel(link, &a))
+			require.NoError(t, netlink.AddrDel(link, &a))
 		}
 	})
 	if found := f.bad("arp_ignore", s); len(found) != 1 || !strings.HasSuffix(found[0].Fix, "eth1.arp_ignore=1") {
@@ -105,7 +105,7 @@ func TestBridgeOfThisMachine(t *testing.T) {
 	f.Node.Do(func() {
 		attrs := netlink.NewLinkAttrs()
 		attrs.Name = "br0"
-		nfttest.Must(t, netlink.LinkAdd(&netlink.Bridge{LinkAttrs: attrs, MulticastSnooping: &snooping}))
+		require.NoError(t, netlink.LinkAdd(&netlink.Bridge{LinkAttrs: attrs, MulticastSnooping: &snooping}))
 	})
 	stealthy := stealthy(s)
 	assert.Empty(t, f.bad("snoops", stealthy), "with a stealth MAC")

@@ -39,9 +39,8 @@ func TestProbeOfASoundNode(t *testing.T) {
 	before := f.traces()
 	findings := f.probe(ownAll(), other(), nfttest.Web(true, all16(), hashmode.Set{}, hashmode.Set{}))
 	require.Empty(t, worst(findings), "failures")
-	if f.traces() != before || f.List() != "" {
-		t.Fatalf("the probe left %s\n%s", f.traces(), f.List())
-	}
+	require.Equal(t, before, f.traces())
+	require.Empty(t, f.List())
 	// A node that serves is sound, too.
 	leased(t, f.plane(), 1, ownAll())
 	require.Empty(t, worst(f.probe(ownAll())), "failures while serving")
@@ -91,7 +90,7 @@ func TestAnAgentAsksForNewAddressesAlone(t *testing.T) {
 	added := had
 	added.Name, added.Address = "added", had.Address.Next()
 	added.MAC = spec.DefaultMAC(added.Address)
-	nfttest.Must(t, p.Apply(spec.Ruleset{Index: 1, Services: []spec.Service{had}}))
+	require.NoError(t, p.Apply(spec.Ruleset{Index: 1, Services: []spec.Service{had}}))
 	asked := func(findings []spec.Finding) (services []string) {
 		for _, f := range findings {
 			if strings.HasPrefix(f.What, "no other host has") {
@@ -141,8 +140,8 @@ func probeFindings(t *testing.T, v6 bool) {
 	}
 	f.Node.Do(func() {
 		link, err := netlink.LinkByName("eth1")
-		nfttest.Must(t, err)
-		nfttest.Must(t, netlink.LinkSetDown(link))
+		require.NoError(t, err)
+		require.NoError(t, netlink.LinkSetDown(link))
 	})
 	if bad := worst(f.probe(sound)); len(bad) != 1 || bad[0].What != "interface eth1" {
 		t.Errorf("interface down: %+v", bad)
@@ -167,13 +166,13 @@ func TestProbeOfIPv6(t *testing.T) {
 	}
 	f.Node.Do(func() {
 		link, err := netlink.LinkByName("eth1")
-		nfttest.Must(t, err)
-		nfttest.Must(t, netlink.AddrDel(link, &netlink.Addr{IPNet: &net.IPNet{IP: nfttest.NodeAddr(true).AsSlice(), Mask: net.CIDRMask(64, 128)}}))
+		require.NoError(t, err)
+		require.NoError(t, netlink.AddrDel(link, &netlink.Addr{IPNet: &net.IPNet{IP: nfttest.NodeAddr(true).AsSlice(), Mask: net.CIDRMask(64, 128)}}))
 	})
 	if f := find("IPv6 address of the node's own"); f.Severity != spec.Warn {
 		t.Errorf("finding %+v", f)
 	}
-	f.Node.Do(func() { nfttest.Must(t, sysctl.Write("net/ipv6/conf/eth1/disable_ipv6", 1)) })
+	f.Node.Do(func() { require.NoError(t, sysctl.Write("net/ipv6/conf/eth1/disable_ipv6", 1)) })
 	if f := find("disable_ipv6"); f.Severity != spec.Fail {
 		t.Errorf("finding %+v", f)
 	}
@@ -184,7 +183,7 @@ func TestProbeLeavesTheLeaseOfAClaim(t *testing.T) {
 	t.Parallel()
 	f := newPlaneFixture(t)
 	p := f.plane()
-	nfttest.Must(t, p.Apply(spec.Ruleset{Claim: true, Services: []spec.Service{ownAll()}}))
+	require.NoError(t, p.Apply(spec.Ruleset{Claim: true, Services: []spec.Service{ownAll()}}))
 	leaseLong(t, p)
 	f.probe()
 	assert.NotZero(t, f.left(p), "the probe ended the lease")

@@ -28,7 +28,7 @@ func TestEveryProtocol(t *testing.T) {
 		leased(t, p, 1, s)
 		o := f.Observer()
 		all, err := specpkg.Addresses([]specpkg.Service{s})
-		nfttest.Must(t, err)
+		require.NoError(t, err)
 		for _, protocol := range []uint8{6, 17, 33, 132, 136, nfttest.ESP, nfttest.AH, nfttest.GRE, 253} {
 			for i := range 40 {
 				client := netip.AddrPortFrom(nfttest.Remote(v6, uint32(i)), uint16(3000+i))
@@ -60,7 +60,7 @@ func TestFlowsOfOtherProtocols(t *testing.T) {
 		for i, protocol := range []specpkg.Protocol{specpkg.SCTP, nfttest.GRE} {
 			client := netip.AddrPortFrom(nfttest.Remote(v6, uint32(7+i)), uint16(3000+i))
 			all, err := specpkg.Addresses([]specpkg.Service{s})
-			nfttest.Must(t, err)
+			require.NoError(t, err)
 			_, spec := all[0].Decider(uint8(protocol), 80)
 			want[spec.Bucket(client, 80)] = specpkg.FlowCount{Other: 1}
 			packet := nfttest.Packet{From: client, To: nfttest.ToShared(client, 80), Protocol: uint8(protocol), Payload: make([]byte, 40)}
@@ -72,7 +72,7 @@ func TestFlowsOfOtherProtocols(t *testing.T) {
 		}
 		nfttest.Eventually(t, fmt.Sprint("flows ", want), func() bool {
 			got, err := p.Flows([]specpkg.Service{s})
-			nfttest.Must(t, err)
+			require.NoError(t, err)
 			return fmt.Sprint(got[s.Name]) == fmt.Sprint(want)
 		})
 	})
@@ -86,7 +86,7 @@ func TestUnicastInMulticastFrames(t *testing.T) {
 		f := newPlaneFixture(t)
 		f.Serve()
 		f.Node.Do(func() {
-			nfttest.Must(t, sysctl.Write("net/"+ipVersion(nfttest.SharedIP(v6))+"/conf/eth1/drop_unicast_in_l2_multicast", 1))
+			require.NoError(t, sysctl.Write("net/"+ipVersion(nfttest.SharedIP(v6))+"/conf/eth1/drop_unicast_in_l2_multicast", 1))
 		})
 		s := nfttest.Web(v6, all16(), hashmode.Set{}, hashmode.Set{})
 		leased(t, f.plane(), 1, s)
@@ -111,7 +111,7 @@ func TestBothFamilies(t *testing.T) {
 	client4, client6 := nfttest.ClientOf(false, four.Hash, 3, 0), nfttest.ClientOf(true, six.Hash, 3, 0)
 	f.Handshake(o, client4)
 	f.Handshake(o, client6)
-	nfttest.Must(t, p.Lease(time.Now().Add(100*time.Millisecond)))
+	require.NoError(t, p.Lease(time.Now().Add(100*time.Millisecond)))
 	nfttest.Eventually(t, "expiry", func() bool { return f.left(p) == 0 })
 	if o.Passed(nfttest.TCPTo80(client4, nfttest.SYN))+o.Passed(nfttest.TCPTo80(client6, nfttest.SYN)) != 0 {
 		t.Error("passed without a lease")

@@ -41,26 +41,26 @@ func TestGSODatagramsAreQueuedAsOnePacket(t *testing.T) {
 		f.Node.Do(func() {
 			var err error
 			server, err = net.ListenPacket("udp", netip.AddrPortFrom(s.Address, 80).String())
-			nfttest.Must(t, err)
+			require.NoError(t, err)
 		})
 		defer server.Close()
 		f.Client.Do(func() {
 			c, err := net.Dial("udp", netip.AddrPortFrom(s.Address, 80).String())
-			nfttest.Must(t, err)
+			require.NoError(t, err)
 			defer c.Close()
 			raw, err := c.(*net.UDPConn).SyscallConn()
-			nfttest.Must(t, err)
+			require.NoError(t, err)
 			var optErr error
-			nfttest.Must(t, raw.Control(func(fd uintptr) { optErr = unix.SetsockoptInt(int(fd), unix.IPPROTO_UDP, unix.UDP_SEGMENT, size) }))
-			nfttest.Must(t, optErr)
+			require.NoError(t, raw.Control(func(fd uintptr) { optErr = unix.SetsockoptInt(int(fd), unix.IPPROTO_UDP, unix.UDP_SEGMENT, size) }))
+			require.NoError(t, optErr)
 			_, err = c.Write(make([]byte, datagrams*size))
-			nfttest.Must(t, err)
+			require.NoError(t, err)
 		})
 		k.Decide(spec.Pass, k.Wait(1)...)
 		if last, _ := p.Queued(); uint32(last) != 1 {
 			t.Errorf("%d packets were held", uint32(last))
 		}
-		nfttest.Must(t, server.SetReadDeadline(time.Now().Add(5*time.Second)))
+		require.NoError(t, server.SetReadDeadline(time.Now().Add(5*time.Second)))
 		for i := range datagrams {
 			n, _, err := server.ReadFrom(make([]byte, 2*size))
 			if err != nil || n != size {
@@ -76,7 +76,7 @@ func TestQueueRate(t *testing.T) {
 	p := f.plane()
 	leasedQueue(t, p, nfttest.InState(false, "take", 5))
 	// Nobody reads the queue: what is held is dropped, and counted before.
-	nfttest.Must(t, p.tables.SetQueueRead(time.Hour))
+	require.NoError(t, p.tables.SetQueueRead(time.Hour))
 	from := nfttest.ClientOf(false, ownAll().Hash, 5, 0)
 	datagram, syn := f.flood(nfttest.UDPTo(from, 80)), f.flood(nfttest.TCPTo80(from, nfttest.SYN))
 	send := func(n int, one func()) {
@@ -112,7 +112,7 @@ func BenchmarkQueue(b *testing.B) {
 	f := newPlaneFixture(b)
 	p := f.plane()
 	s := ownAll()
-	nfttest.Must(b, p.Apply(nfttest.WithQueue(1, s)))
+	require.NoError(b, p.Apply(nfttest.WithQueue(1, s)))
 	leaseLong(b, p)
 	f.queueAll(p.QueueKind())
 	ctx, cancel := context.WithCancel(context.Background())
@@ -125,7 +125,7 @@ func BenchmarkQueue(b *testing.B) {
 			for _, h := range held {
 				decisions = append(decisions, spec.Decision{ID: h.ID, Verdict: spec.Pass})
 			}
-			nfttest.Must(b, p.Decide(decisions))
+			require.NoError(b, p.Decide(decisions))
 			passed.Add(uint64(len(held)))
 		})
 	}()
@@ -147,7 +147,7 @@ func BenchmarkQueue(b *testing.B) {
 	}
 	b.ReportMetric(float64(sent)/b.Elapsed().Seconds(), "packets/s")
 	cancel()
-	nfttest.Must(b, <-ended)
+	require.NoError(b, <-ended)
 }
 
 // queueAll queues all datagrams to the virtual IP, without the rate of our rules.
@@ -177,12 +177,12 @@ func TestDrainCountsDatagrams(t *testing.T) {
 		client := nfttest.ClientOf(v6, ownAll().Hash, 5, 0)
 		o.Passed(nfttest.UDPTo(client, 80))
 		s := nfttest.InState(v6, "drain", 5)
-		nfttest.Must(t, p.Apply(nfttest.WithQueue(2, s)))
+		require.NoError(t, p.Apply(nfttest.WithQueue(2, s)))
 		if o.Passed(nfttest.UDPTo(client, 80)) != 1 || o.Passed(nfttest.UDPTo(nfttest.ClientOf(v6, ownAll().Hash, 5, 1), 80)) != 0 {
 			t.Error("not the known flow alone is served")
 		}
 		flows, err := p.Flows([]spec.Service{s})
-		nfttest.Must(t, err)
+		require.NoError(t, err)
 		assert.Equal(t, spec.FlowCount{Other: 1}, flows[s.Name][5], "flows")
 	})
 }

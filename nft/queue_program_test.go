@@ -4,6 +4,7 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"earshot/nft/nfttest"
 	"earshot/nft/spec"
@@ -22,7 +23,7 @@ func TestQueueProgramDead(t *testing.T) {
 		o := f.Observer()
 		client := nfttest.ClientOf(v6, ownAll().Hash, 5, 0)
 		_, held := k.Send(o, nfttest.UDPTo(client, 80))
-		nfttest.Must(t, k.Stop())
+		require.NoError(t, k.Stop())
 		k.Decide(spec.Pass, held...)
 		for _, packet := range []nfttest.Packet{nfttest.UDPTo(client, 80), nfttest.TCPTo80(client, nfttest.SYN)} {
 			assert.Zero(t, o.Passed(packet), "a packet passed without a program")
@@ -81,7 +82,7 @@ func TestQueued(t *testing.T) {
 		last, taken := p.Queued()
 		return last == begin+1 && taken == last
 	})
-	nfttest.Must(t, k.Stop())
+	require.NoError(t, k.Stop())
 	f.Keep(p)
 	if last, taken := p.Queued(); last != taken || last <= begin+1 {
 		t.Errorf("%x, %x with a new program", last, taken)

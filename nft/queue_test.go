@@ -48,7 +48,7 @@ func verdictTableWithQueue(t *testing.T, v6 bool) {
 			data := f.Handshake(o, known)
 			require.Equal(t, 1, o.Passed(nfttest.UDPTo(known, 80)), "the flow that is to be known was not opened")
 			k := f.Keep(p)
-			nfttest.Must(t, p.Apply(nfttest.WithQueue(2, nfttest.InState(v6, state, bucket))))
+			require.NoError(t, p.Apply(nfttest.WithQueue(2, nfttest.InState(v6, state, bucket))))
 			kinds := packets(known, other)
 			kinds["known"], kinds["ESP"] = data, nfttest.ESPTo(other)
 			for _, name := range slices.Sorted(maps.Keys(kinds)) {
@@ -77,10 +77,10 @@ func TestRulesWithAndWithoutQueue(t *testing.T) {
 	s := holding(nfttest.Web(false, hashmode.Range(0, 7), hashmode.Range(8, 9), hashmode.Range(10, 11)))
 	for i := range 4 {
 		rs := spec.Ruleset{Index: uint64(i + 1), QueuePackets: i%2 == 1, Services: []spec.Service{s}}
-		nfttest.Must(t, p.Apply(rs))
+		require.NoError(t, p.Apply(rs))
 		f.assertKernelHas(rs)
 		if i%2 == 1 { // another process finds it so
-			nfttest.Must(t, f.plane().Apply(rs))
+			require.NoError(t, f.plane().Apply(rs))
 			f.assertKernelHas(rs)
 		}
 	}

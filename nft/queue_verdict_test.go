@@ -70,8 +70,8 @@ func verdicts(t *testing.T, v6, stealth bool, three [3]nfttest.Packet) {
 	f.Serve()
 	p := f.plane()
 	k := f.Keep(p)
-	nfttest.Must(t, p.Apply(nfttest.WithQueue(1, s)))
-	nfttest.Must(t, p.Lease(time.Now().Add(time.Hour)))
+	require.NoError(t, p.Apply(nfttest.WithQueue(1, s)))
+	require.NoError(t, p.Lease(time.Now().Add(time.Hour)))
 	o := f.Observer()
 	requireVerdict := func(what string, packet nfttest.Packet, want string) []spec.QueuedPacket {
 		t.Helper()
@@ -91,7 +91,7 @@ func verdicts(t *testing.T, v6, stealth bool, three [3]nfttest.Packet) {
 	} else {
 		requireVerdict("after PeerOwns", three[1], "drop")
 		k.Decide(spec.Drop, requireVerdict("another flow", three[2], "hold")...)
-		nfttest.Must(t, p.ForgetPeerFlows())
+		require.NoError(t, p.ForgetPeerFlows())
 		k.Decide(spec.Drop, requireVerdict("after ForgetPeerFlows", three[1], "hold")...)
 	}
 	if shared, _ := o.Counters(); shared != 0 {
@@ -119,7 +119,7 @@ func (f *planeFixture) remembered(v6 bool) (n int) {
 	set := map[bool]string{false: "theirs", true: "theirs6"}[v6]
 	f.change(func(c *nftables.Conn) {
 		elements, err := c.GetSetElements(&nftables.Set{Table: inet(), Name: set})
-		nfttest.Must(f.T, err)
+		require.NoError(f.T, err)
 		n = len(elements)
 	})
 	return n
@@ -130,21 +130,21 @@ func TestLatePass(t *testing.T) {
 	t.Parallel()
 	for name, end := range map[string]func(*testing.T, *Plane){
 		"drain": func(t *testing.T, p *Plane) {
-			nfttest.Must(t, p.Apply(nfttest.WithQueue(2, nfttest.InState(false, "drain", 5))))
+			require.NoError(t, p.Apply(nfttest.WithQueue(2, nfttest.InState(false, "drain", 5))))
 		},
 		"foreign": func(t *testing.T, p *Plane) {
-			nfttest.Must(t, p.Apply(nfttest.WithQueue(2, nfttest.InState(false, "own", 6))))
+			require.NoError(t, p.Apply(nfttest.WithQueue(2, nfttest.InState(false, "own", 6))))
 		},
-		"gone": func(t *testing.T, p *Plane) { nfttest.Must(t, p.Apply(nfttest.WithQueue(2))) },
+		"gone": func(t *testing.T, p *Plane) { require.NoError(t, p.Apply(nfttest.WithQueue(2))) },
 		"another hash": func(t *testing.T, p *Plane) {
 			s := nfttest.InState(false, "own", 5) // the same number, of other packets
 			s.Hash.Seed++
-			nfttest.Must(t, p.Apply(nfttest.WithQueue(2, s)))
+			require.NoError(t, p.Apply(nfttest.WithQueue(2, s)))
 		},
 		"another service": func(t *testing.T, p *Plane) {
 			s := nfttest.InState(false, "own", 5)
 			s.Name = "a-" + s.Name
-			nfttest.Must(t, p.Apply(nfttest.WithQueue(2, s)))
+			require.NoError(t, p.Apply(nfttest.WithQueue(2, s)))
 		},
 		"expired": endLease,
 		"twice":   func(t *testing.T, p *Plane) {},
@@ -201,10 +201,10 @@ func TestALatePacketOfAKnownFlow(t *testing.T) {
 			}
 		}
 		decide("the first", first, spec.Pass, 1)
-		nfttest.Must(t, p.Apply(nfttest.WithQueue(2, nfttest.InState(false, "drain", 5))))
+		require.NoError(t, p.Apply(nfttest.WithQueue(2, nfttest.InState(false, "drain", 5))))
 		decide("the second", second, verdict, 1)
 		decide("another flow", other, verdict, 0)
-		nfttest.Must(t, p.Apply(nfttest.WithQueue(3, nfttest.InState(false, "own", 6))))
+		require.NoError(t, p.Apply(nfttest.WithQueue(3, nfttest.InState(false, "own", 6))))
 		decide("after the drain", third, verdict, 0)
 	}
 }
@@ -219,9 +219,9 @@ func TestPassAfterTake(t *testing.T) {
 	leasedQueue(t, p, nfttest.InState(false, "take", 5))
 	o := f.Observer()
 	for i, state := range []string{"inherit", "own"} {
-		nfttest.Must(t, p.Apply(nfttest.WithQueue(uint64(2*i+2), nfttest.InState(false, "take", 5))))
+		require.NoError(t, p.Apply(nfttest.WithQueue(uint64(2*i+2), nfttest.InState(false, "take", 5))))
 		_, held := k.Send(o, nfttest.TCPTo80(nfttest.ClientOf(false, ownAll().Hash, 5, i), nfttest.SYN))
-		nfttest.Must(t, p.Apply(nfttest.WithQueue(uint64(2*i+3), nfttest.InState(false, state, 5))))
+		require.NoError(t, p.Apply(nfttest.WithQueue(uint64(2*i+3), nfttest.InState(false, state, 5))))
 		before, _ := o.Counters()
 		k.Decide(spec.Pass, held...)
 		if now, _ := o.Counters(); now != before+1 {

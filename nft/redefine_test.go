@@ -7,6 +7,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/require"
+
 	"earshot/hashmode"
 	"earshot/nft/nfttest"
 	"earshot/nft/spec"
@@ -19,7 +21,7 @@ func TestServiceIsRedefined(t *testing.T) {
 	p := f.plane()
 	s := nfttest.Web(false, hashmode.Range(0, 7), hashmode.Set{}, hashmode.Set{})
 	leased(t, p, 1, s, other())
-	nfttest.Must(t, p.Lease(time.Now().Add(time.Hour)))
+	require.NoError(t, p.Lease(time.Now().Add(time.Hour)))
 	index := uint64(1)
 	for name, change := range map[string]func(*spec.Service){
 		"hash":         func(s *spec.Service) { s.Hash.Mode = hashmode.SourceIPSourcePortDestPort },
@@ -36,7 +38,7 @@ func TestServiceIsRedefined(t *testing.T) {
 		change(&changed)
 		index++
 		rs := spec.Ruleset{Index: index, Services: []spec.Service{changed, other()}}
-		nfttest.Must(t, p.Apply(rs))
+		require.NoError(t, p.Apply(rs))
 		f.assertKernelHas(rs)
 		if left, err := p.LeaseLeft(); err != nil || left < 50*time.Minute {
 			t.Errorf("%s: %v of the lease are left, %v", name, left, err)
@@ -56,20 +58,20 @@ func TestLargeServicesChangeTheirHashInSteps(t *testing.T) {
 	f.Node.Do(func() {
 		var err error
 		p, err = Open(slog.New(slog.NewTextHandler(&log, &slog.HandlerOptions{Level: slog.LevelDebug})), 300*time.Millisecond, 0)
-		nfttest.Must(t, err)
+		require.NoError(t, err)
 	})
 	defer p.Close()
 	all := hashmode.Range(0, 20_999)
 	a, b := ownAll(), other()
 	a.Hash.Buckets, b.Hash.Buckets, a.Own, b.Own = 21_000, 21_000, all, all
-	nfttest.Must(t, p.Apply(nfttest.WithQueue(1, a, b)))
+	require.NoError(t, p.Apply(nfttest.WithQueue(1, a, b)))
 	log.Reset()
 	for _, s := range []*spec.Service{&a, &b} {
 		s.Hash.Seed++
 		s.Own, s.TakingOver = hashmode.Set{}, all
 	}
 	rs := nfttest.WithQueue(2, a, b)
-	nfttest.Must(t, p.Apply(rs))
+	require.NoError(t, p.Apply(rs))
 	if n := strings.Count(log.String(), "rules rewritten"); n != 1 {
 		t.Errorf("the log tells of %d changes:\n%s", n, &log)
 	}

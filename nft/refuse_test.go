@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 	"golang.org/x/sys/unix"
 
 	"earshot/hashmode"
@@ -45,25 +46,24 @@ func refusal16(t *testing.T, share spec.Service) {
 	leased(t, p, 1, well)
 	f.echo(target)
 	tcpBefore, udpBefore := f.dial("tcp", target), f.dial("udp", target)
-	nfttest.Must(t, talk(tcpBefore))
-	nfttest.Must(t, talk(udpBefore))
+	require.NoError(t, talk(tcpBefore))
+	require.NoError(t, talk(udpBefore))
 	unanswered := f.dial("udp", target) // to conntrack, new still
 	_, err := unanswered.Write([]byte(oneWay))
-	nfttest.Must(t, err)
+	require.NoError(t, err)
 
-	nfttest.Must(t, p.Apply(spec.Ruleset{Index: 2, Services: []spec.Service{refusing(share)}}))
+	require.NoError(t, p.Apply(spec.Ruleset{Index: 2, Services: []spec.Service{refusing(share)}}))
 	f.assertKernelHas(spec.Ruleset{Index: 2, Services: []spec.Service{refusing(share)}})
 	f.Client.Do(func() {
-		if _, err := net.DialTimeout("tcp", target, 5*time.Second); !errors.Is(err, unix.ECONNREFUSED) {
-			t.Errorf("a new connection: %v", err)
-		}
+		_, err := net.DialTimeout("tcp", target, 5*time.Second)
+		assert.ErrorIs(t, err, unix.ECONNREFUSED, "a new connection")
 	})
 	assert.ErrorIs(t, talk(f.dial("udp", target)), unix.ECONNREFUSED, "a new datagram")
 	for name, c := range map[string]net.Conn{"TCP": tcpBefore, "UDP": udpBefore, "UDP, not answered yet": unanswered} {
 		assert.NoError(t, talk(c), "%s that was there before", name)
 	}
 
-	nfttest.Must(t, p.Apply(spec.Ruleset{Index: 3, Services: []spec.Service{well}}))
+	require.NoError(t, p.Apply(spec.Ruleset{Index: 3, Services: []spec.Service{well}}))
 	for _, network := range []string{"tcp", "udp"} {
 		assert.NoError(t, talk(f.dial(network, target)), "%s, well again", network)
 	}
@@ -123,7 +123,7 @@ func (f *planeFixture) echo(target string) {
 	f.T.Helper()
 	f.Node.Do(func() {
 		l, err := net.Listen("tcp", target)
-		nfttest.Must(f.T, err)
+		require.NoError(f.T, err)
 		f.T.Cleanup(func() { l.Close() })
 		go func() {
 			for {
@@ -135,7 +135,7 @@ func (f *planeFixture) echo(target string) {
 			}
 		}()
 		u, err := net.ListenPacket("udp", target) // else it would answer from another address
-		nfttest.Must(f.T, err)
+		require.NoError(f.T, err)
 		f.T.Cleanup(func() { u.Close() })
 		go func() {
 			b := make([]byte, 100)
@@ -166,7 +166,7 @@ func (f *planeFixture) dialFrom(local net.Addr, network, target string) net.Conn
 	f.Client.Do(func() {
 		var err error
 		c, err = dialer.Dial(network, target)
-		nfttest.Must(f.T, err)
+		require.NoError(f.T, err)
 	})
 	f.T.Cleanup(func() { c.Close() })
 	return c
@@ -191,11 +191,11 @@ func (f *planeFixture) answers() func(marker netip.Addr) map[netip.Addr]bool {
 	conn, _ := f.Raw()
 	return func(marker netip.Addr) map[netip.Addr]bool {
 		heard := map[netip.Addr]bool{}
-		nfttest.Must(f.T, conn.SetReadDeadline(time.Now().Add(5*time.Second)))
+		require.NoError(f.T, conn.SetReadDeadline(time.Now().Add(5*time.Second)))
 		for !heard[marker] {
 			b := make([]byte, 2000)
 			n, _, err := conn.ReadFrom(b)
-			nfttest.Must(f.T, err)
+			require.NoError(f.T, err)
 			if from, to, ok := endsOf(b[:n]); ok && from == nfttest.SharedIP(from.Is6()) {
 				heard[to] = true
 			}

@@ -12,6 +12,7 @@ import (
 
 	"github.com/mdlayher/packet"
 	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 	"github.com/vishvananda/netlink"
 
 	"earshot/hashmode"
@@ -61,8 +62,8 @@ func (r *relayFixture) link(name string, change func(netlink.Link) error) {
 	r.T.Helper()
 	r.Node.Do(func() {
 		l, err := netlink.LinkByName(name)
-		nfttest.Must(r.T, err)
-		nfttest.Must(r.T, change(l))
+		require.NoError(r.T, err)
+		require.NoError(r.T, change(l))
 	})
 }
 
@@ -74,12 +75,12 @@ func (r *relayFixture) apply(s spec.Service) {
 	r.T.Helper()
 	r.s = s
 	r.index++
-	nfttest.Must(r.T, r.p.Apply(r.ruleset()))
+	require.NoError(r.T, r.p.Apply(r.ruleset()))
 }
 
 func (r *relayFixture) lease(length time.Duration) {
 	r.T.Helper()
-	nfttest.Must(r.T, r.p.Lease(time.Now().Add(length)))
+	require.NoError(r.T, r.p.Lease(time.Now().Add(length)))
 }
 
 // client is one whose packets are in a bucket.
@@ -99,13 +100,13 @@ func (r *relayFixture) exchange(frames ...[]byte) (sent [][]byte) {
 	ping := nfttest.Echo(netip.AddrPortFrom(nfttest.ClientAddr(false), 0), nfttest.NodeAddr(false), 7440, r.marker)
 	for _, f := range append(frames, ping.Frames(r.ClientMAC, r.NodeMAC)...) {
 		_, err := r.out.WriteTo(f, &packet.Addr{HardwareAddr: f[:6]})
-		nfttest.Must(r.T, err)
+		require.NoError(r.T, err)
 	}
-	nfttest.Must(r.T, r.in.SetReadDeadline(time.Now().Add(time.Minute)))
+	require.NoError(r.T, r.in.SetReadDeadline(time.Now().Add(time.Minute)))
 	for {
 		b := make([]byte, 2000)
 		n, _, err := r.in.ReadFrom(b)
-		nfttest.Must(r.T, err)
+		require.NoError(r.T, err)
 		switch f := b[:n]; {
 		case !bytes.Equal(f[6:12], r.NodeMAC):
 		case n >= 42 && f[12] == 8 && f[13] == 0 && f[23] == nfttest.ICMP && f[34] == 0 && bytes.Equal(f[38:42], ping.Payload[4:8]):

@@ -68,7 +68,7 @@ func TestRelayGoesByTheMapU1(t *testing.T) {
 		r.assertPacketGoesTo("a bucket that has left the map", r.syn(9), toAll)
 		r.assertPacketGoesTo("an own bucket that has left the map", r.syn(1), toAll+" here")
 		sets := r.sets()
-		nfttest.Must(t, r.planeWithLease(relayLease).Apply(r.ruleset()))
+		require.NoError(t, r.planeWithLease(relayLease).Apply(r.ruleset()))
 		if r.handles() != rules || r.sets() != sets {
 			t.Error("a move, or the next agent, has rewritten rules or sets")
 		}
@@ -91,7 +91,7 @@ func TestRelayInEveryHashMode(t *testing.T) {
 			}
 			services = append(services, s)
 		}
-		nfttest.Must(t, r.p.Apply(spec.Ruleset{Index: 2, Services: services}))
+		require.NoError(t, r.p.Apply(spec.Ruleset{Index: 2, Services: services}))
 		for _, s := range services {
 			for i := range uint16(20) {
 				client, port := netip.AddrPortFrom(nfttest.Remote(v6, 1+uint32(i)*1001), 2000+i), s.Ports[0].Number+i
@@ -139,12 +139,12 @@ func TestRelayTrustsItsMapOnlyUnderAnOrdinaryLeaseU3(t *testing.T) {
 					r.lease(relayLease)
 					r.assertMap()
 				}
-				nfttest.Must(t, restart(r.p, time.Now().Add(time.Hour)))
+				require.NoError(t, restart(r.p, time.Now().Add(time.Hour)))
 				r.assertPacketGoesTo("a foreign bucket during a restart", r.syn(5), toAll)
 				r.assertPacketGoesTo("an own bucket during a restart", r.syn(1), toAll+" here")
 				r.lease(relayLease)
 				r.assertMap()
-				nfttest.Must(t, r.p.EndLease())
+				require.NoError(t, r.p.EndLease())
 				r.assertPacketGoesTo("a foreign bucket without a lease", r.syn(5), toAll)
 				r.assertPacketGoesTo("an own bucket without a lease", r.syn(1), toAll)
 			})
@@ -159,7 +159,7 @@ func TestOnlyTheEntryTellsItsMACU5U8U9(t *testing.T) {
 		s := nfttest.Unicast(v6)
 		r := newRelayFixture(t, s)
 		r.awaitAnswers()
-		announced := func() string { nfttest.Must(t, r.p.Announce([]spec.Service{r.s})); return r.told() }
+		announced := func() string { require.NoError(t, r.p.Announce([]spec.Service{r.s})); return r.told() }
 		check := r.question(r.ClientMAC) // of an entry in the client's cache
 		if copy(check, r.NodeMAC); v6 {
 			check = nfttest.Solicit(netip.AddrPortFrom(netip.MustParseAddr("fd56::2"), 0), s.Address, r.ClientMAC).Frames(r.ClientMAC, r.NodeMAC)[0]
@@ -187,7 +187,7 @@ func TestOnlyTheEntryTellsItsMACU5U8U9(t *testing.T) {
 		r.assertFramesGoTo("a foreign frame to the cluster MAC", r.syn(5).Frames(r.ClientMAC, s.MAC), "")
 
 		r.apply(nfttest.Unicast(v6))
-		nfttest.Must(t, r.p.EndLease())
+		require.NoError(t, r.p.EndLease())
 		assert.Equal(t, "", r.told(r.question(r.ClientMAC), r.question(macOf(2))), "without a lease")
 	})
 }
@@ -201,7 +201,7 @@ func TestKernelAnnouncesNoUnicastAddressU7(t *testing.T) {
 		r := newRelayFixture(t, s)
 		r.awaitAnswers()
 		r.Node.Do(func() {
-			nfttest.Must(t, os.WriteFile(map[bool]string{false: "/proc/sys/net/ipv4/conf/eth1/arp_notify", true: "/proc/sys/net/ipv6/conf/eth1/ndisc_notify"}[v6], []byte("1"), 0))
+			require.NoError(t, os.WriteFile(map[bool]string{false: "/proc/sys/net/ipv4/conf/eth1/arp_notify", true: "/proc/sys/net/ipv6/conf/eth1/ndisc_notify"}[v6], []byte("1"), 0))
 		})
 		r.link("eth1", func(l netlink.Link) error {
 			return errors.Join(netlink.LinkSetHardwareAddr(l, macOf(9)), netlink.LinkSetHardwareAddr(l, r.NodeMAC))
@@ -258,7 +258,7 @@ func TestEntryIsNoAddressConflict(t *testing.T) {
 			select {
 			case findings = <-done:
 			case <-time.After(20 * time.Millisecond):
-				nfttest.Must(t, r.p.Announce([]spec.Service{r.s}))
+				require.NoError(t, r.p.Announce([]spec.Service{r.s}))
 			}
 			for _, f := range findings {
 				assert.NotEqual(t, spec.Fail, f.Severity, "found %+v", f)
@@ -277,11 +277,11 @@ func TestEntryIsNoAddressConflict(t *testing.T) {
 		r.apply(s)
 		joining.Relay = spec.Relay{Unicast: true, Self: spec.NodeMAC(r.ClientMAC), Peers: []spec.NodeMAC{s.Relay.Self}}
 		about, err := spec.Addresses([]spec.Service{joining})
-		nfttest.Must(t, err)
+		require.NoError(t, err)
 		peer := (&planeFixture{&nfttest.World{T: t, Node: r.Client}}).plane().NetworkTest()
 		r.exchange()
 		nfttest.Eventually(t, "the answer of the other kernel", func() bool {
-			nfttest.Must(t, peer.AskKernel(about))
+			require.NoError(t, peer.AskKernel(about))
 			for _, f := range r.exchange() {
 				if nfttest.ClaimedMAC(f, s.Address) != nil && f[0]&1 == 1 {
 					t.Fatalf("the node answers to all hosts: %x", f)
@@ -307,7 +307,7 @@ func TestCopiesAreLimited(t *testing.T) {
 		before := r.dropped("copied to all nodes")
 		for range c.sent {
 			_, err := r.out.WriteTo(frame, &packet.Addr{HardwareAddr: r.NodeMAC})
-			nfttest.Must(t, err)
+			require.NoError(t, err)
 		}
 		copied := r.dropped("copied to all nodes") - before
 		if most := float64(c.rate) * (0.11 + time.Since(began).Seconds()); copied == 0 || float64(copied) > most {
@@ -326,7 +326,7 @@ func TestRelayIsRepaired(t *testing.T) {
 			}
 			r.o = r.Observer()
 			r.p.Resync()
-			nfttest.Must(t, r.p.Apply(r.ruleset()))
+			require.NoError(t, r.p.Apply(r.ruleset()))
 			r.lease(relayLease)
 			r.assertMap()
 			r.assertFramesGoTo("a peer's frame", r.syn(5).Frames(macOf(3), r.NodeMAC), "")
@@ -342,7 +342,7 @@ func TestSavedRelayRulesLoad(t *testing.T) {
 	t.Parallel()
 	nfttest.EachIP(t, func(t *testing.T, v6 bool) {
 		before := newRelayFixture(t, nfttest.Unicast(v6))
-		nfttest.Must(t, before.p.EndLease())
+		require.NoError(t, before.p.EndLease())
 		saved := "flush ruleset\n" + nfttest.Loadable(before.List(), before.p.QueueKind())
 		r := newRelayFixture(t, nfttest.Unicast(v6))
 		if out, err := r.Node.NFT(saved, "-f", "-"); err != nil {
@@ -379,9 +379,9 @@ func TestRelayOnABridge(t *testing.T) {
 					if errors.Is(err, os.ErrNotExist) {
 						t.Skip("this kernel does not filter what bridges pass on")
 					}
-					nfttest.Must(t, err)
+					require.NoError(t, err)
 				}
-				nfttest.Must(t, netlink.LinkAdd(&netlink.Bridge{LinkAttrs: netlink.LinkAttrs{Name: "br0", HardwareAddr: r.NodeMAC, Flags: net.FlagUp}}))
+				require.NoError(t, netlink.LinkAdd(&netlink.Bridge{LinkAttrs: netlink.LinkAttrs{Name: "br0", HardwareAddr: r.NodeMAC, Flags: net.FlagUp}}))
 			})
 			r.link("eth1", func(l netlink.Link) error {
 				own, _ := netlink.ParseAddr(nfttest.NodeIP + "/24")
@@ -397,7 +397,7 @@ func TestRelayOnABridge(t *testing.T) {
 		})
 		for !strings.Contains(r.rules(), "ingress_eth1") {
 			r.next(changes)
-			nfttest.Must(t, r.p.Apply(r.ruleset()))
+			require.NoError(t, r.p.Apply(r.ruleset()))
 		}
 		r.lease(relayLease)
 		r.awaitAnswers()

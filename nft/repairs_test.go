@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/google/nftables"
+	"github.com/stretchr/testify/require"
 	"github.com/vishvananda/netlink"
 
 	"earshot/hashmode"
@@ -22,7 +23,7 @@ func TestRepairsAreCounted(t *testing.T) {
 	apply := func(what string, services ...spec.Service) {
 		t.Helper()
 		index++
-		nfttest.Must(t, p.Apply(spec.Ruleset{Index: index, Services: services}))
+		require.NoError(t, p.Apply(spec.Ruleset{Index: index, Services: services}))
 		if got := p.Repairs(); got != want {
 			t.Fatalf("%s: %d repairs, want %d", what, got, want)
 		}
@@ -30,9 +31,9 @@ func TestRepairsAreCounted(t *testing.T) {
 	harm := func(edit func(c *nftables.Conn)) {
 		f.Node.Do(func() {
 			c, err := nftables.New()
-			nfttest.Must(t, err)
+			require.NoError(t, err)
 			edit(c)
-			nfttest.Must(t, c.Flush())
+			require.NoError(t, c.Flush())
 		})
 		p.Resync()
 		want++
@@ -52,12 +53,12 @@ func TestRepairsAreCounted(t *testing.T) {
 	apply("all rules deleted", mine)
 	apply("nothing since", mine)
 	harm(func(c *nftables.Conn) {
-		nfttest.Must(t, c.SetDeleteElements(&nftables.Set{Table: inet(), Name: "held"}, []nftables.SetElement{{Key: binary.NativeEndian.AppendUint32(make([]byte, 4), uint32(index))}}))
+		require.NoError(t, c.SetDeleteElements(&nftables.Set{Table: inet(), Name: "held"}, []nftables.SetElement{{Key: binary.NativeEndian.AppendUint32(make([]byte, 4), uint32(index))}}))
 	})
 	apply("an element deleted", mine)
 	harm(func(*nftables.Conn) {
 		link, err := netlink.LinkByName(mine.Interface)
-		nfttest.Must(t, err)
+		require.NoError(t, err)
 		removeAddress(t, link, mine.Address.AsSlice())
 	})
 	apply("the address removed", mine)

@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/require"
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
 
@@ -49,9 +50,9 @@ func (f *planeFixture) detour(v6 bool) {
 	f.Client.Address("c9", router.String()+bits)
 	f.Node.Do(func() {
 		link, err := netlink.LinkByName("eth9")
-		nfttest.Must(f.T, err)
+		require.NoError(f.T, err)
 		length := nfttest.ClientAddr(v6).BitLen()
-		nfttest.Must(f.T, netlink.RouteAdd(&netlink.Route{
+		require.NoError(f.T, netlink.RouteAdd(&netlink.Route{
 			LinkIndex: link.Attrs().Index, Gw: router.AsSlice(),
 			Dst: &net.IPNet{IP: nfttest.ClientAddr(v6).AsSlice(), Mask: net.CIDRMask(length, length)},
 		}))
@@ -70,7 +71,7 @@ func resetReachesClients(t *testing.T, f *planeFixture, v6 bool, port uint16) {
 		f.Client.Do(func() {
 			var err error
 			c, err = net.DialTimeout("tcp", netip.AddrPortFrom(to, port).String(), 5*time.Second)
-			nfttest.Must(t, err)
+			require.NoError(t, err)
 		})
 		t.Cleanup(func() { c.Close() })
 		echoes(t, c)
@@ -89,13 +90,12 @@ func resetReachesClients(t *testing.T, f *planeFixture, v6 bool, port uint16) {
 	}
 	later := service
 	later.Own, later.Draining = hashmode.Range(8, 15), given
-	nfttest.Must(t, p.Apply(spec.Ruleset{Index: 2, Services: []spec.Service{later}}))
+	require.NoError(t, p.Apply(spec.Ruleset{Index: 2, Services: []spec.Service{later}}))
 	n, err := p.ResetFlows([]spec.Service{later}, later.Name, given)
-	if err != nil || n != len(lost) {
-		t.Fatalf("%d connections reset of %d, %v", n, len(lost), err)
-	}
+	require.NoError(t, err)
+	require.Equal(t, len(lost), n)
 	for _, c := range lost {
-		nfttest.Must(t, c.SetDeadline(time.Now().Add(5*time.Second)))
+		require.NoError(t, c.SetDeadline(time.Now().Add(5*time.Second)))
 		if _, err := c.Read(make([]byte, 1)); !errors.Is(err, unix.ECONNRESET) {
 			t.Errorf("the client of a bucket that was given away hears %v", err)
 		}
@@ -121,7 +121,7 @@ func TestResetFlowsLeavesContainers(t *testing.T) {
 		container.Do(func() {
 			var err error
 			c, err = net.DialTimeout("tcp", netip.AddrPortFrom(nfttest.SharedIP(v6), 80).String(), 5*time.Second)
-			nfttest.Must(t, err)
+			require.NoError(t, err)
 		})
 		defer c.Close()
 		if n, err := p.ResetFlows([]spec.Service{given}, given.Name, all16()); err != nil || n != 0 {
@@ -134,9 +134,9 @@ func TestResetFlowsLeavesContainers(t *testing.T) {
 // echoes fails the test if a connection does not work.
 func echoes(t *testing.T, c net.Conn) {
 	t.Helper()
-	nfttest.Must(t, c.SetDeadline(time.Now().Add(5*time.Second)))
+	require.NoError(t, c.SetDeadline(time.Now().Add(5*time.Second)))
 	_, err := c.Write([]byte("x"))
-	nfttest.Must(t, err)
+	require.NoError(t, err)
 	_, err = io.ReadFull(c, make([]byte, 1))
-	nfttest.Must(t, err)
+	require.NoError(t, err)
 }

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 	"golang.org/x/sys/unix"
 
 	"earshot/hashmode"
@@ -32,17 +33,17 @@ func newContainerFixture(t *testing.T, v6 bool, s spec.Service) containerFixture
 	f := containerFixture{planeFixture: base, plane: base.plane(), service: s, inside: base.container(v6)}
 	var err error
 	f.inside.Do(func() { f.listener, err = net.Listen("tcp", ":8080") })
-	nfttest.Must(t, err)
+	require.NoError(t, err)
 	t.Cleanup(func() { f.listener.Close() })
 	base.Node.Do(func() {
-		nfttest.Must(t, errors.Join(sysctl.Write("net/ipv4/ip_forward", 1), sysctl.Write("net/ipv6/conf/all/forwarding", 1)))
+		require.NoError(t, errors.Join(sysctl.Write("net/ipv4/ip_forward", 1), sysctl.Write("net/ipv6/conf/all/forwarding", 1)))
 	})
 	f.rule(base.Node, "nat", "prerouting", fmt.Sprint("tcp dport 80 dnat to ", netip.AddrPortFrom(nfttest.Pick(v6, "172.17.0.2", "fd17::2"), 8080)))
 	f.rule(base.Node, "filter", "postrouting", "meta l4proto tcp ct state invalid drop")
 	f.rule(base.Client, "filter", "input", "meta l4proto tcp ct state invalid drop")
 	if s.Single {
 		f.service.Relay.Self, err = f.plane.NodeMAC(s.Interface)
-		nfttest.Must(t, err)
+		require.NoError(t, err)
 	}
 	leased(t, f.plane, 1, f.service)
 	return f
@@ -51,7 +52,7 @@ func newContainerFixture(t *testing.T, v6 bool, s spec.Service) containerFixture
 func (f containerFixture) rule(host *nfttest.Namespace, kind, hook, rule string) {
 	family := map[bool]string{false: "ip", true: "ip6"}[f.service.Address.Is6()]
 	_, err := host.NFT(fmt.Sprintf("table %s other {\nchain %s_%s {\ntype %[2]s hook %[3]s priority 0\n%s\n}\n}\n", family, kind, hook, rule), "-f", "-")
-	nfttest.Must(f.T, err)
+	require.NoError(f.T, err)
 }
 
 func (f containerFixture) connect() (client, server net.Conn) {
@@ -63,10 +64,10 @@ func (f containerFixture) connectTo(port netip.AddrPort) (client, server net.Con
 	// same server then changes one's port, and that connection cannot survive a flush of conntrack.
 	client = f.dialFrom(&net.TCPAddr{}, "tcp", port.String())
 	server, err := f.listener.Accept()
-	nfttest.Must(f.T, err)
+	require.NoError(f.T, err)
 	f.T.Cleanup(func() { server.Close() })
 	for _, c := range []net.Conn{client, server} {
-		nfttest.Must(f.T, c.(*net.TCPConn).SetKeepAlive(false))
+		require.NoError(f.T, c.(*net.TCPConn).SetKeepAlive(false))
 	}
 	return client, server
 }
@@ -75,17 +76,17 @@ func (f containerFixture) connectTo(port netip.AddrPort) (client, server net.Con
 func (f containerFixture) giveUp(buckets hashmode.Set, meanwhile func()) int {
 	s := f.service
 	s.Own, s.Relay.Entry = s.Own.Minus(buckets), false
-	nfttest.Must(f.T, f.plane.Apply(spec.Ruleset{Index: 2, Services: []spec.Service{s}}))
+	require.NoError(f.T, f.plane.Apply(spec.Ruleset{Index: 2, Services: []spec.Service{s}}))
 	meanwhile()
 	ended, err := f.plane.ResetFlows([]spec.Service{s}, s.Name, buckets)
-	nfttest.Must(f.T, err)
+	require.NoError(f.T, err)
 	return ended
 }
 
 func readUntilReset(t *testing.T, all ...net.Conn) {
 	t.Helper()
 	for _, c := range all {
-		nfttest.Must(t, c.SetReadDeadline(time.Now().Add(10*time.Second)))
+		require.NoError(t, c.SetReadDeadline(time.Now().Add(10*time.Second)))
 		_, err := io.Copy(io.Discard, c)
 		if !errors.Is(err, unix.ECONNRESET) {
 			t.Fatalf("%v gets no reset: %v", c.LocalAddr(), err)
@@ -156,7 +157,7 @@ func TestTheClientsOfASilentContainerAreResetK7(t *testing.T) {
 	t.Parallel()
 	nfttest.EachIP(t, func(t *testing.T, v6 bool) {
 		f := newContainerFixture(t, v6, graced(v6, "own"))
-		f.Client.Do(func() { nfttest.Must(t, sysctl.Write("net/netfilter/nf_conntrack_tcp_be_liberal", 1)) }) // for Linux 5.10
+		f.Client.Do(func() { require.NoError(t, sysctl.Write("net/netfilter/nf_conntrack_tcp_be_liberal", 1)) }) // for Linux 5.10
 		var clients []net.Conn
 		for range 200 {
 			client, _ := f.connect()
@@ -180,7 +181,7 @@ func TestAClientThatHasMissedDataIsResetK7(t *testing.T) {
 		client, server := f.connect()
 		f.giveUp(db.Own, func() {
 			_, err := server.Write([]byte("news"))
-			nfttest.Must(t, err)
+			require.NoError(t, err)
 		})
 		readUntilReset(t, client, server)
 	})
@@ -230,13 +231,13 @@ func TestRedirectedConnectionsStayWhileTheirTargetAnswersK8(t *testing.T) {
 		var client net.Conn
 		var err error
 		f.Client.Do(func() { target, err = net.Listen("tcp", ":80") })
-		nfttest.Must(t, err)
+		require.NoError(t, err)
 		defer target.Close()
 		f.inside.Do(func() { client, err = net.Dial("tcp", netip.AddrPortFrom(s.Address, 80).String()) })
-		nfttest.Must(t, err)
+		require.NoError(t, err)
 		defer client.Close()
 		server, err := target.Accept()
-		nfttest.Must(t, err)
+		require.NoError(t, err)
 		defer server.Close()
 		go func() { _, _ = io.Copy(server, server) }()
 		look := func(wantEnded int, wantLeft bool) {
@@ -274,10 +275,10 @@ func (f *planeFixture) dialMPTCP(to netip.Addr) (client net.Conn, multipath bool
 	var err error
 	dialer.SetMultipathTCP(true)
 	f.Client.Do(func() { client, err = dialer.Dial("tcp", netip.AddrPortFrom(to, 80).String()) })
-	nfttest.Must(f.T, err)
+	require.NoError(f.T, err)
 	f.T.Cleanup(func() { client.Close() })
 	multipath, err = client.(*net.TCPConn).MultipathTCP()
-	nfttest.Must(f.T, err)
+	require.NoError(f.T, err)
 	return client, multipath
 }
 
@@ -295,11 +296,11 @@ func TestClientsThatOfferMPTCPAreResetK9(t *testing.T) {
 		}
 		// Each makes the SYN-ACK shorter, but for the first.
 		for _, without := range []string{"tcp_ecn", "tcp_timestamps", "tcp_sack", "tcp_window_scaling"} {
-			f.Client.Do(func() { nfttest.Must(t, sysctl.Write("net/ipv4/"+without, 0)) })
+			f.Client.Do(func() { require.NoError(t, sysctl.Write("net/ipv4/"+without, 0)) })
 			client, _ := f.dialMPTCP(s.Address)
 			echoes(t, client)
 			_, err := p.ResetFlows([]spec.Service{s}, s.Name, all16())
-			nfttest.Must(t, err)
+			require.NoError(t, err)
 			readUntilReset(t, client)
 		}
 	})
@@ -310,13 +311,13 @@ func TestClientsThatOfferMPTCPToAContainerAreResetK9(t *testing.T) {
 	f := newContainerFixture(t, false, ownAll())
 	f.enableMPTCP(f.inside)
 	err := f.listener.Close() // it may be older than the setting
-	nfttest.Must(t, err)
+	require.NoError(t, err)
 	f.inside.Do(func() { f.listener, err = net.Listen("tcp", ":8080") })
-	nfttest.Must(t, err)
+	require.NoError(t, err)
 	defer f.listener.Close()
 	client, _ := f.dialMPTCP(f.service.Address)
 	server, err := f.listener.Accept()
-	nfttest.Must(t, err)
+	require.NoError(t, err)
 	defer server.Close()
 	f.giveUp(all16(), func() {})
 	readUntilReset(t, client)

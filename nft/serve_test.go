@@ -39,7 +39,7 @@ func (f *planeFixture) serveEcho() {
 	f.T.Helper()
 	f.Node.Do(func() {
 		l, err := net.Listen("tcp", ":80") // both families, as most servers do
-		nfttest.Must(f.T, err)
+		require.NoError(f.T, err)
 		f.T.Cleanup(func() { l.Close() })
 		go func() {
 			for {
@@ -65,18 +65,18 @@ func serving(t *testing.T, service spec.Service) {
 	f.Client.Do(func() {
 		var err error
 		client, err = net.DialTimeout("tcp", netip.AddrPortFrom(service.Address, 80).String(), 5*time.Second)
-		nfttest.Must(t, err)
+		require.NoError(t, err)
 		_, err = client.Write([]byte("hello"))
-		nfttest.Must(t, err)
+		require.NoError(t, err)
 		_, err = io.ReadFull(client, make([]byte, 5))
-		nfttest.Must(t, err)
+		require.NoError(t, err)
 	})
 	if mac := f.neighbour(service.Address); mac != service.MAC.String() {
 		t.Errorf("the client learned %s", mac)
 	}
 	f.Node.Do(func() {
 		c, err := net.Dial("udp", netip.AddrPortFrom(nfttest.ClientAddr(v6), 9).String())
-		nfttest.Must(t, err)
+		require.NoError(t, err)
 		defer c.Close()
 		if got := c.LocalAddr().(*net.UDPAddr).AddrPort().Addr(); got != nfttest.NodeAddr(v6) {
 			t.Errorf("own connections come from %s", got)
@@ -95,13 +95,13 @@ func (f *planeFixture) sources() func() map[string]bool {
 	conn, _ := f.Raw()
 	return func() map[string]bool {
 		macs := map[string]bool{}
-		nfttest.Must(f.T, conn.SetReadDeadline(time.Now().Add(50*time.Millisecond)))
+		require.NoError(f.T, conn.SetReadDeadline(time.Now().Add(50*time.Millisecond)))
 		for {
 			_, from, err := conn.ReadFrom(make([]byte, 2000))
 			if errors.Is(err, os.ErrDeadlineExceeded) {
 				return macs
 			}
-			nfttest.Must(f.T, err)
+			require.NoError(f.T, err)
 			macs[from.(*packet.Addr).HardwareAddr.String()] = true
 		}
 	}
@@ -111,15 +111,15 @@ func (f *planeFixture) sources() func() map[string]bool {
 func (f *planeFixture) probeNeighbour(s spec.Service) {
 	f.T.Helper()
 	f.Client.Do(func() {
-		nfttest.Must(f.T, os.WriteFile("/proc/sys/net/"+ipVersion(s.Address)+"/neigh/c1/delay_first_probe_time", []byte("0"), 0))
+		require.NoError(f.T, os.WriteFile("/proc/sys/net/"+ipVersion(s.Address)+"/neigh/c1/delay_first_probe_time", []byte("0"), 0))
 		link, err := netlink.LinkByName("c1")
-		nfttest.Must(f.T, err)
-		nfttest.Must(f.T, netlink.NeighSet(&netlink.Neigh{LinkIndex: link.Attrs().Index, IP: s.Address.AsSlice(), HardwareAddr: s.MAC, State: netlink.NUD_STALE}))
+		require.NoError(f.T, err)
+		require.NoError(f.T, netlink.NeighSet(&netlink.Neigh{LinkIndex: link.Attrs().Index, IP: s.Address.AsSlice(), HardwareAddr: s.MAC, State: netlink.NUD_STALE}))
 		c, err := net.Dial("udp", netip.AddrPortFrom(s.Address, 9).String())
-		nfttest.Must(f.T, err)
+		require.NoError(f.T, err)
 		defer c.Close()
 		_, err = c.Write([]byte("anybody there?"))
-		nfttest.Must(f.T, err)
+		require.NoError(f.T, err)
 	})
 	nfttest.Eventually(f.T, "reachability confirmed", func() bool {
 		n := f.entry(s.Address)
@@ -140,8 +140,8 @@ func TestNeighbourRequestsHideTheNodesMAC(t *testing.T) {
 		f.forgetClient()
 		f.Client.Do(func() {
 			c, err := net.DialTimeout("tcp", netip.AddrPortFrom(service.Address, 80).String(), 5*time.Second)
-			nfttest.Must(t, err)
-			nfttest.Must(t, c.Close())
+			require.NoError(t, err)
+			require.NoError(t, c.Close())
 		})
 		if mac := f.neighbour(service.Address); mac != service.MAC.String() {
 			t.Errorf("the client learned %s", mac)
@@ -153,9 +153,9 @@ func TestNeighbourRequestsHideTheNodesMAC(t *testing.T) {
 func (f *planeFixture) forgetClient() {
 	f.Node.Do(func() {
 		link, err := netlink.LinkByName("eth1")
-		nfttest.Must(f.T, err)
+		require.NoError(f.T, err)
 		for _, ip := range []string{nfttest.ClientIP, nfttest.ClientIP6} {
-			nfttest.Must(f.T, netlink.NeighDel(&netlink.Neigh{LinkIndex: link.Attrs().Index, IP: net.ParseIP(ip)}))
+			require.NoError(f.T, netlink.NeighDel(&netlink.Neigh{LinkIndex: link.Attrs().Index, IP: net.ParseIP(ip)}))
 		}
 	})
 }
@@ -166,9 +166,9 @@ func (f *planeFixture) neighbour(a netip.Addr) string { return f.entry(a).Hardwa
 func (f *planeFixture) entry(a netip.Addr) (entry netlink.Neigh) {
 	f.Client.Do(func() {
 		link, err := netlink.LinkByName("c1")
-		nfttest.Must(f.T, err)
+		require.NoError(f.T, err)
 		all, err := netlink.NeighList(link.Attrs().Index, netlink.FAMILY_ALL)
-		nfttest.Must(f.T, err)
+		require.NoError(f.T, err)
 		for _, n := range all {
 			if n.IP.String() == a.String() {
 				entry = n
@@ -187,7 +187,7 @@ func (f *planeFixture) assertFlowCounts(p *Plane, service spec.Service, client n
 	bucket := service.Hash.Bucket(from, 80)
 	count := func() string {
 		flows, err := p.Flows([]spec.Service{service, other()})
-		nfttest.Must(t, err)
+		require.NoError(t, err)
 		return fmt.Sprint(flows)
 	}
 	formatted := func(c spec.FlowCount) string {
@@ -198,9 +198,9 @@ func (f *planeFixture) assertFlowCounts(p *Plane, service spec.Service, client n
 		return fmt.Sprint(m)
 	}
 	require.Equal(t, formatted(spec.FlowCount{Active: 1}), count(), "active")
-	f.Node.Do(func() { nfttest.Must(t, flushConntrack()) })
+	f.Node.Do(func() { require.NoError(t, flushConntrack()) })
 	require.Equal(t, formatted(spec.FlowCount{Active: 1}), count(), "active, without conntrack")
-	nfttest.Must(t, client.(*net.TCPConn).Close())
+	require.NoError(t, client.(*net.TCPConn).Close())
 	nfttest.Eventually(t, "gone: "+formatted(spec.FlowCount{}), func() bool { return count() == formatted(spec.FlowCount{}) })
 }
 
@@ -218,11 +218,11 @@ func servicesOfOneAddress(t *testing.T, v6 bool) {
 	a.Name, a.Ports = "a", []spec.Port{{Protocol: spec.TCP, Number: 80}}
 	b := nfttest.Web(v6, hashmode.NewSet(2), none, none)
 	b.Name, b.Ports, b.Hash.Seed = "b", []spec.Port{{Protocol: spec.TCP, Number: 443}, {Protocol: spec.UDP, Number: 53}, {Protocol: spec.SCTP, Number: 36412}}, 77
-	nfttest.Must(t, p.Apply(spec.Ruleset{Index: 1, Services: []spec.Service{b, a, other()}}))
-	nfttest.Must(t, p.Lease(time.Now().Add(time.Hour)))
+	require.NoError(t, p.Apply(spec.Ruleset{Index: 1, Services: []spec.Service{b, a, other()}}))
+	require.NoError(t, p.Lease(time.Now().Add(time.Hour)))
 	o := f.Observer()
 	all, err := spec.Addresses([]spec.Service{b, a})
-	nfttest.Must(t, err)
+	require.NoError(t, err)
 	for i := range 300 {
 		client := netip.AddrPortFrom(nfttest.Remote(v6, 1<<16+uint32(i)), uint16(2000+i))
 		for _, k := range []spec.Port{{Protocol: spec.TCP, Number: 80}, {Protocol: spec.TCP, Number: 443}, {Protocol: spec.UDP, Number: 53}, {Protocol: spec.TCP, Number: 22}, {Protocol: spec.UDP, Number: 80}, {Protocol: spec.SCTP, Number: 36412}, {Protocol: spec.SCTP, Number: 80}, {Protocol: nfttest.ICMP, Number: 0}} {
@@ -248,8 +248,8 @@ func TestFramesToOtherHosts(t *testing.T) {
 	o := f.Observer()
 	f.Node.Do(func() {
 		link, err := netlink.LinkByName("eth1")
-		nfttest.Must(t, err)
-		nfttest.Must(t, netlink.SetPromiscOn(link))
+		require.NoError(t, err)
+		require.NoError(t, netlink.SetPromiscOn(link))
 	})
 	mine := nfttest.UDPTo(nfttest.ClientOf(false, ownAll().Hash, 3, 0), 4711)
 	before, _ := o.Counters()
@@ -265,7 +265,7 @@ func (f *planeFixture) sendTo(mac net.HardwareAddr, p nfttest.Packet) {
 	conn, _ := f.Raw()
 	for _, frame := range p.Frames(f.ClientMAC, mac) {
 		_, err := conn.WriteTo(frame, &packet.Addr{HardwareAddr: mac})
-		nfttest.Must(f.T, err)
+		require.NoError(f.T, err)
 	}
 }
 
@@ -291,8 +291,8 @@ func TestSYNACKsLeaveOnlyFromOwnBucketsP17(t *testing.T) {
 			if o.Passed(nfttest.TCPTo80(nfttest.ClientOf(false, ownAll().Hash, 3, 0), nfttest.SYN)) != 1 {
 				t.Fatal("SYN did not pass")
 			}
-			nfttest.Must(t, p.Apply(spec.Ruleset{Index: 2, Services: []spec.Service{tc.service}}))
-			nfttest.Must(t, p.Barrier())
+			require.NoError(t, p.Apply(spec.Ruleset{Index: 2, Services: []spec.Service{tc.service}}))
+			require.NoError(t, p.Barrier())
 			dropped := func() uint64 { return f.dropped("SYN-ACK: another node's bucket") }
 			if tc.stays {
 				// The kernel sends its SYN-ACK again after a second.
@@ -312,13 +312,13 @@ func (f *planeFixture) dropped(comment string) uint64 { return f.droppedIn(comme
 func (f *planeFixture) droppedIn(comment string, in ...nftables.TableFamily) (packets uint64) {
 	f.Node.Do(func() {
 		c, err := nftables.New()
-		nfttest.Must(f.T, err)
+		require.NoError(f.T, err)
 		for _, family := range in {
 			chains, err := c.ListChainsOfTableFamily(family)
-			nfttest.Must(f.T, err)
+			require.NoError(f.T, err)
 			for _, ch := range chains {
 				rules, err := c.GetRules(ch.Table, ch)
-				nfttest.Must(f.T, err)
+				require.NoError(f.T, err)
 				for _, r := range rules {
 					if text, _ := userdata.GetString(r.UserData, userdata.TypeComment); !strings.HasPrefix(text, comment) {
 						continue

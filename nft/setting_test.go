@@ -24,7 +24,7 @@ func (f *planeFixture) announcing() (v int) {
 	f.Node.Do(func() {
 		var err error
 		v, err = sysctl.Read(arpAnnounce)
-		nfttest.Must(f.T, err)
+		require.NoError(f.T, err)
 	})
 	return v
 }
@@ -32,22 +32,22 @@ func (f *planeFixture) announcing() (v int) {
 // announce writes it.
 func (f *planeFixture) announce(v int) {
 	f.T.Helper()
-	f.Node.Do(func() { nfttest.Must(f.T, sysctl.Write(arpAnnounce, v)) })
+	f.Node.Do(func() { require.NoError(f.T, sysctl.Write(arpAnnounce, v)) })
 }
 
 // In a container, /proc/sys is read-only. All tests share the mount, so this one runs alone.
 func TestARPAnnounceIsRaisedWithoutProc(t *testing.T) {
 	f := newPlaneFixture(t)
 	const settings = "/proc/sys"
-	nfttest.Must(t, unix.Mount(settings, settings, "", unix.MS_BIND|unix.MS_REC, ""))
-	t.Cleanup(func() { nfttest.Must(t, unix.Unmount(settings, unix.MNT_DETACH)) })
-	nfttest.Must(t, unix.Mount("", settings, "", unix.MS_BIND|unix.MS_REMOUNT|unix.MS_RDONLY, ""))
+	require.NoError(t, unix.Mount(settings, settings, "", unix.MS_BIND|unix.MS_REC, ""))
+	t.Cleanup(func() { require.NoError(t, unix.Unmount(settings, unix.MNT_DETACH)) })
+	require.NoError(t, unix.Mount("", settings, "", unix.MS_BIND|unix.MS_REMOUNT|unix.MS_RDONLY, ""))
 	p := f.plane()
 	for _, step := range []struct {
 		rules spec.Ruleset
 		want  int
 	}{{rules: spec.Ruleset{Index: 1, Services: []spec.Service{ownAll()}}, want: 2}, {rules: spec.Ruleset{Index: 2}, want: 0}} {
-		nfttest.Must(t, p.Apply(step.rules))
+		require.NoError(t, p.Apply(step.rules))
 		if got := f.announcing(); got != step.want {
 			t.Errorf("with %d services, arp_announce is %d, want %d", len(step.rules.Services), got, step.want)
 		}
@@ -60,25 +60,25 @@ func TestARPAnnounceIsRaisedAndRestored(t *testing.T) {
 	t.Parallel()
 	served, none := spec.Ruleset{Index: 1, Services: []spec.Service{ownAll(), other()}}, spec.Ruleset{Index: 2}
 	ends := map[string]func(*planeFixture, *Plane){
-		"service removed": func(f *planeFixture, p *Plane) { nfttest.Must(f.T, p.Apply(none)) },
+		"service removed": func(f *planeFixture, p *Plane) { require.NoError(f.T, p.Apply(none)) },
 		"by another process": func(f *planeFixture, _ *Plane) {
 			p := f.plane()
-			nfttest.Must(f.T, p.Apply(served))
-			nfttest.Must(f.T, p.Apply(none))
+			require.NoError(f.T, p.Apply(served))
+			require.NoError(f.T, p.Apply(none))
 		},
 		"flush": func(f *planeFixture, _ *Plane) {
 			f.Node.Do(func() {
 				_, err := Flush(slog.New(slog.DiscardHandler))
-				nfttest.Must(f.T, err)
+				require.NoError(f.T, err)
 			})
 		},
 		"tables lost": func(f *planeFixture, p *Plane) {
 			f.flushRuleset()
 			p.Resync()
-			nfttest.Must(f.T, p.Apply(served))
+			require.NoError(f.T, p.Apply(served))
 			f.Node.Do(func() {
 				_, err := Flush(slog.New(slog.DiscardHandler))
-				nfttest.Must(f.T, err)
+				require.NoError(f.T, err)
 			})
 		},
 	}
@@ -88,7 +88,7 @@ func TestARPAnnounceIsRaisedAndRestored(t *testing.T) {
 				f := newPlaneFixture(t)
 				f.announce(before)
 				p := f.plane()
-				nfttest.Must(t, p.Apply(served))
+				require.NoError(t, p.Apply(served))
 				assert.Equal(t, 2, f.announcing(), "arp_announce")
 				end(f, p)
 				if got := f.announcing(); got != before {
@@ -104,9 +104,9 @@ func TestARPAnnounceOfOthersStays(t *testing.T) {
 	t.Parallel()
 	f := newPlaneFixture(t)
 	p := f.plane()
-	nfttest.Must(t, p.Apply(spec.Ruleset{Index: 1, Services: []spec.Service{ownAll()}}))
+	require.NoError(t, p.Apply(spec.Ruleset{Index: 1, Services: []spec.Service{ownAll()}}))
 	f.announce(1)
-	nfttest.Must(t, p.Apply(spec.Ruleset{Index: 2}))
+	require.NoError(t, p.Apply(spec.Ruleset{Index: 2}))
 	if got := f.announcing(); got != 1 {
 		t.Errorf("arp_announce is %d, others had set it to 1", got)
 	}
@@ -130,12 +130,12 @@ func TestChangesThatTheKernelDoesNotReport(t *testing.T) {
 			rs := spec.Ruleset{Index: 1, Services: []spec.Service{c.service}}
 			leased(t, p, 1, rs.Services...)
 			changes := f.watch(p)
-			nfttest.Must(t, p.Apply(rs))
+			require.NoError(t, p.Apply(rs))
 			require.True(t, f.whole(c.service), "something was missing before")
 			c.harm(f, c.service)
 			require.False(t, f.whole(c.service), "nothing was harmed")
 			f.next(changes)
-			nfttest.Must(t, p.Apply(rs))
+			require.NoError(t, p.Apply(rs))
 			assert.True(t, f.whole(c.service), "something is still missing")
 		})
 	}
@@ -188,11 +188,11 @@ func TestWatchReportsAChangedMAC(t *testing.T) {
 	p := f.plane()
 	leased(t, p, 1, ownAll())
 	changes := f.watch(p)
-	nfttest.Must(t, p.Apply(spec.Ruleset{Index: 1, Services: []spec.Service{ownAll()}}))
+	require.NoError(t, p.Apply(spec.Ruleset{Index: 1, Services: []spec.Service{ownAll()}}))
 	f.Node.Do(func() {
 		link, err := netlink.LinkByName("eth1")
-		nfttest.Must(t, err)
-		nfttest.Must(t, netlink.LinkSetHardwareAddr(link, spec.StealthMAC(nfttest.SharedIP(false))))
+		require.NoError(t, err)
+		require.NoError(t, netlink.LinkSetHardwareAddr(link, spec.StealthMAC(nfttest.SharedIP(false))))
 	})
 	f.next(changes)
 }

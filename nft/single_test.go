@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/require"
 	"golang.org/x/sys/unix"
 
 	"earshot/hashmode"
@@ -24,27 +25,27 @@ func TestOnlyResetsLeaveAStandbyO2(t *testing.T) {
 		db := nfttest.Web(v6, hashmode.Range(0, 0), hashmode.Set{}, hashmode.Set{})
 		db.Single, db.Hash.Buckets, db.Hash.Mode = true, 1, hashmode.SourceIP
 		self, err := p.NodeMAC(db.Interface)
-		nfttest.Must(t, err)
+		require.NoError(t, err)
 		db.Relay = spec.Relay{Self: self, Unicast: true, Entry: true}
 		leased(t, p, 1, db)
 		target := netip.AddrPortFrom(db.Address, 80).String()
 		var ln net.Listener
 		f.Node.Do(func() { ln, err = net.Listen("tcp", target) })
-		nfttest.Must(t, err)
+		require.NoError(t, err)
 		defer ln.Close()
 		client := f.dial("tcp", target)
 		server, err := ln.Accept()
-		nfttest.Must(t, err)
+		require.NoError(t, err)
 		defer server.Close()
 
 		db.Own, db.Relay.Entry = hashmode.Set{}, false
-		nfttest.Must(t, p.Apply(spec.Ruleset{Index: 2, Services: []spec.Service{db}}))
+		require.NoError(t, p.Apply(spec.Ruleset{Index: 2, Services: []spec.Service{db}}))
 		_, err = server.Write([]byte("committed"))
-		nfttest.Must(t, err)
+		require.NoError(t, err)
 		if ended, err := p.ResetFlows([]spec.Service{db}, db.Name, hashmode.Range(0, 0)); ended != 1 || err != nil {
 			t.Errorf("%d connections were reset: %v", ended, err)
 		}
-		nfttest.Must(t, client.SetReadDeadline(time.Now().Add(10*time.Second)))
+		require.NoError(t, client.SetReadDeadline(time.Now().Add(10*time.Second)))
 		// The reset is ahead of what the client has got, so the client may ask again first.
 		if n, err := client.Read(make([]byte, 16)); n > 0 || !errors.Is(err, unix.ECONNRESET) {
 			t.Errorf("the client reads %d bytes: %v", n, err)
@@ -63,11 +64,11 @@ func TestAStandbyKnowsItsRouteAndItsGateway(t *testing.T) {
 		db := nfttest.Web(v6, hashmode.Set{}, hashmode.Set{}, hashmode.Set{})
 		db.Single, db.Absent, db.Hash.Buckets, db.Hash.Mode, db.Address = true, true, 1, hashmode.SourceIP, db.Address.Next().Next()
 		self, err := p.NodeMAC(db.Interface)
-		nfttest.Must(t, err)
+		require.NoError(t, err)
 		db.Relay = spec.Relay{Self: self, Unicast: true}
 		leased(t, p, 1, db)
 		all, err := spec.Addresses([]spec.Service{db})
-		nfttest.Must(t, err)
+		require.NoError(t, err)
 		if has, err := p.NetworkTest().HasDefaultRoute(all[0]); !has || err != nil {
 			t.Errorf("default route: %v, %v", has, err)
 		}

@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
 
@@ -24,21 +25,21 @@ func (f *planeFixture) stack(upper netlink.Link, master bool) {
 	f.T.Helper()
 	f.Node.Do(func() {
 		card, err := netlink.LinkByName("eth1")
-		nfttest.Must(f.T, err)
+		require.NoError(f.T, err)
 		if !master {
 			upper.Attrs().ParentIndex = card.Attrs().Index
 		}
 		if err = netlink.LinkAdd(upper); errors.Is(err, unix.EOPNOTSUPP) {
 			f.T.Skipf("this kernel has no interfaces of type %s", upper.Type())
 		}
-		nfttest.Must(f.T, err)
+		require.NoError(f.T, err)
 		if upper.Type() == "bond" {
-			nfttest.Must(f.T, netlink.LinkSetDown(card))
+			require.NoError(f.T, netlink.LinkSetDown(card))
 		}
 		if master {
-			nfttest.Must(f.T, netlink.LinkSetMaster(card, upper))
+			require.NoError(f.T, netlink.LinkSetMaster(card, upper))
 		}
-		nfttest.Must(f.T, errors.Join(netlink.LinkSetUp(card), netlink.LinkSetUp(upper)))
+		require.NoError(f.T, errors.Join(netlink.LinkSetUp(card), netlink.LinkSetUp(upper)))
 		removeAddress(f.T, card, nfttest.NodeAddr(false).AsSlice())
 	})
 	f.Node.Address(upper.Attrs().Name, nfttest.NodeIP+"/24")
@@ -73,7 +74,7 @@ func TestInterfaceBelowAnother(t *testing.T) {
 				t.Errorf("Apply: %v", err)
 			}
 			s.Interface = "up0"
-			nfttest.Must(t, p.Apply(spec.Ruleset{Index: 3, Services: []spec.Service{s}}))
+			require.NoError(t, p.Apply(spec.Ruleset{Index: 3, Services: []spec.Service{s}}))
 		})
 	}
 }
@@ -88,8 +89,8 @@ func TestWatchReportsThatAnInterfaceJoinsABridge(t *testing.T) {
 	f.Node.Do(func() {
 		bridge := &netlink.Bridge{LinkAttrs: named("up0")}
 		card, err := netlink.LinkByName("eth1")
-		nfttest.Must(t, errors.Join(err, netlink.LinkAdd(bridge)))
-		nfttest.Must(t, netlink.LinkSetMaster(card, bridge))
+		require.NoError(t, errors.Join(err, netlink.LinkAdd(bridge)))
+		require.NoError(t, netlink.LinkSetMaster(card, bridge))
 	})
 	f.next(changes)
 }

@@ -6,6 +6,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/require"
+
 	"earshot/nft/nfttest"
 	"earshot/nft/sysctl"
 )
@@ -19,19 +21,19 @@ func TestAStandInAnswersDespiteARPIgnore(t *testing.T) {
 		w.Client.Do(func() {
 			var err error
 			mac, err = WhoHas("c1", vip)
-			nfttest.Must(t, err)
+			require.NoError(t, err)
 		})
 		return mac
 	}
 	var s *StandIn
 	w.Node.Do(func() {
 		err := sysctl.Write("net/ipv4/conf/eth1/arp_ignore", 1)
-		nfttest.Must(t, err)
+		require.NoError(t, err)
 		s, err = NewStandIn("eth1", vip, time.Minute)
-		nfttest.Must(t, err)
+		require.NoError(t, err)
 	})
 	nfttest.Eventually(t, "the node's MAC", func() bool { return bytes.Equal(holder(), w.NodeMAC) })
-	nfttest.Must(t, s.Close())
+	require.NoError(t, s.Close())
 	if mac := holder(); mac != nil {
 		t.Errorf("%s answers after the close", mac)
 	}

@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
 
@@ -21,9 +22,9 @@ import (
 func (f *planeFixture) taken(mac net.HardwareAddr) (found bool) {
 	f.Node.Do(func() {
 		link, err := netlink.LinkByName("eth1")
-		nfttest.Must(f.T, err)
+		require.NoError(f.T, err)
 		all, err := netlink.NeighListExecute(netlink.Ndmsg{Family: unix.AF_BRIDGE, Index: uint32(link.Attrs().Index)})
-		nfttest.Must(f.T, err)
+		require.NoError(f.T, err)
 		for _, n := range all {
 			found = found || bytes.Equal(n.HardwareAddr, mac)
 		}
@@ -64,7 +65,7 @@ func TestStealthComesAndGoes(t *testing.T) {
 		p := f.plane()
 		s := nfttest.Web(v6, all16(), hashmode.Set{}, hashmode.Set{})
 		for i, mode := range []spec.Service{s, stealthy(s), s, stealthy(s)} {
-			nfttest.Must(t, p.Apply(spec.Ruleset{Index: uint64(i), Services: []spec.Service{mode}}))
+			require.NoError(t, p.Apply(spec.Ruleset{Index: uint64(i), Services: []spec.Service{mode}}))
 			multicast := strings.Contains(f.traces(), strings.ReplaceAll(s.MAC.String(), ":", ""))
 			if want := spec.Stealth(mode.MAC); f.taken(spec.StealthMAC(s.Address)) != want || multicast == want {
 				t.Fatalf("step %d: stealth MAC %v, multicast MAC %v", i, f.taken(spec.StealthMAC(s.Address)), multicast)
@@ -73,7 +74,7 @@ func TestStealthComesAndGoes(t *testing.T) {
 		f.flushRuleset()
 		f.Node.Do(func() {
 			_, err := Flush(slog.New(slog.DiscardHandler))
-			nfttest.Must(t, err)
+			require.NoError(t, err)
 		})
 		if f.taken(spec.StealthMAC(s.Address)) || f.traces() != empty {
 			t.Errorf("left behind: %s (was %s)", f.traces(), empty)
@@ -87,8 +88,8 @@ func TestStealthNeedsTheInterface(t *testing.T) {
 	f := newPlaneFixture(t)
 	f.Node.Do(func() {
 		parent, err := netlink.LinkByName("eth1")
-		nfttest.Must(t, err)
-		nfttest.Must(t, netlink.LinkAdd(&netlink.Macvlan{LinkAttrs: netlink.LinkAttrs{Name: "mv1", ParentIndex: parent.Attrs().Index}, Mode: netlink.MACVLAN_MODE_BRIDGE}))
+		require.NoError(t, err)
+		require.NoError(t, netlink.LinkAdd(&netlink.Macvlan{LinkAttrs: netlink.LinkAttrs{Name: "mv1", ParentIndex: parent.Attrs().Index}, Mode: netlink.MACVLAN_MODE_BRIDGE}))
 	})
 	s := stealthy(other())
 	s.Interface = "mv1"

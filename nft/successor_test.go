@@ -33,7 +33,7 @@ func newSuccessorFixture(t *testing.T, syns int) *successorFixture {
 	f := &successorFixture{planeFixture: newPlaneFixture(t), t: t, syns: syns}
 	f.plane = f.planeFixture.plane()
 	f.queue = f.plane.Successor()
-	nfttest.Must(t, f.queue.Open(syns))
+	require.NoError(t, f.queue.Open(syns))
 	t.Cleanup(f.queue.Close)
 	f.Serve()
 	f.seen = f.Observer()
@@ -44,14 +44,14 @@ func newSuccessorFixture(t *testing.T, syns int) *successorFixture {
 func (f *successorFixture) has(s spec.Service) {
 	f.t.Helper()
 	f.index++
-	nfttest.Must(f.t, f.plane.Apply(spec.Ruleset{Index: f.index, QueuePackets: true, KeepSYNs: f.syns, Services: []spec.Service{s}}))
+	require.NoError(f.t, f.plane.Apply(spec.Ruleset{Index: f.index, QueuePackets: true, KeepSYNs: f.syns, Services: []spec.Service{s}}))
 }
 
 // kept sends a packet that must not pass, and returns what the rules have kept.
 func (f *successorFixture) kept(p nfttest.Packet) (all []spec.KeptPacket) {
 	f.t.Helper()
 	require.Zero(f.t, f.seen.Passed(p), "%+v passes", p)
-	nfttest.Must(f.t, f.queue.Read(func(k spec.KeptPacket) { all = append(all, k) }))
+	require.NoError(f.t, f.queue.Read(func(k spec.KeptPacket) { all = append(all, k) }))
 	return all
 }
 
@@ -59,7 +59,7 @@ func (f *successorFixture) kept(p nfttest.Packet) (all []spec.KeptPacket) {
 func (f *successorFixture) passes(k spec.KeptPacket) bool {
 	f.t.Helper()
 	before, _ := f.seen.Counters()
-	nfttest.Must(f.t, f.queue.Release([]uint32{k.ID}))
+	require.NoError(f.t, f.queue.Release([]uint32{k.ID}))
 	after, _ := f.seen.Counters()
 	return after > before
 }
@@ -144,13 +144,13 @@ func TestKeptPacketsMeetTheRulesAgainK4(t *testing.T) {
 			all = append(all, f.kept(nfttest.TCPTo80(nfttest.ClientOf(v6, ownAll().Hash, successorBucket, i), nfttest.SYN))...)
 		}
 		require.Len(t, all, 5, "kept")
-		nfttest.Must(t, f.queue.DropUpTo(all[0].ID))
+		require.NoError(t, f.queue.DropUpTo(all[0].ID))
 		assert.False(t, f.passes(all[1]), "a SYN passes in another node's bucket")
 		f.has(next(v6, "own"))
 		if f.passes(all[0]) || !f.passes(all[2]) {
 			t.Error("in an own bucket, a SYN that was dropped passes, or one that was kept does not")
 		}
-		nfttest.Must(t, f.plane.EndLease())
+		require.NoError(t, f.plane.EndLease())
 		assert.False(t, f.passes(all[3]), "a SYN passes without a lease")
 	})
 }
@@ -183,7 +183,7 @@ func TestATickleEndsALostConnection(t *testing.T) {
 		f.Node.Do(func() {
 			var err error
 			listener, err = net.Listen("tcp", ":80")
-			nfttest.Must(t, err)
+			require.NoError(t, err)
 		})
 		defer listener.Close()
 		var tickles []spec.Tickle
@@ -192,9 +192,9 @@ func TestATickleEndsALostConnection(t *testing.T) {
 			f.Client.Do(func() {
 				client, err = net.DialTimeout("tcp", netip.AddrPortFrom(s.Address, 80).String(), 10*time.Second)
 			})
-			nfttest.Must(t, err)
+			require.NoError(t, err)
 			server, err = listener.Accept()
-			nfttest.Must(t, errors.Join(err, client.SetDeadline(time.Now().Add(10*time.Second))))
+			require.NoError(t, errors.Join(err, client.SetDeadline(time.Now().Add(10*time.Second))))
 			t.Cleanup(func() { client.Close(); server.Close() })
 			from := client.LocalAddr().(*net.TCPAddr).AddrPort()
 			tickles = append(tickles, spec.Tickle{Flow: spec.Flow{Protocol: spec.TCP, Client: from, Server: netip.AddrPortFrom(s.Address, 80)}})
@@ -202,17 +202,16 @@ func TestATickleEndsALostConnection(t *testing.T) {
 		}
 		lost, gone := connect()
 		// Without a lease, the server's reset does not leave.
-		nfttest.Must(t, errors.Join(p.EndLease(), gone.(*net.TCPConn).SetLinger(0), gone.Close(), p.RemoveFlows([]spec.Flow{tickles[0].Flow})))
+		require.NoError(t, errors.Join(p.EndLease(), gone.(*net.TCPConn).SetLinger(0), gone.Close(), p.RemoveFlows([]spec.Flow{tickles[0].Flow})))
 		leaseLong(t, p)
 		living, server := connect()
-		nfttest.Must(t, p.Successor().Tickle(tickles, map[netip.Addr]string{s.Address: s.Interface}))
-		if _, err := lost.Read(make([]byte, 1)); !errors.Is(err, syscall.ECONNRESET) {
-			t.Errorf("the lost connection: %v", err)
-		}
-		_, err := server.Write([]byte("x"))
-		nfttest.Must(t, err)
+		require.NoError(t, p.Successor().Tickle(tickles, map[netip.Addr]string{s.Address: s.Interface}))
+		_, err := lost.Read(make([]byte, 1))
+		assert.ErrorIs(t, err, syscall.ECONNRESET, "the lost connection")
+		_, err = server.Write([]byte("x"))
+		require.NoError(t, err)
 		_, err = living.Read(make([]byte, 1))
-		nfttest.Must(t, err)
+		require.NoError(t, err)
 	})
 }
 
@@ -223,14 +222,14 @@ func TestATickleLeavesThePortUsableK5(t *testing.T) {
 		f.has(s)
 		leaseLong(t, f.plane)
 		_, err := f.Client.NFT("table inet strict {\nchain in {\ntype filter hook prerouting priority 0\ntcp sport 80 drop\n}\n}\n", "-f", "-")
-		nfttest.Must(t, err)
+		require.NoError(t, err)
 		syn := nfttest.TCPTo80(nfttest.ClientOf(v6, s.Hash, successorBucket, 0), nfttest.SYN)
 		tickles, interfaces := []spec.Tickle{{Flow: syn.Flow(), Drained: true}}, map[netip.Addr]string{s.Address: s.Interface}
-		nfttest.Must(t, f.queue.Tickle(tickles, interfaces))
+		require.NoError(t, f.queue.Tickle(tickles, interfaces))
 		f.seen.Passed(syn)
-		nfttest.Must(t, f.queue.Tickle(tickles, interfaces))
+		require.NoError(t, f.queue.Tickle(tickles, interfaces))
 		has, err := f.plane.HasFlows([]spec.Flow{syn.Flow()})
-		nfttest.Must(t, err)
+		require.NoError(t, err)
 		assert.True(t, has[0], "conntrack lacks the new connection")
 	})
 }

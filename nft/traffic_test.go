@@ -4,6 +4,8 @@ import (
 	"net/netip"
 	"testing"
 
+	"github.com/stretchr/testify/require"
+
 	"earshot/hashmode"
 	"earshot/nft/nfttest"
 	"earshot/nft/spec"
@@ -12,7 +14,7 @@ import (
 func trafficOf(t *testing.T, p *Plane, service string) spec.Traffic {
 	t.Helper()
 	all, err := p.Traffic()
-	nfttest.Must(t, err)
+	require.NoError(t, err)
 	return all[service]
 }
 
@@ -45,7 +47,7 @@ func TestTrafficIsCounted(t *testing.T) {
 			for _, network := range []string{"tcp", "tcp", "udp"} {
 				c := f.dial(network, target)
 				for range 4 {
-					nfttest.Must(t, talk(c))
+					require.NoError(t, talk(c))
 				}
 			}
 			got := trafficOf(t, p, service.Name)

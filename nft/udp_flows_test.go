@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"earshot/hashmode"
 	"earshot/internal/devtools/testenv"
@@ -37,7 +38,7 @@ func listenUDP(t *testing.T, in *nfttest.Namespace, network, address string) (co
 	in.Do(func() {
 		var err error
 		conn, err = net.ListenPacket(network, address)
-		nfttest.Must(t, err)
+		require.NoError(t, err)
 	})
 	t.Cleanup(func() { conn.Close() })
 	return conn
@@ -57,7 +58,7 @@ func TestUDPFlowsToClosedPorts(t *testing.T) {
 		}
 		guest, own, shared := nfttest.Pick(v6, "172.17.0.2", "fd17::2"), nfttest.NodeAddr(v6), nfttest.SharedIP(v6)
 		f.route()
-		nfttest.Must(t, f.firewall(fmt.Sprintf(`table %s others {
+		require.NoError(t, f.firewall(fmt.Sprintf(`table %s others {
 			chain published {
 				type nat hook prerouting priority -100
 				udp dport 5 dnat to %s
@@ -72,17 +73,17 @@ func TestUDPFlowsToClosedPorts(t *testing.T) {
 		f.Client.Do(func() {
 			for port := range want {
 				c, err := net.Dial("udp", at(shared, port))
-				nfttest.Must(t, err)
+				require.NoError(t, err)
 				_, err = c.Write([]byte("hello"))
-				nfttest.Must(t, err)
-				nfttest.Must(t, c.Close())
+				require.NoError(t, err)
+				require.NoError(t, c.Close())
 			}
 		})
 		var flows []spec.UDPFlow
 		list := func(buckets hashmode.Set) int {
 			var err error
 			flows, err = p.UDPFlows([]spec.Service{s}, map[string]hashmode.Set{s.Name: buckets})
-			nfttest.Must(t, err)
+			require.NoError(t, err)
 			return len(flows)
 		}
 		nfttest.Eventually(t, "all flows are listed", func() bool { return list(all16()) == len(want) })
@@ -96,7 +97,7 @@ func TestUDPFlowsToClosedPorts(t *testing.T) {
 			t.Errorf("a flow of bucket %d is listed for the others", bucket)
 		}
 		for range 2 { // a flow may have ended meanwhile
-			nfttest.Must(t, p.RemoveFlows(all[1:]))
+			require.NoError(t, p.RemoveFlows(all[1:]))
 		}
 		if list(all16()) != 1 || flows[0].Flow != all[0] {
 			t.Errorf("left are %v, want %v", flows, all[0])
@@ -107,8 +108,8 @@ func TestUDPFlowsToClosedPorts(t *testing.T) {
 // route makes the node a router.
 func (f *planeFixture) route() {
 	f.Node.Do(func() {
-		nfttest.Must(f.T, os.WriteFile("/proc/sys/net/ipv4/ip_forward", []byte("1"), 0))
-		nfttest.Must(f.T, os.WriteFile("/proc/sys/net/ipv6/conf/all/forwarding", []byte("1"), 0))
+		require.NoError(f.T, os.WriteFile("/proc/sys/net/ipv4/ip_forward", []byte("1"), 0))
+		require.NoError(f.T, os.WriteFile("/proc/sys/net/ipv6/conf/all/forwarding", []byte("1"), 0))
 	})
 }
 
@@ -125,31 +126,31 @@ func TestConnectionsInAFlowtableAreOpen(t *testing.T) {
 	if err != nil && strings.Contains(err.Error(), "Could not process rule") { // the kernel refused, not nft
 		t.Skipf("this kernel has no flowtables (CONFIG_NFT_FLOW_OFFLOAD): %v", err)
 	}
-	nfttest.Must(t, err)
-	nfttest.Must(t, f.firewall("table ip others { chain published { type nat hook prerouting priority -100; tcp dport 80 dnat to 172.17.0.2; }; }"))
+	require.NoError(t, err)
+	require.NoError(t, f.firewall("table ip others { chain published { type nat hook prerouting priority -100; tcp dport 80 dnat to 172.17.0.2; }; }"))
 	var listener net.Listener
 	var client net.Conn
 	container.Do(func() { listener, err = net.Listen("tcp", ":80") })
-	nfttest.Must(t, err)
+	require.NoError(t, err)
 	defer listener.Close()
 	f.Client.Do(func() {
 		client, err = net.DialTimeout("tcp", netip.AddrPortFrom(s.Address, 80).String(), 10*time.Second)
 	})
-	nfttest.Must(t, err)
+	require.NoError(t, err)
 	defer client.Close()
 	server, err := listener.Accept()
-	nfttest.Must(t, err)
+	require.NoError(t, err)
 	defer server.Close()
 	for range 20 { // the kernel offloads a connection once it is established
 		for _, ends := range [][2]net.Conn{{client, server}, {server, client}} {
 			_, err = ends[0].Write([]byte("x"))
-			nfttest.Must(t, err)
+			require.NoError(t, err)
 			_, err = io.ReadFull(ends[1], make([]byte, 1))
-			nfttest.Must(t, err)
+			require.NoError(t, err)
 		}
 	}
 	counts, err := p.Flows([]spec.Service{s})
-	nfttest.Must(t, err)
+	require.NoError(t, err)
 	var sum spec.FlowCount
 	for _, n := range counts[s.Name] {
 		sum = sum.Add(n)

@@ -17,7 +17,7 @@ func TestAddressNeverStaysWithoutRules(t *testing.T) {
 	t.Parallel()
 	for name, next := range map[string]func(t *testing.T, f *planeFixture, p *Plane){
 		"the service is removed": func(t *testing.T, _ *planeFixture, p *Plane) {
-			nfttest.Must(t, p.Apply(spec.Ruleset{Index: 6, Services: []spec.Service{other()}}))
+			require.NoError(t, p.Apply(spec.Ruleset{Index: 6, Services: []spec.Service{other()}}))
 		},
 		"the node has the address of its own, too": func(t *testing.T, f *planeFixture, p *Plane) {
 			f.Node.Address("lo", nfttest.SharedIP(false).String()+"/8")

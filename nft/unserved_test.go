@@ -21,7 +21,9 @@ import (
 
 // setDisabled turns IPv6 of eth1 off (1) or on (0).
 func (f *planeFixture) setDisabled(value string) {
-	f.Node.Do(func() { nfttest.Must(f.T, os.WriteFile("/proc/sys/net/ipv6/conf/eth1/disable_ipv6", []byte(value), 0)) })
+	f.Node.Do(func() {
+		require.NoError(f.T, os.WriteFile("/proc/sys/net/ipv6/conf/eth1/disable_ipv6", []byte(value), 0))
+	})
 }
 
 // If the node cannot serve a service, it serves the others, and they follow later maps. As soon as
@@ -41,10 +43,10 @@ func TestAServiceThatCannotBeServedLeavesTheOthers(t *testing.T) {
 			func(f *planeFixture, s *spec.Service) {
 				f.Node.Do(func() {
 					link, err := netlink.LinkByName("eth1")
-					nfttest.Must(f.T, err)
+					require.NoError(f.T, err)
 					addr, err := netlink.ParseAddr(s.Address.String() + "/24")
-					nfttest.Must(f.T, err)
-					nfttest.Must(f.T, netlink.AddrDel(link, addr))
+					require.NoError(f.T, err)
+					require.NoError(f.T, netlink.AddrDel(link, addr))
 				})
 			}, spec.ErrOwnAddress,
 		},
@@ -75,7 +77,7 @@ func TestAServiceThatCannotBeServedLeavesTheOthers(t *testing.T) {
 				}
 			}
 			refused(1)
-			nfttest.Must(t, p.Lease(time.Now().Add(time.Hour)))
+			require.NoError(t, p.Lease(time.Now().Add(time.Hour)))
 			f.mustServe(good.Address)
 			good.Own = hashmode.Range(0, 31)
 			refused(2) // without a look at all that there is
@@ -94,7 +96,7 @@ func TestAServiceThatCannotBeServedLeavesTheOthers(t *testing.T) {
 			c.mend(f, &bad)
 			p.Resync()
 			rs := spec.Ruleset{Index: 4, Services: []spec.Service{bad, good}}
-			nfttest.Must(t, p.Apply(rs))
+			require.NoError(t, p.Apply(rs))
 			f.assertKernelHas(rs)
 			f.mustServe(good.Address)
 			if !strings.Contains(f.traces(), bad.Address.String()) {
@@ -113,7 +115,7 @@ func (f *planeFixture) mustServe(a netip.Addr) {
 			f.T.Error(err)
 			return
 		}
-		nfttest.Must(f.T, c.Close())
+		require.NoError(f.T, c.Close())
 	})
 }
 
@@ -142,12 +144,12 @@ func TestChangingInterfacesAreNoReasonToGiveUp(t *testing.T) {
 	stop, stopped := make(chan struct{}), make(chan struct{})
 	f.Node.Do(func() {
 		h, err := netlink.NewHandle()
-		nfttest.Must(t, err)
+		require.NoError(t, err)
 		pair := func(name string) netlink.Link {
 			return &netlink.Veth{LinkAttrs: netlink.LinkAttrs{Name: name}, PeerName: name + "p"}
 		}
 		for i := range 40 { // a list in several parts
-			nfttest.Must(t, h.LinkAdd(pair(fmt.Sprintf("many%d", i))))
+			require.NoError(t, h.LinkAdd(pair(fmt.Sprintf("many%d", i))))
 		}
 		go func() {
 			defer close(stopped)

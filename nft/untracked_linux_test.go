@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/require"
 	"github.com/vishvananda/netlink"
 
 	"earshot/hashmode"
@@ -27,9 +28,9 @@ func (f containerFixture) publishAsDocker(inner netip.Addr) {
 	}
 	process := exec.Command("cat")
 	input, err := process.StdinPipe()
-	nfttest.Must(f.T, err)
-	f.inside.Do(func() { nfttest.Must(f.T, process.Start()) })
-	f.T.Cleanup(func() { nfttest.Must(f.T, errors.Join(input.Close(), process.Wait())) })
+	require.NoError(f.T, err)
+	f.inside.Do(func() { require.NoError(f.T, process.Start()) })
+	f.T.Cleanup(func() { require.NoError(f.T, errors.Join(input.Close(), process.Wait())) })
 }
 
 // idleClients connects to port 81 of an address. The server echoes one byte.
@@ -43,14 +44,14 @@ func (f containerFixture) idleClients(to netip.Addr) (clients []net.Conn) {
 }
 
 func (f containerFixture) flushConntrack() {
-	f.Node.Do(func() { nfttest.Must(f.T, netlink.ConntrackTableFlush(netlink.ConntrackTable)) })
+	f.Node.Do(func() { require.NoError(f.T, netlink.ConntrackTableFlush(netlink.ConntrackTable)) })
 }
 
 // holdPort opens the socket by which an engine keeps other programs from a published port.
 func (f containerFixture) holdPort() {
 	f.Node.Do(func() {
 		holder, err := net.Listen("tcp", ":81")
-		nfttest.Must(f.T, err)
+		require.NoError(f.T, err)
 		f.T.Cleanup(func() { holder.Close() })
 	})
 }
@@ -65,7 +66,7 @@ func TestClientsThatConntrackHasLostAreTickledK11(t *testing.T) {
 					s.Ports = []spec.Port{{Protocol: spec.TCP, Number: 81}}
 				}
 				f := newContainerFixture(t, v6, s)
-				f.Client.Do(func() { nfttest.Must(t, sysctl.Write("net/netfilter/nf_conntrack_tcp_be_liberal", 1)) }) // for Linux 5.10
+				f.Client.Do(func() { require.NoError(t, sysctl.Write("net/netfilter/nf_conntrack_tcp_be_liberal", 1)) }) // for Linux 5.10
 				f.publishAsDocker(nfttest.Pick(v6, "172.17.0.81", "fd17::81"))
 				if kind == "held port" {
 					f.holdPort()
@@ -84,7 +85,7 @@ func TestClientsThatConntrackHasLostAreTickledK11(t *testing.T) {
 					<-pace
 					echoes(t, c)
 				}
-				nfttest.Must(t, <-done)
+				require.NoError(t, <-done)
 				if s.Single {
 					readUntilReset(t, ours...)
 					return
@@ -106,17 +107,17 @@ func TestAServerThatWritesAfterAFlushHidesNoClientK11(t *testing.T) {
 			s := withOneActive(v6)
 			s.Ports = []spec.Port{{Protocol: spec.TCP, Number: 81}}
 			f := newContainerFixture(t, v6, s)
-			f.Client.Do(func() { nfttest.Must(t, sysctl.Write("net/netfilter/nf_conntrack_tcp_be_liberal", 1)) }) // for Linux 5.10
+			f.Client.Do(func() { require.NoError(t, sysctl.Write("net/netfilter/nf_conntrack_tcp_be_liberal", 1)) }) // for Linux 5.10
 			f.publishAsDocker(nfttest.Pick(v6, "172.17.0.82", "fd17::82"))
 			f.rule(f.Client, "filter", "input", "tcp sport 8080 drop")
 			client, server := f.connectTo(netip.AddrPortFrom(s.Address, 81))
 			f.flushConntrack()
 			_, err := server.Write([]byte("news"))
-			nfttest.Must(t, err)
+			require.NoError(t, err)
 			f.giveUp(s.Own, func() {})
 
 			_, err = f.plane.TickleUntracked(t.Context(), []spec.Service{f.service}, map[string]hashmode.Set{s.Name: s.Own})
-			nfttest.Must(t, err)
+			require.NoError(t, err)
 			readUntilReset(t, client)
 		})
 	}

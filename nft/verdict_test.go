@@ -63,7 +63,7 @@ func verdictTable(t *testing.T, v6 bool, beside ...specpkg.Service) {
 			known, other := nfttest.ClientOf(v6, spec, bucket, 0), nfttest.ClientOf(v6, spec, bucket, 1)
 			data := f.Handshake(o, known)
 			require.Equal(t, 1, o.Passed(nfttest.UDPTo(known, 80)), "the flow that is to be known was not opened")
-			nfttest.Must(t, p.Apply(specpkg.Ruleset{Index: 2, Services: append(beside, state.service)}))
+			require.NoError(t, p.Apply(specpkg.Ruleset{Index: 2, Services: append(beside, state.service)}))
 			kinds := packets(known, other)
 			kinds["known"] = data
 			if v6 { // every node needs it
@@ -128,7 +128,7 @@ func TestHalfOpenConnectionDropsTheACKForAnotherNode(t *testing.T) {
 				leased(t, p, 1, nfttest.Web(v6, all16(), hashmode.Set{}, hashmode.Set{}))
 				o := f.Observer()
 				ours := f.HalfOpen(o, nfttest.ClientOf(v6, ownAll().Hash, 5, 0))
-				nfttest.Must(t, p.Apply(nfttest.WithQueue(2, nfttest.InState(v6, state, 5))))
+				require.NoError(t, p.Apply(nfttest.WithQueue(2, nfttest.InState(v6, state, 5))))
 				theirs := ours
 				theirs.Ack -= 1 << 30 // of another node's SYN-ACK
 				assert.Zero(t, o.Passed(theirs), "the answer to another node is let in")

@@ -8,6 +8,7 @@ import (
 
 	"github.com/google/nftables"
 	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"earshot/hashmode"
 	"earshot/nft/nfttest"
@@ -50,13 +51,13 @@ func TestWatchIgnoresOwnTransactions(t *testing.T) {
 	t.Parallel()
 	f := newPlaneFixture(t)
 	p := f.plane()
-	nfttest.Must(t, p.Apply(spec.Ruleset{Index: 1, Services: []spec.Service{ownAll()}}))
+	require.NoError(t, p.Apply(spec.Ruleset{Index: 1, Services: []spec.Service{ownAll()}}))
 	changes := f.watch(p)
 	for i := range uint64(10) {
-		nfttest.Must(t, p.Apply(spec.Ruleset{Index: 2 + i, Services: []spec.Service{nfttest.Web(false, hashmode.Range(0, hashmode.Bucket(i)), hashmode.Set{}, hashmode.Set{})}}))
-		nfttest.Must(t, p.Lease(time.Now().Add(time.Hour)))
+		require.NoError(t, p.Apply(spec.Ruleset{Index: 2 + i, Services: []spec.Service{nfttest.Web(false, hashmode.Range(0, hashmode.Bucket(i)), hashmode.Set{}, hashmode.Set{})}}))
+		require.NoError(t, p.Lease(time.Now().Add(time.Hour)))
 	}
-	nfttest.Must(t, p.Apply(spec.Ruleset{Index: 20, Services: []spec.Service{ownAll(), other()}}))
+	require.NoError(t, p.Apply(spec.Ruleset{Index: 20, Services: []spec.Service{ownAll(), other()}}))
 	f.change(func(c *nftables.Conn) {
 		c.AddTable(&nftables.Table{Name: "theirs", Family: nftables.TableFamilyINet}) // not ours: not told
 		c.AddChain(&nftables.Chain{Table: inet(), Name: "foreign"})

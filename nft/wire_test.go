@@ -9,6 +9,7 @@ import (
 
 	"github.com/mdlayher/ethernet"
 	"github.com/mdlayher/packet"
+	"github.com/stretchr/testify/require"
 
 	"earshot/nft/nfttest"
 	"earshot/nft/spec"
@@ -36,17 +37,17 @@ func (tp *tap) answers() []string {
 	t.Helper()
 	tp.f.Node.Do(func() {
 		c, err := net.Dial("udp4", nfttest.ClientIP+":7777")
-		nfttest.Must(t, err)
+		require.NoError(t, err)
 		defer c.Close()
 		_, err = c.Write([]byte("mark"))
-		nfttest.Must(t, err)
+		require.NoError(t, err)
 	})
 	var kinds []string
 	buf := make([]byte, 2000)
-	nfttest.Must(t, tp.conn.SetReadDeadline(time.Now().Add(5*time.Second)))
+	require.NoError(t, tp.conn.SetReadDeadline(time.Now().Add(5*time.Second)))
 	for {
 		n, from, err := tp.conn.ReadFrom(buf)
-		nfttest.Must(t, err)
+		require.NoError(t, err)
 		if from.(*packet.Addr).HardwareAddr.String() != tp.f.NodeMAC.String() {
 			continue
 		}
@@ -63,7 +64,7 @@ func (tp *tap) answers() []string {
 
 func kindOf(t testing.TB, f []byte, v6 bool) string {
 	var frame ethernet.Frame
-	nfttest.Must(t, frame.UnmarshalBinary(f))
+	require.NoError(t, frame.UnmarshalBinary(f))
 	shared := nfttest.SharedIP(v6)
 	if v6 == (frame.EtherType == ethernet.EtherTypeIPv6) { // ARP is IPv4's
 		if mac := nfttest.ClaimedMAC(f, shared); mac != nil {
@@ -99,7 +100,7 @@ func (f *planeFixture) speak(v6 bool) {
 	f.T.Helper()
 	f.Node.Do(func() {
 		c, err := net.ListenPacket("udp", netip.AddrPortFrom(nfttest.SharedIP(v6), 0).String())
-		nfttest.Must(f.T, err)
+		require.NoError(f.T, err)
 		defer c.Close()
 		// Without a lease the kernel says "operation not permitted".
 		_, _ = c.WriteTo([]byte("hello"), net.UDPAddrFromAddrPort(netip.AddrPortFrom(nfttest.ClientAddr(v6), 7778)))

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"earshot/hashmode"
 	"earshot/nft/nfttest"
@@ -29,11 +30,11 @@ func TestWithdraw(t *testing.T) {
 				f := newPlaneFixture(t)
 				p := f.plane()
 				others := nfttest.Web(!v6, all16(), hashmode.Set{}, hashmode.Set{})
-				nfttest.Must(t, p.Apply(spec.Ruleset{Index: 1, Services: []spec.Service{nfttest.Web(v6, c.own, hashmode.Set{}, hashmode.Set{}), others}}))
+				require.NoError(t, p.Apply(spec.Ruleset{Index: 1, Services: []spec.Service{nfttest.Web(v6, c.own, hashmode.Set{}, hashmode.Set{}), others}}))
 				if c.lease > 0 {
-					nfttest.Must(t, p.Lease(time.Now().Add(c.lease)))
+					require.NoError(t, p.Lease(time.Now().Add(c.lease)))
 				}
-				nfttest.Must(t, p.Withdraw())
+				require.NoError(t, p.Withdraw())
 				assert.Equal(t, c.stays, strings.Contains(f.traces(), nfttest.SharedIP(v6).String()+"/"), "the address is there")
 			})
 		})

@@ -224,19 +224,17 @@ func TestNothingIsWrittenThatAMemberCannotRead(t *testing.T) {
 		}
 		witness := join
 		witness.Witness = true
-		if _, err := leader.readableJoin(witness); !errors.Is(err, cluster.ErrOldNode) {
-			t.Errorf("a witness joins: %v", err)
-		}
+		_, err := leader.readableJoin(witness)
+		assert.ErrorIs(t, err, cluster.ErrOldNode, "a witness joins")
 		// The second is upgraded, and says so.
 		id := leader.State().Nodes[second].ServerID
-		_, err := leader.readableJoin(joinRequest{Join: cluster.Join{Name: second, ServerID: id, Reads: cluster.CommandFormat}})
+		_, err = leader.readableJoin(joinRequest{Join: cluster.Join{Name: second, ServerID: id, Reads: cluster.CommandFormat}})
 		assert.NoError(t, err)
 		if r, err := leader.readableJoin(witness); err != nil || r.Reads != cluster.CommandFormat {
 			t.Errorf("after the upgrade: %+v, %v", r, err)
 		}
-		if _, err := decideAdmission(leader.State(), leader.Servers(), joinRequest{Join: cluster.Join{Name: "n8", ServerID: "id8", Listen: at(8)}}); !errors.Is(err, cluster.ErrTooOld) {
-			t.Errorf("an older node joins: %v", err)
-		}
+		_, err = decideAdmission(leader.State(), leader.Servers(), joinRequest{Join: cluster.Join{Name: "n8", ServerID: "id8", Listen: at(8)}})
+		assert.ErrorIs(t, err, cluster.ErrTooOld, "an older node joins")
 	})
 }
 
@@ -244,9 +242,8 @@ func TestNothingIsWrittenThatAMemberCannotRead(t *testing.T) {
 func TestAnOlderNodeCannotJoinAFormedCluster(t *testing.T) {
 	formed := cluster.NewState()
 	formed.Formed = true
-	if _, err := decideAdmission(formed, nil, joinRequest{Join: cluster.Join{Name: "n8", ServerID: "id8", Listen: at(8), Reads: 2}}); !errors.Is(err, cluster.ErrTooOld) {
-		t.Errorf("an older node joins: %v", err)
-	}
+	_, err := decideAdmission(formed, nil, joinRequest{Join: cluster.Join{Name: "n8", ServerID: "id8", Listen: at(8), Reads: 2}})
+	assert.ErrorIs(t, err, cluster.ErrTooOld, "an older node joins")
 }
 
 func TestOnlyAnEmptyDiskReplacesAForgottenOneP9(t *testing.T) {

@@ -103,9 +103,8 @@ func TestDatabaseKeepsSettings(t *testing.T) {
 	if got, err := d.GetUint64(number); err != nil || got != 1<<40+7 {
 		t.Errorf("the number is %d, %v", got, err)
 	}
-	if _, err := d.GetUint64(key); err == nil {
-		t.Error("a text was read as a number")
-	}
+	_, err := d.GetUint64(key)
+	assert.Error(t, err, "a text was read as a number")
 }
 
 // writes returns how many transactions the function writes.

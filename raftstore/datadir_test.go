@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"earshot/internal/devtools/testenv"
@@ -36,9 +37,8 @@ func TestADataDirectoryOfAnotherNode(t *testing.T) {
 	settle(t, []*node{n})
 	n.stop()
 	n.options.Name = "n2"
-	if _, err := Open(n.options); !errors.Is(err, ErrOtherNode) {
-		t.Errorf("n1's directory opened for n2: %v", err)
-	}
+	_, err := Open(n.options)
+	assert.ErrorIs(t, err, ErrOtherNode, "n1's directory opened for n2")
 	n.options.Name = "n1"
 	require.NoError(t, os.Remove(filepath.Join(n.options.DataDir, "raft.db")))
 	n.start()
@@ -108,9 +108,8 @@ func TestWitnessCannotBecomeAServingNode(t *testing.T) {
 	}
 	nodes[2].stop()
 	nodes[2].options.Witness = false
-	if _, err := Open(nodes[2].options); !errors.Is(err, ErrOtherRole) {
-		t.Errorf("a witness becomes a node: %v", err)
-	}
+	_, err := Open(nodes[2].options)
+	assert.ErrorIs(t, err, ErrOtherRole, "a witness becomes a node")
 }
 
 // A later process has a greater number, even if the clock was set back.

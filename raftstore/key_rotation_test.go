@@ -95,9 +95,8 @@ func TestWhichKeyCountsAtTheStart(t *testing.T) {
 	}
 	for _, text := range []string{"", "{", `{"version":1,"key":"short"}`} {
 		require.NoError(t, os.WriteFile(filepath.Join(o.DataDir, keysFile), []byte(text), 0o600))
-		if _, err := loadKeys(o); !errors.Is(err, ErrKeysDamaged) {
-			t.Errorf("%q: %v", text, err)
-		}
+		_, err := loadKeys(o)
+		assert.ErrorIs(t, err, ErrKeysDamaged, "%q", text)
 	}
 }
 

@@ -55,9 +55,8 @@ func TestPendingInSurvivesRestartsUntilSettledS24(t *testing.T) {
 		requirePending := func(when string, pending bool) {
 			t.Helper()
 			err := n.AwaitLeadersLog(t.Context())
-			if err != nil || n.PendingIn() != pending {
-				t.Fatalf("%s: pending: %v, %v", when, n.PendingIn(), err)
-			}
+			require.NoError(t, err, when)
+			require.Equal(t, pending, n.PendingIn(), when)
 		}
 		setOut := func(node string, out bool) {
 			t.Helper()

@@ -25,9 +25,8 @@ func TestProposals(t *testing.T) {
 		t.Errorf("what Apply refuses: %v", err)
 	}
 	other := follower(nodes, leader)
-	if _, err := other.Propose(t.Context(), cluster.Command{NoOp: &cluster.NoOp{}}); !errors.Is(err, cluster.ErrNotLeader) {
-		t.Errorf("on a follower: %v", err)
-	}
+	_, err := other.Propose(t.Context(), cluster.Command{NoOp: &cluster.NoOp{}})
+	assert.ErrorIs(t, err, cluster.ErrNotLeader, "on a follower")
 	ended, cancel := context.WithCancel(t.Context())
 	cancel()
 	if _, err := leader.Propose(ended, cluster.Command{NoOp: &cluster.NoOp{}}); !errors.Is(err, context.Canceled) || errors.Is(err, cluster.ErrOutcomeUnknown) {
@@ -155,9 +154,8 @@ func TestASpoiltSnapshotLosesNothing(t *testing.T) {
 		require.NoError(t, n.raft().Snapshot().Error())
 	}
 	all, err := n.disk.snapshots.List()
-	if err != nil || len(all) != 2 {
-		t.Fatalf("%d snapshots, %v", len(all), err)
-	}
+	require.NoError(t, err)
+	require.Len(t, all, 2)
 	n.stop()
 	newest := filepath.Join(n.options.DataDir, "snapshots", all[0].ID, "state.bin")
 	require.NoError(t, os.WriteFile(newest, []byte("spoilt"), 0o600))
@@ -180,9 +178,8 @@ func TestANewerCommandHaltsTheState(t *testing.T) {
 	if err, _ := future.Response().(error); !errors.Is(err, cluster.ErrVersion) || !errors.Is(leader.Halted(), cluster.ErrVersion) {
 		t.Errorf("a newer command: %v, halted: %v", err, leader.Halted())
 	}
-	if _, err := leader.Propose(t.Context(), cluster.Command{NoOp: &cluster.NoOp{}}); !errors.Is(err, cluster.ErrVersion) {
-		t.Errorf("a command after it: %v", err)
-	}
+	_, err := leader.Propose(t.Context(), cluster.Command{NoOp: &cluster.NoOp{}})
+	assert.ErrorIs(t, err, cluster.ErrVersion, "a command after it")
 	if leader.State() != before {
 		t.Error("the state went on")
 	}
@@ -217,9 +214,8 @@ func TestACommandThatWasGivenUpDoesNotEnterTheLogP25(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
 	for range 20 { // a choice between two channels is random
-		if _, err := s.enqueue(ctx, nil, nil, mostAtOnce); !errors.Is(err, raft.ErrEnqueueTimeout) {
-			t.Fatal(err)
-		}
+		_, err := s.enqueue(ctx, nil, nil, mostAtOnce)
+		require.ErrorIs(t, err, raft.ErrEnqueueTimeout)
 	}
 }
 

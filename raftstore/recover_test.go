@@ -115,20 +115,17 @@ func TestRecoverANodeThatHasJustJoined(t *testing.T) {
 func TestRecoverRefuses(t *testing.T) {
 	t.Parallel()
 	empty := t.TempDir()
-	if _, err := OpenRecovery(empty, "n1"); !errors.Is(err, ErrNoCluster) {
-		t.Errorf("an empty directory: %v", err)
-	}
+	_, err := OpenRecovery(empty, "n1")
+	assert.ErrorIs(t, err, ErrNoCluster, "an empty directory")
 	if left, err := os.ReadDir(empty); err != nil || len(left) > 0 {
 		t.Errorf("it left %v, %v", left, err)
 	}
 	_, leader := newCluster(t, 1)
-	if _, err := OpenRecovery(leader.options.DataDir, "n1"); !errors.Is(err, ErrInUse) {
-		t.Errorf("while the agent runs: %v", err)
-	}
+	_, err = OpenRecovery(leader.options.DataDir, "n1")
+	assert.ErrorIs(t, err, ErrInUse, "while the agent runs")
 	leader.stop()
-	if _, err := OpenRecovery(leader.options.DataDir, "n9"); !errors.Is(err, ErrOtherNode) {
-		t.Errorf("another node's: %v", err)
-	}
+	_, err = OpenRecovery(leader.options.DataDir, "n9")
+	assert.ErrorIs(t, err, ErrOtherNode, "another node's")
 	r, err := OpenRecovery(leader.options.DataDir, "n1")
 	require.NoError(t, err)
 	defer r.Close()

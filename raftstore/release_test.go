@@ -13,6 +13,7 @@ import (
 	"testing"
 
 	"github.com/hashicorp/raft"
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 	"go.etcd.io/bbolt"
 )
@@ -125,7 +126,6 @@ func writesAsRecorded(t *testing.T, recording string) {
 			return nil
 		})
 	})
-	if err != nil || checked != entries {
-		t.Errorf("%d entries: %v", checked, err)
-	}
+	assert.NoError(t, err)
+	assert.Equal(t, entries, checked)
 }

@@ -72,9 +72,8 @@ func TestOptionsSetRoleWeightAndJoinOnlyI1(t *testing.T) {
 		}
 		s.Close()
 		s.options.Witness = false
-		if _, err := Open(s.options); !errors.Is(err, ErrOtherRole) {
-			t.Errorf("a witness becomes a node: %v", err)
-		}
+		_, err = Open(s.options)
+		assert.ErrorIs(t, err, ErrOtherRole, "a witness becomes a node")
 	})
 }
 
@@ -87,9 +86,8 @@ func TestOnlyANodeWithAPortInvitesI7(t *testing.T) {
 			t.Errorf("code %v: %v", code, err)
 		}
 		simulated := Store{network: fakeNetwork{}}
-		if _, err := simulated.Invite(i); err == nil {
-			t.Error("a simulated node invites")
-		}
+		_, err := simulated.Invite(i)
+		assert.Error(t, err, "a simulated node invites")
 	})
 }
 

@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"context"
 	"encoding/json"
-	"errors"
 	"net"
 	"net/http"
 	"path/filepath"
@@ -12,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"earshot/cmd/earshot/hint"
@@ -69,9 +69,8 @@ func TestHistoryIsPrinted(t *testing.T) {
 	if err != nil || out != "2026-11-21 03:04:05.000  n1 cannot serve web: status 500\n" || errs != "note: the disk is full\n" {
 		t.Errorf("got %q, %q, %v", out, errs, err)
 	}
-	if _, _, err := historyOf(t, agent, api.HistoryRequest{Since: at, Follow: true}); !errors.Is(err, api.ErrStreamEnded) {
-		t.Errorf("the end of a stream that is followed: %v", err)
-	}
+	_, _, err = historyOf(t, agent, api.HistoryRequest{Since: at, Follow: true})
+	assert.ErrorIs(t, err, api.ErrStreamEnded, "the end of a stream that is followed")
 	out, errs, err = historyOf(t, func(http.ResponseWriter, *http.Request) {}, api.HistoryRequest{Since: at})
 	if err != nil || out != "" || errs != "no events since 2026-11-21 03:04:05\n" {
 		t.Errorf("without events: %q, %q, %v", out, errs, err)

@@ -1,7 +1,6 @@
 package event
 
 import (
-	"errors"
 	"testing"
 	"time"
 
@@ -72,9 +71,8 @@ func TestNumberOfListenersIsBounded(t *testing.T) {
 	for range maxListeners - 1 {
 		listen(t, &h)
 	}
-	if _, err := h.Listen(); !errors.Is(err, errListeners) {
-		t.Fatalf("got %v", err)
-	}
+	_, err := h.Listen()
+	require.ErrorIs(t, err, errListeners)
 	first.Close()
 	listen(t, &h)
 }

@@ -5,6 +5,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/stretchr/testify/assert"
 )
 
 // verdictCase has answers, "+" and "-", a second apart, and the state after each: "?" for Unknown,
@@ -56,9 +58,8 @@ func TestVerdictKeepsFirstFailureReason(t *testing.T) {
 	for _, why := range []string{"refused", "hangs", "refused again"} {
 		v = v.next(errors.New(why), time.Hour, r)
 	}
-	if v.State != Failing || v.Reason != "hangs" {
-		t.Errorf("%v: %q", v.State, v.Reason)
-	}
+	assert.Equal(t, Failing, v.State)
+	assert.Equal(t, "hangs", v.Reason)
 }
 
 func TestReasonsAreShortLines(t *testing.T) {

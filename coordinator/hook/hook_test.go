@@ -149,9 +149,8 @@ func TestHooksOfOtherNodes(t *testing.T) {
 	f.publish(gain("n2", "0"), event.Event{Type: event.Fail, Node: "n2"}, gain("n1", "1"), event.Event{Type: event.Join, Node: "n3"})
 	f.eventually("both ran", func() bool { return f.file("gain") != "" && f.file("fail") != "" })
 	f.stop()
-	if f.file("gain") != "n1\n" || f.file("fail") != "n2\n" {
-		t.Errorf("gain %q, fail %q", f.file("gain"), f.file("fail"))
-	}
+	assert.Equal(t, "n1\n", f.file("gain"))
+	assert.Equal(t, "n2\n", f.file("fail"))
 }
 
 // A hook's programs run one at a time and in order. A hook that hangs does not delay another.

@@ -2,9 +2,10 @@ package leader
 
 import (
 	"context"
-	"errors"
 	"testing"
 	"time"
+
+	"github.com/stretchr/testify/require"
 
 	"earshot/coordinator/coordtest"
 	"earshot/coordinator/protocol"
@@ -36,8 +37,7 @@ func TestANodeStaysJudgedWhileItsDeathMayComeThrough(t *testing.T) {
 		start = start.Add(l.timing.Lease * 2)
 		l.commitDeaths(t.Context(), start)
 		r := protocol.Renewal{Node: "b", ServerID: "id-b", Process: 1}
-		if _, err := l.leases.grant(start, start, coordtest.Term, store, r); !errors.Is(err, errDeclaredDead) {
-			t.Fatalf("granted while its death may come through: %v", err)
-		}
+		_, err := l.leases.grant(start, start, coordtest.Term, store, r)
+		require.ErrorIs(t, err, errDeclaredDead, "granted while its death may come through")
 	}
 }

@@ -2,7 +2,6 @@ package leader
 
 import (
 	"context"
-	"errors"
 	"strings"
 	"testing"
 	"time"
@@ -27,12 +26,10 @@ func TestForgettingAndGrantingExcludeEachOtherP4(t *testing.T) {
 	l := &newLeader(t, 300*time.Millisecond, coordtest.NewStore(h)).leases
 	l.begin(coordtest.Term, now, time.Time{})
 	l.setReady(coordtest.Term)
-	if _, err := l.declareDeadAgain(now, coordtest.Term, h.State, h.State.Nodes["a"]); !errors.Is(err, cluster.ErrAlive) {
-		t.Fatalf("condemned alive: %v", err)
-	}
-	if _, err := l.declareDeadAgain(now, coordtest.Term, h.State, b); !errors.Is(err, protocol.ErrMayLive) {
-		t.Fatalf("condemned within the leader's grace: %v", err)
-	}
+	_, err := l.declareDeadAgain(now, coordtest.Term, h.State, h.State.Nodes["a"])
+	require.ErrorIs(t, err, cluster.ErrAlive, "condemned alive")
+	_, err = l.declareDeadAgain(now, coordtest.Term, h.State, b)
+	require.ErrorIs(t, err, protocol.ErrMayLive, "condemned within the leader's grace")
 	later := now.Add(time.Second)
 	request := protocol.Renewal{Node: "b", ServerID: "id-b", Progress: protocol.Progress{Applied: h.State.Index, Released: h.State.Index}}
 	grant := func(at time.Time) error {
@@ -40,17 +37,15 @@ func TestForgettingAndGrantingExcludeEachOtherP4(t *testing.T) {
 		return err
 	}
 	require.NoError(t, grant(later))
-	if _, err := l.declareDeadAgain(later, coordtest.Term, h.State, b); !errors.Is(err, protocol.ErrMayLive) {
-		t.Fatalf("condemned with a lease: %v", err)
-	}
+	_, err = l.declareDeadAgain(later, coordtest.Term, h.State, b)
+	require.ErrorIs(t, err, protocol.ErrMayLive, "condemned with a lease")
 	later = later.Add(time.Second)
-	_, err := l.declareDeadAgain(later, coordtest.Term, h.State, b)
+	_, err = l.declareDeadAgain(later, coordtest.Term, h.State, b)
 	require.NoError(t, err)
 	require.ErrorIs(t, grant(later), errDeclaredDead, "granted while it is being forgotten")
 	l.endDeath(coordtest.Term, death{node: "b"}, 0, nil)
-	if _, err := l.declareDeadAgain(later, coordtest.Term+1, h.State, b); !errors.Is(err, protocol.ErrNotReady) {
-		t.Fatalf("condemned in another term: %v", err)
-	}
+	_, err = l.declareDeadAgain(later, coordtest.Term+1, h.State, b)
+	require.ErrorIs(t, err, protocol.ErrNotReady, "condemned in another term")
 }
 
 func TestAForgottenNodesBucketsWithoutAnHeirWaitForTheNextPlan(t *testing.T) {

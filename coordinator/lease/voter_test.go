@@ -1,7 +1,6 @@
 package lease
 
 import (
-	"errors"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -49,9 +48,8 @@ func (f *voterFixture) probe(term uint64, leader string) time.Duration {
 
 func (f *voterFixture) refuses(why string, term uint64) {
 	f.Helper()
-	if _, err := f.Answer(protocol.Probe{Term: term}); !errors.Is(err, protocol.ErrNotLeader) {
-		f.Errorf("%s: a probe of term %d: %v", why, term, err)
-	}
+	_, err := f.Answer(protocol.Probe{Term: term})
+	assert.ErrorIs(f, err, protocol.ErrNotLeader, "%s: a probe of term %d", why, term)
 }
 
 func TestVoterRefusesATermBelowItsOwn(t *testing.T) {
@@ -67,18 +65,16 @@ func TestVoterRefusesATermBelowItsOwn(t *testing.T) {
 func TestVoterWithoutATermRefusesP2(t *testing.T) {
 	f := newVoterFixture(t)
 	f.moveTo(0)
-	if _, err := f.Answer(protocol.Probe{Term: coordtest.Term}); !errors.Is(err, protocol.ErrNotReady) {
-		t.Errorf("its Raft does not run: %v", err)
-	}
+	_, err := f.Answer(protocol.Probe{Term: coordtest.Term})
+	assert.ErrorIs(t, err, protocol.ErrNotReady, "its Raft does not run")
 }
 
 // At the address of a voter there may be another disk by now (P9).
 func TestVoterRefusesWhatIsMeantForAnotherP2(t *testing.T) {
 	f := newVoterFixture(t)
 	for id, want := range map[string]error{f.ServerID(): nil, "id-of-a-disk-before": protocol.ErrNotMember, "": nil} {
-		if _, err := f.Answer(protocol.Probe{Term: coordtest.Term, Voter: id}); !errors.Is(err, want) {
-			t.Errorf("meant for %q: %v", id, err)
-		}
+		_, err := f.Answer(protocol.Probe{Term: coordtest.Term, Voter: id})
+		assert.ErrorIs(t, err, want, "meant for %q", id)
 	}
 }
 

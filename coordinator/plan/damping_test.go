@@ -101,9 +101,8 @@ func TestBucketsMovedThisRoundStay(t *testing.T) {
 	limiter, now := plan.MoveLimiter{Damping: plan.Damping{Round: time.Minute, MovesPerRound: 8}}, time.Now()
 	limiter.Spend(now, h.State, []cluster.Move{{Service: "web", Buckets: "0-5", To: "a"}})
 	moves := plan.Plan(h.State, nil, limiter.Budget(now))
-	if len(moves) != 1 || moves[0].String() != "web 6-7 to b" {
-		t.Fatalf("moves %v", moves)
-	}
+	require.Len(t, moves, 1)
+	require.Equal(t, "web 6-7 to b", moves[0].String())
 	require.Empty(t, plan.Plan(h.State, nil, plan.MoveBudget{}), "moves without a budget")
 	if got := fmt.Sprint(plan.Plan(h.State.WithFailed("a"), nil, plan.MoveBudget{})); got != "[web 0-7 to b]" {
 		t.Fatalf("buckets without an owner wait: %v", got)

@@ -1,9 +1,10 @@
 package protocol
 
 import (
-	"errors"
 	"testing"
 	"time"
+
+	"github.com/stretchr/testify/assert"
 )
 
 // TestNoLeaseOutlastsTheWaitForIt: the node's clock may be slow by a hundredth, and
@@ -35,8 +36,7 @@ func TestTimingRefusesALeaseThatTimersCannotKeep(t *testing.T) {
 		11 * time.Second:       time.Millisecond,
 		100 * time.Millisecond: 10 * time.Millisecond,
 	} {
-		if _, err := NewTiming(lease, jiffy, 0); !errors.Is(err, errLease) {
-			t.Errorf("lease %v at a tick of %v: %v", lease, jiffy, err)
-		}
+		_, err := NewTiming(lease, jiffy, 0)
+		assert.ErrorIs(t, err, errLease, "lease %v at a tick of %v", lease, jiffy)
 	}
 }

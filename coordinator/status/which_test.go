@@ -3,6 +3,8 @@ package status
 import (
 	"testing"
 
+	"github.com/stretchr/testify/require"
+
 	"earshot/coordinator/api"
 	"earshot/coordinator/coordtest"
 	"earshot/hashmode"
@@ -21,9 +23,8 @@ func TestWhichByNetwork(t *testing.T) {
 	ask := func(client string) api.Which {
 		t.Helper()
 		w, err := Which(h.State, "web", client, "")
-		if err != nil || w.Node != "a" {
-			t.Fatalf("%s: %+v, %v", client, w, err)
-		}
+		require.NoError(t, err, client)
+		require.Equal(t, "a", w.Node, client)
 		return w
 	}
 	first := ask("198.51.100.7")

@@ -212,13 +212,11 @@ func TestCancelledProgramIsKilled(t *testing.T) {
 func TestTooManyStuckProgramsLetNoOtherStart(t *testing.T) {
 	r := NewRunner()
 	r.stuck.Store(maxStuck)
-	if _, err := r.Run(t.Context(), Command{Args: []string{"true"}}); !errors.Is(err, errBusy) {
-		t.Errorf("got %v", err)
-	}
+	_, err := r.Run(t.Context(), Command{Args: []string{"true"}})
+	assert.ErrorIs(t, err, errBusy)
 	r.stuck.Store(maxStuck - 1)
-	if _, err := r.Run(t.Context(), Command{Args: []string{"true"}}); err != nil {
-		t.Errorf("got %v", err)
-	}
+	_, err = r.Run(t.Context(), Command{Args: []string{"true"}})
+	assert.NoError(t, err)
 }
 
 // schedule sets the scheduling class of every thread of this process.

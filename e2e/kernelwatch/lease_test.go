@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/google/nftables"
+	"github.com/stretchr/testify/require"
 
 	"earshot/nft/nfttest"
 )
@@ -15,8 +16,8 @@ func TestMain(m *testing.M) { os.Exit(nfttest.Main(m)) }
 func TestANodeWithoutTablesHasNoLease(t *testing.T) {
 	nfttest.NewWorld(t).Node.Do(func() {
 		c, err := nftables.New(nftables.AsLasting())
-		nfttest.Must(t, err)
-		defer func() { nfttest.Must(t, c.CloseLasting()) }()
+		require.NoError(t, err)
+		defer func() { require.NoError(t, c.CloseLasting()) }()
 		for range 2 {
 			if left, err := readLease(c); left != 0 || err != nil {
 				t.Errorf("a lease of %v, error %v", left, err)

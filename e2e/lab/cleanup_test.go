@@ -3,7 +3,6 @@ package lab
 import (
 	"bufio"
 	"bytes"
-	"errors"
 	"fmt"
 	"os"
 	"os/exec"
@@ -13,6 +12,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 	"golang.org/x/sys/unix"
 
@@ -76,9 +76,8 @@ func TestNothingIsLeftBehind(t *testing.T) {
 				}
 				return err
 			})
-			if _, err := os.Stat("/run/netns"); !errors.Is(err, os.ErrNotExist) {
-				t.Errorf("named namespaces: %v", err)
-			}
+			_, err := os.Stat("/run/netns")
+			assert.ErrorIs(t, err, os.ErrNotExist, "named namespaces")
 		})
 	}
 }

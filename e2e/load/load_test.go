@@ -151,9 +151,8 @@ func TestFailuresAreToldApart(t *testing.T) {
 // Serve fails if the server cannot listen.
 func TestServeFailsWhenThePortIsTaken(t *testing.T) {
 	l := start(t, 1)
-	if _, err := Serve(l.Nodes[0].Namespace, Service{HTTP: []string{":80"}}); err == nil {
-		t.Error("two servers on one port")
-	}
+	_, err := Serve(l.Nodes[0].Namespace, Service{HTTP: []string{":80"}})
+	assert.Error(t, err, "two servers on one port")
 }
 
 // A server goes on when nothing refers to it any more.

@@ -8,6 +8,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/require"
+
 	"earshot/coordinator/api"
 	"earshot/coordinator/event"
 )
@@ -43,10 +45,10 @@ func onAllClusters(t *testing.T, test func(*Lab, Kind)) {
 // restore undoes all faults, and ends the probations that they have earned.
 func (l *Lab) restore() {
 	l.t.Helper()
-	l.must(l.Wire.Heal())
+	require.NoError(l.t, l.Wire.Heal())
 	l.Each(func(m *Machine) {
 		if m.On() {
-			l.must(m.Port.Replug())
+			require.NoError(l.t, m.Port.Replug())
 		} else {
 			m.Boot()
 		}
@@ -110,7 +112,7 @@ func (l *Lab) planned(t *testing.T, maintenance func()) {
 		t.Errorf("%s the status has %s", when, what)
 	}
 	for _, m := range l.Nodes {
-		l.must(m.API().History(t.Context(), api.HistoryRequest{Since: began}, nil, func(e event.Event) error {
+		require.NoError(l.t, m.API().History(t.Context(), api.HistoryRequest{Since: began}, nil, func(e event.Event) error {
 			if e.Type == event.Fail {
 				t.Errorf("%s %s has the event that %s failed", clock(e.Time), m.Name, e.Node)
 			}

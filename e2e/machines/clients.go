@@ -8,6 +8,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/stretchr/testify/require"
+
 	"earshot/e2e/load"
 )
 
@@ -49,12 +51,12 @@ func (l *Lab) Load(traffic Traffic) *Clients {
 	}
 	if traffic.Open {
 		c.open = l.generate(0, load.Plan{Kind: load.KeepAlive, Rate: 4 * rate, Interval: 500 * time.Millisecond, Timeout: 30 * time.Second})
-		l.must(c.open.Await(2*addresses, Patience))
+		require.NoError(l.t, c.open.Await(2*addresses, Patience))
 	}
 	if traffic.Downloads {
-		l.must(c.downloads.Await(1, Patience))
+		require.NoError(l.t, c.downloads.Await(1, Patience))
 	}
-	l.must(c.short.Await(addresses, Patience))
+	require.NoError(l.t, c.short.Await(addresses, Patience))
 	return c
 }
 
@@ -62,7 +64,7 @@ func (l *Lab) generate(client int, p load.Plan) *load.Run {
 	l.t.Helper()
 	p.Target, p.Sources = netip.MustParseAddrPort(VIP+":80"), sources(client)
 	run, err := load.Start(l.Wire.Clients[client].Namespace, p)
-	l.must(err)
+	require.NoError(l.t, err)
 	return run
 }
 
@@ -70,14 +72,14 @@ func (l *Lab) generate(client int, p load.Plan) *load.Run {
 func (c *Clients) Stop() Seen {
 	l := c.lab
 	l.t.Helper()
-	l.must(c.short.AwaitMore(addresses, Patience))
+	require.NoError(l.t, c.short.AwaitMore(addresses, Patience))
 	seen := Seen{Nodes: map[string]int{}}
 	stop := func(run *load.Run) load.Records {
 		if run == nil {
 			return nil
 		}
 		records, err := run.Stop()
-		l.must(err)
+		require.NoError(l.t, err)
 		return records
 	}
 	seen.add(stop(c.short), &seen.Failed)
@@ -180,7 +182,7 @@ func describe(what string, records load.Records) string {
 func (l *Lab) Probe(client int) Seen {
 	l.t.Helper()
 	records, err := l.generate(client, load.Plan{Kind: load.HTTP, Rate: 4 * rate, Count: addresses, Timeout: timeout}).Wait()
-	l.must(err)
+	require.NoError(l.t, err)
 	seen := Seen{Nodes: map[string]int{}}
 	seen.add(records, &seen.Failed)
 	return seen

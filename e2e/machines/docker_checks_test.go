@@ -9,6 +9,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/require"
+
 	"earshot/coordinator/api"
 	"earshot/e2e/load"
 )
@@ -187,9 +189,9 @@ func (s checkedServer) awaitClients(l *Lab, m *Machine) {
 	l.Eventually("all clients are served", func() error {
 		plan := load.Plan{Kind: load.HTTP, Target: target, Sources: sources(0), Rate: 4 * rate, Count: addresses, Timeout: timeout}
 		run, err := load.Start(l.Wire.Clients[0].Namespace, plan)
-		l.must(err)
+		require.NoError(l.t, err)
 		records, err := run.Wait()
-		l.must(err)
+		require.NoError(l.t, err)
 		seen := Seen{Nodes: map[string]int{}}
 		seen.add(records, &seen.Failed)
 		return seen.ServedBy(m)

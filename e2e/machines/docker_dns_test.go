@@ -13,12 +13,13 @@ import (
 	"time"
 
 	"github.com/miekg/dns"
+	"github.com/stretchr/testify/require"
 )
 
 // serveSlowUpstream has the gateway answer each query after 3 s, and the machines' image forward slow.test to it.
 func (l *Lab) serveSlowUpstream() {
 	conn, err := l.Wire.Clients[0].ListenPacket("udp", Gateway+":53")
-	l.must(err)
+	require.NoError(l.t, err)
 	l.t.Cleanup(func() { conn.Close() })
 	answer := func(w dns.ResponseWriter, query *dns.Msg) {
 		l.Lasts(3 * time.Second)
@@ -140,7 +141,7 @@ func TestCommandsNameDockersProxy(t *testing.T) {
 			}
 		}
 	}
-	l.must(l.Wire.Clients[0].AddAddress(client6 + "/64"))
+	require.NoError(l.t, l.Wire.Clients[0].AddAddress(client6+"/64"))
 	m.Run("ip address add fd00:56::11/64 nodad dev " + Device)
 	m.Run("docker run -d --name dns -p 53:53/udp server")
 	has(m.Run("earshot init "+VIP+" udp/53"), "other containers on this node get no answer", "--network host")

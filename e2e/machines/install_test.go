@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"earshot/internal/devtools/release"
 	"earshot/internal/devtools/testenv"
@@ -134,13 +135,13 @@ func TestMakeInstall(t *testing.T) {
 	l := Start(t, Options{Nodes: 1, Suite: Debian13, Bare: true})
 	m := l.Nodes[0]
 	source, err := release.Root()
-	l.must(err)
+	require.NoError(l.t, err)
 	// The machine has no internet, so Go and the modules come from the host.
 	m.PowerOff()
 	m.Borrow(source, "/root/earshot")
 	for name, at := range map[string]string{"GOROOT": "/usr/local/go", "GOMODCACHE": "/root/go/pkg/mod", "GOCACHE": "/root/.cache/go-build"} {
 		dir, err := exec.Command("go", "env", name).Output()
-		l.must(err)
+		require.NoError(l.t, err)
 		m.Borrow(strings.TrimSpace(string(dir)), at)
 	}
 	m.Boot()

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"earshot/e2e/load"
 	"earshot/internal/shell"
@@ -151,17 +152,17 @@ type outageMeter struct {
 func startOutageMeter(l *Lab, to netip.Addr, from []netip.Addr) outageMeter {
 	l.t.Helper()
 	run, err := load.Start(l.Wire.Clients[1].Namespace, load.Plan{Kind: load.HTTP, Target: netip.AddrPortFrom(to, 80), Sources: from, Rate: 100, Timeout: timeout})
-	l.must(err)
-	l.must(run.Await(len(from), Patience))
+	require.NoError(l.t, err)
+	require.NoError(l.t, run.Await(len(from), Patience))
 	return outageMeter{l, to, run}
 }
 
 // report logs the longest time between two handshakes. It is a measurement, so it fails no test.
 func (m outageMeter) report(what string) {
 	m.l.t.Helper()
-	m.l.must(m.run.AwaitMore(addresses, Patience))
+	require.NoError(m.l.t, m.run.AwaitMore(addresses, Patience))
 	records, err := m.run.Stop()
-	m.l.must(err)
+	require.NoError(m.l.t, err)
 	var opened []time.Time
 	for _, r := range records {
 		if r.Failure == "" {
@@ -195,7 +196,7 @@ func thereAndBack(l *Lab, there, back func()) {
 	files := "cat $(find /etc/keepalived -type f | sort) | sha256sum"
 	before := l.Nodes[0].Run(files)
 	held := l.generate(0, load.Plan{Kind: load.KeepAlive, Rate: 4 * rate, Interval: 500 * time.Millisecond, Timeout: 30 * time.Second})
-	l.must(held.Await(2*addresses, Patience))
+	require.NoError(l.t, held.Await(2*addresses, Patience))
 	underLoad(l, "there", false, func() {
 		there()
 		l.AwaitShares()
@@ -204,7 +205,7 @@ func thereAndBack(l *Lab, there, back func()) {
 	})
 	underLoad(l, "back", false, back)
 	records, err := held.Stop()
-	l.must(err)
+	require.NoError(l.t, err)
 	if broken := records.Failed(); len(broken) > 0 {
 		l.t.Errorf("of the connections that were open before: %s", describe("broken", broken))
 	}

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"earshot/e2e/load"
 	"earshot/internal/devtools/guide"
@@ -190,7 +191,7 @@ func TestFromKeepalivedWithThreeNodesAndIPv6(t *testing.T) {
 	var from []netip.Addr
 	for i := range 24 {
 		from = append(from, netip.MustParseAddr(fmt.Sprintf("fd00:56::1:%x", i)))
-		l.must(l.Wire.Clients[1].AddAddress(from[i].String() + "/64"))
+		require.NoError(l.t, l.Wire.Clients[1].AddAddress(from[i].String()+"/64"))
 	}
 	l.Each(func(m *Machine) { m.Run("ip address add fd00:56::1" + m.Name[1:] + "/64 nodad dev " + Device) })
 	config := func(master6 *Machine) func(*Machine) string {
@@ -207,18 +208,18 @@ func TestFromKeepalivedWithThreeNodesAndIPv6(t *testing.T) {
 		master.Await("ip address | grep " + vip6.String())
 		plan := load.Plan{Kind: load.HTTP, Target: netip.AddrPortFrom(vip6, 80), Sources: from, Rate: rate, Timeout: timeout}
 		short, err := load.Start(l.Wire.Clients[1].Namespace, plan)
-		l.must(err)
+		require.NoError(l.t, err)
 		plan.Kind, plan.Interval, plan.Timeout = load.KeepAlive, 500*time.Millisecond, 30*time.Second
 		held, err := load.Start(l.Wire.Clients[1].Namespace, plan)
-		l.must(err)
-		l.must(held.Await(2*len(from), Patience))
+		require.NoError(l.t, err)
+		require.NoError(l.t, held.Await(2*len(from), Patience))
 		gaps := startOutageMeter(l, vip6, from)
 		f()
 		gaps.report(what)
 		nodes := map[string]int{}
 		for _, run := range []*load.Run{short, held} {
 			records, err := run.Stop()
-			l.must(err)
+			require.NoError(l.t, err)
 			for _, r := range records {
 				nodes[r.Node]++
 			}
@@ -253,8 +254,8 @@ func TestFromKeepalivedWithThreeNodesAndIPv6(t *testing.T) {
 			plan.Target = netip.AddrPortFrom(netip.MustParseAddr(address), 80)
 			plan.Sources = map[*Machine][]netip.Addr{n1: sources(1), n2: from}[late]
 			held, err := load.Start(l.Wire.Clients[1].Namespace, plan)
-			l.must(err)
-			l.must(held.Await(2*len(plan.Sources), Patience))
+			require.NoError(l.t, err)
+			require.NoError(l.t, held.Await(2*len(plan.Sources), Patience))
 			master := typeIn(n1, initFrom+" --nodes 3")
 			master.endAt("testing", ctrlC)
 			for _, s := range []terminalSession{typeIn(n2, master.line()), typeIn(n3, master.line()), master} {
@@ -263,7 +264,7 @@ func TestFromKeepalivedWithThreeNodesAndIPv6(t *testing.T) {
 			awaitAsBefore(l)
 			stalled := held.AwaitMore(len(plan.Sources), plan.Timeout)
 			records, err := held.Stop()
-			l.must(err)
+			require.NoError(l.t, err)
 			if broken := records.Failed(); len(broken) > 0 || stalled != nil {
 				t.Errorf("the clients of %s saw %s: %v", address, describe("broken", broken), stalled)
 			}

@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"earshot/internal/devtools/testenv"
 	"earshot/internal/shell"
@@ -83,9 +84,7 @@ func TestAnInterruptedMigrationLeavesKeepalivedServing(t *testing.T) {
 			master.endAt("testing", "while pgrep -x keepalived; do sleep 0.005; done; "+ctrlC) // it starts again at once
 			backup := typeIn(n2, master.line())
 			master.end(1)
-			if strings.Contains(backup.end(1), "is keepalived's again") {
-				t.Error("the backup has taken the address")
-			}
+			assert.NotContains(t, backup.end(1), "is keepalived's again", "the backup has taken the address")
 			awaitAsBefore(l)
 		})
 	})
@@ -250,7 +249,7 @@ func TestAMigrationTakesUnicastIfTheSwitchDoesNotFlood(t *testing.T) {
 	l := Start(t, Options{Nodes: 2})
 	n1, n2 := l.Nodes[0], l.Nodes[1]
 	for _, m := range l.Nodes {
-		l.must(m.Port.SetPort("multicast_flood", "0"))
+		require.NoError(l.t, m.Port.SetPort("multicast_flood", "0"))
 	}
 	startKeepalived(l, func(m *Machine) string {
 		peer := map[*Machine]*Machine{n1: n2, n2: n1}[m]

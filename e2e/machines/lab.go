@@ -9,6 +9,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/require"
+
 	"earshot/e2e/lab"
 )
 
@@ -64,10 +66,10 @@ func Start(t *testing.T, o Options) *Lab {
 		l.needDocker()
 	}
 	l.Logf("%d machines with %s, %s, DHCP %t", o.Nodes, l.Suite, l.Manager, l.DHCP)
-	l.must(l.Wire.Clients[0].AddAddress(Gateway + "/24"))
+	require.NoError(l.t, l.Wire.Clients[0].AddAddress(Gateway+"/24"))
 	for i, c := range l.Wire.Clients {
 		for _, source := range sources(i) {
-			l.must(c.AddAddress(source.String() + "/24"))
+			require.NoError(l.t, c.AddAddress(source.String()+"/24"))
 		}
 	}
 	for i := range o.Nodes {
@@ -87,13 +89,6 @@ func Start(t *testing.T, o Options) *Lab {
 		}
 	})
 	return l
-}
-
-func (l *Lab) must(err error) {
-	l.t.Helper()
-	if err != nil {
-		l.t.Fatal(err)
-	}
 }
 
 // Logf logs with the time of day, as the journals have it.

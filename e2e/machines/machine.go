@@ -14,6 +14,7 @@ import (
 	"sync/atomic"
 	"testing"
 
+	"github.com/stretchr/testify/require"
 	"golang.org/x/sys/unix"
 
 	"earshot/e2e/lab"
@@ -102,9 +103,7 @@ func (m *Machine) Run(command string) string {
 	m.t().Helper()
 	m.lab.Logf("%s# %s", m.Name, command)
 	out, err := m.Try(command)
-	if err != nil {
-		m.t().Fatal(err)
-	}
+	require.NoError(m.t(), err)
 	return out
 }
 

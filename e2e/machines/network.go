@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"strings"
 
+	"github.com/stretchr/testify/require"
+
 	"earshot/e2e/lab"
 )
 
@@ -64,7 +66,7 @@ func (l *Lab) serveDHCP() {
 		args = append(args, "--dhcp-host="+m.Port.MAC.String()+","+m.Addr)
 	}
 	_, err := l.Wire.Clients[0].Start(lab.Command{Path: "unshare", Args: args})
-	l.must(err)
+	require.NoError(l.t, err)
 }
 
 // Unplug takes the carrier away from the machine.

@@ -305,7 +305,7 @@ type fakeProvider struct {
 func startFakeProvider(t *testing.T, l *Lab, nodes []*Machine) *fakeProvider {
 	t.Helper()
 	router, err := l.Wire.AddRouter(1500)
-	l.must(err)
+	require.NoError(l.t, err)
 	ip := func(n *lab.Namespace, args ...string) error {
 		r, err := n.Run(t.Context(), lab.Command{Path: "ip", Args: args})
 		if err == nil && r.Code != 0 {
@@ -313,7 +313,7 @@ func startFakeProvider(t *testing.T, l *Lab, nodes []*Machine) *fakeProvider {
 		}
 		return err
 	}
-	l.must(ip(l.Wire.Clients[0].Namespace, "address", "del", router.Port.Addr.String()+"/24", "dev", Device)) // one of its sources
+	require.NoError(l.t, ip(l.Wire.Clients[0].Namespace, "address", "del", router.Port.Addr.String()+"/24", "dev", Device)) // one of its sources
 	p := &fakeProvider{Router: router}
 	server := httptest.NewUnstartedServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		for _, m := range nodes {
@@ -325,9 +325,9 @@ func startFakeProvider(t *testing.T, l *Lab, nodes []*Machine) *fakeProvider {
 		}
 		w.WriteHeader(http.StatusForbidden)
 	}))
-	l.must(server.Listener.Close())
+	require.NoError(l.t, server.Listener.Close())
 	server.Listener, err = router.Listen("tcp", ":443")
-	l.must(err)
+	require.NoError(l.t, err)
 	server.StartTLS()
 	t.Cleanup(server.Close)
 	for _, m := range nodes {

@@ -4,6 +4,8 @@ package machines
 
 import (
 	"testing"
+
+	"github.com/stretchr/testify/require"
 )
 
 // The switch runs spanning tree, so the port of a machine that boots forwards only after 6 s. By then its agent
@@ -12,8 +14,8 @@ func TestARebootBehindSpanningTree(t *testing.T) {
 	t.Parallel()
 	l := Start(t, Options{Nodes: 2})
 	l.Form(Joined)
-	l.must(l.Wire.Service.Set("forward_delay", "300")) // hundredths of a second, for each of two states
-	l.must(l.Wire.Service.Set("stp_state", "1"))
+	require.NoError(l.t, l.Wire.Service.Set("forward_delay", "300")) // hundredths of a second, for each of two states
+	require.NoError(l.t, l.Wire.Service.Set("stp_state", "1"))
 	for name, end := range map[string]func(*Machine){"a reboot": (*Machine).PowerOff, "the voter loses power": (*Machine).CutPower} {
 		l.Step(name, func(t *testing.T) {
 			l.restore()

@@ -10,6 +10,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/require"
+
 	"earshot/coordinator/api"
 	"earshot/internal/devtools/testenv"
 )
@@ -106,7 +108,7 @@ func (p nodePair) staysSilent(t *testing.T, m *Machine, client int) {
 func (p nodePair) split(voter, other *Machine) {
 	near, far := p.Wire.Clients[0].Port, p.Wire.Clients[1].Port
 	p.Logf("partition")
-	p.must(errors.Join(
+	require.NoError(p.t, errors.Join(
 		p.Wire.Sever(voter.Port, far), p.Wire.Sever(other.Port, near), p.Wire.Sever(near, far), p.Wire.Sever(voter.Port, other.Port),
 	))
 }
@@ -253,7 +255,7 @@ func TestTheNetworkOfTwoNodesFails(t *testing.T) {
 			p.Eventually("both serve the far side", func() error { return p.Probe(1).ServedBy(voter, other) })
 		})
 		p.step("the switch isolates the nodes for a while", func(_ *testing.T, voter, other *Machine) {
-			p.must(p.Wire.Sever(voter.Port, other.Port))
+			require.NoError(p.t, p.Wire.Sever(voter.Port, other.Port))
 			other.Await("earshot status --json | grep '\"survivor\"'")
 			p.restore()
 			p.AwaitServed()
@@ -264,9 +266,9 @@ func TestTheNetworkOfTwoNodesFails(t *testing.T) {
 // losesClients demands that a node gives up its buckets while the switch does not deliver the cluster MAC to it.
 func (p nodePair) losesClients(m, peer *Machine) {
 	clients := p.Load(Traffic{}) // their frames show which node is cut off
-	p.must(m.Port.SetPort("multicast_flood", "0"))
+	require.NoError(p.t, m.Port.SetPort("multicast_flood", "0"))
 	p.AwaitServed(peer)
-	p.must(m.Port.SetPort("multicast_flood", "1"))
+	require.NoError(p.t, m.Port.SetPort("multicast_flood", "1"))
 	clients.Stop()
 }
 
@@ -305,7 +307,7 @@ func TestTwoNodesThatFence(t *testing.T) {
 			p.staysSilent(t, other, 1)
 		})
 		p.step("the switch isolates the nodes", func(t *testing.T, voter, other *Machine) {
-			p.must(p.Wire.Sever(voter.Port, other.Port))
+			require.NoError(p.t, p.Wire.Sever(voter.Port, other.Port))
 			p.staysSilent(t, other, 0)
 			p.AwaitServed(voter)
 		})

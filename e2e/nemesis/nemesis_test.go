@@ -215,16 +215,14 @@ func TestOperatorFindsLoss(t *testing.T) {
 
 // Wrong options are refused. Without a seed, the tool chooses one.
 func TestOptions(t *testing.T) {
-	if _, err := parseOptions([]string{"-nodes", "1"}, io.Discard); err == nil {
-		t.Error("one node taken")
-	}
+	_, err := parseOptions([]string{"-nodes", "1"}, io.Discard)
+	assert.Error(t, err, "one node taken")
 	o, err := parseOptions([]string{"-minutes", "1"}, io.Discard)
 	if err != nil || o.faults != 0 || o.seed == 0 || o.bound() != 900*time.Millisecond {
 		t.Errorf("%+v, %v", o, err)
 	}
-	if _, err := choose(faults(3), "no such"); err == nil {
-		t.Error("unknown fault taken")
-	}
+	_, err = choose(faults(3), "no such")
+	assert.Error(t, err, "unknown fault taken")
 	if some, err := choose(faults(3), "leader"); err != nil || len(some) != 2 {
 		t.Errorf("%v, %v", some, err)
 	}

@@ -7,10 +7,11 @@ import (
 	"slices"
 	"syscall"
 	"testing"
-	"time"
 
 	"github.com/stretchr/testify/require"
 	"golang.org/x/sys/unix"
+
+	"earshot/internal/devtools/testenv"
 )
 
 func mustSucceed[T any](t *testing.T) func(T, error) T {
@@ -26,22 +27,13 @@ func mustSucceed[T any](t *testing.T) func(T, error) T {
 
 func portOf(a net.Addr) uint16 { return netip.MustParseAddrPort(a.String()).Port() }
 
-func await(t *testing.T, what string, done func() bool) {
-	t.Helper()
-	for deadline := time.Now().Add(time.Minute); !done(); time.Sleep(time.Millisecond) {
-		if time.Now().After(deadline) {
-			t.Fatal("not in time:", what)
-		}
-	}
-}
-
 func TestAKernelWithoutSockDiagListsTheSame(t *testing.T) {
 	for _, address := range []string{"127.0.0.1:0", "[::1]:0", ":0"} {
 		tcp, udp := mustSucceed[net.Listener](t)(net.Listen("tcp", address)), mustSucceed[net.PacketConn](t)(net.ListenPacket("udp", address))
 		for network, at := range map[string]net.Addr{"tcp": tcp.Addr(), "udp": udp.LocalAddr()} {
 			mustSucceed[int](t)(mustSucceed[net.Conn](t)(net.Dial(network, at.String())).Write([]byte("x")))
 			var want []Listener
-			await(t, "a client in the queue", func() bool {
+			testenv.Eventually(t, "a client in the queue", func() bool {
 				want = mustSucceed[[]Listener](t)(Listeners(network, portOf(at)))
 				return len(want) == 1 && want[0].Queued > 0
 			})
@@ -84,7 +76,7 @@ func TestConnectionReportsUnansweredData(t *testing.T) {
 	ln := mustSucceed[net.Listener](t)(net.Listen("tcp", ":0"))
 	becomes := func(what string, is func(Connection) bool) {
 		t.Helper()
-		await(t, what, func() (found bool) {
+		testenv.Eventually(t, what, func() (found bool) {
 			err := Query{States: Open | TimeWait, Port: portOf(ln.Addr()), Data: true}.Each(func(c Connection) { found = found || is(c) })
 			return mustSucceed[bool](t)(found, err)
 		})

@@ -10,6 +10,7 @@ import (
 	"github.com/google/nftables"
 	"github.com/google/nftables/expr"
 	"github.com/mdlayher/netlink"
+	"github.com/stretchr/testify/require"
 	"golang.org/x/sys/unix"
 )
 
@@ -22,9 +23,8 @@ func TestTheLibraryWritesKnownBytes(t *testing.T) {
 		c.AddRule(&nftables.Rule{Table: table, Chain: &nftables.Chain{Name: "c"}, Exprs: []expr.Any{&expr.Notrack{}}})
 		return nil, err
 	})
-	if err != nil || len(messages) != 2 {
-		t.Fatalf("%d messages, %v", len(messages), err)
-	}
+	require.NoError(t, err)
+	require.Len(t, messages, 2)
 	for i, want := range []struct {
 		kind         netlink.HeaderType
 		littleEndian string

@@ -11,6 +11,7 @@ import (
 
 	"github.com/google/nftables"
 	"github.com/google/nftables/expr"
+	"github.com/stretchr/testify/require"
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
 
@@ -32,17 +33,17 @@ func newTableFixture(t testing.TB) tableFixture {
 	f.Node.Do(func() {
 		// The kernel tracks flows only in namespaces that have a rule about them.
 		c, err := nftables.New()
-		nfttest.Must(t, err)
+		require.NoError(t, err)
 		table := c.AddTable(&nftables.Table{Name: "track", Family: nftables.TableFamilyINet})
 		chain := c.AddChain(&nftables.Chain{
 			Name: "track", Table: table, Type: nftables.ChainTypeFilter,
 			Hooknum: nftables.ChainHookPrerouting, Priority: nftables.ChainPriorityFilter,
 		})
 		c.AddRule(&nftables.Rule{Table: table, Chain: chain, Exprs: []expr.Any{&expr.Ct{Key: expr.CtKeySTATE, Register: 1}}})
-		nfttest.Must(t, c.Flush())
-		nfttest.Must(t, os.WriteFile("/proc/sys/net/netfilter/nf_conntrack_timestamp", []byte("1"), 0))
+		require.NoError(t, c.Flush())
+		require.NoError(t, os.WriteFile("/proc/sys/net/netfilter/nf_conntrack_timestamp", []byte("1"), 0))
 		links, err := netlink.NewHandle(unix.NETLINK_ROUTE)
-		nfttest.Must(t, err)
+		require.NoError(t, err)
 		t.Cleanup(links.Close)
 		f.table = New(ns, links)
 		t.Cleanup(f.table.Close)
@@ -55,7 +56,7 @@ func newTableFixture(t testing.TB) tableFixture {
 func (f tableFixture) connect(v6 bool) (c *net.TCPConn) {
 	f.Client.Do(func() {
 		d, err := net.DialTimeout("tcp", netip.AddrPortFrom(nfttest.NodeAddr(v6), 80).String(), 5*time.Second)
-		nfttest.Must(f.T, err)
+		require.NoError(f.T, err)
 		c = d.(*net.TCPConn)
 	})
 	f.T.Cleanup(func() { c.Close() })
@@ -65,7 +66,7 @@ func (f tableFixture) connect(v6 bool) (c *net.TCPConn) {
 // entries lists conntrack by this package.
 func (f tableFixture) entries() (all []entry, bodies [][]byte) {
 	f.T.Helper()
-	nfttest.Must(f.T, f.table.list(func(e entry, body []byte) {
+	require.NoError(f.T, f.table.list(func(e entry, body []byte) {
 		all, bodies = append(all, e), append(bodies, slices.Clone(body))
 	}))
 	return all, bodies
@@ -94,7 +95,7 @@ func (f tableFixture) listed() ([]string, time.Duration) {
 	f.Node.Do(func() {
 		for _, family := range []netlink.InetFamily{netlink.FAMILY_V4, netlink.FAMILY_V6} {
 			flows, err := netlink.ConntrackTableList(netlink.ConntrackTable, family)
-			nfttest.Must(f.T, err)
+			require.NoError(f.T, err)
 			for _, f := range flows {
 				e := entry{protocol: f.Forward.Protocol, original: tell(f.Forward), reply: tell(f.Reverse), left: time.Duration(f.TimeOut) * time.Second}
 				if info, ok := f.ProtoInfo.(*netlink.ProtoInfoTCP); ok {
@@ -119,8 +120,8 @@ func TestList(t *testing.T) {
 	for _, v6 := range []bool{false, true} {
 		for i := range 3 {
 			if c := f.connect(v6); i == 0 {
-				nfttest.Must(t, c.SetLinger(0)) // Close resets it
-				nfttest.Must(t, c.Close())
+				require.NoError(t, c.SetLinger(0)) // Close resets it
+				require.NoError(t, c.Close())
 			}
 		}
 		for i := range uint16(100) {

@@ -27,13 +27,13 @@ func TestHalfClosedConnectionsStopNoReset(t *testing.T) {
 	var listener net.Listener
 	var err error
 	f.Node.Do(func() { listener, err = net.Listen("tcp", at.String()) })
-	nfttest.Must(t, err)
+	require.NoError(t, err)
 	defer listener.Close()
 	connect := func() (client, server net.Conn) {
 		f.Client.Do(func() { client, err = net.Dial("tcp", at.String()) })
-		nfttest.Must(t, err)
+		require.NoError(t, err)
 		server, err = listener.Accept()
-		nfttest.Must(t, err)
+		require.NoError(t, err)
 		t.Cleanup(func() {
 			client.Close()
 			server.Close()
@@ -49,7 +49,7 @@ func TestHalfClosedConnectionsStopNoReset(t *testing.T) {
 	}
 	nfttest.Eventually(t, "the orphans", func() bool {
 		orphans, err := f.table.sockets(sockets.FinWait2)
-		nfttest.Must(t, err)
+		require.NoError(t, err)
 		return len(orphans) == each
 	})
 
@@ -64,7 +64,7 @@ func TestHalfClosedConnectionsStopNoReset(t *testing.T) {
 		t.Fatalf("%d of %d are reset: %v", ended, each, err)
 	}
 	for _, client := range idle {
-		nfttest.Must(t, client.SetReadDeadline(time.Now().Add(time.Minute)))
+		require.NoError(t, client.SetReadDeadline(time.Now().Add(time.Minute)))
 		_, err := client.Read(make([]byte, 1))
 		require.ErrorIs(t, err, unix.ECONNRESET, "a client gets no reset")
 	}
@@ -81,15 +81,15 @@ func TestOneResetEndsAndCountsTheConnectionsOfSeveralServices(t *testing.T) {
 		var listener net.Listener
 		var err error
 		f.Node.Do(func() { listener, err = net.Listen("tcp", at.String()) })
-		nfttest.Must(t, err)
+		require.NoError(t, err)
 		defer listener.Close()
 		for range i + 1 {
 			var client net.Conn
 			f.Client.Do(func() { client, err = net.Dial("tcp", at.String()) })
-			nfttest.Must(t, err)
+			require.NoError(t, err)
 			defer client.Close()
 			server, err := listener.Accept()
-			nfttest.Must(t, err)
+			require.NoError(t, err)
 			defer server.Close()
 		}
 	}

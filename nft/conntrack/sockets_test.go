@@ -5,6 +5,8 @@ import (
 	"net/netip"
 	"testing"
 
+	"github.com/stretchr/testify/require"
+
 	"earshot/internal/sockets"
 	"earshot/nft/nfttest"
 )
@@ -19,7 +21,7 @@ func TestSocketsOfBothFamilies(t *testing.T) {
 	}
 	nfttest.Eventually(t, "both connections", func() bool {
 		open, err := f.table.sockets(sockets.Open &^ sockets.HalfOpen)
-		nfttest.Must(t, err)
+		require.NoError(t, err)
 		found := 0
 		for _, s := range open {
 			if _, ours := want[tupleByID(s)]; !ours {

@@ -3,6 +3,8 @@ package conntrack
 import (
 	"testing"
 
+	"github.com/stretchr/testify/require"
+
 	"earshot/nft/nfttest"
 	"earshot/nft/spec"
 )
@@ -12,7 +14,7 @@ func TestTotalsFollowConnections(t *testing.T) {
 	f := newTableFixture(t)
 	totals := func() spec.FlowTotals {
 		now, err := f.table.Totals()
-		nfttest.Must(t, err)
+		require.NoError(t, err)
 		return now
 	}
 	for _, v6 := range []bool{false, true} {
@@ -22,8 +24,8 @@ func TestTotalsFollowConnections(t *testing.T) {
 			now := totals()
 			return now.Connections == before.Connections+1 && now.Tracked > before.Tracked
 		})
-		nfttest.Must(t, c.SetLinger(0)) // a reset: the server keeps no half of it
-		nfttest.Must(t, c.Close())
+		require.NoError(t, c.SetLinger(0)) // a reset: the server keeps no half of it
+		require.NoError(t, c.Close())
 		nfttest.Eventually(t, "a connection less", func() bool { return totals().Connections == before.Connections })
 	}
 }

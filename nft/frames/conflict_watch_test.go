@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"earshot/nft/nfttest"
 	"earshot/nft/spec"
@@ -36,7 +37,7 @@ func TestNodesAreNoConflict(t *testing.T) {
 		client := w.Client.Conn()
 		nfttest.Eventually(t, "the client heard once", func() bool {
 			for _, mac := range []net.HardwareAddr{vip.MAC, w.ClientMAC} {
-				nfttest.Must(t, announce(client, spec.Address{Addr: vip.Addr, Interface: "c1", MAC: mac}))
+				require.NoError(t, announce(client, spec.Address{Addr: vip.Addr, Interface: "c1", MAC: mac}))
 			}
 			watcher.mu.Lock()
 			defer watcher.mu.Unlock()

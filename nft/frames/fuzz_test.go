@@ -9,6 +9,7 @@ import (
 	"github.com/mdlayher/arp"
 	"github.com/mdlayher/ethernet"
 	"github.com/mdlayher/ndp"
+	"github.com/stretchr/testify/require"
 	"golang.org/x/sys/unix"
 
 	"earshot/nft/internal/rawsock"
@@ -29,14 +30,14 @@ func FuzzFrame(f *testing.F) {
 		}
 	}
 	reply, err := arp.NewPacket(arp.OperationReply, mac, addresses[0], ethernet.Broadcast, addresses[0])
-	nfttest.Must(f, err)
+	require.NoError(f, err)
 	payload, err := reply.MarshalBinary()
-	nfttest.Must(f, err)
+	require.NoError(f, err)
 	f.Add(append(ethernetHeader(unix.ETH_P_ARP), payload...))
 	payload, err = ndp.MarshalMessage(&ndp.NeighborAdvertisement{
 		TargetAddress: addresses[1], Options: []ndp.Option{&ndp.LinkLayerAddress{Direction: ndp.Target, Addr: mac}},
 	})
-	nfttest.Must(f, err)
+	require.NoError(f, err)
 	f.Add(append(ethernetHeader(unix.ETH_P_IPV6), rawsock.IPPacket(unix.IPPROTO_ICMPV6, addresses[1], addresses[1], payload)...))
 
 	f.Fuzz(func(t *testing.T, frame []byte) {

@@ -6,6 +6,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/require"
+
 	"earshot/nft/nfttest"
 	"earshot/nft/spec"
 )
@@ -28,10 +30,10 @@ func TestGreetings(t *testing.T) {
 		var heard []spec.Greeting
 		nfttest.Eventually(t, "a greeting", func() bool {
 			for _, bad := range []string{"", "n 2", "\x1b[2J", strings.Repeat("n", 64)} {
-				nfttest.Must(t, there.Greet([]spec.Service{service}, bad, id))
+				require.NoError(t, there.Greet([]spec.Service{service}, bad, id))
 			}
-			nfttest.Must(t, there.Greet([]spec.Service{service}, "n2", id))
-			nfttest.Must(t, there.SendGreeting([]spec.Service{service}, ranked))
+			require.NoError(t, there.Greet([]spec.Service{service}, "n2", id))
+			require.NoError(t, there.SendGreeting([]spec.Service{service}, ranked))
 			heard = append(heard, here.Greetings()...)
 			return slices.Contains(heard, want) && slices.Contains(heard, ranked)
 		})

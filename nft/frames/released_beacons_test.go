@@ -10,6 +10,7 @@ import (
 
 	"github.com/mdlayher/packet"
 	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 	"github.com/vishvananda/netlink"
 
 	"earshot/internal/devtools/beacontest"
@@ -23,9 +24,9 @@ func sampleNode(t *testing.T, s beacontest.Frame, mac net.HardwareAddr) (*Tester
 	nfttest.Veth(w.Node, "eth1", w.Client, "c1")
 	w.Node.Do(func() {
 		link, err := netlink.LinkByName("eth1")
-		nfttest.Must(t, err)
-		nfttest.Must(t, netlink.LinkSetHardwareAddr(link, mac))
-		nfttest.Must(t, netlink.LinkSetMTU(link, s.MTU))
+		require.NoError(t, err)
+		require.NoError(t, netlink.LinkSetHardwareAddr(link, mac))
+		require.NoError(t, netlink.LinkSetMTU(link, s.MTU))
 	})
 	w.Node.Address("eth1", netip.PrefixFrom(s.From, s.From.BitLen()-8).String())
 	wire, _ := w.RawOn(w.Client, "c1")
@@ -42,7 +43,7 @@ func sendSample(t *testing.T, tester *Tester, s beacontest.Frame) error {
 		service.Relay = spec.Relay{Unicast: true, Self: spec.NodeMAC(beacontest.MAC1), Peers: []spec.NodeMAC{spec.NodeMAC(beacontest.MAC2)}}
 	}
 	to, err := spec.Addresses([]spec.Service{service})
-	nfttest.Must(t, err)
+	require.NoError(t, err)
 	message := beacontest.Bytes(t, s.Message)
 	switch s.Kind {
 	case beacontest.FullBeacon:
@@ -61,7 +62,7 @@ func sendSample(t *testing.T, tester *Tester, s beacontest.Frame) error {
 
 // nextOwnFrame skips ARP and the like. It returns nil if no frame comes.
 func nextOwnFrame(t *testing.T, wire *packet.Conn) []byte {
-	nfttest.Must(t, wire.SetReadDeadline(time.Now().Add(50*time.Millisecond)))
+	require.NoError(t, wire.SetReadDeadline(time.Now().Add(50*time.Millisecond)))
 	frame := make([]byte, 2000)
 	for {
 		n, _, err := wire.ReadFrom(frame)

@@ -7,6 +7,7 @@ import (
 
 	"github.com/mdlayher/ethernet"
 	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
 
@@ -20,7 +21,7 @@ func remake(t *testing.T, node, client *nfttest.Namespace) {
 	t.Helper()
 	var err error
 	node.Do(func() { err = netlink.LinkDel(&netlink.Veth{LinkAttrs: netlink.LinkAttrs{Name: "eth1"}}) })
-	nfttest.Must(t, err)
+	require.NoError(t, err)
 	nfttest.Veth(node, "eth1", client, "c1")
 }
 
@@ -30,7 +31,7 @@ func TestATapEndsWithItsInterfaceWhoeverReadsFirst(t *testing.T) {
 	nfttest.Veth(node, "eth1", client, "c1")
 	taps := NewTaps(node.Conn())
 	one, err := taps.listen("eth1", unix.ETH_P_IP, forNetwork, tapFilter(false), func([]byte) {})
-	nfttest.Must(t, err)
+	require.NoError(t, err)
 	defer taps.close(one)
 	remake(t, node, client)
 	taps.drain()
@@ -57,16 +58,16 @@ func TestClientsAreHeardOnAnInterfaceThatWasMadeAgain(t *testing.T) {
 			defer tester.clients.close()
 			defer tester.Unwatch(a)
 			_, err := watch(tester)
-			nfttest.Must(t, err)
+			require.NoError(t, err)
 			remake(t, node, client)
 			sender, err := newProber(client.Conn(), spec.Address{Addr: vip, Interface: "c1"})
-			nfttest.Must(t, err)
+			require.NoError(t, err)
 			defer sender.conn.Close()
 			ping := rawsock.IPPacket(unix.IPPROTO_ICMP, nfttest.ClientAddr(false), vip, echoRequest(nfttest.ClientAddr(false), vip))
 			nfttest.Eventually(t, "a client is heard", func() bool {
 				_ = sender.send(a.MAC, ethernet.EtherTypeIPv4, ping) // the link may not be up yet
 				heard, err := watch(tester)
-				nfttest.Must(t, err)
+				require.NoError(t, err)
 				return heard
 			})
 		})

@@ -3,6 +3,8 @@ package frames
 import (
 	"strings"
 	"testing"
+
+	"github.com/stretchr/testify/assert"
 )
 
 func TestTestFrame(t *testing.T) {
@@ -19,7 +21,6 @@ func TestTestFrame(t *testing.T) {
 	}
 	bad := testFrame{kind: toCluster, nonce: 7, node: "n1"}.body()
 	bad[4+len(magic)+8] = 9
-	if _, err := parseBody(bad); err == nil {
-		t.Error("unknown kind taken")
-	}
+	_, err := parseBody(bad)
+	assert.Error(t, err, "unknown kind taken")
 }

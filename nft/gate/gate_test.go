@@ -27,7 +27,7 @@ func openGate(t testing.TB, services ...spec.Service) *gate {
 	t.Helper()
 	nfttest.NeedXDP(t)
 	g, err := newGate(services)
-	nfttest.Must(t, err)
+	require.NoError(t, err)
 	t.Cleanup(g.close)
 	return g
 }
@@ -98,7 +98,7 @@ func compareVerdicts(t *testing.T, mode hashmode.Mode, v6 bool, buckets int) {
 	g := openGate(t, services...)
 	hearing(g)
 	all, err := spec.ByAddress(services)
-	nfttest.Must(t, err)
+	require.NoError(t, err)
 	dropped := uint64(0)
 	for range frames {
 		p := nfttest.Packet{
@@ -128,7 +128,7 @@ func compareVerdicts(t *testing.T, mode hashmode.Mode, v6 bool, buckets int) {
 		}
 		for _, f := range p.Frames(make(net.HardwareAddr, 6), to) {
 			got, _, err := g.program.Test(f)
-			nfttest.Must(t, err)
+			require.NoError(t, err)
 			require.Equal(t, foreign, got == xdpDrop, "%+v to %s: dropped", p, to)
 		}
 		if foreign {
@@ -152,7 +152,7 @@ func TestBucketsOpenBeforeTheRulesAndCloseAfterThem(t *testing.T) {
 		for b := range hashmode.Bucket(before.Hash.Buckets) {
 			p := nfttest.TCPTo80(nfttest.ClientOf(false, before.Hash, b, 0), nfttest.SYN)
 			got, _, err := loaded.program.Test(p.Frames(make(net.HardwareAddr, 6), before.MAC)[0])
-			nfttest.Must(t, err)
+			require.NoError(t, err)
 			if got == xdpPass {
 				all.Add(b)
 			}
@@ -164,15 +164,15 @@ func TestBucketsOpenBeforeTheRulesAndCloseAfterThem(t *testing.T) {
 		assert.Equal(t, buckets, passing().String(), when)
 	}
 	assertPassing("before the first rules", "0-15")
-	nfttest.Must(t, g.Follow([]spec.Service{before}, func() error { return nil }))
+	require.NoError(t, g.Follow([]spec.Service{before}, func() error { return nil }))
 	assertPassing("after them", "1")
 	failed := errors.New("no rules")
 	assert.ErrorIs(t, g.Follow([]spec.Service{after}, func() error { assertPassing("while the rules change", "1-2"); return failed }), failed)
 	assertPassing("after a change that failed", "1-2")
-	nfttest.Must(t, g.Follow([]spec.Service{after}, func() error { return nil }))
+	require.NoError(t, g.Follow([]spec.Service{after}, func() error { return nil }))
 	assertPassing("after the change", "2")
 	after.Hash.Seed++
-	nfttest.Must(t, g.Follow([]spec.Service{after}, func() error { assertPassing("while another hash comes", "0-15"); return nil }))
+	require.NoError(t, g.Follow([]spec.Service{after}, func() error { assertPassing("while another hash comes", "0-15"); return nil }))
 	assertPassing("with another hash, until the gate fits", "0-15")
 }
 
@@ -183,14 +183,14 @@ func TestGateWithoutAgentOpens(t *testing.T) {
 	hearing(g)
 	frame := nfttest.TCPTo80(netip.MustParseAddrPort("10.0.0.1:1000"), nfttest.SYN).Frames(make(net.HardwareAddr, 6), s.MAC)[0]
 	var now unix.Timespec
-	nfttest.Must(t, unix.ClockGettime(unix.CLOCK_MONOTONIC, &now))
+	require.NoError(t, unix.ClockGettime(unix.CLOCK_MONOTONIC, &now))
 	for _, c := range []struct {
 		until int64
 		want  uint32
 	}{{until: now.Nano() + int64(patience), want: xdpDrop}, {until: now.Nano() - int64(time.Second), want: xdpPass}, {until: 0, want: xdpPass}} {
 		g.dropUntil(c.until)
 		got, _, err := g.program.Test(frame)
-		nfttest.Must(t, err)
+		require.NoError(t, err)
 		if got != c.want {
 			t.Errorf("%d ns after the time: action %d, want %d", now.Nano()-c.until, got, c.want)
 		}

@@ -6,6 +6,8 @@ import (
 	"net/netip"
 	"testing"
 
+	"github.com/stretchr/testify/require"
+
 	"earshot/hashmode"
 	"earshot/nft/nfttest"
 	"earshot/nft/spec"
@@ -27,7 +29,7 @@ func BenchmarkForeign(b *testing.B) {
 		}
 		b.Run(name, func(b *testing.B) {
 			action, took, err := g.program.Benchmark(frame, b.N, nil)
-			nfttest.Must(b, err)
+			require.NoError(b, err)
 			if action != xdpDrop {
 				b.Fatalf("action %d", action)
 			}

@@ -18,12 +18,11 @@ func TestIPv6Address(t *testing.T) {
 		s := open(w, 0)
 		putShared(t, s, true)
 		routes, err := s.links.RouteGet(nfttest.SharedIP(true).AsSlice())
-		nfttest.Must(t, err)
-		if len(routes) != 1 || routes[0].Type != unix.RTN_LOCAL {
-			t.Fatalf("routes %v", routes)
-		}
+		require.NoError(t, err)
+		require.Len(t, routes, 1)
+		require.Equal(t, unix.RTN_LOCAL, routes[0].Type)
 		all, err := s.list()
-		nfttest.Must(t, err)
+		require.NoError(t, err)
 		found := false
 		for _, a := range all {
 			if a.ip != nfttest.SharedIP(true) {

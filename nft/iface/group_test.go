@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
 
@@ -22,14 +23,14 @@ func onNode(t *testing.T, ips ...string) []spec.Address {
 		services = append(services, spec.Service{Name: ip, Address: addr, Interface: "eth1", MAC: spec.DefaultMAC(addr)})
 	}
 	all, err := spec.Addresses(services)
-	nfttest.Must(t, err)
+	require.NoError(t, err)
 	return all
 }
 
 // put gives the node some addresses and removes others that it has.
 func put(t *testing.T, s *Addresses, all []spec.Address) {
 	t.Helper()
-	nfttest.Must(t, s.Keep(all))
+	require.NoError(t, s.Keep(all))
 	if _, failed, err := s.Put(all); len(failed) > 0 || err != nil {
 		t.Fatalf("%v, %v", failed, err)
 	}
@@ -72,7 +73,7 @@ func TestLeftoverGroupMembershipIsReusedAndFlushed(t *testing.T) {
 			putShared(t, s, v6)
 			nfttest.Eventually(t, "the address is gone", func() bool {
 				present, err := s.Present()
-				nfttest.Must(t, err)
+				require.NoError(t, err)
 				return len(present) == 0
 			})
 			s = open(w, time.Minute)
@@ -82,7 +83,7 @@ func TestLeftoverGroupMembershipIsReusedAndFlushed(t *testing.T) {
 			}
 			addr := nfttest.SharedIP(v6)
 			_, err := s.Flush(map[netip.Addr]spec.Place{addr: {Interface: "eth1", MAC: spec.DefaultMAC(addr)}}, nil)
-			nfttest.Must(t, err)
+			require.NoError(t, err)
 			if w.IsMember(spec.DefaultMAC(addr)) || life(w, v6) > 0 {
 				t.Errorf("address again %v: Flush left the group or the address", again)
 			}
@@ -98,15 +99,15 @@ func TestAnAddressWithoutItsGroup(t *testing.T) {
 	addr := nfttest.SharedIP(false)
 	w.Node.Do(func() {
 		link, err := netlink.LinkByName("eth1")
-		nfttest.Must(t, err)
-		nfttest.Must(t, netlink.AddrAdd(link, &netlink.Addr{IPNet: host(addr), Scope: unix.RT_SCOPE_HOST, Label: "eth1:earshot"}))
+		require.NoError(t, err)
+		require.NoError(t, netlink.AddrAdd(link, &netlink.Addr{IPNet: host(addr), Scope: unix.RT_SCOPE_HOST, Label: "eth1:earshot"}))
 	})
 	all := onNode(t, addr.String())
 	if added, failed, err := s.Put(all); added != 0 || len(failed) > 0 || err != nil {
 		t.Fatalf("%d added, %v, %v", added, failed, err)
 	}
 	here, err := s.list()
-	nfttest.Must(t, err)
+	require.NoError(t, err)
 	var groups []netip.Addr
 	for _, a := range here {
 		if a.ip == addr {

@@ -26,9 +26,9 @@ func open(w *nfttest.World, lease time.Duration) *Addresses {
 	var s *Addresses
 	w.Node.Do(func() {
 		ns, err := conn.CurrentNamespace()
-		nfttest.Must(w.T, err)
+		require.NoError(w.T, err)
 		links, err := netlink.NewHandle(unix.NETLINK_ROUTE)
-		nfttest.Must(w.T, err)
+		require.NoError(w.T, err)
 		s = New(slog.New(slog.NewTextHandler(w.T.Output(), nil)), ns, links, lease)
 		w.T.Cleanup(func() { links.Close(); ns.Close() })
 	})
@@ -40,7 +40,7 @@ func putShared(t *testing.T, s *Addresses, v6 bool) {
 	t.Helper()
 	none := hashmode.Set{}
 	all, err := spec.Addresses([]spec.Service{nfttest.Web(v6, none, none, none)})
-	nfttest.Must(t, err)
+	require.NoError(t, err)
 	if added, failed, err := s.Put(all); added != 1 || len(failed) > 0 || err != nil {
 		t.Fatalf("%d added, %v, %v", added, failed, err)
 	}
@@ -50,7 +50,7 @@ func putShared(t *testing.T, s *Addresses, v6 bool) {
 func life(w *nfttest.World, v6 bool) (seconds int) {
 	w.Node.Do(func() {
 		all, err := netlink.AddrList(nil, unix.AF_UNSPEC)
-		nfttest.Must(w.T, err)
+		require.NoError(w.T, err)
 		for _, a := range all {
 			if a.IP.Equal(nfttest.SharedIP(v6).AsSlice()) {
 				seconds = a.ValidLft
@@ -102,9 +102,9 @@ func TestANewProcessRenewsTheAddressesThatItFinds(t *testing.T) {
 		putShared(t, open(w, 0), v6)
 		none := hashmode.Set{}
 		all, err := spec.Addresses([]spec.Service{nfttest.Web(v6, none, none, none)})
-		nfttest.Must(t, err)
+		require.NoError(t, err)
 		_, _, err = open(w, time.Hour).Put(all)
-		nfttest.Must(t, err)
+		require.NoError(t, err)
 		if left := life(w, v6); left < 3500 {
 			t.Errorf("it stays for %d s, as the last process left it", left)
 		}

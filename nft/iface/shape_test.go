@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
 
@@ -27,7 +28,7 @@ func eth1(w *nfttest.World) (link netlink.Link) {
 	w.Node.Do(func() {
 		var err error
 		link, err = netlink.LinkByName("eth1")
-		nfttest.Must(w.T, err)
+		require.NoError(w.T, err)
 	})
 	return link
 }
@@ -38,7 +39,7 @@ func assertAddresses(t *testing.T, w *nfttest.World, want string) {
 	link, got := eth1(w), ""
 	w.Node.Do(func() {
 		all, err := netlink.AddrList(link, netlink.FAMILY_V4)
-		nfttest.Must(t, err)
+		require.NoError(t, err)
 		for _, a := range all {
 			got += fmt.Sprintf("%s %s %s, ", a.IP, a.Label, netlink.Scope(a.Scope))
 		}
@@ -52,9 +53,9 @@ func assertNotSource(t *testing.T, w *nfttest.World) {
 	link := eth1(w)
 	w.Node.Do(func() {
 		to := &net.IPNet{IP: net.IP{203, 0, 113, 9}, Mask: net.CIDRMask(32, 32)}
-		nfttest.Must(t, netlink.RouteReplace(&netlink.Route{LinkIndex: link.Attrs().Index, Dst: to, Scope: netlink.SCOPE_LINK}))
+		require.NoError(t, netlink.RouteReplace(&netlink.Route{LinkIndex: link.Attrs().Index, Dst: to, Scope: netlink.SCOPE_LINK}))
 		routes, err := netlink.RouteGet(to.IP)
-		nfttest.Must(t, err)
+		require.NoError(t, err)
 		if routes[0].Src.Equal(nfttest.SharedIP(false).AsSlice()) {
 			t.Errorf("the node's own connections come from the virtual IP")
 		}
@@ -78,7 +79,7 @@ func TestVirtualIPIsASecondAddress(t *testing.T) {
 	eachMAC(t, func(t *testing.T, w *nfttest.World, all []spec.Address) {
 		s, link := open(w, 0), eth1(w)
 		own, err := netlink.ParseAddr(nfttest.NodeIP + "/24")
-		nfttest.Must(t, err)
+		require.NoError(t, err)
 		for _, step := range []struct {
 			changes []func(netlink.Link, *netlink.Addr) error
 			want    string
@@ -89,7 +90,7 @@ func TestVirtualIPIsASecondAddress(t *testing.T) {
 			{[]func(netlink.Link, *netlink.Addr) error{s.links.AddrAdd}, ownFirst},
 		} {
 			for _, change := range step.changes {
-				nfttest.Must(t, change(link, own))
+				require.NoError(t, change(link, own))
 			}
 			assert.Equal(t, step.changes != nil, s.outOfShape(link.Attrs().Index), "out of shape")
 			put(t, s, all)
@@ -99,7 +100,7 @@ func TestVirtualIPIsASecondAddress(t *testing.T) {
 			assert.False(t, s.outOfShape(link.Attrs().Index), "still out of shape")
 		}
 		_, err = open(w, 0).Flush(nil, nil) // without any record
-		nfttest.Must(t, err)
+		require.NoError(t, err)
 		assertAddresses(t, w, "192.168.56.11 eth1 universe, ")
 		if routes, _ := s.links.RouteGet(all[0].Addr.AsSlice()); len(routes) > 0 && routes[0].Type == unix.RTN_LOCAL {
 			t.Errorf("left behind: %v", routes)
@@ -119,7 +120,7 @@ func TestConversionLeavesNoGap(t *testing.T) {
 			parked = hostScope
 			released.Peer, released.Flags = host(group), unix.IFA_F_MCAUTOJOIN|unix.IFA_F_NOPREFIXROUTE
 		}
-		nfttest.Must(t, s.links.AddrAdd(link, released))
+		require.NoError(t, s.links.AddrAdd(link, released))
 		lost, believed := watchLocalRoute(t, w), followEvents(t, w)
 		for range 3 {
 			s = open(w, 0)
@@ -128,13 +129,13 @@ func TestConversionLeavesNoGap(t *testing.T) {
 			}
 			assertAddresses(t, w, ownFirst)
 			atStart := believed()
-			nfttest.Must(t, s.Park())
+			require.NoError(t, s.Park())
 			if atStop := believed(); !atStart || !atStop {
 				t.Errorf("by the kernel's events, the address is there after a start: %v, after a stop: %v", atStart, atStop)
 			}
 			assertAddresses(t, w, parked+"192.168.56.11 eth1 universe, ")
 			here, err := s.list()
-			nfttest.Must(t, err)
+			require.NoError(t, err)
 			if !slices.ContainsFunc(here, assigned.ofRelease) || group.IsValid() && !w.IsMember(all[0].MAC) {
 				t.Errorf("the previous release would not know the address, or its group is lost: %+v", here)
 			}
@@ -147,7 +148,7 @@ func TestConversionLeavesNoGap(t *testing.T) {
 func followEvents(t *testing.T, w *nfttest.World) (believed func() bool) {
 	t.Helper()
 	updates, done := make(chan netlink.AddrUpdate, 1000), make(chan struct{})
-	nfttest.Must(t, netlink.AddrSubscribeAt(w.Node.Handle, updates, done))
+	require.NoError(t, netlink.AddrSubscribeAt(w.Node.Handle, updates, done))
 	t.Cleanup(func() { close(done) })
 	there, marks := true, 0
 	return func() bool {
@@ -171,7 +172,7 @@ func followEvents(t *testing.T, w *nfttest.World) (believed func() bool) {
 func watchLocalRoute(t *testing.T, w *nfttest.World) (lost func() bool) {
 	t.Helper()
 	updates, done := make(chan netlink.RouteUpdate, 1000), make(chan struct{})
-	nfttest.Must(t, netlink.RouteSubscribeAt(w.Node.Handle, updates, done))
+	require.NoError(t, netlink.RouteSubscribeAt(w.Node.Handle, updates, done))
 	stop := sync.OnceFunc(func() { close(done) })
 	t.Cleanup(stop)
 	return func() bool {
@@ -195,7 +196,7 @@ func TestPutRemovesALeftoverStandIn(t *testing.T) {
 	t.Parallel()
 	eachMAC(t, func(t *testing.T, w *nfttest.World, all []spec.Address) {
 		s := open(w, 0)
-		nfttest.Must(t, s.assign4(s.request4(eth1(w).Attrs().Index, all[0].Addr, standInPeer(), unix.RT_SCOPE_HOST)))
+		require.NoError(t, s.assign4(s.request4(eth1(w).Attrs().Index, all[0].Addr, standInPeer(), unix.RT_SCOPE_HOST)))
 		lost := watchLocalRoute(t, w)
 		put(t, s, all)
 		assertAddresses(t, w, ownFirst)
@@ -210,7 +211,7 @@ func TestVirtualIPIsDeprecated(t *testing.T) {
 		s, link := open(w, 0), eth1(w)
 		shared := func() assigned {
 			here, err := s.list()
-			nfttest.Must(t, err)
+			require.NoError(t, err)
 			return copiesOf(all[0].Addr, here)[0]
 		}
 		assertDeprecated := func(when string, deprecated bool) {
@@ -225,7 +226,7 @@ func TestVirtualIPIsDeprecated(t *testing.T) {
 		// A released agent has renewed it, and was killed. The library cannot write the mark.
 		ip := exec.Command(testenv.Tool(t, "ip"), "address", "change", all[0].Addr.String(), "peer", cmp.Or(shared().peer(), all[0].Addr).String(),
 			"dev", link.Attrs().Name, "metric", "7440", "valid_lft", "60", "preferred_lft", "60")
-		w.Node.Do(func() { nfttest.Must(t, ip.Run()) })
+		w.Node.Do(func() { require.NoError(t, ip.Run()) })
 		assertDeprecated("left by a release", false)
 		put(t, open(w, 0), all)
 		assertDeprecated("taken over", true)

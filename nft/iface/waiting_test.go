@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
 
@@ -42,12 +43,12 @@ func eachSite(t *testing.T, test func(f addressesFixture, v6 bool)) {
 func (f addressesFixture) carrier(on bool) {
 	f.Client.Do(func() {
 		link, err := netlink.LinkByName("c1")
-		nfttest.Must(f.t, err)
+		require.NoError(f.t, err)
 		set := netlink.LinkSetDown
 		if on {
 			set = netlink.LinkSetUp
 		}
-		nfttest.Must(f.t, set(link))
+		require.NoError(f.t, set(link))
 	})
 	nfttest.Eventually(f.t, "the carrier", func() bool { return conn.HasCarrier(eth1(f.World).Attrs().RawFlags) == on })
 }
@@ -56,19 +57,19 @@ func (f addressesFixture) carrier(on bool) {
 func (f addressesFixture) unconfigure() {
 	for _, v6 := range []bool{false, true} {
 		routes, err := f.s.routesBy(f.link.Attrs().Index, v6)
-		nfttest.Must(f.t, err)
+		require.NoError(f.t, err)
 		for _, r := range routes {
 			if r.Gw != nil {
 				r.Flags = 0
-				nfttest.Must(f.t, f.s.links.RouteDel(&r))
+				require.NoError(f.t, f.s.links.RouteDel(&r))
 			}
 		}
 	}
 	all, err := f.s.list()
-	nfttest.Must(f.t, err)
+	require.NoError(f.t, err)
 	for _, a := range all {
 		if a.ofNode() {
-			nfttest.Must(f.t, f.s.links.AddrDel(f.link, &a.Addr))
+			require.NoError(f.t, f.s.links.AddrDel(f.link, &a.Addr))
 		}
 	}
 }
@@ -79,7 +80,7 @@ func (f addressesFixture) route(v6 bool) {
 	if v6 {
 		to = &net.IPNet{IP: net.ParseIP("fd56::"), Mask: net.CIDRMask(64, 128)}
 	}
-	nfttest.Must(f.t, f.s.links.RouteAdd(&netlink.Route{LinkIndex: f.link.Attrs().Index, Dst: to, Scope: netlink.SCOPE_LINK}))
+	require.NoError(f.t, f.s.links.RouteAdd(&netlink.Route{LinkIndex: f.link.Attrs().Index, Dst: to, Scope: netlink.SCOPE_LINK}))
 }
 
 // passTime makes the waits longer than a network manager gets.
@@ -95,10 +96,10 @@ func (f addressesFixture) passTime() {
 func (f addressesFixture) assertPut(when string, there bool, why error) {
 	f.t.Helper()
 	_, failed, err := f.s.Put(f.all)
-	nfttest.Must(f.t, err)
+	require.NoError(f.t, err)
 	f.s.renewAll()
 	all, err := f.s.list()
-	nfttest.Must(f.t, err)
+	require.NoError(f.t, err)
 	var ours []string
 	for _, a := range all {
 		if a.shared() {
@@ -159,9 +160,9 @@ func TestAStartBeforeTheCarrier(t *testing.T) {
 		assert.NotEmpty(f.t, f.s.Missing(), "the watch does not learn of the end of the wait")
 		f.passTime()
 		state := filepath.Join(f.s.managerDevices, strconv.Itoa(f.link.Attrs().Index))
-		nfttest.Must(f.t, os.WriteFile(state, []byte("[device]\nmanaged=true\n"), 0o600))
+		require.NoError(f.t, os.WriteFile(state, []byte("[device]\nmanaged=true\n"), 0o600))
 		f.assertPut("while NetworkManager has no profile", false, errManagerIdle)
-		nfttest.Must(f.t, os.WriteFile(state, []byte("[device]\nmanaged=true\nconnection-uuid=1\n"), 0o600))
+		require.NoError(f.t, os.WriteFile(state, []byte("[device]\nmanaged=true\nconnection-uuid=1\n"), 0o600))
 		f.assertPut("with a profile without addresses", true, nil)
 	})
 }
@@ -172,10 +173,10 @@ func TestRoutesOutlastTheAddress(t *testing.T) {
 		f.unconfigure()
 		f.route(v6)
 		gateway := &netlink.Route{LinkIndex: f.link.Attrs().Index, Gw: nfttest.ClientAddr(v6).AsSlice(), Table: 9}
-		nfttest.Must(f.t, f.s.links.RouteAdd(gateway))
+		require.NoError(f.t, f.s.links.RouteAdd(gateway))
 		list := func() string {
 			routes, err := f.s.routesBy(f.link.Attrs().Index, v6)
-			nfttest.Must(f.t, err)
+			require.NoError(f.t, err)
 			var all []string
 			for _, r := range routes {
 				if r.Protocol != unix.RTPROT_KERNEL {
@@ -190,7 +191,7 @@ func TestRoutesOutlastTheAddress(t *testing.T) {
 			func() error { _, err := open(f.World, 0).Flush(nil, nil); return err },
 		} {
 			f.assertPut("with routes", true, nil)
-			nfttest.Must(f.t, remove())
+			require.NoError(f.t, remove())
 			if after := list(); after != before || life(f.World, v6) > 0 {
 				f.t.Fatalf("routes before:\n%s\nafter:\n%s", before, after)
 			}

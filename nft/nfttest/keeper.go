@@ -5,6 +5,8 @@ import (
 	"sync"
 	"testing"
 
+	"github.com/stretchr/testify/require"
+
 	"earshot/hashmode"
 	"earshot/nft/spec"
 )
@@ -46,7 +48,7 @@ func (w *World) KeepWith(r QueueReader, pause chan struct{}) *Keeper {
 	case err := <-ended:
 		w.T.Fatal(err)
 	}
-	w.T.Cleanup(func() { Must(w.T, k.Stop()) })
+	w.T.Cleanup(func() { require.NoError(w.T, k.Stop()) })
 	return k
 }
 
@@ -82,7 +84,7 @@ func (k *Keeper) Decide(v spec.Verdict, packets ...spec.QueuedPacket) {
 	for _, p := range packets {
 		decisions = append(decisions, spec.Decision{ID: p.ID, Verdict: v})
 	}
-	Must(k.t, k.reader.Decide(decisions))
+	require.NoError(k.t, k.reader.Decide(decisions))
 }
 
 // Send sends a packet and says whether the kernel lets it pass, drops it or holds it for a verdict.

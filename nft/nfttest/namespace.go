@@ -14,6 +14,7 @@ import (
 
 	"github.com/google/nftables"
 	"github.com/google/nftables/expr"
+	"github.com/stretchr/testify/require"
 	"github.com/vishvananda/netlink"
 	"github.com/vishvananda/netns"
 	"golang.org/x/sys/unix"
@@ -141,9 +142,7 @@ func up(name string) error {
 func onThread(t testing.TB, f func() error) {
 	t.Helper()
 	runtime.LockOSThread()
-	if err := f(); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, f())
 	runtime.UnlockOSThread()
 }
 
@@ -174,7 +173,7 @@ func (n *Namespace) Net(file string) (text string) {
 	n.t.Helper()
 	n.Do(func() {
 		b, err := os.ReadFile("/proc/thread-self/net/" + file)
-		Must(n.t, err)
+		require.NoError(n.t, err)
 		text = string(b)
 	})
 	return text
@@ -186,28 +185,22 @@ func (n *Namespace) Conn() (ns *conn.Namespace) {
 	n.Do(func() {
 		var err error
 		ns, err = conn.CurrentNamespace()
-		Must(n.t, err)
+		require.NoError(n.t, err)
 	})
-	n.t.Cleanup(func() { Must(n.t, ns.Close()) })
+	n.t.Cleanup(func() { require.NoError(n.t, ns.Close()) })
 	return ns
 }
 
 // Veth connects two namespaces by a pair of interfaces, and sets both up.
 func Veth(a *Namespace, nameA string, b *Namespace, nameB string) {
 	a.t.Helper()
-	must := func(err error) {
-		a.t.Helper()
-		if err != nil {
-			a.t.Fatal(err)
-		}
-	}
 	a.Do(func() {
-		must(netlink.LinkAdd(&netlink.Veth{
+		require.NoError(a.t, netlink.LinkAdd(&netlink.Veth{
 			LinkAttrs: netlink.LinkAttrs{Name: nameA}, PeerName: nameB, PeerNamespace: netlink.NsFd(b.Handle),
 		}))
-		must(up(nameA))
+		require.NoError(a.t, up(nameA))
 	})
-	b.Do(func() { must(up(nameB)) })
+	b.Do(func() { require.NoError(a.t, up(nameB)) })
 }
 
 // Address gives an interface an address, such as 192.168.56.11/24.
@@ -215,19 +208,13 @@ func (n *Namespace) Address(ifname, cidr string) {
 	n.t.Helper()
 	n.Do(func() {
 		addr, err := netlink.ParseAddr(cidr)
-		if err != nil {
-			n.t.Fatal(err)
-		}
+		require.NoError(n.t, err)
 		link, err := netlink.LinkByName(ifname)
-		if err != nil {
-			n.t.Fatal(err)
-		}
+		require.NoError(n.t, err)
 		if addr.IP.To4() == nil {
 			addr.Flags = unix.IFA_F_NODAD // usable at once
 		}
-		if err := netlink.AddrAdd(link, addr); err != nil {
-			n.t.Fatal(err)
-		}
+		require.NoError(n.t, netlink.AddrAdd(link, addr))
 	})
 }
 
@@ -237,22 +224,16 @@ func Pin(t testing.TB) func() {
 	t.Helper()
 	runtime.LockOSThread()
 	var before, one unix.CPUSet
-	if err := unix.SchedGetaffinity(0, &before); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, unix.SchedGetaffinity(0, &before))
 	for cpu := range len(before) * 64 {
 		if before.IsSet(cpu) {
 			one.Set(cpu)
 			break
 		}
 	}
-	if err := unix.SchedSetaffinity(0, &one); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, unix.SchedSetaffinity(0, &one))
 	return func() {
-		if err := unix.SchedSetaffinity(0, &before); err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, unix.SchedSetaffinity(0, &before))
 		runtime.UnlockOSThread()
 	}
 }

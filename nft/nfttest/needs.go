@@ -10,6 +10,7 @@ import (
 
 	"github.com/cilium/ebpf"
 	"github.com/cilium/ebpf/asm"
+	"github.com/stretchr/testify/require"
 	"golang.org/x/sys/unix"
 
 	"earshot/internal/devtools/testenv"
@@ -33,10 +34,10 @@ func (n *Namespace) NFT(input string, args ...string) (out string, err error) {
 func HasLinux(t testing.TB, major, minor int) bool {
 	t.Helper()
 	var name unix.Utsname
-	Must(t, unix.Uname(&name))
+	require.NoError(t, unix.Uname(&name))
 	var x, y int
 	_, err := fmt.Sscanf(unix.ByteSliceToString(name.Release[:]), "%d.%d", &x, &y)
-	Must(t, err)
+	require.NoError(t, err)
 	return x > major || x == major && y >= minor
 }
 
@@ -53,7 +54,7 @@ func NeedLinux(t testing.TB, major, minor int, feature string) {
 func HasPacketRenewal(t testing.TB) bool {
 	t.Helper()
 	tick, err := conn.Jiffy()
-	Must(t, err)
+	require.NoError(t, err)
 	return HasLinux(t, 5, 16) && tick <= 4*time.Millisecond
 }
 
@@ -75,6 +76,6 @@ func NeedXDP(t testing.TB) {
 	if errors.Is(err, unix.EPERM) {
 		t.Skip("no privilege to load XDP programs:", err)
 	}
-	Must(t, err)
-	Must(t, p.Close())
+	require.NoError(t, err)
+	require.NoError(t, p.Close())
 }

@@ -6,6 +6,7 @@ import (
 	"net/netip"
 
 	"github.com/mdlayher/packet"
+	"github.com/stretchr/testify/require"
 )
 
 // Probe asks, from the client, which host has an address, and claims nothing: by ARP
@@ -28,7 +29,7 @@ func (w *World) Probe(a netip.Addr) {
 	}
 	conn, _ := w.Raw()
 	_, err := conn.WriteTo(frame, &packet.Addr{HardwareAddr: frame[:6]})
-	Must(w.T, err)
+	require.NoError(w.T, err)
 }
 
 // ClaimedMAC returns the MAC that a frame gives for an address, or nil.

@@ -10,6 +10,7 @@ import (
 	"github.com/google/nftables"
 	"github.com/google/nftables/expr"
 	"github.com/mdlayher/packet"
+	"github.com/stretchr/testify/require"
 	"golang.org/x/sys/unix"
 
 	"earshot/nft/spec"
@@ -29,9 +30,9 @@ func (w *World) RawOn(n *Namespace, ifname string) (*packet.Conn, *net.Interface
 	n.Do(func() {
 		var err error
 		ifi, err = net.InterfaceByName(ifname)
-		Must(w.T, err)
+		require.NoError(w.T, err)
 		conn, err = packet.Listen(ifi, packet.Raw, unix.ETH_P_ALL, nil)
-		Must(w.T, err)
+		require.NoError(w.T, err)
 	})
 	w.T.Cleanup(func() { conn.Close() })
 	return conn, ifi
@@ -51,7 +52,7 @@ func (w *World) Sender() func(Packet) {
 		}
 		for _, f := range p.Frames(w.ClientMAC, dst) {
 			_, err := conn.WriteTo(f, &packet.Addr{HardwareAddr: dst})
-			Must(w.T, err)
+			require.NoError(w.T, err)
 		}
 	}
 }
@@ -75,15 +76,15 @@ func (w *World) Observer() *Observer {
 	w.Node.Do(func() {
 		var err error
 		o.conn, err = nftables.New(nftables.AsLasting())
-		Must(w.T, err)
+		require.NoError(w.T, err)
 		o.conn.AddTable(o.table)
 		o.conn.AddChain(o.chain)
 		for _, a := range []netip.Addr{SharedIP(false), SharedIP(true), NodeAddr(false)} {
 			o.conn.AddRule(&nftables.Rule{Table: o.table, Chain: o.chain, Exprs: CountTo(a)})
 		}
-		Must(w.T, o.conn.Flush())
+		require.NoError(w.T, o.conn.Flush())
 	})
-	w.T.Cleanup(func() { Must(w.T, o.conn.CloseLasting()) })
+	w.T.Cleanup(func() { require.NoError(w.T, o.conn.CloseLasting()) })
 	return o
 }
 
@@ -112,7 +113,7 @@ func Equal(data ...byte) expr.Any { return &expr.Cmp{Op: expr.CmpOpEq, Register:
 func (o *Observer) Counters() (toShared, toNode uint64) {
 	o.t.Helper()
 	rules, err := o.conn.GetRules(o.table, o.chain)
-	Must(o.t, err)
+	require.NoError(o.t, err)
 	packets := func(r *nftables.Rule) uint64 {
 		for _, e := range r.Exprs {
 			if c, ok := e.(*expr.Counter); ok {
@@ -199,10 +200,10 @@ func (w *World) HalfOpen(o *Observer, from netip.AddrPort) Packet {
 		ip, protocol = 40, 6
 	}
 	buf := make([]byte, 2000)
-	Must(w.T, conn.SetReadDeadline(time.Now().Add(5*time.Second)))
+	require.NoError(w.T, conn.SetReadDeadline(time.Now().Add(5*time.Second)))
 	for {
 		n, _, err := conn.ReadFrom(buf)
-		Must(w.T, err)
+		require.NoError(w.T, err)
 		f := buf[:n]
 		if n < eth+ip+20 || f[eth+protocol] != TCP || f[eth+ip+13] != SYN|ACK || binary.BigEndian.Uint16(f[eth+ip+2:]) != from.Port() {
 			continue
@@ -218,9 +219,9 @@ func (w *World) Serve() {
 	w.T.Helper()
 	w.Node.Do(func() {
 		l, err := net.Listen("tcp", ":80") // both families
-		Must(w.T, err)
+		require.NoError(w.T, err)
 		u, err := net.ListenPacket("udp", ":80")
-		Must(w.T, err)
+		require.NoError(w.T, err)
 		w.T.Cleanup(func() { l.Close(); u.Close() })
 		go func() {
 			for {

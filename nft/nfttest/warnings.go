@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/require"
 	"golang.org/x/sys/unix"
 )
 
@@ -16,9 +17,7 @@ func KernelWarnings(t testing.TB) func() string {
 	t.Helper()
 	tainted := func() string {
 		text, err := os.ReadFile("/proc/sys/kernel/tainted")
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, err)
 		return string(text)
 	}
 	before := tainted()

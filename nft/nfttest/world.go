@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/require"
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
 
@@ -69,15 +70,15 @@ func NewWorld(t testing.TB) *World {
 	w.NodeMAC = w.MAC(w.Node, "eth1")
 	w.Node.Do(func() {
 		link, err := netlink.LinkByName("eth1")
-		Must(t, err)
+		require.NoError(t, err)
 		for _, ip := range []string{ClientIP, ClientIP6} {
-			Must(t, netlink.NeighAdd(&netlink.Neigh{LinkIndex: link.Attrs().Index, IP: net.ParseIP(ip), HardwareAddr: w.ClientMAC, State: netlink.NUD_PERMANENT}))
-			Must(t, netlink.RouteAdd(&netlink.Route{LinkIndex: link.Attrs().Index, Gw: net.ParseIP(ip)}))
+			require.NoError(t, netlink.NeighAdd(&netlink.Neigh{LinkIndex: link.Attrs().Index, IP: net.ParseIP(ip), HardwareAddr: w.ClientMAC, State: netlink.NUD_PERMANENT}))
+			require.NoError(t, netlink.RouteAdd(&netlink.Route{LinkIndex: link.Attrs().Index, Gw: net.ParseIP(ip)}))
 		}
 	})
 	w.Client.Do(func() {
 		// Without it the client tells the node that it has no route to the hosts behind it.
-		Must(t, netlink.RouteAdd(&netlink.Route{Dst: &net.IPNet{IP: net.IPv6zero, Mask: net.CIDRMask(0, 128)}, Type: unix.RTN_BLACKHOLE}))
+		require.NoError(t, netlink.RouteAdd(&netlink.Route{Dst: &net.IPNet{IP: net.IPv6zero, Mask: net.CIDRMask(0, 128)}, Type: unix.RTN_BLACKHOLE}))
 	})
 	return w
 }
@@ -100,7 +101,7 @@ func (w *World) Share() {
 func (w *World) MAC(n *Namespace, ifname string) (mac net.HardwareAddr) {
 	n.Do(func() {
 		ifi, err := net.InterfaceByName(ifname)
-		Must(w.T, err)
+		require.NoError(w.T, err)
 		mac = ifi.HardwareAddr
 	})
 	return mac
@@ -122,8 +123,8 @@ func (w *World) IsMember(mac net.HardwareAddr) bool {
 func (w *World) Believe(a netip.Addr, mac net.HardwareAddr) {
 	w.Client.Do(func() {
 		link, err := netlink.LinkByName("c1")
-		Must(w.T, err)
-		Must(w.T, netlink.NeighSet(&netlink.Neigh{LinkIndex: link.Attrs().Index, IP: a.AsSlice(), HardwareAddr: mac, State: netlink.NUD_REACHABLE}))
+		require.NoError(w.T, err)
+		require.NoError(w.T, netlink.NeighSet(&netlink.Neigh{LinkIndex: link.Attrs().Index, IP: a.AsSlice(), HardwareAddr: mac, State: netlink.NUD_REACHABLE}))
 	})
 }
 
@@ -144,14 +145,6 @@ func (w *World) List() string {
 		w.T.Fatalf("nft list ruleset: %v\n%s", err, out)
 	}
 	return out
-}
-
-// Must ends the test on an error.
-func Must(t testing.TB, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
 }
 
 // Eventually polls until f holds, for a minute at most: the machine may be busy.

@@ -38,11 +38,11 @@ func newQueueFixture(w *nfttest.World) queueFixture {
 	f := queueFixture{t: w.T}
 	w.Node.Do(func() {
 		ns, err := conn.CurrentNamespace()
-		nfttest.Must(w.T, err)
+		require.NoError(w.T, err)
 		links, err := netlink.NewHandle(unix.NETLINK_ROUTE)
-		nfttest.Must(w.T, err)
+		require.NoError(w.T, err)
 		tables, err := rules.New(slog.New(slog.NewTextHandler(w.T.Output(), nil)), ns, 300*time.Millisecond, Served(ns))
-		nfttest.Must(w.T, err)
+		require.NoError(w.T, err)
 		f.flows = conntrack.New(ns, links)
 		f.Queue = New(ns, tables, f.flows, time.Minute) // more than a test takes on a busy machine
 		w.T.Cleanup(func() { f.flows.Close(); tables.Close(); links.Close(); ns.Close() })
@@ -59,14 +59,14 @@ func (f queueFixture) ReadQueue(ctx context.Context, ready func(), take func([]s
 func (f queueFixture) apply(index uint64, services ...spec.Service) {
 	f.t.Helper()
 	rs := nfttest.WithQueue(index, services...)
-	nfttest.Must(f.t, f.Follow(rs, func() error { return f.write(rs) }))
-	nfttest.Must(f.t, f.KeepQueueing())
-	nfttest.Must(f.t, f.tables.Lease(time.Now().Add(time.Hour)))
+	require.NoError(f.t, f.Follow(rs, func() error { return f.write(rs) }))
+	require.NoError(f.t, f.KeepQueueing())
+	require.NoError(f.t, f.tables.Lease(time.Now().Add(time.Hour)))
 }
 
 func (f queueFixture) write(rs spec.Ruleset) error {
 	_, err := f.tables.Read()
-	nfttest.Must(f.t, err)
+	require.NoError(f.t, err)
 	_, _, err = f.tables.Write(rs, nil, nil)
 	return err
 }
@@ -87,7 +87,7 @@ func TestQueueTaken(t *testing.T) {
 		require.ErrorIs(t, err, errTaken)
 	}
 	require.ErrorIs(t, first.Read(t.Context(), func() { t.Error("ready") }, func([]spec.QueuedPacket) {}), errRunning)
-	nfttest.Must(t, k.Stop())
+	require.NoError(t, k.Stop())
 	w.Keep(second)
 }
 
@@ -104,9 +104,9 @@ func TestQueueOfAnotherProgram(t *testing.T) {
 		nothing := func(when string) {
 			t.Helper()
 			s, err := bind(other.ns, spec.QueueNumber, other.limits)
-			nfttest.Must(t, err)
-			defer func() { nfttest.Must(t, s.Close()) }()
-			nfttest.Must(t, s.receive(func(packet) {})) // the answer to the binding
+			require.NoError(t, err)
+			defer func() { require.NoError(t, s.Close()) }()
+			require.NoError(t, s.receive(func(packet) {})) // the answer to the binding
 			require.ErrorIs(t, f.Read(t.Context(), func() { t.Error("ready") }, func([]spec.QueuedPacket) {}), errTaken)
 			for _, p := range []nfttest.Packet{datagram, nfttest.TCPTo80(datagram.From, nfttest.SYN)} {
 				o.Passed(p)
@@ -119,7 +119,7 @@ func TestQueueOfAnotherProgram(t *testing.T) {
 		k := w.Keep(f)
 		_, held := k.Send(o, datagram)
 		k.Decide(spec.Drop, held...)
-		nfttest.Must(t, k.Stop())
+		require.NoError(t, k.Stop())
 		nothing("after us")
 		// It is the same with new rules, and our own program then gets packets.
 		for _, ours := range []bool{false, true} {
@@ -128,9 +128,9 @@ func TestQueueOfAnotherProgram(t *testing.T) {
 			}
 			w.Node.Do(func() {
 				c, err := nftables.New()
-				nfttest.Must(t, err)
+				require.NoError(t, err)
 				c.DelTable(&nftables.Table{Name: rules.TableName, Family: nftables.TableFamilyINet})
-				nfttest.Must(t, c.Flush())
+				require.NoError(t, c.Flush())
 			})
 			f.tables.Resync()
 			f.apply(2, take)
@@ -189,7 +189,7 @@ func TestPassBesideRelease(t *testing.T) {
 	_, held := k.Send(o, nfttest.TCPTo80(clientOf(false, 5, 0).From, nfttest.SYN))
 	require.Len(t, held, 1, "not queued")
 	rs := nfttest.WithQueue(2, nfttest.InState(false, "drain", 5))
-	nfttest.Must(t, f.Follow(rs, func() error {
+	require.NoError(t, f.Follow(rs, func() error {
 		k.Decide(spec.Pass, held...)
 		return f.write(rs)
 	}))
@@ -232,7 +232,7 @@ func TestQueuedPacketsAreAsTheKernelSeesThem(t *testing.T) {
 		f.apply(1, s)
 		k, o := w.Keep(f), w.Observer()
 		all, err := spec.Addresses([]spec.Service{s})
-		nfttest.Must(t, err)
+		require.NoError(t, err)
 		tracked, held := map[uint8]int{}, map[uint8]int{}
 		rapid.Check(t, func(rt *rapid.T) {
 			packet := drawPacket(rt, v6)
@@ -255,7 +255,7 @@ func TestQueuedPacketsAreAsTheKernelSeesThem(t *testing.T) {
 			k.Decide(spec.Pass, waiting...)
 			held[packet.Protocol]++
 			known, err := f.flows.Has([]spec.Flow{waiting[0].Flow})
-			nfttest.Must(t, err)
+			require.NoError(t, err)
 			if known[0] {
 				tracked[packet.Protocol]++
 			} else if slices.Contains([]uint8{nfttest.UDP, nfttest.SCTP, nfttest.ESP, nfttest.GRE, nfttest.ICMP, nfttest.ICMP6, 253}, packet.Protocol) {

@@ -3,6 +3,7 @@ package queue
 import (
 	"testing"
 
+	"github.com/stretchr/testify/require"
 	"golang.org/x/sys/unix"
 
 	"earshot/nft/nfttest"
@@ -14,23 +15,23 @@ func TestACopyOfTheSocketKeepsNoQueue(t *testing.T) {
 	holdCopy := func(t *testing.T, fd uintptr) {
 		t.Helper()
 		copied, err := unix.FcntlInt(fd, unix.F_DUPFD_CLOEXEC, 0)
-		nfttest.Must(t, err)
-		t.Cleanup(func() { nfttest.Must(t, unix.Close(copied)) })
+		require.NoError(t, err)
+		t.Cleanup(func() { require.NoError(t, unix.Close(copied)) })
 	}
 	t.Run("queued", func(t *testing.T) {
 		w := nfttest.NewWorld(t)
 		f := newQueueFixture(w)
 		k := w.Keep(f)
-		nfttest.Must(t, f.socket.Raw().Control(func(fd uintptr) { holdCopy(t, fd) }))
-		nfttest.Must(t, k.Stop())
+		require.NoError(t, f.socket.Raw().Control(func(fd uintptr) { holdCopy(t, fd) }))
+		require.NoError(t, k.Stop())
 		w.Keep(f)
 	})
 	t.Run("kept", func(t *testing.T) {
 		kept := newQueueFixture(nfttest.NewWorld(t)).Kept()
 		defer kept.Close()
-		nfttest.Must(t, kept.Open(100))
+		require.NoError(t, kept.Open(100))
 		holdCopy(t, uintptr(kept.fd))
 		kept.Close()
-		nfttest.Must(t, kept.Open(100))
+		require.NoError(t, kept.Open(100))
 	})
 }

@@ -14,6 +14,7 @@ import (
 	"github.com/google/nftables/expr"
 	"github.com/mdlayher/packet"
 	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
 
@@ -37,7 +38,7 @@ func TestOneProcessor(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "online")
 	assert.True(t, oneProcessor(file), "without the kernel's list, membarrier is trusted")
 	for online, one := range map[string]bool{"0\n": true, "0-1\n": false, "0,2\n": false} {
-		nfttest.Must(t, os.WriteFile(file, []byte(online), 0o600))
+		require.NoError(t, os.WriteFile(file, []byte(online), 0o600))
 		if oneProcessor(file) != one {
 			t.Errorf("online %q: one processor is %v", online, !one)
 		}
@@ -56,7 +57,7 @@ func barrierHolds(t *testing.T, barrier func(*Tables) error) {
 	s := ownAll()
 	s.Own, s.Hash.Buckets = hashmode.Range(0, 1023), 1024
 	write(t, tables, nfttest.WithQueue(1, s))
-	nfttest.Must(t, tables.Lease(time.Now().Add(time.Hour)))
+	require.NoError(t, tables.Lease(time.Now().Add(time.Hour)))
 	clients := clientsByBucket(s.Hash, 1024/rounds, rounds, perRound*senders)
 	conns := []*packet.Conn{}
 	for range senders {
@@ -89,8 +90,8 @@ func barrierHolds(t *testing.T, barrier func(*Tables) error) {
 		nfttest.Eventually(t, "packets of the round", func() bool { return sent[0][r].Load() > last && sent[1][r].Load() > last })
 		given := hashmode.Range(0, hashmode.Bucket((r+1)*(1024/rounds)-1))
 		s.Own, s.Draining = hashmode.Range(0, 1023).Minus(given), given
-		nfttest.Must(t, tables.Update(nfttest.WithQueue(uint64(r+2), s)))
-		nfttest.Must(t, barrier(tables))
+		require.NoError(t, tables.Update(nfttest.WithQueue(uint64(r+2), s)))
+		require.NoError(t, barrier(tables))
 		var flows []spec.Flow
 		for i := range senders {
 			n := int(sent[i][r].Load())
@@ -99,7 +100,7 @@ func barrierHolds(t *testing.T, barrier func(*Tables) error) {
 			}
 		}
 		known, err := flowsOf.Has(flows)
-		nfttest.Must(t, err)
+		require.NoError(t, err)
 		for i, yes := range known {
 			if !yes {
 				denied = append(denied, flows[i])
@@ -109,7 +110,7 @@ func barrierHolds(t *testing.T, barrier func(*Tables) error) {
 	}
 	sending.Wait()
 	known, err := flowsOf.Has(denied)
-	nfttest.Must(t, err)
+	require.NoError(t, err)
 	late := 0
 	for _, yes := range known {
 		if yes {
@@ -132,14 +133,14 @@ func delay(w *nfttest.World) {
 		&expr.Hash{SourceRegister: 1, DestRegister: 1, Length: 8, Modulus: 16, Seed: 1, Type: expr.HashTypeJenkins})
 	w.Node.Do(func() {
 		c, err := nftables.New()
-		nfttest.Must(w.T, err)
+		require.NoError(w.T, err)
 		c.AddTable(table)
 		c.AddChain(input)
 		for range 150 {
 			for range 100 { // more do not fit into a message
 				c.AddRule(&nftables.Rule{Table: table, Chain: input, Exprs: slow})
 			}
-			nfttest.Must(w.T, c.Flush())
+			require.NoError(w.T, c.Flush())
 		}
 	})
 }
@@ -165,9 +166,9 @@ func clientsByBucket(spec hashmode.Spec, perGroup, groups, each int) [][]netip.A
 func flowTable(w *nfttest.World) (flows *conntrack.Table) {
 	w.Node.Do(func() {
 		ns, err := conn.CurrentNamespace()
-		nfttest.Must(w.T, err)
+		require.NoError(w.T, err)
 		links, err := netlink.NewHandle(unix.NETLINK_ROUTE)
-		nfttest.Must(w.T, err)
+		require.NoError(w.T, err)
 		flows = conntrack.New(ns, links)
 		w.T.Cleanup(func() { flows.Close(); links.Close(); ns.Close() })
 	})

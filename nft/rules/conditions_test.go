@@ -6,8 +6,8 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
-	"earshot/nft/nfttest"
 	"earshot/nft/spec"
 )
 
@@ -15,7 +15,7 @@ import (
 
 func addressOf(t *testing.T, s spec.Service) spec.Address {
 	all, err := spec.Addresses([]spec.Service{s})
-	nfttest.Must(t, err)
+	require.NoError(t, err)
 	return all[0]
 }
 
@@ -72,7 +72,7 @@ func TestContentsFillOnlyTheSetsThatAServiceUsesI1(t *testing.T) {
 func TestTheBucketIsLookedUpBeforeTheLeaseP21(t *testing.T) {
 	s := ownAll()
 	tables, err := render(spec.Ruleset{Services: []spec.Service{s}}, environment{})
-	nfttest.Must(t, err)
+	require.NoError(t, err)
 	firstRule := func(in table, name string) string {
 		i := slices.IndexFunc(in.chains, func(c chain) bool { return c.name == name })
 		return in.chains[i].rules[0].text()

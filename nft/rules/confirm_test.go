@@ -27,7 +27,7 @@ func TestFeaturesDoNotDependOnTheRelease(t *testing.T) {
 		defer unix.RawSyscall(unix.SYS_PERSONALITY, was, 0, 0) //nolint:errcheck // it has just worked
 		require.False(t, release(3, 0), "the kernel tells its real release")
 		got, err := New(slog.New(slog.DiscardHandler), ns, 300*time.Millisecond, true)
-		nfttest.Must(t, err)
+		require.NoError(t, err)
 		defer got.Close()
 		if got.can != want.can || !got.can.reject || !got.can.count || (got.noPacketRenewal == nil) != (want.noPacketRenewal == nil) {
 			t.Errorf("features %+v, %v; want %+v, %v", got.can, got.noPacketRenewal, want.can, want.noPacketRenewal)

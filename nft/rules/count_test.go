@@ -21,7 +21,7 @@ func TestEveryCountHasAReason(t *testing.T) {
 	uninteresting := regexp.MustCompile(`^(renewal: .*|a peer announces .*|other interface|the server here fails its check|(traffic|connections) (to|from) .*|.* entry.*|an agent looks for strangers|no address to ask from|a test handshake .*)$`)
 	for name, rs := range examples() {
 		tables, err := render(rs, environment{queue: spec.QueueTarget, egress: true, renewals: renewalLengths(time.Second)})
-		nfttest.Must(t, err)
+		require.NoError(t, err)
 		for _, table := range tables {
 			for _, ch := range table.chains {
 				for _, r := range ch.rules {
@@ -68,7 +68,7 @@ func TestCountersAreThoseOfAllRules(t *testing.T) {
 		write(t, tables, rs)
 		o.Passed(foreign)
 		k, err := tables.readKernel(kernel{})
-		nfttest.Must(t, err)
+		require.NoError(t, err)
 		want := map[ruleID]count{}
 		for family, table := range k.tables {
 			for chain, c := range table.chains {
@@ -81,7 +81,7 @@ func TestCountersAreThoseOfAllRules(t *testing.T) {
 			}
 		}
 		got, err := countsOfRules(tables.packets.rules)
-		nfttest.Must(t, err)
+		require.NoError(t, err)
 		if !maps.Equal(got, want) {
 			t.Errorf("%s: read %v, want %v", name, got, want)
 		}

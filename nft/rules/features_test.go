@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"earshot/nft/nfttest"
 	"earshot/nft/spec"
@@ -90,7 +91,7 @@ func TestKernelWithoutQueue(t *testing.T) {
 	write(t, tables, rs)
 	tables.Resync()
 	assert.False(t, write(t, tables, rs), "the kernel does not have what was written")
-	nfttest.Must(t, tables.Lease(time.Now().Add(time.Hour)))
+	require.NoError(t, tables.Lease(time.Now().Add(time.Hour)))
 	o := w.Observer()
 	client := nfttest.ClientOf(false, ownAll().Hash, 5, 0)
 	if o.Passed(nfttest.UDPTo(client, 80))+o.Passed(nfttest.TCPTo80(client, nfttest.SYN)) != 0 {
@@ -123,8 +124,8 @@ func TestMoreFlowsOfOtherNodesThanFit(t *testing.T) {
 			client := netip.AddrPortFrom(nfttest.Remote(false, from+i), 3000)
 			flows = append(flows, nfttest.UDPTo(client, 80).Flow())
 		}
-		nfttest.Must(t, tables.AddPeerFlows(flows))
+		require.NoError(t, tables.AddPeerFlows(flows))
 	}
-	nfttest.Must(t, tables.ForgetPeerFlows())
-	nfttest.Must(t, tables.AddPeerFlows([]spec.Flow{nfttest.UDPTo(nfttest.ClientOf(false, ownAll().Hash, 5, 0), 80).Flow()}))
+	require.NoError(t, tables.ForgetPeerFlows())
+	require.NoError(t, tables.AddPeerFlows([]spec.Flow{nfttest.UDPTo(nfttest.ClientOf(false, ownAll().Hash, 5, 0), 80).Flow()}))
 }

@@ -14,6 +14,7 @@ import (
 
 	"github.com/google/nftables"
 	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"earshot/hashmode"
 	"earshot/nft/nfttest"
@@ -26,7 +27,7 @@ var update = flag.Bool("update", false, "write the golden files")
 func textOf(t *testing.T, rs spec.Ruleset, q spec.QueueKind, egress bool) string {
 	t.Helper()
 	tables, err := render(rs, environment{lease: 300 * time.Millisecond, queue: q, egress: egress, log: true, sample: true, renewals: renewalLengths(300 * time.Millisecond), timeouts: timeouts{}, links: exampleLinks()})
-	nfttest.Must(t, err)
+	require.NoError(t, err)
 	rs.QueuePackets = rs.QueuePackets && q != spec.QueueNone
 	contents := contentsOf(rs, nil)
 	var out strings.Builder
@@ -201,11 +202,11 @@ func TestTakeoverWithoutAQueueHasTheRulesOfADrain(t *testing.T) {
 func golden(t *testing.T, name string, rs spec.Ruleset, q spec.QueueKind) {
 	got, path := textOf(t, rs, q, name == "egress" || name == "grace"), "testdata/"+name+".golden"
 	if *update {
-		nfttest.Must(t, os.MkdirAll("testdata", 0o755))
-		nfttest.Must(t, os.WriteFile(path, []byte(got), 0o644))
+		require.NoError(t, os.MkdirAll("testdata", 0o755))
+		require.NoError(t, os.WriteFile(path, []byte(got), 0o644))
 	}
 	want, err := os.ReadFile(path)
-	nfttest.Must(t, err)
+	require.NoError(t, err)
 	assert.Equal(t, string(want), got, "ruleset differs from %s", path)
 	slices.Reverse(rs.Services)
 	if textOf(t, rs, q, name == "egress" || name == "grace") != string(want) {

@@ -9,6 +9,7 @@ import (
 
 	"github.com/google/nftables"
 	"github.com/google/nftables/expr"
+	"github.com/stretchr/testify/require"
 
 	"earshot/hashmode"
 	"earshot/nft/nfttest"
@@ -102,18 +103,18 @@ func storeBuckets(t *testing.T, w *nfttest.World, spec hashmode.Spec, v6 bool) f
 	w.Node.Do(func() {
 		var err error
 		c, err = nftables.New(nftables.AsLasting())
-		nfttest.Must(t, err)
+		require.NoError(t, err)
 		c.AddTable(table)
-		nfttest.Must(t, c.AddSet(set, nil))
+		require.NoError(t, c.AddSet(set, nil))
 		ch := chain{name: "ingress", hook: &hook{num: *nftables.ChainHookIngress, device: "eth1"}}
 		addChain(c, table, ch)
 		c.AddRule(&nftables.Rule{Table: table, Chain: &nftables.Chain{Name: "ingress"}, Exprs: exprs})
-		nfttest.Must(t, c.Flush())
+		require.NoError(t, c.Flush())
 	})
-	t.Cleanup(func() { nfttest.Must(t, c.CloseLasting()) })
+	t.Cleanup(func() { require.NoError(t, c.CloseLasting()) })
 	return func() map[string]hashmode.Bucket {
 		elements, err := c.GetSetElements(set)
-		nfttest.Must(t, err)
+		require.NoError(t, err)
 		got := map[string]hashmode.Bucket{}
 		for _, e := range elements {
 			addr, _ := netip.AddrFromSlice(e.Key[4 : 4+length])

@@ -19,7 +19,7 @@ func TestRulesAreReadAgainAfterATransaction(t *testing.T) {
 	first := func() (*nftables.Rule, int) {
 		t.Helper()
 		_, err := tables.Read()
-		nfttest.Must(t, err)
+		require.NoError(t, err)
 		rules := tables.found.tables[inet].chains[chainService("web")].rules
 		require.NotEmpty(t, rules, "no rules")
 		return rules[0], len(rules)
@@ -30,7 +30,7 @@ func TestRulesAreReadAgainAfterATransaction(t *testing.T) {
 	}
 	c := tables.ns.NFTables()
 	defer c.Close()
-	nfttest.Must(t, c.Transact(func(c *nftables.Conn) error {
+	require.NoError(t, c.Transact(func(c *nftables.Conn) error {
 		c.AddRule(&nftables.Rule{Table: tableOf(inet), Chain: tables.found.tables[inet].chains[chainService("web")].chain, Exprs: []expr.Any{&expr.Counter{}}})
 		return nil
 	}))

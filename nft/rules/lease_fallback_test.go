@@ -20,8 +20,8 @@ func setLoopback(t *testing.T, w *nfttest.World, set func(netlink.Link) error) {
 	t.Helper()
 	w.Node.Do(func() {
 		lo, err := netlink.LinkByName("lo")
-		nfttest.Must(t, err)
-		nfttest.Must(t, set(lo))
+		require.NoError(t, err)
+		require.NoError(t, set(lo))
 	})
 }
 
@@ -34,9 +34,9 @@ func dropFirst(t *testing.T, w *nfttest.World) (remove func()) {
 		t.Helper()
 		w.Node.Do(func() {
 			c, err := nftables.New()
-			nfttest.Must(t, err)
+			require.NoError(t, err)
 			f(c)
-			nfttest.Must(t, c.Flush())
+			require.NoError(t, c.Flush())
 		})
 	}
 	change(func(c *nftables.Conn) {
@@ -69,7 +69,7 @@ func TestLeaseWhilePacketsCannotRenewIt(t *testing.T) {
 			renew := func() string {
 				t.Helper()
 				tables.verifiedAt = time.Time{} // as if a second had passed
-				nfttest.Must(t, tables.Lease(time.Now().Add(usual)))
+				require.NoError(t, tables.Lease(time.Now().Add(usual)))
 				assert.NotZero(t, left(t, tables), "no lease")
 				if err := tables.LeaseIncident(); err != nil {
 					return err.Error()
@@ -96,7 +96,7 @@ func TestLeaseOnAKernelWithLongTicks(t *testing.T) {
 	tables.KernelLease.begin(w.Node.Conn(), 10*time.Millisecond, nil)
 	write(t, tables, spec.Ruleset{Index: 1, Services: []spec.Service{ownAll()}})
 	tables.usual = time.Minute // so it does not run out on a busy machine
-	nfttest.Must(t, tables.Lease(time.Now().Add(tables.usual)))
+	require.NoError(t, tables.Lease(time.Now().Add(tables.usual)))
 	if left(t, tables) == 0 || tables.LeaseProblem() == nil || strings.Contains(w.List(), "renewal") {
 		t.Errorf("%v left, problem %v, rules\n%s", left(t, tables), tables.LeaseProblem(), w.List())
 	}
@@ -115,7 +115,7 @@ func TestLeaseOnAnOldKernel(t *testing.T) {
 	tables.KernelLease.begin(w.Node.Conn(), tables.tick, tables.missing(lacking))
 	write(t, tables, spec.Ruleset{Index: 1, Services: []spec.Service{ownAll()}})
 	tables.usual = time.Minute // a longer lease would be no problem on any kernel
-	nfttest.Must(t, tables.Lease(time.Now().Add(tables.usual)))
+	require.NoError(t, tables.Lease(time.Now().Add(tables.usual)))
 	if left(t, tables) == 0 || tables.LeaseProblem() == nil || tables.LeaseIncident() != nil || strings.Contains(tables.noPacketRenewal.Error(), "\n") {
 		t.Errorf("%v left, incident %v, cause %q", left(t, tables), tables.LeaseIncident(), tables.noPacketRenewal)
 	}

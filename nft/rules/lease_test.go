@@ -6,6 +6,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/require"
+
 	"earshot/nft/nfttest"
 	"earshot/nft/spec"
 )
@@ -16,7 +18,7 @@ const usual = 300 * time.Millisecond
 func left(t *testing.T, tables *Tables) time.Duration {
 	t.Helper()
 	left, err := tables.LeaseLeft()
-	nfttest.Must(t, err)
+	require.NoError(t, err)
 	return left
 }
 
@@ -31,7 +33,7 @@ func eachWay(t *testing.T, test func(t *testing.T, tables *Tables)) {
 			} else {
 				tables.noPacketRenewal = errors.New("a test wants transactions")
 			}
-			nfttest.Must(t, tables.Lease(time.Now().Add(usual)))
+			require.NoError(t, tables.Lease(time.Now().Add(usual)))
 			if problem := tables.LeaseProblem(); (problem == nil) != packets {
 				t.Fatalf("problem %v", problem)
 			}
@@ -44,7 +46,7 @@ func eachWay(t *testing.T, test func(t *testing.T, tables *Tables)) {
 func TestVerdictsGoByTheKernelsLease(t *testing.T) {
 	eachWay(t, func(t *testing.T, tables *Tables) {
 		until := time.Now().Add(usual)
-		nfttest.Must(t, tables.Lease(until))
+		require.NoError(t, tables.Lease(until))
 		ends := *tables.ends.Load()
 		if reserve := until.Sub(ends); reserve < leaseTolerance || reserve > usual/2 {
 			t.Errorf("verdicts let in until %v before the lease's end", reserve)
@@ -97,8 +99,8 @@ func TestWindowIsForOneProcess(t *testing.T) {
 	write(t, tables, spec.Ruleset{Index: 1, Services: []spec.Service{ownAll()}})
 	length := uint16(tables.lengths[0].Milliseconds())
 	renew := func(opens, renews *Tables) time.Duration {
-		nfttest.Must(t, opens.loopback.Send(portWindow))
-		nfttest.Must(t, renews.loopback.Send(length))
+		require.NoError(t, opens.loopback.Send(portWindow))
+		require.NoError(t, renews.loopback.Send(length))
 		return left(t, tables)
 	}
 	if left := renew(other, tables); left != 0 {
@@ -116,7 +118,7 @@ func TestUsualLeaseEndsALongOne(t *testing.T) {
 	if left := left(t, tables); left < 50*time.Minute {
 		t.Fatalf("%v left, want nearly an hour", left)
 	}
-	nfttest.Must(t, tables.Lease(time.Now().Add(usual)))
+	require.NoError(t, tables.Lease(time.Now().Add(usual)))
 	if left := left(t, tables); left == 0 || left > usual {
 		t.Errorf("%v left, want up to %v", left, usual)
 	}

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/google/nftables"
+	"github.com/stretchr/testify/require"
 
 	"earshot/hashmode"
 	"earshot/nft/nfttest"
@@ -45,11 +46,11 @@ func TestListingLoads(t *testing.T) {
 			w := nfttest.NewWorld(t)
 			tables := openListable(t, w)
 			_, err := tables.Read()
-			nfttest.Must(t, err)
-			nfttest.Must(t, tables.UseRelay(exampleLinks()))
+			require.NoError(t, err)
+			require.NoError(t, tables.UseRelay(exampleLinks()))
 			_, _, err = tables.Write(rs, nil, map[string]int{"eth1": 0})
-			nfttest.Must(t, err)
-			nfttest.Must(t, tables.Lease(time.Now().Add(time.Hour)))
+			require.NoError(t, err)
+			require.NoError(t, tables.Lease(time.Now().Add(time.Hour)))
 			list := w.List()
 			if again := mustLoad(t, tables, list); strings.Count(again, "\n") != strings.Count(list, "\n") {
 				t.Errorf("listed\n%s\nthen\n%s", list, again)
@@ -73,8 +74,8 @@ func TestListingLoadsDuringAMove(t *testing.T) {
 	write(t, tables, rs)
 	rs.Index++
 	rs.Services[0].Own, rs.Services[0].Draining = hashmode.Range(0, 6), hashmode.Range(7, 7).Union(rs.Services[0].Draining)
-	nfttest.Must(t, tables.Update(rs))
-	nfttest.Must(t, tables.NotePrograms([]uint32{7}))
+	require.NoError(t, tables.Update(rs))
+	require.NoError(t, tables.NotePrograms([]uint32{7}))
 	var flows []spec.Flow
 	for _, v6 := range []bool{false, true} {
 		client := netip.AddrPortFrom(nfttest.Remote(v6, 77), 4000)
@@ -82,8 +83,8 @@ func TestListingLoadsDuringAMove(t *testing.T) {
 	}
 	var list string
 	nfttest.Eventually(t, "a listing with the flows of other nodes", func() bool {
-		nfttest.Must(t, tables.SetQueueRead(spec.VerdictTimeout))
-		nfttest.Must(t, tables.AddPeerFlows(flows))
+		require.NoError(t, tables.SetQueueRead(spec.VerdictTimeout))
+		require.NoError(t, tables.AddPeerFlows(flows))
 		list = w.List()
 		return strings.Count(list, "10.0.0.77") == 3 && strings.Count(list, "2001:db8::4d") == 3 && strings.Count(list, "4242 timeout") == 2
 	})
@@ -107,15 +108,15 @@ func TestListingLoadsAfterAnyRenewal(t *testing.T) {
 	renew := func(percents ...time.Duration) {
 		t.Helper()
 		for _, percent := range percents {
-			nfttest.Must(t, tables.Lease(time.Now().Add(lease*percent/100)))
-			nfttest.Must(t, tables.LeaseProblem())
+			require.NoError(t, tables.Lease(time.Now().Add(lease*percent/100)))
+			require.NoError(t, tables.LeaseProblem())
 			assertLeaseElements(t, tables)
 		}
 	}
 	renew(30, 50, 100, 30, 100)
-	nfttest.Must(t, tables.EndLease())
+	require.NoError(t, tables.EndLease())
 	renew(30, 100)
-	nfttest.Must(t, tables.EndLease())
+	require.NoError(t, tables.EndLease())
 	renew(30)
 	tables = start() // the next agent does not know how the lease began
 	renew(100)
@@ -126,12 +127,12 @@ func TestListingLoadsAfterAnyRenewal(t *testing.T) {
 
 func assertLeaseElements(t *testing.T, tables *Tables) {
 	t.Helper()
-	nfttest.Must(t, tables.conn.Read(func(c *nftables.Conn) error {
+	require.NoError(t, tables.conn.Read(func(c *nftables.Conn) error {
 		for _, f := range []nftables.TableFamily{netdev, inet} {
 			elements, err := c.GetSetElements(&nftables.Set{Table: tableOf(f), Name: setLease})
-			nfttest.Must(t, err)
+			require.NoError(t, err)
 			spare, err := c.GetSetElements(&nftables.Set{Table: tableOf(f), Name: setSpare})
-			nfttest.Must(t, err)
+			require.NoError(t, err)
 			if len(elements) != len(protocols(f)) || len(spare) > 0 {
 				t.Errorf("table %s: %d elements in the lease, and %d spare ones", familyName(f), len(elements), len(spare))
 			}
@@ -149,7 +150,7 @@ func assertLeaseElements(t *testing.T, tables *Tables) {
 func needPacketRenewal(t testing.TB, tables *Tables) {
 	t.Helper()
 	nfttest.NeedPacketRenewal(t)
-	nfttest.Must(t, tables.noPacketRenewal)
+	require.NoError(t, tables.noPacketRenewal)
 }
 
 // nft 0.9.8 loads the keys of the states' map with their bytes swapped. Such elements would leave no room
@@ -159,7 +160,7 @@ func TestMapWithSwappedKeysIsReplaced(t *testing.T) {
 	w := nfttest.NewWorld(t)
 	tables, rs := open(w), spec.Ruleset{Index: 1, Services: []spec.Service{ownAll()}}
 	write(t, tables, rs)
-	nfttest.Must(t, tables.marks.Transact(func(c *nftables.Conn) error {
+	require.NoError(t, tables.marks.Transact(func(c *nftables.Conn) error {
 		states := &nftables.Set{Table: tableOf(inet), Name: mapStates("web")}
 		c.FlushSet(states)
 		var swapped []nftables.SetElement

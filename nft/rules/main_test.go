@@ -7,6 +7,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/require"
+
 	"earshot/hashmode"
 	"earshot/nft/conn"
 	"earshot/nft/nfttest"
@@ -32,9 +34,9 @@ func openWithLease(w *nfttest.World, lease time.Duration) *Tables {
 	var tables *Tables
 	w.Node.Do(func() {
 		ns, err := conn.CurrentNamespace()
-		nfttest.Must(w.T, err)
+		require.NoError(w.T, err)
 		tables, err = New(slog.New(slog.NewTextHandler(w.T.Output(), nil)), ns, lease, true)
-		nfttest.Must(w.T, err)
+		require.NoError(w.T, err)
 		w.T.Cleanup(func() { tables.Close(); ns.Close() })
 	})
 	return tables
@@ -45,9 +47,9 @@ func openWithLease(w *nfttest.World, lease time.Duration) *Tables {
 func write(t testing.TB, tables *Tables, rs spec.Ruleset) bool {
 	t.Helper()
 	_, err := tables.Read()
-	nfttest.Must(t, err)
+	require.NoError(t, err)
 	_, repaired, err := tables.Write(rs, nil, nil)
-	nfttest.Must(t, err)
+	require.NoError(t, err)
 	return repaired
 }
 
@@ -55,7 +57,7 @@ func write(t testing.TB, tables *Tables, rs spec.Ruleset) bool {
 func leased(t testing.TB, tables *Tables, services ...spec.Service) {
 	t.Helper()
 	write(t, tables, spec.Ruleset{Index: 1, Services: services})
-	nfttest.Must(t, tables.Lease(time.Now().Add(time.Hour)))
+	require.NoError(t, tables.Lease(time.Now().Add(time.Hour)))
 }
 
 func ownAll() spec.Service {

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/google/nftables"
+	"github.com/stretchr/testify/require"
 
 	"earshot/nft/nfttest"
 	"earshot/nft/spec"
@@ -15,18 +16,18 @@ func olderTables(t *testing.T, w *nfttest.World, left time.Duration) {
 	t.Helper()
 	w.Node.Do(func() {
 		c, err := nftables.New()
-		nfttest.Must(t, err)
+		require.NoError(t, err)
 		for _, f := range families() {
 			c.AddTable(tableOf(f))
 			for i, s := range slotSets() {
-				nfttest.Must(t, addSet(c, tableOf(f), s, uint32(i+1)))
+				require.NoError(t, addSet(c, tableOf(f), s, uint32(i+1)))
 			}
 			keys := protocolElements(f, 0)[:1]
-			nfttest.Must(t, c.SetAddElements(&nftables.Set{Table: tableOf(f), Name: slotB.selected()}, keys))
+			require.NoError(t, c.SetAddElements(&nftables.Set{Table: tableOf(f), Name: slotB.selected()}, keys))
 			keys = protocolElements(f, left)[:1]
-			nfttest.Must(t, c.SetAddElements(&nftables.Set{Table: tableOf(f), Name: slotB.lease(), HasTimeout: true}, keys))
+			require.NoError(t, c.SetAddElements(&nftables.Set{Table: tableOf(f), Name: slotB.lease(), HasTimeout: true}, keys))
 		}
-		nfttest.Must(t, c.Flush())
+		require.NoError(t, c.Flush())
 	})
 }
 
@@ -56,14 +57,14 @@ func TestOlderAgentFindsTheLease(t *testing.T) {
 	leased(t, tables, ownAll())
 	w.Node.Do(func() {
 		c, err := nftables.New()
-		nfttest.Must(t, err)
+		require.NoError(t, err)
 		for _, f := range families() {
 			var left time.Duration
 			for _, names := range [][2]string{{"slot_a", "lease_a"}, {"slot_b", "lease_b"}} {
 				selected, err := c.GetSetElements(&nftables.Set{Table: tableOf(f), Name: names[0]})
-				nfttest.Must(t, err)
+				require.NoError(t, err)
 				lease, err := c.GetSetElements(&nftables.Set{Table: tableOf(f), Name: names[1]})
-				nfttest.Must(t, err)
+				require.NoError(t, err)
 				if len(selected) > 0 && len(lease) > 0 {
 					left = lease[0].Expires
 				}

@@ -7,6 +7,7 @@ import (
 
 	"github.com/google/nftables"
 	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"earshot/hashmode"
 	"earshot/nft/nfttest"
@@ -53,7 +54,7 @@ func TestPortRanges(t *testing.T) {
 			var ports []spec.Port
 			for _, text := range texts {
 				p, err := spec.ParsePort(text)
-				nfttest.Must(t, err)
+				require.NoError(t, err)
 				ports = append(ports, p)
 			}
 			w := nfttest.NewWorld(t)
@@ -68,13 +69,13 @@ func TestUpgradeReplacesTheSetOfRanges(t *testing.T) {
 	w := nfttest.NewWorld(t)
 	w.Node.Do(func() {
 		c, err := nftables.New()
-		nfttest.Must(t, err)
+		require.NoError(t, err)
 		for _, f := range []nftables.TableFamily{netdev, inet} {
 			released := &nftables.Set{Table: c.AddTable(tableOf(f)), Name: setPorts("web"), Interval: true, Concatenation: true, Size: 1,
 				KeyType: concatenated(nftables.TypeInetProto, nftables.TypeInetService)}
-			nfttest.Must(t, c.AddSet(released, []nftables.SetElement{{Key: []byte{6, 0, 0, 0, 0, 80, 0, 0}, KeyEnd: []byte{6, 0, 0, 0, 0, 89, 0, 0}}}))
+			require.NoError(t, c.AddSet(released, []nftables.SetElement{{Key: []byte{6, 0, 0, 0, 0, 80, 0, 0}, KeyEnd: []byte{6, 0, 0, 0, 0, 89, 0, 0}}}))
 		}
-		nfttest.Must(t, c.Flush())
+		require.NoError(t, c.Flush())
 	})
 	assertPortRanges(t, w, open(w), []spec.Port{{Protocol: spec.TCP, Number: 80, Last: 89}})
 }

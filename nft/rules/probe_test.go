@@ -11,6 +11,7 @@ import (
 	"github.com/google/nftables/expr"
 	"github.com/google/nftables/xt"
 	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"earshot/nft/nfttest"
 	"earshot/nft/spec"
@@ -55,7 +56,7 @@ func TestProbeTriesEachKindOfSet(t *testing.T) {
 		}
 	}
 	tables, err := render(nfttest.WithQueue(1, ownAll()), environment{renewals: renewalLengths(time.Second)})
-	nfttest.Must(t, err)
+	require.NoError(t, err)
 	for _, table := range tables {
 		for _, s := range table.sets {
 			assert.True(t, tried[kindOf(s)], "set %s: no required feature has such a set", s.name)

@@ -8,6 +8,7 @@ import (
 
 	"github.com/google/nftables"
 	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 	"github.com/vishvananda/netlink"
 
 	"earshot/internal/devtools/testenv"
@@ -19,8 +20,8 @@ import (
 // brokenConn fails every request, because its namespace is closed.
 func brokenConn(t *testing.T) *conn.NFTables {
 	ns, err := conn.CurrentNamespace()
-	nfttest.Must(t, err)
-	nfttest.Must(t, ns.Close())
+	require.NoError(t, err)
+	require.NoError(t, ns.Close())
 	return ns.NFTables()
 }
 
@@ -38,20 +39,20 @@ func TestTheIndexGoesBackOnlyWithoutALeaseP11(t *testing.T) {
 	write(t, tables, spec.Ruleset{Index: 9, Claim: true, Services: []spec.Service{ownAll()}})
 	assert.NoError(t, tables.CheckIndex(5), "the same map after a claim")
 
-	nfttest.Must(t, tables.Lease(time.Now().Add(time.Hour)))
+	require.NoError(t, tables.Lease(time.Now().Add(time.Hour)))
 	assert.ErrorIs(t, tables.ForgetMapIndex(), spec.ErrLeased, "forget under a lease")
-	nfttest.Must(t, tables.EndLease())
+	require.NoError(t, tables.EndLease())
 	assert.NoError(t, tables.ForgetMapIndex(), "forget after it")
 	assert.NoError(t, tables.CheckIndex(4), "an older map then")
 	_, kept, err := tables.MapIndex()
-	nfttest.Must(t, err)
+	require.NoError(t, err)
 	assert.False(t, kept, "the next process finds an index")
 }
 
 // elementsIn counts those of some sets, in both tables that let packets in.
 func elementsIn(t *testing.T, tables *Tables, sets ...string) (count int) {
 	t.Helper()
-	nfttest.Must(t, tables.conn.Read(func(c *nftables.Conn) (err error) {
+	require.NoError(t, tables.conn.Read(func(c *nftables.Conn) (err error) {
 		count = 0
 		for _, set := range sets {
 			for _, f := range []nftables.TableFamily{netdev, inet} {
@@ -70,11 +71,11 @@ func TestAnEndedLeaseIsInNoSetI1(t *testing.T) {
 	tables := openWithLease(nfttest.NewWorld(t), long)
 	needPacketRenewal(t, tables)
 	write(t, tables, spec.Ruleset{Index: 1, Services: []spec.Service{ownAll()}})
-	nfttest.Must(t, tables.Lease(time.Now().Add(long)))
+	require.NoError(t, tables.Lease(time.Now().Add(long)))
 	assert.NoError(t, tables.LeaseProblem(), "renewal by packets")
-	nfttest.Must(t, tables.Lease(time.Now().Add(time.Hour)))
+	require.NoError(t, tables.Lease(time.Now().Add(time.Hour)))
 	// The spare elements stay if the kernel refuses a renewal.
-	nfttest.Must(t, tables.conn.Transact(func(c *nftables.Conn) (err error) {
+	require.NoError(t, tables.conn.Transact(func(c *nftables.Conn) (err error) {
 		for _, f := range []nftables.TableFamily{netdev, inet} {
 			spare := &nftables.Set{Table: tableOf(f), Name: setSpare, HasTimeout: true}
 			err = errors.Join(err, c.SetAddElements(spare, protocolElements(f, long)))
@@ -87,7 +88,7 @@ func TestAnEndedLeaseIsInNoSetI1(t *testing.T) {
 	}
 	assert.True(t, tables.Leased(), "leased")
 
-	nfttest.Must(t, tables.EndLease())
+	require.NoError(t, tables.EndLease())
 	for _, sets := range places {
 		assert.Equal(t, 0, elementsIn(t, tables, sets...), "elements left in "+sets[0])
 	}
@@ -103,7 +104,7 @@ func TestAMissingSetHidesNoFailureToEndALeaseI1(t *testing.T) {
 		assert.False(t, tables.EndLease() == nil, "ended after a failure with the "+what)
 		*c = working
 	}
-	nfttest.Must(t, tables.conn.Transact(func(c *nftables.Conn) error {
+	require.NoError(t, tables.conn.Transact(func(c *nftables.Conn) error {
 		c.AddTable(tableOf(inet))
 		return nil
 	}))
@@ -132,7 +133,7 @@ func TestATransactionLeavesTimeForItselfP8(t *testing.T) {
 			began := time.Now()
 			tables.stopOnce(c.at, c.stop)
 			ends, err := s.lease(until)
-			nfttest.Must(t, err)
+			require.NoError(t, err)
 			assert.Equal(t, c.stop, time.Since(began), "stopped")
 			assert.Equal(t, c.reserve, until.Sub(ends), "reserve")
 			assert.Equal(t, until, s.ends, "noted end")
@@ -140,9 +141,9 @@ func TestATransactionLeavesTimeForItselfP8(t *testing.T) {
 		_, err = s.lease(time.Now().Add(leaseTolerance))
 		assert.ErrorIs(t, err, spec.ErrLate, "no time is left")
 
-		nfttest.Must(t, s.endAt(until))
+		require.NoError(t, s.endAt(until))
 		assert.True(t, left(t, tables) > 0, "it runs until its own end")
-		nfttest.Must(t, s.endAt(time.Now().Add(usual)))
+		require.NoError(t, s.endAt(time.Now().Add(usual)))
 		testenv.Equal(t, 0, left(t, tables), "left beside a shorter lease")
 		assert.Equal(t, time.Time{}, s.ends, "noted end")
 	})
@@ -177,14 +178,14 @@ func TestNoLeaseIsPreparedInTheSelectedSlotP8(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s.pause = func(at leasePoint) {
 			if at == leaseChecked {
-				nfttest.Must(t, s.choose(s.active.other(), nil))
+				require.NoError(t, s.choose(s.active.other(), nil))
 				s.conn = broken
 			}
 		}
 		assert.False(t, tables.Lease(time.Now().Add(time.Hour)) == nil, "installed without an answer")
 		s.conn = working
 		s.pause = func(leasePoint) { assert.False(t, left(t, tables) > time.Hour, "the next lease runs unchecked") }
-		nfttest.Must(t, tables.Lease(time.Now().Add(2*time.Hour)))
+		require.NoError(t, tables.Lease(time.Now().Add(2*time.Hour)))
 	})
 }
 
@@ -196,8 +197,8 @@ func TestTheFirstRenewalAfterAnEndIsLookedUpP8(t *testing.T) {
 	dropFirst(t, w)
 	synctest.Test(t, func(t *testing.T) {
 		tables.verifiedAt, tables.timeout = time.Now(), usual // as after a renewal
-		nfttest.Must(t, tables.EndLease())
-		nfttest.Must(t, tables.Lease(time.Now().Add(usual)))
+		require.NoError(t, tables.EndLease())
+		require.NoError(t, tables.Lease(time.Now().Add(usual)))
 		assert.ErrorIs(t, tables.LeaseProblem(), errNotRenewed, "problem")
 	})
 }

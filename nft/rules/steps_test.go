@@ -61,7 +61,7 @@ func TestALargeServiceChangesItsHash(t *testing.T) {
 	s.Own = third
 	write(t, tables, spec.Ruleset{Index: 1, QueuePackets: true, Services: []spec.Service{s}})
 	generation := func() (id uint32) {
-		nfttest.Must(t, tables.conn.Read(func(*nftables.Conn) error { id = tables.lists.Generation(); return nil }))
+		require.NoError(t, tables.conn.Read(func(*nftables.Conn) error { id = tables.lists.Generation(); return nil }))
 		return id
 	}
 	before := generation()
@@ -73,7 +73,7 @@ func TestALargeServiceChangesItsHash(t *testing.T) {
 		}
 		before = now
 		k, err := tables.readKernel(kernel{})
-		nfttest.Must(t, err)
+		require.NoError(t, err)
 		want := changesOf(spec.Ruleset{Index: index, QueuePackets: true, Services: []spec.Service{s}})
 		want.closeAfter(contents{}, []spec.Service{s})
 		if got := k.contents.part(want); !got.equal(want) {
@@ -85,13 +85,13 @@ func TestALargeServiceChangesItsHash(t *testing.T) {
 	write(t, tables, spec.Ruleset{Index: 2, QueuePackets: true, Services: []spec.Service{s}})
 	assertLoadedInSteps(2)
 	s.TakingOver, s.TakenOver = hashmode.Set{}, third
-	nfttest.Must(t, tables.Update(spec.Ruleset{Index: 3, QueuePackets: true, Services: []spec.Service{s}}))
+	require.NoError(t, tables.Update(spec.Ruleset{Index: 3, QueuePackets: true, Services: []spec.Service{s}}))
 	assertLoadedInSteps(3)
 	s.TakenOver, s.Own, s.Draining = hashmode.Set{}, third, hashmode.Set{}
-	nfttest.Must(t, tables.Update(spec.Ruleset{Index: 4, QueuePackets: true, Services: []spec.Service{s}}))
+	require.NoError(t, tables.Update(spec.Ruleset{Index: 4, QueuePackets: true, Services: []spec.Service{s}}))
 	assertLoadedInSteps(4)
 	s.Own, s.Draining = all.Minus(third), third
-	nfttest.Must(t, tables.Update(spec.Ruleset{Index: 5, QueuePackets: true, Services: []spec.Service{s}}))
+	require.NoError(t, tables.Update(spec.Ruleset{Index: 5, QueuePackets: true, Services: []spec.Service{s}}))
 	s.Own, s.Draining = third, all.Minus(third)
 	write(t, tables, spec.Ruleset{Index: 6, QueuePackets: true, Services: []spec.Service{s}}) // the rules stand
 	assertLoadedInSteps(6)
@@ -110,10 +110,10 @@ func TestLostRulesComeBeforeManyBuckets(t *testing.T) {
 	for range 2 {
 		want := contentsOf(rs, notes{})
 		first, err := tables.readKernel(kernel{})
-		nfttest.Must(t, err)
+		require.NoError(t, err)
 		write(t, tables, rs)
 		k, err := tables.readKernel(kernel{})
-		nfttest.Must(t, err)
+		require.NoError(t, err)
 		if !k.contents.equal(want) {
 			t.Errorf("the kernel has other buckets, and notes %v", k.contents.notes)
 		}
@@ -121,7 +121,7 @@ func TestLostRulesComeBeforeManyBuckets(t *testing.T) {
 			t.Errorf("30,000 elements came in %d transactions", n)
 		}
 		_, err = tables.Delete()
-		nfttest.Must(t, err)
+		require.NoError(t, err)
 	}
 }
 
@@ -145,24 +145,24 @@ func TestKnownFlowsGoOnWhileALargeServiceIsFilled(t *testing.T) {
 		rs := spec.Ruleset{Index: 2, Services: []spec.Service{s}}
 		want := contentsOf(rs, notes{})
 		_, err := tables.Read()
-		nfttest.Must(t, err)
+		require.NoError(t, err)
 		env := environment{queue: tables.can.queue, log: tables.can.log, sample: tables.can.sample, renewals: tables.lengths, timeouts: tables.timeoutsNow()}
 		all, err := render(rs, env)
-		nfttest.Must(t, err)
+		require.NoError(t, err)
 		env.filling = tables.rehashed(rs, all, want)
 		require.True(t, env.filling[s.Name], "%d buckets do not come in steps", buckets)
-		nfttest.Must(t, tables.beginFilling(rs, env, nil, want.over(tables.have)))
+		require.NoError(t, tables.beginFilling(rs, env, nil, want.over(tables.have)))
 		if o.Passed(known) != 1 || o.Passed(nfttest.TCPTo80(unknown, nfttest.SYN)) != 0 {
 			t.Errorf("%d buckets: a known connection is cut, or a new one opened, before the sets have all buckets", buckets)
 		}
 		before, err := tables.readKernel(kernel{})
-		nfttest.Must(t, err)
+		require.NoError(t, err)
 		write(t, tables, rs)
 		if o.Passed(known) != 1 || o.Passed(nfttest.TCPTo80(unknown, nfttest.SYN)) != 1 {
 			t.Errorf("%d buckets: a client is not let in when all is done", buckets)
 		}
 		k, err := tables.readKernel(kernel{})
-		nfttest.Must(t, err)
+		require.NoError(t, err)
 		if !k.contents.equal(want) {
 			t.Errorf("the kernel has other buckets, and notes %v", k.contents.notes)
 		}
@@ -182,7 +182,7 @@ func TestTheRulesOfOthersStay(t *testing.T) {
 	write(t, tables, rs)
 	handles := func(s spec.Service) (all []uint64) {
 		k, err := tables.readKernel(kernel{})
-		nfttest.Must(t, err)
+		require.NoError(t, err)
 		for _, family := range families() {
 			for name, ch := range k.tables[family].chains {
 				if name != chainAddress(s.Address) && name != chainFrom(s.Address) {
@@ -218,23 +218,23 @@ func TestRulesAreComparedOnlyAfterAChange(t *testing.T) {
 		write(t, tables, rs)
 		write(t, tables, rs)
 		_, err := tables.Read()
-		nfttest.Must(t, err)
+		require.NoError(t, err)
 		return tables.found.verified != ""
 	}
 	repairs := func() bool {
 		_, err := tables.Read()
-		nfttest.Must(t, err)
+		require.NoError(t, err)
 		_, repaired, err := tables.Write(rs, nil, nil)
-		nfttest.Must(t, err)
+		require.NoError(t, err)
 		return repaired
 	}
 	require.True(t, verified(), "rules that nobody has touched are compared again")
 	rs.Index++
-	nfttest.Must(t, tables.Update(rs))
+	require.NoError(t, tables.Update(rs))
 	tables.found.tables[inet].chains[chainService(rs.Services[0].Name)] = kernelChain{} // only a comparison sees that
 	assert.False(t, repairs(), "rules are compared again after a new map")
 
-	nfttest.Must(t, tables.marks.Transact(func(c *nftables.Conn) error {
+	require.NoError(t, tables.marks.Transact(func(c *nftables.Conn) error {
 		c.FlushChain(&nftables.Chain{Table: tableOf(inet), Name: chainService(rs.Services[1].Name)})
 		return nil
 	}))
@@ -242,7 +242,7 @@ func TestRulesAreComparedOnlyAfterAChange(t *testing.T) {
 		t.Error("a flushed chain is not repaired")
 	}
 
-	nfttest.Must(t, tables.marks.Transact(func(c *nftables.Conn) error {
+	require.NoError(t, tables.marks.Transact(func(c *nftables.Conn) error {
 		for _, ch := range tables.found.tables[netdev].chains {
 			if ch.chain.Hooknum != nil {
 				gone := &nftables.Chain{Table: tableOf(netdev), Name: ch.chain.Name}

@@ -14,6 +14,7 @@ import (
 	"time"
 	"unsafe"
 
+	"github.com/stretchr/testify/require"
 	"golang.org/x/sys/unix"
 
 	"earshot/nft/conn"
@@ -127,11 +128,11 @@ func TestLeaseEndsInTimeWhileItsProcessIsStoppedP8(t *testing.T) {
 			}
 			for range *stops {
 				<-time.After(rand.N(8 * time.Millisecond))
-				nfttest.Must(t, process.Signal(unix.SIGSTOP))
+				require.NoError(t, process.Signal(unix.SIGSTOP))
 				assertLeaseEndsInTime()
 				<-time.After(rand.N(shortLease * 3 / 2))
 				assertLeaseEndsInTime()
-				nfttest.Must(t, process.Signal(unix.SIGCONT))
+				require.NoError(t, process.Signal(unix.SIGCONT))
 			}
 			if over := time.Duration(r.excess.Load()); over > margin {
 				t.Errorf("a lease outlasted its time by %v", over)
@@ -150,12 +151,12 @@ func startRenewer(t *testing.T, w *nfttest.World, outDevice string) (*renewer, *
 	t.Helper()
 	file := filepath.Join(t.TempDir(), "renewer")
 	r, err := shareRenewer(file)
-	nfttest.Must(t, err)
+	require.NoError(t, err)
 	r.excess.Store(-int64(time.Hour))
 	cmd := exec.Command("/proc/self/exe")
 	cmd.Env = append(os.Environ(), envRenewer+"="+file, envWay+"="+outDevice)
 	cmd.Stderr = os.Stderr
-	w.Node.Do(func() { nfttest.Must(t, cmd.Start()) })
+	w.Node.Do(func() { require.NoError(t, cmd.Start()) })
 	t.Cleanup(func() {
 		_ = cmd.Process.Kill()
 		_ = cmd.Wait()

@@ -8,6 +8,7 @@ import (
 
 	"github.com/google/nftables"
 	"github.com/mdlayher/netlink"
+	"github.com/stretchr/testify/require"
 	"golang.org/x/sys/unix"
 
 	"earshot/hashmode"
@@ -28,11 +29,11 @@ func besideOthers(t *testing.T) (*Tables, spec.Service, *netlink.Conn, *nftables
 	w.Node.Do(func() {
 		var err error
 		socket, err = netlink.Dial(unix.NETLINK_NETFILTER, nil)
-		nfttest.Must(t, err)
-		t.Cleanup(func() { nfttest.Must(t, socket.Close()) })
+		require.NoError(t, err)
+		t.Cleanup(func() { require.NoError(t, socket.Close()) })
 		others, err = nftables.New(nftables.AsLasting())
-		nfttest.Must(t, err)
-		t.Cleanup(func() { nfttest.Must(t, others.CloseLasting()) })
+		require.NoError(t, err)
+		t.Cleanup(func() { require.NoError(t, others.CloseLasting()) })
 	})
 	return tables, s, socket, others
 }
@@ -44,20 +45,20 @@ func TestWatchSkipsOwnLargeTransactions(t *testing.T) {
 	tables, s, socket, others := besideOthers(t)
 	// What was written before the change has been heard. To compare all rules for it would delay a handoff.
 	others.AddTable(&nftables.Table{Name: "earlier", Family: nftables.TableFamilyINet})
-	nfttest.Must(t, others.Flush())
+	require.NoError(t, others.Flush())
 	missed := 0
 	stop, err := tables.Listen(socket, func() { missed++ })
-	nfttest.Must(t, err)
+	require.NoError(t, err)
 	defer stop()
 
 	s.Own = hashmode.Range(0, 2*maxChangesWhileListening-1)
-	nfttest.Must(t, tables.Update(spec.Ruleset{Index: 2, Services: []spec.Service{s}}))
+	require.NoError(t, tables.Update(spec.Ruleset{Index: 2, Services: []spec.Service{s}}))
 	s.Own = hashmode.Range(0, 2*maxChangesWhileListening-2)
-	nfttest.Must(t, tables.Update(spec.Ruleset{Index: 3, Services: []spec.Service{s}}))
+	require.NoError(t, tables.Update(spec.Ruleset{Index: 3, Services: []spec.Service{s}}))
 	heard := 0
 	for end := false; !end; {
 		messages, err := socket.Receive()
-		nfttest.Must(t, err)
+		require.NoError(t, err)
 		for _, m := range messages {
 			heard++
 			end = m.Header.Type&0xff == unix.NFT_MSG_NEWGEN
@@ -68,9 +69,9 @@ func TestWatchSkipsOwnLargeTransactions(t *testing.T) {
 	}
 
 	have, want := tables.have, contents{buckets: map[setID]hashmode.Set{{family: inet, name: setOwn(s.Name), bitmap: inBitmap(s)}: {}}}
-	nfttest.Must(t, tables.commit(have.part(want), want, false, func() error {
+	require.NoError(t, tables.commit(have.part(want), want, false, func() error {
 		others.AddTable(&nftables.Table{Name: "theirs", Family: nftables.TableFamilyINet})
-		nfttest.Must(t, others.Flush())
+		require.NoError(t, others.Flush())
 		return tables.change(have.part(want), want)
 	}))
 	if missed != 1 {
@@ -79,10 +80,10 @@ func TestWatchSkipsOwnLargeTransactions(t *testing.T) {
 
 	// A large change fails because the tables are gone.
 	_, err = tables.Read()
-	nfttest.Must(t, err)
+	require.NoError(t, err)
 	err = tables.commit(have.part(want), want, false, func() error {
 		others.FlushRuleset()
-		nfttest.Must(t, others.Flush())
+		require.NoError(t, others.Flush())
 		return tables.change(have.part(want), want)
 	})
 	if err == nil || missed != 2 {
@@ -97,18 +98,18 @@ func TestWatchNoticesAForeignCommitInProgress(t *testing.T) {
 	tables, s, socket, others := besideOthers(t)
 	table := others.AddTable(&nftables.Table{Name: "theirs", Family: nftables.TableFamilyINet})
 	set := &nftables.Set{Table: table, Name: "ports", KeyType: nftables.TypeInetService}
-	nfttest.Must(t, others.AddSet(set, nil))
+	require.NoError(t, others.AddSet(set, nil))
 	for high := range byte(100) {
 		var ports []nftables.SetElement
 		for low := range byte(200) {
 			ports = append(ports, nftables.SetElement{Key: []byte{high, low}})
 		}
-		nfttest.Must(t, others.SetAddElements(set, ports))
-		nfttest.Must(t, others.Flush())
+		require.NoError(t, others.SetAddElements(set, ports))
+		require.NoError(t, others.Flush())
 	}
 	missed := false
 	stop, err := tables.Listen(socket, func() { missed = true })
-	nfttest.Must(t, err)
+	require.NoError(t, err)
 	defer stop()
 
 	before, done := tables.generation(), make(chan error, 1)
@@ -118,10 +119,10 @@ func TestWatchNoticesAForeignCommitInProgress(t *testing.T) {
 		runtime.Gosched()
 	}
 	s.Own = hashmode.Range(0, 2*maxChangesWhileListening-1)
-	nfttest.Must(t, tables.Update(spec.Ruleset{Index: 2, Services: []spec.Service{s}}))
-	nfttest.Must(t, <-done)
+	require.NoError(t, tables.Update(spec.Ruleset{Index: 2, Services: []spec.Service{s}}))
+	require.NoError(t, <-done)
 
-	nfttest.Must(t, socket.SetReadDeadline(time.Now().Add(5*time.Second)))
+	require.NoError(t, socket.SetReadDeadline(time.Now().Add(5*time.Second)))
 	// An overflow of the socket has the agent compare its rules, too.
 	if _, err := socket.Receive(); err != nil && !errors.Is(err, unix.ENOBUFS) && !missed {
 		t.Errorf("the other program's write went unnoticed: %v", err)

@@ -1,7 +1,6 @@
 package cluster
 
 import (
-	"errors"
 	"net/netip"
 	"reflect"
 	"slices"
@@ -139,9 +138,8 @@ func TestAChangedRangeMovesItsPackets(t *testing.T) {
 	if moved, err := s.Rehashed(*ports("tcp/5000-5004", "tcp/5005-5009").ChangeServices); err != nil || len(moved) != 0 {
 		t.Errorf("in two parts: %q move, %v", moved, err)
 	}
-	if _, err := s.Rehashed(*ports("tcp/5000-5009", "tcp/5005").ChangeServices); !errors.Is(err, ErrDefinition) {
-		t.Errorf("a port that is named twice: %v", err)
-	}
+	_, err := s.Rehashed(*ports("tcp/5000-5009", "tcp/5005").ChangeServices)
+	assert.ErrorIs(t, err, ErrDefinition, "a port that is named twice")
 }
 
 func TestChangeOfServicesThatShareAnAddressP22(t *testing.T) {
@@ -245,9 +243,8 @@ func TestRemovedServiceStaysAway(t *testing.T) {
 	s := spread(t)
 	s = mustApply(t, s, remove(s, "web"))
 	again := Command{Define: &Define{Definition: web(9), Seed: 7}}
-	if _, err := s.Apply(s.Index+1, 1, again); !errors.Is(err, ErrRemoved) {
-		t.Fatalf("defined again: %v", err)
-	}
+	_, err := s.Apply(s.Index+1, 1, again)
+	require.ErrorIs(t, err, ErrRemoved, "defined again")
 	data, err := s.Encode()
 	require.NoError(t, err)
 	if s, err = DecodeState(data); err != nil || !s.Removed["web"] {

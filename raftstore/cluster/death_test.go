@@ -67,9 +67,8 @@ func TestForgetTakesANodeOutOfEverything(t *testing.T) {
 	apply := func(c Forget) (*State, error) {
 		return s.Apply(s.Index+1, term, Command{Forget: &c})
 	}
-	if _, err := apply(Forget{Node: "b", Term: term, Epoch: s.Epoch}); !errors.Is(err, ErrAlive) {
-		t.Errorf("a living node: %v", err)
-	}
+	_, err := apply(Forget{Node: "b", Term: term, Epoch: s.Epoch})
+	assert.ErrorIs(t, err, ErrAlive, "a living node")
 	s, _ = s.Apply(s.Index+1, term, Command{NodeDead: &NodeDead{Node: "b", Term: term, Epoch: s.Epoch}})
 	for _, c := range []struct {
 		forget Forget

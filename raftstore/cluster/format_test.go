@@ -1,7 +1,6 @@
 package cluster
 
 import (
-	"errors"
 	"reflect"
 	"testing"
 	"time"
@@ -105,9 +104,8 @@ func TestRangesOfPortsNeedFormat5(t *testing.T) {
 	for ports, want := range map[string]int{"tcp/8000": 3, "tcp/8000-8999": 5} {
 		d.Ports = []string{ports}
 		define, c := Command{Define: &Define{Definition: d, Seed: 7}}, Command{ChangeServices: &ChangeServices{Changes: []ServiceChange{{Service: d.Name, Definition: &d, Seed: 7}}}}
-		if define.Format() != want || c.Format() != want {
-			t.Errorf("%s: formats %d and %d, want %d", ports, define.Format(), c.Format(), want)
-		}
+		assert.Equal(t, want, define.Format(), ports)
+		assert.Equal(t, want, c.Format(), ports)
 		if s := mustApply(t, replay(t, join("a")), define); s.Format() != want {
 			t.Errorf("%s: a state with it has format %d", ports, s.Format())
 		}
@@ -117,9 +115,8 @@ func TestRangesOfPortsNeedFormat5(t *testing.T) {
 func TestFallbackReadinessNeedsFormat3(t *testing.T) {
 	plain := Command{SetReadiness: &SetReadiness{Node: "a", NotReady: map[string]string{"web": "no"}}}
 	fallback := Command{SetReadiness: &SetReadiness{Node: "a", NotReady: map[string]string{"web": "no"}, FallbackReady: map[string]bool{"web": false}}}
-	if plain.Format() != 1 || fallback.Format() != 3 {
-		t.Errorf("formats %d and %d", plain.Format(), fallback.Format())
-	}
+	assert.Equal(t, 1, plain.Format())
+	assert.Equal(t, 3, fallback.Format())
 	s := mustApply(t, three(t), fallback)
 	if s.Format() != 3 {
 		t.Errorf("a state with it has format %d", s.Format())
@@ -132,24 +129,20 @@ func TestFallbackReadinessNeedsFormat3(t *testing.T) {
 }
 
 func TestNewerFormatsAreRefused(t *testing.T) {
-	if _, err := DecodeCommand([]byte(`{"v":99,"sing":{}}`)); !errors.Is(err, ErrVersion) {
-		t.Errorf("newer command: %v", err)
-	}
-	if _, err := DecodeState([]byte(`{"version":99,"state":[]}`)); !errors.Is(err, ErrVersion) {
-		t.Errorf("newer snapshot: %v", err)
-	}
+	_, err := DecodeCommand([]byte(`{"v":99,"sing":{}}`))
+	assert.ErrorIs(t, err, ErrVersion, "newer command")
+	_, err = DecodeState([]byte(`{"version":99,"state":[]}`))
+	assert.ErrorIs(t, err, ErrVersion, "newer snapshot")
 	for _, state := range []string{
 		`{"nodes":{"a":{"name":"a","mood":"good"}}}`,
 		`{"services":{"web":{"name":"web","map":[{"n":1,"owner":"a","since":1,"until":9}]}}}`,
 		`{"nodes":{},"weather":"fine"}`,
 	} {
-		if _, err := DecodeState([]byte(`{"version":4,"state":` + state + `}`)); !errors.Is(err, ErrVersion) {
-			t.Errorf("snapshot with an unknown field, %s: %v", state, err)
-		}
+		_, err := DecodeState([]byte(`{"version":4,"state":` + state + `}`))
+		assert.ErrorIs(t, err, ErrVersion, "snapshot with an unknown field, %s", state)
 	}
 	for _, text := range []string{``, `{`, `{"v":1,"sing":{}}`, `{"v":2,"sing":{}}`, `[]`} {
-		if _, err := DecodeCommand([]byte(text)); !errors.Is(err, ErrCommand) {
-			t.Errorf("command %q: %v", text, err)
-		}
+		_, err := DecodeCommand([]byte(text))
+		assert.ErrorIs(t, err, ErrCommand, "command %q", text)
 	}
 }

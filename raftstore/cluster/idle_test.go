@@ -1,7 +1,6 @@
 package cluster
 
 import (
-	"errors"
 	"slices"
 	"testing"
 
@@ -32,16 +31,13 @@ func TestOnlyTheOwnerHandsOver(t *testing.T) {
 	stale := handOver(s, "a", "4", "c")
 	s = mustApply(t, s, handOver(s, "a", "0-3", "b"))
 	assert.Equal(t, "bbbbaaaa", ownersIn(s), "owners")
-	if _, err := s.Apply(s.Index+1, 1, stale); !errors.Is(err, ErrMapChanged) {
-		t.Errorf("a plan of an earlier state: %v", err)
-	}
-	if _, err := s.Apply(s.Index+1, 1, handOver(s, "a", "3-4", "c")); !errors.Is(err, ErrCommand) {
-		t.Errorf("another node's bucket: %v", err)
-	}
+	_, err := s.Apply(s.Index+1, 1, stale)
+	assert.ErrorIs(t, err, ErrMapChanged, "a plan of an earlier state")
+	_, err = s.Apply(s.Index+1, 1, handOver(s, "a", "3-4", "c"))
+	assert.ErrorIs(t, err, ErrCommand, "another node's bucket")
 	s = three(t)
-	if _, err := s.Apply(s.Index+1, 1, handOver(s, "a", "0", "c")); !errors.Is(err, ErrCommand) {
-		t.Errorf("a service whose buckets move at once: %v", err)
-	}
+	_, err = s.Apply(s.Index+1, 1, handOver(s, "a", "0", "c"))
+	assert.ErrorIs(t, err, ErrCommand, "a service whose buckets move at once")
 }
 
 func TestANodeThatIsOutTakesBackWhatHasNotMovedAgain(t *testing.T) {

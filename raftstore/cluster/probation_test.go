@@ -79,9 +79,8 @@ func TestEndProbationIsForItsTerm(t *testing.T) {
 			t.Errorf("%+v: %v", c.command, err)
 		}
 	}
-	if _, err := s.Apply(s.Index+1, 1, Command{Formed: &Formed{Term: 2}}); !errors.Is(err, errTerm) {
-		t.Errorf("formed in another term: %v", err)
-	}
+	_, err := s.Apply(s.Index+1, 1, Command{Formed: &Formed{Term: 2}})
+	assert.ErrorIs(t, err, errTerm, "formed in another term")
 	after := mustApply(t, s, Command{EndProbation: &EndProbation{Node: "a", Term: 1, Since: n.Changed, Forgive: []string{"", "web"}}})
 	if got := after.Nodes["a"]; !got.OnProbation || !maps.Equal(got.Failures, map[string]int{"": 1}) {
 		t.Errorf("forgiven: %+v", got)

@@ -31,9 +31,8 @@ func TestFallbackRefuse(t *testing.T) {
 	d.Fallback = FallbackRefuse
 	c := Command{Define: &Define{Definition: d, Seed: 7}}
 	s := replay(t, c)
-	if c.Format() != 3 || s.Format() != 3 {
-		t.Errorf("formats %d, %d", c.Format(), s.Format())
-	}
+	assert.Equal(t, 3, c.Format())
+	assert.Equal(t, 3, s.Format())
 	if diffs := s.Services["web"].Differences(web(8)); len(diffs) != 1 || diffs[0] != "fallback: refuse, not keep" {
 		t.Errorf("differences %q", diffs)
 	}

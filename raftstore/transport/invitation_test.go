@@ -156,9 +156,8 @@ func TestAnInvitationHasItsLimits(t *testing.T) {
 	for range maxInvitations {
 		invite(t, p, time.Hour, 1)
 	}
-	if _, err := p.Invite(Invitation{Until: time.Now().Add(time.Hour), Nodes: 1}); !errors.Is(err, ErrInvitations) {
-		t.Errorf("one more: %v", err)
-	}
+	_, err := p.Invite(Invitation{Until: time.Now().Add(time.Hour), Nodes: 1})
+	assert.ErrorIs(t, err, ErrInvitations, "one more")
 }
 
 func TestParseCode(t *testing.T) {

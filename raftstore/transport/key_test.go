@@ -8,6 +8,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 )
 
@@ -20,9 +21,8 @@ func TestKeys(t *testing.T) {
 		t.Errorf("a key shows itself: %s", shown)
 	}
 	for _, text := range []string{"", " \n", "short", strings.Repeat("a", 64), strings.Repeat("ab", 32), key.Text() + "\n" + key.Text()} {
-		if _, err := ParseKey(text); !errors.Is(err, ErrKey) {
-			t.Errorf("key %q: %v", text, err)
-		}
+		_, err := ParseKey(text)
+		assert.ErrorIs(t, err, ErrKey, "key %q", text)
 	}
 }
 

@@ -126,12 +126,10 @@ func TestAChangeOfKeysEndsInvitations(t *testing.T) {
 	require.NoError(t, err)
 	defer visit.Close()
 	setKeys(t, p, next)
-	if _, err := visit.Take(); !errors.Is(err, ErrCode) {
-		t.Errorf("a machine that was connected: %v", err)
-	}
-	if _, err := call(t, code, p, true); !errors.Is(err, ErrCode) {
-		t.Errorf("a code from before: %v", err)
-	}
+	_, err = visit.Take()
+	assert.ErrorIs(t, err, ErrCode, "a machine that was connected")
+	_, err = call(t, code, p, true)
+	assert.ErrorIs(t, err, ErrCode, "a code from before")
 	if got, err := call(t, open(), p, true); err != nil || got != next.Text() {
 		t.Errorf("a new code does not give the new key: %v", err)
 	}

@@ -115,9 +115,8 @@ func TestCancelledRequestDoesNotArriveLater(t *testing.T) {
 	defer asked.Close()
 	// The kernels of both have taken all that they take, and more waits.
 	require.NoError(t, asks.SetWriteDeadline(time.Now().Add(100*time.Millisecond)))
-	if _, err := asks.Write(make([]byte, 64<<20)); !errors.Is(err, os.ErrDeadlineExceeded) {
-		t.Fatalf("a request without an end: %v", err)
-	}
+	_, err = asks.Write(make([]byte, 64<<20))
+	require.ErrorIs(t, err, os.ErrDeadlineExceeded, "a request without an end")
 	asks.Close()
 	// As the kernel has it: TLS makes something of its own of half a record.
 	if n, err := io.Copy(io.Discard, asked.(*tls.Conn).NetConn()); !errors.Is(err, syscall.ECONNRESET) {

@@ -10,9 +10,8 @@ import (
 func TestOneAgentInANamespace(t *testing.T) {
 	first, err := lockNamespace()
 	require.NoError(t, err)
-	if _, err := lockNamespace(); !errors.Is(err, errRunning) {
-		t.Fatalf("a second agent in the namespace: %v", err)
-	}
+	_, err = lockNamespace()
+	require.ErrorIs(t, err, errRunning, "a second agent in the namespace")
 	if removed, err := (HostKernel{}).Flush(); !errors.Is(err, errRunning) || len(removed) > 0 {
 		t.Fatalf("flush beside an agent: %v, %v", removed, err)
 	}

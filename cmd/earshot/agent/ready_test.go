@@ -12,6 +12,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"earshot/cmd/earshot/hint"
@@ -51,9 +52,8 @@ func TestALongWaitForAQuorumIsNoCrash(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		_ = s.run(t.Context(), words, slog.New(slog.DiscardHandler), func(func()) error {
 			time.Sleep(2 * steadyRun)
-			if _, err := os.Stat(s.file); err == nil {
-				t.Error("the start still counts")
-			}
+			_, err := os.Stat(s.file)
+			assert.Error(t, err, "the start still counts")
 			return nil
 		})
 	})

@@ -6,6 +6,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+
 	"earshot/cmd/earshot/cmdtest"
 	"earshot/coordinator/health"
 )
@@ -57,9 +59,8 @@ func TestCheckFromTheEnvironment(t *testing.T) {
 	want := map[string][]health.Spec{"web": {{Kind: "http", Target: "http://127.0.0.1/", Expect: "fine"}}}
 	for _, text := range []string{cmdtest.SmallConfig, withCheck("{http: \"http://127.0.0.1:8080/\", interval: 2s}")} {
 		got, err := Load(cmdtest.WriteConfig(t, text))
-		if err != nil || !reflect.DeepEqual(got.Checks, want) {
-			t.Errorf("%+v, %v", got.Checks, err)
-		}
+		assert.NoError(t, err)
+		assert.Equal(t, want, got.Checks)
 	}
 }
 

@@ -122,7 +122,6 @@ func TestVariablesOfKubernetes(t *testing.T) {
 		t.Errorf("warnings %q, error %v", cfg.Warnings, err)
 	}
 	t.Setenv(envPrefix+"SERVICES_WEB_SERVICE_HOST", "10.96.0.7")
-	if _, err := Load(cmdtest.WriteConfig(t, cmdtest.SmallConfig)); err == nil {
-		t.Error("a mistyped key of a service is taken for a variable of Kubernetes")
-	}
+	_, err := Load(cmdtest.WriteConfig(t, cmdtest.SmallConfig))
+	assert.Error(t, err, "a mistyped key of a service is taken for a variable of Kubernetes")
 }

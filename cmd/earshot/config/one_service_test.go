@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"earshot/cmd/earshot/hint"
@@ -33,9 +34,8 @@ func TestAChangeKeepsAllOtherKeys(t *testing.T) {
 			t.Errorf("%s: %s, %v; want %s", setting, got, err, want)
 		}
 	}
-	if _, _, err := Change(was, []string{"drain=1s\nbuckets: 2"}); err == nil {
-		t.Error("a value has added a key")
-	}
+	_, _, err = Change(was, []string{"drain=1s\nbuckets: 2"})
+	assert.Error(t, err, "a value has added a key")
 }
 
 func TestWhichChecksTheClusterStores(t *testing.T) {

@@ -3,6 +3,8 @@ package config
 import (
 	"slices"
 	"testing"
+
+	"github.com/stretchr/testify/assert"
 )
 
 func TestResolvePeers(t *testing.T) {
@@ -23,7 +25,6 @@ func TestResolvePeers(t *testing.T) {
 	if got, err := ResolvePeers(t.Context(), unknown, "n1", "192.0.2.1:7440"); err == nil || len(got) != 2 {
 		t.Errorf("with an unknown name: %v, %v", got, err)
 	}
-	if _, err := ResolvePeers(t.Context(), []string{"192.0.2.1"}, "n1", "192.0.2.9:7440"); err == nil {
-		t.Error("a peer without a port is taken")
-	}
+	_, err := ResolvePeers(t.Context(), []string{"192.0.2.1"}, "n1", "192.0.2.9:7440")
+	assert.Error(t, err, "a peer without a port is taken")
 }

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 )
 
 func instanceWith(address, lines string) string {
@@ -48,9 +49,8 @@ func TestATakeoverStopsOnlyAtWhatEarshotWouldNotDo(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			got, err := takeOver(c.text)
-			if err != nil || len(got.Config.Services) != 1 {
-				t.Fatalf("%d services: %v", len(got.Config.Services), err)
-			}
+			require.NoError(t, err)
+			require.Len(t, got.Config.Services, 1)
 			for want, lines := range map[*string][]string{&c.todo: got.TODO, &c.note: got.Notes} {
 				mayHaveMore := want == &c.note && c.todo != ""
 				if *want == "" && len(lines) > 0 && !mayHaveMore || !strings.Contains(strings.Join(lines, "\n"), *want) {

@@ -7,6 +7,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+
 	"earshot/cmd/earshot/cmdtest"
 	"earshot/coordinator/api"
 	"earshot/coordinator/web"
@@ -101,9 +103,7 @@ func TestMarkupIsShownAsText(t *testing.T) {
 	if n := strings.Count(page, "<script"); n != 1 {
 		t.Errorf("%d scripts, not the page's own alone", n)
 	}
-	if strings.Contains(page, `"'>`) {
-		t.Error("a text ends an attribute")
-	}
+	assert.NotContains(t, page, `"'>`, "a text ends an attribute")
 }
 
 // A long table shows what has news, and folds the rest.

@@ -6,6 +6,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+
 	"earshot/cmd/earshot/cmdtest"
 	"earshot/coordinator/api"
 	"earshot/coordinator/event"
@@ -40,9 +42,7 @@ func TestStatusAndPageShowTraffic(t *testing.T) {
 		"<td>12.3k</td><td>1 Mbit/s</td><td>88 Mbit/s</td>", "<span>40</span><span>20</span>", "4 min ago", "40 now",
 		`<polygon class="n2" points="4,200 1,200 1,100 2,100 3,0 4,0"><title>n3</title></polygon>`+
 			`<polygon class="n0" points="4,200 1,200 1,150 2,150 3,100 4,0">`)
-	if strings.Contains(pageOf(busy(), nil), "<figure") {
-		t.Error("a chart without traffic")
-	}
+	assert.NotContains(t, pageOf(busy(), nil), "<figure", "a chart without traffic")
 }
 
 func TestThePageShowsTheLatestEvents(t *testing.T) {

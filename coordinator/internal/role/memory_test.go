@@ -146,7 +146,6 @@ func TestOnlyBarsOutlastAHistoryP41(t *testing.T) {
 	}}
 	saved := Recall(&fakeDisk{data: string(m.KeepBars(lost, "a"))}, slog.Default())
 	want := map[string]Record{"earlier": {Barred: true}, "logged": {Barred: true}}
-	if !reflect.DeepEqual(saved.All(), want) || !reflect.DeepEqual(m.All(), want) {
-		t.Errorf("saved %v, in memory %v", saved.All(), m.All())
-	}
+	assert.Equal(t, want, saved.All())
+	assert.Equal(t, want, m.All())
 }

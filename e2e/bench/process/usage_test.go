@@ -4,6 +4,8 @@ import (
 	"os"
 	"testing"
 	"time"
+
+	"github.com/stretchr/testify/assert"
 )
 
 // Figures are read from /proc, also if the program's name has spaces and brackets.
@@ -13,9 +15,8 @@ func TestUsageOf(t *testing.T) {
 	if err != nil || cpu != 2*time.Second || threads != 9 {
 		t.Errorf("%v, %d, %v", cpu, threads, err)
 	}
-	if _, _, err := parseStat("17 (a) S 1"); err == nil {
-		t.Error("short text taken")
-	}
+	_, _, err = parseStat("17 (a) S 1")
+	assert.Error(t, err, "short text taken")
 	rss, pss, err := parseRollup("00-ff ---p 0 [rollup]\nRss:   2048 kB\nPss:   1024 kB\nPss_Dirty: 1 kB\n")
 	if err != nil || rss != 2<<20 || pss != 1<<20 {
 		t.Errorf("%d, %d, %v", rss, pss, err)

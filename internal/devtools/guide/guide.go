@@ -7,6 +7,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/stretchr/testify/require"
 )
 
 // Read returns the text of a page, or with "FILE#HEADING" the text of a section with its subsections.
@@ -14,9 +16,7 @@ func Read(t testing.TB, name string) string {
 	t.Helper()
 	file, heading, _ := strings.Cut(name, "#")
 	page, err := os.ReadFile(file)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	if heading == "" {
 		return string(page)
 	}

@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 	"github.com/vishvananda/netlink"
 
 	"earshot/nft/nfttest"
@@ -17,7 +18,7 @@ func TestDefaultGateway(t *testing.T) {
 	w.Node.Do(func() {
 		gateway := func(ifname string, v6 bool) netip.Addr {
 			ifi, err := net.InterfaceByName(ifname)
-			nfttest.Must(t, err)
+			require.NoError(t, err)
 			return DefaultGateway(ifi, v6)
 		}
 		assert.Equal(t, nfttest.ClientAddr(false), gateway("eth1", false))
@@ -25,8 +26,8 @@ func TestDefaultGateway(t *testing.T) {
 			t.Error(got)
 		}
 		link, err := netlink.LinkByName("eth1")
-		nfttest.Must(t, err)
-		nfttest.Must(t, netlink.RouteDel(&netlink.Route{LinkIndex: link.Attrs().Index, Gw: net.ParseIP(nfttest.ClientIP6)}))
+		require.NoError(t, err)
+		require.NoError(t, netlink.RouteDel(&netlink.Route{LinkIndex: link.Attrs().Index, Gw: net.ParseIP(nfttest.ClientIP6)}))
 		if got := gateway("eth1", true); got.IsValid() {
 			t.Error(got)
 		}
