@@ -78,9 +78,7 @@ func TestAServiceThatANodeCannotCarryCostsThatServiceAlone(t *testing.T) {
 		f.store.Change(func() { h.Define("domain", 4) })
 		time.Sleep(time.Second)
 		shares("after another map", 2, 0)
-		if n := f.owned("domain", "a"); n != 2 {
-			t.Errorf("%d buckets of a service that came meanwhile", n)
-		}
+		assert.Equal(t, 2, f.owned("domain", "a"), "the buckets of a service that came meanwhile")
 		f.kernel.Mu.Lock()
 		f.kernel.Announced = nil
 		f.kernel.Mu.Unlock()
@@ -90,9 +88,7 @@ func TestAServiceThatANodeCannotCarryCostsThatServiceAlone(t *testing.T) {
 		assert.Contains(t, f.kernel.Announced, "mail", "announced again")
 		f.kernel.Mu.Unlock()
 		shares("when it can be again", 2, 2)
-		if problems := strings.Join(f.problems(), "\n"); strings.Contains(problems, "eht1") {
-			t.Errorf("the status says %q", problems)
-		}
+		assert.NotContains(t, strings.Join(f.problems(), "\n"), "eht1")
 	})
 }
 
@@ -110,9 +106,7 @@ func TestAServiceThatNobodyCanCarry(t *testing.T) {
 		defer f.stop()
 		time.Sleep(5 * time.Second)
 		f.leased(t, "alone")
-		if n := f.owned("web", "a"); n != 4 {
-			t.Errorf("%d buckets of web", n)
-		}
+		assert.Equal(t, 4, f.owned("web", "a"), "the buckets of web")
 		assert.NotContains(t, kernel.Announced, "mail", "the address of mail was announced")
 	})
 }
@@ -155,9 +149,7 @@ func TestInterfacesFollowTheFile(t *testing.T) {
 		is := func(service, want string) {
 			t.Helper()
 			time.Sleep(50 * time.Millisecond) // less than to the next Tick, which is a map, too
-			if got := kernel.Service(service).Interface; got != want {
-				t.Errorf("%s is on %q, want %q", service, got, want)
-			}
+			assert.Equal(t, want, kernel.Service(service).Interface, "the interface of %s", service)
 		}
 		reload := func(all ...cluster.Definition) {
 			t.Helper()

@@ -3,7 +3,6 @@ package coordinator
 import (
 	"context"
 	"log/slog"
-	"slices"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -95,9 +94,7 @@ func TestLoneNodeTakesEverythingAndHoldsALease(t *testing.T) {
 		f := startCoordinator(t, h)
 		defer f.stop()
 		time.Sleep(time.Second)
-		if got := f.own().String(); got != "0-15" {
-			t.Fatalf("the kernel opens %q", got)
-		}
+		require.Equal(t, "0-15", f.own().String(), "the buckets that the kernel opens")
 		if left, _ := f.kernel.LeaseLeft(); left < 200*time.Millisecond || left > 270*time.Millisecond {
 			t.Fatalf("lease of %v", left)
 		}
@@ -115,13 +112,9 @@ func TestSilentNodesBucketsAreTakenAtOnce(t *testing.T) {
 		f := startCoordinator(t, h)
 		defer f.stop()
 		time.Sleep(startGrace*300*time.Millisecond - 10*time.Millisecond)
-		if n := f.own().Len(); n != 8 {
-			t.Fatalf("%d buckets while b may be starting", n)
-		}
+		require.Equal(t, 8, f.own().Len(), "buckets while b may be starting")
 		time.Sleep(60 * time.Millisecond)
-		if n := f.own().Len(); n != 16 {
-			t.Fatalf("%d buckets after b's time is over", n)
-		}
+		require.Equal(t, 16, f.own().Len(), "buckets after b's time is over")
 		require.True(t, f.store.State().Nodes["b"].Failed, "b is not marked failed")
 	})
 }
@@ -142,16 +135,12 @@ func TestDrainEndsWhenTwoLooksFindNoFlowP16(t *testing.T) {
 		defer f.stop()
 		f.setFlows(1)
 		time.Sleep(2500 * time.Millisecond)
-		if from := f.slot(0).FormerOwners; len(from) != 1 {
-			t.Fatalf("the drain ended with a flow left: %v", f.slot(0))
-		}
+		require.Len(t, f.slot(0).FormerOwners, 1, "the drain ended with a flow left: %v", f.slot(0))
 		f.setFlows(0)
 		time.Sleep(drainPoll + 50*time.Millisecond)
 		require.Len(t, f.slot(0).FormerOwners, 1, "the drain ended after a single look without a flow")
 		time.Sleep(drainPoll)
-		if from := f.slot(0).FormerOwners; len(from) != 0 {
-			t.Fatalf("the drain goes on without a flow: %v", f.slot(0))
-		}
+		require.Empty(t, f.slot(0).FormerOwners, "the drain goes on without a flow: %v", f.slot(0))
 	})
 }
 
@@ -178,9 +167,7 @@ func TestDrainEndsAtItsLimit(t *testing.T) {
 		require.Empty(t, f.slot(0).FormerOwners, "the drain goes on beyond its limit")
 		f.kernel.Mu.Lock()
 		defer f.kernel.Mu.Unlock()
-		if !slices.Equal(f.kernel.Resets, []string{"web 0"}) {
-			t.Errorf("connections reset: %q, want those of bucket 0", f.kernel.Resets)
-		}
+		assert.Equal(t, []string{"web 0"}, f.kernel.Resets, "the connections that were reset")
 	})
 }
 

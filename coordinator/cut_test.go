@@ -114,9 +114,7 @@ func TestDrainWaitsForNewOwnerWithLongerLease(t *testing.T) {
 			t.Errorf("stopped %v later (%v), while b still asks", took, leaving.Err())
 		}
 		time.Sleep(100 * time.Millisecond)
-		if slot := f.slot(0); slices.Contains(slot.FormerOwners, "a") {
-			t.Errorf("the drain is not over: %+v", slot)
-		}
+		assert.NotContains(t, f.slot(0).FormerOwners, "a", "the drain is not over: %+v", f.slot(0))
 	})
 }
 
@@ -134,8 +132,6 @@ func TestCutEndsDrainOfLongReleasedBucketsAtOnce(t *testing.T) {
 			}
 		}
 		time.Sleep(f.node.cfg.Timing.Lease / 2) // for its last datagram (rule P16)
-		if slot := f.slot(0); len(slot.FormerOwners) > 0 {
-			t.Errorf("bucket 0: %+v", slot)
-		}
+		assert.Empty(t, f.slot(0).FormerOwners, "bucket 0: %+v", f.slot(0))
 	})
 }

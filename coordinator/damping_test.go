@@ -88,12 +88,8 @@ func (sc *scriptedCluster) assertDeathsInTime(names ...string) {
 		judged[name] = true
 		// Two steps of the leader, and the time of a probe.
 		limit := sc.timing.DeadAfter(sc.timing.Lease) + sc.timing.Renew + sc.timing.Gather
-		if took := e.at.Sub(sc.followers[name].renewed); took > limit {
-			sc.t.Errorf("%s was judged %v after its last renewal, more than %v", name, took, limit)
-		}
-		if took := sc.inherited(name, e.at); took > 3*sc.timing.Renew {
-			sc.t.Errorf("the buckets of %s waited %v for an owner", name, took)
-		}
+		assert.LessOrEqual(sc.t, e.at.Sub(sc.followers[name].renewed), limit, "from the last renewal of %s to its verdict", name)
+		assert.LessOrEqual(sc.t, sc.inherited(name, e.at), 3*sc.timing.Renew, "how long the buckets of %s had no owner", name)
 	}
 	for _, name := range names {
 		assert.True(sc.t, judged[name], "%s was not judged", name)
@@ -262,9 +258,7 @@ func TestSharesAreEvenedOutInRounds(t *testing.T) {
 		require.False(t, hasPreferred(), "it has these buckets anyway: the test shows nothing")
 		sc.c.node.setPrefer(map[string]string{"web": preferred.String()})
 		time.Sleep(startGrace*sc.timing.Lease + 10*d.Round)
-		if !hasPreferred() {
-			t.Errorf("it prefers %v, and has %v", preferred, sc.bucketsOf("a"))
-		}
+		assert.True(t, hasPreferred(), "it prefers %v, and has %v", preferred, sc.bucketsOf("a"))
 		setOut(true)
 		time.Sleep(2 * d.Round)
 		sc.owns("a", 0)
@@ -275,9 +269,7 @@ func TestSharesAreEvenedOutInRounds(t *testing.T) {
 			time.Sleep(d.Round)
 		}
 		sc.owns("a", share)
-		if !hasPreferred() {
-			t.Errorf("it prefers %v, and has %v after its return", preferred, sc.bucketsOf("a"))
-		}
+		assert.True(t, hasPreferred(), "it prefers %v, and has %v after its return", preferred, sc.bucketsOf("a"))
 		sc.assertMovesDamped()
 	})
 }

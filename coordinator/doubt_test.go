@@ -60,9 +60,7 @@ func heardAgain(t *testing.T, lost, told int) (err error) {
 		assert.True(t, st.Nodes["b"].Failed, "b is not dead")
 		_, err = c.node.leader.Grant(ctx, protocol.Renewal{Node: "b", ServerID: "id-b", Process: 1, Progress: protocol.Progress{Applied: st.Index, Released: st.Index}})
 		cancel()
-		if ended := <-done; ended != nil {
-			t.Errorf("Run ends with %v", ended)
-		}
+		assert.NoError(t, <-done, "the end of Run")
 	})
 	return err
 }

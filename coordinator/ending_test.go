@@ -20,9 +20,7 @@ func TestADrainIsClosedBeforeItsEndIsTold(t *testing.T) {
 		f.setFlows(1)
 		require.NoError(t, f.client.Execute(t.Context(), cluster.Command{SetOut: &cluster.SetOut{Node: "a", Out: true}}))
 		time.Sleep(time.Second)
-		if got := f.kernel.Service("web").Draining; got.Empty() {
-			t.Fatal("nothing drains")
-		}
+		require.False(t, f.kernel.Service("web").Draining.Empty(), "nothing drains")
 		require.NoError(t, f.client.Execute(t.Context(), cluster.Command{SetOut: &cluster.SetOut{Node: "a", Out: true, DropFlows: true}}))
 		closed := time.Time{}
 		for range 1000 {
@@ -34,9 +32,7 @@ func TestADrainIsClosedBeforeItsEndIsTold(t *testing.T) {
 				break
 			}
 		}
-		if len(f.slot(0).FormerOwners) > 0 {
-			t.Fatalf("no end: %+v", f.slot(0))
-		}
+		require.Empty(t, f.slot(0).FormerOwners, "the drain has not ended: %+v", f.slot(0))
 		if waited := time.Since(closed); closed.IsZero() || waited < coordtest.BarrierTime-time.Millisecond { // it is looked every millisecond
 			t.Errorf("the end is told %v after the kernel closed the bucket, and a barrier takes %v", waited, coordtest.BarrierTime)
 		}

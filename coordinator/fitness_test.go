@@ -88,23 +88,15 @@ func TestUnhealthyNodeGivesUpItsShareAndGetsItBack(t *testing.T) {
 		f.setFlows(1)
 		checks.setVerdict(ill)
 		time.Sleep(30 * time.Millisecond) // no renewal, and no step of the leader, is waited for
-		if n := f.own().Len(); n != 0 {
-			t.Errorf("%d buckets while ill", n)
-		}
-		if got := f.store.State().Nodes["a"].NotReady["web"]; got != "connection refused" {
-			t.Errorf("the cluster knows as the reason %q", got)
-		}
+		assert.Zero(t, f.own().Len(), "buckets while the check fails")
+		assert.Equal(t, "connection refused", f.store.State().Nodes["a"].NotReady["web"], "the reason that the cluster knows")
 		// The flows of before go on.
 		time.Sleep(5 * time.Second)
-		if from := f.slot(0).FormerOwners; len(from) != 1 {
-			t.Errorf("the drain ended with a flow left: %+v", f.slot(0))
-		}
+		assert.Len(t, f.slot(0).FormerOwners, 1, "the drain ended with a flow left: %+v", f.slot(0))
 		assert.Empty(t, f.kernel.Resets, "connections reset")
 		checks.setVerdict(well)
 		time.Sleep(400 * time.Millisecond)
-		if n := f.own().Len(); n != 2 {
-			t.Errorf("%d buckets once well again", n)
-		}
+		assert.Equal(t, 2, f.own().Len(), "buckets once the check passes again")
 	})
 }
 

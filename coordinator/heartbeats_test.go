@@ -5,6 +5,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"earshot/coordinator/coordtest"
@@ -21,9 +22,7 @@ func TestRequestsToADeadLeaderDoNotConfirmIt(t *testing.T) {
 		store.Change(func() { store.Lead = lead })
 		require.True(t, c.Confirm(lead.Term, lead.ServerID), "the leader is not confirmed")
 		time.Sleep(100 * time.Millisecond)
-		if r := c.node.Renewal(); r.Confirms != 0 {
-			t.Errorf("the request confirms term %d", r.Confirms)
-		}
+		assert.Zero(t, c.node.Renewal().Confirms, "the term that the request confirms")
 		store.Elect()
 		a, err := c.node.voter.Answer(protocol.Probe{Term: lead.Term + 1, Leader: "c", Before: true})
 		if err != nil || a.Before == nil || *a.Before != 100*time.Millisecond {

@@ -99,9 +99,7 @@ func TestLeaderEvensOutASkewedLoad(t *testing.T) {
 		even := func(when string) {
 			t.Helper()
 			for n, use := range sc.use() {
-				if use < 0.75 || use > 1.25 {
-					t.Errorf("%s: %s has %.2f of an even part of the load", when, n, use)
-				}
+				assert.InDelta(t, 1, use, 0.25, "%s: the load of %s, as a multiple of an even part", when, n)
 			}
 		}
 		time.Sleep(5 * time.Minute)
@@ -110,18 +108,14 @@ func TestLeaderEvensOutASkewedLoad(t *testing.T) {
 		sc.assertMovesDamped()
 		before := len(sc.logged())
 		time.Sleep(2 * time.Minute)
-		if after := sc.logged()[before:]; len(rebalanceTimes(after)) > 0 {
-			t.Errorf("still moving after five minutes: %v", rebalanceTimes(after))
-		}
+		assert.Empty(t, rebalanceTimes(sc.logged()[before:]), "moves after five minutes")
 		shares := sc.Store.State().Services["web"].Shares
 		if shares["a"].Buckets >= 300 || shares["a"].Buckets+shares["b"].Buckets+shares["c"].Buckets != 900 {
 			t.Errorf("shares %v", shares)
 		}
 		sc.Store.Elect()
 		time.Sleep(30 * time.Second)
-		if after := sc.logged()[before:]; len(rebalanceTimes(after)) > 0 {
-			t.Errorf("another leader moves %v", rebalanceTimes(after))
-		}
+		assert.Empty(t, rebalanceTimes(sc.logged()[before:]), "moves by another leader")
 		for _, out := range []bool{true, false} {
 			_, err := sc.c.server.SetOut(t.Context(), api.WishRequest{Node: "c", Out: out})
 			require.NoError(t, err)
@@ -142,9 +136,7 @@ func (sc *scriptedCluster) assertFewShifts() {
 		}
 		for b, at := range rebalanceTimes([]appliedCommand{e}) {
 			times = append(times, at...)
-			if e.at.Sub(last[b]) <= time.Minute {
-				sc.t.Errorf("bucket %d was shifted twice within %v", b, e.at.Sub(last[b]))
-			}
+			assert.Greater(sc.t, e.at.Sub(last[b]), time.Minute, "the time between two moves of bucket %d", b)
 			last[b] = e.at
 		}
 	}

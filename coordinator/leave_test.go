@@ -6,6 +6,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"earshot/coordinator/coordtest"
@@ -59,9 +60,8 @@ func TestLeavingNodeAnswersTheLastQuestions(t *testing.T) {
 				if took := time.Since(began); took < tc.least || took > tc.most {
 					t.Errorf("stopped after %v, want %v to %v", took, tc.least, tc.most)
 				}
-				if f.handoff.Releasing() || f.own().Len() > 0 {
-					t.Error("not everything is released")
-				}
+				assert.False(t, f.handoff.Releasing(), "it still releases")
+				assert.Zero(t, f.own().Len(), "buckets that are not released")
 			})
 		})
 	}
@@ -99,9 +99,7 @@ func TestLeavingNodeWaitsNoLongerThanItMay(t *testing.T) {
 		leaving, cancel := context.WithTimeout(t.Context(), 200*time.Millisecond)
 		defer cancel()
 		f.Leave(leaving)
-		if took := time.Since(began); took > 200*time.Millisecond {
-			t.Errorf("stopped after %v", took)
-		}
+		assert.LessOrEqual(t, time.Since(began), 200*time.Millisecond, "the time to stop")
 	})
 }
 

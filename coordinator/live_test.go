@@ -6,6 +6,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"earshot/coordinator/coordtest"
@@ -66,9 +67,8 @@ func TestDampingIsReloaded(t *testing.T) {
 			f.editFile(key, "other")
 		}
 		got, err := f.Reload()
-		if err != nil || !slices.Equal(got.Changed, []string{"mature", "moves_per_round", "round"}) {
-			t.Fatalf("%+v, %v", got, err)
-		}
+		require.NoError(t, err)
+		require.Equal(t, []string{"mature", "moves_per_round", "round"}, got.Changed)
 		f.run(t)
 		time.Sleep(time.Second)
 		for _, c := range []cluster.Command{
@@ -82,14 +82,10 @@ func TestDampingIsReloaded(t *testing.T) {
 		require.NoError(t, err)
 		heard := time.Now()
 		probation := func() time.Duration { return f.leader.Report()["b"].Probation[""].Sub(heard) }
-		if got := probation(); got != time.Minute {
-			t.Errorf("on probation for %v", got)
-		}
+		assert.Equal(t, time.Minute, probation(), "the probation")
 		f.next.Damping = plan.Damping{Probation: time.Second}
 		_, err = f.Reload()
 		require.NoError(t, err)
-		if got := probation(); got != time.Second {
-			t.Errorf("on probation for %v after a reload", got)
-		}
+		assert.Equal(t, time.Second, probation(), "the probation after a reload")
 	})
 }

@@ -1,8 +1,6 @@
 package coordinator
 
 import (
-	"errors"
-	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -30,17 +28,15 @@ func TestForgetIsRefusedUntilTheNodeIsDead(t *testing.T) {
 		defer f.stop()
 		time.Sleep(time.Second)
 		_, err := f.server.Forget(t.Context(), api.ForgetRequest{Node: "b"})
-		if !errors.Is(err, cluster.ErrAlive) || !strings.Contains(api.HintFor(err), "stop its agent first") {
-			t.Fatalf("forget one that is not judged yet: %v", err)
-		}
+		require.ErrorIs(t, err, cluster.ErrAlive, "b does not count as dead yet")
+		require.Contains(t, api.HintFor(err), "stop its agent first")
 		_, err = f.server.Forget(t.Context(), api.ForgetRequest{Node: "c"})
 		require.ErrorIs(t, err, cluster.ErrUnknownNode, "forget nobody")
 		time.Sleep(5 * time.Second)
 		_, err = f.server.Forget(t.Context(), api.ForgetRequest{Node: "b"})
 		require.NoError(t, err)
 		st := f.store.State()
-		if len(st.Nodes) != 1 || f.own().Len() != 16 {
-			t.Fatalf("nodes %v, a opens %d buckets", st.NodeNames(), f.own().Len())
-		}
+		require.Equal(t, []string{"a"}, st.NodeNames())
+		require.Equal(t, 16, f.own().Len(), "the buckets that a opens")
 	})
 }

@@ -191,9 +191,7 @@ func TestListensOnTheInterfacesOfTheServices(t *testing.T) {
 		done := make(chan error, 1)
 		go func() { done <- all["b"].node.hearInterfaces(ctx) }()
 		synctest.Wait()
-		if !slices.Equal(b.interfaces, []string{"eth1"}) {
-			t.Errorf("listens on %v", b.interfaces)
-		}
+		assert.Equal(t, []string{"eth1"}, b.interfaces, "where it listens")
 		cancel()
 		assert.NoError(t, <-done)
 		all["b"].server.NetworkTest = nil

@@ -54,9 +54,7 @@ func TestProcessNumberJumpsAreSavedAndLoggedOnceV1(t *testing.T) {
 			n.process.Pass(n.process.Load())
 			synctest.Wait()
 			assert.Equal(t, n.process.Load(), store.saved.Load(), "saved")
-			if strings.Count(log.String(), "a clone of it has run") != 1 {
-				t.Errorf("want one warning: %q", log.String())
-			}
+			assert.Equal(t, 1, strings.Count(log.String(), "a clone of it has run"), "warnings in %q", log.String())
 		}
 	})
 }
@@ -77,15 +75,12 @@ func TestOnlyVoterWaitsForPeerAfterProcessNumberJumpP40(t *testing.T) {
 			c, store := newRestoredCoordinator(t)
 			row.change(store)
 			if row.granted {
-				err := c.node.holder.TakePromised(time.Now())
-				require.NoError(t, err)
+				require.NoError(t, c.node.holder.TakePromised(time.Now()))
 			}
 			began := time.Now()
 			c.node.confirmHistory(t.Context())
 			got, want := time.Since(began), row.waitsLeases*c.node.cfg.Timing.Lease
-			if got != want {
-				t.Errorf("%s: it waits %v, want %v", name, got, want)
-			}
+			assert.Equal(t, want, got, "%s: how long it waits", name)
 		})
 	}
 }

@@ -78,9 +78,7 @@ func TestReloadNamesWhatNeedsMore(t *testing.T) {
 		got, err := f.Reload()
 		require.NoError(t, err)
 		require.Equal(t, changed, got)
-		if problems := strings.Join(f.problems(), "\n"); problems != problem {
-			t.Fatalf("the status says %q, want %q", problems, problem)
-		}
+		require.Equal(t, problem, strings.Join(f.problems(), "\n"), "the status")
 	}
 	requireReload(api.Reloaded{Changed: []string{}, Restart: []string{}, Apply: []string{}, Left: []string{}}, "")
 	f.set("lease", api.Setting{Text: "2s"})
@@ -120,9 +118,7 @@ func TestBadConfigChangesNothing(t *testing.T) {
 	if got := f.problems(); len(got) != 1 || got[0] != want {
 		t.Fatalf("the status says %q", got)
 	}
-	if got := f.file.services().Services; len(got) != 1 {
-		t.Fatalf("services are now %+v", got)
-	}
+	require.Len(t, f.file.services().Services, 1)
 	var refusal *api.RemoteError
 	if _, err := f.server.Reload(t.Context(), struct{}{}); !errors.As(err, &refusal) || !refusal.Misuse || refusal.Hint == "" {
 		t.Errorf("the operator is told %+v", err)
@@ -133,9 +129,7 @@ func TestBadConfigChangesNothing(t *testing.T) {
 	f.next, f.err = good, nil
 	_, err = f.Reload()
 	require.NoError(t, err)
-	if got := f.problems(); len(got) != 0 {
-		t.Errorf("mended, and the status says %q", got)
-	}
+	assert.Empty(t, f.problems(), "the status after the repair")
 }
 
 // Each renewal of a lease says where the file's services differ from the cluster's. They are compared
@@ -206,16 +200,12 @@ func testApply(t *testing.T) {
 	require.Len(t, p.Services, 3)
 	require.Empty(t, p.Refused)
 	for i, s := range p.Services {
-		if s.Name != want[i].Name || s.Change != want[i].Change {
-			t.Errorf("%+v, want %+v", s, want[i])
-		}
+		assert.Equal(t, want[i].Name, s.Name)
+		assert.Equal(t, want[i].Change, s.Change, s.Name)
 	}
-	if !p.Services[1].Moves || !reflect.DeepEqual(p.Services[1].Keys, []api.KeyChange{{Key: "buckets", From: "4", To: "8"}}) {
-		t.Errorf("web: %+v", p.Services[1])
-	}
-	if got := f.store.State().ServiceNames(); len(got) != 2 {
-		t.Fatalf("a plan has changed the services to %q", got)
-	}
+	assert.True(t, p.Services[1].Moves, "web: %+v", p.Services[1])
+	assert.Equal(t, []api.KeyChange{{Key: "buckets", From: "4", To: "8"}}, p.Services[1].Keys)
+	require.Len(t, f.store.State().ServiceNames(), 2, "a plan must not change the services")
 	_, err := f.server.Apply(t.Context(), cluster.ChangeServices{Changes: p.Changes})
 	require.NoError(t, err)
 	if got := f.store.State().ServiceNames(); !reflect.DeepEqual(got, []string{"dns1", "web"}) || f.store.State().Services["web"].Map.Len() != 8 {

@@ -32,9 +32,7 @@ func TestWiredInWithoutAQuorumIsCommittedBeforeTheClaimS24(t *testing.T) {
 		take(b, &b.renewals)
 		a.start()
 		l.keepsShares(6*lanLease, "web", "b6")
-		if asked := read(b, &b.renewals); len(asked) > 0 {
-			t.Errorf("b asks for a lease while the log has it out: %+v", asked[0])
-		}
+		assert.Empty(t, read(b, &b.renewals), "b asks for a lease while the log has it out")
 		b.suffer(lanFaults{})
 		l.awaitShares("web", "a3 b3")
 	})

@@ -127,17 +127,14 @@ func TestWiredFollowerConfirmsOnlyTheNewestLeaderP2(t *testing.T) {
 			assert.Equal(t, row.term == term, b.agent.Confirm(row.term, "id-a"), "%+v: confirmed", row)
 			var r protocol.Renewal
 			asks := json.Unmarshal(b.agent.Answer(row.term, "id-a", []byte(row.message)), &r) == nil
-			if asks != row.asks || r.Confirms != row.confirms {
-				t.Errorf("%+v: asks: %v, and confirms %d", row, asks, r.Confirms)
-			}
+			assert.Equal(t, row.asks, asks, "%+v", row)
+			assert.Equal(t, row.confirms, r.Confirms, "%+v", row)
 			assert.Nil(t, b.agent.Answer(row.term, "id-a", []byte(row.message)), "%+v: asks again at once", row)
 		}
 		for i, name := range slices.Repeat([]string{"c", "a"}, 8) {
 			next := term + uint64(i) + 1
 			b.agent.Confirm(next, "id-"+name)
-			if got := b.facts().voter.FormerLeader(next + 1); got != name {
-				t.Errorf("it has confirmed %s, and remembers %q", name, got)
-			}
+			assert.Equal(t, name, b.facts().voter.FormerLeader(next+1), "it remembers the leader that it has confirmed")
 		}
 	})
 }
@@ -264,9 +261,7 @@ func TestWiredStoreReachesLeaderAndKernel(t *testing.T) {
 		l.within(lanPoll, "b announces", func() bool { return b.kernel.announcements() > before })
 
 		lost := &cluster.State{Services: map[string]cluster.Service{"db": {Barred: []string{"b"}}, "other": {Barred: []string{"a"}}}}
-		if kept := string(b.agent.GiveUp(lost)); kept != `{"db":{"barred":true}}` {
-			t.Errorf("of its roles, b keeps %s", kept)
-		}
+		assert.Equal(t, `{"db":{"barred":true}}`, string(b.agent.GiveUp(lost)), "the roles that b keeps")
 		l.throughout(2*lanLease, "b has given its lease up", func() bool { return !b.kernel.leased() })
 	})
 }
@@ -315,9 +310,7 @@ func TestWiredKernelsServeWhileAgentsRestartP33(t *testing.T) {
 			l.start()
 			a, b := l.node("a"), l.node("b")
 			a.end((*Coordinator).Leave)
-			if read(b, &l.leader) != b {
-				t.Errorf("%+v: b does not lead", row)
-			}
+			assert.True(t, read(b, &l.leader) == b, "%+v: b does not lead", row)
 			assert.Equal(t, row.ofTwo, a.kernel.extended > 0, "%+v: the restart lease only extends a running one", row)
 			b.end((*Coordinator).Leave) // the quorum ends with it
 			l.keepsShares(2*lanLease, "web", row.shares)

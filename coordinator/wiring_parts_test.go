@@ -13,6 +13,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"earshot/coordinator/api"
@@ -204,9 +205,7 @@ func TestWiredReloadReachesEachPart(t *testing.T) {
 		file.next.Hooks.Commands = map[event.Type][]string{"role": {"another"}}
 		reload(a)
 		time.Sleep(lanLease)
-		if told := take(a, &a.roles); !slices.Equal(told, []string{"db true"}) {
-			t.Errorf("another on_role was told %q", told)
-		}
+		assert.Equal(t, []string{"db true"}, take(a, &a.roles), "the calls of the other on_role")
 	})
 }
 
@@ -271,9 +270,7 @@ func TestWiredOnlyCommitsAreMeasured(t *testing.T) {
 		for node, want := range map[string]int{"a": 1, "nobody": 0} {
 			before := commits()
 			err := a.facts().client.Execute(t.Context(), cluster.Command{SetOut: &cluster.SetOut{Node: node}})
-			if got := commits() - before; got != want {
-				t.Errorf("%d commits for a command that ends with %v", got, err)
-			}
+			assert.EqualValues(t, want, commits()-before, "commits for a command that ends with %v", err)
 		}
 	})
 }

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"earshot/coordinator/event"
 	"earshot/coordinator/health"
@@ -37,9 +38,7 @@ func TestWiredOneOfTwoServesUntilTheVoterReturnsS8S12(t *testing.T) {
 		a, b := l.node("a"), l.node("b")
 		b.assertView("answers")
 		for _, beacon := range read(b, &b.agent.wire.sent) {
-			if !strings.Contains(string(beacon), "id-b") {
-				t.Fatalf("the survivor sends beside the segment test, which names the sender: %q", beacon)
-			}
+			require.Contains(t, string(beacon), "id-b", "the survivor sends beside the segment test, which names the sender")
 		}
 		a.powerOff()
 		l.awaitShares("web", "b6")

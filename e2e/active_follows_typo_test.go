@@ -14,8 +14,7 @@ func TestAWrongNameInFollowsIsNamed(t *testing.T) {
 	n := l.Nodes[0]
 	n.Config.Services["typo"] = lab.Service{Address: secondAddr.String() + "/24", Interface: "eth1", Follows: "wbe"}
 	n.Config.Services["wrong"] = lab.Service{Address: secondAddr.Next().String() + "/24", Interface: "eth1", Follows: "web"}
-	err := n.WriteConfig()
-	require.NoError(t, err)
+	require.NoError(t, n.WriteConfig())
 	c, _ := runCheck(t, n)
 	for _, words := range []string{"follows wbe, which is no service", "follows web, which lacks `active: one`"} {
 		if !c.says("warn", words) {

@@ -28,8 +28,7 @@ func TestAFirewallThatCannotBeListedIsReported(t *testing.T) {
 		fmt.Fprintf(&rules, "add rule inet large unused tcp dport %d counter\n", port)
 	}
 	file := filepath.Join(filepath.Dir(n.ConfigFile()), "large.nft")
-	err := os.WriteFile(file, []byte(rules.String()), 0o600)
-	require.NoError(t, err)
+	require.NoError(t, os.WriteFile(file, []byte(rules.String()), 0o600))
 	shell(t, n, "ip link set lo down")
 	startAgents(t, l)
 	shell(t, n, "nft -f "+file)

@@ -67,8 +67,7 @@ func newWebSite(t *testing.T, listen string, mptcp bool) *webSite {
 func (s *webSite) enableMPTCP() {
 	testenv.Tool(s.t, "mptcpize")
 	const enabled = "net/mptcp/enabled"
-	err := errors.Join(s.n1.Sysctl(enabled, "1"), s.n2.Sysctl(enabled, "1"), s.Clients[0].Sysctl(enabled, "1"))
-	require.NoError(s.t, err)
+	require.NoError(s.t, errors.Join(s.n1.Sysctl(enabled, "1"), s.n2.Sysctl(enabled, "1"), s.Clients[0].Sysctl(enabled, "1")))
 }
 
 // wanted has the clients of both nodes in turn.

@@ -100,7 +100,6 @@ func (m *machine) awaitSuccess(line string) {
 // losePower takes a machine off the network, and kills its agent and its server.
 func (m *machine) losePower() {
 	m.t.Helper()
-	err := m.Port.Unplug()
-	require.NoError(m.t, err)
+	require.NoError(m.t, m.Port.Unplug())
 	m.killAll()
 }

@@ -254,8 +254,7 @@ func TestTheRecipeForGalera(t *testing.T) {
 	t.Log("n3 loses the primary component, while a pool has a connection to it")
 	pool := visitorOf(t, n3, "db", l.Clients[0])
 	err := pool.with("tcp", 3306, func(conn net.Conn) error {
-		err := errors.Join(mysqlLogIn(conn), mysqlInsert(conn))
-		require.NoError(t, err)
+		require.NoError(t, errors.Join(mysqlLogIn(conn), mysqlInsert(conn)))
 		n3.sh("mariadb -Nse 'select server from app.log order by id desc limit 1' | grep -x n3")
 		n3.sh("nft 'table ip cut { chain in { type filter hook input priority 0; tcp dport 4567 drop; tcp sport 4567 drop; }; }'")
 		n3.awaitSuccess(`mariadb -Nse "show status like 'wsrep_cluster_status'" | grep non-Primary`)

@@ -52,8 +52,7 @@ func makeBridge(t *testing.T, l *lab.Lab, n *lab.Node, options string) {
 	} {
 		inNode(t, n, "ip", strings.Fields(words)...)
 	}
-	err := l.Clients[0].RouteFrom(n.Namespace)
-	require.NoError(t, err)
+	require.NoError(t, l.Clients[0].RouteFrom(n.Namespace))
 }
 
 // Both bridges are made again with new MACs while the agents get no CPU. So a timer's read, and not the waiting

@@ -33,8 +33,7 @@ func TestAnInterfaceInListenKeepsItsIPVersion(t *testing.T) {
 	n2 := l.Nodes[1]
 	own := n2.Port.Addr.String() + "/24"
 	inNode(t, n2, "ip", "address", "delete", own, "dev", "eth1")
-	err := errors.Join(n2.Kill(), n2.Start())
-	require.NoError(t, err)
+	require.NoError(t, errors.Join(n2.Kill(), n2.Start()))
 	lab.Eventually(t, formLimit, "the agent waits", func() error {
 		if !strings.Contains(n2.Log(), "eth1 has no IPv4 address") {
 			return fmt.Errorf("the log of %s does not say so", n2.Name)
@@ -42,8 +41,7 @@ func TestAnInterfaceInListenKeepsItsIPVersion(t *testing.T) {
 		return nil
 	})
 	inNode(t, n2, "ip", "address", "add", own, "dev", "eth1")
-	err = n2.AwaitReady(formLimit)
-	require.NoError(t, err)
+	require.NoError(t, n2.AwaitReady(formLimit))
 	awaitStatus(t, n2, "both serve again", settledOn("web", "n1", "n2"))
 }
 
@@ -54,8 +52,7 @@ func TestAPairMeetsAgainAfterAnOutageOfDHCP(t *testing.T) {
 	for _, n := range l.Nodes {
 		inNode(t, n, "ip", "address", "delete", n.Port.Addr.String()+"/24", "dev", "eth1")
 	}
-	err := lab.Wait(t.Context(), outage)
-	require.NoError(t, err)
+	require.NoError(t, lab.Wait(t.Context(), outage))
 	for _, n := range l.Nodes {
 		require.True(t, n.Running(), "the agent of %s has given up its address", n.Name)
 		inNode(t, n, "ip", "address", "add", n.Port.Addr.String()+"/24", "dev", "eth1")

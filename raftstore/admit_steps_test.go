@@ -131,14 +131,10 @@ func TestAJoinThatIsNotCommittedIsNotAcknowledgedI5(t *testing.T) {
 		f := newDiskReplacementFixture(t)
 		resumed := f.request
 		resumed.Resumed = true
-		if err := f.newcomer.admit(t.Context(), resumed); !errors.Is(err, cluster.ErrNotLeader) {
-			t.Errorf("a node that does not lead says %v", err)
-		}
+		assert.ErrorIs(t, f.newcomer.admit(t.Context(), resumed), cluster.ErrNotLeader)
 		ended, cancel := context.WithCancel(t.Context())
 		cancel()
-		if f.leader.replaceServers(ended, admission{remove: []string{"old"}}, f.request) == nil {
-			t.Error("no error, though the old server stays")
-		}
+		assert.Error(t, f.leader.replaceServers(ended, admission{remove: []string{"old"}}, f.request), "the old server stays")
 		stale := f.leader.ownJoin()
 		stale.Weight++
 		stale.Term = f.leader.Term() + 1

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"path/filepath"
-	"reflect"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -178,9 +177,8 @@ func TestAForgottenNodeIsToldSoAndAWipedOneJoins(t *testing.T) {
 		kill(t, leader, name)
 		require.NoError(t, forget(leader, name))
 		require.NoError(t, leader.Expel(t.Context(), gone.ServerID()))
-		if len(leader.Servers()) != 2 || len(leader.State().Nodes) != 2 {
-			t.Errorf("servers %+v, nodes %+v", leader.Servers(), leader.State().Nodes)
-		}
+		assert.Len(t, leader.Servers(), 2)
+		assert.Len(t, leader.State().Nodes, 2)
 		assert.ErrorIs(t, gone.start().wait(), ErrForgotten, "with its old disk")
 		gone.cancel = nil
 		gone.options.DataDir = filepath.Join(t.TempDir(), "new")
@@ -207,9 +205,7 @@ func TestNothingIsWrittenThatAMemberCannotRead(t *testing.T) {
 		second := follower(nodes, leader).options.Name
 		third := "n9"
 		for name, n := range leader.State().Nodes {
-			if n.Reads != cluster.CommandFormat {
-				t.Errorf("%s reads %d", name, n.Reads)
-			}
+			assert.EqualValues(t, cluster.CommandFormat, n.Reads, "the format that %s reads", name)
 		}
 		join := joinRequest{Join: cluster.Join{Name: third, ServerID: "id9", Listen: at(9), Weight: 1, Reads: cluster.CommandFormat}}
 		leader.state.Store(withOldNode(t, leader.State(), second))
@@ -257,9 +253,8 @@ func TestOnlyAnEmptyDiskReplacesAForgottenOneP9(t *testing.T) {
 		_, err := decideAdmission(state, nil, joinRequest{Join: join, Resumed: true})
 		assert.ErrorIs(t, err, ErrForgotten, "%s, with its old disk", name)
 		got, err := decideAdmission(state, nil, joinRequest{Join: join})
-		if err != nil || !reflect.DeepEqual(got, want) {
-			t.Errorf("%s, with an empty disk: %+v, %v, want %+v", name, got, err, want)
-		}
+		require.NoError(t, err, name)
+		assert.Equal(t, want, got, "%s, with an empty disk", name)
 	}
 }
 

@@ -30,9 +30,7 @@ func TestADamagedDatabase(t *testing.T) {
 		return d.Close()
 	}
 	for _, size := range []int{0, 1, 4096, 8192, 12288, 20480, len(whole) / 2} {
-		if err := open(whole[:size]); !errors.Is(err, ErrDamaged) {
-			t.Errorf("cut off after %d of %d bytes: %v", size, len(whole), err)
-		}
+		assert.ErrorIs(t, open(whole[:size]), ErrDamaged, "cut off after %d of %d bytes", size, len(whole))
 	}
 	random := rand.New(rand.NewPCG(3, 2))
 	page := os.Getpagesize()

@@ -142,9 +142,7 @@ func TestDatabaseWritesNothingTwice(t *testing.T) {
 		{name: "a vote", write: vote(4, "n1"), want: 1},
 		{name: "a vote for the same node", write: vote(5, "n1"), want: 1},
 	} {
-		if got := writes(t, d, step.write); got != step.want {
-			t.Errorf("%s: %d transactions, not %d", step.name, got, step.want)
-		}
+		assert.Equal(t, step.want, writes(t, d, step.write), "%s: transactions", step.name)
 	}
 	require.NoError(t, d.Close())
 	d = testDatabase(t, path)
@@ -162,9 +160,7 @@ func TestAnotherKeyDoesNotTakeTheTermOfAVote(t *testing.T) {
 	if got, err := d.GetUint64(term); got != 5 || err != nil {
 		t.Errorf("the term of the vote reads %d: %v", got, err)
 	}
-	if got := writes(t, d, func() error { return d.Set(candidate, []byte("n1")) }); got != 1 {
-		t.Errorf("the vote returns after %d transactions of its own", got)
-	}
+	assert.Equal(t, 1, writes(t, d, func() error { return d.Set(candidate, []byte("n1")) }), "the vote's own transactions")
 	if stored, err := d.Get(term); err != nil || !bytes.Equal(stored, encodeNumber(5)) {
 		t.Errorf("the file has the term %v: %v", stored, err)
 	}
@@ -178,9 +174,8 @@ func TestTheVoteOfALeaderIsOnItsDisk(t *testing.T) {
 	leader.stop()
 	d := testDatabase(t, filepath.Join(leader.options.DataDir, "raft.db"))
 	voted, err := d.GetUint64([]byte(keyVoteTerm))
-	if err != nil || voted < term {
-		t.Errorf("it led in term %d, and its last vote was in term %d: %v", term, voted, err)
-	}
+	require.NoError(t, err)
+	assert.GreaterOrEqual(t, voted, term, "the term of its last vote, and the term in which it led")
 	_, err = d.Get([]byte("LastVoteCand"))
 	assert.NoError(t, err, "candidate")
 }

@@ -79,9 +79,8 @@ func TestABrokenDiskEndsTheStoreInOrder(t *testing.T) {
 	leader.stop() // an election needs a new term
 	select {
 	case err := <-ended:
-		if !errors.Is(err, errDisk) || !strings.Contains(err.Error(), full.options.DataDir) {
-			t.Errorf("Run ends with %v", err)
-		}
+		assert.ErrorIs(t, err, errDisk)
+		assert.ErrorContains(t, err, full.options.DataDir)
 	case <-time.After(storeDone):
 		t.Fatal("Run does not end")
 	}
@@ -102,9 +101,8 @@ func TestWitnessCannotBecomeAServingNode(t *testing.T) {
 		{SetOut: &cluster.SetOut{Node: "n3", Out: true}},
 		{SetOut: &cluster.SetOut{Node: "n3"}},
 	} {
-		if _, err := leader.Propose(t.Context(), c); !errors.Is(err, cluster.ErrWitness) {
-			t.Errorf("%+v: %v", *c.SetOut, err)
-		}
+		_, err := leader.Propose(t.Context(), c)
+		assert.ErrorIs(t, err, cluster.ErrWitness, "%+v", *c.SetOut)
 	}
 	nodes[2].stop()
 	nodes[2].options.Witness = false
@@ -120,16 +118,13 @@ func TestProcessesAreNumberedInOrderV1(t *testing.T) {
 		d, err := openDisk(dir, "n1", nil)
 		require.NoError(t, err)
 		process := d.nextProcess(at)
-		if process <= last {
-			t.Errorf("process %d after %d", process, last)
-		}
+		assert.Greater(t, process, last)
 		last = process
 		require.NoError(t, d.db.Close())
 	}
 	ahead := time.Unix(0, last).Sub(now.AddDate(10, 0, 0))
-	if ahead <= 0 || ahead > 100*time.Millisecond {
-		t.Errorf("the last is %v ahead of the latest clock", ahead)
-	}
+	assert.Positive(t, ahead, "the last is ahead of the latest clock")
+	assert.LessOrEqual(t, ahead, 100*time.Millisecond)
 }
 
 func TestAnUnfinishedSnapshotIsRemoved(t *testing.T) {
@@ -139,7 +134,5 @@ func TestAnUnfinishedSnapshotIsRemoved(t *testing.T) {
 	d, err := openDisk(dir, "n1", newRaftLog(logger("n1")))
 	require.NoError(t, err)
 	defer d.db.Close()
-	if _, err := os.Stat(unfinished); !os.IsNotExist(err) {
-		t.Errorf("it is still there: %v", err)
-	}
+	assert.NoFileExists(t, unfinished)
 }

@@ -26,18 +26,14 @@ func TestAWrongStateIsReplaced(t *testing.T) {
 	require.NoError(t, err)
 	right := leader.rested(t)
 	for _, n := range nodes {
-		if got := n.rested(t); got != right {
-			t.Fatalf("%s has %+v, the leader %+v", n.options.Name, got, right)
-		}
+		require.Equal(t, right, n.rested(t), "%s has the leader's digest", n.options.Name)
 	}
 	// A damaged disk: the operator's command is lost.
 	other := *wrong.State()
 	other.Nodes = map[string]cluster.Node{"n1": {Name: "n1"}}
 	wrong.summed.Store(nil)
 	wrong.publish(&other)
-	if got := wrong.rested(t); got.Sum == right.Sum {
-		t.Fatal("another state has the same digest")
-	}
+	require.NotEqual(t, right.Sum, wrong.rested(t).Sum, "the digest of another state")
 	_, err = leader.Propose(t.Context(), cluster.Command{SetOut: &cluster.SetOut{Node: "n2", Out: true}})
 	require.NoError(t, err)
 	testenv.Eventually(t, "the state of the leader", func() bool { return wrong.FetchState(t.Context()) == nil })

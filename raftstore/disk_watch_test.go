@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"github.com/hashicorp/raft"
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"earshot/internal/devtools/testenv"
@@ -58,9 +59,7 @@ func TestAWriteWaitsForFreeSpace(t *testing.T) {
 	}
 	proposeOnFullDisk()
 	stop()
-	if err := <-ended; err != nil {
-		t.Errorf("Run ends with %v", err)
-	}
+	assert.NoError(t, <-ended, "the end of Run")
 }
 
 // The reserve follows the log as it grows.

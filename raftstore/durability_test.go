@@ -91,7 +91,5 @@ func TestAFailedWriteIsRepeatedInFullI5(t *testing.T) {
 	assert.Zero(t, writes(t, d, vote), "a vote that is on the disk is written again")
 	writes(t, d, func() error { return d.SetUint64(keyCurrentTerm, 8) })
 	term, err := reopened.GetUint64([]byte(keyVoteTerm))
-	if term != 7 {
-		t.Errorf("the vote on the disk has term %d: %v", term, err)
-	}
+	assert.EqualValues(t, 7, term, "the term of the vote on the disk: %v", err)
 }

@@ -82,14 +82,10 @@ func TestALateVoteMakesNoSecondLeaderOfATerm(t *testing.T) {
 		RespChan: answer,
 	})
 	<-answer
-	if got := e.raft.CurrentTerm(); got != term+1 {
-		t.Fatalf("term %d after a heartbeat of term %d", got, term+1)
-	}
+	require.Equal(t, term+1, e.raft.CurrentTerm(), "the term after a heartbeat")
 	close(peers.votes)
 	for end := time.Now().Add(200 * time.Millisecond); time.Now().Before(end); time.Sleep(time.Millisecond) {
-		if e.raft.State() == raft.Leader {
-			t.Fatalf("leads in term %d, which is c's", e.raft.CurrentTerm())
-		}
+		require.NotEqual(t, raft.Leader, e.raft.State(), "term %d is c's", e.raft.CurrentTerm())
 	}
 }
 
@@ -143,7 +139,5 @@ func TestResignedLeaderSendsNothing(t *testing.T) {
 	for i, err := range all() {
 		assert.Error(t, err, "call %d: sent by one that has resigned", i)
 	}
-	if network.sent != 6 {
-		t.Errorf("%d calls are sent by one that has resigned", network.sent-6)
-	}
+	assert.EqualValues(t, 6, network.sent, "a leader that has resigned sends no more calls")
 }

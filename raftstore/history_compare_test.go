@@ -249,9 +249,7 @@ func TestANodeThatOnlyLagsKeepsItsLogP39(t *testing.T) {
 	}
 	for leader, want := range map[string]bool{"": true, "self": true, "loser": true, "another": false} {
 		lead := cluster.Leadership{ServerID: leader, Self: leader == "self"}
-		if (compareRequest{Loser: "loser"}).showsFork(lead) != want {
-			t.Errorf("told by a loser, with the leader %q: want %v", leader, want)
-		}
+		assert.Equal(t, want, compareRequest{Loser: "loser"}.showsFork(lead), "told by a loser, with the leader %q", leader)
 	}
 }
 

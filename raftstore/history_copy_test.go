@@ -61,8 +61,7 @@ func TestTheLostChangesAreNamedP41(t *testing.T) {
 // serviceWith is a database with one bucket.
 func serviceWith(t *testing.T, owner, pin string) (v cluster.Service) {
 	v.Address, v.Active, v.RoleBy = netip.MustParsePrefix("192.0.2.1/24"), cluster.ActiveOne, cluster.RoleByDatabase
-	err := v.Map.UnmarshalJSON(fmt.Appendf(nil, `[{"n":1,"owner":%q,"pin":%q}]`, owner, pin))
-	require.NoError(t, err)
+	require.NoError(t, v.Map.UnmarshalJSON(fmt.Appendf(nil, `[{"n":1,"owner":%q,"pin":%q}]`, owner, pin)))
 	return v
 }
 
@@ -71,8 +70,7 @@ func TestLostChangesNameOnlyOperatorCommandsP41(t *testing.T) {
 	lost.Nodes["c"] = cluster.Node{Out: true}
 	lost.Services["gone"] = serviceWith(t, "a", "a")
 	before, now := serviceWith(t, "a", ""), cluster.Service{}
-	err := now.Map.UnmarshalJSON([]byte(`[{"n":2,"owner":"b"}]`))
-	require.NoError(t, err)
+	require.NoError(t, now.Map.UnmarshalJSON([]byte(`[{"n":2,"owner":"b"}]`)))
 	before.Definition, now.Definition = cluster.Definition{Buckets: 1}, cluster.Definition{Buckets: 2}
 	lost.Services["web"], kept.Services["web"] = before, now
 	got := inWords(lostChanges(lost, kept))

@@ -42,7 +42,5 @@ func TestANodeAnnouncesWhenALoserHasGoneP41U6(t *testing.T) {
 			assert.Equal(f.t, http.StatusOK, f.serve(pathGone, struct{}{}), "status")
 		})
 	}
-	if agent.announced != 1 {
-		t.Errorf("%d announcements, want 1", agent.announced)
-	}
+	assert.Equal(t, 1, agent.announced, "announcements")
 }

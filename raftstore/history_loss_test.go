@@ -75,8 +75,7 @@ func TestANewClusterStaysApartFromTheOldVoterP39(t *testing.T) {
 				old, anew := nodes[0], nodes[1]
 				commitOn(t, old, nodes, append(noOps(10), addService("web", 1))...)
 				stopAll(nodes)
-				err := os.RemoveAll(anew.options.DataDir)
-				require.NoError(t, err)
+				require.NoError(t, os.RemoveAll(anew.options.DataDir))
 				anew.options.Peers = nil
 				settle(t, []*node{anew.start()})
 				commitOn(t, anew, nil, addService("new", 2))
@@ -129,8 +128,7 @@ func TestLossesOfARecoveryAreKeptUntilClearedP41(t *testing.T) {
 				n := others[0]
 				n.stop()
 				n.start().assertLosses(c.want)
-				err := n.ClearLosses()
-				require.NoError(t, err)
+				require.NoError(t, n.ClearLosses())
 				n.assertLosses("")
 				n.stop()
 				n.start().assertLosses("")
@@ -156,8 +154,7 @@ func TestForgottenNodesLeaveTheirServicesWithTheWinner(t *testing.T) {
 				testenv.Eventually(t, "its state", survivor.isKnown)
 				for _, n := range others {
 					kill(t, survivor, n.options.Name)
-					err := forget(survivor, n.options.Name)
-					require.NoError(t, err)
+					require.NoError(t, forget(survivor, n.options.Name))
 				}
 				for _, answers := range []bool{false, true, false} {
 					others[0].agent.answers = answers
@@ -267,9 +264,7 @@ func TestALossOutlastsItsHistoryP41(t *testing.T) {
 		err := s.replaceHistory(ending{winner: historyOf("B", "BC", "BC"), at: at(2), loss: &Loss{Changes: []string{"x"}}})
 		require.NoError(t, err)
 		got := wordsOf(reopen(t, s).Losses())
-		if got != "x" {
-			t.Errorf("it has noted %q", got)
-		}
+		assert.Equal(t, "x", got, "the noted loss")
 	})
 }
 
@@ -317,15 +312,11 @@ func TestLastOperatorCommandIdentifiesALogP41(t *testing.T) {
 		addService("web", 1), takeOut("a"), {ChangeServices: &cluster.ChangeServices{}}, {Pin: &cluster.Pin{}}, {Join: &cluster.Join{}}, {Forget: &cluster.Forget{}},
 	} {
 		got := lastOperatorCommand(logOf(takeOut("b"), c, cluster.Command{NodeDead: &cluster.NodeDead{}}, noOp), 8)
-		if got.Index != 6 {
-			t.Errorf("%+v: entry %d", c, got.Index)
-		}
+		assert.EqualValues(t, 6, got.Index, "%+v", c)
 	}
 	for last, want := range map[uint64]uint64{6: 5, 9: 0} {
 		got := lastOperatorCommand(logOf(noOp, noOp), last)
-		if got.Index != want {
-			t.Errorf("without an order up to %d: entry %d, want %d", last, got.Index, want)
-		}
+		assert.EqualValues(t, want, got.Index, "without an operator's command up to %d", last)
 	}
 	inComparison(t, "the winner looks it up", nil, func(f *compareFixture) {
 		own, recovered := f.sumOf(2), entrySum{Index: 70, Term: 1, Sum: 1}

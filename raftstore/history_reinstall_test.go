@@ -43,8 +43,7 @@ func clusterWithWeb(t *testing.T, size int) []*node {
 func (n *node) reinstall() *node {
 	n.t.Helper()
 	n.stop()
-	err := os.RemoveAll(n.options.DataDir)
-	require.NoError(n.t, err)
+	require.NoError(n.t, os.RemoveAll(n.options.DataDir))
 	n.options.Peers, n.agent.file = []string{n.options.Listen}, []cluster.Definition{definitionOf("web", 1)}
 	return n
 }
@@ -286,9 +285,8 @@ func TestWhichClusterAwaitsAReinstalledNodeP39(t *testing.T) {
 	led.Leaderless = false
 	moreNodes.state = historyOf("b", "a", "abc").state
 	moreServers.Servers.Servers = append(slices.Clone(pair.Servers.Servers), raft.Server{ID: "c", Suffrage: raft.Nonvoter})
-	if !pair.isPairWithVoteOf("a") || pair.isPairWithVoteOf("b") {
-		t.Error("the vote does not decide")
-	}
+	assert.True(t, pair.isPairWithVoteOf("a"))
+	assert.False(t, pair.isPairWithVoteOf("b"))
 	for name, h := range map[string]history{"a leader": led, "a third node": moreNodes, "a third server": moreServers} {
 		assert.False(t, h.isPairWithVoteOf("a"), "the node takes its former vote despite %s", name)
 	}

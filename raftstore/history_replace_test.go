@@ -5,7 +5,6 @@ import (
 	"io"
 	"os"
 	"path/filepath"
-	"slices"
 	"testing"
 
 	"github.com/hashicorp/raft"
@@ -107,9 +106,7 @@ func TestADiskThatBeginsAnewKeepsOnlyItsRolesP41(t *testing.T) {
 		if err := errors.Join(errTerm, errVoted); err != nil || term != 0 || voted > 1 {
 			t.Errorf("it is in term %d, and has voted in %d: %v", term, voted, err)
 		}
-		if !slices.Equal(s.options.Peers, []string{at(2), at(3)}) {
-			t.Errorf("it joins at %v", s.options.Peers)
-		}
+		assert.Equal(t, []string{at(2), at(3)}, s.options.Peers, "where it joins")
 	})
 }
 

@@ -111,9 +111,8 @@ func TestWhichHistoryEndsP39(t *testing.T) {
 		"the survivor had just joined":    {h("a", "abc", "ab"), tidied},
 		"all disks are new":               {voter, h("B", "B", "AB").at(101, 1).moved("a")},
 	} {
-		if !c.loser.losesTo(c.winner, true) || c.winner.losesTo(c.loser, true) {
-			t.Errorf("%s: the wrong one ends, or none", name)
-		}
+		assert.True(t, c.loser.losesTo(c.winner, true), "%s: the loser ends", name)
+		assert.False(t, c.winner.losesTo(c.loser, true), "%s: the winner ends", name)
 	}
 	for name, pair := range map[string][2]history{
 		"itself":                          {a, a},
@@ -132,20 +131,16 @@ func TestWhichHistoryEndsP39(t *testing.T) {
 		"a stray disk of great age":       {a, h("B", "A", "AB").recovered("").leaderless()},
 		"other disks with the same index": {voter, h("B", "B", "AB")},
 	} {
-		if pair[0].losesTo(pair[1], true) || pair[1].losesTo(pair[0], true) {
-			t.Errorf("%s: one ends", name)
-		}
+		assert.False(t, pair[0].losesTo(pair[1], true), "%s: the first ends", name)
+		assert.False(t, pair[1].losesTo(pair[0], true), "%s: the second ends", name)
 	}
 	assert.False(t, a.leaderless().losesTo(b.at(200, 200), false), "a node that lags ends")
 	if !b.leaderless().losesTo(h("a", "aBc", "aBc").at(101, 100), false) {
 		t.Error("an image with no more changes than its later disk waits for a fork")
 	}
-	if !voter.at(200, 200).losesTo(other.ofOlderRelease(), true) {
-		t.Error("the only voter waits for a release that cannot give way")
-	}
-	if skipsGap(7, 7+recoveryGap/2) || !skipsGap(7, 8+recoveryGap/2) {
-		t.Error("the limit is not at half the gap")
-	}
+	assert.True(t, voter.at(200, 200).losesTo(other.ofOlderRelease(), true), "the only voter waits for a release that cannot give way")
+	assert.False(t, skipsGap(7, 7+recoveryGap/2), "half the gap")
+	assert.True(t, skipsGap(7, 8+recoveryGap/2), "more than half the gap")
 }
 
 // Each pair has one loser if the two have anything in common.
@@ -160,9 +155,8 @@ func TestClustersThatWereMadeApartStayApartP39(t *testing.T) {
 	} {
 		old, same, other := c.winner.seeded(1), c.loser.seeded(1), c.loser.seeded(2)
 		assert.True(t, same.losesTo(old, true), "%s: with the same seed, it goes on", name)
-		if other.losesTo(old, true) || old.losesTo(other, true) {
-			t.Errorf("%s: one ends", name)
-		}
+		assert.False(t, other.losesTo(old, true), "%s: the other one ends", name)
+		assert.False(t, old.losesTo(other, true), "%s: the old one ends", name)
 	}
 	for name, related := range map[string]history{
 		"itself": h("a", "", ""), "a node": h("x", "", "xa"), "a server": h("x", "xa", ""), "before a recovery": survivor().from("ac"),

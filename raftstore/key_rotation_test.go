@@ -59,9 +59,7 @@ func TestRotationRulesInAnyOrder(t *testing.T) {
 			}
 			require.LessOrEqual(t, steps, 10000, "seed %d: the rotation does not end", seed)
 		}
-		if nodes[0].key == old {
-			t.Fatalf("seed %d: the key is the old one", seed)
-		}
+		require.NotEqual(t, old, nodes[0].key, "seed %d", seed)
 	}
 }
 
@@ -80,9 +78,7 @@ func TestWhichKeyCountsAtTheStart(t *testing.T) {
 		k, _ = k.stage(k.key.ID(), transport.GenerateKey())
 		k = k.advance(first.ID()).advance(first.ID())
 	}
-	if len(k.former) != formerKeysKept {
-		t.Errorf("%d former keys are kept", len(k.former))
-	}
+	assert.Len(t, k.former, formerKeysKept)
 	o := Options{DataDir: t.TempDir(), Log: logger("keys")}
 	require.NoError(t, saveKeys(o.DataDir, k))
 	for name, c := range map[string]struct{ file, want transport.Key }{
@@ -117,9 +113,7 @@ func TestARotationWaitsForEveryMember(t *testing.T) {
 		return errors.Is(err, ErrRotating) && strings.Contains(err.Error(), last.options.Name+" has not taken the new key: save the key")
 	})
 	for _, n := range nodes {
-		if n.Keys().Current() != old {
-			t.Errorf("%s uses a key that %s lacks", n.options.Name, last.options.Name)
-		}
+		assert.Equal(t, old, n.Keys().Current(), "%s uses a key that %s lacks", n.options.Name, last.options.Name)
 	}
 	last.stop()
 	require.NoError(t, os.RemoveAll(last.options.DataDir))

@@ -67,18 +67,14 @@ func TestP3TheLogKnowsItsNewestCommand(t *testing.T) {
 		{name: "the log goes", do: func() error { return l.DeleteRange(21, 22) }, want: 22},
 	} {
 		require.NoError(t, step.do(), step.name)
-		if got := l.newest.Load(); got != step.want {
-			t.Errorf("%s: newest command %d, want %d", step.name, got, step.want)
-		}
+		assert.Equal(t, step.want, l.newest.Load(), "%s: the newest command", step.name)
 		if len(failed) > 0 {
 			t.Fatalf("%s: failed: %v", step.name, <-failed)
 		}
 		if step.nonTick == 0 {
 			step.nonTick = step.want
 		}
-		if got := l.change.Load(); got != step.nonTick {
-			t.Errorf("%s: newest change %d, want %d", step.name, got, step.nonTick)
-		}
+		assert.Equal(t, step.nonTick, l.change.Load(), "%s: the newest change", step.name)
 	}
 }
 
@@ -111,8 +107,7 @@ func TestASnapshotMakesAnEmptyLogAMembersP41(t *testing.T) {
 	require.NoError(t, err)
 	for _, index := range []uint64{9, 3} {
 		l.restored(index)
-		if !l.used.Load() || l.base.Load() != index {
-			t.Errorf("after snapshot %d: used: %v, and the transport leaves out entries up to %d", index, l.used.Load(), l.base.Load())
-		}
+		assert.True(t, l.used.Load(), "the log counts as used after snapshot %d", index)
+		assert.Equal(t, index, l.base.Load(), "the last entry that the transport leaves out")
 	}
 }

@@ -137,9 +137,7 @@ func TestAMemberComesBackAsItIs(t *testing.T) {
 		}
 		return false
 	})
-	if leader.State().Index <= index {
-		t.Errorf("state %d is older than %d", leader.State().Index, index)
-	}
+	assert.Greater(t, leader.State().Index, index)
 }
 
 // While they are stopped, all nodes may get new addresses. No two could reach each other at the
@@ -194,9 +192,7 @@ func TestWipedDiskJoinsAndTheOldDiskIsRefused(t *testing.T) {
 		assert.NotEqual(t, id, wiped.ServerID(), "a new disk has the old id")
 		old := newNode(t, leader.options.Key, wiped.options.Name, freeAddress(t), wiped.options.Peers...)
 		old.options.DataDir = former
-		if err := old.start().wait(); !errors.Is(err, ErrReplaced) {
-			t.Errorf("the former disk ends with %v", err)
-		}
+		assert.ErrorIs(t, old.start().wait(), ErrReplaced, "the former disk")
 	})
 }
 

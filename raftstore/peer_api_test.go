@@ -8,6 +8,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"earshot/internal/devtools/testenv"
@@ -52,9 +53,8 @@ func TestThePeerAPIAnswersBesideTheStore(t *testing.T) {
 		require.NoError(t, err)
 		got, err := io.ReadAll(answer.Body)
 		answer.Body.Close()
-		if err != nil || string(got) != want {
-			t.Errorf("%s: %q, %v", path, got, err)
-		}
+		require.NoError(t, err)
+		assert.Equal(t, want, string(got), path)
 	}
 }
 

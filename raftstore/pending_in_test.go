@@ -54,8 +54,7 @@ func TestPendingInSurvivesRestartsUntilSettledS24(t *testing.T) {
 		name := n.options.Name
 		requirePending := func(when string, pending bool) {
 			t.Helper()
-			err := n.AwaitLeadersLog(t.Context())
-			require.NoError(t, err, when)
+			require.NoError(t, n.AwaitLeadersLog(t.Context()), when)
 			require.Equal(t, pending, n.PendingIn(), when)
 		}
 		setOut := func(node string, out bool) {
@@ -70,8 +69,7 @@ func TestPendingInSurvivesRestartsUntilSettledS24(t *testing.T) {
 		}
 		setOut(name, true)
 		requirePending("at first", false)
-		err := n.SetPendingIn()
-		require.NoError(t, err)
+		require.NoError(t, n.SetPendingIn())
 		requirePending("after the command", true)
 		setOut(leader.options.Name, false)
 		restart()

@@ -92,9 +92,7 @@ func TestP3LastCommandIsReached(t *testing.T) {
 		testenv.Eventually(t, "an entry of Raft's at the end of the log", func() bool { return leader.raft().LastIndex() > index })
 		for _, n := range nodes {
 			testenv.Eventually(t, "the state of the last command", func() bool { return n.State().Index == index })
-			if got := n.LastCommand(); got != index {
-				t.Errorf("round %d: LastCommand of %s is %d, the newest is %d", round, n.options.Name, got, index)
-			}
+			assert.Equal(t, index, n.LastCommand(), "round %d: LastCommand of %s", round, n.options.Name)
 		}
 	}
 }
@@ -114,14 +112,12 @@ func TestANodeFarBehindGetsASnapshot(t *testing.T) {
 	require.NoError(t, err)
 	require.NoError(t, leader.raft().Snapshot().Error())
 	first, err := leader.logs.FirstIndex()
-	if err != nil || first < snapshotEvery/2 {
-		t.Fatalf("the log begins at %d, %v", first, err)
-	}
+	require.NoError(t, err)
+	require.GreaterOrEqual(t, first, uint64(snapshotEvery/2), "the first index of the log")
 	behind.start()
 	testenv.Eventually(t, "the snapshot", func() bool { return behind.State().Index == index })
-	if behind.State().Nodes["n1"].RestartLease != time.Second || behind.LastCommand() != index {
-		t.Errorf("state %+v, last command %d, want %d", behind.State(), behind.LastCommand(), index)
-	}
+	assert.Equal(t, time.Second, behind.State().Nodes["n1"].RestartLease)
+	assert.Equal(t, index, behind.LastCommand())
 }
 
 // write commits this many entries.
@@ -161,9 +157,8 @@ func TestASpoiltSnapshotLosesNothing(t *testing.T) {
 	require.NoError(t, os.WriteFile(newest, []byte("spoilt"), 0o600))
 	r, err := OpenRecovery(n.options.DataDir, "n1")
 	require.NoError(t, err)
-	if r.State.Index != index || r.State.Nodes["n1"].RestartLease != time.Second {
-		t.Errorf("recovered: %+v, want that of %d", r.State, index)
-	}
+	assert.Equal(t, index, r.State.Index, "the recovered state")
+	assert.Equal(t, time.Second, r.State.Nodes["n1"].RestartLease)
 	require.NoError(t, r.Close())
 	n.start()
 	testenv.Eventually(t, "the state", func() bool { return n.State().Index >= index && n.State().Nodes["n1"].RestartLease == time.Second })
@@ -180,9 +175,7 @@ func TestANewerCommandHaltsTheState(t *testing.T) {
 	}
 	_, err := leader.Propose(t.Context(), cluster.Command{NoOp: &cluster.NoOp{}})
 	assert.ErrorIs(t, err, cluster.ErrVersion, "a command after it")
-	if leader.State() != before {
-		t.Error("the state went on")
-	}
+	assert.Same(t, before, leader.State(), "the state must not change")
 	assert.Error(t, leader.raft().Snapshot().Error(), "a halted state was taken for a newer one in a snapshot")
 	nodes[0].stop()
 	nodes[0].start()

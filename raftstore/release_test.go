@@ -86,17 +86,13 @@ func readsAsRecorded(t *testing.T, dir, recording string) {
 	defer r.Close()
 	// Nodes of two versions compare the sums of their states.
 	summary := fmt.Sprintf("index %d\nterm %d\nservers %d\nsum %#x\n", r.Index, r.Term, len(r.Servers), r.State.Sum())
-	if want := readFile(t, filepath.Join(recording, "summary.txt")); summary != string(want) {
-		t.Errorf("the directory has\n%snot\n%s", summary, want)
-	}
+	assert.Equal(t, string(readFile(t, filepath.Join(recording, "summary.txt"))), summary)
 	data, err := r.State.Encode()
 	require.NoError(t, err)
 	var got bytes.Buffer
 	require.NoError(t, json.Indent(&got, data, "", "  "))
 	got.WriteByte('\n')
-	if want := readFile(t, filepath.Join(recording, "state.json")); !bytes.Equal(got.Bytes(), want) {
-		t.Errorf("the state is\n%s\nnot\n%s", got.Bytes(), want)
-	}
+	assert.Equal(t, string(readFile(t, filepath.Join(recording, "state.json"))), got.String())
 }
 
 // Each log entry is written as it was recorded, byte for byte. So a release can read the log after a
@@ -119,9 +115,7 @@ func writesAsRecorded(t *testing.T, recording string) {
 			if err != nil {
 				return err
 			}
-			if !bytes.Equal(again, stored) {
-				t.Fatalf("entry %d is written as\n%q\nnot\n%q", entry.Index, again, stored)
-			}
+			require.Equal(t, stored, again, "entry %d, written again", entry.Index)
 			checked++
 			return nil
 		})

@@ -17,9 +17,8 @@ func TestSavedRolesOutlastTheProcessO12(t *testing.T) {
 		s, err := Open(options)
 		require.NoError(t, err)
 		stored, _ := s.disk.db.Get([]byte("EarshotRoles")) // disks have this key, so it never changes
-		if string(s.Roles()) != saved || string(stored) != saved {
-			t.Errorf("the store has %q and its database %q, want %q", s.Roles(), stored, saved)
-		}
+		assert.Equal(t, saved, string(s.Roles()), "in the store")
+		assert.Equal(t, saved, string(stored), "in its database")
 		assert.NoError(t, s.SetRoles([]byte(next)))
 		saved = next
 		s.Close()

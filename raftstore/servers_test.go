@@ -106,9 +106,7 @@ func TestEveryChangeOfVotersIsConfirmedP38(t *testing.T) {
 			if !errors.Is(err, errUnconfirmed) || errors.Is(err, cluster.ErrOutcomeUnknown) || !slices.Equal(asked, c.leaves) || !slices.Equal(leader.Servers(), before) {
 				t.Errorf("%s: %v, asked %v, servers %v", name, err, asked, leader.Servers())
 			}
-			if askedIn != leader.Term() {
-				t.Errorf("%s: asked for term %d in term %d", name, askedIn, leader.Term())
-			}
+			assert.Equal(t, leader.Term(), askedIn, "%s: the term of the request", name)
 		}
 		assert.NoError(t, leader.addServer(t.Context(), cluster.Server{ID: spare.ID, Addr: spare.Addr}), "a server without a vote")
 	})

@@ -28,9 +28,7 @@ func TestJoinRequestsToManyMembersArePaced(t *testing.T) {
 			}
 			began := time.Now()
 			require.Error(t, n.join(t.Context(), down), "joined through members that are down")
-			if took := time.Since(began).Round(retryPause); took != want {
-				t.Errorf("asked %d members in %v, want %v", size, took, want)
-			}
+			assert.Equal(t, want, time.Since(began).Round(retryPause), "the time to ask %d members", size)
 			assert.NoError(t, n.join(t.Context(), append(down, n.options.Listen)), "the member after %d that are down", size)
 		}
 	})

@@ -13,6 +13,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"earshot/internal/devtools/mutants/switches"
@@ -263,13 +264,9 @@ func TestThreeNodesFormOneCluster(t *testing.T) {
 	leader := settle(t, nodes)
 	index, err := leader.Propose(t.Context(), cluster.Command{SetOut: &cluster.SetOut{Node: "n2", Out: true}})
 	require.NoError(t, err)
-	if got := leader.LastCommand(); got != index {
-		t.Errorf("LastCommand = %d after command %d", got, index)
-	}
+	assert.Equal(t, index, leader.LastCommand())
 	for _, n := range nodes {
 		testenv.Eventually(t, "the command on "+n.options.Name, func() bool { return n.State().Nodes["n2"].Out })
-		if got := n.State().Index; got != index {
-			t.Errorf("%s has state %d, not %d", n.options.Name, got, index)
-		}
+		assert.Equal(t, index, n.State().Index, "the state of %s", n.options.Name)
 	}
 }

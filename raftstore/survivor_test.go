@@ -41,13 +41,10 @@ func TestTheDiskKnowsWhetherTheNodeIsArmedS7(t *testing.T) {
 			}
 			s.Close()
 			err = s.SetArmed(!armed)
-			if err == nil || s.Armed() != armed {
-				t.Errorf("set to %v, and after a failed write %v: %v", armed, s.Armed(), err)
-			}
+			require.Error(t, err)
+			assert.Equal(t, armed, s.Armed(), "after a failed write")
 			s = reopen(t, s)
-			if s.Armed() != armed {
-				t.Errorf("set to %v, and after a restart %v", armed, s.Armed())
-			}
+			assert.Equal(t, armed, s.Armed(), "after a restart")
 		}
 	})
 }

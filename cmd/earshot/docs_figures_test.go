@@ -127,8 +127,7 @@ func quotations(t *testing.T) []quotation {
 func followsFigures(t *testing.T, file, want string) {
 	t.Helper()
 	if *cmdtest.Updating {
-		err := os.WriteFile(file, []byte(want), 0o644)
-		require.NoError(t, err)
+		require.NoError(t, os.WriteFile(file, []byte(want), 0o644))
 	}
 	got := guide.Read(t, file)
 	if got == want {

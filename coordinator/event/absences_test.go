@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 )
 
@@ -30,13 +31,9 @@ func TestSinceWhenNodesAreAway(t *testing.T) {
 	}
 	h.load()
 	for node, want := range map[string]time.Time{"dead": at(11), "off": at(12), "back": {}, "before the start": {}} {
-		if got := h.DownSince(node); !got.Equal(want) {
-			t.Errorf("%s is down since %v, want %v", node, got, want)
-		}
+		assert.WithinDuration(t, want, h.DownSince(node), 0, "since when %s is down", node)
 	}
-	if got := h.OutSince("forgotten"); !got.Equal(at(1)) {
-		t.Errorf("a restart has made it %v", got)
-	}
+	assert.WithinDuration(t, at(1), h.OutSince("forgotten"), 0, "the time after a restart")
 	for _, node := range []string{"in again", "removed", "unseen"} {
 		if got := h.OutSince(node); got.Before(began) {
 			t.Errorf("%s is out since %v, before the agent's start", node, got)

@@ -36,9 +36,7 @@ func TestARestartWritesNoOlderMapP11(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		a, kernel, later := restarted(t)
 		require.ErrorIs(t, a.apply(), errBehind, "applied with a newer map in the kernel")
-		if kernel.Index != later {
-			t.Fatalf("the kernel went back from map %d to %d", later, kernel.Index)
-		}
+		require.Equal(t, later, kernel.Index, "the kernel's map must not go back")
 	})
 }
 
@@ -47,9 +45,7 @@ func TestTheMapOfAnOldClusterIsForgottenAfterItsLease(t *testing.T) {
 		a, kernel, _ := restarted(t)
 		time.Sleep(1100 * time.Millisecond)
 		require.NoError(t, a.apply())
-		if want := a.Store.State().Index; kernel.Index != want {
-			t.Fatalf("the kernel holds map %d, want %d", kernel.Index, want)
-		}
+		require.Equal(t, a.Store.State().Index, kernel.Index, "the kernel's map")
 	})
 }
 
@@ -78,9 +74,7 @@ func TestNoOpEntryWritesNothingToTheKernel(t *testing.T) {
 			if wrote := kernel.Index != before; wrote != step.writes {
 				t.Errorf("%+v: the kernel has map %d, had %d", step.command, kernel.Index, before)
 			}
-			if applied, newest := n.Applied(), h.State.Index; applied != newest {
-				t.Errorf("the node says that it has map %d, the newest is %d", applied, newest)
-			}
+			assert.Equal(t, h.State.Index, n.Applied(), "the map that the node reports")
 		}
 	})
 }

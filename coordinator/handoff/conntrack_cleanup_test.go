@@ -215,9 +215,7 @@ func TestCleanupAfterADeathThatTheKernelHasMissed(t *testing.T) {
 				n = start()
 			}
 			require.NoError(t, n.applier.apply())
-			if got := hashmode.UnionOf(k.forgot()...); got.String() != "0-3" {
-				t.Errorf("with a restart: %v: cleaned up %q", restarts, got)
-			}
+			assert.Equal(t, "0-3", hashmode.UnionOf(k.forgot()...).String(), "the buckets cleaned up, with a restart: %v", restarts)
 		})
 	}
 }

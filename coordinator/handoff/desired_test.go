@@ -294,9 +294,8 @@ func TestAServiceThatNobodyCanServeIsRefused(t *testing.T) {
 		all := hashmode.Set{}
 		for _, node := range []string{"a", "b"} {
 			s := desired(h.State, node, localFacts{}).Services[0]
-			if s.MayRefuse != stands || s.Refuse != refuses {
-				t.Errorf("%s, %s: stands %v, refuses %v", when, node, s.MayRefuse, s.Refuse)
-			}
+			assert.Equal(t, stands, s.MayRefuse, "%s, %s: MayRefuse", when, node)
+			assert.Equal(t, refuses, s.Refuse, "%s, %s: Refuse", when, node)
 			all = all.Union(s.Own)
 		}
 		assert.Equal(t, 4, all.Len(), "%s: %v have an owner", when, all)

@@ -115,9 +115,7 @@ func TestABucketThatComesBackIsCleanedUpFirst(t *testing.T) {
 		k.mu.Unlock()
 		n.drains.ends.add(h.State.Services["web"], hashmode.NewSet(0), drainEnd{seen: h.State.Index})
 		apply()
-		if len(k.forgot()) > 0 {
-			t.Fatalf("cleaned up %v before the end of the drain", k.forgot())
-		}
+		require.Empty(t, k.forgot(), "cleaned up before the end of the drain")
 		h.Must(cluster.Command{EndDrain: &cluster.EndDrain{Node: "a", Service: "web", Buckets: "0", Seen: h.State.Index}})
 		h.Pin("0", "a")
 		require.NoError(t, n.applier.apply())

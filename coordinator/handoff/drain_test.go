@@ -78,13 +78,9 @@ func TestDrainAfterIdleTimeHasItsFlowsCounted(t *testing.T) {
 			defer kernel.Mu.Unlock()
 			return kernel.Counts
 		}
-		if got := counts(); got != 0 {
-			t.Errorf("flows were counted %d times, and no bucket drains", got)
-		}
+		assert.Zero(t, counts(), "counts of flows while no bucket drains")
 		n.shared.Store.(*coordtest.Store).Change(func() { h.Pin("0-3", "b") })
-		if got := counts(); got < 9 {
-			t.Errorf("flows were counted %d times in %v", got, 10*drainPoll)
-		}
+		assert.GreaterOrEqual(t, counts(), 9, "counts of flows in %v", 10*drainPoll)
 		cancel()
 		assert.NoError(t, <-done)
 	})

@@ -6,6 +6,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"earshot/coordinator/coordtest"
@@ -108,9 +109,7 @@ func TestACountOfFlowsLastsForItsAge(t *testing.T) {
 		} {
 			time.Sleep(step.after)
 			require.NoError(t, step.ask())
-			if kernel.Counts != step.counts {
-				t.Errorf("%s: %d counts, want %d", step.name, kernel.Counts, step.counts)
-			}
+			assert.Equal(t, step.counts, kernel.Counts, "%s: counts of flows", step.name)
 		}
 	})
 }

@@ -303,9 +303,7 @@ func TestADeadNodesFlowsAreAskedAboutAgain(t *testing.T) {
 		require.Zero(t, q.kernel.PeerFlowsForgotten, "asked again though all live")
 		q.seen(func() { q.Die("a") })
 		q.seen(func() {})
-		if q.kernel.PeerFlowsForgotten != 1 {
-			t.Fatalf("asked again %d times", q.kernel.PeerFlowsForgotten)
-		}
+		require.Equal(t, 1, q.kernel.PeerFlowsForgotten, "how often it has asked again")
 	})
 }
 

@@ -43,9 +43,7 @@ func TestAWitnessTellsWhichMapItHas(t *testing.T) {
 			h.Pin("0-1", "a")
 		})
 		assertUpToDate("after a move")
-		if len(deps.told) != 1 || deps.told[0] != "0-1" {
-			t.Errorf("ends of drains: %q", deps.told)
-		}
+		assert.Equal(t, []string{"0-1"}, deps.told, "the ends of drains")
 		if mine, err := n.HasFlows(make([]spec.Flow, 2)); err != nil || len(mine) != 2 || mine[0] || mine[1] {
 			t.Errorf("its flows: %v, %v", mine, err)
 		}

@@ -3,6 +3,7 @@ package health
 import (
 	"testing"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 )
 
@@ -20,16 +21,13 @@ func TestABlindPortIsNamedUnlessAnotherCheckTestsIt(t *testing.T) {
 	} {
 		m := NewMonitor(nil, quiet())
 		m.Locate(map[string]Service{"dns": {Has: func(_ string, n uint16) bool { return n == 53 || n == 80 }}})
-		err := m.Set(map[string][]Spec{"dns": {{Kind: kindSocket, Target: "tcp/53"}, tt.other}})
-		require.NoError(t, err)
+		require.NoError(t, m.Set(map[string][]Spec{"dns": {{Kind: kindSocket, Target: "tcp/53"}, tt.other}}))
 		s := m.services["dns"]
 		s.verdict.State = Passing
 		for attempt, want := range []string{"", "", tt.want, tt.want, ""} {
 			m.noteSight(s, 0, attempt < 4)
 			got := m.Measure()["dns"].BlindPort
-			if got != want {
-				t.Errorf("beside %s, attempt %d: %q, not %q", tt.other.Label(), attempt, got, want)
-			}
+			assert.Equal(t, want, got, "beside %s, attempt %d", tt.other.Label(), attempt)
 		}
 	}
 }

@@ -190,7 +190,6 @@ func TestExecLeavesNothingInTheAgent(t *testing.T) {
 	}
 	files, goroutines := run(3)
 	files2, goroutines2 := run(30)
-	if files2 > files+2 || goroutines2 > goroutines+2 {
-		t.Errorf("files %d, then %d; goroutines %d, then %d", files, files2, goroutines, goroutines2)
-	}
+	assert.LessOrEqual(t, files2, files+2, "open files")
+	assert.LessOrEqual(t, goroutines2, goroutines+2, "goroutines")
 }

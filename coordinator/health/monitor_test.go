@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"io"
 	"log/slog"
-	"slices"
 	"sync/atomic"
 	"syscall"
 	"testing"
@@ -149,9 +148,7 @@ func TestAttemptsAreEvenAndNeverOverlap(t *testing.T) {
 		// The third attempt lasts from 2 s to 4.5 s. Then the tick of 3 s follows late, and
 		// the next ones are in time again.
 		const s, half = time.Second, time.Second / 2
-		if want := []time.Duration{0, s, 2 * s, 4*s + half, 5 * s, 6 * s, 7 * s}; !slices.Equal(starts, want) {
-			t.Errorf("attempts at %v, not %v", starts, want)
-		}
+		assert.Equal(t, []time.Duration{0, s, 2 * s, 4*s + half, 5 * s, 6 * s, 7 * s}, starts, "the times of the attempts")
 	})
 }
 
@@ -223,9 +220,7 @@ func TestAnAbsentServerIsAskedAgainSoon(t *testing.T) {
 			m, _, stop := watched(map[string][]*check{"mail": {c}})
 			defer stop()
 			after(10 * time.Second)
-			if got := m.Verdicts()["mail"].State; got != Unknown {
-				t.Errorf("%v: %v before the second interval", failure, got)
-			}
+			assert.Equal(t, Unknown, m.Verdicts()["mail"].State, "%v: before the second interval", failure)
 			up.Store(true)
 			after(2 * time.Second)
 			assert.Equal(t, want, m.Verdicts()["mail"].State, "%v", failure)

@@ -101,8 +101,7 @@ func TestEachKindOfCheckThatCanTellAReplica(t *testing.T) {
 		return Spec{Kind: kindExec, Command: []string{"sh", "-c", script}, Expect: expect}
 	}
 	file := filepath.Join(t.TempDir(), "role")
-	err := os.WriteFile(file, []byte("standby\n"), 0o600)
-	require.NoError(t, err)
+	require.NoError(t, os.WriteFile(file, []byte("standby\n"), 0o600))
 	for want, specs := range map[bool][]Spec{
 		true: {
 			{Kind: kindHTTP, Target: page(503, patroniReplica)},
@@ -127,9 +126,8 @@ func TestEachKindOfCheckThatCanTellAReplica(t *testing.T) {
 			require.Empty(t, problems)
 			c.locate = func() Service { return Service{AsksRole: true} }
 			answer := c.probe(t.Context())
-			if answer == nil || saysReplica(answer) != want {
-				t.Errorf("%+v: %v, want a replica: %v", spec, answer, want)
-			}
+			require.Error(t, answer, "%+v", spec)
+			assert.Equal(t, want, saysReplica(answer), "%+v: whether %v shows a replica", spec, answer)
 		}
 	}
 }

@@ -84,9 +84,8 @@ func TestListenersKnowTheirFamilies(t *testing.T) {
 		require.NoError(t, err)
 		all, err := Listeners("tcp", portOf(ln.Addr()))
 		ln.Close()
-		if err != nil || len(all) == 0 {
-			t.Fatalf("%s: %v, %v", network, all, err)
-		}
+		require.NoError(t, err, network)
+		require.NotEmpty(t, all, network)
 		var got [2]bool
 		for _, l := range all {
 			if l.Address.Addr().IsUnspecified() {

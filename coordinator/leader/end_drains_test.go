@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"earshot/coordinator/coordtest"
 	"earshot/coordinator/protocol"
@@ -83,8 +84,7 @@ func TestEndDrainsRequestsFitPeerSizeLimit(t *testing.T) {
 	assert.Equal(t, ends, slices.Concat(requests...), "the requests have other ends")
 	for _, request := range requests {
 		body, err := json.Marshal(request)
-		if err != nil || len(body) > 1<<20 {
-			t.Errorf("a request of %d bytes: %v", len(body), err)
-		}
+		require.NoError(t, err)
+		assert.LessOrEqual(t, len(body), 1<<20, "the size of the request")
 	}
 }

@@ -1,7 +1,6 @@
 package leader
 
 import (
-	"slices"
 	"testing"
 	"time"
 
@@ -155,13 +154,9 @@ func TestNodeThatGetsNoLeaseIsDeadP5(t *testing.T) {
 	f.renewAll("a", "b")
 	unreached.Applied = f.history.State.Index
 	require.NoError(t, f.ask(unreached), "it could never show that it is reached again")
-	if back := f.table.returned(f.now, f.history.State); len(back) > 0 {
-		t.Fatalf("%v returned without a lease", back)
-	}
+	require.Empty(t, f.table.returned(f.now, f.history.State), "nodes that returned without a lease")
 	f.renewAll("c")
-	if back := f.table.returned(f.now, f.history.State); !slices.Equal(back, []string{"c"}) {
-		t.Fatalf("returned: %v; c has a lease", back)
-	}
+	require.Equal(t, []string{"c"}, f.table.returned(f.now, f.history.State), "nodes that returned: c has a lease")
 }
 
 // While the cluster starts, nobody is declared dead. A refusal would only keep the node silent.
@@ -487,8 +482,7 @@ func TestAReportSaysThatAGrantIsNotInTheKernel(t *testing.T) {
 		r.NoLease = lacks
 		require.NoError(t, f.ask(r))
 		report := f.table.report(f.now, f.history.State, plan.Damping{})["b"]
-		if report.NoLease != lacks || report.LeaseLeft == 0 {
-			t.Errorf("the node says NoLease=%v, and the report is %+v", lacks, report)
-		}
+		assert.Equal(t, lacks, report.NoLease, "%+v", report)
+		assert.NotZero(t, report.LeaseLeft, "%+v", report)
 	}
 }

@@ -63,9 +63,7 @@ func TestAHeartbeatBringsTheGrantOfTheLastAnswer(t *testing.T) {
 			t.Fatalf("request %d is granted, and there was none", got)
 		}
 		f.Confirmed(coordtest.Term, f.serverOfB(), time.Now(), f.request(coordtest.Term))
-		if got := f.granted(); got != 1 {
-			t.Errorf("request %d is granted, want 1", got)
-		}
+		assert.EqualValues(t, 1, f.granted(), "the request that is granted")
 		if got := f.granted(); got != 0 {
 			t.Errorf("request %d is granted twice", got)
 		}

@@ -184,10 +184,6 @@ func TestEndOfRestartLeaseKeepsNewerOne(t *testing.T) {
 	}
 	rest(cluster.RestartLease{Node: "c", For: time.Second, Process: 1})
 	require.Equal(t, 10*time.Second, rest(cluster.RestartLease{Node: "c", For: 10 * time.Second, Process: 2}))
-	if left := rest(cluster.RestartLease{Node: "c", Process: 1}); left != 10*time.Second {
-		t.Fatalf("the end of the first rest leaves %v of the second", left)
-	}
-	if left := rest(cluster.RestartLease{Node: "c", Process: 2}); left != 0 {
-		t.Fatalf("%v are left", left)
-	}
+	require.Equal(t, 10*time.Second, rest(cluster.RestartLease{Node: "c", Process: 1}), "the second restart lease after the first has ended")
+	require.Zero(t, rest(cluster.RestartLease{Node: "c", Process: 2}), "the time that is left")
 }

@@ -32,9 +32,7 @@ func TestDampingCountsForTheRunningRound(t *testing.T) {
 		}
 		return n
 	}
-	if left := moves(); left != 2 {
-		t.Errorf("%d more may move", left)
-	}
+	assert.Equal(t, 2, moves(), "the moves that are left")
 	m.settled = h.State
 	m.setDamping(plan.Damping{Round: time.Second, MovesPerRound: 8})
 	assert.NotNil(t, m.settled, "the same damping has it plan again")
@@ -63,9 +61,8 @@ func TestFullPlansWaitForTheNodes(t *testing.T) {
 			require.NoError(t, err)
 		}
 		installs()
-		if !plans() || plans() {
-			t.Fatal("the second plan did not wait for the first")
-		}
+		require.True(t, plans(), "the first plan")
+		require.False(t, plans(), "the second plan waits for the first")
 		installs()
 		if !plans() || plans() {
 			t.Fatal("the third plan did not wait for the second alone")

@@ -41,9 +41,7 @@ func TestHoldDownOutlivesTheLeader(t *testing.T) {
 	now := time.Now()
 	var c probation
 	c.observe(now, protocol.Renewal{Process: 1}, 0, time.Time{})
-	if got := c.end(n, d).Sub(now); got != 20*time.Second {
-		t.Errorf("held for %v after three losses", got)
-	}
+	assert.Equal(t, 20*time.Second, c.end(n, d).Sub(now), "the hold-down after three losses")
 	c.observe(now.Add(time.Second), protocol.Renewal{Process: 1}, 1, now.Add(time.Minute))
 	assert.True(t, c.since.Equal(now), "a renewal in time counts as a break")
 	c.observe(now.Add(2*time.Second), protocol.Renewal{Process: 2}, 1, now.Add(time.Minute))

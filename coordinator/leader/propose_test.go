@@ -3,7 +3,6 @@ package leader
 import (
 	"errors"
 	"net/netip"
-	"slices"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -80,12 +79,8 @@ func TestANewServiceBesideAnotherIsHandedItsPackets(t *testing.T) {
 	for _, d := range []cluster.Definition{coordtest.Definition("mail", 2), far} {
 		require.NoError(t, f.propose(t.Context(), cluster.Command{Define: &cluster.Define{Definition: d, Seed: 7}}))
 	}
-	if from := f.State.Services["mail"].Map.At(1).FormerOwners; !slices.Equal(from, []string{"a"}) {
-		t.Errorf("mail's bucket 1 comes from %q, want a, which has answered there as web", from)
-	}
-	if from := f.State.Services["elsewhere"].Map.At(1).FormerOwners; from != nil {
-		t.Errorf("a bucket of another address comes from %q", from)
-	}
+	assert.Equal(t, []string{"a"}, f.State.Services["mail"].Map.At(1).FormerOwners, "a has answered mail's bucket 1 as web")
+	assert.Nil(t, f.State.Services["elsewhere"].Map.At(1).FormerOwners, "a bucket of another address")
 }
 
 // Where a service was removed, and one comes to its address again, every node is
@@ -100,9 +95,7 @@ func TestServiceAddressIsReusedAfterAllAppliedRemoval(t *testing.T) {
 		require.NoError(t, f.propose(t.Context(), cluster.Command{ChangeServices: &remove}))
 		removed := f.State.Index
 		f.progress.Learn(protocol.ProgressOfAll{"a": {Applied: removed}, "b": {Applied: removed - 1}})
-		if err := f.propose(t.Context(), cluster.Command{ChangeServices: &add}); !errors.Is(err, protocol.ErrMayStillAnswer) {
-			t.Fatalf("error %v while b does not know that it went", err)
-		}
+		require.ErrorIs(t, f.propose(t.Context(), cluster.Command{ChangeServices: &add}), protocol.ErrMayStillAnswer, "while b does not know that it went")
 		time.AfterFunc(f.timing.Lease, func() { f.progress.Learn(protocol.ProgressOfAll{"b": {Applied: removed}}) })
 		assert.NoError(t, f.propose(t.Context(), cluster.Command{ChangeServices: &add}), "when b knows")
 		f.Join("c", 1) // nothing is known of it, and nothing comes back

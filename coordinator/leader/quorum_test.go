@@ -115,8 +115,6 @@ func TestRequestsThatWaitShareAProbe(t *testing.T) {
 		}
 		asking.Wait()
 		synctest.Wait() // one answer makes the majority: the other may come later
-		if v.probes != 2 {
-			t.Fatalf("%d probes for requests that came at once", v.probes)
-		}
+		require.Equal(t, 2, v.probes, "probes for requests that came at once")
 	})
 }

@@ -95,8 +95,6 @@ func TestConcurrentRenewalDoesNotShortenRestartLeaseP4(t *testing.T) {
 		if store.rest != nil {
 			f.rest()
 		}
-		if left := f.table.nodes["c"].until.Sub(f.now); left < f.table.timing.RestartLease {
-			t.Fatalf("waited for %v at a rest of %v", left, f.table.timing.RestartLease)
-		}
+		require.GreaterOrEqual(t, f.table.nodes["c"].until.Sub(f.now), f.table.timing.RestartLease, "how long the leader waits")
 	})
 }

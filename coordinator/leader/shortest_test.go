@@ -52,8 +52,6 @@ func TestRequestsOfAShorterLeaseDoNotWaitForOthers(t *testing.T) {
 		l, _ := patient(t)
 		began := time.Now()
 		require.NoError(t, l.quorum.confirm(t.Context(), coordtest.Term))
-		if took := time.Since(began); took > 5*time.Millisecond {
-			t.Errorf("asked after %v", took)
-		}
+		assert.LessOrEqual(t, time.Since(began), 5*time.Millisecond, "the time until it asks")
 	})
 }

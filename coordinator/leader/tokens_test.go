@@ -82,9 +82,7 @@ func TestCommandsOfTwoOperatorsPassP25(t *testing.T) {
 		for range 20 {
 			assert.NoError(t, <-results)
 		}
-		if a.gate.passed != 20 {
-			t.Errorf("%d commands passed, want 20", a.gate.passed)
-		}
+		assert.EqualValues(t, 20, a.gate.passed, "the commands that passed")
 	})
 }
 

@@ -23,17 +23,13 @@ func TestLeasesWaitForTheEndOfAClaim(t *testing.T) {
 		time.Sleep(long)
 		require.True(t, f.BeginClaim(), "no claim without a lease")
 		f.take(lease{until: time.Now().Add(long)})
-		if left := f.kernelLeft(); left > 0 {
-			t.Errorf("a lease of %v beside a claim", left)
-		}
+		assert.LessOrEqual(t, f.kernelLeft(), time.Duration(0), "the lease beside a claim")
 		if err := f.Claim(time.Now().Add(long / 2)); err != nil || f.kernelLeft() != long/2 {
 			t.Errorf("claimed for %v, %v", f.kernelLeft(), err)
 		}
 		assert.True(t, f.GrantWaits(0), "the grant is gone")
 		f.EndClaim()
-		if left := f.kernelLeft(); left != long {
-			t.Errorf("after the claim there are %v left, want %v", left, long)
-		}
+		assert.Equal(t, long, f.kernelLeft(), "the lease after the claim")
 		if err := f.Revoke(); err != nil || f.kernelLeft() > 0 || f.Left(time.Now()) > 0 {
 			t.Errorf("revoked: %v left, %v", f.kernelLeft(), err)
 		}

@@ -79,9 +79,8 @@ func TestSeparateRenewalsAreSentOnlyWithoutHeartbeats(t *testing.T) {
 				f.asked.Store(0) // it had no lease, and has reported that it has one
 			}
 		}
-		if f.asked.Load() > 0 || f.kernelLeft() < 170*time.Millisecond {
-			t.Errorf("%d requests of their own beside heartbeats, %v of the lease are left", f.asked.Load(), f.kernelLeft())
-		}
+		assert.Zero(t, f.asked.Load(), "own requests beside heartbeats")
+		assert.GreaterOrEqual(t, f.kernelLeft(), 170*time.Millisecond, "what is left of the lease")
 		time.Sleep(100 * time.Millisecond)
 		synctest.Wait()
 		assert.NotZero(t, f.asked.Load(), "no request without heartbeats")

@@ -173,9 +173,7 @@ func TestNodeWithRestartLeaseTakesNoOrdinaryLease(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newHolderFixture(t)
 		f.answer = func(_ context.Context, r protocol.Renewal) (protocol.Grant, error) {
-			if r.RestartLease != 10*time.Second {
-				t.Errorf("asks to rest for %v", r.RestartLease)
-			}
+			assert.Equal(t, 10*time.Second, r.RestartLease, "the length in the request")
 			return protocol.Grant{Bound: 7}, nil
 		}
 		require.NoError(t, f.TakeRestartLease(t.Context()))
@@ -256,13 +254,9 @@ func TestARestartLeaseLastsUntilTheFirstMap(t *testing.T) {
 		done := make(chan error)
 		go func() { done <- f.Run(ctx) }()
 		time.Sleep(2 * time.Second)
-		if got := f.kernelLeft(); got != 3*time.Second {
-			t.Errorf("%v of the restart lease are left, want 3 s", got)
-		}
+		assert.Equal(t, 3*time.Second, f.kernelLeft(), "what is left of the restart lease")
 		time.Sleep(2*time.Second + 900*time.Millisecond)
-		if got := f.kernelLeft(); got < 200*time.Millisecond {
-			t.Errorf("%v are left at the end of the restart lease", got)
-		}
+		assert.GreaterOrEqual(t, f.kernelLeft(), 200*time.Millisecond, "the lease at the end of the restart lease")
 		f.Holder.mu.Lock() // HasMap is called with this lock
 		f.noMap = false
 		f.Holder.mu.Unlock()
@@ -311,9 +305,7 @@ func TestStoppingNodeServesWhileRestartLeaseIsCommitted(t *testing.T) {
 			}
 		}
 		time.Sleep(500 * time.Millisecond) // renewals go on, and shorten nothing
-		if got := f.kernelLeft(); got < 8*time.Second {
-			t.Errorf("%v of the restart lease are left", got)
-		}
+		assert.GreaterOrEqual(t, f.kernelLeft(), 8*time.Second, "what is left of the restart lease")
 		cancel()
 		require.NoError(t, <-done)
 	})
@@ -345,17 +337,13 @@ func TestASlowLeaderIsAskedNoMoreThanTwice(t *testing.T) {
 			time.Sleep(time.Millisecond)
 		}
 		mu.Lock()
-		if most != renewalsAtOnce+1 {
-			t.Errorf("%d requests under way, want %d and one with news", most, renewalsAtOnce)
-		}
+		assert.EqualValues(t, renewalsAtOnce+1, most, "requests under way, one of them with news")
 		most = 0
 		mu.Unlock()
 		protocol.Signal(f.newLeader)
 		synctest.Wait()
 		mu.Lock()
-		if most != renewalsAtOnce+2 {
-			t.Errorf("%d requests under way when there is a new leader", most)
-		}
+		assert.EqualValues(t, renewalsAtOnce+2, most, "requests under way when there is a new leader")
 		mu.Unlock()
 		cancel()
 		assert.NoError(t, <-done)
@@ -376,8 +364,6 @@ func TestAStoppingNodeAsksTheNextLeader(t *testing.T) {
 			return protocol.Grant{Bound: 7}, nil
 		}
 		require.NoError(t, f.TakeRestartLease(t.Context()))
-		if got, want := f.kernelLeft(), 9*time.Second; got != want {
-			t.Fatalf("a restart lease of %v, want %v", got, want)
-		}
+		require.Equal(t, 9*time.Second, f.kernelLeft(), "the restart lease")
 	})
 }

@@ -40,9 +40,8 @@ func TestProcessNumberJumpInvalidatesMapV2(t *testing.T) {
 			f.Process.Pass(f.Process.Load())
 			time.Sleep(time.Millisecond)
 			take(f, before)
-			if f.GoesOn() || f.request(time.Now()).GoesOn {
-				t.Errorf("it goes on by %s for an earlier request", name)
-			}
+			assert.False(t, f.GoesOn(), "%s for an earlier request", name)
+			assert.False(t, f.request(time.Now()).GoesOn, "the next request, after %s", name)
 			take(f, time.Now())
 			assert.True(t, f.GoesOn(), "it does not go on by %s for a later request", name)
 		})

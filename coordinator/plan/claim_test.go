@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"earshot/coordinator/coordtest"
@@ -39,9 +40,8 @@ func TestTheLogGivesAClaimantAllBucketsS12(t *testing.T) {
 				h.Must(command)
 			}
 			_, needed := plan.EnterClaim(h.State, "b", h.Term)
-			if needed || h.Counts("web")["b"] != 4 {
-				t.Errorf("needs more commands: %v; buckets: %v", needed, h.Counts("web"))
-			}
+			assert.False(t, needed, "it needs more commands")
+			assert.Equal(t, 4, h.Counts("web")["b"], "buckets: %v", h.Counts("web"))
 		})
 	}
 }

@@ -78,9 +78,8 @@ func TestASmallBudgetTakesMoreRoundsAndFewMoreMoves(t *testing.T) {
 			if n == 0 {
 				break
 			}
-			if n > most || len(plan.Plan(h.State, nil, plan.MoveBudget{})) > 0 {
-				t.Fatalf("%d moves of at most %d, or buckets without an owner", n, most)
-			}
+			require.LessOrEqual(t, n, most, "moves")
+			require.Empty(t, plan.Plan(h.State, nil, plan.MoveBudget{}), "buckets without an owner")
 			h.Must(cluster.Command{Assign: &cluster.Assign{Epoch: h.State.Epoch, Moves: moves}})
 			if total += n; total > 2*needed {
 				t.Fatalf("%d moves and no end: %d would do", total, needed)
@@ -104,9 +103,7 @@ func TestBucketsMovedThisRoundStay(t *testing.T) {
 	require.Len(t, moves, 1)
 	require.Equal(t, "web 6-7 to b", moves[0].String())
 	require.Empty(t, plan.Plan(h.State, nil, plan.MoveBudget{}), "moves without a budget")
-	if got := fmt.Sprint(plan.Plan(h.State.WithFailed("a"), nil, plan.MoveBudget{})); got != "[web 0-7 to b]" {
-		t.Fatalf("buckets without an owner wait: %v", got)
-	}
+	require.Equal(t, "[web 0-7 to b]", fmt.Sprint(plan.Plan(h.State.WithFailed("a"), nil, plan.MoveBudget{})), "buckets without an owner must not wait")
 }
 
 func TestOnlyTheDefaultLimitGrowsWithTheMap(t *testing.T) {

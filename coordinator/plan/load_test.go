@@ -154,9 +154,7 @@ func TestSkewedLoadEvensOutAndStaysSo(t *testing.T) {
 					t.Errorf("no rest after five minutes: %s", where)
 				}
 				for b, n := range m.moved {
-					if n > 3 {
-						t.Errorf("bucket %d moved %d times: %s", b, n, where)
-					}
+					assert.LessOrEqual(t, n, 3, "the moves of bucket %d: %s", b, where)
 				}
 				m.assertBound(t)
 			}
@@ -200,18 +198,14 @@ func TestMovesOfASteadyLoadEnd(t *testing.T) {
 				m.owner[b] = to
 				m.moved[b]++
 			}
-			if m.spread() > before+1e-9 {
-				t.Errorf("seed %d: the spread grew from %.3f to %.3f", seed, before, m.spread())
-			}
+			assert.LessOrEqual(t, m.spread(), before+1e-9, "seed %d: the spread grew", seed)
 			if quiet++; len(all) > 0 {
 				quiet = 0
 			}
 		}
 		assert.GreaterOrEqual(t, quiet, 100, "seed %d: still moving", seed)
 		for b, n := range m.moved {
-			if n > 1 {
-				t.Errorf("seed %d: bucket %d moved %d times", seed, b, n)
-			}
+			assert.LessOrEqual(t, n, 1, "seed %d: the moves of bucket %d", seed, b)
 		}
 	}
 }
@@ -251,9 +245,7 @@ func TestBusyProcessorsGiveFlowsAway(t *testing.T) {
 	got := c.moves()
 	assert.Equal(t, "b", got[1], "moves %v", got)
 	c.runQueue["a"] = 0.8 // no more than noise
-	if got := c.moves(); len(got) != 0 {
-		t.Errorf("a short queue moves %v", got)
-	}
+	assert.Empty(t, c.moves(), "moves with a short queue")
 	c.runQueue["a"], c.fixed = 3, hashmode.Range(0, 31)
 	assert.Empty(t, c.moves(), "buckets that stay move")
 }

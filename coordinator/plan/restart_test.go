@@ -62,9 +62,7 @@ func TestABucketStaysWhileAFormerOwnerRestarts(t *testing.T) {
 	} {
 		h := restartingFormerOwner(t)
 		happens(h)
-		if moves := h.Replan(); len(moves) > 0 {
-			t.Errorf("%s: moves %v while a restarts", name, moves)
-		}
+		assert.Empty(t, h.Replan(), "%s: moves while a restarts", name)
 		h.Must(cluster.Command{RestartLease: &cluster.RestartLease{Node: "a"}})
 		assert.NotEmpty(t, h.Replan(), "%s: nothing moves when a is back", name)
 		h.requireEven("web")

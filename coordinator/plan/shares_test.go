@@ -2,7 +2,6 @@ package plan_test
 
 import (
 	"fmt"
-	"slices"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -87,9 +86,7 @@ func TestPreferSaysWhichBucketsAndNotHowMany(t *testing.T) {
 	h.Must(cluster.Command{NodeBack: &cluster.NodeBack{Node: "b", Term: coordtest.Term}})
 	h.Replan()
 	h.requireEven("web")
-	if owners := h.owners("web"); !slices.Equal(owners[:3], []string{"b", "b", "b"}) {
-		t.Fatalf("b is back and would rather have 0-2: %v", owners)
-	}
+	require.Equal(t, []string{"b", "b", "b"}, h.owners("web")[:3], "b is back, and prefers 0-2")
 }
 
 // The plan does not make shares even again that the load has made, whatever happens.

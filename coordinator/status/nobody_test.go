@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"earshot/coordinator/api"
@@ -107,9 +108,8 @@ func TestNoNodeFailsBeforeAClientConfirmsTheClaim(t *testing.T) {
 				got = append(got, string(e.Type), e.Node+e.Code)
 			}
 		}
-		if fmt.Sprint(got) != step.want || HeardNobody(history) != step.heardNobody {
-			t.Errorf("step %d: %v, want %s; it has heard nobody: %v", i, got, step.want, HeardNobody(history))
-		}
+		assert.Equal(t, step.want, fmt.Sprint(got), "step %d", i)
+		assert.Equal(t, step.heardNobody, HeardNobody(history), "step %d: it has heard nobody", i)
 		if HeardNobody(append(slices.Clone(history), event.Event{Type: event.Start})) {
 			t.Errorf("step %d: the warning of an earlier agent counts", i)
 		}

@@ -52,10 +52,6 @@ func TestAFailedNodeHasItsTimeAndTheRestOfItsGrace(t *testing.T) {
 	assert.Equal(t, "b is down since "+died.Format(time.TimeOnly), s.Details[0].Text, "the warning")
 	claimed := died.Add(-time.Minute)
 	late := facts{past: pastWith(event.Event{Type: event.Fail, Node: "b", Time: died}), claimed: claimed}
-	if since := late.downSince(h.State.Nodes["b"]); !since.Equal(claimed) {
-		t.Errorf("for a claimant whose first client came late, it is down since %v", since)
-	}
-	if left := summary.ShareOf(s.Services[0], "b").DrainLeftMS; left != 4000 {
-		t.Errorf("its connections have %d ms", left)
-	}
+	assert.WithinDuration(t, claimed, late.downSince(h.State.Nodes["b"]), 0, "for a claimant whose first client came late")
+	assert.EqualValues(t, 4000, summary.ShareOf(s.Services[0], "b").DrainLeftMS, "the time that its connections have left")
 }

@@ -1,7 +1,6 @@
 package status
 
 import (
-	"errors"
 	"testing"
 	"time"
 
@@ -50,9 +49,7 @@ func TestWitnessIsNeverPlannedFor(t *testing.T) {
 	}
 	err := h.Apply(cluster.Command{Pin: &cluster.Pin{Service: "web", Buckets: "0", Node: "w"}})
 	require.ErrorIs(t, err, cluster.ErrWitness, "pin to a witness")
-	if err := h.Apply(cluster.Command{SetOut: &cluster.SetOut{Node: "a", Out: true}}); !errors.Is(err, cluster.ErrLastNode) {
-		t.Fatalf("take out the only node that answers: %v", err)
-	}
+	require.ErrorIs(t, h.Apply(cluster.Command{SetOut: &cluster.SetOut{Node: "a", Out: true}}), cluster.ErrLastNode, "the only node that answers")
 	s := (facts{state: h.State, nodes: map[string]leader.NodeReport{"w": {LeaseLeft: time.Second}}}).status().Nodes[1]
 	if s.Role != api.RoleWitness || s.State != api.StateIn || !s.Alive || s.LeaseMS != 0 {
 		t.Fatalf("status %+v", s)

@@ -3,6 +3,7 @@ package status
 import (
 	"testing"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"earshot/coordinator/api"
@@ -29,13 +30,9 @@ func TestWhichByNetwork(t *testing.T) {
 	}
 	first := ask("198.51.100.7")
 	for _, same := range []string{"198.51.96.1:80", "198.51.111.255"} {
-		if got := ask(same); got.Bucket != first.Bucket {
-			t.Errorf("%s has bucket %d, its network %d", same, got.Bucket, first.Bucket)
-		}
+		assert.Equal(t, first.Bucket, ask(same).Bucket, "%s has the bucket of its network", same)
 	}
-	if got := ask("198.51.112.1"); got.Bucket == first.Bucket {
-		t.Errorf("another network has bucket %d, too", got.Bucket)
-	}
+	assert.NotEqual(t, first.Bucket, ask("198.51.112.1").Bucket, "the bucket of another network")
 	if s := (facts{state: h.State}).status().Services[0]; s.Hash != "sourcenet" || s.Prefix != 20 {
 		t.Errorf("status: by %s /%d", s.Hash, s.Prefix)
 	}

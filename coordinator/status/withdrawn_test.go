@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"earshot/coordinator/coordtest"
@@ -68,9 +69,7 @@ func TestTheEndOfAClaimBringsNoDeadNodeBack(t *testing.T) {
 				got = append(got, string(e.Type), e.Node)
 			}
 		}
-		if fmt.Sprint(got) != step.want {
-			t.Errorf("step %d: %v, want %s", i, got, step.want)
-		}
+		assert.Equal(t, step.want, fmt.Sprint(got), "step %d", i)
 	}
 }
 
@@ -88,8 +87,6 @@ func TestAClaimThatIsAboutToBeginAgainDoesNotEnd(t *testing.T) {
 		node.silent = ""
 		o.observe(time.Now())
 		ended := slices.ContainsFunc(listener.Take(), func(e event.Event) bool { return e.Type == event.Survived })
-		if ended == reclaims {
-			t.Errorf("it claims again: %v, and the claim has ended: %v", reclaims, ended)
-		}
+		assert.Equal(t, !reclaims, ended, "whether the claim has ended, if it claims again: %v", reclaims)
 	}
 }

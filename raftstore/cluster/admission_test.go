@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 )
 
 func checkedService(nodes ...string) Definition {
@@ -29,16 +30,13 @@ func report(t *testing.T, s *State, index uint64, r SetReadiness) *State {
 func TestANewServiceWaitsForItsChecks(t *testing.T) {
 	before := three(t)
 	s := mustApply(t, before, Command{Define: &Define{Definition: checkedService(), Seed: 1}})
-	if s = report(t, s, before.Index, SetReadiness{Node: "a"}); len(eligible(s, "api")) > 0 {
-		t.Fatalf("%v are eligible by a report from before the service", eligible(s, "api"))
-	}
+	s = report(t, s, before.Index, SetReadiness{Node: "a"})
+	require.Empty(t, eligible(s, "api"), "by a report from before the service")
 	failing := SetReadiness{Node: "c", NotReady: map[string]string{"api": "refused"}, FallbackReady: map[string]bool{"api": false}}
-	if s = report(t, s, s.Index, failing); len(eligible(s, "api")) > 0 {
-		t.Fatalf("%v are eligible while the others wait for their checks", eligible(s, "api"))
-	}
-	if s = report(t, s, s.Index, SetReadiness{Node: "a"}); !slices.Equal(eligible(s, "api"), []string{"a"}) {
-		t.Errorf("%v are eligible, want a", eligible(s, "api"))
-	}
+	s = report(t, s, s.Index, failing)
+	require.Empty(t, eligible(s, "api"), "while the others wait for their checks")
+	s = report(t, s, s.Index, SetReadiness{Node: "a"})
+	assert.Equal(t, []string{"a"}, eligible(s, "api"))
 	s = mustApply(t, s, Command{Join: &Join{Name: "d", ServerID: "4", Listen: "d", Weight: 1}})
 	s = report(t, s, s.Index-1, SetReadiness{Node: "d"})
 	assert.False(t, s.Nodes["d"].Serves("api"), "a node that joins serves before its check")

@@ -88,12 +88,9 @@ func TestChangeServices(t *testing.T) {
 					t.Errorf("bucket %d is as old as %d, now %d", b, slot.MovedAt, after.Index)
 				}
 			}
-			if got.Seed != before.Services["web"].Seed || after.Epoch != before.Epoch+1 {
-				t.Errorf("seed %d, epoch %d after %d", got.Seed, after.Epoch, before.Epoch)
-			}
-			if text := before.Services["web"].Map.text(); text != asBefore {
-				t.Errorf("the state before is now %s", text)
-			}
+			assert.Equal(t, before.Services["web"].Seed, got.Seed)
+			assert.Equal(t, before.Epoch+1, after.Epoch)
+			assert.Equal(t, asBefore, before.Services["web"].Map.text(), "the former state must not change")
 			data, err := after.Encode()
 			require.NoError(t, err)
 			if back, err := DecodeState(data); err != nil || !reflect.DeepEqual(back, after) {
@@ -151,9 +148,7 @@ func TestChangeOfServicesThatShareAnAddressP22(t *testing.T) {
 	assert.Equal(t, "a<c a a b b b c c c!", s.Services["web"].Map.text(), "web")
 	// One whose name comes before decides about strays: web's do not.
 	t1 := mustApply(t, s, Command{ChangeServices: &ChangeServices{Changes: []ServiceChange{add("dns", "udp/53")}}})
-	if got := t1.Services["dns"].Map.At(0); !slices.Equal(got.FormerOwners, []string{"a", "b", "c"}) {
-		t.Errorf("the first service: %+v", got)
-	}
+	assert.Equal(t, []string{"a", "b", "c"}, t1.Services["dns"].Map.At(0).FormerOwners, "the first service")
 	// The removal of one gives its packets to the first.
 	t2 := mustApply(t, s, remove(s, "xmpp"))
 	assert.Equal(t, "a<bc a<bc a<bc b<ac b<ac b<ac c<ab c<ab c<ab!", t2.Services["web"].Map.text(), "web after the removal")
@@ -251,9 +246,8 @@ func TestRemovedServiceStaysAway(t *testing.T) {
 		t.Fatalf("forgotten in a snapshot: %v, %v", s, err)
 	}
 	s = mustApply(t, s, Command{ChangeServices: &ChangeServices{Changes: []ServiceChange{add("web", "tcp/1")}}})
-	if s.Removed["web"] || s.Services["web"].Map.Len() != 4 {
-		t.Errorf("not brought back on purpose: %+v", s)
-	}
+	assert.False(t, s.Removed["web"], "it was brought back on purpose")
+	assert.Equal(t, 4, s.Services["web"].Map.Len())
 }
 
 // The end of a drain that was seen before the change is about other buckets.
@@ -281,9 +275,7 @@ func TestGoldenChangeServices(t *testing.T) {
 		}
 		lines = append(append(lines, data...), '\n')
 	}
-	if want := golden(t, "redefine-3.jsonl", lines); string(want) != string(lines) {
-		t.Errorf("commands are written\n%s\nnot\n%s", lines, want)
-	}
+	assert.Equal(t, string(golden(t, "redefine-3.jsonl", lines)), string(lines))
 	s = mustApply(t, s, remove(s, "web"))
 	goldenSnapshot(t, "removed-3.json", s)
 }

@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 )
 
 func TestP14ADeathMovesAndEndsDrainsInOneEntry(t *testing.T) {
@@ -83,9 +84,8 @@ func TestForgetTakesANodeOutOfEverything(t *testing.T) {
 		}
 	}
 	after, err := apply(Forget{Node: "b", Term: term, Epoch: s.Epoch, Moves: []Move{{Service: "web", Buckets: "0-3", To: "a"}}})
-	if err != nil || len(after.Nodes) != 2 {
-		t.Fatalf("%v, nodes %v", err, after.NodeNames())
-	}
+	require.NoError(t, err)
+	require.Len(t, after.Nodes, 2)
 	for b, slot := range after.Services["web"].Map.All() {
 		want := map[bool]string{true: "a", false: ""}[b < 4]
 		if b == 7 {

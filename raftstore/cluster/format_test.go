@@ -106,9 +106,7 @@ func TestRangesOfPortsNeedFormat5(t *testing.T) {
 		define, c := Command{Define: &Define{Definition: d, Seed: 7}}, Command{ChangeServices: &ChangeServices{Changes: []ServiceChange{{Service: d.Name, Definition: &d, Seed: 7}}}}
 		assert.Equal(t, want, define.Format(), ports)
 		assert.Equal(t, want, c.Format(), ports)
-		if s := mustApply(t, replay(t, join("a")), define); s.Format() != want {
-			t.Errorf("%s: a state with it has format %d", ports, s.Format())
-		}
+		assert.EqualValues(t, want, mustApply(t, replay(t, join("a")), define).Format(), "the format of a state with %s", ports)
 	}
 }
 
@@ -118,9 +116,7 @@ func TestFallbackReadinessNeedsFormat3(t *testing.T) {
 	assert.Equal(t, 1, plain.Format())
 	assert.Equal(t, 3, fallback.Format())
 	s := mustApply(t, three(t), fallback)
-	if s.Format() != 3 {
-		t.Errorf("a state with it has format %d", s.Format())
-	}
+	assert.EqualValues(t, 3, s.Format(), "the state's format")
 	data, err := s.Encode()
 	require.NoError(t, err)
 	if got, err := DecodeState(data); err != nil || !reflect.DeepEqual(got, s) {

@@ -170,9 +170,7 @@ func TestStatesAreSound(t *testing.T) {
 			t.Fatalf("refused (%v), and changed all the same", err)
 		}
 		// Plans and the leader judge by the command which releases can still read the snapshots. All read format 4.
-		if after.Format() > max(4, before.Format(), c.Format()) {
-			t.Fatalf("a command of format %d makes a state of format %d", c.Format(), after.Format())
-		}
+		require.LessOrEqual(t, after.Format(), max(4, before.Format(), c.Format()), "after a command of format %d", c.Format())
 		if c.ChangeServices != nil {
 			soundChange(t, before, after)
 			return
@@ -208,9 +206,7 @@ func TestStatesAreSound(t *testing.T) {
 // former owner (rules P12, P13).
 func soundChange(t *rapid.T, before, after *State) {
 	was, is := before.Services["web"], after.Services["web"]
-	if is.Map.Len() != is.Buckets {
-		t.Fatalf("%d slots for %d buckets", is.Map.Len(), is.Buckets)
-	}
+	require.Equal(t, is.Buckets, is.Map.Len(), "one slot for each bucket")
 	if was.Map.Len() == 0 || is.Map.Len() == 0 {
 		return
 	}

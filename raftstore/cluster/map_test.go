@@ -37,25 +37,19 @@ func TestMapMatchesItsModel(t *testing.T) {
 			change := func(s Slot) Slot { return s.moved("c", uint64(edit)) }
 			before, text := m, fmt.Sprint(slices.Collect(m.Runs()))
 			m, changed = m.edit(some, change), changed.Union(some)
-			if after := fmt.Sprint(slices.Collect(before.Runs())); after != text {
-				t.Fatalf("the edited map was\n%s\nand is\n%s", text, after)
-			}
+			require.Equal(t, text, fmt.Sprint(slices.Collect(before.Runs())), "an edit must not change the former map")
 			for b := range list {
 				if some.Has(hashmode.Bucket(b)) {
 					list[b] = change(list[b])
 				}
 			}
 		}
-		if back := m.With(changed, original); !reflect.DeepEqual(back, original) {
-			t.Fatalf("%+v with the old slots is %+v, and was %+v", m, back, original)
-		}
+		require.Equal(t, original, m.With(changed, original), "%+v with the old slots", m)
 		moved := func(s Slot) bool { return s.Owner == "c" }
 		if some := m.Where(m.Buckets(), moved); !some.Equal(changed.Intersect(m.Buckets())) {
 			t.Fatalf("buckets %s moved, want those of %s", some, changed)
 		}
-		if m.Len() != len(list) {
-			t.Fatalf("%d buckets, want %d", m.Len(), len(list))
-		}
+		require.Equal(t, len(list), m.Len(), "buckets")
 		for b, slot := range m.All() {
 			if !slot.equal(list[b]) || !slot.equal(m.At(b)) {
 				t.Fatalf("bucket %d is %+v, by itself %+v, want %+v", b, slot, m.At(b), list[b])

@@ -21,9 +21,8 @@ func TestP12AMoveAddsAFormerOwner(t *testing.T) {
 	}
 	s = mustApply(t, s, assign(s, "3", "a"))
 	slot = s.Services["web"].Map.At(3)
-	if slot.Owner != "a" || !slices.Equal(slot.FormerOwners, []string{"b", "c"}) {
-		t.Errorf("back at a: %+v", slot)
-	}
+	assert.Equal(t, "a", slot.Owner)
+	assert.Equal(t, []string{"b", "c"}, slot.FormerOwners)
 	s = mustApply(t, s, assign(s, "3", "b"))
 	assert.Equal(t, []string{"a", "c"}, s.Services["web"].Map.At(3).FormerOwners, "former owners, sorted")
 }

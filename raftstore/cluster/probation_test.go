@@ -29,9 +29,8 @@ func TestNodesThatFormAClusterAreTrusted(t *testing.T) {
 	}
 	s = mustApply(t, grown(t), Command{Join: &Join{Name: "d", ServerID: "id-d", Listen: "d", Weight: 1}})
 	s = mustApply(t, s, Command{Join: &Join{Name: "w", ServerID: "id-w", Listen: "w", Weight: 1, Witness: true}})
-	if !s.Nodes["d"].OnProbation || s.Nodes["w"].OnProbation {
-		t.Errorf("new nodes: %+v", s.Nodes)
-	}
+	assert.True(t, s.Nodes["d"].OnProbation, "the new node d")
+	assert.False(t, s.Nodes["w"].OnProbation, "the new node w")
 	s = mustApply(t, s, Command{Join: &Join{Name: "a", ServerID: "other", Listen: "a", Weight: 1}})
 	assert.True(t, s.Nodes["a"].OnProbation, "a node with a new disk is trusted")
 	s = mustApply(t, s, Command{SetOut: &SetOut{Node: "a"}})
@@ -56,9 +55,7 @@ func TestFailuresToServeAreCounted(t *testing.T) {
 		notReady()
 		notReady("web")
 	}
-	if got := s.Nodes["a"].Failures["web"]; got != maxFailures {
-		t.Errorf("%d failures", got)
-	}
+	assert.EqualValues(t, maxFailures, s.Nodes["a"].Failures["web"])
 }
 
 // P7: a decision by a leader's clock has no effect in another term, nor after the node was dead.
@@ -104,7 +101,5 @@ func TestGoldenSnapshotOfProbation(t *testing.T) {
 // The log must not get a command that an older node cannot read.
 func TestFormationDoesNotEndBesideAnOlderNode(t *testing.T) {
 	assert.ErrorIs(t, three(t).CheckReadable(Command{Formed: &Formed{Term: 1}}, nil), ErrOldNode, "formed")
-	if got := grown(t).Format(); got != 3 {
-		t.Errorf("a cluster that has formed has format %d", got)
-	}
+	assert.EqualValues(t, 3, grown(t).Format(), "the format of a cluster that has formed")
 }

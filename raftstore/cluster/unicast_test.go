@@ -135,9 +135,8 @@ func TestUnicastEntryNodeSelectionU5(t *testing.T) {
 		{Command{SetReadiness: &SetReadiness{Node: "a", NotReady: map[string]string{"web": "cut off"}}}, "b"},
 		{Command{SetOut: &SetOut{Node: "b", Out: true}}, "c"},
 	} {
-		if f.mustApply(step.do); f.Entries()[relayedAddress.Addr()] != step.want {
-			t.Fatalf("entries %v, want %s", f.Entries(), step.want)
-		}
+		f.mustApply(step.do)
+		require.Equal(t, step.want, f.Entries()[relayedAddress.Addr()], "entries %v", f.Entries())
 	}
 	assert.Equal(t, "a", f.WithFailed("c").Entries()[relayedAddress.Addr()], "after the death of c")
 }

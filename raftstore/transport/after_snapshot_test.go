@@ -1,7 +1,6 @@
 package transport
 
 import (
-	"errors"
 	"io"
 	"strings"
 	"testing"
@@ -63,9 +62,8 @@ func TestRaftGetsNoSnapshotOlderThanItsOwnP41(t *testing.T) {
 			passed, answer := offerSnapshot(tr, q, strings.NewReader("state"))
 			a, answered := answer.Response.(*raft.InstallSnapshotResponse)
 			confirmed := answered && a.Success
-			if passed != c.passes || confirmed == c.passes {
-				t.Errorf("%s: passed on: %v, confirmed: %v", name, passed, confirmed)
-			}
+			assert.Equal(t, c.passes, passed, "%s: whether it is passed on", name)
+			assert.Equal(t, !c.passes, confirmed, "%s: whether it is confirmed", name)
 		})
 	}
 }
@@ -76,15 +74,12 @@ func TestRaftGetsOnlyWholeSnapshotsI5(t *testing.T) {
 		io.ErrClosedPipe:    iotest.ErrReader(io.ErrClosedPipe),
 	} {
 		passed, answer := offerSnapshot(NewTransport(nil, time.Second), &raft.InstallSnapshotRequest{Size: 5}, data)
-		if passed || !errors.Is(answer.Error, want) {
-			t.Errorf("passed on: %v, error %v, want %v", passed, answer.Error, want)
-		}
+		assert.False(t, passed, "it is passed on")
+		assert.ErrorIs(t, answer.Error, want)
 	}
 	tr := NewTransport(nil, time.Second)
 	passed, answer := offerSnapshot(tr, &raft.InstallSnapshotRequest{Size: 5}, strings.NewReader("state"))
-	if !passed {
-		t.Fatalf("a whole one is not passed on: %v", answer.Error)
-	}
+	require.True(t, passed, "a whole one is not passed on: %v", answer.Error)
 	assert.NoError(t, iotest.TestReader((<-tr.queue).Reader, []byte("state")))
 }
 

@@ -76,9 +76,8 @@ func TestHeartbeatsCarryMessages(t *testing.T) {
 	a, b = &fakeHeartbeats{}, &fakeHeartbeats{}
 	beatOnce(t, a, nil)
 	beatOnce(t, nil, b)
-	if len(a.confirmed)+len(b.heard) > 0 {
-		t.Errorf("with an older version: the leader heard %q, the follower %q", a.confirmed, b.heard)
-	}
+	assert.Empty(t, a.confirmed, "what the leader heard, with an older version")
+	assert.Empty(t, b.heard, "what the follower heard, with an older version")
 	a, b = &fakeHeartbeats{}, &fakeHeartbeats{refuse: true}
 	beatOnce(t, a, b)
 	assert.Empty(t, a.confirmed, "confirmed by a voter that knows of a later leader")

@@ -17,9 +17,7 @@ func TestKeys(t *testing.T) {
 	if again, err := ParseKey(key.Text() + "\n"); err != nil || again != key {
 		t.Errorf("a generated key is read back as %v, %v", again, err)
 	}
-	if shown := fmt.Sprintf("%v %+v %#v %s", key, Options{Key: key}, key, key); strings.Contains(shown, key.Text()) {
-		t.Errorf("a key shows itself: %s", shown)
-	}
+	assert.NotContains(t, fmt.Sprintf("%v %+v %#v %s", key, Options{Key: key}, key, key), key.Text(), "a key shows itself")
 	for _, text := range []string{"", " \n", "short", strings.Repeat("a", 64), strings.Repeat("ab", 32), key.Text() + "\n" + key.Text()} {
 		_, err := ParseKey(text)
 		assert.ErrorIs(t, err, ErrKey, "key %q", text)

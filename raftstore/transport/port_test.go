@@ -39,18 +39,14 @@ func TestI7StrangersAtThePort(t *testing.T) {
 			fmt.Fprintf(c, "GET / HTTP/1.1\r\n\r\n%d", i)
 		}
 	}
-	if n := p.handshaking(); n > maxHandshakesEach {
-		t.Errorf("%d connections without a key, limit %d", n, maxHandshakesEach)
-	}
+	assert.LessOrEqual(t, p.handshaking(), maxHandshakesEach, "connections without a key")
 	testenv.Eventually(t, "an end of the silent ones", func() bool {
 		p.mu.Lock()
 		defer p.mu.Unlock()
 		return p.pending == 0 && len(p.handshakes) == 0
 	})
 	p.ask(t)
-	if lines := strings.Count(log.String(), "\n"); lines > 10 {
-		t.Errorf("%d log lines:\n%s", lines, log.String())
-	}
+	assert.LessOrEqual(t, strings.Count(log.String(), "\n"), 10, "log lines:\n%s", log.String())
 }
 
 // One host with many addresses can use up the limit for strangers. The cluster's own nodes get

@@ -4,7 +4,6 @@ import (
 	"errors"
 	"io"
 	"net"
-	"reflect"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -100,16 +99,10 @@ func TestRPCClientSpeaksTheLibrarysProtocol(t *testing.T) {
 		if q, ok := question.(*raft.AppendEntriesRequest); ok {
 			q.Entries[0].AppendedAt = q.Entries[0].AppendedAt.UTC()
 		}
-		if !reflect.DeepEqual(question, call.question) {
-			t.Errorf("the library read %T as %+v", call.question, question)
-		}
-		if !reflect.DeepEqual(call.got, call.answer) {
-			t.Errorf("the answer to %T came as %+v", call.question, call.got)
-		}
+		assert.Equal(t, call.question, question, "as the library has read it")
+		assert.Equal(t, call.answer, call.got, "the answer to %T", call.question)
 	}
-	if n := s.made.Load(); n != 1 {
-		t.Errorf("%d connections for calls one after the other", n)
-	}
+	assert.EqualValues(t, 1, s.made.Load(), "connections for calls one after the other")
 }
 
 // A peer that refuses a call can be asked again over the same connection.
@@ -157,13 +150,9 @@ func TestABadConnectionIsNotUsedAgain(t *testing.T) {
 		}()
 		for range 2 {
 			at := raft.ServerAddress(l.Addr().String())
-			if err := c.TimeoutNow("", at, &raft.TimeoutNowRequest{}, &raft.TimeoutNowResponse{}); err == nil {
-				t.Errorf("%s: taken for an answer", what)
-			}
+			assert.Error(t, c.TimeoutNow("", at, &raft.TimeoutNowRequest{}, &raft.TimeoutNowResponse{}), "%s: taken for an answer", what)
 		}
-		if n := s.made.Load(); n != 2 {
-			t.Errorf("%s: %d connections for two calls", what, n)
-		}
+		assert.EqualValues(t, 2, s.made.Load(), "%s: connections for two calls", what)
 	}
 }
 

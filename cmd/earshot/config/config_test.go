@@ -1,7 +1,6 @@
 package config
 
 import (
-	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -26,17 +25,14 @@ import (
 func TestBadConfigs(t *testing.T) {
 	cmdtest.ClearEnv(t)
 	files, err := filepath.Glob("testdata/*.yaml")
-	if err != nil || len(files) == 0 {
-		t.Fatalf("no files: %v", err)
-	}
+	require.NoError(t, err)
+	require.NotEmpty(t, files)
 	for _, file := range files {
 		name := strings.TrimSuffix(filepath.Base(file), ".yaml")
 		t.Run(name, func(t *testing.T) {
 			_, err := Load(file)
 			var faults *Error
-			if !errors.As(err, &faults) {
-				t.Fatalf("accepted: %v", err)
-			}
+			require.ErrorAs(t, err, &faults)
 			assert.True(t, hint.IsMisuse(err), "the program would not end with status 2")
 			var out strings.Builder
 			for _, fault := range faults.Unwrap() { // as the program reports them

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 )
 
@@ -28,9 +29,7 @@ func TestEveryKeyIsDocumented(t *testing.T) {
 			}
 		}
 		for _, name := range documented {
-			if !slices.Contains(keys, name) {
-				t.Errorf("docs/config.md, %s: there is no key %s", section, name)
-			}
+			assert.Contains(t, keys, name, "a key in docs/config.md, %s", section)
 		}
 	}
 }

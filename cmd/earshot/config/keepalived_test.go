@@ -5,6 +5,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"earshot/cmd/earshot/hint"
@@ -20,9 +21,7 @@ func TestAKeywordOfKeepalivedLeadsToItsPage(t *testing.T) {
 		_, ofNode := Parse("f", []byte(largeHead+word+": 1\n"))
 		_, ofService := Parse("f", []byte(largeHead+"services: {web: {address: 192.0.2.20, "+word+": 1}}\n"))
 		for _, err := range []error{ofNode, ofService, settable(word, true, nil)} {
-			if !strings.Contains(hint.Of(err), "docs/from-keepalived.md") {
-				t.Errorf("%v; hint: %s", err, hint.Of(err))
-			}
+			assert.Contains(t, hint.Of(err), "docs/from-keepalived.md", "the hint for %v", err)
 		}
 	}
 }

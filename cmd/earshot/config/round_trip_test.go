@@ -1,12 +1,12 @@
 package config
 
 import (
-	"reflect"
 	"slices"
 	"strings"
 	"testing"
 	"unicode"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"earshot/internal/servicetext"
@@ -68,9 +68,7 @@ func roundTrip(t *testing.T, settings []string) {
 	}
 	same := func(way string, got, want cluster.Definition) {
 		t.Helper()
-		if !reflect.DeepEqual(got, want) {
-			t.Errorf("%s:\ngot  %+v\nwant %+v", way, got, want)
-		}
+		assert.Equal(t, want, got, way)
 	}
 	fresh, _, _ := ParseService("web", []string{"address: 192.0.2.20", "interface: eth9", "ports: 80"})
 	was := set(fresh, "on_fail=", "quorum_loss=", "grace=")

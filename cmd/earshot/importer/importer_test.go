@@ -29,9 +29,7 @@ func samples(t testing.TB) []File {
 		require.NoError(t, err)
 		all = append(all, File{filepath.Base(name), string(text)})
 	}
-	if len(all) != len(kinds()) {
-		t.Fatalf("%d samples of %d kinds", len(all), len(kinds()))
-	}
+	require.Len(t, all, len(kinds()), "one sample of each kind")
 	return all
 }
 
@@ -55,9 +53,7 @@ func TestEachKindBecomesAConfig(t *testing.T) {
 			text, refused, err := Import([]File{f}, "")
 			require.NoError(t, err)
 			assert.NoError(t, accepted(t, text), "the agent refuses the config")
-			if err := accepted(t, completed(text)); err != nil {
-				t.Errorf("the agent refuses the completed config: %v\n%s", err, completed(text))
-			}
+			assert.NoError(t, accepted(t, completed(text)), "the completed config:\n%s", completed(text))
 			acceptsAdvice(t, text)
 			for _, r := range refused {
 				text += "! " + r.Error() + "\n"

@@ -93,8 +93,7 @@ func TestTheRecordOutlastsARestart(t *testing.T) {
 	start := func(entries ...cluster.Definition) []warning.Warning {
 		r := open(dir, entries...)
 		ignored := r.Ignored(entries, st)
-		err := r.save()
-		require.NoError(t, err)
+		require.NoError(t, r.save())
 		return ignored
 	}
 	assertWarning(t, "the first start after an upgrade", start(web()), "")
@@ -102,8 +101,7 @@ func TestTheRecordOutlastsARestart(t *testing.T) {
 	assertWarning(t, "an edit", start(web(ports("tcp/443"))), "ports=tcp/443")
 	assertWarning(t, "another restart", start(web(ports("tcp/443"))), "ports=tcp/443")
 	assertWarning(t, "the edit is undone", start(web()), "")
-	err := os.WriteFile(filepath.Join(dir, recordFile), []byte(`{"web": {"na`), 0o600)
-	require.NoError(t, err)
+	require.NoError(t, os.WriteFile(filepath.Join(dir, recordFile), []byte(`{"web": {"na`), 0o600))
 	assertWarning(t, "a damaged record", start(web(ports("tcp/443"))), "")
 	assertWarning(t, "the entry is deleted", start(), "")
 	left, _ := os.ReadDir(dir)
