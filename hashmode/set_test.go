@@ -62,9 +62,7 @@ func TestSetMatchesItsModel(t *testing.T) {
 			}
 			ranges.AddRange(first, last)
 		}
-		if !ranges.Equal(s) {
-			t.Fatalf("the ranges of %v are %v", s, ranges)
-		}
+		require.True(t, ranges.Equal(s), "the ranges of %v are %v", s, ranges)
 		if s.Within(u) != (len(minus) == 0) || !s.Within(s) {
 			t.Fatalf("%v within %v: %v", s, u, s.Within(u))
 		}

@@ -134,5 +134,5 @@ func TestAnUnfinishedSnapshotIsRemoved(t *testing.T) {
 	d, err := openDisk(dir, "n1", newRaftLog(logger("n1")))
 	require.NoError(t, err)
 	defer d.db.Close()
-	assert.NoFileExists(t, unfinished)
+	assert.NoDirExists(t, unfinished)
 }

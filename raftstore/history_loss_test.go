@@ -234,7 +234,7 @@ func TestLossByListsWhatAnEndedHistoryLosesP41(t *testing.T) {
 			require.NoError(f.t, f.noteLoss(f.lossBy(f.t.Context(), c.end)))
 			assert.Equal(f.t, c.want, wordsOf(f.Losses()), "noted")
 			assert.Equal(f.t, c.want != "", len(f.Losses()) > 0, "there is a note")
-			assert.True(f.t, f.lossBy(f.t.Context(), ending{err: ErrCopied}) == nil, "without a comparison")
+			assert.Nil(f.t, f.lossBy(f.t.Context(), ending{err: ErrCopied}), "without a comparison")
 		})
 	}
 }

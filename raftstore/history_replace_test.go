@@ -119,7 +119,7 @@ func TestAnUnreadableDiskKeepsItsHistoryP41(t *testing.T) {
 		d.failsIn = 1
 		require.ErrorIs(v.t, v.takeState(historyOf("b", "b", "ab")), errMedium)
 		require.NoError(v.t, d.Set(keyTaken, []byte(`{"server_id":"a"}`)))
-		assert.True(v.t, v.openHistories() != nil, "opening fails")
+		assert.Error(v.t, v.openHistories(), "opening fails")
 		require.NoError(v.t, d.Set(keyOrigins, []byte("?")))
 		r, _ := v.readForRecovery()
 		assert.True(v.t, r.commit("a") != nil, "a recovery fails")
@@ -183,6 +183,6 @@ func TestANoteThatCannotBeEncodedIsRefusedP41(t *testing.T) {
 	asVoter(t, "a garbled state", func(v *loneVoter) {
 		v.revert(0, "")
 		err := v.disk.setJSON(keyTaken, summary{State: []byte("?")})
-		assert.True(v.t, err != nil, "refused")
+		assert.Error(v.t, err)
 	})
 }

@@ -118,9 +118,9 @@ func TestHowAHistoryIsFetchedP39(t *testing.T) {
 	inComparison(t, "the state comes on request", nil, func(f *compareFixture) {
 		f.write(votersEntry("ab"))
 		f.serve(pathLog, logRequest{})
-		assert.False(f.t, f.served.State != nil, "a state without one")
+		assert.Nil(f.t, f.served.State, "a state without one")
 		f.serve(pathLog, logRequest{WithState: true})
-		assert.True(f.t, f.served.State != nil, "a state")
+		assert.NotNil(f.t, f.served.State, "a state")
 		assert.Equal(f.t, uint64(3), f.served.ServersIndex, "the entry of its servers")
 	})
 	inComparison(t, "0.5.0 tells no name", nil, func(f *compareFixture) {

@@ -113,7 +113,7 @@ func TestARecoveryHasTheWholeLogOrFailsI5(t *testing.T) {
 	asVoter(t, "a garbled snapshot", func(v *loneVoter) {
 		v.lostCluster().garbled = true
 		_, err := v.readForRecovery()
-		assert.True(v.t, err != nil, "fails")
+		assert.Error(v.t, err)
 	})
 	asVoter(t, "a command that panics is named", func(v *loneVoter) {
 		var r Recovery // without a state

@@ -93,7 +93,7 @@ func TestTheLogStaysUntilTheTakenStateIsStoredP41(t *testing.T) {
 		asVoter(t, name, func(v *loneVoter) {
 			d, peer := v.revert(9, "a")
 			fault(d, &peer)
-			assert.True(v.t, v.takeState(peer) != nil, "fails")
+			assert.Error(v.t, v.takeState(peer))
 			require.NoError(v.t, d.GetLog(2, &raft.Log{}))
 		})
 	}

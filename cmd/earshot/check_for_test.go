@@ -54,9 +54,7 @@ func TestRecipes(t *testing.T) {
 // A mistyped section or value would stay in the text.
 func TestRecipesHaveNoUnknownPlaceholders(t *testing.T) {
 	unknown := regexp.MustCompile(`(?m)\{\w+\}|^\w[\w ]*:$`)
-	if got := (recipe{text: "ipv5:\n{mc}\n"}).fill(sharedAddress{mac: make([]byte, 6)}); got != "" {
-		t.Errorf("text before the first section is written: %s", got)
-	}
+	assert.Empty(t, (recipe{text: "ipv5:\n{mc}\n"}).fill(sharedAddress{mac: make([]byte, 6)}), "text before the first section")
 	for _, vendor := range vendors() {
 		r, err := readRecipe(vendor)
 		require.NoError(t, err)
@@ -109,9 +107,7 @@ func TestNetworkPageSaysWhichVendorsWereTried(t *testing.T) {
 		if strings.HasSuffix(r.about, "not tried)") {
 			list = untried
 		}
-		if !strings.Contains(list, "`"+vendor+"`") {
-			t.Errorf("docs/network.md lacks `%s`, or has it in the wrong list: %s", vendor, r.about)
-		}
+		assert.Contains(t, list, "`"+vendor+"`", "docs/network.md lacks it, or has it in the wrong list: %s", r.about)
 	}
 }
 

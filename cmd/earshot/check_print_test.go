@@ -4,6 +4,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"earshot/coordinator/netcheck"
@@ -28,7 +29,5 @@ warn  service web: rp_filter is 1
 
 Passed with 1 warning.
 `
-	if out.String() != want {
-		t.Errorf("got\n%swant\n%s", &out, want)
-	}
+	assert.Equal(t, want, out.String())
 }

@@ -54,9 +54,7 @@ func TestWatchStatus(t *testing.T) {
 func TestStatusJSONLines(t *testing.T) {
 	var out bytes.Buffer
 	require.NoError(t, writeStatusJSON(&out, cmdtest.ThreeNodes(), false))
-	if n := strings.Count(out.String(), "\n"); n != 1 {
-		t.Errorf("%d lines", n)
-	}
+	assert.Equal(t, 1, strings.Count(out.String(), "\n"), "lines")
 }
 
 // An interrupt while the agent is asked shows no error.

@@ -118,7 +118,7 @@ func TestAClaimIsNoMapS11(t *testing.T) {
 	kernel.ApplyError = errors.ErrUnsupported
 	assert.NoError(t, n.applier.apply(), "the same claim writes nothing")
 	n.applier.resync()
-	assert.True(t, errors.Is(n.applier.apply(), errors.ErrUnsupported), "a repair fails")
+	assert.ErrorIs(t, n.applier.apply(), errors.ErrUnsupported, "a repair fails")
 }
 
 func TestALastNodeSparesOnlyTheBucketsOfLivingPeersG6(t *testing.T) {

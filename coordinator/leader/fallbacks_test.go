@@ -51,7 +51,7 @@ func TestACommandEndsAProbationThatWouldRefuseIt(t *testing.T) {
 			failing.NotReady = map[string]string{"web": "no carrier"}
 			assert.NoError(f.t, f.renew(failing), "renewal")
 			f.commitReports(f.t.Context(), time.Now())
-			assert.True(f.t, f.propose(f.t.Context(), c) != nil, "refused while b fails")
+			assert.Error(f.t, f.propose(f.t.Context(), c), "refused while b fails")
 			repaired := f.request("b")
 			repaired.Number++
 			assert.NoError(f.t, f.renew(repaired), "renewal")

@@ -53,7 +53,7 @@ func TestANodeThatQuitsTakesNoFurtherLeaseP41(t *testing.T) {
 	withHolder(t, "a restart lease is on its way", func(t *testing.T, f *holderFixture) {
 		f.grantFor(held, 7)
 		f.answer = func(context.Context, protocol.Renewal) (protocol.Grant, error) { return protocol.Grant{}, f.Quit() }
-		assert.False(t, f.restartLease(t.Context(), false) == nil, "granted")
+		assert.Error(t, f.restartLease(t.Context(), false))
 		f.grantFor(held, 7)
 		assert.False(t, f.kernelLeft() > 0, "has a lease")
 		assert.False(t, f.BeginClaim(), "claims")
@@ -78,10 +78,10 @@ func TestTheMapThatEndsAClaimIsGoodForFurtherLeasesP3(t *testing.T) {
 			f.grantFor(held, c.mapIndex)
 			time.Sleep(held)
 			f.grantFor(held, 9)
-			assert.True(t, f.Claim(time.Now().Add(held)) == nil, "renewed")
+			assert.NoError(t, f.Claim(time.Now().Add(held)))
 			f.changed = c.died
 			if c.revoked {
-				assert.True(t, f.Revoke() == nil, "revoked")
+				assert.NoError(t, f.Revoke())
 			}
 			f.EndClaim()
 			assert.Equal(t, c.goesOn, f.GoesOn(), "goes on")

@@ -30,7 +30,7 @@ func TestAnInheritedLeaseIsNotTheProcessOwnS9(t *testing.T) {
 	})
 	withHolder(t, "it cannot be read", func(t *testing.T, f *holderFixture) {
 		f.Holder.kernel = unreadableKernel{}
-		assert.True(t, errors.Is(f.Run(within(t, time.Second)), errors.ErrUnsupported), "fails")
+		assert.ErrorIs(t, f.Run(within(t, time.Second)), errors.ErrUnsupported)
 	})
 }
 
@@ -55,7 +55,7 @@ func TestALeaseThatTheKernelRefusesIsNoneP3(t *testing.T) {
 		f.kernel.HasIndex = false
 		f.grantFor(held, 7)
 		assert.Equal(t, holderStatus{granted: true, reason: spec.ErrNoTable}, f.status(), "status")
-		assert.True(t, f.TakePromised(time.Now()) != nil, "promises fail")
+		assert.Error(t, f.TakePromised(time.Now()), "promises fail")
 		assert.False(t, f.Answers(time.Now()), "answers")
 		assert.False(t, f.GoesOn(), "its map is confirmed")
 		assert.True(t, f.GrantWaits(7), "the grant waits")

@@ -36,7 +36,7 @@ func TestEachRequestForARestartLeaseWaitsLongerUpToALimit(t *testing.T) {
 		withHolder(t, name, func(t *testing.T, f *holderFixture) {
 			f.configure(t, f.kernel, 300*ms, c.restartLease)
 			f.leaderReplies(leaderReply{commits: never})
-			assert.False(t, f.TakeRestartLease(within(t, 3500*ms)) == nil, "taken")
+			assert.Error(t, f.TakeRestartLease(within(t, 3500*ms)))
 			assert.Equal(t, c.want, f.askedAt(forRestart), "requests")
 		})
 	}

@@ -160,8 +160,8 @@ func TestTheLeaseOfAClaimS10(t *testing.T) {
 		assert.NoError(t, claim(f))
 		f.kernel.HasIndex = false
 		f.Holder.kernel = stuckKernel{f.kernel}
-		assert.False(t, f.Claim(time.Now().Add(held)) == nil, "renewed")
-		assert.False(t, f.Revoke() == nil, "revoked")
+		assert.Error(t, f.Claim(time.Now().Add(held)))
+		assert.Error(t, f.Revoke())
 		assert.Equal(t, moment, f.Left(time.Now()), "lease")
 	})
 }
@@ -184,7 +184,7 @@ func TestARestartLeaseNeverRunsBesideAClaimS2(t *testing.T) {
 			}
 			ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 			defer cancel()
-			assert.False(t, f.TakeRestartLease(ctx) == nil, "taken")
+			assert.Error(t, f.TakeRestartLease(ctx))
 			assert.Equal(t, noLease, f.kernelLeft(), "lease")
 		})
 	}

@@ -137,6 +137,6 @@ func TestAVoterThatLeadsRemembersTheLeaderBeforeP6(t *testing.T) {
 	f.moveTo(f.term + 1)
 	answer, err := f.Answer(protocol.Probe{Term: f.term, Leader: "a"})
 	assert.NoError(t, err)
-	assert.False(t, answer.Before != nil, "tells its last answer unasked")
+	assert.Nil(t, answer.Before, "tells its last answer unasked")
 	assert.True(t, f.HeardOtherLeader(), "has heard another leader")
 }

@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 )
 
@@ -224,8 +225,7 @@ func TestEachExceptionQuotesTheManual(t *testing.T) {
 		if text := strings.Join(strings.Fields(string(page)), " "); e.words == "" || !strings.Contains(text, e.words) {
 			t.Errorf("%s does not say %q", e.page, e.words)
 		}
-		if len(e.symptoms) == 0 || slices.Contains(e.symptoms, agentEnds) {
-			t.Errorf("%q excuses %v", e.words, e.symptoms)
-		}
+		assert.NotEmpty(t, e.symptoms, e.words)
+		assert.NotContains(t, e.symptoms, agentEnds, e.words)
 	}
 }

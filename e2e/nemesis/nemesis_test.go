@@ -149,9 +149,7 @@ func TestChecksFindViolations(t *testing.T) {
 		}
 		err = c.stopClients()
 		found := errors.Is(err, errViolation) && strings.Contains(err.Error(), "connections of living nodes were reset")
-		if found == failed {
-			t.Errorf("a reset on the wire, and its node has failed: %v: %v", failed, err)
-		}
+		assert.NotEqual(t, failed, found, "a reset on the wire counts unless its node has failed: %v", err)
 		require.NoError(t, c.startClients())
 	}
 	for _, run := range c.clients { // the node answers only for the rest of its lease
@@ -160,9 +158,8 @@ func TestChecksFindViolations(t *testing.T) {
 	err := c.inject(fault{name: "usurp", inject: func(a *injection) error {
 		return errors.Join(answerInAllBuckets(a.Nodes[1]), a.wait(time.Second), a.Nodes[1].Resume())
 	}})
-	if !errors.Is(err, errViolation) || !strings.Contains(err.Error(), "both accept new flows in web") {
-		t.Errorf("two nodes in the kernels' record: %v", err)
-	}
+	assert.ErrorIs(t, err, errViolation)
+	assert.ErrorContains(t, err, "both accept new flows in web")
 	if err := c.stopClients(); !errors.Is(err, errViolation) || !strings.Contains(err.Error(), "answered twice") {
 		t.Errorf("two answers on the wire: %v", err)
 	}
@@ -175,9 +172,8 @@ func TestChecksFindViolations(t *testing.T) {
 		}
 		return errors.Join(a.wait(5*c.o.bound()), a.Nodes[0].Resume(), a.Nodes[1].Resume(), a.Nodes[2].Resume())
 	}})
-	if !errors.Is(err, errViolation) || !strings.Contains(err.Error(), "no node accepts new flows in echo") {
-		t.Errorf("a gap in the kernels' record: %v", err)
-	}
+	assert.ErrorIs(t, err, errViolation)
+	assert.ErrorContains(t, err, "no node accepts new flows in echo")
 }
 
 // Each frame is answered once while buckets move, and the judge finds out if a node answers those of

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"io"
 	"slices"
-	"strings"
 	"testing"
 	"time"
 
@@ -68,9 +67,8 @@ func TestChecksFindALongOutage(t *testing.T) {
 		},
 	} {
 		err := c.inject(fault{name: name, losesQuorum: true, byHand: true, inject: inject})
-		if !errors.Is(err, errViolation) || !strings.Contains(err.Error(), "no node accepts new flows") {
-			t.Errorf("%s: %v", name, err)
-		}
+		assert.ErrorIs(t, err, errViolation, name)
+		assert.ErrorContains(t, err, "no node accepts new flows", name)
 		require.NoError(t, <-resumed)
 	}
 }

@@ -30,9 +30,7 @@ func TestSettings(t *testing.T) {
 	w.acknowledged()
 	w.attempt("n2", "n1")
 	for value, want := range map[string]bool{"n1": true, "n2": true, "": false, "n3": false} {
-		if w.allows(value) != want {
-			t.Errorf("%q allowed: %v", value, !want)
-		}
+		assert.Equal(t, want, w.allows(value), "whether %q is allowed", value)
 	}
 	w.found("n1")
 	assert.True(t, w.allows("n2"), "an attempt that may be late is not allowed")

@@ -28,9 +28,8 @@ func TestReleasedSentencesKeepTheirCauses(t *testing.T) {
 			assert.Equal(t, code, got.Row().Code, "%q", sentence)
 		}
 	}
-	if len(seen) != int(None) || Of("", true) != None {
-		t.Errorf("the sentences have %d of %d causes", len(seen), None)
-	}
+	assert.Len(t, seen, int(None), "one sentence for each cause")
+	assert.Equal(t, None, Of("", true))
 }
 
 func TestAHoldDownGrowsUpToItsLimit(t *testing.T) {

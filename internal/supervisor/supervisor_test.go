@@ -30,9 +30,8 @@ func TestAPartStartsAgainAfterAPanic(t *testing.T) {
 		if !errors.Is(err, io.EOF) || time.Since(began) != 3*restartPause || !slices.Equal(Crashed(), []string{"watcher"}) {
 			t.Errorf("%v after %v, crashed: %v", err, time.Since(began), Crashed())
 		}
-		if strings.Count(log.String(), "a bug") != 1 || !strings.Contains(log.String(), "supervisor_test.go") {
-			t.Errorf("want one stack trace:\n%s", &log)
-		}
+		assert.Equal(t, 1, strings.Count(log.String(), "a bug"), "stack traces in:\n%s", &log)
+		assert.Contains(t, log.String(), "supervisor_test.go")
 		time.Sleep(warnFor)
 		assert.Empty(t, Crashed(), "the warning stays")
 	})

@@ -32,7 +32,7 @@ func TestTheIndexGoesBackOnlyWithoutALeaseP11(t *testing.T) {
 	for what, c := range map[string]**conn.NFTables{"read": &tables.KernelLease.conn, "write": &tables.conn} {
 		working := *c
 		*c = brokenConn(t)
-		assert.False(t, tables.ForgetMapIndex() == nil, "forgotten after a failed "+what)
+		assert.Error(t, tables.ForgetMapIndex(), "forgotten after a failed "+what)
 		*c = working
 	}
 	assert.ErrorIs(t, tables.CheckIndex(4), spec.ErrOlder, "an older map")
@@ -101,7 +101,7 @@ func TestAMissingSetHidesNoFailureToEndALeaseI1(t *testing.T) {
 	for what, c := range map[string]**conn.NFTables{"renewed lease": &tables.KernelLease.conn, "slots": &tables.slots.conn} {
 		working := *c
 		*c = brokenConn(t)
-		assert.False(t, tables.EndLease() == nil, "ended after a failure with the "+what)
+		assert.Error(t, tables.EndLease(), "ended after a failure with the "+what)
 		*c = working
 	}
 	require.NoError(t, tables.conn.Transact(func(c *nftables.Conn) error {
@@ -163,10 +163,10 @@ func TestNoStepOfALeaseFollowsAFailedOneP8(t *testing.T) {
 		}
 		s.pause(leaseOpened)
 		_, err := s.lease(until)
-		assert.False(t, err == nil, "installed after a failure to "+step)
+		assert.Error(t, err, "installed after a failure to "+step)
 	}
 	for step, s := range map[string]*slots{"read": {conn: broken}, "write": {conn: broken, known: true, ends: until}} {
-		assert.False(t, s.endAt(time.Now()) == nil, "ended after a failure to "+step)
+		assert.Error(t, s.endAt(time.Now()), "ended after a failure to "+step)
 	}
 }
 
@@ -182,7 +182,7 @@ func TestNoLeaseIsPreparedInTheSelectedSlotP8(t *testing.T) {
 				s.conn = broken
 			}
 		}
-		assert.False(t, tables.Lease(time.Now().Add(time.Hour)) == nil, "installed without an answer")
+		assert.Error(t, tables.Lease(time.Now().Add(time.Hour)), "installed without an answer")
 		s.conn = working
 		s.pause = func(leasePoint) { assert.False(t, left(t, tables) > time.Hour, "the next lease runs unchecked") }
 		require.NoError(t, tables.Lease(time.Now().Add(2*time.Hour)))
@@ -261,9 +261,9 @@ func TestPacketRenewalErrorsP8(t *testing.T) {
 		assert.ErrorIs(t, renew(2*usual), errLong, "too long")
 		assert.ErrorIs(t, renew(renewWindow), spec.ErrLate, "too short")
 		tables.pause = func(leasePoint) { setLoopback(t, w, netlink.LinkSetDown) }
-		assert.False(t, renew(usual) == nil, "renewed without the second packet")
+		assert.Error(t, renew(usual), "renewed without the second packet")
 		tables.pause = func(leasePoint) { setLoopback(t, w, netlink.LinkSetUp) }
-		assert.False(t, renew(usual) == nil, "renewed without the first")
+		assert.Error(t, renew(usual), "renewed without the first")
 		tables.noPacketRenewal = errors.ErrUnsupported
 		assert.ErrorIs(t, renew(usual), errors.ErrUnsupported, "an old kernel")
 	})

@@ -8,7 +8,6 @@ import (
 	"net"
 	"os"
 	"path/filepath"
-	"strings"
 	"syscall"
 	"testing"
 	"testing/synctest"
@@ -69,13 +68,10 @@ func TestNotifySystemd(t *testing.T) {
 	notifySystemd(logger, notifyReady)
 	buf := make([]byte, 64)
 	n, err := conn.Read(buf)
-	if err != nil || string(buf[:n]) != "READY=1" {
-		t.Errorf("got %q, %v", buf[:n], err)
-	}
+	require.NoError(t, err)
+	assert.Equal(t, "READY=1", string(buf[:n]))
 
 	t.Setenv("NOTIFY_SOCKET", socket+"-gone")
 	notifySystemd(logger, notifyReady)
-	if !strings.Contains(log.String(), "cannot notify systemd") {
-		t.Errorf("a failure is not logged: %s", &log)
-	}
+	assert.Contains(t, log.String(), "cannot notify systemd")
 }

@@ -22,9 +22,7 @@ func TestOnlySIGPWRAnnouncesAShutdown(t *testing.T) {
 		signals <- signal
 		err := supervise(t.Context(), signals, slog.New(slog.DiscardHandler), func(ctx context.Context) error {
 			<-ctx.Done()
-			if errors.Is(context.Cause(ctx), errShutdown) != want {
-				t.Errorf("%v: the cause is %v", signal, context.Cause(ctx))
-			}
+			assert.Equal(t, want, errors.Is(context.Cause(ctx), errShutdown), "%v: the cause is %v", signal, context.Cause(ctx))
 			return context.Cause(ctx)
 		})
 		assert.NoError(t, err, "%v", signal)

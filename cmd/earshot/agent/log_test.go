@@ -23,9 +23,7 @@ func TestALogWhoseReaderHangs(t *testing.T) {
 			t.Fatal(n, err)
 		}
 	}
-	if wait := log.patience(); wait > 0 {
-		t.Errorf("each further line waits for %v", wait)
-	}
+	assert.LessOrEqual(t, log.patience(), time.Duration(0), "how long each further line waits")
 	read := make([]byte, 1<<20)
 	n, err := reader.Read(read)
 	require.NoError(t, err)

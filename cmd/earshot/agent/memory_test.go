@@ -20,14 +20,10 @@ func TestMemoryOfTheAgentStaysInRAM(t *testing.T) {
 	var log bytes.Buffer
 	keepMemory(slog.New(slog.NewTextHandler(&log, nil)))
 	if !mayLockMemory(t) {
-		if !strings.Contains(log.String(), "LimitMEMLOCK=infinity") {
-			t.Fatalf("no warning with a hint: %q", &log)
-		}
+		require.Contains(t, log.String(), "LimitMEMLOCK=infinity", "a warning with a hint")
 		t.Skip("locking memory needs CAP_IPC_LOCK, or no limit")
 	}
-	if log.Len() > 0 {
-		t.Fatal(&log)
-	}
+	require.Empty(t, log.String())
 	before := locked(t)
 	later, err := unix.Mmap(-1, 0, 4<<20, unix.PROT_READ|unix.PROT_WRITE, unix.MAP_ANON|unix.MAP_PRIVATE)
 	require.NoError(t, err)

@@ -57,9 +57,7 @@ func TestCheckerFollowsTheConfig(t *testing.T) {
 	}
 	becomes(health.Passing, true)
 	missing := with(there + "-not")
-	if first.Values["services.web.check"] == missing.Values["services.web.check"] {
-		t.Errorf("another check has the value %q, too", first.Values["services.web.check"].Text)
-	}
+	assert.NotEqual(t, first.Values["services.web.check"], missing.Values["services.web.check"], "the value of another check")
 	follow(missing)
 	becomes(health.Failing, true)
 	follow(read(""))

@@ -3,7 +3,6 @@ package agent
 import (
 	"errors"
 	"log/slog"
-	"slices"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -25,9 +24,7 @@ func TestStartsThatCrashSlowDown(t *testing.T) {
 		for range 10 {
 			pauses = append(pauses, start())
 		}
-		if want := []time.Duration{0, 0, 1, 2, 4, 8, 16, 32, 60, 60}; !slices.Equal(pauses, want) {
-			t.Errorf("paused for %d s, want %d", pauses, want)
-		}
+		assert.Equal(t, []time.Duration{0, 0, 1, 2, 4, 8, 16, 32, 60, 60}, pauses, "pauses in seconds")
 		s.end()
 		for range 2 {
 			assert.Zero(t, start(), "an agent that was ready pauses after its first crash")
@@ -61,13 +58,9 @@ func TestStartBacksOffAfterEveryEarlyExit(t *testing.T) {
 				time.Sleep(run.lasts)
 				return run.err
 			})
-			if !errors.Is(err, run.err) {
-				t.Errorf("ends with %v, want %v", err, run.err)
-			}
+			assert.ErrorIs(t, err, run.err)
 		}
-		if want := []time.Duration{0, 0, 1, 2, 0, 0, 1, 0}; !slices.Equal(pauses, want) {
-			t.Errorf("paused for %d s, want %d", pauses, want)
-		}
+		assert.Equal(t, []time.Duration{0, 0, 1, 2, 0, 0, 1, 0}, pauses, "pauses in seconds")
 		begun := time.Now()
 		_ = startsIn(dir+"/missing").run(t.Context(), words, log, func(func()) error { return broken })
 		assert.NotZero(t, time.Since(begun), "no pause where the count cannot be written")

@@ -100,9 +100,7 @@ func TestMarkupIsShownAsText(t *testing.T) {
 	}
 	bucket := uint32(1)
 	page := pageOf(s, map[string]web.You{evil: {Client: evil, Node: evil, Bucket: &bucket}})
-	if n := strings.Count(page, "<script"); n != 1 {
-		t.Errorf("%d scripts, not the page's own alone", n)
-	}
+	assert.Equal(t, 1, strings.Count(page, "<script"), "the page has only its own script")
 	assert.NotContains(t, page, `"'>`, "a text ends an attribute")
 }
 

@@ -17,9 +17,8 @@ func TestUndo(t *testing.T) {
 	for _, path := range []string{there, missing} {
 		require.NoError(t, c.write(path, []byte("new"), 0o600))
 		info, err := os.Stat(path)
-		if err != nil || info.Mode().Perm() != 0o600 {
-			t.Fatalf("%s: %v, %v", path, info, err)
-		}
+		require.NoError(t, err)
+		require.Equal(t, os.FileMode(0o600), info.Mode().Perm(), path)
 	}
 	c.undo()
 	if text, err := os.ReadFile(there); string(text) != "old" {

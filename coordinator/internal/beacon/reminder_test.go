@@ -38,9 +38,8 @@ func TestANodeFromThePastIsRemindedV1(t *testing.T) {
 			before := b.cfg.Process.Load()
 			a.receive(recorded, Direct)
 			b.receive(a.frame(), Direct)
-			if a.HeardLately("b") || b.cfg.Process.Load() != before {
-				t.Errorf("%s: a recording counts", name)
-			}
+			assert.False(t, a.HeardLately("b"), "%s: a recording counts", name)
+			assert.Equal(t, before, b.cfg.Process.Load(), "%s: the process number", name)
 		})
 	}
 }
@@ -58,7 +57,5 @@ func TestWhichBeaconsNeedAReminderV1(t *testing.T) {
 		m.last[fmt.Sprint(i)] = lastBeacon{ignoredAt: time.Now().Add(time.Hour)}
 	}
 	b, _ := decode(m.frame(), m.cfg.Key)
-	if len(b.reminders) != maxReminders*reminderSize {
-		t.Errorf("%d bytes of many reminders arrive", len(b.reminders))
-	}
+	assert.Len(t, b.reminders, maxReminders*reminderSize)
 }

@@ -54,15 +54,13 @@ func TestStallFieldIsEncodedAfterReleasedBytesG3(t *testing.T) {
 		message := b.encode(key, nil)
 		assert.Equal(t, string(older), string(message[:len(older)]), "%x does not begin with %x", message, older)
 		got, _ := decode(append(message, 0, 0), key)
-		if got.stalled != b.stalled || got.promises != promises {
-			t.Errorf("%+v comes back as %+v", b, got)
-		}
+		assert.Equal(t, b.stalled, got.stalled, "%+v", b)
+		assert.Equal(t, promises, got.promises, "%+v", b)
 		message[len(message)-signatureSize-1] ^= 1
 		for length := len(older); length <= len(message); length++ {
 			got, ok := decode(message[:length], key)
-			if !ok || got.stalled != 0 {
-				t.Errorf("%d bytes of a changed beacon: %+v, %v", length, got, ok)
-			}
+			assert.True(t, ok, "%d bytes of a changed beacon", length)
+			assert.Zero(t, got.stalled, "%d bytes of a changed beacon", length)
 		}
 	}
 }

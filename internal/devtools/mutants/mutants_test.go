@@ -63,9 +63,8 @@ func sample(t *testing.T, changedFiles map[string]string) (job, *strings.Builder
 	t.Cleanup(func() {
 		left, _ := os.ReadDir(w.temp)
 		source, _ := os.ReadFile(filepath.Join(w.root, "vote/vote.go"))
-		if len(left) > 0 || string(source) != sampleSource {
-			t.Errorf("the run has left %v, and this source:\n%s", left, source)
-		}
+		assert.Empty(t, left, "files that the run has left")
+		assert.Equal(t, sampleSource, string(source))
 	})
 	out := &strings.Builder{}
 	return job{checkout: w.root, goTest: []string{"test"}, verbose: true, out: out}, out
@@ -175,17 +174,13 @@ func TestRetryTriesOnlyWhatAReportNames(t *testing.T) {
 	})
 	j.retry = filepath.Join(j.checkout, "report")
 	require.NoError(t, j.run(t.Context()))
-	if !strings.Contains(out.String(), "1 mutants: 1 noticed") {
-		t.Error(out)
-	}
+	assert.Contains(t, out.String(), "1 mutants: 1 noticed")
 }
 
 func TestReportRejectsAReasonForAKilledMutant(t *testing.T) {
 	j := job{out: t.Output()}
 	require.NoError(t, j.report([]*mutant{{killer: "TestOwn"}, {reason: "It cannot matter."}}))
-	if j.report([]*mutant{{killer: "TestOwn", reason: "It cannot matter."}}) == nil {
-		t.Error("a reason passes although a test disproves it")
-	}
+	assert.Error(t, j.report([]*mutant{{killer: "TestOwn", reason: "It cannot matter."}}), "a test disproves the reason")
 }
 
 func TestBadInputGivesNoResult(t *testing.T) {

@@ -17,9 +17,7 @@ func matches(t *testing.T, pattern string) [][]string {
 	list, err := os.ReadFile("doc.go")
 	require.NoError(t, err)
 	found := regexp.MustCompile(pattern).FindAllStringSubmatch(string(list), -1)
-	if len(found) < 2 {
-		t.Fatalf("doc.go has %d lines like %s", len(found), pattern)
-	}
+	require.GreaterOrEqual(t, len(found), 2, "lines like %s in doc.go", pattern)
 	return found
 }
 

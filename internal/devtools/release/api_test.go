@@ -92,9 +92,7 @@ func compareAPI(t *testing.T, apidiff, current, commit string) {
 	cmd := exec.Command(apidiff, "-m", "-incompatible", released, current)
 	cmd.Stderr = &stderr
 	report, err := cmd.Output()
-	if err != nil {
-		t.Fatalf("apidiff: %v\n%s", err, &stderr)
-	}
+	require.NoError(t, err, "apidiff:\n%s", &stderr)
 	if lines := breaks(string(report)); len(lines) > 0 {
 		t.Errorf("exported names of release %s are gone or changed:\n%s", commit, strings.Join(lines, "\n"))
 	}

@@ -39,9 +39,8 @@ func TestWatchdogActsOnTheLastChanges(t *testing.T) {
 		assertError(t, w.Update(), "")
 		err = w.Release()
 		assertError(t, err, want.err)
-		if hint.Of(err) != want.hint || out.String() != "stopped=true" {
-			t.Errorf("%s: hint %q, output %q", node, hint.Of(err), &out)
-		}
+		assert.Equal(t, want.hint, hint.Of(err), node)
+		assert.Equal(t, "stopped=true", out.String(), node)
 		assertError(t, w.Update(), "has ended")
 	}
 }
@@ -61,9 +60,7 @@ func TestWatchdogActsWithoutAnUpdate(t *testing.T) {
 	w, err := StartWatchdog(Changes{Stopped: true}, &out)
 	require.NoError(t, err)
 	assertError(t, w.Release(), "")
-	if out.String() != "stopped=true" {
-		t.Errorf("output %q", &out)
-	}
+	assert.Equal(t, "stopped=true", out.String())
 }
 
 func TestServeReportsByItsExitStatus(t *testing.T) {
@@ -97,7 +94,6 @@ func TestServeIgnoresAnUpdateThatWasCutShort(t *testing.T) {
 
 func TestIsWatchdogTakesNoCommandForOne(t *testing.T) {
 	assert.True(t, IsWatchdog([]string{watchdogName}), "the watchdog runs as a command")
-	if IsWatchdog([]string{"earshot"}) || IsWatchdog([]string{watchdogName, "status"}) {
-		t.Error("a command runs as a watchdog")
-	}
+	assert.False(t, IsWatchdog([]string{"earshot"}), "the program")
+	assert.False(t, IsWatchdog([]string{watchdogName, "status"}), "a command")
 }

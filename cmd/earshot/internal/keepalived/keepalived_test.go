@@ -3,7 +3,6 @@ package keepalived
 import (
 	"os"
 	"path/filepath"
-	"slices"
 	"strings"
 	"testing"
 
@@ -42,9 +41,8 @@ func TestImportReadsWhatTheRunningKeepalivedReads(t *testing.T) {
 		for _, d := range got.Config.Services {
 			names = append(names, d.Name)
 		}
-		if err != nil || !slices.Equal(names, []string{"nested", "own"}) {
-			t.Errorf("%q: %v: %v", arguments, names, err)
-		}
+		require.NoError(t, err, "%q", arguments)
+		assert.Equal(t, []string{"nested", "own"}, names, "%q", arguments)
 	}
 	_, err := Daemon{arguments: []string{"-f", dir + "/other.conf"}}.Import(main)
 	assert.ErrorContains(t, err, "does not read", "another file")
@@ -71,9 +69,7 @@ func TestAScriptThatOthersCanChangeIsATODO(t *testing.T) {
 	script := write(t, t.TempDir()+"/check", "#!/bin/sh\n")
 	require.NoError(t, os.Chmod(script, 0o777))
 	todo := scriptFaults(health.Spec{Kind: "exec", Command: []string{script}})
-	if !strings.Contains(strings.Join(todo, "\n"), "another user can change it") {
-		t.Errorf("%q", todo)
-	}
+	assert.Contains(t, strings.Join(todo, "\n"), "another user can change it")
 }
 
 func TestAFileThatTheSandboxHidesIsATODO(t *testing.T) {

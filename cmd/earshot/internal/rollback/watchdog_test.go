@@ -82,17 +82,13 @@ func (c watchdogCase) run(t *testing.T) {
 	if took := time.Since(h.began).Truncate(time.Second); c.takes > 0 && took != c.takes {
 		t.Errorf("it took %v, want %v", took, c.takes)
 	}
-	if !strings.Contains(w.report.String(), c.says) {
-		t.Errorf("the report is %q, want %q", &w.report, c.says)
-	}
+	assert.Contains(t, w.report.String(), c.says)
 	var files []string
 	entries, _ := os.ReadDir(dir)
 	for _, e := range entries {
 		files = append(files, e.Name())
 	}
-	if !slices.Equal(files, slices.Sorted(slices.Values(c.files))) {
-		t.Errorf("files %q, want %q", files, c.files)
-	}
+	assert.Equal(t, slices.Sorted(slices.Values(c.files)), files)
 }
 
 func runCases(t *testing.T, runs []watchdogCase) {
@@ -227,16 +223,10 @@ func TestStandInAnnouncesIPv6MoreOften(t *testing.T) {
 			h := &fakeHost{began: time.Now(), takesAfter: takesAfter}
 			w := &watchdog{Changes: cutover.Changes{Services: []cluster.Definition{service(vip)}}, host: h}
 			standIns, err := w.standIn([]netip.Addr{vip})
-			if h.announcements != 1 {
-				t.Errorf("%s: %d announcements before the agent ends", vip, h.announcements)
-			}
+			assert.Equal(t, 1, h.announcements, "%s: announcements before the agent ends", vip)
 			require.NoError(t, errors.Join(err, w.startKeepalived(t.Context(), standIns)))
-			if want := 1 + int(takesAfter/every); h.announcements != want {
-				t.Errorf("%s: %d announcements, want %d", vip, h.announcements, want)
-			}
-			if !strings.Contains(w.report.String(), vip.String()+" is keepalived's again") {
-				t.Errorf("the report is %q", &w.report)
-			}
+			assert.Equal(t, 1+int(takesAfter/every), h.announcements, "%s: announcements", vip)
+			assert.Contains(t, w.report.String(), vip.String()+" is keepalived's again")
 		})
 	}
 }

@@ -94,7 +94,7 @@ func (f *monitorFixture) start() (stop func()) {
 	stop = sync.OnceFunc(func() {
 		cancel()
 		assert.NoError(f.t, <-done, "error of Run")
-		f.with(func() { assert.False(f.t, f.notify != nil, "watches after its end") })
+		f.with(func() { assert.Nil(f.t, f.notify, "watches after its end") })
 	})
 	f.t.Cleanup(stop)
 	synctest.Wait()
