@@ -183,7 +183,7 @@ func (r recipe) run(t *testing.T) {
 	r.follow(t, n2)
 	said := n1.sh(r.follow(t, n1))
 	said += n2.join(said)
-	assert.Empty(t, regexp.MustCompile(`(?m)^(unchecked|warning +(tcp/|udp/|it cannot)).*`).FindString(said), "the set-up says")
+	assert.Empty(t, regexp.MustCompile(`(?m)^(unchecked|warning +(tcp/|udp/|it cannot)).*`).FindString(said), "a warning of the set-up")
 	awaitShares(t, "joined", n1, n2)
 	for _, m := range []*machine{n1, n2} {
 		if log := m.file(r.log); r.log != "" && strings.Count(log, r.noise) > r.joinNoise {

@@ -132,7 +132,7 @@ func TestHalfOpenConnectionDropsTheACKForAnotherNode(t *testing.T) {
 				theirs := ours
 				theirs.Ack -= 1 << 30 // of another node's SYN-ACK
 				assert.Zero(t, o.Passed(theirs), "the answer to another node is let in")
-				assert.Equal(t, 1, o.Passed(ours), "the answer to this node is not")
+				assert.Equal(t, 1, o.Passed(ours), "the answer to this node is dropped")
 			})
 		}
 	})

@@ -96,8 +96,8 @@ func TestAStateReachesUpToTheNextCommandP41(t *testing.T) {
 		v.write(joinEntry("c"))
 		v.write(raft.Log{Type: raft.LogNoop})
 		assert.Equal(v.t, entrySum{}, v.through(2, 2), "none is committed")
-		assert.Equal(v.t, entrySum{Index: 3, Term: 1}, v.through(2, 3), "one is")
-		assert.Equal(v.t, entrySum{Index: 4, Term: 1}, v.through(2, 6), "all are")
+		assert.Equal(v.t, entrySum{Index: 3, Term: 1}, v.through(2, 3), "one is committed")
+		assert.Equal(v.t, entrySum{Index: 4, Term: 1}, v.through(2, 6), "all are committed")
 		assert.Equal(v.t, entrySum{Index: 6, Term: 1}, v.through(5, 7), "the log ends")
 		v.medium.LogStore = halfReadLog{v.medium.LogStore}
 		assert.Equal(v.t, entrySum{}, v.through(2, 3), "a damaged entry")
@@ -118,7 +118,7 @@ func TestHowAHistoryIsFetchedP39(t *testing.T) {
 	inComparison(t, "the state comes on request", nil, func(f *compareFixture) {
 		f.write(votersEntry("ab"))
 		f.serve(pathLog, logRequest{})
-		assert.Nil(f.t, f.served.State, "a state without one")
+		assert.Nil(f.t, f.served.State, "the state without a request for it")
 		f.serve(pathLog, logRequest{WithState: true})
 		assert.NotNil(f.t, f.served.State, "a state")
 		assert.Equal(f.t, uint64(3), f.served.ServersIndex, "the entry of its servers")

@@ -37,7 +37,7 @@ func TestTheRulesOfANodeThatCannotServe(t *testing.T) {
 	st.Services["web"] = web
 	assert.True(t, desired(st, "a", refused).Services[0].Refuse, "goes on refusing")
 	assert.False(t, desired(st, "b", refused).Services[0].Refuse, "its healthy peer does")
-	assert.Equal(t, "192.0.2.2", desired(st, "a", refused).Services[0].RedirectTo.String(), "local clients go to")
+	assert.Equal(t, "192.0.2.2", desired(st, "a", refused).Services[0].RedirectTo.String(), "the target of local clients")
 
 	web.Nodes = []string{"b"}
 	st.Services["web"] = web

@@ -24,11 +24,11 @@ func TestAReleaseWaitsForABarrierThatBeganAfterItP24(t *testing.T) {
 	testenv.Equal(t, 1, p.Board.All()["a"].Released, "told when nothing has closed")
 	assert.Equal(t, time.Time{}, p.lastRelease(), "time of the last release")
 	release(1, false)
-	assert.Equal(t, 0, len(p.wake), "barriers asked for")
+	assert.Equal(t, 0, len(p.wake), "requests for a barrier")
 
 	release(2, true)
 	release(3, false)
-	assert.Equal(t, 1, len(p.wake), "barriers asked for")
+	assert.Equal(t, 1, len(p.wake), "requests for a barrier")
 	testenv.Equal(t, 1, p.own().Released, "before the barrier")
 	p.beginBarrier()
 	assert.False(t, p.endBarrier(false), "a failed barrier releases")

@@ -36,7 +36,7 @@ func TestAnAddressIsOnOneInterface(t *testing.T) {
 		for _, s := range desired(h.State, "a", localFacts{interfaces: tt.own}).Services {
 			got = append(got, s.Interface)
 		}
-		assert.Equal(t, tt.want, got, "%v: on", tt.own)
+		assert.Equal(t, tt.want, got, "the services' interfaces, if the node has %v", tt.own)
 	}
 }
 

@@ -52,7 +52,7 @@ func TestWhichTextsNameAReplica(t *testing.T) {
 		},
 	} {
 		for _, text := range texts {
-			assert.Equal(t, want, saysReplica(wrongAnswer{text: text}), "%q: want", text)
+			assert.Equal(t, want, saysReplica(wrongAnswer{text: text}), "whether %q shows a replica", text)
 		}
 	}
 }

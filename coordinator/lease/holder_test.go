@@ -92,7 +92,7 @@ func TestANodeSaysWhetherItsLeaseGoesOnP3(t *testing.T) {
 		require.True(t, f.BeginClaim(), "no claim without a lease")
 		f.EndClaim()
 		f.renew(t.Context())
-		assert.Equal(t, []bool{false, false, true, true, false}, said, "said")
+		assert.Equal(t, []bool{false, false, true, true, false}, said)
 	})
 }
 

@@ -44,7 +44,7 @@ func TestARunningNodeCoversTheRestartsOfOthersP33(t *testing.T) {
 		assert.Equal(t, [2]bool{true, false}, [2]bool{r.Restarting, r.Covered}, "during the commit: restarting, covered")
 		f.until(120 * ms)
 		r = f.lastRequest()
-		assert.Equal(t, 120*ms, r.at, "the leader is told at")
+		assert.Equal(t, 120*ms, r.at, "when the leader is told")
 		assert.Equal(t, [2]bool{true, true}, [2]bool{r.Restarting, r.Covered}, "after it: restarting, covered")
 		assert.Equal(t, process+1, r.Process, "as the process")
 		assert.Equal(t, 50*ms+restartHeld, f.kernelEnd(), "end of the lease")
@@ -81,7 +81,7 @@ func TestARunningNodeCoversTheRestartsOfOthersP33(t *testing.T) {
 		f.kernel.LeaseEnd = time.Now().Add(restartHeld)
 		f.start(t)
 		f.until(50 * ms)
-		assert.Equal(t, "", f.askedAt(func(r protocol.Renewal) bool { return r.Covered }), "covered at")
+		assert.Equal(t, "", f.askedAt(func(r protocol.Renewal) bool { return r.Covered }), "requests that say it is covered")
 	})
 	withHolder(t, "it takes no restart leases", func(t *testing.T, f *holderFixture) {
 		f.configure(t, f.kernel, 300*ms, 300*ms)
@@ -89,7 +89,7 @@ func TestARunningNodeCoversTheRestartsOfOthersP33(t *testing.T) {
 		f.start(t)
 		f.until(100 * ms)
 		assert.True(t, f.lastRequest().Covered, "covered")
-		assert.Equal(t, "", f.askedAt(forRestart), "asks for one at")
+		assert.Equal(t, "", f.askedAt(forRestart), "requests for a restart lease")
 	})
 }
 
@@ -116,7 +116,7 @@ func TestHowLongALeavingAgentWaitsForTheOthersP33(t *testing.T) {
 			f.Depart(t.Context())
 			assert.Equal(t, c.want, time.Since(f.began), "waited")
 			assert.True(t, f.lastRequest().Leaving, "leaving")
-			assert.Equal(t, "", f.askedAt(forRestart), "covers itself at")
+			assert.Equal(t, "", f.askedAt(forRestart), "requests for a restart lease")
 		})
 	}
 }

@@ -59,7 +59,7 @@ func TestWhenANodeAsksItsLeader(t *testing.T) {
 		stop := f.start(t)
 		f.until(50 * ms)
 		stop()
-		assert.Equal(t, 50*ms+moment, time.Since(f.began), "it has ended at")
+		assert.Equal(t, 50*ms+moment, time.Since(f.began), "when it has ended")
 	})
 }
 

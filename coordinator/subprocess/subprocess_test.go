@@ -256,7 +256,7 @@ func TestProgramHasNoneOfTheAgentsPriority(t *testing.T) {
 			got, err := r.Run(t.Context(), Command{Args: []string{"sh", "-c", "cat /proc/$$/stat; cat /proc/self/stat"}, Timeout: patience, MaxOutput: 4096})
 			require.NoError(t, err)
 			lines := strings.Split(strings.TrimSpace(string(got.Output)), "\n")
-			require.Len(t, lines, 2, "got %q", got.Output)
+			require.Len(t, lines, 2, "the lines of %q", got.Output)
 			for _, line := range lines {
 				fields := strings.Fields(line)
 				if fields[statPolicy-1] != "0" || fields[statNice-1] != "0" {

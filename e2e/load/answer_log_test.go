@@ -266,5 +266,5 @@ func TestATraceHasTheSegmentsThatOpenAndClose(t *testing.T) {
 		segments.add(frame{proto: TCP, flags: flags, sequence: 1, acked: 2, at: time.Unix(int64(i), 0)}, "n1")
 	}
 	const want = "0s n1 SYN seq 1 ack 2, 2s n1 FIN seq 1 ack 2, 3s n1 RST seq 1 ack 2"
-	assert.Equal(t, want, segments.String(), "got %q", segments)
+	assert.Equal(t, want, segments.String())
 }

@@ -31,7 +31,7 @@ func TestAgreesComparesTheTermsOfAPromiseQ3(t *testing.T) {
 	} {
 		logged := asked
 		c.change(&logged)
-		assert.Equal(t, c.agrees, Agrees(logged, asked), "%s: want", name)
+		assert.Equal(t, c.agrees, Agrees(logged, asked), name)
 	}
 }
 

@@ -108,7 +108,7 @@ func TestUnreadableRecordsCostOnlyAWarningO12(t *testing.T) {
 			assert.Equal(t, 0, len(m.All()), data+": records")
 			assert.Equal(t, 1, d.warnings(), data+": warnings")
 			save(m, "db", Record{ClaimedAt: 7})
-			assert.Equal(t, `{"db":{"claimed_at":7}}`, d.data, data+": replaced by")
+			assert.Equal(t, `{"db":{"claimed_at":7}}`, d.data, "the record that replaces %s", data)
 		})
 	}
 }

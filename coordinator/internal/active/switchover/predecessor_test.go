@@ -95,7 +95,7 @@ func TestHowLongAPredecessorIsAskedO9(t *testing.T) {
 			ctx, cancel := context.WithTimeout(f.t.Context(), time.Minute)
 			defer cancel()
 			f.awaitPredecessor(ctx, "db", f.role, f.role.predecessor)
-			assert.Equal(f.t, c.want, time.Since(change), "asks on for")
+			assert.Equal(f.t, c.want, time.Since(change), "how long it goes on asking")
 			assert.Equal(f.t, c.moves, f.role.waitsFor(f.role.kernelState), "still waits")
 		})
 	}

@@ -64,7 +64,7 @@ func TestLeaseLossCountsFromItsBeginningR6(t *testing.T) {
 		p.loseLease()
 		time.Sleep(time.Second)
 		p.loseLease()
-		assert.Equal(t, time.Second, time.Since(p.leaseLostAt), "without a lease for")
+		assert.Equal(t, time.Second, time.Since(p.leaseLostAt), "the time without a lease")
 	})
 }
 
@@ -78,7 +78,7 @@ func TestWhatARoleRemembersO2O11(t *testing.T) {
 	inherited := entering(fresh, open, true)
 	assert.True(t, inherited.alreadyRuns, "the last process has started the server")
 	assert.False(t, entering(*inherited, shut, true).alreadyRuns, "until it is stopped")
-	assert.False(t, entering(serviceRole{kernelState: kernelState{stage: idle}}, open, true).alreadyRuns, "a standby has not")
+	assert.False(t, entering(serviceRole{kernelState: kernelState{stage: idle}}, open, true).alreadyRuns, "a standby has started no server")
 	assert.False(t, entering(fresh, kernelState{stage: closed, stopDelay: time.Second}, false).alreadyRuns, "nor a closed role")
 }
 

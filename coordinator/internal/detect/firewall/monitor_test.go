@@ -206,7 +206,7 @@ func TestANodeWithAHookIsJudgedWhenItIsActiveF4(t *testing.T) {
 			pass(1400 * ms)
 			assert.Equal(f.t, "failing", f.shows(), "the port may open in a moment")
 			pass(aWhile)
-			assert.Equal(f.t, "yields failing", f.shows(), "it has not")
+			assert.Equal(f.t, "yields failing", f.shows(), "the port has stayed closed")
 			f.with(func() { f.awaitsHook = true })
 			pass(aWhile)
 			assert.Equal(f.t, "yields failing", f.shows(), "the role has gone")
