@@ -208,7 +208,7 @@ func TestAgentWaitsForItsKeyFile(t *testing.T) {
 	n := l.Nodes[0]
 	require.NoError(t, os.Rename(n.Path("key"), n.Path("aside")))
 	require.NoError(t, n.Start())
-	says(t, n, "the agent waits for its key", "no agent at the socket", "it cannot start yet: ", "no such file or directory", "hint: ")
+	statusSays(t, n, "no agent at the socket", "it cannot start yet: ", "no such file or directory", "hint: ") // the agent waits for its key
 	if !strings.Contains(n.Log(), "cannot start yet") {
 		t.Errorf("the log does not say so:\n%s", n.Log())
 	}

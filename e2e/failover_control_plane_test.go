@@ -64,7 +64,7 @@ func statusSays(t *testing.T, n *lab.Node, texts ...string) {
 	lab.Eventually(t, formLimit, "the status of "+n.Name, func() error {
 		r, err := n.Run("status")
 		for _, text := range texts {
-			if !strings.Contains(strings.Join(strings.Fields(r.Stdout), " "), text) {
+			if !strings.Contains(strings.Join(strings.Fields(r.Stdout+r.Stderr), " "), text) {
 				return errors.Join(fmt.Errorf("it lacks %q:\n%s%s", text, r.Stdout, r.Stderr), err)
 			}
 		}

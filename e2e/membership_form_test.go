@@ -65,7 +65,7 @@ func TestTwoClustersOnOneAddress(t *testing.T) {
 	}
 	warns(n1, n2, true)
 	warns(n2, n1, true)
-	says(t, n1, "another cluster", words(n2), "earshot flush")
+	statusSays(t, n1, words(n2), "earshot flush") // another cluster
 	if c, _ := runCheck(t, n1); !c.says("warn", words(n2)) {
 		t.Errorf("the check does not name it: %+v", c.Findings)
 	}

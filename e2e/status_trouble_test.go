@@ -2,7 +2,6 @@ package e2e
 
 import (
 	"errors"
-	"fmt"
 	"strings"
 	"testing"
 
@@ -10,26 +9,6 @@ import (
 
 	"earshot/e2e/lab"
 )
-
-// says waits until `earshot status` on a node has all words.
-func says(t *testing.T, n *lab.Node, situation string, words ...string) {
-	t.Helper()
-	var text string
-	lab.Eventually(t, formLimit, situation, func() error {
-		r, err := n.Run("status")
-		if err != nil {
-			return err
-		}
-		text = strings.Join(strings.Fields(r.Stdout+r.Stderr), " ") // lines are wrapped
-		for _, w := range words {
-			if !strings.Contains(text, w) {
-				return fmt.Errorf("no word of %q in\n%s%s", w, r.Stdout, r.Stderr)
-			}
-		}
-		return nil
-	})
-	t.Logf("%s:\n%s", situation, text)
-}
 
 // Who has no leader learns why, and what to do: each situation has words of its own.
 func TestStatusExplainsWhyThereIsNoLeader(t *testing.T) {
@@ -41,8 +20,7 @@ func TestStatusExplainsWhyThereIsNoLeader(t *testing.T) {
 		n.Config.RestartLease = "5m"
 	}
 	require.NoError(t, errors.Join(n1.Start(), n2.Start()))
-	says(t, n1, "a node of the first start is missing",
-		"UNKNOWN since", "waits for 192.168.56.13:7440 to form the first cluster: connection refused", "next: start its agent")
+	statusSays(t, n1, "UNKNOWN since", "waits for 192.168.56.13:7440 to form the first cluster: connection refused", "next: start its agent") // a node of the first start is missing
 	require.NoError(t, n3.Start())
 	whole(t, l, formLimit)
 
@@ -59,7 +37,7 @@ func TestStatusExplainsWhyThereIsNoLeader(t *testing.T) {
 	})
 
 	require.NoError(t, errors.Join(n3.Stop(), n3.Firewall(22, 80), n3.Start()))
-	says(t, n3, "its own firewall closes the port", "UNKNOWN since", "cannot reach this node", "next: open TCP port 7440 on this machine")
+	statusSays(t, n3, "UNKNOWN since", "cannot reach this node", "next: open TCP port 7440 on this machine") // its own firewall closes the port
 	for n, words := range map[*lab.Node]string{n1: "cannot reach n3 at 192.168.56.13:7440: no answer", n3: "cannot reach this node: no answer"} {
 		r, err := n.Run("check", "--config", n.ConfigFile())
 		if err != nil || r.Code != failed || !strings.Contains(r.Stdout, words) {
@@ -75,7 +53,7 @@ func TestStatusExplainsWhyThereIsNoLeader(t *testing.T) {
 	require.NoError(t, err)
 	same.Config.Node = "n2"
 	require.NoError(t, same.Start())
-	says(t, same, "another node has its name", "does not let this node in", "a node with this name is already in the cluster: n2", "next: give one of the two another name")
+	statusSays(t, same, "does not let this node in", "a node with this name is already in the cluster: n2", "next: give one of the two another name") // another node has its name
 	require.NoError(t, same.Kill())
 }
 
@@ -87,7 +65,7 @@ func TestStatusExplainsARenamedOrForgottenNode(t *testing.T) {
 	require.NoError(t, errors.Join(n3.Kill(), n3.Wipe()))
 	n3.Config.Node = "web3"
 	require.NoError(t, n3.Start())
-	says(t, n3, "a dead node has its address", "does not let this node in", "another node of the cluster has this address: n3", "earshot forget NODE")
+	statusSays(t, n3, "does not let this node in", "another node of the cluster has this address: n3", "earshot forget NODE") // a dead node has its address
 	dead := func(name string) {
 		t.Helper()
 		becomes(t, moveLimit, n1, "death of "+name, func(s status) error {
@@ -99,7 +77,7 @@ func TestStatusExplainsARenamedOrForgottenNode(t *testing.T) {
 	}
 	dead("n3")
 	command(t, n1, "forget", "n3")
-	says(t, n3, "the old name is forgotten", "web3 in")
+	statusSays(t, n3, "web3 in")                                         // the old name is forgotten
 	becomes(t, formLimit, n1, "a share for web3", func(s status) error { // by then its disk knows that it is a member
 		if s.service("web").owned("web3") == 0 {
 			return errors.New("it has none")
@@ -111,7 +89,7 @@ func TestStatusExplainsARenamedOrForgottenNode(t *testing.T) {
 	dead("web3")
 	command(t, n1, "forget", "web3")
 	endsSaying(t, n3, "forgotten")
-	says(t, n3, "it was forgotten", "no agent at the socket", "it has ended: the cluster has forgotten", "empty data_dir")
+	statusSays(t, n3, "no agent at the socket", "it has ended: the cluster has forgotten", "empty data_dir") // it was forgotten
 }
 
 // Whoever lost the majority learns which nodes are missing.

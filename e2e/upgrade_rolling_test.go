@@ -174,7 +174,7 @@ func TestTheFirstReleaseWaitsForANodeThatMayOnlyJoin(t *testing.T) {
 	}
 	first.Config.Form = false
 	require.NoError(t, l.StartAll())
-	says(t, first, "nobody creates the cluster", "its version is older, and waits until "+first.Address()+" creates the cluster", "next: upgrade", "set `form: true` on n1")
+	statusSays(t, first, "its version is older, and waits until "+first.Address()+" creates the cluster", "next: upgrade", "set `form: true` on n1") // nobody creates the cluster
 	require.NoError(t, first.Stop())
 	first.Config.Form = true
 	require.NoError(t, first.Start())

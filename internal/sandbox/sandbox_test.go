@@ -7,6 +7,10 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+
+	"github.com/stretchr/testify/assert"
+
+	"earshot/internal/devtools/testenv"
 )
 
 // inUnit are the limits of the unit. The disk at /mnt/bad disk was remounted after an I/O error.
@@ -21,13 +25,6 @@ func inUnit() limits {
 8 1 8:2 / /mnt/bad\040disk ro - ext4 /dev/sda2 ro
 9 1 8:3 / /mnt/worse ro - ext4 /dev/sda3 rw,emergency_ro
 `)}
-}
-
-func assertHint(t *testing.T, what any, got, want string) {
-	t.Helper()
-	if !strings.Contains(got, want) || (got == "") != (want == "") {
-		t.Errorf("%v: the hint is %q, want one with %q", what, got, want)
-	}
 }
 
 func TestErrorsAboutFiles(t *testing.T) {
@@ -51,8 +48,8 @@ func TestErrorsAboutFiles(t *testing.T) {
 
 		&net.OpError{Op: "listen", Net: "unix", Addr: &net.UnixAddr{Name: "/var/e/sock"}, Err: syscall.EROFS}: "ReadWritePaths=/var/e with",
 	} {
-		assertHint(t, err, inUnit().file(err), want)
-		assertHint(t, err, limits{}.file(err), "")
+		testenv.ContainsOrEmpty(t, inUnit().file(err), want, err)
+		assert.Empty(t, limits{}.file(err), err)
 	}
 }
 
@@ -69,13 +66,13 @@ func TestFailuresOfPrograms(t *testing.T) {
 		{"/usr/bin/systemd-run --wait cat /etc/x", "Permission denied", ""},
 		{"/etc/passwd", "cannot start: permission denied", ""},
 	} {
-		assertHint(t, c, inUnit().program(strings.Fields(c.command), c.said), c.want)
-		assertHint(t, c, limits{}.program(strings.Fields(c.command), c.said), "")
+		testenv.ContainsOrEmpty(t, inUnit().program(strings.Fields(c.command), c.said), c.want, c)
+		assert.Empty(t, limits{}.program(strings.Fields(c.command), c.said), c)
 	}
 }
 
 func TestNoHintOutsideAUnit(t *testing.T) {
 	t.Setenv("INVOCATION_ID", "")
-	assertHint(t, "a file", Hint(&fs.PathError{Op: "open", Path: "/etc/x", Err: syscall.EACCES}), "")
-	assertHint(t, "a program", ProgramHint([]string{"kill"}, "Operation not permitted"), "")
+	assert.Empty(t, Hint(&fs.PathError{Op: "open", Path: "/etc/x", Err: syscall.EACCES}), "a file")
+	assert.Empty(t, ProgramHint([]string{"kill"}, "Operation not permitted"), "a program")
 }

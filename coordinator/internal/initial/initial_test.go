@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"earshot/internal/devtools/testenv"
@@ -47,9 +48,8 @@ func open(dir string, entries ...cluster.Definition) *Record {
 func assertWarning(t *testing.T, when string, got []warning.Warning, want string) {
 	t.Helper()
 	texts := warning.Texts(got)
-	if want == "" && len(texts) > 0 || want != "" && (len(texts) != 1 || !strings.Contains(texts[0], want)) {
-		t.Errorf("%s: %q, want %q", when, texts, want)
-	}
+	assert.LessOrEqual(t, len(texts), 1, "%s: %q", when, texts)
+	testenv.ContainsOrEmpty(t, strings.Join(texts, ""), want, when)
 }
 
 func TestOnlyAnIgnoredEditWarns(t *testing.T) {

@@ -1,6 +1,7 @@
 package testenv
 
 import (
+	"fmt"
 	"strings"
 
 	"github.com/stretchr/testify/assert"
@@ -27,6 +28,17 @@ func Contains(t AssertingT, output string, parts ...string) {
 		if !strings.Contains(output, part) {
 			t.Errorf("%q is missing in:\n%s", part, output)
 		}
+	}
+}
+
+// ContainsOrEmpty is for a table that expects a part of an error or a text. An empty part expects nil, or an empty text.
+func ContainsOrEmpty(t AssertingT, got any, part string, msgAndArgs ...any) {
+	t.Helper()
+	switch {
+	case part == "":
+		assert.Contains(t, []any{nil, ""}, got, msgAndArgs...)
+	case assert.NotNil(t, got, msgAndArgs...):
+		assert.Contains(t, fmt.Sprint(got), part, msgAndArgs...)
 	}
 }
 

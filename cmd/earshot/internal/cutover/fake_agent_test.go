@@ -12,7 +12,10 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+
 	"earshot/coordinator/api"
+	"earshot/internal/devtools/testenv"
 	"earshot/raftstore/cluster"
 )
 
@@ -212,17 +215,7 @@ func (a *fakeAgent) Examine(ctx context.Context) (e api.Examination, _ error) {
 
 func (a *fakeAgent) assertChanges(t *testing.T, want ...string) {
 	t.Helper()
-	if !slices.Equal(a.changes, want) {
-		t.Errorf("the cluster was changed by\n%q, want\n%q", a.changes, want)
-	}
-}
-
-// assertError wants no error for "", and otherwise one with that text.
-func assertError(t *testing.T, err error, want string) {
-	t.Helper()
-	if (err == nil) != (want == "") || err != nil && !strings.Contains(err.Error(), want) {
-		t.Errorf("error %v, want %q", err, want)
-	}
+	assert.Equal(t, want, a.changes, "the changes of the cluster")
 }
 
 // assertTook allows for the pauses between two looks at the cluster.
@@ -255,7 +248,7 @@ func runSteps(t *testing.T, call func(ctx context.Context, c Cluster) error, ste
 					a.mu.Unlock()
 				}
 				began := time.Now()
-				assertError(t, call(t.Context(), c), tc.err)
+				testenv.ContainsOrEmpty(t, call(t.Context(), c), tc.err)
 				assertTook(t, began, tc.takes)
 				a.assertChanges(t, tc.changes...)
 			})

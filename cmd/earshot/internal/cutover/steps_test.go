@@ -7,6 +7,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+
 	"earshot/coordinator/api"
 	"earshot/raftstore/cluster"
 )
@@ -26,7 +28,7 @@ func TestDefineUnassignedGivesTheServicesToNoNode(t *testing.T) {
 		{name: "no plan", prepare: failing("PlanServices"), err: errAgent.Error()},
 	})
 	inBubble(t, nil, func(t *testing.T, c Cluster, a *fakeAgent) {
-		assertError(t, define(t.Context(), c), "")
+		assert.NoError(t, define(t.Context(), c))
 		for i, d := range a.services {
 			if d.LocalCheck != given[i].LocalCheck || d.Managed != given[i].Managed {
 				t.Errorf("%s has local_check %t, managed %t", d.Name, d.LocalCheck, d.Managed)
@@ -164,7 +166,7 @@ func TestTakeAddressesPinsOnlyWhatThisNodeServes(t *testing.T) {
 }
 
 func TestServedByNeedsTheServiceInTheStatus(t *testing.T) {
-	assertError(t, view{}.servedBy("web", "n1"), "n1 does not serve web")
+	assert.ErrorContains(t, view{}.servedBy("web", "n1"), "n1 does not serve web")
 }
 
 func TestShareWaitsUntilEachAddressIsTaken(t *testing.T) {

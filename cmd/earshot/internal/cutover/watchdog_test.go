@@ -13,6 +13,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"earshot/cmd/earshot/hint"
+	"earshot/internal/devtools/testenv"
 )
 
 // TestMain is the watchdog, too. The name of its node says how it ends.
@@ -36,12 +37,12 @@ func TestWatchdogActsOnTheLastChanges(t *testing.T) {
 		w, err := StartWatchdog(Changes{Node: node}, &out)
 		require.NoError(t, err)
 		w.Stopped = true
-		assertError(t, w.Update(), "")
+		assert.NoError(t, w.Update())
 		err = w.Release()
-		assertError(t, err, want.err)
+		testenv.ContainsOrEmpty(t, err, want.err)
 		assert.Equal(t, want.hint, hint.Of(err), node)
 		assert.Equal(t, "stopped=true", out.String(), node)
-		assertError(t, w.Update(), "has ended")
+		assert.ErrorContains(t, w.Update(), "has ended")
 	}
 }
 
@@ -50,8 +51,8 @@ func TestReleaseGoesByTheExitStatus(t *testing.T) {
 		w := &Watchdog{process: exec.Command("sh", "-c", script)}
 		w.process.Stderr = &w.failure
 		w.updates, _ = w.process.StdinPipe() // Start fails without it
-		assertError(t, w.process.Start(), "")
-		assertError(t, w.Release(), want)
+		assert.NoError(t, w.process.Start())
+		testenv.ContainsOrEmpty(t, w.Release(), want)
 	}
 }
 
@@ -59,7 +60,7 @@ func TestWatchdogActsWithoutAnUpdate(t *testing.T) {
 	var out strings.Builder
 	w, err := StartWatchdog(Changes{Stopped: true}, &out)
 	require.NoError(t, err)
-	assertError(t, w.Release(), "")
+	assert.NoError(t, w.Release())
 	assert.Equal(t, "stopped=true", out.String())
 }
 
