@@ -126,7 +126,7 @@ type sentBeacon struct {
 
 func (w *fakeWire) SendPromises(to []spec.Address, data []byte) {
 	m, ok := decode(data)
-	w.fixture.assertEqual("the message can be read", ok, true)
+	w.fixture.assertEqual(true, ok, "the message can be read")
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.sent = append(w.sent, sentBeacon{m, to, time.Now()})
@@ -193,7 +193,7 @@ func newExchangeFixture(t *testing.T) *exchangeFixture {
 	f.store.fixture, f.kernel.fixture, f.wire.fixture = f, f, f
 	f.timer.HasIndex = true
 	timing, err := protocol.NewTiming(testLease, time.Millisecond, 0)
-	f.assertEqual("error", err, nil)
+	f.assertEqual(nil, err, "error")
 	log := slog.New(slog.NewTextHandler(f, nil))
 	f.Exchange = New(Config{
 		Node: "a", Timing: timing, Store: &f.store, Kernel: &f.kernel, Wire: &f.wire, Log: log,
@@ -218,7 +218,8 @@ func (f *exchangeFixture) Write(line []byte) (n int, err error) {
 	return n, err
 }
 
-func (f *exchangeFixture) assertEqual(what string, got, want any) {
+// assertEqual compares under the lock of the records.
+func (f *exchangeFixture) assertEqual(want, got any, what string) {
 	f.t.Helper()
 	f.records.Lock()
 	defer f.records.Unlock()
@@ -239,7 +240,7 @@ func (f *exchangeFixture) start() (stop func()) {
 	go func() { done <- f.Run(ctx) }()
 	stop = sync.OnceFunc(func() {
 		cancel()
-		f.assertEqual("error of Run", <-done, nil)
+		f.assertEqual(nil, <-done, "error of Run")
 	})
 	f.t.Cleanup(stop)
 	synctest.Wait()
@@ -262,12 +263,12 @@ func (f *exchangeFixture) inheritLease(left time.Duration) {
 	f.timer.LeaseEnd = time.Now().Add(left)
 	ended, cancel := context.WithCancel(f.t.Context())
 	cancel()
-	f.assertEqual("error", f.Lease.Run(ended), nil)
+	f.assertEqual(nil, f.Lease.Run(ended), "error")
 }
 
 // serveForAWhile lets this process have a lease, which then ends.
 func (f *exchangeFixture) serveForAWhile() {
-	f.assertEqual("error", f.Lease.TakePromised(time.Now()), nil)
+	f.assertEqual(nil, f.Lease.TakePromised(time.Now()), "error")
 	time.Sleep(testLease)
 }
 

@@ -19,7 +19,7 @@ func (f *exchangeFixture) grant(left time.Duration) {
 // grantFor brings a leader's grant that needs a map. The kernel has map 9.
 func (f *exchangeFixture) grantFor(bound uint64) {
 	ctx, cancel := context.WithCancel(f.t.Context())
-	go func() { f.assertEqual("error", f.Lease.Run(ctx), nil) }()
+	go func() { f.assertEqual(nil, f.Lease.Run(ctx), "error") }()
 	f.Lease.Exchange(protocol.HeartbeatGrant{})
 	f.Lease.Exchange(protocol.HeartbeatGrant{Process: f.Lease.Process.Load(), Number: 1, Grant: protocol.Grant{Bound: bound}})
 	synctest.Wait()
@@ -43,7 +43,7 @@ func TestANodeAsksOnlyWhileGrantsAreOverdueQ1(t *testing.T) {
 	onlyFenced := map[string]cluster.Service{"db": {}}
 	notInState := func(f *exchangeFixture) { f.state.Services = onlyFenced }
 	notInLog := func(f *exchangeFixture) { f.Store.Newest().Services = onlyFenced }
-	promised := func(f *exchangeFixture) { f.assertEqual("error", f.Lease.TakePromised(time.Now()), nil) }
+	promised := func(f *exchangeFixture) { f.assertEqual(nil, f.Lease.TakePromised(time.Now()), "error") }
 	leaves := func(f *exchangeFixture) { f.Lease.Suspend(true) }
 	justSent := func(f *exchangeFixture) { f.sent = time.Now().Add(-f.Timing.Renew / 2) }
 	peerServes := func(f *exchangeFixture) { f.peers["b"].Serves = true }
@@ -100,7 +100,7 @@ func TestANodeAsksOnlyWhileGrantsAreOverdueQ1(t *testing.T) {
 			sent := f.wire.take()
 			asks := len(sent) > 0 && sent[0].Request != 0
 			got := outcome{len(f.store.caughtUp) > 0, len(f.store.given) > 0, len(sent) > 0, asks, again}
-			f.assertEqual("catches up, promises, sends, asks, again", got, c.want)
+			f.assertEqual(c.want, got, "catches up, promises, sends, asks, again")
 		})
 	}
 }

@@ -34,7 +34,7 @@ func TestNoPromiseForAStateOlderThanAReleaseV2(t *testing.T) {
 			f.Progress.Learn(protocol.ProgressOfAll{"b": {Applied: c.applied}})
 			f.hearRequest()
 			f.peers["b"].Index = c.index
-			f.assertEqual("promises", f.promises(true), c.promises)
+			f.assertEqual(c.promises, f.promises(true), "promises")
 		})
 	}
 }
@@ -45,20 +45,20 @@ func TestANodeFromThePastCountsNoVoterWithANewerStateV2(t *testing.T) {
 		f.request()
 		f.Lease.Process.Pass(f.Lease.Process.Load())
 		f.answer(f.request(), "bc", f.state.Epoch+1)
-		f.assertEqual("granted", f.newestMajority(true), time.Time{})
+		f.assertEqual(time.Time{}, f.newestMajority(true), "granted")
 	})
 	withExchange(t, "nor by a later request", func(f *exchangeFixture) {
 		f.request()
 		f.state.Epoch++
 		f.answer(f.request(), "bc", f.state.Epoch)
-		f.assertEqual("promises for the first", len(f.requests[0].promised), 0)
+		f.assertEqual(0, len(f.requests[0].promised), "promises for the first")
 	})
 }
 
 func TestACloneAsksForNoPromiseV3(t *testing.T) {
 	withExchange(t, "at another address", func(f *exchangeFixture) {
 		f.Address = func() string { return "elsewhere" }
-		f.assertEqual("request", f.request(), uint64(0))
+		f.assertEqual(uint64(0), f.request(), "request")
 	})
 }
 
@@ -77,9 +77,9 @@ func TestAFirstLeaseWaitsForTheLeaderP40(t *testing.T) {
 			c.before(f)
 			first := time.Now().Add(-ms)
 			end := first.Add(2 * testLease)
-			f.assertEqual("waits at first", f.deferToLeader(first).IsZero(), c.waits)
-			f.assertEqual("waits to the end", f.deferToLeader(end.Add(-1)).IsZero(), c.waits)
-			f.assertEqual("after two leases", f.deferToLeader(end), end)
+			f.assertEqual(c.waits, f.deferToLeader(first).IsZero(), "waits at first")
+			f.assertEqual(c.waits, f.deferToLeader(end.Add(-1)).IsZero(), "waits to the end")
+			f.assertEqual(end, f.deferToLeader(end), "after two leases")
 		})
 	}
 }

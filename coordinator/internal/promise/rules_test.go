@@ -30,7 +30,7 @@ func TestALeaseNeedsPromisesOfAMajorityQ1(t *testing.T) {
 			f.store.voters, f.store.refuses = c.voters, c.ownLogRefuses
 			f.answer(f.request(), c.answers, 4)
 			f.renew(true)
-			f.assertEqual("lease", f.leaseLeft(), c.want)
+			f.assertEqual(c.want, f.leaseLeft(), "lease")
 		})
 	}
 }
@@ -41,39 +41,39 @@ func TestWhichRequestAPromiseCountsForQ1(t *testing.T) {
 		time.Sleep(testLease / 3)
 		f.request()
 		f.answer(first, "b", 4)
-		f.assertEqual("the last lease was promised", f.renew(true), false)
-		f.assertEqual("lease", f.leaseLeft(), held-testLease/3)
-		f.assertEqual("the last lease was promised", f.renew(true), true)
+		f.assertEqual(false, f.renew(true), "the last lease was promised")
+		f.assertEqual(held-testLease/3, f.leaseLeft(), "lease")
+		f.assertEqual(true, f.renew(true), "the last lease was promised")
 	})
 	withExchange(t, "not for one with other voters", func(f *exchangeFixture) {
 		f.request()
 		f.store.voters = "abcde"
 		f.answer(f.request(), "bc", 4)
-		f.assertEqual("missing promises", f.requests[0].missing(), 2)
+		f.assertEqual(2, f.requests[0].missing(), "missing promises")
 	})
 	withExchange(t, "not for one that has expired", func(f *exchangeFixture) {
 		f.answer(f.request(), "b", 4)
 		time.Sleep(testLease)
-		f.assertEqual("granted", f.newestMajority(true), time.Time{})
+		f.assertEqual(time.Time{}, f.newestMajority(true), "granted")
 	})
 	withExchange(t, "not when a leader is back", func(f *exchangeFixture) {
 		f.answer(f.request(), "b", 4)
-		f.assertEqual("granted", f.newestMajority(false), time.Time{})
+		f.assertEqual(time.Time{}, f.newestMajority(false), "granted")
 	})
 	withExchange(t, "no promise of its own for an older request", func(f *exchangeFixture) {
 		f.answer(f.request(), "b", 4)
 		time.Sleep(time.Millisecond)
 		f.state.Nodes["a"] = cluster.Node{Name: "a", ServerID: "a", Changed: 7}
 		f.answer(f.request(), "bc", 4)
-		f.assertEqual("granted", f.newestMajority(true), time.Now())
-		f.assertEqual("own promises", len(f.store.given), 0)
+		f.assertEqual(time.Now(), f.newestMajority(true), "granted")
+		f.assertEqual(0, len(f.store.given), "own promises")
 	})
 	withExchange(t, "not in a truncated message", func(f *exchangeFixture) {
 		data := message{promised: []uint64{f.request()}}.encode()[0]
 		for length := range data {
 			f.Hear("b", data[:length])
 		}
-		f.assertEqual("peers", len(f.peers), 0)
+		f.assertEqual(0, len(f.peers), "peers")
 	})
 }
 
@@ -104,7 +104,7 @@ func TestANodeAsksOnlyWithAGoodMapQ5(t *testing.T) {
 				f.serveForAWhile()
 			}
 			c.change(f)
-			f.assertEqual("asks", f.request() != 0, c.asks)
+			f.assertEqual(c.asks, f.request() != 0, "asks")
 		})
 	}
 }
@@ -113,23 +113,23 @@ func TestANodeThatStartsCountsNoVoterWithANewerStateQ5(t *testing.T) {
 	withExchange(t, "its first lease", func(f *exchangeFixture) {
 		f.answer(f.request(), "bc", 5)
 		f.renew(true)
-		f.assertEqual("lease", f.leaseLeft(), time.Duration(0))
+		f.assertEqual(time.Duration(0), f.leaseLeft(), "lease")
 	})
 	withExchange(t, "a majority from backups", func(f *exchangeFixture) {
 		f.Hear("c", message{header: header{Epoch: 5, Lease: testLease}}.encode()[0])
 		f.answer(f.request(), "b", 4)
 		f.renew(true)
-		f.assertEqual("lease beside the newer node", f.leaseLeft(), time.Duration(0))
+		f.assertEqual(time.Duration(0), f.leaseLeft(), "lease beside the newer node")
 		time.Sleep(2 * testLease)
 		f.answer(f.request(), "b", 4)
 		f.renew(true)
-		f.assertEqual("lease when that one is gone", f.leaseLeft(), held)
+		f.assertEqual(held, f.leaseLeft(), "lease when that one is gone")
 	})
 	withExchange(t, "a later one", func(f *exchangeFixture) {
 		f.serveForAWhile()
 		f.answer(f.request(), "bc", 5)
 		f.renew(true)
-		f.assertEqual("lease", f.leaseLeft(), held)
+		f.assertEqual(held, f.leaseLeft(), "lease")
 	})
 }
 
@@ -140,30 +140,30 @@ func TestAPromisedLeaseWaitsForTheFenceQ7(t *testing.T) {
 		f.kernel.slow = true
 		f.answer(f.request(), "b", 4)
 		f.renew(true)
-		f.assertEqual("fenced under the leader's lease", f.kernel.fenced, false)
-		f.assertEqual("first lease", f.leaseLeft(), held)
+		f.assertEqual(false, f.kernel.fenced, "fenced under the leader's lease")
+		f.assertEqual(held, f.leaseLeft(), "first lease")
 
 		time.Sleep(rest)
 		f.answer(f.request(), "b", 4)
 		f.renew(true)
-		f.assertEqual("fenced after it", f.kernel.fenced, true)
-		f.assertEqual("lease before the kernel has the fence", f.leaseLeft(), held-rest)
+		f.assertEqual(true, f.kernel.fenced, "fenced after it")
+		f.assertEqual(held-rest, f.leaseLeft(), "lease before the kernel has the fence")
 		f.kernel.slow = false
 		f.renew(true)
-		f.assertEqual("lease with the fence", f.leaseLeft(), held)
+		f.assertEqual(held, f.leaseLeft(), "lease with the fence")
 		f.renew(false)
-		f.assertEqual("fenced until a grant is in the kernel", f.kernel.fenced, true)
+		f.assertEqual(true, f.kernel.fenced, "fenced until a grant is in the kernel")
 	})
 	withExchange(t, "there was none", func(f *exchangeFixture) {
 		f.kernel.slow = true
 		f.renew(true)
-		f.assertEqual("fenced without a promise", f.kernel.fenced, false)
-		f.assertEqual("a lease without a promise", f.Lease.Granted(), false)
+		f.assertEqual(false, f.kernel.fenced, "fenced without a promise")
+		f.assertEqual(false, f.Lease.Granted(), "a lease without a promise")
 		f.answer(f.request(), "b", 4)
 		f.renew(true)
-		f.assertEqual("fenced", f.kernel.fenced, true)
-		f.assertEqual("warnings that it serves", f.warnings(), 0)
-		f.assertEqual("lease", f.leaseLeft(), time.Duration(0))
+		f.assertEqual(true, f.kernel.fenced, "fenced")
+		f.assertEqual(0, f.warnings(), "warnings that it serves")
+		f.assertEqual(time.Duration(0), f.leaseLeft(), "lease")
 	})
 }
 
@@ -180,12 +180,12 @@ func (f *exchangeFixture) promises(leaderless bool) bool {
 func TestOnlyAVoterWithoutGrantsPromisesQ6(t *testing.T) {
 	withExchange(t, "once, on the terms of the request", func(f *exchangeFixture) {
 		f.hearRequest()
-		f.assertEqual("beside a leader", f.promises(false), false)
-		f.assertEqual("without one", f.promises(true), true)
+		f.assertEqual(false, f.promises(false), "beside a leader")
+		f.assertEqual(true, f.promises(true), "without one")
 		f.hearRequest()
-		f.assertEqual("again", f.promises(true), false)
-		f.assertEqual("last change", f.store.given[0].Changed, uint64(3))
-		f.assertEqual("lease", f.store.given[0].Lease, 2*testLease)
+		f.assertEqual(false, f.promises(true), "again")
+		f.assertEqual(uint64(3), f.store.given[0].Changed, "last change")
+		f.assertEqual(2*testLease, f.store.given[0].Lease, "lease")
 	})
 	for name, obstacle := range map[string]func(*exchangeFixture){
 		"no request":              func(f *exchangeFixture) { f.peers["b"].Request = 0 },
@@ -197,7 +197,7 @@ func TestOnlyAVoterWithoutGrantsPromisesQ6(t *testing.T) {
 		withExchange(t, name, func(f *exchangeFixture) {
 			f.hearRequest()
 			obstacle(f)
-			f.assertEqual("promises", len(f.promise(f.freshPeers(), true)), 0)
+			f.assertEqual(0, len(f.promise(f.freshPeers(), true)), "promises")
 		})
 	}
 }
@@ -207,12 +207,12 @@ func TestThereAreNoPromisesWithOneVoterQ6(t *testing.T) {
 		f.store.voters = "a"
 		f.inheritLease(held)
 		f.hearRequest()
-		f.assertEqual("without grants", f.promises(true), false)
-		f.assertEqual("as the leader", f.promises(false), false)
+		f.assertEqual(false, f.promises(true), "without grants")
+		f.assertEqual(false, f.promises(false), "as the leader")
 	})
 	withExchange(t, "its peer", func(f *exchangeFixture) {
 		f.store.voters = "b"
-		f.assertEqual("request", f.request(), uint64(0))
+		f.assertEqual(uint64(0), f.request(), "request")
 	})
 }
 
@@ -221,9 +221,9 @@ func TestAPeerTellsTheEndOfAPairS23(t *testing.T) {
 		f.state.Pair = cluster.Pair{Nodes: []string{"a", "b"}, Since: 6}
 		for i, since := range []uint64{6, 7, 6} {
 			f.Hear("c", message{header: header{Pair: since}}.encode()[0])
-			f.assertEqual("ended", f.PairEnded(f.state), i > 0)
+			f.assertEqual(i > 0, f.PairEnded(f.state), "ended")
 		}
-		f.assertEqual("ended without a pair", f.PairEnded(cluster.NewState()), false)
+		f.assertEqual(false, f.PairEnded(cluster.NewState()), "ended without a pair")
 	})
 }
 
@@ -244,7 +244,7 @@ func TestANodeOfAFormerPairGetsTimeToNoticeS23(t *testing.T) {
 			f.store.newest = new(*f.state) // the entry that ends the wait is not committed
 			f.state.Pair.Unaware = []string{c.unaware}
 			f.present.from, f.present.until = time.Now().Add(-c.from), time.Now().Add(-c.until)
-			f.assertEqual("noticed", f.Noticed(), c.noticed)
+			f.assertEqual(c.noticed, f.Noticed(), "noticed")
 		})
 	}
 }

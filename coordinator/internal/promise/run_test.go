@@ -12,7 +12,7 @@ import (
 func (f *exchangeFixture) serving() map[string]bool {
 	f.t.Helper()
 	faulty, serving := f.Serving()
-	f.assertEqual("serving", serving, faulty != nil)
+	f.assertEqual(faulty != nil, serving, "serving")
 	return faulty
 }
 
@@ -29,39 +29,39 @@ func TestANodeServesByPromisesUntilALeaderIsBackQ1Q7(t *testing.T) {
 		for outages := range 2 {
 			f.wire.take()
 			pass(100 * ms)
-			f.assertEqual("steps under a fresh grant", f.wire.polls, 0)
-			f.assertEqual("fenced under it", f.kernel.fenced, false)
+			f.assertEqual(0, f.wire.polls, "steps under a fresh grant")
+			f.assertEqual(false, f.kernel.fenced, "fenced under it")
 
 			f.Lease.Overdue <- struct{}{}
 			pass(held - 101*ms)
-			f.assertEqual("calls of Overdue", overdue, outages+1)
-			f.assertEqual("renewed before the grant ends", f.leaseLeft() > held/2, true)
-			f.assertEqual("fenced before it ends", f.kernel.fenced, false)
-			f.assertEqual("serves before it ends", f.serving() != nil, false)
-			f.assertEqual("warnings before it ends", f.warnings(), outages)
+			f.assertEqual(outages+1, overdue, "calls of Overdue")
+			f.assertEqual(true, f.leaseLeft() > held/2, "renewed before the grant ends")
+			f.assertEqual(false, f.kernel.fenced, "fenced before it ends")
+			f.assertEqual(false, f.serving() != nil, "serves before it ends")
+			f.assertEqual(outages, f.warnings(), "warnings before it ends")
 
 			pass(20 * ms)
-			f.assertEqual("fenced after it", f.kernel.fenced, true)
+			f.assertEqual(true, f.kernel.fenced, "fenced after it")
 			f.wire.take()
 			for range 10 {
 				pass(100 * ms)
-				f.assertEqual("serves after it", f.serving() != nil, true)
+				f.assertEqual(true, f.serving() != nil, "serves after it")
 			}
-			f.assertEqual("requests in a second", len(f.wire.take()), 20)
-			f.assertEqual("warnings", f.warnings(), outages+1)
+			f.assertEqual(20, len(f.wire.take()), "requests in a second")
+			f.assertEqual(outages+1, f.warnings(), "warnings")
 
 			f.wire.answeredBy("")
 			pass(2 * testLease)
-			f.assertEqual("lease without promises", f.leaseLeft(), time.Duration(0))
-			f.assertEqual("serves without promises", f.serving() != nil, false)
+			f.assertEqual(time.Duration(0), f.leaseLeft(), "lease without promises")
+			f.assertEqual(false, f.serving() != nil, "serves without promises")
 			sent := f.wire.take()
-			f.assertEqual("says that it serves", sent[len(sent)-1].Serves, false)
+			f.assertEqual(false, sent[len(sent)-1].Serves, "says that it serves")
 
 			f.grantFor(9)
 			f.wire.answeredBy("b")
 			pass(70 * ms)
-			f.assertEqual("fenced when the leader is back", f.kernel.fenced, false)
-			f.assertEqual("serves by promises then", f.serving() != nil, false)
+			f.assertEqual(false, f.kernel.fenced, "fenced when the leader is back")
+			f.assertEqual(false, f.serving() != nil, "serves by promises then")
 			f.grantFor(9)
 		}
 	})
@@ -70,8 +70,8 @@ func TestANodeServesByPromisesUntilALeaderIsBackQ1Q7(t *testing.T) {
 		f.start()
 		f.Lease.Overdue <- struct{}{}
 		pass(time.Second)
-		f.assertEqual("fenced", f.kernel.fenced, false)
-		f.assertEqual("beacons", len(f.wire.take()), 0)
+		f.assertEqual(false, f.kernel.fenced, "fenced")
+		f.assertEqual(0, len(f.wire.take()), "beacons")
 	})
 }
 
@@ -85,23 +85,23 @@ func TestWhatABeaconSaysQ1Q3Q5S23(t *testing.T) {
 		f.start()
 		first := f.wire.take()[0]
 		want := header{Request: first.Request, Changed: 7, Voters: f.store.votersSum(), Lease: testLease, Index: 9, Term: 2, Epoch: 4, Pair: 8}
-		f.assertEqual("the first one", first.header, want)
-		f.assertEqual("it goes to", first.to, virtualIPs)
-		f.assertEqual("the node listens at", f.listens, virtualIPs)
+		f.assertEqual(want, first.header, "the first one")
+		f.assertEqual(virtualIPs, first.to, "it goes to")
+		f.assertEqual(virtualIPs, f.listens, "the node listens at")
 
 		pass(20 * ms)
 		self.Lease = testLease
-		f.assertEqual("its own promise is for", f.store.given[0], self)
-		f.assertEqual("lease", f.leaseLeft(), held-20*ms)
+		f.assertEqual(self, f.store.given[0], "its own promise is for")
+		f.assertEqual(held-20*ms, f.leaseLeft(), "lease")
 		pass(testLease + 40*ms)
-		f.assertEqual("a later one says that it serves", f.wire.take()[0].Serves, true)
-		f.assertEqual("the addresses, once in a lease, are of", f.kernel.sought, []*cluster.State{f.store.newest, f.store.newest})
+		f.assertEqual(true, f.wire.take()[0].Serves, "a later one says that it serves")
+		f.assertEqual([]*cluster.State{f.store.newest, f.store.newest}, f.kernel.sought, "the addresses, once in a lease, are of")
 	})
 	withExchange(t, "its clients fail", func(f *exchangeFixture) {
 		f.survive()
 		f.Faulty = func() bool { return true }
 		f.start()
-		f.assertEqual("faulty", f.wire.take()[0].Faulty, true)
+		f.assertEqual(true, f.wire.take()[0].Faulty, "faulty")
 	})
 }
 
@@ -114,16 +114,16 @@ func TestAVoterAnswersEachRequestOnceQ2Q5(t *testing.T) {
 		request := header{Request: 21, Changed: 3, Voters: f.store.votersSum(), Lease: testLease, Index: 11, Term: 3}
 		f.hear("b", header{Request: 23, Voters: request.Voters, Lease: testLease, Index: 12, Term: 3})
 		f.hear("new disk", request)
-		f.assertEqual("it catches up to", f.store.caughtUp, map[logPosition]bool{{11, 3}: true})
+		f.assertEqual(map[logPosition]bool{{11, 3}: true}, f.store.caughtUp, "it catches up to")
 
 		pass(testLease)
 		var promised []uint64
 		for _, m := range f.wire.take() {
 			promised = append(promised, m.promised...)
 		}
-		f.assertEqual("promises", promised, []uint64{21})
+		f.assertEqual([]uint64{21}, promised, "promises")
 		b.Changed, b.Lease = 3, testLease
-		f.assertEqual("its log has promised", f.store.given, []cluster.Node{b})
+		f.assertEqual([]cluster.Node{b}, f.store.given, "its log has promised")
 	})
 }
 
@@ -134,8 +134,8 @@ func TestWhichPeersServeByPromises(t *testing.T) {
 		pass(testLease)
 		f.hear("d", header{Serves: true, Faulty: true, Lease: testLease})
 		f.hear("e", header{Lease: testLease})
-		f.assertEqual("error", f.Lease.TakePromised(time.Now()), nil)
-		f.assertEqual("faulty", f.serving(), map[string]bool{"b": false, "d": true})
+		f.assertEqual(nil, f.Lease.TakePromised(time.Now()), "error")
+		f.assertEqual(map[string]bool{"b": false, "d": true}, f.serving(), "faulty")
 	})
 }
 
@@ -152,14 +152,14 @@ func TestBeaconsOrALeaseMakeANodeNoticedS23(t *testing.T) {
 			f.state.Pair.Unaware = []string{"b"}
 			stop := f.start()
 			pass(390 * ms)
-			f.assertEqual("noticed before 4/3 of a lease", f.Noticed(), false)
+			f.assertEqual(false, f.Noticed(), "noticed before 4/3 of a lease")
 			pass(20 * ms)
-			f.assertEqual("noticed after it", f.Noticed(), true)
+			f.assertEqual(true, f.Noticed(), "noticed after it")
 			stop()
 			f.inheritLease(c.lease)
 			pass(c.pause)
 			f.start()
-			f.assertEqual("noticed after the break", f.Noticed(), c.noticed)
+			f.assertEqual(c.noticed, f.Noticed(), "noticed after the break")
 		})
 	}
 }
