@@ -36,10 +36,10 @@ func TestMovesGoThroughTheNativeQueue(t *testing.T) {
 	}
 	before := queuedPackets(t, l)
 	command(t, l.Nodes[0], "out", "n2")
-	sharedBy(t, l.Nodes[0], l.Nodes[2])
+	awaitEqualShares(t, l.Nodes[0], l.Nodes[2])
 	awaitFlows(t, runs[load.UDP])
 	command(t, l.Nodes[0], "in", "n2")
-	sharedBy(t, l.Nodes...)
+	awaitEqualShares(t, l.Nodes...)
 	awaitFlows(t, runs[load.UDP])
 	for kind, run := range runs {
 		records := finish(t, string(kind), run)
@@ -96,8 +96,8 @@ func TestLeaseExpiresAndOthersTakeOver(t *testing.T) {
 	require.NoError(t, leader.Pause())
 	// This is the promise itself, and no guess about speed. The kernel counts in ticks of 4 ms.
 	leaseEnd := time.Now().Add(guestLease() + 8*time.Millisecond)
-	sharedBy(t, others...)
-	servedBy(t, l, serviceAddr, others...)
+	awaitEqualShares(t, others...)
+	assertServedBy(t, l, serviceAddr, others...)
 	awaitFlows(t, run)
 	records := finish(t, "datagrams", run)
 	if s := records.Summary(); s.Doubles > 0 {
@@ -119,10 +119,10 @@ func TestOneOfTwoNodesLosesPower(t *testing.T) {
 	voter, survivor := leaderOf(t, l)
 	losesPower(t, l, voter)
 	survives(t, survivor)
-	servedBy(t, l, serviceAddr, survivor)
+	assertServedBy(t, l, serviceAddr, survivor)
 	hasPower(t, l, voter)
-	sharedBy(t, l.Nodes...)
-	servedBy(t, l, serviceAddr, l.Nodes...)
+	awaitEqualShares(t, l.Nodes...)
+	assertServedBy(t, l, serviceAddr, l.Nodes...)
 }
 
 // On a kernel that was booted with ipv6.disable=1, the check passes, an agent restarts, and rules
@@ -145,10 +145,10 @@ func TestKernelWithoutIPv6(t *testing.T) {
 		}
 		return err
 	})
-	sharedBy(t, l.Nodes...)
-	servedBy(t, l, serviceAddr, l.Nodes...)
+	awaitEqualShares(t, l.Nodes...)
+	assertServedBy(t, l, serviceAddr, l.Nodes...)
 
 	require.NoError(t, errors.Join(n.Kill(), n.Start()))
-	sharedBy(t, l.Nodes...)
-	servedBy(t, l, serviceAddr, l.Nodes...)
+	awaitEqualShares(t, l.Nodes...)
+	assertServedBy(t, l, serviceAddr, l.Nodes...)
 }

@@ -61,12 +61,12 @@ func guestService(address netip.Addr) lab.Service {
 func startAndShare(t *testing.T, l *lab.Lab) {
 	t.Helper()
 	require.NoError(t, l.StartAll())
-	sharedBy(t, l.Nodes...)
+	awaitEqualShares(t, l.Nodes...)
 }
 
-// sharedBy waits until these nodes are ready, have leases, and own equal shares of all buckets. It
+// awaitEqualShares waits until these nodes are ready, have leases, and own equal shares of all buckets. It
 // asks seldom and by the control socket, because starting `earshot status` costs a guest much more.
-func sharedBy(t *testing.T, nodes ...*lab.Node) {
+func awaitEqualShares(t *testing.T, nodes ...*lab.Node) {
 	t.Helper()
 	for _, n := range nodes {
 		require.NoError(t, n.AwaitReady(formLimit))
@@ -124,9 +124,9 @@ func lightLoad(l *lab.Lab, kind load.Kind, address netip.Addr) load.Plan {
 	return p
 }
 
-// servedBy demands that each of 60 new flows, of TCP and of UDP, is answered once, and that exactly
+// assertServedBy demands that each of 60 new flows, of TCP and of UDP, is answered once, and that exactly
 // these nodes answer. By chance one of three would get none in 1 of 10^10 runs.
-func servedBy(t *testing.T, l *lab.Lab, address netip.Addr, nodes ...*lab.Node) {
+func assertServedBy(t *testing.T, l *lab.Lab, address netip.Addr, nodes ...*lab.Node) {
 	t.Helper()
 	for _, kind := range []load.Kind{load.HTTP, load.UDP} {
 		p := lightLoad(l, kind, address)

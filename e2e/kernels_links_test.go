@@ -100,9 +100,9 @@ func TestBondVLANAndBridge(t *testing.T) {
 	if c, code := runCheck(t, n); code != 0 || c.complains("`interface: ") || c.complains("balance-alb") {
 		t.Errorf("check: exit status %d: %+v", code, c.complaints())
 	}
-	sharedBy(t, l.Nodes...)
+	awaitEqualShares(t, l.Nodes...)
 	for _, s := range services {
-		servedBy(t, l, netip.MustParsePrefix(s.Address).Addr(), l.Nodes...)
+		assertServedBy(t, l, netip.MustParsePrefix(s.Address).Addr(), l.Nodes...)
 	}
 }
 

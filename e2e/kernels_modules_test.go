@@ -38,14 +38,14 @@ func TestFirstStartLoadsItsModules(t *testing.T) {
 		require.NoError(t, n.Start())
 		n.SetBin(bin)
 	}
-	sharedBy(t, l.Nodes...)
+	awaitEqualShares(t, l.Nodes...)
 	first := l.Nodes[0]
 	process, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", first.Agent().Pid()))
 	if want := fmt.Sprintf("CapEff:\t%016x", uint64(unitCapabilities)); err != nil || !strings.Contains(string(process), want) {
 		t.Fatalf("want an agent with %s: %v\n%s", want, err, process)
 	}
-	servedBy(t, l, serviceAddr, l.Nodes...)
-	servedBy(t, l, sixthAddr, l.Nodes...)
+	assertServedBy(t, l, serviceAddr, l.Nodes...)
+	assertServedBy(t, l, sixthAddr, l.Nodes...)
 
 	// The check runs last, so that it has loaded no module for the agents.
 	if s := ask(t, first); len(s.Warnings) > 0 {

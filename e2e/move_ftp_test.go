@@ -175,7 +175,7 @@ func TestFTPSessionsSurviveOut(t *testing.T) {
 	awaitFirstMoves(t, l)
 	stays, leaves := l.Nodes[0], l.Nodes[1]
 	sessions := map[*ftpSession]string{}
-	there := 0
+	onLeaving := 0
 	for i := range 24 {
 		s, err := loginFTP(l.Clients[0], i)
 		if err == nil {
@@ -183,14 +183,14 @@ func TestFTPSessionsSurviveOut(t *testing.T) {
 		}
 		require.NoError(t, err)
 		if sessions[s] == leaves.Name {
-			there++
+			onLeaving++
 		}
 	}
-	require.NotZero(t, there, "%s has no session", leaves.Name)
+	require.NotZero(t, onLeaving, "%s has no session", leaves.Name)
 	defer shortSessions(t, l.Clients[0])()
 
 	command(t, stays, "out", leaves.Name)
-	shareBecomes(t, stays, leaves.Name, func(own int) bool { return own <= there })
+	shareBecomes(t, stays, leaves.Name, func(own int) bool { return own <= onLeaving })
 	for s, before := range sessions {
 		if node, err := s.fetch(); err != nil || node != before {
 			t.Errorf("a session of %s after out: %q, %v", before, node, err)

@@ -139,27 +139,27 @@ func (o *ovn) allowAddressPair() {
 		-- lsp-set-options vip virtual-ip=%[1]s virtual-parents=n1,n2`, o.vip)
 }
 
-// attracts counts a node's frames for which OVN binds the virtual port to it.
-func (o *ovn) attracts(m *machine) (count func() string) {
+// countBindingFrames counts a node's frames for which OVN binds the virtual port to it.
+func (o *ovn) countBindingFrames(m *machine) (count func() string) {
 	o.t.Helper()
 	rule := fmt.Sprintf("arp saddr ip %s counter", o.vip)
 	if o.vip.Is6() {
 		rule = fmt.Sprintf("icmpv6 type { nd-neighbor-solicit, nd-neighbor-advert } icmpv6 type . ip6 daddr != { nd-neighbor-solicit . ff02::1 } @th,64,128 %#x counter", o.vip.AsSlice())
 	}
-	m.sh("nft 'table netdev attracts { chain out { type filter hook egress device eth1 priority 1000; " + rule + "; }; }'")
+	m.sh("nft 'table netdev binding { chain out { type filter hook egress device eth1 priority 1000; " + rule + "; }; }'")
 	return func() string {
-		_, counted, _ := strings.Cut(m.sh("nft list table netdev attracts"), "packets ")
+		_, counted, _ := strings.Cut(m.sh("nft list table netdev binding"), "packets ")
 		return strings.Fields(counted)[0]
 	}
 }
 
-func inBothFamilies(t *testing.T, story func(*testing.T, *ovn)) {
+func inBothFamilies(t *testing.T, test func(*testing.T, *ovn)) {
 	t.Helper()
 	longTest(t)
 	for name, vip := range map[string]netip.Addr{"v4": serviceAddr, "v6": sixthAddr} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			story(t, newOVN(t, vip))
+			test(t, newOVN(t, vip))
 		})
 	}
 }
@@ -168,15 +168,15 @@ func TestOVNPlain(t *testing.T) {
 	inBothFamilies(t, func(t *testing.T, o *ovn) {
 		said := o.n1.sh(o.initCommand())
 		testenv.NotContains(t, said+o.n2.join(said), "active=one", "mac_mode=")
-		o.works()
+		o.assertHealthyAndFailsOver()
 	})
 }
 
 func TestOVNWithStatefulACLs(t *testing.T) {
 	inBothFamilies(t, func(_ *testing.T, o *ovn) {
 		o.securityGroup()
-		o.cure(o.n2.join(o.n1.sh(o.initCommand())))
-		o.works()
+		o.runAdvisedCommand(o.n2.join(o.n1.sh(o.initCommand())))
+		o.assertHealthyAndFailsOver()
 	})
 }
 
@@ -186,8 +186,8 @@ func TestOVNWithoutAnAddressPair(t *testing.T) {
 		said := o.n1.sh(o.initCommand())
 		testenv.Contains(t, said, "allowed address pair")
 		o.allowAddressPair()
-		o.cure(o.n2.join(said))
-		o.works()
+		o.runAdvisedCommand(o.n2.join(said))
+		o.assertHealthyAndFailsOver()
 	})
 }
 
@@ -196,8 +196,8 @@ func TestOVNAsInOpenStack(t *testing.T) {
 		o.securityGroup()
 		o.allowAddressPair()
 		o.refusesAddressInUse()
-		o.cure(o.n2.join(o.n1.sh(o.initCommand())))
-		o.works()
+		o.runAdvisedCommand(o.n2.join(o.n1.sh(o.initCommand())))
+		o.assertHealthyAndFailsOver()
 	})
 }
 
@@ -205,7 +205,7 @@ func TestOVNGivesAStandbyNothing(t *testing.T) {
 	inBothFamilies(t, func(t *testing.T, o *ovn) {
 		o.allowAddressPair()
 		said := o.n1.sh(o.initCommand() + " active=one quorum_loss=survive")
-		count := o.attracts(o.n2)
+		count := o.countBindingFrames(o.n2)
 		refused, _ := o.n2.try(o.initCommand())
 		testenv.Contains(t, refused, "another cluster serves")
 		o.n2.join(said)

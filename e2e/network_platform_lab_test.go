@@ -79,8 +79,8 @@ func printedCure(t *testing.T, said string) string {
 	return all[0] + " --yes"
 }
 
-// cure runs the command that join has printed. check must have the same.
-func (g *guestCluster) cure(said string) {
+// runAdvisedCommand runs the command that join has printed. check must have the same.
+func (g *guestCluster) runAdvisedCommand(said string) {
 	g.t.Helper()
 	testenv.Contains(g.t, said, "one node serves all clients")
 	command := printedCure(g.t, said)
@@ -144,8 +144,8 @@ func (g *guestCluster) healthy() {
 	g.served("by a healthy cluster")
 }
 
-// works wants a healthy cluster, no false alarm, and a failover from either node.
-func (g *guestCluster) works() {
+// assertHealthyAndFailsOver wants a healthy cluster, no false alarm, and a failover from either node.
+func (g *guestCluster) assertHealthyAndFailsOver() {
 	g.t.Helper()
 	g.healthy()
 	testenv.NotContains(g.t, g.n2.sh("earshot check"), "does not answer", "the host with MAC", "service set web active", "service set web mac_mode")

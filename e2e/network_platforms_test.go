@@ -48,8 +48,8 @@ func TestBehindPortFilters(t *testing.T) {
 			g.refusesAddressInUse()
 			said := g.n2.join(g.n1.sh(g.initCommand()))
 			g.warns("`earshot check` prints the way out")
-			g.cure(said)
-			g.works()
+			g.runAdvisedCommand(said)
+			g.assertHealthyAndFailsOver()
 		})
 	}
 }
@@ -60,7 +60,7 @@ func TestBehindAFilterThatPassesTheClusterMAC(t *testing.T) {
 	g.filterPorts(ipFilter)
 	said := g.n1.sh(g.initCommand())
 	testenv.NotContains(t, said+g.n2.join(said), "unicast", "active=one")
-	g.works()
+	g.assertHealthyAndFailsOver()
 }
 
 // The voter's kernel serves while its agent is not heard, so the other node must not. Without a lease, that kernel still
@@ -175,7 +175,7 @@ func TestTwoProxmoxHosts(t *testing.T) {
 	allow := g.onProxmoxHosts()
 	testenv.Contains(t, g.n2.join(g.n1.sh(g.initCommand())), "connections hang", allowInvalid)
 	allow()
-	g.works()
+	g.assertHealthyAndFailsOver()
 }
 
 func TestTwoProxmoxHostsBehindFreeBSD(t *testing.T) {
@@ -190,5 +190,5 @@ func TestTwoProxmoxHostsBehindFreeBSD(t *testing.T) {
 		g.warns(allowInvalid)
 	}
 	allow()
-	g.works()
+	g.assertHealthyAndFailsOver()
 }

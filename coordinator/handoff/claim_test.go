@@ -14,8 +14,8 @@ import (
 	"earshot/raftstore/cluster"
 )
 
-// claimed has the node claim by its state, and returns what its kernel has of a service then.
-func claimed(t *testing.T, n *Node, service string) spec.Service {
+// applyClaim applies the node's state as a claim, and returns a service's rules in the kernel.
+func applyClaim(t *testing.T, n *Node, service string) spec.Service {
 	t.Helper()
 	n.applier.claimed = n.shared.Store.State()
 	assert.NoError(t, n.applier.apply())
@@ -32,11 +32,11 @@ func TestAClaimOpensOnlyServicesThatSurviveS8(t *testing.T) {
 	n, h, _ := mixedSite(t)
 	h.Join("b", 1)
 	h.Pin("0-3", "b")
-	assert.Equal(t, "0-3", claimed(t, n, "web").Own.String(), "the peer's buckets with survive")
-	assert.Equal(t, "", claimed(t, n, "db").Heard().String(), "its own with fence")
+	assert.Equal(t, "0-3", applyClaim(t, n, "web").Own.String(), "the peer's buckets with survive")
+	assert.Equal(t, "", applyClaim(t, n, "db").Heard().String(), "its own with fence")
 	assert.Equal(t, 1, len(n.shared.vipInterfaces.known()), "interfaces found")
 	h.Change("web", func(d *cluster.Definition) { d.Nodes = []string{"b"} })
-	assert.Equal(t, "", claimed(t, n, "web").Own.String(), "a service of the peer alone")
+	assert.Equal(t, "", applyClaim(t, n, "web").Own.String(), "a service of the peer alone")
 }
 
 func TestAClaimOpensNoBarredDatabaseO8(t *testing.T) {
@@ -48,9 +48,9 @@ func TestAClaimOpensNoBarredDatabaseO8(t *testing.T) {
 			db.RoleBy, db.Barred = cluster.RoleByDatabase, []string{barred}
 			st.Services["db"] = db
 			go func() { _ = n.applier.roles.Run(t.Context()) }()
-			claimed(t, n, "db")
+			applyClaim(t, n, "db")
 			synctest.Wait() // the connections are reset
-			assert.Equal(t, want, claimed(t, n, "db").Own.String(), barred+" is barred")
+			assert.Equal(t, want, applyClaim(t, n, "db").Own.String(), barred+" is barred")
 		})
 	}
 }
@@ -63,20 +63,20 @@ func TestAClaimantSendsNoLocalClientToItsPeer(t *testing.T) {
 	self.NotReady, self.FallbackReady = map[string]string{"web": "refused"}, map[string]bool{"web": false}
 	h.State.Nodes["a"] = self
 	assert.Equal(t, "b", h.State.RedirectTarget("a", "web"), "by the map")
-	assert.False(t, claimed(t, n, "web").RedirectTo.IsValid(), "in a claim")
+	assert.False(t, applyClaim(t, n, "web").RedirectTo.IsValid(), "in a claim")
 }
 
 func TestAClaimKeepsGracesG6(t *testing.T) {
 	n, h, _ := mixedSite(t)
 	h.Join("b", 1)
-	assert.Equal(t, "", claimed(t, n, "web").Spared.String(), "spared without a grace")
+	assert.Equal(t, "", applyClaim(t, n, "web").Spared.String(), "spared without a grace")
 	for _, name := range h.State.ServiceNames() {
 		h.Change(name, func(d *cluster.Definition) { d.Grace = time.Second })
 	}
-	assert.Equal(t, "0-3", claimed(t, n, "db").Fenced.String(), "its own connections with fence")
-	assert.Equal(t, "0-3", claimed(t, n, "web").Spared.String(), "spared in the grace")
+	assert.Equal(t, "0-3", applyClaim(t, n, "db").Fenced.String(), "its own connections with fence")
+	assert.Equal(t, "0-3", applyClaim(t, n, "web").Spared.String(), "spared in the grace")
 	n.applier.graces.ended = map[string][]string{"web": {"b"}}
-	assert.Equal(t, "", claimed(t, n, "web").Spared.String(), "spared after it")
+	assert.Equal(t, "", applyClaim(t, n, "web").Spared.String(), "spared after it")
 
 	for name, c := range map[string]struct{ guard, noQueue, accepts bool }{
 		"without a guard": {accepts: true},
@@ -86,7 +86,7 @@ func TestAClaimKeepsGracesG6(t *testing.T) {
 		n, h, _ := mixedSite(t)
 		h.Must(cluster.Command{Join: &cluster.Join{Name: "b", ServerID: "b", NoQueue: c.noQueue}})
 		n.Guard(c.guard, true, false)
-		claimed(t, n, "web")
+		applyClaim(t, n, "web")
 		assert.Equal(t, c.accepts, n.applier.graces.beyondMap(), name+": connections beyond the map")
 	}
 }
@@ -95,24 +95,24 @@ func TestAClaimantIsTheEntryU8(t *testing.T) {
 	n, h, kernel := mixedSite(t)
 	h.Join("b", 1)
 	kernel.MAC = spec.NodeMAC{2}
-	assert.False(t, claimed(t, n, "web").Relay.Entry, "with multicast")
+	assert.False(t, applyClaim(t, n, "web").Relay.Entry, "with multicast")
 	for name, v := range h.State.Services {
 		v.Relay = cluster.Relay{Unicast: true, Since: 1}
 		h.State.Services[name] = v
 	}
 	n.applier.resync()
-	assert.True(t, claimed(t, n, "web").Relay.Entry, "with unicast")
-	assert.False(t, claimed(t, n, "db").Relay.Entry, "with fence")
+	assert.True(t, applyClaim(t, n, "web").Relay.Entry, "with unicast")
+	assert.False(t, applyClaim(t, n, "db").Relay.Entry, "with fence")
 }
 
-func TestAClaimIsNoMapS11(t *testing.T) {
+func TestAClaimDoesNotCountAsAnAppliedMapS11(t *testing.T) {
 	n, h, kernel := mixedSite(t)
 	n.progress.applied.Store(h.State.Index)
-	claimed(t, n, "web")
+	applyClaim(t, n, "web")
 	testenv.Equal(t, 0, n.Applied(), "the map of an earlier process")
 	n.applier.claimed = nil
 	assert.NoError(t, n.applier.apply())
-	claimed(t, n, "web")
+	applyClaim(t, n, "web")
 	assert.Equal(t, h.State.Index, n.Applied(), "the map of this process")
 
 	kernel.ApplyError = errors.ErrUnsupported
@@ -127,10 +127,10 @@ func TestALastNodeSparesOnlyTheBucketsOfLivingPeersG6(t *testing.T) {
 	h.Join("c", 1)
 	h.Pin("0-1", "b")
 	h.Pin("2-3", "c")
-	assert.Equal(t, "", claimed(t, n, "web").Own.String(), "a service with survive")
+	assert.Equal(t, "", applyClaim(t, n, "web").Own.String(), "a service with survive")
 	h.Change("web", func(d *cluster.Definition) { d.QuorumLoss, d.Grace = cluster.QuorumLossLastNode, time.Second })
 	n.applier.graces.setClaim(h.State)
-	assert.Equal(t, "0-3", claimed(t, n, "web").Spared.String(), "spared at first")
+	assert.Equal(t, "0-3", applyClaim(t, n, "web").Spared.String(), "spared at first")
 	n.applier.graces.ended["web"] = []string{"b"}
-	assert.Equal(t, "2-3", claimed(t, n, "web").Spared.String(), "spared after one grace")
+	assert.Equal(t, "2-3", applyClaim(t, n, "web").Spared.String(), "spared after one grace")
 }

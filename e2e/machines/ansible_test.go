@@ -59,7 +59,7 @@ func TestTheAnsibleGuide(t *testing.T) {
 		}
 	}
 	r := pageRunner{t: t, machines: map[string]*Machine{"admin": admin}}
-	r.hands = map[string]func(){
+	r.manualSteps = map[string]func(){
 		"all nodes serve, and a second run changes nothing": func() {
 			l.AwaitShares(nodes...)
 			l.AwaitServed(nodes...)

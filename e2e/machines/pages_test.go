@@ -20,11 +20,11 @@ import (
 //   - a block that begins with "# n1: FILE", perhaps after a line with #!, which is that file;
 //   - a comment "<!-- WHAT -->", for what the reader does by hand, or sees.
 type pageRunner struct {
-	t        *testing.T
-	machines map[string]*Machine // by their prompts
-	each     []*Machine          // those of the prompt "each"
-	hands    map[string]func()
-	dir      string // where the commands run, if not at home
+	t           *testing.T
+	machines    map[string]*Machine // by their prompts
+	each        []*Machine          // those of the prompt "each"
+	manualSteps map[string]func()   // by the text of their comments
+	dir         string              // where the commands run, if not at home
 
 	printed string // by all commands
 	last    string // by the last one
@@ -54,8 +54,8 @@ func (r *pageRunner) follow(page string) {
 	for _, s := range step.FindAllStringSubmatch(text, -1) {
 		kind, block, byHand := s[1], s[2], s[3]
 		switch {
-		case byHand != "" && r.hands[byHand] != nil:
-			r.hands[byHand]()
+		case byHand != "" && r.manualSteps[byHand] != nil:
+			r.manualSteps[byHand]()
 		case kind == "console":
 			outputs := prompt.Split(block, -1)[1:]
 			for i, line := range prompt.FindAllStringSubmatch(block, -1) {

@@ -104,7 +104,7 @@ func TestTheRecipeForPostgreSQL(t *testing.T) {
 			require.Error(t, err, "a client is served, and counts these rows: %s", out)
 		}
 	}
-	r.hands = map[string]func(){
+	r.manualSteps = map[string]func(){
 		"n2 replicates from n1": func() { installPostgreSQL(n1, n2) },
 		"n1 replicates from n2": func() { rebuildStandby(n2, n1) },
 		"all have the key":      func() { shareKey(l) },
@@ -202,7 +202,7 @@ func TestTheRecipeForSentinel(t *testing.T) {
 		l.Logf("%s takes writes %v after %s has stepped down", next.Name, time.Since(steppedDown), old.Name)
 		settled(next)
 	}
-	r.hands = map[string]func(){
+	r.manualSteps = map[string]func(){
 		"Redis and Sentinel run": func() {
 			for _, m := range l.Nodes {
 				m.Run("apt-get install -y redis-server redis-sentinel")
@@ -423,7 +423,7 @@ func TestTheRecipeForPatroni(t *testing.T) {
 	member := func(role string) *Machine {
 		return r.machines[strings.TrimSpace(n3.Await("curl -s localhost:8008/cluster | grep -o 'n[1-3]., .role.: ."+role+"' | grep -o '^n.'"))]
 	}
-	r.hands = map[string]func(){"Patroni has a primary and two replicas": func() {
+	r.manualSteps = map[string]func(){"Patroni has a primary and two replicas": func() {
 		for _, m := range l.Nodes {
 			m.Run("apt-get install -y postgresql etcd-server python3-etcd patroni")
 		}

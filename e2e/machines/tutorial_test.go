@@ -17,7 +17,7 @@ func TestTheTutorial(t *testing.T) {
 	for _, m := range l.Nodes[:2] {
 		m.Run("mv " + m.Put(Deb()) + " " + home + "/earshot.deb")
 	}
-	r.hands = map[string]func(){
+	r.manualSteps = map[string]func(){
 		"your client gets n2": func() { // the seed of the hash is random
 			l.AwaitShares(n1, n2)
 			if bucket := regexp.MustCompile(`bucket (\d+)`).FindStringSubmatch(n1.Run("earshot which " + l.Nodes[2].Addr)); bucket != nil {

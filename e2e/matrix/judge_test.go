@@ -21,18 +21,18 @@ const (
 	phaseTime = 40 * time.Second
 )
 
-// A fakePlay builds a record. It begins as one in which n1 leads, serves all clients and says that it is healthy.
-type fakePlay struct {
+// A recordBuilder builds a record. It begins as one in which n1 leads, serves all clients and says that it is healthy.
+type recordBuilder struct {
 	record
 	cell cell
 }
 
-// newFakePlay lets the event hit n1 as the leader and n2 as a follower. What follows hits the other node.
-func newFakePlay(t *testing.T, name string) *fakePlay {
+// newRecordBuilder lets the event hit n1 as the leader and n2 as a follower. What follows hits the other node.
+func newRecordBuilder(t *testing.T, name string) *recordBuilder {
 	t.Helper()
 	c, err := parseCell(name)
 	require.NoError(t, err)
-	p := &fakePlay{cell: c, record: record{Cell: name, Serving: []string{"n1", "n2"}}}
+	p := &recordBuilder{cell: c, record: record{Cell: name, Serving: []string{"n1", "n2"}}}
 	if c.Nodes == threeNodes {
 		p.Serving = append(p.Serving, "n3")
 	}
@@ -61,7 +61,7 @@ func newFakePlay(t *testing.T, name string) *fakePlay {
 }
 
 // answers has a node answer from some time in a phase on. Without a node, attempts fail.
-func (p *fakePlay) answers(node string, phase int, after time.Duration) {
+func (p *recordBuilder) answers(node string, phase int, after time.Duration) {
 	for i, a := range p.Attempts {
 		if a.At >= p.Phases[phase].From+after {
 			p.Attempts[i].Node = node
@@ -69,13 +69,13 @@ func (p *fakePlay) answers(node string, phase int, after time.Duration) {
 	}
 }
 
-func (p *fakePlay) failsOver(phase int, after time.Duration) {
+func (p *recordBuilder) failsOver(phase int, after time.Duration) {
 	p.answers("", phase, 0)
 	p.answers("n2", phase, after)
 }
 
 // delays has the attempts of a phase's look take two tries.
-func (p *fakePlay) delays(phase int) {
+func (p *recordBuilder) delays(phase int) {
 	for i, a := range p.Attempts {
 		if a.At >= p.Phases[phase].Looks[0].From {
 			p.Attempts[i].Took = resendAfter
@@ -83,22 +83,22 @@ func (p *fakePlay) delays(phase int) {
 	}
 }
 
-func (p *fakePlay) says(phase int, node, line string, nagios int) {
+func (p *recordBuilder) says(phase int, node, line string, nagios int) {
 	p.Phases[phase].Looks[0].Statuses = []status{{Node: node, Line: line, Nagios: nagios}}
 }
 
-func (p *fakePlay) runs(hook string, phase int, after time.Duration, critical bool) {
+func (p *recordBuilder) runs(hook string, phase int, after time.Duration, critical bool) {
 	p.Hooks = append(p.Hooks, hookRun{Hook: hook, At: p.Phases[phase].From + after, Critical: critical})
 }
 
 // tellsOfOutage is what a truthful cluster does while no client is served.
-func (p *fakePlay) tellsOfOutage(phase int) {
+func (p *recordBuilder) tellsOfOutage(phase int) {
 	p.answers("", phase, 0)
 	p.says(phase, "n1", outage, nagiosCritical)
 	p.runs(onWarning, phase, 20*time.Second, true)
 }
 
-func (p *fakePlay) breaks(phase int, after time.Duration) {
+func (p *recordBuilder) breaks(phase int, after time.Duration) {
 	p.Sessions[0].Ended = p.Phases[phase].From + after
 	p.Sessions[0].Fate = broken
 }
@@ -125,11 +125,11 @@ func TestTheJudge(t *testing.T) {
 		wrongCheck   = "wrong-check/multicast/http/3-nodes/local/busy/gateway/lasts/leader/-/nothing"
 		routerDies   = "power-loss/multicast/http/3-nodes/routed/busy/guest-gateway/lasts/follower/-/nothing"
 	)
-	dies := func(p *fakePlay) {
+	dies := func(p *recordBuilder) {
 		p.failsOver(1, s)
 		p.runs(onFail, 1, s, false)
 	}
-	failsThrice := func(p *fakePlay) {
+	failsThrice := func(p *recordBuilder) {
 		for phase := 1; phase < 6; phase += 2 {
 			p.answers("", phase, 0)
 			p.answers("n1", phase+1, 0)
@@ -137,63 +137,63 @@ func TestTheJudge(t *testing.T) {
 	}
 	for _, c := range []struct {
 		name, cell string
-		play       func(*fakePlay)
+		play       func(*recordBuilder)
 		want       symptom
 		excused    bool
 	}{
-		{name: "a failover within the bound", cell: serverDies, play: func(p *fakePlay) { p.failsOver(1, 4*s) }},
-		{name: "a failover after it", cell: serverDies, play: func(p *fakePlay) { p.failsOver(1, 7*s) }, want: unserved},
-		{name: "an outage while no node could serve", cell: allDie, play: func(p *fakePlay) { p.tellsOfOutage(1) }},
-		{name: "an outage while one could", cell: serverDies, play: func(p *fakePlay) { p.tellsOfOutage(1) }, want: unserved},
-		{name: "an outage without a quorum", cell: voterPauses, play: func(p *fakePlay) { p.tellsOfOutage(1) }},
-		{name: "an outage without the router", cell: routerDies, play: func(p *fakePlay) { p.tellsOfOutage(1) }},
-		{name: "the status cannot tell of it", cell: routerDies, play: func(p *fakePlay) { p.tellsOfOutage(1); p.says(1, "n1", unsure, 1) }, excused: true},
-		{name: "a harmless event has no bound", cell: uplink, play: func(p *fakePlay) { p.answers("", 1, 0); p.answers("n1", 1, 2*s) }, want: unserved},
-		{name: "a filter keeps the active node's clients", cell: filtered, play: func(p *fakePlay) { p.tellsOfOutage(1); p.answers("n1", 2, 0) }, excused: true},
-		{name: "the outage outlasts the filter", cell: filtered, play: func(p *fakePlay) { p.tellsOfOutage(1); p.tellsOfOutage(2) }, want: unserved, excused: true},
-		{name: "rare clients wait for a second SYN", cell: quietSite, play: func(p *fakePlay) { p.failsOver(1, s); p.delays(1) }, want: unserved},
-		{name: "they are served at once", cell: quietSite, play: func(p *fakePlay) { p.failsOver(1, s) }},
-		{name: "a dead node's connection is reset", cell: powerLoss, play: func(p *fakePlay) { dies(p); p.breaks(1, 7*s) }},
-		{name: "it hangs", cell: powerLoss, play: func(p *fakePlay) { dies(p); p.Sessions[0].Fate = silent }, want: noReset},
-		{name: "a shutdown fails nobody", cell: shutdown, play: func(p *fakePlay) { p.Phases[1].Changed += 10 * s; p.answers("n2", 1, 0) }},
-		{name: "it fails clients while it drains", cell: shutdown, play: func(p *fakePlay) { p.Phases[1].Changed += 10 * s; p.failsOver(1, 9*s) }, want: unserved},
+		{name: "a failover within the bound", cell: serverDies, play: func(p *recordBuilder) { p.failsOver(1, 4*s) }},
+		{name: "a failover after it", cell: serverDies, play: func(p *recordBuilder) { p.failsOver(1, 7*s) }, want: unserved},
+		{name: "an outage while no node could serve", cell: allDie, play: func(p *recordBuilder) { p.tellsOfOutage(1) }},
+		{name: "an outage while one could", cell: serverDies, play: func(p *recordBuilder) { p.tellsOfOutage(1) }, want: unserved},
+		{name: "an outage without a quorum", cell: voterPauses, play: func(p *recordBuilder) { p.tellsOfOutage(1) }},
+		{name: "an outage without the router", cell: routerDies, play: func(p *recordBuilder) { p.tellsOfOutage(1) }},
+		{name: "the status cannot tell of it", cell: routerDies, play: func(p *recordBuilder) { p.tellsOfOutage(1); p.says(1, "n1", unsure, 1) }, excused: true},
+		{name: "a harmless event has no bound", cell: uplink, play: func(p *recordBuilder) { p.answers("", 1, 0); p.answers("n1", 1, 2*s) }, want: unserved},
+		{name: "a filter keeps the active node's clients", cell: filtered, play: func(p *recordBuilder) { p.tellsOfOutage(1); p.answers("n1", 2, 0) }, excused: true},
+		{name: "the outage outlasts the filter", cell: filtered, play: func(p *recordBuilder) { p.tellsOfOutage(1); p.tellsOfOutage(2) }, want: unserved, excused: true},
+		{name: "rare clients wait for a second SYN", cell: quietSite, play: func(p *recordBuilder) { p.failsOver(1, s); p.delays(1) }, want: unserved},
+		{name: "they are served at once", cell: quietSite, play: func(p *recordBuilder) { p.failsOver(1, s) }},
+		{name: "a dead node's connection is reset", cell: powerLoss, play: func(p *recordBuilder) { dies(p); p.breaks(1, 7*s) }},
+		{name: "it hangs", cell: powerLoss, play: func(p *recordBuilder) { dies(p); p.Sessions[0].Fate = silent }, want: noReset},
+		{name: "a shutdown fails nobody", cell: shutdown, play: func(p *recordBuilder) { p.Phases[1].Changed += 10 * s; p.answers("n2", 1, 0) }},
+		{name: "it fails clients while it drains", cell: shutdown, play: func(p *recordBuilder) { p.Phases[1].Changed += 10 * s; p.failsOver(1, 9*s) }, want: unserved},
 
-		{name: "a reset after the grace", cell: longPause, play: func(p *fakePlay) { p.failsOver(1, 6*s); p.breaks(1, 6*s) }},
-		{name: "a reset within it", cell: longPause, play: func(p *fakePlay) { p.failsOver(1, 6*s); p.breaks(1, 3*s) }, want: brokenConnection},
-		{name: "a hiccup moves the role", cell: pause, play: func(p *fakePlay) { p.answers("n2", 2, 0) }, want: needlessMove},
-		{name: "a switch reboots", cell: switchReboot, play: func(p *fakePlay) { p.answers("", 1, 0); p.answers("n2", 2, s) }},
-		{name: "and costs a connection", cell: switchReboot, play: func(p *fakePlay) { p.breaks(2, s) }, want: brokenConnection},
-		{name: "a harmless event", cell: uplink, play: func(*fakePlay) {}},
-		{name: "it moves a share", cell: uplink, play: func(p *fakePlay) { p.answers("n2", 1, 3*s) }, want: needlessMove},
-		{name: "the move delays a client", cell: uplink, play: func(p *fakePlay) { p.Attempts[170].Took = s; p.answers("n2", 1, 5*s) }, want: needlessMove},
-		{name: "light loss costs a connection", cell: lightLoss, play: func(p *fakePlay) { p.breaks(1, 9*s) }, want: brokenConnection},
-		{name: "a wrong check moves a share", cell: wrongCheck, play: func(p *fakePlay) { p.answers("n2", 1, 9*s) }},
-		{name: "it costs a connection", cell: wrongCheck, play: func(p *fakePlay) { p.breaks(1, 9*s) }, want: brokenConnection},
-		{name: "a refused command does", cell: badStandby, play: func(p *fakePlay) { p.Phases[2].Refusal = refusal; p.breaks(2, s) }, want: brokenConnection},
+		{name: "a reset after the grace", cell: longPause, play: func(p *recordBuilder) { p.failsOver(1, 6*s); p.breaks(1, 6*s) }},
+		{name: "a reset within it", cell: longPause, play: func(p *recordBuilder) { p.failsOver(1, 6*s); p.breaks(1, 3*s) }, want: brokenConnection},
+		{name: "a hiccup moves the role", cell: pause, play: func(p *recordBuilder) { p.answers("n2", 2, 0) }, want: needlessMove},
+		{name: "a switch reboots", cell: switchReboot, play: func(p *recordBuilder) { p.answers("", 1, 0); p.answers("n2", 2, s) }},
+		{name: "and costs a connection", cell: switchReboot, play: func(p *recordBuilder) { p.breaks(2, s) }, want: brokenConnection},
+		{name: "a harmless event", cell: uplink, play: func(*recordBuilder) {}},
+		{name: "it moves a share", cell: uplink, play: func(p *recordBuilder) { p.answers("n2", 1, 3*s) }, want: needlessMove},
+		{name: "the move delays a client", cell: uplink, play: func(p *recordBuilder) { p.Attempts[170].Took = s; p.answers("n2", 1, 5*s) }, want: needlessMove},
+		{name: "light loss costs a connection", cell: lightLoss, play: func(p *recordBuilder) { p.breaks(1, 9*s) }, want: brokenConnection},
+		{name: "a wrong check moves a share", cell: wrongCheck, play: func(p *recordBuilder) { p.answers("n2", 1, 9*s) }},
+		{name: "it costs a connection", cell: wrongCheck, play: func(p *recordBuilder) { p.breaks(1, 9*s) }, want: brokenConnection},
+		{name: "a refused command does", cell: badStandby, play: func(p *recordBuilder) { p.Phases[2].Refusal = refusal; p.breaks(2, s) }, want: brokenConnection},
 
-		{name: "out is refused for a faulty standby", cell: badStandby, play: func(p *fakePlay) { p.Phases[2].Refusal = refusal }},
-		{name: "out is accepted", cell: badStandby, play: func(p *fakePlay) { p.tellsOfOutage(2) }, want: unsafeCommand},
-		{name: "out moves the role", cell: goodStandby, play: func(p *fakePlay) { p.answers("n2", 2, 0); p.breaks(2, 0) }},
-		{name: "out is refused under healthy", cell: goodStandby, play: func(p *fakePlay) { p.Phases[2].Refusal = refusal }, want: needlessRefusal},
-		{name: "the status shows why", cell: goodStandby, play: func(p *fakePlay) { p.Phases[2].Refusal = refusal; p.says(1, "n1", degraded, 1) }},
+		{name: "out is refused for a faulty standby", cell: badStandby, play: func(p *recordBuilder) { p.Phases[2].Refusal = refusal }},
+		{name: "out is accepted", cell: badStandby, play: func(p *recordBuilder) { p.tellsOfOutage(2) }, want: unsafeCommand},
+		{name: "out moves the role", cell: goodStandby, play: func(p *recordBuilder) { p.answers("n2", 2, 0); p.breaks(2, 0) }},
+		{name: "out is refused under healthy", cell: goodStandby, play: func(p *recordBuilder) { p.Phases[2].Refusal = refusal }, want: needlessRefusal},
+		{name: "the status shows why", cell: goodStandby, play: func(p *recordBuilder) { p.Phases[2].Refusal = refusal; p.says(1, "n1", degraded, 1) }},
 
-		{name: "an outage under healthy", cell: allDie, play: func(p *fakePlay) { p.tellsOfOutage(1); p.says(1, "n1", healthy, 0) }, want: hiddenOutage},
-		{name: "--nagios only warns of it", cell: allDie, play: func(p *fakePlay) { p.tellsOfOutage(1); p.says(1, "n1", outage, 1) }, want: understatedOutage},
-		{name: "a release lacks --nagios", cell: allDie, play: func(p *fakePlay) { p.tellsOfOutage(1); p.says(1, "n1", outage, noNagios) }},
-		{name: "it does not page", cell: allDie, play: func(p *fakePlay) { p.tellsOfOutage(1); p.Hooks = nil }, want: noPage},
-		{name: "an outage that repeats pages", cell: allDieAgain, play: func(p *fakePlay) { failsThrice(p); p.runs(onWarning, 3, 5*s, true) }},
+		{name: "an outage under healthy", cell: allDie, play: func(p *recordBuilder) { p.tellsOfOutage(1); p.says(1, "n1", healthy, 0) }, want: hiddenOutage},
+		{name: "--nagios only warns of it", cell: allDie, play: func(p *recordBuilder) { p.tellsOfOutage(1); p.says(1, "n1", outage, 1) }, want: understatedOutage},
+		{name: "a release lacks --nagios", cell: allDie, play: func(p *recordBuilder) { p.tellsOfOutage(1); p.says(1, "n1", outage, noNagios) }},
+		{name: "it does not page", cell: allDie, play: func(p *recordBuilder) { p.tellsOfOutage(1); p.Hooks = nil }, want: noPage},
+		{name: "an outage that repeats pages", cell: allDieAgain, play: func(p *recordBuilder) { failsThrice(p); p.runs(onWarning, 3, 5*s, true) }},
 		{name: "it never does", cell: allDieAgain, play: failsThrice, want: noPage},
-		{name: "OUTAGE while all are served", cell: uplink, play: func(p *fakePlay) { p.says(1, "n1", outage, nagiosCritical) }, want: falseAlarm},
-		{name: "a node that is cut off says it", cell: longPause, play: func(p *fakePlay) { p.failsOver(1, 6*s); p.says(1, "n1", outage, nagiosCritical) }},
-		{name: "a lasting oddity warns", cell: uplink, play: func(p *fakePlay) { p.runs(onWarning, 1, 20*s, false) }},
-		{name: "it is critical", cell: uplink, play: func(p *fakePlay) { p.runs(onWarning, 1, 20*s, true) }, want: needlessPage},
-		{name: "a hiccup pages", cell: pause, play: func(p *fakePlay) { p.runs(onWarning, 2, 20*s, false) }, want: needlessPage},
-		{name: "a death runs no hook", cell: powerLoss, play: func(p *fakePlay) { p.failsOver(1, s) }, want: noFailHook},
+		{name: "OUTAGE while all are served", cell: uplink, play: func(p *recordBuilder) { p.says(1, "n1", outage, nagiosCritical) }, want: falseAlarm},
+		{name: "a node that is cut off says it", cell: longPause, play: func(p *recordBuilder) { p.failsOver(1, 6*s); p.says(1, "n1", outage, nagiosCritical) }},
+		{name: "a lasting oddity warns", cell: uplink, play: func(p *recordBuilder) { p.runs(onWarning, 1, 20*s, false) }},
+		{name: "it is critical", cell: uplink, play: func(p *recordBuilder) { p.runs(onWarning, 1, 20*s, true) }, want: needlessPage},
+		{name: "a hiccup pages", cell: pause, play: func(p *recordBuilder) { p.runs(onWarning, 2, 20*s, false) }, want: needlessPage},
+		{name: "a death runs no hook", cell: powerLoss, play: func(p *recordBuilder) { p.failsOver(1, s) }, want: noFailHook},
 
-		{name: "an agent panics", cell: uplink, play: func(p *fakePlay) { p.Error = "status 2"; p.Phases = p.Phases[:2] }, want: agentEnds},
+		{name: "an agent panics", cell: uplink, play: func(p *recordBuilder) { p.Error = "status 2"; p.Phases = p.Phases[:2] }, want: agentEnds},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			p := newFakePlay(t, c.cell)
+			p := newRecordBuilder(t, c.cell)
 			c.play(p)
 			findings := judge(p.cell, p.record)
 			isExcused := slices.ContainsFunc(findings, func(f finding) bool { return f.excuse != nil })
@@ -206,7 +206,7 @@ func TestTheJudge(t *testing.T) {
 
 func TestOutageLeavesOutTheWaitForAPageOnlyIfNoNodeMayServe(t *testing.T) {
 	for target, counts := range map[string]bool{"leader": true, "all": false} {
-		p := newFakePlay(t, "server-dead/multicast/http/2-nodes/local/busy/gateway/lasts/"+target+"/-/nothing")
+		p := newRecordBuilder(t, "server-dead/multicast/http/2-nodes/local/busy/gateway/lasts/"+target+"/-/nothing")
 		p.answers("", 1, 0)
 		before, last := p.outage(p.cell), &p.Phases[1]
 		p.Attempts = append(p.Attempts, attempt{At: last.To + 5*time.Second})

@@ -49,7 +49,7 @@ func (l *fakeLab) play(_ context.Context, c cell, bin string) (record, string, e
 	if seconds < 0 {
 		return record{}, "", errors.New("join fails")
 	}
-	p := newFakePlay(l.t, c.String())
+	p := newRecordBuilder(l.t, c.String())
 	p.failsOver(1, time.Duration(seconds)*time.Second)
 	if seconds == lagging {
 		p.Lag = time.Second
@@ -59,7 +59,7 @@ func (l *fakeLab) play(_ context.Context, c cell, bin string) (record, string, e
 
 // run loads the kept records first, as each command does.
 func (l *fakeLab) run(fresh bool) (report, error) {
-	cells := []cell{newFakePlay(l.t, deadServer).cell}
+	cells := []cell{newRecordBuilder(l.t, deadServer).cell}
 	var builds []*build
 	for _, name := range []string{"today", "release"} {
 		b := &build{name: name, bin: name, dir: filepath.Join(l.dir, name)}

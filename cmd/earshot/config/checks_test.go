@@ -17,8 +17,7 @@ func withCheck(check string) string {
 	return strings.Replace(cmdtest.SmallConfig, "eth1}", "eth1, check: "+check+"}", 1)
 }
 
-// Every key of a check arrives.
-func TestChecks(t *testing.T) {
+func TestEachKeyOfACheckIsLoaded(t *testing.T) {
 	cmdtest.ClearEnv(t)
 	for text, want := range map[string][]health.Spec{
 		`{http: "http://127.0.0.1/alive.html", expect: foobar3000, interval: 1s, timeout: 1s, fall: 2, rise: 2}`: {{

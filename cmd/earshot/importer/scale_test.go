@@ -67,15 +67,15 @@ func TestWorkGrowsLinearly(t *testing.T) {
 	}
 }
 
-func TestLimits(t *testing.T) {
+func TestOversizedConfigsAreCutOff(t *testing.T) {
 	doubling := "$V0=a\n"
 	for i := range 30 {
 		doubling += fmt.Sprintf("$V%d=${V%d}${V%[2]d}\n", i+1, i)
 	}
 	runCases(t, []importCase{
-		{name: "services", files: in(repeat(mostServices+9, director("3N", ""))), want: in("tcp/31000", "more than 1000 services"), not: in("tcp/31001")},
-		{name: "parameters that double", files: in(doubling + instance("$V30")), want: in("expand to more than 8 MiB")},
-		{name: "a long loop", files: in(instance("~SEQ(I, 2000000000) priority $I")), want: in("expand to more than 8 MiB")},
+		{name: "services", files: list(repeat(mostServices+9, director("3N", ""))), want: list("tcp/31000", "more than 1000 services"), not: list("tcp/31001")},
+		{name: "parameters that double", files: list(doubling + instance("$V30")), want: list("expand to more than 8 MiB")},
+		{name: "a long loop", files: list(instance("~SEQ(I, 2000000000) priority $I")), want: list("expand to more than 8 MiB")},
 	})
 }
 

@@ -53,25 +53,25 @@ func assertWarning(t *testing.T, when string, got []warning.Warning, want string
 }
 
 func TestOnlyAnIgnoredEditWarns(t *testing.T) {
-	tls, rename := ports("tcp/443", "tcp/80"), func(d *cluster.Definition) { d.Name = "shop" }
+	withHTTPS, rename := ports("tcp/443", "tcp/80"), func(d *cluster.Definition) { d.Name = "shop" }
 	for name, c := range map[string]struct {
 		entry cluster.Definition
 		st    *cluster.State
 		want  string
 	}{
 		"no change":                     {web(), stateWith(), ""},
-		"a command changed the cluster": {web(), stateWith(tls), ""},
+		"a command changed the cluster": {web(), stateWith(withHTTPS), ""},
 		"a command removed the service": {web(), &cluster.State{}, ""},
-		"both have the change":          {web(tls), stateWith(tls), ""},
+		"both have the change":          {web(withHTTPS), stateWith(withHTTPS), ""},
 		"the interface takes effect":    {web(func(d *cluster.Definition) { d.Interface = "eth2" }), stateWith(), ""},
 		"a key is left to the cluster":  {web(func(d *cluster.Definition) { d.QuorumLoss = "" }), stateWith(), ""},
-		"a port":                        {web(tls), stateWith(), "`earshot service set web ports=tcp/443,tcp/80`"},
+		"a port":                        {web(withHTTPS), stateWith(), "`earshot service set web ports=tcp/443,tcp/80`"},
 		"a check":                       {web(func(d *cluster.Definition) { d.Checks = d.Checks[:1] }), stateWith(), "web 'check=[{socket: tcp/80}]'`"},
 		"no grace":                      {web(func(d *cluster.Definition) { d.Grace = cluster.NoGrace }), stateWith(), "web grace=0s`"},
-		"beside a command's change":     {web(func(d *cluster.Definition) { d.Drain = time.Minute }), stateWith(tls), "web drain=1m0s`"},
+		"beside a command's change":     {web(func(d *cluster.Definition) { d.Drain = time.Minute }), stateWith(withHTTPS), "web drain=1m0s`"},
 		"a mode with its own MAC":       {web(func(d *cluster.Definition) { d.MACMode, d.MAC = "stealth", "02:00:c0:00:02:14" }), stateWith(), "web mac_mode=stealth`"},
 		"another name":                  {web(rename), stateWith(), "service shop of this node's config is ignored"},
-		"of a removed service":          {web(tls), &cluster.State{}, "service web of this node's config is ignored"},
+		"of a removed service":          {web(withHTTPS), &cluster.State{}, "service web of this node's config is ignored"},
 	} {
 		r := open("", web())
 		for range 2 { // a warning lasts
@@ -81,10 +81,10 @@ func TestOnlyAnIgnoredEditWarns(t *testing.T) {
 }
 
 func TestAnEditThatTheClusterHasTakenIsForgotten(t *testing.T) {
-	tls := ports("tcp/443")
-	r, file := open("", web()), []cluster.Definition{web(tls)}
+	withHTTPS := ports("tcp/443")
+	r, file := open("", web()), []cluster.Definition{web(withHTTPS)}
 	assertWarning(t, "edited", r.Ignored(file, stateWith()), "ports")
-	assertWarning(t, "applied", r.Ignored(file, stateWith(tls)), "")
+	assertWarning(t, "applied", r.Ignored(file, stateWith(withHTTPS)), "")
 	assertWarning(t, "changed by a command", r.Ignored(file, stateWith(ports("tcp/8080"))), "")
 }
 
