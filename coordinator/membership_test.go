@@ -12,7 +12,7 @@ import (
 	"earshot/raftstore/cluster"
 )
 
-// startWithSilentB starts node a, which leads, beside b, which is judged dead.
+// startWithSilentB starts node a, which leads, beside b, which never renews its lease. So b counts as dead after some seconds.
 func startWithSilentB(t *testing.T) (*coordinatorFixture, *coordtest.History) {
 	h := coordtest.NewHistory(t)
 	h.Join("a", 1)
@@ -31,7 +31,7 @@ func TestForgetIsRefusedUntilTheNodeIsDead(t *testing.T) {
 		require.ErrorIs(t, err, cluster.ErrAlive, "b does not count as dead yet")
 		require.Contains(t, api.HintFor(err), "stop its agent first")
 		_, err = f.server.Forget(t.Context(), api.ForgetRequest{Node: "c"})
-		require.ErrorIs(t, err, cluster.ErrUnknownNode, "forget nobody")
+		require.ErrorIs(t, err, cluster.ErrUnknownNode, "c is no member")
 		time.Sleep(5 * time.Second)
 		_, err = f.server.Forget(t.Context(), api.ForgetRequest{Node: "b"})
 		require.NoError(t, err)

@@ -28,9 +28,8 @@ const unitCapabilities = 1<<unix.CAP_NET_ADMIN | 1<<unix.CAP_NET_RAW | 1<<unix.C
 // of their unit get all that they need, serve both IP versions, and report no problem.
 func TestFirstStartLoadsItsModules(t *testing.T) {
 	l := guestLab(t, 2, map[string]lab.Service{"web": guestService(serviceAddr), "six": guestService(sixthAddr)})
-	if early, _ := filepath.Glob("/sys/module/nf*"); len(early) > 0 {
-		t.Fatalf("this must be the first test after the boot, but these modules are loaded: %s", early)
-	}
+	loaded, _ := filepath.Glob("/sys/module/nf*")
+	require.Empty(t, loaded, "this must be the first test after the boot")
 	bin := l.Nodes[0].Bin()
 	confined := withUnitCapabilities(t, bin)
 	for _, n := range l.Nodes {
@@ -41,16 +40,13 @@ func TestFirstStartLoadsItsModules(t *testing.T) {
 	awaitEqualShares(t, l.Nodes...)
 	first := l.Nodes[0]
 	process, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", first.Agent().Pid()))
-	if want := fmt.Sprintf("CapEff:\t%016x", uint64(unitCapabilities)); err != nil || !strings.Contains(string(process), want) {
-		t.Fatalf("want an agent with %s: %v\n%s", want, err, process)
-	}
+	require.NoError(t, err)
+	require.Contains(t, string(process), fmt.Sprintf("CapEff:\t%016x", uint64(unitCapabilities)))
 	assertServedBy(t, l, serviceAddr, l.Nodes...)
 	assertServedBy(t, l, sixthAddr, l.Nodes...)
 
 	// The check runs last, so that it has loaded no module for the agents.
-	if s := ask(t, first); len(s.Warnings) > 0 {
-		t.Errorf("the status warns: %q", s.Warnings)
-	}
+	assert.Empty(t, ask(t, first).Warnings)
 	c, code := runCheck(t, first)
 	if code != 0 || !c.says("ok", "reach every node (n1, n2)") {
 		t.Errorf("check: exit status %d: %+v", code, c.Findings)
@@ -157,7 +153,6 @@ func unloadModule(module string) error {
 func TestProgramsInALabCannotLoadTheBridgeFilter(t *testing.T) {
 	inGuest(t)
 	out, err := exec.Command("modprobe", "br_netfilter").CombinedOutput()
-	if _, missing := os.Stat("/sys/module/br_netfilter"); missing == nil || !strings.Contains(string(out), "install command") {
-		t.Errorf("modprobe: %v: %s", err, out)
-	}
+	assert.NoDirExists(t, "/sys/module/br_netfilter", "the module is loaded")
+	assert.Contains(t, string(out), "install command", "modprobe ends with %v", err)
 }

@@ -178,23 +178,23 @@ func TestFTPSessionsSurviveOut(t *testing.T) {
 	onLeaving := 0
 	for i := range 24 {
 		s, err := loginFTP(l.Clients[0], i)
-		if err == nil {
-			sessions[s], err = s.fetch()
-		}
+		require.NoError(t, err)
+		sessions[s], err = s.fetch()
 		require.NoError(t, err)
 		if sessions[s] == leaves.Name {
 			onLeaving++
 		}
 	}
 	require.NotZero(t, onLeaving, "%s has no session", leaves.Name)
-	defer shortSessions(t, l.Clients[0])()
+	stopShortSessions := shortSessions(t, l.Clients[0])
+	defer stopShortSessions()
 
 	command(t, stays, "out", leaves.Name)
 	shareBecomes(t, stays, leaves.Name, func(own int) bool { return own <= onLeaving })
 	for s, before := range sessions {
-		if node, err := s.fetch(); err != nil || node != before {
-			t.Errorf("a session of %s after out: %q, %v", before, node, err)
-		}
+		node, err := s.fetch()
+		assert.NoError(t, err, "a session of %s after out", before)
+		assert.Equal(t, before, node, "the node of a session after out")
 		s.control.Close()
 	}
 	t.Log(command(t, stays, "out", leaves.Name, "--wait"))

@@ -11,8 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// TestDecisionsReadNoClock: every node that applies the same log, or plans from the same
-// state, has to come to the same result.
+// All nodes must get the same result from the same log or state. So these packages use no clock and no random numbers.
 func TestDecisionsReadNoClock(t *testing.T) {
 	clock := regexp.MustCompile(`\btime\.(Now|Since|Until|After|NewTimer|NewTicker)\b|\brand\.`)
 	for _, folder := range []string{"hashmode", "raftstore/cluster", "coordinator/plan"} {

@@ -32,11 +32,11 @@ func TestAClaimOpensOnlyServicesThatSurviveS8(t *testing.T) {
 	n, h, _ := mixedSite(t)
 	h.Join("b", 1)
 	h.Pin("0-3", "b")
-	assert.Equal(t, "0-3", applyClaim(t, n, "web").Own.String(), "the peer's buckets with survive")
-	assert.Equal(t, "", applyClaim(t, n, "db").Heard().String(), "its own with fence")
-	assert.Equal(t, 1, len(n.shared.vipInterfaces.known()), "interfaces found")
+	assert.Equal(t, "0-3", applyClaim(t, n, "web").Own.String(), "with survive, the claim opens the peer's buckets")
+	assert.Equal(t, "", applyClaim(t, n, "db").Heard().String(), "with fence, the claim opens no bucket")
+	assert.Equal(t, 1, len(n.shared.vipInterfaces.known()), "the interfaces that the claim has looked up")
 	h.Change("web", func(d *cluster.Definition) { d.Nodes = []string{"b"} })
-	assert.Equal(t, "", applyClaim(t, n, "web").Own.String(), "a service of the peer alone")
+	assert.Equal(t, "", applyClaim(t, n, "web").Own.String(), "a service that only the peer may serve")
 }
 
 func TestAClaimOpensNoBarredDatabaseO8(t *testing.T) {
@@ -69,14 +69,14 @@ func TestAClaimantSendsNoLocalClientToItsPeer(t *testing.T) {
 func TestAClaimKeepsGracesG6(t *testing.T) {
 	n, h, _ := mixedSite(t)
 	h.Join("b", 1)
-	assert.Equal(t, "", applyClaim(t, n, "web").Spared.String(), "spared without a grace")
+	assert.Equal(t, "", applyClaim(t, n, "web").Spared.String(), "without a grace, the claim spares no connection")
 	for _, name := range h.State.ServiceNames() {
 		h.Change(name, func(d *cluster.Definition) { d.Grace = time.Second })
 	}
-	assert.Equal(t, "0-3", applyClaim(t, n, "db").Fenced.String(), "its own connections with fence")
-	assert.Equal(t, "0-3", applyClaim(t, n, "web").Spared.String(), "spared in the grace")
+	assert.Equal(t, "0-3", applyClaim(t, n, "db").Fenced.String(), "with fence, the node keeps its own connections in the grace")
+	assert.Equal(t, "0-3", applyClaim(t, n, "web").Spared.String(), "in the grace, the claim spares the peer's connections")
 	n.applier.graces.ended = map[string][]string{"web": {"b"}}
-	assert.Equal(t, "", applyClaim(t, n, "web").Spared.String(), "spared after it")
+	assert.Equal(t, "", applyClaim(t, n, "web").Spared.String(), "after the grace, the claim spares no connection")
 
 	for name, c := range map[string]struct{ guard, noQueue, accepts bool }{
 		"without a guard": {accepts: true},

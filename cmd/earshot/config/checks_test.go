@@ -1,12 +1,12 @@
 package config
 
 import (
-	"reflect"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"earshot/cmd/earshot/cmdtest"
 	"earshot/coordinator/health"
@@ -41,13 +41,8 @@ func TestEachKeyOfACheckIsLoaded(t *testing.T) {
 		`{process: nginx}`:                            {{Kind: "process", Target: "nginx"}},
 	} {
 		got, err := Load(cmdtest.WriteConfig(t, withCheck(text)))
-		if err != nil {
-			t.Errorf("%s: %v", text, err)
-			continue
-		}
-		if !reflect.DeepEqual(got.Checks["web"], want) {
-			t.Errorf("%s:\ngot  %+v\nwant %+v", text, got.Checks["web"], want)
-		}
+		require.NoError(t, err, text)
+		assert.Equal(t, want, got.Checks["web"], text)
 	}
 }
 
@@ -68,12 +63,14 @@ func TestFallbackCheck(t *testing.T) {
 	cmdtest.ClearEnv(t)
 	file := cmdtest.WriteConfig(t, withCheck(`{http: "http://127.0.0.1/"}, fallback_check: {tcp: "127.0.0.1:80"}`))
 	check := map[string][]health.Spec{"web": {{Kind: "http", Target: "http://127.0.0.1/"}}}
-	for _, want := range []string{"127.0.0.1:80", "127.0.0.1:8080"} {
-		got, err := Load(file)
-		lighter := map[string][]health.Spec{"web": {{Kind: "tcp", Target: want}}}
-		if err != nil || !reflect.DeepEqual(got.Checks, check) || !reflect.DeepEqual(got.FallbackChecks, lighter) {
-			t.Errorf("%+v, %+v, %v", got.Checks, got.FallbackChecks, err)
-		}
-		t.Setenv("EARSHOT_SERVICES_WEB_FALLBACK_CHECK", `{tcp: "127.0.0.1:8080"}`)
-	}
+	got, err := Load(file)
+	require.NoError(t, err)
+	assert.Equal(t, check, got.Checks)
+	assert.Equal(t, map[string][]health.Spec{"web": {{Kind: "tcp", Target: "127.0.0.1:80"}}}, got.FallbackChecks)
+
+	t.Setenv("EARSHOT_SERVICES_WEB_FALLBACK_CHECK", `{tcp: "127.0.0.1:8080"}`)
+	got, err = Load(file)
+	require.NoError(t, err)
+	assert.Equal(t, check, got.Checks)
+	assert.Equal(t, map[string][]health.Spec{"web": {{Kind: "tcp", Target: "127.0.0.1:8080"}}}, got.FallbackChecks)
 }

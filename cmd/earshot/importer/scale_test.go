@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"earshot/internal/devtools/testenv"
@@ -50,9 +51,9 @@ func allocated(t *testing.T, text string) uint64 {
 	runtime.ReadMemStats(&before)
 	config, refused, err := Import([]File{{"f", text}}, "")
 	runtime.ReadMemStats(&after)
-	if config == "" || len(refused) > 0 || err != nil {
-		t.Fatalf("%v, %v", refused, err)
-	}
+	require.NoError(t, err)
+	require.Empty(t, refused)
+	require.NotEmpty(t, config)
 	return after.TotalAlloc - before.TotalAlloc
 }
 
@@ -60,9 +61,9 @@ func TestWorkGrowsLinearly(t *testing.T) {
 	testenv.Slow(t)
 	for name, config := range large() {
 		t.Run(name, func(t *testing.T) {
-			if few, all := allocated(t, config(largeSize/10)), allocated(t, config(largeSize)); all > 20*few {
-				t.Errorf("ten times the input allocates %d times as much", all/few)
-			}
+			forATenth := allocated(t, config(largeSize/10))
+			forAll := allocated(t, config(largeSize))
+			assert.LessOrEqual(t, forAll, 20*forATenth, "the bytes allocated for ten times the input")
 		})
 	}
 }

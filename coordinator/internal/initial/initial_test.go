@@ -56,26 +56,26 @@ func TestOnlyAnIgnoredEditWarns(t *testing.T) {
 	withHTTPS, rename := ports("tcp/443", "tcp/80"), func(d *cluster.Definition) { d.Name = "shop" }
 	for name, c := range map[string]struct {
 		entry cluster.Definition
-		st    *cluster.State
+		state *cluster.State
 		want  string
 	}{
-		"no change":                     {web(), stateWith(), ""},
-		"a command changed the cluster": {web(), stateWith(withHTTPS), ""},
-		"a command removed the service": {web(), &cluster.State{}, ""},
-		"both have the change":          {web(withHTTPS), stateWith(withHTTPS), ""},
-		"the interface takes effect":    {web(func(d *cluster.Definition) { d.Interface = "eth2" }), stateWith(), ""},
-		"a key is left to the cluster":  {web(func(d *cluster.Definition) { d.QuorumLoss = "" }), stateWith(), ""},
-		"a port":                        {web(withHTTPS), stateWith(), "`earshot service set web ports=tcp/443,tcp/80`"},
-		"a check":                       {web(func(d *cluster.Definition) { d.Checks = d.Checks[:1] }), stateWith(), "web 'check=[{socket: tcp/80}]'`"},
-		"no grace":                      {web(func(d *cluster.Definition) { d.Grace = cluster.NoGrace }), stateWith(), "web grace=0s`"},
-		"beside a command's change":     {web(func(d *cluster.Definition) { d.Drain = time.Minute }), stateWith(withHTTPS), "web drain=1m0s`"},
-		"a mode with its own MAC":       {web(func(d *cluster.Definition) { d.MACMode, d.MAC = "stealth", "02:00:c0:00:02:14" }), stateWith(), "web mac_mode=stealth`"},
-		"another name":                  {web(rename), stateWith(), "service shop of this node's config is ignored"},
-		"of a removed service":          {web(withHTTPS), &cluster.State{}, "service web of this node's config is ignored"},
+		"no change":                     {entry: web(), state: stateWith()},
+		"a command changed the cluster": {entry: web(), state: stateWith(withHTTPS)},
+		"a command removed the service": {entry: web(), state: &cluster.State{}},
+		"both have the change":          {entry: web(withHTTPS), state: stateWith(withHTTPS)},
+		"the interface takes effect":    {entry: web(func(d *cluster.Definition) { d.Interface = "eth2" }), state: stateWith()},
+		"a key is left to the cluster":  {entry: web(func(d *cluster.Definition) { d.QuorumLoss = "" }), state: stateWith()},
+		"a port":                        {entry: web(withHTTPS), state: stateWith(), want: "`earshot service set web ports=tcp/443,tcp/80`"},
+		"a check":                       {entry: web(func(d *cluster.Definition) { d.Checks = d.Checks[:1] }), state: stateWith(), want: "web 'check=[{socket: tcp/80}]'`"},
+		"no grace":                      {entry: web(func(d *cluster.Definition) { d.Grace = cluster.NoGrace }), state: stateWith(), want: "web grace=0s`"},
+		"beside a command's change":     {entry: web(func(d *cluster.Definition) { d.Drain = time.Minute }), state: stateWith(withHTTPS), want: "web drain=1m0s`"},
+		"a mode with its own MAC":       {entry: web(func(d *cluster.Definition) { d.MACMode, d.MAC = "stealth", "02:00:c0:00:02:14" }), state: stateWith(), want: "web mac_mode=stealth`"},
+		"another name":                  {entry: web(rename), state: stateWith(), want: "service shop of this node's config is ignored"},
+		"of a removed service":          {entry: web(withHTTPS), state: &cluster.State{}, want: "service web of this node's config is ignored"},
 	} {
 		r := open("", web())
 		for range 2 { // a warning lasts
-			assertWarning(t, name, r.Ignored([]cluster.Definition{c.entry}, c.st), c.want)
+			assertWarning(t, name, r.Ignored([]cluster.Definition{c.entry}, c.state), c.want)
 		}
 	}
 }
@@ -105,15 +105,12 @@ func TestTheRecordOutlastsARestart(t *testing.T) {
 	assertWarning(t, "a damaged record", start(web(ports("tcp/443"))), "")
 	assertWarning(t, "the entry is deleted", start(), "")
 	left, _ := os.ReadDir(dir)
-	if len(left) > 0 {
-		t.Errorf("the data directory keeps %v", left)
-	}
+	assert.Empty(t, left, "files in the data directory")
 }
 
 func TestANoteShowsAnEditFromBeforeTheRecord(t *testing.T) {
 	entries := []cluster.Definition{web(ports("tcp/443", "tcp/80"))}
 	testenv.Contains(t, Note("n1", entries, stateWith(), "web"), "of n1 has other values for ports,")
-	if note := Note("n1", []cluster.Definition{web()}, stateWith(), "web") + Note("n1", entries, stateWith(), "dns"); note != "" {
-		t.Errorf("without a difference, the note is %q", note)
-	}
+	assert.Empty(t, Note("n1", []cluster.Definition{web()}, stateWith(), "web"), "without a difference")
+	assert.Empty(t, Note("n1", entries, stateWith(), "dns"), "for another service")
 }
