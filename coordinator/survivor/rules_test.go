@@ -1,7 +1,10 @@
 package survivor
 
 import (
+	"fmt"
 	"maps"
+	"path/filepath"
+	"runtime"
 	"slices"
 	"time"
 
@@ -39,20 +42,32 @@ func (a *fakeAgent) timesOf(text string) (times []time.Duration) {
 	return times
 }
 
+// ruleHint is the message of an action. It names the line that has made the action, which runs later and elsewhere.
+func ruleHint(event string) string {
+	for depth := 1; ; depth++ {
+		_, path, line, _ := runtime.Caller(depth)
+		if file := filepath.Base(path); file != "rules_test.go" {
+			return fmt.Sprintf("%s:%d: the times of %q follow from a rule, so -update cannot mend this", file, line, event)
+		}
+	}
+}
+
 // assertAt asserts that an event has happened at these times, and at no others.
 func assertAt(text string, times ...time.Duration) action {
-	return func(a *fakeAgent) { assert.Equal(a.t, times, a.timesOf(text), "the times of %q", text) }
+	hint := ruleHint(text)
+	return func(a *fakeAgent) { assert.Equal(a.t, fmt.Sprint(times), fmt.Sprint(a.timesOf(text)), hint) }
 }
 
 // assertEvery asserts the times of an event within a span.
 func assertEvery(text string, period, from, until time.Duration) action {
+	hint := ruleHint(text)
 	return func(a *fakeAgent) {
 		var want []time.Duration
 		for at := from; at <= until; at += period {
 			want = append(want, at)
 		}
 		got := slices.DeleteFunc(a.timesOf(text), func(at time.Duration) bool { return at < from || at > until })
-		assert.Equal(a.t, want, got, "the times of %q", text)
+		assert.Equal(a.t, fmt.Sprint(want), fmt.Sprint(got), hint)
 	}
 }
 
