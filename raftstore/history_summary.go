@@ -183,22 +183,17 @@ func (s *Store) requestedHistory(w http.ResponseWriter, r *http.Request) (own hi
 }
 
 // fetchHistory asks the node at an address for its summary and its state.
-func (s *Store) fetchHistory(ctx context.Context, address string) (history, error) {
-	h, err := s.fetchWithState(ctx, address)
-	if err != nil {
-		return h, err
-	}
-	h.Name = cmp.Or(h.Name, nameOf(h.state, h.ServerID))
-	return h, nil
-}
-
-func (s *Store) fetchWithState(ctx context.Context, address string) (h history, err error) {
+func (s *Store) fetchHistory(ctx context.Context, address string) (h history, err error) {
 	err = s.post(ctx, address, pathLog, logRequest{WithState: true}, &h.summary)
 	if err != nil {
 		return h, err
 	}
 	h.state, err = cluster.DecodeState(h.State)
-	return h, err
+	if err != nil {
+		return h, err
+	}
+	h.Name = cmp.Or(h.Name, nameOf(h.state, h.ServerID))
+	return h, nil
 }
 
 // lacks reports whether a peer has committed something that is not in this node's log.

@@ -92,10 +92,11 @@ func (r *environment) activeEarshot(ctx context.Context, add func(string, figure
 	}
 	add("Earshot, earshot out: ms", 300, waits)
 	late, err := r.splitOften(ctx, s, c.Lab)
-	if err == nil {
-		add("Earshot, partition: requests that the old node serves", 0, late)
+	if err != nil {
+		return err
 	}
-	return err
+	add("Earshot, partition: requests that the old node serves", 0, late)
+	return nil
 }
 
 // splitOften cuts the active node off from the others, and counts what it serves after the next one has begun to.

@@ -48,13 +48,16 @@ type answers struct {
 	Answered int
 }
 
-func playAsk([]string) int {
+func runAskTask() error {
 	var o askTask
-	err := json.NewDecoder(os.Stdin).Decode(&o)
-	if err == nil {
-		err = json.NewEncoder(os.Stdout).Encode(o.run())
+	if err := json.NewDecoder(os.Stdin).Decode(&o); err != nil {
+		return err
 	}
-	if err != nil {
+	return json.NewEncoder(os.Stdout).Encode(o.run())
+}
+
+func playAsk([]string) int {
+	if err := runAskTask(); err != nil {
 		fmt.Fprintln(os.Stderr, err)
 		return 1
 	}

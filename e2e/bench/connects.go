@@ -121,10 +121,10 @@ func (r *environment) feelOften(ctx context.Context, f *feeling, s failoverSite,
 			return err
 		}
 		n, _, err := s.chooseNode(ctx, leader(run))
-		if err == nil {
-			err = f.powerLoss(ctx, s, n)
-		}
 		if err != nil {
+			return fmt.Errorf("run %d: %w", run+1, err)
+		}
+		if err := f.powerLoss(ctx, s, n); err != nil {
 			return fmt.Errorf("run %d: %w", run+1, err)
 		}
 		fmt.Fprintf(r.log, "bench: %s, run %d: the longest connect took %.0f ms\n", f.name, run+1, f.longest[run])

@@ -82,10 +82,10 @@ func (r *environment) cutOffOften(ctx context.Context, s failoverSite, l *lab.La
 	defer p.close()
 	for i := range r.runs {
 		n, clients, err := chooseVictim(ctx, s, p, i%2 == 0)
-		if err == nil {
-			err = l.CutOffClients(n)
-		}
 		if err != nil {
+			return nil, err
+		}
+		if err := l.CutOffClients(n); err != nil {
 			return nil, err
 		}
 		outage, err := p.allAnswered(ctx, clients, time.Now())

@@ -131,10 +131,10 @@ func (r *environment) onDisks(ctx context.Context, count int, faulty bool, measu
 		return err
 	}
 	s, err := startSite(ctx, c)
-	if err == nil {
-		err = s.settle(ctx)
-	}
 	if err != nil {
+		return err
+	}
+	if err := s.settle(ctx); err != nil {
 		return err
 	}
 	return measure(s, all)

@@ -59,11 +59,11 @@ func (s entrySite) chooseNode(ctx context.Context, leader bool) (*lab.Node, []ne
 		return n, clients, err
 	}
 	n, _, err := s.webSite.chooseNode(ctx, leader)
-	if err == nil {
-		_, err = n.Command("move", service, "0", n.Name)
+	if err != nil {
+		return nil, nil, err
 	}
-	if err == nil {
-		err = fmt.Errorf("%s is not yet the entry", n.Name)
+	if _, err := n.Command("move", service, "0", n.Name); err != nil {
+		return nil, nil, err
 	}
-	return nil, nil, err
+	return nil, nil, fmt.Errorf("%s is not yet the entry", n.Name)
 }

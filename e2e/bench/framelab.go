@@ -84,19 +84,24 @@ func (w *frameWay) close() {
 	w.node.Close()
 }
 
+// connect gives the node of a way its cable, its addresses and its rules.
+func (f *frameLab) connect(ctx context.Context, w *frameWay, cable string) error {
+	nodeMAC := frameMAC(1)
+	if err := f.senders.Do(func() error { return frameCable(cable, w.node, nodeMAC[:]) }); err != nil {
+		return err
+	}
+	if err := w.node.Do(func() error { return errors.Join(frameAddresses(), countAtInput()) }); err != nil {
+		return err
+	}
+	return w.rules(ctx, w.node)
+}
+
 // add builds the node of a way, and checks that it separates own from foreign frames.
 func (f *frameLab) add(ctx context.Context, w *frameWay, cable string) (err error) {
 	if w.node, err = lab.NewNamespace(w.name); err != nil {
 		return err
 	}
-	nodeMAC := frameMAC(1)
-	if err = f.senders.Do(func() error { return frameCable(cable, w.node, nodeMAC[:]) }); err == nil {
-		err = w.node.Do(func() error { return errors.Join(frameAddresses(), countAtInput()) })
-	}
-	if err == nil {
-		err = w.rules(ctx, w.node)
-	}
-	if err != nil {
+	if err := f.connect(ctx, w, cable); err != nil {
 		w.close()
 		return err
 	}

@@ -42,10 +42,10 @@ func measureFrames(ctx context.Context, r *environment) (t table, err error) {
 	}
 	defer func() { err = errors.Join(err, f.close()) }()
 	realtime, err := f.measure(ctx)
-	if err == nil {
-		err = f.checkAll()
-	}
 	if err != nil {
+		return table{}, err
+	}
+	if err := f.checkAll(); err != nil {
 		return table{}, err
 	}
 	if !realtime {

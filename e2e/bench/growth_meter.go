@@ -97,16 +97,7 @@ func (c *meteredCluster) steady(ctx context.Context, check func(api.Status) erro
 	began := time.Now()
 	since, epoch := began, uint64(0)
 	for {
-		err := c.look(ctx)
-		if err == nil {
-			err = check(c.status)
-		}
-		if err == nil && len(c.status.Services) != c.shape.services {
-			err = errors.New("not all services are there")
-		}
-		if err == nil && c.status.Cluster.Epoch != epoch {
-			err = errors.New("the epoch still changes")
-		}
+		err := c.checkSteady(ctx, check, epoch)
 		epoch = c.status.Cluster.Epoch
 		switch {
 		case err == nil && time.Since(since) >= steadyFor:
@@ -118,6 +109,23 @@ func (c *meteredCluster) steady(ctx context.Context, check func(api.Status) erro
 			since = time.Now()
 		}
 	}
+}
+
+// checkSteady reads the status, and fails unless it passes the check, has all services and still has this epoch.
+func (c *meteredCluster) checkSteady(ctx context.Context, check func(api.Status) error, epoch uint64) error {
+	if err := c.look(ctx); err != nil {
+		return err
+	}
+	if err := check(c.status); err != nil {
+		return err
+	}
+	if len(c.status.Services) != c.shape.services {
+		return errors.New("not all services are there")
+	}
+	if c.status.Cluster.Epoch != epoch {
+		return errors.New("the epoch still changes")
+	}
+	return nil
 }
 
 // cpuOf measures the CPU time that a change takes above the idle use.
@@ -193,12 +201,13 @@ type clocks struct {
 
 func (c *meteredCluster) clocksAround(do func() error) (before, after clocks, err error) {
 	before, err = c.readClocks()
-	if err == nil {
-		err = do()
+	if err != nil {
+		return before, after, err
 	}
-	if err == nil {
-		after, err = c.readClocks()
+	if err := do(); err != nil {
+		return before, after, err
 	}
+	after, err = c.readClocks()
 	return before, after, err
 }
 

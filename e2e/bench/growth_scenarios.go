@@ -88,10 +88,10 @@ func (c *meteredCluster) failover(ctx context.Context) (cost, error) {
 func (c *meteredCluster) join(ctx context.Context) (cost, error) {
 	return c.cpuOf(ctx, func() error {
 		n, err := c.AddNode()
-		if err == nil {
-			err = c.boot(n)
-		}
 		if err != nil {
+			return err
+		}
+		if err := c.boot(n); err != nil {
 			return err
 		}
 		return c.settle(ctx)

@@ -148,10 +148,11 @@ func translate(ctx context.Context, n *lab.Namespace, device string, address net
 func (w *frameWay) sent() (n uint64, err error) {
 	err = w.node.Do(func() error {
 		link, err := netlink.LinkByName(frameDevice)
-		if err == nil {
-			n = link.Attrs().Statistics.TxPackets
+		if err != nil {
+			return err
 		}
-		return err
+		n = link.Attrs().Statistics.TxPackets
+		return nil
 	})
 	return n, err
 }

@@ -17,12 +17,17 @@ import (
 )
 
 func main() {
-	command, err := goTest(os.Args[1:])
-	if err == nil {
-		err = execute(command)
-	}
-	fmt.Fprintln(os.Stderr, "picktests:", err)
+	fmt.Fprintln(os.Stderr, "picktests:", run(os.Args[1:]))
 	os.Exit(1)
+}
+
+// run returns only if it fails, because go test replaces this process.
+func run(args []string) error {
+	command, err := goTest(args)
+	if err != nil {
+		return err
+	}
+	return execute(command)
 }
 
 // goTest returns the command that runs the picked tests.
