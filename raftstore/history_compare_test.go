@@ -26,8 +26,9 @@ type compareFixture struct {
 	*loneVoter
 	fakeCoordinator
 	peer        history
-	failures    map[int]error // by the number of the request, from 1
-	before      func()        // each answer
+	rawState    json.RawMessage // if set, the peer sends it instead of its state
+	failures    map[int]error   // by the number of the request, from 1
+	before      func()          // each answer
 	requests    []string
 	told        compareRequest
 	reconnected bool    // the idle connections were closed before the first request
@@ -105,6 +106,9 @@ func (f *compareFixture) RoundTrip(q *http.Request) (*http.Response, error) {
 		err = jsonhttp.ReadRequest(w, q, &f.told)
 	default:
 		f.peer.State, err = f.peer.state.Encode()
+		if f.rawState != nil {
+			f.peer.State = f.rawState
+		}
 		answer = f.peer.summary
 	}
 	jsonhttp.Respond(w, http.StatusOK, answer)

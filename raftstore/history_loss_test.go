@@ -297,6 +297,15 @@ func TestEachLossIsNotedOnceP41(t *testing.T) {
 	})
 }
 
+func TestALossThatCannotBeStoredIsRefusedP41(t *testing.T) {
+	inComparison(t, "by the winner", nil, func(f *compareFixture) {
+		d, _ := f.revert(0, "")
+		f.disk.db = &writeLosingDisk{revertedDisk: d, failsIn: 1}
+		assert.Equal(f.t, http.StatusConflict, f.serve(pathGone, goneRequest{Loss: &Loss{Changes: []string{"x"}}}))
+		assert.Empty(f.t, f.Losses())
+	})
+}
+
 func TestLastOperatorCommandIdentifiesALogP41(t *testing.T) {
 	noOp := cluster.Command{NoOp: &cluster.NoOp{}}
 	logOf := func(commands ...cluster.Command) *raft.InmemStore {

@@ -2,6 +2,7 @@ package raftstore
 
 import (
 	"cmp"
+	"encoding/json"
 	"errors"
 	"net/http"
 	"testing"
@@ -122,6 +123,11 @@ func TestHowAHistoryIsFetchedP39(t *testing.T) {
 		f.serve(pathLog, logRequest{WithState: true})
 		assert.NotNil(f.t, f.served.State, "a state")
 		assert.Equal(f.t, uint64(3), f.served.ServersIndex, "the entry of its servers")
+	})
+	inComparison(t, "a state that cannot be decoded", nil, func(f *compareFixture) {
+		f.peer.Name, f.rawState = "", json.RawMessage(`{"version":999}`)
+		_, err := f.fetchHistory(f.t.Context(), "b")
+		assert.ErrorIs(f.t, err, cluster.ErrVersion)
 	})
 	inComparison(t, "0.5.0 tells no name", nil, func(f *compareFixture) {
 		f.peer.Name = ""

@@ -1,6 +1,7 @@
 package lease
 
 import (
+	"errors"
 	"testing"
 	"time"
 
@@ -77,6 +78,23 @@ func TestUnderWhichRestartLeaseAnAgentEndsP33(t *testing.T) {
 			assert.Equal(t, c.restarts, r.Process-process, "process")
 		})
 	}
+}
+
+// refusingKernel takes no lease.
+type refusingKernel struct{ noKernel }
+
+func (refusingKernel) Lease(time.Time) error { return errors.ErrUnsupported }
+
+// The leader has granted the restart lease, and would wait for its end.
+func TestARestartLeaseThatTheKernelRefusesIsEnded(t *testing.T) {
+	withHolder(t, "the agent ends", func(t *testing.T, f *holderFixture) {
+		process := f.Process.Load()
+		f.Holder.kernel = refusingKernel{}
+		f.leaderReplies(leaderReply{})
+		assert.ErrorIs(t, f.TakeRestartLease(t.Context()), errors.ErrUnsupported)
+		assert.False(t, f.lastRequest().Restarting, "the last request tells of a restart")
+		assert.Equal(t, process+1, f.lastRequest().Process, "a new process number ends the restart")
+	})
 }
 
 // The leader would commit one, and wait for its end.
