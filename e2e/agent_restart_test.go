@@ -208,7 +208,8 @@ func TestAgentWaitsForItsKeyFile(t *testing.T) {
 	n := l.Nodes[0]
 	require.NoError(t, os.Rename(n.Path("key"), n.Path("aside")))
 	require.NoError(t, n.Start())
-	statusSays(t, n, "no agent at the socket", "it cannot start yet: ", "no such file or directory", "hint: ") // the agent waits for its key
+	// The agent waits for its key.
+	statusSays(t, n, "no agent at the socket", "it cannot start yet: ", "no such file or directory", "hint: ")
 	if !strings.Contains(n.Log(), "cannot start yet") {
 		t.Errorf("the log does not say so:\n%s", n.Log())
 	}

@@ -20,7 +20,8 @@ func TestStatusExplainsWhyThereIsNoLeader(t *testing.T) {
 		n.Config.RestartLease = "5m"
 	}
 	require.NoError(t, errors.Join(n1.Start(), n2.Start()))
-	statusSays(t, n1, "UNKNOWN since", "waits for 192.168.56.13:7440 to form the first cluster: connection refused", "next: start its agent") // a node of the first start is missing
+	// A node of the first start is missing.
+	statusSays(t, n1, "UNKNOWN since", "waits for 192.168.56.13:7440 to form the first cluster: connection refused", "next: start its agent")
 	require.NoError(t, n3.Start())
 	whole(t, l, formLimit)
 
@@ -37,7 +38,8 @@ func TestStatusExplainsWhyThereIsNoLeader(t *testing.T) {
 	})
 
 	require.NoError(t, errors.Join(n3.Stop(), n3.Firewall(22, 80), n3.Start()))
-	statusSays(t, n3, "UNKNOWN since", "cannot reach this node", "next: open TCP port 7440 on this machine") // its own firewall closes the port
+	// Its own firewall closes the port.
+	statusSays(t, n3, "UNKNOWN since", "cannot reach this node", "next: open TCP port 7440 on this machine")
 	for n, words := range map[*lab.Node]string{n1: "cannot reach n3 at 192.168.56.13:7440: no answer", n3: "cannot reach this node: no answer"} {
 		r, err := n.Run("check", "--config", n.ConfigFile())
 		if err != nil || r.Code != failed || !strings.Contains(r.Stdout, words) {
@@ -53,7 +55,8 @@ func TestStatusExplainsWhyThereIsNoLeader(t *testing.T) {
 	require.NoError(t, err)
 	same.Config.Node = "n2"
 	require.NoError(t, same.Start())
-	statusSays(t, same, "does not let this node in", "a node with this name is already in the cluster: n2", "next: give one of the two another name") // another node has its name
+	// Another node has its name.
+	statusSays(t, same, "does not let this node in", "a node with this name is already in the cluster: n2", "next: give one of the two another name")
 	require.NoError(t, same.Kill())
 }
 
@@ -65,7 +68,8 @@ func TestStatusExplainsARenamedOrForgottenNode(t *testing.T) {
 	require.NoError(t, errors.Join(n3.Kill(), n3.Wipe()))
 	n3.Config.Node = "web3"
 	require.NoError(t, n3.Start())
-	statusSays(t, n3, "does not let this node in", "another node of the cluster has this address: n3", "earshot forget NODE") // a dead node has its address
+	// A dead node has its address.
+	statusSays(t, n3, "does not let this node in", "another node of the cluster has this address: n3", "earshot forget NODE")
 	dead := func(name string) {
 		t.Helper()
 		becomes(t, moveLimit, n1, "death of "+name, func(s status) error {
@@ -89,7 +93,8 @@ func TestStatusExplainsARenamedOrForgottenNode(t *testing.T) {
 	dead("web3")
 	command(t, n1, "forget", "web3")
 	endsSaying(t, n3, "forgotten")
-	statusSays(t, n3, "no agent at the socket", "it has ended: the cluster has forgotten", "empty data_dir") // it was forgotten
+	// It was forgotten.
+	statusSays(t, n3, "no agent at the socket", "it has ended: the cluster has forgotten", "empty data_dir")
 }
 
 // Whoever lost the majority learns which nodes are missing.
@@ -98,6 +103,7 @@ func TestALostMajorityIsNamed(t *testing.T) {
 	l := threeNodes(t)
 	n1, n2, n3 := l.Nodes[0], l.Nodes[1], l.Nodes[2]
 	require.NoError(t, errors.Join(n2.Kill(), n3.Kill()))
-	says(t, n1, "the majority is gone", "OUTAGE since", "n2 and n3 are unreachable",
+	// The majority is gone.
+	statusSays(t, n1, "OUTAGE since", "n2 and n3 are unreachable",
 		"connection refused 192.168.56.12:7440", "connection refused 192.168.56.13:7440", "earshot recover")
 }

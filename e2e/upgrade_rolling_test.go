@@ -174,7 +174,8 @@ func TestTheFirstReleaseWaitsForANodeThatMayOnlyJoin(t *testing.T) {
 	}
 	first.Config.Form = false
 	require.NoError(t, l.StartAll())
-	statusSays(t, first, "its version is older, and waits until "+first.Address()+" creates the cluster", "next: upgrade", "set `form: true` on n1") // nobody creates the cluster
+	// Nobody creates the cluster.
+	statusSays(t, first, "its version is older, and waits until "+first.Address()+" creates the cluster", "next: upgrade", "set `form: true` on n1")
 	require.NoError(t, first.Stop())
 	first.Config.Form = true
 	require.NoError(t, first.Start())
