@@ -27,11 +27,11 @@ func TestMain(m *testing.M) {
 }
 
 // planeFixture is a node with a data plane, and a client.
-type planeFixture struct{ *nfttest.World }
+type planeFixture struct{ *nfttest.Testbed }
 
 func newPlaneFixture(t testing.TB) *planeFixture {
 	t.Helper()
-	return &planeFixture{World: nfttest.NewWorld(t)}
+	return &planeFixture{Testbed: nfttest.NewTestbed(t)}
 }
 
 // plane opens the node's data plane.

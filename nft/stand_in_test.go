@@ -15,7 +15,7 @@ import (
 // keepalived's use_vmac sets arp_ignore. Without a reply, a backup would take the address for an orphan.
 func TestAStandInAnswersDespiteARPIgnore(t *testing.T) {
 	t.Parallel()
-	w := nfttest.NewWorld(t)
+	w := nfttest.NewTestbed(t)
 	vip := nfttest.SharedIP(false)
 	holder := func() (mac net.HardwareAddr) {
 		w.Client.Do(func() {

@@ -14,7 +14,7 @@ func TestMain(m *testing.M) { os.Exit(nfttest.Main(m)) }
 
 // A fault run watches nodes before their first agent has made the tables.
 func TestANodeWithoutTablesHasNoLease(t *testing.T) {
-	nfttest.NewWorld(t).Node.Do(func() {
+	nfttest.NewTestbed(t).Node.Do(func() {
 		c, err := nftables.New(nftables.AsLasting())
 		require.NoError(t, err)
 		defer func() { require.NoError(t, c.CloseLasting()) }()

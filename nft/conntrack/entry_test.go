@@ -23,12 +23,12 @@ func TestMain(m *testing.M) { os.Exit(nfttest.Main(m)) }
 
 // A tableFixture is a node that tracks flows, with its conntrack table.
 type tableFixture struct {
-	*nfttest.World
+	*nfttest.Testbed
 	table *Table
 }
 
 func newTableFixture(t testing.TB) tableFixture {
-	f := tableFixture{World: nfttest.NewWorld(t)}
+	f := tableFixture{Testbed: nfttest.NewTestbed(t)}
 	ns := f.Node.Conn()
 	f.Node.Do(func() {
 		// The kernel tracks flows only in namespaces that have a rule about them.

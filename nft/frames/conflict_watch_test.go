@@ -26,7 +26,7 @@ func TestMain(m *testing.M) { os.Exit(nfttest.Main(m)) }
 // MAC, but only once.
 func TestNodesAreNoConflict(t *testing.T) {
 	nfttest.EachIP(t, func(t *testing.T, v6 bool) {
-		w := nfttest.NewWorld(t)
+		w := nfttest.NewTestbed(t)
 		vip := spec.Address{Addr: nfttest.SharedIP(v6), Interface: "eth1", MAC: spec.DefaultMAC(nfttest.SharedIP(v6))}
 		watcher := NewConflictWatcher(NewTaps(w.Node.Conn()), fakeAddresses{vip}, slog.New(slog.DiscardHandler))
 		ctx, cancel := context.WithCancel(t.Context())

@@ -15,7 +15,7 @@ import (
 // A greeting arrives with the sender's name and MAC. What is none is ignored.
 func TestGreetings(t *testing.T) {
 	nfttest.EachIP(t, func(t *testing.T, v6 bool) {
-		w := nfttest.NewWorld(t)
+		w := nfttest.NewTestbed(t)
 		here, there := NewTester(NewTaps(w.Node.Conn())), NewTester(NewTaps(w.Client.Conn()))
 		ctx, cancel := context.WithCancel(t.Context())
 		defer cancel()

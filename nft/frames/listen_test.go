@@ -12,7 +12,7 @@ import (
 // An agent listens all the time. Its sockets must not hear the frames that the rules drop, nor those
 // that leave.
 func TestTapsHearWhatTheRulesLetPass(t *testing.T) {
-	w := nfttest.NewWorld(t)
+	w := nfttest.NewTestbed(t)
 	go NewTester(NewTaps(w.Node.Conn())).Run(t.Context(), []string{"eth1"})
 	const all = "0003" // ETH_P_ALL
 	nfttest.Eventually(t, "a socket for each version of IP", func() bool {

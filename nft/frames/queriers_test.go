@@ -42,7 +42,7 @@ func ethernetHeader(kind uint16) []byte {
 
 // Queriers are found, and forgotten after some time.
 func TestQueriers(t *testing.T) {
-	w := nfttest.NewWorld(t)
+	w := nfttest.NewTestbed(t)
 	tester := NewTester(NewTaps(w.Node.Conn()))
 	q := &tester.queriers
 	ctx, cancel := context.WithCancel(context.Background())

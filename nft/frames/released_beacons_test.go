@@ -20,7 +20,7 @@ import (
 
 // sampleNode returns a running Tester with this MAC, and a socket at the other end of its link.
 func sampleNode(t *testing.T, s beacontest.Frame, mac net.HardwareAddr) (*Tester, *packet.Conn) {
-	w := &nfttest.World{T: t, Node: nfttest.New(t), Client: nfttest.New(t)}
+	w := &nfttest.Testbed{T: t, Node: nfttest.New(t), Client: nfttest.New(t)}
 	nfttest.Veth(w.Node, "eth1", w.Client, "c1")
 	w.Node.Do(func() {
 		link, err := netlink.LinkByName("eth1")

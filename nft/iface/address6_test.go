@@ -14,7 +14,7 @@ import (
 func TestIPv6Address(t *testing.T) {
 	t.Parallel()
 	for range 20 { // the kernel's worker is quick at times
-		w := nfttest.NewWorld(t)
+		w := nfttest.NewTestbed(t)
 		s := open(w, 0)
 		putShared(t, s, true)
 		routes, err := s.links.RouteGet(nfttest.SharedIP(true).AsSlice())

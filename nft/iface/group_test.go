@@ -40,7 +40,7 @@ func put(t *testing.T, s *Addresses, all []spec.Address) {
 // two addresses with the same MAC until both are gone.
 func TestEachAddressHasItsGroup(t *testing.T) {
 	t.Parallel()
-	w := nfttest.NewWorld(t)
+	w := nfttest.NewTestbed(t)
 	s := open(w, 0)
 	many := []string{"10.40.56.20", "192.168.56.20", "2001:db8::1:20", "fd56::1:20"}
 	for last := byte(101); last <= 125; last++ {
@@ -67,7 +67,7 @@ func TestLeftoverGroupMembershipIsReusedAndFlushed(t *testing.T) {
 	t.Parallel()
 	nfttest.EachIP(t, func(t *testing.T, v6 bool) {
 		for _, again := range []bool{true, false} {
-			w := nfttest.NewWorld(t)
+			w := nfttest.NewTestbed(t)
 			s := open(w, 0)
 			s.life = time.Second
 			putShared(t, s, v6)
@@ -94,7 +94,7 @@ func TestLeftoverGroupMembershipIsReusedAndFlushed(t *testing.T) {
 // An agent of the first release has added the address without its group.
 func TestAnAddressWithoutItsGroup(t *testing.T) {
 	t.Parallel()
-	w := nfttest.NewWorld(t)
+	w := nfttest.NewTestbed(t)
 	s := open(w, 0)
 	addr := nfttest.SharedIP(false)
 	w.Node.Do(func() {

@@ -21,7 +21,7 @@ func TestMain(m *testing.M) { os.Exit(nfttest.Main(m)) }
 
 // open returns the virtual IPs of the node, which stay for half a minute longer than the
 // lease.
-func open(w *nfttest.World, lease time.Duration) *Addresses {
+func open(w *nfttest.Testbed, lease time.Duration) *Addresses {
 	w.T.Helper()
 	var s *Addresses
 	w.Node.Do(func() {
@@ -47,7 +47,7 @@ func putShared(t *testing.T, s *Addresses, v6 bool) {
 }
 
 // life reads for how many seconds the virtual IP stays; zero if it is not there.
-func life(w *nfttest.World, v6 bool) (seconds int) {
+func life(w *nfttest.Testbed, v6 bool) (seconds int) {
 	w.Node.Do(func() {
 		all, err := netlink.AddrList(nil, unix.AF_UNSPEC)
 		require.NoError(w.T, err)
@@ -65,7 +65,7 @@ func life(w *nfttest.World, v6 bool) (seconds int) {
 func TestAnAddressThatNobodyRenewsGoes(t *testing.T) {
 	t.Parallel()
 	nfttest.EachIP(t, func(t *testing.T, v6 bool) {
-		w := nfttest.NewWorld(t)
+		w := nfttest.NewTestbed(t)
 		s := open(w, 0)
 		s.life = time.Second
 		putShared(t, s, v6)
@@ -78,7 +78,7 @@ func TestAnAddressThatNobodyRenewsGoes(t *testing.T) {
 func TestWatchRenewsAddresses(t *testing.T) {
 	t.Parallel()
 	nfttest.EachIP(t, func(t *testing.T, v6 bool) {
-		w := nfttest.NewWorld(t)
+		w := nfttest.NewTestbed(t)
 		s := open(w, time.Minute)
 		putShared(t, s, v6)
 		if left := life(w, v6); left < 80 || left > 90 {
@@ -98,7 +98,7 @@ func TestWatchRenewsAddresses(t *testing.T) {
 func TestANewProcessRenewsTheAddressesThatItFinds(t *testing.T) {
 	t.Parallel()
 	nfttest.EachIP(t, func(t *testing.T, v6 bool) {
-		w := nfttest.NewWorld(t)
+		w := nfttest.NewTestbed(t)
 		putShared(t, open(w, 0), v6)
 		none := hashmode.Set{}
 		all, err := spec.Addresses([]spec.Service{nfttest.Web(v6, none, none, none)})

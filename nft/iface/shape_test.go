@@ -24,7 +24,7 @@ const (
 	hostScope = "192.168.56.20 eth1 host, "
 )
 
-func eth1(w *nfttest.World) (link netlink.Link) {
+func eth1(w *nfttest.Testbed) (link netlink.Link) {
 	w.Node.Do(func() {
 		var err error
 		link, err = netlink.LinkByName("eth1")
@@ -34,7 +34,7 @@ func eth1(w *nfttest.World) (link netlink.Link) {
 }
 
 // assertAddresses compares the IPv4 addresses of eth1, as other programs see them: with label and scope, in order.
-func assertAddresses(t *testing.T, w *nfttest.World, want string) {
+func assertAddresses(t *testing.T, w *nfttest.Testbed, want string) {
 	t.Helper()
 	link, got := eth1(w), ""
 	w.Node.Do(func() {
@@ -48,7 +48,7 @@ func assertAddresses(t *testing.T, w *nfttest.World, want string) {
 }
 
 // assertNotSource asks which address the node would use on a route without gateway or preferred source.
-func assertNotSource(t *testing.T, w *nfttest.World) {
+func assertNotSource(t *testing.T, w *nfttest.Testbed) {
 	t.Helper()
 	link := eth1(w)
 	w.Node.Do(func() {
@@ -62,13 +62,13 @@ func assertNotSource(t *testing.T, w *nfttest.World) {
 	})
 }
 
-func eachMAC(t *testing.T, test func(t *testing.T, w *nfttest.World, all []spec.Address)) {
+func eachMAC(t *testing.T, test func(t *testing.T, w *nfttest.Testbed, all []spec.Address)) {
 	ip := nfttest.SharedIP(false)
 	for name, mac := range map[string]net.HardwareAddr{"multicast": spec.DefaultMAC(ip), "stealth": spec.StealthMAC(ip)} {
 		t.Run(name, func(t *testing.T) {
 			all := onNode(t, ip.String())
 			all[0].MAC = mac
-			test(t, nfttest.NewWorld(t), all)
+			test(t, nfttest.NewTestbed(t), all)
 		})
 	}
 }
@@ -76,7 +76,7 @@ func eachMAC(t *testing.T, test func(t *testing.T, w *nfttest.World, all []spec.
 // The virtual IP follows the node's own address, also when that one goes and comes back.
 func TestVirtualIPIsASecondAddress(t *testing.T) {
 	t.Parallel()
-	eachMAC(t, func(t *testing.T, w *nfttest.World, all []spec.Address) {
+	eachMAC(t, func(t *testing.T, w *nfttest.Testbed, all []spec.Address) {
 		s, link := open(w, 0), eth1(w)
 		own, err := netlink.ParseAddr(nfttest.NodeIP + "/24")
 		require.NoError(t, err)
@@ -112,7 +112,7 @@ func TestVirtualIPIsASecondAddress(t *testing.T) {
 // needs. All the time the address is local, and the node is in its group.
 func TestConversionLeavesNoGap(t *testing.T) {
 	t.Parallel()
-	eachMAC(t, func(t *testing.T, w *nfttest.World, all []spec.Address) {
+	eachMAC(t, func(t *testing.T, w *nfttest.Testbed, all []spec.Address) {
 		s, link, ip := open(w, 0), eth1(w), all[0].Addr
 		released := &netlink.Addr{IPNet: host(ip), Scope: unix.RT_SCOPE_HOST, Label: "eth1:earshot", ValidLft: 600, PreferedLft: 600}
 		group, parked := spec.GroupOf(all[0].MAC), "192.168.56.20 eth1:earshot host, " // as the first release has it
@@ -145,7 +145,7 @@ func TestConversionLeavesNoGap(t *testing.T) {
 }
 
 // followEvents returns a function that reports whether the last event about the virtual IP has added it.
-func followEvents(t *testing.T, w *nfttest.World) (believed func() bool) {
+func followEvents(t *testing.T, w *nfttest.Testbed) (believed func() bool) {
 	t.Helper()
 	updates, done := make(chan netlink.AddrUpdate, 1000), make(chan struct{})
 	require.NoError(t, netlink.AddrSubscribeAt(w.Node.Handle, updates, done))
@@ -169,7 +169,7 @@ func followEvents(t *testing.T, w *nfttest.World) (believed func() bool) {
 
 // watchLocalRoute returns a function that reports whether the kernel has removed the route that makes the
 // virtual IP local.
-func watchLocalRoute(t *testing.T, w *nfttest.World) (lost func() bool) {
+func watchLocalRoute(t *testing.T, w *nfttest.Testbed) (lost func() bool) {
 	t.Helper()
 	updates, done := make(chan netlink.RouteUpdate, 1000), make(chan struct{})
 	require.NoError(t, netlink.RouteSubscribeAt(w.Node.Handle, updates, done))
@@ -194,7 +194,7 @@ func watchLocalRoute(t *testing.T, w *nfttest.World) (lost func() bool) {
 // An agent was killed in the middle of a conversion.
 func TestPutRemovesALeftoverStandIn(t *testing.T) {
 	t.Parallel()
-	eachMAC(t, func(t *testing.T, w *nfttest.World, all []spec.Address) {
+	eachMAC(t, func(t *testing.T, w *nfttest.Testbed, all []spec.Address) {
 		s := open(w, 0)
 		require.NoError(t, s.assign4(s.request4(eth1(w).Attrs().Index, all[0].Addr, standInPeer(), unix.RT_SCOPE_HOST)))
 		lost := watchLocalRoute(t, w)
@@ -207,7 +207,7 @@ func TestPutRemovesALeftoverStandIn(t *testing.T) {
 // avahi publishes every global address that is not deprecated.
 func TestVirtualIPIsDeprecated(t *testing.T) {
 	t.Parallel()
-	eachMAC(t, func(t *testing.T, w *nfttest.World, all []spec.Address) {
+	eachMAC(t, func(t *testing.T, w *nfttest.Testbed, all []spec.Address) {
 		s, link := open(w, 0), eth1(w)
 		shared := func() assigned {
 			here, err := s.list()

@@ -22,7 +22,7 @@ import (
 
 // An addressesFixture is a node whose interface the test configures, as a network manager would.
 type addressesFixture struct {
-	*nfttest.World
+	*nfttest.Testbed
 	t    *testing.T
 	s    *Addresses
 	all  []spec.Address
@@ -32,7 +32,7 @@ type addressesFixture struct {
 func eachSite(t *testing.T, test func(f addressesFixture, v6 bool)) {
 	t.Parallel()
 	nfttest.EachIP(t, func(t *testing.T, v6 bool) {
-		w := nfttest.NewWorld(t)
+		w := nfttest.NewTestbed(t)
 		f := addressesFixture{w, t, open(w, 0), onNode(t, nfttest.SharedIP(v6).String()), eth1(w)}
 		f.s.managerDevices = t.TempDir()
 		f.carrier(true)
@@ -50,7 +50,7 @@ func (f addressesFixture) carrier(on bool) {
 		}
 		require.NoError(f.t, set(link))
 	})
-	nfttest.Eventually(f.t, "the carrier", func() bool { return conn.HasCarrier(eth1(f.World).Attrs().RawFlags) == on })
+	nfttest.Eventually(f.t, "the carrier", func() bool { return conn.HasCarrier(eth1(f.Testbed).Attrs().RawFlags) == on })
 }
 
 // unconfigure removes the node's routes and its own addresses, but for the link-local one.
@@ -107,7 +107,7 @@ func (f addressesFixture) assertPut(when string, there bool, why error) {
 		}
 	}
 	got := failed[f.all[0].Addr]
-	if len(ours) > 0 != there || there != (life(f.World, f.all[0].Addr.Is6()) > 0) || !errors.Is(got, why) {
+	if len(ours) > 0 != there || there != (life(f.Testbed, f.all[0].Addr.Is6()) > 0) || !errors.Is(got, why) {
 		f.t.Fatalf("%s: addresses %v, cannot serve: %v; want %v, %v", when, ours, got, there, why)
 	}
 }
@@ -188,11 +188,11 @@ func TestRoutesOutlastTheAddress(t *testing.T) {
 		before := list()
 		for _, remove := range []func() error{
 			func() error { return f.s.Keep(nil) },
-			func() error { _, err := open(f.World, 0).Flush(nil, nil); return err },
+			func() error { _, err := open(f.Testbed, 0).Flush(nil, nil); return err },
 		} {
 			f.assertPut("with routes", true, nil)
 			require.NoError(f.t, remove())
-			if after := list(); after != before || life(f.World, v6) > 0 {
+			if after := list(); after != before || life(f.Testbed, v6) > 0 {
 				f.t.Fatalf("routes before:\n%s\nafter:\n%s", before, after)
 			}
 		}

@@ -30,13 +30,13 @@ type Keeper struct {
 }
 
 // Keep reads the queue for the length of the test.
-func (w *World) Keep(r QueueReader) *Keeper {
+func (w *Testbed) Keep(r QueueReader) *Keeper {
 	w.T.Helper()
 	return w.KeepWith(r, nil)
 }
 
 // KeepWith takes nothing before pause is closed.
-func (w *World) KeepWith(r QueueReader, pause chan struct{}) *Keeper {
+func (w *Testbed) KeepWith(r QueueReader, pause chan struct{}) *Keeper {
 	w.T.Helper()
 	k := &Keeper{t: w.T, reader: r, pause: pause}
 	ctx, cancel := context.WithCancel(context.Background())

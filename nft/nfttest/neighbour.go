@@ -11,7 +11,7 @@ import (
 
 // Probe asks, from the client, which host has an address, and claims nothing: by ARP
 // (RFC 5227) or by neighbour discovery (RFC 4862).
-func (w *World) Probe(a netip.Addr) {
+func (w *Testbed) Probe(a netip.Addr) {
 	w.T.Helper()
 	var frame []byte
 	if a.Is6() {

@@ -17,13 +17,13 @@ import (
 )
 
 // Raw opens a raw socket for all frames on the client's interface.
-func (w *World) Raw() (*packet.Conn, *net.Interface) {
+func (w *Testbed) Raw() (*packet.Conn, *net.Interface) {
 	w.T.Helper()
 	return w.RawOn(w.Client, "c1")
 }
 
 // RawOn opens a raw socket for all frames on an interface.
-func (w *World) RawOn(n *Namespace, ifname string) (*packet.Conn, *net.Interface) {
+func (w *Testbed) RawOn(n *Namespace, ifname string) (*packet.Conn, *net.Interface) {
 	w.T.Helper()
 	var conn *packet.Conn
 	var ifi *net.Interface
@@ -40,7 +40,7 @@ func (w *World) RawOn(n *Namespace, ifname string) (*packet.Conn, *net.Interface
 
 // Sender returns a function that sends a packet from the client: to the
 // cluster MAC if it goes to the virtual IP, else to the node's own.
-func (w *World) Sender() func(Packet) {
+func (w *Testbed) Sender() func(Packet) {
 	w.T.Helper()
 	w.T.Cleanup(Pin(w.T))
 	conn, _ := w.Raw()
@@ -68,7 +68,7 @@ type Observer struct {
 }
 
 // Observer adds a table of its own behind Earshot's.
-func (w *World) Observer() *Observer {
+func (w *Testbed) Observer() *Observer {
 	w.T.Helper()
 	behind := *nftables.ChainPriorityMangle + 1
 	o := &Observer{t: w.T, table: &nftables.Table{Name: "observer", Family: nftables.TableFamilyINet}, Send: w.Sender()}
@@ -176,7 +176,7 @@ func (p Packet) Flow() spec.Flow {
 
 // Handshake opens a TCP connection to port 80 by hand, and returns a packet
 // with data on it.
-func (w *World) Handshake(o *Observer, from netip.AddrPort) Packet {
+func (w *Testbed) Handshake(o *Observer, from netip.AddrPort) Packet {
 	w.T.Helper()
 	ack := w.HalfOpen(o, from)
 	if o.Passed(ack) != 1 {
@@ -188,7 +188,7 @@ func (w *World) Handshake(o *Observer, from netip.AddrPort) Packet {
 }
 
 // HalfOpen opens a connection but for the client's last word, which it returns.
-func (w *World) HalfOpen(o *Observer, from netip.AddrPort) Packet {
+func (w *Testbed) HalfOpen(o *Observer, from netip.AddrPort) Packet {
 	w.T.Helper()
 	conn, _ := w.Raw()
 	if o.Passed(TCPTo80(from, SYN)) != 1 {
@@ -215,7 +215,7 @@ func (w *World) HalfOpen(o *Observer, from netip.AddrPort) Packet {
 }
 
 // Serve has the node listen on TCP and UDP port 80 of every address.
-func (w *World) Serve() {
+func (w *Testbed) Serve() {
 	w.T.Helper()
 	w.Node.Do(func() {
 		l, err := net.Listen("tcp", ":80") // both families

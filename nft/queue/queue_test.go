@@ -33,7 +33,7 @@ type queueFixture struct {
 }
 
 // newQueueFixture opens the node's queue. The node has the virtual IPs.
-func newQueueFixture(w *nfttest.World) queueFixture {
+func newQueueFixture(w *nfttest.Testbed) queueFixture {
 	w.T.Helper()
 	f := queueFixture{t: w.T}
 	w.Node.Do(func() {
@@ -79,7 +79,7 @@ func clientOf(v6 bool, bucket hashmode.Bucket, skip int) nfttest.Packet {
 // Another program on our queue is an error that names it. One process reads the queue only once.
 func TestQueueTaken(t *testing.T) {
 	t.Parallel()
-	w := nfttest.NewWorld(t)
+	w := nfttest.NewTestbed(t)
 	first, second := newQueueFixture(w), newQueueFixture(w)
 	k := w.Keep(first)
 	for range 2 {
@@ -95,7 +95,7 @@ func TestQueueTaken(t *testing.T) {
 func TestQueueOfAnotherProgram(t *testing.T) {
 	t.Parallel()
 	nfttest.EachIP(t, func(t *testing.T, v6 bool) {
-		w := nfttest.NewWorld(t)
+		w := nfttest.NewTestbed(t)
 		f, other := newQueueFixture(w), newQueueFixture(w)
 		take := nfttest.InState(v6, "take", 5)
 		f.apply(1, take)
@@ -152,7 +152,7 @@ func TestQueueFull(t *testing.T) {
 		"socket": func(l *limits) { l.buffer = 1 }, // the kernel has a least size
 	} {
 		t.Run(name, func(t *testing.T) {
-			w := nfttest.NewWorld(t)
+			w := nfttest.NewTestbed(t)
 			f := newQueueFixture(w)
 			limit(&f.limits)
 			pause := make(chan struct{})
@@ -181,7 +181,7 @@ func TestQueueFull(t *testing.T) {
 // A bucket is closed for verdicts before the kernel gives it away.
 func TestPassBesideRelease(t *testing.T) {
 	t.Parallel()
-	w := nfttest.NewWorld(t)
+	w := nfttest.NewTestbed(t)
 	f := newQueueFixture(w)
 	k := w.Keep(f)
 	f.apply(1, nfttest.InState(false, "take", 5))
@@ -200,7 +200,7 @@ func TestPassBesideRelease(t *testing.T) {
 
 // A packet without a verdict is dropped after some time.
 func TestQueuedPacketsExpire(t *testing.T) {
-	w := nfttest.NewWorld(t)
+	w := nfttest.NewTestbed(t)
 	f := newQueueFixture(w)
 	f.limits.wait = spec.VerdictTimeout / 30
 	k := w.Keep(f)
@@ -224,7 +224,7 @@ func TestQueuedPacketsExpire(t *testing.T) {
 func TestQueuedPacketsAreAsTheKernelSeesThem(t *testing.T) {
 	t.Parallel()
 	nfttest.EachIP(t, func(t *testing.T, v6 bool) {
-		w := nfttest.NewWorld(t)
+		w := nfttest.NewTestbed(t)
 		w.Share()
 		f := newQueueFixture(w)
 		s := nfttest.Web(v6, hashmode.Set{}, hashmode.Set{}, hashmode.Set{})

@@ -19,7 +19,7 @@ func TestACopyOfTheSocketKeepsNoQueue(t *testing.T) {
 		t.Cleanup(func() { require.NoError(t, unix.Close(copied)) })
 	}
 	t.Run("queued", func(t *testing.T) {
-		w := nfttest.NewWorld(t)
+		w := nfttest.NewTestbed(t)
 		f := newQueueFixture(w)
 		k := w.Keep(f)
 		require.NoError(t, f.socket.Raw().Control(func(fd uintptr) { holdCopy(t, fd) }))
@@ -27,7 +27,7 @@ func TestACopyOfTheSocketKeepsNoQueue(t *testing.T) {
 		w.Keep(f)
 	})
 	t.Run("kept", func(t *testing.T) {
-		kept := newQueueFixture(nfttest.NewWorld(t)).Kept()
+		kept := newQueueFixture(nfttest.NewTestbed(t)).Kept()
 		defer kept.Close()
 		require.NoError(t, kept.Open(100))
 		holdCopy(t, uintptr(kept.fd))

@@ -50,7 +50,7 @@ func TestOneProcessor(t *testing.T) {
 
 func barrierHolds(t *testing.T, barrier func(*Tables) error) {
 	const rounds, perRound, senders, last = 24, 4000, 2, 16
-	w := nfttest.NewWorld(t)
+	w := nfttest.NewTestbed(t)
 	delay(w)
 	w.Share()
 	tables, flowsOf := open(w), flowTable(w)
@@ -125,7 +125,7 @@ func barrierHolds(t *testing.T, barrier func(*Tables) error) {
 
 // delay makes the way of a packet long between our rules and the moment when conntrack knows its
 // flow. Otherwise it takes a microsecond.
-func delay(w *nfttest.World) {
+func delay(w *nfttest.Testbed) {
 	table := &nftables.Table{Name: "delay", Family: nftables.TableFamilyINet}
 	first := nftables.ChainPriority(-500)
 	input := &nftables.Chain{Name: "input", Table: table, Type: nftables.ChainTypeFilter, Hooknum: nftables.ChainHookInput, Priority: &first}
@@ -163,7 +163,7 @@ func clientsByBucket(spec hashmode.Spec, perGroup, groups, each int) [][]netip.A
 }
 
 // flowTable returns the flows of the node.
-func flowTable(w *nfttest.World) (flows *conntrack.Table) {
+func flowTable(w *nfttest.Testbed) (flows *conntrack.Table) {
 	w.Node.Do(func() {
 		ns, err := conn.CurrentNamespace()
 		require.NoError(w.T, err)

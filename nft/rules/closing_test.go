@@ -13,7 +13,7 @@ import (
 func TestClosing(t *testing.T) {
 	t.Parallel()
 	none := hashmode.Set{}
-	tables := open(nfttest.NewWorld(t))
+	tables := open(nfttest.NewTestbed(t))
 	index, anew := uint64(0), true
 	step := func(own, inherit, drain, take hashmode.Set, want string) {
 		t.Helper()

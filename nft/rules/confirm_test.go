@@ -16,7 +16,7 @@ import (
 // A kernel that calls itself 2.6 has the same features as under its real number.
 func TestFeaturesDoNotDependOnTheRelease(t *testing.T) {
 	t.Parallel()
-	w := nfttest.NewWorld(t)
+	w := nfttest.NewTestbed(t)
 	want, ns := open(w), w.Node.Conn()
 	w.Node.Do(func() { // on a thread of its own
 		const uname26 = 0x0020000
@@ -39,7 +39,7 @@ func TestFeaturesDoNotDependOnTheRelease(t *testing.T) {
 // No kernel that runs the tests lacks these features. So the trials ask for their like, which none has.
 func TestTrialsFindWhatIsMissing(t *testing.T) {
 	t.Parallel()
-	w := nfttest.NewWorld(t)
+	w := nfttest.NewTestbed(t)
 	tables := open(w)
 	const unknownAttribute = 999
 	for what, err := range map[string]error{

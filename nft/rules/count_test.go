@@ -37,7 +37,7 @@ func TestEveryCountHasAReason(t *testing.T) {
 // Rules that are written anew begin to count at zero. The sums go on.
 func TestPacketsAreCountedAcrossRewrites(t *testing.T) {
 	t.Parallel()
-	w := nfttest.NewWorld(t)
+	w := nfttest.NewTestbed(t)
 	tables := open(w)
 	web := nfttest.Web(false, hashmode.Range(0, 4), hashmode.Set{}, hashmode.Set{})
 	foreign := nfttest.TCPTo80(nfttest.ClientOf(false, web.Hash, 5, 0), nfttest.SYN)
@@ -59,7 +59,7 @@ func TestPacketsAreCountedAcrossRewrites(t *testing.T) {
 // alone, finds the same.
 func TestCountersAreThoseOfAllRules(t *testing.T) {
 	t.Parallel()
-	w := nfttest.NewWorld(t)
+	w := nfttest.NewTestbed(t)
 	tables := open(w)
 	foreign := nfttest.TCPTo80(nfttest.ClientOf(false, nfttest.Web(false, hashmode.Set{}, hashmode.Set{}, hashmode.Set{}).Hash, 5, 0), nfttest.SYN)
 	o := w.Observer()

@@ -18,7 +18,7 @@ import (
 // lacks.
 func TestKernelThatCannotCount(t *testing.T) {
 	t.Parallel()
-	w := nfttest.NewWorld(t)
+	w := nfttest.NewTestbed(t)
 	tables := open(w)
 	service := countingNew(ownAll())
 	var findings []spec.Finding
@@ -47,7 +47,7 @@ func TestKernelThatCannotCount(t *testing.T) {
 // hides no other.
 func TestFeaturesAreTriedTogether(t *testing.T) {
 	t.Parallel()
-	w := nfttest.NewWorld(t)
+	w := nfttest.NewTestbed(t)
 	tables := open(w)
 	for _, f := range requiredFeatures() {
 		if nfttest.HasLinux(t, 5, 16) && !slices.ContainsFunc(tables.seenFeatures, func(seen feature) bool { return seen.name == f.name }) {
@@ -69,7 +69,7 @@ func TestFeaturesAreTriedTogether(t *testing.T) {
 // A kernel that cannot refuse gets no rules for it, and lets clients in.
 func TestKernelThatCannotRefuse(t *testing.T) {
 	t.Parallel()
-	w := nfttest.NewWorld(t)
+	w := nfttest.NewTestbed(t)
 	tables := open(w)
 	tables.can.reject = false
 	w.Share()
@@ -81,7 +81,7 @@ func TestKernelThatCannotRefuse(t *testing.T) {
 // Without a queue the rules are those of a ruleset that queues nothing.
 func TestKernelWithoutQueue(t *testing.T) {
 	t.Parallel()
-	w := nfttest.NewWorld(t)
+	w := nfttest.NewTestbed(t)
 	tables := open(w)
 	tables.can.queue = spec.QueueNone
 	if f := tables.probeQueue(); f.Severity != spec.Warn || f.Fix == "" || !strings.Contains(f.What, "queue") {
@@ -103,7 +103,7 @@ func TestKernelWithoutQueue(t *testing.T) {
 
 func TestProbeQueue(t *testing.T) {
 	t.Parallel()
-	tables := open(nfttest.NewWorld(t))
+	tables := open(nfttest.NewTestbed(t))
 	all := tables.Probe(nil)
 	if !slices.ContainsFunc(all, func(f spec.Finding) bool {
 		return f.Severity == spec.OK && f.Fix == "" && strings.Contains(f.What, "queue for packets")
@@ -115,7 +115,7 @@ func TestProbeQueue(t *testing.T) {
 // More flows of other nodes than the set has room for are no error: their packets are queued again.
 func TestMoreFlowsOfOtherNodesThanFit(t *testing.T) {
 	t.Parallel()
-	tables := open(nfttest.NewWorld(t))
+	tables := open(nfttest.NewTestbed(t))
 	write(t, tables, nfttest.WithQueue(1, ownAll()))
 	const atOnce = 10_000
 	for from := uint32(0); from < maxPeerFlows+2*atOnce; from += atOnce {

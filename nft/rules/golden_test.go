@@ -219,7 +219,7 @@ func TestNFTListsTheExamplesWithoutRawExpressions(t *testing.T) {
 	t.Parallel()
 	for name, rs := range examples() {
 		t.Run(name, func(t *testing.T) {
-			w := nfttest.NewWorld(t)
+			w := nfttest.NewTestbed(t)
 			tables := open(w)
 			write(t, tables, rs)
 			assert.False(t, write(t, tables, rs), "the kernel does not have what was written")

@@ -45,7 +45,7 @@ func TestKernelMasksLikeHashmode(t *testing.T) {
 
 func compareHash(t *testing.T, spec hashmode.Spec, v6 bool) {
 	const packets = 1500
-	w := nfttest.NewWorld(t)
+	w := nfttest.NewTestbed(t)
 	seen := storeBuckets(t, w, spec, v6)
 	want := map[string]hashmode.Bucket{}
 	send := w.Sender()
@@ -82,7 +82,7 @@ func randomClient(v6 bool) netip.AddrPort {
 
 // storeBuckets makes the node store bucket, client and ports of each packet. It returns a function
 // that reads them.
-func storeBuckets(t *testing.T, w *nfttest.World, spec hashmode.Spec, v6 bool) func() map[string]hashmode.Bucket {
+func storeBuckets(t *testing.T, w *nfttest.Testbed, spec hashmode.Spec, v6 bool) func() map[string]hashmode.Bucket {
 	table := &nftables.Table{Name: "hashtest", Family: netdev}
 	length, protocol, offset := uint32(4), []byte{0x08, 0x00}, uint32(12)
 	if v6 {

@@ -13,7 +13,7 @@ import (
 // An idle agent compares the tables from time to time. It reads the rules only after a transaction.
 func TestRulesAreReadAgainAfterATransaction(t *testing.T) {
 	t.Parallel()
-	w := nfttest.NewWorld(t)
+	w := nfttest.NewTestbed(t)
 	tables := open(w)
 	leased(t, tables, ownAll())
 	first := func() (*nftables.Rule, int) {

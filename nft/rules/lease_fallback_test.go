@@ -16,7 +16,7 @@ import (
 )
 
 // setLoopback sets lo of the node up or down.
-func setLoopback(t *testing.T, w *nfttest.World, set func(netlink.Link) error) {
+func setLoopback(t *testing.T, w *nfttest.Testbed, set func(netlink.Link) error) {
 	t.Helper()
 	w.Node.Do(func() {
 		lo, err := netlink.LinkByName("lo")
@@ -27,7 +27,7 @@ func setLoopback(t *testing.T, w *nfttest.World, set func(netlink.Link) error) {
 
 // dropFirst drops all packets that leave, before Earshot's rules see them. The later one of two chains
 // with the same priority is the first that a packet meets.
-func dropFirst(t *testing.T, w *nfttest.World) (remove func()) {
+func dropFirst(t *testing.T, w *nfttest.Testbed) (remove func()) {
 	t.Helper()
 	other := &nftables.Table{Name: "other", Family: inet}
 	change := func(f func(*nftables.Conn)) {
@@ -52,17 +52,17 @@ func dropFirst(t *testing.T, w *nfttest.World) (remove func()) {
 // as soon as they can.
 func TestLeaseWhilePacketsCannotRenewIt(t *testing.T) {
 	for name, tc := range map[string]struct {
-		prevent func(t *testing.T, w *nfttest.World) (allow func())
+		prevent func(t *testing.T, w *nfttest.Testbed) (allow func())
 		problem string
 	}{
-		"lo is down": {func(t *testing.T, w *nfttest.World) func() {
+		"lo is down": {func(t *testing.T, w *nfttest.Testbed) func() {
 			setLoopback(t, w, netlink.LinkSetDown)
 			return func() { setLoopback(t, w, netlink.LinkSetUp) }
 		}, "network is "},
 		"another firewall is first": {dropFirst, "rules of another program"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			w := nfttest.NewWorld(t)
+			w := nfttest.NewTestbed(t)
 			tables := open(w)
 			needPacketRenewal(t, tables)
 			write(t, tables, spec.Ruleset{Index: 1, Services: []spec.Service{ownAll()}})
@@ -91,7 +91,7 @@ func TestLeaseWhilePacketsCannotRenewIt(t *testing.T) {
 // With long ticks, the window would not be open for any certain time. Packets renew no lease then, and
 // no rules wait for them.
 func TestLeaseOnAKernelWithLongTicks(t *testing.T) {
-	w := nfttest.NewWorld(t)
+	w := nfttest.NewTestbed(t)
 	tables := open(w)
 	tables.KernelLease.begin(w.Node.Conn(), 10*time.Millisecond, nil)
 	write(t, tables, spec.Ruleset{Index: 1, Services: []spec.Service{ownAll()}})
@@ -108,7 +108,7 @@ func TestLeaseOnAKernelWithLongTicks(t *testing.T) {
 
 // Before Linux 5.16, check says once and in plain words what the kernel lacks. The status does not warn.
 func TestLeaseOnAnOldKernel(t *testing.T) {
-	w := nfttest.NewWorld(t)
+	w := nfttest.NewTestbed(t)
 	tables := open(w)
 	lacking := renewalFeature()
 	lacking.name, lacking.uses.chains[len(lacking.uses.chains)-1].hook.num = "a hook that no kernel has", 99

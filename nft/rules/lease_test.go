@@ -26,7 +26,7 @@ func left(t *testing.T, tables *Tables) time.Duration {
 func eachWay(t *testing.T, test func(t *testing.T, tables *Tables)) {
 	for _, packets := range []bool{true, false} {
 		t.Run(map[bool]string{true: "packets", false: "transactions"}[packets], func(t *testing.T) {
-			tables := open(nfttest.NewWorld(t))
+			tables := open(nfttest.NewTestbed(t))
 			write(t, tables, spec.Ruleset{Index: 1, Services: []spec.Service{ownAll()}})
 			if packets {
 				needPacketRenewal(t, tables)
@@ -93,7 +93,7 @@ func (t *Tables) stopOnce(point leasePoint, stop time.Duration) {
 // A renewal that was sent before the process stopped may arrive when another process has opened a
 // window. It is not for the first one.
 func TestWindowIsForOneProcess(t *testing.T) {
-	w := nfttest.NewWorld(t)
+	w := nfttest.NewTestbed(t)
 	tables, other := open(w), open(w)
 	needPacketRenewal(t, tables)
 	write(t, tables, spec.Ruleset{Index: 1, Services: []spec.Service{ownAll()}})
@@ -111,7 +111,7 @@ func TestWindowIsForOneProcess(t *testing.T) {
 
 // A lease for a restart is long. The first usual one of the next process ends it.
 func TestUsualLeaseEndsALongOne(t *testing.T) {
-	w := nfttest.NewWorld(t)
+	w := nfttest.NewTestbed(t)
 	before := open(w)
 	leased(t, before, ownAll())
 	tables := open(w)

@@ -17,7 +17,7 @@ import (
 
 // openListable is open without the features for which the installed nft has no words: before 1.0.1 it
 // does not know the egress hook.
-func openListable(t *testing.T, w *nfttest.World) *Tables {
+func openListable(t *testing.T, w *nfttest.Testbed) *Tables {
 	t.Helper()
 	tables := open(w)
 	const egress = `table netdev t { chain c { type filter hook egress device "lo" priority 0; }; }`
@@ -30,7 +30,7 @@ func openListable(t *testing.T, w *nfttest.World) *Tables {
 // mustLoad loads a listing of the node on another machine, and returns what nft lists there.
 func mustLoad(t *testing.T, tables *Tables, list string) string {
 	t.Helper()
-	other := nfttest.NewWorld(t)
+	other := nfttest.NewTestbed(t)
 	if out, err := other.Node.NFT("flush ruleset\n"+nfttest.Loadable(list, tables.QueueKind()), "-f", "-"); err != nil {
 		t.Fatalf("nft -f: %v\n%s", err, out)
 	}
@@ -43,7 +43,7 @@ func TestListingLoads(t *testing.T) {
 	t.Parallel()
 	for name, rs := range examples() {
 		t.Run(name, func(t *testing.T) {
-			w := nfttest.NewWorld(t)
+			w := nfttest.NewTestbed(t)
 			tables := openListable(t, w)
 			_, err := tables.Read()
 			require.NoError(t, err)
@@ -65,7 +65,7 @@ func TestListingLoads(t *testing.T) {
 // During a move, buckets are in all states, and the sets hold flows of every kind.
 func TestListingLoadsDuringAMove(t *testing.T) {
 	t.Parallel()
-	w := nfttest.NewWorld(t)
+	w := nfttest.NewTestbed(t)
 	tables := openListable(t, w)
 	rs := examples()["hold"]
 	for i, s := range rs.Services {
@@ -96,7 +96,7 @@ func TestListingLoadsDuringAMove(t *testing.T) {
 func TestListingLoadsAfterAnyRenewal(t *testing.T) {
 	t.Parallel()
 	const lease = time.Minute // so the lease outlasts a listing on a busy machine
-	w := nfttest.NewWorld(t)
+	w := nfttest.NewTestbed(t)
 	start := func() *Tables {
 		tables := open(w)
 		needPacketRenewal(t, tables)
@@ -157,7 +157,7 @@ func needPacketRenewal(t testing.TB, tables *Tables) {
 // for the right ones.
 func TestMapWithSwappedKeysIsReplaced(t *testing.T) {
 	t.Parallel()
-	w := nfttest.NewWorld(t)
+	w := nfttest.NewTestbed(t)
 	tables, rs := open(w), spec.Ruleset{Index: 1, Services: []spec.Service{ownAll()}}
 	write(t, tables, rs)
 	require.NoError(t, tables.marks.Transact(func(c *nftables.Conn) error {

@@ -24,12 +24,12 @@ func TestMain(m *testing.M) {
 
 // open returns the tables of the node. All kernels that run tests give packets of queues to
 // programs.
-func open(w *nfttest.World) *Tables {
+func open(w *nfttest.Testbed) *Tables {
 	w.T.Helper()
 	return openWithLease(w, usual)
 }
 
-func openWithLease(w *nfttest.World, lease time.Duration) *Tables {
+func openWithLease(w *nfttest.Testbed, lease time.Duration) *Tables {
 	w.T.Helper()
 	var tables *Tables
 	w.Node.Do(func() {

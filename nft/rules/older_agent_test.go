@@ -12,7 +12,7 @@ import (
 )
 
 // olderTables are the tables of the first release, as far as they have the lease.
-func olderTables(t *testing.T, w *nfttest.World, left time.Duration) {
+func olderTables(t *testing.T, w *nfttest.Testbed, left time.Duration) {
 	t.Helper()
 	w.Node.Do(func() {
 		c, err := nftables.New()
@@ -34,7 +34,7 @@ func olderTables(t *testing.T, w *nfttest.World, left time.Duration) {
 // An upgrade writes other rules, while the lease that the older agent has left goes on.
 func TestUpgradeKeepsTheLease(t *testing.T) {
 	t.Parallel()
-	w := nfttest.NewWorld(t)
+	w := nfttest.NewTestbed(t)
 	tables := open(w)
 	olderTables(t, w, time.Minute)
 	for _, when := range []string{"before", "after"} {
@@ -52,7 +52,7 @@ func TestUpgradeKeepsTheLease(t *testing.T) {
 // An older agent reads these sets before it writes its own rules, and finds the lease for its start.
 func TestOlderAgentFindsTheLease(t *testing.T) {
 	t.Parallel()
-	w := nfttest.NewWorld(t)
+	w := nfttest.NewTestbed(t)
 	tables := open(w)
 	leased(t, tables, ownAll())
 	w.Node.Do(func() {

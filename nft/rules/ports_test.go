@@ -16,7 +16,7 @@ import (
 
 // assertPortRanges sends packets to the ports at both ends of each range, and beside them. The node owns the
 // client's bucket for the service's ports, but not its bucket for other ports.
-func assertPortRanges(t *testing.T, w *nfttest.World, tables *Tables, ports []spec.Port) {
+func assertPortRanges(t *testing.T, w *nfttest.Testbed, tables *Tables, ports []spec.Port) {
 	t.Helper()
 	s := ownAll()
 	client := netip.AddrPortFrom(nfttest.Remote(false, 1), 1024)
@@ -57,7 +57,7 @@ func TestPortRanges(t *testing.T) {
 				require.NoError(t, err)
 				ports = append(ports, p)
 			}
-			w := nfttest.NewWorld(t)
+			w := nfttest.NewTestbed(t)
 			assertPortRanges(t, w, open(w), ports)
 		})
 	}
@@ -66,7 +66,7 @@ func TestPortRanges(t *testing.T) {
 // Released agents keep ranges together with their protocol, in a set of the same name.
 func TestUpgradeReplacesTheSetOfRanges(t *testing.T) {
 	t.Parallel()
-	w := nfttest.NewWorld(t)
+	w := nfttest.NewTestbed(t)
 	w.Node.Do(func() {
 		c, err := nftables.New()
 		require.NoError(t, err)

@@ -21,7 +21,7 @@ import (
 // xtables target of this name.
 func TestProbeNamesAMissingFeature(t *testing.T) {
 	t.Parallel()
-	w := nfttest.NewWorld(t)
+	w := nfttest.NewTestbed(t)
 	tables := open(w)
 	none := clause{text: "EARSHOT-NONE", exprs: []expr.Any{&expr.Target{Name: "EARSHOT-NONE", Info: &xt.Unknown{}}}}
 	for _, f := range requiredFeatures() {
@@ -67,7 +67,7 @@ func TestProbeTriesEachKindOfSet(t *testing.T) {
 // A table that no kernel takes is a missing feature. This kernel has all that are required.
 func TestProbeFindsAMissingFeature(t *testing.T) {
 	t.Parallel()
-	tables := open(nfttest.NewWorld(t))
+	tables := open(nfttest.NewTestbed(t))
 	if err := tables.try(feature{name: "set", uses: withRules(inet, nil, when(inSet("no-such-set")))}); err == nil {
 		t.Error("a rule with a missing set passed")
 	}
@@ -79,7 +79,7 @@ func TestProbeFindsAMissingFeature(t *testing.T) {
 // Probe says whether conntrack's timeouts can be set: without them, it is full ten times as soon.
 func TestProbeCoversTimeouts(t *testing.T) {
 	t.Parallel()
-	tables := open(nfttest.NewWorld(t))
+	tables := open(nfttest.NewTestbed(t))
 	if all := tables.Probe(nil); !slices.ContainsFunc(all, func(f spec.Finding) bool { return f.What == forgetFeature().name }) {
 		t.Errorf("no finding about timeouts in %+v", all)
 	}
@@ -89,7 +89,7 @@ func TestProbeCoversTimeouts(t *testing.T) {
 // any state that the nftables library shares between connections.
 func TestProbesBesideTheAgent(t *testing.T) {
 	t.Parallel()
-	w := nfttest.NewWorld(t)
+	w := nfttest.NewTestbed(t)
 	var probes sync.WaitGroup
 	for range 3 {
 		tables := open(w)

@@ -26,7 +26,7 @@ func brokenConn(t *testing.T) *conn.NFTables {
 }
 
 func TestTheIndexGoesBackOnlyWithoutALeaseP11(t *testing.T) {
-	tables := open(nfttest.NewWorld(t))
+	tables := open(nfttest.NewTestbed(t))
 	assert.NoError(t, tables.ForgetMapIndex(), "forget without a table")
 	write(t, tables, spec.Ruleset{Index: 5, Services: []spec.Service{ownAll()}})
 	for what, c := range map[string]**conn.NFTables{"read": &tables.KernelLease.conn, "write": &tables.conn} {
@@ -68,7 +68,7 @@ func elementsIn(t *testing.T, tables *Tables, sets ...string) (count int) {
 
 func TestAnEndedLeaseIsInNoSetI1(t *testing.T) {
 	const long = time.Minute // so it does not run out on a busy machine
-	tables := openWithLease(nfttest.NewWorld(t), long)
+	tables := openWithLease(nfttest.NewTestbed(t), long)
 	needPacketRenewal(t, tables)
 	write(t, tables, spec.Ruleset{Index: 1, Services: []spec.Service{ownAll()}})
 	require.NoError(t, tables.Lease(time.Now().Add(long)))
@@ -96,7 +96,7 @@ func TestAnEndedLeaseIsInNoSetI1(t *testing.T) {
 }
 
 func TestAMissingSetHidesNoFailureToEndALeaseI1(t *testing.T) {
-	tables := open(nfttest.NewWorld(t))
+	tables := open(nfttest.NewTestbed(t))
 	assert.NoError(t, tables.EndLease(), "without tables")
 	for what, c := range map[string]**conn.NFTables{"renewed lease": &tables.KernelLease.conn, "slots": &tables.slots.conn} {
 		working := *c
@@ -114,7 +114,7 @@ func TestAMissingSetHidesNoFailureToEndALeaseI1(t *testing.T) {
 // The agent's clock is fake in the next tests, so its margins show exactly, also on a busy machine.
 
 func TestATransactionLeavesTimeForItselfP8(t *testing.T) {
-	tables := open(nfttest.NewWorld(t))
+	tables := open(nfttest.NewTestbed(t))
 	write(t, tables, spec.Ruleset{Index: 1, Services: []spec.Service{ownAll()}})
 	s := &tables.slots
 	synctest.Test(t, func(t *testing.T) {
@@ -150,7 +150,7 @@ func TestATransactionLeavesTimeForItselfP8(t *testing.T) {
 }
 
 func TestNoStepOfALeaseFollowsAFailedOneP8(t *testing.T) {
-	tables := open(nfttest.NewWorld(t))
+	tables := open(nfttest.NewTestbed(t))
 	write(t, tables, spec.Ruleset{Index: 1, Services: []spec.Service{ownAll()}})
 	working, broken, until := tables.slots.conn, brokenConn(t), time.Now().Add(time.Hour)
 	for step, failsFrom := range map[string]leasePoint{"read": leaseOpened, "stage": leaseComputed} {
@@ -172,7 +172,7 @@ func TestNoStepOfALeaseFollowsAFailedOneP8(t *testing.T) {
 
 // The kernel may have selected the slot, although the agent got an error. A lease that is prepared there would run unchecked.
 func TestNoLeaseIsPreparedInTheSelectedSlotP8(t *testing.T) {
-	tables := open(nfttest.NewWorld(t))
+	tables := open(nfttest.NewTestbed(t))
 	write(t, tables, spec.Ruleset{Index: 1, Services: []spec.Service{ownAll()}})
 	s, working, broken := &tables.slots, tables.slots.conn, brokenConn(t)
 	synctest.Test(t, func(t *testing.T) {
@@ -190,7 +190,7 @@ func TestNoLeaseIsPreparedInTheSelectedSlotP8(t *testing.T) {
 }
 
 func TestTheFirstRenewalAfterAnEndIsLookedUpP8(t *testing.T) {
-	w := nfttest.NewWorld(t)
+	w := nfttest.NewTestbed(t)
 	tables := open(w)
 	needPacketRenewal(t, tables)
 	write(t, tables, spec.Ruleset{Index: 1, Services: []spec.Service{ownAll()}})
@@ -206,7 +206,7 @@ func TestTheFirstRenewalAfterAnEndIsLookedUpP8(t *testing.T) {
 func TestARenewalLeavesTimeForItsWindowP8(t *testing.T) {
 	// Rules exist for 255 ms, 240 ms and so on. Of 260 ms, the window leaves 252.
 	const asked, longer, fits = 260 * time.Millisecond, 255 * time.Millisecond, 240 * time.Millisecond
-	tables := open(nfttest.NewWorld(t))
+	tables := open(nfttest.NewTestbed(t))
 	needPacketRenewal(t, tables)
 	write(t, tables, spec.Ruleset{Index: 1, Services: []spec.Service{ownAll()}})
 	for name, c := range map[string]struct {
@@ -248,7 +248,7 @@ func TestARenewalLeavesTimeForItsWindowP8(t *testing.T) {
 }
 
 func TestPacketRenewalErrorsP8(t *testing.T) {
-	w := nfttest.NewWorld(t)
+	w := nfttest.NewTestbed(t)
 	tables := open(w)
 	needPacketRenewal(t, tables)
 	write(t, tables, spec.Ruleset{Index: 1, Services: []spec.Service{ownAll()}})

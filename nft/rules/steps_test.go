@@ -52,7 +52,7 @@ func TestLargeChangesComeInSteps(t *testing.T) {
 // several transactions, each of which raises the generation.
 func TestALargeServiceChangesItsHash(t *testing.T) {
 	t.Parallel()
-	w := nfttest.NewWorld(t)
+	w := nfttest.NewTestbed(t)
 	tables := open(w)
 	s := ownAll()
 	s.Hash.Buckets = 3 * maxPerTransaction
@@ -101,7 +101,7 @@ func TestALargeServiceChangesItsHash(t *testing.T) {
 // answers nobody else's clients.
 func TestLostRulesComeBeforeManyBuckets(t *testing.T) {
 	t.Parallel()
-	w := nfttest.NewWorld(t)
+	w := nfttest.NewTestbed(t)
 	tables := open(w)
 	s := ownAll()
 	s.Hash.Buckets = 2 * maxPerTransaction
@@ -130,7 +130,7 @@ func TestLostRulesComeBeforeManyBuckets(t *testing.T) {
 func TestKnownFlowsGoOnWhileALargeServiceIsFilled(t *testing.T) {
 	t.Parallel()
 	for _, buckets := range []int{4096, 8192} {
-		w := nfttest.NewWorld(t)
+		w := nfttest.NewTestbed(t)
 		w.Serve()
 		w.Share()
 		tables := open(w)
@@ -176,7 +176,7 @@ func TestKnownFlowsGoOnWhileALargeServiceIsFilled(t *testing.T) {
 // services takes a third of a lease.
 func TestTheRulesOfOthersStay(t *testing.T) {
 	t.Parallel()
-	w := nfttest.NewWorld(t)
+	w := nfttest.NewTestbed(t)
 	tables := open(w)
 	rs := spec.Ruleset{Index: 1, QueuePackets: true, Services: []spec.Service{ownAll(), other()}}
 	write(t, tables, rs)
@@ -211,7 +211,7 @@ func TestTheRulesOfOthersStay(t *testing.T) {
 // program has changed, and a chain that has gone with its interface, for which the kernel counts no transaction.
 func TestRulesAreComparedOnlyAfterAChange(t *testing.T) {
 	t.Parallel()
-	w := nfttest.NewWorld(t)
+	w := nfttest.NewTestbed(t)
 	tables := open(w)
 	rs := spec.Ruleset{Index: 1, Services: []spec.Service{ownAll(), other()}}
 	verified := func() bool {

@@ -111,7 +111,7 @@ func (r *renewer) run(outDevice string) error {
 func TestLeaseEndsInTimeWhileItsProcessIsStoppedP8(t *testing.T) {
 	for _, outDevice := range []string{"packets", "transactions"} {
 		t.Run(outDevice, func(t *testing.T) {
-			w := nfttest.NewWorld(t)
+			w := nfttest.NewTestbed(t)
 			tables := open(w)
 			if outDevice == "packets" {
 				needPacketRenewal(t, tables)
@@ -147,7 +147,7 @@ func TestLeaseEndsInTimeWhileItsProcessIsStoppedP8(t *testing.T) {
 }
 
 // startRenewer starts a renewer on the node, and waits for its first lease.
-func startRenewer(t *testing.T, w *nfttest.World, outDevice string) (*renewer, *os.Process) {
+func startRenewer(t *testing.T, w *nfttest.Testbed, outDevice string) (*renewer, *os.Process) {
 	t.Helper()
 	file := filepath.Join(t.TempDir(), "renewer")
 	r, err := shareRenewer(file)

@@ -19,7 +19,7 @@ import (
 // besideOthers returns tables with a large service, a socket to listen on, and the connection of another program.
 func besideOthers(t *testing.T) (*Tables, spec.Service, *netlink.Conn, *nftables.Conn) {
 	t.Helper()
-	w := nfttest.NewWorld(t)
+	w := nfttest.NewTestbed(t)
 	tables := open(w)
 	s := ownAll()
 	s.Hash.Buckets = 2 * maxChangesWhileListening

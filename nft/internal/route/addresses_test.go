@@ -14,7 +14,7 @@ import (
 
 // Only a gateway on the interface counts.
 func TestDefaultGateway(t *testing.T) {
-	w := nfttest.NewWorld(t)
+	w := nfttest.NewTestbed(t)
 	w.Node.Do(func() {
 		gateway := func(ifname string, v6 bool) netip.Addr {
 			ifi, err := net.InterfaceByName(ifname)

@@ -49,10 +49,10 @@ func EachIP(t *testing.T, test func(t *testing.T, v6 bool)) {
 	t.Run("ip6", func(t *testing.T) { test(t, true) })
 }
 
-// World is a node and a client joined by a veth pair: eth1 is the node's end,
+// Testbed is a node and a client joined by a veth pair: eth1 is the node's end,
 // c1 the client's. Every client address beyond 192.168.56.0/24 and fd56::/64
 // lies behind the client.
-type World struct {
+type Testbed struct {
 	T            testing.TB
 	Node, Client *Namespace
 	ClientMAC    net.HardwareAddr
@@ -60,10 +60,10 @@ type World struct {
 	ClusterMAC   func(netip.Addr) net.HardwareAddr // that senders use
 }
 
-// NewWorld makes a world that lives as long as the test.
-func NewWorld(t testing.TB) *World {
+// NewTestbed makes a testbed that lives as long as the test.
+func NewTestbed(t testing.TB) *Testbed {
 	t.Helper()
-	w := &World{T: t, Node: New(t), Client: New(t), ClusterMAC: spec.DefaultMAC}
+	w := &Testbed{T: t, Node: New(t), Client: New(t), ClusterMAC: spec.DefaultMAC}
 	Veth(w.Node, "eth1", w.Client, "c1")
 	w.Addresses()
 	w.ClientMAC = w.MAC(w.Client, "c1")
@@ -84,7 +84,7 @@ func NewWorld(t testing.TB) *World {
 }
 
 // Addresses gives both hosts their own addresses.
-func (w *World) Addresses() {
+func (w *Testbed) Addresses() {
 	w.Node.Address("eth1", NodeIP+"/24")
 	w.Node.Address("eth1", NodeIP6+"/64")
 	w.Client.Address("c1", ClientIP+"/24")
@@ -92,13 +92,13 @@ func (w *World) Addresses() {
 }
 
 // Share gives the node the virtual IPs, for tests without a data plane that does.
-func (w *World) Share() {
+func (w *Testbed) Share() {
 	w.Node.Address("eth1", SharedIP(false).String()+"/32")
 	w.Node.Address("eth1", SharedIP(true).String()+"/128")
 }
 
 // MAC returns the MAC of an interface.
-func (w *World) MAC(n *Namespace, ifname string) (mac net.HardwareAddr) {
+func (w *Testbed) MAC(n *Namespace, ifname string) (mac net.HardwareAddr) {
 	n.Do(func() {
 		ifi, err := net.InterfaceByName(ifname)
 		require.NoError(w.T, err)
@@ -108,7 +108,7 @@ func (w *World) MAC(n *Namespace, ifname string) (mac net.HardwareAddr) {
 }
 
 // IsMember reports whether the node is in the multicast group of a MAC.
-func (w *World) IsMember(mac net.HardwareAddr) bool {
+func (w *Testbed) IsMember(mac net.HardwareAddr) bool {
 	w.T.Helper()
 	file, group := "igmp", spec.GroupOf(mac).AsSlice()
 	if spec.GroupOf(mac).Is6() {
@@ -120,7 +120,7 @@ func (w *World) IsMember(mac net.HardwareAddr) bool {
 }
 
 // Believe writes an entry into the client's neighbour cache.
-func (w *World) Believe(a netip.Addr, mac net.HardwareAddr) {
+func (w *Testbed) Believe(a netip.Addr, mac net.HardwareAddr) {
 	w.Client.Do(func() {
 		link, err := netlink.LinkByName("c1")
 		require.NoError(w.T, err)
@@ -138,7 +138,7 @@ func Loadable(list string, queue spec.QueueKind) string {
 }
 
 // List is nft's listing of the node's ruleset.
-func (w *World) List() string {
+func (w *Testbed) List() string {
 	w.T.Helper()
 	out, err := w.Node.NFT("", "list", "ruleset")
 	if err != nil {
