@@ -52,9 +52,7 @@ func TestSlowListenerIsToldWhatItMissed(t *testing.T) {
 		}
 	}
 	got := slow.Take()
-	if len(got) != maxQueued+1 {
-		t.Fatalf("got %d events", len(got))
-	}
+	require.Len(t, got, maxQueued+1)
 	last := got[maxQueued]
 	if last.Type != Missed || last.Missed != 5 || last.Seq != maxQueued+5 || got[maxQueued-1].Seq != maxQueued {
 		t.Errorf("after event %d: %+v", got[maxQueued-1].Seq, last)

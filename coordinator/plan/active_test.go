@@ -3,6 +3,8 @@ package plan_test
 import (
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+
 	"earshot/coordinator/coordtest"
 	"earshot/raftstore/cluster"
 )
@@ -20,8 +22,6 @@ func TestTheOnlyBucketStaysUnlessANodeWeighsMore(t *testing.T) {
 		h.Join("a", weight)
 		h.Must(cluster.Command{SetMACs: &cluster.SetMACs{Nodes: map[string]map[string]string{"a": {d.Address.Addr().String(): "02:00:00:00:00:01"}}}})
 		h.Replan()
-		if got := h.State.Services["db"].Map.At(0).Owner; got != want {
-			t.Errorf("beside weight %d, %s is the owner", weight, got)
-		}
+		assert.Equal(t, want, h.State.Services["db"].Map.At(0).Owner, "the owner beside weight %d", weight)
 	}
 }

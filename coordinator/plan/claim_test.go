@@ -61,9 +61,7 @@ func TestTheBucketsOfAClaimMoveInOneStepL6(t *testing.T) {
 			h.Must(command)
 		}
 		hasAll := h.Counts("web")["b"] == buckets
-		if hasAll != atOnce {
-			t.Errorf("%s: the nodes have %v", value, h.Counts("web"))
-		}
+		assert.Equal(t, atOnce, hasAll, "%s: the nodes have %v", value, h.Counts("web"))
 	}
 }
 

@@ -135,9 +135,7 @@ func TestOnlyTheDefaultLimitGrowsWithTheMap(t *testing.T) {
 				h.Must(cluster.Command{Assign: &cluster.Assign{Epoch: h.State.Epoch, Moves: moves}})
 			}
 		}
-		if rounds != c.rounds {
-			t.Errorf("%+v: a node has its share after %d rounds", c, rounds)
-		}
+		assert.Equal(t, c.rounds, rounds, "%+v: rounds until a node has its share", c)
 	}
 }
 

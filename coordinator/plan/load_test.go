@@ -171,9 +171,7 @@ func (m *loadModel) assertBound(t *testing.T) {
 		for _, n := range m.moves[i:min(i+7, len(m.moves))] {
 			sum += n
 		}
-		if sum > most {
-			t.Errorf("%d buckets moved in a minute, more than %d", sum, most)
-		}
+		assert.LessOrEqual(t, sum, most, "buckets moved in a minute")
 	}
 }
 

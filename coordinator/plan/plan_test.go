@@ -2,7 +2,6 @@ package plan_test
 
 import (
 	"maps"
-	"slices"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -59,9 +58,7 @@ func TestDeathMovesTheDeadNodesBucketsAndNoOther(t *testing.T) {
 			if slot.Owner != before[b] && before[b] != dead {
 				t.Fatalf("bucket %d moved from %s to %s, though %s died", b, before[b], slot.Owner, dead)
 			}
-			if slices.Contains(slot.FormerOwners, dead) {
-				t.Fatalf("bucket %d waits for %s, which is dead (P14)", b, dead)
-			}
+			require.NotContains(t, slot.FormerOwners, dead, "bucket %d waits for a dead node (P14)", b)
 		}
 	})
 }
@@ -80,9 +77,7 @@ func TestInMovesOnlyWhatEvensTheShares(t *testing.T) {
 			}
 		}
 		for n, had := range counts {
-			if after[n] > had {
-				t.Fatalf("%s gained buckets (%d, now %d), though zz came", n, had, after[n])
-			}
+			require.LessOrEqual(t, after[n], had, "%s gained buckets, though zz came", n)
 		}
 	})
 }
@@ -99,9 +94,7 @@ func TestInDuringADrainTurnsBackCleanly(t *testing.T) {
 	h.Replan()
 	h.Must(cluster.Command{SetOut: &cluster.SetOut{Node: "b"}})
 	h.Replan()
-	if after := h.owners("web"); !slices.Equal(before, after) {
-		t.Fatalf("b did not get back the buckets in which it has flows:\nbefore %v\nafter  %v", before, after)
-	}
+	require.Equal(t, before, h.owners("web"), "b gets back the buckets in which it has flows")
 }
 
 func TestPlanLeavesBusyBucketsUnlessTheirOwnerFailed(t *testing.T) {
@@ -114,9 +107,7 @@ func TestPlanLeavesBusyBucketsUnlessTheirOwnerFailed(t *testing.T) {
 	for _, m := range plan.Plan(h.State, busy, even()) {
 		set, _ := hashmode.ParseSet(m.Buckets, 8)
 		for b := range set.All() {
-			if b >= 2 {
-				t.Fatalf("bucket %d moves though its last move is not taken yet (P15)", b)
-			}
+			require.Less(t, int(b), 2, "a bucket moves though its last move is not taken yet (P15)")
 		}
 	}
 	moves := plan.Plan(h.State.WithFailed("a"), busy, plan.MoveBudget{})
@@ -145,9 +136,7 @@ func TestPinnedBucketsStayWithTheirNodeWhileItServes(t *testing.T) {
 	h.Must(cluster.Command{NodeBack: &cluster.NodeBack{Node: "c", Term: coordtest.Term}})
 	h.Replan()
 	for b := range hashmode.Bucket(6) {
-		if slot := h.State.Services["web"].Map.At(b); slot.Owner != "c" {
-			t.Fatalf("pinned bucket %d is with %s after its node came back", b, slot.Owner)
-		}
+		require.Equal(t, "c", h.State.Services["web"].Map.At(b).Owner, "pinned bucket %d, after its node came back", b)
 	}
 }
 
@@ -173,9 +162,7 @@ func TestNodeThatIsNotReadyGivesUpThatServiceAlone(t *testing.T) {
 	if got := h.counts("web"); got["b"] != 0 || got["a"]+got["c"] != 9 {
 		t.Fatalf("shares of the service that b cannot serve: %v", got)
 	}
-	if !slices.Equal(h.owners("mail"), mail) {
-		t.Fatal("buckets of the service that b can serve moved")
-	}
+	require.Equal(t, mail, h.owners("mail"), "the buckets of the service that b can serve must stay")
 	h.Must(cluster.Command{SetReadiness: &cluster.SetReadiness{Node: "b"}})
 	h.Replan()
 	h.requireEven("web")

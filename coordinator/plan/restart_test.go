@@ -73,14 +73,10 @@ func TestABucketStaysWhileAFormerOwnerRestarts(t *testing.T) {
 func TestABucketMovesWhenItsOwnerOrTheFormerOneHasDied(t *testing.T) {
 	h := restartingFormerOwner(t)
 	h.Die("b")
-	if got := h.counts("web"); got["b"] != 0 {
-		t.Errorf("shares after the owner's death: %v", got)
-	}
+	assert.Zero(t, h.counts("web")["b"], "shares after the owner's death: %v", h.counts("web"))
 	h = restartingFormerOwner(t)
 	h.Must(cluster.Command{SetOut: &cluster.SetOut{Node: "b", Out: true}})
 	h.Die("a")
 	h.Replan()
-	if got := h.counts("web"); got["c"] != 8 {
-		t.Errorf("shares after the former owner's death, b out: %v", got)
-	}
+	assert.Equal(t, 8, h.counts("web")["c"], "shares after the former owner's death, b out: %v", h.counts("web"))
 }

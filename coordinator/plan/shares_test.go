@@ -31,9 +31,7 @@ func TestSharesFollowWeightsWithTheFewestMoves(t *testing.T) {
 		for n, c := range h.counts("web") {
 			gained += max(c-counts[n], 0)
 		}
-		if moved != gained {
-			t.Fatalf("%d buckets moved where %d would do: %v, now %v", moved, gained, counts, h.counts("web"))
-		}
+		require.Equal(t, gained, moved, "buckets moved between %v and %v", counts, h.counts("web"))
 	})
 }
 
@@ -104,9 +102,7 @@ func TestPlanKeepsSharesByLoad(t *testing.T) {
 		for range rapid.IntRange(1, 12).Draw(t, "steps") {
 			if rapid.Bool().Draw(t, "load") {
 				h.randomLoadMove(t)
-				if moves := plan.Plan(h.State, nil, even()); len(moves) > 0 {
-					t.Fatalf("made even again: %v, shares %v", moves, h.State.Services["web"].Shares)
-				}
+				require.Empty(t, plan.Plan(h.State, nil, even()), "made even again: shares %v", h.State.Services["web"].Shares)
 			} else {
 				h.randomStep(t)
 				h.Replan()
@@ -118,9 +114,7 @@ func TestPlanKeepsSharesByLoad(t *testing.T) {
 			for _, n := range h.serving() {
 				total += h.counts("web")[n]
 			}
-			if total != h.State.Services["web"].Map.Len() {
-				t.Fatalf("%d buckets have an owner that serves", total)
-			}
+			require.Equal(t, h.State.Services["web"].Map.Len(), total, "buckets with an owner that serves")
 		}
 	})
 }

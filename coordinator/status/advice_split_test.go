@@ -1,8 +1,9 @@
 package status
 
 import (
-	"slices"
 	"testing"
+
+	"github.com/stretchr/testify/assert"
 
 	"earshot/coordinator/api"
 	"earshot/internal/warning"
@@ -12,8 +13,6 @@ func TestASplitBrainHasNoAdviceToStartNodes(t *testing.T) {
 	start, stop := warning.OnlyVote.New("start n1"), warning.OtherCluster.New("stop n1")
 	spare := warning.NoSpareVoter.New("start n2")
 	for want, all := range map[string][]warning.Warning{"start n1": {start}, "stop n1": {start, spare, stop}} {
-		if got := conclude(api.Status{}, all).Warnings; !slices.Equal(got, []string{want}) {
-			t.Errorf("%q, want %q", got, want)
-		}
+		assert.Equal(t, []string{want}, conclude(api.Status{}, all).Warnings)
 	}
 }

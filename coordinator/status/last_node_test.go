@@ -92,9 +92,7 @@ func TestWhichNamesTheLastNodeAndNotTheOwnerInTheMap(t *testing.T) {
 		s := Reporter{Config: ofThree(t, &bystanderNode{})}.Status(t.Context())
 		for service, want := range map[string]string{cluster.QuorumLossLastNode: "b", cluster.QuorumLossFence: ""} {
 			got := Judged(api.Which{Service: service, Node: "c"}, s)
-			if got.Node != want {
-				t.Errorf("%s: %q serves, want %q", service, got.Node, want)
-			}
+			assert.Equal(t, want, got.Node, "the node that serves %s", service)
 		}
 	})
 }

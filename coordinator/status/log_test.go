@@ -6,6 +6,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+
 	"earshot/coordinator/event"
 	"earshot/hashmode"
 )
@@ -41,9 +43,7 @@ func TestTheLogTellsWhatHappened(t *testing.T) {
 level=INFO msg="web: 50% of the clients moved from b to a, c" event=gain node="a, c" service=web
 level=INFO msg="resolved: a: its disk is slow" event=cleared node=a code=disk_slow
 `
-	if out.String() != want {
-		t.Errorf("the log has\n%s", out.String())
-	}
+	assert.Equal(t, want, out.String())
 }
 
 func TestAGainNamesWhoHadTheBuckets(t *testing.T) {
@@ -61,8 +61,6 @@ func TestAGainNamesWhoHadTheBuckets(t *testing.T) {
 		{"while the hash changes", from(2, step(event.Lose, "a", "0-7")), ""},
 		{"after that", from(1, step(event.Gain, "b", "0")), ""},
 	} {
-		if tt.got != tt.want {
-			t.Errorf("buckets %s come from %q, want %q", tt.what, tt.got, tt.want)
-		}
+		assert.Equal(t, tt.want, tt.got, "the former owners of the buckets %s", tt.what)
 	}
 }

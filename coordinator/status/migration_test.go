@@ -4,6 +4,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+
 	"earshot/coordinator/api"
 	"earshot/coordinator/coordtest"
 	"earshot/coordinator/services"
@@ -72,9 +74,7 @@ func TestStatusTakesANodeNamedKeepalivedForNoMark(t *testing.T) {
 	is := was
 	is.Nodes = []string{"keepalived"}
 	h.Must(cluster.Command{ChangeServices: &cluster.ChangeServices{Changes: []cluster.ServiceChange{{Service: "web", Was: &was, Definition: &is}}}})
-	if s := withMigration(api.Status{}, h.State); len(s.Details) > 0 {
-		t.Errorf("warnings %v", s.Details)
-	}
+	assert.Empty(t, withMigration(api.Status{}, h.State).Details)
 }
 
 func TestStatusBlamesARunningKeepalivedForItsEffects(t *testing.T) {
@@ -93,8 +93,6 @@ func TestStatusWithoutALeaderNamesTheWayBackDuringARollback(t *testing.T) {
 		st := cluster.NewState()
 		st.Services["web"] = cluster.Service{Definition: cluster.Definition{Name: "web", Nodes: nodes}}
 		s := withMigration(api.Status{Cluster: api.ClusterStatus{Trouble: &api.Trouble{Next: "earshot recover"}}}, st)
-		if next := s.Cluster.Trouble.Next; !strings.Contains(next, "earshot leave --to") {
-			t.Errorf("%v: the next step is %q", nodes, next)
-		}
+		assert.Contains(t, s.Cluster.Trouble.Next, "earshot leave --to", "the next step with %v", nodes)
 	}
 }

@@ -133,9 +133,7 @@ func TestAnObserverRestsForALeaseAtMost(t *testing.T) {
 	node := &slowNode{takes: 200 * time.Millisecond}
 	observed(t, node, func(time.Duration, chan struct{}) { time.Sleep(10 * time.Second) })
 	// A look, a lease of rest, and up to a renewal's time until the next.
-	if looks := len(node.looked()); looks < 15 {
-		t.Errorf("%d looks in 10 s", looks)
-	}
+	assert.GreaterOrEqual(t, len(node.looked()), 15, "looks in 10 s")
 }
 
 // An idle agent wakes up for heartbeats. Whatever else it does from time to time, it does then.

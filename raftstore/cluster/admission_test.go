@@ -48,9 +48,7 @@ func TestAServiceNamesItsNodes(t *testing.T) {
 	for _, node := range s.NodeNames() {
 		s = mustApply(t, s, Command{SetReadiness: &SetReadiness{Node: node}})
 	}
-	if got := eligible(s, "api"); !slices.Equal(got, []string{"a"}) {
-		t.Fatalf("%v are eligible, want a", got)
-	}
+	require.Equal(t, []string{"a"}, eligible(s, "api"))
 	s = mustApply(t, s, Command{ChangeServices: &ChangeServices{Changes: []ServiceChange{{Service: "api", Was: &was, Definition: &is}}}})
 	if a, b := s.Nodes["a"].NotReady["api"], s.Nodes["b"].NotReady["api"]; a != NotInNodes || b != AwaitsCheck {
 		t.Errorf("a: %q, b: %q", a, b)
@@ -66,11 +64,7 @@ func TestLocalClientsGoToAReadyNode(t *testing.T) {
 		n.Listen, n.NotReady = listen, nil
 		s.Nodes[name] = n
 	}
-	if to := s.RedirectTarget("b", "api"); to != "" {
-		t.Errorf("a ready node redirects to %s", to)
-	}
+	assert.Empty(t, s.RedirectTarget("b", "api"), "a ready node redirects")
 	s = report(t, s, s.Index, SetReadiness{Node: "b", NotReady: map[string]string{"api": "refused"}, FallbackReady: map[string]bool{"api": false}})
-	if to := s.RedirectTarget("b", "api"); to != "a" {
-		t.Errorf("b redirects to %q, want a: c has no IPv4 address", to)
-	}
+	assert.Equal(t, "a", s.RedirectTarget("b", "api"), "c has no IPv4 address")
 }

@@ -256,9 +256,7 @@ func TestEndOfADrainFromBeforeAChangeDoesNothing(t *testing.T) {
 	seen := s.Index
 	s = mustApply(t, s, change(s, func(d *Definition) { d.Buckets = 18 }))
 	s = mustApply(t, s, Command{EndDrain: &EndDrain{Node: "c", Service: "web", Buckets: "0", Seen: seen}})
-	if from := s.Services["web"].Map.At(0).FormerOwners; !slices.Equal(from, []string{"b", "c"}) {
-		t.Errorf("bucket 0 is from %q", from)
-	}
+	assert.Equal(t, []string{"b", "c"}, s.Services["web"].Map.At(0).FormerOwners)
 }
 
 func TestGoldenChangeServices(t *testing.T) {

@@ -122,9 +122,7 @@ func copied(t *rapid.T, s *State) *State {
 
 func TestEncodedStatesAreEqual(t *testing.T) {
 	over(t, func(t *rapid.T, _ *State, _ Command, after *State, _ error) {
-		if got := copied(t, after); !reflect.DeepEqual(got, after) {
-			t.Fatalf("decoded %+v\nencoded %+v", got, after)
-		}
+		require.Equal(t, after, copied(t, after), "the state after encoding and decoding")
 	})
 }
 

@@ -59,9 +59,7 @@ func TestAPinWaitsForAnIdleBucket(t *testing.T) {
 		t.Errorf("the slot is %+v", slot)
 	}
 	now := mustApply(t, idle(t), Command{SetOut: &SetOut{Node: "a", Out: true, DropFlows: true}})
-	if slot := mustApply(t, now, pin).Services["web"].Map.At(7); slot.Owner != "b" {
-		t.Errorf("after out --now the slot is %+v", slot)
-	}
+	assert.Equal(t, "b", mustApply(t, now, pin).Services["web"].Map.At(7).Owner, "the owner after out --now")
 }
 
 func TestGoldenSnapshot6(t *testing.T) {

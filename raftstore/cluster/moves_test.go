@@ -105,10 +105,6 @@ func TestEndDrainIsNotForALaterMove(t *testing.T) {
 	s = mustApply(t, s, assign(s, "0", "a"))
 	s = mustApply(t, s, assign(s, "0", "b")) // a may have flows again
 	s = mustApply(t, s, Command{EndDrain: &EndDrain{Node: "a", Service: "web", Buckets: "0-1", Seen: seen}})
-	if slot := s.Services["web"].Map.At(0); !slices.Equal(slot.FormerOwners, []string{"a"}) {
-		t.Errorf("late end of the drain before last: %+v", slot)
-	}
-	if slot := s.Services["web"].Map.At(1); len(slot.FormerOwners) != 0 {
-		t.Errorf("end of a drain: %+v", slot)
-	}
+	assert.Equal(t, []string{"a"}, s.Services["web"].Map.At(0).FormerOwners, "after a late end of the drain before last")
+	assert.Empty(t, s.Services["web"].Map.At(1).FormerOwners, "after the end of a drain")
 }

@@ -220,9 +220,8 @@ peers: [192.0.2.1, 192.0.2.2, 192.0.2.3]
 services:
   web: {address: 192.0.2.20/24, interface: eth1, check: {tcp: "127.0.0.1:80"}, fallback_check: {file: /run/alive}}
 `)
-	if len(cfg.Checks)+len(cfg.FallbackChecks) > 0 {
-		t.Errorf("it checks %v and %v", cfg.Checks, cfg.FallbackChecks)
-	}
+	assert.Empty(t, cfg.Checks)
+	assert.Empty(t, cfg.FallbackChecks)
 }
 
 // Commands that a hook runs have the event in their environment. It is no config.

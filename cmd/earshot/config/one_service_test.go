@@ -70,17 +70,13 @@ func TestAProgramThatWouldBeRedirectedIsNamed(t *testing.T) {
 
 func TestHintSaysWhereAMisplacedKeyBelongs(t *testing.T) {
 	for key, want := range map[string]string{"weight": "config file", "lease": "config file", "interval": "check=", "check.fall": "check="} {
-		if got := hint.Of(settable(key, true, nil)); !strings.Contains(got, want) {
-			t.Errorf("%s: %q", key, got)
-		}
+		assert.Contains(t, hint.Of(settable(key, true, nil)), want, key)
 	}
 }
 
 func TestAKeyOfANodeSaysHowItTakesEffect(t *testing.T) {
 	for key, want := range map[string]string{"lease": "restart the agents", "xdp": "restart the agents", "weight": "`earshot reload`"} {
 		got := hint.Of(settable(key, true, nil))
-		if !strings.Contains(got, want) {
-			t.Errorf("%s: %q", key, got)
-		}
+		assert.Contains(t, got, want, key)
 	}
 }
