@@ -60,7 +60,7 @@ func (g *guestCluster) statusSays(text string) {
 
 func (g *guestCluster) missesAddressPair(allow func()) {
 	g.t.Helper()
-	attracted := (&ovn{guestCluster: g}).attracts(g.n2)
+	attracted := (&ovn{guestCluster: g}).countBindingFrames(g.n2)
 	ignored := "answers n1, but not " + g.vip.String()
 	said := g.initUDP(oneSurvivor)
 	testenv.Contains(g.t, said, ignored, addressPair)
