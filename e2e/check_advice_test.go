@@ -55,7 +55,7 @@ func TestAdviceReplacesACheckOfTheVirtualIP(t *testing.T) {
 	g.n2.follows(said)
 	testenv.Contains(t, said, "replaces the checks of that address")
 	testenv.Contains(t, g.n1.sh("earshot service list web"), "socket: tcp/8000", "http://127.0.0.1")
-	g.works()
+	g.assertHealthyAndFailsOver()
 }
 
 func TestAdviceForAgentsStartedByHand(t *testing.T) {

@@ -6,7 +6,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/stretchr/testify/require"
 	"pgregory.net/rapid"
 
 	"earshot/coordinator/coordtest"
@@ -49,7 +48,9 @@ func (h *history) requireEven(service string) {
 		sum += counts[n]
 	}
 	buckets := h.State.Services[service].Map.Len()
-	require.Equal(h.t, buckets, sum, "%s: buckets with an owner that serves: %v", service, counts)
+	if sum != buckets {
+		h.t.Fatalf("%s: %d of %d buckets have an owner that serves: %v", service, sum, buckets, counts)
+	}
 	for _, n := range nodes {
 		exact := float64(buckets) / float64(len(nodes))
 		if total > 0 {
