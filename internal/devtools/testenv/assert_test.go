@@ -21,3 +21,14 @@ func TestContainsNamesEachWrongPart(t *testing.T) {
 	assert.Equal(t, "error: \"n2 up\" is missing in:\nn1 up\nn2 down", missing.text)
 	assert.Equal(t, "error: \"n1 up\" is in:\nn1 up\nn2 down", present.text)
 }
+
+func TestAnEmptyPartExpectsNothing(t *testing.T) {
+	var right, unexpected, missing outcome
+	ContainsOrEmpty(&right, nil, "")
+	ContainsOrEmpty(&right, assert.AnError, "general error")
+	ContainsOrEmpty(&unexpected, assert.AnError, "")
+	ContainsOrEmpty(&missing, nil, "nil")
+	assert.Empty(t, right.text)
+	assert.NotEmpty(t, unexpected.text)
+	assert.NotEmpty(t, missing.text)
+}
