@@ -156,6 +156,8 @@ type Store interface {
 	// (P41).
 	Losses() []raftstore.Loss
 	ClearLosses() error
+	// FencedSince has, by service, the index at which it got `quorum_loss: fence` in place of another value.
+	FencedSince() map[string]uint64
 	// Listen is the address at which this process runs.
 	Listen() string
 	// SetPendingIn saves an `earshot in` without a quorum, and PendingIn reports that the log has no later word on this node.

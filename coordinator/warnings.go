@@ -56,7 +56,11 @@ func (n *thisNode) warningsOfParts() []warning.Warning {
 	all = append(all, n.others.Warnings()...)
 	all = append(all, machine.LossWarnings(st, n.store.Losses())...)
 	current, _, _ := n.holder.Status(time.Now())
-	if n.cfg.Witness || !current || st.Index < n.progress.All()[n.cfg.Node].Applied { // the state may be old
+	mayBeOld := !current || st.Index < n.progress.All()[n.cfg.Node].Applied
+	if !mayBeOld {
+		all = append(all, machine.FenceWarnings(st, n.store.FencedSince(), n.progress.All())...)
+	}
+	if n.cfg.Witness || mayBeOld {
 		return append(all, n.claimantWarnings()...)
 	}
 	all = append(all, n.lateGrantWarnings(st)...)

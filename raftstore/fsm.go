@@ -51,7 +51,7 @@ func (f fsm) Snapshot() (raft.FSMSnapshot, error) {
 	if f.store.ahead { // Raft would give it an index that is too low
 		return nil, raft.ErrNothingNewToSnapshot
 	}
-	return &snapshot{f.store.State()}, nil
+	return snapshotWithFences{&snapshot{f.store.State()}, f.store}, nil
 }
 
 // Restore implements raft.FSM.
@@ -72,9 +72,10 @@ func (f fsm) Restore(source io.ReadCloser) error {
 	f.store.logs.restored(state.Index)
 	f.store.promises.restored()
 	f.store.applying.Lock()
-	defer f.store.applying.Unlock()
 	f.store.ahead = false
 	f.store.publish(state)
+	f.store.applying.Unlock()
+	_ = f.store.saveFences() // the state is restored all the same, and the next snapshot tries again
 	return nil
 }
 
@@ -102,6 +103,7 @@ func (s *snapshot) writeTo(w io.Writer) error {
 func (s *snapshot) Release() {}
 
 func (s *Store) publish(state *cluster.State) {
+	s.fences.note(s.State(), state)
 	s.state.Store(state)
 	s.newest.Store(nil)
 	s.signal()

@@ -10,6 +10,8 @@ import (
 
 	"earshot/cmd/earshot/typed"
 	"earshot/coordinator/api"
+	"earshot/internal/warning"
+	"earshot/raftstore/cluster"
 )
 
 func (a *app) forgetCommand() *cobra.Command {
@@ -19,20 +21,39 @@ func (a *app) forgetCommand() *cobra.Command {
 		Long: `Remove a node from the cluster permanently, with its vote. The node must have failed: stop
 its agent first if it still runs. A node that works can remove itself: "earshot leave".
 
-If the machine comes back, its agent says that it was forgotten, and ends. Empty its
-data_dir and start the agent: the node joins as a new one. To prevent that, run
+The machine does not know that it was forgotten. If it comes back and reaches no node, it
+may still take over the virtual IPs. So keep it off until its data_dir is empty.
+
+If it reaches a node, its agent says that it was forgotten, and ends. Empty its data_dir
+and start the agent: the node joins as a new one. To prevent that, run
 "earshot key rotate": the machine still knows the cluster key.`,
 		Args:              byUse,
 		ValidArgsFunction: a.completeNodes(0),
 	}
 	return a.clientCommand(cmd, func(cmd *cobra.Command, c *api.Client, args []string) error {
-		if err := c.Forget(cmd.Context(), api.ForgetRequest{Node: typed.Word(args[0])}); err != nil {
+		node := typed.Word(args[0])
+		note := takeoverNote(cmd.Context(), c, node) // afterwards the status has nothing about the node
+		if err := c.Forget(cmd.Context(), api.ForgetRequest{Node: node}); err != nil {
 			return err
 		}
-		fmt.Fprintf(a.stdout, "%s is forgotten\nThat machine %s.\n", args[0], rotateAdvice)
-		a.sayListed(cmd.Context(), c, typed.Word(args[0]))
+		fmt.Fprintf(a.stdout, "%s is forgotten\nThat machine %s.\n%s", args[0], rotateAdvice, note)
+		a.sayListed(cmd.Context(), c, node)
 		return nil
 	})
+}
+
+// takeoverNote says that a node that is away may serve without a quorum. It is empty if the node is known not to.
+func takeoverNote(ctx context.Context, c *api.Client, node string) string {
+	s, statusErr := c.StatusWithoutFlows(ctx)
+	have, servicesErr := c.Services(ctx)
+	known := statusErr == nil && servicesErr == nil
+	isWitness := slices.ContainsFunc(s.Nodes, func(n api.NodeStatus) bool { return n.Name == node && n.Role == api.RoleWitness })
+	missedFence := slices.ContainsFunc(s.Details, func(w api.Warning) bool { return w.Is(warning.FenceMissed) })
+	unfenced := slices.ContainsFunc(have.Services, func(d cluster.Definition) bool { return !d.NeedsQuorum() })
+	if isWitness || known && !missedFence && !unfenced {
+		return ""
+	}
+	return "note: " + node + " may still take over, until it has reached the cluster or its data_dir is empty\n"
 }
 
 // sayListed names the services that have a node in their `nodes`, which its removal does not change.

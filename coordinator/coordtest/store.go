@@ -108,6 +108,7 @@ func (s *Store) Expel(context.Context, string) error              { return nil }
 func (s *Store) ServerID() string                                 { return "id-a" }
 func (s *Store) SharesHistory(context.Context) bool               { return true }
 func (s *Store) Losses() []raftstore.Loss                         { return nil }
+func (s *Store) FencedSince() map[string]uint64                   { return nil }
 func (s *Store) ClearLosses() error                               { return nil }
 func (s *Store) SaveProcess(int64) error                          { return nil }
 func (s *Store) Listen() string                                   { return "" }

@@ -52,7 +52,7 @@ func withEffects(st, after *cluster.State, p api.ApplyPlan, moving []string) api
 			shown.Keys = slices.DeleteFunc(shown.Keys, func(k api.KeyChange) bool {
 				return !cluster.KeyOf(k.Key).Applies(*cmp.Or(effect.Definition, effect.Was))
 			})
-			shown.Notes = slices.Concat(keyNotes(effect), addressNotes(st, after, addresses, effect, moving))
+			shown.Notes = slices.Concat(keyNotes(effect), absentNotes(st, effect), addressNotes(st, after, addresses, effect, moving))
 			p.Services = append(p.Services, shown)
 			p.Effects = append(p.Effects, effect)
 		}
@@ -72,6 +72,25 @@ func keyNotes(c cluster.ServiceChange) (notes []string) {
 	for _, key := range []string{"fallback", "local_clients"} {
 		if k := cluster.KeyOf(key); k.Applies(*d) && !d.Checked() && k.Of(*d) == k.Other && (k.Of(*was) != k.Other || was.Checked()) {
 			notes = append(notes, fmt.Sprintf("%s: %s has no effect without a health check", key, k.Other))
+		}
+	}
+	return notes
+}
+
+// absentNotes name the nodes that miss a change which is to end their takeovers. They go by the former definition.
+func absentNotes(st *cluster.State, c cluster.ServiceChange) (notes []string) {
+	if c.Was == nil || c.Was.NeedsQuorum() {
+		return nil
+	}
+	d := c.Definition
+	endsLastNode := d != nil && st.HasLastNode() && c.Was.QuorumLoss == cluster.QuorumLossLastNode && d.QuorumLoss != c.Was.QuorumLoss
+	if d != nil && !d.NeedsQuorum() && !endsLastNode {
+		return nil
+	}
+	for _, name := range st.NodeNames() {
+		n := st.Nodes[name]
+		if absent := n.Failed || n.Restarting(); absent && !n.Witness {
+			notes = append(notes, name+" misses this change, and may still take over until it has reached the cluster or its data_dir is empty")
 		}
 	}
 	return notes

@@ -2,6 +2,7 @@ package services
 
 import (
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/assert"
 
@@ -27,5 +28,45 @@ func TestQuorumLossOfAFileThatHasNone(t *testing.T) {
 		}
 		got := filled(st, []cluster.Definition{{Name: "web", QuorumLoss: tt.inFile}})
 		assert.Equal(t, tt.want, got[0].QuorumLoss, name)
+	}
+}
+
+func TestPlanNamesAbsentNodesThatMayStillTakeOver(t *testing.T) {
+	const fence, survive, lastNode = cluster.QuorumLossFence, cluster.QuorumLossSurvive, cluster.QuorumLossLastNode
+	down := cluster.Node{Failed: true}
+	for name, c := range map[string]struct {
+		was, is string // "" for no service
+		node    cluster.Node
+		third   bool
+		noted   bool
+	}{
+		"fence":                             {was: survive, is: fence, node: down, noted: true},
+		"fence while an agent restarts":     {was: survive, is: fence, node: cluster.Node{RestartLease: time.Minute}, noted: true},
+		"the service is removed":            {was: lastNode, node: down, noted: true},
+		"no last node among three":          {was: lastNode, is: survive, node: down, third: true, noted: true},
+		"two nodes take over in both cases": {was: lastNode, is: survive, node: down},
+		"another key changes":               {was: lastNode, is: lastNode, node: down, third: true},
+		"it had fence already":              {was: fence, is: fence, node: down},
+		"a new service":                     {is: fence, node: down},
+		"all nodes run":                     {was: survive, is: fence},
+		"a witness is down":                 {was: survive, is: fence, node: cluster.Node{Failed: true, Witness: true}},
+	} {
+		st, change := cluster.NewState(), cluster.ServiceChange{Service: "web"}
+		st.Nodes["a"], st.Nodes["b"] = cluster.Node{}, c.node
+		if c.third {
+			st.Nodes["c"] = cluster.Node{}
+		}
+		if c.was != "" {
+			change.Was = &cluster.Definition{QuorumLoss: c.was}
+			st.Services["web"] = cluster.Service{Definition: *change.Was}
+		}
+		if c.is != "" {
+			change.Definition = &cluster.Definition{QuorumLoss: c.is}
+		}
+		var want []string
+		if c.noted {
+			want = []string{"b misses this change, and may still take over until it has reached the cluster or its data_dir is empty"}
+		}
+		assert.Equal(t, want, absentNotes(st, change), name)
 	}
 }

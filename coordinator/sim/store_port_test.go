@@ -104,6 +104,8 @@ func (s storePort) Expel(ctx context.Context, id string) error {
 
 func (s storePort) SharesHistory(ctx context.Context) bool { return s.store.SharesHistory(ctx) }
 
+func (s storePort) FencedSince() map[string]uint64 { return s.store.FencedSince() }
+
 func (s storePort) Losses() []raftstore.Loss { return s.store.Losses() }
 
 func (s storePort) ClearLosses() error {

@@ -14,12 +14,19 @@ import (
 	"earshot/raftstore/cluster"
 )
 
-// nodeWarnings returns the warnings that the nodes report of themselves.
+// nodeWarnings returns the warnings that the nodes report of themselves. A missed fence is about another node, and shows
+// once. The leader may not know of it, because it has joined later.
 func nodeWarnings(names []string, nodes map[string]leader.NodeReport) []warning.Warning {
+	isMissedFence := func(w warning.Warning) bool { return w.Is(warning.FenceMissed) }
 	var all []warning.Warning
 	for _, name := range names {
 		for _, w := range nodes[name].Warnings {
-			all = append(all, w.On(name))
+			switch {
+			case !isMissedFence(w):
+				all = append(all, w.On(name))
+			case !slices.ContainsFunc(all, isMissedFence):
+				all = append(all, w)
+			}
 		}
 	}
 	return all

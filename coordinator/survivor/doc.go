@@ -52,6 +52,10 @@
 // The exception is a partition that separates the two nodes, while each still reaches clients. Then both serve all
 // buckets until a beacon or TCP passes again (S13, S18). `quorum_loss: fence` rules that out, and so does a witness.
 //
+// Another exception holds for both protocols. A node chooses its protocol by its own copy of the log. If it has missed a
+// join, its removal or a change to `fence`, it may claim although the other nodes wait for no claim. It yields when it
+// finds that they serve (S13, S15, L7).
+//
 // If only the beacons are lost and TCP works, nobody claims. The segment test then moves the buckets, and the nodes
 // exchange by TCP the beacons that they need to start serving (S9).
 //

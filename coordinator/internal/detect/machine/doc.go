@@ -7,8 +7,8 @@
 //     consent. sides.go ranks the two sides of such a split brain, so that both name the same nodes to stop.
 //   - [Traffic] turns the kernel's counters into rates, keeps the chart of the status page, and notes uneven load.
 //   - [ForeignFrames] measures how many frames of other nodes' clients this node has to drop.
-//   - warnings.go and losses.go make warnings from the state and the kernel, and keep nothing. The kernel's watch
-//     reports an address conflict until 45 s after its end.
+//   - warnings.go, losses.go and fences.go make warnings from the state and the kernel, and keep nothing. The kernel's
+//     watch reports an address conflict until 45 s after its end.
 //
 // Each watcher has a Run that looks at its own pace, under the supervisor, and methods that return the last findings.
 // Each renewal of the lease calls some of these methods, so they never wait. The watchers share no lock.

@@ -1,0 +1,16 @@
+package status
+
+import (
+	"testing"
+
+	"github.com/stretchr/testify/assert"
+
+	"earshot/coordinator/leader"
+	"earshot/internal/warning"
+)
+
+func TestMissedFenceShowsOnceWhoeverReportsIt(t *testing.T) {
+	report := leader.NodeReport{Warnings: []warning.Warning{warning.DiskLow.New("little space"), warning.FenceMissed.New("d may take over")}}
+	all := nodeWarnings([]string{"a", "b", "c"}, map[string]leader.NodeReport{"b": report, "c": report})
+	assert.Equal(t, []string{"b: little space", "d may take over", "c: little space"}, warning.Texts(all))
+}
