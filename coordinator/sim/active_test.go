@@ -67,6 +67,8 @@ func (ws *writerChecker) serve(n *node, kernels []opening) {
 	case me.stale && split:
 		sim.excuse(splitWriters)
 		me.stale = false
+	case me.stale && sim.followsFromOverlap(dbBucket, n):
+		me.stale = false
 	case me.stale:
 		sim.checker.violate("I8: %s serves a connection of db again, and another node has served meanwhile", n.name)
 	}
@@ -76,6 +78,7 @@ func (ws *writerChecker) serve(n *node, kernels []opening) {
 		case i == n.i || !ws.nodes[i].connected:
 		case servesToo && split:
 			sim.excuse(splitWriters)
+		case servesToo && sim.followsFromOverlap(dbBucket, n, sim.machine(i)):
 		default:
 			ws.nodes[i].stale = true
 		}
@@ -190,6 +193,7 @@ func (h roleHook) Role(_ context.Context, _ string, active bool) bool {
 func (ws *writerChecker) begin(p *process, active bool) (broken string) {
 	n, st := p.node, p.store.State()
 	claims := n.kernel.answersAll() && n.sim.claimable(dbBucket)
+	staleClaimants := slices.DeleteFunc(slices.Clone(n.sim.all()), func(m *node) bool { return !m.claimsRoleByOldState() })
 	deadClaimants := slices.DeleteFunc(n.sim.allBut(n), func(other *node) bool { return !other.diedInClaim() })
 	ws.mu.Lock()
 	defer ws.mu.Unlock()
@@ -207,6 +211,9 @@ func (ws *writerChecker) begin(p *process, active bool) (broken string) {
 		case other == n || !o.started && !o.holds:
 		case declaredDead(st, other, other.servedDB.Load()), claims, slices.Contains(deadClaimants, other):
 			n.sim.excuse(deadRole)
+		case slices.Contains(staleClaimants, n), slices.Contains(staleClaimants, other):
+			n.sim.excuse(missedChange)
+		case n.sim.followsFromOverlap(dbBucket, n, other):
 		case o.failed && !o.holds:
 			n.sim.excuse(failedStop)
 		case n.sim.maySplit(dbBucket, n.sim.healsIn):

@@ -70,15 +70,15 @@ func (sim *simCluster) movingBuckets() (mask uint64) {
 	return mask
 }
 
-// survivingBuckets are those of the services with quorum_loss: survive.
-func (s setting) survivingBuckets() uint64 {
+// survivingBuckets are those of the services with quorum_loss: survive, unless fence has been committed since.
+func (sim *simCluster) survivingBuckets() uint64 {
 	switch {
-	case s.quorumLoss != cluster.QuorumLossSurvive:
+	case sim.quorumLoss != cluster.QuorumLossSurvive:
 		return 0
-	case s.fencedDB:
-		return ^uint64(roleBuckets)
+	case sim.fencedDB:
+		return ^(roleBuckets | sim.fencedBuckets())
 	}
-	return allBuckets
+	return ^sim.fencedBuckets()
 }
 
 // mostCommands is how many commands the operator gives during a single fault. Each adds to the bound.

@@ -130,7 +130,9 @@ func (c *checker) update(i int, change func(*opening)) {
 	c.noteOpen(now)
 	o := &c.openings[i]
 	c.noteOutage(i, now)
+	before := *o
 	change(o)
+	c.sim.views.noteOpening(i, before, *o)
 	if o.mask|o.guarded == 0 || !now.Before(o.until) || c.sim.lan.isApart(i) {
 		return
 	}
@@ -143,6 +145,8 @@ func (c *checker) update(i int, change func(*opening)) {
 		switch {
 		case (o.claims || p.claims) && c.sim.maySplitBetween(i, other, both, c.sim.healsIn):
 			c.sim.excuse(splitBuckets)
+		case o.claims && c.sim.excusesOverlap(c.sim.machine(i), c.sim.machine(other), both):
+		case p.claims && c.sim.excusesOverlap(c.sim.machine(other), c.sim.machine(i), both):
 		case max(i, other) == cloneSlot && c.sim.cloneJustConnected():
 			c.sim.excuse(cloneConnected)
 		default:
@@ -311,6 +315,7 @@ func (c *checker) followLog(st *cluster.State) {
 		}
 	}
 	c.log = st
+	c.sim.views.commit(st)
 }
 
 // rest takes the state that all nodes have. One of a history that was given up may have had a higher index.
@@ -318,6 +323,7 @@ func (c *checker) rest(st *cluster.State) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.log = st
+	c.sim.views.commit(st)
 }
 
 func (c *checker) noteMove(b int) {

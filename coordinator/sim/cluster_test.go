@@ -31,6 +31,7 @@ type simCluster struct {
 	handshakes   handshakeModel
 	fabric       unicastFabric
 	writers      writerChecker
+	views        viewTracker
 	database     database
 	apart        bool          // the nodes do not hear each other on the clientLAN, and clients hear all
 	healsIn      time.Duration // how long two nodes may answer after that LAN has healed, if no beacon is delayed

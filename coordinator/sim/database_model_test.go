@@ -119,6 +119,7 @@ func (sim *simCluster) judgeWrite(n *node) {
 	switch {
 	case lacks == 0:
 	case sim.excusedIf(sim.maySplit(dbBucket, sim.healsIn), splitWriters):
+	case sim.followsFromOverlap(dbBucket, n):
 	case sim.excusedIf(sim.burst.Load() && sim.claimable(dbBucket), voterAlone):
 	case sim.excusedIf(!wasActive && (brief || sim.burst.Load()), promotionUnseen):
 	default:

@@ -13,6 +13,7 @@ const (
 	noExcuse excuse = iota
 	splitBuckets
 	splitFlow
+	missedChange
 	cloneConnected
 	severalAtOnce
 	restartLost
@@ -62,6 +63,10 @@ var excuses = [excuseCount]struct{ text, manual string }{
 	splitFlow: {
 		"I1: two such nodes answer a flow",
 		"both serve the same clients",
+	},
+	missedChange: {
+		"I1, I8: a claimant has missed a join, its removal or fence, and has not found the other node yet",
+		"When the others serve again, it yields as soon as it hears them. Until then both sides serve",
 	},
 	cloneConnected: {
 		"I1, I8: a clone of one of two nodes has served alone, and has just been connected",

@@ -73,7 +73,7 @@ func (tm *trafficModel) opens(n *node, p packet) bool {
 		f.repeats++
 	case p.fastOpen:
 		tm.sim.checker.fail("K3: %s and %s both run the request in the SYN of %v", first.node.name, n.name, p.flow)
-	case !died && !tm.sim.excusedIf(tm.sim.maySplit(p.mask(), spec.LongestKept), splitReset):
+	case !died && !tm.sim.mayResetInSplit(p.mask(), spec.LongestKept, n, first.node):
 		tm.sim.checker.fail("K4: %s answers the kept SYN of %v, and %s has not died since it did", n.name, p.flow, first.node.name)
 	case t.sets[p.service].Spared.Has(p.bucket): // and none is sent (rule G1)
 		return false
@@ -158,7 +158,7 @@ func (k keptPort) Tickle(all []spec.Tickle, _ map[netip.Addr]string) error {
 				tm.failovers.resets[flow] = now
 			}
 			if f := t.flows[flow]; first.node != k.node && f.alive(now) && !f.lost && t.answers(f.packet) && tm.reaches(first.node) &&
-				!tm.sim.excusedIf(tm.sim.maySplit(f.mask(), tm.sim.healsIn), splitReset) {
+				!tm.sim.mayResetInSplit(f.mask(), tm.sim.healsIn, k.node, first.node) {
 				tm.sim.checker.fail("K5: %s resets %v, which %s serves", k.node.name, flow, first.node.name)
 			}
 		}

@@ -1,11 +1,12 @@
 package sim
 
 import (
+	"cmp"
 	"slices"
 	"time"
 )
 
-// This file has the one exception of I1 and I8, which docs/failover.md states.
+// This file has the exception of I1 and I8 for a partition, which docs/failover.md states.
 
 // maySplit reports whether two nodes may both serve these buckets: a claim can include them all, and the two are
 // partitioned, or were until a moment ago.
@@ -22,6 +23,11 @@ func (sim *simCluster) maySplitBetween(i, k int, buckets uint64, moment time.Dur
 func (sim *simCluster) maySplitBefore(i, k int, buckets uint64, at time.Time) bool {
 	moment := max(sim.healsIn, sim.beaconDelay()) + time.Since(at)
 	return sim.maySplitBetween(i, k, buckets, min(moment, sim.timing.Lease))
+}
+
+// mayResetInSplit reports whether a split brain lets one of two nodes reset a connection of the other, and counts that.
+func (sim *simCluster) mayResetInSplit(buckets uint64, moment time.Duration, n, other *node) bool {
+	return sim.excusedIf(sim.maySplit(buckets, moment), splitReset) || sim.followsFromOverlap(buckets, n, other)
 }
 
 // untilBeacon lengthens a moment after a partition, if the first beacon may be late.
@@ -82,9 +88,10 @@ func (lan *clientLAN) noteContact() {
 }
 
 // claimable reports whether a claim can include all these buckets. The last two of more nodes claim no role (rule S23).
-func (s setting) claimable(buckets uint64) bool {
-	allowed := s.survivingBuckets()
-	if s.nodes > 2 {
+func (sim *simCluster) claimable(buckets uint64) bool {
+	allowed := sim.survivingBuckets()
+	members := cmp.Or(len(sim.views.committedState().Nodes), sim.nodes)
+	if members > 2 {
 		allowed &^= roleBuckets
 	}
 	return buckets&^allowed == 0

@@ -20,6 +20,7 @@ func (s storePort) State() *cluster.State {
 	st := s.store.State()
 	s.node.limits.follow(s.node, st)
 	s.node.sim.checker.followLog(st)
+	s.node.sim.views.noteRead(s.process, st)
 	return st
 }
 
@@ -118,7 +119,11 @@ func (s storePort) ConfirmVote(ctx context.Context) error {
 	return s.store.ConfirmVote(ctx)
 }
 
-func (s storePort) Newest() *cluster.State { return s.store.Newest() }
+func (s storePort) Newest() *cluster.State {
+	st := s.store.Newest()
+	s.node.sim.views.noteRead(s.process, st)
+	return st
+}
 
 func (s storePort) LeaderHeard() time.Time { return s.store.LeaderHeard() }
 

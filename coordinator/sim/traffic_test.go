@@ -290,7 +290,7 @@ func (tm *trafficModel) accept(n *node, p packet) {
 			if p.tcp() && p.released && t.sets[p.service].Spared.Has(p.bucket) {
 				continue // the client ignores the second SYN-ACK, and opens judges it
 			}
-			if tm.sim.excusedIf(tm.mayAnswerTwice(n, o, p), splitFlow) {
+			if tm.sim.excusedIf(tm.mayAnswerTwice(n, o, p), splitFlow) || tm.sim.followsFromOverlap(p.mask(), n, o) {
 				continue
 			}
 			tm.sim.checker.fail("I1: %s and %s both answer %v of %s/%d (%s since %v)", n.name, o.name, p.flow, p.service, p.bucket, o.name, now.Sub(f.began))

@@ -1,0 +1,179 @@
+package sim
+
+import (
+	"slices"
+	"sync"
+	"time"
+
+	"earshot/coordinator/protocol"
+	"earshot/raftstore/cluster"
+)
+
+// This file has the exception of I1 and I8 for a node that has missed a change, which docs/failover.md states.
+
+// viewTracker knows the committed state, and what each node lacks of it. It takes no other lock, so any checker may
+// call it.
+type viewTracker struct {
+	mu        sync.Mutex
+	committed *cluster.State // nil until an agent has read one
+	nodes     [mostNodes]nodeKnowledge
+}
+
+// nodeKnowledge is what the viewTracker has of one node.
+type nodeKnowledge struct {
+	agent  *process
+	newest *cluster.State // that this agent has read
+
+	missed   uint64 // the buckets that it could claim by an old state, until learntAt
+	learntAt time.Time
+
+	servesSince time.Time // when its lease, or its claim, began
+
+	excused   uint64 // the buckets of its last overlap that was excused
+	excusedAt time.Time
+}
+
+// commit takes in the newest committed state.
+func (t *viewTracker) commit(st *cluster.State) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.committed = st
+}
+
+// committedState is empty until an agent has read one.
+func (t *viewTracker) committedState() *cluster.State {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if t.committed == nil {
+		return cluster.NewState()
+	}
+	return t.committed
+}
+
+// noteRead takes in a state that an agent reads.
+func (t *viewTracker) noteRead(p *process, st *cluster.State) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	k := &t.nodes[p.node.i]
+	if k.agent == p && st.Index <= k.newest.Index {
+		return
+	}
+	if missed := missedBuckets(p.node.name, k.newest, t.committed); missed != 0 {
+		k.missed, k.learntAt = missed, time.Now()
+	}
+	k.agent, k.newest = p, st
+}
+
+// noteOpening takes in a change of what a kernel opens.
+func (t *viewTracker) noteOpening(i int, before, after opening) {
+	if time.Now().Before(before.until) && before.claims == after.claims {
+		return
+	}
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.nodes[i].servesSince = time.Now()
+}
+
+// missedBuckets are those that a node may claim because its state lacks a join, its own removal, or a change to fence.
+func missedBuckets(name string, own, committed *cluster.State) uint64 {
+	if own == nil || committed == nil || own.Index >= committed.Index {
+		return 0
+	}
+	claimable := bucketsWhere(own, func(v cluster.Service) bool { return !isFenced(v) })
+	if len(own.Nodes) > 2 {
+		claimable &^= roleBuckets
+	}
+	removed := committed.Nodes[name].ServerID != own.Nodes[name].ServerID
+	joined := slices.ContainsFunc(committed.NodeNames(), func(member string) bool { return own.Nodes[member].ServerID == "" })
+	if removed || joined {
+		return claimable
+	}
+	return claimable & bucketsWhere(committed, isFenced)
+}
+
+// bucketsWhere has all buckets of some services.
+func bucketsWhere(st *cluster.State, selects func(cluster.Service) bool) (mask uint64) {
+	for name, v := range st.Services {
+		if selects(v) {
+			mask |= (1<<v.Buckets - 1) << placeOf(name)
+		}
+	}
+	return mask
+}
+
+// hasMissed reports whether a node may claim the buckets by an old state. One that has just caught up needs a moment to
+// withdraw its claim.
+func (t *viewTracker) hasMissed(n *node, buckets uint64, moment time.Duration) bool {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	k := t.nodes[n.i]
+	missed := missedBuckets(n.name, k.newest, t.committed)
+	if time.Since(k.learntAt) < moment {
+		missed |= k.missed
+	}
+	return buckets&^missed == 0
+}
+
+// bothServeFor is for how long two nodes have had a lease each.
+func (t *viewTracker) bothServeFor(i, k int) time.Duration {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return time.Since(protocol.Latest(t.nodes[i].servesSince, t.nodes[k].servesSince))
+}
+
+func (t *viewTracker) noteExcused(buckets uint64, nodes ...*node) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	for _, n := range nodes {
+		t.nodes[n.i].excused, t.nodes[n.i].excusedAt = buckets, time.Now()
+	}
+}
+
+// wereExcused reports whether each of the nodes was lately in an excused overlap in the buckets.
+func (t *viewTracker) wereExcused(buckets uint64, within time.Duration, nodes ...*node) bool {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return !slices.ContainsFunc(nodes, func(n *node) bool {
+		k := t.nodes[n.i]
+		return buckets&^k.excused != 0 || time.Since(k.excusedAt) >= within
+	})
+}
+
+// excusesOverlap reports whether a claimant may serve the buckets beside another node, and counts that. It must have
+// missed a change, and have had no time to find that the other one serves.
+func (sim *simCluster) excusesOverlap(claimant, other *node, buckets uint64) bool {
+	limit := sim.nextProbe()
+	if !sim.views.hasMissed(claimant, buckets, sim.nextBeacon()) {
+		return false
+	}
+	justBegun := sim.views.bothServeFor(claimant.i, other.i) < limit
+	unheard := sim.lan.wereSeparated(claimant.i, other.i, limit) || sim.lan.lostFrameWithin(limit)
+	if !justBegun && !unheard && !claimant.stalls.within(limit) {
+		return false
+	}
+	sim.views.noteExcused(buckets, claimant, other)
+	sim.excuse(missedChange)
+	return true
+}
+
+// followsFromOverlap reports whether the nodes were in such an overlap within the last lease, and counts that. The
+// checkers of flows and writers ask it, because a packet may arrive when the claim has ended.
+func (sim *simCluster) followsFromOverlap(buckets uint64, nodes ...*node) bool {
+	return sim.excusedIf(sim.views.wereExcused(buckets, sim.timing.Lease, nodes...), missedChange)
+}
+
+// claimsRoleByOldState reports that the node has the rules of a claim, and may claim db because it has missed a change.
+func (n *node) claimsRoleByOldState() bool {
+	return n.kernel.answersAll() && n.sim.views.hasMissed(n, dbBucket, n.sim.nextBeacon())
+}
+
+// nextProbe is how long it may take until a claimant has probed, and acted on the reply (rule S15).
+func (sim *simCluster) nextProbe() time.Duration {
+	return max(sim.timing.Renew, 150*time.Millisecond) + sim.nextBeacon()
+}
+
+func (lan *clientLAN) lostFrameWithin(d time.Duration) bool {
+	lan.mu.Lock()
+	defer lan.mu.Unlock()
+	return time.Since(lan.lost) < d
+}
