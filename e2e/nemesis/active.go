@@ -31,7 +31,7 @@ type oneActive struct {
 	watch *writers.Watch
 	roles string // the file in which the hooks note when a server starts, and when it has stopped
 
-	answers, turns, plannedStarts int
+	answers, turns, resets, plannedStarts int
 }
 
 // setRoleHooks has each hook take a moment to stop its server.
@@ -58,7 +58,8 @@ func (o *oneActive) findLate() error {
 }
 
 func (o *oneActive) summarize(out io.Writer) {
-	fmt.Fprintf(out, "%s: %d answers, %d changes of the active node, %d starts in planned moves\n", writer, o.answers, o.turns, o.plannedStarts)
+	fmt.Fprintf(out, "%s: %d answers, %d changes of the active node, %d resets, %d starts in planned moves\n",
+		writer, o.answers, o.turns, o.resets, o.plannedStarts)
 }
 
 // activeFaults are aimed at the active node.
@@ -91,12 +92,14 @@ func onActive(inject func(*injection, *lab.Node) error) func(*injection) error {
 			return err
 		}
 		a.note("%s", active.Name)
+		a.disturb(active)
 		return inject(a, active)
 	}
 }
 
 // moveRole makes each node the active one, often before the last move has ended.
 func (a *injection) moveRole() error {
+	a.disturb(a.Nodes...)
 	for _, n := range append(a.shuffled(), &lab.Node{Namespace: &lab.Namespace{}}) { // the last one unpins
 		a.note("%s", n.Name)
 		err := a.Nodes[0].API.Move(a.ctx, api.MoveRequest{Service: writer, Buckets: "0", Node: n.Name})

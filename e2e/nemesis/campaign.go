@@ -59,6 +59,7 @@ type campaign struct {
 	losses          []loss
 	refusals        []loss // a firewall resets SYNs
 	lostConnections int    // that these explain
+	disturbances    []loss // an active node may lose its connections
 }
 
 // newCampaign builds everything and waits until the cluster is complete. Call close at the end.
@@ -145,7 +146,7 @@ func (c *campaign) startClient(client *lab.Client) error {
 func (c *campaign) stopClients() error {
 	var errs []error
 	if c.one != nil {
-		errs = append(errs, c.one.findLate())
+		errs = append(errs, c.one.findLate(), c.findNeedlessResets())
 	}
 	for _, run := range c.clients {
 		records, err := run.Stop()
@@ -266,6 +267,7 @@ func (c *campaign) inject(f fault) error {
 	began := c.monitor.Now()
 	if f.losesQuorum {
 		c.beginOutage(began)
+		a.disturb(c.Nodes...)
 	}
 	stopCommands := func() {}
 	if !f.byHand {
@@ -286,6 +288,7 @@ func (c *campaign) inject(f fault) error {
 	err = c.awaitWhole(ctx)
 	stopAsking()
 	c.noteAbsence(a.victims, began, c.monitor.Now())
+	c.noteDisturbance(a.disturbed, began, c.monitor.Now())
 	if f.restartsAll {
 		err = errors.Join(err, c.awaitStartGrace(ctx))
 	}

@@ -75,7 +75,7 @@ func (c *campaign) findResets(w *load.Capture, mixed []string) error {
 	for _, line := range mixed {
 		ports, senders, _ := strings.Cut(line, ": frames came from ")
 		senders, _, _ = strings.Cut(senders, " (")
-		if strings.HasSuffix(ports, " to "+writerAt.String()) { // each move of the role is a cut, and the writer has its own judge
+		if strings.HasSuffix(ports, " to "+writerAt.String()) { // findNeedlessResets judges these
 			continue
 		}
 		excused := slices.ContainsFunc(byPorts[ports], func(q load.Question) bool {

@@ -40,6 +40,7 @@ func diskFaults() []fault {
 // spoilDisks spoils the disks of nodes while commands are committed, which they have to write. No agent may
 // end because of it.
 func (a *injection) spoilDisks(nodes []*lab.Node, spoil func(*injection, *faultydisk.Disk) error) (err error) {
+	a.disturb(nodes...)
 	for _, n := range nodes {
 		err = errors.Join(err, spoil(a, a.disks[n.Name]))
 	}

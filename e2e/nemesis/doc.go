@@ -8,6 +8,7 @@
 //   - no command is lost that succeeded meanwhile (I5)
 //   - with -one, no node serves after another one has begun to (I8), and in a planned move no server
 //     starts before the last one has stopped (rule R4)
+//   - with -one, the active node loses no connection, unless the role moves or that node has a fault
 //   - the status never says "healthy" while clients have failed for 5 s
 //
 // Run it as root. It needs nft, which `go run ./e2e/withtools COMMAND` installs for one run:

@@ -23,6 +23,7 @@ func (a *injection) pauseLeader() error {
 		return err
 	}
 	a.note("%s", n.Name)
+	a.disturb(n)
 	return a.pauseNode(n)
 }
 
@@ -50,6 +51,7 @@ func (a *injection) oneWay(n *lab.Node) error {
 			from, to = other, n
 		}
 		a.note("%s", other.Name)
+		a.disturb(other)
 		if err := a.Cut(from.Cluster, to.Cluster); err != nil {
 			return err
 		}
@@ -61,11 +63,13 @@ func (a *injection) sever(n *lab.Node) error {
 	others := a.others(n)
 	other := others[a.rand.IntN(len(others))]
 	a.note("and %s", other.Name)
+	a.disturb(other)
 	return a.healAfter(a.Sever(n.Cluster, other.Cluster), 3*time.Second)
 }
 
 // severAll is a dead management network.
 func (a *injection) severAll() (err error) {
+	a.disturb(a.Nodes...)
 	for i, n := range a.Nodes {
 		for _, other := range a.Nodes[:i] {
 			err = errors.Join(err, a.Sever(n.Cluster, other.Cluster))

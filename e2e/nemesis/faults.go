@@ -83,10 +83,11 @@ func choose(all []fault, text string) ([]fault, error) {
 // injection is one fault that is being injected.
 type injection struct {
 	*campaign
-	ctx     context.Context
-	victims []*lab.Node // nodes that the fault keeps from their clients or their peers
-	notes   []string    // what was done, for people
-	broken  []error     // rules that were broken beside those of findViolations
+	ctx       context.Context
+	victims   []*lab.Node // nodes that the fault keeps from their clients or their peers
+	disturbed []*lab.Node // nodes from which it may take a role
+	notes     []string    // what was done, for people
+	broken    []error     // rules that were broken beside those of findViolations
 }
 
 func (a *injection) note(format string, args ...any) {
@@ -125,6 +126,7 @@ func (a *injection) randomNode() (*lab.Node, error) {
 	}
 	a.note("%s%s", n.Name, role)
 	a.victims = append(a.victims, n)
+	a.disturb(n)
 	return n, nil
 }
 

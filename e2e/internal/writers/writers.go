@@ -40,7 +40,7 @@ type Watch struct {
 
 	mu      sync.Mutex
 	answers Answers
-	resets  []time.Time // when the request was sent that failed
+	resets  []Reset
 }
 
 // Start starts a server on each node. The lab's first client is the usual one, and the next ones stick to a node each.
@@ -123,6 +123,7 @@ func (w *Watch) talk(c net.Conn, a Answer, answered *atomic.Int64, replaced func
 	defer c.Close()
 	lines := bufio.NewReader(c)
 	for more := 3; more > 0; {
+		last := a
 		a.Sent = time.Now()
 		_, _ = io.WriteString(c, "write\n") // the read fails, too
 		line, err := lines.ReadString('\n')
@@ -131,7 +132,7 @@ func (w *Watch) talk(c net.Conn, a Answer, answered *atomic.Int64, replaced func
 		if err == nil {
 			w.answers = append(w.answers, a)
 		} else if w.ctx.Err() == nil {
-			w.resets = append(w.resets, a.Sent)
+			w.resets = append(w.resets, Reset{Last: last, Sent: a.Sent, Failed: a.Received})
 		}
 		w.mu.Unlock()
 		if err != nil || lab.Wait(w.ctx, every) != nil {
@@ -150,20 +151,21 @@ func (w *Watch) Answers() Answers {
 	return slices.Clip(w.answers)
 }
 
-// Resets is how many connections have failed.
-func (w *Watch) Resets() int {
+// AllResets returns the connections that have failed.
+func (w *Watch) AllResets() []Reset {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	return len(w.resets)
+	return slices.Clip(w.resets)
 }
+
+// Resets is how many connections have failed.
+func (w *Watch) Resets() int { return len(w.AllResets()) }
 
 // ResetsSince is how many requests have failed that were sent from a time on. It leaves out the connections of an
 // earlier failover, which learn of their end only at a retransmission, seconds later.
 func (w *Watch) ResetsSince(began time.Time) (n int) {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	for _, sent := range w.resets {
-		if !sent.Before(began) {
+	for _, r := range w.AllResets() {
+		if !r.Sent.Before(began) {
 			n++
 		}
 	}
