@@ -243,3 +243,10 @@ func TestOnlyBeaconsOfAllServingPeersArmALastNodeS7(t *testing.T) {
 		assertNever(arms))
 	g.run("all peers are witnesses", allSilent, nodeIs("b", witness), unarmed, nodeIs("c", witness), wait(100*ms))
 }
+
+// The peers may have applied what this node has only in its log, and claim by that.
+func TestFirstLeaseWaitsForClaimantsOfAnUnappliedEntryL5(t *testing.T) {
+	g := newGoldenTest(t, "MayBegin")
+	g.run("last_node is not applied",
+		threeNodes, serviceIs("web", fenced), applyingStops, serviceIs("web", lastNodeServes), wait(900*ms), assertAt(mayBegin, claimMemory))
+}
