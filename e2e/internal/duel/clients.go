@@ -38,7 +38,7 @@ type clients struct {
 	unserved time.Duration
 	slowest  time.Duration
 	failed   int
-	silent   []time.Time // when those failed connections began whose handshake was complete
+	silent   []silence
 }
 
 // startClients returns when all lasting connections are open.
@@ -91,8 +91,8 @@ func (all *clients) work(ctx context.Context, s *Site) {
 			if err != nil {
 				all.failed++
 			}
-			if errors.Is(err, errNoGreeting) {
-				all.silent = append(all.silent, began)
+			if silent, ok := errors.AsType[noGreetingError](err); ok {
+				all.silent = append(all.silent, silence{client: silent.client, began: began})
 			}
 		})
 	}

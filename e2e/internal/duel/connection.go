@@ -47,8 +47,28 @@ func (s *Site) connect(source netip.Addr, limit time.Duration) (*connection, err
 	return c, nil
 }
 
-// errNoGreeting says that the handshake was complete, and the server was silent afterwards.
-var errNoGreeting = errors.New("the server does not answer the first request")
+// noGreetingError says that the handshake was complete, and the server was silent afterwards.
+type noGreetingError struct{ client netip.AddrPort }
+
+func (e noGreetingError) Error() string {
+	return fmt.Sprintf("the server does not answer the first request from %s", e.client)
+}
+
+// localAddress is the client's end of the connection. Its port is 0 if the socket is closed.
+func (c *connection) localAddress() netip.AddrPort {
+	var name unix.Sockaddr
+	if raw, err := c.socket.SyscallConn(); err == nil {
+		_ = raw.Control(func(fd uintptr) { name, _ = unix.Getsockname(int(fd)) })
+	}
+	var local int
+	switch a := name.(type) {
+	case *unix.SockaddrInet4:
+		local = a.Port
+	case *unix.SockaddrInet6:
+		local = a.Port
+	}
+	return netip.AddrPortFrom(c.source, uint16(local))
+}
 
 func (c *connection) greet(limit time.Duration) error {
 	if err := c.socket.SetDeadline(time.Now().Add(limit)); err != nil {
@@ -60,7 +80,7 @@ func (c *connection) greet(limit time.Duration) error {
 	line, err := bufio.NewReader(c.socket).ReadString('\n')
 	c.node = strings.TrimSpace(line)
 	if errors.Is(err, os.ErrDeadlineExceeded) {
-		return errNoGreeting
+		return noGreetingError{client: c.localAddress()}
 	}
 	return errors.Join(err, c.socket.SetDeadline(time.Time{}))
 }

@@ -21,10 +21,11 @@ type Disturbance struct {
 	// Litters: servers keep connections that their clients have forgotten. Later drains would wait for them, and delay resets.
 	Litters bool
 
-	follower bool
-	stays    bool                                // the connections are checked before the site is made whole
-	before   func(context.Context, *round) error // runs before the clients come, and chooses the victim; may be nil
-	do       func(context.Context, *round) error
+	follower  bool
+	cutsPower bool                                // do calls round.die
+	stays     bool                                // the connections are checked before the site is made whole
+	before    func(context.Context, *round) error // runs before the clients come, and chooses the victim; may be nil
+	do        func(context.Context, *round) error
 }
 
 // All are the rows of the duel, also those that Earshot loses.
@@ -211,12 +212,14 @@ func ReloadFirewalls() Disturbance {
 
 // PowerLoss ends a machine for the rest of the round.
 func PowerLoss() Disturbance {
-	return Disturbance{Name: "one loses power", Nodes: 2, do: func(_ context.Context, r *round) error { return r.die(r.victim) }}
+	return Disturbance{Name: "one loses power", Nodes: 2, cutsPower: true, do: func(_ context.Context, r *round) error {
+		return r.die(r.victim)
+	}}
 }
 
 // OneOutOneDies is a power loss during maintenance.
 func OneOutOneDies() Disturbance {
-	return Disturbance{Name: "one is out and shut down, another dies", Nodes: 3, do: func(ctx context.Context, r *round) error {
+	return Disturbance{Name: "one is out and shut down, another dies", Nodes: 3, cutsPower: true, do: func(ctx context.Context, r *round) error {
 		const apart = 3 * time.Second // so that these are two events for the cluster
 		out := r.After(r.victim)
 		if r.Kind == site.Earshot { // drop the open connections, for which the agent would wait in vain
@@ -229,13 +232,13 @@ func OneOutOneDies() Disturbance {
 }
 
 func oneBoots() Disturbance {
-	return Disturbance{Name: "one boots after a power cut", do: func(_ context.Context, r *round) error {
+	return Disturbance{Name: "one boots after a power cut", cutsPower: true, do: func(_ context.Context, r *round) error {
 		return errors.Join(r.die(r.Nodes...), r.PowerOn(r.victim))
 	}}
 }
 
 func (r *round) die(nodes ...*lab.Node) error {
-	r.died = time.Now()
+	r.died, r.dead = time.Now(), nodes
 	err := r.PowerOff(nodes...)
 	r.off = time.Now()
 	return err

@@ -12,10 +12,10 @@ import (
 // ofMost are the rows in which a site loses the majority of its nodes, or gets it back.
 func ofMost() []Disturbance {
 	return []Disturbance{
-		{Name: "two of three die at once", Nodes: 3, do: mostDie},
+		{Name: "two of three die at once", Nodes: 3, cutsPower: true, do: mostDie},
 		{Name: "two of three are shut down", Nodes: 3, do: mostShutDown},
 		{Name: "two of three return", Nodes: 3, before: leaveFew, do: mostReturn},
-		{Name: "three of five die at once", Nodes: 5, do: mostDie},
+		{Name: "three of five die at once", Nodes: 5, cutsPower: true, do: mostDie},
 		{Name: "three of five are shut down", Nodes: 5, do: mostShutDown},
 		{Name: "three of five return", Nodes: 5, before: leaveFew, do: mostReturn},
 	}

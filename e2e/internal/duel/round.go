@@ -10,6 +10,7 @@ import (
 
 	"earshot/e2e/internal/site"
 	"earshot/e2e/lab"
+	"earshot/e2e/load"
 )
 
 const (
@@ -31,7 +32,7 @@ type Result struct {
 	Failed   int           // new connections without an answer within ConnectLimit
 	Stall    time.Duration // the longest wait of a busy connection, unless it ended by an error
 	Connect  time.Duration // the slowest new connection, until its first answer or its failure
-	// Caught are those of Failed that the victim had accepted when it lost its power. They are open connections.
+	// Caught are those of Failed that a node had accepted when it lost its power. They are open connections.
 	Caught int
 	// Stood are the busy connections that got no answer in the second half of KillAgents.
 	Stood int
@@ -70,6 +71,7 @@ type round struct {
 	clients *clients
 	died    time.Time    // when the victim lost its power, or its clients
 	off     time.Time    // when the power was certainly gone
+	dead    []*lab.Node  // the nodes that have lost it then
 	repair  func() error // ends a fault that lasts for the whole round; may be nil
 	result  Result
 }
@@ -87,6 +89,13 @@ func (s *Site) Suffer(ctx context.Context, d Disturbance) (Result, error) {
 	if err != nil {
 		return Result{}, err
 	}
+	var wire *load.Capture
+	if d.cutsPower { // the other rounds are spared its CPU time
+		if wire, err = load.StartCapture(s.Lab, s.Clients[0]); err != nil {
+			return Result{}, err
+		}
+		defer wire.Close()
+	}
 	if r.clients, err = s.startClients(ctx); err != nil {
 		return Result{}, err
 	}
@@ -96,10 +105,8 @@ func (s *Site) Suffer(ctx context.Context, d Disturbance) (Result, error) {
 	}
 	r.clients.close()
 	r.result.Unserved, r.result.Connect, r.result.Failed = r.clients.unserved, r.clients.slowest, r.clients.failed
-	for _, began := range r.clients.silent {
-		if began.Before(r.off) && r.died.Sub(began) < Prompt {
-			r.result.Caught++
-		}
+	if wire != nil {
+		err = errors.Join(err, r.noteCaught(wire))
 	}
 	return r.result, errors.Join(err, context.Cause(ctx))
 }
