@@ -33,6 +33,7 @@ func TestFencedSinceHasTheLatestChangeToFence(t *testing.T) {
 		"from last_node":         {values: []string{lastNode, fence}, want: 2},
 		"twice":                  {values: []string{survive, fence, survive, fence}, want: 4},
 		"defined with fence":     {values: []string{"", fence, fence}},
+		"never":                  {values: []string{survive, survive}},
 		"undone":                 {values: []string{survive, fence, survive}},
 		"removed":                {values: []string{survive, fence, ""}},
 		"the log is read again":  {saved: 4, values: []string{survive, fence, survive}, want: 4},
@@ -74,6 +75,91 @@ func TestFencedSinceOutlastsTheLog(t *testing.T) {
 				require.NoError(t, s.disk.update(func(r *record) { r.ServerID = "another log" }))
 				assert.Empty(t, reopen(t, s).FencedSince(), "under another server id")
 			})
+		})
+	}
+}
+
+// hookedDisk calls a function before each write of a key. Its error fails the write.
+type hookedDisk struct {
+	*revertedDisk
+	onSet func() error
+}
+
+func (d *hookedDisk) Set(key, value []byte) error {
+	if err := d.onSet(); err != nil {
+		return err
+	}
+	return d.revertedDisk.Set(key, value)
+}
+
+// watchWrites gives the voter such a disk, and the service web with survive at index 5.
+func (v *loneVoter) watchWrites() *hookedDisk {
+	inner, _ := v.revert(1, "a")
+	d := &hookedDisk{revertedDisk: inner, onSet: func() error { return nil }}
+	v.disk.db = d
+	require.NoError(v.t, v.readFences())
+	v.publish(stateWithWeb(5, cluster.QuorumLossSurvive))
+	return d
+}
+
+func (v *loneVoter) takeSnapshot() (end string, err error) {
+	taken, err := fsm{v.Store}.Snapshot()
+	require.NoError(v.t, err)
+	sink := &recordingSink{}
+	err = taken.Persist(sink)
+	return sink.ends, err
+}
+
+func TestFencedSinceIsWrittenOnceForEachChange(t *testing.T) {
+	asVoter(t, "a snapshot after each state", func(v *loneVoter) {
+		d, writes := v.watchWrites(), 0
+		d.onSet = func() error { writes++; return nil }
+		for i, step := range []struct {
+			quorumLoss string
+			writes     int // so far
+		}{
+			{quorumLoss: cluster.QuorumLossSurvive, writes: 0},
+			{quorumLoss: cluster.QuorumLossFence, writes: 1},
+			{quorumLoss: cluster.QuorumLossFence, writes: 1},
+			{quorumLoss: cluster.QuorumLossSurvive, writes: 2},
+		} {
+			v.publish(stateWithWeb(uint64(6+i), step.quorumLoss))
+			_, err := v.takeSnapshot()
+			require.NoError(v.t, err)
+			assert.Equal(v.t, step.writes, writes, "step %d", i)
+		}
+	})
+}
+
+func TestFencedSinceIsWrittenAgainByTheNextSnapshot(t *testing.T) {
+	for name, c := range map[string]struct {
+		duringWrite func(*loneVoter) error
+		end         string
+		err         error
+		want        map[string]uint64
+	}{
+		"the write fails": {
+			duringWrite: func(*loneVoter) error { return errMedium },
+			end:         "cancelled", err: errMedium, want: map[string]uint64{"web": 6},
+		},
+		"the change is undone meanwhile": {
+			duringWrite: func(v *loneVoter) error { v.publish(stateWithWeb(7, cluster.QuorumLossSurvive)); return nil },
+			end:         "closed", want: map[string]uint64{},
+		},
+	} {
+		asVoter(t, name, func(v *loneVoter) {
+			d := v.watchWrites()
+			v.publish(stateWithWeb(6, cluster.QuorumLossFence))
+			d.onSet = func() error { return c.duringWrite(v) }
+			end, err := v.takeSnapshot()
+			assert.ErrorIs(v.t, err, c.err)
+			assert.Equal(v.t, c.end, end)
+
+			d.onSet = func() error { return nil }
+			_, err = v.takeSnapshot()
+			require.NoError(v.t, err)
+			require.NoError(v.t, v.readFences())
+			assert.Equal(v.t, c.want, v.FencedSince())
 		})
 	}
 }

@@ -186,17 +186,39 @@ func TestANodeThatReturnsToMembersOfANewClusterEnds(t *testing.T) {
 	})
 }
 
-// Up to 0.7.0, a leader that compares does not name its address.
-func TestACallerWithoutAnAddressIsAskedAtTheSamePort(t *testing.T) {
-	inBubble(t, func(t *testing.T) {
-		n := testCluster(t, 1)[0].start()
-		settle(t, []*node{n})
-		q := httptest.NewRequest(http.MethodPost, pathLog, strings.NewReader("{}"))
-		q.RemoteAddr = "127.0.0.2:1"
-		n.serveLog(httptest.NewRecorder(), q)
-		_, asked := n.histories.looks.Load(strings.Replace(n.addr(), "127.0.0.1", "127.0.0.2", 1))
-		assert.True(t, asked, "the caller was not asked")
-	})
+// Up to 0.7.0, a leader that compares does not name its address. It is asked at the same port then.
+func TestALoneNodeAsksItsCallerP39(t *testing.T) {
+	const named, samePort = "127.0.0.3:7440", "127.0.0.2:PORT"
+	for name, c := range map[string]struct {
+		nodes      int
+		serve      func(*Store, http.ResponseWriter, *http.Request)
+		from, body string
+		asked      []string
+	}{
+		"it names its address":  {nodes: 1, serve: (*Store).serveLog, from: "127.0.0.2:1", body: `{"listen":"` + named + `"}`, asked: []string{named}},
+		"it names none":         {nodes: 1, serve: (*Store).serveLog, from: "127.0.0.2:1", body: "{}", asked: []string{samePort}},
+		"it asks to compare":    {nodes: 1, serve: (*Store).serveCompare, from: "127.0.0.2:1", body: `{"address":"` + named + `"}`, asked: []string{named}},
+		"it has no IP address":  {nodes: 1, serve: (*Store).serveLog, from: "pipe", body: "{}"},
+		"it is the node itself": {nodes: 1, serve: (*Store).serveLog, from: "127.0.0.1:1", body: "{}"},
+		"the node has a peer":   {nodes: 2, serve: (*Store).serveLog, from: "127.0.0.2:1", body: "{}"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			inBubble(t, func(t *testing.T) {
+				n := usualCluster(t, c.nodes)[0]
+				n.histories.looks.Clear()
+				q := httptest.NewRequest(http.MethodPost, "/", strings.NewReader(c.body))
+				q.RemoteAddr = c.from
+				c.serve(n.Store, httptest.NewRecorder(), q)
+
+				ownPort := fmt.Sprint("127.0.0.2:", netip.MustParseAddrPort(n.addr()).Port())
+				var asked []string
+				for address := range n.histories.looks.Range {
+					asked = append(asked, strings.Replace(fmt.Sprint(address), ownPort, samePort, 1))
+				}
+				assert.Equal(t, c.asked, asked)
+			})
+		})
+	}
 }
 
 func TestOnlyANodeThatMayBeReinstalledWaitsForACall(t *testing.T) {

@@ -19,6 +19,7 @@ type revertedDisk struct {
 	raft.SnapshotStore
 	io.Closer
 	termError, snapshotError error
+	termReadError            error
 }
 
 func (d *revertedDisk) Get(key []byte) ([]byte, error) {
@@ -27,6 +28,13 @@ func (d *revertedDisk) Get(key []byte) ([]byte, error) {
 		return nil, ErrKeyNotFound
 	}
 	return value, nil
+}
+
+func (d *revertedDisk) GetUint64(key []byte) (uint64, error) {
+	if d.termReadError != nil {
+		return 0, d.termReadError
+	}
+	return d.InmemStore.GetUint64(key)
 }
 
 func (d *revertedDisk) RemoveAll() error {
@@ -85,8 +93,21 @@ func TestATakenStateIsNewerThanBothLogsP41(t *testing.T) {
 	}
 }
 
+// A reinstalled node takes a state before its Raft has ever run.
+func TestADiskWithoutATermTakesAStateP41(t *testing.T) {
+	asVoter(t, "the peer has the vote", func(v *loneVoter) {
+		d, peer := v.revert(9, "b")
+		d.termReadError = ErrKeyNotFound
+		require.NoError(v.t, v.takeState(peer))
+		term, err := d.InmemStore.GetUint64(keyCurrentTerm)
+		require.NoError(v.t, err)
+		assert.Equal(v.t, peer.Term, term)
+	})
+}
+
 func TestTheLogStaysUntilTheTakenStateIsStoredP41(t *testing.T) {
 	for name, fault := range map[string]func(*revertedDisk, *history){
+		"the term is not read":        func(d *revertedDisk, _ *history) { d.termReadError = errMedium },
 		"the term is not written":     func(d *revertedDisk, _ *history) { d.termError = io.ErrShortWrite },
 		"the snapshot is not written": func(d *revertedDisk, _ *history) { d.snapshotError = io.ErrShortWrite },
 	} {
