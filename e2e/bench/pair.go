@@ -15,9 +15,11 @@ import (
 
 const (
 	// pairLimit is the time limit for each run of the pair part.
-	pairLimit = 90 * time.Second
+	pairLimit = 4 * time.Minute
 	// pairOpen is the number of connections that are open when a dead node returns.
 	pairOpen = 50
+	// quickLease lets two nodes fail over about as fast as keepalived with quickAdvert.
+	quickLease = 150 * time.Millisecond
 )
 
 func pairPart() part {
@@ -26,6 +28,7 @@ func pairPart() part {
 		doc:     "what clients of two nodes notice when one fails, restarts or returns",
 		prepare: needKeepalived,
 		run:     measurePair,
+		rows:    countPairRows,
 		limit:   func(o options) time.Duration { return time.Duration(o.runs+1) * pairLimit },
 	}
 }
@@ -50,55 +53,124 @@ type pairRow struct {
 	goal                  time.Duration // until the clients are answered; 0: none
 	waits                 []float64     // until they were, in ms
 	failed, broken, twice figure        // requests, connections and questions in all runs
+	alarms                figure        // see pair.alarms
 	runs                  int
+}
+
+// A pairKind is what two nodes run.
+type pairKind struct {
+	name  string
+	lease time.Duration // 0: keepalived
+}
+
+func pairKinds() []pairKind {
+	return []pairKind{
+		{name: "Earshot", lease: lease},
+		{name: fmt.Sprint("Earshot, lease ", quickLease), lease: quickLease},
+		{name: fmt.Sprintf("keepalived, adverts every %v", quickAdvert)},
+	}
+}
+
+// A pairEvent is one thing that happens to two nodes. Its name is that of its row.
+type pairEvent struct {
+	name    string
+	happens func(p *pair, ctx context.Context, name string, leads bool) error
+	leads   bool // it happens to the node that leads
+}
+
+// events are the chosen ones of a run. What takes long happens to one node alone: with Earshot to each in turn.
+func (k pairKind) events(rows rowFilter, run int) (all []pairEvent) {
+	type role struct {
+		name  string
+		leads bool
+	}
+	roles := []role{{name: "the node with the vote", leads: true}, {name: "the other node"}}
+	if k.lease == 0 {
+		roles = []role{{name: "the master", leads: true}}
+	}
+	for _, r := range roles {
+		all = append(all,
+			pairEvent{r.name + " is restarted", (*pair).restart, r.leads},
+			pairEvent{r.name + " loses its power", (*pair).powerLoss, r.leads})
+	}
+	leads := roles[run%len(roles)].leads
+	all = append(all,
+		pairEvent{"one node is rebooted", (*pair).reboot, leads},
+		pairEvent{"both lose their power, and one is back", (*pair).powerCut, leads},
+		pairEvent{"the segment falls into halves", (*pair).halves, leads},
+		pairEvent{"all CPUs are busy", (*pair).busy, leads},
+		pairEvent{"one agent stalls", (*pair).stalls, leads})
+	return slices.DeleteFunc(all, func(e pairEvent) bool { return !rows.has(k.name + ": " + e.name) })
+}
+
+func countPairRows(rows rowFilter) (count int) {
+	for _, k := range pairKinds() {
+		count += len(k.events(rows, 0))
+	}
+	return count
 }
 
 // pair is a cluster to which all of that happens.
 type pair struct {
 	*lab.Lab
+	pairKind
 	site   pairSite
 	probes []*probe // one for each host of clients
-	name   string
-	roles  map[bool]string // names of the node that leads, and of the other one
 	rows   []*pairRow
 }
 
-func measurePair(ctx context.Context, r *environment) (t table, err error) {
-	c, err := r.clusterOf(2, lease, hashmode.SourceIP, 2)
-	if err != nil {
-		return t, err
+func measurePair(ctx context.Context, r *environment) (table, error) {
+	var all []*pairRow
+	var skipped []string
+	for _, k := range pairKinds() {
+		if len(k.events(r.rows, 0)) == 0 {
+			continue
+		}
+		measure := r.pairEarshot
+		if k.lease == 0 {
+			measure = r.pairKeepalived
+		}
+		rows, err := measure(ctx, k)
+		switch {
+		case errors.Is(err, errNoKeepalived):
+			skipped = append(skipped, "SKIPPED: keepalived is not installed, so there is no comparison with it.")
+		case err != nil:
+			return table{}, fmt.Errorf("%s: %w", k.name, err)
+		}
+		all = append(all, rows...)
 	}
-	defer c.closeWith(&err)
-	earshot, err := startSite(ctx, c)
-	if err != nil {
-		return t, err
-	}
-	p := &pair{Lab: earshot.Lab, site: pairSite{earshot}, name: "Earshot", roles: map[bool]string{true: "the node with the vote", false: "the other node"}}
-	if err := p.repeat(ctx, r); err != nil {
-		return t, err
-	}
-	t = pairTable(p.rows)
-	rows, err := r.pairKeepalived(ctx, 100*time.Millisecond)
-	if errors.Is(err, errNoKeepalived) {
-		t.Notes = append(t.Notes, "SKIPPED: keepalived is not installed, so there is no comparison with it.")
-		return t, nil
-	}
-	t.Rows = append(t.Rows, pairTable(rows).Rows...)
-	return t, err
+	t := pairTable(all)
+	t.Notes = append(t.Notes, skipped...)
+	return t, nil
 }
 
-func (r *environment) pairKeepalived(ctx context.Context, advert time.Duration) (rows []*pairRow, err error) {
-	s, err := r.vrrpSite(ctx, 2, 2, advert)
+func (r *environment) pairEarshot(ctx context.Context, k pairKind) (rows []*pairRow, err error) {
+	c, err := r.clusterOf(2, k.lease, hashmode.SourceIP, 2)
 	if err != nil {
 		return nil, err
 	}
-	defer func() { err = errors.Join(err, s.Close()) }()
-	p := &pair{Lab: s.Lab, site: pairSite{s}, name: fmt.Sprintf("keepalived, adverts every %v", advert), roles: map[bool]string{true: "the master"}}
+	defer c.closeWith(&err)
+	s, err := startSite(ctx, c)
+	if err != nil {
+		return nil, err
+	}
+	p := &pair{Lab: s.Lab, pairKind: k, site: pairSite{s}}
 	err = p.repeat(ctx, r)
 	return p.rows, err
 }
 
-// repeat has everything happen once in each run.
+func (r *environment) pairKeepalived(ctx context.Context, k pairKind) (rows []*pairRow, err error) {
+	s, err := r.vrrpSite(ctx, 2, 2, quickAdvert)
+	if err != nil {
+		return nil, err
+	}
+	defer func() { err = errors.Join(err, s.Close()) }()
+	p := &pair{Lab: s.Lab, pairKind: k, site: pairSite{s}}
+	err = p.repeat(ctx, r)
+	return p.rows, err
+}
+
+// repeat has each chosen event happen once in each run.
 func (p *pair) repeat(ctx context.Context, r *environment) error {
 	for _, c := range p.Clients {
 		// A client that found nobody asks for the address again at once, and not after a second.
@@ -114,33 +186,14 @@ func (p *pair) repeat(ctx context.Context, r *environment) error {
 	}
 	for i := range r.runs {
 		began := time.Now()
-		if err := p.once(ctx, i%2 == 0); err != nil {
-			return fmt.Errorf("run %d: %w", i+1, err)
+		for _, e := range p.events(r.rows, i) {
+			if err := e.happens(p, ctx, e.name, e.leads); err != nil {
+				return fmt.Errorf("run %d: %s: %w", i+1, e.name, err)
+			}
 		}
 		fmt.Fprintf(r.log, "bench: %s, run %d: %.0f s\n", p.name, i+1, time.Since(began).Seconds())
 	}
 	return nil
-}
-
-// once has everything happen once. What takes long happens to one node alone: to the one that leads, or
-// to the other one if that has a name.
-func (p *pair) once(ctx context.Context, leads bool) error {
-	type event struct {
-		happens func(context.Context, bool) error
-		leads   bool
-	}
-	all := []event{{p.restart, true}, {p.powerLoss, true}}
-	if p.roles[false] != "" {
-		all = append(all, event{p.restart, false}, event{p.powerLoss, false})
-	} else {
-		leads = true
-	}
-	for _, e := range append(all, event{p.reboot, leads}, event{p.powerCut, leads}) {
-		if err := e.happens(ctx, e.leads); err != nil {
-			return err
-		}
-	}
-	return p.halves(ctx)
 }
 
 // row finds the row of that name, or adds one.
@@ -149,7 +202,7 @@ func (p *pair) row(what string, goal time.Duration) *pairRow {
 	i := slices.IndexFunc(p.rows, func(r *pairRow) bool { return r.name == name })
 	if i < 0 {
 		i = len(p.rows)
-		p.rows = append(p.rows, &pairRow{name: name, goal: goal, failed: missing(), broken: missing(), twice: missing()})
+		p.rows = append(p.rows, &pairRow{name: name, goal: goal, failed: missing(), broken: missing(), twice: missing(), alarms: missing()})
 	}
 	p.rows[i].runs++
 	return p.rows[i]
@@ -163,12 +216,12 @@ func (f *figure) add(n int) {
 	*f += figure(n)
 }
 
-func (p *pair) restart(ctx context.Context, leads bool) error {
-	return p.orderly(ctx, leads, p.roles[leads]+" is restarted", false)
+func (p *pair) restart(ctx context.Context, what string, leads bool) error {
+	return p.orderly(ctx, leads, what, false)
 }
 
-func (p *pair) reboot(ctx context.Context, leads bool) error {
-	return p.orderly(ctx, leads, "one node is rebooted", true)
+func (p *pair) reboot(ctx context.Context, what string, leads bool) error {
+	return p.orderly(ctx, leads, what, true)
 }
 
 func (p *pair) orderly(ctx context.Context, leads bool, what string, machine bool) error {
@@ -219,16 +272,16 @@ func (p *pair) underLoad(r *pairRow, happens func() error) error {
 }
 
 // powerLoss has a node lose its power and return.
-func (p *pair) powerLoss(ctx context.Context, leads bool) error {
+func (p *pair) powerLoss(ctx context.Context, what string, leads bool) error {
 	n, clients, err := chooseVictim(ctx, p.site, p.probes[0], leads)
 	if err != nil {
 		return err
 	}
-	limit := 12 * lease / 10
+	limit := 12 * p.lease / 10
 	if leads { // it has the only vote, and the other node makes sure that it is gone
-		limit = 19 * lease / 10
+		limit = 19 * p.lease / 10
 	}
-	r := p.row(p.roles[leads]+" loses its power", limit)
+	r := p.row(what, limit)
 	_, took, err := timeOutage(ctx, p.site, p.probes[0], n, clients)
 	r.waits = append(r.waits, milliseconds(took))
 	return errors.Join(err, p.comesBack(ctx, r, n))
@@ -250,7 +303,7 @@ func (p *pair) comesBack(ctx context.Context, r *pairRow, n *lab.Node) error {
 }
 
 // powerCut has both nodes lose their power. One is back long before the other.
-func (p *pair) powerCut(ctx context.Context, leads bool) error {
+func (p *pair) powerCut(ctx context.Context, what string, leads bool) error {
 	first, clients, err := chooseVictim(ctx, p.site, p.probes[0], leads)
 	if err != nil {
 		return err
@@ -266,7 +319,7 @@ func (p *pair) powerCut(ctx context.Context, leads bool) error {
 	if err := p.site.PowerOff(p.Nodes...); err != nil {
 		return err
 	}
-	r := p.row("both lose their power, and one is back", 2*time.Second)
+	r := p.row(what, 2*time.Second)
 	if err := p.site.PowerOn(first); err != nil {
 		return err
 	}
@@ -276,7 +329,7 @@ func (p *pair) powerCut(ctx context.Context, leads bool) error {
 }
 
 // halves has the segment fall into two, each with a node and half of the clients, and joins them again.
-func (p *pair) halves(ctx context.Context) error {
+func (p *pair) halves(ctx context.Context, what string, _ bool) error {
 	if err := p.site.settle(ctx); err != nil {
 		return err
 	}
@@ -287,7 +340,7 @@ func (p *pair) halves(ctx context.Context) error {
 			return err
 		}
 	}
-	r := p.row("the segment falls into halves", 19*lease/10)
+	r := p.row(what, 19*p.lease/10)
 	err := p.underLoad(r, func() error {
 		began := time.Now()
 		for i, n := range p.Nodes {
@@ -321,14 +374,15 @@ func pairTable(rows []*pairRow) table {
 	t := table{
 		Columns: []column{
 			{Name: "answered after, median", Unit: "ms"}, {Name: "p90", Unit: "ms"}, {Name: "max", Unit: "ms"}, {Name: "goal", Unit: "ms"},
-			{Name: "requests failed"}, {Name: "connections broken"}, {Name: "answered twice"}, {Name: "runs"},
+			{Name: "requests failed"}, {Name: "connections broken"}, {Name: "answered twice"}, {Name: "false alarms"}, {Name: "runs"},
 		},
 		Notes: []string{
 			fmt.Sprintf("Answered after: from the fault, or from the start of the node's agent, until the last of up to %d clients got an answer to its echo request. Each asks every %v.", 2*probed, probeEvery),
 			fmt.Sprintf("Requests failed, answered twice: of %d new connections a second, in all runs. A restart and an upgrade are the same to clients.", clientCount),
 			fmt.Sprintf("Connections broken: of %d to the node that was left, when the other one returned.", pairOpen),
 			"One node: with Earshot the one with the vote and the other one in turn, with keepalived the master.",
-			"Earshot has a lease of 300 ms. With keepalived's default, adverts of 1 s, a power loss takes ten times as long: see the failover part.",
+			fmt.Sprintf("False alarms: leases that were lost, or takeovers of keepalived, in all runs. In each, %d processes for each CPU compute for %v, and an agent stalls %d times for %v.", busyPerCPU, busyFor, stallCount, stallLength),
+			"Earshot has a lease of 300 ms, unless a row says otherwise. With keepalived's default, adverts of 1 s, a power loss takes ten times as long: see the failover part.",
 		},
 	}
 	for _, r := range rows {
@@ -339,7 +393,7 @@ func pairTable(rows []*pairRow) table {
 				v[3] = figure(milliseconds(r.goal))
 			}
 		}
-		t.Rows = append(t.Rows, row{Name: r.name, Samples: r.waits, Values: append(v, r.failed, r.broken, r.twice, figure(r.runs))})
+		t.Rows = append(t.Rows, row{Name: r.name, Samples: r.waits, Values: append(v, r.failed, r.broken, r.twice, r.alarms, figure(r.runs))})
 	}
 	return t
 }
