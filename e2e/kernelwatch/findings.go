@@ -22,6 +22,9 @@ type Finding struct {
 	nodes   string // that accepted flows at the same time; empty for a gap
 }
 
+// Service is the name of the service that it concerns.
+func (f Finding) Service() string { return f.service }
+
 func (f Finding) String() string {
 	what := "no node accepts new flows"
 	if f.nodes != "" {

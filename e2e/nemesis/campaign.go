@@ -48,6 +48,7 @@ type campaign struct {
 	whole       kernelwatch.Moment // when the cluster was first complete
 	checked     kernelwatch.Moment // everything that ended before is checked
 	outages     []outage
+	fencings    []outage // only the service with quorum_loss fence stops
 	separations []separation
 	blocks      []block
 	yielded     time.Duration // the longest time for which both nodes answered after one

@@ -31,7 +31,7 @@ func (c *campaign) findViolations(until kernelwatch.Moment) (gap time.Duration, 
 		gap = max(gap, kernelwatch.Longest(gaps))
 		for _, f := range kernelwatch.Longer(gaps, c.o.bound()) {
 			stalls := c.stallsWithin(kernelwatch.Interval{From: f.From - c.o.lease, To: f.To})
-			if most := allowance(stalls, c.o.lease, c.gapBound(f.From)); f.Length() > most {
+			if most := allowance(stalls, c.o.lease, c.gapBoundOf(f.Service(), f.From)); f.Length() > most {
 				report(f, fmt.Sprintf("%s; at most %v is allowed, with %d stalls of this machine", whose, most, len(stalls)))
 			}
 		}

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"earshot/coordinator/api"
+	"earshot/e2e/kernelwatch"
 	"earshot/e2e/lab"
 )
 
@@ -70,12 +71,15 @@ func (a *injection) sever(n *lab.Node) error {
 // severAll is a dead management network.
 func (a *injection) severAll() (err error) {
 	a.disturb(a.Nodes...)
+	from := a.monitor.Now()
 	for i, n := range a.Nodes {
 		for _, other := range a.Nodes[:i] {
 			err = errors.Join(err, a.Sever(n.Cluster, other.Cluster))
 		}
 	}
-	return a.healAfter(err, 3*time.Second)
+	err = a.healAfter(err, 3*time.Second)
+	a.fencings = append(a.fencings, outage{kernelwatch.Interval{From: from, To: a.monitor.Now()}, a.o.claimBound()})
+	return err
 }
 
 func (a *injection) linkDown(n *lab.Node) error        { return a.unplug(n.Cluster) }

@@ -70,6 +70,17 @@ func (c *campaign) gapBound(from kernelwatch.Moment) time.Duration {
 	return bound
 }
 
+// gapBoundOf does the same for one service. The one with an active node needs a quorum, also if no node has failed.
+func (c *campaign) gapBoundOf(service string, from kernelwatch.Moment) time.Duration {
+	bound := c.gapBound(from)
+	for _, o := range c.fencings {
+		if service == writer && o.From <= from {
+			bound = max(bound, o.To+o.bound-from)
+		}
+	}
+	return bound
+}
+
 // leaveAlone leaves nodes without a majority for a random time. If that is enough for a claim, one of them must serve
 // within the bound, and the return of the others is checked, too. Otherwise the outage lasts until the repair.
 func (a *injection) leaveAlone(least, most, bound time.Duration) error {

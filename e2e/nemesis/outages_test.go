@@ -83,3 +83,12 @@ func startCampaign(t *testing.T, o options) *campaign {
 	})
 	return c
 }
+
+func TestADeadManagementNetworkStopsOnlyTheFencedService(t *testing.T) {
+	const s = time.Second
+	c := &campaign{o: options{lease: s, leases: 3}, fencings: []outage{{kernelwatch.Interval{From: 10 * s, To: 20 * s}, 5 * s}}}
+	assert.Equal(t, 14*s, c.gapBoundOf(writer, 11*s), "during the fault")
+	assert.Equal(t, 3*s, c.gapBoundOf(writer, 9*s), "before it")
+	assert.Equal(t, 3*s, c.gapBoundOf(writer, 30*s), "after it")
+	assert.Equal(t, 3*s, c.gapBoundOf(web, 11*s), "a service that survives")
+}
