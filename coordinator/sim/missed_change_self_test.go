@@ -91,6 +91,9 @@ func TestAMissedChangeExcusesOnlyAClaimUntilItsNextProbe(t *testing.T) {
 				}
 				time.Sleep(sim.timing.Renew)
 			}
+			if c.want == "" && !c.apart {
+				assert.Equal(t, c.overlap+sim.timing.Renew, sim.views.longestOverlap(), name)
+			}
 		})
 		assertViolation(t, name, o, c.want)
 		assert.Zero(t, o.coverage.Excuses[splitBuckets], name)

@@ -17,6 +17,8 @@ type viewTracker struct {
 	mu        sync.Mutex
 	committed *cluster.State // nil until an agent has read one
 	nodes     [mostNodes]nodeKnowledge
+	overlaps  []overlap // that were excused at the last change of their kernels
+	longest   time.Duration
 }
 
 // nodeKnowledge is what the viewTracker has of one node.
@@ -28,9 +30,16 @@ type nodeKnowledge struct {
 	learntAt time.Time
 
 	servesSince time.Time // when its lease, or its claim, began
+	servesUntil time.Time
 
 	excused   uint64 // the buckets of its last overlap that was excused
 	excusedAt time.Time
+}
+
+// An overlap is a time in which two nodes serve one bucket, although they can hear each other.
+type overlap struct {
+	i, k  int
+	began time.Time
 }
 
 // commit takes in the newest committed state.
@@ -66,12 +75,36 @@ func (t *viewTracker) noteRead(p *process, st *cluster.State) {
 
 // noteOpening takes in a change of what a kernel opens.
 func (t *viewTracker) noteOpening(i int, before, after opening) {
-	if time.Now().Before(before.until) && before.claims == after.claims {
-		return
-	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	t.nodes[i].servesSince = time.Now()
+	t.measureOverlaps()
+	t.overlaps = slices.DeleteFunc(t.overlaps, func(o overlap) bool { return o.i == i || o.k == i })
+	t.nodes[i].servesUntil = after.until
+	if !time.Now().Before(before.until) || before.claims != after.claims {
+		t.nodes[i].servesSince = time.Now()
+	}
+}
+
+// measureOverlaps takes in how long they have lasted so far. The caller holds the lock.
+func (t *viewTracker) measureOverlaps() {
+	for _, o := range t.overlaps {
+		lasted := min(time.Since(o.began), t.nodes[o.i].servesUntil.Sub(o.began), t.nodes[o.k].servesUntil.Sub(o.began))
+		t.longest = max(t.longest, lasted)
+	}
+}
+
+func (t *viewTracker) noteOverlap(o overlap) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.overlaps = append(t.overlaps, o)
+}
+
+// longestOverlap is the longest one that a missed change has excused. Time in a partition does not count.
+func (t *viewTracker) longestOverlap() time.Duration {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.measureOverlaps()
+	return t.longest
 }
 
 // missedBuckets are those that a node may claim because its state lacks a join, its own removal, or a change to fence.
@@ -114,11 +147,11 @@ func (t *viewTracker) hasMissed(n *node, buckets uint64, moment time.Duration) b
 	return buckets&^missed == 0
 }
 
-// bothServeFor is for how long two nodes have had a lease each.
-func (t *viewTracker) bothServeFor(i, k int) time.Duration {
+// bothServeSince is when the later of two nodes began to serve.
+func (t *viewTracker) bothServeSince(i, k int) time.Time {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	return time.Since(protocol.Latest(t.nodes[i].servesSince, t.nodes[k].servesSince))
+	return protocol.Latest(t.nodes[i].servesSince, t.nodes[k].servesSince)
 }
 
 func (t *viewTracker) noteExcused(buckets uint64, nodes ...*node) {
@@ -142,14 +175,15 @@ func (t *viewTracker) wereExcused(buckets uint64, within time.Duration, nodes ..
 // excusesOverlap reports whether a claimant may serve the buckets beside another node, and counts that. It must have
 // missed a change, and have had no time to find that the other one serves.
 func (sim *simCluster) excusesOverlap(claimant, other *node, buckets uint64) bool {
-	limit := sim.nextProbe()
 	if !sim.views.hasMissed(claimant, buckets, sim.nextBeacon()) {
 		return false
 	}
-	justBegun := sim.views.bothServeFor(claimant.i, other.i) < limit
-	unheard := sim.lan.wereSeparated(claimant.i, other.i, limit) || sim.lan.lostFrameWithin(limit)
-	if !justBegun && !unheard && !claimant.stalls.within(limit) {
-		return false
+	if heardSince, hears := sim.lan.hearSince(claimant.i, other.i); hears {
+		began := protocol.Latest(heardSince, sim.views.bothServeSince(claimant.i, other.i))
+		if time.Since(began) >= sim.nextProbe() && !claimant.stalls.within(sim.nextProbe()) {
+			return false
+		}
+		sim.views.noteOverlap(overlap{claimant.i, other.i, began})
 	}
 	sim.views.noteExcused(buckets, claimant, other)
 	sim.excuse(missedChange)
@@ -172,8 +206,9 @@ func (sim *simCluster) nextProbe() time.Duration {
 	return max(sim.timing.Renew, 150*time.Millisecond) + sim.nextBeacon()
 }
 
-func (lan *clientLAN) lostFrameWithin(d time.Duration) bool {
+// hearSince reports whether frames pass between two nodes, and when one was last lost.
+func (lan *clientLAN) hearSince(i, k int) (since time.Time, hear bool) {
 	lan.mu.Lock()
 	defer lan.mu.Unlock()
-	return time.Since(lan.lost) < d
+	return protocol.Latest(lan.separated[i][k], lan.lost), !lan.separates(i, k)
 }
