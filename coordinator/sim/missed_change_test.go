@@ -73,6 +73,13 @@ func (t *viewTracker) noteRead(p *process, st *cluster.State) {
 	k.agent, k.newest = p, st
 }
 
+// newestOf is nil until an agent of the node has read a state.
+func (t *viewTracker) newestOf(n *node) *cluster.State {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return t.nodes[n.i].newest
+}
+
 // noteOpening takes in a change of what a kernel opens.
 func (t *viewTracker) noteOpening(i int, before, after opening) {
 	t.mu.Lock()

@@ -40,7 +40,7 @@ func (sim *simCluster) untilBeacon(moment time.Duration) time.Duration {
 
 // separates reports whether a fault keeps one of these two nodes from hearing the other. The caller holds the lock.
 func (lan *clientLAN) separates(i, k int) bool {
-	between := lan.cut[i][k] + lan.cut[k][i] + lan.isolated[i][k] + lan.isolated[k][i] + lan.newMACs[i] + lan.newMACs[k]
+	between := lan.cut[i][k] + lan.cut[k][i] + lan.isolated[i][k] + lan.isolated[k][i] + lan.newMACs[i][k] + lan.newMACs[k][i]
 	return between > 0 || lan.ports[i].losesBeacons() || lan.ports[k].losesBeacons()
 }
 

@@ -50,38 +50,6 @@ func (sim *simCluster) spoilRelay(n *node, by int) {
 	sim.checker.update(n.i, func(o *opening) { o.relayFaults += by })
 }
 
-// macChanges is a bond that takes the MAC of another card, say.
-func macChanges(sim *simCluster, n *node, _ time.Duration) func() {
-	// Until the state has the MAC, relayed frames are lost, and so are the beacons to this node.
-	unknown := func(by int) {
-		sim.spoilRelay(n, by)
-		sim.lan.change(func(lan *clientLAN) { lan.newMACs[n.i] += by })
-	}
-	unknown(1)
-	sim.timers.Go(func() {
-		for !sim.knowsMAC(n) && wait(sim.timing.Lease/2, sim.ended) == nil {
-		}
-		unknown(-1)
-	})
-	sim.fabric.change(func() { sim.fabric.kernels[n.i].cards++ })
-	n.kernel.mu.Lock()
-	changed := n.kernel.watcher
-	n.kernel.mu.Unlock()
-	if changed != nil {
-		changed()
-	}
-	return func() {}
-}
-
-// knowsMAC reports, a lease from now, whether all nodes run and have a node's MAC.
-func (sim *simCluster) knowsMAC(n *node) bool {
-	_ = wait(sim.timing.Lease, sim.ended)
-	return !slices.ContainsFunc(sim.all(), func(other *node) bool {
-		p := other.running()
-		return p == nil || p.store.State().Nodes[n.name].MACs["192.0.2.20"] != sim.fabric.macOf(n).String()
-	})
-}
-
 func modeChanges(sim *simCluster, _ *node, length time.Duration) func() {
 	sim.active.Add(1)
 	sim.timers.Go(func() {

@@ -20,7 +20,7 @@ type clientLAN struct {
 
 	isolated [mostNodes][mostNodes]int // the same by the switch: both nodes have all clients
 	strict   bool                      // the switch carries no cluster MAC
-	newMACs  [mostNodes]int            // that the state lacks, so beacons go to the node's old MAC
+	newMACs  [mostNodes][mostNodes]int // of the first node, that the second lacks: its beacons go to the old MAC
 
 	apart          [mostNodes]bool // see isApart
 	cloneConnected time.Time
@@ -53,7 +53,7 @@ func (lan *clientLAN) change(f func(*clientLAN)) {
 
 // broken reports whether a node does not hear another one. The caller holds the lock.
 func (lan *clientLAN) broken() bool {
-	if lan.survive && (lan.isolated != [mostNodes][mostNodes]int{} || lan.newMACs != [mostNodes]int{}) {
+	if lan.survive && (lan.isolated != [mostNodes][mostNodes]int{} || lan.newMACs != [mostNodes][mostNodes]int{}) {
 		return true
 	}
 	return lan.cut != [mostNodes][mostNodes]int{} || lan.survive && slices.ContainsFunc(lan.ports[:], switchPort.losesBeacons)
