@@ -40,6 +40,8 @@
 //
 // Machines also come from the past: with an older disk, as a clone, or after a recovery (past_faults_test.go).
 //
+// Beside random faults, a search tries all orders of a few coarse steps (orders_test.go).
+//
 // The name of a scripted test ends with the codes of the rules without which it fails.
 //
 // Be aware:

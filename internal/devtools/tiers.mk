@@ -1,7 +1,7 @@
 # The test tiers, included by the Makefile. A test's package decides its tier, unless the test has a mark: see
 # internal/devtools/testenv/marks.go, and "Which tier runs a test" in docs/internals/contributing.md.
 
-.PHONY: tests check unit integration race stories machines kernels matrix sweep soak mutants fuzz bench
+.PHONY: tests check unit integration race stories machines kernels matrix sweep sweep-hunt sweep-orders soak mutants fuzz bench
 .PHONY: ci-tools ci-cpu ci-labs ci-race-build ci-machines
 
 # Settings
@@ -83,7 +83,8 @@ CPU_STEPS = \
   '$(PICK_ONE_REPEAT) -shard 2/2 -without testenv.Smoke $(SIM) $(SHORT) -timeout=1h $(TESTFLAGS) &' \
   '$(PICK_ONE_REPEAT) -with testenv.Slow $(UNIT_BUBBLES) $(SHORT) -timeout=1h $(TESTFLAGS) &' \
   '$(PICK) -with testenv.Slow $(UNIT_PLAIN) $(SHORT) -timeout=1h $(TESTFLAGS) &' \
-  '$(PICK) -seed $(SEED) -with TestHunt $(SIM) $(SHORT) -timeout=1h $(TESTFLAGS) -sim.bursts=40 &'
+  '$(PICK) -seed $(SEED) -with TestHunt $(SIM) $(SHORT) -timeout=1h $(TESTFLAGS) -sim.bursts=40 &' \
+  '$(PICK) -seed $(SEED) -with TestOrders $(SIM) $(SHORT) -timeout=1h $(TESTFLAGS) -sim.orders &'
 # The end-to-end tests have real leases, so nothing runs beside them at their priority.
 LAB_STEPS = \
   '$(GO) test $(KERNEL_AND_TOOLS) $(SHORT) -p=3 -parallel=8 -timeout=15m $(TESTFLAGS)' \
@@ -129,13 +130,22 @@ matrix: bin ## cross sites with events, beside the last two releases, as root: 3
 
 BURSTS ?= 2000
 sweep: MINUTES ?= 0
-sweep: ## hunt with BURSTS=2000 bursts of random faults under a new seed; with SEEDS=200 or 41-60, run the simulated tests under these
+sweep: ## hunt with BURSTS=2000 bursts of random faults, and search orders, under a new seed; with SEEDS=200 or 41-60, run the simulated tests under these
 ifeq ($(SEEDS)$(PACKAGES)$(findstring -run,$(TESTFLAGS)),)
-	@$(PICK) -seed $(if $(filter file,$(origin SEED)),$$(date +%s),$(SEED)) -with TestHunt $(SIM) \
-	  -vet=off -count=1 -timeout=0 -v -sim.bursts=$(BURSTS) -sim.minutes=$(MINUTES) $(TESTFLAGS)
+	@$(MAKE) --no-print-directory --keep-going -j2 sweep-hunt sweep-orders \
+	  MINUTES=$(MINUTES) SEED=$(if $(filter file,$(origin SEED)),$$(date +%s),$(SEED))
 else
 	@$(GO) run ./internal/devtools/seeded -sweep $(or $(SEEDS),200) $(or $(PACKAGES),$(BUBBLES)) -short $(TESTFLAGS)
 endif
+
+SWEEP = $(SIM) -vet=off -count=1 -timeout=0 -v -sim.minutes=$(or $(MINUTES),0)
+
+sweep-hunt:
+	@$(PICK) -seed $(SEED) -with TestHunt $(SWEEP) -sim.bursts=$(BURSTS) $(TESTFLAGS)
+
+# It plays one cluster at a time, so a second thread would only spin.
+sweep-orders:
+	@GOMAXPROCS=1 $(PICK) -seed $(SEED) -with TestOrders $(SWEEP) -sim.orders $(TESTFLAGS)
 
 HOURS ?= 100
 soak: MINUTES ?= 60
