@@ -56,6 +56,10 @@
 // join, its removal or a change to `fence`, it may claim although the other nodes wait for no claim. It yields when it
 // finds that they serve (S13, S15, L7).
 //
+// No general rule prevents that. All claims could show in the [standing], and every node could listen for them before
+// each first lease. But that would delay service by up to G after every start and stall, and would help neither in a
+// partition nor beside a claimant of an older release.
+//
 // If only the beacons are lost and TCP works, nobody claims. The segment test then moves the buckets, and the nodes
 // exchange by TCP the beacons that they need to start serving (S9).
 //
