@@ -227,9 +227,11 @@ func (ws *writerChecker) begin(p *process, active bool) (broken string) {
 	return ""
 }
 
-// diedInClaim reports that the node's agent has ended during a claim, and that its lease is over. No log has that claim.
+// diedInClaim reports that the node's agent has ended or is stopped during a claim, and that its lease is over. No log
+// has that claim, so no leader declares the node dead first.
 func (n *node) diedInClaim() bool {
-	return n.kernel.answersAll() && n.running() == nil && n.sim.checker.leaseLeft(n.i) == 0
+	p := n.running()
+	return n.kernel.answersAll() && (p == nil || p.stopped()) && n.sim.checker.leaseLeft(n.i) == 0
 }
 
 // unsettled says what is not as it must be at rest.

@@ -182,3 +182,10 @@ func (site orderSite) play(t *testing.T, steps order) (r orderResult) {
 	r.missed, r.split = r.coverage.Excuses[missedChange], r.coverage.Excuses[splitBuckets]
 	return r
 }
+
+// The voter returns after the lease of a paused claimant has ended. That is a failover, which waits for no hook.
+func TestAFailoverDoesNotWaitForTheServerOfAPausedClaimant(t *testing.T) {
+	r := orderSite{nodes: 2, one: true}.play(t, parseOrder("off a, pause b, on a, pause back"))
+	r.report(t)
+	assert.NotEmpty(t, r.state, "a step is not possible")
+}
