@@ -43,6 +43,7 @@ type writerChecker struct {
 // writerState is what the writerChecker knows of one node.
 type writerState struct {
 	connected     bool     // it has connections
+	openedBy      uint64   // the map by which it has accepted the first of them
 	stale         bool     // and another node has served since one of them was opened
 	holds         bool     // the address
 	started       bool     // on_role has begun to start its server, and has not stopped it
@@ -82,6 +83,9 @@ func (ws *writerChecker) serve(n *node, kernels []opening) {
 		default:
 			ws.nodes[i].stale = true
 		}
+	}
+	if !ws.nodes[n.i].connected {
+		ws.nodes[n.i].openedBy = kernels[n.i].index
 	}
 	if ws.nodes[n.i].connected = true; ws.last != n {
 		ws.turns, ws.last = ws.turns+1, n
@@ -141,13 +145,13 @@ func (k kernelPort) ResetFlows(_ []spec.Service, service string, buckets hashmod
 		return 0, nil
 	}
 	open := n.sim.checker.mask(n.i)&dbBucket != 0
-	var had bool
+	var before writerState
 	n.sim.writers.change(n, func(w *writerState) {
-		had = w.connected
+		before = *w
 		w.connected, w.stale, w.resets = open, false, w.resets+1
 	})
-	if had {
-		n.sim.judgeRoleCut(n)
+	if before.connected {
+		n.sim.judgeRoleCut(n, k.store.State(), before.openedBy)
 	}
 	return 0, nil
 }

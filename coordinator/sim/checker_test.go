@@ -307,6 +307,7 @@ func (c *checker) followLog(st *cluster.State) {
 	if st.Index <= c.log.Index {
 		return
 	}
+	c.sim.roleFaults.follow(st)
 	for name, v := range st.Services {
 		for b, slot := range v.Map.All() {
 			if slot.MovedAt > c.log.Index {

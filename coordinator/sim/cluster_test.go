@@ -32,6 +32,7 @@ type simCluster struct {
 	fabric       unicastFabric
 	writers      writerChecker
 	views        viewTracker
+	roleFaults   roleFaults
 	database     database
 	apart        bool          // the nodes do not hear each other on the clientLAN, and clients hear all
 	healsIn      time.Duration // how long two nodes may answer after that LAN has healed, if no beacon is delayed
@@ -282,6 +283,7 @@ func (sim *simCluster) settle(after string, limit time.Duration) bool {
 			sim.lan.change(func(lan *clientLAN) { lan.survive = sim.twoSurvive() })
 			sim.burst.Store(false)
 			sim.database.rest()
+			sim.roleFaults.rest()
 			sim.excusedIf(time.Since(began) > limit, trialAwaited)
 			return true
 		}

@@ -102,12 +102,15 @@ func (tm *trafficModel) excuseFor(n *node, f flow, by *node) excuse {
 			return e
 		}
 	}
-	closed := !t.sets[f.service].Opening().Has(f.bucket)
 	// A node's own state also lacks it before its join, and that excuses nothing.
 	forgotten := rules.state.Nodes[n.name].Name == "" && (by != n || rules.state.Index > f.index)
+	isRole := f.mask()&roleBuckets != 0
 	switch {
-	case f.mask()&roleBuckets != 0 && (closed || away.to.After(f.began)):
+	case isRole && roleHasMoved(rules.state, n, f.index):
 		return activeMoved
+	// Without a quorum, a node closes the bucket and keeps its sockets. judgeRoleCut judges their reset.
+	case isRole && (sim.roleFaults.include(n) || t.claims || rules.claims):
+		return activeFailed
 	case n.wiped.Load():
 		return diskLost
 	case sim.operator.mayDropFlows(n) || rules.state.Nodes[n.name].DropFlows || forgotten:

@@ -38,6 +38,7 @@ const (
 	udpNodeDied
 	udpClaimEnded
 	activeMoved
+	activeFailed
 	outcomeUnknown
 	nodeForgotten
 	splitWriters
@@ -161,8 +162,12 @@ var excuses = [excuseCount]struct{ text, manual string }{
 		"A claimant that yields has the leader fence it in all buckets",
 	},
 	activeMoved: {
-		"I3: the active node changed, which is a cut (I8)",
+		"I3: the log has moved the role, which is a cut (I8)",
 		"A switchover resets connections",
+	},
+	activeFailed: {
+		"I3: the active node keeps the role, but has had a fault of its own",
+		"A node also resets before it opens if another node may have served meanwhile",
 	},
 	outcomeUnknown: {
 		"I5: a value at rest is from a command of unknown outcome",

@@ -128,8 +128,9 @@ func (sim *simCluster) outlastsDrain(n *node) bool {
 	return !leased && allOpen && time.Since(sim.ports.changed)+sim.timing.Lease >= sim.drain
 }
 
-// judgeRoleCut judges an active node that resets its connections. After one move for a cause, a pin may bring the role back.
-func (sim *simCluster) judgeRoleCut(n *node) {
+// judgeRoleCutOnHealthySite judges an active node that resets its connections. After one move for a cause, a pin may
+// bring the role back.
+func (sim *simCluster) judgeRoleCutOnHealthySite(n *node) {
 	harm, s := sim.harm(n, sim.dbGraceInEffect()), &sim.ports
 	s.mu.Lock()
 	first := !s.roleCut

@@ -249,13 +249,17 @@ func (n *node) kill() {
 func (n *node) stop() { n.end(3*time.Second, (*coordinator.Coordinator).Leave) }
 
 // halt is systemctl stop.
-func (n *node) halt() { n.end(time.Minute, (*coordinator.Coordinator).Stop) }
+func (n *node) halt() {
+	n.sim.roleFaults.note(n.name)
+	n.end(time.Minute, (*coordinator.Coordinator).Stop)
+}
 
 // shutDown switches the machine off in order.
 func (n *node) shutDown() {
 	p := n.running()
 	n.wasLast.Store(p != nil && n.isLast(p.store.State(), "web"))
 	n.shutsDown.Store(true)
+	n.sim.roleFaults.note(n.name)
 	n.sim.timers.Go(func() { n.sim.traffic.watchShutdown(n) })
 	n.end(time.Minute, (*coordinator.Coordinator).Retire)
 	n.shutsDown.Store(false)

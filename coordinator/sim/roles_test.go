@@ -52,6 +52,9 @@ func (ws *writerChecker) verdict(n *node, v health.Verdict) health.Verdict {
 		}
 		me.failed = me.failed || me.started && v.State == health.Failing
 	})
+	if v.State == health.Failing { // the node gives the role up before the log has that
+		n.sim.roleFaults.note(n.name)
+	}
 	return v
 }
 
