@@ -207,7 +207,7 @@ func TestStoppedNodesRefuseNobody(t *testing.T) {
 	})
 }
 
-// planned is a fault that ends a node in order, and starts it again after some time.
+// planned is a fault that ends a node in order, and starts it again after some time. It lasts until that start.
 func planned(end func(*node)) func(*simCluster, *node, time.Duration) func() {
 	return func(sim *simCluster, n *node, length time.Duration) func() {
 		sim.active.Add(1)

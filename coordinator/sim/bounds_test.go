@@ -37,8 +37,23 @@ func (sim *simCluster) awaitRepair(f fault, victim *node) uint64 {
 		return ^sim.survivingBuckets() | sim.movingBuckets()
 	case f.disablesVoter() && twoNodes && victim == sim.leader():
 		return ^sim.survivingBuckets()
+	case f.blocksTCP() && sim.voterMayStandAside():
+		return roleBuckets
 	}
 	return 0
+}
+
+// blocksTCP reports whether the fault keeps TCP from passing between two nodes, while their beacons pass.
+func (f fault) blocksTCP() bool {
+	return f.isOneOf(noTCP, "cut off", "sends nothing", "receives nothing", "one pair cut", "halves")
+}
+
+// voterMayStandAside reports that the voter of two would start the server of db, and could take the port for closed
+// until it has read its firewall again. Its peer cannot claim db. docs/edge-cases.md has that limit.
+func (sim *simCluster) voterMayStandAside() bool {
+	voter := sim.leader()
+	isStandby := voter != nil && sim.serves(voter)&dbBucket == 0
+	return isStandby && sim.twoSurvive() && sim.hookOpensPort() && !sim.claimable(dbBucket)
 }
 
 // survivorTakes returns the buckets that have the bound for one of two nodes that loses its power.

@@ -48,6 +48,8 @@ type checker struct {
 	worst     map[string]time.Duration
 	violation string
 	failed    chan struct{} // closed with the first violation
+
+	incumbentLeft bool // see lostIncumbent
 }
 
 func newChecker(sim *simCluster) *checker {
@@ -308,6 +310,7 @@ func (c *checker) followLog(st *cluster.State) {
 		return
 	}
 	c.sim.roleFaults.follow(st)
+	c.incumbentLeft = c.incumbentLeft || lacksIncumbent(st)
 	for name, v := range st.Services {
 		for b, slot := range v.Map.All() {
 			if slot.MovedAt > c.log.Index {
@@ -323,6 +326,7 @@ func (c *checker) followLog(st *cluster.State) {
 func (c *checker) rest(st *cluster.State) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
+	c.incumbentLeft = false
 	c.log = st
 	c.sim.views.commit(st)
 }

@@ -60,7 +60,6 @@ type simCluster struct {
 	faults       int
 	active       atomic.Int32 // faults that still last
 	clock        atomic.Int64 // the bubble's time, seen from outside
-	lastStart    atomic.Int64 // see startAfter
 	delayed      atomic.Int64 // until when the last long delay of a disk, a kernel or a proposal lasts
 
 	mu    sync.Mutex
@@ -192,12 +191,6 @@ func (sim *simCluster) after(d time.Duration, f func()) {
 		_ = wait(d, sim.ended)
 		f()
 	})
-}
-
-// startAfter starts a node later. Another fault's repair may start it sooner, so this can outlast a rest.
-func (sim *simCluster) startAfter(d time.Duration, n *node) {
-	sim.lastStart.Store(max(sim.lastStart.Load(), time.Now().Add(d).UnixNano()))
-	sim.after(d, n.start)
 }
 
 // deliverLater delivers a message from the buffer of a connection that was given up, as soon as the

@@ -138,11 +138,18 @@ func (sim *simCluster) needsForce(primary *node) bool {
 	return severalFaults && (unproven || sim.checker.lostIncumbent()) && sim.checker.isBarred(primary)
 }
 
-// lostIncumbent reports that the node which had the clients of db last has left the cluster.
+// lostIncumbent reports that a node has left the cluster while it had the role, since the cluster was at rest. The bars
+// that it leaves outlast the next node that gets the role.
 func (c *checker) lostIncumbent() bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return c.log.Services["db"].Map.At(0).Owner == ""
+	return c.incumbentLeft
+}
+
+// lacksIncumbent reports that no member has had the clients of db last.
+func lacksIncumbent(st *cluster.State) bool {
+	db, defined := st.Services["db"]
+	return defined && db.Map.At(0).Owner == ""
 }
 
 // isBarred reports whether the log bars a node from db.

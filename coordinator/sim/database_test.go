@@ -3,6 +3,8 @@ package sim
 import (
 	"testing"
 	"time"
+
+	"github.com/stretchr/testify/assert"
 )
 
 // withActiveNode plays a script on a cluster with db. If that is a database, the first node is its primary.
@@ -152,6 +154,30 @@ func TestAForgottenPrimaryGetsNoClientO8(t *testing.T) {
 		boot()
 		sim.within(20*time.Second, "it has a lease", func() bool { return sim.serves(old) != 0 })
 		time.Sleep(5 * time.Second)
+	})
+}
+
+// The replica is promoted while its check gets no answer. The old primary is forgotten, joins anew, has the role again,
+// and becomes a replica. No check has seen the promotion, so the operator must end the bar.
+func TestAnUnseenPromotionBesideAForgottenPrimaryNeedsForceO8(t *testing.T) {
+	withActiveNode(t, setting{seed: 4, nodes: 3, manager: scripted}, func(sim *simCluster, old, promoted *node) {
+		sim.randomFaults = true // so that I2 counts from the last repair
+		sim.burst.Store(true)
+		sim.checker.suspendBound("several faults")
+		repair := databaseOverloaded(sim, promoted, 0)
+		sim.within(5*time.Second, "barred", func() bool { return sim.checker.isBarred(promoted) })
+		old.kill()
+		sim.within(5*time.Second, "a leader", func() bool { return sim.leader() != nil })
+		sim.within(5*time.Second, "forgotten", func() bool { return sim.operator.forgetOnce(sim.leader(), old) })
+		sim.promote(promoted)
+		old.wipe()
+		old.start()
+		sim.awaitActive(old)
+		sim.demote(old)
+		time.Sleep(time.Second)
+		repair()
+		sim.settle("several faults", time.Minute)
+		sim.count(func(c *coverage) { assert.Positive(t, c.Excuses[primaryUnproven], "no force was needed") })
 	})
 }
 

@@ -202,6 +202,21 @@ func TestAStandbyIsNotJudgedByAPortThatItsHookOpensF4(t *testing.T) {
 	})
 }
 
+// The voter takes the role, and its last reading of the firewall is older than its hook's run. So it may stand aside for
+// a peer that cannot claim db. The other services go on, and db is served within its bound after the repair.
+func TestAPortThatAHookOpensMayCostTheRoleWithoutTCPS21(t *testing.T) {
+	s := containerPair
+	s.fencedDB = true
+	for _, phase := range moments(0, time.Second, 200*time.Millisecond) {
+		onSite(t, s, func(sim *simCluster, _, _ *node) {
+			sim.makeActive(sim.followers()[0])
+			sim.comeToRest()
+			time.Sleep(phase)
+			sim.judgeFault(fault{noTCP, bounded(4), blockTCP}, sim.leader(), 5*time.Second)
+		})
+	}
+}
+
 func TestAReloadOfTheFirewallMovesNoRoleF1(t *testing.T) {
 	onSite(t, plainPair, func(sim *simCluster, active, standby *node) {
 		sim.clientsCome(20)

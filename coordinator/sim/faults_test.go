@@ -228,20 +228,12 @@ func diskFull(_ *simCluster, n *node, _ time.Duration) func() { return fullDisk(
 
 // restart is systemctl restart, or an upgrade.
 func restart(sim *simCluster, n *node, length time.Duration) func() {
-	sim.timers.Go(func() {
-		n.stop()
-		sim.startAfter(min(length, sim.timing.RestartLease/2), n)
-	})
-	return func() {}
+	return planned((*node).stop)(sim, n, min(length, sim.timing.RestartLease/2))
 }
 
 // restartFails is one that takes longer than the restart lease.
 func restartFails(sim *simCluster, n *node, length time.Duration) func() {
-	sim.timers.Go(func() {
-		n.stop()
-		sim.startAfter(sim.timing.RestartLease+length, n)
-	})
-	return func() {}
+	return planned((*node).stop)(sim, n, sim.timing.RestartLease+length)
 }
 
 // mayShrink reports whether one disk may have the only vote, because a node was taken out and has failed.

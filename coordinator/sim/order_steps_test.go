@@ -189,7 +189,7 @@ func (p *orderPlayer) hit(kind stepKind, n *node) {
 		n.start()
 	case stepCrash:
 		n.kill()
-		p.sim.startAfter(time.Second, n)
+		p.sim.after(time.Second, n.start)
 	case stepPause:
 		p.faulty[kind], p.repairs[kind] = n, stop(p.sim, n, 0)
 	case stepBeacons, stepTCP:

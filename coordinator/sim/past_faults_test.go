@@ -55,7 +55,6 @@ func (sim *simCluster) randomPastFault() {
 	all := slices.DeleteFunc(pastFaults(), func(f pastFault) bool { return !strings.Contains(f.name, option[string]("only")) })
 	f := all[sim.faultRandom.below(len(all))]
 	sim.checker.setBound("rest", 0)
-	time.Sleep(time.Until(time.Unix(0, sim.lastStart.Load()))) // a node that is off must stay off
 	for _, n := range sim.all() {
 		sim.operator.restore(n)
 	}

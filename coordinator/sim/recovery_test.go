@@ -5,6 +5,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+
 	"earshot/raftstore/cluster"
 )
 
@@ -44,8 +46,8 @@ func (sim *simCluster) judgeRecovery() {
 	}
 }
 
-// isRepaired reports whether nothing is left of any fault. A restart, a pause and a slow write outlast the fault that
-// has begun them.
+// isRepaired reports whether nothing is left of any fault. A pause and a slow write outlast the fault that has begun
+// them.
 func (sim *simCluster) isRepaired() bool {
 	delayed := time.Now().Before(time.Unix(0, sim.delayed.Load()))
 	return sim.active.Load() == 0 && !delayed && !slices.ContainsFunc(sim.all(), (*node).isAway)
@@ -128,4 +130,17 @@ func TestTheCheckerDemandsTheClaimOfALastNode(t *testing.T) {
 		})
 		assertViolation(t, name, o, c.want)
 	}
+}
+
+// The fault's own time is over while the agent still prepares its end. A rest then would make it the last node that stays.
+func TestARestartLastsUntilTheAgentRunsAgain(t *testing.T) {
+	surviving(t, setting{nodes: 3, lastNode: true, noClients: true}, func(sim *simCluster) {
+		for _, f := range []fault{{name: "restart", do: restart}, {name: "restart that fails", do: restartFails}} {
+			n := sim.followers()[0]
+			before := n.running()
+			sim.begin(f, n, 0)
+			sim.settle(f.name, time.Minute)
+			assert.NotSame(t, before, n.running(), "at rest amid a %s", f.name)
+		}
+	})
 }
