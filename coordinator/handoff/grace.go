@@ -200,7 +200,8 @@ func (g *graces) withoutWaived(st *cluster.State, rs spec.Ruleset) spec.Ruleset 
 		if len(waived) == 0 {
 			continue
 		}
-		runs := func(peer string) bool { return !slices.Contains(waived, peer) }
+		// The log may have a peer back before the next look ends its waiver.
+		runs := func(peer string) bool { return !slices.Contains(waived, peer) || !st.Nodes[peer].Failed }
 		rs.Services[i].Spared = st.Services[s.Name].Map.Where(s.Spared, func(slot cluster.Slot) bool {
 			return slot.Owner != g.Node || slices.ContainsFunc(slot.Fenced, runs)
 		})
