@@ -109,6 +109,7 @@ func (sim *simCluster) awaitHealthy() {
 		time.Sleep(sim.timing.Lease)
 		sim.checker.findGaps()
 		sim.seeLosses()
+		sim.followRouteHints()
 		why := sim.unhealthy()
 		if why == "" {
 			return
