@@ -46,6 +46,8 @@ type simCluster struct {
 	burst        atomic.Bool   // several have, at once
 	lossesSeen   atomic.Int32  // by the operator, in the warning history_lost
 	olderDisks   atomic.Bool   // two nodes boot from a backup at once
+	fencing      atomic.Bool   // see fenceForAWhile
+	keepsSize    time.Duration // no node joins amid faults before the run is that old
 	hit          atomic.Uint64 // see fault.hits
 
 	machines     []*node
@@ -60,6 +62,7 @@ type simCluster struct {
 	faults       int
 	active       atomic.Int32 // faults that still last
 	clock        atomic.Int64 // the bubble's time, seen from outside
+	restedAt     atomic.Int64 // when the cluster was last at rest
 	delayed      atomic.Int64 // until when the last long delay of a disk, a kernel or a proposal lasts
 
 	mu    sync.Mutex
@@ -98,7 +101,9 @@ type setting struct {
 	schedule schedule
 }
 
-func (s setting) twoSurvive() bool { return s.nodes == 2 && s.quorumLoss == cluster.QuorumLossSurvive }
+func (sim *simCluster) twoSurvive() bool {
+	return len(sim.all()) == 2 && sim.quorumLoss == cluster.QuorumLossSurvive
+}
 
 func newSimCluster(s setting) *simCluster {
 	s.quorumLoss = cmp.Or(s.quorumLoss, cluster.QuorumLossFence)
@@ -118,7 +123,7 @@ func newSimCluster(s setting) *simCluster {
 	if s.debug {
 		sim.logLevel = slog.LevelDebug
 	}
-	sim.healsIn, sim.lan.survive = timing.Renew/4, s.twoSurvive()
+	sim.healsIn = timing.Renew / 4
 	sim.checker = newChecker(sim)
 	sim.network = newNetwork(sim)
 	sim.fabric = unicastFabric{sim: sim, neighbor: map[string]destination{}}
@@ -135,6 +140,7 @@ func newSimCluster(s setting) *simCluster {
 	for i := range s.nodes {
 		sim.add(s.seed%4 == 3 && i == s.nodes-1 && s.nodes > 2) // I2 needs a second node that serves
 	}
+	sim.lan.survive = sim.twoSurvive()
 	return sim
 }
 
@@ -277,6 +283,7 @@ func (sim *simCluster) settle(after string, limit time.Duration) bool {
 			sim.burst.Store(false)
 			sim.database.rest()
 			sim.roleFaults.rest()
+			sim.restedAt.Store(time.Now().UnixNano())
 			sim.excusedIf(time.Since(began) > limit, trialAwaited)
 			return true
 		}

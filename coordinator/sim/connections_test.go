@@ -17,6 +17,7 @@ func (tm *trafficModel) judgeGivenUp(n *node, before *conntrackTable) {
 		switch {
 		case !f.alive(now):
 			delete(t.flows, key)
+		case f.mask()&roleBuckets != 0: // a closed bucket keeps its sockets, and judgeRoleCut judges their reset
 		case before.answers(f.packet) && !t.answers(f.packet):
 			tm.lose(n, f, n)
 		case f.tcp() && !f.drained && t.sets[f.service].Draining.Has(f.bucket):
@@ -108,8 +109,7 @@ func (tm *trafficModel) excuseFor(n *node, f flow, by *node) excuse {
 	switch {
 	case isRole && roleHasMoved(rules.state, n, f.index):
 		return activeMoved
-	// Without a quorum, a node closes the bucket and keeps its sockets. judgeRoleCut judges their reset.
-	case isRole && (sim.roleFaults.include(n) || t.claims || rules.claims):
+	case isRole && sim.roleFaults.include(n):
 		return activeFailed
 	case n.wiped.Load():
 		return diskLost
@@ -125,8 +125,12 @@ func (tm *trafficModel) excuseFor(n *node, f flow, by *node) excuse {
 		return graceOver
 	case sim.grace <= 0 && away.unreachable.After(f.began):
 		return withoutGrace
+	case f.claimed && isFenced(rules.state.Services[f.service]) && sim.views.hasMissed(n, f.mask(), sim.timing.Lease):
+		return claimFenced
 	case sim.isCalm():
 		return noExcuse
+	case sim.fencing.Load() && t.closesByFence(f):
+		return promiseFenced
 	case sim.grace <= 0 && (f.claimed || rules.claims || declaredDead(rules.state, n, f.index)):
 		return withoutGrace
 	case t.stayedFailed(sim, f) && rules.state.Nodes[n.name].Failed:
@@ -135,6 +139,13 @@ func (tm *trafficModel) excuseFor(n *node, f flow, by *node) excuse {
 		return claimUnknown
 	}
 	return noExcuse
+}
+
+// closesByFence reports that the flow's service has fence, and that the rules serve it as without a lease.
+func (t *conntrackTable) closesByFence(f flow) bool {
+	s := t.sets[f.service]
+	needsLease := !f.tcp() || !s.Grace
+	return needsLease && isFenced(t.state.Services[f.service]) && s.Opening().Empty() && s.Draining.Minus(s.Fenced).Empty()
 }
 
 // isLast reports whether no other node serves the service.

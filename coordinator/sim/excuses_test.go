@@ -31,6 +31,8 @@ const (
 	graceOver
 	slowNode
 	claimUnknown
+	claimFenced
+	promiseFenced
 	udpServerFailed
 	udpClientsFailed
 	udpUnprovenDetour
@@ -52,6 +54,7 @@ const (
 	splitReset
 	sessionLimit
 	statusLate
+	fenceUnwarned
 	excuseCount
 )
 
@@ -137,6 +140,14 @@ var excuses = [excuseCount]struct{ text, manual string }{
 		"I3: it began in a claim, and a fault kept that from the log for over a lease",
 		"its connections in the voter's buckets break if that commit takes more than L",
 	},
+	claimFenced: {
+		"I3: it began in a claim whose node had missed the change to fence",
+		"A claimant that yields may lose connections",
+	},
+	promiseFenced: {
+		"I3: its service got fence while its node served without a leader",
+		"Services with `quorum_loss: fence` are closed meanwhile",
+	},
 	udpServerFailed: {
 		"I3: a UDP flow left a failed server",
 		"a former owner gives up each UDP flow to a port without a socket",
@@ -221,6 +232,10 @@ var excuses = [excuseCount]struct{ text, manual string }{
 		"status: healthy for some seconds of an outage, amid several faults",
 		"The status shows each fault only when its test has found it",
 	},
+	fenceUnwarned: {
+		"status: no fence_missed for a node that was declared dead after the change, and that the leader's agent has not heard",
+		"The status then lacks the warning `fence_missed`",
+	},
 }
 
 // coverage is what the checkers have met.
@@ -231,7 +246,9 @@ type coverage struct {
 	// OutlastBound counts the faults that were judged against a bound, and lasted longer. OutlastGrace counts those
 	// of them that lasted for the grace on top.
 	OutlastBound, OutlastGrace int
-	Excuses                    [excuseCount]int
+	// ChangesOfTwo and ChangesOfMore are those amid faults, by the number of nodes.
+	ChangesOfTwo, ChangesOfMore changeCounts
+	Excuses                     [excuseCount]int
 }
 
 func (c *coverage) add(more coverage) {
@@ -240,6 +257,8 @@ func (c *coverage) add(more coverage) {
 	c.Drained += more.Drained
 	c.OutlastBound += more.OutlastBound
 	c.OutlastGrace += more.OutlastGrace
+	c.ChangesOfTwo.add(more.ChangesOfTwo)
+	c.ChangesOfMore.add(more.ChangesOfMore)
 	for e, times := range more.Excuses {
 		c.Excuses[e] += times
 	}
@@ -248,7 +267,8 @@ func (c *coverage) add(more coverage) {
 func (c coverage) String() string {
 	var b strings.Builder
 	fmt.Fprintf(&b, "%d faults outlasted their bound, %d also the grace. ", c.OutlastBound, c.OutlastGrace)
-	fmt.Fprintf(&b, "%d flows judged, %d of them in a drain. Excuses:", c.Flows, c.Drained)
+	fmt.Fprintf(&b, "%d flows judged, %d of them in a drain.", c.Flows, c.Drained)
+	fmt.Fprintf(&b, "\nAmid faults, on two nodes: %v\nOn more nodes: %v\nExcuses:", c.ChangesOfTwo, c.ChangesOfMore)
 	for e := noExcuse + 1; e < excuseCount; e++ {
 		fmt.Fprintf(&b, "\n%8d  %s", c.Excuses[e], excuses[e].text)
 	}

@@ -272,9 +272,9 @@ func wipe(sim *simCluster, n *node, length time.Duration) func() {
 }
 
 // forget has the operator remove a node that may still be alive, but cut off. Later the node comes
-// back with its old disk for a while, and then joins with a new one.
+// back with its old disk for a while, and then joins with a new one. Of two nodes, the voter forgets the other one.
 func forget(sim *simCluster, n *node, length time.Duration) func() {
-	if sim.wiped || sim.mayShrink() {
+	if sim.wiped || len(sim.all()) > 2 && sim.mayShrink() {
 		return kill(sim, n, length)
 	}
 	sim.wiped = true
@@ -285,10 +285,16 @@ func forget(sim *simCluster, n *node, length time.Duration) func() {
 		n.kill()
 	}
 	insists, late, reboot := sim.faultRandom.upTo(4*sim.timing.Lease), sim.faultRandom.upTo(2*sim.timing.Lease), sim.faultRandom.chance(0.5)
+	if sim.burst.Load() { // time enough for a claim
+		late *= 8
+	}
 	sim.active.Add(1)
 	ended := make(chan struct{})
 	sim.timers.Go(func() {
 		forgotten := sim.operator.forget(n, ended)
+		if forgotten && sim.burst.Load() {
+			sim.countChange(func(c *changeCounts) { c.Forgets++ })
+		}
 		_ = wait(late, sim.ended)
 		shrunk := sim.mayShrink() // other faults may have left this node the only vote meanwhile
 		n.kill()

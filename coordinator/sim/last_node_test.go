@@ -15,7 +15,7 @@ import (
 func (sim *simCluster) lastNodeBound() time.Duration { return 7*sim.timing.Lease + slack }
 
 // mayBeLast reports whether the run has nodes that claim without being one of two.
-func (s setting) mayBeLast() bool { return s.lastNode && s.nodes > 2 }
+func (sim *simCluster) mayBeLast() bool { return sim.lastNode && len(sim.all()) > 2 }
 
 // allBut returns the other nodes.
 func (sim *simCluster) allBut(stay ...*node) []*node {

@@ -16,6 +16,7 @@ import (
 type viewTracker struct {
 	mu        sync.Mutex
 	committed *cluster.State // nil until an agent has read one
+	lastFence *cluster.State // the last one that gave a service fence. A later command may have undone that
 	nodes     [mostNodes]nodeKnowledge
 	overlaps  []overlap // that were excused at the last change of their kernels
 	longest   time.Duration
@@ -46,7 +47,19 @@ type overlap struct {
 func (t *viewTracker) commit(st *cluster.State) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
+	switch {
+	case t.committed == nil || st.Index < t.committed.Index: // another history
+		t.lastFence = nil
+	case bucketsWhere(st, isFenced)&^bucketsWhere(t.committed, isFenced) != 0:
+		t.lastFence = st
+	}
 	t.committed = st
+}
+
+// missedBy returns the buckets that a node may claim by an old state. The caller holds the lock.
+func (t *viewTracker) missedBy(n *node) uint64 {
+	own := t.nodes[n.i].newest
+	return missedBuckets(n.name, own, t.committed) | missedBuckets(n.name, own, t.lastFence)
 }
 
 // committedState is empty until an agent has read one.
@@ -67,7 +80,7 @@ func (t *viewTracker) noteRead(p *process, st *cluster.State) {
 	if k.agent == p && st.Index <= k.newest.Index {
 		return
 	}
-	if missed := missedBuckets(p.node.name, k.newest, t.committed); missed != 0 {
+	if missed := t.missedBy(p.node); missed != 0 {
 		k.missed, k.learntAt = missed, time.Now()
 	}
 	k.agent, k.newest = p, st
@@ -147,7 +160,7 @@ func (t *viewTracker) hasMissed(n *node, buckets uint64, moment time.Duration) b
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	k := t.nodes[n.i]
-	missed := missedBuckets(n.name, k.newest, t.committed)
+	missed := t.missedBy(n)
 	if time.Since(k.learntAt) < moment {
 		missed |= k.missed
 	}

@@ -172,6 +172,9 @@ func (n *node) start() {
 	// Short times, so that every fault meets nodes on probation, and the cluster comes to rest
 	// between two faults.
 	cfg.Damping = plan.Damping{Probation: sim.timing.Lease / 4, Round: sim.timing.Lease, MovesPerRound: 5}
+	if n.wiped.Load() || sim.checker.mask(n.i)&dbBucket == 0 { // the agent cannot know who has served meanwhile (rule O2)
+		sim.roleFaults.note(n.name)
+	}
 	n.kernel.adopt()
 	kernel := coordinator.Kernel(kernelPort{p, n.kernel})
 	cfg.Wire, cfg.BeaconKey = &wirePort{process: p, news: make(chan struct{}, 1)}, []byte("key")

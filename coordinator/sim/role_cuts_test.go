@@ -18,13 +18,12 @@ import (
 type roleFaults struct {
 	mu    sync.Mutex
 	nodes map[string]bool
-	since time.Time
 }
 
 func (r *roleFaults) rest() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.nodes, r.since = nil, time.Now()
+	r.nodes = nil
 }
 
 func (r *roleFaults) note(node string) {
@@ -50,7 +49,7 @@ func (r *roleFaults) include(n *node) bool {
 	cutOff := n.sim.checker.outageOf(n.i).cutOff
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	return r.nodes[n.name] || cutOff.After(r.since)
+	return r.nodes[n.name] || cutOff.After(time.Unix(0, n.sim.restedAt.Load()))
 }
 
 // roleHasMoved reports whether the log has taken the role from a node after the map of that index.

@@ -51,8 +51,11 @@ func (sim *simCluster) chosenFaults() []fault {
 	if onlyPast() {
 		return all
 	}
-	return slices.DeleteFunc(all, func(f fault) bool { return !strings.Contains(f.name, option[string]("only")) })
+	return slices.DeleteFunc(all, func(f fault) bool { return !f.isChosen() })
 }
+
+// isChosen reports whether -sim.only allows the fault.
+func (f fault) isChosen() bool { return strings.Contains(f.name, option[string]("only")) }
 
 // oneFault makes one fault, besides the operator's commands, and waits until the cluster is at rest
 // again. No bucket may be without an opener for longer than the fault's bound (I2).
@@ -138,12 +141,15 @@ func (sim *simCluster) severalFaults() bool {
 	sim.checker.suspendBound("several faults")
 	sim.burst.Store(true)
 	sim.count(func(c *coverage) { c.Bursts++ })
-	all := sim.chosenFaults()
 	for range 3 + sim.faultRandom.below(12) {
+		all := sim.chosenFaults() // a join changes them
 		sim.begin(all[sim.faultRandom.below(len(all))], sim.pickNode(), sim.length())
 		sim.excuse(severalAtOnce)
 		if sim.faultRandom.chance(0.3) {
 			sim.operator.command(false)
+		}
+		if sim.faultRandom.chance(0.04) {
+			sim.mayChange()
 		}
 		// Close to each other, or some leases apart.
 		time.Sleep(sim.faultRandom.upTo(time.Duration(sim.faultRandom.float() * 3 * float64(sim.timing.Lease))))
@@ -308,7 +314,8 @@ const (
 
 // run makes faults for so much simulated time, and until it has the long faults that its schedule demands.
 func (sim *simCluster) run(until time.Duration) {
-	sim.randomFaults = true
+	sim.randomFaults, sim.keepsSize = true, until*2/3
+	sim.timers.Go(sim.judgeFenceWarning)
 	if !sim.startCluster() {
 		return
 	}
@@ -326,7 +333,7 @@ func (sim *simCluster) step() {
 		sim.randomPastFault()
 	case sim.lacksLongFaults():
 		sim.oneFault(true)
-	case x < 0.01 && !sim.twoSurvive() && len(sim.all()) < min(mostNodes, sim.first+2):
+	case x < 0.01 && sim.mayGrow():
 		sim.join()
 	case x < 0.03:
 		sim.killAll()
@@ -338,6 +345,8 @@ func (sim *simCluster) step() {
 		sim.faultsOfTheLastNode(sim.schedule != mostlySingle || sim.faultRandom.chance(0.5))
 	case x > 0.9:
 		sim.faultsOfTheSwitch()
+	case x > 0.8 && sim.schedule != mostlySingle && sim.survivingBuckets() != 0 && option[string]("only") == "":
+		sim.faultsAfterAMissedChange()
 	case sim.schedule == longBursts:
 		sim.burstInLongFault()
 	case sim.schedule == bursts, x < 0.4:

@@ -54,7 +54,7 @@ func (sim *simCluster) faultKinds() []fault {
 	if !sim.twoSurvive() {
 		return append(faults(), sim.controlFaults()...)
 	}
-	all := slices.DeleteFunc(faults(), func(f fault) bool { return f.name == "wipe" || f.name == "forget" })
+	all := slices.DeleteFunc(faults(), func(f fault) bool { return f.name == "wipe" })
 	return append(append(all, sim.controlFaults()...),
 		fault{"cable cut", bounded(4), cableCut},
 		fault{"port opens late", segmentBound, lasting(late(wrongVLAN))},
