@@ -222,8 +222,6 @@ func (ws *writerChecker) begin(p *process, active bool) (broken string) {
 			n.sim.excuse(failedStop)
 		case n.sim.maySplit(dbBucket, n.sim.healsIn):
 			n.sim.excuse(splitRole)
-		case st.Services["db"].Map.At(0).Owner != n.name: // it was stopped on its way here
-			n.sim.excuse(lateHook)
 		default:
 			return fmt.Sprintf("R4: %s starts its server, and %s has not stopped: %+v", n.name, other.name, o)
 		}

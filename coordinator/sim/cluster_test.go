@@ -271,8 +271,7 @@ func (sim *simCluster) end() {
 // settle waits until the cluster is at rest: all nodes live and have the newest state, and each
 // bucket has an owner and no former owner.
 func (sim *simCluster) settle(after string, limit time.Duration) bool {
-	began := time.Now()
-	deadline := began.Add(limit)
+	deadline := time.Now().Add(limit)
 	for sim.checker.ok() {
 		synctest.Wait()
 		sim.judgeRecovery()
@@ -284,11 +283,7 @@ func (sim *simCluster) settle(after string, limit time.Duration) bool {
 			sim.database.rest()
 			sim.roleFaults.rest()
 			sim.restedAt.Store(time.Now().UnixNano())
-			sim.excusedIf(time.Since(began) > limit, trialAwaited)
 			return true
-		}
-		if strings.HasSuffix(why, awaitsTrial) && time.Since(began) < lastTrial {
-			deadline = time.Now().Add(limit)
 		}
 		if time.Now().After(deadline) {
 			sim.checker.fail("I2: not at rest %v after %s: %s", limit, after, why)
@@ -299,12 +294,6 @@ func (sim *simCluster) settle(after string, limit time.Duration) bool {
 	}
 	return false
 }
-
-// A node whose clients have failed may wait for up to lastTrial before it lets them try again (rule H5).
-const (
-	awaitsTrial = " waits for a trial"
-	lastTrial   = 15 * time.Minute
-)
 
 // unsettled says why the cluster is not at rest, or nothing.
 func (sim *simCluster) unsettled() string {
@@ -332,7 +321,7 @@ func (sim *simCluster) unsettled() string {
 		case st.Nodes[n.name].RestartLease > 0:
 			return n.name + " is restarting"
 		case len(st.Nodes[n.name].NotReady) > 0 && strings.Contains(fmt.Sprint(st.Nodes[n.name].NotReady), "handshakes on"):
-			return n.name + awaitsTrial
+			return n.name + " waits for a trial"
 		case len(st.Nodes[n.name].NotReady) != sim.replicasOn(n):
 			return n.name + " cannot serve"
 		}

@@ -120,7 +120,6 @@ func (sim *simCluster) judgeWrite(n *node) {
 	case lacks == 0:
 	case sim.excusedIf(sim.maySplit(dbBucket, sim.healsIn), splitWriters):
 	case sim.followsFromOverlap(dbBucket, n):
-	case sim.excusedIf(sim.burst.Load() && sim.claimable(dbBucket), voterAlone):
 	case sim.excusedIf(!wasActive && (brief || sim.burst.Load()), promotionUnseen):
 	default:
 		sim.checker.fail("O8: a client reaches %s, which lacks %d acknowledged writes", n.name, lacks)

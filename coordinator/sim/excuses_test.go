@@ -20,7 +20,6 @@ const (
 	historyLost
 	boundFromRepair
 	movedAgain
-	trialAwaited
 	machineOff
 	diskLost
 	toldToDrop
@@ -45,14 +44,11 @@ const (
 	nodeForgotten
 	splitWriters
 	splitRole
-	lateHook
 	deadRole
 	failedStop
 	promotionUnseen
-	voterAlone
 	primaryUnproven
 	splitReset
-	sessionLimit
 	statusLate
 	fenceUnwarned
 	excuseCount
@@ -95,10 +91,6 @@ var excuses = [excuseCount]struct{ text, manual string }{
 	movedAgain: {
 		"I2: a command moves a bucket again, which adds a lease to its bound",
 		"L for each command that moves the bucket again",
-	},
-	trialAwaited: {
-		"I2: the cluster comes to rest late, because a node waits for a trial",
-		"Each failed trial makes that four times as long",
 	},
 	machineOff: {
 		"I3: the connection's machine went off",
@@ -196,10 +188,6 @@ var excuses = [excuseCount]struct{ text, manual string }{
 		"R4: two servers of such a service run then",
 		"After a partition, the two nodes' hooks run side by side",
 	},
-	lateHook: {
-		"R4: two servers run, because an agent stood still before its hook",
-		"The lease fences the address, not a server or a disk",
-	},
 	deadRole: {
 		"R4: two servers run, one on a node that was declared dead, has died in a claim, or whose peer claims",
 		"Nor does a failover",
@@ -212,10 +200,6 @@ var excuses = [excuseCount]struct{ text, manual string }{
 		"O8: a promoted replica lacks the writes of its first moments, or of a time with several faults",
 		"a bar needs a lease, two checks and a commit",
 	},
-	voterAlone: {
-		"O8: a primary of two nodes with survive lacks writes, amid several faults",
-		"A voter that starts alone cannot know",
-	},
 	primaryUnproven: {
 		"O8, I2: a primary needs move --force amid several faults, after several promotions, its own absence or a forget",
 		"If it is promoted before that",
@@ -223,10 +207,6 @@ var excuses = [excuseCount]struct{ text, manual string }{
 	splitReset: {
 		"K4, K5: a second SYN-ACK of a service with survive, in or just after a partition",
 		"cannot tell a dead peer from one that is cut off",
-	},
-	sessionLimit: {
-		"P32: a session loses its bucket at the limit",
-		"buckets that have no flows or have reached their limit",
 	},
 	statusLate: {
 		"status: healthy for some seconds of an outage, amid several faults",

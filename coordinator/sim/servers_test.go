@@ -120,8 +120,6 @@ func (tm *trafficModel) deliverData(n *node, p packet) {
 		case !t.flows[p.control].alive(time.Now()):
 		case other == n:
 			tm.servers.data++
-		case other.limits.met(t.flows[p.control], tm.sim.drain):
-			tm.sim.excuse(sessionLimit)
 		default:
 			tm.sim.checker.fail("P32: %s gets a data connection in %s/%d, and %s has the session", n.name, p.service, p.bucket, other.name)
 		}

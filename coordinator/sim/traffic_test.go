@@ -324,12 +324,7 @@ func (tm *trafficModel) mayAnswerTwice(n, o *node, p packet) bool {
 	if sim.randomFaults {
 		// Clients reach both sides of a partition here. It is the split brain that checker.update allows.
 		// A packet that one node has answered in it may reach the other one late.
-		if sim.maySplitBetween(n.i, o.i, p.mask(), sim.healsIn) || sim.maySplitBefore(n.i, o.i, p.mask(), first.seen) {
-			return true
-		}
-		// So may one from the last moment of a claim that outlasts the partition a little, and then yields.
-		justYielded := first.claimed && !other.claims && time.Since(other.claimEnded) < sim.timing.Lease/2
-		return justYielded && p.tcp() && sim.maySplitBetween(n.i, o.i, p.mask(), sim.timing.Lease)
+		return sim.maySplitBetween(n.i, o.i, p.mask(), sim.healsIn) || sim.maySplitBefore(n.i, o.i, p.mask(), first.seen)
 	}
 	// The other one had the flow before it was cut off, and has not heard a beacon yet. A claimant may release a SYN
 	// that its peer has answered: opens judges that (rule K4).
