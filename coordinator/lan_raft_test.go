@@ -227,7 +227,7 @@ func (s *lanStore) SetPendingIn() error {
 	})
 }
 
-func (s *lanStore) PendingIn() bool          { return read(s.m, &s.m.pendingIn) }
+func (s *lanStore) PendingIn() bool                { return read(s.m, &s.m.pendingIn) }
 func (s *lanStore) FencedSince() map[string]uint64 { return nil }
 
 func (s *lanStore) Losses() []raftstore.Loss { return read(s.m, &s.m.losses) }
