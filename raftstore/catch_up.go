@@ -24,12 +24,14 @@ func (s *Store) CatchUp(index, term uint64) {
 	if index <= from.Index || s.raft() == nil || s.logs.GetLog(index, &entry) != nil || entry.Term != term {
 		return
 	}
-	st := s.replay(from, index)
+	noted := fences{since: s.FencedSince()}
+	st := s.replayEach(from, index, noted.note)
 	s.applying.Lock()
 	defer s.applying.Unlock()
 	if st.Index == index && s.State() == from {
 		s.ahead = true
 		s.applied.Store(&position{index, term})
+		s.fences.replace(noted.since)
 		s.publish(st)
 	}
 }

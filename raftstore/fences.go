@@ -31,7 +31,7 @@ type fences struct {
 }
 
 // FencedSince returns, by service, the index at which it got `quorum_loss: fence` in place of another value. The index
-// may be higher if this node has skipped entries. A node that has joined later may lack the service.
+// is higher if the leader's snapshot has replaced the entry. A node that has joined later may lack the service.
 func (s *Store) FencedSince() map[string]uint64 {
 	s.fences.mu.Lock()
 	defer s.fences.mu.Unlock()
@@ -56,6 +56,14 @@ func (f *fences) note(before, after *cluster.State) {
 			f.unsaved = true
 		}
 	}
+}
+
+// replace takes what another instance has noted for several entries.
+func (f *fences) replace(since map[string]uint64) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.unsaved = f.unsaved || !maps.Equal(f.since, since)
+	f.since = since
 }
 
 // saveFences is called when a snapshot replaces entries. Until then, the log has the changes.

@@ -163,3 +163,34 @@ func TestFencedSinceIsWrittenAgainByTheNextSnapshot(t *testing.T) {
 		})
 	}
 }
+
+// An agent that starts without a leader applies many entries in one step.
+func TestFencedSinceHasTheEntryOfTheChangeAfterACatchUp(t *testing.T) {
+	fenced := addService("web", 1).Define.Definition
+	survives := fenced
+	survives.QuorumLoss = cluster.QuorumLossSurvive
+	for name, c := range map[string]struct {
+		applied uint64 // by Raft, before the catch-up
+		peer    position
+		want    map[string]uint64
+	}{
+		"the service is known":   {applied: 3, peer: position{index: 5, term: 1}, want: map[string]uint64{"web": 4}},
+		"the service is unknown": {peer: position{index: 5, term: 1}, want: map[string]uint64{"web": 4}},
+		"the catch-up fails":     {peer: position{index: 6, term: 1}, want: map[string]uint64{}},
+	} {
+		asVoter(t, name, func(v *loneVoter) {
+			change := cluster.ServiceChange{Service: "web", Was: &survives, Definition: &fenced}
+			v.write(commandEntry(cluster.Command{Define: &cluster.Define{Seed: 1, Definition: survives}}))
+			v.write(commandEntry(cluster.Command{ChangeServices: &cluster.ChangeServices{Changes: []cluster.ServiceChange{change}}}))
+			v.write(joinEntry("c"))
+			v.write(raft.Log{Data: []byte("?")})
+			v.fences.since = map[string]uint64{}
+			if c.applied > 0 {
+				require.NoError(v.t, v.apply(c.applied))
+			}
+			v.CatchUp(c.peer.index, c.peer.term)
+			assert.Equal(v.t, c.want, v.FencedSince())
+			assert.Equal(v.t, len(c.want) > 0, v.fences.unsaved, "the next snapshot saves it")
+		})
+	}
+}

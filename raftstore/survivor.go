@@ -74,6 +74,11 @@ type loggedState struct {
 
 // replay returns the state after the log's commands up to an index. It stops at a command that it cannot read.
 func (s *Store) replay(st *cluster.State, last uint64) *cluster.State {
+	return s.replayEach(st, last, func(_, _ *cluster.State) {})
+}
+
+// replayEach is replay, and calls a function for each command.
+func (s *Store) replayEach(st *cluster.State, last uint64, each func(before, after *cluster.State)) *cluster.State {
 	for index := st.Index + 1; index <= last; index++ {
 		var entry raft.Log
 		if err := s.logs.GetLog(index, &entry); err != nil {
@@ -86,7 +91,9 @@ func (s *Store) replay(st *cluster.State, last uint64) *cluster.State {
 		if err != nil {
 			break
 		}
-		st, _ = st.Apply(entry.Index, entry.Term, c) // a refused one changes nothing
+		next, _ := st.Apply(entry.Index, entry.Term, c) // a refused one changes nothing
+		each(st, next)
+		st = next
 	}
 	return st
 }
