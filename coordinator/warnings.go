@@ -58,6 +58,9 @@ func (n *thisNode) warningsOfParts() []warning.Warning {
 	current, _, _ := n.holder.Status(time.Now())
 	mayBeOld := !current || st.Index < n.progress.All()[n.cfg.Node].Applied
 	if !mayBeOld {
+		n.wasCurrent.Store(true)
+	}
+	if n.wasCurrent.Load() { // a missed fence matters most without a quorum
 		all = append(all, machine.FenceWarnings(st, n.store.FencedSince(), n.progress.All())...)
 	}
 	if n.cfg.Witness || mayBeOld {

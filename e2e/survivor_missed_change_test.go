@@ -54,3 +54,28 @@ func TestAbsentNodeThatMayTakeOverIsNamed(t *testing.T) {
 	failN2()
 	testenv.Contains(t, command(t, n1, "forget", n2.Name), n2.Name+" "+mayTakeOver)
 }
+
+// Without a quorum, the absent node is most likely to take over. The second service makes a starting agent catch up from
+// its peer.
+func TestMissedFenceIsWarnedOfAfterRestartsAndWithoutAQuorum(t *testing.T) {
+	t.Parallel()
+	l := newLab(t, lab.Options{Nodes: 3})
+	require.NoError(t, l.StartAll())
+	n1, n2, n3 := l.Nodes[0], l.Nodes[1], l.Nodes[2]
+	statusSays(t, n1, "n1 in", "n2 in", "n3 in")
+	command(t, n1, "service", "add", serviceAddr.String(), "80", "--name", "web", "--check", "none", "--yes")
+	command(t, n1, "service", "add", secondAddr.String(), "80", "--name", "other", "--check", "none", "--yes")
+	whole(t, l, formLimit)
+	losesPower(t, l, n3)
+	statusSays(t, n1, "n3 is down")
+	command(t, n1, "service", "set", "web", "quorum_loss=fence", "--yes")
+
+	const warning = "[fence_missed]"
+	for _, n := range []*lab.Node{n2, n1, n2} {
+		require.NoError(t, n.Stop())
+		require.NoError(t, n.Start())
+		statusSays(t, n, warning, "n1 in", "n2 in")
+	}
+	losesPower(t, l, n2)
+	statusSays(t, n1, warning, "n2 and n3 are unreachable")
+}
