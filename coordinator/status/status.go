@@ -59,7 +59,7 @@ func (f facts) node(name string) api.NodeStatus {
 		Name: name, Listen: n.Listen, State: StateOf(f.state, n), Alive: known.LeaseLeft > 0, Weight: n.Weight,
 		LeaseMS: known.LeaseLeft.Milliseconds(), Role: api.RoleNode, Restarting: n.RestartLease > 0,
 		Voter:   slices.ContainsFunc(f.servers, func(s cluster.Server) bool { return s.ID == n.ServerID && s.Voter }),
-		Version: known.Version, Problems: known.Problems, Losses: n.Failures[""], Queue: math.Round(known.RunQueue*100) / 100,
+		Version: known.Version, Problems: ownProblems(known), Losses: n.Failures[""], Queue: math.Round(known.RunQueue*100) / 100,
 		Foreign: int(known.Foreign.Rate), XDP: known.Foreign.XDP,
 	}
 	if absence.Reason(n) != "" { // the leader is about to forget them

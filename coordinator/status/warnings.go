@@ -17,7 +17,6 @@ import (
 // nodeWarnings returns the warnings that the nodes report of themselves. A missed fence is about another node, and shows
 // once. The leader may not know of it, because it has joined later.
 func nodeWarnings(names []string, nodes map[string]leader.NodeReport) []warning.Warning {
-	isMissedFence := func(w warning.Warning) bool { return w.Is(warning.FenceMissed) }
 	var all []warning.Warning
 	for _, name := range names {
 		for _, w := range nodes[name].Warnings {
@@ -30,6 +29,17 @@ func nodeWarnings(names []string, nodes map[string]leader.NodeReport) []warning.
 		}
 	}
 	return all
+}
+
+func isMissedFence(w warning.Warning) bool { return w.Is(warning.FenceMissed) }
+
+// ownProblems leaves out what a node reports of another node.
+func ownProblems(r leader.NodeReport) []string {
+	i := slices.IndexFunc(r.Warnings, isMissedFence)
+	if i < 0 {
+		return r.Problems
+	}
+	return slices.DeleteFunc(slices.Clone(r.Problems), func(text string) bool { return text == r.Warnings[i].Text })
 }
 
 // failedWarning names the nodes that were declared dead.

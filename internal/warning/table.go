@@ -127,7 +127,7 @@ var (
 		"With two nodes, add a third node or a witness. `quorum_loss: survive` also helps, but is unsafe with `role_by: database`. With more, start the missing nodes: they get a vote when they have been reliable for a while. That holds after `earshot recover`, too. For an older agent, see docs/upgrading.md.")
 	FenceMissed = row("fence_missed", Cluster, Warn, NoClients, "a node that is down may take over",
 		"A service got `quorum_loss: fence` while a node was down or unreachable. That node goes by the former value. If it runs and reaches no other node, it may serve all clients, which is a split brain.",
-		"Start that node, or repair its network, while the others run. If it is gone for good, keep it off until its `data_dir` is empty, and run `earshot forget`.")
+		"Start each such node, or repair its network, while the others run. If one is gone for good, keep it off until its `data_dir` is empty, and run `earshot forget`.")
 	NoSpareVoter = row("no_spare_voter", Cluster, Warn, NoClients, "no redundancy for the quorum",
 		"So many voters have failed that one more failure ends the quorum. Only services with `quorum_loss: last_node` would go on.",
 		"Start the failed nodes, or remove one that never comes back with `earshot forget`.")
