@@ -10,8 +10,6 @@ import (
 
 	"earshot/cmd/earshot/typed"
 	"earshot/coordinator/api"
-	"earshot/internal/warning"
-	"earshot/raftstore/cluster"
 )
 
 func (a *app) forgetCommand() *cobra.Command {
@@ -32,28 +30,15 @@ and start the agent: the node joins as a new one. To prevent that, run
 	}
 	return a.clientCommand(cmd, func(cmd *cobra.Command, c *api.Client, args []string) error {
 		node := typed.Word(args[0])
-		note := takeoverNote(cmd.Context(), c, node) // afterwards the status has nothing about the node
 		if err := c.Forget(cmd.Context(), api.ForgetRequest{Node: node}); err != nil {
 			return err
 		}
-		fmt.Fprintf(a.stdout, "%s is forgotten\nThat machine %s.\n%s", args[0], rotateAdvice, note)
+		fmt.Fprintf(a.stdout, "%s is forgotten\nThat machine %s.\n", args[0], rotateAdvice)
+		// Nobody knows which services its old state has, so the note has no condition.
+		fmt.Fprintf(a.stdout, "note: %s may still take over what it could serve without a quorum, until it has reached the cluster or its data_dir is empty\n", node)
 		a.sayListed(cmd.Context(), c, node)
 		return nil
 	})
-}
-
-// takeoverNote says that a node that is away may serve without a quorum. It is empty if the node is known not to.
-func takeoverNote(ctx context.Context, c *api.Client, node string) string {
-	s, statusErr := c.StatusWithoutFlows(ctx)
-	have, servicesErr := c.Services(ctx)
-	known := statusErr == nil && servicesErr == nil
-	isWitness := slices.ContainsFunc(s.Nodes, func(n api.NodeStatus) bool { return n.Name == node && n.Role == api.RoleWitness })
-	missedFence := slices.ContainsFunc(s.Details, func(w api.Warning) bool { return w.Is(warning.FenceMissed) })
-	unfenced := slices.ContainsFunc(have.Services, func(d cluster.Definition) bool { return !d.NeedsQuorum() })
-	if isWitness || known && !missedFence && !unfenced {
-		return ""
-	}
-	return "note: " + node + " may still take over, until it has reached the cluster or its data_dir is empty\n"
 }
 
 // sayListed names the services that have a node in their `nodes`, which its removal does not change.
