@@ -84,12 +84,12 @@ func absentNotes(st *cluster.State, c cluster.ServiceChange) (notes []string) {
 	}
 	d := c.Definition
 	endsLastNode := d != nil && st.HasLastNode() && c.Was.QuorumLoss == cluster.QuorumLossLastNode && d.QuorumLoss != c.Was.QuorumLoss
-	if d != nil && !d.NeedsQuorum() && !endsLastNode {
-		return nil
-	}
+	endsForAll := d == nil || d.NeedsQuorum() || endsLastNode
 	for _, name := range st.NodeNames() {
 		n := st.Nodes[name]
-		if absent := n.Failed || n.Restarting(); absent && !n.Witness {
+		ends := endsForAll || c.Was.Allows(name) && !d.Allows(name)
+		absent := n.Failed || n.Restarting()
+		if ends && absent && !n.Witness {
 			notes = append(notes, name+" misses this change, and may still take over until it has reached the cluster or its data_dir is empty")
 		}
 	}

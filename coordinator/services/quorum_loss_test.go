@@ -70,3 +70,25 @@ func TestPlanNamesAbsentNodesThatMayStillTakeOver(t *testing.T) {
 		assert.Equal(t, want, absentNotes(st, change), name)
 	}
 }
+
+func TestPlanNamesAnAbsentNodeThatLeavesTheNodesOfAService(t *testing.T) {
+	for name, c := range map[string]struct {
+		was, is    []string
+		quorumLoss string
+		noted      bool
+	}{
+		"it is left out":        {is: []string{"a"}, quorumLoss: cluster.QuorumLossSurvive, noted: true},
+		"it was left out":       {was: []string{"a"}, is: []string{"a"}, quorumLoss: cluster.QuorumLossSurvive},
+		"it stays":              {is: []string{"b"}, quorumLoss: cluster.QuorumLossSurvive},
+		"the service has fence": {is: []string{"a"}, quorumLoss: cluster.QuorumLossFence},
+	} {
+		st := cluster.NewState()
+		st.Nodes["a"], st.Nodes["b"] = cluster.Node{}, cluster.Node{Failed: true}
+		notes := absentNotes(st, cluster.ServiceChange{
+			Service:    "web",
+			Was:        &cluster.Definition{QuorumLoss: c.quorumLoss, Nodes: c.was},
+			Definition: &cluster.Definition{QuorumLoss: c.quorumLoss, Nodes: c.is},
+		})
+		assert.Equal(t, c.noted, len(notes) > 0, name)
+	}
+}
