@@ -7,6 +7,7 @@ import (
 	"regexp"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 )
@@ -82,6 +83,16 @@ func TestTheSeedDecides(t *testing.T) {
 	first, again, other := orders(7), orders(7), orders(8)
 	if first[0] != first[1] || first[0] != again[0] || first[0] == other[0] {
 		t.Errorf("seed 7 twice, then 8:\n%q\n%q\n%q", first, again, other)
+	}
+}
+
+func TestAnotherSeedGetsNoCachedResult(t *testing.T) {
+	inSample(t)
+	unused := uint64(time.Now().UnixNano()) // the cache outlasts this test
+	for _, seed := range []uint64{unused, unused + 1} {
+		out, err := seeded(t, seed, "", "-vet=off", "-run=Order")
+		require.NoError(t, err, out)
+		require.NotContains(t, out, "(cached)")
 	}
 }
 
