@@ -210,6 +210,13 @@ func (sim *simCluster) excusesOverlap(claimant, other *node, buckets uint64) boo
 	return true
 }
 
+// excusesOverlapOfTwo is excusesOverlap for either of two nodes. A claim by an old state ends with a probe, not with a beacon.
+func (sim *simCluster) excusesOverlapOfTwo(buckets uint64) bool {
+	return slices.ContainsFunc(sim.all()[:2], func(n *node) bool {
+		return n.kernel.answersAll() && sim.excusesOverlap(n, sim.all()[1-n.i], buckets)
+	})
+}
+
 // followsFromOverlap reports whether the nodes were in such an overlap within the last lease, and counts that. The
 // checkers of flows and writers ask it, because a packet may arrive when the claim has ended.
 func (sim *simCluster) followsFromOverlap(buckets uint64, nodes ...*node) bool {

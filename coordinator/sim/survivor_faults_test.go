@@ -81,7 +81,8 @@ func (sim *simCluster) judgeHealing() {
 		sim.lan.mu.Lock()
 		broken, whole := sim.lan.broken(), protocol.Latest(sim.lan.healed, sim.lan.lost)
 		sim.lan.mu.Unlock()
-		if both := sim.splitBrain(); both != 0 && !broken && time.Since(whole) > sim.nextBeacon() {
+		both := sim.splitBrain()
+		if both != 0 && !broken && time.Since(whole) > sim.nextBeacon() && !sim.excusesOverlapOfTwo(both) {
 			sim.checker.fail("I1: both nodes serve %x, %v after the network has healed", both, time.Since(whole))
 		}
 	}
