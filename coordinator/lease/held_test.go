@@ -47,6 +47,8 @@ func TestAClaimIsNoRestartLeaseS12(t *testing.T) {
 		assert.NoError(t, f.Claim(time.Now().Add(held)))
 		assert.True(t, f.request(time.Now()).Restarting, "tells of the restart")
 		assert.False(t, f.keepRestartLease(), "the agent may end under it")
+		f.until(held + moment)
+		assert.True(t, f.request(time.Now()).Restarting, "tells of the restart in a gap of the claim")
 	})
 }
 
