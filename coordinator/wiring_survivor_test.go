@@ -152,13 +152,47 @@ func TestWiredThirdNodeDoesNotJoinBesideAClaimS9(t *testing.T) {
 		l.awaitShares("web", "a3 b3")
 		l.throughout(lanLease, "a node may join after the claim", mayGrow)
 	})
-	onLAN(t, "ab", webWith(cluster.QuorumLossSurvive), func(t *testing.T, l *lanCluster) {
-		a := l.node("a")
-		a.noLeases = true
-		a.start()
-		l.node("b").start()
-		l.await("a leader without a lease lets a node join", func() bool { return a.agent.MayGrow() == nil })
-	})
+}
+
+func TestWiredNodeJoinsUnlessOneOfTwoWaitsForAClaimS9(t *testing.T) {
+	for name, row := range map[string]struct {
+		names, quorumLoss string
+		before            func(*lanCluster)
+		answers, mayBegin bool // the leader, when it is asked
+	}{
+		"the leader lacks only a lease": {
+			names: "ab", quorumLoss: cluster.QuorumLossSurvive, mayBegin: true,
+			before: func(l *lanCluster) { l.node("a").suffer(lanFaults{noLeases: true}) },
+		},
+		"the leader serves beside a silent peer": {
+			names: "ab", quorumLoss: cluster.QuorumLossSurvive, answers: true,
+			before: func(l *lanCluster) { l.node("b").powerOff() },
+		},
+		"the leader of three waits for a last node": {
+			names: "abc", quorumLoss: cluster.QuorumLossLastNode,
+			before: func(l *lanCluster) {
+				l.node("a").powerOff()
+				l.node("b").powerOff()
+				l.awaitShares("web", "c6")
+				l.node("c").suffer(lanFaults{noTCP: true})
+				l.node("a").start()
+				l.node("b").start()
+			},
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			onLAN(t, row.names, webWith(row.quorumLoss), func(t *testing.T, l *lanCluster) {
+				l.start()
+				row.before(l)
+				a := l.node("a")
+				l.await(name, func() bool {
+					n := a.facts()
+					return n.store.Leadership().Self && n.Answers() == row.answers && n.survivor.MayBegin() == row.mayBegin
+				})
+				assert.NoError(t, a.agent.MayGrow())
+			})
+		})
+	}
 }
 
 func TestWiredNodesThatHearNoBeaconsWarnS7(t *testing.T) {
