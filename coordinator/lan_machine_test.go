@@ -175,7 +175,11 @@ func (w *lanWire) WatchClients(to []spec.Address) (bool, error) {
 }
 
 func (w *lanWire) Watch(spec.Address) (spec.Outside, error) {
-	return spec.Outside{Clients: !read(w.m, &w.m.noUplink)}, nil
+	return spec.Outside{Clients: !read(w.m, &w.m.noUplink), Gateway: read(w.m, &w.m.gateway)}, nil
+}
+
+func (w *lanWire) Gateway(spec.Address) (spec.GatewayState, error) {
+	return read(w.m, &w.m.gateway), nil
 }
 
 func (w *lanWire) WatchDelivery(at spec.Address, to []netip.Addr) (delivered, dropped bool, err error) {
@@ -223,7 +227,6 @@ func (*lanWire) ReplyRoute(spec.Address) (spec.ReplyRoute, error) {
 func (*lanWire) RepliesBy(spec.Address, string, []netip.Addr) ([]netip.Addr, error) { return nil, nil }
 
 func (*lanWire) Unwatch(spec.Address)                                        {}
-func (*lanWire) Gateway(spec.Address) (spec.GatewayState, error)             { return spec.GatewayNone, nil }
 func (*lanWire) GatewayOf(spec.Address) netip.Addr                           { return netip.Addr{} }
 func (*lanWire) SetNodes(int)                                                {}
 func (*lanWire) Questions() []spec.Question                                  { return nil }

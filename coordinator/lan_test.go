@@ -68,6 +68,7 @@ type lanMachine struct {
 	agent    *lanAgent // nil while none runs
 	verdict  map[string]health.Verdict
 	measured map[string]health.Measured
+	gateway  spec.GatewayState
 
 	// What the agents have done.
 	renewals []protocol.Renewal

@@ -13,6 +13,7 @@ import (
 	"earshot/coordinator/api"
 	"earshot/coordinator/event"
 	"earshot/internal/warning"
+	"earshot/nft/spec"
 	"earshot/raftstore"
 	"earshot/raftstore/cluster"
 )
@@ -57,6 +58,23 @@ func TestWiredClaimantHearsNobodyUntilAClientComesS17(t *testing.T) {
 		l.await("b hears nobody", func() bool { return b.status().Cluster.HearsNobody })
 		b.suffer(lanFaults{})
 		l.await("a client confirms the claim", func() bool { return !b.status().Cluster.HearsNobody })
+	})
+}
+
+func TestWiredClaimantHearsNobodyUntilTheGatewayRepliesS17(t *testing.T) {
+	onLAN(t, "ab", webWith(cluster.QuorumLossSurvive), func(t *testing.T, l *lanCluster) {
+		b := l.node("b")
+		b.gateway = spec.GatewayAnswers
+		l.start()
+		b.suffer(lanFaults{noClients: true})
+		l.locked(func() { b.gateway = spec.GatewaySilent })
+		l.node("a").powerOff()
+		hearsNobody := func() bool { return b.status().Cluster.HearsNobody }
+		l.await("b hears nobody", hearsNobody)
+		l.throughout(4*lanLease, "it does while the gateway is silent", hearsNobody)
+		l.locked(func() { b.gateway = spec.GatewayAnswers })
+		l.await("the reply shows that b is not cut off", func() bool { return !hearsNobody() })
+		assert.Equal(t, "b", b.status().Cluster.Survivor)
 	})
 }
 
