@@ -28,6 +28,7 @@ type lanDisk struct {
 	process   int64
 	pendingIn bool
 	losses    []raftstore.Loss
+	fenced    map[string]uint64 // since which index, by service
 }
 
 const (
@@ -228,7 +229,7 @@ func (s *lanStore) SetPendingIn() error {
 }
 
 func (s *lanStore) PendingIn() bool                { return read(s.m, &s.m.pendingIn) }
-func (s *lanStore) FencedSince() map[string]uint64 { return nil }
+func (s *lanStore) FencedSince() map[string]uint64 { return read(s.m, &s.m.fenced) }
 
 func (s *lanStore) Losses() []raftstore.Loss { return read(s.m, &s.m.losses) }
 
