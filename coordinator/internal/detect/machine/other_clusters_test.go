@@ -236,7 +236,7 @@ func TestOnlyRecentOwnGreetingIsNoRival(t *testing.T) {
 }
 
 // A node that receives nothing claims, and its frames still reach the others.
-func TestAClaimantThatHearsNobodyIsNoSplitBrain(t *testing.T) {
+func TestAClaimantThatHearsNobodyIsNoRival(t *testing.T) {
 	var wire greetingWire
 	a, deaf := wire.add(t, "a"), wire.add(t, "b")
 	hearsNobody := true
@@ -251,4 +251,13 @@ func TestAClaimantThatHearsNobodyIsNoSplitBrain(t *testing.T) {
 			t.Errorf("it hears nobody: %v, and the other node has %v", hearsNobody, a.Warnings())
 		}
 	}
+}
+
+// A greeting shows that the claimant receives frames, so it gives clients a second answer.
+func TestAClaimantThatHearsOnlyARivalIsNamed(t *testing.T) {
+	var w greetingWire
+	a, claimant := w.add(t, "a"), w.add(t, "b")
+	claimant.HearsNobody = func() bool { return true }
+	w.rounds(5)
+	assert.Len(t, a.At()[claimant.address], 1, "conflicting nodes")
 }
