@@ -3,8 +3,12 @@ package segment
 import (
 	"net/netip"
 	"testing"
+	"testing/synctest"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+
+	"earshot/coordinator/internal/beacon"
 	"earshot/nft/spec"
 )
 
@@ -56,6 +60,31 @@ func TestWhenClientsCanReachANodeG3(t *testing.T) {
 		if early, late := r.awaitsClient(began.Add(pace.Interval), pace), r.awaitsClient(began.Add(2*pace.Interval), pace); early || late != (c.since == never) {
 			t.Errorf("%s: clients are probed after one look: %v, after two: %v", name, early, late)
 		}
+	}
+}
+
+func TestSinceWhenClientsAskWhileTheGatewayIsSilentG3(t *testing.T) {
+	const lease, between = 300 * time.Millisecond, 10 * time.Second
+	silent, guest := spec.Outside{Gateway: spec.GatewaySilent}, spec.Outside{Gateway: spec.GatewaySilent, Clients: true}
+	for name, c := range map[string]struct {
+		looks []spec.Outside
+		want  time.Duration // for how long they have asked at the last look, up to an hour
+	}{
+		"from the start":       {looks: []spec.Outside{guest, guest}, want: time.Hour},
+		"the first comes late": {looks: []spec.Outside{silent, guest, guest}, want: between},
+		"none comes":           {looks: []spec.Outside{silent, silent, silent}},
+		"the route is removed": {looks: []spec.Outside{guest, {Gateway: spec.GatewayNone, Clients: true}}},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			m, p := New(Config{Node: "a", Lease: lease, Bus: &beacon.Bus{}}), &path{}
+			p.services = []string{"web"}
+			m.paths[p.Addr] = p
+			for _, got := range c.looks {
+				time.Sleep(between)
+				m.noteContact(p, got)
+			}
+			assert.Equal(t, c.want, min(time.Since(m.Unasked("web")), time.Hour), name)
+		})
 	}
 }
 
