@@ -47,3 +47,36 @@ func TestTheActiveNodeReportsAnAbsenceAfterTheGraceO9(t *testing.T) {
 		})
 	}
 }
+
+func TestAnOldFaultDoesNotShortenTheGraceO9(t *testing.T) {
+	const grace = 5 * time.Second
+	setLink := func(f *roleFixture, broken bool) {
+		faults := map[string]string{}
+		if broken {
+			faults["db"] = "eth1 is broken"
+		}
+		f.SetUnreachable(faults)
+	}
+	for name, c := range map[string]struct {
+		setFault func(f *roleFixture, holds bool)
+		serves   time.Duration // after that fault
+	}{
+		"of its server":            {setFault: func(f *roleFixture, holds bool) { f.SetRoleFailed("db", holds) }},
+		"of its link, for an hour": {setFault: setLink, serves: 4 * grace},
+	} {
+		given{ownedBy("a"), func(f *roleFixture) { f.db.Grace = grace }}.then(t, name, func(t *testing.T, f *roleFixture) {
+			reportedAfter := func(d time.Duration) bool {
+				time.Sleep(d)
+				reasons, _ := f.NotReady()
+				return reasons["db"] != ""
+			}
+			c.setFault(f, true)
+			assert.True(t, reportedAfter(time.Hour), "the old fault is reported")
+			c.setFault(f, false)
+			time.Sleep(c.serves)
+			setLink(f, true)
+			assert.False(t, reportedAfter(grace-time.Millisecond), "reported within the grace")
+			assert.True(t, reportedAfter(time.Millisecond), "reported after it")
+		})
+	}
+}
