@@ -6,7 +6,9 @@ import (
 
 	"github.com/stretchr/testify/assert"
 
+	"earshot/coordinator/coordtest"
 	"earshot/coordinator/protocol"
+	"earshot/raftstore/cluster"
 )
 
 // cutOffParts is a node that the clients of db have not reached until some time.
@@ -36,4 +38,62 @@ func TestTheGraceOfARoleBeginsAgainAfterTheLeaderWasCutOffG3O9(t *testing.T) {
 			time.Sleep(time.Second)
 		}
 	})
+}
+
+// A playedAbsence is a time in which the active node of db and of a second service is dead.
+type playedAbsence struct {
+	node   string
+	cutOff time.Duration // for how long after the death the clients of db do not reach the leader
+	lasts  time.Duration
+}
+
+// graceIn plays an absence, and returns after what time the grace of db is over. That is zero if the node returns first.
+func (f *leaderFixture) graceIn(a playedAbsence, grace time.Duration) (over time.Duration) {
+	db := database()
+	db.Grace, db.Map = grace, coordtest.MapOf(cluster.Slot{Owner: a.node})
+	second := db
+	second.Name = "second"
+	st, died := f.history.State, time.Now()
+	st.Index++
+	st.Nodes[a.node] = cluster.Node{Name: a.node, Failed: true, Changed: st.Index}
+	for {
+		now, away := time.Now(), time.Since(died)
+		f.node = &f.parts
+		if a.cutOff > 0 {
+			f.node = cutOffParts{fakeParts: &f.parts, until: died.Add(min(away, a.cutOff))}
+		}
+		f.roles.noteDeaths(now, st)
+		if f.graceOver(now, st, db) && over == 0 {
+			over = away
+		}
+		f.graceOver(now, st, second)
+		if away >= a.lasts {
+			st.Nodes[a.node] = cluster.Node{Name: a.node}
+			return over
+		}
+		time.Sleep(time.Second)
+	}
+}
+
+func TestHowMuchGraceAnEarlierAbsenceLeavesG3O9(t *testing.T) {
+	const grace = 5 * time.Second
+	short := playedAbsence{node: "a", lasts: 3 * time.Second}
+	for name, c := range map[string]struct {
+		earlier playedAbsence
+		serves  time.Duration // between the two absences
+		cutOff  time.Duration // in the second one
+		want    time.Duration
+	}{
+		"the node earns a part back":  {earlier: short, serves: 4 * time.Second, want: 3 * time.Second},
+		"another node was absent":     {earlier: playedAbsence{node: "b", lasts: 3 * time.Second}, want: grace},
+		"it uses one grace at most":   {earlier: playedAbsence{node: "a", lasts: time.Minute}, serves: 4 * grace, want: grace},
+		"the leader was cut off then": {earlier: playedAbsence{node: "a", cutOff: 3 * time.Second, lasts: 3 * time.Second}, serves: time.Second, want: grace},
+		"the leader is cut off now":   {earlier: short, serves: time.Second, cutOff: time.Second, want: time.Second + grace},
+	} {
+		withLeader(t, name, func(f *leaderFixture) {
+			f.graceIn(c.earlier, grace)
+			time.Sleep(c.serves)
+			assert.Equal(f.t, c.want, f.graceIn(playedAbsence{node: "a", cutOff: c.cutOff, lasts: 2 * grace}, grace), "grace")
+		})
+	}
 }
