@@ -5,6 +5,7 @@ import (
 	"net"
 	"net/netip"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -13,6 +14,7 @@ import (
 
 	"earshot/coordinator/health"
 	"earshot/coordinator/protocol"
+	"earshot/coordinator/readiness"
 	"earshot/internal/cause"
 	"earshot/internal/warning"
 	"earshot/raftstore/cluster"
@@ -92,6 +94,43 @@ func TestANodeIsStartingUntilItsServerPassesR7(t *testing.T) {
 		f.become(true)
 		assert.True(f.t, f.gaveUp(), "given up at once")
 	})
+}
+
+// suspectVerdicts are fixedVerdicts whose check of db may be wrong, because the server has answered clients.
+type suspectVerdicts struct{ fixedVerdicts }
+
+func (suspectVerdicts) Measure() map[string]health.Measured {
+	return map[string]health.Measured{"db": {Suspect: true}}
+}
+
+func TestAServerThatAnswersClientsIsUpAlthoughItsCheckFailsR7(t *testing.T) {
+	const fails = "its server for db fails its check, and stays active: status 500"
+	for name, c := range map[string]struct {
+		steps          roleSteps
+		first, then    health.Verdict
+		answers        bool
+		starts, gaveUp bool
+		warning        string
+	}{
+		"it answers":           {then: serverSick, answers: true, warning: fails + "; it answers clients, so the check may be wrong"},
+		"it does not":          {then: serverSick, starts: true},
+		"it listens no more":   {then: serverDead, answers: true, starts: true},
+		"it has passed before": {first: serverPasses, then: serverSick, answers: true, gaveUp: true},
+		"no standby is left":   {steps: roleSteps{peerDead}, first: serverPasses, then: serverSick, warning: fails},
+	} {
+		withHook(t, name, c.steps, func(f *hookFixture) {
+			if c.answers {
+				f.Readiness = newReadiness(f.Applier.(*fakeApplier).store, readiness.Config{Health: suspectVerdicts{f.verdicts}})
+				f.node.OnRole(hookFunc(f.onRole), f.Store.State)
+			}
+			f.setVerdict("db", c.first)
+			f.become(true)
+			f.setVerdict("db", c.then)
+			assert.Equal(f.t, c.starts, f.report().Pending, "starting")
+			assert.Equal(f.t, c.gaveUp, f.gaveUp(), "given up")
+			assert.Equal(f.t, c.warning, strings.Join(warning.Texts(f.node.Warnings()), "\n"), "warnings")
+		})
+	}
 }
 
 // The check socket ignores loopback, so this server looks like one in a container.
