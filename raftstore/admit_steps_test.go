@@ -25,6 +25,7 @@ type diskReplacementFixture struct {
 	refusal          error          // of the leader's coordinator
 	asked            []cluster.Join // what that was asked
 	settled          []error        // and the outcomes that it was told
+	growthRefusal    error          // what its MayGrow returns
 }
 
 func newDiskReplacementFixture(t *testing.T) *diskReplacementFixture {
@@ -33,6 +34,7 @@ func newDiskReplacementFixture(t *testing.T) *diskReplacementFixture {
 		f.asked = append(f.asked, j)
 		return func(outcome error) { f.settled = append(f.settled, outcome) }, f.refusal
 	}
+	f.leader.agent.grows = func() error { return f.growthRefusal }
 	settle(t, []*node{f.leader.start()})
 	f.addMember("n2", "old", cluster.CommandFormat)
 	f.newcomer = newNode(t, f.leader.options.Key, "n2", freeAddress(t), freeAddress(t)).start()
@@ -44,6 +46,13 @@ func (f *diskReplacementFixture) addMember(name, id string, reads int) {
 	join := cluster.Join{Name: name, ServerID: id, Listen: freeAddress(f.t), Reads: reads}
 	_, err := f.leader.Propose(f.t.Context(), cluster.Command{Join: &join})
 	require.NoError(f.t, errors.Join(err, f.leader.addServer(f.t.Context(), cluster.Server{ID: id, Addr: join.Listen})))
+}
+
+func (f *diskReplacementFixture) restartWithoutCoordinator() {
+	f.leader.stop()
+	f.leader.alone = true
+	f.leader.start()
+	testenv.Eventually(f.t, "a leader", func() bool { return f.leader.Leadership().Self })
 }
 
 func (f *diskReplacementFixture) hasServer(id string) bool {
@@ -116,14 +125,38 @@ func TestAReplacementCountsOnlyInItsTermP4(t *testing.T) {
 func TestAStoreWithoutACoordinatorReplacesADiskP9(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		f := newDiskReplacementFixture(t)
-		f.leader.stop()
-		f.leader.alone = true
-		f.leader.start()
-		testenv.Eventually(t, "a leader", func() bool { return f.leader.Leadership().Self })
+		f.restartWithoutCoordinator()
 		if err := f.leader.admit(t.Context(), f.request); err != nil || f.hasServer("old") {
 			t.Errorf("error %v, servers %v", err, f.leader.Servers())
 		}
 	})
+}
+
+func TestOnlyANewNameWaitsUntilTheClusterMayGrowS9(t *testing.T) {
+	errNotYet := errors.New("not yet")
+	for name, c := range map[string]struct {
+		node               string
+		refusal, want      error
+		withoutCoordinator bool
+	}{
+		"the cluster may grow":       {node: "n3"},
+		"it may not grow":            {node: "n3", refusal: errNotYet, want: errNotYet},
+		"a new disk of a known node": {node: "n2", refusal: errNotYet},
+		"there is no coordinator":    {node: "n3", withoutCoordinator: true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			inBubble(t, func(t *testing.T) {
+				f := newDiskReplacementFixture(t)
+				if c.withoutCoordinator {
+					f.restartWithoutCoordinator()
+				}
+				f.request.Name, f.growthRefusal = c.node, c.refusal
+				require.ErrorIs(t, f.leader.admit(t.Context(), f.request), c.want)
+				assert.Equal(t, c.want == nil, f.hasServer(f.request.ServerID), "it is a server")
+				assert.Equal(t, c.want == nil, f.leader.State().Nodes[c.node].ServerID == f.request.ServerID, "it is a node")
+			})
+		})
+	}
 }
 
 func TestAJoinThatIsNotCommittedIsNotAcknowledgedI5(t *testing.T) {
