@@ -239,6 +239,22 @@ func TestLossByListsWhatAnEndedHistoryLosesP41(t *testing.T) {
 	}
 }
 
+func TestAReinstalledNodeNotesALossOnlyIfItHadAPrimaryP41(t *testing.T) {
+	for name, c := range map[string]struct {
+		primary, want string
+	}{
+		"no primary": {},
+		"a primary":  {primary: "a", want: "a was the primary of db"},
+	} {
+		inComparison(t, name, nil, func(f *compareFixture) {
+			f.Newest().Services["db"], f.peer.state.Services["db"] = serviceWith(f.t, c.primary, ""), serviceWith(f.t, "b", "")
+			loss := f.lossBy(f.t.Context(), ending{err: ErrRolledBack, winner: f.peer, at: "b", reinstalled: true})
+			require.NoError(f.t, f.noteLoss(loss))
+			assert.Equal(f.t, c.want, wordsOf(f.Losses()))
+		})
+	}
+}
+
 // A fixedAnswerTransport answers each request with this body.
 type fixedAnswerTransport string
 

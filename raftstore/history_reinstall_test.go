@@ -200,6 +200,8 @@ func TestALoneNodeAsksItsCallerP39(t *testing.T) {
 		"it asks to compare":    {nodes: 1, serve: (*Store).serveCompare, from: "127.0.0.2:1", body: `{"address":"` + named + `"}`, asked: []string{named}},
 		"it has no IP address":  {nodes: 1, serve: (*Store).serveLog, from: "pipe", body: "{}"},
 		"it is the node itself": {nodes: 1, serve: (*Store).serveLog, from: "127.0.0.1:1", body: "{}"},
+		"it fetches the state":  {nodes: 1, serve: (*Store).serveLog, from: "127.0.0.2:1", body: `{"with_state":true}`},
+		"its history has ended": {nodes: 1, serve: (*Store).serveLog, from: "127.0.0.2:1", body: `{"order":{"index":3,"term":1}}`},
 		"the node has a peer":   {nodes: 2, serve: (*Store).serveLog, from: "127.0.0.2:1", body: "{}"},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -269,6 +271,8 @@ func TestAddsToFindsChangesOfANewClusterP39(t *testing.T) {
 		return stateAfter(t, append([]cluster.Command{webAnew()}, commands...)...)
 	}
 	pin := cluster.Command{Pin: &cluster.Pin{Service: "web", Buckets: "0", Node: "a"}}
+	renamed := webAnew()
+	renamed.Define.Definition.Name = "www"
 	file := []cluster.Definition{web}
 	for name, c := range map[string]struct {
 		former, fresh *cluster.State
@@ -284,6 +288,7 @@ func TestAddsToFindsChangesOfANewClusterP39(t *testing.T) {
 		"another service in the file":      {former: withWeb(), fresh: stateAfter(t), file: []cluster.Definition{definitionOf("new", 2)}, want: true},
 		"another address in the file":      {former: withWeb(), fresh: stateAfter(t), file: []cluster.Definition{moved}, want: true},
 		"another service by a command":     {former: withWeb(), fresh: withWeb(addService("new", 2)), file: file, want: true},
+		"the service under another name":   {former: withWeb(), fresh: stateAfter(t, renamed), file: file, want: true},
 		"a setting":                        {former: withWeb(), fresh: withWeb(change(&other)), file: file, want: true},
 		"a service with other settings":    {former: withWeb(change(&other)), fresh: withWeb(), want: true},
 		"the new cluster removed it":       {former: withWeb(), fresh: withWeb(change(nil)), file: file, want: true},

@@ -11,6 +11,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"earshot/internal/devtools/testenv"
 	"earshot/raftstore/cluster"
 )
 
@@ -108,6 +109,24 @@ func TestADiskThatBeginsAnewKeepsOnlyItsRolesP41(t *testing.T) {
 		}
 		assert.Equal(t, []string{at(2), at(3)}, s.options.Peers, "where it joins")
 	})
+}
+
+func TestTheWarningSaysWhyAHistoryIsReplacedP41(t *testing.T) {
+	for name, c := range map[string]struct {
+		reinstalled bool
+		want        string
+	}{
+		"a reinstalled node": {reinstalled: true, want: "this node has lost its data directory: continuing with the state of b"},
+		"an old image":       {want: "continuing with the state of b. Repeat the lost changes that you still want"},
+	} {
+		asVoter(t, name, func(v *loneVoter) {
+			var log logBuffer
+			v.revert(0, "")
+			v.log = log.logger()
+			require.NoError(v.t, v.replaceHistory(ending{winner: historyOf("B", "BC", "BC"), at: "B", reinstalled: c.reinstalled}))
+			testenv.Contains(v.t, log.String(), c.want)
+		})
+	}
 }
 
 func TestAnUnreadableDiskKeepsItsHistoryP41(t *testing.T) {
