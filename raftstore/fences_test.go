@@ -174,9 +174,11 @@ func TestFencedSinceHasTheEntryOfTheChangeAfterACatchUp(t *testing.T) {
 		peer    position
 		want    map[string]uint64
 	}{
-		"the service is known":   {applied: 3, peer: position{index: 5, term: 1}, want: map[string]uint64{"web": 4}},
-		"the service is unknown": {peer: position{index: 5, term: 1}, want: map[string]uint64{"web": 4}},
-		"the catch-up fails":     {peer: position{index: 6, term: 1}, want: map[string]uint64{}},
+		"the service is known":        {applied: 3, peer: position{index: 5, term: 1}, want: map[string]uint64{"web": 4}},
+		"the service is unknown":      {peer: position{index: 5, term: 1}, want: map[string]uint64{"web": 4}},
+		"Raft has applied the change": {applied: 4, peer: position{index: 5, term: 1}, want: map[string]uint64{"web": 4}},
+		"it ends before the change":   {peer: position{index: 3, term: 1}, want: map[string]uint64{}},
+		"the catch-up fails":          {peer: position{index: 6, term: 1}, want: map[string]uint64{}},
 	} {
 		asVoter(t, name, func(v *loneVoter) {
 			change := cluster.ServiceChange{Service: "web", Was: &survives, Definition: &fenced}
@@ -185,8 +187,8 @@ func TestFencedSinceHasTheEntryOfTheChangeAfterACatchUp(t *testing.T) {
 			v.write(joinEntry("c"))
 			v.write(raft.Log{Data: []byte("?")})
 			v.fences.since = map[string]uint64{}
-			if c.applied > 0 {
-				require.NoError(v.t, v.apply(c.applied))
+			for index := v.State().Index + 1; index <= c.applied; index++ {
+				require.NoError(v.t, v.apply(index))
 			}
 			v.CatchUp(c.peer.index, c.peer.term)
 			assert.Equal(v.t, c.want, v.FencedSince())
