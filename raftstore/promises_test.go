@@ -99,6 +99,9 @@ func TestAVoterPromisesOnlyWhatItsWholeLogAgreesWithQ3(t *testing.T) {
 func TestPromiseIsRefusedAfterAConcurrentDeathQ3(t *testing.T) {
 	v := newLoneVoter(t)
 	b, dead := v.State().Nodes["b"], v.State().WithFailed("b")
+	v.write(joinEntry("c")) // a look at the log keeps its result only if the log is ahead
+	require.True(t, v.promiseTo(b), "promises before the death")
+	v.newest.Store(nil)
 	v.promises.mu.Lock()
 	given := make(chan bool)
 	go func() { given <- v.promiseTo(b) }()

@@ -59,7 +59,7 @@ func (s *Store) Newest() *cluster.State {
 		return known.State
 	}
 	st = s.replay(st, last)
-	if st.Index < s.State().Index { // a snapshot has just replaced the log
+	if st.Index <= s.State().Index { // a snapshot may just have replaced the log
 		return s.State()
 	}
 	s.newest.Store(&loggedState{st, truncations})

@@ -133,9 +133,11 @@ func TestTheNewestStateFollowsTheLogQ3(t *testing.T) {
 			assert.Equal(v.t, uint64(3), v.Newest().Index, "index")
 		})
 	}
-	asVoter(t, "a snapshot replaces the log meanwhile", func(v *loneVoter) {
-		v.write(joinEntry("c"))
-		v.medium.onRead = func(uint64) { require.NoError(v.t, v.restore(stateOf(9, "xy"))) }
-		assert.Equal(v.t, "xy", namesIn(v.Newest()), "nodes")
-	})
+	for name, index := range map[string]uint64{"a longer log": 9, "a log of the same length": 3} {
+		asVoter(t, "the snapshot of "+name+" replaces it meanwhile", func(v *loneVoter) {
+			v.write(joinEntry("c"))
+			v.medium.onRead = func(uint64) { require.NoError(v.t, v.restore(stateOf(index, "xy"))) }
+			assert.Equal(v.t, "xy", namesIn(v.Newest()), "nodes")
+		})
+	}
 }
