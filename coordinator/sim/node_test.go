@@ -45,8 +45,10 @@ type node struct {
 	wiped atomic.Bool
 	// listsItself: its config names no other node.
 	listsItself atomic.Bool
-	// leaderless is when its agent last knew of no leader.
+	// leaderless is when its agent last knew of no leader, or the leader could not commit.
 	leaderless atomic.Int64
+	// proposing is since when its agent waits for a commit; 0 if it does not.
+	proposing atomic.Int64
 
 	mu         sync.Mutex
 	proc       *process

@@ -2,6 +2,7 @@ package sim
 
 import (
 	"context"
+	"slices"
 	"time"
 
 	"earshot/raftstore"
@@ -29,7 +30,9 @@ func (s storePort) Changed() (<-chan struct{}, func()) { return s.store.Changed(
 func (s storePort) Propose(ctx context.Context, c cluster.Command) (uint64, error) {
 	s.pass()
 	s.holdUp(c)
+	s.node.proposing.CompareAndSwap(0, time.Now().UnixNano())
 	index, err := s.store.Propose(ctx, c)
+	s.node.proposing.Store(0)
 	s.pass()
 	return index, err
 }
@@ -37,10 +40,16 @@ func (s storePort) Propose(ctx context.Context, c cluster.Command) (uint64, erro
 func (s storePort) Leadership() cluster.Leadership {
 	s.pass()
 	l := s.store.Leadership()
-	if l.Addr == "" {
+	if l.Addr == "" || slices.ContainsFunc(s.node.sim.all(), (*node).cannotCommit) {
 		s.node.leaderless.Store(time.Now().UnixNano())
 	}
 	return l
+}
+
+// cannotCommit reports that the node's agent has waited for a commit for over a lease.
+func (n *node) cannotCommit() bool {
+	since := n.proposing.Load()
+	return since != 0 && time.Since(time.Unix(0, since)) > n.sim.timing.Lease
 }
 
 // Term is called under a lock, so it must not wait.
