@@ -30,7 +30,7 @@ type nodeKnowledge struct {
 	missed   uint64 // the buckets that it could claim by an old state, until learntAt
 	learntAt time.Time
 
-	servesSince time.Time // when its lease, or its claim, began
+	servesSince time.Time // when it began to serve any bucket, or to claim
 	servesUntil time.Time
 
 	excused   uint64 // the buckets of its last overlap that was excused
@@ -100,7 +100,7 @@ func (t *viewTracker) noteOpening(i int, before, after opening) {
 	t.measureOverlaps()
 	t.overlaps = slices.DeleteFunc(t.overlaps, func(o overlap) bool { return o.i == i || o.k == i })
 	t.nodes[i].servesUntil = after.until
-	if !time.Now().Before(before.until) || before.claims != after.claims {
+	if !time.Now().Before(before.until) || before.mask == 0 || before.claims != after.claims {
 		t.nodes[i].servesSince = time.Now()
 	}
 }
