@@ -324,7 +324,8 @@
 //     the end of an earlier drain is committed late. See [keepFlows].
 //
 // Limit: its connections in the voter's buckets break if that commit takes more than L, as when the claimant stands
-// still while the voter returns.
+// still while the voter returns. And a fenced node is not asked about new connections. So both nodes answer a SYN that
+// the switch delays until after the yield on its way to the owner.
 //
 // # K8: Redirected local clients are reset when their target is gone
 //

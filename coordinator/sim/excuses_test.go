@@ -13,6 +13,7 @@ const (
 	noExcuse excuse = iota
 	splitBuckets
 	splitFlow
+	lateAfterYield
 	missedChange
 	cloneConnected
 	severalAtOnce
@@ -63,6 +64,10 @@ var excuses = [excuseCount]struct{ text, manual string }{
 	splitFlow: {
 		"I1: two such nodes answer a flow",
 		"both serve the same clients",
+	},
+	lateAfterYield: {
+		"I1: a SYN that a claimant has accepted reaches the owner only after the yield",
+		"both nodes answer a SYN that the switch delays until after the yield",
 	},
 	missedChange: {
 		"I1, I8: a claimant has missed a join, its removal or fence, and has not found the other node yet",

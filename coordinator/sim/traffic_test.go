@@ -293,6 +293,9 @@ func (tm *trafficModel) accept(n *node, p packet) {
 			if tm.sim.excusedIf(tm.mayAnswerTwice(n, o, p), splitFlow) || tm.sim.followsFromOverlap(p.mask(), n, o) {
 				continue
 			}
+			if tm.sim.excusedIf(tm.isLateAfterYield(o, p), lateAfterYield) {
+				continue
+			}
 			tm.sim.checker.fail("I1: %s and %s both answer %v of %s/%d (%s since %v)", n.name, o.name, p.flow, p.service, p.bucket, o.name, now.Sub(f.began))
 		}
 	}
@@ -333,6 +336,15 @@ func (tm *trafficModel) mayAnswerTwice(n, o *node, p packet) bool {
 	// With unicast, the entry's copy of a SYN may pass the repaired network before the first beacon does.
 	relayedFirst := sim.unicast && !sim.lan.excuses(time.Now(), 0)
 	return (!p.tcp() || p.released && t.claims || relayedFirst) && sim.claimable(p.mask()) && unheard
+}
+
+// isLateAfterYield reports that a claimant has accepted the SYN just before it yielded. A switch of the model may delay
+// the owner's copy by half a lease, and the owner does not ask a fenced node.
+func (tm *trafficModel) isLateAfterYield(claimant *node, p packet) bool {
+	t := tm.table(claimant)
+	first := t.flows[p.flow]
+	justAccepted := first.claimed && time.Since(first.began) <= tm.sim.timing.Lease/2
+	return p.tcp() && !p.released && justAccepted && !t.claims && t.sets[p.service].Fenced.Has(p.bucket)
 }
 
 func (t *conntrackTable) index(n *node) uint64 { return n.sim.checker.mapOf(n.i) }
