@@ -103,6 +103,10 @@ func quotations(t *testing.T) []quotation {
 	median := func(row string) float64 { return failover.at(t, row, "median")[0] }
 	cpu := func(row string) float64 { return idle.at(t, row, "CPU of the leader or master")[0] }
 	memory := func(row string) float64 { return idle.at(t, row, "memory (RSS)")[0] }
+	pair := resultsIn(t, figuresPage+"#Two nodes")
+	ofPair := func(row string) []any {
+		return []any{pair.at(t, row, "keepalived, adverts of 100 ms")[0], pair.at(t, row, "`lease: 150ms`")[0], pair.at(t, row, "default lease")[0]}
+	}
 	slowDisks := resultAfter(t, figuresPage+"#Failover", "the leader's failover takes")[0]
 	resets := resultAfter(t, figuresPage+"#Comparison", "idle and busy connections after")
 	const pause, power, killed = "pause of one, 5 s", "one loses power", "all agents killed, 30 s"
@@ -112,7 +116,8 @@ func quotations(t *testing.T) []quotation {
 		quote("| median failover | %.1f s, or %.2f s with fast adverts | %.2f s, or %.1f s on slow disks |",
 			median("keepalived's master, with its default adverts of 1 s"), median("keepalived's master, with adverts of 100 ms"),
 			max(median("a node"), median("the leader")), slowDisks),
-		quote("of two nodes dies | %.2f s with fast adverts | %.2f s |", median("the same with two nodes"), median("the leader of two nodes")),
+		quote("of two nodes dies | %.2f s with fast adverts | %.2f s with `lease: 150ms`; %.2f s by default |", ofPair("failover of the leader or master")...),
+		quote("in 25 stalls of 100 ms | %.0f | %.0f; %.0f by default |", ofPair("false alarms in 25 stalls of 100 ms")...),
 		quote("pauses for 5 s | %.0f of 48 | %.0f of 48 |", broken(pause, "keepalived"), broken(pause, "3 nodes")),
 		quote("loses power | %.0f of 48 | %.0f of 48", broken(power, "keepalived"), broken(power, "3 nodes")),
 		quote("stay off for 30 s | %.0f s | %.0f s |", unserved(killed, "keepalived"), unserved(killed, "3 nodes")),
