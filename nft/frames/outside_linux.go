@@ -1,6 +1,7 @@
 package frames
 
 import (
+	"encoding/binary"
 	"fmt"
 	"net"
 	"net/netip"
@@ -154,7 +155,22 @@ func askerFilter(addr netip.Addr) []bpf.Instruction {
 	}
 	filter := rawsock.AllOf(asks...)
 	// The other fields take the place of the instruction that refuses.
-	return append(filter[:len(filter)-1], withoutTests(addr, rawsock.AllOf(toAddress(addr)...))...)
+	filter = append(filter[:len(filter)-1], withoutTests(addr, rawsock.AllOf(toAddress(addr)...))...)
+	return withoutProbes(addr, filter)
+}
+
+// withoutProbes makes a filter refuse the probes with which the nodes look for address conflicts. A client asks from an
+// address of its own, and solicits no address from all hosts.
+func withoutProbes(addr netip.Addr, filter []bpf.Instruction) []bpf.Instruction {
+	if addr.Is6() {
+		isIPv6 := rawsock.Uint16(12, unix.ETH_P_IPV6)
+		filter = rawsock.Unless(append(rawsock.AddressAt(14+8, netip.IPv6Unspecified()), isIPv6), filter)
+		return rawsock.Unless(append(rawsock.AddressAt(14+24, netip.IPv6LinkLocalAllNodes()), isIPv6), filter)
+	}
+	isARP := rawsock.Uint16(12, unix.ETH_P_ARP)
+	mark := rawsock.Uint16(14+spec.AgentMarkARP, uint32(binary.BigEndian.Uint16([]byte(spec.AgentMark))))
+	filter = rawsock.Unless(append(rawsock.AddressAt(14+14, netip.IPv4Unspecified()), isARP), filter)
+	return rawsock.Unless([]rawsock.Field{isARP, mark}, filter)
 }
 
 func toAddress(addr netip.Addr) []rawsock.Field {

@@ -36,6 +36,22 @@ func AllOf(fields ...Field) []bpf.Instruction {
 	return append(filter, bpf.RetConstant{Val: 0xffff}, bpf.RetConstant{Val: 0})
 }
 
+// Unless makes a filter refuse the frames in which all fields match. A frame that ends before a field does not match.
+func Unless(fields []Field, filter []bpf.Instruction) []bpf.Instruction {
+	var length uint32
+	for _, f := range fields {
+		length = max(length, f.offset+f.size)
+	}
+	matches := AllOf(fields...)
+	matches = append(matches[:len(matches)-2], bpf.RetConstant{Val: 0}) // the filter takes the place of the refusal
+	// A load beyond the frame's end would refuse it.
+	longEnough := []bpf.Instruction{
+		bpf.LoadExtension{Num: bpf.ExtLen},
+		bpf.JumpIf{Cond: bpf.JumpLessThan, Val: length, SkipTrue: uint8(len(matches))},
+	}
+	return slices.Concat(longEnough, matches, filter)
+}
+
 // AddressAt returns the fields of an address.
 func AddressAt(offset uint32, addr netip.Addr) (fields []Field) {
 	for part := range slices.Chunk(addr.AsSlice(), 4) {
