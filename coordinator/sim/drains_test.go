@@ -290,7 +290,13 @@ func whenIdle(d *cluster.Definition) { d.MoveWhen = cluster.MoveWhenIdle }
 // Sessions keep their buckets through out and in, also those that begin while a bucket is handed over.
 func TestSessionsKeepTheirBucketsP32(t *testing.T) {
 	testenv.Smoke(t)
-	withServers(t, whenIdle, func(sim *simCluster) {
+	// A bucket moves with its sessions when the drain time is over. Sessions that follow each other must not last so long.
+	const drain = time.Minute
+	define := func(d *cluster.Definition) {
+		whenIdle(d)
+		d.Drain = drain
+	}
+	withServers(t, define, func(sim *simCluster) {
 		tm := sim.traffic
 		tm.mu.Lock()
 		tm.servers.sessions = true
@@ -298,7 +304,7 @@ func TestSessionsKeepTheirBucketsP32(t *testing.T) {
 		for _, n := range sim.all() {
 			sim.connect(hashmode.Range(0, webBuckets/2), 1500*time.Millisecond)
 			sim.takeOut(n)
-			sim.within(3*sim.drain, "the node drains", func() bool { return sim.owned(n).Union(sim.draining(n)).Empty() })
+			sim.within(drain-time.Second, "the node drains before its limit", func() bool { return sim.owned(n).Union(sim.draining(n)).Empty() })
 			sim.operator.restore(n)
 			sim.within(time.Minute, "the node gets its share", func() bool { return sim.owned(n).Len() >= webBuckets/3 })
 		}
