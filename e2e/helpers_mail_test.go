@@ -70,6 +70,17 @@ func (m *machine) subjects() (all []string) {
 	return all
 }
 
+// awaitPages waits until on_warning has run so many times.
+func (m *machine) awaitPages(want int) {
+	m.t.Helper()
+	lab.Eventually(m.t, pageLimit, fmt.Sprintf("%d pages of %s", want, m.Name), func() error {
+		if got := strings.Count(m.file("/run/agent.log"), `msg="hook ran" hook=on_warning`); got < want {
+			return fmt.Errorf("on_warning has run %d times", got)
+		}
+		return nil
+	})
+}
+
 // awaitMail waits for a mail whose subject has some words.
 func (m *machine) awaitMail(words string) {
 	m.t.Helper()

@@ -26,6 +26,9 @@ type incident struct {
 	fault, repair func(s *mailingSite, n []*machine)
 	// nagiosExit is the exit status of `status --nagios` during the fault.
 	nagiosExit int
+	// pages is the number of warnings that must have paged before a repair of several nodes. A warning that
+	// pages between two of its steps rightly sends one more mail.
+	pages int
 }
 
 func loses(nodes ...int) func(*mailingSite, []*machine) {
@@ -63,8 +66,8 @@ func incidents() map[string]incident {
 		"2-the-follower-dies": {nodes: 2, reader: 1, fault: loses(2), repair: each(boot, 2), nagiosExit: 1},
 		"2-the-leader-dies":   {nodes: 2, reader: 2, fault: loses(1), repair: each(boot, 1), nagiosExit: 1},
 		"2-one-server-fails":  {nodes: 2, reader: 2, fault: each(stop, 2), repair: each(start, 2), nagiosExit: 1},
-		"2-all-servers-fail":  {nodes: 2, reader: 2, fault: each(stop, 1, 2), repair: each(start, 1, 2), nagiosExit: 2},
-		"3-two-nodes-die":     {nodes: 3, reader: 3, fault: loses(1, 2), repair: each(boot, 1, 2), nagiosExit: 1},
+		"2-all-servers-fail":  {nodes: 2, reader: 2, fault: each(stop, 1, 2), repair: each(start, 1, 2), nagiosExit: 2, pages: 3},
+		"3-two-nodes-die":     {nodes: 3, reader: 3, fault: loses(1, 2), repair: each(boot, 1, 2), nagiosExit: 1, pages: 3},
 		"2-one-out-and-one-dies": {nodes: 2, reader: 2, fault: func(s *mailingSite, n []*machine) {
 			n[1].sh("earshot out --wait")
 			s.cutPower(n[0])
@@ -113,6 +116,7 @@ func TestTheTextsOfOrdinaryIncidents(t *testing.T) {
 			if line, code := reader.try("earshot status --nagios"); code != in.nagiosExit || strings.Count(line, "\n") != 1 {
 				t.Errorf("--nagios exits with %d: %s", code, line)
 			}
+			reader.awaitPages(in.pages)
 			in.repair(s, s.machines)
 			reader.awaitMail("healthy")
 			got := incidentTexts{status, masked(strings.Join(reader.subjects(), "\n")) + "\n", logForPeople(reader.file("/run/agent.log")[logged:], strings.Contains(name, "-die"))}
