@@ -34,9 +34,11 @@ func (n *thisNode) saveProcess(ctx context.Context) error {
 const doubtLeases = 4
 
 // confirmHistory holds grants back until a peer has the same history. This process may come from a snapshot, and no
-// other voter may be there to stop it (rule P40).
+// other voter may be there to stop it (rule P40). It need not lead: the peer's newer term makes Raft step down, but
+// grants go on in the old term.
 func (n *thisNode) confirmHistory(ctx context.Context) {
-	alone := n.store.Leadership().Self && len(cluster.Voters(n.store.Servers())) == 1
+	voters := cluster.Voters(n.store.Servers())
+	alone := len(voters) == 1 && voters[0].ID == n.store.ServerID()
 	if !alone || !n.holder.Granted() { // before the first grant, the leader compares anyway
 		return
 	}

@@ -20,12 +20,12 @@ import (
 // restoredStore is the store of a leader which may come from a snapshot.
 type restoredStore struct {
 	*coordtest.Store
-	others []cluster.Server
-	shares bool
-	saved  atomic.Int64
+	servers []cluster.Server
+	shares  bool
+	saved   atomic.Int64
 }
 
-func (s *restoredStore) Servers() []cluster.Server          { return append(s.Store.Servers(), s.others...) }
+func (s *restoredStore) Servers() []cluster.Server          { return s.servers }
 func (s *restoredStore) SharesHistory(context.Context) bool { return s.shares }
 
 func (s *restoredStore) SaveProcess(process int64) error {
@@ -40,6 +40,7 @@ func newRestoredCoordinator(t *testing.T) (*Coordinator, *restoredStore) {
 	timing, err := protocol.NewTiming(300*time.Millisecond, 4*time.Millisecond, 10*time.Second)
 	require.NoError(t, err)
 	store, kernel := &restoredStore{Store: coordtest.NewLeader(h)}, &coordtest.ModelKernel{HasIndex: true}
+	store.servers = store.Store.Servers()
 	return New(Config{Node: "a", Timing: timing}, store, kernel, coordtest.NoPeers{}, slog.New(slog.DiscardHandler)), store
 }
 
@@ -60,16 +61,18 @@ func TestProcessNumberJumpsAreSavedAndLoggedOnceV1(t *testing.T) {
 }
 
 func TestOnlyVoterWaitsForPeerAfterProcessNumberJumpP40(t *testing.T) {
+	peer := cluster.Server{ID: "id-b", Voter: true}
 	for name, row := range map[string]struct {
 		change      func(*restoredStore)
 		granted     bool
 		waitsLeases time.Duration
 	}{
-		"the only voter":         {change: func(*restoredStore) {}, granted: true, waitsLeases: doubtLeases},
-		"before its first grant": {change: func(*restoredStore) {}, granted: false, waitsLeases: 0},
-		"a peer has its history": {change: func(s *restoredStore) { s.shares = true }, granted: true, waitsLeases: 0},
-		"a follower":             {change: func(s *restoredStore) { s.Lead.Self = false }, granted: true, waitsLeases: 0},
-		"one of several voters":  {change: func(s *restoredStore) { s.others = []cluster.Server{{ID: "id-b", Voter: true}} }, granted: true, waitsLeases: 0},
+		"the only voter":                  {change: func(*restoredStore) {}, granted: true, waitsLeases: doubtLeases},
+		"before its first grant":          {change: func(*restoredStore) {}, granted: false, waitsLeases: 0},
+		"a peer has its history":          {change: func(s *restoredStore) { s.shares = true }, granted: true, waitsLeases: 0},
+		"the only voter has stepped down": {change: func(s *restoredStore) { s.Lead.Self = false }, granted: true, waitsLeases: doubtLeases},
+		"the peer has the only vote":      {change: func(s *restoredStore) { s.servers = []cluster.Server{{ID: s.ServerID()}, peer} }, granted: true, waitsLeases: 0},
+		"one of several voters":           {change: func(s *restoredStore) { s.servers = append(s.servers, peer) }, granted: true, waitsLeases: 0},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			c, store := newRestoredCoordinator(t)
