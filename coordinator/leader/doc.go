@@ -207,7 +207,7 @@
 // So a grant names at least the newest map that the node has reported. It also names the last move before this term,
 // whose release the node may have reported only to the former leader. See [leaseTable.grant]. Likewise, a voter
 // promises a lease only for a state with the last move, or with the newest map that it knows the node to have had. An
-// agent that learns of the rollback (V1) asks as for its first lease.
+// agent that learns of the rollback (V1) asks as for its first lease, and starts none by an earlier request.
 //
 // Limits:
 //

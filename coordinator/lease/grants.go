@@ -89,7 +89,7 @@ func (h *Holder) install(applied uint64) {
 	var longest lease
 	changed := h.node.Changed()
 	for _, l := range h.grants.waiting {
-		if l.hasMap(applied, changed) && l.until.After(longest.until) && h.replaces(l) {
+		if l.hasMap(applied, changed) && l.until.After(longest.until) && h.replaces(l) && !h.predatesRollback(l) {
 			longest = l
 		}
 	}
@@ -110,6 +110,13 @@ func (h *Holder) install(applied uint64) {
 		h.node.Announce()
 		h.RenewNow() // the leader waits to hear that this node has a lease
 	}
+}
+
+// predatesRollback reports whether a grant would start a lease, although the node has learnt since the request that it
+// runs from a snapshot. Such a grant may rest on the snapshot's own Raft state (V2). A running lease is still renewed,
+// because a clone makes the number of a healthy node jump, too (V3). The caller has the lock.
+func (h *Holder) predatesRollback(l lease) bool {
+	return !h.held.continues(time.Now()) && h.Process.PassedSince(l.sent)
 }
 
 // replaces reports whether a grant is to take the place of the lease in the kernel. The caller has the lock.

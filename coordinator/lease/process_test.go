@@ -48,6 +48,32 @@ func TestProcessNumberJumpInvalidatesMapV2(t *testing.T) {
 	}
 }
 
+func TestGrantFromBeforeAProcessNumberJumpStartsNoLeaseV2(t *testing.T) {
+	withHolder(t, "the grant has waited for a peer's claim", func(t *testing.T, f *holderFixture) {
+		f.contested = true
+		f.take(f.leaseOf(time.Now(), protocol.Grant{}))
+		f.until(moment)
+		f.Process.Pass(f.Process.Load())
+		f.contested = false
+		f.MapApplied(f.applied)
+		assert.Zero(t, f.kernelLeft(), "the lease by the earlier request")
+
+		f.until(2 * moment)
+		f.take(f.leaseOf(time.Now(), protocol.Grant{}))
+		assert.Positive(t, f.kernelLeft(), "the lease by a later request")
+	})
+	withHolder(t, "the node serves beside a clone", func(t *testing.T, f *holderFixture) {
+		f.take(f.leaseOf(time.Now(), protocol.Grant{}))
+		end := f.kernelEnd()
+		f.until(moment)
+		asked := time.Now()
+		f.until(2 * moment)
+		f.Process.Pass(f.Process.Load())
+		f.take(f.leaseOf(asked, protocol.Grant{}))
+		assert.Equal(t, end+moment, f.kernelEnd(), "the end of the renewed lease")
+	})
+}
+
 func TestProcessNumberJumpsOnlyPastForeignRestartV4(t *testing.T) {
 	for _, own := range []bool{false, true} {
 		f := newHolderFixture(t)
