@@ -17,6 +17,8 @@ import (
 var (
 	// errNoQuorum: too few voters confirm that this node leads.
 	errNoQuorum = errors.New("no quorum confirms the leader")
+	// errNoVoter: the store lists no voter, as while Raft does not run.
+	errNoVoter = errors.New("no node votes")
 	// errNoConfirmationTime: the voter has not reached the term yet, or runs an older version.
 	errNoConfirmationTime = errors.New("the voter does not say when it last answered another leader")
 )
@@ -148,7 +150,7 @@ func (q *quorum) probeMajority(servers []cluster.Server, p protocol.Probe, take 
 		asking.Wait()
 		cancel()
 	}()
-	yes, last := 0, error(nil)
+	yes, last := 0, errNoVoter
 	for range voters {
 		r := <-results
 		if r.err == nil {

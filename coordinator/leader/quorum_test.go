@@ -86,6 +86,11 @@ func TestLeaderIsConfirmedByAMajorityOfVotersAlone(t *testing.T) {
 	}
 }
 
+func TestNoVoterConfirmsNoLeader(t *testing.T) {
+	err := new(fakeVoters).quorum(t).probeMajority(nil, protocol.Probe{Term: coordtest.Term}, anyAnswer)
+	assert.EqualError(t, err, "no quorum confirms the leader: 0 of 0: no node votes")
+}
+
 // TestAnswersUnderWayDoNotConfirmP2: the voters answered before the request
 // came in, and elected another leader since.
 func TestAnswersUnderWayDoNotConfirmP2(t *testing.T) {
