@@ -4,6 +4,7 @@ import (
 	"net/netip"
 	"testing"
 
+	"github.com/mdlayher/packet"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 	"github.com/vishvananda/netlink"
@@ -13,7 +14,8 @@ import (
 	"earshot/nft/spec"
 )
 
-// A node hears a client of any of its addresses without a lease and without the bucket, and no beacon counts.
+// A node hears a client of any of its addresses without a lease and without the bucket, and no beacon or frame of
+// its own counts.
 func TestWatchClients(t *testing.T) {
 	nfttest.EachIP(t, func(t *testing.T, v6 bool) {
 		f := newPlaneFixture(t)
@@ -44,6 +46,13 @@ func TestWatchClients(t *testing.T) {
 		beacon.Protocol = spec.TestProtocol
 		f.sendTo(s.MAC, beacon)
 		assert.False(t, heard(), "a beacon counts as a client")
+
+		node, _ := f.RawOn(f.Node, "eth1")
+		for _, frame := range nfttest.UDPTo(client, 80).Frames(f.NodeMAC, s.MAC) {
+			_, err = node.WriteTo(frame, &packet.Addr{HardwareAddr: s.MAC})
+			require.NoError(t, err)
+		}
+		assert.False(t, heard(), "a frame that the node sends counts as a client")
 	})
 }
 

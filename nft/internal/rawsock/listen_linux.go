@@ -18,7 +18,8 @@ import (
 func Listen(ifi *net.Interface, protocol int, wanted []bpf.Instruction) (*packet.Conn, error) {
 	filter, err := bpf.Assemble(append([]bpf.Instruction{
 		bpf.LoadExtension{Num: bpf.ExtType},
-		bpf.JumpIf{Cond: bpf.JumpEqual, Val: unix.PACKET_OUTGOING, SkipTrue: uint8(len(wanted) - 1)},
+		bpf.JumpIf{Cond: bpf.JumpNotEqual, Val: unix.PACKET_OUTGOING, SkipTrue: 1},
+		bpf.RetConstant{Val: 0}, // a jump skips at most 255 instructions, and the filter may have more
 	}, wanted...))
 	if err != nil {
 		return nil, err
