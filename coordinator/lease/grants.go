@@ -68,6 +68,9 @@ func (h *Holder) take(l lease) {
 	if l.wantsRestartLease && !h.readyForRestarts(now) {
 		protocol.Signal(h.restartLeaseWanted)
 	}
+	if h.predatesRollback(l) {
+		h.RenewNow() // beside a clone, the number may jump again before the next heartbeat
+	}
 	if may && !h.claiming {
 		h.install(h.node.Applied())
 	}

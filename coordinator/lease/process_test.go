@@ -62,6 +62,14 @@ func TestGrantFromBeforeAProcessNumberJumpStartsNoLeaseV2(t *testing.T) {
 		f.take(f.leaseOf(time.Now(), protocol.Grant{}))
 		assert.Positive(t, f.kernelLeft(), "the lease by a later request")
 	})
+	withHolder(t, "the node has no lease beside a clone", func(t *testing.T, f *holderFixture) {
+		asked := time.Now()
+		f.until(moment)
+		f.Process.Pass(f.Process.Load())
+		f.take(f.leaseOf(asked, protocol.Grant{}))
+		assert.Zero(t, f.kernelLeft(), "the lease by the earlier request")
+		assert.Len(t, f.news, 1, "requests that go out at once")
+	})
 	withHolder(t, "the node serves beside a clone", func(t *testing.T, f *holderFixture) {
 		f.take(f.leaseOf(time.Now(), protocol.Grant{}))
 		end := f.kernelEnd()
