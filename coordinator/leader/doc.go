@@ -217,6 +217,8 @@
 //     map. That needs TCP.
 //   - The leader may not know of a release in its term that only the new owner has heard of. Then the rule holds from
 //     the first beacon that shows the node its rollback.
+//   - The only voter of two may grant itself a lease before it has compared histories (P40). That takes a lease that it
+//     has revoked since the rollback, as when its link was down, or a stall just when it learns of the rollback.
 //   - A majority that boots from backups is a quorum. It is stopped only if it hears a newer node before its first
 //     lease (Q5). Otherwise both sides may serve until TCP passes.
 //
