@@ -124,7 +124,7 @@ func (tm *trafficModel) excuseFor(n *node, f flow, by *node) excuse {
 		return graceOver
 	case sim.grace <= 0 && away.unreachable.After(f.began):
 		return withoutGrace
-	case f.claimed && isFenced(rules.state.Services[f.service]) && sim.views.hasMissed(n, f.mask(), sim.timing.Lease):
+	case (f.claimed || f.amidClaim) && isFenced(rules.state.Services[f.service]) && sim.fenceEndsClaim(n, f.mask()):
 		return claimFenced
 	case sim.isCalm():
 		return noExcuse

@@ -138,7 +138,7 @@ var excuses = [excuseCount]struct{ text, manual string }{
 		"its connections in the voter's buckets break if that commit takes more than L",
 	},
 	claimFenced: {
-		"I3: it began in a claim whose node had missed the change to fence",
+		"I3: it began in a claim that a change to fence has ended",
 		"A claimant that yields may lose connections",
 	},
 	promiseFenced: {

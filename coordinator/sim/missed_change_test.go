@@ -17,6 +17,7 @@ type viewTracker struct {
 	mu        sync.Mutex
 	committed *cluster.State // nil until an agent has read one
 	lastFence *cluster.State // the last one that gave a service fence. A later command may have undone that
+	fencedAt  time.Time      // when that one was committed
 	nodes     [mostNodes]nodeKnowledge
 	overlaps  []overlap // that were excused at the last change of their kernels
 	longest   time.Duration
@@ -51,7 +52,7 @@ func (t *viewTracker) commit(st *cluster.State) {
 	case t.committed == nil || st.Index < t.committed.Index: // another history
 		t.lastFence = nil
 	case bucketsWhere(st, isFenced)&^bucketsWhere(t.committed, isFenced) != 0:
-		t.lastFence = st
+		t.lastFence, t.fencedAt = st, time.Now()
 	}
 	t.committed = st
 }
@@ -221,6 +222,15 @@ func (sim *simCluster) excusesOverlapOfTwo(buckets uint64) bool {
 // checkers of flows and writers ask it, because a packet may arrive when the claim has ended.
 func (sim *simCluster) followsFromOverlap(buckets uint64, nodes ...*node) bool {
 	return sim.excusedIf(sim.views.wereExcused(buckets, sim.timing.Lease, nodes...), missedChange)
+}
+
+// fenceEndsClaim reports that a node has learnt of fence within the last lease, or still lacks it. A claimant that leads
+// is the first to learn of it, and so has missed nothing.
+func (sim *simCluster) fenceEndsClaim(n *node, buckets uint64) bool {
+	sim.views.mu.Lock()
+	justFenced := time.Since(sim.views.fencedAt) < sim.timing.Lease
+	sim.views.mu.Unlock()
+	return justFenced || sim.views.hasMissed(n, buckets, sim.timing.Lease)
 }
 
 // claimsRoleByOldState reports that the node has the rules of a claim, and may claim db because it has missed a change.
