@@ -293,6 +293,9 @@ func (tm *trafficModel) accept(n *node, p packet) {
 			if tm.sim.excusedIf(tm.mayAnswerTwice(n, o, p), splitFlow) || tm.sim.followsFromOverlap(p.mask(), n, o) {
 				continue
 			}
+			if t.claims && tm.sim.excusesOverlap(n, o, p.mask()) || other.claims && tm.sim.excusesOverlap(o, n, p.mask()) {
+				continue
+			}
 			if tm.sim.excusedIf(tm.isLateAfterYield(o, p), lateAfterYield) {
 				continue
 			}
