@@ -83,9 +83,13 @@ func (c *Controller) ClaimedRoles() (services []string) {
 	return services
 }
 
-// YieldRoles gives up the claimed roles, because the peer serves.
+// YieldRoles gives up the claimed roles, because the peer serves. That includes the connections that the previous
+// agent's claim has left: a later claim must not go on with them (I8).
 func (c *Controller) YieldRoles() {
 	for _, name := range c.ClaimedRoles() {
+		c.table.mu.Lock()
+		delete(c.inherited, name)
+		c.table.mu.Unlock()
 		c.forgetClaim(name)
 	}
 }
@@ -98,6 +102,8 @@ func (c *Controller) InheritClaim() error {
 	if err != nil {
 		return err
 	}
+	c.table.mu.Lock()
+	defer c.table.mu.Unlock()
 	c.inherited = map[string]uint64{}
 	for name, v := range st.Services {
 		if v.OneActive() && v.RoleBy != "" && !open[name].Empty() {

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"earshot/coordinator/internal/role"
 	"earshot/hashmode"
@@ -123,6 +124,17 @@ func TestANewAgentGoesOnWithTheKernelsClaimO12(t *testing.T) {
 		built.applier.err = errors.ErrUnsupported
 		assert.Equal(t, errors.ErrUnsupported, a.InheritClaim(), name+": the kernel's error")
 	}
+}
+
+// Without a leader, a new agent writes no rules. So it may hear its peer serve, and claim again, before its first map.
+func TestANewAgentThatHasYieldedResetsTheKernelsClaimO12(t *testing.T) {
+	built := roleSteps{byHook}.build(t)
+	a := built.node
+	built.applier.open = map[string]hashmode.Set{"db": hashmode.Range(0, 0)}
+	a.memory().Change("db", func(r *role.Record) { r.ClaimedAt = 9 })
+	require.NoError(t, a.InheritClaim())
+	a.YieldRoles()
+	assert.Equal(t, kernelState{stage: reset}, applyInput{inherited: a.inherited}.initialState("db"))
 }
 
 func TestAClaimantsGraceRunsWhileClientsReachItG3O9(t *testing.T) {

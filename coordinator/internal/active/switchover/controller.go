@@ -82,8 +82,8 @@ func (k Installed) sameHash(v cluster.Service) bool { return k.Index >= v.Remapp
 type Controller struct {
 	Config
 	table roleTable
-	// inherited has the roles that the previous agent's claim has left open, each with the index of its state. Only
-	// the Applier's goroutine uses it.
+	// inherited has the roles that the previous agent's claim has left open, each with the index of its state. The
+	// table's lock guards its entries.
 	inherited map[string]uint64
 }
 
