@@ -172,4 +172,5 @@ func (d *database) rest() {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.promotions, d.wasAway = 0, [mostNodes]bool{}
+	d.byOldState = rows{}
 }

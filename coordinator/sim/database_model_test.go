@@ -56,6 +56,7 @@ type database struct {
 	mu           sync.Mutex
 	servers      [mostNodes]dbServer
 	acknowledged rows
+	byOldState   rows          // acknowledged since the last rest, by a claimant that had missed a change
 	recovery     time.Duration // of a server that starts
 	managerState
 }
@@ -78,21 +79,27 @@ func (d *database) server(n *node) dbServer {
 	return d.servers[n.i]
 }
 
-// write has the client reach a node. It returns how many acknowledged writes that primary lacks.
-func (d *database) write(n *node) (lacks int, wasActive bool) {
+// write has the client reach a node. It returns how many acknowledged writes that primary lacks, and how many of those
+// are from a claim by an old state.
+func (d *database) write(n *node) (lacks, byOldState int, wasActive bool) {
+	claimsByOldState := n.claimsRoleByOldState()
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	s := &d.servers[n.i]
 	if !s.takesWrites() {
-		return 0, false
+		return 0, 0, false
 	}
 	for i, count := range d.acknowledged {
 		lacks += count - s.rows[i]
+		byOldState += min(count-s.rows[i], d.byOldState[i])
 	}
 	wasActive = s.wasActive
 	d.acknowledged[n.i]++
+	if claimsByOldState {
+		d.byOldState[n.i]++
+	}
 	s.rows, s.wasActive = d.acknowledged, true
-	return lacks, wasActive
+	return lacks, byOldState, wasActive
 }
 
 // soleRightPrimary is the only node that takes writes, if it has all of them and passes its check.
@@ -114,12 +121,13 @@ func (d *database) soleRightPrimary(all []*node) (sole *node) {
 
 // judgeWrite fails if the client reaches a primary that lacks a write which was acknowledged since its promotion.
 func (sim *simCluster) judgeWrite(n *node) {
-	lacks, wasActive := sim.database.write(n)
+	lacks, byOldState, wasActive := sim.database.write(n)
 	brief := time.Duration(lacks)*writeInterval <= 2*sim.timing.Lease+3*checkInterval
 	switch {
 	case lacks == 0:
 	case sim.excusedIf(sim.maySplit(dbBucket, sim.healsIn), splitWriters):
 	case sim.followsFromOverlap(dbBucket, n):
+	case sim.excusedIf(lacks == byOldState, writesByOldState):
 	case sim.excusedIf(!wasActive && (brief || sim.burst.Load()), promotionUnseen):
 	default:
 		sim.checker.fail("O8: a client reaches %s, which lacks %d acknowledged writes", n.name, lacks)

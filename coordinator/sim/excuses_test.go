@@ -48,6 +48,7 @@ const (
 	deadRole
 	failedStop
 	promotionUnseen
+	writesByOldState
 	primaryUnproven
 	splitReset
 	statusLate
@@ -204,6 +205,10 @@ var excuses = [excuseCount]struct{ text, manual string }{
 	promotionUnseen: {
 		"O8: a promoted replica lacks the writes of its first moments, or of a time with several faults",
 		"a bar needs a lease, two checks and a commit",
+	},
+	writesByOldState: {
+		"O8: a primary lacks the writes of a claimant that had missed a change",
+		"The active node then lacks the writes that the other one has taken",
 	},
 	primaryUnproven: {
 		"O8, I2: a primary needs move --force amid several faults, after several promotions, its own absence or a forget",
