@@ -76,7 +76,9 @@ func (m *Monitor) judgeRoute(p *path, peers []peer) {
 	better := reportsWithBetterRoute(peers, p.Addr, r.Way)
 	inDoubt := r.Way != spec.WayUnknown && (r.suspect() || len(better) > 0)
 	age, hasBuckets := now.Sub(r.since), m.hasBuckets(p)
-	tooEarly := r.Way.Detour() && hasBuckets && age < confirmTime
+	// A node that drains has clients, too. It must not return if it drains for a yield, also one of an earlier agent.
+	hasClients := hasBuckets || m.drains(p) && r.changed && !p.faulty()
+	tooEarly := r.Way.Detour() && hasClients && age < confirmTime
 	if !inDoubt || tooEarly || r.effect == delivers {
 		return
 	}
@@ -133,8 +135,15 @@ func (m *Monitor) shareProofs(paths []*path) {
 }
 
 func (m *Monitor) hasBuckets(p *path) bool {
-	isOwn := func(slot cluster.Slot) bool { return slot.Owner == m.Node }
-	return slices.ContainsFunc(p.services, func(name string) bool { return m.state.Services[name].Map.Any(isOwn) })
+	return m.anySlot(p, func(slot cluster.Slot) bool { return slot.Owner == m.Node })
+}
+
+func (m *Monitor) drains(p *path) bool {
+	return m.anySlot(p, func(slot cluster.Slot) bool { return slices.Contains(slot.FormerOwners, m.Node) })
+}
+
+func (m *Monitor) anySlot(p *path, is func(cluster.Slot) bool) bool {
+	return slices.ContainsFunc(p.services, func(name string) bool { return m.state.Services[name].Map.Any(is) })
 }
 
 // clientsOf returns the hosts by which a route is judged: the node's present clients, or else its former clients and

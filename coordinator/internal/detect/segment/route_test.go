@@ -166,3 +166,31 @@ func TestWhatClientsSayOfARouteF4N5(t *testing.T) {
 		})
 	}
 }
+
+// A node that drains owns no bucket, but a yield would end its UDP flows.
+func TestTheClientsOfADrainingNodeGetTimeToProveADetourF4N5(t *testing.T) {
+	direct, tunnel := spec.ReplyRoute{Way: spec.WayDirect}, spec.ReplyRoute{Way: spec.WayTunnel, By: "wg0"}
+	for name, c := range map[string]struct {
+		before spec.ReplyRoute // empty: the agent starts beside the tunnel
+		former string
+		waits  bool
+	}{
+		"it drains":                  {direct, "a", true},
+		"another node drains":        {direct, "c", false},
+		"it has yielded":             {spec.ReplyRoute{Way: spec.WayNone}, "a", false},
+		"the last agent has yielded": {spec.ReplyRoute{}, "a", false},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			f := &routeFixture{path: &path{services: []string{"web"}}, peer: directPeer.PathReport, route: c.before}
+			f.monitor = New(Config{Node: "a", Network: f, Clients: f, Ready: f, Log: slog.New(slog.DiscardHandler)})
+			f.monitor.state = ownedBy("b")
+			f.monitor.state.Services["web"] = cluster.Service{Map: coordtest.MapOf(cluster.Slot{Owner: "b", FormerOwners: []string{c.former}})}
+			f.run(4 * time.Second)
+			f.route = tunnel
+			f.run(confirmTime - 200*time.Millisecond)
+			assert.Equal(t, !c.waits, f.path.faulty(), name)
+			f.run(2 * time.Second)
+			assert.True(t, f.path.faulty(), "%s, and no client speaks for the tunnel", name)
+		})
+	}
+}
