@@ -70,7 +70,8 @@ func (n *node) defaultRoute() spec.ReplyRoute {
 }
 
 // followRouteHints adds the routing rules that the status prints for a second uplink. A node needs them if it has booted
-// beside a peer with a direct route, and no peer remembers that the uplink works.
+// beside a peer with a direct route, and no peer remembers that the uplink works. The node then takes its share, as
+// after `earshot in`, so the rules of each node count as one command for I2.
 func (sim *simCluster) followRouteHints() {
 	leader := sim.leader()
 	if leader == nil || sim.active.Load() > 0 {
@@ -79,7 +80,12 @@ func (sim *simCluster) followRouteHints() {
 	st := leader.running().store.State()
 	for _, n := range sim.all() {
 		if n.hasSecondUplink() && strings.Contains(fmt.Sprint(st.Nodes[n.name].NotReady), cause.DetourText) {
-			n.facts.change(func(f *factValues) { f.hasRules = true })
+			had := false
+			n.facts.change(func(f *factValues) { had, f.hasRules = f.hasRules, true })
+			if !had {
+				sim.log.fault("operator: adds the routing rules on %s", n.name)
+				sim.checker.noteCommand()
+			}
 		}
 	}
 }
