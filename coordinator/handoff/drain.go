@@ -165,9 +165,10 @@ func (d *drainer) awaitsOthers(v cluster.Service) bool {
 	return lately && v.FlowGrace() > 0 && d.Readiness.Unreachable(v.Name)
 }
 
-// followOutages notes the services that no node can be reached for, and when that ends.
+// followOutages notes the services that no node can be reached for, and when that ends. Without a lease, that may hold
+// for all services: no leader may be left to log the faults.
 func (d *drainer) followOutages(st *cluster.State) {
-	before := d.outages
+	before, leased := d.outages, d.Lease.Left(time.Now()) > 0
 	d.outages = map[string]time.Time{}
 	for name := range st.Services {
 		reachable := false
@@ -176,7 +177,7 @@ func (d *drainer) followOutages(st *cluster.State) {
 		}
 		ended, known := before[name]
 		switch {
-		case !reachable:
+		case !reachable || !leased:
 			d.outages[name] = time.Time{}
 		case known:
 			d.outages[name] = cmp.Or(ended, time.Now())

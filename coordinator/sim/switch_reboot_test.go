@@ -337,3 +337,18 @@ func TestAFaultThatComesAgainDoesNotRenewTheGraceOfARoleO9(t *testing.T) {
 		})
 	}
 }
+
+// No leader is left to log that the other nodes have lost their carriers, too.
+func TestASwitchRebootEndsNoDrainG3(t *testing.T) {
+	for _, s := range testenv.Repeats(switchSites()...) {
+		throughReboot(t, s, lanEnvironment{}, 14*time.Second, func(sim *simCluster) switchReboot {
+			from, to := sim.leader(), sim.followers()[0]
+			moved := sim.owned(from)
+			sim.operator.propose(from, cluster.Command{Pin: &cluster.Pin{Service: "web", Buckets: moved.String(), Node: to.name}}, nil)
+			time.Sleep(3 * sim.timing.Lease)
+			sim.within(0, "the buckets drain", func() bool { return !moved.Empty() && sim.draining(from).Len() == moved.Len() })
+			sim.ports.rest()
+			return switchReboot{carrier: true}
+		})
+	}
+}
