@@ -210,6 +210,15 @@ func TestASwitchRebootMovesNoRoleO9(t *testing.T) {
 	}
 }
 
+// A shorter grace ends while the voter still takes its silent peer for ready.
+func TestAGraceOfThreeLeasesKeepsTheRoleOfAVoterWithoutACarrierO9(t *testing.T) {
+	s := setting{seed: seedWithHook, nodes: 2, quorumLoss: cluster.QuorumLossSurvive, one: true, dbGrace: 900 * time.Millisecond}
+	throughReboot(t, s, lanEnvironment{}, 14*time.Second, func(sim *simCluster) switchReboot {
+		sim.activeOn(sim.leader())
+		return switchReboot{carrier: true}
+	})
+}
+
 // The management switch is back first, port by port. The log still has the last node as ready.
 func TestARebootOfBothSwitchesMovesNoRoleO9(t *testing.T) {
 	s := setting{seed: seedWithHook, nodes: 3, one: true, dbGrace: cluster.DefaultGrace}
