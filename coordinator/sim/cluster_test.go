@@ -67,6 +67,8 @@ type simCluster struct {
 
 	mu    sync.Mutex
 	ended chan struct{}
+
+	portOrder sync.Mutex // the checkers get the changes of ports in their order
 }
 
 // setting is what a run is to be like.

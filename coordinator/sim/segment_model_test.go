@@ -50,9 +50,11 @@ func (e lanEnvironment) answers(from switchPort) bool {
 // changePort changes a node's port, and tells the checker whether clients are served through it.
 func (sim *simCluster) changePort(n *node, change func(*switchPort)) {
 	var now switchPort
+	sim.portOrder.Lock()
 	sim.lan.change(func(lan *clientLAN) { change(&lan.ports[n.i]); now = lan.ports[n.i] })
 	sim.ports.notePort(sim.all(), n.i, now)
 	sim.checker.update(n.i, func(o *opening) { o.unreachable = now != switchPort{smallMTU: now.smallMTU} }) // small requests pass
+	sim.portOrder.Unlock()
 	sim.fabric.refresh()
 }
 
