@@ -83,7 +83,8 @@ func (tm *trafficModel) lose(n *node, f flow, by *node) {
 	tm.table(n).flows[f.flow] = f
 	e, harm := tm.excuseFor(n, f, by), ""
 	hasGrace := f.tcp() && f.mask()&roleBuckets == 0 && tm.sim.grace > 0
-	if hasGrace && e != drainLimit { // the drains here are shorter than the default grace
+	drainIsOver := e == drainLimit || tm.sim.grace < tm.sim.drain && tm.sim.outlastsDrain(n)
+	if hasGrace && !drainIsOver { // the drains here are shorter than the default grace
 		harm = tm.sim.harm(n, tm.sim.grace)
 	}
 	if !tm.sim.excusedIf(e != noExcuse && harm == "", e) {

@@ -17,6 +17,7 @@ type portHistory struct {
 	healthy bool
 	ports   [mostNodes]switchPort
 	looked  time.Time
+	changed time.Time // a port has last done so
 	// replaceable is for how long the node's port has failed while clients could reach another node.
 	replaceable [mostNodes]time.Duration
 	// guests are the nodes with a client on their side of the port. besideGuests is for how long the node's port has
@@ -81,7 +82,7 @@ func (s *portHistory) notePort(nodes []*node, i int, port switchPort) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.account(nodes)
-	s.ports[i] = port
+	s.ports[i], s.changed = port, time.Now()
 }
 
 // account counts the time since the last look. The caller holds the lock.
@@ -124,6 +125,16 @@ func (sim *simCluster) harm(n *node, grace time.Duration) string {
 		return ""
 	}
 	return fmt.Sprintf("the site is healthy, and %s was away for %v while clients could reach another node; the grace is %v", n.name, away, grace)
+}
+
+// outlastsDrain reports that the node has no lease, a whole drain after the last port has opened. Its beacons renew its
+// grace only for so long (rule G3). A drain is seven leases here, and five nodes take longer to commit a claim.
+func (sim *simCluster) outlastsDrain(n *node) bool {
+	leased := sim.checker.leaseLeft(n.i) > 0
+	sim.ports.mu.Lock()
+	defer sim.ports.mu.Unlock()
+	allOpen := sim.ports.ports == [mostNodes]switchPort{}
+	return !leased && allOpen && time.Since(sim.ports.changed)+sim.timing.Lease >= sim.drain
 }
 
 // judgeRoleCutOnHealthySite judges an active node that resets its connections. After one move for a cause, a pin may
