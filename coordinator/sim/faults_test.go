@@ -1,9 +1,12 @@
 package sim
 
 import (
+	"maps"
+	"slices"
 	"time"
 
 	"earshot/nft/spec"
+	"earshot/raftstore/cluster"
 )
 
 // fault is one kind of fault.
@@ -238,18 +241,18 @@ func restartFails(sim *simCluster, n *node, length time.Duration) func() {
 
 // mayShrink reports whether one disk may have the only vote, because a node was taken out and has failed.
 func (sim *simCluster) mayShrink() bool {
+	isGone := func(m cluster.Node) bool { return m.Out && (m.Failed || m.Restarting()) }
+	hasShrunk := func(st *cluster.State) bool { return slices.ContainsFunc(slices.Collect(maps.Values(st.Nodes)), isGone) }
+	if hasShrunk(sim.views.committedState()) { // the agents that run may all have missed that
+		return true
+	}
 	known := false // only an agent that runs can tell
 	for _, n := range sim.all() {
 		p := n.running()
 		if p == nil {
 			continue
 		}
-		for _, m := range p.store.Newest().Nodes {
-			if m.Out && (m.Failed || m.Restarting()) {
-				return true
-			}
-		}
-		if voters(p.store.Servers()) < 3 {
+		if hasShrunk(p.store.Newest()) || voters(p.store.Servers()) < 3 {
 			return true
 		}
 		known = true
