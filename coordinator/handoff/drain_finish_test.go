@@ -88,6 +88,34 @@ func TestAClaimUndoesTheEndOfADrainP16(t *testing.T) {
 	}
 }
 
+// After `earshot out --now` each drain ends at once, and each such end would make the node ask again.
+func TestAClaimantWhoseFlowsAreDroppedAsksForOneDrainG6(t *testing.T) {
+	for name, c := range map[string]struct {
+		dropFlows bool
+		left      time.Duration
+		asksAgain bool
+	}{
+		"it drains":             {left: drainLease, asksAgain: true},
+		"its flows are dropped": {dropFlows: true, left: drainLease, asksAgain: false},
+		"its state may be old":  {dropFlows: true, asksAgain: true},
+	} {
+		withDrain(t, name, func(f *drainFixture) {
+			f.deps.left = c.left
+			f.history.Change("web", func(d *cluster.Definition) { d.Grace = time.Second })
+			f.history.Must(cluster.Command{SetOut: &cluster.SetOut{Node: "a", Out: true, DropFlows: c.dropFlows}})
+			graces := f.applier.graces
+			graces.accepted()
+			graces.expectEnd()
+			f.history.Must(cluster.Command{EndDrain: &cluster.EndDrain{Node: "a", Service: "web", Buckets: "0", Seen: f.history.State.Index}})
+			keep := []cluster.Command{{KeepFlows: &cluster.KeepFlows{Node: "a"}}}
+			first, _ := graces.look()
+			assert.Equal(f.t, keep, first, "the first request")
+			second, _ := graces.look()
+			assert.Equal(f.t, c.asksAgain, len(second) > 0, "a second request")
+		})
+	}
+}
+
 // recordingLeader notes when it gets a command.
 type recordingLeader struct {
 	fakeDeps

@@ -106,9 +106,13 @@ func (g *graces) look() (due []cluster.Command, waits bool) {
 	g.noteDeaths(st)
 	if g.unlogged {
 		logIsCurrent := leased && !time.Now().Before(g.endsUntil)
-		if keep, next := keepFlows(st, g.Node); next != st {
+		keep, next := keepFlows(st, g.Node)
+		if next != st {
 			due = append(due, keep)
-		} else if logIsCurrent {
+		}
+		// After `earshot out --now` each drain ends at once, so the node would ask for the next one for ever.
+		dropsFlows := leased && st.Nodes[g.Node].DropFlows
+		if dropsFlows || next == st && logIsCurrent {
 			g.unlogged = false
 		}
 	}

@@ -16,8 +16,9 @@ import (
 // fakeDeps are what a node under test works with.
 type fakeDeps struct {
 	granted  bool
-	told     []string // the ends of drains that the leader was told, by buckets
-	requests int      // in which it was told them
+	left     time.Duration // of the lease
+	told     []string      // the ends of drains that the leader was told, by buckets
+	requests int           // in which it was told them
 	// hasFlows answers for the other nodes; nil: they have none.
 	hasFlows func(node string, flows []spec.Flow) ([]bool, error)
 	uncut    bool // they say that they have cut no drain short
@@ -26,7 +27,7 @@ type fakeDeps struct {
 func (d *fakeDeps) MapApplied(uint64)            {}
 func (d *fakeDeps) RenewNow()                    {}
 func (d *fakeDeps) Granted() bool                { return d.granted }
-func (d *fakeDeps) Left(time.Time) time.Duration { return 0 }
+func (d *fakeDeps) Left(time.Time) time.Duration { return d.left }
 func (d *fakeDeps) ProgressChanged()             {}
 
 func (d *fakeDeps) Execute(_ context.Context, c cluster.Command) error {
