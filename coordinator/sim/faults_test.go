@@ -242,7 +242,9 @@ func restartFails(sim *simCluster, n *node, length time.Duration) func() {
 // mayShrink reports whether one disk may have the only vote, because a node was taken out and has failed.
 func (sim *simCluster) mayShrink() bool {
 	isGone := func(m cluster.Node) bool { return m.Out && (m.Failed || m.Restarting()) }
-	hasShrunk := func(st *cluster.State) bool { return slices.ContainsFunc(slices.Collect(maps.Values(st.Nodes)), isGone) }
+	hasShrunk := func(st *cluster.State) bool {
+		return slices.ContainsFunc(slices.Collect(maps.Values(st.Nodes)), isGone)
+	}
 	if hasShrunk(sim.views.committedState()) { // the agents that run may all have missed that
 		return true
 	}
