@@ -165,10 +165,9 @@ func (d *drainer) awaitsOthers(v cluster.Service) bool {
 	return lately && v.FlowGrace() > 0 && d.Readiness.Unreachable(v.Name)
 }
 
-// followOutages notes the services that no node can be reached for, and when that ends. Without a lease, that may hold
-// for all services: no leader may be left to log the faults.
+// followOutages notes the services that no node can be reached for, and when that ends.
 func (d *drainer) followOutages(st *cluster.State) {
-	before, leased := d.outages, d.Lease.Left(time.Now()) > 0
+	before := d.outages
 	d.outages = map[string]time.Time{}
 	for name := range st.Services {
 		reachable := false
@@ -177,7 +176,7 @@ func (d *drainer) followOutages(st *cluster.State) {
 		}
 		ended, known := before[name]
 		switch {
-		case !reachable || !leased:
+		case !reachable:
 			d.outages[name] = time.Time{}
 		case known:
 			d.outages[name] = cmp.Or(ended, time.Now())

@@ -347,17 +347,29 @@ func TestAFaultThatComesAgainDoesNotRenewTheGraceOfARoleO9(t *testing.T) {
 	}
 }
 
-// No leader is left to log that the other nodes have lost their carriers, too.
-func TestASwitchRebootEndsNoDrainG3(t *testing.T) {
-	for _, s := range testenv.Repeats(switchSites()...) {
-		throughReboot(t, s, lanEnvironment{}, 14*time.Second, func(sim *simCluster) switchReboot {
-			from, to := sim.leader(), sim.followers()[0]
-			moved := sim.owned(from)
-			sim.operator.propose(from, cluster.Command{Pin: &cluster.Pin{Service: "web", Buckets: moved.String(), Node: to.name}}, nil)
-			time.Sleep(3 * sim.timing.Lease)
-			sim.within(0, "the buckets drain", func() bool { return !moved.Empty() && sim.draining(from).Len() == moved.Len() })
-			sim.ports.rest()
-			return switchReboot{carrier: true}
-		})
-	}
+// The node alone has lost its carrier, and the management network fails again and again.
+func TestALapsingLeaseDoesNotRenewTheGraceOfADrainG3(t *testing.T) {
+	bubble(t, setting{nodes: 3, lease: 300 * time.Millisecond}, func(sim *simCluster) {
+		sim.drain = 2 * time.Minute
+		if !sim.startCluster() {
+			return
+		}
+		time.Sleep(10 * time.Second)
+		sim.connect(hashmode.Range(0, webBuckets-1), time.Hour)
+		n := sim.followers()[0]
+		sim.takeOut(n)
+		time.Sleep(7 * time.Second)
+		sim.ports.disturb()
+		sim.checker.setBound("no carrier", 0)
+		defer noCarrier(sim, n, 0)()
+		for began := time.Now(); time.Since(began) < sim.grace+time.Second; {
+			time.Sleep(3 * time.Second)
+			heal := cutOff(sim, n, 0)
+			time.Sleep(time.Second)
+			heal()
+		}
+		if all, cut := sim.connections(n); all > cut {
+			sim.checker.fail("%s keeps %d connections after the grace", n.name, all-cut)
+		}
+	}).report(t)
 }
