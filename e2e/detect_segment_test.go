@@ -15,8 +15,10 @@ import (
 	"github.com/stretchr/testify/require"
 	"github.com/vishvananda/netlink"
 
+	"earshot/coordinator/api"
 	"earshot/e2e/lab"
 	"earshot/e2e/load"
+	"earshot/internal/summary"
 )
 
 func wrongVLAN(t *testing.T, l *lab.Lab, node *lab.Node) {
@@ -159,21 +161,50 @@ func TestADeadUplinkIsNotHealthy(t *testing.T) {
 		setDefaultRoutes(t, n, router, netlink.RouteAdd)
 	}
 	startAgents(t, l)
-	noWarning := func(s status) error {
-		if len(s.Warnings) > 0 {
-			return fmt.Errorf("%q", s.Warnings)
-		}
-		return nil
-	}
-	becomes(t, moveLimit, l.Nodes[0], "no warning", noWarning)
+	awaitStatus(t, l.Nodes[0], "no warning", noWarning)
 	require.NoError(t, router.Port.Unplug())
 	began := time.Now()
 	warnsOf(t, l, "n1: the default gateway on eth1 does not reply to ARP")
 	warnsOf(t, l, "n1: the default gateway on eth1 does not reply to neighbour solicitations")
 	t.Logf("both warnings after %v", time.Since(began).Round(time.Millisecond))
 	require.NoError(t, router.Port.Replug())
-	becomes(t, moveLimit, l.Nodes[0], "no warning after the repair", noWarning)
+	awaitStatus(t, l.Nodes[0], "no warning after the repair", noWarning)
 	neverGaveUp(t, l.Nodes...)
+}
+
+// The switch has rebooted, and its ports have their carriers before its uplink.
+func TestALateUplinkIsNotHealthy(t *testing.T) {
+	t.Parallel()
+	l := newLab(t, lab.Options{Nodes: 3, Mature: "0s", Services: map[string]lab.Service{"web": web("sourceip", "tcp/80")}})
+	router, err := l.AddRouter(1500)
+	require.NoError(t, err)
+	for _, n := range l.Nodes {
+		setDefaultRoutes(t, n, router, netlink.RouteAdd)
+	}
+	startAgents(t, l)
+	// A node awaits only a gateway that has replied before. Each node warns until its first reply.
+	require.NoError(t, router.Port.Unplug())
+	warnsOf(t, l, "the default gateway on eth1 does not reply")
+	require.NoError(t, router.Port.Replug())
+	awaitStatus(t, l.Nodes[0], "no warning", noWarning)
+
+	for _, n := range l.Nodes {
+		require.NoError(t, n.Port.Unplug())
+	}
+	require.NoError(t, router.Port.Unplug())
+	time.Sleep(*labLease + 2*time.Second) // the reboot, which outlasts the leases
+	for _, n := range l.Nodes {
+		require.NoError(t, n.Port.Replug())
+	}
+	awaitStatus(t, l.Nodes[0], "the probe finds the gateway silent", func(s api.Status) error {
+		require.NotEqual(t, summary.Healthy, summary.Of(s).Word)
+		if !s.Cluster.Quorum || !strings.Contains(strings.Join(s.Warnings, "\n"), "does not reply to ARP") {
+			return fmt.Errorf("%q", s.Warnings)
+		}
+		return nil
+	})
+	require.NoError(t, router.Port.Replug())
+	awaitStatus(t, l.Nodes[0], "no warning after the repair", noWarning)
 }
 
 var lossFor = flag.Duration("loss", 30*time.Second, "how long TestLossOnTheSegmentMovesNothing runs")

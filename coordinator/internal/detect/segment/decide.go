@@ -176,10 +176,6 @@ func (p *path) warnings(self observation, others []observation) []warning.Warnin
 	return append(all, p.routeWarnings(others)...)
 }
 
-// warning is about the path's interface. IPv6 has a gateway and routes of its own there.
 func (p *path) warning(k warning.Kind, text string) warning.Warning {
-	if p.Addr.Is6() {
-		return k.Of(p.Interface+"/ipv6", "%s", text)
-	}
-	return k.Of(p.Interface, "%s", text)
+	return p.network().warning(k, text)
 }

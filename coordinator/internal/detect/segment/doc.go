@@ -11,7 +11,8 @@
 // nodes, and one in each further network. All other addresses share the verdict of the first one in their network.
 //
 //   - monitor.go has the loop, targets.go picks the addresses, and beacons.go is the side towards package beacon.
-//   - peers.go and via.go exchange reports. observe.go and gateway.go look for clients and the gateway.
+//   - peers.go and via.go exchange reports. observe.go, gateway.go and link_return.go look for clients and the
+//     gateway.
 //   - judge.go, relay.go, size.go, route.go and route_clients.go find faults, and decide.go acts on them.
 //     route_peers.go has what peers tell each other of their clients.
 //   - client_contact.go and delivery.go move nothing. They tell a grace whether clients can reach this node (G3, O9),
@@ -99,6 +100,10 @@
 // entry node probes, too, and so does each node until its first reply. After five requests without a reply, the status
 // warns. When the gateway is back, entry nodes announce their addresses, because the gateway may have missed a new MAC.
 // See [Monitor.probeGateways].
+//
+// A switch that reboots may take all links, so that no node probes. So a node whose link is back warns at once, and
+// probes until the gateway replies. That takes one or two intervals. It does neither if it has kept its lease and a
+// peer has kept its link. See [Monitor.followLinks].
 //
 // The test sees no fault beyond the gateway, and none where the default route uses another interface.
 //

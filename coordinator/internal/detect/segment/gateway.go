@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"earshot/internal/warning"
 	"earshot/nft/spec"
 )
 
@@ -26,7 +27,17 @@ type network struct {
 	ipv6   bool
 }
 
-func (p *path) network() network { return network{p.Interface, p.Addr.Is6()} }
+func networkOf(a spec.Address) network { return network{a.Interface, a.Addr.Is6()} }
+
+func (p *path) network() network { return networkOf(p.Address) }
+
+// warning is about the network's interface. IPv6 has a gateway and routes of its own there.
+func (n network) warning(k warning.Kind, text string) warning.Warning {
+	if n.ipv6 {
+		return k.Of(n.ifname+"/ipv6", "%s", text)
+	}
+	return k.Of(n.ifname, "%s", text)
+}
 
 // gatewayHistory says whether the default route of a network names a real host.
 type gatewayHistory struct {
@@ -95,6 +106,9 @@ func (m *Monitor) probeGateways(paths []*path) {
 		back := p.gateway.note(time.Now(), state)
 		announce = announce || back && (p.unicast || p.Single())
 		m.noteGatewayHistory(p, state)
+		if first {
+			m.noteReply(p, state)
+		}
 	}
 	if announce {
 		m.Kernel.AnnounceAgain()
@@ -113,12 +127,12 @@ func (m *Monitor) hearsAll(p *path) bool {
 
 // probesGateway reports whether this node probes the gateway. Of the nodes that hear each other and have a default
 // route, the first by name does: probes are broadcasts, so their number must not grow with the cluster. An entry node
-// probes, too, and so does each node until its first reply.
+// probes, too, and so does each node that awaits a first reply.
 func (m *Monitor) probesGateway(p *path) bool {
 	if !p.route.present() {
 		return false
 	}
-	if !m.gateways[p.network()].replied {
+	if !m.gateways[p.network()].replied || m.awaitsReply(p) {
 		return true
 	}
 	if (p.unicast || p.Single()) && slices.ContainsFunc(p.addresses, func(a netip.Addr) bool { return m.entries[a] == m.Node }) {

@@ -3,6 +3,7 @@ package segment
 import (
 	"context"
 	"log/slog"
+	"maps"
 	"net/netip"
 	"sync"
 	"time"
@@ -100,6 +101,7 @@ type Monitor struct {
 	names    map[string]string    // the peers' names, by server id
 	linkBack map[string]time.Time // when a link that was down may have returned, by service
 	proven   map[detourOf]string  // the interfaces by which peers have served clients
+	awaited  awaitedGateways
 	warnings []warning.Warning
 
 	// Only Run uses these.
@@ -155,8 +157,9 @@ func (m *Monitor) Run(ctx context.Context) error {
 // Warnings are the faults of the segment for which nothing moves.
 func (m *Monitor) Warnings() []warning.Warning {
 	m.mu.Lock()
-	defer m.mu.Unlock()
-	return m.warnings
+	found, awaited := m.warnings, maps.Clone(m.awaited)
+	m.mu.Unlock()
+	return m.withAwaited(found, awaited)
 }
 
 // pace has the times of the test.

@@ -81,10 +81,19 @@ func (m *Monitor) follow() {
 		m.Network.SetNodes(len(st.Nodes))
 	}
 	// A node without the rules or the link hears nothing, and that is no fault of the segment.
-	m.keepPaths(slices.DeleteFunc(slices.Clone(m.targets), func(t target) bool {
-		return !m.Kernel.HasMap() || m.Kernel.Applied() < m.known[t.Addr] || m.Ready.LinkDown(t.Services[0].Name) ||
-			!slices.ContainsFunc(t.Services, func(s spec.Service) bool { return m.state.Services[s.Name].Allows(m.Node) })
-	}))
+	var down, tested []target
+	for _, t := range m.targets {
+		allowed := slices.ContainsFunc(t.Services, func(s spec.Service) bool { return m.state.Services[s.Name].Allows(m.Node) })
+		switch {
+		case !allowed:
+		case m.Ready.LinkDown(t.services[0]):
+			down = append(down, t)
+		case m.Kernel.HasMap() && m.Kernel.Applied() >= m.known[t.Addr]:
+			tested = append(tested, t)
+		}
+	}
+	m.keepPaths(tested)
+	m.followLinks(down, tested)
 }
 
 // keepPeers forgets what was heard of nodes that have failed or left.

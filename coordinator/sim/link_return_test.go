@@ -1,0 +1,90 @@
+package sim
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"earshot/coordinator/api"
+	"earshot/internal/devtools/testenv"
+)
+
+// throughoutStatus judges the leader's status far more often than a node looks at its network.
+func (sim *simCluster) throughoutStatus(length time.Duration, judge func(api.Status)) {
+	for end := time.Now().Add(length); time.Now().Before(end) && sim.checker.ok(); time.Sleep(20 * time.Millisecond) {
+		if leader := sim.leader(); leader != nil {
+			if s, ok := sim.status(leader); ok {
+				judge(s)
+			}
+		}
+	}
+}
+
+func (sim *simCluster) assertNoGatewayWarning(s api.Status) {
+	if slices.ContainsFunc(s.Warnings, func(text string) bool { return strings.Contains(text, "gateway") }) {
+		sim.checker.fail("the gateway is blamed: %q", s.Warnings)
+	}
+}
+
+// The ports have their carriers back, and the uplink opens seconds later.
+func TestALateUplinkIsNotHealthyN6(t *testing.T) {
+	const uplink = 7 * time.Second
+	for name, how := range map[string]func(*simCluster) switchReboot{
+		"all ports at once":       func(*simCluster) switchReboot { return switchReboot{} },
+		"the leader's port first": func(sim *simCluster) switchReboot { return switchReboot{opens: sim.inTurn(true)} },
+		"the agents talk":         func(*simCluster) switchReboot { return switchReboot{management: true} },
+		"the agents talk, and the leader's port opens last": func(sim *simCluster) switchReboot {
+			return switchReboot{management: true, opens: sim.inTurn(false)}
+		},
+	} {
+		for _, s := range testenv.Repeats(setting{nodes: 3}, switchSites()[0], switchSites()[1], switchSites()[5]) {
+			t.Run(fmt.Sprintf("%s, %d nodes, %s, unicast %v", name, s.nodes, s.quorumLoss, s.unicast), func(t *testing.T) {
+				s.lease = 300 * time.Millisecond
+				bubble(t, s, func(sim *simCluster) {
+					if !sim.startCluster() {
+						return
+					}
+					time.Sleep(20 * s.lease)
+					sim.checker.setBound(switchReboots, 0)
+					reboot := how(sim)
+					reboot.carrier, reboot.uplink = true, uplink
+					open := reboot.begin(sim)
+					time.Sleep(3 * time.Second)
+					open()
+					sim.throughoutStatus(uplink-s.lease, func(s api.Status) {
+						if healthy(s) {
+							sim.checker.fail("healthy without an uplink")
+						}
+					})
+					time.Sleep(s.lease + 3*sim.beaconInterval())
+					sim.throughoutStatus(time.Second, sim.assertNoGatewayWarning)
+				}).report(t)
+			})
+		}
+	}
+}
+
+func TestALinkThatReturnsDoesNotBlameAWorkingGatewayN6(t *testing.T) {
+	for name, c := range map[string]struct {
+		env   lanEnvironment
+		fault func(*simCluster, *node, time.Duration) func()
+		after time.Duration // the time for one request and its reply, if no peer is known to have probed
+	}{
+		"the node keeps its lease": {fault: noCarrier},
+		"it loses its lease":       {fault: unplug, after: 500 * time.Millisecond},
+		"there is no gateway":      {fault: unplug, env: lanEnvironment{noGateway: true}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			onSegment(t, 3, c.env, func(sim *simCluster) {
+				sim.checker.setBound(name, 0)
+				repair := c.fault(sim, sim.followers()[0], 0)
+				sim.throughoutStatus(2*time.Second, sim.assertNoGatewayWarning)
+				repair()
+				time.Sleep(c.after)
+				sim.throughoutStatus(2*time.Second, sim.assertNoGatewayWarning)
+			})
+		})
+	}
+}
