@@ -22,6 +22,7 @@ func (n *thisNode) newBus() *beacon.Bus {
 		Standing:   func(leased bool) []byte { return n.survivor.Standing(leased) },
 		OnStanding: func(server string, part []byte) { n.survivor.HearStanding(server, part) },
 		OnPromises: func(server string, message []byte) { n.promises.Hear(server, message) },
+		OnRejoined: func() { n.handoff.PartitionEnded() },
 	})
 }
 

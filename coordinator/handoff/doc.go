@@ -293,7 +293,8 @@
 //   - With `grace: 0s`, the voter of two nodes, or a majority that stays together, takes connections and roles also
 //     while it is cut off. With a management network, a role then also moves if all nodes lose their carriers and the
 //     active node reports that first.
-//   - While a switch reboots, a guest on a standby's hypervisor can draw a role to that node.
+//   - While a switch reboots, a guest on a standby's hypervisor can draw a role to that node. It can also cause a
+//     waiver, which resets a client that sends between the opening of the port and the peer's first beacon.
 //   - Without a gateway, a guest on the node's hypervisor passes for the clients, and the grace of an active node
 //     always runs. With unicast, or if the cut-off node keeps its lease, the grace then begins with the first client
 //     that sends.

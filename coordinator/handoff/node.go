@@ -211,6 +211,10 @@ func (n *Node) TakingOver() bool { return n.shared.openBuckets().queued.any() }
 // released.
 func (n *Node) AskedUntil() time.Time { return n.drains.askedUntil() }
 
+// PartitionEnded has the graces start again at once. Until they do, the kernel may reset the connections of a peer whose
+// clients have just come within reach (G3).
+func (n *Node) PartitionEnded() { protocol.Signal(n.graces.wake) }
+
 // GiveUpFlows ends all drains of this node: its flows are lost.
 func (n *Node) GiveUpFlows() {
 	n.shared.Readiness.GiveUpFlows()

@@ -112,6 +112,23 @@ func TestASwitchRebootBreaksNoConnectionG3(t *testing.T) {
 	}
 }
 
+// The guests have made the voter waive its peer's grace. The checker looks only at new rules, so the test has it look
+// when the peer's first beacon has come.
+func TestAWaiverEndsAsSoonAsThePeerIsHeardG3(t *testing.T) {
+	const length, firstBeacon = 9 * time.Second, 55 * time.Millisecond
+	for phase := time.Duration(0); phase < 100*time.Millisecond; phase += 25 * time.Millisecond {
+		throughReboot(t, setting{nodes: 2, quorumLoss: cluster.QuorumLossSurvive}, lanEnvironment{}, length+phase, func(sim *simCluster) switchReboot {
+			voter := sim.leader()
+			sim.after(length+phase+firstBeacon, func() {
+				sim.traffic.mu.Lock()
+				defer sim.traffic.mu.Unlock()
+				sim.traffic.judgeResets(voter)
+			})
+			return switchReboot{guests: sim.all()}
+		})
+	}
+}
+
 // Without a gateway, each claimant takes its guest for the clients, and its peers' grace ends. The log never has that.
 func TestAPeerThatIsHeardAgainKeepsItsConnectionsG6(t *testing.T) {
 	for _, s := range testenv.Repeats(setting{nodes: 3}, setting{nodes: 5}, setting{nodes: 3, unicast: true}) {

@@ -38,6 +38,8 @@ type Config struct {
 	OnPromises func(server string, message []byte)
 	// OnHeard gets each signed beacon that tests a way, even an old one.
 	OnHeard func(Beacon, Kind)
+	// OnRejoined is called when a partition ends. See [Bus.Rejoined].
+	OnRejoined func()
 }
 
 // Network is the clients' network.

@@ -13,7 +13,7 @@ func busOf(server string, process int64) *Bus {
 		Key: []byte("key"), Process: incarnation.New(process), ServerID: func() string { return server },
 		Leased: func() bool { return false }, Path: func(netip.Addr) Path { return Path{} }, Standing: func(bool) []byte { return nil },
 		OnSent: func(netip.Addr, time.Time, bool) {}, OnHeard: func(Beacon, Kind) {},
-		OnStanding: func(string, []byte) {}, OnPromises: func(string, []byte) {},
+		OnStanding: func(string, []byte) {}, OnPromises: func(string, []byte) {}, OnRejoined: func() {},
 	})
 }
 

@@ -71,6 +71,7 @@ func (bus *Bus) dispatch(b Beacon, kind Kind) {
 	if last := bus.last[b.Server]; b.Newer(last.Mark) {
 		if fromPeer && last.endsPartition(now, b.Mark, bus.pace) {
 			bus.rejoined = now
+			bus.cfg.OnRejoined()
 		}
 		last.Mark, last.came = b.Mark, now
 		bus.last[b.Server] = last
