@@ -60,10 +60,12 @@ func TestTransientFaultsBreakNoConnection(t *testing.T) {
 // No machine fails, and each node is back within the grace of the first one. So no open connection breaks (rule G3).
 func TestASwitchRebootBreaksNoConnection(t *testing.T) {
 	const s = time.Second
-	reboot, hosts := duel.SwitchReboot(14*s, 2*s), duel.Hypervisors(14*s)
+	reboot, hosts, inDrain := duel.SwitchReboot(14*s, 2*s), duel.Hypervisors(14*s), duel.UnplugAllInDrain(10*s)
 	runDuels(t, noneBroken, []duelCase{
 		{name: "2 nodes", site: duel.Options{Nodes: 2}, full: ofEither(reboot)},
 		{name: "3 nodes", site: duel.Options{Nodes: 3}, full: inTurn(reboot, hosts)},
+		{name: "a drain on 2", site: duel.Options{Nodes: 2}, full: ofEither(inDrain)},
+		{name: "a drain on 3", site: duel.Options{Nodes: 3}, full: ofEither(inDrain)},
 		{name: "survive on 3", site: duel.Options{Nodes: 3, QuorumLoss: "survive"}, full: inTurn(reboot)},
 		{name: "unicast on 2", site: duel.Options{Nodes: 2, MACMode: "unicast"}, full: inTurn(reboot)},
 		{name: "unicast on 3", site: duel.Options{Nodes: 3, MACMode: "unicast"}, full: inTurn(reboot, hosts)},

@@ -284,9 +284,9 @@
 // one minute. A standby sees the role's own clients by their ARP requests or neighbour solicitations, and by the frames
 // that the switch floods and its card passes.
 //
-// A node that is cut off but has a lease gives up its own flows only when the log has had another reachable node for
-// the grace ([drainer.awaitsOthers]). A verdict of the segment test counts only while a peer has the gateway, or has
-// clients where there is no gateway.
+// A node that is cut off gives up its own flows only when the log has had another reachable node for the grace. Without
+// a link, it also needs a lease at that moment ([drainer.awaitsOthers]). A verdict of the segment test counts only while
+// a peer has the gateway, or has clients where there is no gateway.
 //
 // Limits:
 //

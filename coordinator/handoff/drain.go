@@ -159,10 +159,15 @@ func (d *drainer) mayBeRepaired(service string) bool {
 
 // awaitsOthers reports that the node is unreachable, and that its peers have been so within the grace. A switch may have
 // taken all carriers, and the grace counts only the time in which clients could reach another node (G3).
+//
+// No leader may be left to log that outage. So a node without a link also waits while it has no lease. That delays no
+// client, because neither a reset nor the end of the drain could leave the node. It does not restart the grace, or a
+// flapping lease would renew it.
 func (d *drainer) awaitsOthers(v cluster.Service) bool {
 	outage, known := d.outages[v.Name]
 	lately := known && (outage.IsZero() || time.Since(outage) < v.FlowGrace())
-	return lately && v.FlowGrace() > 0 && d.Readiness.Unreachable(v.Name)
+	isolated := d.Readiness.LinkDown(v.Name) && d.Lease.Left(time.Now()) == 0
+	return (lately || isolated) && v.FlowGrace() > 0 && d.Readiness.Unreachable(v.Name)
 }
 
 // followOutages notes the services that no node can be reached for, and when that ends.

@@ -364,6 +364,30 @@ func TestAFaultThatComesAgainDoesNotRenewTheGraceOfARoleO9(t *testing.T) {
 	}
 }
 
+// The node keeps its flows while it has no lease, so its peers must end its grace.
+func TestTheClientsOfAnUnpluggedNodeThatDrainsAreResetG3(t *testing.T) {
+	for _, s := range testenv.Repeats(switchSites()...) {
+		s.lease = 300 * time.Millisecond
+		bubble(t, s, func(sim *simCluster) {
+			sim.drain = 2 * time.Minute
+			if !sim.startCluster() {
+				return
+			}
+			time.Sleep(20 * s.lease)
+			sim.connect(hashmode.Range(0, webBuckets-1), time.Hour)
+			n := sim.followers()[0]
+			had := sim.owned(n).Len()
+			sim.takeOut(n)
+			time.Sleep(3 * s.lease)
+			sim.ports.disturb()
+			sim.checker.setBound("a cable is pulled", 0)
+			defer unplug(sim, n, 0)()
+			time.Sleep(sim.grace + time.Second)
+			sim.assertConnections(n, had, had)
+		}).report(t)
+	}
+}
+
 // The node alone has lost its carrier, and the management network fails again and again.
 func TestALapsingLeaseDoesNotRenewTheGraceOfADrainG3(t *testing.T) {
 	bubble(t, setting{nodes: 3, lease: 300 * time.Millisecond}, func(sim *simCluster) {
@@ -389,4 +413,19 @@ func TestALapsingLeaseDoesNotRenewTheGraceOfADrainG3(t *testing.T) {
 			sim.checker.fail("%s keeps %d connections after the grace", n.name, all-cut)
 		}
 	}).report(t)
+}
+
+// No leader is left to log that the other nodes have lost their carriers, too.
+func TestASwitchRebootEndsNoDrainG3(t *testing.T) {
+	for _, s := range testenv.Repeats(switchSites()...) {
+		throughReboot(t, s, lanEnvironment{}, 14*time.Second, func(sim *simCluster) switchReboot {
+			from, to := sim.leader(), sim.followers()[0]
+			moved := sim.owned(from)
+			sim.operator.propose(from, cluster.Command{Pin: &cluster.Pin{Service: "web", Buckets: moved.String(), Node: to.name}}, nil)
+			time.Sleep(3 * sim.timing.Lease)
+			sim.within(0, "the buckets drain", func() bool { return !moved.Empty() && sim.draining(from).Len() == moved.Len() })
+			sim.ports.rest()
+			return switchReboot{carrier: true}
+		})
+	}
 }

@@ -202,6 +202,14 @@ func FlushInDrain() Disturbance {
 	}}
 }
 
+// UnplugAllInDrain takes all carriers, as a switch does when it reboots, while a node is out.
+func UnplugAllInDrain(d time.Duration) Disturbance {
+	unplug := lasting("all carriers go in a drain", d, fault.Unplug(), everyNode)
+	return Disturbance{Name: unplug.Name, stays: true, do: func(ctx context.Context, r *round) error {
+		return errors.Join(r.Agents.Drain(ctx, r.victim), lab.Wait(ctx, NewEvery), unplug.do(ctx, r))
+	}}
+}
+
 // ReloadFirewalls loads a long list of countries on all nodes.
 func ReloadFirewalls() Disturbance {
 	return Disturbance{Name: "flush ruleset and 60,000 networks on all", Heavy: true, Litters: true, do: func(ctx context.Context, r *round) error {
