@@ -28,6 +28,15 @@ func (sim *simCluster) assertNoGatewayWarning(s api.Status) {
 	}
 }
 
+// assertFewBlameTheGateway demands that one node warns for all, because each warning pages. An entry node warns, too.
+func (sim *simCluster) assertFewBlameTheGateway() {
+	s, _ := sim.status(sim.leader())
+	others := slices.DeleteFunc(slices.Clone(s.Warnings), func(text string) bool { return strings.HasPrefix(text, "n1: ") })
+	if !sim.unicast && slices.ContainsFunc(others, func(text string) bool { return strings.Contains(text, "gateway") }) {
+		sim.checker.fail("several nodes warn of the gateway: %q", s.Warnings)
+	}
+}
+
 // The ports have their carriers back, and the uplink opens seconds later.
 func TestALateUplinkIsNotHealthyN6(t *testing.T) {
 	const uplink = 7 * time.Second
@@ -58,6 +67,7 @@ func TestALateUplinkIsNotHealthyN6(t *testing.T) {
 							sim.checker.fail("healthy without an uplink")
 						}
 					})
+					sim.assertFewBlameTheGateway()
 					time.Sleep(s.lease + 3*sim.beaconInterval())
 					sim.throughoutStatus(time.Second, sim.assertNoGatewayWarning)
 				}).report(t)

@@ -127,12 +127,12 @@ func (m *Monitor) hearsAll(p *path) bool {
 
 // probesGateway reports whether this node probes the gateway. Of the nodes that hear each other and have a default
 // route, the first by name does: probes are broadcasts, so their number must not grow with the cluster. An entry node
-// probes, too, and so does each node that awaits a first reply.
+// probes, too, and so does each node until its first reply.
 func (m *Monitor) probesGateway(p *path) bool {
 	if !p.route.present() {
 		return false
 	}
-	if !m.gateways[p.network()].replied || m.awaitsReply(p) {
+	if !m.gateways[p.network()].replied {
 		return true
 	}
 	if (p.unicast || p.Single()) && slices.ContainsFunc(p.addresses, func(a netip.Addr) bool { return m.entries[a] == m.Node }) {

@@ -49,14 +49,8 @@ func (m *Monitor) hasPeerWithLink(service string) bool {
 	return false
 }
 
-func (m *Monitor) awaitsReply(p *path) bool {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	_, awaited := m.awaited[p.network()]
-	return awaited
-}
-
-// noteReply ends the wait when the gateway replies, or when the network has none any more.
+// noteReply ends the wait when the gateway replies, or when this node does not probe it. A peer does then, and warns
+// for all: otherwise each node would page for one fault.
 func (m *Monitor) noteReply(p *path, state spec.GatewayState) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
