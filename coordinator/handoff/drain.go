@@ -34,6 +34,8 @@ type drainer struct {
 	wake     chan struct{}
 	// outages has when clients could last reach no node, by service; zero while that lasts. Only run uses it.
 	outages map[string]time.Time
+	// doubted are the draining buckets whose grace has passed while the node was isolated. Only run uses it.
+	doubted bucketSets
 
 	mu    sync.Mutex
 	cut   map[string]uint64 // connections that were reset, by service
@@ -44,6 +46,7 @@ func newDrainer(s *shared, progress *progress, udp *udpMover, graces *graces, wa
 	return &drainer{
 		shared: s, progress: progress, udp: udp, graces: graces, wake: wake,
 		ends: newDrainEnds(), limits: &drainLimits{node: s.Node}, cut: map[string]uint64{}, stale: map[string]bool{},
+		doubted: bucketSets{},
 	}
 }
 
@@ -103,7 +106,8 @@ func (d *drainer) run(ctx context.Context) error {
 			due.Reset(time.Until(next))
 		}
 		staleLeft := d.dropStale()
-		if staleLeft {
+		doubtedLeft := d.tickleDoubted()
+		if staleLeft || doubtedLeft {
 			due.Reset(gracePoll)
 		}
 	}
@@ -130,6 +134,7 @@ func (d *drainer) follow() {
 		d.limits.follow(d.Store.State(), time.Now())
 	}
 	d.followOutages(d.Store.State())
+	d.noteDoubted(d.Store.State())
 	d.giveUp(false)
 	d.udp.wakeUp()
 }
@@ -159,15 +164,10 @@ func (d *drainer) mayBeRepaired(service string) bool {
 
 // awaitsOthers reports that the node is unreachable, and that its peers have been so within the grace. A switch may have
 // taken all carriers, and the grace counts only the time in which clients could reach another node (G3).
-//
-// No leader may be left to log that outage. So a node without a link also waits while it has no lease. That delays no
-// client, because neither a reset nor the end of the drain could leave the node. It does not restart the grace, or a
-// flapping lease would renew it.
 func (d *drainer) awaitsOthers(v cluster.Service) bool {
 	outage, known := d.outages[v.Name]
 	lately := known && (outage.IsZero() || time.Since(outage) < v.FlowGrace())
-	isolated := d.Readiness.LinkDown(v.Name) && d.Lease.Left(time.Now()) == 0
-	return (lately || isolated) && v.FlowGrace() > 0 && d.Readiness.Unreachable(v.Name)
+	return (lately || d.isolated(v.Name)) && v.FlowGrace() > 0 && d.Readiness.Unreachable(v.Name)
 }
 
 // followOutages notes the services that no node can be reached for, and when that ends.

@@ -388,6 +388,27 @@ func TestTheClientsOfAnUnpluggedNodeThatDrainsAreResetG3(t *testing.T) {
 	}
 }
 
+// The peer has reset the clients in a claim, of which the log has no end of a grace.
+func TestADrainDoesNotWaitForClientsThatAClaimantHasResetG4(t *testing.T) {
+	bubble(t, setting{nodes: 2, lease: 300 * time.Millisecond, quorumLoss: cluster.QuorumLossSurvive}, func(sim *simCluster) {
+		sim.drain = 2 * time.Minute
+		if !sim.startCluster() {
+			return
+		}
+		time.Sleep(20 * sim.timing.Lease)
+		sim.connect(hashmode.Range(0, webBuckets-1), time.Hour)
+		voter := sim.leader()
+		sim.takeOut(voter)
+		time.Sleep(3 * sim.timing.Lease)
+		sim.ports.disturb()
+		sim.checker.setBound("a cable is pulled", 0)
+		replug := unplug(sim, voter, 0)
+		time.Sleep(2 * sim.grace)
+		replug()
+		sim.within(6*time.Second, "the drain ends", func() bool { return sim.draining(voter).Empty() })
+	}).report(t)
+}
+
 // The node alone has lost its carrier, and the management network fails again and again.
 func TestALapsingLeaseDoesNotRenewTheGraceOfADrainG3(t *testing.T) {
 	bubble(t, setting{nodes: 3, lease: 300 * time.Millisecond}, func(sim *simCluster) {
