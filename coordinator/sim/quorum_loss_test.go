@@ -40,7 +40,9 @@ func (sim *simCluster) setQuorumLoss(label string, value func(first cluster.Defi
 	defer cancel()
 	index, err := p.store.Propose(ctx, cluster.Command{ChangeServices: &change})
 	sim.log.fault("operator: quorum_loss %s through %s: index %d, %v", label, leader.name, index, err)
-	sim.checker.followLog(p.store.State())
+	if p.alive() {
+		sim.checker.followLog(p.store.State())
+	}
 	return err == nil && p.alive()
 }
 

@@ -19,6 +19,9 @@ type storePort struct {
 // State is also called under a lock, so it must not wait.
 func (s storePort) State() *cluster.State {
 	st := s.store.State()
+	if !s.alive() { // a killed only voter may still commit, to its own copy of the disk
+		return st
+	}
 	s.node.limits.follow(s.node, st)
 	s.node.sim.checker.followLog(st)
 	s.node.sim.views.noteRead(s.process, st)
