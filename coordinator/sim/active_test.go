@@ -45,6 +45,7 @@ type writerState struct {
 	connected     bool     // it has connections
 	openedBy      uint64   // the map by which it has accepted the first of them
 	stale         bool     // and another node has served since one of them was opened
+	staleBy       servedBy // that node
 	holds         bool     // the address
 	started       bool     // on_role has begun to start its server, and has not stopped it
 	agent         *process // the newest
@@ -53,6 +54,18 @@ type writerState struct {
 	delays        bool     // its server is slow in that run, or has refused to stop
 	stops, resets int
 	serverBehavior
+}
+
+// servedBy says how another node has last served.
+type servedBy struct {
+	at                time.Time
+	claim, byOldState bool
+}
+
+// isUnlogged reports that it was a claim which no log takes in: the claimant had missed a change, or fence has ended
+// the claim.
+func (s servedBy) isUnlogged(sim *simCluster) bool {
+	return s.byOldState || s.claim && sim.views.fencedAround(s.at, sim.timing.Lease)
 }
 
 // serve notes that a kernel accepts the clients of db. The caller holds the checker's lock.
@@ -64,11 +77,16 @@ func (ws *writerChecker) serve(n *node, kernels []opening) {
 		return
 	}
 	split := sim.maySplit(dbBucket, sim.healsIn)
+	byOldState := kernels[n.i].claims && sim.views.hasMissed(n, dbBucket, sim.nextBeacon())
 	switch me := &ws.nodes[n.i]; {
 	case me.stale && split:
 		sim.excuse(splitWriters)
 		me.stale = false
 	case me.stale && sim.followsFromOverlap(dbBucket, n):
+		me.stale = false
+	case me.stale && byOldState && ws.last != n && sim.excusesOverlap(n, ws.last, dbBucket): // on guard it opens no bucket
+		me.stale = false
+	case me.stale && sim.excusedIf(me.staleBy.isUnlogged(sim), connectionsAfterOldState):
 		me.stale = false
 	case me.stale:
 		sim.checker.violate("I8: %s serves a connection of db again, and another node has served meanwhile", n.name)
@@ -82,6 +100,7 @@ func (ws *writerChecker) serve(n *node, kernels []opening) {
 		case servesToo && sim.followsFromOverlap(dbBucket, n, sim.machine(i)):
 		default:
 			ws.nodes[i].stale = true
+			ws.nodes[i].staleBy = servedBy{time.Now(), kernels[n.i].claims, byOldState}
 		}
 	}
 	if !ws.nodes[n.i].connected {

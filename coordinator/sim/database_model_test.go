@@ -128,6 +128,7 @@ func (sim *simCluster) judgeWrite(n *node) {
 	case sim.excusedIf(sim.maySplit(dbBucket, sim.healsIn), splitWriters):
 	case sim.followsFromOverlap(dbBucket, n):
 	case sim.excusedIf(lacks == byOldState, writesByOldState):
+	case sim.excusedIf(n.claimsRoleByOldState(), failoverMissed):
 	case sim.excusedIf(!wasActive && (brief || sim.burst.Load()), promotionUnseen):
 	default:
 		sim.checker.fail("O8: a client reaches %s, which lacks %d acknowledged writes", n.name, lacks)
@@ -174,6 +175,9 @@ func (c *databaseCheck) Run(ctx context.Context, changed func()) error {
 func (c *databaseCheck) ask() (changed bool) {
 	n := c.process.node
 	v := n.sim.database.server(n).verdict()
+	if v.State == health.Failing && n.kernel.answersAll() { // no log gets the fault of a claimant
+		n.sim.roleFaults.note(n.name)
+	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if v.State == health.Passing {

@@ -49,6 +49,8 @@ const (
 	failedStop
 	promotionUnseen
 	writesByOldState
+	failoverMissed
+	connectionsAfterOldState
 	primaryUnproven
 	splitReset
 	statusLate
@@ -209,6 +211,14 @@ var excuses = [excuseCount]struct{ text, manual string }{
 	writesByOldState: {
 		"O8: a primary lacks the writes of a claimant that had missed a change",
 		"The active node then lacks the writes that the other one has taken",
+	},
+	failoverMissed: {
+		"O8: a claimant that has missed a change lacks the writes of a failover",
+		"such a node lacks the writes of a failover that it has missed",
+	},
+	connectionsAfterOldState: {
+		"I8: the active node goes on with its connections after a claim that had missed a change, or that fence has ended",
+		"Its old connections may go on",
 	},
 	primaryUnproven: {
 		"O8, I2: a primary needs move --force amid several faults, after several promotions, its own absence or a forget",

@@ -30,16 +30,17 @@ func stateAfter(st *cluster.State, change func(*cluster.State)) *cluster.State {
 	return next
 }
 
+func fenceOf(name string) func(*cluster.State) {
+	return func(st *cluster.State) {
+		v := st.Services[name]
+		v.QuorumLoss = cluster.QuorumLossFence
+		st.Services[name] = v
+	}
+}
+
 // No agent runs here. The test itself commits a change, and opens a bucket on two kernels. n2 claims.
 func TestAMissedChangeExcusesOnlyAClaimUntilItsNextProbe(t *testing.T) {
 	const lease = 300 * time.Millisecond
-	fenceOf := func(name string) func(*cluster.State) {
-		return func(st *cluster.State) {
-			v := st.Services[name]
-			v.QuorumLoss = cluster.QuorumLossFence
-			st.Services[name] = v
-		}
-	}
 	join := func(st *cluster.State) { st.Nodes["n3"] = cluster.Node{Name: "n3", ServerID: "n3"} }
 	forget := func(st *cluster.State) { delete(st.Nodes, "n2") }
 	out := func(st *cluster.State) { st.Nodes["n2"] = cluster.Node{Name: "n2", ServerID: "n2", Out: true} }
@@ -100,6 +101,38 @@ func TestAMissedChangeExcusesOnlyAClaimUntilItsNextProbe(t *testing.T) {
 		if c.want == "" {
 			assert.Positive(t, o.coverage.Excuses[missedChange], name)
 		}
+	}
+}
+
+// No agent runs here. db gets fence. Later n1 serves it, then n2, and then n1 again with its old connections.
+func TestOldConnectionsAreExcusedOnlyAfterAClaimByAnOldState(t *testing.T) {
+	for name, c := range map[string]struct {
+		known, noClaim bool
+		want           string
+	}{
+		"n2 has missed that": {},
+		"n2 knows it":        {known: true, want: "I8"},
+		"n2 does not claim":  {noClaim: true, want: "I8"},
+	} {
+		s := setting{nodes: 2, lease: time.Second, one: true, quorumLoss: cluster.QuorumLossSurvive}
+		o := bubble(t, s, func(sim *simCluster) {
+			claimant, old := &process{node: sim.all()[1]}, stateOfTwo(sim)
+			committed := stateAfter(old, fenceOf("db"))
+			sim.views.commit(old)
+			sim.views.noteRead(claimant, old)
+			sim.views.commit(committed)
+			if c.known {
+				sim.views.noteRead(claimant, committed)
+			}
+			for _, i := range []int{0, 1, 0} {
+				time.Sleep(s.lease)
+				sim.checker.update(i, func(o *opening) {
+					o.mask, o.until = dbBucket, time.Now().Add(s.lease)
+					o.claims = i == 1 && !c.noClaim
+				})
+			}
+		})
+		assertViolation(t, name, o, c.want)
 	}
 }
 

@@ -227,10 +227,14 @@ func (sim *simCluster) followsFromOverlap(buckets uint64, nodes ...*node) bool {
 // fenceEndsClaim reports that a node has learnt of fence within the last lease, or still lacks it. A claimant that leads
 // is the first to learn of it, and so has missed nothing.
 func (sim *simCluster) fenceEndsClaim(n *node, buckets uint64) bool {
-	sim.views.mu.Lock()
-	justFenced := time.Since(sim.views.fencedAt) < sim.timing.Lease
-	sim.views.mu.Unlock()
-	return justFenced || sim.views.hasMissed(n, buckets, sim.timing.Lease)
+	return sim.views.fencedAround(time.Now(), sim.timing.Lease) || sim.views.hasMissed(n, buckets, sim.timing.Lease)
+}
+
+// fencedAround reports whether a service has last got fence at about that time.
+func (t *viewTracker) fencedAround(at time.Time, within time.Duration) bool {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return at.Sub(t.fencedAt).Abs() < within
 }
 
 // claimsRoleByOldState reports that the node has the rules of a claim, and may claim db because it has missed a change.
