@@ -12,6 +12,7 @@ import (
 	"earshot/coordinator"
 	"earshot/internal/cause"
 	"earshot/internal/obstacle"
+	"earshot/internal/warning"
 	"earshot/nft/spec"
 )
 
@@ -30,6 +31,8 @@ type factValues struct {
 	connected, inUse bool
 	// hasRules: the operator has routed the replies of the virtual IPs by their own interface.
 	hasRules bool
+	// rerouted: a fault has replaced the default route for a while.
+	rerouted bool
 	// read is what an agent has read since the last look of its watch.
 	read *firewallRules
 }
@@ -79,7 +82,8 @@ func (sim *simCluster) followRouteHints() {
 	}
 	st := leader.running().store.State()
 	for _, n := range sim.all() {
-		if n.hasSecondUplink() && strings.Contains(fmt.Sprint(st.Nodes[n.name].NotReady), cause.DetourText) {
+		yields := strings.Contains(fmt.Sprint(st.Nodes[n.name].NotReady), cause.DetourText)
+		if n.hasSecondUplink() && (yields || sim.doubtsReturnedRoute(leader, n)) {
 			had := false
 			n.facts.change(func(f *factValues) { had, f.hasRules = f.hasRules, true })
 			if !had {
@@ -88,6 +92,17 @@ func (sim *simCluster) followRouteHints() {
 			}
 		}
 	}
+}
+
+// doubtsReturnedRoute reports that the status warns of a node's second uplink, which a fault had replaced. That lasts
+// until a routed client is served again, and a site at rest has none.
+func (sim *simCluster) doubtsReturnedRoute(leader, n *node) (doubts bool) {
+	n.facts.change(func(f *factValues) { doubts = f.rerouted && !f.hasRules })
+	if !doubts {
+		return false
+	}
+	s, _ := sim.status(leader)
+	return slices.ContainsFunc(s.Details, func(w warning.Warning) bool { return w.Is(warning.RouteDetour) && w.Node == n.name })
 }
 
 // RepliesBy takes all hosts for routed, unless the clients are local. Banned hosts never are.
@@ -179,7 +194,7 @@ type factChange = func(*simCluster, *node, time.Duration) (repair func())
 func reroute(r spec.ReplyRoute) factChange {
 	return func(_ *simCluster, n *node, _ time.Duration) func() {
 		mine := r
-		n.facts.change(func(f *factValues) { f.routes = append(f.routes, &mine) })
+		n.facts.change(func(f *factValues) { f.routes, f.rerouted = append(f.routes, &mine), true })
 		return func() {
 			n.facts.change(func(f *factValues) {
 				f.routes = slices.DeleteFunc(f.routes, func(other *spec.ReplyRoute) bool { return other == &mine })
@@ -227,13 +242,14 @@ var (
 )
 
 // harmless is for a change under which all clients are served. If it comes alone, no node may yield for it (rule F4).
+// A node that is taken out at once has no client left that could speak for it.
 func harmless(do factChange) factChange {
 	return func(sim *simCluster, n *node, length time.Duration) func() {
 		repair := do(sim, n, length)
 		return func() {
 			defer repair()
 			p := n.running()
-			if p == nil || !sim.checker.oneFault() {
+			if p == nil || !sim.checker.oneFault() || sim.operator.mayDropFlows(n) {
 				return
 			}
 			st := p.store.State()
