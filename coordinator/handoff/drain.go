@@ -34,8 +34,7 @@ type drainer struct {
 	wake     chan struct{}
 	// outages has when clients could last reach no node, by service; zero while that lasts. Only run uses it.
 	outages map[string]time.Time
-	// doubted are the draining buckets whose grace has passed while the node was isolated. Only run uses it.
-	doubted bucketSets
+	doubted doubts // only run uses it
 
 	mu    sync.Mutex
 	cut   map[string]uint64 // connections that were reset, by service
@@ -46,7 +45,7 @@ func newDrainer(s *shared, progress *progress, udp *udpMover, graces *graces, wa
 	return &drainer{
 		shared: s, progress: progress, udp: udp, graces: graces, wake: wake,
 		ends: newDrainEnds(), limits: &drainLimits{node: s.Node}, cut: map[string]uint64{}, stale: map[string]bool{},
-		doubted: bucketSets{},
+		doubted: doubts{buckets: bucketSets{}},
 	}
 }
 

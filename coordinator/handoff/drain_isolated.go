@@ -17,30 +17,53 @@ func (d *drainer) isolated(service string) bool {
 	return d.Readiness.LinkDown(service) && d.Lease.Left(time.Now()) == 0
 }
 
-// noteDoubted notes the draining buckets that the node keeps beyond their grace, because it is isolated.
+// doubts are the draining buckets whose grace has passed while the node was isolated.
+type doubts struct {
+	buckets bucketSets
+	next    time.Time     // of the next tickles
+	pause   time.Duration // before them
+}
+
+// Nobody repeats a lost ACK, and the uplink may open later than the node's port. So the tickles are repeated, with
+// pauses that double, for about two minutes.
+const firstTicklePause, lastTicklePause = time.Second, 64 * time.Second
+
 func (d *drainer) noteDoubted(st *cluster.State) {
 	for name, v := range st.Services {
 		if !v.OneActive() && v.FlowGrace() > 0 && d.isolated(name) && d.Readiness.FlowsLost(name) {
-			d.doubted.add(name, shareOf(v.Map, d.Node, nil)[Draining])
+			d.doubted = doubts{buckets: d.doubted.buckets}
+			d.doubted.buckets.add(name, shareOf(v.Map, d.Node, nil)[Draining])
 		}
 	}
 }
 
 // tickleDoubted ends the connections in those buckets whose clients were reset, or the drain would wait for them. It
-// waits until clients can be reached, and reports whether it still waits.
-func (d *drainer) tickleDoubted() (waits bool) {
-	due := bucketSets{}
-	for service, buckets := range d.doubted {
-		if d.Lease.Left(time.Now()) > 0 && !d.guard.active() && !d.Readiness.Unreachable(service) {
-			due.add(service, buckets)
-			delete(d.doubted, service)
+// reports whether it has more to do.
+func (d *drainer) tickleDoubted() (more bool) {
+	ready := !time.Now().Before(d.doubted.next) && d.Lease.Left(time.Now()) > 0 && !d.guard.active()
+	if !d.doubted.buckets.any() || !ready {
+		return d.doubted.buckets.any()
+	}
+	st := d.Store.State()
+	err := d.Kernel.TickleServers(d.byMap(st).Services, d.doubted.buckets)
+	if err != nil {
+		d.repeats.Warn(d.Log, "cannot find the connections that clients have lost: drains may wait for them", "error", err)
+	}
+	d.doubted = d.doubted.afterTickles(st, d.Node, time.Now())
+	return d.doubted.buckets.any()
+}
+
+// afterTickles keeps the buckets that the node still drains, unless these tickles were the last.
+func (d doubts) afterTickles(st *cluster.State, node string, now time.Time) doubts {
+	pause := max(firstTicklePause, 2*d.pause)
+	left := doubts{buckets: bucketSets{}, next: now.Add(pause), pause: pause}
+	if pause > lastTicklePause {
+		return left
+	}
+	for service, buckets := range d.buckets {
+		if v, defined := st.Services[service]; defined {
+			left.buckets.add(service, buckets.Intersect(shareOf(v.Map, node, nil)[Draining]))
 		}
 	}
-	if due.any() {
-		err := d.Kernel.TickleServers(d.byMap(d.Store.State()).Services, due)
-		if err != nil {
-			d.repeats.Warn(d.Log, "cannot find the connections that clients have lost: drains may wait for them", "error", err)
-		}
-	}
-	return d.doubted.any()
+	return left
 }

@@ -390,23 +390,28 @@ func TestTheClientsOfAnUnpluggedNodeThatDrainsAreResetG3(t *testing.T) {
 
 // The peer has reset the clients in a claim, of which the log has no end of a grace.
 func TestADrainDoesNotWaitForClientsThatAClaimantHasResetG4(t *testing.T) {
-	bubble(t, setting{nodes: 2, lease: 300 * time.Millisecond, quorumLoss: cluster.QuorumLossSurvive}, func(sim *simCluster) {
-		sim.drain = 2 * time.Minute
-		if !sim.startCluster() {
-			return
-		}
-		time.Sleep(20 * sim.timing.Lease)
-		sim.connect(hashmode.Range(0, webBuckets-1), time.Hour)
-		voter := sim.leader()
-		sim.takeOut(voter)
-		time.Sleep(3 * sim.timing.Lease)
-		sim.ports.disturb()
-		sim.checker.setBound("a cable is pulled", 0)
-		replug := unplug(sim, voter, 0)
-		time.Sleep(2 * sim.grace)
-		replug()
-		sim.within(6*time.Second, "the drain ends", func() bool { return sim.draining(voter).Empty() })
-	}).report(t)
+	for _, uplink := range []time.Duration{0, 5 * time.Second} { // opens that much later than the voter's port
+		bubble(t, setting{nodes: 2, lease: 300 * time.Millisecond, quorumLoss: cluster.QuorumLossSurvive}, func(sim *simCluster) {
+			sim.drain = 2 * time.Minute
+			if !sim.startCluster() {
+				return
+			}
+			time.Sleep(20 * sim.timing.Lease)
+			sim.connect(hashmode.Range(0, webBuckets-1), time.Hour)
+			voter := sim.leader()
+			sim.takeOut(voter)
+			time.Sleep(3 * sim.timing.Lease)
+			sim.ports.disturb()
+			sim.checker.setBound("a cable is pulled", 0)
+			replug := unplug(sim, voter, 0)
+			time.Sleep(2 * sim.grace)
+			open := deadUplink(sim, nil, 0)
+			replug()
+			time.Sleep(uplink)
+			open()
+			sim.within(uplink+6*time.Second, "the drain ends", func() bool { return sim.draining(voter).Empty() })
+		}).report(t)
+	}
 }
 
 // The node alone has lost its carrier, and the management network fails again and again.
