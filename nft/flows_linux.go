@@ -45,11 +45,6 @@ func (p *Plane) TickleUntracked(ctx context.Context, services []spec.Service, bu
 	return p.flows.TickleUntracked(ctx, services, buckets)
 }
 
-// TickleServers finds the connections in some buckets that their clients have lost. See [conntrack.Table.TickleServers].
-func (p *Plane) TickleServers(services []spec.Service, buckets map[string]hashmode.Set) error {
-	return p.flows.TickleServers(services, buckets)
-}
-
 // ResetRedirected ends the flows of local clients with a failed node. See [conntrack.Table.ResetRedirected].
 func (p *Plane) ResetRedirected(services []spec.Service, service string, target netip.Addr) (ended int, left bool, err error) {
 	return p.flows.ResetRedirected(services, service, target)

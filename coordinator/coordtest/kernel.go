@@ -306,8 +306,6 @@ func (*ModelKernel) TickleUntracked(context.Context, []spec.Service, map[string]
 	return false, nil
 }
 
-func (*ModelKernel) TickleServers([]spec.Service, map[string]hashmode.Set) error { return nil }
-
 func (k *ModelKernel) ResetRedirected([]spec.Service, string, netip.Addr) (int, bool, error) {
 	return 0, false, nil
 }

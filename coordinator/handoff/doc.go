@@ -308,11 +308,11 @@
 // which shows that its map is current, and until it reaches clients. See [drainer.dropStale].
 //
 // The log lacks the end of a grace that a peer has waived, or has counted in a claim. So a draining node that has had
-// neither link nor lease for the grace cannot tell whether its clients were reset. It has its servers send ACKs for
-// two minutes, to which those clients reply with a reset. See [drainer.tickleDoubted].
+// neither link nor lease for the grace cannot tell whether its clients were reset. It asks its peers when it is back,
+// and ends those drains unless each peer rules that out within a grace. See [drainer.settleDoubts].
 //
 // Limit: any other node that was cut off during its peer's claim keeps the connections that the peer has reset, until
-// its servers end them. So does a draining node if a firewall drops those ACKs. `earshot out --wait` waits for them.
+// its servers end them. `earshot out --wait` waits for them.
 //
 // # G6: A claimant keeps its peers' graces by itself
 //

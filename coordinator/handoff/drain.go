@@ -34,7 +34,7 @@ type drainer struct {
 	wake     chan struct{}
 	// outages has when clients could last reach no node, by service; zero while that lasts. Only run uses it.
 	outages map[string]time.Time
-	doubted doubts // only run uses it
+	doubts  map[string]doubt // by service; only run uses it
 
 	mu    sync.Mutex
 	cut   map[string]uint64 // connections that were reset, by service
@@ -45,7 +45,6 @@ func newDrainer(s *shared, progress *progress, udp *udpMover, graces *graces, wa
 	return &drainer{
 		shared: s, progress: progress, udp: udp, graces: graces, wake: wake,
 		ends: newDrainEnds(), limits: &drainLimits{node: s.Node}, cut: map[string]uint64{}, stale: map[string]bool{},
-		doubted: doubts{buckets: bucketSets{}},
 	}
 }
 
@@ -100,13 +99,13 @@ func (d *drainer) run(ctx context.Context) error {
 				}
 			}
 		}
+		d.settleDoubts(ctx)
 		next := d.finish(ctx)
 		if !next.IsZero() {
 			due.Reset(time.Until(next))
 		}
 		staleLeft := d.dropStale()
-		doubtedLeft := d.tickleDoubted()
-		if staleLeft || doubtedLeft {
+		if staleLeft {
 			due.Reset(gracePoll)
 		}
 	}
@@ -133,7 +132,7 @@ func (d *drainer) follow() {
 		d.limits.follow(d.Store.State(), time.Now())
 	}
 	d.followOutages(d.Store.State())
-	d.noteDoubted(d.Store.State())
+	d.noteDoubts(d.Store.State())
 	d.giveUp(false)
 	d.udp.wakeUp()
 }
@@ -191,8 +190,7 @@ func (d *drainer) followOutages(st *cluster.State) {
 // giveUp ends, without a count, the drains whose flows are lost or whose `drain` is 0. While the drainer rests from a
 // slow count, it also ends the drains that have reached their limit.
 func (d *drainer) giveUp(resting bool) {
-	st, released := d.Store.State(), d.progress.own().Released
-	due := d.askedUntil()
+	st := d.Store.State()
 	for name, v := range st.Services {
 		lost := d.flowsLost(st, name)
 		needsCount := !lost && v.Drain > 0 && !resting
@@ -203,10 +201,20 @@ func (d *drainer) giveUp(resting bool) {
 		if !lost {
 			ending = ending.Intersect(d.limits.expired(v, time.Now()))
 		}
-		for moved, buckets := range byMove(v.Map, ending) {
-			if moved <= released {
-				d.ends.add(v, buckets, drainEnd{seen: released, due: due, open: true})
-			}
+		d.cutShort(v, ending)
+	}
+}
+
+// cutShort ends the drains of released buckets, and resets their connections.
+func (d *drainer) cutShort(v cluster.Service, ending hashmode.Set) {
+	if ending.Empty() {
+		return
+	}
+	released := d.progress.own().Released
+	due := d.askedUntil()
+	for moved, buckets := range byMove(v.Map, ending) {
+		if moved <= released {
+			d.ends.add(v, buckets, drainEnd{seen: released, due: due, open: true})
 		}
 	}
 }

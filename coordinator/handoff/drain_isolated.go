@@ -1,8 +1,14 @@
 package handoff
 
 import (
+	"cmp"
+	"context"
+	"errors"
+	"slices"
 	"time"
 
+	"earshot/coordinator/protocol"
+	"earshot/hashmode"
 	"earshot/raftstore/cluster"
 )
 
@@ -10,60 +16,101 @@ import (
 // draining flows (G3). That delays no client, because neither a reset nor the end of the drain could leave the node. It
 // does not restart the grace, or a flapping lease would renew it.
 //
-// But the fault may be the node's own, and its peers may have reset the clients. Only these clients can tell (G4).
+// But the fault may be the node's own, and its peers may have reset the clients. So it asks them when it is back (G4).
 
 // isolated reports that the node has neither a lease nor the service's link.
 func (d *drainer) isolated(service string) bool {
 	return d.Readiness.LinkDown(service) && d.Lease.Left(time.Now()) == 0
 }
 
-// doubts are the draining buckets whose grace has passed while the node was isolated.
-type doubts struct {
-	buckets bucketSets
-	next    time.Time     // of the next tickles
-	pause   time.Duration // before them
+// A doubt has the draining buckets of a service whose grace has passed while the node was isolated.
+type doubt struct {
+	buckets hashmode.Set
+	since   time.Time // when the link went
+	back    time.Time // when the node first had a lease again
 }
 
-// Nobody repeats a lost ACK, and the uplink may open later than the node's port. So the tickles are repeated, with
-// pauses that double, for about two minutes.
-const firstTicklePause, lastTicklePause = time.Second, 64 * time.Second
-
-func (d *drainer) noteDoubted(st *cluster.State) {
+// noteDoubts begins doubts, and ends those whose drains are over.
+func (d *drainer) noteDoubts(st *cluster.State) {
+	before := d.doubts
+	d.doubts = map[string]doubt{}
 	for name, v := range st.Services {
-		if !v.OneActive() && v.FlowGrace() > 0 && d.isolated(name) && d.Readiness.FlowsLost(name) {
-			d.doubted = doubts{buckets: d.doubted.buckets}
-			d.doubted.buckets.add(name, shareOf(v.Map, d.Node, nil)[Draining])
+		was, doubted := before[name]
+		switch {
+		case !v.OneActive() && v.FlowGrace() > 0 && d.isolated(name) && d.Readiness.FlowsLost(name):
+			was = doubt{buckets: v.Map.Buckets(), since: cmp.Or(was.since, d.Readiness.UnreachableSince(name))}
+		case !doubted:
+			continue
+		}
+		was.buckets = was.buckets.Intersect(shareOf(v.Map, d.Node, nil)[Draining])
+		if !was.buckets.Empty() {
+			d.doubts[name] = was
 		}
 	}
 }
 
-// tickleDoubted ends the connections in those buckets whose clients were reset, or the drain would wait for them. It
-// reports whether it has more to do.
-func (d *drainer) tickleDoubted() (more bool) {
-	ready := !time.Now().Before(d.doubted.next) && d.Lease.Left(time.Now()) > 0 && !d.guard.active()
-	if !d.doubted.buckets.any() || !ready {
-		return d.doubted.buckets.any()
+// settleDoubts ends the drains whose clients a peer may have reset, or they would wait for dead sockets.
+func (d *drainer) settleDoubts(ctx context.Context) {
+	if d.graces.claims() { // the claim opens new connections in these buckets
+		clear(d.doubts)
+	}
+	if len(d.doubts) == 0 || d.Lease.Left(time.Now()) == 0 {
+		return
 	}
 	st := d.Store.State()
-	err := d.Kernel.TickleServers(d.byMap(st).Services, d.doubted.buckets)
-	if err != nil {
-		d.repeats.Warn(d.Log, "cannot find the connections that clients have lost: drains may wait for them", "error", err)
-	}
-	d.doubted = d.doubted.afterTickles(st, d.Node, time.Now())
-	return d.doubted.buckets.any()
-}
-
-// afterTickles keeps the buckets that the node still drains, unless these tickles were the last.
-func (d doubts) afterTickles(st *cluster.State, node string, now time.Time) doubts {
-	pause := max(firstTicklePause, 2*d.pause)
-	left := doubts{buckets: bucketSets{}, next: now.Add(pause), pause: pause}
-	if pause > lastTicklePause {
-		return left
-	}
-	for service, buckets := range d.buckets {
-		if v, defined := st.Services[service]; defined {
-			left.buckets.add(service, buckets.Intersect(shareOf(v.Map, node, nil)[Draining]))
+	d.noteDoubts(st)
+	asked := time.Now()
+	replies := d.askForResets(ctx, st)
+	for name, one := range d.doubts {
+		v := st.Services[name]
+		one.back = cmp.Or(one.back, asked)
+		d.doubts[name] = one
+		switch one.verdict(v, replies, asked) {
+		case clientsReset:
+			d.cutShort(v, one.buckets)
+			delete(d.doubts, name)
+		case clientsKept:
+			delete(d.doubts, name)
+		case clientsUnknown:
 		}
 	}
-	return left
+}
+
+func (d *drainer) askForResets(ctx context.Context, st *cluster.State) []protocol.Reply[protocol.ResetsAnswer] {
+	ctx, cancel := context.WithTimeout(ctx, d.Timing.Lease/2)
+	defer cancel()
+	var peers []string
+	for _, peer := range st.Rivals(d.Node) {
+		peers = append(peers, peer.Name)
+	}
+	return protocol.AskAll(ctx, peers, func(peer string) (answer protocol.ResetsAnswer, err error) {
+		err = d.Peers.Call(ctx, st.Nodes[peer].Listen, protocol.PathResets, d.Node, &answer)
+		return answer, err
+	})
+}
+
+// A clientsFate is what the peers' replies say of the clients in doubted buckets.
+type clientsFate int
+
+const (
+	clientsKept clientsFate = iota
+	clientsUnknown
+	clientsReset
+)
+
+// verdict keeps the flows only if each peer rules out a reset. A peer whose port opens later has a grace for that.
+func (d doubt) verdict(v cluster.Service, replies []protocol.Reply[protocol.ResetsAnswer], asked time.Time) clientsFate {
+	mayHaveReset := func(r protocol.Reply[protocol.ResetsAnswer]) bool {
+		if r.Err != nil {
+			return errors.Is(r.Err, protocol.ErrOldVersion) || asked.Sub(d.back) >= v.FlowGrace()
+		}
+		return r.Answer.NoneFor(v.Name) < asked.Sub(d.since)
+	}
+	switch {
+	case slices.ContainsFunc(replies, mayHaveReset):
+		return clientsReset
+	case slices.ContainsFunc(replies, func(r protocol.Reply[protocol.ResetsAnswer]) bool { return r.Err != nil }):
+		return clientsUnknown
+	}
+	return clientsKept
 }

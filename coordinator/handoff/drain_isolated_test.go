@@ -1,28 +1,40 @@
 package handoff
 
 import (
+	"context"
 	"testing"
 	"time"
 
 	"github.com/stretchr/testify/assert"
 
-	"earshot/hashmode"
+	"earshot/coordinator/protocol"
+	"earshot/raftstore/cluster"
 )
 
-func TestTicklesEndWithTheDrainOrAfterTwoMinutesG4(t *testing.T) {
-	_, h, _ := mixedSite(t)
-	h.Join("b", 1)
-	h.Pin("0-3", "b")
-	began := time.Now()
-	d, last := doubts{buckets: bucketSets{"web": hashmode.Range(0, 7), "removed": hashmode.Range(0, 7)}, next: began}, began
-	for range 20 {
-		if d.buckets.any() {
-			last = d.next
-			d = d.afterTickles(h.State, "a", last)
-		}
-		if d.buckets.any() {
-			assert.Equal(t, bucketSets{"web": hashmode.Range(0, 3)}, d.buckets)
-		}
+func TestAnIsolatedNodeKeepsItsFlowsOnlyIfEachPeerRulesOutAResetG4(t *testing.T) {
+	type reply = protocol.Reply[protocol.ResetsAnswer]
+	const grace, away = 6 * time.Second, 20 * time.Second
+	web := cluster.Service{Definition: cluster.Definition{Name: "web", Grace: grace}}
+	reset := func(service string, ago time.Duration) reply {
+		return reply{Answer: protocol.ResetsAnswer{Agent: time.Hour, Last: map[string]time.Duration{service: ago}}}
 	}
-	assert.Equal(t, 127*time.Second, last.Sub(began))
+	none, silent := reply{Answer: protocol.ResetsAnswer{Agent: time.Hour}}, reply{Err: context.DeadlineExceeded}
+	for name, c := range map[string]struct {
+		peer reply
+		back time.Duration
+		want clientsFate
+	}{
+		"no reset":                   {peer: none, back: grace, want: clientsKept},
+		"a reset":                    {peer: reset("web", time.Second), want: clientsReset},
+		"a reset before the fault":   {peer: reset("web", 2*away), want: clientsKept},
+		"a reset in another service": {peer: reset("db", time.Second), want: clientsKept},
+		"an agent has restarted":     {peer: reply{Answer: protocol.ResetsAnswer{Agent: away / 2}}, want: clientsReset},
+		"an older release":           {peer: reply{Err: protocol.ErrOldVersion}, want: clientsReset},
+		"a port opens later":         {peer: silent, back: grace / 2, want: clientsUnknown},
+		"no reply for a grace":       {peer: silent, back: grace, want: clientsReset},
+	} {
+		now := time.Now()
+		d := doubt{since: now.Add(-away), back: now.Add(-c.back)}
+		assert.Equal(t, c.want, d.verdict(web, []reply{none, c.peer}, now), name)
+	}
 }

@@ -20,6 +20,7 @@ type graces struct {
 	*shared
 	wake    chan struct{}
 	rewrite chan struct{} // wakes the applier
+	began   time.Time
 
 	mu     sync.Mutex
 	silent map[string]silence  // by node
@@ -28,6 +29,8 @@ type graces struct {
 	// waived has, by service, the peers whose grace has ended only for the clients that reach this node. The log never
 	// gets that, so the peer keeps all other connections.
 	waived map[string][]string
+	// lastReset is when a grace was last among ended or waived.
+	lastReset map[peerIn]time.Time
 	// rejoined is the end of the last partition for which ended was cleared.
 	rejoined time.Time
 	// unlogged: the node has accepted connections in a claim, and the log may not say so (G6).
@@ -35,6 +38,10 @@ type graces struct {
 	// endsUntil is until when the log may still get the end of a drain from before that claim. Such an end would drop
 	// the claim's connections.
 	endsUntil time.Time
+}
+
+func newGraces(s *shared, rewrite chan struct{}) *graces {
+	return &graces{shared: s, wake: newSignal(), rewrite: rewrite, began: time.Now(), lastReset: map[peerIn]time.Time{}}
 }
 
 // A silence begins when this node learns of a death, or claims.
@@ -97,6 +104,7 @@ func (g *graces) look() (due []cluster.Command, waits bool) {
 	defer g.mu.Unlock()
 	g.followPartitions()
 	waived := map[string][]string{}
+	defer g.noteResets()
 	defer g.setWaived(waived)
 	if g.claim != nil {
 		g.lookInClaim(sure, waived)

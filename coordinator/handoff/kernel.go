@@ -72,8 +72,6 @@ type conntrack interface {
 	ResetFlows(services []spec.Service, service string, buckets hashmode.Set) (int, error)
 	// TickleUntracked tickles the clients in buckets that only the sockets of a container know.
 	TickleUntracked(ctx context.Context, services []spec.Service, buckets map[string]hashmode.Set) (found bool, err error)
-	// TickleServers has the servers send an ACK on each connection in buckets. A client that has lost it resets it.
-	TickleServers(services []spec.Service, buckets map[string]hashmode.Set) error
 	// ResetRedirected ends the flows that local clients have with a failed node. Connections are left alone while that
 	// node's machine still replies.
 	ResetRedirected(services []spec.Service, service string, target netip.Addr) (ended int, left bool, err error)

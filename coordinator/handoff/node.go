@@ -122,7 +122,7 @@ func New(c Config) *Node {
 	n.progress = &progress{shared: s, wake: newSignal(), wakeDrainer: wakeDrainer}
 	n.queue = newPacketQueue(s, wakeQueue)
 	n.udp = &udpMover{shared: s, progress: n.progress, wake: newSignal()}
-	n.graces = &graces{shared: s, wake: newSignal(), rewrite: wakeApplier}
+	n.graces = newGraces(s, wakeApplier)
 	n.drains = newDrainer(s, n.progress, n.udp, n.graces, wakeDrainer)
 	n.idle = &idleMover{shared: s, progress: n.progress, limits: n.drains.limits}
 	n.redirects = &redirects{shared: s, graces: n.graces, drains: n.drains, members: map[netip.Addr]bool{}}

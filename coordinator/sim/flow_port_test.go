@@ -2,7 +2,6 @@ package sim
 
 import (
 	"context"
-	"maps"
 	"time"
 
 	"earshot/hashmode"
@@ -106,22 +105,6 @@ func (k kernelPort) HasFlows(flows []spec.Flow) ([]bool, error) {
 // TickleUntracked implements coordinator.Kernel. The simulation has no containers.
 func (kernelPort) TickleUntracked(context.Context, []spec.Service, map[string]hashmode.Set) (found bool, err error) {
 	return false, nil
-}
-
-// TickleServers implements coordinator.Kernel. A client that another node has reset ends the server's socket.
-func (k kernelPort) TickleServers(_ []spec.Service, buckets map[string]hashmode.Set) error {
-	if !k.pass() {
-		return errGone
-	}
-	tm := k.node().sim.traffic
-	tm.mu.Lock()
-	defer tm.mu.Unlock()
-	if tm.reaches(k.node()) {
-		maps.DeleteFunc(tm.table(k.node()).flows, func(_ spec.Flow, f flow) bool {
-			return f.tcp() && f.lost && buckets[f.service].Has(f.bucket)
-		})
-	}
-	return nil
 }
 
 // DeleteFlows implements coordinator.Kernel.

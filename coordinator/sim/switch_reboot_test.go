@@ -364,70 +364,59 @@ func TestAFaultThatComesAgainDoesNotRenewTheGraceOfARoleO9(t *testing.T) {
 	}
 }
 
-// The node keeps its flows while it has no lease, so its peers must end its grace.
-func TestTheClientsOfAnUnpluggedNodeThatDrainsAreResetG3(t *testing.T) {
-	for _, s := range testenv.Repeats(switchSites()...) {
-		s.lease = 300 * time.Millisecond
-		bubble(t, s, func(sim *simCluster) {
-			sim.drain = 2 * time.Minute
-			if !sim.startCluster() {
-				return
-			}
-			time.Sleep(20 * s.lease)
-			sim.connect(hashmode.Range(0, webBuckets-1), time.Hour)
-			n := sim.followers()[0]
-			had := sim.owned(n).Len()
-			sim.takeOut(n)
-			time.Sleep(3 * s.lease)
-			sim.ports.disturb()
-			sim.checker.setBound("a cable is pulled", 0)
-			defer unplug(sim, n, 0)()
-			time.Sleep(sim.grace + time.Second)
-			sim.assertConnections(n, had, had)
-		}).report(t)
-	}
-}
-
-// The peer has reset the clients in a claim, of which the log has no end of a grace.
-func TestADrainDoesNotWaitForClientsThatAClaimantHasResetG4(t *testing.T) {
-	for _, uplink := range []time.Duration{0, 5 * time.Second} { // opens that much later than the voter's port
-		bubble(t, setting{nodes: 2, lease: 300 * time.Millisecond, quorumLoss: cluster.QuorumLossSurvive}, func(sim *simCluster) {
-			sim.drain = 2 * time.Minute
-			if !sim.startCluster() {
-				return
-			}
-			time.Sleep(20 * sim.timing.Lease)
-			sim.connect(hashmode.Range(0, webBuckets-1), time.Hour)
-			voter := sim.leader()
-			sim.takeOut(voter)
-			time.Sleep(3 * sim.timing.Lease)
-			sim.ports.disturb()
-			sim.checker.setBound("a cable is pulled", 0)
-			replug := unplug(sim, voter, 0)
-			time.Sleep(2 * sim.grace)
-			open := deadUplink(sim, nil, 0)
-			replug()
-			time.Sleep(uplink)
-			open()
-			sim.within(uplink+6*time.Second, "the drain ends", func() bool { return sim.draining(voter).Empty() })
-		}).report(t)
-	}
-}
-
-// The node alone has lost its carrier, and the management network fails again and again.
-func TestALapsingLeaseDoesNotRenewTheGraceOfADrainG3(t *testing.T) {
-	bubble(t, setting{nodes: 3, lease: 300 * time.Millisecond}, func(sim *simCluster) {
+// whileDraining gives each bucket a long connection, and takes a node out. It calls then with that node and the number
+// of its connections.
+func whileDraining(t *testing.T, s setting, choose func(*simCluster) *node, then func(sim *simCluster, n *node, had int)) {
+	t.Helper()
+	s.lease = 300 * time.Millisecond
+	bubble(t, s, func(sim *simCluster) {
 		sim.drain = 2 * time.Minute
 		if !sim.startCluster() {
 			return
 		}
 		time.Sleep(10 * time.Second)
 		sim.connect(hashmode.Range(0, webBuckets-1), time.Hour)
-		n := sim.followers()[0]
+		n := choose(sim)
+		had := sim.owned(n).Len()
 		sim.takeOut(n)
 		time.Sleep(7 * time.Second)
 		sim.ports.disturb()
-		sim.checker.setBound("no carrier", 0)
+		sim.checker.setBound("the draining node loses its carrier", 0)
+		then(sim, n, had)
+	}).report(t)
+}
+
+func aFollower(sim *simCluster) *node { return sim.followers()[0] }
+
+// The node keeps its flows while it has no lease, so its peers must end its grace.
+func TestTheClientsOfAnUnpluggedNodeThatDrainsAreResetG3(t *testing.T) {
+	for _, s := range testenv.Repeats(switchSites()...) {
+		whileDraining(t, s, aFollower, func(sim *simCluster, n *node, had int) {
+			defer unplug(sim, n, 0)()
+			time.Sleep(sim.grace + time.Second)
+			sim.assertConnections(n, had, had)
+		})
+	}
+}
+
+// The peer has reset the clients in a claim, of which the log has no end of a grace.
+func TestADrainDoesNotWaitForClientsThatAClaimantHasResetG4(t *testing.T) {
+	for _, uplink := range []time.Duration{0, 5 * time.Second} { // opens that much later than the voter's port
+		whileDraining(t, setting{nodes: 2, quorumLoss: cluster.QuorumLossSurvive}, (*simCluster).leader, func(sim *simCluster, voter *node, _ int) {
+			replug := unplug(sim, voter, 0)
+			time.Sleep(2 * sim.grace)
+			open := deadUplink(sim, nil, 0)
+			replug()
+			sim.after(uplink, open)
+			sim.within(3*time.Second, "the drain ends", func() bool { return sim.draining(voter).Empty() })
+			time.Sleep(uplink)
+		})
+	}
+}
+
+// The node alone has lost its carrier, and the management network fails again and again.
+func TestALapsingLeaseDoesNotRenewTheGraceOfADrainG3(t *testing.T) {
+	whileDraining(t, setting{nodes: 3}, aFollower, func(sim *simCluster, n *node, _ int) {
 		defer noCarrier(sim, n, 0)()
 		for began := time.Now(); time.Since(began) < sim.grace+time.Second; {
 			time.Sleep(3 * time.Second)
@@ -438,7 +427,7 @@ func TestALapsingLeaseDoesNotRenewTheGraceOfADrainG3(t *testing.T) {
 		if all, cut := sim.connections(n); all > cut {
 			sim.checker.fail("%s keeps %d connections after the grace", n.name, all-cut)
 		}
-	}).report(t)
+	})
 }
 
 // No leader is left to log that the other nodes have lost their carriers, too.

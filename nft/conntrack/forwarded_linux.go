@@ -59,15 +59,10 @@ func (t *Table) abort(all []natFlow, ifname string, reset resetter) (ended int, 
 	if len(all) == 0 {
 		return 0, nil
 	}
-	looseErr := t.ignoreWindowsOf(all)
+	looseErr := changeEach(&t.lists, all, func(m []byte, seq uint32, p natFlow) []byte { return appendLiberal(m, seq, p.flow()) })
 	ended, err = t.sendResets(all, ifname, reset)
 	deleteErr := changeEach(&t.lists, all, func(m []byte, seq uint32, p natFlow) []byte { return appendRemove(m, seq, p.flow()) })
 	return ended, errors.Join(looseErr, err, deleteErr)
-}
-
-// ignoreWindowsOf lets forged segments pass. Conntrack translates no invalid segment, and firewalls drop it.
-func (t *Table) ignoreWindowsOf(all []natFlow) error {
-	return changeEach(&t.lists, all, func(m []byte, seq uint32, p natFlow) []byte { return appendLiberal(m, seq, p.flow()) })
 }
 
 func (t *Table) sendResets(all []natFlow, ifname string, reset resetter) (ended int, err error) {

@@ -136,11 +136,7 @@ func (t *Table) withoutEntry(all []natFlow) (lost []natFlow, err error) {
 
 // tickleClients resets nobody, because a client may have used its port again, with another node.
 func tickleClients(a *tcpreset.Aborter, all []natFlow) (ended int, err error) {
-	return tickleNearEnds(a, all, natFlow.nearClient)
-}
-
-func tickleNearEnds(a *tcpreset.Aborter, all []natFlow, sides func(natFlow) tcpreset.Forwarded) (ended int, err error) {
-	ended, _, err = inChunks(all, sides, func(some []tcpreset.Forwarded) (int, []int, error) {
+	ended, _, err = inChunks(all, natFlow.nearClient, func(some []tcpreset.Forwarded) (int, []int, error) {
 		a.Tickle(some)
 		return 0, nil, nil
 	})

@@ -36,6 +36,7 @@ func (s *Server) PeerAPI() http.Handler {
 	}))
 	mux.Handle("POST "+protocol.PathFlowList, api.Serve(s.Handoff.TakeFlowList))
 	mux.Handle("POST "+protocol.PathAskAgain, api.Serve(s.Handoff.AskAgain))
+	mux.Handle("POST "+protocol.PathResets, api.Serve(s.Handoff.Resets))
 	mux.Handle("POST "+protocol.PathPropose, api.ServeChange(s.tooOldToLead, s.propose))
 	mux.Handle("POST "+protocol.PathPropose2, api.ServeChange(s.tooOldToLead, s.propose))
 	mux.Handle("POST "+protocol.PathProposeFenced, api.ServeChange(s.tooOldToLead, s.proposeFenced))
