@@ -80,21 +80,23 @@ func TestALinkThatReturnsDoesNotBlameAWorkingGatewayN6(t *testing.T) {
 	for name, c := range map[string]struct {
 		env   lanEnvironment
 		fault func(*simCluster, *node, time.Duration) func()
-		after time.Duration // the time for one request and its reply, if no peer is known to have probed
 	}{
 		"the node keeps its lease": {fault: noCarrier},
-		"it loses its lease":       {fault: unplug, after: 500 * time.Millisecond},
+		"it loses its lease":       {fault: unplug},
 		"there is no gateway":      {fault: unplug, env: lanEnvironment{noGateway: true}},
 	} {
-		t.Run(name, func(t *testing.T) {
-			onSegment(t, 3, c.env, func(sim *simCluster) {
-				sim.checker.setBound(name, 0)
-				repair := c.fault(sim, sim.followers()[0], 0)
-				sim.throughoutStatus(2*time.Second, sim.assertNoGatewayWarning)
-				repair()
-				time.Sleep(c.after)
-				sim.throughoutStatus(2*time.Second, sim.assertNoGatewayWarning)
-			})
-		})
+		for _, nodes := range []int{2, 3} {
+			for who, choose := range map[string]func(*simCluster) *node{"a follower": aFollower, "the leader": (*simCluster).leader} {
+				t.Run(fmt.Sprintf("%s, %s of %d", name, who, nodes), func(t *testing.T) {
+					onSegment(t, nodes, c.env, func(sim *simCluster) {
+						sim.checker.setBound(name, 0)
+						repair := c.fault(sim, choose(sim), 0)
+						sim.throughoutStatus(2*time.Second, sim.assertNoGatewayWarning)
+						repair()
+						sim.throughoutStatus(2*time.Second, sim.assertNoGatewayWarning)
+					})
+				})
+			}
+		}
 	}
 }

@@ -101,9 +101,9 @@
 // warns. When the gateway is back, entry nodes announce their addresses, because the gateway may have missed a new MAC.
 // See [Monitor.probeGateways].
 //
-// A switch that reboots may take all links, so that no node probes. So a node whose link is back warns at once, until
-// the gateway replies or the node leaves the probe to a peer. It does not warn if it has kept its lease and a peer has
-// kept its link. See [Monitor.followLinks].
+// A switch that reboots may take all links, so that no node probes. So a leader whose link is back warns at once, until
+// the gateway replies or a peer has taken the probe over. It does not warn if it has kept its lease and a peer has kept
+// its link. See [Monitor.followLinks].
 //
 // The test sees no fault beyond the gateway, and none where the default route uses another interface.
 //

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"earshot/coordinator/protocol"
 	"earshot/internal/warning"
 	"earshot/nft/spec"
 )
@@ -19,6 +20,7 @@ type gateway struct {
 	next    time.Time // no probe before this time
 	found   time.Time // when the interface last had a default gateway
 	silent  time.Time // since when it does not reply; zero: it does, or nothing is known
+	onDuty  time.Time // when the probe was last this node's job
 }
 
 // A network has one default gateway.
@@ -97,7 +99,7 @@ func (m *Monitor) probeGateways(paths []*path) {
 		switch {
 		case !p.outside.polled.IsZero():
 			state = p.outside.gateway
-		case first && m.probesGateway(p):
+		case first && m.goesOnProbing(p):
 			asked = append(asked, p.Address)
 			state = m.probeGateway(p)
 		case p.gateway.probing:
@@ -123,6 +125,17 @@ func (m *Monitor) hearsAll(p *path) bool {
 		}
 	}
 	return len(m.peers) > 0
+}
+
+// goesOnProbing is probesGateway, with an overlap: while the gateway does not reply, a node leaves the probe to a peer
+// only when that peer has had the time to warn. The status would be healthy in between.
+func (m *Monitor) goesOnProbing(p *path) bool {
+	if m.probesGateway(p) {
+		p.gateway.onDuty = time.Now()
+		return true
+	}
+	lacksReply := !p.gateway.silent.IsZero() || m.awaitsGateway(p.network())
+	return lacksReply && p.route.present() && time.Since(protocol.Latest(p.gateway.onDuty, p.listens)) < 2*m.pace.Window()
 }
 
 // probesGateway reports whether this node probes the gateway. Of the nodes that hear each other and have a default

@@ -10,8 +10,9 @@ import (
 )
 
 // A switch reboots, and its ports get their carriers before its uplink opens. No node has probed the gateway meanwhile,
-// and a new probe needs over a second to find it silent. So a node whose link is back awaits the gateway's reply, and
-// warns until then. It need not if it knows that a peer has gone on probing (N6).
+// and a new probe needs over a second to find it silent. So a node whose link is back awaits the gateway's reply,
+// unless it knows that a peer has gone on probing. Only the leader warns meanwhile: if its link has stayed, the fault
+// was not the switch's (N6).
 
 // awaitedGateways has the networks in which this node awaits a reply, each with the service whose link was down.
 type awaitedGateways map[network]string
@@ -47,6 +48,13 @@ func (m *Monitor) hasPeerWithLink(service string) bool {
 		}
 	}
 	return false
+}
+
+func (m *Monitor) awaitsGateway(in network) bool {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	_, awaits := m.awaited[in]
+	return awaits
 }
 
 // noteReply ends the wait when the gateway replies, or when this node does not probe it. A peer does then, and warns

@@ -28,6 +28,7 @@ type Config struct {
 	Ready   Readiness
 	Peers   protocol.Peers
 	Answers func() bool // whether this node has a lease
+	Decides func() bool // whether this node leads or claims
 	// Alone reports that the peers are gone, although no leader can say so.
 	Alone func() bool
 	// HearsNoClient reports that this node claims, and has heard no client.
@@ -159,6 +160,9 @@ func (m *Monitor) Warnings() []warning.Warning {
 	m.mu.Lock()
 	found, awaited := m.warnings, maps.Clone(m.awaited)
 	m.mu.Unlock()
+	if len(awaited) == 0 || !m.Decides() {
+		return found
+	}
 	return m.withAwaited(found, awaited)
 }
 
