@@ -350,3 +350,23 @@ func TestTheFirstClientsOfANodeFailH1(t *testing.T) {
 		o.report(t)
 	}
 }
+
+// No client is served between the outages, so none is missed in the second one.
+func TestAnOutageThatComesAgainOnAQuietSiteIsFoundH4(t *testing.T) {
+	withClients(t, 2, func(sim *simCluster) {
+		sim.checker.setBound("a filter in front of all nodes", 0)
+		for range 3 {
+			var repairs []func()
+			for _, n := range sim.all() {
+				repairs = append(repairs, block(blockages["a hypervisor drops"])(sim, n, 0))
+			}
+			sim.within(noticeBound+2*time.Second, "the outage", func() bool { return sim.verdictIs(api.ServedNone, "handshakes_fail") })
+			sim.handshakes.change(func(h *handshakeModel) { h.rate, h.banned = 0, 0 })
+			for _, repair := range repairs {
+				repair()
+			}
+			sim.within(2*noticeBound, "its end", func() bool { return sim.verdictIs(api.ServedAll, "") })
+			time.Sleep(15 * time.Second)
+		}
+	})
+}

@@ -147,6 +147,7 @@ func (m *Monitor) conclude(now time.Time, s *service, p *port, e evidence, c com
 		}
 		m.holdDown(s)
 	case v == outage:
+		p.lastOutage = now
 		p.fault = &fault{step: step, found: now, queued: c.queued, all: !s.servedSince(protocol.Latest(p.lastServed, e.first))}
 	case v == inDoubt && now.Sub(p.suspectSince) >= window: // mostly the next client ends a doubt
 		p.fault = &fault{step: step, found: now, doubtful: true}

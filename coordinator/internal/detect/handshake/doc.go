@@ -98,8 +98,8 @@
 // So a port is quiet if no SYN-ACK has left for six of its usual gaps, at least 1.2 s and at most a minute, although
 // it had clients or a peer has some. A quiet port gets a test handshake. If tests then fail on all nodes, the status
 // warns, provided that a test has passed before: a firewall that admits only clients fails every test. A port with
-// clients is also tested once a minute, to learn whether the firewall admits the nodes. See [port.quiet] and
-// [port.wantsTest].
+// clients is also tested once a minute, to learn whether the firewall admits the nodes. After an outage it is tested
+// every 2 s until a client is served, for 3 minutes at most. See [port.quiet] and [port.wantsTest].
 //
 // So a firewall in front of all nodes that has never let a client through is found only by `earshot join` and
 // `earshot check`. Of two nodes with `mac_mode: unicast`, only clients show a stateful firewall that breaks the relay.

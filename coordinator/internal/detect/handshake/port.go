@@ -25,6 +25,7 @@ type port struct {
 	busyOnPeer   time.Time     // when a peer last reported completed handshakes
 	lastTestSYN  time.Time
 	suspectSince time.Time
+	lastOutage   time.Time // when that was last the verdict
 	nextVerdict  time.Time // the peers are asked less often while a suspicion lasts
 	test         testRecord
 	fault        *fault
@@ -192,13 +193,19 @@ func (p *port) wantsTest(now, ownsSince time.Time, r failureRun) (due, whole boo
 		return false, false
 	case suspect && r.step == spec.StepReset && p.fault == nil && !p.test.unwanted:
 		pause = retestReset
-	case suspect, fails(p.test.step) && p.test.hasPassed:
+	case suspect, p.test.hasPassed && (fails(p.test.step) || p.mayRelapse(now)):
 	case !p.quiet(now, ownsSince):
 		return false, false
 	case !p.hadClients():
 		pause = idleTestPause
 	}
 	return now.Sub(p.test.at) >= pause, whole
+}
+
+// mayRelapse reports a recent outage, after which no client has come. If it comes again, no client will be missed, and so
+// only a test can show it.
+func (p *port) mayRelapse(now time.Time) bool {
+	return p.lastOutage.After(p.lastServed) && now.Sub(p.lastOutage) < proofLasts
 }
 
 // hadClients reports that the last test has not explained the port's present silence.
