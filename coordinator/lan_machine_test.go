@@ -224,6 +224,8 @@ func (*lanWire) ReplyRoute(spec.Address) (spec.ReplyRoute, error) {
 	return spec.ReplyRoute{Way: spec.WayDirect}, nil
 }
 
+func (*lanWire) Routed(spec.Address, []netip.Addr) ([]netip.Addr, error) { return nil, nil }
+
 func (*lanWire) RepliesBy(spec.Address, string, []netip.Addr) ([]netip.Addr, error) { return nil, nil }
 
 func (*lanWire) Unwatch(spec.Address)                                        {}

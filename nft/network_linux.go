@@ -95,6 +95,11 @@ func (t NetworkTest) RepliesBy(from spec.Address, ifname string, hosts []netip.A
 	return t.frames.RepliesBy(from, ifname, hosts)
 }
 
+// Routed returns the hosts to which replies go through a router.
+func (t NetworkTest) Routed(from spec.Address, hosts []netip.Addr) ([]netip.Addr, error) {
+	return t.frames.Routed(from, hosts)
+}
+
 // HasDefaultRoute, Gateway, Watch, Unwatch and SetNodes serve the running test of the clients' segment.
 // See package frames.
 func (t NetworkTest) HasDefaultRoute(from spec.Address) (bool, error) {

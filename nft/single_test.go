@@ -75,11 +75,14 @@ func TestAStandbyKnowsItsRouteAndItsGateway(t *testing.T) {
 		if state, err := p.NetworkTest().Gateway(all[0]); state == spec.GatewayNone || err != nil {
 			t.Errorf("the gateway is not asked: %v", err)
 		}
+		far := netip.MustParseAddr(map[bool]string{false: "198.51.100.7", true: "2001:db8:7::7"}[v6])
+		routed, err := p.NetworkTest().Routed(all[0], []netip.Addr{gateway, far})
+		require.NoError(t, err)
+		require.Equal(t, []netip.Addr{far}, routed)
 		ipIn(t, f.Node, "route del default via "+gateway.String())
 		if has, err := p.NetworkTest().HasDefaultRoute(all[0]); has || err != nil {
 			t.Errorf("default route after its removal: %v, %v", has, err)
 		}
-		far := netip.MustParseAddr(map[bool]string{false: "198.51.100.7", true: "2001:db8:7::7"}[v6])
 		for ifname, want := range map[string]netip.Addr{"": far, all[0].Interface: gateway} {
 			got, err := p.NetworkTest().RepliesBy(all[0], ifname, []netip.Addr{gateway, far})
 			if len(got) != 1 || got[0] != want || err != nil {

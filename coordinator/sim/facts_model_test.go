@@ -119,6 +119,10 @@ func (p *wirePort) RepliesBy(_ spec.Address, _ string, hosts []netip.Addr) (rout
 	return routed, nil
 }
 
+func (p *wirePort) Routed(from spec.Address, hosts []netip.Addr) ([]netip.Addr, error) {
+	return p.RepliesBy(from, "", hosts)
+}
+
 func (p *wirePort) OpenConnections(netip.AddrPort) (idle map[netip.Addr]time.Duration) {
 	p.node.facts.change(func(f *factValues) {
 		if f.connected {

@@ -33,6 +33,8 @@ type flags struct {
 	claims bool // it claims, or holds a role from a claim
 	leads  bool // it leads
 	fit    bool // it could take over all clients (S21)
+	// cleanLink: it could take over, and its gateway replies although the peer's beacons are lost (S22).
+	cleanLink bool
 	// clientContact says whether it has reached clients while the two nodes were apart (S18).
 	clientContact clientContact
 }
@@ -43,6 +45,7 @@ const (
 	signatureSize    = 16
 	clientContactBit = 3 // the lower of two bits
 	fitBit           = 5
+	cleanLinkBit     = 6
 )
 
 var errBeacon = errors.New("not a beacon of the other node")
@@ -50,7 +53,7 @@ var errBeacon = errors.New("not a beacon of the other node")
 // encode returns the message, signed by its sender. A later version may only add to it.
 func (b beacon) encode(key []byte, sender string) []byte {
 	m := []byte{beaconVersion, byte(b.clientContact) << clientContactBit}
-	for i, is := range []bool{b.serves, b.claims, b.leads, fitBit: b.fit} { // the index is the bit
+	for i, is := range []bool{b.serves, b.claims, b.leads, fitBit: b.fit, cleanLinkBit: b.cleanLink} { // the index is the bit
 		if is {
 			m[1] |= 1 << i
 		}
@@ -74,6 +77,7 @@ func decode(m, key []byte, sender string) (b beacon, err error) {
 	order := binary.BigEndian
 	b.serves, b.claims, b.leads = m[1]&1 != 0, m[1]&2 != 0, m[1]&4 != 0
 	b.clientContact, b.fit = clientContact(m[1]>>clientContactBit&3), m[1]>>fitBit&1 != 0
+	b.cleanLink = m[1]>>cleanLinkBit&1 != 0
 	b.process, b.number = order.Uint64(m[2:]), order.Uint32(m[10:])
 	b.heard = beaconID{order.Uint64(m[14:]), order.Uint32(m[22:])}
 	return b, nil

@@ -15,15 +15,16 @@ type candidate struct {
 	holdsRoles bool
 	peerWaits  bool // the peer has heard of the earlier claim, and serves nobody
 	outranked  bool // the peer has had more contact with clients than this node
+	badLink    bool // this node's link loses many frames, and the peer could serve
 }
 
 // mayClaim reports whether the node announces a claim. It takes over from a peer whose agent and kernel are silent (S8,
 // S15), or resumes an earlier claim for which the peer waits (O12). It does neither if the peer has reached more
-// clients (S18).
+// clients (S18), or has the better link (S22).
 func (c candidate) mayClaim() bool {
 	takesOver := c.canServe && c.agentSilent && c.kernelSilent
 	resumes := c.holdsRoles && c.peerWaits
-	return (takesOver || resumes) && !c.outranked
+	return (takesOver || resumes) && !c.outranked && !c.badLink
 }
 
 // A claimant is a node that has announced a claim, and has its rules in the kernel.

@@ -273,6 +273,26 @@
 // Without TCP and without such a fault, the voter takes all new clients. With a grace, its peer keeps its connections
 // for up to `drain`.
 //
+// # S22: A node whose link loses many frames stands aside, too
+//
+// A bad cable loses half of the frames or more. TCP between the two nodes stops, so the voter takes all buckets, also if
+// the cable is its own. With more loss, each node takes the other for dead every few seconds. Most clients fail.
+//
+// So each node counts the gaps in the numbers of its peer's beacons. While many are lost, it probes its gateway
+// ([twoNodes.judgeLink]):
+//
+//   - Its link is clean if the gateway has replied for 4 T, and was never silent. If the node could take over, its
+//     beacons say so.
+//   - Its link is bad if the gateway has been silent, and its clients fail or mostly come through a router. The gateway
+//     alone proves nothing: it may be a guest on the peer's hypervisor, behind the peer's cable.
+//
+// A node with a bad link takes no lease and makes no claim while its peer reports a clean one. That ends when the loss
+// does, when the peer cannot serve, or when the peer has been silent for 8 T. The rule only takes leases away, so it
+// cannot break I1. A node does not stand aside while it runs a service that its peer cannot take over.
+//
+// Limits: nothing moves without a gateway, with only UDP clients in the nodes' own network, or beside a peer of 0.7.0 or
+// before. A loss of 40 % may take minutes to be noticed, and a lower one is not.
+//
 // # S23: The last two nodes of a larger cluster act as two nodes
 //
 // A larger cluster has shrunk to two living nodes, of which one has the only vote. If the voter fails, nobody serves.

@@ -61,6 +61,7 @@ type fakeAgent struct {
 	roles               []string
 	failing, pairEnded  bool
 	pendingIn           bool
+	gateway             fakeGateway
 
 	keys                  [][]byte
 	news                  chan struct{}
@@ -81,11 +82,15 @@ type fakePeer struct {
 	key          []byte
 	sends, reads bool // on the clients' network
 	tcp          bool
-	kernel       bool // replies to probes
+	kernel       bool   // replies to probes
+	lost         uint32 // of its beacons, before each that arrives
 }
 
+// fakeGateway is what the probes of the gateway have found.
+type fakeGateway struct{ replied, silent, needed bool }
+
 func (p *fakePeer) next(sender string) []byte {
-	p.number++
+	p.number += 1 + p.lost
 	return p.encode(p.key, sender)
 }
 
@@ -124,8 +129,12 @@ func (a *fakeAgent) start() {
 	c := Config{
 		Node: a.self, Timing: testTiming, Log: slog.New(fakeLogHandler{a: a}),
 		Store: a, Wire: a, Peers: a, Lease: a, Kernel: a, Ready: a, Roles: a, Neighbours: a,
-		Keys:      func() [][]byte { return read(a, &a.keys) },
-		Failing:   func() bool { return read(a, &a.failing) },
+		Keys:    func() [][]byte { return read(a, &a.keys) },
+		Failing: func() bool { return read(a, &a.failing) },
+		Gateway: func(time.Time) (replied, silent, needed bool) {
+			g := read(a, &a.gateway)
+			return g.replied, g.silent, g.needed
+		},
 		PairEnded: func(st *cluster.State) bool { return st.OfTwo(a.self) && read(a, &a.pairEnded) },
 		Learned:   func() { a.note("look-ups", "report new virtual IPs") },
 		Lapsed:    func(d time.Duration) { a.note("lapses", "report lapse of "+millis(d)) },

@@ -38,6 +38,7 @@ type peerMonitor struct {
 	firstUnacked    time.Time // since when its beacons acknowledge nothing; zero while they do
 	lastTCP         time.Time // its last sign of life by TCP
 	lastTCPExchange time.Time // when TCP last worked in both directions
+	loss            beaconLoss
 	kernelProbes
 
 	// What the peer's newest beacon says. A time is when the beacon came, or zero if the beacon denies the fact.
@@ -45,6 +46,7 @@ type peerMonitor struct {
 	peerServesAt time.Time // by a leader's lease
 	bothLeadAt   time.Time // the peer leads, although it knows that this node does
 	peerFit      bool      // it could take over all clients
+	peerSays     flags     // also if the beacon acknowledges none
 
 	// Which node has reached clients while the two were apart (S18).
 	peerContact       clientContact // as the peer last reported it
@@ -151,6 +153,7 @@ func (p *peerMonitor) hear(now time.Time, b beacon, wire bool, elected time.Time
 	if !isNewest { // an old beacon must not take back what a newer one has said
 		return
 	}
+	p.noteLoss(now, b)
 	p.read = m
 	p.noteWaiting(now, acks && !b.serves && !b.claims)
 	// Over a link that carries one direction, no beacon acknowledges ours, but its contact with clients matters (S17).

@@ -28,6 +28,10 @@ type twoNodes struct {
 	fit           bool      // beacons say that this node could take over all clients
 	clientsFailed bool      // its clients failed when it last stood aside
 	stoodAside    time.Time // when it last began to stand aside
+
+	link      linkVerdict
+	cleanLink bool // beacons say that this node could take over, and has the better link
+	avoided   bool // it stood aside for its link in the last step
 }
 
 // lastNodes is what a pair needs of lastNode, because a third node of the cluster may claim as the last one.
@@ -75,6 +79,7 @@ func (t *twoNodes) listenAnew() {
 // step.
 func (t *twoNodes) step(ctx context.Context) time.Duration {
 	now := t.wakeAndListen()
+	t.judgeLink(now)
 	t.judgeFitness(now)
 	t.judgeLapse(now)
 	t.updateGuard(now)

@@ -10,14 +10,14 @@ import (
 // peer's data is stale. Until the log has the role, the node's beacons go on announcing a claim (O12). So the peer does
 // not begin to serve (S9), and commits the role (S12).
 
-// judgeRoles gives up the roles of a claim that has ended, if a running claim would yield to the peer (S13, S18).
+// judgeRoles gives up the roles of a claim that has ended, if a running claim would yield to the peer (S13, S18, S22).
 func (t *twoNodes) judgeRoles(now time.Time) {
 	if !t.holdsRoles() {
 		return
 	}
 	t.mu.Lock()
 	t.monitor.explainKernelReply(now, t.ownContact())
-	yields := !t.claim.claims() && t.monitor.yields(now, t.ownContact())
+	yields := !t.claim.claims() && (t.monitor.yields(now, t.ownContact()) || t.avoidsBadLink())
 	t.mu.Unlock()
 	if yields {
 		t.Log.Debug("the peer serves: this node gives up the roles of its last claim", "services", t.Roles.ClaimedRoles())

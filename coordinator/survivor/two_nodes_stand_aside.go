@@ -19,14 +19,13 @@ func (t *twoNodes) fitness() (fit, unfit bool) {
 		return false, true
 	}
 	faults, _ := t.Ready.Faults()
-	ready, unfit := fitnessBy(st, faults, t.claim.claims())
-	return ready && t.Store.Armed(), unfit
+	fit, unfit, _ = fitnessBy(st, faults, t.claim.claims())
+	return fit, unfit
 }
 
-// fitnessBy is the part of fitness that depends on the node's readiness. A node is never unfit while it runs a service
-// that its peer cannot take over.
-func fitnessBy(st *cluster.State, faults cause.Faults, claims bool) (fit, unfit bool) {
-	indispensable := false
+// fitnessBy is the part of fitness that depends on the node's readiness. A node is indispensable, and never unfit, while
+// it runs a service that its peer cannot take over.
+func fitnessBy(st *cluster.State, faults cause.Faults, claims bool) (fit, unfit, indispensable bool) {
 	fit = true
 	onlyDatabases := !slices.ContainsFunc(st.ServiceNames(), func(name string) bool {
 		return st.Claimable(st.Services[name]) && !st.Lead(name).FollowsPrimary()
@@ -43,20 +42,22 @@ func fitnessBy(st *cluster.State, faults cause.Faults, claims bool) (fit, unfit 
 			unfit = unfit || why.Row().Fault
 		}
 	}
-	return fit, unfit && !indispensable
+	return fit, unfit && !indispensable, indispensable
 }
 
 // judgeFitness decides whether the node begins to stand aside, and whether its beacons offer to take over. Both matter
-// only while no TCP comes from the peer.
+// only while no TCP comes from the peer, or beacons are lost.
 func (t *twoNodes) judgeFitness(now time.Time) {
 	t.mu.Lock()
 	blocked := now.Sub(t.monitor.lastTCP) >= t.Timing.Lease
+	isClean := t.link == linkClean
 	t.mu.Unlock()
-	var fit, unfit, hasAll bool
-	if blocked {
+	var fit, unfit, hasAll, armed, leads bool
+	if blocked || isClean {
+		armed, leads = t.Store.Armed(), t.Store.Leadership().Self
 		fit, unfit = t.fitness()
 		unfit = unfit && !t.holdsPrimary() // the peer would serve old data
-		failedOver := t.Store.Leadership().Self && t.view.Load().state.Other(t.Node).Failed
+		failedOver := leads && t.view.Load().state.Other(t.Node).Failed
 		hasAll = t.Lease.Answers(now) && (t.claim.claims() || failedOver)
 	}
 	t.mu.Lock()
@@ -72,16 +73,21 @@ func (t *twoNodes) judgeFitness(now time.Time) {
 		t.clientsFailed = t.Failing != nil && t.Failing()
 	}
 	// Only clients could show that their fault is over, so the node offers itself again after a hold-down (H5).
-	t.fit = fit && (!t.clientsFailed || now.Sub(t.stoodAside) > cause.Handshakes.Row().HoldDown.First)
+	offers := fit && (!t.clientsFailed || now.Sub(t.stoodAside) > cause.Handshakes.Row().HoldDown.First)
+	t.fit = offers && armed && blocked
+	t.cleanLink = offers && isClean && (armed || leads) // loss disarms a leader, which needs no claim
 }
 
 // standsAside reports whether this node still leaves its peer time to take over. The caller holds the lock.
 func (t *twoNodes) standsAside(now time.Time) bool {
-	return now.Sub(t.stoodAside) < 3*t.monitor.claimTimeout()
+	return now.Sub(t.stoodAside) < 3*t.monitor.claimTimeout() || t.avoidsBadLink()
 }
 
 // peerHasTakenOver reports that the peer claims, and that its claim has had time to begin. An earlier sign of life
 // would make the peer abandon the claim. The caller holds the lock.
 func (t *twoNodes) peerHasTakenOver(now time.Time) bool {
+	if t.avoidsBadLink() { // TCP may work at times, so that the peer has a lease
+		return t.monitor.peerSays.claims || t.monitor.peerSays.serves
+	}
 	return t.monitor.peerClaims(now) && now.Sub(t.stoodAside) > 2*t.monitor.claimTimeout()
 }

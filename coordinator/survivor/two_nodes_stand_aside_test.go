@@ -94,7 +94,7 @@ func TestOneServiceDecidesTheFitnessS21(t *testing.T) {
 			if c.allFail {
 				notReady["web"] = "its check fails"
 			}
-			fit, unfit := fitnessBy(st, faultsOf(notReady), false)
+			fit, unfit, _ := fitnessBy(st, faultsOf(notReady), false)
 			assert.Equal(t, c.fit, fit, "fit, with the faults %v", notReady)
 			assert.Equal(t, c.unfit, unfit, "unfit, with the faults %v", notReady)
 		}

@@ -66,3 +66,24 @@ func TestSomeCellsHold(t *testing.T) {
 		})
 	}
 }
+
+// The loss is random, so the test leaves the bound to the matrix, and judges only where the role ends up.
+func TestOfTwoNodesTheRoleLeavesABadCableS22(t *testing.T) {
+	if testing.Short() {
+		t.Skip("takes half a minute")
+	}
+	bin, err := filepath.Abs(cmp.Or(os.Getenv("EARSHOT_BIN"), builtProgram))
+	require.NoError(t, err)
+	for _, name := range []string{
+		"heavy-loss/one-grace/dns/2-nodes/routed/busy/gateway/lasts/leader/active/nothing",
+		"heavy-loss/one-grace/http/2-nodes/local/busy/gateway/lasts/leader/active/nothing",
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			_, r, story := mustPlay(t, name, bin)
+			looks := r.Phases[1].Looks
+			require.False(t, r.failsIn(looks[len(looks)-1]), story)
+			require.Contains(t, story, "its link loses many frames")
+		})
+	}
+}

@@ -30,8 +30,17 @@ func (t *Tester) ReplyRoute(from spec.Address) (r spec.ReplyRoute, err error) {
 // RepliesBy returns the hosts to which replies from a virtual IP leave by an interface. With an empty name, it returns
 // the hosts to which there is no route.
 func (t *Tester) RepliesBy(from spec.Address, ifname string, hosts []netip.Addr) (found []netip.Addr, err error) {
+	return t.lookUpHosts(from, func() ([]netip.Addr, error) { return route.RepliesBy(from, ifname, hosts) })
+}
+
+// Routed returns the hosts to which replies from a virtual IP go through a router.
+func (t *Tester) Routed(from spec.Address, hosts []netip.Addr) ([]netip.Addr, error) {
+	return t.lookUpHosts(from, func() ([]netip.Addr, error) { return route.Routed(from, hosts) })
+}
+
+func (t *Tester) lookUpHosts(from spec.Address, lookUp func() ([]netip.Addr, error)) (found []netip.Addr, err error) {
 	err = t.taps.ns.Do(func() error {
-		found, err = route.RepliesBy(from, ifname, hosts)
+		found, err = lookUp()
 		return err
 	})
 	if err != nil {

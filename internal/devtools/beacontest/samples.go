@@ -38,6 +38,7 @@ type Survivor struct {
 	Process, HeardProcess       uint64
 	Number, HeardNumber         uint32
 	Answers, Claims, Leads, Fit bool
+	CleanLink                   bool
 	Reach                       string // "none", "earlier" or "now"; empty if the sender does not say
 }
 
@@ -49,6 +50,7 @@ func Survivors() map[string]Survivor {
 		"survivor/claims":        {Sender: "n1", Claims: true},
 		"survivor/leads":         {Sender: "n1", Leads: true},
 		"survivor/fit":           {Sender: "n1", Fit: true},
+		"survivor/clean link":    {Sender: "n1", CleanLink: true},
 		"survivor/reach none":    {Sender: "n2", Reach: "none"},
 		"survivor/reach earlier": {Sender: "n2", Reach: "earlier"},
 		"survivor/everything": {

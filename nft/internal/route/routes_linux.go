@@ -197,19 +197,34 @@ func FindLink(name string) (l Link, err error) {
 // the hosts to which there is no route.
 func RepliesBy(from spec.Address, ifname string, hosts []netip.Addr) (found []netip.Addr, err error) {
 	err = WithHandle(func(h *netlink.Handle) error {
-		options := replyOptions(h, from, linkIndex(h, from.Interface))
 		wanted := linkIndex(h, ifname)
-		for _, host := range hosts {
-			r, err := routeTo(h, host.AsSlice(), options)
-			if err != nil {
-				return err
-			}
-			takes := r == nil && ifname == "" || r != nil && r.LinkIndex == wanted
-			if takes && !host.IsLinkLocalUnicast() {
-				found = append(found, host)
-			}
-		}
-		return nil
+		takes := func(r *netlink.Route) bool { return r == nil && ifname == "" || r != nil && r.LinkIndex == wanted }
+		found, err = hostsByRoute(h, from, hosts, takes)
+		return err
 	})
 	return found, err
+}
+
+// Routed returns the hosts to which replies from a virtual IP go through a router.
+func Routed(from spec.Address, hosts []netip.Addr) (found []netip.Addr, err error) {
+	err = WithHandle(func(h *netlink.Handle) error {
+		found, err = hostsByRoute(h, from, hosts, func(r *netlink.Route) bool { return r != nil && (r.Gw != nil || r.Via != nil) })
+		return err
+	})
+	return found, err
+}
+
+// hostsByRoute returns the hosts whose replies take a chosen route. That is nil for a host without one.
+func hostsByRoute(h *netlink.Handle, from spec.Address, hosts []netip.Addr, chosen func(*netlink.Route) bool) (found []netip.Addr, _ error) {
+	options := replyOptions(h, from, linkIndex(h, from.Interface))
+	for _, host := range hosts {
+		r, err := routeTo(h, host.AsSlice(), options)
+		if err != nil {
+			return nil, err
+		}
+		if chosen(r) && !host.IsLinkLocalUnicast() {
+			found = append(found, host)
+		}
+	}
+	return found, nil
 }

@@ -11,7 +11,7 @@
 // nodes, and one in each further network. All other addresses share the verdict of the first one in their network.
 //
 //   - monitor.go has the loop, targets.go picks the addresses, and beacons.go is the side towards package beacon.
-//   - peers.go and via.go exchange reports. observe.go, gateway.go and link_return.go look for clients and the
+//   - peers.go and via.go exchange reports. observe.go, gateway*.go and link_return.go look for clients and the
 //     gateway.
 //   - judge.go, relay.go, size.go, route.go and route_clients.go find faults, and decide.go acts on them.
 //     route_peers.go has what peers tell each other of their clients.

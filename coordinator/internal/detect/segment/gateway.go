@@ -108,6 +108,7 @@ func (m *Monitor) probeGateways(paths []*path) {
 		back := p.gateway.note(time.Now(), state)
 		announce = announce || back && (p.unicast || p.Single())
 		m.noteGatewayHistory(p, state)
+		m.noteSigns(p, state)
 		if first {
 			m.noteReply(p, state)
 		}
@@ -140,12 +141,12 @@ func (m *Monitor) goesOnProbing(p *path) bool {
 
 // probesGateway reports whether this node probes the gateway. Of the nodes that hear each other and have a default
 // route, the first by name does: probes are broadcasts, so their number must not grow with the cluster. An entry node
-// probes, too, and so does each node until its first reply.
+// probes, too, and so does each node until its first reply, and each of two nodes that lose beacons.
 func (m *Monitor) probesGateway(p *path) bool {
 	if !p.route.present() {
 		return false
 	}
-	if !m.gateways[p.network()].replied {
+	if !m.gateways[p.network()].replied || m.signsAreAsked() {
 		return true
 	}
 	if (p.unicast || p.Single()) && slices.ContainsFunc(p.addresses, func(a netip.Addr) bool { return m.entries[a] == m.Node }) {

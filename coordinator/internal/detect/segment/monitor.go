@@ -51,6 +51,8 @@ type Network interface {
 	// RepliesBy returns the hosts whose replies leave by an interface. With an empty name, it returns the hosts without
 	// a route.
 	RepliesBy(from spec.Address, ifname string, hosts []netip.Addr) ([]netip.Addr, error)
+	// Routed returns the hosts whose replies go through a router.
+	Routed(from spec.Address, hosts []netip.Addr) ([]netip.Addr, error)
 	// Gateway reports whether the default gateway replies. It sends a request a second until Unwatch is called.
 	Gateway(a spec.Address) (spec.GatewayState, error)
 	// Watch reports what came from outside the cluster since the last call. It slows every frame
@@ -103,6 +105,7 @@ type Monitor struct {
 	linkBack map[string]time.Time // when a link that was down may have returned, by service
 	proven   map[detourOf]string  // the interfaces by which peers have served clients
 	awaited  awaitedGateways
+	signs    gatewaySigns
 	warnings []warning.Warning
 
 	// Only Run uses these.

@@ -1,0 +1,82 @@
+package survivor
+
+import (
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+)
+
+func peerLoses(beacons uint32) action { return func(a *fakeAgent) { a.peer.lost = beacons } }
+func gatewayIs(g fakeGateway) action  { return func(a *fakeAgent) { a.gateway = g } }
+
+var (
+	gatewayReplies   = gatewayIs(fakeGateway{replied: true})
+	gatewayIsSilent  = gatewayIs(fakeGateway{replied: true, silent: true})
+	routerIsSilent   = gatewayIs(fakeGateway{replied: true, silent: true, needed: true})
+	peerHasCleanLink = peerSends(flags{cleanLink: true})
+	heavyLoss        = peerLoses(5)
+)
+
+func TestWhoStandsAsideForItsLinkS22(t *testing.T) {
+	badLink, later := do(heavyLoss, routerIsSilent), wait(500*ms)
+	stays := do(later, assertNever(revokeLease))
+	g := newGoldenTest(t, "claim")
+	g.run("a voter", asLoneVoter, badLink, peerHasCleanLink, later, assertRevoked)
+	g.run("a claimant", asClaimant, badLink, peerHasCleanLink, later, assertRevoked)
+	g.run("its local clients fail", asLoneVoter, heavyLoss, gatewayIsSilent, clientsFail, peerHasCleanLink, later, assertRevoked)
+
+	g.run("its local clients need no gateway", asLoneVoter, heavyLoss, gatewayIsSilent, peerHasCleanLink, stays)
+	g.run("the gateway replies", asLoneVoter, heavyLoss, gatewayReplies, clientsFail, peerHasCleanLink, stays)
+	g.run("no beacon is lost", asLoneVoter, routerIsSilent, peerHasCleanLink, stays)
+	g.run("the peer is no better", asLoneVoter, badLink, peerCouldServe, stays)
+	g.run("only it can serve another service", hasService("db"), asLoneVoter, badLink, peerHasCleanLink, stays)
+	g.run("it is a primary", hasService("db", surviving, database), asLoneVoter, badLink, peerHasCleanLink, stays)
+	g.run("its claim does not include the other service", hasService("db"), asClaimant, badLink, peerHasCleanLink, later, assertRevoked)
+	g.run("with the role of a primary", hasService("db", database), asClaimant, hasRole, badLink, peerHasCleanLink, stays)
+}
+
+func TestANodeStandsAsideWhileItsLinkIsBadS22(t *testing.T) {
+	aside := do(asLoneVoter, heavyLoss, routerIsSilent, peerHasCleanLink, wait(500*ms), restartClock)
+	staysAside, returns := assertAnswer(mayNotBegin), assertAnswer(mayBegin)
+	// A voter that stands aside is silent until its peer serves, and so is not acknowledged.
+	peerServes := peerSends(flags{serves: true, cleanLink: true})
+	g := newGoldenTest(t, "MayBegin")
+	g.run("the evidence goes with the clients", aside, gatewayIsSilent, wait(2000*ms), staysAside)
+	g.run("the loss hides the peer", aside, beaconsStop, wait(7*T), staysAside)
+	g.run("the peer dies", aside, beaconsStop, wait(9*T), returns)
+	g.run("the peer cannot serve", aside, peerSends(flags{}), wait(2*T), returns)
+	g.run("the cable is repaired", aside, peerServes, peerLoses(0), wait(4000*ms), returns)
+}
+
+func TestANodeWithABadLinkDoesNotClaimS22(t *testing.T) {
+	g := newGoldenTest(t, "claim")
+	g.run("until the peer is surely dead", asFollower, heavyLoss, routerIsSilent, peerHasCleanLink, wait(500*ms), restartClock,
+		leaderDies, wait(7*T), assertNever(serveByClaim), wait(2*T), assertClaim)
+}
+
+func TestBeaconReportsACleanLinkS22(t *testing.T) {
+	reports := func(want bool) action {
+		return func(a *fakeAgent) {
+			b, err := decode(a.s.twoNodes.beacon(), a.peer.key, a.self)
+			assert.NoError(a.t, err)
+			assert.Equal(a.t, want, b.cleanLink)
+		}
+	}
+	clean, long := do(heavyLoss, gatewayReplies), wait(5*T)
+	for name, scenario := range map[string]action{
+		"a follower":                do(asFollower, clean, long, reports(true)),
+		"a leader that is unarmed":  do(asVoter, clean, peerIsDeaf, long, reports(true)),
+		"too early":                 do(asFollower, clean, wait(3*T), reports(false)),
+		"no beacon is lost":         do(asFollower, gatewayReplies, long, reports(false)),
+		"there is no gateway":       do(asFollower, heavyLoss, long, reports(false)),
+		"its link loses frames too": do(asFollower, heavyLoss, gatewayIsSilent, long, reports(false)),
+		"it cannot serve":           do(asFollower, clean, checkFails("web"), long, reports(false)),
+	} {
+		t.Run(name, func(t *testing.T) { runScenario(t, nil, scenario) })
+	}
+}
+
+func TestAPartitionIsNoLossS22(t *testing.T) {
+	assert.Zero(t, beaconLoss{}.with(time.Now(), 10_000).since)
+}
