@@ -9,6 +9,7 @@ import (
 
 	"earshot/coordinator/api"
 	"earshot/internal/devtools/testenv"
+	"earshot/internal/warning"
 	"earshot/nft/spec"
 	"earshot/raftstore/cluster"
 )
@@ -369,4 +370,67 @@ func TestAnOutageThatComesAgainOnAQuietSiteIsFoundH4(t *testing.T) {
 			time.Sleep(15 * time.Second)
 		}
 	})
+}
+
+// The filter leaves nothing to sample, and no peer is left for a test.
+func TestTheLastNodeKeepsTheFaultForWhichItHadYieldedH5(t *testing.T) {
+	withClients(t, 2, func(sim *simCluster) {
+		n, peer := sim.leader(), sim.followers()[0]
+		sim.checker.setBound("a filter, and a power loss", 0)
+		repair := block(blockages["a hypervisor drops"])(sim, n, 0)
+		sim.within(noticeBound, "it gives its buckets up", func() bool { return sim.owned(n).Empty() })
+		defer reboot(sim, peer, 0)()
+		sim.within(noticeBound+sim.timing.Lease, "the outage", func() bool { return sim.verdictIs(api.ServedNone, "handshakes_fail") })
+		repair()
+		sim.within(2*time.Second, "a client ends it", func() bool { return sim.verdictIs(api.ServedAll, "node_failed") })
+	})
+}
+
+// No peer is left to find the repair by a test, but the first client does.
+func TestTheLastNodeIsNotBlamedForARepairedFaultH5(t *testing.T) {
+	withClients(t, 2, func(sim *simCluster) {
+		n, peer := sim.leader(), sim.followers()[0]
+		sim.checker.setBound("a filter, and a power loss", 0)
+		repair := block(blockages["a hypervisor drops"])(sim, n, 0)
+		sim.within(noticeBound, "it gives its buckets up", func() bool { return sim.owned(n).Empty() })
+		defer reboot(sim, peer, 0)()
+		repair()
+		sim.throughoutStatus(2*noticeBound, func(s api.Status) {
+			if slices.ContainsFunc(s.Details, func(w warning.Warning) bool { return w.Is(warning.HandshakesFail) }) {
+				sim.checker.fail("the repaired node is blamed: %q", s.Warnings)
+			}
+		})
+	})
+}
+
+func TestANewActiveNodeWarnsOfAFilterThatHidesItsClientsH4(t *testing.T) {
+	warns := func(sim *simCluster) bool {
+		s, _ := sim.status(sim.leader())
+		return slices.ContainsFunc(s.Details, func(w warning.Warning) bool { return w.Is(warning.HandshakesUnfinished) && w.Service() == "db" })
+	}
+	for name, filtered := range map[string]bool{"a filter": true, "a quiet site": false} {
+		t.Run(name, func(t *testing.T) {
+			bubble(t, setting{nodes: 3, lease: time.Second, one: true}, func(sim *simCluster) {
+				if !sim.startCluster() {
+					return
+				}
+				first, next := sim.followers()[0], sim.followers()[1]
+				sim.activeOn(first)
+				sim.handshakes.change(func(h *handshakeModel) { h.rate, h.clients = 20, 24 })
+				time.Sleep(5 * time.Second)
+				sim.handshakes.change(func(h *handshakeModel) { h.rate = 0 })
+				time.Sleep(time.Minute)
+				sim.checker.setBound("a filter", 0)
+				repair := func() {}
+				if filtered {
+					repair = block(blockages["a hypervisor drops"])(sim, next, 0)
+				}
+				sim.operator.propose(sim.leader(), cluster.Command{Pin: &cluster.Pin{Service: "db", Buckets: "0", Node: next.name}}, nil)
+				time.Sleep(2 * noticeBound)
+				sim.within(0, "the warning shows the filter", func() bool { return warns(sim) == filtered })
+				repair()
+				sim.within(noticeBound, "no warning", func() bool { return !warns(sim) })
+			}).report(t)
+		})
+	}
 }

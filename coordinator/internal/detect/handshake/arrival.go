@@ -35,6 +35,7 @@ type address struct {
 	probing       bool      // an asker is being probed
 	tests         gatewayTests
 	hosts         hosts
+	passed        passedPorts
 }
 
 // An asker is a host that asks for the virtual IP's MAC.

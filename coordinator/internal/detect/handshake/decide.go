@@ -26,7 +26,12 @@ type yield struct {
 // decide begins what a service needs next. The caller holds the lock.
 func (m *Monitor) decide(ctx context.Context, now time.Time, s *service, alone bool) {
 	noPeerServes := func() bool { return alone || len(m.readyPeers(s.name, true)) == 0 }
-	if s.yield != nil && (noPeerServes() || !m.Ready.Has(s.name, cause.Handshakes)) {
+	switch {
+	case s.yield == nil:
+	case noPeerServes():
+		s.keepFault(now)
+		m.endYield(s, false)
+	case !m.Ready.Has(s.name, cause.Handshakes):
 		m.endYield(s, false)
 	}
 	switch {
@@ -81,7 +86,7 @@ func (m *Monitor) examine(ctx context.Context, now time.Time, s *service, p *por
 	case e.test != testSaysNothing && now.Sub(p.test.at) > retest/2: // the fault may be over
 		due = true
 	default:
-		c := comparison{crowded: p.outcomes.crowded(now), entry: m.entries[s.at.Addr] == m.Node}
+		c := comparison{crowded: p.outcomes.crowded(now), entry: m.entries[s.at.Addr] == m.Node, passedOnPeer: p.test.passedOnPeer}
 		server := netip.AddrPortFrom(s.at.Addr, p.Number)
 		m.startJob(s, func() func(time.Time) {
 			c = m.compare(ctx, s.name, p.Port, server, e, c)
@@ -149,7 +154,7 @@ func (m *Monitor) conclude(now time.Time, s *service, p *port, e evidence, c com
 	case v == outage:
 		p.lastOutage = now
 		p.fault = &fault{step: step, found: now, queued: c.queued, all: !s.servedSince(protocol.Latest(p.lastServed, e.first))}
-	case v == inDoubt && now.Sub(p.suspectSince) >= window: // mostly the next client ends a doubt
+	case v == inDoubt && now.Sub(p.suspectSince) >= p.doubtTime():
 		p.fault = &fault{step: step, found: now, doubtful: true}
 	case p.fault != nil && p.fault.step == spec.StepWrongSource && now.Sub(p.fault.found) < proofLasts: // a tunnel tries seldom
 	case v == serves && e.suspect:

@@ -101,7 +101,10 @@
 // clients is also tested once a minute, to learn whether the firewall admits the nodes. After an outage it is tested
 // every 2 s until a client is served, for 3 minutes at most. See [port.quiet] and [port.wantsTest].
 //
-// So a firewall in front of all nodes that has never let a client through is found only by `earshot join` and
+// A standby cannot be tested. So a new active node is tested if a test has passed on an earlier one, and warns with
+// handshakes_unfinished until a test passes or a client is served.
+//
+// A firewall in front of all nodes that has never let a client through is found only by `earshot join` and
 // `earshot check`. Of two nodes with `mac_mode: unicast`, only clients show a stateful firewall that breaks the relay.
 //
 // # H5: A node that has yielded returns by itself
@@ -115,7 +118,8 @@
 // 15 minutes. Samples from before a return do not count.
 //
 // The node returns at once after `earshot in`, if no other node serves, or if it waits for a trial and clients fail on
-// its peers, too. See [Monitor.lookForRepair].
+// its peers, too. See [Monitor.lookForRepair]. If no other node serves and its tests have failed, the status keeps that
+// fault until a test passes or a client is served. See [service.keepFault].
 //
 // # H6: Only the node under test answers a test handshake
 //

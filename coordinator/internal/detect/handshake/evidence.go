@@ -145,6 +145,8 @@ type comparison struct {
 	queued  bool // connections wait for the server
 	crowded bool // this node's sample is full
 	entry   bool // this node relays the frames of the peers' clients
+	// passedOnPeer: a test has passed on the former active node, which cannot be tested as a standby.
+	passedOnPeer bool
 }
 
 // A verdict says what follows for a port.
@@ -190,7 +192,7 @@ func (e evidence) judge(c comparison, hasPassed bool) verdict {
 		return inDoubt
 	case lost, tested && (hasPassed || !e.doubtful()), c.queued && !e.doubtful():
 		return outage
-	case e.failures == 0: // no node admits tests
+	case e.failures == 0 && !c.passedOnPeer: // no node admits tests
 		return serves
 	}
 	return inDoubt

@@ -191,7 +191,7 @@ func (m *Monitor) step(ctx context.Context) (busy bool) {
 		}
 		s.follow(now, !blind)
 		m.decide(ctx, now, s, alone)
-		warnings = append(warnings, s.warnings()...)
+		warnings = append(warnings, s.warnings(now)...)
 		failing = failing || slices.ContainsFunc(s.allPorts(), func(p *port) bool { return p.failsWithoutPeer(now, s.ownsSince) })
 		busy = busy || s.yield != nil || s.jobRunning || s.expectsClients(now)
 	}
@@ -294,6 +294,7 @@ func (m *Monitor) follow() {
 	for name, was := range m.services {
 		if services[name] != was {
 			m.endYield(was, true)
+			was.at.notePassed(was)
 		}
 	}
 	m.state, m.addresses, m.services = st, addresses, services

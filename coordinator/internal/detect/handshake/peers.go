@@ -3,6 +3,7 @@ package handshake
 import (
 	"context"
 	"fmt"
+	"maps"
 	"net/http"
 	"slices"
 	"time"
@@ -156,7 +157,8 @@ type survey struct {
 // buckets, or a sample on another port.
 const quickSurvey, slowSurvey = time.Second, 10 * time.Second
 
-// BusyPorts implements SurveyPath. It has the ports with completions lately, by service.
+// BusyPorts implements SurveyPath. It has the ports with completions lately, by service. A standby has those that
+// it has just handed over.
 func (m *Monitor) BusyPorts(context.Context, struct{}) (map[string][]string, error) {
 	all := map[string][]string{}
 	m.mu.Lock()
@@ -168,7 +170,36 @@ func (m *Monitor) BusyPorts(context.Context, struct{}) (map[string][]string, err
 			}
 		}
 	}
+	for _, a := range m.addresses {
+		if a.standsBy && time.Since(a.passed.until) < proofLasts {
+			maps.Copy(all, a.passed.byService)
+		}
+	}
 	return all, nil
+}
+
+// passedPorts are the ports that had passed a test when the node last became a standby. A standby cannot be tested, so the
+// next active node learns from them that its own tests should pass (H4).
+type passedPorts struct {
+	byService map[string][]string
+	until     time.Time
+}
+
+// notePassed takes in a service whose record is dropped.
+func (a *address) notePassed(s *service) {
+	if !a.standsBy {
+		return
+	}
+	if a.passed.byService == nil {
+		a.passed.byService = map[string][]string{}
+	}
+	var ports []string
+	for _, p := range s.allPorts() {
+		if p.test.hasPassed {
+			ports = append(ports, p.String())
+		}
+	}
+	a.passed.byService[s.name], a.passed.until = ports, time.Now()
 }
 
 // surveyIfDue asks the next peer. The caller holds the lock.
@@ -208,7 +239,9 @@ func (m *Monitor) noteBusy(busy map[string][]string) {
 	for name, ports := range busy {
 		for _, text := range ports {
 			if at, err := spec.ParsePort(text); err == nil && m.services[name] != nil && m.services[name].has(at) {
-				m.services[name].port(at).busyOnPeer = time.Now()
+				p := m.services[name].port(at)
+				p.busyOnPeer = time.Now()
+				p.test.passedOnPeer = m.services[name].at.Single()
 			}
 		}
 	}

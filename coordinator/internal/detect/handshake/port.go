@@ -29,6 +29,7 @@ type port struct {
 	nextVerdict  time.Time // the peers are asked less often while a suspicion lasts
 	test         testRecord
 	fault        *fault
+	unrepaired   *fault // of a yield that has ended only because no peer was left
 }
 
 // A visit is a handshake that has completed.
@@ -40,12 +41,13 @@ type visit struct {
 
 // A testRecord is what test handshakes have shown of a port.
 type testRecord struct {
-	at        time.Time
-	step      spec.Step // of the last test
-	arrived   bool      // its SYN has reached this node's rules
-	hasPassed bool      // some test has passed
-	unwanted  bool      // tests fail while clients are served, so a firewall does not admit the nodes
-	presumed  time.Time // when unwanted was concluded only from clients that came before the test
+	at           time.Time
+	step         spec.Step // of the last test
+	arrived      bool      // its SYN has reached this node's rules
+	hasPassed    bool      // some test has passed
+	passedOnPeer bool      // some test has passed on the former active node
+	unwanted     bool      // tests fail while clients are served, so a firewall does not admit the nodes
+	presumed     time.Time // when unwanted was concluded only from clients that came before the test
 
 	wholePause time.Duration // after a whole test that passed
 	nextWhole  time.Time
@@ -130,7 +132,7 @@ func (p *port) noteVisit(v visit) {
 	}
 	p.visits = append(p.visits, v)
 	p.lastServed = protocol.Latest(p.lastServed, v.at)
-	p.fault, p.suspectSince = nil, time.Time{}
+	p.fault, p.unrepaired, p.suspectSince = nil, nil, time.Time{}
 	if fails(p.test.step) && !p.test.unwanted && v.at.After(p.test.at) { // the next test shows whether this was a repair
 		p.test = testRecord{unwanted: true}
 	}
@@ -161,7 +163,7 @@ func (p *port) noteTest(now time.Time, step spec.Step, whole bool) {
 	if step != spec.StepComplete {
 		return
 	}
-	t.hasPassed, t.unwanted = true, false
+	t.hasPassed, t.unwanted, p.unrepaired = true, false, nil
 	if whole {
 		t.wholePause = min(max(2*t.wholePause, firstWholePause), longestWholePause)
 		t.nextWhole = now.Add(t.wholePause)
@@ -193,13 +195,27 @@ func (p *port) wantsTest(now, ownsSince time.Time, r failureRun) (due, whole boo
 		return false, false
 	case suspect && r.step == spec.StepReset && p.fault == nil && !p.test.unwanted:
 		pause = retestReset
-	case suspect, p.test.hasPassed && (fails(p.test.step) || p.mayRelapse(now)):
+	case suspect, p.awaitsRepair(), p.test.hasPassed && p.mayRelapse(now):
 	case !p.quiet(now, ownsSince):
 		return false, false
 	case !p.hadClients():
 		pause = idleTestPause
 	}
 	return now.Sub(p.test.at) >= pause, whole
+}
+
+// doubtTime is how long a doubt stays out of the status. Mostly the next client ends it, but none may ever reach a new
+// active node.
+func (p *port) doubtTime() time.Duration {
+	if p.test.passedOnPeer && p.lastServed.IsZero() {
+		return disproofTime
+	}
+	return window
+}
+
+// awaitsRepair reports that tests fail, and should not.
+func (p *port) awaitsRepair() bool {
+	return p.unrepaired != nil || fails(p.test.step) && (p.test.hasPassed || p.test.passedOnPeer)
 }
 
 // mayRelapse reports a recent outage, after which no client has come. If it comes again, no client will be missed, and so

@@ -185,6 +185,27 @@ func (s *service) resume(now time.Time) {
 	s.resumed = now
 }
 
+// keepFault remembers why the node has yielded. A filter in front of it leaves nothing to sample, and no peer may be left
+// for a test.
+func (s *service) keepFault(now time.Time) {
+	if y := s.yield; y.testFailed {
+		s.port(y.port).unrepaired = &fault{step: y.step, found: now, doubtful: !y.awaitsTest}
+	}
+}
+
+// disproofTime covers a client that has to repeat its SYN, and the delay of its sample.
+const disproofTime = 3 * time.Second
+
+// faultOf is the fault of a port, or nil. One from before a yield counts when clients have had the time to disprove it.
+func (s *service) faultOf(p *port, now time.Time) *fault {
+	if p.fault != nil || p.unrepaired == nil || s.ownsSince.IsZero() || now.Sub(s.ownsSince) < disproofTime {
+		return p.fault
+	}
+	f := *p.unrepaired
+	f.all = !s.servedSince(f.found)
+	return &f
+}
+
 // servedSince reports whether any handshake of the service has completed since a time.
 func (s *service) servedSince(since time.Time) bool {
 	return slices.ContainsFunc(s.allPorts(), func(p *port) bool { return p.lastServed.After(since) })
@@ -205,9 +226,9 @@ func (s *service) expectsClients(now time.Time) bool {
 }
 
 // warnings returns at most one warning for the service: the first fault that is not in doubt.
-func (s *service) warnings() (found []warning.Warning) {
+func (s *service) warnings(now time.Time) (found []warning.Warning) {
 	for _, p := range s.allPorts() {
-		if f := p.fault; f != nil && (found == nil || !f.doubtful) {
+		if f := s.faultOf(p, now); f != nil && (found == nil || !f.doubtful) {
 			found = []warning.Warning{f.warning(s, p.Port)}
 			if !f.doubtful {
 				break
