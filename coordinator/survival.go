@@ -19,7 +19,7 @@ func (n *thisNode) addSurvivor() {
 	cfg := survivor.Config{
 		Node: n.cfg.Node, Timing: n.cfg.Timing, Key: n.cfg.BeaconKey, Keys: n.cfg.BeaconKeys, Store: n.store, Wire: n.cfg.Wire, Peers: n.peers,
 		Lease: n.holder, Kernel: n.handoff, Ready: readyToClaim{n.ready}, Learned: func() { protocol.Signal(n.learned) }, Log: n.log,
-		Failing: n.clientsFail, Gateway: n.segment.GatewaySince,
+		Failing: n.clientsFail, ProbeGateway: n.segment.ProbeGateway,
 		PairEnded: func(st *cluster.State) bool { return n.promises != nil && n.promises.PairEnded(st) },
 		Lapsed:    n.handoff.CutRoles, Unplugged: n.handoff.DoubtRoles, Roles: n.handoff, Process: n.process, PendingIn: n.store.PendingIn,
 	}

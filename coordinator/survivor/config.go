@@ -28,9 +28,9 @@ type Config struct {
 	Learned func()
 	// Failing reports whether the clients of this node fail. It may be nil.
 	Failing func() bool
-	// Gateway reports whether a gateway has replied since some time, whether one has been silent, and whether most clients
+	// ProbeGateway reports whether a gateway has replied since some time, whether one has been silent, and whether most clients
 	// need that one. It may be nil.
-	Gateway func(since time.Time) (replied, silent, needed bool)
+	ProbeGateway func(since time.Time) (replied, silent, needed bool)
 	// PairEnded reports whether a peer knows that the pair of the state has ended (S23). It may be nil.
 	PairEnded func(*cluster.State) bool
 	// Lapsed is called when the peer falls silent after it has served beyond the end of this node's lease. It gets the

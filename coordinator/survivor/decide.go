@@ -74,7 +74,7 @@ type member struct {
 	leased bool // this process has put a lease into the kernel, which still runs
 	serves bool // by that lease, or by a lease of the previous process
 
-	standsAside  bool // it fails its clients, and the peer could serve them
+	standsAside  bool // it fails its clients or has a bad link, and the peer could serve them
 	givesWay     bool // it was cut off, and the peer has served its clients meanwhile
 	secondLeader bool // both nodes lead and serve, and this node is the second by name
 	cutOff       bool // it can send no beacon, and hears nothing

@@ -275,8 +275,8 @@
 //
 // # S22: A node whose link loses many frames stands aside, too
 //
-// A bad cable loses half of the frames or more. TCP between the two nodes stops, so the voter takes all buckets, also if
-// the cable is its own. With more loss, each node takes the other for dead every few seconds. Most clients fail.
+// A bad cable loses half of the frames or more. If TCP between the two nodes uses that cable, it stops. So the voter
+// takes all buckets, also if the cable is its own. With more loss, each node takes the other for dead every few seconds.
 //
 // So each node counts the gaps in the numbers of its peer's beacons. While many are lost, it probes its gateway
 // ([twoNodes.judgeLink]):
@@ -286,12 +286,15 @@
 //   - Its link is bad if the gateway has been silent, and its clients fail or mostly come through a router. The gateway
 //     alone proves nothing: it may be a guest on the peer's hypervisor, behind the peer's cable.
 //
-// A node with a bad link takes no lease and makes no claim while its peer reports a clean one. That ends when the loss
-// does, when the peer cannot serve, or when the peer has been silent for 8 T. The rule only takes leases away, so it
-// cannot break I1. A node does not stand aside while it runs a service that its peer cannot take over.
+// A node with a bad link takes no lease and makes no claim while its peer reports a clean one. A voter also acts dead
+// until its peer claims, and a non-voter is declared dead. That ends when the loss does, when the peer cannot serve, or
+// when the peer has been silent for 8 T. The rule only takes leases away, so it cannot break I1.
+//
+// A node does not stand aside while it runs a service that its peer cannot take over. Nor does a voter while its peer
+// has a lease, because that peer would not claim.
 //
 // Limits: nothing moves without a gateway, with only UDP clients in the nodes' own network, or beside a peer of 0.7.0 or
-// before. A loss of 40 % may take minutes to be noticed, and a lower one is not.
+// before. A loss in one direction is not noticed, nor one of 30 %. One of 40 % may take minutes.
 //
 // # S23: The last two nodes of a larger cluster act as two nodes
 //

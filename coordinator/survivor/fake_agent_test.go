@@ -131,7 +131,7 @@ func (a *fakeAgent) start() {
 		Store: a, Wire: a, Peers: a, Lease: a, Kernel: a, Ready: a, Roles: a, Neighbours: a,
 		Keys:    func() [][]byte { return read(a, &a.keys) },
 		Failing: func() bool { return read(a, &a.failing) },
-		Gateway: func(time.Time) (replied, silent, needed bool) {
+		ProbeGateway: func(time.Time) (replied, silent, needed bool) {
 			g := read(a, &a.gateway)
 			return g.replied, g.silent, g.needed
 		},

@@ -29,9 +29,9 @@ type twoNodes struct {
 	clientsFailed bool      // its clients failed when it last stood aside
 	stoodAside    time.Time // when it last began to stand aside
 
-	link      linkVerdict
-	cleanLink bool // beacons say that this node could take over, and has the better link
-	avoided   bool // it stood aside for its link in the last step
+	link       linkVerdict
+	cleanLink  bool // beacons say that this node could take over, and has the better link
+	avoidsLink bool // it stands aside for its link
 }
 
 // lastNodes is what a pair needs of lastNode, because a third node of the cluster may claim as the last one.

@@ -22,7 +22,7 @@ func (t *twoNodes) asCandidate(now time.Time) candidate {
 	c.kernelSilent = t.monitor.kernelSilent(now)
 	c.peerWaits = t.monitor.peerWaits(now)
 	c.outranked = t.monitor.outranked(now, t.ownContact())
-	c.badLink = t.avoidsBadLink()
+	c.badLink = t.avoidsLink
 	return c
 }
 

@@ -16,9 +16,9 @@ type beaconLoss struct {
 }
 
 const (
-	// A link becomes lossy at an average of lossBegins, which a loss of 50 % soon reaches and one of 30 % does not. Below
-	// that, TCP between the nodes comes and goes, and keeps the peer from claiming. The link stays lossy until nearly all
-	// beacons pass, because each change of the verdict may cost a grace.
+	// A link becomes lossy at an average of lossBegins. A loss of 50 % reaches that by chance within seconds, and one of
+	// 30 % does not: TCP between the nodes comes and goes then, and would keep the peer from claiming. The link stays
+	// lossy until nearly all beacons pass, because each change of the verdict may cost a grace.
 	lossBegins, lossEnds = 1.2, 0.1
 	// lossSamples is the weight of the past. longestGap limits one sample, so that a partition is no loss.
 	lossSamples, longestGap = 16, 8
@@ -66,43 +66,51 @@ const (
 	linkBad
 )
 
-// judgeLink asks the gateway while beacons are lost. It may be behind the peer's link, as a guest on that hypervisor. So
-// its silence counts only if this node's clients need it, or fail. A node that stands aside has no clients, so the
-// verdict stays.
+// judgeLink decides whether the node stands aside for its link.
 func (t *twoNodes) judgeLink(now time.Time) {
+	verdict := t.askGateway(now)
+	leads := t.Store.Leadership().Self
+	loggedDead := t.view.Load().state.Nodes[t.Node].Failed
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	peer := t.monitor.peerSays
+	// A peer with a lease, as by a management network, makes no claim. So nobody would take the leader's clients.
+	peerCannotClaim := leads && peer.serves && !loggedDead
+	avoids := verdict == linkBad && peer.cleanLink && !peerCannotClaim
+	if avoids && !t.avoidsLink {
+		t.Log.Warn(t.Node + " lets " + t.peerName() + " take over: its link loses many frames")
+	}
+	t.link, t.avoidsLink = verdict, avoids
+}
+
+// askGateway judges the link while beacons are lost. The gateway may be behind the peer's link, as a guest on that
+// hypervisor. So its silence counts only if this node's clients need it, or fail. A node that stands aside has no
+// clients, so that verdict stays.
+func (t *twoNodes) askGateway(now time.Time) linkVerdict {
 	t.mu.Lock()
 	since, was := t.monitor.loss.since, t.link
 	isLossy := !since.IsZero() && t.monitor.hearsAtAll(now)
 	hasLasted := now.Sub(since) >= cleanAfter*t.monitor.claimTimeout()
 	t.mu.Unlock()
-	verdict := linkUnknown
-	if isLossy && t.Gateway != nil {
-		replied, silent, needed := t.Gateway(since)
-		switch {
-		case !silent && hasLasted && replied:
-			verdict = linkClean
-		case t.isIndispensable(): // a lossy link serves some clients
-		case was == linkBad, silent && (needed || t.Failing != nil && t.Failing()):
-			verdict = linkBad
-		}
+	if !isLossy || t.ProbeGateway == nil {
+		return linkUnknown
 	}
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	t.link = verdict
-	avoids := t.avoidsBadLink()
-	if avoids && !t.avoided {
-		t.Log.Warn(t.Node + " lets " + t.peerName() + " take over: its link loses many frames")
+	replied, silent, needed := t.ProbeGateway(since)
+	switch {
+	case replied && !silent && hasLasted:
+		return linkClean
+	case t.isIndispensable(): // a lossy link serves some clients
+		return linkUnknown
+	case was == linkBad, silent && (needed || t.Failing != nil && t.Failing()):
+		return linkBad
 	}
-	t.avoided = avoids
+	return linkUnknown
 }
 
-// isIndispensable reports that the node runs a service that would stop without it. Only a voter's peer lacks the quorum
-// for those with fence.
+// isIndispensable reports that the node runs a service that would stop without it.
 func (t *twoNodes) isIndispensable() bool {
 	faults, _ := t.Ready.Faults()
-	_, _, indispensable := fitnessBy(t.view.Load().state, faults, !t.Store.Leadership().Self)
+	lacksQuorum := !t.Store.Leadership().Self // as a claimant does, so it runs no service with fence
+	_, _, indispensable := fitnessBy(t.view.Load().state, faults, lacksQuorum)
 	return indispensable || t.holdsPrimary()
 }
-
-// avoidsBadLink reports that the node stands aside for its link. The caller holds the lock.
-func (t *twoNodes) avoidsBadLink() bool { return t.link == linkBad && t.monitor.peerSays.cleanLink }

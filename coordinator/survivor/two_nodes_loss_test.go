@@ -30,6 +30,7 @@ func TestWhoStandsAsideForItsLinkS22(t *testing.T) {
 	g.run("the gateway replies", asLoneVoter, heavyLoss, gatewayReplies, clientsFail, peerHasCleanLink, stays)
 	g.run("no beacon is lost", asLoneVoter, routerIsSilent, peerHasCleanLink, stays)
 	g.run("the peer is no better", asLoneVoter, badLink, peerCouldServe, stays)
+	g.run("the peer has a lease", asVoter, badLink, peerSends(flags{serves: true, cleanLink: true}), stays)
 	g.run("only it can serve another service", hasService("db"), asLoneVoter, badLink, peerHasCleanLink, stays)
 	g.run("it is a primary", hasService("db", surviving, database), asLoneVoter, badLink, peerHasCleanLink, stays)
 	g.run("its claim does not include the other service", hasService("db"), asClaimant, badLink, peerHasCleanLink, later, assertRevoked)
@@ -39,10 +40,10 @@ func TestWhoStandsAsideForItsLinkS22(t *testing.T) {
 func TestANodeStandsAsideWhileItsLinkIsBadS22(t *testing.T) {
 	aside := do(asLoneVoter, heavyLoss, routerIsSilent, peerHasCleanLink, wait(500*ms), restartClock)
 	staysAside, returns := assertAnswer(mayNotBegin), assertAnswer(mayBegin)
-	// A voter that stands aside is silent until its peer serves, and so is not acknowledged.
-	peerServes := peerSends(flags{serves: true, cleanLink: true})
+	peerServes := do(loggedBack("b"), loggedDead("a"), peerSends(flags{serves: true, cleanLink: true}))
 	g := newGoldenTest(t, "MayBegin")
 	g.run("the evidence goes with the clients", aside, gatewayIsSilent, wait(2000*ms), staysAside)
+	g.run("the log has the peer's claim", aside, peerServes, wait(2000*ms), staysAside)
 	g.run("the loss hides the peer", aside, beaconsStop, wait(7*T), staysAside)
 	g.run("the peer dies", aside, beaconsStop, wait(9*T), returns)
 	g.run("the peer cannot serve", aside, peerSends(flags{}), wait(2*T), returns)

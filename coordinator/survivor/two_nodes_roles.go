@@ -17,7 +17,7 @@ func (t *twoNodes) judgeRoles(now time.Time) {
 	}
 	t.mu.Lock()
 	t.monitor.explainKernelReply(now, t.ownContact())
-	yields := !t.claim.claims() && (t.monitor.yields(now, t.ownContact()) || t.avoidsBadLink())
+	yields := !t.claim.claims() && (t.monitor.yields(now, t.ownContact()) || t.avoidsLink)
 	t.mu.Unlock()
 	if yields {
 		t.Log.Debug("the peer serves: this node gives up the roles of its last claim", "services", t.Roles.ClaimedRoles())

@@ -80,13 +80,13 @@ func (t *twoNodes) judgeFitness(now time.Time) {
 
 // standsAside reports whether this node still leaves its peer time to take over. The caller holds the lock.
 func (t *twoNodes) standsAside(now time.Time) bool {
-	return now.Sub(t.stoodAside) < 3*t.monitor.claimTimeout() || t.avoidsBadLink()
+	return now.Sub(t.stoodAside) < 3*t.monitor.claimTimeout() || t.avoidsLink
 }
 
 // peerHasTakenOver reports that the peer claims, and that its claim has had time to begin. An earlier sign of life
 // would make the peer abandon the claim. The caller holds the lock.
 func (t *twoNodes) peerHasTakenOver(now time.Time) bool {
-	if t.avoidsBadLink() { // TCP may work at times, so that the peer has a lease
+	if t.avoidsLink { // TCP may work at times, so that the log has the claim, and the peer a lease
 		return t.monitor.peerSays.claims || t.monitor.peerSays.serves
 	}
 	return t.monitor.peerClaims(now) && now.Sub(t.stoodAside) > 2*t.monitor.claimTimeout()

@@ -17,9 +17,9 @@ type gatewaySigns struct {
 	needed  time.Time // it was silent, and most clients come through a router
 }
 
-// GatewaySince reports what the gateways have done since some time: one has replied, one has been silent, and that one
-// is needed by most clients. The node probes them for as long as GatewaySince is called several times a second.
-func (m *Monitor) GatewaySince(since time.Time) (replied, silent, needed bool) {
+// ProbeGateway reports what the gateways have done since some time: one has replied, one has been silent, and that one
+// is needed by most clients. The node probes them for as long as ProbeGateway is called several times a second.
+func (m *Monitor) ProbeGateway(since time.Time) (replied, silent, needed bool) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.signs.asked = time.Now()

@@ -30,9 +30,9 @@ func TestASilentGatewayIsNeededOnlyByMostlyRoutedClientsS22(t *testing.T) {
 	} {
 		f := &routeFixture{sampled: c.hosts}
 		m, began := New(Config{Network: f, Clients: f}), time.Now().Add(-time.Second)
-		m.GatewaySince(began)
+		m.ProbeGateway(began)
 		m.noteSigns(&path{addresses: []netip.Addr{{}}}, c.state)
-		replied, silent, needed := m.GatewaySince(began)
+		replied, silent, needed := m.ProbeGateway(began)
 		assert.Equal(t, []bool{c.state == spec.GatewayAnswers, c.state == spec.GatewaySilent, c.needed}, []bool{replied, silent, needed}, name)
 	}
 }
