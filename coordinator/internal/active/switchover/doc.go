@@ -161,7 +161,8 @@
 // ever.
 //
 // So the hook is told "active" only when the kernel has the bucket open and the node has a lease. See
-// [roleTable.record]. Without `role_by`, a node that loses its lease is told "standby" at once. With it, R6 applies.
+// [roleTable.record] and [hookRunner.mayStart]. Without `role_by`, a node that loses its lease is told "standby" at
+// once. With it, R6 applies.
 //
 // # R4: The old server stops before the new server starts
 //

@@ -109,6 +109,8 @@ func (h *hookRunner) step(ctx context.Context) (again bool) {
 		}
 	})
 	switch {
+	case r.target != r.reached && r.target.active && !h.mayStart(r):
+		return true
 	case r.target != r.reached && r.target.active:
 		h.start(ctx, r)
 	case r.target != r.reached && !time.Now().Before(h.retry):
@@ -123,6 +125,9 @@ func (h *hookRunner) step(ctx context.Context) (again bool) {
 	protocol.Signal(r.wakeHook)
 	return false
 }
+
+// mayStart looks again at what has made the node active. The agent may have stood still since then (R3).
+func (h *hookRunner) mayStart(r serviceRole) bool { return r.hasVIP && h.Applier.LeaseLeft() > 0 }
 
 // run runs the hook with the target role. A service that follows another service has no runs of its own, except to stop
 // a server that it started before it became a follower.

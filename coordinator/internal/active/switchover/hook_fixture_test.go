@@ -25,6 +25,7 @@ type hookFixture struct {
 	*hookRunner
 	t         *testing.T
 	node      *Controller
+	applier   *fakeApplier
 	verdicts  fixedVerdicts
 	runs      []string
 	hookFails bool
@@ -48,6 +49,8 @@ func withHook(t *testing.T, name string, more roleSteps, test func(*hookFixture)
 			f.hookRunner = &hookRunner{Controller: c.node, service: "db", role: c.node.table.get("db")}
 			f.role.kernelState = kernelState{hasVIP: true, allowed: true, hookStartsServer: true, claimed: c.claim, stopDelay: hookStopDelay}
 			f.Readiness = newReadiness(c.applier.store, readiness.Config{Health: f.verdicts})
+			f.applier = c.applier
+			f.applier.leaseLeft = time.Second
 			f.Lease = countingLease{&f.renewals}
 			c.node.OnRole(hookFunc(f.onRole), f.Store.State)
 			test(f)

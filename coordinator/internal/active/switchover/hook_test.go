@@ -308,3 +308,19 @@ func TestAStopIsNewsForTheLeaderOnlyWithRoleByR7(t *testing.T) {
 		})
 	}
 }
+
+// The agent has stood still while it wrote the rules that make it active.
+func TestNoServerStartsWithoutALeaseR3(t *testing.T) {
+	withHook(t, "the lease has ended meanwhile", nil, func(f *hookFixture) {
+		f.applier.leaseLeft = 0
+		f.become(true)
+		f.assertRuns("without a lease", "")
+		assert.True(t, f.settle(), "it looks again")
+		f.applier.leaseLeft, f.role.hasVIP = time.Second, false
+		f.settle()
+		f.assertRuns("in a claim without the service", "")
+		f.role.hasVIP = true
+		f.settle()
+		f.assertRuns("with a lease", "active")
+	})
+}
