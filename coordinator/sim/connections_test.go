@@ -137,6 +137,8 @@ func (tm *trafficModel) excuseFor(n *node, f flow, by *node) excuse {
 		return slowNode
 	case f.claimed && by != n && !f.logged:
 		return claimUnknown
+	case f.claimed && !f.logged && n.formerStart.Load() > f.began.UnixNano():
+		return claimForgotten
 	}
 	return noExcuse
 }

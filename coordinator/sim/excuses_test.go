@@ -31,6 +31,7 @@ const (
 	graceOver
 	slowNode
 	claimUnknown
+	claimForgotten
 	claimFenced
 	promiseFenced
 	udpServerFailed
@@ -139,6 +140,10 @@ var excuses = [excuseCount]struct{ text, manual string }{
 	claimUnknown: {
 		"I3: it began in a claim, and a fault kept that from the log for over a lease",
 		"its connections in the voter's buckets break if that commit takes more than L",
+	},
+	claimForgotten: {
+		"I3: it began in a claim, and its agent has started twice before the log had that",
+		"Its agent restarts twice before a leader is back",
 	},
 	claimFenced: {
 		"I3: it began in a claim that a change to fence has ended",

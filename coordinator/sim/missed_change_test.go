@@ -201,7 +201,12 @@ func (sim *simCluster) excusesOverlap(claimant, other *node, buckets uint64) boo
 	}
 	if heardSince, hears := sim.lan.hearSince(claimant.i, other.i); hears {
 		began := protocol.Latest(heardSince, sim.views.bothServeSince(claimant.i, other.i))
-		if time.Since(began) >= sim.nextProbe() && !claimant.stalls.within(sim.nextProbe()) {
+		limit := sim.nextProbe()
+		// The last beacon of an agent that ends or stalls explains its kernel's replies for 3 B (S18).
+		if explained := 3 * sim.timing.Renew; other.stalls.within(limit + explained) {
+			limit += explained
+		}
+		if time.Since(began) >= limit && !claimant.stalls.within(limit) {
 			return false
 		}
 		sim.views.noteOverlap(overlap{claimant.i, other.i, began})

@@ -49,6 +49,8 @@ type node struct {
 	leaderless atomic.Int64
 	// proposing is since when its agent waits for a commit; 0 if it does not.
 	proposing atomic.Int64
+	// formerStart is when the agent before the newest one started.
+	formerStart atomic.Int64
 
 	mu         sync.Mutex
 	proc       *process
@@ -190,6 +192,9 @@ func (n *node) start() {
 		cfg.Services, kernel, cfg.Wire, cfg.Segment, cfg.NetworkTest, cfg.Handshakes = nil, nil, nil, nil, nil, nil
 	}
 	p.agent = coordinator.New(cfg, storePort{p, p.store}, kernel, api.NewPeers(p.store.Client()), sim.log.logOf(n, sim.logLevel))
+	if n.proc != nil {
+		n.formerStart.Store(n.proc.started.UnixNano())
+	}
 	n.proc = p
 	sim.log.note(n, "started")
 	sim.processes.Go(func() { n.supervise(ctx, p) })

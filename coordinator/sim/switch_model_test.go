@@ -29,6 +29,9 @@ func (r switchReboot) begin(sim *simCluster) (open func()) {
 	if r.management { // a quorum stays, and may hear of the active node's fault before the others'
 		sim.ports.outvoteAll()
 	}
+	if r.carrier && r.management && len(r.together) > 0 { // the manual has this limit: see edge-cases.md
+		sim.ports.disturb()
+	}
 	if r.carrier && !r.management && len(r.together) == 0 && len(sim.all()) == 2 {
 		sim.ports.noteLoneVoter(sim.leader())
 	}
