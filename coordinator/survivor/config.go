@@ -28,8 +28,8 @@ type Config struct {
 	Learned func()
 	// Failing reports whether the clients of this node fail. It may be nil.
 	Failing func() bool
-	// ProbeGateway reports whether a gateway has replied since some time, whether one has been silent, and whether most clients
-	// need that one. It may be nil.
+	// ProbeGateway reports whether a gateway has replied since some time, whether one has been silent, and whether most
+	// clients need the silent gateway. It may be nil.
 	ProbeGateway func(since time.Time) (replied, silent, needed bool)
 	// PairEnded reports whether a peer knows that the pair of the state has ended (S23). It may be nil.
 	PairEnded func(*cluster.State) bool

@@ -17,8 +17,8 @@ type gatewaySigns struct {
 	needed  time.Time // it was silent, and most clients come through a router
 }
 
-// ProbeGateway reports what the gateways have done since some time: one has replied, one has been silent, and that one
-// is needed by most clients. The node probes them for as long as ProbeGateway is called several times a second.
+// ProbeGateway reports what the gateways have done since some time: one has replied, one has been silent, and most
+// clients need the silent gateway. The node probes for as long as ProbeGateway is called several times a second.
 func (m *Monitor) ProbeGateway(since time.Time) (replied, silent, needed bool) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
