@@ -190,9 +190,10 @@ func TestFramesAreAnsweredOnce(t *testing.T) {
 		assert.NoError(t, j.close())
 	})
 	require.NoError(t, answerInAllBuckets(j.Nodes[1]))
-	if err := j.run(context.Background(), io.Discard); !errors.Is(err, errViolation) || !strings.Contains(err.Error(), "answered by [n1 n2]") {
-		t.Errorf("two nodes answer: %v", err)
-	}
+	err = j.run(context.Background(), io.Discard)
+	require.ErrorIs(t, err, errViolation)
+	// The error names only the first frames, and either peer may own all of them.
+	assert.Regexp(t, `answered by \[(n1 n2|n2 n3)\]`, err.Error())
 }
 
 // The operator finds a command that succeeded and is lost.
