@@ -372,14 +372,22 @@ func TestAnOutageThatComesAgainOnAQuietSiteIsFoundH4(t *testing.T) {
 	})
 }
 
-// The filter leaves nothing to sample, and no peer is left for a test.
-func TestTheLastNodeKeepsTheFaultForWhichItHadYieldedH5(t *testing.T) {
+// asLastNodeBehindAFilter has one of two nodes yield for a filter, and its peer lose its power.
+func asLastNodeBehindAFilter(t *testing.T, then func(sim *simCluster, repair func())) {
+	t.Helper()
 	withClients(t, 2, func(sim *simCluster) {
 		n, peer := sim.leader(), sim.followers()[0]
 		sim.checker.setBound("a filter, and a power loss", 0)
 		repair := block(blockages["a hypervisor drops"])(sim, n, 0)
 		sim.within(noticeBound, "it gives its buckets up", func() bool { return sim.owned(n).Empty() })
 		defer reboot(sim, peer, 0)()
+		then(sim, repair)
+	})
+}
+
+// The filter leaves nothing to sample, and no peer is left for a test.
+func TestTheLastNodeKeepsTheFaultForWhichItHadYieldedH5(t *testing.T) {
+	asLastNodeBehindAFilter(t, func(sim *simCluster, repair func()) {
 		sim.within(noticeBound+sim.timing.Lease, "the outage", func() bool { return sim.verdictIs(api.ServedNone, "handshakes_fail") })
 		repair()
 		sim.within(2*time.Second, "a client ends it", func() bool { return sim.verdictIs(api.ServedAll, "node_failed") })
@@ -388,12 +396,7 @@ func TestTheLastNodeKeepsTheFaultForWhichItHadYieldedH5(t *testing.T) {
 
 // No peer is left to find the repair by a test, but the first client does.
 func TestTheLastNodeIsNotBlamedForARepairedFaultH5(t *testing.T) {
-	withClients(t, 2, func(sim *simCluster) {
-		n, peer := sim.leader(), sim.followers()[0]
-		sim.checker.setBound("a filter, and a power loss", 0)
-		repair := block(blockages["a hypervisor drops"])(sim, n, 0)
-		sim.within(noticeBound, "it gives its buckets up", func() bool { return sim.owned(n).Empty() })
-		defer reboot(sim, peer, 0)()
+	asLastNodeBehindAFilter(t, func(sim *simCluster, repair func()) {
 		repair()
 		sim.throughoutStatus(2*noticeBound, func(s api.Status) {
 			if slices.ContainsFunc(s.Details, func(w warning.Warning) bool { return w.Is(warning.HandshakesFail) }) {
