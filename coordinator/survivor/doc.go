@@ -282,13 +282,13 @@
 // ([twoNodes.judgeLink]):
 //
 //   - Its link is clean if the gateway has replied for 4 T, and was never silent. If the node could take over, its
-//     beacons say so.
+//     beacons say so, and it sends one every B/10.
 //   - Its link is bad if the gateway has been silent, and its clients fail or mostly come through a router. The gateway
 //     alone proves nothing: it may be a guest on the peer's hypervisor, behind the peer's cable.
 //
 // A node with a bad link takes no lease and makes no claim while its peer reports a clean one. A voter also acts dead
 // until its peer claims, and a non-voter is declared dead. That ends when the loss does, when the peer cannot serve, or
-// when the peer has been silent for 8 T. The rule only takes leases away, so it cannot break I1.
+// when the peer has been silent for T. The rule only takes leases away, so it cannot break I1.
 //
 // A node does not stand aside while it runs a service that its peer cannot take over. Nor does a voter while its peer
 // has a lease, because that peer would not claim.

@@ -103,10 +103,12 @@ const fastBeaconsFor = time.Minute
 // when the partition heals they do so until the next beacon (S4).
 func (p *peerMonitor) beaconInterval(now time.Time) time.Duration {
 	if late := p.silence(now) - p.claimTimeout(); late >= 0 && late < fastBeaconsFor {
-		return p.interval / 10
+		return p.fastInterval()
 	}
 	return p.interval
 }
+
+func (p *peerMonitor) fastInterval() time.Duration { return p.interval / 10 }
 
 // noteSent notes that a beacon goes to the clients' network. A beacon by TCP does not count, because it proves nothing
 // about that network.

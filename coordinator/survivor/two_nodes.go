@@ -94,7 +94,7 @@ func (t *twoNodes) step(ctx context.Context) time.Duration {
 	}
 	t.probeIfDue(now)
 	t.mu.Lock()
-	every := t.monitor.beaconInterval(now)
+	every := t.beaconInterval(now)
 	due := every - time.Since(t.monitor.lastSent)
 	reply := t.monitor.beaconDue
 	judged := t.monitor.nextJudgement(now)

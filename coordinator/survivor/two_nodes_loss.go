@@ -28,7 +28,7 @@ const (
 const (
 	// cleanAfter is how long the gateway must reply beside the loss. A lossy link misses its replies sooner.
 	cleanAfter = 4
-	// lossySilence shows that the peer is dead. It has 80 beacons, which a link with 85 % loss all loses once in 400,000 times.
+	// lossySilence ends the count. It has 80 beacons, which a link with 85 % loss all loses once in 400,000 times.
 	lossySilence = 8
 )
 
@@ -76,11 +76,21 @@ func (t *twoNodes) judgeLink(now time.Time) {
 	peer := t.monitor.peerSays
 	// A peer with a lease, as by a management network, makes no claim. So nobody would take the leader's clients.
 	peerCannotClaim := leads && peer.serves && !loggedDead
-	avoids := verdict == linkBad && peer.cleanLink && !peerCannotClaim
+	peerLives := t.monitor.within(now, t.monitor.lastReceived) // see beaconInterval
+	avoids := verdict == linkBad && peer.cleanLink && peerLives && !peerCannotClaim
 	if avoids && !t.avoidsLink {
 		t.Log.Warn(t.Node + " lets " + t.peerName() + " take over: its link loses many frames")
 	}
 	t.link, t.avoidsLink = verdict, avoids
+}
+
+// beaconInterval is short while beacons report a clean link. Then enough of them pass the peer's bad one, so that a
+// silence of T still shows this node's death. The caller holds the lock.
+func (t *twoNodes) beaconInterval(now time.Time) time.Duration {
+	if t.cleanLink {
+		return t.monitor.fastInterval()
+	}
+	return t.monitor.beaconInterval(now)
 }
 
 // askGateway judges the link while beacons are lost. The gateway may be behind the peer's link, as a guest on that

@@ -44,16 +44,16 @@ func TestANodeStandsAsideWhileItsLinkIsBadS22(t *testing.T) {
 	g := newGoldenTest(t, "MayBegin")
 	g.run("the evidence goes with the clients", aside, gatewayIsSilent, wait(2000*ms), staysAside)
 	g.run("the log has the peer's claim", aside, peerServes, wait(2000*ms), staysAside)
-	g.run("the loss hides the peer", aside, beaconsStop, wait(7*T), staysAside)
-	g.run("the peer dies", aside, beaconsStop, wait(9*T), returns)
+	g.run("the peer dies", aside, beaconsStop, wait(T-B), staysAside, wait(2*B), returns)
+	g.run("the loss has hidden the peer", aside, gatewayIsSilent, beaconsStop, wait(7*T), peerHasCleanLink, wait(2*B), staysAside)
 	g.run("the peer cannot serve", aside, peerSends(flags{}), wait(2*T), returns)
 	g.run("the cable is repaired", aside, peerServes, peerLoses(0), wait(4000*ms), returns)
 }
 
 func TestANodeWithABadLinkDoesNotClaimS22(t *testing.T) {
 	g := newGoldenTest(t, "claim")
-	g.run("until the peer is surely dead", asFollower, heavyLoss, routerIsSilent, peerHasCleanLink, wait(500*ms), restartClock,
-		leaderDies, wait(7*T), assertNever(serveByClaim), wait(2*T), assertClaim)
+	g.run("until the peer dies", asFollower, heavyLoss, routerIsSilent, peerHasCleanLink, wait(500*ms), restartClock,
+		leaderDies, wait(T-B), assertNever(serveByClaim), wait(3*B), assertClaim)
 }
 
 func TestBeaconReportsACleanLinkS22(t *testing.T) {
@@ -76,6 +76,17 @@ func TestBeaconReportsACleanLinkS22(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) { runScenario(t, nil, scenario) })
 	}
+}
+
+func TestACleanLinkSendsFastBeaconsS22(t *testing.T) {
+	counts := func(want int) action {
+		return func(a *fakeAgent) {
+			before := a.s.twoNodes.monitor.number
+			wait(T)(a)
+			assert.InDelta(a.t, want, a.s.twoNodes.monitor.number-before, float64(want)/10)
+		}
+	}
+	runScenario(t, nil, do(asFollower, heavyLoss, gatewayReplies, wait(5*T), counts(100), peerLoses(0), wait(10*T), counts(10)))
 }
 
 func TestAPartitionIsNoLossS22(t *testing.T) {
