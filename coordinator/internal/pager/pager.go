@@ -3,8 +3,8 @@
 // Routine work brings warnings for a few seconds: a new service awaits its first check, and a link flaps. Nobody should be
 // woken for those. So one rule holds for all codes: on_warning runs when a warning has been in the status for [Patience],
 // and on_cleared when such a warning has been gone for as long. A fault that comes again within five minutes adds up
-// its times, because routine work does not repeat itself. Warnings of the severity info are routine however long
-// they last.
+// its times, because routine work does not repeat itself. So do the critical warnings of one service that follow each
+// other. Warnings of the severity info are routine however long they last.
 //
 // The pager goes by the status and not by events. So it also works on a node that has never had a quorum, and each run
 // has the words that an operator would see.
@@ -69,8 +69,23 @@ type fault struct {
 }
 
 func isSwitchover(w warning.Warning, s api.Status) bool {
-	changes := func(v api.ServiceStatus) bool { return v.Name == w.Subject && summary.ChangesNode(v) }
+	changes := func(v api.ServiceStatus) bool {
+		return v.Name == w.Subject && summary.ChangesNode(v) && !failsOver(v, s)
+	}
 	return w.Is(warning.NoOwner) && slices.ContainsFunc(s.Services, changes)
+}
+
+// failsOver tells a failover from a switchover: a server has failed, and not the one that starts.
+func failsOver(v api.ServiceStatus, s api.Status) bool {
+	return slices.ContainsFunc(s.Details, func(w warning.Warning) bool {
+		hasFailed := (w.Is(warning.CannotServe) || w.Is(warning.FailoverAtRisk)) && w.Node != ""
+		return hasFailed && w.Subject == v.Name && summary.ShareOf(v, w.Node).Role != api.RoleStarting
+	})
+}
+
+// isUnpagedOutage reports a critical fault of a service whose time still adds up.
+func (f *fault) isUnpagedOutage() bool {
+	return f.Severity == warning.Critical && f.Service() != "" && !f.paged && !f.ofSwitchover
 }
 
 func (f *fault) isGoneFor(d time.Duration, now time.Time) bool {
@@ -80,12 +95,15 @@ func (f *fault) isGoneFor(d time.Duration, now time.Time) bool {
 // look returns the pages that are due.
 func (p *pager) look(s api.Status, now time.Time) (pages []hook.Page) {
 	p.note(pageable(s), now)
-	// One fault may have ended because a worse one has begun. Then the news is the worse one.
-	nextIsComing := false
 	for _, f := range p.faults {
 		if f.goneSince.IsZero() {
 			f.ofSwitchover = isSwitchover(f.Warning, s)
 		}
+	}
+	p.joinOutages()
+	// One fault may have ended because a worse one has begun. Then the news is the worse one.
+	nextIsComing := false
+	for _, f := range p.faults {
 		switch {
 		case f.paged, !f.goneSince.IsZero(), !p.reports(f.Warning, s):
 		case f.lasted < Patience:
@@ -141,6 +159,23 @@ func (p *pager) note(warnings []warning.Warning, now time.Time) {
 		}
 	}
 	p.lastLook = now
+}
+
+// joinOutages gives the time of a service's critical warnings that are gone to one that is there. One outage may change
+// its code and its node, as when a role goes from one failing server to the next.
+func (p *pager) joinOutages() {
+	current := map[string]*fault{}
+	for _, f := range slices.Backward(p.faults) {
+		if f.isUnpagedOutage() && f.goneSince.IsZero() {
+			current[f.Service()] = f
+		}
+	}
+	for _, f := range p.faults {
+		if next := current[f.Service()]; next != nil && f.isUnpagedOutage() && !f.goneSince.IsZero() {
+			next.lasted = max(next.lasted, f.lasted)
+			f.lasted = 0
+		}
+	}
 }
 
 // pageable are the warnings that may page. The status names all failed nodes in one warning, but each death and each

@@ -34,6 +34,16 @@ func statusOf(letters string) api.Status {
 		case 'm':
 			s.Details = append(s.Details, warning.NoOwner.Of("db", "its server starts"))
 			s.Services = []api.ServiceStatus{{Name: "db", Nodes: []api.ShareStatus{{Name: "n2", Role: api.RoleStarting}}}}
+		case 'f': // the server has failed on the node that the role leaves
+			s.Details = append(s.Details, warning.FailoverAtRisk.Of("db", "failed").On("n3"))
+		case 'b': // and on the node to which it goes back
+			s.Details = append(s.Details, warning.FailoverAtRisk.Of("db", "failed").On("n2"))
+		case 'n':
+			s.Details = append(s.Details, warning.NoReadyNode.Of("db", "no node"))
+		case 'h':
+			s.Details = append(s.Details, warning.HandshakesFail.Of("db", "reset").On("n1"))
+		case 'w':
+			s.Details = append(s.Details, warning.HandshakesFail.Of("web", "reset").On("n1"))
 		case 'L':
 			s.Cluster.Leader = "n1"
 		}
@@ -48,6 +58,13 @@ func TestWarningsThatRunPagingHook(t *testing.T) {
 		"a fault that comes again":    {"d d - - - - - d d - - - - - d d", "40* warning disk_slow n1, 60* cleared disk_slow n1"},
 		"a fault in every other look": {"d - d - d - d", "30* warning disk_slow n1"},
 		"moves there and back":        {"m m - m m - m m - m m -", ""},
+		"failovers there and back":    {"mf mf - mf mf -", "20* warning no_owner, 20 warning failover_at_risk n3"},
+		"moves back after a repair":   {"mb mb - mb mb -", ""},
+		"an outage changes its code":  {"n h - - n h - - - -", "25* warning handshakes_fail n1, 45* cleared handshakes_fail n1"},
+		"its time pages only once":    {"n n h h h nh h", "15* warning handshakes_fail n1"},
+		"two codes at once":           {"nh nh - n -", ""},
+		"outages of two services":     {"n n w w -", ""},
+		"a move beside an outage":     {"n n - m m - n -", ""},
 		"a move that lasts":           {"m m m m", "15* warning no_owner"},
 		"a warning that lasts":        {"d d d d d - - - - -", "15* warning disk_slow n1, 40* cleared disk_slow n1"},
 		"info":                        {"i i i i i i - - - -", ""},
