@@ -111,6 +111,8 @@ func (s *raftStream) Dial(address raft.ServerAddress, timeout time.Duration) (ne
 	return s.add(c), nil
 }
 
+func (s *raftStream) preferredKey() string { return s.port.keys.Load().held[0].name }
+
 // Sockets are what a port runs on. Tests with a fake clock have theirs in memory.
 type Sockets interface {
 	Listen(address string) (net.Listener, error)

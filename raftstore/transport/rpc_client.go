@@ -5,6 +5,7 @@ import (
 	"errors"
 	"net"
 	"os"
+	"slices"
 	"sync"
 	"time"
 
@@ -42,6 +43,7 @@ type rpcClient struct {
 // rpcStream makes connections.
 type rpcStream interface {
 	Dial(raft.ServerAddress, time.Duration) (net.Conn, error)
+	preferredKey() string
 	closeAll()
 }
 
@@ -82,15 +84,17 @@ func (c *rpcClient) call(at raft.ServerAddress, kind byte, request, response any
 		conn := c.takeIdle(at)
 		isNew := conn == nil
 		if isNew {
+			key := c.stream.preferredKey()
 			raw, err := c.stream.Dial(at, c.timeout)
 			if err != nil {
 				return err
 			}
-			conn = newRPCConn(raw)
+			conn = newRPCConn(raw, key)
 		}
+		hasReplacement := len(conn.replacement) > 0
 		refusal, err := conn.call(c.timeout, kind, request, response)
 		if err == nil {
-			c.keep(at, conn)
+			c.keep(at, c.rekey(at, conn, hasReplacement))
 			return refusal
 		}
 		conn.Close()
@@ -106,7 +110,7 @@ func (c *rpcClient) call(at raft.ServerAddress, kind byte, request, response any
 	}
 }
 
-// takeIdle returns an idle connection to a node, or nil.
+// takeIdle returns an idle connection to a node, or nil. Those of an old key go first, because only a call replaces them.
 func (c *rpcClient) takeIdle(at raft.ServerAddress) *rpcConn {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -114,9 +118,13 @@ func (c *rpcClient) takeIdle(at raft.ServerAddress) *rpcConn {
 	if len(idle) == 0 {
 		return nil
 	}
-	last := len(idle) - 1
-	c.idle[at] = idle[:last]
-	return idle[last]
+	i := slices.IndexFunc(idle, c.needsRekey)
+	if i < 0 {
+		i = len(idle) - 1
+	}
+	conn := idle[i]
+	c.idle[at] = slices.Delete(idle, i, i+1)
+	return conn
 }
 
 // keep keeps a connection for the next call, or closes it.
@@ -139,10 +147,13 @@ type rpcConn struct {
 	encoder *codec.Encoder
 	in      *bufio.Reader
 	decoder *codec.Decoder
+
+	key         string        // the preferred key when it was made
+	replacement chan net.Conn // see rekey
 }
 
-func newRPCConn(conn net.Conn) *rpcConn {
-	c := &rpcConn{Conn: conn, out: bufio.NewWriterSize(conn, callBuffer), in: bufio.NewReaderSize(conn, callBuffer)}
+func newRPCConn(conn net.Conn, key string) *rpcConn {
+	c := &rpcConn{Conn: conn, key: key, out: bufio.NewWriterSize(conn, callBuffer), in: bufio.NewReaderSize(conn, callBuffer)}
 	format := &codec.MsgpackHandle{}
 	format.TimeNotBuiltin = true // as raft.NetworkTransport writes the time of an entry
 	c.encoder = codec.NewEncoder(c.out, format)

@@ -24,6 +24,8 @@ func (s *countingStream) Dial(at raft.ServerAddress, timeout time.Duration) (net
 	return net.DialTimeout("tcp", string(at), timeout)
 }
 
+func (s *countingStream) preferredKey() string { return "" }
+
 func (s *countingStream) closeAll() {}
 
 // libraryTransport is a peer that knows nothing of rpcClient.
