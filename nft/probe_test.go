@@ -4,10 +4,13 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"net/netip"
 	"slices"
 	"strings"
 	"testing"
 
+	"github.com/mdlayher/arp"
+	"github.com/mdlayher/ethernet"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 	"github.com/vishvananda/netlink"
@@ -145,6 +148,42 @@ func probeFindings(t *testing.T, v6 bool) {
 	})
 	if bad := worst(f.probe(sound)); len(bad) != 1 || bad[0].What != "interface eth1" {
 		t.Errorf("interface down: %+v", bad)
+	}
+}
+
+// The client stands for a host that has the address. It reacts to each probe with one ARP packet.
+func TestWhichARPPacketsShowAnAddressConflict(t *testing.T) {
+	service := nfttest.Web(false, all16(), hashmode.Set{}, hashmode.Set{})
+	for name, c := range map[string]struct {
+		op        arp.Operation
+		target    netip.Addr
+		conflicts bool
+	}{
+		"a reply":                         {arp.OperationReply, netip.IPv4Unspecified(), true},
+		"an announcement":                 {arp.OperationRequest, service.Address, true},
+		"an active node asks its gateway": {arp.OperationRequest, netip.MustParseAddr("192.168.56.1"), false},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			f := newPlaneFixture(t)
+			message, err := arp.NewPacket(c.op, f.ClientMAC, service.Address, f.NodeMAC, c.target)
+			require.NoError(t, err)
+			var host *arp.Client
+			f.Client.Do(func() {
+				ifi, err := net.InterfaceByName("c1")
+				require.NoError(t, err)
+				host, err = arp.Dial(ifi)
+				require.NoError(t, err)
+			})
+			defer host.Close()
+			go func() {
+				for _, _, err := host.Read(); err == nil; _, _, err = host.Read() {
+					_ = host.WriteTo(message, ethernet.Broadcast) // the test may have ended
+				}
+			}()
+			isConflict := func(f spec.Finding) bool { return errors.Is(f.Err, spec.ErrAddressInUse) }
+			assert.Equal(t, c.conflicts, slices.ContainsFunc(f.probe(service), isConflict))
+		})
 	}
 }
 

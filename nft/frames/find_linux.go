@@ -34,15 +34,15 @@ func findHolder(ns *conn.Namespace, a spec.Address) (mac net.HardwareAddr, sure 
 		return mac, true, err
 	}
 	if !p.isNeighbour(ns, own) { // routers with proxy ARP reply to requests for other networks
-		mac, err = p.ask(p.probeARP, anyFrame)
+		mac, err = p.ask(p.probeARP, mayAnswer)
 		return mac, true, err
 	}
 	// The request takes the place of the second probe, because ARP inspection limits bursts.
-	mac, err = p.askOnce(p.probeARP, anyFrame, askAgain)
+	mac, err = p.askOnce(p.probeARP, mayAnswer, askAgain)
 	if mac != nil || err != nil {
 		return mac, true, err
 	}
-	mac, err = p.askOnce(func() error { return p.request(own) }, anyFrame, answerTime)
+	mac, err = p.askOnce(func() error { return p.request(own) }, mayAnswer, answerTime)
 	if mac == nil {
 		return nil, false, err
 	}

@@ -29,6 +29,14 @@ func answersProbe(frame []byte) bool {
 	return err == nil && message.TargetIP.IsUnspecified()
 }
 
+// mayAnswer reports whether an ARP frame is a reply or an announcement. An active node ignores the probe, but it may ask
+// for other hosts from the virtual IP just then.
+func mayAnswer(frame []byte) bool {
+	var message arp.Packet
+	err := message.UnmarshalBinary(frame[min(14, len(frame)):])
+	return err == nil && (message.Operation == arp.OperationReply || message.TargetIP == message.SenderIP)
+}
+
 // sendARP broadcasts an ARP packet about the address with the given sender.
 func (p prober) sendARP(op arp.Operation, senderMAC net.HardwareAddr, sender netip.Addr) error {
 	targetMAC := make(net.HardwareAddr, 6)
