@@ -95,6 +95,20 @@ func TestProofOfServiceOutweighsSuspicionH2H3(t *testing.T) {
 	}
 }
 
+// A refusal has its result at once, and a lost reply a second later. So the newest failure is often a banned host's.
+func TestABannedHostHidesNoLostRepliesH2(t *testing.T) {
+	p := parseOutcomes("123..")
+	for i := range 3 * sureClients {
+		at := epoch.Add(time.Duration(i-3*sureClients) * busyStep)
+		p.noteSYNACK(at)
+		p.note(outcome{client(byte(1+i%3), i), at, spec.StepNoACK, failed})
+	}
+	p.note(outcome{client(200, 0), epoch, spec.StepUnreachable, failed})
+	e := p.evidence(epoch, epoch.Add(-time.Hour), nil)
+	assert.Equal(t, spec.StepNoACK, e.step)
+	assert.Equal(t, yields, e.judge(comparison{peers: []Report{{Completed: 20}}}, true))
+}
+
 func TestABotnetPushesNoProofOutH2(t *testing.T) {
 	p := parseOutcomes("9")
 	for _, kind := range []kind{completed, failed} {

@@ -54,7 +54,9 @@ type failureRun struct {
 	proven      int // the failures that are not silent
 	byHost      map[netip.Addr]int
 	first, last time.Time // when the first and the last failure began
-	step        spec.Step // of the newest proven failure, or else of the newest
+	// step is that of the newest proven failure, or else of the newest. A served client's goes first, because banned
+	// hosts fail in their own way.
+	step spec.Step
 }
 
 // failureRun counts the silent handshakes of a host only once, because a few hosts can leave any number. If the port
@@ -64,6 +66,7 @@ func (p *port) failureRun(now time.Time) (r failureRun) {
 	if p.lastServed.IsZero() {
 		silentPerHost = 3
 	}
+	ofServedClient := false
 	for _, o := range slices.Backward(p.outcomes) {
 		host := o.client.Addr()
 		old := o.began.Before(p.lastServed) || now.Sub(o.began) > window
@@ -80,11 +83,12 @@ func (p *port) failureRun(now time.Time) (r failureRun) {
 		r.failures++
 		r.last = protocol.Latest(r.last, o.began)
 		r.byHost[host]++
-		if o.kind == failed {
-			r.proven++
-			if r.proven == 1 {
-				r.step = o.step
-			}
+		if o.kind != failed {
+			continue
+		}
+		r.proven++
+		if !ofServedClient && (r.proven == 1 || p.hasServed(host)) {
+			r.step, ofServedClient = o.step, p.hasServed(host)
 		}
 	}
 	return r
