@@ -3,6 +3,7 @@ package handshake
 import (
 	"cmp"
 	"context"
+	"maps"
 	"net/netip"
 	"slices"
 	"time"
@@ -87,8 +88,10 @@ func (m *Monitor) examine(ctx context.Context, now time.Time, s *service, p *por
 		due = true
 	default:
 		c := comparison{crowded: p.outcomes.crowded(now), entry: m.entries[s.at.Addr] == m.Node, passedOnPeer: p.test.passedOnPeer}
-		server := netip.AddrPortFrom(s.at.Addr, p.Number)
+		address := s.at.Address
+		server := netip.AddrPortFrom(address.Addr, p.Number)
 		m.startJob(s, func() func(time.Time) {
+			c.noRoute = e.step == stepUnanswered && m.lacksRoutes(address, e.failureRun)
 			c = m.compare(ctx, s.name, p.Port, server, e, c)
 			return func(now time.Time) {
 				p.nextVerdict = now.Add(min(busyStep+now.Sub(cmp.Or(p.suspectSince, now))/4, retest))
@@ -132,6 +135,12 @@ func (m *Monitor) compare(ctx context.Context, service string, at spec.Port, ser
 	}
 	c.peers = m.reports(ctx, m.somePeers(service), q)
 	return c
+}
+
+// lacksRoutes reports that the node has no route to any host of a run.
+func (m *Monitor) lacksRoutes(from spec.Address, r failureRun) bool {
+	without, err := m.Network.RepliesBy(from, "", slices.Collect(maps.Keys(r.byHost)))
+	return err == nil && len(without) == len(r.byHost)
 }
 
 // conclude acts on the verdict. A fault stays until a client is served, or nothing fails any more.

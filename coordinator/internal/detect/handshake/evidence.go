@@ -145,6 +145,7 @@ type comparison struct {
 	queued  bool // connections wait for the server
 	crowded bool // this node's sample is full
 	entry   bool // this node relays the frames of the peers' clients
+	noRoute bool // datagrams get no reply, and there is no route to their senders
 	// passedOnPeer: a test has passed on the former active node, which cannot be tested as a standby.
 	passedOnPeer bool
 }
@@ -184,6 +185,8 @@ func (e evidence) judge(c comparison, hasPassed bool) verdict {
 		return inDoubt
 	case slices.ContainsFunc(c.peers, better):
 		return yields
+	case c.noRoute && !slices.ContainsFunc(c.peers, serving):
+		return outage
 	case e.step == stepUnanswered: // the replies may only be late, as with a slow upstream
 		return inDoubt
 	case e.step == spec.StepWrongSource, lost && e.silence > proofLasts, admitted && !slices.ContainsFunc(c.peers, serving):

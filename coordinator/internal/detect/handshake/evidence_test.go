@@ -109,6 +109,28 @@ func TestABannedHostHidesNoLostRepliesH2(t *testing.T) {
 	assert.Equal(t, yields, e.judge(comparison{peers: []Report{{Completed: 20}}}, true))
 }
 
+func TestWhenDatagramsWithoutAReplyAreAnOutageH3(t *testing.T) {
+	alike, serving := Report{Troubled: true, Failed: 9}, Report{Completed: 1}
+	for name, c := range map[string]struct {
+		served  string
+		noRoute bool
+		peer    Report
+		want    verdict
+	}{
+		"the replies may be late":       {peer: alike, want: inDoubt},
+		"no node has a route":           {noRoute: true, peer: alike, want: outage},
+		"a peer serves local clients":   {noRoute: true, peer: serving, want: inDoubt},
+		"the node serves local clients": {served: "9.", noRoute: true, peer: alike, want: serves},
+	} {
+		p := parseOutcomes(c.served)
+		for i := range 2 * sureFailures {
+			p.note(outcome{client(byte(100+i), i), epoch.Add(time.Duration(i-2*sureFailures) * busyStep), stepUnanswered, silent})
+		}
+		e := p.evidence(epoch, epoch.Add(-time.Hour), nil)
+		assert.Equal(t, c.want, e.judge(comparison{noRoute: c.noRoute, peers: []Report{c.peer}}, true), name)
+	}
+}
+
 func TestABotnetPushesNoProofOutH2(t *testing.T) {
 	p := parseOutcomes("9")
 	for _, kind := range []kind{completed, failed} {

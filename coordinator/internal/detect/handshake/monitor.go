@@ -51,6 +51,8 @@ type Network interface {
 	// OpenConnections has the hosts that are connected to a server, and how long ago each has acknowledged data.
 	OpenConnections(server netip.AddrPort) map[netip.Addr]time.Duration
 	GatewayOf(a spec.Address) netip.Addr
+	// RepliesBy returns the hosts to which replies leave by an interface, or with an empty name those without a route.
+	RepliesBy(from spec.Address, ifname string, hosts []netip.Addr) ([]netip.Addr, error)
 
 	// TestClient and TestHandshake are the client's part in a test handshake, and ExpectHandshake the server's.
 	TestClient(a spec.Address) (spec.TestClient, error)
