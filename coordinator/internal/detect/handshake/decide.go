@@ -170,6 +170,7 @@ func (m *Monitor) conclude(now time.Time, s *service, p *port, e evidence, c com
 		p.fault = nil
 	case e.failures == 0 && !tested:
 		p.fault, p.suspectSince, p.nextVerdict = nil, time.Time{}, time.Time{}
+	case e.step == spec.StepNoReply, e.step == stepUnanswered: // admitted hosts are clients, and may only pause
 	case p.fault != nil && !p.fault.doubtful && !e.suspect && !tested && e.lostClients == 0: // only strangers still fail
 		p.fault = nil
 	}

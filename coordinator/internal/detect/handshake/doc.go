@@ -90,7 +90,8 @@
 // A node never yields while connections wait in the server's accept queue: the health check tells a busy server from a
 // hung one. If clients fail on all nodes, the status has the critical warning handshakes_fail. If the evidence stays
 // unclear for 15 s, it has handshakes_unfinished. Datagrams without a reply are unclear, because the reply may be late,
-// unless there is no route to their senders. See [evidence.judge].
+// unless there is no route to their senders. If admitted clients get no reply, the warning outlasts their pauses for 15 s.
+// See [evidence.judge] and [Monitor.conclude].
 //
 // # H4: A port that falls quiet is tested
 //

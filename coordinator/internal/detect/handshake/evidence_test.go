@@ -131,6 +131,22 @@ func TestWhenDatagramsWithoutAReplyAreAnOutageH3(t *testing.T) {
 	}
 }
 
+func TestWhichOutageOutlastsAPauseOfItsClientsH3(t *testing.T) {
+	for step, outlasts := range map[spec.Step]bool{spec.StepNoReply: true, stepUnanswered: true, spec.StepDropped: false, spec.StepNoACK: false} {
+		p := &port{fault: &fault{step: step, found: epoch}}
+		for i := range sureFailures {
+			p.note(outcome{client(byte(i), i), epoch, step, failed})
+		}
+		warnsAfter := func(pause time.Duration) bool {
+			now := epoch.Add(pause)
+			new(Monitor).conclude(now, nil, p, p.evidence(now, epoch, nil), comparison{})
+			return p.fault != nil
+		}
+		assert.Equal(t, outlasts, warnsAfter(window/2), step)
+		assert.False(t, warnsAfter(2*window), step)
+	}
+}
+
 func TestABotnetPushesNoProofOutH2(t *testing.T) {
 	p := parseOutcomes("9")
 	for _, kind := range []kind{completed, failed} {
