@@ -178,6 +178,7 @@ func TestTrialsFailFewClientsH5(t *testing.T) {
 	}
 	for _, name := range testenv.Repeats("a firewall drops", "routed replies are lost") {
 		withClients(t, 3, func(sim *simCluster) {
+			time.Sleep(7 * time.Second) // a first test must have passed, and it waits for a moment in which no banned host has failed
 			sim.checker.setBound(name, 0)
 			defer block(blockages[name])(sim, sim.pickNode(), 0)()
 			time.Sleep(noticeBound)
