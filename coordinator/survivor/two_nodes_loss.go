@@ -13,6 +13,9 @@ import (
 type beaconLoss struct {
 	average float64   // of how many are lost between two that arrive
 	since   time.Time // when the link became lossy; zero if it is not
+	last    time.Time // when the average was last above lossEnds
+	// hasBursts: the link has lost even the fast beacons of a living peer for T.
+	hasBursts bool
 }
 
 const (
@@ -28,17 +31,22 @@ const (
 const (
 	// cleanAfter is how long the gateway must reply beside the loss. A lossy link misses its replies sooner.
 	cleanAfter = 4
-	// lossySilence ends the count. It has 80 beacons, which a link with 85 % loss all loses once in 400,000 times.
+	// lossEndsAfter outlasts the pauses of a loose plug. Fast beacons lower the average within T/2.
+	lossEndsAfter = 4
+	// lossySilence shows a death if the beacons are slow, or the link has bursts.
+	// It has 80 slow beacons, which a link with 85 % loss all loses once in 400,000 times.
 	lossySilence = 8
 )
 
-func (l beaconLoss) with(now time.Time, lost uint32) beaconLoss {
+func (l beaconLoss) with(now time.Time, lost uint32, claimTimeout time.Duration) beaconLoss {
 	l.average += (float64(min(lost, longestGap)) - l.average) / lossSamples
 	switch {
 	case l.average >= lossBegins:
-		l.since = cmp.Or(l.since, now)
-	case l.average < lossEnds:
-		l.since = time.Time{}
+		l.since, l.last = cmp.Or(l.since, now), now
+	case l.average >= lossEnds:
+		l.last = now
+	case now.Sub(l.last) >= lossEndsAfter*claimTimeout:
+		return beaconLoss{average: l.average}
 	}
 	return l
 }
@@ -46,7 +54,8 @@ func (l beaconLoss) with(now time.Time, lost uint32) beaconLoss {
 // noteLoss takes in a beacon that is newer than the last one. It needs no acknowledgement, because those are lost, too.
 func (p *peerMonitor) noteLoss(now time.Time, b beacon) {
 	if b.process == p.read.process && p.hearsAtAll(now) {
-		p.loss = p.loss.with(now, b.number-p.read.number-1)
+		p.loss = p.loss.with(now, b.number-p.read.number-1, p.claimTimeout())
+		p.loss.hasBursts = p.loss.hasBursts || p.peerSays.cleanLink && !p.within(now, p.lastReceived)
 	} else {
 		p.loss = beaconLoss{}
 	}
@@ -76,7 +85,7 @@ func (t *twoNodes) judgeLink(now time.Time) {
 	peer := t.monitor.peerSays
 	// A peer with a lease, as by a management network, makes no claim. So nobody would take the leader's clients.
 	peerCannotClaim := leads && peer.serves && !loggedDead
-	peerLives := t.monitor.within(now, t.monitor.lastReceived) // see beaconInterval
+	peerLives := t.monitor.within(now, t.monitor.lastReceived) || t.monitor.loss.hasBursts // see beaconInterval
 	avoids := verdict == linkBad && peer.cleanLink && peerLives && !peerCannotClaim
 	if avoids && !t.avoidsLink {
 		t.Log.Warn(t.Node + " lets " + t.peerName() + " take over: its link loses many frames")

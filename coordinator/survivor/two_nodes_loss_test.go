@@ -46,8 +46,11 @@ func TestANodeStandsAsideWhileItsLinkIsBadS22(t *testing.T) {
 	g.run("the log has the peer's claim", aside, peerServes, wait(2000*ms), staysAside)
 	g.run("the peer dies", aside, beaconsStop, wait(T-B), staysAside, wait(2*B), returns)
 	g.run("the loss has hidden the peer", aside, gatewayIsSilent, beaconsStop, wait(7*T), peerHasCleanLink, wait(2*B), staysAside)
+	burst := do(beaconsStop, wait(2*T), peerHasCleanLink, wait(T), restartClock)
+	g.run("the link has bursts", aside, burst, beaconsStop, wait(7*T), staysAside, wait(2*T), returns)
+	g.run("the loss pauses", aside, peerServes, peerLoses(0), wait(3500*ms), heavyLoss, wait(T), staysAside)
 	g.run("the peer cannot serve", aside, peerSends(flags{}), wait(2*T), returns)
-	g.run("the cable is repaired", aside, peerServes, peerLoses(0), wait(4000*ms), returns)
+	g.run("the cable is repaired", aside, peerServes, peerLoses(0), wait(6000*ms), returns)
 }
 
 func TestANodeWithABadLinkDoesNotClaimS22(t *testing.T) {
@@ -86,9 +89,9 @@ func TestACleanLinkSendsFastBeaconsS22(t *testing.T) {
 			assert.InDelta(a.t, want, a.s.twoNodes.monitor.number-before, float64(want)/10)
 		}
 	}
-	runScenario(t, nil, do(asFollower, heavyLoss, gatewayReplies, wait(5*T), counts(100), peerLoses(0), wait(10*T), counts(10)))
+	runScenario(t, nil, do(asFollower, heavyLoss, gatewayReplies, wait(5*T), counts(100), peerLoses(0), wait(12*T), counts(10)))
 }
 
 func TestAPartitionIsNoLossS22(t *testing.T) {
-	assert.Zero(t, beaconLoss{}.with(time.Now(), 10_000).since)
+	assert.Zero(t, beaconLoss{}.with(time.Now(), 10_000, T).since)
 }
