@@ -62,6 +62,7 @@ type pager struct {
 type fault struct {
 	warning.Warning
 	lasted    time.Duration
+	came      time.Time // when it last appeared
 	goneSince time.Time // zero while the status has it
 	paged     bool
 	// ofSwitchover: each one counts by itself, because maintenance moves a role there and back.
@@ -69,18 +70,24 @@ type fault struct {
 }
 
 func isSwitchover(w warning.Warning, s api.Status) bool {
-	changes := func(v api.ServiceStatus) bool {
-		return v.Name == w.Subject && summary.ChangesNode(v) && !failsOver(v, s)
-	}
+	changes := func(v api.ServiceStatus) bool { return v.Name == w.Subject && summary.ChangesNode(v) }
 	return w.Is(warning.NoOwner) && slices.ContainsFunc(s.Services, changes)
 }
 
-// failsOver tells a failover from a switchover: a server has failed, and not the one that starts.
-func failsOver(v api.ServiceStatus, s api.Status) bool {
-	return slices.ContainsFunc(s.Details, func(w warning.Warning) bool {
-		hasFailed := (w.Is(warning.CannotServe) || w.Is(warning.FailoverAtRisk)) && w.Node != ""
-		return hasFailed && w.Subject == v.Name && summary.ShareOf(v, w.Node).Role != api.RoleStarting
+// isFailover reports that a server has failed since a service lost its active node.
+func (p *pager) isFailover(noOwner *fault) bool {
+	return slices.ContainsFunc(p.faults, func(f *fault) bool {
+		ofServer := (f.Is(warning.CannotServe) || f.Is(warning.FailoverAtRisk)) && f.Node != ""
+		return ofServer && f.Subject == noOwner.Subject && !f.came.Before(noOwner.came)
 	})
+}
+
+// age is the time of a fault that counts for a page.
+func (f *fault) age(now time.Time) time.Duration {
+	if f.ofSwitchover {
+		return now.Sub(f.came)
+	}
+	return f.lasted
 }
 
 // isUnpagedOutage reports a critical fault of a service whose time still adds up.
@@ -97,7 +104,7 @@ func (p *pager) look(s api.Status, now time.Time) (pages []hook.Page) {
 	p.note(pageable(s), now)
 	for _, f := range p.faults {
 		if f.goneSince.IsZero() {
-			f.ofSwitchover = isSwitchover(f.Warning, s)
+			f.ofSwitchover = isSwitchover(f.Warning, s) && !p.isFailover(f)
 		}
 	}
 	p.joinOutages()
@@ -106,7 +113,7 @@ func (p *pager) look(s api.Status, now time.Time) (pages []hook.Page) {
 	for _, f := range p.faults {
 		switch {
 		case f.paged, !f.goneSince.IsZero(), !p.reports(f.Warning, s):
-		case f.lasted < Patience:
+		case f.age(now) < Patience:
 			nextIsComing = true
 		default:
 			f.paged = true
@@ -145,9 +152,10 @@ func (p *pager) note(warnings []warning.Warning, now time.Time) {
 			f.lasted += now.Sub(p.lastLook)
 		}
 		switch {
-		case present:
+		case present && f.goneSince.IsZero():
 			f.Warning = w
-			f.goneSince = time.Time{}
+		case present:
+			f.Warning, f.came, f.goneSince = w, now, time.Time{}
 		case f.goneSince.IsZero():
 			f.goneSince = now
 		}
@@ -155,7 +163,7 @@ func (p *pager) note(warnings []warning.Warning, now time.Time) {
 	for _, w := range warnings {
 		if _, isNew := fresh[w.ID()]; isNew {
 			delete(fresh, w.ID())
-			p.faults = append(p.faults, &fault{Warning: w})
+			p.faults = append(p.faults, &fault{Warning: w, came: now})
 		}
 	}
 	p.lastLook = now

@@ -34,10 +34,8 @@ func statusOf(letters string) api.Status {
 		case 'm':
 			s.Details = append(s.Details, warning.NoOwner.Of("db", "its server starts"))
 			s.Services = []api.ServiceStatus{{Name: "db", Nodes: []api.ShareStatus{{Name: "n2", Role: api.RoleStarting}}}}
-		case 'f': // the server has failed on the node that the role leaves
+		case 'f':
 			s.Details = append(s.Details, warning.FailoverAtRisk.Of("db", "failed").On("n3"))
-		case 'b': // and on the node to which it goes back
-			s.Details = append(s.Details, warning.FailoverAtRisk.Of("db", "failed").On("n2"))
 		case 'n':
 			s.Details = append(s.Details, warning.NoReadyNode.Of("db", "no node"))
 		case 'h':
@@ -54,24 +52,25 @@ func statusOf(letters string) api.Status {
 // Each word is a look, and 5 s lie between two. A page has its second, and * if its status has changed.
 func TestWarningsThatRunPagingHook(t *testing.T) {
 	for name, tt := range map[string]struct{ looks, want string }{
-		"routine":                     {"d d d" + strings.Repeat(" -", 61) + " d d d - - - -", ""},
-		"a fault that comes again":    {"d d - - - - - d d - - - - - d d", "40* warning disk_slow n1, 60* cleared disk_slow n1"},
-		"a fault in every other look": {"d - d - d - d", "30* warning disk_slow n1"},
-		"moves there and back":        {"m m - m m - m m - m m -", ""},
-		"failovers there and back":    {"mf mf - mf mf -", "20* warning no_owner, 20 warning failover_at_risk n3"},
-		"moves back after a repair":   {"mb mb - mb mb -", ""},
-		"an outage changes its code":  {"n h - - n h - - - -", "25* warning handshakes_fail n1, 45* cleared handshakes_fail n1"},
-		"its time pages only once":    {"n n h h h nh h", "15* warning handshakes_fail n1"},
-		"two codes at once":           {"nh nh - n -", ""},
-		"outages of two services":     {"n n w w -", ""},
-		"a move beside an outage":     {"n n - m m - n -", ""},
-		"a move that lasts":           {"m m m m", "15* warning no_owner"},
-		"a warning that lasts":        {"d d d d d - - - - -", "15* warning disk_slow n1, 40* cleared disk_slow n1"},
-		"info":                        {"i i i i i i - - - -", ""},
-		"a fault that comes and goes": {"d d - d d - d d - d - - - -", "20* warning disk_slow n1, 65* cleared disk_slow n1"},
-		"a death has two warnings":    {"3v 3v 3v 3v - - - -", "15* warning node_failed n3, 15 warning no_spare_voter, 35* cleared node_failed n3, 35 cleared no_spare_voter"},
-		"each death counts":           {"3 34 34 34 34 4 4 4 4", "15* warning node_failed n3, 20 warning node_failed n4, 40* cleared node_failed n3"},
-		"a follower leaves a peer's":  {"p p p p p - - - -", ""},
+		"routine":                      {"d d d" + strings.Repeat(" -", 61) + " d d d - - - -", ""},
+		"a fault that comes again":     {"d d - - - - - d d - - - - - d d", "40* warning disk_slow n1, 60* cleared disk_slow n1"},
+		"a fault in every other look":  {"d - d - d - d", "30* warning disk_slow n1"},
+		"moves there and back":         {"m m - m m - m m - m m -", ""},
+		"failovers there and back":     {"mf mf - mf mf -", "20* warning no_owner, 20 warning failover_at_risk n3"},
+		"moves beside an old failure":  {"f mf mf f mf mf f", ""},
+		"a move back after a failover": {"mf mf f f mf mf f", ""},
+		"an outage changes its code":   {"n h - - n h - - - -", "25* warning handshakes_fail n1, 45* cleared handshakes_fail n1"},
+		"its time pages only once":     {"n n h h h nh h", "15* warning handshakes_fail n1"},
+		"two codes at once":            {"nh nh - n -", ""},
+		"outages of two services":      {"n n w w -", ""},
+		"a move beside an outage":      {"n n - m m - n -", ""},
+		"a move that lasts":            {"m m m m", "15* warning no_owner"},
+		"a warning that lasts":         {"d d d d d - - - - -", "15* warning disk_slow n1, 40* cleared disk_slow n1"},
+		"info":                         {"i i i i i i - - - -", ""},
+		"a fault that comes and goes":  {"d d - d d - d d - d - - - -", "20* warning disk_slow n1, 65* cleared disk_slow n1"},
+		"a death has two warnings":     {"3v 3v 3v 3v - - - -", "15* warning node_failed n3, 15 warning no_spare_voter, 35* cleared node_failed n3, 35 cleared no_spare_voter"},
+		"each death counts":            {"3 34 34 34 34 4 4 4 4", "15* warning node_failed n3, 20 warning node_failed n4, 40* cleared node_failed n3"},
+		"a follower leaves a peer's":   {"p p p p p - - - -", ""},
 		"unless it owes the all-clear": {
 			"dp dp dp dp p p p p - - - -", "15* warning disk_slow n1, 15 warning disk_slow n3, 35* cleared disk_slow n1, 55* cleared disk_slow n3",
 		},
