@@ -110,7 +110,8 @@ func (c *rpcClient) call(at raft.ServerAddress, kind byte, request, response any
 	}
 }
 
-// takeIdle returns an idle connection to a node, or nil. Those of an old key go first, because only a call replaces them.
+// takeIdle returns an idle connection to a node, or nil. Connections of an old key go first, because only a call
+// replaces them.
 func (c *rpcClient) takeIdle(at raft.ServerAddress) *rpcConn {
 	c.mu.Lock()
 	defer c.mu.Unlock()

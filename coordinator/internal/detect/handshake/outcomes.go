@@ -54,8 +54,8 @@ type failureRun struct {
 	proven      int // the failures that are not silent
 	byHost      map[netip.Addr]int
 	first, last time.Time // when the first and the last failure began
-	// step is that of the newest proven failure, or else of the newest. A served client's goes first, because banned
-	// hosts fail in their own way.
+	// step is where the newest proven failure has ended, or else the newest failure. A served client goes first, because
+	// banned hosts fail in their own way.
 	step spec.Step
 }
 
