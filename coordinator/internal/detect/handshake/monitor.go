@@ -201,7 +201,7 @@ func (m *Monitor) step(ctx context.Context) (busy bool) {
 	m.surveyIfDue(ctx, now)
 	m.noteFailing(failing, blind)
 
-	return busy || len(m.samples) > 0
+	return busy || len(m.samples) > 0 || len(fresh) > 0 // fresh ones may have been left out
 }
 
 // noteFailing keeps the result for [Monitor.Failing]. A node without a lease sends no SYN-ACK, which would make a few
