@@ -22,19 +22,22 @@ func (p prober) probeARP() error {
 	return p.sendARP(arp.OperationRequest, p.ifi.HardwareAddr, netip.IPv4Unspecified())
 }
 
+func arpIn(frame []byte) (message arp.Packet, ok bool) {
+	err := message.UnmarshalBinary(frame[min(14, len(frame)):])
+	return message, err == nil
+}
+
 // answersProbe reports whether an ARP frame goes to a sender without an address.
 func answersProbe(frame []byte) bool {
-	var message arp.Packet
-	err := message.UnmarshalBinary(frame[min(14, len(frame)):])
-	return err == nil && message.TargetIP.IsUnspecified()
+	message, ok := arpIn(frame)
+	return ok && message.TargetIP.IsUnspecified()
 }
 
 // mayAnswer reports whether an ARP frame is a reply or an announcement. An active node ignores the probe, but it may ask
 // for other hosts from the virtual IP just then.
 func mayAnswer(frame []byte) bool {
-	var message arp.Packet
-	err := message.UnmarshalBinary(frame[min(14, len(frame)):])
-	return err == nil && (message.Operation == arp.OperationReply || message.TargetIP == message.SenderIP)
+	message, ok := arpIn(frame)
+	return ok && (message.Operation == arp.OperationReply || message.TargetIP == message.SenderIP)
 }
 
 // sendARP broadcasts an ARP packet about the address with the given sender.

@@ -89,10 +89,8 @@ func (m *Monitor) examine(ctx context.Context, now time.Time, s *service, p *por
 	default:
 		c := comparison{crowded: p.outcomes.crowded(now), entry: m.entries[s.at.Addr] == m.Node, passedOnPeer: p.test.passedOnPeer}
 		address := s.at.Address
-		server := netip.AddrPortFrom(address.Addr, p.Number)
 		m.startJob(s, func() func(time.Time) {
-			c.noRoute = e.step == stepUnanswered && m.lacksRoutes(address, e.failureRun)
-			c = m.compare(ctx, s.name, p.Port, server, e, c)
+			c = m.compare(ctx, s.name, address, p.Port, e, c)
 			return func(now time.Time) {
 				p.nextVerdict = now.Add(min(busyStep+now.Sub(cmp.Or(p.suspectSince, now))/4, retest))
 				if !s.ownsSince.IsZero() {
@@ -118,11 +116,12 @@ func (m *Monitor) examine(ctx context.Context, now time.Time, s *service, p *por
 }
 
 // compare fills in the parts of a comparison that need the kernel or the peers.
-func (m *Monitor) compare(ctx context.Context, service string, at spec.Port, server netip.AddrPort, e evidence, c comparison) comparison {
+func (m *Monitor) compare(ctx context.Context, service string, address spec.Address, at spec.Port, e evidence, c comparison) comparison {
 	if at.Protocol == spec.TCP {
-		waiting, _ := m.Network.Listening(server.Addr()) // unknown counts as none
-		c.queued, c.open = waiting[at.Number] > 0, m.Network.OpenConnections(server)
+		waiting, _ := m.Network.Listening(address.Addr) // unknown counts as none
+		c.queued, c.open = waiting[at.Number] > 0, m.Network.OpenConnections(netip.AddrPortFrom(address.Addr, at.Number))
 	}
+	c.noRoute = e.step == stepUnanswered && m.lacksRoutes(address, e.failureRun)
 	// A full queue goes with the load, which would overload the next node. The health check knows busy from hung.
 	if c.queued {
 		return c

@@ -87,8 +87,12 @@ func (p *port) failureRun(now time.Time) (r failureRun) {
 			continue
 		}
 		r.proven++
-		if !ofServedClient && (r.proven == 1 || p.hasServed(host)) {
-			r.step, ofServedClient = o.step, p.hasServed(host)
+		if ofServedClient {
+			continue
+		}
+		ofServedClient = p.hasServed(host)
+		if ofServedClient || r.proven == 1 {
+			r.step = o.step
 		}
 	}
 	return r
