@@ -1,6 +1,7 @@
 package leader
 
 import (
+	"cmp"
 	"context"
 	"maps"
 	"slices"
@@ -51,10 +52,11 @@ func (p *probation) serviceEnd(st *cluster.State, n cluster.Node, service string
 	return p.reliableSince(service).Add(d.ServiceProbationAfter(n.Failures[service], !served(st, service) || st.Services[service].FollowsPrimary()))
 }
 
-// served reports whether any node can take buckets of the service.
+// served reports whether any node can take buckets of the service. A follower needs a node that can take its lead, too.
 func served(st *cluster.State, service string) bool {
+	lead := cmp.Or(st.Services[service].Follows, service)
 	for _, n := range st.Nodes {
-		if n.Serves(service) && !n.Restarting() {
+		if n.Serves(service) && n.Serves(lead) && !n.Restarting() {
 			return true
 		}
 	}

@@ -186,6 +186,18 @@ func (n *Node) SetStartFailed(service string, failed bool) {
 	n.cfg.Memory.Change(service, func(r *role.Record) { r.StartFailed = failed })
 }
 
+// Unrepaired lists the services whose server has failed here, or whose lead's has, while nothing has shown a repair.
+func (n *Node) Unrepaired() (services []string) {
+	st := n.cfg.Store.State()
+	for name, v := range st.Services {
+		lead := st.Lead(name).Name
+		if v.OneActive() && (n.Has(lead, cause.Role) || n.pastRoleFailure(lead) != "") {
+			services = append(services, name)
+		}
+	}
+	return services
+}
+
 // pastRoleFailure describes a failure of the hook whose hold-down is over, while nothing has shown a repair.
 func (n *Node) pastRoleFailure(service string) string {
 	n.mu.Lock()

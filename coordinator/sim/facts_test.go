@@ -124,6 +124,37 @@ func TestANodeThatBootsWithADoubtfulRouteTakesOverOnlyFromADeadNodeN5(t *testing
 	})
 }
 
+// The hold-down of the failed server ends after seconds, but nothing shows a repair.
+func TestAFailedServerOutweighsOnlyAnUnprovenRouteN4(t *testing.T) {
+	for name, c := range map[string]struct {
+		route   spec.ReplyRoute
+		clients int
+		keeps   bool
+	}{
+		"a second uplink without clients": {bySecondUplink, 0, true},
+		"no route to the clients":         {byNoRoute, 20, false},
+	} {
+		t.Run(name, func(t *testing.T) {
+			onSite(t, containerPair, func(sim *simCluster, active, n *node) {
+				sim.clientsCome(c.clients)
+				time.Sleep(3 * time.Second)
+				reroute(c.route)(sim, n, 0)
+				time.Sleep(10 * time.Second)
+				sim.warns(n.name + ": cannot serve db")
+				sim.checker.setBound("the server crashes", 0)
+				sim.writers.change(active, func(me *writerState) { me.crashed = true })
+				sim.within(5*time.Second, n.name+" takes over", func() bool { return sim.serves(n)&dbBucket != 0 })
+				if c.keeps {
+					sim.staysActive(n, func() { time.Sleep(time.Minute) })
+					sim.warns(active.name + ": it may fail to take db over")
+					return
+				}
+				sim.within(10*time.Second, "the role returns", func() bool { return sim.serves(active)&dbBucket != 0 })
+			})
+		})
+	}
+}
+
 func TestASecondUplinkOnAllNodesIsHealthyF4(t *testing.T) {
 	onSite(t, plainPair, func(sim *simCluster, active, standby *node) {
 		sim.clientsCome(20)

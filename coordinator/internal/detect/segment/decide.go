@@ -84,8 +84,9 @@ func (m *Monitor) compareWithPeers(p *path, self observation, others []observati
 		if found == fine || at.out {
 			continue
 		}
+		isDoubt := found == routeLost && !p.route.failsClients()
 		for _, s := range p.services {
-			if !slices.Contains(at.report.NotReady, s) {
+			if at.report.canTake(s, isDoubt) {
 				services = append(services, s)
 				if v == fine || found < v {
 					v = found

@@ -57,6 +57,10 @@
 // two steps in a row. Otherwise nothing moves, and the status warns. A node that passes the test again returns as after
 // a failed health check. See [Monitor.compareWithPeers].
 //
+// With role_by: hook, a peer whose server has failed is ready again after a hold-down, although nothing has shown a
+// repair. Such a peer is no better than a node whose route is only unproven (N5). It is better if clients fail by that
+// route.
+//
 // # N5: A node yields if its default route harms clients
 //
 // A node loses its default route, or a VPN takes it. Requests from routed clients still arrive, and beacons pass, but

@@ -29,8 +29,17 @@ type Request struct {
 
 // A Report is what a node sees of the segment. Times are ages, which need no common clock.
 type Report struct {
-	NotReady []string                  `json:"not_ready,omitempty"` // services
-	Paths    map[netip.Addr]PathReport `json:"paths,omitempty"`
+	NotReady []string `json:"not_ready,omitempty"` // services
+	// Unrepaired are the services whose server has failed on the node, while nothing has shown a repair.
+	Unrepaired []string                  `json:"unrepaired,omitempty"`
+	Paths      map[netip.Addr]PathReport `json:"paths,omitempty"`
+}
+
+// canTake reports whether a node may yield a service to the sender. A server that has failed outweighs a mere doubt
+// about the yielding node (N4).
+func (r Report) canTake(service string, isDoubt bool) bool {
+	isNoBetter := isDoubt && slices.Contains(r.Unrepaired, service)
+	return !isNoBetter && !slices.Contains(r.NotReady, service)
 }
 
 // A PathReport is about one virtual IP.
@@ -106,6 +115,7 @@ func (m *Monitor) Answer(_ context.Context, q Request) (Report, error) {
 
 func (m *Monitor) reportFor(q Request) Report {
 	notReady, _ := m.Ready.NotReady()
+	unrepaired := m.Ready.Unrepaired()
 	m.Bus.Poll()
 	now := time.Now()
 	m.mu.Lock()
@@ -113,7 +123,7 @@ func (m *Monitor) reportFor(q Request) Report {
 	if p := m.peers[q.Node]; p != nil && q.Unheard {
 		p.unheard = now
 	}
-	r := Report{NotReady: slices.Sorted(maps.Keys(notReady)), Paths: map[netip.Addr]PathReport{}}
+	r := Report{NotReady: slices.Sorted(maps.Keys(notReady)), Unrepaired: unrepaired, Paths: map[netip.Addr]PathReport{}}
 	for addr, p := range m.paths {
 		r.Paths[addr] = m.pathReport(now, p)
 	}

@@ -235,14 +235,14 @@ func (r *route) judge(now time.Time, hosts, routeUsers []handshake.Host) {
 	}
 }
 
-// harms reports whether the node should yield for its route. Replies that leave by another network often arrive, so
-// such a route that has served before is a fault only when a client fails.
+// harms reports whether the node should yield for its route.
 func (r *route) harms() bool {
-	switch r.effect {
-	case noClient:
-		return r.counts
-	case taken:
-		return r.counts || r.Way != spec.WayOtherNetwork
-	}
-	return r.effect == losesSome
+	unproven := r.effect == noClient || r.effect == taken
+	return r.failsClients() || unproven && r.counts
+}
+
+// failsClients reports that more than a doubt speaks against the route. Replies that leave by another network often
+// arrive, so such a route needs a client that fails.
+func (r *route) failsClients() bool {
+	return r.effect == losesSome || r.effect == taken && r.Way != spec.WayOtherNetwork
 }
