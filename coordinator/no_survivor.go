@@ -39,6 +39,7 @@ type takeover interface {
 	MayMissClaim() bool
 	HasClaimed(server string) bool
 	Claimant() string
+	FailingClaimant() string
 	LastNode() string
 	Problem() string
 	UnarmedWarnings(*cluster.State) []warning.Warning
@@ -71,6 +72,7 @@ func (noSurvivor) HeardClaim() bool                        { return false }
 func (noSurvivor) MayMissClaim() bool                      { return false }
 func (noSurvivor) HasClaimed(string) bool                  { return false }
 func (noSurvivor) Claimant() string                        { return "" }
+func (noSurvivor) FailingClaimant() string                 { return "" }
 func (noSurvivor) LastNode() string                        { return "" }
 func (noSurvivor) Problem() string                         { return "" }
 

@@ -115,6 +115,9 @@ func (n *thisNode) LastNode() string {
 	return n.survivor.LastNode()
 }
 
+// FailingClaimant implements status.Node.
+func (n *thisNode) FailingClaimant() string { return n.survivor.FailingClaimant() }
+
 // isCurrent reports whether the node serves by its known state. A starting agent may get a lease for the previous
 // agent's map, while it still applies old states.
 func (n *thisNode) isCurrent() bool {

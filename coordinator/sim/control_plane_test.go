@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"earshot/coordinator/api"
 	"earshot/hashmode"
 	"earshot/nft/spec"
 	"earshot/raftstore/cluster"
@@ -272,6 +273,24 @@ func TestAClaimantStandsAsideTooS21(t *testing.T) {
 			repair()
 			time.Sleep(5 * time.Second)
 		}
+	})
+}
+
+// The voter has stood aside, so only beacons tell it how the claimant is.
+func TestTheVoterShowsThatItsClaimantFailsTooS21(t *testing.T) {
+	surviving(t, setting{nodes: 2, checks: true}, func(sim *simCluster) {
+		voter, other := sim.leader(), sim.followers()[0]
+		says := func(served string) func() bool {
+			return func() bool { return sim.verdictIs(served, "control_path_blocked") }
+		}
+		defer blockTCP(sim, nil, 0)()
+		defer serverFails(sim, voter, 0)()
+		sim.within(5*time.Second, "the other node serves all", func() bool { return sim.serves(other) == everything })
+		sim.within(5*time.Second, "all are served", says(api.ServedAll))
+		repair := serverFails(sim, other, 0)
+		sim.within(5*time.Second, "the voter shows the outage", says(api.ServedSome))
+		repair()
+		sim.within(5*time.Second, "all are served again", says(api.ServedAll))
 	})
 }
 

@@ -59,6 +59,8 @@ func (*slowNode) LeaseStatus(time.Time) (granted, answers bool, reason error) { 
 
 func (*slowNode) LastNode() string { return "" }
 
+func (*slowNode) FailingClaimant() string { return "" }
+
 func (*slowNode) HearsNobody() bool { return false }
 
 func (*slowNode) Armed() bool { return true }

@@ -265,7 +265,8 @@
 //   - The peer's beacons say that the peer is armed and could serve every service.
 //
 // A voter also sends no beacon until the peer's claim has begun. If its clients had failed, a node does not offer
-// itself again before the first hold-down of H5 is over.
+// itself again before the first hold-down of H5 is over. If neither node can serve, the claimant's beacons say so, because
+// the voter's status has no other word of it.
 //
 // The detectors say when clients fail. The voter also counts open connections whose segments reach its interface, but
 // not their sockets. For that it samples eight, and sends idle clients an ACK that they must answer.

@@ -84,6 +84,9 @@ func (s *Survivor) ClaimsByPendingIn() bool {
 // Claimant names the one of two nodes that claims, or to which this node gives way (S18). It is empty for none.
 func (s *Survivor) Claimant() string { return s.twoNodes.claimant() }
 
+// FailingClaimant names the peer if it claims, and its beacons say that it cannot serve (S21). Otherwise it is empty.
+func (s *Survivor) FailingClaimant() string { return s.twoNodes.failingClaimant() }
+
 // OtherWouldClaim reports whether beacons come through, so that the peer would take over from this node (S7). The armed
 // flag on disk is not enough: it changes only while the node has a lease and can write.
 func (s *Survivor) OtherWouldClaim() bool { return s.twoNodes.otherWouldClaim() }

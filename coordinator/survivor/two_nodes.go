@@ -26,6 +26,7 @@ type twoNodes struct {
 	owed           *cluster.State // see [Survivor.Owed]
 
 	fit           bool      // beacons say that this node could take over all clients
+	failsAll      bool      // it has all clients and no TCP from its peer, and cannot serve
 	clientsFailed bool      // its clients failed when it last stood aside
 	stoodAside    time.Time // when it last began to stand aside
 

@@ -75,7 +75,10 @@ func (t *twoNodes) beacon() []byte {
 	defer t.mu.Unlock()
 	// Read under the lock that numbers the beacons, so that a higher number never has an older value.
 	claiming := t.claim.claims()
-	f := flags{serves: serves && !claiming, claims: claiming || holdsRoles, leads: leads, fit: t.fit, cleanLink: t.cleanLink, clientContact: t.ownContact()}
+	f := flags{
+		serves: serves && !claiming, claims: claiming || holdsRoles, leads: leads,
+		fit: t.fit, failsAll: claiming && t.failsAll, cleanLink: t.cleanLink, clientContact: t.ownContact(),
+	}
 	return t.monitor.next(time.Now(), f).encode(t.Keys.Or(t.Key)[0], t.Node)
 }
 

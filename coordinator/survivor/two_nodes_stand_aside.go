@@ -62,12 +62,12 @@ func (t *twoNodes) judgeFitness(now time.Time) {
 	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	failsAll := unfit && hasAll
+	t.failsAll = unfit && hasAll && blocked
 	peerIsBetter := t.monitor.beaconsPass(now) && t.monitor.peerFit
 	switch {
 	case !blocked:
 		t.stoodAside = time.Time{}
-	case failsAll && peerIsBetter && !t.standsAside(now):
+	case t.failsAll && peerIsBetter && !t.standsAside(now):
 		t.Log.Warn(t.Node + " lets " + t.peerName() + " take over: it cannot serve, and TCP between them is blocked")
 		t.stoodAside = now
 		t.clientsFailed = t.Failing != nil && t.Failing()
@@ -76,6 +76,16 @@ func (t *twoNodes) judgeFitness(now time.Time) {
 	offers := fit && (!t.clientsFailed || now.Sub(t.stoodAside) > cause.Handshakes.Row().HoldDown.First)
 	t.fit = offers && armed && blocked
 	t.cleanLink = offers && isClean && (armed || leads) // loss disarms a leader, which needs no claim
+}
+
+// failingClaimant implements [Survivor.FailingClaimant].
+func (t *twoNodes) failingClaimant() string {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if t.monitor.peerClaims(time.Now()) && t.monitor.peerSays.failsAll {
+		return t.peerName()
+	}
+	return ""
 }
 
 // standsAside reports whether this node still leaves its peer time to take over. The caller holds the lock.
