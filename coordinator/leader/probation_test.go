@@ -69,4 +69,14 @@ func TestTheOnlyReadyNodeIsNotOnProbation(t *testing.T) {
 	b.NotReady = failing
 	h.State.Nodes["b"] = b
 	assert.False(t, waits(), "a waits although b cannot serve")
+
+	h.Define("db", 1)
+	web := h.State.Services["web"]
+	web.Follows = "db"
+	h.State.Services["web"] = web
+	b.NotReady = map[string]string{"db": "the check fails"}
+	h.State.Nodes["b"] = b
+	a.NotReady, a.Failures = failing, map[string]int{"web": 6}
+	h.State.Nodes["a"] = a
+	assert.False(t, waits(), "a waits although b cannot serve the lead")
 }
