@@ -12,7 +12,9 @@ import (
 // repeats the greeting for each byte that the client sends.
 
 const (
-	mysqlGreets  = 10 // the protocol's version
+	mysqlGreets = 10 // the protocol's version
+	// mysqlRest is the size of what follows the version in a real greeting. The agents tell data from headers by size.
+	mysqlRest    = 66
 	mysqlBlocked = "\xff\x69\x04Host is blocked because of many connection errors"
 )
 
@@ -28,7 +30,7 @@ func greetAsMySQL(conn net.Conn, name string, d *defects) {
 		_, _ = conn.Write(mysqlPacket(mysqlBlocked)) // the connection ends in any case
 		return
 	}
-	greeting := mysqlPacket(fmt.Sprintf("%c%s\x00", mysqlGreets, name))
+	greeting := mysqlPacket(fmt.Sprintf("%c%s\x00%s", mysqlGreets, name, make([]byte, mysqlRest)))
 	for {
 		if _, err := conn.Write(greeting); err != nil {
 			return
@@ -53,5 +55,6 @@ func ReadMySQL(in *bufio.Reader) (node string, err error) {
 	if !greets {
 		return "", fmt.Errorf("answer: %q", payload)
 	}
-	return string(bytes.TrimSuffix(version, []byte{0})), nil
+	version, _, _ = bytes.Cut(version, []byte{0})
+	return string(version), nil
 }
