@@ -28,7 +28,7 @@ func (n *thisNode) warningsOfParts() []warning.Warning {
 	for _, service := range slices.Sorted(maps.Keys(faults)) {
 		switch fault := faults[service]; {
 		case !faults.Cause(service).Row().Fault, n.ready.Excused(st, service, byCheck):
-		case fault.Cause == cause.Check && n.checkMayBeWrong(service):
+		case (fault.Cause == cause.Check || fault.Cause == cause.Unchecked) && n.checkMayBeWrong(service):
 			all = append(all, warning.CheckSuspect.Of(service, "its server answers clients, so the check of %s may be wrong: %s", service, fault.Text))
 		default:
 			all = append(all, warning.Unfit(service, fault.Text))

@@ -72,6 +72,16 @@ func (s *service) isUncertain() bool {
 	return false
 }
 
+// countFailing is Measured.Failing. The caller holds the lock.
+func (s *service) countFailing() (count int) {
+	for _, v := range s.verdicts {
+		if v.State == Failing {
+			count++
+		}
+	}
+	return count
+}
+
 // Measure returns what was measured of each service with checks.
 func (m *Monitor) Measure() map[string]Measured {
 	m.mu.Lock()
@@ -80,7 +90,7 @@ func (m *Monitor) Measure() map[string]Measured {
 	for name, s := range m.services {
 		s.measured.Busy = s.verdict.State != Failing && time.Now().Before(s.busyTill)
 		s.measured.BlindPort = s.blindPort(m.located[name])
-		s.measured.Failing = len(s.failures)
+		s.measured.Failing = s.countFailing()
 		s.measured.Uncertain = s.isUncertain()
 		s.measured.Suspect = s.contradiction.answers
 		all[name] = s.measured

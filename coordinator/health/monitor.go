@@ -41,7 +41,7 @@ type service struct {
 	measured      Measured
 	busyTill      time.Time
 	blindPasses   map[int]int     // in a row, by check
-	failures      map[int]failure // of the checks that are Failing
+	failures      map[int]failure // of the checks that are Failing, or have only failed so far
 	contradiction contradiction
 }
 

@@ -64,7 +64,8 @@ func isRejection(answer error, s Spec) bool {
 	return ignored || dead(answer) || errors.As(answer, &rejectedRequest{}) || errors.As(answer, &tlsAlert{})
 }
 
-// noteFailure notes the last answer of a check that has the verdict v.
+// noteFailure notes the last answer of a check that has the verdict v. A first verdict may take long, so clients can
+// contradict the failures that lead to it.
 func (m *Monitor) noteFailure(s *service, i int, v Verdict, answer error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -72,7 +73,8 @@ func (m *Monitor) noteFailure(s *service, i int, v Verdict, answer error) {
 		s.failures = map[int]failure{}
 	}
 	s.failures[i] = failure{late: late(answer) || vaguenessOf(answer) != precise, rejected: isRejection(answer, s.specs[i])}
-	if v.State != Failing {
+	beginsToFail := v.State == Unknown && v.streak > 0
+	if v.State != Failing && !beginsToFail {
 		delete(s.failures, i)
 	}
 }

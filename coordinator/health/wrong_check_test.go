@@ -56,6 +56,30 @@ func TestFailuresThatSuggestMisconfiguredCheck(t *testing.T) {
 	}
 }
 
+// The check of MariaDB has an interval of 15 s, so its first verdict takes 30 s.
+func TestClientsContradictACheckBeforeItsFirstVerdict(t *testing.T) {
+	for name, tt := range map[string]struct {
+		grace   time.Duration
+		suspect bool
+	}{"its failures count": {0, true}, "the server has time to start": {time.Minute, false}} {
+		synctest.Test(t, func(t *testing.T) {
+			request, socket := fake(func(context.Context) error { return errClosed }), fake(func(context.Context) error { return nil })
+			request.interval, request.thresholds = 15*time.Second, thresholds{fall: 3, rise: 1, grace: tt.grace}
+			socket.port = port{"tcp", 80}
+			services := checked(map[string][]*check{"web": {request, socket}})
+			services["web"].specs[0] = Spec{Kind: kindHTTP, Target: "http://127.0.0.1/"}
+			m, _, stop := watched(nil)
+			defer stop()
+			m.Locate(map[string]Service{"web": {Sent: func() (int64, bool) { return time.Now().Unix(), true }}})
+			m.replace(services)
+			after(5 * time.Second)
+			assert.Equal(t, Unknown, m.Verdicts()["web"].State, name)
+			assert.Equal(t, tt.suspect, m.Measure()["web"].Suspect, name)
+			assert.Zero(t, m.Measure()["web"].Failing, name)
+		})
+	}
+}
+
 func TestWhichAnswersOfAWebServerAreRejections(t *testing.T) {
 	for status, rejects := range map[int]bool{301: true, 403: true, 404: true, 500: false, 502: false} {
 		server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(status) }))

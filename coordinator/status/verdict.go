@@ -42,7 +42,8 @@ func judge(v api.ServiceStatus, warnings []warning.Warning) api.Verdict {
 		if n.Own == "" || !cause.Of(n.Unfit, false).Row().Fault {
 			continue
 		}
-		if text := warning.Unfit(v.Name, n.Unfit).On(n.Name).Text; n.PassesFallback || suspect && n.Cause == cause.Check.Row().Code {
+		ofCheck := n.Cause == cause.Check.Row().Code || n.Cause == cause.Unchecked.Row().Code
+		if text := warning.Unfit(v.Name, n.Unfit).On(n.Name).Text; n.PassesFallback || suspect && ofCheck {
 			doubt = cmp.Or(doubt, text)
 		} else {
 			unserved = unserved.Union(bucketsIn(n.Own))

@@ -148,11 +148,18 @@ func TestAnOlderLeadersStatusGetsCodesAndVerdicts(t *testing.T) {
 }
 
 func TestACheckThatClientsContradictIsNoOutage(t *testing.T) {
+	for _, reason := range []string{"it closed the connection", cause.UncheckedText} {
+		t.Run(reason, func(t *testing.T) { assertClientsContradict(t, reason) })
+	}
+}
+
+func assertClientsContradict(t *testing.T, reason string) {
+	t.Helper()
 	h := halves(t)
 	web := h.State.Services["web"]
 	web.Checks = []cluster.Check{{Kind: "http", Target: "http://127.0.0.1/"}}
 	h.State.Services["web"] = web
-	failing(h, "it closed the connection", true, "a", "b", "c")
+	failing(h, reason, true, "a", "b", "c")
 	f := facts{state: h.State}
 	if s := concluded(f); s.Cluster.Served != api.ServedNone {
 		t.Errorf("without a served client: %+v", s.Services[0].Verdict)

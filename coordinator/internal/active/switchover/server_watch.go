@@ -27,6 +27,7 @@ type serverAction int
 
 const (
 	awaitServer serverAction = iota
+	takeServerForUp
 	keepServer
 	warnOfServer
 	giveUpServer
@@ -38,6 +39,8 @@ func (c serverFacts) action() serverAction {
 		return keepServer
 	case c.check.State == health.Failing && c.answers && !c.passed && !c.late: // it is up, and the check may be wrong
 		return warnOfServer
+	case c.check.State == health.Unknown && c.answers: // a check with a long interval has no verdict yet
+		return takeServerForUp
 	case c.check.State == health.Unknown, !c.passed && !c.late:
 		return awaitServer
 	case c.check.Alive && c.standbys == 0:
@@ -57,12 +60,16 @@ func (h *hookRunner) watch(r serviceRole) {
 	c := serverFacts{passed: h.passed[h.service], late: h.Hook == nil || time.Since(h.started) >= h.Hook.Limit(h.service)}
 	c.check, _ = h.Readiness.Server(h.service)
 	c.listens = h.Readiness.Listens(h.service, c.check)
-	c.answers = c.listens && h.Readiness.Measure()[h.service].Suspect
+	c.answers = (c.listens || c.check.State == health.Unknown) && h.Readiness.Measure()[h.service].Suspect
 	c.standbys, c.untried = h.countStandbys()
 	failure := ""
 	switch c.action() {
 	case awaitServer:
+		if !c.passed && !c.late && !r.alreadyRuns { // it may have answered clients for a while
+			h.edit(func(r *serviceRole) { r.up, r.checkFailure = false, "" })
+		}
 		return
+	case takeServerForUp:
 	case giveUpServer:
 		h.giveUp(cause.ServerText + c.check.Reason)
 		return

@@ -113,6 +113,8 @@ func TestAServerThatAnswersClientsIsUpAlthoughItsCheckFailsR7(t *testing.T) {
 		warning        string
 	}{
 		"it answers":           {then: serverSick, answers: true, warning: fails + "; it answers clients, so the check may be wrong"},
+		"before a verdict":     {answers: true},
+		"nor has it a verdict": {starts: true},
 		"it does not":          {then: serverSick, starts: true},
 		"it listens no more":   {then: serverDead, answers: true, starts: true},
 		"it has passed before": {first: serverPasses, then: serverSick, answers: true, gaveUp: true},
