@@ -4,6 +4,7 @@ import (
 	"maps"
 	"net"
 	"strings"
+	"time"
 
 	"earshot/coordinator/health"
 	"earshot/coordinator/internal/role"
@@ -186,16 +187,30 @@ func (n *Node) SetStartFailed(service string, failed bool) {
 	n.cfg.Memory.Change(service, func(r *role.Record) { r.StartFailed = failed })
 }
 
-// Unrepaired lists the services whose server has failed here, or whose lead's has, while nothing has shown a repair.
-func (n *Node) Unrepaired() (services []string) {
+// Unrepaired has the age of a server's failure, by service, while nothing has shown a repair. The followers of a role
+// share its server.
+func (n *Node) Unrepaired() map[string]time.Duration {
 	st := n.cfg.Store.State()
+	ages := map[string]time.Duration{}
 	for name, v := range st.Services {
-		lead := st.Lead(name).Name
-		if v.OneActive() && (n.Has(lead, cause.Role) || n.pastRoleFailure(lead) != "") {
-			services = append(services, name)
+		if !v.OneActive() {
+			continue
+		}
+		if at, failed := n.roleFailedAt(st.Lead(name).Name); failed {
+			ages[name] = max(time.Since(at), 0)
 		}
 	}
-	return services
+	return ages
+}
+
+// roleFailedAt is the end of the last hold-down, or the agent's start if the failure is older.
+func (n *Node) roleFailedAt(service string) (at time.Time, failed bool) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	if all := n.found[service]; all != nil && all.of[cause.Role].text != "" {
+		return all.of[cause.Role].until, true
+	}
+	return n.startedAt, n.cfg.Memory.Of(service).StartFailed
 }
 
 // pastRoleFailure describes a failure of the hook whose hold-down is over, while nothing has shown a repair.

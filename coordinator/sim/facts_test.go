@@ -132,7 +132,8 @@ func TestAFailedServerOutweighsOnlyAnUnprovenRouteN4(t *testing.T) {
 		keeps   bool
 	}{
 		"a second uplink without clients": {bySecondUplink, 0, true},
-		"no route to the clients":         {byNoRoute, 20, false},
+		"a lost route without clients":    {byNoRoute, 0, false},
+		"a tunnel that clients take":      {byTunnel, 20, false},
 	} {
 		t.Run(name, func(t *testing.T) {
 			onSite(t, containerPair, func(sim *simCluster, active, n *node) {
@@ -153,6 +154,19 @@ func TestAFailedServerOutweighsOnlyAnUnprovenRouteN4(t *testing.T) {
 			})
 		})
 	}
+}
+
+// The server may have been repaired long ago, and the new route may be wrong.
+func TestANewRouteOutweighsAnOldFailureOfAServerN4(t *testing.T) {
+	onSite(t, containerPair, func(sim *simCluster, first, n *node) {
+		sim.clientsCome(0)
+		sim.writers.change(first, func(me *writerState) { me.crashed = true })
+		sim.within(5*time.Second, n.name+" takes over", func() bool { return sim.serves(n)&dbBucket != 0 })
+		time.Sleep(20 * time.Second)
+		sim.warns(first.name + ": it may fail to take db over")
+		reroute(bySecondUplink)(sim, n, 0)
+		sim.within(noticeBound, "the role returns", func() bool { return sim.serves(first)&dbBucket != 0 })
+	})
 }
 
 func TestASecondUplinkOnAllNodesIsHealthyF4(t *testing.T) {

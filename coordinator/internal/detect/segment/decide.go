@@ -84,9 +84,10 @@ func (m *Monitor) compareWithPeers(p *path, self observation, others []observati
 		if found == fine || at.out {
 			continue
 		}
-		isDoubt := found == routeLost && !p.route.failsClients()
+		isDoubt := found == routeLost && p.route.isOnlyUnproven()
 		for _, s := range p.services {
-			if at.report.canTake(s, isDoubt) {
+			isNoBetter := isDoubt && at.serverFailedAfter(s, p.route.since)
+			if !isNoBetter && !slices.Contains(at.report.NotReady, s) {
 				services = append(services, s)
 				if v == fine || found < v {
 					v = found

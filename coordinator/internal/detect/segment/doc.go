@@ -58,8 +58,8 @@
 // a failed health check. See [Monitor.compareWithPeers].
 //
 // With role_by: hook, a peer whose server has failed is ready again after a hold-down, although nothing has shown a
-// repair. Such a peer is no better than a node whose route is only unproven (N5). It is better if clients fail by that
-// route.
+// repair. Such a peer is no better than a node whose route is only unproven (N5). It gets another try if clients fail by
+// that route, or if the route has changed since the server's failure.
 //
 // # N5: A node yields if its default route harms clients
 //

@@ -82,8 +82,8 @@ type Kernel interface {
 // Readiness knows which services this node can serve.
 type Readiness interface {
 	NotReady() (reasons map[string]string, fallback map[string]bool)
-	// Unrepaired lists the services whose server has failed here, while nothing has shown a repair.
-	Unrepaired() []string
+	// Unrepaired has the age of a server's failure, by service, while nothing has shown a repair.
+	Unrepaired() map[string]time.Duration
 	// LinkDown reports that the node's own interface or rules cannot serve the service.
 	LinkDown(service string) bool
 	// WasServing reports that the kernel was serving clients when the agent began.

@@ -30,16 +30,9 @@ type Request struct {
 // A Report is what a node sees of the segment. Times are ages, which need no common clock.
 type Report struct {
 	NotReady []string `json:"not_ready,omitempty"` // services
-	// Unrepaired are the services whose server has failed on the node, while nothing has shown a repair.
-	Unrepaired []string                  `json:"unrepaired,omitempty"`
+	// Unrepaired has the age of a server's failure on the node, by service, while nothing has shown a repair.
+	Unrepaired map[string]time.Duration  `json:"unrepaired,omitempty"`
 	Paths      map[netip.Addr]PathReport `json:"paths,omitempty"`
-}
-
-// canTake reports whether a node may yield a service to the sender. A server that has failed outweighs a mere doubt
-// about the yielding node (N4).
-func (r Report) canTake(service string, isDoubt bool) bool {
-	isNoBetter := isDoubt && slices.Contains(r.Unrepaired, service)
-	return !isNoBetter && !slices.Contains(r.NotReady, service)
 }
 
 // A PathReport is about one virtual IP.
@@ -94,6 +87,12 @@ type peer struct {
 	asked    time.Time // when the request for the report left
 	answered time.Time
 	report   Report
+}
+
+// serverFailedAfter reports that the peer's server has failed after some time, and may still be broken (N4).
+func (p peer) serverFailedAfter(service string, t time.Time) bool {
+	age, failed := p.report.Unrepaired[service]
+	return failed && p.answered.Add(-age).After(t)
 }
 
 const (

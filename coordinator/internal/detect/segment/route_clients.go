@@ -90,10 +90,9 @@ func (m *Monitor) judgeRoute(p *path, peers []peer) {
 		r.trust()
 	}
 	awaitsClients := r.Way.Detour() && p.Single() && hasBuckets && age < roleConfirmTime
-	lost := r.Way == spec.WayNone && r.best > spec.WayNone
 	// A fact must not count where no client could ever speak against it.
 	refutable := m.Clients != nil && slices.ContainsFunc(better, func(of PathReport) bool { return of.Helps })
-	r.counts = len(better) > 0 && !r.inService && !awaitsClients && (refutable || lost)
+	r.counts = len(better) > 0 && !r.inService && !awaitsClients && (refutable || r.isLost())
 	hosts := m.clientsOf(p, &r, better, now)
 	routeUsers, err := m.routeUsersAmong(p, hosts)
 	if err != nil {
@@ -240,6 +239,11 @@ func (r *route) harms() bool {
 	unproven := r.effect == noClient || r.effect == taken
 	return r.failsClients() || unproven && r.counts
 }
+
+// isOnlyUnproven reports that no client fails by the route, and that the node has not lost its only one.
+func (r *route) isOnlyUnproven() bool { return !r.failsClients() && !r.isLost() }
+
+func (r *route) isLost() bool { return r.Way == spec.WayNone && r.best > spec.WayNone }
 
 // failsClients reports that more than a doubt speaks against the route. Replies that leave by another network often
 // arrive, so such a route needs a client that fails.
