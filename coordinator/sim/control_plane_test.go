@@ -288,7 +288,7 @@ func TestTheVoterShowsThatItsClaimantFailsTooS21(t *testing.T) {
 		sim.within(5*time.Second, "the other node serves all", func() bool { return sim.serves(other) == everything })
 		sim.within(5*time.Second, "all are served", says(api.ServedAll))
 		repair := serverFails(sim, other, 0)
-		sim.within(5*time.Second, "the voter shows the outage", says(api.ServedSome))
+		sim.within(5*time.Second, "the voter shows the fault", says(api.ServedUnknown))
 		repair()
 		sim.within(5*time.Second, "all are served again", says(api.ServedAll))
 	})

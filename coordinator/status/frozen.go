@@ -61,13 +61,6 @@ func (m mode) voteWarning(s api.Status) []warning.Warning {
 // Fenced reports whether nobody serves a service, because it needs the quorum that this node does without.
 func (r Reporter) Fenced(v cluster.Service) bool { return r.mode().fences(r.Store.State(), v) }
 
-// failsItsClients is for a peer that can tell so only by its beacons.
-func failsItsClients() warning.Warning {
-	w := warning.ControlPathBlocked.New("it fails clients, and keeps its share: `earshot status` there has the reason")
-	w.Clients = warning.SomeClients
-	return w
-}
-
 // frozen is the status of a node that serves by promises. There is no leader, so the map cannot change. Its peers'
 // beacons show whether they serve.
 func (r Reporter) frozen(peers map[string]bool, o raftstore.Outlook, flows map[string]map[string]protocol.FlowsOf) api.Status {
@@ -81,7 +74,9 @@ func (r Reporter) frozen(peers map[string]bool, o raftstore.Outlook, flows map[s
 		case !serves:
 			silent = append(silent, noLease(name))
 		case faulty:
-			nodes[name] = leader.NodeReport{LeaseLeft: n.Lease / 2, Warnings: []warning.Warning{failsItsClients()}}
+			w := warning.ControlPathBlocked.New("it fails clients, and keeps its share: `earshot status` there has the reason")
+			w.Clients = warning.SomeClients
+			nodes[name] = leader.NodeReport{LeaseLeft: n.Lease / 2, Warnings: []warning.Warning{w}}
 		default:
 			nodes[name] = leader.NodeReport{LeaseLeft: n.Lease / 2}
 		}

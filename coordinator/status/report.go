@@ -79,7 +79,7 @@ type Node interface {
 	Armed() bool
 	// LastNode names the peer that claims as the last node while this node has no lease; empty for none.
 	LastNode() string
-	// FailingClaimant names the other of two nodes if it claims without TCP, and cannot serve; empty for none.
+	// FailingClaimant names the other of two nodes if it claims without TCP, and has a fault; empty for none.
 	FailingClaimant() string
 	// Promised reports whether this node serves by its peers' promises. It has the other servers that serve, and for
 	// each whether its clients fail.
@@ -240,7 +240,7 @@ func (r Reporter) LeaderStatus(ctx context.Context) api.Status {
 	s, all := r.build(facts{state: r.Store.State(), nodes: nodes, flows: r.flows(ctx, nodes)})
 	s.Cluster.Leader = r.Name
 	if claimant := r.Node.FailingClaimant(); claimant != "" {
-		all = append(all, failsItsClients().On(claimant))
+		all = append(all, claimantMayFail(claimant))
 	}
 	all = slices.Concat(all, restartWarnings(s.Nodes), stopWarnings(s.Nodes))
 	if len(s.Nodes) == 0 { // it was elected right after its start, and has committed nothing since

@@ -263,3 +263,10 @@ func peerSurvives(peer string) warning.Warning {
 	w.Clients = warning.MaybeClients
 	return w
 }
+
+// claimantMayFail leaves the verdict open, too. A beacon says neither which service fails, nor whether its check is wrong.
+func claimantMayFail(peer string) warning.Warning {
+	w := warning.ControlPathBlocked.New("it has a fault, too: `earshot status` there says whether clients are served").On(peer)
+	w.Clients = warning.MaybeClients
+	return w
+}

@@ -33,8 +33,8 @@ type flags struct {
 	claims bool // it claims, or holds a role from a claim
 	leads  bool // it leads
 	fit    bool // it could take over all clients (S21)
-	// failsAll: it claims, has no TCP from its peer, and cannot serve (S21).
-	failsAll bool
+	// unfit: it claims, has no TCP from its peer, and fails a check or its clients (S21).
+	unfit bool
 	// cleanLink: it could take over, and its gateway replies although the peer's beacons are lost (S22).
 	cleanLink bool
 	// clientContact says whether it has reached clients while the two nodes were apart (S18).
@@ -48,7 +48,7 @@ const (
 	clientContactBit = 3 // the lower of two bits
 	fitBit           = 5
 	cleanLinkBit     = 6
-	failsAllBit      = 7
+	unfitBit         = 7
 )
 
 var errBeacon = errors.New("not a beacon of the other node")
@@ -56,7 +56,7 @@ var errBeacon = errors.New("not a beacon of the other node")
 // encode returns the message, signed by its sender. A later version may only add to it.
 func (b beacon) encode(key []byte, sender string) []byte {
 	m := []byte{beaconVersion, byte(b.clientContact) << clientContactBit}
-	bits := []bool{b.serves, b.claims, b.leads, fitBit: b.fit, cleanLinkBit: b.cleanLink, failsAllBit: b.failsAll}
+	bits := []bool{b.serves, b.claims, b.leads, fitBit: b.fit, cleanLinkBit: b.cleanLink, unfitBit: b.unfit}
 	for i, is := range bits {
 		if is {
 			m[1] |= 1 << i
@@ -82,7 +82,7 @@ func decode(m, key []byte, sender string) (b beacon, err error) {
 	b.serves, b.claims, b.leads = m[1]&1 != 0, m[1]&2 != 0, m[1]&4 != 0
 	b.clientContact, b.fit = clientContact(m[1]>>clientContactBit&3), m[1]>>fitBit&1 != 0
 	b.cleanLink = m[1]>>cleanLinkBit&1 != 0
-	b.failsAll = m[1]>>failsAllBit&1 != 0
+	b.unfit = m[1]>>unfitBit&1 != 0
 	b.process, b.number = order.Uint64(m[2:]), order.Uint32(m[10:])
 	b.heard = beaconID{order.Uint64(m[14:]), order.Uint32(m[22:])}
 	return b, nil

@@ -391,7 +391,7 @@ func beaconText(f flags) string {
 	}
 	return list(
 		wordIf(f.serves, "serving"), wordIf(f.claims, "claiming"), wordIf(f.leads, "leader"), wordIf(f.fit, "could take over"),
-		wordIf(f.failsAll, "fails all clients"),
+		wordIf(f.unfit, "unfit"),
 		contact[f.clientContact],
 	)
 }

@@ -84,7 +84,7 @@ func (s *Survivor) ClaimsByPendingIn() bool {
 // Claimant names the one of two nodes that claims, or to which this node gives way (S18). It is empty for none.
 func (s *Survivor) Claimant() string { return s.twoNodes.claimant() }
 
-// FailingClaimant names the peer if it claims, and its beacons say that it cannot serve (S21). Otherwise it is empty.
+// FailingClaimant names the peer if it claims, and its beacons say that it is unfit (S21). Otherwise it is empty.
 func (s *Survivor) FailingClaimant() string { return s.twoNodes.failingClaimant() }
 
 // OtherWouldClaim reports whether beacons come through, so that the peer would take over from this node (S7). The armed

@@ -77,7 +77,7 @@ func (t *twoNodes) beacon() []byte {
 	claiming := t.claim.claims()
 	f := flags{
 		serves: serves && !claiming, claims: claiming || holdsRoles, leads: leads,
-		fit: t.fit, failsAll: claiming && t.failsAll, cleanLink: t.cleanLink, clientContact: t.ownContact(),
+		fit: t.fit, unfit: claiming && t.failsAll, cleanLink: t.cleanLink, clientContact: t.ownContact(),
 	}
 	return t.monitor.next(time.Now(), f).encode(t.Keys.Or(t.Key)[0], t.Node)
 }

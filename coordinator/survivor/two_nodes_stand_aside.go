@@ -82,7 +82,7 @@ func (t *twoNodes) judgeFitness(now time.Time) {
 func (t *twoNodes) failingClaimant() string {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if t.monitor.peerClaims(time.Now()) && t.monitor.peerSays.failsAll {
+	if t.monitor.peerClaims(time.Now()) && t.monitor.peerSays.unfit {
 		return t.peerName()
 	}
 	return ""
