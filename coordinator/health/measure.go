@@ -23,6 +23,8 @@ type Measured struct {
 	Uncertain bool
 	// Suspect: the checks may be wrong. The server turns them away, but listens, and answers clients.
 	Suspect bool
+	// ErrorPages: a check gets an HTTP status. What the server sends to its clients may be the same page.
+	ErrorPages bool
 }
 
 // measure notes one attempt of a check.
@@ -93,6 +95,7 @@ func (m *Monitor) Measure() map[string]Measured {
 		s.measured.Failing = s.countFailing()
 		s.measured.Uncertain = s.isUncertain()
 		s.measured.Suspect = s.contradiction.answers
+		s.measured.ErrorPages = s.sendsErrorPages()
 		all[name] = s.measured
 	}
 	return all

@@ -15,6 +15,7 @@ import (
 type failure struct {
 	late     bool
 	rejected bool // the server turns the check away, which its clients need not share
+	byStatus bool // it does so by an HTTP status
 }
 
 // contradiction is what the clients have shown since the server has turned all failing checks away.
@@ -72,7 +73,10 @@ func (m *Monitor) noteFailure(s *service, i int, v Verdict, answer error) {
 	if s.failures == nil {
 		s.failures = map[int]failure{}
 	}
-	s.failures[i] = failure{late: late(answer) || vaguenessOf(answer) != precise, rejected: isRejection(answer, s.specs[i])}
+	s.failures[i] = failure{
+		late:     late(answer) || vaguenessOf(answer) != precise,
+		rejected: isRejection(answer, s.specs[i]), byStatus: errors.As(answer, &rejectedRequest{}),
+	}
 	beginsToFail := v.State == Unknown && v.streak > 0
 	if v.State != Failing && !beginsToFail {
 		delete(s.failures, i)
@@ -111,6 +115,16 @@ func (s *service) onlyRejects() bool {
 		}
 	}
 	return len(s.failures) > 0
+}
+
+// sendsErrorPages reports that a check gets an HTTP status. The caller holds the lock.
+func (s *service) sendsErrorPages() bool {
+	for _, f := range s.failures {
+		if f.byStatus {
+			return true
+		}
+	}
+	return false
 }
 
 // lookForClients notes whether a server that turns its checks away answers clients.

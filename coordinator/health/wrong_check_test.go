@@ -52,6 +52,7 @@ func TestFailuresThatSuggestMisconfiguredCheck(t *testing.T) {
 			if v.State != Failing || v.Alive != tt.alive || suspect != tt.suspect {
 				t.Errorf("%s: %+v, %+v", name, v, suspect)
 			}
+			assert.Equal(t, errors.As(tt.request, &rejectedRequest{}), m.Measure()["web"].ErrorPages, name+": error pages")
 		})
 	}
 }

@@ -204,6 +204,7 @@
 //     wrong.
 //
 // A server that turns its check away but answers clients counts as up at once, with a warning, until that time limit.
+// If the check gets an HTTP status, its clients may get the same page. That counts only if each standby has failed, too.
 //
 // A node without the hook gets the role only while its server runs, or while no other node can serve.
 //

@@ -1,6 +1,7 @@
 package switchover
 
 import (
+	"cmp"
 	"time"
 
 	"earshot/coordinator/health"
@@ -14,11 +15,12 @@ import (
 
 // serverFacts are what the node knows of its server and of the standbys.
 type serverFacts struct {
-	check   health.Verdict
-	listens bool // the server listens at the service's port
-	answers bool // it turns the check away, but answers clients
-	passed  bool // it has passed the check since its start
-	late    bool // its time to start is over
+	check      health.Verdict
+	listens    bool // the server listens at the service's port
+	answers    bool // it turns the check away, but answers clients
+	errorPages bool // its answers may all be the error page that the check gets
+	passed     bool // it has passed the check since its start
+	late       bool // its time to start is over
 	// standbys counts the nodes that can take over, and untried the standbys whose last server has not failed.
 	standbys, untried int
 }
@@ -27,20 +29,18 @@ type serverAction int
 
 const (
 	awaitServer serverAction = iota
-	takeServerForUp
 	keepServer
 	warnOfServer
 	giveUpServer
 )
 
 func (c serverFacts) action() serverAction {
+	contradicted := c.answers && (!c.errorPages || c.untried == 0) // error pages count only if all nodes fail
 	switch {
 	case c.check.State == health.Passing:
 		return keepServer
-	case c.check.State == health.Failing && c.answers && !c.passed && !c.late: // it is up, and the check may be wrong
+	case contradicted && !c.passed && !c.late: // it is up, and the check may be wrong
 		return warnOfServer
-	case c.check.State == health.Unknown && c.answers: // a check with a long interval has no verdict yet
-		return takeServerForUp
 	case c.check.State == health.Unknown, !c.passed && !c.late:
 		return awaitServer
 	case c.check.Alive && c.standbys == 0:
@@ -60,7 +60,10 @@ func (h *hookRunner) watch(r serviceRole) {
 	c := serverFacts{passed: h.passed[h.service], late: h.Hook == nil || time.Since(h.started) >= h.Hook.Limit(h.service)}
 	c.check, _ = h.Readiness.Server(h.service)
 	c.listens = h.Readiness.Listens(h.service, c.check)
-	c.answers = (c.listens || c.check.State == health.Unknown) && h.Readiness.Measure()[h.service].Suspect
+	if c.listens || c.check.State == health.Unknown { // a check with a long interval has no verdict yet
+		measured := h.Readiness.Measure()[h.service]
+		c.answers, c.errorPages = measured.Suspect, measured.ErrorPages
+	}
 	c.standbys, c.untried = h.countStandbys()
 	failure := ""
 	switch c.action() {
@@ -69,12 +72,11 @@ func (h *hookRunner) watch(r serviceRole) {
 			h.edit(func(r *serviceRole) { r.up, r.checkFailure = false, "" })
 		}
 		return
-	case takeServerForUp:
 	case giveUpServer:
 		h.giveUp(cause.ServerText + c.check.Reason)
 		return
 	case warnOfServer:
-		failure = c.check.Reason
+		failure = cmp.Or(c.check.Reason, cause.UncheckedText)
 		if c.answers {
 			failure += "; it answers clients, so the check may be wrong"
 		}

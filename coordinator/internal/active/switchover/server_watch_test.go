@@ -35,6 +35,8 @@ func TestWhenAServerGivesTheRoleAwayR7(t *testing.T) {
 		"its check has no result":          {serverFacts{passed: true, late: true}, awaitServer},
 		"it starts":                        {serverFacts{check: serverDead}, awaitServer},
 		"it answers clients meanwhile":     {serverFacts{check: serverSick, listens: true, answers: true, standbys: 1, untried: 1}, warnOfServer},
+		"but only with error pages":        {serverFacts{check: serverSick, listens: true, answers: true, errorPages: true, standbys: 1, untried: 1}, awaitServer},
+		"as all other nodes have":          {serverFacts{check: serverSick, listens: true, answers: true, errorPages: true, standbys: 1}, warnOfServer},
 		"that ends with its time":          {serverFacts{check: serverSick, listens: true, answers: true, late: true, standbys: 1, untried: 1}, giveUpServer},
 		"it never comes up":                {serverFacts{check: serverDead, late: true}, giveUpServer},
 		"it dies after a pass":             {serverFacts{check: serverDead, passed: true}, giveUpServer},
@@ -113,7 +115,7 @@ func TestAServerThatAnswersClientsIsUpAlthoughItsCheckFailsR7(t *testing.T) {
 		warning        string
 	}{
 		"it answers":           {then: serverSick, answers: true, warning: fails + "; it answers clients, so the check may be wrong"},
-		"before a verdict":     {answers: true},
+		"before a verdict":     {answers: true, warning: strings.Replace(fails, "status 500", cause.UncheckedText, 1) + "; it answers clients, so the check may be wrong"},
 		"nor has it a verdict": {starts: true},
 		"it does not":          {then: serverSick, starts: true},
 		"it listens no more":   {then: serverDead, answers: true, starts: true},
