@@ -127,19 +127,19 @@ func TestANodeThatBootsWithADoubtfulRouteTakesOverOnlyFromADeadNodeN5(t *testing
 // The hold-down of the failed server ends after seconds, but nothing shows a repair.
 func TestAFailedServerOutweighsOnlyAnUnprovenRouteN4(t *testing.T) {
 	for name, c := range map[string]struct {
-		route   spec.ReplyRoute
+		change  factChange
 		clients int
 		keeps   bool
 	}{
-		"a second uplink without clients": {bySecondUplink, 0, true},
-		"a lost route without clients":    {byNoRoute, 0, false},
-		"a tunnel that clients take":      {byTunnel, 20, false},
+		"a second uplink without clients": {reroute(bySecondUplink), 0, true},
+		"a lost route without clients":    {reroute(byNoRoute), 0, false},
+		"a tunnel that loses replies":     {tunnelTakesReplies, 20, false},
 	} {
 		t.Run(name, func(t *testing.T) {
 			onSite(t, containerPair, func(sim *simCluster, active, n *node) {
 				sim.clientsCome(c.clients)
 				time.Sleep(3 * time.Second)
-				reroute(c.route)(sim, n, 0)
+				c.change(sim, n, 0)
 				time.Sleep(10 * time.Second)
 				sim.warns(n.name + ": cannot serve db")
 				sim.checker.setBound("the server crashes", 0)
