@@ -76,7 +76,7 @@ func (a *app) awaitRole(ctx context.Context, c *api.Client, r api.MoveRequest, f
 	for deadline := began.Add(rolePatience); time.Now().Before(deadline) && protocol.Pause(ctx, 50*time.Millisecond); {
 		s, _ := c.StatusWithoutFlows(ctx) // an election may be under way
 		v, _ := serviceIn(s, r.Service)
-		if v.ActiveNode == r.Node {
+		if v.ActiveNode == r.Node && (v.RoleBy == "" || hasReported(s, r.Node)) {
 			return serverFault(s, r)
 		}
 		waits, err := roleProgress(v, r, force)
@@ -97,6 +97,13 @@ func (a *app) awaitRole(ctx context.Context, c *api.Client, r api.MoveRequest, f
 		}
 	}
 	return fmt.Errorf("%s is pinned to %s, which has not become active", r.Service, r.Node)
+}
+
+// hasReported is false during an election, and until a node renews its lease with the new leader. Only a renewal says
+// that a server is still starting.
+func hasReported(s api.Status, node string) bool {
+	hasLease := func(n api.NodeStatus) bool { return n.Name == node && n.LeaseMS > 0 }
+	return s.Cluster.Quorum && slices.ContainsFunc(s.Nodes, hasLease)
 }
 
 // serverFault reports a server that fails its check on the new active node, and stays for lack of a better one.

@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"io"
 	"net"
 	"net/http"
 	"net/http/httptest"
@@ -17,6 +18,7 @@ import (
 
 	"earshot/coordinator/api"
 	"earshot/internal/warning"
+	"earshot/raftstore/cluster"
 )
 
 func TestAMoveReportsAServerThatFailsOnItsNewNodeR7(t *testing.T) {
@@ -31,29 +33,52 @@ func TestAMoveReportsAServerThatFailsOnItsNewNodeR7(t *testing.T) {
 	assert.EqualError(t, serverFault(s, move), "n2: status 500", "with a failing one")
 }
 
-// The command's own patience is shorter. It does not count while the node says that its server starts.
-func TestAMoveWaitsTwelveSecondsForAServerR7(t *testing.T) {
+// agentWithStatus serves a status on a socket.
+func agentWithStatus(t *testing.T, status func() api.Status) *api.Client {
+	t.Helper()
 	socket := filepath.Join(t.TempDir(), "s")
 	listener, err := net.Listen("unix", socket)
 	require.NoError(t, err)
+	handler := api.Serve(func(context.Context, struct{}) (api.Status, error) { return status(), nil })
+	agent := &httptest.Server{Listener: listener, Config: &http.Server{Handler: handler}}
+	agent.Config.SetKeepAlivesEnabled(false) // an idle connection would stop the bubble's clock
+	agent.Start()
+	t.Cleanup(agent.Close)
+	return api.NewClient(socket)
+}
+
+// The command's own patience is shorter. It does not count while the node says that its server starts.
+func TestAMoveWaitsTwelveSecondsForAServerR7(t *testing.T) {
 	var started atomic.Bool
-	status := api.Serve(func(context.Context, struct{}) (api.Status, error) {
+	agent := agentWithStatus(t, func() api.Status {
 		db := api.ServiceStatus{Name: "db", Nodes: []api.ShareStatus{{Name: "n2", Role: api.RoleStarting}}}
 		if started.Load() {
 			db.ActiveNode = "n2"
 		}
-		return api.Status{Cluster: api.ClusterStatus{Quorum: true}, Services: []api.ServiceStatus{db}}, nil
+		return api.Status{Cluster: api.ClusterStatus{Quorum: true}, Services: []api.ServiceStatus{db}}
 	})
-	agent := &httptest.Server{Listener: listener, Config: &http.Server{Handler: status}}
-	agent.Config.SetKeepAlivesEnabled(false) // an idle connection would stop the bubble's clock
-	agent.Start()
-	defer agent.Close()
 	synctest.Test(t, func(t *testing.T) {
 		time.AfterFunc(12*time.Second, func() { started.Store(true) })
 		var said strings.Builder
-		err := (&app{stdout: &said}).awaitRole(t.Context(), api.NewClient(socket), api.MoveRequest{Service: "db", Node: "n2"}, false)
+		err := (&app{stdout: &said}).awaitRole(t.Context(), agent, api.MoveRequest{Service: "db", Node: "n2"}, false)
 		if err != nil || !started.Load() || said.String() != "db: waiting until n2 has started\n" {
 			t.Errorf("started: %v, said %q: %v", started.Load(), &said, err)
 		}
 	})
+}
+
+// A status that lacks the node's renewal names it as active, although its server still starts.
+func TestAMoveDoesNotEndByAStatusFromAnElectionR7(t *testing.T) {
+	db := []api.ServiceStatus{{Name: "db", RoleBy: cluster.RoleByHook, ActiveNode: "n2"}}
+	renewed := []api.NodeStatus{{Name: "n2", LeaseMS: 200}}
+	statuses := []api.Status{
+		{Services: db, Nodes: renewed},
+		{Services: db, Nodes: []api.NodeStatus{{Name: "n1", LeaseMS: 200}, {Name: "n2"}}, Cluster: api.ClusterStatus{Quorum: true}},
+		{Services: db, Nodes: renewed, Cluster: api.ClusterStatus{Quorum: true}},
+	}
+	var asked atomic.Int32
+	agent := agentWithStatus(t, func() api.Status { return statuses[min(int(asked.Add(1)), len(statuses))-1] })
+	err := (&app{stdout: io.Discard}).awaitRole(t.Context(), agent, api.MoveRequest{Service: "db", Node: "n2"}, false)
+	require.NoError(t, err)
+	assert.EqualValues(t, len(statuses), asked.Load(), "statuses that the command has read")
 }
