@@ -132,9 +132,10 @@ func withoutContraryAdvice(all []warning.Warning) []warning.Warning {
 }
 
 // checkIsSuspect reports that a server answers clients, although all nodes fail the service's check. The nodes that have
-// buckets then have the same rank, so one speaks for all.
+// buckets then have the same rank, so one speaks for all. While a gateway is silent, those answers may be of the past.
 func checkIsSuspect(service string, all []warning.Warning) bool {
-	return slices.ContainsFunc(all, func(w warning.Warning) bool { return w.Is(warning.CheckSuspect) && w.Subject == service })
+	answers := slices.ContainsFunc(all, func(w warning.Warning) bool { return w.Is(warning.CheckSuspect) && w.Subject == service })
+	return answers && !slices.ContainsFunc(all, func(w warning.Warning) bool { return w.Is(warning.GatewaySilent) })
 }
 
 // withoutDisproved leaves out that a service is down, if only a suspect check says so.

@@ -169,4 +169,8 @@ func assertClientsContradict(t *testing.T, reason string) {
 	if s.Cluster.Served != api.ServedUnknown || strings.Contains(textOf(s.Details), "is down") {
 		t.Errorf("with one: %+v, %s", s.Services[0].Verdict, textOf(s.Details))
 	}
+	f.nodes["b"] = leader.NodeReport{Warnings: []warning.Warning{warning.GatewaySilent.Of("eth0", "it does not reply")}}
+	if s := concluded(f); s.Cluster.Served != api.ServedNone {
+		t.Errorf("since the gateway is silent: %+v", s.Services[0].Verdict)
+	}
 }
