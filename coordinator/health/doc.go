@@ -65,7 +65,7 @@
 // A check is suspect if the server turns it away: it refuses or closes the connection, ignores a DNS query, or
 // answers with a TLS alert or a status from 300 to 499. If that server answers clients, the status warns with
 // `check_suspect` in place of an outage. A server's own error, such as status 502, is an outage. A first verdict may
-// take long, so a check that has never passed is suspect from its first failure after `grace`.
+// take long, so a check without one is suspect if it fails again after the server has answered clients.
 //
 // # Servers in containers
 //

@@ -94,8 +94,8 @@ func (m *Monitor) Measure() map[string]Measured {
 		s.measured.BlindPort = s.blindPort(m.located[name])
 		s.measured.Failing = s.countFailing()
 		s.measured.Uncertain = s.isUncertain()
-		s.measured.Suspect = s.contradiction.answers
-		s.measured.ErrorPages = s.sendsErrorPages()
+		s.measured.Suspect = s.contradiction.answers && !s.hasFailure(func(f failure) bool { return f.ofStart })
+		s.measured.ErrorPages = s.hasFailure(func(f failure) bool { return f.byStatus })
 		all[name] = s.measured
 	}
 	return all

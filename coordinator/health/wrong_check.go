@@ -16,6 +16,8 @@ type failure struct {
 	late     bool
 	rejected bool // the server turns the check away, which its clients need not share
 	byStatus bool // it does so by an HTTP status
+	// ofStart: the check has no verdict, and the server had not answered a client yet. So it may have started since.
+	ofStart bool
 }
 
 // contradiction is what the clients have shown since the server has turned all failing checks away.
@@ -73,11 +75,12 @@ func (m *Monitor) noteFailure(s *service, i int, v Verdict, answer error) {
 	if s.failures == nil {
 		s.failures = map[int]failure{}
 	}
+	beginsToFail := v.State == Unknown && v.streak > 0
 	s.failures[i] = failure{
+		ofStart:  beginsToFail && !s.contradiction.answers,
 		late:     late(answer) || vaguenessOf(answer) != precise,
 		rejected: isRejection(answer, s.specs[i]), byStatus: errors.As(answer, &rejectedRequest{}),
 	}
-	beginsToFail := v.State == Unknown && v.streak > 0
 	if v.State != Failing && !beginsToFail {
 		delete(s.failures, i)
 	}
@@ -117,10 +120,10 @@ func (s *service) onlyRejects() bool {
 	return len(s.failures) > 0
 }
 
-// sendsErrorPages reports that a check gets an HTTP status. The caller holds the lock.
-func (s *service) sendsErrorPages() bool {
+// hasFailure reports whether the last failure of any check is of some kind. The caller holds the lock.
+func (s *service) hasFailure(is func(failure) bool) bool {
 	for _, f := range s.failures {
-		if f.byStatus {
+		if is(f) {
 			return true
 		}
 	}

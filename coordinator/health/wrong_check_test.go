@@ -74,6 +74,8 @@ func TestClientsContradictACheckBeforeItsFirstVerdict(t *testing.T) {
 			m.Locate(map[string]Service{"web": {Sent: func() (int64, bool) { return time.Now().Unix(), true }}})
 			m.replace(services)
 			after(5 * time.Second)
+			assert.False(t, m.Measure()["web"].Suspect, "%s: the server may have started after the first attempt", name)
+			after(15 * time.Second)
 			assert.Equal(t, Unknown, m.Verdicts()["web"].State, name)
 			assert.Equal(t, tt.suspect, m.Measure()["web"].Suspect, name)
 			assert.Zero(t, m.Measure()["web"].Failing, name)
