@@ -62,6 +62,26 @@ func TestOldConnectionsEndAfterAClaimByAnOldMapO11(t *testing.T) {
 	})
 }
 
+// The peer has missed that it is out, so the log enters its claim without a move. No renewal can report its role.
+func TestOldConnectionsEndWhenBothNodesStandAsideInTurnO11(t *testing.T) {
+	surviving(t, setting{seed: 57, nodes: 2, one: true, clients: true}, func(sim *simCluster) {
+		voter, peer := sim.leader(), sim.followers()[0]
+		sim.makeActive(peer)
+		defer sim.operator.restore(peer)
+		defer blockTCP(sim, nil, 0)()
+		sim.awaitActive(voter)
+		time.Sleep(time.Second)
+		sim.takeOut(peer)
+		repair := serverFails(sim, voter, 0)
+		sim.awaitActive(peer)
+		time.Sleep(time.Second)
+		repair()
+		defer serverFails(sim, peer, 0)()
+		sim.awaitActive(voter)
+		time.Sleep(time.Second)
+	})
+}
+
 // The active node loses its lease because the voter dies. Nobody can have served in between.
 func TestTheDeathOfTheVoterCostsTheActiveNodeNoConnectionO11(t *testing.T) {
 	for _, s := range twoWithDB {

@@ -27,6 +27,15 @@ func (p *peerMonitor) unloggedLapse(now time.Time) time.Duration {
 	return max(lastChance.Sub(p.leaseEnd), 0)
 }
 
+// returnedClaim returns the same time for a peer that is still heard, and has ended its claim.
+func (p *peerMonitor) returnedClaim() time.Duration {
+	hasEnded := p.peerClaimsAt.IsZero() && !p.claimHeard.IsZero() && p.claimHeard.Equal(p.peerDecided)
+	if !hasEnded {
+		return 0
+	}
+	return max(p.claimHeard.Add(p.interval).Sub(p.leaseEnd), 0)
+}
+
 // noteLink returns for how long this node has had neither link nor lease. It cannot hear meanwhile whether its peer
 // serves, or has lost its link, too. The time is 0 once the node has an ordinary lease beside its peer, because then
 // the log has what happened. isNews says that the time is to be reported.
@@ -49,6 +58,9 @@ func (t *twoNodes) judgeLapse(now time.Time) {
 	t.monitor.noteLease(now, serves, left)
 	unplugged, isNews := t.monitor.noteLink(now, serves, t.claim.claims())
 	lapse := t.monitor.unloggedLapse(now)
+	if !t.stoodAside.IsZero() { // TCP is blocked, so no renewal names the roles that the peer has served
+		lapse = max(lapse, t.monitor.returnedClaim())
+	}
 	if lapse > 0 {
 		t.monitor.peerDecided = time.Time{}
 	}

@@ -111,7 +111,8 @@
 // So n1 resets its connections, and runs the hook with "standby" and "active", in these cases:
 //
 //   - Its peer has served as leader or claimant for longer than the grace after n1's lease ended, and has then been
-//     silent for three beacon intervals. See [Controller.CutRoles].
+//     silent for three beacon intervals. If n1 has stood aside (S21), the end of that claim is enough. See
+//     [Controller.CutRoles].
 //   - n1 is the voter, and commits a claim that has served the role by an old map. See [Controller.CutRole].
 //   - n1 has had no link for longer than the grace, and its peer stays silent although clients have reached n1 for
 //     another grace. Until then the role is only suspended, because the switch may have failed for both nodes. If n1
