@@ -100,10 +100,10 @@ func (a *app) awaitRole(ctx context.Context, c *api.Client, r api.MoveRequest, f
 }
 
 // hasReported is false during an election, and until a node renews its lease with the new leader. Only a renewal says
-// that a server is still starting.
+// that a server is still starting. A node that serves without a quorum sends none, and its status has its own report.
 func hasReported(s api.Status, node string) bool {
 	hasLease := func(n api.NodeStatus) bool { return n.Name == node && n.LeaseMS > 0 }
-	return s.Cluster.Quorum && slices.ContainsFunc(s.Nodes, hasLease)
+	return s.Cluster.Survivor == node || s.Cluster.Quorum && slices.ContainsFunc(s.Nodes, hasLease)
 }
 
 // serverFault reports a server that fails its check on the new active node, and stays for lack of a better one.

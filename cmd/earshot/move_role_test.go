@@ -82,3 +82,11 @@ func TestAMoveDoesNotEndByAStatusFromAnElectionR7(t *testing.T) {
 	require.NoError(t, err)
 	assert.EqualValues(t, len(statuses), asked.Load(), "statuses that the command has read")
 }
+
+// The voter has died during the move. The new active node serves by a claim, so no leader has its renewal.
+func TestAMoveToANodeThatServesWithoutAQuorumSucceedsR7(t *testing.T) {
+	db := []api.ServiceStatus{{Name: "db", RoleBy: cluster.RoleByHook, ActiveNode: "n2"}}
+	agent := agentWithStatus(t, func() api.Status { return api.Status{Services: db, Cluster: api.ClusterStatus{Survivor: "n2"}} })
+	err := (&app{stdout: io.Discard}).awaitRole(t.Context(), agent, api.MoveRequest{Service: "db", Node: "n2"}, false)
+	assert.NoError(t, err)
+}
