@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"earshot/coordinator/status"
+	"earshot/internal/cause"
 	"earshot/internal/warning"
 	"earshot/raftstore/cluster"
 )
@@ -72,10 +73,27 @@ func (n *thisNode) Sent(service string) (sum int64, known bool) {
 
 // checkMayBeWrong reports that no node passes a service's check, while the server here answers its clients.
 func (n *thisNode) checkMayBeWrong(service string) bool {
-	for _, node := range n.served().Nodes {
+	st := n.served()
+	for _, node := range st.Nodes {
 		if node.Serves(service) {
 			return false
 		}
 	}
-	return n.ready.Measure()[service].Suspect
+	measured := n.ready.Measure()[service]
+	if measured.ErrorPages && failsAlone(st, n.cfg.Node, service) { // clients may get the same pages
+		return false
+	}
+	return measured.Suspect
+}
+
+// failsAlone reports that other nodes have passed a service's check, and that none is known to fail it. A dead node
+// counts with its last result.
+func failsAlone(st *cluster.State, self, service string) bool {
+	others := map[cause.Cause]bool{}
+	for name, node := range st.Nodes {
+		if name != self && !node.Witness {
+			others[node.Cause(service)] = true
+		}
+	}
+	return others[cause.None] && !others[cause.Check] && !others[cause.Unchecked]
 }

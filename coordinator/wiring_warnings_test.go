@@ -54,6 +54,36 @@ func TestWiredCheckIsSuspectIfNoNodePassesItAndClientsAreAnswered(t *testing.T) 
 	}
 }
 
+// Clients may get the same error page as the check. Only another node that fails, too, suggests a wrong check.
+func TestWiredErrorPagesOfTheLastNodeAreAnOutageIfItsPeersPassed(t *testing.T) {
+	for name, row := range map[string]struct {
+		peer       health.Verdict // before its death
+		errorPages bool
+		want       warning.Kind
+	}{
+		"the peer passed":       {peer: well, errorPages: true, want: warning.CannotServe},
+		"the peer failed, too":  {peer: ill, errorPages: true, want: warning.CheckSuspect},
+		"the server sends data": {peer: well, want: warning.CheckSuspect},
+	} {
+		t.Run(name, func(t *testing.T) {
+			onLAN(t, "ab", webWith(cluster.QuorumLossSurvive), func(t *testing.T, l *lanCluster) {
+				a, b := l.node("a"), l.node("b")
+				a.measured = map[string]health.Measured{"web": {Suspect: true, ErrorPages: row.errorPages}}
+				l.start()
+				a.setVerdict("web", ill)
+				b.setVerdict("web", row.peer)
+				l.await("the log has the verdicts", func() bool {
+					nodes := l.state().Nodes
+					return !nodes["a"].Serves("web") && nodes["b"].Serves("web") == (row.peer.State == health.Passing)
+				})
+				b.powerOff()
+				l.await("b has failed", func() bool { return l.state().Nodes["b"].Failed })
+				assert.Equal(t, []string{"web"}, a.warns(row.want), row.want.Code)
+			})
+		})
+	}
+}
+
 func TestWiredMissedFenceShowsOnceTheStateWasCurrent(t *testing.T) {
 	onLAN(t, "abc", webWith(cluster.QuorumLossLastNode), func(t *testing.T, l *lanCluster) {
 		l.start()

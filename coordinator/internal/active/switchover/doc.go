@@ -205,7 +205,8 @@
 //     wrong.
 //
 // A server that turns its check away but answers clients counts as up at once, with a warning, until that time limit.
-// If the check gets an HTTP status, its clients may get the same page. That counts only if each standby has failed, too.
+// If the check gets an HTTP status, its clients may get the same page. That counts only if another node's server has failed,
+// too, and that of each standby.
 //
 // A node without the hook gets the role only while its server runs, or while no other node can serve.
 //

@@ -23,6 +23,7 @@ type serverFacts struct {
 	late       bool // its time to start is over
 	// standbys counts the nodes that can take over, and untried the standbys whose last server has not failed.
 	standbys, untried int
+	failedPeers       int // the other nodes whose last server has failed, also if they are no standbys
 }
 
 type serverAction int
@@ -35,7 +36,8 @@ const (
 )
 
 func (c serverFacts) action() serverAction {
-	contradicted := c.answers && (!c.errorPages || c.untried == 0) // error pages count only if all nodes fail
+	othersFail := c.failedPeers > 0 && c.untried == 0
+	contradicted := c.answers && (!c.errorPages || othersFail)
 	switch {
 	case c.check.State == health.Passing:
 		return keepServer
@@ -64,7 +66,7 @@ func (h *hookRunner) watch(r serviceRole) {
 		measured := h.Readiness.Measure()[h.service]
 		c.answers, c.errorPages = measured.Suspect, measured.ErrorPages
 	}
-	c.standbys, c.untried = h.countStandbys()
+	c.standbys, c.untried, c.failedPeers = h.countStandbys()
 	failure := ""
 	switch c.action() {
 	case awaitServer:
@@ -109,11 +111,14 @@ func (h *hookRunner) setChecks(on bool) {
 	}
 }
 
-func (h *hookRunner) countStandbys() (standbys, untried int) {
+func (h *hookRunner) countStandbys() (standbys, untried, failed int) {
 	st, table := h.Store.State(), &h.table
 	table.mu.Lock()
 	defer table.mu.Unlock()
 	for name, n := range st.Nodes {
+		if name != h.Node && h.role.failedOn[name] {
+			failed++
+		}
 		if name == h.Node || h.role.claimed || !n.Serves(h.service) {
 			continue
 		}
@@ -122,7 +127,7 @@ func (h *hookRunner) countStandbys() (standbys, untried int) {
 			untried++
 		}
 	}
-	return standbys, untried
+	return standbys, untried, failed
 }
 
 // noteFailures remembers which nodes have given up the role. The log shows that only during their hold-down. The caller
