@@ -73,10 +73,12 @@ func statusWithService(ctx context.Context, c *api.Client, service string) (s ap
 
 func (a *app) awaitRole(ctx context.Context, c *api.Client, r api.MoveRequest, force bool) error {
 	began, forced, said := time.Now(), time.Time{}, ""
+	isActive := false
 	for deadline := began.Add(rolePatience); time.Now().Before(deadline) && protocol.Pause(ctx, 50*time.Millisecond); {
 		s, _ := c.StatusWithoutFlows(ctx) // an election may be under way
 		v, _ := serviceIn(s, r.Service)
-		if v.ActiveNode == r.Node && (v.RoleBy == "" || hasReported(s, r.Node)) {
+		isActive = v.ActiveNode == r.Node
+		if isActive && (v.RoleBy != cluster.RoleByHook || hasReported(s, r.Node)) {
 			return serverFault(s, r)
 		}
 		waits, err := roleProgress(v, r, force)
@@ -95,6 +97,9 @@ func (a *app) awaitRole(ctx context.Context, c *api.Client, r api.MoveRequest, f
 			said = waits
 			fmt.Fprintf(a.stdout, "%s: waiting until %s\n", r.Service, waits)
 		}
+	}
+	if isActive && ctx.Err() == nil { // the leader's status may never reach this node, as with a small MTU
+		return nil
 	}
 	return fmt.Errorf("%s is pinned to %s, which has not become active", r.Service, r.Node)
 }

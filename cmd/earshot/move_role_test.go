@@ -83,10 +83,25 @@ func TestAMoveDoesNotEndByAStatusFromAnElectionR7(t *testing.T) {
 	assert.EqualValues(t, len(statuses), asked.Load(), "statuses that the command has read")
 }
 
-// The voter has died during the move. The new active node serves by a claim, so no leader has its renewal.
-func TestAMoveToANodeThatServesWithoutAQuorumSucceedsR7(t *testing.T) {
-	db := []api.ServiceStatus{{Name: "db", RoleBy: cluster.RoleByHook, ActiveNode: "n2"}}
-	agent := agentWithStatus(t, func() api.Status { return api.Status{Services: db, Cluster: api.ClusterStatus{Survivor: "n2"}} })
-	err := (&app{stdout: io.Discard}).awaitRole(t.Context(), agent, api.MoveRequest{Service: "db", Node: "n2"}, false)
-	assert.NoError(t, err)
+// The voter may die during the move, or a small MTU may keep the leader's status from this node.
+func TestAMoveSucceedsByAStatusWithoutAQuorumR7(t *testing.T) {
+	for name, c := range map[string]struct {
+		roleBy, survivor string
+		waits            bool
+	}{
+		"no hook starts a server":    {roleBy: cluster.RoleByEarshot},
+		"the node serves by a claim": {roleBy: cluster.RoleByHook, survivor: "n2"},
+		"no renewal ever shows":      {roleBy: cluster.RoleByHook, waits: true},
+	} {
+		db := []api.ServiceStatus{{Name: "db", RoleBy: c.roleBy, ActiveNode: "n2"}}
+		agent := agentWithStatus(t, func() api.Status {
+			return api.Status{Services: db, Cluster: api.ClusterStatus{Survivor: c.survivor}}
+		})
+		synctest.Test(t, func(t *testing.T) {
+			began := time.Now()
+			err := (&app{stdout: io.Discard}).awaitRole(t.Context(), agent, api.MoveRequest{Service: "db", Node: "n2"}, false)
+			assert.NoError(t, err, name)
+			assert.Equal(t, c.waits, time.Since(began) >= rolePatience, name+": it waits")
+		})
+	}
 }
