@@ -6,7 +6,7 @@ GO      ?= $(shell command -v go || echo /usr/local/go/bin/go)
 # The commit is recorded in the binary where there is one.
 VCS     := $(shell git rev-parse --verify --quiet HEAD >/dev/null 2>&1 && echo auto || echo false)
 # Pinned here and not a tool of go.mod, to which it would add 200 lines.
-GOLANGCI := github.com/golangci/golangci-lint/v2/cmd/golangci-lint@v2.15.0
+GOLANGCI := github.com/golangci/golangci-lint/v2/cmd/golangci-lint@v2.16.0
 
 # All targets compile as the packages do, so they share Go's cache, also between checkouts. Only make build needs DWARF.
 export CGO_ENABLED ?= $(if $(filter -race,$(TESTFLAGS)),1,0)

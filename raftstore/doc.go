@@ -173,7 +173,7 @@
 // raft.db has the format of raft-boltdb v2, which 0.1.0 used. The files in testdata are released formats. A line in
 // messages.txt may grow, but nothing in it may change or go. The files format-*.txt never change.
 //
-// # Traps of hashicorp/raft v1.7.3
+// # Traps of hashicorp/raft v1.8.0
 //
 // [transport.Transport] lists what it repairs. Package internal/devtools/pinned lists the undocumented behaviour that a
 // new version must keep. Also be aware:

@@ -45,7 +45,7 @@ func (n *lateVotesNetwork) AppendEntries(raft.ServerID, raft.ServerAddress, *raf
 }
 
 // The last vote for a candidate is late. The node that gave it has voted for another one in the
-// next term, whose heartbeat arrives first. With hashicorp/raft v1.7.3 alone, the candidate becomes
+// next term, whose heartbeat arrives first. With hashicorp/raft v1.8.0 alone, the candidate becomes
 // a second leader of that term.
 func TestALateVoteMakesNoSecondLeaderOfATerm(t *testing.T) {
 	t.Parallel()

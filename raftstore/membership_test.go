@@ -144,7 +144,7 @@ func TestAMemberComesBackAsItIs(t *testing.T) {
 // addresses that the cluster knows.
 func TestAllNodesGetOtherAddresses(t *testing.T) {
 	if raceDetector { // updateLastAppended reads the peer's id, which stays the same, without the lock
-		t.Skip("hashicorp/raft v1.7.3 has a data race of its own when a follower's address changes")
+		t.Skip("hashicorp/raft v1.8.0 has a data race of its own when a follower's address changes")
 	}
 	inBubble(t, func(t *testing.T) {
 		nodes, _ := newCluster(t, 3)

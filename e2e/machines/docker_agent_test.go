@@ -23,7 +23,7 @@ cp /usr/bin/earshot built
 touch etc/ssl/certs/ca-certificates.crt
 printf '#!/bin/sh\nmv /built /earshot\n' >bin/go
 chmod +x bin/go
-tar -c . | docker import - golang:1.26
+tar -c . | docker import - golang:1.27
 dpkg --purge earshot`
 
 // composedPair has two nodes whose agents run in Docker, as the manual says. A command starts their servers.

@@ -34,7 +34,7 @@ const goImage = `set -e
 mkdir -p /tmp/image/etc/ssl/certs /tmp/image/usr /tmp/image/tmp
 for dir in bin lib lib64; do ln -s usr/$dir /tmp/image/$dir; done
 cp /etc/ssl/certs/ca-certificates.crt /tmp/image/etc/ssl/certs
-tar -C /tmp/image -c . | podman import -c ENV=PATH=/usr/local/go/bin:/usr/bin -c ENV=GOPROXY=off -c ENV=GOMODCACHE=/go/modules -c ENV=GOCACHE=/go/cache - docker.io/library/golang:1.26`
+tar -C /tmp/image -c . | podman import -c ENV=PATH=/usr/local/go/bin:/usr/bin -c ENV=GOPROXY=off -c ENV=GOMODCACHE=/go/modules -c ENV=GOCACHE=/go/cache - docker.io/library/golang:1.27`
 
 // documented returns the commands in the head of the container file that begin with some words.
 func documented(t *testing.T, words string) string {

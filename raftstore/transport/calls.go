@@ -97,7 +97,7 @@ func isHeartbeat(q *raft.AppendEntriesRequest) bool {
 
 // insist repeats a call until it succeeds, or until the function again reports that the call is no longer needed.
 //
-// Without it, hashicorp/raft v1.7.3 doubles its pause after each failed call with entries, up to 10 s, and nothing ends
+// Without it, hashicorp/raft v1.8.0 doubles its pause after each failed call with entries, up to 10 s, and nothing ends
 // the pause early. A node that starts or comes back would get heartbeats but no map during that pause.
 func (t *Transport) insist(again func() bool, call func() error) error {
 	for {

@@ -6,7 +6,7 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// commitNotifier tells followers at once what is committed. hashicorp/raft v1.7.3 tells them with
+// commitNotifier tells followers at once what is committed. hashicorp/raft v1.8.0 tells them with
 // the next entry or after CommitTimeout, and the clients of a dead node wait for that message.
 // An entry just for that is one more write to every disk: then all of three nodes have a command
 // after 13 ms instead of 9 (BenchmarkCommit, on a busy machine).

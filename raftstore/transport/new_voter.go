@@ -8,7 +8,7 @@ import (
 
 // withKnownVoter returns a call that Raft judges by the candidate's log alone.
 //
-// hashicorp/raft v1.7.3 refuses a candidate that has no vote in this node's own configuration. But
+// hashicorp/raft v1.8.0 refuses a candidate that has no vote in this node's own configuration. But
 // this node may have missed the entry that gave the vote. If the leader then dies and this node's
 // vote is needed, there would never be a leader again. Raft's safety needs no such check: a
 // candidate counts votes by its own configuration, and one that lost its vote lacks the entry that

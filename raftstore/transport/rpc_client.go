@@ -13,7 +13,7 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// The first byte of a call, as in hashicorp/raft v1.7.3.
+// The first byte of a call, as in hashicorp/raft v1.8.0.
 const (
 	callAppendEntries  byte = 0
 	callRequestVote    byte = 1

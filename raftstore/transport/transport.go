@@ -35,7 +35,7 @@ type Network interface {
 	CloseStreams()
 }
 
-// Transport is the raft.Transport of a node. It repairs what hashicorp/raft v1.7.3 gets wrong:
+// Transport is the raft.Transport of a node. It repairs what hashicorp/raft v1.8.0 gets wrong:
 //
 //   - A call names the server id that it is meant for. Raft only uses the address, so a node with
 //     an empty data directory would vote in place of the node that it was (rule P9).

@@ -45,7 +45,7 @@ func sample(t *testing.T, changedFiles map[string]string) (job, *strings.Builder
 	switches, err := os.ReadFile("switches/switches.go")
 	require.NoError(t, err)
 	usual := map[string]string{
-		"go.mod":       "module earshot\ngo 1.26",
+		"go.mod":       "module earshot\ngo 1.27",
 		"vote/vote.go": sampleSource,
 		functionsFile:  "vote\n\tWins\n\nwide",
 		survivorsFile:  "",

@@ -2,7 +2,7 @@
 // if the build uses another version than the one named here. To update one, check each item against the
 // new source, run the tests named for it, and then change its heading.
 //
-// # github.com/hashicorp/raft v1.7.3
+// # github.com/hashicorp/raft v1.8.0
 //
 // Run `go test ./raftstore/... ./coordinator/sim`. raftstore/doc.go has the reasons.
 //

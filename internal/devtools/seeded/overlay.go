@@ -21,6 +21,9 @@ var added embed.FS
 // An edit replaces the first old that follows after, in a file of Go's source.
 type edit struct{ file, after, old, new string }
 
+// fixedHashKey is word i of the key of all maps.
+const fixedHashKey = "(uint64(i) + 1) * 0x9e3779b97f4a7c15"
+
 var edits = []edit{
 	// One goroutine of a bubble runs at a time. The seed picks the next one.
 	{"runtime/synctest.go", "", "type synctestBubble struct {", "type synctestBubble struct { turns turns;"},
@@ -41,8 +44,8 @@ var edits = []edit{
 
 	// It also decides the order of maps, and random numbers.
 	{"runtime/rand.go", "\nfunc rand(", "{", "{ if b := getg().bubble; b != nil { return b.turns.peek() };"},
-	{"runtime/alg.go", "\nfunc alginit(", "bootstrapRand()", "splitmix(uint64(i) + 1)"},
-	{"runtime/alg.go", "\nfunc initAlgAES(", "bootstrapRand()", "splitmix(uint64(i) + 1)"},
+	{"internal/runtime/maps/runtime_alg.go", "\nfunc AlgInit(", "bootstrapRand()", fixedHashKey},
+	{"internal/runtime/maps/runtime_alg.go", "\nfunc initAlgAES(", "bootstrapRand()", fixedHashKey},
 	{"math/rand/rand.go", "", " runtime.rand\n", " runtime.bubbleRand\n"},
 	{"math/rand/v2/rand.go", "", " runtime.rand\n", " runtime.bubbleRand\n"},
 	{"os/tempfile.go", "", " runtime.rand\n", " runtime.bubbleRand\n"},

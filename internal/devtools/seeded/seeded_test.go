@@ -56,11 +56,11 @@ func inSample(t *testing.T) {
 	t.Helper()
 	installed, err := installedGo()
 	require.NoError(t, err)
-	if err := installed.useOverlay(t.TempDir()); err != nil && !strings.HasPrefix(installed.GOVERSION, "go1.26") {
+	if err := installed.useOverlay(t.TempDir()); err != nil && !strings.HasPrefix(installed.GOVERSION, "go1.27") {
 		t.Skipf("the overlay has to be fitted to %s: %v", installed.GOVERSION, err)
 	}
 	t.Chdir(t.TempDir())
-	for name, text := range map[string]string{"go.mod": "module sample\n\ngo 1.26\n", "a_test.go": sample} {
+	for name, text := range map[string]string{"go.mod": "module sample\n\ngo 1.27\n", "a_test.go": sample} {
 		require.NoError(t, os.WriteFile(name, []byte(text), 0o644))
 	}
 }

@@ -18,7 +18,7 @@ func sample(t *testing.T) string {
 	t.Helper()
 	dir := t.TempDir()
 	for path, text := range map[string]string{
-		"go.mod": "module sample\n\ngo 1.26\n",
+		"go.mod": "module sample\n\ngo 1.27\n",
 		"mixed/a_test.go": `package mixed
 import "testing"
 func TestPasses(t *testing.T) { t.Log("noise of a good test") }
