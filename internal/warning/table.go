@@ -32,7 +32,7 @@ var (
 		"The health check fails on all nodes. Clients go to those that pass the fallback check or, without one, whose server is alive.",
 		"Repair the servers, or what they all depend on. `earshot status` has each node's reason.")
 	CheckSuspect = row("check_suspect", Service, Critical, MaybeClients, "the check of {subject} may be wrong",
-		"The health check fails on all nodes, because the server turns it away. But the server listens and answers clients, so they may be served. The other checks still cause a failover.",
+		"The health check fails on all nodes, because the server turns it away. But the server listens and answers clients, so they may be served. If the check gets an HTTP status such as 404, clients may get the same page. The other checks still cause a failover.",
 		"Try the service from a client, and if it works, correct the check: `earshot service set SERVICE check=...`. `earshot service list` shows the checks. Otherwise repair the servers.")
 	Refusing = row("refusing", Service, Critical, AllClients, "no node can serve {subject}",
 		"No node can serve the service, and it has `fallback: refuse`, so new connections are refused.",

@@ -205,8 +205,8 @@
 //     wrong.
 //
 // A server that turns its check away but answers clients counts as up at once, with a warning, until that time limit.
-// If the check gets an HTTP status, its clients may get the same page. That counts only if another node's server has failed,
-// too, and that of each standby.
+// If the check gets an HTTP status, its clients may get the same page. Such answers count only if another server has
+// failed, too, and no standby is left to try.
 //
 // A node without the hook gets the role only while its server runs, or while no other node can serve.
 //
