@@ -95,7 +95,7 @@ func (o *Observer) observe(now time.Time) {
 	}
 	next.Silent = silent
 	next.LastNode = o.mapped.mode == asLastNode
-	reclaims := o.last.Silent != "" && o.Reclaims != nil && o.Reclaims()
+	reclaims := o.last.Silent != "" && o.isBetweenClaims(silent)
 	idle := silent == "" && !granted && !serves
 	o.withdrawn = idle && (o.withdrawn || o.last.LastNode)
 	switch { // without its claim, the node sees the log again, in which its dead peers live. That is no news
@@ -136,6 +136,15 @@ func (o *Observer) observe(now time.Time) {
 	o.log(now, events)
 	o.counter.add(o.Name, events)
 	o.Events.Publish(now, events)
+}
+
+// isBetweenClaims reports that a claim has expired, and that the next one had not begun when silent was read.
+func (o *Observer) isBetweenClaims(silent string) bool {
+	if o.Reclaims != nil && o.Reclaims() {
+		return true
+	}
+	silentNow, _ := o.Node.Survives() // the next claim may have begun during this look
+	return silent == "" && silentNow != ""
 }
 
 // view is the cluster as this node knows it now.

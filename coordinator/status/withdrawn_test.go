@@ -90,3 +90,22 @@ func TestAClaimThatIsAboutToBeginAgainDoesNotEnd(t *testing.T) {
 		assert.Equal(t, !reclaims, ended, "whether the claim has ended, if it claims again: %v", reclaims)
 	}
 }
+
+func TestAClaimThatBeginsAgainDuringALookDoesNotEnd(t *testing.T) {
+	h := coordtest.NewHistory(t)
+	h.Join("a", 1)
+	h.Join("b", 1)
+	c, node := observerOf(h.State).Config, &claimingNode{silent: "b"}
+	c.Node, c.Events, c.Progress = node, &event.Hub{}, protocol.NewProgressBoard()
+	listener, err := c.Events.Listen()
+	require.NoError(t, err)
+	hasJustClaimed := func() bool {
+		node.silent = "b"
+		return false
+	}
+	o := NewObserverWithReclaims(c, hasJustClaimed)
+	o.observe(time.Now())
+	node.silent = ""
+	o.observe(time.Now())
+	assert.False(t, slices.ContainsFunc(listener.Take(), func(e event.Event) bool { return e.Type == event.Survived }))
+}
