@@ -309,7 +309,7 @@
 //
 // The log lacks the end of a grace that a peer has waived, or has counted in a claim. So a draining node that has had
 // neither link nor lease for the grace cannot tell whether its clients were reset. It asks its peers when it is back,
-// and ends those drains unless each peer rules that out within a grace. See [drainer.settleDoubts].
+// and ends those drains unless each living peer rules that out within a grace. See [drainer.settleDoubts].
 //
 // Limit: any other node that was cut off during its peer's claim keeps the connections that the peer has reset, until
 // its servers end them. `earshot out --wait` waits for them.

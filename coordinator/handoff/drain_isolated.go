@@ -28,6 +28,7 @@ type doubt struct {
 	buckets hashmode.Set
 	since   time.Time // when the link went
 	back    time.Time // when the node first had a lease again
+	dead    []string  // the peers that had failed before the link went
 }
 
 // noteDoubts begins doubts, and ends those whose drains are over.
@@ -38,7 +39,7 @@ func (d *drainer) noteDoubts(st *cluster.State) {
 		was, doubted := before[name]
 		switch {
 		case !v.OneActive() && v.FlowGrace() > 0 && d.isolated(name) && d.Readiness.FlowsLost(name):
-			was = doubt{buckets: v.Map.Buckets(), since: cmp.Or(was.since, d.Readiness.UnreachableSince(name))}
+			was = doubt{buckets: v.Map.Buckets(), since: cmp.Or(was.since, d.Readiness.UnreachableSince(name)), dead: deadPeers(st, d.Node)}
 		case !doubted:
 			continue
 		}
@@ -47,6 +48,17 @@ func (d *drainer) noteDoubts(st *cluster.State) {
 			d.doubts[name] = was
 		}
 	}
+}
+
+// deadPeers returns the failed peers of an isolated node. Its log has stopped at the fault, unless it is one of two
+// nodes, which may commit its peer's death alone.
+func deadPeers(st *cluster.State, node string) (dead []string) {
+	for _, peer := range st.Rivals(node) {
+		if peer.Failed && !st.OfTwo(node) {
+			dead = append(dead, peer.Name)
+		}
+	}
+	return dead
 }
 
 // settleDoubts ends the drains whose clients a peer may have reset, or they would wait for dead sockets.
@@ -98,8 +110,12 @@ const (
 	clientsReset
 )
 
-// verdict keeps the flows only if each peer rules out a reset. A peer whose port opens later has a grace for that.
+// verdict keeps the flows only if each peer rules out a reset. A peer whose port opens later has a grace for that. A
+// peer that was dead before, and is still silent, has reset nothing.
 func (d doubt) verdict(v cluster.Service, replies []protocol.Reply[protocol.ResetsAnswer], asked time.Time) clientsFate {
+	replies = slices.DeleteFunc(slices.Clone(replies), func(r protocol.Reply[protocol.ResetsAnswer]) bool {
+		return slices.Contains(d.dead, r.Node) && r.Err != nil && !errors.Is(r.Err, protocol.ErrOldVersion)
+	})
 	mayHaveReset := func(r protocol.Reply[protocol.ResetsAnswer]) bool {
 		if r.Err != nil {
 			return errors.Is(r.Err, protocol.ErrOldVersion) || asked.Sub(d.back) >= v.FlowGrace()

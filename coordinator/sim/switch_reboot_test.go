@@ -430,6 +430,20 @@ func TestALapsingLeaseDoesNotRenewTheGraceOfADrainG3(t *testing.T) {
 	})
 }
 
+// The dead node cannot say whether it has reset the clients, and the drain does not wait for it.
+func TestASwitchRebootEndsNoDrainWhileANodeIsOffG4(t *testing.T) {
+	whileDraining(t, setting{nodes: 5}, aFollower, func(sim *simCluster, n *node, had int) {
+		others := slices.DeleteFunc(sim.followers(), func(peer *node) bool { return peer == n })
+		defer reboot(sim, others[0], 0)()
+		time.Sleep(2 * sim.grace)
+		open := switchReboot{carrier: true}.begin(sim)
+		time.Sleep(14 * time.Second)
+		open()
+		time.Sleep(3 * sim.grace)
+		sim.assertConnections(n, had, 0)
+	})
+}
+
 // No leader is left to log that the other nodes have lost their carriers, too.
 func TestASwitchRebootEndsNoDrainG3(t *testing.T) {
 	for _, s := range testenv.Repeats(switchSites()...) {
