@@ -16,6 +16,8 @@ type beaconLoss struct {
 	last    time.Time // when the average was last above lossEnds
 	// hasBursts: the link has lost even the fast beacons of a living peer for T.
 	hasBursts bool
+	// burstEnded is when the gateway was found to reply, although no beacon has come since before the request.
+	burstEnded time.Time
 }
 
 const (
@@ -33,10 +35,13 @@ const (
 	cleanAfter = 4
 	// lossEndsAfter outlasts the pauses of a loose plug. Fast beacons lower the average within T/2.
 	lossEndsAfter = 4
-	// lossySilence shows a death if the beacons are slow, or the link has bursts.
+	// lossySilence shows a death if the beacons are slow, or a burst may hide both peer and gateway.
 	// It has 80 slow beacons, which a link with 85 % loss all loses once in 400,000 times.
 	lossySilence = 8
 )
+
+// heardAfterBurst is the time, in beacon intervals, in which a living peer is heard after a burst. It has 40 fast beacons.
+const heardAfterBurst = 4
 
 func (l beaconLoss) with(now time.Time, lost uint32, claimTimeout time.Duration) beaconLoss {
 	l.average += (float64(min(lost, longestGap)) - l.average) / lossSamples
@@ -59,7 +64,7 @@ func (p *peerMonitor) noteLoss(now time.Time, b beacon) {
 	} else {
 		p.loss = beaconLoss{}
 	}
-	p.peerSays = b.flags
+	p.peerSays, p.loss.burstEnded = b.flags, time.Time{}
 }
 
 func (p *peerMonitor) hearsAtAll(now time.Time) bool {
@@ -85,12 +90,27 @@ func (t *twoNodes) judgeLink(now time.Time) {
 	peer := t.monitor.peerSays
 	// A peer with a lease, as by a management network, makes no claim. So nobody would take the leader's clients.
 	peerCannotClaim := leads && peer.serves && !loggedDead
-	peerLives := t.monitor.within(now, t.monitor.lastReceived) || t.monitor.loss.hasBursts // see beaconInterval
+	inBurst := verdict == linkBad && t.mayBeInBurst(now)
+	peerLives := t.monitor.within(now, t.monitor.lastReceived) || inBurst // see beaconInterval
 	avoids := verdict == linkBad && peer.cleanLink && peerLives && !peerCannotClaim
 	if avoids && !t.avoidsLink {
 		t.Log.Warn(t.Node + " lets " + t.peerName() + " take over: its link loses many frames")
 	}
 	t.link, t.avoidsLink = verdict, avoids
+}
+
+// mayBeInBurst reports that the link may lose all frames at the moment, which would explain the peer's silence. A reply of
+// the gateway rules that out. The caller holds the lock.
+func (t *twoNodes) mayBeInBurst(now time.Time) bool {
+	p := &t.monitor
+	silentSince := p.lastReceived.Add(p.interval)
+	if !p.loss.hasBursts || now.Before(silentSince) {
+		return p.loss.hasBursts
+	}
+	if p.loss.burstEnded.IsZero() && t.Wire.HurryGateways().After(silentSince) {
+		p.loss.burstEnded = now
+	}
+	return p.loss.burstEnded.IsZero() || now.Sub(p.loss.burstEnded) < p.beacons(heardAfterBurst)
 }
 
 // beaconInterval is short while beacons report a clean link. Then enough of them pass the peer's bad one, so that a

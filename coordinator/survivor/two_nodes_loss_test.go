@@ -9,6 +9,7 @@ import (
 
 func peerLoses(beacons uint32) action { return func(a *fakeAgent) { a.peer.lost = beacons } }
 func gatewayIs(g fakeGateway) action  { return func(a *fakeAgent) { a.gateway = g } }
+func gatewayAnswersOnce(a *fakeAgent) { a.gateway.answered = time.Now() }
 
 var (
 	gatewayReplies   = gatewayIs(fakeGateway{replied: true})
@@ -48,6 +49,11 @@ func TestANodeStandsAsideWhileItsLinkIsBadS22(t *testing.T) {
 	g.run("the loss has hidden the peer", aside, gatewayIsSilent, beaconsStop, wait(7*T), peerHasCleanLink, wait(2*B), staysAside)
 	burst := do(beaconsStop, wait(2*T), peerHasCleanLink, wait(T), restartClock)
 	g.run("the link has bursts", aside, burst, beaconsStop, wait(7*T), staysAside, wait(2*T), returns)
+	dies := do(beaconsStop, wait(3*B), gatewayAnswersOnce)
+	g.run("the peer dies between two bursts", aside, burst, dies, wait(T-4*B), staysAside, wait(2*B), returns)
+	g.run("the gateway has replied before a burst", aside, burst, gatewayAnswersOnce, beaconsStop, wait(7*T), staysAside)
+	ends := do(beaconsStop, wait(2*T), gatewayAnswersOnce, wait(3*B), staysAside, peerHasCleanLink, wait(T))
+	g.run("the gateway is heard first after a burst", aside, burst, ends, beaconsStop, wait(7*T), staysAside)
 	g.run("the loss pauses", aside, peerServes, peerLoses(0), wait(3500*ms), heavyLoss, wait(T), staysAside)
 	g.run("the peer cannot serve", aside, peerSends(flags{}), wait(2*T), returns)
 	g.run("the cable is repaired", aside, peerServes, peerLoses(0), wait(6000*ms), returns)
