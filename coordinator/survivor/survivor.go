@@ -41,9 +41,12 @@ func (s *Survivor) Run(ctx context.Context) error {
 	defer cancel()
 	timer := time.NewTimer(0)
 	defer timer.Stop()
+	fast := time.NewTicker(s.twoNodes.monitor.fastInterval())
+	defer fast.Stop()
 	for {
 		news, held := s.Wire.News(), s.Kernel.Held()
 		var standings <-chan struct{}
+		var moreBeacons <-chan time.Time
 		wasOfTwo, ofTwo := s.updateView()
 		if !ofTwo && !s.claim.claims() {
 			s.twoNodes.retire()
@@ -69,8 +72,12 @@ func (s *Survivor) Run(ctx context.Context) error {
 			timer.Reset(s.twoNodes.step(ctx))
 			part := s.twoNodes.currentPartition()
 			atRest := s.Lease.Left(time.Now()) > 0 && !s.claim.claims() && part.since.IsZero()
-			if atRest {
+			sendsMore, readsLater := s.twoNodes.linkDuties()
+			if atRest || readsLater {
 				news = nil // the next step is soon enough, and an idle node wakes up half as often
+			}
+			if sendsMore {
+				moreBeacons = fast.C
 			}
 			if !part.firstClient.IsZero() {
 				held = nil // a client has been heard, and further queued packets are no news
@@ -93,6 +100,9 @@ func (s *Survivor) Run(ctx context.Context) error {
 			// Only read the beacons: a step would reply to each. HearStanding wakes the loop for those that matter.
 			case <-standings:
 				s.Neighbours.Poll()
+				waits = true
+			case <-moreBeacons:
+				_ = s.twoNodes.transmit() // the beacons of the steps show a failure
 				waits = true
 			case <-s.lastNode.woken:
 			case <-held:

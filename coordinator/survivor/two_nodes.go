@@ -95,7 +95,7 @@ func (t *twoNodes) step(ctx context.Context) time.Duration {
 	}
 	t.probeIfDue(now)
 	t.mu.Lock()
-	every := t.beaconInterval(now)
+	every := t.monitor.beaconInterval(now)
 	due := every - time.Since(t.monitor.lastSent)
 	reply := t.monitor.beaconDue
 	judged := t.monitor.nextJudgement(now)

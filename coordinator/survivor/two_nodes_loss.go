@@ -91,7 +91,7 @@ func (t *twoNodes) judgeLink(now time.Time) {
 	// A peer with a lease, as by a management network, makes no claim. So nobody would take the leader's clients.
 	peerCannotClaim := leads && peer.serves && !loggedDead
 	inBurst := verdict == linkBad && t.mayBeInBurst(now)
-	peerLives := t.monitor.within(now, t.monitor.lastReceived) || inBurst // see beaconInterval
+	peerLives := t.monitor.within(now, t.monitor.lastReceived) || inBurst // see linkDuties
 	avoids := verdict == linkBad && peer.cleanLink && peerLives && !peerCannotClaim
 	if avoids && !t.avoidsLink {
 		t.Log.Warn(t.Node + " lets " + t.peerName() + " take over: its link loses many frames")
@@ -113,13 +113,13 @@ func (t *twoNodes) mayBeInBurst(now time.Time) bool {
 	return p.loss.burstEnded.IsZero() || now.Sub(p.loss.burstEnded) < p.beacons(heardAfterBurst)
 }
 
-// beaconInterval is short while beacons report a clean link. Then enough of them pass the peer's bad one, so that a
-// silence of T still shows this node's death. The caller holds the lock.
-func (t *twoNodes) beaconInterval(now time.Time) time.Duration {
-	if t.cleanLink {
-		return t.monitor.fastInterval()
-	}
-	return t.monitor.beaconInterval(now)
+// linkDuties says what the loop does between two steps. A node that reports a clean link sends further beacons. Then
+// enough of them pass the peer's bad link, so that a silence of T still shows this node's death. That peer has no lease
+// and makes no claim, so its next step is soon enough to read them. A step for each would cost several times the CPU time.
+func (t *twoNodes) linkDuties() (sendsMore, readsLater bool) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return t.cleanLink && !t.standsAside(time.Now()), t.avoidsLink
 }
 
 // askGateway judges the link while beacons are lost. The gateway may be behind the peer's link, as a guest on that
