@@ -28,11 +28,19 @@ func buildPrograms() error {
 	return lab.Build(builtProgram)
 }
 
-// mustPlay plays a cell once.
-func mustPlay(t *testing.T, name, bin string) (c cell, r record, story string) {
+// program returns the path of the program under test, and demands the tools of the lab.
+func program(t *testing.T) string {
 	t.Helper()
 	testenv.Tool(t, "nft")
 	testenv.Tool(t, "ip")
+	bin, err := filepath.Abs(cmp.Or(os.Getenv("EARSHOT_BIN"), builtProgram))
+	require.NoError(t, err)
+	return bin
+}
+
+// mustPlay plays a cell once.
+func mustPlay(t *testing.T, name, bin string) (c cell, r record, story string) {
+	t.Helper()
 	c, err := parseCell(name)
 	require.NoError(t, err)
 	r, logs, err := playCell(t.Context(), c, bin)
@@ -44,8 +52,7 @@ func mustPlay(t *testing.T, name, bin string) (c cell, r record, story string) {
 
 // Between them, these cells have each protocol, each number of nodes, a hook and both kinds of clients.
 func TestSomeCellsHold(t *testing.T) {
-	bin, err := filepath.Abs(cmp.Or(os.Getenv("EARSHOT_BIN"), builtProgram))
-	require.NoError(t, err)
+	bin := program(t)
 	for _, name := range []string{
 		"server-dead/multicast/http/2-nodes/local/busy/no-gateway/lasts/follower/-/nothing",
 		"port-closed/unicast/dns/3-nodes/routed/busy/gateway/lasts/follower/-/out",
@@ -72,8 +79,7 @@ func TestOfTwoNodesTheRoleLeavesABadCableS22(t *testing.T) {
 	if testing.Short() {
 		t.Skip("takes half a minute")
 	}
-	bin, err := filepath.Abs(cmp.Or(os.Getenv("EARSHOT_BIN"), builtProgram))
-	require.NoError(t, err)
+	bin := program(t)
 	for _, name := range []string{
 		"heavy-loss/one-grace/dns/2-nodes/routed/busy/gateway/lasts/leader/active/nothing",
 		"heavy-loss/one-grace/http/2-nodes/local/busy/gateway/lasts/leader/active/nothing",
