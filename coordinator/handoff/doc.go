@@ -294,7 +294,7 @@
 //     while it is cut off. With a management network, a role then also moves if all nodes lose their carriers and the
 //     active node reports that first.
 //   - While a switch reboots, a guest on a standby's hypervisor can draw a role to that node. It can also cause a
-//     waiver, which resets a client that sends between the opening of the port and the peer's first beacon.
+//     waiver, which resets a client that sends after the port has opened, and before peer or gateway is heard.
 //   - Without a gateway, a guest on the node's hypervisor passes for the clients, and the grace of an active node
 //     always runs. With unicast, or if the cut-off node keeps its lease, the grace then begins with the first client
 //     that sends.
