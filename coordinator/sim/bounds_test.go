@@ -87,13 +87,18 @@ func (sim *simCluster) movingBuckets() (mask uint64) {
 
 // survivingBuckets are those of the services with quorum_loss: survive, unless fence has been committed since.
 func (sim *simCluster) survivingBuckets() uint64 {
+	return sim.survivingAtFirst() &^ sim.fencedBuckets()
+}
+
+// survivingAtFirst are the buckets of the services that were defined with quorum_loss: survive.
+func (sim *simCluster) survivingAtFirst() uint64 {
 	switch {
 	case sim.quorumLoss != cluster.QuorumLossSurvive:
 		return 0
 	case sim.fencedDB:
-		return ^(roleBuckets | sim.fencedBuckets())
+		return ^uint64(roleBuckets)
 	}
-	return ^sim.fencedBuckets()
+	return ^uint64(0)
 }
 
 // mostCommands is how many commands the operator gives during a single fault. Each adds to the bound.

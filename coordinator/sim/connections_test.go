@@ -129,7 +129,7 @@ func (tm *trafficModel) excuseFor(n *node, f flow, by *node) excuse {
 		return claimFenced
 	case sim.isCalm():
 		return noExcuse
-	case sim.fencing.Load() && t.closesByFence(f):
+	case f.mask()&sim.survivingAtFirst() != 0 && t.closesByFence(f): // a node may apply that change after it was undone
 		return promiseFenced
 	case sim.grace <= 0 && (f.claimed || rules.claims || declaredDead(rules.state, n, f.index)):
 		return withoutGrace
