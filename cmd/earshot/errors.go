@@ -4,10 +4,10 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"regexp"
 	"strings"
 
 	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
 
 	"earshot/cmd/earshot/config"
 	"earshot/cmd/earshot/hint"
@@ -50,13 +50,10 @@ func byUse(cmd *cobra.Command, args []string) error {
 	return nil
 }
 
-// badSwitch is the error of a flag that takes no value, and got one.
-var badSwitch = regexp.MustCompile(`for "(?:-\w, )?(--[\w-]+)" flag: strconv.ParseBool`)
-
 // explainFlag says in plain words what is wrong with a flag.
 func explainFlag(_ *cobra.Command, err error) error {
-	if m := badSwitch.FindStringSubmatch(err.Error()); m != nil {
-		return fmt.Errorf("%s takes no value", m[1])
+	if bad, is := errors.AsType[*pflag.InvalidValueError](err); is && bad.GetFlag().Value.Type() == "bool" {
+		return fmt.Errorf("--%s takes no value", bad.GetFlag().Name)
 	}
 	return err
 }
