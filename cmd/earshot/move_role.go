@@ -22,6 +22,10 @@ const rolePatience = 10 * time.Second
 // electionPatience is as long as the agent lets any other command wait for a leader.
 const electionPatience = 5 * time.Second
 
+// reportPatience outlasts an election, but not an agent's wait for the leader's status. With a small MTU, that status
+// never comes.
+const reportPatience = 1500 * time.Millisecond
+
 // moveRole makes a node the active one of a service. Without a node it takes the pin away.
 func (a *app) moveRole(ctx context.Context, c *api.Client, service, node string, force bool) error {
 	s, err := statusWithService(ctx, c, service)
@@ -73,12 +77,14 @@ func statusWithService(ctx context.Context, c *api.Client, service string) (s ap
 
 func (a *app) awaitRole(ctx context.Context, c *api.Client, r api.MoveRequest, force bool) error {
 	began, forced, said := time.Now(), time.Time{}, ""
-	isActive := false
+	inactive := began // when a status last said that
 	for deadline := began.Add(rolePatience); time.Now().Before(deadline) && protocol.Pause(ctx, 50*time.Millisecond); {
 		s, _ := c.StatusWithoutFlows(ctx) // an election may be under way
 		v, _ := serviceIn(s, r.Service)
-		isActive = v.ActiveNode == r.Node
-		if isActive && (v.RoleBy != cluster.RoleByHook || hasReported(s, r.Node)) {
+		switch {
+		case v.ActiveNode != r.Node:
+			inactive = time.Now()
+		case v.RoleBy != cluster.RoleByHook, hasReported(s, r.Node), time.Since(inactive) > reportPatience:
 			return serverFault(s, r)
 		}
 		waits, err := roleProgress(v, r, force)
@@ -97,9 +103,6 @@ func (a *app) awaitRole(ctx context.Context, c *api.Client, r api.MoveRequest, f
 			said = waits
 			fmt.Fprintf(a.stdout, "%s: waiting until %s\n", r.Service, waits)
 		}
-	}
-	if isActive && ctx.Err() == nil { // the leader's status may never reach this node, as with a small MTU
-		return nil
 	}
 	return fmt.Errorf("%s is pinned to %s, which has not become active", r.Service, r.Node)
 }

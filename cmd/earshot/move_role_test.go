@@ -101,7 +101,8 @@ func TestAMoveSucceedsByAStatusWithoutAQuorumR7(t *testing.T) {
 			began := time.Now()
 			err := (&app{stdout: io.Discard}).awaitRole(t.Context(), agent, api.MoveRequest{Service: "db", Node: "n2"}, false)
 			assert.NoError(t, err, name)
-			assert.Equal(t, c.waits, time.Since(began) >= rolePatience, name+": it waits")
+			assert.Equal(t, c.waits, time.Since(began) >= reportPatience, name+": it waits")
+			assert.Less(t, time.Since(began), 2*time.Second, "%s: it outlasts one status without a leader", name)
 		})
 	}
 }
