@@ -57,10 +57,10 @@ func (r *recentFailures) lately(now time.Time, n cluster.Node, service string) b
 const longestHeaders4, longestHeaders6 = 60, 80
 
 // Sent is the bytes that this node has sent to a service's clients, less the most that the headers can have. So a server
-// that only accepts connections and closes them adds nothing. received counts the packets from clients.
-func (n *thisNode) Sent(service string) (sum int64, received uint64, known bool) {
+// that only accepts connections and closes them adds nothing.
+func (n *thisNode) Sent(service string) (sum int64, known bool) {
 	if n.kernel == nil {
-		return 0, 0, false
+		return 0, false
 	}
 	sums, err := n.traffic.Sums()
 	headers := int64(longestHeaders4)
@@ -68,22 +68,24 @@ func (n *thisNode) Sent(service string) (sum int64, received uint64, known bool)
 		headers = longestHeaders6
 	}
 	sent, counted := sums[service]
-	return int64(sent.BytesOut) - headers*int64(sent.PacketsOut), sent.PacketsIn, counted && err == nil
+	return int64(sent.BytesOut) - headers*int64(sent.PacketsOut), counted && err == nil
 }
 
-// checkMayBeWrong reports that no node passes a service's check, while the server here answers its clients.
-func (n *thisNode) checkMayBeWrong(service string) bool {
-	st := n.served()
-	for _, node := range st.Nodes {
-		if node.Serves(service) {
-			return false
+// suspectChecks has the services whose check no node passes, while the server here answers its clients.
+func (n *thisNode) suspectChecks(faults cause.Faults) map[string]bool {
+	st, suspect := n.served(), map[string]bool{}
+	measure := sync.OnceValue(n.ready.Measure)
+	for service, fault := range faults {
+		serves := func(name string) bool { return st.Nodes[name].Serves(service) }
+		ofCheck := fault.Cause == cause.Check || fault.Cause == cause.Unchecked
+		if !ofCheck || slices.ContainsFunc(st.NodeNames(), serves) {
+			continue
 		}
+		measured := measure()[service]
+		sharedPages := measured.ErrorPages && failsAlone(st, n.cfg.Node, service) // clients may get the same pages
+		suspect[service] = measured.Suspect && !sharedPages
 	}
-	measured := n.ready.Measure()[service]
-	if measured.ErrorPages && failsAlone(st, n.cfg.Node, service) { // clients may get the same pages
-		return false
-	}
-	return measured.Suspect && !measured.ClientsGone
+	return suspect
 }
 
 // failsAlone reports that other nodes have passed a service's check, and that none is known to fail it. A dead node

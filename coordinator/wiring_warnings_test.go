@@ -26,20 +26,19 @@ func TestWiredNodeWarnsOfAKeepalivedWithAnAddressOfTheCluster(t *testing.T) {
 
 func TestWiredCheckIsSuspectIfNoNodePassesItAndClientsAreAnswered(t *testing.T) {
 	for name, row := range map[string]struct {
-		peer                            health.Verdict
-		answers, noCarrier, clientsGone bool // of a, which fails its check
-		want, notWanted                 warning.Kind
+		peer               health.Verdict
+		answers, noCarrier bool // of a, which fails its check
+		want, notWanted    warning.Kind
 	}{
-		"its server answers":   {peer: ill, answers: true, want: warning.CheckSuspect, notWanted: warning.CannotServe},
-		"its server does not":  {peer: ill, want: warning.CannotServe, notWanted: warning.CheckSuspect},
-		"the peer passes":      {peer: well, answers: true, want: warning.CannotServe, notWanted: warning.CheckSuspect},
-		"its clients are gone": {peer: ill, answers: true, clientsGone: true, want: warning.CannotServe, notWanted: warning.CheckSuspect},
-		"its link is down":     {peer: ill, answers: true, noCarrier: true, want: warning.CannotServe, notWanted: warning.CheckSuspect},
+		"its server answers":  {peer: ill, answers: true, want: warning.CheckSuspect, notWanted: warning.CannotServe},
+		"its server does not": {peer: ill, want: warning.CannotServe, notWanted: warning.CheckSuspect},
+		"the peer passes":     {peer: well, answers: true, want: warning.CannotServe, notWanted: warning.CheckSuspect},
+		"its link is down":    {peer: ill, answers: true, noCarrier: true, want: warning.CannotServe, notWanted: warning.CheckSuspect},
 	} {
 		t.Run(name, func(t *testing.T) {
 			onLAN(t, "ab", webWith(cluster.QuorumLossFence), func(t *testing.T, l *lanCluster) {
 				a := l.node("a")
-				a.measured = map[string]health.Measured{"web": {Suspect: row.answers, ClientsGone: row.clientsGone}}
+				a.measured = map[string]health.Measured{"web": {Suspect: row.answers}}
 				a.kernel.NoCarrier = row.noCarrier
 				l.start()
 				a.setVerdict("web", ill)

@@ -23,8 +23,6 @@ type Measured struct {
 	Uncertain bool
 	// Suspect: the checks may be wrong. The server turns them away, but listens, and answers clients.
 	Suspect bool
-	// ClientsGone: the answers that make the checks suspect are of the past. A filter may keep the clients away.
-	ClientsGone bool
 	// ErrorPages: a check gets an HTTP status. What the server sends to its clients may be the same page.
 	ErrorPages bool
 }
@@ -97,7 +95,6 @@ func (m *Monitor) Measure() map[string]Measured {
 		s.measured.Failing = s.countFailing()
 		s.measured.Uncertain = s.isUncertain()
 		s.measured.Suspect = s.contradiction.answers && !s.hasFailure(func(f failure) bool { return f.ofStart })
-		s.measured.ClientsGone = s.contradiction.clientsGone()
 		s.measured.ErrorPages = s.hasFailure(func(f failure) bool { return f.byStatus })
 		all[name] = s.measured
 	}

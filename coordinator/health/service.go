@@ -17,8 +17,8 @@ type Service struct {
 	// PeersBusy reports that no other node serves the service without being overloaded. Nil: one does.
 	PeersBusy func(context.Context) bool
 	// Sent is a sum that grows when the server sends data to clients, and shrinks when it sends only empty segments. It
-	// comes with the number of packets that have come from clients. It may be nil.
-	Sent func() (sum int64, received uint64, known bool)
+	// may be nil.
+	Sent func() (sum int64, known bool)
 }
 
 func (s Service) peersBusy(ctx context.Context) bool { return s.PeersBusy != nil && s.PeersBusy(ctx) }

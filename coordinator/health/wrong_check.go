@@ -22,32 +22,20 @@ type failure struct {
 
 // contradiction is what the clients have shown since the server has turned all failing checks away.
 type contradiction struct {
-	// The last look at Service.Sent, and its values.
-	looked   time.Time
-	sent     int64
-	received uint64
-
-	answers bool // the server sends data to clients
+	counted bool
+	sent    int64 // Service.Sent at the last look
+	answers bool  // the server sends data to clients
 	// The server has sent only empty segments from firstEmpty to lastEmpty, without a pause.
 	firstEmpty, lastEmpty time.Time
-	// lastClient is when packets last came from clients, or the first look. longestLull is the longest time without any.
-	lastClient  time.Time
-	longestLull time.Duration
 }
 
 // A server that sends only empty segments for muteFor has stopped answering. The keepalives of a quiet site have pauses.
 const muteFor, longestPause = 10 * time.Second, 3 * time.Second
 
-// note records the values of Service.Sent.
-func (c *contradiction) note(now time.Time, sent int64, received uint64) {
+// note records a value of Service.Sent.
+func (c *contradiction) note(now time.Time, sent int64) {
 	switch {
-	case c.looked.IsZero():
-		c.lastClient = now
-	case received != c.received:
-		c.longestLull, c.lastClient = max(c.longestLull, now.Sub(c.lastClient)), now
-	}
-	switch {
-	case c.looked.IsZero(), sent == c.sent:
+	case !c.counted, sent == c.sent:
 	case sent > c.sent:
 		c.answers, c.lastEmpty = true, time.Time{}
 	case now.Sub(c.lastEmpty) > longestPause:
@@ -55,16 +43,7 @@ func (c *contradiction) note(now time.Time, sent int64, received uint64) {
 	default:
 		c.answers, c.lastEmpty = c.answers && now.Sub(c.firstEmpty) < muteFor, now
 	}
-	c.looked, c.sent, c.received = now, sent, received
-}
-
-// Clients are gone after unusualLull times their longest lull, so that the status of a quiet site stays the same between
-// them. That takes at least muteFor, and at most longestAbsence.
-const unusualLull, longestAbsence = 4, 10 * time.Minute
-
-// clientsGone is Measured.ClientsGone. It counts packets from clients, because a server repeats its data for minutes.
-func (c *contradiction) clientsGone() bool {
-	return c.looked.Sub(c.lastClient) > min(max(unusualLull*c.longestLull, muteFor), longestAbsence)
+	c.counted, c.sent = true, sent
 }
 
 // rejectedRequest is an HTTP status that blames the request, or sends it elsewhere.
@@ -157,11 +136,11 @@ func (m *Monitor) lookForClients(s *service) {
 	if !m.needsClients(s) || at.Sent == nil {
 		return
 	}
-	sent, received, known := at.Sent()
+	sent, known := at.Sent()
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if known {
-		s.contradiction.note(time.Now(), sent, received)
+		s.contradiction.note(time.Now(), sent)
 	}
 }
 

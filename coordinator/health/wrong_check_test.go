@@ -39,11 +39,11 @@ func TestFailuresThatSuggestMisconfiguredCheck(t *testing.T) {
 			services["web"].specs[0] = Spec{Kind: kindHTTP, Target: tt.url}
 			m, _, stop := watched(nil)
 			defer stop()
-			sent := func() (int64, uint64, bool) {
+			sent := func() (int64, bool) {
 				if tt.mute {
-					return -time.Now().Unix(), 0, true
+					return -time.Now().Unix(), true
 				}
-				return time.Now().Unix(), 0, true
+				return time.Now().Unix(), true
 			}
 			m.Locate(map[string]Service{"web": {AsksRole: tt.asksRole, Sent: sent}})
 			m.replace(services)
@@ -71,7 +71,7 @@ func TestClientsContradictACheckBeforeItsFirstVerdict(t *testing.T) {
 			services["web"].specs[0] = Spec{Kind: kindHTTP, Target: "http://127.0.0.1/"}
 			m, _, stop := watched(nil)
 			defer stop()
-			m.Locate(map[string]Service{"web": {Sent: func() (int64, uint64, bool) { return time.Now().Unix(), 0, true }}})
+			m.Locate(map[string]Service{"web": {Sent: func() (int64, bool) { return time.Now().Unix(), true }}})
 			m.replace(services)
 			after(5 * time.Second)
 			assert.False(t, m.Measure()["web"].Suspect, "%s: the server may have started after the first attempt", name)
@@ -79,7 +79,6 @@ func TestClientsContradictACheckBeforeItsFirstVerdict(t *testing.T) {
 			assert.Equal(t, Unknown, m.Verdicts()["web"].State, name)
 			assert.Equal(t, tt.suspect, m.Measure()["web"].Suspect, name)
 			assert.Zero(t, m.Measure()["web"].Failing, name)
-			assert.Equal(t, tt.suspect, m.Measure()["web"].ClientsGone, "%s: no packet has come from a client", name)
 		})
 	}
 }
@@ -106,35 +105,8 @@ func TestWhenAServerStopsAnsweringItsClients(t *testing.T) {
 		now, sent := time.Now(), int64(0)
 		for i, letter := range seconds {
 			sent += map[rune]int64{'d': 100, 'e': -8}[letter]
-			c.note(now.Add(time.Duration(i)*time.Second), sent, 0)
+			c.note(now.Add(time.Duration(i)*time.Second), sent)
 		}
 		assert.Equal(t, answers, c.answers, "%s: it answers", seconds)
-	}
-}
-
-// Each letter is a second: c has a client, r only data that the server repeats, and - nothing.
-func TestWhenTheClientsOfAServerAreGone(t *testing.T) {
-	busy, times := strings.Repeat("c", 30), strings.Repeat
-	rare, hourly := times(times("-", 60)+"c", 3), times(times("-", 3600)+"c", 3)
-	for name, tt := range map[string]struct {
-		seconds string
-		gone    bool
-	}{
-		"a busy site pauses":         {busy + times("-", 10), false},
-		"a filter stops its clients": {busy + times("-", 11), true},
-		"the server repeats data":    {busy + "rr-r---r-------r", true},
-		"the filter is removed":      {busy + times("-", 60) + "c", false},
-		"a quiet site pauses":        {rare + times("-", 240), false},
-		"its clients stay away":      {rare + times("-", 250), true},
-		"the wait has a bound":       {hourly + times("-", 601), true},
-	} {
-		var c contradiction
-		now, sent, received := time.Now(), int64(0), uint64(0)
-		for i, letter := range tt.seconds {
-			sent += map[rune]int64{'c': 100, 'r': 100}[letter]
-			received += map[rune]uint64{'c': 1}[letter]
-			c.note(now.Add(time.Duration(i)*time.Second), sent, received)
-		}
-		assert.Equal(t, tt.gone, c.clientsGone(), name)
 	}
 }

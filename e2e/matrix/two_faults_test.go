@@ -60,14 +60,20 @@ func (p *play) awaitStatus(t *testing.T, begin string) {
 	}))
 }
 
-func TestAFilterIsAnOutageAlsoBesideAWrongCheck(t *testing.T) {
-	t.Parallel()
-	p := withClients(t, "wrong-check/multicast/http/3-nodes/routed/busy/gateway/lasts/all/-/nothing")
-	p.mustBegin(t, p.cell.event().fault, p.Nodes...)
+func TestAWrongCheckHidesNoOutage(t *testing.T) {
 	const suspect = "WARNING: the check of s may be wrong"
-	p.awaitStatus(t, suspect)
-	removeFilter := p.mustBegin(t, fault.FilterService, p.Nodes...)
-	p.awaitStatus(t, "OUTAGE")
-	require.NoError(t, removeFilter())
-	p.awaitStatus(t, suspect)
+	for name, second := range map[string]fault.Fault{"a filter": fault.FilterService, "no route": fault.NoRoute()} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			p := withClients(t, "wrong-check/multicast/http/3-nodes/routed/busy/gateway/lasts/all/-/nothing")
+			p.mustBegin(t, p.cell.event().fault, p.Nodes...)
+			p.awaitStatus(t, suspect)
+			for range 2 {
+				repair := p.mustBegin(t, second, p.Nodes...)
+				p.awaitStatus(t, "OUTAGE")
+				require.NoError(t, repair())
+				p.awaitStatus(t, suspect)
+			}
+		})
+	}
 }

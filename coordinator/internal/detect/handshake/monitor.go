@@ -30,6 +30,8 @@ type Config struct {
 	// Answers reports that the node has a lease. Alone reports that it is one of two nodes, and that its peer does not
 	// run.
 	Answers, Alone func() bool
+	// SuspectChecks has the services among the faults whose check fails on all nodes, and may be wrong.
+	SuspectChecks func(cause.Faults) map[string]bool
 	// Released counts the kept packets that the node has let pass (rule K4).
 	Released func() uint64
 	Peers    protocol.Peers
@@ -168,7 +170,7 @@ func (m *Monitor) step(ctx context.Context) (busy bool) {
 	m.replays.leaveOut(m.samples, fresh, m.Released())
 	ended := m.lookUp(now)
 	faults, _ := m.Ready.Faults()
-	alone := m.Alone()
+	alone, suspect := m.Alone(), m.SuspectChecks(faults)
 	m.findGateways(now, questions)
 
 	m.mu.Lock()
@@ -186,7 +188,9 @@ func (m *Monitor) step(ctx context.Context) (busy bool) {
 	failing := false
 	for _, name := range slices.Sorted(maps.Keys(m.services)) {
 		s := m.services[name]
-		if faults.Cause(name) < cause.Handshakes { // a health check or the segment test knows more
+		// A health check or the segment test knows more. But a suspect check must hide no outage, and since no peer passes
+		// it, the watch only warns.
+		if faults.Cause(name) < cause.Handshakes && !suspect[name] {
 			m.endYield(s, true)
 			s.reset()
 			continue
