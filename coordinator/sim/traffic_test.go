@@ -346,7 +346,7 @@ func (tm *trafficModel) mayAnswerTwice(n, o *node, p packet) bool {
 func (tm *trafficModel) isLateAfterYield(claimant *node, p packet) bool {
 	t := tm.table(claimant)
 	first := t.flows[p.flow]
-	justAccepted := first.claimed && time.Since(first.began) <= tm.sim.timing.Lease/2
+	justAccepted := (first.claimed || first.amidClaim) && time.Since(first.began) <= tm.sim.timing.Lease/2
 	return p.tcp() && !p.released && justAccepted && !t.claims && t.sets[p.service].Fenced.Has(p.bucket)
 }
 
@@ -365,11 +365,11 @@ func (tm *trafficModel) follow(n *node, st *cluster.State, rs spec.Ruleset) {
 	defer tm.mu.Unlock()
 	t := tm.table(n)
 	before := &conntrackTable{sets: t.sets}
+	tm.sendLate(n, t, rs)
 	if t.claims && !rs.Claim {
 		t.claimEnded = time.Now()
 	}
 	t.keeps, t.claims, t.state = rs.KeepSYNs > 0, rs.Claim, st
-	tm.sendLate(n, t, rs)
 	t.sets = map[string]spec.Service{}
 	for _, s := range rs.Services {
 		t.sets[s.Name] = s
