@@ -347,7 +347,7 @@ func (sim *simCluster) unsettled() string {
 	if why := sim.writers.unsettled(sim, st); why != "" {
 		return why
 	}
-	if why := sim.database.unsettled(sim, st.Services["db"].Barred); sim.manager != "" && why != "" {
+	if why := sim.database.unsettled(sim, st); sim.manager != "" && why != "" {
 		return why
 	}
 	if why := sim.operator.findMismatch(st); why != "" {

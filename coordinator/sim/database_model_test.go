@@ -7,6 +7,8 @@ import (
 	"time"
 
 	"earshot/coordinator/health"
+	"earshot/internal/cause"
+	"earshot/raftstore/cluster"
 )
 
 // With setting.manager, db has role_by: database. Each node has a copy with data, and a client writes at the virtual IP.
@@ -136,7 +138,7 @@ func (sim *simCluster) judgeWrite(n *node) {
 }
 
 // unsettled says which copy is not as it must be at rest.
-func (d *database) unsettled(sim *simCluster, barred []string) string {
+func (d *database) unsettled(sim *simCluster, st *cluster.State) string {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	for _, n := range sim.all() {
@@ -144,8 +146,11 @@ func (d *database) unsettled(sim *simCluster, barred []string) string {
 		if !n.witness && (!s.runs() || s.primary != (n.i == d.chosen)) {
 			return fmt.Sprintf("the database of %s is %+v", n.name, s)
 		}
+		if !n.witness && !s.primary && st.Nodes[n.name].NotReady["db"] != cause.ReplicaText {
+			return n.name + " is not known as a replica"
+		}
 	}
-	if len(barred) > 0 {
+	if barred := st.Services["db"].Barred; len(barred) > 0 {
 		return fmt.Sprintf("%v are barred", barred)
 	}
 	return ""

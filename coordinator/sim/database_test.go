@@ -5,6 +5,8 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/assert"
+
+	"earshot/internal/cause"
 )
 
 // withActiveNode plays a script on a cluster with db. If that is a database, the first node is its primary.
@@ -178,6 +180,18 @@ func TestAnUnseenPromotionBesideAForgottenPrimaryNeedsForceO8(t *testing.T) {
 		repair()
 		sim.settle("several faults", time.Minute)
 		sim.count(func(c *coverage) { assert.Positive(t, c.Excuses[primaryUnproven], "no force was needed") })
+	})
+}
+
+// A fault that begins before a check has seen the replica is no first fault: a promotion may then need force.
+func TestAClusterIsAtRestOnlyWhenItKnowsItsReplicas(t *testing.T) {
+	withActiveNode(t, twoAndAWitness, func(sim *simCluster, _, replica *node) {
+		reason := func() string { return sim.leader().running().store.State().Nodes[replica.name].NotReady["db"] }
+		repair := databaseOverloaded(sim, replica, 0)
+		sim.within(5*time.Second, "its check fails", func() bool { return reason() != cause.ReplicaText })
+		repair()
+		sim.settle("the overload", time.Minute)
+		assert.Equal(t, cause.ReplicaText, reason())
 	})
 }
 
