@@ -246,7 +246,7 @@ var (
 )
 
 // harmless is for a change under which all clients are served. If it comes alone, no node may yield for it (rule F4).
-// A node that is taken out at once has no client left that could speak for it.
+// A node that is taken out gets no client that could speak for it: the model's clients keep no connection.
 func harmless(do factChange) factChange {
 	return func(sim *simCluster, n *node, length time.Duration) func() {
 		repair := do(sim, n, length)
@@ -257,6 +257,9 @@ func harmless(do factChange) factChange {
 				return
 			}
 			st := p.store.State()
+			if st.Nodes[n.name].Out {
+				return
+			}
 			for _, service := range st.ServiceNames() {
 				c := st.Nodes[n.name].Cause(service)
 				if c == cause.Route || c == cause.Firewall {
