@@ -42,6 +42,7 @@ const (
 	udpClaimEnded
 	activeMoved
 	activeFailed
+	activeLapsed
 	outcomeUnknown
 	nodeForgotten
 	splitWriters
@@ -184,6 +185,10 @@ var excuses = [excuseCount]struct{ text, manual string }{
 	activeFailed: {
 		"I3: the active node keeps the role, but has had a fault of its own",
 		"A node also resets before it opens if another node may have served meanwhile",
+	},
+	activeLapsed: {
+		"I3: amid several faults, the active node of two has lost its lease, and then its peer, without a grace",
+		"The active node cannot tell whether its peer had taken the role, and resets its connections",
 	},
 	outcomeUnknown: {
 		"I5: a value at rest is from a command of unknown outcome",

@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"slices"
 	"sync"
 	"testing"
 	"time"
@@ -58,10 +59,20 @@ func roleHasMoved(st *cluster.State, n *node, index uint64) bool {
 	return !defined || db.Map.At(0).Owner != n.name || db.Map.At(0).MovedAt > index
 }
 
+// mayHaveMissedTakeover reports that neither of two nodes has a lease, and that the peer may have taken db at once (O11).
+func (sim *simCluster) mayHaveMissedTakeover(st *cluster.State) bool {
+	db := st.Services["db"]
+	hasLease := func(n *node) bool { return sim.checker.leaseLeft(n.i) > 0 }
+	return sim.burst.Load() && len(sim.all()) == 2 && st.Claimable(db) && db.Grace == 0 && !slices.ContainsFunc(sim.all(), hasLease)
+}
+
 // judgeRoleCut judges a node that resets connections of db. It has opened them by the map of that index.
 func (sim *simCluster) judgeRoleCut(n *node, st *cluster.State, openedBy uint64) {
-	moved := roleHasMoved(st, n, openedBy)
-	if !sim.excusedIf(moved, activeMoved) && !sim.excusedIf(sim.roleFaults.include(n), activeFailed) {
+	switch {
+	case sim.excusedIf(roleHasMoved(st, n, openedBy), activeMoved):
+	case sim.excusedIf(sim.roleFaults.include(n), activeFailed):
+	case sim.excusedIf(sim.mayHaveMissedTakeover(st), activeLapsed):
+	default:
 		sim.checker.fail("I3: %s resets the connections of db, although it keeps the role and has had no fault", n.name)
 	}
 	sim.judgeRoleCutOnHealthySite(n)

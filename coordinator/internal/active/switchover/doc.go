@@ -119,7 +119,8 @@
 //     gets a lease beside its peer first, the log decides. See [Controller.DoubtRoles].
 //
 // Limits: a node misses a takeover if its agent was dead, or its switch port blocked, until the peer was gone, too. And
-// a node resets needlessly if its port opens more than a grace before its peer's port.
+// a node resets needlessly if its port opens more than a grace before its peer's port, or if its peer leads for the
+// grace without renewing its lease, and then falls silent.
 //
 // # O12: A claimed role outlasts the claim
 //
