@@ -71,21 +71,31 @@ func (n *thisNode) Sent(service string) (sum int64, known bool) {
 	return int64(sent.BytesOut) - headers*int64(sent.PacketsOut), counted && err == nil
 }
 
-// suspectChecks has the services whose check no node passes, while the server here answers its clients.
-func (n *thisNode) suspectChecks(faults cause.Faults) map[string]bool {
-	st, suspect := n.served(), map[string]bool{}
+// rejectedChecks has the services whose only fault is that a listening server turns the check away. With
+// `fallback: refuse`, it leaves out those whose clients the rules refuse for that.
+func (n *thisNode) rejectedChecks(faults cause.Faults) map[string]bool {
+	st, rejected := n.served(), map[string]bool{}
 	measure := sync.OnceValue(n.ready.Measure)
 	for service, fault := range faults {
-		serves := func(name string) bool { return st.Nodes[name].Serves(service) }
 		ofCheck := fault.Cause == cause.Check || fault.Cause == cause.Unchecked
-		if !ofCheck || slices.ContainsFunc(st.NodeNames(), serves) {
-			continue
-		}
-		measured := measure()[service]
-		sharedPages := measured.ErrorPages && failsAlone(st, n.cfg.Node, service) // clients may get the same pages
-		suspect[service] = measured.Suspect && !sharedPages
+		rejected[service] = ofCheck && measure()[service].Rejected && !st.RejectsFlows(service)
 	}
-	return suspect
+	return rejected
+}
+
+// checkMayBeWrong reports that no node passes a service's check, while the server here answers its clients.
+func (n *thisNode) checkMayBeWrong(service string) bool {
+	st := n.served()
+	for _, node := range st.Nodes {
+		if node.Serves(service) {
+			return false
+		}
+	}
+	measured := n.ready.Measure()[service]
+	if measured.ErrorPages && failsAlone(st, n.cfg.Node, service) { // clients may get the same pages
+		return false
+	}
+	return measured.Suspect
 }
 
 // failsAlone reports that other nodes have passed a service's check, and that none is known to fail it. A dead node

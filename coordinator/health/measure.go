@@ -21,7 +21,9 @@ type Measured struct {
 	// its last attempt yet, or runs out of time as under load.
 	Failing   int
 	Uncertain bool
-	// Suspect: the checks may be wrong. The server turns them away, but listens, and answers clients.
+	// Rejected: checks fail, and only because a server that listens turns them away.
+	Rejected bool
+	// Suspect: that server answers clients, so the checks may be wrong.
 	Suspect bool
 	// ErrorPages: a check gets an HTTP status. What the server sends to its clients may be the same page.
 	ErrorPages bool
@@ -94,6 +96,7 @@ func (m *Monitor) Measure() map[string]Measured {
 		s.measured.BlindPort = s.blindPort(m.located[name])
 		s.measured.Failing = s.countFailing()
 		s.measured.Uncertain = s.isUncertain()
+		s.measured.Rejected = s.onlyRejects()
 		s.measured.Suspect = s.contradiction.answers && !s.hasFailure(func(f failure) bool { return f.ofStart })
 		s.measured.ErrorPages = s.hasFailure(func(f failure) bool { return f.byStatus })
 		all[name] = s.measured

@@ -21,10 +21,11 @@ func TestFailuresThatSuggestMisconfiguredCheck(t *testing.T) {
 		request, socket error
 		asksRole, mute  bool
 		alive, suspect  bool
+		rejected        bool // although it is not suspect
 	}{
 		"the server has left loopback":  {url: web, request: syscall.ECONNREFUSED, alive: true, suspect: true},
 		"its default site closes":       {url: web, request: errClosed, alive: true, suspect: true},
-		"a proxy without a backend":     {url: web, request: errClosed, mute: true, alive: true},
+		"a proxy without a backend":     {url: web, request: errClosed, mute: true, alive: true, rejected: true},
 		"it forbids the request":        {url: web, request: rejectedRequest{errors.New("403")}, alive: true, suspect: true},
 		"it answers with its own error": {url: web, request: errors.New("502"), alive: true},
 		"it does not answer":            {url: web, request: errNoAnswer, alive: true},
@@ -52,6 +53,7 @@ func TestFailuresThatSuggestMisconfiguredCheck(t *testing.T) {
 			if v.State != Failing || v.Alive != tt.alive || suspect != tt.suspect {
 				t.Errorf("%s: %+v, %+v", name, v, suspect)
 			}
+			assert.Equal(t, tt.suspect || tt.rejected, m.Measure()["web"].Rejected, name+": rejected")
 			assert.Equal(t, errors.As(tt.request, &rejectedRequest{}), m.Measure()["web"].ErrorPages, name+": error pages")
 		})
 	}

@@ -60,8 +60,9 @@ func (p *play) awaitStatus(t *testing.T, begin string) {
 	}))
 }
 
+const suspect = "WARNING: the check of s may be wrong"
+
 func TestAWrongCheckHidesNoOutage(t *testing.T) {
-	const suspect = "WARNING: the check of s may be wrong"
 	for name, second := range map[string]fault.Fault{"a filter": fault.FilterService, "no route": fault.NoRoute()} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -76,4 +77,17 @@ func TestAWrongCheckHidesNoOutage(t *testing.T) {
 			}
 		})
 	}
+}
+
+// The node behind the filter gets its share back when the check fails on all nodes, and never answers a client.
+func TestAWrongCheckHidesNoEarlierFilter(t *testing.T) {
+	t.Parallel()
+	p := withClients(t, "wrong-check/multicast/http/3-nodes/routed/busy/gateway/lasts/all/-/nothing")
+	p.awaitStatus(t, "healthy")
+	repair := p.mustBegin(t, fault.FilterService, p.Nodes[1])
+	p.awaitStatus(t, "DEGRADED")
+	p.mustBegin(t, p.cell.event().fault, p.Nodes...)
+	p.awaitStatus(t, "PARTIAL OUTAGE")
+	require.NoError(t, repair())
+	p.awaitStatus(t, suspect)
 }

@@ -30,8 +30,8 @@ type Config struct {
 	// Answers reports that the node has a lease. Alone reports that it is one of two nodes, and that its peer does not
 	// run.
 	Answers, Alone func() bool
-	// SuspectChecks has the services among the faults whose check fails on all nodes, and may be wrong.
-	SuspectChecks func(cause.Faults) map[string]bool
+	// RejectedChecks has the services among the faults whose server listens, and only turns its check away.
+	RejectedChecks func(cause.Faults) map[string]bool
 	// Released counts the kept packets that the node has let pass (rule K4).
 	Released func() uint64
 	Peers    protocol.Peers
@@ -170,7 +170,7 @@ func (m *Monitor) step(ctx context.Context) (busy bool) {
 	m.replays.leaveOut(m.samples, fresh, m.Released())
 	ended := m.lookUp(now)
 	faults, _ := m.Ready.Faults()
-	alone, suspect := m.Alone(), m.SuspectChecks(faults)
+	alone, rejected := m.Alone(), m.RejectedChecks(faults)
 	m.findGateways(now, questions)
 
 	m.mu.Lock()
@@ -188,9 +188,8 @@ func (m *Monitor) step(ctx context.Context) (busy bool) {
 	failing := false
 	for _, name := range slices.Sorted(maps.Keys(m.services)) {
 		s := m.services[name]
-		// A health check or the segment test knows more. But a suspect check must hide no outage, and since no peer passes
-		// it, the watch only warns.
-		if faults.Cause(name) < cause.Handshakes && !suspect[name] {
+		explained := faults.Cause(name) < cause.Handshakes // a health check or the segment test knows more
+		if explained && (!rejected[name] || m.leavesToCheck(s)) {
 			m.endYield(s, true)
 			s.reset()
 			continue
@@ -206,6 +205,14 @@ func (m *Monitor) step(ctx context.Context) (busy bool) {
 	m.noteFailing(failing, blind)
 
 	return busy || len(m.samples) > 0 || len(fresh) > 0 // fresh ones may have been left out
+}
+
+// leavesToCheck reports that a rejected check may end the watch. That check may be wrong, and fail on the peers, too. Then
+// this node has clients, and their outage must show. So the watch goes on while no peer serves, and it does not forget a
+// failed test, because the checks of the peers may fail a little later. The caller holds the lock.
+func (m *Monitor) leavesToCheck(s *service) bool {
+	testFails := s.yield != nil && s.yield.testFailed
+	return !testFails && len(m.readyPeers(s.name, true)) > 0
 }
 
 // noteFailing keeps the result for [Monitor.Failing]. A node without a lease sends no SYN-ACK, which would make a few

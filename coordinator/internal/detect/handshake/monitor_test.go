@@ -24,12 +24,16 @@ func (oneClient) Questions() []spec.Question { return nil }
 
 func (c oneClient) Faults() (cause.Faults, map[string]bool) { return c.faults, nil }
 
-func monitorOf(faults cause.Faults, suspect map[string]bool) *Monitor {
+func (oneClient) Has(string, cause.Cause) bool { return true }
+
+func (oneClient) EndHoldDown(string, cause.Cause, bool) {}
+
+func monitorOf(faults cause.Faults, rejected map[string]bool) *Monitor {
 	st := &cluster.State{}
 	m := New(Config{
 		Network: oneClient{}, Ready: oneClient{faults: faults}, State: func() *cluster.State { return st },
 		Answers: func() bool { return true }, Alone: func() bool { return false }, Released: func() uint64 { return 1 },
-		SuspectChecks: func(cause.Faults) map[string]bool { return suspect },
+		RejectedChecks: func(cause.Faults) map[string]bool { return rejected },
 	})
 	m.state, m.stepped = st, time.Now()
 	return m
@@ -42,12 +46,26 @@ func TestSamplesThatAreLeftOutEndTheIdlePaceH1(t *testing.T) {
 	assert.Empty(t, m.samples)
 }
 
-func TestAFailingCheckEndsTheWatchUnlessItIsSuspect(t *testing.T) {
-	for _, suspect := range []bool{false, true} {
-		m := monitorOf(cause.Faults{"web": {Cause: cause.Check, Text: "404"}}, map[string]bool{"web": suspect})
-		web := &service{name: "web", owns: true, at: &address{}}
+func TestAFailingCheckEndsTheWatchUnlessItMayBeWrong(t *testing.T) {
+	for name, c := range map[string]struct {
+		rejected, peerServes bool
+		yield                *yield
+		watched              bool
+	}{
+		"all servers have failed":       {},
+		"all servers reject it":         {rejected: true, watched: true},
+		"a peer passes it":              {rejected: true, peerServes: true},
+		"a filter has made it yield":    {rejected: true, peerServes: true, yield: &yield{testFailed: true}, watched: true},
+		"its server has made it yield":  {rejected: true, peerServes: true, yield: &yield{}},
+		"a dead server fails the tests": {peerServes: true, yield: &yield{testFailed: true}},
+	} {
+		m := monitorOf(cause.Faults{"web": {Cause: cause.Check, Text: "404"}}, map[string]bool{"web": c.rejected})
+		if c.peerServes {
+			m.state.Nodes = map[string]cluster.Node{"n2": {Name: "n2"}}
+		}
+		web := &service{name: "web", owns: true, at: &address{}, yield: c.yield, jobRunning: true}
 		m.services = map[string]*service{"web": web}
 		m.step(t.Context())
-		assert.Equal(t, suspect, !web.ownsSince.IsZero(), "its clients are watched")
+		assert.Equal(t, c.watched, !web.ownsSince.IsZero(), name)
 	}
 }
