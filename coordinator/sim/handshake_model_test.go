@@ -39,6 +39,8 @@ type handshakeModel struct {
 	asker    bool  // the gateway refuses the cluster MAC
 	straysTo *node // the gateway sends to this node's MAC
 
+	refusesTests [mostNodes]bool // the node's hypervisor admits only clients
+
 	tried, failed int // connections of real clients
 	tests, wholes int
 }
@@ -282,8 +284,10 @@ func (p *wirePort) TestHandshake(a spec.Address, test spec.HandshakeTest) (spec.
 	}
 	sim, step := p.node.sim, spec.StepComplete
 	var to *node
+	refused := false
 	sim.handshakes.change(func(h *handshakeModel) {
 		to = h.expected[test.From]
+		refused = h.refusesTests[to.i]
 		if h.tests++; test.Whole {
 			h.wholes++
 		}
@@ -301,7 +305,7 @@ func (p *wirePort) TestHandshake(a spec.Address, test spec.HandshakeTest) (spec.
 	for range 3 {
 		passes = passes || sim.lan.carries(sim, p.node.i, to.i) && sim.lan.carries(sim, to.i, p.node.i)
 	}
-	if sim.checker.leaseLeft(to.i) == 0 || !passes {
+	if sim.checker.leaseLeft(to.i) == 0 || !passes || refused {
 		step = spec.StepNoReply
 	} else {
 		sim.handshakes.change(func(h *handshakeModel) {

@@ -105,20 +105,40 @@ func TestANodeWhoseHandshakesFailYieldsH2H3H4(t *testing.T) {
 
 // The first test handshake follows the first client. If the fault begins between them, the test must still count.
 func TestAFaultThatMeetsTheFirstTestIsFoundH2(t *testing.T) {
+	for _, name := range []string{"a firewall resets", "a hypervisor drops"} {
+		afterFirstClients(t, func(sim *simCluster, n *node) {
+			sim.checker.setBound(name, 0)
+			defer block(blockages[name])(sim, n, 0)()
+			time.Sleep(2 * time.Second)
+			sim.handshakes.change(func(h *handshakeModel) { h.rate = 20 })
+			sim.within(noticeBound, name+": it gives its buckets up", func() bool { return sim.owned(n).Empty() })
+		})
+	}
+}
+
+// That first test looks the same if a hypervisor admits only clients. They pause, and then come again.
+func TestAHypervisorThatRefusesTheFirstTestMovesNothingH2(t *testing.T) {
+	afterFirstClients(t, func(sim *simCluster, n *node) {
+		sim.handshakes.change(func(h *handshakeModel) { h.refusesTests[n.i] = true })
+		for _, rate := range []int{0, 20, 0} {
+			sim.handshakes.change(func(h *handshakeModel) { h.rate = rate })
+			sim.staysReady(10 * time.Second)
+			sim.assertVerdict(api.ServedAll, "")
+		}
+	})
+}
+
+// afterFirstClients plays a script when a follower has served a first crowd of clients, and has not been tested yet.
+func afterFirstClients(t *testing.T, play func(*simCluster, *node)) {
+	t.Helper()
 	o := bubble(t, setting{nodes: 3, lease: time.Second}, func(sim *simCluster) {
 		if !sim.startCluster() {
 			return
 		}
-		clients := func(h *handshakeModel) { h.rate, h.clients = 20, 24 }
-		sim.handshakes.change(clients)
+		sim.handshakes.change(func(h *handshakeModel) { h.rate, h.clients = 60, 24 })
 		time.Sleep(time.Second)
 		sim.handshakes.change(func(h *handshakeModel) { h.rate = 0 })
-		n := sim.followers()[0]
-		sim.checker.setBound("firewall", 0)
-		defer block(blockages["a firewall resets"])(sim, n, 0)()
-		time.Sleep(2 * time.Second)
-		sim.handshakes.change(clients)
-		sim.within(noticeBound, "it gives its buckets up", func() bool { return sim.owned(n).Empty() })
+		play(sim, sim.followers()[0])
 	})
 	if o.violation != "" {
 		t.Fatalf("%s\n%s", o.violation, o.story)

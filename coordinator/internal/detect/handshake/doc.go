@@ -52,7 +52,7 @@
 //
 // A firewall may refuse the nodes, too. So tests that fail while clients are served do not count, until they begin to
 // get resets. But if a served client fails within 15 s of the first such test, and none is served in between, then that
-// test has met a real fault.
+// test has met a real fault. A first test that does not arrive counts until a client is served after it.
 //
 // A port is suspect in these cases: 8 handshakes of 3 hosts have failed over 1.5 s, which is longer than a server's
 // restart; 3 handshakes have, and a test; tests do not arrive; or the server replies from the wrong address. A suspect

@@ -100,9 +100,10 @@ func (p *port) note(o outcome) {
 	}
 }
 
-// calibrate judges a test that was made just after a client was served.
+// calibrate judges a test that was made just after a client was served. One that has not arrived shows nothing yet: a
+// filter may have begun since, and would hide the clients that fail.
 func (t *testRecord) calibrate() {
-	if fails(t.step) && !t.hasPassed && !t.unwanted {
+	if fails(t.step) && t.arrived && !t.hasPassed && !t.unwanted {
 		t.unwanted = true
 		t.presumed = t.at
 	}
