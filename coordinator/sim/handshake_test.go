@@ -7,6 +7,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+
 	"earshot/coordinator/api"
 	"earshot/internal/devtools/testenv"
 	"earshot/internal/warning"
@@ -118,14 +120,28 @@ func TestAFaultThatMeetsTheFirstTestIsFoundH2(t *testing.T) {
 
 // That first test looks the same if a hypervisor admits only clients. They pause, and then come again.
 func TestAHypervisorThatRefusesTheFirstTestMovesNothingH2(t *testing.T) {
-	afterFirstClients(t, func(sim *simCluster, n *node) {
-		sim.handshakes.change(func(h *handshakeModel) { h.refusesTests[n.i] = true })
-		for _, rate := range []int{0, 20, 0} {
-			sim.handshakes.change(func(h *handshakeModel) { h.rate = rate })
-			sim.staysReady(10 * time.Second)
-			sim.assertVerdict(api.ServedAll, "")
-		}
-	})
+	for _, onAll := range []bool{false, true} {
+		afterFirstClients(t, func(sim *simCluster, n *node) {
+			sim.handshakes.change(func(h *handshakeModel) {
+				for i := range h.refusesTests {
+					h.refusesTests[i] = onAll || i == n.i
+				}
+			})
+			staysHealthy := func(rate, banned int) (tests int) {
+				sim.handshakes.change(func(h *handshakeModel) { h.rate, h.banned, h.tests = rate, banned, 0 })
+				for range 20 {
+					sim.staysReady(time.Second)
+					sim.assertVerdict(api.ServedAll, "")
+				}
+				sim.handshakes.change(func(h *handshakeModel) { tests = h.tests })
+				return tests
+			}
+			staysHealthy(0, 0)
+			assert.LessOrEqual(t, staysHealthy(0, 0), len(sim.all()), "tests go on")
+			staysHealthy(0, 10)
+			staysHealthy(20, 0)
+		})
+	}
 }
 
 // afterFirstClients plays a script when a follower has served a first crowd of clients, and has not been tested yet.

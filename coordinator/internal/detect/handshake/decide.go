@@ -154,6 +154,7 @@ func (m *Monitor) conclude(now time.Time, s *service, p *port, e evidence, c com
 	switch v := e.judge(c, p.test.hasPassed); {
 	case v == yields:
 		s.reset()
+		p.test.unwanted = p.test.unwanted && !e.firstTest
 		s.yield = &yield{
 			port: p.Port, step: step, lastFailure: cmp.Or(e.last, now),
 			tested: tested, testFailed: tested, awaitsTest: tested && (p.test.hasPassed || !e.sure()),

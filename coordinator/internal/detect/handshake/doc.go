@@ -52,7 +52,8 @@
 //
 // A firewall may refuse the nodes, too. So tests that fail while clients are served do not count, until they begin to
 // get resets. But if a served client fails within 15 s of the first such test, and none is served in between, then that
-// test has met a real fault. A first test that does not arrive counts until a client is served after it.
+// test has met a real fault. A filter in front of the node hides such clients. So if that test is lost, and nothing
+// arrives after it, the node also yields within those 15 s to a peer that passes a test and serves clients.
 //
 // A port is suspect in these cases: 8 handshakes of 3 hosts have failed over 1.5 s, which is longer than a server's
 // restart; 3 handshakes have, and a test; tests do not arrive; or the server replies from the wrong address. A suspect
@@ -72,6 +73,8 @@
 //   - If tests pass and clients fail, the node yields only when all clients of the last 3 minutes have failed. On a
 //     public site, a fault that loses the replies to routed clients takes that long to be cured.
 //   - A firewall that sends resets to all clients, and admits the nodes, looks like a server that has restarted.
+//   - A filter that meets the first test is missed if fewer than 8 connections came before it, if it is in front of the
+//     entry or the active node, or if the peers have no clients for 15 s.
 //   - A node has no proof after its start, or after 3 minutes without a wanted client. It then yields if it refuses all
 //     who come, while a peer serves its own clients.
 //   - Connections to containers are no proof, because only the health check sees their sockets. A firewall that drops

@@ -37,6 +37,8 @@ type evidence struct {
 	test    testResult
 	silence time.Duration // since a client was served, or could come
 	suspect bool
+	// firstTest: the lost test is a calibration. It has met an allow-list, or a filter that hides the clients that fail.
+	firstTest bool
 
 	lostClients   int // were served, and fail in the run
 	servedClients int // were served, and have not failed since
@@ -51,11 +53,16 @@ type evidence struct {
 // It is nil if the connections are not known.
 func (p *port) evidence(now, ownsSince time.Time, open map[netip.Addr]time.Duration) (e evidence) {
 	e.failureRun, e.silence = p.failureRun(now), now.Sub(protocol.Latest(p.lastServed, ownsSince))
-	if t := p.test; fails(t.step) && !t.unwanted && now.Sub(t.at) < 2*retest {
+	t := p.test
+	isLost := !t.arrived && now.Sub(p.lastSYNACK) >= shortestQuiet
+	switch {
+	case !fails(t.step), now.Sub(t.at) >= 2*retest:
+	case !t.unwanted && isLost:
+		e.test = testIsLost
+	case !t.unwanted:
 		e.test = testFailsHere
-		if !t.arrived && now.Sub(p.lastSYNACK) >= shortestQuiet {
-			e.test = testIsLost
-		}
+	case isLost && e.failures == 0 && p.isUnconfirmed(now):
+		e.test, e.firstTest = testIsLost, true
 	}
 	// A refusal counts at once, and a completion later.
 	mayComplete := now.Sub(p.lastSYNACK) < handshakeTimeout
@@ -175,11 +182,14 @@ func (e evidence) judge(c comparison, hasPassed bool) verdict {
 		// Only a test tells a server that is gone from one that restarts.
 		return !peer.Troubled && (tested || e.step != spec.StepReset) && e.beatenBy(peer, c.crowded)
 	}
+	hasClients := func(peer Report) bool { return fine(peer) && peer.Completed >= sureClients }
 	serving := func(peer Report) bool { return peer.Completed > 0 || peer.Failed == 0 }
 	admitted := (e.step == spec.StepNoACK || e.step == spec.StepNoReply) && !e.doubtful() // the firewall lets them in, so they are wanted
 	lost := e.lostClients >= sureClients && !e.doubtful()
 	switch proof := e.provesService(); {
 	case !e.suspect, proof && !lost && e.test != testFailsHere && e.step != spec.StepNoACK:
+		return serves
+	case e.firstTest && !slices.ContainsFunc(c.peers, hasClients):
 		return serves
 	case proof:
 		return inDoubt

@@ -447,7 +447,6 @@ func TestAnAllowListIsPresumedUntilAServedClientFailsH2(t *testing.T) {
 	} {
 		p := parseOutcomes("1")
 		p.noteTest(epoch, spec.StepReset, false)
-		p.test.arrived = true
 		p.test.calibrate()
 		for _, o := range c.then {
 			p.note(o)

@@ -100,20 +100,22 @@ func (p *port) note(o outcome) {
 	}
 }
 
-// calibrate judges a test that was made just after a client was served. One that has not arrived shows nothing yet: a
-// filter may have begun since, and would hide the clients that fail.
+// calibrate judges a test that was made just after a client was served.
 func (t *testRecord) calibrate() {
-	if fails(t.step) && t.arrived && !t.hasPassed && !t.unwanted {
+	if fails(t.step) && !t.hasPassed && !t.unwanted {
 		t.unwanted = true
 		t.presumed = t.at
 	}
 }
 
-// failsWithFirstTest reports that a served client fails soon after the calibration, and none was served since. Then
-// the test has met a fault, and no allow-list.
+// isUnconfirmed reports that the calibration has failed lately, and that no client was served since.
+func (p *port) isUnconfirmed(at time.Time) bool {
+	return !p.lastServed.After(p.test.presumed) && at.Sub(p.test.presumed) < window
+}
+
+// failsWithFirstTest reports that a served client fails then. So the test has met a fault, and no allow-list.
 func (p *port) failsWithFirstTest(o outcome) bool {
-	unconfirmed := !p.lastServed.After(p.test.presumed) && o.began.Sub(p.test.presumed) < window
-	return unconfirmed && o.kind == failed && p.hasServed(o.client.Addr())
+	return p.isUnconfirmed(o.began) && o.kind == failed && p.hasServed(o.client.Addr())
 }
 
 // noteVisit keeps only a few visits of each host, so that a busy host cannot push out the others.
