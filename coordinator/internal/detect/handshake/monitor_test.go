@@ -36,6 +36,7 @@ func monitorOf(faults cause.Faults, rejected map[string]bool) *Monitor {
 		RejectedChecks: func(cause.Faults) map[string]bool { return rejected },
 	})
 	m.state, m.stepped = st, time.Now()
+	m.survey.open = true // so that no step asks a peer
 	return m
 }
 
