@@ -107,8 +107,9 @@ func TestANodeWhoseHandshakesFailYieldsH2H3H4(t *testing.T) {
 
 // The first test handshake follows the first client. If the fault begins between them, the test must still count.
 func TestAFaultThatMeetsTheFirstTestIsFoundH2(t *testing.T) {
-	for _, name := range []string{"a firewall resets", "a hypervisor drops"} {
-		afterFirstClients(t, func(sim *simCluster, n *node) {
+	firstRates := map[string]int{"a firewall resets": 20, "a hypervisor drops": crowd}
+	for _, name := range slices.Sorted(maps.Keys(firstRates)) {
+		afterFirstClients(t, firstRates[name], func(sim *simCluster, n *node) {
 			sim.checker.setBound(name, 0)
 			defer block(blockages[name])(sim, n, 0)()
 			time.Sleep(2 * time.Second)
@@ -121,7 +122,7 @@ func TestAFaultThatMeetsTheFirstTestIsFoundH2(t *testing.T) {
 // That first test looks the same if a hypervisor admits only clients. They pause, and then come again.
 func TestAHypervisorThatRefusesTheFirstTestMovesNothingH2(t *testing.T) {
 	for _, onAll := range []bool{false, true} {
-		afterFirstClients(t, func(sim *simCluster, n *node) {
+		afterFirstClients(t, crowd, func(sim *simCluster, n *node) {
 			sim.handshakes.change(func(h *handshakeModel) {
 				for i := range h.refusesTests {
 					h.refusesTests[i] = onAll || i == n.i
@@ -144,14 +145,17 @@ func TestAHypervisorThatRefusesTheFirstTestMovesNothingH2(t *testing.T) {
 	}
 }
 
-// afterFirstClients plays a script when a follower has served a first crowd of clients, and has not been tested yet.
-func afterFirstClients(t *testing.T, play func(*simCluster, *node)) {
+// crowd is a rate of connections that gives each node the 8 that it must miss behind a filter.
+const crowd = 60
+
+// afterFirstClients plays a script when a follower has served clients for a second, and has not been tested yet.
+func afterFirstClients(t *testing.T, rate int, play func(*simCluster, *node)) {
 	t.Helper()
 	o := bubble(t, setting{nodes: 3, lease: time.Second}, func(sim *simCluster) {
 		if !sim.startCluster() {
 			return
 		}
-		sim.handshakes.change(func(h *handshakeModel) { h.rate, h.clients = 60, 24 })
+		sim.handshakes.change(func(h *handshakeModel) { h.rate, h.clients = rate, 24 })
 		time.Sleep(time.Second)
 		sim.handshakes.change(func(h *handshakeModel) { h.rate = 0 })
 		play(sim, sim.followers()[0])
