@@ -71,14 +71,15 @@ func (n *thisNode) Sent(service string) (sum int64, known bool) {
 	return int64(sent.BytesOut) - headers*int64(sent.PacketsOut), counted && err == nil
 }
 
+func isOfCheck(f cause.Fault) bool { return f.Cause == cause.Check || f.Cause == cause.Unchecked }
+
 // rejectedChecks has the services whose only fault is that a listening server turns the check away. With
 // `fallback: refuse`, it leaves out those whose clients the rules refuse for that.
 func (n *thisNode) rejectedChecks(faults cause.Faults) map[string]bool {
 	st, rejected := n.served(), map[string]bool{}
 	measure := sync.OnceValue(n.ready.Measure)
 	for service, fault := range faults {
-		ofCheck := fault.Cause == cause.Check || fault.Cause == cause.Unchecked
-		rejected[service] = ofCheck && measure()[service].Rejected && !st.RejectsFlows(service)
+		rejected[service] = isOfCheck(fault) && measure()[service].Rejected && !st.RejectsFlows(service)
 	}
 	return rejected
 }

@@ -7,7 +7,6 @@ import (
 
 	"earshot/coordinator/internal/detect/machine"
 	"earshot/coordinator/services"
-	"earshot/internal/cause"
 	"earshot/internal/supervisor"
 	"earshot/internal/warning"
 )
@@ -28,7 +27,7 @@ func (n *thisNode) warningsOfParts() []warning.Warning {
 	for _, service := range slices.Sorted(maps.Keys(faults)) {
 		switch fault := faults[service]; {
 		case !faults.Cause(service).Row().Fault, n.ready.Excused(st, service, byCheck):
-		case (fault.Cause == cause.Check || fault.Cause == cause.Unchecked) && n.checkMayBeWrong(service):
+		case isOfCheck(fault) && n.checkMayBeWrong(service):
 			all = append(all, warning.CheckSuspect.Of(service, "its server answers clients, so the check of %s may be wrong: %s", service, fault.Text))
 		default:
 			all = append(all, warning.Unfit(service, fault.Text))
