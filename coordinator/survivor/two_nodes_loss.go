@@ -3,6 +3,8 @@ package survivor
 import (
 	"cmp"
 	"time"
+
+	"earshot/raftstore/cluster"
 )
 
 // A bad cable loses many beacons, so each of the two nodes takes the other for dead every few seconds. And the node with
@@ -16,7 +18,7 @@ type beaconLoss struct {
 	last    time.Time // when the average was last above lossEnds
 	// hasBursts: the link has lost even the fast beacons of a living peer for T.
 	hasBursts bool
-	// burstEnded is when the gateway was found to reply, although no beacon has come since before the request.
+	// burstEnded is when the gateway or a client was first heard during the peer's silence.
 	burstEnded time.Time
 }
 
@@ -35,7 +37,7 @@ const (
 	cleanAfter = 4
 	// lossEndsAfter outlasts the pauses of a loose plug. Fast beacons lower the average within T/2.
 	lossEndsAfter = 4
-	// lossySilence shows a death if the beacons are slow, or a burst may hide both peer and gateway.
+	// lossySilence shows a death if the beacons are slow, or a burst may hide peer, gateway and clients.
 	// It has 80 slow beacons, which a link with 85 % loss all loses once in 400,000 times.
 	lossySilence = 8
 )
@@ -90,7 +92,7 @@ func (t *twoNodes) judgeLink(now time.Time) {
 	peer := t.monitor.peerSays
 	// A peer with a lease, as by a management network, makes no claim. So nobody would take the leader's clients.
 	peerCannotClaim := leads && peer.serves && !loggedDead
-	inBurst := verdict == linkBad && t.mayBeInBurst(now)
+	inBurst := verdict == linkBad && !t.hasUnheardClients() && t.mayBeInBurst(now)
 	peerLives := t.monitor.within(now, t.monitor.lastReceived) || inBurst // see linkDuties
 	avoids := verdict == linkBad && peer.cleanLink && peerLives && !peerCannotClaim
 	if avoids && !t.avoidsLink {
@@ -100,17 +102,31 @@ func (t *twoNodes) judgeLink(now time.Time) {
 }
 
 // mayBeInBurst reports that the link may lose all frames at the moment, which would explain the peer's silence. A reply of
-// the gateway rules that out. The caller holds the lock.
+// the gateway rules that out, and so does a client: the gateway may have died with the peer. The caller holds the lock.
 func (t *twoNodes) mayBeInBurst(now time.Time) bool {
 	p := &t.monitor
 	silentSince := p.lastReceived.Add(p.interval)
 	if !p.loss.hasBursts || now.Before(silentSince) {
 		return p.loss.hasBursts
 	}
-	if p.loss.burstEnded.IsZero() && t.Wire.HurryGateways().After(silentSince) {
+	clientCame := p.partition.lastClient.After(silentSince.Add(p.interval)) // a frame is noticed up to a step late
+	if p.loss.burstEnded.IsZero() && (clientCame || t.Wire.HurryGateways().After(silentSince)) {
 		p.loss.burstEnded = now
 	}
 	return p.loss.burstEnded.IsZero() || now.Sub(p.loss.burstEnded) < p.beacons(heardAfterBurst)
+}
+
+// hasUnheardClients reports that some clients send only to the peer's MAC, and are due a takeover after T. They could not
+// end the wait for a burst, so the node does not wait. A role's grace waits for the gateway anyway.
+func (t *twoNodes) hasUnheardClients() bool {
+	st := t.view.Load().state
+	for name, v := range st.Services {
+		awaitsGrace := v.OneActive() && st.Lead(name).Grace > 0
+		if v.MACMode == cluster.MACModeUnicast && !awaitsGrace {
+			return true
+		}
+	}
+	return false
 }
 
 // linkDuties says what the loop does between two steps. A node that reports a clean link sends further beacons. Then
