@@ -74,7 +74,8 @@
 // the last 3 minutes and those with a connection. Without any, it takes older ones and the clients of its peers.
 // Nothing moves if no client's replies take the default route. Nor does anything move if a client completes a TCP
 // handshake or acknowledges data over a detour within 2.2 s, or 3.4 s on an active node. Otherwise the node yields,
-// also if nobody knows a client. A node that drains gets the 2.2 s, too, and a node without flows does not wait.
+// also if nobody knows a client. A node that drains gets the 2.2 s, too, and a node without flows does not wait. One
+// that has got buckets before any peer had a better route waits 3.4 s for its first client.
 //
 // A detour that has served before needs no new proof. That is one which the agent has found at its start beside a
 // serving kernel or in a new cluster, one by which another virtual IP of the network is served, or one that a peer

@@ -76,6 +76,9 @@ func (m *Monitor) judgeRoute(p *path, peers []peer) {
 	better := reportsWithBetterRoute(peers, p.Addr, r.Way)
 	inDoubt := r.Way != spec.WayUnknown && (r.suspect() || len(better) > 0)
 	age, hasBuckets := now.Sub(r.since), m.hasBuckets(p)
+	if !hasBuckets {
+		p.withoutBuckets = now
+	}
 	// A node that drains has clients, too. It must not return if it drains for a yield, also one of an earlier agent.
 	hasClients := hasBuckets || m.drains(p) && r.changed && !p.faulty()
 	tooEarly := r.Way.Detour() && hasClients && age < confirmTime
@@ -89,11 +92,13 @@ func (m *Monitor) judgeRoute(p *path, peers []peer) {
 	if r.Way.Detour() && (inherited || remembered) {
 		r.trust()
 	}
-	awaitsClients := r.Way.Detour() && p.Single() && hasBuckets && age < roleConfirmTime
+	hosts := m.clientsOf(p, &r, better, now)
+	// The first clients of a node that has just taken over are not sampled yet, and its peers may know none.
+	awaitsFirst := len(hosts) == 0 && !r.counts && now.Sub(p.withoutBuckets) < roleConfirmTime
+	awaitsClients := r.Way.Detour() && hasBuckets && (awaitsFirst || p.Single() && age < roleConfirmTime)
 	// A fact must not count where no client could ever speak against it.
 	refutable := m.Clients != nil && slices.ContainsFunc(better, func(of PathReport) bool { return of.Helps })
 	r.counts = len(better) > 0 && !r.inService && !awaitsClients && (refutable || r.isLost())
-	hosts := m.clientsOf(p, &r, better, now)
 	routeUsers, err := m.routeUsersAmong(p, hosts)
 	if err != nil {
 		m.Log.Debug("cannot look up the routes to clients", "address", p.Addr, "error", err)
