@@ -56,19 +56,19 @@ func (r *recentFailures) lately(now time.Time, n cluster.Node, service string) b
 // The longest headers of a TCP segment without data: a SYN-ACK with its options.
 const longestHeaders4, longestHeaders6 = 60, 80
 
-// Sent is the bytes that this node has sent to a service's clients, less the most that the headers can have. So a server
-// that only accepts connections and closes them adds nothing.
-func (n *thisNode) Sent(service string) (sum int64, known bool) {
+// Counts has the packets that have arrived for a service, and the bytes that this node has sent to its clients, less the
+// most that the headers can have. So a server that only accepts connections and closes them has sent nothing.
+func (n *thisNode) Counts(service string) (sent, arrived int64, known bool) {
 	if n.kernel == nil {
-		return 0, false
+		return 0, 0, false
 	}
 	sums, err := n.traffic.Sums()
 	headers := int64(longestHeaders4)
 	if n.served().Services[service].Address.Addr().Is6() {
 		headers = longestHeaders6
 	}
-	sent, counted := sums[service]
-	return int64(sent.BytesOut) - headers*int64(sent.PacketsOut), counted && err == nil
+	sum, counted := sums[service]
+	return int64(sum.BytesOut) - headers*int64(sum.PacketsOut), int64(sum.PacketsIn), counted && err == nil
 }
 
 func isOfCheck(f cause.Fault) bool { return f.Cause == cause.Check || f.Cause == cause.Unchecked }
@@ -84,19 +84,30 @@ func (n *thisNode) rejectedChecks(faults cause.Faults) map[string]bool {
 	return rejected
 }
 
-// checkMayBeWrong reports that no node passes a service's check, while the server here answers its clients.
-func (n *thisNode) checkMayBeWrong(service string) bool {
-	st := n.served()
+// checkWarning says that this node fails a service's check. If no node passes it, the clients tell what that means: the
+// check may be wrong if the server answers them, and it counts while none reaches this node. That changes only the
+// warning's impact, so a pause of the clients runs no hook.
+func (n *thisNode) checkWarning(service string, fault cause.Fault) warning.Warning {
+	st, w := n.served(), warning.Unfit(service, fault.Text)
 	for _, node := range st.Nodes {
 		if node.Serves(service) {
-			return false
+			return w
 		}
 	}
 	measured := n.ready.Measure()[service]
-	if measured.ErrorPages && failsAlone(st, n.cfg.Node, service) { // clients may get the same pages
-		return false
+	servesErrors := measured.ErrorPages && failsAlone(st, n.cfg.Node, service) // clients may get the same pages
+	counts := measured.Unreached && !st.Nodes[n.cfg.Node].PassesFallback(st.Services[service])
+	switch {
+	case !measured.Suspect, servesErrors:
+	case counts:
+		w = warning.CheckSuspect.Of(service, "no client reaches it any more, but its server has answered some, so the check of %s may be wrong: %s", service, fault.Text)
+	default:
+		w = warning.CheckSuspect.Of(service, "its server answers clients, so the check of %s may be wrong: %s", service, fault.Text)
 	}
-	return measured.Suspect
+	if counts {
+		w.Clients = warning.AllClients
+	}
+	return w
 }
 
 // failsAlone reports that other nodes have passed a service's check, and that none is known to fail it. A dead node

@@ -27,8 +27,8 @@ func (n *thisNode) warningsOfParts() []warning.Warning {
 	for _, service := range slices.Sorted(maps.Keys(faults)) {
 		switch fault := faults[service]; {
 		case !faults.Cause(service).Row().Fault, n.ready.Excused(st, service, byCheck):
-		case isOfCheck(fault) && n.checkMayBeWrong(service):
-			all = append(all, warning.CheckSuspect.Of(service, "its server answers clients, so the check of %s may be wrong: %s", service, fault.Text))
+		case isOfCheck(fault):
+			all = append(all, n.checkWarning(service, fault))
 		default:
 			all = append(all, warning.Unfit(service, fault.Text))
 		}

@@ -7,6 +7,7 @@ import (
 	"github.com/stretchr/testify/assert"
 
 	"earshot/coordinator/health"
+	"earshot/internal/cause"
 	"earshot/internal/warning"
 	"earshot/raftstore/cluster"
 )
@@ -49,6 +50,43 @@ func TestWiredCheckIsSuspectIfNoNodePassesItAndClientsAreAnswered(t *testing.T) 
 				})
 				assert.Equal(t, []string{"web"}, a.warns(row.want), row.want.Code)
 				assert.Empty(t, a.warns(row.notWanted), row.notWanted.Code)
+			})
+		})
+	}
+}
+
+func TestWiredRejectedCheckCountsOnANodeThatNoClientReaches(t *testing.T) {
+	for name, row := range map[string]struct {
+		peer     health.Verdict
+		measured health.Measured
+		fallback bool // a passes a fallback check
+		want     warning.Impact
+	}{
+		"clients come":            {peer: ill, measured: health.Measured{Suspect: true}, want: warning.MaybeClients},
+		"they have stopped":       {peer: ill, measured: health.Measured{Suspect: true, Unreached: true}, want: warning.AllClients},
+		"none has ever come":      {peer: ill, measured: health.Measured{Unreached: true}, want: warning.AllClients},
+		"a fallback check passes": {peer: ill, measured: health.Measured{Unreached: true}, fallback: true, want: warning.NoClients},
+		"the peer has them all":   {peer: well, measured: health.Measured{Unreached: true}, want: warning.NoClients},
+	} {
+		t.Run(name, func(t *testing.T) {
+			onLAN(t, "ab", webWith(cluster.QuorumLossFence), func(t *testing.T, l *lanCluster) {
+				a := l.node("a")
+				a.measured = map[string]health.Measured{"web": row.measured}
+				l.start()
+				a.setVerdict("web", ill)
+				l.node("b").setVerdict("web", row.peer)
+				l.await("the log has the verdicts", func() bool {
+					nodes := l.state().Nodes
+					return !nodes["a"].Serves("web") && nodes["b"].Serves("web") == (row.peer.State == health.Passing)
+				})
+				a.suppose(func(st *cluster.State) {
+					self := st.Nodes["a"]
+					self.FallbackReady = map[string]bool{"web": row.fallback}
+					st.Nodes["a"] = self
+				})
+				got := a.facts().checkWarning("web", cause.Fault{Cause: cause.Check})
+				assert.Equal(t, row.want, got.Clients)
+				assert.Equal(t, row.measured.Suspect, got.Is(warning.CheckSuspect), "a pause of the clients keeps the code")
 			})
 		})
 	}

@@ -25,6 +25,8 @@ type Measured struct {
 	Rejected bool
 	// Suspect: that server answers clients, so the checks may be wrong.
 	Suspect bool
+	// Unreached: no packet arrives for that server, so nothing speaks against the checks at present.
+	Unreached bool
 	// ErrorPages: a check gets an HTTP status. What the server sends to its clients may be the same page.
 	ErrorPages bool
 }
@@ -98,6 +100,7 @@ func (m *Monitor) Measure() map[string]Measured {
 		s.measured.Uncertain = s.isUncertain()
 		s.measured.Rejected = s.onlyRejects()
 		s.measured.Suspect = s.contradiction.answers && !s.hasFailure(func(f failure) bool { return f.ofStart })
+		s.measured.Unreached = s.contradiction.unreached
 		s.measured.ErrorPages = s.hasFailure(func(f failure) bool { return f.byStatus })
 		all[name] = s.measured
 	}

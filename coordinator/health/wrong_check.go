@@ -22,9 +22,11 @@ type failure struct {
 
 // contradiction is what the clients have shown since the server has turned all failing checks away.
 type contradiction struct {
-	counted bool
-	sent    int64 // Service.Sent at the last look
-	answers bool  // the server sends data to clients
+	counted       bool
+	sent, arrived int64 // Service.Counts at the last look
+	answers       bool  // the server sends data to clients
+	lastArrival   time.Time
+	unreached     bool // no packet has arrived for muteFor
 	// The server has sent only empty segments from firstEmpty to lastEmpty, without a pause.
 	firstEmpty, lastEmpty time.Time
 }
@@ -32,8 +34,12 @@ type contradiction struct {
 // A server that sends only empty segments for muteFor has stopped answering. The keepalives of a quiet site have pauses.
 const muteFor, longestPause = 10 * time.Second, 3 * time.Second
 
-// note records a value of Service.Sent.
-func (c *contradiction) note(now time.Time, sent int64) {
+// note records the values of Service.Counts.
+func (c *contradiction) note(now time.Time, sent, arrived int64) {
+	if !c.counted || arrived != c.arrived {
+		c.lastArrival = now
+	}
+	c.unreached = now.Sub(c.lastArrival) >= muteFor
 	switch {
 	case !c.counted, sent == c.sent:
 	case sent > c.sent:
@@ -43,7 +49,7 @@ func (c *contradiction) note(now time.Time, sent int64) {
 	default:
 		c.answers, c.lastEmpty = c.answers && now.Sub(c.firstEmpty) < muteFor, now
 	}
-	c.counted, c.sent = true, sent
+	c.counted, c.sent, c.arrived = true, sent, arrived
 }
 
 // rejectedRequest is an HTTP status that blames the request, or sends it elsewhere.
@@ -133,14 +139,14 @@ func (s *service) hasFailure(is func(failure) bool) bool {
 // lookForClients notes whether a server that turns its checks away answers clients.
 func (m *Monitor) lookForClients(s *service) {
 	at := m.service(s.name)
-	if !m.needsClients(s) || at.Sent == nil {
+	if !m.needsClients(s) || at.Counts == nil {
 		return
 	}
-	sent, known := at.Sent()
+	sent, arrived, known := at.Counts()
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if known {
-		s.contradiction.note(time.Now(), sent)
+		s.contradiction.note(time.Now(), sent, arrived)
 	}
 }
 

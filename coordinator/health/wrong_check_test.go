@@ -40,13 +40,13 @@ func TestFailuresThatSuggestMisconfiguredCheck(t *testing.T) {
 			services["web"].specs[0] = Spec{Kind: kindHTTP, Target: tt.url}
 			m, _, stop := watched(nil)
 			defer stop()
-			sent := func() (int64, bool) {
+			counts := func() (int64, int64, bool) {
 				if tt.mute {
-					return -time.Now().Unix(), true
+					return -time.Now().Unix(), 0, true
 				}
-				return time.Now().Unix(), true
+				return time.Now().Unix(), 0, true
 			}
-			m.Locate(map[string]Service{"web": {AsksRole: tt.asksRole, Sent: sent}})
+			m.Locate(map[string]Service{"web": {AsksRole: tt.asksRole, Counts: counts}})
 			m.replace(services)
 			after(5 * time.Second)
 			v, suspect := m.Verdicts()["web"], m.Measure()["web"].Suspect
@@ -73,7 +73,7 @@ func TestClientsContradictACheckBeforeItsFirstVerdict(t *testing.T) {
 			services["web"].specs[0] = Spec{Kind: kindHTTP, Target: "http://127.0.0.1/"}
 			m, _, stop := watched(nil)
 			defer stop()
-			m.Locate(map[string]Service{"web": {Sent: func() (int64, bool) { return time.Now().Unix(), true }}})
+			m.Locate(map[string]Service{"web": {Counts: func() (int64, int64, bool) { return time.Now().Unix(), 0, true }}})
 			m.replace(services)
 			after(5 * time.Second)
 			assert.False(t, m.Measure()["web"].Suspect, "%s: the server may have started after the first attempt", name)
@@ -81,6 +81,7 @@ func TestClientsContradictACheckBeforeItsFirstVerdict(t *testing.T) {
 			assert.Equal(t, Unknown, m.Verdicts()["web"].State, name)
 			assert.Equal(t, tt.suspect, m.Measure()["web"].Suspect, name)
 			assert.Zero(t, m.Measure()["web"].Failing, name)
+			assert.Equal(t, tt.suspect, m.Measure()["web"].Unreached, "%s, and no packet has arrived", name)
 		})
 	}
 }
@@ -107,8 +108,23 @@ func TestWhenAServerStopsAnsweringItsClients(t *testing.T) {
 		now, sent := time.Now(), int64(0)
 		for i, letter := range seconds {
 			sent += map[rune]int64{'d': 100, 'e': -8}[letter]
-			c.note(now.Add(time.Duration(i)*time.Second), sent)
+			c.note(now.Add(time.Duration(i)*time.Second), sent, 0)
 		}
 		assert.Equal(t, answers, c.answers, "%s: it answers", seconds)
+	}
+}
+
+// Each letter is a second: p has a packet, and - none.
+func TestWhenNoPacketReachesAServer(t *testing.T) {
+	quiet := strings.Repeat("-", 10)
+	for seconds, unreached := range map[string]bool{
+		quiet: false, quiet + "-": true, "-p" + quiet: true, "-p" + quiet + "p": false, strings.Repeat("p--------", 5): false,
+	} {
+		var c contradiction
+		now := time.Now()
+		for i := range seconds {
+			c.note(now.Add(time.Duration(i)*time.Second), 0, int64(strings.Count(seconds[:i+1], "p")))
+		}
+		assert.Equal(t, unreached, c.unreached, seconds)
 	}
 }

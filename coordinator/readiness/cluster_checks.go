@@ -66,7 +66,7 @@ func (c *clusterChecks) locate() {
 		s := located(v.Definition)
 		if c.around != nil {
 			s.PeersBusy = func(ctx context.Context) bool { return c.around.PeersBusy(ctx, name) }
-			s.Sent = func() (int64, bool) { return c.around.Sent(name) }
+			s.Counts = func() (int64, int64, bool) { return c.around.Counts(name) }
 		}
 		services[name] = s
 	}

@@ -49,7 +49,7 @@ type Config struct {
 // Surroundings are what a health check cannot see of a service: see [health.Service].
 type Surroundings interface {
 	PeersBusy(ctx context.Context, service string) bool
-	Sent(service string) (sum int64, known bool)
+	Counts(service string) (sent, arrived int64, known bool)
 }
 
 // Store is the replicated state.

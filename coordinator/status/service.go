@@ -53,7 +53,7 @@ func (f facts) share(v cluster.Service, node string, share handoff.Share) api.Sh
 		Name: node, Own: own.String(), Inherit: share[handoff.TakenOver].String(), Waiting: share[handoff.TakingOver].String(),
 		Drain: share[handoff.Draining].String(), Pinned: pinned.String(), Unfit: n.NotReady[v.Name], Flows: flows.Active,
 		Closing: flows.Closing, OldestMS: flows.Oldest.Milliseconds(), DrainLeftMS: flows.DrainLeft.Milliseconds(),
-		Traffic: flows.Traffic, PassesFallback: passesFallback(v, n), Cause: n.Cause(v.Name).Row().Code,
+		Traffic: flows.Traffic, PassesFallback: n.PassesFallback(v), Cause: n.Cause(v.Name).Row().Code,
 	}
 	if since := f.downSince(n); !since.IsZero() && s.Drain != "" {
 		s.DrainLeftMS = max(v.Grace-f.now.Sub(since), 0).Milliseconds()

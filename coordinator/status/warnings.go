@@ -150,7 +150,7 @@ func serviceWarnings(st *cluster.State, m mode) []warning.Warning {
 		case !faulty[name]: // the usual case
 		case closed && stuck(st, name, hasFault):
 			all = append(all, warning.NoReadyNode.Of(name, "%s is down: no node can serve it, so none is active", name))
-		case stuck(st, name, func(n cluster.Node) bool { return n.Cause(name).Row().Fault && !passesFallback(v, n) }):
+		case stuck(st, name, func(n cluster.Node) bool { return n.Cause(name).Row().Fault && !n.PassesFallback(v) }):
 			all = append(all, warning.NoReadyNode.Of(name, "%s is down: no node can serve it, so its clients go to failing nodes", name))
 		case stuck(st, name, hasFault):
 			all = append(all, warning.FallbackOnly.Of(name, "%s fails its health check on all nodes: its clients go to those that still respond", name))
@@ -237,12 +237,6 @@ func stuck(st *cluster.State, service string, bad func(cluster.Node) bool) bool 
 		n, known := st.Nodes[slot.Owner]
 		return known && !n.Failed && !bad(n)
 	})
-}
-
-// passesFallback reports whether a node that is not ready passes a fallback check, or may. The state ranks a
-// server that is merely alive the same, so the service must have such a check, or keep its checks in files.
-func passesFallback(v cluster.Service, n cluster.Node) bool {
-	return n.FallbackReady[v.Name] && !v.OneActive() && (len(v.FallbackChecks) > 0 || len(v.Checks) == 0)
 }
 
 // survives says what it means that this node serves all buckets by a claim.

@@ -63,6 +63,12 @@ func (n Node) Serves(service string) bool {
 	return n.In() && !notReady
 }
 
+// PassesFallback reports whether a node that is not ready passes a fallback check, or may. The state ranks a
+// server that is merely alive the same, so the service must have such a check, or keep its checks in files.
+func (n Node) PassesFallback(v Service) bool {
+	return n.FallbackReady[v.Name] && !v.OneActive() && (len(v.FallbackChecks) > 0 || len(v.Checks) == 0)
+}
+
 // Restarting reports whether the node's agent restarts. The node then applies no new map, so it can
 // neither take a bucket nor release one.
 func (n Node) Restarting() bool { return n.RestartLease != 0 }

@@ -106,6 +106,9 @@
 // clients is also tested once a minute, to learn whether the firewall admits the nodes. After an outage it is tested
 // every 2 s until a client is served, for 3 minutes at most. See [port.quiet] and [port.wantsTest].
 //
+// A check that fails on all nodes may be wrong, but the status goes by it on a node that no packet reaches. So while a
+// server turns its check away, a service without clients is tested every 4 s. See [service.wantsArrival].
+//
 // A standby cannot be tested. So a new active node is tested if a test has passed on an earlier one, and warns with
 // handshakes_unfinished until a test passes or a client is served.
 //

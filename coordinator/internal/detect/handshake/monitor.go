@@ -194,6 +194,7 @@ func (m *Monitor) step(ctx context.Context) (busy bool) {
 			s.reset()
 			continue
 		}
+		s.checkRejected = rejected[name]
 		s.follow(now, !blind)
 		m.decide(ctx, now, s, alone)
 		warnings = append(warnings, s.warnings(now)...)

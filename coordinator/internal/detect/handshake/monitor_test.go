@@ -70,3 +70,23 @@ func TestAFailingCheckEndsTheWatchUnlessItMayBeWrong(t *testing.T) {
 		assert.Equal(t, c.watched, !web.ownsSince.IsZero(), name)
 	}
 }
+
+func TestAQuietServiceWhoseCheckIsRejectedIsTestedH4(t *testing.T) {
+	now := time.Now()
+	lately, long := now.Add(-arrivalPause/2), now.Add(-arrivalPause)
+	for name, c := range map[string]struct {
+		rejected, want bool
+		client, test   time.Time // the last ones of its second port
+	}{
+		"its check passes":        {},
+		"no client has come":      {rejected: true, want: true},
+		"its clients pause":       {rejected: true, client: long, test: long, want: true},
+		"a client has just come":  {rejected: true, client: lately},
+		"one port has had a test": {rejected: true, test: lately},
+	} {
+		second := spec.Port{Protocol: spec.TCP, Number: 443}
+		s := newService(spec.Service{Ports: []spec.Port{{Protocol: spec.TCP, Number: 80}, second}}, &address{})
+		s.checkRejected, s.ports[second].lastSample, s.ports[second].test.at = c.rejected, c.client, c.test
+		assert.Equal(t, c.want, s.wantsArrival(now), name)
+	}
+}
