@@ -208,9 +208,9 @@ var (
 	RouteDetour = row("route_detour", Interface, Warn, MaybeClients, "asymmetric routing on {node}",
 		"Replies to other networks leave by another interface than the requests come by, as when a VPN takes the default route. No client has shown that they arrive, or that they are lost.",
 		"Limit the VPN to its own networks, or add the routing rules in the warning. Put them into the machine's network configuration, too: with wg-quick, into `PostUp`.")
-	RepliesLost = row("replies_lost", Interface, Critical, SomeClients, "a tunnel takes the replies of {node}",
-		"A tunnel has taken the node's default route, and replies to clients go into it.",
-		"Limit the VPN to its own networks, or add the routing rules in the warning. With wg-quick, put them into `PostUp`.")
+	RepliesLost = row("replies_lost", Interface, Critical, SomeClients, "the replies of {node} are lost",
+		"A tunnel has taken the node's default route, and replies to clients go into it. Or that route has changed, and clients that were served before fail.",
+		"Restore the default route, limit the VPN to its own networks, or add the routing rules in the warning. With wg-quick, put them into `PostUp`.")
 	PeerUnheard = row("peer_unheard", Node, Warn, NoClients, "{node} would not take over",
 		"The node does not hear a peer on the clients' network. So it would not take over as one of two nodes, or as the last node.",
 		"Run `earshot check`, which names the reason. A hypervisor's firewall or a switch's ACL must pass IP protocol 253.")

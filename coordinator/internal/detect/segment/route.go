@@ -136,12 +136,17 @@ func (p *path) routeWarnings(others []observation) []warning.Warning {
 	isTaken := r.effect == taken || r.effect == losesSome
 	takenDetour := r.Way.Detour() && isTaken && (betterPeer || r.suspect())
 	untriedTunnel := r.Way == spec.WayTunnel && r.effect == noClient
+	losesReplies := r.Way == spec.WayTunnel && isTaken || r.losesServedClient()
+	isOutage := losesReplies && p.verdict == fine && r.at.Sub(r.since) > takeoverTime
 	var w warning.Warning
 	switch {
 	case r.Way == spec.WayNone && (r.best > spec.WayNone || betterPeer && r.effect != notTaken):
 		w = p.warning(warning.RouteLost,
 			"it has lost its default route, so clients in other networks get no replies: add the route, or restart the agent if that is intended")
-	case r.Way == spec.WayTunnel && isTaken && p.verdict == fine && r.at.Sub(r.since) > takeoverTime:
+		if isOutage {
+			return []warning.Warning{w, p.warning(warning.RepliesLost, "clients that it has served fail for lack of a route: add the default route")}
+		}
+	case r.Way.Detour() && isOutage:
 		w = p.warning(warning.RepliesLost, p.detourFault())
 	case takenDetour, untriedTunnel:
 		w = p.warning(warning.RouteDetour, p.detourFault())

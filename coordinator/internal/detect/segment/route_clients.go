@@ -215,6 +215,12 @@ func (r *route) hasLost(h handshake.Host) bool {
 	return h.Missed.After(protocol.Latest(r.since, r.trialBegan))
 }
 
+// losesServedClient reports that a client fails which was served before the route changed. Unlike a scanner, it shows an
+// outage by itself.
+func (r *route) losesServedClient() bool {
+	return r.effect == losesSome && slices.ContainsFunc(r.routeUsers, func(h handshake.Host) bool { return !h.Received.IsZero() && r.hasLost(h) })
+}
+
 // judge sets the route's effect. routeUsers are the hosts whose replies take the route.
 func (r *route) judge(now time.Time, hosts, routeUsers []handshake.Host) {
 	receives := func(h handshake.Host) bool { return r.Way.Detour() && h.Received.Sub(r.since) > handshake.SampleDelay }

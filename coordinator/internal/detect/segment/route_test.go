@@ -219,3 +219,43 @@ func TestTheFirstClientsOfANewOwnerGetTimeToSpeakForADetourF4N5(t *testing.T) {
 		})
 	}
 }
+
+// All nodes have the same route, so none yields.
+func TestAServedClientThatFailsByANewRouteShowsAnOutageN5(t *testing.T) {
+	card, none := spec.ReplyRoute{Way: spec.WayOtherNetwork, By: "eth2"}, spec.ReplyRoute{Way: spec.WayNone}
+	for name, c := range map[string]struct {
+		route               spec.ReplyRoute
+		wasServed, receives bool
+		want                []string
+	}{
+		"a second card":         {route: card, wasServed: true, want: []string{"replies_lost"}},
+		"it serves the next":    {route: card, wasServed: true, receives: true},
+		"only a stranger fails": {route: card, want: []string{"route_detour"}},
+		"no route":              {route: none, wasServed: true, want: []string{"route_lost", "replies_lost"}},
+		"none for a stranger":   {route: none, want: []string{"route_lost"}},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			f := &routeFixture{path: &path{services: []string{"web"}}, route: spec.ReplyRoute{Way: spec.WayDirect}}
+			f.monitor = New(Config{Node: "a", Network: f, Clients: f, Ready: f, Log: slog.New(slog.DiscardHandler)})
+			f.monitor.state = ownedBy("a")
+			h := handshake.Host{Addr: farHost, Admitted: true}
+			if c.wasServed {
+				h.Received = time.Now()
+			}
+			f.run(4 * time.Second)
+			f.route = c.route
+			f.run(4 * time.Second)
+			h.Came, h.Missed = time.Now(), time.Now()
+			if c.receives {
+				h.Received = time.Now()
+			}
+			f.sampled = []handshake.Host{h}
+			f.run(time.Second)
+			var codes []string
+			for _, w := range f.path.routeWarnings(nil) {
+				codes = append(codes, w.Code)
+			}
+			assert.Equal(t, c.want, codes, name)
+		})
+	}
+}
