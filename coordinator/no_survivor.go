@@ -34,6 +34,7 @@ type takeover interface {
 	MayBegin() bool
 	Alone() bool
 	Isolated() bool
+	IsIdle(server string) bool
 	OtherWouldClaim() bool
 	HeardClaim() bool
 	MayMissClaim() bool
@@ -67,6 +68,7 @@ func (noSurvivor) ClaimsByPendingIn() bool                 { return false }
 func (noSurvivor) MayBegin() bool                          { return true }
 func (noSurvivor) Alone() bool                             { return false }
 func (noSurvivor) Isolated() bool                          { return false }
+func (noSurvivor) IsIdle(string) bool                      { return false }
 func (noSurvivor) OtherWouldClaim() bool                   { return false }
 func (noSurvivor) HeardClaim() bool                        { return false }
 func (noSurvivor) MayMissClaim() bool                      { return false }

@@ -11,6 +11,7 @@ import (
 
 	"earshot/coordinator/event"
 	"earshot/coordinator/health"
+	"earshot/internal/summary"
 	"earshot/internal/warning"
 	"earshot/nft/spec"
 	"earshot/raftstore/cluster"
@@ -441,4 +442,23 @@ func fenceAll(l *lanCluster) {
 		changes = append(changes, cluster.ServiceChange{Service: name, Was: &was, Definition: &now})
 	}
 	l.commit(cluster.Command{ChangeServices: &cluster.ChangeServices{Changes: changes}})
+}
+
+func TestWiredNodeWithoutTCPReportsAnOutageOnlyIfNoPeerServes(t *testing.T) {
+	onLAN(t, "abc", webWith(cluster.QuorumLossFence), func(t *testing.T, l *lanCluster) {
+		l.start()
+		a, b, c := l.node("a"), l.node("b"), l.node("c")
+		says := func(want summary.Word, when string) {
+			t.Helper()
+			time.Sleep(10 * lanLease)
+			s := read(c, &c.agent).server.Reporter.Status(t.Context())
+			assert.Equal(t, want, summary.Of(s).Word, when)
+		}
+		c.suffer(lanFaults{noTCP: true})
+		says(summary.Unknown, "a and b serve")
+		b.suffer(lanFaults{noTCP: true})
+		says(summary.Outage, "no node has a quorum")
+		a.suffer(lanFaults{noBeacons: true})
+		says(summary.Unknown, "a is not heard")
+	})
 }

@@ -82,7 +82,7 @@ type Trouble struct {
 	Why []string `json:"why"`
 	// Next is what somebody can do; empty if waiting is enough.
 	Next string `json:"next,omitempty"`
-	// OthersMayServe: the node hears that other nodes run, or has lost its own link. So it may be the only one in trouble.
+	// OthersMayServe: the node hears other nodes that may have a lease, or has lost its link. So it may be the only one in trouble.
 	OthersMayServe bool `json:"others_may_serve,omitempty"`
 }
 

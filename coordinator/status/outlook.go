@@ -54,7 +54,7 @@ func explain(o raftstore.Outlook, servers []cluster.Server, nodes []api.NodeStat
 func (r Reporter) withoutClaim(t diagnosis, peersRun bool) api.Trouble {
 	st := r.Store.Newest()
 	isolated := st.HasLastNode() && r.Survivor != nil && r.Survivor.Isolated()
-	t.OthersMayServe = peersRun || isolated
+	t.OthersMayServe = peersRun && !r.allPeersAreIdle(st) || isolated
 	switch {
 	case t.Kind != api.NoQuorum:
 	case r.Link != nil && r.Link.Offline():
@@ -76,6 +76,17 @@ func (r Reporter) withoutClaim(t diagnosis, peersRun bool) api.Trouble {
 		t.Why = append(t.Why, "this node is out: with a quorum, too, it serves only after `earshot in`")
 	}
 	return t.complete()
+}
+
+// allPeersAreIdle reports that each other node says in its beacons that it serves nobody. A witness never serves.
+func (r Reporter) allPeersAreIdle(st *cluster.State) bool {
+	for name, n := range st.Nodes {
+		isIdle := r.Survivor != nil && r.Node.Hears(n.ServerID) && r.Survivor.IsIdle(n.ServerID)
+		if name != r.Name && !n.Witness && !isIdle {
+			return false
+		}
+	}
+	return true
 }
 
 const orRecover = "; only if the missing nodes are gone for good: systemctl stop earshot && earshot recover && systemctl start earshot"

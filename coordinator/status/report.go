@@ -30,13 +30,21 @@ type Config struct {
 	Peers    protocol.Peers
 	Events   *event.Hub
 	Renewed  <-chan struct{} // signals when a heartbeat has renewed this node's lease
-	// Survivor reports whether this node hears clients that other nodes serve, but no node. It may be nil.
-	Survivor interface{ Isolated() bool }
+	// Survivor may be nil.
+	Survivor Survivor
 	// Link reports whether this node has lost its link to the clients of all services. It may be nil.
 	Link interface{ Offline() bool }
 	// Past may be nil.
 	Past Past
 	Log  *slog.Logger
+}
+
+// Survivor knows what the clients' network shows of the other nodes.
+type Survivor interface {
+	// Isolated reports whether this node hears clients that other nodes serve, but no node.
+	Isolated() bool
+	// IsIdle reports whether a node's last beacon has shown that it serves nobody.
+	IsIdle(serverID string) bool
 }
 
 // Past knows since when nodes have been away. It is the node's [event.History].

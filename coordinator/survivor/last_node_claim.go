@@ -153,3 +153,10 @@ func (l *lastNode) heardClaim() bool {
 	defer l.mu.Unlock()
 	return time.Since(l.monitor.claimHeard) < l.monitor.claimMemory()
 }
+
+func (l *lastNode) isIdle(server string) bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	peer, heard := l.monitor.peers[server]
+	return heard && !peer.serves && !peer.claims && !peer.hasQuorum
+}

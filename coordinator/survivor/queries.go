@@ -118,6 +118,9 @@ func (s *Survivor) HasClaimed(server string) bool { return s.lastNode.hasClaimed
 // Isolated reports that this node hears no peer serve, but that the clients' traffic shows that some do (L2).
 func (s *Survivor) Isolated() bool { return s.lastNode.isolated() }
 
+// IsIdle reports that a peer's last beacon showed neither a lease, nor a claim, nor a quorum. That beacon may be old.
+func (s *Survivor) IsIdle(server string) bool { return s.lastNode.isIdle(server) }
+
 // UnarmedWarnings warns if this node would not take over as the last one, because it has not heard some peers of the
 // state for 20 leases (S7). That time counts from the first call that finds such a peer. The method does not block.
 func (s *Survivor) UnarmedWarnings(st *cluster.State) []warning.Warning {
