@@ -15,8 +15,6 @@ type fakeIsolation bool
 
 func (i fakeIsolation) Isolated() bool { return bool(i) }
 
-func (fakeIsolation) IsIdle(string) bool { return false }
-
 func TestTheStatusSaysWhyANodeDoesNotTakeOver(t *testing.T) {
 	lost := trouble(api.NoQuorum, "start them", "2 of 3 voters are missing")
 	lost.offersRecover = true

@@ -67,6 +67,8 @@ func (*slowNode) Armed() bool { return true }
 
 func (*slowNode) Hears(string) bool { return false }
 
+func (*slowNode) HearsIdle(string) bool { return false }
+
 func (*slowNode) Report() leader.NodeReport { return leader.NodeReport{} }
 
 func (*slowNode) Flows() (protocol.FlowsAnswer, error) { return protocol.FlowsAnswer{}, nil }

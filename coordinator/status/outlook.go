@@ -81,8 +81,7 @@ func (r Reporter) withoutClaim(t diagnosis, peersRun bool) api.Trouble {
 // allPeersAreIdle reports that each other node says in its beacons that it serves nobody. A witness never serves.
 func (r Reporter) allPeersAreIdle(st *cluster.State) bool {
 	for name, n := range st.Nodes {
-		isIdle := r.Survivor != nil && r.Node.Hears(n.ServerID) && r.Survivor.IsIdle(n.ServerID)
-		if name != r.Name && !n.Witness && !isIdle {
+		if name != r.Name && !n.Witness && !r.Node.HearsIdle(n.ServerID) {
 			return false
 		}
 	}

@@ -30,21 +30,13 @@ type Config struct {
 	Peers    protocol.Peers
 	Events   *event.Hub
 	Renewed  <-chan struct{} // signals when a heartbeat has renewed this node's lease
-	// Survivor may be nil.
-	Survivor Survivor
+	// Survivor reports whether this node hears clients that other nodes serve, but no node. It may be nil.
+	Survivor interface{ Isolated() bool }
 	// Link reports whether this node has lost its link to the clients of all services. It may be nil.
 	Link interface{ Offline() bool }
 	// Past may be nil.
 	Past Past
 	Log  *slog.Logger
-}
-
-// Survivor knows what the clients' network shows of the other nodes.
-type Survivor interface {
-	// Isolated reports whether this node hears clients that other nodes serve, but no node.
-	Isolated() bool
-	// IsIdle reports whether a node's last beacon has shown that it serves nobody.
-	IsIdle(serverID string) bool
 }
 
 // Past knows since when nodes have been away. It is the node's [event.History].
@@ -76,6 +68,8 @@ type Node interface {
 	LeaseStatus(now time.Time) (granted, serves bool, reason error)
 	// Hears reports whether another node's beacons arrive on the clients' network.
 	Hears(serverID string) bool
+	// HearsIdle reports whether those beacons show that their sender serves nobody.
+	HearsIdle(serverID string) bool
 	// Repairs is how often this node's kernel was repaired.
 	Repairs() uint64
 	// Survives names the nodes for which this node serves by a claim, and says since when. The name is empty while it
