@@ -136,6 +136,9 @@
 //     lease ends. A leader needs that for a beacon from after its election, and from a peer that does not lead, too.
 //   - The peer has been silent for T.
 //
+// A voter that boots applies its log in steps, so it may first hear a former peer that has an old log, too. Only what it
+// has heard of the peer in its present state counts.
+//
 // While neither holds, the node also exchanges beacons by TCP ([twoNodes.call]). After `earshot recover`, both nodes
 // may lead and serve. Then the second by name ends its lease. No third node joins until the leader may serve.
 //

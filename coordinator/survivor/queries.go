@@ -17,10 +17,11 @@ func (s *Survivor) MayBegin() bool {
 	if !unclaimed {
 		return false
 	}
-	if !s.Store.State().OfTwo(s.Node) {
+	st := s.Store.State()
+	if !st.OfTwo(s.Node) {
 		return true
 	}
-	return s.twoNodes.mayBegin()
+	return s.twoNodes.mayBegin(st.Other(s.Node).ServerID)
 }
 
 // Serves returns the cluster's state as if this node's claim were committed, and the time since which the claim serves.

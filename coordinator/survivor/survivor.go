@@ -48,6 +48,9 @@ func (s *Survivor) Run(ctx context.Context) error {
 		var standings <-chan struct{}
 		var moreBeacons <-chan time.Time
 		wasOfTwo, ofTwo := s.updateView()
+		if ofTwo && !wasOfTwo {
+			s.twoNodes.resetPeer()
+		}
 		if !ofTwo && !s.claim.claims() {
 			s.twoNodes.retire()
 		}
@@ -66,9 +69,6 @@ func (s *Survivor) Run(ctx context.Context) error {
 				standings = s.Wire.News()
 			}
 		case ofTwo:
-			if !wasOfTwo {
-				s.twoNodes.resetPeer()
-			}
 			timer.Reset(s.twoNodes.step(ctx))
 			part := s.twoNodes.currentPartition()
 			atRest := s.Lease.Left(time.Now()) > 0 && !s.claim.claims() && part.since.IsZero()

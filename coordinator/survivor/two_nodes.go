@@ -20,6 +20,7 @@ type twoNodes struct {
 	// mu guards what follows. Its holder calls no other part but the wire, and may read the claim's state.
 	mu             sync.Mutex
 	monitor        peerMonitor
+	peerID         string         // the server that the monitor is about
 	couldTakeOver  bool           // the node could have taken over when it was last apart from its peer
 	guarded        bool           // the kernel is on guard, or about to be
 	beforeTakeover *cluster.State // during a partition, the state from before the peer was declared dead
@@ -49,11 +50,15 @@ func newTwoNodes(node *localNode, claim *claim, sendBeacon func(), lastNodes las
 }
 
 // resetPeer starts afresh with a new peer. The former peer's beacons may have had higher numbers, so that the new
-// peer's would count as old.
+// peer's would count as old. And its acknowledgements do not show that the new peer hears this node (S9).
 func (t *twoNodes) resetPeer() {
 	t.listenAnew()
 	t.mu.Lock()
 	defer t.mu.Unlock()
+	if id := t.view.Load().state.Other(t.Node).ServerID; id != t.peerID {
+		t.peerID = id
+		t.monitor.lastAcked, t.monitor.lastAckedOnWire = time.Time{}, time.Time{}
+	}
 	t.monitor.read = beaconID{}
 	t.monitor.begun = time.Now()
 	t.endPartition()

@@ -110,13 +110,13 @@ func (t *twoNodes) answered(asked time.Time) {
 
 // hearCall takes in a beacon that came by TCP.
 func (t *twoNodes) hearCall(m protocol.Beacon) error {
-	b, err := t.decodeFromPeer(m.Message)
-	if err != nil {
-		return err
-	}
 	elected := t.elected()
 	t.mu.Lock()
 	defer t.mu.Unlock()
+	b, err := t.decodeFromPeer(m.Message) // under the lock, so that resetPeer cannot come in between
+	if err != nil {
+		return err
+	}
 	t.monitor.hear(time.Now(), b, false, elected)
 	return nil
 }

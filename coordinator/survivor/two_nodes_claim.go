@@ -65,15 +65,16 @@ func (t *twoNodes) forgetKernelReply() {
 	t.monitor.kernelRepliedAt = time.Time{}
 }
 
-// mayBegin reports whether one of two nodes may take a lease after it has had none (S9).
-func (t *twoNodes) mayBegin() bool {
+// mayBegin reports whether one of two nodes may take a lease after it has had none (S9). The loop may not have noticed yet
+// that the state has another peer.
+func (t *twoNodes) mayBegin(peerID string) bool {
 	t.listen()
 	elected := t.elected()
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	now := time.Now()
 	holdsBack := t.claim.claims() || t.awaitsSurvivor(now) || t.standsAside(now) || t.givesWay(now)
-	return !holdsBack && t.monitor.mayStartServing(now, elected)
+	return peerID == t.peerID && !holdsBack && t.monitor.mayStartServing(now, elected)
 }
 
 // alone reports whether the peer has been silent for long enough to allow a claim.

@@ -110,6 +110,9 @@ func TestWhatPreventsAFirstLeaseS9(t *testing.T) {
 	g.run("the peer says by TCP that it leads, too", leads, tcpWorks, func(a *fakeAgent) { a.peer.flags = leading }, wait(300*ms),
 		assertAnswer(mayNotBegin))
 	g.run("this node claims", asClaimant, peerSends(flags{}), wait(300*ms), assertAnswer(mayNotBegin))
+	newPeer := do(peerDies, nodeIs("b", func(n *cluster.Node) { n.ServerID = "id-new" }))
+	g.run("only its former peer has heard it", asVoter, newPeer, wait(B), assertAnswer(mayNotBegin), wait(T), assertAnswer(mayBegin))
+	g.run("the loop is late for its new peer", asVoter, stalls(2*B), wait(B), newPeer, wait(B/2), assertAnswer(mayNotBegin))
 	g.run("it is one of three", joins("c"), wait(100*ms), assertAnswer(mayBegin))
 	g.run("it has no neighbours", minimalConfig, threeNodes, wait(100*ms), assertAnswer(mayBegin))
 	g.run("a pair hears the third",
