@@ -18,6 +18,8 @@ type Host struct {
 	// Received is when the host last showed that it gets this node's replies. Missed is when its last unanswered
 	// handshake began. Only TCP shows either.
 	Received, Missed time.Time
+	// Dropped: that handshake did not get as far as a server.
+	Dropped bool
 	// Admitted: one of its flows has got as far as a server. Banned hosts and most scanners are not.
 	Admitted bool
 }
@@ -46,7 +48,7 @@ func (all hosts) note(r result) hosts {
 	case received:
 		h.Received = protocol.Latest(h.Received, r.began)
 	case r.Protocol == spec.TCP && r.proven && !refused:
-		h.Missed = protocol.Latest(h.Missed, r.began)
+		h.Missed, h.Dropped = protocol.Latest(h.Missed, r.began), r.step == spec.StepDropped
 	}
 	if len(all) == keptHosts { // a scan must not push the clients out
 		stranger := slices.IndexFunc(all, func(was Host) bool { return !was.Admitted })

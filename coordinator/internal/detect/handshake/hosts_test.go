@@ -24,7 +24,7 @@ func TestWhatASampleShowsOfItsHostF4(t *testing.T) {
 		"a reply may get lost": {result{Flow: udp, step: spec.StepComplete}, Host{Admitted: true}},
 		"it tries again":       {result{Flow: tcp, step: spec.StepNoACK, proven: true}, Host{Admitted: true, Missed: at}},
 		"it may be forged":     {result{Flow: tcp, step: spec.StepNoACK}, Host{Admitted: true}},
-		"it is dropped":        {result{Flow: tcp, step: spec.StepDropped, proven: true}, Host{Missed: at}},
+		"it is dropped":        {result{Flow: tcp, step: spec.StepDropped, proven: true}, Host{Missed: at, Dropped: true}},
 		"the server restarts":  {result{Flow: tcp, step: spec.StepReset, proven: true}, Host{}},
 	} {
 		c.began, c.want.Came, c.want.Addr = at, at, tcp.Client.Addr()

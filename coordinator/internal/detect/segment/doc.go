@@ -84,8 +84,8 @@
 // for a trial after the hold-down of H5.
 //
 // The node returns when the route changes, when those clients get a route of their own, or when no better peer is
-// left. It then has a warning, which is critical for a tunnel that takes clients' replies, and if a client fails that
-// was served before. See [route.harms] and [path.routeWarnings].
+// left. It then has a warning, which is critical for a tunnel that takes clients' replies, and if two clients get no reply that
+// were served before. See [route.harms] and [path.routeWarnings].
 //
 // Limits:
 //

@@ -136,7 +136,7 @@ func (p *path) routeWarnings(others []observation) []warning.Warning {
 	isTaken := r.effect == taken || r.effect == losesSome
 	takenDetour := r.Way.Detour() && isTaken && (betterPeer || r.suspect())
 	untriedTunnel := r.Way == spec.WayTunnel && r.effect == noClient
-	losesReplies := r.Way == spec.WayTunnel && isTaken || r.losesServedClient()
+	losesReplies := r.Way == spec.WayTunnel && isTaken || r.losesServedClients()
 	isOutage := losesReplies && p.verdict == fine && r.at.Sub(r.since) > takeoverTime
 	var w warning.Warning
 	switch {
@@ -146,7 +146,7 @@ func (p *path) routeWarnings(others []observation) []warning.Warning {
 		if isOutage {
 			return []warning.Warning{w, p.warning(warning.RepliesLost, "clients that it has served fail for lack of a route: add the default route")}
 		}
-	case r.Way.Detour() && isOutage:
+	case takenDetour && isOutage:
 		w = p.warning(warning.RepliesLost, p.detourFault())
 	case takenDetour, untriedTunnel:
 		w = p.warning(warning.RouteDetour, p.detourFault())

@@ -215,10 +215,16 @@ func (r *route) hasLost(h handshake.Host) bool {
 	return h.Missed.After(protocol.Latest(r.since, r.trialBegan))
 }
 
-// losesServedClient reports that a client fails which was served before the route changed. Unlike a scanner, it shows an
-// outage by itself.
-func (r *route) losesServedClient() bool {
-	return r.effect == losesSome && slices.ContainsFunc(r.routeUsers, func(h handshake.Host) bool { return !h.Received.IsZero() && r.hasLost(h) })
+// losesServedClients reports that clients get no reply which were served before the route changed. Unlike scanners, they
+// show an outage by themselves. One client may have a fault of its own, and the firewall may have banned others since.
+func (r *route) losesServedClients() bool {
+	lost := 0
+	for _, h := range r.routeUsers {
+		if !h.Received.IsZero() && r.hasLost(h) && !h.Dropped {
+			lost++
+		}
+	}
+	return r.effect == losesSome && lost > 1
 }
 
 // judge sets the route's effect. routeUsers are the hosts whose replies take the route.

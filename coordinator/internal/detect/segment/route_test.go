@@ -19,7 +19,7 @@ import (
 
 var nearHost, farHost = netip.MustParseAddr("192.0.2.7"), netip.MustParseAddr("198.51.100.7")
 
-// routeFixture is a node's routes and clients. Only farHost takes the default route.
+// routeFixture is a node's routes and clients. All hosts but nearHost take the default route.
 type routeFixture struct {
 	Network
 	Readiness
@@ -37,7 +37,7 @@ func (f *routeFixture) Sampled(netip.Addr) []handshake.Host              { retur
 func (f *routeFixture) Connected(netip.Addr) []handshake.Host            { return slices.Clone(f.connected) }
 
 func (f *routeFixture) RepliesBy(_ spec.Address, ifname string, hosts []netip.Addr) ([]netip.Addr, error) {
-	return slices.DeleteFunc(hosts, func(h netip.Addr) bool { return h != farHost || ifname != f.route.By }), nil
+	return slices.DeleteFunc(hosts, func(h netip.Addr) bool { return h == nearHost || ifname != f.route.By }), nil
 }
 
 func ownedBy(node string) *cluster.State {
@@ -221,24 +221,27 @@ func TestTheFirstClientsOfANewOwnerGetTimeToSpeakForADetourF4N5(t *testing.T) {
 }
 
 // All nodes have the same route, so none yields.
-func TestAServedClientThatFailsByANewRouteShowsAnOutageN5(t *testing.T) {
+func TestServedClientsThatFailByANewRouteShowAnOutageN5(t *testing.T) {
 	card, none := spec.ReplyRoute{Way: spec.WayOtherNetwork, By: "eth2"}, spec.ReplyRoute{Way: spec.WayNone}
 	for name, c := range map[string]struct {
 		route               spec.ReplyRoute
 		wasServed, receives bool
+		alone, dropped      bool
 		want                []string
 	}{
-		"a second card":         {route: card, wasServed: true, want: []string{"replies_lost"}},
-		"it serves the next":    {route: card, wasServed: true, receives: true},
-		"only a stranger fails": {route: card, want: []string{"route_detour"}},
-		"no route":              {route: none, wasServed: true, want: []string{"route_lost", "replies_lost"}},
-		"none for a stranger":   {route: none, want: []string{"route_lost"}},
+		"a second card":          {route: card, wasServed: true, want: []string{"replies_lost"}},
+		"it serves the next":     {route: card, wasServed: true, receives: true},
+		"only one client fails":  {route: card, wasServed: true, alone: true, want: []string{"route_detour"}},
+		"the firewall bans them": {route: card, wasServed: true, dropped: true, want: []string{"route_detour"}},
+		"only strangers fail":    {route: card, want: []string{"route_detour"}},
+		"no route":               {route: none, wasServed: true, want: []string{"route_lost", "replies_lost"}},
+		"none for strangers":     {route: none, want: []string{"route_lost"}},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			f := &routeFixture{path: &path{services: []string{"web"}}, route: spec.ReplyRoute{Way: spec.WayDirect}}
 			f.monitor = New(Config{Node: "a", Network: f, Clients: f, Ready: f, Log: slog.New(slog.DiscardHandler)})
 			f.monitor.state = ownedBy("a")
-			h := handshake.Host{Addr: farHost, Admitted: true}
+			h := handshake.Host{Addr: farHost, Admitted: true, Dropped: c.dropped}
 			if c.wasServed {
 				h.Received = time.Now()
 			}
@@ -250,6 +253,10 @@ func TestAServedClientThatFailsByANewRouteShowsAnOutageN5(t *testing.T) {
 				h.Received = time.Now()
 			}
 			f.sampled = []handshake.Host{h}
+			if !c.alone {
+				h.Addr = farHost.Next()
+				f.sampled = append(f.sampled, h)
+			}
 			f.run(time.Second)
 			var codes []string
 			for _, w := range f.path.routeWarnings(nil) {
