@@ -132,10 +132,15 @@ func withoutContraryAdvice(all []warning.Warning) []warning.Warning {
 }
 
 // checkIsSuspect reports that a server answers clients, although all nodes fail the service's check. The nodes that have
-// buckets then have the same rank, so one speaks for all. While a gateway is silent, those answers may be of the past.
+// buckets then have the same rank, so one speaks for all. Those answers may be of the past while a gateway is silent, and
+// may not arrive while a route is in doubt.
 func checkIsSuspect(service string, all []warning.Warning) bool {
 	answers := slices.ContainsFunc(all, func(w warning.Warning) bool { return w.Is(warning.CheckSuspect) && w.Subject == service })
-	return answers && !slices.ContainsFunc(all, func(w warning.Warning) bool { return w.Is(warning.GatewaySilent) })
+	inDoubt := func(w warning.Warning) bool {
+		ofRoute := w.Is(warning.RouteDetour) || w.Is(warning.RouteLost) || w.Is(warning.RepliesLost)
+		return w.Is(warning.GatewaySilent) || ofRoute && w.Clients != warning.NoClients
+	}
+	return answers && !slices.ContainsFunc(all, inDoubt)
 }
 
 // withoutDisproved leaves out that a service is down, if only a suspect check says so.

@@ -169,8 +169,16 @@ func assertClientsContradict(t *testing.T, reason string) {
 	if s.Cluster.Served != api.ServedUnknown || strings.Contains(textOf(s.Details), "is down") {
 		t.Errorf("with one: %+v, %s", s.Services[0].Verdict, textOf(s.Details))
 	}
-	f.nodes["b"] = leader.NodeReport{Warnings: []warning.Warning{warning.GatewaySilent.Of("eth0", "it does not reply")}}
-	if s := concluded(f); s.Cluster.Served != api.ServedNone {
-		t.Errorf("since the gateway is silent: %+v", s.Services[0].Verdict)
+	unused := warning.RouteLost.Of("eth0", "no client needs the route")
+	unused.Clients = warning.NoClients
+	for w, want := range map[warning.Warning]string{
+		warning.GatewaySilent.Of("eth0", "the gateway is silent"): api.ServedNone,
+		warning.RouteDetour.Of("eth0", "replies take a detour"):   api.ServedNone,
+		unused: api.ServedUnknown,
+	} {
+		f.nodes["b"] = leader.NodeReport{Warnings: []warning.Warning{w}}
+		if s := concluded(f); s.Cluster.Served != want {
+			t.Errorf("since %s: %+v", w.Text, s.Services[0].Verdict)
+		}
 	}
 }
