@@ -4,6 +4,7 @@ import (
 	"context"
 	"net/http"
 	"slices"
+	"time"
 
 	"earshot/coordinator/internal/detect/firewall"
 	"earshot/coordinator/internal/detect/handshake"
@@ -49,6 +50,7 @@ func (n *thisNode) addDetectors() {
 		n.firewall = firewall.New(firewall.Config{
 			Node: cfg.Node, State: n.served, Addresses: n.handoff.Addresses, Firewall: cfg.Firewall, Clients: portClients,
 			AwaitsHook: n.ready.AwaitsHook, Alone: n.Alone, Yield: n.ready.Report, Judged: n.holder.RenewNow, Peers: n.peers, Log: n.log,
+			HasLeader: func() bool { granted, _, _ := n.holder.Status(time.Now()); return granted },
 		})
 		// Its warnings come first: a closed port explains handshakes that fail.
 		n.detectors = slices.Insert(n.detectors, 0, detector{monitor: n.firewall, part: firewall.Part})

@@ -17,6 +17,8 @@ type fact struct {
 	used    bool // the port is closed, and has a server
 	tried   bool // a client has come since it is closed
 	spared  bool // its clients have connections that go on, and no new one has failed
+	// awaitsLeader: a yield would reset the connections of a role, and reach the log only after a repair.
+	awaitsLeader bool
 }
 
 // harms reports that clients fail at the port, or will as soon as they come.
@@ -56,7 +58,7 @@ func decide(s decisionInput) (o outcome) {
 	}
 	for _, service := range slices.Sorted(maps.Keys(closed)) {
 		facts := slices.DeleteFunc(closed[service], func(f fact) bool { return !f.settled })
-		worse := slices.IndexFunc(facts, func(f fact) bool { return f.harms() && s.hasBetterPeer(f) })
+		worse := slices.IndexFunc(facts, func(f fact) bool { return f.harms() && !f.awaitsLeader && s.hasBetterPeer(f) })
 		switch {
 		case worse >= 0 && s.mayMove:
 			text := cause.FirewallText + facts[worse].What() + ": " + facts[worse].Cure
@@ -108,9 +110,8 @@ func (s decisionInput) warning(facts []fact) warning.Warning {
 	sure := slices.IndexFunc(facts, func(f fact) bool { return f.harms() && (!f.AdmitsNodes || f.tried) })
 	f := facts[max(sure, 0)]
 	v := s.state.Services[f.Service]
-	hasClients := v.Map.Any(func(slot cluster.Slot) bool { return slot.Owner == s.node })
 	switch {
-	case !hasClients:
+	case !hasBuckets(s.state, s.node, f.Service):
 		return warning.PortRestricted.Of(f.Service, "service %s: %s, so this node could not take over: %s", f.Service, f.What(), f.Cure)
 	case f.spared:
 		return warning.PortRestricted.Of(f.Service, "service %s: %s, so only open connections are served: %s", f.Service, f.What(), f.Cure)

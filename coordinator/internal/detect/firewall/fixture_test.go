@@ -44,6 +44,7 @@ type monitorFixture struct {
 	connected    bool                // clients use their connections to tcp/53
 	awaitsHook   bool
 	alone        bool
+	leaderless   bool
 	b            fakePeer
 	// What it has done.
 	notify   func() // nil while it does not watch
@@ -60,6 +61,7 @@ type fakePeer struct {
 	report Report
 	err    error
 	hangs  bool
+	takes  time.Duration
 	serves bool // it has had clients at udp/53
 }
 
@@ -80,7 +82,7 @@ func newMonitorFixture(t *testing.T) *monitorFixture {
 	}
 	f.Monitor = New(Config{
 		Node: "a", State: f.currentState, Addresses: f.addresses, Firewall: f, Clients: f, Peers: f, AwaitsHook: f.standsBy,
-		Alone: f.isAlone, Yield: f.yield, Judged: func() { f.with(func() { f.verdicts++ }) },
+		Alone: f.isAlone, HasLeader: f.hasLeader, Yield: f.yield, Judged: func() { f.with(func() { f.verdicts++ }) },
 		Log: slog.New(slog.NewTextHandler(&f.log, nil)),
 	})
 	return f
@@ -228,6 +230,16 @@ func (f *monitorFixture) isAlone() (alone bool) {
 	return alone
 }
 
+func (f *monitorFixture) hasLeader() (has bool) {
+	f.with(func() { has = !f.leaderless })
+	return has
+}
+
+func (f *monitorFixture) isAsking() (asks bool) {
+	f.with(func() { asks = f.called[listenB] })
+	return asks
+}
+
 func (f *monitorFixture) standsBy(service string) (awaits bool) {
 	f.with(func() { awaits = f.awaitsHook && service == "dns" })
 	return awaits
@@ -251,6 +263,7 @@ func (f *monitorFixture) Call(ctx context.Context, addr, path string, request, a
 	case b.err != nil:
 		return b.err
 	}
+	time.Sleep(b.takes)
 	data, _ := json.Marshal(b.report)
 	return json.Unmarshal(data, answer)
 }

@@ -32,6 +32,8 @@ type Config struct {
 	AwaitsHook func(service string) bool
 	// Alone reports that the peers are gone, although no leader can say so.
 	Alone func() bool
+	// HasLeader reports that a leader grants leases to this node.
+	HasLeader func() bool
 	// Yield takes the services that the node gives up, with the reasons.
 	Yield func(cause.Source, cause.Faults)
 	// Judged is called once, after the first verdict.
@@ -154,8 +156,12 @@ func (m *Monitor) step(ctx context.Context) {
 	}
 	// Decide first by the peers' last reports: behind a firewall that drops all input, each request times out.
 	m.publish(facts)
-	if len(facts) > 0 {
-		m.askPeers(ctx, facts)
+	if len(facts) == 0 {
+		return
+	}
+	m.askPeers(ctx, facts)
+	// A peer may have answered only because the rules are repaired. The first verdict cannot wait for another reading.
+	if !m.changed.Load() || !m.first.done.Load() {
 		m.publish(facts)
 	}
 }
@@ -227,6 +233,7 @@ func (m *Monitor) factOf(f *finding) (_ fact, holds bool) {
 	failed := came.After(served) && f.since.Sub(came) < handshake.SampleDelay // the rules are a little older than their reading
 	stillServes := used && f.SparesOpen && !failed && !yielded
 	one.spared = stillServes && m.Clients != nil && m.Clients.UsedSince(f.since, f.Address, f.Numbers.String())
+	one.awaitsLeader = f.ofRole && f.SparesOpen && !yielded && hasBuckets(m.state, m.Node, f.Service) && !m.HasLeader()
 	return one, true
 }
 
@@ -245,6 +252,10 @@ func (m *Monitor) publish(facts []fact) {
 	if len(before.faults)+len(next.faults) > 0 {
 		m.Yield(cause.FromFirewall, next.faults)
 	}
+}
+
+func hasBuckets(st *cluster.State, node, service string) bool {
+	return st.Services[service].Map.Any(func(slot cluster.Slot) bool { return slot.Owner == node })
 }
 
 // hasYielded reports that the log has this node's yield, perhaps from its previous agent.

@@ -11,6 +11,7 @@ import (
 
 	"github.com/stretchr/testify/assert"
 
+	"earshot/coordinator/coordtest"
 	"earshot/coordinator/protocol"
 	"earshot/internal/cause"
 	"earshot/internal/obstacle"
@@ -120,6 +121,54 @@ func TestWhatThePeersAnswersDecideF2F3(t *testing.T) {
 			assert.Equal(f.t, map[string]bool{listenB: true}, f.called, "it has asked")
 		})
 	}
+}
+
+// The rules of all nodes also drop the agents' packets, and are repaired at once.
+func TestAnActiveNodeYieldsOnlyWhileItHasALeaderF2(t *testing.T) {
+	for name, c := range map[string]struct {
+		active, owner string
+		sparesOpen    bool
+		waits         bool
+	}{
+		"the active node":         {cluster.ActiveOne, "a", true, true},
+		"its connections are cut": {cluster.ActiveOne, "a", false, false},
+		"a standby":               {cluster.ActiveOne, "b", true, false},
+		"equal peers":             {"", "a", true, false},
+	} {
+		withMonitor(t, name, func(f *monitorFixture) {
+			f.define(func(v *cluster.Service) { v.Active, v.Map = c.active, coordtest.MapOf(cluster.Slot{Owner: c.owner}) })
+			f.obstacles, f.b, f.leaderless = closed("tcp/53"), fakePeer{hangs: true}, true
+			f.obstacles[0].SparesOpen = c.sparesOpen
+			f.start()
+			pass(aWhile)
+			assert.Equal(f.t, map[bool]string{true: "port_closed some failing", false: "yields failing"}[c.waits], f.shows(), "without a leader")
+			f.with(func() { f.leaderless = false })
+			pass(aWhile)
+			assert.Equal(f.t, "yields failing", f.shows(), "with one")
+		})
+	}
+}
+
+func TestNewRulesDuringTheQuestionToThePeersAreReadFirstF1F2(t *testing.T) {
+	withMonitor(t, "a repair", func(f *monitorFixture) {
+		f.obstacles, f.b = closed("udp/53"), closesUDP
+		f.start()
+		f.with(func() { f.b = fakePeer{report: Report{Read: true}, takes: callLimit / 2} })
+		f.with(func() { clear(f.called) })
+		for !f.isAsking() {
+			pass(10 * ms)
+		}
+		f.load(nil)
+		pass(aWhile)
+		f.with(func() { assert.Zero(f.t, f.yields) })
+	})
+	withMonitor(t, "the first verdict", func(f *monitorFixture) {
+		f.obstacles, f.b.takes = closed("udp/53"), callLimit/2
+		f.start()
+		f.load(closed("udp/53"))
+		pass(callLimit / 2)
+		assert.Equal(f.t, "yields failing", f.shows())
+	})
 }
 
 // The peer may have changed its rules meanwhile, and its silence must not delay the beacons.
