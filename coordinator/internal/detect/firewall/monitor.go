@@ -233,7 +233,10 @@ func (m *Monitor) factOf(f *finding) (_ fact, holds bool) {
 	failed := came.After(served) && f.since.Sub(came) < handshake.SampleDelay // the rules are a little older than their reading
 	stillServes := used && f.SparesOpen && !failed && !yielded
 	one.spared = stillServes && m.Clients != nil && m.Clients.UsedSince(f.since, f.Address, f.Numbers.String())
-	one.awaitsLeader = f.ofRole && f.SparesOpen && !yielded && hasBuckets(m.state, m.Node, f.Service) && !m.HasLeader()
+	holdsRole := f.ofRole && !yielded && hasBuckets(m.state, m.Node, f.Service)
+	// The first verdict precedes any lease (F1), and its yield must stay until one comes.
+	hasServed := m.first.done.Load() && m.published.Load().faults.Cause(f.Service) == cause.None
+	one.awaitsLeader = holdsRole && hasServed && f.SparesOpen && !m.HasLeader()
 	return one, true
 }
 

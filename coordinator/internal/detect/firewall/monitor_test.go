@@ -128,19 +128,25 @@ func TestAnActiveNodeYieldsOnlyWhileItHasALeaderF2(t *testing.T) {
 	for name, c := range map[string]struct {
 		active, owner string
 		sparesOpen    bool
-		waits         bool
+		boots, waits  bool
 	}{
-		"the active node":         {cluster.ActiveOne, "a", true, true},
-		"its connections are cut": {cluster.ActiveOne, "a", false, false},
-		"a standby":               {cluster.ActiveOne, "b", true, false},
-		"equal peers":             {"", "a", true, false},
+		"the active node":         {active: cluster.ActiveOne, owner: "a", sparesOpen: true, waits: true},
+		"it boots with the rules": {active: cluster.ActiveOne, owner: "a", sparesOpen: true, boots: true},
+		"its connections are cut": {active: cluster.ActiveOne, owner: "a"},
+		"a standby":               {active: cluster.ActiveOne, owner: "b", sparesOpen: true},
+		"equal peers":             {owner: "a", sparesOpen: true},
 	} {
 		withMonitor(t, name, func(f *monitorFixture) {
 			f.define(func(v *cluster.Service) { v.Active, v.Map = c.active, coordtest.MapOf(cluster.Slot{Owner: c.owner}) })
-			f.obstacles, f.b, f.leaderless = closed("tcp/53"), fakePeer{hangs: true}, true
-			f.obstacles[0].SparesOpen = c.sparesOpen
+			f.b, f.leaderless = fakePeer{hangs: true}, true
+			rules := closed("tcp/53")
+			rules[0].SparesOpen = c.sparesOpen
+			if c.boots {
+				f.obstacles = rules
+			}
 			f.start()
-			pass(aWhile)
+			f.load(rules)
+			pass(2 * aWhile)
 			assert.Equal(f.t, map[bool]string{true: "port_closed some failing", false: "yields failing"}[c.waits], f.shows(), "without a leader")
 			f.with(func() { f.leaderless = false })
 			pass(aWhile)
