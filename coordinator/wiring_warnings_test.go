@@ -25,6 +25,16 @@ func TestWiredNodeWarnsOfAKeepalivedWithAnAddressOfTheCluster(t *testing.T) {
 	})
 }
 
+// failCheckOfA fails the check of web on a, gives b a verdict, and waits until the log has both.
+func (l *lanCluster) failCheckOfA(ofB health.Verdict) {
+	l.node("a").setVerdict("web", ill)
+	l.node("b").setVerdict("web", ofB)
+	l.await("the log has the verdicts", func() bool {
+		nodes := l.state().Nodes
+		return !nodes["a"].Serves("web") && nodes["b"].Serves("web") == (ofB.State == health.Passing)
+	})
+}
+
 func TestWiredCheckIsSuspectIfNoNodePassesItAndClientsAreAnswered(t *testing.T) {
 	for name, row := range map[string]struct {
 		peer               health.Verdict
@@ -42,12 +52,7 @@ func TestWiredCheckIsSuspectIfNoNodePassesItAndClientsAreAnswered(t *testing.T) 
 				a.measured = map[string]health.Measured{"web": {Suspect: row.answers}}
 				a.kernel.NoCarrier = row.noCarrier
 				l.start()
-				a.setVerdict("web", ill)
-				l.node("b").setVerdict("web", row.peer)
-				l.await("the log has the verdicts", func() bool {
-					nodes := l.state().Nodes
-					return !nodes["a"].Serves("web") && nodes["b"].Serves("web") == (row.peer.State == health.Passing)
-				})
+				l.failCheckOfA(row.peer)
 				assert.Equal(t, []string{"web"}, a.warns(row.want), row.want.Code)
 				assert.Empty(t, a.warns(row.notWanted), row.notWanted.Code)
 			})
@@ -73,12 +78,7 @@ func TestWiredRejectedCheckCountsOnANodeThatNoClientReaches(t *testing.T) {
 				a := l.node("a")
 				a.measured = map[string]health.Measured{"web": row.measured}
 				l.start()
-				a.setVerdict("web", ill)
-				l.node("b").setVerdict("web", row.peer)
-				l.await("the log has the verdicts", func() bool {
-					nodes := l.state().Nodes
-					return !nodes["a"].Serves("web") && nodes["b"].Serves("web") == (row.peer.State == health.Passing)
-				})
+				l.failCheckOfA(row.peer)
 				a.suppose(func(st *cluster.State) {
 					self := st.Nodes["a"]
 					self.FallbackReady = map[string]bool{"web": row.fallback}
@@ -108,12 +108,7 @@ func TestWiredErrorPagesOfTheLastNodeAreAnOutageIfItsPeersPassed(t *testing.T) {
 				a, b := l.node("a"), l.node("b")
 				a.measured = map[string]health.Measured{"web": {Suspect: true, ErrorPages: row.errorPages}}
 				l.start()
-				a.setVerdict("web", ill)
-				b.setVerdict("web", row.peer)
-				l.await("the log has the verdicts", func() bool {
-					nodes := l.state().Nodes
-					return !nodes["a"].Serves("web") && nodes["b"].Serves("web") == (row.peer.State == health.Passing)
-				})
+				l.failCheckOfA(row.peer)
 				b.powerOff()
 				l.await("b has failed", func() bool { return l.state().Nodes["b"].Failed })
 				assert.Equal(t, []string{"web"}, a.warns(row.want), row.want.Code)
