@@ -95,7 +95,8 @@ func (m *Monitor) judgeRoute(p *path, peers []peer) {
 	hosts := m.clientsOf(p, &r, better, now)
 	// The first clients of a node that has just taken over are not sampled yet, and its peers may know none.
 	awaitsFirst := len(hosts) == 0 && !r.counts && now.Sub(p.withoutBuckets) < roleConfirmTime
-	awaitsClients := r.Way.Detour() && hasBuckets && (awaitsFirst || p.Single() && age < roleConfirmTime)
+	awaitsForRole := p.Single() && age < roleConfirmTime
+	awaitsClients := r.Way.Detour() && hasBuckets && (awaitsFirst || awaitsForRole)
 	// A fact must not count where no client could ever speak against it.
 	refutable := m.Clients != nil && slices.ContainsFunc(better, func(of PathReport) bool { return of.Helps })
 	r.counts = len(better) > 0 && !r.inService && !awaitsClients && (refutable || r.isLost())
