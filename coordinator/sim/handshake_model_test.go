@@ -301,13 +301,18 @@ func (p *wirePort) TestHandshake(a spec.Address, test spec.HandshakeTest) (spec.
 			}
 		}
 	})
-	passes := false
-	for range 3 {
-		passes = passes || sim.lan.carries(sim, p.node.i, to.i) && sim.lan.carries(sim, to.i, p.node.i)
+	arrives, passes := false, false
+	for try := 0; try < 3 && !passes; try++ {
+		if sim.lan.carries(sim, p.node.i, to.i) { // the kernel logs the SYN, also if its reply is lost
+			arrives = true
+			passes = sim.lan.carries(sim, to.i, p.node.i)
+		}
 	}
-	if sim.checker.leaseLeft(to.i) == 0 || !passes || refused {
+	admits := sim.checker.leaseLeft(to.i) > 0 && !refused
+	if !admits || !passes {
 		step = spec.StepNoReply
-	} else {
+	}
+	if admits && arrives {
 		sim.handshakes.change(func(h *handshakeModel) {
 			if !slices.ContainsFunc(h.blocked[to.i], func(b *blockage) bool { return b.unseen }) {
 				h.testSYNs[to.i] = append(h.testSYNs[to.i], spec.Sighting{Flow: spec.Flow{Protocol: spec.TCP, Server: netip.AddrPortFrom(a.Addr, test.Port)}, Test: true})
