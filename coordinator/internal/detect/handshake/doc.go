@@ -90,6 +90,8 @@
 //   - Two test handshakes fail here, and one passes on the peer. Besides, the peer serves clients, or clients arrive
 //     here as the tests did and fail, or this node is the entry that relays the peer's clients.
 //
+// A lossy network fails two tests by chance. So if they arrive, a client must have failed since the last test that passed.
+//
 // A node never yields while connections wait in the server's accept queue: the health check tells a busy server from a
 // hung one. If clients fail on all nodes, the status has the critical warning handshakes_fail. If the evidence stays
 // unclear for 15 s, it has handshakes_unfinished. Datagrams without a reply are unclear, because the reply may be late,

@@ -48,6 +48,7 @@ type testRecord struct {
 	passedOnPeer bool      // some test has passed on the former active node
 	unwanted     bool      // tests fail while clients are served, so a firewall does not admit the nodes
 	presumed     time.Time // when unwanted was concluded only from clients that came before the test
+	passedSince  bool      // a test has passed since the last client's outcome
 
 	wholePause time.Duration // after a whole test that passed
 	nextWhole  time.Time
@@ -95,6 +96,7 @@ func (p *port) note(o outcome) {
 		p.failingSince[host] = o.began
 	}
 	p.outcomes = p.outcomes.add(o)
+	p.test.passedSince = false
 	if p.failsWithFirstTest(o) {
 		p.test.unwanted = false
 	}
@@ -166,7 +168,8 @@ func (p *port) noteTest(now time.Time, step spec.Step, whole bool) {
 	if step != spec.StepComplete {
 		return
 	}
-	t.hasPassed, t.unwanted, p.unrepaired = true, false, nil
+	t.hasPassed, t.passedSince = true, true
+	t.unwanted, p.unrepaired = false, nil
 	if whole {
 		t.wholePause = min(max(2*t.wholePause, firstWholePause), longestWholePause)
 		t.nextWhole = now.Add(t.wholePause)
