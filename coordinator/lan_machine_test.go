@@ -169,8 +169,6 @@ func (w *lanWire) RelayTests() [][]byte  { return take(w.m, &w.relays) }
 func (w *lanWire) KernelAnswered() bool  { return take(w.m, &w.answered) }
 func (w *lanWire) News() <-chan struct{} { return w.news }
 
-func (w *lanWire) HurryGateways() time.Time { return time.Time{} }
-
 func (w *lanWire) WatchClients(to []spec.Address) (bool, error) {
 	w.m.lan.locked(func() { w.watched = append(w.watched, to) })
 	return len(to) > 0 && !read(w.m, &w.m.noClients), nil

@@ -3,7 +3,6 @@ package nft
 import (
 	"context"
 	"net/netip"
-	"time"
 
 	"earshot/nft/frames"
 	"earshot/nft/spec"
@@ -64,9 +63,6 @@ func (t NetworkTest) Beacons() [][]byte { return t.frames.Beacons() }
 func (t NetworkTest) AskKernel(about []spec.Address) error { return t.frames.AskKernel(about) }
 
 func (t NetworkTest) KernelAnswered() bool { return t.frames.KernelAnswered() }
-
-// HurryGateways probes the gateways more often. See [frames.Tester.HurryGateways].
-func (t NetworkTest) HurryGateways() time.Time { return t.frames.HurryGateways() }
 
 // WatchClients reports whether any client reaches this node. See package frames.
 func (t NetworkTest) WatchClients(to []spec.Address) (bool, error) { return t.frames.WatchClients(to) }

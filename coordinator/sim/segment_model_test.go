@@ -228,13 +228,6 @@ func (p *wirePort) Gateway(spec.Address) (spec.GatewayState, error) {
 	return p.probe.state, nil
 }
 
-func (p *wirePort) HurryGateways() time.Time {
-	if port, env := p.port(); p.pass() && env.answers(port) {
-		return time.Now()
-	}
-	return time.Time{}
-}
-
 // gatewayProbe is what Gateway says, and until when it does so without a reply.
 type gatewayProbe struct {
 	state spec.GatewayState

@@ -81,9 +81,6 @@ type Wire interface {
 	// WatchClients reports whether a client's frame to one of the addresses has come since the last call. The first
 	// call begins to watch, and a call without addresses ends the watch.
 	WatchClients(to []spec.Address) (bool, error)
-	// HurryGateways has the probes of Config.ProbeGateway ask several times a second, for as long as it is called. It
-	// returns when the last request was sent that has had a reply.
-	HurryGateways() time.Time
 	// News signals that a message or a reply to a probe has come.
 	News() <-chan struct{}
 }

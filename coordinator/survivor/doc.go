@@ -292,9 +292,8 @@
 //
 // A node with a bad link takes no lease and makes no claim while its peer reports a clean one. A voter also acts dead
 // until its peer claims, and a non-voter is declared dead. That ends when the loss does, when the peer cannot serve, or
-// when the peer has been silent for T. If the link has lost all beacons for so long before, the gateway or a client must be
-// heard during that silence, or it takes 8 T. A node that cannot hear its peer's clients does not wait for that
-// ([twoNodes.hasUnheardClients]). The rule only takes leases away, so it cannot break I1.
+// when the peer has been silent for T. A burst of loss may be that silence, but a longer wait would delay a real failover.
+// The node stands aside again with the peer's next beacon. The rule only takes leases away, so it cannot break I1.
 //
 // A node does not stand aside while it runs a service that its peer cannot take over. Nor does a voter while its peer
 // has a lease, because that peer would not claim.

@@ -87,10 +87,7 @@ type fakePeer struct {
 }
 
 // fakeGateway is what the probes of the gateway have found.
-type fakeGateway struct {
-	replied, silent, needed bool
-	answered                time.Time // when the last request was sent that has had a reply
-}
+type fakeGateway struct{ replied, silent, needed bool }
 
 func (p *fakePeer) next(sender string) []byte {
 	p.number += 1 + p.lost
@@ -438,8 +435,6 @@ func (a *fakeAgent) KernelAnswered() bool {
 	a.kernelAnswered = false
 	return answered
 }
-
-func (a *fakeAgent) HurryGateways() time.Time { return read(a, &a.gateway).answered }
 
 func (a *fakeAgent) WatchClients(to []spec.Address) (bool, error) {
 	defer a.lock()()

@@ -3,8 +3,6 @@ package survivor
 import (
 	"cmp"
 	"time"
-
-	"earshot/raftstore/cluster"
 )
 
 // A bad cable loses many beacons, so each of the two nodes takes the other for dead every few seconds. And the node with
@@ -16,10 +14,6 @@ type beaconLoss struct {
 	average float64   // of how many are lost between two that arrive
 	since   time.Time // when the link became lossy; zero if it is not
 	last    time.Time // when the average was last above lossEnds
-	// hasBursts: the link has lost even the fast beacons of a living peer for T.
-	hasBursts bool
-	// burstEnded is when the gateway or a client was first heard during the peer's silence.
-	burstEnded time.Time
 }
 
 const (
@@ -37,13 +31,10 @@ const (
 	cleanAfter = 4
 	// lossEndsAfter outlasts the pauses of a loose plug. Fast beacons lower the average within T/2.
 	lossEndsAfter = 4
-	// lossySilence shows a death if the beacons are slow, or a burst may hide peer, gateway and clients.
+	// lossySilence ends the record of a loss, so that it outlasts a burst.
 	// It has 80 slow beacons, which a link with 85 % loss all loses once in 400,000 times.
 	lossySilence = 8
 )
-
-// heardAfterBurst is the time, in beacon intervals, in which a living peer is heard after a burst. It has 40 fast beacons.
-const heardAfterBurst = 4
 
 func (l beaconLoss) with(now time.Time, lost uint32, claimTimeout time.Duration) beaconLoss {
 	l.average += (float64(min(lost, longestGap)) - l.average) / lossSamples
@@ -62,11 +53,10 @@ func (l beaconLoss) with(now time.Time, lost uint32, claimTimeout time.Duration)
 func (p *peerMonitor) noteLoss(now time.Time, b beacon) {
 	if b.process == p.read.process && p.hearsAtAll(now) {
 		p.loss = p.loss.with(now, b.number-p.read.number-1, p.claimTimeout())
-		p.loss.hasBursts = p.loss.hasBursts || p.peerSays.cleanLink && !p.within(now, p.lastReceived)
 	} else {
 		p.loss = beaconLoss{}
 	}
-	p.peerSays, p.loss.burstEnded = b.flags, time.Time{}
+	p.peerSays = b.flags
 }
 
 func (p *peerMonitor) hearsAtAll(now time.Time) bool {
@@ -92,41 +82,12 @@ func (t *twoNodes) judgeLink(now time.Time) {
 	peer := t.monitor.peerSays
 	// A peer with a lease, as by a management network, makes no claim. So nobody would take the leader's clients.
 	peerCannotClaim := leads && peer.serves && !loggedDead
-	inBurst := verdict == linkBad && !t.hasUnheardClients() && t.mayBeInBurst(now)
-	peerLives := t.monitor.within(now, t.monitor.lastReceived) || inBurst // see linkDuties
+	peerLives := t.monitor.within(now, t.monitor.lastReceived) // see linkDuties
 	avoids := verdict == linkBad && peer.cleanLink && peerLives && !peerCannotClaim
 	if avoids && !t.avoidsLink {
 		t.Log.Warn(t.Node + " lets " + t.peerName() + " take over: its link loses many frames")
 	}
 	t.link, t.avoidsLink = verdict, avoids
-}
-
-// mayBeInBurst reports that the link may lose all frames at the moment, which would explain the peer's silence. A reply of
-// the gateway rules that out, and so does a client: the gateway may have died with the peer. The caller holds the lock.
-func (t *twoNodes) mayBeInBurst(now time.Time) bool {
-	p := &t.monitor
-	silentSince := p.lastReceived.Add(p.interval)
-	if !p.loss.hasBursts || now.Before(silentSince) {
-		return p.loss.hasBursts
-	}
-	clientCame := p.partition.lastClient.After(silentSince.Add(p.interval)) // a frame is noticed up to a step late
-	if p.loss.burstEnded.IsZero() && (clientCame || t.Wire.HurryGateways().After(silentSince)) {
-		p.loss.burstEnded = now
-	}
-	return p.loss.burstEnded.IsZero() || now.Sub(p.loss.burstEnded) < p.beacons(heardAfterBurst)
-}
-
-// hasUnheardClients reports that some clients send only to the peer's MAC, and are due a takeover after T. They could not
-// end the wait for a burst, so the node does not wait. A role's grace waits for the gateway anyway.
-func (t *twoNodes) hasUnheardClients() bool {
-	st := t.view.Load().state
-	for name, v := range st.Services {
-		awaitsGrace := v.OneActive() && st.Lead(name).Grace > 0
-		if v.MACMode == cluster.MACModeUnicast && !awaitsGrace {
-			return true
-		}
-	}
-	return false
 }
 
 // linkDuties says what the loop does between two steps. A node that reports a clean link sends further beacons. Then

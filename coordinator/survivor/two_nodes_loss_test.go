@@ -5,14 +5,10 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/assert"
-
-	"earshot/raftstore/cluster"
 )
 
 func peerLoses(beacons uint32) action { return func(a *fakeAgent) { a.peer.lost = beacons } }
 func gatewayIs(g fakeGateway) action  { return func(a *fakeAgent) { a.gateway = g } }
-func clientsStop(a *fakeAgent)        { a.clients = false }
-func gatewayAnswersOnce(a *fakeAgent) { a.gateway.answered = time.Now() }
 
 var (
 	gatewayReplies   = gatewayIs(fakeGateway{replied: true})
@@ -51,20 +47,8 @@ func TestANodeStandsAsideWhileItsLinkIsBadS22(t *testing.T) {
 	g.run("the peer dies", aside, beaconsStop, wait(T-B), staysAside, wait(2*B), returns)
 	g.run("the loss has hidden the peer", aside, gatewayIsSilent, beaconsStop, wait(7*T), peerHasCleanLink, wait(2*B), staysAside)
 	burst := do(beaconsStop, wait(2*T), peerHasCleanLink, wait(T), restartClock)
-	g.run("the link has bursts", aside, burst, beaconsStop, wait(7*T), staysAside, wait(2*T), returns)
-	dies := do(beaconsStop, wait(3*B), gatewayAnswersOnce)
-	g.run("the peer dies between two bursts", aside, burst, dies, wait(T-4*B), staysAside, wait(2*B), returns)
-	g.run("the gateway dies with the peer", aside, burst, clientsCome, beaconsStop, wait(T-B), staysAside, wait(2*B), returns)
-	atOnce := do(aside, burst, beaconsStop, wait(T-B), staysAside, wait(2*B), returns)
-	unicast := serviceIs("web", func(v *cluster.Service) { v.MACMode = cluster.MACModeUnicast })
-	g.run("the clients send to the peer's MAC", unicast, atOnce)
-	g.run("a role has no grace", unicast, serviceIs("web", oneActive), atOnce)
-	withGrace := serviceIs("web", func(v *cluster.Service) { v.Active, v.Grace = cluster.ActiveOne, time.Second })
-	g.run("a role has a grace", unicast, withGrace, aside, burst, beaconsStop, wait(7*T), staysAside)
-	g.run("a burst hides the clients, too", aside, burst, clientsCome, wait(T), clientsStop, beaconsStop, wait(7*T), staysAside)
-	g.run("the gateway has replied before a burst", aside, burst, gatewayAnswersOnce, beaconsStop, wait(7*T), staysAside)
-	ends := do(beaconsStop, wait(2*T), gatewayAnswersOnce, wait(3*B), staysAside, peerHasCleanLink, wait(T))
-	g.run("the gateway is heard first after a burst", aside, burst, ends, beaconsStop, wait(7*T), staysAside)
+	g.run("the link has bursts", aside, burst, burst, staysAside)
+	g.run("the peer dies after a burst", aside, burst, beaconsStop, wait(T-B), staysAside, wait(2*B), returns)
 	g.run("the loss pauses", aside, peerServes, peerLoses(0), wait(3500*ms), heavyLoss, wait(T), staysAside)
 	g.run("the peer cannot serve", aside, peerSends(flags{}), wait(2*T), returns)
 	g.run("the cable is repaired", aside, peerServes, peerLoses(0), wait(6000*ms), returns)

@@ -26,8 +26,7 @@ type gatewayProbe struct {
 	prober     prober
 	from       netip.Addr // this node's own address
 	unanswered int
-	last       time.Time // when the last request was sent
-	answered   time.Time // when the last request was sent that has had a reply
+	last       time.Time
 	state      spec.GatewayState
 }
 
@@ -77,34 +76,11 @@ func (w *watches) askGateway(ifi *net.Interface, a spec.Address) spec.GatewaySta
 	}
 	g.read(now)
 	if g.due(now, len(w.gateways)) {
-		g.ask(now)
+		g.last = now
+		g.unanswered++
+		_ = g.prober.request(g.from) // a request that cannot leave gets no reply
 	}
 	return g.state
-}
-
-// HurryGateways has the running probes ask at their quick pace, which all networks share. It returns when the last
-// request was sent that has had a reply.
-func (t *Tester) HurryGateways() (answered time.Time) {
-	w := &t.watches
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	now := time.Now()
-	for _, g := range w.gateways {
-		g.read(now)
-		if g.answered.After(answered) {
-			answered = g.answered
-		}
-		if now.Sub(g.last) >= gatewayQuick*time.Duration(len(w.gateways)) {
-			g.ask(now)
-		}
-	}
-	return answered
-}
-
-func (g *gatewayProbe) ask(now time.Time) {
-	g.last = now
-	g.unanswered++
-	_ = g.prober.request(g.from) // a request that cannot leave gets no reply
 }
 
 // fits reports whether interface, gateway and own address are still the same as when the probe was made.
@@ -118,7 +94,7 @@ func (g *gatewayProbe) read(now time.Time) {
 	replied, _ := g.got()
 	switch {
 	case replied:
-		g.state, g.unanswered, g.answered = spec.GatewayAnswers, 0, g.last
+		g.state, g.unanswered = spec.GatewayAnswers, 0
 	case g.unanswered >= gatewayTries && now.Sub(g.last) >= gatewayQuick:
 		g.state = spec.GatewaySilent
 	}
