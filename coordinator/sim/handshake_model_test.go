@@ -302,7 +302,7 @@ func (p *wirePort) TestHandshake(a spec.Address, test spec.HandshakeTest) (spec.
 		}
 	})
 	arrives, passes := false, false
-	for try := 0; try < 3 && !passes; try++ {
+	for try := 0; try < test.Tries() && !passes; try++ {
 		if sim.lan.carries(sim, p.node.i, to.i) { // the kernel logs the SYN, also if its reply is lost
 			arrives = true
 			passes = sim.lan.carries(sim, to.i, p.node.i)

@@ -90,7 +90,8 @@
 //   - Two test handshakes fail here, and one passes on the peer. Besides, the peer serves clients, or clients arrive
 //     here as the tests did and fail, or this node is the entry that relays the peer's clients.
 //
-// A lossy network fails two tests by chance. So if they arrive, a client must have failed since the last test that passed.
+// A lossy network can fail two tests by chance, which would confirm the failures of a fault that is over. So if a test has
+// passed since clients failed, the next tests send three times as many SYNs in the same time. See [port.mayBeRepaired].
 //
 // A node never yields while connections wait in the server's accept queue: the health check tells a busy server from a
 // hung one. If clients fail on all nodes, the status has the critical warning handshakes_fail. If the evidence stays

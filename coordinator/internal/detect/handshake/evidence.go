@@ -39,8 +39,6 @@ type evidence struct {
 	suspect bool
 	// firstTest: the lost test is a calibration. It has met an allow-list, or a filter that hides the clients that fail.
 	firstTest bool
-	// outdated: a test has passed between the clients' failures and the test that fails here. So they have two causes.
-	outdated bool
 
 	lostClients   int // were served, and fail in the run
 	servedClients int // were served, and have not failed since
@@ -62,7 +60,7 @@ func (p *port) evidence(now, ownsSince time.Time, open map[netip.Addr]time.Durat
 	case !t.unwanted && isLost:
 		e.test = testIsLost
 	case !t.unwanted:
-		e.test, e.outdated = testFailsHere, t.passedSince
+		e.test = testFailsHere
 	case isLost && e.failures == 0 && p.isUnconfirmed(now):
 		e.test, e.firstTest = testIsLost, true
 	}
@@ -195,7 +193,7 @@ func (e evidence) judge(c comparison, hasPassed bool) verdict {
 		return serves
 	case proof:
 		return inDoubt
-	case !e.outdated && slices.ContainsFunc(c.peers, better):
+	case slices.ContainsFunc(c.peers, better):
 		return yields
 	case c.noRoute && !slices.ContainsFunc(c.peers, serving):
 		return outage

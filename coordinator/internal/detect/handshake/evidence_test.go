@@ -95,25 +95,14 @@ func TestProofOfServiceOutweighsSuspicionH2H3(t *testing.T) {
 	}
 }
 
-// A short fault has failed some clients and is over. Then a lossy network loses the replies to a test.
-func TestFailuresFromBeforeATestThatPassedCauseNoYieldH3(t *testing.T) {
-	p := parseOutcomes("123123123abcabcabcabc.")
-	judge := func(peer Report) verdict {
-		return p.evidence(epoch, epoch.Add(-time.Hour), nil).judge(comparison{peers: []Report{peer}, entry: true}, true)
-	}
-	fine, alike := Report{Test: spec.StepComplete}, Report{Test: spec.StepNoReply}
-	p.noteTest(epoch.Add(-retest), spec.StepComplete, false)
-	p.noteTest(epoch, spec.StepNoReply, false)
-	p.test.arrived = true
-	assert.Equal(t, inDoubt, judge(fine))
-	assert.Equal(t, outage, judge(alike), "tests fail on all nodes")
-
-	p.test.arrived = false
-	assert.Equal(t, yields, judge(Report{Completed: 20, Test: spec.StepComplete}), "a filter hides the clients that fail")
-
-	p.test.arrived = true
+func TestWhenTestsAreDenseH3(t *testing.T) {
+	p := parseOutcomes("123abcabc.")
+	assert.False(t, p.mayBeRepaired(epoch), "no test has passed")
+	p.noteTest(epoch, spec.StepComplete, false)
+	assert.True(t, p.mayBeRepaired(epoch))
+	assert.False(t, p.mayBeRepaired(epoch.Add(window)), "the failures are forgotten")
 	p.note(outcome{client(1, 99), epoch, spec.StepDropped, failed})
-	assert.Equal(t, yields, judge(fine), "the fault is back for a client, too")
+	assert.False(t, p.mayBeRepaired(epoch), "clients still fail")
 }
 
 // A refusal has its result at once, and a lost reply a second later. So the newest failure is often a banned host's.

@@ -224,6 +224,11 @@ func (p *port) awaitsRepair() bool {
 	return p.unrepaired != nil || fails(p.test.step) && (p.test.hasPassed || p.test.passedOnPeer)
 }
 
+// mayBeRepaired reports that clients have failed lately, but none since a test has passed (H3).
+func (p *port) mayBeRepaired(now time.Time) bool {
+	return p.test.passedSince && p.failureRun(now).failures >= suspectFailures
+}
+
 // mayRelapse reports a recent outage, after which no client has come. If it comes again, no client will be missed, and so
 // only a test can show it.
 func (p *port) mayRelapse(now time.Time) bool {
