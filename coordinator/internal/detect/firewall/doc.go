@@ -46,8 +46,8 @@
 //   - It is ready, and its answers time out. This node's firewall may be what drops them.
 //   - The log already has this node's yield.
 //
-// A node whose peers are gone yields to none, so that it may claim. An active node whose open connections pass yields
-// only while it has a leader. Otherwise its yield would reach the log with the repair, and reset them for nothing. See
+// A node whose peers are gone yields to none, so that it may claim. An active node whose open connections pass begins no
+// yield after it has lost its leader. That yield would reach the log with the repair, and reset them for nothing. See
 // [decisionInput.hasBetterPeer].
 //
 // # F3: Without a better peer, the status warns

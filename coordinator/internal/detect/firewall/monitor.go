@@ -85,6 +85,7 @@ type Monitor struct {
 	query       obstacle.Query
 	readings    readings
 	peerReports map[string]Report // the last of each peer
+	hadLeader   bool
 }
 
 // New returns the Monitor of a node. Nothing runs before Run.
@@ -146,6 +147,7 @@ func (m *Monitor) pause(ctx context.Context) {
 }
 
 func (m *Monitor) step(ctx context.Context) {
+	m.hadLeader = m.hadLeader || m.HasLeader()
 	m.follow()
 	if m.readings.due(time.Now(), m.changed.Load()) {
 		m.read(ctx)
@@ -234,8 +236,8 @@ func (m *Monitor) factOf(f *finding) (_ fact, holds bool) {
 	stillServes := used && f.SparesOpen && !failed && !yielded
 	one.spared = stillServes && m.Clients != nil && m.Clients.UsedSince(f.since, f.Address, f.Numbers.String())
 	holdsRole := f.ofRole && !yielded && hasBuckets(m.state, m.Node, f.Service)
-	// The first verdict precedes any lease (F1), and its yield must stay until one comes.
-	hasServed := m.first.done.Load() && m.published.Load().faults.Cause(f.Service) == cause.None
+	// A node that has booted has no connections to spare. Its yield must stay until a leader comes.
+	hasServed := m.hadLeader && m.published.Load().faults.Cause(f.Service) == cause.None
 	one.awaitsLeader = holdsRole && hasServed && f.SparesOpen && !m.HasLeader()
 	return one, true
 }

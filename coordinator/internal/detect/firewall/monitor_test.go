@@ -129,22 +129,25 @@ func TestAnActiveNodeYieldsOnlyWhileItHasALeaderF2(t *testing.T) {
 		active, owner string
 		sparesOpen    bool
 		boots, waits  bool
+		rulesFirst    bool
 	}{
-		"the active node":         {active: cluster.ActiveOne, owner: "a", sparesOpen: true, waits: true},
-		"it boots with the rules": {active: cluster.ActiveOne, owner: "a", sparesOpen: true, boots: true},
-		"its connections are cut": {active: cluster.ActiveOne, owner: "a"},
-		"a standby":               {active: cluster.ActiveOne, owner: "b", sparesOpen: true},
-		"equal peers":             {owner: "a", sparesOpen: true},
+		"the active node":          {active: cluster.ActiveOne, owner: "a", sparesOpen: true, waits: true},
+		"it boots with the rules":  {active: cluster.ActiveOne, owner: "a", sparesOpen: true, boots: true, rulesFirst: true},
+		"they load after its boot": {active: cluster.ActiveOne, owner: "a", sparesOpen: true, boots: true},
+		"its connections are cut":  {active: cluster.ActiveOne, owner: "a"},
+		"a standby":                {active: cluster.ActiveOne, owner: "b", sparesOpen: true},
+		"equal peers":              {owner: "a", sparesOpen: true},
 	} {
 		withMonitor(t, name, func(f *monitorFixture) {
 			f.define(func(v *cluster.Service) { v.Active, v.Map = c.active, coordtest.MapOf(cluster.Slot{Owner: c.owner}) })
-			f.b, f.leaderless = fakePeer{hangs: true}, true
+			f.b, f.leaderless = fakePeer{hangs: true}, c.boots
 			rules := closed("tcp/53")
 			rules[0].SparesOpen = c.sparesOpen
-			if c.boots {
+			if c.rulesFirst {
 				f.obstacles = rules
 			}
 			f.start()
+			f.with(func() { f.leaderless = true })
 			f.load(rules)
 			pass(2 * aWhile)
 			assert.Equal(f.t, map[bool]string{true: "port_closed some failing", false: "yields failing"}[c.waits], f.shows(), "without a leader")
