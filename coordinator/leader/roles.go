@@ -136,7 +136,7 @@ func (t *leaseTable) readyFor(now time.Time, node, service string) time.Duration
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	e := t.nodes[node]
-	if e == nil || e.lastHeard.IsZero() {
+	if e == nil || now.Sub(e.lastHeard) >= max(e.lease, t.timing.Lease) {
 		return 0
 	}
 	return now.Sub(e.probation.reliableSince(service))

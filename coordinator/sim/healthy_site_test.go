@@ -26,9 +26,7 @@ type portHistory struct {
 	besideGuests [mostNodes]time.Duration
 	// outvoted: its port has failed while a quorum could declare it dead.
 	outvoted [mostNodes]bool
-	// loneVoter is the voter of two nodes that have lost their carriers and each other; nil for none.
-	loneVoter *node
-	roleCut   bool // an active node has reset its connections
+	roleCut  bool // an active node has reset its connections
 }
 
 // leavesSiteHealthy reports whether the fault is one of the switch, or a change that fails no client.
@@ -43,7 +41,7 @@ func (s *portHistory) rest() {
 	defer s.mu.Unlock()
 	s.healthy, s.roleCut, s.looked = true, false, time.Now()
 	s.replaceable, s.outvoted = [mostNodes]time.Duration{}, [mostNodes]bool{}
-	s.besideGuests, s.loneVoter = [mostNodes]time.Duration{}, nil
+	s.besideGuests = [mostNodes]time.Duration{}
 }
 
 // noteGuest takes in whether a node has a guest.
@@ -68,13 +66,6 @@ func (s *portHistory) outvoteAll() {
 	for i := range s.outvoted {
 		s.outvoted[i] = true
 	}
-}
-
-// noteLoneVoter takes in that two nodes lose their carriers and each other.
-func (s *portHistory) noteLoneVoter(voter *node) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.loneVoter = voter
 }
 
 // notePort takes in the new state of a port.
@@ -146,10 +137,8 @@ func (sim *simCluster) judgeRoleCutOnHealthySite(n *node) {
 	s.roleCut = true
 	// A role has one place for all clients, so it may follow those that reach other nodes.
 	guestsWaited := s.besideGuests[n.i] > 0 && s.besideGuests[n.i]+s.replaceable[n.i]+sameOutage >= sim.dbGraceInEffect()
-	// With survive, that voter does not declare its peer dead, and accepts its own reports for up to three leases.
-	graceIsShort := s.loneVoter == n && sim.twoSurvive() && sim.dbGraceInEffect() < 3*sim.timing.Lease
 	s.mu.Unlock()
-	if first && harm != "" && !guestsWaited && !graceIsShort {
+	if first && harm != "" && !guestsWaited {
 		sim.checker.fail("%s resets the connections of db: %s", n.name, harm)
 	}
 }

@@ -32,9 +32,6 @@ func (r switchReboot) begin(sim *simCluster) (open func()) {
 	if r.carrier && r.management && len(r.together) > 0 { // the manual has this limit: see edge-cases.md
 		sim.ports.disturb()
 	}
-	if r.carrier && !r.management && len(r.together) == 0 && len(sim.all()) == 2 {
-		sim.ports.noteLoneVoter(sim.leader())
-	}
 	var steps []func()
 	later := func(d time.Duration, do func()) {
 		steps = append(steps, func() {

@@ -227,13 +227,15 @@ func TestASwitchRebootMovesNoRoleO9(t *testing.T) {
 	}
 }
 
-// A shorter grace ends while the voter still takes its silent peer for ready.
-func TestAGraceOfThreeLeasesKeepsTheRoleOfAVoterWithoutACarrierO9(t *testing.T) {
-	s := setting{seed: seedWithHook, nodes: 2, quorumLoss: cluster.QuorumLossSurvive, one: true, dbGrace: 900 * time.Millisecond}
-	throughReboot(t, s, lanEnvironment{}, 14*time.Second, func(sim *simCluster) switchReboot {
-		sim.activeOn(sim.leader())
-		return switchReboot{carrier: true}
-	})
+// A short grace ends while the voter still commits, and the log has its silent peer as ready.
+func TestAShortGraceKeepsTheRoleOfAVoterWithoutACarrierO9(t *testing.T) {
+	for _, grace := range testenv.Repeats(300*time.Millisecond, 600*time.Millisecond) {
+		s := setting{seed: seedWithHook, nodes: 2, quorumLoss: cluster.QuorumLossSurvive, one: true, dbGrace: grace}
+		throughReboot(t, s, lanEnvironment{}, 14*time.Second, func(sim *simCluster) switchReboot {
+			sim.activeOn(sim.leader())
+			return switchReboot{carrier: true}
+		})
+	}
 }
 
 // The management switch is back first, port by port. The log still has the last node as ready.
