@@ -241,6 +241,9 @@
 //   - During a grace, a client may have connections on two nodes, also with `move_when: idle`.
 //   - With `grace: 0s`, a death is final, and a node without a lease sends nothing at all.
 //
+// Limit: the switch may delay the owner's copy of a SYN that a node has accepted just before its death. If that node is
+// back by then, both have the connection. To ask it would delay every failover.
+//
 // # G3: The owner ends a dead node's grace by its own clock
 //
 // A dead node cannot end its drain, so without this rule nobody resets its clients. The leader cannot keep the time: an
