@@ -236,7 +236,7 @@ func (m *Monitor) factOf(f *finding) (_ fact, holds bool) {
 	stillServes := used && f.SparesOpen && !failed && !yielded
 	one.spared = stillServes && m.Clients != nil && m.Clients.UsedSince(f.since, f.Address, f.Numbers.String())
 	holdsRole := f.ofRole && !yielded && hasBuckets(m.state, m.Node, f.Service)
-	// A node that has booted has no connections to spare. Its yield must stay until a leader comes.
+	// An agent that has had no leader may have booted, and must not take its role. Its yield stays until a leader comes.
 	hasServed := m.hadLeader && m.published.Load().faults.Cause(f.Service) == cause.None
 	one.awaitsLeader = holdsRole && hasServed && f.SparesOpen && !m.HasLeader()
 	return one, true

@@ -124,7 +124,7 @@ func TestWhatThePeersAnswersDecideF2F3(t *testing.T) {
 }
 
 // The rules of all nodes also drop the agents' packets, and are repaired at once.
-func TestAnActiveNodeYieldsOnlyWhileItHasALeaderF2(t *testing.T) {
+func TestAnActiveNodeThatHasLostItsLeaderBeginsNoYieldF2(t *testing.T) {
 	for name, c := range map[string]struct {
 		active, owner string
 		sparesOpen    bool
