@@ -301,10 +301,12 @@ func (p *wirePort) TestHandshake(a spec.Address, test spec.HandshakeTest) (spec.
 			}
 		}
 	})
-	arrives, passes := false, false
-	for try := 0; try < test.Tries() && !passes; try++ {
-		if sim.lan.carries(sim, p.node.i, to.i) { // the kernel logs the SYN, also if its reply is lost
-			arrives = true
+	// The kernel logs a SYN also if its reply is lost. Of the repeated SYNs it answers one in 500 ms.
+	const mostReplies = 2
+	arrived, passes := 0, false
+	for try := 0; try < 3 && arrived < mostReplies && !passes; try++ {
+		if sim.lan.carries(sim, p.node.i, to.i) {
+			arrived++
 			passes = sim.lan.carries(sim, to.i, p.node.i)
 		}
 	}
@@ -312,7 +314,7 @@ func (p *wirePort) TestHandshake(a spec.Address, test spec.HandshakeTest) (spec.
 	if !admits || !passes {
 		step = spec.StepNoReply
 	}
-	if admits && arrives {
+	if admits && arrived > 0 {
 		sim.handshakes.change(func(h *handshakeModel) {
 			if !slices.ContainsFunc(h.blocked[to.i], func(b *blockage) bool { return b.unseen }) {
 				h.testSYNs[to.i] = append(h.testSYNs[to.i], spec.Sighting{Flow: spec.Flow{Protocol: spec.TCP, Server: netip.AddrPortFrom(a.Addr, test.Port)}, Test: true})

@@ -20,7 +20,7 @@ func (t *Tester) connect(a spec.Address, port uint16) (step spec.Step, err error
 	if a.Addr.Is6() {
 		_ = t.resolveActive(a) // otherwise the kernel asks
 	}
-	dialer := net.Dialer{Timeout: segmentTime, Control: func(_, _ string, c syscall.RawConn) error {
+	dialer := net.Dialer{Timeout: segmentTries * segmentWait, Control: func(_, _ string, c syscall.RawConn) error {
 		return c.Control(func(fd uintptr) { _ = unix.BindToDevice(int(fd), a.Interface) }) // otherwise the routes decide
 	}}
 	err = t.taps.ns.Do(func() error {

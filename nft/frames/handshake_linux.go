@@ -24,8 +24,11 @@ import (
 
 // A node has the virtual IP itself, so its own TCP would never leave the machine. A test handshake is made of frames.
 
-// segmentTime is how long a segment is repeated, and its reply awaited.
-const segmentTime = 450 * time.Millisecond
+const (
+	// segmentTries is how often a segment is sent, and segmentWait how long each reply may take.
+	segmentTries = 3
+	segmentWait  = 150 * time.Millisecond
+)
 
 // TestClient returns this node's own address and MAC in the network of a virtual IP.
 func (t *Tester) TestClient(a spec.Address) (c spec.TestClient, err error) {
@@ -144,7 +147,7 @@ func listenAndDrop(at netip.AddrPort) (net.Listener, error) {
 func (t *Tester) newHandshakeClient(a spec.Address, test spec.HandshakeTest) (handshakeClient, error) {
 	c := handshakeClient{
 		frame: ethernet.Frame{Destination: a.MAC, EtherType: ethernet.EtherTypeIPv4}, ttl: spec.HandshakeTTL,
-		flow: spec.Flow{Protocol: spec.TCP, Server: netip.AddrPortFrom(a.Addr, test.Port)}, tries: test.Tries(),
+		flow: spec.Flow{Protocol: spec.TCP, Server: netip.AddrPortFrom(a.Addr, test.Port)},
 	}
 	from := rawsock.AddressAt(14+12, a.Addr)
 	if a.Addr.Is6() {
@@ -179,7 +182,6 @@ type handshakeClient struct {
 	frame ethernet.Frame
 	flow  spec.Flow
 	ttl   byte
-	tries int // of each segment
 }
 
 // shake ends a whole handshake with a FIN. The server's kernel acknowledges a FIN only in an established connection.
@@ -222,9 +224,8 @@ func (c handshakeClient) exchange(s rawsock.TCPSegment, refusable bool) (reply r
 		return reply, "", err
 	}
 	in := rawsock.NewReader(raw, c.conn.SetReadDeadline, take)
-	wait := segmentTime / time.Duration(c.tries)
-	for try := 0; try < c.tries && step == spec.StepNoReply; try++ {
-		if err := errors.Join(c.send(s), c.conn.SetReadDeadline(time.Now().Add(wait))); err != nil {
+	for try := 0; try < segmentTries && step == spec.StepNoReply; try++ {
+		if err := errors.Join(c.send(s), c.conn.SetReadDeadline(time.Now().Add(segmentWait))); err != nil {
 			return reply, "", fmt.Errorf("send a test handshake: %w", err)
 		}
 		in.ReadUntil(func() bool { return step != spec.StepNoReply })

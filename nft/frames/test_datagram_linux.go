@@ -32,7 +32,7 @@ func (t *Tester) SendTestDatagram(a spec.Address, test spec.HandshakeTest) error
 	sum := rawsock.Checksum(slices.Concat(from.AsSlice(), to.AsSlice(), []byte{0, unix.IPPROTO_UDP, 0, udpHeader}, h))
 	big.PutUint16(h[6:], cmp.Or(sum, 0xffff)) // 0 means that there is none
 	c.frame.Payload = rawsock.IPPacketWithTTL(c.ttl, unix.IPPROTO_UDP, from, to, h)
-	for range test.Tries() {
+	for range segmentTries {
 		err = errors.Join(err, c.exits.send(c.conn, c.frame))
 	}
 	return err

@@ -61,16 +61,6 @@ type HandshakeTest struct {
 	Relay bool `json:"relay,omitempty"`
 	// Whole completes the handshake. Otherwise it ends after the SYN-ACK, and the server never notices.
 	Whole bool `json:"whole,omitempty"`
-	// Dense repeats an unanswered segment more often in the same time. An agent of 0.7.0 or before ignores it.
-	Dense bool `json:"dense,omitempty"`
-}
-
-// Tries is how often a segment of the test is sent, at most.
-func (t HandshakeTest) Tries() int {
-	if t.Dense {
-		return 9
-	}
-	return 3
 }
 
 // A TestClient is a node as the client of a test handshake.

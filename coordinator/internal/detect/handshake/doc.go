@@ -90,14 +90,14 @@
 //   - Two test handshakes fail here, and one passes on the peer. Besides, the peer serves clients, or clients arrive
 //     here as the tests did and fail, or this node is the entry that relays the peer's clients.
 //
-// A lossy network can fail two tests by chance, which would confirm the failures of a fault that is over. So if a test has
-// passed since clients failed, the next tests send three times as many SYNs in the same time. See [port.mayBeRepaired].
-//
 // A node never yields while connections wait in the server's accept queue: the health check tells a busy server from a
 // hung one. If clients fail on all nodes, the status has the critical warning handshakes_fail. If the evidence stays
 // unclear for 15 s, it has handshakes_unfinished. Datagrams without a reply are unclear, because the reply may be late,
 // unless there is no route to their senders. If admitted clients get no reply, the warning outlasts their pauses for 15 s.
 // See [evidence.judge] and [Monitor.conclude].
+//
+// Limit: a lossy network can fail two tests by chance. Within 15 s after a short fault that no client has followed, the
+// node then yields in vain. To wait for more evidence would delay the cure of a fault that has come back.
 //
 // # H4: A port that falls quiet is tested
 //

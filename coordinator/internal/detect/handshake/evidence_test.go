@@ -95,16 +95,6 @@ func TestProofOfServiceOutweighsSuspicionH2H3(t *testing.T) {
 	}
 }
 
-func TestWhenTestsAreDenseH3(t *testing.T) {
-	p := parseOutcomes("123abcabc.")
-	assert.False(t, p.mayBeRepaired(epoch), "no test has passed")
-	p.noteTest(epoch, spec.StepComplete, false)
-	assert.True(t, p.mayBeRepaired(epoch))
-	assert.False(t, p.mayBeRepaired(epoch.Add(window)), "the failures are forgotten")
-	p.note(outcome{client(1, 99), epoch, spec.StepDropped, failed})
-	assert.False(t, p.mayBeRepaired(epoch), "clients still fail")
-}
-
 // A refusal has its result at once, and a lost reply a second later. So the newest failure is often a banned host's.
 func TestABannedHostHidesNoLostRepliesH2(t *testing.T) {
 	p := parseOutcomes("123..")

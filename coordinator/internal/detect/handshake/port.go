@@ -48,7 +48,6 @@ type testRecord struct {
 	passedOnPeer bool      // some test has passed on the former active node
 	unwanted     bool      // tests fail while clients are served, so a firewall does not admit the nodes
 	presumed     time.Time // when unwanted was concluded only from clients that came before the test
-	passedSince  bool      // a test has passed since the last client's outcome
 
 	wholePause time.Duration // after a whole test that passed
 	nextWhole  time.Time
@@ -96,7 +95,6 @@ func (p *port) note(o outcome) {
 		p.failingSince[host] = o.began
 	}
 	p.outcomes = p.outcomes.add(o)
-	p.test.passedSince = false
 	if p.failsWithFirstTest(o) {
 		p.test.unwanted = false
 	}
@@ -168,8 +166,7 @@ func (p *port) noteTest(now time.Time, step spec.Step, whole bool) {
 	if step != spec.StepComplete {
 		return
 	}
-	t.hasPassed, t.passedSince = true, true
-	t.unwanted, p.unrepaired = false, nil
+	t.hasPassed, t.unwanted, p.unrepaired = true, false, nil
 	if whole {
 		t.wholePause = min(max(2*t.wholePause, firstWholePause), longestWholePause)
 		t.nextWhole = now.Add(t.wholePause)
@@ -222,11 +219,6 @@ func (p *port) doubtTime() time.Duration {
 // awaitsRepair reports that tests fail, and should not.
 func (p *port) awaitsRepair() bool {
 	return p.unrepaired != nil || fails(p.test.step) && (p.test.hasPassed || p.test.passedOnPeer)
-}
-
-// mayBeRepaired reports that clients have failed lately, but none since a test has passed (H3).
-func (p *port) mayBeRepaired(now time.Time) bool {
-	return p.test.passedSince && p.failureRun(now).failures >= suspectFailures
 }
 
 // mayRelapse reports a recent outage, after which no client has come. If it comes again, no client will be missed, and so

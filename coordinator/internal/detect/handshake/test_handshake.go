@@ -67,7 +67,6 @@ type route struct {
 	spec.Address
 	entry   cluster.Node   // that relays them; without a name if none does
 	clients []cluster.Node // the best first
-	dense   bool           // see spec.HandshakeTest
 }
 
 // routeTo leaves the entry for last among the clients: its own frames are not relayed.
@@ -80,7 +79,6 @@ func (m *Monitor) routeTo(service string, at spec.Port, direct bool) (r route, o
 		return r, false
 	}
 	r.Address = s.at.Address
-	r.dense = s.ports[at] != nil && s.ports[at].mayBeRepaired(time.Now())
 	entry := m.entries[r.Addr]
 	var last []cluster.Node
 	for _, n := range m.others() {
@@ -132,7 +130,7 @@ func isSilence(test spec.Step) bool { return test == spec.StepNoReply || test ==
 var errNoLease = errors.New("this node has no lease")
 
 func (m *Monitor) testFrom(ctx context.Context, r route, peer cluster.Node, at spec.Port, whole bool) (step spec.Step, err error) {
-	test := spec.HandshakeTest{Port: at.Number, Whole: whole, Dense: r.dense}
+	test := spec.HandshakeTest{Port: at.Number, Whole: whole}
 	ctx, cancel := context.WithTimeout(ctx, testLimit/2)
 	defer cancel()
 	var client, entry spec.TestClient
