@@ -325,7 +325,7 @@ func forget(sim *simCluster, n *node, length time.Duration) func() {
 
 func noCarrier(sim *simCluster, n *node, _ time.Duration) func() {
 	n.kernel.setNoCarrier(true)
-	return func() { n.kernel.setNoCarrier(false) }
+	return func() { n.kernel.setNoCarrier(sim.lan.isUnplugged(n)) } // another fault may have taken it, too
 }
 
 func kernelSlow(sim *simCluster, n *node, length time.Duration) func() {
