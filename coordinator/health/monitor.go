@@ -126,7 +126,7 @@ func (m *Monitor) Verdicts() map[string]Verdict {
 }
 
 // Run checks until ctx ends. It calls changed, from several goroutines, after each
-// change of a service's state, reason, Alive or Replica.
+// change of a service's state, reason, Alive, Listens or Replica.
 func (m *Monitor) Run(ctx context.Context, changed func()) error {
 	var watching sync.WaitGroup
 	m.mu.Lock()
@@ -241,6 +241,7 @@ func (m *Monitor) enter(s *service, i int, v Verdict) {
 	m.mu.Lock()
 	s.verdicts[i] = v
 	now := all(s.weighed(m.located[s.name]))
+	now.Listens = now.State == Unknown && s.listensForPending()
 	changed := m.changed
 	// While the state stays, so does the reason, which comes from the first check to fail or to find the server dead.
 	// Only a vague reason is replaced.

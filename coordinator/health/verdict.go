@@ -36,6 +36,8 @@ type Verdict struct {
 	Reason string
 	// Alive: the server fails, but is there. It is slow, or its answer is wrong.
 	Alive bool
+	// Listens: the state is Unknown, and the server would be Alive if the checks without a verdict failed.
+	Listens bool
 	// Replica: in the latest attempt, a running database has answered that it is no primary. The
 	// state is then Failing, and Alive. It needs Service.AsksRole.
 	Replica bool
@@ -151,7 +153,7 @@ func reasonOf(answer error) string {
 
 // sameKind reports whether two verdicts differ at most in which failure they name.
 func (v Verdict) sameKind(w Verdict) bool {
-	return v.State == w.State && v.Alive == w.Alive && v.Replica == w.Replica && v.awaitsRise == w.awaitsRise
+	return v.State == w.State && v.Alive == w.Alive && v.Listens == w.Listens && v.Replica == w.Replica && v.awaitsRise == w.awaitsRise
 }
 
 // all returns the verdict of checks that must all pass.

@@ -103,6 +103,16 @@ func (s *service) listens(asker int) bool {
 	return false
 }
 
+// listensForPending is listens for all checks without a verdict. The caller holds the lock.
+func (s *service) listensForPending() bool {
+	for i, v := range s.verdicts {
+		if v.State == Unknown && !s.listens(i) {
+			return false
+		}
+	}
+	return true
+}
+
 // weighed returns the checks' verdicts, in which a server is alive if it passes its socket check. That does not hold
 // for a database: its proxy may listen while it recovers. The caller holds the lock.
 func (s *service) weighed(at Service) []Verdict {

@@ -49,12 +49,30 @@ func TestFailuresThatSuggestMisconfiguredCheck(t *testing.T) {
 			m.Locate(map[string]Service{"web": {AsksRole: tt.asksRole, Counts: counts}})
 			m.replace(services)
 			after(5 * time.Second)
+			assert.False(t, m.Verdicts()["web"].Listens, name+": it has a verdict")
 			v, suspect := m.Verdicts()["web"], m.Measure()["web"].Suspect
 			if v.State != Failing || v.Alive != tt.alive || suspect != tt.suspect {
 				t.Errorf("%s: %+v, %+v", name, v, suspect)
 			}
 			assert.Equal(t, tt.suspect || tt.rejected, m.Measure()["web"].Rejected, name+": rejected")
 			assert.Equal(t, errors.As(tt.request, &rejectedRequest{}), m.Measure()["web"].ErrorPages, name+": error pages")
+		})
+	}
+}
+
+func TestAServerListensBeforeItsFirstVerdict(t *testing.T) {
+	for url, listens := range map[string]bool{"http://127.0.0.1/": true, "http://127.0.0.1:9000/": false} {
+		synctest.Test(t, func(t *testing.T) {
+			request, socket := fake(func(context.Context) error { return errClosed }), fake(func(context.Context) error { return nil })
+			request.interval, request.thresholds = 15*time.Second, thresholds{fall: 3, rise: 1}
+			socket.port = port{"tcp", 80}
+			services := checked(map[string][]*check{"web": {request, socket}})
+			services["web"].specs[0] = Spec{Kind: kindHTTP, Target: url}
+			m, _, stop := watched(nil)
+			defer stop()
+			m.replace(services)
+			after(5 * time.Second)
+			assert.Equal(t, Verdict{Listens: listens}, m.Verdicts()["web"], url)
 		})
 	}
 }

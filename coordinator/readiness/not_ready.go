@@ -146,7 +146,9 @@ func isPreferredFallback(st *cluster.State, service string, v health.Verdict, fa
 	}
 	s := st.Services[service]
 	refuses := s.Fallback == cluster.FallbackRefuse && !s.EarshotDecides()
-	return v.Alive && !refuses
+	// After a boot, the first node on which a wrong check fails would otherwise take the role from one that serves.
+	awaitsVerdict := v.Listens && s.RoleBy == cluster.RoleByEarshot // a hook may still have to start the server
+	return (v.Alive || awaitsVerdict) && !refuses
 }
 
 // markLeaving gives all services the reason of a planned absence. The kernel of a stopped agent still serves, so that

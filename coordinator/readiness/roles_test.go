@@ -189,3 +189,11 @@ func TestEarshotInEndsOnlyHoldDownsR5(t *testing.T) {
 		assert.True(t, f.LinkDown("db"), "without a link")
 	})
 }
+
+func TestAServerThatListensRanksAsAliveForARoleBeforeItsVerdict(t *testing.T) {
+	for who, want := range map[string]bool{cluster.RoleByEarshot: true, cluster.RoleByHook: false, cluster.RoleByDatabase: false} {
+		st := &cluster.State{Services: map[string]cluster.Service{"db": {Definition: cluster.Definition{Active: cluster.ActiveOne, RoleBy: who}}}}
+		assert.Equal(t, want, isPreferredFallback(st, "db", health.Verdict{Listens: true}, nil), who)
+		assert.False(t, isPreferredFallback(st, "db", health.Verdict{}, nil), who)
+	}
+}
