@@ -18,13 +18,16 @@ import (
 const (
 	// fullLost is how many in a row must be lost. At 5 % loss that happens once in 64 million.
 	fullLost = 6
+	// fullDoubted is how many end a node's report that it gets some. If all ports drop them, that report must end before
+	// the first node counts them as lost, or that node would take the fault for its own.
+	fullDoubted = fullLost - 2
 	// A link is lossy after lossyGaps gaps in the count of full beacons, until soundAfter have come in a row.
 	lossyGaps, soundAfter = 4, 20
 )
 
 // fullBeacons is what came of a peer's full beacons.
 type fullBeacons struct {
-	got          bool  // one of the last fullLost has come
+	got          bool  // at most fullDoubted in a row are missing
 	lost         bool  // more than fullLost in a row have not
 	last         uint8 // the count of the last full beacon that came, or at which counting began
 	peerGets     bool
@@ -48,6 +51,8 @@ func (h fullBeacons) note(s beacon.Size, anew bool) fullBeacons {
 		h.last = s.Sent
 	case (s.Sent-h.last)%beacon.FullModulus > fullLost:
 		h.got, h.lost = false, true
+	case (s.Sent-h.last)%beacon.FullModulus > fullDoubted:
+		h.got = false
 	}
 	return h
 }
