@@ -79,7 +79,7 @@ func TestNoSecretLeavesItsNode(t *testing.T) {
 		t.Errorf("the operator is told: %+v", r)
 	}
 	for _, n := range l.Nodes {
-		lab.Eventually(t, moveLimit, "the page and the hook have the error", func() (err error) {
+		lab.Eventually(t, pageLimit, "the page and the hook have the error", func() (err error) {
 			env, _ := os.ReadFile(n2.Path("env")) // the hook may not have run yet
 			_, page, err := get(t.Context(), l.Clients[0].Namespace, "http://"+n.Port.Addr.String()+":7441/")
 			if files["page, hook and log of "+n.Name] = page + string(env) + n.Log(); !strings.Contains(page, "services.s0.check.http") || !bytes.Contains(env, []byte("config_invalid")) {

@@ -312,7 +312,11 @@ func TestClientsThatOfferMPTCPToAContainerAreResetK9(t *testing.T) {
 	f.enableMPTCP(f.inside)
 	err := f.listener.Close() // it may be older than the setting
 	require.NoError(t, err)
-	f.inside.Do(func() { f.listener, err = net.Listen("tcp", ":8080") })
+	// A child process of another test keeps the old socket until its exec.
+	nfttest.Eventually(t, "the port is free", func() bool {
+		f.inside.Do(func() { f.listener, err = net.Listen("tcp", ":8080") })
+		return !errors.Is(err, unix.EADDRINUSE)
+	})
 	require.NoError(t, err)
 	defer f.listener.Close()
 	client, _ := f.dialMPTCP(f.service.Address)
