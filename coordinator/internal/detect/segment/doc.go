@@ -122,6 +122,7 @@
 //   - A node warns if it misses six full beacons of a peer in a row.
 //   - It yields if it gets the full beacons of no peer, while two peers get some. That takes up to 8 s, and its open
 //     connections drain. Of two nodes neither yields, because either port may be the faulty one.
+//   - It stops reporting that it gets some two beacons before that, so that no node yields if all ports drop them.
 //   - It warns of a lossy link after four gaps in the count, with less than 20 full beacons in a row between them.
 //     At 20 % loss that takes about half a minute.
 //

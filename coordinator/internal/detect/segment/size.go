@@ -18,8 +18,8 @@ import (
 const (
 	// fullLost is how many in a row must be lost. At 5 % loss that happens once in 64 million.
 	fullLost = 6
-	// fullDoubted is how many end a node's report that it gets some. If all ports drop them, that report must end before
-	// the first node counts them as lost, or that node would take the fault for its own.
+	// A node that misses more than fullDoubted stops reporting that it gets some. If all ports drop them, that must
+	// happen before the first node counts them as lost, or that node would take the fault for its own.
 	fullDoubted = fullLost - 2
 	// A link is lossy after lossyGaps gaps in the count of full beacons, until soundAfter have come in a row.
 	lossyGaps, soundAfter = 4, 20
@@ -27,7 +27,8 @@ const (
 
 // fullBeacons is what came of a peer's full beacons.
 type fullBeacons struct {
-	got          bool  // at most fullDoubted in a row are missing
+	got          bool  // one of the last fullLost has come
+	recent       bool  // one of the last fullDoubted has
 	lost         bool  // more than fullLost in a row have not
 	last         uint8 // the count of the last full beacon that came, or at which counting began
 	peerGets     bool
@@ -45,14 +46,14 @@ func (h fullBeacons) note(s beacon.Size, anew bool) fullBeacons {
 		} else if h.inARow >= soundAfter {
 			h.gaps = 0
 		}
-		h.got, h.lost = true, false
+		h.got, h.recent, h.lost = true, true, false
 		h.last = s.Sent
 	case anew:
 		h.last = s.Sent
 	case (s.Sent-h.last)%beacon.FullModulus > fullLost:
-		h.got, h.lost = false, true
+		h.got, h.recent, h.lost = false, false, true
 	case (s.Sent-h.last)%beacon.FullModulus > fullDoubted:
-		h.got = false
+		h.recent = false
 	}
 	return h
 }
@@ -79,9 +80,19 @@ func (m *Monitor) sendFull(p *path) {
 func (p *path) size() beacon.Size {
 	s := beacon.Size{Sent: p.sentFull}
 	for _, h := range p.heard {
-		s.Gets = s.Gets || h.full.got
+		s.Gets = s.Gets || h.full.recent
 	}
 	return s
+}
+
+// getsFull reports that the full beacons of some peer come.
+func (p *path) getsFull() bool {
+	for _, h := range p.heard {
+		if h.full.got {
+			return true
+		}
+	}
+	return false
 }
 
 // lossy reports that full beacons of some peer keep getting lost.
@@ -119,7 +130,7 @@ func (m *Monitor) judgeSize(now time.Time, p *path) (faults cause.Faults, warnin
 	}
 	var suspects []string
 	for _, s := range p.services {
-		if len(better) >= 2 && !p.size().Gets && slices.ContainsFunc(better, serves(s)) {
+		if len(better) >= 2 && !p.getsFull() && slices.ContainsFunc(better, serves(s)) {
 			faults[s] = p.sizeFault()
 		} else {
 			suspects = append(suspects, slices.DeleteFunc(slices.Clone(lost), func(name string) bool { return !serves(s)(name) })...)
