@@ -36,7 +36,7 @@ type Verdict struct {
 	Reason string
 	// Alive: the server fails, but is there. It is slow, or its answer is wrong.
 	Alive bool
-	// Listens: the state is Unknown, and the server would be Alive if the checks without a verdict failed.
+	// Listens: the state is Unknown, and a socket check passes at the port of each check without a verdict.
 	Listens bool
 	// Replica: in the latest attempt, a running database has answered that it is no primary. The
 	// state is then Failing, and Alive. It needs Service.AsksRole.

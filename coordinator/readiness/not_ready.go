@@ -75,6 +75,7 @@ func (n *Node) Faults() (faults cause.Faults, fallback map[string]bool) {
 			continue
 		case n.started && !n.answering:
 			fault = cause.Fault{Cause: cause.Unchecked, Text: cause.UncheckedText}
+			v.Alive = keepsRoleUnchecked(st.Lead(service), n.cfg.Node, v)
 		case logged.Cause == cause.None:
 			continue
 		default: // a restart of the agent must not change the node's rank either
@@ -146,9 +147,13 @@ func isPreferredFallback(st *cluster.State, service string, v health.Verdict, fa
 	}
 	s := st.Services[service]
 	refuses := s.Fallback == cluster.FallbackRefuse && !s.EarshotDecides()
-	// After a boot, the first node on which a wrong check fails would otherwise take the role from one that serves.
-	awaitsVerdict := v.Listens && s.RoleBy == cluster.RoleByEarshot // a hook may still have to start the server
-	return (v.Alive || awaitsVerdict) && !refuses
+	return v.Alive && !refuses
+}
+
+// keepsRoleUnchecked reports whether an active node whose check has no verdict ranks as alive. After a boot, the first
+// node on which a wrong check fails would otherwise take the role. A standby gains no rank: its server may be starting.
+func keepsRoleUnchecked(lead cluster.Service, node string, v health.Verdict) bool {
+	return v.Listens && lead.RoleBy == cluster.RoleByEarshot && lead.Map.At(0).Owner == node
 }
 
 // markLeaving gives all services the reason of a planned absence. The kernel of a stopped agent still serves, so that

@@ -190,10 +190,22 @@ func TestEarshotInEndsOnlyHoldDownsR5(t *testing.T) {
 	})
 }
 
-func TestAServerThatListensRanksAsAliveForARoleBeforeItsVerdict(t *testing.T) {
-	for who, want := range map[string]bool{cluster.RoleByEarshot: true, cluster.RoleByHook: false, cluster.RoleByDatabase: false} {
-		st := &cluster.State{Services: map[string]cluster.Service{"db": {Definition: cluster.Definition{Active: cluster.ActiveOne, RoleBy: who}}}}
-		assert.Equal(t, want, isPreferredFallback(st, "db", health.Verdict{Listens: true}, nil), who)
-		assert.False(t, isPreferredFallback(st, "db", health.Verdict{}, nil), who)
+func TestOnlyAnActiveNodeThatListensRanksAsAliveBeforeItsVerdictO7(t *testing.T) {
+	listens := func(f *roleFixture) { f.results["db"] = health.Verdict{Listens: true} }
+	for name, c := range map[string]struct {
+		given
+		want bool
+	}{
+		"the active node":     {given{roleBy(cluster.RoleByEarshot), ownedBy("a"), listens}, true},
+		"its port is closed":  {given{roleBy(cluster.RoleByEarshot), ownedBy("a"), unchecked}, false},
+		"a standby":           {given{roleBy(cluster.RoleByEarshot), listens}, false},
+		"a database's server": {given{ownedBy("a"), listens}, false},
+	} {
+		c.then(t, name, func(t *testing.T, f *roleFixture) {
+			f.SetAnswering(false)
+			faults, fallback := f.Faults()
+			assert.Equal(t, cause.Unchecked, faults.Cause("db"))
+			assert.Equal(t, c.want, fallback["db"])
+		})
 	}
 }

@@ -19,6 +19,9 @@
 // come up last time does not replace an incumbent that serves: its pin or weight would stop a working server again and
 // again. See [byEarshot].
 //
+// After a boot, the check fails on one node after another. So until its own first verdict, an incumbent whose server
+// listens counts as no worse than a standby that fails.
+//
 // # O8: Where the database decides, a node that may lack writes is barred
 //
 // The primary n1 dies, and n2 is promoted and takes writes. n1 boots, still as a primary, and then n2 fails. Without
