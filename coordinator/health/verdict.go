@@ -153,7 +153,9 @@ func reasonOf(answer error) string {
 
 // sameKind reports whether two verdicts differ at most in which failure they name.
 func (v Verdict) sameKind(w Verdict) bool {
-	return v.State == w.State && v.Alive == w.Alive && v.Listens == w.Listens && v.Replica == w.Replica && v.awaitsRise == w.awaitsRise
+	sameState := v.State == w.State && v.awaitsRise == w.awaitsRise
+	sameServer := v.Alive == w.Alive && v.Listens == w.Listens && v.Replica == w.Replica
+	return sameState && sameServer
 }
 
 // all returns the verdict of checks that must all pass.

@@ -38,10 +38,11 @@ type fullBeacons struct {
 // note records a beacon. anew restarts the count: no beacon has come for a while, or the peer has restarted its count.
 func (h fullBeacons) note(s beacon.Size, anew bool) fullBeacons {
 	h.peerGets = s.Gets
+	sentSince := (s.Sent - h.last) % beacon.FullModulus
 	switch {
 	case s.Full:
 		h.inARow++
-		if !anew && (s.Sent-h.last)%beacon.FullModulus > 1 {
+		if !anew && sentSince > 1 {
 			h.gaps, h.inARow = h.gaps+1, 0
 		} else if h.inARow >= soundAfter {
 			h.gaps = 0
@@ -50,9 +51,9 @@ func (h fullBeacons) note(s beacon.Size, anew bool) fullBeacons {
 		h.last = s.Sent
 	case anew:
 		h.last = s.Sent
-	case (s.Sent-h.last)%beacon.FullModulus > fullLost:
+	case sentSince > fullLost:
 		h.got, h.recent, h.lost = false, false, true
-	case (s.Sent-h.last)%beacon.FullModulus > fullDoubted:
+	case sentSince > fullDoubted:
 		h.recent = false
 	}
 	return h
