@@ -43,6 +43,7 @@ type takeover interface {
 	FailingClaimant() string
 	LastNode() string
 	Problem() string
+	LinkWarnings() []warning.Warning
 	UnarmedWarnings(*cluster.State) []warning.Warning
 }
 
@@ -77,5 +78,6 @@ func (noSurvivor) Claimant() string                        { return "" }
 func (noSurvivor) FailingClaimant() string                 { return "" }
 func (noSurvivor) LastNode() string                        { return "" }
 func (noSurvivor) Problem() string                         { return "" }
+func (noSurvivor) LinkWarnings() []warning.Warning         { return nil }
 
 func (noSurvivor) UnarmedWarnings(*cluster.State) []warning.Warning { return nil }

@@ -53,6 +53,7 @@ func (n *thisNode) warningsOfParts() []warning.Warning {
 	all = append(all, machine.LeaseWarnings(st, n.cfg.Node, n.cfg.Timing.Lease)...)
 	all = append(all, n.detectorWarnings(false)...)
 	all = append(all, n.others.Warnings()...)
+	all = append(all, n.survivor.LinkWarnings()...)
 	all = append(all, machine.LossWarnings(st, n.store.Losses())...)
 	current, _, _ := n.holder.Status(time.Now())
 	mayBeOld := !current || st.Index < n.progress.All()[n.cfg.Node].Applied

@@ -298,6 +298,8 @@
 // A node does not stand aside while it runs a service that its peer cannot take over. Nor does a voter while its peer
 // has a lease, because that peer would not claim.
 //
+// A node that has taken over during the loss cannot vouch for its clients, unless its link is clean. So the status warns.
+//
 // Limits: nothing moves without a gateway, with only UDP clients in the nodes' own network, or beside a peer of 0.7.0 or
 // before. A loss in one direction is not noticed, nor one of 30 %. One of 40 % may take minutes.
 //

@@ -127,3 +127,7 @@ func (s *Survivor) IsIdle(server string) bool { return s.lastNode.isIdle(server)
 func (s *Survivor) UnarmedWarnings(st *cluster.State) []warning.Warning {
 	return s.lastNode.unarmed.warnings(time.Now(), s.Timing.Lease, s.lastNode.awaitedPeers(st))
 }
+
+// LinkWarnings warns if one of two nodes has taken over from a peer whose beacons are mostly lost, and nothing shows that
+// its own link is clean (S22).
+func (s *Survivor) LinkWarnings() []warning.Warning { return s.twoNodes.linkWarnings() }

@@ -3,6 +3,8 @@ package survivor
 import (
 	"cmp"
 	"time"
+
+	"earshot/internal/warning"
 )
 
 // A bad cable loses many beacons, so each of the two nodes takes the other for dead every few seconds. And the node with
@@ -63,6 +65,8 @@ func (p *peerMonitor) hearsAtAll(now time.Time) bool {
 	return now.Sub(p.lastReceived) < lossySilence*p.claimTimeout()
 }
 
+func (p *peerMonitor) isLossy(now time.Time) bool { return !p.loss.since.IsZero() && p.hearsAtAll(now) }
+
 // A linkVerdict says whether this node's link loses the beacons.
 type linkVerdict int
 
@@ -105,7 +109,7 @@ func (t *twoNodes) linkDuties() (sendsMore, readsLater bool) {
 func (t *twoNodes) askGateway(now time.Time) linkVerdict {
 	t.mu.Lock()
 	since, was := t.monitor.loss.since, t.link
-	isLossy := !since.IsZero() && t.monitor.hearsAtAll(now)
+	isLossy := t.monitor.isLossy(now)
 	hasLasted := now.Sub(since) >= cleanAfter*t.monitor.claimTimeout()
 	t.mu.Unlock()
 	if !isLossy || t.ProbeGateway == nil {
@@ -121,6 +125,24 @@ func (t *twoNodes) askGateway(now time.Time) linkVerdict {
 		return linkBad
 	}
 	return linkUnknown
+}
+
+// linkWarnings implements [Survivor.LinkWarnings].
+func (t *twoNodes) linkWarnings() []warning.Warning {
+	v := t.view.Load()
+	if !v.ofTwo {
+		return nil
+	}
+	peer := v.state.Other(t.Node)
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	claimed, _ := t.claim.serves()
+	isAlone := peer.Failed || claimed != nil
+	if !isAlone || !t.monitor.isLossy(time.Now()) || t.link == linkClean {
+		return nil
+	}
+	return []warning.Warning{warning.LinkLossy.New(
+		"%s runs, but many of its frames are lost, so those of clients may be, too: check the cables and switch ports of both nodes", peer.Name)}
 }
 
 // isIndispensable reports that the node runs a service that would stop without it.

@@ -93,6 +93,26 @@ func TestACleanLinkSendsFastBeaconsS22(t *testing.T) {
 	runScenario(t, nil, do(asFollower, heavyLoss, gatewayReplies, wait(5*T), counts(100), peerLoses(0), wait(12*T), counts(10)))
 }
 
+func TestANodeThatTakesOverDuringALossWarnsS22(t *testing.T) {
+	warns := func(want bool) action {
+		return func(a *fakeAgent) { assert.Equal(a.t, want, a.s.LinkWarnings() != nil) }
+	}
+	loss := do(heavyLoss, peerCouldServe, wait(5*T))
+	claims := do(leaderDies, wait(2*T), assertClaim)
+	for name, scenario := range map[string]action{
+		"a voter without a gateway":    do(asLoneVoter, loss, warns(true)),
+		"a claimant without a gateway": do(asFollower, heavyLoss, wait(5*T), claims, warns(true)),
+		"both links are bad":           do(asLoneVoter, routerIsSilent, loss, warns(true)),
+		"its link is clean":            do(asLoneVoter, gatewayReplies, loss, warns(false)),
+		"both nodes have a lease":      do(asVoter, loss, warns(false)),
+		"no beacon is lost":            do(asLoneVoter, peerCouldServe, wait(5*T), warns(false)),
+		"the peer has died":            do(asFollower, claims, warns(false)),
+		"the bad cable is pulled":      do(asLoneVoter, loss, beaconsStop, wait(9*T), warns(false)),
+	} {
+		t.Run(name, func(t *testing.T) { runScenario(t, nil, scenario) })
+	}
+}
+
 func TestAPartitionIsNoLossS22(t *testing.T) {
 	assert.Zero(t, beaconLoss{}.with(time.Now(), 10_000, T).since)
 }

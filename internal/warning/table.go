@@ -214,6 +214,9 @@ var (
 	PeerUnheard = row("peer_unheard", Node, Warn, NoClients, "{node} would not take over",
 		"The node does not hear a peer on the clients' network. So it would not take over as one of two nodes, or as the last node.",
 		"Run `earshot check`, which names the reason. A hypervisor's firewall or a switch's ACL must pass IP protocol 253.")
+	LinkLossy = row("link_lossy", Node, Warn, MaybeClients, "a link loses many frames",
+		"One of two nodes counts as down, but some of its beacons arrive. The node that serves may be the one with the bad link, and both may serve at times.",
+		"Check the cables and switch ports of both nodes: `ip -s link` shows their errors. Until the repair, pull the bad cable.")
 )
 
 // A node's kernel and machine.
