@@ -2,7 +2,7 @@ package kernelwatch
 
 import (
 	"encoding/binary"
-	"strings"
+	"errors"
 	"time"
 
 	"github.com/google/nftables"
@@ -22,7 +22,7 @@ func readLease(c *nftables.Conn) (left time.Duration, err error) {
 			left = e.Expires
 		}
 	}
-	if err != nil && strings.HasSuffix(err.Error(), unix.ENOENT.Error()) { // the library keeps only its text
+	if errors.Is(err, unix.ENOENT) {
 		err = nil // no agent has run yet
 	}
 	return left, err

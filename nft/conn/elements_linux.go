@@ -26,7 +26,7 @@ func DeleteBuckets(s *nftables.Set, buckets hashmode.Set) []netlink.Message {
 }
 
 func bucketMessages(kind netlink.HeaderType, flags netlink.HeaderFlags, s *nftables.Set, buckets hashmode.Set, value []byte) (all []netlink.Message) {
-	header := netlink.Header{Type: unix.NFNL_SUBSYS_NFTABLES<<8 | kind, Flags: flags | netlink.Request | netlink.Acknowledge}
+	header := netlink.Header{Type: unix.NFNL_SUBSYS_NFTABLES<<8 | kind, Flags: flags | netlink.Request}
 	var data []byte
 	var key [4]byte
 	n, left, list := buckets.Len(), 0, 0

@@ -15,7 +15,7 @@ import (
 )
 
 // TransactWith patches and sends what the library's test hook sees: each message once, without the
-// marks of the batch, and asking for an acknowledgement but for no echo. See internal/devtools/pinned.
+// marks of the batch, and asking for no reply. See internal/devtools/pinned.
 func TestTheLibraryWritesKnownBytes(t *testing.T) {
 	messages, err := messagesOf(func(c *nftables.Conn) ([]netlink.Message, error) {
 		table := &nftables.Table{Name: "t", Family: nftables.TableFamilyINet}
@@ -32,10 +32,11 @@ func TestTheLibraryWritesKnownBytes(t *testing.T) {
 		{unix.NFT_MSG_NEWSET, "01000000" + "0600010074000000" + "0600020073000000" + // inet, table t, set s
 			"0800030000000000" + "0800040000000007" + "0800050000000004" + "08000a0000000001"}, // flags, key type and length, id
 		{unix.NFT_MSG_NEWRULE, "01000000" + "0600010074000000" + "0600020063000000" + // inet, table t, chain c
+			"0800090000000001" + // its id in the transaction
 			"14000480" + "10000180" + "0c0001006e6f747261636b00"}, // one expression
 	} {
 		m := messages[i]
-		if m.Header.Type != unix.NFNL_SUBSYS_NFTABLES<<8|want.kind || m.Header.Flags&(netlink.Acknowledge|netlink.Echo) != netlink.Acknowledge {
+		if m.Header.Type != unix.NFNL_SUBSYS_NFTABLES<<8|want.kind || m.Header.Flags&(netlink.Acknowledge|netlink.Echo) != 0 {
 			t.Errorf("message %d has the header %+v", i, m.Header)
 		}
 		if got := hex.EncodeToString(m.Data); binary.NativeEndian.Uint16([]byte{1, 0}) == 1 && got != want.littleEndian {

@@ -183,18 +183,8 @@ func readRule(body []byte) (r ListedRule) {
 	return r
 }
 
-// CommentIn finds the comment in a rule's user data: records of type, length and value. The kernel keeps whatever
-// a program gives it, and the library's reader panics on a record that is cut off.
-func CommentIn(data []byte) string {
-	for len(data) >= 2 && len(data) >= 2+int(data[1]) {
-		end := 2 + int(data[1])
-		if userdata.Type(data[0]) == userdata.TypeComment {
-			return Text(data[2:end])
-		}
-		data = data[end:]
-	}
-	return ""
-}
+// CommentIn finds the comment in a rule's user data.
+func CommentIn(data []byte) string { return Text(userdata.Get(data, userdata.TypeComment)) }
 
 // dump asks for a list. name appends to the request what is to be listed. take gets the attributes of each reply.
 func (l *Lister) dump(kind uint16, family nftables.TableFamily, name func([]byte) []byte, take func(attributes []byte)) error {

@@ -2,6 +2,7 @@ package conn
 
 import (
 	"fmt"
+	"os"
 	"sync"
 	"time"
 
@@ -11,7 +12,7 @@ import (
 )
 
 // Socket buffers, in bytes. A transaction is one message to the kernel: 65,536 buckets in four sets
-// take about 4 MiB. The kernel acknowledges each part of it. Without CAP_NET_ADMIN in the initial
+// take about 4 MiB. The kernel may reply to each part of it. Without CAP_NET_ADMIN in the initial
 // user namespace, the limits of the system apply (net.core.wmem_max).
 const (
 	sendBuffer    = 16 << 20
@@ -78,7 +79,7 @@ func (t *NFTables) setUp(c *netlink.Conn) error {
 	return nameErr
 }
 
-// Transact sends what fill writes as one transaction: the kernel takes all of it or nothing.
+// Transact sends what fill writes as one transaction: the kernel takes all of it or nothing. The error is its first refusal.
 func (t *NFTables) Transact(fill func(c *nftables.Conn) error) error {
 	return t.Read(func(c *nftables.Conn) error {
 		if err := fill(c); err != nil {
@@ -91,19 +92,32 @@ func (t *NFTables) Transact(fill func(c *nftables.Conn) error) error {
 // Read runs queries. After an error the connection is closed, because replies to the failed request may still be queued
 // on it.
 func (t *NFTables) Read(query func(c *nftables.Conn) error) error {
+	return t.use(func() error {
+		return t.withTimeout(func() error { return query(t.conn) })
+	})
+}
+
+func (t *NFTables) use(work func() error) error {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if err := t.dial(); err != nil {
 		return err
 	}
-	// The library waits for a reply to each message of a transaction, but the kernel may give one for all.
-	if err := t.socket.SetReadDeadline(time.Now().Add(t.timeout)); err != nil {
-		t.close()
-		return err
-	}
-	err := query(t.conn)
+	err := work()
 	if err != nil {
 		t.close()
+	}
+	return err
+}
+
+// withTimeout ends a wait for the kernel by closing the socket. A read deadline would not do: once it is over, the
+// library tries for ever to read the replies that are queued.
+func (t *NFTables) withTimeout(wait func() error) error {
+	socket := t.socket
+	timer := time.AfterFunc(t.timeout, func() { _ = socket.Close() })
+	err := wait()
+	if !timer.Stop() {
+		return fmt.Errorf("wait for nf_tables: %w", os.ErrDeadlineExceeded)
 	}
 	return err
 }

@@ -28,3 +28,19 @@ func TestQueriesHaveADeadline(t *testing.T) {
 		}
 	}
 }
+
+// An agent is stopped in the middle of a query, and goes on after the timeout. The kernel's reply is queued by then.
+func TestAQueryThatGoesOnAfterItsDeadlineEnds(t *testing.T) {
+	ns, err := CurrentNamespace()
+	require.NoError(t, err)
+	defer ns.Close()
+	c := ns.NFTables()
+	defer c.Close()
+	c.timeout = 10 * time.Millisecond
+	err = c.Read(func(library *nftables.Conn) error {
+		_, _ = c.socket.Receive() // until the timeout
+		_, err := library.GetGen()
+		return err
+	})
+	require.ErrorIs(t, err, os.ErrDeadlineExceeded)
+}

@@ -1,9 +1,9 @@
 package conn
 
 import (
+	"errors"
 	"fmt"
 	"slices"
-	"time"
 
 	"github.com/google/nftables"
 	"github.com/mdlayher/netlink"
@@ -39,8 +39,7 @@ func (t *NFTables) TransactWith(userData map[string][]byte, fill func(c *nftable
 func (t *NFTables) AwaitCommit() error { return t.sendBatch(nil) }
 
 func (t *NFTables) sendBatch(messages []netlink.Message) error {
-	messages = slices.Concat([]netlink.Message{batchMark(unix.NFNL_MSG_BATCH_BEGIN)}, messages, []netlink.Message{batchMark(unix.NFNL_MSG_BATCH_END)})
-	return t.Read(func(*nftables.Conn) error { return exchange(t.socket, messages, t.timeout) })
+	return t.use(func() error { return t.exchange(messages) })
 }
 
 // batchMark begins or ends a transaction.
@@ -60,7 +59,7 @@ func messagesOf(fill func(c *nftables.Conn) ([]netlink.Message, error)) ([]netli
 			header := netlink.Header{Type: m.Header.Type, Flags: m.Header.Flags &^ netlink.Echo}
 			messages = append(messages, netlink.Message{Header: header, Data: m.Data})
 		}
-		return []netlink.Message{{Header: netlink.Header{Type: netlink.Error}, Data: make([]byte, 4)}}, nil
+		return nil, nil // the library reads for as long as replies come
 	}))
 	if err != nil {
 		return nil, err
@@ -74,25 +73,41 @@ func messagesOf(fill func(c *nftables.Conn) ([]netlink.Message, error)) ([]netli
 }
 
 // exchange sends a transaction, and waits until the kernel has acknowledged it. The kernel reports all errors before it
-// acknowledges the last message, so only the last message asks for an acknowledgement: a reply to each would take
+// acknowledges the last request, so only that one asks for an acknowledgement: a reply to each would take
 // longer than the transaction. After an error, more may follow: close the socket.
-func exchange(socket *netlink.Conn, messages []netlink.Message, timeout time.Duration) error {
-	asked := false
-	for i, m := range slices.Backward(messages) {
-		if m.Header.Flags&netlink.Acknowledge != 0 && asked {
-			messages[i].Header.Flags &^= netlink.Acknowledge
-		}
-		asked = asked || m.Header.Flags&netlink.Acknowledge != 0
+func (t *NFTables) exchange(requests []netlink.Message) error {
+	begin, end := batchMark(unix.NFNL_MSG_BATCH_BEGIN), batchMark(unix.NFNL_MSG_BATCH_END)
+	batch := slices.Concat([]netlink.Message{begin}, requests, []netlink.Message{end})
+	last := len(requests)
+	for i := range batch {
+		batch[i].Header.Flags &^= netlink.Acknowledge
 	}
-	if _, err := socket.SendMessages(messages); err != nil {
+	if len(requests) > 0 {
+		batch[last].Header.Flags |= netlink.Acknowledge
+	}
+	sent, err := t.socket.SendMessages(batch) // it may take any time
+	if err != nil {
 		return fmt.Errorf("send messages: %w", err)
 	}
-	if !asked {
+	if len(requests) == 0 {
 		return nil
 	}
-	if err := socket.SetReadDeadline(time.Now().Add(timeout)); err != nil { // sending may have taken any time
+	err = t.withTimeout(func() error {
+		_, err := t.socket.Receive()
 		return err
+	})
+	if refusal, ok := errors.AsType[*netlink.OpError](err); ok && refusal.Sequence == sent[last].Header.Sequence {
+		return lastRefusedError{err}
 	}
-	_, err := socket.Receive()
 	return err
+}
+
+type lastRefusedError struct{ error }
+
+func (e lastRefusedError) Unwrap() error { return e.error }
+
+// RefusedOnlyLast reports whether an error of TransactWith says that the kernel has accepted all requests but the last.
+func RefusedOnlyLast(err error) bool {
+	_, ok := errors.AsType[lastRefusedError](err)
+	return ok
 }

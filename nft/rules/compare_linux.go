@@ -69,12 +69,11 @@ func (k kernel) has(tables []table) bool {
 
 func (kt kernelTable) hasSet(s set) bool {
 	got, ok := kt.sets[s.name]
-	key := s.key
-	if s.chains {
-		key = nftables.TypeVerdict // so the library reads the keys of a map to chains
-	}
-	if !ok || kt.corrupt[s.name] || got.KeyType.GetNFTMagic() != key.GetNFTMagic() || got.HasTimeout != s.timeout ||
+	if !ok || kt.corrupt[s.name] || got.KeyType.GetNFTMagic() != s.key.GetNFTMagic() || got.HasTimeout != s.timeout ||
 		got.IsMap != s.isMap() || got.Interval != s.ranges || got.Dynamic != s.dynamic || int(got.Size) != s.size {
+		return false
+	}
+	if leadsToChains := got.DataType.GetNFTMagic() == nftables.TypeVerdict.GetNFTMagic(); leadsToChains != s.chains {
 		return false
 	}
 	byKey := func(a, b element) int { return cmp.Compare(a.key, b.key) }

@@ -19,13 +19,13 @@ import (
 func (t *Tables) tryRejectAt(at nftables.ChainHook) error {
 	probe := &nftables.Table{Name: "earshot_probe", Family: inet}
 	never := when(isIP(inet, false), isIP(inet, true), rejectUnreachable())
-	err := t.conn.Transact(func(c *nftables.Conn) error {
+	err := t.conn.TransactWith(nil, func(c *nftables.Conn) ([]netlink.Message, error) {
 		c.AddTable(probe)
 		for _, ch := range []chain{{name: "test", hook: &hook{num: at}}, {name: "wrong", hook: &hook{num: *nftables.ChainHookPostrouting}}} {
 			addChain(c, probe, ch)
 			addRule(c, probe, ch, never)
 		}
-		return nil
+		return nil, nil
 	})
 	if err == nil { // this kernel rejects everywhere
 		return t.conn.Transact(func(c *nftables.Conn) error { c.DelTable(probe); return nil })
@@ -42,7 +42,7 @@ const setExpression = 17
 func (t *Tables) tryExpressionInSet(attribute uint16) error {
 	const name = "earshot_probe"
 	request := func(kind netlink.HeaderType, attributes []byte) netlink.Message {
-		header := netlink.Header{Type: unix.NFNL_SUBSYS_NFTABLES<<8 | kind, Flags: netlink.Request | netlink.Acknowledge | netlink.Create | netlink.Excl}
+		header := netlink.Header{Type: unix.NFNL_SUBSYS_NFTABLES<<8 | kind, Flags: netlink.Request | netlink.Create | netlink.Excl}
 		return netlink.Message{Header: header, Data: append([]byte{byte(inet), unix.NFNETLINK_V0, 0, 0}, attributes...)}
 	}
 	text := func(to []byte, kind uint16, s string) []byte {

@@ -79,8 +79,7 @@ func timeoutsObject(in *nftables.Table, t timeouts) *nftables.NamedObj {
 	}
 }
 
-// readTimeouts reads the object of a table. It is nil if there is none; the library keeps only the text
-// of the kernel's error.
+// readTimeouts reads the object of a table. It is nil if there is none.
 func readTimeouts(c *nftables.Conn, t *nftables.Table) timeouts {
 	timeoutsCodec.Lock()
 	defer timeoutsCodec.Unlock()

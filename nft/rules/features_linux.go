@@ -9,9 +9,11 @@ import (
 
 	"github.com/google/nftables"
 	"github.com/google/nftables/expr"
+	"github.com/mdlayher/netlink"
 	"golang.org/x/sys/unix"
 
 	"earshot/hashmode"
+	"earshot/nft/conn"
 	"earshot/nft/spec"
 	"earshot/nft/sysctl"
 )
@@ -28,8 +30,8 @@ type features struct {
 	write  bool // into packets, which a user namespace may forbid (rule O3)
 }
 
-// findNFTables sends a plain request before the first transaction. A kernel without nf_tables replies to a transaction
-// only once, and the library would wait for more.
+// findNFTables sends a plain request before the first transaction. Otherwise a kernel without nf_tables would seem to
+// lack only the first feature.
 func (t *Tables) findNFTables() error {
 	err := t.lists.Ping()
 	switch {
@@ -130,9 +132,6 @@ func (t *Tables) try(f feature) error {
 	if slices.ContainsFunc(t.seenFeatures, func(seen feature) bool { return seen.name == f.name }) {
 		return nil
 	}
-	if f.name == relayFeature().name {
-		return t.tryRelay()
-	}
 	return t.tryTogether(f)
 }
 
@@ -141,7 +140,7 @@ func (t *Tables) try(f feature) error {
 // only that request.
 func (t *Tables) tryTogether(all ...feature) error {
 	const name = "earshot_probe"
-	err := t.conn.Transact(func(c *nftables.Conn) error {
+	err := t.conn.TransactWith(nil, func(c *nftables.Conn) ([]netlink.Message, error) {
 		sets := uint32(0)
 		for i, f := range all {
 			probe := &nftables.Table{Name: fmt.Sprint(name, i), Family: f.uses.family}
@@ -152,7 +151,7 @@ func (t *Tables) tryTogether(all ...feature) error {
 			for _, s := range f.uses.sets {
 				sets++
 				if err := addSet(c, probe, s, sets); err != nil {
-					return err
+					return nil, err
 				}
 			}
 			for _, ch := range f.uses.chains {
@@ -163,7 +162,7 @@ func (t *Tables) tryTogether(all ...feature) error {
 			}
 		}
 		c.DelTable(&nftables.Table{Name: name, Family: arp})
-		return nil
+		return nil, nil
 	})
 	if err := butLast(err); err != nil {
 		return err
@@ -179,16 +178,13 @@ func (t *Tables) tryTogether(all ...feature) error {
 	return nil
 }
 
-// butLast returns why the kernel refused a transaction, apart from its last refusal.
+// butLast returns why the kernel refused a transaction, unless it refused only the last request.
 func butLast(err error) error {
-	var joined interface{ Unwrap() []error }
-	if !errors.As(err, &joined) {
-		return err
+	if conn.RefusedOnlyLast(err) {
+		return nil
 	}
-	refused := joined.Unwrap()
-	err = errors.Join(refused[:len(refused)-1]...)
-	if cause := unix.Errno(0); errors.As(err, &cause) {
-		return cause // the first one: the others follow from it
+	if cause, ok := errors.AsType[unix.Errno](err); ok {
+		return cause
 	}
 	return err
 }

@@ -75,7 +75,7 @@ func (t *Tables) AddPeerFlowsFor(flows []spec.Flow, lasts time.Duration) error {
 	err := t.marks.Transact(func(c *nftables.Conn) error {
 		for name, elements := range bySet {
 			set := &nftables.Set{Table: tableOf(inet), Name: name, HasTimeout: true}
-			if err := inParts(set, elements, c.SetAddElements); err != nil {
+			if err := c.SetAddElements(set, elements); err != nil {
 				return err
 			}
 		}

@@ -1,14 +1,11 @@
 package rules
 
 import (
-	"errors"
 	"fmt"
 	"slices"
 	"strings"
 
 	"github.com/google/nftables"
-	"github.com/mdlayher/netlink"
-	"golang.org/x/sys/unix"
 
 	"earshot/nft/spec"
 )
@@ -18,32 +15,6 @@ func relayFeature() feature {
 		needs:   "a kernel with CONFIG_NFT_FWD_NETDEV, CONFIG_NFT_DUP_NETDEV and CONFIG_NFT_LIMIT",
 		modules: []string{"nft_fwd_netdev", "nft_dup_netdev", "nft_limit"},
 		uses:    withRules(netdev, nil, when(more(1, 1), ingressDevice().duplicate()), when(ingressDevice().forward()))}
-}
-
-// tryRelay is try for the relay, whose expressions only TransactWith can write. TransactWith reports only the first
-// error. So the last request is wrong in a way of its own: it creates the table again.
-func (t *Tables) tryRelay() error {
-	c := t.ns.NFTables() // an error closes it
-	defer c.Close()
-	err := c.TransactWith(nil, func(c *nftables.Conn) ([]netlink.Message, error) {
-		probe := &nftables.Table{Name: "earshot_probe", Family: netdev}
-		ch := relayFeature().uses.chains[0]
-		c.AddTable(probe)
-		addChain(c, probe, ch)
-		for _, r := range ch.rules {
-			addRule(c, probe, ch, r)
-		}
-		c.CreateTable(probe)
-		return nil, nil
-	})
-	cause := unix.Errno(0)
-	switch {
-	case errors.Is(err, unix.EEXIST):
-		return nil
-	case errors.As(err, &cause):
-		return cause
-	}
-	return err
 }
 
 // UseRelay says what the next Write has to know about the interfaces of services with a relay. Call it after

@@ -163,10 +163,7 @@ func addSet(c *nftables.Conn, t *nftables.Table, s set, id uint32) error {
 	for _, e := range s.fixed {
 		elements = append(elements, nftables.SetElement{Key: []byte(e.key), IntervalEnd: e.endsRange})
 	}
-	if err := c.AddSet(n, nil); err != nil {
-		return err
-	}
-	return inParts(n, elements, c.SetAddElements)
+	return c.AddSet(n, elements)
 }
 
 // fillWithChains fills a map with the names of chains, which must exist.
@@ -175,7 +172,7 @@ func fillWithChains(c *nftables.Conn, f nftables.TableFamily, s set) error {
 	for _, e := range s.fixed {
 		elements = append(elements, nftables.SetElement{Key: []byte(e.key), VerdictData: &expr.Verdict{Kind: expr.VerdictGoto, Chain: e.chain}})
 	}
-	return inParts(&nftables.Set{Table: tableOf(f), Name: s.name}, elements, c.SetAddElements)
+	return c.SetAddElements(&nftables.Set{Table: tableOf(f), Name: s.name}, elements)
 }
 
 func addChain(c *nftables.Conn, t *nftables.Table, ch chain) {
@@ -219,8 +216,8 @@ func fill(c *nftables.Conn, have, want contents) (buckets []netlink.Message, err
 	for name, notes := range want.notes {
 		s := &nftables.Set{Table: tableOf(inet), Name: name}
 		failed = append(failed,
-			inParts(s, have.notes[name].without(notes), c.SetDeleteElements),
-			inParts(s, notes.without(have.notes[name]), c.SetAddElements))
+			c.SetDeleteElements(s, have.notes[name].without(notes)),
+			c.SetAddElements(s, notes.without(have.notes[name])))
 	}
 	return buckets, errors.Join(failed...)
 }
@@ -263,19 +260,4 @@ func (n notes) without(others notes) (elements []nftables.SetElement) {
 		}
 	}
 	return elements
-}
-
-// elementsPerMessage limits the length of a message: an attribute's length has 16 bits, and an element takes up to 100
-// bytes.
-const elementsPerMessage = 400
-
-// inParts writes elements in messages. It writes nothing without elements: the kernel would take an
-// empty list of elements to delete for all.
-func inParts(s *nftables.Set, elements []nftables.SetElement, write func(*nftables.Set, []nftables.SetElement) error) error {
-	for some := range slices.Chunk(elements, elementsPerMessage) {
-		if err := write(s, some); err != nil {
-			return err
-		}
-	}
-	return nil
 }

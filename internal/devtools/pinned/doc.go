@@ -22,16 +22,16 @@
 //   - raftstore/log.go: Raft panics if it cannot store the term.
 //   - raftstore/datadir.go: the file snapshot store leaves an unfinished snapshot behind after a crash.
 //
-// # github.com/google/nftables v0.3.0
+// # github.com/google/nftables v0.4.0
 //
 // Run `go test ./nft/...` as root.
 //
 //   - nft/conn/user_data_linux.go: batches are captured through WithTestDial, a hook for tests, then
 //     completed and sent by us. TestTheLibraryWritesKnownBytes pins what the hook sees.
 //   - nft/conn/nftables_linux.go: WithSockOptions hands over the socket that a lasting connection keeps using.
-//   - nft/rules/ended_linux.go: every CtTimeout is encoded and decoded through one global map, and errors
-//     keep only the text of the errno.
-//   - nft/rules/compare_linux.go: the keys of a verdict map are read back as TypeVerdict.
-//   - nft/rules/clause_queue.go: a rule that takes addresses or ports from conntrack cannot be read back.
+//     Close of that socket ends the library's reading, and a read deadline does not.
+//   - nft/rules/ended_linux.go: every CtTimeout is encoded and decoded through one global map.
+//   - nft/rules/transaction_linux.go: a long list of elements is split, and an empty one writes no message. The
+//     kernel would take an empty list of elements to delete for all.
 //   - nft/rules/match.go: a hash seed of 0 is not sent, so the kernel would choose one.
 package pinned
