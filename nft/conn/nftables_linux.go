@@ -115,6 +115,7 @@ func (t *NFTables) use(work func() error) error {
 func (t *NFTables) withTimeout(wait func() error) error {
 	socket := t.socket
 	timer := time.AfterFunc(t.timeout, func() { _ = socket.Close() })
+	defer timer.Stop() // also after a panic
 	err := wait()
 	if !timer.Stop() {
 		return fmt.Errorf("wait for nf_tables: %w", os.ErrDeadlineExceeded)

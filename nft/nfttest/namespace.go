@@ -90,7 +90,7 @@ func tryPayloadWrite() error {
 	if err != nil {
 		return err
 	}
-	if _, err := c.ListTables(); err != nil { // without nf_tables, Flush would never return
+	if _, err := c.ListTables(); err != nil {
 		return fmt.Errorf("ask nf_tables: %w", err)
 	}
 	table := c.AddTable(&nftables.Table{Name: "nfttest", Family: nftables.TableFamilyINet})
