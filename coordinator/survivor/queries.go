@@ -128,6 +128,6 @@ func (s *Survivor) UnarmedWarnings(st *cluster.State) []warning.Warning {
 	return s.lastNode.unarmed.warnings(time.Now(), s.Timing.Lease, s.lastNode.awaitedPeers(st))
 }
 
-// LinkWarnings warns if one of two nodes has taken over from a peer whose beacons are mostly lost, and nothing shows that
-// its own link is clean (S22).
+// LinkWarnings warns if one of two nodes has taken over from a peer whose beacons are mostly lost, and neither link is
+// shown to be clean (S22).
 func (s *Survivor) LinkWarnings() []warning.Warning { return s.twoNodes.linkWarnings() }

@@ -12,10 +12,11 @@ import (
 // agent, has its peerMonitor judge what it hears, and acts on the result.
 type twoNodes struct {
 	*localNode
-	claim      *claim
-	sendBeacon func()
-	lastNodes  lastNodes
-	calling    chan struct{} // is full while a call to the peer is open
+	claim       *claim
+	sendBeacon  func()
+	lastNodes   lastNodes
+	calling     chan struct{}  // is full while a call to the peer is open
+	undelivered numberedBeacon // of the last call, if it has failed; only the open call uses it
 
 	// mu guards what follows. Its holder calls no other part but the wire, and may read the claim's state.
 	mu             sync.Mutex

@@ -135,8 +135,24 @@ func (t *twoNodes) call(ctx context.Context) {
 		ctx, cancel := context.WithTimeout(ctx, t.Timing.Lease)
 		defer cancel()
 		var answer protocol.Beacon
-		if err := t.Peers.Call(ctx, to, protocol.PathBeacon, protocol.Beacon{Message: t.beacon()}, &answer); err == nil {
+		if err := t.Peers.Call(ctx, to, protocol.PathBeacon, protocol.Beacon{Message: t.beaconToCall()}, &answer); err == nil {
+			t.undelivered = numberedBeacon{}
 			_ = t.hearCall(answer) // a bad reply counts as no reply
 		}
 	}()
+}
+
+// A numberedBeacon is a signed beacon, with the time at which it got its number.
+type numberedBeacon struct {
+	message []byte
+	at      time.Time
+}
+
+// beaconToCall repeats the beacon of a call that has just failed. A firewall may refuse each call at once, and the peer
+// would take the numbers of all those beacons for a loss (S22). To the peer, a repeated one is only late.
+func (t *twoNodes) beaconToCall() []byte {
+	if now := time.Now(); now.Sub(t.undelivered.at) > t.monitor.maxBeaconGap() {
+		t.undelivered = numberedBeacon{t.beacon(), now}
+	}
+	return t.undelivered.message
 }

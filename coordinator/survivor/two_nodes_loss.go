@@ -138,7 +138,8 @@ func (t *twoNodes) linkWarnings() []warning.Warning {
 	defer t.mu.Unlock()
 	claimed, _ := t.claim.serves()
 	isAlone := peer.Failed || claimed != nil
-	if !isAlone || !t.monitor.isLossy(time.Now()) || t.link == linkClean {
+	cleanNodeServes := t.link == linkClean || t.avoidsLink
+	if !isAlone || !t.monitor.isLossy(time.Now()) || cleanNodeServes {
 		return nil
 	}
 	return []warning.Warning{warning.LinkLossy.New(

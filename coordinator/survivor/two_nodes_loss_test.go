@@ -104,6 +104,7 @@ func TestANodeThatTakesOverDuringALossWarnsS22(t *testing.T) {
 		"a claimant without a gateway": do(asFollower, heavyLoss, wait(5*T), claims, warns(true)),
 		"both links are bad":           do(asLoneVoter, routerIsSilent, loss, warns(true)),
 		"its link is clean":            do(asLoneVoter, gatewayReplies, loss, warns(false)),
+		"it stands aside":              do(asLoneVoter, routerIsSilent, loss, peerHasCleanLink, wait(T), warns(false)),
 		"both nodes have a lease":      do(asVoter, loss, warns(false)),
 		"no beacon is lost":            do(asLoneVoter, peerCouldServe, wait(5*T), warns(false)),
 		"the peer has died":            do(asFollower, claims, warns(false)),
@@ -111,6 +112,15 @@ func TestANodeThatTakesOverDuringALossWarnsS22(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) { runScenario(t, nil, scenario) })
 	}
+}
+
+func TestRefusedCallsAreNoLossS22(t *testing.T) {
+	usesFewNumbers := func(a *fakeAgent) {
+		before := a.s.twoNodes.monitor.number
+		wait(30 * B)(a)
+		assert.InDelta(a.t, 35, a.s.twoNodes.monitor.number-before, 5, "30 beacons on the wire, and one for the calls of 3 B")
+	}
+	runScenario(t, nil, do(peerSends(flags{claims: true}), wait(T), usesFewNumbers))
 }
 
 func TestAPartitionIsNoLossS22(t *testing.T) {
