@@ -120,7 +120,8 @@
 //
 // Limits: a node misses a takeover if its agent was dead, or its switch port blocked, until the peer was gone, too. And
 // a node resets needlessly if its port opens more than a grace before its peer's port, or if its peer leads for the
-// grace without renewing its lease, and then falls silent.
+// grace without renewing its lease, and then falls silent. An agent that starts and claims before it has a map does not
+// know what the previous agent has served. So it also resets the connections of a role that the claim leaves out.
 //
 // # O12: A claimed role outlasts the claim
 //
