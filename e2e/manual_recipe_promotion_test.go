@@ -82,11 +82,36 @@ func (p laggingPair) rows() string {
 // promotes repeats the promotion until it succeeds. Then n2 must have all rows, and get the clients.
 func (p laggingPair) promotes(position string) {
 	p.t.Helper()
+	p.promotesWithAllRows(position)
+	p.getsClients(position)
+}
+
+// promotesBarred is promotes for a replica that Earshot has barred. The operator has to confirm its data.
+func (p laggingPair) promotesBarred(position string) {
+	p.t.Helper()
+	p.promotesWithAllRows(position)
+	p.n2.awaitSuccess("earshot move db n2 --force")
+	p.getsClients(position)
+}
+
+// writeWhileStopped is write for a replica with a stopped thread. Its bar takes some seconds, and the writes may not.
+func (p laggingPair) writeWhileStopped() {
+	p.t.Helper()
+	p.write()
+	p.n2.awaitSuccess(`earshot status --json | grep '"code": *"barred"'`)
+}
+
+func (p laggingPair) promotesWithAllRows(position string) {
+	p.t.Helper()
 	p.n2.awaitSuccess(promotion(p.t, position))
 	rows := p.rows()
 	if rows != strconv.Itoa(acknowledgedRows) {
 		p.t.Fatalf("n2 has %s of %d rows", rows, acknowledgedRows)
 	}
+}
+
+func (p laggingPair) getsClients(position string) {
+	p.t.Helper()
 	allServed(p.t, "n2 takes writes", []visitor{p.client}, insertsRow)
 	p.n2.sh(promotion(p.t, position)) // it is safe to repeat
 }
@@ -113,21 +138,21 @@ func TestTheRecipeForMariaDBLosesNoWrite(t *testing.T) {
 		},
 		"the SQL thread is stopped": func(p laggingPair) {
 			p.n2.sql("stop replica sql_thread")
-			p.write()
+			p.writeWhileStopped()
 			p.n1.losePower()
-			p.promotes("")
+			p.promotesBarred("")
 		},
 		"the SQL thread has failed": func(p laggingPair) {
 			p.n2.sql("set sql_log_bin=0; insert into app.log values (1, 'in the way')")
-			p.write()
+			p.writeWhileStopped()
 			p.n1.losePower()
 			p.refuses("", "is not applied")
 			p.n2.sql("set sql_log_bin=0; delete from app.log")
-			p.promotes("")
+			p.promotesBarred("")
 		},
 		"both threads are stopped, and started again": func(p laggingPair) {
 			p.n2.sql("stop replica sql_thread")
-			p.write()
+			p.writeWhileStopped()
 			p.n1.losePower()
 			p.n2.sql("stop replica")
 			p.refuses("", "is not applied")
@@ -135,11 +160,11 @@ func TestTheRecipeForMariaDBLosesNoWrite(t *testing.T) {
 			p.n2.sql("start replica")
 			p.refuses("", "the relay log was deleted")
 			p.restartPrimary()
-			p.promotes(p.n1.stopWrites())
+			p.promotesBarred(p.n1.stopWrites())
 		},
 		"the replica restarts": func(p laggingPair) {
 			p.n2.sql("stop replica sql_thread")
-			p.write()
+			p.writeWhileStopped()
 			p.n1.losePower()
 			p.n2.stopServer()
 			p.n2.startMariaDB("--skip-slave-start")
@@ -149,7 +174,7 @@ func TestTheRecipeForMariaDBLosesNoWrite(t *testing.T) {
 			p.refuses("", "the relay log was deleted")
 			p.restartPrimary()
 			p.n1.startAgent()
-			p.promotes(p.n1.stopWrites())
+			p.promotesBarred(p.n1.stopWrites())
 		},
 		"the replica uses no GTID": func(p laggingPair) {
 			p.n2.sql("stop replica; change master to master_use_gtid=no; start replica io_thread")
@@ -160,11 +185,11 @@ func TestTheRecipeForMariaDBLosesNoWrite(t *testing.T) {
 		"a switchover before the replica has received the writes": func(p laggingPair) {
 			p.n1.sql("set global rpl_semi_sync_master_enabled=OFF")
 			p.n2.sql("stop replica io_thread")
-			p.write()
+			p.writeWhileStopped()
 			position := p.n1.stopWrites()
 			p.refuses(position, "is not applied")
 			p.n2.sql("start replica io_thread")
-			p.promotes(position)
+			p.promotesBarred(position)
 		},
 	} {
 		t.Run(name, func(t *testing.T) { play(newLaggingPair(t)) })
