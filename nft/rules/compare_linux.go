@@ -69,15 +69,20 @@ func (k kernel) has(tables []table) bool {
 
 func (kt kernelTable) hasSet(s set) bool {
 	got, ok := kt.sets[s.name]
-	if !ok || kt.corrupt[s.name] || got.KeyType.GetNFTMagic() != s.key.GetNFTMagic() || got.HasTimeout != s.timeout ||
-		got.IsMap != s.isMap() || got.Interval != s.ranges || got.Dynamic != s.dynamic || int(got.Size) != s.size {
-		return false
-	}
-	if leadsToChains := got.DataType.GetNFTMagic() == nftables.TypeVerdict.GetNFTMagic(); leadsToChains != s.chains {
+	if !ok || kt.corrupt[s.name] || !s.isDeclaredAs(got) {
 		return false
 	}
 	byKey := func(a, b element) int { return cmp.Compare(a.key, b.key) }
 	return slices.Equal(slices.SortedFunc(slices.Values(kt.fixed[s.name]), byKey), slices.SortedFunc(slices.Values(s.fixed), byKey))
+}
+
+// isDeclaredAs compares a set with one of the kernel, without their elements.
+func (s set) isDeclaredAs(got *nftables.Set) bool {
+	sameKey := got.KeyType.GetNFTMagic() == s.key.GetNFTMagic()
+	leadsToChains := got.DataType.GetNFTMagic() == nftables.TypeVerdict.GetNFTMagic()
+	sameValues := got.IsMap == s.isMap() && leadsToChains == s.chains
+	sameFlags := got.HasTimeout == s.timeout && got.Interval == s.ranges && got.Dynamic == s.dynamic
+	return sameKey && sameValues && sameFlags && int(got.Size) == s.size
 }
 
 // keeps reports whether a set can stay when the rules change. Sets of notes are always made anew: an older agent gave
