@@ -34,8 +34,7 @@
 // Raft's heartbeat arrives in heartbeats.go. The holder then asks for a lease, and thisNode.Renewal says what the
 // request contains. The leader waits until a majority has confirmed it, and notes the lease. The next heartbeat brings
 // the grant to the holder. Without heartbeats, the holder sends its request through leader.Client to the leader's
-// [Coordinator.PeerAPI], and the leader asks the voters. The first lease after an election goes that way, and so do all
-// leases of 0.1.0.
+// [Coordinator.PeerAPI], and the leader asks the voters. The first lease after an election goes that way.
 //
 // An operator's command, such as `earshot out`, goes from api.Client over the control socket to package handlers, and
 // from there through leader.Client into the log.

@@ -64,8 +64,8 @@ func TestMessagesOnTheSocket(t *testing.T) {
 	)
 }
 
-// An agent of the first release ignores fields that it does not know, and would change more than it
-// was asked. So these requests keep their fields. Those of commands are in raftstore/cluster.
+// The previous release refuses fields that it does not know.
+// So these requests keep their fields. Those of commands are in raftstore/cluster.
 func TestRequestsThatChangeSomething(t *testing.T) {
 	var lines []string
 	add := func(path string, fields []formattest.Field) {

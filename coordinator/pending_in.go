@@ -9,7 +9,7 @@ import (
 )
 
 // A node that was brought in without a quorum has the next leader commit that `earshot in` (S24). It sends the
-// operator's ordinary command, so the leader may be of an older release.
+// operator's ordinary command.
 
 var errInSettled = errors.New("the log has a later command for this node")
 

@@ -8,8 +8,7 @@ import (
 )
 
 // saveProcess keeps each jump of the process number on disk, until ctx ends. The number jumps when peers remember a
-// later process of this node (V1). Nothing waits for the write: it only spares the next process the same jump, which an
-// older release cannot make.
+// later process of this node (V1). Nothing waits for the write: it only spares the next process the same jump.
 func (n *thisNode) saveProcess(ctx context.Context) error {
 	logged := false
 	for {

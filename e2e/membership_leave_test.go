@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"os"
-	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -36,9 +35,7 @@ func hasLeft(t *testing.T, n *lab.Node, others ...*lab.Node) {
 			if err != nil {
 				return err
 			}
-			// The first release warns of every cluster of two.
-			warnings := slices.DeleteFunc(s.Warnings, func(w string) bool { return other.Bin() != n.Bin() && strings.Contains(w, "vote") })
-			if !s.Cluster.Quorum || len(s.Nodes) != len(others) || len(warnings) > 0 {
+			if !s.Cluster.Quorum || len(s.Nodes) != len(others) || len(s.Warnings) > 0 {
 				return fmt.Errorf("%s says %+v", other.Name, s)
 			}
 		}

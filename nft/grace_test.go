@@ -355,7 +355,7 @@ func TestAResetForgetsConnectionsToContainersG4(t *testing.T) {
 	for b := range hashmode.Bucket(2) {
 		f.Handshake(o, nfttest.ClientOf(false, s.Hash, b, 0))
 	}
-	_, err = p.ResetFlows([]spec.Service{s}, s.Name, hashmode.NewSet(0))
+	_, err = resetFlows(p, s, hashmode.NewSet(0))
 	require.NoError(t, err)
 	if flows, err := p.Flows([]spec.Service{s}); err != nil || flows[s.Name][0].Active != 0 || flows[s.Name][1].Active != 1 {
 		t.Errorf("a drain would wait for %v, %v", flows, err)

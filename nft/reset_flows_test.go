@@ -91,7 +91,7 @@ func resetReachesClients(t *testing.T, f *planeFixture, v6 bool, port uint16) {
 	later := service
 	later.Own, later.Draining = hashmode.Range(8, 15), given
 	require.NoError(t, p.Apply(spec.Ruleset{Index: 2, Services: []spec.Service{later}}))
-	n, err := p.ResetFlows([]spec.Service{later}, later.Name, given)
+	n, err := resetFlows(p, later, given)
 	require.NoError(t, err)
 	require.Equal(t, len(lost), n)
 	for _, c := range lost {
@@ -103,7 +103,7 @@ func resetReachesClients(t *testing.T, f *planeFixture, v6 bool, port uint16) {
 	for _, c := range append(kept, direct) {
 		echoes(t, c)
 	}
-	if n, err := p.ResetFlows([]spec.Service{later}, later.Name, given); err != nil || n != 0 {
+	if n, err := resetFlows(p, later, given); err != nil || n != 0 {
 		t.Errorf("once more: %d connections, %v", n, err)
 	}
 }
@@ -124,7 +124,7 @@ func TestResetFlowsLeavesContainers(t *testing.T) {
 			require.NoError(t, err)
 		})
 		defer c.Close()
-		if n, err := p.ResetFlows([]spec.Service{given}, given.Name, all16()); err != nil || n != 0 {
+		if n, err := resetFlows(p, given, all16()); err != nil || n != 0 {
 			t.Errorf("%d connections, %v", n, err)
 		}
 		echoes(t, c)
@@ -139,4 +139,10 @@ func echoes(t *testing.T, c net.Conn) {
 	require.NoError(t, err)
 	_, err = io.ReadFull(c, make([]byte, 1))
 	require.NoError(t, err)
+}
+
+// resetFlows resets the connections in buckets of a node's only service.
+func resetFlows(p *Plane, s spec.Service, buckets hashmode.Set) (int, error) {
+	ended, err := p.ResetAllFlows([]spec.Service{s}, map[string]hashmode.Set{s.Name: buckets})
+	return ended[s.Name], err
 }

@@ -78,7 +78,7 @@ func (f containerFixture) giveUp(buckets hashmode.Set, meanwhile func()) int {
 	s.Own, s.Relay.Entry = s.Own.Minus(buckets), false
 	require.NoError(f.T, f.plane.Apply(spec.Ruleset{Index: 2, Services: []spec.Service{s}}))
 	meanwhile()
-	ended, err := f.plane.ResetFlows([]spec.Service{s}, s.Name, buckets)
+	ended, err := resetFlows(f.plane, s, buckets)
 	require.NoError(f.T, err)
 	return ended
 }
@@ -212,7 +212,7 @@ func TestASilentContainerStopsNoDrainK7(t *testing.T) {
 	f.connect()
 	f.rule(f.inside, "filter", "input", "drop")
 	f.rule(f.Client, "filter", "input", "drop")
-	ended, err := f.plane.ResetFlows([]spec.Service{f.service}, f.service.Name, all16())
+	ended, err := resetFlows(f.plane, f.service, all16())
 	assert.Error(t, err, "no error says that a client was not told")
 	flows, err := f.plane.Flows([]spec.Service{f.service})
 	if ended > 0 || err != nil || len(flows[f.service.Name]) > 0 {
@@ -299,7 +299,7 @@ func TestClientsThatOfferMPTCPAreResetK9(t *testing.T) {
 			f.Client.Do(func() { require.NoError(t, sysctl.Write("net/ipv4/"+without, 0)) })
 			client, _ := f.dialMPTCP(s.Address)
 			echoes(t, client)
-			_, err := p.ResetFlows([]spec.Service{s}, s.Name, all16())
+			_, err := resetFlows(p, s, all16())
 			require.NoError(t, err)
 			readUntilReset(t, client)
 		}

@@ -42,7 +42,7 @@ func TestOnlyResetsLeaveAStandbyO2(t *testing.T) {
 		require.NoError(t, p.Apply(spec.Ruleset{Index: 2, Services: []spec.Service{db}}))
 		_, err = server.Write([]byte("committed"))
 		require.NoError(t, err)
-		if ended, err := p.ResetFlows([]spec.Service{db}, db.Name, hashmode.Range(0, 0)); ended != 1 || err != nil {
+		if ended, err := resetFlows(p, db, hashmode.Range(0, 0)); ended != 1 || err != nil {
 			t.Errorf("%d connections were reset: %v", ended, err)
 		}
 		require.NoError(t, client.SetReadDeadline(time.Now().Add(10*time.Second)))
@@ -69,8 +69,8 @@ func TestAStandbyKnowsItsRouteAndItsGateway(t *testing.T) {
 		leased(t, p, 1, db)
 		all, err := spec.Addresses([]spec.Service{db})
 		require.NoError(t, err)
-		if has, err := p.NetworkTest().HasDefaultRoute(all[0]); !has || err != nil {
-			t.Errorf("default route: %v, %v", has, err)
+		if r, err := p.NetworkTest().ReplyRoute(all[0]); r.Way <= spec.WayNone || err != nil {
+			t.Errorf("default route: %+v, %v", r, err)
 		}
 		if state, err := p.NetworkTest().Gateway(all[0]); state == spec.GatewayNone || err != nil {
 			t.Errorf("the gateway is not asked: %v", err)
@@ -80,8 +80,8 @@ func TestAStandbyKnowsItsRouteAndItsGateway(t *testing.T) {
 		require.NoError(t, err)
 		require.Equal(t, []netip.Addr{far}, routed)
 		ipIn(t, f.Node, "route del default via "+gateway.String())
-		if has, err := p.NetworkTest().HasDefaultRoute(all[0]); has || err != nil {
-			t.Errorf("default route after its removal: %v, %v", has, err)
+		if r, err := p.NetworkTest().ReplyRoute(all[0]); r.Way > spec.WayNone || err != nil {
+			t.Errorf("default route after its removal: %+v, %v", r, err)
 		}
 		for ifname, want := range map[string]netip.Addr{"": far, all[0].Interface: gateway} {
 			got, err := p.NetworkTest().RepliesBy(all[0], ifname, []netip.Addr{gateway, far})

@@ -47,7 +47,6 @@ func NewStandIn(ifname string, address netip.Addr, life time.Duration) (*StandIn
 		ns: ns, links: links, lo: &netlink.Device{LinkAttrs: netlink.LinkAttrs{Index: loopbackIndex, Name: "lo"}},
 		service: spec.Service{Address: address, Interface: ifname, MAC: clients.HardwareAddr},
 	}
-	// Its scope is global, because Flush would take an address of scope host for a released agent's.
 	s.address = netlink.Addr{IPNet: netlink.NewIPNet(address.AsSlice()), Flags: unix.IFA_F_NOPREFIXROUTE, ValidLft: int(life / time.Second)}
 	err = links.AddrReplace(s.lo, &s.address)
 	if err != nil {

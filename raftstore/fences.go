@@ -14,7 +14,7 @@ import (
 // others must know when the change came. The state does not say so, and a new field would prevent a downgrade. So each
 // node notes it for itself.
 
-// keyFences is in raft.db. Like keyArmed it is no part of the record, so older versions ignore it.
+// keyFences is in raft.db.
 var keyFences = []byte("EarshotFences")
 
 // savedFences is the value of keyFences. Its indexes belong to the log of that server id.

@@ -149,7 +149,7 @@ func (h history) losesFork(peer history) bool {
 		return h.ServersIndex < peer.ServersIndex || h.ServersIndex == peer.ServersIndex && h.isOlder(peer)
 	}
 	forgotten := !peer.knows(h) && !peer.Leaderless
-	return forgotten || !peer.Judges || h.isOlder(peer)
+	return forgotten || h.isOlder(peer)
 }
 
 // isOlder reports whether this history has fewer changes than the peer's. It breaks ties so that it holds for exactly

@@ -16,7 +16,7 @@ import (
 
 const pathGone = "/form/gone"
 
-// A goneRequest has a loss if the sender may not join the receiver's history. 0.6.0 does not read it.
+// A goneRequest has a loss if the sender may not join the receiver's history.
 type goneRequest struct {
 	Loss *Loss `json:"loss,omitempty"`
 }

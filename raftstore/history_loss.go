@@ -14,7 +14,7 @@ import (
 // A history that ends may have had settings that an operator still wants. A node keeps a note of that until the
 // operator has seen it (rule P41).
 
-// keyLosses is in raft.db. It is no part of the record, so older versions ignore it.
+// keyLosses is in raft.db.
 var keyLosses = []byte("EarshotLosses")
 
 // A Loss describes what was lost when a history ended.
@@ -119,7 +119,7 @@ func neverHad(kept, lost *cluster.State) (missing []cluster.Service) {
 }
 
 // hasAllOperatorCommands asks whether the history at an address has the last operator's command of this node's log, and
-// so all earlier ones. It is false if that node cannot tell, as after a snapshot or with an older release.
+// so all earlier ones. It is false if that node cannot tell, as after a snapshot.
 func (s *Store) hasAllOperatorCommands(ctx context.Context, address string) bool {
 	ctx, cancel := context.WithTimeout(ctx, transport.DialTimeout(s.options.Lease)+s.options.Lease)
 	defer cancel()

@@ -2,8 +2,6 @@ package raftstore
 
 import (
 	"context"
-	"net/http"
-	"net/netip"
 	"slices"
 	"time"
 
@@ -48,18 +46,9 @@ func (s *Store) formerMembers() []string {
 	return all
 }
 
-// checkCaller comes before the reply to a request, so that a reinstalled node never shows its new history: 0.6.0 might
-// give way to it. Releases up to 0.7.0 do not always name their address. Most clusters have the same port on all nodes.
-func (s *Store) checkCaller(r *http.Request, address string) {
-	if !s.isAlone() {
-		return
-	}
-	from, errFrom := netip.ParseAddrPort(r.RemoteAddr)
-	own, errOwn := netip.ParseAddrPort(s.addr())
-	if address == "" && errFrom == nil && errOwn == nil {
-		address = netip.AddrPortFrom(from.Addr().Unmap(), own.Port()).String()
-	}
-	if address != "" && address != s.addr() {
+// checkCaller comes before the reply to a request, so that a reinstalled node never shows its new history.
+func (s *Store) checkCaller(address string) {
+	if s.isAlone() && address != "" && address != s.addr() {
 		s.meetsOtherCluster(address)
 	}
 }

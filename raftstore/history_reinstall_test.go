@@ -3,10 +3,12 @@ package raftstore
 import (
 	"errors"
 	"fmt"
+	"log/slog"
 	"net/http"
 	"net/http/httptest"
 	"net/netip"
 	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -87,12 +89,14 @@ func TestAReinstalledNodeCreatesNoCluster(t *testing.T) {
 	onEachMember(t, func(t *testing.T, nodes []*node, n *node, others []*node) {
 		hadOnlyVote := n.votesAlone()
 		n.reinstall()
+		log, err := os.Create(filepath.Join(t.TempDir(), "log"))
+		require.NoError(t, err)
+		defer log.Close()
+		n.options.Log = slog.New(slog.NewTextHandler(log, nil))
 		keepCalling(t, others)
 		n.start()
 		keepCalling(t, others)
-		if n.formationFormat.Load() > 0 {
-			t.Error("it has created a cluster")
-		}
+		assert.NotContains(t, string(readFile(t, log.Name())), "created a cluster")
 		if hadOnlyVote {
 			n.endsWith(ErrRolledBack).start()
 		}
@@ -154,7 +158,6 @@ func TestAReinstalledNodeAndAClusterWithoutAQuorum(t *testing.T) {
 	}
 }
 
-// Either side may run 0.7.0, which takes the refusal of any cluster for its own cluster's.
 func TestAnotherClusterForgetsNobody(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		nodes := clusterWithWeb(t, 2)
@@ -186,36 +189,30 @@ func TestANodeThatReturnsToMembersOfANewClusterEnds(t *testing.T) {
 	})
 }
 
-// Up to 0.7.0, a leader that compares does not name its address. It is asked at the same port then.
 func TestALoneNodeAsksItsCallerP39(t *testing.T) {
-	const named, samePort = "127.0.0.3:7440", "127.0.0.2:PORT"
+	const named = "127.0.0.3:7440"
 	for name, c := range map[string]struct {
-		nodes      int
-		serve      func(*Store, http.ResponseWriter, *http.Request)
-		from, body string
-		asked      []string
+		nodes int
+		serve func(*Store, http.ResponseWriter, *http.Request)
+		body  string
+		asked []string
 	}{
-		"it names its address":  {nodes: 1, serve: (*Store).serveLog, from: "127.0.0.2:1", body: `{"listen":"` + named + `"}`, asked: []string{named}},
-		"it names none":         {nodes: 1, serve: (*Store).serveLog, from: "127.0.0.2:1", body: "{}", asked: []string{samePort}},
-		"it asks to compare":    {nodes: 1, serve: (*Store).serveCompare, from: "127.0.0.2:1", body: `{"address":"` + named + `"}`, asked: []string{named}},
-		"it has no IP address":  {nodes: 1, serve: (*Store).serveLog, from: "pipe", body: "{}"},
-		"it is the node itself": {nodes: 1, serve: (*Store).serveLog, from: "127.0.0.1:1", body: "{}"},
-		"it fetches the state":  {nodes: 1, serve: (*Store).serveLog, from: "127.0.0.2:1", body: `{"with_state":true}`},
-		"its history has ended": {nodes: 1, serve: (*Store).serveLog, from: "127.0.0.2:1", body: `{"order":{"index":3,"term":1}}`},
-		"the node has a peer":   {nodes: 2, serve: (*Store).serveLog, from: "127.0.0.2:1", body: "{}"},
+		"it names its address":  {nodes: 1, serve: (*Store).serveLog, body: `{"listen":"` + named + `"}`, asked: []string{named}},
+		"it asks to compare":    {nodes: 1, serve: (*Store).serveCompare, body: `{"address":"` + named + `"}`, asked: []string{named}},
+		"it is the node itself": {nodes: 1, serve: (*Store).serveLog, body: `{"listen":"OWN"}`},
+		"it fetches the state":  {nodes: 1, serve: (*Store).serveLog, body: `{"with_state":true}`},
+		"the node has a peer":   {nodes: 2, serve: (*Store).serveLog, body: `{"listen":"` + named + `"}`},
 	} {
 		t.Run(name, func(t *testing.T) {
 			inBubble(t, func(t *testing.T) {
 				n := usualCluster(t, c.nodes)[0]
 				n.histories.looks.Clear()
-				q := httptest.NewRequest(http.MethodPost, "/", strings.NewReader(c.body))
-				q.RemoteAddr = c.from
-				c.serve(n.Store, httptest.NewRecorder(), q)
+				body := strings.Replace(c.body, "OWN", n.addr(), 1)
+				c.serve(n.Store, httptest.NewRecorder(), httptest.NewRequest(http.MethodPost, "/", strings.NewReader(body)))
 
-				ownPort := fmt.Sprint("127.0.0.2:", netip.MustParseAddrPort(n.addr()).Port())
 				var asked []string
 				for address := range n.histories.looks.Range {
-					asked = append(asked, strings.Replace(fmt.Sprint(address), ownPort, samePort, 1))
+					asked = append(asked, fmt.Sprint(address))
 				}
 				assert.Equal(t, c.asked, asked)
 			})

@@ -19,7 +19,7 @@ import (
 // ErrRolledBack ends Run. The data directory then fits the history that goes on, and the store can be opened again.
 var ErrRolledBack = errors.New("the data directory was older than the cluster's state, as after a restore from a snapshot or a recovery")
 
-// These keys are in raft.db. They are no part of the record, so older versions ignore them.
+// These keys are in raft.db.
 var (
 	keyOrigins = []byte("EarshotOrigins")
 	keyRejoin  = []byte("EarshotRejoin")

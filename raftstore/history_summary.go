@@ -15,7 +15,7 @@ import (
 	"earshot/raftstore/cluster"
 )
 
-// pathLog has a node's summary. A release before 0.5.0 replies with 404.
+// pathLog has a node's summary.
 const pathLog = "/form/log"
 
 type logRequest struct {
@@ -32,7 +32,7 @@ type summary struct {
 	Term      uint64             `json:"term"`
 	LastIndex uint64             `json:"last_index"`
 
-	// Judges says that the node gives up its history if that is the older one. 0.5.0 has none of these fields.
+	// Judges is always set, and only 0.8.0 reads it.
 	Judges     bool     `json:"judges,omitempty"`
 	Name       string   `json:"name,omitempty"`
 	Epoch      uint64   `json:"epoch,omitempty"`
@@ -45,7 +45,7 @@ type summary struct {
 	ServersIndex uint64          `json:"servers_index,omitempty"`
 	// Through is the last of Raft's own committed entries that follow the state.
 	Through entrySum `json:"through,omitzero"`
-	// HasOperatorCommand: the history has the operator's command that the request names. 0.6.0 does not say.
+	// HasOperatorCommand: the history has the operator's command that the request names.
 	HasOperatorCommand bool `json:"has_order,omitempty"`
 }
 
@@ -170,10 +170,7 @@ func (s *Store) requestedHistory(w http.ResponseWriter, r *http.Request) (own hi
 	if err := jsonhttp.ReadRequest(w, r, &q); err != nil {
 		return own, err
 	}
-	beginsComparison := !q.WithState && q.OperatorCommand == entrySum{}
-	if beginsComparison {
-		s.checkCaller(r, q.Listen)
-	}
+	s.checkCaller(q.Listen)
 	own, err = s.ownHistory(q.WithState)
 	own.HasOperatorCommand = s.hasOperatorCommand(q.OperatorCommand)
 	if own.state != nil {
@@ -189,11 +186,7 @@ func (s *Store) fetchHistory(ctx context.Context, address string) (h history, er
 		return h, err
 	}
 	h.state, err = cluster.DecodeState(h.State)
-	if err != nil {
-		return h, err
-	}
-	h.Name = cmp.Or(h.Name, nameOf(h.state, h.ServerID))
-	return h, nil
+	return h, err
 }
 
 // lacks reports whether a peer has committed something that is not in this node's log.

@@ -129,10 +129,4 @@ func TestHowAHistoryIsFetchedP39(t *testing.T) {
 		_, err := f.fetchHistory(f.t.Context(), "b")
 		assert.ErrorIs(f.t, err, cluster.ErrVersion)
 	})
-	inComparison(t, "0.5.0 tells no name", nil, func(f *compareFixture) {
-		f.peer.Name = ""
-		h, err := f.fetchHistory(f.t.Context(), "b")
-		require.NoError(f.t, err)
-		assert.Equal(f.t, "b", h.Name, "name")
-	})
 }

@@ -66,11 +66,6 @@ func (h history) votersSince(index uint64) history {
 	return h
 }
 
-func (h history) ofOlderRelease() history {
-	h.Judges = false
-	return h
-}
-
 func TestWhichHistoryEndsP39(t *testing.T) {
 	h := func(id, voters, members string) history { return historyOf(id, voters, members).seeded(1) }
 	a, b := h("a", "abc", "abc"), h("b", "abc", "abc")
@@ -138,7 +133,6 @@ func TestWhichHistoryEndsP39(t *testing.T) {
 	if !b.leaderless().losesTo(h("a", "aBc", "aBc").at(101, 100), false) {
 		t.Error("an image with no more changes than its later disk waits for a fork")
 	}
-	assert.True(t, voter.at(200, 200).losesTo(other.ofOlderRelease(), true), "the only voter waits for a release that cannot give way")
 	assert.False(t, skipsGap(7, 7+recoveryGap/2), "half the gap")
 	assert.True(t, skipsGap(7, 8+recoveryGap/2), "more than half the gap")
 }

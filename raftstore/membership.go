@@ -97,7 +97,6 @@ func (s *Store) becomeMember(ctx context.Context) error {
 		case doPromise:
 			err = s.writePromise(next.promise)
 		case doBootstrap:
-			s.formationFormat.Store(int64(v.reads()))
 			return s.bootstrap()
 		case doQuit:
 			return fmt.Errorf("%w: it is at %s", ErrCopied, next.nodes[0])
@@ -244,18 +243,13 @@ func (s *Store) logWaiting(asked, unreachable []string, err error) {
 	}
 }
 
-// ownJoin describes this node as it is now. A node that has just created the cluster first reports no newer format than
-// the nodes that are about to join: otherwise it would use what they cannot read.
+// ownJoin describes this node as it is now.
 func (s *Store) ownJoin() joinRequest {
 	rec := s.disk.record()
-	reads := cluster.CommandFormat
-	if _, known := s.State().Nodes[rec.Name]; !known && s.formationFormat.Load() > 0 {
-		reads = int(s.formationFormat.Load())
-	}
 	return joinRequest{
 		Join: cluster.Join{
 			Name: rec.Name, ServerID: rec.ServerID, Listen: s.addr(), Weight: s.ownWeight(),
-			Witness: s.options.Witness, Reads: reads, NoQueue: s.options.NoQueue, Lease: s.options.Lease,
+			Witness: s.options.Witness, Reads: cluster.CommandFormat, NoQueue: s.options.NoQueue, Lease: s.options.Lease,
 		},
 		Resumed: rec.Joined,
 	}

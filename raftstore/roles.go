@@ -5,7 +5,7 @@ import (
 	"fmt"
 )
 
-// keyRoles is in raft.db. Like keyArmed it is no part of the record, so older versions ignore it.
+// keyRoles is in raft.db.
 var keyRoles = []byte("EarshotRoles")
 
 // Roles is what SetRoles had written when the store opened.

@@ -26,9 +26,8 @@ func (s *Store) stayMember(ctx context.Context) error {
 	var unknown, refused, outdated stopwatch
 	var searched time.Time
 	var epoch uint64
-	// Commands wait for the news of an upgrade, so the first report has no pause. The node that has created the cluster
-	// keeps the pause: see ownJoin.
-	urgent := s.formationFormat.Load() == 0
+	// Commands wait for the news of an upgrade, so the first report has no pause.
+	urgent := true
 	s.compareVoter(ctx)
 	for {
 		epoch = s.updateChecksum(epoch)
@@ -41,8 +40,6 @@ func (s *Store) stayMember(ctx context.Context) error {
 			s.compareGivenUp(ctx)
 			refused = stopwatch{}
 		}
-		// A leader of an older version cannot write down all that this node can do. A newer one
-		// can, as soon as no member is older.
 		limit := s.updateLimit()
 		if urgent && s.State().Nodes[s.options.Name].Reads != cluster.CommandFormat {
 			limit = 0

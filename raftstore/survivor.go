@@ -14,7 +14,7 @@ import (
 // One of two nodes may have to serve while its peer, which has the only vote, is silent. This file has what the node
 // goes by then.
 
-// keyArmed is in raft.db. It is no part of the record, so that older versions can read that.
+// keyArmed is in raft.db.
 var keyArmed = []byte("EarshotArmed")
 
 // Armed reports whether this node may take over from a silent peer: it heard the peer's beacons when it last had a

@@ -9,7 +9,6 @@ import (
 	"earshot/coordinator/api"
 	"earshot/coordinator/netcheck"
 	"earshot/coordinator/protocol"
-	"earshot/coordinator/status"
 	"earshot/hashmode"
 	"earshot/internal/warning"
 	"earshot/nft/spec"
@@ -25,7 +24,6 @@ func settledStatus(ctx context.Context, agent *api.Client) (api.Status, error) {
 		if err != nil {
 			return s, err
 		}
-		s = status.Complete(s)
 		fails := slices.ContainsFunc(s.Services, func(v api.ServiceStatus) bool { return v.Verdict.Fails() })
 		lease := min(time.Duration(s.Cluster.LeaseMS)*time.Millisecond, time.Second)
 		if !fails || !s.Cluster.Quorum || tries == failoverLeases || !protocol.Pause(ctx, lease) {

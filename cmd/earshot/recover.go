@@ -209,7 +209,6 @@ Before you continue:
   - Do this on one node only, and start its agent first.
   - %s must not run now. A node that starts later rejoins by itself if it
     reaches this one by TCP. If not, the old cluster may continue (split brain).
-  - A node with 0.5.0 or earlier does not rejoin: upgrade it before its agent starts.
   - For each node that never comes back: earshot forget NODE.
 
 `, cfg.Node, r.Index, r.Term, strings.Join(nodes, ", "), voters, describeServices(st),

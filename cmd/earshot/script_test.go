@@ -83,6 +83,7 @@ type fakeAgent struct {
 
 func (a *fakeAgent) handler() http.Handler {
 	mux := http.NewServeMux()
+	mux.HandleFunc("/v1/senders", func(w http.ResponseWriter, _ *http.Request) { fmt.Fprint(w, "[]") })
 	mux.HandleFunc("GET /v1/status", func(w http.ResponseWriter, r *http.Request) {
 		a.mu.Lock()
 		defer a.mu.Unlock()

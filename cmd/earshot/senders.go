@@ -20,7 +20,7 @@ func (a *app) awaitSenders(ctx context.Context, c *api.Client, node string) erro
 	for end, told := time.Now().Add(sendersLimit), false; ; told = true {
 		found, err := c.Senders(ctx, node)
 		switch {
-		case ctx.Err() != nil, errors.Is(err, protocol.ErrOldVersion), err == nil && len(found) == 0: // an older agent cannot tell
+		case ctx.Err() != nil, err == nil && len(found) == 0:
 			return ctx.Err()
 		case err != nil:
 			return hint.Add(fmt.Errorf("it is unknown whether a router still sends to %s: %w", node, err), "run the command again")

@@ -7,9 +7,9 @@ import (
 	"testing"
 )
 
-// A node that could not look for senders is not free to go. An older agent never can.
+// A node that could not look for senders is not free to go.
 func TestAwaitSendersFailsIfTheQueryFails(t *testing.T) {
-	for code, free := range map[int]bool{http.StatusOK: true, http.StatusNotFound: true, http.StatusInternalServerError: false} {
+	for code, free := range map[int]bool{http.StatusOK: true, http.StatusInternalServerError: false} {
 		agent := agentThatAnswers(t, func(w http.ResponseWriter, _ *http.Request) {
 			w.WriteHeader(code)
 			fmt.Fprint(w, "[]")

@@ -240,8 +240,6 @@ type serviceChanged struct {
 	Undo     []string            `json:"undo,omitempty"`
 	// UndoMore are further commands, for the other services of the address.
 	UndoMore [][]string `json:"undo_more,omitempty"`
-	// NoWayBack is copied from the plan.
-	NoWayBack []string `json:"no_way_back,omitempty"`
 }
 
 // changeService shows a change, asks, and applies it. finish, if there is one, runs once the cluster has it.
@@ -260,7 +258,7 @@ func (a *app) changeService(ctx context.Context, c *api.Client, flags changeFlag
 	switch {
 	case err != nil:
 	case flags.json:
-		changed := serviceChanged{Services: plan.Services, Applied: applied, NoWayBack: plan.NoWayBack}
+		changed := serviceChanged{Services: plan.Services, Applied: applied}
 		if r := servicetext.UndoAll(effectsOf(plan)); applied && len(r.Lost) == 0 {
 			all := slices.Concat(r.Removals, r.Sets, r.Adds)
 			changed.Undo, changed.UndoMore = all[0], all[1:]

@@ -17,7 +17,6 @@ import (
 	"earshot/cmd/earshot/hint"
 	"earshot/cmd/earshot/render"
 	"earshot/coordinator/api"
-	"earshot/coordinator/status"
 	"earshot/internal/summary"
 	"earshot/internal/warning"
 )
@@ -123,7 +122,6 @@ func (a *app) statusAsPlugin(ctx context.Context, c *api.Client, args []string) 
 	if err != nil {
 		return reportAsPlugin(a.stdout, pluginUnknown, err.Error())
 	}
-	s = status.Complete(s)
 	return reportAsPlugin(a.stdout, pluginStateOf(s), summary.Of(s).String())
 }
 
@@ -146,7 +144,6 @@ func clearLosses(ctx context.Context, c *api.Client, s api.Status, notes io.Writ
 
 // statusOf is a status without the other services and their warnings.
 func statusOf(s api.Status, service string) (api.Status, error) {
-	s = status.Complete(s)
 	v, err := pickService(s.Services, func(v api.ServiceStatus) string { return v.Name }, service)
 	switch {
 	case err != nil && s.Cluster.Trouble != nil: // the node may not know the services yet
@@ -173,7 +170,7 @@ func writeStatusJSON(w io.Writer, s api.Status, indent bool) error {
 	if indent {
 		enc.SetIndent("", "  ")
 	}
-	return enc.Encode(status.Complete(s).WithoutNulls())
+	return enc.Encode(s.WithoutNulls())
 }
 
 // watchStatus shows the status on out until ctx ends. While no agent answers it says so on

@@ -46,7 +46,7 @@ func (a *app) sayUndo(plan api.ApplyPlan) {
 	}
 }
 
-// effectsOf has the services of a plan before and after. An older agent tells only what it stores.
+// effectsOf has the services of a plan before and after. A refused plan has only what would be stored.
 func effectsOf(plan api.ApplyPlan) []cluster.ServiceChange {
 	if plan.Effects == nil {
 		return plan.Changes

@@ -30,9 +30,10 @@ type ApplyPlan struct {
 	// Changes are what Apply takes.
 	Changes []cluster.ServiceChange `json:"changes"`
 	// Effects has each of Services before and after, with the shared keys as they hold for its address. Seed is
-	// the one before. An older agent sends none.
+	// the one before.
 	Effects []cluster.ServiceChange `json:"effects,omitempty"`
-	// NoWayBack names the releases to which the cluster can go back before the changes, but not after them.
+	// NoWayBack names the releases to which the cluster can go back before the changes, but not after them. It is
+	// empty: no change prevents the way back to the previous release.
 	NoWayBack []string `json:"no_way_back,omitempty"`
 }
 

@@ -65,8 +65,7 @@ func (c *Client) Status(ctx context.Context) (Status, error) {
 	return ask[Status](ctx, c, http.MethodGet, "/v1/status", nil)
 }
 
-// StatusWithoutFlows is Status with all numbers of flows left at 0, so that no node lists conntrack for it. An agent of
-// 0.3.0 or earlier counts all the same.
+// StatusWithoutFlows is Status with all numbers of flows left at 0, so that no node lists conntrack for it.
 func (c *Client) StatusWithoutFlows(ctx context.Context) (Status, error) {
 	return ask[Status](ctx, c, http.MethodGet, "/v1/status?flows=false", nil)
 }

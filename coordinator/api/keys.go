@@ -22,7 +22,7 @@ type KeyState struct {
 	// Rotating: the reason is a rotation that has not ended.
 	Rotating bool `json:"rotating,omitempty"`
 	// NeedKeyFile names the releases to which the cluster can go back, and which read the key only from the key file.
-	// Commas separate them.
+	// It is empty: the previous release reads a rotated key.
 	NeedKeyFile string `json:"need_key_file,omitempty"`
 }
 

@@ -14,7 +14,7 @@ type Status struct {
 	// Warnings say in words what an operator should do something about.
 	Warnings []string `json:"warnings"`
 	// Details are the same warnings with their codes, and also warnings about failed nodes, missing leases and mixed
-	// versions. It is empty from an agent of 0.3.0 or earlier.
+	// versions.
 	Details []Warning `json:"warning_details"`
 }
 
@@ -68,7 +68,7 @@ type ClusterStatus struct {
 	LeaseMS int64 `json:"lease_ms"`
 	// Trouble is why there is no quorum; nil with one.
 	Trouble *Trouble `json:"trouble,omitempty"`
-	// Served sums up the verdicts of all services, in their words. It is empty from an agent of 0.3.0 or earlier.
+	// Served sums up the verdicts of all services, in their words.
 	Served string `json:"served,omitempty"`
 }
 

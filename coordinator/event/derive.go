@@ -251,7 +251,7 @@ func (d *derivation) self() {
 	if is.Repairs > was.Repairs {
 		d.add(Event{Type: Repair, Node: node})
 	}
-	before, after := append(warning.Untyped.Each(was.Warnings), was.Details...), append(warning.Untyped.Each(is.Warnings), is.Details...)
+	before, after := was.Details, is.Details
 	if !slices.Equal(before, after) {
 		d.warnings(Warning, after, before)
 		d.warnings(Cleared, before, after)

@@ -70,7 +70,7 @@ func (e Event) Summary() string {
 	).Replace(text)
 }
 
-// share is the part of the clients that an event is about. Agents up to 0.6.0 have counted only buckets.
+// share is the part of the clients that an event is about. Events that 0.6.0 or earlier has stored count only buckets.
 func (e Event) share() string {
 	switch {
 	case e.Percent == 0:
@@ -89,7 +89,7 @@ func (e Event) Describe() string {
 		text += ": " + strconv.Quote(e.Reason)
 	case e.Reason != "":
 		text += ": " + e.Reason
-	case e.Type == Fail: // agents up to 0.6.0 give no reason
+	case e.Type == Fail: // stored by 0.6.0 or earlier
 		text += ": " + stoppedResponding
 	}
 	return text

@@ -25,9 +25,8 @@ type View struct {
 	HearsNobody bool
 	// Repairs counts how often the node's kernel was repaired.
 	Repairs uint64
-	// Details are the warnings of the status. Warnings are further ones that have only a text.
-	Details  []warning.Warning
-	Warnings []string
+	// Details are the warnings of the status.
+	Details []warning.Warning
 	// Entries has the entry node of each unicast address.
 	Entries map[string]string
 }

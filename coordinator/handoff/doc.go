@@ -182,7 +182,7 @@
 //
 // Limits:
 //
-//   - If the messages fail, as with an agent of 0.2.0, timeouts take their place, and the flows move within 14 s.
+//   - If the messages fail, timeouts take their place, and the flows move within 14 s.
 //   - If a node yields while there is no leader, its UDP flows move later, even if the fault has ended by then.
 //   - Behind DNAT the node sees no socket, so only a health check shows a dead server.
 //   - A server without a socket on its port (TPROXY, sk_lookup) looks dead, so its flows move with their bucket.

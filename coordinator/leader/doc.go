@@ -240,7 +240,7 @@
 // waiting, and gives away buckets that n2's kernel still serves.
 //
 // So a renewal ends a restart lease only if it has a higher process number, and names the process that asked for that
-// lease. Renewals of older releases name none, and go by the number alone. An agent without a restart lease raises its
+// lease. An agent without a restart lease raises its
 // number above the one in the log. See [nodeLease.restartOver].
 //
 // # Leases of different lengths

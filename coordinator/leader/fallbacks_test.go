@@ -20,7 +20,7 @@ func TestTheOtherChecksTellFailingNodesApart(t *testing.T) {
 		"b fails another one":       {a: protocol.FailedChecks{Count: 1}, b: protocol.FailedChecks{Count: 2}},
 		"that one is late":          {a: protocol.FailedChecks{Count: 1}, b: protocol.FailedChecks{Count: 2, Uncertain: true}},
 		"both are overloaded":       {a: protocol.FailedChecks{Count: 1, Uncertain: true}, b: protocol.FailedChecks{Count: 2, Uncertain: true}, isFallback: true},
-		"a is of an older release":  {b: protocol.FailedChecks{Count: 2}, isFallback: true},
+		"a reports no checks":       {b: protocol.FailedChecks{Count: 2}, isFallback: true},
 	} {
 		withLeader(t, name, func(f *leaderFixture) {
 			for node, failed := range map[string]protocol.FailedChecks{"a": tt.a, "b": tt.b} {

@@ -423,6 +423,7 @@ func TestRestartEndsWhenTheNewProcessHasAnOrdinaryLease(t *testing.T) {
 	f.rest()
 	back := f.renewal("c")
 	back.Process, back.Restarting = 2, true
+	back.KnownRestarts = []int64{f.history.State.Nodes["c"].RestartProcess}
 	require.NoError(t, f.ask(back))
 	f.pass(150)
 	f.renewAll("a", "b")

@@ -1,15 +1,12 @@
 package leader
 
 import (
-	"encoding/json"
-	"errors"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"earshot/coordinator/coordtest"
 	"earshot/coordinator/lease"
-	"earshot/coordinator/protocol"
 	"earshot/raftstore/cluster"
 )
 
@@ -22,9 +19,9 @@ func TestTheLastAnswerOfAMajorityCountsP6(t *testing.T) {
 		want   time.Duration // ago
 		fails  bool
 	}{
-		"the other's is later":             {before: map[string]time.Duration{"b:7440": 2 * sec}, want: 2 * sec, fails: false},
-		"its own is later":                 {before: map[string]time.Duration{"c:7440": 20 * sec}, want: 10 * sec, fails: false},
-		"the others are of an old version": {want: 0, fails: true},
+		"the other's is later":  {before: map[string]time.Duration{"b:7440": 2 * sec}, want: 2 * sec, fails: false},
+		"its own is later":      {before: map[string]time.Duration{"c:7440": 20 * sec}, want: 10 * sec, fails: false},
+		"the others do not say": {want: 0, fails: true},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -74,16 +71,4 @@ func TestNoAnswerFromBeforeTheVotersChangedCountsP6(t *testing.T) {
 		time.Sleep(time.Minute)
 		assertConfirmedAgo("it has got one", time.Minute)
 	})
-}
-
-// A successor of an older version waits less for a leader whose name it finds
-// under the key of before: it takes its own leases for short.
-func TestAProbeHidesItsLeaderFromOlderVersionsP6(t *testing.T) {
-	text, err := json.Marshal(protocol.Probe{Term: coordtest.Term, Leader: "a"})
-	var older struct {
-		Leader string `json:"leader"`
-	}
-	if err = errors.Join(err, json.Unmarshal(text, &older)); err != nil || older.Leader != "" {
-		t.Errorf("%s: %v", text, err)
-	}
 }

@@ -19,7 +19,7 @@ var (
 	errNoQuorum = errors.New("no quorum confirms the leader")
 	// errNoVoter: the store lists no voter, as while Raft does not run.
 	errNoVoter = errors.New("no node votes")
-	// errNoConfirmationTime: the voter has not reached the term yet, or runs an older version.
+	// errNoConfirmationTime: the voter has not reached the term yet.
 	errNoConfirmationTime = errors.New("the voter does not say when it last answered another leader")
 )
 

@@ -149,7 +149,6 @@ func TestARequestEndsOnlyARestartThatItNamesV4(t *testing.T) {
 		"a late one of an earlier life": {process: 5, known: []int64{0}, ends: false},
 		"it knows another restart":      {process: 5, known: []int64{8}, ends: false},
 		"it knows this one":             {process: 5, known: []int64{0, 5}, ends: true},
-		"of an older release":           {process: 5, ends: true},
 		"the log names no process":      {known: []int64{8}, ends: true},
 	} {
 		f := newLeaseTableFixture(t)

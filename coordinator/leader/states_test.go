@@ -26,7 +26,7 @@ func TestANodeWithAnotherState(t *testing.T) {
 		{node: "c", process: 1, state: cluster.Digest{Index: 9, Sum: 1}},
 		{node: "c", process: 1},
 		{node: "c", process: 1, state: cluster.Digest{Index: 9, Sum: 2}, want: protocol.ErrStateDiffers},
-		{node: "c", process: 2}, // an older version, which has no digest
+		{node: "c", process: 2}, // its state changes, so it has no digest
 		{node: "b", process: 1, state: cluster.Digest{Index: 9, Sum: 2}, want: errOutvoted},
 	} {
 		r := protocol.Renewal{Node: step.node, Process: step.process, State: step.state}

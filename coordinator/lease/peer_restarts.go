@@ -18,8 +18,7 @@ func (h *Holder) readyForRestarts(now time.Time) bool {
 	return takesNone || hasMostOfOne && h.grants.newest.quorumEnds
 }
 
-// restartLeaseWait is how long an agent that leaves waits for the restart leases of the other nodes. Nodes of release
-// 0.3.0 and before never take one.
+// restartLeaseWait is how long an agent that leaves waits for the restart leases of the other nodes.
 func (h *Holder) restartLeaseWait() time.Duration { return max(4*h.timing.Lease, time.Second) }
 
 // takeWantedRestartLeases takes a restart lease whenever the leader asks for that, until ctx ends.

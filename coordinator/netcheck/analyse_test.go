@@ -31,7 +31,7 @@ func fine() []Report {
 		}
 		for _, other := range names {
 			if other != name {
-				h.From[other] = spec.TestCounts{Cluster: 12, Broadcast: 12, Group: 12}
+				h.From[other] = spec.TestCounts{Cluster: 12, Broadcast: 12, Group: 12, Foreign: 12}
 			}
 		}
 		reports = append(reports, Report{Node: name, Heard: []spec.TestResult{h}})
@@ -63,8 +63,10 @@ func all(reports []Report, f func(h *spec.TestResult)) []Report {
 }
 
 func deaf(spec.TestCounts) spec.TestCounts     { return spec.TestCounts{} }
-func filtered(spec.TestCounts) spec.TestCounts { return spec.TestCounts{Broadcast: 12} }
-func byIP(spec.TestCounts) spec.TestCounts     { return spec.TestCounts{Broadcast: 12, Group: 12} }
+func filtered(spec.TestCounts) spec.TestCounts { return spec.TestCounts{Broadcast: 12, Foreign: 12} }
+func byIP(spec.TestCounts) spec.TestCounts {
+	return spec.TestCounts{Broadcast: 12, Group: 12, Foreign: 12}
+}
 
 // to applies a change where the test says so.
 func to(where func(listener, sender string) bool, f func(spec.TestCounts) spec.TestCounts) func(string, string, spec.TestCounts) spec.TestCounts {

@@ -37,7 +37,6 @@ func NeedOneActive(reports []Report) (findings []Finding) {
 }
 
 // OneActiveFor is the command that gives the services of an address, as in "api, web", one active node, with its price.
-// Older agents have none.
 func OneActiveFor(services string, reports []Report) string {
 	for _, r := range reports {
 		for service := range strings.SplitSeq(services, ", ") {

@@ -24,9 +24,9 @@ func (n *network) sourceChecked() (names []string) {
 	for _, sender := range n.nodes {
 		misses := func(r node) bool {
 			from := r.From[sender.name]
-			return r.TriesForeign && from.Broadcast >= enoughFrames && from.Foreign == 0
+			return from.Broadcast >= enoughFrames && from.Foreign == 0
 		}
-		if sender.TriesForeign && slices.ContainsFunc(n.nodes, misses) {
+		if slices.ContainsFunc(n.nodes, misses) {
 			names = append(names, sender.name)
 		}
 	}

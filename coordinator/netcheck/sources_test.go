@@ -11,18 +11,16 @@ import (
 func TestSourceChecksNeedEvidence(t *testing.T) {
 	for name, c := range map[string]struct {
 		frames spec.TestCounts
-		old    bool
 		want   int
 	}{
-		"filtered":       {frames: spec.TestCounts{Broadcast: 6}, want: 2},
-		"open":           {frames: spec.TestCounts{Broadcast: 6, Foreign: 1}},
-		"lossy":          {frames: spec.TestCounts{Broadcast: 2}},
-		"an older agent": {frames: spec.TestCounts{Broadcast: 6}, old: true},
+		"filtered": {frames: spec.TestCounts{Broadcast: 6}, want: 2},
+		"open":     {frames: spec.TestCounts{Broadcast: 6, Foreign: 1}},
+		"lossy":    {frames: spec.TestCounts{Broadcast: 2}},
 	} {
-		report := func(node, from string, tries bool) Report {
-			return Report{Node: node, Heard: []spec.TestResult{{Service: "api, web", TriesForeign: tries, From: map[string]spec.TestCounts{from: c.frames}}}}
+		report := func(node, from string) Report {
+			return Report{Node: node, Heard: []spec.TestResult{{Service: "api, web", From: map[string]spec.TestCounts{from: c.frames}}}}
 		}
-		got := SourceChecked("web", []Report{report("n1", "n2", true), report("n2", "n1", !c.old)})
+		got := SourceChecked("web", []Report{report("n1", "n2"), report("n2", "n1")})
 		assert.Len(t, got, c.want, name)
 	}
 }

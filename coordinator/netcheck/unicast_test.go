@@ -11,7 +11,9 @@ import (
 
 // strict returns the reports of three nodes whose switch carries broadcasts, but no cluster MAC.
 func strict() []Report {
-	return each(fine(), func(_, _ string, c spec.TestCounts) spec.TestCounts { return spec.TestCounts{Broadcast: c.Broadcast} })
+	return each(fine(), func(_, _ string, c spec.TestCounts) spec.TestCounts {
+		return spec.TestCounts{Broadcast: c.Broadcast, Foreign: c.Foreign}
+	})
 }
 
 // relaying returns those reports for a unicast service, whose gateway sends to the first node.

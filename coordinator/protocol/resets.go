@@ -3,7 +3,7 @@ package protocol
 import "time"
 
 // PathResets asks a node when it last reset the clients of the sender, after a grace whose end the log lacks (G4). The
-// request is the sender's name. Older versions answer 404.
+// request is the sender's name.
 const PathResets = "/v1/resets"
 
 // ResetsAnswer has ages, which need no common clock.

@@ -133,10 +133,10 @@ func (ws *writerChecker) follow(n *node, rs spec.Ruleset) {
 	ws.change(n, func(w *writerState) { w.holds = holds })
 }
 
-func (k kernelPort) ResetAllFlows(services []spec.Service, buckets map[string]hashmode.Set) (map[string]int, error) {
+func (k kernelPort) ResetAllFlows(_ []spec.Service, buckets map[string]hashmode.Set) (map[string]int, error) {
 	ended := map[string]int{}
 	for service, some := range buckets {
-		n, err := k.ResetFlows(services, service, some)
+		n, err := k.resetFlows(service, some)
 		if err != nil {
 			return ended, err
 		}
@@ -145,8 +145,8 @@ func (k kernelPort) ResetAllFlows(services []spec.Service, buckets map[string]ha
 	return ended, nil
 }
 
-// ResetFlows knows only the connections of db. It takes as long as a large table may.
-func (k kernelPort) ResetFlows(_ []spec.Service, service string, buckets hashmode.Set) (int, error) {
+// resetFlows knows only the connections of db. It takes as long as a large table may.
+func (k kernelPort) resetFlows(service string, buckets hashmode.Set) (int, error) {
 	n := k.node()
 	if tm := n.sim.traffic; service != "db" && service != "db6" {
 		if !k.pass() {

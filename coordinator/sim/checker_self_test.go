@@ -249,7 +249,7 @@ func TestADrainIsCutOnlyAtItsLimit(t *testing.T) {
 			sim.takeOut(n)
 			time.Sleep(sim.drain - early)
 			agent := kernelPort{n.running(), n.kernel}
-			_, err := agent.ResetFlows(nil, "web", own)
+			_, err := agent.resetFlows("web", own)
 			assert.NoError(t, err)
 		})
 		assertViolation(t, early.String()+" early", o, want)

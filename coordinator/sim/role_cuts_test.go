@@ -104,7 +104,7 @@ func TestTheActiveNodeResetsOnlyForAReason(t *testing.T) {
 			c.fault(sim, victim, 0)
 			time.Sleep(wait)
 			agent := kernelPort{active.running(), active.kernel}
-			_, err := agent.ResetFlows(nil, "db", hashmode.Range(0, 0))
+			_, err := agent.resetFlows("db", hashmode.Range(0, 0))
 			assert.NoError(t, err)
 		})
 		assertViolation(t, name, o, c.want)

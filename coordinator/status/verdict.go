@@ -50,7 +50,7 @@ func judge(v api.ServiceStatus, warnings []warning.Warning) api.Verdict {
 			why = cmp.Or(why, text)
 		}
 	}
-	if v.Refuses { // an older leader's warning of that may be untyped
+	if v.Refuses {
 		unserved = everyBucket(v.Buckets)
 	}
 	if v.Active != "" && v.ActiveNode == "" {

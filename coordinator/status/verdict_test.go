@@ -2,7 +2,6 @@ package status
 
 import (
 	"fmt"
-	"slices"
 	"strings"
 	"testing"
 
@@ -127,23 +126,6 @@ func TestWhichNamesNoNodeThatFailsTheClient(t *testing.T) {
 	}
 	if w := Judged(api.Which{Service: "web", Bucket: 2, Node: "b"}, s); w.Node != "" || w.Owner != "b" || !strings.Contains(w.Why, "no node serves") {
 		t.Errorf("of the dead node: %+v", w)
-	}
-}
-
-func TestAnOlderLeadersStatusGetsCodesAndVerdicts(t *testing.T) {
-	h := halves(t)
-	failing(h, "refused", false, "a", "b", "c")
-	old := facts{state: h.State}.status()
-	old.Cluster.Quorum = true
-	for i := range old.Nodes {
-		old.Nodes[i].LeaseMS = 100
-	}
-	old.Nodes[0].Problems = []string{"cannot serve web: refused", "it rains"}
-	old.Warnings = []string{"a: cannot serve web: refused", "a: it rains", "it snows"}
-	s := Complete(old)
-	want := []warning.Warning{warning.Unfit("web", "refused").On("a"), warning.Untyped.New("it rains").On("a"), warning.Untyped.New("it snows")}
-	if !slices.Equal(s.Details, want) || !slices.Equal(s.Warnings, old.Warnings) || s.Cluster.Served != api.ServedNone {
-		t.Errorf("%+v", s)
 	}
 }
 

@@ -57,8 +57,8 @@
 // finds that they serve (S13, S15, L7).
 //
 // No general rule prevents that. All claims could show in the [standing], and every node could listen for them before
-// each first lease. But that would delay service by up to G after every start and stall, and would help neither in a
-// partition nor beside a claimant of an older release.
+// each first lease. But that would delay service by up to G after every start and stall, and would not help in a
+// partition.
 //
 // If only the beacons are lost and TCP works, nobody claims. The segment test then moves the buckets, and the nodes
 // exchange by TCP the beacons that they need to start serving (S9).
@@ -300,8 +300,8 @@
 //
 // A node that has taken over during the loss cannot vouch for its clients, unless its link is clean. So the status warns.
 //
-// Limits: nothing moves without a gateway, with only UDP clients in the nodes' own network, or beside a peer of 0.7.0 or
-// before. A loss in one direction is not noticed, nor one of 30 %. One of 40 % may take minutes.
+// Limits: nothing moves without a gateway, or with only UDP clients in the nodes' own network.
+// A loss in one direction is not noticed, nor one of 30 %. One of 40 % may take minutes.
 //
 // # S23: The last two nodes of a larger cluster act as two nodes
 //

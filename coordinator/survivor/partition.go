@@ -17,8 +17,7 @@ import (
 type clientContact uint8
 
 const (
-	// contactUnreported: the node is not apart from its peer, has clients but could not take over, or is of release
-	// 0.3.0 or before.
+	// contactUnreported: the node is not apart from its peer, or has clients but could not take over.
 	contactUnreported clientContact = iota
 	// contactNever: the node has heard no client, and is on guard.
 	contactNever

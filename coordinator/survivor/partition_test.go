@@ -95,7 +95,7 @@ func TestTheNodeThatReachedClientsGoesOnS18(t *testing.T) {
 		{own: contactNever, voter: contactNow, yields: true},
 		{own: contactNow, voter: contactNow, yields: true},
 		{own: contactNever, voter: contactNever, yields: true},
-		{own: contactNow, voter: contactUnreported, yields: true}, // a voter of release 0.3.0 never gives way
+		{own: contactNow, voter: contactUnreported, yields: true},
 	} {
 		p := newPeerMonitorPair()
 		p.exchangeBeacons(time.Second)
@@ -126,7 +126,6 @@ func TestOwnContactInBeaconsS18(t *testing.T) {
 	}
 }
 
-// Release 0.3.0 reads the three flags below the contact with clients, and reports no such contact itself.
 func TestClientContactLeavesReleasedFlagBitsAlone(t *testing.T) {
 	key := []byte("key")
 	for r := range contactNow + 1 {

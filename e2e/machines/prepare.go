@@ -27,7 +27,7 @@ const (
 	// What the process outside the namespaces tells the one inside.
 	envGroup    = "MACHINES_CGROUP"
 	envCPUGroup = "MACHINES_CPU_CGROUP"
-	envReleased = "MACHINES_RELEASED_DEB_" // and the commit
+	envReleased = "MACHINES_RELEASED_DEB"
 
 	// groups is where the run's control group is mounted inside the namespaces.
 	groups = "/run/groups"
@@ -156,7 +156,7 @@ func prepare(work string) error {
 	}
 	var builds errgroup.Group
 	builds.Go(func() error { return buildPackages(work) })
-	builds.Go(buildReleasedDebs)
+	builds.Go(buildReleasedDeb)
 	// Only this goroutine sees what lab.Need installs.
 	return errors.Join(buildRoots(suites), builds.Wait())
 }

@@ -1,4 +1,4 @@
-// Command matrix crosses sites with events on the real kernel, and compares the result with the last two releases.
+// Command matrix crosses sites with events on the real kernel, and compares the result with the latest release.
 // docs/internals/contributing.md says how to run it.
 //
 // A cell is one site, from init and join, in one event. Its way through the files:

@@ -179,7 +179,7 @@ func TestTheJudge(t *testing.T) {
 
 		{name: "an outage under healthy", cell: allDie, play: func(p *recordBuilder) { p.tellsOfOutage(1); p.says(1, "n1", healthy, 0) }, want: hiddenOutage},
 		{name: "--nagios only warns of it", cell: allDie, play: func(p *recordBuilder) { p.tellsOfOutage(1); p.says(1, "n1", outage, 1) }, want: understatedOutage},
-		{name: "a release lacks --nagios", cell: allDie, play: func(p *recordBuilder) { p.tellsOfOutage(1); p.says(1, "n1", outage, noNagios) }},
+		{name: "--nagios prints nothing", cell: allDie, play: func(p *recordBuilder) { p.tellsOfOutage(1); p.says(1, "n1", outage, noNagios) }},
 		{name: "it does not page", cell: allDie, play: func(p *recordBuilder) { p.tellsOfOutage(1); p.Hooks = nil }, want: noPage},
 		{name: "an outage that repeats pages", cell: allDieAgain, play: func(p *recordBuilder) { failsThrice(p); p.runs(onWarning, 3, 5*s, true) }},
 		{name: "it never does", cell: allDieAgain, play: failsThrice, want: noPage},

@@ -50,7 +50,7 @@ type status struct {
 	Nagios     int
 }
 
-// The exit statuses of `earshot status --nagios`, and the value for a release that lacks the flag.
+// The exit statuses of `earshot status --nagios`, and the value if it has printed nothing.
 const (
 	nagiosCritical = 2
 	noNagios       = -1

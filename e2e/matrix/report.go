@@ -14,41 +14,30 @@ const groupsOnScreen = 32
 
 // A report has the verdicts of a run.
 type report struct {
-	today    *build
-	releases []*build
-	cells    []cell
+	today, release *build
+	cells          []cell
 }
 
 // newReport leaves out the cells that today's build has not played.
-func newReport(today *build, releases []*build, cells []cell) report {
-	r := report{today: today, releases: releases, cells: cells}
+func newReport(today, release *build, cells []cell) report {
+	r := report{today: today, release: release, cells: cells}
 	r.cells = r.where(today.hasPlayed)
 	return r
 }
 
-func (r report) builds() []*build { return append([]*build{r.today}, r.releases...) }
+func (r report) builds() []*build { return []*build{r.today, r.release} }
 
 func (r report) where(fits func(cell) bool) []cell {
 	return slices.DeleteFunc(slices.Clone(r.cells), func(c cell) bool { return !fits(c) })
 }
 
-func (r report) compare(c cell, release *build) comparison {
-	return comparison{r.today.outcomesOf(c), release.outcomesOf(c)}
+func (r report) compare(c cell) comparison {
+	return comparison{r.today.outcomesOf(c), r.release.outcomesOf(c)}
 }
 
-// worseThan names the releases beside which a cell is a regression.
-func (r report) worseThan(c cell) (names []string) {
-	for _, b := range r.releases {
-		if r.compare(c, b).isClearlyWorse() {
-			names = append(names, b.name)
-		}
-	}
-	return names
-}
+func (r report) isRegression(c cell) bool { return r.compare(c).isClearlyWorse() }
 
-func (r report) regressions() []cell {
-	return r.where(func(c cell) bool { return len(r.worseThan(c)) > 0 })
-}
+func (r report) regressions() []cell { return r.where(r.isRegression) }
 
 // write fits one screen.
 func (r report) write(screen io.Writer) error {
@@ -60,9 +49,9 @@ func (r report) write(screen io.Writer) error {
 		failed := r.where(func(c cell) bool { return b.hasPlayed(c) && b.outcomesOf(c).fails() })
 		fmt.Fprintf(w, "%s\t%d\t%d\t%d\t%d", b.name, len(played), len(held), len(played)-len(held)-len(failed), len(failed))
 		if b != r.today {
-			worse := r.where(func(c cell) bool { return r.compare(c, b).isClearlyWorse() })
-			better := r.where(func(c cell) bool { return r.compare(c, b).isClearlyBetter() })
-			unsteady := r.where(func(c cell) bool { return r.compare(c, b).isUnsteady() })
+			worse := r.regressions()
+			better := r.where(func(c cell) bool { return r.compare(c).isClearlyBetter() })
+			unsteady := r.where(func(c cell) bool { return r.compare(c).isUnsteady() })
 			fmt.Fprintf(w, "\t%d\t%d\t%d", len(worse), len(better), len(unsteady))
 		} else {
 			fmt.Fprint(w, "\t\t\t")
@@ -103,15 +92,10 @@ func (r report) rows(cells []cell) (rows []row) {
 
 // symptomOf is what makes a cell a regression, or else its gravest symptom.
 func (r report) symptomOf(c cell) string {
-	if len(r.worseThan(c)) == 0 {
+	if !r.isRegression(c) {
 		return gravestUnexcused(r.today.outcomesOf(c).verdict().findings).String()
 	}
-	gravest := holds
-	for _, b := range r.releases {
-		if r.compare(c, b).isClearlyWorse() {
-			gravest = max(gravest, r.compare(c, b).newSymptom())
-		}
-	}
+	gravest := r.compare(c).newSymptom()
 	if gravest == holds {
 		return "much longer outage"
 	}
@@ -138,19 +122,19 @@ func writeRows(w io.Writer, title string, rows []row, room int) {
 // writeList has each cell that does not hold with some build, and the findings of each build.
 func (r report) writeList(w io.Writer) {
 	for _, c := range r.cells {
-		worse := r.worseThan(c)
+		worse := r.isRegression(c)
 		builds := slices.DeleteFunc(r.builds(), func(b *build) bool { return !b.hasPlayed(c) })
-		if len(worse) == 0 && !slices.ContainsFunc(builds, func(b *build) bool { return !b.outcomesOf(c).holds() }) {
+		if !worse && !slices.ContainsFunc(builds, func(b *build) bool { return !b.outcomesOf(c).holds() }) {
 			continue
 		}
 		fmt.Fprintf(w, "%s %s\n", c.id(), c)
-		if len(worse) > 0 {
-			fmt.Fprintf(w, "  WORSE than %s\n", strings.Join(worse, " and "))
+		if worse {
+			fmt.Fprintf(w, "  WORSE than %s\n", r.release.name)
 		}
 		for _, b := range builds {
 			played := b.outcomesOf(c)
 			fmt.Fprintf(w, "  %s: outage %v; plays: %d\n", b.name, played.outage(), len(played))
-			if b != r.today && r.compare(c, b).isUnsteady() {
+			if b != r.today && r.compare(c).isUnsteady() {
 				fmt.Fprintln(w, "    UNSTEADY: the plays of one build differ among themselves")
 			}
 			for _, f := range played.verdict().findings {

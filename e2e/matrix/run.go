@@ -25,11 +25,10 @@ const (
 	progressEvery = time.Minute
 )
 
-// A runner plays cells with today's build and with the releases, until each has a verdict.
+// A runner plays cells with today's build and with the release, until each has a verdict.
 type runner struct {
-	today    *build
-	releases []*build
-	// whole has the releases play all cells, and repeats those in which today's build is better, too.
+	today, release *build
+	// whole has the release play all cells, and repeats those in which today's build is better, too.
 	whole bool
 	log   io.Writer
 
@@ -93,7 +92,7 @@ func (r *runner) settle(ctx context.Context, c cell, builds []*build) error {
 }
 
 // mustPlay lists the builds whose verdict on a cell is open.
-func (r *runner) mustPlay(c cell) (builds []*build) {
+func (r *runner) mustPlay(c cell) []*build {
 	today := r.today.outcomesOf(c)
 	if today.needPlay() {
 		return []*build{r.today}
@@ -101,24 +100,15 @@ func (r *runner) mustPlay(c cell) (builds []*build) {
 	if !r.whole && !today.mayBeWorse() {
 		return nil
 	}
-	for _, b := range r.releases {
-		if b.outcomesOf(c).needPlay() {
-			builds = append(builds, b)
-		}
+	both := comparison{today, r.release.outcomesOf(c)}
+	if both.release.needPlay() {
+		return []*build{r.release}
 	}
-	if len(builds) > 0 {
-		return builds
+	differ := both.isWorse() || r.whole && both.reversed().isWorse()
+	if !differ || both.isCertain() {
+		return nil
 	}
-	for _, b := range r.releases {
-		both := comparison{today, b.outcomesOf(c)}
-		if (both.isWorse() || r.whole && both.reversed().isWorse()) && !both.isCertain() {
-			builds = append(builds, b)
-		}
-	}
-	if len(builds) > 0 {
-		builds = append(builds, r.today)
-	}
-	return slices.DeleteFunc(builds, func(b *build) bool { return len(b.outcomesOf(c)) >= playsIfDifferent })
+	return slices.DeleteFunc([]*build{r.release, r.today}, func(b *build) bool { return len(b.outcomesOf(c)) >= playsIfDifferent })
 }
 
 func (r *runner) playOnce(ctx context.Context, c cell, b *build) (err error) {

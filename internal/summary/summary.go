@@ -128,7 +128,7 @@ func wordFor(s api.Status) Word {
 	return Healthy
 }
 
-// clients says who is served. The status of a leader up to 0.6.0 may come without services.
+// clients says who is served.
 func clients(s api.Status) string {
 	down, partly := servicesWith(s, api.ServedNone), servicesWith(s, api.ServedSome)
 	switch {
@@ -183,7 +183,7 @@ func nodesIn(s api.Status, states ...string) (names []string) {
 // withoutLeader is the line of a node that has no quorum and does not serve alone. Other nodes may serve.
 func withoutLeader(s api.Status) Line {
 	t := s.Cluster.Trouble
-	if t == nil { // from a leader that has just lost its quorum, or from an agent of 0.1.0
+	if t == nil { // from a leader that has just lost its quorum
 		return line(Outage, "there is no quorum")
 	}
 	word, parts := Unknown, []string{t.Why[0]}

@@ -63,7 +63,7 @@ func TestTheFirstLine(t *testing.T) {
 		},
 		"PARTIAL OUTAGE: db is down, web is partly down": {served("some", "none", "some")},
 		"OUTAGE: db and web are down":                    {served("none", "none", "none")},
-		"OUTAGE: no client is served, no node can serve web": { // the summary of an older leader
+		"OUTAGE: no client is served, no node can serve web": { // a status without services
 			served("none", "none", "none"), warns(warning.NoReadyNode.Of("web", "")), func(s *api.Status) { s.Services = nil },
 		},
 		"OUTAGE since " + clock + ": n2 is unreachable, n1 is out":            {state(0, api.StateOut), trouble(api.NoQuorum, "n2 is unreachable")},

@@ -97,7 +97,7 @@ func (t *Timeline) repeats(e event.Event) bool {
 	return false
 }
 
-// isStep reports a step of a move that its gain tells. The gains of agents up to 0.6.0 do not, and have no Percent.
+// isStep reports a step of a move that its gain tells. Gains that 0.6.0 or earlier has stored do not, and have no Percent.
 func isStep(e event.Event) bool {
 	return e.Percent > 0 && e.Type != event.Gain
 }

@@ -45,7 +45,7 @@ func TestLines(t *testing.T) {
 			gain(0, "dns", "n3", "n1", 17), gain(0, "dns", "n3", "n2", 17), gain(0, "mail", "n3", "n1", 90), gain(0, "web", "n3", "n1", 16), gain(0, "web", "n3", "n2", 17),
 		}, "dns, web: 34% of the clients moved from n3 to n1, n2; mail: 90% of the clients moved from n3 to n1"},
 		"from several nodes": {[]event.Event{gain(0, "web", "n1", "n3", 16), gain(1, "web", "n2", "n3", 17)}, "web: 33% of the clients moved from n1, n2 to n3"},
-		"of an older agent": {
+		"as 0.6.0 has stored it": {
 			[]event.Event{step(event.Lose, "web", "", "n2", 0), gain(0, "web", "", "n1", 0)}, "web: n2 gave up 1 bucket; web: n1 took over 1 bucket",
 		},
 		"a switchover": {[]event.Event{of(event.Standby, "n1", "db"), {Type: event.Active, Node: "n2", Service: "db", From: "n1"}}, "n2 is the active node of db in place of n1"},

@@ -58,8 +58,8 @@ type Kind struct {
 	Remedy string
 }
 
-// A Tag is what a node tells the leader beside a warning's text. It repeats parts of the row, because an
-// older leader may lack that.
+// A Tag is what a node tells the leader beside a warning's text. It repeats parts of the row, because a
+// leader of the previous release may lack that.
 type Tag struct {
 	Code     string   `json:"code"`
 	Severity Severity `json:"severity"`
@@ -124,23 +124,15 @@ func (w Warning) Service() string {
 // An ID is the same for as long as a fault lasts, whatever figures its text has.
 type ID struct{ code, node, subject string }
 
-// ID tells warnings apart. An older agent's warning has only its text for that. Numbers that are words of their
-// own are left out, because they change with each measurement; those in names and addresses stay.
-func (w Warning) ID() ID {
-	if !w.Is(Untyped) {
-		return ID{w.Code, w.Node, w.Subject}
-	}
-	words := strings.FieldsFunc(w.Text, func(r rune) bool { return strings.ContainsRune(" =`,;()", r) })
-	words = slices.DeleteFunc(words, func(word string) bool { return strings.Trim(word, "0123456789-") == "" })
-	return ID{w.Code, w.Node, strings.Join(words, " ")}
-}
+// ID tells warnings apart.
+func (w Warning) ID() ID { return ID{w.Code, w.Node, w.Subject} }
 
 // Sort orders warnings by their texts.
 func Sort(all []Warning) {
 	slices.SortFunc(all, func(a, b Warning) int { return cmp.Or(cmp.Compare(a.Text, b.Text), cmp.Compare(a.Subject, b.Subject)) })
 }
 
-// Texts are the warnings as older agents and programs read them.
+// Texts are the warnings in words.
 func Texts(all []Warning) []string {
 	var texts []string
 	for _, w := range all {
@@ -159,35 +151,15 @@ func Tags(all []Warning) []Tag {
 }
 
 // Join makes warnings of what a node has sent.
-func Join(texts []string, tags []Tag) []Warning {
-	all := Untyped.Each(texts)
-	if len(tags) != len(texts) { // an older agent
-		return all
-	}
-	for i, tag := range tags {
-		k, _ := Lookup(tag.Code)
-		all[i].Tag, all[i].Remedy = tag, k.Remedy
+func Join(texts []string, tags []Tag) (all []Warning) {
+	for i := range min(len(texts), len(tags)) {
+		k, _ := Lookup(tags[i].Code)
+		all = append(all, Warning{Tag: tags[i], Text: texts[i], Remedy: k.Remedy})
 	}
 	return all
 }
 
-// Recognize returns a warning for each text of an older agent: the one of known with just that text, or an
-// untyped one.
-func Recognize(texts []string, known []Warning) []Warning {
-	byText := make(map[string]Warning, len(known))
-	for _, w := range known {
-		byText[w.Text] = w
-	}
-	all := Untyped.Each(texts)
-	for i, text := range texts {
-		if w, found := byText[text]; found {
-			all[i] = w
-		}
-	}
-	return all
-}
-
-// Unfit is the warning of a node that cannot serve a service. All releases have this text.
+// Unfit is the warning of a node that cannot serve a service.
 func Unfit(service, why string) Warning {
 	return CannotServe.Of(service, "cannot serve %s: %s", service, why)
 }

@@ -29,7 +29,6 @@ func TestEveryRowIsComplete(t *testing.T) {
 }
 
 func TestWhichWarningsAreTheSame(t *testing.T) {
-	old := func(text string) Warning { return Untyped.New("%s", text).On("n1") }
 	for _, tt := range []struct {
 		a, b Warning
 		same bool
@@ -38,11 +37,6 @@ func TestWhichWarningsAreTheSame(t *testing.T) {
 		{a: Unfit("web", "refused").On("n1"), b: Unfit("web", "refused").On("n2"), same: false},
 		{a: Unfit("web", "refused"), b: Unfit("web", "timeout"), same: true},
 		{a: DiskSlow.New("disk"), b: DiskFull.New("disk"), same: false},
-		{a: old("service web1 is not in this node's config"), b: old("service web2 is not in this node's config"), same: false},
-		{a: old("another cluster serves 10.0.0.1, too"), b: old("another cluster serves 10.0.0.2, too"), same: false},
-		{a: old("another cluster serves fd00::1, too"), b: old("another cluster serves fd00::2, too"), same: false},
-		{a: old("has 90 of 100 entries; `sysctl max=200` helps"), b: old("has 195 of 200 entries; `sysctl max=400` helps"), same: true},
-		{a: old("no node serves buckets 0-3"), b: old("no node serves buckets 0-7,9"), same: true},
 	} {
 		if same := tt.a.ID() == tt.b.ID(); same != tt.same {
 			t.Errorf("%q and %q are the same: %v", tt.a.Text, tt.b.Text, same)
@@ -54,8 +48,5 @@ func TestWarningsTravelAsTextsAndTags(t *testing.T) {
 	newer := Kind{Code: "newer", About: Service, Severity: Critical, Clients: AllClients}
 	sent := []Warning{Unfit("web", "100%s"), newer.Of("web", "new")}
 	assert.Equal(t, sent, Join(Texts(sent), Tags(sent)))
-	assert.Equal(t, Untyped.Each(Texts(sent)), Join(Texts(sent), nil), "from an older agent")
-	if got := Recognize(Texts(sent), sent[:1]); got[0] != sent[0] || !got[1].Is(Untyped) {
-		t.Errorf("recognized: %+v", got)
-	}
+	assert.Equal(t, sent[:1], Join(Texts(sent), Tags(sent)[:1]), "a text without a tag")
 }

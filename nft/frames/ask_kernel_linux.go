@@ -43,17 +43,14 @@ func (t *Tester) AskKernel(about []spec.Address) error {
 }
 
 // askDirectly sends each peer of a unicast address the frame that its kernel returns. It reports whether the ARP or NDP
-// probe is to be marked. An older peer can show its lease only by a reply to that probe, if it is not marked.
+// probe is to be marked.
 func (b *beacons) askDirectly(q *leaseProbe, a spec.Address) (marked bool) {
 	relay := a.Relay()
 	if len(relay.Peers) == 0 {
 		return false
 	}
-	able := b.allReturnProbes(relay.Peers, a.Addr)
-	marked = b.looksForCache(q, able)
-	if able {
-		_ = b.send(network{a.Interface, a.Addr.Is6()}, a, spec.LeaseQuestion, nil) // then no beacon leaves either, and no silence counts
-	}
+	marked = b.looksForCache(q, true)
+	_ = b.send(network{a.Interface, a.Addr.Is6()}, a, spec.LeaseQuestion, nil) // then no beacon leaves either, and no silence counts
 	return marked
 }
 
@@ -88,7 +85,7 @@ func (t *Tester) ask(q *leaseProbe, a spec.Address) error {
 	relay := a.Relay()
 	port := t.taps.ports.of(a)
 	if !relay.Unicast {
-		if port.dropsProbes && t.beacons.marksNeedLease(a.Addr) {
+		if port.dropsProbes && t.beacons.heardPeer(a.Addr) {
 			p.marked = true
 			return p.request(port.own)
 		}
@@ -183,8 +180,8 @@ func (b *beacons) needsLease(a spec.Address, frame []byte) bool {
 	if toAll || a.Addr.Is6() {
 		return toAll
 	}
-	peer, _ := b.factsOf(spec.NodeMAC(frame[6:]), a.Addr)
-	return answersProbe(frame) || peer.marksNeedLease
+	_, isPeer := b.factsOf(spec.NodeMAC(frame[6:]), a.Addr)
+	return answersProbe(frame) || isPeer
 }
 
 // KernelAnswered reports whether another node's kernel has replied since the last call.

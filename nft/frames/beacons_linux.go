@@ -22,7 +22,7 @@ import (
 // Nodes show each other on the clients' own network that they are alive. A beacon is a frame like a client's, so it
 // arrives wherever clients' frames do. This package does not read its message.
 
-// beacon is the kind of test frame that carries a message. The first release ignores it.
+// beacon is the kind of test frame that carries a message.
 const beacon testKind = 4
 
 // beaconHeader is the length of what stands before the message: two ports, the magic, the sender's facts
@@ -180,7 +180,7 @@ func (b *beacons) sendUpTo(size int, in network, a spec.Address, kind testKind, 
 		b.own[in] = from
 		b.mu.Unlock()
 	}
-	own := peerFacts{returnsProbes: true, returnsToAll: true, marksNeedLease: true}
+	var own peerFacts
 	if kind == relayTest || kind == beacon {
 		own.mtu = min(out.MTU(), maxPacket)
 	}

@@ -44,17 +44,15 @@ func TestCacheProbeTellsASwitchFromAKernelS20(t *testing.T) {
 	}
 }
 
-// The kernel of an older agent returns no question, so the cache must be believed beside it.
-func TestBeaconsTellWhatAPeerCanDo(t *testing.T) {
+func TestBeaconsTellAPeersMTU(t *testing.T) {
 	b, peer := newBeacons(nil), spec.NodeMAC{2, 0, 0, 0, 0, 2}
 	for vip, protocol := range map[netip.Addr][]byte{netip.MustParseAddr("192.0.2.20"): {8, 0}, netip.MustParseAddr("2001:db8::20"): {0x86, 0xdd}} {
 		for _, tt := range []struct {
 			kind           testKind
 			reported, want peerFacts
 		}{
-			{relayTest, peerFacts{returnsProbes: true, mtu: 9000}, peerFacts{returnsProbes: true, mtu: 9000}},
-			{beacon, peerFacts{returnsProbes: true, mtu: 4000}, peerFacts{returnsProbes: true, mtu: 4000}},
-			{beacon, peerFacts{returnsToAll: true}, peerFacts{returnsToAll: true}},
+			{relayTest, peerFacts{mtu: 9000}, peerFacts{mtu: 9000}},
+			{beacon, peerFacts{mtu: 4000}, peerFacts{mtu: 4000}},
 			{beacon, peerFacts{}, peerFacts{}},
 		} {
 			body := append(testFrame{kind: tt.kind, nonce: tt.reported.nonce()}.body()[:beaconHeader], "hello"...)
@@ -63,25 +61,5 @@ func TestBeaconsTellWhatAPeerCanDo(t *testing.T) {
 				t.Errorf("%s, after %+v: %+v", vip, tt.reported, got)
 			}
 		}
-	}
-}
-
-func TestAnOlderKernelReturnsQuestionsOnlyToASinglePeerS20(t *testing.T) {
-	at := netip.MustParseAddr("192.0.2.1")
-	current, older, oldest, unheard := spec.NodeMAC{2}, spec.NodeMAC{4}, spec.NodeMAC{6}, spec.NodeMAC{8}
-	b := newBeacons(nil)
-	b.peers[sender{current, at}] = peerFacts{returnsProbes: true, returnsToAll: true}
-	b.peers[sender{older, at}] = peerFacts{returnsProbes: true}
-	b.peers[sender{oldest, at}] = peerFacts{}
-	for _, tt := range []struct {
-		peers []spec.NodeMAC
-		want  bool
-	}{
-		{peers: []spec.NodeMAC{older}, want: true},
-		{peers: []spec.NodeMAC{oldest}, want: false},
-		{peers: []spec.NodeMAC{current, unheard}, want: true},
-		{peers: []spec.NodeMAC{current, older}, want: false},
-	} {
-		assert.Equal(t, tt.want, b.allReturnProbes(tt.peers, at), "%v", tt.peers)
 	}
 }

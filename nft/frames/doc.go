@@ -62,7 +62,4 @@
 //   - A reply with the node's own MAC never counts.
 //
 // With `active: one`, marked probes find such a cache, too.
-//
-// Limit: unless the beacons of all peers say that their kernels return the test frame, S15 applies unchanged. Older
-// agents say so only if they have a single peer.
 package frames

@@ -9,32 +9,18 @@ import (
 	"earshot/nft/spec"
 )
 
-// peerFacts are what a beacon or a relay test reports of its sender's interface and rules. They stand in the place of
-// the nonce, where agents of 0.3.0 and before send zeros and read nothing.
+// peerFacts are what a beacon or a relay test reports of its sender's interface. They stand in the place of
+// the nonce.
 type peerFacts struct {
-	// returnsProbes: the sender's kernel sends a lease probe back if it has one peer. returnsToAll: it also does with
-	// more peers.
-	returnsProbes, returnsToAll bool
-	// marksNeedLease: the sender's kernel replies to an ARP request with the agent's mark only with a lease, also
-	// during a grace.
-	marksNeedLease bool
-	mtu            int // 0 if the sender does not report it
-	heard          time.Time
+	mtu   int // 0 if the sender does not report it
+	heard time.Time
 }
 
-func (f peerFacts) nonce() uint64 {
-	nonce := uint64(f.mtu)
-	if f.returnsProbes {
-		nonce |= 1 << 32
-	}
-	if f.marksNeedLease {
-		nonce |= 1 << 33
-	}
-	if f.returnsToAll {
-		nonce |= 1 << 34
-	}
-	return nonce
-}
+// abilities are flags beside the MTU. 0.8.0 goes by them: this node's kernel returns lease probes to any peer, and
+// replies to a marked ARP request only with a lease.
+const abilities = 7 << 32
+
+func (f peerFacts) nonce() uint64 { return abilities | uint64(f.mtu) }
 
 // A sender is a node in the network of a virtual IP. The VLANs of a card have the same MAC.
 type sender struct {
@@ -57,12 +43,7 @@ func (b *beacons) learn(frame, message []byte) {
 		clear(b.peers) // living nodes report them again
 	}
 	nonce := binary.BigEndian.Uint64(frame[len(frame)-len(message)-1-8:])
-	from := senderOf(frame)
-	reported := peerFacts{
-		returnsProbes: nonce>>32&1 != 0, marksNeedLease: nonce>>33&1 != 0, returnsToAll: nonce>>34&1 != 0,
-		mtu: int(uint16(nonce)), heard: time.Now(),
-	}
-	b.peers[from] = reported
+	b.peers[senderOf(frame)] = peerFacts{mtu: int(uint16(nonce)), heard: time.Now()}
 }
 
 func (b *beacons) factsOf(peer spec.NodeMAC, at netip.Addr) (_ peerFacts, heard bool) {
@@ -72,30 +53,16 @@ func (b *beacons) factsOf(peer spec.NodeMAC, at netip.Addr) (_ peerFacts, heard 
 	return f, heard
 }
 
-// allReturnProbes reports whether all peers send lease probes back, as far as their beacons show. A peer that was never
-// heard counts as doing so. It may be dead, and a switch's cache must not reply in its place.
-func (b *beacons) allReturnProbes(peers []spec.NodeMAC, at netip.Addr) bool {
-	for _, peer := range peers {
-		reported, heard := b.factsOf(peer, at)
-		returns := reported.returnsToAll || reported.returnsProbes && len(peers) == 1
-		if heard && !returns {
-			return false
-		}
-	}
-	return true
-}
-
-// marksNeedLease returns the field of that name for the peer that was heard last.
-func (b *beacons) marksNeedLease(at netip.Addr) bool {
+// heardPeer reports whether a beacon has come for an address.
+func (b *beacons) heardPeer(at netip.Addr) bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	var last peerFacts
-	for from, f := range b.peers {
-		if from.at == at && f.heard.After(last.heard) {
-			last = f
+	for from := range b.peers {
+		if from.at == at {
+			return true
 		}
 	}
-	return last.marksNeedLease
+	return false
 }
 
 // mtuLasts is how long a node's MTU counts after its last beacon.

@@ -19,7 +19,7 @@ import (
 // A peerReplyTest takes the place of a missing gateway in the test of the cluster MAC. A peer has the virtual IP
 // itself, and so replies to no request from that address. Instead, each node sends one peer the ARP or NDP reply that a
 // client would get, between two replies about its own address. If only the two outer replies arrive, the network drops
-// replies with the cluster MAC. An older agent sends none, and gives no result.
+// replies with the cluster MAC.
 type peerReplyTest struct {
 	prober
 	own  netip.Addr

@@ -16,7 +16,7 @@ import (
 // large as the MTU. A network can lose it for each of these reasons, so a relay test has all three.
 // Of two MTUs the smaller one counts: they differ while somebody raises them node by node.
 
-// relayTest is the kind of such a frame. Older versions ignore it.
+// relayTest is the kind of such a frame.
 const relayTest testKind = 6
 
 const (

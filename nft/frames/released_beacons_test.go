@@ -119,7 +119,7 @@ func TestReleasedBeaconsAreHeard(t *testing.T) {
 				t.Errorf("heard %x", heard)
 			}
 			reported, _ := tester.beacons.factsOf(spec.NodeMAC(beacontest.MAC1), s.To)
-			if reported.mtu != s.MTU || !reported.returnsProbes || !reported.returnsToAll || !reported.marksNeedLease {
+			if reported.mtu != s.MTU {
 				t.Errorf("the sender's facts are %+v", reported)
 			}
 		})

@@ -8,12 +8,6 @@ import (
 	"earshot/nft/spec"
 )
 
-// HasDefaultRoute reports whether replies from a virtual IP can leave for other networks.
-func (t *Tester) HasDefaultRoute(from spec.Address) (found bool, err error) {
-	r, err := t.ReplyRoute(from)
-	return r.Way > spec.WayNone, err
-}
-
 // ReplyRoute reports how replies from a virtual IP leave for other networks.
 func (t *Tester) ReplyRoute(from spec.Address) (r spec.ReplyRoute, err error) {
 	err = t.taps.ns.Do(func() error {

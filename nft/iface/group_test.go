@@ -7,8 +7,6 @@ import (
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
-	"github.com/vishvananda/netlink"
-	"golang.org/x/sys/unix"
 
 	"earshot/nft/nfttest"
 	"earshot/nft/spec"
@@ -89,32 +87,4 @@ func TestLeftoverGroupMembershipIsReusedAndFlushed(t *testing.T) {
 			}
 		}
 	})
-}
-
-// An agent of the first release has added the address without its group.
-func TestAnAddressWithoutItsGroup(t *testing.T) {
-	t.Parallel()
-	w := nfttest.NewTestbed(t)
-	s := open(w, 0)
-	addr := nfttest.SharedIP(false)
-	w.Node.Do(func() {
-		link, err := netlink.LinkByName("eth1")
-		require.NoError(t, err)
-		require.NoError(t, netlink.AddrAdd(link, &netlink.Addr{IPNet: host(addr), Scope: unix.RT_SCOPE_HOST, Label: "eth1:earshot"}))
-	})
-	all := onNode(t, addr.String())
-	if added, failed, err := s.Put(all); added != 0 || len(failed) > 0 || err != nil {
-		t.Fatalf("%d added, %v, %v", added, failed, err)
-	}
-	here, err := s.list()
-	require.NoError(t, err)
-	var groups []netip.Addr
-	for _, a := range here {
-		if a.ip == addr {
-			groups = append(groups, a.group())
-		}
-	}
-	if len(groups) != 1 || groups[0] != spec.GroupOf(all[0].MAC) || !w.IsMember(all[0].MAC) {
-		t.Errorf("groups %v", groups)
-	}
 }

@@ -17,7 +17,7 @@ import (
 func (q *Queue) Decide(decisions []spec.Decision) error {
 	peerFlows, err := q.decide(decisions)
 	for lasts, flows := range peerFlows {
-		err = errors.Join(err, q.tables.AddPeerFlowsFor(flows, lasts))
+		err = errors.Join(err, q.tables.AddPeerFlows(flows, lasts))
 	}
 	return err
 }

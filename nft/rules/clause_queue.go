@@ -15,8 +15,7 @@ import (
 // Clauses for the packet queue, in which new flows wait while their bucket moves (P24).
 
 // flowIn matches an incoming packet whose flow is known to be another node's. It loads the fields that peerFlowKey
-// encodes. They come from the packet: conntrack knows them, too, but an agent up to 0.7.0 cannot read back a rule that
-// asks conntrack.
+// encodes. They come from the packet.
 func flowIn(v6 bool, kind spec.FlowKind) clause { return flowOfPeer(v6, kind, source(), dest()) }
 
 // flowOut is flowIn for an outgoing packet of a protocol with ports.

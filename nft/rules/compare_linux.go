@@ -85,8 +85,7 @@ func (s set) isDeclaredAs(got *nftables.Set) bool {
 	return sameKey && sameValues && sameFlags && int(got.Size) == s.size
 }
 
-// keeps reports whether a set can stay when the rules change. Sets of notes are always made anew: an older agent gave
-// the notes about interfaces a type that nft cannot list.
+// keeps reports whether a set can stay when the rules change. Sets of notes are always made anew.
 func (kt kernelTable) keeps(s set) bool {
 	return kt.hasSet(s) && !isNote(s.name) && !kt.renewed[s.name]
 }

@@ -124,8 +124,8 @@ func TestMoreFlowsOfOtherNodesThanFit(t *testing.T) {
 			client := netip.AddrPortFrom(nfttest.Remote(false, from+i), 3000)
 			flows = append(flows, nfttest.UDPTo(client, 80).Flow())
 		}
-		require.NoError(t, tables.AddPeerFlows(flows))
+		require.NoError(t, tables.AddPeerFlows(flows, spec.PeerOwnsTime))
 	}
 	require.NoError(t, tables.ForgetPeerFlows())
-	require.NoError(t, tables.AddPeerFlows([]spec.Flow{nfttest.UDPTo(nfttest.ClientOf(false, ownAll().Hash, 5, 0), 80).Flow()}))
+	require.NoError(t, tables.AddPeerFlows([]spec.Flow{nfttest.UDPTo(nfttest.ClientOf(false, ownAll().Hash, 5, 0), 80).Flow()}, spec.PeerOwnsTime))
 }

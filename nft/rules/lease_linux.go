@@ -277,7 +277,7 @@ func (l *KernelLease) EndLease() error {
 	return nil
 }
 
-// flush empties a set that packets fill. Each set gets its own transaction, because an older agent's tables may lack
+// flush empties a set that packets fill. Each set gets its own transaction, because the tables may lack
 // some sets.
 func (l *KernelLease) flush(set string) error {
 	err := l.conn.Transact(func(c *nftables.Conn) error {
@@ -301,7 +301,7 @@ func (l *KernelLease) Resync() {
 	l.timeout = 0
 }
 
-// rulesChanged has the next renewal replace the lease's elements: the rules of an older agent never replaced them.
+// rulesChanged has the next renewal replace the lease's elements, which the former rules have added.
 func (l *KernelLease) rulesChanged() {
 	l.mu.Lock()
 	defer l.mu.Unlock()

@@ -13,8 +13,7 @@ import (
 	"earshot/nft/spec"
 )
 
-// slots hold the lease that transactions install: where packets cannot renew it, and while an agent restarts. Older
-// agents look for the lease there, too.
+// slots hold the lease that transactions install: where packets cannot renew it, and while an agent restarts.
 type slots struct {
 	conn   *conn.NFTables
 	active slot
@@ -259,8 +258,8 @@ func (l *KernelLease) LeaseLeft() (left time.Duration, err error) {
 		}
 		left, err = shortest(func(f nftables.TableFamily) (time.Duration, error) {
 			left, err := leftInSlots(c, f)
-			if _, missing := c.GetSetByName(tableOf(f), setLease); err != nil || errors.Is(missing, unix.ENOENT) {
-				return left, err // an older agent has made the table
+			if err != nil {
+				return 0, err
 			}
 			renewed, err := leftIn(c, f, setLease)
 			return max(renewed, left), err

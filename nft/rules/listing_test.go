@@ -84,7 +84,7 @@ func TestListingLoadsDuringAMove(t *testing.T) {
 	var list string
 	nfttest.Eventually(t, "a listing with the flows of other nodes", func() bool {
 		require.NoError(t, tables.SetQueueRead(spec.VerdictTimeout))
-		require.NoError(t, tables.AddPeerFlows(flows))
+		require.NoError(t, tables.AddPeerFlows(flows, spec.PeerOwnsTime))
 		list = w.List()
 		return strings.Count(list, "10.0.0.77") == 3 && strings.Count(list, "2001:db8::4d") == 3 && strings.Count(list, "4242 timeout") == 2
 	})

@@ -31,7 +31,7 @@ func tableOf(f nftables.TableFamily) *nftables.Table {
 	return &nftables.Table{Name: TableName, Family: f}
 }
 
-// Names in the kernel stay as they are: the tables of an older agent must be readable. No name may
+// Names in the kernel stay as they are: each release must read the tables of the one beside it. No name may
 // be a keyword of nft, such as "state" or "window": nft 0.9.8 would refuse its own listing.
 
 // Sets that do not belong to a service.

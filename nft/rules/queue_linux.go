@@ -46,14 +46,8 @@ func (l *KernelLease) sendReading() error {
 	return l.loopback.SendIP(portReading)
 }
 
-// AddPeerFlows has the kernel drop packets of some flows for PeerOwnsTime, because another node has
-// the flows.
-func (t *Tables) AddPeerFlows(flows []spec.Flow) error {
-	return t.AddPeerFlowsFor(flows, spec.PeerOwnsTime)
-}
-
-// AddPeerFlowsFor is AddPeerFlows with a given time.
-func (t *Tables) AddPeerFlowsFor(flows []spec.Flow, lasts time.Duration) error {
+// AddPeerFlows has the kernel drop packets of some flows for a time, because another node has the flows.
+func (t *Tables) AddPeerFlows(flows []spec.Flow, lasts time.Duration) error {
 	if len(flows) == 0 {
 		return nil
 	}

@@ -175,7 +175,7 @@ func quickSet(name string, s spec.Service, comment string) set {
 	quick := bucketSet(name, s, comment)
 	if inBitmap(s) {
 		quick = ofType(typeofZone(), quick)
-		quick.size = 0 // by which older agents see that it is not their set
+		quick.size = 0 // as 0.8.0 has it, so that an upgrade keeps the set
 	}
 	return quick
 }

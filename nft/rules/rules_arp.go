@@ -15,7 +15,7 @@ import (
 //
 // No packet of the agent reaches this table, so its rules cannot ask for the lease. Instead, the netdev table drops ARP
 // requests while there is no lease (see arpRequestChain). What the kernel sends unasked is the same on every node. The
-// table has lease sets only because older agents look for them.
+// table has lease sets only because 0.8.0 looks for them.
 func arpTable(all []spec.Address, env environment) table {
 	t := table{family: arp, sets: slotSets()}
 	var out []rule

@@ -20,8 +20,8 @@ import (
 // filled.
 //
 // Packets of the agent renew the lease in the set "lease" (see KernelLease). Transactions keep it in two other sets,
-// the slots a and b, and rules use the slot that is selected. Older agents use the same slots, so a lease passes
-// between releases.
+// the slots a and b, and rules use the slot that is selected. The previous release uses the same slots, so a
+// lease outlasts an upgrade.
 
 const (
 	setLease = "lease"

@@ -23,7 +23,7 @@ type TestResult struct {
 	MAC       string     `json:"mac"` // the cluster MAC
 	// From counts the test frames of the other nodes, by node name.
 	From map[string]TestCounts `json:"from"`
-	// TriesForeign: the node sends and counts TestCounts.Foreign. Older agents do neither.
+	// TriesForeign: the node sends and counts TestCounts.Foreign. It is always set, and only 0.8.0 reads it.
 	TriesForeign bool `json:"tries_foreign,omitempty"`
 	// Queriers are the queriers that were heard lately. Listening is how long this node has listened for them.
 	Queriers  []Querier     `json:"queriers,omitempty"`
@@ -84,7 +84,7 @@ type Greeting struct {
 	Interface      string // the interface that heard it
 	MAC            string // of the node
 	// Nonce distinguishes the node from a copy of it. Of two clusters, the cluster with the greater Rank should go on.
-	// Both are letters and digits, and empty from agents before 0.6.0.
+	// Both are letters and digits.
 	Nonce, Rank string
 }
 

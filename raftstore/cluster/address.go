@@ -49,7 +49,7 @@ func mainFirst(a, b Service) int {
 }
 
 // makeMain makes a service the main one of its address. It sets Service.Main only if the service is not the first by
-// name, so that older programs can read the state.
+// name, as every release does: all must reach the same state.
 func (s *State) makeMain(name string) error {
 	main, err := s.service(name)
 	if err != nil {

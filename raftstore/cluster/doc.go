@@ -5,8 +5,8 @@
 // agree on the owner of each bucket. The epoch of a state counts the commands that have changed something.
 //
 // [State.Apply] is a pure function: no clock, no disk, no network, no goroutine and no lock. command.go lists the
-// commands, and each lies in the file of its subject. keys.go has the table of a service's keys, and format.go says
-// which release can read what.
+// commands, and each lies in the file of its subject. keys.go has the table of a service's keys, and format.go has
+// the numbers of the formats.
 //
 // Be aware:
 //   - States share their maps and slices. Copy one before you write to it.

@@ -33,8 +33,8 @@ type Node struct {
 	Changed uint64 `json:"changed"`
 	// RestartLease is the length of the node's restart lease; 0 for none.
 	RestartLease time.Duration `json:"rest,omitempty"`
-	// Lease is the longest ordinary lease that the node's kernel may have. It is 0 if a node was
-	// too old to read it. Nodes have different ones while the lease is being changed.
+	// Lease is the longest ordinary lease that the node's kernel may have. It is 0 in the data of
+	// an early release. Nodes have different ones while the lease is being changed.
 	Lease time.Duration `json:"lease,omitempty"`
 	// RestartProcess is the agent process that last asked for a restart lease. Only a later process
 	// can end that lease.

@@ -20,7 +20,7 @@ type Join struct {
 	NoQueue bool          `json:"no_queue,omitempty"`
 	Lease   time.Duration `json:"lease,omitempty"`
 	// Term is the term in which the leader found that the previous node of this name is dead (P7). It is 0 if there was
-	// no such node, or if a node is too old to read it.
+	// no such node.
 	Term uint64 `json:"term,omitempty"`
 }
 

@@ -107,8 +107,7 @@ type Definition struct {
 const (
 	OnFailDrain = "drain" // they go on until they end
 	OnFailCut   = "cut"   // they are reset
-	// OnFailMoveUDP lets connections go on, and moves UDP flows to the new owner. It needs no format
-	// of its own: an older node stores the word as it is, and treats it as OnFailDrain.
+	// OnFailMoveUDP lets connections go on, and moves UDP flows to the new owner.
 	OnFailMoveUDP = "move_udp"
 )
 

@@ -149,7 +149,7 @@ func (s *State) Entries() map[netip.Addr]string {
 	if !s.hasUnicast() { // several parts ask after each command
 		return entries
 	}
-	// Older agents look at the first service alone, and all nodes must find the same entry.
+	// 0.8.0 looks at the first service alone while a member reads less, and all nodes must find the same entry.
 	fittest := s.allRead(8)
 	for address, there := range s.Addresses() {
 		best := 0

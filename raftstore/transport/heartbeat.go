@@ -8,8 +8,7 @@ import (
 )
 
 // Heartbeats carry messages between a leader and its followers, so that these need no connections and wake-ups of their
-// own. A heartbeat and its reply have a field each that Raft does not read. Older versions ignore what is in it, and
-// have an address there.
+// own. A heartbeat and its reply have a field each that Raft does not read.
 type Heartbeats interface {
 	// Confirm notes that this node is about to reply to a heartbeat, and reports whether it confirms the leader of that
 	// term (rule P2).
@@ -44,8 +43,8 @@ func messageIn(q *raft.AppendEntriesRequest) *[]byte {
 	return &q.Leader //nolint:staticcheck // it is free because it is deprecated
 }
 
-// confirms reports whether the reply to a heartbeat is also a voter's confirmation, and has a message. Older versions
-// never set this field after a success.
+// confirms reports whether the reply to a heartbeat is also a voter's confirmation, and has a message. Raft
+// never sets this field after a success.
 func confirms(a *raft.AppendEntriesResponse) bool { return a.Success && a.NoRetryBackoff }
 
 func (t *Transport) receiveHeartbeat(call raft.RPC) {

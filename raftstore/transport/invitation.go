@@ -29,7 +29,7 @@ const (
 	visitTime = time.Minute
 	// maxGreeting limits what an invited machine reads, in bytes.
 	maxGreeting = 4 << 20
-	// withTicket begins a request that has a ticket. An older node reads one byte, and takes any for a request.
+	// withTicket begins the request for the secret.
 	withTicket = 't'
 )
 
@@ -108,19 +108,17 @@ func (v *invitations) find(id string) (Invitation, error) {
 	return v.change(id, func(*Invitation) bool { return true })
 }
 
-// take gives a machine its place in an invitation. Without a ticket it cannot come again.
-func (v *invitations) take(id string, ticket *Ticket) error {
+// take gives a machine its place in an invitation.
+func (v *invitations) take(id string, ticket Ticket) error {
 	_, err := v.change(id, func(i *Invitation) bool {
-		if ticket != nil && slices.Contains(i.joining, *ticket) {
+		if slices.Contains(i.joining, ticket) {
 			return true
 		}
 		if i.Nodes <= 0 {
 			return false
 		}
 		i.Nodes--
-		if ticket != nil {
-			i.joining = append(i.joining, *ticket)
-		}
+		i.joining = append(i.joining, ticket)
 		return true
 	})
 	return err
@@ -170,18 +168,15 @@ func (p *Port) welcome(c *tls.Conn) error {
 	if _, err := io.ReadFull(c, request); err != nil {
 		return nil // it has only looked
 	}
-	var ticket *Ticket
-	if request[0] == withTicket {
-		ticket = new(Ticket)
-		if _, err := io.ReadFull(c, ticket[:]); err != nil {
-			return err
-		}
+	var ticket Ticket
+	if _, err := io.ReadFull(c, ticket[:]); err != nil {
+		return err
 	}
 	if err := p.invited.take(id, ticket); err != nil { // another machine was faster
 		return err
 	}
 	p.options.Log.Info("giving the cluster key to an invited machine", "address", remoteAddr(c))
-	if _, err := c.Write(slices.Concat(i.Secret, []byte{'\n'})); err != nil || ticket == nil {
+	if _, err := c.Write(slices.Concat(i.Secret, []byte{'\n'})); err != nil {
 		return err
 	}
 	if err := c.SetDeadline(i.Until); err != nil {
@@ -190,7 +185,7 @@ func (p *Port) welcome(c *tls.Conn) error {
 	if _, err := io.ReadFull(c, request); err != nil {
 		return fmt.Errorf("it has the key, and may try again: %w", err)
 	}
-	p.invited.joined(id, *ticket)
+	p.invited.joined(id, ticket)
 	return nil
 }
 
@@ -235,13 +230,16 @@ func (v *Visit) readGreeting(ctx context.Context) (err error) {
 	return err
 }
 
-// Take uses the code up, and returns the secret.
-func (v *Visit) Take() ([]byte, error) { return v.ask([]byte{'\n'}) }
-
-// Borrow returns the secret. Until Joined, the code works again with this ticket, and with no other. An
-// older node uses the code up at once.
+// Borrow returns the secret. Until Joined, the code works again with this ticket, and with no other.
 func (v *Visit) Borrow(ticket Ticket) ([]byte, error) {
-	return v.ask(append([]byte{withTicket}, ticket[:]...))
+	if _, err := v.conn.Write(append([]byte{withTicket}, ticket[:]...)); err != nil {
+		return nil, err
+	}
+	secret, err := v.read.ReadBytes('\n')
+	if err != nil {
+		return nil, fmt.Errorf("%w: another machine has used it", ErrCode)
+	}
+	return secret[:len(secret)-1], nil
 }
 
 // Joined uses the code up after Borrow. If the node does not hear it, the ticket works until the code ends.
@@ -250,17 +248,6 @@ func (v *Visit) Joined() {
 	if _, err := v.conn.Write([]byte{'\n'}); err == nil {
 		_, _ = v.read.ReadByte() // the node hangs up when it has done it
 	}
-}
-
-func (v *Visit) ask(request []byte) ([]byte, error) {
-	if _, err := v.conn.Write(request); err != nil {
-		return nil, err
-	}
-	secret, err := v.read.ReadBytes('\n')
-	if err != nil {
-		return nil, fmt.Errorf("%w: another machine has used it", ErrCode)
-	}
-	return secret[:len(secret)-1], nil
 }
 
 // Local is this machine's address towards the node.

@@ -1,6 +1,7 @@
 package transport
 
 import (
+	"crypto/rand"
 	"errors"
 	"io"
 	"sync"
@@ -35,7 +36,12 @@ func call(t *testing.T, code Code, p *Port, take bool) (string, error) {
 	if !take {
 		return string(v.Greeting), nil
 	}
-	secret, err := v.Take()
+	var ticket Ticket
+	rand.Read(ticket[:])
+	secret, err := v.Borrow(ticket)
+	if err == nil {
+		v.Joined()
+	}
 	return string(secret), err
 }
 

@@ -12,7 +12,7 @@ import (
 
 // During a key rotation a node has two keys. A client lists the ids of its keys as ALPN names, the
 // preferred one first, and the server uses the first one that it has. So two nodes can connect as long
-// as they share any key. Older releases list none, and ignore the list.
+// as they share any key.
 
 // protocolKey is the prefix of an ALPN name that has the id of a key.
 const protocolKey = "earshot-key/"

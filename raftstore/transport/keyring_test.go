@@ -126,7 +126,7 @@ func TestAChangeOfKeysEndsInvitations(t *testing.T) {
 	require.NoError(t, err)
 	defer visit.Close()
 	setKeys(t, p, next)
-	_, err = visit.Take()
+	_, err = visit.Borrow(Ticket{1})
 	assert.ErrorIs(t, err, ErrCode, "a machine that was connected")
 	_, err = call(t, code, p, true)
 	assert.ErrorIs(t, err, ErrCode, "a code from before")

@@ -7,7 +7,7 @@ import (
 )
 
 // number is the version of this source, also without a Git tag. cmd/earshot/package/version reads this line.
-const number = "0.8.0"
+const number = "0.9.0"
 
 // pseudoVersion matches what Go makes up for a commit without a tag.
 var pseudoVersion = regexp.MustCompile(`\d{14}-[0-9a-f]{12}`)

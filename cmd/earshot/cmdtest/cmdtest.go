@@ -60,14 +60,14 @@ func WriteConfig(t *testing.T, text string) string {
 
 // ThreeNodes is the status of a healthy cluster with three nodes and two services.
 func ThreeNodes() api.Status {
-	s := api.Status{Cluster: api.ClusterStatus{Leader: "n1", Epoch: 12, Quorum: true, Node: "n2", LeaseMS: 300}}
+	s := api.Status{Cluster: api.ClusterStatus{Leader: "n1", Epoch: 12, Quorum: true, Node: "n2", LeaseMS: 300, Served: api.ServedAll}}
 	web := api.ServiceStatus{
 		Name: "web", Address: "192.168.56.20", MAC: "01:00:5e:28:38:14", Hash: "sourceip",
-		Buckets: 1024, Seed: 305419896, Ports: []string{"tcp/443", "tcp/80"},
+		Buckets: 1024, Seed: 305419896, Ports: []string{"tcp/443", "tcp/80"}, Verdict: api.Verdict{Served: api.ServedAll},
 	}
 	dns := api.ServiceStatus{
 		Name: "dns", Address: "192.168.56.21", MAC: "01:00:5e:28:38:15", Hash: "sourceip-sourceport",
-		Buckets: 64, Seed: 7, Ports: []string{"udp/53"},
+		Buckets: 64, Seed: 7, Ports: []string{"udp/53"}, Verdict: api.Verdict{Served: api.ServedAll},
 	}
 	for i, part := range []struct{ web, dns string }{{"0-340", "0-21"}, {"341-681", "22-42"}, {"682-1023", "43-63"}} {
 		name := fmt.Sprintf("n%d", i+1)

@@ -23,9 +23,7 @@ func (l *loader) stored(s service) cluster.Definition {
 	if s.initial && d.LocalCheck {
 		l.advise("delete the line `initial: true`, copy the service into each node's config file, and run `earshot reload` there", serviceKey(d.Name, "check"), "the cluster cannot store it: %s", l.whyLocal(s))
 	}
-	// The mark alone is no reason to keep older agents from joining.
-	barsOldAgents := d.Checked() || d.OneActive() || d.QuorumLoss == cluster.QuorumLossLastNode
-	d.Managed = s.initial && barsOldAgents
+	d.Managed = s.initial
 	return d
 }
 

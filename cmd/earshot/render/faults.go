@@ -28,8 +28,8 @@ func (f fault) color() color {
 
 func (f fault) lines() (all []string) {
 	for _, w := range slices.Insert(slices.Clone(f.Consequences), 0, f.Warning) {
-		if code := codeOf(w); code != "" {
-			w.Text += " [" + code + "]"
+		if w.Code != "" {
+			w.Text += " [" + w.Code + "]"
 		}
 		all = append(all, w.Text)
 	}
@@ -37,14 +37,6 @@ func (f fault) lines() (all []string) {
 		all = append(all, "next: "+f.Next)
 	}
 	return all
-}
-
-// codeOf is the code that is shown beside a warning, for `earshot help`.
-func codeOf(w warning.Warning) string {
-	if w.Is(warning.Untyped) {
-		return ""
-	}
-	return w.Code
 }
 
 func remark(format string, args ...any) warning.Warning {
@@ -65,7 +57,7 @@ func (r *statusText) faults() (all []fault) {
 		}
 		f := fault{Warning: w, Consequences: r.consequences(w)}
 		namesCommand := strings.Contains(w.Text, "`earshot ") // then its text has the step
-		if step := w.NextStep(); codeOf(w) != "" && !namesCommand && !slices.Contains(advised, step) {
+		if step := w.NextStep(); w.Code != "" && !namesCommand && !slices.Contains(advised, step) {
 			f.Next = step
 			advised = append(advised, step)
 		}

@@ -140,9 +140,9 @@ func tones(c color) string { return map[color]string{red: "bad", yellow: "warn",
 
 func (p *page) warningList() (rows []warningRow) {
 	for _, f := range p.faults() {
-		row := warningRow{Text: f.Text, Code: codeOf(f.Warning), Next: f.Next}
+		row := warningRow{Text: f.Text, Code: f.Code, Next: f.Next}
 		for _, w := range f.Consequences {
-			row.Consequences = append(row.Consequences, warningRow{Text: w.Text, Code: codeOf(w)})
+			row.Consequences = append(row.Consequences, warningRow{Text: w.Text, Code: w.Code})
 		}
 		if kind, known := warning.Lookup(row.Code); known {
 			row.More = kind.Meaning + " " + kind.Remedy

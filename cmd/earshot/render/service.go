@@ -106,7 +106,7 @@ func (r *statusText) unserved(s api.ServiceStatus) hashmode.Set {
 func (r *statusText) shares(v api.ServiceStatus, all []share) {
 	width := r.nameWidth()
 	bar := min(18, max(10, 26-width))
-	measured := slices.ContainsFunc(all, func(s share) bool { return s.Traffic != nil }) // older agents do not measure it
+	measured := slices.ContainsFunc(all, func(s share) bool { return s.Traffic != nil }) // an agent has no rates in its first second
 	figures := func(buckets, connections, rate string) string {
 		text := fmt.Sprintf("%5s", connections)
 		if r.view.Verbose {

@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"earshot/coordinator/api"
-	"earshot/coordinator/status"
 	"earshot/internal/summary"
 	"earshot/internal/warning"
 )
@@ -27,7 +26,7 @@ const crowd = 12
 // Status writes the status for people: a summary, what needs action, the nodes, and each
 // service with its shares.
 func Status(s api.Status, view View) string {
-	r := &statusText{Status: status.Complete(s), view: view}
+	r := &statusText{Status: s, view: view}
 	r.summary()
 	if summary.IsMigrating(r.Status) { // the tables would show an outage while keepalived serves
 		return r.out.String()

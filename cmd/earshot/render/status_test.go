@@ -9,11 +9,27 @@ import (
 	"earshot/cmd/earshot/cmdtest"
 	"earshot/coordinator/api"
 	"earshot/coordinator/protocol"
-	"earshot/coordinator/status"
 	"earshot/hashmode"
 	"earshot/internal/devtools/testenv"
 	"earshot/internal/warning"
 )
+
+// warn adds warnings to a status.
+func warn(s *api.Status, all ...warning.Warning) {
+	s.Details, s.Warnings = append(s.Details, all...), append(s.Warnings, warning.Texts(all)...)
+}
+
+// isDown is the warning of a failed node.
+func isDown(node string) warning.Warning {
+	w := warning.NodeFailed.New("%s is down", node)
+	w.Remedy = fmt.Sprintf("Start %s or its agent, or repair its network, and it rejoins by itself; if it is gone for good, run `earshot forget %[1]s`.", node)
+	return w
+}
+
+// failsWeb gives web a verdict, while the other service is served.
+func failsWeb(s *api.Status, served, buckets, why string) {
+	s.Services[1].Verdict, s.Cluster.Served = api.Verdict{Served: served, Unserved: buckets, Why: why}, api.ServedSome
+}
 
 // nodeOut is the cluster just after `earshot out n3`.
 func nodeOut() api.Status {
@@ -30,7 +46,11 @@ func nodeOut() api.Status {
 func leaderLost() api.Status {
 	s := cmdtest.ThreeNodes()
 	s.Cluster.Leader, s.Cluster.Quorum = "", false
-	s.Warnings = []string{"no leader can be reached from here: this is what n2 knows by itself"}
+	const why = "no leader can be reached from here: this is what n2 knows by itself"
+	warn(&s, warning.NoQuorum.New(why))
+	s.Cluster.Served = api.ServedNone
+	s.Services[0].Verdict = api.Verdict{Served: api.ServedNone, Unserved: "0-63", Why: why}
+	s.Services[1].Verdict = api.Verdict{Served: api.ServedNone, Unserved: "0-1023", Why: why}
 	for i := range s.Nodes {
 		s.Nodes[i].LeaseMS, s.Nodes[i].Alive = 0, false
 	}
@@ -45,7 +65,8 @@ func majorityLost() api.Status {
 		Kind: api.NoQuorum, Since: "2026-11-21T02:20:41Z", Next: "start them; if they are permanently lost: earshot recover",
 		Why: []string{"n1 and n3 are unreachable", "n1 (192.168.56.11:7440): connection refused", "n3 (192.168.56.13:7440): no answer"},
 	}
-	s.Warnings = []string{"2 of 3 voters are missing; …", "n2: the file system of /var/lib/earshot has only 3 MiB left"}
+	s.Warnings, s.Details = nil, nil
+	warn(&s, warning.NoQuorum.New("2 of 3 voters are missing; …"), warning.DiskFull.New("the file system of /var/lib/earshot has only 3 MiB left").On("n2"))
 	s.Nodes[0].Contact, s.Nodes[1].Contact, s.Nodes[2].Contact = "connection refused", "answers", "no answer"
 	return s
 }
@@ -60,8 +81,10 @@ func nodeFailed() api.Status {
 	s.Nodes[0].Version, s.Nodes[1].Version = "v0.1.0", "v0.2.0"
 	s.Services[1].Nodes[2].Own = ""
 	s.Services[1].Ownerless = "682-1023"
-	// The agent repeats the nodes' problems among its warnings.
-	s.Warnings = []string{"n1: " + s.Nodes[0].Problems[0], "service web: no node serves buckets 682-1023"}
+	const why = "service web: no node serves buckets 682-1023"
+	warn(&s, isDown("n3"), warning.ServiceDiffers.Of("web", "%s", s.Nodes[0].Problems[0]).On("n1"), warning.NoOwner.Of("web", why),
+		warning.MixedVersions.New("nodes run different versions: v0.1.0 on n1, v0.2.0 on n2"))
+	failsWeb(&s, api.ServedSome, "682-1023", why)
 	return s
 }
 
@@ -72,7 +95,7 @@ func nodeIll() api.Status {
 	why := `status is 404, not 200-299`
 	s.Nodes[2].Problems = []string{"cannot serve web: " + why}
 	s.Services[1].Nodes[2].Unfit = why
-	s.Warnings = []string{"n3: " + s.Nodes[2].Problems[0]}
+	warn(&s, warning.Unfit("web", why).On("n3"))
 	return s
 }
 
@@ -93,6 +116,7 @@ func duringGrace() api.Status {
 	s.Nodes[2].State, s.Nodes[2].Alive, s.Nodes[2].LeaseMS = api.StateFailed, false, 0
 	s.Services = s.Services[1:]
 	s.Services[0].Nodes[2].DrainLeftMS, s.Services[0].Nodes[2].Uncounted = 4000, true
+	warn(&s, isDown("n3"))
 	return s
 }
 
@@ -100,7 +124,9 @@ func duringGrace() api.Status {
 func nodesRefuse() api.Status {
 	s := nodeIll()
 	s.Services[1].Refuses = true
-	s.Warnings = append(s.Warnings, "service web: no node can serve it: new flows are refused")
+	const why = "service web: no node can serve it: new flows are refused"
+	warn(&s, warning.Refusing.Of("web", why))
+	failsWeb(&s, api.ServedNone, "0-1023", why)
 	return s
 }
 
@@ -129,7 +155,9 @@ func manyNodes() api.Status {
 		s.Nodes = append(s.Nodes, n)
 		web.Nodes = append(web.Nodes, share)
 	}
+	web.Verdict.Served, s.Cluster.Served = api.ServedAll, api.ServedAll
 	s.Services = []api.ServiceStatus{web}
+	warn(&s, isDown("node-11.example"))
 	return s
 }
 
@@ -173,7 +201,7 @@ func TestStatusText(t *testing.T) {
 		{"held", nodeHeld(), plain},
 		{"many", manyNodes(), plain},
 		{"many-all", manyNodes(), View{All: true}},
-		{"empty", api.Status{Cluster: api.ClusterStatus{Node: "n1"}}, plain},
+		{"empty", api.Status{Cluster: api.ClusterStatus{Node: "n1", Served: api.ServedAll}}, plain},
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
@@ -217,12 +245,13 @@ func TestStatusTellsOfXDP(t *testing.T) {
 func TestAWarningOfSeveralNodesIsOne(t *testing.T) {
 	s := cmdtest.ThreeNodes()
 	s.Nodes[1].Problems, s.Nodes[2].Problems = []string{"service web: old"}, []string{"service web: old", "new"}
-	s.Warnings = []string{"n2: service web: old", "n3: service web: old", "n3: new", "service web: old"}
+	old := remark("service web: old")
+	warn(&s, old.On("n2"), old.On("n3"), remark("new").On("n3"), old)
 	testenv.Contains(t, Status(s, View{}), "  ! n2, n3: service web: old\n  ! n3: new\n  ! service web: old\n")
 }
 
 func TestAnIgnoredConfigEntryIsNamedOnce(t *testing.T) {
-	s := status.Complete(cmdtest.ThreeNodes())
+	s := cmdtest.ThreeNodes()
 	s.Services[1].Ignored = "the file has other ports"
 	if text := Status(s, View{}); !strings.HasPrefix(text, "healthy") || !strings.HasSuffix(text, "\n  the file has other ports\n") {
 		t.Error(text)
@@ -239,6 +268,7 @@ func TestOneReasonForSeveralServicesIsOneFault(t *testing.T) {
 	for _, v := range s.Services {
 		v.Nodes[2] = api.ShareStatus{Name: "n3", Unfit: "eth1 has no carrier", Why: "it cannot serve: eth1 has no carrier"}
 		s.Nodes[2].Problems = append(s.Nodes[2].Problems, "cannot serve "+v.Name+": eth1 has no carrier")
+		warn(&s, warning.Unfit(v.Name, "eth1 has no carrier").On("n3"))
 	}
 	if text := Status(s, View{}); strings.Count(text, "no carrier") != 1 || !strings.Contains(text, "! n3: cannot serve dns, web: eth1") {
 		t.Error(text)

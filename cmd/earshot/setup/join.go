@@ -317,7 +317,7 @@ func (m Machine) welcomed(ctx context.Context, witness bool) {
 			}
 			for _, n := range v.Nodes {
 				if n.Name == m.Node {
-					set, _ := hashmode.ParseSet(n.Own, v.Buckets) // an old agent's list is as good
+					set, _ := hashmode.ParseSet(n.Own, v.Buckets) // the agent has written it
 					own += set.Len()
 				}
 			}

@@ -21,8 +21,7 @@ type Welcome struct {
 	Nodes    []member `json:"nodes"`
 	Lease    string   `json:"lease"`
 	Services []offer  `json:"services"`
-	// Tuning is empty from an older agent.
-	Tuning tuning `json:"tuning"`
+	Tuning   tuning   `json:"tuning"`
 }
 
 // tuning is what the inviting node's config sets beside the lease and the services.

@@ -1,7 +1,7 @@
 // Package absence tells a node that was stopped on purpose from one that has failed.
 //
 // Before its agent ends, such a node reports why it serves no service, and the log keeps that reason. Its lease still
-// has to end before it counts as gone, so the state has it as failed, as older agents expect. The reason tells
+// has to end before it counts as gone, so the state has it as failed. The reason tells
 // operators and the leader that this is no failure (P35).
 package absence
 

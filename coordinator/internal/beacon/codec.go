@@ -36,8 +36,7 @@ func (m Mark) Newer(than Mark) bool {
 	return m.Process > than.Process || m.Process == than.Process && m.Number > than.Number
 }
 
-// Size is what a beacon says about full-size beacons, which test the MTU (N7). Agents of 0.3.0 and before send zeros,
-// and treat a full beacon like any other.
+// Size is what a beacon says about full-size beacons, which test the MTU (N7).
 type Size struct {
 	Full bool  // this beacon is padded to the MTU
 	Gets bool  // the sender gets the full beacons of some peer
@@ -161,5 +160,5 @@ func sign(m, key []byte) []byte {
 	return h.Sum(nil)[:signatureSize]
 }
 
-// shortKey signs short relay tests. Older agents would take them for full ones, so they must not be able to read them.
+// shortKey signs short relay tests. The key tells them from full ones.
 func shortKey(key []byte) []byte { return append(slices.Clip(key), "short"...) }

@@ -10,8 +10,8 @@
 //   - Package segment sends the periodic beacons, and judges the network by their loss.
 //
 // The [Bus] encodes, signs and numbers beacons (codec.go, send.go). It verifies those that arrive, drops replays, and
-// hands each part to its handler (receive.go). reminder.go has rule V1, and stall.go the stalls. Released agents read
-// these bytes, so a new part may only be appended. Package beacontest has the frames of the releases.
+// hands each part to its handler (receive.go). reminder.go has rule V1, and stall.go the stalls. The previous release
+// reads these bytes, so a new part may only be appended. Package beacontest has the frames of the releases.
 //
 // The Bus has no goroutine. Its users call [Bus.Poll] before they decide. Poll keeps the Bus's only lock while the
 // handlers run, so whoever returns from Poll finds every beacon recorded that had arrived before the call. A handler

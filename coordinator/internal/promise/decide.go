@@ -65,7 +65,7 @@ type requester struct {
 func (a requester) mayAsk() bool {
 	isMember := a.logged.ServerID == a.serverID && a.logged.Listen == a.address // a clone has another address
 	isAlive := isMember && !a.logged.Failed
-	// A single voter is a quorum, and can fail over. A voter of release 0.5.0 would promise all the same.
+	// A single voter is a quorum, and can fail over.
 	return isAlive && a.voters != 1 && a.applied >= a.needed
 }
 

@@ -56,7 +56,7 @@
 //   - a command that the voter cannot read.
 //
 // While a write waits, the voter gives the nodes concerned no new promise. Every leader needs the voters' logs, so the
-// rule also binds a leader of an older release.
+// rule binds each leader.
 //
 // # Q3: A voter promises only what its whole log agrees with
 //

@@ -60,7 +60,7 @@ var bringsLease = remembered(func(e [2]entry) bool {
 	return !granted.IsZero()
 })
 
-// nodeAsks also asks with a single voter, against Q6: agents of 0.5.0 ask and promise, too.
+// nodeAsks also asks with a single voter, against Q6: the other rules must hold without it.
 func nodeAsks(v view, applied uint8) bool {
 	return requester{logged: cluster.Node{Failed: v.dead}, applied: uint64(applied), needed: uint64(v.changed)}.mayAsk()
 }

@@ -63,7 +63,6 @@ func (all Reports) Facts(st *cluster.State, v cluster.Service, node string, grac
 		}
 		return f
 	}
-	// An agent of 0.5.0 calls most failures a replica, but never a trusted one.
 	incumbent := all[v.Map.At(0).Owner]
 	if f.Incumbent == Gone && incumbent.Replica && incumbent.Trusted {
 		f.Incumbent = Demoted

@@ -60,7 +60,7 @@ func TestTheStateOfTheIncumbentO8O9(t *testing.T) {
 		"it has stepped down":       {node: failing, report: steppedDown, want: Demoted},
 		"the log lacks that":        {node: ready, report: steppedDown, want: Serving},
 		"its role is unknown again": {node: failing, report: protocol.Role{Trusted: true}, want: Gone},
-		"0.5.0 calls it a replica":  {node: failing, report: protocol.Role{Replica: true}, want: Gone},
+		"a replica, not trusted":    {node: failing, report: protocol.Role{Replica: true}, want: Gone},
 	} {
 		st, v := database(t, c.node, ready)
 		reports := Reports{"a": c.report}

@@ -13,6 +13,7 @@ import (
 	"earshot/coordinator/protocol"
 	"earshot/coordinator/readiness"
 	"earshot/internal/cause"
+	"earshot/raftstore/cluster"
 )
 
 const (
@@ -39,6 +40,12 @@ func (fixedVerdicts) Run(context.Context, func()) error     { return nil }
 func (fixedVerdicts) Measure() map[string]health.Measured   { return nil }
 func (v fixedVerdicts) Verdicts() map[string]health.Verdict { return v }
 
+// setHook gives a controller another hook.
+func setHook(c *Controller, hook Hook, newest func() *cluster.State) {
+	c.Hook, c.Newest = hook, newest
+	c.Readiness.SetHook(hook.HasRole())
+}
+
 // withHook runs a subtest with a fake clock.
 func withHook(t *testing.T, name string, more roleSteps, test func(*hookFixture)) {
 	allPorts := func(c *roleCase) { c.db.Ports = nil } // so only the check tells whether the server listens
@@ -52,7 +59,7 @@ func withHook(t *testing.T, name string, more roleSteps, test func(*hookFixture)
 			f.applier = c.applier
 			f.applier.leaseLeft = time.Second
 			f.Lease = countingLease{&f.renewals}
-			c.node.OnRole(hookFunc(f.onRole), f.Store.State)
+			setHook(c.node, hookFunc(f.onRole), f.Store.State)
 			test(f)
 		})
 	})

@@ -35,7 +35,7 @@ func TestAPlannedMoveWaitsUntilTheHookHasStoppedTheServerR4(t *testing.T) {
 	} {
 		node := c.steps.build(t).node
 		ctx, cancel := context.WithCancel(t.Context())
-		node.OnRole(hookFunc(func(active bool) bool {
+		setHook(node, hookFunc(func(active bool) bool {
 			assert.False(t, active, name+": told to be active")
 			if c.agentEnds {
 				cancel()

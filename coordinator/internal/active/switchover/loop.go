@@ -7,7 +7,6 @@ import (
 
 	"earshot/coordinator/internal/active"
 	"earshot/coordinator/protocol"
-	"earshot/raftstore/cluster"
 )
 
 // Run starts the two goroutines of each service, and watches the lease until ctx ends. When the lease begins or ends,
@@ -116,12 +115,6 @@ func (c *Controller) runCut(ctx context.Context, service string, r *serviceRole)
 		case <-again:
 		}
 	}
-}
-
-// OnRole sets Config.Hook and Config.Newest after New. Call it before Run.
-func (c *Controller) OnRole(hook Hook, newest func() *cluster.State) {
-	c.Hook, c.Newest = hook, newest
-	c.Readiness.SetHook(hook.HasRole())
 }
 
 // TellRoles runs the hook again for each service. Call it when the operator has configured another program.

@@ -126,7 +126,7 @@ func TestAServerThatAnswersClientsIsUpAlthoughItsCheckFailsR7(t *testing.T) {
 		withHook(t, name, c.steps, func(f *hookFixture) {
 			if c.answers {
 				f.Readiness = newReadiness(f.Applier.(*fakeApplier).store, readiness.Config{Health: suspectVerdicts{f.verdicts}})
-				f.node.OnRole(hookFunc(f.onRole), f.Store.State)
+				setHook(f.node, hookFunc(f.onRole), f.Store.State)
 			}
 			f.setVerdict("db", c.first)
 			f.become(true)

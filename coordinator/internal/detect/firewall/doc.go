@@ -42,7 +42,7 @@
 // the service that this node has open. That takes up to 5 s, and the node returns when the port is open. A peer that
 // cannot report its firewall counts in these cases:
 //
-//   - It has served clients at the port. An agent of 0.5.0 or before can show only that.
+//   - It has served clients at the port.
 //   - It is ready, and its answers time out. This node's firewall may be what drops them.
 //   - The log already has this node's yield.
 //

@@ -12,7 +12,6 @@ import (
 	"github.com/stretchr/testify/assert"
 
 	"earshot/coordinator/coordtest"
-	"earshot/coordinator/protocol"
 	"earshot/internal/cause"
 	"earshot/internal/obstacle"
 	"earshot/raftstore/cluster"
@@ -87,28 +86,27 @@ func TestANodeYieldsUntilItsFirewallIsRepairedF1F2(t *testing.T) {
 
 func TestWhatThePeersAnswersDecideF2F3(t *testing.T) {
 	var (
-		open      = fakePeer{report: Report{Read: true}}
-		hangs     = fakePeer{hangs: true}
-		refuses   = fakePeer{err: syscall.ECONNREFUSED}
-		old       = fakePeer{err: protocol.ErrOldVersion}
-		oldServes = fakePeer{err: protocol.ErrOldVersion, serves: true}
+		open         = fakePeer{report: Report{Read: true}}
+		hangs        = fakePeer{hangs: true}
+		refuses      = fakePeer{err: syscall.ECONNREFUSED}
+		unread       = fakePeer{}
+		unreadServes = fakePeer{serves: true}
 	)
 	const yields, stays, allAlike = "yields failing", "port_closed some failing", "port_closed some"
 	for name, c := range map[string]struct {
 		peerReports []fakePeer // in turn
 		want        string
 	}{
-		"it opens its port":               {[]fakePeer{closesUDP, open}, yields},
-		"it closes its port":              {[]fakePeer{open, closesUDP}, allAlike},
-		"it is out of reach":              {[]fakePeer{hangs}, yields},
-		"its socket times out":            {[]fakePeer{{err: os.ErrDeadlineExceeded}}, yields},
-		"it is in reach, but refuses":     {[]fakePeer{hangs, refuses}, stays},
-		"it had clients, and refuses":     {[]fakePeer{{err: syscall.ECONNREFUSED, serves: true}}, stays},
-		"it was open, and refuses":        {[]fakePeer{open, refuses}, yields},
-		"it was closed, and hangs":        {[]fakePeer{closesUDP, hangs}, allAlike},
-		"it is old":                       {[]fakePeer{old}, stays},
-		"it is old, and has had clients":  {[]fakePeer{oldServes, old}, yields},
-		"it cannot read, but has clients": {[]fakePeer{{serves: true}}, yields},
+		"it opens its port":           {[]fakePeer{closesUDP, open}, yields},
+		"it closes its port":          {[]fakePeer{open, closesUDP}, allAlike},
+		"it is out of reach":          {[]fakePeer{hangs}, yields},
+		"its socket times out":        {[]fakePeer{{err: os.ErrDeadlineExceeded}}, yields},
+		"it is in reach, but refuses": {[]fakePeer{hangs, refuses}, stays},
+		"it had clients, and refuses": {[]fakePeer{{err: syscall.ECONNREFUSED, serves: true}}, stays},
+		"it was open, and refuses":    {[]fakePeer{open, refuses}, yields},
+		"it was closed, and hangs":    {[]fakePeer{closesUDP, hangs}, allAlike},
+		"it cannot read its firewall": {[]fakePeer{unread}, stays},
+		"it cannot, and had clients":  {[]fakePeer{unreadServes, unread}, yields},
 	} {
 		withMonitor(t, name, func(f *monitorFixture) {
 			f.obstacles, f.b = closed("udp/53"), c.peerReports[0]
@@ -207,7 +205,7 @@ func TestWhatServersAndClientsSayOfAnObstacleF2F3(t *testing.T) {
 	}
 	noServer := func(f *monitorFixture) { f.servers = closed("tcp/53") }
 	standby := func(f *monitorFixture) { f.awaitsHook = true }
-	unwatched := func(f *monitorFixture) { f.Clients, f.b.err = nil, protocol.ErrOldVersion }
+	unwatched := func(f *monitorFixture) { f.Clients, f.b = nil, fakePeer{} }
 	forNodes := func(f *monitorFixture) { f.obstacles[0].AdmitsNodes, f.b = true, closesUDP }
 	untracked := func(f *monitorFixture) { f.obstacles[0].Kind = obstacle.Untracked }
 	type changes []func(*monitorFixture)
@@ -275,7 +273,7 @@ func TestANodeWithAHookIsJudgedWhenItIsActiveF4(t *testing.T) {
 			assert.Equal(f.t, "", f.shows(), "after a repair, it is a standby like any other")
 		})
 	}
-	withMonitor(t, "an older agent has yielded as a standby", func(f *monitorFixture) {
+	withMonitor(t, "an earlier agent has yielded as a standby", func(f *monitorFixture) {
 		f.cluster.Nodes["a"] = cluster.Node{NotReady: map[string]string{"dns": cause.FirewallText}}
 		f.obstacles, f.awaitsHook = closed("udp/53"), true
 		f.start()

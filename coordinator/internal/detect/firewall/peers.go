@@ -13,7 +13,7 @@ import (
 	"earshot/internal/obstacle"
 )
 
-// Path is where an agent gives its Report. An agent of 0.5.0 or before answers 404.
+// Path is where an agent gives its Report.
 const Path = "/v1/firewall"
 
 // A Report says which ports a node's firewall closes.
@@ -72,7 +72,7 @@ func (m *Monitor) askPeers(ctx context.Context, facts []fact) {
 
 func (m *Monitor) ask(ctx context.Context, listen string, facts []fact) (r Report, _ error) {
 	err := m.Peers.Call(ctx, listen, Path, struct{}{}, &r)
-	if err != nil && !errors.Is(err, protocol.ErrOldVersion) {
+	if err != nil {
 		return r, err
 	}
 	if r.Read || m.Clients == nil {

@@ -16,7 +16,7 @@ import (
 	"earshot/raftstore/cluster"
 )
 
-// Where an agent answers other nodes. An agent of 0.3.0 or before answers 404, and so takes no part.
+// Where an agent answers other nodes.
 const (
 	ReportPath = "/v1/handshakes"
 	SurveyPath = "/v1/handshake-ports"

@@ -56,8 +56,7 @@ func (s side) rank() string {
 	return fmt.Sprintf("%08x%04x%016x%08x", s.state.Index/cluster.RecoveryGap, len(running), s.state.Epoch, crc32.ChecksumIEEE(ids))
 }
 
-// toStop names the machines that should give way. Both sides name the same machines. An older agent reports no rank,
-// and names none.
+// toStop names the machines that should give way. Both sides name the same machines.
 func (s side) toStop(conflicting []spec.Greeting) string {
 	var names []string
 	best := ""

@@ -72,8 +72,8 @@ func (t *Traffic) Run(ctx context.Context) error {
 	}
 }
 
-// report sends this node's news to the leader, and returns the news of all nodes. Without a leader, or with a leader of
-// an older version, the other nodes' reports expire.
+// report sends this node's news to the leader, and returns the news of all nodes. Without a leader, the other
+// nodes' reports expire.
 func (t *Traffic) report(ctx context.Context, own protocol.TrafficNews) protocol.TrafficNews {
 	ctx, cancel := context.WithTimeout(ctx, trafficStep/2)
 	defer cancel()

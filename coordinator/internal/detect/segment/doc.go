@@ -27,7 +27,7 @@
 // would look like a broken switch port, and would move buckets.
 //
 // So beacons count as lost only if none came for five intervals, and their sender says over TCP that it has sent four
-// in that time. An agent that is too old to answer takes no part. See [path.confirm].
+// in that time. See [path.confirm].
 //
 // # N2: Clients and the gateway show which node is cut off
 //

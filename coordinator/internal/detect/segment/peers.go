@@ -55,7 +55,7 @@ type PathReport struct {
 	// Reaches is the number of peers with which relayed frames pass in both directions.
 	Reaches int `json:"reaches,omitempty"`
 	// Hosts are clients of the node, and Proven is the last Route.Proven of the asking node. Only a node with a worse
-	// route gets them, and then Helps is set. An agent of 0.7.0 or before does not help.
+	// route gets them, and then Helps is set. A report from before that node asked with its route lacks it.
 	Helps  bool         `json:"helps,omitempty"`
 	Hosts  []netip.Addr `json:"hosts,omitempty"`
 	Proven string       `json:"proven,omitempty"`

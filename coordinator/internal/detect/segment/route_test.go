@@ -98,7 +98,7 @@ func TestWhatClientsSayOfARouteF4N5(t *testing.T) {
 	standsBy := func(f *routeFixture) { f.monitor.state = ownedBy("b") }
 	booted := func(f *routeFixture) { f.booted = true }
 	peerServes := func(hosts ...netip.Addr) step { return func(f *routeFixture) { f.peer.Hosts = hosts } }
-	oldPeer := func(f *routeFixture) { f.peer.Helps = false }
+	unasked := func(f *routeFixture) { f.peer.Helps = false }
 	peerRemembers := func(f *routeFixture) { f.peer.Proven = "eth2" }
 	waits := func(d time.Duration) step { return func(f *routeFixture) { f.run(d) } }
 	unwatched := func(f *routeFixture) { f.monitor.Clients = nil }
@@ -140,7 +140,7 @@ func TestWhatClientsSayOfARouteF4N5(t *testing.T) {
 		"nor does a tunnel":                            {steps{direct, far, tunnel, farFails, waits(time.Hour)}, "yields"},
 		"a standby has no route to its peer's clients": {steps{standsBy, peerServes(nearHost, farHost), none}, "yields"},
 		"these are local":                              {steps{standsBy, peerServes(nearHost), none}, ""},
-		"an older peer names no clients":               {steps{standsBy, oldPeer, none}, "route_lost none"},
+		"a peer has named no clients yet":              {steps{standsBy, unasked, none}, "route_lost none"},
 		"the first one comes later":                    {steps{standsBy, none, peerServes(nearHost)}, ""},
 		"a standby has a second card":                  {steps{standsBy, peerServes(farHost), card}, "yields"},
 		"by which it has served":                       {steps{standsBy, peerServes(farHost), peerRemembers, card}, ""},

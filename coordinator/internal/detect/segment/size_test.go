@@ -18,5 +18,5 @@ func TestANodeStopsReportingFullBeaconsBeforeAPeerBlamesItselfN7(t *testing.T) {
 	assert.True(t, after(fullLost+1).lost)
 	assert.False(t, after(fullLost-1).recent, "a peer that is two behind")
 	assert.True(t, after(fullLost-2).recent, "a lossy link")
-	assert.True(t, after(fullLost).got, "its own verdict comes no sooner: an agent of 0.7.0 reports for longer")
+	assert.True(t, after(fullLost).got, "its own verdict comes no sooner")
 }

@@ -91,7 +91,7 @@ func (s *Server) joining(st *cluster.State) bool {
 }
 
 // awaitVersions waits until the state has the format that each running agent reads. An agent reports that a moment
-// after its start. The formats decide which keys are refused, and which defaults a new service gets.
+// after its start. The formats decide which keys are refused.
 func (s *Server) awaitVersions(ctx context.Context) {
 	st := s.Store.State()
 	asked := slices.DeleteFunc(st.NodeNames(), func(name string) bool {

@@ -50,7 +50,7 @@ func (s *Server) servicesIn(st *cluster.State) (api.Services, error) {
 	return all, nil
 }
 
-// planRequest is the change of one service, or else a set of services. Older agents refuse a set.
+// planRequest is the change of one service, or else a set of services.
 type planRequest struct {
 	cluster.ServiceChange
 	Set *api.ServiceSet `json:"set"`
