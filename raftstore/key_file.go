@@ -120,7 +120,7 @@ func writeAndRename(f *os.File, data []byte, path string) error {
 // Erase deletes the state and the rotated key from the data directory of a node that has left. Other
 // files stay. No agent may run.
 func Erase(dir string) error {
-	for _, name := range append(copiesIn(dir), "snapshots", "raft.db", keysFile, keysFile+".new", LeaveToForm) {
+	for _, name := range append(copiesIn(dir), "snapshots", "raft.db", keysFile, keysFile+".new", LeaveToForm, upgradedFile) {
 		if err := os.RemoveAll(filepath.Join(dir, name)); err != nil {
 			return fmt.Errorf("erase data directory: %w", err)
 		}

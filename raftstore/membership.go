@@ -64,7 +64,7 @@ func (s *Store) resume(ctx context.Context) error {
 // becomeMember creates the cluster or joins it. It returns when Raft runs, or the context ends.
 func (s *Store) becomeMember(ctx context.Context) error {
 	var wrongKey, refused stopwatch
-	began := time.Now()
+	began, checked := time.Now(), map[string]bool{}
 	for {
 		v := s.askAll(ctx, s.formerMembers()...)
 		// The log is in use if the reply to a join was lost, but not the join.
@@ -76,7 +76,15 @@ func (s *Store) becomeMember(ctx context.Context) error {
 		if wrongKey.over(wrongKeyLimit) {
 			return fmt.Errorf("find cluster: %w", keyErr)
 		}
-		var err error
+		// Each is asked once: one of two nodes takes any request for a sign of life, and would not take over.
+		unchecked := slices.DeleteFunc(v.others(), func(n nodeInfo) bool { return checked[n.ServerID] })
+		for _, n := range unchecked {
+			checked[n.ServerID] = true
+		}
+		err := s.checkReleases(ctx, unchecked)
+		if err != nil {
+			return err
+		}
 		next := decide(v)
 		if next.do == doBootstrap && s.awaitsCallers(v, began) {
 			next = step{do: doListen}

@@ -28,7 +28,8 @@ func exitStatus(err error) int {
 	case err == nil:
 		return exitDone
 	case hint.IsMisuse(err), errors.As(err, &remote) && remote.Misuse,
-		errors.Is(err, raftstore.ErrCopied), // otherwise systemd tries again, until the original happens to be away
+		errors.Is(err, raftstore.ErrCopied),       // otherwise systemd tries again, until the original happens to be away
+		errors.Is(err, raftstore.ErrSkipsRelease), // or until the old agents are
 		errors.Is(err, raftstore.ErrForgotten), errors.Is(err, raftstore.ErrReplaced), errors.Is(err, raftstore.ErrKeyReplaced),
 		errors.Is(err, raftstore.ErrNobodyToJoin):
 		return exitMisuse

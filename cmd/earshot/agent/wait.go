@@ -31,7 +31,8 @@ func openPatiently(ctx context.Context, words LastWords, log *slog.Logger, open 
 		if err == nil {
 			words.forget()
 		}
-		if err == nil || os.Getenv(envNotify) == "" || hint.IsMisuse(err) || errors.Is(err, raftstore.ErrCopied) {
+		isFinal := hint.IsMisuse(err) || errors.Is(err, raftstore.ErrCopied) || errors.Is(err, raftstore.ErrSkipsRelease)
+		if err == nil || os.Getenv(envNotify) == "" || isFinal {
 			return n, err
 		}
 		if reason := err.Error(); reason != logged {

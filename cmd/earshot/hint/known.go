@@ -32,6 +32,8 @@ func For(err error) string {
 		return "free some space on the disk of data_dir: `df -h` shows how full it is"
 	case errors.Is(err, syscall.EIO):
 		return "the disk fails: `dmesg` says more. With an empty data_dir on another disk the node joins again"
+	case errors.Is(err, raftstore.ErrSkipsRelease):
+		return "upgrade all nodes to " + raftstore.PreviousRelease + " first, one at a time; or stop the agents on all nodes, and then upgrade them (docs/upgrading.md)"
 	case errors.Is(err, raftstore.ErrNobodyToJoin):
 		return "run `earshot invite` on a node that runs, and `earshot join` here, or list the nodes of the cluster in `peers`; to create a new cluster with this node, set `form: true`"
 	case errors.Is(err, syscall.EADDRNOTAVAIL):

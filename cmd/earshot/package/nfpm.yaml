@@ -25,12 +25,9 @@ contents:
   - {type: dir, dst: /usr/share/licenses/earshot, packager: rpm}
   - {type: license, src: licences, dst: /usr/share/licenses/earshot/copyright, packager: rpm}
 scripts:
+  preinstall: package/before-install
   postinstall: package/after-install
   preremove: package/before-remove
   postremove: package/after-remove
-overrides:
-  deb:
-    scripts:
-      preinstall: package/before-install
 rpm:
   buildhost: localhost
