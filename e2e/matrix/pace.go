@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"os"
+	"runtime"
 	"time"
 
 	"earshot/e2e/lab"
@@ -14,25 +15,56 @@ const (
 	betweenStarts = 400 * time.Millisecond
 	// busiest is the part of the CPU time above which no play starts. On a busier machine, clients fail by themselves.
 	busiest = 0.75
-	// longestWait lets a run end on a machine that other work keeps busy. It is about as long as a play: with a shorter
-	// one, the long plays would add up until they overload a slow machine themselves.
-	longestWait = time.Minute
+	// saturated is the part above which the run takes fewer sites.
+	saturated = 0.9
+	// settling is how long a change of the limit takes to show. A site costs little until its set-up is over.
+	settling = 6 * time.Second
+	// recovery is the pause after a cut of the limit, in which some plays end.
+	recovery = 15 * time.Second
+	// firstSitesPerCPU is the limit at the start, and the lowest one. So a run ends on a machine that other work keeps busy.
+	firstSitesPerCPU = 2
 )
 
-// pace lets one play start at a time, while the machine has CPU time to spare.
-func pace(ctx context.Context, starts chan<- struct{}) {
-	last := readCPUTimes()
-	var load float64
-	for started := time.Now(); lab.Wait(ctx, betweenStarts) == nil; {
+// A siteLimit finds how many sites the machine can run at a time. It grows slowly and falls quickly: the load of a site
+// comes some seconds after its start, and agents that have lost their leases take more CPU time.
+type siteLimit struct {
+	sites, least int
+	// load is the recent part of the CPU time that was used.
+	load float64
+	// grows and falls are the times from which the limit may do so.
+	grows, falls time.Time
+}
+
+func newSiteLimit(cpus int) *siteLimit {
+	return &siteLimit{sites: firstSitesPerCPU * cpus, least: firstSitesPerCPU * cpus}
+}
+
+// admits takes in the load since the last call, and reports whether a play may start.
+func (l *siteLimit) admits(now time.Time, load float64, running int) bool {
+	l.load += (load - l.load) / 4
+	switch {
+	case l.load > saturated && !now.Before(l.falls):
+		l.sites = max(l.least, min(l.sites, running)*3/4)
+		l.grows, l.falls = now.Add(recovery), now.Add(recovery)
+	case l.load <= busiest && running >= l.sites && !now.Before(l.grows):
+		l.sites++
+		l.grows = now.Add(settling)
+	}
+	return running < l.least || running < l.sites && l.load <= busiest
+}
+
+// pace lets one play start at a time, while the machine has CPU time to spare. running is the number of plays.
+func pace(ctx context.Context, starts chan<- struct{}, running func() int) {
+	limit, last := newSiteLimit(runtime.NumCPU()), readCPUTimes()
+	for lab.Wait(ctx, betweenStarts) == nil {
 		now := readCPUTimes()
-		load = (load + now.loadSince(last)) / 2
+		admitted := limit.admits(time.Now(), now.loadSince(last), running())
 		last = now
-		if load > busiest && time.Since(started) < longestWait {
+		if !admitted {
 			continue
 		}
 		select {
 		case starts <- struct{}{}:
-			started = time.Now()
 		default:
 		}
 	}

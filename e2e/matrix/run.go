@@ -36,8 +36,8 @@ type runner struct {
 	// starts has a value when a play may start.
 	starts <-chan struct{}
 	// play is playCell, or a fake.
-	play         func(ctx context.Context, c cell, bin string) (record, string, error)
-	plays, cells atomic.Int64
+	play                  func(ctx context.Context, c cell, bin string) (record, string, error)
+	plays, cells, running atomic.Int64
 }
 
 // run goes on after a cell that it cannot set up.
@@ -119,7 +119,9 @@ func (r *runner) playOnce(ctx context.Context, c cell, b *build) (err error) {
 		case <-r.starts:
 		}
 		var played record
+		r.running.Add(1)
 		played, _, err = r.play(ctx, c, b.bin)
+		r.running.Add(-1)
 		if err == nil && played.Lag > longestLag && len(judge(c, played)) > 0 {
 			err = fmt.Errorf("not judged: the machine is so busy that the lab was %v late", played.Lag)
 		}
@@ -144,7 +146,8 @@ func (r *runner) reportProgress(ctx context.Context, cells int) {
 		case <-ctx.Done():
 			return
 		case <-ticker.C:
-			fmt.Fprintf(r.log, "%3.0f min: %d of %d cells, %d plays\n", time.Since(began).Minutes(), r.cells.Load(), cells, r.plays.Load())
+			fmt.Fprintf(r.log, "%3.0f min: %d of %d cells, %d plays, %d sites at a time\n",
+				time.Since(began).Minutes(), r.cells.Load(), cells, r.plays.Load(), r.running.Load())
 		}
 	}
 }
