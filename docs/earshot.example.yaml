@@ -10,6 +10,5 @@ services:
     address: 192.168.56.20/24  # shared by all nodes; no machine's own
     interface: eth1
     ports: [tcp/80, tcp/443]
-    quorum_loss: last_node     # any node that is left serves all clients
     # check: {http: "http://127.0.0.1/alive.html", interval: 1s, fall: 2}
     # fallback: refuse         # no node passes its check: refuse at once, rather than answer all the same

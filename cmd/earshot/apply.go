@@ -4,12 +4,14 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 
 	"github.com/spf13/cobra"
 
 	"earshot/cmd/earshot/config"
 	"earshot/cmd/earshot/hint"
 	"earshot/coordinator/api"
+	"earshot/raftstore/cluster"
 )
 
 func (a *app) applyCommand() *cobra.Command {
@@ -61,7 +63,29 @@ func (a *app) planApply(ctx context.Context, c *api.Client, args []string, prune
 	for _, w := range warnings {
 		fmt.Fprintln(a.stderr, "warning:", w)
 	}
+	if slices.ContainsFunc(services, func(d cluster.Definition) bool { return d.ByPorts != nil }) {
+		have, err := c.Services(ctx)
+		if err != nil {
+			return api.ApplyPlan{}, err
+		}
+		services = keeping(services, have.Services)
+	}
 	return c.PlanServices(ctx, api.ServiceSet{Services: services, Prune: prune})
+}
+
+// keeping gives the services of a file the stored values of the keys that it leaves to the cluster. The request for a
+// plan cannot say that a default follows from the ports.
+func keeping(file, stored []cluster.Definition) []cluster.Definition {
+	byName := map[string]cluster.Definition{}
+	for _, d := range stored {
+		byName[d.Name] = d
+	}
+	for i, d := range file {
+		if have, exists := byName[d.Name]; exists {
+			file[i] = d.Keeping(have)
+		}
+	}
+	return file
 }
 
 // carryOut asks, and applies a plan. It reports whether the cluster has changed.

@@ -65,8 +65,8 @@ func newTestCluster(o options) (*testCluster, error) {
 		if o.unicast {
 			s.MACMode = "unicast"
 		}
-		if o.last {
-			s.QuorumLoss = "last_node"
+		if !o.last {
+			s.QuorumLoss = "survive"
 		}
 		all[name] = s
 	}

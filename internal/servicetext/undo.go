@@ -53,6 +53,9 @@ func add(d cluster.Definition) []string {
 		[]string{"--name", d.Name, "--interface", d.Interface, "--check", values["check"]})
 	// Zero is not the default of drain or grace, and move_when follows from the ports: these are always named.
 	said := cluster.Definition{Address: d.Address, Ports: d.Ports, Checks: d.Checks, Drain: -1, Grace: d.Grace + time.Second, MoveWhen: "?"}
+	if cluster.KeyOf("udp_repeat").FollowsPorts(d) {
+		said.UDPRepeat, said.UDPTimeout = !d.UDPRepeat, -1
+	}
 	if d.OneActive() {
 		said.RoleBy, said.Grace = "?", 0
 	}

@@ -38,17 +38,6 @@ func (k Key) Applies(d Definition) bool {
 	return !(k.OfPeers && d.OneActive()) && !(k.OfRole && d.Follows != "")
 }
 
-// DefaultFor is the key's default in the service.
-func (k Key) DefaultFor(d Definition) string {
-	if k.Name == "quorum_loss" && d.OneActive() {
-		return QuorumLossFence
-	}
-	if k.Name == "grace" && d.OneActive() {
-		return "0s"
-	}
-	return k.Default
-}
-
 func (d Definition) checkActive() error {
 	if diffs := d.Differences(d.Settled()); len(diffs) > 0 {
 		return fmt.Errorf("active: one does not go with %s", diffs[0])

@@ -67,7 +67,7 @@
 //
 // # O5: With one active node, quorum_loss is fence by default
 //
-// `quorum_loss: survive`, the usual default, lets both of two nodes serve while the network separates them. For a
+// `quorum_loss: survive` lets both of two nodes serve while the network separates them. For a
 // service with `active: one`, such as a database, that makes two writers.
 //
 // So such a service stops without a quorum, unless its config says `survive`. `last_node` is refused. See

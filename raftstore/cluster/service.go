@@ -101,6 +101,8 @@ type Definition struct {
 	LocalCheck bool `json:"local_check,omitempty"`
 	// Managed: a command has made the service, so no config file is expected to have it.
 	Managed bool `json:"managed,omitempty"`
+	// ByPorts names the keys that a file lacks, and whose defaults follow from the ports. It is never stored: see Keeping.
+	ByPorts []string `json:"-"`
 }
 
 // Definition.OnFail says what happens to the flows of a node that can no longer serve.

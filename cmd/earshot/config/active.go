@@ -56,6 +56,7 @@ func switched(d cluster.Definition, settings []string) cluster.Definition {
 	usual := func(key string) string { return cluster.KeyOf(key).Default }
 	d.Active, d.Fallback, d.OnFail, d.QuorumLoss = "", "", usual("on_fail"), usual("quorum_loss")
 	d.RoleBy, d.Follows, d.Grace = "", "", 0
+	d.ByPorts = []string{"udp_repeat", "move_when"}
 	d.Drain, _ = time.ParseDuration(usual("drain"))
 	d.Buckets, _ = strconv.Atoi(usual("buckets"))
 	return d

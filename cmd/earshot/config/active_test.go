@@ -26,7 +26,7 @@ func TestOneActiveNodeIsFencedUnlessToldO5(t *testing.T) {
 	d, _, _ := ParseService("db", []string{"address: 192.0.2.20", "interface: eth9", "quorum_loss: survive", "on_fail: cut", "drain: 0s", "grace: 0s", "mac_mode: stealth"})
 	for _, step := range [][2]string{
 		{"active=one", "fence"}, {"quorum_loss=survive", "survive"}, {"ports=5432", "survive"}, {"quorum_loss=", "fence"},
-		{"quorum_loss=survive", "survive"}, {"active=all", "survive"},
+		{"quorum_loss=survive", "survive"}, {"active=all", "last_node"},
 	} {
 		next, _, err := Change(d, step[:1])
 		if err != nil || next.QuorumLoss != step[1] || next.Check(nil) != nil || d.Fixed(next) != nil {

@@ -18,7 +18,7 @@ func TestAShortUDPTimeoutNeedsRepeats(t *testing.T) {
 	const dns = "services: {dns: {address: 192.0.2.20, interface: eth9, ports: [udp/53], "
 	for rest, refusal := range map[string]string{
 		"udp_timeout: 2s, udp_repeat: true": "", "udp_timeout: 5s": "", "udp_timeout: 0s": "",
-		"udp_timeout: 2s": "set udp_repeat: true", "udp_timeout: 1s, udp_repeat: true": "out of range", "udp_timeout: 5500ms": "whole seconds",
+		"udp_timeout: 2s": "", "udp_timeout: 2s, udp_repeat: false": "set udp_repeat: true", "udp_timeout: 1s, udp_repeat: true": "out of range", "udp_timeout: 5500ms": "whole seconds",
 		"udp_timeout: -5s": "udp_timeout", "udp_timeout: 25h": "out of range",
 	} {
 		_, _, err := newLoader("f").onlyServices([]byte(dns + rest + "}}"))

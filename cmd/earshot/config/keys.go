@@ -134,14 +134,18 @@ func serviceKeys() []key[service] {
 		{name: "grace", kind: duration, effect: api.AfterApply, set: func(s *service, v value) { s.Grace = v.grace() }},
 		leftToCluster("on_fail", func(s *service, v value) { s.OnFail = v.onFail() }),
 		leftToCluster("quorum_loss", func(s *service, v value) { s.QuorumLoss = v.quorumLoss(s.Definition) }),
-		ofCluster("udp_repeat", truth, func(s *service, v value) { s.UDPRepeat = v.truth() }),
-		ofCluster("udp_timeout", duration, func(s *service, v value) { s.UDPTimeout = v.udpTimeout(s.Definition) }),
+		ofCluster("udp_repeat", truth, func(s *service, v value) {
+			s.UDPRepeat = v.orByPorts(s, "udp_repeat").truth()
+		}),
+		ofCluster("udp_timeout", duration, func(s *service, v value) {
+			s.UDPTimeout = v.orByPorts(s, "udp_timeout").udpTimeout(s.Definition)
+		}),
 		ofCluster("nodes", list, func(s *service, v value) { s.Nodes = v.nodes() }),
 	}
 	for _, k := range cluster.Keys() {
 		if k.Other != "" && k.Name != "active" {
 			keys = append(keys, ofCluster(k.Name, word, func(s *service, v value) {
-				if other := v.unless(k.Default, k.Other); other != "" {
+				if other := v.orByPorts(s, k.Name).unless(k.Default, k.Other); other != "" {
 					k.Set(&s.Definition, other)
 					v.checkSwitch(k.Name, s.Definition)
 				}

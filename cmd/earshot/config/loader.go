@@ -18,6 +18,8 @@ import (
 // A loader has what is known of a configuration while it is read.
 type loader struct {
 	file string
+	// isCommand: it reads the keys of a command, and no file.
+	isCommand bool
 	// viper has the values from the file and the environment, by key, such as
 	// "services.web.hash". They are as somebody typed them: a text, a list of texts, or health checks.
 	viper *viper.Viper

@@ -28,6 +28,7 @@ func ParseService(name string, lines []string) (_ cluster.Definition, warnings [
 		return cluster.Definition{}, nil, err
 	}
 	l := newLoader("")
+	l.isCommand = true
 	s, prefix := service{Definition: cluster.Definition{Name: name}}, serviceKey(name, "")
 	readMapping(l, keys, serviceKeys(), prefix)
 	if len(l.problems) == 0 {
@@ -97,6 +98,11 @@ func StoredLines(d cluster.Definition) []string {
 func Change(d cluster.Definition, settings []string) (_ cluster.Definition, warnings []string, _ error) {
 	base := switched(d, settings)
 	lines := exactLines(base)
+	for _, k := range cluster.Keys() {
+		if k.OfPorts && k.Applies(base) && !slices.Contains(base.ByPorts, k.Name) { // other ports must not change it
+			lines = append(lines, k.Name+": "+servicetext.YAML(k.Of(base)))
+		}
+	}
 	set := map[string]bool{}
 	for _, setting := range settings {
 		key, value, found := CutSetting(setting)

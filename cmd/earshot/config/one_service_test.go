@@ -18,6 +18,7 @@ func TestAChangeKeepsAllOtherKeys(t *testing.T) {
 		"nodes: [n2, N1]", "other_ports: closed", `check: [{http: "http://this-node:81/a#b", expect: "/x: y/", fall: 3}, {socket: udp/53}]`,
 	})
 	require.NoError(t, err)
+	was = was.Keeping(was) // as the cluster stores it
 	if is, _, err := Change(was, nil); err != nil || !reflect.DeepEqual(is, was) {
 		t.Fatalf("%+v became %+v: %v", was, is, err)
 	}

@@ -146,6 +146,17 @@ func (v value) nodes() []string {
 	return slices.Compact(names)
 }
 
+// orByPorts gives a key that the file lacks its default by the service's ports, if there is one, and notes that.
+func (v value) orByPorts(s *service, name string) value {
+	k := cluster.KeyOf(name)
+	// A command that asks for such a service is refused. But a file may describe one that exists, and must stay valid.
+	spreadsFTP := name == "move_when" && (s.Hash.SourcePort() || s.Balance == cluster.BalanceLoad) && !v.loader.isCommand
+	if k.FollowsPorts(s.Definition) && !spreadsFTP && v.loader.viper.Get(v.key) == nil {
+		v.raw, s.ByPorts = k.DefaultFor(s.Definition), append(s.ByPorts, name)
+	}
+	return v
+}
+
 // quorumLoss is empty if the file leaves it to the cluster.
 func (v value) quorumLoss(d cluster.Definition) string {
 	if !v.given() {

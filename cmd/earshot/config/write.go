@@ -1,6 +1,7 @@
 package config
 
 import (
+	"slices"
 	"strings"
 
 	"go.yaml.in/yaml/v3"
@@ -13,7 +14,8 @@ import (
 )
 
 // Lines writes a service as the config has it, one "key: value" a line. Keys with their defaults are
-// left out, and so is the interface, which each node names itself.
+// left out, and so is the interface, which each node names itself. A stored value is written if the ports decide
+// its default.
 func Lines(d cluster.Definition, checks, fallbackChecks []health.Spec) []string {
 	usualMAC := spec.DefaultMAC(d.Address.Addr())
 	if d.MACMode == macStealth {
@@ -21,7 +23,8 @@ func Lines(d cluster.Definition, checks, fallbackChecks []health.Spec) []string 
 	}
 	lines := []string{"address: " + d.Address.String()}
 	for _, k := range cluster.Keys() {
-		usual := servicetext.IsDefault(k, d) || k.Name == "mac" && d.MAC == usualMAC.String() || k.Name == "grace" && d.Grace == 0
+		isDefault := servicetext.IsDefault(k, d) && !k.FollowsPorts(d) || slices.Contains(d.ByPorts, k.Name)
+		usual := isDefault || k.Name == "mac" && d.MAC == usualMAC.String() || k.Name == "grace" && d.Grace == 0
 		if k.Name != "address" && !strings.HasSuffix(k.Name, "check") && !usual && k.Applies(d) {
 			lines = append(lines, k.Name+": "+servicetext.YAML(k.Of(d)))
 		}

@@ -78,7 +78,7 @@ func followPrimary(database stateful.Server) string {
 func oneActiveAdvice(service cluster.Definition, choices []choice) string {
 	settings := []string{"active=" + cluster.ActiveOne, "role_by=" + cluster.RoleByEarshot}
 	price := "Two nodes then need a witness to fail over"
-	if !service.NeedsQuorum() && stateful.At(service.Ports...).Kind != stateful.Disk { // two writers would ruin a disk
+	if service.QuorumLoss != cluster.QuorumLossFence && stateful.At(service.Ports...).Kind != stateful.Disk { // two writers would ruin a disk
 		settings = append(settings, "quorum_loss="+cluster.QuorumLossSurvive)
 		price = "A partition of two nodes then makes both active"
 	}

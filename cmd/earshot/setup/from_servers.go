@@ -224,6 +224,7 @@ func (l listening) chooseChecks(ctx context.Context, address netip.Prefix) []cho
 func (l listening) complete(d cluster.Definition, checks, chosen []health.Spec, own netip.Addr) (_ service, todo []string) {
 	vip := d.Address.Addr()
 	d.Ports, _ = l.ports(vip)
+	d.ByPorts = []string{"udp_repeat", "udp_timeout", "move_when"} // keepalived has no such keys
 	if d.OneActive() {
 		chosen = forStandby(chosen, vip)
 	}
@@ -234,13 +235,8 @@ func (l listening) complete(d cluster.Definition, checks, chosen []health.Spec, 
 	if !slices.ContainsFunc(checks, func(c health.Spec) bool { return !strings.HasSuffix(c.Target, "/operstate") }) {
 		todo = append(todo, fmt.Sprintf("no known server listens at %s. If it is a gateway, keep keepalived; otherwise write its ports and a check", vip))
 	}
-	var more []string
 	if !d.OneActive() {
 		todo = append(todo, l.writers(vip)...)
-		more = draft{ports: d.Ports}.udpLines()
 	}
-	if !d.OneActive() && slices.Contains(d.Ports, "tcp/21") {
-		d.MoveWhen = cluster.MoveWhenIdle
-	}
-	return service{name: d.Name, iface: d.Interface, lines: append(config.Lines(d, checks, nil), more...)}, todo
+	return service{name: d.Name, iface: d.Interface, lines: config.Lines(d, checks, nil)}, todo
 }

@@ -7,7 +7,6 @@ import (
 
 	"earshot/cmd/earshot/config"
 	"earshot/coordinator/health"
-	"earshot/hashmode"
 	"earshot/raftstore/cluster"
 )
 
@@ -16,9 +15,6 @@ import (
 // first is the config with which the first node starts.
 func (m Machine) first(d draft, choices []choice) file {
 	lines := append([]string{initialLine}, d.lines(choices)...)
-	if !d.oneActive() {
-		lines = append(lines, lastNodeLine)
-	}
 	lines = append(lines, checkLine(checksOf(choices)))
 	return file{
 		by: "init", node: m.Node, listen: d.listen, peers: []string{d.at.own.Addr().String()}, keyFile: m.keyFile(),
@@ -28,8 +24,6 @@ func (m Machine) first(d draft, choices []choice) file {
 
 // initialLine leaves a service to the cluster, so that no file must be edited when it changes.
 const initialLine = "initial: true    # only creates the service. To change it, do not edit here: earshot service set"
-
-const lastNodeLine = "quorum_loss: " + cluster.QuorumLossLastNode + "    # any node that is left serves all clients"
 
 // lines are the keys of the service, without its interface and its health checks.
 func (d draft) lines(choices []choice) []string {
@@ -43,10 +37,6 @@ func (d draft) lines(choices []choice) []string {
 	if d.unicast {
 		lines = append(lines, unicastLine)
 	}
-	if ftp, _ := hashmode.Overlap([]string{"tcp/21"}, d.ports); len(ftp) > 0 {
-		lines = append(lines, "move_when: "+cluster.MoveWhenIdle+"    # FTP: a client's data connections must reach the node of its login")
-	}
-	lines = append(lines, d.udpLines()...)
 	if len(checksOf(choices)) > 0 && listensAt(d.own, d.address.Addr(), d.ports) {
 		lines = append(lines, "local_clients: "+cluster.LocalClientsRedirect+"    # a node whose server fails sends its own programs to a ready node")
 	}

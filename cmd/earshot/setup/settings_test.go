@@ -28,29 +28,31 @@ func TestInitWritesTheKeysThatItIsGiven(t *testing.T) {
 		}
 		cfg, err := config.Parse("f", m.first(d, nil).text())
 		require.NoError(t, err, words)
-		return cfg.Services[0].Name + " " + strings.Join(config.StoredLines(cfg.Services[0])[1:], "; "), nil
+		s := cfg.Services[0]
+		return s.Name + " " + strings.Join(config.StoredLines(s.Keeping(s))[1:], "; "), nil
 	}
-	const last = "; quorum_loss: last_node"
-	const brief = last + "; udp_repeat: true; udp_timeout: 10s"
+	const brief = "; udp_repeat: true; udp_timeout: 10s"
 	for words, want := range map[string]string{
-		"80 MAC-mode=stealth":        "web ports: [tcp/80]; mac_mode: stealth" + last,
+		"80 MAC-mode=stealth":        "web ports: [tcp/80]; mac_mode: stealth",
 		"ports=53 name=ns":           "ns ports: [tcp/53, udp/53]" + brief,
 		"udp/123 udp/53 80":          "service ports: [tcp/80, udp/123, udp/53]" + brief,
-		"udp/123 name=ntp":           "ntp ports: [udp/123]; quorum_loss: last_node; udp_repeat: true; udp_timeout: 2s",
+		"udp/123 name=ntp":           "ntp ports: [udp/123]; udp_repeat: true; udp_timeout: 2s",
 		"udp/53 udp_repeat=yes":      "dns ports: [udp/53]" + brief,
-		"udp/53 udp_timeout=9s":      "dns ports: [udp/53]; quorum_loss: last_node; udp_repeat: true; udp_timeout: 9s",
-		"udp/53 udp_timeout=":        "dns ports: [udp/53]; quorum_loss: last_node; udp_repeat: true",
-		"udp/53 udp_repeat=no":       "dns ports: [udp/53]" + last,
-		"udp/53 udp_repeat=":         "dns ports: [udp/53]" + last,
-		"udp/53 udp/514":             "dns ports: [udp/514, udp/53]" + last,
-		"udp/53-54":                  "service ports: [udp/53-54]" + last,
-		"80 quorum_loss=survive":     "web ports: [tcp/80]",
+		"udp/53 udp_timeout=9s":      "dns ports: [udp/53]; udp_repeat: true; udp_timeout: 9s",
+		"udp/53 udp_timeout=":        "dns ports: [udp/53]" + brief,
+		"udp/53 udp_timeout=0s":      "dns ports: [udp/53]; udp_repeat: true; udp_timeout: 0s",
+		"udp/53 udp_repeat=no":       "dns ports: [udp/53]; udp_repeat: false",
+		"udp/53 udp_repeat=":         "dns ports: [udp/53]" + brief,
+		"udp/53 udp/514":             "dns ports: [udp/514, udp/53]",
+		"udp/53-54":                  "service ports: [udp/53-54]",
+		"80 quorum_loss=survive":     "web ports: [tcp/80]; quorum_loss: survive",
 		"80 quorum_loss=fence":       "web ports: [tcp/80]; quorum_loss: fence",
-		"tcp/53":                     "dns ports: [tcp/53]" + last,
+		"tcp/53":                     "dns ports: [tcp/53]",
 		"udp/53 21 Active=One":       "dns active: one; role_by: hook; ports: [tcp/21, udp/53]",
-		"21 move_when=now":           "service ports: [tcp/21]" + last,
-		"check=none nodes=n2,n1":     "service quorum_loss: last_node; nodes: [n1, n2]",
-		"25 check=socket://tcp/2525": "mail ports: [tcp/25]; quorum_loss: last_node; check: [{socket: tcp/2525}]",
+		"21 move_when=now":           "service ports: [tcp/21]; move_when: now",
+		"21":                         "service ports: [tcp/21]; move_when: idle",
+		"check=none nodes=n2,n1":     "service nodes: [n1, n2]",
+		"25 check=socket://tcp/2525": "mail ports: [tcp/25]; check: [{socket: tcp/2525}]",
 	} {
 		if got, err := written(words); err != nil || got != want {
 			t.Errorf("%s: %q, %v; want %q", words, got, err, want)

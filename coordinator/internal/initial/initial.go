@@ -30,7 +30,7 @@ func (s seen) compare(entries []cluster.Definition, services map[string]cluster.
 			next[entry.Name] = was
 		}
 		if !defined {
-			isEdited := !wasSeen || len(servicetext.Changed(was, entry)) > 0
+			isEdited := !wasSeen || len(servicetext.Changed(was, entry.Keeping(was))) > 0
 			if isEdited {
 				ignored = append(ignored, undefined(entry))
 			}
@@ -83,7 +83,7 @@ func completed(entry, have cluster.Definition) cluster.Definition {
 	if entry.Grace == 0 {
 		entry.Grace = have.Grace
 	}
-	return entry
+	return entry.Keeping(have)
 }
 
 func edited(entry cluster.Definition, keys []string) warning.Warning {
