@@ -188,7 +188,7 @@ func TestTheReadmeLinksTheUsualTasks(t *testing.T) {
 func TestOlderReleasesHaveOnePage(t *testing.T) {
 	version := regexp.MustCompile(`\s0\.[1-9]\d*\.0\b`)
 	for file, text := range pages(t) {
-		if !slices.Contains([]string{"upgrading.md", "CHANGELOG.md", "DESIGN.md"}, filepath.Base(file)) && version.MatchString(text) {
+		if !slices.Contains([]string{"upgrading.md", "CHANGELOG.md"}, filepath.Base(file)) && version.MatchString(text) {
 			t.Errorf("%s names %q: move that to upgrading.md", file, version.FindAllString(text, -1))
 		}
 	}
