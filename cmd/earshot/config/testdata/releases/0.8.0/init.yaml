@@ -1,0 +1,7 @@
+# Written by `earshot init`. Every key: man earshot.yaml. After a change: earshot reload.
+node: n1
+listen: eth1
+peers: [192.168.56.11]
+form: false              # this node joins its cluster, and never creates another
+http: 127.0.0.1:7441     # status page and metrics
+# The cluster stores the services: `earshot service list` shows them, and `earshot service set` changes them.
