@@ -19,7 +19,7 @@ const (
 	saturated = 0.9
 	// settling is how long a change of the limit takes to show. A site costs little until its set-up is over.
 	settling = 6 * time.Second
-	// recovery is the pause after a cut of the limit, in which some plays end.
+	// recovery is the pause after a high load, in which some plays end.
 	recovery = 15 * time.Second
 	// firstSitesPerCPU is the limit at the start, and the lowest one. So a run ends on a machine that other work keeps busy.
 	firstSitesPerCPU = 2
@@ -46,7 +46,9 @@ func (l *siteLimit) admits(now time.Time, load float64, running int) bool {
 	case l.load > saturated && !now.Before(l.falls):
 		l.sites = max(l.least, min(l.sites, running)*3/4)
 		l.grows, l.falls = now.Add(recovery), now.Add(recovery)
-	case l.load <= busiest && running >= l.sites && !now.Before(l.grows):
+	case l.load > busiest:
+		l.grows = now.Add(recovery)
+	case running >= l.sites && !now.Before(l.grows):
 		l.sites++
 		l.grows = now.Add(settling)
 	}

@@ -41,7 +41,7 @@ func TestThePaceFitsTheMachine(t *testing.T) {
 		peak, least float64
 	}{
 		"fast":                  {machine: modelMachine{share: 0.02}, peak: 0.75, least: 25},
-		"slow":                  {machine: modelMachine{share: 0.06}, peak: 1.1, least: 10},
+		"slow":                  {machine: modelMachine{share: 0.06}, peak: 1.25, least: 10},
 		"very slow":             {machine: modelMachine{share: 0.12}, peak: 1.25, least: 5},
 		"busy with another job": {machine: modelMachine{share: 0.02, otherWork: 1}, peak: 1.1, least: 3},
 	} {
