@@ -38,7 +38,7 @@ func playRelease(t *testing.T, n *node, isPrevious bool) (signsOfLife *atomic.In
 		}))
 	}()
 	t.Cleanup(func() {
-		<-ended
+		assert.NoError(t, <-ended)
 		assert.NoError(t, s.disk.db.Close())
 	})
 	return signsOfLife
