@@ -35,7 +35,7 @@ func (k Key) DefaultFor(d Definition) string {
 	return k.Default
 }
 
-// hasOnlyUDPRequests reports whether the UDP ports are those of DNS and NTP. Their requests may be answered twice, and no
+// hasOnlyUDPRequests reports whether UDP serves only DNS and NTP. Their requests may be answered twice, and no
 // flow outlasts its answer.
 func (d Definition) hasOnlyUDPRequests() bool {
 	udp := slices.DeleteFunc(slices.Clone(d.Ports), func(port string) bool { return !strings.HasPrefix(port, "udp/") })

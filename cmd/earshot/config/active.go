@@ -57,6 +57,9 @@ func switched(d cluster.Definition, settings []string) cluster.Definition {
 	d.Active, d.Fallback, d.OnFail, d.QuorumLoss = "", "", usual("on_fail"), usual("quorum_loss")
 	d.RoleBy, d.Follows, d.Grace = "", "", 0
 	d.ByPorts = []string{"udp_repeat", "move_when"}
+	if d.UDPTimeout == 0 { // one active node may have a timeout, too
+		d.ByPorts = append(d.ByPorts, "udp_timeout")
+	}
 	d.Drain, _ = time.ParseDuration(usual("drain"))
 	d.Buckets, _ = strconv.Atoi(usual("buckets"))
 	return d

@@ -5,6 +5,9 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"earshot/internal/servicetext"
 	"earshot/raftstore/cluster"
 )
@@ -41,4 +44,18 @@ func TestOneActiveNodeIsFencedUnlessToldO5(t *testing.T) {
 	if d.Buckets != 1024 || d.MACMode != cluster.MACModeUnicast {
 		t.Errorf("as equal peers again: %+v", d)
 	}
+}
+
+func TestAChangeOfActiveGivesTheDefaultsByPorts(t *testing.T) {
+	one, _, err := ParseService("dns", []string{"address: 192.0.2.20", "interface: eth9", "ports: [21, udp/53]", "active: one"})
+	require.NoError(t, err)
+	all, _, err := Change(one, []string{"active=all"})
+	require.NoError(t, err)
+	all = all.Keeping(all) // as the cluster stores it
+	assert.Subset(t, StoredLines(all), []string{"udp_repeat: true", "udp_timeout: 10s", "move_when: idle"})
+
+	all.UDPTimeout = 0
+	undone, _, err := Change(one, servicetext.Undo(&all, &one)[4:])
+	require.NoError(t, err)
+	assert.Empty(t, all.Differences(undone), "an undo gives no default")
 }

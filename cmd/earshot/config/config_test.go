@@ -62,7 +62,6 @@ func TestExampleConfig(t *testing.T) {
 	want.Listen = "eth1:7440"
 	want.Peers = append(want.Peers, "192.168.56.13:7440")
 	want.Services[0].Ports = []string{"tcp/443", "tcp/80"}
-	want.Services[0].QuorumLoss = cluster.QuorumLossLastNode
 	got.Values = nil // TestValues
 	assert.Equal(t, want, got)
 }

@@ -184,8 +184,8 @@ func (v value) checkSwitch(name string, d cluster.Definition) {
 	case name == "other_ports" && len(d.Ports) == 0:
 		v.advise("name the service's ports", "closes nothing: a service without ports has all of them")
 	case name == "move_when" && d.Hash.SourcePort():
-		v.advise("use hash: sourceip", "idle keeps the connections of a client on one node, but hash %s spreads them", d.Hash)
+		v.advise("use hash: sourceip, or move_when: now", "idle keeps the connections of a client on one node, but hash %s spreads them", d.Hash)
 	case name == "move_when" && d.Balance == cluster.BalanceLoad:
-		v.advise("use balance: even", "idle moves only idle clients, but balance: load moves busy ones")
+		v.advise("use balance: even, or move_when: now", "idle moves only idle clients, but balance: load moves busy ones")
 	}
 }

@@ -33,7 +33,8 @@ func For(err error) string {
 	case errors.Is(err, syscall.EIO):
 		return "the disk fails: `dmesg` says more. With an empty data_dir on another disk the node joins again"
 	case errors.Is(err, raftstore.ErrSkipsRelease):
-		return "upgrade all nodes to " + raftstore.PreviousRelease + " first, one at a time; or stop the agents on all nodes, and then upgrade them (docs/upgrading.md)"
+		return "install " + raftstore.PreviousRelease + " here, and upgrade all nodes to it first, one at a time; or stop the agents on all nodes with " +
+			"`systemctl stop earshot && earshot flush`, and then upgrade them (docs/upgrading.md)"
 	case errors.Is(err, raftstore.ErrNobodyToJoin):
 		return "run `earshot invite` on a node that runs, and `earshot join` here, or list the nodes of the cluster in `peers`; to create a new cluster with this node, set `form: true`"
 	case errors.Is(err, syscall.EADDRNOTAVAIL):
