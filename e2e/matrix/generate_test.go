@@ -8,7 +8,16 @@ import (
 	"github.com/stretchr/testify/assert"
 )
 
-var defaultCells = sync.OnceValue(func() []cell { return generate(1) })
+var cellsOfSeed1 = sync.OnceValue(func() []cell { return generate(1) })
+
+// defaultCells makes the test a long one: choosing the cells takes 15 s of CPU time.
+func defaultCells(t *testing.T) []cell {
+	t.Helper()
+	if testing.Short() {
+		t.Skip("a long test: run it with make stories")
+	}
+	return cellsOfSeed1()
+}
 
 // eachPossible goes through the whole product of the dimensions.
 func eachPossible(visit func(cell)) {
@@ -46,7 +55,7 @@ func combinations(c cell, note func(combination)) {
 func TestAllPairsOccurAndEachEventMeetsEachServiceOnEachTarget(t *testing.T) {
 	t.Parallel()
 	generated := map[combination]bool{}
-	for _, c := range defaultCells() {
+	for _, c := range defaultCells(t) {
 		combinations(c, func(m combination) { generated[m] = true })
 	}
 	possible := 0
@@ -62,7 +71,7 @@ func TestAllPairsOccurAndEachEventMeetsEachServiceOnEachTarget(t *testing.T) {
 			}
 		})
 	})
-	if possible < 100*len(defaultCells()) {
+	if possible < 100*len(defaultCells(t)) {
 		t.Errorf("only %d cells are possible", possible)
 	}
 }
@@ -77,7 +86,7 @@ func TestASwitchoverFollowsEachLastingFaultOfAStandby(t *testing.T) {
 			fits := func(c cell) bool {
 				return c.Event == e.name && c.Course == course && c.Role == standby && isCommand(c.Follows)
 			}
-			if !slices.ContainsFunc(defaultCells(), fits) {
+			if !slices.ContainsFunc(defaultCells(t), fits) {
 				t.Errorf("no command follows %s on a standby, with the course %s", e.name, course)
 			}
 		}
@@ -86,11 +95,11 @@ func TestASwitchoverFollowsEachLastingFaultOfAStandby(t *testing.T) {
 
 func TestASeedDecidesTheCells(t *testing.T) {
 	t.Parallel()
-	if !slices.Equal(generate(1), defaultCells()) {
+	if !slices.Equal(defaultCells(t), generate(1)) {
 		t.Error("seed 1 gives other cells the second time")
 	}
 	other := generate(2)
-	common := slices.DeleteFunc(slices.Clone(other), func(c cell) bool { return !slices.Contains(defaultCells(), c) })
+	common := slices.DeleteFunc(slices.Clone(other), func(c cell) bool { return !slices.Contains(defaultCells(t), c) })
 	if len(common) > len(other)/10 {
 		t.Errorf("seeds 1 and 2 share %d of %d cells", len(common), len(other))
 	}
@@ -108,7 +117,7 @@ func TestEachValueAndEachCellHasANameOfItsOwn(t *testing.T) {
 			take(value)
 		}
 	}
-	for _, c := range defaultCells() {
+	for _, c := range defaultCells(t) {
 		take(c.id())
 		if again, err := parseCell(c.String()); again != c || err != nil {
 			t.Errorf("%s is read as %s: %v", c, again, err)
@@ -118,13 +127,13 @@ func TestEachValueAndEachCellHasANameOfItsOwn(t *testing.T) {
 
 func TestWordsSelectCells(t *testing.T) {
 	t.Parallel()
-	all := defaultCells()
+	all := defaultCells(t)
 	for _, name := range []string{all[7].id(), all[7].String()} {
-		if got, isOne, err := selectCells(defaultCells, []string{name}); !slices.Equal(got, all[7:8]) || !isOne {
+		if got, isOne, err := selectCells(cellsOfSeed1, []string{name}); !slices.Equal(got, all[7:8]) || !isOne {
 			t.Errorf("%s selects %v: %v", name, got, err)
 		}
 	}
-	got, isOne, err := selectCells(defaultCells, []string{"tunnel,no-route", "standby"})
+	got, isOne, err := selectCells(cellsOfSeed1, []string{"tunnel,no-route", "standby"})
 	want := slices.DeleteFunc(slices.Clone(all), func(c cell) bool { return c.Role != standby || c.Event != "tunnel" && c.Event != "no-route" })
 	if !slices.Equal(got, want) || isOne || err != nil {
 		t.Errorf("got %v, want %v: %v", got, want, err)
@@ -135,7 +144,7 @@ func TestWordsSelectCells(t *testing.T) {
 		"pause/one/smtp/2-nodes/local/busy/gateway/lasts/leader/active/nothing",
 		"pause/one/http/2-nodes/routed/busy/no-gateway/lasts/leader/active/nothing",
 	} {
-		if got, _, err := selectCells(defaultCells, []string{wrong}); err == nil {
+		if got, _, err := selectCells(cellsOfSeed1, []string{wrong}); err == nil {
 			t.Errorf("%s selects %v", wrong, got)
 		}
 	}

@@ -41,12 +41,14 @@ UNIT    = $(shell $(GO) list -f '{{.ImportPath}} {{.TestImports}} {{.XTestImport
 # These have tests in bubbles, which SEED decides. The program's own package is left out: its tests run it.
 BUBBLES = $(shell $(GO) list -f '{{.ImportPath}} {{.Name}} {{.TestImports}} {{.XTestImports}}' ./... | \
             grep testing/synctest | grep -Ev '^[^ ]* main |^earshot/e2e' | cut -d' ' -f1)
-# These start no goroutine, and their long computations are ten times slower under the race detector.
-PURE    = earshot/hashmode earshot/raftstore/cluster earshot/coordinator/plan earshot/cmd/earshot/importer
+# The race detector can find nothing in a package without goroutines, locks and servers, and makes its tests ten times slower.
+# For that reason, the tests of the manual have the build tag !race.
+CONCURRENCY = ^\s*go [a-z]|\.Go\b|AfterFunc|"(sync|net/http)["/]
+CONCURRENT  = $(addprefix earshot/,$(shell grep -rlE --include='*.go' '$(CONCURRENCY)' cmd coordinator hashmode internal raftstore | xargs dirname))
 
 UNIT_BUBBLES     = $(filter $(BUBBLES),$(UNIT))
 UNIT_PLAIN       = $(filter-out $(BUBBLES),$(UNIT))
-UNIT_RACE        = $(filter-out $(PURE),$(UNIT))
+UNIT_RACE        = $(filter $(CONCURRENT),$(UNIT))
 KERNEL_AND_TOOLS = $(filter-out $(UNIT) $(SIM) earshot/internal/devtools/release,$(NOT_E2E))
 
 # Tiers
@@ -98,7 +100,7 @@ integration: ## run the short tests of kernel, clusters and releases, as root
 race: ## run the unit tier and a cluster of agents under the race detector, as root; needs gcc
 	$(NEED_ROOT)
 	@$(WITHTOOLS) $(TESTRUN) \
-	  'CGO_ENABLED=1 SIMSWEEP=$(SEED) $(PICK) -without testenv.Slow $(UNIT_RACE) $(SHORT) -race -p=3 -parallel=8 -timeout=15m $(TESTFLAGS)' \
+	  'CGO_ENABLED=1 GORACE=atexit_sleep_ms=0 SIMSWEEP=$(SEED) $(PICK) -without testenv.Slow $(UNIT_RACE) $(SHORT) -race -p=3 -parallel=8 -timeout=15m $(TESTFLAGS)' \
 	  'CGO_ENABLED=1 $(GO) build -race -buildvcs=false -o bin/earshot-race ./cmd/earshot' \
 	  'EARSHOT_BIN="$(CURDIR)/bin/earshot-race" GORACE=atexit_sleep_ms=0 $(PICK) -with testenv.Race ./e2e $(FULL)'
 
