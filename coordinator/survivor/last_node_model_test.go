@@ -9,6 +9,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"earshot/internal/devtools/testenv"
 	"earshot/raftstore/cluster"
 )
 
@@ -159,6 +160,7 @@ func schedules(lost int) map[string][]schedule {
 }
 
 func TestModelOfAClaimBesideOtherLeasesL4L5(t *testing.T) {
+	testenv.Slow(t)
 	for name, some := range schedules(3) {
 		var wins [2]int
 		for _, s := range some {

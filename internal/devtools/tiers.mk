@@ -48,7 +48,7 @@ CONCURRENT  = $(addprefix earshot/,$(shell grep -rlE --include='*.go' '$(CONCURR
 
 UNIT_BUBBLES     = $(filter $(BUBBLES),$(UNIT))
 UNIT_PLAIN       = $(filter-out $(BUBBLES),$(UNIT))
-UNIT_RACE        = $(filter $(CONCURRENT),$(UNIT))
+UNIT_RACE        = $(filter-out earshot/internal/devtools/%,$(filter $(CONCURRENT),$(UNIT)))
 KERNEL_AND_TOOLS = $(filter-out $(UNIT) $(SIM) earshot/internal/devtools/release,$(NOT_E2E))
 
 # Tiers

@@ -5,11 +5,13 @@ import (
 	"strings"
 	"testing"
 
+	"earshot/internal/devtools/testenv"
 	"earshot/internal/secret"
 )
 
 // A slip of the indent or the quotes can bring a secret to any key, and make a key of it.
 func TestNoKeyGivesASecretAway(t *testing.T) {
+	testenv.Slow(t)
 	const service = "services:\n  web:\n    address: 192.0.2.20/24\n    "
 	places := []string{"%s", "%s: 1", service + "check: {tcp: 'a:1', %s}"}
 	for _, k := range nodeKeys() {
