@@ -38,7 +38,9 @@ func Undo(was, is *cluster.Definition) []string {
 	changed := Changed(*was, *is)
 	for _, k := range cluster.Keys() {
 		// A change of active gives these keys their defaults.
-		reset := was.Active != is.Active && (k.OfPeers || k.OfPorts || k.OfRole && k.Name != "nodes") && (!IsDefault(k, *was) || k.Name == "grace" && was.Grace > 0) && k.Name != "mac"
+		followsActive := (k.OfPeers || k.OfPorts || k.OfRole) && k.Name != "nodes" && k.Name != "mac"
+		wasSet := !IsDefault(k, *was) || k.Name == "grace" && was.Grace > 0
+		reset := was.Active != is.Active && followsActive && wasSet
 		if k.Applies(*was) && (reset || slices.Contains(changed, k.Name)) {
 			words = append(words, k.Name+"="+values[k.Name])
 		}

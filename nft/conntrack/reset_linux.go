@@ -16,17 +16,12 @@ import (
 	"earshot/nft/spec"
 )
 
-// Reset ends the TCP connections that this node has in some buckets of a service, and returns their number. The client
+// ResetAll ends the TCP connections that this node has in some buckets, and counts them by service. The client
 // gets a reset at once, even if it only waits for a reply; the server gets an error. Connections stay if no other node
 // hears their client. services must be all services of the node. The error is an UnsupportedError if the kernel cannot
 // end connections.
-func (t *Table) Reset(services []spec.Service, service string, buckets hashmode.Set) (int, error) {
-	ended, err := t.ResetAll(services, map[string]hashmode.Set{service: buckets})
-	return ended[service], err
-}
-
-// ResetAll is Reset for buckets of several services, and counts by service. It lists the sockets once, and conntrack
-// once for all services with several active nodes.
+//
+// It lists the sockets once, and conntrack once for all services with several active nodes.
 func (t *Table) ResetAll(services []spec.Service, buckets map[string]hashmode.Set) (map[string]int, error) {
 	vips, err := spec.ByAddress(services)
 	if err != nil {

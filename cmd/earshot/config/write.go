@@ -23,8 +23,10 @@ func Lines(d cluster.Definition, checks, fallbackChecks []health.Spec) []string 
 	}
 	lines := []string{"address: " + d.Address.String()}
 	for _, k := range cluster.Keys() {
-		isDefault := servicetext.IsDefault(k, d) && !k.FollowsPorts(d) || slices.Contains(d.ByPorts, k.Name)
-		usual := isDefault || k.Name == "mac" && d.MAC == usualMAC.String() || k.Name == "grace" && d.Grace == 0
+		isDefault := servicetext.IsDefault(k, d) && !k.FollowsPorts(d)
+		isUsualMAC := k.Name == "mac" && d.MAC == usualMAC.String()
+		isLeftToCluster := slices.Contains(d.ByPorts, k.Name) || k.Name == "grace" && d.Grace == 0
+		usual := isDefault || isUsualMAC || isLeftToCluster
 		if k.Name != "address" && !strings.HasSuffix(k.Name, "check") && !usual && k.Applies(d) {
 			lines = append(lines, k.Name+": "+servicetext.YAML(k.Of(d)))
 		}
