@@ -1,6 +1,7 @@
 package nft
 
 import (
+	"io"
 	"net"
 	"net/netip"
 	"testing"
@@ -12,6 +13,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"earshot/hashmode"
+	"earshot/internal/devtools/testenv"
 	"earshot/nft/nfttest"
 	"earshot/nft/spec"
 )
@@ -72,36 +74,85 @@ func (f *planeFixture) tracked(client netip.AddrPort) (found *netlink.ConntrackF
 	return found
 }
 
-// conntrack forgets connections to services soon after their end, so that its table does not fill.
-// It keeps those to other addresses as long as its settings say.
+// awaitEnded returns how long conntrack keeps a connection that its client has closed.
+func (f *planeFixture) awaitEnded(c net.Conn) time.Duration {
+	f.T.Helper()
+	client := c.LocalAddr().(*net.TCPAddr).AddrPort()
+	require.Greater(f.T, f.tracked(client).TimeOut, uint32(3600), "seconds for an open connection")
+	require.NoError(f.T, c.Close())
+	const timeWait = 7
+	nfttest.Eventually(f.T, "the end in conntrack", func() bool {
+		info, ok := f.tracked(client).ProtoInfo.(*netlink.ProtoInfoTCP)
+		return ok && info.State == timeWait
+	})
+	return time.Duration(f.tracked(client).TimeOut) * time.Second
+}
+
+// conntrack forgets the node's connections soon after their end, so that its table does not fill.
 func TestEndedConnectionsAreForgottenSoon(t *testing.T) {
 	nfttest.EachIP(t, func(t *testing.T, v6 bool) {
 		f := newPlaneFixture(t)
 		p := f.plane()
 		f.serveEcho()
 		leased(t, p, 1, nfttest.Web(v6, all16(), hashmode.Set{}, hashmode.Set{}))
-		for server, soon := range map[netip.Addr]bool{nfttest.SharedIP(v6): true, nfttest.NodeAddr(v6): false} {
-			var c net.Conn
-			f.Client.Do(func() {
+		var client netip.Addr
+		for _, server := range []netip.Addr{nfttest.SharedIP(v6), nfttest.NodeAddr(v6)} {
+			c := f.dial("tcp", netip.AddrPortFrom(server, 80).String())
+			client = c.LocalAddr().(*net.TCPAddr).AddrPort().Addr()
+			assert.LessOrEqual(t, f.awaitEnded(c), spec.EndedTime, "to %s", server)
+		}
+		fromNode := func(network string, to netip.Addr, port uint16) (c net.Conn) {
+			f.Node.Do(func() {
 				var err error
-				c, err = net.DialTimeout("tcp", netip.AddrPortFrom(server, 80).String(), 5*time.Second)
+				c, err = net.DialTimeout(network, netip.AddrPortFrom(to, port).String(), 5*time.Second)
 				require.NoError(t, err)
 			})
-			client := c.LocalAddr().(*net.TCPAddr).AddrPort()
-			if left := f.tracked(client).TimeOut; left < 3600 {
-				t.Errorf("%s: an open connection is forgotten after %d s", server, left)
-			}
-			require.NoError(t, c.Close())
-			const timeWait = 7
-			nfttest.Eventually(t, "the end in conntrack", func() bool {
-				info, ok := f.tracked(client).ProtoInfo.(*netlink.ProtoInfoTCP)
-				return ok && info.State == timeWait
-			})
-			if left := time.Duration(f.tracked(client).TimeOut) * time.Second; left <= spec.EndedTime != soon {
-				t.Errorf("%s: a closed connection is forgotten after %v", server, left)
-			}
+			t.Cleanup(func() { c.Close() })
+			return c
+		}
+		var backend net.Listener
+		f.Client.Do(func() {
+			var err error
+			backend, err = net.Listen("tcp", ":8080")
+			require.NoError(t, err)
+		})
+		defer backend.Close()
+		c := fromNode("tcp", client, 8080)
+		accepted, err := backend.Accept()
+		require.NoError(t, err)
+		go func() { _, _ = io.Copy(io.Discard, accepted); accepted.Close() }()
+		assert.LessOrEqual(t, f.awaitEnded(c), spec.EndedTime, "to a backend")
+		for port, soon := range map[uint16]bool{53: true, 514: false} {
+			c := fromNode("udp", client, port)
+			_, err := c.Write([]byte("x"))
+			require.NoError(t, err)
+			left := f.tracked(c.LocalAddr().(*net.UDPAddr).AddrPort()).TimeOut
+			assert.Equal(t, soon, left <= 10, "a datagram to port %d is forgotten after %d s", port, left)
 		}
 	})
+}
+
+// A router must not reuse the ports of its clients early.
+func TestForwardedConnectionsKeepTheSystemsTimeouts(t *testing.T) {
+	t.Parallel()
+	testenv.Tool(t, "nft")
+	f := newPlaneFixture(t)
+	leased(t, f.plane(), 1, ownAll())
+	container := f.container(false)
+	f.route()
+	require.NoError(t, f.firewall("table ip others { chain published { type nat hook prerouting priority -100; tcp dport 81 dnat to 172.17.0.2; }; }"))
+	var server net.Listener
+	container.Do(func() {
+		var err error
+		server, err = net.Listen("tcp", ":81")
+		require.NoError(t, err)
+	})
+	defer server.Close()
+	c := f.dial("tcp", netip.AddrPortFrom(nfttest.NodeAddr(false), 81).String())
+	accepted, err := server.Accept()
+	require.NoError(t, err)
+	go func() { _, _ = io.Copy(io.Discard, accepted); accepted.Close() }()
+	assert.Greater(t, f.awaitEnded(c), spec.EndedTime)
 }
 
 // DeleteFlows leaves the flows of other buckets, and open connections.

@@ -49,8 +49,9 @@ func (p *Plane) probeConntrack() []spec.Finding {
 			Fix: sysctl.ModuleHint("a kernel with CONFIG_NF_CT_NETLINK and CONFIG_INET_TCP_DIAG", "nf_conntrack_netlink", "tcp_diag") + "; without it, a drain ends only at its time limit"}}
 	}
 	findings := []spec.Finding{{Severity: spec.OK, What: "list of flows"}, resetFinding(p.flows.CanReset())}
-	good := true
+	good, canGrow := true, false
 	err := p.ns.Do(func() error {
+		canGrow = sysctl.CanGrowConntrack()
 		for _, c := range conntrackSettings() {
 			if f, ok := c.Find(); ok && f.Severity != spec.OK {
 				findings = append(findings, f)
@@ -67,6 +68,9 @@ func (p *Plane) probeConntrack() []spec.Finding {
 	if err != nil {
 		return append(findings, spec.Finding{Severity: spec.Warn, What: "size of conntrack", Err: err,
 			Fix: sysctl.ModuleHint("a kernel with CONFIG_NF_CT_NETLINK", "nf_conntrack_netlink") + "; without it, nobody notices that conntrack is full"})
+	}
+	if small, is := use.TooSmall(); is && !canGrow {
+		return append(findings, small)
 	}
 	f := spec.Finding{Severity: spec.OK, What: fmt.Sprintf("conntrack has %d of %d entries", use.Count, use.Max)}
 	if use.NearlyFull() {

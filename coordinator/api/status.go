@@ -70,6 +70,8 @@ type ClusterStatus struct {
 	Trouble *Trouble `json:"trouble,omitempty"`
 	// Served sums up the verdicts of all services, in their words.
 	Served string `json:"served,omitempty"`
+	// Note is for people: a limit of the asked node's machine that has done no harm yet.
+	Note string `json:"note,omitempty"`
 }
 
 // Trouble is why a node has no leader with a majority.

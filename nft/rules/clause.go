@@ -203,6 +203,8 @@ func toLoopback() clause { return meta(`oif "lo"`, expr.MetaKeyOIF, equal(host32
 // forwarded matches outgoing packets that came in by an interface. leaves matches all outgoing packets.
 func forwarded() clause { return meta("iif != 0", expr.MetaKeyIIF, unequal(host32(0)...)) }
 
+func notForwarded() clause { return meta("iif 0", expr.MetaKeyIIF, equal(host32(0)...)) }
+
 func leaves() clause { return meta("oif != 0", expr.MetaKeyOIF, unequal(host32(0)...)) }
 
 func inNot(ifname string) clause { return notBy(ifname, "iifname", expr.MetaKeyIIFNAME) }

@@ -14,8 +14,8 @@ import (
 )
 
 // conntrack keeps a closed connection for two minutes. So its table of 262,144 places would be full at 2,200 new
-// connections a second, and then the kernel drops whatever opens a flow. The rules give connections to the services a
-// shorter time. Other connections keep the system's timeouts.
+// connections a second, and then the kernel drops whatever opens a flow. The rules give a shorter time to the
+// connections of the services, and to the node's own.
 
 // A timeouts says how many seconds conntrack keeps a TCP connection, by its state.
 type timeouts = expr.CtStatePolicyTimeout

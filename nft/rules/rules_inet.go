@@ -38,6 +38,9 @@ func inetTable(all []spec.Address, env environment) table {
 		}
 	}
 	in = slices.Concat(in, []rule{when(fromLoopback(), accept())}, t.byAddress(mapTo, dest(), all, chainAddress), peerAdverts(all))
+	if shortensOwnFlows(all, env) {
+		out = append(out, openedRules()...)
+	}
 	out = slices.Concat(out, []rule{when(toLoopback(), accept())}, t.byAddress(mapFrom, source(), all, chainFrom))
 	t.hook(chainPrerouting, hook{"prerouting", *nftables.ChainHookPrerouting, *nftables.ChainPriorityMangle, ""}, in)
 	for _, a := range all {
@@ -55,6 +58,9 @@ func inetTable(all []spec.Address, env environment) table {
 	}
 	t.addAfterVerdicts("counting", countPriority, when(ctStatusConfirmed(), accept()), all, counting)
 	t.addAfterVerdicts("refusal", rejectPriority, when(fromLoopback(), accept()), all, rejecting)
+	if shortensOwnFlows(all, env) {
+		t.addAccepted()
+	}
 	t.addRedirects(all)
 	t.hook("postrouting", hook{"postrouting", *nftables.ChainHookPostrouting, afterNAT, ""}, out)
 	for _, a := range all {

@@ -19,8 +19,11 @@ const udpTimeoutName = "udp_%ds"
 
 func secondsOf(s spec.Service) int { return int((s.UDPTimeout + time.Second - 1) / time.Second) }
 
-// udpTimeouts lists the lengths that services want, in seconds.
+// udpTimeouts lists the lengths that the rules use, in seconds.
 func udpTimeouts(all []spec.Address, env environment) (seconds []int) {
+	if shortensOwnFlows(all, env) {
+		seconds = []int{querySeconds}
+	}
 	for _, a := range all {
 		for _, s := range a.Services {
 			if len(setUDPTimeout(s, env)) > 0 {
@@ -37,8 +40,10 @@ func setUDPTimeout(s spec.Service, env environment) []clause {
 	if s.UDPTimeout == 0 || env.timeouts == nil {
 		return nil
 	}
-	return []clause{setTimeout(fmt.Sprintf(udpTimeoutName, secondsOf(s)))}
+	return []clause{setUDPSeconds(secondsOf(s))}
 }
+
+func setUDPSeconds(seconds int) clause { return setTimeout(fmt.Sprintf(udpTimeoutName, seconds)) }
 
 func udpTimeoutObject(in *nftables.Table, seconds int) *nftables.NamedObj {
 	policy := timeouts{expr.CtStateUDPUNREPLIED: uint32(seconds), expr.CtStateUDPREPLIED: uint32(seconds)}

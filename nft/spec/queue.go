@@ -18,7 +18,7 @@ const (
 	// PeerOwnsTime is how long the verdict PeerOwns holds for the later packets of a flow. It is
 	// shorter than the time for which the other node's conntrack remembers the flow. See Service.PeerOwnsFor.
 	PeerOwnsTime = 10 * time.Second
-	// EndedTime is how long conntrack remembers a TCP connection to a service after its end. It is
+	// EndedTime is how long conntrack remembers a TCP connection of the node after its end. It is
 	// longer than VerdictTimeout: a SYN that waits in a queue may be older than the end.
 	EndedTime = 10 * time.Second
 )

@@ -44,6 +44,9 @@ func Status(s api.Status, view View) string {
 	if len(s.Services) == 0 {
 		r.line("\nno services")
 	}
+	if r.Cluster.Note != "" { // one line, so that its command can be copied
+		r.line("\n%s", r.paint(dim, "note: "+r.Cluster.Node+": "+r.Cluster.Note))
+	}
 	return r.out.String()
 }
 

@@ -47,7 +47,8 @@ func machineOf(arch string) machine {
 // kernelOptions leave out what is slow in emulation and does not concern networking. With fixed
 // addresses, QEMU translates a program once and not at each start. The last word tells tests that
 // they may change this kernel.
-const kernelOptions = "quiet panic=-1 cryptomgr.notests mitigations=off init_on_alloc=0 audit=0 nokaslr norandmaps earshot_guest"
+const kernelOptions = "quiet panic=-1 cryptomgr.notests mitigations=off init_on_alloc=0 audit=0 nokaslr norandmaps earshot_guest " +
+	"nf_conntrack.hashsize=32768" // the table of a large machine: an agent in a lab cannot raise it
 
 // initScript is the guest's first process, up to the tests. A test's output goes to the console only
 // after its end, because the serial port would slow it down. console.go reads the marks.

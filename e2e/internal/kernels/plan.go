@@ -54,6 +54,7 @@ func tests() []test {
 		{pkg: "e2e", name: "TestMovesGoThroughTheNativeQueue", short: true},
 		{pkg: "e2e", name: "TestLeaseExpiresAndOthersTakeOver", short: true},
 		{pkg: "e2e", name: "TestOneOfTwoNodesLosesPower"},
+		{pkg: "e2e", name: "TestASmallConntrackTableGrows", except: arm},
 		{pkg: "e2e", name: "TestAFailoverLosesNoNewConnection", except: arm},
 		{pkg: "nft", name: "TestKeptPacketsMeetTheRulesAgainK4", short: true},
 		{pkg: "nft", name: "TestATickleEndsALostConnection"},

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"net"
 	"net/netip"
+	"runtime"
 	"slices"
 	"sync/atomic"
 	"time"
@@ -31,9 +32,10 @@ type Resources struct {
 	use        atomic.Pointer[spec.ConntrackUse] // at the last look
 }
 
-// flowTable reports how full the kernel's table of flows is.
+// flowTable is the kernel's table of flows.
 type flowTable interface {
 	Conntrack() (spec.ConntrackUse, error)
+	GrowConntrack(entries int) error
 }
 
 // resourcesInterval is the time between two looks.
@@ -56,7 +58,7 @@ func (r *Resources) Look() {
 		found = append(found, warning.DiskLow.New("the file system of %s has only %d MiB left: make room, because a full disk can block failovers", r.DataDir, free>>20))
 	}
 	if r.Table != nil {
-		if use, err := r.Table.Conntrack(); err == nil {
+		if use, err := r.grownTable(); err == nil {
 			before := r.use.Swap(&use)
 			found = append(found, conntrackWarnings(before, use)...)
 		}
@@ -70,6 +72,28 @@ func (r *Resources) Look() {
 		found = append(found, keepalivedWarnings(r.Keepalived())...)
 	}
 	r.found.Store(&found)
+}
+
+// grownTable gives the table of flows its size, and returns its use. Each look does, because `sysctl --system` may lower
+// it at any time.
+func (r *Resources) grownTable() (spec.ConntrackUse, error) {
+	use, err := r.Table.Conntrack()
+	size := spec.ConntrackSize(runtime.NumCPU())
+	if err != nil || !use.Below(size) || r.Table.GrowConntrack(size) != nil {
+		return use, err
+	}
+	return r.Table.Conntrack()
+}
+
+// Note names the command for a table of flows that has stayed too small, as in a container, or is "". That is no warning
+// until the table fills: most sites never get there, and the owner of a container may have no say on its host.
+func (r *Resources) Note() string {
+	if use := r.use.Load(); use != nil {
+		if f, is := use.TooSmall(); is {
+			return f.What + ": " + f.Fix
+		}
+	}
+	return ""
 }
 
 // conntrackWarnings say what a full table has done since the look before. It harms clients only if the kernel finds

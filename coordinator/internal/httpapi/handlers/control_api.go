@@ -33,6 +33,7 @@ func (s *Server) ControlAPI() http.Handler {
 			ctx, cancel := context.WithTimeout(ctx, commandTimeout)
 			defer cancel()
 			all := s.reporterFor(r.URL.Query().Get("flows") == "false").Status(ctx)
+			all.Cluster.Note = s.Resources.Note()
 			for i, v := range all.Services {
 				all.Services[i].Uneven = s.Traffic.Uneven(v.Name)
 				all.Services[i].Ignored = initial.Note(s.Node, s.File().Initial, s.Store.State(), v.Name)
