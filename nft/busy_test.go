@@ -6,6 +6,7 @@ import (
 	"net"
 	"net/netip"
 	"slices"
+	"syscall"
 	"testing"
 	"time"
 
@@ -81,6 +82,37 @@ func TestBusyConnections(t *testing.T) {
 		_, err := io.Copy(io.Discard, client)
 		require.NoError(t, err)
 		quiet("the download is complete")
+	})
+}
+
+// A connection with a request under way stays, and so does any in another bucket.
+func TestOnlyIdleConnectionsAreResetP42(t *testing.T) {
+	nfttest.EachIP(t, func(t *testing.T, v6 bool) {
+		f := newPlaneFixture(t)
+		p := f.plane()
+		s := nfttest.Web(v6, all16(), hashmode.Set{}, hashmode.Set{})
+		leased(t, p, 1, s)
+		reset := func(buckets hashmode.Set, quiet time.Duration) int {
+			ended, err := p.ResetIdleFlows([]spec.Service{s}, map[string]hashmode.Set{s.Name: buckets}, quiet)
+			require.NoError(t, err)
+			return ended[s.Name]
+		}
+		idle, _ := f.accepted(f.Node, v6)
+		asking, server := f.accepted(f.Node, v6)
+		_, err := asking.Write([]byte("?"))
+		require.NoError(t, err)
+		_, err = io.ReadFull(server, make([]byte, 1))
+		require.NoError(t, err)
+		require.Zero(t, reset(all16(), time.Hour), "within the quiet time")
+		require.Zero(t, reset(hashmode.Set{}, 0), "in no bucket")
+		require.Equal(t, 1, reset(all16(), 0))
+		require.NoError(t, idle.SetDeadline(time.Now().Add(5*time.Second)))
+		_, err = idle.Read(make([]byte, 1))
+		require.ErrorIs(t, err, syscall.ECONNRESET)
+		_, err = server.Write([]byte("!"))
+		require.NoError(t, err)
+		_, err = io.ReadFull(asking, make([]byte, 1))
+		require.NoError(t, err)
 	})
 }
 

@@ -187,6 +187,18 @@
 //   - Behind DNAT the node sees no socket, so only a health check shows a dead server.
 //   - A server without a socket on its port (TPROXY, sk_lookup) looks dead, so its flows move with their bucket.
 //
+// # P42: Clients leave a server that fails its check
+//
+// A pool or a CDN keeps its connections. If they stayed for `drain`, their requests would get the failed server's errors
+// for ten minutes, while a peer could answer them.
+//
+// So with `on_fail: move_udp`, a former owner resets its idle connections after 10 s, and ends its drain after 30 s. The
+// time counts while its own check fails, a peer passes, and it has a lease. It begins anew after any break. See
+// [drainer.servicesToLeave].
+//
+// Limits: the connections of a container do not show whether they are idle, so all get 30 s. Local clients keep their
+// connections, as at the end of any drain.
+//
 // # P32: With `move_when: idle`, the owner hands over its buckets itself
 //
 // An FTP client opens data connections that must reach the node of its session. If the bucket moves during the session,

@@ -91,6 +91,7 @@ func (d *drainer) run(ctx context.Context) error {
 				d.giveUp(true)
 			} else if d.limits.any() || now != counted || !began.Before(relaxed) {
 				counted = now
+				d.resetIdle()
 				memory = d.count(memory)
 				relaxed = began.Add(pollAfter(memory, began))
 				restUntil = time.Now().Add(restAfter(time.Since(began)))
@@ -131,6 +132,7 @@ func (d *drainer) follow() {
 	if d.progress.own().Released > 0 { // the log has caught up with the kernel
 		d.limits.follow(d.Store.State(), time.Now())
 	}
+	d.limits.followFailures(d.servicesToLeave(d.Store.State(), time.Now()), time.Now())
 	d.followOutages(d.Store.State())
 	d.noteDoubts(d.Store.State())
 	d.giveUp(false)

@@ -20,6 +20,17 @@ type drainLimits struct {
 	last   *cluster.State
 	pinned bucketSets // pinned to another node while this node may have had flows in them
 	since  bucketsBy[time.Time]
+	// failing has since when clients are to leave a failed server, by service. That shortens the limit (P42).
+	failing map[string]time.Time
+}
+
+// end is when the limit of a drain that began at some time is over. The caller holds the lock.
+func (l *drainLimits) end(v cluster.Service, began time.Time) time.Time {
+	end := began.Add(v.Drain)
+	if since, fails := l.failing[v.Name]; fails && since.Add(failedLimit).Before(end) {
+		return since.Add(failedLimit)
+	}
+	return end
 }
 
 // follow updates the limits from a state. The state must be at least as new as the kernel's map: during a replay of the
@@ -84,7 +95,7 @@ func (l *drainLimits) expired(v cluster.Service, now time.Time) (buckets hashmod
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for began, sets := range l.since {
-		if now.Sub(began) >= v.Drain {
+		if !now.Before(l.end(v, began)) {
 			buckets = buckets.Union(sets[v.Name])
 		}
 	}
@@ -110,7 +121,7 @@ func (l *drainLimits) left(now time.Time) map[string]time.Duration {
 	}
 	all := map[string]time.Duration{}
 	for service, began := range latest {
-		all[service] = max(l.last.Services[service].Drain-now.Sub(began), 0)
+		all[service] = max(l.end(l.last.Services[service], began).Sub(now), 0)
 	}
 	return all
 }

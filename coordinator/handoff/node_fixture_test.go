@@ -36,7 +36,8 @@ type nodeFixture struct {
 	view   *view.View // nil unless the log has more than is applied
 	store  *coordtest.Store
 	kernel *recordingKernel
-	hook   RoleHook // may be nil
+	hook   RoleHook         // may be nil
+	health readiness.Health // may be nil
 }
 
 // withNode runs a subtest with a fake clock. The test calls start.
@@ -65,7 +66,7 @@ func (f *nodeFixture) start() {
 	f.Node = New(Config{
 		Node: "a", Timing: timing, Store: f.store, View: f.view, Kernel: f.kernel, Peers: f, Board: board, Lease: f, Leader: f, Log: log,
 		RoleHook:  f.hook,
-		Readiness: readiness.New(readiness.Config{Node: "a", Store: f.store, Lease: f, Log: log}),
+		Readiness: readiness.New(readiness.Config{Node: "a", Store: f.store, Lease: f, Health: f.health, Log: log}),
 	})
 	ended := make(chan error)
 	go func() { ended <- f.Run(f.t.Context(), func() {}) }()

@@ -1,10 +1,13 @@
 package conntrack
 
 import (
+	"cmp"
+	"slices"
 	"time"
 
 	"golang.org/x/sys/unix"
 
+	"earshot/hashmode"
 	"earshot/internal/sockets"
 	"earshot/nft/spec"
 )
@@ -33,4 +36,28 @@ func isBusy(c sockets.Connection, quiet time.Duration) bool {
 	underWay := c.Unread > 0 || c.Unsent > 0
 	recent := min(d.SinceIn, d.SinceOut) < quiet
 	return underWay || d.Known && (d.Unanswered() || recent)
+}
+
+// ResetIdle ends the TCP connections in some buckets that are not [Table.Busy], and counts them by service. It leaves
+// out the same clients as [Table.ResetAll].
+func (t *Table) ResetIdle(services []spec.Service, buckets map[string]hashmode.Set, quiet time.Duration) (map[string]int, error) {
+	vips, err := spec.ByAddress(services)
+	if err != nil {
+		return nil, err
+	}
+	idle, given := map[string][]sockets.ID{}, t.inBuckets(vips, buckets)
+	query := sockets.Query{States: sockets.Established, Data: true}
+	err = t.eachConnection(vips, query, func(entry) {}, func(flow tuple, _ trackedState, s sockets.Connection) {
+		if s.State != 0 && !isBusy(s, quiet) && given(flow) {
+			service, _, _ := addresses(vips).bucketOf(unix.IPPROTO_TCP, flow)
+			idle[service] = append(idle[service], s.ID)
+		}
+	})
+	ended := map[string]int{}
+	for service, all := range idle {
+		var failed error
+		ended[service], failed = t.destroyAll(slices.Values(all))
+		err = cmp.Or(err, failed)
+	}
+	return ended, err
 }

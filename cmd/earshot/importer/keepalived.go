@@ -205,7 +205,6 @@ func keepalivedWords() vocabulary {
 			"vrrp_priority|checker_priority|vrrp_rt_priority|checker_rt_priority #; log_all_failures|checker_log_all_failures"+yes+";"+
 			"enable_script_security|vrrp_no_swap|checker_no_swap|process_names|use_pid_dir|lvs_flush|dynamic_interfaces").
 		harmless("not needed: a node gets clients only after its check has passed", "alpha|fast_recovery"+yes+"; omega|init_fail|ha_suspend; warmup #").
-		harmless("not needed: open connections drain by default, see on_fail", "inhibit_on_failure"+yes).
 		harmless(noDirector, "sh-fallback|mh-fallback|sorry_server_inhibit; ip_family inet|inet6; nat_mask|net_mask _; quorum 1; hysteresis 0").
 		explained("not imported: Earshot replicates no connection state, so the connections of a dead node break", "lvs_sync_daemon lvs_sync_daemon_interface").
 		explained(ownMAC, "use_vmac use_vmac_addr use_ipvlan").

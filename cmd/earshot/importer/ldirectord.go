@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"earshot/cmd/earshot/typed"
+	"earshot/raftstore/cluster"
 )
 
 // readLdirectord reads ldirectord.cf.
@@ -131,8 +132,8 @@ func (d *draft) ldirectord(l *line, defaults map[string]string) {
 		standby, _ := cutPort(fallback)
 		s.fallbackServer(l, standby, clean("fallback="+fallback))
 	}
-	if cmp.Or(own["quiescent"], defaults["quiescent"]) == "no" {
-		s.set(l, "on_fail", "cut")
+	if onFail := map[string]string{"no": cluster.OnFailCut, "yes": cluster.OnFailDrain}[cmp.Or(own["quiescent"], defaults["quiescent"])]; onFail != "" {
+		s.set(l, "on_fail", onFail)
 	}
 	c := newLdirectordCheck(l, s, port, protocol, own, defaults)
 	active := 0

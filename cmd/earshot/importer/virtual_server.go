@@ -5,6 +5,8 @@ import (
 	"net/netip"
 	"slices"
 	"strings"
+
+	"earshot/raftstore/cluster"
 )
 
 // endpoint is an address and port of a virtual server.
@@ -129,6 +131,11 @@ func (k *keepalived) balance(s *service, l *line, port, method string) {
 		}
 	}
 	s.affinity(l, sticky, netmask)
+	for _, block := range append(l.all("real_server"), l) {
+		if block.flag("inhibit_on_failure") { // the connections of a failed server stay
+			s.set(block, "on_fail", cluster.OnFailDrain)
+		}
+	}
 	if sorry := l.last("sorry_server"); sorry != nil {
 		sorry.settled = true
 		s.fallbackServer(sorry, sorry.word(1), sorry.String())
