@@ -133,11 +133,14 @@ func (b *browser) await(text string) time.Duration {
 func TestTheStatusPage(t *testing.T) {
 	t.Parallel()
 	takePlaces(t, heavyLab)
-	const evil = `<script>document.title="taken"</script><img src=http://192.168.56.99/ onerror=document.title="taken">`
+	const evil = `<script>document.title="taken"</script><img src=//192.168.56.99/ onerror=document.title="taken">`
 	l := watchedCluster(t, 3)
 	n1, n3 := l.Nodes[0], l.Nodes[2]
 	service := n1.Config.Services["web"]
-	service.Check = map[string]any{"exec": []string{"sh", "-c", `test -e "$0" || { echo "$1"; exit 1; }`, n1.Path("ok"), evil}, "interval": "200ms"}
+	program := n1.Path("x") + evil // the page shows the name of a check's program, and not its output
+	require.NoError(t, os.MkdirAll(filepath.Dir(program), 0o755))
+	require.NoError(t, os.Symlink("/bin/sh", program))
+	service.Check = map[string]any{"exec": []string{program, "-c", `test -e "$0"`, n1.Path("ok")}, "interval": "200ms"}
 	n1.Config.Services = map[string]lab.Service{"web": service}
 	b := startBrowser(t, l.Clients[0]) // skips the test before anything else starts
 	startAgents(t, l)

@@ -12,6 +12,7 @@ import (
 
 	"earshot/cmd/earshot/agent"
 	"earshot/cmd/earshot/typed"
+	"earshot/internal/plain"
 	"earshot/internal/supervisor"
 )
 
@@ -61,18 +62,18 @@ before the servers stop. An agent that systemd has started needs no such signal.
 
 // openLog returns the agent's logger. All that the agent writes goes the same way.
 func (a *app) openLog(format, level string) (*slog.Logger, error) {
-	if file, ok := a.stderr.(*os.File); ok {
+	if file, ok := plain.Raw(a.stderr).(*os.File); ok {
 		marked := func(w io.Writer) io.Writer { return w }
 		if agent.IsJournal(file) {
 			marked = func(w io.Writer) io.Writer { return agent.Journal{To: w, Level: "ERROR"} }
 		}
-		a.stderr = marked(agent.OpenLog(file, func(lost int) []byte {
+		a.stderr = &plain.Writer{To: marked(agent.OpenLog(file, func(lost int) []byte {
 			var line bytes.Buffer
 			if log, err := newLogger(marked(&line), format, level); err == nil {
 				log.Error("the reader of this log was too slow: lines are missing", "lines", lost)
 			}
 			return line.Bytes()
-		}))
+		}))}
 	}
 	return newLogger(a.stderr, format, level)
 }
@@ -98,7 +99,7 @@ func newLogger(w io.Writer, format, level string) (*slog.Logger, error) {
 	format = typed.Word(format)
 	switch format {
 	case "text":
-		if _, stamps := w.(agent.Journal); stamps {
+		if _, stamps := plain.Raw(w).(agent.Journal); stamps {
 			options.ReplaceAttr = withoutTime
 		}
 		return slog.New(slog.NewTextHandler(w, options)), nil

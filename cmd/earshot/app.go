@@ -19,6 +19,7 @@ import (
 	"earshot/cmd/earshot/setup"
 	"earshot/cmd/earshot/typed"
 	"earshot/coordinator/api"
+	"earshot/internal/plain"
 	"earshot/nft/spec"
 )
 
@@ -153,9 +154,17 @@ func (a *app) configFlag(cmd *cobra.Command, file *string) {
 	_ = cmd.MarkFlagFilename("config", "yaml", "yml")
 }
 
-// screen returns standard output as a screen. JSON is never redrawn.
+// statusOutput is standard output for the status. For people it has colours, and package render filters its texts.
+func (a *app) statusOutput(asJSON bool) io.Writer {
+	if asJSON {
+		return a.stdout
+	}
+	return plain.Raw(a.stdout)
+}
+
+// screen returns that output as a screen. JSON is never redrawn.
 func (a *app) screen(asJSON bool) *render.Screen {
-	return &render.Screen{W: a.stdout, Redraw: a.terminal.Interactive && !asJSON, Apart: !asJSON}
+	return &render.Screen{W: a.statusOutput(asJSON), Redraw: a.terminal.Interactive && !asJSON, Apart: !asJSON}
 }
 
 // yesFlag adds --yes to a command that asks.

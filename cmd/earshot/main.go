@@ -17,6 +17,7 @@ import (
 	"earshot/cmd/earshot/internal/rollback"
 	"earshot/cmd/earshot/render"
 	"earshot/coordinator/subprocess"
+	"earshot/internal/plain"
 )
 
 func main() {
@@ -30,8 +31,8 @@ func main() {
 		os.Exit(rollback.Watchdog(context.Background(), os.Stdin, os.Stdout, os.Stderr))
 	}
 	a := app{
-		stdout:    os.Stdout,
-		stderr:    os.Stderr,
+		stdout:    &plain.Writer{To: os.Stdout},
+		stderr:    &plain.Writer{To: os.Stderr},
 		terminal:  render.TerminalOf(os.Stdout),
 		kernel:    agent.HostKernel{},
 		runAgent:  agent.Run,

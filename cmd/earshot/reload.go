@@ -10,6 +10,7 @@ import (
 
 	"earshot/cmd/earshot/agent"
 	"earshot/coordinator/api"
+	"earshot/internal/plain"
 )
 
 func (a *app) reloadCommand() *cobra.Command {
@@ -26,8 +27,8 @@ If the config has an error, nothing changes.`,
 		if err != nil {
 			return err
 		}
-		if file, ok := a.stdout.(*os.File); ok && agent.IsJournal(file) { // in the unit, a plain line is an error
-			a.stdout = agent.Journal{To: file, Level: "INFO"}
+		if file, ok := plain.Raw(a.stdout).(*os.File); ok && agent.IsJournal(file) { // in the unit, a plain line is an error
+			a.stdout = &plain.Writer{To: agent.Journal{To: file, Level: "INFO"}}
 		}
 		describeReload(a.stdout, r)
 		return nil

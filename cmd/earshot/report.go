@@ -6,6 +6,7 @@ import (
 	"compress/gzip"
 	"context"
 	"encoding/json"
+	"encoding/json/jsontext"
 	"errors"
 	"fmt"
 	"io"
@@ -26,6 +27,8 @@ import (
 	"earshot/cmd/earshot/hint"
 	"earshot/coordinator/api"
 	"earshot/coordinator/event"
+	"earshot/internal/jsonmap"
+	"earshot/internal/plain"
 	"earshot/internal/secret"
 	"earshot/internal/shell"
 )
@@ -64,7 +67,7 @@ FILE is earshot-report-HOST-TIME.tar.gz by default, and - is standard output.`,
 		path := cmp.Or(optional(args), name+".tar.gz")
 		if path == "-" {
 			fmt.Fprintln(a.stderr, readFirst)
-			return writeArchive(a.stdout, name, a.collect(cmd.Context(), c, file))
+			return writeArchive(plain.Raw(a.stdout), name, a.collect(cmd.Context(), c, file))
 		}
 		out, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
 		if err != nil {
@@ -102,8 +105,10 @@ func (a *app) collect(ctx context.Context, c *api.Client, file string) map[strin
 			case text.Len() == 0:
 				why, _, _ := strings.Cut(secret.Error(cmp.Or(err, errors.New("it is empty"))), "\n")
 				files["missing.txt"] += "no " + name + ": " + hide(why) + "\n"
-			case strings.Contains(name, ".json"):
-				files[name] = inJSONStrings(withoutExpect(text.String()), hide)
+			case strings.HasSuffix(name, ".jsonl"):
+				files[name] = jsonmap.Text(withoutExpect(text.String()), hide)
+			case strings.HasSuffix(name, ".json"):
+				files[name] = jsonmap.Text(withoutExpect(text.String()), hide, jsontext.WithIndent("  "))
 			default:
 				files[name] = hide(text.String())
 			}
@@ -169,7 +174,7 @@ func copyFile(w io.Writer, path string) error {
 	return err
 }
 
-// copyJSONLines leaves out damaged lines, in which inJSONStrings would miss strings.
+// copyJSONLines leaves out damaged lines, at which the filter would end.
 func copyJSONLines(w io.Writer, path string) error {
 	text, err := os.ReadFile(path)
 	for line := range strings.Lines(string(text)) {
@@ -180,23 +185,11 @@ func copyJSONLines(w io.Writer, path string) error {
 	return err
 }
 
-var jsonString = regexp.MustCompile(`"(?:[^"\\\n]|\\.)*"`)
-
-var expectField = regexp.MustCompile(`("expect": ?)` + jsonString.String())
+var expectField = regexp.MustCompile(`("expect": ?)"(?:[^"\\\n]|\\.)*"`)
 
 // withoutExpect hides what the checks in a JSON text expect.
 func withoutExpect(text string) string {
 	return expectField.ReplaceAllString(text, `${1}"`+secret.Hidden+`"`)
-}
-
-// inJSONStrings changes each string of a JSON text, which so stays valid.
-func inJSONStrings(text string, change func(string) string) string {
-	return jsonString.ReplaceAllStringFunc(text, func(quoted string) string {
-		var plain string
-		_ = json.Unmarshal([]byte(quoted), &plain) // a damaged string is left out
-		changed, _ := json.Marshal(change(plain))
-		return string(changed)
-	})
 }
 
 func writeArchive(w io.Writer, dir string, files map[string]string) error {

@@ -17,6 +17,7 @@ import (
 	"earshot/cmd/earshot/hint"
 	"earshot/cmd/earshot/render"
 	"earshot/coordinator/api"
+	"earshot/internal/plain"
 	"earshot/internal/summary"
 	"earshot/internal/warning"
 )
@@ -91,7 +92,7 @@ With --verbose:
 			if err != nil {
 				return err
 			}
-			err = show(a.stdout, s)
+			err = show(a.statusOutput(asJSON), s)
 			if err != nil || !seen {
 				return err
 			}
@@ -186,7 +187,7 @@ func watchStatus(ctx context.Context, ask func(context.Context) (api.Status, err
 		}
 		if err != nil {
 			err = away.Draw(func(w io.Writer) error {
-				_, err := fmt.Fprintf(w, "%v; trying again\n", err)
+				_, err := fmt.Fprintf(w, "%s; trying again\n", plain.Text(err.Error()))
 				return err
 			})
 		} else {

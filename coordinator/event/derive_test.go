@@ -191,8 +191,8 @@ func TestDeriveLeavesViewsAlone(t *testing.T) {
 	}
 }
 
-func TestUsersTextInAnEventIsQuoted(t *testing.T) {
-	assert.Equal(t, `service web was changed: "OK\n\x1b"`, (Event{Type: Change, Service: "web", Reason: "OK\n\x1b"}).Describe())
+func TestUsersTextInAnEventStaysOneLine(t *testing.T) {
+	assert.Equal(t, "service web was changed: OK  [2J x", (Event{Type: Change, Service: "web", Reason: "OK\n\x1b[2J\u202ex"}).Describe())
 }
 
 func TestAChangeHasItsUndo(t *testing.T) {

@@ -3,10 +3,9 @@ package event
 import (
 	"cmp"
 	"fmt"
-	"strconv"
 	"strings"
-	"unicode"
 
+	"earshot/internal/plain"
 	"earshot/internal/words"
 )
 
@@ -85,10 +84,8 @@ func (e Event) share() string {
 func (e Event) Describe() string {
 	text := e.Summary()
 	switch {
-	case strings.ContainsFunc(e.Reason, unicode.IsControl): // it has users' text, which must not steer a terminal
-		text += ": " + strconv.Quote(e.Reason)
 	case e.Reason != "":
-		text += ": " + e.Reason
+		text += ": " + plain.Text(e.Reason)
 	case e.Type == Fail: // stored by 0.6.0 or earlier
 		text += ": " + stoppedResponding
 	}

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"earshot/internal/container"
+	"earshot/internal/plain"
 	"earshot/internal/secret"
 	"earshot/internal/supervisor"
 )
@@ -123,10 +124,7 @@ func plainNetError(ctx context.Context, err error) error {
 // shorten makes a reason one short line, without the secrets of URLs.
 func shorten(reason string) string {
 	line := []rune{}
-	for _, r := range secret.URLs(reason) {
-		if r < ' ' || r == 0x7f || r == '\uFFFD' {
-			r = ' '
-		}
+	for _, r := range plain.Text(secret.URLs(reason)) {
 		line = append(line, r)
 		if len(string(line)) > maxReason {
 			return string(line[:len(line)-1]) + "…"

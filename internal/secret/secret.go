@@ -1,6 +1,6 @@
 // Package secret says what of a config may leave its node: in a warning, an event or a report.
 //
-// The status page has no login, and peers and hooks get the same texts.
+// Peers and hooks get the same texts as root's commands. The web pages and a report get less.
 package secret
 
 import (

@@ -7,11 +7,11 @@ import (
 	"os"
 	"strings"
 	"time"
-	"unicode"
 
 	"earshot/cmd/earshot/hint"
 	"earshot/cmd/earshot/render"
 	"earshot/coordinator/api"
+	"earshot/internal/plain"
 )
 
 // States for systemd: see sd_notify(3).
@@ -54,7 +54,7 @@ func sendState(socket, state string) error {
 
 // notifyStatus sets the line that `systemctl status` shows. A line break would begin another state.
 func notifyStatus(log *slog.Logger, text string) {
-	text = strings.Join(strings.FieldsFunc(text, unicode.IsControl), " ")
+	text = plain.Text(text)
 	notifySystemd(log, "STATUS="+strings.ToValidUTF8(text[:min(len(text), maxStatus)], ""))
 }
 

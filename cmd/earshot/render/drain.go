@@ -14,6 +14,7 @@ import (
 	"earshot/coordinator/netcheck"
 	"earshot/hashmode"
 	"earshot/internal/cause"
+	"earshot/internal/plain"
 )
 
 const (
@@ -140,7 +141,7 @@ func (d *DrainWatch) show(line, times string) {
 	}
 	switch {
 	case d.Redraw && full != d.shown:
-		fmt.Fprintf(d.W, "\r%s%s", full, clearLineEnd)
+		fmt.Fprintf(plain.Raw(d.W), "\r%s%s", plain.Text(full), clearLineEnd)
 		d.shown = full
 	case !d.Redraw && line != d.shown:
 		fmt.Fprintln(d.W, full)

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"earshot/coordinator/api"
+	"earshot/internal/plain"
 	"earshot/internal/summary"
 	"earshot/internal/warning"
 )
@@ -26,7 +27,7 @@ const crowd = 12
 // Status writes the status for people: a summary, what needs action, the nodes, and each
 // service with its shares.
 func Status(s api.Status, view View) string {
-	r := &statusText{Status: s, view: view}
+	r := &statusText{Status: plain.Strings(s), view: view} // the colours pass no filter
 	r.summary()
 	if summary.IsMigrating(r.Status) { // the tables would show an outage while keepalived serves
 		return r.out.String()

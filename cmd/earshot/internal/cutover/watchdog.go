@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"earshot/cmd/earshot/hint"
+	"earshot/internal/plain"
 	"earshot/raftstore/cluster"
 )
 
@@ -60,7 +61,8 @@ type Watchdog struct {
 func StartWatchdog(changes Changes, out io.Writer) (*Watchdog, error) {
 	w := &Watchdog{Changes: changes}
 	// In a session of its own, it gets no signal of the terminal.
-	w.process = &exec.Cmd{Path: "/proc/self/exe", Args: []string{watchdogName}, Stdout: out, Stderr: &w.failure, SysProcAttr: &syscall.SysProcAttr{Setsid: true}}
+	// It outlives this process, so it needs the file itself, and no pipe.
+	w.process = &exec.Cmd{Path: "/proc/self/exe", Args: []string{watchdogName}, Stdout: plain.Raw(out), Stderr: &w.failure, SysProcAttr: &syscall.SysProcAttr{Setsid: true}}
 	var err error
 	w.updates, err = w.process.StdinPipe()
 	if err != nil {
