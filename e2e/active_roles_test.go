@@ -79,7 +79,7 @@ func TestADeadServerOfTheHookFailsOverR7(t *testing.T) {
 // Without role_by, a health check would keep the hook from starting any server.
 func TestCheckAdvisesRoleByAndNoHealthCheck(t *testing.T) {
 	t.Parallel()
-	c, _ := newRoles(t, 1, "hook", func(db *lab.Service) { db.RoleBy, db.Check, db.Initial = "", nil, true })
+	c, _ := newRoles(t, 1, "hook", func(db *lab.Service) { db.RoleBy, db.Check, db.Initial = "none", nil, true })
 	n := c.start()
 	said := command(t, n, "check", "--config", n.ConfigFile())
 	testenv.Contains(t, said, "earshot service set db role_by=hook")

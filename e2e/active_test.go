@@ -42,7 +42,7 @@ func newOneActiveCluster(t *testing.T, o lab.Options, vip netip.Addr) *oneActive
 	c := &oneActiveCluster{Lab: newEmptyLab(t, o), t: t, vip: vip}
 	for _, n := range c.Nodes {
 		n.Config.Services["db"] = lab.Service{
-			Address: vip.String(), Interface: "eth1", Active: "one", Ports: []string{fmt.Sprint(dbPort)},
+			Address: vip.String(), Interface: "eth1", Active: "one", RoleBy: "none", Ports: []string{fmt.Sprint(dbPort)},
 			Check: map[string]any{"file": n.Path("primary"), "interval": "50ms", "fall": 1, "rise": 1},
 		}
 		c.setFile(n, "primary", true)

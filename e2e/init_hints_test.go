@@ -174,14 +174,16 @@ func TestNoHintSendsWritesToAReplica(t *testing.T) {
 	l, n1, n2 := newMachines(t)
 	n1.serveRedis("")
 	n2.serveRedis("--replicaof " + n1.Port.Addr.String() + " 6379")
-	said := n1.sh("earshot init " + serviceAddr.String() + " 6379")
+	refusal, _ := n1.try("earshot init " + serviceAddr.String() + " 6379")
+	testenv.Contains(t, refusal, `"Redis with Sentinel" in docs/recipes.md`)
+	refusal, _ = n1.try("earshot init " + serviceAddr.String() + " 6379 'check={exec: redis-cli role, expect: /^master/}'")
+	testenv.Contains(t, refusal, "with role_by=database in place of the check")
+	said := n1.sh("earshot init " + serviceAddr.String() + " 6379 role_by=database")
 	n2.join(said)
-	testenv.Contains(t, said, "a replica can become the active node", `"Redis with Sentinel" in docs/recipes.md`)
 	entry := n1.follow(said)
-	testenv.Contains(t, entry, "socket: tcp/6379", "banner: redis", "exec: /bin/true")
-	testenv.NotContains(t, n1.sh("earshot service list"), "active: one")
+	testenv.Contains(t, entry, "socket: tcp/6379", "banner: redis", "exec: /bin/true", "active: one")
 
-	// The keys that the hint names.
+	// The keys of that recipe.
 	const keys = "services:\n  db:\n    address: %s/24\n    ports: [tcp/6379]\n    active: one\n    role_by: database\n" +
 		"    check: {exec: redis-cli role, expect: /^master/, timeout: 3s}\n"
 	for _, m := range []*machine{n1, n2} {
@@ -203,9 +205,9 @@ func TestTheHintForOneActiveNodeKeepsTheFailover(t *testing.T) {
 	testenv.Tool(t, "redis-server")
 	l, n1, n2 := newMachines(t)
 	for _, m := range []*machine{n1, n2} {
-		m.sh("echo 1 >/proc/sys/net/ipv4/ip_nonlocal_bind")
+		m.sh("echo 1 >/proc/sys/net/ipv4/ip_nonlocal_bind; cp $(command -v redis-server) /var/tmp/broker")
 		m.serveNginx("listen " + serviceAddr.String() + ":80;")
-		m.beside().serve("redis-server --save '' --port 1883", 1883)
+		m.beside().serve("/var/tmp/broker --save '' --port 1883", 1883)
 	}
 	said := n1.sh("earshot init " + serviceAddr.String() + " 80 1883")
 	n2.join(said)
@@ -228,7 +230,7 @@ func TestLocalClientsAreNotLedPastAProxy(t *testing.T) {
 	for _, m := range []*machine{n1, n2} {
 		m.serveRedis("--bind " + m.Port.Addr.String())
 	}
-	testenv.NotContains(t, n1.sh("earshot init "+vip+" 6379 --dry-run"), "local_clients") // the proxy may be started later
+	testenv.NotContains(t, n1.sh("earshot init "+vip+" 6379 active=all --dry-run"), "local_clients") // the proxy may be started later
 	var proxy *machine
 	for _, m := range []*machine{n1, n2} {
 		proxy = m.beside()
@@ -236,7 +238,7 @@ func TestLocalClientsAreNotLedPastAProxy(t *testing.T) {
 	}
 	said := n1.sh("earshot init " + vip + " 6379")
 	testenv.Contains(t, said+n2.join(said), "haproxy listens", "haproxy answers at "+vip)
-	testenv.NotContains(t, said, "redis-server", "one writer")
+	testenv.NotContains(t, said, "redis-server")
 	testenv.Contains(t, n1.follow(said), "socket: tcp/6379", "banner: redis")
 	awaitShares(t, "both pass", n1, n2)
 	proxy.stopServer()
@@ -269,7 +271,7 @@ func TestChecksDoNotLockAProxyOutOfMariaDB(t *testing.T) {
 	for _, m := range []*machine{n1, n2} {
 		m.serveHAProxy("", 3306, db.Port.Addr.String()+":3306")
 	}
-	testenv.Contains(t, db.sh("earshot init "+serviceAddr.String()+" 3306 --dry-run"), "banner: mysql") // the database itself
+	testenv.Contains(t, db.sh("earshot init "+serviceAddr.String()+" 3306 active=all --dry-run"), "banner: mysql") // the database itself
 	aborted := func() string { return db.sql("show global status like 'Aborted_connects'") }
 	before := aborted()
 	said := n1.sh("earshot init " + serviceAddr.String() + " 3306")

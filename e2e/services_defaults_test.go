@@ -30,11 +30,11 @@ func (m *machine) exported(service string) (keys []string) {
 func TestEachWayToMakeAServiceHasTheSameDefaults(t *testing.T) {
 	t.Parallel()
 	m := newMachine(t, newEmptyLab(t, lab.Options{Nodes: 1}).Nodes[0])
-	m.sh("earshot init " + serviceAddr.String() + " 21 udp/53 --name by-init check=none")
+	m.sh("earshot init " + serviceAddr.String() + " 21 udp/53 --name by-init check=none mac_mode=multicast")
 	want := m.exported("by-init")
 	assert.Subset(t, want, []string{"quorum_loss: last_node", "grace: 6s", "udp_repeat: true", "udp_timeout: 10s", "move_when: idle"})
 
-	m.sh("earshot service add 192.168.56.21 21 udp/53 --name by-add check=none --yes")
+	m.sh("earshot service add 192.168.56.21 21 udp/53 --name by-add check=none mac_mode=multicast --yes")
 	m.sh("echo 'services: {by-apply: {address: 192.168.56.22, ports: [21, udp/53]}}' | earshot apply --yes -")
 	m.add(configFile, "services: {by-file: {address: 192.168.56.23, ports: [21, udp/53]}}\n")
 	m.upgrade(m.Bin())

@@ -36,13 +36,15 @@ type app struct {
 	// reaches reports whether something listens at an address.
 	reaches func(address string) bool
 
-	socket string // --socket, at first its default
+	typed  []string // the arguments
+	socket string   // --socket, at first its default
 	// understood: the command line is valid, and later errors are no misuse.
 	understood bool
 }
 
 // run executes one command line and returns the exit status.
 func (a *app) run(ctx context.Context, args []string) int {
+	a.typed = args
 	root := a.rootCommand()
 	root.SetErr(a.stderr)
 	if len(args) == 0 {

@@ -63,7 +63,7 @@ func (a *app) planApply(ctx context.Context, c *api.Client, args []string, prune
 	for _, w := range warnings {
 		fmt.Fprintln(a.stderr, "warning:", w)
 	}
-	if slices.ContainsFunc(services, func(d cluster.Definition) bool { return d.ByPorts != nil }) {
+	if slices.ContainsFunc(services, func(d cluster.Definition) bool { return d.Implied != nil }) {
 		have, err := c.Services(ctx)
 		if err != nil {
 			return api.ApplyPlan{}, err

@@ -11,8 +11,8 @@ import (
 )
 
 func TestThePlanAndItsUndoShowValuesAsTheyAreTyped(t *testing.T) {
-	was := cluster.Definition{Name: "web", Checks: []cluster.Check{{Kind: "tcp", Target: "127.0.0.1:80", Expect: "OK\n\x1b $x"}}}
-	is := cluster.Definition{Name: "web", Ports: []string{"tcp/443", "tcp/80"}}
+	was := cluster.Definition{Name: "web", MACMode: "multicast", Checks: []cluster.Check{{Kind: "tcp", Target: "127.0.0.1:80", Expect: "OK\n\x1b $x"}}}
+	is := cluster.Definition{Name: "web", MACMode: "multicast", Ports: []string{"tcp/443", "tcp/80"}}
 	plan := api.ApplyPlan{
 		Services: []api.ServiceChange{{Name: "web", Change: api.ChangeChanged, Keys: []api.KeyChange{{Key: "ports"}, {Key: "check"}}}},
 		Changes:  []cluster.ServiceChange{{Service: "web", Was: &was, Definition: &is}, {Service: "dns", Definition: &cluster.Definition{Name: "dns"}}},
@@ -24,7 +24,7 @@ func TestThePlanAndItsUndoShowValuesAsTheyAreTyped(t *testing.T) {
   ports: all → tcp/443,tcp/80
   check: [{tcp: "127.0.0.1:80", expect: "OK\n\e $x"}] → none
 to undo: earshot service remove dns
-to undo: earshot service set web ports=all 'check=[{tcp: "127.0.0.1:80", expect: "OK\n\e $x"}]'
+to undo: earshot service set web active=all ports=all mac_mode=multicast 'check=[{tcp: "127.0.0.1:80", expect: "OK\n\e $x"}]'
 `
 	assert.Equal(t, want, out.String())
 }

@@ -87,10 +87,13 @@ func withClusterServices(ctx context.Context, cfg config.Config) (_ config.Confi
 		cfg, _ = cfg.ByHand()
 		stored = map[string]bool{}
 		for _, d := range have.Services {
-			inFile := slices.ContainsFunc(cfg.Services, func(e cluster.Definition) bool { return e.Name == d.Name })
+			inFile := slices.IndexFunc(cfg.Services, func(e cluster.Definition) bool { return e.Name == d.Name })
 			d.Interface = have.Interfaces[d.Name]
-			if !inFile && d.Interface != "" {
+			switch {
+			case inFile < 0 && d.Interface != "":
 				cfg.Services, stored[d.Name] = append(cfg.Services, d), true
+			case inFile >= 0 && slices.Contains(cfg.Services[inFile].Implied, "role_by"):
+				cfg.Services[inFile].RoleBy = d.RoleBy
 			}
 		}
 	}
@@ -133,7 +136,8 @@ func undecidedRole(cfg config.Config, s cluster.Definition, stored bool) (_ spec
 	if stored {
 		f.Fix = fmt.Sprintf("earshot service set %s role_by=%s", s.Name, by)
 	}
-	return f, !cfg.Witness && s.OneActive() && s.Follows == "" && (s.RoleBy == "" || s.RoleBy == cluster.RoleByEarshot && by == cluster.RoleByHook)
+	isOutdated := s.RoleBy == cluster.RoleByEarshot && (by == cluster.RoleByHook || by == cluster.RoleByDatabase && slices.Contains(s.Implied, "role_by"))
+	return f, !cfg.Witness && s.OneActive() && s.Follows == "" && (s.RoleBy == "" || isOutdated)
 }
 
 // survivingDatabases finds those that two nodes would serve without a quorum. A third member rules that out.
@@ -158,10 +162,10 @@ func withoutGrace(ctx context.Context, cfg config.Config) (findings []spec.Findi
 	for _, d := range have.Services {
 		chosen := slices.ContainsFunc(cfg.Services, func(e cluster.Definition) bool { return e.Name == d.Name && e.Grace == cluster.NoGrace })
 		tcp := len(d.Ports) == 0 || slices.ContainsFunc(d.Ports, func(port string) bool { return strings.HasPrefix(port, "tcp/") })
-		if d.Grace == 0 && tcp && !chosen && !d.OneActive() {
+		if d.Grace == 0 && tcp && !chosen && (!d.OneActive() || d.HasOwnRole()) {
 			findings = append(findings, spec.Finding{
 				Service: d.Name, What: "grace is 0s: a node that freezes for a moment loses its connections", Severity: spec.Warn,
-				Fix: fmt.Sprintf("earshot service set %s grace=%v", d.Name, cluster.DefaultGrace),
+				Fix: fmt.Sprintf("earshot service set %s grace=%s", d.Name, cluster.KeyOf("grace").DefaultFor(d)),
 			})
 		}
 	}
@@ -204,7 +208,7 @@ func troubleFinding(t api.Trouble) netcheck.Finding {
 
 // voteFinding says whether the cluster can lose a node: by what the agent knows, or else by the config.
 func voteFinding(cfg config.Config, s *api.Status) []netcheck.Finding {
-	what, warning := "peers names "+render.Plural(nodesNamed(cfg), "node"), status.SizeWarningFor(nodesNamed(cfg), cfg.Services)
+	what, warning := "peers names "+render.Plural(nodesNamed(cfg), "node"), status.SizeWarning(nodesNamed(cfg), cfg.Services)
 	if s != nil {
 		what, warning = "the cluster has "+render.Plural(len(s.Nodes), "node"), status.VoteWarning(*s)
 	}

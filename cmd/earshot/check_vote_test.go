@@ -8,13 +8,13 @@ import (
 	"earshot/raftstore/cluster"
 )
 
-func TestCheckOffersNoSurviveForADatabaseO12(t *testing.T) {
-	for roleBy, offers := range map[string]bool{cluster.RoleByHook: true, cluster.RoleByDatabase: false} {
+func TestCheckAsksForAWitnessAndOffersNoSurviveO12(t *testing.T) {
+	for _, roleBy := range []string{cluster.RoleByHook, cluster.RoleByDatabase} {
 		var cfg config.Config
 		cfg.Listen, cfg.Peers = "127.0.0.1:7440", []string{"127.0.0.1:7440", "127.0.0.2:7440"}
 		cfg.Services = []cluster.Definition{{Active: cluster.ActiveOne, RoleBy: roleBy, QuorumLoss: cluster.QuorumLossFence}}
 		found := voteFinding(cfg, nil)
-		if len(found) != 1 || strings.Contains(found[0].What, "survive") != offers {
+		if len(found) != 1 || strings.Contains(found[0].What, "survive") || !strings.Contains(found[0].What, "witness") {
 			t.Errorf("role_by: %s: %+v", roleBy, found)
 		}
 	}

@@ -118,6 +118,8 @@ func quotations(t *testing.T) []quotation {
 		quote("| median failover | %.1f s, or %.2f s with fast adverts | %.2f s, or %.1f s on slow disks |",
 			median("keepalived's master, with its default adverts of 1 s"), median("keepalived's master, with adverts of 100 ms"),
 			max(median("a node"), median("the leader")), slowDisks),
+		quote("| the same with one active node | as above | %.1f s, or %.2f s with `grace: 0s` |",
+			median("the active node of `active: one`, without a hook"), median("the same with `grace: 0s`")),
 		quote("of two nodes dies | %.2f s with fast adverts | %.2f s with `lease: 150ms`; %.2f s by default |", ofPair("failover of the leader or master")...),
 		quote("in 25 stalls of 100 ms | %.0f | %.0f; %.0f by default |", ofPair("false alarms in 25 stalls of 100 ms")...),
 		quote("pauses for 5 s | %.0f of 48 | %.0f of 48 |", broken(pause, "keepalived"), broken(pause, "3 nodes")),

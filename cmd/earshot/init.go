@@ -15,7 +15,7 @@ import (
 )
 
 func (a *app) initCommand() *cobra.Command {
-	m := setup.Machine{Out: a.stdout, Kernel: a.kernel}
+	m := setup.Machine{Out: a.stdout, Kernel: a.kernel, Typed: a.typed}
 	var first setup.First
 	var from setup.From
 	var yes bool
@@ -30,7 +30,8 @@ interrupt the command, all steps are undone. The same command again does no harm
 Start your servers first: each PORT that has one gets a health check. A number alone means
 TCP, but 53 means TCP and UDP. For an ADDRESS outside this machine's networks, name the
 interface with --interface. KEY=VALUE sets any other key of the service (man earshot.yaml).
-With active=one, one node serves at a time and the others stand by, as a database needs it.
+With active=one, one node serves at a time and the others stand by. If a port leads to a
+database or a file server, the command stops, and prints your choices.
 
 With --from in place of ADDRESS, run it on keepalived's master. It imports the config, shows
 its plan, and prints a line for each backup. When these have joined, the cluster takes the

@@ -77,7 +77,8 @@ func (a *app) serviceAddCommand() *cobra.Command {
 command finds the interface, checks that no machine has the address, and chooses a health
 check for each PORT that has a server on this node. A node gets clients only after it has
 passed the check. KEY=VALUE sets any other key of a service (man earshot.yaml). With
-active=one, one node serves at a time and the others stand by, as a database needs it.
+active=one, one node serves at a time and the others stand by. If a port leads to a database
+or a file server, the command stops, and prints your choices.
 
 In a check, the host name this-node stands for the own address of each node. Checks that run
 a program, look at a file or a process, or have a password belong in each node's config file.`,
@@ -99,7 +100,7 @@ a program, look at a file or a process, or have a password belong in each node's
 				first.Ports = append(first.Ports, arg)
 			}
 		}
-		s, err := setup.Machine{Out: a.words(flags), Config: usualConfig(), Kernel: a.kernel}.Draft(cmd.Context(), c, first, checks, settings)
+		s, err := setup.Machine{Out: a.words(flags), Config: usualConfig(), Kernel: a.kernel, Typed: a.typed}.Draft(cmd.Context(), c, first, checks, settings)
 		if err != nil {
 			return err
 		}
@@ -116,7 +117,8 @@ func (a *app) serviceSetCommand() *cobra.Command {
 		Long: `Change keys of a service in the whole cluster. Keys and values are those of the config file
 (man earshot.yaml); KEY= sets the default. Open connections stay on their nodes. mac_mode
 and other_ports change for the whole address. seed=NUMBER gives the service the hash seed of
-another one, as "earshot check" advises.`,
+another one, as "earshot check" advises. New ports, and a change of active, are judged as by
+"earshot service add".`,
 		Example: `  earshot service set web hash=sourceip-sourceport ports=80,443
   earshot service set web check='{http: "http://127.0.0.1/alive", interval: 2s}'`,
 		Args: needs("NAME", "KEY=VALUE"),
@@ -131,7 +133,7 @@ another one, as "earshot check" advises.`,
 		if err != nil {
 			return err
 		}
-		is, warnings, err := config.Change(was, settings)
+		is, warnings, err := setup.Machine{Out: a.words(flags), Typed: a.typed}.Revise(cmd.Context(), was, settings)
 		if err != nil {
 			return err
 		}

@@ -75,6 +75,7 @@ func writeServices(w io.Writer, have api.Services) {
 	for _, d := range have.Services {
 		fmt.Fprintf(w, "%s:\n", d.Name)
 		replaced := slices.Contains(have.LocalChecks, d.Name)
+		d.Grace = cmp.Or(d.Grace, cluster.NoGrace) // a missing line would stand for the default
 		for _, line := range config.StoredLines(d) {
 			if replaced && isCheck(line) {
 				line = "# " + line + "    # not used on this node"

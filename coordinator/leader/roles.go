@@ -19,7 +19,10 @@ import (
 type roleTracker struct {
 	// deaths has when this node learned of each death, by its index in the log. Followers keep it up, too, because an
 	// election must not restart a grace.
-	deaths    map[uint64]time.Time
+	deaths map[uint64]time.Time
+	// stopped has the nodes whose agents have ended with a restart lease, and have not come back. The log forgets that at
+	// their death.
+	stopped   map[string]bool
 	nodeRoles map[nodeRoleKey]nodeRole
 	absences  map[string]absenceOf // by service
 }
@@ -40,9 +43,10 @@ type nodeRole struct {
 }
 
 func (r *roleTracker) noteDeaths(now time.Time, st *cluster.State) {
-	before := r.deaths
-	r.deaths = map[uint64]time.Time{}
+	before, stopped := r.deaths, r.stopped
+	r.deaths, r.stopped = map[uint64]time.Time{}, map[string]bool{}
 	for _, n := range st.Nodes {
+		r.stopped[n.Name] = n.Restarting() || n.Failed && stopped[n.Name]
 		if n.Failed {
 			r.deaths[n.Changed] = cmp.Or(before[n.Changed], now)
 		}
@@ -50,12 +54,15 @@ func (r *roleTracker) noteDeaths(now time.Time, st *cluster.State) {
 }
 
 // graceOver reports whether a dead active node has kept its role for the service's grace. That time starts again
-// whenever this node has been cut off from the clients.
+// whenever this node has been cut off from the clients. An agent that was stopped has had its restart lease instead.
 func (l *Leader) graceOver(now time.Time, st *cluster.State, v cluster.Service) bool {
 	if !role.Awaited(st, v) {
 		return false
 	}
 	owner := st.Nodes[v.Map.At(0).Owner]
+	if l.roles.stopped[owner.Name] {
+		return true
+	}
 	died, cutOff := l.roles.deaths[owner.Changed], l.node.CutOff(v.Name)
 	used := l.roles.absences[v.Name]
 	if used.node != owner.Name {

@@ -18,7 +18,8 @@ func NeedOneActive(reports []Report) (findings []Finding) {
 			continue
 		case n.losesRelayed(), n.unicast() && n.checksSources():
 			f.What = "the network drops frames that the nodes relay to each other"
-			f.Mend = "if the nodes' ports check source addresses, as on OpenStack, " + cure
+			f.Mend = "if the nodes' ports check source addresses, as on OpenStack, " + cure +
+				". If the network floods the cluster MAC, mac_mode=multicast works, too"
 		case n.checksSources() && n.losesClusterMAC():
 			f.What = "the network does not carry the cluster MAC, and its ports would drop relayed frames"
 			f.Mend = "if the network must stay as it is, " + cure

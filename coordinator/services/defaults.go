@@ -19,7 +19,7 @@ func filled(st *cluster.State, file []cluster.Definition) []cluster.Definition {
 			d = d.Keeping(have.Definition)
 			d.Managed, d.QuorumLoss = have.Managed, cmp.Or(d.QuorumLoss, have.QuorumLoss)
 		} else {
-			d.ByPorts, d.QuorumLoss = nil, cmp.Or(d.QuorumLoss, cluster.KeyOf("quorum_loss").DefaultFor(d))
+			d.Implied, d.QuorumLoss = nil, cmp.Or(d.QuorumLoss, cluster.KeyOf("quorum_loss").DefaultFor(d))
 		}
 		d.OnFail = cmp.Or(d.OnFail, defaultOnFail(have.OnFail))
 		d.MAC = keptMAC(d, have.MAC)
@@ -45,10 +45,12 @@ func defaultOnFail(have string) string {
 func graceOf(st *cluster.State, d cluster.Definition) time.Duration {
 	have, known := st.Services[d.Name]
 	switch {
-	case d.Grace != 0, d.OneActive() && (!have.OneActive() || d.RoleBy == ""):
+	case d.Grace != 0, d.OneActive() && d.RoleBy == "":
 		return max(d.Grace, 0)
 	case known && have.OneActive() == d.OneActive():
 		return have.Grace
+	case d.OneActive():
+		return cluster.ActiveGrace
 	}
 	return cluster.DefaultGrace
 }

@@ -109,12 +109,6 @@ func standbyWarning(st *cluster.State, v cluster.Service) []warning.Warning {
 	case len(able) == 1 && role.Awaited(st, v): // that node is about to take over
 	case len(able) < 2:
 		return []warning.Warning{warning.FailoverAtRisk.Of(v.Name, "service %s has no standby: no other of its nodes is in", v.Name)}
-	case len(st.Nodes) == 2 && st.Survives() && !st.Claimable(v): // otherwise only_vote says so
-		advice := "add a witness, or set quorum_loss=survive"
-		if v.FollowsPrimary() { // a former primary that boots alone would serve old data
-			advice = "add a witness"
-		}
-		return []warning.Warning{warning.FailoverAtRisk.Of(v.Name, "service %s stops if the leader fails: %s", v.Name, advice)}
 	}
 	return nil
 }

@@ -7,6 +7,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+
 	"earshot/coordinator/api"
 	"earshot/coordinator/coordtest"
 	"earshot/coordinator/leader"
@@ -35,29 +37,26 @@ func textOf(all []warning.Warning) string {
 	return strings.Join(texts, "\n")
 }
 
-func TestNoWarningOffersSurviveForADatabaseO12(t *testing.T) {
-	for roleBy, offers := range map[string]bool{cluster.RoleByHook: true, cluster.RoleByDatabase: false} {
-		h := activePair(t, roleBy)
-		db := h.State.Services["db"]
-		texts := map[string]string{"config": SizeWarningFor(2, []cluster.Definition{db.Definition})}
-		texts["status"] = VoteWarning(api.Status{
-			Nodes:    []api.NodeStatus{{Name: "a", Voter: true}, {Name: "b"}},
-			Services: []api.ServiceStatus{{Active: db.Active, RoleBy: roleBy}},
-		})
-		observer := observerOf(h.State)
-		observer.mapped = readMap(h.State, nil, byLeader)
-		texts["event"] = textOf(observer.warnings(h.State))
-		h.State.Services["web"] = cluster.Service{Definition: cluster.Definition{QuorumLoss: cluster.QuorumLossSurvive}}
-		texts["beside a service that has it"] = textOf(standbyWarning(h.State, db))
-		for name, text := range texts {
-			if !strings.Contains(text, "witness") || strings.Contains(text, "survive") != offers {
-				t.Errorf("role_by: %s, %s: %q", roleBy, name, text)
-			}
-		}
+func TestTwoNodesWithFenceAskForAWitnessAndNameTheVoterO12(t *testing.T) {
+	h := activePair(t, cluster.RoleByDatabase)
+	s := api.Status{
+		Nodes:    []api.NodeStatus{{Name: "a"}, {Name: "b", Voter: true}},
+		Services: []api.ServiceStatus{{Name: "db", Active: cluster.ActiveOne}},
 	}
-	if remedy := warning.OnlyVote.Remedy; strings.Contains(remedy, "survive") && !strings.Contains(remedy, "unsafe with `role_by: database`") {
-		t.Errorf("the remedy of only_vote: %q", remedy)
+	const want = "db will stop if b fails, because no other node votes; a witness or a third node prevents that"
+	assert.Equal(t, want, VoteWarning(s))
+	s.Cluster.Survives, s.Services = true, append(s.Services, api.ServiceStatus{Name: "web", ServedAlone: true})
+	assert.Equal(t, want, VoteWarning(s), "beside a service with survive")
+	s.Services = s.Services[1:]
+	assert.Empty(t, VoteWarning(s))
+
+	observer := observerOf(h.State)
+	observer.mapped = readMap(h.State, nil, byLeader)
+	for _, text := range []string{textOf(observer.warnings(h.State)), SizeWarning(2, []cluster.Definition{h.State.Services["db"].Definition})} {
+		assert.Contains(t, text, "witness")
+		assert.NotContains(t, text, "survive")
 	}
+	assert.Contains(t, warning.OnlyVote.Remedy, "unsafe for a server with data")
 }
 
 func TestWithoutAPrimaryNoNodeIsActiveO4O7(t *testing.T) {

@@ -34,7 +34,7 @@ func measureActive(ctx context.Context, r *environment) (table, error) {
 	t := table{
 		Columns: []column{{Name: "median"}, {Name: "max"}, {Name: "goal"}, {Name: "runs"}},
 		Notes: []string{
-			fmt.Sprintf("Three nodes. Earshot has a lease of %v and no hook, and keepalived sends adverts every %v. A power loss is measured as in the part failover.", lease, quickAdvert),
+			fmt.Sprintf("Three nodes. Earshot has a lease of %v, no hook, and no grace unless a row says so, and keepalived sends adverts every %v. A power loss is measured as in the part failover.", lease, quickAdvert),
 			"out: the longest time between two answers to a client that writes every 10 ms, and gives a SYN 20 ms.",
 			fmt.Sprintf("Partition: the active node reaches no other node, and clients reach all. It lasts for %v after the first answer of the next one. One such client keeps the old node's MAC.", splitFor),
 		},
@@ -42,7 +42,7 @@ func measureActive(ctx context.Context, r *environment) (table, error) {
 	add := func(name string, goal figure, samples []float64) {
 		t.Rows = append(t.Rows, row{Name: name, Samples: samples, Values: []figure{figure(median(samples)), figure(slices.Max(samples)), goal, figure(len(samples))}})
 	}
-	if err := r.activeEarshot(ctx, add); err != nil {
+	if err := errors.Join(r.activeEarshot(ctx, add), r.activeWithDefaults(ctx, add)); err != nil {
 		return t, err
 	}
 	s, err := r.vrrpSite(ctx, nodes, 1+nodes, quickAdvert)
@@ -66,11 +66,33 @@ func measureActive(ctx context.Context, r *environment) (table, error) {
 	return t, nil
 }
 
-func (r *environment) activeEarshot(ctx context.Context, add func(string, figure, []float64)) (err error) {
-	c, err := r.clusterIn(lab.Options{
+func (r *environment) oneActive(grace string) lab.Options {
+	return lab.Options{
 		Nodes: nodes, Clients: 1 + nodes, Dir: r.dir, Lease: lease,
-		Services: map[string]lab.Service{service: {Address: shared.String() + "/24", Interface: "eth1", Active: "one"}},
-	})
+		Services: map[string]lab.Service{service: {Address: shared.String() + "/24", Interface: "eth1", Active: "one", Grace: grace}},
+	}
+}
+
+func (r *environment) activeWithDefaults(ctx context.Context, add func(string, figure, []float64)) (err error) {
+	c, err := r.clusterIn(r.oneActive(""))
+	if err != nil {
+		return err
+	}
+	defer c.closeWith(&err)
+	site, err := startSite(ctx, c)
+	if err != nil {
+		return err
+	}
+	kinds := []outageSeries{{name: "Earshot, the active node loses power, default grace", unit: time.Second}}
+	if err := failOften(ctx, r, activeSite{site}, kinds, func(int) bool { return false }); err != nil {
+		return err
+	}
+	add(kinds[0].name+": ms", missing(), kinds[0].row().Samples)
+	return nil
+}
+
+func (r *environment) activeEarshot(ctx context.Context, add func(string, figure, []float64)) (err error) {
+	c, err := r.clusterIn(r.oneActive("0s"))
 	if err != nil {
 		return err
 	}

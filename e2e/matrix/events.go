@@ -145,9 +145,6 @@ func defect(d load.Defect) fault.Fault { return fault.Server(site.Trouble{Defect
 // reinstall gives the config the service of the site's `earshot init`.
 func reinstall(ctx context.Context, s *site.Site, nodes ...*lab.Node) (fault.End, error) {
 	port, keys := s.Init[0], strings.ReplaceAll(strings.Join(s.Init[2:], ", "), "=", ": ")
-	if strings.Contains(keys, "active: one") && !strings.Contains(keys, "role_by") { // init adds it, and a grace needs it
-		keys += ", role_by: earshot"
-	}
 	services := fmt.Sprintf("{%s: {initial: true, address: %s, ports: [%s], %s}}", serviceName, s.Address, port, keys)
 	return fault.Reinstall(services)(ctx, s, nodes...)
 }

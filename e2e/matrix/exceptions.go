@@ -16,7 +16,7 @@ var exceptions = []exception{
 		covers:   func(c cell, w world) bool { return c.Clients == routed && !w.gatewayReplies() },
 	},
 	{
-		page: "failover.md", words: "A hiccup counts as a failure, unless you set `grace`",
+		page: "failover.md", words: "With `grace: 0s`, a hiccup counts as a failure",
 		symptoms: []symptom{brokenConnection, needlessMove},
 		covers: func(c cell, _ world) bool {
 			return c.service().grace == 0 && c.Target == allNodes && c.event().effect.has(noPeers)

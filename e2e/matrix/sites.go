@@ -23,17 +23,21 @@ type service struct {
 	onRole, byHook bool
 }
 
-const defaultGrace = 6 * time.Second
+const defaultGrace, activeGrace = 6 * time.Second, 3 * time.Second
 
+// services name each key whose default differs in the latest release, so that both builds play the same site.
 var services = []service{
 	{name: "multicast", grace: defaultGrace},
 	{name: "unicast", keys: []string{"mac_mode=unicast"}, unicast: true, grace: defaultGrace},
-	{name: "one", keys: []string{"active=one"}, oneActive: true, fenced: true},
+	{name: "one", keys: []string{"active=one", "role_by=earshot", "grace=0s", "quorum_loss=fence"}, oneActive: true, fenced: true},
 	{
-		name: "one-grace", keys: []string{"active=one", "grace=5s", "quorum_loss=survive"},
-		oneActive: true, grace: 5 * time.Second, fencedOfThree: true, onRole: true,
+		name: "one-grace", keys: []string{"active=one", "role_by=earshot", "grace=3s", "quorum_loss=survive"},
+		oneActive: true, grace: activeGrace, fencedOfThree: true, onRole: true,
 	},
-	{name: "one-hook", keys: []string{"active=one", "role_by=hook"}, oneActive: true, fenced: true, onRole: true, byHook: true},
+	{
+		name: "one-hook", keys: []string{"active=one", "role_by=hook", "grace=3s"},
+		oneActive: true, grace: activeGrace, fenced: true, onRole: true, byHook: true,
+	},
 }
 
 // A protocol is what the clients speak. init chooses the health checks by its port.

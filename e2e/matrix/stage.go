@@ -63,9 +63,16 @@ func (c cell) siteOptions() site.Options {
 	if p.isUDP() {
 		port = fmt.Sprint("udp/", p.port)
 	}
+	keys := c.service().keys
+	if p.name == "mysql" && !c.service().oneActive { // as for Galera
+		keys = slices.Concat(keys, []string{"active=all"})
+	}
+	if p.name == "mysql" && hasClusterMAC(c) {
+		keys = append(keys, "mac_mode=multicast")
+	}
 	return site.Options{
 		Address: virtualIP, Port: p.port, Servers: p.servers,
-		Init:    append([]string{port, "name=" + serviceName}, c.service().keys...),
+		Init:    append([]string{port, "name=" + serviceName}, keys...),
 		Config:  hooksConfig(c.service().onRole),
 		Witness: c.Nodes == withWitness, ByHook: c.service().byHook,
 	}

@@ -23,7 +23,7 @@ const writer = "writer"
 var writerAt = netip.AddrPortFrom(netip.AddrFrom4([4]byte{192, 168, 56, 21}), 7100)
 
 func writerService() lab.Service {
-	return lab.Service{Address: writerAt.Addr().String() + "/24", Interface: "eth1", Active: "one", Ports: []string{fmt.Sprint(writerAt.Port())}}
+	return lab.Service{Address: writerAt.Addr().String() + "/24", Interface: "eth1", Active: "one", RoleBy: "none", Ports: []string{fmt.Sprint(writerAt.Port())}}
 }
 
 // oneActive is what a campaign knows of that service.

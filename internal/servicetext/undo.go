@@ -36,16 +36,25 @@ func Undo(was, is *cluster.Definition) []string {
 	}
 	words, values := []string{"earshot", "service", "set", was.Name}, Values(*was)
 	changed := Changed(*was, *is)
+	addsPorts := len(is.Ports) > 0 && (len(was.Ports) == 0 || slices.ContainsFunc(was.Ports, func(port string) bool { return !slices.Contains(is.Ports, port) }))
 	for _, k := range cluster.Keys() {
 		// A change of active gives these keys their defaults.
 		followsActive := (k.OfPeers || k.OfPorts || k.OfRole) && k.Name != "nodes" && k.Name != "mac"
-		wasSet := !IsDefault(k, *was) || k.Name == "grace" && was.Grace > 0
+		wasSet := !IsDefault(k, *was) || k.Name == "grace" && was.Grace > 0 || k.OfRole && was.OneActive()
 		reset := was.Active != is.Active && followsActive && wasSet
-		if k.Applies(*was) && (reset || slices.Contains(changed, k.Name)) {
+		if k.Applies(*was) && (reset || slices.Contains(changed, k.Name) || addsPorts && slices.Contains(byServers(*was), k.Name)) {
 			words = append(words, k.Name+"="+values[k.Name])
 		}
 	}
 	return words
+}
+
+// byServers are the keys that a command asks for or chooses by the servers at new ports.
+func byServers(d cluster.Definition) []string {
+	if d.OneActive() {
+		return []string{"role_by", "quorum_loss"}
+	}
+	return []string{"active", "mac_mode"}
 }
 
 // add names all that `service add` would otherwise choose by the machine, the ports or the release.
@@ -53,13 +62,14 @@ func add(d cluster.Definition) []string {
 	values := Values(d)
 	words := slices.Concat([]string{"earshot", "service", "add", d.Address.String()}, d.Ports,
 		[]string{"--name", d.Name, "--interface", d.Interface, "--check", values["check"]})
-	// Zero is not the default of drain or grace, and move_when follows from the ports: these are always named.
-	said := cluster.Definition{Address: d.Address, Ports: d.Ports, Checks: d.Checks, Drain: -1, Grace: d.Grace + time.Second, MoveWhen: "?"}
+	// Zero is not the default of drain or grace, move_when follows from the ports, and a database needs active: these are
+	// always named.
+	said := cluster.Definition{Address: d.Address, Ports: d.Ports, Checks: d.Checks, Drain: -1, Grace: d.Grace + time.Second, MoveWhen: "?", Active: "?"}
 	if cluster.KeyOf("udp_repeat").FollowsPorts(d) {
 		said.UDPRepeat, said.UDPTimeout = !d.UDPRepeat, -1
 	}
 	if d.OneActive() {
-		said.RoleBy, said.Grace = "?", 0
+		said.RoleBy = "?"
 	}
 	for _, key := range Changed(said, d) {
 		if cluster.KeyOf(key).Applies(d) {

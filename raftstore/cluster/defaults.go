@@ -12,11 +12,13 @@ import (
 // DefaultFor is the key's default in a new service.
 func (k Key) DefaultFor(d Definition) string {
 	if d.OneActive() {
-		switch k.Name {
-		case "quorum_loss":
+		switch {
+		case k.Name == "quorum_loss":
 			return QuorumLossFence
-		case "grace":
+		case k.Name == "grace" && d.RoleBy == "":
 			return "0s"
+		case k.Name == "grace":
+			return ActiveGrace.String()
 		}
 		return k.Default
 	}
@@ -47,9 +49,9 @@ func (d Definition) hasFTP() bool {
 	return len(both) > 0
 }
 
-// Keeping is a file's definition of a service that exists. A default by the ports gives way to the stored value.
+// Keeping is a file's definition of a service that exists. An implied value gives way to the stored one.
 func (d Definition) Keeping(stored Definition) Definition {
-	for _, key := range d.ByPorts {
+	for _, key := range d.Implied {
 		switch key {
 		case "udp_repeat":
 			d.UDPRepeat = stored.UDPRepeat
@@ -57,10 +59,22 @@ func (d Definition) Keeping(stored Definition) Definition {
 			d.UDPTimeout = stored.UDPTimeout
 		case "move_when":
 			d.MoveWhen = stored.MoveWhen
+		case "role_by":
+			d.RoleBy = d.keptRoleBy(stored)
 		}
 	}
-	d.ByPorts = nil
+	d.Implied = nil
 	return d
+}
+
+// keptRoleBy is the stored role_by, if that suits the file. A check for the primary protects the data only with
+// role_by: database, and a grace needs some value.
+func (d Definition) keptRoleBy(stored Definition) string {
+	asksForPrimary := d.RoleBy == RoleByDatabase && stored.RoleBy != RoleByHook
+	if !stored.OneActive() || asksForPrimary || stored.RoleBy == "" && d.Grace > 0 {
+		return d.RoleBy
+	}
+	return stored.RoleBy
 }
 
 // FollowsPorts reports whether the key's default in the service is another than the usual one, because of its ports.

@@ -10,6 +10,8 @@ import (
 const (
 	// DefaultGrace is the grace of a new service.
 	DefaultGrace = 6 * time.Second
+	// ActiveGrace is the grace of a new service with one active node, whose failover it delays. keepalived waits as long.
+	ActiveGrace = 3 * time.Second
 	// NoGrace is how a config file or a command says 0s, because there 0 leaves the key to the cluster.
 	NoGrace time.Duration = -1
 	// MaxGrace limits how long the clients of a dead node wait for their reset.

@@ -101,15 +101,16 @@ type Definition struct {
 	LocalCheck bool `json:"local_check,omitempty"`
 	// Managed: a command has made the service, so no config file is expected to have it.
 	Managed bool `json:"managed,omitempty"`
-	// ByPorts names the keys that a file lacks, and whose defaults follow from the ports. It is never stored: see Keeping.
-	ByPorts []string `json:"-"`
+	// Implied names the keys that a file lacks, and whose values follow from its ports or checks. It is never stored: see
+	// Keeping.
+	Implied []string `json:"-"`
 }
 
 // Definition.OnFail says what happens to the flows of a node that can no longer serve.
 const (
 	OnFailDrain = "drain" // they go on until they end
 	OnFailCut   = "cut"   // they are reset
-	// OnFailMoveUDP lets connections go on, and moves UDP flows to the new owner.
+	// OnFailMoveUDP moves UDP flows to the new owner, and lets connections go on for a short time (rule P42).
 	OnFailMoveUDP = "move_udp"
 )
 

@@ -6,6 +6,7 @@ import (
 	"strconv"
 	"time"
 
+	"earshot/cmd/earshot/internal/stateful"
 	"earshot/cmd/earshot/typed"
 	"earshot/coordinator/health"
 	"earshot/coordinator/hook"
@@ -51,14 +52,17 @@ func switched(d cluster.Definition, settings []string) cluster.Definition {
 		return d
 	case one:
 		d.Active, d.QuorumLoss, d.Grace = cluster.ActiveOne, "", 0
+		if d.RoleBy == "" {
+			d.RoleBy, d.Implied = cluster.RoleByEarshot, []string{"role_by"}
+		}
 		return d.Settled()
 	}
 	usual := func(key string) string { return cluster.KeyOf(key).Default }
 	d.Active, d.Fallback, d.OnFail, d.QuorumLoss = "", "", usual("on_fail"), usual("quorum_loss")
 	d.RoleBy, d.Follows, d.Grace = "", "", 0
-	d.ByPorts = []string{"udp_repeat", "move_when"}
+	d.Implied = []string{"udp_repeat", "move_when"}
 	if d.UDPTimeout == 0 { // one active node may have a timeout, too
-		d.ByPorts = append(d.ByPorts, "udp_timeout")
+		d.Implied = append(d.Implied, "udp_timeout")
 	}
 	d.Drain, _ = time.ParseDuration(usual("drain"))
 	d.Buckets, _ = strconv.Atoi(usual("buckets"))
@@ -93,9 +97,20 @@ func (v value) follows(s *service) {
 	}
 }
 
-func (v value) roleBy() string {
-	if !v.given() {
-		return ""
+// roleBy gives a service with one active node a value even if the key is missing, because its grace depends on that.
+// guessRoleBy has the last word. "none" is for a service that the cluster has stored without one.
+func (v value) roleBy(s *service) {
+	switch {
+	case !v.given() && s.OneActive() && s.Follows == "":
+		s.RoleBy, s.Implied = cluster.RoleByEarshot, append(s.Implied, "role_by")
+	case v.given() && typed.Word(v.text()) != cluster.KeyOf("role_by").None:
+		s.RoleBy = v.oneOf(cluster.RoleByEarshot, cluster.RoleByHook, cluster.RoleByDatabase)
 	}
-	return v.oneOf(cluster.RoleByEarshot, cluster.RoleByHook, cluster.RoleByDatabase)
+}
+
+// guessRoleBy goes by the checks if the key is missing. hooked: the node has the hook on_role.
+func (s *service) guessRoleBy(hooked bool) {
+	if slices.Contains(s.Implied, "role_by") {
+		s.RoleBy = stateful.RoleBy(s.Definition, s.check, hooked && len(s.check) == 0)
+	}
 }

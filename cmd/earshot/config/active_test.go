@@ -1,6 +1,7 @@
 package config
 
 import (
+	"cmp"
 	"reflect"
 	"strings"
 	"testing"
@@ -35,6 +36,7 @@ func TestOneActiveNodeIsFencedUnlessToldO5(t *testing.T) {
 		if err != nil || next.QuorumLoss != step[1] || next.Check(nil) != nil || d.Fixed(next) != nil {
 			t.Fatalf("%s: %v, %+v", step[0], err, next)
 		}
+		next.Implied, next.Grace = nil, cmp.Or(next.Grace, cluster.NoGrace) // as if the cluster had stored it
 		undo := servicetext.Undo(&d, &next)[4:]
 		if back, _, err := Change(next, undo); err != nil || !reflect.DeepEqual(back, d) {
 			t.Errorf("%s is not undone by %v: %v\n%+v\n%+v", step[0], undo, err, back, d)
@@ -58,4 +60,41 @@ func TestAChangeOfActiveGivesTheDefaultsByPorts(t *testing.T) {
 	undone, _, err := Change(one, servicetext.Undo(&all, &one)[4:])
 	require.NoError(t, err)
 	assert.Empty(t, all.Differences(undone), "an undo gives no default")
+}
+
+func TestAFileGetsTheRoleByOfTheCommands(t *testing.T) {
+	const hook = "hooks: {on_role: /bin/true}\n"
+	for _, tt := range []struct{ node, keys, want string }{
+		{want: "earshot"},
+		{keys: "check: 'tcp://127.0.0.1:5432'", want: "earshot"},
+		{keys: "check: {exec: /bin/role, expect: primary}", want: "database"},
+		{keys: "check: 'http://this-node:8008/'", want: "database"},
+		{node: hook, want: "hook"},
+		{node: hook, keys: "check: 'tcp://127.0.0.1:5432'", want: "earshot"},
+		{keys: "role_by: earshot, check: 'http://this-node:8008/primary'", want: "earshot"},
+		{keys: "role_by: none"},
+		{keys: "grace: 5s", want: "earshot"},
+	} {
+		cfg, err := Parse("f", []byte("listen: 127.0.0.1\npeers: [127.0.0.1]\n"+tt.node+
+			"services: {db: {address: 192.0.2.20, interface: eth9, active: one, ports: [5432], "+tt.keys+"}}"))
+		require.NoError(t, err, tt.keys)
+		assert.Equal(t, tt.want, cfg.Services[0].RoleBy, tt.node+tt.keys)
+	}
+}
+
+func TestNoGraceIsKeptBesideAnImpliedRoleBy(t *testing.T) {
+	d, _, err := ParseService("db", []string{"address: 192.0.2.20", "interface: eth9", "active: one", "grace: 0s"})
+	require.NoError(t, err)
+	assert.Equal(t, cluster.NoGrace, d.Grace)
+}
+
+func TestAServiceThatIsStoredWithoutRoleByGetsNone(t *testing.T) {
+	stored, _, err := ParseService("db", []string{"address: 192.0.2.20", "interface: eth9", "active: one", "role_by: none"})
+	require.NoError(t, err)
+	changed, _, err := Change(stored, []string{"ports=5432"})
+	require.NoError(t, err)
+	assert.Empty(t, changed.RoleBy, "after a change of another key")
+	restored, _, err := newLoader("f").onlyServices([]byte(strings.Join(Export([]cluster.Definition{stored}), "\n")))
+	require.NoError(t, err)
+	assert.Equal(t, []cluster.Definition{stored}, restored)
 }

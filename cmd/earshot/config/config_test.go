@@ -167,7 +167,7 @@ services:
 			},
 			{
 				Name: "z-9", Address: mustPrefix("10.0.0.9/32"), Interface: "bond0.17", Hash: hashmode.SourceIPSourcePortDestPort,
-				UDPRepeat: true, UDPTimeout: 10 * time.Second, ByPorts: []string{"udp_repeat", "udp_timeout"},
+				UDPRepeat: true, UDPTimeout: 10 * time.Second, Implied: []string{"udp_repeat", "udp_timeout"},
 				Ports: []string{"tcp/53", "udp/53"}, Buckets: 65536, MAC: "01:00:5e:01:02:03", MACMode: "multicast",
 				OnFail: "drain", QuorumLoss: "fence", Balance: "load", Fallback: "refuse",
 			},

@@ -33,8 +33,11 @@ func Export(all []cluster.Definition) []string {
 // exactLines are StoredLines, and the keys that are otherwise left to the node or to the cluster.
 func exactLines(d cluster.Definition) []string {
 	lines := StoredLines(d)
-	if d.Grace == cluster.DefaultGrace && !d.OneActive() {
+	if grace := cluster.KeyOf("grace"); d.Grace > 0 && servicetext.IsDefault(grace, d) && grace.Applies(d) {
 		lines = append(lines, "grace: "+d.Grace.String())
+	}
+	if roleBy := cluster.KeyOf("role_by"); d.OneActive() && d.RoleBy == "" && roleBy.Applies(d) { // it would be guessed
+		lines = append(lines, "role_by: "+roleBy.None)
 	}
 	for _, line := range []string{"interface: " + servicetext.YAML(d.Interface), "on_fail: " + d.OnFail, "quorum_loss: " + d.QuorumLoss} {
 		if key, _, _ := strings.Cut(line, ":"); !slices.Contains(lines, line) && cluster.KeyOf(key).Applies(d) {

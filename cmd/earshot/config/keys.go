@@ -123,7 +123,7 @@ func serviceKeys() []key[service] {
 			set: func(s *service, v value) { s.Interface = v.interfaceName(s.Address.Addr()) }},
 		ofCluster("active", word, func(s *service, v value) { s.Active = v.unless(cluster.ActiveAll, cluster.ActiveOne) }),
 		ofCluster("follows", word, func(s *service, v value) { v.follows(s) }),
-		ofCluster("role_by", word, func(s *service, v value) { s.RoleBy = v.roleBy() }),
+		ofCluster("role_by", word, func(s *service, v value) { v.roleBy(s) }),
 		ofCluster("hash", word, func(s *service, v value) { s.Hash = v.hash() }),
 		ofCluster("prefix", number, func(s *service, v value) { s.Prefix = v.prefix(s.Address.Addr(), s.Hash) }),
 		ofCluster("ports", ports, func(s *service, v value) { s.Ports = v.ports() }),

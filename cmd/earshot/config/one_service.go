@@ -12,6 +12,7 @@ import (
 	"earshot/cmd/earshot/internal/entry"
 	"earshot/cmd/earshot/typed"
 	"earshot/coordinator/api"
+	"earshot/coordinator/health"
 	"earshot/coordinator/readiness"
 	"earshot/internal/servicetext"
 	"earshot/raftstore/cluster"
@@ -33,6 +34,7 @@ func ParseService(name string, lines []string) (_ cluster.Definition, warnings [
 	readMapping(l, keys, serviceKeys(), prefix)
 	if len(l.problems) == 0 {
 		assign(l, &s, serviceKeys(), prefix)
+		s.guessRoleBy(false)
 	}
 	why := l.whyLocal(s)
 	if why != "" && len(l.problems) == 0 {
@@ -47,6 +49,18 @@ func ParseService(name string, lines []string) (_ cluster.Definition, warnings [
 		warnings = append(warnings, text)
 	}
 	return l.stored(s), warnings, l.err()
+}
+
+// ParseChecks reads the value of the key check. It has none if the value is wrong.
+func ParseChecks(text string) []health.Spec {
+	keys, err := mappingOf([]string{"check: " + text})
+	if err != nil {
+		return nil
+	}
+	l, prefix := newLoader(""), serviceKey("any", "")
+	readMapping(l, keys, serviceKeys(), prefix)
+	k, _, _ := findKey(serviceKeys(), "check")
+	return valueOf(l, k, prefix).checks()
 }
 
 // entryLines are the keys of a service for the config file of any node. They name the interface only if the address
@@ -99,7 +113,7 @@ func Change(d cluster.Definition, settings []string) (_ cluster.Definition, warn
 	base := switched(d, settings)
 	lines := exactLines(base)
 	for _, k := range cluster.Keys() {
-		if k.OfPorts && k.Applies(base) && !slices.Contains(base.ByPorts, k.Name) { // other ports must not change it
+		if k.OfPorts && k.Applies(base) && !slices.Contains(base.Implied, k.Name) { // other ports must not change it
 			lines = append(lines, k.Name+": "+servicetext.YAML(k.Of(base)))
 		}
 	}
@@ -110,7 +124,8 @@ func Change(d cluster.Definition, settings []string) (_ cluster.Definition, warn
 			return d, nil, err
 		}
 		set[key] = true
-		if typed.Trim(value) == "" || typed.Word(value) == cluster.KeyOf(key).None {
+		isNone := typed.Word(value) == cluster.KeyOf(key).None && key != "role_by" // its default is a guess
+		if typed.Trim(value) == "" || isNone {
 			value = cluster.KeyOf(key).DefaultFor(base)
 		}
 		lines = append(lines, key+": "+value)

@@ -20,7 +20,7 @@ var samples = map[string][]string{
 	"ports": {"ports=udp/53,8000-8010"}, "buckets": {"buckets=64"}, "mac_mode": {"mac_mode=unicast"}, "mac": {"mac=01:00:5e:01:02:04"},
 	"drain": {"drain=0s"}, "on_fail": {"on_fail=cut"}, "quorum_loss": {"quorum_loss=fence"}, "balance": {"balance=load"},
 	"fallback": {"fallback=refuse"}, "move_when": {"move_when=idle"}, "nodes": {"nodes=[all]"},
-	"local_clients": {"local_clients=redirect"}, "other_ports": {"other_ports=closed"}, "active": {"active=one"},
+	"local_clients": {"local_clients=redirect"}, "other_ports": {"other_ports=closed"}, "active": {"active=one", "role_by=earshot", "grace=0s"},
 	"role_by": {"active=one", "role_by=hook", "grace=6s"}, "follows": {"follows=db"},
 	"grace": {"grace=0s"}, "udp_repeat": {"udp_repeat=yes"}, "udp_timeout": {"udp_repeat=true", "udp_timeout=2s"},
 	"check":          {"check=[tcp://127.0.0.1:80, {socket: tcp/80}]"},

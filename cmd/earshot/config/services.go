@@ -29,6 +29,7 @@ func (v value) services(c *Config) {
 		s := service{Definition: cluster.Definition{Name: name}}
 		before := len(l.problems)
 		assign(l, &s, l.serviceKeys, serviceKey(name, ""))
+		s.guessRoleBy(c.StartedByRole(s.Definition))
 		if len(l.problems) == before {
 			l.checkBeside(s.Definition, taken.rivals(s.Definition))
 		}
@@ -152,7 +153,7 @@ func (v value) orByPorts(s *service, name string) value {
 	// A command that asks for such a service is refused. But a file may describe one that exists, and must stay valid.
 	spreadsFTP := name == "move_when" && (s.Hash.SourcePort() || s.Balance == cluster.BalanceLoad) && !v.loader.isCommand
 	if k.FollowsPorts(s.Definition) && !spreadsFTP && v.loader.viper.Get(v.key) == nil {
-		v.raw, s.ByPorts = k.DefaultFor(s.Definition), append(s.ByPorts, name)
+		v.raw, s.Implied = k.DefaultFor(s.Definition), append(s.Implied, name)
 	}
 	return v
 }

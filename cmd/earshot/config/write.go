@@ -25,7 +25,7 @@ func Lines(d cluster.Definition, checks, fallbackChecks []health.Spec) []string 
 	for _, k := range cluster.Keys() {
 		isDefault := servicetext.IsDefault(k, d) && !k.FollowsPorts(d)
 		isUsualMAC := k.Name == "mac" && d.MAC == usualMAC.String()
-		isLeftToCluster := slices.Contains(d.ByPorts, k.Name) || k.Name == "grace" && d.Grace == 0
+		isLeftToCluster := slices.Contains(d.Implied, k.Name) || k.Name == "grace" && d.Grace == 0
 		usual := isDefault || isUsualMAC || isLeftToCluster
 		if k.Name != "address" && !strings.HasSuffix(k.Name, "check") && !usual && k.Applies(d) {
 			lines = append(lines, k.Name+": "+servicetext.YAML(k.Of(d)))

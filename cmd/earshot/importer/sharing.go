@@ -9,8 +9,10 @@ import (
 
 	"go.yaml.in/yaml/v3"
 
+	"earshot/cmd/earshot/internal/cleartext"
 	"earshot/cmd/earshot/internal/stateful"
 	"earshot/coordinator/health"
+	"earshot/raftstore/cluster"
 )
 
 // This file has what makes an address unfit for sharing: a single writer, or routing.
@@ -151,4 +153,16 @@ func subnetOf(ip netip.Addr, length int) netip.Prefix {
 func looksLikeGateway(ip netip.Addr, length int) bool {
 	subnet := subnetOf(ip, length)
 	return ip == subnet.Addr().Next() || ip.Is4() && !subnet.Contains(ip.Next().Next())
+}
+
+// hideLogins takes unicast for the ports with logins in clear text. The old cluster gave their frames to one machine.
+func (d *draft) hideLogins() {
+	for _, s := range d.services {
+		for _, port := range s.portNames() {
+			if protocol := cleartext.Protocol(port, ""); protocol != "" && s.value("active") == "" && s.value("mac_mode") == "" {
+				s.set(s.from, "mac_mode", cluster.MACModeUnicast)
+				s.note(s.from, "", "mac_mode: "+cleartext.Why(protocol))
+			}
+		}
+	}
 }

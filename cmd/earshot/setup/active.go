@@ -1,7 +1,6 @@
 package setup
 
 import (
-	"cmp"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -9,7 +8,7 @@ import (
 	"slices"
 
 	"earshot/cmd/earshot/internal/stateful"
-	"earshot/cmd/earshot/typed"
+	"earshot/coordinator/api"
 	"earshot/coordinator/health"
 	"earshot/coordinator/readiness"
 	"earshot/hashmode"
@@ -21,56 +20,18 @@ import (
 
 const addActive = "add active=one to this command"
 
-func (d draft) oneActive() bool {
-	value, _ := d.setting("active")
-	return typed.Word(value) == cluster.ActiveOne || d.sets("follows")
-}
+func (d draft) oneActive() bool { return d.word("active") == cluster.ActiveOne || d.sets("follows") }
 
-// adviseActive is for a new service, whose checks are chosen unless the operator has given them. members counts the
-// cluster's nodes and witnesses, and how says how to get one active node.
-func (m Machine) adviseActive(d draft, service cluster.Definition, chosen bool, members int, how string) {
-	server := d.statefulServer()
-	m.sayRole(service)
-	switch {
+// adviseActive is for a new service. voter is the only one of the cluster, if it has fewer than three members. how says
+// how to get one active node.
+func (m Machine) adviseActive(d draft, service cluster.Definition, voter, how string) {
+	switch server := d.targets.stateful().server(); {
 	case service.Follows != "":
 	case service.OneActive():
-		if server.Kind == stateful.Database && chosen && (service.RoleBy != cluster.RoleByHook || !d.sets("role_by")) {
-			m.note("a replica of "+server.Name+" can become the active node, too",
-				followPrimary(server)+". Or have the hook on_role start the server, with role_by=hook")
-		}
-		m.adviseWitness(service, members)
-	case d.sets("active"), service.RoleBy != "":
-	case server.Kind == stateful.Database:
-		next := followPrimary(server) // only the operator knows how to ask for the primary, so there is no command
-		if how == addActive {
-			next = addActive + ", and " + next
-		}
-		m.note("all nodes will serve clients, but "+server.Name+" usually has one writer", "unless all nodes may write at once, "+next)
-		m.say("", "without such a check, a replica can become the active node, too")
-	case server.Kind == stateful.Disk:
-		m.note("all nodes will serve clients, but "+server.Name+" usually has one writer", "unless all nodes may write at once, "+how)
-	case server.Kind == stateful.Broker:
+		m.adviseWitness(service, voter)
+	case !d.sets("active") && server.Kind == stateful.Broker:
 		m.note("all nodes will serve clients, but "+server.Name+" usually knows only its own "+server.Knows, "unless the servers share those, "+how)
 	}
-}
-
-// statefulServer is what usually has the service's ports. A proxy there is not that server, and chooses one itself.
-func (d draft) statefulServer() stateful.Server {
-	single, _ := singlePorts(d.ports)
-	ports := slices.Clone(d.ports)
-	for _, s := range findServers(single) {
-		if slices.Contains(proxies, s.at(d.address.Addr()).program) {
-			ports = slices.DeleteFunc(ports, func(port string) bool { return port == s.port.String() })
-		}
-	}
-	return stateful.At(ports...)
-}
-
-// followPrimary names the recipe for a database, or one to go by.
-func followPrimary(database stateful.Server) string {
-	recipe := map[string]string{"MySQL": "MariaDB with a replica", "Redis": "Redis with Sentinel"}[database.Name]
-	return fmt.Sprintf("let the address follow the primary, with role_by=database and a check that only the primary passes: see %q in docs/recipes.md",
-		cmp.Or(recipe, "PostgreSQL with a standby"))
 }
 
 // oneActiveAdvice has the command that gives a new service one active node, and its price. active=one alone would end the
@@ -78,7 +39,7 @@ func followPrimary(database stateful.Server) string {
 func oneActiveAdvice(service cluster.Definition, choices []choice) string {
 	settings := []string{"active=" + cluster.ActiveOne, "role_by=" + cluster.RoleByEarshot}
 	price := "Two nodes then need a witness to fail over"
-	if service.QuorumLoss != cluster.QuorumLossFence && stateful.At(service.Ports...).Kind != stateful.Disk { // two writers would ruin a disk
+	if service.QuorumLoss != cluster.QuorumLossFence {
 		settings = append(settings, "quorum_loss="+cluster.QuorumLossSurvive)
 		price = "A partition of two nodes then makes both active"
 	}
@@ -94,7 +55,7 @@ func oneActiveAdvice(service cluster.Definition, choices []choice) string {
 
 // roleBy is the operator's value, or a guess.
 func (d draft) roleBy(service cluster.Definition) string {
-	if d.sets("role_by") || service.Follows != "" {
+	if service.RoleBy != "" && !slices.Contains(service.Implied, "role_by") || d.word("role_by") != "" || service.Follows != "" {
 		return service.RoleBy
 	}
 	single, _ := singlePorts(d.ports)
@@ -119,10 +80,10 @@ func (m Machine) sayRole(service cluster.Definition) {
 }
 
 // offerFollows is for a further address of a server that has one active node.
-func (m Machine) offerFollows(d draft, have []cluster.Definition, checks []string) {
+func (m Machine) offerFollows(d draft, have []cluster.Definition) {
 	for _, other := range have {
 		same := slices.Equal(slices.Sorted(slices.Values(other.Ports)), slices.Sorted(slices.Values(d.ports)))
-		ofReplicas := other.FollowsPrimary() && !d.oneActive() && (len(checks) > 0 || d.sets("check"))
+		ofReplicas := other.FollowsPrimary() && !d.oneActive() && d.sets("check")
 		if same && other.OneActive() && other.Follows == "" && other.Address.Addr() != d.address.Addr() && !d.sets("follows") && !ofReplicas {
 			m.note(other.Name+" has the same ports, and the two addresses may go to different nodes", "if one server has both, add follows="+other.Name+" to this command")
 			return
@@ -149,20 +110,30 @@ func (m Machine) sayStarted(service cluster.Definition) {
 	m.say("started", "%s: %s answers at %s", unit, m.Node, service.Address.Addr())
 }
 
+const (
+	inviteWitness = "`earshot invite`, then `earshot join --witness HOST CODE` on any small machine"
+	addWitness    = "add a third node, or a witness: " + inviteWitness
+)
+
+// onlyVoter names the node with the only vote of one or two members, or is "".
+func onlyVoter(s api.Status) string {
+	i := slices.IndexFunc(s.Nodes, func(n api.NodeStatus) bool { return n.Voter })
+	if i < 0 || len(s.Nodes) > 2 {
+		return ""
+	}
+	return s.Nodes[i].Name
+}
+
 // adviseWitness says what rule O5 means for two nodes.
-func (m Machine) adviseWitness(service cluster.Definition, members int) {
-	const witness = "add a third node, or a witness on any small machine: `earshot invite`, then `earshot join --witness HOST CODE` there"
+func (m Machine) adviseWitness(service cluster.Definition, voter string) {
 	switch {
-	case members > 2:
-	case service.FollowsPrimary() && service.QuorumLoss == cluster.QuorumLossSurvive:
-		m.note("with two nodes and quorum_loss: survive, a partition between them makes both active, and a former primary that boots alone serves old data", witness)
+	case voter == "":
+	case service.QuorumLoss != cluster.QuorumLossSurvive:
+		m.note("with two nodes, "+service.Name+" stops if "+voter+" fails, because no other node votes", addWitness)
 	case service.FollowsPrimary():
-		m.note("with two nodes, "+service.Name+" does not fail over if the leader dies", witness)
-	case service.QuorumLoss == cluster.QuorumLossSurvive:
-		m.note("with two nodes and quorum_loss: survive, a partition between them makes both active", witness)
+		m.note("with two nodes and quorum_loss: survive, a partition between them makes both active, and a former primary that boots alone serves old data", addWitness)
 	default:
-		m.note("with two nodes, "+service.Name+" does not fail over if the leader dies. "+
-			"With quorum_loss=survive it does, at the risk of a split brain", witness)
+		m.note("with two nodes and quorum_loss: survive, a partition between them makes both active", addWitness)
 	}
 }
 

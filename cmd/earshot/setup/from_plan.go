@@ -41,6 +41,9 @@ func (mig *migration) planFirst(ctx context.Context) error {
 		for _, d := range mig.old.Config.Services {
 			choices := servers.chooseChecks(ctx, d.Address)
 			mig.choices = append(mig.choices, choices...)
+			if isShared(d) && findTargets(ctx, d.Address, nil).login() != "" { // keepalived gave these frames to one machine
+				d.MACMode = cluster.MACModeUnicast
+			}
 			entry, todo := servers.complete(d, mig.old.Config.Checks[d.Name], checksOf(choices), own)
 			f.services, mig.todo = append(f.services, entry), append(mig.todo, todo...)
 		}

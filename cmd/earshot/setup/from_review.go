@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"slices"
 	"strings"
 
@@ -26,7 +27,7 @@ func (mig migration) review(ctx context.Context) error {
 		mig.say("keepalived", "is a backup on this machine")
 	}
 	for _, d := range mig.cfg.Services {
-		mig.sayService(d)
+		mig.sayService(ctx, d)
 	}
 	for _, c := range mig.choices {
 		if c.failsRequest {
@@ -62,7 +63,7 @@ func (mig migration) review(ctx context.Context) error {
 	return boot.Reachable(ctx, cfg)
 }
 
-func (mig migration) sayService(d cluster.Definition) {
+func (mig migration) sayService(ctx context.Context, d cluster.Definition) {
 	vip, mode := d.Address.Addr(), "all nodes will serve it"
 	if d.OneActive() {
 		mode = "one node will serve at a time, and the takeover resets its connections"
@@ -74,9 +75,14 @@ func (mig migration) sayService(d cluster.Definition) {
 	if slices.Contains(mig.preempted(), vip) {
 		mig.say("note", "%s takes the address back after an outage, as its keepalived did. `earshot move --unpin %s` ends that", mig.Node, d.Name)
 	}
-	if server := (draft{address: d.Address, ports: d.Ports}).statefulServer(); d.EarshotDecides() && server.Kind == stateful.Database {
-		mig.note("a replica of "+server.Name+" can become the active node, too", followPrimary(server))
+	if server := findTargets(ctx, d.Address, d.Ports).stateful().server(); d.EarshotDecides() && server.Kind == stateful.Database {
+		mig.note("a replica of "+server.Name+" can become the active node, too",
+			fmt.Sprintf("let the address follow the primary, with role_by=database and a check that only the primary passes: see %q in docs/recipes.md", recipeFor(server)))
 	}
+	if login := findTargets(ctx, d.Address, nil).login(); login != "" && isShared(d) && d.MACMode == cluster.MACModeUnicast {
+		mig.sayLogins(login)
+	}
+	mig.sayFlooded(d)
 }
 
 // inFull is a check with its arguments. Its label hides them from other machines, but this is root's terminal.

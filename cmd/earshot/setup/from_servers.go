@@ -12,6 +12,7 @@ import (
 	"earshot/cmd/earshot/internal/stateful"
 	"earshot/cmd/earshot/internal/units"
 	"earshot/coordinator/health"
+	"earshot/hashmode"
 	"earshot/internal/sockets"
 	"earshot/raftstore/cluster"
 )
@@ -147,6 +148,12 @@ var ofTheMachine = strings.Fields("tcp/22 udp/68 udp/546 tcp/111 udp/111 udp/535
 // firstDynamicPort is where the ports begin that the kernel hands out. They differ between machines.
 const firstDynamicPort = 32768
 
+// belongsToMachine reports a port that is no part of a service, although it may be open at a virtual IP.
+func belongsToMachine(port, program string) bool {
+	p, _ := hashmode.ParsePorts(port) // it is a socket's, or has been validated
+	return slices.Contains(ofTheMachine, port) || p.First >= firstDynamicPort && !slices.Contains(portsWithoutData, port) || strings.HasPrefix(program, "rpc")
+}
+
 // others lists the ports with a server that active-active services spread, but do not name.
 func (l listening) others(services []cluster.Definition) (ports []string) {
 	for _, s := range l.sockets {
@@ -154,8 +161,7 @@ func (l listening) others(services []cluster.Definition) (ports []string) {
 			return s.Takes(d.Address.Addr()) && !d.OneActive() && d.OtherPorts != cluster.OtherPortsClosed
 		})
 		isNamed := slices.ContainsFunc(services, func(d cluster.Definition) bool { return len(d.Ports) > 0 && s.Serves(d) })
-		isOwn := slices.Contains(ofTheMachine, s.Port().String()) || s.Address.Port() >= firstDynamicPort || strings.HasPrefix(l.programs[s.Inode], "rpc")
-		if isSpread && !isNamed && !isOwn {
+		if isSpread && !isNamed && !belongsToMachine(s.Port().String(), l.programs[s.Inode]) {
 			ports = append(ports, s.Port().String())
 		}
 	}
@@ -190,16 +196,7 @@ func (mig migration) warnOfOwnClients() (count int) {
 
 // writerAt names the server of a socket if it is a database, a file server or a broker.
 func (l listening) writerAt(s units.Socket) string {
-	program := l.programs[s.Inode]
-	switch {
-	case slices.Contains(proxies, program):
-		return ""
-	case stateful.At(s.Port().String()).Kind != stateful.None:
-		return stateful.At(s.Port().String()).Name
-	case stateful.Named(program, stateful.Database, stateful.Disk, stateful.Broker) != "":
-		return program
-	}
-	return ""
+	return target{port: s.Port().String(), program: l.programs[s.Inode]}.server().Name
 }
 
 // writers are TODOs for servers that seldom can serve on all nodes at once.
@@ -224,7 +221,7 @@ func (l listening) chooseChecks(ctx context.Context, address netip.Prefix) []cho
 func (l listening) complete(d cluster.Definition, checks, chosen []health.Spec, own netip.Addr) (_ service, todo []string) {
 	vip := d.Address.Addr()
 	d.Ports, _ = l.ports(vip)
-	d.ByPorts = []string{"udp_repeat", "udp_timeout", "move_when"} // keepalived has no such keys
+	d.Implied = []string{"udp_repeat", "udp_timeout", "move_when"} // keepalived has no such keys
 	if d.OneActive() {
 		chosen = forStandby(chosen, vip)
 	}

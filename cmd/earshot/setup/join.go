@@ -20,6 +20,7 @@ import (
 	"earshot/coordinator/api"
 	"earshot/coordinator/health"
 	"earshot/coordinator/netcheck"
+	"earshot/coordinator/status"
 	"earshot/hashmode"
 	"earshot/internal/cause"
 	"earshot/internal/servicetext"
@@ -340,6 +341,9 @@ func (m Machine) welcomed(ctx context.Context, witness bool) {
 		m.sayWhatIsMissing(s)
 	default:
 		m.say("started", "%s: %s is serving", unit, m.Node)
+	}
+	if outage := status.VoteWarning(s); outage != "" && len(s.Nodes) == 2 && !witness {
+		m.warn(outage, inviteWitness)
 	}
 }
 

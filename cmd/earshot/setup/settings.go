@@ -8,7 +8,9 @@ import (
 	"earshot/cmd/earshot/config"
 	"earshot/cmd/earshot/hint"
 	"earshot/cmd/earshot/internal/entry"
+	"earshot/cmd/earshot/internal/stateful"
 	"earshot/cmd/earshot/typed"
+	"earshot/coordinator/health"
 	"earshot/raftstore/cluster"
 )
 
@@ -54,14 +56,33 @@ func (d draft) setting(key string) (value string, given bool) {
 	return "", false
 }
 
+// word is the value of a setting that is one word, or "".
+func (d draft) word(key string) string {
+	value, _ := d.setting(key)
+	return typed.Word(value)
+}
+
+// typedChecks are the health checks that the operator has given, also those that the cluster cannot store.
+func (d draft) typedChecks() []health.Spec {
+	value, _ := d.setting("check")
+	return config.ParseChecks(value)
+}
+
+// with is the draft with further settings.
+func (d draft) with(settings ...string) draft {
+	d.settings = slices.Concat(d.settings, settings)
+	return d
+}
+
 // applySettings returns a draft with the lines for its settings, which it tests beside the chosen checks.
 func (m Machine) applySettings(d draft, choices []choice) (draft, error) {
-	if len(d.settings) == 0 {
-		return d, nil
+	service, err := d.definition(choices)
+	if err != nil {
+		return d, err
 	}
-	service, err := m.definitionWithSettings(d, choices)
+	service, err = m.withSettings(service, d.settings)
 	if errors.As(err, new(entry.Needed)) {
-		return d, hint.Add(err, "run this command without the check; then `earshot service set "+d.name+" check=...` says how to add it")
+		return d, hint.Add(err, "run this command "+withoutCheck(d)+"; then `earshot service set "+d.name+" check=...` says how to add it")
 	}
 	if err != nil {
 		return d, err
@@ -69,19 +90,17 @@ func (m Machine) applySettings(d draft, choices []choice) (draft, error) {
 	if !service.Allows(m.Node) {
 		return d, hint.Add(hint.Misusef("nodes: lacks %s, so no node would serve %s", m.Node, d.name), "add it, or set the key when the others have joined")
 	}
-	if by := d.roleBy(service); by != service.RoleBy {
-		service.RoleBy, d.settings = by, append(d.settings, "role_by="+by)
-	}
+	d, service, err = m.withRole(d, service)
 	d.given = slices.DeleteFunc(config.StoredLines(service), func(line string) bool { return !d.sets(keyOf(line)) })
-	return d, nil
+	return d, err
 }
 
-func (m Machine) definitionWithSettings(d draft, choices []choice) (cluster.Definition, error) {
-	service, err := d.definition(choices)
-	if err != nil {
-		return service, err
+// withoutCheck says how to make a service whose check must wait for the config files.
+func withoutCheck(d draft) string {
+	if d.oneActive() && d.word("role_by") == "" && stateful.Selects(d.ports, d.typedChecks()) {
+		return "with role_by=" + cluster.RoleByDatabase + " in place of the check"
 	}
-	return m.withSettings(service, nil, d.settings)
+	return "without the check"
 }
 
 // overridden replaces the lines that init has chosen with the user's settings.

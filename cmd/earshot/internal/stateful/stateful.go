@@ -29,15 +29,20 @@ type Server struct {
 	programs, short string
 }
 
+// HasOneWriter reports a database or a file server. On several nodes, it would lose writes.
+func (s Server) HasOneWriter() bool { return s.Kind == Database || s.Kind == Disk }
+
 var servers = []Server{
-	{Database, "SQL Server", "", "tcp/1433", "mssql", ""},
-	{Database, "Oracle", "", "tcp/1521", "oracle oralsnr", ""},
+	{Database, "SQL Server", "", "tcp/1433", "mssql sqlservr", ""},
+	{Database, "Oracle", "", "tcp/1521", "oracle oralsnr tnslsnr", ""},
 	{Database, "MySQL", "", "tcp/3306 tcp/3307", "mysql mariadb", ""},
 	{Database, "PostgreSQL", "", "tcp/5432 tcp/5433 tcp/6432", "postgres pgsql pgpool pg_isready patroni repmgr", "pg psql"},
 	{Database, "Redis", "", "tcp/6379", "redis keydb valkey", ""},
 	{Database, "MongoDB", "", "tcp/27017", "mongo", ""},
-	{Database, "a database", "", "", "sybase", "db"},
-	{Disk, "a file server", "", "tcp/445 tcp/2049 udp/2049 tcp/3260", "drbd iscsi", "nfs nfsd nfsserver smb smbd samba"},
+	{Database, "Firebird", "", "tcp/3050", "firebird", ""},
+	{Database, "InfluxDB", "", "", "influxd", ""},
+	{Database, "a database", "", "", "sybase db2sysc clickhouse neo4j", "db"},
+	{Disk, "a file server", "", "tcp/445 tcp/2049 udp/2049 tcp/3260", "drbd iscsi ganesha", "nfs nfsd nfsserver smb smbd samba afpd tgtd"},
 	{Broker, "a SIP server", "registrations and calls", "udp/5060 tcp/5060 tcp/5061", "kamailio opensips asterisk freeswitch sipsak", "sip"},
 	{Broker, "an MQTT broker", "subscribers", "tcp/1883 tcp/8883", "mosquitto emqx vernemq mqtt", ""}, //nolint:misspell // the program is called so
 	{Broker, "a message broker", "queues and subscribers", "tcp/4222 tcp/5671 tcp/5672 tcp/61613 tcp/61616", "rabbitmq activemq amqp", "nats"},
@@ -54,8 +59,26 @@ func At(ports ...string) Server {
 	return Server{}
 }
 
+// Running returns the server that a process of this name is.
+func Running(program string) Server {
+	if program == "postmaster" { // in any other text it is a mail address
+		program = "postgres"
+	}
+	// These only talk to the server that they are named after.
+	if strings.Contains(program, "_ex") || strings.Contains(program, "-ex") || program == "postgrest" {
+		return Server{}
+	}
+	s, _ := mentioned(program, Database, Disk, Broker)
+	return s
+}
+
 // Named returns the name or port number by which a text mentions a server of one of the kinds, or "".
 func Named(text string, kinds ...Kind) string {
+	_, name := mentioned(text, kinds...)
+	return name
+}
+
+func mentioned(text string, kinds ...Kind) (_ Server, by string) {
 	text = strings.ToLower(text)
 	words := strings.FieldsFunc(text, func(r rune) bool { return !unicode.IsLetter(r) })
 	numbers := strings.FieldsFunc(text, func(r rune) bool { return !unicode.IsLetter(r) && !unicode.IsDigit(r) && r != '_' })
@@ -65,19 +88,19 @@ func Named(text string, kinds ...Kind) string {
 		}
 		for name := range strings.FieldsSeq(s.programs) {
 			if strings.Contains(text, name) {
-				return name
+				return s, name
 			}
 		}
 		for name := range strings.FieldsSeq(s.short) {
 			if slices.Contains(words, name) {
-				return name
+				return s, name
 			}
 		}
 		for port := range strings.FieldsSeq(s.ports) {
 			if _, number, _ := strings.Cut(port, "/"); slices.Contains(numbers, number) {
-				return number
+				return s, number
 			}
 		}
 	}
-	return ""
+	return Server{}, ""
 }

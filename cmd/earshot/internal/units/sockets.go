@@ -1,6 +1,7 @@
 package units
 
 import (
+	"cmp"
 	"slices"
 
 	"earshot/hashmode"
@@ -27,15 +28,30 @@ func (s Socket) Serves(d cluster.Definition) bool {
 	}))
 }
 
+// AllSockets lists the TCP and UDP sockets at any address. With an error, it has those that it could list.
+func AllSockets() ([]Socket, error) {
+	tcp, tcpErr := socketsOf("tcp")
+	udp, udpErr := socketsOf("udp")
+	return slices.Concat(tcp, udp), cmp.Or(tcpErr, udpErr)
+}
+
+func socketsOf(protocol string) (all []Socket, err error) {
+	listeners, err := sockets.Listeners(protocol, 0)
+	for _, l := range listeners {
+		all = append(all, Socket{Listener: l, Protocol: protocol})
+	}
+	return all, err
+}
+
 // Sockets lists the TCP and UDP sockets of some services. With an error, it has those that it could list.
 func Sockets(services []cluster.Definition) (all []Socket, err error) {
 	for _, protocol := range []string{"tcp", "udp"} {
 		if !slices.ContainsFunc(services, func(d cluster.Definition) bool { return uses(d, protocol) }) {
 			continue
 		}
-		listeners, failed := sockets.Listeners(protocol, 0)
-		for _, l := range listeners {
-			if s := (Socket{Listener: l, Protocol: protocol}); slices.ContainsFunc(services, s.Serves) {
+		found, failed := socketsOf(protocol)
+		for _, s := range found {
+			if slices.ContainsFunc(services, s.Serves) {
 				all = append(all, s)
 			}
 		}

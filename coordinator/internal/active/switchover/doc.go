@@ -82,6 +82,8 @@
 // it (G3). A node that returns earns its grace back at a quarter of the rate, so a link that flaps costs the role in
 // the end. See [role.Absence]. That does not hold against a claim, because O11 relies on a whole grace.
 //
+// An agent that ends in order gets no grace. If it may be restarting, it has had `restart_lease` to come back.
+//
 // An owner reports a fault of its link, route or firewall only after the grace, and likewise that it is cut off (N2).
 // Where Earshot decides, a standby then gets the role only when the leader has heard it ready for that long, because
 // the switch may have failed for both. An owner that dies after such a report keeps its grace.
