@@ -69,7 +69,7 @@ linters:
         health:
           files: ["**/coordinator/health/**", "!$test"]
           list-mode: lax
-          allow: [earshot/coordinator/subprocess, earshot/internal/container, earshot/internal/sandbox, earshot/internal/secret, earshot/internal/sockets, earshot/internal/supervisor]
+          allow: [earshot/coordinator/subprocess, earshot/internal/container, earshot/internal/plain, earshot/internal/sandbox, earshot/internal/secret, earshot/internal/sockets, earshot/internal/supervisor]
           deny:
             - {pkg: earshot/, desc: "health checks know no cluster"}
         cmd:
