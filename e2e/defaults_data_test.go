@@ -43,6 +43,14 @@ func TestTheCommandsStopAtADatabaseOrAFileServer(t *testing.T) {
 			assert.Equal(t, i < count-1, regexp.MustCompile(`active: (all → )?one`).MatchString(m.sh(choice)), choice)
 		}
 	}
+	for _, choice := range m.choices("earshot service add " + vip + " 5432 --dry-run") { // beside web
+		m.sh(choice)
+	}
+	m.choices("earshot service set web ports=5432 role_by=database --yes") // no check tells the primary
+	for _, check := range []string{"", "check=tcp://127.0.0.1:5432", "check=none"} {
+		testenv.Contains(t, m.sh("earshot service add 192.168.56.21 5432 role_by=database --dry-run "+check), "nodes: n1")
+	}
+	testenv.NotContains(t, m.sh("earshot service add 192.168.56.21 5432 role_by=database check=http://127.0.0.1:9200/ --dry-run"), "nodes: n1")
 	m.sh("earshot service add 192.168.56.21 5432 --check http://127.0.0.1:8008/primary --yes")
 	assert.Subset(t, m.exported("db"), []string{"active: one", "role_by: database", "grace: 3s", "quorum_loss: fence"})
 	m.sh("earshot service add 192.168.56.22 5432 --name replicas --check http://127.0.0.1:8008/replica --yes")
@@ -74,7 +82,8 @@ func TestNoWriteGoesToAMariaDBReplica(t *testing.T) {
 	for _, words := range []string{"3306", "", "3306 active=one", "3300-3399"} {
 		n1.choices("earshot init " + vip + " " + words)
 	}
-	testenv.Contains(t, n1.sh("earshot init "+vip+" 80 --dry-run"), "MySQL listens at tcp/3306 of this address, too")
+	testenv.Contains(t, n1.sh("earshot init "+vip+" 80 --dry-run"), "MySQL listens at tcp/3306 of this address, too", "other_ports: closed")
+	assert.NotContains(t, strings.Join(n1.choices("earshot init "+vip+" 3306"), "\n"), "role_by=hook", "for a server that runs")
 
 	// Such a page tells the primary, as xinetd scripts do for HAProxy.
 	testenv.Tool(t, "nginx")
@@ -96,6 +105,19 @@ func TestADatabaseIsFoundAtAnyPort(t *testing.T) {
 	m.serve("redis-server --save '' --port 7777", 7777)
 	commands := m.choices("earshot init " + serviceAddr.String() + " 7777 --dry-run")
 	testenv.Contains(t, m.sh(commands[len(commands)-1]), "Redis may send logins in clear text", "mac_mode: unicast")
+}
+
+func TestAWebServerWithALocalDatabaseKeepsFence(t *testing.T) {
+	longTest(t)
+	testenv.Tool(t, "redis-server")
+	testenv.Tool(t, "nginx")
+	m := newMachine(t, newEmptyLab(t, lab.Options{Nodes: 1}).Nodes[0])
+	m.serveNginx("listen 80;")
+	init := "earshot init " + serviceAddr.String() + " 80 --dry-run "
+	testenv.Contains(t, m.sh(init+"active=one"), "quorum_loss: survive")
+	m.beside().serveRedis("--bind 127.0.0.1")
+	testenv.NotContains(t, m.sh(init+"active=one"), "survive")
+	testenv.NotContains(t, m.sh(init), "other_ports")
 }
 
 // Without role_by, n1 would serve its old data.

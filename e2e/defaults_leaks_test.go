@@ -81,6 +81,8 @@ func TestLoginsInClearTextAreNotFlooded(t *testing.T) {
 		}
 		return nil
 	})
+	n1.sh("earshot service remove web --yes")
+	testenv.NotContains(t, n1.sh("earshot service add 192.168.56.21 80 --dry-run"), "unicast") // ldap says nothing about the network
 	testenv.Contains(t, n1.sh("earshot init 192.168.56.21 21 --dry-run --node other"), "FTP may send", "mac_mode: unicast")
 }
 

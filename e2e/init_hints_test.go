@@ -182,6 +182,9 @@ func TestNoHintSendsWritesToAReplica(t *testing.T) {
 	n2.join(said)
 	entry := n1.follow(said)
 	testenv.Contains(t, entry, "socket: tcp/6379", "banner: redis", "exec: /bin/true", "active: one")
+	if text, code := n1.try("earshot move db n2"); code == 0 {
+		t.Errorf("the replica is active before a check tells the primary:\n%s", text)
+	}
 
 	// The keys of that recipe.
 	const keys = "services:\n  db:\n    address: %s/24\n    ports: [tcp/6379]\n    active: one\n    role_by: database\n" +

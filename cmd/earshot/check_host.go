@@ -136,7 +136,13 @@ func undecidedRole(cfg config.Config, s cluster.Definition, stored bool) (_ spec
 	if stored {
 		f.Fix = fmt.Sprintf("earshot service set %s role_by=%s", s.Name, by)
 	}
-	isOutdated := s.RoleBy == cluster.RoleByEarshot && (by == cluster.RoleByHook || by == cluster.RoleByDatabase && slices.Contains(s.Implied, "role_by"))
+	isGuess := slices.Contains(s.Implied, "role_by")
+	if server := stateful.Likely(s.Ports...); isGuess && by == cluster.RoleByEarshot && server.Kind == stateful.Database && !cfg.Witness {
+		f.What = "a replica of " + server.Name + " can become the active node, and take writes"
+		f.Fix = "add a check that only the primary passes, or `role_by: earshot` if no node has a replica; then run `earshot apply`"
+		return f, true
+	}
+	isOutdated := s.RoleBy == cluster.RoleByEarshot && (by == cluster.RoleByHook || by == cluster.RoleByDatabase && isGuess)
 	return f, !cfg.Witness && s.OneActive() && s.Follows == "" && (s.RoleBy == "" || isOutdated)
 }
 

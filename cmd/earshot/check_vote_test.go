@@ -19,3 +19,14 @@ func TestCheckAsksForAWitnessAndOffersNoSurviveO12(t *testing.T) {
 		}
 	}
 }
+
+func TestCheckDoubtsAGuessedRoleByOfADatabase(t *testing.T) {
+	d := cluster.Definition{Active: cluster.ActiveOne, RoleBy: cluster.RoleByEarshot, Ports: []string{"tcp/3306"}}
+	if f, due := undecidedRole(config.Config{}, d, false); due {
+		t.Errorf("role_by is written: %+v", f)
+	}
+	d.Implied = []string{"role_by"}
+	if f, due := undecidedRole(config.Config{}, d, false); !due || !strings.Contains(f.What, "a replica of MySQL") {
+		t.Errorf("role_by is guessed: %+v", f)
+	}
+}

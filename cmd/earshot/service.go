@@ -125,7 +125,7 @@ another one, as "earshot check" advises. New ports, and a change of active, are 
 	}
 	flags.addTo(cmd)
 	return a.clientCommand(cmd, func(cmd *cobra.Command, c *api.Client, args []string) error {
-		was, inFile, err := findService(cmd.Context(), c, args[0])
+		was, have, err := findService(cmd.Context(), c, args[0])
 		if err != nil {
 			return err
 		}
@@ -133,14 +133,14 @@ another one, as "earshot check" advises. New ports, and a change of active, are 
 		if err != nil {
 			return err
 		}
-		is, warnings, err := setup.Machine{Out: a.words(flags), Typed: a.typed}.Revise(cmd.Context(), was, settings)
+		is, warnings, err := setup.Machine{Out: a.words(flags), Typed: a.typed}.Revise(cmd.Context(), was, settings, have.Services)
 		if err != nil {
 			return err
 		}
 		for _, w := range warnings {
 			fmt.Fprintln(a.stderr, "warning:", w)
 		}
-		if inFile {
+		if slices.Contains(have.InFile, was.Name) {
 			fmt.Fprint(a.words(flags), fileEdit(was, is, settings))
 		}
 		return a.changeService(cmd.Context(), c, flags, cluster.ServiceChange{Service: was.Name, Was: &was, Definition: &is, Reseed: seed}, nil)
@@ -198,25 +198,25 @@ func (a *app) serviceRemoveCommand() *cobra.Command {
 	}
 	flags.addTo(cmd)
 	return a.clientCommand(cmd, func(cmd *cobra.Command, c *api.Client, args []string) error {
-		was, inFile, err := findService(cmd.Context(), c, args[0])
+		was, have, err := findService(cmd.Context(), c, args[0])
 		if err != nil {
 			return err
 		}
-		if inFile {
+		if slices.Contains(have.InFile, was.Name) {
 			fmt.Fprintf(a.words(flags), "note: this node's config file has %s, too; change it there as well, or `earshot status` warns\n", was.Name)
 		}
 		return a.changeService(cmd.Context(), c, flags, cluster.ServiceChange{Service: was.Name, Was: &was}, nil)
 	})
 }
 
-// findService returns the cluster's definition of a service, and whether this node's config file has it, too.
-func findService(ctx context.Context, c *api.Client, name string) (_ cluster.Definition, inFile bool, _ error) {
+// findService returns the cluster's definition of a service, and all services.
+func findService(ctx context.Context, c *api.Client, name string) (cluster.Definition, api.Services, error) {
 	have, err := c.Services(ctx)
 	if err != nil {
-		return cluster.Definition{}, false, err
+		return cluster.Definition{}, have, err
 	}
 	d, err := pickService(have.Services, func(d cluster.Definition) string { return d.Name }, name)
-	return d, slices.Contains(have.InFile, d.Name), err
+	return d, have, err
 }
 
 // pickService returns the service whose name was typed.

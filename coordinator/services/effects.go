@@ -8,6 +8,7 @@ import (
 
 	"earshot/coordinator/api"
 	"earshot/coordinator/plan"
+	"earshot/internal/cleartext"
 	"earshot/internal/warning"
 	"earshot/raftstore/cluster"
 )
@@ -126,7 +127,9 @@ func addressNotes(st, after *cluster.State, addresses map[netip.Addr][]cluster.S
 	}
 	if c.Was == nil && len(st.At(address)) == 0 && !v.Relay.On() {
 		for _, name := range st.ServiceNames() {
-			if other := st.Services[name]; other.Interface == v.Interface && other.MACMode == cluster.MACModeUnicast && !other.OneActive() {
+			other := st.Services[name]
+			hasOwnReason := other.OneActive() || cleartext.At(other.Ports) != ""
+			if other.Interface == v.Interface && other.MACMode == cluster.MACModeUnicast && !hasOwnReason {
 				return append(notes, fmt.Sprintf("%s on the same network has mac_mode: unicast; if the network needs that, no client reaches this address", name))
 			}
 		}

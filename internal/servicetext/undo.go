@@ -70,6 +70,8 @@ func add(d cluster.Definition) []string {
 	}
 	if d.OneActive() {
 		said.RoleBy = "?"
+	} else if len(d.Ports) > 0 {
+		said.OtherPorts = "?" // a database at another port would close them
 	}
 	for _, key := range Changed(said, d) {
 		if cluster.KeyOf(key).Applies(d) {

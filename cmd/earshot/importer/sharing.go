@@ -9,9 +9,9 @@ import (
 
 	"go.yaml.in/yaml/v3"
 
-	"earshot/cmd/earshot/internal/cleartext"
 	"earshot/cmd/earshot/internal/stateful"
 	"earshot/coordinator/health"
+	"earshot/internal/cleartext"
 	"earshot/raftstore/cluster"
 )
 
@@ -158,11 +158,9 @@ func looksLikeGateway(ip netip.Addr, length int) bool {
 // hideLogins takes unicast for the ports with logins in clear text. The old cluster gave their frames to one machine.
 func (d *draft) hideLogins() {
 	for _, s := range d.services {
-		for _, port := range s.portNames() {
-			if protocol := cleartext.Protocol(port, ""); protocol != "" && s.value("active") == "" && s.value("mac_mode") == "" {
-				s.set(s.from, "mac_mode", cluster.MACModeUnicast)
-				s.note(s.from, "", "mac_mode: "+cleartext.Why(protocol))
-			}
+		if protocol := cleartext.At(s.portNames()); protocol != "" && s.value("active") == "" && s.value("mac_mode") == "" {
+			s.set(s.from, "mac_mode", cluster.MACModeUnicast)
+			s.note(s.from, "", "mac_mode: "+cleartext.Why(protocol))
 		}
 	}
 }

@@ -59,7 +59,7 @@ func (d draft) roleBy(service cluster.Definition) string {
 		return service.RoleBy
 	}
 	single, _ := singlePorts(d.ports)
-	runs := len(single) == 0 || slices.ContainsFunc(single, func(p hashmode.Ports) bool {
+	runs := d.runsOnAll || len(single) == 0 || slices.ContainsFunc(single, func(p hashmode.Ports) bool {
 		sockets, _ := health.Listeners(p.Protocol, p.First)
 		return len(sockets) > 0
 	})
@@ -70,7 +70,7 @@ func (m Machine) sayRole(service cluster.Definition) {
 	meaning := map[string]string{
 		cluster.RoleByEarshot:  "the server runs on all nodes, and Earshot picks one",
 		cluster.RoleByHook:     "the hook on_role starts the server on the active node",
-		cluster.RoleByDatabase: "the check tells the primary from its replicas",
+		cluster.RoleByDatabase: "the check must pass only on the primary",
 	}
 	if service.Follows != "" {
 		m.say("role", "it moves together with %s", service.Follows)

@@ -80,7 +80,7 @@ func (mig migration) sayService(ctx context.Context, d cluster.Definition) {
 			fmt.Sprintf("let the address follow the primary, with role_by=database and a check that only the primary passes: see %q in docs/recipes.md", recipeFor(server)))
 	}
 	if login := findTargets(ctx, d.Address, nil).login(); login != "" && isShared(d) && d.MACMode == cluster.MACModeUnicast {
-		mig.sayLogins(login)
+		mig.sayReason(forLogins(login))
 	}
 	mig.sayFlooded(d)
 }

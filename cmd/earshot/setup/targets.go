@@ -8,10 +8,10 @@ import (
 	"slices"
 	"strings"
 
-	"earshot/cmd/earshot/internal/cleartext"
 	"earshot/cmd/earshot/internal/stateful"
 	"earshot/cmd/earshot/internal/units"
 	"earshot/hashmode"
+	"earshot/internal/cleartext"
 	"earshot/internal/container"
 	"earshot/raftstore/cluster"
 )
@@ -24,13 +24,13 @@ type target struct {
 	inner   string // the port in a container to which it leads, or ""
 	program string // "" if it is unknown
 	listens bool
-	// isOwn: the port is one of the service's. Otherwise only the address leads to it.
-	isOwn bool
+	// isOwn: the port is one of the service's. isReached: the virtual IP leads to its server.
+	isOwn, isReached bool
 }
 
 type targets []target
 
-// findTargets has the single ports that a service names, and each other port with a server at its address.
+// findTargets has the single ports that a service names, and each other port with a server.
 func findTargets(ctx context.Context, address netip.Prefix, ports []string) (all targets) {
 	vip := address.Addr()
 	named, _ := singlePorts(ports)
@@ -47,11 +47,11 @@ func findTargets(ctx context.Context, address netip.Prefix, ports []string) (all
 	programs, service := programsBySocket(), cluster.Definition{Address: address, Ports: ports}
 	for _, s := range sockets {
 		t, isNamed := byPort[s.Port().String()]
-		if t.listens || !isNamed && !s.Takes(vip) {
+		if t.listens {
 			continue
 		}
-		t = target{port: s.Port().String(), program: programs[s.Inode], listens: true, isOwn: isNamed || s.Serves(service)}
-		if container.OfEngine(t.program) {
+		t = target{port: s.Port().String(), program: programs[s.Inode], listens: true, isOwn: isNamed || s.Serves(service), isReached: s.Takes(vip)}
+		if container.OfEngine(t.program) && t.isReached {
 			t.inner = innerPort(ctx, s.Port(), vip)
 		}
 		byPort[t.port] = t
@@ -76,7 +76,7 @@ func (t target) server() stateful.Server {
 	if t.isProxy() {
 		return stateful.Server{}
 	}
-	return cmp.Or(stateful.Running(t.program), stateful.At(t.port, t.inner))
+	return cmp.Or(stateful.Running(t.program), stateful.Likely(t.port, t.inner))
 }
 
 // stateful returns the first of a service's own ports with such a server. One with one writer comes before a broker.
@@ -97,11 +97,16 @@ func (all targets) hasWriter() bool { return all.stateful().server().HasOneWrite
 
 // writerBeside finds a database or a file server at a port that the service does not name.
 func (all targets) writerBeside() (_ target, found bool) {
-	i := slices.IndexFunc(all, func(t target) bool { return !t.isOwn && t.server().HasOneWriter() })
+	i := slices.IndexFunc(all, func(t target) bool { return !t.isOwn && t.isReached && t.server().HasOneWriter() })
 	if i < 0 {
 		return target{}, false
 	}
 	return all[i], true
+}
+
+// spread says what an open port with such a server would do.
+func (t target) spread() string {
+	return t.server().Name + " listens at " + t.port + " of this address, too, where all nodes would take writes"
 }
 
 // login names a protocol at the service's own ports that has logins in clear text, or is "".
@@ -119,7 +124,7 @@ var portsWithoutData = strings.Fields("tcp/80 tcp/443 udp/443 tcp/8080 tcp/8443 
 	"udp/123 tcp/514 udp/514 udp/1812 udp/1813 udp/500 udp/4500 tcp/1194 udp/1194 udp/51820")
 
 // haveNoData reports that servers were found, and that each is known to keep nothing that a second active node could
-// damage. A database at any port of the address counts, because clients can reach it.
+// damage. Any database on the machine counts, because a web server may write to it.
 func (all targets) haveNoData() bool {
 	found := false
 	for _, t := range all {

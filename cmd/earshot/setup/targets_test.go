@@ -42,6 +42,7 @@ func TestWhatTheTargetsOfAServiceAre(t *testing.T) {
 		"tcp/5000:postmaster":             {writer: "PostgreSQL", login: "PostgreSQL"},
 		"tcp/6432:pgbouncer":              {writer: "PostgreSQL", login: "PostgreSQL"},
 		"tcp/1883:nanomq tcp/2049:":       {writer: "a file server", login: "MQTT"},
+		"tcp/9200:java":                   {writer: "Elasticsearch"},
 		"tcp/139:smbd":                    {writer: "a file server"},
 		"tcp/9104:mysqld_exporter":        {},
 		"tcp/3000:postgrest":              {},
@@ -64,10 +65,12 @@ func TestWhoDecidesTheRoleImpliesOneActiveNode(t *testing.T) {
 		"check=tcp://127.0.0.1:5432": false, "check={": false, "active=all": false,
 	} {
 		d := draft{ports: []string{"tcp/5432"}, targets: targetsOf("tcp/5432:postgres"), settings: []string{setting}}
-		assert.Equal(t, want, d.impliesOneActive(), setting)
+		assert.Equal(t, want, d.withOneWriter().oneActive(), setting)
 	}
 	web := draft{targets: targetsOf("tcp/80:nginx"), settings: []string{"check=http://127.0.0.1/leader"}}
-	assert.False(t, web.impliesOneActive(), "without a database")
+	assert.False(t, web.withOneWriter().oneActive(), "without a database")
+	beside := draft{targets: targetsOf("tcp/5432:postgres"), settings: []string{"check=http://127.0.0.1/leader"}, sharesAddress: true}
+	assert.Equal(t, []string{"fallback=refuse"}, beside.withOneWriter().settings[1:], "beside another service")
 }
 
 func TestAChoiceReplacesTheTypedKeys(t *testing.T) {

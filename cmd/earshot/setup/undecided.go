@@ -9,6 +9,7 @@ import (
 	"earshot/cmd/earshot/config"
 	"earshot/cmd/earshot/hint"
 	"earshot/cmd/earshot/internal/stateful"
+	"earshot/coordinator/health"
 	"earshot/coordinator/readiness"
 	"earshot/internal/shell"
 	"earshot/raftstore/cluster"
@@ -17,8 +18,10 @@ import (
 // refuseUndecided stops a service with a database or a file server until the operator says which node may take writes.
 // Nothing on the machine tells a replica from a peer.
 func (m Machine) refuseUndecided(d draft, service cluster.Definition) error {
-	isDecided := d.word("active") == cluster.ActiveAll || service.Follows != "" || service.OneActive() && d.word("role_by") != "" ||
-		service.RoleBy == cluster.RoleByDatabase || stateful.Selects(service.Ports, readiness.CheckSpecs(service.Checks))
+	byDatabase := service.RoleBy == cluster.RoleByDatabase && (d.mayTellRole(service) || service.OneActive() && d.sets("nodes"))
+	byOperator := service.OneActive() && d.word("role_by") != "" && service.RoleBy != cluster.RoleByDatabase
+	isDecided := d.word("active") == cluster.ActiveAll || service.Follows != "" || byDatabase || byOperator ||
+		stateful.Selects(service.Ports, readiness.CheckSpecs(service.Checks))
 	if !d.targets.hasWriter() || isDecided {
 		return nil
 	}
@@ -34,16 +37,34 @@ func (m Machine) refuseUndecided(d draft, service cluster.Definition) error {
 	}
 	const one = "active=" + cluster.ActiveOne
 	if server.Kind == stateful.Database {
-		offer(fmt.Sprintf("only the primary, which a page tells, as Patroni's does; for a script, see %q in docs/recipes.md", recipeFor(server)),
-			one, "check=http://this-node:8008/primary")
+		primary := []string{one, "check=http://this-node:8008/primary"}
+		if d.sharesAddress {
+			primary = primary[1:]
+		}
+		offer(fmt.Sprintf("only the primary, which a page tells, as Patroni's does; for a script, see %q in docs/recipes.md", recipeFor(server)), primary...)
 	}
-	offer("the one node on which the hook on_role starts the server", one, "role_by="+cluster.RoleByHook)
-	offer("any one node at a time, because each has all data", one, "role_by="+cluster.RoleByEarshot)
+	if !d.sharesAddress && !t.listens { // a server that runs already may be a replica on the next node
+		offer("the one node on which the hook on_role starts the server", one, "role_by="+cluster.RoleByHook)
+	}
+	if !d.sharesAddress {
+		offer("any one node at a time, if none has a replica", one, "role_by="+cluster.RoleByEarshot)
+	}
 	offer("all nodes at once, as with Galera, a connection pooler or a cluster file system", "active="+cluster.ActiveAll)
+	if d.sharesAddress {
+		choices.WriteString("\nFor one active node, take an address that no other service has.")
+	}
 	if len(d.ports) == 0 {
 		choices.WriteString("\nIf the service is not for " + server.Name + ", name its ports.")
 	}
 	return hint.Add(fmt.Errorf("%s leads to %s: %s", t.port, server.Name, harm), "say which node may take writes:"+choices.String())
+}
+
+// mayTellRole reports a check that may ask for the primary. A replica also passes the checks that a command chooses, and
+// any that connects to the database's own port.
+func (d draft) mayTellRole(service cluster.Definition) bool {
+	checks, port := readiness.CheckSpecs(service.Checks), d.targets.stateful().port
+	asksMore := func(c health.Spec) bool { return c.Kind != "socket" && c.ServerPort() != port }
+	return d.sets("check") && slices.ContainsFunc(checks, asksMore) || service.LocalCheck || stateful.Selects(service.Ports, checks)
 }
 
 // recipeFor names the recipe for a database, or one to go by.

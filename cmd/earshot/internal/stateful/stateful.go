@@ -2,6 +2,7 @@
 package stateful
 
 import (
+	"cmp"
 	"slices"
 	"strings"
 	"unicode"
@@ -50,14 +51,32 @@ var servers = []Server{
 }
 
 // At returns the first server that has one of the ports.
-func At(ports ...string) Server {
-	for _, s := range servers {
+func At(ports ...string) Server { return first(servers, ports) }
+
+func first(all []Server, ports []string) Server {
+	for _, s := range all {
 		if slices.ContainsFunc(strings.Fields(s.ports), func(port string) bool { return slices.Contains(ports, port) }) {
 			return s
 		}
 	}
 	return Server{}
 }
+
+// others are at ports that mean too little in the config of another tool: a balancer may well spread their clients, and a
+// check of MySQL often has 9200.
+var others = []Server{
+	{Kind: Database, Name: "etcd", ports: "tcp/2379"},
+	{Kind: Database, Name: "CouchDB", ports: "tcp/5984"},
+	{Kind: Database, Name: "Neo4j", ports: "tcp/7687"},
+	{Kind: Database, Name: "InfluxDB", ports: "tcp/8086"},
+	{Kind: Database, Name: "Cassandra", ports: "tcp/9042"},
+	{Kind: Database, Name: "Elasticsearch", ports: "tcp/9200"},
+	{Kind: Database, Name: "CockroachDB", ports: "tcp/26257"},
+	{Kind: Disk, Name: "a file server", ports: "tcp/548 tcp/873"},
+}
+
+// Likely is At for the ports of a service that an operator types. It knows more servers.
+func Likely(ports ...string) Server { return cmp.Or(At(ports...), first(others, ports)) }
 
 // Running returns the server that a process of this name is.
 func Running(program string) Server {

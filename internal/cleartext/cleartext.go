@@ -28,6 +28,7 @@ var protocols = []struct{ name, ports, programs string }{
 	{"AMQP", "tcp/5672", ""},
 	{"Redis", "tcp/6379", "redis-server valkey-server keydb-server"},
 	{"IRC", "tcp/6667", ""},
+	{"Cassandra", "tcp/9042", ""},
 	{"MongoDB", "tcp/27017", "mongod"},
 	{"STOMP", "tcp/61613", ""},
 }
@@ -37,6 +38,16 @@ func Protocol(port, program string) string {
 	for _, p := range protocols {
 		if slices.Contains(strings.Fields(p.ports), port) || slices.Contains(strings.Fields(p.programs), program) {
 			return p.name
+		}
+	}
+	return ""
+}
+
+// At names such a protocol at one of some ports, or is "".
+func At(ports []string) string {
+	for _, port := range ports {
+		if protocol := Protocol(port, ""); protocol != "" {
+			return protocol
 		}
 	}
 	return ""
