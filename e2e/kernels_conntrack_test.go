@@ -8,6 +8,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"regexp"
+	"runtime"
 	"strconv"
 	"strings"
 	"syscall"
@@ -15,6 +16,7 @@ import (
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
+	"golang.org/x/sys/unix"
 
 	"earshot/e2e/lab"
 	"earshot/internal/devtools/testenv"
@@ -22,6 +24,23 @@ import (
 )
 
 const conntrackMax, conntrackBuckets = "net/netfilter/nf_conntrack_max", "net/netfilter/nf_conntrack_buckets"
+
+// firstNetwork is a descriptor of a guest's first network namespace. The process that runs the tests inherits it.
+var firstNetwork = func() int {
+	const variable = "EARSHOT_FIRST_NETWORK"
+	fd, err := strconv.Atoi(os.Getenv(variable))
+	if err != nil && testenv.InGuest() {
+		fd, _ = unix.Open("/proc/self/ns/net", unix.O_RDONLY, 0) // enterFirstNetwork fails without it
+		os.Setenv(variable, strconv.Itoa(fd))
+	}
+	return fd
+}()
+
+// enterFirstNetwork moves the test's goroutine there, with the programs that it starts. Its thread ends with the test.
+func enterFirstNetwork(t *testing.T) {
+	runtime.LockOSThread()
+	require.NoError(t, unix.Setns(firstNetwork, unix.CLONE_NEWNET))
+}
 
 func conntrackSize(t *testing.T) (entries, buckets int) {
 	entries, err := sysctl.Read(conntrackMax)
@@ -36,6 +55,7 @@ func TestASmallConntrackTableGrows(t *testing.T) {
 	l := guestLab(t, 1, map[string]lab.Service{"web": guestService(serviceAddr)})
 	n := l.Nodes[0]
 	startAndShare(t, l)
+	enterFirstNetwork(t)
 	asWithOneGiB := func() {
 		require.NoError(t, sysctl.Write(conntrackMax, 8192))
 		require.NoError(t, sysctl.Write(conntrackBuckets, 8192))
