@@ -3,6 +3,7 @@ package coordinator
 import (
 	"log/slog"
 	"maps"
+	"net/netip"
 	"slices"
 	"strings"
 	"sync"
@@ -26,6 +27,7 @@ type fileState struct {
 	err     error                  // why the file could not be read again
 
 	compared *cluster.State    // with which the services were compared last
+	fallen   []netip.Addr      // the addresses that had fallen back to unicast then
 	differs  []warning.Warning // what that comparison has found
 }
 
@@ -41,12 +43,13 @@ func (f *fileState) services() services.File {
 }
 
 // differences says where the services differ from the cluster's. Each renewal of a lease asks for it.
-func (f *fileState) differences(node string, st *cluster.State) []warning.Warning {
+func (f *fileState) differences(node string, st *cluster.State, fallen []netip.Addr) []warning.Warning {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if f.compared != st {
-		f.compared = st
-		f.differs = append(services.WarningsOf(node, st, f.now.file()), f.unedited.Ignored(f.now.Initial, st)...)
+	if f.compared != st || !slices.Equal(f.fallen, fallen) {
+		f.compared, f.fallen = st, fallen
+		file, _ := f.now.file().KeepingUnicast(fallen)
+		f.differs = append(services.WarningsOf(node, st, file), f.unedited.Ignored(f.now.Initial, st)...)
 	}
 	return f.differs
 }

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"earshot/coordinator/internal/detect/clustermac"
 	"earshot/coordinator/internal/detect/firewall"
 	"earshot/coordinator/internal/detect/handshake"
 	"earshot/coordinator/internal/detect/segment"
@@ -50,7 +51,7 @@ func (n *thisNode) addDetectors() {
 		n.firewall = firewall.New(firewall.Config{
 			Node: cfg.Node, State: n.served, Addresses: n.handoff.Addresses, Firewall: cfg.Firewall, Clients: portClients,
 			AwaitsHook: n.ready.AwaitsHook, Alone: n.Alone, Yield: n.ready.Report, Judged: n.holder.RenewNow, Peers: n.peers, Log: n.log,
-			HasLeader: func() bool { granted, _, _ := n.holder.Status(time.Now()); return granted },
+			HasLeader: n.hasLeader,
 		})
 		// Its warnings come first: a closed port explains handshakes that fail.
 		n.detectors = slices.Insert(n.detectors, 0, detector{monitor: n.firewall, part: firewall.Part})
@@ -58,11 +59,29 @@ func (n *thisNode) addDetectors() {
 	n.segment = segment.New(segment.Config{
 		Node: cfg.Node, Lease: cfg.Timing.Lease, Bus: n.bus, Store: n.store, Network: cfg.Segment, Clients: routeClients,
 		Kernel: n.handoff, Ready: n.ready, Peers: n.peers, Answers: n.Answers, Decides: n.leadsOrClaims, Alone: n.Alone,
-		HearsNoClient: n.hearsNoClient, Log: n.log,
+		Claims: n.claims, HearsNoClient: n.hearsNoClient, Log: n.log,
 	})
 	if cfg.Segment != nil {
 		n.detectors = append(n.detectors, detector{monitor: n.segment, part: segment.Part, needsNewState: true})
 	}
+	n.fallbacks = clustermac.Open(cfg.Node, cfg.DataDir, n.peers, n.log)
+	n.macWatch = clustermac.New(clustermac.Config{
+		Node: cfg.Node, State: n.served, Signs: n.macSigns, HasQuorum: n.hasLeader, Fallbacks: n.fallbacks, Log: n.log,
+	})
+}
+
+// hasLeader reports whether a leader grants this node's leases.
+func (n *thisNode) hasLeader() bool {
+	granted, _, _ := n.holder.Status(time.Now())
+	return granted
+}
+
+// macSigns are the detectors' reasons to test the cluster MACs.
+func (n *thisNode) macSigns() []clustermac.Sign {
+	if n.handshakes == nil {
+		return n.segment.Signs()
+	}
+	return append(n.segment.Signs(), n.handshakes.Signs()...)
 }
 
 // awaitsFirewall reports that the firewall has not been read yet. The node asks for no first lease meanwhile (F1).

@@ -14,6 +14,7 @@
 //   - handoff.Node brings the newest map into the kernel, so that a move breaks no flow.
 //   - The detectors look for faults that a health check cannot see (detectors.go).
 //   - survivor.Survivor serves for all when this node has lost its peers (survival.go).
+//   - clustermac.Watch changes an address to unicast if its cluster MAC does not work (detectors.go).
 //   - promise.Exchange renews the lease by beacons while no leader does (promises.go).
 //   - The watchers of package machine warn of the disk, of resources and of other clusters.
 //

@@ -5,6 +5,7 @@ import (
 
 	"earshot/coordinator/api"
 	"earshot/coordinator/event"
+	"earshot/coordinator/internal/detect/clustermac"
 	"earshot/coordinator/internal/detect/firewall"
 	"earshot/coordinator/internal/detect/handshake"
 	"earshot/coordinator/internal/httpapi/handlers"
@@ -31,6 +32,7 @@ func TestMessagesBetweenNodes(t *testing.T) {
 		formattest.Line(t, protocol.PathFlowList, protocol.FlowList{}),
 		formattest.Line(t, protocol.PathExchange, handlers.TestRequest{}),
 		formattest.Line(t, protocol.PathExchange+" answer", api.Examination{}.Reports),
+		formattest.Line(t, clustermac.Path, []clustermac.Fallback{}),
 		formattest.Line(t, handlers.PathCanRelay, []cluster.Definition{}),
 		formattest.Line(t, handlers.PathCanRelay+" answer", []netcheck.Finding{}),
 		formattest.Line(t, handshake.ReportPath, handshake.Request{}),

@@ -44,6 +44,11 @@ func runCheck(t *testing.T, n *lab.Node) (checkReport, int) {
 	return c, r.Code
 }
 
+// complaints returns the warnings and failures of the check.
+func (c checkReport) complaints() []finding {
+	return slices.DeleteFunc(slices.Clone(c.Findings), func(f finding) bool { return f.Severity != "warn" && f.Severity != "fail" })
+}
+
 // failures returns the findings with which the service cannot work.
 func (c checkReport) failures() (failed []finding) {
 	for _, f := range c.Findings {

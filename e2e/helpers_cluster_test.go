@@ -3,6 +3,7 @@ package e2e
 import (
 	"fmt"
 	"net/netip"
+	"strings"
 	"testing"
 	"time"
 
@@ -233,4 +234,15 @@ func answeredOnce(t *testing.T, w *load.Capture, proto load.Proto) load.Answers 
 		t.Errorf("%s: of %d questions %d answered twice, %d by several nodes", proto, v.Asked, len(v.Twice), len(v.Mixed))
 	}
 	return v
+}
+
+// runIn runs a program that must succeed, and returns its output. Spaces divide the arguments.
+func runIn(t *testing.T, h lab.Host, format string, args ...any) string {
+	t.Helper()
+	words := strings.Fields(fmt.Sprintf(format, args...))
+	r, err := h.Run(t.Context(), lab.Command{Path: words[0], Args: words[1:]})
+	if err != nil || r.Code != 0 {
+		t.Fatalf("%s: exit status %d, %v\n%s", strings.Join(words, " "), r.Code, err, r.Stderr)
+	}
+	return r.Stdout
 }

@@ -149,22 +149,6 @@ func awaitFlows(t *testing.T, run *load.Run) {
 	require.NoError(t, run.AwaitMore(25, moveLimit))
 }
 
-// host is a namespace in which programs can run.
-type host interface {
-	Run(ctx context.Context, c lab.Command) (lab.Result, error)
-}
-
-// runIn runs a program that must succeed, and returns its output. Spaces divide the arguments.
-func runIn(t *testing.T, h host, format string, args ...any) string {
-	t.Helper()
-	words := strings.Fields(fmt.Sprintf(format, args...))
-	r, err := h.Run(t.Context(), lab.Command{Path: words[0], Args: words[1:]})
-	if err != nil || r.Code != 0 {
-		t.Fatalf("%s: exit status %d, %v\n%s", strings.Join(words, " "), r.Code, err, r.Stderr)
-	}
-	return r.Stdout
-}
-
 // inVLAN is the address in 192.168.<id>.0/24 with the same last byte.
 func inVLAN(a netip.Addr, id byte) netip.Addr {
 	b := a.As4()
@@ -179,9 +163,4 @@ func (c checkReport) complains(words ...string) bool {
 		return (f.Severity == "warn" || f.Severity == "fail") &&
 			!slices.ContainsFunc(words, func(word string) bool { return !strings.Contains(text, word) })
 	})
-}
-
-// complaints returns the warnings and failures of the check.
-func (c checkReport) complaints() []finding {
-	return slices.DeleteFunc(slices.Clone(c.Findings), func(f finding) bool { return f.Severity != "warn" && f.Severity != "fail" })
 }

@@ -46,6 +46,8 @@ type serviceStatus struct {
 	Name    string  `json:"name"`
 	Address string  `json:"address"`
 	MAC     string  `json:"mac"`
+	MACMode string  `json:"mac_mode"`
+	Entry   string  `json:"entry"`
 	Hash    string  `json:"hash"`
 	Prefix  int     `json:"prefix"`
 	Buckets int     `json:"buckets"`

@@ -18,7 +18,7 @@ import (
 // exchange makes both hosts exchange test frames, and returns their results.
 func (f *planeFixture) exchange(p *Plane, s spec.Service) (node, client spec.TestResult) {
 	f.T.Helper()
-	peer := frames.NewTester(frames.NewTaps(f.Client.Conn()))
+	peer := frames.NewTester(frames.NewTaps(f.Client.Conn()), nil)
 	exchange := func(t *frames.Tester, name, ifname string) spec.TestResult {
 		s := s
 		s.Interface = ifname

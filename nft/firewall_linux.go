@@ -83,7 +83,7 @@ func SetIsSmall(family, table, set string, most int) bool {
 func OthersHaveTables() bool {
 	return listHere(true, func(l *conn.Lister) bool {
 		found := false
-		err := l.Tables(func(name string) { found = found || name != rules.TableName })
+		err := l.Tables(func(name string) { found = found || name != rules.TableName && name != rules.BackstopName })
 		return found || err != nil
 	})
 }

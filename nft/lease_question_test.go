@@ -25,7 +25,7 @@ func TestAKernelReturnsTheLeaseQuestionS20(t *testing.T) {
 		s.Interface, s.Relay = "c1", spec.Relay{Unicast: true, Self: spec.NodeMAC(r.ClientMAC), Peers: []spec.NodeMAC{s.Relay.Self, third}}
 		about, err := spec.Addresses([]spec.Service{s})
 		require.NoError(t, err)
-		peer := frames.NewTester(frames.NewTaps(r.Client.Conn()))
+		peer := frames.NewTester(frames.NewTaps(r.Client.Conn()), nil)
 		go peer.Run(t.Context(), []string{"c1"})
 		var returned []byte
 		ask := func() bool {

@@ -99,7 +99,7 @@ func (a *app) check(ctx context.Context, file string, format checkFormat) error 
 	network := netcheck.Worst(r.Findings)
 	s, err := settledStatus(ctx, agent)
 	if err == nil && s.Cluster.Trouble == nil {
-		r.Findings = append(r.Findings, servedFindings(s)...)
+		r.Findings = append(r.Findings, servedFindings(s, r.macFaults)...)
 	}
 	if err == nil && s.Cluster.Quorum {
 		r.Findings = append(r.Findings, slices.Concat(voteFinding(cfg, &s), founderFinding(cfg, s), xdpFinding(s), apartFindings(s), trapFindings(s))...)
@@ -142,6 +142,7 @@ func (r *checkup) examine(ctx context.Context, agent *api.Client) {
 		return
 	}
 	r.Agent = true
+	r.macFaults = netcheck.MACFaults(e.Reports)
 	for i := range e.Reports {
 		if e.Reports[i].Node == e.Node {
 			e.Reports[i].Findings = nil // this command has looked itself

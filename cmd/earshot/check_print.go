@@ -20,7 +20,8 @@ type checkup struct {
 	Agent    bool               `json:"agent"`
 	Findings []netcheck.Finding `json:"findings"`
 
-	noConfig bool // only the kernel was checked
+	noConfig  bool // only the kernel was checked
+	macFaults []netcheck.MACFault
 }
 
 // checkFormat is how a checkup is printed.

@@ -33,11 +33,11 @@ func settledStatus(ctx context.Context, agent *api.Client) (api.Status, error) {
 }
 
 // servedFindings name the services whose clients are not served. A fault that only may affect clients is
-// among the findings of its node.
-func servedFindings(s api.Status) []netcheck.Finding {
+// among the findings of its node, and each of macFaults has its finding.
+func servedFindings(s api.Status, macFaults []netcheck.MACFault) []netcheck.Finding {
 	var all []netcheck.Finding
 	for _, v := range s.Services {
-		if !v.Verdict.Fails() {
+		if !v.Verdict.Fails() || slices.ContainsFunc(macFaults, func(f netcheck.MACFault) bool { return f.Address.String() == v.Address }) {
 			continue
 		}
 		what := "some clients are not served"

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -64,7 +65,7 @@ With --verbose:
 	cmd.Flags().BoolVar(&all, "all", false, "list every node, also in a large cluster")
 	cmd.Flags().BoolVarP(&verbose, "verbose", "v", false, "add the leader, leases, votes and buckets")
 	cmd.Flags().BoolVar(&nagios, "nagios", false, "print one line, and exit with 0 (OK), 1 (WARNING), 2 (CRITICAL) or 3 (UNKNOWN)")
-	cmd.Flags().BoolVar(&seen, "seen", false, "show the warning history_lost for the last time, and clear it")
+	cmd.Flags().BoolVar(&seen, "seen", false, "show the warnings history_lost and unicast_fallback for the last time, and clear them")
 	return a.timedClientCommand(cmd, func(cmd *cobra.Command, c *api.Client, args []string) error {
 		switch {
 		case nagios && (asJSON || watch || seen):
@@ -96,7 +97,7 @@ With --verbose:
 			if err != nil || !seen {
 				return err
 			}
-			return clearLosses(cmd.Context(), c, s, a.stderr)
+			return clearSeen(cmd.Context(), c, s, a.stderr)
 		}
 		ctx, stop := signal.NotifyContext(cmd.Context(), syscall.SIGINT, syscall.SIGTERM)
 		defer stop()
@@ -126,17 +127,17 @@ func (a *app) statusAsPlugin(ctx context.Context, c *api.Client, args []string) 
 	return reportAsPlugin(a.stdout, pluginStateOf(s), summary.Of(s).String())
 }
 
-// clearLosses ends the warnings history_lost of a status that the operator has seen.
-func clearLosses(ctx context.Context, c *api.Client, s api.Status, notes io.Writer) error {
-	losses := slices.DeleteFunc(slices.Clone(s.Details), func(w api.Warning) bool { return !w.Is(warning.HistoryLost) })
-	if len(losses) == 0 {
-		fmt.Fprintln(notes, "nothing to clear: this status has no warning history_lost")
+// clearSeen ends the warnings of a status that stay until an operator has seen them.
+func clearSeen(ctx context.Context, c *api.Client, s api.Status, notes io.Writer) error {
+	seen := slices.DeleteFunc(slices.Clone(s.Details), func(w api.Warning) bool { return !w.Is(warning.HistoryLost) && !w.Is(warning.UnicastFallback) })
+	if len(seen) == 0 {
+		fmt.Fprintln(notes, "nothing to clear: this status has no warning history_lost or unicast_fallback")
 	}
 	var failed error
-	for _, w := range losses {
+	for _, w := range seen {
 		err := c.Seen(ctx, api.SeenRequest{Node: w.Node})
 		if err == nil {
-			fmt.Fprintf(notes, "cleared history_lost on %s\n", w.Node)
+			fmt.Fprintf(notes, "cleared %s on %s\n", w.Code, cmp.Or(w.Node, w.Subject))
 		}
 		failed = errors.Join(failed, err)
 	}

@@ -22,6 +22,8 @@ type ApplyPlan struct {
 	Left []string `json:"left"`
 	// Initial names the services that the file has with `initial: true`, which apply does not change.
 	Initial []string `json:"initial,omitempty"`
+	// Unicast names the services that keep `mac_mode: unicast` against the file, because the cluster has fallen back to it.
+	Unicast []string `json:"unicast,omitempty"`
 	// Unserved says, by service, why this node could not serve a new one.
 	Unserved map[string]string `json:"unserved,omitempty"`
 	// Refused is why the changes cannot be made; empty if they can.

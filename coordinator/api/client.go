@@ -133,7 +133,7 @@ type SeenRequest struct {
 	Node string `json:"node"`
 }
 
-// Seen ends the warning history_lost of a node. It needs no leader.
+// Seen ends the warning history_lost of a node, or without a node the warnings unicast_fallback. It needs no leader.
 func (c *Client) Seen(ctx context.Context, r SeenRequest) error {
 	return c.do(ctx, "/v1/seen", r)
 }
@@ -142,6 +142,9 @@ func (c *Client) Seen(ctx context.Context, r SeenRequest) error {
 func (c *Client) Examine(ctx context.Context) (Examination, error) {
 	return ask[Examination](ctx, c, http.MethodPost, "/v1/examine", struct{}{})
 }
+
+// FallBack has the cluster test its cluster MACs for some seconds, and take unicast where they do not work.
+func (c *Client) FallBack(ctx context.Context) error { return c.do(ctx, "/v1/fall-back", struct{}{}) }
 
 // Stacks returns the stacks of the agent's goroutines.
 func (c *Client) Stacks(ctx context.Context) (string, error) {

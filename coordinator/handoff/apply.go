@@ -99,7 +99,7 @@ func (a *applier) applyMap(st *cluster.State) error {
 	defer done()
 	drained := desired(a.graces.withClaimed(st), a.Node, localFacts{
 		progress: known, opened: a.opened, interfaces: a.ownInterfaces(), foundInterfaces: a.vipInterfaces.known(),
-		macs: a.readMACs(st), entry: a.entries.look(st, a.Node, known),
+		macs: a.readMACs(st), alone: a.aloneMACs(), entry: a.entries.look(st, a.Node, known),
 		fresh: a.newBuckets.look(st, a.Node, known, a.opened, now),
 		busy:  busy,
 	})

@@ -24,6 +24,8 @@ type localFacts struct {
 	// macs are this node's MACs, and entry has the virtual IPs whose entry it is (U5).
 	macs  nodeMACs
 	entry map[netip.Addr]bool
+	// alone has this node's MAC for the virtual IPs that it serves alone (N9).
+	alone nodeMACs
 	// foundInterfaces are the interfaces that the node has found for the other virtual IPs.
 	foundInterfaces map[netip.Addr]string
 	// everyAddress also lists the virtual IPs that only other nodes have.
@@ -65,6 +67,9 @@ func desired(st *cluster.State, node string, k localFacts) spec.Ruleset {
 		s.TakingOver = hashmode.UnionOf(share[TakingOver], fresh)
 		s.Relay = relayOf(st, v, node, k.macs[s.Address])
 		s.Relay.Entry = s.Relay.Unicast && k.entry[s.Address]
+		if !s.Relay.Unicast && !s.Single {
+			s.OwnMAC = k.alone[s.Address]
+		}
 		// When one node passes its check again, the state stops refusing clients. A node that still fails goes on
 		// refusing until its buckets have left.
 		s.Refuse = s.MayRefuse && (st.RejectsFlows(name) || k.opened.refuses[name] && !st.Eligible(name)[node])

@@ -6,6 +6,7 @@ import (
 	"net/netip"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"earshot/coordinator/protocol"
@@ -47,16 +48,23 @@ func (e *entries) look(st *cluster.State, node string, known protocol.ProgressOf
 // announcements, or has learned the MAC of a former entry.
 const announceEvery = 10 * time.Second
 
+// announcementRepeats are the pauses before an announcement is repeated.
+var announcementRepeats = []time.Duration{100 * time.Millisecond, 900 * time.Millisecond}
+
 // announcer sends gratuitous ARP for relayed addresses, so that clients learn the entry's MAC (U6).
 type announcer struct {
 	*shared
 	wake      chan struct{}
 	announced string // what was last announced, in words; only the applier uses it
+
+	ownMACs  atomic.Pointer[map[netip.Addr]bool] // the addresses for which the kernel gives this node's own MAC
+	switched chan struct{}
 }
 
 // note starts an announcement if a ruleset or a state has changed in a way that matters. Whenever a node comes or goes,
 // clients may have heard another MAC.
 func (a *announcer) note(st *cluster.State, rs spec.Ruleset) {
+	a.noteOwnMACs(rs)
 	var facts strings.Builder
 	entry, entries := map[netip.Addr]bool{}, st.Entries()
 	for _, s := range rs.Services {
@@ -92,7 +100,7 @@ func (a *announcer) run(ctx context.Context) error {
 		case <-ctx.Done():
 			return nil
 		case <-a.wake:
-			changed, repeats = true, []time.Duration{100 * time.Millisecond, 900 * time.Millisecond}
+			changed, repeats = true, announcementRepeats
 		case <-due:
 			repeats = repeats[min(1, len(repeats)):]
 		}

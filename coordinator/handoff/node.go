@@ -128,7 +128,7 @@ func New(c Config) *Node {
 	n.redirects = &redirects{shared: s, graces: n.graces, drains: n.drains, members: map[netip.Addr]bool{}}
 	n.removals = &removals{shared: s, drains: n.drains, wake: newSignal()}
 	n.counter = &flowCounter{shared: s, drains: n.drains, token: make(chan struct{}, 1)}
-	n.announcer = &announcer{shared: s, wake: newSignal()}
+	n.announcer = &announcer{shared: s, wake: newSignal(), switched: newSignal()}
 	// The cleaner and untracked call each other, so untracked finds the cleaner through n.
 	lastServices := func() []spec.Service { return n.cleaner.lastServices() }
 	n.untracked = &untracked{shared: s, services: lastServices, wake: newSignal(), due: bucketSets{}}
@@ -173,6 +173,7 @@ func (n *Node) Run(ctx context.Context, ready func()) error {
 	g.Go(func() error { return n.idle.run(ctx) })
 	g.Go(func() error { return n.roles.Run(ctx) })
 	g.Go(func() error { return n.announcer.run(ctx) })
+	g.Go(func() error { return n.announcer.followOwnMACs(ctx) })
 	g.Go(func() error { return n.shared.Kernel.Watch(ctx, n.applier.drift) })
 	return g.Wait()
 }
@@ -212,8 +213,13 @@ func (n *Node) TakingOver() bool { return n.shared.openBuckets().queued.any() }
 func (n *Node) AskedUntil() time.Time { return n.drains.askedUntil() }
 
 // PartitionEnded has the graces start again at once. Until they do, the kernel may reset the connections of a peer whose
-// clients have just come within reach (G3).
-func (n *Node) PartitionEnded() { protocol.Signal(n.graces.wake) }
+// clients have just come within reach (G3). And those clients need the cluster MAC again (N9).
+func (n *Node) PartitionEnded() {
+	protocol.Signal(n.graces.wake)
+	if macs := n.shared.alone.Swap(nil); macs != nil && len(*macs) > 0 {
+		protocol.Signal(n.applier.moved)
+	}
+}
 
 // GiveUpFlows ends all drains of this node: its flows are lost.
 func (n *Node) GiveUpFlows() {

@@ -20,6 +20,7 @@ type shared struct {
 	Config
 	interfaces    atomic.Pointer[map[string]string] // see ownInterfaces
 	macs          atomic.Pointer[nodeMACs]
+	alone         atomic.Pointer[nodeMACs]            // see UseOwnMAC
 	entry         atomic.Pointer[map[netip.Addr]bool] // the addresses that this node announces as their entry
 	vipInterfaces vipInterfaces
 	guard         guard
@@ -82,7 +83,7 @@ func (s *shared) setInterfaces(services []cluster.Definition) {
 
 // byMap is what the map alone makes of this node's part, whatever its kernel does.
 func (s *shared) byMap(st *cluster.State) spec.Ruleset {
-	k := localFacts{interfaces: s.ownInterfaces(), foundInterfaces: s.vipInterfaces.known(), macs: s.ownMACs()}
+	k := localFacts{interfaces: s.ownInterfaces(), foundInterfaces: s.vipInterfaces.known(), macs: s.ownMACs(), alone: s.aloneMACs()}
 	if entry := s.entry.Load(); entry != nil {
 		k.entry = *entry
 	}

@@ -93,9 +93,7 @@ func TestAnalyse(t *testing.T) {
 		"a Linux bridge that snoops": {
 			each(one(fine(), withQuerier), to(everywhere, byIP)),
 			[]string{
-				"fail n1|a Linux bridge between the nodes has multicast snooping on, and filters by IP address (querier 192.168.56.1 at 52:54:00:00:00:01, heard 40s ago)|ip link set dev BRIDGE type bridge mcast_snooping 0",
-				"fail n2|no frames to 01:00:5e:28:38:14 from any other node|ip link set dev BRIDGE",
-				"fail n3|receives broadcasts|ip link set dev BRIDGE",
+				"fail |a Linux bridge between the nodes has multicast snooping on, and filters by IP address (querier 192.168.56.1 at 52:54:00:00:00:01, heard 40s ago)|ip link set dev BRIDGE type bridge mcast_snooping 0",
 			},
 		},
 		"a switch that snoops, for one node": {
@@ -104,7 +102,7 @@ func TestAnalyse(t *testing.T) {
 		},
 		"filtered with no querier": {
 			each(fine(), to(everywhere, filtered)),
-			[]string{"fail n1|a switch or the network card filters multicast|ip maddress show dev eth1", "fail n2|a switch or the network card filters|ip maddress", "fail n3|a switch or the network card filters|ip maddress"},
+			[]string{"fail |each node receives broadcasts, but no frames to 01:00:5e:28:38:14: a switch or the network card filters multicast|ip maddress show dev eth1"},
 		},
 		"stealth that is not flooded": {
 			each(all(fine(), func(h *spec.TestResult) { h.MAC = stealthMAC }), to(func(l, s string) bool { return l == "n1" && s == "n3" }, filtered)),

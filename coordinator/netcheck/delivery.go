@@ -63,7 +63,7 @@ func (n *network) checkReceiver(r node, senders []string) {
 			continue
 		}
 		others++
-		if from := r.From[sender]; from.Cluster == 0 {
+		if from := r.From[sender]; from.Cluster == 0 && !isLossy(from) {
 			missing = append(missing, sender)
 			broadcasts += from.Broadcast
 		}
@@ -80,12 +80,24 @@ func (n *network) checkReceiver(r node, senders []string) {
 		Mend: "connect the nodes to one network: check cables, VLANs and port isolation", Note: testFrameFilters,
 	}
 	if broadcasts > 0 {
-		f = n.explainFilter(r)
-		f.Note += ". Or run `" + UnicastCommand(n.firstService()) + "`, which needs nothing of the switch"
+		f = n.filterFinding(r)
 		f.What = fmt.Sprintf("receives broadcasts, but no frames to %s from %s: %s", r.MAC, from, f.What)
 	}
 	f.Severity, f.Node = spec.Fail, r.name
 	n.add(f)
+}
+
+// reportFilter is the one finding for a cluster MAC that reaches no node.
+func (n *network) reportFilter() {
+	f := n.filterFinding(n.nodes[0])
+	f.Severity, f.What = spec.Fail, n.filtered()+", so clients are not served"
+	n.add(f)
+}
+
+func (n *network) filterFinding(r node) Finding {
+	f := n.explainFilter(r)
+	f.Note += ". Or run `" + UnicastCommand(n.firstService()) + "`, which needs nothing of the switch"
+	return f
 }
 
 // explainFilter says why a switch, or the network card of the node, drops frames to the cluster MAC

@@ -5,9 +5,11 @@
 package netcheck
 
 import (
+	"net/netip"
 	"slices"
 	"strings"
 
+	"earshot/internal/warning"
 	"earshot/nft/spec"
 )
 
@@ -29,7 +31,10 @@ type Report struct {
 	// Links are the node's connections to the other nodes.
 	Links []Link `json:"links,omitempty"`
 	// Problems are the faults that the node's agent reports in the status.
-	Problems []string `json:"problems,omitempty"`
+	Problems []string      `json:"problems,omitempty"`
+	Tags     []warning.Tag `json:"tags,omitempty"` // one for each of Problems
+	// GatewayAsks are the virtual IPs for which the gateway keeps asking by ARP or neighbour discovery.
+	GatewayAsks []netip.Addr `json:"gateway_asks,omitempty"`
 	// Error is the reason why this node has no report.
 	Error string `json:"error,omitempty"`
 }
@@ -90,6 +95,7 @@ func Analyse(reports []Report) []Finding {
 		findings = append(findings, checkNetwork(service, reports)...)
 	}
 	findings = slices.Concat(findings, IgnoredAddresses(reports), Detours(reports), Handshakes(reports), NeedOneActive(reports), checkLinks(reports))
+	problems := unexplainedProblems(reports)
 	for _, r := range reports {
 		if r.Error != "" && !unreached(r.Node, reports) {
 			findings = append(findings, Finding{
@@ -97,7 +103,7 @@ func Analyse(reports []Report) []Finding {
 				Mend: "journalctl -u earshot", Note: "on " + r.Node + ": check whether its agent runs",
 			})
 		}
-		for _, p := range r.Problems {
+		for _, p := range problems[r.Node] {
 			findings = append(findings, Finding{Severity: spec.Warn, Node: r.Node, What: p})
 		}
 		for _, f := range r.Findings {
@@ -106,6 +112,33 @@ func Analyse(reports []Report) []Finding {
 		}
 	}
 	return withoutFutileUnicast(findings, reports)
+}
+
+// unexplainedProblems are the agents' warnings by node, without those whose cause the test has found.
+func unexplainedProblems(reports []Report) map[string][]string {
+	var found, all []warning.Warning
+	for _, f := range MACFaults(reports) {
+		found = append(found, warning.MACUnreachable.Of(f.Address.String(), "%s", f.Cause))
+	}
+	for _, service := range servicesOf(reports) {
+		if w, lossy := networkOf(service, reports).lossyPort(); lossy {
+			found = append(found, w)
+		}
+	}
+	for _, r := range reports {
+		for i, text := range r.Problems {
+			w := warning.Warning{Node: r.Node, Text: text}
+			if i < len(r.Tags) {
+				w.Tag = r.Tags[i]
+			}
+			all = append(all, w)
+		}
+	}
+	byNode := map[string][]string{}
+	for _, w := range warning.Causes(all, found...) {
+		byNode[w.Node] = append(byNode[w.Node], w.Text)
+	}
+	return byNode
 }
 
 // unreached reports a node that others cannot reach. Then that is the finding.

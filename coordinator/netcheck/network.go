@@ -22,7 +22,8 @@ type network struct {
 type node struct {
 	name string
 	spec.TestResult
-	relay *RelayResult // nil unless the address is unicast
+	relay       *RelayResult // nil unless the address is unicast
+	gatewayAsks bool
 }
 
 func networkOf(service string, reports []Report) *network {
@@ -37,7 +38,7 @@ func networkOf(service string, reports []Report) *network {
 					Mend: "ip link show dev " + h.Interface, Note: "on " + r.Node + ": the interface must exist and be up",
 				})
 			default:
-				n.nodes = append(n.nodes, node{r.Node, h, r.relayOf(h.Address)})
+				n.nodes = append(n.nodes, node{r.Node, h, r.relayOf(h.Address), slices.Contains(r.GatewayAsks, h.Address)})
 			}
 		}
 	}
@@ -46,7 +47,12 @@ func networkOf(service string, reports []Report) *network {
 
 func checkNetwork(service string, reports []Report) []Finding {
 	n := networkOf(service, reports)
+	if w, lossy := n.lossyPort(); lossy {
+		n.add(Finding{Severity: spec.Warn, What: w.Text})
+	}
 	switch {
+	case n.reachesNoNode():
+		n.reportFilter()
 	case n.unicast():
 		n.checkRelay()
 		n.checkGateways()
@@ -179,11 +185,11 @@ func (n *network) refuses(g spec.Gateway) bool {
 	return len(asked) > 0 && !slices.ContainsFunc(asked, func(node node) bool { return !node.GatewayRefuses })
 }
 
-// sent counts the packets of a host to the virtual IP: at the cluster MAC, and at others.
+// sent counts the packets of the gateway with a MAC to the virtual IP: at the cluster MAC, and at others.
 func (n *network) sent(mac string) (cluster, other int) {
 	for _, node := range n.nodes {
 		for _, s := range node.Senders {
-			if s.MAC == mac {
+			if s.MAC == mac || s.Gateway && node.Gateway != nil && node.Gateway.MAC == mac {
 				cluster, other = cluster+s.Cluster, other+s.Other
 			}
 		}
@@ -221,19 +227,19 @@ func (n *network) checkGateways() {
 		}
 		switch _, other := n.sent(g.MAC); {
 		case !n.fails(g), other > 0: // checkSenders names that
+		case n.misses(g):
+			n.add(Finding{
+				Severity: spec.Fail, What: n.missedBy(g) + ", so clients behind it are not served", Mend: UnicastCommand(n.firstService()),
+				Note: n.staticEntry(),
+			})
 		case !n.unicast() && n.refuses(g):
-			f := Finding{
+			n.add(Finding{
 				Severity: spec.Warn, // it may have a static entry
 				What: fmt.Sprintf("the default gateway %s ignores %s from the cluster MAC, or a switch port drops that. Without a static entry there, clients behind it are not served",
 					g.Address, resolution(g.Address)),
 				Mend: UnicastCommand(n.firstService()),
-				Note: fmt.Sprintf("or see `earshot check --for VENDOR`, for an entry of %s at %s. If the ports filter addresses, first %s",
-					n.nodes[0].Address, n.mac(), platform.AllowAddress(n.nodes[0].Address)),
-			}
-			if n.pings(g) { // it would have answered by that entry
-				f.Severity = spec.Fail
-			}
-			n.add(f)
+				Note: n.staticEntry(),
+			})
 		case n.unicast():
 			n.add(Finding{
 				Severity: spec.Warn, // it may also filter pings
@@ -252,12 +258,17 @@ func (n *network) checkGateways() {
 	}
 }
 
+// staticEntry is the other cure for a gateway that does not learn the cluster MAC.
+func (n *network) staticEntry() string {
+	vip := n.nodes[0].Address
+	return fmt.Sprintf("or see `earshot check --for VENDOR`, for an entry of %s at %s. If the ports filter addresses, first %s", vip, n.mac(), platform.AllowAddress(vip))
+}
+
 // dropsReplies reports that no node can tell a client the cluster MAC. A host that sends there has a static entry.
 func (n *network) dropsReplies() bool {
 	dropped := false
 	for _, node := range n.nodes {
-		used := slices.ContainsFunc(node.Senders, func(s spec.Sender) bool { return s.Cluster > 0 })
-		if node.PeerReplyPasses || used {
+		if node.PeerReplyPasses || node.hasClients() {
 			return false
 		}
 		dropped = dropped || node.PeerReplyDropped

@@ -3,8 +3,6 @@ package netcheck
 import (
 	"slices"
 	"strings"
-
-	"earshot/nft/spec"
 )
 
 // enoughFrames is how many ordinary broadcasts must arrive before the lack of foreign ones is more than chance.
@@ -39,7 +37,7 @@ func (n *network) checksSources() bool { return len(n.sourceChecked()) > 0 }
 func (n *network) lacksProofOfARP() bool {
 	return !slices.ContainsFunc(n.nodes, func(r node) bool {
 		hasGateway := r.Gateway != nil && r.Gateway.MAC != ""
-		return hasGateway || r.PeerReplyPasses || slices.ContainsFunc(r.Senders, func(s spec.Sender) bool { return s.Cluster > 0 })
+		return hasGateway || r.PeerReplyPasses || r.hasClients()
 	})
 }
 

@@ -49,6 +49,7 @@ func (e lanEnvironment) answers(from switchPort) bool {
 
 // changePort changes a node's port, and tells the checker whether clients are served through it.
 func (sim *simCluster) changePort(n *node, change func(*switchPort)) {
+	sim.lan.noteFilter(n)
 	var now switchPort
 	sim.portOrder.Lock()
 	sim.lan.change(func(lan *clientLAN) { change(&lan.ports[n.i]); now = lan.ports[n.i] })

@@ -25,10 +25,11 @@ type clientLAN struct {
 	apart          [mostNodes]bool // see isApart
 	cloneConnected time.Time
 
-	ports   [mostNodes]switchPort
-	guests  [mostNodes]int // clients on the node's side of its port
-	env     lanEnvironment
-	survive bool // of two nodes, one may claim: then a faulty port is a partition, too
+	ports    [mostNodes]switchPort
+	filtered [mostNodes]time.Time // when a port last dropped the cluster MAC
+	guests   [mostNodes]int       // clients on the node's side of its port
+	env      lanEnvironment
+	survive  bool // of two nodes, one may claim: then a faulty port is a partition, too
 	// agentsTalk: the only fault has left TCP between the nodes whole, so it is no partition.
 	agentsTalk bool
 
@@ -93,15 +94,16 @@ type wirePort struct {
 	*process
 	news chan struct{}
 
-	mu       sync.Mutex
-	waiting  [][]byte
-	tests    [][]byte // of the relay path
-	answered bool
-	starved  time.Duration
-	watched  map[netip.Addr]time.Time // since when
-	probe    gatewayProbe
-	watches  bool // for clients
-	listens  bool // on the node's interface
+	mu        sync.Mutex
+	waiting   [][]byte
+	tests     [][]byte // of the relay path
+	answered  bool
+	starved   time.Duration
+	watched   map[netip.Addr]time.Time // since when
+	probe     gatewayProbe
+	watches   bool                                  // for clients
+	listens   bool                                  // on the node's interface
+	exchanges map[uint64]map[string]spec.TestCounts // the test frames that have come, by nonce and sender
 
 	sampler sampler // only the watch over handshakes uses it
 }

@@ -17,15 +17,18 @@ import (
 // nodeWarnings returns the warnings that the nodes report of themselves. A missed fence is about another node, and shows
 // once. The leader may not know of it, because it has joined later.
 func nodeWarnings(names []string, nodes map[string]leader.NodeReport) []warning.Warning {
-	var all []warning.Warning
+	var own, all []warning.Warning
 	for _, name := range names {
 		for _, w := range nodes[name].Warnings {
-			switch {
-			case !isMissedFence(w):
-				all = append(all, w.On(name))
-			case !slices.ContainsFunc(all, isMissedFence):
-				all = append(all, w)
-			}
+			w.Node = name
+			own = append(own, w)
+		}
+	}
+	for _, w := range warning.Causes(own) {
+		if !isMissedFence(w) && !w.IsOfNetwork() {
+			all = append(all, w.On(w.Node))
+		} else if w.Node = ""; w.IsOfNetwork() || !slices.ContainsFunc(all, isMissedFence) {
+			all = append(all, w)
 		}
 	}
 	return all
@@ -33,13 +36,11 @@ func nodeWarnings(names []string, nodes map[string]leader.NodeReport) []warning.
 
 func isMissedFence(w warning.Warning) bool { return w.Is(warning.FenceMissed) }
 
-// ownProblems leaves out what a node reports of another node.
+// ownProblems leaves out what a node reports of another node, or of the network.
 func ownProblems(r leader.NodeReport) []string {
-	i := slices.IndexFunc(r.Warnings, isMissedFence)
-	if i < 0 {
-		return r.Problems
-	}
-	return slices.DeleteFunc(slices.Clone(r.Problems), func(text string) bool { return text == r.Warnings[i].Text })
+	return slices.DeleteFunc(slices.Clone(r.Problems), func(text string) bool {
+		return slices.ContainsFunc(r.Warnings, func(w warning.Warning) bool { return w.Text == text && (isMissedFence(w) || w.IsOfNetwork()) })
+	})
 }
 
 // failedWarning names the nodes that were declared dead.

@@ -26,6 +26,10 @@ type event struct {
 	brief time.Duration
 	// delaysClients: it is harmless, but new clients have to try again while it lasts.
 	delaysClients bool
+	// losesClusterMAC: if it hits all nodes and lasts, the cluster is to fall back to unicast.
+	losesClusterMAC bool
+	// atSetUp: it is there before `earshot init`.
+	atSetUp bool
 	// needs says which cells it suits; nil means all.
 	needs func(cell) bool
 }
@@ -44,6 +48,14 @@ var (
 const longestOfI2 = 5 * time.Second
 
 func within(d time.Duration) func(cell) time.Duration { return func(cell) time.Duration { return d } }
+
+// ofAnIsolation: the sides of a split brain take some seconds to give their own MACs.
+func ofAnIsolation(c cell) time.Duration {
+	if maySplit(c) && hasClusterMAC(c) {
+		return 10 * time.Second
+	}
+	return ofASegment(c)
+}
 
 // ofASocketCheck is the time of two attempts that hang, and of the move.
 var ofASocketCheck = within(5 * time.Second)
@@ -84,7 +96,32 @@ func isHTTP(c cell) bool           { return c.Protocol == "http" }
 
 const cutOff = noClients | noPeers
 
-var events = []event{
+// ofAFallback is the time until the cluster has fallen back to unicast, and all clients are served.
+var ofAFallback = within(15 * time.Second)
+
+// multicastEvents are switches and routers that treat multicast as hardware does. Each comes later, or is there at the set-up.
+func multicastEvents() (all []event) {
+	ofAll := func(c cell) bool { return hitsAll(c) && hasClusterMAC(c) }
+	// A router gives itself away only by asking for its clients.
+	ofARouter := func(c cell) bool { return ofAll(c) && hasRoutedClients(c) && c.Rate == busy }
+	for _, e := range []event{
+		{name: "snooping", fault: fault.Snooping(true), bound: within(2 * lab.Membership), needs: ofAll},
+		{name: "snooping-no-querier", fault: fault.Snooping(false), bound: ofAFallback, delaysClients: true, losesClusterMAC: true, needs: ofAll},
+		{name: "bridge-querier", fault: fault.BridgeQuerier, bound: ofAFallback, delaysClients: true, losesClusterMAC: true, needs: ofAll},
+		{name: "no-flooding", fault: fault.NoFlooding, bound: ofAFallback, delaysClients: true, losesClusterMAC: true, needs: ofAll},
+		{name: "multicast-limit", fault: fault.MulticastLimit(150), effect: impaired, bound: ofAFallback, needs: ofAll},
+		{name: "strict-router", fault: fault.StrictRouter, bound: ofAFallback, delaysClients: true, losesClusterMAC: true, needs: ofARouter},
+	} {
+		first := e
+		first.name, first.atSetUp, first.courses = e.name+"-at-set-up", true, []string{lasts}
+		first.needs = func(c cell) bool { return e.needs(c) && c.Follows != repair }
+		e.courses = []string{lasts, passes}
+		all = append(all, e, first)
+	}
+	return all
+}
+
+var events = append([]event{
 	// Machines and agents.
 	{name: "power-loss", fault: fault.PowerLoss, effect: off, bound: ofAFailover, courses: notAtBoot},
 	{name: "shutdown", fault: fault.ShutDown, effect: off | orderly, bound: ofAFailover, courses: notAtBoot},
@@ -104,11 +141,11 @@ var events = []event{
 	{name: "light-loss", fault: fault.Loss(3), effect: impaired, bound: ofADetector, courses: anyCourse},
 	{name: "heavy-loss", fault: fault.Loss(85), effect: cutOff, bound: ofADetector, courses: anyCourse},
 	{name: "small-mtu", fault: fault.SmallMTU(), effect: impaired, bound: ofTheMTU, courses: onlyStaying},
-	{name: "mac-filtered", fault: fault.FilterClusterMAC(), effect: noClients, bound: ofASegment, courses: anyCourse, needs: hasClusterMAC},
+	{name: "mac-filtered", fault: fault.FilterClusterMAC(), effect: noClients, bound: ofASegment, courses: anyCourse, losesClusterMAC: true, needs: hasClusterMAC},
 	{name: "port-filtered", fault: fault.FilterService, effect: noClients, bound: ofADetector, courses: anyCourse},
 	{name: "no-tcp", fault: fault.BlockTCP(), effect: noPeers, bound: ofAFailover, courses: anyCourse},
 	{name: "agents-blocked", fault: fault.BlockAgents(), effect: noPeers, bound: ofAFailover, courses: anyCourse},
-	{name: "isolated", fault: fault.Isolate(), effect: noPeers, bound: ofASegment, courses: anyCourse},
+	{name: "isolated", fault: fault.Isolate(), effect: noPeers, bound: ofAnIsolation, courses: anyCourse},
 	{name: "switch-reboot", fault: fault.SwitchReboot(2 * time.Second), effect: cutOff, bound: ofASegment, courses: onlyPassing, brief: 14 * time.Second, needs: hitsAll},
 	{name: "hypervisors", fault: fault.Hypervisors, effect: cutOff, bound: ofASegment, courses: onlyPassing, brief: 14 * time.Second, needs: hitsAll},
 
@@ -138,7 +175,7 @@ var events = []event{
 	{name: "server-errors", fault: defect(load.AnswersErrors), effect: serverFails, bound: ofARequest, courses: anyCourse},
 	{name: "application-hangs", fault: defect(load.ApplicationHangs), effect: serverFails, bound: ofADeadlock, courses: anyCourse, needs: isHTTP},
 	{name: "wrong-check", fault: defect(load.IgnoresLoopback), effect: checkFails, bound: ofARequest, courses: onlyStaying},
-}
+}, multicastEvents()...)
 
 func defect(d load.Defect) fault.Fault { return fault.Server(site.Trouble{Defect: d}) }
 

@@ -1,6 +1,9 @@
 package main
 
-import "slices"
+import (
+	"slices"
+	"strings"
+)
 
 // An exception stands for a kind of cell. It quotes the words with which the manual states the limit.
 type exception struct {
@@ -23,9 +26,14 @@ var exceptions = []exception{
 		},
 	},
 	{
-		page: "failover.md", words: "Then both serve the same clients, and connections break, until the nodes reach each other again",
+		page: "failover.md", words: "client reaches the node that has announced its MAC last",
 		symptoms: []symptom{unserved},
-		covers:   func(c cell, w world) bool { return maySplit(c) && w.hasEvent(noPeers) },
+		covers:   func(c cell, w world) bool { return maySplit(c) && !hasClusterMAC(c) && w.hasEvent(noPeers) },
+	},
+	{
+		page: "network.md", words: "A limit on multicast that loses only some frames changes no mode",
+		symptoms: []symptom{unserved, understatedOutage, noPage},
+		covers:   func(c cell, _ world) bool { return strings.HasPrefix(c.Event, "multicast-limit") && c.Rate == busy },
 	},
 	{
 		page: "edge-cases.md", words: "Then the voter goes on, and connections across the partition break",

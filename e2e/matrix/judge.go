@@ -19,6 +19,7 @@ const (
 	hiddenOutage
 	needlessRefusal
 	needlessMove
+	needlessFallback
 	brokenConnection
 	noReset
 	unsafeCommand
@@ -37,6 +38,7 @@ func (s symptom) String() string {
 		hiddenOutage:      "truthful: hidden outage",
 		needlessRefusal:   "safe: needless refusal",
 		needlessMove:      "unharmed: needless move",
+		needlessFallback:  "unharmed: needless fallback",
 		brokenConnection:  "unharmed: broken connection",
 		noReset:           "served: no reset",
 		unsafeCommand:     "safe: outage by command",
@@ -125,7 +127,7 @@ func (t *trial) due(i int) (from, to time.Duration) {
 // harmsNobody reports that a harmless event begins or ends. No bound applies to that.
 func (t *trial) harmsNobody(i int) bool {
 	kind := t.steps[i].kind
-	if kind != begins && kind != ends || t.cell.event().delaysClients {
+	if kind != begins && kind != ends || t.cell.event().delaysClients || t.cell.event().atSetUp {
 		return false
 	}
 	isCalm := func(w world) bool { return !w.isDisturbed() && w.someoneMayServe("") }

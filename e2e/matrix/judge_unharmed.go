@@ -6,8 +6,13 @@ import (
 	"time"
 )
 
-// unharmed: no connection of a working node breaks, and no client changes its node without a fault or a command.
+// unharmed: no connection of a working node breaks, no client changes its node without a fault or a command, and the mode
+// stays while the cluster MAC works.
 func (t *trial) unharmed() {
+	mayFallBack := t.cell.event().losesClusterMAC && hitsAll(t.cell) && t.cell.Course != passes
+	if t.Unicast && hasClusterMAC(t.cell) && !mayFallBack {
+		t.find(needlessFallback, len(t.steps)-1, "the service has mac_mode: unicast")
+	}
 	end := t.worlds[len(t.worlds)-1]
 	for _, s := range t.Sessions {
 		isLost := s.Fate == broken || s.Fate == silent && end.mayServe(s.Node) && !end.isDisturbed()

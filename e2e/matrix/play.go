@@ -58,6 +58,7 @@ func newPlay(s *stage) *play {
 	if s.Witness {
 		p.record.Witness = s.Nodes[len(s.Nodes)-1].Name
 	}
+	p.leader = s.leader
 	p.world = world{cell: s.cell, serving: p.record.Serving, witness: p.record.Witness}
 	s.hooks.begin(p.zero)
 	return p
@@ -159,7 +160,9 @@ func (p *play) targetOfMove() *lab.Node {
 func (p *play) change(ctx context.Context, kind string, nodes []*lab.Node) (refusal string, err error) {
 	switch kind {
 	case begins:
-		p.repair, err = p.cell.event().fault(ctx, p.Site, nodes...)
+		if !p.cell.event().atSetUp {
+			p.repair, err = p.cell.event().fault(ctx, p.Site, nodes...)
+		}
 	case boots:
 		p.repair, err = p.cell.event().fault(ctx, p.Site, nodes...)
 		err = errors.Join(err, site.Each(nodes, p.PowerOn))

@@ -14,8 +14,10 @@ type record struct {
 	// Lag is the longest time by which the lab itself was late.
 	Lag time.Duration
 	// Serving are the nodes without the Witness.
-	Serving  []string
-	Witness  string `json:",omitempty"`
+	Serving []string
+	Witness string `json:",omitempty"`
+	// Unicast: a status has shown that mode.
+	Unicast  bool `json:",omitempty"`
 	Phases   []phase
 	Attempts []attempt
 	Sessions []session
@@ -58,7 +60,7 @@ const (
 
 // isAsAtFirst reports that a status tells of no fault: it is healthy, or has only the site's standing warning.
 func (r record) isAsAtFirst(s status) bool {
-	return strings.HasPrefix(s.Line, "healthy") || s.Line == r.Phases[0].Looks[0].Statuses[0].Line
+	return strings.HasPrefix(s.Line, "healthy") || !s.saysOutage() && s.Line == r.Phases[0].Looks[0].Statuses[0].Line
 }
 
 func (s status) saysOutage() bool {

@@ -76,6 +76,9 @@ func (c cell) script() []step {
 	switch c.Course {
 	case lasts:
 		steps = append(steps, step{kind: begins, bound: c.bound(), watch: untilSettled})
+		if c.event().atSetUp { // it has begun, so no step is calm
+			steps = steps[1:]
+		}
 	case passes:
 		steps = append(steps, step{kind: begins, bound: c.bound(), least: c.event().passesIn()}, over)
 	case repeats:

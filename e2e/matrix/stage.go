@@ -37,6 +37,8 @@ type stage struct {
 	sources []netip.Addr
 	// hit are the nodes that the event hits.
 	hit []*lab.Node
+	// leader is the node that leads after the set-up.
+	leader string
 }
 
 // newStage sets a site up with a program. Close it at the end.
@@ -87,6 +89,11 @@ func (s *stage) build(ctx context.Context) error {
 	if err := site.Each(s.Nodes, s.hooks.listen); err != nil {
 		return err
 	}
+	if e := s.cell.event(); e.atSetUp {
+		if _, err := e.fault(ctx, s.Site, s.Nodes...); err != nil {
+			return err
+		}
+	}
 	if err := s.SetUp(ctx); err != nil {
 		return err
 	}
@@ -100,6 +107,7 @@ func (s *stage) build(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	s.leader = status.Cluster.Leader
 	return s.chooseSources(ctx, status.Services[0])
 }
 
@@ -145,7 +153,7 @@ func (s *stage) awaitHealthy(ctx context.Context) (status api.Status, err error)
 	err = lab.Poll(ctx, site.SettleLimit, func() error {
 		status, err = s.Nodes[0].API.StatusWithoutFlows(ctx)
 		isNews := func(w api.Warning) bool { return w.Code != standingWarning }
-		if err == nil && (status.Cluster.Served != api.ServedAll || slices.ContainsFunc(status.Details, isNews)) {
+		if err == nil && !s.cell.event().atSetUp && (status.Cluster.Served != api.ServedAll || slices.ContainsFunc(status.Details, isNews)) {
 			err = fmt.Errorf("%s clients are served: %q", status.Cluster.Served, status.Warnings)
 		}
 		if err == nil {

@@ -142,6 +142,7 @@ func (p *play) noteRoles(ctx context.Context) {
 		if err == nil && s.Cluster.Quorum && len(s.Services) > 0 {
 			p.leader = s.Cluster.Leader
 			p.active = s.Services[0].ActiveNode
+			p.record.Unicast = p.record.Unicast || s.Services[0].MACMode == "unicast"
 			return
 		}
 	}

@@ -27,6 +27,7 @@ func Announce(ns *conn.Namespace, services []spec.Service) error {
 }
 
 func announce(ns *conn.Namespace, a spec.Address) error {
+	a.MAC = a.GivenMAC()
 	if r := a.Relay(); r.Unicast {
 		if !r.Entry {
 			return nil
@@ -38,7 +39,7 @@ func announce(ns *conn.Namespace, a spec.Address) error {
 		return err
 	}
 	defer p.conn.Close()
-	p.marked = a.Relay().Unicast // all know the cluster MAC
+	p.marked = a.Relay().Unicast || a.GivesOwnMAC() // all know the cluster MAC
 	if a.Addr.Is6() {
 		return p.advertise()
 	}

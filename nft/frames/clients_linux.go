@@ -11,12 +11,13 @@ import (
 	"golang.org/x/net/bpf"
 	"golang.org/x/sys/unix"
 
+	"earshot/nft/internal/rawsock"
 	"earshot/nft/internal/route"
 	"earshot/nft/spec"
 )
 
 // addressesPerFilter keeps a socket's filter below the memory that the kernel allows for it.
-const addressesPerFilter = 16
+const addressesPerFilter = 8
 
 // clientWatch sees whether any client reaches this node.
 type clientWatch struct {
@@ -77,7 +78,7 @@ func (w *clientWatch) open(to []spec.Address) (err error) {
 		for some := range slices.Chunk(all, addressesPerFilter) {
 			var filter []bpf.Instruction
 			for _, a := range some { // each takes the place of the instruction that refuses
-				filter = append(filter[:max(len(filter)-1, 0)], clientFilter(a)...)
+				filter = append(filter[:max(len(filter)-1, 0)], eitherMACFilter(a)...)
 			}
 			for _, entry := range entries {
 				c, failed := newCounter(entry, network{ifname: ifname}, unix.ETH_P_ALL, filter)
@@ -93,6 +94,13 @@ func (w *clientWatch) open(to []spec.Address) (err error) {
 	}
 	w.to = to
 	return nil
+}
+
+// eitherMACFilter is clientFilter for the cluster MAC and for the node's own, which clients get while it serves alone.
+func eitherMACFilter(a spec.Address) []bpf.Instruction {
+	filter := clientFilter(a)
+	toHost := withoutTests(a.Addr, rawsock.AllOf(append(toAddress(a.Addr), rawsock.ToHost())...))
+	return append(filter[:len(filter)-1], toHost...)
 }
 
 // findEntries returns an interface and, of a bridge, the ports that are up. With br_netfilter, the rules drop a

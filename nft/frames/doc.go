@@ -5,6 +5,8 @@
 //   - [ProbeConflict] and [ConflictWatcher] find other hosts that have a virtual IP.
 //   - A [Tester] carries the nodes' beacons, probes a peer's kernel for its lease, and tests the network with test
 //     frames, test handshakes and probes of the gateway.
+//     It also answers IGMP and MLD queries, which a firewall may keep from the kernel.
+//   - [CorrectNeighbours] gives the cluster MAC to hosts that ignore announcements.
 //   - [Taps] are the sockets, and the kernel's log, by which the other parts listen.
 //
 // Raw frames bypass Earshot's rules. So the caller must hold a lease for any frame that attracts clients.

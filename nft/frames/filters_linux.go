@@ -2,7 +2,6 @@ package frames
 
 import (
 	"net/netip"
-	"slices"
 
 	"golang.org/x/net/bpf"
 	"golang.org/x/net/ipv6"
@@ -14,15 +13,19 @@ import (
 
 // testFilter accepts test frames, and packets to the address.
 func testFilter(addr netip.Addr) []bpf.Instruction {
-	version, to := rawsock.Uint16(12, unix.ETH_P_IP), rawsock.AddressAt(14+16, addr)
-	tests := []rawsock.Field{version, rawsock.Byte(14, 0x45), rawsock.Byte(14+9, spec.TestProtocol), rawsock.Uint16(14+20+2, spec.TestPort)}
-	if addr.Is6() {
-		version, to = rawsock.Uint16(12, unix.ETH_P_IPV6), rawsock.AddressAt(14+24, addr)
-		tests = []rawsock.Field{version, rawsock.Byte(14+6, spec.TestProtocol), rawsock.Uint16(14+40+2, spec.TestPort)}
-	}
-	filter := rawsock.AllOf(tests...)
+	filter := rawsock.AllOf(testFields(addr)...)
 	// The other fields take the place of the instruction that refuses.
-	return append(filter[:len(filter)-1], rawsock.AllOf(slices.Insert(to, 0, version)...)...)
+	return append(filter[:len(filter)-1], rawsock.AllOf(toAddress(addr)...)...)
+}
+
+// testFields are those of a test frame in the IP version of an address.
+func testFields(addr netip.Addr) []rawsock.Field {
+	if addr.Is6() {
+		return []rawsock.Field{rawsock.Uint16(12, unix.ETH_P_IPV6), rawsock.Byte(14+6, spec.TestProtocol), rawsock.Uint16(14+40+2, spec.TestPort)}
+	}
+	return []rawsock.Field{
+		rawsock.Uint16(12, unix.ETH_P_IP), rawsock.Byte(14, 0x45), rawsock.Byte(14+9, spec.TestProtocol), rawsock.Uint16(14+20+2, spec.TestPort),
+	}
 }
 
 // claimFilter accepts ARP packets whose sender claims the address, or neighbour advertisements of it.

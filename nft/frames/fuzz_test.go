@@ -42,7 +42,7 @@ func FuzzFrame(f *testing.F) {
 
 	f.Fuzz(func(t *testing.T, frame []byte) {
 		frame = slices.Clip(frame) // a parser that reads past the end must fail
-		tester := NewTester(&Taps{})
+		tester := NewTester(&Taps{}, nil)
 		tester.hear("eth1", frame)
 		for _, g := range tester.Greetings() {
 			if !g.Address.IsValid() {

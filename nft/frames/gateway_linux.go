@@ -81,12 +81,16 @@ func refusesClusterMAC(ns *conn.Namespace, a spec.Address, host netip.Addr) (boo
 		return false, err
 	}
 	defer p.conn.Close()
-	sendProbe := func() error { return p.sendARP(arp.OperationRequest, a.MAC, a.Addr) }
-	if host.Is6() {
-		sendProbe = func() error { return p.solicitFrom(a.Addr, a.MAC) }
-	}
-	reply, err := p.probeWithRetries(sendProbe)
+	reply, err := p.probeWithRetries(func() error { return p.askAs(a) })
 	return reply == nil && err == nil, err
+}
+
+// askAs asks for the prober's address as a virtual IP would.
+func (p prober) askAs(a spec.Address) error {
+	if p.Addr.Is6() {
+		return p.solicitFrom(a.Addr, a.GivenMAC())
+	}
+	return p.sendARP(arp.OperationRequest, a.GivenMAC(), a.Addr)
 }
 
 // replyFilter accepts what a host replies when an address asks for its MAC.

@@ -13,7 +13,7 @@ import (
 // that leave.
 func TestTapsHearWhatTheRulesLetPass(t *testing.T) {
 	w := nfttest.NewTestbed(t)
-	go NewTester(NewTaps(w.Node.Conn())).Run(t.Context(), []string{"eth1"})
+	go NewTester(NewTaps(w.Node.Conn()), nil).Run(t.Context(), []string{"eth1"})
 	const all = "0003" // ETH_P_ALL
 	nfttest.Eventually(t, "a socket for each version of IP", func() bool {
 		sockets := w.Node.Net("packet")

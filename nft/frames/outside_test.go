@@ -39,7 +39,7 @@ func TestAStandbyTakesNoProbeForAClientG3(t *testing.T) {
 			a := spec.Address{Addr: vip, Interface: "eth1", MAC: spec.DefaultMAC(vip), Services: []spec.Service{{Single: true}}}
 			node, client := nfttest.New(t), nfttest.New(t)
 			nfttest.Veth(node, "eth1", client, "c1")
-			tester := NewTester(NewTaps(node.Conn()))
+			tester := NewTester(NewTaps(node.Conn()), nil)
 			defer tester.Unwatch(a)
 			heard := func() bool {
 				got, err := tester.Watch(a)

@@ -19,9 +19,9 @@ func TestParseQuery(t *testing.T) {
 	ip6 = append(ip6, 58, 0, 5, 2, 0, 0, 1, 0)
 	ip6 = append(ip6, append([]byte{mldQuery}, make([]byte, 27)...)...)
 	for want, frame := range map[string][]byte{"192.168.56.1": ip4, "fe80::1": ip6} {
-		from, mac, ok := parseQuery(frame)
-		if !ok || from.String() != want || mac != "02:00:00:00:00:07" {
-			t.Errorf("%s, %s, %v; want %s", from, mac, ok, want)
+		from, q, ok := parseQuery(frame)
+		if !ok || from.String() != want || !q.group.IsUnspecified() || q.dialect != map[bool]dialect{false: igmp2, true: mld2}[from.Is6()] {
+			t.Errorf("%s, %v, %v; want %s", from, q, ok, want)
 		}
 		for n := range frame[:len(frame)-4] {
 			if from, _, ok := parseQuery(frame[:n]); ok && n < 14+24 {
@@ -43,7 +43,7 @@ func ethernetHeader(kind uint16) []byte {
 // Queriers are found, and forgotten after some time.
 func TestQueriers(t *testing.T) {
 	w := nfttest.NewTestbed(t)
-	tester := NewTester(NewTaps(w.Node.Conn()))
+	tester := NewTester(NewTaps(w.Node.Conn()), nil)
 	q := &tester.queriers
 	ctx, cancel := context.WithCancel(context.Background())
 	defer cancel()

@@ -30,7 +30,7 @@ func sampleNode(t *testing.T, s beacontest.Frame, mac net.HardwareAddr) (*Tester
 	})
 	w.Node.Address("eth1", netip.PrefixFrom(s.From, s.From.BitLen()-8).String())
 	wire, _ := w.RawOn(w.Client, "c1")
-	tester := NewTester(NewTaps(w.Node.Conn()))
+	tester := NewTester(NewTaps(w.Node.Conn()), nil)
 	var running sync.WaitGroup
 	running.Go(func() { tester.Run(t.Context(), []string{"eth1"}) })
 	t.Cleanup(running.Wait)

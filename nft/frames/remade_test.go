@@ -54,7 +54,7 @@ func TestClientsAreHeardOnAnInterfaceThatWasMadeAgain(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			node, client := nfttest.New(t), nfttest.New(t)
 			nfttest.Veth(node, "eth1", client, "c1")
-			tester := NewTester(NewTaps(node.Conn()))
+			tester := NewTester(NewTaps(node.Conn()), nil)
 			defer tester.clients.close()
 			defer tester.Unwatch(a)
 			_, err := watch(tester)

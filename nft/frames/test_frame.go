@@ -19,6 +19,8 @@ type testFrame struct {
 	kind  testKind
 	nonce uint64 // of the exchange
 	node  string // that sends it
+	// number counts the frames of the kind toNode.
+	number byte
 }
 
 // A testKind says where a test frame goes.
@@ -32,6 +34,9 @@ const (
 
 // fromForeign is toBroadcast from an address of no node. Ports that drop it drop relayed frames, too.
 const fromForeign testKind = 8
+
+// toNode is fromForeign to one node's own MAC.
+const toNode testKind = 9
 
 // testKinds are the kinds of frames to send. The first one must arrive; the others show why it does
 // not. Some switches with IGMP snooping go by the IP address, and so deliver only toGroup.
@@ -67,7 +72,7 @@ func (f testFrame) frame(mac net.HardwareAddr, from netip.Addr, a spec.Address) 
 	switch f.kind {
 	case toBroadcast:
 		frame.Destination = ethernet.Broadcast
-	case fromForeign:
+	case fromForeign, toNode:
 		frame.Destination = ethernet.Broadcast
 		from = foreignAddress(a.Addr)
 	case toGroup:
@@ -80,14 +85,14 @@ func (f testFrame) frame(mac net.HardwareAddr, from netip.Addr, a spec.Address) 
 // magic is the first part of the message, with its version.
 const magic = "earshot1"
 
-// body returns the IP payload: two ports, the magic, nonce, kind and node.
+// body returns the IP payload: two ports, the magic, nonce, kind, node and number.
 func (f testFrame) body() []byte {
 	b := binary.BigEndian.AppendUint16(nil, spec.TestPort)
 	b = binary.BigEndian.AppendUint16(b, spec.TestPort)
 	b = append(b, magic...)
 	b = binary.BigEndian.AppendUint64(b, f.nonce)
 	b = append(b, byte(f.kind), byte(len(f.node)))
-	return append(b, f.node...)
+	return append(append(b, f.node...), f.number)
 }
 
 var errNotTest = errors.New("not a test frame")
@@ -110,10 +115,13 @@ func parseBody(b []byte) (testFrame, error) {
 	b = b[4+len(magic):]
 	f := testFrame{kind: testKind(b[8]), nonce: binary.BigEndian.Uint64(b)}
 	length := int(b[9])
-	known := f.kind >= toCluster && f.kind <= toGroup || f.kind == fromForeign
+	known := f.kind >= toCluster && f.kind <= toGroup || f.kind == fromForeign || f.kind == toNode && len(b) > 10+length
 	if len(b) < 10+length || !known {
 		return testFrame{}, errNotTest
 	}
 	f.node = string(b[10 : 10+length])
+	if f.kind == toNode {
+		f.number = b[10+length]
+	}
 	return f, nil
 }

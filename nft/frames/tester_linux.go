@@ -29,10 +29,11 @@ const (
 	maxNodes   = 1024
 )
 
-// A Tester exchanges test frames and beacons with the other nodes, and remembers who asks for members
+// A Tester exchanges test frames and beacons with the other nodes, and answers those who ask for members
 // of multicast groups.
 type Tester struct {
 	taps      *Taps
+	addresses Addresses
 	queriers  queriers
 	beacons   beacons
 	greetings greetings
@@ -40,10 +41,10 @@ type Tester struct {
 	clients   clientWatch
 }
 
-// NewTester returns a tester that hears by some taps.
-func NewTester(taps *Taps) *Tester {
+// NewTester returns a tester that hears by some taps. Without addresses, it answers no query.
+func NewTester(taps *Taps, addresses Addresses) *Tester {
 	return &Tester{
-		taps: taps, queriers: queriers{since: map[string]time.Time{}, heard: map[querier]time.Time{}},
+		taps: taps, addresses: addresses, queriers: queriers{nets: map[network]*queried{}, heard: map[querier]time.Time{}},
 		beacons: newBeacons(taps.ns), greetings: greetings{heard: map[spec.Greeting]bool{}},
 		watches: watches{clients: map[netip.Addr]counter{}, gateways: map[network]*gatewayProbe{}},
 	}
@@ -76,7 +77,13 @@ func (t *Tester) listen(ctx context.Context, in network) {
 		return
 	}
 	defer t.taps.close(tap)
-	t.queriers.begin(in.ifname)
+	var answering sync.WaitGroup
+	defer answering.Wait()
+	ctx, stop := context.WithCancel(ctx)
+	defer stop()
+	answering.Go(func() {
+		_ = supervisor.Keep(ctx, "group reports", func(ctx context.Context) error { t.answerQueries(ctx, in, tap); return nil })
+	})
 	t.beacons.listenBy(in, tap)
 	defer t.beacons.listenBy(in, nil)
 	tap.Run(ctx)
@@ -103,7 +110,26 @@ func (t *Tester) Exchange(ctx context.Context, q spec.TestRequest) []spec.TestRe
 			_ = supervisor.Do("network check", func() { results[i] = t.exchange(ctx, q, a) })
 		})
 	}
+	var mu sync.Mutex
+	unicast := map[network]map[string]spec.TestCounts{}
+	for _, a := range spec.OnePerNetwork(vips) {
+		exchanges.Go(func() {
+			_ = supervisor.Do("network check", func() {
+				counts := t.exchangeUnicast(ctx, q, a)
+				mu.Lock()
+				defer mu.Unlock()
+				unicast[network{a.Interface, a.Addr.Is6()}] = counts
+			})
+		})
+	}
 	exchanges.Wait()
+	for _, r := range results {
+		for node, u := range unicast[network{r.Interface, r.Address.Is6()}] {
+			c := r.From[node]
+			c.Unicast, c.UnicastSpan, c.UnicastSent = u.Unicast, u.UnicastSpan, u.UnicastSent
+			r.From[node] = c
+		}
+	}
 	return results
 }
 
@@ -239,7 +265,7 @@ func (s segment) receive(q spec.TestRequest, from map[string]spec.TestCounts, fi
 		if protocolOf(buf) == spec.TestProtocol {
 			f, err := parseTest(buf[:n])
 			counts, known := from[f.node]
-			fromPeer := err == nil && f.nonce == q.Nonce && f.node != q.Node
+			fromPeer := err == nil && f.nonce == q.Nonce && f.node != q.Node && f.kind != toNode
 			if fromPeer && (known || len(from) < maxNodes) {
 				if !greeted && f.kind != fromForeign {
 					greeted = true
@@ -259,11 +285,14 @@ func (s segment) receive(q spec.TestRequest, from map[string]spec.TestCounts, fi
 		if senders[mac] == nil && len(senders) < maxSenders {
 			senders[mac] = &spec.Sender{MAC: mac}
 		}
-		switch sender := senders[mac]; {
-		case sender == nil:
-		case to == s.MAC.String():
+		sender := senders[mac]
+		if sender == nil {
+			continue
+		}
+		sender.Gateway = sender.Gateway || neighbourOf(buf).addr == s.gateway
+		if to == s.MAC.String() || to == s.GivenMAC().String() {
 			sender.Cluster++
-		default:
+		} else {
 			sender.Other++
 			sender.To = to
 		}

@@ -138,6 +138,10 @@ func plainACK() clause {
 	return clause{"tcp flags & (syn | rst | ack) == ack", []expr.Any{load(expr.PayloadBaseTransportHeader, 13, 1), masked(flagSYN | flagRST | flagACK), equal(flagACK)}}
 }
 
+func neitherSYNNorReset() clause {
+	return clause{"tcp flags ! syn,rst", []expr.Any{load(expr.PayloadBaseTransportHeader, 13, 1), masked(flagSYN | flagRST), equal(0)}}
+}
+
 // isSYNACK matches the reply to a bare SYN, and notSYNACK all other segments.
 func isSYNACK() clause { return tcpFlags("== syn | ack", equal(flagSYN|flagACK)) }
 

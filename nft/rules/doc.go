@@ -228,6 +228,18 @@
 // even if it is not the entry. See [entryChain]. A node that has taken over by a claim is the entry, and relays
 // nothing.
 //
+// # U11: A flush of the ruleset on a node that relays resets no connection
+//
+// Debian's nftables.conf begins with `flush ruleset`. Until the agent has repaired the rules, the entry's kernel gets the
+// segments of all nodes' connections, and would reset those that it does not know. A frame to a cluster MAC does not get
+// that far without rules.
+//
+// So a node that relays has a further table, which belongs to a socket of the agent (Linux 5.12). A flush spares such a
+// table. It drops each reset and SYN-ACK from a relayed address, unless the table inet has marked the packet. See
+// [backstop]. The other tables cannot be owned: several sockets write them, and they must outlast the agent.
+//
+// Limits: the table ends with the agent, and a UDP server answers other nodes' clients meanwhile.
+//
 // # O3: One active node needs no relay and no write into packets
 //
 // `active: one` is meant to work where a shared address cannot. A user namespace forbids rules that write into packets,

@@ -24,6 +24,9 @@ func arpTable(all []spec.Address, env environment) table {
 			continue
 		}
 		last := when(setARPSource(a.MAC), accept())
+		if a.GivesOwnMAC() { // a peer that returns knows only the cluster MAC, and probes for it (rule S15)
+			last = when(arpTarget(netip.IPv4Unspecified()), setARPSource(a.MAC), accept())
+		}
 		if a.Relay().Unicast || a.Single() { // the kernel announces all its addresses after a bond's failover or a migration (rule U7)
 			last = dropped("only the entry's agent announces", isARPRequest())
 		}
@@ -52,6 +55,9 @@ func arpRequestChain(ifname string, all []spec.Address) chain {
 	for _, a := range all {
 		if a.Interface != ifname || a.Addr.Is6() {
 			continue
+		}
+		if a.GivesOwnMAC() {
+			rules = append(rules, dropped(whyNoConflict, isARP(), arpTarget(a.Addr), notARPSource(a.Addr), isConflictProbe(false)))
 		}
 		if a.Grace() { // clients need the reply for their open connections (rule G2)
 			rules = append(rules, when(isARP(), arpTarget(a.Addr), arpSource(netip.IPv4Unspecified()), jump(chainLease)).because(whyProbe))

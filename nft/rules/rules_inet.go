@@ -69,6 +69,7 @@ func inetTable(all []spec.Address, env environment) table {
 	if !env.cannotWrite {
 		t.chains = append(t.chains, noMPTCPChain())
 	}
+	t.addSeen(all)
 	t.addTraffic(all, env)
 	t.addTestEnds(all, env)
 	t.addGrace(all, env)
@@ -229,8 +230,7 @@ func ownRules(a spec.Address, env environment, at ...clause) []rule {
 
 // knownRule is the fast path for outgoing segments that neither begin nor refuse a connection.
 func knownRule(a spec.Address, at ...clause) rule {
-	plain := clause{"tcp flags ! syn,rst", []expr.Any{load(expr.PayloadBaseTransportHeader, 13, 1), masked(flagSYN | flagRST), equal(0)}}
-	return when(slices.Concat(at, isActive(a), []clause{isTCP(), plain, protocolIn(setLease), accept()})...)
+	return when(slices.Concat(at, isActive(a), []clause{isTCP(), neitherSYNNorReset(), protocolIn(setLease), accept()})...)
 }
 
 // aloneChain is for packets that came by another interface than the service's. Only this node hears such a packet if it
@@ -308,8 +308,15 @@ func outputChains(a spec.Address, env environment, withKnown bool) []chain {
 // a node sends before it replies to a client whose MAC it does not know. Otherwise the client would learn the node's
 // own MAC from it, and send all its frames only to this node.
 func neighbourRules(a spec.Address) []rule {
+	advertise := func(to ...clause) rule {
+		match := slices.Concat([]clause{isIP(inet, true)}, to, []clause{neighbourMessage(advertisement, targetMAC, a.Addr)})
+		return when(append(match, setNeighbourMAC(a.MAC))...).because("advertise " + a.MAC.String())
+	}
+	if a.GivesOwnMAC() { // a peer that returns knows only the cluster MAC, and probes for it (rule S15)
+		return []rule{advertise(dest().is(netip.IPv6LinkLocalAllNodes()))}
+	}
 	return []rule{
-		when(isIP(inet, true), neighbourMessage(advertisement, targetMAC, a.Addr), setNeighbourMAC(a.MAC)).because("advertise " + a.MAC.String()),
+		advertise(),
 		when(isIP(inet, true), neighbourMessage(solicitation, sourceMAC, netip.Addr{}), setNeighbourMAC(a.MAC)).because("ask as " + a.MAC.String()),
 	}
 }

@@ -199,9 +199,10 @@ func (r relay) limitChain(name string, perSecond uint32) chain {
 
 // Comments of the rules that count.
 const (
-	whyRelayed   = "relayed"
-	whyCopied    = "copied to all nodes"
-	whyNotCopied = "not copied: too many"
+	whyRelayed    = "relayed"
+	whyCopied     = "copied to all nodes"
+	whyNotCopied  = "not copied: too many"
+	whyNoConflict = "an agent looks for strangers"
 )
 
 // copyChain sends a copy to every peer. The frame itself goes on, and this node decides about it as its peers do.
@@ -230,7 +231,7 @@ func (r relay) copyChain(name string, mark byte) chain {
 // reply from every kernel with a lease (U8). A probe for conflicts gets no reply: an agent that starts does not know
 // the MACs of the nodes, and would take the entry for a conflicting host.
 func entryChain(a spec.Address) chain {
-	rules := []rule{dropped("an agent looks for strangers", isConflictProbe(a.Addr.Is6()))}
+	rules := []rule{dropped(whyNoConflict, isConflictProbe(a.Addr.Is6()))}
 	for _, s := range relayed(a) {
 		rules = append(rules, when(append(isEntry(s), back())...))
 	}
@@ -262,11 +263,14 @@ func (r relay) returnChain() chain {
 	return chain{name: chainReturn(r.ifname), rules: append(rules, when(drop()).because("from this node itself"))}
 }
 
-// solicitationRules send the neighbour solicitations for unicast addresses to their entryChain.
+// solicitationRules send the neighbour solicitations for unicast addresses to their entryChain. A node that gives its own
+// MAC ignores probes for conflicts, as an entry does.
 func solicitationRules(all ...spec.Address) (rules []rule) {
 	for _, a := range all {
 		if a.Addr.Is6() && a.Relay().Unicast {
 			rules = append(rules, when(solicits(a.Addr), jump(chainEntry(a.Addr))))
+		} else if a.Addr.Is6() && a.GivesOwnMAC() {
+			rules = append(rules, dropped(whyNoConflict, solicits(a.Addr), isConflictProbe(true)))
 		}
 	}
 	return rules

@@ -51,6 +51,7 @@ type Tables struct {
 	links       map[string]spec.RelayLink // see UseRelay
 	bridges     []string                  // see UseBridges
 	cannotRelay bool
+	backstop    backstop
 }
 
 // New returns the tables as an earlier process left them. lease is the usual length of a lease. served says that the
@@ -59,7 +60,7 @@ func New(log *slog.Logger, ns *conn.Namespace, lease time.Duration, served bool)
 	t := &Tables{
 		log: log, ns: ns, conn: ns.NFTables(), counters: ns.NFTables(), marks: ns.NFTables(), lists: ns.Lister(),
 		packets:     packetCounts{rules: ns.Lister()},
-		KernelLease: newKernelLease(log, ns, lease),
+		KernelLease: newKernelLease(log, ns, lease), backstop: backstop{conn: ns.NFTables()},
 	}
 	tick, err := conn.Jiffy()
 	if err != nil {
@@ -82,7 +83,7 @@ func (t *Tables) Close() {
 	t.KernelLease.close()
 	t.lists.Close()
 	t.packets.close()
-	for _, c := range []*conn.NFTables{t.conn, t.counters, t.marks} {
+	for _, c := range []*conn.NFTables{t.conn, t.counters, t.marks, t.backstop.conn} {
 		c.Close()
 	}
 }
@@ -205,11 +206,17 @@ func (t *Tables) Write(rs spec.Ruleset, missing map[string]error, arpAnnounce ma
 	case !stands && len(t.found.tables) > 0 && (t.structure == "" || rs.Index != t.newest): // no step on the way to a map
 		t.log.Debug("rules rewritten")
 	}
-	if !stands {
-		if err := t.rewrite(rs, env, missing, tables, want); err != nil {
-			t.found = kernel{}
-			return false, false, fmt.Errorf("write nf_tables: %w", err)
+	err = t.withBackstop(rs.Services, func() error {
+		if stands {
+			return nil
 		}
+		return t.rewrite(rs, env, missing, tables, want)
+	})
+	if err != nil {
+		t.found = kernel{}
+		return false, false, fmt.Errorf("write nf_tables: %w", err)
+	}
+	if !stands {
 		t.rulesChanged()
 	}
 	t.structure = structure

@@ -23,6 +23,17 @@ type Address struct {
 // Single reports whether one node at a time has the address.
 func (a Address) Single() bool { return len(a.Services) > 0 && a.Services[0].Single }
 
+// GivesOwnMAC reports whether the node serves alone, and gives clients its own MAC.
+func (a Address) GivesOwnMAC() bool { return len(a.Services) > 0 && a.Services[0].OwnMAC.valid() }
+
+// GivenMAC is the MAC that clients get from this node, unless the address is unicast.
+func (a Address) GivenMAC() net.HardwareAddr {
+	if a.GivesOwnMAC() {
+		return a.Services[0].OwnMAC[:]
+	}
+	return a.MAC
+}
+
 // Grace reports whether some connections to the address need no lease.
 func (a Address) Grace() bool {
 	return slices.ContainsFunc(a.Services, func(s Service) bool { return s.Grace })

@@ -54,6 +54,12 @@ type TestCounts struct {
 	Group     int `json:"group"`     // to the cluster MAC and the IP address of its multicast group
 	// Foreign are broadcasts from an IP address of no node.
 	Foreign int `json:"foreign,omitempty"`
+	// Unicast are frames to this node's own MAC from such an address, as relayed ones are. They are numbered, and
+	// UnicastSpan is how many there were from the first to the last one that came. All addresses of a network share both.
+	Unicast     int `json:"unicast,omitempty"`
+	UnicastSpan int `json:"unicast_span,omitempty"`
+	// UnicastSent are those that this node has sent to the other one.
+	UnicastSent int `json:"unicast_sent,omitempty"`
 }
 
 // A Querier is a host that asks for members of multicast groups, by IGMP or MLD.
@@ -69,6 +75,8 @@ type Sender struct {
 	Cluster int    `json:"cluster"`      // number of frames to the cluster MAC
 	Other   int    `json:"other"`        // number of frames to other MACs, which reach only one node
 	To      string `json:"to,omitempty"` // the last of these other MACs
+	// Gateway: a packet had the default gateway's address. A router with VRRP sends from another MAC than it gives.
+	Gateway bool `json:"gateway,omitempty"`
 }
 
 // A Gateway is a default gateway of this node.

@@ -49,6 +49,9 @@ type Service struct {
 	Ports []Port
 	// Relay is for a service that has, or had, mac_mode: unicast.
 	Relay Relay
+	// OwnMAC is this node's own MAC, if clients get that in place of the cluster MAC because the node serves alone (rule
+	// N9). Frames to the cluster MAC are accepted all the same.
+	OwnMAC NodeMAC
 
 	// Own has the buckets in which this node accepts every packet.
 	Own hashmode.Set
@@ -135,7 +138,7 @@ func (rs Ruleset) Changed(before Ruleset) (changed []Service, ok bool) {
 		case s.Name != b.Name, s.Address != b.Address, s.Interface != b.Interface, !bytes.Equal(s.MAC, b.MAC), s.Hash != b.Hash,
 			!slices.Equal(s.Ports, b.Ports), s.MayRefuse != b.MayRefuse, s.CountNew != b.CountNew,
 			s.RedirectTo != b.RedirectTo, s.MayRedirect != b.MayRedirect, s.ClosesOthers != b.ClosesOthers, s.Main != b.Main, !s.Relay.sameRules(b.Relay),
-			s.Single != b.Single, s.Absent != b.Absent, s.RepeatUDP != b.RepeatUDP, s.UDPTimeout != b.UDPTimeout, s.Grace != b.Grace:
+			s.OwnMAC != b.OwnMAC, s.Single != b.Single, s.Absent != b.Absent, s.RepeatUDP != b.RepeatUDP, s.UDPTimeout != b.UDPTimeout, s.Grace != b.Grace:
 			return nil, false
 		case s.Refuse != b.Refuse, !s.Relay.sameSets(b.Relay), !s.Successor.Equal(b.Successor), !s.Spared.Equal(b.Spared), !s.Fenced.Equal(b.Fenced),
 			!s.Own.Equal(b.Own), !s.TakenOver.Equal(b.TakenOver), !s.TakingOver.Equal(b.TakingOver), !s.Draining.Equal(b.Draining):
@@ -157,6 +160,9 @@ func (rs Ruleset) Structure() string {
 		}
 		if s.Single {
 			fmt.Fprintln(&out, "single", s.Absent)
+		}
+		if s.OwnMAC.valid() {
+			fmt.Fprintln(&out, "own MAC")
 		}
 		if r := s.Relay; r.On() {
 			fmt.Fprintln(&out, "relay", r.Self, r.Peers, r.Unicast)

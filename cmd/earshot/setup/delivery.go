@@ -7,6 +7,7 @@ import (
 
 	"earshot/coordinator/api"
 	"earshot/coordinator/netcheck"
+	"earshot/internal/warning"
 	"earshot/nft/spec"
 	"earshot/raftstore/cluster"
 )
@@ -17,16 +18,29 @@ func examine(ctx context.Context, agent *api.Client) api.Examination {
 	return e
 }
 
-// testDelivery has a new node exchange test frames and handshakes with the others. It changes nothing: the cluster
-// may serve clients, and the cure may lie in one switch port.
+// testDelivery has a new node exchange test frames and handshakes with the others. The cluster may serve clients, so
+// the agent decides about a change of the mode, as it does at any time.
 func (m Machine) testDelivery(ctx context.Context, services []cluster.Definition) {
 	e := examine(ctx, m.agent())
+	if len(netcheck.MACFaults(e.Reports)) > 0 && m.agent().FallBack(ctx) == nil {
+		e = examine(ctx, m.agent())
+	}
+	m.sayFallbacks(ctx)
 	m.warnOfDetours(e)
 	m.warnOfIgnored(e)
 	for _, f := range slices.Concat(clusterMACFaults(e), deliveryFaults(e)) {
 		m.warn(f.What, f.Mend)
 	}
 	m.adviseProxmox(services)
+}
+
+func (m Machine) sayFallbacks(ctx context.Context) {
+	s, _ := m.agent().StatusWithoutFlows(ctx) // `earshot status` says it, too
+	for _, w := range s.Details {
+		if w.Is(warning.UnicastFallback) {
+			m.warn(w.Text, "to stay with unicast, clear this warning with `sudo earshot status --seen`")
+		}
+	}
 }
 
 // confirmFaults tests again if the first test has found a fault. A node may not have had the service then, and its mode

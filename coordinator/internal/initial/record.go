@@ -2,15 +2,13 @@ package initial
 
 import (
 	"context"
-	"encoding/json"
-	"errors"
 	"log/slog"
-	"os"
 	"path/filepath"
 	"reflect"
 	"sync"
 
 	"earshot/coordinator/protocol"
+	"earshot/internal/jsonfile"
 	"earshot/internal/warning"
 	"earshot/raftstore/cluster"
 )
@@ -34,7 +32,7 @@ func Open(dataDir string, entries []cluster.Definition, log *slog.Logger) *Recor
 	if dataDir != "" {
 		r.path = filepath.Join(dataDir, recordFile)
 	}
-	saved, err := read(r.path)
+	saved, err := jsonfile.Read[seen](r.path)
 	if err == nil {
 		r.seen = saved
 		return r
@@ -86,32 +84,8 @@ func (r *Record) save() error {
 	r.mu.Lock()
 	all := r.seen
 	r.mu.Unlock()
-	switch {
-	case r.path == "":
+	if r.path == "" {
 		return nil
-	case len(all) == 0:
-		return os.RemoveAll(r.path)
 	}
-	return write(r.path, all)
-}
-
-func read(path string) (all seen, _ error) {
-	data, err := os.ReadFile(path)
-	if err != nil {
-		return nil, err
-	}
-	err = json.Unmarshal(data, &all)
-	return all, err
-}
-
-func write(path string, all seen) error {
-	f, err := os.OpenFile(path+".new", os.O_WRONLY|os.O_CREATE|os.O_TRUNC, 0o600)
-	if err != nil {
-		return err
-	}
-	err = errors.Join(json.NewEncoder(f).Encode(all), f.Sync(), f.Close())
-	if err != nil {
-		return errors.Join(err, os.Remove(f.Name()))
-	}
-	return os.Rename(f.Name(), path)
+	return jsonfile.Write(r.path, all)
 }

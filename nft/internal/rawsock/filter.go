@@ -61,6 +61,12 @@ func AddressAt(offset uint32, addr netip.Addr) (fields []Field) {
 	return fields
 }
 
+// ToHost is the field of a frame to the interface's own MAC. Unless cannot take it.
+func ToHost() Field {
+	const extensions, packetHost = 0xfffff000, 0
+	return Uint32(extensions+uint32(bpf.ExtType), packetHost)
+}
+
 // ToMAC returns the fields of a frame's destination.
 func ToMAC(mac net.HardwareAddr) []Field {
 	return []Field{Uint32(0, binary.BigEndian.Uint32(mac)), Uint16(4, uint32(binary.BigEndian.Uint16(mac[4:])))}

@@ -25,19 +25,28 @@ func DefaultGateway(ifi *net.Interface, v6 bool) netip.Addr {
 	return netip.Addr{}
 }
 
+// LinkSource is the source address for IGMP or MLD. MLD needs a link-local one. Both allow the unspecified address.
+func LinkSource(ifi *net.Interface, v6 bool) netip.Addr {
+	return firstAddress(ifi, v6, func(a netip.Addr) bool { return !v6 || a.IsLinkLocalUnicast() })
+}
+
 // OwnAddress returns an address of the node itself of the same family, or the unspecified address.
 func OwnAddress(ifi *net.Interface, shared netip.Addr) netip.Addr {
+	return firstAddress(ifi, shared.Is6(), func(a netip.Addr) bool { return a != shared })
+}
+
+func firstAddress(ifi *net.Interface, v6 bool, suits func(netip.Addr) bool) netip.Addr {
 	addrs, _ := ifi.Addrs() // without any, the unspecified address will do
 	for _, have := range addrs {
 		if n, ok := have.(*net.IPNet); ok {
 			addr, _ := netip.AddrFromSlice(n.IP)
 			addr = addr.Unmap()
-			if addr.Is6() == shared.Is6() && addr != shared {
+			if addr.Is6() == v6 && suits(addr) {
 				return addr
 			}
 		}
 	}
-	if shared.Is6() {
+	if v6 {
 		return netip.IPv6Unspecified()
 	}
 	return netip.IPv4Unspecified()

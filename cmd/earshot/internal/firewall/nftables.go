@@ -32,7 +32,7 @@ func parseNFT(text string) (l listing) {
 // tables leaves out Earshot's tables and those that are switched off.
 func (l listing) tables() (tables []table) {
 	for _, item := range l.Nftables {
-		if o := item.Table; o != nil && o.Name != "earshot" && !dormant(o.Flags) {
+		if o := item.Table; o != nil && o.Name != "earshot" && !strings.HasPrefix(o.Name, "earshot_backstop") && !dormant(o.Flags) {
 			tables = append(tables, l.table(o.Family, o.Name))
 		}
 	}

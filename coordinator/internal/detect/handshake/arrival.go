@@ -2,6 +2,7 @@ package handshake
 
 import (
 	"bytes"
+	"cmp"
 	"fmt"
 	"maps"
 	"net"
@@ -9,6 +10,7 @@ import (
 	"slices"
 	"time"
 
+	"earshot/coordinator/internal/detect/clustermac"
 	"earshot/coordinator/netcheck"
 	"earshot/internal/platform"
 	"earshot/internal/supervisor"
@@ -36,6 +38,7 @@ type address struct {
 	tests         gatewayTests
 	hosts         hosts
 	passed        passedPorts
+	sign          clustermac.Kind // of the last step
 }
 
 // An asker is a host that asks for the virtual IP's MAC.
@@ -92,8 +95,8 @@ func (t *series) add(at time.Time, pause time.Duration) {
 
 // arrive records the first packet of a sample.
 func (a *address) arrive(now time.Time, s spec.Sighting) {
-	// With relay rules, one node's MAC is as good as the cluster MAC (rule U9).
-	if !a.Relay().On() && !bytes.Equal(s.To[:], a.MAC) && s.To != [6]byte{} {
+	// With relay rules, one node's MAC is as good as the cluster MAC (rule U9). So it is for a node that serves alone (N9).
+	if a.shared && !a.Relay().On() && !bytes.Equal(s.To[:], a.MAC) && s.To != [6]byte{} {
 		a.misdirected.add(now, window)
 		a.misdirectedBy = s.From
 		return
@@ -242,6 +245,12 @@ func (m *Monitor) arrivalWarnings(now time.Time, blind bool) (all []warning.Warn
 		}
 		host := a.keepsAsking(now)
 		gatewayAsks := host.IsValid() && host == a.gateway
+		a.sign = clustermac.None
+		if gatewayAsks {
+			a.sign = clustermac.GatewayAsks
+		} else if host.IsValid() {
+			a.sign = clustermac.NotLearned
+		}
 		ignored := a.Single() && a.tests.ignored >= minIgnored
 		switch {
 		case ignored && !gatewayAsks:
@@ -251,6 +260,7 @@ func (m *Monitor) arrivalWarnings(now time.Time, blind bool) (all []warning.Warn
 		}
 		m.probeAsker(now, a)
 		if a.shared && a.misdirected.count >= minMisdirected && now.Sub(a.misdirected.last) < window && !a.Relay().On() {
+			a.sign = cmp.Or(a.sign, clustermac.NotLearned)
 			all = append(all, warning.WrongMAC.Of(a.Addr.String(),
 				"the host %s sends frames for %s to this node's MAC, so the other nodes' clients are not served: delete its ARP or neighbour entry for that address, or run `%s`",
 				net.HardwareAddr(a.misdirectedBy[:]), a.Addr, netcheck.UnicastCommand(a.Services[0].Name)))
@@ -260,6 +270,18 @@ func (m *Monitor) arrivalWarnings(now time.Time, blind bool) (all []warning.Warn
 		m.testGatewayIfDue(now)
 	}
 	warning.Sort(all)
+	return all
+}
+
+// Signs are the reasons to test the cluster MACs: a host does not learn one.
+func (m *Monitor) Signs() (all []clustermac.Sign) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	for _, a := range m.addresses {
+		if a.sign != clustermac.None && !a.Relay().Unicast && !a.Single() {
+			all = append(all, clustermac.Sign{Address: a.Addr, Kind: a.sign})
+		}
+	}
 	return all
 }
 

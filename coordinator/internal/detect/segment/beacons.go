@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"earshot/coordinator/internal/beacon"
+	"earshot/nft/spec"
 )
 
 // The bus calls PathTo, NoteSent and Hear, the last one under its own lock. So the Monitor never calls the bus while it
@@ -31,6 +32,19 @@ func (m *Monitor) sendDue(p *path) {
 	if err != nil {
 		m.Log.Debug("cannot send a beacon", "address", p.Addr, "error", err)
 	}
+}
+
+// A groupReporter is a Network that can tell switches with snooping of the node's groups.
+type groupReporter interface{ ReportGroups(a spec.Address) }
+
+// reportGroups is for a node that hears none of its peers. Their switch may have forgotten the group in a reboot.
+func (m *Monitor) reportGroups(p *path) {
+	reporter, able := m.Network.(groupReporter)
+	if !able || p.unicast || p.Single() || time.Since(p.reported) < m.pace.slow() || m.Bus.HearsAny(p.Addr) || m.servesAlone() {
+		return
+	}
+	p.reported = time.Now()
+	reporter.ReportGroups(p.Address)
 }
 
 // PathTo implements beacon.Config.Path.

@@ -163,6 +163,7 @@ func (p *path) warnings(self observation, others []observation) []warning.Warnin
 			missed = append(missed, other.name)
 		}
 	}
+	p.misses = len(missed) > 0
 	if len(missed) > 0 && p.unicast {
 		all = append(all, p.warning(warning.RelayLost, p.relayFault(missed)))
 	} else if len(missed) > 0 && p.Single() {
@@ -171,9 +172,6 @@ func (p *path) warnings(self observation, others []observation) []warning.Warnin
 	} else if len(missed) > 0 {
 		all = append(all, p.warning(warning.FramesLost, fmt.Sprintf("frames from %s to the cluster MAC do not arrive on %s, so clients may not reach every node: run `earshot check`",
 			netcheck.Names(missed), p.Interface)))
-	} else if !p.Single() && p.lossy() {
-		all = append(all, p.warning(warning.FramesLost, fmt.Sprintf("some frames to the cluster MAC are lost on %s, so clients have to retransmit: on Wi-Fi or with storm control, run `%s`",
-			p.Interface, netcheck.UnicastCommand(p.services[0]))))
 	}
 	return append(all, p.routeWarnings(others)...)
 }

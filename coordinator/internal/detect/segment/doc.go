@@ -15,6 +15,7 @@
 //     gateway.
 //   - judge.go, relay.go, size.go, route.go and route_clients.go find faults, and decide.go acts on them.
 //     route_peers.go has what peers tell each other of their clients.
+//   - signs.go tells package clustermac of lost beacons, and alone.go has rule N9.
 //   - client_contact.go and delivery.go move nothing. They tell a grace whether clients can reach this node (G3, O9),
 //     and the survivor whether this node drops the segments of its connections (S21).
 //
@@ -123,8 +124,8 @@
 //   - It yields if it gets the full beacons of no peer, while two peers get some. That takes up to 8 s, and its open
 //     connections drain. Of two nodes neither yields, because either port may be the faulty one.
 //   - It stops reporting that it gets some two beacons before that, so that no node yields if all ports drop them.
-//   - It warns of a lossy link after four gaps in the count, with less than 20 full beacons in a row between them.
-//     At 20 % loss that takes about half a minute.
+//   - The link counts as lossy after four gaps in the count, with less than 20 full beacons in a row between them.
+//     At 20 % loss that takes about half a minute. Package clustermac then finds the cause, and warns.
 //
 // See [Monitor.judgeSize] and [fullBeacons.note].
 //
@@ -136,6 +137,23 @@
 // So a node that is cut off gives up its flows no earlier than three intervals after its last release of buckets. If
 // the fault had lasted 15 intervals by then, peers are asked less often, and the wait is eight intervals. Package
 // handoff does the waiting. See [RepairTime].
+//
+// # N9: A node that serves alone gives clients its own MAC
+//
+// A switch isolates two nodes from each other, but not from the clients. Each takes over, both answer each SYN, and the
+// slower one resets the connection. Nobody is served. With VRRP, each client's ARP cache picks one node.
+//
+// So a node gives its own MAC for a virtual IP when it has served alone, and has heard no beacon for 7 s, or for a second
+// longer than the grace. It still accepts the cluster MAC. It does not if it cannot serve, if its peers were stopped on
+// purpose, or if neither its gateway nor a client has reached it: a node that only sends would draw all clients. See
+// [Monitor.needsOwnMAC].
+//
+// The first beacon of a peer ends that, long before the peer gets buckets. The node announces the cluster MAC, and also asks
+// its neighbours from it, because some ignore announcements. The probes of a peer that starts get the cluster MAC or no reply
+// throughout, so it sees no address conflict.
+//
+// Limits: a router with a static entry for the cluster MAC still reaches both sides. Without a gateway, the first clients of
+// an idle site do, too. A node that has booted alone has no map, and keeps the cluster MAC.
 //
 // # U10: Of two nodes that cannot relay to each other, exactly one yields
 //

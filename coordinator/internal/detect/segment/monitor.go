@@ -31,6 +31,8 @@ type Config struct {
 	Decides func() bool // whether this node leads or claims
 	// Alone reports that the peers are gone, although no leader can say so.
 	Alone func() bool
+	// Claims reports that this node serves by a claim.
+	Claims func() bool
 	// HearsNoClient reports that this node claims, and has heard no client.
 	HearsNoClient func() bool
 	Clients       Clients // nil if the node watches none
@@ -77,6 +79,8 @@ type Kernel interface {
 	NewMACs() map[string]string
 	// AnnounceAgain sends gratuitous ARP and unsolicited neighbour advertisements, if the node has a lease.
 	AnnounceAgain()
+	// UseOwnMAC gives clients this node's own MAC for these virtual IPs, and the cluster MAC for all others.
+	UseOwnMAC(addresses []netip.Addr)
 }
 
 // Readiness knows which services this node can serve.
@@ -116,6 +120,7 @@ type Monitor struct {
 	entries  map[netip.Addr]string
 	known    map[netip.Addr]uint64 // the index of the first state that had the address
 	gateways map[network]gatewayHistory
+	ownMAC   []netip.Addr
 	calls    sync.WaitGroup
 }
 
@@ -132,6 +137,7 @@ func New(c Config) *Monitor {
 func (m *Monitor) Run(ctx context.Context) error {
 	defer m.keepPaths(nil)
 	defer m.calls.Wait()
+	defer m.followAlone(nil)
 	for protocol.Pause(ctx, grid.Near(m.pace.Interval)) {
 		m.follow()
 		m.noteLinks()
@@ -145,6 +151,7 @@ func (m *Monitor) Run(ctx context.Context) error {
 			m.lookUpRoute(p, peers)
 			m.sendDue(p)
 			m.sendFull(p)
+			m.reportGroups(p)
 		}
 		m.shareProofs(paths)
 		m.Bus.Poll()
@@ -153,6 +160,7 @@ func (m *Monitor) Run(ctx context.Context) error {
 			m.watch(p, peers, unconfirmed)
 			m.watchDelivery(p)
 		}
+		m.followAlone(paths)
 		m.probeGateways(paths)
 		m.ask(ctx)
 		m.Ready.Report(cause.FromSegment, m.decide(paths, peers))

@@ -23,6 +23,9 @@ type path struct {
 	sent    [minSent]time.Time   // when the last beacons left, the oldest first
 	heard   map[string]lastHeard // by node
 
+	reported time.Time // when the node last reported its groups without a query
+	alone    alone
+
 	triedFull time.Time
 	sentFull  uint8
 
@@ -38,6 +41,7 @@ type path struct {
 	contactAsked  time.Time // the last call of CutOff for this path
 
 	troubled bool // beacons are lost
+	misses   bool // those of a peer that has not yielded
 	outside  outside
 	gateway  gateway
 	verdict  verdict     // of the last step

@@ -67,6 +67,7 @@ func (s *Server) ControlAPI() http.Handler {
 	mux.Handle("GET /v1/key/state", api.Serve(s.keyState))
 	mux.Handle("POST /v1/key/rotate", api.ServeChange(s.tooOld, s.rotateKey))
 	mux.Handle("POST /v1/examine", api.Serve(s.Examine))
+	mux.Handle("POST /v1/fall-back", api.ServeChange(s.tooOld, s.fallBack))
 	mux.Handle("GET /v1/stacks", api.Serve(stacks))
 	return mux
 }
@@ -345,7 +346,10 @@ func (s *Server) PlanApply(ctx context.Context, r api.ApplyRequest) (api.ApplyPl
 		return api.ApplyPlan{}, err
 	}
 	return s.planned(ctx, func(st *cluster.State) (api.ApplyPlan, error) {
-		return services.PlanFile(st, s.File(), r.Prune, s.Kernel), nil
+		file, kept := s.File().KeepingUnicast(s.MACWatch.Fallbacks.Addresses(st))
+		p := services.PlanFile(st, file, r.Prune, s.Kernel)
+		p.Unicast = kept
+		return p, nil
 	})
 }
 

@@ -11,8 +11,13 @@ import (
 // pathClearLosses is for `earshot status --seen`.
 const pathClearLosses = "/v1/clear-losses"
 
-// seen has a node drop its warning of the changes that were lost with an ended history (P41).
+// seen has a node drop its warning of the changes that were lost with an ended history (P41). Without a node, it ends
+// the warnings of fallbacks (U13).
 func (s *Server) seen(ctx context.Context, r api.SeenRequest) (struct{}, error) {
+	if r.Node == "" {
+		s.MACWatch.Fallbacks.Clear()
+		return struct{}{}, nil
+	}
 	if r.Node == s.Node {
 		return s.clearLosses(ctx, struct{}{})
 	}

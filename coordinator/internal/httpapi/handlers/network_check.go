@@ -5,14 +5,17 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
+	"net/netip"
 	"slices"
 	"sync"
 	"time"
 
 	"earshot/coordinator/api"
+	"earshot/coordinator/internal/detect/clustermac"
 	"earshot/coordinator/netcheck"
 	"earshot/coordinator/protocol"
 	"earshot/internal/supervisor"
+	"earshot/internal/warning"
 	"earshot/nft/spec"
 )
 
@@ -33,6 +36,9 @@ type TestRequest struct {
 	Window time.Duration `json:"window"`
 	// NoHandshakes saves the seconds that lost test handshakes take.
 	NoHandshakes bool `json:"no_handshakes,omitempty"`
+	// OnlyFrames leaves out the node's check of itself and of its connections. Only limits the test to some addresses.
+	OnlyFrames bool         `json:"only_frames,omitempty"`
+	Only       []netip.Addr `json:"only,omitempty"`
 }
 
 var (
@@ -80,11 +86,16 @@ func (s *Server) TakePart(ctx context.Context, r TestRequest) (netcheck.Report, 
 	if running > TestsAtOnce {
 		return netcheck.Report{}, ErrBusy
 	}
-	s.Resources.Look() // the command reads the status afterwards
-	report := netcheck.Report{Node: s.Node}
 	if r.Window <= 0 {
-		return report, &api.RemoteError{Message: fmt.Sprintf("window %v: must be positive", r.Window), Misuse: true}
+		return netcheck.Report{Node: s.Node}, &api.RemoteError{Message: fmt.Sprintf("window %v: must be positive", r.Window), Misuse: true}
 	}
+	report := netcheck.Report{Node: s.Node}
+	services := s.Handoff.Services()
+	if r.OnlyFrames {
+		s.exchangeFrames(ctx, r, services, &report)
+		return report, nil
+	}
+	s.Resources.Look() // the command reads the status afterwards
 	var links sync.WaitGroup
 	links.Go(func() {
 		_ = supervisor.Do("network check", func() { report.Links = s.tryLinks(ctx) })
@@ -99,12 +110,9 @@ func (s *Server) TakePart(ctx context.Context, r TestRequest) (netcheck.Report, 
 			_ = supervisor.Do("network check", func() { report.Ignored = s.Handshakes.TestGateways(limited) })
 		})
 	}
-	services := s.Handoff.Services()
-	report.Problems = s.Reporter.Node.Report().Problems
-	shared := slices.DeleteFunc(slices.Clone(services), func(s spec.Service) bool { return s.Single }) // the others need no flooding and no relay
-	report.Heard = s.NetworkTest.Exchange(ctx, spec.TestRequest{Node: s.Node, Nonce: r.Nonce, Window: r.Window, Services: shared})
-	report.Relayed = s.relayResults(shared)
-	report.OneActive = oneActiveAdvice(s.Store.State())
+	warnings := s.Reporter.Node.Report().Warnings
+	report.Problems, report.Tags = warning.Texts(warnings), warning.Tags(warnings)
+	s.exchangeFrames(ctx, r, services, &report)
 	report.Findings = s.roleFindings()
 	links.Wait()
 	for _, f := range s.NetworkTest.Probe(services) {
@@ -113,6 +121,21 @@ func (s *Server) TakePart(ctx context.Context, r TestRequest) (netcheck.Report, 
 		}
 	}
 	return report, nil
+}
+
+// exchangeFrames leaves out the services with one active node, which need no flooding and no relay.
+func (s *Server) exchangeFrames(ctx context.Context, r TestRequest, services []spec.Service, report *netcheck.Report) {
+	shared := slices.DeleteFunc(slices.Clone(services), func(v spec.Service) bool {
+		return v.Single || len(r.Only) > 0 && !slices.Contains(r.Only, v.Address)
+	})
+	report.Heard = s.NetworkTest.Exchange(ctx, spec.TestRequest{Node: s.Node, Nonce: r.Nonce, Window: r.Window, Services: shared})
+	report.Relayed = s.relayResults(shared)
+	report.OneActive = oneActiveAdvice(s.Store.State())
+	for _, sign := range s.MACWatch.Signs() {
+		if sign.Kind == clustermac.GatewayAsks {
+			report.GatewayAsks = append(report.GatewayAsks, sign.Address)
+		}
+	}
 }
 
 // tryLinks connects to all other nodes, the witnesses and the dead ones, too.

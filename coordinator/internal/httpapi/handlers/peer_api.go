@@ -6,6 +6,7 @@ import (
 	"net/http"
 
 	"earshot/coordinator/api"
+	"earshot/coordinator/internal/detect/clustermac"
 	"earshot/coordinator/internal/detect/segment"
 	"earshot/coordinator/protocol"
 	"earshot/raftstore/cluster"
@@ -70,6 +71,7 @@ func (s *Server) PeerAPI() http.Handler {
 	}))
 	mux.Handle("POST "+protocol.PathServerStopped, api.Serve(s.Handoff.ServerStopped))
 	mux.Handle("POST "+pathClearLosses, api.Serve(s.clearLosses))
+	mux.Handle("POST "+clustermac.Path, api.Serve(s.MACWatch.Fallbacks.Learn))
 	mux.Handle("POST "+pathTry, api.Serve(s.try))
 	mux.Handle("POST "+pathSenders, api.Serve(s.senders))
 	mux.Handle("POST "+segment.ViaPath, api.Serve(segment.Via(s.Store.State, s.Peers)))

@@ -16,6 +16,7 @@ import (
 	"earshot/coordinator/event"
 	"earshot/coordinator/handoff"
 	"earshot/coordinator/hook"
+	"earshot/coordinator/internal/detect/clustermac"
 	"earshot/coordinator/internal/detect/handshake"
 	"earshot/coordinator/internal/detect/machine"
 	"earshot/coordinator/internal/detect/segment"
@@ -57,6 +58,7 @@ type Server struct {
 	Survivor   *survivor.Survivor
 	Segment    *segment.Monitor
 	Handshakes *handshake.Monitor
+	MACWatch   *clustermac.Watch
 	Traffic    *machine.Traffic
 	Resources  *machine.Resources
 	Hooks      *hook.Hooks

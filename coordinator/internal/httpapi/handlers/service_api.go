@@ -63,7 +63,12 @@ func (s *Server) planChange(ctx context.Context, r planRequest) (api.ApplyPlan, 
 			return api.ApplyPlan{}, protocol.ErrWitnessApplies
 		}
 		return s.planned(ctx, func(st *cluster.State) (api.ApplyPlan, error) {
-			return services.PlanSet(st, *r.Set, s.Kernel)
+			wanted, kept := services.KeepingUnicast(r.Set.Services, s.MACWatch.Fallbacks.Addresses(st))
+			set := *r.Set
+			set.Services = wanted
+			p, err := services.PlanSet(st, set, s.Kernel)
+			p.Unicast = kept
+			return p, err
 		})
 	}
 	c := r.ServiceChange
