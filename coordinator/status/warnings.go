@@ -14,8 +14,8 @@ import (
 	"earshot/raftstore/cluster"
 )
 
-// nodeWarnings returns the warnings that the nodes report of themselves. A missed fence is about another node, and shows
-// once. The leader may not know of it, because it has joined later.
+// nodeWarnings returns the warnings that the nodes report of themselves. One about the network shows once, and without a
+// node. So does a missed fence, which the leader may not know of, because it has joined later.
 func nodeWarnings(names []string, nodes map[string]leader.NodeReport) []warning.Warning {
 	var own, all []warning.Warning
 	for _, name := range names {
@@ -25,9 +25,11 @@ func nodeWarnings(names []string, nodes map[string]leader.NodeReport) []warning.
 		}
 	}
 	for _, w := range warning.Causes(own) {
-		if !isMissedFence(w) && !w.IsOfNetwork() {
+		switch {
+		case !isMissedFence(w) && !w.IsOfNetwork():
 			all = append(all, w.On(w.Node))
-		} else if w.Node = ""; w.IsOfNetwork() || !slices.ContainsFunc(all, isMissedFence) {
+		case w.IsOfNetwork() || !slices.ContainsFunc(all, isMissedFence):
+			w.Node = ""
 			all = append(all, w)
 		}
 	}

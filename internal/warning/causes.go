@@ -9,7 +9,7 @@ func (w Warning) IsOfNetwork() bool {
 	return w.Is(MACUnreachable) || w.Is(UnicastFallback) || w.Is(PortLossy) || w.Is(FramesLost) && w.About == Address
 }
 
-// Explains reports whether another warning only shows an effect of this one.
+// Explains reports whether another warning only shows an effect of w.
 func (w Warning) Explains(effect Warning) bool {
 	switch {
 	case w.Is(PortLossy):

@@ -46,8 +46,9 @@ func CorrectNeighbours(ctx context.Context, ns *conn.Namespace, all []spec.Addre
 		}
 		defer p.conn.Close()
 		here := slices.DeleteFunc(slices.Clone(all), func(a spec.Address) bool { return a.Interface != in.Interface || a.Addr.Is6() != in.Addr.Is6() })
+		p.Addr = gateway
 		for _, a := range here {
-			if p.Addr = gateway; gateway.IsValid() {
+			if gateway.IsValid() {
 				_ = p.askAs(a) // if the gateway goes on sending to this node, rule H8 finds that
 			}
 		}
@@ -77,7 +78,8 @@ func neighboursOn(index int, v6 bool) (hosts []netip.Addr) {
 	slices.SortStableFunc(all, func(a, b netlink.Neigh) int { return cmp.Compare(a.Used, b.Used) })
 	for _, n := range all {
 		ip, _ := netip.AddrFromSlice(n.IP)
-		if ip = ip.Unmap(); ip.IsValid() && ip.Is6() == v6 && len(n.HardwareAddr) > 0 && n.State != netlink.NUD_NOARP {
+		ip = ip.Unmap()
+		if ip.IsValid() && ip.Is6() == v6 && len(n.HardwareAddr) > 0 && n.State != netlink.NUD_NOARP {
 			hosts = append(hosts, ip)
 		}
 	}

@@ -18,7 +18,7 @@ func testFilter(addr netip.Addr) []bpf.Instruction {
 	return append(filter[:len(filter)-1], rawsock.AllOf(toAddress(addr)...)...)
 }
 
-// testFields are those of a test frame in the IP version of an address.
+// testFields match a test frame in the IP version of an address.
 func testFields(addr netip.Addr) []rawsock.Field {
 	if addr.Is6() {
 		return []rawsock.Field{rawsock.Uint16(12, unix.ETH_P_IPV6), rawsock.Byte(14+6, spec.TestProtocol), rawsock.Uint16(14+40+2, spec.TestPort)}

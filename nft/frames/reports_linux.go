@@ -31,7 +31,7 @@ const (
 	mld2
 )
 
-// A query asks for the members of one group, or with the unspecified address for those of all groups.
+// A query asks for the members of one group, or of all groups if it has the unspecified address.
 type query struct {
 	dialect
 	group netip.Addr

@@ -92,7 +92,11 @@ func (f testFrame) body() []byte {
 	b = append(b, magic...)
 	b = binary.BigEndian.AppendUint64(b, f.nonce)
 	b = append(b, byte(f.kind), byte(len(f.node)))
-	return append(append(b, f.node...), f.number)
+	b = append(b, f.node...)
+	if f.kind == toNode {
+		b = append(b, f.number)
+	}
+	return b
 }
 
 var errNotTest = errors.New("not a test frame")

@@ -28,9 +28,10 @@ func (t *Tester) exchangeUnicast(ctx context.Context, q spec.TestRequest, a spec
 	var conn *packet.Conn
 	err := t.taps.ns.Do(func() (err error) {
 		ifi, err = net.InterfaceByName(a.Interface)
-		if err == nil {
-			conn, err = rawsock.Listen(ifi, unix.ETH_P_ALL, rawsock.AllOf(append(toAddress(a.Addr), testFields(a.Addr)...)...))
+		if err != nil {
+			return err
 		}
+		conn, err = rawsock.Listen(ifi, unix.ETH_P_ALL, rawsock.AllOf(append(toAddress(a.Addr), testFields(a.Addr)...)...))
 		return err
 	})
 	if err != nil {

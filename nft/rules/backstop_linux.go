@@ -22,7 +22,7 @@ import (
 const BackstopName = TableName + "_backstop "
 
 // stateSeen is the priority of a SYN or a reset that the table inet has seen. Queueing disciplines go by the last four
-// bits, which are those of an ordinary packet.
+// bits, which are 0 as in an ordinary packet.
 const stateSeen state = 0xea45_0000
 
 // relayedAddresses are those that need the backstop.

@@ -20,6 +20,7 @@ func TestChangedComparesEveryField(t *testing.T) {
 		reflect.TypeFor[[]Port]():           []Port{{Protocol: TCP, Number: 80}},
 		reflect.TypeFor[hashmode.Set]():     hashmode.NewSet(7),
 		reflect.TypeFor[Relay]():            Relay{Self: NodeMAC{2}},
+		reflect.TypeFor[NodeMAC]():          NodeMAC{2},
 		reflect.TypeFor[bool]():             true,
 		reflect.TypeFor[time.Duration]():    time.Second,
 	}

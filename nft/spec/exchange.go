@@ -58,7 +58,7 @@ type TestCounts struct {
 	// UnicastSpan is how many there were from the first to the last one that came. All addresses of a network share both.
 	Unicast     int `json:"unicast,omitempty"`
 	UnicastSpan int `json:"unicast_span,omitempty"`
-	// UnicastSent are those that this node has sent to the other one.
+	// UnicastSent counts such frames in the opposite direction.
 	UnicastSent int `json:"unicast_sent,omitempty"`
 }
 

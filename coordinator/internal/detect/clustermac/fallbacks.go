@@ -80,9 +80,9 @@ type Fallbacks struct {
 
 	mu    sync.Mutex
 	known map[netip.Addr]Fallback // replaced as a whole
-	// current are those of known that hold in the state of.
+	// current are the known fallbacks that hold in a state.
 	current []Fallback
-	of      *cluster.State
+	state   *cluster.State
 }
 
 // Open reads the node's file. Without it, the node learns the fallbacks from its peers.
@@ -101,8 +101,9 @@ func (f *Fallbacks) update(change func(map[netip.Addr]Fallback)) {
 	defer f.mu.Unlock()
 	next := map[netip.Addr]Fallback{}
 	maps.Copy(next, f.known)
-	if change(next); !maps.Equal(next, f.known) {
-		f.known, f.of = next, nil
+	change(next)
+	if !maps.Equal(next, f.known) {
+		f.known, f.state = next, nil
 		protocol.Signal(f.changed)
 	}
 }
@@ -228,10 +229,10 @@ func (f *Fallbacks) save(known map[netip.Addr]Fallback) {
 func (f *Fallbacks) in(st *cluster.State) []Fallback {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if f.of == st || len(f.known) == 0 {
+	if f.state == st || len(f.known) == 0 {
 		return f.current[:min(len(f.current), len(f.known))]
 	}
-	f.of, f.current = st, nil
+	f.state, f.current = st, nil
 	addresses := st.Addresses()
 	for _, address := range slices.SortedFunc(maps.Keys(f.known), netip.Addr.Compare) {
 		if f.known[address].holds(addresses[address]) {

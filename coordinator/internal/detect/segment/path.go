@@ -41,7 +41,7 @@ type path struct {
 	contactAsked  time.Time // the last call of CutOff for this path
 
 	troubled bool // beacons are lost
-	misses   bool // those of a peer that has not yielded
+	misses   bool // no beacon comes of a peer that has not yielded
 	outside  outside
 	gateway  gateway
 	verdict  verdict     // of the last step
