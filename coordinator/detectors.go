@@ -59,7 +59,7 @@ func (n *thisNode) addDetectors() {
 	n.segment = segment.New(segment.Config{
 		Node: cfg.Node, Lease: cfg.Timing.Lease, Bus: n.bus, Store: n.store, Network: cfg.Segment, Clients: routeClients,
 		Kernel: n.handoff, Ready: n.ready, Peers: n.peers, Answers: n.Answers, Decides: n.leadsOrClaims, Alone: n.Alone,
-		Claims: n.claims, HearsNoClient: n.hearsNoClient, Log: n.log,
+		Claims: n.claims, Logged: n.view.State, HearsNoClient: n.hearsNoClient, Log: n.log,
 	})
 	if cfg.Segment != nil {
 		n.detectors = append(n.detectors, detector{monitor: n.segment, part: segment.Part, needsNewState: true})

@@ -83,7 +83,7 @@ func awaitCheckPasses(t *testing.T, n *lab.Node) checkReport {
 // snooped is a cluster on a snooping bridge with a querier. No frame from clients reaches the
 // nodes, and `earshot check` reports it.
 func snooped(t *testing.T) (l *lab.Lab, failed []finding) {
-	l = newCluster(t, lab.Options{Nodes: 3, Snooping: true, Services: webAndEcho(string(hashmode.SourceIP))})
+	l = clusterWithoutFallback(t, lab.Options{Nodes: 3, Snooping: true, Services: webAndEcho(string(hashmode.SourceIP))})
 	lab.Eventually(t, snoopLimit, "the doctor finds that the nodes do not hear", func() error {
 		c, code := runCheck(t, l.Nodes[0])
 		if failed = c.failures(); code != 1 || len(failed) == 0 || !c.Agent {

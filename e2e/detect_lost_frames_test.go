@@ -58,11 +58,9 @@ func TestFramesThatNeverComeAreNoticed(t *testing.T) {
 				code, words = "wrong_mac", "the host "+s.router.Port.MAC.String()+" sends frames"
 			}
 			shellBy(t, s.router.Run, fault)
-			t.Logf("not healthy after %v", s.says(api.ServedSome, code, words).Round(time.Millisecond))
-			s.assertCheckFails("some clients are not served")
-			s.cure(code)
+			t.Logf("not healthy after %v", s.says("", code, words).Round(time.Millisecond))
+			s.says(api.ServedAll, "unicast_fallback", goBack)
 			s.served(run)
-			s.says(api.ServedAll, "", "")
 			neverGaveUp(t, s.Nodes...)
 		})
 	}

@@ -19,6 +19,7 @@ import (
 	"earshot/e2e/load"
 	"earshot/internal/devtools/testenv"
 	"earshot/internal/summary"
+	"earshot/nft/spec"
 )
 
 // A networkChange is a switch or router that treats multicast otherwise.
@@ -28,6 +29,14 @@ func querierOnABridge(s routedSite) (func() error, error) { return s.Service.Sno
 func noFlooding(s routedSite) (func() error, error)       { return s.Service.StopFlooding(s.t.Context()) }
 func routerByRFC1812(s routedSite) (func() error, error) {
 	return s.router.FollowRFC1812(s.t.Context())
+}
+
+// routersSwitchStopsFlooding spares the frames between the nodes.
+func routersSwitchStopsFlooding(s routedSite) (func() error, error) {
+	do, undo := filter("bridge", "core", "type filter hook forward priority 0",
+		fmt.Sprintf("iifname %q ether daddr %s drop", s.router.Port.SwitchPort(), spec.DefaultMAC(s.vip)))
+	shellBy(s.t, s.Service.Run, do)
+	return func() error { shellBy(s.t, s.Service.Run, undo); return nil }, nil
 }
 
 func snoopingWithoutQuerier(s routedSite) (func() error, error) {
@@ -104,12 +113,15 @@ func TestTheClusterFallsBackToUnicastU12(t *testing.T) {
 		cause  string
 		short  bool
 	}{
-		"a querier comes to a Linux bridge": {querierOnABridge, 2, serviceAddr, "a Linux bridge between the nodes has multicast snooping on", true},
-		"the same with IPv6":                {querierOnABridge, 3, sixthAddr, "a Linux bridge", false},
-		"the switch stops flooding":         {noFlooding, 5, serviceAddr, "filters multicast frames", false},
-		"the memberships expire":            {snoopingWithoutQuerier, 3, serviceAddr, "filters multicast frames", false},
-		"a new router":                      {routerByRFC1812, 3, serviceAddr, "ignores ARP from the cluster MAC", false},
-		"a new router, and one node":        {routerByRFC1812, 1, serviceAddr, "ignores ARP from the cluster MAC", false},
+		"a querier comes to a Linux bridge":  {querierOnABridge, 2, serviceAddr, "a Linux bridge between the nodes has multicast snooping on", true},
+		"the same with IPv6":                 {querierOnABridge, 3, sixthAddr, "a Linux bridge", false},
+		"the switch stops flooding":          {noFlooding, 5, serviceAddr, "filters multicast frames", false},
+		"the memberships expire":             {snoopingWithoutQuerier, 3, serviceAddr, "filters multicast frames", false},
+		"the router's switch stops flooding": {routersSwitchStopsFlooding, 3, serviceAddr, "a switch drops", false},
+		"that with IPv6":                     {routersSwitchStopsFlooding, 2, sixthAddr, "a switch drops", false},
+		"a querier, and one node":            {querierOnABridge, 1, serviceAddr, "a switch drops", false},
+		"a new router":                       {routerByRFC1812, 3, serviceAddr, "ignores ARP from the cluster MAC", false},
+		"a new router, and one node":         {routerByRFC1812, 1, serviceAddr, "ignores ARP from the cluster MAC", false},
 	} {
 		t.Run(name, func(t *testing.T) {
 			if !c.short {
@@ -191,13 +203,30 @@ const fallbackTime = 12 * time.Second
 func TestMulticastStaysWhereItWorks(t *testing.T) {
 	longTest(t)
 	wait := func(s routedSite, d time.Duration) { require.NoError(s.t, lab.Wait(s.t.Context(), d)) }
+	const ignorePings = "echo 1 >/proc/sys/net/ipv4/icmp_echo_ignore_all"
+	onePortFilters := func(s routedSite) {
+		port := s.Nodes[0].Port.SwitchPort()
+		for _, way := range []string{"iifname", "oifname"} {
+			do, _ := filter("bridge", "by_"+way, "type filter hook forward priority 0", fmt.Sprintf("%s %q ether daddr 01:00:5e:28:38:14 drop", way, port))
+			shellBy(s.t, s.Service.Run, do)
+		}
+		wait(s, fallbackTime)
+	}
 	for name, fault := range map[string]func(routedSite){
-		"one port filters": func(s routedSite) {
-			port := s.Nodes[0].Port.SwitchPort()
-			for _, way := range []string{"iifname", "oifname"} {
-				do, _ := filter("bridge", "by_"+way, "type filter hook forward priority 0", fmt.Sprintf("%s %q ether daddr 01:00:5e:28:38:14 drop", way, port))
-				shellBy(s.t, s.Service.Run, do)
-			}
+		"one port filters": onePortFilters,
+		"that with a gateway that ignores pings": func(s routedSite) {
+			shellBy(s.t, s.router.Run, ignorePings)
+			onePortFilters(s)
+		},
+		"the gateway begins to ignore pings": func(s routedSite) {
+			shellBy(s.t, s.router.Run, ignorePings)
+			wait(s, 2*fallbackTime)
+		},
+		"the gateway is away for ten seconds": func(s routedSite) {
+			do, undo := filter("bridge", "away", "type filter hook forward priority 0", fmt.Sprintf("iifname %q drop", s.router.Port.SwitchPort()))
+			shellBy(s.t, s.Service.Run, do)
+			wait(s, 10*time.Second)
+			shellBy(s.t, s.Service.Run, undo)
 			wait(s, fallbackTime)
 		},
 		"losses of five seconds": func(s routedSite) {
@@ -214,7 +243,7 @@ func TestMulticastStaysWhereItWorks(t *testing.T) {
 			wait(s, fallbackTime)
 		},
 		"the gateway watches the address, and ignores pings": func(s routedSite) {
-			shellBy(s.t, s.router.Run, "echo 1 >/proc/sys/net/ipv4/icmp_echo_ignore_all")
+			shellBy(s.t, s.router.Run, ignorePings)
 			for range 2 * fallbackTime / time.Second {
 				s.routerAsks()
 				wait(s, time.Second/2)

@@ -59,7 +59,7 @@ func TestBehindAFilterThatPassesTheClusterMAC(t *testing.T) {
 	g := newGuestCluster(t, serviceAddr)
 	g.filterPorts(ipFilter)
 	said := g.n1.sh(g.initCommand())
-	testenv.NotContains(t, said+g.n2.join(said), "unicast", "active=one")
+	testenv.NotContains(t, said+g.n2.join(said), "mac_mode: unicast", "web mac_mode=unicast", "active=one")
 	g.assertHealthyAndFailsOver()
 }
 

@@ -16,6 +16,20 @@ import (
 
 var querierFor = flag.Duration("querier", 0, "how long a bridge's querier is about, at its usual pace; 0: some seconds, at a quick one")
 
+// clusterWithoutFallback has ports that drop foreign source addresses, so the nodes cannot relay.
+func clusterWithoutFallback(t *testing.T, o lab.Options) *lab.Lab {
+	t.Helper()
+	l := newLab(t, o)
+	for _, n := range l.Nodes {
+		for name, foreign := range map[string]string{"four": "ip saddr != { 0.0.0.0, 192.168.56.0/24 }", "six": "ip6 saddr != { ::, fe80::/10, " + sixthAddr.String() + "/64 }"} {
+			guard, _ := filter("bridge", name, "type filter hook forward priority 0", fmt.Sprintf("iifname %q %s drop", n.Port.SwitchPort(), foreign))
+			shellBy(t, l.Service.Run, guard)
+		}
+	}
+	startAgents(t, l)
+	return l
+}
+
 // A bridge snoops and has a querier. With a stealth MAC that does no harm. With a multicast MAC, no
 // frames arrive if the bridge looks at the packets' addresses. Then each of the two documented
 // settings helps.
@@ -26,7 +40,7 @@ func TestABridgeThatSnoops(t *testing.T) {
 			four, six := web("sourceip-sourceport", "tcp/80"), web("sourceip-sourceport", "tcp/80")
 			six.Address = sixthAddr.String() + "/64"
 			four.MACMode, six.MACMode = mode, mode
-			l := newCluster(t, lab.Options{Nodes: 3, Snooping: true, Services: map[string]lab.Service{"four": four, "six": six}})
+			l := clusterWithoutFallback(t, lab.Options{Nodes: 3, Snooping: true, Services: map[string]lab.Service{"four": four, "six": six}})
 			length := *querierFor
 			if length == 0 {
 				length = 5 * time.Second

@@ -1,6 +1,7 @@
 package e2e
 
 import (
+	"errors"
 	"fmt"
 	"net/netip"
 	"strings"
@@ -75,6 +76,55 @@ func TestASplitBrainServesNewConnectionsN9(t *testing.T) {
 			whole(t, s.Lab, formLimit)
 			s.allNew("after the repair")
 			s.says("all", "", "")
+		})
+	}
+}
+
+// splitBrain isolates two nodes from each other. The router sends to the first one.
+func splitBrain(t *testing.T) (s routedSite, chosen, other *lab.Node) {
+	t.Helper()
+	s = newRoutedSite(t, lab.Options{Nodes: 2, Mature: "0s"}, webAt(serviceAddr))
+	armed(t, s.Lab)
+	s.clients()
+	chosen, other = s.Nodes[0], s.Nodes[1]
+	require.NoError(t, errors.Join(s.Isolate(chosen), s.Isolate(other)))
+	s.routerHas(chosen.Port.MAC, other.Port.MAC)
+	require.NoError(t, lab.Wait(t.Context(), 3*time.Second)) // until both have announced theirs
+	if strings.Contains(runIn(t, s.router.Namespace, "ip neigh show %s", s.vip), other.Port.MAC.String()) {
+		return s, other, chosen
+	}
+	return s, chosen, other
+}
+
+func TestWhatOperatorsDoInASplitBrain(t *testing.T) {
+	longTest(t)
+	for name, does := range map[string]func(s routedSite, chosen, other *lab.Node){
+		"wait": func(s routedSite, _, _ *lab.Node) {
+			intact := s.held()
+			require.NoError(s.t, lab.Wait(s.t.Context(), 2*fallbackTime))
+			intact()
+		},
+		"stop one side": func(s routedSite, chosen, _ *lab.Node) {
+			require.NoError(s.t, chosen.ShutDown())
+			s.routerHas(spec.DefaultMAC(s.vip))
+		},
+		"turn one side off, and run check": func(s routedSite, chosen, other *lab.Node) {
+			losesPower(s.t, s.Lab, chosen)
+			runCheck(s.t, other)
+		},
+		"restart both agents": func(s routedSite, chosen, other *lab.Node) {
+			require.NoError(s.t, errors.Join(chosen.Stop(), other.Stop()))
+			s.routerHas(spec.DefaultMAC(s.vip))
+			require.NoError(s.t, errors.Join(chosen.Start(), other.Start()))
+			s.routerHas(chosen.Port.MAC, other.Port.MAC)
+			require.NoError(s.t, lab.Wait(s.t.Context(), 3*time.Second))
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			s, chosen, other := splitBrain(t)
+			does(s, chosen, other)
+			s.allNew("afterwards")
 		})
 	}
 }

@@ -162,19 +162,12 @@ func TestInitChoosesUnicast(t *testing.T) {
 	testenv.NotContains(t, types(t, second, 0, "check"), "default gateway")
 }
 
-// Without a gateway only the second machine can notice it. It prints the command that helps.
-func TestJoinNamesUnicast(t *testing.T) {
+// Without a gateway only the second machine can notice it.
+func TestJoinTakesUnicastOnAStrictSwitch(t *testing.T) {
 	longTest(t)
 	l, first, second := freshOnAStrictSwitch(t)
 	text := types(t, second, 0, nextCommand(t, types(t, first, 0, "init", serviceAddr.String(), "80"))...)
-	const cure = "earshot service set web mac_mode=unicast"
-	if !strings.Contains(text, "hint: sudo "+cure+"\n") {
-		t.Fatalf("join says:\n%s", text)
-	}
-	if text := types(t, first, failed, "check"); !strings.Contains(strings.Join(strings.Fields(text), " "), cure) {
-		t.Errorf("check says:\n%s", text)
-	}
-	types(t, second, 0, strings.Fields(cure + " --yes")[1:]...)
+	testenv.Contains(t, text, "the cluster has changed web to mac_mode: unicast")
 	bothAnswer(t, l)
 	types(t, first, 0, "check")
 }

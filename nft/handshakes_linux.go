@@ -92,6 +92,11 @@ func (t NetworkTest) GatewayIgnores(a spec.Address, gateway netip.Addr, active f
 	return t.frames.GatewayIgnores(a, gateway, active)
 }
 
+// PingGateway pings the default gateway from a virtual IP. See [frames.Tester.PingGateway].
+func (t NetworkTest) PingGateway(a spec.Address, last spec.Ping) spec.Ping {
+	return t.frames.PingGateway(a, t.GatewayOf(a), last)
+}
+
 // RefusesClusterMAC reports whether a host ignores ARP from the cluster MAC.
 func (t NetworkTest) RefusesClusterMAC(a spec.Address, host netip.Addr) (bool, error) {
 	return t.frames.RefusesClusterMAC(a, host)

@@ -57,7 +57,7 @@ type announcer struct {
 	wake      chan struct{}
 	announced string // what was last announced, in words; only the applier uses it
 
-	ownMACs  atomic.Pointer[map[netip.Addr]bool] // the addresses for which the kernel gives this node's own MAC
+	ownMACs  atomic.Pointer[nodeMACs] // the addresses for which the kernel gives this node's own MAC
 	switched chan struct{}
 }
 

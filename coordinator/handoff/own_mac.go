@@ -9,21 +9,16 @@ import (
 
 	"earshot/coordinator/protocol"
 	"earshot/nft/spec"
+	"earshot/raftstore/cluster"
 )
 
 // A node that has served alone for some seconds gives clients its own MAC. Package segment decides that (N9).
 
 // UseOwnMAC gives clients this node's own MAC for these virtual IPs, and the cluster MAC for all others.
 func (n *Node) UseOwnMAC(addresses []netip.Addr) {
-	macs, read := nodeMACs{}, map[string]spec.NodeMAC{}
-	for _, s := range n.Services() {
-		if !slices.Contains(addresses, s.Address) {
-			continue
-		}
-		if _, done := read[s.Interface]; !done {
-			read[s.Interface], _ = n.shared.Kernel.NodeMAC(s.Interface) // without one, clients keep the cluster MAC
-		}
-		macs[s.Address] = read[s.Interface]
+	macs := nodeMACs{}
+	for _, address := range addresses {
+		macs[address] = spec.NodeMAC{} // the applier reads it
 	}
 	n.shared.alone.Store(&macs)
 	protocol.Signal(n.applier.moved)
@@ -36,6 +31,16 @@ func (s *shared) aloneMACs() nodeMACs {
 	return nil
 }
 
+// readAloneMACs reads these MACs from the kernel, because a bond or a bridge may change its MAC.
+func (s *shared) readAloneMACs(st *cluster.State) {
+	before := s.alone.Load()
+	if before == nil || len(*before) == 0 {
+		return
+	}
+	macs := s.macsOf(st, slices.Collect(maps.Keys(*before))) // without one, clients keep the cluster MAC
+	s.alone.CompareAndSwap(before, &macs)
+}
+
 // A corrector is a Kernel that can reach the hosts that ignore announcements.
 type corrector interface {
 	CorrectNeighbours(ctx context.Context, all []spec.Address)
@@ -46,10 +51,10 @@ const longestCorrection = time.Minute
 
 // noteOwnMACs starts announcements if the kernel gives another MAC than before.
 func (a *announcer) noteOwnMACs(rs spec.Ruleset) {
-	now := map[netip.Addr]bool{}
+	now := nodeMACs{}
 	for _, s := range rs.Services {
 		if s.OwnMAC != (spec.NodeMAC{}) {
-			now[s.Address] = true
+			now[s.Address] = s.OwnMAC
 		}
 	}
 	if before := a.ownMACs.Swap(&now); before == nil && len(now) > 0 || before != nil && !maps.Equal(*before, now) {
@@ -60,12 +65,13 @@ func (a *announcer) noteOwnMACs(rs spec.Ruleset) {
 // followOwnMACs announces each change between the cluster MAC and this node's own, until ctx ends. Nothing is announced
 // at rest, because clients would keep changing between the two sides of a split brain.
 func (a *announcer) followOwnMACs(ctx context.Context) error {
-	unsettled := map[netip.Addr]bool{}
+	unsettled := nodeMACs{}
 	stop := func() {}
 	defer func() { stop() }()
 	for {
 		select {
 		case <-ctx.Done():
+			a.leave(ctx, unsettled)
 			return nil
 		case <-a.switched:
 		}
@@ -73,9 +79,11 @@ func (a *announcer) followOwnMACs(ctx context.Context) error {
 		own := *a.ownMACs.Load()
 		maps.Copy(unsettled, own)
 		// This needs no lease: a node that has yielded must still send its clients back to the cluster MAC.
-		concerns := func(s spec.Service) bool { return unsettled[s.Address] && !s.Relay.Unicast }
+		concerns := func(s spec.Service) bool { return unsettled.has(s.Address) && !s.Relay.Unicast }
 		a.announceSome(concerns)
-		stop = a.correct(ctx, func(s spec.Service) bool { return concerns(s) && !own[s.Address] })
+		correcting, cancel := context.WithTimeout(ctx, longestCorrection)
+		stop = cancel
+		go a.correct(correcting, func(s spec.Service) bool { return concerns(s) && !own.has(s.Address) })
 		for _, pause := range announcementRepeats {
 			select {
 			case <-a.switched:
@@ -90,13 +98,30 @@ func (a *announcer) followOwnMACs(ctx context.Context) error {
 	}
 }
 
-// correct begins to give the cluster MACs of some services to the hosts that have missed their announcement.
-func (a *announcer) correct(ctx context.Context, wanted func(spec.Service) bool) (stop func()) {
-	ctx, stop = context.WithTimeout(ctx, longestCorrection)
+// lastCorrection is enough for the gateways and one further host.
+const lastCorrection = 300 * time.Millisecond
+
+// leave sends clients back to the cluster MAC when the agent ends. That is how an operator ends a split brain, and the
+// other side cannot notice it.
+func (a *announcer) leave(ctx context.Context, given nodeMACs) {
+	if len(given) == 0 {
+		return
+	}
+	a.alone.Store(nil)
+	concerns := func(s spec.Service) bool { return given.has(s.Address) && !s.Relay.Unicast }
+	a.announceSome(concerns)
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), lastCorrection)
+	defer cancel()
+	a.correct(ctx, concerns)
+}
+
+// correct gives the cluster MACs of some services to the hosts that have missed their announcement.
+func (a *announcer) correct(ctx context.Context, wanted func(spec.Service) bool) {
 	services := slices.DeleteFunc(a.byMap(a.served()).Services, func(s spec.Service) bool { return !wanted(s) })
 	addresses, _ := spec.Addresses(services) // the cluster has accepted them
 	if kernel, able := a.Kernel.(corrector); able {
-		go kernel.CorrectNeighbours(ctx, addresses)
+		kernel.CorrectNeighbours(ctx, addresses)
 	}
-	return stop
 }
+
+func (m nodeMACs) has(address netip.Addr) bool { return m[address] != spec.NodeMAC{} }

@@ -90,26 +90,35 @@ func (s *shared) ownMACs() nodeMACs {
 // readMACs reads this node's MACs from the kernel, and reports a change to the leader. A missing interface has no MAC:
 // the kernel reports that fault when it gets the rules.
 func (s *shared) readMACs(st *cluster.State) nodeMACs {
-	var interfaces map[netip.Addr]string
-	macs, read := nodeMACs{}, map[string]spec.NodeMAC{}
+	s.readAloneMACs(st)
+	var relayed []netip.Addr
 	for _, v := range st.Services {
-		if !v.Relay.On() {
-			continue
-		}
-		if interfaces == nil {
-			interfaces = interfacesOf(st, s.ownInterfaces(), s.vipInterfaces.known())
-		}
-		ifname := interfaces[v.Address.Addr()]
-		if _, done := read[ifname]; !done {
-			read[ifname], _ = s.Kernel.NodeMAC(ifname)
-		}
-		if mac := read[ifname]; mac != (spec.NodeMAC{}) {
-			macs[v.Address.Addr()] = mac
+		if v.Relay.On() {
+			relayed = append(relayed, v.Address.Addr())
 		}
 	}
+	macs := s.macsOf(st, relayed)
+	maps.DeleteFunc(macs, func(address netip.Addr, _ spec.NodeMAC) bool { return !macs.has(address) })
 	if !maps.Equal(macs, s.ownMACs()) {
 		s.macs.Store(&macs)
 		s.Lease.RenewNow()
+	}
+	return macs
+}
+
+// macsOf reads the MAC of each address's interface. A missing interface has the zero MAC.
+func (s *shared) macsOf(st *cluster.State, addresses []netip.Addr) nodeMACs {
+	macs, read := nodeMACs{}, map[string]spec.NodeMAC{}
+	if len(addresses) == 0 {
+		return macs
+	}
+	interfaces := interfacesOf(st, s.ownInterfaces(), s.vipInterfaces.known())
+	for _, address := range addresses {
+		ifname := interfaces[address]
+		if _, done := read[ifname]; !done {
+			read[ifname], _ = s.Kernel.NodeMAC(ifname)
+		}
+		macs[address] = read[ifname]
 	}
 	return macs
 }

@@ -17,8 +17,8 @@ type MACFault struct {
 	Cause   string
 	// OfSwitch: no node receives the cluster MAC. Otherwise hosts do not learn it.
 	OfSwitch bool
-	// Asked: the gateway has been asking for the address for some seconds.
-	Asked bool
+	// Foreseen: the gateway had shown the fault for some seconds before the test.
+	Foreseen bool
 	// SomeArrive: other clients send to the cluster MAC.
 	SomeArrive bool
 	// NoRelay says why unicast would not work, and what to do. It is empty if relayed frames pass between all nodes.
@@ -32,7 +32,7 @@ func MACFaults(reports []Report) (faults []MACFault) {
 		if n.unicast() || len(n.nodes) == 0 {
 			continue
 		}
-		f := MACFault{Address: n.nodes[0].Address, OfSwitch: n.reachesNoNode(), Asked: n.gatewayAsks(), SomeArrive: n.hasClients()}
+		f := MACFault{Address: n.nodes[0].Address, OfSwitch: n.reachesNoNode(), Foreseen: n.foreseen(), SomeArrive: n.hasClients()}
 		gateways := n.gateways()
 		switch missing := slices.IndexFunc(gateways, n.misses); {
 		case f.OfSwitch:
@@ -78,7 +78,9 @@ func (r node) hasClients() bool {
 // reachesNoNode reports that all nodes get each other's broadcasts, and none gets any frame to the cluster MAC.
 func (n *network) reachesNoNode() bool {
 	filtered := func(from, to node) bool { return to.From[from.name].Cluster == 0 }
-	return len(n.nodes) > 1 && !n.unicast() && n.passesBroadcasts() && n.everyPair(filtered) && !n.hasClients()
+	// The gateway's ARP reply goes to the cluster MAC. Of two nodes, it tells which port filters.
+	alike := func(a, b node) bool { return a.GatewayRefuses == b.GatewayRefuses }
+	return len(n.nodes) > 1 && !n.unicast() && n.passesBroadcasts() && n.everyPair(filtered) && n.everyPair(alike) && !n.hasClients()
 }
 
 func (n *network) filtered() string {
@@ -89,19 +91,19 @@ func (n *network) filtered() string {
 // has a harmless cause: the gateway filters pings, has a static entry, or watches the address.
 func (n *network) misses(g spec.Gateway) bool {
 	cluster, other := n.sent(g.MAC)
-	signs := slices.DeleteFunc([]bool{n.pings(g), n.refuses(g), n.gatewayAsks()}, func(holds bool) bool { return !holds })
+	signs := slices.DeleteFunc([]bool{n.pings(g), n.refuses(g), n.foreseen()}, func(holds bool) bool { return !holds })
 	return !n.unicast() && g.MAC != "" && cluster == 0 && (other > 0 || len(signs) > 1)
 }
 
-func (n *network) gatewayAsks() bool {
-	return slices.ContainsFunc(n.nodes, func(r node) bool { return r.gatewayAsks })
+func (n *network) foreseen() bool {
+	return slices.ContainsFunc(n.nodes, func(r node) bool { return r.foreseen })
 }
 
 func (n *network) missedBy(g spec.Gateway) string {
 	if n.refuses(g) {
-		return fmt.Sprintf("the default gateway %s ignores %s from the cluster MAC, or a switch port drops that", g.Address, resolution(g.Address))
+		return fmt.Sprintf("the default gateway %s ignores %s from the cluster MAC, or a switch drops frames with that MAC", g.Address, resolution(g.Address))
 	}
-	return fmt.Sprintf("the default gateway %s does not learn the cluster MAC by %s", g.Address, resolution(g.Address))
+	return fmt.Sprintf("the default gateway %s does not learn the cluster MAC by %s, or a switch drops its frames to that MAC", g.Address, resolution(g.Address))
 }
 
 // relays reports that frames from a foreign address pass between all nodes.

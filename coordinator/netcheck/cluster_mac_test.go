@@ -41,7 +41,7 @@ func gatewayThat(pings, refuses, asks bool, senders ...spec.Sender) func(string,
 	return func(_ string, r *Report) {
 		r.Heard[0].GatewayPings, r.Heard[0].GatewayRefuses, r.Heard[0].Senders = pings, refuses, senders
 		if asks {
-			r.GatewayAsks = []netip.Addr{testedAddress}
+			r.GatewayFails = []netip.Addr{testedAddress}
 		}
 	}
 }
@@ -59,7 +59,8 @@ func TestMACFaultsNeedEvidenceU12(t *testing.T) {
 				c.Cluster = 0
 			}
 		}, asItIs)},
-		"all frames are lost": {reports: threeNodes(func(_, _ string, c *spec.TestCounts) { *c = spec.TestCounts{Broadcast: 1} }, asItIs)},
+		"one node hears the gateway": {reports: threeNodes(noCluster, func(node string, r *Report) { r.Heard[0].GatewayRefuses = node != "n2" })},
+		"all frames are lost":        {reports: threeNodes(func(_, _ string, c *spec.TestCounts) { *c = spec.TestCounts{Broadcast: 1} }, asItIs)},
 		"a source guard": {
 			reports: threeNodes(func(_, _ string, c *spec.TestCounts) { *c = spec.TestCounts{Broadcast: 12} }, asItIs),
 			cause:   "no frames to", noRelay: "drops relayed frames",

@@ -33,8 +33,8 @@ type Report struct {
 	// Problems are the faults that the node's agent reports in the status.
 	Problems []string      `json:"problems,omitempty"`
 	Tags     []warning.Tag `json:"tags,omitempty"` // one for each of Problems
-	// GatewayAsks are the virtual IPs for which the gateway keeps asking by ARP or neighbour discovery.
-	GatewayAsks []netip.Addr `json:"gateway_asks,omitempty"`
+	// GatewayFails are the virtual IPs that the gateway keeps asking for, or whose pings have stopped getting its replies.
+	GatewayFails []netip.Addr `json:"gateway_fails,omitempty"`
 	// Error is the reason why this node has no report.
 	Error string `json:"error,omitempty"`
 }

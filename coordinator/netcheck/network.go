@@ -22,8 +22,8 @@ type network struct {
 type node struct {
 	name string
 	spec.TestResult
-	relay       *RelayResult // nil unless the address is unicast
-	gatewayAsks bool
+	relay    *RelayResult // nil unless the address is unicast
+	foreseen bool         // see Report.GatewayFails
 }
 
 func networkOf(service string, reports []Report) *network {
@@ -38,7 +38,7 @@ func networkOf(service string, reports []Report) *network {
 					Mend: "ip link show dev " + h.Interface, Note: "on " + r.Node + ": the interface must exist and be up",
 				})
 			default:
-				n.nodes = append(n.nodes, node{r.Node, h, r.relayOf(h.Address), slices.Contains(r.GatewayAsks, h.Address)})
+				n.nodes = append(n.nodes, node{r.Node, h, r.relayOf(h.Address), slices.Contains(r.GatewayFails, h.Address)})
 			}
 		}
 	}
@@ -53,6 +53,7 @@ func checkNetwork(service string, reports []Report) []Finding {
 	switch {
 	case n.reachesNoNode():
 		n.reportFilter()
+		n.checkQuerier()
 	case n.unicast():
 		n.checkRelay()
 		n.checkGateways()

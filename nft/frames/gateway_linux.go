@@ -64,6 +64,35 @@ func (s segment) pingGateway(ns *conn.Namespace, mac net.HardwareAddr) (pings bo
 	return pings
 }
 
+// PingGateway pings a gateway from a virtual IP. After an error, the ping counts as neither replied nor lost.
+func (t *Tester) PingGateway(a spec.Address, gateway netip.Addr, last spec.Ping) (got spec.Ping) {
+	if !gateway.IsValid() {
+		return got
+	}
+	ns := t.taps.ns
+	p, err := newEarlyProber(ns, a.Interface, gateway, rawsock.AllOf(echoReplyFields(gateway, a.Addr)...))
+	if err != nil {
+		return got
+	}
+	defer p.conn.Close()
+	got.Gateway = last.Gateway
+	if !last.Replied { // its MAC may have changed
+		got.Gateway, _ = findGateway(ns, a.Interface, gateway, prober{Address: a, ifi: p.ifi}.source(ns))
+	}
+	if got.Gateway == nil {
+		return got
+	}
+	reply, err := p.probeWithRetries(func() error { return p.ping(a.Addr, got.Gateway, rawsock.HopLimit) })
+	got.Replied = reply != nil
+	if reply == nil && err == nil {
+		_ = ns.Do(func() error {
+			got.Lost = answersPing(gateway, a.Interface)
+			return nil
+		})
+	}
+	return got
+}
+
 // RefusesClusterMAC reports whether a host ignores ARP from the cluster MAC. It is an error if ARP gives no such MAC
 // for the address.
 func (t *Tester) RefusesClusterMAC(a spec.Address, host netip.Addr) (bool, error) {

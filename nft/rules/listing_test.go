@@ -27,6 +27,9 @@ func openListable(t *testing.T, w *nfttest.Testbed) *Tables {
 	return tables
 }
 
+// backstopListing ends with the nft that loads it.
+var backstopListing = regexp.MustCompile(`(?ms)^table inet ` + BackstopName + `.*?^}\n`)
+
 // mustLoad loads a listing of the node on another machine, and returns what nft lists there.
 func mustLoad(t *testing.T, tables *Tables, list string) string {
 	t.Helper()
@@ -52,7 +55,8 @@ func TestListingLoads(t *testing.T) {
 			require.NoError(t, err)
 			require.NoError(t, tables.Lease(time.Now().Add(time.Hour)))
 			list := w.List()
-			if again := mustLoad(t, tables, list); strings.Count(again, "\n") != strings.Count(list, "\n") {
+			kept := backstopListing.ReplaceAllString(list, "")
+			if again := mustLoad(t, tables, list); strings.Count(again, "\n") != strings.Count(kept, "\n") {
 				t.Errorf("listed\n%s\nthen\n%s", list, again)
 			}
 			if out, err := w.Node.NFT("", "-j", "list", "ruleset"); err != nil {

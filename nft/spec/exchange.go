@@ -1,6 +1,7 @@
 package spec
 
 import (
+	"net"
 	"net/netip"
 	"time"
 )
@@ -83,6 +84,13 @@ type Sender struct {
 type Gateway struct {
 	Address netip.Addr `json:"address"`
 	MAC     string     `json:"mac,omitempty"` // empty if the gateway did not reply
+}
+
+// A Ping is the result of a ping from a virtual IP to the default gateway.
+type Ping struct {
+	Gateway net.HardwareAddr // nil if it did not reply to ARP or neighbour discovery
+	// Lost: only the node's own address has got a reply.
+	Replied, Lost bool
 }
 
 // A Greeting is how a node announces that it serves a virtual IP.

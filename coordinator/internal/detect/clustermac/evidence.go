@@ -20,18 +20,18 @@ type Kind int
 
 // The kinds.
 const (
-	None        Kind = iota
-	Missed           // the beacons of a peer do not arrive, and no node yields for that
-	Lossy            // they arrive with gaps
-	GatewayAsks      // the gateway keeps asking for the address
-	NotLearned       // another host does, or any host sends to one node's own MAC
+	None         Kind = iota
+	Missed            // the beacons of a peer do not arrive, and no node yields for that
+	Lossy             // they arrive with gaps
+	GatewayFails      // the gateway keeps asking for the address, or its replies to pings have stopped
+	NotLearned        // another host keeps asking, or any host sends to one node's own MAC
 )
 
 const (
-	// A fault must last for so long, from the start of its first test to the end of its last one. A gateway that keeps
-	// asking has shown it for some seconds before.
-	usualTime, askedTime = 6 * time.Second, 3500 * time.Millisecond
-	leastTests           = 3
+	// A fault must last for so long, from the start of its first test to the end of its last one. A GatewayFails has
+	// shown it for some seconds before.
+	usualTime, foreseenTime = 6 * time.Second, 3500 * time.Millisecond
+	leastTests              = 3
 )
 
 // evidence is what the tests in a row have found for one address. Its methods read no clock.
@@ -62,8 +62,8 @@ func withTest(before map[netip.Addr]evidence, began time.Time, faults []netcheck
 // isDue reports whether the fault has lasted for long enough to change the mode.
 func (e evidence) isDue(now time.Time) bool {
 	wait := usualTime
-	if e.Asked && !e.OfSwitch {
-		wait = askedTime
+	if e.Foreseen && !e.OfSwitch {
+		wait = foreseenTime
 	}
 	return e.tests >= leastTests && now.Sub(e.since) >= wait
 }

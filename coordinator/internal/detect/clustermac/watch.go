@@ -46,6 +46,8 @@ const (
 	turn = 3 * time.Second
 	// Tests that change nothing are repeated after growing pauses.
 	firstPause, longestPause = 5 * time.Second, 2 * time.Minute
+	// lossStays is how long a loss is shown after its last sign. A limit loses frames in bursts.
+	lossStays = 10 * time.Second
 	// mostTests ends a series in which faults come and go.
 	mostTests = 8
 	// mostWarnings keeps the requests for a lease small.
@@ -60,6 +62,7 @@ type Watch struct {
 	mu     sync.Mutex
 	found  map[netip.Addr]evidence // replaced as a whole
 	losses []warning.Warning
+	signed time.Time // when there last was a sign
 }
 
 // New returns the Watch of a node. Nothing runs before Run.
@@ -72,10 +75,8 @@ func (w *Watch) Run(ctx context.Context, c Cluster) error {
 	var pause time.Duration
 	for protocol.Pause(ctx, grid.Near(step)) {
 		signs := w.Signs()
+		w.expire(len(signs) > 0, seen != "")
 		if len(signs) == 0 {
-			if seen != "" {
-				w.publish(nil, nil)
-			}
 			seen = ""
 			continue
 		}
@@ -104,9 +105,7 @@ func livingNodes(st *cluster.State) []string {
 // TestNow tests all addresses without a sign, and returns when each works, has fallen back, or cannot. It is for a new node.
 func (w *Watch) TestNow(ctx context.Context, c Cluster) {
 	w.test(ctx, c, nil)
-	if len(w.Signs()) == 0 { // nothing would end a warning
-		w.publish(nil, nil)
-	}
+	w.expire(len(w.Signs()) > 0, true) // without a sign, nothing would end a warning
 }
 
 // test repeats the test for as long as it finds a fault that is not due yet.
@@ -138,7 +137,7 @@ func (w *Watch) test(ctx context.Context, c Cluster, signs []Sign) {
 		if len(due) > 0 && settled && w.HasQuorum() {
 			w.fallBack(ctx, c, found, due, absentee(reports))
 		}
-		w.publish(maps.Clone(found), lossWarnings(w.Signs(), reports))
+		w.publish(maps.Clone(found), reports)
 		if settled {
 			return
 		}
@@ -202,10 +201,28 @@ func lossWarnings(signs []Sign, reports []netcheck.Report) (all []warning.Warnin
 	return warning.Causes(all)
 }
 
-func (w *Watch) publish(found map[netip.Addr]evidence, losses []warning.Warning) {
+func (w *Watch) publish(found map[netip.Addr]evidence, reports []netcheck.Report) {
+	signs := w.Signs()
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.found, w.losses = found, losses
+	w.found = found
+	if len(signs) > 0 {
+		w.losses, w.signed = lossWarnings(signs, reports), time.Now()
+	}
+}
+
+// expire ends the warnings whose signs have ended.
+func (w *Watch) expire(hasSigns, hadSigns bool) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if hasSigns {
+		w.signed = time.Now()
+	} else if hadSigns {
+		w.found = nil
+	}
+	if time.Since(w.signed) > lossStays {
+		w.losses = nil
+	}
 }
 
 // Warnings name the faults that the tests have found. Each renewal asks, so it does not wait.

@@ -36,6 +36,7 @@ type address struct {
 	gatewayAt     time.Time // the last look-up
 	probing       bool      // an asker is being probed
 	tests         gatewayTests
+	pings         *pings // of its network; nil without a cluster MAC
 	hosts         hosts
 	passed        passedPorts
 	sign          clustermac.Kind // of the last step
@@ -246,8 +247,8 @@ func (m *Monitor) arrivalWarnings(now time.Time, blind bool) (all []warning.Warn
 		host := a.keepsAsking(now)
 		gatewayAsks := host.IsValid() && host == a.gateway
 		a.sign = clustermac.None
-		if gatewayAsks {
-			a.sign = clustermac.GatewayAsks
+		if gatewayAsks || a.pings.areLost() {
+			a.sign = clustermac.GatewayFails
 		} else if host.IsValid() {
 			a.sign = clustermac.NotLearned
 		}
@@ -268,6 +269,7 @@ func (m *Monitor) arrivalWarnings(now time.Time, blind bool) (all []warning.Warn
 	}
 	if !blind {
 		m.testGatewayIfDue(now)
+		m.pingGatewaysIfDue(now)
 	}
 	warning.Sort(all)
 	return all

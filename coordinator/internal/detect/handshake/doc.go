@@ -10,7 +10,7 @@
 //   - samples.go turns logged packets into results, and service.go, port.go and outcomes.go record them.
 //   - evidence.go weighs the record of a port, peers.go gets the peers' records, and decide.go acts.
 //   - test_handshake.go and test_datagram.go make the tests, also for `earshot join` and `earshot check`.
-//   - arrival.go and gateway.go look for clients whose frames never come. words.go has the messages.
+//   - arrival.go, gateway.go and pings.go look for clients whose frames never come. words.go has the messages.
 //   - hosts.go and clients.go tell the segment test and the firewall watch what clients have shown.
 //
 // [Monitor.Run] takes a step five times a second while there are clients or faults, and otherwise once. Work that waits
@@ -170,4 +170,17 @@
 //
 // So the status warns if three samples come to the node's own MAC, while the address has no relay and other nodes have
 // buckets. See [address.arrive].
+//
+// # H9: A node without clients pings the gateway from the virtual IP
+//
+// The nodes hang on one switch, and their router on another. That one stops flooding. The beacons pass, the router has
+// the cluster MAC, and no client comes.
+//
+// So each node pings the default gateway from the first virtual IP of each network: once a minute, and every 5 s while
+// the gateway replies and no sample comes. The reply goes to the cluster MAC. If replies have come before, and two in a
+// row are lost while the node's own address gets one, that is a reason to test the network (U12). See [pings.note].
+//
+// Limits: a gateway that ignores pings hides such a fault. No ping is sent while a node counts as dead, because the test
+// would draw the router from the other side of a split brain. A gateway that begins to drop only the pings of the
+// virtual IP, while no client comes, causes a needless fallback.
 package handshake

@@ -121,14 +121,7 @@ func (m *Monitor) TestGateways(ctx context.Context) (ignored []netcheck.IgnoredA
 	return ignored
 }
 
-func (a *address) hasClients(now time.Time) bool {
-	for _, arrived := range a.arrived {
-		if now.Sub(arrived) < longestQuiet {
-			return true
-		}
-	}
-	return false
-}
+func (a *address) hasClients(now time.Time) bool { return now.Sub(a.lastArrival()) < longestQuiet }
 
 func (a *address) ignoredWarning(now time.Time) warning.Warning {
 	w := warning.Unresolved.Of(a.Addr.String(), "the gateway %s answers this node, but not %s: %s", a.tests.gateway, a.Addr, platform.AllowAddress(a.Addr))

@@ -95,6 +95,7 @@ type Monitor struct {
 	state     *cluster.State
 	entries   map[netip.Addr]string // by the state
 	addresses map[netip.Addr]*address
+	pings     map[netip.Addr]*pings // by the address from which they leave
 	services  map[string]*service
 	jobs      int
 	results   []func(now time.Time) // of jobs that have ended
@@ -312,5 +313,6 @@ func (m *Monitor) follow() {
 		}
 	}
 	m.state, m.addresses, m.services = st, addresses, services
+	m.followPings(all)
 	m.entries = st.Entries()
 }

@@ -153,7 +153,8 @@
 // throughout, so it sees no address conflict.
 //
 // Limits: a router with a static entry for the cluster MAC still reaches both sides. Without a gateway, the first clients of
-// an idle site do, too. A node that has booted alone has no map, and keeps the cluster MAC.
+// an idle site do, too. A side that loses power cannot send its clients back, as an agent that ends does. They wait until they
+// ask again, as with VRRP.
 //
 // # U10: Of two nodes that cannot relay to each other, exactly one yields
 //

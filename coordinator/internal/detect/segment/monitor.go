@@ -33,6 +33,8 @@ type Config struct {
 	Alone func() bool
 	// Claims reports that this node serves by a claim.
 	Claims func() bool
+	// Logged is the state with all commands of this node's log, also if no leader has confirmed them.
+	Logged func() *cluster.State
 	// HearsNoClient reports that this node claims, and has heard no client.
 	HearsNoClient func() bool
 	Clients       Clients // nil if the node watches none
@@ -120,7 +122,7 @@ type Monitor struct {
 	entries  map[netip.Addr]string
 	known    map[netip.Addr]uint64 // the index of the first state that had the address
 	gateways map[network]gatewayHistory
-	ownMAC   []netip.Addr
+	alone    alone
 	calls    sync.WaitGroup
 }
 
@@ -137,7 +139,7 @@ func New(c Config) *Monitor {
 func (m *Monitor) Run(ctx context.Context) error {
 	defer m.keepPaths(nil)
 	defer m.calls.Wait()
-	defer m.followAlone(nil)
+	defer m.useOwnMAC(nil)
 	for protocol.Pause(ctx, grid.Near(m.pace.Interval)) {
 		m.follow()
 		m.noteLinks()

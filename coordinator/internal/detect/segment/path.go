@@ -24,7 +24,6 @@ type path struct {
 	heard   map[string]lastHeard // by node
 
 	reported time.Time // when the node last reported its groups without a query
-	alone    alone
 
 	triedFull time.Time
 	sentFull  uint8

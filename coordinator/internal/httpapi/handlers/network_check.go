@@ -132,8 +132,8 @@ func (s *Server) exchangeFrames(ctx context.Context, r TestRequest, services []s
 	report.Relayed = s.relayResults(shared)
 	report.OneActive = oneActiveAdvice(s.Store.State())
 	for _, sign := range s.MACWatch.Signs() {
-		if sign.Kind == clustermac.GatewayAsks {
-			report.GatewayAsks = append(report.GatewayAsks, sign.Address)
+		if sign.Kind == clustermac.GatewayFails {
+			report.GatewayFails = append(report.GatewayFails, sign.Address)
 		}
 	}
 }
