@@ -31,7 +31,7 @@ var firstNetwork = func() int {
 	fd, err := strconv.Atoi(os.Getenv(variable))
 	if err != nil && testenv.InGuest() {
 		fd, _ = unix.Open("/proc/self/ns/net", unix.O_RDONLY, 0) // enterFirstNetwork fails without it
-		os.Setenv(variable, strconv.Itoa(fd))
+		_ = os.Setenv(variable, strconv.Itoa(fd))
 	}
 	return fd
 }()
