@@ -19,6 +19,10 @@ const (
 	IgnoresLoopback
 	// ApplicationHangs leaves requests for / unanswered, and serves the other pages. Only HTTP has it.
 	ApplicationHangs
+	// RefusesLoopback serves clients, and gives a health check status 403 or REFUSED. MySQL lacks it.
+	RefusesLoopback
+	// LateForLoopback serves clients, and lets a health check wait, as a slow start page does. Only HTTP has it.
+	LateForLoopback
 )
 
 // SetDefect changes a server while it runs.
@@ -37,9 +41,10 @@ func (d *defects) follow(parent io.Reader) {
 
 func (d *defects) has(defect Defect) bool { return Defect(d.current.Load()) == defect }
 
-func (d *defects) ignores(client string) bool {
-	from, _ := netip.ParseAddrPort(client) // an invalid address is not loopback
-	return d.has(IgnoresLoopback) && from.Addr().IsLoopback()
+// meets reports whether a defect that is only for health checks applies to a client.
+func (d *defects) meets(defect Defect, client string) bool {
+	from, _ := netip.ParseAddrPort(client) // an invalid address is no check's
+	return d.has(defect) && from.Addr().IsLoopback() && from.Addr() != proxySource
 }
 
 // spoil gives a web server the defects.
@@ -48,9 +53,11 @@ func (d *defects) spoil(working http.Handler) http.Handler {
 		switch {
 		case r.URL.Path != "/":
 			working.ServeHTTP(w, r)
-		case d.ignores(r.RemoteAddr):
+		case d.meets(IgnoresLoopback, r.RemoteAddr):
 			panic(http.ErrAbortHandler) // closes the connection, as nginx's `return 444`
-		case d.has(ApplicationHangs):
+		case d.meets(RefusesLoopback, r.RemoteAddr):
+			w.WriteHeader(http.StatusForbidden)
+		case d.has(ApplicationHangs), d.meets(LateForLoopback, r.RemoteAddr):
 			<-r.Context().Done()
 		case d.has(AnswersErrors):
 			w.WriteHeader(http.StatusInternalServerError)

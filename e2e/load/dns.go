@@ -11,16 +11,19 @@ import (
 // answerDNS gives each name the address 127.0.0.1, and adds the node's name as a text.
 func answerDNS(name string, d *defects) dns.HandlerFunc {
 	return func(w dns.ResponseWriter, question *dns.Msg) {
-		if d.ignores(w.RemoteAddr().String()) {
+		if d.meets(IgnoresLoopback, w.RemoteAddr().String()) {
 			return
 		}
 		answer := new(dns.Msg).SetReply(question)
 		header := func(kind uint16) dns.RR_Header {
 			return dns.RR_Header{Name: question.Question[0].Name, Rrtype: kind, Class: dns.ClassINET}
 		}
-		if d.has(AnswersErrors) {
+		switch {
+		case d.has(AnswersErrors):
 			answer.Rcode = dns.RcodeServerFailure
-		} else {
+		case d.meets(RefusesLoopback, w.RemoteAddr().String()):
+			answer.Rcode = dns.RcodeRefused
+		default:
 			answer.Answer = []dns.RR{&dns.A{Hdr: header(dns.TypeA), A: net.IPv4(127, 0, 0, 1)}}
 			answer.Extra = []dns.RR{&dns.TXT{Hdr: header(dns.TypeTXT), Txt: []string{name}}}
 		}

@@ -13,7 +13,7 @@ import (
 
 const (
 	mysqlGreets = 10 // the protocol's version
-	// mysqlRest is the size of what follows the version in a real greeting. The agents tell data from headers by size.
+	// mysqlRest is the size of what follows the version in a real greeting. The agents of 0.8.0 tell data from headers by size.
 	mysqlRest    = 66
 	mysqlBlocked = "\xff\x69\x04Host is blocked because of many connection errors"
 )
@@ -23,7 +23,7 @@ func mysqlPacket(payload string) []byte {
 }
 
 func greetAsMySQL(conn net.Conn, name string, d *defects) {
-	if d.ignores(conn.RemoteAddr().String()) {
+	if d.meets(IgnoresLoopback, conn.RemoteAddr().String()) {
 		return
 	}
 	if d.has(AnswersErrors) {

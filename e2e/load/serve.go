@@ -27,6 +27,9 @@ type Service struct {
 	UDP  []string // addresses for datagrams, ":7000"
 	// MySQL and DNS are addresses for servers that pass the health checks of these protocols. DNS is over UDP.
 	MySQL, DNS []string
+	Proxies    []Proxy
+	// LatePort is a UDP port whose sockets follow the addresses of the machine. 0 means none.
+	LatePort int
 	// Defect is the one with which it starts.
 	Defect Defect
 	// Alive is the file that is served as /alive.html. If it is empty, the page always exists.
@@ -84,6 +87,19 @@ func serve(s Service, parent io.Reader, out *json.Encoder) error {
 		}
 		group.Go(func() error { return talk(ctx, ln, s.Name) })
 		context.AfterFunc(ctx, func() { ln.Close() })
+	}
+	for _, p := range s.Proxies {
+		ln, err := p.listen()
+		if err != nil {
+			return err
+		}
+		group.Go(func() error { return acceptAll(ln, p.pass) })
+		context.AfterFunc(ctx, func() { ln.Close() })
+	}
+	if s.LatePort != 0 {
+		late := lateSockets{port: s.LatePort, bound: map[string]*net.UDPConn{}}
+		late.bind()
+		go late.follow(ctx)
 	}
 	for _, address := range s.MySQL {
 		ln, err := net.Listen("tcp", address)

@@ -9,10 +9,10 @@ import (
 
 // A cell has one value of each dimension.
 type cell struct {
-	Event, Service, Protocol, Nodes, Clients, Rate, Gateway, Course, Target, Role, Follows string
+	Event, Service, Protocol, Nodes, Clients, Rate, Gateway, Course, Target, Role, Follows, Shape string
 }
 
-// The values that have no entry in sites.go or events.go.
+// The values that have no entry in sites.go, shapes.go or events.go.
 const (
 	twoNodes    = "2-nodes"
 	threeNodes  = "3-nodes"
@@ -68,6 +68,7 @@ var dimensions = []dimension{
 	{"target", []string{leader, follower, allNodes}},
 	{"role", []string{active, standby, anyRole}},
 	{"follows", []string{nothing, repair, out, move, death, serverDeath}},
+	{"shape", namesOf(shapes, func(s shape) string { return s.name })},
 }
 
 func namesOf[T any](list []T, name func(T) string) (names []string) {
@@ -78,7 +79,7 @@ func namesOf[T any](list []T, name func(T) string) (names []string) {
 }
 
 func (c *cell) fields() []*string {
-	return []*string{&c.Event, &c.Service, &c.Protocol, &c.Nodes, &c.Clients, &c.Rate, &c.Gateway, &c.Course, &c.Target, &c.Role, &c.Follows}
+	return []*string{&c.Event, &c.Service, &c.Protocol, &c.Nodes, &c.Clients, &c.Rate, &c.Gateway, &c.Course, &c.Target, &c.Role, &c.Follows, &c.Shape}
 }
 
 func (c cell) values() []string { return namesOf(c.fields(), func(f *string) string { return *f }) }
@@ -127,14 +128,16 @@ func (c cell) isPossible() bool {
 	hasRole := c.service().oneActive && c.Target != allNodes
 	losesPower := e.effect.has(off) || c.Course == atBoot || c.Follows == death
 	noneIsHealthy := c.stays() && c.Target == allNodes && e.effect != harmless
+	someoneStillServes := e.effect == checkFails && c.Follows == serverDeath
 	switch {
 	case hasRole == (c.Role == anyRole),
 		c.Clients == routed && c.Gateway == noGateway,
 		c.Gateway == guestGateway && !losesPower,
 		!slices.Contains(e.courses, c.Course),
 		e.needs != nil && !e.needs(c),
+		!c.shape().fits(c),
 		c.Follows == repair && !c.stays(),
-		noneIsHealthy && c.Follows != nothing && c.Follows != repair,
+		noneIsHealthy && c.Follows != nothing && c.Follows != repair && !someoneStillServes,
 		c.Course == repeats && c.bound() > longestRepeated:
 		return false
 	}

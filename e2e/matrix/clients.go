@@ -3,7 +3,9 @@ package main
 import (
 	"bufio"
 	"context"
+	"crypto/tls"
 	"errors"
+	"net"
 	"net/netip"
 	"os"
 	"slices"
@@ -29,6 +31,7 @@ type clients struct {
 	host     *lab.Namespace
 	sources  []netip.Addr
 	protocol protocol
+	port     uint16 // tlsPort has TLS
 	zero     time.Time
 
 	mu       sync.Mutex
@@ -71,10 +74,14 @@ func (all *clients) try(client int, began time.Time) {
 }
 
 // open returns a connection that has got a good answer to its first request.
-func (all *clients) open(client int, request []byte) (socket *os.File, in *bufio.Reader, node string, err error) {
-	socket, err = all.host.Connect(all.protocol.socket, all.sources[client], netip.AddrPortFrom(virtualIP, all.protocol.port))
+func (all *clients) open(client int, request []byte) (socket net.Conn, in *bufio.Reader, node string, err error) {
+	file, err := all.host.Connect(all.protocol.socket, all.sources[client], netip.AddrPortFrom(virtualIP, all.port))
 	if err != nil {
 		return nil, nil, "", err
+	}
+	socket = fileConn{File: file}
+	if all.port == tlsPort {
+		socket = tls.Client(socket, &tls.Config{InsecureSkipVerify: true, CurvePreferences: []tls.CurveID{tls.X25519}})
 	}
 	in = bufio.NewReaderSize(socket, 512)
 	node, err = all.ask(socket, in, request)
@@ -85,8 +92,14 @@ func (all *clients) open(client int, request []byte) (socket *os.File, in *bufio
 	return socket, in, node, socket.SetDeadline(time.Time{})
 }
 
+// A fileConn is a socket that is still connecting, so that its first request also times the handshake.
+type fileConn struct{ *os.File }
+
+func (fileConn) LocalAddr() net.Addr  { return nil }
+func (fileConn) RemoteAddr() net.Addr { return nil }
+
 // ask repeats a datagram, as a resolver does. TCP does that by itself.
-func (all *clients) ask(socket *os.File, in *bufio.Reader, request []byte) (string, error) {
+func (all *clients) ask(socket net.Conn, in *bufio.Reader, request []byte) (string, error) {
 	for left := patience; ; left -= resendAfter {
 		wait := left
 		if all.protocol.isUDP() {

@@ -17,11 +17,15 @@ const (
 )
 
 // A weight orders plays by their gravest symptom, then by the next one, and so on. An excused symptom counts, too,
-// just below the same without an excuse: a limit that a release did not have is a regression.
+// just below the same without an excuse: a limit that a release did not have is a regression. What the policy has
+// chosen has no weight.
 type weight uint
 
 func (o outcome) weight() (w weight) {
 	for _, f := range o.findings {
+		if f.isByPolicy() {
+			continue
+		}
 		if f.excuse == nil {
 			w |= 2 << (2 * f.symptom)
 		}
@@ -29,6 +33,8 @@ func (o outcome) weight() (w weight) {
 	}
 	return w
 }
+
+func (f finding) isByPolicy() bool { return f.excuse != nil && f.excuse.isPolicy }
 
 // verdict is the median play, so an unlucky one does not count. Of two, it is the milder one.
 func (all outcomes) verdict() outcome {
@@ -90,7 +96,8 @@ func (c comparison) isWorse() bool {
 	if len(c.today) == 0 || len(c.release) == 0 {
 		return false
 	}
-	return c.newSymptom() != holds || isMuchLonger(c.today.outage(), c.release.outage())
+	isChosen := slices.ContainsFunc(c.today.verdict().findings, func(f finding) bool { return f.isByPolicy() && f.symptom >= unsafeCommand })
+	return c.newSymptom() != holds || !isChosen && isMuchLonger(c.today.outage(), c.release.outage())
 }
 
 func (c comparison) reversed() comparison { return comparison{c.release, c.today} }

@@ -8,7 +8,7 @@
 //   - stage.go builds the site, and play.go takes the steps. clients.go, sessions.go and hooks.go observe.
 //   - The result is a [record], which store.go keeps. It has observations, and no verdict.
 //   - world.go derives from the steps which nodes could serve. judge.go compares that with the record, and
-//     exceptions.go has the limits that the manual states.
+//     exceptions.go has the limits of the rules.
 //   - run.go and compare.go decide which cells to play and to repeat, and report.go groups the failures.
 //
 // Be aware:

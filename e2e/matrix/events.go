@@ -28,6 +28,8 @@ type event struct {
 	delaysClients bool
 	// losesClusterMAC: if it hits all nodes and lasts, the cluster is to fall back to unicast.
 	losesClusterMAC bool
+	// ofRoute: it changes the default route, or the gateway.
+	ofRoute bool
 	// atSetUp: it is there before `earshot init`.
 	atSetUp bool
 	// needs says which cells it suits; nil means all.
@@ -58,7 +60,13 @@ func ofAnIsolation(c cell) time.Duration {
 }
 
 // ofASocketCheck is the time of two attempts that hang, and of the move.
-var ofASocketCheck = within(5 * time.Second)
+// Behind a proxy, only a request finds a fault.
+func ofASocketCheck(c cell) time.Duration {
+	if c.Shape == tlsProxy {
+		return ofARequest(c)
+	}
+	return 5 * time.Second
+}
 
 func ofARequest(c cell) time.Duration { return c.protocol().checkTime }
 
@@ -128,6 +136,8 @@ var events = append([]event{
 	{name: "lost-disk", fault: fault.LostDisk(), effect: off | wiped, bound: ofAFailover, courses: onlyPassing, needs: hitsOne},
 	{name: "reinstall", fault: reinstall, effect: off | wiped, bound: ofAFailover, courses: onlyPassing, needs: hitsOne},
 	{name: "pause", fault: fault.Pause(), effect: cutOff | agentHangs, bound: ofAFailover, courses: notAtBoot},
+	{name: "two-pauses", fault: fault.TwoPauses(2500*time.Millisecond, 2*time.Second), bound: ofAFailover, courses: onlyPassing, delaysClients: true,
+		needs: func(c cell) bool { return c.Role == active && c.service().grace > 0 }},
 	{name: "agent-stalls", fault: fault.Stall(), effect: cutOff | agentHangs, bound: ofAFailover, courses: notAtBoot},
 	{name: "agent-killed", fault: fault.KillAgent(), effect: cutOff | agentDead, bound: ofAFailover, courses: notAtBoot},
 	{name: "agent-restart", fault: fault.RestartAgent(), bound: ofAFailover, courses: onlyMomentary},
@@ -159,13 +169,13 @@ var events = append([]event{
 	{name: "ban", fault: fault.Ban(), bound: ofADetector, courses: onlyStaying},
 
 	// Routes.
-	{name: "no-route", fault: fault.NoRoute(), effect: noClients, bound: ofASegment, courses: anyCourse, needs: hasRoutedClients},
-	{name: "tunnel", fault: fault.Tunnel(), effect: noClients, bound: ofADetector, courses: anyCourse, needs: hasRoutedClients},
-	{name: "wrong-card", fault: fault.WrongCard(), effect: noClients, bound: ofADetector, courses: anyCourse, needs: hasRoutedClients},
-	{name: "unused-route-lost", fault: fault.NoRoute(), bound: ofADetector, courses: anyCourse, needs: hasLocalClients},
-	{name: "unused-tunnel", fault: fault.Tunnel(), bound: ofADetector, courses: anyCourse, needs: hasLocalClients},
-	{name: "second-uplink", fault: fault.SecondUplink(), bound: ofADetector, courses: anyCourse, needs: hasGateway},
-	{name: "gateway-down", fault: fault.GatewayDown, effect: noGatewayReplies, bound: ofADetector, courses: notAtBoot,
+	{name: "no-route", ofRoute: true, fault: fault.NoRoute(), effect: noClients, bound: ofASegment, courses: anyCourse, needs: hasRoutedClients},
+	{name: "tunnel", ofRoute: true, fault: fault.Tunnel(), effect: noClients, bound: ofADetector, courses: anyCourse, needs: hasRoutedClients},
+	{name: "wrong-card", ofRoute: true, fault: fault.WrongCard(), effect: noClients, bound: ofADetector, courses: anyCourse, needs: hasRoutedClients},
+	{name: "unused-route-lost", ofRoute: true, fault: fault.NoRoute(), bound: ofADetector, courses: anyCourse, needs: hasLocalClients},
+	{name: "unused-tunnel", ofRoute: true, fault: fault.Tunnel(), bound: ofADetector, courses: anyCourse, needs: hasLocalClients},
+	{name: "second-uplink", ofRoute: true, fault: fault.SecondUplink(), bound: ofADetector, courses: anyCourse, needs: hasGateway},
+	{name: "gateway-down", ofRoute: true, fault: fault.GatewayDown, effect: noGatewayReplies, bound: ofADetector, courses: notAtBoot,
 		needs: func(c cell) bool { return hitsAll(c) && c.Gateway == ownGateway }},
 
 	// Servers and checks.
@@ -175,6 +185,11 @@ var events = append([]event{
 	{name: "server-errors", fault: defect(load.AnswersErrors), effect: serverFails, bound: ofARequest, courses: anyCourse},
 	{name: "application-hangs", fault: defect(load.ApplicationHangs), effect: serverFails, bound: ofADeadlock, courses: anyCourse, needs: isHTTP},
 	{name: "wrong-check", fault: defect(load.IgnoresLoopback), effect: checkFails, bound: ofARequest, courses: onlyStaying},
+	{name: "refused-check", fault: defect(load.RefusesLoopback), effect: checkFails, bound: ofARequest, courses: onlyStaying,
+		needs: func(c cell) bool { return c.Protocol != "mysql" }},
+	{name: "late-check", fault: defect(load.LateForLoopback), effect: checkFails, bound: ofARequest, courses: onlyStaying, needs: isHTTP},
+	{name: "second-port-dead", fault: fault.Server(site.Trouble{SideIsDead: true}), effect: checkFails, bound: ofASocketCheck, courses: onlyStaying,
+		needs: func(c cell) bool { return c.Shape == secondPort }},
 }, multicastEvents()...)
 
 func defect(d load.Defect) fault.Fault { return fault.Server(site.Trouble{Defect: d}) }

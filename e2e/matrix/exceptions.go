@@ -5,58 +5,77 @@ import (
 	"strings"
 )
 
-// An exception stands for a kind of cell. It quotes the words with which the manual states the limit.
+// An exception stands for a kind of cell. It cites the rule whose comment has the limit.
 type exception struct {
-	page, words string
-	symptoms    []symptom
-	covers      func(cell, world) bool
+	rule, limit string
+	// isPolicy: no node can tell this cell from one that needs the opposite, and docs/failover.md has chosen. A release that has
+	// chosen otherwise is no better.
+	isPolicy bool
+	symptoms []symptom
+	covers   func(cell, world) bool
 }
 
 var exceptions = []exception{
 	{
-		page: "edge-cases.md", words: "While the gateway does not reply, the status cannot tell whether clients are behind it",
+		rule: "C1", limit: "a check that gets no answer on any node is an outage", isPolicy: true,
+		symptoms: []symptom{falseAlarm},
+		covers: func(c cell, w world) bool {
+			return c.event().effect == checkFails && c.Event != "refused-check" && w.allChecksFail()
+		},
+	},
+	{
+		rule: "N5", limit: "a route that the agent finds at its start needs clients that fail", isPolicy: true,
+		symptoms: []symptom{unserved, unsafeCommand, understatedOutage, noPage},
+		covers: func(c cell, w world) bool {
+			clientsShowIt := c.Rate == busy && !c.protocol().isUDP() && c.Role != standby
+			isKnownToPeers := c.Event != "wrong-card" && c.Rate == busy
+			return c.event().ofRoute && c.Course == atBoot && w.hasEvent(noClients) && !clientsShowIt && !isKnownToPeers
+		},
+	},
+	{
+		rule: "N6", limit: "a silent gateway is only a warning",
 		symptoms: []symptom{understatedOutage, noPage},
 		covers:   func(c cell, w world) bool { return c.Clients == routed && !w.gatewayReplies() },
 	},
 	{
-		page: "failover.md", words: "With `grace: 0s`, a hiccup counts as a failure",
+		rule: "O9", limit: "without a grace, a hiccup moves the role",
 		symptoms: []symptom{brokenConnection, needlessMove},
 		covers: func(c cell, _ world) bool {
 			return c.service().grace == 0 && c.Target == allNodes && c.event().effect.has(noPeers)
 		},
 	},
 	{
-		page: "failover.md", words: "client reaches the node that has announced its MAC last",
+		rule: "N9", limit: "both sides of a split brain draw clients",
 		symptoms: []symptom{unserved},
 		covers:   func(c cell, w world) bool { return maySplit(c) && !hasClusterMAC(c) && w.hasEvent(noPeers) },
 	},
 	{
-		page: "network.md", words: "A limit on multicast that loses only some frames changes no mode",
+		rule: "U12", limit: "a limit that loses only some frames changes no mode",
 		symptoms: []symptom{unserved, understatedOutage, noPage},
 		covers:   func(c cell, _ world) bool { return strings.HasPrefix(c.Event, "multicast-limit") && c.Rate == busy },
 	},
 	{
-		page: "edge-cases.md", words: "Then the voter goes on, and connections across the partition break",
+		rule: "S18", limit: "only one side of a partition goes on",
 		symptoms: []symptom{brokenConnection, needlessMove},
 		covers:   func(c cell, _ world) bool { return maySplit(c) },
 	},
 	{
-		page: "active-one.md", words: "fail, and does not fail over",
+		rule: "H4", limit: "a standby cannot be tested, so an active node has no better peer",
 		symptoms: []symptom{unserved},
 		covers:   func(c cell, w world) bool { return isFiltered(c, w) && c.service().oneActive },
 	},
 	{
-		page: "edge-cases.md", words: "a standby's switch port is not tested for a filter that lacks the virtual IP",
+		rule: "H7", limit: "a standby's port is not probed",
 		symptoms: []symptom{unsafeCommand},
 		covers:   func(c cell, w world) bool { return isFiltered(c, w) && c.Role == standby },
 	},
 	{
-		page: "failover.md", words: "drops or refuses its clients, at 40 new connections a second",
+		rule: "H4", limit: "a filter shows only by clients that stay away",
 		symptoms: []symptom{unserved},
 		covers:   func(c cell, w world) bool { return isFiltered(c, w) && c.Rate == rare },
 	},
 	{
-		page: "active-one.md", words: "A server has 90 s to start or stop, unless you set `hook_timeout`",
+		rule: "R7", limit: "a server has its time to start",
 		symptoms: []symptom{unserved, unsafeCommand},
 		covers: func(c cell, w world) bool {
 			startsLater := c.Role == standby || c.Course == atBoot
@@ -64,7 +83,7 @@ var exceptions = []exception{
 		},
 	},
 	{
-		page: "edge-cases.md", words: "With `role_by: hook`, Earshot reads only the active node's firewall",
+		rule: "F4", limit: "a standby's port may be opened by its hook",
 		symptoms: []symptom{unsafeCommand},
 		covers: func(c cell, w world) bool {
 			return c.Event == "port-closed" && w.hasEvent(noClients) && c.service().byHook
@@ -76,6 +95,11 @@ var exceptions = []exception{
 func maySplit(c cell) bool {
 	isLastNode := !c.service().oneActive
 	return c.Event == "isolated" && !c.service().fenced && (c.Nodes == twoNodes || isLastNode)
+}
+
+// allChecksFail also holds for nodes that are off.
+func (w world) allChecksFail() bool {
+	return !slices.ContainsFunc(w.serving, func(n string) bool { return !w.effectOn(n).any(checkFails|noClients) && n != w.out })
 }
 
 func isFiltered(c cell, w world) bool { return c.Event == "port-filtered" && w.hasEvent(noClients) }

@@ -7,7 +7,7 @@ import (
 )
 
 // candidatesPerEvent is so many that the rarest demand is among them several times.
-const candidatesPerEvent = 1500
+const candidatesPerEvent = 3000
 
 // A demand is some values that must meet in a cell. The other fields are empty.
 type demand = cell
@@ -21,7 +21,7 @@ func generate(seed uint64) (cells []cell) {
 		name.Write([]byte(e.name))
 		some := candidates(e, rand.New(rand.NewPCG(seed, name.Sum64())))
 		chosen := cover(some, nil, demandsOfEvent)
-		cells = slices.Concat(cells, chosen, cover(some, chosen, demandsOfGrace))
+		cells = slices.Concat(cells, chosen, cover(some, chosen, demandsOfGrace), cover(some, chosen, demandsOfShape))
 		all = append(all, some[:candidatesPerEvent/10]...)
 	}
 	return append(cells, cover(all, cells, pairs)...)
@@ -101,6 +101,22 @@ func demandsOfGrace(c cell) []demand {
 		return []demand{{Service: c.Service}}
 	case allAreAway && c.Rate == busy && !c.protocol().isUDP(): // it must not run, which only open connections show
 		return []demand{{Service: c.Service, Nodes: c.Nodes}}
+	}
+	return nil
+}
+
+// demandsOfShape are for the events that a shape hides or changes.
+func demandsOfShape(c cell) []demand {
+	e, isBusyPair := c.event(), c.Rate == busy && c.Nodes != threeNodes && !c.service().byHook
+	hasTwoServers := c.Shape == tlsProxy || c.Event == "second-port-dead"
+	switch {
+	case !isBusyPair:
+	case c.Shape == tlsProxy && c.Course == lasts && hitsAll(c) && e.effect.has(serverFails): // clients get a handshake, and no answer
+		return []demand{{Shape: c.Shape, Target: c.Target}}
+	case hasTwoServers && c.Course == lasts && e.effect == checkFails && c.Follows == serverDeath: // they fail in different ways
+		return []demand{{Shape: c.Shape, Follows: c.Follows, Target: c.Target}}
+	case c.shape().more != nil && c.Course == atBoot && e.ofRoute && c.Follows == out: // one service has no client to speak for the route
+		return []demand{{Shape: c.Shape, Follows: c.Follows}}
 	}
 	return nil
 }

@@ -61,7 +61,7 @@ func TestAllPairsOccurAndEachEventMeetsEachServiceOnEachTarget(t *testing.T) {
 	possible := 0
 	eachPossible(func(c cell) {
 		// A stride that divides no dimension's size meets every pair, at a fraction of the time.
-		if possible++; possible%7 != 0 {
+		if possible++; possible%11 != 0 {
 			return
 		}
 		combinations(c, func(m combination) {
@@ -80,7 +80,7 @@ func TestASwitchoverFollowsEachLastingFaultOfAStandby(t *testing.T) {
 	t.Parallel()
 	for _, e := range events {
 		for _, course := range onlyStaying {
-			if e.effect == harmless || !slices.Contains(e.courses, course) || e.name == "mac-filtered" || e.name == "gateway-down" {
+			if e.effect == harmless || !slices.Contains(e.courses, course) || e.name == "mac-filtered" || e.name == "gateway-down" || e.effect == impaired && e.needs != nil {
 				continue
 			}
 			fits := func(c cell) bool {
@@ -141,8 +141,8 @@ func TestWordsSelectCells(t *testing.T) {
 	for _, wrong := range []string{
 		"tunel,no-route",
 		"pause/one",
-		"pause/one/smtp/2-nodes/local/busy/gateway/lasts/leader/active/nothing",
-		"pause/one/http/2-nodes/routed/busy/no-gateway/lasts/leader/active/nothing",
+		"pause/one/smtp/2-nodes/local/busy/gateway/lasts/leader/active/nothing/plain",
+		"pause/one/http/2-nodes/routed/busy/no-gateway/lasts/leader/active/nothing/plain",
 	} {
 		if got, _, err := selectCells(cellsOfSeed1, []string{wrong}); err == nil {
 			t.Errorf("%s selects %v", wrong, got)

@@ -24,6 +24,7 @@ const (
 	noReset
 	unsafeCommand
 	unserved
+	notWhole
 	agentEnds
 )
 
@@ -43,6 +44,7 @@ func (s symptom) String() string {
 		noReset:           "served: no reset",
 		unsafeCommand:     "safe: outage by command",
 		unserved:          "served: outage",
+		notWhole:          "served: a node lacks its part",
 		agentEnds:         "served: an agent ends",
 	}[s]
 }
@@ -68,6 +70,9 @@ type trial struct {
 
 // judge asks the four questions of a record.
 func judge(c cell, r record) []finding {
+	if r.NotWhole != "" {
+		return []finding{{symptom: notWhole, step: "set-up", text: r.NotWhole}}
+	}
 	t := &trial{record: r, cell: c, steps: c.script(), worlds: worlds(c, r)}
 	if r.Error != "" {
 		t.find(agentEnds, len(r.Phases)-1, "%s", r.Error)
@@ -191,7 +196,9 @@ func (t *trial) safeCommands() {
 			wouldHarm = !t.worlds[i].mayServe(p.Nodes[0])
 		}
 		showsWhy := slices.ContainsFunc(before.Statuses, func(s status) bool { return !t.isAsAtFirst(s) })
-		if p.isRefused() && !wouldHarm && !showsWhy {
+		// The route is only a warning, whatever the status makes of it.
+		isUnneededRoute := t.cell.Course == atBoot && t.cell.event().ofRoute && t.cell.event().effect == harmless && t.cell.Rate == busy
+		if p.isRefused() && !wouldHarm && (!showsWhy || isUnneededRoute) {
 			t.find(needlessRefusal, i, "%s", p.Refusal)
 		}
 	}

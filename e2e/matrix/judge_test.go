@@ -1,7 +1,9 @@
 package main
 
 import (
+	"io/fs"
 	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -12,8 +14,8 @@ import (
 )
 
 const (
-	healthy  = "healthy: 2 nodes, all clients are served"
-	degraded = "DEGRADED: n1 cannot serve s, all clients are served"
+	healthy  = "healthy: 2 nodes, all nodes serve, no fault known"
+	degraded = "DEGRADED: n1 cannot serve s, n2 serves"
 	unsure   = "DEGRADED: n2 is down, clients may be affected"
 	outage   = "OUTAGE: s is down"
 	refusal  = "earshot out on n1: exit status 1"
@@ -107,23 +109,23 @@ func (p *recordBuilder) breaks(phase int, after time.Duration) {
 func TestTheJudge(t *testing.T) {
 	const (
 		s            = time.Second
-		serverDies   = "server-dead/multicast/http/2-nodes/local/busy/gateway/lasts/leader/-/nothing"
-		quietSite    = "server-dead/multicast/http/2-nodes/local/rare/gateway/lasts/leader/-/nothing"
-		allDie       = "server-dead/multicast/http/2-nodes/local/busy/gateway/lasts/all/-/nothing"
-		allDieAgain  = "server-dead/multicast/http/2-nodes/local/busy/gateway/repeats/all/-/nothing"
-		powerLoss    = "power-loss/multicast/http/3-nodes/local/busy/gateway/lasts/leader/-/nothing"
-		shutdown     = "shutdown/multicast/http/3-nodes/local/busy/gateway/lasts/leader/-/nothing"
-		voterPauses  = "pause/one/http/2-nodes/local/busy/gateway/lasts/leader/active/nothing"
-		pause        = "pause/one-grace/http/3-nodes/local/busy/gateway/passes/leader/active/nothing"
-		longPause    = "pause/one-grace/http/3-nodes/local/busy/gateway/lasts/leader/active/nothing"
-		switchReboot = "switch-reboot/multicast/http/2-nodes/local/busy/gateway/passes/all/-/nothing"
-		uplink       = "second-uplink/multicast/http/2-nodes/routed/busy/gateway/lasts/leader/-/nothing"
-		badStandby   = "port-closed/one-grace/http/2-nodes/local/busy/gateway/lasts/follower/standby/out"
-		goodStandby  = "ban/one-grace/http/2-nodes/local/busy/gateway/lasts/follower/standby/out"
-		filtered     = "port-filtered/one/http/3-nodes/local/busy/gateway/lasts/leader/active/repair"
-		lightLoss    = "light-loss/multicast/http/3-nodes/local/busy/gateway/lasts/leader/-/nothing"
-		wrongCheck   = "wrong-check/multicast/http/3-nodes/local/busy/gateway/lasts/leader/-/nothing"
-		routerDies   = "power-loss/multicast/http/3-nodes/routed/busy/guest-gateway/lasts/follower/-/nothing"
+		serverDies   = "server-dead/multicast/http/2-nodes/local/busy/gateway/lasts/leader/-/nothing/plain"
+		quietSite    = "server-dead/multicast/http/2-nodes/local/rare/gateway/lasts/leader/-/nothing/plain"
+		allDie       = "server-dead/multicast/http/2-nodes/local/busy/gateway/lasts/all/-/nothing/plain"
+		allDieAgain  = "server-dead/multicast/http/2-nodes/local/busy/gateway/repeats/all/-/nothing/plain"
+		powerLoss    = "power-loss/multicast/http/3-nodes/local/busy/gateway/lasts/leader/-/nothing/plain"
+		shutdown     = "shutdown/multicast/http/3-nodes/local/busy/gateway/lasts/leader/-/nothing/plain"
+		voterPauses  = "pause/one/http/2-nodes/local/busy/gateway/lasts/leader/active/nothing/plain"
+		pause        = "pause/one-grace/http/3-nodes/local/busy/gateway/passes/leader/active/nothing/plain"
+		longPause    = "pause/one-grace/http/3-nodes/local/busy/gateway/lasts/leader/active/nothing/plain"
+		switchReboot = "switch-reboot/multicast/http/2-nodes/local/busy/gateway/passes/all/-/nothing/plain"
+		uplink       = "second-uplink/multicast/http/2-nodes/routed/busy/gateway/lasts/leader/-/nothing/plain"
+		badStandby   = "port-closed/one-grace/http/2-nodes/local/busy/gateway/lasts/follower/standby/out/plain"
+		goodStandby  = "ban/one-grace/http/2-nodes/local/busy/gateway/lasts/follower/standby/out/plain"
+		filtered     = "port-filtered/one/http/3-nodes/local/busy/gateway/lasts/leader/active/repair/plain"
+		lightLoss    = "light-loss/multicast/http/3-nodes/local/busy/gateway/lasts/leader/-/nothing/plain"
+		wrongCheck   = "wrong-check/multicast/http/3-nodes/local/busy/gateway/lasts/leader/-/nothing/plain"
+		routerDies   = "power-loss/multicast/http/3-nodes/routed/busy/guest-gateway/lasts/follower/-/nothing/plain"
 	)
 	dies := func(p *recordBuilder) {
 		p.failsOver(1, s)
@@ -190,6 +192,8 @@ func TestTheJudge(t *testing.T) {
 		{name: "a hiccup pages", cell: pause, play: func(p *recordBuilder) { p.runs(onWarning, 2, 20*s, false) }, want: needlessPage},
 		{name: "a death runs no hook", cell: powerLoss, play: func(p *recordBuilder) { p.failsOver(1, s) }, want: noFailHook},
 
+		{name: "an outage while n2 is said to serve", cell: allDie, play: func(p *recordBuilder) { p.tellsOfOutage(1); p.says(1, "n1", degraded, 1) }, want: hiddenOutage},
+		{name: "a node gets no part", cell: uplink, play: func(p *recordBuilder) { p.NotWhole, p.Phases = degraded, nil }, want: notWhole},
 		{name: "an agent panics", cell: uplink, play: func(p *recordBuilder) { p.Error = "status 2"; p.Phases = p.Phases[:2] }, want: agentEnds},
 	} {
 		t.Run(c.name, func(t *testing.T) {
@@ -206,7 +210,7 @@ func TestTheJudge(t *testing.T) {
 
 func TestOutageLeavesOutTheWaitForAPageOnlyIfNoNodeMayServe(t *testing.T) {
 	for target, counts := range map[string]bool{"leader": true, "all": false} {
-		p := newRecordBuilder(t, "server-dead/multicast/http/2-nodes/local/busy/gateway/lasts/"+target+"/-/nothing")
+		p := newRecordBuilder(t, "server-dead/multicast/http/2-nodes/local/busy/gateway/lasts/"+target+"/-/nothing/plain")
 		p.answers("", 1, 0)
 		before, last := p.outage(p.cell), &p.Phases[1]
 		p.Attempts = append(p.Attempts, attempt{At: last.To + 5*time.Second})
@@ -218,14 +222,26 @@ func TestOutageLeavesOutTheWaitForAPageOnlyIfNoNodeMayServe(t *testing.T) {
 	}
 }
 
-func TestEachExceptionQuotesTheManual(t *testing.T) {
-	for _, e := range exceptions {
-		page, err := os.ReadFile("../../docs/" + e.page)
-		require.NoError(t, err)
-		if text := strings.Join(strings.Fields(string(page)), " "); e.words == "" || !strings.Contains(text, e.words) {
-			t.Errorf("%s does not say %q", e.page, e.words)
+func TestEachExceptionCitesARule(t *testing.T) {
+	var rules strings.Builder
+	require.NoError(t, filepath.WalkDir("../../coordinator", func(path string, _ fs.DirEntry, err error) error {
+		if err != nil || filepath.Base(path) != "doc.go" {
+			return err
 		}
-		assert.NotEmpty(t, e.symptoms, e.words)
-		assert.NotContains(t, e.symptoms, agentEnds, e.words)
+		text, err := os.ReadFile(path)
+		rules.Write(text)
+		return err
+	}))
+	for _, e := range exceptions {
+		assert.True(t, strings.Contains(rules.String(), "// # "+e.rule+": "), "no rule %s for %q", e.rule, e.limit)
+		assert.NotEmpty(t, e.symptoms, e.limit)
+		assert.NotContains(t, e.symptoms, agentEnds, e.limit)
+	}
+}
+
+func TestWhatThePolicyHasChosenIsNoRegression(t *testing.T) {
+	for isPolicy, worse := range map[bool]bool{true: false, false: true} {
+		today := outcome{findings: []finding{{symptom: unserved, excuse: &exception{isPolicy: isPolicy}}}, outage: time.Minute}
+		assert.Equal(t, worse, comparison{outcomes{today}, outcomes{{}}}.isWorse(), "by the policy: %t", isPolicy)
 	}
 }

@@ -2,7 +2,6 @@ package main
 
 import (
 	"slices"
-	"strings"
 )
 
 // truthful: the status and the pages agree with what clients get.
@@ -47,7 +46,7 @@ func (t *trial) judgeOutage(i int, l look) {
 		return s.saysOutage() && (s.Nagios == nagiosCritical || s.Nagios == noNagios)
 	}
 	denies := func(s status) bool {
-		return w.isInformed(s.Node) && (t.isAsAtFirst(s) || strings.Contains(s.Line, " all clients"))
+		return w.isInformed(s.Node) && (t.isAsAtFirst(s) || whoServes.MatchString(s.Line))
 	}
 	switch at := slices.IndexFunc(l.Statuses, denies); {
 	case at >= 0:

@@ -32,6 +32,9 @@ type play struct {
 // playCell returns an error if the lab cannot do its part, or ctx ends.
 func playCell(ctx context.Context, c cell, bin string) (r record, logs string, err error) {
 	s, err := newStage(ctx, c, bin)
+	if lacks, is := errors.AsType[notWholeError](err); is && ctx.Err() == nil {
+		return record{Cell: c.String(), NotWhole: lacks.Error()}, "", nil
+	}
 	if err != nil {
 		return r, "", err
 	}
@@ -52,7 +55,7 @@ func playCell(ctx context.Context, c cell, bin string) (r record, logs string, e
 
 func newPlay(s *stage) *play {
 	p := &play{stage: s, zero: time.Now()}
-	p.clients = &clients{host: s.host, sources: s.sources, protocol: s.cell.protocol(), zero: p.zero, waiting: map[time.Time]bool{}}
+	p.clients = &clients{host: s.host, sources: s.sources, protocol: s.cell.protocol(), port: s.Port, zero: p.zero, waiting: map[time.Time]bool{}}
 	p.sessions = &sessions{clients: p.clients, busy: s.cell.Rate == busy}
 	p.record = record{Cell: s.cell.String(), Serving: names(s.Serving())}
 	if s.Witness {
@@ -171,7 +174,7 @@ func (p *play) change(ctx context.Context, kind string, nodes []*lab.Node) (refu
 	case powersOff, death:
 		err = p.PowerOff(nodes...)
 	case serverDeath:
-		err = p.SetTrouble(nodes[0], site.Trouble{Dead: true})
+		err = p.SetTrouble(nodes[0], site.Trouble{Dead: true, SideIsDead: p.cell.Shape == secondPort})
 	case out:
 		refusal = command(nodes[0], "out")
 	case move:

@@ -54,9 +54,9 @@ func mustPlay(t *testing.T, name, bin string) (c cell, r record, story string) {
 func TestSomeCellsHold(t *testing.T) {
 	bin := program(t)
 	for _, name := range []string{
-		"server-dead/multicast/http/2-nodes/local/busy/no-gateway/lasts/follower/-/nothing",
-		"port-closed/unicast/dns/3-nodes/routed/busy/gateway/lasts/follower/-/out",
-		"server-dead/one-hook/mysql/witness/local/rare/no-gateway/lasts/leader/active/nothing",
+		"server-dead/multicast/http/2-nodes/local/busy/no-gateway/lasts/follower/-/nothing/plain",
+		"port-closed/unicast/dns/3-nodes/routed/busy/gateway/lasts/follower/-/out/plain",
+		"server-dead/one-hook/mysql/witness/local/rare/no-gateway/lasts/leader/active/nothing/plain",
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -81,8 +81,8 @@ func TestOfTwoNodesTheRoleLeavesABadCableS22(t *testing.T) {
 	}
 	bin := program(t)
 	for _, name := range []string{
-		"heavy-loss/one-grace/dns/2-nodes/routed/busy/gateway/lasts/leader/active/nothing",
-		"heavy-loss/one-grace/http/2-nodes/local/busy/gateway/lasts/leader/active/nothing",
+		"heavy-loss/one-grace/dns/2-nodes/routed/busy/gateway/lasts/leader/active/nothing/plain",
+		"heavy-loss/one-grace/http/2-nodes/local/busy/gateway/lasts/leader/active/nothing/plain",
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()

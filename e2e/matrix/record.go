@@ -1,6 +1,7 @@
 package main
 
 import (
+	"regexp"
 	"slices"
 	"strings"
 	"time"
@@ -11,6 +12,8 @@ type record struct {
 	Cell string
 	// Error names an agent that has ended for good, as after a panic. The play stops there.
 	Error string `json:",omitempty"`
+	// NotWhole is the status of a site whose set-up has left a node without a part. It has no phases.
+	NotWhole string `json:",omitempty"`
 	// Lag is the longest time by which the lab itself was late.
 	Lag time.Duration
 	// Serving are the nodes without the Witness.
@@ -60,8 +63,16 @@ const (
 
 // isAsAtFirst reports that a status tells of no fault: it is healthy, or has only the site's standing warning.
 func (r record) isAsAtFirst(s status) bool {
-	return strings.HasPrefix(s.Line, "healthy") || !s.saysOutage() && s.Line == r.Phases[0].Looks[0].Statuses[0].Line
+	beganCalm := len(r.Phases) > 0 && len(r.Phases[0].Nodes) == 0
+	isAsThen := beganCalm && !s.saysOutage() && s.faults() == r.Phases[0].Looks[0].Statuses[0].faults()
+	return strings.HasPrefix(s.Line, "healthy") || isAsThen
 }
+
+// whoServes ends a line that knows of no client that fails. The first two are the words of 0.8.0.
+var whoServes = regexp.MustCompile(`[,;] (all clients are served|\S+ serves all clients|[^,;]* (serve|serves|serves alone))$`)
+
+// faults is the line without who serves, which changes with each move of a role.
+func (s status) faults() string { return whoServes.ReplaceAllString(s.Line, "") }
 
 func (s status) saysOutage() bool {
 	return strings.HasPrefix(s.Line, "OUTAGE") || strings.HasPrefix(s.Line, "PARTIAL OUTAGE")

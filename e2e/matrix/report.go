@@ -147,7 +147,7 @@ func (r report) writeList(w io.Writer) {
 func (f finding) String() string {
 	text := fmt.Sprintf("%s, in step %s: %s", f.symptom, f.step, strings.Join(strings.Fields(f.text), " "))
 	if f.excuse != nil {
-		text += fmt.Sprintf(" (excused by %s: %q)", f.excuse.page, f.excuse.words)
+		text += fmt.Sprintf(" (excused by %s: %s)", f.excuse.rule, f.excuse.limit)
 	}
 	return text
 }

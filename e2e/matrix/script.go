@@ -37,7 +37,7 @@ const (
 const (
 	// probation is the time in which a node that returns gets its share: `mature`, and the rounds of the moves.
 	probation = 8 * time.Second
-	// formation is the age at which a cluster has formed. A younger one trusts the routes of its nodes, which are its founders.
+	// formation is the age at which a cluster has formed. In 0.8.0, a younger one trusts the routes of its nodes.
 	formation = 7 * time.Second
 	// hookTime is how long the server that on_role has started takes to pass its check.
 	hookTime = 3 * time.Second
@@ -96,8 +96,10 @@ func (c cell) script() []step {
 		steps = append(steps, over)
 	case out, move:
 		steps = append(steps, step{kind: c.Follows, bound: c.switchover(), watch: untilSettled})
-	case death, serverDeath:
-		steps = append(steps, step{kind: c.Follows, bound: recovery, watch: untilSettled})
+	case death:
+		steps = append(steps, step{kind: death, bound: recovery, watch: untilSettled})
+	case serverDeath:
+		steps = append(steps, step{kind: serverDeath, bound: ofASocketCheck(c) + c.takeover(), watch: untilSettled})
 	}
 	return steps
 }

@@ -3,7 +3,7 @@ package main
 import (
 	"bufio"
 	"context"
-	"os"
+	"net"
 	"slices"
 	"sync"
 	"time"
@@ -31,7 +31,7 @@ type sessions struct {
 type connection struct {
 	session
 	client int
-	socket *os.File
+	socket net.Conn
 	waits  bool // for the answer to a ping
 }
 

@@ -72,12 +72,16 @@ func (c cell) siteOptions() site.Options {
 	if p.name == "mysql" && hasClusterMAC(c) {
 		keys = append(keys, "mac_mode=multicast")
 	}
-	return site.Options{
+	o := site.Options{
 		Address: virtualIP, Port: p.port, Servers: p.servers,
 		Init:    append([]string{port, "name=" + serviceName}, keys...),
 		Config:  hooksConfig(c.service().onRole),
 		Witness: c.Nodes == withWitness, ByHook: c.service().byHook,
 	}
+	if change := c.shape().change; change != nil {
+		change(&o)
+	}
+	return o
 }
 
 func (s *stage) build(ctx context.Context) error {
@@ -97,7 +101,12 @@ func (s *stage) build(ctx context.Context) error {
 	if err := s.SetUp(ctx); err != nil {
 		return err
 	}
-	if err := s.Settle(ctx, steady); err != nil {
+	if more := s.cell.shape().more; more != nil {
+		if _, err := s.Nodes[0].Command(more(s.Options)...); err != nil {
+			return err
+		}
+	}
+	if err := s.awaitWhole(ctx); err != nil {
 		return err
 	}
 	if err := s.chooseTarget(ctx); err != nil {
@@ -109,6 +118,36 @@ func (s *stage) build(ctx context.Context) error {
 	}
 	s.leader = status.Cluster.Leader
 	return s.chooseSources(ctx, status.Services[0])
+}
+
+// A notWholeError says that the commands have succeeded, and that some node does not take part. That is a result.
+type notWholeError struct{ error }
+
+// wholeLimit is for a site that differs from the plain one, and so may never be whole.
+const wholeLimit = 25 * time.Second
+
+func (s *stage) awaitWhole(ctx context.Context) error {
+	if s.cell.Shape == plain {
+		return s.Settle(ctx, steady)
+	}
+	ctx, cancel := context.WithTimeout(ctx, wholeLimit)
+	defer cancel()
+	err := s.Settle(ctx, steady)
+	if err == nil {
+		err = lab.Poll(ctx, wholeLimit, func() error { return s.allCanServe(ctx) })
+	}
+	if err != nil {
+		return notWholeError{fmt.Errorf("%s", statusOf(s.Nodes[0], false))}
+	}
+	return nil
+}
+
+func (s *stage) allCanServe(ctx context.Context) error {
+	status, err := s.Nodes[0].API.StatusWithoutFlows(ctx)
+	if slices.ContainsFunc(status.Details, func(w api.Warning) bool { return w.Code == "cannot_serve" }) {
+		return errors.Join(fmt.Errorf("%q", status.Warnings), lab.Wait(ctx, pollEvery))
+	}
+	return err
 }
 
 // chooseTarget also gives the role to the node that is to have it.

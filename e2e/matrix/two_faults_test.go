@@ -66,68 +66,21 @@ func (p *play) awaitStatus(t *testing.T, begin string) {
 
 const suspect = "WARNING: the check of s may be wrong"
 
-func TestAWrongCheckHidesNoOutage(t *testing.T) {
-	for name, second := range map[string]fault.Fault{"a filter": fault.FilterService, "no route": fault.NoRoute()} {
-		t.Run(name, func(t *testing.T) {
-			t.Parallel()
-			p, _ := withClients(t, "wrong-check/multicast/http/3-nodes/routed/busy/gateway/lasts/all/-/nothing")
-			p.mustBegin(t, p.cell.event().fault, p.Nodes...)
-			p.awaitStatus(t, suspect)
-			for range 2 {
-				repair := p.mustBegin(t, second, p.Nodes...)
-				p.awaitStatus(t, "OUTAGE")
-				require.NoError(t, repair())
-				p.awaitStatus(t, suspect)
-			}
-		})
-	}
-}
-
-// The node behind the filter gets its share back when the check fails on all nodes, and never answers a client.
-func TestAWrongCheckHidesNoEarlierFilter(t *testing.T) {
-	t.Parallel()
-	p, _ := withClients(t, "wrong-check/multicast/http/3-nodes/routed/busy/gateway/lasts/all/-/nothing")
-	p.awaitStatus(t, "healthy")
-	repair := p.mustBegin(t, fault.FilterService, p.Nodes[1])
-	p.awaitStatus(t, "DEGRADED")
-	p.mustBegin(t, p.cell.event().fault, p.Nodes...)
-	p.awaitStatus(t, "PARTIAL OUTAGE")
-	p.mustBegin(t, fault.RestartAgent(), p.Nodes[1]) // it forgets why it has yielded
-	p.awaitStatus(t, "PARTIAL OUTAGE: s is partly down, the check of s may be wrong, n2 cannot serve s")
-	require.NoError(t, repair())
-	p.awaitStatus(t, suspect)
-}
-
-// No peer is left for a test handshake.
-func TestAWrongCheckHidesNoFilterAtTheLastNode(t *testing.T) {
-	t.Parallel()
-	p, _ := withClients(t, "wrong-check/multicast/http/2-nodes/routed/busy/gateway/lasts/all/-/nothing")
-	p.mustBegin(t, p.cell.event().fault, p.Nodes...)
-	p.awaitStatus(t, suspect)
-	p.mustBegin(t, fault.PowerLoss, p.Nodes[1])
-	p.awaitStatus(t, "DEGRADED")
-	repair := p.mustBegin(t, fault.FilterService, p.Nodes[0])
-	p.awaitStatus(t, "OUTAGE")
-	require.NoError(t, repair())
-	p.awaitStatus(t, "DEGRADED")
-}
-
-func TestAWrongCheckTellsAQuietSiteFromAFilter(t *testing.T) {
+// No node can tell whether clients get what the check gets, so the warning is critical, and stays.
+func TestARefusedCheckIsSuspectWhateverClientsDoC1(t *testing.T) {
 	for _, site := range []string{"multicast/http", "unicast/dns", "one/http"} {
 		t.Run(site, func(t *testing.T) {
 			t.Parallel()
-			p, stop := withClients(t, "wrong-check/"+site+"/2-nodes/routed/busy/gateway/lasts/all/-/nothing")
+			p, stop := withClients(t, "refused-check/"+site+"/2-nodes/routed/busy/gateway/lasts/all/-/nothing/plain")
 			p.mustBegin(t, p.cell.event().fault, p.Nodes...)
 			p.awaitStatus(t, suspect)
 			stop()
-			for end := time.Now().Add(25 * time.Second); time.Now().Before(end); {
+			for end := time.Now().Add(15 * time.Second); time.Now().Before(end); {
 				require.NoError(t, p.says(t, suspect))
 				require.NoError(t, lab.Wait(t.Context(), 5*pollEvery))
 			}
-			repair := p.mustBegin(t, fault.FilterService, p.Nodes...)
-			p.awaitStatus(t, "OUTAGE")
-			require.NoError(t, repair())
-			p.awaitStatus(t, suspect)
+			p.mustBegin(t, fault.FilterService, p.Nodes...)
+			require.Equal(t, nagiosCritical, statusOf(p.Nodes[0], false).Nagios)
 		})
 	}
 }

@@ -2,19 +2,17 @@ package peers
 
 import (
 	"context"
-	"crypto/ed25519"
-	"crypto/rand"
 	"crypto/tls"
-	"crypto/x509"
 	"encoding/json"
 	"fmt"
 	"io"
-	"math/big"
 	"os"
 	"sync/atomic"
 	"time"
 
 	"github.com/quic-go/quic-go"
+
+	"earshot/e2e/load"
 )
 
 const quicProtocol = "earshot-echo"
@@ -33,7 +31,7 @@ func playQUICServer(args []string) int {
 }
 
 func quicServe(ctx context.Context, address string) error {
-	certificate, err := selfSigned()
+	certificate, err := load.SelfSigned()
 	if err != nil {
 		return err
 	}
@@ -60,16 +58,6 @@ func quicServe(ctx context.Context, address string) error {
 			}
 		}()
 	}
-}
-
-func selfSigned() (tls.Certificate, error) {
-	public, private, err := ed25519.GenerateKey(rand.Reader)
-	if err != nil {
-		return tls.Certificate{}, err
-	}
-	template := &x509.Certificate{SerialNumber: big.NewInt(1), NotAfter: time.Now().Add(time.Hour)}
-	der, err := x509.CreateCertificate(rand.Reader, template, template, public, private)
-	return tls.Certificate{Certificate: [][]byte{der}, PrivateKey: private}, err
 }
 
 // playQUICClient runs until its input ends.

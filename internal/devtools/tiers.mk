@@ -125,7 +125,7 @@ kernels: ## run tests on Debian's 5.10, 6.1, 6.12, arm64 and armhf kernels in QE
 	@$(GO) run ./e2e/internal/kernels $(KERNELFLAGS)
 
 # Without the commit in it, the program stays the same for as long as its code does, and so its records stay valid.
-matrix: bin ## cross sites with events, beside the last two releases, as root: 35 minutes, and more the first time (SEED, CELLS, MATRIXFLAGS=-h)
+matrix: bin ## cross sites with events, beside the last release, as root: 35 minutes, and more the first time (SEED, CELLS, MATRIXFLAGS=-h)
 	$(NEED_ROOT)
 	@$(GO) build -buildvcs=false -o bin/earshot-matrix ./cmd/earshot
 	@$(GO) run ./e2e/matrix -bin bin/earshot-matrix -seed $(SEED) $(MATRIXFLAGS) $(CELLS)

@@ -7,6 +7,7 @@ import (
 	"regexp"
 	"strconv"
 	"strings"
+	"time"
 
 	"golang.org/x/sys/unix"
 
@@ -20,6 +21,17 @@ func Pause() Fault {
 		func(_ context.Context, s *site.Site, n *lab.Node) error { return s.Signal(n, unix.SIGSTOP) },
 		func(_ context.Context, s *site.Site, n *lab.Node) error { return s.Signal(n, unix.SIGCONT) })
 	return both(stop, cutting((*lab.Lab).CutOffClients))
+}
+
+// TwoPauses pauses machines twice, as a snapshot does when it is made and when it is removed. It returns after the second.
+func TwoPauses(each, between time.Duration) Fault {
+	pause := func(ctx context.Context, s *site.Site, nodes []*lab.Node) error {
+		end, err := Pause()(ctx, s, nodes...)
+		return errors.Join(err, lab.Wait(ctx, each), end())
+	}
+	return func(ctx context.Context, s *site.Site, nodes ...*lab.Node) (End, error) {
+		return nothingToRepair, errors.Join(pause(ctx, s, nodes), lab.Wait(ctx, between), pause(ctx, s, nodes))
+	}
 }
 
 // PowerLoss switches machines off. They boot at its end.

@@ -29,6 +29,11 @@ func (e joined) setUp(ctx context.Context) error {
 		return err
 	}
 	for _, n := range e.site.Nodes[1:] {
+		if e.site.BeforeJoin != nil {
+			if err := e.site.BeforeJoin(ctx, e.site, n); err != nil {
+				return err
+			}
+		}
 		code, err := e.site.Nodes[0].Command("invite", "-q")
 		if err != nil {
 			return err

@@ -17,12 +17,15 @@ type Trouble struct {
 	Hung       bool
 	OnLoopback bool // they listen only at 127.0.0.1
 	Defect     load.Defect
+	// SideIsDead: the process of Options.Beside does not start. No other trouble reaches that process.
+	SideIsDead bool
 }
 
 // server is the process with a node's servers. A hook and a fault may change it at the same time.
 type server struct {
 	host    *lab.Namespace
 	service load.Service
+	side    *server // may be nil
 
 	mu      sync.Mutex
 	wanted  bool
@@ -47,7 +50,15 @@ func (s *Site) SetTrouble(n *lab.Node, t Trouble) error {
 	return v.change(t)
 }
 
-func (v *server) change(next Trouble) (err error) {
+func (v *server) change(next Trouble) error {
+	if v.side == nil {
+		return v.changeOwn(next)
+	}
+	v.side.wanted = v.wanted
+	return errors.Join(v.changeOwn(next), v.side.changeOwn(Trouble{Dead: next.SideIsDead}))
+}
+
+func (v *server) changeOwn(next Trouble) (err error) {
 	last := v.trouble
 	v.trouble = next
 	runs := v.wanted && !next.Dead
@@ -89,11 +100,13 @@ func onLoopback(addresses []string) (changed []string) {
 	return changed
 }
 
-func (v *server) signal(s unix.Signal) error {
+func (v *server) signal(s unix.Signal) (err error) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	if v.running == nil {
-		return nil
+	for _, one := range []*server{v, v.side} {
+		if one != nil && one.running != nil {
+			err = errors.Join(err, one.running.Signal(s))
+		}
 	}
-	return v.running.Signal(s)
+	return err
 }

@@ -41,11 +41,15 @@ type Options struct {
 	Address netip.Addr
 	Port    uint16 // for faults that concern the service's port
 	// Servers run on each node, or in its container if it has one.
-	Servers    load.Service
+	Servers load.Service
+	// Beside is a second process on each node, such as a proxy. It may be nil.
+	Beside     *load.Service
 	Containers map[*lab.Node]*lab.Namespace
 
 	// Init has the arguments of `earshot init` that follow the address. Without any, the agents get the lab's configs.
 	Init []string
+	// BeforeJoin changes a node that is about to join. It may be nil.
+	BeforeJoin func(context.Context, *Site, *lab.Node) error
 	// Config is added to the files that init and join write.
 	Config string
 	// Witness: the last node joins as a witness, and has no servers.
@@ -121,6 +125,9 @@ func (s *Site) SetUp(ctx context.Context) error {
 		service := s.Servers
 		service.Name = n.Name
 		s.servers[n] = &server{host: cmp.Or(s.Containers[n], n.Namespace), service: service}
+		if s.Beside != nil {
+			s.servers[n].side = &server{host: s.servers[n].host, service: *s.Beside}
+		}
 		s.booted[n] = time.Now()
 	}
 	// init chooses its checks by the servers that run, so these start here also if a hook is to manage them.
