@@ -41,7 +41,7 @@ func (n *thisNode) addDetectors() {
 	if cfg.Handshakes != nil {
 		n.handshakes = handshake.New(handshake.Config{
 			Node: cfg.Node, State: n.served, Network: cfg.Handshakes, Addresses: n.handoff.Addresses, Ready: n.ready,
-			Answers: n.Answers, Alone: n.Alone, RejectedChecks: n.rejectedChecks, Peers: n.peers, Log: n.log,
+			Answers: n.Answers, Alone: n.Alone, Peers: n.peers, Log: n.log,
 			Released: func() uint64 { released, _ := n.successor.Counts(); return released },
 		})
 		routeClients, portClients = n.handshakes, n.handshakes

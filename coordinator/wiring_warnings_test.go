@@ -2,6 +2,7 @@ package coordinator
 
 import (
 	"net/netip"
+	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/assert"
@@ -35,7 +36,7 @@ func (l *lanCluster) failCheckOfA(ofB health.Verdict) {
 	})
 }
 
-func TestWiredCheckIsSuspectIfNoNodePassesItAndClientsAreAnswered(t *testing.T) {
+func TestWiredCheckIsSuspectIfNoNodePassesItAndTheServerTurnsItAwayC1(t *testing.T) {
 	for name, row := range map[string]struct {
 		peer               health.Verdict
 		answers, noCarrier bool // of a, which fails its check
@@ -49,7 +50,7 @@ func TestWiredCheckIsSuspectIfNoNodePassesItAndClientsAreAnswered(t *testing.T) 
 		t.Run(name, func(t *testing.T) {
 			onLAN(t, "ab", webWith(cluster.QuorumLossFence), func(t *testing.T, l *lanCluster) {
 				a := l.node("a")
-				a.measured = map[string]health.Measured{"web": {Suspect: row.answers}}
+				a.measured = map[string]health.Measured{"web": {Suspect: row.answers, Failing: []string{"http"}}}
 				a.kernel.NoCarrier = row.noCarrier
 				l.start()
 				l.failCheckOfA(row.peer)
@@ -60,58 +61,25 @@ func TestWiredCheckIsSuspectIfNoNodePassesItAndClientsAreAnswered(t *testing.T) 
 	}
 }
 
-func TestWiredRejectedCheckCountsOnANodeThatNoClientReaches(t *testing.T) {
+func TestWiredCheckThatFailsOnAllNodesIsNamedC1(t *testing.T) {
 	for name, row := range map[string]struct {
-		peer     health.Verdict
-		measured health.Measured
-		fallback bool // a passes a fallback check
-		want     warning.Impact
+		peer    health.Verdict
+		suspect bool
+		want    warning.Impact
 	}{
-		"clients come":            {peer: ill, measured: health.Measured{Suspect: true}, want: warning.MaybeClients},
-		"they have stopped":       {peer: ill, measured: health.Measured{Suspect: true, Unreached: true}, want: warning.AllClients},
-		"none has ever come":      {peer: ill, measured: health.Measured{Unreached: true}, want: warning.AllClients},
-		"a fallback check passes": {peer: ill, measured: health.Measured{Unreached: true}, fallback: true, want: warning.NoClients},
-		"the peer has them all":   {peer: well, measured: health.Measured{Unreached: true}, want: warning.NoClients},
+		"the server turns it away": {peer: ill, suspect: true, want: warning.MaybeClients},
+		"it fails in another way":  {peer: ill, want: warning.AllClients},
+		"the peer passes":          {peer: well, want: warning.NoClients},
 	} {
 		t.Run(name, func(t *testing.T) {
 			onLAN(t, "ab", webWith(cluster.QuorumLossFence), func(t *testing.T, l *lanCluster) {
 				a := l.node("a")
-				a.measured = map[string]health.Measured{"web": row.measured}
+				a.measured = map[string]health.Measured{"web": {Suspect: row.suspect, Failing: []string{"exec probe"}}}
 				l.start()
 				l.failCheckOfA(row.peer)
-				a.suppose(func(st *cluster.State) {
-					self := st.Nodes["a"]
-					self.FallbackReady = map[string]bool{"web": row.fallback}
-					st.Nodes["a"] = self
-				})
 				got := a.facts().checkWarning("web", cause.Fault{Cause: cause.Check})
 				assert.Equal(t, row.want, got.Clients)
-				assert.Equal(t, row.measured.Suspect, got.Is(warning.CheckSuspect), "a pause of the clients keeps the code")
-			})
-		})
-	}
-}
-
-// Clients may get the same error page as the check. Only another node that fails, too, suggests a wrong check.
-func TestWiredErrorPagesOfTheLastNodeAreAnOutageIfItsPeersPassed(t *testing.T) {
-	for name, row := range map[string]struct {
-		peer       health.Verdict // before its death
-		errorPages bool
-		want       warning.Kind
-	}{
-		"the peer passed":       {peer: well, errorPages: true, want: warning.CannotServe},
-		"the peer failed, too":  {peer: ill, errorPages: true, want: warning.CheckSuspect},
-		"the server sends data": {peer: well, want: warning.CheckSuspect},
-	} {
-		t.Run(name, func(t *testing.T) {
-			onLAN(t, "ab", webWith(cluster.QuorumLossSurvive), func(t *testing.T, l *lanCluster) {
-				a, b := l.node("a"), l.node("b")
-				a.measured = map[string]health.Measured{"web": {Suspect: true, ErrorPages: row.errorPages}}
-				l.start()
-				l.failCheckOfA(row.peer)
-				b.powerOff()
-				l.await("b has failed", func() bool { return l.state().Nodes["b"].Failed })
-				assert.Equal(t, []string{"web"}, a.warns(row.want), row.want.Code)
+				assert.Equal(t, row.peer == ill, strings.HasSuffix(got.Text, "failing: exec probe"), got.Text)
 			})
 		})
 	}

@@ -147,6 +147,26 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} cannot serve {{ $labels.service }}."
           next_step: "`earshot status` says why, and whether other nodes have its share."
+      - alert: EarshotHandshakesFail
+        # More than one in twenty, and more than one a minute.
+        expr: >-
+          rate(earshot_handshakes_failed_total[5m]) > 0.05 * rate(earshot_handshakes_sampled_total[5m])
+          and increase(earshot_handshakes_failed_total[5m]) > 5
+        for: 10m
+        labels: {severity: warn}
+        annotations:
+          summary: Many handshakes of {{ $labels.service }} fail on {{ $labels.instance }}.
+          next_step: "Compare the nodes in the column FAILED of `earshot status`. `earshot help clients_fail` has the next step."
+      - alert: EarshotNoClients
+        # Only for a service that had a new client each second. If silence is never normal on your site, delete the second line, and page.
+        expr: >-
+          time() - max by (job, service) (earshot_last_client_timestamp_seconds) > 600
+          and sum by (job, service) (rate(earshot_connections_total[1h] offset 10m)) > 1
+        for: 2m
+        labels: {severity: warn}
+        annotations:
+          summary: No new client of {{ $labels.service }} has been served for 10 minutes.
+          next_step: Try the service from a client. A filter in front of all nodes looks like a quiet site.
       - alert: EarshotSegmentFault
         expr: earshot_segment_faults > 0
         for: 5m

@@ -141,7 +141,7 @@ func TestAnActiveNodeSurvivesAPauseO9(t *testing.T) {
 						require.NoError(t, err)
 						require.Equal(t, "200 "+m.Name, page)
 					}
-					m.awaitWords("all clients are served")
+					m.awaitWords(m.Name + " serves")
 					for _, c := range kept {
 						_, err := c.get()
 						require.NoError(t, err, "after the pause")

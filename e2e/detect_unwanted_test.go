@@ -35,7 +35,8 @@ type webSite struct {
 
 const wantedHosts = 12
 
-func newWebSite(t *testing.T, listen string, mptcp bool) *webSite {
+// newWebSite lets prepare change the machines before init.
+func newWebSite(t *testing.T, listen string, mptcp bool, prepare ...func(n1, n2 *machine)) *webSite {
 	t.Helper()
 	testenv.Tool(t, "nginx")
 	testenv.Tool(t, "nft")
@@ -50,6 +51,9 @@ func newWebSite(t *testing.T, listen string, mptcp bool) *webSite {
 		m.sh(nginxPrepare + "; rm -f /etc/nginx/sites-enabled/*")
 		m.add("/etc/nginx/sites-enabled/test", "server { listen 80 "+listen+"; return 200 nginx; }\n")
 		m.serve(unit, 80)
+	}
+	for _, change := range prepare {
+		change(s.n1, s.n2)
 	}
 	s.n2.join(s.n1.sh(fmt.Sprintf("earshot init %s 80", serviceAddr)))
 	awaitShares(t, "joined", s.n1, s.n2)

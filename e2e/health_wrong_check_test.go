@@ -24,14 +24,15 @@ func (m *machine) reloadNginx(sites string) {
 }
 
 // The requests of init go to 127.0.0.1. Later the admin changes both servers.
-func TestACheckThatFailsOnAllNodesCostsNoFailover(t *testing.T) {
+func TestACheckThatFailsOnAllNodesCostsNoFailoverC1(t *testing.T) {
 	longTest(t)
 	testenv.Tool(t, "nginx")
 	const site = "server { listen 80; server_name ''; return 200 nginx; }\n"
-	for name, tt := range map[string]struct{ sites, keys string }{
-		"a default site closes the connection": {sites: site + "server { listen 80 default_server; server_name other; return 444; }"},
-		"it forbids the request":               {sites: site + "server { listen 80 default_server; server_name other; return 403; }"},
-		"with one active node":                 {sites: site + "server { listen 80 default_server; server_name other; return 444; }", keys: " active=one"},
+	const suspect = "WARNING: the check of web may be wrong"
+	for name, tt := range map[string]struct{ sites, keys, says string }{
+		"a default site closes the connection": {sites: site + "server { listen 80 default_server; server_name other; return 444; }", says: "OUTAGE"},
+		"it forbids the request":               {sites: site + "server { listen 80 default_server; server_name other; return 403; }", says: suspect},
+		"with one active node":                 {sites: site + "server { listen 80 default_server; server_name other; return 403; }", keys: " active=one", says: suspect},
 	} {
 		t.Run(name, func(t *testing.T) {
 			l, n1, n2 := newMachines(t)
@@ -43,9 +44,7 @@ func TestACheckThatFailsOnAllNodesCostsNoFailover(t *testing.T) {
 			n2.reloadNginx(tt.sites)
 			n1.awaitWords("n2 cannot serve")
 			n1.reloadNginx(tt.sites)
-			n1.awaitWords("the check of web may be wrong", "earshot service set")
-			status, _ := n1.try("earshot status")
-			testenv.NotContains(t, status, "OUTAGE")
+			n1.awaitWords(tt.says, "failing: http http://127.0.0.1/")
 			n1.stopServer()
 			allServed(t, "the server of n1 is dead", visitorsOf(l), getsPage(80, "nginx"))
 		})
@@ -136,13 +135,13 @@ func TestAProxyThatServesNobodyIsAnOutage(t *testing.T) {
 	testenv.Contains(t, status, "OUTAGE")
 }
 
-// serveHangingApplication serves port 8080, and keeps each request waiting while hangs is set.
-func (m *machine) serveHangingApplication(hangs *atomic.Bool) {
+// serveHangingApplication serves port 8080, and keeps each request for a path waiting while hangs is set.
+func (m *machine) serveHangingApplication(hangs *atomic.Bool, path string) {
 	m.t.Helper()
 	listener, err := m.Listen("tcp", "127.0.0.1:8080")
 	require.NoError(m.t, err)
 	server := &http.Server{ReadHeaderTimeout: time.Minute, Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if hangs.Load() {
+		if hangs.Load() && r.URL.Path == path {
 			<-r.Context().Done()
 		}
 		_, _ = io.WriteString(w, "application")
@@ -165,8 +164,8 @@ func TestAnApplicationThatHangsTwiceLosesItsClients(t *testing.T) {
 	testenv.Tool(t, "nginx")
 	l, n1, n2 := newMachines(t)
 	var never, hangs atomic.Bool
-	n1.serveHangingApplication(&never)
-	n2.serveHangingApplication(&hangs)
+	n1.serveHangingApplication(&never, "/")
+	n2.serveHangingApplication(&hangs, "/")
 	for _, m := range []*machine{n1, n2} {
 		m.serveNginx("listen 80;")
 		m.reloadNginx("server { listen 80; location /logo { return 200 logo; } location / { proxy_pass http://127.0.0.1:8080; } }")

@@ -163,9 +163,10 @@ type incidentTexts struct{ status, mails, log string }
 
 var (
 	clockTime = regexp.MustCompile(`\d\d:\d\d:\d\d`)
-	// figures are the connections of a share and their rate.
-	figures = regexp.MustCompile(`(?m)(%|active |standby) +[\d?]+ +[\d.-]+( .*)?$`)
-	logLine = regexp.MustCompile(`^time=\S+ level=(\w+) msg=(.*)`)
+	// figures are the connections of a share and their rate, and the handshakes that fail.
+	figures    = regexp.MustCompile(`(?m)(%|active |standby) +[\d?]+ +[\d.-]+(?: +(?:-|[\d.]+%))?( .*)?$`)
+	lastClient = regexp.MustCompile(`(?m)^(last|no) new client .*`)
+	logLine    = regexp.MustCompile(`^time=\S+ level=(\w+) msg=(.*)`)
 	// alwaysLogged are the events that do not depend on the order in which the nodes notice something.
 	alwaysLogged = regexp.MustCompile(` event=(out|in)\b| code=(config_invalid|no_ready_node)`)
 )
@@ -177,6 +178,7 @@ func (m *machine) awaitStatusText(want string) (got string) {
 	m.t.Helper()
 	lab.Eventually(m.t, formLimit, "the status of the incident", func() error {
 		got = figures.ReplaceAllString(masked(m.sh("LC_ALL=C \"$BIN\" status")), "$1      N       N$2")
+		got = lastClient.ReplaceAllString(got, "LAST CLIENT")
 		if got != want && !*cmdtest.Updating {
 			return fmt.Errorf("it is\n%swant\n%s", got, want)
 		}

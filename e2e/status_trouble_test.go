@@ -31,7 +31,7 @@ func TestStatusExplainsWhyThereIsNoLeader(t *testing.T) {
 		if err == nil && strings.Contains(r.Stdout, "no_quorum") {
 			t.Errorf("a node that starts says\n%s", r.Stdout)
 		}
-		if err == nil && !strings.Contains(r.Stdout, "all clients are served") {
+		if err == nil && !strings.Contains(r.Stdout, "all nodes serve") {
 			err = errors.New(r.Stdout)
 		}
 		return err

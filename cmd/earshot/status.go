@@ -30,13 +30,13 @@ func (a *app) statusCommand() *cobra.Command {
 	var asJSON, watch, all, verbose, seen, nagios bool
 	cmd := &cobra.Command{
 		Use:   "status [SERVICE]",
-		Short: "Show whether clients are served, what is wrong, and each node's share",
-		Long: `Show whether clients are served, what is wrong, and each node's share. With SERVICE, leave
+		Short: "Show which nodes serve, what is wrong, and each node's share",
+		Long: `Show which nodes serve, what is wrong, and each node's share. With SERVICE, leave
 out the other services and their warnings.
 
 The first line begins with one of these words:
 
-  healthy                 all clients are served, and there is no warning
+  healthy                 no fault is known
   WARNING                 something needs attention, but no client is known to fail
   DEGRADED                the same, and a node is missing or cannot serve
   PARTIAL OUTAGE, OUTAGE  some or all clients are not served
@@ -51,6 +51,7 @@ code, and "earshot help warnings" lists all. The columns:
   SHARE    the part of the clients that it serves
   CONNS    its open connections
   CONN/S   its new connections per second
+  FAILED   the part of its TCP handshakes that failed in the last 30 s, without banned hosts
 
 With --verbose:
 

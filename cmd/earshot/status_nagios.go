@@ -3,14 +3,12 @@ package main
 import (
 	"fmt"
 	"io"
-	"slices"
 	"strconv"
 	"strings"
 	"unicode"
 
 	"earshot/coordinator/api"
 	"earshot/internal/summary"
-	"earshot/internal/warning"
 )
 
 // asksForPlugin finds --nagios also in a command line that cannot be parsed.
@@ -42,13 +40,12 @@ func (p pluginState) Error() string { return [...]string{"OK", "WARNING", "CRITI
 // pluginStateOf is critical where the alert rules page.
 func pluginStateOf(s api.Status) pluginState {
 	word := summary.Of(s).Word
-	pages := func(w api.Warning) bool { return w.Severity == warning.Critical && !w.Is(warning.ControlPathBlocked) }
 	switch {
 	case word == summary.Healthy:
 		return pluginOK
 	case word == summary.Unknown:
 		return pluginUnknown
-	case word.IsOutage(), slices.ContainsFunc(s.Details, pages):
+	case summary.IsUrgent(s):
 		return pluginCritical
 	}
 	return pluginWarning

@@ -17,8 +17,8 @@ func TestNagiosExitStatus(t *testing.T) {
 		}
 		return s
 	}
-	troubled := func(kind string) api.Status {
-		return api.Status{Cluster: api.ClusterStatus{Trouble: &api.Trouble{Kind: kind, Why: []string{"why"}}}}
+	troubled := func(kind, served string) api.Status {
+		return api.Status{Cluster: api.ClusterStatus{Served: served, Trouble: &api.Trouble{Kind: kind, Why: []string{"why"}}}}
 	}
 	for name, tt := range map[string]struct {
 		status api.Status
@@ -31,8 +31,8 @@ func TestNagiosExitStatus(t *testing.T) {
 		"a second primary": {status: with(api.ServedAll, warning.SecondPrimary), want: 2},
 		"a partial outage": {status: with(api.ServedSome), want: 2},
 		"an outage":        {status: with(api.ServedNone), want: 2},
-		"no quorum":        {status: troubled(api.NoQuorum), want: 2},
-		"an agent's start": {status: troubled(api.Starting), want: 3},
+		"no quorum":        {status: troubled(api.NoQuorum, api.ServedNone), want: 2},
+		"an agent's start": {status: troubled(api.Starting, api.ServedUnknown), want: 3},
 	} {
 		assert.Equal(t, tt.want, pluginStateOf(tt.status), name)
 	}

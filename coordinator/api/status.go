@@ -188,6 +188,8 @@ type ServiceStatus struct {
 	Uneven string `json:"uneven,omitempty"`
 	// Ignored is a note for people: the asked node's config file differs from the service, without effect.
 	Ignored string `json:"ignored,omitempty"`
+	// LastClientMS is the time since the last new client was served, in milliseconds. It is 0 if no node knows of one.
+	LastClientMS int64 `json:"last_client_ms,omitempty"`
 	// Verdict says whether its clients are served.
 	Verdict Verdict `json:"verdict,omitzero"`
 }
@@ -219,6 +221,8 @@ type ShareStatus struct {
 	Closing int `json:"closing"`
 	// Traffic is the node's traffic of this service over the last seconds. It is nil if the node does not tell.
 	Traffic *protocol.Rates `json:"traffic,omitempty"`
+	// Handshakes are the sampled handshakes of the last 30 s. They are nil if the node does not watch them, or does not tell.
+	Handshakes *protocol.Handshakes `json:"handshakes,omitempty"`
 	// OldestMS is the age of the oldest flow, if the kernel keeps it (nf_conntrack_timestamp).
 	OldestMS int64 `json:"oldest_ms,omitempty"`
 	// DrainLeftMS is the time until the last of the node's drains ends, at the latest. For a failed node, it is

@@ -97,7 +97,11 @@ func (q dnsQuery) ask(ctx context.Context, network string, edns bool) (*dns.Msg,
 func (q dnsQuery) judge(answer *dns.Msg) error {
 	kind := dns.TypeToString[q.kind]
 	if good := q.codes.have(answer.Rcode) || q.codes == nil && answer.Rcode == dns.RcodeSuccess; !good {
-		return fmt.Errorf("the answer is error %d %s", answer.Rcode, dns.RcodeToString[answer.Rcode])
+		err := fmt.Errorf("the answer is error %d %s", answer.Rcode, dns.RcodeToString[answer.Rcode])
+		if answer.Rcode == dns.RcodeRefused {
+			return rejection{err}
+		}
+		return err
 	}
 	repeated := len(answer.Question) == 1 && strings.EqualFold(answer.Question[0].Name, dns.Fqdn(q.name))
 	bareError := len(answer.Question) == 0 && answer.Rcode != dns.RcodeSuccess // as unbound refuses a client

@@ -1,8 +1,8 @@
 // Package health checks the servers of this node. A check makes an attempt at each interval, a [Verdict] sums up the
 // results, and a [Monitor] runs the checks of all services.
 //
-// spec.go builds a check from its config, and each kind of check has a file. monitor.go runs the checks, and verdict.go
-// and replica.go judge their results. Each check has a goroutine, and each attempt one more. The Monitor's mutex guards
+// spec.go builds a check from its config, and each kind of check has a file. monitor.go runs the checks, and verdict.go,
+// replica.go, wrong_check.go and rank.go judge their results. Each check has a goroutine, and each attempt one more. The Monitor's mutex guards
 // the verdicts, and is not held during an attempt or a callback.
 //
 // Be aware:
@@ -23,9 +23,10 @@
 // With `active: one`, only the active node has the virtual IP. BIND opens its socket for an address when the address
 // appears. Without this rule, BIND fails its check on every standby, and none ever takes over.
 //
-// So at the ports of DNS and NTP, a node that lacks the address passes a `socket` check by the other sockets of the
-// port. Of loopback, only 127.0.0.1 and ::1 count. At any port, so does a socket that is bound to an interface. A node
-// that gets the address waits 5 s for a socket there.
+// So a node that lacks the address passes a `socket` check by the other sockets of the port, if their process has a
+// socket at a port of DNS or NTP. Where the agent may not see processes' files, their cgroup stands for the process. Of
+// loopback, only 127.0.0.1 and ::1 count. So does any socket that is bound to an interface. A node that gets the
+// address waits 5 s for a socket there.
 //
 // A server that ignores the address must not get the role again and again. So a socket does not count if it was there
 // when the check failed with the address, or if another cgroup had the socket of the address. See
@@ -56,16 +57,25 @@
 //     through an engine's proxy count.
 //   - UDP servers show no such evidence.
 //
-// # A check that fails on all nodes
+// # C1: A check that fails on all nodes is suspect only if the server turns it away
 //
-// Such a check may be wrong, and must not hide what the others find. So a server counts as alive if its port passes a
-// `socket` check, whatever a request to that port gets. Among living servers, the leader prefers those that fail the
-// fewest checks.
+// No node can tell whether clients get what the check gets, and to count their bytes would take a TLS handshake for an
+// answer.
 //
-// A check is suspect if the server turns it away: it refuses or closes the connection, ignores a DNS query, or
-// answers with a TLS alert or a status from 300 to 499. If that server answers clients, the status warns with
-// `check_suspect` in place of an outage. A server's own error, such as status 502, is an outage. A first verdict may
-// take long, so a check without one is suspect if it fails again after the server has answered clients.
+// So only the check's own answer counts. It is suspect for an HTTP status from 300 to 499, a TLS alert and DNS REFUSED,
+// and for a refused connection while a `socket` check passes at that port. The status then warns with `check_suspect`.
+// Each other failure is an outage. See [service.isTurnedAway].
+//
+// Limits: a server that serves its clients, and closes or ignores the check, counts as an outage. So does one with a dead
+// port that no client uses. One that gives all clients status 404 has only the warning.
+//
+// # C2: Of failing servers, those that answer come first
+//
+// A check that fails on all nodes must not hide what the others find.
+//
+// So a server counts as alive while any of its ports listens. Among living servers, the leader prefers the fewest
+// ports that do not listen, then the fewest that close connections, and then the fewest failing checks. A port that is
+// dead on all nodes adds the same to each. See [service.countGrades].
 //
 // # Servers in containers
 //

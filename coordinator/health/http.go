@@ -92,7 +92,7 @@ func plainHTTPError(err error) error {
 		return err
 	}
 	if isAlert(err) {
-		return tlsAlert{err}
+		return rejection{err}
 	}
 	text := err.Error()
 	for _, part := range []string{"HTTP/1.x transport connection broken: ", "Transport failed to read from server: ", "net/http: "} {
@@ -142,7 +142,7 @@ func (q httpCheck) wrongStatus(answer *http.Response) error {
 	switch {
 	case q.served().AsksRole:
 	case rejectsRequest(answer.StatusCode):
-		return rejectedRequest{err}
+		return rejection{err}
 	default:
 		return err
 	}

@@ -17,18 +17,15 @@ type Measured struct {
 	Passes uint64
 	// Recovered is when the last check whose attempt had failed passed again.
 	Recovered time.Time
-	// Failing is the number of checks that fail. Uncertain: it may grow at any moment, because a check has no verdict on
-	// its last attempt yet, or runs out of time as under load.
-	Failing   int
+	// Failing names the checks that fail. Uncertain: more may do so at any moment, because a check has no verdict on its
+	// last attempt yet, or runs out of time as under load.
+	Failing   []string
 	Uncertain bool
-	// Rejected: checks fail, and only because a server that listens turns them away.
-	Rejected bool
-	// Suspect: that server answers clients, so the checks may be wrong.
+	// Silent is the number of ports at which the server does not listen, and Closing of ports at which it closes
+	// connections without an answer.
+	Silent, Closing int
+	// Suspect: checks fail, and only because the server turns them away.
 	Suspect bool
-	// Unreached: no packet arrives for that server, so nothing speaks against the checks at present.
-	Unreached bool
-	// ErrorPages: a check gets an HTTP status. What the server sends to its clients may be the same page.
-	ErrorPages bool
 }
 
 // measure notes one attempt of a check.
@@ -71,21 +68,21 @@ func (m *Monitor) noteBusy(s *service, c *check) {
 func (s *service) isUncertain() bool {
 	for i, v := range s.verdicts {
 		pending := v.State == Unknown || v.State == Passing && slices.Contains(s.failing, i)
-		if pending || s.failures[i].late {
+		if pending || late(s.failures[i]) || vaguenessOf(s.failures[i]) != precise {
 			return true
 		}
 	}
 	return false
 }
 
-// countFailing is Measured.Failing. The caller holds the lock.
-func (s *service) countFailing() (count int) {
-	for _, v := range s.verdicts {
+// failingChecks is Measured.Failing. The caller holds the lock.
+func (s *service) failingChecks() (names []string) {
+	for i, v := range s.verdicts {
 		if v.State == Failing {
-			count++
+			names = append(names, s.checks[i].name)
 		}
 	}
-	return count
+	return names
 }
 
 // Measure returns what was measured of each service with checks.
@@ -96,12 +93,11 @@ func (m *Monitor) Measure() map[string]Measured {
 	for name, s := range m.services {
 		s.measured.Busy = s.verdict.State != Failing && time.Now().Before(s.busyTill)
 		s.measured.BlindPort = s.blindPort(m.located[name])
-		s.measured.Failing = s.countFailing()
+		s.measured.Failing = s.failingChecks()
 		s.measured.Uncertain = s.isUncertain()
-		s.measured.Rejected = s.onlyRejects()
-		s.measured.Suspect = s.contradiction.answers && !s.hasFailure(func(f failure) bool { return f.ofStart })
-		s.measured.Unreached = s.contradiction.unreached
-		s.measured.ErrorPages = s.hasFailure(func(f failure) bool { return f.byStatus })
+		grades := s.countGrades()
+		s.measured.Silent, s.measured.Closing = grades[silent], grades[closes]
+		s.measured.Suspect = s.isSuspect()
 		all[name] = s.measured
 	}
 	return all

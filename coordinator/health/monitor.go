@@ -30,19 +30,18 @@ type Monitor struct {
 
 // service has the checks of one service. The monitor's lock guards it.
 type service struct {
-	name          string
-	specs         []Spec
-	checks        []*check
-	stop          func()    // nil before the checks run
-	verdicts      []Verdict // of each check
-	verdict       Verdict   // of all checks
-	passes        []uint64  // of each check
-	failing       []int     // the checks whose last attempt has failed
-	measured      Measured
-	busyTill      time.Time
-	blindPasses   map[int]int     // in a row, by check
-	failures      map[int]failure // of the checks that are Failing, or have only failed so far
-	contradiction contradiction
+	name        string
+	specs       []Spec
+	checks      []*check
+	stop        func()    // nil before the checks run
+	verdicts    []Verdict // of each check
+	verdict     Verdict   // of all checks
+	passes      []uint64  // of each check
+	failing     []int     // the checks whose last attempt has failed
+	measured    Measured
+	busyTill    time.Time
+	blindPasses map[int]int   // in a row, by check
+	failures    map[int]error // of the checks that are Failing, or have only failed so far
 }
 
 // NewMonitor returns a monitor without checks. The runner starts their programs.
@@ -203,7 +202,6 @@ func (m *Monitor) watch(ctx context.Context, s *service, i int, check *check, v 
 		}
 		m.noteFailure(s, i, *v, answer)
 		m.enter(s, i, *v)
-		m.lookForClients(s)
 		if v.State == Failing {
 			tolerance.failed(answer)
 		}
@@ -240,8 +238,7 @@ func absent(err error) bool {
 func (m *Monitor) enter(s *service, i int, v Verdict) {
 	m.mu.Lock()
 	s.verdicts[i] = v
-	now := all(s.weighed(m.located[s.name]))
-	now.Listens = now.State == Unknown && s.listensForPending()
+	now := s.sum(m.located[s.name])
 	changed := m.changed
 	// While the state stays, so does the reason, which comes from the first check to fail or to find the server dead.
 	// Only a vague reason is replaced.

@@ -200,7 +200,7 @@ func TestAttemptsAreMeasured(t *testing.T) {
 		})}})
 		defer stop()
 		after(2*time.Second + 100*time.Millisecond)
-		assert.Equal(t, Measured{Took: 20 * time.Millisecond, Failures: 3, Failing: 1}, m.Measure()["web"], "measured")
+		assert.Equal(t, Measured{Took: 20 * time.Millisecond, Failures: 3, Failing: []string{"fake"}}, m.Measure()["web"], "measured")
 	})
 }
 

@@ -16,9 +16,6 @@ type Service struct {
 	OneActive bool
 	// PeersBusy reports that no other node serves the service without being overloaded. Nil: one does.
 	PeersBusy func(context.Context) bool
-	// Counts has two sums. sent grows when the server sends data to clients, and shrinks when it sends only empty
-	// segments. arrived grows with each packet for the service. Counts may be nil.
-	Counts func() (sent, arrived int64, known bool)
 }
 
 func (s Service) peersBusy(ctx context.Context) bool { return s.PeersBusy != nil && s.PeersBusy(ctx) }

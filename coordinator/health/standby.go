@@ -6,6 +6,8 @@ import (
 	"slices"
 	"sync"
 	"time"
+
+	"earshot/internal/sockets"
 )
 
 // Some servers open a socket for each address, when the machine gets that: BIND, and dnsmasq with bind-dynamic. A
@@ -14,9 +16,20 @@ import (
 // bindLimit is how long such a server may take to notice the virtual IP. ntpd takes two or three seconds.
 const bindLimit = 5 * time.Second
 
-// bindsLate reports whether a port is one of DNS or NTP, whose servers do that. Any other server that listens only on
+// latePorts are the ports of DNS and NTP, whose servers do that for all their ports. Any other server that listens only on
 // loopback, or on the node's own address, would serve no client.
-func (p port) bindsLate() bool { return p.number == 53 || p.number == 853 || p.number == 123 }
+var latePorts = []port{{"udp", 53}, {"tcp", 53}, {"udp", 123}, {"tcp", 853}, {"udp", 853}}
+
+// BindsLate reports whether the socket's process has one at a port of DNS or NTP.
+func (l Listener) BindsLate() bool {
+	return slices.ContainsFunc(latePorts, func(p port) bool {
+		if p.number == l.Address.Port() {
+			return true
+		}
+		all, _ := sockets.Listeners(p.network, p.number) // then none is known
+		return slices.ContainsFunc(all, sockets.Listener(l).SharesProcess)
+	})
+}
 
 // standby is what a socket check remembers of a service with one active node.
 type standby struct {
@@ -27,6 +40,8 @@ type standby struct {
 	// unrelated has the inodes of sockets that are known to be no sign of a server for the address. Without them, a
 	// node whose server has failed would pass as soon as it stands by, and could get the role again and again.
 	unrelated []uint32
+	// late has the results of BindsLate for the present sockets, by inode. It reads the files of all processes.
+	late map[uint32]bool
 }
 
 // acceptingSockets selects the sockets that get the clients of an address, or that show a server which waits for it.
@@ -41,7 +56,8 @@ func (s *standby) acceptingSockets(all []Listener, p port, address netip.Addr, h
 		s.unrelated = inodes(slices.DeleteFunc(all, func(l Listener) bool { return l.Cgroup == taking[0].Cgroup }))
 		return taking, nil
 	}
-	others := slices.DeleteFunc(all, func(l Listener) bool { return !mayWaitFor(l, p, address) })
+	s.findLate(all)
+	others := slices.DeleteFunc(all, func(l Listener) bool { return !l.mayWaitFor(address, s.late[l.Inode]) })
 	if len(others) == 0 {
 		return nil, err
 	}
@@ -57,6 +73,16 @@ func (s *standby) acceptingSockets(all []Listener, p port, address netip.Addr, h
 	return nil, fmt.Errorf("%w on %s at %s, only at %s: make the server listen there, and restart it", errNoListener, p, address, others[0].Address.Addr())
 }
 
+// findLate judges each socket once, unless the answer is no: a server that starts may open its port 53 last. The caller holds
+// the lock.
+func (s *standby) findLate(all []Listener) {
+	before := s.late
+	s.late = map[uint32]bool{}
+	for _, l := range all {
+		s.late[l.Inode] = before[l.Inode] || l.BindsLate()
+	}
+}
+
 // follow notes whether the node has the address. The caller holds the lock.
 func (s *standby) follow(address netip.Addr, has bool) {
 	if address != s.address {
@@ -70,15 +96,15 @@ func (s *standby) follow(address netip.Addr, has bool) {
 }
 
 // mayWaitFor reports whether a socket that does not take an address may be of a server that will.
-func mayWaitFor(l Listener, p port, address netip.Addr) bool {
+func (l Listener) mayWaitFor(address netip.Addr, bindsLate bool) bool {
 	own := l.Address.Addr()
 	switch {
 	case own.IsUnspecified(): // one that is bound to an interface takes the address when that has it
 		return own.Is4() == address.Is4() || l.DualStack
 	case own.IsLoopback(): // systemd-resolved has 127.0.0.53
-		return p.bindsLate() && (own.Is6() || own == loopbackFor(own))
+		return bindsLate && (own.Is6() || own == loopbackFor(own))
 	}
-	return p.bindsLate()
+	return bindsLate
 }
 
 func inodes(all []Listener) (numbers []uint32) {

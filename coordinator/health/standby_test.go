@@ -100,7 +100,11 @@ func TestOnlyDNSAndNTPServersMayWaitForTheAddressO13(t *testing.T) {
 	for number, passes := range map[uint16]bool{53: true, 123: true, 853: true, 80: false, 3306: false, 5432: false} {
 		for _, sockets := range []string{"127.0.0.1", "127.0.0.1 192.0.2.11", "192.0.2.11"} {
 			var s standby
-			_, err := s.acceptingSockets(socketsAt(sockets), port{"tcp", number}, netip.MustParseAddr("192.0.2.20"), false)
+			all := socketsAt(sockets)
+			for i, l := range all {
+				all[i].Address = netip.AddrPortFrom(l.Address.Addr(), number)
+			}
+			_, err := s.acceptingSockets(all, port{"tcp", number}, netip.MustParseAddr("192.0.2.20"), false)
 			assert.Equal(t, passes, err == nil, "port %d at %s: %v", number, sockets, err)
 		}
 	}

@@ -2,7 +2,6 @@ package health
 
 import (
 	"errors"
-	"syscall"
 	"time"
 
 	"earshot/internal/sandbox"
@@ -34,7 +33,7 @@ type Verdict struct {
 	// Reason is the failure that made the state Failing. A later failure replaces it only if that is less vague,
 	// because each change is reported to the cluster.
 	Reason string
-	// Alive: the server fails, but is there. It is slow, or its answer is wrong.
+	// Alive: the server fails, but is there. It is slow, its answer is wrong, or one of its ports listens.
 	Alive bool
 	// Listens: the state is Unknown, and a socket check passes at the port of each check without a verdict.
 	Listens bool
@@ -126,7 +125,7 @@ func dead(answer error) bool {
 	if errors.As(answer, &stalledQueue{}) {
 		return !errors.As(answer, &busyError{})
 	}
-	return absent(answer) || errors.Is(answer, errNoProcess) || errors.Is(answer, errClosed) || errors.Is(answer, syscall.ECONNRESET)
+	return absent(answer) || errors.Is(answer, errNoProcess) || isClosed(answer)
 }
 
 // programFailure is the failure of an exec check.

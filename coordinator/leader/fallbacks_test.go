@@ -20,6 +20,10 @@ func TestTheOtherChecksTellFailingNodesApart(t *testing.T) {
 		"b fails another one":       {a: protocol.FailedChecks{Count: 1}, b: protocol.FailedChecks{Count: 2}},
 		"that one is late":          {a: protocol.FailedChecks{Count: 1}, b: protocol.FailedChecks{Count: 2, Uncertain: true}},
 		"both are overloaded":       {a: protocol.FailedChecks{Count: 1, Uncertain: true}, b: protocol.FailedChecks{Count: 2, Uncertain: true}, isFallback: true},
+		"b closes, and a is late":   {a: protocol.FailedChecks{Count: 1, Uncertain: true}, b: protocol.FailedChecks{Count: 1, Closing: 1}},
+		"b has a dead port":         {a: protocol.FailedChecks{Count: 2, Closing: 2}, b: protocol.FailedChecks{Count: 1, Silent: 1}},
+		"both have one":             {a: protocol.FailedChecks{Count: 1, Silent: 1}, b: protocol.FailedChecks{Count: 1, Silent: 1}, isFallback: true},
+		"and b closes at the other": {a: protocol.FailedChecks{Count: 2, Silent: 1}, b: protocol.FailedChecks{Count: 2, Silent: 1, Closing: 1}},
 		"a reports no checks":       {b: protocol.FailedChecks{Count: 2}, isFallback: true},
 	} {
 		withLeader(t, name, func(f *leaderFixture) {

@@ -74,7 +74,7 @@ func (l *Leader) graceOver(now time.Time, st *cluster.State, v cluster.Service) 
 	}
 	l.roles.absences[v.Name] = used
 	inReach := cutOff.Before(died) || now.Sub(cutOff) >= v.Grace // after a switch's boot, the grace is whole
-	return inReach && used.Sum() >= v.Grace
+	return inReach && used.Outlasts(v.Grace)
 }
 
 // commitRoles commits what [role.Decide] demands. It bars the nodes whose database may lack writes from becoming

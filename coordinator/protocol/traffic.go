@@ -14,6 +14,20 @@ type Rates struct {
 	BytesOut    float64 `json:"bytes_out_per_second"`
 }
 
+// Handshakes are the sampled TCP handshakes of admitted clients.
+type Handshakes struct {
+	Sampled int `json:"sampled"`
+	Failed  int `json:"failed"`
+}
+
+// Plus adds two counts.
+func (h Handshakes) Plus(more Handshakes) Handshakes {
+	return Handshakes{Sampled: h.Sampled + more.Sampled, Failed: h.Failed + more.Failed}
+}
+
+// FailedShare is 0 without a sample.
+func (h Handshakes) FailedShare() float64 { return float64(h.Failed) / float64(max(h.Sampled, 1)) }
+
 // TrafficNews is what some nodes have reported last, by node.
 type TrafficNews map[string]NodeTraffic
 

@@ -32,7 +32,7 @@ func (n *Node) inGrace(st *cluster.State, service string) bool {
 	spent := n.absences[service]
 	spent.Note(found.absent, now, min(now.Sub(found.absent), lead.Grace))
 	n.absences[service] = spent
-	return spent.Sum() < lead.Grace
+	return !spent.Outlasts(lead.Grace)
 }
 
 // absenceWarnings keep the status from saying that clients are served meanwhile.

@@ -66,7 +66,6 @@ func (c *clusterChecks) locate() {
 		s := located(v.Definition)
 		if c.around != nil {
 			s.PeersBusy = func(ctx context.Context) bool { return c.around.PeersBusy(ctx, name) }
-			s.Counts = func() (int64, int64, bool) { return c.around.Counts(name) }
 		}
 		services[name] = s
 	}

@@ -49,7 +49,6 @@ type Config struct {
 // Surroundings are what a health check cannot see of a service: see [health.Service].
 type Surroundings interface {
 	PeersBusy(ctx context.Context, service string) bool
-	Counts(service string) (sent, arrived int64, known bool)
 }
 
 // Store is the replicated state.
@@ -155,23 +154,21 @@ func (n *Node) Problems() []string {
 	return nil
 }
 
-// WasServing reports whether the kernel was serving clients when this process began. Otherwise the machine has booted,
-// or its agent was away for long.
-func (n *Node) WasServing() bool {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	return n.answering
-}
-
 // FailedChecks says how the checks of each service fail, if any do.
 func (n *Node) FailedChecks() map[string]protocol.FailedChecks {
 	all := map[string]protocol.FailedChecks{}
 	for service, m := range n.Measure() {
-		if m.Failing > 0 {
-			all[service] = protocol.FailedChecks{Count: m.Failing, Uncertain: m.Uncertain}
+		if len(m.Failing) > 0 {
+			all[service] = protocol.FailedChecks{Count: len(m.Failing), Uncertain: m.Uncertain, Silent: m.Silent, Closing: m.Closing}
 		}
 	}
 	return all
+}
+
+// PassesFallbackCheck reports that a service has a fallback check, and that it passes.
+func (n *Node) PassesFallbackCheck(service string) bool {
+	_, _, fallbacks, _ := n.verdicts()
+	return fallbacks[service].State == health.Passing
 }
 
 // Recovered is when the health check of a service last passed after a failed attempt, or zero.

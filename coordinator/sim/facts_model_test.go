@@ -106,7 +106,14 @@ func (sim *simCluster) doubtsReturnedRoute(leader, n *node) (doubts bool) {
 }
 
 // RepliesBy takes all hosts for routed, unless the clients are local. Banned hosts never are.
-func (p *wirePort) RepliesBy(_ spec.Address, _ string, hosts []netip.Addr) (routed []netip.Addr, _ error) {
+func (p *wirePort) RepliesBy(from spec.Address, ifname string, hosts []netip.Addr) ([]netip.Addr, error) {
+	if ifname == "" && p.node.defaultRoute().Way != spec.WayNone {
+		return nil, nil
+	}
+	return p.Routed(from, hosts)
+}
+
+func (p *wirePort) Routed(_ spec.Address, hosts []netip.Addr) (routed []netip.Addr, _ error) {
 	if !p.pass() {
 		return nil, errGone
 	}
@@ -117,10 +124,6 @@ func (p *wirePort) RepliesBy(_ spec.Address, _ string, hosts []netip.Addr) (rout
 		})
 	})
 	return routed, nil
-}
-
-func (p *wirePort) Routed(from spec.Address, hosts []netip.Addr) ([]netip.Addr, error) {
-	return p.RepliesBy(from, "", hosts)
 }
 
 func (p *wirePort) OpenConnections(netip.AddrPort) (idle map[netip.Addr]time.Duration) {

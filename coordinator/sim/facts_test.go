@@ -87,9 +87,11 @@ func TestARouteMovesNothingWhileClientsAreServedF4(t *testing.T) {
 	})
 }
 
-// The node has had no client since its boot. Its peer has local clients, or remembers that the detour works.
+// The node has had no client since its boot. Its peer has local clients, or the detour is a second card.
 func TestANodeThatBootsWithAHarmlessRouteGetsClientsF4(t *testing.T) {
-	eachChange(t, harmlessRoutes, func(sim *simCluster, do factChange, _, n *node) {
+	routes := maps.Clone(harmlessRoutes)
+	delete(routes, "a tunnel that reaches the clients")
+	eachChange(t, routes, func(sim *simCluster, do factChange, _, n *node) {
 		sim.clientsCome(20)
 		do(sim, n, 0)
 		time.Sleep(10 * time.Second)
@@ -102,9 +104,9 @@ func TestANodeThatBootsWithAHarmlessRouteGetsClientsF4(t *testing.T) {
 	})
 }
 
-// Nothing tells whether a new detour reaches the clients. All of these routes may lose them.
+// The peer's clients need the route.
 func TestANodeThatBootsWithADoubtfulRouteTakesOverOnlyFromADeadNodeN5(t *testing.T) {
-	routes := map[string]factChange{"a second uplink": reroute(bySecondUplink), "a tunnel": reroute(byTunnel), "no route": reroute(byNoRoute)}
+	routes := map[string]factChange{"a tunnel": reroute(byTunnel), "no route": reroute(byNoRoute)}
 	eachChange(t, routes, func(sim *simCluster, do factChange, active, n *node) {
 		sim.clientsCome(20)
 		boot := reboot(sim, n, 0)

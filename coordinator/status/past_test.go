@@ -30,8 +30,8 @@ func TestANodeThatIsOutForHoursIsAWarning(t *testing.T) {
 	began := time.Now()
 	past := pastWith(event.Event{Type: event.Out, Node: "c", Time: began})
 	for after, want := range map[time.Duration]string{
-		outTooLong - time.Second: "healthy: 3 nodes, c is out, all clients are served",
-		outTooLong:               "DEGRADED: c is still out, all clients are served",
+		outTooLong - time.Second: "healthy: 3 nodes, c is out, a and b serve, no fault known",
+		outTooLong:               "DEGRADED: c is still out, a and b serve",
 	} {
 		s := concluded(facts{state: h.State, past: past, now: began.Add(after)})
 		s.Cluster.Quorum = true

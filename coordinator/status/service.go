@@ -3,6 +3,7 @@ package status
 import (
 	"fmt"
 	"net/netip"
+	"time"
 
 	"earshot/coordinator/api"
 	"earshot/coordinator/handoff"
@@ -20,6 +21,7 @@ func (f facts) service(name string) api.ServiceStatus {
 		Balance: cluster.BalanceEven, Refuses: f.state.RejectsFlows(name), Ownerless: Ownerless(f.state, name).String(),
 	}
 	s.MACMode = v.MACMode
+	s.LastClientMS = f.lastClient(name).Milliseconds()
 	s.ServedAlone = servedAlone(f.state, v)
 	s.Entry = f.entries[v.Address.Addr()]
 	if f.mode.fences(f.state, v) || lacksEntry(v, f.entries) { // the map does not show that
@@ -38,6 +40,16 @@ func (f facts) service(name string) api.ServiceStatus {
 	return s
 }
 
+// lastClient is the age of the newest served flow on any node, or 0.
+func (f facts) lastClient(service string) (age time.Duration) {
+	for _, flows := range f.flows {
+		if one := flows[service].LastClient; one > 0 && (age == 0 || one < age) {
+			age = one
+		}
+	}
+	return age
+}
+
 // share is a node's part of a service.
 func (f facts) share(v cluster.Service, node string, share handoff.Share) api.ShareStatus {
 	n := f.state.Nodes[node]
@@ -53,7 +65,7 @@ func (f facts) share(v cluster.Service, node string, share handoff.Share) api.Sh
 		Name: node, Own: own.String(), Inherit: share[handoff.TakenOver].String(), Waiting: share[handoff.TakingOver].String(),
 		Drain: share[handoff.Draining].String(), Pinned: pinned.String(), Unfit: n.NotReady[v.Name], Flows: flows.Active,
 		Closing: flows.Closing, OldestMS: flows.Oldest.Milliseconds(), DrainLeftMS: flows.DrainLeft.Milliseconds(),
-		Traffic: flows.Traffic, PassesFallback: n.PassesFallback(v), Cause: n.Cause(v.Name).Row().Code,
+		Traffic: flows.Traffic, Handshakes: flows.Handshakes, PassesFallback: n.PassesFallback(v), Cause: n.Cause(v.Name).Row().Code,
 	}
 	if since := f.downSince(n); !since.IsZero() && s.Drain != "" {
 		s.DrainLeftMS = max(v.Grace-f.now.Sub(since), 0).Milliseconds()

@@ -123,6 +123,18 @@ func conclude(s api.Status, all []warning.Warning) api.Status {
 	return s
 }
 
+// withVerdict gives all services one verdict. A node without a leader cannot go by its state, which may be old.
+func withVerdict(s api.Status, served, why string) api.Status {
+	for i, v := range s.Services {
+		s.Services[i].Verdict = api.Verdict{Served: served, Why: why}
+		if served == api.ServedNone {
+			s.Services[i].Verdict.Unserved = everyBucket(v.Buckets).String()
+		}
+	}
+	s.Cluster.Served = served
+	return s
+}
+
 // withoutContraryAdvice leaves out the warnings that ask to start failed nodes, while a split brain asks to stop them.
 func withoutContraryAdvice(all []warning.Warning) []warning.Warning {
 	if !slices.ContainsFunc(all, func(w warning.Warning) bool { return w.Is(warning.OtherCluster) }) {
@@ -131,16 +143,10 @@ func withoutContraryAdvice(all []warning.Warning) []warning.Warning {
 	return slices.DeleteFunc(slices.Clone(all), func(w warning.Warning) bool { return w.Is(warning.OnlyVote) || w.Is(warning.NoSpareVoter) })
 }
 
-// checkIsSuspect reports that a server answers clients, although all nodes fail the service's check. The nodes that have
-// buckets then have the same rank, so one speaks for all. Those answers may be of the past while a gateway is silent, and
-// may not arrive while a route is in doubt.
+// checkIsSuspect reports that all nodes fail the service's check, and that a server only turns it away. A node's own status
+// lacks the warnings of its peers, so one node speaks for all.
 func checkIsSuspect(service string, all []warning.Warning) bool {
-	answers := slices.ContainsFunc(all, func(w warning.Warning) bool { return w.Is(warning.CheckSuspect) && w.Subject == service })
-	inDoubt := func(w warning.Warning) bool {
-		ofRoute := w.Is(warning.RouteDetour) || w.Is(warning.RouteLost) || w.Is(warning.RepliesLost)
-		return w.Is(warning.GatewaySilent) || ofRoute && w.Clients != warning.NoClients
-	}
-	return answers && !slices.ContainsFunc(all, inDoubt)
+	return slices.ContainsFunc(all, func(w warning.Warning) bool { return w.Is(warning.CheckSuspect) && w.Subject == service })
 }
 
 // withoutDisproved leaves out that a service is down, if only a suspect check says so.

@@ -129,13 +129,13 @@ func TestWhichNamesNoNodeThatFailsTheClient(t *testing.T) {
 	}
 }
 
-func TestACheckThatClientsContradictIsNoOutage(t *testing.T) {
+func TestASuspectCheckIsNoOutageC1(t *testing.T) {
 	for _, reason := range []string{"it closed the connection", cause.UncheckedText} {
-		t.Run(reason, func(t *testing.T) { assertClientsContradict(t, reason) })
+		t.Run(reason, func(t *testing.T) { assertSuspect(t, reason) })
 	}
 }
 
-func assertClientsContradict(t *testing.T, reason string) {
+func assertSuspect(t *testing.T, reason string) {
 	t.Helper()
 	h := halves(t)
 	web := h.State.Services["web"]
@@ -144,23 +144,11 @@ func assertClientsContradict(t *testing.T, reason string) {
 	failing(h, reason, true, "a", "b", "c")
 	f := facts{state: h.State}
 	if s := concluded(f); s.Cluster.Served != api.ServedNone {
-		t.Errorf("without a served client: %+v", s.Services[0].Verdict)
+		t.Errorf("without the warning: %+v", s.Services[0].Verdict)
 	}
 	f.nodes = map[string]leader.NodeReport{"a": {Warnings: []warning.Warning{warning.CheckSuspect.Of("web", "it may be wrong")}}}
 	s := concluded(f)
 	if s.Cluster.Served != api.ServedUnknown || strings.Contains(textOf(s.Details), "is down") {
-		t.Errorf("with one: %+v, %s", s.Services[0].Verdict, textOf(s.Details))
-	}
-	unused := warning.RouteLost.Of("eth0", "no client needs the route")
-	unused.Clients = warning.NoClients
-	for w, want := range map[warning.Warning]string{
-		warning.GatewaySilent.Of("eth0", "the gateway is silent"): api.ServedNone,
-		warning.RouteDetour.Of("eth0", "replies take a detour"):   api.ServedNone,
-		unused: api.ServedUnknown,
-	} {
-		f.nodes["b"] = leader.NodeReport{Warnings: []warning.Warning{w}}
-		if s := concluded(f); s.Cluster.Served != want {
-			t.Errorf("since %s: %+v", w.Text, s.Services[0].Verdict)
-		}
+		t.Errorf("with it: %+v, %s", s.Services[0].Verdict, textOf(s.Details))
 	}
 }

@@ -52,17 +52,13 @@ func (t *twoNodes) judgeFitness(now time.Time) {
 	blocked := now.Sub(t.monitor.lastTCP) >= t.Timing.Lease
 	isClean := t.link == linkClean
 	t.mu.Unlock()
-	var fit, unfit, hasAll, armed, leads bool
+	var own fitnessFacts
 	if blocked || isClean {
-		armed, leads = t.Store.Armed(), t.Store.Leadership().Self
-		fit, unfit = t.fitness()
-		unfit = unfit && !t.holdsPrimary() // the peer would serve old data
-		failedOver := leads && t.view.Load().state.Other(t.Node).Failed
-		hasAll = t.Lease.Answers(now) && (t.claim.claims() || failedOver)
+		own = t.fitnessFacts(now)
 	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	t.failsAll = unfit && hasAll && blocked
+	t.failsAll = blocked && own.failsAll
 	peerIsBetter := t.monitor.beaconsPass(now) && t.monitor.peerFit
 	switch {
 	case !blocked:
@@ -72,10 +68,33 @@ func (t *twoNodes) judgeFitness(now time.Time) {
 		t.stoodAside = now
 		t.clientsFailed = t.Failing != nil && t.Failing()
 	}
-	// Only clients could show that their fault is over, so the node offers itself again after a hold-down (H5).
-	offers := fit && (!t.clientsFailed || now.Sub(t.stoodAside) > cause.Handshakes.Row().HoldDown.First)
-	t.fit = offers && armed && blocked
-	t.cleanLink = offers && isClean && (armed || leads) // loss disarms a leader, which needs no claim
+	offers := own.fit && !t.isHeldDown(now)
+	t.fit = offers && blocked && own.armed
+	t.cleanLink = offers && isClean && own.mayTakeOver
+}
+
+// fitnessFacts are what a node can do for the clients of both.
+type fitnessFacts struct {
+	fit, armed bool
+	// failsAll: it has all clients, and fails some.
+	failsAll bool
+	// mayTakeOver: it is armed or leads. Loss disarms a leader, which needs no claim.
+	mayTakeOver bool
+}
+
+func (t *twoNodes) fitnessFacts(now time.Time) fitnessFacts {
+	armed, leads := t.Store.Armed(), t.Store.Leadership().Self
+	fit, unfit := t.fitness()
+	mayLeave := unfit && !t.holdsPrimary() // the peer would serve old data
+	failedOver := leads && t.view.Load().state.Other(t.Node).Failed
+	hasAll := t.Lease.Answers(now) && (t.claim.claims() || failedOver)
+	return fitnessFacts{fit: fit, armed: armed, failsAll: mayLeave && hasAll, mayTakeOver: armed || leads}
+}
+
+// isHeldDown reports that the node has lately stood aside for failing clients. Only clients could show that their fault is
+// over, so it offers itself again after a hold-down (H5). The caller holds the lock.
+func (t *twoNodes) isHeldDown(now time.Time) bool {
+	return t.clientsFailed && now.Sub(t.stoodAside) <= cause.Handshakes.Row().HoldDown.First
 }
 
 // failingClaimant implements [Survivor.FailingClaimant].

@@ -57,14 +57,14 @@ func TestTheGuideToALostLeaderOfTwo(t *testing.T) {
 	l.RunAll("systemctl start postfix")
 	r.follow("monitoring.md#Get paged")
 	lost.Run("systemctl stop nginx")
-	lost.Await("grep '^Subject: DEGRADED: n1 cannot serve web, all clients are served' /var/mail/root")
+	lost.Await("grep '^Subject: DEGRADED: n1 cannot serve web, n2 serves' /var/mail/root")
 	lost.Run("systemctl start nginx")
 	l.AwaitShares()
 
 	lost.CutPower()
 	l.AwaitServed(left) // until a client comes, the node cannot tell that it is not cut off
-	left.Await("earshot status | grep 'n2 serves all clients'")
-	left.Await("grep '^Subject: DEGRADED: n1 is down, n2 serves all clients' /var/mail/root")
+	left.Await("earshot status | grep 'n2 serves alone'")
+	left.Await("grep '^Subject: DEGRADED: n1 is down, n2 serves alone' /var/mail/root")
 	r.follow("recovery.md#When the majority is lost for good")
 	l.AwaitServed(left)
 

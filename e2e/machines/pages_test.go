@@ -121,8 +121,8 @@ type outputMismatch string
 
 func (m outputMismatch) Error() string { return "it prints\n" + string(m) }
 
-// varying is what differs from run to run: codes, numbers but those in names, and what is aligned to them.
-var varying = regexp.MustCompile(`(\b[A-Z2-7]{4}-){6}[A-Z2-7]{2}|\b[0-9][0-9.]*(ms|s)?|[█░]+`)
+// varying is what differs from run to run: codes, numbers but those in names, what is aligned to them, and the last clients.
+var varying = regexp.MustCompile(`(?m)(-|[0-9.]+%)$|(last|no) new client.*|(\b[A-Z2-7]{4}-){6}[A-Z2-7]{2}|\b[0-9][0-9.]*(ms|s)?|[█░]+`)
 
 func form(output string) string {
 	return strings.Join(strings.Fields(varying.ReplaceAllString(output, "#")), " ")

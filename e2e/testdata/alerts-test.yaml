@@ -232,3 +232,29 @@ tests:
         eval_time: 2h2m
         exp_samples:
           - {labels: '{alertname="EarshotNodeOut",severity="warn",job="earshot-b"}', value: 1}
+  - name: a quarter of the handshakes fail on n2, and a few on n1
+    interval: 15s
+    input_series:
+      - {series: 'earshot_handshakes_sampled_total{job="earshot",instance="n1",service="web"}', values: 0+300x80}
+      - {series: 'earshot_handshakes_failed_total{job="earshot",instance="n1",service="web"}', values: 0+3x80}
+      - {series: 'earshot_handshakes_sampled_total{job="earshot",instance="n2",service="web"}', values: 0+300x80}
+      - {series: 'earshot_handshakes_failed_total{job="earshot",instance="n2",service="web"}', values: 0+75x80}
+    promql_expr_test:
+      - expr: count by (alertname, instance) (ALERTS{alertstate="firing"})
+        eval_time: 15m
+        exp_samples:
+          - {labels: '{alertname="EarshotHandshakesFail",instance="n2"}', value: 1}
+  - name: the clients of web stop after 70 minutes, and spare has always been quiet
+    interval: 1m
+    input_series:
+      - {series: 'earshot_connections_total{job="earshot",instance="n1",service="web"}', values: 0+600x70 42000x20}
+      - {series: 'earshot_last_client_timestamp_seconds{job="earshot",instance="n1",service="web"}', values: 0+60x70 4200x20}
+      - {series: 'earshot_last_client_timestamp_seconds{job="earshot",instance="n2",service="web"}', values: 0x90}
+      - {series: 'earshot_connections_total{job="earshot",instance="n1",service="spare"}', values: 1x90}
+      - {series: 'earshot_last_client_timestamp_seconds{job="earshot",instance="n1",service="spare"}', values: 1x90}
+    promql_expr_test:
+      - {expr: 'count by (alertname) (ALERTS{alertstate="firing"})', eval_time: 78m, exp_samples: []}
+      - expr: count by (alertname, service) (ALERTS{alertstate="firing"})
+        eval_time: 85m
+        exp_samples:
+          - {labels: '{alertname="EarshotNoClients",service="web"}', value: 1}

@@ -4,7 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"os"
 	"slices"
 	"strings"
 
@@ -20,32 +19,12 @@ func opaqueProxy(c census, p Port) bool {
 		if tells || !p.sharesUser(process) {
 			return false
 		}
-		has, err := hasSocket(process, socket)
+		has, err := process.Holds(socket)
 		if errors.Is(err, fs.ErrPermission) { // as in the agent's unit
 			return sharesCgroup(process, socket)
 		}
 		return has
 	})
-}
-
-// mostFiles bounds the descriptors that hasSocket reads. A proxy has two for each client.
-const mostFiles = 1024
-
-func hasSocket(process sockets.Process, socket sockets.Listener) (bool, error) {
-	dir, err := os.Open(fmt.Sprintf("/proc/%d/fd", process))
-	if err != nil {
-		return false, err
-	}
-	defer dir.Close()
-	names, _ := dir.Readdirnames(mostFiles)
-	wanted := fmt.Sprintf("socket:[%d]", socket.Inode)
-	for _, name := range names {
-		target, err := os.Readlink(dir.Name() + "/" + name)
-		if target == wanted || errors.Is(err, fs.ErrPermission) {
-			return err == nil, err
-		}
-	}
-	return false, nil
 }
 
 // sharesCgroup reports whether a process is in the cgroup that made a socket. Its id is the inode of its directory.

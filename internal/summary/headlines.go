@@ -25,7 +25,8 @@ func headlines(s api.Status) []string {
 	byCode := map[string][]warning.Warning{}
 	for _, w := range ByUrgency(s.Details) {
 		inVerdict := slices.ContainsFunc(serviceIsDown, w.Is) && len(s.Services) > 0
-		if inVerdict || FollowsFromDeath(s, w) {
+		inWhoServes := w.Is(warning.Survivor) && s.Cluster.Served == api.ServedAll && s.Cluster.Survivor != ""
+		if inVerdict || inWhoServes || FollowsFromDeath(s, w) {
 			continue
 		}
 		if byCode[w.Code] == nil {

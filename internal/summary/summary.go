@@ -1,9 +1,11 @@
-// Package summary writes the first line of the status: whether clients are served, what is wrong, and who is out.
+// Package summary writes the first line of the status: which fault is known, who is out, and who serves.
+// It never says that all clients are served, because no node sees a client that does not reach it.
 // The page, systemd, the hooks and `earshot status --nagios` show the same line.
 package summary
 
 import (
 	"cmp"
+	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -48,13 +50,13 @@ func Of(s api.Status) Line {
 	case IsMigrating(s):
 		return ofMigration(s)
 	case s.Cluster.HearsNobody:
-		return line(Unknown, are(nodesIn(s, api.StateFailed), "node", "unreachable"), s.Cluster.Survivor+" hears no client and may be cut off")
+		return line(wordFor(s), are(nodesIn(s, api.StateFailed), "node", "unreachable"), s.Cluster.Survivor+" hears no client and may be cut off")
 	case IsStale(s):
 		return withoutLeader(s)
 	}
 	word, faults := wordFor(s), headlines(s)
 	if word == Healthy {
-		return line(word, slices.Concat([]string{words.Plural(len(s.Nodes), "node")}, whoIsOut(s), []string{clients(s)})...)
+		return line(word, slices.Concat([]string{words.Plural(len(s.Nodes), "node")}, whoIsOut(s), []string{whoServes(s), "no fault known"})...)
 	}
 	var l Line
 	for shown := len(faults); shown >= min(1, len(faults)); shown-- {
@@ -120,6 +122,8 @@ func wordFor(s api.Status) Word {
 		return Outage
 	case s.Cluster.Served == api.ServedSome:
 		return PartialOutage
+	case s.Cluster.HearsNobody, IsStale(s) && s.Cluster.Survivor == "":
+		return Unknown
 	case slices.ContainsFunc(s.Details, func(w warning.Warning) bool { return slices.ContainsFunc(degrading, w.Is) }):
 		return Degraded
 	case len(s.Details) > 0, s.Cluster.Served != api.ServedAll:
@@ -128,14 +132,12 @@ func wordFor(s api.Status) Word {
 	return Healthy
 }
 
-// clients says who is served.
+// clients says which clients are known to fail, or else who serves.
 func clients(s api.Status) string {
 	down, partly := servicesWith(s, api.ServedNone), servicesWith(s, api.ServedSome)
 	switch {
-	case s.Cluster.Served == api.ServedAll && s.Cluster.Survivor != "":
-		return s.Cluster.Survivor + " serves all clients"
 	case s.Cluster.Served == api.ServedAll:
-		return "all clients are served"
+		return whoServes(s)
 	case len(down) > 0 && len(partly) > 0:
 		return are(down, "service", "down") + ", " + are(partly, "service", "partly down")
 	case len(down) > 0:
@@ -148,6 +150,40 @@ func clients(s api.Status) string {
 		return "some clients are not served"
 	}
 	return "clients may be affected"
+}
+
+// whoServes names the nodes that have clients of any service. One that cannot serve another service has its own phrase.
+func whoServes(s api.Status) string {
+	owners := map[string]bool{}
+	for _, v := range s.Services {
+		for _, n := range v.Nodes {
+			if n.Own != "" {
+				owners[n.Name] = true
+			}
+		}
+	}
+	names := slices.Sorted(maps.Keys(owners))
+	fit := slices.DeleteFunc(slices.Clone(names), func(name string) bool {
+		return slices.ContainsFunc(s.Details, func(w warning.Warning) bool { return w.Is(warning.CannotServe) && w.Node == name })
+	})
+	if len(fit) > 0 {
+		names = fit
+	}
+	switch {
+	case s.Cluster.Survivor != "":
+		return s.Cluster.Survivor + " serves alone"
+	case len(s.Services) == 0:
+		return "no service yet"
+	case len(names) == 0:
+		return "no client is known to fail"
+	case len(names) == 1:
+		return names[0] + " serves"
+	case len(names) == len(s.Nodes):
+		return "all nodes serve"
+	case len(names) == 2:
+		return netcheck.Names(names) + " serve"
+	}
+	return words.Plural(len(names), "node") + " serve"
 }
 
 func servicesWith(s api.Status, served string) (names []string) {
@@ -184,21 +220,17 @@ func nodesIn(s api.Status, states ...string) (names []string) {
 func withoutLeader(s api.Status) Line {
 	t := s.Cluster.Trouble
 	if t == nil { // from a leader that has just lost its quorum
-		return line(Outage, "there is no quorum")
+		return line(wordFor(s), "there is no quorum")
 	}
-	word, parts := Unknown, []string{t.Why[0]}
+	word, parts := wordFor(s), []string{t.Why[0]}
+	isOnlyOneOut := slices.Equal(nodesIn(s, api.StateOut, api.StateDraining), []string{s.Cluster.Node})
 	switch {
+	case s.Cluster.Survivor != "" && word.IsOutage():
+		parts = slices.Insert(parts, 0, clients(s))
 	case s.Cluster.Survivor != "":
-		word = wordFor(s)
-		if word.IsOutage() {
-			parts = slices.Insert(parts, 0, clients(s))
-		}
 	case t.OthersMayServe:
 		parts = append(parts, s.Cluster.Node+" serves no clients, but other nodes may")
-	case t.Kind == api.NoQuorum && slices.Equal(nodesIn(s, api.StateOut, api.StateDraining), []string{s.Cluster.Node}):
-		word = Outage // who is out says the rest
-	case t.Kind == api.NoQuorum:
-		word = Outage
+	case word.IsOutage() && !isOnlyOneOut: // otherwise who is out says the rest
 		parts = append(parts, s.Cluster.Node+" serves no clients")
 	}
 	l := line(word, append(parts, whoIsOut(s)...)...)

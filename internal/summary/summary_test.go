@@ -15,7 +15,12 @@ import (
 type statusChange func(*api.Status)
 
 func state(node int, state string) statusChange {
-	return func(s *api.Status) { s.Nodes[node].State = state }
+	return func(s *api.Status) {
+		s.Nodes[node].State = state
+		for i := range s.Services {
+			s.Services[i].Nodes = slices.DeleteFunc(s.Services[i].Nodes, func(n api.ShareStatus) bool { return n.Name == s.Nodes[node].Name })
+		}
+	}
 }
 
 func warns(all ...warning.Warning) statusChange {
@@ -34,6 +39,7 @@ func TestTheFirstLine(t *testing.T) {
 	trouble := func(kind, why string) statusChange {
 		return func(s *api.Status) {
 			s.Cluster.Quorum = false
+			s.Cluster.Served = map[bool]string{true: api.ServedNone, false: api.ServedUnknown}[kind == api.NoQuorum]
 			s.Cluster.Trouble = &api.Trouble{Kind: kind, Since: since.Format(time.RFC3339), Why: []string{why}}
 		}
 	}
@@ -43,19 +49,19 @@ func TestTheFirstLine(t *testing.T) {
 	clock, dead := since.Format(time.TimeOnly), warning.NodeFailed.New("")
 	unfit := func(node string) warning.Warning { return warning.Unfit("web", "refused").On(node) }
 	for want, changes := range map[string][]statusChange{
-		"healthy: 3 nodes, all clients are served":                    nil,
-		"healthy: 3 nodes, n2 and n3 are out, all clients are served": {state(1, api.StateOut), state(2, api.StateDraining)},
-		"DEGRADED: n3 is down, n2 is out, all clients are served": {
+		"healthy: 3 nodes, all nodes serve, no fault known":              nil,
+		"healthy: 3 nodes, n2 and n3 are out, n1 serves, no fault known": {state(1, api.StateOut), state(2, api.StateDraining)},
+		"DEGRADED: n3 is down, n2 is out, n1 serves": {
 			state(1, api.StateOut), state(2, api.StateFailed), warns(dead, warning.NoSpareVoter.New("")),
 		},
-		"DEGRADED: n2 and n3 are down, n1 serves all clients": {
+		"DEGRADED: n2 and n3 are down, n1 serves alone": {
 			state(1, api.StateFailed), state(2, api.StateFailed), survivor("n1"), warns(dead, warning.Survivor.New("")),
 		},
-		"DEGRADED: n2 is stopped, all clients are served":              {warns(warning.NodeStopped.New("").On("n2"))},
-		"WARNING: a slow disk on n1 and n2, all clients are served":    {warns(warning.DiskSlow.New("").On("n2"), warning.DiskSlow.New("").On("n1"))},
-		"WARNING: a_newer_code, all clients are served":                {warns(warning.Kind{Code: "a_newer_code"}.New(""))},
+		"DEGRADED: n2 is stopped, n1 and n3 serve":                     {state(1, api.StateStopped), warns(warning.NodeStopped.New("").On("n2"))},
+		"WARNING: a slow disk on n1 and n2, all nodes serve":           {warns(warning.DiskSlow.New("").On("n2"), warning.DiskSlow.New("").On("n1"))},
+		"WARNING: a_newer_code, all nodes serve":                       {warns(warning.Kind{Code: "a_newer_code"}.New(""))},
 		"WARNING: the gateway does not reply, clients may be affected": {served("unknown", "all", "unknown"), warns(warning.GatewaySilent.Of("eth0", "").On("n1"))},
-		"DEGRADED: n2 cannot serve web, 3 more warnings, all clients are served": {
+		"DEGRADED: n2 cannot serve web, 3 more warnings, n1 and n3 serve": {
 			warns(warning.MixedVersions.New(""), warning.DiskSlow.New("").On("n1"), unfit("n2"), warning.DiskLow.New("").On("n1")),
 		},
 		"PARTIAL OUTAGE: web is down, n1 and n2 cannot serve web, n3 is out": {
@@ -69,7 +75,7 @@ func TestTheFirstLine(t *testing.T) {
 		"OUTAGE since " + clock + ": n2 is unreachable, n1 is out":            {state(0, api.StateOut), trouble(api.NoQuorum, "n2 is unreachable")},
 		"OUTAGE since " + clock + ": n2 is unreachable, n1 serves no clients": {trouble(api.NoQuorum, "n2 is unreachable")},
 		"UNKNOWN since " + clock + ": n2 is unreachable; n1 serves no clients, but other nodes may": {
-			trouble(api.NoQuorum, "n2 is unreachable"), func(s *api.Status) { s.Cluster.Trouble.OthersMayServe = true },
+			trouble(api.NoQuorum, "n2 is unreachable"), served("unknown", "unknown", "unknown"), func(s *api.Status) { s.Cluster.Trouble.OthersMayServe = true },
 		},
 		"UNKNOWN since " + clock + ": this node has just started": {trouble(api.Starting, "this node has just started")},
 		"DEGRADED since " + clock + ": n3 is unreachable; n2 serves": {
@@ -78,12 +84,12 @@ func TestTheFirstLine(t *testing.T) {
 		"OUTAGE since " + clock + ": db and web are down, n2 is unreachable": {
 			trouble(api.NoQuorum, "n2 is unreachable"), survivor("n2"), served("none", "none", "none"),
 		},
-		"OUTAGE: there is no quorum": {func(s *api.Status) { s.Cluster.Quorum = false }},
-		"DEGRADED: " + warning.ControlPathBlocked.Headline + ", all clients are served": {
-			trouble(api.NoQuorum, "n2 is unreachable"), warns(warning.ControlPathBlocked.New("")), func(s *api.Status) { s.Cluster.Frozen = true },
+		"OUTAGE: there is no quorum": {served("none", "none", "none"), func(s *api.Status) { s.Cluster.Quorum = false }},
+		"DEGRADED: " + warning.ControlPathBlocked.Headline + ", all nodes serve": {
+			trouble(api.NoQuorum, "n2 is unreachable"), served("all", "all", "all"), warns(warning.ControlPathBlocked.New("")), func(s *api.Status) { s.Cluster.Frozen = true },
 		},
 		"WARNING: clients may be affected":                                  {served("unknown", "all", "unknown")},
-		"DEGRADED: n2 is still out, all clients are served":                 {state(1, api.StateOut), warns(warning.NodeOut.New("").On("n2"))},
+		"DEGRADED: n2 is still out, n1 and n3 serve":                        {state(1, api.StateOut), warns(warning.NodeOut.New("").On("n2"))},
 		"UNKNOWN: n2 is unreachable, n1 hears no client and may be cut off": {state(1, api.StateFailed), survivor("n1"), func(s *api.Status) { s.Cluster.HearsNobody = true }},
 	} {
 		s := api.Status{
@@ -91,6 +97,8 @@ func TestTheFirstLine(t *testing.T) {
 			Nodes:    []api.NodeStatus{{Name: "n1"}, {Name: "n2"}, {Name: "n3"}},
 			Services: []api.ServiceStatus{{Name: "db"}, {Name: "web"}},
 		}
+		s.Services[0].Nodes = []api.ShareStatus{{Name: "n1", Own: "0"}}
+		s.Services[1].Nodes = []api.ShareStatus{{Name: "n2", Own: "0"}, {Name: "n3", Own: "1"}}
 		served("all", "all", "all")(&s)
 		for _, apply := range changes {
 			apply(&s)

@@ -21,7 +21,13 @@ func (r *statusText) roles(s api.ServiceStatus, ports string) {
 		r.line("  %s", r.paint(yellow, s.Verdict.Why))
 		return
 	}
-	r.line("%s", r.paint(dim, fmt.Sprintf("%-*s  %-8s  %5s  %6s", r.nameWidth(), "NODE", "ROLE", "CONNS", "CONN/S")))
+	figures := func(connections, rate, failed string) string {
+		if isWatched(s) {
+			return fmt.Sprintf("%5s  %6s  %6s", connections, rate, failed)
+		}
+		return fmt.Sprintf("%5s  %6s", connections, rate)
+	}
+	r.line("%s", r.paint(dim, fmt.Sprintf("%-*s  %-8s  %s", r.nameWidth(), "NODE", "ROLE", figures("CONNS", "CONN/S", "FAILED"))))
 	shares, rest := r.sharesOf(s), 0
 	for _, n := range shares {
 		if r.crowded() && n.Role == api.RoleStandby && n.Why == "" && n.HeldUntil == "" {
@@ -30,11 +36,13 @@ func (r *statusText) roles(s api.ServiceStatus, ports string) {
 		}
 		connections, _, _ := traffic(n.Traffic)
 		word, c := n.role()
-		r.line("%-*s  %s  %5s  %6s  %s", r.nameWidth(), n.Name, r.paint(c, fmt.Sprintf("%-8s", word)), flowsOf(n.ShareStatus), connections, n.pin())
+		r.line("%-*s  %s  %s  %s", r.nameWidth(), n.Name, r.paint(c, fmt.Sprintf("%-8s", word)),
+			figures(flowsOf(n.ShareStatus), connections, failedShare(n.ShareStatus)), n.pin())
 	}
 	if rest > 0 {
 		r.line("%s", r.paint(dim, "and "+Plural(rest, "more standby")))
 	}
+	r.lastClient(s)
 	if text := r.noneActive(s); text != "" {
 		r.line("  %s", r.paint(red, text))
 	}
@@ -110,7 +118,7 @@ func (p *page) roleSection(s api.ServiceStatus) serviceData {
 	if text := p.noneActive(s); text != "" {
 		d.NoneActive = "N" + text[1:]
 	}
-	t := pageTable{Name: "Roles in " + s.Name, Head: []string{"Node", "Role", "Connections", "New conn/s", "In", "Out"}}
+	t := pageTable{Name: "Roles in " + s.Name, Head: []string{"Node", "Role", "Connections", "New conn/s", "Failed", "In", "Out"}}
 	colors := map[string]string{}
 	for i, n := range shares {
 		colors[n.Name] = fmt.Sprintf("n%d", i%8)
@@ -120,7 +128,7 @@ func (p *page) roleSection(s api.ServiceStatus) serviceData {
 		}
 		connections, in, out := traffic(n.Traffic)
 		t.Rows = append(t.Rows, pageRow{Node: n.Name, Color: colors[n.Name], Note: n.pin(), quiet: n.Role == api.RoleStandby,
-			Cells: []pageCell{{word, tones(c)}, {Value: flowsOf(n.ShareStatus)}, {Value: connections}, {Value: in}, {Value: out}}})
+			Cells: []pageCell{{word, tones(c)}, {Value: flowsOf(n.ShareStatus)}, {Value: connections}, {Value: failedShare(n.ShareStatus)}, {Value: in}, {Value: out}}})
 	}
 	d.Shares, d.Chart = t.folded("%s on standby"), chartOf(p.past.Charts[s.Name], colors)
 	d.Shares.Open.Class, d.Shares.Folded.Class = "shares", "shares"

@@ -41,6 +41,7 @@ type warningRow struct {
 
 type serviceData struct {
 	api.ServiceStatus
+	LastClient   string
 	Served, Tone string // the verdict
 	LastKnownBy  string // this node, if it has no quorum and its state may be stale
 	You          web.You
@@ -99,6 +100,9 @@ func (p *page) data(now time.Time) pageData {
 		if p.stale() {
 			card.LastKnownBy, card.You = p.Cluster.Node, web.You{}
 		}
+		if text := lastClient(s); text != "" {
+			card.LastClient = strings.ToUpper(text[:1]) + text[1:]
+		}
 		card.Unknown = p.Cluster.HearsNobody
 		d.Services = append(d.Services, card)
 	}
@@ -111,7 +115,7 @@ func (p *page) served(v api.Verdict) (text, tone string) {
 	case p.stale():
 		return "This node serves no new clients", "bad"
 	case v.Served == api.ServedAll:
-		return "All clients are served", "good"
+		return "No fault is known", "good"
 	case v.Served == api.ServedNone:
 		return "No clients are served", "bad"
 	case v.Served == api.ServedSome:
@@ -202,7 +206,7 @@ func (p *page) section(s api.ServiceStatus) serviceData {
 	if !lost.Empty() {
 		d.Lost = percent(lost.Len(), s.Buckets)
 	}
-	t := pageTable{Name: "Shares of " + s.Name, Head: []string{"Node", "Share", "Connections", "New conn/s", "In", "Out"}}
+	t := pageTable{Name: "Shares of " + s.Name, Head: []string{"Node", "Share", "Connections", "New conn/s", "Failed", "In", "Out"}}
 	colors := map[string]string{}
 	x := 0
 	for i, one := range shares {
@@ -216,7 +220,7 @@ func (p *page) section(s api.ServiceStatus) serviceData {
 		row := pageRow{Node: one.Name, Color: color, quiet: len(notes) == 0}
 		row.Note = strings.Join(notes, ", ")
 		connections, in, out := traffic(one.Traffic)
-		for _, value := range []any{percent(one.given.Len(), s.Buckets), flowsOf(one.ShareStatus), connections, in, out} {
+		for _, value := range []any{percent(one.given.Len(), s.Buckets), flowsOf(one.ShareStatus), connections, failedShare(one.ShareStatus), in, out} {
 			row.Cells = append(row.Cells, pageCell{Value: value})
 		}
 		t.Rows = append(t.Rows, row)

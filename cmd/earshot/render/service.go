@@ -66,6 +66,7 @@ func (r *statusText) service(s api.ServiceStatus) {
 		return
 	}
 	r.shares(s, shares)
+	r.lastClient(s)
 	notes := r.withoutClients(s, shares)
 	if s.Uneven != "" {
 		notes = append(notes, s.Uneven)
@@ -107,7 +108,7 @@ func (r *statusText) shares(v api.ServiceStatus, all []share) {
 	width := r.nameWidth()
 	bar := min(18, max(10, 26-width))
 	measured := slices.ContainsFunc(all, func(s share) bool { return s.Traffic != nil }) // an agent has no rates in its first second
-	figures := func(buckets, connections, rate string) string {
+	figures := func(buckets, connections, rate, failed string) string {
 		text := fmt.Sprintf("%5s", connections)
 		if r.view.Verbose {
 			text = fmt.Sprintf("%7s  %s", buckets, text)
@@ -115,9 +116,12 @@ func (r *statusText) shares(v api.ServiceStatus, all []share) {
 		if measured {
 			text += fmt.Sprintf("  %6s", rate)
 		}
+		if isWatched(v) {
+			text += fmt.Sprintf("  %6s", failed)
+		}
 		return text
 	}
-	r.line("%s", r.paint(dim, fmt.Sprintf("%-*s  %-*s  %s", width, "NODE", bar+7, "SHARE", figures("BUCKETS", "CONNS", "CONN/S"))))
+	r.line("%s", r.paint(dim, fmt.Sprintf("%-*s  %-*s  %s", width, "NODE", bar+7, "SHARE", figures("BUCKETS", "CONNS", "CONN/S", "FAILED"))))
 	var rest []share
 	for _, s := range all {
 		n := r.find(s.Name)
@@ -129,7 +133,7 @@ func (r *statusText) shares(v api.ServiceStatus, all []share) {
 		own := s.given.Len()
 		rate, _, _ := traffic(s.Traffic)
 		r.line("%-*s  %s %6s  %s  %s", width, s.Name, r.bar(own, v.Buckets, bar), percent(own, v.Buckets),
-			figures(fmt.Sprint(own), flowsOf(s.ShareStatus), rate), strings.Join(r.notes(v, s), ", "))
+			figures(fmt.Sprint(own), flowsOf(s.ShareStatus), rate, failedShare(s.ShareStatus)), strings.Join(r.notes(v, s), ", "))
 	}
 	if len(rest) > 0 {
 		r.line("%s", summedUp(rest, v.Buckets))

@@ -106,7 +106,9 @@ func inTheManual() api.Status {
 	web[1].Waiting, web[2].Drain, web[2].Flows, web[2].Cause = "", "", 0, "check"
 	for i, rate := range []float64{12, 14, 0} {
 		web[i].Inherit, web[i].Traffic = "", &protocol.Rates{Connections: rate}
+		web[i].Handshakes = &protocol.Handshakes{Sampled: 30 * int(rate), Failed: int(rate) / 14 * 2}
 	}
+	s.Services[1].LastClientMS = 80
 	return s
 }
 
@@ -201,7 +203,7 @@ func TestStatusText(t *testing.T) {
 		{"held", nodeHeld(), plain},
 		{"many", manyNodes(), plain},
 		{"many-all", manyNodes(), View{All: true}},
-		{"empty", api.Status{Cluster: api.ClusterStatus{Node: "n1", Served: api.ServedAll}}, plain},
+		{"empty", api.Status{Cluster: api.ClusterStatus{Node: "n1", Served: api.ServedNone}}, plain},
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {

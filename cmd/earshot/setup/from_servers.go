@@ -142,8 +142,15 @@ func (l listening) ports(vip netip.Addr) (named, main []string) {
 
 func distinct(ports []string) []string { return slices.Compact(slices.Sorted(slices.Values(ports))) }
 
-// ofTheMachine are ports of SSH, DHCP, RPC and name discovery, which no client asks at a virtual IP for the sake of a service.
-var ofTheMachine = strings.Fields("tcp/22 udp/68 udp/546 tcp/111 udp/111 udp/5353 tcp/5355 udp/5355")
+// ofTheMachine are ports of SSH, DHCP, RPC, name discovery and monitoring, which no client asks at a virtual IP for the sake of a
+// service.
+var ofTheMachine = strings.Fields("tcp/22 udp/68 udp/546 tcp/111 udp/111 udp/5353 tcp/5355 udp/5355 " +
+	"udp/161 tcp/4949 tcp/5665 tcp/5666 tcp/6556 tcp/9100 tcp/10050 tcp/19999")
+
+// isExporter knows Prometheus' exporters by their own names and by Debian's. The kernel keeps 15 letters of a name.
+func isExporter(program string) bool {
+	return strings.Contains(program, "_exp") || strings.Contains(program, "-exp") || strings.HasPrefix(program, "prometheus-") || program == "telegraf"
+}
 
 // firstDynamicPort is where the ports begin that the kernel hands out. They differ between machines.
 const firstDynamicPort = 32768
@@ -151,7 +158,8 @@ const firstDynamicPort = 32768
 // belongsToMachine reports a port that is no part of a service, although it may be open at a virtual IP.
 func belongsToMachine(port, program string) bool {
 	p, _ := hashmode.ParsePorts(port) // it is a socket's, or has been validated
-	return slices.Contains(ofTheMachine, port) || p.First >= firstDynamicPort && !slices.Contains(portsWithoutData, port) || strings.HasPrefix(program, "rpc")
+	isDynamic := p.First >= firstDynamicPort && !slices.Contains(portsWithoutData, port)
+	return slices.Contains(ofTheMachine, port) || isDynamic || strings.HasPrefix(program, "rpc") || isExporter(program)
 }
 
 // others lists the ports with a server that active-active services spread, but do not name.

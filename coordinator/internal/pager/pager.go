@@ -3,8 +3,8 @@
 // Routine work brings warnings for a few seconds: a new service awaits its first check, and a link flaps. Nobody should be
 // woken for those. So one rule holds for all codes: on_warning runs when a warning has been in the status for [Patience],
 // and on_cleared when such a warning has been gone for as long. A fault that comes again within five minutes adds up
-// its times, because routine work does not repeat itself. So do the critical warnings of one service that follow each
-// other. Warnings of the severity info are routine however long they last.
+// its times. So do the critical warnings of one service that follow each other. Deployments repeat themselves, too, so a
+// warning that is not critical must add up to a minute if it has been gone for [Patience] in between. Warnings of the severity info are routine however long they last.
 //
 // The pager goes by the status and not by events. So it also works on a node that has never had a quorum, and each run
 // has the words that an operator would see.
@@ -27,6 +27,9 @@ const Patience = 15 * time.Second
 
 // memory is how long a fault that has not paged must be gone to be forgotten.
 const memory = 5 * time.Minute
+
+// routineShare divides the time of a warning that is not critical, once it has been gone for Patience.
+const routineShare = 4
 
 // Hooks runs the programs.
 type Hooks interface {
@@ -62,8 +65,9 @@ type pager struct {
 type fault struct {
 	warning.Warning
 	lasted    time.Duration
-	came      time.Time // when it last appeared
-	goneSince time.Time // zero while the status has it
+	earlier   time.Duration // the part of lasted before it was last gone for Patience
+	came      time.Time     // when it last appeared
+	goneSince time.Time     // zero while the status has it
 	paged     bool
 	// ofSwitchover: each one counts by itself, because maintenance moves a role there and back.
 	ofSwitchover bool
@@ -84,10 +88,13 @@ func (p *pager) isFailover(noOwner *fault) bool {
 
 // age is the time of a fault that counts for a page.
 func (f *fault) age(now time.Time) time.Duration {
-	if f.ofSwitchover {
+	switch {
+	case f.ofSwitchover:
 		return now.Sub(f.came)
+	case f.Severity == warning.Critical:
+		return f.lasted
 	}
-	return f.lasted
+	return max(f.lasted-f.earlier, f.lasted/routineShare)
 }
 
 // isUnpagedOutage reports a critical fault of a service whose time still adds up.
@@ -101,7 +108,7 @@ func (f *fault) isGoneFor(d time.Duration, now time.Time) bool {
 
 // look returns the pages that are due.
 func (p *pager) look(s api.Status, now time.Time) (pages []hook.Page) {
-	p.note(pageable(s), now)
+	p.note(summary.Pages(s), now)
 	for _, f := range p.faults {
 		if f.goneSince.IsZero() {
 			f.ofSwitchover = isSwitchover(f.Warning, s) && !p.isFailover(f)
@@ -155,6 +162,9 @@ func (p *pager) note(warnings []warning.Warning, now time.Time) {
 		case present && f.goneSince.IsZero():
 			f.Warning = w
 		case present:
+			if f.isGoneFor(Patience, now) {
+				f.earlier = f.lasted
+			}
 			f.Warning, f.came, f.goneSince = w, now, time.Time{}
 		case f.goneSince.IsZero():
 			f.goneSince = now
@@ -184,32 +194,6 @@ func (p *pager) joinOutages() {
 			f.lasted = 0
 		}
 	}
-}
-
-// pageable are the warnings that may page. The status names all failed nodes in one warning, but each death and each
-// return is news.
-func pageable(s api.Status) (all []warning.Warning) {
-	for _, w := range summary.ByUrgency(s.Details) {
-		switch {
-		case w.Severity == warning.Info:
-		case w.Is(warning.NodeFailed):
-			all = append(all, eachDeath(s)...)
-		default:
-			all = append(all, w)
-		}
-	}
-	return all
-}
-
-func eachDeath(s api.Status) (all []warning.Warning) {
-	for _, n := range s.Nodes {
-		if n.State == api.StateFailed {
-			w := warning.NodeFailed.New("%s is down", n.Name)
-			w.Node = n.Name
-			all = append(all, w)
-		}
-	}
-	return all
 }
 
 // reports says whether this node pages for a warning. What one node says of itself is left to that node and the leader.

@@ -53,7 +53,9 @@ func statusOf(letters string) api.Status {
 func TestWarningsThatRunPagingHook(t *testing.T) {
 	for name, tt := range map[string]struct{ looks, want string }{
 		"routine":                      {"d d d" + strings.Repeat(" -", 61) + " d d d - - - -", ""},
-		"a fault that comes again":     {"d d - - - - - d d - - - - - d d", "40* warning disk_slow n1, 60* cleared disk_slow n1"},
+		"two deployments":              {"d d - - - - - d d - - - - - d d", ""},
+		"a fault that keeps coming":    {strings.Repeat("d d - - - - ", 7), "180* warning disk_slow n1, 205* cleared disk_slow n1"},
+		"an outage that comes again":   {"n n - - - - - n n - - - - - n n", "40* warning no_ready_node, 60* cleared no_ready_node"},
 		"a fault in every other look":  {"d - d - d - d", "30* warning disk_slow n1"},
 		"moves there and back":         {"m m - m m - m m - m m -", ""},
 		"failovers there and back":     {"mf mf - mf mf -", "20* warning no_owner, 20 warning failover_at_risk n3"},
@@ -130,7 +132,7 @@ func TestTheStatusIsAskedForOnlyWithAHook(t *testing.T) {
 		if err := <-done; err != nil || len(hooks.pages) != 1 {
 			t.Fatalf("%v, %+v", err, hooks.pages)
 		}
-		if p := hooks.pages[0]; p.Describe() != "warning: n3 is down" || p.Verdict != "all" || p.Status != "DEGRADED: n3 is down, all clients are served" {
+		if p := hooks.pages[0]; p.Describe() != "warning: n3 is down" || p.Verdict != "all" || !strings.HasPrefix(p.Status, "DEGRADED: n3 is down") {
 			t.Errorf("%+v", p)
 		}
 	})

@@ -12,8 +12,9 @@ func TestAbsencesAddUpUnlessTheNodeServesBetweenThemO9(t *testing.T) {
 		losesAt    int // the number of the absence
 	}{
 		"one long absence":         {away: 6 * time.Second, back: time.Hour, losesAt: 1},
-		"a link that flaps":        {away: 4 * time.Second, back: time.Second, losesAt: 2},
-		"it is up half the time":   {away: 2 * time.Second, back: 2 * time.Second, losesAt: 3},
+		"a link that flaps":        {away: 4 * time.Second, back: time.Second, losesAt: 3},
+		"pauses just within it":    {away: grace - time.Millisecond, losesAt: 3},
+		"it is up half the time":   {away: 2 * time.Second, back: 2 * time.Second, losesAt: 7},
 		"a snapshot every minute":  {away: 4 * time.Second, back: time.Minute, losesAt: never},
 		"short pauses, and many":   {away: time.Second, back: 4 * time.Second, losesAt: never},
 		"an hour earns only grace": {away: grace, back: time.Hour, losesAt: 1},
@@ -23,7 +24,7 @@ func TestAbsencesAddUpUnlessTheNodeServesBetweenThemO9(t *testing.T) {
 		for ; number < never; number++ {
 			a.Note(now, now.Add(tt.away/2), tt.away/2)
 			a.Note(now, now.Add(tt.away), tt.away)
-			if a.Sum() >= grace {
+			if a.Outlasts(grace) {
 				break
 			}
 			now = now.Add(tt.away + tt.back)

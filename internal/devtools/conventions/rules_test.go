@@ -16,7 +16,7 @@ import (
 // A rule of the protocol has a code such as S16. It is explained under one heading in a doc.go, and the code is part of
 // the names of its tests. The invariants I1 to I8 stand in docs/internals/protocol.md.
 
-const code = `[FGHKLNOPQRSUV][1-9][0-9]?`
+const code = `[CFGHKLNOPQRSUV][1-9][0-9]?`
 
 var (
 	citedCode  = regexp.MustCompile(`\b` + code + `\b`)

@@ -79,8 +79,8 @@
 //
 // So with `role_by`, a dead owner keeps the role for the service's `grace`, against the leader and against a claim
 // ([Controller.ClaimsRole]). Nobody serves meanwhile. The grace runs only while clients can reach the node that counts
-// it (G3). A node that returns earns its grace back at a quarter of the rate, so a link that flaps costs the role in
-// the end. See [role.Absence]. That does not hold against a claim, because O11 relies on a whole grace.
+// it (G3). Absences share a budget of two graces, which a node earns back at a quarter of the rate. So a link that flaps
+// costs the role in the end. See [role.Absence]. That does not hold against a claim, because O11 relies on a whole grace.
 //
 // An agent that ends in order gets no grace. If it may be restarting, it has had `restart_lease` to come back.
 //

@@ -15,15 +15,13 @@ import (
 
 // serverFacts are what the node knows of its server and of the standbys.
 type serverFacts struct {
-	check      health.Verdict
-	listens    bool // the server listens at the service's port
-	answers    bool // it turns the check away, but answers clients
-	errorPages bool // its answers may all be the error page that the check gets
-	passed     bool // it has passed the check since its start
-	late       bool // its time to start is over
+	check   health.Verdict
+	listens bool // the server listens at the service's port
+	rejects bool // it only turns the check away
+	passed  bool // it has passed the check since its start
+	late    bool // its time to start is over
 	// standbys counts the nodes that can take over, and untried the standbys whose last server has not failed.
 	standbys, untried int
-	failedPeers       int // the other nodes whose last server has failed, also if they are no standbys
 }
 
 type serverAction int
@@ -36,12 +34,10 @@ const (
 )
 
 func (c serverFacts) action() serverAction {
-	othersFail := c.failedPeers > 0 && c.untried == 0
-	contradicted := c.answers && (!c.errorPages || othersFail)
 	switch {
 	case c.check.State == health.Passing:
 		return keepServer
-	case contradicted && !c.passed && !c.late: // it is up, and the check may be wrong
+	case c.rejects && c.untried == 0 && !c.passed && !c.late: // it is up, and no other node would do better
 		return warnOfServer
 	case c.check.State == health.Unknown, !c.passed && !c.late:
 		return awaitServer
@@ -62,11 +58,8 @@ func (h *hookRunner) watch(r serviceRole) {
 	c := serverFacts{passed: h.passed[h.service], late: h.Hook == nil || time.Since(h.started) >= h.Hook.Limit(h.service)}
 	c.check, _ = h.Readiness.Server(h.service)
 	c.listens = h.Readiness.Listens(h.service, c.check)
-	if c.listens || c.check.State == health.Unknown { // a check with a long interval has no verdict yet
-		measured := h.Readiness.Measure()[h.service]
-		c.answers, c.errorPages = measured.Suspect, measured.ErrorPages
-	}
-	c.standbys, c.untried, c.failedPeers = h.countStandbys()
+	c.rejects = h.Readiness.Measure()[h.service].Suspect
+	c.standbys, c.untried = h.countStandbys()
 	failure := ""
 	switch c.action() {
 	case awaitServer:
@@ -79,8 +72,8 @@ func (h *hookRunner) watch(r serviceRole) {
 		return
 	case warnOfServer:
 		failure = cmp.Or(c.check.Reason, cause.UncheckedText)
-		if c.answers {
-			failure += "; it answers clients, so the check may be wrong"
+		if c.rejects {
+			failure += "; it turns the check away, so that may be wrong"
 		}
 	case keepServer:
 		h.passed[h.service] = true
@@ -111,14 +104,11 @@ func (h *hookRunner) setChecks(on bool) {
 	}
 }
 
-func (h *hookRunner) countStandbys() (standbys, untried, failed int) {
+func (h *hookRunner) countStandbys() (standbys, untried int) {
 	st, table := h.Store.State(), &h.table
 	table.mu.Lock()
 	defer table.mu.Unlock()
 	for name, n := range st.Nodes {
-		if name != h.Node && h.role.failedOn[name] {
-			failed++
-		}
 		if name == h.Node || h.role.claimed || !n.Serves(h.service) {
 			continue
 		}
@@ -127,7 +117,7 @@ func (h *hookRunner) countStandbys() (standbys, untried, failed int) {
 			untried++
 		}
 	}
-	return standbys, untried, failed
+	return standbys, untried
 }
 
 // noteFailures remembers which nodes have given up the role. The log shows that only during their hold-down. The caller

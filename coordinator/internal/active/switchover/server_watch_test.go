@@ -31,20 +31,18 @@ func TestWhenAServerGivesTheRoleAwayR7(t *testing.T) {
 		server serverFacts
 		want   serverAction
 	}{
-		"it passes":                        {serverFacts{check: serverPasses}, keepServer},
-		"its check has no result":          {serverFacts{passed: true, late: true}, awaitServer},
-		"it starts":                        {serverFacts{check: serverDead}, awaitServer},
-		"it answers clients meanwhile":     {serverFacts{check: serverSick, listens: true, answers: true, standbys: 1, untried: 1}, warnOfServer},
-		"but only with error pages":        {serverFacts{check: serverSick, listens: true, answers: true, errorPages: true, standbys: 1, untried: 1}, awaitServer},
-		"as all other nodes have":          {serverFacts{check: serverSick, listens: true, answers: true, errorPages: true, standbys: 1, failedPeers: 1}, warnOfServer},
-		"no other node has tried":          {serverFacts{check: serverSick, listens: true, answers: true, errorPages: true}, awaitServer},
-		"that ends with its time":          {serverFacts{check: serverSick, listens: true, answers: true, late: true, standbys: 1, untried: 1}, giveUpServer},
-		"it never comes up":                {serverFacts{check: serverDead, late: true}, giveUpServer},
-		"it dies after a pass":             {serverFacts{check: serverDead, passed: true}, giveUpServer},
-		"it answers, and has no standby":   {serverFacts{check: serverSick, passed: true}, warnOfServer},
-		"it has passed, and has one":       {serverFacts{check: serverSick, listens: true, passed: true, standbys: 1}, giveUpServer},
-		"it never passes, like all others": {serverFacts{check: serverSick, listens: true, late: true, standbys: 1}, warnOfServer},
-		"one standby has not tried":        {serverFacts{check: serverSick, listens: true, late: true, standbys: 2, untried: 1}, giveUpServer},
+		"it passes":                         {serverFacts{check: serverPasses}, keepServer},
+		"its check has no result":           {serverFacts{passed: true, late: true}, awaitServer},
+		"it starts":                         {serverFacts{check: serverDead}, awaitServer},
+		"it turns the check away meanwhile": {serverFacts{check: serverSick, listens: true, rejects: true, standbys: 1, untried: 1}, awaitServer},
+		"as all other nodes have":           {serverFacts{check: serverSick, listens: true, rejects: true, standbys: 1}, warnOfServer},
+		"that ends with its time":           {serverFacts{check: serverSick, listens: true, rejects: true, late: true, standbys: 1, untried: 1}, giveUpServer},
+		"it never comes up":                 {serverFacts{check: serverDead, late: true}, giveUpServer},
+		"it dies after a pass":              {serverFacts{check: serverDead, passed: true}, giveUpServer},
+		"it answers, and has no standby":    {serverFacts{check: serverSick, passed: true}, warnOfServer},
+		"it has passed, and has one":        {serverFacts{check: serverSick, listens: true, passed: true, standbys: 1}, giveUpServer},
+		"it never passes, like all others":  {serverFacts{check: serverSick, listens: true, late: true, standbys: 1}, warnOfServer},
+		"one standby has not tried":         {serverFacts{check: serverSick, listens: true, late: true, standbys: 2, untried: 1}, giveUpServer},
 	} {
 		assert.Equal(t, c.want, c.server.action(), name)
 	}
@@ -106,25 +104,27 @@ func (suspectVerdicts) Measure() map[string]health.Measured {
 	return map[string]health.Measured{"db": {Suspect: true}}
 }
 
-func TestAServerThatAnswersClientsIsUpAlthoughItsCheckFailsR7(t *testing.T) {
+func TestAServerThatTurnsItsCheckAwayIsUpIfNoStandbyIsLeftR7(t *testing.T) {
 	const fails = "its server for db fails its check, and stays active: status 500"
+	const suspect = "; it turns the check away, so that may be wrong"
 	for name, c := range map[string]struct {
 		steps          roleSteps
 		first, then    health.Verdict
-		answers        bool
+		rejects        bool
 		starts, gaveUp bool
 		warning        string
 	}{
-		"it answers":           {then: serverSick, answers: true, warning: fails + "; it answers clients, so the check may be wrong"},
-		"before a verdict":     {answers: true, warning: strings.Replace(fails, "status 500", cause.UncheckedText, 1) + "; it answers clients, so the check may be wrong"},
-		"nor has it a verdict": {starts: true},
-		"it does not":          {then: serverSick, starts: true},
-		"it listens no more":   {then: serverDead, answers: true, starts: true},
-		"it has passed before": {first: serverPasses, then: serverSick, answers: true, gaveUp: true},
-		"no standby is left":   {steps: roleSteps{peerDead}, first: serverPasses, then: serverSick, warning: fails},
+		"it turns the check away": {steps: roleSteps{peerDead}, then: serverSick, rejects: true, warning: fails + suspect},
+		"before a verdict":        {steps: roleSteps{peerDead}, rejects: true, warning: strings.Replace(fails, "status 500", cause.UncheckedText, 1) + suspect},
+		"a standby has not tried": {then: serverSick, rejects: true, starts: true},
+		"nor has it a verdict":    {starts: true},
+		"it does not":             {then: serverSick, starts: true},
+		"it listens no more":      {then: serverDead, rejects: true, starts: true},
+		"it has passed before":    {first: serverPasses, then: serverSick, rejects: true, gaveUp: true},
+		"no standby is left":      {steps: roleSteps{peerDead}, first: serverPasses, then: serverSick, warning: fails},
 	} {
 		withHook(t, name, c.steps, func(f *hookFixture) {
-			if c.answers {
+			if c.rejects {
 				f.Readiness = newReadiness(f.Applier.(*fakeApplier).store, readiness.Config{Health: suspectVerdicts{f.verdicts}})
 				setHook(f.node, hookFunc(f.onRole), f.Store.State)
 			}

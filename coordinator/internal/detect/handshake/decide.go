@@ -84,7 +84,7 @@ func (m *Monitor) examine(ctx context.Context, now time.Time, s *service, p *por
 	case !e.suspect || e.provesService():
 		m.conclude(now, s, p, e, comparison{})
 	case now.Before(p.nextVerdict):
-	case e.test != testSaysNothing && now.Sub(p.test.at) > retest/2: // the fault may be over
+	case e.isTested() && now.Sub(p.test.at) > retest/2: // the fault may be over
 		due = true
 	default:
 		c := comparison{crowded: p.outcomes.crowded(now), entry: m.entries[s.at.Addr] == m.Node, passedOnPeer: p.test.passedOnPeer}
@@ -100,7 +100,7 @@ func (m *Monitor) examine(ctx context.Context, now time.Time, s *service, p *por
 		})
 		return
 	}
-	if !s.testable(p.Port) || !due && !calibrate && !s.wantsArrival(now) {
+	if !s.testable(p.Port) || !due && !calibrate {
 		return
 	}
 	m.startJob(s, func() func(time.Time) {
@@ -128,7 +128,7 @@ func (m *Monitor) compare(ctx context.Context, service string, address spec.Addr
 	}
 	// If all clients pause, the peers' last ones come a moment after this node's.
 	q := Request{Service: service, Port: at.String(), Since: e.silence - shortestQuiet/2, Direct: c.entry}
-	q.Test, q.Whole = e.test != testSaysNothing, e.step == spec.StepNoACK
+	q.Test, q.Whole = e.isTested(), e.step == spec.StepNoACK
 	if e.failures > 0 {
 		q.Since = time.Since(e.first)
 	}
@@ -144,7 +144,7 @@ func (m *Monitor) lacksRoutes(from spec.Address, r failureRun) bool {
 
 // conclude acts on the verdict. A fault stays until a client is served, or nothing fails any more.
 func (m *Monitor) conclude(now time.Time, s *service, p *port, e evidence, c comparison) {
-	step, tested := e.step, e.test != testSaysNothing
+	step, tested := e.step, e.isTested()
 	if tested && e.proven == 0 {
 		step = p.test.step
 	}
@@ -165,16 +165,27 @@ func (m *Monitor) conclude(now time.Time, s *service, p *port, e evidence, c com
 		p.fault = &fault{step: step, found: now, queued: c.queued, all: !s.servedSince(protocol.Latest(p.lastServed, e.first))}
 	case v == inDoubt && now.Sub(p.suspectSince) >= p.doubtTime():
 		p.fault = &fault{step: step, found: now, doubtful: true}
-	case p.fault != nil && p.fault.step == spec.StepWrongSource && now.Sub(p.fault.found) < proofLasts: // a tunnel tries seldom
+	case p.fault.isRecentWrongSource(now): // a tunnel tries seldom
 	case v == serves && e.suspect:
 		p.fault = nil
 	case e.failures == 0 && !tested:
 		p.fault, p.suspectSince, p.nextVerdict = nil, time.Time{}, time.Time{}
-	case e.step == spec.StepNoReply, e.step == stepUnanswered: // admitted hosts are clients, and may only pause
-	case p.fault != nil && !p.fault.doubtful && !e.suspect && !tested && e.lostClients == 0: // only strangers still fail
+	case e.lacksReplies(): // admitted hosts are clients, and may only pause
+	case p.fault.isCertain() && e.failsOnlyStrangers():
 		p.fault = nil
 	}
 }
+
+// isCertain reports that there is a fault, and no doubt about it.
+func (f *fault) isCertain() bool { return f != nil && !f.doubtful }
+
+func (f *fault) isRecentWrongSource(now time.Time) bool {
+	return f != nil && f.step == spec.StepWrongSource && now.Sub(f.found) < proofLasts
+}
+
+func (e evidence) lacksReplies() bool { return e.step == spec.StepNoReply || e.step == stepUnanswered }
+
+func (e evidence) failsOnlyStrangers() bool { return !e.suspect && !e.isTested() && e.lostClients == 0 }
 
 // holdDown reports a yield to package readiness. Even a yield that a test can end has a time limit, because the repair
 // may admit clients and not the nodes.

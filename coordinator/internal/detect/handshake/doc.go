@@ -11,6 +11,7 @@
 //   - evidence.go weighs the record of a port, peers.go gets the peers' records, and decide.go acts.
 //   - test_handshake.go and test_datagram.go make the tests, also for `earshot join` and `earshot check`.
 //   - arrival.go, gateway.go and pings.go look for clients whose frames never come. words.go has the messages.
+//   - tally.go and tallies.go count handshakes for the status.
 //   - hosts.go and clients.go tell the segment test and the firewall watch what clients have shown.
 //
 // [Monitor.Run] takes a step five times a second while there are clients or faults, and otherwise once. Work that waits
@@ -109,9 +110,6 @@
 // clients is also tested once a minute, to learn whether the firewall admits the nodes. After an outage it is tested
 // every 2 s until a client is served, for 3 minutes at most. See [port.quiet] and [port.wantsTest].
 //
-// A check that fails on all nodes may be wrong, but the status goes by it on a node that no packet reaches. So while a
-// server turns its check away, a service without clients is tested every 4 s. See [service.wantsArrival].
-//
 // A standby cannot be tested. So a new active node is tested if a test has passed on an earlier one, and warns with
 // handshakes_unfinished until a test passes or a client is served.
 //
@@ -183,4 +181,16 @@
 // Limits: a gateway that ignores pings hides such a fault. No ping is sent while a node counts as dead, because the test
 // would draw the router from the other side of a split brain. A gateway that begins to drop only the pings of the
 // virtual IP, while no client comes, causes a needless fallback.
+//
+// # H10: A node whose clients fail far more often than its peers' gets a warning
+//
+// One node has a blackhole route to a quarter of the clients. All others are served, which is a proof of service (H2).
+//
+// So each node counts the sampled TCP handshakes of the last 30 s. One has failed if its client has repeated the SYN, and
+// either the firewall has admitted it or the node has no route to its network. Bans by a firewall or by a route to one
+// host do not count, nor does a scanner. The status warns if at least 8 handshakes and 5 % of all fail over 10 s, and that
+// share is four times the peers'. It takes three hosts and a peer with clients, unless a route is missing. Nothing moves:
+// the route may be meant. See [tally.suspicion].
+//
+// Limits: UDP is not counted. A ban of a whole network by a route warns while its hosts come to only one node.
 package handshake

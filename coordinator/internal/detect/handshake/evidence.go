@@ -170,43 +170,80 @@ const (
 // judge decides whether the node serves, warns or yields. It yields only without a proof of service, and to a peer that
 // does better (H3). hasPassed says that some test handshake with this port has passed.
 func (e evidence) judge(c comparison, hasPassed bool) verdict {
-	tested := e.test != testSaysNothing
-	fine := func(peer Report) bool { return !peer.Troubled && (!tested || peer.Test == spec.StepComplete) }
-	// Sampled clients have arrived. A test that has not arrived fails for another reason, perhaps on the peer that made
-	// it.
-	failsAsTest := e.failures >= suspectFailures && e.test == testFailsHere
-	better := func(peer Report) bool {
-		if tested && fine(peer) && (failsAsTest || peer.Completed >= sureClients || c.entry) {
-			return true
-		}
-		// Only a test tells a server that is gone from one that restarts.
-		return !peer.Troubled && (tested || e.step != spec.StepReset) && e.beatenBy(peer, c.crowded)
-	}
-	hasClients := func(peer Report) bool { return fine(peer) && peer.Completed >= sureClients }
-	serving := func(peer Report) bool { return peer.Completed > 0 || peer.Failed == 0 }
-	admitted := (e.step == spec.StepNoACK || e.step == spec.StepNoReply) && !e.doubtful() // the firewall lets them in, so they are wanted
-	lost := e.lostClients >= sureClients && !e.doubtful()
-	switch proof := e.provesService(); {
-	case !e.suspect, proof && !lost && e.test != testFailsHere && e.step != spec.StepNoACK:
-		return serves
-	case e.firstTest && !slices.ContainsFunc(c.peers, hasClients):
+	proof := e.provesService()
+	switch {
+	case !e.suspect, proof && !e.contradictsProof(), e.mayBeAllowList(c):
 		return serves
 	case proof:
 		return inDoubt
-	case slices.ContainsFunc(c.peers, better):
+	case e.hasBetterPeer(c):
 		return yields
-	case c.noRoute && !slices.ContainsFunc(c.peers, serving):
+	case c.noRoute && c.allPeersFail():
 		return outage
 	case e.step == stepUnanswered: // the replies may only be late, as with a slow upstream
 		return inDoubt
-	case e.step == spec.StepWrongSource, lost && e.silence > proofLasts, admitted && !slices.ContainsFunc(c.peers, serving):
+	case e.step == spec.StepWrongSource, e.hasLostClientsForLong(), e.failsAdmitted() && c.allPeersFail():
 		return outage
-	case slices.ContainsFunc(c.peers, fine), e.lostClients == 0 && e.receiving > 0:
+	case slices.ContainsFunc(c.peers, e.isFine), e.servesConnections():
 		return inDoubt
-	case lost, tested && (hasPassed || !e.doubtful()), c.queued && !e.doubtful():
+	case e.hasLostClients(), e.failsByTest(hasPassed), c.queued && !e.doubtful():
 		return outage
 	case e.failures == 0 && !c.passedOnPeer: // no node admits tests
 		return serves
 	}
 	return inDoubt
+}
+
+func (e evidence) isTested() bool { return e.test != testSaysNothing }
+
+// contradictsProof reports failures that banned hosts do not explain.
+func (e evidence) contradictsProof() bool {
+	return e.hasLostClients() || e.test == testFailsHere || e.step == spec.StepNoACK
+}
+
+// mayBeAllowList reports that only the first test has failed, and that no peer shows that clients are missing here.
+func (e evidence) mayBeAllowList(c comparison) bool {
+	hasClients := func(peer Report) bool { return e.isFine(peer) && peer.Completed >= sureClients }
+	return e.firstTest && !slices.ContainsFunc(c.peers, hasClients)
+}
+
+// isFine reports that a peer has no fault, and passes the test that fails here.
+func (e evidence) isFine(peer Report) bool {
+	return !peer.Troubled && (!e.isTested() || peer.Test == spec.StepComplete)
+}
+
+func (e evidence) hasBetterPeer(c comparison) bool {
+	return slices.ContainsFunc(c.peers, func(peer Report) bool { return e.losesByTest(peer, c) || e.losesBySamples(peer, c) })
+}
+
+// losesByTest needs more than the test. One that has not arrived may fail for another reason, such as the peer that made it.
+func (e evidence) losesByTest(peer Report, c comparison) bool {
+	clientsFailAlike := e.failures >= suspectFailures && e.test == testFailsHere
+	return e.isTested() && e.isFine(peer) && (clientsFailAlike || peer.Completed >= sureClients || c.entry)
+}
+
+func (e evidence) losesBySamples(peer Report, c comparison) bool {
+	mayRestart := e.step == spec.StepReset && !e.isTested() // only a test tells that from a server that is gone
+	return !peer.Troubled && !mayRestart && e.beatenBy(peer, c.crowded)
+}
+
+// allPeersFail also holds without peers.
+func (c comparison) allPeersFail() bool {
+	return !slices.ContainsFunc(c.peers, func(peer Report) bool { return peer.Completed > 0 || peer.Failed == 0 })
+}
+
+// failsAdmitted reports that hosts fail which the firewall lets in, and so wants.
+func (e evidence) failsAdmitted() bool {
+	return (e.step == spec.StepNoACK || e.step == spec.StepNoReply) && !e.doubtful()
+}
+
+func (e evidence) hasLostClients() bool { return e.lostClients >= sureClients && !e.doubtful() }
+
+func (e evidence) hasLostClientsForLong() bool { return e.hasLostClients() && e.silence > proofLasts }
+
+func (e evidence) servesConnections() bool { return e.lostClients == 0 && e.receiving > 0 }
+
+// failsByTest reports a failed test that an earlier pass or failing clients bear out.
+func (e evidence) failsByTest(hasPassed bool) bool {
+	return e.isTested() && (hasPassed || !e.doubtful())
 }

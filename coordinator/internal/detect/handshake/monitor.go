@@ -30,8 +30,6 @@ type Config struct {
 	// Answers reports that the node has a lease. Alone reports that it is one of two nodes, and that its peer does not
 	// run.
 	Answers, Alone func() bool
-	// RejectedChecks has the services among the faults whose server listens, and only turns its check away.
-	RejectedChecks func(cause.Faults) map[string]bool
 	// Released counts the kept packets that the node has let pass (rule K4).
 	Released func() uint64
 	Peers    protocol.Peers
@@ -97,6 +95,7 @@ type Monitor struct {
 	addresses map[netip.Addr]*address
 	pings     map[netip.Addr]*pings // by the address from which they leave
 	services  map[string]*service
+	tallies   map[string]*tally // by service
 	jobs      int
 	results   []func(now time.Time) // of jobs that have ended
 	survey    survey
@@ -115,7 +114,9 @@ type Monitor struct {
 }
 
 // New returns the Monitor of a node. Nothing runs before Run.
-func New(c Config) *Monitor { return &Monitor{Config: c, samples: samples{}} }
+func New(c Config) *Monitor {
+	return &Monitor{Config: c, samples: samples{}, tallies: map[string]*tally{}}
+}
 
 // Run watches until ctx ends.
 func (m *Monitor) Run(ctx context.Context) error {
@@ -170,13 +171,16 @@ func (m *Monitor) step(ctx context.Context) (busy bool) {
 	fresh := m.samples.noteSightings(now, sightings)
 	m.replays.leaveOut(m.samples, fresh, m.Released())
 	ended := m.lookUp(now)
+	settled := m.samples.settle(ended)
+	routing := m.routesOf(settled)
 	faults, _ := m.Ready.Faults()
-	alone, rejected := m.Alone(), m.RejectedChecks(faults)
+	alone := m.Alone()
 	m.findGateways(now, questions)
 
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.distribute(now, fresh, ended, questions)
+	m.count(now, settled, routing)
 	for _, seen := range sightings {
 		if s := m.serviceOf(seen.Flow); seen.Test && s != nil && s.ports[portOf(seen.Flow)] != nil {
 			s.ports[portOf(seen.Flow)].lastTestSYN = now
@@ -189,16 +193,18 @@ func (m *Monitor) step(ctx context.Context) (busy bool) {
 	failing := false
 	for _, name := range slices.Sorted(maps.Keys(m.services)) {
 		s := m.services[name]
-		explained := faults.Cause(name) < cause.Handshakes // a health check or the segment test knows more
-		if explained && (!rejected[name] || m.leavesToCheck(s)) {
+		if faults.Cause(name) < cause.Handshakes { // a health check or the segment test knows more
 			m.endYield(s, true)
 			s.reset()
 			continue
 		}
-		s.checkRejected = rejected[name]
 		s.follow(now, !blind)
 		m.decide(ctx, now, s, alone)
-		warnings = append(warnings, s.warnings(now)...)
+		found := s.warnings(now)
+		if found == nil {
+			found = m.compareTallies(ctx, now, s)
+		}
+		warnings = append(warnings, found...)
 		failing = failing || slices.ContainsFunc(s.allPorts(), func(p *port) bool { return p.failsWithoutPeer(now, s.ownsSince) })
 		busy = busy || s.yield != nil || s.jobRunning || s.expectsClients(now)
 	}
@@ -207,14 +213,6 @@ func (m *Monitor) step(ctx context.Context) (busy bool) {
 	m.noteFailing(failing, blind)
 
 	return busy || len(m.samples) > 0 || len(fresh) > 0 // fresh ones may have been left out
-}
-
-// leavesToCheck reports that a rejected check may end the watch. That check may be wrong, and fail on the peers, too. Then
-// this node has clients, and their outage must show. So the watch goes on while no peer serves, and it does not forget a
-// failed test, because the checks of the peers may fail a little later. The caller holds the lock.
-func (m *Monitor) leavesToCheck(s *service) bool {
-	testFails := s.yield != nil && s.yield.testFailed
-	return !testFails && len(m.readyPeers(s.name, true)) > 0
 }
 
 // noteFailing keeps the result for [Monitor.Failing]. A node without a lease sends no SYN-ACK, which would make a few

@@ -41,6 +41,8 @@ type Report struct {
 	// Troubled: its own clients fail, on whatever port.
 	Troubled bool      `json:"troubled,omitempty"`
 	Test     spec.Step `json:"test,omitempty"`
+	// Recent is the tally of the whole service.
+	Recent protocol.Handshakes `json:"recent,omitzero"`
 }
 
 const (
@@ -82,6 +84,7 @@ func (m *Monitor) report(q Request, at spec.Port) (r Report, _ error) {
 		return r, fmt.Errorf("%w %.64q", cluster.ErrUnknownService, q.Service)
 	}
 	r.Troubled = faults.Cause(s.name) != cause.None || s.troubled(now)
+	r.Recent = m.tallyOf(s.name).sum()
 	if p := s.ports[at]; p != nil {
 		r.Completed, r.Failed = p.outcomes.tally(now.Add(-q.Since))
 		r.Crowded = p.outcomes.crowded(now)

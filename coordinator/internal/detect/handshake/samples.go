@@ -23,6 +23,7 @@ type sample struct {
 	repeated bool      // the client has repeated its SYN
 	due      bool      // for a look into conntrack before its time is over
 	reported bool      // its result was passed on
+	counted  bool      // its result is in a tally
 	final    bool      // no later packet changes the result
 }
 
@@ -113,6 +114,19 @@ func (all samples) judge(now time.Time, flows []spec.Flow, steps []spec.Step, ha
 		}
 	}
 	return ended
+}
+
+// settle returns each TCP handshake once: when it is complete, or its client has tried again. A scanner and a forged address
+// do neither.
+func (all samples) settle(ended []result) (settled []result) {
+	for _, r := range ended {
+		s := all[r.Flow]
+		if r.Protocol == spec.TCP && !s.counted && (r.step == spec.StepComplete || s.repeated) {
+			s.counted = true
+			settled = append(settled, r)
+		}
+	}
+	return settled
 }
 
 // replays keeps the SYNs that were kept for a failover out of the samples. Their clients reset a handshake that the

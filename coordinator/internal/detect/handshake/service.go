@@ -25,7 +25,6 @@ type service struct {
 	ports         map[spec.Port]*port
 	lastOtherPort time.Time // the last sample on a port that is not known to be in use
 	jobRunning    bool
-	checkRejected bool // the server turns its health check away
 
 	yield    *yield
 	nextLook time.Time // when to look for a repair
@@ -216,19 +215,9 @@ func (s *service) servedSince(since time.Time) bool {
 func (s *service) troubled(now time.Time) bool {
 	return s.yield != nil || slices.ContainsFunc(s.allPorts(), func(p *port) bool {
 		e := p.evidence(now, s.ownsSince, nil)
-		return p.fault != nil && !p.fault.doubtful || e.lostClients > 0 && !e.provesService()
+		return p.fault.isCertain() || e.lostClients > 0 && !e.provesService()
 	})
 }
-
-// wantsArrival reports that a test should stand in for the clients. A rejected check counts against a node that no packet
-// reaches, and that must not happen only because its clients pause (H4).
-func (s *service) wantsArrival(now time.Time) bool {
-	lately := func(p *port) bool { return now.Sub(protocol.Latest(p.lastSample, p.test.at)) < arrivalPause }
-	return s.checkRejected && !slices.ContainsFunc(s.allPorts(), lately)
-}
-
-// arrivalPause is so long that package health does not take the tests for clients that get no data.
-const arrivalPause = 4 * time.Second
 
 // expectsClients reports that the node has just got its buckets, or has had clients a moment ago.
 func (s *service) expectsClients(now time.Time) bool {

@@ -97,7 +97,7 @@ func (m *Monitor) noteContact(p *path, got spec.Outside) {
 // gatewayTimeout is how long a path waits for a silent gateway. The caller holds the lock.
 func (m *Monitor) gatewayTimeout(p *path, clients bool) time.Duration {
 	switch {
-	case m.gateways[p.network()].absent:
+	case m.recordOf(p.network()).isAbsent:
 		return 0
 	case !p.Single():
 		return longestBoot
@@ -150,19 +150,6 @@ func (m *Monitor) lastWithout(service string, contact func(clientContact) (since
 		return protocol.Latest(since, protocol.Latest(linkBack, p.clientContact.rejoined))
 	}
 	return protocol.Latest(linkBack, rejoined)
-}
-
-// GatewayReplied reports whether a gateway has replied since some time. It knows that only while a grace runs, or this
-// node's claim is unconfirmed.
-func (m *Monitor) GatewayReplied(since time.Time) bool {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	for _, p := range m.paths {
-		if p.clientContact.replied.After(since) {
-			return true
-		}
-	}
-	return false
 }
 
 // noteLinks records which services have no link. They count as cut off until the next step.

@@ -74,15 +74,16 @@
 // Served clients outweigh that fact (F4). The node looks up the route to each of them: the hosts that were sampled in
 // the last 3 minutes and those with a connection. Without any, it takes older ones and the clients of its peers.
 // Nothing moves if no client's replies take the default route. Nor does anything move if a client completes a TCP
-// handshake or acknowledges data over a detour within 2.2 s, or 3.4 s on an active node. Otherwise the node yields,
-// also if nobody knows a client. A node that drains gets the 2.2 s, too, and a node without flows does not wait. One
-// that has got buckets before any peer had a better route waits 3.4 s for its first client.
+// handshake or acknowledges data over a detour. Served clients also speak for the other virtual IPs of their network.
 //
-// A detour that has served before needs no new proof. That is one which the agent has found at its start beside a
-// serving kernel or in a new cluster, one by which another virtual IP of the network is served, or one that a peer
-// remembers as proven. The node then yields for a tunnel as soon as a client's replies take it. For another card it
-// yields when a client repeats its SYN before one is served. That failure may have another cause, so the node returns
-// for a trial after the hold-down of H5.
+// Otherwise it matters since when the node has the route:
+//
+//   - It has got worse while the agent runs. Clients get 2.2 s to show that they are served, or 3.4 s on an active node.
+//     Then the node yields, also if nobody knows a client. A node without flows does not wait.
+//   - The agent has found no route or a tunnel at its start. The node yields only if a known client needs that route.
+//   - The agent has found another card at its start. That is a warning. The node yields when a client repeats its SYN
+//     before one is served. That failure may have another cause, so the node returns for a trial after the hold-down
+//     of H5.
 //
 // The node returns when the route changes, when those clients get a route of their own, or when no better peer is
 // left. It then has a warning, which is critical for a tunnel that takes clients' replies, and if two clients get no reply that
@@ -91,6 +92,9 @@
 // Limits:
 //
 //   - UDP and idle connections cannot show that replies arrive, so their node yields for a new detour that works.
+//   - Nor can UDP show that replies are lost, so a wrong card that the agent has found at its start is not cured.
+//   - A route that is wrong from the agent's start fails its first clients, unless it is a tunnel or missing, and a
+//     peer knows such a client.
 //   - If a detour breaks after it has worked, only package handshake finds that.
 //   - Hosts that the firewall refuses are no clients. They do count where rp_filter would drop them, because nothing
 //     tells the two cases apart.

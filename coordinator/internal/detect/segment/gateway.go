@@ -14,7 +14,7 @@ import (
 // Nodes that lose the clients together still hear each other, so beacons do not show that fault. The default gateway
 // stands for all that is beyond the nodes' switch (N6).
 
-// gateway is what a path knows of the default gateway.
+// gateway is a path's probe of the default gateway.
 type gateway struct {
 	probing bool      // Network.Gateway sends probes, although no beacon is lost
 	next    time.Time // no probe before this time
@@ -39,25 +39,6 @@ func (n network) warning(k warning.Kind, text string) warning.Warning {
 		return k.Of(n.ifname+"/ipv6", "%s", text)
 	}
 	return k.Of(n.ifname, "%s", text)
-}
-
-// gatewayHistory says whether the default route of a network names a real host.
-type gatewayHistory struct {
-	replied bool // ever, since the node has had a default route
-	// absent says that the gateway has never replied, although peers were heard. A grace then does not wait for it
-	// (G3).
-	absent bool
-}
-
-// noteGatewayHistory records the state of a path's probe for the whole network.
-func (m *Monitor) noteGatewayHistory(p *path, state spec.GatewayState) {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	e := m.gateways[p.network()]
-	e.replied = p.route.present() && (e.replied || state == spec.GatewayAnswers)
-	silentBesidePeers := p.gateway.lost(time.Now(), m.pace) && m.hearsAll(p)
-	e.absent = !e.replied && (e.absent || silentBesidePeers)
-	m.gateways[p.network()] = e
 }
 
 // note records the state of the probe, and reports whether the gateway is back.
@@ -107,11 +88,7 @@ func (m *Monitor) probeGateways(paths []*path) {
 		}
 		back := p.gateway.note(time.Now(), state)
 		announce = announce || back && (p.unicast || p.Single())
-		m.noteGatewayHistory(p, state)
-		m.noteSigns(p, state)
-		if first {
-			m.noteReply(p, state)
-		}
+		m.noteGateway(p, state, first)
 	}
 	if announce {
 		m.Kernel.AnnounceAgain()
@@ -135,7 +112,7 @@ func (m *Monitor) goesOnProbing(p *path) bool {
 		p.gateway.onDuty = time.Now()
 		return true
 	}
-	lacksReply := !p.gateway.silent.IsZero() || m.awaitsGateway(p.network())
+	lacksReply := !p.gateway.silent.IsZero() || m.gatewayIn(p.network()).awaitedBy != ""
 	return lacksReply && p.route.present() && time.Since(protocol.Latest(p.gateway.onDuty, p.listens)) < 2*m.pace.Window()
 }
 
@@ -146,7 +123,7 @@ func (m *Monitor) probesGateway(p *path) bool {
 	if !p.route.present() {
 		return false
 	}
-	if !m.gateways[p.network()].replied || m.signsAreAsked() {
+	if !m.gatewayIn(p.network()).isKnown || m.signsAreAsked() {
 		return true
 	}
 	if (p.unicast || p.Single()) && slices.ContainsFunc(p.addresses, func(a netip.Addr) bool { return m.entries[a] == m.Node }) {

@@ -31,7 +31,7 @@ func TestASilentGatewayIsNeededOnlyByMostlyRoutedClientsS22(t *testing.T) {
 		f := &routeFixture{sampled: c.hosts}
 		m, began := New(Config{Network: f, Clients: f}), time.Now().Add(-time.Second)
 		m.ProbeGateway(began)
-		m.noteSigns(&path{addresses: []netip.Addr{{}}}, c.state)
+		m.noteGateway(&path{addresses: []netip.Addr{{}}}, c.state, true)
 		replied, silent, needed := m.ProbeGateway(began)
 		assert.Equal(t, []bool{c.state == spec.GatewayAnswers, c.state == spec.GatewaySilent, c.needed}, []bool{replied, silent, needed}, name)
 	}

@@ -6,7 +6,6 @@ import (
 
 	"earshot/internal/cause"
 	"earshot/internal/warning"
-	"earshot/nft/spec"
 )
 
 // A switch reboots, and its ports get their carriers before its uplink opens. No node has probed the gateway meanwhile,
@@ -14,28 +13,23 @@ import (
 // unless it knows that a peer has gone on probing. Only the leader warns meanwhile: if its link has stayed, the fault
 // was not the switch's (N6).
 
-// awaitedGateways has the networks in which this node awaits a reply, each with the service whose link was down.
-type awaitedGateways map[network]string
-
 // followLinks notes the networks in which all nodes may have lost their links. down are the targets without a link, and
 // tested are those with a path.
 func (m *Monitor) followLinks(down, tested []target) {
 	leased := m.Answers()
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	before := m.awaited
-	m.awaited = awaitedGateways{}
-	for _, t := range slices.Concat(down, tested) {
-		in := networkOf(t.Address)
-		if service, awaited := before[in]; awaited {
-			m.awaited[in] = service
+	targets := slices.Concat(down, tested)
+	for in, g := range m.gateways {
+		if !slices.ContainsFunc(targets, func(t target) bool { return networkOf(t.Address) == in }) {
+			g.awaitedBy = ""
 		}
 	}
 	for _, t := range down {
-		in, service := networkOf(t.Address), t.services[0]
+		g, service := m.recordOf(networkOf(t.Address)), t.services[0]
 		peerProbes := leased && m.hasPeerWithLink(service) // without a lease, the log may be old
-		if m.gateways[in].replied && !peerProbes {
-			m.awaited[in] = service
+		if g.isKnown && !peerProbes {
+			g.awaitedBy = service
 		}
 	}
 }
@@ -50,26 +44,21 @@ func (m *Monitor) hasPeerWithLink(service string) bool {
 	return false
 }
 
-func (m *Monitor) awaitsGateway(in network) bool {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	_, awaits := m.awaited[in]
-	return awaits
-}
-
-// noteReply ends the wait when the gateway replies, or when this node does not probe it. A peer does then, and warns
-// for all: otherwise each node would page for one fault.
-func (m *Monitor) noteReply(p *path, state spec.GatewayState) {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	if state == spec.GatewayAnswers || state == spec.GatewayNone {
-		delete(m.awaited, p.network())
+// awaitedGateways has the networks in which this node awaits a reply, each with the service whose link was down. The
+// caller holds the lock.
+func (m *Monitor) awaitedGateways() map[network]string {
+	all := map[network]string{}
+	for in, g := range m.gateways {
+		if g.awaitedBy != "" {
+			all[in] = g.awaitedBy
+		}
 	}
+	return all
 }
 
 // withAwaited adds a warning for each link that is back. That cannot wait for the next step, because the node is ready
 // from the moment of the link's return.
-func (m *Monitor) withAwaited(found []warning.Warning, awaited awaitedGateways) []warning.Warning {
+func (m *Monitor) withAwaited(found []warning.Warning, awaited map[network]string) []warning.Warning {
 	all := slices.Clone(found)
 	for in, service := range awaited {
 		text := fmt.Sprintf("its interface %s is back, but the default gateway has not replied yet", in.ifname)

@@ -3,7 +3,6 @@ package segment
 import (
 	"context"
 	"log/slog"
-	"maps"
 	"net/netip"
 	"sync"
 	"time"
@@ -92,8 +91,6 @@ type Readiness interface {
 	Unrepaired() map[string]time.Duration
 	// LinkDown reports that the node's own interface or rules cannot serve the service.
 	LinkDown(service string) bool
-	// WasServing reports that the kernel was serving clients when the agent began.
-	WasServing() bool
 	// Report takes the faults for which the node gives up services.
 	Report(source cause.Source, faults cause.Faults)
 }
@@ -111,27 +108,25 @@ type Monitor struct {
 	peers    map[string]*peer     // the other living nodes that serve clients, by name
 	names    map[string]string    // the peers' names, by server id
 	linkBack map[string]time.Time // when a link that was down may have returned, by service
-	proven   map[detourOf]string  // the interfaces by which peers have served clients
-	awaited  awaitedGateways
-	signs    gatewaySigns
-	warnings []warning.Warning
+	gateways map[network]*gatewayRecord
+	// signsAsked is when the survivor last asked for the gateways.
+	signsAsked time.Time
+	warnings   []warning.Warning
 
 	// Only Run uses these.
-	state    *cluster.State
-	targets  []target
-	entries  map[netip.Addr]string
-	known    map[netip.Addr]uint64 // the index of the first state that had the address
-	gateways map[network]gatewayHistory
-	alone    alone
-	calls    sync.WaitGroup
+	state   *cluster.State
+	targets []target
+	entries map[netip.Addr]string
+	known   map[netip.Addr]uint64 // the index of the first state that had the address
+	alone   alone
+	calls   sync.WaitGroup
 }
 
 // New returns the Monitor of a node. Nothing runs before Run.
 func New(c Config) *Monitor {
 	return &Monitor{
 		Config: c, pace: paceOf(c.Lease), paths: map[netip.Addr]*path{}, peers: map[string]*peer{},
-		known: map[netip.Addr]uint64{}, linkBack: map[string]time.Time{}, gateways: map[network]gatewayHistory{},
-		proven: map[detourOf]string{},
+		known: map[netip.Addr]uint64{}, linkBack: map[string]time.Time{}, gateways: map[network]*gatewayRecord{},
 	}
 }
 
@@ -155,7 +150,7 @@ func (m *Monitor) Run(ctx context.Context) error {
 			m.sendFull(p)
 			m.reportGroups(p)
 		}
-		m.shareProofs(paths)
+		m.shareEffects(paths)
 		m.Bus.Poll()
 		unconfirmed := m.HearsNoClient()
 		for _, p := range paths {
@@ -173,7 +168,7 @@ func (m *Monitor) Run(ctx context.Context) error {
 // Warnings are the faults of the segment for which nothing moves.
 func (m *Monitor) Warnings() []warning.Warning {
 	m.mu.Lock()
-	found, awaited := m.warnings, maps.Clone(m.awaited)
+	found, awaited := m.warnings, m.awaitedGateways()
 	m.mu.Unlock()
 	if len(awaited) == 0 || !m.Decides() {
 		return found

@@ -16,7 +16,6 @@ type path struct {
 	services  []string
 	addresses []netip.Addr // that share this path's verdict
 	unicast   bool
-	founding  bool // it is as old as the cluster
 
 	listens time.Time            // since when beacons can come
 	tried   time.Time            // when the last beacon was to leave
@@ -27,9 +26,6 @@ type path struct {
 
 	triedFull time.Time
 	sentFull  uint8
-
-	// withoutBuckets is when the route was last judged while the node had no bucket.
-	withoutBuckets time.Time
 
 	route    route
 	delivery delivery

@@ -54,11 +54,10 @@ type PathReport struct {
 	Quiet   time.Duration `json:"quiet,omitempty"`
 	// Reaches is the number of peers with which relayed frames pass in both directions.
 	Reaches int `json:"reaches,omitempty"`
-	// Hosts are clients of the node, and Proven is the last Route.Proven of the asking node. Only a node with a worse
-	// route gets them, and then Helps is set. A report from before that node asked with its route lacks it.
-	Helps  bool         `json:"helps,omitempty"`
-	Hosts  []netip.Addr `json:"hosts,omitempty"`
-	Proven string       `json:"proven,omitempty"`
+	// Hosts are clients of the node. Only a node with a worse route gets them, and then Helps is set. A report from before
+	// that node asked with its route lacks it.
+	Helps bool         `json:"helps,omitempty"`
+	Hosts []netip.Addr `json:"hosts,omitempty"`
 }
 
 func (r PathReport) hears(node string) bool { return slices.Contains(r.Hears, node) }

@@ -14,7 +14,8 @@ import (
 
 // A route that looks wrong moves nothing while the node's clients are served (F4). The clients may all be on the node's
 // own network or have routes of their own, and a detour may reach them. A node without clients goes by its peers'
-// clients. If no client speaks for the route, it counts as a fault.
+// clients. A route that has got worse is a fault until a client speaks for it. One that the agent has found at its start
+// needs no such proof.
 
 // Clients is the watch over handshakes.
 type Clients interface {
@@ -53,10 +54,8 @@ type routeClients struct {
 	effect     effect
 	routeUsers []handshake.Host
 	connections
-	// inService: the node has served by this detour before, so only clients that fail count against it.
-	inService bool
-	// counts: a peer has a better route, and the node's route is a fault until a client speaks for it.
-	counts bool
+	// needsProof: the route has got worse than a peer's, and is a fault until a client speaks for it.
+	needsProof bool
 
 	lostSince  time.Time // when the effect last became losesSome
 	trialBegan time.Time
@@ -71,35 +70,15 @@ type connections struct {
 
 // judgeRoute finds the effect of a route that is in doubt.
 func (m *Monitor) judgeRoute(p *path, peers []peer) {
-	p.founding = p.founding || !m.state.Formed && m.Answers() // without a lease, the state may be old
 	r, now := p.route, time.Now()
 	better := reportsWithBetterRoute(peers, p.Addr, r.Way)
 	inDoubt := r.Way != spec.WayUnknown && (r.suspect() || len(better) > 0)
-	age, hasBuckets := now.Sub(r.since), m.hasBuckets(p)
-	if !hasBuckets {
-		p.withoutBuckets = now
-	}
-	// A node that drains has clients, too. It must not return if it drains for a yield, also one of an earlier agent.
-	hasClients := hasBuckets || m.drains(p) && r.changed && !p.faulty()
-	tooEarly := r.Way.Detour() && hasClients && age < confirmTime
-	if !inDoubt || tooEarly || r.effect == delivers {
+	if !inDoubt || r.effect == delivers || m.awaitsClients(p, now) {
 		return
 	}
-	// The node has served by the detour under an earlier agent, or gets a share with it in a new cluster.
-	served := hasBuckets && m.Ready.WasServing() || p.founding && !p.Single()
-	inherited := r.effect == unjudged && !r.changed && served
-	remembered := slices.ContainsFunc(better, func(of PathReport) bool { return of.Proven == r.By })
-	if r.Way.Detour() && (inherited || remembered) {
-		r.trust()
-	}
 	hosts := m.clientsOf(p, &r, better, now)
-	// The first clients of a node that has just taken over are not sampled yet, and its peers may know none.
-	awaitsFirst := len(hosts) == 0 && !r.counts && now.Sub(p.withoutBuckets) < roleConfirmTime
-	awaitsForRole := p.Single() && age < roleConfirmTime
-	awaitsClients := r.Way.Detour() && hasBuckets && (awaitsFirst || awaitsForRole)
-	// A fact must not count where no client could ever speak against it.
-	refutable := m.Clients != nil && slices.ContainsFunc(better, func(of PathReport) bool { return of.Helps })
-	r.counts = len(better) > 0 && !r.inService && !awaitsClients && (refutable || r.isLost())
+	awaitsForRole := r.Way.Detour() && p.Single() && m.hasBuckets(p) && now.Sub(r.since) < roleConfirmTime
+	r.needsProof = r.hasWorsened() && len(better) > 0 && !awaitsForRole && (m.clientsCanSpeak(better) || r.isLost())
 	routeUsers, err := m.routeUsersAmong(p, hosts)
 	if err != nil {
 		m.Log.Debug("cannot look up the routes to clients", "address", p.Addr, "error", err)
@@ -115,27 +94,35 @@ func (m *Monitor) judgeRoute(p *path, peers []peer) {
 	p.route.routeClients = r.routeClients
 }
 
-// trust notes that the detour has served clients. A yield for the clients of the peers then ends.
-func (r *route) trust() {
-	if !r.inService && r.effect == taken {
-		r.effect, r.routeUsers = unjudged, nil
-	}
-	r.inService, r.counts = true, false
+// awaitsClients reports that the node's clients have not had the time to try a new detour.
+func (m *Monitor) awaitsClients(p *path, now time.Time) bool {
+	// A node that drains has clients, too. It must not return if it drains for a yield, also one of an earlier agent.
+	hasClients := m.hasBuckets(p) || m.drains(p) && p.route.changed && !p.faulty()
+	return p.route.Way.Detour() && hasClients && now.Sub(p.route.since) < confirmTime
 }
 
-// shareProofs lets a detour that has served the clients of one virtual IP count for the others of that network.
-func (m *Monitor) shareProofs(paths []*path) {
+// clientsCanSpeak reports that this node watches its clients, and that a better peer names its own.
+func (m *Monitor) clientsCanSpeak(better []PathReport) bool {
+	return m.Clients != nil && slices.ContainsFunc(better, func(of PathReport) bool { return of.Helps })
+}
+
+// shareEffects lets the served clients of one virtual IP speak for the other addresses that have the same route.
+func (m *Monitor) shareEffects(paths []*path) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	for _, proof := range paths {
-		if proof.route.effect != delivers && !proof.route.inService {
-			continue
-		}
+	for _, from := range paths {
 		for _, p := range paths {
-			if p.network() == proof.network() && p.route.By == proof.route.By {
-				p.route.trust()
+			if p.network() == from.network() && p.route.By == from.route.By {
+				p.route.learn(from.route.effect)
 			}
 		}
+	}
+}
+
+// learn takes in what the same route does to the clients of another address.
+func (r *route) learn(other effect) {
+	if other == delivers && r.isUnproven() || other == notTaken && r.effect == noClient {
+		r.effect = other
 	}
 }
 
@@ -171,11 +158,8 @@ func (m *Monitor) clientsOf(p *path, r *route, better []PathReport, now time.Tim
 			present = append(present, h)
 		}
 	}
-	switch {
-	case len(present) > 0:
+	if len(present) > 0 {
 		return present
-	case r.inService:
-		return sampled
 	}
 	return append(sampled, peersClients(better, now)...)
 }
@@ -253,15 +237,14 @@ func (r *route) judge(now time.Time, hosts, routeUsers []handshake.Host) {
 }
 
 // harms reports whether the node should yield for its route.
-func (r *route) harms() bool {
-	unproven := r.effect == noClient || r.effect == taken
-	return r.failsClients() || unproven && r.counts
-}
+func (r *route) harms() bool { return r.failsClients() || r.needsProof && r.isUnproven() }
+
+func (r *route) isUnproven() bool { return r.effect == noClient || r.effect == taken }
 
 // isOnlyUnproven reports that no client fails by the route, and that the node has not lost its only one.
 func (r *route) isOnlyUnproven() bool { return !r.failsClients() && !r.isLost() }
 
-func (r *route) isLost() bool { return r.Way == spec.WayNone && r.best > spec.WayNone }
+func (r *route) isLost() bool { return r.Way == spec.WayNone && r.hasWorsened() }
 
 // failsClients reports that more than a doubt speaks against the route. Replies that leave by another network often
 // arrive, so such a route needs a client that fails.

@@ -23,7 +23,6 @@ var nearHost, farHost = netip.MustParseAddr("192.0.2.7"), netip.MustParseAddr("1
 type routeFixture struct {
 	Network
 	Readiness
-	booted             bool
 	peer               PathReport
 	route              spec.ReplyRoute
 	sampled, connected []handshake.Host
@@ -32,7 +31,6 @@ type routeFixture struct {
 }
 
 func (f *routeFixture) ReplyRoute(spec.Address) (spec.ReplyRoute, error) { return f.route, nil }
-func (f *routeFixture) WasServing() bool                                 { return !f.booted }
 func (f *routeFixture) Sampled(netip.Addr) []handshake.Host              { return slices.Clone(f.sampled) }
 func (f *routeFixture) Connected(netip.Addr) []handshake.Host            { return slices.Clone(f.connected) }
 
@@ -41,7 +39,7 @@ func (f *routeFixture) RepliesBy(_ spec.Address, ifname string, hosts []netip.Ad
 }
 
 func ownedBy(node string) *cluster.State {
-	return &cluster.State{Formed: true, Services: map[string]cluster.Service{"web": {Map: coordtest.MapOf(cluster.Slot{Owner: node})}}}
+	return &cluster.State{Services: map[string]cluster.Service{"web": {Map: coordtest.MapOf(cluster.Slot{Owner: node})}}}
 }
 
 var directPeer = observation{PathReport: PathReport{Way: spec.WayDirect, Helps: true}}
@@ -96,10 +94,8 @@ func TestWhatClientsSayOfARouteF4N5(t *testing.T) {
 	pause := func(f *routeFixture) { f.run(presentFor) }
 	both := func(a, b step) step { return func(f *routeFixture) { a(f); f.run(400 * time.Millisecond); b(f) } }
 	standsBy := func(f *routeFixture) { f.monitor.state = ownedBy("b") }
-	booted := func(f *routeFixture) { f.booted = true }
 	peerServes := func(hosts ...netip.Addr) step { return func(f *routeFixture) { f.peer.Hosts = hosts } }
 	unasked := func(f *routeFixture) { f.peer.Helps = false }
-	peerRemembers := func(f *routeFixture) { f.peer.Proven = "eth2" }
 	waits := func(d time.Duration) step { return func(f *routeFixture) { f.run(d) } }
 	unwatched := func(f *routeFixture) { f.monitor.Clients = nil }
 	type steps []step
@@ -123,13 +119,15 @@ func TestWhatClientsSayOfARouteF4N5(t *testing.T) {
 		"the tunnel delivers":                          {steps{tunnel, far, farFails}, ""},
 		"another one takes its place":                  {steps{tunnel, far, way(spec.WayTunnel, "wg1")}, "yields"},
 		"the agent starts beside connections":          {steps{both(holds(farHost), tunnel)}, ""},
-		"the last agent has yielded":                   {steps{standsBy, tunnel}, "yields"},
+		"the last agent has yielded":                   {steps{standsBy, peerServes(farHost), tunnel}, "yields"},
+		"nobody needs that tunnel":                     {steps{standsBy, tunnel}, "route_detour none"},
 		"a second card without clients":                {steps{direct, card}, "yields"},
 		"beside a local client":                        {steps{direct, near, card}, ""},
 		"it delivers":                                  {steps{direct, far, card, far}, ""},
 		"UDP cannot show that":                         {steps{direct, card, farUDP}, "yields"},
 		"unless the card was there before":             {steps{card, farUDP}, "route_detour maybe"},
-		"and not only since the boot":                  {steps{booted, card, farUDP}, "yields"},
+		"or no route before it":                        {steps{none, card, farUDP}, "route_detour maybe"},
+		"such a card without clients":                  {steps{card}, ""},
 		"a new client fails by it":                     {steps{card, farFails}, "yields"},
 		"it gets a trial":                              {steps{card, farFails, waits(30 * time.Second)}, "route_detour maybe"},
 		"and passes it":                                {steps{card, farFails, waits(30 * time.Second), far, farFails}, ""},
@@ -142,13 +140,12 @@ func TestWhatClientsSayOfARouteF4N5(t *testing.T) {
 		"these are local":                              {steps{standsBy, peerServes(nearHost), none}, ""},
 		"a peer has named no clients yet":              {steps{standsBy, unasked, none}, "route_lost none"},
 		"the first one comes later":                    {steps{standsBy, none, peerServes(nearHost)}, ""},
-		"a standby has a second card":                  {steps{standsBy, peerServes(farHost), card}, "yields"},
-		"by which it has served":                       {steps{standsBy, peerServes(farHost), peerRemembers, card}, ""},
-		"but not by this tunnel":                       {steps{standsBy, peerServes(farHost), peerRemembers, tunnel}, "yields"},
+		"a standby has a second card":                  {steps{standsBy, peerServes(farHost), card}, "route_detour maybe"},
+		"it gets one":                                  {steps{standsBy, peerServes(farHost), direct, card}, "yields"},
 		"the route is lost without clients":            {steps{direct, none}, "yields"},
 		"or where nobody watches them":                 {steps{unwatched, direct, none}, "yields"},
 		"beside local clients":                         {steps{direct, near, none}, "route_lost none"},
-		"it has never had one":                         {steps{none}, "yields"},
+		"it has never had one":                         {steps{none}, "route_lost none"},
 		"where nobody watches":                         {steps{unwatched, none}, "route_lost maybe"},
 		"and needs none":                               {steps{none, near}, ""},
 		"until rp_filter drops a routed request":       {steps{none, filtered, near, farBanned}, "yields"},
@@ -182,6 +179,7 @@ func TestTheClientsOfADrainingNodeGetTimeToProveADetourF4N5(t *testing.T) {
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			f := &routeFixture{path: &path{services: []string{"web"}}, peer: directPeer.PathReport, route: c.before}
+			f.peer.Hosts = []netip.Addr{farHost}
 			f.monitor = New(Config{Node: "a", Network: f, Clients: f, Ready: f, Log: slog.New(slog.DiscardHandler)})
 			f.monitor.state = ownedBy("b")
 			f.monitor.state.Services["web"] = cluster.Service{Map: coordtest.MapOf(cluster.Slot{Owner: "b", FormerOwners: []string{c.former}})}
@@ -195,28 +193,22 @@ func TestTheClientsOfADrainingNodeGetTimeToProveADetourF4N5(t *testing.T) {
 	}
 }
 
-// The peers have just booted, so they report their routes late, and know no client.
-func TestTheFirstClientsOfANewOwnerGetTimeToSpeakForADetourF4N5(t *testing.T) {
+func TestServedClientsSpeakForAnIdleAddressF4(t *testing.T) {
 	for name, c := range map[string]struct {
-		before, after PathReport // of the peer
-		waits         bool
+		busy, idle effect
+		yields     bool
 	}{
-		"no client is known":       {after: directPeer.PathReport, waits: true},
-		"the node has yielded":     {before: directPeer.PathReport, after: directPeer.PathReport},
-		"the peer has routed ones": {after: PathReport{Way: spec.WayDirect, Helps: true, Hosts: []netip.Addr{farHost}}},
+		"all clients are local":      {busy: notTaken, idle: noClient},
+		"the detour delivers":        {busy: delivers, idle: taken},
+		"no address has clients":     {busy: noClient, idle: noClient, yields: true},
+		"its own clients need it":    {busy: notTaken, idle: taken, yields: true},
+		"its own clients fail by it": {busy: delivers, idle: losesSome, yields: true},
 	} {
-		synctest.Test(t, func(t *testing.T) {
-			f := &routeFixture{path: &path{services: []string{"web"}}, peer: c.before, booted: true}
-			f.route = spec.ReplyRoute{Way: spec.WayTunnel, By: "wg0"}
-			f.monitor = New(Config{Node: "a", Network: f, Clients: f, Ready: f, Log: slog.New(slog.DiscardHandler)})
-			f.monitor.state = ownedBy("b")
-			f.run(4 * time.Second)
-			f.monitor.state, f.peer = ownedBy("a"), c.after
-			f.run(confirmTime)
-			assert.Equal(t, !c.waits, f.path.faulty(), name)
-			f.run(2 * time.Second)
-			assert.True(t, f.path.faulty(), "%s, and no client speaks for the tunnel", name)
-		})
+		var busy, idle path
+		busy.route.effect = c.busy
+		idle.route.effect, idle.route.needsProof = c.idle, true
+		New(Config{}).shareEffects([]*path{&idle, &busy})
+		assert.Equal(t, c.yields, idle.route.harms(), name)
 	}
 }
 

@@ -7,7 +7,6 @@ import (
 	"slices"
 	"time"
 
-	"earshot/internal/cause"
 	"earshot/nft/spec"
 	"earshot/raftstore/cluster"
 )
@@ -138,9 +137,6 @@ func (m *Monitor) replacePaths(targets []target, unknown map[string]string) map[
 		sameWay := p != nil && p.Interface == t.Interface && slices.Equal(p.MAC, t.MAC) && p.unicast == t.unicast && p.Single() == t.Single()
 		if !sameWay {
 			p = &path{unicast: t.unicast, listens: time.Now(), heard: map[string]lastHeard{}}
-			if m.state.Nodes[m.Node].Cause(t.services[0]) == cause.Route { // it had some route before a restart
-				p.route.best = spec.WayTunnel
-			}
 		} else {
 			delete(before, t.Addr)
 		}

@@ -4,6 +4,7 @@ package meter
 
 import (
 	"log/slog"
+	"maps"
 	"runtime"
 	"slices"
 	"sync"
@@ -12,6 +13,7 @@ import (
 	"earshot/coordinator/api"
 	"earshot/coordinator/event"
 	"earshot/coordinator/handoff"
+	"earshot/coordinator/internal/detect/handshake"
 	"earshot/coordinator/internal/detect/machine"
 	"earshot/coordinator/internal/detect/segment"
 	"earshot/coordinator/internal/successor"
@@ -45,6 +47,7 @@ type Meter struct {
 	Successor *successor.Successor
 	Segment   *segment.Monitor
 	Traffic   *machine.Traffic
+	Watch     *handshake.Monitor // may be nil
 	Others    *machine.OtherClusters
 	Commits   *metrics.Histogram
 	Events    *event.History
@@ -95,6 +98,7 @@ func (m *Meter) page(now time.Time) []byte {
 	m.aboutFlows(&t)
 	m.aboutPackets(&t, now)
 	m.aboutTraffic(&t, st)
+	m.aboutHandshakes(&t)
 	m.aboutServers(&t, st)
 	t.Process()
 	page, err := t.Encode()
@@ -322,6 +326,23 @@ func (m *Meter) aboutTraffic(t *metrics.Text, st *cluster.State) {
 	for _, name := range names {
 		t.Set(float64(sums[name].BytesIn), "service", name, "direction", "in")
 		t.Set(float64(sums[name].BytesOut), "service", name, "direction", "out")
+	}
+}
+
+func (m *Meter) aboutHandshakes(t *metrics.Text) {
+	seen := m.Watch.Seen()
+	names := slices.Sorted(maps.Keys(seen))
+	t.Counter("handshakes_sampled_total", "Sampled TCP handshakes of clients that the firewall admits: up to 20 a second.")
+	for _, name := range names {
+		t.Set(float64(seen[name].Total.Sampled), "service", name)
+	}
+	t.Counter("handshakes_failed_total", "Sampled TCP handshakes that did not complete, although the client tried again.")
+	for _, name := range names {
+		t.Set(float64(seen[name].Total.Failed), "service", name)
+	}
+	t.Gauge("last_client_timestamp_seconds", "When the node last served a new client, or 0 if it has not since the agent's start.")
+	for _, name := range names {
+		t.Set(float64(max(seen[name].LastClient.Unix(), 0)), "service", name)
 	}
 }
 
