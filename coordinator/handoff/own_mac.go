@@ -79,7 +79,8 @@ func (a *announcer) followOwnMACs(ctx context.Context) error {
 		own := *a.ownMACs.Load()
 		maps.Copy(unsettled, own)
 		// This needs no lease: a node that has yielded must still send its clients back to the cluster MAC.
-		concerns := func(s spec.Service) bool { return unsettled.has(s.Address) && !s.Relay.Unicast }
+		changing := maps.Clone(unsettled) // the correction outlasts this round
+		concerns := func(s spec.Service) bool { return changing.has(s.Address) && !s.Relay.Unicast }
 		a.announceSome(concerns)
 		correcting, cancel := context.WithTimeout(ctx, longestCorrection)
 		stop = cancel

@@ -90,6 +90,9 @@ func (m *Monitor) needsOwnMAC(p *path) bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	p.contactAsked = time.Now()
+	if p.clientContact.lapsed { // after the boot of a switch, the peer's port may open a moment later
+		silence = min(silence, time.Since(p.clientContact.regained))
+	}
 	return silence >= wait && p.clientContact.receives()
 }
 
