@@ -166,7 +166,7 @@ func TestWhileAllFailOnlyADeadServerLosesItsShareP36(t *testing.T) {
 	dead, last := c.Nodes[0], c.Nodes[2]
 	for _, n := range c.Nodes {
 		c.setAlive(n, false)
-		c.awaitStatus(n, "status is 404")
+		c.awaitStatus(n, "status is 503")
 	}
 	shareBecomes(t, last, dead.Name, func(own int) bool { return own >= 1024/3 })
 	require.NoError(t, c.servers[dead.Name].Close())

@@ -94,8 +94,8 @@ func TestAliveHTMLDisappearsAndComesBack(t *testing.T) {
 	c.setAlive(n, false)
 	silent := shareBecomes(t, operator, n.Name, func(own int) bool { return own == 0 })
 	onlyMoved(t, before, ownersOf(t, operator, "web"), func(old, _ string) bool { return old == n.Name })
-	c.awaitStatus(n, "status is 404")
-	if text := command(t, operator, "status"); !strings.Contains(text, "cannot serve web: health check failed: status is 404") {
+	c.awaitStatus(n, "status is 503")
+	if text := command(t, operator, "status"); !strings.Contains(text, "cannot serve web: health check failed: status is 503") {
 		t.Errorf("status does not say why:\n%s", text)
 	}
 	wait(t, news)
@@ -223,7 +223,7 @@ func TestAllNodesAnswerWhenAllChecksFail(t *testing.T) {
 		c.setAlive(n, false)
 	}
 	for _, n := range c.Nodes {
-		c.awaitStatus(n, "status is 404")
+		c.awaitStatus(n, "status is 503")
 	}
 	wait(t, news)
 	first := c.Nodes[2]
@@ -249,7 +249,7 @@ func TestFallbackCheckDecidesWhenAllChecksFail(t *testing.T) {
 		c.setAlive(n, false)
 	}
 	for _, n := range c.Nodes {
-		c.awaitStatus(n, "status is 404")
+		c.awaitStatus(n, "status is 503")
 	}
 	for _, n := range c.Nodes[:2] {
 		require.NoError(t, c.servers[n.Name].Close())

@@ -80,19 +80,23 @@ func TestHowMuchGraceAnEarlierAbsenceLeavesG3O9(t *testing.T) {
 	short := playedAbsence{node: "a", lasts: 3 * time.Second}
 	for name, c := range map[string]struct {
 		earlier playedAbsence
+		times   int           // default: once
 		serves  time.Duration // between the two absences
 		cutOff  time.Duration // in the second one
 		want    time.Duration
 	}{
-		"the node earns a part back":  {earlier: short, serves: 4 * time.Second, want: 3 * time.Second},
+		"the node earns a part back":  {earlier: short, times: 3, serves: 4 * time.Second, want: 4 * time.Second},
+		"a second absence":            {earlier: short, serves: time.Second, want: grace},
 		"another node was absent":     {earlier: playedAbsence{node: "b", lasts: 3 * time.Second}, want: grace},
 		"it uses one grace at most":   {earlier: playedAbsence{node: "a", lasts: time.Minute}, serves: 4 * grace, want: grace},
 		"the leader was cut off then": {earlier: playedAbsence{node: "a", cutOff: 3 * time.Second, lasts: 3 * time.Second}, serves: time.Second, want: grace},
 		"the leader is cut off now":   {earlier: short, serves: time.Second, cutOff: time.Second, want: time.Second + grace},
 	} {
 		withLeader(t, name, func(f *leaderFixture) {
-			f.graceIn(c.earlier, grace)
-			time.Sleep(c.serves)
+			for range max(c.times, 1) {
+				f.graceIn(c.earlier, grace)
+				time.Sleep(c.serves)
+			}
 			assert.Equal(f.t, c.want, f.graceIn(playedAbsence{node: "a", cutOff: c.cutOff, lasts: 2 * grace}, grace), "grace")
 		})
 	}

@@ -75,9 +75,9 @@ func (p *wirePort) sendTestFrames(to *wirePort, nonce uint64) {
 
 const noRelayInModel = "the model of this run has no relay"
 
-// Probe is the last question before a fallback. It judges that, and keeps the mode.
+// Probe is the last question before a fallback. It judges that, and keeps the mode. A command that sets the mode asks it, too.
 func (p *wirePort) Probe(services []spec.Service) []spec.Finding {
-	if p.node.sim.unicast || !slices.ContainsFunc(services, func(s spec.Service) bool { return s.Relay.Unicast }) {
+	if p.node.sim.unicast || p.node.sim.commanded || !slices.ContainsFunc(services, func(s spec.Service) bool { return s.Relay.Unicast }) {
 		return nil
 	}
 	if port, _ := p.port(); port.filtered == 0 && time.Since(p.node.sim.lan.lastFiltered(p.node)) > time.Second {

@@ -283,7 +283,7 @@ func TestAClusterShrinksToOneNode(t *testing.T) {
 				off = append(off, n)
 				sim.servedWithin(2 * time.Second)
 				sim.assertGone(n)
-				if len(off) >= c.nodes-2 && !sim.hasWarning("will not fail over if") {
+				if len(off) >= c.nodes-2 && !sim.hasWarning("will stop if") {
 					sim.checker.fail("the status does not warn of the only vote, with %d nodes off", len(off))
 				}
 			}

@@ -68,7 +68,7 @@ var excuses = [excuseCount]struct{ text, manual string }{
 	},
 	splitFlow: {
 		"I1: two such nodes answer a flow",
-		"both serve the same clients",
+		"Both nodes answer each client at first",
 	},
 	lateAfterYield: {
 		"I1: a SYN that a claimant has accepted reaches the owner only after the yield",

@@ -29,7 +29,7 @@ func (sim *simCluster) shrink() (voter, other, off *node, ok bool) {
 	s := sim.statusOf(voter)
 	secondVote := slices.ContainsFunc(s.Nodes, func(n api.NodeStatus) bool { return n.Voter && n.Name != voter.name })
 	needsVote := slices.ContainsFunc(s.Services, func(v api.ServiceStatus) bool { return !v.ServedAlone })
-	warns := sim.hasWarning("will not fail over if " + voter.name + " fails")
+	warns := sim.hasWarning("will stop if " + voter.name + " fails")
 	if secondVote || warns != needsVote {
 		sim.checker.fail("with the only vote: %+v, %q", s.Nodes, s.Warnings)
 		return nil, nil, nil, false

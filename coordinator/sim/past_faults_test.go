@@ -169,7 +169,7 @@ func (sim *simCluster) unhealthy() string {
 // isStanding reports whether a warning has another cause: an earlier fault, or a service with fence on two nodes.
 func (sim *simCluster) isStanding(warning string) bool {
 	fenced := len(sim.all()) == 2 && sim.survivingBuckets() != allBuckets
-	ofVoter := strings.Contains(warning, "will not fail over if") || strings.Contains(warning, "stops if the leader fails")
+	ofVoter := strings.Contains(warning, "will stop if") || strings.Contains(warning, "stops if the leader fails")
 	ofCrash := sim.roles() && strings.Contains(warning, "may fail to take db") // a disk keeps it until `earshot in`, and so does a backup
 	return fenced && ofVoter || ofCrash || slices.Contains(sim.warnedBefore, warning)
 }

@@ -121,7 +121,7 @@ func TestAMajorityBehindADeadUplinkYieldsN2(t *testing.T) {
 func TestNothingMovesWithoutABetterNodeN4(t *testing.T) {
 	const warning = "to the cluster MAC do not arrive"
 	onSegment(t, 3, lanEnvironment{}, func(sim *simCluster) {
-		sim.strike(filtered, sim.all(), nil, warning)
+		sim.strike(filtered, sim.all(), nil, "each node receives broadcasts, but no frames to")
 		sim.strike(routeLost, sim.all(), nil, "has lost its default route")
 		sim.strike(func(sim *simCluster, _ *node, _ time.Duration) func() { // a switch isolates ports that work
 			sim.lan.change(func(lan *clientLAN) { lan.cut[0][1], lan.cut[1][0], lan.cut[0][2], lan.cut[2][0] = 1, 1, 1, 1 })

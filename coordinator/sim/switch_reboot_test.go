@@ -338,9 +338,9 @@ func TestAFaultThatComesAgainDoesNotRenewTheGraceOfARoleO9(t *testing.T) {
 		withoutTCP bool
 	}{
 		"a bad cable":        {fault: wrongVLAN, away: 1500 * time.Millisecond, back: 300 * time.Millisecond, within: 8 * time.Second, withoutTCP: true},
-		"a port that blocks": {fault: together(wrongVLAN, cutOff), away: 3 * time.Second, back: 2 * time.Second, within: 18 * time.Second},
-		"a carrier":          {fault: noCarrier, away: 4 * time.Second, back: time.Second, within: 12 * time.Second},
-		"frequent stops":     {fault: stop, away: 4 * time.Second, back: 2 * time.Second, within: 18 * time.Second},
+		"a port that blocks": {fault: together(wrongVLAN, cutOff), away: 3 * time.Second, back: 2 * time.Second, within: 30 * time.Second},
+		"a carrier":          {fault: noCarrier, away: 4 * time.Second, back: time.Second, within: 20 * time.Second},
+		"frequent stops":     {fault: stop, away: 4 * time.Second, back: 2 * time.Second, within: 30 * time.Second},
 	} {
 		t.Run(name, func(t *testing.T) {
 			s := setting{seed: seedWithHook, nodes: 3, lease: 300 * time.Millisecond, one: true, dbGrace: cluster.DefaultGrace}

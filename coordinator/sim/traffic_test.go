@@ -2,7 +2,9 @@ package sim
 
 import (
 	"cmp"
+	"maps"
 	"net/netip"
+	"reflect"
 	"slices"
 	"sync"
 	"time"
@@ -375,7 +377,18 @@ func (tm *trafficModel) follow(n *node, st *cluster.State, rs spec.Ruleset) {
 		t.sets[s.Name] = s
 	}
 	tm.judgeGivenUp(n, before)
-	tm.judgeResets(n)
+	if !differOnlyInOwnMAC(before.sets, t.sets) {
+		tm.judgeResets(n)
+	}
+}
+
+// differOnlyInOwnMAC reports a change of the MAC that a node gives to clients (N9). It changes no flow's fate.
+func differOnlyInOwnMAC(before, after map[string]spec.Service) (differ bool) {
+	return maps.EqualFunc(before, after, func(a, b spec.Service) bool {
+		differ = differ || a.OwnMAC != b.OwnMAC
+		a.OwnMAC = b.OwnMAC
+		return reflect.DeepEqual(a, b)
+	}) && differ
 }
 
 // sendLate sends a SYN at the worst moment. The node accepts it by rules that it is about to change,

@@ -8,6 +8,7 @@ import (
 	"io"
 	"net"
 	"net/http"
+	"os"
 	"strconv"
 	"time"
 
@@ -32,7 +33,7 @@ type Service struct {
 	LatePort int
 	// Defect is the one with which it starts.
 	Defect Defect
-	// Alive is the file that is served as /alive.html. If it is empty, the page always exists.
+	// Alive is the file that is served as /alive.html. Without that file, the status is 503. If it is empty, the page always exists.
 	Alive string
 	Talk  []string      // addresses for Interactive, Download and HalfClosed, ":22"
 	Delay time.Duration // before each answer to / and to a datagram
@@ -178,6 +179,10 @@ func handler(s Service) http.Handler {
 	mux.HandleFunc("/alive.html", func(w http.ResponseWriter, r *http.Request) {
 		w.Header().Set(nodeHeader, name)
 		if s.Alive != "" {
+			if _, err := os.Stat(s.Alive); err != nil {
+				w.WriteHeader(http.StatusServiceUnavailable)
+				return
+			}
 			http.ServeFile(w, r, s.Alive)
 			return
 		}
