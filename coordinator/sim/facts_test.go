@@ -18,9 +18,6 @@ var (
 	containerPair = setting{seed: 10, nodes: 2, quorumLoss: cluster.QuorumLossSurvive, asInit: true}
 )
 
-// graceOfInit is the grace of db in plainPair. It adds to each bound of the role.
-const graceOfInit = 3 * time.Second
-
 // onSite runs a schedule in which the first node is the active one of db.
 func onSite(t *testing.T, s setting, play func(sim *simCluster, active, standby *node)) {
 	t.Helper()
@@ -54,7 +51,7 @@ func (sim *simCluster) keepsAll(active *node, length time.Duration) {
 // yieldsAll demands that the clients of db and web leave a node in time, and stay away.
 func (sim *simCluster) yieldsAll(n, to *node, reason string) {
 	gone := func() bool { return sim.serves(to)&dbBucket != 0 && sim.owned(n).Empty() }
-	sim.within(noticeBound+graceOfInit, n.name+" gives its clients up", gone)
+	sim.within(noticeBound, n.name+" gives its clients up", gone)
 	for range 20 {
 		time.Sleep(500 * time.Millisecond)
 		sim.within(0, n.name+" stays without clients", gone)
@@ -125,7 +122,7 @@ func TestANodeThatBootsWithADoubtfulRouteTakesOverOnlyFromADeadNodeN5(t *testing
 		}
 		sim.checker.setBound("the active node dies", 0)
 		defer reboot(sim, active, 0)()
-		sim.within(2*time.Second+graceOfInit, n.name+" takes over", func() bool { return sim.serves(n)&dbBucket != 0 })
+		sim.within(2*time.Second, n.name+" takes over", func() bool { return sim.serves(n)&dbBucket != 0 })
 	})
 }
 

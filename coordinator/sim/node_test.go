@@ -114,6 +114,11 @@ func services(sim *simCluster) []cluster.Definition {
 	if sim.roles() {
 		all = append(all[:2], withRole(sim, all[2])...)
 	}
+	for i, d := range all {
+		if d.RoleBy != "" && d.Grace == 0 { // the bounds go by roleGrace, and not by the key's default
+			all[i].Grace = cluster.NoGrace
+		}
+	}
 	return all
 }
 
