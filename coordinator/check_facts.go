@@ -65,7 +65,11 @@ func (n *thisNode) checkWarning(service string, fault cause.Fault) warning.Warni
 		return warning.Unfit(service, fault.Text)
 	}
 	why := fault.Text + "; failing: " + warning.Some(measured.Failing, 3)
-	if measured.Suspect {
+	passesWhileOut := func(name string) bool {
+		other := st.Nodes[name]
+		return other.Out && !other.Failed && !other.Witness && other.Cause(service) == cause.None
+	}
+	if measured.Suspect && !slices.ContainsFunc(st.NodeNames(), passesWhileOut) {
 		return warning.CheckSuspect.Of(service, "its server turns the check of %s away, so that may be wrong: %s", service, why)
 	}
 	w := warning.Unfit(service, why)

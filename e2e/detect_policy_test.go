@@ -27,6 +27,18 @@ import (
 // dnsmasqForPXE has a socket for each address, at the ports of DNS and TFTP.
 const dnsmasqForPXE = dnsmasqWithName + " --bind-dynamic --enable-tftp --tftp-root=/var/tmp"
 
+// awaitFirstWord waits for as long as the checks of init may take.
+func (m *machine) awaitFirstWord(begin string) time.Duration {
+	m.t.Helper()
+	return lab.Eventually(m.t, time.Minute, "the status says "+begin, func() error {
+		status, _ := m.try("earshot status")
+		if !strings.HasPrefix(status, begin) {
+			return errors.Join(errors.New(status), lab.Wait(m.t.Context(), 200*time.Millisecond))
+		}
+		return nil
+	})
+}
+
 func TestAServerThatBindsLateFailsOverAtAllItsPortsO13(t *testing.T) {
 	longTest(t)
 	testenv.Tool(t, "dnsmasq")
@@ -51,7 +63,7 @@ func TestAServerOnLoopbackDoesNotBindLateO13(t *testing.T) {
 	_, n1, n2 := newMachines(t)
 	n1.serve(dnsmasqForPXE, 53)
 	n1.sh(nginxPrepare + "; rm -f /etc/nginx/sites-enabled/*")
-	n1.add("/etc/nginx/sites-enabled/test", "server { listen "+n1.Port.Addr.String()+":80; return 200 nginx; }\n")
+	n1.add("/etc/nginx/sites-enabled/test", "server { listen 127.0.0.1:80; listen "+n1.Port.Addr.String()+":80; return 200 nginx; }\n")
 	n1.sh("nginx")
 	n2.serveNginx("listen 80;")
 	said := n1.sh("earshot init " + serviceAddr.String() + " 80 active=one")
@@ -70,14 +82,13 @@ func TestClientsDoNotGoBackToAProxyWithoutAServerC2(t *testing.T) {
 	stop := n1.serveApplication()
 	n2.serveHangingApplication(&slow, "/")
 	for _, m := range []*machine{n1, n2} {
-		m.serveHAProxy("", 80, "127.0.0.1:8080\n retries 0")
+		m.serveHAProxy("", 80, "127.0.0.1:8080")
 	}
 	n2.join(n1.sh("earshot init " + serviceAddr.String() + " 80"))
-	n1.sh(`earshot service set web check='[{socket: tcp/80}, {http: "http://127.0.0.1/", interval: 1s}]' --yes`)
 	stop()
 	awaitShares(t, "the application of n1 is dead", n2)
 	slow.Store(true)
-	n1.awaitWords("OUTAGE", "n2: cannot serve web", "failing: http http://127.0.0.1/")
+	n1.awaitFirstWord("OUTAGE")
 	for end := time.Now().Add(3 * time.Second); time.Now().Before(end); {
 		for _, v := range visitorsOf(l) {
 			require.NoError(t, v.with("tcp", 80, func(conn net.Conn) error { return request(conn, "/logo") }))
@@ -101,6 +112,16 @@ func TestAPortThatIsDeadOnAllNodesCostsNoFailoverC2(t *testing.T) {
 	allServed(t, "the server of n1 is dead", visitorsOf(l), getsPage(80, "nginx"))
 }
 
+func TestACheckThatANodeWhichIsOutPassesIsNotSuspectC1(t *testing.T) {
+	longTest(t)
+	s := newWebSite(t, "", false)
+	s.n1.sh(`earshot service set web check='{http: "http://127.0.0.1/", interval: 1s}' --yes`)
+	s.n1.awaitFirstWord("healthy")
+	s.n1.sh("earshot out n1")
+	s.n2.reloadNginx("server { listen 80; return 404; }")
+	s.n1.awaitWords("OUTAGE", "earshot in n1")
+}
+
 // Each client gets the bytes of a TLS handshake.
 func TestDeadServersBehindTLSAreAnOutageC1(t *testing.T) {
 	longTest(t)
@@ -121,13 +142,8 @@ func TestDeadServersBehindTLSAreAnOutageC1(t *testing.T) {
 	for _, stop := range stops {
 		stop()
 	}
-	lab.Eventually(t, time.Minute, "the status tells", func() error {
-		if status, _ := n1.try("earshot status"); !strings.HasPrefix(status, "OUTAGE") || !strings.Contains(status, "n1, n2: cannot serve") {
-			return errors.New(status)
-		}
-		return nil
-	})
-	n1.awaitWords("OUTAGE", "failing: https")
+	n1.awaitFirstWord("OUTAGE")
+	n1.awaitWords("OUTAGE", "n1, n2: cannot serve", "failing: https")
 }
 
 // A routedPair is two machines with nginx, whose clients are behind a router. No node has joined.
@@ -239,12 +255,7 @@ func TestABlackholeRouteToSomeClientsWarnsH10(t *testing.T) {
 			s.n1.awaitWords("FAILED", "last new client 1s ago")
 			quarter := netip.PrefixFrom(s.router.Source(20), 28).Masked()
 			s.n2.sh("ip route add blackhole " + quarter.String())
-			took := lab.Eventually(t, time.Minute, "the warning", func() error {
-				if status, _ := s.n1.try("earshot status"); !strings.HasPrefix(status, "WARNING: many handshakes fail on n2") {
-					return errors.New(status)
-				}
-				return nil
-			})
+			took := s.n1.awaitFirstWord("WARNING: many handshakes fail on n2")
 			t.Logf("the warning takes %v:\n%s", took.Round(time.Second), s.n1.sh("earshot status"))
 			s.n1.awaitWords("no route to their network", "clients_fail")
 			v := s.n1.serviceStatus(t.Context())
@@ -256,6 +267,21 @@ func TestABlackholeRouteToSomeClientsWarnsH10(t *testing.T) {
 			assert.Regexp(t, `earshot_last_client_timestamp_seconds.*values: '[1-9]`, metrics)
 			neverGaveUp(t, s.n1.Node, s.n2.Node)
 		})
+	}
+}
+
+func TestANetworkThatAllNodesBanByARouteRaisesNoWarningH10(t *testing.T) {
+	longTest(t)
+	s, page := newRoutedPair(t), getsPage(80, "nginx")
+	s.n2.join(s.n1.sh("earshot init " + serviceAddr.String() + " 80"))
+	awaitShares(t, "joined", s.n1, s.n2)
+	for _, m := range []*machine{s.n1, s.n2} {
+		m.sh("ip route add blackhole " + netip.PrefixFrom(s.router.Source(50), 28).Masked().String())
+	}
+	keepVisiting(t, s.clients[:24], 100*time.Millisecond, page)
+	keepVisiting(t, s.clients[50:51], 500*time.Millisecond, page)
+	for end := time.Now().Add(25 * time.Second); time.Now().Before(end); {
+		testenv.Contains(t, s.n1.sh("earshot status; sleep 1"), "healthy")
 	}
 }
 

@@ -51,7 +51,7 @@ code, and "earshot help warnings" lists all. The columns:
   SHARE    the part of the clients that it serves
   CONNS    its open connections
   CONN/S   its new connections per second
-  FAILED   the part of its TCP handshakes that failed in the last 30 s, without banned hosts
+  FAILED   the part of its TCP handshakes that timed out in the last 30 s, without bans
 
 With --verbose:
 

@@ -72,8 +72,8 @@ func (n *node) defaultRoute() spec.ReplyRoute {
 	return r
 }
 
-// followRouteHints adds the routing rules that the status prints for a second uplink. A node needs them if it has booted
-// beside a peer with a direct route, and no peer remembers that the uplink works. The node then takes its share, as
+// followRouteHints adds the routing rules that the status prints for a second uplink. A node needs them if its route has got
+// worse than a peer's while no client came. The node then takes its share, as
 // after `earshot in`, so the rules of each node count as one command for I2.
 func (sim *simCluster) followRouteHints() {
 	leader := sim.leader()
@@ -107,8 +107,9 @@ func (sim *simCluster) doubtsReturnedRoute(leader, n *node) (doubts bool) {
 
 // RepliesBy takes all hosts for routed, unless the clients are local. Banned hosts never are.
 func (p *wirePort) RepliesBy(from spec.Address, ifname string, hosts []netip.Addr) ([]netip.Addr, error) {
-	if ifname == "" && p.node.defaultRoute().Way != spec.WayNone {
-		return nil, nil
+	route, err := p.ReplyRoute(from)
+	if err != nil || ifname == "" && route.Way != spec.WayNone {
+		return nil, err
 	}
 	return p.Routed(from, hosts)
 }

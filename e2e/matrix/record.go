@@ -69,7 +69,7 @@ func (r record) isAsAtFirst(s status) bool {
 }
 
 // whoServes ends a line that knows of no client that fails. The first two are the words of 0.8.0.
-var whoServes = regexp.MustCompile(`[,;] (all clients are served|\S+ serves all clients|[^,;]* (serve|serves|serves alone))$`)
+var whoServes = regexp.MustCompile(`[,;] (all clients are served|\S+ serves all clients|[^,;]* (serve|serves|serves alone)|[^,;]*[0-9] serves? \S+)$`)
 
 // faults is the line without who serves, which changes with each move of a role.
 func (s status) faults() string { return whoServes.ReplaceAllString(s.Line, "") }

@@ -5,7 +5,6 @@ package summary
 
 import (
 	"cmp"
-	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -152,23 +151,26 @@ func clients(s api.Status) string {
 	return "clients may be affected"
 }
 
-// whoServes names the nodes that have clients of any service. One that cannot serve another service has its own phrase.
+// whoServes names the nodes that have clients. If nodes cannot serve one of several services, it is about that service.
 func whoServes(s api.Status) string {
-	owners := map[string]bool{}
+	var unfit, names []string
+	for _, w := range s.Details {
+		if w.Is(warning.CannotServe) {
+			unfit = distinct(append(unfit, w.Subject))
+		}
+	}
+	about := ""
+	if len(unfit) == 1 && len(s.Services) > 1 {
+		about = unfit[0]
+	}
 	for _, v := range s.Services {
 		for _, n := range v.Nodes {
-			if n.Own != "" {
-				owners[n.Name] = true
+			if n.Own != "" && (about == "" || about == v.Name) {
+				names = append(names, n.Name)
 			}
 		}
 	}
-	names := slices.Sorted(maps.Keys(owners))
-	fit := slices.DeleteFunc(slices.Clone(names), func(name string) bool {
-		return slices.ContainsFunc(s.Details, func(w warning.Warning) bool { return w.Is(warning.CannotServe) && w.Node == name })
-	})
-	if len(fit) > 0 {
-		names = fit
-	}
+	names = distinct(names)
 	switch {
 	case s.Cluster.Survivor != "":
 		return s.Cluster.Survivor + " serves alone"
@@ -177,13 +179,13 @@ func whoServes(s api.Status) string {
 	case len(names) == 0:
 		return "no client is known to fail"
 	case len(names) == 1:
-		return names[0] + " serves"
+		return strings.TrimSpace(names[0] + " serves " + about)
 	case len(names) == len(s.Nodes):
-		return "all nodes serve"
+		return strings.TrimSpace("all nodes serve " + about)
 	case len(names) == 2:
-		return netcheck.Names(names) + " serve"
+		return strings.TrimSpace(netcheck.Names(names) + " serve " + about)
 	}
-	return words.Plural(len(names), "node") + " serve"
+	return strings.TrimSpace(words.Plural(len(names), "node") + " serve " + about)
 }
 
 func servicesWith(s api.Status, served string) (names []string) {

@@ -61,7 +61,8 @@ func TestTheFirstLine(t *testing.T) {
 		"WARNING: a slow disk on n1 and n2, all nodes serve":           {warns(warning.DiskSlow.New("").On("n2"), warning.DiskSlow.New("").On("n1"))},
 		"WARNING: a_newer_code, all nodes serve":                       {warns(warning.Kind{Code: "a_newer_code"}.New(""))},
 		"WARNING: the gateway does not reply, clients may be affected": {served("unknown", "all", "unknown"), warns(warning.GatewaySilent.Of("eth0", "").On("n1"))},
-		"DEGRADED: n2 cannot serve web, 3 more warnings, n1 and n3 serve": {
+		"DEGRADED: n2 cannot serve web, a slow disk on n1, 2 more warnings, n3 serves web": {
+			func(s *api.Status) { s.Services[1].Nodes[0].Own = "" },
 			warns(warning.MixedVersions.New(""), warning.DiskSlow.New("").On("n1"), unfit("n2"), warning.DiskLow.New("").On("n1")),
 		},
 		"PARTIAL OUTAGE: web is down, n1 and n2 cannot serve web, n3 is out": {

@@ -189,8 +189,9 @@
 // So each node counts the sampled TCP handshakes of the last 30 s. One has failed if its client has repeated the SYN, and
 // either the firewall has admitted it or the node has no route to its network. Bans by a firewall or by a route to one
 // host do not count, nor does a scanner. The status warns if at least 8 handshakes and 5 % of all fail over 10 s, and that
-// share is four times the peers'. It takes three hosts and a peer with clients, unless a route is missing. Nothing moves:
+// share is four times the peers'. It takes three hosts, or else a route that only a peer has. Nothing moves:
 // the route may be meant. See [tally.suspicion].
 //
-// Limits: UDP is not counted. A ban of a whole network by a route warns while its hosts come to only one node.
+// Limits: UDP is not counted, nor is a reset: a firewall sends the same as a port without a server. A ban of a whole
+// network by a route counts in the share, and warns if only one node has it.
 package handshake

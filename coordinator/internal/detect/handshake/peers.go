@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"maps"
 	"net/http"
+	"net/netip"
 	"slices"
 	"time"
 
@@ -31,6 +32,8 @@ type Request struct {
 	Test   bool `json:"test,omitempty"`
 	Whole  bool `json:"whole,omitempty"`
 	Direct bool `json:"direct,omitempty"`
+	// Host asks for the tally of the whole service instead, and for the route to that client.
+	Host netip.Addr `json:"host,omitzero"`
 }
 
 // A Report answers a Request.
@@ -41,8 +44,9 @@ type Report struct {
 	// Troubled: its own clients fail, on whatever port.
 	Troubled bool      `json:"troubled,omitempty"`
 	Test     spec.Step `json:"test,omitempty"`
-	// Recent is the tally of the whole service.
-	Recent protocol.Handshakes `json:"recent,omitzero"`
+	// Recent and HasRoute answer a request with a host.
+	Recent   protocol.Handshakes `json:"recent,omitzero"`
+	HasRoute bool                `json:"has_route,omitempty"`
 }
 
 const (
@@ -63,6 +67,9 @@ func (m *Monitor) Routes(mux *http.ServeMux) {
 
 // Answer implements ReportPath.
 func (m *Monitor) Answer(ctx context.Context, q Request) (r Report, err error) {
+	if q.Host.IsValid() {
+		return m.reportTally(q)
+	}
 	at, err := spec.ParsePort(q.Port)
 	if err != nil {
 		return r, err
@@ -84,7 +91,6 @@ func (m *Monitor) report(q Request, at spec.Port) (r Report, _ error) {
 		return r, fmt.Errorf("%w %.64q", cluster.ErrUnknownService, q.Service)
 	}
 	r.Troubled = faults.Cause(s.name) != cause.None || s.troubled(now)
-	r.Recent = m.tallyOf(s.name).sum()
 	if p := s.ports[at]; p != nil {
 		r.Completed, r.Failed = p.outcomes.tally(now.Add(-q.Since))
 		r.Crowded = p.outcomes.crowded(now)

@@ -11,6 +11,7 @@ import (
 	"earshot/coordinator/protocol"
 	"earshot/internal/warning"
 	"earshot/nft/spec"
+	"earshot/raftstore/cluster"
 )
 
 // This file feeds the tallies of all services, and reports them.
@@ -117,6 +118,18 @@ func (m *Monitor) count(now time.Time, settled []result, routing map[spec.Flow]r
 	})
 }
 
+// reportTally answers a Request with a host. A standby does that, too.
+func (m *Monitor) reportTally(q Request) (Report, error) {
+	from, known := m.addressOf(m.State().Services[q.Service].Address.Addr())
+	if !known {
+		return Report{}, fmt.Errorf("%w %.64q", cluster.ErrUnknownService, q.Service)
+	}
+	without, err := m.Network.RepliesBy(from, "", []netip.Addr{q.Host})
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return Report{Recent: m.tallyOf(q.Service).sum(), HasRoute: len(without) == 0}, err
+}
+
 // compareTallies warns if far more of a service's handshakes fail here than on the peers. The caller holds the lock.
 func (m *Monitor) compareTallies(ctx context.Context, now time.Time, s *service) []warning.Warning {
 	t := m.tallyOf(s.name)
@@ -127,10 +140,11 @@ func (m *Monitor) compareTallies(ctx context.Context, now time.Time, s *service)
 	if now.Sub(t.compared) >= compareEvery && !s.jobRunning && m.jobs < maxJobs {
 		m.startJob(s, func() func(time.Time) {
 			var peers protocol.Handshakes
-			for _, r := range m.reports(ctx, m.somePeers(s.name), Request{Service: s.name, Port: example.port.String()}) {
-				peers = peers.Plus(r.Recent)
+			hasRoute := false
+			for _, r := range m.reports(ctx, m.somePeers(s.name), Request{Service: s.name, Port: example.port.String(), Host: example.host}) {
+				peers, hasRoute = peers.Plus(r.Recent), hasRoute || r.HasRoute
 			}
-			return func(now time.Time) { t.peers, t.compared = peers, now }
+			return func(now time.Time) { t.peers, t.peerHasRoute, t.compared = peers, hasRoute, now }
 		})
 	}
 	if !t.isWorseThanPeers(now, example) {

@@ -27,9 +27,10 @@ type tally struct {
 	recent     []attempt // the oldest first
 	total      protocol.Handshakes
 	lastClient time.Time
-	// peers is the sum of the peers' recent handshakes, as they were at compared.
-	peers    protocol.Handshakes
-	compared time.Time
+	// peers is the sum of the peers' recent handshakes, as they were at compared. peerHasRoute is about a host that fails here.
+	peers        protocol.Handshakes
+	peerHasRoute bool
+	compared     time.Time
 }
 
 // An attempt is one handshake.
@@ -84,13 +85,13 @@ func (t *tally) suspicion(now time.Time) (example attempt, found bool) {
 	return example, goOn && (example.noRoute || len(hosts) >= sureClients)
 }
 
-// isWorseThanPeers takes a missing route for enough while the peers have no clients, as standbys do.
+// isWorseThanPeers needs no clients on the peers if this node lacks a route that they have. One that all nodes lack is a ban.
 func (t *tally) isWorseThanPeers(now time.Time, example attempt) bool {
 	switch {
 	case now.Sub(t.compared) > tallyWindow/2:
 		return false
-	case t.peers.Sampled < sureFailures:
-		return example.noRoute
+	case example.noRoute:
+		return t.peerHasRoute
 	}
-	return t.sum().FailedShare() >= timesOfPeers*t.peers.FailedShare()
+	return t.peers.Sampled >= sureFailures && t.sum().FailedShare() >= timesOfPeers*t.peers.FailedShare()
 }
