@@ -78,8 +78,9 @@
 //
 // Otherwise it matters since when the node has the route:
 //
-//   - It has got worse while the agent runs. Clients get 2.2 s to show that they are served, or 3.4 s on an active node.
-//     Then the node yields, also if nobody knows a client. A node without flows does not wait.
+//   - It has got worse while the agent runs. Clients get 2.2 s to show that they are served, or 3.4 s on an active node
+//     and on one that has just got its first buckets. Then the node yields, also if nobody knows a client.
+//     A node without flows does not wait.
 //   - The agent has found no route or a tunnel at its start. The node yields only if a known client needs that route.
 //   - The agent has found another card at its start. That is a warning. The node yields when a client repeats its SYN
 //     before one is served. That failure may have another cause, so the node returns for a trial after the hold-down

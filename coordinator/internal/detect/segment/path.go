@@ -27,6 +27,9 @@ type path struct {
 	triedFull time.Time
 	sentFull  uint8
 
+	// withoutBuckets is when the route was last judged while the node had no bucket.
+	withoutBuckets time.Time
+
 	route    route
 	delivery delivery
 	// connected are the hosts with a connection, as listed for a peer.

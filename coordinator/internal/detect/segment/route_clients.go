@@ -73,12 +73,15 @@ func (m *Monitor) judgeRoute(p *path, peers []peer) {
 	r, now := p.route, time.Now()
 	better := reportsWithBetterRoute(peers, p.Addr, r.Way)
 	inDoubt := r.Way != spec.WayUnknown && (r.suspect() || len(better) > 0)
+	if !m.hasBuckets(p) {
+		p.withoutBuckets = now
+	}
 	if !inDoubt || r.effect == delivers || m.awaitsClients(p, now) {
 		return
 	}
 	hosts := m.clientsOf(p, &r, better, now)
-	awaitsForRole := r.Way.Detour() && p.Single() && m.hasBuckets(p) && now.Sub(r.since) < roleConfirmTime
-	r.needsProof = r.hasWorsened() && len(better) > 0 && !awaitsForRole && (m.clientsCanSpeak(better) || r.isLost())
+	isWorseThanPeer := r.hasWorsened() && len(better) > 0
+	r.needsProof = isWorseThanPeer && !m.awaitsLonger(p, now, hosts) && (m.clientsCanSpeak(better) || r.isLost())
 	routeUsers, err := m.routeUsersAmong(p, hosts)
 	if err != nil {
 		m.Log.Debug("cannot look up the routes to clients", "address", p.Addr, "error", err)
@@ -99,6 +102,15 @@ func (m *Monitor) awaitsClients(p *path, now time.Time) bool {
 	// A node that drains has clients, too. It must not return if it drains for a yield, also one of an earlier agent.
 	hasClients := m.hasBuckets(p) || m.drains(p) && p.route.changed && !p.faulty()
 	return p.route.Way.Detour() && hasClients && now.Sub(p.route.since) < confirmTime
+}
+
+// awaitsLonger is for the detour of an active node, and of one that has just taken over. Its first clients are not sampled
+// yet, and its peers may know none.
+func (m *Monitor) awaitsLonger(p *path, now time.Time, known []handshake.Host) bool {
+	r := &p.route
+	awaitsFirst := len(known) == 0 && !r.needsProof && now.Sub(p.withoutBuckets) < roleConfirmTime
+	awaitsForRole := p.Single() && now.Sub(r.since) < roleConfirmTime
+	return r.Way.Detour() && m.hasBuckets(p) && (awaitsFirst || awaitsForRole)
 }
 
 // clientsCanSpeak reports that this node watches its clients, and that a better peer names its own.

@@ -193,6 +193,31 @@ func TestTheClientsOfADrainingNodeGetTimeToProveADetourF4N5(t *testing.T) {
 	}
 }
 
+// The peers have just booted, so they report their routes late, and know no client.
+func TestTheFirstClientsOfANewOwnerGetTimeToSpeakForADetourF4N5(t *testing.T) {
+	for name, c := range map[string]struct {
+		before, after PathReport // of the peer
+		waits         bool
+	}{
+		"no client is known":       {after: directPeer.PathReport, waits: true},
+		"the node has yielded":     {before: directPeer.PathReport, after: directPeer.PathReport},
+		"the peer has routed ones": {after: PathReport{Way: spec.WayDirect, Helps: true, Hosts: []netip.Addr{farHost}}},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			f := &routeFixture{path: &path{services: []string{"web"}}, peer: c.before}
+			f.route, f.path.route.best = spec.ReplyRoute{Way: spec.WayTunnel, By: "wg0"}, spec.WayDirect
+			f.monitor = New(Config{Node: "a", Network: f, Clients: f, Ready: f, Log: slog.New(slog.DiscardHandler)})
+			f.monitor.state = ownedBy("b")
+			f.run(4 * time.Second)
+			f.monitor.state, f.peer = ownedBy("a"), c.after
+			f.run(confirmTime)
+			assert.Equal(t, !c.waits, f.path.faulty(), name)
+			f.run(2 * time.Second)
+			assert.True(t, f.path.faulty(), "%s, and no client speaks for the tunnel", name)
+		})
+	}
+}
+
 func TestServedClientsSpeakForAnIdleAddressF4(t *testing.T) {
 	for name, c := range map[string]struct {
 		busy, idle effect
