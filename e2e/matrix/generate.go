@@ -28,13 +28,15 @@ func generate(seed uint64) (cells []cell) {
 }
 
 func candidates(e event, random *rand.Rand) (found []cell) {
+	var c cell
+	fields := c.fields()
 	for len(found) < candidatesPerEvent {
-		var c cell
-		for i, field := range c.fields() {
+		for i, field := range fields {
 			*field = dimensions[i].values[random.IntN(len(dimensions[i].values))]
 		}
-		c.Event = e.name
-		if c.isPossible() {
+		c.Event, c.Course = e.name, e.courses[random.IntN(len(e.courses))]
+		suits := e.needs == nil || e.needs(c) // most fail here, which is quick
+		if suits && c.isPossible() {
 			found = append(found, c)
 		}
 	}

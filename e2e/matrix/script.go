@@ -69,6 +69,9 @@ func (c cell) takeover() (d time.Duration) {
 func (c cell) script() []step {
 	recovery := longestOfI2 + c.takeover()
 	over := step{kind: ends, bound: recovery, least: probation, watch: untilSettled}
+	if c.Shape == tlsProxy && c.event().effect.has(checkFails) { // only a request shows the repair, and the role may move for it
+		over.bound = c.bound()
+	}
 	steps := []step{{kind: calm, watch: oneLook}}
 	if c.Course == atBoot && (c.Event == "tunnel" || c.Event == "wrong-card") {
 		steps[0].least = formation

@@ -9,8 +9,14 @@ import (
 // selectCells returns the cells that have all words, and whether these name one cell. A word may list several with commas.
 func selectCells(generated func() []cell, words []string) (cells []cell, isOne bool, err error) {
 	if len(words) == 1 && strings.Contains(words[0], "/") {
-		c, err := parseCell(words[0])
-		return []cell{c}, true, err
+		for name := range strings.SplitSeq(words[0], ",") {
+			c, err := parseCell(name)
+			if err != nil {
+				return nil, false, err
+			}
+			cells = append(cells, c)
+		}
+		return cells, len(cells) == 1, nil
 	}
 	all := generated()
 	cells = slices.Clone(all)

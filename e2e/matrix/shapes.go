@@ -74,7 +74,7 @@ func addLatePort(o *site.Options) {
 // addSpareService gives the same server a second address, to which no client comes.
 func addSpareService(o site.Options) []string {
 	keys := slices.DeleteFunc(slices.Clone(o.Init), func(word string) bool { return strings.HasPrefix(word, "name=") })
-	return slices.Concat([]string{"service", "add", spareAddress, "name=spare"}, keys)
+	return slices.Concat([]string{"service", "add", spareAddress, "name=spare", "--yes"}, keys)
 }
 
 // joining changes the second node. It joins a cluster that has formed, as it does when a person types the commands.
