@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 )
@@ -15,7 +16,8 @@ const Membership = 3 * time.Second
 
 // SnoopByMAC delivers a multicast MAC only to the ports that have reported its group lately, and drops a group without a
 // member. A Linux bridge goes by the IP address instead. For the first Membership, each port counts as a member.
-func (s *Segment) SnoopByMAC(ctx context.Context, querier bool) (undo func() error, err error) {
+// bare are the ports from BarePort, of which the segment keeps no list.
+func (s *Segment) SnoopByMAC(ctx context.Context, querier bool, bare ...*Port) (undo func() error, err error) {
 	// The last three bytes of a group, or of the first one in a report, are those of its MAC.
 	const table = `table bridge snooping {
 	set members { typeof iifname . @ll,24,24; flags dynamic, timeout; timeout %[1]dms; }
@@ -33,15 +35,16 @@ func (s *Segment) SnoopByMAC(ctx context.Context, querier bool) (undo func() err
 		drop
 	}
 }`
+	all := slices.Concat(s.ports, bare)
 	var ports []string
-	for _, p := range s.ports {
+	for _, p := range all {
 		ports = append(ports, fmt.Sprintf("%q", p.switchPort))
 	}
 	undo, err = withTable(ctx, s, "bridge snooping", fmt.Sprintf(table, Membership.Milliseconds(), strings.Join(ports, ", "), passAllButGroups))
 	if err != nil || !querier {
 		return undo, err
 	}
-	for _, p := range s.ports { // the bridge itself filters nothing
+	for _, p := range all { // the bridge itself filters nothing
 		err = errors.Join(err, p.SetPort("multicast_router", "2"))
 	}
 	removeTable := undo

@@ -11,11 +11,13 @@ import (
 
 	"earshot/e2e/lab"
 	"earshot/e2e/load"
+	"earshot/internal/devtools/testenv"
 )
 
 // Both firewalls drop IGMP queries by default, and the switch drops groups without a member.
 func TestASnoopingSwitchBesideUfwAndFirewalld(t *testing.T) {
 	t.Parallel()
+	testenv.Tool(t, "nft") // for the switch
 	l := Start(t, Options{Nodes: 2, Suite: Debian13})
 	n1, n2 := l.Nodes[0], l.Nodes[1]
 	n1.Run("ufw --force enable && ufw allow 7440/tcp && ufw allow 80/tcp")
@@ -24,7 +26,7 @@ func TestASnoopingSwitchBesideUfwAndFirewalld(t *testing.T) {
 		m.Write("/etc/nginx/conf.d/six.conf", "server { listen [::]:80; return 200 \"$hostname\\n\"; }\n")
 		m.Run("systemctl reload nginx && ip address replace " + m.Port.IPv6.String() + "/64 dev " + Device + " nodad")
 	})
-	_, err := l.Wire.Service.SnoopByMAC(t.Context(), true)
+	_, err := l.Wire.Service.SnoopByMAC(t.Context(), true, n1.Port, n2.Port)
 	require.NoError(t, err)
 	l.Form(Joined)
 	six := netip.MustParseAddrPort("[fd00:38::20]:80")
