@@ -97,7 +97,8 @@ func (c comparison) isWorse() bool {
 		return false
 	}
 	isChosen := slices.ContainsFunc(c.today.verdict().findings, func(f finding) bool { return f.isByPolicy() && f.symptom >= unsafeCommand })
-	return c.newSymptom() != holds || !isChosen && isMuchLonger(c.today.outage(), c.release.outage())
+	hasPlayed := gravestUnexcused(c.release.verdict().findings) != notWhole // otherwise no client has come
+	return c.newSymptom() != holds || hasPlayed && !isChosen && isMuchLonger(c.today.outage(), c.release.outage())
 }
 
 func (c comparison) reversed() comparison { return comparison{c.release, c.today} }

@@ -245,3 +245,8 @@ func TestWhatThePolicyHasChosenIsNoRegression(t *testing.T) {
 		assert.Equal(t, worse, comparison{outcomes{today}, outcomes{{}}}.isWorse(), "by the policy: %t", isPolicy)
 	}
 }
+
+func TestASiteThatWasNeverWholeHasNoShorterOutage(t *testing.T) {
+	release := outcome{findings: []finding{{symptom: notWhole}}}
+	assert.False(t, comparison{outcomes{{outage: time.Minute}}, outcomes{release}}.isWorse())
+}

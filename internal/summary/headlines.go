@@ -69,7 +69,11 @@ func headline(s api.Status, alike []warning.Warning) string {
 	case first.Is(warning.NodeOut):
 		return are(nodes, "node", "still out")
 	}
-	return strings.NewReplacer("{node}", Names(nodes, "node"), "{subject}", Names(subjects, "service")).Replace(kind.Headline)
+	text := kind.Headline
+	if nodes[0] == "" { // it concerns all nodes
+		text = strings.TrimSuffix(text, " on {node}")
+	}
+	return strings.NewReplacer("{node}", Names(nodes, "node"), "{subject}", Names(subjects, "service")).Replace(text)
 }
 
 func distinct(names []string) []string { return slices.Compact(slices.Sorted(slices.Values(names))) }

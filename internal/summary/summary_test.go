@@ -59,6 +59,7 @@ func TestTheFirstLine(t *testing.T) {
 		},
 		"DEGRADED: n2 is stopped, n1 and n3 serve":                     {state(1, api.StateStopped), warns(warning.NodeStopped.New("").On("n2"))},
 		"WARNING: a slow disk on n1 and n2, all nodes serve":           {warns(warning.DiskSlow.New("").On("n2"), warning.DiskSlow.New("").On("n1"))},
+		"WARNING: lost frames, all nodes serve":                        {warns(warning.FramesLost.New(""))},
 		"WARNING: a_newer_code, all nodes serve":                       {warns(warning.Kind{Code: "a_newer_code"}.New(""))},
 		"WARNING: the gateway does not reply, clients may be affected": {served("unknown", "all", "unknown"), warns(warning.GatewaySilent.Of("eth0", "").On("n1"))},
 		"DEGRADED: n2 cannot serve web, a slow disk on n1, 2 more warnings, n3 serves web": {
