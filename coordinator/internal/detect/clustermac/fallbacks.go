@@ -229,8 +229,11 @@ func (f *Fallbacks) save(known map[netip.Addr]Fallback) {
 func (f *Fallbacks) in(st *cluster.State) []Fallback {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if f.state == st || len(f.known) == 0 {
-		return f.current[:min(len(f.current), len(f.known))]
+	if len(f.known) == 0 {
+		return nil
+	}
+	if f.state == st {
+		return f.current
 	}
 	f.state, f.current = st, nil
 	addresses := st.Addresses()

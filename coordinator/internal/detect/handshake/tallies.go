@@ -65,14 +65,21 @@ const (
 func (m *Monitor) routesOf(settled []result) map[spec.Flow]routes {
 	found := map[spec.Flow]routes{}
 	for _, r := range settled {
+		if r.step == spec.StepComplete {
+			continue
+		}
 		from, known := m.addressOf(r.Server.Addr())
-		if r.step == spec.StepComplete || !known {
+		if !known {
 			continue
 		}
 		host := r.Client.Addr()
 		without, _ := m.Network.RepliesBy(from, "", []netip.Addr{host, siblingOf(host)}) // then it counts as routed
-		if slices.Contains(without, host) {
-			found[r.Flow] = map[int]routes{1: bannedByRoute, 2: networkUnrouted}[len(without)]
+		switch {
+		case !slices.Contains(without, host):
+		case slices.Contains(without, siblingOf(host)):
+			found[r.Flow] = networkUnrouted
+		default:
+			found[r.Flow] = bannedByRoute
 		}
 	}
 	return found
@@ -101,7 +108,8 @@ func (m *Monitor) count(now time.Time, settled []result, routing map[spec.Flow]r
 		s, route := m.serviceOf(r.Flow), routing[r.Flow]
 		c := attempt{at: now, host: r.Client.Addr(), port: portOf(r.Flow), failed: r.step != spec.StepComplete, noRoute: route == networkUnrouted}
 		isAdmitted := r.step == spec.StepNoReply || r.step == spec.StepNoACK || r.step == spec.StepWrongSource
-		if s != nil && s.has(c.port) && (!c.failed || c.noRoute || isAdmitted && route == routed) {
+		isWanted := !c.failed || c.noRoute || isAdmitted && route == routed
+		if isWanted && s != nil && s.has(c.port) {
 			m.tallyOf(s.name).add(c)
 		}
 	}

@@ -149,9 +149,9 @@
 // slower one resets the connection. Nobody is served. With VRRP, each client's ARP cache picks one node.
 //
 // So a node gives its own MAC for a virtual IP when it has served alone, and has heard no beacon for 7 s, or for a second
-// longer than the grace. That time starts again when a silent gateway is back. It still accepts the cluster MAC. It does not if it cannot serve, if its peers were stopped on
-// purpose, or if neither its gateway nor a client has reached it: a node that only sends would draw all clients. See
-// [Monitor.needsOwnMAC].
+// longer than the grace. That time starts again when a silent gateway is back. It still accepts the cluster MAC.
+// It keeps giving the cluster MAC if it cannot serve, if its peers were stopped on purpose, or if neither its gateway nor
+// a client has reached it: a node that only sends would draw all clients. See [Monitor.needsOwnMAC].
 //
 // The first beacon of a peer ends that, long before the peer gets buckets. The node announces the cluster MAC, and also asks
 // its neighbours from it, because some ignore announcements. The probes of a peer that starts get the cluster MAC or no reply

@@ -9,10 +9,10 @@ func (m *Monitor) Signs() (all []clustermac.Sign) {
 	for _, p := range m.paths {
 		switch {
 		case p.unicast || p.Single() || p.faulty():
-		case p.lossy() && !p.misses:
-			all = append(all, clustermac.Sign{Address: p.Addr, Kind: clustermac.Lossy})
 		case p.misses:
 			all = append(all, clustermac.Sign{Address: p.Addr, Kind: clustermac.Missed})
+		case p.lossy():
+			all = append(all, clustermac.Sign{Address: p.Addr, Kind: clustermac.Lossy})
 		}
 	}
 	return all
