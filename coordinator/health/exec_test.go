@@ -193,3 +193,9 @@ func TestExecLeavesNothingInTheAgent(t *testing.T) {
 	assert.LessOrEqual(t, files2, files+2, "open files")
 	assert.LessOrEqual(t, goroutines2, goroutines+2, "goroutines")
 }
+
+func TestAScriptWithoutAnInterpreterGetsAHint(t *testing.T) {
+	script := filepath.Join(t.TempDir(), "check")
+	require.NoError(t, os.WriteFile(script, []byte("exit 0\n"), 0o755))
+	judges(t, Spec{Kind: kindExec, Target: script}, "needs `#!/bin/sh`")
+}
