@@ -21,6 +21,7 @@ const (
 	weakerCheck = "Earshot has no such check, so it only tests that the port accepts connections: write an exec check for more"
 	scriptCheck = "TODO: make sure that this tests the node's own server, and fails by its exit status. Many scripts stop keepalived instead " +
 		"and exit with 0: then nothing fails over. It runs as root, within the limits of Earshot's systemd unit (docs/config.md)"
+	inHome     = "TODO: Earshot's systemd unit hides /home and /root: move the file to /usr/local/sbin"
 	partOfName = "TODO: pgrep also matches a part of a name: check that process has the whole name"
 	noSignals  = "TODO: a check may not signal the processes of other users: use pidof, or a process check"
 )
@@ -104,6 +105,7 @@ func execTest(command string) string {
 var (
 	devTCP      = regexp.MustCompile(`^<\s*/dev/tcp/(?:127\.0\.0\.1|localhost)/(\d+)$`)
 	processName = regexp.MustCompile(`^[\w/][\w/.-]*$`)
+	homeFile    = regexp.MustCompile(`(^|\s)/(home|root)/`)
 	signalZero  = regexp.MustCompile(`\b(killall|pkill|kill) +-0\b`)
 )
 
@@ -124,6 +126,9 @@ func (d *draft) commandTest(at *line, command string, reversed bool) string {
 		return tcpTest(local, port[1])
 	case signalZero.MatchString(command):
 		d.note(at, clean(command), noSignals)
+	}
+	if homeFile.MatchString(command) {
+		d.note(at, clean(command), inHome)
 	}
 	d.note(at, clean(command), scriptCheck)
 	if reversed {

@@ -246,6 +246,7 @@ func TestOtherFormats(t *testing.T) {
 	const rule = "iptables -A INPUT -d 10.77.0.50 -j CLUSTERIP --new"
 	runCases(t, []importCase{
 		{name: "the default of clusterip_hash", files: list(clonedIP), want: list(shared+"/24", "hash: sourceip-sourceport")},
+		{name: "an IPaddr2 without CLUSTERIP", files: list(strings.Replace(clonedIP, "params", "params clusterip_firewall=nft", 1)), want: list("hash: sourceip\n")},
 		{name: "a hash without a clone", files: list("primitive ip IPaddr2 params ip=10.77.0.50 clusterip_hash=sourceip\n"), want: list("\n    active: one"),
 			not: list("hash:")},
 		{name: "a stopped clone", files: list(strings.Replace(clonedIP, "ips ip", "ips ip meta target-role=Stopped", 1)), want: list("stopped"), not: list(shared)},

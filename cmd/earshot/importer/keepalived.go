@@ -32,6 +32,7 @@ func (d *draft) readKeepalivedOf(files []File, host string) ([]*line, error) {
 	if err != nil {
 		return nil, err
 	}
+	lines = d.withoutEnvironment(lines)
 	k := keepalived{draft: d, scripts: named{}, processes: named{}, groups: named{}, syncGroups: named{}}
 	for _, l := range lines {
 		k.define(l)
@@ -46,6 +47,22 @@ func (d *draft) readKeepalivedOf(files []File, host string) ([]*line, error) {
 	}
 	d.sweep(lines, keepalivedWords())
 	return lines, nil
+}
+
+// withoutEnvironment refuses each statement that takes a value from keepalived's environment, which is unknown here. A key
+// of VRRP is not needed, whatever its value.
+func (d *draft) withoutEnvironment(lines []*line) []*line {
+	return slices.DeleteFunc(lines, func(l *line) bool {
+		l.body = d.withoutEnvironment(l.body)
+		i := slices.IndexFunc(l.words, func(w string) bool { return strings.Contains(w, "${_ENV") })
+		if i < 0 {
+			return false
+		}
+		if l.key() != "key" && l.key() != "auth_pass" {
+			d.refuse(l, "%s takes a value from keepalived's environment, so it is a variable: write its value", clean(l.key()))
+		}
+		return true
+	})
 }
 
 // define records what other blocks refer to.
@@ -196,14 +213,27 @@ func keepalivedWords() vocabulary {
 			"vrrp_strict|vrrp_skip_check_adv_addr|global_tracking|sync_group_tracking_weight|promote_secondaries|vmac_xmit_base|linkbeat_use_polling",
 			"strict_mode|skip_check_adv_addr|lower_prio_no_advert|higher_prio_send_advert|vrrp_lower_prio_no_advert|vrrp_higher_prio_send_advert" + yes,
 			"vrrp_mcast_group4|vrrp_mcast_group6|mcast_dst_ip _", "old_unicast_checksum never?",
+			"vrrp_delay_after_boot|vrrp_rx_bufs_multiplier #", "timer_expired_backup|thread_timer_expired #?", "vrrp_rx_bufs_policy _ _?",
+			"v3_checksum_as_v2|owner_ignore_adverts|vrrp_owner_ignore_adverts|log_unknown_vrids|disable_local_igmp" + yes,
+			"auth_hmac", "key # _", "active_key|time_window #", "anti_replay time|monotonic", "mode enforce|permissive|receive-only",
 		}, ";")).
 		harmless("not needed: the agent sends gratuitous ARP itself",
 			"garp_master_delay|garp_master_repeat|garp_master_refresh|garp_master_refresh_repeat|garp_lower_prio_delay|garp_lower_prio_repeat #;"+
 				"vrrp_garp_master_delay|vrrp_garp_master_repeat|vrrp_garp_master_refresh|vrrp_garp_master_refresh_repeat #;"+
-				"vrrp_garp_lower_prio_delay|vrrp_garp_lower_prio_repeat|vrrp_garp_interval|vrrp_gna_interval #; vrrp_min_garp"+yes).
+				"vrrp_garp_lower_prio_delay|vrrp_garp_lower_prio_repeat|vrrp_garp_interval|vrrp_gna_interval #; vrrp_min_garp"+yes+";"+
+				"garp_extra_if|vrrp_garp_extra_if all? #? all?; vmac_garp_intvl|vrrp_vmac_garp_intvl # all?").
+		harmless("not needed: it configures the firewall rules of keepalived",
+			"nftables|nftables_ipvs _?; nftables_priority|nftables_ipvs_priority|nftables_ipvs_start_fwmark #; nftables_counters|nftables_ifindex;"+
+				"vrrp_iptables _? _?; vrrp_ipsets _? _? _? _? _? _?").
 		harmless("not needed: it configures the keepalived process", "router_id|lvs_id|snmp_name|instance _; max_auto_priority #?;"+
 			"vrrp_priority|checker_priority|vrrp_rt_priority|checker_rt_priority #; log_all_failures|checker_log_all_failures"+yes+";"+
-			"enable_script_security|vrrp_no_swap|checker_no_swap|process_names|use_pid_dir|lvs_flush|dynamic_interfaces").
+			"enable_script_security|vrrp_no_swap|checker_no_swap|process_names|use_pid_dir|lvs_flush|dynamic_interfaces|set_supplementary_groups;"+
+			"use_symlink_paths|strict_script_exec|data_use_instance"+yes+"; lvs_flush_on_stop|lvs_flush_onstop VS?;"+
+			"process_name|vrrp_process_name|checker_process_name|lvs_process_name|umask|tmp_config_directory|config_save_dir|vmac_prefix|vmac_addr_prefix _;"+
+			"state_dump_file|stats_dump_file|json_dump_file|reload_file|reload_check_config|include_check _?; child_wait_time|json_version|min_auto_priority_delay #;"+
+			"vrrp_rlimit_rttime|vrrp_rlimit_rtime|checker_rlimit_rttime|checker_rlimit_rtime|random_seed #;"+
+			"vrrp_netlink_cmd_rcv_bufs|vrrp_netlink_monitor_rcv_bufs|lvs_netlink_cmd_rcv_bufs|lvs_netlink_monitor_rcv_bufs|process_monitor_rcv_bufs #;"+
+			"vrrp_netlink_cmd_rcv_bufs_force|vrrp_netlink_monitor_rcv_bufs_force|lvs_netlink_cmd_rcv_bufs_force|lvs_netlink_monitor_rcv_bufs_force"+yes).
 		harmless("not needed: a node gets clients only after its check has passed", "alpha|fast_recovery"+yes+"; omega|init_fail|ha_suspend; warmup #").
 		harmless(noDirector, "sh-fallback|mh-fallback|sorry_server_inhibit; ip_family inet|inet6; nat_mask|net_mask _; quorum 1; hysteresis 0").
 		explained("not imported: Earshot replicates no connection state, so the connections of a dead node break", "lvs_sync_daemon lvs_sync_daemon_interface").

@@ -291,7 +291,7 @@ func (p *pacemaker) addressResource(r *resource, with *companions, balanced map[
 	v.placement = placement{p.nodes, with.bans}
 	v.context = clean(r.name) + " " + strings.Join(with.context, " ")
 	if v.shared {
-		v.keys = [][2]string{{"hash", quoted(cmp.Or(r.param("clusterip_hash"), string(hashmode.SourceIPSourcePort)))}}
+		v.keys = [][2]string{{"hash", quoted(r.hashMode())}}
 		v.keys = append(v.keys, p.clusterMAC(r.at, r.param("mac"))...)
 	} else {
 		v.group, v.started = "pacemaker "+p.set(r.name), len(with.scripts) > 0
@@ -313,6 +313,18 @@ func (p *pacemaker) addressResource(r *resource, with *companions, balanced map[
 		p.routes(with.router.at, ip.String())
 	}
 	p.vips = append(p.vips, v)
+}
+
+// hashMode is that of a cloned address. An IPaddr2 with one of the later parameters does not use the target CLUSTERIP. It
+// hashes the source address alone, whatever clusterip_hash says.
+func (r *resource) hashMode() string {
+	mode := cmp.Or(r.param("clusterip_hash"), string(hashmode.SourceIPSourcePort))
+	for _, name := range []string{"firewall", "hash_seed", "table", "chain", "mac_mangle"} {
+		if r.param("clusterip_"+name) != "" {
+			mode = string(hashmode.SourceIP)
+		}
+	}
+	return mode
 }
 
 // webCheck tests the web server that runs with an address.
