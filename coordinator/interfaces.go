@@ -34,8 +34,9 @@ func (n *thisNode) hearInterfaces(ctx context.Context) error {
 	changed, cancel := n.store.Changed()
 	defer cancel()
 	for seen := uint64(0); ; {
-		if st := n.store.State(); st.Epoch != seen {
-			seen = st.Epoch
+		st := n.store.State()
+		if now := st.Epoch + n.handoff.InterfaceChanges(); now != seen { // both only grow
+			seen = now
 			for _, name := range n.handoff.Interfaces(st) {
 				hear(name)
 				changed = nil

@@ -145,7 +145,7 @@ func TestCheckNamesRepliesThatLeaveByAnotherInterface(t *testing.T) {
 	c, _ := runCheck(t, s.Nodes[0])
 	for _, f := range c.Findings {
 		if strings.Contains(f.What, "leave by "+s.Nodes[0].Cluster.Device+", not by eth1") {
-			shell(t, s.Node(f.Node), strings.Replace(f.Mend, "ROUTER", s.router.Port.Addr.String(), 1))
+			shell(t, s.Node(f.Node), strings.NewReplacer("sudo ", "", "ROUTER", s.router.Port.Addr.String()).Replace(f.Mend))
 		}
 	}
 	s.served(run)

@@ -55,7 +55,7 @@ func newMachine(t *testing.T, n *lab.Node) *machine {
 // command is a shell command. The agent inherits times that suit a busy test machine.
 func (m *machine) command(line string) lab.Command {
 	return lab.Command{
-		Path: "sh", Args: []string{"-ec", `earshot() { "$BIN" "$@"; }; ` + line},
+		Path: "sh", Args: []string{"-ec", `earshot() { "$BIN" "$@"; }; sudo() { "$@"; }; ` + line},
 		Env: []string{
 			"BIN=" + m.Bin(), "PATH=/run:" + os.Getenv("PATH") + ":/usr/sbin:/sbin", "TMPDIR=/var/tmp",
 			"EARSHOT_LEASE=" + testLease.String(), "EARSHOT_MATURE=0s", "EARSHOT_MOVES_PER_ROUND=0",

@@ -50,7 +50,7 @@ func (p *Plane) Probe(services []spec.Service) []spec.Finding {
 }
 
 func (p *Plane) probe(services []spec.Service, asked []netip.Addr, conntrack func() []spec.Finding) []spec.Finding {
-	services = p.withOwnMACs(services)
+	services = p.withOwnMACs(p.followUp(services))
 	all, err := spec.Addresses(services)
 	found := make([][]spec.Finding, len(all))
 	var asking sync.WaitGroup // the network takes longest to reply, so it is asked first

@@ -4,10 +4,12 @@ import (
 	"errors"
 	"fmt"
 	"net/netip"
+	"slices"
 
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
 
+	"earshot/nft/internal/route"
 	"earshot/nft/internal/vrf"
 	"earshot/nft/spec"
 )
@@ -39,6 +41,18 @@ func ProbeRoute(service string, vip netip.Prefix, iface string) []spec.Finding {
 	}
 	return []spec.Finding{{
 		Service: service, Severity: spec.Warn, What: what,
-		Fix: fmt.Sprintf("run `ip route add %s dev %s%s` on every node, and add the route to its network configuration", network, iface, in),
+		Fix: fmt.Sprintf("run `sudo ip route add %s dev %s%s` on every node, and add the route to its network configuration", network, iface, in),
 	}}
 }
+
+// ReplyRouteCommand is [spec.ReplyRouteCommand] for this machine's networks, and for the virtual IP's own.
+func ReplyRouteCommand(vip netip.Prefix, iface string) string {
+	networks := route.Networks(&netlink.Handle{}, vip.Addr())
+	if !vip.IsSingleIP() && !slices.Contains(networks, vip.Masked()) {
+		networks = append(networks, vip.Masked())
+	}
+	return spec.ReplyRouteCommand(vip.Addr(), iface, networks)
+}
+
+// DefaultSource is the address from which this machine reaches other networks by IPv4, if it has a route there.
+func DefaultSource() netip.Addr { return route.DefaultSource(&netlink.Handle{}) }

@@ -2,6 +2,7 @@ package nft
 
 import (
 	"errors"
+	"net/netip"
 	"strings"
 	"testing"
 
@@ -45,8 +46,8 @@ func (f *planeFixture) stack(upper netlink.Link, master bool) {
 	f.Node.Address(upper.Attrs().Name, nfttest.NodeIP+"/24")
 }
 
-// A service names the card, but its packets arrive on the interface above. Probe names that one. A port of a
-// bond or bridge can never work, so a running agent gives the service up, too.
+// A service names the card, but its packets arrive on the interface above. A port of a bond or bridge can never work, so
+// the kernel gives the service up until it has the other name.
 func TestInterfaceBelowAnother(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct {
@@ -59,18 +60,17 @@ func TestInterfaceBelowAnother(t *testing.T) {
 		{upper: &netlink.Macvlan{LinkAttrs: named("up0")}, master: false},
 	} {
 		t.Run(c.upper.Type(), func(t *testing.T) {
-			const fix = "write `interface: up0`"
 			f := newPlaneFixture(t)
 			p, s := f.plane(), ownAll()
 			leased(t, p, 1, s)
 			f.stack(c.upper, c.master)
-			found := f.bad("eth1", s)
-			if len(found) != 1 || found[0].Fix != fix || (found[0].Severity == spec.Fail) != c.master {
-				t.Errorf("found %+v", found)
+			assert.Empty(t, f.bad("eth1", s))
+			for _, own := range []bool{true, false} {
+				assert.Equal(t, "up0", p.InterfacesFor(map[netip.Addr]spec.InterfaceName{s.Address: {Name: "eth1", Own: own}})[s.Address])
 			}
 			p.Resync()
 			err := p.Apply(spec.Ruleset{Index: 2, Services: []spec.Service{s}})
-			if gaveUp := errors.Is(err, spec.ErrNoInterface) && strings.Contains(err.Error(), "eth1 is a port of up0: "+fix); gaveUp != c.master {
+			if gaveUp := errors.Is(err, spec.ErrNoInterface) && strings.Contains(err.Error(), "eth1 is a port of up0"); gaveUp != c.master {
 				t.Errorf("Apply: %v", err)
 			}
 			s.Interface = "up0"

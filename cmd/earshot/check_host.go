@@ -16,6 +16,7 @@ import (
 	"earshot/coordinator/api"
 	"earshot/coordinator/netcheck"
 	"earshot/coordinator/status"
+	"earshot/nft"
 	"earshot/nft/spec"
 	"earshot/raftstore/cluster"
 )
@@ -94,6 +95,9 @@ func withClusterServices(ctx context.Context, cfg config.Config) (_ config.Confi
 				cfg.Services, stored[d.Name] = append(cfg.Services, d), true
 			case inFile >= 0 && slices.Contains(cfg.Services[inFile].Implied, "role_by"):
 				cfg.Services[inFile].RoleBy = d.RoleBy
+			}
+			if inFile >= 0 && cfg.Services[inFile].Interface != "" {
+				cfg.Services[inFile].Interface = nft.InterfaceFor(d.Address.Addr(), cfg.Services[inFile].Interface)
 			}
 		}
 	}

@@ -26,6 +26,7 @@ var singledOut = map[string]struct {
 	"recipes.md#Caddy":                  {2, []string{"TestTheRecipeForCaddy"}},
 	"recipes.md#MariaDB with a replica": {3, []string{"TestTheRecipeForMariaDB"}},
 
+	"network.md#Interfaces":               {1, []string{"TestTheRoutesForRepliesCanBeStored"}},
 	"network.md#Firewalls of hypervisors": {2, nil}, // the page says that those for OpenStack are not tried
 }
 

@@ -39,10 +39,11 @@ in no shell's history.
 	}
 	a.machineFlags(cmd, &m)
 	cmd.Flags().BoolVar(&witness, "witness", false, "the node votes, and serves no clients")
+	cmd.Flags().StringVar(&m.Interface, "interface", "", "the interface for virtual IPs outside this machine's networks; by default the one like HOST's")
 	fromFlags(cmd, &from, &yes)
 	cmd.Flags().StringSliceVar(&from.Servers, "servers", nil, "with --from: further `ports` on which this machine must have a server, as the master has")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		if err := checkFromFlags(cmd, "witness"); err != nil {
+		if err := checkFromFlags(cmd, "witness", "interface"); err != nil {
 			return err
 		}
 		if len(args) == 1 && args[0] == "-" {

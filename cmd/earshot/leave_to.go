@@ -7,12 +7,14 @@ import (
 	"io/fs"
 	"net/netip"
 	"slices"
+	"strings"
 	"sync"
 
 	"earshot/cmd/earshot/config"
 	"earshot/cmd/earshot/hint"
 	"earshot/cmd/earshot/internal/cutover"
 	"earshot/cmd/earshot/internal/keepalived"
+	"earshot/cmd/earshot/internal/rollback"
 	"earshot/cmd/earshot/render"
 	"earshot/coordinator/api"
 	"earshot/raftstore/cluster"
@@ -23,6 +25,8 @@ type returning struct {
 	leaving
 	cluster cutover.Cluster
 	changes cutover.Changes
+	// backupScripts run when keepalived starts.
+	backupScripts []string
 }
 
 // returnTo gives the virtual IPs back to the keepalived that has a config file.
@@ -78,6 +82,7 @@ func (r *returning) findKeepalived(ctx context.Context, file string) error {
 		return err
 	}
 	r.changes.Services, r.changes.Advert, r.changes.Stopped = old.Config.Services, old.Advert, !daemon.Runs
+	r.backupScripts = old.BackupScripts
 	return nil
 }
 
@@ -95,6 +100,9 @@ func (r *returning) plan(file string, services []cluster.Definition, status api.
 		}
 	}
 	if !leads {
+		if status.Cluster.Survivor == r.cfg.Node {
+			defer r.warnOfRestart()
+		}
 		fmt.Fprintf(r.stdout, "%s will run keepalived again. Its agent will be stopped, and its state in %s erased.\n", r.cfg.Node, r.cfg.DataDir)
 		return nil
 	}
@@ -106,6 +114,7 @@ func (r *returning) plan(file string, services []cluster.Definition, status api.
 	if !r.now {
 		fmt.Fprintln(r.stdout, "First it waits for the connections of the other nodes, up to the drain limit. A running ping counts as one. --now resets them.")
 	}
+	r.warnOfRestart()
 	if fault := r.cluster.Fault(status); fault != nil {
 		fmt.Fprintf(r.stdout, "warning: %v. If keepalived's check fails, too, nobody is served until that is repaired.\n", fault)
 	}
@@ -115,6 +124,14 @@ func (r *returning) plan(file string, services []cluster.Definition, status api.
 		}
 	}
 	return nil
+}
+
+// warnOfRestart is for the node that has the clients.
+func (r *returning) warnOfRestart() {
+	if len(r.backupScripts) > 0 && r.changes.Stopped {
+		fmt.Fprintf(r.stdout, "warning: keepalived starts as a backup, and runs `%s`. If that stops the server, it restarts: its connections break, and clients are refused for about %v.\n",
+			strings.Join(r.backupScripts, "`, `"), rollback.MasterDown*r.changes.Advert)
+	}
 }
 
 // lead gives this node all clients, and then its keepalived, unless another node is faster with the same command.

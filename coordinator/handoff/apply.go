@@ -92,7 +92,7 @@ func (a *applier) apply() error {
 func (a *applier) applyMap(st *cluster.State) error {
 	known, now := a.Board.All(), time.Now()
 	protocol.Signal(a.wakeQueue) // a release may have come, for which packets wait
-	if !a.inSync || st.Epoch != a.epoch {
+	if a.vipInterfaces.reloaded.Swap(false) || !a.inSync || st.Epoch != a.epoch {
 		a.findInterfaces(st)
 	}
 	busy, done := a.departing.kept(st, a.departing.look(st, a.Node, known, a.opened, now))

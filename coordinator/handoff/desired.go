@@ -26,7 +26,7 @@ type localFacts struct {
 	entry map[netip.Addr]bool
 	// alone has this node's MAC for the virtual IPs that it serves alone (N9).
 	alone nodeMACs
-	// foundInterfaces are the interfaces that the node has found for the other virtual IPs.
+	// foundInterfaces are the interfaces that the node has found for the virtual IPs.
 	foundInterfaces map[netip.Addr]string
 	// everyAddress also lists the virtual IPs that only other nodes have.
 	everyAddress bool

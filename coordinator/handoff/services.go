@@ -79,6 +79,7 @@ func (s *shared) setInterfaces(services []cluster.Definition) {
 		next[d.Name] = d.Interface
 	}
 	s.interfaces.Store(&next)
+	s.vipInterfaces.reloaded.Store(true)
 }
 
 // byMap is what the map alone makes of this node's part, whatever its kernel does.
@@ -88,27 +89,6 @@ func (s *shared) byMap(st *cluster.State) spec.Ruleset {
 		k.entry = *entry
 	}
 	return desired(st, s.Node, k)
-}
-
-// interfacesOf says on which interface this node has each address. Several services may share an address, which can be
-// on one interface only. The node's own config comes first, then an interface that the node has found, then the
-// service's definition. Among several services, the first by name decides. Nodes may differ in this, because no bucket
-// depends on it.
-func interfacesOf(st *cluster.State, own map[string]string, found map[netip.Addr]string) map[netip.Addr]string {
-	named, defined := map[netip.Addr]string{}, map[netip.Addr]string{}
-	first := func(all map[netip.Addr]string, a netip.Addr, ifname string) {
-		if all[a] == "" && ifname != "" {
-			all[a] = ifname
-		}
-	}
-	for _, name := range st.ServiceNames() {
-		d := st.Services[name].Definition
-		first(named, d.Address.Addr(), own[name])
-		first(defined, d.Address.Addr(), d.Interface)
-	}
-	maps.Copy(defined, found)
-	maps.Copy(defined, named)
-	return defined
 }
 
 // newAddress reports whether a ruleset puts an address on this node, or moves it to another

@@ -1,19 +1,24 @@
 package handoff
 
 import (
+	"cmp"
 	"maps"
 	"net/netip"
 	"sync"
+	"sync/atomic"
 
+	"earshot/nft/spec"
 	"earshot/raftstore/cluster"
 )
 
-// vipInterfaces has this node's interface for each virtual IP whose services its config file does not have.
+// vipInterfaces has this node's interface for each virtual IP.
 type vipInterfaces struct {
 	mu          sync.Mutex
 	initial     map[netip.Addr]string // of the file's initial services
 	found       map[netip.Addr]string // replaced as a whole, never written to
-	lookedUpFor map[netip.Addr]string // the interface that the definition named at the look-up
+	lookedUpFor map[netip.Addr]spec.InterfaceName
+	reloaded    atomic.Bool   // the file may name other interfaces
+	changes     atomic.Uint64 // of found
 }
 
 func (p *vipInterfaces) known() map[netip.Addr]string {
@@ -28,7 +33,7 @@ func (n *Node) SetInitial(services []cluster.Definition) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.initial = interfacesByAddress(services)
-	p.lookedUpFor = nil
+	p.reloaded.Store(true)
 }
 
 func interfacesByAddress(services []cluster.Definition) map[netip.Addr]string {
@@ -49,6 +54,7 @@ func (a *applier) findInterfaces(st *cluster.State) {
 	p.lookedUpFor = lookedUpFor
 	if !maps.Equal(found, p.found) {
 		p.found = found
+		p.changes.Add(1)
 	}
 }
 
@@ -69,22 +75,52 @@ func (n *Node) Interfaces(st *cluster.State) (names []string) {
 	return names
 }
 
+// InterfaceChanges grows whenever a virtual IP gets another interface on this node.
+func (n *Node) InterfaceChanges() uint64 { return n.shared.vipInterfaces.changes.Load() }
+
 // lookUpInterfaces returns the next values of the fields found and lookedUpFor. The caller holds the lock.
-func (s *shared) lookUpInterfaces(st *cluster.State, unsupported map[string]string) (found, lookedUpFor map[netip.Addr]string) {
-	p, own := &s.vipInterfaces, s.ownInterfaces()
-	found, lookedUpFor = map[netip.Addr]string{}, map[netip.Addr]string{}
-	for _, name := range st.ServiceNames() {
-		d := st.Services[name]
-		vip := d.Address.Addr()
-		switch {
-		case own[name] != "" || found[vip] != "":
-		case p.initial[vip] != "":
-			found[vip] = p.initial[vip]
-		case p.lookedUpFor[vip] == d.Interface && unsupported[name] == "":
-			found[vip], lookedUpFor[vip] = p.found[vip], d.Interface
-		default:
-			found[vip], lookedUpFor[vip] = s.Kernel.InterfaceFor(vip, d.Interface), d.Interface
+func (s *shared) lookUpInterfaces(st *cluster.State, unsupported map[string]string) (map[netip.Addr]string, map[netip.Addr]spec.InterfaceName) {
+	p := &s.vipInterfaces
+	names, unserved := namesOf(st, s.ownInterfaces(), p.initial), map[netip.Addr]bool{}
+	for name := range unsupported {
+		unserved[st.Services[name].Address.Addr()] = true
+	}
+	found, unknown := map[netip.Addr]string{}, map[netip.Addr]spec.InterfaceName{}
+	for vip, name := range names {
+		if was, known := p.lookedUpFor[vip]; known && was == name && !unserved[vip] {
+			found[vip] = p.found[vip]
+		} else {
+			unknown[vip] = name
 		}
 	}
-	return found, lookedUpFor
+	if len(unknown) > 0 && s.Kernel != nil {
+		maps.Copy(found, s.Kernel.InterfacesFor(unknown))
+	}
+	return found, names
+}
+
+// namesOf says which interface is named for each address. Several services may share an address, which can be on one
+// interface only. The node's own config comes first, then its initial services, then the definition. Among several
+// services, the first by name decides. Nodes may differ in this, because no bucket depends on it.
+func namesOf(st *cluster.State, own map[string]string, initial map[netip.Addr]string) map[netip.Addr]spec.InterfaceName {
+	named, defined := map[netip.Addr]string{}, map[netip.Addr]string{}
+	for _, name := range st.ServiceNames() {
+		vip := st.Services[name].Address.Addr()
+		named[vip], defined[vip] = cmp.Or(named[vip], own[name]), cmp.Or(defined[vip], st.Services[name].Interface)
+	}
+	names := map[netip.Addr]spec.InterfaceName{}
+	for vip, name := range defined {
+		byFile := cmp.Or(named[vip], initial[vip])
+		names[vip] = spec.InterfaceName{Name: cmp.Or(byFile, name), Own: byFile != ""}
+	}
+	return names
+}
+
+// interfacesOf says on which interface this node has each address. One that has not been looked up yet goes by its name.
+func interfacesOf(st *cluster.State, own map[string]string, found map[netip.Addr]string) map[netip.Addr]string {
+	all := map[netip.Addr]string{}
+	for vip, name := range namesOf(st, own, nil) {
+		all[vip] = cmp.Or(found[vip], name.Name)
+	}
+	return all
 }

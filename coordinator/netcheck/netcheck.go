@@ -26,6 +26,8 @@ type Report struct {
 	Ignored []IgnoredAddress `json:"ignored,omitempty"`
 	// OneActive says, by service, how it gets one active node and what that costs.
 	OneActive map[string]string `json:"one_active,omitempty"`
+	// HostKeys are those of the node's SSH servers.
+	HostKeys []HostKeys `json:"host_keys,omitempty"`
 	// Findings are faults of the node's own kernel and settings.
 	Findings []Finding `json:"findings"`
 	// Links are the node's connections to the other nodes.
@@ -94,7 +96,7 @@ func Analyse(reports []Report) []Finding {
 	for _, service := range servicesOf(reports) {
 		findings = append(findings, checkNetwork(service, reports)...)
 	}
-	findings = slices.Concat(findings, IgnoredAddresses(reports), Detours(reports), Handshakes(reports), NeedOneActive(reports), checkLinks(reports))
+	findings = slices.Concat(findings, IgnoredAddresses(reports), Detours(reports), Handshakes(reports), NeedOneActive(reports), OtherHostKeys(reports), checkLinks(reports))
 	problems := unexplainedProblems(reports)
 	for _, r := range reports {
 		if r.Error != "" && !unreached(r.Node, reports) {

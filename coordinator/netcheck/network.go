@@ -309,20 +309,10 @@ func Detours(reports []Report) (findings []Finding) {
 			findings = append(findings, Finding{
 				Severity: spec.Warn, Node: r.Node, Service: h.Service,
 				What: fmt.Sprintf("replies from %s to other networks leave by %s, not by %s: a router that checks sources drops them", h.Address, h.RepliesBy, h.Interface),
-				Mend: DetourCommand(h.Address, h.Interface),
-				Note: "if clients come through a router on " + h.Interface + "; ROUTER is its address. Put the same into the machine's network configuration",
+				Mend: spec.ReplyRouteCommand(h.Address, h.Interface, h.Networks),
+				Note: "if clients come through a router on " + h.Interface + ". ROUTER is its address; " + spec.StoreRoutes,
 			})
 		}
 	}
 	return findings
-}
-
-// DetourCommand has replies from a virtual IP leave by its own interface.
-func DetourCommand(from netip.Addr, ifname string) string {
-	ip := "ip"
-	if from.Is6() {
-		ip = "ip -6"
-	}
-	return fmt.Sprintf("%[1]s route replace default via ROUTER dev %[2]s table 100 && %[1]s rule add from %[3]s table 100 && %[1]s rule add from %[3]s table main suppress_prefixlength 0",
-		ip, ifname, from)
 }

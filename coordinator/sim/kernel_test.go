@@ -287,7 +287,16 @@ func (k kernelPort) LeaseLeft() (time.Duration, error) {
 	return k.node().sim.checker.leaseLeft(k.node().i), nil
 }
 
-func (k kernelPort) InterfaceFor(netip.Addr, string) string { return k.node().ifname() }
+func (k kernelPort) InterfacesFor(names map[netip.Addr]spec.InterfaceName) map[netip.Addr]string {
+	found := map[netip.Addr]string{}
+	for vip, name := range names {
+		found[vip] = k.node().ifname()
+		if name.Own {
+			found[vip] = name.Name
+		}
+	}
+	return found
+}
 
 func (k kernelPort) Carrier(string) (bool, error) {
 	if !k.pass() {

@@ -156,7 +156,7 @@ func (t *Tester) fill(ctx context.Context, r *spec.TestResult, q spec.TestReques
 		return err
 	}
 	defer s.conn.Close()
-	r.RepliesBy = s.repliesBy
+	r.RepliesBy, r.Networks = s.replies.By, s.replies.Networks
 	until := time.Now().Add(q.Window)
 	if err := s.conn.SetReadDeadline(until); err != nil {
 		return err
@@ -194,12 +194,12 @@ func (t *Tester) fill(ctx context.Context, r *spec.TestResult, q spec.TestReques
 // A segment is the network of a virtual IP, as a test needs it.
 type segment struct {
 	spec.Address
-	ifi       *net.Interface
-	own       netip.Addr // of this node, from which test frames come
-	gateway   netip.Addr // the zero Addr if there is none
-	repliesBy string     // see spec.TestResult
-	exits     exits
-	conn      *packet.Conn // hears test frames, and packets to the address
+	ifi     *net.Interface
+	own     netip.Addr // of this node, from which test frames come
+	gateway netip.Addr // the zero Addr if there is none
+	replies spec.ReplyRoute
+	exits   exits
+	conn    *packet.Conn // hears test frames, and packets to the address
 }
 
 func (t *Tester) open(a spec.Address) (segment, error) {
@@ -211,9 +211,8 @@ func (t *Tester) open(a spec.Address) (segment, error) {
 		}
 		s.own = route.OwnAddress(s.ifi, a.Addr)
 		s.gateway = route.DefaultGateway(s.ifi, a.Addr.Is6())
-		replies, _ := route.ForReplies(a) // after an error no detour is known
+		s.replies, _ = route.ForReplies(a) // after an error no detour is known
 		s.exits = exitsTo(a, s.ifi.Index)
-		s.repliesBy = replies.By
 		s.conn, err = rawsock.Listen(s.ifi, unix.ETH_P_ALL, testFilter(a.Addr))
 		if err != nil {
 			return fmt.Errorf("listen on %s: %w", a.Interface, err)

@@ -60,12 +60,12 @@ func (s *Addresses) probe(a spec.Address) []spec.Finding {
 		return nil
 	})
 	if a.Single() {
-		return append(findings, probeUpper(a.Addr, link, links, all)...)
+		return findings
 	}
 	if a.Relay().Unicast { // what follows below is about the cluster MAC
-		return slices.Concat(findings, probeUpper(a.Addr, link, links, all), relayObstacles(link, links, ethtool(s.ethtool).fixedLRO))
+		return slices.Concat(findings, relayObstacles(link, links, ethtool(s.ethtool).fixedLRO))
 	}
-	return slices.Concat(findings, probeUpper(a.Addr, link, links, all), probeBonds(a, link, links), s.probeBridge(a, link))
+	return slices.Concat(findings, probeBonds(a, link, links), s.probeBridge(a, link))
 }
 
 func probeLink(link netlink.Link) spec.Finding {

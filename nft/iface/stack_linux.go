@@ -2,7 +2,6 @@ package iface
 
 import (
 	"fmt"
-	"net/netip"
 	"slices"
 
 	"github.com/vishvananda/netlink"
@@ -13,7 +12,7 @@ import (
 // Interfaces can be stacked: a card is a port of a bond or bridge, and carries VLANs. The kernel hands
 // packets to the upper interface, and the rules compare its name.
 
-// A portError says that the interface of a service is a port of another interface, and so cannot be used.
+// A portError says that the interface of a service is a port of another interface that cannot take its place yet.
 type portError struct{ port, master, kind string }
 
 func (e *portError) Error() string {
@@ -22,9 +21,9 @@ func (e *portError) Error() string {
 
 func (e *portError) fix() string {
 	if e.kind == "openvswitch" { // all its ports have one master, which is no bridge
-		return "write the name of its Open vSwitch bridge as `interface`"
+		return "give its Open vSwitch bridge an address in the virtual IP's network"
 	}
-	return "write `interface: " + e.master + "`"
+	return "give " + e.master + " the node's address, or a route to the clients"
 }
 
 // Unwrap makes the service wait, as for a missing interface.
@@ -79,21 +78,6 @@ func stackedOn(lower netlink.Link, all []netlink.Link) []netlink.Link {
 		}
 	}
 	return found[1:]
-}
-
-// probeUpper warns if the network of the virtual IP is on an interface above the service's interface, such as a VLAN.
-func probeUpper(shared netip.Addr, link netlink.Link, links []netlink.Link, all []assigned) []spec.Finding {
-	if hasNetwork(link, shared, all) {
-		return nil
-	}
-	for _, upper := range stackedOn(link, links) {
-		if name := upper.Attrs().Name; hasNetwork(upper, shared, all) {
-			return []spec.Finding{{Severity: spec.Warn,
-				What: fmt.Sprintf("the network of %s is on %s, not on %s below it: clients on %s get no answer", shared, name, link.Attrs().Name, name),
-				Fix:  "write `interface: " + name + "`"}}
-		}
-	}
-	return nil
 }
 
 // probeBonds warns of a stealth MAC on or above a bond in mode balance-alb. The switch floods frames to all

@@ -64,7 +64,30 @@ func splitHostPort(s, usual string) (host, port string, err error) {
 // "eth1:7440" stands for the interface's first address that is not shared. It has the IP version of the
 // peers, because they look for no other. If theirs is unknown, IPv4 comes before IPv6.
 func (c Config) ResolveListen() (string, error) {
-	return c.resolve("listen", c.Listen, IPVersion(c.Peers...))
+	return c.resolve("listen", c.followListen(), IPVersion(c.Peers...))
+}
+
+// followListen is Listen with the interface that has taken the place of the named one: a bridge, a bond or a VLAN above
+// it, or the same card under a new name. The peers' network shows which that is.
+func (c Config) followListen() string {
+	name, port, _ := net.SplitHostPort(c.Listen) // resolve reports the error
+	if _, err := netip.ParseAddr(name); err == nil || name == "" {
+		return c.Listen
+	}
+	near := netip.IPv4Unspecified() // the peers may have names
+	for _, peer := range slices.Backward(c.Peers) {
+		if at, err := netip.ParseAddrPort(peer); err == nil {
+			near = at.Addr().WithZone("")
+		}
+	}
+	followed := net.JoinHostPort(nft.InterfaceFor(near, name), port)
+	if followed == c.Listen {
+		return c.Listen
+	}
+	if _, err := c.resolve("listen", c.Listen, IPVersion(c.Peers...)); err == nil { // it still has an address
+		return c.Listen
+	}
+	return followed
 }
 
 // IPVersion is 4 or 6 if all addresses among some "host:port" have that version, and otherwise 0. Names do not count.

@@ -27,6 +27,8 @@ type Takeover struct {
 	Advert time.Duration
 	// Preempted are the addresses that this keepalived takes from a master with a lower priority.
 	Preempted []netip.Addr
+	// BackupScripts are the statements that keepalived runs when it starts, because it begins as a backup.
+	BackupScripts []string
 }
 
 // An Includer returns the files that an include statement of a file names.
@@ -68,7 +70,7 @@ func (d *draft) takeOver(main File, host string, includer Includer) (Takeover, e
 		return Takeover{}, errors.Join(append(d.refused, hint.Misusef("%s has no virtual IP that Earshot can take over", main.Name))...)
 	}
 	t := Takeover{Machines: slices.SortedFunc(maps.Keys(d.machines), netip.Addr.Compare), Advert: longestAdvert(lines)}
-	t.Preempted = preempted(lines)
+	t.Preempted, t.BackupScripts = preempted(lines), backupScripts(lines)
 	t.judge(d)
 	t.Config, err = d.parsed()
 	return t, err
@@ -92,6 +94,15 @@ func longestAdvert(lines []*line) time.Duration {
 		}
 	}
 	return longest
+}
+
+func backupScripts(lines []*line) (all []string) {
+	for _, l := range lines {
+		for _, script := range l.all("notify", "notify_backup", "notify_fault") {
+			all = append(all, printable(script.String()))
+		}
+	}
+	return slices.Compact(slices.Sorted(slices.Values(all)))
 }
 
 // preempted lists the addresses of the instances that preempt. keepalived ignores nopreempt beside state MASTER.
@@ -144,7 +155,7 @@ func (t *Takeover) judge(d *draft) {
 func (r remark) isSettled() bool {
 	sendsNoMail := r.why == noMail && !strings.HasPrefix(r.what, "smtp_alert")
 	return sendsNoMail || slices.Contains([]string{
-		noCheck, scriptCheck, noWeight, partOfName, noSignals, oneMachine, localClients, someHosts, unusedDefinition, unusedParameter, overriddenLine,
+		noCheck, scriptCheck, inHome, noWeight, partOfName, noSignals, oneMachine, localClients, someHosts, unusedDefinition, unusedParameter, overriddenLine,
 	}, r.why)
 }
 

@@ -33,19 +33,23 @@ func TestATakeoverStopsOnlyAtWhatEarshotWouldNotDo(t *testing.T) {
 		"an empty conf.d":      {text: "include conf.d/*.conf\n" + instanceWith(vip, "")},
 		"another host's lines": {text: instanceWith(vip, "@n1 notify /bin/true")},
 		"a weight":             {text: script("script /bin/true\nweight 2")},
-		"a user":               {text: script("script /bin/true\nuser nobody"), note: "run as root"},
-		"a virtual MAC":        {text: instanceWith(vip, "use_vmac"), note: "static ARP"},
-		"this host's lines":    {text: instanceWith(vip, "@n2 notify /bin/true"), todo: "role_by: hook and quorum_loss: survive"},
-		"mail":                 {text: mail + instanceWith(vip, "smtp_alert"), todo: "sends no mail"},
-		"notify_stop":          {text: instanceWith(vip, "notify_stop /usr/local/bin/stop"), todo: "keepalived.conf:7: notify_stop"},
-		"routes":               {text: instanceWith(vip, "virtual_routes {\n10.0.0.0/8 via 192.168.56.1\n}"), todo: "sets no routes"},
-		"a source address":     {text: instanceWith(vip, "virtual_routes {\n10.0.0.0/8 src 192.168.56.20\n}"), todo: "seems to be a gateway"},
-		"a router's address":   {text: instanceWith("192.168.56.1/24", ""), todo: "router's address"},
-		"a link-local address": {text: instanceWith(vip+"\nfe80::1", ""), todo: "link-local"},
-		"a bad address":        {text: instanceWith(vip+"\n$VIP", ""), todo: "is a variable"},
-		"an unknown keyword":   {text: instanceWith(vip, "track_bfd x"), todo: "no equivalent"},
-		"a database":           {text: script("script /usr/bin/pg_isready"), todo: "one node serves at a time"},
-		"no interface":         {text: strings.Replace(instanceWith(vip, ""), "interface eth1", "", 1), todo: "has no interface"},
+		"keepalived 2.4": {text: "global_defs {\nvrrp_delay_after_boot 15.2\nv3_checksum_as_v2\nuse_symlink_paths true\nnftables vrrp\nvrrp_iptables\n}\n" +
+			instanceWith(vip, "timer_expired_backup 100\nauth_hmac {\nkey 1 hex:00\nkey 2 file:${_ENV CREDENTIALS_DIRECTORY}/k\nactive_key 2\nanti_replay time\ntime_window 5\nmode enforce\n}")},
+		"the environment in a script":     {text: script(`script "/bin/check ${_ENV PORT}"`), todo: "keepalived.conf:2: script takes a value from keepalived's environment"},
+		"the environment as an interface": {text: strings.Replace(instanceWith(vip, ""), "eth1", "${_ENV NIC}", 1), todo: "it is a variable"},
+		"a user":                          {text: script("script /bin/true\nuser nobody"), note: "run as root"},
+		"a virtual MAC":                   {text: instanceWith(vip, "use_vmac"), note: "static ARP"},
+		"this host's lines":               {text: instanceWith(vip, "@n2 notify /bin/true"), todo: "role_by: hook and quorum_loss: survive"},
+		"mail":                            {text: mail + instanceWith(vip, "smtp_alert"), todo: "sends no mail"},
+		"notify_stop":                     {text: instanceWith(vip, "notify_stop /usr/local/bin/stop"), todo: "keepalived.conf:7: notify_stop"},
+		"routes":                          {text: instanceWith(vip, "virtual_routes {\n10.0.0.0/8 via 192.168.56.1\n}"), todo: "sets no routes"},
+		"a source address":                {text: instanceWith(vip, "virtual_routes {\n10.0.0.0/8 src 192.168.56.20\n}"), todo: "seems to be a gateway"},
+		"a router's address":              {text: instanceWith("192.168.56.1/24", ""), todo: "router's address"},
+		"a link-local address":            {text: instanceWith(vip+"\nfe80::1", ""), todo: "link-local"},
+		"a bad address":                   {text: instanceWith(vip+"\n$VIP", ""), todo: "is a variable"},
+		"an unknown keyword":              {text: instanceWith(vip, "track_bfd x"), todo: "no equivalent"},
+		"a database":                      {text: script("script /usr/bin/pg_isready"), todo: "one node serves at a time"},
+		"no interface":                    {text: strings.Replace(instanceWith(vip, ""), "interface eth1", "", 1), todo: "has no interface"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			got, err := takeOver(c.text)
@@ -107,4 +111,10 @@ func TestTakeOverKnowsWhereKeepalivedPreempts(t *testing.T) {
 			t.Errorf("%q: it preempts for %v: %v", lines, got.Preempted, err)
 		}
 	}
+}
+
+func TestAScriptInAHomeDirectoryIsNamed(t *testing.T) {
+	d := newDraft()
+	d.commandTest(&line{}, "/home/admin/check.sh", false)
+	assert.Contains(t, d.notes.list[0].why, "hides /home")
 }

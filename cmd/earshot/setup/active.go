@@ -9,9 +9,7 @@ import (
 
 	"earshot/cmd/earshot/internal/stateful"
 	"earshot/coordinator/api"
-	"earshot/coordinator/health"
 	"earshot/coordinator/readiness"
-	"earshot/hashmode"
 	"earshot/nft/spec"
 	"earshot/raftstore/cluster"
 )
@@ -59,10 +57,7 @@ func (d draft) roleBy(service cluster.Definition) string {
 		return service.RoleBy
 	}
 	single, _ := singlePorts(d.ports)
-	runs := d.runsOnAll || len(single) == 0 || slices.ContainsFunc(single, func(p hashmode.Ports) bool {
-		sockets, _ := health.Listeners(p.Protocol, p.First)
-		return len(sockets) > 0
-	})
+	runs := d.runsOnAll || len(single) == 0 || slices.ContainsFunc(d.targets, func(t target) bool { return t.isOwn && t.listens })
 	return stateful.RoleBy(service, nil, !runs && !service.Checked())
 }
 

@@ -20,15 +20,13 @@ func AdvisedCheck(ctx context.Context, d cluster.Definition) (check, caveat stri
 	if hashmode.Portless(port.Protocol) { // they sort first, and IKE is the usual server beside them
 		port = hashmode.Ports{Protocol: "udp", First: 500}
 	}
-	connect := fmt.Sprintf("tcp://127.0.0.1:%d", port.First)
-	socket := fmt.Sprintf("{socket: %s/%d}", port.Protocol, port.First)
 	vip := d.Address.Addr()
-	s := findServers([]hashmode.Ports{port})[0]
-	if s.err != nil {
-		return connect, ""
-	}
-	s = s.followed(ctx, vip)
+	port.Last = port.First
+	s := findServers([]hashmode.Ports{port})[0].followed(ctx, vip)
+	connect, socket := fmt.Sprintf("tcp://127.0.0.1:%d", s.port.First), fmt.Sprintf("{socket: %s}", s.port)
 	switch {
+	case s.err != nil:
+		return connect, ""
 	case s.published(): // an engine's proxy accepts each connection
 		return socket, ""
 	case s.isProxy(): // it would pass each connection on to a server, which may lock it out

@@ -28,6 +28,7 @@ func (m Machine) testDelivery(ctx context.Context, services []cluster.Definition
 	m.sayFallbacks(ctx)
 	m.warnOfDetours(e)
 	m.warnOfIgnored(e)
+	m.warnOfHostKeys(e)
 	for _, f := range slices.Concat(clusterMACFaults(e), deliveryFaults(e)) {
 		m.warn(f.What, f.Mend)
 	}

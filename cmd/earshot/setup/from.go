@@ -17,6 +17,7 @@ import (
 	"earshot/cmd/earshot/internal/cutover"
 	"earshot/cmd/earshot/internal/keepalived"
 	"earshot/coordinator/api"
+	"earshot/coordinator/health"
 	"earshot/coordinator/netcheck"
 	"earshot/internal/shell"
 	"earshot/raftstore/transport"
@@ -55,6 +56,8 @@ type migration struct {
 	choices []choice
 	// had are the virtual IPs that this machine had when the command began.
 	had []netip.Addr
+	// answered are requests that other machines have answered at their virtual IPs.
+	answered []health.Spec
 }
 
 // InitFrom makes keepalived's master the first node of a new cluster. It returns when the backups have joined, and the
@@ -245,6 +248,7 @@ func (mig migration) countBackups() int {
 
 // withWatchdog runs the steps that change something. However they end, the watchdog leaves either keepalived or Earshot serving.
 func (mig migration) withWatchdog(ctx context.Context, steps func(changeover) error) error {
+	mig.answered = mig.askMaster(ctx)
 	changes := cutover.Changes{
 		Node: mig.Node, Config: mig.Config, Socket: config.AgentSocket(), DataDir: dataDir, Services: mig.old.Config.Services, Advert: mig.old.Advert,
 		Preempted: mig.preempted(),

@@ -143,6 +143,9 @@ func (c changeover) releaseChecks(ctx context.Context) error {
 	if err := c.cluster.AwaitShared(ctx, c.awaited(), isLocal); err != nil {
 		return err
 	}
+	if err := c.repeatRequests(ctx); err != nil {
+		return err
+	}
 	return c.configure(ctx, c.cfg)
 }
 

@@ -241,7 +241,7 @@ func (l listening) complete(d cluster.Definition, checks, chosen []health.Spec, 
 		todo = append(todo, fmt.Sprintf("no known server listens at %s. If it is a gateway, keep keepalived; otherwise write its ports and a check", vip))
 	}
 	if !d.OneActive() {
-		todo = append(todo, l.writers(vip)...)
+		todo = slices.Concat(todo, l.writers(vip), l.connectsFrom(vip))
 	}
 	return service{name: d.Name, iface: d.Interface, lines: config.Lines(d, checks, nil)}, todo
 }

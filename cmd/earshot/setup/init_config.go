@@ -17,7 +17,7 @@ func (m Machine) first(d draft, choices []choice) file {
 	lines := append([]string{initialLine}, d.lines(choices)...)
 	lines = append(lines, checkLine(checksOf(choices)))
 	return file{
-		by: "init", node: m.Node, listen: d.listen, peers: []string{d.at.own.Addr().String()}, keyFile: m.keyFile(),
+		by: "init", node: m.Node, listen: d.listen, peers: []string{d.own.String()}, keyFile: m.keyFile(),
 		services: []service{{name: d.name, iface: d.at.iface, lines: d.overridden(lines)}},
 	}
 }

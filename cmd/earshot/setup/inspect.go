@@ -8,6 +8,7 @@ import (
 	"strings"
 	"sync"
 
+	"earshot/cmd/earshot/internal/boot"
 	"earshot/coordinator/health"
 	"earshot/hashmode"
 	"earshot/internal/container"
@@ -29,8 +30,10 @@ func Inspect(ctx context.Context, services []cluster.Definition) []spec.Finding 
 	var asking sync.WaitGroup
 	for i, s := range findServers(ports) {
 		asking.Go(func() {
-			asked[i] = s.ask(ctx, owners[i].Address.Addr())
-			asked[i].Service, asked[i].What = owners[i].Name, s.port.String()+": "+asked[i].What
+			vip := owners[i].Address.Addr()
+			s = s.followed(ctx, vip)
+			asked[i] = s.ask(ctx, s.entrance(vip))
+			asked[i].Service, asked[i].What = owners[i].Name, s.label()+": "+asked[i].What
 		})
 	}
 	asking.Wait()
@@ -41,7 +44,6 @@ func Inspect(ctx context.Context, services []cluster.Definition) []spec.Finding 
 // wrong address is a failure: a server may be stopped on purpose, or behind a DNAT rule that requests
 // from this machine do not pass.
 func (s server) ask(ctx context.Context, vip netip.Addr) spec.Finding {
-	s = s.followed(ctx, vip)
 	if s.behind.CutOff {
 		return spec.Finding{
 			Severity: spec.Warn, What: "this node's firewall keeps the proxy from the container",
@@ -56,7 +58,7 @@ func (s server) ask(ctx context.Context, vip netip.Addr) spec.Finding {
 	}
 	target := netip.AddrPortFrom(vip, s.port.First)
 	var err error
-	switch p, request := protocolOf(s, vip), datagramFor(s.port.First); {
+	switch p, request := protocolOf(s, vip), datagramFor(s.front.First); {
 	case s.isProxy() && p.any.RisksLockout(): // each request would count against the proxy
 		return s.listening(vip, s.err)
 	case s.port.Protocol == "tcp" && p.name != "":
@@ -129,14 +131,14 @@ func (s server) listenCure(vip netip.Addr) string {
 	case "unbound":
 		return unboundCure
 	}
-	all, setting := "0.0.0.0", "net.ipv4.ip_nonlocal_bind=1"
-	if vip.Is6() {
-		all, setting = "[::]", "net.ipv6.ip_nonlocal_bind=1"
-	}
 	if s.published() {
-		return fmt.Sprintf("publish its port on all addresses, or on %s with the sysctl %s", vip, setting)
+		return fmt.Sprintf("publish its port on all addresses; or run `%s`, and publish it on each of %s", boot.AllowBind(vip), neededAddresses(vip))
 	}
-	return fmt.Sprintf("make it listen on %s, or on %s with the sysctl %s, and restart it", all, vip, setting)
+	all := "0.0.0.0"
+	if vip.Is6() {
+		all = "[::]"
+	}
+	return fmt.Sprintf("make it listen on %s, and restart it; or %s", all, bindCure(vip))
 }
 
 const unboundCure = "set `interface-automatic: yes` in unbound.conf, and restart unbound"

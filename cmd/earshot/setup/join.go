@@ -253,12 +253,18 @@ func testedHost(checks []health.Spec, hosts []string) string {
 	return ""
 }
 
-// placeFor finds the interface of a service: by its virtual IP, or else by the inviting node's addresses.
-// That node listens at inviter, and this machine reaches it from own.
-func placeFor(all []link, s offer, inviter string, own netip.Addr) (place, error) {
+// placeFor finds the interface of a service: by its virtual IP, or else by the operator's choice, the inviting node's
+// addresses, or the name of that node's card. That node listens at inviter, and this machine reaches it from own.
+func (m Machine) placeFor(all []link, s offer, inviter string, own netip.Addr) (place, error) {
 	at, err := findPlace(all, s.Address, "")
 	if err == nil || !hint.IsMisuse(err) { // not misuse: this machine has the address itself
 		return at, err
+	}
+	if m.Interface != "" {
+		return placeNamed(all, s.Address, m.Interface)
+	}
+	if slices.ContainsFunc(all, func(l link) bool { return l.name == s.Interface && len(l.networks) == 0 }) {
+		return placeNamed(all, s.Address, s.Interface)
 	}
 	for _, theirs := range s.Own {
 		if near, err := findPlace(all, theirs, ""); err == nil {
@@ -283,7 +289,7 @@ func (m Machine) servicesHere(w Welcome, all []link, own netip.Addr) ([]service,
 			m.say("service", "%s is for %s only; `%s` adds this node", s.Name, netcheck.Names(s.Nodes), setCommand(s.Name, "nodes="+shell.Quote(nodes)))
 			continue
 		}
-		at, err := placeFor(all, s, w.host(), own)
+		at, err := m.placeFor(all, s, w.host(), own)
 		if err != nil {
 			last = err
 			m.say("warning", "cannot serve %s: %v", s.Name, err)
@@ -292,7 +298,8 @@ func (m Machine) servicesHere(w Welcome, all []link, own netip.Addr) ([]service,
 		if err := s.checkLines(); err != nil {
 			return nil, err
 		}
-		m.say("interface", "%s, on which this machine is %s", at.iface, at.own.Addr())
+		m.say("interface", "%s", at)
+		m.sayRoutes(at, s.prefix())
 		entry := service{name: s.Name, iface: at.iface, lines: s.Lines}
 		if s.Stored {
 			entry.lines, entry.stored = append([]string{initialLine}, s.Lines...), at.own.Contains(s.Address)
@@ -302,7 +309,7 @@ func (m Machine) servicesHere(w Welcome, all []link, own netip.Addr) ([]service,
 	if len(here) > 0 || last == nil {
 		return here, nil
 	}
-	next := "to join only for the quorum, add --witness to this command"
+	next := "name the interface towards the clients with --interface NAME. To join only for the quorum, add --witness to this command"
 	if slices.ContainsFunc(w.Services, func(s offer) bool { return isLocal(s.Address) }) {
 		next = "if keepalived has the address, run `systemctl mask --now keepalived`; otherwise remove it by hand. Then type this command again"
 	}

@@ -2,16 +2,21 @@ package setup
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 	"net"
 	"net/netip"
 	"os"
 	"slices"
 	"strings"
+	"sync"
 
 	"golang.org/x/sys/unix"
 
 	"earshot/cmd/earshot/hint"
+	"earshot/internal/container"
+	"earshot/nft"
+	"earshot/nft/spec"
 )
 
 // link is an interface with its networks.
@@ -24,7 +29,7 @@ type link struct {
 	first netip.Addr
 }
 
-// links lists the interfaces that have networks.
+// links lists the interfaces, without loopback.
 func links() ([]link, error) {
 	all, err := net.Interfaces()
 	if err != nil {
@@ -38,23 +43,25 @@ func links() ([]link, error) {
 			continue
 		}
 		l := link{name: i.Name}
+		own := sync.OnceValue(func() []netip.Addr { all, _ := nft.OwnAddresses(i.Index); return all })
 		for _, a := range addresses {
 			p, err := netip.ParsePrefix(a.String())
 			if err != nil || p.Addr().IsLinkLocalUnicast() || p.Addr().IsMulticast() {
 				continue
 			}
+			if p.IsSingleIP() && !slices.Contains(own(), p.Addr()) { // a virtual IP
+				continue
+			}
 			l.first = cmp.Or(l.first, p.Addr())
 			switch {
 			case slices.Contains(temporary, p.Addr()):
-			case p.IsSingleIP(): // or a virtual IP that a killed agent has left
+			case p.IsSingleIP():
 				l.lone = append(l.lone, p)
 			default:
 				l.networks = append(l.networks, p)
 			}
 		}
-		if len(l.networks)+len(l.lone) > 0 {
-			found = append(found, l)
-		}
+		found = append(found, l)
 	}
 	return found, nil
 }
@@ -84,10 +91,26 @@ func lasting(all []link, own netip.Addr) netip.Addr {
 	return own
 }
 
-// place is where a machine meets an address: an interface, with the machine's own address there.
+// place is where a machine meets an address: an interface, with the machine's own address there if it has one.
 type place struct {
 	iface string
 	own   netip.Prefix
+}
+
+func (p place) String() string {
+	if !p.own.IsValid() {
+		return p.iface + ", on which this machine has no address"
+	}
+	return fmt.Sprintf("%s, on which this machine is %s", p.iface, p.own.Addr())
+}
+
+// placeNamed is findPlace for a name that the operator or another node has given. It may be that of a card below the
+// interface.
+func placeNamed(all []link, address netip.Addr, name string) (place, error) {
+	if slices.ContainsFunc(all, func(l link) bool { return l.name == name }) {
+		name = nft.InterfaceFor(address, name)
+	}
+	return findPlace(all, address, name)
 }
 
 // findPlace returns the interface whose network has the address, by the longest prefix. A name chooses
@@ -128,14 +151,13 @@ func findPlace(all []link, address netip.Addr, name string) (place, error) {
 // placeOn is the place for an address outside the networks of an interface. The machine's own address
 // is of the same family if it has one.
 func placeOn(all []link, address netip.Addr, name string) (place, error) {
-	var own []netip.Prefix
-	for _, l := range all {
-		if l.name == name {
-			own = slices.DeleteFunc(slices.Concat(l.networks, l.lone), func(p netip.Prefix) bool { return p.Addr() == address })
-		}
+	i := slices.IndexFunc(all, func(l link) bool { return l.name == name })
+	if i < 0 {
+		return place{}, hint.Add(hint.Misusef("there is no interface %q", name), "`ip -br addr` lists the interfaces and their addresses")
 	}
+	own := slices.DeleteFunc(slices.Concat(all[i].networks, all[i].lone), func(p netip.Prefix) bool { return p.Addr() == address })
 	if len(own) == 0 {
-		return place{}, hint.Add(hint.Misusef("there is no interface %q with an address", name), "`ip -br addr` lists the interfaces and their addresses")
+		return place{iface: name}, nil
 	}
 	same := slices.IndexFunc(own, func(p netip.Prefix) bool { return p.Addr().Is4() == address.Is4() })
 	return place{name, own[max(same, 0)]}, nil
@@ -150,6 +172,35 @@ func (l link) freeHint(own netip.Prefix) string {
 		}
 	}
 	return "choose an address that no machine has: all nodes share it, and each keeps its own"
+}
+
+// otherAddress is where a node listens for the others if the clients' card has no address: where its default route
+// leaves, or else at its first address. The bridges of containers and guests lead to no other machine.
+func otherAddress(all []link) (netip.Addr, error) {
+	var own []netip.Addr
+	for _, l := range all {
+		for _, p := range slices.Concat(l.networks, l.lone) {
+			if !container.IsInnerInterface(l.name) {
+				own = append(own, p.Addr())
+			}
+		}
+	}
+	if len(own) == 0 {
+		return netip.Addr{}, hint.Add(errors.New("this machine has no address at which other nodes could reach it"), "give it one, on any interface")
+	}
+	if source := nft.DefaultSource(); slices.Contains(own, source) {
+		return source, nil
+	}
+	return own[max(slices.IndexFunc(own, netip.Addr.Is4), 0)], nil
+}
+
+// sayRoutes is for a card without an address. It brings no route, and neither does the virtual IP. The probe of the kernel
+// has named the route to the virtual IP's own network.
+func (m Machine) sayRoutes(at place, vip netip.Prefix) {
+	if !at.own.IsValid() {
+		m.note("clients behind a router on "+at.iface+" need a route for their replies, on each node",
+			"with the address of that router: `"+nft.ReplyRouteCommand(vip, at.iface)+"`; "+spec.StoreRoutes)
+	}
 }
 
 // listenOn is the value of listen for an own address: the interface, if that is its first address.

@@ -32,7 +32,7 @@ func TestFindPlace(t *testing.T) {
 			hint: "if the address is right, name the interface towards its clients: --interface NAME"},
 		{address: "10.1.2.3", name: "eth1", iface: "eth1"}, // outside its networks
 		{address: "fd05::20", name: "eth5", iface: "eth5"},
-		{address: "10.1.2.3", name: "eth9", says: `there is no interface "eth9" with an address`, hint: "`ip -br addr` lists the interfaces and their addresses"},
+		{address: "10.1.2.3", name: "eth9", says: `there is no interface "eth9"`, hint: "`ip -br addr` lists the interfaces and their addresses"},
 		{address: "192.168.56.11", says: "this machine has 192.168.56.11 itself", hint: "choose an address that no machine has: all nodes share it, and each keeps its own"},
 		{address: "172.16.0.20", says: "this machine has 172.16.0.20 itself", hint: "ip addr del 172.16.0.20/16 dev eth4; Earshot adds it itself"},
 	} {

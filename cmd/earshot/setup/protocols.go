@@ -25,14 +25,17 @@ type protocol struct {
 	any health.Spec
 }
 
-// protocolOf chooses by the port number, or by a program that speaks nothing but HTTP. A guess would put
+// protocolOf chooses by the port number, or by a program that speaks nothing but HTTP or SSH. A guess would put
 // a garbage record into a server such as a log collector.
 func protocolOf(s server, at netip.Addr) protocol {
-	port := s.port.First
-	target := netip.AddrPortFrom(at, port)
+	port := s.front.First
+	target := netip.AddrPortFrom(at, s.port.First)
 	banner := map[uint16]string{
 		21: "ftp", 22: "ssh", 25: "smtp", 587: "smtp", 110: "pop3", 143: "imap", 3306: "mysql", 5432: "postgres", 6379: "redis",
 	}[port]
+	if s.program == "sshd" || s.program == "dropbear" {
+		banner = "ssh"
+	}
 	switch {
 	case port == 53:
 		return dnsProtocol(target, s.port.Protocol)
@@ -72,6 +75,9 @@ func httpProtocol(scheme string, target netip.AddrPort) protocol {
 func dnsProtocol(target netip.AddrPort, transport string) protocol {
 	with := func(status string) health.Spec {
 		c := health.Spec{Kind: "dns", Target: target.Addr().String(), Name: "localhost", Status: status, Interval: requestInterval}
+		if target.Port() != 53 {
+			c.Target = target.String()
+		}
 		if transport == "tcp" {
 			c.Transport = transport
 		}

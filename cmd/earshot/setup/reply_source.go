@@ -10,13 +10,15 @@ import (
 	"syscall"
 	"time"
 
+	"earshot/cmd/earshot/internal/boot"
+	"earshot/coordinator/netcheck"
 	"earshot/internal/container"
 	"earshot/nft/spec"
 )
 
 // proxyCure does not advise to turn the proxy off: Docker then drops what comes from its other networks.
 func proxyCure(vip netip.Addr) string {
-	return fmt.Sprintf("run the container with `--network host`, or publish the port on %s itself: docs/containers.md has both", vip)
+	return fmt.Sprintf("run the container with `--network host`, or publish the port on each of %s: docs/containers.md has both", neededAddresses(vip))
 }
 
 // judgeReply judges a server by the source of its reply to a request at the virtual IP.
@@ -54,7 +56,21 @@ func (s server) sourceCure(vip netip.Addr) string {
 	case container.DockerProxy:
 		return proxyCure(vip)
 	}
-	return fmt.Sprintf("make it listen on %s itself, or turn on its option to reply from the address of the request (IP_PKTINFO)", vip)
+	return "turn on its option to reply from the address of the request (IP_PKTINFO), or " + bindCure(vip)
+}
+
+// neededAddresses are where a server must listen that does not take all: for its clients, for the health checks, and for
+// the local clients of a node whose own server fails.
+func neededAddresses(vip netip.Addr) string {
+	all := []string{vip.String(), loopback(vip).String()}
+	if own := addressBeside(vip); own.IsValid() {
+		all = append(all, "this node's own "+own.String())
+	}
+	return netcheck.Names(all)
+}
+
+func bindCure(vip netip.Addr) string {
+	return fmt.Sprintf("run `%s`, make it listen on each of %s, and restart it", boot.AllowBind(vip), neededAddresses(vip))
 }
 
 // replySource sends a datagram and returns the address that the reply comes from. It is sent from

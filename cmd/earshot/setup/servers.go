@@ -23,6 +23,10 @@ type server struct {
 	err     error  // why the sockets are unknown
 	behind  container.View
 	holders map[uint32][]process // of each socket, by inode
+	// front is the port that clients use. It differs from port if the firewall redirects it, and translated is then the
+	// address that the rule names, if any.
+	front      hashmode.Ports
+	translated netip.Addr
 }
 
 // singlePorts lists the ports one by one. Of a long range it has the first.
@@ -53,16 +57,20 @@ func findServers(ports []hashmode.Ports) []server {
 	holders := holdersBySocket()
 	var all []server
 	for _, p := range ports {
-		s := server{port: p, holders: holders}
-		s.sockets, s.err = health.Listeners(p.Protocol, p.First)
-		own := s.public()
-		if len(own) == 0 {
-			own = s.onLoopback()
-		}
-		s.program = s.programOf(own)
-		all = append(all, s)
+		all = append(all, serverOn(p, holders))
 	}
 	return all
+}
+
+func serverOn(p hashmode.Ports, holders map[uint32][]process) server {
+	s := server{port: p, front: p, holders: holders}
+	s.sockets, s.err = health.Listeners(p.Protocol, p.First)
+	own := s.public()
+	if len(own) == 0 {
+		own = s.onLoopback()
+	}
+	s.program = s.programOf(own)
+	return s
 }
 
 // at is the server that gets the clients of a virtual IP. A proxy there may have a backend at another address with

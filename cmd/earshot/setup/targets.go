@@ -21,7 +21,7 @@ import (
 // A target is one port, and what has it on this machine.
 type target struct {
 	port    string
-	inner   string // the port in a container to which it leads, or ""
+	inner   string // the port to which it leads, in a container or by a redirect, or ""
 	program string // "" if it is unknown
 	listens bool
 	// isOwn: the port is one of the service's. isReached: the virtual IP leads to its server.
@@ -55,6 +55,12 @@ func findTargets(ctx context.Context, address netip.Prefix, ports []string) (all
 			t.inner = innerPort(ctx, s.Port(), vip)
 		}
 		byPort[t.port] = t
+	}
+	for _, s := range findServers(named) {
+		if s = s.redirected(vip); s.isRedirected() {
+			reached := s.takes(s.entrance(vip))
+			byPort[s.front.String()] = target{port: s.front.String(), inner: s.port.String(), program: s.program, listens: reached, isOwn: true, isReached: reached}
+		}
 	}
 	for _, port := range slices.Sorted(maps.Keys(byPort)) {
 		all = append(all, byPort[port])

@@ -21,7 +21,9 @@ const unicastLine = "mac_mode: " + cluster.MACModeUnicast + "    # this network 
 // tryUnicast makes a new service unicast if the gateway answers this machine, but not the virtual
 // IP. The gateway may just filter pings, so the mode stays only if it helps, or if ARP fails as well.
 func (m Machine) tryUnicast(ctx context.Context, agent *api.Client, d draft, e api.Examination) (unicast bool) {
-	m.warnOfDetours(e)
+	if d.at.own.IsValid() { // otherwise sayRoutes has the same command
+		m.warnOfDetours(e)
+	}
 	if !slices.Contains(netcheck.NeedUnicast(e.Reports), d.name) {
 		return false
 	}

@@ -12,6 +12,7 @@ import (
 
 	"earshot/cmd/earshot/config"
 	"earshot/cmd/earshot/internal/cutover"
+	"earshot/nft"
 	"earshot/raftstore/cluster"
 )
 
@@ -70,6 +71,18 @@ type offer struct {
 	// Own are the inviting node's own addresses on the service's interface. They lead a new node to its
 	// interface if the virtual IP is in none of its networks.
 	Own []netip.Addr `json:"own,omitempty"`
+	// Interface is the inviting node's, if that has no address.
+	Interface string `json:"interface,omitempty"`
+}
+
+// prefix is the virtual IP with the length of its network.
+func (o offer) prefix() netip.Prefix {
+	for _, line := range o.Lines {
+		if p, err := netip.ParsePrefix(strings.Trim(strings.TrimPrefix(line, "address: "), `"`)); err == nil {
+			return p
+		}
+	}
+	return netip.PrefixFrom(o.Address, o.Address.BitLen())
 }
 
 // checkLines refuses a line that could add other keys to the new node's config.
@@ -98,7 +111,13 @@ func NewWelcome(cfg config.Config, st *cluster.State) Welcome {
 				o.Lines, o.Stored = config.Lines(d, cfg.Checks[name], cfg.FallbackChecks[name]), false
 			}
 		}
+		if len(ownAddresses(all, st, d.Interface)) == 0 {
+			d.Interface = nft.InterfaceFor(o.Address, d.Interface)
+		}
 		o.Own = ownAddresses(all, st, d.Interface)
+		if len(o.Own) == 0 {
+			o.Interface = d.Interface
+		}
 		w.Services = append(w.Services, o)
 	}
 	return w

@@ -67,6 +67,7 @@ func tools() map[string]tool {
 		"caddy":          {"caddy", Long},
 		"pebble":         {"pebble", Long},
 		"openssl":        {"openssl", Long},
+		"nsd":            {"nsd", Long},
 		"named":          {"bind9", Long},
 		"ntpd":           {"ntpsec", Long},
 

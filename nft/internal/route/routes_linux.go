@@ -1,6 +1,7 @@
 package route
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"net"
@@ -147,7 +148,44 @@ func judgeDetour(h *netlink.Handle, from spec.Address, index int, r *netlink.Rou
 		return spec.ReplyRoute{Way: spec.WayDirect}, nil
 	}
 	found.Overrides = len(own) > 0 && own[0].LinkIndex == index
+	found.Networks = Networks(h, from.Addr)
 	return found, nil
+}
+
+// mostNetworks keeps a printed command readable.
+const mostNetworks = 8
+
+// Networks lists where the main table leads, in the family of an address: the connected networks first, and the widest
+// among equals. It leaves out the default route, and the two halves by which a VPN overrides that.
+func Networks(h *netlink.Handle, like netip.Addr) (all []netip.Prefix) {
+	family, routed := netlink.FAMILY_V4, []netip.Prefix(nil)
+	if like.Is6() {
+		family = netlink.FAMILY_V6
+	}
+	_ = h.RouteListFilteredIter(family, &netlink.Route{}, 0, func(r netlink.Route) bool { // those that it could list are worth naming
+		p, err := netip.ParsePrefix(r.Dst.String())
+		switch {
+		case err != nil, p.Bits() <= 1, p.Addr().IsLinkLocalUnicast(), r.Type != unix.RTN_UNICAST:
+		case r.Gw == nil:
+			all = append(all, p)
+		default:
+			routed = append(routed, p)
+		}
+		return len(all)+len(routed) < 1000
+	})
+	widest := func(a, b netip.Prefix) int { return cmp.Or(a.Bits()-b.Bits(), a.Addr().Compare(b.Addr())) }
+	slices.SortFunc(all, widest)
+	slices.SortFunc(routed, widest)
+	all = slices.Compact(append(all, routed...))
+	return all[:min(len(all), mostNetworks)]
+}
+
+// DefaultSource is the address from which this machine reaches other networks by IPv4, if it has a route there.
+func DefaultSource(h *netlink.Handle) (source netip.Addr) {
+	if r, _ := routeTo(h, remoteHost(netip.IPv4Unspecified()), nil); r != nil {
+		source, _ = netip.AddrFromSlice(r.Src)
+	}
+	return source.Unmap()
 }
 
 // GatewayOn returns the gateway for replies from a virtual IP, and the node's own address towards

@@ -3,6 +3,7 @@ package boot
 import (
 	"fmt"
 	"maps"
+	"net/netip"
 	"path/filepath"
 	"regexp"
 	"slices"
@@ -18,10 +19,8 @@ func (m machine) binds() (findings []spec.Finding) {
 		return nil
 	}
 	for _, d := range m.cfg.Services {
-		vip, key := d.Address.Addr(), "net.ipv4.ip_nonlocal_bind"
-		if vip.Is6() {
-			key = "net.ipv6.ip_nonlocal_bind"
-		}
+		vip := d.Address.Addr()
+		key := nonlocalBind(vip)
 		i := slices.IndexFunc(m.sockets, func(s units.Socket) bool {
 			return s.Address.Addr() == vip && s.Serves(d) && !s.FreeBind && !m.followsAddresses(s)
 		})
@@ -38,11 +37,23 @@ func (m machine) binds() (findings []spec.Finding) {
 		findings = append(findings, spec.Finding{
 			Service: d.Name, Severity: spec.Warn,
 			What: fmt.Sprintf("%s: its server is bound to %s, and may fail at the next boot: %s", m.sockets[i].Port(), vip, why),
-			// The name comes last, so that no other file overrides it.
-			Fix: fmt.Sprintf("echo %s=1 | sudo tee -a /etc/sysctl.d/zz-earshot.conf && sudo sysctl -w %[1]s=1", key),
+			Fix:  AllowBind(vip),
 		})
 	}
 	return findings
+}
+
+func nonlocalBind(family netip.Addr) string {
+	if family.Is6() {
+		return "net.ipv6.ip_nonlocal_bind"
+	}
+	return "net.ipv4.ip_nonlocal_bind"
+}
+
+// AllowBind is the command after which a server can bind to a virtual IP that the machine lacks, also at a boot.
+func AllowBind(vip netip.Addr) string {
+	// The name comes last, so that no other file overrides it.
+	return fmt.Sprintf("echo %s=1 | sudo tee -a /etc/sysctl.d/zz-earshot.conf && sudo sysctl -w %[1]s=1", nonlocalBind(vip))
 }
 
 var bindDynamic = regexp.MustCompile(`(?m)^\s*bind-dynamic\b`)

@@ -10,8 +10,9 @@ import (
 	"earshot/internal/shell"
 )
 
-// zoneChain matches the chain of one of firewalld's zones, with either backend.
-var zoneChain = regexp.MustCompile(`^(?:filter_)?IN_(.+?)(_pre|_log|_deny|_allow|_post)?$`)
+// zoneChain matches the chain of one of firewalld's zones, with either backend. From 2.5 on, a packet first meets the
+// chain for the way from its zone to the host.
+var zoneChain = regexp.MustCompile(`^(?:filter_)?IN_(.+?)(?:_to_HOST)?(_pre|_log|_deny|_allow|_post)?$`)
 
 func zoneOf(chain string) string {
 	if m := zoneChain.FindStringSubmatch(chain); m != nil && m[2] == "" && !strings.HasPrefix(m[1], "policy_") {

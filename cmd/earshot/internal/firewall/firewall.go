@@ -3,7 +3,10 @@
 // counts as closed only if every way through the rules drops the packet.
 package firewall
 
-import "slices"
+import (
+	"net/netip"
+	"slices"
+)
 
 // Rules are the chains that an incoming packet meets.
 type Rules struct {
@@ -34,6 +37,8 @@ type rule struct {
 	action   action
 	target   string // of jump and goTo
 	untracks bool
+	// to is where divert leads, if that is known. It has no address for another port of the same one.
+	to netip.AddrPort
 }
 
 // An action is what a rule does. As bits, actions are also all that may become of a packet.

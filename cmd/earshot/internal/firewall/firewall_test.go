@@ -184,3 +184,30 @@ func TestWhichRulesAreObstacles(t *testing.T) {
 		}
 	}
 }
+
+func TestTheZoneOfAChain(t *testing.T) {
+	for chain, want := range map[string]string{
+		"filter_IN_public": "public", "IN_work": "work", "filter_IN_public_to_HOST": "public", "IN_my_zone_to_HOST": "my_zone",
+		"filter_IN_public_deny": "", "filter_IN_policy_allow-host-ipv6": "", "filter_INPUT": "",
+	} {
+		assert.Equal(t, want, zoneOf(chain), chain)
+	}
+}
+
+func TestWhereAPortIsRedirected(t *testing.T) {
+	const to8080 = "-p tcp -m tcp --dport 80 -j REDIRECT --to-ports 8080"
+	port := func(number uint16) netip.AddrPort { return netip.AddrPortFrom(netip.Addr{}, number) }
+	for rules, want := range map[string][]Redirect{
+		"-A PREROUTING " + to8080: {{To: port(8080), Sure: true}},
+		"-A PREROUTING -m addrtype --dst-type LOCAL -j mine\n-A mine " + to8080:    {{To: port(8080), Sure: true}},
+		"-A PREROUTING -s 10.8.0.0/24 -j mine\n-A mine " + to8080:                  {{To: port(8080)}},
+		"-A PREROUTING -p tcp --dport 80 -j DNAT --to-destination 127.0.0.1:8080":  {{To: netip.MustParseAddrPort("127.0.0.1:8080"), Sure: true}},
+		"-A PREROUTING -p tcp -j REDIRECT --to-ports 81\n-A PREROUTING " + to8080:  {{To: port(81), Sure: true}},
+		"-A PREROUTING -d 192.168.56.20 -j RETURN\n-A PREROUTING " + to8080:        nil,
+		"-A PREROUTING -i wg0 " + to8080 + "\n-A PREROUTING -d 10.0.0.1 " + to8080: nil,
+		"-A OUTPUT " + to8080: nil,
+	} {
+		tables := parseIPTables("iptables", "*nat\n:PREROUTING ACCEPT\n:OUTPUT ACCEPT\n:mine -\n"+rules+"\nCOMMIT\n")
+		assert.Equal(t, want, Rules{tables: tables}.Redirects(packet("tcp/80")), rules)
+	}
+}

@@ -40,11 +40,11 @@ func parseIPTables(program, text string) (tables []table) {
 
 var iptablesFields = map[string]field{
 	"-p": protocol, "-s": fromAddress, "-d": toAddress, "-i": inInterface, "-o": outInterface, "--ctstate": state, "--state": state,
-	"--dport": toPort, "--dports": toPort, "--sport": fromPort, "--sports": fromPort,
+	"--dport": toPort, "--dports": toPort, "--sport": fromPort, "--sports": fromPort, "--dst-type": toType,
 }
 
 // plainModules match only by the options that are in iptablesFields.
-var plainModules = []string{"tcp", "udp", "multiport", "conntrack", "state", "comment"}
+var plainModules = []string{"tcp", "udp", "multiport", "conntrack", "state", "comment", "addrtype"}
 
 func (t table) iptablesRule(words []string) rule {
 	r := rule{action: goOn}
@@ -54,6 +54,9 @@ func (t table) iptablesRule(words []string) rule {
 		case option == "-j":
 			r.action, r.target = t.actionOf(value), value
 			r.untracks = value == "NOTRACK" || value == "CT" && slices.Contains(words[i:], "--notrack")
+			if (value == "REDIRECT" || value == "DNAT") && i+3 < len(words) { // --to-ports or --to-destination
+				r.to = destination(words[i+3])
+			}
 			return r
 		case option == "--tcp-flags" && i+2 < len(words):
 			r.matches = append(r.matches, negated(words[:i], synFlags(value, words[i+2])))

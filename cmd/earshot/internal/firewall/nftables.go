@@ -3,6 +3,7 @@ package firewall
 import (
 	"encoding/json"
 	"fmt"
+	"net/netip"
 	"slices"
 	"strings"
 )
@@ -114,6 +115,12 @@ func verdict(matches []match, statement any) rule {
 	if r.action == 0 {
 		r.action = accept | goOn
 	}
+	if kind == "dnat" || kind == "redirect" {
+		address, _ := netip.ParseAddr(text(at(v, "addr")))
+		if address.IsValid() || at(v, "addr") == nil { // otherwise a map has it
+			r.to = netip.AddrPortFrom(address, destination(text(at(v, "port"))).Port())
+		}
+	}
 	return r
 }
 
@@ -202,6 +209,8 @@ func nftField(left any) (_ field, needs match) {
 	kind, v := one(left)
 	header, name := text(at(v, "protocol")), text(at(v, "field"))
 	switch {
+	case kind == "fib" && at(v, "result") == "type" && text(at(v, "flags")) == "[daddr]":
+		return toType, allOf()
 	case kind != "payload":
 		return map[string]field{
 			"meta l4proto": protocol, "meta nfproto": family, "meta protocol": family, "meta iifname": inInterface, "meta iif": inInterface,

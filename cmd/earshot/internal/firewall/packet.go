@@ -175,6 +175,15 @@ func portsIn(first, last uint16, value string) answer {
 	return maybe
 }
 
+// toType compares the kind of the destination. Only "local" is known, because a firewall may be read for an address that
+// the machine does not have yet.
+func toType(name string) match {
+	if strings.EqualFold(name, "local") {
+		return byDirection(allOf(), unknown)
+	}
+	return unknown
+}
+
 func toAddress(value string) match   { return byDirection(serverAddress(value), clientAddress(value)) }
 func fromAddress(value string) match { return byDirection(clientAddress(value), serverAddress(value)) }
 

@@ -13,6 +13,7 @@ import (
 
 	"earshot/cmd/earshot/config"
 	"earshot/coordinator/health"
+	"earshot/internal/container"
 	"earshot/nft"
 	"earshot/nft/spec"
 	"earshot/nft/sysctl"
@@ -58,9 +59,6 @@ func slowStops(execStop string) (todo []string) {
 	return todo
 }
 
-// forContainers matches the interfaces that container engines and their networks make.
-var forContainers = regexp.MustCompile(`^(docker|br-[0-9a-f]{12}$|veth|cni|podman|virbr|lxcbr|lxdbr|incusbr|flannel|cali|cilium|kube-|nodelocaldns|tunl0|vxlan|vrrp)`)
-
 // routing reports an address that may be a gateway: the machine forwards what comes in there to another network.
 func routing(service cluster.Definition) []string {
 	vip := service.Address.Addr()
@@ -70,7 +68,7 @@ func routing(service cluster.Definition) []string {
 	all, _ := net.Interfaces() // the caller has listed them, too
 	for _, other := range all {
 		isOwn := other.Name == service.Interface || other.Flags&net.FlagLoopback != 0
-		if !isOwn && !forContainers.MatchString(other.Name) && hasAddressLike(other, vip) {
+		if !isOwn && !container.IsInnerInterface(other.Name) && hasAddressLike(other, vip) {
 			return []string{fmt.Sprintf("this machine routes between %s and %s, so %s may be a gateway. Earshot cannot move a gateway: keep keepalived, unless clients only connect to the address",
 				service.Interface, other.Name, vip)}
 		}

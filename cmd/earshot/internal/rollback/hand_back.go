@@ -19,8 +19,8 @@ import (
 )
 
 const (
-	// masterDown is how many adverts keepalived listens before it becomes the master, with the longest skew.
-	masterDown = 4
+	// MasterDown is how many adverts keepalived listens before it becomes the master, with the longest skew.
+	MasterDown = 4
 	// startLimit is the time for keepalived's start and the first run of its scripts.
 	startLimit = 30 * time.Second
 	// The kernel answers no neighbour solicitation for an address on lo, so new IPv6 clients wait for an announcement.
@@ -77,11 +77,11 @@ func (w *watchdog) spareOtherMasters() error {
 // awaitOtherMasters keeps that protection until their keepalived has had the time to preempt.
 func (w *watchdog) awaitOtherMasters(ctx context.Context) {
 	if len(w.servedElsewhere()) > 0 {
-		protocol.Pause(ctx, masterDown*w.Advert)
+		protocol.Pause(ctx, MasterDown*w.Advert)
 	}
 }
 
-func (w *watchdog) limit() time.Duration { return startLimit + masterDown*w.Advert }
+func (w *watchdog) limit() time.Duration { return startLimit + MasterDown*w.Advert }
 
 // A standIn serves an address until keepalived has it.
 type standIn struct {
@@ -109,7 +109,7 @@ func (w *watchdog) standIn(addresses []netip.Addr) (all []standIn, err error) {
 // awaitMaster is for a machine without clients. It gives the keepalived beside the clients a head start, or the local
 // one could win the election. It returns early with the addresses for which nobody answers, as when that machine is dead.
 func (w *watchdog) awaitMaster(ctx context.Context) (orphans []netip.Addr, _ error) {
-	deadline := time.Now().Add(masterDown * w.Advert)
+	deadline := time.Now().Add(MasterDown * w.Advert)
 	silences := map[netip.Addr]int{}
 	for time.Now().Before(deadline) && protocol.Pause(ctx, 100*time.Millisecond) {
 		for _, d := range w.Services {

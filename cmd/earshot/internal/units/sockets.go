@@ -22,10 +22,21 @@ func (s Socket) Port() hashmode.Ports {
 
 // Serves reports whether clients of a service come to the socket.
 func (s Socket) Serves(d cluster.Definition) bool {
-	return s.Takes(d.Address.Addr()) && (len(d.Ports) == 0 || slices.ContainsFunc(d.Ports, func(text string) bool {
+	return s.Takes(d.Address.Addr()) && (len(d.Ports) == 0 || slices.ContainsFunc(serverPorts(d), func(text string) bool {
 		p, _ := hashmode.ParsePorts(text) // they have been validated
 		return p.Meets(s.Port())
 	}))
+}
+
+// serverPorts are the ports of a service, and those that its socket checks watch: the firewall may redirect its clients there.
+func serverPorts(d cluster.Definition) []string {
+	ports := slices.Clip(d.Ports)
+	for _, c := range d.Checks {
+		if c.Kind == "socket" {
+			ports = append(ports, c.Target)
+		}
+	}
+	return ports
 }
 
 // AllSockets lists the TCP and UDP sockets at any address. With an error, it has those that it could list.

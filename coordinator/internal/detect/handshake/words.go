@@ -28,7 +28,8 @@ func causes(addr netip.Addr, at spec.Port, step spec.Step) string {
 	case step == spec.StepComplete:
 		return ""
 	case step == spec.StepWrongSource:
-		return fmt.Sprintf("bind it to %s, or have it reply from the address that was asked (OpenVPN: multihome; Docker: --network host, or publish the port on that address)", addr)
+		return fmt.Sprintf("have it reply from the address that was asked (OpenVPN: multihome; Docker: --network host), "+
+			"or bind it to each of %s, loopback and the node's own address, with the sysctl ip_nonlocal_bind", addr)
 	case step == stepUnanswered:
 		return "check which clients the server admits (dnsmasq: local-service), its upstreams, and the route back to the clients"
 	case step == spec.StepDropped && at.Protocol == spec.UDP:

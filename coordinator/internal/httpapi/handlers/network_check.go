@@ -100,9 +100,12 @@ func (s *Server) TakePart(ctx context.Context, r TestRequest) (netcheck.Report, 
 	links.Go(func() {
 		_ = supervisor.Do("network check", func() { report.Links = s.tryLinks(ctx) })
 	})
+	limited, cancel := context.WithTimeout(ctx, handshakesTimeout)
+	defer cancel()
+	links.Go(func() {
+		_ = supervisor.Do("network check", func() { report.HostKeys = s.hostKeys(limited) })
+	})
 	if s.Handshakes != nil && !r.NoHandshakes {
-		limited, cancel := context.WithTimeout(ctx, handshakesTimeout)
-		defer cancel()
 		links.Go(func() {
 			_ = supervisor.Do("network check", func() { report.Handshakes = s.Handshakes.TestAll(limited) })
 		})

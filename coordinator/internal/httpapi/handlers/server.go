@@ -73,9 +73,10 @@ type Server struct {
 	// DetectorRoutes adds the handlers by which the detectors of different nodes compare their findings.
 	DetectorRoutes func(*http.ServeMux)
 
-	began   atomic.Pointer[time.Time] // when Serve was called
-	leaving sync.Mutex                // held while this node removes itself
-	tests   atomic.Int32              // network checks that this node takes part in
+	began    atomic.Pointer[time.Time] // when Serve was called
+	leaving  sync.Mutex                // held while this node removes itself
+	tests    atomic.Int32              // network checks that this node takes part in
+	seenKeys seenKeys
 }
 
 // Store is the replicated state.
