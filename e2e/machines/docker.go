@@ -20,10 +20,11 @@ func dockerLayer() string {
 	return filepath.Join(cache(), fmt.Sprintf("docker-%.6x", sha256.Sum256([]byte(rootScript+dockerScript))))
 }
 
-// wantsDocker reports whether this run may have a test with Docker. Other runs do not wait for its layer.
-func wantsDocker() bool {
+// wantsLayer reports whether this run may have a test of Debian 13 with a word in its name. Other runs do not wait for the
+// layer of those tests.
+func wantsLayer(word string) bool {
 	tests, _, _ := strings.Cut(flag.Lookup("test.run").Value.String(), "/")
-	selected := tests == "" || strings.Contains(tests, "Docker")
+	selected := tests == "" || strings.Contains(tests, word)
 	return selected && Suite(os.Getenv(envSuite)) != Debian12
 }
 

@@ -443,6 +443,18 @@ func TestTheRecipeForPatroni(t *testing.T) {
 	}
 	healthy(member("leader"))
 	n3.Await(query(VIP, "create table log (n int)"))
+	l.Step("Patroni restarts in its pause mode", func(t *testing.T) {
+		primary, client := member("leader"), member("sync_standby")
+		const sessions = "select count(*) from pg_stat_activity where query = $$select pg_sleep(1000)$$"
+		client.Run("for i in $(seq 10); do systemd-run --unit=session$i " + query(VIP, "select pg_sleep(1000)") + "; done")
+		primary.Await(query(VIP, sessions) + " | grep -x 10")
+		primary.Run(ctl + "pause --wait && systemctl stop patroni && sleep 2 && systemctl start patroni")
+		primary.Await("curl -f localhost:8008/primary")
+		primary.Run(ctl + "resume --wait")
+		healthy(primary)
+		require.Equal(t, strings.Repeat("active\n", 10), client.Run("systemctl is-active $(seq -f session%g 10) || true"), "the connections")
+		client.Run("systemctl stop 'session*'")
+	})
 	for range 3 { // of three nodes, so at least one switchover goes back to a former primary
 		old, next := member("leader"), member("sync_standby")
 		old.Run("! earshot out && " + query(VIP, "insert into log values (1)"))
@@ -461,6 +473,8 @@ func TestTheRecipeForPatroni(t *testing.T) {
 		return nil
 	})
 	replica.Await(query("192.168.56.21", "select pg_is_in_recovery()") + " | grep -x t")
+	primary.Run("kill -STOP $(systemctl show -P MainPID patroni)") // its database goes on as a primary
+	primary.Await("! ip address | grep " + VIP + "/")
 	primary.CutPower()
 	replica.Await(query(VIP, "insert into log values (1) returning (select sum(n) from log)") + " | grep -x 3")
 }

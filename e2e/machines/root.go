@@ -55,11 +55,17 @@ func buildRoots(suites []Suite) error {
 	for _, s := range suites {
 		roots = append(roots, tree{s.root(), rootScript, []string{string(s)}})
 	}
-	err := buildTrees(roots...)
-	if err != nil || !wantsDocker() {
+	if err := buildTrees(roots...); err != nil {
 		return err
 	}
-	return buildTrees(tree{dockerLayer(), dockerScript, []string{Debian13.root(), string(Debian13)}})
+	var layers []tree
+	if wantsLayer("Docker") {
+		layers = append(layers, tree{dockerLayer(), dockerScript, []string{Debian13.root(), string(Debian13)}})
+	}
+	if wantsLayer("Firewalld") {
+		layers = append(layers, tree{firewalldLayer(), firewalldScript, []string{Debian13.root()}})
+	}
+	return buildTrees(layers...)
 }
 
 // buildTrees builds the trees that the cache lacks, all at once. Other runs wait for them.

@@ -4,7 +4,7 @@ packages='systemd systemd-sysv dbus iproute2 iputils-ping procps psmisc sudo mak
   ifupdown isc-dhcp-client dhcpcd network-manager nftables iptables ufw firewalld avahi-daemon
   nginx haproxy dnsmasq unbound postfix bird2 charon-systemd strongswan-swanctl libstrongswan-standard-plugins'
 # These are in a repository on the machine, for the few tests that install them.
-export offered='ansible-core python3-apt openssh-server keepalived certbot pebble postgresql redis-server redis-sentinel patroni python3-etcd etcd-server'
+export offered='ansible-core python3-apt openssh-server keepalived certbot pebble postgresql redis-server redis-sentinel patroni python3-etcd etcd-server netplan.io'
 # Only nginx runs at first. A test starts what else it needs.
 optional='networking NetworkManager NetworkManager-wait-online NetworkManager-dispatcher dhcpcd systemd-networkd
   nftables ufw firewalld avahi-daemon haproxy dnsmasq unbound unbound-resolvconf postfix bird strongswan'

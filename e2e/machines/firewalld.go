@@ -1,0 +1,28 @@
+package machines
+
+import (
+	"crypto/sha256"
+	_ "embed"
+	"fmt"
+	"path/filepath"
+)
+
+//go:embed firewalld_layer.sh
+var firewalldScript string
+
+// firewalldLayer is the cached directory with the packages of a firewalld that is newer than that of Debian 13.
+func firewalldLayer() string {
+	return filepath.Join(cache(), fmt.Sprintf("firewalld-%.6x", sha256.Sum256([]byte(firewalldScript))))
+}
+
+// InstallNewFirewalld needs Debian 13, and a test whose name contains "Firewalld".
+func (m *Machine) InstallNewFirewalld() {
+	m.t().Helper()
+	debs, err := filepath.Glob(firewalldLayer() + "/*.deb")
+	m.must(err)
+	command := "dpkg --install --force-depends"
+	for _, deb := range debs {
+		command += " " + m.Put(deb)
+	}
+	m.Run(command)
+}
