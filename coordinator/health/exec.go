@@ -49,7 +49,7 @@ func (p script) probe() probe {
 		switch {
 		case errors.Is(err, context.DeadlineExceeded):
 			err = fmt.Errorf("%s %w%s", p.args[0], errOvertime, firstLine(result.Output))
-		case errors.Is(err, syscall.ENOEXEC): // a shell, and keepalived, would take it for a script
+		case err != nil && strings.HasSuffix(err.Error(), syscall.ENOEXEC.Error()): // a shell, and keepalived, would take it for a script
 			err = fmt.Errorf("%w: a script needs `#!/bin/sh` as its first line", err)
 		case err != nil:
 			output = err.Error()

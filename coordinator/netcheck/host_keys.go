@@ -22,7 +22,7 @@ type HostKeys struct {
 }
 
 // OtherHostKeys name the nodes whose SSH server has other keys than the clients know. A client that moves there refuses to
-// connect. Clients know the keys that most nodes have, and among equals those of the node that has served longest.
+// connect. Clients know the keys that most nodes have, and among equals the keys of the oldest node.
 func OtherHostKeys(reports []Report) (findings []Finding) {
 	type server struct {
 		node string

@@ -26,7 +26,7 @@ type Report struct {
 	Ignored []IgnoredAddress `json:"ignored,omitempty"`
 	// OneActive says, by service, how it gets one active node and what that costs.
 	OneActive map[string]string `json:"one_active,omitempty"`
-	// HostKeys are those of the node's SSH servers.
+	// HostKeys are from the node's SSH servers.
 	HostKeys []HostKeys `json:"host_keys,omitempty"`
 	// Findings are faults of the node's own kernel and settings.
 	Findings []Finding `json:"findings"`

@@ -44,7 +44,7 @@ type TestResult struct {
 	PeerReplyDropped bool `json:"peer_reply_dropped,omitempty"`
 	// RepliesBy is another interface by which replies to remote clients leave, or empty.
 	RepliesBy string `json:"replies_by,omitempty"`
-	// Networks are those of the ReplyRoute.
+	// Networks are from the ReplyRoute.
 	Networks []netip.Prefix `json:"networks,omitempty"`
 	// Error is the reason why no frames were exchanged.
 	Error string `json:"error,omitempty"`

@@ -315,7 +315,7 @@ func (p *pacemaker) addressResource(r *resource, with *companions, balanced map[
 	p.vips = append(p.vips, v)
 }
 
-// hashMode is that of a cloned address. An IPaddr2 with one of the later parameters does not use the target CLUSTERIP. It
+// hashMode is for a cloned address. An IPaddr2 with one of the later parameters does not use the target CLUSTERIP. It
 // hashes the source address alone, whatever clusterip_hash says.
 func (r *resource) hashMode() string {
 	mode := cmp.Or(r.param("clusterip_hash"), string(hashmode.SourceIPSourcePort))

@@ -104,7 +104,7 @@ func (p place) String() string {
 	return fmt.Sprintf("%s, on which this machine is %s", p.iface, p.own.Addr())
 }
 
-// placeNamed is findPlace for a name that the operator or another node has given. It may be that of a card below the
+// placeNamed is findPlace for a name that the operator or another node has given. It may name a card below the
 // interface.
 func placeNamed(all []link, address netip.Addr, name string) (place, error) {
 	if slices.ContainsFunc(all, func(l link) bool { return l.name == name }) {

@@ -57,7 +57,8 @@ func findTargets(ctx context.Context, address netip.Prefix, ports []string) (all
 		byPort[t.port] = t
 	}
 	for _, s := range findServers(named) {
-		if s = s.redirected(vip); s.isRedirected() {
+		s = s.redirected(vip)
+		if s.isRedirected() {
 			reached := s.takes(s.entrance(vip))
 			byPort[s.front.String()] = target{port: s.front.String(), inner: s.port.String(), program: s.program, listens: reached, isOwn: true, isReached: reached}
 		}

@@ -54,7 +54,8 @@ func (s *Server) hostKeys(ctx context.Context) (all []netcheck.HostKeys) {
 // sshServers are the addresses of a service's SSH checks. Without one, it is port 22 if the service names that.
 func sshServers(d cluster.Definition, own netip.Addr) (addresses []string) {
 	for _, c := range readiness.CheckSpecs(d.Checks) {
-		if c = c.On(own); c.Kind == "banner" && c.Target == "ssh" {
+		c = c.On(own)
+		if c.Kind == "banner" && c.Target == "ssh" {
 			addresses = append(addresses, net.JoinHostPort(cmp.Or(c.Server(), "127.0.0.1"), strings.TrimPrefix(c.ServerPort(), "tcp/")))
 		}
 	}
