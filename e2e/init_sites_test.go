@@ -59,6 +59,17 @@ func TestANodeInABridgeJoins(t *testing.T) {
 	bothServe(t, "joined", visitorsOf(l), getsPage(80, "nginx"), n1, n2)
 }
 
+func TestANodeWithAnUnusedCardJoins(t *testing.T) {
+	longTest(t)
+	testenv.Tool(t, "nginx")
+	l, n1, n2 := newMachines(t)
+	n1.serveNginx("listen 80;")
+	n2.serveNginx("listen 80;")
+	n2.moveAddress("ip link set eth1 down; ip link set eth1 name eth2; ip link add eth1 type veth peer name spare", "eth2")
+	n2.join(n1.sh("earshot init " + serviceAddr.String() + " 80"))
+	bothServe(t, "joined", visitorsOf(l), getsPage(80, "nginx"), n1, n2)
+}
+
 func TestANodeFollowsItsCard(t *testing.T) {
 	longTest(t)
 	testenv.Tool(t, "nginx")
@@ -76,6 +87,9 @@ func TestANodeFollowsItsCard(t *testing.T) {
 			n1.serveNginx("listen 80;")
 			n2.serveNginx("listen 80;")
 			n2.join(n1.sh("earshot init " + serviceAddr.String() + " 80"))
+			if c.to == "br0" {
+				n2.sh("sed -i '/^http:/d' " + configFile + "; echo 'http: eth1' >>" + configFile)
+			}
 			if c.inFile {
 				n2.sh("earshot service export >>" + configFile + "; grep 'interface: eth1' " + configFile + "; earshot reload")
 			}
@@ -91,6 +105,9 @@ func TestANodeFollowsItsCard(t *testing.T) {
 			n2.restartAgent()
 			bothServe(t, "after a restart", visitorsOf(l), getsPage(80, "nginx"), n1, n2)
 			n2.sh("earshot check")
+			if c.to == "br0" {
+				testenv.Contains(t, n2.sh("ss -ltn"), n2.Port.Addr.String()+":7441")
+			}
 			require.NoError(t, lab.Armed(t.Context(), l.Nodes))
 			require.NoError(t, n1.Port.Unplug())
 			n1.killAll()
@@ -176,6 +193,50 @@ func TestAServerBehindARedirectIsChecked(t *testing.T) {
 	}
 }
 
+// The virtual IP and the agent must not move to the second card while the interface is made anew.
+func TestANodeWaitsForTheInterfaceThatItNames(t *testing.T) {
+	longTest(t)
+	testenv.Tool(t, "nginx")
+	l, n1, n2 := newMachines(t)
+	n1.serveNginx("listen 80;")
+	n2.serveNginx("listen 80;")
+	n1.moveAddress(intoBridge, "br0")
+	n2.join(n1.sh("earshot init " + serviceAddr.String() + " 80"))
+	n1.sh("earshot service export >>" + configFile + "; earshot reload")
+	awaitShares(t, "joined", n1, n2)
+	n1.sh("ip link add wlan0 up type veth peer name air; ip link set air up; ip address add 192.168.56.22/24 dev wlan0 metric 600")
+	n1.sh(fmt.Sprintf("ip link del br0; sleep 7; %s; ip link set br0 up; ip address add %s/24 dev br0; ip link del wlan0", intoBridge, n1.Port.Addr))
+	n1.sh("ip route replace default via " + l.Clients[0].Port.Addr.String())
+	awaitShares(t, "the bridge is back", n1, n2)
+	testenv.Contains(t, n1.sh("ip -br address show br0"), serviceAddr.String())
+}
+
+func TestACardWithoutAnAddressIsNoSlip(t *testing.T) {
+	t.Parallel()
+	_, n1, _ := newMachines(t)
+	n1.sh("ip link add eth0 up type veth peer name spare; ip link set spare up")
+	testenv.Contains(t, n1.sh("! earshot init "+serviceAddr.String()+" 80 --interface eth0 2>&1"), "--interface eth1")
+}
+
+// The kernel gives the reply of a server behind REDIRECT the virtual IP as its source.
+func TestARedirectedDNSServerPassesTheCheck(t *testing.T) {
+	longTest(t)
+	testenv.Tool(t, "nsd")
+	l, n1, n2 := newMachines(t)
+	for _, m := range []*machine{n1, n2} {
+		m.add("/etc/nsd/home.zone", zone)
+		m.add("/etc/nsd/test.conf", nsdConfig+" port: 5300\n")
+		m.sh("for p in udp tcp; do iptables-nft -t nat -A PREROUTING -p $p --dport 53 -j REDIRECT --to-ports 5300; done")
+		m.serve("nsd -d -c /etc/nsd/test.conf", 5300)
+	}
+	said := n2.join(n1.sh("earshot init " + serviceAddr.String() + " 53"))
+	bothServe(t, "joined", visitorsOf(l), resolves, n1, n2)
+	testenv.NotContains(t, said+n1.sh("earshot check"), "another address")
+}
+
+const nsdConfig = "zone:\n name: home.arpa\n zonefile: /etc/nsd/home.zone\nremote-control:\n control-enable: no\n" +
+	"server:\n username: \"\"\n pidfile: \"\"\n database: \"\"\n zonelistfile: /run/zones\n xfrdfile: /run/xfrd\n xfrdir: /run\n"
+
 const zone = "$ORIGIN home.arpa.\n@ 60 SOA ns root 1 60 60 60 60\n@ 60 NS ns\nnas 60 A 192.168.56.5\n"
 
 // NSD on the wildcard replies from the node's own address.
@@ -186,8 +247,7 @@ func TestTheCureForAWrongReplyAddressKeepsTheChecks(t *testing.T) {
 	start := func(m *machine) { m.serve("nsd -d -c /etc/nsd/test.conf", 53) }
 	for _, m := range []*machine{n1, n2} {
 		m.add("/etc/nsd/home.zone", zone)
-		m.add("/etc/nsd/test.conf", "zone:\n name: home.arpa\n zonefile: /etc/nsd/home.zone\nremote-control:\n control-enable: no\n"+
-			"server:\n username: \"\"\n pidfile: \"\"\n database: \"\"\n zonelistfile: /run/zones\n xfrdfile: /run/xfrd\n xfrdir: /run\n")
+		m.add("/etc/nsd/test.conf", nsdConfig)
 		start(m)
 	}
 	said := map[*machine]string{n1: n1.sh("earshot init " + serviceAddr.String() + " 53")}

@@ -19,7 +19,7 @@ func (p *Plane) InterfacesFor(names map[netip.Addr]spec.InterfaceName) map[netip
 // InterfaceFor is [Plane.InterfacesFor] for one address, and a name of this machine's own.
 func InterfaceFor(address netip.Addr, name string) string {
 	_ = withAddresses(func(all *iface.Addresses) error { // the name stands
-		name = all.InterfacesFor(map[netip.Addr]spec.InterfaceName{address: {Name: name, Own: true}})[address]
+		name = all.InterfacesFor(map[netip.Addr]spec.InterfaceName{address: {Name: name, Own: name != ""}})[address]
 		return nil
 	})
 	return name

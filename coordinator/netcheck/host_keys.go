@@ -47,15 +47,18 @@ func OtherHostKeys(reports []Report) (findings []Finding) {
 				Severity: spec.Warn, Node: s.node, Service: s.Service,
 				What: fmt.Sprintf("its SSH server on port %s has other host keys than that of %s, so a client that moves between them refuses to connect", s.Port, known.node),
 				Mend: copyHostKeys(hostOf(known.node, reports)),
-				Note: fmt.Sprintf("on %s, if the server is OpenSSH with its keys in /etc/ssh. Those who log in to %[1]s itself get the new keys, too", s.node),
+				Note: fmt.Sprintf("on %s, if the server is OpenSSH with its keys in /etc/ssh. If the clients know the keys of %[1]s, copy them the other way. "+
+					"The old keys stay as backups. Those who log in to %[1]s itself get the new keys, too", s.node),
 			})
 		}
 	}
 	return findings
 }
 
+// copyHostKeys has two steps, because sudo needs a terminal to ask for a password, and that would change the archive.
 func copyHostKeys(from string) string {
-	return "ssh " + shell.Quote(from) + ` 'cd /etc/ssh && sudo tar -c ssh_host_*' | sudo tar -xC /etc/ssh && sudo pkill -HUP -F /run/sshd.pid`
+	return fmt.Sprintf(`ssh -t %s 'umask 077 && cd /etc/ssh && sudo tar -c ssh_host_*key ssh_host_*.pub >~/host-keys.tar' && `+
+		`ssh %[1]s 'cat host-keys.tar && rm host-keys.tar' | sudo tar --backup=numbered -xC /etc/ssh && sudo pkill -HUP -F /run/sshd.pid`, shell.Quote(from))
 }
 
 // hostOf is the address at which the others reach a node, or else its name.

@@ -1,6 +1,7 @@
 package iface
 
 import (
+	"net"
 	"net/netip"
 	"slices"
 
@@ -40,21 +41,24 @@ type machine struct {
 
 // interfaceFor leaves the named interface only for one that has the network of the address:
 //
-//   - for any, if the named one is missing or a port, or if only another node has named it and it is in another network;
-//   - otherwise for one above it, such as a VLAN. A card without an address was named on purpose.
+//   - for any, if the named one is a port. Also if only another node has named it, and it is missing, unused or in another
+//     network;
+//   - otherwise for one above it, such as a VLAN. A connected card without an address was named on purpose, and a missing
+//     interface that this node has named may return.
 //
 // If no interface has that network, a port gives way to its bridge or bond, as soon as the machine has set that up.
 func (m machine) interfaceFor(address netip.Addr, name spec.InterfaceName) string {
 	named := m.byName(name.Name)
 	var above []netlink.Link
-	isFree := named == nil
+	isFree := !name.Own
 	if named != nil {
 		index := named.Attrs().Index
 		if slices.ContainsFunc(m.own, func(a assigned) bool { return a.LinkIndex == index && a.Contains(address.AsSlice()) }) {
 			return name.Name
 		}
 		isNumbered := slices.ContainsFunc(m.own, func(a assigned) bool { return a.LinkIndex == index && a.ip.Is6() == address.Is6() })
-		above, isFree = stackedOn(named, m.links), m.isPort(named) || isNumbered && !name.Own
+		isUnused := named.Attrs().Flags&net.FlagRunning == 0
+		above, isFree = stackedOn(named, m.links), m.isPort(named) || isFree && (isNumbered || isUnused)
 	}
 	isAbove := func(a assigned) bool { return slices.Contains(above, m.byIndex(a.LinkIndex)) }
 	if found := m.withNetwork(address, isAbove); found != "" {

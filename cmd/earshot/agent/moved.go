@@ -24,7 +24,8 @@ func awaitMove(ctx context.Context, listen string, cfg config.Config) error {
 		case <-time.After(grid.Near(addressInterval)):
 		}
 		now, err := cfg.ResolveListen()
-		if err == nil && hasMoved(ctx, cfg, listen, now) {
+		// An interface that is made anew must not send the node to a second card in its network.
+		if err == nil && !cfg.ListenIsMissing() && hasMoved(ctx, cfg, listen, now) {
 			return fmt.Errorf("this node's address has changed from %s to %s: it starts again", listen, now)
 		}
 	}

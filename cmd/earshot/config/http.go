@@ -39,4 +39,6 @@ func (v value) http() string {
 }
 
 // ResolveHTTP returns the address of the status page and the metrics, as ResolveListen does.
-func (c Config) ResolveHTTP() (string, error) { return c.resolve("http", c.HTTP, anyVersion) }
+func (c Config) ResolveHTTP() (string, error) {
+	return c.resolve("http", c.follow(c.HTTP, netip.IPv4Unspecified()), anyVersion) // it may be in another network than the peers
+}

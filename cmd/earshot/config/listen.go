@@ -1,6 +1,7 @@
 package config
 
 import (
+	"cmp"
 	"fmt"
 	"net"
 	"net/netip"
@@ -64,30 +65,49 @@ func splitHostPort(s, usual string) (host, port string, err error) {
 // "eth1:7440" stands for the interface's first address that is not shared. It has the IP version of the
 // peers, because they look for no other. If theirs is unknown, IPv4 comes before IPv6.
 func (c Config) ResolveListen() (string, error) {
-	return c.resolve("listen", c.followListen(), IPVersion(c.Peers...))
-}
-
-// followListen is Listen with the interface that has taken the place of the named one: a bridge, a bond or a VLAN above
-// it, or the same card under a new name. The peers' network shows which that is.
-func (c Config) followListen() string {
-	name, port, _ := net.SplitHostPort(c.Listen) // resolve reports the error
-	if _, err := netip.ParseAddr(name); err == nil || name == "" {
-		return c.Listen
-	}
 	near := netip.IPv4Unspecified() // the peers may have names
 	for _, peer := range slices.Backward(c.Peers) {
 		if at, err := netip.ParseAddrPort(peer); err == nil {
 			near = at.Addr().WithZone("")
 		}
 	}
-	followed := net.JoinHostPort(nft.InterfaceFor(near, name), port)
-	if followed == c.Listen {
-		return c.Listen
+	return c.resolve("listen", c.follow(c.Listen, near), IPVersion(c.Peers...))
+}
+
+// ListenIsMissing reports that listen names an interface which the machine does not have.
+func (c Config) ListenIsMissing() bool { return isMissing(c.Listen) }
+
+func isMissing(listen string) bool {
+	name := interfaceIn(listen)
+	_, err := net.InterfaceByName(name)
+	return name != "" && err != nil
+}
+
+// interfaceIn is the interface of an "interface:port", or "".
+func interfaceIn(listen string) string {
+	name, _, _ := net.SplitHostPort(listen) // resolve reports the error
+	if _, err := netip.ParseAddr(name); err == nil {
+		return ""
 	}
-	if _, err := c.resolve("listen", c.Listen, IPVersion(c.Peers...)); err == nil { // it still has an address
-		return c.Listen
+	return name
+}
+
+// follow gives an "interface:port" the interface that has taken the place of the named one: a bridge, a bond or a VLAN
+// above it, or the same card under a new name. The network of near shows which that is.
+func (c Config) follow(listen string, near netip.Addr) string {
+	name := interfaceIn(listen)
+	if name == "" {
+		return listen
 	}
-	return followed
+	if _, err := c.resolve("", listen, IPVersion(c.Peers...)); err == nil { // it still has an address
+		return listen
+	}
+	named := name
+	if isMissing(listen) {
+		named = ""
+	}
+	_, port, _ := net.SplitHostPort(listen) // it has an interface
+	return net.JoinHostPort(cmp.Or(nft.InterfaceFor(near, named), name), port)
 }
 
 // IPVersion is 4 or 6 if all addresses among some "host:port" have that version, and otherwise 0. Names do not count.

@@ -1,6 +1,7 @@
 package setup
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"net/netip"
@@ -32,6 +33,9 @@ func Inspect(ctx context.Context, services []cluster.Definition) []spec.Finding 
 		asking.Go(func() {
 			vip := owners[i].Address.Addr()
 			s = s.followed(ctx, vip)
+			if s.isRedirected() { // REDIRECT leads to the interface's own address
+				s.translated = cmp.Or(s.translated, addressBeside(vip))
+			}
 			asked[i] = s.ask(ctx, s.entrance(vip))
 			asked[i].Service, asked[i].What = owners[i].Name, s.label()+": "+asked[i].What
 		})

@@ -156,7 +156,13 @@ func placeOn(all []link, address netip.Addr, name string) (place, error) {
 		return place{}, hint.Add(hint.Misusef("there is no interface %q", name), "`ip -br addr` lists the interfaces and their addresses")
 	}
 	own := slices.DeleteFunc(slices.Concat(all[i].networks, all[i].lone), func(p netip.Prefix) bool { return p.Addr() == address })
-	if len(own) == 0 {
+	hasNetwork := func(l link) bool {
+		return slices.ContainsFunc(l.networks, func(p netip.Prefix) bool { return p.Contains(address) })
+	}
+	switch other := slices.IndexFunc(all, hasNetwork); {
+	case len(own) == 0 && other >= 0:
+		return place{}, hint.Add(hint.Misusef("%s has no address, and %s has the network of %s", name, all[other].name, address), "--interface "+all[other].name)
+	case len(own) == 0:
 		return place{iface: name}, nil
 	}
 	same := slices.IndexFunc(own, func(p netip.Prefix) bool { return p.Addr().Is4() == address.Is4() })
@@ -197,6 +203,9 @@ func otherAddress(all []link) (netip.Addr, error) {
 // sayRoutes is for a card without an address. It brings no route, and neither does the virtual IP. The probe of the kernel
 // has named the route to the virtual IP's own network.
 func (m Machine) sayRoutes(at place, vip netip.Prefix) {
+	if !at.own.IsValid() && vip.IsSingleIP() {
+		m.note("clients on "+at.iface+" need a route for their replies, on each node", "with their network: `sudo ip route add NETWORK/LENGTH dev "+at.iface+"`")
+	}
 	if !at.own.IsValid() {
 		m.note("clients behind a router on "+at.iface+" need a route for their replies, on each node",
 			"with the address of that router: `"+nft.ReplyRouteCommand(vip, at.iface)+"`; "+spec.StoreRoutes)

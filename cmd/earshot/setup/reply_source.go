@@ -23,7 +23,7 @@ func proxyCure(vip netip.Addr) string {
 
 // judgeReply judges a server by the source of its reply to a request at the virtual IP.
 func (s server) judgeReply(ctx context.Context, vip, from netip.Addr) spec.Finding {
-	if from != vip {
+	if from != vip && !s.isRedirected() { // the kernel translates the replies of a redirected server
 		return spec.Finding{
 			Severity: spec.Fail, Fix: s.sourceCure(vip),
 			What: fmt.Sprintf("%s answers requests to %s from another address, so clients discard its replies", s.name(), vip),

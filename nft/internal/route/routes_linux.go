@@ -152,8 +152,8 @@ func judgeDetour(h *netlink.Handle, from spec.Address, index int, r *netlink.Rou
 	return found, nil
 }
 
-// mostNetworks keeps a printed command readable.
-const mostNetworks = 8
+// mostRouted keeps a printed command readable on a node with a routing daemon.
+const mostRouted = 16
 
 // Networks lists where the main table leads, in the family of an address: the connected networks first, and the widest
 // among equals. It leaves out the default route, and the two halves by which a VPN overrides that.
@@ -176,8 +176,7 @@ func Networks(h *netlink.Handle, like netip.Addr) (all []netip.Prefix) {
 	widest := func(a, b netip.Prefix) int { return cmp.Or(a.Bits()-b.Bits(), a.Addr().Compare(b.Addr())) }
 	slices.SortFunc(all, widest)
 	slices.SortFunc(routed, widest)
-	all = slices.Compact(append(all, routed...))
-	return all[:min(len(all), mostNetworks)]
+	return slices.Compact(append(all, routed[:min(len(routed), mostRouted)]...))
 }
 
 // DefaultSource is the address from which this machine reaches other networks by IPv4, if it has a route there.
