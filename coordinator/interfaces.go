@@ -27,7 +27,7 @@ func (n *thisNode) hearInterfaces(ctx context.Context) error {
 			g.Go(func() error { return n.cfg.NetworkTest.Run(ctx, []string{ifname}) })
 		}
 	}
-	for _, d := range n.cfg.Services {
+	for _, d := range n.cfg.interfaces() {
 		hear(d.Interface)
 	}
 	// The file of a joined node names no interface, so its first services must not wait for the timer.

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"time"
 
+	"earshot/coordinator/protocol"
 	"earshot/raftstore/cluster"
 )
 
@@ -45,7 +46,7 @@ func (n *thisNode) proposeIn(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, stepTime)
 	defer cancel()
 	in := cluster.Command{SetOut: &cluster.SetOut{Node: n.cfg.Node}}
-	err := n.client.ExecuteIf(ctx, in, n.stillPending)
+	err := n.client.ExecuteIf(ctx, protocol.FencedCommand{Command: in}, n.stillPending)
 	if err != nil {
 		n.log.Debug("`earshot in` not committed", "error", err)
 	}

@@ -109,7 +109,7 @@ func TestTheOutputOfACheckStaysTextAndOffThePages(t *testing.T) {
 		return nil
 	})
 	command(t, n, "service", "add", secondAddr.String(), "80", "--name", "other", "--check", "none", "--yes")
-	command(t, n, "service", "set", "other", `check={http: "http://127.0.0.1/s3cret", expect: s3cret}`, "--yes")
+	command(t, n, "service", "set", "other", `check={http: "http://127.0.0.1/s3cret", expect: s3cret}`, "--yes", "--force")
 
 	hook, err := os.ReadFile(n.Path("hook"))
 	require.NoError(t, err)

@@ -96,7 +96,7 @@ func TestADeeperCheckKeepsTheChecksOfOtherPorts(t *testing.T) {
 	}
 	said := n1.sh("earshot init " + serviceAddr.String() + " 80 8080")
 	n2.join(said)
-	testenv.Contains(t, said, "for a deeper one")
+	testenv.Contains(t, said, "check+=")
 	n1.follow(said)
 	testenv.Contains(t, n1.sh("earshot service list"), "shop.example")
 	awaitShares(t, "both pass", n1, n2)

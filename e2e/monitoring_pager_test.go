@@ -57,7 +57,7 @@ func TestTheGuideToGettingPaged(t *testing.T) {
 	p.await("both nodes are scraped", "count(up == 1) == 2")
 	require.False(t, paged.Load(), "a healthy cluster pages")
 
-	n1.sh("earshot service set web check=tcp://127.0.0.1:1 --yes")
+	n1.sh("earshot service set web check=tcp://127.0.0.1:1 --yes --force")
 	took := lab.Eventually(t, 4*time.Minute, "an outage pages", func() error {
 		if !paged.Load() {
 			return errors.New(n1.read(dir + "/alertmanager.yml.log"))

@@ -180,7 +180,7 @@ func TestServiceCommands(t *testing.T) {
 		"did you mean api?":          {"remove", "apj"},
 		"has a service api":          {"add", "192.168.56.22", "80", "--name", "api"},
 		"both answer":                {"add", secondAddr.String(), fmt.Sprint(apiPort), "--name", "twin", "--check", "none"},
-		"already":                    {"add", n2.Port.Addr.String(), "80"},
+		"a node's own address":       {"add", n2.Port.Addr.String(), "80"},
 		"no interface has a network": {"add", "198.51.100.1", "80"},
 	} {
 		r, err := n1.Run(slices.Concat([]string{"service"}, args, []string{"--yes"})...)

@@ -2,20 +2,19 @@ package main
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 
 	"github.com/spf13/cobra"
 
 	"earshot/cmd/earshot/config"
-	"earshot/cmd/earshot/hint"
 	"earshot/coordinator/api"
 	"earshot/raftstore/cluster"
 )
 
 func (a *app) applyCommand() *cobra.Command {
-	var dryRun, yes, prune bool
+	var flags changeFlags
+	var prune bool
 	cmd := &cobra.Command{
 		Use:   "apply [FILE]",
 		Short: "Change the cluster's services to match this node's config, or a file",
@@ -27,23 +26,29 @@ prints them; "-" is standard input.
 
 Open connections stay on their nodes for up to the drain limit, unless their service is
 removed, or has "active: one" and moves. After a change of hash or buckets, new connections
-wait until all nodes have it. The address and the MAC of a service cannot change.`,
+wait until all nodes have it. The address and the MAC of a service cannot change.
+
+An address that another host has is refused. So is a change after which no node would
+serve, unless you pass --force. --dry-run exits as the change would.`,
 		Args: byUse,
 	}
-	cmd.Flags().BoolVar(&dryRun, "dry-run", false, "show the changes and make none")
-	yesFlag(cmd, &yes)
+	flags.addTo(cmd)
 	cmd.Flags().BoolVar(&prune, "prune", false, "remove services that the file does not have; their open connections break")
 	return a.clientCommand(cmd, func(cmd *cobra.Command, c *api.Client, args []string) error {
+		if err := flags.check(); err != nil {
+			return err
+		}
 		plan, err := a.planApply(cmd.Context(), c, args, prune)
 		if err != nil {
 			return err
 		}
-		describeApply(a.stdout, plan)
-		applied, err := a.carryOut(cmd.Context(), c, plan, changeFlags{dryRun: dryRun, yes: yes})
-		if applied {
-			fmt.Fprintln(a.stdout, "applied; `earshot status` names the nodes whose file differs")
+		if !flags.json {
+			describeApply(a.stdout, plan)
+		}
+		applied, err := a.carryOut(cmd.Context(), c, plan, flags)
+		if applied && !flags.json {
 			if len(args) == 0 {
-				fmt.Fprintln(a.stdout, "if you undo it, change the config file back, too")
+				fmt.Fprintln(a.stdout, "`earshot status` names the nodes whose file differs; if you undo it, change the config file back, too")
 			}
 			a.sayUndo(plan)
 		}
@@ -86,26 +91,4 @@ func keeping(file, stored []cluster.Definition) []cluster.Definition {
 		}
 	}
 	return file
-}
-
-// carryOut asks, and applies a plan. It reports whether the cluster has changed.
-func (a *app) carryOut(ctx context.Context, c *api.Client, plan api.ApplyPlan, flags changeFlags) (bool, error) {
-	switch {
-	case plan.Refused != "":
-		return false, hint.Add(errors.New(plan.Refused), plan.Hint)
-	case len(plan.Services) == 0 || flags.dryRun:
-		return false, nil
-	}
-	if !flags.yes {
-		if err := a.confirm("Change the cluster?"); err != nil {
-			return false, err
-		}
-	}
-	err := c.Apply(ctx, plan.Changes)
-	for _, s := range plan.Services {
-		if s.Nobody && err == nil {
-			fmt.Fprintf(a.stderr, "warning: no node can serve %s; `earshot status` says why\n", s.Name)
-		}
-	}
-	return err == nil, err
 }

@@ -114,7 +114,7 @@ func unchecked(ctx context.Context, cfg config.Config, stored map[string]bool) [
 			findings = append(findings, f)
 			continue // a check could keep the hook from ever starting the server
 		}
-		if cfg.Witness || s.Checked() || s.Follows != "" || s.RoleBy == cluster.RoleByHook && len(s.Ports) > 0 {
+		if cfg.Witness || s.Checked() || len(cfg.Own[s.Name].Checks) > 0 || s.Follows != "" || s.RoleBy == cluster.RoleByHook && len(s.Ports) > 0 {
 			continue
 		}
 		check, caveat := setup.AdvisedCheck(ctx, s)
@@ -132,7 +132,7 @@ func unchecked(ctx context.Context, cfg config.Config, stored map[string]bool) [
 
 // undecidedRole finds a service with one active node that does not say who decides that, or does not know of its hook.
 func undecidedRole(cfg config.Config, s cluster.Definition, stored bool) (_ spec.Finding, due bool) {
-	by := stateful.RoleBy(s, cfg.Checks[s.Name], cfg.StartedByRole(s) && !s.Checked())
+	by := stateful.RoleBy(s, slices.Concat(cfg.Checks[s.Name], cfg.Own[s.Name].Checks), cfg.StartedByRole(s) && !s.Checked())
 	f := spec.Finding{
 		Service: s.Name, What: "role_by is not " + by + ": a dead server or a second primary may go unnoticed", Severity: spec.Warn,
 		Fix: "add `role_by: " + by + "` to the service, and run `earshot apply`",

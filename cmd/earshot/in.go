@@ -3,14 +3,18 @@ package main
 import (
 	"fmt"
 	"slices"
+	"time"
 
 	"github.com/spf13/cobra"
 
+	"earshot/cmd/earshot/hint"
 	"earshot/cmd/earshot/typed"
 	"earshot/coordinator/api"
 )
 
 func (a *app) inCommand() *cobra.Command {
+	var wait bool
+	var timeout time.Duration
 	cmd := &cobra.Command{
 		Use:   "in [NODE]",
 		Short: "Bring a node back in (default: this one)",
@@ -19,19 +23,33 @@ share of the clients again. Open connections stay on their nodes. It also ends t
 node's probation and hold-downs, so run it after a repair.
 
 It also works without a quorum, if you run it on the node itself, and that node may then
-serve alone: see quorum_loss.`,
+serve alone: see quorum_loss.
+
+With --wait the command exits with 0 only when the node passes its checks and serves each
+of its services, or stands by ready. It also waits for an agent that starts. Otherwise it
+exits with 1 after --timeout, and says why, and whether the node is in.`,
 		Args:              byUse,
 		ValidArgsFunction: a.completeNodes(0),
 	}
-	return a.clientCommand(cmd, func(cmd *cobra.Command, c *api.Client, args []string) error {
+	cmd.Flags().BoolVar(&wait, "wait", false, "wait until the node serves, or stands by ready")
+	cmd.Flags().DurationVar(&timeout, "timeout", 2*time.Minute, "with --wait: fail after this `duration`")
+	return a.timedClientCommand(cmd, func(cmd *cobra.Command, c *api.Client, args []string) error {
+		switch {
+		case timeout <= 0:
+			return hint.Misusef("--timeout: %v is no time to wait", timeout)
+		case wait:
+			return a.bringInAndWait(cmd.Context(), c, typed.Word(optional(args)), timeout)
+		case cmd.Flags().Changed("timeout"):
+			return hint.Misusef("--timeout needs --wait")
+		}
+		if err := checkAnswers(a.socket); err != nil {
+			return err
+		}
 		node, notes, err := c.In(cmd.Context(), typed.Word(optional(args)))
 		if err != nil {
 			return err
 		}
-		fmt.Fprintf(a.stdout, "%s is in\n", node)
-		for _, note := range notes {
-			fmt.Fprintf(a.stdout, "note: %s\n", note)
-		}
+		a.sayIn(node, notes)
 		if len(notes) > 0 { // no leader has a status
 			return nil
 		}
@@ -49,6 +67,13 @@ serve alone: see quorum_loss.`,
 		}
 		return nil
 	})
+}
+
+func (a *app) sayIn(node string, notes []string) {
+	fmt.Fprintf(a.stdout, "%s is in\n", node)
+	for _, note := range notes {
+		fmt.Fprintf(a.stdout, "note: %s\n", note)
+	}
 }
 
 // optional returns the only argument, or "".

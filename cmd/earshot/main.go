@@ -70,7 +70,7 @@ func (a *app) rootCommand() *cobra.Command {
 		root.AddCommand(commands...)
 	}
 	keepCommandOrder()
-	group("Set up a cluster:", a.initCommand(), a.joinCommand(), a.inviteCommand(), a.checkCommand(), a.importCommand(), a.keygenCommand())
+	group("Set up a cluster:", a.initCommand(), a.joinCommand(), a.inviteCommand(), a.checkCommand(), a.validateCommand(), a.importCommand(), a.keygenCommand())
 	group("Look at the cluster:", a.statusCommand(), a.whichCommand(), a.eventsCommand(), a.reportCommand())
 	group("Change the cluster:", a.outCommand(), a.inCommand(), a.moveCommand(), a.serviceCommand(), a.applyCommand(), a.forgetCommand(), a.keyCommand())
 	group("Manage this machine's part:", a.agentCommand(), a.reloadCommand(), a.leaveCommand(), a.flushCommand(), a.recoverCommand())

@@ -8,6 +8,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"earshot/cmd/earshot/hint"
 	"earshot/cmd/earshot/render"
 	"earshot/cmd/earshot/typed"
 	"earshot/coordinator/api"
@@ -15,6 +16,7 @@ import (
 
 func (a *app) outCommand() *cobra.Command {
 	var wait, now bool
+	var minNodes int
 	cmd := &cobra.Command{
 		Use:   "out [NODE]",
 		Short: "Take a node out (default: this one); its connections may finish",
@@ -24,14 +26,24 @@ service with "active: one" are reset at once.
 
 With --wait the command returns when the last one has ended. Then you can switch the
 node off. If you interrupt the command, the node stays out; run it again to go on
-watching. "earshot in" brings the node back.`,
+watching. "earshot in" brings the node back.
+
+With --min-nodes the command is refused if fewer other nodes are in and ready for one of
+the node's services. The leader decides, so two commands at once cannot both pass.`,
 		Args:              byUse,
 		ValidArgsFunction: a.completeNodes(0),
 	}
 	cmd.Flags().BoolVar(&wait, "wait", false, "show the progress until the last connection has ended")
 	cmd.Flags().BoolVar(&now, "now", false, "do not wait for open connections: reset them")
+	cmd.Flags().IntVar(&minNodes, "min-nodes", 0, "refuse if fewer than this `number` of nodes would be left for a service")
 	return a.clientCommand(cmd, func(cmd *cobra.Command, c *api.Client, args []string) error {
-		node, err := c.Wish(cmd.Context(), api.WishRequest{Node: typed.Word(optional(args)), Out: true, Cut: now})
+		if minNodes < 0 {
+			return hint.Misusef("--min-nodes: %d is no number of nodes", minNodes)
+		}
+		if minNodes > 0 {
+			awaitVerdicts(cmd.Context(), c)
+		}
+		node, err := c.Wish(cmd.Context(), api.WishRequest{Node: typed.Word(optional(args)), Out: true, Cut: now, MinNodes: minNodes})
 		if err != nil {
 			return err
 		}

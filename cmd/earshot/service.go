@@ -1,11 +1,10 @@
 package main
 
 import (
+	"cmp"
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
-	"io"
 	"math"
 	"slices"
 	"strconv"
@@ -37,23 +36,6 @@ stores each service with its health check, so no config file needs an edit.`,
 	}
 	cmd.AddCommand(a.serviceAddCommand(), a.serviceSetCommand(), a.serviceRemoveCommand(), a.serviceListCommand(), a.serviceExportCommand())
 	return cmd
-}
-
-// changeFlags are the flags of the commands that change a service.
-type changeFlags struct{ dryRun, yes, json bool }
-
-func (f *changeFlags) addTo(cmd *cobra.Command) {
-	cmd.Flags().BoolVar(&f.dryRun, "dry-run", false, "show the change and make none")
-	yesFlag(cmd, &f.yes)
-	cmd.Flags().BoolVar(&f.json, "json", false, "print JSON (docs/cli-json.md); needs --yes or --dry-run")
-}
-
-// words is where a command reports to people. Beside JSON that is standard error.
-func (a *app) words(f changeFlags) io.Writer {
-	if f.json {
-		return a.stderr
-	}
-	return a.stdout
 }
 
 // needs is the check of a command's arguments: it names the first one that is missing.
@@ -118,9 +100,13 @@ func (a *app) serviceSetCommand() *cobra.Command {
 (man earshot.yaml); KEY= sets the default. Open connections stay on their nodes. mac_mode
 and other_ports change for the whole address. seed=NUMBER gives the service the hash seed of
 another one, as "earshot check" advises. New ports, and a change of active, are judged as by
-"earshot service add".`,
+"earshot service add".
+
+check= replaces all health checks, check+= adds one, and check-= removes one. A change after
+which no node would serve is refused, unless you pass --force.`,
 		Example: `  earshot service set web hash=sourceip-sourceport ports=80,443
-  earshot service set web check='{http: "http://127.0.0.1/alive", interval: 2s}'`,
+  earshot service set web check+='{http: "http://127.0.0.1/alive", interval: 2s}'
+  earshot service set web check-=http://127.0.0.1/alive`,
 		Args: needs("NAME", "KEY=VALUE"),
 	}
 	flags.addTo(cmd)
@@ -152,7 +138,7 @@ func fileEdit(was, is cluster.Definition, settings []string) string {
 	keys := servicetext.Changed(was, is)
 	for _, setting := range settings {
 		key, _, _ := config.CutSetting(setting)
-		keys = append(keys, key)
+		keys = append(keys, cmp.Or(config.EditedKey(setting), key))
 	}
 	if len(keys) == 0 {
 		return ""
@@ -235,19 +221,10 @@ func pickService[S any](all []S, nameOf func(S) string, name string) (none S, _ 
 	return none, hint.Add(fmt.Errorf("%w %.40q", cluster.ErrUnknownService, name), next)
 }
 
-// serviceChanged is the JSON of a command that changes a service.
-type serviceChanged struct {
-	Services []api.ServiceChange `json:"services"`
-	Applied  bool                `json:"applied"`
-	Undo     []string            `json:"undo,omitempty"`
-	// UndoMore are further commands, for the other services of the address.
-	UndoMore [][]string `json:"undo_more,omitempty"`
-}
-
 // changeService shows a change, asks, and applies it. finish, if there is one, runs once the cluster has it.
 func (a *app) changeService(ctx context.Context, c *api.Client, flags changeFlags, change cluster.ServiceChange, finish func(context.Context, *api.Client)) error {
-	if flags.json && !flags.yes && !flags.dryRun {
-		return hint.Misusef("--json needs --yes or --dry-run")
+	if err := flags.check(); err != nil {
+		return err
 	}
 	plan, err := c.PlanChange(ctx, change)
 	if err != nil {
@@ -257,18 +234,7 @@ func (a *app) changeService(ctx context.Context, c *api.Client, flags changeFlag
 		describeApply(a.stdout, plan)
 	}
 	applied, err := a.carryOut(ctx, c, plan, flags)
-	switch {
-	case err != nil:
-	case flags.json:
-		changed := serviceChanged{Services: plan.Services, Applied: applied}
-		if r := servicetext.UndoAll(effectsOf(plan)); applied && len(r.Lost) == 0 {
-			all := slices.Concat(r.Removals, r.Sets, r.Adds)
-			changed.Undo, changed.UndoMore = all[0], all[1:]
-		}
-		err = json.NewEncoder(a.stdout).Encode(changed)
-	case applied:
-		fmt.Fprintln(a.stdout, "applied")
-	case len(plan.Services) == 0:
+	if err == nil && !flags.json && len(plan.Services) == 0 {
 		fmt.Fprintf(a.stdout, "nothing to change: the cluster has %s like that\n", change.Service)
 	}
 	if applied && finish != nil {

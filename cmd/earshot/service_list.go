@@ -88,6 +88,8 @@ func writeServices(w io.Writer, have api.Services) {
 			fmt.Fprintln(w, "  # the health check is in each node's config file")
 		case replaced:
 			fmt.Fprintln(w, "  # this node's health check is in its config file")
+		case slices.Contains(have.OwnChecks, d.Name):
+			fmt.Fprintln(w, "  # this node's config file adds a health check")
 		case !d.Checked():
 			fmt.Fprintln(w, "  # the cluster has no health check for it")
 		}

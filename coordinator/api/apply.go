@@ -29,6 +29,8 @@ type ApplyPlan struct {
 	// Refused is why the changes cannot be made; empty if they can.
 	Refused string `json:"refused,omitempty"`
 	Hint    string `json:"hint,omitempty"`
+	// Unsafe is why the changes need the operator's --force: no node would serve a service.
+	Unsafe string `json:"unsafe,omitempty"`
 	// Changes are what Apply takes.
 	Changes []cluster.ServiceChange `json:"changes"`
 	// Effects has each of Services before and after, with the shared keys as they hold for its address. Seed is
@@ -37,6 +39,17 @@ type ApplyPlan struct {
 	// NoWayBack names the releases to which the cluster can go back before the changes, but not after them. It is
 	// empty: no change prevents the way back to the previous release.
 	NoWayBack []string `json:"no_way_back,omitempty"`
+}
+
+// Refusal is why the changes must not be applied, or nil. force accepts that no node would serve a service.
+func (p ApplyPlan) Refusal(force bool) error {
+	switch {
+	case p.Refused != "":
+		return &RemoteError{Message: p.Refused, Hint: p.Hint}
+	case p.Unsafe != "" && !force:
+		return &RemoteError{Message: "nothing changed: " + p.Unsafe, Hint: "correct the change or the servers; --force applies it all the same"}
+	}
+	return nil
 }
 
 // ServiceChange is the change of one service.

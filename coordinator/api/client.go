@@ -83,6 +83,8 @@ type WishRequest struct {
 	Node string `json:"node"`
 	Out  bool   `json:"out"`
 	Cut  bool   `json:"cut,omitempty"`
+	// MinNodes refuses to take the node out if fewer other nodes are ready for one of its services.
+	MinNodes int `json:"min_nodes,omitempty"`
 }
 
 // Wish takes a node out or brings it in. It returns the node's name when that is committed. The
@@ -99,6 +101,12 @@ func (c *Client) In(ctx context.Context, node string) (name string, notes []stri
 		notes = strings.Split(answer.Notes, "\n")
 	}
 	return answer.Node, notes, err
+}
+
+// Doubts has a node run its health checks at once. It returns, by service, why the node is not ready although the status
+// shows no fault yet.
+func (c *Client) Doubts(ctx context.Context, node string) (map[string]string, error) {
+	return ask[map[string]string](ctx, c, http.MethodPost, "/v1/doubts", node)
 }
 
 // MoveRequest asks to pin buckets to a node, or to unpin them if the node is empty.

@@ -32,6 +32,8 @@ func HintFor(err error) string {
 		return "bring another node in first: earshot in NODE"
 	case errors.Is(err, plan.ErrOnlyNode):
 		return "bring another of its nodes in first, or give it more: earshot service set SERVICE nodes=..."
+	case errors.Is(err, plan.ErrTooFewNodes):
+		return "`earshot status` shows which nodes are out or cannot serve; bring them back first, or lower --min-nodes for a service with few nodes"
 	case errors.Is(err, plan.ErrOnlyServer):
 		return "repair another node first, as `earshot status` says, or switch the database over; if an outage is acceptable, stop the agent: systemctl stop earshot"
 	case errors.Is(err, cluster.ErrSecondPrimary):

@@ -28,16 +28,18 @@ const (
 
 // check is one probe of a server, and how often it is made.
 type check struct {
-	name       string        // such as "http http://127.0.0.1/alive.html"
-	interval   time.Duration // from the start of one attempt to the start of the next
-	timeout    time.Duration // of one attempt
-	thresholds thresholds
-	probe      probe
-	port       port             // of a socket check
-	behind     container.Finder // where that port leads
-	standby    standby          // what it remembers with one active node
-	blind      atomic.Bool      // the last look has neither seen nor heard the server there
-	locate     func() Service   // nil outside a Monitor
+	name         string        // such as "http http://127.0.0.1/alive.html"
+	interval     time.Duration // from the start of one attempt to the start of the next
+	timeout      time.Duration // of one attempt
+	thresholds   thresholds
+	confirmsSoon bool              // see confirmAfter
+	asks         chan chan<- error // see Monitor.Ask
+	probe        probe
+	port         port             // of a socket check
+	behind       container.Finder // where that port leads
+	standby      standby          // what it remembers with one active node
+	blind        atomic.Bool      // the last look has neither seen nor heard the server there
+	locate       func() Service   // nil outside a Monitor
 }
 
 func (c *check) served() Service {

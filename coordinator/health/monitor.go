@@ -10,6 +10,8 @@ import (
 	"syscall"
 	"time"
 
+	"golang.org/x/sync/errgroup"
+
 	"earshot/coordinator/subprocess"
 	"earshot/internal/supervisor"
 )
@@ -164,6 +166,7 @@ func (m *Monitor) watch(ctx context.Context, s *service, i int, check *check, v 
 	began := time.Now()
 	tolerance := busyTolerance{passed: began}
 	excuses := 0
+	var caller chan<- error // waits for the next attempt
 	for early := false; ; {
 		started := time.Now()
 		raw := asked.once(ctx)
@@ -205,7 +208,14 @@ func (m *Monitor) watch(ctx context.Context, s *service, i int, check *check, v 
 		if v.State == Failing {
 			tolerance.failed(answer)
 		}
-		var retry <-chan time.Time
+		if caller != nil {
+			caller <- answer
+			caller = nil
+		}
+		var retry, confirm <-chan time.Time
+		if v.State == Passing && v.streak > 0 && check.confirmsSoon && counts {
+			confirm = time.After(confirmAfter - took)
+		}
 		// A first request may be lost, as when the virtual IP is not on the interface yet.
 		lost := v.State == Unknown && errors.Is(answer, errNoAnswer)
 		mayBeStarting := absent(answer) || lost || unsure
@@ -218,11 +228,50 @@ func (m *Monitor) watch(ctx context.Context, s *service, i int, check *check, v 
 			return
 		case <-ticker.C:
 			early = false
+		case <-confirm:
+			early = false
 		case <-retry:
+			early = true
+		case caller = <-check.asks:
 			early = true
 		}
 	}
 }
+
+// confirmAfter is how soon after the start of a first failure the next attempt begins, unless the check has a `fall` of
+// its own: that is the operator's choice of how long a fault may last. So a check can run seldom, and still be quick.
+const confirmAfter = time.Second
+
+// Ask has the checks of a service make an attempt at once, and returns a failure. The verdict may be older than the
+// server's last change. Checks that do not run have no failure.
+func (m *Monitor) Ask(ctx context.Context, service string) error {
+	m.mu.Lock()
+	s := m.services[service]
+	runs := s != nil && s.stop != nil
+	m.mu.Unlock()
+	if !runs {
+		return nil
+	}
+	var asking errgroup.Group
+	for _, c := range s.checks {
+		asking.Go(func() error {
+			ask, answer := c.asks, make(chan error, 1)
+			for {
+				select {
+				case ask <- answer:
+					ask = nil
+				case err := <-answer:
+					return err
+				case <-ctx.Done():
+					return errNoResult
+				}
+			}
+		})
+	}
+	return asking.Wait()
+}
+
+var errNoResult = errors.New("its health check gives no result in time")
 
 // absentRetry is how soon a server that is not there is probed again, whatever the interval. Such an attempt costs the
 // server nothing, and a server that starts after the agent need not wait for long.

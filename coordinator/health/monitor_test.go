@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 )
 
 // fake is a check whose answers the test gives.
@@ -292,4 +293,59 @@ func TestAReasonOnlyGetsMorePrecise(t *testing.T) {
 			after(time.Second) // the last attempt ends
 		})
 	}
+}
+
+// failing has a check whose server fails while the flag is set.
+func failing(t *testing.T, s Spec) (c *check, fails *atomic.Bool) {
+	t.Helper()
+	s.Kind, s.Target, fails = kindTCP, "127.0.0.1:80", new(atomic.Bool)
+	c, problems := newCheck(s, nil)
+	require.Empty(t, problems)
+	c.probe = func(context.Context) error {
+		if fails.Load() {
+			return errors.New("status is 502")
+		}
+		return nil
+	}
+	return c, fails
+}
+
+func TestAFailureIsConfirmedSoonUnlessFallIsSet(t *testing.T) {
+	for name, c := range map[string]struct {
+		fall  int
+		lasts time.Duration
+		want  State
+	}{
+		"a dead application":  {lasts: 5100 * time.Millisecond, want: Failing},
+		"one failed request":  {lasts: 4500 * time.Millisecond, want: Passing},
+		"the operator's fall": {fall: 2, lasts: 7 * time.Second, want: Passing},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			one, fails := failing(t, Spec{Interval: 4 * time.Second, Fall: c.fall})
+			m, _, stop := watched(map[string][]*check{"web": {one}})
+			defer stop()
+			after(time.Millisecond)
+			fails.Store(true)
+			after(c.lasts)
+			fails.Store(false)
+			after(time.Second)
+			assert.Equal(t, c.want, m.Verdicts()["web"].State, name)
+		})
+	}
+}
+
+func TestAnAttemptOnRequestHastensNoFailure(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c, fails := failing(t, Spec{Interval: time.Minute})
+		m, _, stop := watched(map[string][]*check{"web": {c}})
+		defer stop()
+		synctest.Wait()
+		require.NoError(t, m.Ask(t.Context(), "web"))
+		fails.Store(true)
+		for range 3 {
+			require.ErrorContains(t, m.Ask(t.Context(), "web"), "502")
+		}
+		after(2 * time.Second)
+		assert.Equal(t, Passing, m.Verdicts()["web"].State)
+	})
 }

@@ -62,21 +62,36 @@ func (s Spec) Problems() []Problem {
 }
 
 // Try makes one attempt and returns why it fails, or nil. It runs no programs.
-func (s Spec) Try(ctx context.Context) error { return s.try(ctx, Service{}) }
+func (s Spec) Try(ctx context.Context) error { return s.try(ctx, Service{}, nil) }
 
-// TryAt is Try for the check of a service. Its error names the check, as a verdict does.
-func (s Spec) TryAt(ctx context.Context, service Service) error {
-	if err := s.try(ctx, service); err != nil {
-		return errors.New(shorten(fmt.Sprintf("%s: %v", s.Label(), err)))
+// TryAt is Try for the check of a service. Its error names the check, as a verdict does. The runner starts a program, and
+// may be nil.
+func (s Spec) TryAt(ctx context.Context, service Service, runner *subprocess.Runner) error {
+	if err := s.try(ctx, service, runner); err != nil {
+		return failedTry{shorten(fmt.Sprintf("%s: %v", s.Label(), err)), FoundNoServer(err)}
 	}
 	return nil
 }
 
-func (s Spec) try(ctx context.Context, service Service) error {
-	if s.Kind == kindExec {
+// failedTry is the error of one attempt.
+type failedTry struct {
+	text     string
+	noServer bool
+}
+
+func (f failedTry) Error() string { return f.text }
+
+// FoundNoServer reports whether Try or TryAt has failed because the server is not there.
+func FoundNoServer(err error) bool {
+	f, _ := errors.AsType[failedTry](err)
+	return f.noServer
+}
+
+func (s Spec) try(ctx context.Context, service Service, runner *subprocess.Runner) error {
+	if s.Kind == kindExec && runner == nil {
 		return errors.New("only the agent runs the programs of checks")
 	}
-	c, problems := newCheck(s, nil)
+	c, problems := newCheck(s, runner)
 	if len(problems) > 0 {
 		return fmt.Errorf("%s: %s", problems[0].Key, problems[0].Text)
 	}
@@ -88,18 +103,19 @@ func (s Spec) try(ctx context.Context, service Service) error {
 	}
 	look := func() work { return c.work(ctx, nil) }
 	if _, err := p.judge(time.Now(), answer, false, look, func() bool { return false }); err != nil {
-		return errors.New(shorten(err.Error()))
+		return failedTry{shorten(err.Error()), dead(err)}
 	}
 	return nil
 }
 
 // newCheck returns the check of a Spec, or all faults of the Spec.
 func newCheck(s Spec, runner *subprocess.Runner) (*check, []Problem) {
-	c := &check{name: s.Label()}
+	c := &check{name: s.Label(), asks: make(chan chan<- error)}
 	b := &builder{spec: s, runner: runner, check: c}
 	c.interval = b.duration("interval", s.Interval, defaultEvery, minInterval)
 	c.timeout = b.duration("timeout", s.Timeout, defaultEvery, time.Millisecond)
 	c.thresholds = thresholds{fall: b.count("fall", s.Fall), rise: b.count("rise", s.Rise), grace: s.Grace}
+	c.confirmsSoon = s.Fall == 0 && c.interval > confirmAfter
 	if s.Grace < 0 || s.Grace > maxInterval {
 		b.refuse("grace", "%v is out of range (0s to %v)", s.Grace, maxInterval)
 	}

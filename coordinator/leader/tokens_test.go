@@ -58,11 +58,11 @@ func TestALateCommandUndoesNothingP25(t *testing.T) {
 		store := coordtest.NewStore(h)
 		store.Lead = cluster.Leadership{Term: coordtest.Term, Addr: "a:7440"}
 		b := NewClient(newLeader(t, 300*time.Millisecond, store), network)
-		if err := b.ExecuteInOrder(t.Context(), pin("a")); err != nil || network.slow {
+		if err := b.ExecuteInOrder(t.Context(), protocol.FencedCommand{Command: pin("a")}); err != nil || network.slow {
 			t.Fatalf("error %v; a try was late: %v", err, !network.slow)
 		}
 		pinned(t, a, "a")
-		require.NoError(t, b.ExecuteInOrder(t.Context(), pin("")))
+		require.NoError(t, b.ExecuteInOrder(t.Context(), protocol.FencedCommand{Command: pin("")}))
 		if answer, err := a.ProposeFenced(t.Context(), network.late); err != nil || answer == (protocol.FencedAnswer{}) {
 			t.Errorf("the late try is answered with %+v, %v", answer, err)
 		}
@@ -77,7 +77,7 @@ func TestCommandsOfTwoOperatorsPassP25(t *testing.T) {
 		c := NewClient(a.Leader, nil)
 		results := make(chan error)
 		for range 20 {
-			go func() { results <- c.ExecuteInOrder(t.Context(), pin("a")) }()
+			go func() { results <- c.ExecuteInOrder(t.Context(), protocol.FencedCommand{Command: pin("a")}) }()
 		}
 		for range 20 {
 			assert.NoError(t, <-results)
@@ -126,7 +126,7 @@ func TestWhatVoidsAFreshTokenP25(t *testing.T) {
 		"nothing":                {change: func(*leaderFixture, *protocol.FencingToken) {}, pin: "a"},
 		"it was never given out": {change: func(_ *leaderFixture, token *protocol.FencingToken) { token.Given++ }},
 		"a newer command": {change: func(f *leaderFixture, _ *protocol.FencingToken) {
-			assert.NoError(f.t, NewClient(f.Leader, nil).ExecuteInOrder(f.t.Context(), pin("b")), "newer command")
+			assert.NoError(f.t, NewClient(f.Leader, nil).ExecuteInOrder(f.t.Context(), protocol.FencedCommand{Command: pin("b")}), "newer command")
 		}, pin: "b"},
 	} {
 		withLeader(t, name, func(f *leaderFixture) {

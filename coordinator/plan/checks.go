@@ -15,6 +15,8 @@ import (
 var (
 	// ErrOnlyNode refuses to take out the last node that a service's `nodes` allow.
 	ErrOnlyNode = errors.New("the last node in service")
+	// ErrTooFewNodes refuses `earshot out --min-nodes`.
+	ErrTooFewNodes = errors.New("too few nodes would be left")
 	// ErrNodeAddress refuses a virtual IP that is a member's own address.
 	ErrNodeAddress = errors.New("a virtual IP cannot be a node's own address")
 )
@@ -35,6 +37,24 @@ func CheckOut(st *cluster.State, node string) error {
 		return fmt.Errorf("%s is %w for %s", node, ErrOnlyNode, strings.Join(needs, ", "))
 	}
 	return cmp.Or(checkRolesWithout(st, node), checkSharesWithout(st, node))
+}
+
+// CheckMinNodes refuses to take a node out if fewer than least other nodes are in and ready for one of its services.
+func CheckMinNodes(st *cluster.State, node string, least int) error {
+	if n, member := st.Nodes[node]; !member || n.Witness {
+		return nil // applying the command says why not
+	}
+	for _, name := range st.ServiceNames() {
+		v := st.Services[name]
+		left := slices.DeleteFunc(st.NodeNames(), func(other string) bool {
+			n := st.Nodes[other]
+			return other == node || !n.In() || !n.Ready(name) || slices.Contains(st.Lead(name).Barred, other)
+		})
+		if v.Allows(node) && len(left) < least {
+			return fmt.Errorf("take out %s: %w: service %s would have %d of %d (%s)", node, ErrTooFewNodes, name, len(left), least, cmp.Or(strings.Join(left, ", "), "none"))
+		}
+	}
+	return nil
 }
 
 // checkSharesWithout refuses to take out a node whose clients could go only to nodes that are worse off. A node that

@@ -15,8 +15,8 @@ import (
 	"earshot/raftstore/cluster"
 )
 
-// clusterChecks runs the health checks that the cluster stores, for the services that this node's
-// config file does not have.
+// clusterChecks runs the health checks that the cluster stores, and those that this node's config file adds. It leaves
+// out the services that the file keeps by hand.
 type clusterChecks struct {
 	node              string
 	checks, fallbacks *health.Monitor
@@ -26,7 +26,7 @@ type clusterChecks struct {
 	around            Surroundings
 
 	mu            sync.Mutex
-	file          []cluster.Definition
+	file          File
 	origins       origin.Files
 	hasHook       bool
 	started       map[string]bool // the services whose servers the hook on_role has started
@@ -40,7 +40,7 @@ type clusterChecks struct {
 
 func newClusterChecks(cfg Config) *clusterChecks {
 	c := &clusterChecks{
-		node: cfg.Node, checks: health.NewMonitor(nil, cfg.Log), fallbacks: health.NewMonitor(nil, cfg.Log), others: []Health{cfg.Health, cfg.Fallback},
+		node: cfg.Node, checks: health.NewMonitor(cfg.Programs, cfg.Log), fallbacks: health.NewMonitor(cfg.Programs, cfg.Log), others: []Health{cfg.Health, cfg.Fallback},
 		specs: map[string]specs{}, started: map[string]bool{}, listeners: health.NewMonitor(nil, slog.New(slog.DiscardHandler)),
 		socketMissing: map[string]bool{}, connects: health.NewMonitor(nil, slog.New(slog.DiscardHandler)), around: cfg.Around,
 	}
@@ -49,8 +49,8 @@ func newClusterChecks(cfg Config) *clusterChecks {
 }
 
 // setFile says which services the config file has. The caller holds the lock.
-func (c *clusterChecks) setFile(file []cluster.Definition) {
-	c.file, c.origins = file, origin.Of(file, nil)
+func (c *clusterChecks) setFile(file File) {
+	c.file, c.origins = file, file.origins()
 	c.followed = nil
 	c.locate()
 }
@@ -59,7 +59,7 @@ func (c *clusterChecks) setFile(file []cluster.Definition) {
 // the file's until the cluster has one. The caller holds the lock.
 func (c *clusterChecks) locate() {
 	services := map[string]health.Service{}
-	for _, d := range c.file {
+	for _, d := range c.file.Services {
 		services[d.Name] = located(d)
 	}
 	for name, v := range c.defined {
@@ -132,13 +132,15 @@ type specs struct{ checks, fallbacks []health.Spec }
 
 // read takes the specs of a service from a state. The caller holds the lock.
 func (c *clusterChecks) read(st *cluster.State, v cluster.Service) {
+	own, self := c.file.Own[v.Name], st.Nodes[c.node]
 	checks, why := c.runnable(st, v.Checks)
+	checks = append(checks, onNode(own.Checks, self)...)
 	c.specs[v.Name] = (specs{checks: checks})
 	if why != "" {
 		c.excluded[v.Name] = cause.Fault{Cause: cause.NoCheck, Text: why}
 	}
 	fallbacks, _ := c.runnable(st, v.FallbackChecks) // without them the node is no fallback
-	c.specs[v.Name] = specs{checks, fallbacks}
+	c.specs[v.Name] = specs{checks, append(fallbacks, onNode(own.FallbackChecks, self)...)}
 }
 
 // verdicts leaves out a service whose check was replaced and has no result yet, if the former check

@@ -13,6 +13,7 @@ import (
 	"earshot/coordinator/health"
 	"earshot/coordinator/internal/role"
 	"earshot/coordinator/protocol"
+	"earshot/coordinator/subprocess"
 	"earshot/internal/cause"
 	"earshot/internal/supervisor"
 	"earshot/internal/warning"
@@ -28,7 +29,9 @@ type Config struct {
 	// no node serves. Nil: nothing is checked.
 	Health, Fallback Health
 	// File has the services of the node's config file. All others get the checks that the cluster stores.
-	File []cluster.Definition
+	File File
+	// Programs starts the programs of the file's own checks.
+	Programs *subprocess.Runner
 	// Witness: the node has no servers.
 	Witness bool
 	// Weight reads a weight that may change. Nil: it is fixed.
@@ -112,7 +115,7 @@ func (n *Node) Run(ctx context.Context) error {
 
 // SetFile says which services the config file has after a reload. start replaces the file's health checks.
 // No verdict is read in between, when a service could have neither the file's check nor the cluster's.
-func (n *Node) SetFile(file []cluster.Definition, start func()) {
+func (n *Node) SetFile(file File, start func()) {
 	n.stored.mu.Lock()
 	defer n.stored.mu.Unlock()
 	n.stored.setFile(file)

@@ -69,17 +69,15 @@ func checkAdvice(d cluster.Definition, ports []string, from source) string {
 			added = append(added, cluster.Check{Kind: "socket", Target: first})
 		}
 	}
-	all := slices.Concat(d.Checks, added)
 	switch {
 	case len(added) == 0:
 		return "that takes an `exec` or `process` check in each node's config file"
-	case d.LocalCheck || len(all) > cluster.MaxChecks:
+	case d.LocalCheck || len(d.Checks)+len(added) > cluster.MaxChecks:
 		return fmt.Sprintf("unless each node's config file has one, add `%s` to the service's checks there, and run `earshot reload`", checkList(added))
 	case from == fromFile:
-		return fmt.Sprintf("to add one, give the service `check: %s` in the file, and apply it again", checkList(all))
+		return fmt.Sprintf("to add one, add `%s` to the service's checks in the file, and apply it again", checkList(added))
 	}
-	quoted := strings.ReplaceAll(checkList(all), "'", `'\''`)
-	return fmt.Sprintf("to add one, run `earshot service set %s 'check=%s'`", d.Name, quoted)
+	return fmt.Sprintf("to add one, run `earshot service set %s %s`", d.Name, servicetext.AddChecks(added))
 }
 
 func checkList(checks []cluster.Check) string {

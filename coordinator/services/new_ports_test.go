@@ -18,10 +18,9 @@ func TestANewPortWithoutACheckIsNamed(t *testing.T) {
 		from    source
 		want    string
 	}{
-		{port: "udp/53", from: fromCommand, want: "`earshot service set web 'check=[{socket: udp/53}]'`"},
-		{port: "tcp/90-99", service: withCheck("socket", "tcp/81"), from: fromCommand, want: "'check=[{socket: tcp/81}, {socket: tcp/90}]'"},
-		{port: "tcp/90", service: withCheck("http", "http://localhost/it's"), from: fromCommand, want: `it'\''s`},
-		{port: "tcp/90", service: withCheck("socket", "udp/90"), from: fromFile, want: "`check: [{socket: udp/90}, {socket: tcp/90}]` in the file"},
+		{port: "udp/53", from: fromCommand, want: "`earshot service set web check+='{socket: udp/53}'`"},
+		{port: "tcp/90-99", service: withCheck("socket", "tcp/81"), from: fromCommand, want: "check+='{socket: tcp/90}'"},
+		{port: "tcp/90", service: withCheck("socket", "udp/90"), from: fromFile, want: "`[{socket: tcp/90}]` to the service's checks in the file"},
 		{port: "tcp/90", service: cluster.Definition{LocalCheck: true}, from: fromCommand, want: "each node's config file"},
 		{port: "esp", from: fromCommand, want: "`exec` or `process`"},
 		{port: "tcp/90", service: cluster.Definition{Follows: "db"}, from: fromCommand},

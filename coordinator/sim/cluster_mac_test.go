@@ -2,6 +2,8 @@ package sim
 
 import (
 	"context"
+	"net"
+	"net/netip"
 	"slices"
 	"strings"
 	"testing"
@@ -120,3 +122,5 @@ func TestTheModelLeadsToAFallbackU12(t *testing.T) {
 		}
 	})
 }
+
+func (*wirePort) WhoHas(string, netip.Addr) (net.HardwareAddr, error) { return nil, nil }

@@ -3,6 +3,8 @@ package cluster
 import (
 	"reflect"
 	"time"
+
+	"earshot/internal/cause"
 )
 
 // MaxWeight is the largest weight of a node. A node of weight 0 is a last resort: it gets buckets
@@ -61,6 +63,12 @@ func (n Node) In() bool { return !n.Out && !n.Failed && !n.Witness }
 func (n Node) Serves(service string) bool {
 	_, notReady := n.NotReady[service]
 	return n.In() && !notReady
+}
+
+// Ready reports whether nothing is wrong with the node's server: it can serve, or its database is a replica.
+func (n Node) Ready(service string) bool {
+	why, notReady := n.NotReady[service]
+	return !notReady || why == cause.ReplicaText
 }
 
 // PassesFallback reports whether a node that is not ready passes a fallback check, or may. The state ranks a

@@ -95,7 +95,7 @@ func (f *configFile) here(checks map[string][]health.Spec) map[string][]health.S
 func settingsOf(cfg config.Config) coordinator.Settings {
 	cfg, initial := cfg.ByHand()
 	settings := coordinator.Settings{
-		Values: cfg.Values, Services: cfg.Services, Initial: initial, Hooks: cfg.Hooks,
+		Values: cfg.Values, Services: cfg.Services, Initial: initial, Own: cfg.Own, Hooks: cfg.Hooks,
 		Damping: cfg.Damping, Weight: explained(cfg.Weight.Read), Prefer: cfg.Prefer, HTTPNames: cfg.HTTPNames,
 	}
 	if cfg.HTTP != "" {

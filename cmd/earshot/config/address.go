@@ -11,7 +11,11 @@ import (
 // address reads a virtual IP with its prefix length.
 func (v value) address() netip.Prefix {
 	if v.text() == "" {
-		v.advise("choose an address that no machine has, as in 192.168.56.20/24", "missing")
+		next := "choose an address that no machine has, as in 192.168.56.20/24"
+		if !v.loader.isCommand && !v.loader.forCluster {
+			next += "; for a service of the cluster, write only " + strings.Join(ownKeys, ", ")
+		}
+		v.advise(next, "missing")
 		return netip.Prefix{}
 	}
 	p, err := netip.ParsePrefix(v.text())

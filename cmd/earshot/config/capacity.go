@@ -18,7 +18,11 @@ func (l *loader) refuseTooMany(c Config) bool {
 	if len(l.services) <= capacity.Services {
 		return false
 	}
-	err := capacity.Check(storedServices(c), len(l.services))
+	stored := 0
+	if !l.elsewhere {
+		stored = storedServices(c)
+	}
+	err := capacity.Check(stored, len(l.services))
 	if err != nil {
 		l.advise(capacity.Hint, "services", "%v", err)
 	}

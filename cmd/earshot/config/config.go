@@ -13,6 +13,7 @@ import (
 	"earshot/coordinator/health"
 	"earshot/coordinator/hook"
 	"earshot/coordinator/plan"
+	"earshot/coordinator/readiness"
 	"earshot/raftstore/cluster"
 )
 
@@ -71,6 +72,8 @@ type Config struct {
 	Services []cluster.Definition
 	// Initial names the services with `initial: true`. Their entries only create them in the cluster.
 	Initial map[string]bool
+	// Own has the entries without an address: this node's keys for services of the cluster.
+	Own map[string]readiness.OwnKeys
 	// Prefer has the buckets that this node prefers, by service.
 	Prefer map[string]string
 	// Checks has the health checks of this node's own servers, by service.
@@ -107,11 +110,16 @@ func LoadWithText(file string) (Config, error) {
 func Parse(file string, data []byte) (Config, error) {
 	l := newLoader(file)
 	l.readFile(data)
+	return l.nodeConfig()
+}
+
+// nodeConfig takes the file that was read for a node's config.
+func (l *loader) nodeConfig() (Config, error) {
 	if l.refused("") { // the file has no keys and values
 		return Config{}, l.err()
 	}
 	l.readEnviron(os.Environ())
-	cfg := Config{File: file}
+	cfg := Config{File: l.file}
 	assign(l, &cfg, nodeKeys(), "")
 	if l.refused("services") { // they may be very many
 		return cfg, l.err()

@@ -48,17 +48,9 @@ func exactLines(d cluster.Definition) []string {
 }
 
 // LoadServices reads a file that has only services, for the whole cluster. "-" is standard input.
-func LoadServices(file string) (_ []cluster.Definition, warnings []string, err error) {
-	var data []byte
-	if file != "-" {
-		data, err = readLimited(file)
-	} else {
-		data, err = io.ReadAll(io.LimitReader(os.Stdin, maxSize+1))
-		if len(data) > maxSize {
-			err = errTooLarge
-		}
-	}
+func LoadServices(file string) (_ []cluster.Definition, warnings []string, _ error) {
 	l := newLoader(file)
+	data, err := readFileOrInput(file)
 	if err != nil {
 		l.advise("`earshot service export` prints such a file", "", "%v", err)
 		return nil, nil, l.err()
@@ -68,6 +60,24 @@ func LoadServices(file string) (_ []cluster.Definition, warnings []string, err e
 
 func (l *loader) onlyServices(data []byte) (_ []cluster.Definition, warnings []string, _ error) {
 	l.readFile(data)
+	return l.clusterServices()
+}
+
+// readFileOrInput takes "-" for standard input.
+func readFileOrInput(file string) ([]byte, error) {
+	if file != "-" {
+		return readLimited(file)
+	}
+	data, err := io.ReadAll(io.LimitReader(os.Stdin, maxSize+1))
+	if len(data) > maxSize {
+		return nil, errTooLarge
+	}
+	return data, err
+}
+
+// clusterServices takes the file that was read for services of the whole cluster.
+func (l *loader) clusterServices() (_ []cluster.Definition, warnings []string, _ error) {
+	l.forCluster = true
 	if l.refused("") {
 		return nil, nil, l.err()
 	}
@@ -81,7 +91,7 @@ func (l *loader) onlyServices(data []byte) (_ []cluster.Definition, warnings []s
 		ofNode = append(ofNode, serviceKey(d.Name, "prefer"), serviceKey(d.Name, "initial"))
 		if d.LocalCheck {
 			why := l.whyLocal(service{Definition: d, check: cfg.Checks[d.Name], fallbackCheck: cfg.FallbackChecks[d.Name]})
-			l.advise("use a network check, or move the service into each node's config file, and run `earshot reload` there", serviceKey(d.Name, "check"), "the cluster cannot store it: %s", why)
+			l.advise("move that check into each node's config file, as `services: {"+d.Name+": {check: …}}`: it counts beside the stored ones", serviceKey(d.Name, "check"), "the cluster cannot store it: %s", why)
 		}
 	}
 	for _, key := range ofNode {

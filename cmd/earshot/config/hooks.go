@@ -31,7 +31,7 @@ func (v value) command() []string {
 		v.refuse("names no program")
 		return nil
 	}
-	if _, err := exec.LookPath(args[0]); err != nil {
+	if _, err := exec.LookPath(args[0]); err != nil && !v.loader.elsewhere {
 		for errors.Unwrap(err) != nil { // the outer ones quote the word
 			err = errors.Unwrap(err)
 		}

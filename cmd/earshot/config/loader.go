@@ -20,6 +20,10 @@ type loader struct {
 	file string
 	// isCommand: it reads the keys of a command, and no file.
 	isCommand bool
+	// forCluster: the file has services for the whole cluster, and is no node's config.
+	forCluster bool
+	// elsewhere: the file is for another machine, so the local interfaces, names and programs do not count.
+	elsewhere bool
 	// viper has the values from the file and the environment, by key, such as
 	// "services.web.hash". They are as somebody typed them: a text, a list of texts, or health checks.
 	viper *viper.Viper
@@ -94,8 +98,9 @@ func (l *loader) settings() map[string]api.Setting {
 		all["hooks"] = api.Setting{Text: strings.Join(commands, "\n"), Effect: api.AfterReload}
 	}
 	for _, name := range l.services {
+		onlyOwn := l.hasOnlyOwnKeys(name)
 		for _, k := range l.serviceKeys {
-			if v := valueOf(l, k, serviceKey(name, "")); v.given() {
+			if v := valueOf(l, k, serviceKey(name, "")); v.given() && (!onlyOwn || slices.Contains(ownKeys, k.name)) {
 				all[v.key] = api.Setting{Text: v.text(), Effect: k.effect}
 			}
 		}

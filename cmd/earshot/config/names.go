@@ -26,7 +26,7 @@ func (v value) nodeName() string {
 		return v.text()
 	}
 	name, err := nameOfHost()
-	if err != nil {
+	if err != nil && !v.loader.elsewhere {
 		v.refuse("missing, and the host name is not a valid node name: %v", err)
 	}
 	return name
@@ -72,7 +72,7 @@ func checkName(name, pattern, first string, most int) error {
 func (v value) interfaceName(vip netip.Addr) string {
 	if v.text() == "" {
 		name := v.loader.networks().interfaceOf(vip)
-		if name == "" && vip.IsValid() {
+		if name == "" && vip.IsValid() && !v.loader.elsewhere {
 			v.warn("is missing, and no single interface has a network with %s; name the one that clients reach, as in eth1", vip)
 		}
 		return name

@@ -41,9 +41,7 @@ func ParseService(name string, lines []string) (_ cluster.Definition, warnings [
 		needed := entry.Needed{Service: name, Why: why, Lines: l.entryLines(s)}
 		return l.stored(s), nil, entry.Advise(hint.Misuse(needed), "run `earshot reload` there")
 	}
-	for i, p := range l.problems { // there is no file
-		l.problems[i].where, l.problems[i].key = "service "+name, strings.TrimPrefix(p.key, prefix)
-	}
+	l.asCommand("service "+name, prefix)
 	for _, w := range l.warnings {
 		_, text, _ := strings.Cut(w, prefix)
 		warnings = append(warnings, text)
@@ -53,14 +51,28 @@ func ParseService(name string, lines []string) (_ cluster.Definition, warnings [
 
 // ParseChecks reads the value of the key check. It has none if the value is wrong.
 func ParseChecks(text string) []health.Spec {
+	specs, _ := newLoader("").parseChecks(text)
+	return specs
+}
+
+func (l *loader) parseChecks(text string) ([]health.Spec, error) {
 	keys, err := mappingOf([]string{"check: " + text})
 	if err != nil {
-		return nil
+		return nil, err
 	}
-	l, prefix := newLoader(""), serviceKey("any", "")
+	prefix := serviceKey("any", "")
 	readMapping(l, keys, serviceKeys(), prefix)
 	k, _, _ := findKey(serviceKeys(), "check")
-	return valueOf(l, k, prefix).checks()
+	specs := valueOf(l, k, prefix).checks()
+	l.asCommand(l.file, prefix)
+	return specs, l.err()
+}
+
+// asCommand names the keys of the problems as a command has them. There is no file.
+func (l *loader) asCommand(where, prefix string) {
+	for i, p := range l.problems {
+		l.problems[i] = problem{where, strings.TrimPrefix(p.key, prefix), p.text, strings.ReplaceAll(p.hint, prefix, "")}
+	}
 }
 
 // entryLines are the keys of a service for the config file of any node. They name the interface only if the address
@@ -108,8 +120,12 @@ func StoredLines(d cluster.Definition) []string {
 	return Lines(d, readiness.CheckSpecs(d.Checks), readiness.CheckSpecs(d.FallbackChecks))
 }
 
-// Change returns a definition of the cluster with other values. Each setting is "KEY=VALUE".
+// Change returns a definition of the cluster with other values. Each setting is "KEY=VALUE", or adds or removes a check.
 func Change(d cluster.Definition, settings []string) (_ cluster.Definition, warnings []string, _ error) {
+	settings, ofEdits, err := withoutEdits(d, settings)
+	if err != nil {
+		return d, nil, err
+	}
 	base := switched(d, settings)
 	lines := exactLines(base)
 	for _, k := range cluster.Keys() {
@@ -138,7 +154,7 @@ func Change(d cluster.Definition, settings []string) (_ cluster.Definition, warn
 		next.MAC = d.MAC // clients may still use it
 	}
 	next.LocalCheck = d.LocalCheck && !set["check"]
-	return next, warnings, err
+	return next, append(ofEdits, warnings...), err
 }
 
 // CutSetting parts "KEY=VALUE", and writes the key as the config does.
@@ -173,6 +189,8 @@ func settable(key string, hasValue bool, set map[string]bool) error {
 		return hint.Add(hint.Misusef("%s is a key of a node, not of a service", key), "set it in each node's config file, and "+toTakeEffect(key))
 	case !slices.Contains(known, key) && slices.Contains(namesOf(checkKeys()), strings.TrimPrefix(key, "check.")):
 		return hint.Add(hint.Misusef("unknown key %.40q", key), "a health check is one value: copy it from `earshot service list`, edit it, and write check='[{…}]'")
+	case slices.Contains(known, strings.TrimRight(key, "+_")) && !slices.Contains(known, key):
+		return hint.Add(hint.Misusef("only check and fallback_check take += and -="), "write the whole value: "+strings.TrimRight(key, "+_")+"=VALUE")
 	case !slices.Contains(known, key):
 		return hint.Add(hint.Misusef("unknown key %.40q", key), cmp.Or(keepalivedHint(key), didYouMean(key, known), "the keys are "+strings.Join(known, ", ")))
 	case key == "interface" || key == "prefer" || key == "initial":

@@ -26,6 +26,10 @@ func (v value) services(c *Config) {
 		if len(l.problems) > maxProblems {
 			return
 		}
+		if l.hasOnlyOwnKeys(name) {
+			l.readOwnKeys(c, name)
+			continue
+		}
 		s := service{Definition: cluster.Definition{Name: name}}
 		before := len(l.problems)
 		assign(l, &s, l.serviceKeys, serviceKey(name, ""))

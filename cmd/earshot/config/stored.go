@@ -50,7 +50,7 @@ func (l *loader) isThisMachine(host string, vip netip.Addr) bool {
 	}
 	own, _ := os.Hostname()
 	first := func(name string) string { return strings.ToLower(strings.Split(name, ".")[0]) }
-	return host != "" && first(host) != "localhost" && first(host) == first(own)
+	return !l.elsewhere && host != "" && first(host) != "localhost" && first(host) == first(own)
 }
 
 // ByHand returns the config without its initial services, and those apart. The agent goes by the cluster's

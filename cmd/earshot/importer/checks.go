@@ -31,6 +31,7 @@ const (
 type timing struct {
 	interval, timeout time.Duration
 	fall, rise        int
+	retriesSoon       bool // a failed attempt is repeated before the interval is over
 }
 
 // check writes a check in YAML, without the values that are Earshot's defaults.
@@ -41,7 +42,7 @@ func (t timing) check(test string) string {
 	if t.timeout != time.Second {
 		test += ", timeout: " + t.timeout.String()
 	}
-	if t.fall != 2 {
+	if t.fall != 2 || t.interval > time.Second && !t.retriesSoon { // without the key, the second attempt would come sooner
 		test += fmt.Sprintf(", fall: %d", t.fall)
 	}
 	if t.rise != 2 {

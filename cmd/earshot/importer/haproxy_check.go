@@ -224,5 +224,5 @@ func (s *section) test(server haproxyServer, bindPort string) (test string, obst
 
 // timing returns the times of a server's check. Without "timeout check", an attempt may take the whole interval.
 func (s *section) timing(server haproxyServer) timing {
-	return timing{server.interval, cmp.Or(s.checkTimeout, server.interval), server.fall, server.rise}
+	return timing{interval: server.interval, timeout: cmp.Or(s.checkTimeout, server.interval), fall: server.fall, rise: server.rise}
 }

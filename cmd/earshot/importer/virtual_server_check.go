@@ -46,8 +46,8 @@ func (k *keepalived) serverChecks(s *service, r *line, inherited checker) []stri
 		case "MISC_CHECK":
 			retries, t.timeout = 0, cmp.Or(duration(l.get(isSeconds, "misc_timeout"), "s"), t.interval)
 		}
-		t.fall = number(c.retry, retries) + 1
-		if t.fall > 1 && t.interval > time.Second {
+		t.fall, t.retriesSoon = number(c.retry, retries)+1, true
+		if t.fall > 2 && t.interval > time.Second {
 			s.note(s.from, "", "keepalived repeats a failed check after delay_before_retry, by default 1 s, and Earshot after interval: shorten it, or failover takes longer")
 		}
 		for _, test := range tests {

@@ -46,7 +46,7 @@ func (mig migration) tryServers(ctx context.Context) error {
 				continue
 			}
 			c.Timeout = max(c.Timeout, tryLimit)
-			if err := c.TryAt(ctx, at); err != nil {
+			if err := c.TryAt(ctx, at, nil); err != nil {
 				return hint.Add(fmt.Errorf("%s could not serve %s: %w", mig.Node, d.Name, err), repairAdvice(d))
 			}
 		}

@@ -59,7 +59,7 @@ func (c changeover) repeatRequests(ctx context.Context) error {
 		if try(ctx, request) == nil {
 			continue
 		}
-		if err := request.TryAt(ctx, health.Service{}); err != nil {
+		if err := request.TryAt(ctx, health.Service{}, nil); err != nil {
 			return hint.Add(fmt.Errorf("the master answers a request at the virtual IP, and %s does not: %w", c.Node, err),
 				"repair the server here. If it connects from the virtual IP, as nginx with `proxy_bind` does, remove that, or add active=one on the master: "+noSource)
 		}

@@ -9,10 +9,10 @@ import (
 	"earshot/coordinator/health"
 )
 
-// Servers log each request. So a check in their protocol runs seldom, and the silent socket check
-// beside it finds a stopped or hung server within seconds.
+// Servers log each request. So a check in their protocol runs seldom, and the silent socket check beside it finds a
+// stopped or hung server. A failed request is repeated after a second, so a dead application counts within 5 s.
 const (
-	requestInterval = 10 * time.Second
+	requestInterval = 4 * time.Second
 	sessionInterval = 30 * time.Second // a session costs several log lines, and often a process
 )
 

@@ -56,6 +56,16 @@ func (d draft) setting(key string) (value string, given bool) {
 	return "", false
 }
 
+// changes reports whether the operator has given a key, or adds to its checks.
+func (d draft) changes(key string) bool {
+	return d.sets(key) || slices.ContainsFunc(d.checkEdits(), func(s string) bool { return config.EditedKey(s) == key })
+}
+
+// checkEdits are the settings that add or remove a check.
+func (d draft) checkEdits() []string {
+	return slices.DeleteFunc(slices.Clone(d.settings), func(s string) bool { return config.EditedKey(s) == "" })
+}
+
 // word is the value of a setting that is one word, or "".
 func (d draft) word(key string) string {
 	value, _ := d.setting(key)
@@ -82,7 +92,7 @@ func (m Machine) applySettings(d draft, choices []choice) (draft, error) {
 	}
 	service, err = m.withSettings(service, d.settings)
 	if errors.As(err, new(entry.Needed)) {
-		return d, hint.Add(err, "run this command "+withoutCheck(d)+"; then `earshot service set "+d.name+" check=...` says how to add it")
+		return d, hint.Add(err, "run this command "+withoutCheck(d)+"; then `earshot service set "+d.name+" check+=...` says how to add it")
 	}
 	if err != nil {
 		return d, err
@@ -91,7 +101,7 @@ func (m Machine) applySettings(d draft, choices []choice) (draft, error) {
 		return d, hint.Add(hint.Misusef("nodes: lacks %s, so no node would serve %s", m.Node, d.name), "add it, or set the key when the others have joined")
 	}
 	d, service, err = m.withRole(d, service)
-	d.given = slices.DeleteFunc(config.StoredLines(service), func(line string) bool { return !d.sets(keyOf(line)) })
+	d.given = slices.DeleteFunc(config.StoredLines(service), func(line string) bool { return !d.changes(keyOf(line)) })
 	return d, err
 }
 
@@ -105,7 +115,7 @@ func withoutCheck(d draft) string {
 
 // overridden replaces the lines that init has chosen with the user's settings.
 func (d draft) overridden(lines []string) []string {
-	lines = slices.DeleteFunc(lines, func(line string) bool { return d.sets(keyOf(line)) || line[0] == '#' && d.sets("check") })
+	lines = slices.DeleteFunc(lines, func(line string) bool { return d.changes(keyOf(line)) || line[0] == '#' && d.changes("check") })
 	return append(lines, d.given...)
 }
 

@@ -3,7 +3,6 @@ package setup
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"net/netip"
 	"slices"
@@ -72,11 +71,8 @@ func setMACMode(ctx context.Context, agent *api.Client, service, mode string) er
 	is := have.Services[i]
 	is.MACMode = mode
 	plan, err := agent.PlanChange(ctx, cluster.ServiceChange{Service: service, Was: &have.Services[i], Definition: &is})
-	if err != nil {
+	if err := cmp.Or(err, plan.Refusal(false)); err != nil {
 		return err
-	}
-	if plan.Refused != "" {
-		return errors.New(plan.Refused)
 	}
 	if err := agent.Apply(ctx, plan.Changes); err != nil {
 		return err

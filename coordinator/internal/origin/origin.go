@@ -8,20 +8,22 @@ type Checks int
 
 // The sources of health checks.
 const (
-	Cluster Checks = iota
-	File           // the node's config file keeps the service by hand
-	Nowhere        // only other nodes' files have them, so the node cannot serve
+	Cluster Checks = iota // and those that the node's config file adds
+	File                  // the node's config file keeps the service by hand
+	Nowhere               // only other nodes' files have them, so the node cannot serve
 )
 
 // Files has the services of a node's config file.
 type Files struct {
 	byHand  map[string]cluster.Definition
 	initial map[string]bool
+	own     map[string]bool // the entries without an address; true if one has a check
 }
 
-// Of reads the services that a file keeps by hand, and those with `initial: true`.
-func Of(byHand, initial []cluster.Definition) Files {
-	f := Files{map[string]cluster.Definition{}, map[string]bool{}}
+// Of reads the services that a file keeps by hand, those with `initial: true`, and those for which it has only the
+// node's own keys. own is true where these have a check.
+func Of(byHand, initial []cluster.Definition, own map[string]bool) Files {
+	f := Files{map[string]cluster.Definition{}, map[string]bool{}, own}
 	for _, d := range byHand {
 		f.byHand[d.Name] = d
 	}
@@ -46,8 +48,9 @@ func (f Files) Counts(d cluster.Definition) Origin {
 	if own, byHand := f.byHand[d.Name]; byHand {
 		return Origin{Checks: File, InFile: own}
 	}
-	o := Origin{Missing: len(f.byHand) > 0 && !d.Managed && !f.initial[d.Name]}
-	if d.LocalCheck {
+	checked, hasOwnKeys := f.own[d.Name]
+	o := Origin{Missing: len(f.byHand) > 0 && !d.Managed && !f.initial[d.Name] && !hasOwnKeys}
+	if d.LocalCheck && !checked {
 		o.Checks = Nowhere
 	}
 	return o

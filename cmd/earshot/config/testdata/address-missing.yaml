@@ -4,3 +4,4 @@ peers: [192.168.56.11, 192.168.56.12]
 services:
   web:
     interface: eth1
+    ports: [80]

@@ -23,7 +23,7 @@ const JoinLimit = 30 * time.Minute
 
 // DefineUnassigned defines new services as config files would, and gives them to no node.
 func (c Cluster) DefineUnassigned(ctx context.Context, services []cluster.Definition) error {
-	set := api.ServiceSet{Services: slices.Clone(services)}
+	set := api.ServiceSet{Services: slices.Clone(services), Migrates: true}
 	for i := range set.Services {
 		set.Services[i].Nodes = nil // it may name nodes that have not joined yet
 	}

@@ -16,6 +16,7 @@ type Needed struct {
 	Service string
 	Why     string   // the cluster does not store it
 	Lines   []string // the keys of the service, with that check
+	Adds    bool     // the entry has only that check, which counts beside the stored ones
 }
 
 func (n Needed) Error() string {
@@ -28,6 +29,10 @@ func Advise(err error, then string) error {
 	if !errors.As(err, &n) {
 		return err
 	}
-	return hint.Add(err, fmt.Sprintf("put this into the config file of each node, in place of any entry for %s, and %s:\nservices:\n  %s:\n    %s",
-		n.Service, then, servicetext.YAML(n.Service), strings.Join(n.Lines, "\n    ")))
+	where := "in place of any entry for " + n.Service
+	if n.Adds {
+		where = "where it counts beside the stored checks"
+	}
+	return hint.Add(err, fmt.Sprintf("put this into the config file of each node, %s, and %s:\nservices:\n  %s:\n    %s",
+		where, then, servicetext.YAML(n.Service), strings.Join(n.Lines, "\n    ")))
 }

@@ -55,6 +55,7 @@ func (s *Server) ControlAPI() http.Handler {
 	mux.HandleFunc("GET /v1/services", s.listServices)
 	mux.Handle("POST /v1/services/plan", api.ServeChange(s.tooOld, s.planChange))
 	mux.Handle("POST /v1/wish", api.ServeChange(s.tooOld, s.SetOut))
+	mux.Handle("POST /v1/doubts", api.Serve(s.askDoubts))
 	mux.Handle("POST /v1/senders", api.Serve(s.askSenders))
 	mux.Handle("POST /v1/move", api.ServeChange(s.tooOld, s.Move))
 	mux.Handle("POST /v1/move/force", api.ServeChange(s.tooOld, s.forceMove))
@@ -103,15 +104,22 @@ func (s *Server) tooOld(unknown error) error {
 
 // execute has the leader commit an operator's command. It repeats a command that only came too soon after a start.
 func (s *Server) execute(ctx context.Context, cmd cluster.Command) error {
+	return s.executeFenced(ctx, protocol.FencedCommand{Command: cmd})
+}
+
+// executeFenced is execute for a command that may have a condition.
+func (s *Server) executeFenced(ctx context.Context, c protocol.FencedCommand) error {
 	waiting, cancel := context.WithTimeout(ctx, commandTimeout)
 	defer cancel()
-	if err := errors.Join(s.changeable(waiting), checkNames(cmd)); err != nil {
+	if err := errors.Join(s.changeable(waiting), checkNames(c.Command)); err != nil {
 		return err
 	}
-	accepts := func(st *cluster.State) bool { return leader.Accepts(st, cmd) }
+	accepts := func(st *cluster.State) bool {
+		return leader.Accepts(st, c.Command) && leader.CheckMinNodes(st, c) == nil
+	}
 	for {
 		before := s.Store.State().Epoch
-		err := s.executeOnce(ctx, cmd)
+		err := s.executeOnce(ctx, c)
 		if !isRefusal(err) {
 			return err
 		}
@@ -124,13 +132,13 @@ func (s *Server) execute(ctx context.Context, cmd cluster.Command) error {
 	}
 }
 
-func (s *Server) executeOnce(ctx context.Context, cmd cluster.Command) error {
+func (s *Server) executeOnce(ctx context.Context, c protocol.FencedCommand) error {
 	if err := stillWanted(ctx); err != nil {
 		return err
 	}
 	ctx, cancel := context.WithTimeout(ctx, commandTimeout)
 	defer cancel()
-	return s.Client.ExecuteInOrder(ctx, cmd)
+	return s.Client.ExecuteInOrder(ctx, c)
 }
 
 // isRefusal reports whether a leader has judged a command, and will not carry it out.
@@ -232,7 +240,8 @@ func (s *Server) SetOut(ctx context.Context, r api.WishRequest) (map[string]stri
 	}
 	answer := map[string]string{"node": r.Node}
 	if r.Out {
-		return answer, s.execute(ctx, cluster.Command{SetOut: &cluster.SetOut{Node: r.Node, Out: true, DropFlows: r.Cut}})
+		out := cluster.Command{SetOut: &cluster.SetOut{Node: r.Node, Out: true, DropFlows: r.Cut}}
+		return answer, s.executeFenced(ctx, protocol.FencedCommand{Command: out, MinNodes: r.MinNodes})
 	}
 	notes, err := s.bringIn(ctx, r.Node)
 	if len(notes) > 0 {
@@ -345,7 +354,7 @@ func (s *Server) PlanApply(ctx context.Context, r api.ApplyRequest) (api.ApplyPl
 	if _, err := s.Reload(ctx, struct{}{}); err != nil {
 		return api.ApplyPlan{}, err
 	}
-	return s.planned(ctx, func(st *cluster.State) (api.ApplyPlan, error) {
+	return s.planned(ctx, false, func(st *cluster.State) (api.ApplyPlan, error) {
 		file, kept := s.File().KeepingUnicast(s.MACWatch.Fallbacks.Addresses(st))
 		p := services.PlanFile(st, file, r.Prune, s.Kernel)
 		p.Unicast = kept

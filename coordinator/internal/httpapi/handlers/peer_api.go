@@ -72,6 +72,7 @@ func (s *Server) PeerAPI() http.Handler {
 	mux.Handle("POST "+protocol.PathServerStopped, api.Serve(s.Handoff.ServerStopped))
 	mux.Handle("POST "+pathClearLosses, api.Serve(s.clearLosses))
 	mux.Handle("POST "+clustermac.Path, api.Serve(s.MACWatch.Fallbacks.Learn))
+	mux.Handle("POST "+pathDoubts, api.Serve(s.doubts))
 	mux.Handle("POST "+pathTry, api.Serve(s.try))
 	mux.Handle("POST "+pathSenders, api.Serve(s.senders))
 	mux.Handle("POST "+segment.ViaPath, api.Serve(segment.Via(s.Store.State, s.Peers)))

@@ -8,6 +8,7 @@ import (
 	"log/slog"
 	"net"
 	"net/http"
+	"net/netip"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -101,6 +102,7 @@ type Kernel interface {
 type NetworkTest interface {
 	Exchange(ctx context.Context, q spec.TestRequest) []spec.TestResult
 	Probe(services []spec.Service) []spec.Finding
+	WhoHas(iface string, address netip.Addr) (net.HardwareAddr, error)
 }
 
 // Keys has the cluster key and rotates it.

@@ -37,6 +37,11 @@ func (s *Server) servicesIn(st *cluster.State) (api.Services, error) {
 			all.LocalChecks = append(all.LocalChecks, d.Name)
 		}
 	}
+	for _, name := range st.ServiceNames() {
+		if len(s.File().Own[name].Checks) > 0 {
+			all.OwnChecks = append(all.OwnChecks, name)
+		}
+	}
 	if s.Witness {
 		return all, nil
 	}
@@ -62,7 +67,7 @@ func (s *Server) planChange(ctx context.Context, r planRequest) (api.ApplyPlan, 
 		if s.Witness {
 			return api.ApplyPlan{}, protocol.ErrWitnessApplies
 		}
-		return s.planned(ctx, func(st *cluster.State) (api.ApplyPlan, error) {
+		return s.planned(ctx, r.Set.Migrates, func(st *cluster.State) (api.ApplyPlan, error) {
 			wanted, kept := services.KeepingUnicast(r.Set.Services, s.MACWatch.Fallbacks.Addresses(st))
 			set := *r.Set
 			set.Services = wanted
@@ -76,7 +81,7 @@ func (s *Server) planChange(ctx context.Context, r planRequest) (api.ApplyPlan, 
 	if !s.Witness && c.Definition != nil && c.Definition.Allows(s.Node) {
 		kernel = s.Kernel
 	}
-	p, err := s.planned(ctx, func(st *cluster.State) (api.ApplyPlan, error) {
+	p, err := s.planned(ctx, false, func(st *cluster.State) (api.ApplyPlan, error) {
 		return services.PlanChange(st, c, kernel)
 	})
 	if errors.Is(err, cluster.ErrCommand) {
@@ -86,7 +91,7 @@ func (s *Server) planChange(ctx context.Context, r planRequest) (api.ApplyPlan, 
 }
 
 // planned makes a plan as soon as the state is up to date, and has the nodes try it.
-func (s *Server) planned(ctx context.Context, plan func(*cluster.State) (api.ApplyPlan, error)) (api.ApplyPlan, error) {
+func (s *Server) planned(ctx context.Context, migrates bool, plan func(*cluster.State) (api.ApplyPlan, error)) (api.ApplyPlan, error) {
 	waiting, cancel := context.WithTimeout(ctx, commandTimeout)
 	defer cancel()
 	s.catchUp(waiting)
@@ -99,7 +104,10 @@ func (s *Server) planned(ctx context.Context, plan func(*cluster.State) (api.App
 		})
 		p, err = plan(s.Store.State())
 	}
-	return s.tried(ctx, p, err)
+	if err != nil {
+		return p, err
+	}
+	return s.tried(ctx, p, migrates)
 }
 
 // awaitApplied waits until this node's own state has a change, so that the operator's next command
