@@ -21,9 +21,44 @@ func Decide[S Service[Port], Port comparable](services []S, port Port, hasPorts 
 			return s, s.Spec()
 		}
 	}
+	return decideStray(services)
+}
+
+// Decider returns Decide for many questions about the same services. It reads their ports once.
+func Decider[S Service[string]](services []S) func(port string, hasPorts bool) (S, Spec) {
+	first := map[string]int{} // the service that names a text
+	numbers, ranges := make([]PortSet, len(services)), make([]PortSet, len(services))
+	for i, s := range slices.Backward(services) {
+		numbers[i], ranges[i] = PortSet{}, PortSet{}
+		for _, port := range s.NamedPorts() {
+			first[port] = i
+			numbers[i].Add(port)
+			if p, ok := ParsePorts(port); ok && p.Several() {
+				ranges[i].Add(port)
+			}
+		}
+	}
+	return func(port string, hasPorts bool) (S, Spec) {
+		naming, isNamed := first[port]
+		p, isNumber := ParsePorts(port)
+		rivals := ranges // single ports meet only if their texts are equal
+		if p.Several() {
+			rivals = numbers
+		}
+		for i, s := range services {
+			meets := isNumber && rivals[i][p.Protocol].Meets(Bucket(p.First), Bucket(p.Last))
+			if meets || isNamed && naming == i || hasPorts && len(s.NamedPorts()) == 0 {
+				return s, s.Spec()
+			}
+		}
+		return decideStray(services)
+	}
+}
+
+// decideStray decides about a packet that no service names.
+func decideStray[S interface{ Spec() Spec }](services []S) (first S, _ Spec) {
 	if len(services) == 0 {
-		var none S
-		return none, Spec{}
+		return first, Spec{}
 	}
 	return services[0], services[0].Spec().SourceOnly()
 }

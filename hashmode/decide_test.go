@@ -1,6 +1,8 @@
 package hashmode
 
 import (
+	"fmt"
+	"math/rand/v2"
 	"slices"
 	"testing"
 )
@@ -58,6 +60,31 @@ func TestOverlap(t *testing.T) {
 		both, all := Overlap(c.a, c.b)
 		if !slices.Equal(both, c.both) || all != c.all {
 			t.Errorf("%q and %q overlap in %q (every port: %v), want %q (%v)", c.a, c.b, both, all, c.both, c.all)
+		}
+	}
+}
+
+// The log must mean the same to every release, so the two may never differ.
+func TestDeciderAgreesWithDecide(t *testing.T) {
+	texts := []string{"", "*", "esp", "gre", "tcp/0", "tcp/1", "tcp/2", "tcp/02", "tcp/3", "tcp/1-2", "tcp/2-4", "tcp/4-65535", "tcp/65535", "udp/2", "udp/1-3"}
+	random := rand.New(rand.NewPCG(1, 2))
+	for range 2000 {
+		services := make([]fakeService, random.IntN(4))
+		for i := range services {
+			services[i].name = fmt.Sprint(i)
+			for range random.IntN(3) {
+				services[i].ports = append(services[i].ports, texts[random.IntN(len(texts))])
+			}
+		}
+		decide := Decider(services)
+		for _, port := range texts {
+			for _, hasPorts := range []bool{true, false} {
+				want, wantSpec := Decide(services, port, hasPorts)
+				got, spec := decide(port, hasPorts)
+				if got.name != want.name || spec != wantSpec {
+					t.Fatalf("%q among %v: %s with %v, want %s with %v", port, services, got.name, spec, want.name, wantSpec)
+				}
+			}
 		}
 	}
 }

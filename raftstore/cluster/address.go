@@ -38,6 +38,18 @@ func atAddress(services map[string]Service, addr netip.Addr) (there []Service) {
 	return there
 }
 
+// byAddress is atAddress for all addresses.
+func byAddress(services map[string]Service) map[netip.Addr][]Service {
+	all := map[netip.Addr][]Service{}
+	for _, v := range services {
+		all[v.Address.Addr()] = append(all[v.Address.Addr()], v)
+	}
+	for _, there := range all {
+		slices.SortFunc(there, mainFirst)
+	}
+	return all
+}
+
 func mainFirst(a, b Service) int {
 	switch {
 	case a.Main == b.Main:
