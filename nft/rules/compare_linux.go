@@ -1,10 +1,7 @@
 package rules
 
 import (
-	"bytes"
 	"cmp"
-	"errors"
-	"maps"
 	"slices"
 
 	"github.com/google/nftables"
@@ -34,15 +31,29 @@ func (k kernel) renew(id setID) {
 	}
 }
 
-// written returns what is still known of the kernel after the tables were written: the chains that were kept.
-func (k kernel) written() kernel {
+// written returns what is known of the kernel after the tables were written: their chains. The sets must be read again.
+func written(tables []table) kernel {
 	known := kernel{tables: map[nftables.TableFamily]kernelTable{}}
-	for family, kt := range k.tables {
-		chains := maps.Clone(kt.chains)
-		maps.DeleteFunc(chains, func(name string, _ kernelChain) bool { return !kt.reusable[name] })
-		known.tables[family] = kernelTable{chains: chains}
+	for _, t := range tables {
+		chains := map[string]kernelChain{}
+		for _, ch := range t.chains {
+			chains[ch.name] = kernelChain{rules: ch.encoded}
+		}
+		known.tables[t.family] = kernelTable{chains: chains}
 	}
 	return known
+}
+
+// encode gives each chain its rules in the form in which they are compared.
+func encode(tables []table) {
+	for _, t := range tables {
+		for i, ch := range t.chains {
+			t.chains[i].encoded = make([]string, len(ch.rules))
+			for j, r := range ch.rules {
+				t.chains[i].encoded[j] = encodedRule(t.family, r.exprs(), r.comment)
+			}
+		}
+	}
 }
 
 // has reports whether the kernel has the sets, chains and rules of the tables. The contents of sets
@@ -59,7 +70,7 @@ func (k kernel) has(tables []table) bool {
 			}
 		}
 		for _, ch := range t.chains {
-			if !kt.hasChain(ch) || !kt.hasRules(t.family, ch) {
+			if !kt.hasChain(ch) || !kt.hasRules(ch) {
 				return false
 			}
 		}
@@ -90,13 +101,6 @@ func (kt kernelTable) keeps(s set) bool {
 	return kt.hasSet(s) && !isNote(s.name) && !kt.renewed[s.name]
 }
 
-// keeps reports whether a set of buckets can stay in the kernel when the tables are written.
-func (t *Tables) keeps(tables []table, id setID) bool {
-	i := slices.IndexFunc(tables, func(t table) bool { return t.family == id.family })
-	s := slices.IndexFunc(tables[i].sets, func(s set) bool { return s.name == id.name })
-	return s >= 0 && t.found.tables[id.family].keeps(tables[i].sets[s])
-}
-
 // hasChain compares the chain without its rules.
 func (kt kernelTable) hasChain(ch chain) bool {
 	got, ok := kt.chains[ch.name]
@@ -108,24 +112,17 @@ func (kt kernelTable) hasChain(ch chain) bool {
 			got.chain.Policy != nil && *got.chain.Policy == nftables.ChainPolicyAccept
 }
 
-func (kt kernelTable) hasRules(f nftables.TableFamily, ch chain) bool {
-	got := kt.chains[ch.name].rules
-	if len(got) != len(ch.rules) {
-		return false
-	}
-	for i, r := range ch.rules {
-		if !sameRule(f, r, got[i]) {
-			return false
-		}
-	}
-	return true
+func (kt kernelTable) hasRules(ch chain) bool {
+	return slices.Equal(kt.chains[ch.name].rules, ch.encoded)
 }
 
-func sameRule(f nftables.TableFamily, r rule, got *nftables.Rule) bool {
-	want, err1 := canonical(f, r.exprs())
-	have, err2 := canonical(f, got.Exprs)
-	comment := conn.CommentIn(got.UserData)
-	return errors.Join(err1, err2) == nil && bytes.Equal(want, have) && comment == r.comment
+// encodedRule is equal for equal rules. Only another program's rule can fail to encode.
+func encodedRule(f nftables.TableFamily, exprs []expr.Any, comment string) string {
+	encoded, err := canonical(f, exprs)
+	if err != nil {
+		return err.Error()
+	}
+	return string(encoded) + comment
 }
 
 // canonical encodes expressions without those parts that the kernel fills in.

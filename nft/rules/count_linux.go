@@ -159,6 +159,13 @@ func (t *Tables) Packets() (map[spec.Packets]uint64, error) {
 		}
 		sums[rule.kind] += n
 	}
+	counted := map[string]bool{"": true}
+	for _, rule := range now {
+		counted[rule.kind.Service] = true
+	}
+	if len(now) > 0 { // otherwise somebody has removed the rules, and they will be back
+		maps.DeleteFunc(sums, func(kind spec.Packets, _ uint64) bool { return !counted[kind.Service] })
+	}
 	p.last, p.sums = now, sums
 	return sums, nil
 }

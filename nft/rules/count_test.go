@@ -72,7 +72,7 @@ func TestCountersAreThoseOfAllRules(t *testing.T) {
 		want := map[ruleID]count{}
 		for family, table := range k.tables {
 			for chain, c := range table.chains {
-				for _, r := range c.rules {
+				for _, r := range rulesOf(t, tables, family, c) {
 					comment, _ := userdata.GetString(r.UserData, userdata.TypeComment)
 					if reason := reasonOf(comment); reason != "" {
 						want[ruleID{family, chain, r.Handle}] = countOf(chain, reason, r.Exprs)

@@ -36,7 +36,7 @@ type kernelTable struct {
 
 type kernelChain struct {
 	chain *nftables.Chain
-	rules []*nftables.Rule
+	rules []string // see encodedRule
 }
 
 // readKernel reads our tables, without the leases. If no transaction was committed since before was read, it reuses all
@@ -149,9 +149,12 @@ func readChains(c *nftables.Conn, t *nftables.Table, known map[string]kernelChai
 		}
 		was, same := known[ch.Name]
 		if !same {
-			was.rules, err = c.GetRules(t, ch)
+			rules, err := c.GetRules(t, ch)
 			if err != nil {
 				return nil, fmt.Errorf("read chain %s: %w", ch.Name, err)
+			}
+			for _, r := range rules {
+				was.rules = append(was.rules, encodedRule(t.Family, r.Exprs, conn.CommentIn(r.UserData)))
 			}
 		}
 		chains[ch.Name] = kernelChain{ch, was.rules}

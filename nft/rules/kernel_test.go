@@ -19,13 +19,13 @@ func TestRulesAreReadAgainAfterATransaction(t *testing.T) {
 	w := nfttest.NewTestbed(t)
 	tables := open(w)
 	leased(t, tables, ownAll())
-	first := func() (*nftables.Rule, int) {
+	first := func() (*string, int) {
 		t.Helper()
 		_, err := tables.Read()
 		require.NoError(t, err)
 		rules := tables.found.tables[inet].chains[chainService("web")].rules
 		require.NotEmpty(t, rules, "no rules")
-		return rules[0], len(rules)
+		return &rules[0], len(rules)
 	}
 	before, count := first()
 	if again, _ := first(); again != before {
@@ -74,4 +74,14 @@ func TestALongTransactionIsWholeOrRefused(t *testing.T) {
 		require.Len(t, got, len(elements))
 		return err
 	}))
+}
+
+// rulesOf reads the rules of a chain as the library has them.
+func rulesOf(t *testing.T, tables *Tables, f nftables.TableFamily, ch kernelChain) (rules []*nftables.Rule) {
+	t.Helper()
+	require.NoError(t, tables.conn.Read(func(c *nftables.Conn) (err error) {
+		rules, err = c.GetRules(tableOf(f), ch.chain)
+		return err
+	}))
+	return rules
 }

@@ -62,6 +62,8 @@ type chain struct {
 	hook  *hook
 	rules []rule
 	nat   bool // its hook sees only the first packet of a flow, and may translate it
+	// encoded are the rules for a comparison: see encode.
+	encoded []string
 }
 
 type hook struct {
@@ -145,7 +147,9 @@ func render(rs spec.Ruleset, env environment) ([]table, error) {
 	}
 	packets := withLease(inetTable(all, env), env.renewals)
 	packets.keepUnleased(all, env)
-	return []table{withLease(netdevTable(all, env), env.renewals), packets, arpTable(all, env)}, nil
+	tables := []table{withLease(netdevTable(all, env), env.renewals), packets, arpTable(all, env)}
+	encode(tables)
+	return tables, nil
 }
 
 // hook adds a chain at a hook.

@@ -87,12 +87,7 @@ func (t *Tables) rewrite(rs spec.Ruleset, env environment, missing map[string]er
 			return err
 		}
 	}
-	t.found.compare(tables)
-	if err := t.write(tables, t.withRules(tables, want)); err != nil {
-		return err
-	}
-	t.found = t.found.written() // the next Read reads the chains that were rewritten
-	return nil
+	return t.write(tables, t.withRules(tables, want))
 }
 
 // rehashed returns the services with another hash than in the kernel, if all their buckets are too many for one
@@ -102,11 +97,14 @@ func (t *Tables) rehashed(rs spec.Ruleset, tables []table, want contents) map[st
 	elements := 0
 	kt := t.found.tables[inet]
 	i := slices.IndexFunc(tables, func(t table) bool { return t.family == inet })
+	wanted := map[string]chain{}
+	for _, ch := range tables[i].chains {
+		wanted[ch.name] = ch
+	}
 	for _, s := range rs.Services {
 		name := chainService(s.Name)
-		ch := tables[i].chains[slices.IndexFunc(tables[i].chains, func(ch chain) bool { return ch.name == name })]
 		had := kt.chains[name]
-		if len(had.rules) == 0 || sameRule(inet, ch.rules[0], had.rules[0]) {
+		if len(had.rules) == 0 || had.rules[0] == wanted[name].encoded[0] {
 			continue
 		}
 		all[s.Name] = true
@@ -135,7 +133,7 @@ func (t *Tables) refill(rs spec.Ruleset, env environment, missing map[string]err
 		return err
 	}
 	var err error
-	t.found, err = t.readKernel(kernel{tables: t.found.written().tables, contents: t.have, generation: t.seen})
+	t.found, err = t.readKernel(kernel{tables: t.found.tables, contents: t.have, generation: t.seen})
 	return err
 }
 
@@ -153,12 +151,12 @@ func (t *Tables) beginFilling(rs spec.Ruleset, env environment, missing map[stri
 			t.found.renew(id)
 		}
 	}
-	t.found.compare(tables)
 	return t.write(tables, empty)
 }
 
 // write brings tables into the kernel in one transaction, with their rules.
 func (t *Tables) write(tables []table, want contents) error {
+	t.found.compare(tables)
 	t.found.contents = t.have.clone() // Barrier may have written since
 	err := t.commit(t.have, want, true, func() error {
 		return t.conn.TransactWith(userData(tables), func(c *nftables.Conn) ([]netlink.Message, error) {
@@ -169,7 +167,7 @@ func (t *Tables) write(tables []table, want contents) error {
 		})
 	})
 	if err == nil {
-		t.have = want.clone()
+		t.have, t.found = want.clone(), written(tables)
 	}
 	return err
 }
@@ -185,22 +183,25 @@ const maxWithoutPause = 20_000
 // applyInSteps brings the contents of some sets into the kernel, in steps. Each bucket changes in one transaction. The
 // map's index comes with the last transaction (rule P11).
 func (t *Tables) applyInSteps(want contents) error {
-	for have := t.have.part(want); !have.equal(want); have = t.have.part(want) {
-		next := want
-		left := differences(have, want)
-		began := time.Now()
-		if left > maxPerTransaction {
-			next = have.stepTowards(want, maxPerTransaction)
-		}
-		if err := t.commit(have, next, false, func() error {
-			return t.change(have, next)
-		}); err != nil {
-			return err
-		}
-		maps.Copy(t.have.buckets, next.buckets)
-		maps.Copy(t.have.notes, next.notes)
-		if left > maxWithoutPause && !t.urgent {
-			<-time.After(time.Since(began))
+	left := differences(t.have.part(want), want)
+	for _, batch := range t.have.batches(want, maxPerTransaction) {
+		for have := t.have.part(batch); !have.equal(batch); have = t.have.part(batch) {
+			next := batch
+			began := time.Now()
+			if differences(have, batch) > maxPerTransaction {
+				next = have.stepTowards(batch, maxPerTransaction)
+			}
+			if err := t.commit(have, next, false, func() error {
+				return t.change(have, next)
+			}); err != nil {
+				return err
+			}
+			maps.Copy(t.have.buckets, next.buckets)
+			maps.Copy(t.have.notes, next.notes)
+			if left > maxWithoutPause && !t.urgent {
+				<-time.After(time.Since(began))
+			}
+			left -= differences(have, next)
 		}
 	}
 	return nil
@@ -224,10 +225,16 @@ const (
 func (t *Tables) withRules(tables []table, want contents) contents {
 	first := want.clone()
 	moveLater := differences(t.have, want) > spec.MostRehashed
+	kept := map[setID]bool{}
+	for _, one := range tables {
+		for _, s := range one.sets {
+			kept[setID{family: one.family, name: s.name}] = t.found.tables[one.family].keeps(s)
+		}
+	}
 	var anew []setID
 	elements := 0
 	for id, buckets := range want.buckets {
-		if !t.keeps(tables, id) {
+		if !kept[setID{family: id.family, name: id.name}] {
 			anew = append(anew, id)
 			elements = elements + buckets.Len()
 		} else if moveLater {

@@ -188,7 +188,7 @@ func TestTheRulesOfOthersStay(t *testing.T) {
 				if name != chainAddress(s.Address) && name != chainFrom(s.Address) {
 					continue
 				}
-				for _, r := range ch.rules {
+				for _, r := range rulesOf(t, tables, family, ch) {
 					all = append(all, r.Handle)
 				}
 			}

@@ -196,7 +196,8 @@ func (t *Tables) Write(rs spec.Ruleset, missing map[string]error, arpAnnounce ma
 	want := contentsOf(rs, undo)
 	structure := fmt.Sprint(rs.Structure(), slices.Sorted(maps.Keys(missing)), env.egress, env.timeouts, env.links, env.bridges, env.cannotRelay)
 	again = structure == t.structure
-	tables, stands, err := t.compareRules(rs, env, missing, structure)
+	wanted := fmt.Sprint(structure, env)
+	tables, stands, err := t.compareRules(rs, env, missing, wanted)
 	if err != nil {
 		return false, false, err
 	}
@@ -217,6 +218,7 @@ func (t *Tables) Write(rs spec.Ruleset, missing map[string]error, arpAnnounce ma
 		return false, false, fmt.Errorf("write nf_tables: %w", err)
 	}
 	if !stands {
+		t.found.verified = wanted
 		t.rulesChanged()
 	}
 	t.structure = structure
@@ -230,8 +232,7 @@ func (t *Tables) Write(rs spec.Ruleset, missing map[string]error, arpAnnounce ma
 // compareRules reports whether the kernel has the rules of a ruleset, and returns them if it has not. To render and
 // compare the rules of many services takes long. So a result holds until the rules that are wanted change, or Read finds
 // that the kernel's may have changed.
-func (t *Tables) compareRules(rs spec.Ruleset, env environment, missing map[string]error, structure string) (_ []table, stands bool, _ error) {
-	wanted := fmt.Sprint(structure, env)
+func (t *Tables) compareRules(rs spec.Ruleset, env environment, missing map[string]error, wanted string) (_ []table, stands bool, _ error) {
 	if t.found.verified == wanted {
 		return nil, true, rs.Check()
 	}

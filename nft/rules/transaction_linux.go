@@ -76,7 +76,7 @@ func (kt kernelTable) reusableChains(t table) map[string]bool {
 		stays[s.name] = kt.keeps(s)
 	}
 	for _, ch := range t.chains {
-		if kt.hasChain(ch) && kt.hasRules(t.family, ch) && !slices.ContainsFunc(ch.rules, func(r rule) bool { return !r.usesOnly(stays) }) {
+		if kt.hasChain(ch) && kt.hasRules(ch) && !slices.ContainsFunc(ch.rules, func(r rule) bool { return !r.usesOnly(stays) }) {
 			reusable[ch.name] = true
 		}
 	}
