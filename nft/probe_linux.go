@@ -26,7 +26,13 @@ func Probe(services []spec.Service) []spec.Finding {
 		return append(probePrivilege(), openFinding(err))
 	}
 	defer p.Close()
-	return p.probe(services, nil, p.probeConntrack)
+	// Each question has a socket, which gets all other questions. An agent watches the addresses that the node has.
+	const mostAsked = 10
+	present, _ := p.addresses.Present() // an error is a finding, too
+	present = slices.DeleteFunc(present, func(a netip.Addr) bool {
+		return !slices.ContainsFunc(services, func(s spec.Service) bool { return s.Address == a })
+	})
+	return p.probe(services, present[min(len(present), mostAsked):], p.probeConntrack)
 }
 
 // openFinding says why the plane cannot be opened.

@@ -3,6 +3,7 @@ package main
 import (
 	"context"
 	"errors"
+	"fmt"
 	"os"
 	"slices"
 
@@ -149,4 +150,8 @@ func (r *checkup) examine(ctx context.Context, agent *api.Client) {
 		}
 	}
 	r.Findings = append(r.Findings, netcheck.Analyse(e.Reports)...)
+	if e.Untested > 0 {
+		what := fmt.Sprintf("the test frames and handshakes were for a sample, and left out %d virtual IPs: each run takes others", e.Untested)
+		r.Findings = append(r.Findings, netcheck.Finding{Severity: spec.OK, What: what})
+	}
 }

@@ -109,6 +109,7 @@ func withClusterServices(ctx context.Context, cfg config.Config) (_ config.Confi
 // unchecked finds services whose servers nobody checks.
 func unchecked(ctx context.Context, cfg config.Config, stored map[string]bool) []spec.Finding {
 	var findings []spec.Finding
+	var adviser setup.Adviser
 	for _, s := range cfg.Services {
 		if f, due := undecidedRole(cfg, s, stored[s.Name]); due {
 			findings = append(findings, f)
@@ -117,7 +118,7 @@ func unchecked(ctx context.Context, cfg config.Config, stored map[string]bool) [
 		if cfg.Witness || s.Checked() || len(cfg.Own[s.Name].Checks) > 0 || s.Follows != "" || s.RoleBy == cluster.RoleByHook && len(s.Ports) > 0 {
 			continue
 		}
-		check, caveat := setup.AdvisedCheck(ctx, s)
+		check, caveat := adviser.AdvisedCheck(ctx, s)
 		fix := "add `check: " + check + "` to the service, and run `earshot reload`"
 		if stored[s.Name] {
 			fix = fmt.Sprintf("earshot service set %s check='%s'", s.Name, check)

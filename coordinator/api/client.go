@@ -9,6 +9,7 @@ import (
 	"io/fs"
 	"net"
 	"net/http"
+	"net/netip"
 	"net/url"
 	"strings"
 	"syscall"
@@ -146,9 +147,20 @@ func (c *Client) Seen(ctx context.Context, r SeenRequest) error {
 	return c.do(ctx, "/v1/seen", r)
 }
 
-// Examine has all nodes exchange test frames and check themselves. It takes some seconds.
+// Examine has all nodes exchange test frames and check themselves. It takes some seconds. Of many
+// addresses it takes a sample.
 func (c *Client) Examine(ctx context.Context) (Examination, error) {
-	return ask[Examination](ctx, c, http.MethodPost, "/v1/examine", struct{}{})
+	return ask[Examination](ctx, c, http.MethodPost, "/v1/examine", ExamineRequest{})
+}
+
+// ExamineRequest may limit a test to some virtual IPs.
+type ExamineRequest struct {
+	Only []netip.Addr `json:"only,omitempty"`
+}
+
+// ExamineAddress is Examine for one virtual IP.
+func (c *Client) ExamineAddress(ctx context.Context, vip netip.Addr) (Examination, error) {
+	return ask[Examination](ctx, c, http.MethodPost, "/v1/examine", ExamineRequest{Only: []netip.Addr{vip}})
 }
 
 // FallBack has the cluster test its cluster MACs for some seconds, and take unicast where they do not work.
@@ -190,6 +202,8 @@ func (c *Client) send(ctx context.Context, method, path string, body any) (*http
 type Examination struct {
 	Node    string            `json:"node"` // that was asked
 	Reports []netcheck.Report `json:"reports"`
+	// Untested counts the virtual IPs that a sample has left out.
+	Untested int `json:"untested,omitempty"`
 }
 
 // PlanApply asks what `earshot apply` would change.

@@ -32,6 +32,8 @@ func networkOf(service string, reports []Report) *network {
 		for _, h := range r.Heard {
 			switch {
 			case h.Service != service:
+			case h.Late:
+				n.add(Finding{Severity: spec.Warn, Node: r.Node, What: "was too busy to exchange test frames in time", Mend: "run the test again"})
 			case h.Error != "":
 				n.add(Finding{
 					Severity: spec.Fail, Node: r.Node, What: "cannot exchange test frames: " + h.Error,

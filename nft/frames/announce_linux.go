@@ -18,15 +18,21 @@ func Announce(ns *conn.Namespace, services []spec.Service) error {
 		return err
 	}
 	var failed []error
+	probers := map[network]prober{} // to open and close a socket takes far longer than to send
+	defer func() {
+		for _, p := range probers {
+			p.conn.Close()
+		}
+	}()
 	for _, a := range all {
-		if err := announce(ns, a); err != nil {
+		if err := announce(ns, a, probers); err != nil {
 			failed = append(failed, fmt.Errorf("announce %s on %s: %w", a.Addr, a.Interface, err))
 		}
 	}
 	return errors.Join(failed...)
 }
 
-func announce(ns *conn.Namespace, a spec.Address) error {
+func announce(ns *conn.Namespace, a spec.Address, probers map[network]prober) (err error) {
 	a.MAC = a.GivenMAC()
 	if r := a.Relay(); r.Unicast {
 		if !r.Entry {
@@ -34,11 +40,16 @@ func announce(ns *conn.Namespace, a spec.Address) error {
 		}
 		a.MAC = r.Self[:]
 	}
-	p, err := newProber(ns, a)
-	if err != nil {
-		return err
+	at := network{a.Interface, a.Addr.Is6()}
+	p, open := probers[at]
+	if !open {
+		p, err = newProber(ns, a)
+		if err != nil {
+			return err
+		}
+		probers[at] = p
 	}
-	defer p.conn.Close()
+	p.Address = a
 	p.marked = a.Relay().Unicast || a.GivesOwnMAC() // all know the cluster MAC
 	if a.Addr.Is6() {
 		return p.advertise()

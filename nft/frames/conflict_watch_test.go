@@ -37,7 +37,7 @@ func TestNodesAreNoConflict(t *testing.T) {
 		client := w.Client.Conn()
 		nfttest.Eventually(t, "the client heard once", func() bool {
 			for _, mac := range []net.HardwareAddr{vip.MAC, w.ClientMAC} {
-				require.NoError(t, announce(client, spec.Address{Addr: vip.Addr, Interface: "c1", MAC: mac}))
+				require.NoError(t, Announce(client, []spec.Service{{Address: vip.Addr, Interface: "c1", MAC: mac}}))
 			}
 			watcher.mu.Lock()
 			defer watcher.mu.Unlock()

@@ -2,6 +2,7 @@ package frames
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"net"
 	"net/netip"
@@ -143,7 +144,7 @@ func (t *Tester) exchange(ctx context.Context, q spec.TestRequest, a spec.Addres
 		TriesForeign: true,
 	}
 	if err := t.fill(ctx, &r, q, a); err != nil {
-		r.Error = err.Error()
+		r.Error, r.Late = err.Error(), errors.Is(err, errLate)
 	}
 	r.Queriers, r.Listening = t.queriers.of(a.Interface, a.Addr.Is6())
 	return r
@@ -151,11 +152,15 @@ func (t *Tester) exchange(ctx context.Context, q spec.TestRequest, a spec.Addres
 
 // fill sends test frames, and writes what came meanwhile into the result.
 func (t *Tester) fill(ctx context.Context, r *spec.TestResult, q spec.TestRequest, a spec.Address) error {
+	began := time.Now()
 	s, err := t.open(a)
 	if err != nil {
 		return err
 	}
 	defer s.conn.Close()
+	if time.Since(began) > q.Window/2 {
+		return errLate
+	}
 	r.RepliesBy, r.Networks = s.replies.By, s.replies.Networks
 	until := time.Now().Add(q.Window)
 	if err := s.conn.SetReadDeadline(until); err != nil {
@@ -190,6 +195,8 @@ func (t *Tester) fill(ctx context.Context, r *spec.TestResult, q spec.TestReques
 	receiving.Wait()
 	return err
 }
+
+var errLate = errors.New("the test was late")
 
 // A segment is the network of a virtual IP, as a test needs it.
 type segment struct {
@@ -228,8 +235,8 @@ func (s segment) send(ctx context.Context, q spec.TestRequest, until time.Time) 
 	tick := time.NewTicker(testEvery)
 	defer tick.Stop()
 	var failed error
-	sent := false
-	for time.Now().Before(until) {
+	sent, rounds := false, time.Duration(0)
+	for ; time.Now().Before(until); rounds++ {
 		for _, kind := range testKinds(s.MAC) {
 			f := testFrame{kind: kind, nonce: q.Nonce, node: q.Node}
 			if err := s.exits.send(s.conn, f.frame(s.ifi.HardwareAddr, s.own, s.Address)); err != nil {
@@ -243,6 +250,9 @@ func (s segment) send(ctx context.Context, q spec.TestRequest, until time.Time) 
 			return ctx.Err()
 		case <-tick.C:
 		}
+	}
+	if 4*rounds < q.Window/testEvery {
+		return errLate
 	}
 	if sent {
 		return nil

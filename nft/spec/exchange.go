@@ -46,6 +46,8 @@ type TestResult struct {
 	RepliesBy string `json:"replies_by,omitempty"`
 	// Networks are from the ReplyRoute.
 	Networks []netip.Prefix `json:"networks,omitempty"`
+	// Late: the node has missed the window of the test, so its silence says nothing about the network.
+	Late bool `json:"late,omitempty"`
 	// Error is the reason why no frames were exchanged.
 	Error string `json:"error,omitempty"`
 }

@@ -10,9 +10,15 @@ import (
 	"earshot/raftstore/cluster"
 )
 
+// An Adviser looks at this machine's processes once, for all services.
+type Adviser struct{ holders map[uint32][]process }
+
 // AdvisedCheck is a health check for a service that has none. Unlike init, it sends the server no request.
 // caveat is for one that would fail at present.
-func AdvisedCheck(ctx context.Context, d cluster.Definition) (check, caveat string) {
+func (a *Adviser) AdvisedCheck(ctx context.Context, d cluster.Definition) (check, caveat string) {
+	if a.holders == nil {
+		a.holders = holdersBySocket()
+	}
 	port := hashmode.Ports{Protocol: "tcp", First: 80}
 	if len(d.Ports) > 0 && !slices.Contains(d.Ports, "tcp/80") {
 		port, _ = hashmode.ParsePorts(d.Ports[0]) // they have been validated
@@ -22,7 +28,7 @@ func AdvisedCheck(ctx context.Context, d cluster.Definition) (check, caveat stri
 	}
 	vip := d.Address.Addr()
 	port.Last = port.First
-	s := findServers([]hashmode.Ports{port})[0].followed(ctx, vip)
+	s := serverOn(port, a.holders).followed(ctx, vip)
 	connect, socket := fmt.Sprintf("tcp://127.0.0.1:%d", s.port.First), fmt.Sprintf("{socket: %s}", s.port)
 	switch {
 	case s.err != nil:

@@ -18,6 +18,12 @@ func examine(ctx context.Context, agent *api.Client) api.Examination {
 	return e
 }
 
+// examine tests only the new address.
+func (d draft) examine(ctx context.Context, agent *api.Client) api.Examination {
+	e, _ := agent.ExamineAddress(ctx, d.address.Addr())
+	return e
+}
+
 // testDelivery has a new node exchange test frames and handshakes with the others. The cluster may serve clients, so
 // the agent decides about a change of the mode, as it does at any time.
 func (m Machine) testDelivery(ctx context.Context, services []cluster.Definition) {
@@ -51,7 +57,7 @@ func (s NewService) confirmFaults(ctx context.Context, agent *api.Client, first 
 	if !slices.ContainsFunc(slices.Concat(clusterMACFaults(first), deliveryFaults(first)), own) {
 		return
 	}
-	e := examine(ctx, agent)
+	e := s.draft.examine(ctx, agent)
 	faults := deliveryFaults(e)
 	if !s.untested { // otherwise unicast has been tried
 		faults = slices.Concat(clusterMACFaults(e), faults)

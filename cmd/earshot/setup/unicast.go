@@ -33,7 +33,7 @@ func (m Machine) tryUnicast(ctx context.Context, agent *api.Client, d draft, e a
 		return false
 	}
 	for range 2 { // the gateway may get the announcement after the first pings
-		if e, err := agent.Examine(ctx); err == nil && !netcheck.GatewayFails(e.Reports) {
+		if e, err := agent.ExamineAddress(ctx, d.address.Addr()); err == nil && !netcheck.GatewayFails(e.Reports) {
 			m.sayUnicast(d)
 			return true
 		}

@@ -103,13 +103,16 @@ func (m *Monitor) ignoringGateway(at spec.Address) netip.Addr {
 	return gateway
 }
 
-// TestGateways makes the test at once, for each address for which this node is the only active node.
-func (m *Monitor) TestGateways(ctx context.Context) (ignored []netcheck.IgnoredAddress) {
+// TestGateways makes the test at once, for each address for which this node is the only active node. only may
+// limit it to some of them.
+func (m *Monitor) TestGateways(ctx context.Context, only ...netip.Addr) (ignored []netcheck.IgnoredAddress) {
 	m.follow()
 	byService := map[string]*address{}
 	m.mu.Lock()
 	for _, a := range m.activeAddresses() {
-		byService[a.Services[0].Name] = a
+		if len(only) == 0 || slices.Contains(only, a.Addr) {
+			byService[a.Services[0].Name] = a
+		}
 	}
 	m.mu.Unlock()
 	test := func(service string) (netcheck.IgnoredAddress, error) { return m.testGateway(byService[service]), nil }

@@ -179,9 +179,9 @@ func (m *Monitor) sourcePort() uint16 {
 const checksAtOnce, maxChecked = 8, 16
 
 // TestAll makes a whole test handshake with each port of this node, for `earshot check`. Ports that it does not get to
-// before ctx ends are left out.
-func (m *Monitor) TestAll(ctx context.Context) (all []netcheck.Handshake) {
-	for some := range slices.Chunk(m.checkedPorts(), checksAtOnce) {
+// before ctx ends are left out. only may limit it to some virtual IPs.
+func (m *Monitor) TestAll(ctx context.Context, only ...netip.Addr) (all []netcheck.Handshake) {
+	for some := range slices.Chunk(m.checkedPorts(only), checksAtOnce) {
 		keys := map[string]netcheck.Handshake{}
 		for _, h := range some {
 			keys[h.Service+" "+h.Port] = h
@@ -198,14 +198,18 @@ func (m *Monitor) TestAll(ctx context.Context) (all []netcheck.Handshake) {
 }
 
 // checkedPorts are the ports that a service names, and in its ranges the reserved ports with a server.
-func (m *Monitor) checkedPorts() (all []netcheck.Handshake) {
+func (m *Monitor) checkedPorts(only []netip.Addr) (all []netcheck.Handshake) {
 	m.follow()
 	faults, _ := m.Ready.Faults()
 	m.mu.Lock()
 	services := slices.Sorted(maps.Keys(m.services))
 	m.mu.Unlock()
 	for _, name := range services {
-		listening, _ := m.Network.Listening(m.State().Services[name].Address.Addr()) // then only named ports are tested
+		vip := m.State().Services[name].Address.Addr()
+		if len(only) > 0 && !slices.Contains(only, vip) {
+			continue
+		}
+		listening, _ := m.Network.Listening(vip) // then only named ports are tested
 		all = append(all, m.portsOf(name, listening, faults.Cause(name) >= cause.Firewall)...)
 	}
 	return all

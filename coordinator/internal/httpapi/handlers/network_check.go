@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"math/rand/v2"
 	"net/netip"
 	"slices"
@@ -39,6 +40,8 @@ type TestRequest struct {
 	// OnlyFrames leaves out the node's check of itself and of its connections. Only limits the test to some addresses.
 	OnlyFrames bool         `json:"only_frames,omitempty"`
 	Only       []netip.Addr `json:"only,omitempty"`
+	// Sample: Only stands for all addresses, so the node checks its kernel for all of them.
+	Sample bool `json:"sample,omitempty"`
 }
 
 var (
@@ -48,10 +51,16 @@ var (
 
 // Examine has all living nodes send test frames to the cluster MACs, and listen for each other's,
 // at the same time.
-func (s *Server) Examine(ctx context.Context, _ struct{}) (api.Examination, error) {
+func (s *Server) Examine(ctx context.Context, r api.ExamineRequest) (api.Examination, error) {
 	ctx, cancel := context.WithTimeout(ctx, testWindow+probeTimeout)
 	defer cancel()
-	return s.examine(ctx, TestRequest{Window: testWindow}), nil
+	only, left := r.Only, 0
+	if len(only) == 0 {
+		only, left = sample(slices.Collect(maps.Values(s.Store.State().Services)))
+	}
+	e := s.examine(ctx, TestRequest{Window: testWindow, Only: only, Sample: left > 0})
+	e.Untested = left
+	return e, nil
 }
 
 func (s *Server) examine(ctx context.Context, request TestRequest) api.Examination {
@@ -90,7 +99,7 @@ func (s *Server) TakePart(ctx context.Context, r TestRequest) (netcheck.Report, 
 		return netcheck.Report{Node: s.Node}, &api.RemoteError{Message: fmt.Sprintf("window %v: must be positive", r.Window), Misuse: true}
 	}
 	report := netcheck.Report{Node: s.Node}
-	services := s.Handoff.Services()
+	services := slices.DeleteFunc(s.Handoff.Services(), func(v spec.Service) bool { return len(r.Only) > 0 && !slices.Contains(r.Only, v.Address) })
 	if r.OnlyFrames {
 		s.exchangeFrames(ctx, r, services, &report)
 		return report, nil
@@ -107,10 +116,10 @@ func (s *Server) TakePart(ctx context.Context, r TestRequest) (netcheck.Report, 
 	})
 	if s.Handshakes != nil && !r.NoHandshakes {
 		links.Go(func() {
-			_ = supervisor.Do("network check", func() { report.Handshakes = s.Handshakes.TestAll(limited) })
+			_ = supervisor.Do("network check", func() { report.Handshakes = s.Handshakes.TestAll(limited, r.Only...) })
 		})
 		links.Go(func() {
-			_ = supervisor.Do("network check", func() { report.Ignored = s.Handshakes.TestGateways(limited) })
+			_ = supervisor.Do("network check", func() { report.Ignored = s.Handshakes.TestGateways(limited, r.Only...) })
 		})
 	}
 	warnings := s.Reporter.Node.Report().Warnings
@@ -118,7 +127,11 @@ func (s *Server) TakePart(ctx context.Context, r TestRequest) (netcheck.Report, 
 	s.exchangeFrames(ctx, r, services, &report)
 	report.Findings = s.roleFindings()
 	links.Wait()
-	for _, f := range s.NetworkTest.Probe(services) {
+	probed := services
+	if r.Sample {
+		probed = s.Handoff.Services()
+	}
+	for _, f := range s.NetworkTest.Probe(probed) {
 		if f.Severity != spec.OK {
 			report.Findings = append(report.Findings, netcheck.FromKernel(f))
 		}
@@ -128,9 +141,7 @@ func (s *Server) TakePart(ctx context.Context, r TestRequest) (netcheck.Report, 
 
 // exchangeFrames leaves out the services with one active node, which need no flooding and no relay.
 func (s *Server) exchangeFrames(ctx context.Context, r TestRequest, services []spec.Service, report *netcheck.Report) {
-	shared := slices.DeleteFunc(slices.Clone(services), func(v spec.Service) bool {
-		return v.Single || len(r.Only) > 0 && !slices.Contains(r.Only, v.Address)
-	})
+	shared := slices.DeleteFunc(slices.Clone(services), func(v spec.Service) bool { return v.Single })
 	report.Heard = s.NetworkTest.Exchange(ctx, spec.TestRequest{Node: s.Node, Nonce: r.Nonce, Window: r.Window, Services: shared})
 	report.Relayed = s.relayResults(shared)
 	report.OneActive = oneActiveAdvice(s.Store.State())
