@@ -2,7 +2,6 @@ package handoff
 
 import (
 	"errors"
-	"fmt"
 	"reflect"
 	"sync/atomic"
 	"time"
@@ -36,19 +35,22 @@ type applier struct {
 	claimed   *cluster.State // the state by which the node claims; nil while it follows the map
 	claimedAt time.Time
 
-	inSync bool         // the kernel has last, as far as this process knows
-	last   spec.Ruleset // the last ruleset, without the changes that install makes
-	epoch  uint64       // of the state that last was made from
-	opened openBuckets  // what the kernel does
+	moveWritten time.Time     // when buckets last changed in the kernel
+	pause       time.Duration // before the next attempt, while the kernel refuses the rules
+	inSync      bool          // the kernel has last, as far as this process knows
+	last        spec.Ruleset  // the last ruleset, without the changes that install makes
+	epoch       uint64        // of the state that last was made from
+	opened      openBuckets   // what the kernel does
 
 	unsupported map[string]string // why this node cannot serve a service, by name
 	regained    bool              // such a service can be served again, which has to be announced
 
-	writing   atomic.Int64 // how many buckets the kernel is changing
-	slow      atomic.Bool  // the last write took long for its size
-	takeovers takeoverTimes
-	installs  *metrics.Histogram
-	trouble   protocol.Trouble
+	writing    atomic.Int64              // how many buckets the kernel is changing
+	writeBegan atomic.Pointer[time.Time] // nil unless the kernel is getting a new map
+	slow       atomic.Bool               // the last write took long for its size
+	takeovers  takeoverTimes
+	installs   *metrics.Histogram
+	trouble    protocol.Trouble
 
 	// claimedLog is the end of the log when this process found a claim in the kernel, or 0. An older map would end the
 	// flows in buckets that the node has got since (P11).
@@ -157,10 +159,18 @@ func (a *applier) write(st *cluster.State, drained, want spec.Ruleset) error {
 	a.cleaner.await(want, a.Timing.Lease/4)
 	changed := changedBuckets(a.last, want)
 	a.writing.Store(int64(changed))
+	if !a.inSync && len(want.Services) > fewServices { // the leader must not take a comparison for a hung agent
+		a.writing.Store(int64(max(changed, ofAService*len(want.Services))))
+	}
 	if changed > 0 || len(want.Services) > fewServices {
 		a.Work()
 	}
 	began := time.Now()
+	if changed > 0 {
+		a.writeBegan.Store(&began)
+		defer a.writeBegan.Store(nil)
+		a.moveWritten = began
+	}
 	if err := a.install(st, want); err != nil {
 		return err
 	}
@@ -222,7 +232,7 @@ func (a *applier) install(st *cluster.State, want spec.Ruleset) error {
 	err := a.Kernel.Apply(guarded)
 	var partial *spec.PartialError
 	if err != nil && !errors.As(err, &partial) {
-		return fmt.Errorf("apply map %d: %w", want.Index, err)
+		return err
 	}
 	done()
 	fenced()

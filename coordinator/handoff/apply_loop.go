@@ -13,11 +13,15 @@ import (
 )
 
 const (
-	// applyRetry is the wait after an attempt that failed.
-	applyRetry = 200 * time.Millisecond
+	// applyRetry is the wait after an attempt that failed. It doubles with each further failure, up to longestRetry, or to
+	// ten times as long as an attempt takes.
+	applyRetry   = 200 * time.Millisecond
+	longestRetry = 2 * time.Second
 	// compareEvery is the time between two comparisons of the kernel's tables with the map. The kernel does not report
 	// every change by another program.
 	compareEvery = 10 * time.Second
+	// comparePostponed is how long a comparison may wait while the maps of many services keep coming.
+	comparePostponed = time.Minute
 	// unsupportedRetry is the time between two attempts at a service that the kernel has refused. The kernel reports
 	// changes of links, but not of addresses and settings.
 	unsupportedRetry = time.Second
@@ -36,10 +40,15 @@ func (a *applier) run(ctx context.Context, ready func()) error {
 	defer again.Stop()
 	compare := time.NewTicker(compareEvery)
 	defer compare.Stop()
-	drifted := false
+	drifted, compared := false, time.Now()
+	var failedAt time.Time     // when the pause last grew
 	var retry <-chan time.Time // nil while every service can be served
 	for {
 		var asked claim
+		progress := a.Board.Changed
+		if a.pause > applyRetry { // it comes with each renewal
+			progress = nil
+		}
 		switch {
 		case len(a.unsupported) == 0:
 			retry = nil
@@ -51,7 +60,7 @@ func (a *applier) run(ctx context.Context, ready func()) error {
 		case <-ctx.Done():
 			return nil
 		case <-changed:
-		case <-a.Board.Changed:
+		case <-progress:
 		case <-a.drains.ends.added:
 		case <-a.moved:
 		case <-a.guard.changed:
@@ -65,6 +74,11 @@ func (a *applier) run(ctx context.Context, ready func()) error {
 			a.inSync = false
 			drifted = true
 		case <-compare.C:
+			// It may take a lease to read the rules of many services, and the next map of a failover would wait.
+			if len(a.last.Services) > fewServices && time.Since(a.moveWritten) < compareEvery/2 && time.Since(compared) < comparePostponed {
+				continue
+			}
+			compared = time.Now()
 			a.resync()
 		case asked = <-a.claims:
 			if a.claimed == nil {
@@ -82,6 +96,9 @@ func (a *applier) run(ctx context.Context, ready func()) error {
 			asked.done <- err
 		}
 		a.note(err)
+		if err == nil || began.Sub(failedAt) >= a.pause { // an attempt that an event has brought forward doubles nothing
+			a.pause, failedAt = nextPause(a.pause, time.Since(began), err), began
+		}
 		a.Readiness.SetUnreachable(a.unreachable())
 		if wait := a.untilNext(began, err); wait > 0 {
 			due.Reset(wait)
@@ -136,10 +153,18 @@ func (a *applier) untilNext(began time.Time, err error) time.Duration {
 	if a.departing.waits {
 		wait = departingPoll
 	}
-	if err != nil && (wait == 0 || wait > applyRetry) {
+	if errors.Is(err, errBehind) && (wait == 0 || wait > applyRetry) {
 		wait = applyRetry
 	}
-	return wait
+	return max(wait, a.pause)
+}
+
+// nextPause is the wait after an attempt that has taken some time. last is the wait before that attempt.
+func nextPause(last, took time.Duration, err error) time.Duration {
+	if err == nil || errors.Is(err, errBehind) {
+		return 0
+	}
+	return min(max(2*last, applyRetry), max(longestRetry, 10*took))
 }
 
 // unreachable says, by service, why no packet of its clients can reach this node. A node may well

@@ -1,6 +1,7 @@
 package handoff
 
 import (
+	"io"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -90,5 +91,45 @@ func TestTheApplierRestsWhenTheTimeOfNewBucketsIsOverP24(t *testing.T) {
 		time.Sleep(time.Second)
 		assert.Equal(t, time.Nanosecond, a.untilNext(began, nil), "the time ends during an attempt")
 		testenv.Equal(t, 0, a.untilNext(time.Now(), nil), "after the next attempt")
+	})
+}
+
+func TestARefusedTransactionIsRepeatedWithGrowingPauses(t *testing.T) {
+	pauses := func(took time.Duration) (all []time.Duration) {
+		var pause time.Duration
+		for range 7 {
+			pause = nextPause(pause, took, io.EOF)
+			all = append(all, pause/time.Millisecond)
+		}
+		return all
+	}
+	assert.Equal(t, []time.Duration{200, 400, 800, 1600, 2000, 2000, 2000}, pauses(time.Millisecond))
+	assert.Equal(t, []time.Duration{200, 400, 800, 1600, 3200, 5000, 5000}, pauses(500*time.Millisecond))
+	assert.Zero(t, nextPause(time.Second, 0, nil))
+	assert.Zero(t, nextPause(0, 0, errBehind))
+}
+
+// slowKernel takes three seconds for a map.
+type slowKernel struct{ *coordtest.ModelKernel }
+
+func (k slowKernel) Apply(rs spec.Ruleset) error {
+	time.Sleep(3 * time.Second)
+	return k.ModelKernel.Apply(rs)
+}
+
+func TestANodeWarnsWhileItsKernelLacksTheMap(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		h := coordtest.NewHistory(t)
+		h.Join("a", 1)
+		h.Define("web", 4)
+		h.Replan()
+		kernel := &coordtest.ModelKernel{}
+		n := newNode("a", protocol.Timing{}, h, kernel, &fakeDeps{})
+		n.applier.Kernel = slowKernel{kernel}
+		go func() { assert.NoError(t, n.applier.apply()) }()
+		for _, want := range []int{0, 1, 1, 0} {
+			time.Sleep(900 * time.Millisecond)
+			assert.Len(t, n.Problems(), want)
+		}
 	})
 }

@@ -106,11 +106,13 @@ func setsOf(rs spec.Ruleset, take func(spec.Service) hashmode.Set) bucketSets {
 	return sets
 }
 
+// ofAService is the work of writing or comparing the rules of one service, in buckets.
+const ofAService = 200
+
 // changedBuckets estimates the work of a write: how many buckets have another role than in the previous ruleset. A
 // change of the hash changes all buckets in which the node has a role. If the rules change, the rules of all services
 // are written, and each service counts as ofAService buckets.
 func changedBuckets(before, now spec.Ruleset) (n int) {
-	const ofAService = 200
 	if _, same := now.Changed(before); !same {
 		n = ofAService * len(now.Services)
 	}

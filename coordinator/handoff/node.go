@@ -279,6 +279,8 @@ func (n *Node) Warnings() []warning.Warning {
 	all := n.roles.Warnings()
 	if err := n.applier.trouble.Err(); err != nil {
 		all = append(all, warning.MapNotApplied.New("it cannot update its nftables rules: %v", err))
+	} else if began := n.applier.writeBegan.Load(); began != nil && time.Since(*began) > max(n.shared.Timing.Lease, time.Second) {
+		all = append(all, warning.MapNotApplied.New("it is still writing its nftables rules, so some of its clients wait"))
 	}
 	if err := n.queue.trouble.Err(); err != nil {
 		all = append(all, warning.QueueFailed.New("it cannot queue packets, so new connections are delayed while clients move: %v", err))

@@ -5,6 +5,7 @@ import (
 	"maps"
 	"net/netip"
 	"slices"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -27,6 +28,8 @@ type shared struct {
 	fence         fence
 	published     atomic.Pointer[openBuckets] // applier.opened, for other goroutines; nil before the first map
 	repeats       oplog.Repeats
+	announcing    sync.Mutex  // held while all addresses are announced
+	announceWaits atomic.Bool // a further announcement waits for that
 }
 
 func newShared(c Config, wakeQueue chan struct{}) *shared {
@@ -103,10 +106,15 @@ func newAddress(before, now spec.Ruleset) bool {
 
 // announce sends gratuitous ARP for all virtual IPs, in the background.
 func (s *shared) announce() {
-	if s.Kernel == nil {
+	if s.Kernel == nil || s.announceWaits.Swap(true) { // the one that waits will do
 		return
 	}
-	go s.announceSome(func(spec.Service) bool { return true })
+	go func() {
+		s.announcing.Lock()
+		defer s.announcing.Unlock()
+		s.announceWaits.Store(false)
+		s.announceSome(func(spec.Service) bool { return true })
+	}()
 }
 
 func (s *shared) announceSome(wanted func(spec.Service) bool) {

@@ -4,6 +4,7 @@ import (
 	"maps"
 	"net/netip"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"earshot/coordinator/protocol"
@@ -79,8 +80,9 @@ const (
 
 // A Bus sends and receives the beacons of one node.
 type Bus struct {
-	cfg  Config
-	pace Pace
+	cfg    Config
+	polled atomic.Pointer[time.Time] // see pollOnce
+	pace   Pace
 
 	mu          sync.Mutex
 	number      uint32                // of the last beacon that this process has sent

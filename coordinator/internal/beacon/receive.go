@@ -12,6 +12,17 @@ const maxForSurvivor = 64
 // part is the name under which the log and the status show a panic over a received beacon.
 const part = "segment test"
 
+// pollOnce is Poll for questions that come in a row, one for each service. An answer may be a millisecond old. Where the
+// clock stands still, as in a simulation, each question polls.
+func (bus *Bus) pollOnce() {
+	if last := bus.polled.Load(); last != nil && time.Since(*last) > 0 && time.Since(*last) < time.Millisecond {
+		return
+	}
+	began := time.Now()
+	bus.Poll()
+	bus.polled.Store(&began)
+}
+
 // Poll reads all beacons that have come, and returns when their handlers have run. It keeps the lock meanwhile, so a
 // concurrent call cannot return before the handlers of this call have run.
 func (bus *Bus) Poll() {
@@ -103,7 +114,7 @@ func (l lastBeacon) endsPartition(now time.Time, b Mark, pace Pace) bool {
 
 // Rejoined is when a partition has last ended. Either side may have been without clients, so graces start again (G3).
 func (bus *Bus) Rejoined() time.Time {
-	bus.Poll()
+	bus.pollOnce()
 	bus.mu.Lock()
 	defer bus.mu.Unlock()
 	return bus.rejoined
@@ -111,7 +122,7 @@ func (bus *Bus) Rejoined() time.Time {
 
 // LastHeard is when a node's last new beacon came, even if the node counts as failed. That renews its grace (G3).
 func (bus *Bus) LastHeard(serverID string) time.Time {
-	bus.Poll()
+	bus.pollOnce()
 	bus.mu.Lock()
 	defer bus.mu.Unlock()
 	return bus.last[serverID].came

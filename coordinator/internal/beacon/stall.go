@@ -74,7 +74,7 @@ func (c *contact) stallOf(now time.Time, server string, pace Pace) time.Duration
 
 // Stalled is for how long nothing has reached a node's connections to a virtual IP, by that node's own beacons.
 func (bus *Bus) Stalled(serverID string, at netip.Addr) time.Duration {
-	bus.Poll()
+	bus.pollOnce()
 	bus.mu.Lock()
 	defer bus.mu.Unlock()
 	return bus.contactAt(at).stallOf(time.Now(), serverID, bus.pace)

@@ -7,6 +7,7 @@ package initial
 
 import (
 	"fmt"
+	"reflect"
 	"slices"
 	"strings"
 
@@ -48,6 +49,9 @@ func (s seen) compare(entries []cluster.Definition, services map[string]cluster.
 
 // editedKeys are the keys in which an entry differs from what it was, and from the cluster's service.
 func editedKeys(was, entry, have cluster.Definition) []string {
+	if reflect.DeepEqual(was, entry) { // each renewal may ask, for each service
+		return nil
+	}
 	was, entry = completed(was, have), completed(entry, have)
 	changed, differing := servicetext.Changed(was, entry), servicetext.Changed(have, entry)
 	macIsDerived := slices.Contains(changed, "address") || slices.Contains(changed, "mac_mode")
@@ -63,7 +67,12 @@ func Note(node string, entries []cluster.Definition, st *cluster.State, service 
 	if _, defined := st.Services[service]; i < 0 || !defined {
 		return ""
 	}
-	have := st.InEffect()[service]
+	var there []cluster.Definition
+	for _, v := range st.At(st.Services[service].Address.Addr()) {
+		there = append(there, v.Definition)
+	}
+	there = cluster.InEffect(there)
+	have := there[slices.IndexFunc(there, func(d cluster.Definition) bool { return d.Name == service })]
 	keys := editedKeys(have, entries[i], have)
 	if len(keys) == 0 {
 		return ""

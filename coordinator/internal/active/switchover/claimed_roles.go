@@ -162,7 +162,9 @@ func (c *Controller) endDoubts(st *cluster.State) {
 			continue
 		}
 		c.table.mu.Lock()
-		c.table.all[name].outdated = true
+		if r := c.table.all[name]; r != nil {
+			r.outdated = true
+		}
 		c.table.mu.Unlock()
 	}
 }

@@ -15,7 +15,7 @@ func (c *Controller) Run(ctx context.Context) error {
 	table := &c.table
 	var running sync.WaitGroup
 	defer running.Wait()
-	started := map[*serviceRole]bool{}
+	started := map[*serviceRole]context.CancelFunc{}
 	var hadLease, wasUnleased, woken bool
 	for {
 		left := c.Applier.LeaseLeft()
@@ -23,14 +23,23 @@ func (c *Controller) Run(ctx context.Context) error {
 			wasUnleased = true
 			c.standByWithoutMap()
 		}
+		newest := c.Newest()
 		table.mu.Lock()
 		for name, r := range table.all {
+			_, defined := newest.Services[name]
+			if stop := started[r]; stop != nil && !defined && r.isOver() {
+				stop()
+				delete(started, r)
+				delete(table.all, name)
+				continue
+			}
 			unleased := left == 0 || c.Applier.Fenced(c.Store.State().Services[name])
 			if unleased && r.target.active { // the server must stop even if the applier is stuck
 				r.loseLease()
 			}
-			if !started[r] {
-				started[r] = true
+			if started[r] == nil {
+				ctx, stop := context.WithCancel(ctx)
+				started[r] = stop
 				running.Go(func() { c.runCut(ctx, name, r) })
 				running.Go(func() { c.runHook(ctx, name, r) })
 			}
@@ -54,6 +63,11 @@ func (c *Controller) Run(ctx context.Context) error {
 			woken = false
 		}
 	}
+}
+
+// isOver reports that the kernel lacks the service, and that its hook has nothing left to do.
+func (r *serviceRole) isOver() bool {
+	return r.removed && !r.target.active && r.reached == r.target && r.leaseLostAt.IsZero()
 }
 
 // standByWithoutMap starts the stop delay of each service if the agent has neither a lease nor a map. The node may stay

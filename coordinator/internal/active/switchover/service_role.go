@@ -64,7 +64,8 @@ type hookRole struct {
 	generation int
 }
 
-// A roleTable has this node's part in all services with one active node. Entries are never deleted.
+// A roleTable has this node's part in all services with one active node. Run deletes an entry when its service is
+// removed, and its hook is done.
 type roleTable struct {
 	wake chan struct{} // wakes Run: there is a new service, or the lease has changed
 
