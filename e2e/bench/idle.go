@@ -171,7 +171,7 @@ func (s webSite) taken() ([]process.Usage, error) {
 			sum := all[i]
 			all[i] = process.Usage{
 				At: u.At, Threads: sum.Threads + u.Threads, RSS: sum.RSS + u.RSS,
-				PSS: sum.PSS + u.PSS, Switches: sum.Switches + u.Switches, Written: sum.Written + u.Written,
+				PSS: sum.PSS + u.PSS, Private: sum.Private + u.Private, Switches: sum.Switches + u.Switches, Written: sum.Written + u.Written,
 			}
 		}
 		cpu, err := process.FamilyCPU(pids[0]) // the parent of the others

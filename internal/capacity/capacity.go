@@ -3,8 +3,10 @@ package capacity
 
 import "fmt"
 
-// Services is how many services a cluster can have. Each one costs every agent CPU time, also at rest.
-const Services = 1000
+// Services is how many services a cluster can have. Each one has rules, sets and a packet socket on every node. With
+// 1,000, one transaction of rules outlasts a lease, each ARP frame passes all sockets, and the kernel lists the rules in
+// quadratic time.
+const Services = 250
 
 // Hint is the way out for an error of Check.
 const Hint = "give the ports of one address to one service, or spread the services over several clusters"

@@ -65,8 +65,8 @@ func TestWorkGrowsLinearly(t *testing.T) {
 				}
 			})
 		}
-		if few, many := work(50), work(400); many > 9*few {
-			t.Errorf("%s: %v allocations for 50, %v for 400", name, few, many)
+		if few, many := work(30), work(240); many > 9*few {
+			t.Errorf("%s: %v allocations for 30, %v for 240", name, few, many)
 		}
 	}
 }

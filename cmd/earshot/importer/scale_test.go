@@ -74,7 +74,7 @@ func TestOversizedConfigsAreCutOff(t *testing.T) {
 		doubling += fmt.Sprintf("$V%d=${V%d}${V%[2]d}\n", i+1, i)
 	}
 	runCases(t, []importCase{
-		{name: "services", files: list(repeat(mostServices+9, director("3N", ""))), want: list("tcp/31000", "more than 1000 services"), not: list("tcp/31001")},
+		{name: "services", files: list(repeat(mostServices+9, director("3N", ""))), want: list("tcp/3250", "more than 250 services"), not: list("tcp/3251")},
 		{name: "parameters that double", files: list(doubling + instance("$V30")), want: list("expand to more than 8 MiB")},
 		{name: "a long loop", files: list(instance("~SEQ(I, 2000000000) priority $I")), want: list("expand to more than 8 MiB")},
 	})

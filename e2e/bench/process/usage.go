@@ -22,6 +22,8 @@ type Usage struct {
 	CPU      time.Duration // user and system, of all threads
 	Threads  int
 	RSS, PSS uint64 // bytes
+	// Private is the memory that is no file's, in bytes.
+	Private uint64
 	// Switches is how often a thread got the processor, and Written the bytes that the process
 	// caused to be written to a disk.
 	Switches, Written uint64
@@ -45,6 +47,11 @@ func UsageOf(pid int) (Usage, error) {
 	if u.RSS, u.PSS, err = parseRollup(string(rollup)); err != nil {
 		return u, fmt.Errorf("%ssmaps_rollup: %w", dir, err)
 	}
+	private, err := sumOf(dir+"smaps_rollup", "Pss_Anon:")
+	if err != nil {
+		return u, err
+	}
+	u.Private = private << 10
 	if u.Written, err = sumOf(dir+"io", "write_bytes:"); err != nil {
 		return u, err
 	}
@@ -67,7 +74,7 @@ func sumOf(file string, names ...string) (sum uint64, err error) {
 	}
 	for line := range strings.Lines(string(text)) {
 		f := strings.Fields(line)
-		if len(f) != 2 || !slices.Contains(names, f[0]) {
+		if len(f) < 2 || !slices.Contains(names, f[0]) {
 			continue
 		}
 		n, err := strconv.ParseUint(f[1], 10, 64)
@@ -113,4 +120,11 @@ func parseRollup(text string) (rss, pss uint64, err error) {
 		return math.MaxUint64, math.MaxUint64, errors.New("no Rss and Pss")
 	}
 	return found["Rss:"], found["Pss:"], nil
+}
+
+// ChildrenCPU is the processor time of this process's children that have ended.
+func ChildrenCPU() time.Duration {
+	var r unix.Rusage
+	_ = unix.Getrusage(unix.RUSAGE_CHILDREN, &r) // fails only for wrong arguments
+	return time.Duration(r.Utime.Nano() + r.Stime.Nano())
 }

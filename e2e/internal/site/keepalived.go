@@ -51,6 +51,13 @@ func (k *keepalived) config(n *lab.Node, device string) []byte {
 			tuning += "  version 3\n" // version 2 counts in whole seconds
 		}
 	}
+	if more := k.site.MoreAddresses; len(more) > 0 { // an advertisement holds only a few hundred
+		tuning += "  virtual_ipaddress_excluded {\n"
+		for _, address := range more {
+			tuning += "    " + address.String() + "\n"
+		}
+		tuning += "  }\n"
+	}
 	var script []byte
 	if k.site.Script != "" {
 		script = fmt.Appendf(nil, scriptConfig, k.site.Script)

@@ -62,6 +62,8 @@ type Options struct {
 	Advert time.Duration
 	// Script is a command that keepalived runs each second as its health check.
 	Script string
+	// MoreAddresses move together with the address of keepalived.
+	MoreAddresses []netip.Addr
 }
 
 // Agents are the programs that keep a site's address.
