@@ -43,7 +43,7 @@ the node's services. The leader decides, so two commands at once cannot both pas
 		if minNodes > 0 {
 			awaitVerdicts(cmd.Context(), c)
 		}
-		node, err := c.Wish(cmd.Context(), api.WishRequest{Node: typed.Word(optional(args)), Out: true, Cut: now, MinNodes: minNodes})
+		node, err := c.Out(cmd.Context(), api.OutRequest{Node: typed.Word(optional(args)), Cut: now, MinNodes: minNodes})
 		if err != nil {
 			return err
 		}

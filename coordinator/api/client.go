@@ -84,8 +84,22 @@ type WishRequest struct {
 	Node string `json:"node"`
 	Out  bool   `json:"out"`
 	Cut  bool   `json:"cut,omitempty"`
-	// MinNodes refuses to take the node out if fewer other nodes are ready for one of its services.
-	MinNodes int `json:"min_nodes,omitempty"`
+}
+
+// OutRequest takes a node out, unless fewer than MinNodes other nodes are ready for one of its services.
+type OutRequest struct {
+	Node     string `json:"node"`
+	Cut      bool   `json:"cut,omitempty"`
+	MinNodes int    `json:"min_nodes"`
+}
+
+// Out is Wish with that condition. Without one, it also works with an agent that has not restarted since an upgrade.
+func (c *Client) Out(ctx context.Context, r OutRequest) (string, error) {
+	if r.MinNodes == 0 {
+		return c.Wish(ctx, WishRequest{Node: r.Node, Out: true, Cut: r.Cut})
+	}
+	answer, err := ask[struct{ Node string }](ctx, c, http.MethodPost, "/v2/out", r)
+	return answer.Node, err
 }
 
 // Wish takes a node out or brings it in. It returns the node's name when that is committed. The

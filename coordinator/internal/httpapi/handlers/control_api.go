@@ -1,6 +1,7 @@
 package handlers
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -55,6 +56,7 @@ func (s *Server) ControlAPI() http.Handler {
 	mux.HandleFunc("GET /v1/services", s.listServices)
 	mux.Handle("POST /v1/services/plan", api.ServeChange(s.tooOld, s.planChange))
 	mux.Handle("POST /v1/wish", api.ServeChange(s.tooOld, s.SetOut))
+	mux.Handle("POST /v2/out", api.ServeChange(s.tooOld, s.takeOut))
 	mux.Handle("POST /v1/doubts", api.Serve(s.askDoubts))
 	mux.Handle("POST /v1/senders", api.Serve(s.askSenders))
 	mux.Handle("POST /v1/move", api.ServeChange(s.tooOld, s.Move))
@@ -238,11 +240,10 @@ func (s *Server) SetOut(ctx context.Context, r api.WishRequest) (map[string]stri
 	if r.Node == "" {
 		r.Node = s.Node
 	}
-	answer := map[string]string{"node": r.Node}
 	if r.Out {
-		out := cluster.Command{SetOut: &cluster.SetOut{Node: r.Node, Out: true, DropFlows: r.Cut}}
-		return answer, s.executeFenced(ctx, protocol.FencedCommand{Command: out, MinNodes: r.MinNodes})
+		return s.takeOut(ctx, api.OutRequest{Node: r.Node, Cut: r.Cut})
 	}
+	answer := map[string]string{"node": r.Node}
 	notes, err := s.bringIn(ctx, r.Node)
 	if len(notes) > 0 {
 		answer["notes"] = strings.Join(notes, "\n")
@@ -259,6 +260,12 @@ func (s *Server) SetOut(ctx context.Context, r api.WishRequest) (map[string]stri
 		}
 	}
 	return answer, err
+}
+
+func (s *Server) takeOut(ctx context.Context, r api.OutRequest) (map[string]string, error) {
+	node := cmp.Or(r.Node, s.Node)
+	out := cluster.Command{SetOut: &cluster.SetOut{Node: node, Out: true, DropFlows: r.Cut}}
+	return map[string]string{"node": node}, s.executeFenced(ctx, protocol.FencedCommand{Command: out, MinNodes: r.MinNodes})
 }
 
 // Move pins buckets to a node.
