@@ -142,6 +142,7 @@ func TestANodesOwnCheckCountsBesideTheStoredOnes(t *testing.T) {
 		n2.sh("rm " + flag + " && earshot in --wait")
 	}
 	n2.restartAgent()
+	n2.sh("earshot in --wait")
 	n2.sh("earshot service export | earshot apply - --yes && earshot check")
 	n2.sh("sed -i 's/^  web:/  wbe:/' " + configFile + " && earshot reload")
 	n2.awaitWords("wbe")
