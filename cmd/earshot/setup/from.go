@@ -56,8 +56,8 @@ type migration struct {
 	choices []choice
 	// had are the virtual IPs that this machine had when the command began.
 	had []netip.Addr
-	// answered are requests that other machines have answered at their virtual IPs.
-	answered []health.Spec
+	// answered are requests that other machines have answered at their virtual IPs, by service.
+	answered map[string][]health.Spec
 }
 
 // InitFrom makes keepalived's master the first node of a new cluster. It returns when the backups have joined, and the

@@ -20,11 +20,11 @@ import (
 
 const noSource = "a virtual IP of several nodes is no source address, because most replies reach another node"
 
-// askMaster returns the requests that the masters answer at the addresses that this machine will get.
-func (mig migration) askMaster(ctx context.Context) []health.Spec {
+// askMaster returns, by service, the requests that the masters answer at the addresses that this machine will get.
+func (mig migration) askMaster(ctx context.Context) map[string][]health.Spec {
 	var asking sync.WaitGroup
 	var mu sync.Mutex
-	var answered []health.Spec
+	answered := map[string][]health.Spec{}
 	for _, d := range mig.cfg.Services {
 		if !slices.Contains(mig.awaited(), d.Address.Addr()) || !d.Allows(mig.Node) {
 			continue
@@ -36,10 +36,13 @@ func (mig migration) askMaster(ctx context.Context) []health.Spec {
 				continue
 			}
 			asking.Go(func() {
-				if request, err := firstThatPasses(ctx, p.checks); err == nil {
+				request, err := firstThatPasses(ctx, p.checks)
+				// If a check sends that request, the master's command can say why it has failed.
+				isChecked := slices.ContainsFunc(mig.cfg.Checks[d.Name], func(c health.Spec) bool { return c.Kind == request.Kind && c.Target == request.Target })
+				if err == nil && !isChecked {
 					mu.Lock()
 					defer mu.Unlock()
-					answered = append(answered, request)
+					answered[d.Name] = append(answered[d.Name], request)
 				}
 			})
 		}
@@ -51,17 +54,17 @@ func (mig migration) askMaster(ctx context.Context) []health.Spec {
 // repeatRequests asks this machine's own servers the same, when it has the addresses and no client yet.
 func (c changeover) repeatRequests(ctx context.Context) error {
 	for _, d := range c.cfg.Services {
-		if len(c.answered) > 0 && slices.Contains(c.awaited(), d.Address.Addr()) {
+		if len(c.answered[d.Name]) > 0 {
 			awaitListeners(ctx, d)
 		}
-	}
-	for _, request := range c.answered {
-		if try(ctx, request) == nil {
-			continue
-		}
-		if err := request.TryAt(ctx, health.Service{}, nil); err != nil {
-			return hint.Add(fmt.Errorf("the master answers a request at the virtual IP, and %s does not: %w", c.Node, err),
-				"repair the server here. If it connects from the virtual IP, as nginx with `proxy_bind` does, remove that, or add active=one on the master: "+noSource)
+		for _, request := range c.answered[d.Name] {
+			if try(ctx, request) == nil {
+				continue
+			}
+			if err := request.TryAt(ctx, health.Service{}, nil); err != nil {
+				return hint.Add(fmt.Errorf("%s cannot serve %s, unlike the machine that had its address: %w", c.Node, d.Name, err),
+					"repair the server here. If it connects from the virtual IP, as nginx with `proxy_bind` does, remove that, or add active=one on the master: "+noSource)
+			}
 		}
 	}
 	return nil
@@ -71,7 +74,8 @@ func (c changeover) repeatRequests(ctx context.Context) error {
 func (l listening) connectsFrom(vip netip.Addr) (todo []string) {
 	hosts := map[netip.AddrPort]bool{}
 	_ = sockets.Query{States: sockets.Established | sockets.TimeWait}.Each(func(c sockets.Connection) { // the test on the backups follows
-		if c.Local.Addr() == vip && c.Local.Port() >= firstDynamicPort && !l.hasListener(c.Local.Port()) {
+		// A check connects to the virtual IP from there, and its socket may outlast the address.
+		if c.Local.Addr() == vip && c.Peer.Addr() != vip && c.Local.Port() >= firstDynamicPort && !l.hasListener(c.Local.Port()) {
 			hosts[c.Peer] = true
 		}
 	})
