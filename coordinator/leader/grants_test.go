@@ -174,6 +174,39 @@ func TestASlowStartIsNotRefusedP5(t *testing.T) {
 	assert.ErrorIs(t, f.ask(slow), errNoLease, "still silent when the start is over, and granted a lease")
 }
 
+// A first lease waits for its map. A refusal would move the node's buckets, and give the others more to write.
+func TestANodeThatWritesItsMapIsNotRefusedForLackOfALeaseP5(t *testing.T) {
+	f := newLeaseTableFixture(t)
+	f.pass(120)
+	writing := f.renewal("c")
+	writing.NoLease, writing.Writing, writing.Applied = true, 100_000, 0
+	for range 60 { // ten leases
+		f.renewAll("a", "b")
+		require.NoError(t, f.ask(writing), "while it writes")
+		f.pass(17)
+	}
+	done := f.renewal("c")
+	done.NoLease = true
+	for range 5 {
+		require.NoError(t, f.ask(done), "it has the map, and awaits a grant")
+		f.pass(17)
+	}
+	f.pass(17)
+	assert.ErrorIs(t, f.ask(done), errNoLease, "a lease after it got the map")
+}
+
+func TestANodeThatNeverEndsItsWriteIsRefusedP5(t *testing.T) {
+	f := newLeaseTableFixture(t)
+	hung := f.renewal("c")
+	hung.NoLease, hung.Writing, hung.Applied = true, 1000, 0
+	for range 8 { // a lease, and a tenth of a second for the buckets
+		f.renewAll("a", "b")
+		require.NoError(t, f.ask(hung))
+		f.pass(17)
+	}
+	assert.ErrorIs(t, f.ask(hung), errBehind)
+}
+
 // What it said before it was cut off says nothing of now.
 func TestSilenceIsCountedWithoutABreakP5(t *testing.T) {
 	f := newLeaseTableFixture(t)

@@ -56,7 +56,7 @@ type nodeLease struct {
 
 	lag
 
-	noLeaseSince time.Time // the node has reported without a break since then that it has no lease
+	noLeaseSince time.Time // the node has reported since then that it has no lease, less its time for maps
 	hadLease     bool      // the node has reported in this term that it has one
 	lastHeard    time.Time
 	probation    probation
@@ -289,6 +289,8 @@ func (e *nodeLease) observe(now time.Time, r protocol.Renewal, st *cluster.State
 		e.hadLease = true
 	case !e.hasNoLease() || now.Sub(e.lastHeard) > lease:
 		e.noLeaseSince = now
+	case r.Writing > 0 && r.Applied < st.Index: // its grants wait for the map (P3), and lag judges that time
+		e.noLeaseSince = e.noLeaseSince.Add(now.Sub(e.lastHeard))
 	}
 	e.lastHeard = now
 	e.probation.observe(now, r, e.process, e.until)
