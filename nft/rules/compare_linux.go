@@ -2,6 +2,7 @@ package rules
 
 import (
 	"cmp"
+	"crypto/sha256"
 	"slices"
 
 	"github.com/google/nftables"
@@ -44,16 +45,33 @@ func written(tables []table) kernel {
 	return known
 }
 
-// encode gives each chain its rules in the form in which they are compared.
-func encode(tables []table) {
+// encodings are the encoded rules of chains, by a hash of their text.
+type encodings map[[sha256.Size]byte][]string
+
+// encode gives each chain its rules in the form in which they are compared. That takes longer than to render them, so
+// a chain that is among the known ones is not encoded again.
+func encode(tables []table, known encodings) encodings {
+	all := encodings{}
 	for _, t := range tables {
 		for i, ch := range t.chains {
-			t.chains[i].encoded = make([]string, len(ch.rules))
-			for j, r := range ch.rules {
-				t.chains[i].encoded[j] = encodedRule(t.family, r.exprs(), r.comment)
+			text := []byte{byte(t.family)}
+			for _, r := range ch.rules {
+				for _, c := range r.clauses {
+					text = append(append(text, c.text...), 0, byte(len(c.exprs)))
+				}
+				text = append(append(text, r.comment...), '\n')
 			}
+			key := sha256.Sum256(text)
+			encoded, isKnown := known[key]
+			if !isKnown {
+				for _, r := range ch.rules {
+					encoded = append(encoded, encodedRule(t.family, r.exprs(), r.comment))
+				}
+			}
+			t.chains[i].encoded, all[key] = encoded, encoded
 		}
 	}
+	return all
 }
 
 // has reports whether the kernel has the sets, chains and rules of the tables. The contents of sets

@@ -16,7 +16,7 @@
 // transactions.
 //
 // The kernel counts the transactions of all programs, as its generation. While that count shows only this process's
-// changes of sets and rules, Read does not read the rules again, and Write neither renders nor compares them. One change has no
+// transactions, Read does not read the rules again, and Write neither renders nor compares them. One change has no
 // transaction: some kernels remove a chain with its interface. So each Read lists the chains.
 //
 // The package starts no goroutine. [Tables] and [KernelLease] each have a mutex and a netlink socket of their own, so a

@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 	"flag"
 	"fmt"
+	"maps"
 	"net/netip"
 	"os"
 	"regexp"
@@ -188,6 +189,25 @@ func TestGoldenRuleset(t *testing.T) {
 }
 
 // Without a queue, a bucket to take over is like one that drains.
+// A chain keeps its encoding while its text stays, so the text must say all that the kernel gets.
+func TestChainsWithTheSameTextHaveTheSameEncoding(t *testing.T) {
+	first := encodings{}
+	for name, rs := range examples() {
+		for i, queue := range []spec.QueueKind{spec.QueueNone, spec.QueueTarget, spec.QueueExpression} {
+			lease := time.Duration(i+1) * 300 * time.Millisecond
+			tables, err := render(rs, environment{lease: lease, queue: queue, egress: i > 0, log: true, sample: i > 0, renewals: renewalLengths(lease), timeouts: timeouts{}, links: exampleLinks()})
+			require.NoError(t, err)
+			for key, encoded := range encode(tables, nil) {
+				if _, known := first[key]; !known {
+					first[key] = encoded
+				}
+			}
+			want := encode(tables, nil)
+			assert.True(t, maps.EqualFunc(want, encode(tables, first), slices.Equal), "%s has a rule whose text hides a difference", name)
+		}
+	}
+}
+
 func TestTakeoverWithoutAQueueHasTheRulesOfADrain(t *testing.T) {
 	rs := examples()["hold"]
 	got := textOf(t, rs, spec.QueueNone, false)

@@ -147,9 +147,7 @@ func render(rs spec.Ruleset, env environment) ([]table, error) {
 	}
 	packets := withLease(inetTable(all, env), env.renewals)
 	packets.keepUnleased(all, env)
-	tables := []table{withLease(netdevTable(all, env), env.renewals), packets, arpTable(all, env)}
-	encode(tables)
-	return tables, nil
+	return []table{withLease(netdevTable(all, env), env.renewals), packets, arpTable(all, env)}, nil
 }
 
 // hook adds a chain at a hook.

@@ -38,11 +38,15 @@ func (t *Tables) commit(have, want contents, rules bool, transact func() error) 
 		}
 		_ = muted.socket.LeaveGroup(unix.NFNLGRP_NFTABLES) // otherwise it only takes longer
 	}
+	t.seen = t.own.skip(t.seen)
 	err := transact()
 	if muted != nil {
 		if err := muted.socket.JoinGroup(unix.NFNLGRP_NFTABLES); err != nil {
 			_ = muted.socket.Close() // the watch ends with an error
 		}
+	}
+	if err != nil {
+		t.seen = 0 // after a timeout, the kernel may have the change all the same
 	}
 	if err != nil && muted == nil {
 		return err
@@ -139,11 +143,10 @@ func (t *Tables) refill(rs spec.Ruleset, env environment, missing map[string]err
 
 // beginFilling writes the rules that hold while services have empty or half-filled sets.
 func (t *Tables) beginFilling(rs spec.Ruleset, env environment, missing map[string]error, want contents) error {
-	tables, err := render(rs, env)
+	tables, err := t.render(rs, env, missing)
 	if err != nil {
 		return err
 	}
-	leaveOut(tables, missing)
 	empty := want.clone()
 	for service := range env.filling {
 		for id := range want.of(service) {

@@ -147,7 +147,7 @@ func TestKnownFlowsGoOnWhileALargeServiceIsFilled(t *testing.T) {
 		_, err := tables.Read()
 		require.NoError(t, err)
 		env := environment{queue: tables.can.queue, log: tables.can.log, sample: tables.can.sample, renewals: tables.lengths, timeouts: tables.timeoutsNow()}
-		all, err := render(rs, env)
+		all, err := tables.render(rs, env, nil)
 		require.NoError(t, err)
 		env.filling = tables.rehashed(rs, all, want)
 		require.True(t, env.filling[s.Name], "%d buckets do not come in steps", buckets)

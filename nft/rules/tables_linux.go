@@ -1,7 +1,6 @@
 package rules
 
 import (
-	"encoding/binary"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -13,7 +12,6 @@ import (
 	"time"
 
 	"github.com/google/nftables"
-	"github.com/mdlayher/netlink"
 	"golang.org/x/sys/unix"
 
 	"earshot/nft/conn"
@@ -38,12 +36,14 @@ type Tables struct {
 	lists    *conn.Lister   // used under the lock of conn
 	packets  packetCounts
 	listener atomic.Pointer[listener]
+	own      ownGenerations
 
 	mu        sync.Mutex // guards what follows
 	found     kernel     // what Read found
 	have      contents   // of the sets
 	seen      uint32     // the generation of the rules in which the kernel had the contents in have; 0: not known
 	changed   bool       // Read found other contents than this process had written
+	encodings encodings  // of the rules that were rendered last
 	structure string     // of the rules that this process wrote last
 	newest    uint64     // index of the newest map ever read or written (rule P11)
 	urgent    bool       // the ruleset that is being written is a claim: until it is there, nobody serves
@@ -92,7 +92,7 @@ func (t *Tables) Close() {
 func (t *Tables) Read() (Record, error) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	k, err := t.readKernel(kernel{tables: t.found.tables, contents: t.have, generation: t.seen, verified: t.found.verified})
+	k, err := t.readKernel(kernel{tables: t.found.tables, contents: t.have, generation: t.own.skip(t.seen), verified: t.found.verified})
 	if err != nil {
 		return Record{}, fmt.Errorf("read nf_tables: %w", err)
 	}
@@ -136,6 +136,7 @@ func (t *Tables) ForgetMapIndex() error {
 	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
+	t.seen = 0
 	err = t.conn.Transact(func(c *nftables.Conn) error {
 		c.FlushSet(&nftables.Set{Table: tableOf(inet), Name: setIndex})
 		return nil
@@ -236,16 +237,26 @@ func (t *Tables) compareRules(rs spec.Ruleset, env environment, missing map[stri
 	if t.found.verified == wanted {
 		return nil, true, rs.Check()
 	}
-	tables, err := render(rs, env)
+	tables, err := t.render(rs, env, missing)
 	if err != nil {
 		return nil, false, err
 	}
-	leaveOut(tables, missing)
 	if !t.found.has(tables) {
 		return tables, false, nil
 	}
 	t.found.verified = wanted
 	return nil, true, nil
+}
+
+// render returns the tables in the form in which they are compared and written.
+func (t *Tables) render(rs spec.Ruleset, env environment, missing map[string]error) ([]table, error) {
+	tables, err := render(rs, env)
+	if err != nil {
+		return nil, err
+	}
+	leaveOut(tables, missing)
+	t.encodings = encode(tables, t.encodings)
+	return tables, nil
 }
 
 // NotePrograms keeps the numbers of XDP programs that Earshot has on interfaces, or is about to put
@@ -268,7 +279,7 @@ func (t *Tables) NotePrograms(programs []uint32) error {
 	}
 	have := contents{notes: map[string]notes{setUndoByFlush: undo}}
 	want := contents{notes: map[string]notes{setUndoByFlush: next}}
-	if err := t.change(have, want); err != nil {
+	if err := t.commit(have, want, false, func() error { return t.change(have, want) }); err != nil {
 		return fmt.Errorf("note XDP programs: %w", err)
 	}
 	t.have.notes = maps.Clone(t.have.notes)
@@ -301,6 +312,9 @@ func (t *Tables) UseBridges(names []string) {
 
 // Delete removes the tables, and returns in words what it removed.
 func (t *Tables) Delete() (removed []string, err error) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.seen = 0
 	err = t.conn.Transact(func(c *nftables.Conn) error {
 		present, err := presentFamilies(c)
 		for _, f := range present {
@@ -313,72 +327,4 @@ func (t *Tables) Delete() (removed []string, err error) {
 		return nil, fmt.Errorf("remove nf_tables tables: %w", err)
 	}
 	return removed, nil
-}
-
-// A listener gets the kernel's messages about nf_tables.
-type listener struct {
-	socket *netlink.Conn
-	missed func() // another program may have changed something unheard
-}
-
-// Listen has the socket get the kernel's messages about nf_tables, except during large changes of this process. If the
-// socket may have missed another program's change in that time, missed is called. stop ends these calls and pauses.
-func (t *Tables) Listen(socket *netlink.Conn, missed func()) (stop func(), err error) {
-	if err := socket.JoinGroup(unix.NFNLGRP_NFTABLES); err != nil {
-		return nil, err
-	}
-	t.listener.Store(&listener{socket, missed})
-	return func() { t.listener.Store(nil) }, nil
-}
-
-// A Watch reads the kernel's messages about nf_tables. It is for one goroutine.
-type Watch struct {
-	tables  *Tables
-	touched bool // the transaction whose messages are being read has changed our tables
-}
-
-// Watch returns a new watch.
-func (t *Tables) Watch() *Watch { return &Watch{tables: t} }
-
-// Concerns reports whether a message is about a change of our tables that another process made.
-// Each transaction ends with a message that names the process, which is logged.
-func (w *Watch) Concerns(m netlink.Message) bool {
-	const nfgenmsg = 4
-	if w.tables.ns.Wrote(m.Header.PID) || len(m.Data) < nfgenmsg {
-		return false
-	}
-	ad, err := netlink.NewAttributeDecoder(m.Data[nfgenmsg:])
-	if err != nil {
-		return true
-	}
-	if m.Header.Type&0xff == unix.NFT_MSG_NEWGEN {
-		if w.touched {
-			w.logProcess(ad)
-		}
-		w.touched = false
-		return false
-	}
-	for ad.Next() {
-		if ad.Type() == unix.NFTA_TABLE_NAME { // the first one
-			concerns := ad.String() == TableName
-			w.touched = w.touched || concerns
-			return concerns
-		}
-	}
-	return false
-}
-
-func (w *Watch) logProcess(ad *netlink.AttributeDecoder) {
-	ad.ByteOrder = binary.BigEndian
-	var pid uint32
-	var name string
-	for ad.Next() {
-		switch ad.Type() {
-		case unix.NFTA_GEN_PROC_PID:
-			pid = ad.Uint32()
-		case unix.NFTA_GEN_PROC_NAME:
-			name = ad.String()
-		}
-	}
-	w.tables.log.Warn("nftables rules changed by another program", "by", name, "pid", pid)
 }

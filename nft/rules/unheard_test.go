@@ -2,12 +2,14 @@ package rules
 
 import (
 	"errors"
+	"net/netip"
 	"runtime"
 	"testing"
 	"time"
 
 	"github.com/google/nftables"
 	"github.com/mdlayher/netlink"
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 	"golang.org/x/sys/unix"
 
@@ -127,4 +129,49 @@ func TestWatchNoticesAForeignCommitInProgress(t *testing.T) {
 	if _, err := socket.Receive(); err != nil && !errors.Is(err, unix.ENOBUFS) && !missed {
 		t.Errorf("the other program's write went unnoticed: %v", err)
 	}
+}
+
+// A note about a flow is a transaction. To read all rules after it would keep the next map waiting.
+func TestOnlyAnotherProgramsTransactionHasAllRulesReadAgain(t *testing.T) {
+	t.Parallel()
+	tables, s, socket, others := besideOthers(t)
+	rs := nfttest.WithQueue(2, s)
+	write(t, tables, rs)
+	stop, err := tables.Listen(socket, func() {})
+	require.NoError(t, err)
+	defer stop()
+	watch := tables.Watch()
+	readsAgain := func(transactions int) bool {
+		for transactions > 0 {
+			messages, err := socket.Receive()
+			require.NoError(t, err)
+			for _, m := range messages {
+				watch.Concerns(m)
+				if m.Header.Type&0xff == unix.NFT_MSG_NEWGEN {
+					transactions--
+				}
+			}
+		}
+		tables.found.verified = "as before"
+		_, err := tables.Read()
+		require.NoError(t, err)
+		return tables.found.verified == ""
+	}
+	note := func(port uint16) {
+		flow := spec.Flow{Protocol: spec.UDP, Client: netip.AddrPortFrom(netip.MustParseAddr("10.0.0.1"), port), Server: netip.AddrPortFrom(s.Address, 53)}
+		require.NoError(t, tables.AddPeerFlows([]spec.Flow{flow}, time.Minute))
+	}
+	readsAgain(0)
+	note(1)
+	note(2)
+	assert.False(t, readsAgain(2), "after its own notes")
+
+	note(3)
+	others.AddTable(&nftables.Table{Name: "theirs", Family: nftables.TableFamilyINet})
+	require.NoError(t, others.Flush())
+	note(4)
+	assert.True(t, readsAgain(3), "after another program's transaction between two notes")
+
+	require.NoError(t, tables.ForgetMapIndex())
+	assert.True(t, readsAgain(1), "after it has removed the index")
 }
