@@ -47,7 +47,9 @@ func Decider[S Service[string]](services []S) func(port string, hasPorts bool) (
 		}
 		for i, s := range services {
 			meets := isNumber && rivals[i][p.Protocol].Meets(Bucket(p.First), Bucket(p.Last))
-			if meets || isNamed && naming == i || hasPorts && len(s.NamedPorts()) == 0 {
+			namesPort := isNamed && naming == i
+			takesAllPorts := hasPorts && len(s.NamedPorts()) == 0
+			if meets || namesPort || takesAllPorts {
 				return s, s.Spec()
 			}
 		}

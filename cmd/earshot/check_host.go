@@ -115,7 +115,9 @@ func unchecked(ctx context.Context, cfg config.Config, stored map[string]bool) [
 			findings = append(findings, f)
 			continue // a check could keep the hook from ever starting the server
 		}
-		if cfg.Witness || s.Checked() || len(cfg.Own[s.Name].Checks) > 0 || s.Follows != "" || s.RoleBy == cluster.RoleByHook && len(s.Ports) > 0 {
+		hasCheck := s.Checked() || len(cfg.Own[s.Name].Checks) > 0 || s.Follows != ""
+		portsAreWatched := s.RoleBy == cluster.RoleByHook && len(s.Ports) > 0
+		if cfg.Witness || hasCheck || portsAreWatched {
 			continue
 		}
 		check, caveat := adviser.AdvisedCheck(ctx, s)

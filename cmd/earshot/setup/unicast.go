@@ -80,7 +80,7 @@ func setMACMode(ctx context.Context, agent *api.Client, service, mode string) er
 	ctx, cancel := context.WithTimeout(ctx, settleLimit)
 	defer cancel()
 	wait.Await(ctx, pollPause, func() bool { // a node that is not ready has no entry yet
-		s, _ := agent.Status(ctx)
+		s, _ := agent.StatusWithoutFlows(ctx)
 		return slices.ContainsFunc(s.Services, func(v api.ServiceStatus) bool {
 			return v.Name == service && (v.Entry != "") == (mode == cluster.MACModeUnicast)
 		})
