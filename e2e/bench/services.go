@@ -8,6 +8,8 @@ import (
 	"slices"
 	"time"
 
+	"github.com/google/nftables"
+
 	"earshot/e2e/bench/process"
 	"earshot/e2e/internal/site"
 	"earshot/e2e/lab"
@@ -15,6 +17,7 @@ import (
 )
 
 const (
+	servicesLease = time.Second // as the manual advises for many services
 	servicesIdle  = 10 * time.Second
 	servicesLimit = 3 * time.Minute // for one row
 	firstPort     = 80
@@ -34,14 +37,6 @@ func serviceMixes(rows rowFilter) (all []serviceMix) {
 	all = append(all, serviceMix{name: "140 services at one address", addresses: 1, services: 140},
 		serviceMix{name: "1000 ports", addresses: 1, services: 1, ports: 1000}, serviceMix{name: "3000 ports", addresses: 1, services: 1, ports: 3000})
 	return slices.DeleteFunc(all, func(s serviceMix) bool { return !rows.has(s.name) })
-}
-
-// lease is as the manual advises.
-func (s serviceMix) lease() time.Duration {
-	if s.services > 100 {
-		return 3 * time.Second
-	}
-	return time.Second
 }
 
 func (s serviceMix) config() map[string]lab.Service {
@@ -66,9 +61,9 @@ func servicesPart() part {
 
 // mixCosts are the figures of a row.
 type mixCosts struct {
-	served, startCPU, failover, failoverCPU, idle, private figure
-	commands                                               []figure
-	lost                                                   figure
+	served, startCPU, failover, failoverCPU, repair, repairCPU, idle, private figure
+	commands                                                                  []figure
+	lost                                                                      figure
 }
 
 // commands are the command lines whose cost is measured.
@@ -83,12 +78,13 @@ func measureServices(ctx context.Context, r *environment) (table, error) {
 	t := table{
 		Columns: []column{
 			{Name: "served", Unit: "s", digits: 1}, {Name: "start", Unit: "s CPU", digits: 1}, {Name: "failover", Unit: "s", digits: 1}, {Name: "failover", Unit: "s CPU", digits: 2},
-			{Name: "idle", Unit: "%", digits: 1}, {Name: "private", Unit: "MiB"},
+			{Name: "repair", Unit: "s", digits: 1}, {Name: "repair", Unit: "s CPU", digits: 2}, {Name: "idle", Unit: "%", digits: 1}, {Name: "private", Unit: "MiB"},
 			{Name: "status", digits: 2}, {Name: "set", digits: 2}, {Name: "add", digits: 2}, {Name: "remove", digits: 2}, {Name: "check", digits: 2}, {Name: "leases lost"},
 		},
 		Notes: []string{
-			fmt.Sprintf("%d nodes, lease 1 s, or 3 s above 100 services; keepalived has its defaults. Served and failover: from the start, and from a power cut of the leader or master, until %d clients reach each of %d addresses.",
+			fmt.Sprintf("%d nodes, lease 1 s; keepalived has its defaults. Served and failover: from the start, and from a power cut of the leader or master, until %d clients reach each of %d addresses.",
 				nodes, sampledClients, sampledAddresses),
+			"Repair: the same from a `flush ruleset` on a follower.",
 			"CPU: of all agents, until the shares are even. Idle: of the busiest agent, in % of a core. Private: of the largest one.",
 			"Commands: seconds of CPU of the command and all agents, without their idle use. Leases lost: during the commands.",
 		},
@@ -104,7 +100,7 @@ func measureServices(ctx context.Context, r *environment) (table, error) {
 		if err != nil {
 			return table{}, fmt.Errorf("%s: %w (so far %+v)", s.name, err, c)
 		}
-		values := slices.Concat([]figure{c.served, c.startCPU, c.failover, c.failoverCPU, c.idle, c.private}, c.commands, []figure{c.lost})
+		values := slices.Concat([]figure{c.served, c.startCPU, c.failover, c.failoverCPU, c.repair, c.repairCPU, c.idle, c.private}, c.commands, []figure{c.lost})
 		t.Rows = append(t.Rows, row{Name: s.name, Values: values})
 		fmt.Fprintf(r.log, "bench: %s: %.2f\n", s.name, values)
 	}
@@ -112,7 +108,7 @@ func measureServices(ctx context.Context, r *environment) (table, error) {
 }
 
 func (r *environment) measureMix(ctx context.Context, s serviceMix) (all mixCosts, err error) {
-	c, err := r.clusterIn(lab.Options{Nodes: nodes, Clients: 1, Lease: s.lease(), Services: s.config()})
+	c, err := r.clusterIn(lab.Options{Nodes: nodes, Clients: 1, Lease: servicesLease, Services: s.config()})
 	if err != nil {
 		return all, err
 	}
@@ -140,18 +136,36 @@ func (r *environment) measureMix(ctx context.Context, s serviceMix) (all mixCost
 	}
 	all.lost = figure(len(c.leasesLost()) - lost)
 	dead := c.Node(c.lastLeader())
-	c.Nodes = slices.DeleteFunc(slices.Clone(c.Nodes), func(n *lab.Node) bool { return n == dead })
-	defer func() { c.Nodes = append(c.Nodes, dead) }()
-	began = time.Now()
-	if err := errors.Join(dead.Port.Unplug(), dead.Kill()); err != nil {
+	others := slices.DeleteFunc(slices.Clone(c.Nodes), func(n *lab.Node) bool { return n == dead })
+	recovery := func(fault func() error) (took, cpu figure, err error) {
+		began := time.Now()
+		if err := fault(); err != nil { // before the meter, which would count all the time of a killed agent
+			return 0, 0, err
+		}
+		cpu, err = m.cost(ctx, func() error {
+			defer func() { took = figure(time.Since(began).Seconds()) }()
+			return reached()
+		})
+		return took, cpu, err
+	}
+	if all.repair, all.repairCPU, err = recovery(func() error { return flushRuleset(others[0]) }); err != nil {
 		return all, err
 	}
-	all.failoverCPU, err = m.cost(ctx, func() error {
-		err := reached()
-		all.failover = figure(time.Since(began).Seconds())
-		return err
-	})
+	if err := c.awaitEven(ctx, s.services); err != nil {
+		return all, err
+	}
+	c.Nodes = others
+	defer func() { c.Nodes = append(c.Nodes, dead) }()
+	all.failover, all.failoverCPU, err = recovery(func() error { return errors.Join(dead.Port.Unplug(), dead.Kill()) })
 	return all, err
+}
+
+func flushRuleset(n *lab.Node) error {
+	return n.Do(func() error {
+		var c nftables.Conn
+		c.FlushRuleset()
+		return c.Flush()
+	})
 }
 
 // awaitEven waits until each node has its share of all services, and says that it serves.
@@ -169,7 +183,7 @@ func (c *cluster) awaitEven(ctx context.Context, services int) error {
 }
 
 func (r *environment) measureVRRPMix(ctx context.Context, s serviceMix) (all mixCosts, err error) {
-	all = mixCosts{commands: slices.Repeat([]figure{missing()}, len(commands(""))), lost: missing(), failoverCPU: missing()}
+	all = mixCosts{commands: slices.Repeat([]figure{missing()}, len(commands(""))), lost: missing(), failoverCPU: missing(), repair: missing(), repairCPU: missing()}
 	if _, err := lab.FindProgram(keepalived); err != nil {
 		return all, errNoKeepalived
 	}
