@@ -67,9 +67,9 @@ linters:
             - {pkg: go.etcd.io/bbolt, desc: "raftstore alone has the database"}
             - {pkg: earshot/e2e, desc: "the product does not know its tests"}
         health:
-          files: ["**/coordinator/health/**", "!$test"]
+          files: ["**/coordinator/readiness/health/**", "!$test"]
           list-mode: lax
-          allow: [earshot/coordinator/subprocess, earshot/internal/container, earshot/internal/plain, earshot/internal/sandbox, earshot/internal/secret, earshot/internal/sockets, earshot/internal/supervisor]
+          allow: [earshot/internal/subprocess, earshot/internal/container, earshot/internal/text/plain, earshot/internal/sandbox, earshot/internal/text/secret, earshot/internal/sockets, earshot/internal/supervisor]
           deny:
             - {pkg: earshot/, desc: "health checks know no cluster"}
         cmd:

@@ -4,8 +4,8 @@ import (
 	"net/netip"
 	"time"
 
-	"earshot/coordinator/internal/beacon"
-	"earshot/coordinator/survivor"
+	"earshot/coordinator/lease/survivor"
+	"earshot/coordinator/protocol/beacon"
 	"earshot/nft/spec"
 )
 

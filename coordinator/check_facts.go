@@ -7,8 +7,8 @@ import (
 	"time"
 
 	"earshot/coordinator/status"
-	"earshot/internal/cause"
-	"earshot/internal/warning"
+	"earshot/coordinator/status/warning"
+	"earshot/raftstore/cause"
 	"earshot/raftstore/cluster"
 )
 

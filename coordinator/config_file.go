@@ -9,10 +9,10 @@ import (
 	"sync"
 
 	"earshot/coordinator/api"
-	"earshot/coordinator/internal/initial"
 	"earshot/coordinator/services"
-	"earshot/internal/secret"
-	"earshot/internal/warning"
+	"earshot/coordinator/services/initial"
+	"earshot/coordinator/status/warning"
+	"earshot/internal/text/secret"
 	"earshot/raftstore/cluster"
 )
 

@@ -12,7 +12,7 @@ import (
 
 	"earshot/coordinator/api"
 	"earshot/coordinator/coordtest"
-	"earshot/coordinator/plan"
+	"earshot/coordinator/leader/plan"
 	"earshot/hashmode"
 	"earshot/internal/devtools/testenv"
 	"earshot/raftstore/cluster"

@@ -6,11 +6,11 @@ import (
 	"slices"
 	"time"
 
-	"earshot/coordinator/internal/detect/clustermac"
-	"earshot/coordinator/internal/detect/firewall"
-	"earshot/coordinator/internal/detect/handshake"
-	"earshot/coordinator/internal/detect/segment"
-	"earshot/internal/warning"
+	"earshot/coordinator/readiness/clustermac"
+	"earshot/coordinator/readiness/firewall"
+	"earshot/coordinator/readiness/handshake"
+	"earshot/coordinator/readiness/segment"
+	"earshot/coordinator/status/warning"
 )
 
 // A monitor looks for faults that keep clients from being served here, and reports them to package readiness.

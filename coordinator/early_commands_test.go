@@ -14,7 +14,7 @@ import (
 	"earshot/coordinator/coordtest"
 	"earshot/coordinator/leader"
 	"earshot/coordinator/protocol"
-	"earshot/internal/cause"
+	"earshot/raftstore/cause"
 	"earshot/raftstore/cluster"
 )
 

@@ -13,7 +13,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"earshot/coordinator/coordtest"
-	"earshot/coordinator/health"
+	"earshot/coordinator/readiness/health"
 	"earshot/hashmode"
 	"earshot/raftstore/cluster"
 )

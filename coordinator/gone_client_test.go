@@ -10,7 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"earshot/coordinator/api"
-	"earshot/coordinator/internal/httpapi/handlers"
+	"earshot/coordinator/server"
 )
 
 // The agent stood still while an operator gave a command and gave it up. It does nothing when it wakes up.
@@ -24,12 +24,12 @@ func TestCommandOfDisconnectedClientIsNotRun(t *testing.T) {
 	agent, err := socket.Accept()
 	require.NoError(t, err)
 	defer agent.Close()
-	ctx := handlers.WithConn(t.Context(), agent)
+	ctx := server.WithConn(t.Context(), agent)
 	_, err = c.server.SetOut(ctx, api.WishRequest{Node: "c", Out: true})
 	assert.NoError(t, err, "while the client waits")
 	before := store.State()
 	client.Close()
-	if _, err := c.server.SetOut(ctx, api.WishRequest{Node: "b", Out: true}); !errors.Is(err, handlers.ErrClientGone) || store.State() != before {
+	if _, err := c.server.SetOut(ctx, api.WishRequest{Node: "b", Out: true}); !errors.Is(err, server.ErrClientGone) || store.State() != before {
 		t.Errorf("when it is gone: %v", err)
 	}
 }

@@ -2,7 +2,7 @@ package coordinator
 
 import (
 	"earshot/coordinator/protocol"
-	"earshot/internal/warning"
+	"earshot/coordinator/status/warning"
 	"earshot/raftstore/cluster"
 )
 

@@ -20,10 +20,10 @@ import (
 
 	"earshot/coordinator/api"
 	"earshot/coordinator/coordtest"
-	"earshot/coordinator/health"
+	"earshot/coordinator/lease/survivor"
 	"earshot/coordinator/protocol"
-	"earshot/coordinator/survivor"
-	"earshot/internal/warning"
+	"earshot/coordinator/readiness/health"
+	"earshot/coordinator/status/warning"
 	"earshot/nft/spec"
 	"earshot/raftstore/cluster"
 )

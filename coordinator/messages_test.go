@@ -5,12 +5,12 @@ import (
 
 	"earshot/coordinator/api"
 	"earshot/coordinator/event"
-	"earshot/coordinator/internal/detect/clustermac"
-	"earshot/coordinator/internal/detect/firewall"
-	"earshot/coordinator/internal/detect/handshake"
-	"earshot/coordinator/internal/httpapi/handlers"
 	"earshot/coordinator/netcheck"
 	"earshot/coordinator/protocol"
+	"earshot/coordinator/readiness/clustermac"
+	"earshot/coordinator/readiness/firewall"
+	"earshot/coordinator/readiness/handshake"
+	"earshot/coordinator/server"
 	"earshot/nft/spec"
 	"earshot/raftstore/cluster"
 	"earshot/raftstore/formattest"
@@ -30,11 +30,11 @@ func TestMessagesBetweenNodes(t *testing.T) {
 		formattest.Line(t, protocol.PathFlowOwner, protocol.FlowOwnerRequest{}),
 		formattest.Line(t, protocol.PathFlowOwner+" answer", protocol.FlowOwnerAnswer{}),
 		formattest.Line(t, protocol.PathFlowList, protocol.FlowList{}),
-		formattest.Line(t, protocol.PathExchange, handlers.TestRequest{}),
+		formattest.Line(t, protocol.PathExchange, server.TestRequest{}),
 		formattest.Line(t, protocol.PathExchange+" answer", api.Examination{}.Reports),
 		formattest.Line(t, clustermac.Path, []clustermac.Fallback{}),
-		formattest.Line(t, handlers.PathCanRelay, []cluster.Definition{}),
-		formattest.Line(t, handlers.PathCanRelay+" answer", []netcheck.Finding{}),
+		formattest.Line(t, server.PathCanRelay, []cluster.Definition{}),
+		formattest.Line(t, server.PathCanRelay+" answer", []netcheck.Finding{}),
 		formattest.Line(t, handshake.ReportPath, handshake.Request{}),
 		formattest.Line(t, handshake.ReportPath+" answer", handshake.Report{}),
 		formattest.Line(t, handshake.ClientPath+" answer", spec.TestClient{}),

@@ -4,7 +4,7 @@ import (
 	"context"
 	"time"
 
-	"earshot/internal/warning"
+	"earshot/coordinator/status/warning"
 	"earshot/nft/spec"
 	"earshot/raftstore/cluster"
 )

@@ -3,11 +3,11 @@ package coordinator
 import (
 	"time"
 
-	"earshot/coordinator/internal/promise"
+	"earshot/coordinator/lease/promise"
 	"earshot/coordinator/protocol"
-	"earshot/internal/cause"
-	"earshot/internal/warning"
+	"earshot/coordinator/status/warning"
 	"earshot/nft/spec"
+	"earshot/raftstore/cause"
 	"earshot/raftstore/cluster"
 )
 

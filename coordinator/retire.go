@@ -7,9 +7,9 @@ import (
 	"time"
 
 	"earshot/coordinator/internal/absence"
-	"earshot/coordinator/plan"
+	"earshot/coordinator/leader/plan"
 	"earshot/coordinator/protocol"
-	"earshot/internal/cause"
+	"earshot/raftstore/cause"
 	"earshot/raftstore/cluster"
 )
 

@@ -6,11 +6,11 @@ import (
 	"time"
 
 	"earshot/coordinator/internal/view"
-	"earshot/coordinator/plan"
+	"earshot/coordinator/leader/plan"
+	"earshot/coordinator/lease/survivor"
 	"earshot/coordinator/protocol"
 	"earshot/coordinator/readiness"
-	"earshot/coordinator/survivor"
-	"earshot/internal/cause"
+	"earshot/raftstore/cause"
 	"earshot/raftstore/cluster"
 )
 

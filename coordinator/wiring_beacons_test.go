@@ -6,8 +6,8 @@ import (
 	"testing"
 	"time"
 
-	"earshot/coordinator/internal/beacon"
-	"earshot/coordinator/internal/detect/segment"
+	"earshot/coordinator/protocol/beacon"
+	"earshot/coordinator/readiness/segment"
 	"earshot/nft/spec"
 	"earshot/raftstore/cluster"
 )

@@ -7,8 +7,8 @@ import (
 
 	"github.com/stretchr/testify/assert"
 
-	"earshot/internal/cause"
-	"earshot/internal/warning"
+	"earshot/coordinator/status/warning"
+	"earshot/raftstore/cause"
 	"earshot/raftstore/cluster"
 )
 

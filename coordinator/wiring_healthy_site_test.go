@@ -12,7 +12,7 @@ import (
 
 	"earshot/coordinator/api"
 	"earshot/coordinator/event"
-	"earshot/internal/warning"
+	"earshot/coordinator/status/warning"
 	"earshot/nft/spec"
 	"earshot/raftstore"
 	"earshot/raftstore/cluster"

@@ -14,8 +14,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"earshot/coordinator/protocol"
+	"earshot/coordinator/status/warning"
 	"earshot/hashmode"
-	"earshot/internal/warning"
 	"earshot/nft/spec"
 	"earshot/raftstore"
 	"earshot/raftstore/cluster"

@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"earshot/internal/warning"
+	"earshot/coordinator/status/warning"
 	"earshot/raftstore/cluster"
 )
 

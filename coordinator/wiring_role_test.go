@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"earshot/coordinator/event"
-	"earshot/coordinator/hook"
+	"earshot/coordinator/event/hook"
 	"earshot/raftstore/cluster"
 )
 

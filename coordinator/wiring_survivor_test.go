@@ -10,9 +10,9 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"earshot/coordinator/event"
-	"earshot/coordinator/health"
-	"earshot/internal/summary"
-	"earshot/internal/warning"
+	"earshot/coordinator/readiness/health"
+	"earshot/coordinator/status/summary"
+	"earshot/coordinator/status/warning"
 	"earshot/nft/spec"
 	"earshot/raftstore/cluster"
 )

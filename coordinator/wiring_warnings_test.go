@@ -7,9 +7,9 @@ import (
 
 	"github.com/stretchr/testify/assert"
 
-	"earshot/coordinator/health"
-	"earshot/internal/cause"
-	"earshot/internal/warning"
+	"earshot/coordinator/readiness/health"
+	"earshot/coordinator/status/warning"
+	"earshot/raftstore/cause"
 	"earshot/raftstore/cluster"
 )
 

@@ -16,9 +16,9 @@ import (
 	"github.com/vishvananda/netlink"
 
 	"earshot/coordinator/api"
+	"earshot/coordinator/status/summary"
 	"earshot/e2e/lab"
 	"earshot/e2e/load"
-	"earshot/internal/summary"
 )
 
 func wrongVLAN(t *testing.T, l *lab.Lab, node *lab.Node) {

@@ -15,9 +15,9 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"earshot/coordinator/api"
+	"earshot/coordinator/status/warning"
 	"earshot/e2e/lab"
 	"earshot/internal/devtools/guide"
-	"earshot/internal/warning"
 )
 
 // installMariaDB does what Debian's package does, and adds lines to the server's config.

@@ -14,10 +14,10 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"earshot/coordinator/status/warning"
 	"earshot/e2e/lab"
 	"earshot/e2e/load"
 	"earshot/internal/devtools/testenv"
-	"earshot/internal/warning"
 )
 
 // Each code is a cluster whose node reports it for two minutes, and another one in which a node that is cut off does.

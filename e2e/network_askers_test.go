@@ -12,8 +12,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"earshot/coordinator/api"
+	"earshot/coordinator/status/warning"
 	"earshot/e2e/lab"
-	"earshot/internal/warning"
 )
 
 // keepAsking has a host broadcast ARP requests for the virtual IP until the test ends, as `arping -b` does.

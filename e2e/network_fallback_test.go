@@ -15,10 +15,10 @@ import (
 	"github.com/vishvananda/netlink"
 
 	"earshot/coordinator/api"
+	"earshot/coordinator/status/summary"
 	"earshot/e2e/lab"
 	"earshot/e2e/load"
 	"earshot/internal/devtools/testenv"
-	"earshot/internal/summary"
 	"earshot/nft/spec"
 )
 

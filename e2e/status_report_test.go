@@ -18,7 +18,7 @@ import (
 
 	"earshot/e2e/lab"
 	"earshot/internal/devtools/testenv"
-	"earshot/internal/secret"
+	"earshot/internal/text/secret"
 )
 
 // reportOf returns the files of a node's report by name.

@@ -10,8 +10,8 @@ import (
 
 	"earshot/internal/grid"
 	"earshot/nft/conn"
-	"earshot/nft/internal/legacy"
 	"earshot/nft/internal/vrf"
+	"earshot/nft/iptables"
 	"earshot/nft/rules"
 )
 
@@ -25,7 +25,7 @@ const legacyEvery = 2 * time.Second
 func (p *Plane) WatchFirewall(ctx context.Context, changed func(set string)) {
 	p.firewall.Store(&changed)
 	defer p.firewall.Store(nil)
-	tables := legacy.Open()
+	tables := iptables.Open()
 	defer tables.Close()
 	for {
 		select {

@@ -9,7 +9,7 @@ import (
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
 
-	"earshot/nft/internal/route"
+	"earshot/nft/frames/route"
 	"earshot/nft/internal/vrf"
 	"earshot/nft/spec"
 )

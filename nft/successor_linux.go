@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"net/netip"
 
-	"earshot/nft/internal/tcpreset"
+	"earshot/nft/conntrack/tcpreset"
 	"earshot/nft/internal/vrf"
 	"earshot/nft/queue"
 	"earshot/nft/spec"

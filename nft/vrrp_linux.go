@@ -10,7 +10,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"earshot/nft/conn"
-	"earshot/nft/internal/rawsock"
+	"earshot/nft/frames/rawsock"
 )
 
 // This file has the rules of a migration for a keepalived that is the master of some addresses, and a backup for others.

@@ -16,8 +16,8 @@ import (
 	bolterrors "go.etcd.io/bbolt/errors"
 	"golang.org/x/sys/unix"
 
-	"earshot/internal/incarnation"
 	"earshot/raftstore/cluster"
+	"earshot/raftstore/incarnation"
 )
 
 // LeaveToForm is a file in the data directory of a node that may only join. It allows the node to create one cluster.

@@ -7,8 +7,8 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"earshot/internal/pledge"
 	"earshot/raftstore/cluster"
+	"earshot/raftstore/pledge"
 )
 
 // A voter can promise a node that it will not help to give its buckets away for a lease. The log keeps that promise: it

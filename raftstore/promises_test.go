@@ -11,8 +11,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"earshot/internal/devtools/testenv"
-	"earshot/internal/pledge"
 	"earshot/raftstore/cluster"
+	"earshot/raftstore/pledge"
 )
 
 func TestTheLogKeepsItsPromisesQ2Q3Q4(t *testing.T) {

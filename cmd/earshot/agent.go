@@ -11,9 +11,9 @@ import (
 	"github.com/spf13/cobra"
 
 	"earshot/cmd/earshot/agent"
-	"earshot/cmd/earshot/typed"
-	"earshot/internal/plain"
+	"earshot/cmd/earshot/config/typed"
 	"earshot/internal/supervisor"
+	"earshot/internal/text/plain"
 )
 
 func (a *app) agentCommand() *cobra.Command {

@@ -14,12 +14,12 @@ import (
 
 	"earshot/cmd/earshot/agent"
 	"earshot/cmd/earshot/config"
+	"earshot/cmd/earshot/config/typed"
 	"earshot/cmd/earshot/hint"
 	"earshot/cmd/earshot/render"
 	"earshot/cmd/earshot/setup"
-	"earshot/cmd/earshot/typed"
 	"earshot/coordinator/api"
-	"earshot/internal/plain"
+	"earshot/internal/text/plain"
 	"earshot/nft/spec"
 )
 

@@ -12,7 +12,7 @@ import (
 
 	"earshot/cmd/earshot/hint"
 	"earshot/coordinator/api"
-	"earshot/internal/servicetext"
+	"earshot/coordinator/services/servicetext"
 )
 
 // changeFlags are the flags of the commands that change services.

@@ -12,8 +12,8 @@ import (
 	"strings"
 
 	"earshot/cmd/earshot/config"
+	"earshot/cmd/earshot/config/typed"
 	"earshot/cmd/earshot/hint"
-	"earshot/cmd/earshot/typed"
 	"earshot/nft/spec"
 	"earshot/raftstore/cluster"
 )

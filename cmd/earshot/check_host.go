@@ -10,9 +10,9 @@ import (
 
 	"earshot/cmd/earshot/config"
 	"earshot/cmd/earshot/hint"
-	"earshot/cmd/earshot/internal/stateful"
 	"earshot/cmd/earshot/render"
 	"earshot/cmd/earshot/setup"
+	"earshot/cmd/earshot/setup/stateful"
 	"earshot/coordinator/api"
 	"earshot/coordinator/netcheck"
 	"earshot/coordinator/status"

@@ -9,8 +9,8 @@ import (
 	"earshot/coordinator/api"
 	"earshot/coordinator/netcheck"
 	"earshot/coordinator/protocol"
+	"earshot/coordinator/status/warning"
 	"earshot/hashmode"
-	"earshot/internal/warning"
 	"earshot/nft/spec"
 )
 

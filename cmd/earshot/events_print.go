@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"earshot/coordinator/event"
-	"earshot/internal/timeline"
+	"earshot/coordinator/event/timeline"
 )
 
 const (

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"time"
 
-	"earshot/cmd/earshot/typed"
+	"earshot/cmd/earshot/config/typed"
 )
 
 // sinceFlag is a time in the past.

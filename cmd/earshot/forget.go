@@ -8,7 +8,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"earshot/cmd/earshot/typed"
+	"earshot/cmd/earshot/config/typed"
 	"earshot/coordinator/api"
 )
 

@@ -4,7 +4,7 @@ import (
 	"strings"
 
 	"earshot/cmd/earshot/render"
-	"earshot/internal/warning"
+	"earshot/coordinator/status/warning"
 )
 
 // helpOnWarnings returns what `earshot help TOPIC` says of a warning's code, or of "warnings".

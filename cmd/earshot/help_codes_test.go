@@ -9,7 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"earshot/cmd/earshot/cmdtest"
-	"earshot/internal/warning"
+	"earshot/coordinator/status/warning"
 )
 
 // The entries of docs/warnings.md come from the table. -update writes them.

@@ -13,7 +13,7 @@ import (
 	"earshot/cmd/earshot/hint"
 	"earshot/coordinator/api"
 	"earshot/coordinator/protocol"
-	"earshot/internal/summary"
+	"earshot/coordinator/status/summary"
 	"earshot/raftstore/cluster"
 )
 

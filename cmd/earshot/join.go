@@ -11,9 +11,9 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"earshot/cmd/earshot/config/typed"
 	"earshot/cmd/earshot/hint"
 	"earshot/cmd/earshot/setup"
-	"earshot/cmd/earshot/typed"
 	"earshot/coordinator/api"
 )
 

@@ -12,9 +12,9 @@ import (
 
 	"earshot/cmd/earshot/config"
 	"earshot/cmd/earshot/hint"
-	"earshot/cmd/earshot/internal/cutover"
-	"earshot/cmd/earshot/internal/keepalived"
-	"earshot/cmd/earshot/internal/rollback"
+	"earshot/cmd/earshot/migrate/cutover"
+	"earshot/cmd/earshot/migrate/keepalived"
+	"earshot/cmd/earshot/migrate/rollback"
 	"earshot/cmd/earshot/render"
 	"earshot/coordinator/api"
 	"earshot/raftstore/cluster"

@@ -11,13 +11,13 @@ import (
 
 	"earshot/cmd/earshot/agent"
 	"earshot/cmd/earshot/config"
-	"earshot/cmd/earshot/internal/boot"
-	"earshot/cmd/earshot/internal/cutover"
-	"earshot/cmd/earshot/internal/firewall"
-	"earshot/cmd/earshot/internal/rollback"
+	"earshot/cmd/earshot/host/boot"
+	"earshot/cmd/earshot/host/firewall"
+	"earshot/cmd/earshot/migrate/cutover"
+	"earshot/cmd/earshot/migrate/rollback"
 	"earshot/cmd/earshot/render"
-	"earshot/coordinator/subprocess"
-	"earshot/internal/plain"
+	"earshot/internal/subprocess"
+	"earshot/internal/text/plain"
 )
 
 func main() {

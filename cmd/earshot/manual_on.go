@@ -9,7 +9,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"earshot/cmd/earshot/config"
-	"earshot/cmd/earshot/internal/manual"
+	"earshot/cmd/earshot/render/manual"
 )
 
 // buildCommands are only in the program that `make install` runs. The installed one has no Markdown parser.

@@ -10,7 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"earshot/cmd/earshot/cmdtest"
-	"earshot/cmd/earshot/internal/manual"
+	"earshot/cmd/earshot/render/manual"
 )
 
 // The manual has a page for each command, with every word of its help.

@@ -5,9 +5,9 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"earshot/cmd/earshot/config/typed"
 	"earshot/cmd/earshot/hint"
 	"earshot/cmd/earshot/render"
-	"earshot/cmd/earshot/typed"
 	"earshot/coordinator/api"
 	"earshot/hashmode"
 )

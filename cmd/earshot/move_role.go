@@ -12,7 +12,7 @@ import (
 	"earshot/cmd/earshot/hint"
 	"earshot/coordinator/api"
 	"earshot/coordinator/protocol"
-	"earshot/internal/warning"
+	"earshot/coordinator/status/warning"
 	"earshot/raftstore/cluster"
 )
 

@@ -17,7 +17,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"earshot/coordinator/api"
-	"earshot/internal/warning"
+	"earshot/coordinator/status/warning"
 	"earshot/raftstore/cluster"
 )
 

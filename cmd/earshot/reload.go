@@ -10,7 +10,7 @@ import (
 
 	"earshot/cmd/earshot/agent"
 	"earshot/coordinator/api"
-	"earshot/internal/plain"
+	"earshot/internal/text/plain"
 )
 
 func (a *app) reloadCommand() *cobra.Command {

@@ -27,10 +27,10 @@ import (
 	"earshot/cmd/earshot/hint"
 	"earshot/coordinator/api"
 	"earshot/coordinator/event"
-	"earshot/internal/jsonmap"
-	"earshot/internal/plain"
-	"earshot/internal/secret"
-	"earshot/internal/shell"
+	"earshot/internal/text/jsonmap"
+	"earshot/internal/text/plain"
+	"earshot/internal/text/secret"
+	"earshot/internal/text/shell"
 )
 
 const (

@@ -13,11 +13,11 @@ import (
 	"github.com/spf13/cobra"
 
 	"earshot/cmd/earshot/config"
+	"earshot/cmd/earshot/config/typed"
 	"earshot/cmd/earshot/hint"
 	"earshot/cmd/earshot/setup"
-	"earshot/cmd/earshot/typed"
 	"earshot/coordinator/api"
-	"earshot/internal/servicetext"
+	"earshot/coordinator/services/servicetext"
 	"earshot/raftstore/cluster"
 )
 

@@ -18,9 +18,9 @@ import (
 	"earshot/cmd/earshot/hint"
 	"earshot/cmd/earshot/render"
 	"earshot/coordinator/api"
-	"earshot/internal/plain"
-	"earshot/internal/summary"
-	"earshot/internal/warning"
+	"earshot/coordinator/status/summary"
+	"earshot/coordinator/status/warning"
+	"earshot/internal/text/plain"
 )
 
 // watchInterval is how often --watch asks.

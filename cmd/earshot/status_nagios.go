@@ -8,7 +8,7 @@ import (
 	"unicode"
 
 	"earshot/coordinator/api"
-	"earshot/internal/summary"
+	"earshot/coordinator/status/summary"
 )
 
 // asksForPlugin finds --nagios also in a command line that cannot be parsed.

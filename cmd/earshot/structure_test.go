@@ -14,7 +14,7 @@ import (
 // All nodes must get the same result from the same log or state. So these packages use no clock and no random numbers.
 func TestDecisionsReadNoClock(t *testing.T) {
 	clock := regexp.MustCompile(`\btime\.(Now|Since|Until|After|NewTimer|NewTicker)\b|\brand\.`)
-	for _, folder := range []string{"hashmode", "raftstore/cluster", "coordinator/plan"} {
+	for _, folder := range []string{"hashmode", "raftstore/cluster", "coordinator/leader/plan"} {
 		files, _ := filepath.Glob(filepath.Join("..", "..", folder, "*.go"))
 		assert.NotEmpty(t, files, "%s has no files", folder)
 		for _, file := range files {

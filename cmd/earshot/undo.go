@@ -7,8 +7,8 @@ import (
 
 	"earshot/cmd/earshot/config"
 	"earshot/coordinator/api"
-	"earshot/internal/servicetext"
-	"earshot/internal/shell"
+	"earshot/coordinator/services/servicetext"
+	"earshot/internal/text/shell"
 	"earshot/raftstore/cluster"
 )
 

@@ -12,8 +12,8 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"earshot/cmd/earshot/config/typed"
 	"earshot/cmd/earshot/hint"
-	"earshot/cmd/earshot/typed"
 	"earshot/coordinator/api"
 )
 

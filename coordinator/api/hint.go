@@ -3,7 +3,7 @@ package api
 import (
 	"errors"
 
-	"earshot/coordinator/plan"
+	"earshot/coordinator/leader/plan"
 	"earshot/coordinator/protocol"
 	"earshot/raftstore"
 	"earshot/raftstore/cluster"

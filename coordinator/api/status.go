@@ -2,7 +2,7 @@ package api
 
 import (
 	"earshot/coordinator/protocol"
-	"earshot/internal/warning"
+	"earshot/coordinator/status/warning"
 )
 
 // Status is what `earshot status --json` prints. Programs read it: names are added, and none

@@ -8,7 +8,7 @@ import (
 	"net/netip"
 	"time"
 
-	"earshot/coordinator/plan"
+	"earshot/coordinator/leader/plan"
 	"earshot/coordinator/protocol"
 	"earshot/hashmode"
 	"earshot/raftstore/cluster"

@@ -8,10 +8,10 @@ import (
 	"strings"
 
 	"earshot/coordinator/internal/absence"
+	"earshot/coordinator/services/servicetext"
+	"earshot/coordinator/status/warning"
 	"earshot/hashmode"
 	"earshot/internal/oplog"
-	"earshot/internal/servicetext"
-	"earshot/internal/warning"
 	"earshot/raftstore/cluster"
 )
 

@@ -11,8 +11,8 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"earshot/coordinator/status/warning"
 	"earshot/hashmode"
-	"earshot/internal/warning"
 	"earshot/raftstore/cluster"
 )
 

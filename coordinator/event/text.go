@@ -5,8 +5,8 @@ import (
 	"fmt"
 	"strings"
 
-	"earshot/internal/plain"
-	"earshot/internal/words"
+	"earshot/internal/text/plain"
+	"earshot/internal/text/words"
 )
 
 // texts has the words for each type of event.

@@ -1,8 +1,8 @@
 package event
 
 import (
+	"earshot/coordinator/status/warning"
 	"earshot/hashmode"
-	"earshot/internal/warning"
 	"earshot/raftstore/cluster"
 )
 

@@ -6,9 +6,9 @@ import (
 	"sync/atomic"
 	"time"
 
-	"earshot/coordinator/internal/active/switchover"
-	"earshot/coordinator/metrics"
+	"earshot/coordinator/handoff/switchover"
 	"earshot/coordinator/protocol"
+	"earshot/coordinator/status/metrics"
 	"earshot/nft/spec"
 	"earshot/raftstore/cluster"
 )

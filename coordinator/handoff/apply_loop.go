@@ -8,7 +8,7 @@ import (
 	"slices"
 	"time"
 
-	"earshot/coordinator/internal/active/switchover"
+	"earshot/coordinator/handoff/switchover"
 	"earshot/nft/spec"
 )
 

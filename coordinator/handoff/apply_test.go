@@ -10,7 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"earshot/coordinator/coordtest"
-	"earshot/coordinator/internal/active/switchover"
+	"earshot/coordinator/handoff/switchover"
 	"earshot/coordinator/protocol"
 	"earshot/hashmode"
 	"earshot/internal/devtools/testenv"

@@ -6,11 +6,11 @@ import (
 	"sync"
 	"time"
 
-	"earshot/coordinator/internal/detect/segment"
 	"earshot/coordinator/protocol"
+	"earshot/coordinator/readiness/segment"
 	"earshot/hashmode"
-	"earshot/internal/cause"
 	"earshot/nft/spec"
+	"earshot/raftstore/cause"
 	"earshot/raftstore/cluster"
 )
 

@@ -6,7 +6,7 @@ import (
 
 	"earshot/coordinator/protocol"
 	"earshot/hashmode"
-	"earshot/internal/cause"
+	"earshot/raftstore/cause"
 	"earshot/raftstore/cluster"
 )
 

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"time"
 
-	"earshot/coordinator/plan"
+	"earshot/coordinator/leader/plan"
 	"earshot/coordinator/protocol"
 	"earshot/hashmode"
 	"earshot/raftstore/cluster"

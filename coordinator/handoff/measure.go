@@ -3,7 +3,7 @@ package handoff
 import (
 	"time"
 
-	"earshot/coordinator/metrics"
+	"earshot/coordinator/status/metrics"
 	"earshot/hashmode"
 	"earshot/raftstore/cluster"
 )

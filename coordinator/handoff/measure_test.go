@@ -10,8 +10,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"earshot/coordinator/coordtest"
-	"earshot/coordinator/metrics"
 	"earshot/coordinator/protocol"
+	"earshot/coordinator/status/metrics"
 	"earshot/hashmode"
 	"earshot/nft/spec"
 )

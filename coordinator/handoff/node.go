@@ -9,13 +9,13 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"earshot/coordinator/internal/active/switchover"
-	"earshot/coordinator/internal/successor"
+	"earshot/coordinator/handoff/successor"
+	"earshot/coordinator/handoff/switchover"
 	"earshot/coordinator/internal/view"
-	"earshot/coordinator/metrics"
 	"earshot/coordinator/protocol"
 	"earshot/coordinator/readiness"
-	"earshot/internal/warning"
+	"earshot/coordinator/status/metrics"
+	"earshot/coordinator/status/warning"
 	"earshot/nft/spec"
 	"earshot/raftstore/cluster"
 )

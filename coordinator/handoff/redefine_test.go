@@ -12,7 +12,7 @@ import (
 	"pgregory.net/rapid"
 
 	"earshot/coordinator/coordtest"
-	"earshot/coordinator/plan"
+	"earshot/coordinator/leader/plan"
 	"earshot/coordinator/protocol"
 	"earshot/hashmode"
 	"earshot/nft/spec"

@@ -9,7 +9,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"earshot/coordinator/internal/successor"
+	"earshot/coordinator/handoff/successor"
 	"earshot/coordinator/internal/view"
 	"earshot/internal/oplog"
 	"earshot/nft/spec"

@@ -11,8 +11,8 @@ import (
 
 	"earshot/coordinator/protocol"
 	"earshot/hashmode"
-	"earshot/internal/cause"
 	"earshot/nft/spec"
+	"earshot/raftstore/cause"
 	"earshot/raftstore/cluster"
 )
 

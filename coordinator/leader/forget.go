@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"time"
 
-	"earshot/coordinator/plan"
+	"earshot/coordinator/leader/plan"
 	"earshot/coordinator/protocol"
 	"earshot/raftstore/cluster"
 )

@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"earshot/coordinator/protocol"
-	"earshot/internal/warning"
+	"earshot/coordinator/status/warning"
 	"earshot/raftstore/cluster"
 )
 

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"sync/atomic"
 
-	"earshot/coordinator/plan"
+	"earshot/coordinator/leader/plan"
 	"earshot/coordinator/protocol"
 	"earshot/raftstore/cluster"
 )

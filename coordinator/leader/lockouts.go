@@ -5,7 +5,7 @@ import (
 	"sync"
 	"time"
 
-	"earshot/coordinator/plan"
+	"earshot/coordinator/leader/plan"
 	"earshot/raftstore/cluster"
 )
 

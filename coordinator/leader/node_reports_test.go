@@ -7,7 +7,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
-	"earshot/coordinator/plan"
+	"earshot/coordinator/leader/plan"
 	"earshot/raftstore/cluster"
 )
 

@@ -7,7 +7,7 @@ import (
 	"github.com/stretchr/testify/assert"
 
 	"earshot/coordinator/coordtest"
-	"earshot/coordinator/plan"
+	"earshot/coordinator/leader/plan"
 	"earshot/coordinator/protocol"
 	"earshot/raftstore/cluster"
 )

@@ -7,10 +7,10 @@ import (
 	"slices"
 	"time"
 
-	"earshot/coordinator/internal/role"
-	"earshot/coordinator/plan"
+	"earshot/coordinator/leader/plan"
+	"earshot/coordinator/leader/role"
 	"earshot/coordinator/protocol"
-	"earshot/internal/cause"
+	"earshot/raftstore/cause"
 	"earshot/raftstore/cluster"
 )
 

@@ -10,8 +10,8 @@ import (
 
 	"earshot/coordinator/coordtest"
 	"earshot/coordinator/protocol"
-	"earshot/internal/incarnation"
 	"earshot/raftstore/cluster"
+	"earshot/raftstore/incarnation"
 )
 
 // numbered is a request of node c.

@@ -5,7 +5,7 @@ import (
 	"strings"
 	"time"
 
-	"earshot/coordinator/plan"
+	"earshot/coordinator/leader/plan"
 	"earshot/coordinator/protocol"
 	"earshot/raftstore/cluster"
 )

@@ -7,7 +7,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"earshot/coordinator/plan"
+	"earshot/coordinator/leader/plan"
 	"earshot/coordinator/protocol"
 	"earshot/internal/grid"
 	"earshot/raftstore/cluster"

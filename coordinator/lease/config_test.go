@@ -3,7 +3,7 @@ package lease
 import (
 	"testing"
 
-	"earshot/internal/incarnation"
+	"earshot/raftstore/incarnation"
 )
 
 func TestAHolderIsCompleteWithItsConfig(t *testing.T) {

@@ -3,7 +3,7 @@ package lease
 import (
 	"time"
 
-	"earshot/coordinator/metrics"
+	"earshot/coordinator/status/metrics"
 )
 
 // margins measures how much time the renewals have to spare. The lock of the Holder guards it.

@@ -10,7 +10,7 @@ import (
 	"github.com/stretchr/testify/assert"
 
 	"earshot/coordinator/protocol"
-	"earshot/internal/incarnation"
+	"earshot/raftstore/incarnation"
 )
 
 func TestARefusedNodeAsksAgainWithAHigherNumberV1(t *testing.T) {

@@ -9,8 +9,8 @@ import (
 
 	"github.com/stretchr/testify/assert"
 
-	"earshot/coordinator/metrics"
 	"earshot/coordinator/protocol"
+	"earshot/coordinator/status/metrics"
 	"earshot/internal/devtools/testenv"
 )
 

@@ -7,7 +7,7 @@ import (
 	"net"
 	"slices"
 
-	"earshot/internal/shell"
+	"earshot/internal/text/shell"
 	"earshot/nft/spec"
 )
 

@@ -5,7 +5,7 @@ import (
 	"net/netip"
 	"slices"
 
-	"earshot/internal/warning"
+	"earshot/coordinator/status/warning"
 	"earshot/nft/spec"
 )
 

@@ -9,7 +9,7 @@ import (
 	"slices"
 	"strings"
 
-	"earshot/internal/warning"
+	"earshot/coordinator/status/warning"
 	"earshot/nft/spec"
 )
 

@@ -4,8 +4,8 @@ import (
 	"fmt"
 	"time"
 
-	"earshot/internal/cause"
-	"earshot/internal/warning"
+	"earshot/coordinator/status/warning"
+	"earshot/raftstore/cause"
 	"earshot/raftstore/cluster"
 )
 

@@ -7,11 +7,11 @@ import (
 	"slices"
 	"sync"
 
-	"earshot/coordinator/health"
 	"earshot/coordinator/internal/origin"
+	"earshot/coordinator/readiness/health"
 	"earshot/hashmode"
-	"earshot/internal/cause"
 	"earshot/internal/supervisor"
+	"earshot/raftstore/cause"
 	"earshot/raftstore/cluster"
 )
 

@@ -5,10 +5,10 @@ import (
 	"slices"
 	"time"
 
-	"earshot/coordinator/health"
-	"earshot/coordinator/internal/role"
+	"earshot/coordinator/leader/role"
 	"earshot/coordinator/protocol"
-	"earshot/internal/warning"
+	"earshot/coordinator/readiness/health"
+	"earshot/coordinator/status/warning"
 	"earshot/raftstore/cluster"
 )
 

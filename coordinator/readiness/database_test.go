@@ -5,9 +5,9 @@ import (
 
 	"github.com/stretchr/testify/assert"
 
-	"earshot/coordinator/health"
-	"earshot/coordinator/internal/role"
+	"earshot/coordinator/leader/role"
 	"earshot/coordinator/protocol"
+	"earshot/coordinator/readiness/health"
 	"earshot/internal/devtools/testenv"
 	"earshot/raftstore/cluster"
 )

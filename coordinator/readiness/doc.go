@@ -18,13 +18,13 @@
 //
 // A detector finds a fault that the health check cannot see. It never moves a bucket itself.
 //
-//  1. Give the fault a row in the table of internal/cause, at its place in the order. The row needs a new
+//  1. Give the fault a row in the table of raftstore/cause, at its place in the order. The row needs a new
 //     [cause.Source], or a [cause.Ladder] if only clients can show the repair.
 //  2. Give it a sentence, and teach [cause.Of] that sentence, because the log and the peers get only the text. The
 //     previous release takes an unknown sentence for a lost link. Add the sentence to that package's testdata/released.txt.
 //  3. Write a package below coordinator/internal/detect. After each look it calls [Node.Report] with all its faults,
 //     or [Node.HoldDown] for a cause with a ladder. It reports a fault only if a ready peer is better off, and
-//     otherwise warns: the last node must not give up. Each warning needs a row in internal/warning.
+//     otherwise warns: the last node must not give up. Each warning needs a row in coordinator/status/warning.
 //  4. Give it the methods of the monitor interface in coordinator/detectors.go, and add it to the list there. The list
 //     runs it under the supervisor, shows its warnings, and serves its requests from peers.
 //  5. If it reads the machine, give coordinator.Config an interface for that. cmd/earshot/agent/kernel.go sets the real
@@ -32,5 +32,5 @@
 //  6. Add the cause to [isAbsence] if an active node is to wait for its grace first, and to [Node.keepLogged] if a
 //     restarted agent needs time to find the fault again.
 //  7. Write its rules in its doc.go, add it to the table of detectors in docs/internals/protocol.md, and update the
-//     manual's table of causes with `go test ./internal/cause -update`.
+//     manual's table of causes with `go test ./raftstore/cause -update`.
 package readiness

@@ -4,8 +4,8 @@ import (
 	"context"
 	"sync"
 
-	"earshot/coordinator/health"
-	"earshot/internal/cause"
+	"earshot/coordinator/readiness/health"
+	"earshot/raftstore/cause"
 )
 
 // Doubts runs this node's health checks at once. It says, by service, why the node is not ready although the log takes

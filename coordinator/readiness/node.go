@@ -10,13 +10,13 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"earshot/coordinator/health"
-	"earshot/coordinator/internal/role"
+	"earshot/coordinator/leader/role"
 	"earshot/coordinator/protocol"
-	"earshot/coordinator/subprocess"
-	"earshot/internal/cause"
+	"earshot/coordinator/readiness/health"
+	"earshot/coordinator/status/warning"
+	"earshot/internal/subprocess"
 	"earshot/internal/supervisor"
-	"earshot/internal/warning"
+	"earshot/raftstore/cause"
 	"earshot/raftstore/cluster"
 )
 

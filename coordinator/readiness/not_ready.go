@@ -6,9 +6,9 @@ import (
 	"slices"
 	"time"
 
-	"earshot/coordinator/health"
-	"earshot/coordinator/internal/role"
-	"earshot/internal/cause"
+	"earshot/coordinator/leader/role"
+	"earshot/coordinator/readiness/health"
+	"earshot/raftstore/cause"
 	"earshot/raftstore/cluster"
 )
 

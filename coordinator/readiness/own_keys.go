@@ -1,8 +1,8 @@
 package readiness
 
 import (
-	"earshot/coordinator/health"
 	"earshot/coordinator/internal/origin"
+	"earshot/coordinator/readiness/health"
 	"earshot/raftstore/cluster"
 )
 

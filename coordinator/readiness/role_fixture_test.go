@@ -15,8 +15,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"earshot/coordinator/coordtest"
-	"earshot/coordinator/health"
 	"earshot/coordinator/protocol"
+	"earshot/coordinator/readiness/health"
 	"earshot/raftstore/cluster"
 )
 

@@ -6,10 +6,10 @@ import (
 	"strings"
 	"time"
 
-	"earshot/coordinator/health"
-	"earshot/coordinator/internal/role"
-	"earshot/internal/cause"
-	"earshot/internal/warning"
+	"earshot/coordinator/leader/role"
+	"earshot/coordinator/readiness/health"
+	"earshot/coordinator/status/warning"
+	"earshot/raftstore/cause"
 	"earshot/raftstore/cluster"
 )
 

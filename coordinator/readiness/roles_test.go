@@ -9,9 +9,9 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
-	"earshot/coordinator/health"
-	"earshot/coordinator/internal/role"
-	"earshot/internal/cause"
+	"earshot/coordinator/leader/role"
+	"earshot/coordinator/readiness/health"
+	"earshot/raftstore/cause"
 	"earshot/raftstore/cluster"
 )
 

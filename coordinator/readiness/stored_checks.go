@@ -1,7 +1,7 @@
 package readiness
 
 import (
-	"earshot/coordinator/health"
+	"earshot/coordinator/readiness/health"
 	"earshot/raftstore/cluster"
 )
 

@@ -9,11 +9,11 @@ import (
 	"strings"
 	"time"
 
-	"earshot/coordinator/health"
 	"earshot/coordinator/internal/active"
 	"earshot/coordinator/internal/origin"
 	"earshot/coordinator/protocol"
-	"earshot/internal/cause"
+	"earshot/coordinator/readiness/health"
+	"earshot/raftstore/cause"
 	"earshot/raftstore/cluster"
 )
 

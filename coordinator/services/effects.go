@@ -7,9 +7,9 @@ import (
 	"slices"
 
 	"earshot/coordinator/api"
-	"earshot/coordinator/plan"
-	"earshot/internal/cleartext"
-	"earshot/internal/warning"
+	"earshot/coordinator/leader/plan"
+	"earshot/coordinator/services/cleartext"
+	"earshot/coordinator/status/warning"
 	"earshot/raftstore/cluster"
 )
 

@@ -6,10 +6,10 @@ import (
 	"strings"
 
 	"earshot/coordinator/api"
-	"earshot/coordinator/health"
+	"earshot/coordinator/readiness/health"
+	"earshot/coordinator/services/servicetext"
+	"earshot/coordinator/status/warning"
 	"earshot/hashmode"
-	"earshot/internal/servicetext"
-	"earshot/internal/warning"
 	"earshot/raftstore/cluster"
 )
 

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"time"
 
-	"earshot/internal/warning"
+	"earshot/coordinator/status/warning"
 )
 
 // This file has the changes of the cluster that come amid random faults, so that a node may miss them.

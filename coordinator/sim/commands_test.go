@@ -13,8 +13,8 @@ import (
 
 	"earshot/cmd/earshot/config"
 	"earshot/coordinator/api"
-	"earshot/coordinator/plan"
-	"earshot/internal/servicetext"
+	"earshot/coordinator/leader/plan"
+	"earshot/coordinator/services/servicetext"
 	"earshot/nft/spec"
 	"earshot/raftstore/cluster"
 )

@@ -6,8 +6,8 @@ import (
 	"sync"
 	"time"
 
-	"earshot/coordinator/health"
-	"earshot/internal/cause"
+	"earshot/coordinator/readiness/health"
+	"earshot/raftstore/cause"
 	"earshot/raftstore/cluster"
 )
 

@@ -6,7 +6,7 @@ import (
 
 	"github.com/stretchr/testify/assert"
 
-	"earshot/internal/cause"
+	"earshot/raftstore/cause"
 )
 
 // withActiveNode plays a script on a cluster with db. If that is a database, the first node is its primary.

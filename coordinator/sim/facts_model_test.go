@@ -10,10 +10,10 @@ import (
 	"time"
 
 	"earshot/coordinator"
-	"earshot/internal/cause"
+	"earshot/coordinator/status/warning"
 	"earshot/internal/obstacle"
-	"earshot/internal/warning"
 	"earshot/nft/spec"
+	"earshot/raftstore/cause"
 )
 
 // machineFacts are what an agent can read of its machine: routes, firewall and sockets. What becomes of the clients is a blockage.

@@ -10,8 +10,8 @@ import (
 	"github.com/stretchr/testify/assert"
 
 	"earshot/coordinator/api"
+	"earshot/coordinator/status/warning"
 	"earshot/internal/devtools/testenv"
-	"earshot/internal/warning"
 	"earshot/nft/spec"
 	"earshot/raftstore/cluster"
 )

@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"earshot/coordinator/api"
+	"earshot/coordinator/status/warning"
 	"earshot/hashmode"
-	"earshot/internal/warning"
 )
 
 func TestCutOffClaimantReportsOnlyItsIsolation(t *testing.T) {

@@ -13,7 +13,7 @@ import (
 
 	"earshot/coordinator"
 	"earshot/coordinator/api"
-	"earshot/coordinator/plan"
+	"earshot/coordinator/leader/plan"
 	"earshot/hashmode"
 	"earshot/nft/spec"
 	"earshot/raftstore"

@@ -7,8 +7,8 @@ import (
 	"time"
 
 	"earshot/coordinator/api"
+	"earshot/coordinator/status/warning"
 	"earshot/hashmode"
-	"earshot/internal/warning"
 	"earshot/raftstore/cluster"
 )
 

@@ -7,7 +7,7 @@ import (
 	"slices"
 	"time"
 
-	"earshot/coordinator/health"
+	"earshot/coordinator/readiness/health"
 	"earshot/raftstore/cluster"
 )
 

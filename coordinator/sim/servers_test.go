@@ -5,8 +5,8 @@ import (
 	"time"
 
 	"earshot/coordinator"
-	"earshot/coordinator/health"
 	"earshot/coordinator/protocol"
+	"earshot/coordinator/readiness/health"
 	"earshot/nft/spec"
 	"earshot/raftstore/cluster"
 )

@@ -4,7 +4,7 @@ import (
 	"strings"
 	"time"
 
-	"earshot/internal/cause"
+	"earshot/raftstore/cause"
 	"earshot/raftstore/cluster"
 )
 

@@ -6,8 +6,8 @@ import (
 
 	"earshot/coordinator/api"
 	"earshot/coordinator/internal/active"
-	"earshot/coordinator/internal/role"
-	"earshot/internal/warning"
+	"earshot/coordinator/leader/role"
+	"earshot/coordinator/status/warning"
 	"earshot/raftstore/cluster"
 )
 

@@ -13,8 +13,8 @@ import (
 	"earshot/coordinator/coordtest"
 	"earshot/coordinator/leader"
 	"earshot/coordinator/protocol"
-	"earshot/internal/cause"
-	"earshot/internal/warning"
+	"earshot/coordinator/status/warning"
+	"earshot/raftstore/cause"
 	"earshot/raftstore/cluster"
 )
 

@@ -6,7 +6,7 @@ import (
 	"github.com/stretchr/testify/assert"
 
 	"earshot/coordinator/api"
-	"earshot/internal/warning"
+	"earshot/coordinator/status/warning"
 )
 
 func TestASplitBrainHasNoAdviceToStartNodes(t *testing.T) {

@@ -8,7 +8,7 @@ import (
 	"earshot/coordinator/api"
 	"earshot/coordinator/leader"
 	"earshot/coordinator/protocol"
-	"earshot/internal/warning"
+	"earshot/coordinator/status/warning"
 	"earshot/raftstore"
 	"earshot/raftstore/cluster"
 )

@@ -4,8 +4,8 @@ import (
 	"slices"
 
 	"earshot/coordinator/api"
+	"earshot/coordinator/status/warning"
 	"earshot/internal/migration"
-	"earshot/internal/warning"
 	"earshot/raftstore/cluster"
 )
 

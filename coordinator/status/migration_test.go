@@ -9,8 +9,8 @@ import (
 	"earshot/coordinator/api"
 	"earshot/coordinator/coordtest"
 	"earshot/coordinator/services"
-	"earshot/internal/summary"
-	"earshot/internal/warning"
+	"earshot/coordinator/status/summary"
+	"earshot/coordinator/status/warning"
 	"earshot/raftstore/cluster"
 )
 

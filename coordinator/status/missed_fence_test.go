@@ -6,7 +6,7 @@ import (
 	"github.com/stretchr/testify/assert"
 
 	"earshot/coordinator/leader"
-	"earshot/internal/warning"
+	"earshot/coordinator/status/warning"
 	"earshot/raftstore/cluster"
 )
 

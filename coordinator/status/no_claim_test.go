@@ -6,7 +6,7 @@ import (
 
 	"earshot/coordinator/api"
 	"earshot/coordinator/coordtest"
-	"earshot/internal/warning"
+	"earshot/coordinator/status/warning"
 	"earshot/raftstore/cluster"
 )
 

@@ -7,7 +7,7 @@ import (
 
 	"earshot/coordinator/api"
 	"earshot/coordinator/event"
-	"earshot/internal/warning"
+	"earshot/coordinator/status/warning"
 	"earshot/raftstore/cluster"
 )
 

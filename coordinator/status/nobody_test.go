@@ -13,7 +13,7 @@ import (
 	"earshot/coordinator/api"
 	"earshot/coordinator/coordtest"
 	"earshot/coordinator/event"
-	"earshot/coordinator/plan"
+	"earshot/coordinator/leader/plan"
 	"earshot/coordinator/protocol"
 	"earshot/raftstore/cluster"
 )

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"time"
 
-	"earshot/internal/warning"
+	"earshot/coordinator/status/warning"
 	"earshot/raftstore/cluster"
 )
 

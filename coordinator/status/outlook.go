@@ -9,8 +9,8 @@ import (
 
 	"earshot/coordinator/api"
 	"earshot/coordinator/netcheck"
-	"earshot/internal/summary"
-	"earshot/internal/warning"
+	"earshot/coordinator/status/summary"
+	"earshot/coordinator/status/warning"
 	"earshot/raftstore"
 	"earshot/raftstore/cluster"
 	"earshot/raftstore/transport"

@@ -9,8 +9,8 @@ import (
 	"github.com/stretchr/testify/assert"
 
 	"earshot/coordinator/event"
-	"earshot/internal/summary"
-	"earshot/internal/warning"
+	"earshot/coordinator/status/summary"
+	"earshot/coordinator/status/warning"
 	"earshot/raftstore/cluster"
 )
 

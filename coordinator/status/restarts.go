@@ -2,7 +2,7 @@ package status
 
 import (
 	"earshot/coordinator/api"
-	"earshot/internal/warning"
+	"earshot/coordinator/status/warning"
 	"earshot/raftstore/cluster"
 )
 

@@ -9,7 +9,7 @@ import (
 	"earshot/coordinator/handoff"
 	"earshot/coordinator/internal/absence"
 	"earshot/hashmode"
-	"earshot/internal/cause"
+	"earshot/raftstore/cause"
 	"earshot/raftstore/cluster"
 )
 

@@ -10,7 +10,7 @@ import (
 	"earshot/coordinator/internal/absence"
 	"earshot/coordinator/leader"
 	"earshot/coordinator/protocol"
-	"earshot/internal/warning"
+	"earshot/coordinator/status/warning"
 	"earshot/raftstore/cluster"
 )
 

@@ -5,10 +5,10 @@ import (
 	"slices"
 
 	"earshot/coordinator/api"
+	"earshot/coordinator/status/summary"
+	"earshot/coordinator/status/warning"
 	"earshot/hashmode"
-	"earshot/internal/cause"
-	"earshot/internal/summary"
-	"earshot/internal/warning"
+	"earshot/raftstore/cause"
 )
 
 // judge says whether the clients of a service are served. The status, the page, `earshot check`,

@@ -10,8 +10,8 @@ import (
 	"earshot/coordinator/api"
 	"earshot/coordinator/coordtest"
 	"earshot/coordinator/leader"
-	"earshot/internal/cause"
-	"earshot/internal/warning"
+	"earshot/coordinator/status/warning"
+	"earshot/raftstore/cause"
 	"earshot/raftstore/cluster"
 )
 

@@ -8,9 +8,9 @@ import (
 	"earshot/coordinator/api"
 	"earshot/coordinator/internal/active"
 	"earshot/coordinator/leader"
+	"earshot/coordinator/status/summary"
+	"earshot/coordinator/status/warning"
 	"earshot/internal/migration"
-	"earshot/internal/summary"
-	"earshot/internal/warning"
 	"earshot/raftstore/cluster"
 )
 

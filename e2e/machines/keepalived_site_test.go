@@ -14,7 +14,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"earshot/e2e/load"
-	"earshot/internal/shell"
+	"earshot/internal/text/shell"
 )
 
 const (

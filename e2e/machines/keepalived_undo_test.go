@@ -12,7 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"earshot/internal/devtools/testenv"
-	"earshot/internal/shell"
+	"earshot/internal/text/shell"
 )
 
 // The ways in which a command ends early. A lost SSH connection takes the terminal away.

@@ -10,7 +10,7 @@ import (
 
 	"earshot/internal/sockets"
 	"earshot/nft/conn"
-	"earshot/nft/internal/tcpreset"
+	"earshot/nft/conntrack/tcpreset"
 	"earshot/nft/internal/vrf"
 	"earshot/nft/spec"
 )

@@ -13,7 +13,7 @@ import (
 	"earshot/hashmode"
 	"earshot/internal/container"
 	"earshot/internal/sockets"
-	"earshot/nft/internal/tcpreset"
+	"earshot/nft/conntrack/tcpreset"
 	"earshot/nft/spec"
 )
 

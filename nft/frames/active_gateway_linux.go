@@ -4,7 +4,7 @@ import (
 	"errors"
 	"net/netip"
 
-	"earshot/nft/internal/rawsock"
+	"earshot/nft/frames/rawsock"
 	"earshot/nft/spec"
 )
 

@@ -11,7 +11,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"earshot/nft/conn"
-	"earshot/nft/internal/rawsock"
+	"earshot/nft/frames/rawsock"
 	"earshot/nft/spec"
 )
 

@@ -7,7 +7,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"earshot/nft/internal/rawsock"
+	"earshot/nft/frames/rawsock"
 	"earshot/nft/spec"
 )
 

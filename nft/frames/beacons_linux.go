@@ -14,8 +14,8 @@ import (
 
 	"earshot/internal/sockets"
 	"earshot/nft/conn"
-	"earshot/nft/internal/rawsock"
-	"earshot/nft/internal/route"
+	"earshot/nft/frames/rawsock"
+	"earshot/nft/frames/route"
 	"earshot/nft/spec"
 )
 

@@ -10,7 +10,7 @@ import (
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
 
-	"earshot/nft/internal/route"
+	"earshot/nft/frames/route"
 	"earshot/nft/spec"
 )
 

@@ -11,8 +11,8 @@ import (
 	"github.com/vishvananda/netlink"
 
 	"earshot/nft/conn"
-	"earshot/nft/internal/rawsock"
-	"earshot/nft/internal/route"
+	"earshot/nft/frames/rawsock"
+	"earshot/nft/frames/route"
 	"earshot/nft/spec"
 )
 

@@ -11,9 +11,9 @@ import (
 	"golang.org/x/sys/unix"
 
 	"earshot/internal/sockets"
-	"earshot/nft/internal/rawsock"
-	"earshot/nft/internal/route"
-	"earshot/nft/internal/tcpreset"
+	"earshot/nft/conntrack/tcpreset"
+	"earshot/nft/frames/rawsock"
+	"earshot/nft/frames/route"
 	"earshot/nft/spec"
 )
 

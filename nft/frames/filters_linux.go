@@ -7,7 +7,7 @@ import (
 	"golang.org/x/net/ipv6"
 	"golang.org/x/sys/unix"
 
-	"earshot/nft/internal/rawsock"
+	"earshot/nft/frames/rawsock"
 	"earshot/nft/spec"
 )
 

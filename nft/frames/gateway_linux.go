@@ -18,7 +18,7 @@ import (
 
 	"earshot/internal/supervisor"
 	"earshot/nft/conn"
-	"earshot/nft/internal/rawsock"
+	"earshot/nft/frames/rawsock"
 	"earshot/nft/spec"
 )
 

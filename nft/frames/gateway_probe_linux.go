@@ -6,8 +6,8 @@ import (
 	"net/netip"
 	"time"
 
-	"earshot/nft/internal/rawsock"
-	"earshot/nft/internal/route"
+	"earshot/nft/frames/rawsock"
+	"earshot/nft/frames/route"
 	"earshot/nft/spec"
 )
 

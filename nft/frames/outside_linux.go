@@ -14,8 +14,8 @@ import (
 	"golang.org/x/net/ipv6"
 	"golang.org/x/sys/unix"
 
-	"earshot/nft/internal/rawsock"
-	"earshot/nft/internal/route"
+	"earshot/nft/frames/rawsock"
+	"earshot/nft/frames/route"
 	"earshot/nft/spec"
 )
 

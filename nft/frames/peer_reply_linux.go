@@ -13,7 +13,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"earshot/nft/conn"
-	"earshot/nft/internal/rawsock"
+	"earshot/nft/frames/rawsock"
 )
 
 // A peerReplyTest takes the place of a missing gateway in the test of the cluster MAC. A peer has the virtual IP

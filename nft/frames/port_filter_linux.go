@@ -12,8 +12,8 @@ import (
 	"golang.org/x/net/ipv4"
 
 	"earshot/nft/conn"
-	"earshot/nft/internal/rawsock"
-	"earshot/nft/internal/route"
+	"earshot/nft/frames/rawsock"
+	"earshot/nft/frames/route"
 	"earshot/nft/spec"
 )
 

@@ -9,7 +9,7 @@ import (
 	"github.com/mdlayher/ndp"
 	"golang.org/x/sys/unix"
 
-	"earshot/nft/internal/rawsock"
+	"earshot/nft/frames/rawsock"
 )
 
 // advertise announces the address to all hosts.

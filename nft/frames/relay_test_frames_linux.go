@@ -8,7 +8,7 @@ import (
 	"github.com/mdlayher/ethernet"
 	"github.com/mdlayher/packet"
 
-	"earshot/nft/internal/rawsock"
+	"earshot/nft/frames/rawsock"
 	"earshot/nft/spec"
 )
 

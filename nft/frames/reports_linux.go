@@ -12,8 +12,8 @@ import (
 	"golang.org/x/net/icmp"
 	"golang.org/x/sys/unix"
 
-	"earshot/nft/internal/rawsock"
-	"earshot/nft/internal/route"
+	"earshot/nft/frames/rawsock"
+	"earshot/nft/frames/route"
 	"earshot/nft/spec"
 )
 

@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"net/netip"
 
-	"earshot/nft/internal/route"
+	"earshot/nft/frames/route"
 	"earshot/nft/spec"
 )
 

@@ -10,7 +10,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"earshot/nft/internal/rawsock"
+	"earshot/nft/frames/rawsock"
 	"earshot/nft/spec"
 )
 

@@ -8,7 +8,7 @@ import (
 
 	"github.com/mdlayher/ethernet"
 
-	"earshot/nft/internal/rawsock"
+	"earshot/nft/frames/rawsock"
 	"earshot/nft/spec"
 )
 

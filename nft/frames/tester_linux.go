@@ -15,8 +15,8 @@ import (
 	"golang.org/x/sys/unix"
 
 	"earshot/internal/supervisor"
-	"earshot/nft/internal/rawsock"
-	"earshot/nft/internal/route"
+	"earshot/nft/frames/rawsock"
+	"earshot/nft/frames/route"
 	"earshot/nft/spec"
 )
 

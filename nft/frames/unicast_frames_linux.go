@@ -9,7 +9,7 @@ import (
 	"github.com/mdlayher/packet"
 	"golang.org/x/sys/unix"
 
-	"earshot/nft/internal/rawsock"
+	"earshot/nft/frames/rawsock"
 	"earshot/nft/spec"
 )
 

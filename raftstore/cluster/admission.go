@@ -5,7 +5,7 @@ import (
 	"net/netip"
 	"slices"
 
-	"earshot/internal/cause"
+	"earshot/raftstore/cause"
 )
 
 // Two reasons in Node.NotReady follow from a service's definition. They are entered together with

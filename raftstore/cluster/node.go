@@ -4,7 +4,7 @@ import (
 	"reflect"
 	"time"
 
-	"earshot/internal/cause"
+	"earshot/raftstore/cause"
 )
 
 // MaxWeight is the largest weight of a node. A node of weight 0 is a last resort: it gets buckets

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"time"
 
-	"earshot/cmd/earshot/internal/units"
+	"earshot/cmd/earshot/host/units"
 	"earshot/internal/container"
 	"earshot/raftstore/cluster"
 )

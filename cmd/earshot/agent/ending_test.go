@@ -13,7 +13,7 @@ import (
 
 	"github.com/stretchr/testify/assert"
 
-	"earshot/cmd/earshot/internal/units"
+	"earshot/cmd/earshot/host/units"
 )
 
 func TestOnlySIGPWRAnnouncesAShutdown(t *testing.T) {

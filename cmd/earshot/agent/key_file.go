@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"os"
 
-	"earshot/internal/shell"
+	"earshot/internal/text/shell"
 	"earshot/raftstore/transport"
 )
 

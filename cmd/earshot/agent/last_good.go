@@ -17,8 +17,8 @@ import (
 	"earshot/cmd/earshot/config"
 	"earshot/coordinator/api"
 	"earshot/coordinator/protocol"
-	"earshot/internal/secret"
 	"earshot/internal/supervisor"
+	"earshot/internal/text/secret"
 	"earshot/raftstore/transport"
 )
 

@@ -11,7 +11,7 @@ import (
 	"earshot/cmd/earshot/hint"
 	"earshot/cmd/earshot/render"
 	"earshot/coordinator/api"
-	"earshot/internal/plain"
+	"earshot/internal/text/plain"
 )
 
 // States for systemd: see sd_notify(3).

@@ -6,8 +6,8 @@ import (
 	"fmt"
 	"time"
 
-	"earshot/cmd/earshot/internal/units"
-	"earshot/coordinator/subprocess"
+	"earshot/cmd/earshot/host/units"
+	"earshot/internal/subprocess"
 	"earshot/raftstore/cluster"
 )
 

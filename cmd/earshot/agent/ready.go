@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"earshot/coordinator/protocol"
-	"earshot/coordinator/subprocess"
+	"earshot/internal/subprocess"
 )
 
 const (

@@ -18,7 +18,7 @@ import (
 	"earshot/cmd/earshot/hint"
 	"earshot/coordinator"
 	"earshot/coordinator/api"
-	"earshot/coordinator/health"
+	"earshot/coordinator/readiness/health"
 	"earshot/internal/sandbox"
 	"earshot/internal/supervisor"
 )

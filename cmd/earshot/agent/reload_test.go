@@ -14,8 +14,8 @@ import (
 
 	"earshot/cmd/earshot/cmdtest"
 	"earshot/cmd/earshot/config"
-	"earshot/coordinator/health"
-	"earshot/coordinator/subprocess"
+	"earshot/coordinator/readiness/health"
+	"earshot/internal/subprocess"
 )
 
 // Checks change while they run.

@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"time"
 
-	"earshot/cmd/earshot/internal/units"
+	"earshot/cmd/earshot/host/units"
 	"earshot/coordinator"
 )
 

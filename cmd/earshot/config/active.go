@@ -6,10 +6,10 @@ import (
 	"strconv"
 	"time"
 
-	"earshot/cmd/earshot/internal/stateful"
-	"earshot/cmd/earshot/typed"
-	"earshot/coordinator/health"
-	"earshot/coordinator/hook"
+	"earshot/cmd/earshot/config/typed"
+	"earshot/cmd/earshot/setup/stateful"
+	"earshot/coordinator/event/hook"
+	"earshot/coordinator/readiness/health"
 	"earshot/raftstore/cluster"
 )
 

@@ -9,7 +9,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
-	"earshot/internal/servicetext"
+	"earshot/coordinator/services/servicetext"
 	"earshot/raftstore/cluster"
 )
 

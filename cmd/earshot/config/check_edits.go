@@ -6,12 +6,12 @@ import (
 	"slices"
 	"strings"
 
+	"earshot/cmd/earshot/config/typed"
 	"earshot/cmd/earshot/hint"
 	"earshot/cmd/earshot/internal/entry"
-	"earshot/cmd/earshot/typed"
-	"earshot/coordinator/health"
 	"earshot/coordinator/readiness"
-	"earshot/internal/servicetext"
+	"earshot/coordinator/readiness/health"
+	"earshot/coordinator/services/servicetext"
 	"earshot/raftstore/cluster"
 )
 

@@ -8,7 +8,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"earshot/cmd/earshot/hint"
-	"earshot/internal/servicetext"
+	"earshot/coordinator/services/servicetext"
 )
 
 func TestOneCheckIsAddedAndRemoved(t *testing.T) {

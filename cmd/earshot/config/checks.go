@@ -8,8 +8,8 @@ import (
 
 	"go.yaml.in/yaml/v3"
 
-	"earshot/cmd/earshot/typed"
-	"earshot/coordinator/health"
+	"earshot/cmd/earshot/config/typed"
+	"earshot/coordinator/readiness/health"
 )
 
 const checkForm = `write check: {http: "http://127.0.0.1/alive.html"}, or a list of such`

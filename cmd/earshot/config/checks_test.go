@@ -9,7 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"earshot/cmd/earshot/cmdtest"
-	"earshot/coordinator/health"
+	"earshot/coordinator/readiness/health"
 )
 
 // withCheck is a small config with a check.

@@ -10,10 +10,10 @@ import (
 
 	"earshot/cmd/earshot/hint"
 	"earshot/coordinator/api"
-	"earshot/coordinator/health"
-	"earshot/coordinator/hook"
-	"earshot/coordinator/plan"
+	"earshot/coordinator/event/hook"
+	"earshot/coordinator/leader/plan"
 	"earshot/coordinator/readiness"
+	"earshot/coordinator/readiness/health"
 	"earshot/raftstore/cluster"
 )
 

@@ -14,9 +14,9 @@ import (
 	"earshot/cmd/earshot/cmdtest"
 	"earshot/cmd/earshot/hint"
 	"earshot/coordinator/event"
-	"earshot/coordinator/health"
-	"earshot/coordinator/hook"
-	"earshot/coordinator/plan"
+	"earshot/coordinator/event/hook"
+	"earshot/coordinator/leader/plan"
+	"earshot/coordinator/readiness/health"
 	"earshot/hashmode"
 	"earshot/raftstore/cluster"
 )

@@ -11,8 +11,8 @@ import (
 
 	"earshot/cmd/earshot/cmdtest"
 	"earshot/coordinator/event"
-	"earshot/coordinator/hook"
-	"earshot/coordinator/plan"
+	"earshot/coordinator/event/hook"
+	"earshot/coordinator/leader/plan"
 )
 
 func mustPrefix(s string) netip.Prefix { return netip.MustParsePrefix(s) }

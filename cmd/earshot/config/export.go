@@ -7,7 +7,7 @@ import (
 	"slices"
 	"strings"
 
-	"earshot/internal/servicetext"
+	"earshot/coordinator/services/servicetext"
 	"earshot/raftstore/cluster"
 )
 

@@ -5,7 +5,7 @@ import (
 	"strconv"
 	"time"
 
-	"earshot/cmd/earshot/typed"
+	"earshot/cmd/earshot/config/typed"
 	"earshot/raftstore/cluster"
 )
 

@@ -5,9 +5,9 @@ import (
 	"os/exec"
 
 	"earshot/coordinator/event"
-	"earshot/coordinator/hook"
-	"earshot/coordinator/subprocess"
-	"earshot/internal/secret"
+	"earshot/coordinator/event/hook"
+	"earshot/internal/subprocess"
+	"earshot/internal/text/secret"
 )
 
 // hooks reads the commands that run on events.

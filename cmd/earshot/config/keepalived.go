@@ -4,7 +4,7 @@ import (
 	"slices"
 	"strings"
 
-	"earshot/cmd/earshot/typed"
+	"earshot/cmd/earshot/config/typed"
 )
 
 // keepalivedWords are the keywords that docs/from-keepalived.md translates, and that are no keys here.

@@ -7,8 +7,8 @@ import (
 	"time"
 
 	"earshot/coordinator/api"
-	"earshot/coordinator/health"
-	"earshot/coordinator/hook"
+	"earshot/coordinator/event/hook"
+	"earshot/coordinator/readiness/health"
 	"earshot/hashmode"
 	"earshot/raftstore/cluster"
 )

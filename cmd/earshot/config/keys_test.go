@@ -11,7 +11,7 @@ import (
 
 	"earshot/cmd/earshot/cmdtest"
 	"earshot/coordinator/api"
-	"earshot/coordinator/health"
+	"earshot/coordinator/readiness/health"
 )
 
 // A change of a key takes effect as the documentation says.

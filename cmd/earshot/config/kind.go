@@ -6,7 +6,7 @@ import (
 
 	"go.yaml.in/yaml/v3"
 
-	"earshot/cmd/earshot/typed"
+	"earshot/cmd/earshot/config/typed"
 )
 
 // kind is what a key takes, and how it is read.

@@ -4,7 +4,7 @@ import (
 	"slices"
 	"strings"
 
-	"earshot/cmd/earshot/typed"
+	"earshot/cmd/earshot/config/typed"
 )
 
 var underscores = strings.NewReplacer("-", "_", " ", "_")

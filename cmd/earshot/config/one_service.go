@@ -8,13 +8,13 @@ import (
 
 	"go.yaml.in/yaml/v3"
 
+	"earshot/cmd/earshot/config/typed"
 	"earshot/cmd/earshot/hint"
 	"earshot/cmd/earshot/internal/entry"
-	"earshot/cmd/earshot/typed"
 	"earshot/coordinator/api"
-	"earshot/coordinator/health"
 	"earshot/coordinator/readiness"
-	"earshot/internal/servicetext"
+	"earshot/coordinator/readiness/health"
+	"earshot/coordinator/services/servicetext"
 	"earshot/raftstore/cluster"
 )
 

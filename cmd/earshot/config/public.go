@@ -8,8 +8,8 @@ import (
 	"slices"
 	"strings"
 
-	"earshot/coordinator/health"
-	"earshot/internal/secret"
+	"earshot/coordinator/readiness/health"
+	"earshot/internal/text/secret"
 )
 
 // This file has what of a config may leave its node.

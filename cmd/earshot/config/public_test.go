@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"earshot/internal/devtools/testenv"
-	"earshot/internal/secret"
+	"earshot/internal/text/secret"
 )
 
 // A slip of the indent or the quotes can bring a secret to any key, and make a key of it.

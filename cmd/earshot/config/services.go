@@ -7,8 +7,8 @@ import (
 	"slices"
 	"strings"
 
-	"earshot/cmd/earshot/typed"
-	"earshot/coordinator/health"
+	"earshot/cmd/earshot/config/typed"
+	"earshot/coordinator/readiness/health"
 	"earshot/raftstore/cluster"
 )
 

@@ -7,8 +7,8 @@ import (
 	"slices"
 	"strings"
 
-	"earshot/coordinator/health"
 	"earshot/coordinator/readiness"
+	"earshot/coordinator/readiness/health"
 	"earshot/raftstore/cluster"
 )
 

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"time"
 
-	"earshot/cmd/earshot/typed"
+	"earshot/cmd/earshot/config/typed"
 	"earshot/coordinator/protocol"
 )
 

@@ -10,8 +10,8 @@ import (
 	"strings"
 	"syscall"
 
-	"earshot/cmd/earshot/typed"
-	"earshot/internal/secret"
+	"earshot/cmd/earshot/config/typed"
+	"earshot/internal/text/secret"
 	"earshot/raftstore/cluster"
 )
 

@@ -6,9 +6,9 @@ import (
 
 	"go.yaml.in/yaml/v3"
 
-	"earshot/coordinator/health"
 	"earshot/coordinator/readiness"
-	"earshot/internal/servicetext"
+	"earshot/coordinator/readiness/health"
+	"earshot/coordinator/services/servicetext"
 	"earshot/nft/spec"
 	"earshot/raftstore/cluster"
 )

@@ -10,7 +10,7 @@ import (
 
 	"go.yaml.in/yaml/v3"
 
-	"earshot/cmd/earshot/typed"
+	"earshot/cmd/earshot/config/typed"
 )
 
 // readFile reads the file's values. It refuses unknown keys, and keys given twice.

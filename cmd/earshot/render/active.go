@@ -5,7 +5,7 @@ import (
 	"slices"
 
 	"earshot/coordinator/api"
-	"earshot/internal/cause"
+	"earshot/raftstore/cause"
 	"earshot/raftstore/cluster"
 )
 

@@ -6,9 +6,9 @@ import (
 
 	"earshot/cmd/earshot/cmdtest"
 	"earshot/coordinator/api"
-	"earshot/coordinator/web"
+	"earshot/coordinator/server/web"
+	"earshot/coordinator/status/warning"
 	"earshot/internal/devtools/testenv"
-	"earshot/internal/warning"
 )
 
 // withRoles is a cluster whose service has one active node. n3 is a replica that fails the check.

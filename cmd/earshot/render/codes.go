@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"strings"
 
-	"earshot/internal/warning"
+	"earshot/coordinator/status/warning"
 )
 
 // Code explains a kind of warning.

@@ -13,8 +13,8 @@ import (
 	"earshot/coordinator/api"
 	"earshot/coordinator/netcheck"
 	"earshot/hashmode"
-	"earshot/internal/cause"
-	"earshot/internal/plain"
+	"earshot/internal/text/plain"
+	"earshot/raftstore/cause"
 )
 
 const (

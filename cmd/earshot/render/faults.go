@@ -6,9 +6,9 @@ import (
 	"strings"
 
 	"earshot/coordinator/api"
-	"earshot/internal/cause"
-	"earshot/internal/summary"
-	"earshot/internal/warning"
+	"earshot/coordinator/status/summary"
+	"earshot/coordinator/status/warning"
+	"earshot/raftstore/cause"
 )
 
 // A fault is one thing that is wrong, however many warnings it has brought. The status and the page show each once.

@@ -8,7 +8,7 @@ import (
 
 	"earshot/coordinator/api"
 	"earshot/coordinator/status"
-	"earshot/internal/warning"
+	"earshot/coordinator/status/warning"
 )
 
 // nodes writes the table of nodes.

@@ -8,9 +8,9 @@ import (
 	"time"
 
 	"earshot/coordinator/api"
-	"earshot/coordinator/web"
-	"earshot/internal/summary"
-	"earshot/internal/warning"
+	"earshot/coordinator/server/web"
+	"earshot/coordinator/status/summary"
+	"earshot/coordinator/status/warning"
 )
 
 // page turns a status into what page.html shows.

@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"earshot/coordinator/event"
-	"earshot/internal/timeline"
+	"earshot/coordinator/event/timeline"
 )
 
 // The page shows so many rows of events, and so many more on request.

@@ -7,9 +7,9 @@ import (
 	"time"
 
 	"earshot/coordinator/api"
+	"earshot/coordinator/status/summary"
+	"earshot/coordinator/status/warning"
 	"earshot/hashmode"
-	"earshot/internal/summary"
-	"earshot/internal/warning"
 )
 
 // share is a node's part of a service.

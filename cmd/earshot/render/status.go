@@ -9,9 +9,9 @@ import (
 	"time"
 
 	"earshot/coordinator/api"
-	"earshot/internal/plain"
-	"earshot/internal/summary"
-	"earshot/internal/warning"
+	"earshot/coordinator/status/summary"
+	"earshot/coordinator/status/warning"
+	"earshot/internal/text/plain"
 )
 
 // View is how the status is shown.

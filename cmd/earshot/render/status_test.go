@@ -9,9 +9,9 @@ import (
 	"earshot/cmd/earshot/cmdtest"
 	"earshot/coordinator/api"
 	"earshot/coordinator/protocol"
+	"earshot/coordinator/status/warning"
 	"earshot/hashmode"
 	"earshot/internal/devtools/testenv"
-	"earshot/internal/warning"
 )
 
 // warn adds warnings to a status.

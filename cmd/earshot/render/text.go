@@ -6,7 +6,7 @@ import (
 	"time"
 	"unicode/utf8"
 
-	"earshot/internal/words"
+	"earshot/internal/text/words"
 )
 
 // color is the parameter of an SGR control sequence (ECMA-48).

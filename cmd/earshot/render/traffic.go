@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"earshot/coordinator/protocol"
-	"earshot/coordinator/web"
+	"earshot/coordinator/server/web"
 )
 
 // traffic writes the new connections per second, and the bit rates from and to clients.

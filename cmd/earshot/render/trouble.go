@@ -5,8 +5,8 @@ import (
 	"slices"
 
 	"earshot/coordinator/api"
-	"earshot/internal/summary"
-	"earshot/internal/warning"
+	"earshot/coordinator/status/summary"
+	"earshot/coordinator/status/warning"
 )
 
 // A node without a leader shows why, and whom it reaches. It leaves out the services, because what it knows of them may

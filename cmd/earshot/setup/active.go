@@ -7,7 +7,7 @@ import (
 	"net/netip"
 	"slices"
 
-	"earshot/cmd/earshot/internal/stateful"
+	"earshot/cmd/earshot/setup/stateful"
 	"earshot/coordinator/api"
 	"earshot/coordinator/readiness"
 	"earshot/nft/spec"

@@ -16,7 +16,7 @@ import (
 	"earshot/cmd/earshot/cmdtest"
 	"earshot/cmd/earshot/config"
 	"earshot/cmd/earshot/hint"
-	"earshot/coordinator/health"
+	"earshot/coordinator/readiness/health"
 	"earshot/raftstore/cluster"
 )
 

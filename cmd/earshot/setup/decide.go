@@ -6,8 +6,8 @@ import (
 	"slices"
 
 	"earshot/cmd/earshot/config"
-	"earshot/cmd/earshot/internal/stateful"
-	"earshot/internal/cleartext"
+	"earshot/cmd/earshot/setup/stateful"
+	"earshot/coordinator/services/cleartext"
 	"earshot/raftstore/cluster"
 )
 

@@ -7,7 +7,7 @@ import (
 
 	"earshot/coordinator/api"
 	"earshot/coordinator/netcheck"
-	"earshot/internal/warning"
+	"earshot/coordinator/status/warning"
 	"earshot/nft/spec"
 	"earshot/raftstore/cluster"
 )

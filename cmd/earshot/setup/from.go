@@ -13,13 +13,13 @@ import (
 
 	"earshot/cmd/earshot/config"
 	"earshot/cmd/earshot/hint"
-	"earshot/cmd/earshot/importer"
-	"earshot/cmd/earshot/internal/cutover"
-	"earshot/cmd/earshot/internal/keepalived"
+	"earshot/cmd/earshot/migrate/cutover"
+	"earshot/cmd/earshot/migrate/importer"
+	"earshot/cmd/earshot/migrate/keepalived"
 	"earshot/coordinator/api"
-	"earshot/coordinator/health"
 	"earshot/coordinator/netcheck"
-	"earshot/internal/shell"
+	"earshot/coordinator/readiness/health"
+	"earshot/internal/text/shell"
 	"earshot/raftstore/transport"
 )
 

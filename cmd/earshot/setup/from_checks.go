@@ -11,7 +11,7 @@ import (
 
 	"earshot/cmd/earshot/config"
 	"earshot/cmd/earshot/hint"
-	"earshot/coordinator/health"
+	"earshot/coordinator/readiness/health"
 	"earshot/raftstore/cluster"
 )
 

@@ -10,8 +10,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"earshot/cmd/earshot/config"
-	"earshot/cmd/earshot/importer"
-	"earshot/coordinator/health"
+	"earshot/cmd/earshot/migrate/importer"
+	"earshot/coordinator/readiness/health"
 	"earshot/raftstore/cluster"
 )
 

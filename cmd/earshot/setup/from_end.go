@@ -7,10 +7,10 @@ import (
 	"slices"
 
 	"earshot/cmd/earshot/config"
-	"earshot/cmd/earshot/internal/boot"
-	"earshot/coordinator/health"
+	"earshot/cmd/earshot/host/boot"
 	"earshot/coordinator/netcheck"
 	"earshot/coordinator/readiness"
+	"earshot/coordinator/readiness/health"
 	"earshot/raftstore/cluster"
 )
 

@@ -10,8 +10,8 @@ import (
 	"sync"
 
 	"earshot/cmd/earshot/hint"
-	"earshot/cmd/earshot/internal/units"
-	"earshot/coordinator/health"
+	"earshot/cmd/earshot/host/units"
+	"earshot/coordinator/readiness/health"
 	"earshot/internal/sockets"
 )
 

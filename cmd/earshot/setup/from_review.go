@@ -9,10 +9,10 @@ import (
 	"strings"
 
 	"earshot/cmd/earshot/config"
-	"earshot/cmd/earshot/internal/boot"
-	"earshot/cmd/earshot/internal/keepalived"
-	"earshot/cmd/earshot/internal/stateful"
-	"earshot/coordinator/health"
+	"earshot/cmd/earshot/host/boot"
+	"earshot/cmd/earshot/migrate/keepalived"
+	"earshot/cmd/earshot/setup/stateful"
+	"earshot/coordinator/readiness/health"
 	"earshot/nft/spec"
 	"earshot/raftstore/cluster"
 )

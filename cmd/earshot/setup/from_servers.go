@@ -9,9 +9,9 @@ import (
 
 	"earshot/cmd/earshot/config"
 	"earshot/cmd/earshot/hint"
-	"earshot/cmd/earshot/internal/stateful"
-	"earshot/cmd/earshot/internal/units"
-	"earshot/coordinator/health"
+	"earshot/cmd/earshot/host/units"
+	"earshot/cmd/earshot/setup/stateful"
+	"earshot/coordinator/readiness/health"
 	"earshot/hashmode"
 	"earshot/internal/sockets"
 	"earshot/raftstore/cluster"

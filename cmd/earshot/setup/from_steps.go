@@ -12,8 +12,8 @@ import (
 
 	"earshot/cmd/earshot/config"
 	"earshot/cmd/earshot/hint"
-	"earshot/cmd/earshot/internal/cutover"
-	"earshot/cmd/earshot/internal/keepalived"
+	"earshot/cmd/earshot/migrate/cutover"
+	"earshot/cmd/earshot/migrate/keepalived"
 	wait "earshot/coordinator/protocol"
 	"earshot/nft"
 	"earshot/raftstore/cluster"

@@ -11,8 +11,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"earshot/cmd/earshot/config"
-	"earshot/cmd/earshot/importer"
-	"earshot/cmd/earshot/internal/units"
+	"earshot/cmd/earshot/host/units"
+	"earshot/cmd/earshot/migrate/importer"
 	"earshot/internal/sockets"
 	"earshot/raftstore/cluster"
 )

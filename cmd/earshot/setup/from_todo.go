@@ -11,9 +11,9 @@ import (
 	"strings"
 
 	"earshot/cmd/earshot/config"
+	"earshot/cmd/earshot/config/typed"
 	"earshot/cmd/earshot/hint"
-	"earshot/cmd/earshot/typed"
-	"earshot/internal/shell"
+	"earshot/internal/text/shell"
 	"earshot/raftstore/cluster"
 )
 

@@ -6,7 +6,7 @@ import (
 	"strings"
 
 	"earshot/cmd/earshot/config"
-	"earshot/coordinator/health"
+	"earshot/coordinator/readiness/health"
 	"earshot/raftstore/cluster"
 )
 

@@ -9,8 +9,8 @@ import (
 	"strings"
 	"sync"
 
-	"earshot/cmd/earshot/internal/boot"
-	"earshot/coordinator/health"
+	"earshot/cmd/earshot/host/boot"
+	"earshot/coordinator/readiness/health"
 	"earshot/hashmode"
 	"earshot/internal/container"
 	"earshot/nft/spec"

@@ -10,7 +10,7 @@ import (
 	"go.yaml.in/yaml/v3"
 
 	"earshot/cmd/earshot/config"
-	"earshot/cmd/earshot/typed"
+	"earshot/cmd/earshot/config/typed"
 )
 
 // A machine that joins again has a config of its own. What its user has added stays.

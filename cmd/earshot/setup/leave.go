@@ -3,7 +3,7 @@ package setup
 import (
 	"context"
 
-	"earshot/cmd/earshot/internal/units"
+	"earshot/cmd/earshot/host/units"
 )
 
 // LeftMark is an empty file in the data directory of a node that has left its cluster. The agent does not

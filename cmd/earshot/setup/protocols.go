@@ -6,7 +6,7 @@ import (
 	"strings"
 	"time"
 
-	"earshot/coordinator/health"
+	"earshot/coordinator/readiness/health"
 )
 
 // Servers log each request. So a check in their protocol runs seldom, and the silent socket check beside it finds a

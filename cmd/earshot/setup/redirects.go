@@ -6,8 +6,8 @@ import (
 	"slices"
 	"sync"
 
-	"earshot/cmd/earshot/internal/firewall"
-	"earshot/coordinator/health"
+	"earshot/cmd/earshot/host/firewall"
+	"earshot/coordinator/readiness/health"
 	"earshot/hashmode"
 	"earshot/internal/obstacle"
 	"earshot/nft"

@@ -10,7 +10,7 @@ import (
 	"syscall"
 	"time"
 
-	"earshot/cmd/earshot/internal/boot"
+	"earshot/cmd/earshot/host/boot"
 	"earshot/coordinator/netcheck"
 	"earshot/internal/container"
 	"earshot/nft/spec"

@@ -6,7 +6,7 @@ import (
 	"net/netip"
 	"slices"
 
-	"earshot/coordinator/health"
+	"earshot/coordinator/readiness/health"
 	"earshot/hashmode"
 	"earshot/internal/container"
 )

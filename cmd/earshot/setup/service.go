@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"earshot/cmd/earshot/hint"
-	"earshot/cmd/earshot/internal/units"
+	"earshot/cmd/earshot/host/units"
 	"earshot/coordinator/api"
 )
 

@@ -6,11 +6,11 @@ import (
 	"strings"
 
 	"earshot/cmd/earshot/config"
+	"earshot/cmd/earshot/config/typed"
 	"earshot/cmd/earshot/hint"
 	"earshot/cmd/earshot/internal/entry"
-	"earshot/cmd/earshot/internal/stateful"
-	"earshot/cmd/earshot/typed"
-	"earshot/coordinator/health"
+	"earshot/cmd/earshot/setup/stateful"
+	"earshot/coordinator/readiness/health"
 	"earshot/raftstore/cluster"
 )
 

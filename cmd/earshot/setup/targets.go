@@ -8,10 +8,10 @@ import (
 	"slices"
 	"strings"
 
-	"earshot/cmd/earshot/internal/stateful"
-	"earshot/cmd/earshot/internal/units"
+	"earshot/cmd/earshot/host/units"
+	"earshot/cmd/earshot/setup/stateful"
+	"earshot/coordinator/services/cleartext"
 	"earshot/hashmode"
-	"earshot/internal/cleartext"
 	"earshot/internal/container"
 	"earshot/raftstore/cluster"
 )

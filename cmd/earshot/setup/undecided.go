@@ -8,10 +8,10 @@ import (
 
 	"earshot/cmd/earshot/config"
 	"earshot/cmd/earshot/hint"
-	"earshot/cmd/earshot/internal/stateful"
-	"earshot/coordinator/health"
+	"earshot/cmd/earshot/setup/stateful"
 	"earshot/coordinator/readiness"
-	"earshot/internal/shell"
+	"earshot/coordinator/readiness/health"
+	"earshot/internal/text/shell"
 	"earshot/raftstore/cluster"
 )
 

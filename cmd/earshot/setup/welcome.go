@@ -11,7 +11,7 @@ import (
 	"strings"
 
 	"earshot/cmd/earshot/config"
-	"earshot/cmd/earshot/internal/cutover"
+	"earshot/cmd/earshot/migrate/cutover"
 	"earshot/nft"
 	"earshot/raftstore/cluster"
 )

@@ -5,7 +5,7 @@ package active
 import (
 	"slices"
 
-	"earshot/internal/cause"
+	"earshot/raftstore/cause"
 	"earshot/raftstore/cluster"
 )
 

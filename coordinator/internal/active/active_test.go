@@ -7,7 +7,7 @@ import (
 
 	"earshot/coordinator/coordtest"
 	"earshot/coordinator/internal/active"
-	"earshot/internal/cause"
+	"earshot/raftstore/cause"
 	"earshot/raftstore/cluster"
 )
 

@@ -115,7 +115,7 @@ func tests() []test {
 		{pkg: "nft/rules", name: "TestListingLoadsDuringAMove"},
 		{pkg: "e2e", name: "TestListingsOfRunningNodesLoad", except: arm},
 		// It needs CAP_SYS_RESOURCE, which root has in a guest and often lacks in a container.
-		{pkg: "coordinator/subprocess", name: "TestProgramHasNoneOfTheAgentsProtection", except: arm},
+		{pkg: "internal/subprocess", name: "TestProgramHasNoneOfTheAgentsProtection", except: arm},
 		// It unloads modules, which the connections of earlier tests would keep in use for minutes. So it
 		// comes first in the second boot.
 		{pkg: "e2e", name: "TestMissingModulesAreNamed", options: "ipv6.disable=1", except: arm},

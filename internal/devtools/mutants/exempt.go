@@ -22,7 +22,7 @@ func (r *rewriter) isText(node ast.Node) bool {
 		return false
 	}
 	writes := strings.HasPrefix(types.ExprString(call.Fun), "fmt.Fprint") // perhaps to a hash
-	return !writes && r.callsPackage(call, "fmt", "log/slog", module+"internal/warning")
+	return !writes && r.callsPackage(call, "fmt", "log/slog", module+"coordinator/status/warning")
 }
 
 // isExemptCall reports whether a call stays. Those in its arguments may still be changed.

@@ -8,7 +8,7 @@ import (
 	"strings"
 
 	"earshot/cmd/earshot/hint"
-	"earshot/internal/servicetext"
+	"earshot/coordinator/services/servicetext"
 )
 
 // Needed refuses a command that gives a service such a check.
