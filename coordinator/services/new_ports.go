@@ -36,7 +36,7 @@ func withPortNotes(p api.ApplyPlan, from source) api.ApplyPlan {
 // uncheckedPorts are the ports that a change adds to a service, and that no stored check tests.
 func uncheckedPorts(c cluster.ServiceChange) []string {
 	d, was := c.Definition, c.Was
-	if d == nil || was == nil || len(was.Ports) == 0 {
+	if d == nil || was == nil || len(was.Ports) == 0 || slices.Equal(was.Ports, d.Ports) {
 		return nil
 	}
 	// A service that follows another is checked by that service's checks. And a check could keep a hook from ever

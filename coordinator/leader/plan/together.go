@@ -137,6 +137,9 @@ func (p *servicePlan) follow(leads []*servicePlan) {
 		open = ownerless // the moves by load would be undone
 	}
 	for _, lead := range leads {
+		if open.Empty() { // usually the first lead has decided all
+			break
+		}
 		for _, node := range p.takers {
 			if !p.serves(node) || !lead.serves(node) {
 				continue

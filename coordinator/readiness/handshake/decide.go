@@ -100,7 +100,7 @@ func (m *Monitor) examine(ctx context.Context, now time.Time, s *service, p *por
 		})
 		return
 	}
-	if !s.testable(p.Port) || !due && !calibrate {
+	if !due && !calibrate || !s.testable(p.Port) {
 		return
 	}
 	m.startJob(s, func() func(time.Time) {

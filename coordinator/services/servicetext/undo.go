@@ -36,7 +36,8 @@ func Undo(was, is *cluster.Definition) []string {
 	}
 	words, values := []string{"earshot", "service", "set", was.Name}, Values(*was)
 	changed := Changed(*was, *is)
-	addsPorts := len(is.Ports) > 0 && (len(was.Ports) == 0 || slices.ContainsFunc(was.Ports, func(port string) bool { return !slices.Contains(is.Ports, port) }))
+	isGone := func(port string) bool { return !slices.Contains(is.Ports, port) }
+	addsPorts := len(is.Ports) > 0 && slices.Contains(changed, "ports") && (len(was.Ports) == 0 || slices.ContainsFunc(was.Ports, isGone))
 	for _, k := range cluster.Keys() {
 		// A change of active gives these keys their defaults.
 		followsActive := (k.OfPeers || k.OfPorts || k.OfRole) && k.Name != "nodes" && k.Name != "mac"

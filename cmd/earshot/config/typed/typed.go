@@ -27,6 +27,9 @@ func strays() map[rune]string {
 // CheckStray refuses a text with a typographic quote or dash.
 func CheckStray(text string) error {
 	for _, r := range text {
+		if r <= unicode.MaxASCII {
+			continue
+		}
 		what, stray := strays()[r]
 		if !stray {
 			continue
