@@ -13,7 +13,7 @@ import (
 func (n *thisNode) newBus() *beacon.Bus {
 	return beacon.New(beacon.Config{
 		Lease: n.cfg.Timing.Lease, Key: n.cfg.BeaconKey, Keys: n.cfg.BeaconKeys, Process: n.process,
-		ServerID: n.store.ServerID, Network: n.cfg.Segment, Leased: n.Answers,
+		ServerID: n.store.ServerID, Network: n.cfg.Segment, Leased: n.HasLease,
 
 		Path:    func(to netip.Addr) beacon.Path { return n.segment.PathTo(to) },
 		OnSent:  func(to netip.Addr, began time.Time, left bool) { n.segment.NoteSent(to, began, left) },

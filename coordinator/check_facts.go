@@ -62,7 +62,7 @@ func (n *thisNode) checkWarning(service string, fault cause.Fault) warning.Warni
 	passes := func(name string) bool { return st.Nodes[name].Serves(service) }
 	measured := n.ready.Measure()[service]
 	if len(measured.Failing) == 0 || slices.ContainsFunc(st.NodeNames(), passes) {
-		return warning.Unfit(service, fault.Text)
+		return warning.NotReady(service, fault.Text)
 	}
 	why := fault.Text + "; failing: " + warning.Some(measured.Failing, 3)
 	passesWhileOut := func(name string) bool {
@@ -72,7 +72,7 @@ func (n *thisNode) checkWarning(service string, fault cause.Fault) warning.Warni
 	if measured.Suspect && !slices.ContainsFunc(st.NodeNames(), passesWhileOut) {
 		return warning.CheckSuspect.Of(service, "its server turns the check of %s away, so that may be wrong: %s", service, why)
 	}
-	w := warning.Unfit(service, why)
+	w := warning.NotReady(service, why)
 	if !n.ready.PassesFallbackCheck(service) {
 		w.Clients = warning.AllClients
 	}

@@ -20,7 +20,7 @@ import (
 func TestCutDrainLastsWhileNewOwnerAsksAboutSYNs(t *testing.T) {
 	for name, lost := range map[string]func(t *testing.T, f *coordinatorFixture){
 		"out --now": func(t *testing.T, f *coordinatorFixture) {
-			require.NoError(t, f.client.Execute(t.Context(), cluster.Command{SetOut: &cluster.SetOut{Node: "a", Out: true, DropFlows: true}}))
+			require.NoError(t, f.client.Execute(t.Context(), cluster.Command{SetOut: &cluster.SetOut{Node: "a", Out: true, Cut: true}}))
 		},
 		"shutdown": func(_ *testing.T, f *coordinatorFixture) { f.handoff.GiveUpFlows(); f.ready.Retire() },
 	} {
@@ -100,7 +100,7 @@ func TestDrainWaitsForNewOwnerWithLongerLease(t *testing.T) {
 		f.setFlows(1)
 		longer := cluster.Command{NodeSettings: &cluster.NodeSettings{Node: "b", ServerID: "id-b", Weight: 1, Lease: time.Second}}
 		require.NoError(t, f.client.Execute(t.Context(), longer))
-		out := cluster.Command{SetOut: &cluster.SetOut{Node: "a", Out: true, DropFlows: true}}
+		out := cluster.Command{SetOut: &cluster.SetOut{Node: "a", Out: true, Cut: true}}
 		require.NoError(t, f.client.Execute(t.Context(), out))
 		time.Sleep(1100 * time.Millisecond)
 		if slot := f.slot(0); slot.Owner != "b" || !slices.Contains(slot.FormerOwners, "a") {
@@ -125,7 +125,7 @@ func TestCutEndsDrainOfLongReleasedBucketsAtOnce(t *testing.T) {
 		defer f.stop()
 		f.setFlows(1)
 		for _, cut := range []bool{false, true} {
-			require.NoError(t, f.client.Execute(t.Context(), cluster.Command{SetOut: &cluster.SetOut{Node: "a", Out: true, DropFlows: cut}}))
+			require.NoError(t, f.client.Execute(t.Context(), cluster.Command{SetOut: &cluster.SetOut{Node: "a", Out: true, Cut: cut}}))
 			time.Sleep(100 * time.Millisecond)
 			if !cut {
 				time.Sleep(time.Second)

@@ -41,7 +41,7 @@ func (n *thisNode) addDetectors() {
 	if cfg.Handshakes != nil {
 		n.handshakes = handshake.New(handshake.Config{
 			Node: cfg.Node, State: n.served, Network: cfg.Handshakes, Addresses: n.handoff.Addresses, Ready: n.ready,
-			Answers: n.Answers, Alone: n.Alone, Peers: n.peers, Log: n.log,
+			HasLease: n.HasLease, Alone: n.Alone, Peers: n.peers, Log: n.log,
 			Released: func() uint64 { released, _ := n.successor.Counts(); return released },
 		})
 		routeClients, portClients = n.handshakes, n.handshakes
@@ -58,7 +58,7 @@ func (n *thisNode) addDetectors() {
 	}
 	n.segment = segment.New(segment.Config{
 		Node: cfg.Node, Lease: cfg.Timing.Lease, Bus: n.bus, Store: n.store, Network: cfg.Segment, Clients: routeClients,
-		Kernel: n.handoff, Ready: n.ready, Peers: n.peers, Answers: n.Answers, Decides: n.leadsOrClaims, Alone: n.Alone,
+		Kernel: n.handoff, Ready: n.ready, Peers: n.peers, HasLease: n.HasLease, Decides: n.leadsOrClaims, Alone: n.Alone,
 		Claims: n.claims, Logged: n.view.State, HearsNoClient: n.hearsNoClient, Log: n.log,
 	})
 	if cfg.Segment != nil {

@@ -22,7 +22,7 @@ import (
 type followerStore struct{ *coordtest.Store }
 
 func (followerStore) Reads(context.Context, cluster.Node) (int, error) {
-	return cluster.CommandFormat, nil
+	return cluster.NewestFormat, nil
 }
 
 func (s followerStore) Call(_ context.Context, _, _ string, request, _ any) error {
@@ -90,7 +90,7 @@ func TestCommandsWaitForWhatANodeHasYetToReport(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				f := newReloadFixture(t)
 				for _, node := range []string{"a", "b"} {
-					join := cluster.Join{Name: node, ServerID: "id-" + node, Weight: 1, Reads: cluster.CommandFormat}
+					join := cluster.Join{Name: node, ServerID: "id-" + node, Weight: 1, Reads: cluster.NewestFormat}
 					f.Must(cluster.Command{Join: &join})
 				}
 				f.Replan()

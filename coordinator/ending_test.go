@@ -21,7 +21,7 @@ func TestADrainIsClosedBeforeItsEndIsTold(t *testing.T) {
 		require.NoError(t, f.client.Execute(t.Context(), cluster.Command{SetOut: &cluster.SetOut{Node: "a", Out: true}}))
 		time.Sleep(time.Second)
 		require.False(t, f.kernel.Service("web").Draining.Empty(), "nothing drains")
-		require.NoError(t, f.client.Execute(t.Context(), cluster.Command{SetOut: &cluster.SetOut{Node: "a", Out: true, DropFlows: true}}))
+		require.NoError(t, f.client.Execute(t.Context(), cluster.Command{SetOut: &cluster.SetOut{Node: "a", Out: true, Cut: true}}))
 		closed := time.Time{}
 		for range 1000 {
 			time.Sleep(time.Millisecond)

@@ -16,7 +16,7 @@ const interfacesEvery = 2 * time.Second
 // hearInterfaces hears beacons and queriers on the services' interfaces until ctx ends. A node of a pair needs
 // beacons before it has applied any state: it may have to start alone.
 func (n *thisNode) hearInterfaces(ctx context.Context) error {
-	if n.cfg.NetworkTest == nil {
+	if n.cfg.Network == nil {
 		return nil
 	}
 	g, ctx := errgroup.WithContext(ctx)
@@ -24,7 +24,7 @@ func (n *thisNode) hearInterfaces(ctx context.Context) error {
 	hear := func(ifname string) {
 		if ifname != "" && !heard[ifname] {
 			heard[ifname] = true
-			g.Go(func() error { return n.cfg.NetworkTest.Run(ctx, []string{ifname}) })
+			g.Go(func() error { return n.cfg.Network.Run(ctx, []string{ifname}) })
 		}
 	}
 	for _, d := range n.cfg.interfaces() {

@@ -134,7 +134,7 @@ func onLAN(t *testing.T, names string, services []cluster.Definition, play func(
 		for i, name := range strings.Split(names, "") {
 			l.history.Must(cluster.Command{Join: &cluster.Join{
 				Name: name, ServerID: "id-" + name, Listen: name + ":7440", Weight: 1, Witness: name == witnessName,
-				Reads: cluster.CommandFormat, Lease: lanLease,
+				Reads: cluster.NewestFormat, Lease: lanLease,
 			}})
 			m := &lanMachine{lan: l, name: name, voter: i == 0 || len(names) > 2, verdict: map[string]health.Verdict{}}
 			m.kernel = newLANKernel(m)
@@ -267,7 +267,7 @@ func (l *lanCluster) start() {
 		m.start()
 	}
 	for _, m := range l.machines {
-		l.await(m.name+" has a lease", m.facts().Answers)
+		l.await(m.name+" has a lease", m.facts().HasLease)
 	}
 	time.Sleep(2 * lanLease)
 }
@@ -282,7 +282,7 @@ func (m *lanMachine) start() {
 	var kernel Kernel
 	if !cfg.Witness {
 		kernel, cfg.BeaconKey, cfg.Health, cfg.RoleHook = m.kernel, []byte("key"), lanHealth{m}, lanRoleHook{m}
-		cfg.Wire, cfg.Segment, cfg.NetworkTest, cfg.Handshakes, cfg.Firewall = a.wire, a.wire, a.wire, a.wire, lanFirewall{a.wire}
+		cfg.Wire, cfg.Segment, cfg.Network, cfg.Handshakes, cfg.Firewall = a.wire, a.wire, a.wire, a.wire, lanFirewall{a.wire}
 		cfg.Successor, cfg.KeepSYNs = a.wire, 100
 	}
 	if m.configure != nil {
@@ -393,12 +393,12 @@ func (m *lanMachine) warns(kind warning.Kind) (subjects []string) {
 // view names the facts that hold.
 func (m *lanMachine) view() string {
 	n := m.facts()
-	silent, _ := n.Survives()
+	silent, _ := n.ClaimsFor()
 	_, promised := n.Promised()
 	waits := !n.MayBegin()
 	r := n.Renewal()
 	all := []string{
-		when(n.Answers(), "answers"), when(promised, "promised"), when(n.Alone(), "alone"), when(waits, "waits"),
+		when(n.HasLease(), "answers"), when(promised, "promised"), when(n.Alone(), "alone"), when(waits, "waits"),
 		when(r.Claims, "claims"), when(r.LastNode, "as-last"), when(r.HoldsBack, "holds-back"), when(n.successor.PeerClaims(), "peer-claims"),
 		when(silent != "", "survives="+silent), when(n.Claimant() != "", "claimant="+n.Claimant()), when(n.LastNode() != "", "last="+n.LastNode()),
 	}

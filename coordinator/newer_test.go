@@ -46,11 +46,11 @@ func TestRequestsOfANewerVersionChangeNothing(t *testing.T) {
 		handler    http.Handler
 		path, body string
 	}{
-		{c.server.PeerAPI(), protocol.PathPropose, `{"v":99,"wish":{"node":"b","out":true,"only_service":"web"}}`},
-		{c.server.PeerAPI(), protocol.PathPropose, `{"v":4,"pin":{"service":"web","buckets":"0-3","node":"b","until":1}}`},
-		{c.server.PeerAPI(), protocol.PathPropose, `{"v":99,"wish":{"node":"b","out":true}}`}, // it means something else there
-		{c.server.PeerAPI(), protocol.PathPropose2, `{"v":99,"wish":{"node":"b","out":true}}`},
-		{c.server.PeerAPI(), protocol.PathPropose, `{"v":99,"sing":{}}`},
+		{c.server.PeerAPI(), protocol.PathProposeV1, `{"v":99,"wish":{"node":"b","out":true,"only_service":"web"}}`},
+		{c.server.PeerAPI(), protocol.PathProposeV1, `{"v":4,"pin":{"service":"web","buckets":"0-3","node":"b","until":1}}`},
+		{c.server.PeerAPI(), protocol.PathProposeV1, `{"v":99,"wish":{"node":"b","out":true}}`}, // it means something else there
+		{c.server.PeerAPI(), protocol.PathPropose, `{"v":99,"wish":{"node":"b","out":true}}`},
+		{c.server.PeerAPI(), protocol.PathProposeV1, `{"v":99,"sing":{}}`},
 		{c.server.PeerAPI(), protocol.PathForget, `{"node":"b","if_failed_since":"1h"}`},
 		{c.server.ControlAPI(), "/v1/wish", `{"node":"b","out":true,"only_service":"web"}`},
 		{c.server.ControlAPI(), "/v1/move", `{"service":"web","buckets":"0-3","node":"b","for":"10m"}`},
@@ -69,7 +69,7 @@ func TestRequestsOfANewerVersionChangeNothing(t *testing.T) {
 		}
 	}
 	store.Lead = cluster.Leadership{Term: coordtest.Term, Addr: "b:7440", ServerID: "id-b"}
-	if _, answer := newerAsks(t, c.server.PeerAPI(), protocol.PathPropose, `{"v":99,"sing":{}}`); !strings.Contains(answer, `"no_leader":true`) {
+	if _, answer := newerAsks(t, c.server.PeerAPI(), protocol.PathProposeV1, `{"v":99,"sing":{}}`); !strings.Contains(answer, `"no_leader":true`) {
 		t.Errorf("a node that does not lead any more answers %s: the sender must ask the new leader", answer)
 	}
 	if _, answer := newerAsks(t, c.server.ControlAPI(), "/v1/wish", `{"sing":1}`); !strings.Contains(answer, "the agent of a runs an older version") {

@@ -96,7 +96,7 @@ func TestTheOnlyVoterGrantsNothingWhileItWaitsP40(t *testing.T) {
 		after := func(leases time.Duration, want bool) {
 			t.Helper()
 			time.Sleep(leases * n.cfg.Timing.Lease)
-			if n.holder.Answers(time.Now()) != want {
+			if n.holder.HasLease(time.Now()) != want {
 				t.Errorf("it has a lease: %v, want %v", !want, want)
 			}
 		}

@@ -86,14 +86,14 @@ type viewStore struct {
 
 func (s viewStore) State() *cluster.State { return s.view.State() }
 
-// Survives names the node that is silent while this node serves for both, and says since when. The name is empty
+// ClaimsFor names the node that is silent while this node serves for both, and says since when. The name is empty
 // without such a claim.
-func (n *thisNode) Survives() (silent string, since time.Time) {
+func (n *thisNode) ClaimsFor() (silent string, since time.Time) {
 	st, since := n.survivor.Serves()
 	if st == nil {
 		return "", since
 	}
-	return survivor.Silent(st, n.cfg.Node), since
+	return survivor.ClaimedFor(st, n.cfg.Node), since
 }
 
 // HearsNobody implements status.Node. A reply of the gateway shows as well as a client that the node is not cut off.
@@ -109,7 +109,7 @@ func (n *thisNode) Armed() bool { return n.store.Armed() }
 
 // LastNode names the peer that claims as the last node while this node has no lease; empty for none.
 func (n *thisNode) LastNode() string {
-	if n.Answers() {
+	if n.HasLease() {
 		return ""
 	}
 	return n.survivor.LastNode()
@@ -121,8 +121,8 @@ func (n *thisNode) FailingClaimant() string { return n.survivor.FailingClaimant(
 // isCurrent reports whether the node serves by its known state. A starting agent may get a lease for the previous
 // agent's map, while it still applies old states.
 func (n *thisNode) isCurrent() bool {
-	silent, _ := n.Survives()
-	return n.Answers() && (n.HasMap() || silent != "")
+	silent, _ := n.ClaimsFor()
+	return n.HasLease() && (n.HasMap() || silent != "")
 }
 
 func (n *thisNode) hasClaimed(server string) bool { return n.survivor.HasClaimed(server) }
@@ -148,7 +148,7 @@ func (n *thisNode) blocksOtherNode() bool {
 			return true
 		}
 	}
-	return !n.Answers()
+	return !n.HasLease()
 }
 
 // failsAny reports whether a node cannot serve a service that it is meant to serve.

@@ -108,9 +108,9 @@ func TestWiredStoreLearnsWhetherItsNodeServesP41(t *testing.T) {
 	onLAN(t, "ab", webWith(cluster.QuorumLossFence), func(t *testing.T, l *lanCluster) {
 		l.start()
 		b := l.node("b").agent
-		l.await("b answers", b.Answers)
+		l.await("b answers", b.HasLease)
 		l.node("a").powerOff()
-		l.await("b has lost its lease", func() bool { return !b.Answers() })
+		l.await("b has lost its lease", func() bool { return !b.HasLease() })
 	})
 }
 

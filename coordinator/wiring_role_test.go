@@ -79,7 +79,7 @@ func TestWiredRecordsChangeOnlyByTheNewestStateO8(t *testing.T) {
 			leased := false
 			for range 6 * lanLease / lanPoll {
 				time.Sleep(lanPoll)
-				leased = leased || b.facts().Answers()
+				leased = leased || b.facts().HasLease()
 			}
 			if saved := string(read(b, &b.saved)); leased != row.leased || strings.Contains(saved, "gone") == row.drops {
 				t.Errorf("%s: it had a lease: %v, and has saved %s", name, leased, saved)

@@ -48,7 +48,7 @@ func TestWiredOneOfTwoServesUntilTheVoterReturnsS8S12(t *testing.T) {
 		b.assertView("answers alone waits claims survives=a claimant=b leaderless")
 		b.setVerdict("web", health.Verdict{State: health.Failing, Reason: "too slow", Alive: true})
 		s := b.status()
-		if _, since := b.facts().Survives(); began.Sub(since).Abs() > lanPoll || s.Cluster.Survivor != "b" || s.Nodes[0].Alive {
+		if _, since := b.facts().ClaimsFor(); began.Sub(since).Abs() > lanPoll || s.Cluster.Survivor != "b" || s.Nodes[0].Alive {
 			t.Errorf("it has claimed for %v, and the status is %+v", time.Since(since), s)
 		}
 		earlier := b.served()
@@ -188,7 +188,7 @@ func TestWiredNodeJoinsUnlessOneOfTwoWaitsForAClaimS9(t *testing.T) {
 				a := l.node("a")
 				l.await(name, func() bool {
 					n := a.facts()
-					return n.store.Leadership().Self && n.Answers() == row.answers && n.survivor.MayBegin() == row.mayBegin
+					return n.store.Leadership().Self && n.HasLease() == row.answers && n.survivor.MayBegin() == row.mayBegin
 				})
 				assert.NoError(t, a.agent.MayGrow())
 			})

@@ -143,7 +143,7 @@ func TestStealthFramesLeaveABridge(t *testing.T) {
 				leased(t, p, 1, s)
 				theirs := s
 				theirs.Interface = peerOn
-				node, peer := p.NetworkTest(), frames.NewTester(frames.NewTaps(f.Client.Conn()), nil)
+				node, peer := p.Network(), frames.NewTester(frames.NewTaps(f.Client.Conn()), nil)
 				var running sync.WaitGroup
 				t.Cleanup(running.Wait)
 				running.Go(func() { _ = node.Run(t.Context(), []string{"br0"}) })

@@ -49,7 +49,7 @@ func TestTwoNodesWatchEachOther(t *testing.T) {
 		p := f.plane()
 		s := nfttest.Web(v6, all16(), hashmode.Set{}, hashmode.Set{})
 		require.NoError(t, p.Apply(spec.Ruleset{Index: 1, Services: []spec.Service{s}}))
-		here, peer := p.NetworkTest(), frames.NewTester(frames.NewTaps(f.Client.Conn()), nil)
+		here, peer := p.Network(), frames.NewTester(frames.NewTaps(f.Client.Conn()), nil)
 		go func() { _ = here.Run(t.Context(), []string{"eth1"}) }()
 		go peer.Run(t.Context(), []string{"c1"})
 		at, err := spec.Addresses([]spec.Service{s})

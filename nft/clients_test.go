@@ -19,7 +19,7 @@ import (
 func TestWatchClients(t *testing.T) {
 	nfttest.EachIP(t, func(t *testing.T, v6 bool) {
 		f := newPlaneFixture(t)
-		test := f.plane().NetworkTest()
+		test := f.plane().Network()
 		s := nfttest.Web(v6, hashmode.Set{}, hashmode.Set{}, hashmode.Set{})
 		services := []spec.Service{s}
 		for range 40 { // more than one filter takes
@@ -66,7 +66,7 @@ func TestWatchClientsOnABridge(t *testing.T) {
 	require.NoError(t, p.Apply(spec.Ruleset{Index: 1, Services: []spec.Service{s}}))
 	addresses, err := spec.Addresses([]spec.Service{s})
 	require.NoError(t, err)
-	test := p.NetworkTest()
+	test := p.Network()
 	heard := func() bool {
 		got, err := test.WatchClients(addresses)
 		require.NoError(t, err)

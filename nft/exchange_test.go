@@ -26,7 +26,7 @@ func (f *planeFixture) exchange(p *Plane, s spec.Service) (node, client spec.Tes
 	}
 	done := make(chan spec.TestResult, 1)
 	go func() { done <- exchange(peer, "peer", "c1") }()
-	node = exchange(p.NetworkTest().frames, "me", "eth1")
+	node = exchange(p.Network().frames, "me", "eth1")
 	return node, <-done
 }
 

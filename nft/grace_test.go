@@ -289,7 +289,7 @@ func TestAQuestionToAnIdleClientStopsNoConnectionS21(t *testing.T) {
 		p.Resync()
 		s := graced(v6, "drain")
 		leased(t, p, 2, s)
-		watch, at := p.NetworkTest(), spec.Address{Addr: s.Address, Interface: s.Interface}
+		watch, at := p.Network(), spec.Address{Addr: s.Address, Interface: s.Interface}
 		for _, to := range [][]netip.Addr{{s.Address}, nil} {
 			_, _, err := watch.WatchDelivery(at, to)
 			require.NoError(t, err)

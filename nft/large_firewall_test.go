@@ -97,7 +97,7 @@ func TestLeaseWhileALargeFirewallLoads(t *testing.T) {
 	longest := took[len(took)-1]
 	t.Logf("%d renewals: median %v, longest %v", len(took), took[len(took)/2], longest)
 	// Transactions would wait for three loads, and there would be a handful of them.
-	if len(took) < 100 || p.LeaseProblem() != nil {
-		t.Errorf("%d renewals, problem %v", len(took), p.LeaseProblem())
+	if len(took) < 100 || p.LeaseIncident() != nil {
+		t.Errorf("%d renewals, problem %v", len(took), p.LeaseIncident())
 	}
 }

@@ -74,14 +74,14 @@ func TestRoutesInAVRF(t *testing.T) {
 		assert.Empty(t, probe(near), "findings")
 		all, err := spec.Addresses([]spec.Service{s})
 		require.NoError(t, err)
-		if r, err := p.NetworkTest().ReplyRoute(all[0]); r.Way <= spec.WayNone || err != nil {
+		if r, err := p.Network().ReplyRoute(all[0]); r.Way <= spec.WayNone || err != nil {
 			t.Errorf("default route: %+v, %v", r, err)
 		}
 		if node, _ := f.exchange(p, s); node.Gateway == nil || node.Gateway.Address != gateway || !v6 && !node.GatewayPings {
 			t.Errorf("the test frames do not ask the gateway: %+v", node)
 		}
 		ipIn(t, f.Node, "route del default via "+gateway.String()+" vrf blue")
-		if r, err := p.NetworkTest().ReplyRoute(all[0]); r.Way > spec.WayNone || err != nil {
+		if r, err := p.Network().ReplyRoute(all[0]); r.Way > spec.WayNone || err != nil {
 			t.Errorf("default route after its removal: %+v, %v", r, err)
 		}
 		found := probe(far)

@@ -59,7 +59,7 @@ func TestBeaconsAndQueriersArriveByNFLOG(t *testing.T) {
 				p := f.plane()
 				s := nfttest.Web(v6, all16(), hashmode.Set{}, hashmode.Set{})
 				leased(t, p, 1, s)
-				here, peer := p.NetworkTest(), frames.NewTester(frames.NewTaps(f.Client.Conn()), nil)
+				here, peer := p.Network(), frames.NewTester(frames.NewTaps(f.Client.Conn()), nil)
 				go func() { _ = here.Run(t.Context(), []string{"eth1"}) }()
 				go peer.Run(t.Context(), []string{"c1"})
 				f.watch(p)

@@ -278,7 +278,7 @@ func TestEntryIsNoAddressConflict(t *testing.T) {
 		joining.Relay = spec.Relay{Unicast: true, Self: spec.NodeMAC(r.ClientMAC), Peers: []spec.NodeMAC{s.Relay.Self}}
 		about, err := spec.Addresses([]spec.Service{joining})
 		require.NoError(t, err)
-		peer := (&planeFixture{&nfttest.Testbed{T: t, Node: r.Client}}).plane().NetworkTest()
+		peer := (&planeFixture{&nfttest.Testbed{T: t, Node: r.Client}}).plane().Network()
 		r.exchange()
 		nfttest.Eventually(t, "the answer of the other kernel", func() bool {
 			require.NoError(t, peer.AskKernel(about))

@@ -143,6 +143,6 @@ func echoes(t *testing.T, c net.Conn) {
 
 // resetFlows resets the connections in buckets of a node's only service.
 func resetFlows(p *Plane, s spec.Service, buckets hashmode.Set) (int, error) {
-	ended, err := p.ResetAllFlows([]spec.Service{s}, map[string]hashmode.Set{s.Name: buckets})
+	ended, err := p.ResetFlows([]spec.Service{s}, map[string]hashmode.Set{s.Name: buckets})
 	return ended[s.Name], err
 }

@@ -65,7 +65,7 @@ func (p *Plane) knownByConntrack() ([]spec.Service, map[string]hashmode.Set) {
 	for _, s := range services {
 		some := hashmode.UnionOf(s.Draining, s.TakingOver, s.TakenOver, s.Spared)
 		if s.Grace && !leased {
-			some = s.Heard()
+			some = s.Concerned()
 		}
 		if !some.Empty() && !s.Single {
 			buckets[s.Name] = some

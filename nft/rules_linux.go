@@ -34,9 +34,6 @@ func (p *Plane) NewFlows(services []spec.Service) (map[string]map[hashmode.Bucke
 	return p.tables.NewFlows(services)
 }
 
-// LeaseProblem says why the lease depends on transactions although this kernel could renew it by packets, or nil.
-func (p *Plane) LeaseProblem() error { return p.LeaseIncident() }
-
 // Barrier waits until the kernel has handled every packet that met the rules before the call. See
 // [rules.Tables.Barrier].
 func (p *Plane) Barrier() error { return p.tables.Barrier() }

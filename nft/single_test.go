@@ -69,22 +69,22 @@ func TestAStandbyKnowsItsRouteAndItsGateway(t *testing.T) {
 		leased(t, p, 1, db)
 		all, err := spec.Addresses([]spec.Service{db})
 		require.NoError(t, err)
-		if r, err := p.NetworkTest().ReplyRoute(all[0]); r.Way <= spec.WayNone || err != nil {
+		if r, err := p.Network().ReplyRoute(all[0]); r.Way <= spec.WayNone || err != nil {
 			t.Errorf("default route: %+v, %v", r, err)
 		}
-		if state, err := p.NetworkTest().Gateway(all[0]); state == spec.GatewayNone || err != nil {
+		if state, err := p.Network().Gateway(all[0]); state == spec.GatewayNone || err != nil {
 			t.Errorf("the gateway is not asked: %v", err)
 		}
 		far := netip.MustParseAddr(map[bool]string{false: "198.51.100.7", true: "2001:db8:7::7"}[v6])
-		routed, err := p.NetworkTest().Routed(all[0], []netip.Addr{gateway, far})
+		routed, err := p.Network().Routed(all[0], []netip.Addr{gateway, far})
 		require.NoError(t, err)
 		require.Equal(t, []netip.Addr{far}, routed)
 		ipIn(t, f.Node, "route del default via "+gateway.String())
-		if r, err := p.NetworkTest().ReplyRoute(all[0]); r.Way > spec.WayNone || err != nil {
+		if r, err := p.Network().ReplyRoute(all[0]); r.Way > spec.WayNone || err != nil {
 			t.Errorf("default route after its removal: %+v, %v", r, err)
 		}
 		for ifname, want := range map[string]netip.Addr{"": far, all[0].Interface: gateway} {
-			got, err := p.NetworkTest().RepliesBy(all[0], ifname, []netip.Addr{gateway, far})
+			got, err := p.Network().RepliesBy(all[0], ifname, []netip.Addr{gateway, far})
 			if len(got) != 1 || got[0] != want || err != nil {
 				t.Errorf("replies by %q go to %v, want %v: %v", ifname, got, want, err)
 			}

@@ -29,7 +29,7 @@ type Loss struct {
 }
 
 // A servingReporter is a Coordinator that can report whether its node serves clients.
-type servingReporter interface{ Answers() bool }
+type servingReporter interface{ HasLease() bool }
 
 // Losses returns the losses that no operator has seen, the oldest first. It does not wait.
 func (s *Store) Losses() []Loss {

@@ -257,7 +257,7 @@ func (s *Store) ownJoin() joinRequest {
 	return joinRequest{
 		Join: cluster.Join{
 			Name: rec.Name, ServerID: rec.ServerID, Listen: s.addr(), Weight: s.ownWeight(),
-			Witness: s.options.Witness, Reads: cluster.CommandFormat, NoQueue: s.options.NoQueue, Lease: s.options.Lease,
+			Witness: s.options.Witness, Reads: cluster.NewestFormat, NoQueue: s.options.NoQueue, Lease: s.options.Lease,
 		},
 		Resumed: rec.Joined,
 	}

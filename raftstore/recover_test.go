@@ -81,7 +81,7 @@ func TestRecoverReadsSnapshotAndLog(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		nodes, leader := newCluster(t, 1)
 		for _, out := range []string{"a", "b"} {
-			_, err := leader.Propose(t.Context(), cluster.Command{Join: &cluster.Join{Name: out, ServerID: out, Listen: at(1), Weight: 1, Reads: cluster.CommandFormat}})
+			_, err := leader.Propose(t.Context(), cluster.Command{Join: &cluster.Join{Name: out, ServerID: out, Listen: at(1), Weight: 1, Reads: cluster.NewestFormat}})
 			require.NoError(t, err)
 			if out == "a" {
 				require.NoError(t, leader.raft().Snapshot().Error())

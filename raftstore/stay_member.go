@@ -41,7 +41,7 @@ func (s *Store) stayMember(ctx context.Context) error {
 			refused = stopwatch{}
 		}
 		limit := s.updateLimit()
-		if urgent && s.State().Nodes[s.options.Name].Reads != cluster.CommandFormat {
+		if urgent && s.State().Nodes[s.options.Name].Reads != cluster.NewestFormat {
 			limit = 0
 		}
 		if known {
@@ -115,7 +115,7 @@ func (s *Store) unknownLimit() time.Duration {
 // isUpToDate reports whether the cluster knows what this program reads, and what its kernel can do.
 func (s *Store) isUpToDate() bool {
 	n := s.State().Nodes[s.options.Name]
-	return n.Reads == cluster.CommandFormat && n.NoQueue == s.options.NoQueue && n.Lease >= s.options.Lease
+	return n.Reads == cluster.NewestFormat && n.NoQueue == s.options.NoQueue && n.Lease >= s.options.Lease
 }
 
 // updateLimit is how long a node waits before it reports its abilities to the cluster. The node gets no lease before

@@ -112,7 +112,7 @@ func (c fakeCoordinator) ConfirmedBy(term uint64, voters []cluster.Server) error
 	return c.confirms(term, voters)
 }
 
-func (c fakeCoordinator) Answers() bool { return c.answers }
+func (c fakeCoordinator) HasLease() bool { return c.answers }
 
 func (c fakeCoordinator) FileServices() []cluster.Definition { return c.file }
 

@@ -190,7 +190,7 @@ func (l leaving) drain(ctx context.Context, plan api.LeavePlan) error {
 		return err
 	}
 	fmt.Fprintf(l.stdout, "%s is out: new connections go to the other nodes\n", plan.Node)
-	watch := render.DrainWatch{Node: plan.Node, Ask: l.agent.Status, W: l.stdout, Redraw: l.terminal.Interactive, Dropped: l.now, Leaves: true}
+	watch := render.DrainWatch{Node: plan.Node, Ask: l.agent.Status, W: l.stdout, Redraw: l.terminal.Interactive, Cut: l.now, Leaves: true}
 	err := watch.Run(ctx)
 	if err != nil {
 		if again, _ := l.agent.PlanLeave(ctx); again.Drained { // it lost its lease, and so its connections

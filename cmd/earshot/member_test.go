@@ -39,8 +39,8 @@ func leaveMember(dir string) error {
 		}
 	}
 	for _, c := range []cluster.Command{
-		{Join: &cluster.Join{Name: "n2", ServerID: "2", Listen: "192.168.56.12:7440", Weight: 1, Reads: cluster.CommandFormat}},
-		{Join: &cluster.Join{Name: "n3", ServerID: "3", Listen: "192.168.56.13:7440", Weight: 1, Reads: cluster.CommandFormat}},
+		{Join: &cluster.Join{Name: "n2", ServerID: "2", Listen: "192.168.56.12:7440", Weight: 1, Reads: cluster.NewestFormat}},
+		{Join: &cluster.Join{Name: "n3", ServerID: "3", Listen: "192.168.56.13:7440", Weight: 1, Reads: cluster.NewestFormat}},
 		{Define: &cluster.Define{Seed: 7, Definition: cluster.Definition{
 			Name: "web", Address: netip.MustParsePrefix("192.168.56.20/24"), Interface: "eth1", Hash: hashmode.SourceIP,
 			Buckets: 4, MAC: "01:00:5e:28:38:14", MACMode: "multicast", OnFail: "drain", QuorumLoss: "fence",

@@ -66,7 +66,7 @@ the node's services. The leader decides, so two commands at once cannot both pas
 		if wait {
 			ctx, stop := signal.NotifyContext(cmd.Context(), syscall.SIGINT, syscall.SIGTERM)
 			defer stop()
-			d := render.DrainWatch{Node: node, Ask: status, W: a.stdout, Redraw: a.terminal.Interactive, Dropped: now}
+			d := render.DrainWatch{Node: node, Ask: status, W: a.stdout, Redraw: a.terminal.Interactive, Cut: now}
 			d.Needed = func(ctx context.Context) error { return a.awaitSenders(ctx, c, node) }
 			return d.Run(ctx)
 		}

@@ -240,14 +240,14 @@ func (d *derivation) self() {
 	node, was, is := d.after.Self, d.before, d.after
 	d.addTurn(was.Quorum, is.Quorum, Event{Type: Quorum, Node: node}, Event{Type: NoQuorum, Node: node, Reason: is.WhyNoLease})
 	d.addTurn(was.Lease, is.Lease, Event{Type: Lease, Node: node}, Event{Type: NoLease, Node: node, Reason: is.WhyNoLease})
-	why := is.Silent + " is unreachable"
+	why := is.ClaimedFor + " is unreachable"
 	if is.LastNode { // some of the others may run
 		why = "it reaches no quorum"
 	}
 	if is.HearsNobody {
 		why += ", and it hears no client either"
 	}
-	d.addTurn(was.Silent != "", is.Silent != "", Event{Type: Survive, Node: node, Reason: why}, Event{Type: Survived, Node: node})
+	d.addTurn(was.ClaimedFor != "", is.ClaimedFor != "", Event{Type: Survive, Node: node, Reason: why}, Event{Type: Survived, Node: node})
 	if is.Repairs > was.Repairs {
 		d.add(Event{Type: Repair, Node: node})
 	}

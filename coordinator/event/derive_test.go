@@ -69,7 +69,7 @@ func TestDerive(t *testing.T) {
 		v.Services["web"] = s
 	}
 	warns := func(all ...warning.Warning) func(*View) { return func(v *View) { v.Details = all } }
-	web1, web2 := warning.Unfit("web1", "refused").On("a"), warning.Unfit("web2", "refused").On("a")
+	web1, web2 := warning.NotReady("web1", "refused").On("a"), warning.NotReady("web2", "refused").On("a")
 	tests := []struct {
 		name   string
 		before func(*View)
@@ -127,11 +127,11 @@ func TestDerive(t *testing.T) {
 		{name: "repair", after: func(v *View) { v.Repairs += 2 }, want: "repair a"},
 		{name: "one warning in place of another", before: warns(web1), after: warns(web2),
 			want: "warning a web2 (a: cannot serve web2: refused); cleared a web1 (a: cannot serve web1: refused)"},
-		{name: "the same of another node", before: warns(web1), after: warns(web1, warning.Unfit("web1", "refused").On("b")),
+		{name: "the same of another node", before: warns(web1), after: warns(web1, warning.NotReady("web1", "refused").On("b")),
 			want: "warning b web1 (b: cannot serve web1: refused)"},
 		{name: "the same of another service", before: warns(web1), after: warns(web1, web2), want: "warning a web2 (a: cannot serve web2: refused)"},
 		{name: "one of two services is well again", before: warns(web1, web2), after: warns(web2), want: "cleared a web1 (a: cannot serve web1: refused)"},
-		{name: "a warning with another text", before: warns(web1), after: warns(warning.Unfit("web1", "timeout").On("a"))},
+		{name: "a warning with another text", before: warns(web1), after: warns(warning.NotReady("web1", "timeout").On("a"))},
 		{name: "another entry", before: func(v *View) { v.Entries = map[string]string{"192.0.2.1": "a", "192.0.2.2": "c"} },
 			after: func(v *View) { v.Entries = map[string]string{"192.0.2.1": "b", "192.0.2.2": "c"} }, want: "entry b (it follows a)"},
 		{name: "define", after: func(v *View) {

@@ -17,8 +17,8 @@ type View struct {
 	// Quorum and Lease are the node's own. WhyNoLease is the reason if it has no lease.
 	Quorum, Lease bool
 	WhyNoLease    string
-	// Silent names the peer while this node serves for both of two nodes.
-	Silent string
+	// ClaimedFor names the peer while this node serves for both of two nodes.
+	ClaimedFor string
 	// LastNode: this node does so as the last one of a larger cluster.
 	LastNode bool
 	// HearsNobody: no client has reached it meanwhile.

@@ -205,12 +205,12 @@ func (a *applier) inheritedFlows(st *cluster.State, first spec.Ruleset) bucketSe
 
 // noteLosses finds the services in which another node has ended this node's grace (G4). Call it before a.last changes.
 func (a *applier) noteLosses(st *cluster.State, drained spec.Ruleset) {
-	self, had := st.Nodes[a.Node], setsOf(a.last, spec.Service.Heard)
+	self, had := st.Nodes[a.Node], setsOf(a.last, spec.Service.Concerned)
 	inherited := a.last.Index == 0 && a.opened.index > 0
 	diedSince := self.Failed || a.opened.index < self.Changed
 	unknown := inherited && diedSince // nothing records which buckets the previous agent had
 	for _, s := range drained.Services {
-		if s.Grace && (unknown || !had[s.Name].Within(s.Heard())) {
+		if s.Grace && (unknown || !had[s.Name].Within(s.Concerned())) {
 			a.drains.lost(s.Name)
 		}
 	}

@@ -33,7 +33,7 @@ func TestAClaimOpensOnlyServicesThatSurviveS8(t *testing.T) {
 	h.Join("b", 1)
 	h.Pin("0-3", "b")
 	assert.Equal(t, "0-3", applyClaim(t, n, "web").Own.String(), "with survive, the claim opens the peer's buckets")
-	assert.Equal(t, "", applyClaim(t, n, "db").Heard().String(), "with fence, the claim opens no bucket")
+	assert.Equal(t, "", applyClaim(t, n, "db").Concerned().String(), "with fence, the claim opens no bucket")
 	assert.Equal(t, 1, len(n.shared.vipInterfaces.known()), "the interfaces that the claim has looked up")
 	h.Change("web", func(d *cluster.Definition) { d.Nodes = []string{"b"} })
 	assert.Equal(t, "", applyClaim(t, n, "web").Own.String(), "a service that only the peer may serve")

@@ -59,7 +59,7 @@ func newConntrackCleaner(kernel Kernel, log *slog.Logger, cleaned func(bucketSet
 }
 
 // roleIn are the buckets of a service in which the node may have flows of any protocol.
-func roleIn(s spec.Service) hashmode.Set { return s.Heard().Minus(s.Fenced) }
+func roleIn(s spec.Service) hashmode.Set { return s.Concerned().Minus(s.Fenced) }
 
 // begin cleans up before the first ruleset of this process. The previous agent's roles are unknown: served only has the
 // buckets in which the kernel has served flows.

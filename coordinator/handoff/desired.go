@@ -108,7 +108,7 @@ func onlyHeld(st *cluster.State, node string, services []spec.Service) []spec.Se
 	}
 	held := map[netip.Addr]bool{}
 	for _, s := range services {
-		held[s.Address] = held[s.Address] || st.Services[s.Name].Allows(node) || !s.Heard().Empty() ||
+		held[s.Address] = held[s.Address] || st.Services[s.Name].Allows(node) || !s.Concerned().Empty() ||
 			s.Single && hasRole(st.Services[s.Name].Map.At(0), node)
 	}
 	return slices.DeleteFunc(services, func(s spec.Service) bool { return !held[s.Address] })

@@ -146,7 +146,7 @@ func (d *drainer) flowsLost(st *cluster.State, service string) bool {
 	v := st.Services[service]
 	cutByCheck := v.OnFail == cluster.OnFailCut && d.serverFails(st, service)
 	unreachable := d.Readiness.FlowsLost(service) && !d.mayBeRepaired(service) && !d.awaitsOthers(v)
-	return st.Nodes[d.Node].DropFlows || cutByCheck || unreachable
+	return st.Nodes[d.Node].Cut || cutByCheck || unreachable
 }
 
 // serverFails reports that on_fail decides about the node's flows. The log has only one cause for each service, which

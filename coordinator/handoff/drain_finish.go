@@ -85,7 +85,7 @@ func (d *drainer) resetByMap(st *cluster.State, buckets bucketSets) {
 // would otherwise wait for ever. And conntrack must not know the connection when the bucket comes back: the client may
 // have opened a new connection from the same port.
 func (d *drainer) resetIn(services []spec.Service, buckets bucketSets) {
-	ended, err := d.Kernel.ResetAllFlows(services, buckets)
+	ended, err := d.Kernel.ResetFlows(services, buckets)
 	if err != nil {
 		names := strings.Join(slices.Sorted(maps.Keys(buckets)), ", ")
 		d.repeats.Warn(d.Log, "cannot reset the connections of "+names+": their clients notice when they send", "service", names, "error", err)

@@ -102,7 +102,7 @@ func TestAClaimantWhoseFlowsAreDroppedAsksForOneDrainG6(t *testing.T) {
 		withDrain(t, name, func(f *drainFixture) {
 			f.deps.left = c.left
 			f.history.Change("web", func(d *cluster.Definition) { d.Grace = time.Second })
-			f.history.Must(cluster.Command{SetOut: &cluster.SetOut{Node: "a", Out: true, DropFlows: c.dropFlows}})
+			f.history.Must(cluster.Command{SetOut: &cluster.SetOut{Node: "a", Out: true, Cut: c.dropFlows}})
 			graces := f.applier.graces
 			graces.accepted()
 			graces.expectEnd()

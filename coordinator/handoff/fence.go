@@ -64,7 +64,7 @@ func (f *fence) over(st *cluster.State, rs spec.Ruleset) (_ spec.Ruleset, done f
 func unleased(s spec.Service) spec.Service {
 	var none, kept hashmode.Set
 	if s.Grace {
-		kept = s.Heard()
+		kept = s.Concerned()
 	}
 	s.TakenOver, s.TakingOver, s.Own, s.Spared, s.Draining, s.Fenced = none, none, none, none, kept, kept
 	return s

@@ -32,7 +32,7 @@ func TestTheFenceIsDoneOnlyWhenTheKernelHasItQ7(t *testing.T) {
 		rs, done := n.shared.fence.over(h.State, unfenced)
 		assert.Equal(t, desired(h.State, "a", localFacts{}), unfenced, "what all other parts go by")
 		for name, want := range map[string]string{"web": "0-3", "db": wantOfDB} {
-			assert.Equal(t, want, setsOf(rs, spec.Service.Heard)[name].String(), name)
+			assert.Equal(t, want, setsOf(rs, spec.Service.Concerned)[name].String(), name)
 			assert.Equal(t, want == "", n.shared.fence.closes(h.State.Services[name]), name+" has lost its lease")
 		}
 		return done

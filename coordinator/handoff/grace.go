@@ -119,7 +119,7 @@ func (g *graces) look() (due []cluster.Command, waits bool) {
 			due = append(due, keep)
 		}
 		// After `earshot out --now` each drain ends at once, so the node would ask for the next one for ever.
-		dropsFlows := leased && st.Nodes[g.Node].DropFlows
+		dropsFlows := leased && st.Nodes[g.Node].Cut
 		if dropsFlows || next == st && logIsCurrent {
 			g.unlogged = false
 		}
@@ -133,7 +133,7 @@ func (g *graces) look() (due []cluster.Command, waits bool) {
 			n, end := st.Nodes[node], cluster.EndDrain{Node: node, Service: name, Seen: st.Index}
 			switch {
 			case slices.Contains(g.ended[name], node), v.Grace <= 0: // no grace is left to wait for
-			case n.Failed && (n.DropFlows || g.expired(v, n, g.CutOff) && sure):
+			case n.Failed && (n.Cut || g.expired(v, n, g.CutOff) && sure):
 				end.Died = n.Changed // the command does nothing if the node returns first
 			default:
 				if n.Failed && sure && g.expiredForAskers(v, n) {

@@ -21,7 +21,7 @@ func TestANodeWaitsOnlyForBucketsThatReturnP32(t *testing.T) {
 		"nothing happens":     {meanwhile: nothing, waits: true},
 		"the bucket moves on": {meanwhile: func(h *coordtest.History) { handOver(h, "b", "c") }, waits: false},
 		"the node drops its flows": {meanwhile: func(h *coordtest.History) {
-			h.Must(cluster.Command{SetOut: &cluster.SetOut{Node: "a", Out: true, DropFlows: true}})
+			h.Must(cluster.Command{SetOut: &cluster.SetOut{Node: "a", Out: true, Cut: true}})
 		}, waits: false},
 		"the service moves at once": {meanwhile: func(h *coordtest.History) {
 			h.Change("web", func(d *cluster.Definition) { d.MoveWhen = "" })

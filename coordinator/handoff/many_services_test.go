@@ -24,9 +24,9 @@ type countingKernel struct {
 	listings, carriers int
 }
 
-func (k *countingKernel) ResetAllFlows(services []spec.Service, buckets map[string]hashmode.Set) (map[string]int, error) {
+func (k *countingKernel) ResetFlows(services []spec.Service, buckets map[string]hashmode.Set) (map[string]int, error) {
 	k.listings++
-	return k.ModelKernel.ResetAllFlows(services, buckets)
+	return k.ModelKernel.ResetFlows(services, buckets)
 }
 
 func (k *countingKernel) Carrier(iface string) (bool, error) {

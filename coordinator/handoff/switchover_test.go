@@ -44,7 +44,7 @@ func TestOneActiveNodeKnowsNoDrainO2O4(t *testing.T) {
 		st.Nodes["a"] = cluster.Node{Name: "a", NotReady: c.notReady}
 		opened := openBuckets{index: 5, hadLease: true, open: bucketSets{"db": hashmode.Range(0, 0)}}
 		rs := desired(st, "a", localFacts{progress: coordtest.Released("b", 5), opened: opened})
-		assert.Equal(t, c.open, !setsOf(rs, spec.Service.Heard)["db"].Empty(), name)
+		assert.Equal(t, c.open, !setsOf(rs, spec.Service.Concerned)["db"].Empty(), name)
 	}
 }
 

@@ -111,7 +111,7 @@ func (l *Leader) claimant() string {
 	if name := l.lastNode.claimant(time.Now(), l.timing.Lease); name != "" {
 		return name
 	}
-	if name := l.node.Claimant(); name == l.quorum.node || !l.node.Answers() {
+	if name := l.node.Claimant(); name == l.quorum.node || !l.node.HasLease() {
 		return name
 	}
 	return ""

@@ -74,7 +74,7 @@ func (p *fakeParts) FollowLeader(cluster.Leadership, bool, int) { p.steps.Add(1)
 
 func (p *fakeParts) CutRole(service string) { p.cut += service }
 
-func (p *fakeParts) Answers() bool    { return !p.silent }
+func (p *fakeParts) HasLease() bool   { return !p.silent }
 func (p *fakeParts) Claimant() string { return p.claimant }
 
 // withLeader runs a subtest with a fake clock.

@@ -19,7 +19,7 @@ func (noopParts) FollowLeader(cluster.Leadership, bool, int) {}
 
 func (noopParts) Load() (protocol.LoadAnswer, error) { return protocol.LoadAnswer{}, nil }
 
-func (noopParts) Answers() bool { return true }
+func (noopParts) HasLease() bool { return true }
 
 func (noopParts) MayBegin() bool { return true }
 func (noopParts) Alone() bool    { return false }

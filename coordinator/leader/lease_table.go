@@ -150,7 +150,7 @@ func (l *Leader) grant(arrived time.Time, term uint64, r protocol.Renewal) (prot
 			return protocol.Grant{}, errClaims
 		}
 	}
-	if l.store.State().Pair.Excludes(r.Node) && (!l.node.Answers() || l.claimant() != "") {
+	if l.store.State().Pair.Excludes(r.Node) && (!l.node.HasLease() || l.claimant() != "") {
 		return protocol.Grant{}, errPairUnsettled
 	}
 	err = l.states.check(l.store.Digest(), r)

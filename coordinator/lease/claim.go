@@ -20,8 +20,8 @@ func (h *Holder) mayInstallLease() bool {
 	return continues || h.node.MayBegin()
 }
 
-// Answers reports whether the kernel has a lease, also one that the previous process has left.
-func (h *Holder) Answers(now time.Time) bool {
+// HasLease reports whether the kernel has a lease, also one that the previous process has left.
+func (h *Holder) HasLease(now time.Time) bool {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	return h.held.runs(now)

@@ -17,7 +17,7 @@ func TestAnInheritedLeaseIsNotTheProcessOwnS9(t *testing.T) {
 			f.kernel.LeaseEnd = time.Now().Add(left)
 			f.contested = true
 			assert.NoError(t, f.inherit())
-			assert.True(t, f.Answers(time.Now()), "answers")
+			assert.True(t, f.HasLease(time.Now()), "answers")
 			assert.Equal(t, noLease, f.Left(time.Now()), "its own")
 			assert.Equal(t, holderStatus{}, f.status(), "status")
 			assert.Equal(t, isRestart, f.request(time.Now()).Restarting, "tells of a restart")
@@ -58,7 +58,7 @@ func TestALeaseThatTheKernelRefusesIsNoneP3(t *testing.T) {
 		f.grantFor(held, 7)
 		assert.Equal(t, holderStatus{granted: true, reason: spec.ErrNoTable}, f.status(), "status")
 		assert.Error(t, f.TakePromised(time.Now()), "promises fail")
-		assert.False(t, f.Answers(time.Now()), "answers")
+		assert.False(t, f.HasLease(time.Now()), "answers")
 		assert.False(t, f.GoesOn(), "its map is confirmed")
 		assert.True(t, f.GrantWaits(7), "the grant waits")
 

@@ -8,9 +8,9 @@ import (
 
 // margins measures how much time the renewals have to spare. The lock of the Holder guards it.
 type margins struct {
-	left   *metrics.Histogram // of the lease at each renewal, from 0 to 1
-	losses uint64
-	silent time.Duration
+	left         *metrics.Histogram // of the lease at each renewal, from 0 to 1
+	losses       uint64
+	withoutLease time.Duration
 }
 
 // renewed notes the renewal of a lease that ran until the given time.
@@ -22,7 +22,7 @@ func (m *margins) renewed(until, now time.Time, lease time.Duration) {
 	m.left.Add(min(max(left.Seconds()/lease.Seconds(), 0), 1))
 	if left < 0 {
 		m.losses++
-		m.silent -= left
+		m.withoutLease -= left
 	}
 }
 
@@ -31,18 +31,18 @@ type Margins struct {
 	// Left has the part of the lease that was left at each renewal, from 0 to 1.
 	Left *metrics.Histogram
 	// Losses is how often the lease ran out, and Silent how long the node was without one.
-	Losses uint64
-	Silent time.Duration
+	Losses       uint64
+	WithoutLease time.Duration
 }
 
 // Margins returns the measurements since the first lease of this process.
 func (h *Holder) Margins(now time.Time) Margins {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	all := Margins{Left: h.margins.left, Losses: h.margins.losses, Silent: h.margins.silent}
+	all := Margins{Left: h.margins.left, Losses: h.margins.losses, WithoutLease: h.margins.withoutLease}
 	if !h.held.ownUntil().IsZero() && now.After(h.held.ownUntil()) && !h.stopping {
 		all.Losses++
-		all.Silent += now.Sub(h.held.ownUntil())
+		all.WithoutLease += now.Sub(h.held.ownUntil())
 	}
 	return all
 }

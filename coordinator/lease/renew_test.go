@@ -140,7 +140,7 @@ func TestTheMarginsOfRenewals(t *testing.T) {
 			t.Helper()
 			m := f.Margins(time.Now())
 			assert.Equal(t, losses, m.Losses, when+": losses")
-			assert.Equal(t, silent, m.Silent, when+": silent")
+			assert.Equal(t, silent, m.WithoutLease, when+": silent")
 			var text metrics.Text
 			text.Histogram("left", "", m.Left)
 			page := string(text.Bytes())

@@ -42,7 +42,7 @@ func (n *Node) absenceWarnings(st *cluster.State) (all []warning.Warning) {
 	for service, found := range n.found {
 		if n.inGrace(st, service) {
 			why := fmt.Sprintf("%s; it stays active for the grace of %v, unless you run `earshot move`", found.first(isAbsence).Text, st.Lead(service).Grace)
-			all = append(all, warning.Unfit(service, why))
+			all = append(all, warning.NotReady(service, why))
 		}
 	}
 	return all

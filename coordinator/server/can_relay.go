@@ -100,7 +100,7 @@ func relays(d *cluster.Definition) bool { return d.MACMode == cluster.MACModeUni
 
 // CanRelay lists the faults that this node would have with unicast services, and has not without that mode.
 func (s *Server) CanRelay(_ context.Context, wanted []cluster.Definition) (faults []netcheck.Finding, _ error) {
-	if s.NetworkTest == nil {
+	if s.Network == nil {
 		return nil, nil
 	}
 	have := s.Handoff.Services()
@@ -118,7 +118,7 @@ func (s *Server) CanRelay(_ context.Context, wanted []cluster.Definition) (fault
 		without = append(without, v)
 	}
 	failures := func(services []spec.Service) []spec.Finding {
-		return slices.DeleteFunc(s.NetworkTest.Probe(services), func(f spec.Finding) bool { return f.Severity != spec.Fail })
+		return slices.DeleteFunc(s.Network.Probe(services), func(f spec.Finding) bool { return f.Severity != spec.Fail })
 	}
 	found := failures(with)
 	if len(found) == 0 {

@@ -96,7 +96,7 @@ func (s *Server) awaitVersions(ctx context.Context) {
 	st := s.Store.State()
 	asked := slices.DeleteFunc(st.NodeNames(), func(name string) bool {
 		n := st.Nodes[name]
-		return n.Failed && max(n.Reads, cluster.BaseFormat) >= cluster.CommandFormat // it holds nothing back, and would cost a timeout
+		return n.Failed && max(n.Reads, cluster.BaseFormat) >= cluster.NewestFormat // it holds nothing back, and would cost a timeout
 	})
 	for name, reads := range s.runningAgents(ctx, st, asked) {
 		protocol.Await(ctx, pollPause, func() bool { return s.Store.State().Nodes[name].Reads == reads })

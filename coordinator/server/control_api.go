@@ -192,7 +192,7 @@ func (s *Server) unlessCutOff(hint string) string {
 
 // claimant names the node that serves for all; empty for none.
 func (s *Server) claimant() string {
-	if silent, _ := s.Reporter.Node.Survives(); silent != "" {
+	if silent, _ := s.Reporter.Node.ClaimsFor(); silent != "" {
 		return s.Reporter.Name
 	}
 	return s.Reporter.Node.LastNode()
@@ -264,7 +264,7 @@ func (s *Server) SetOut(ctx context.Context, r api.WishRequest) (map[string]stri
 
 func (s *Server) takeOut(ctx context.Context, r api.OutRequest) (map[string]string, error) {
 	node := cmp.Or(r.Node, s.Node)
-	out := cluster.Command{SetOut: &cluster.SetOut{Node: node, Out: true, DropFlows: r.Cut}}
+	out := cluster.Command{SetOut: &cluster.SetOut{Node: node, Out: true, Cut: r.Cut}}
 	return map[string]string{"node": node}, s.executeFenced(ctx, protocol.FencedCommand{Command: out, MinNodes: r.MinNodes})
 }
 

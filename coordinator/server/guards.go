@@ -68,11 +68,11 @@ func (s *Server) findHolders(ctx context.Context, interfaces map[netip.Addr]stri
 	var asking errgroup.Group
 	asking.SetLimit(questionsAtOnce)
 	for vip, iface := range interfaces {
-		if s.NetworkTest == nil || ctx.Err() != nil {
+		if s.Network == nil || ctx.Err() != nil {
 			break
 		}
 		asking.Go(func() error {
-			mac, _ := s.NetworkTest.WhoHas(iface, vip) // the trial reports a missing interface
+			mac, _ := s.Network.WhoHas(iface, vip) // the trial reports a missing interface
 			mu.Lock()
 			defer mu.Unlock()
 			holders[vip] = mac.String()

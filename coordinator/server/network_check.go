@@ -87,7 +87,7 @@ func (s *Server) examine(ctx context.Context, request TestRequest) api.Examinati
 
 // TakePart is this node's part in a test.
 func (s *Server) TakePart(ctx context.Context, r TestRequest) (netcheck.Report, error) {
-	if s.NetworkTest == nil {
+	if s.Network == nil {
 		return netcheck.Report{}, ErrWitness
 	}
 	running := s.tests.Add(1)
@@ -131,7 +131,7 @@ func (s *Server) TakePart(ctx context.Context, r TestRequest) (netcheck.Report, 
 	if r.Sample {
 		probed = s.Handoff.Services()
 	}
-	for _, f := range s.NetworkTest.Probe(probed) {
+	for _, f := range s.Network.Probe(probed) {
 		if f.Severity != spec.OK {
 			report.Findings = append(report.Findings, netcheck.FromKernel(f))
 		}
@@ -142,7 +142,7 @@ func (s *Server) TakePart(ctx context.Context, r TestRequest) (netcheck.Report, 
 // exchangeFrames leaves out the services with one active node, which need no flooding and no relay.
 func (s *Server) exchangeFrames(ctx context.Context, r TestRequest, services []spec.Service, report *netcheck.Report) {
 	shared := slices.DeleteFunc(slices.Clone(services), func(v spec.Service) bool { return v.Single })
-	report.Heard = s.NetworkTest.Exchange(ctx, spec.TestRequest{Node: s.Node, Nonce: r.Nonce, Window: r.Window, Services: shared})
+	report.Heard = s.Network.Exchange(ctx, spec.TestRequest{Node: s.Node, Nonce: r.Nonce, Window: r.Window, Services: shared})
 	report.Relayed = s.relayResults(shared)
 	report.OneActive = oneActiveAdvice(s.Store.State())
 	for _, sign := range s.MACWatch.Signs() {

@@ -38,8 +38,8 @@ func (s *Server) PeerAPI() http.Handler {
 	mux.Handle("POST "+protocol.PathFlowList, api.Serve(s.Handoff.TakeFlowList))
 	mux.Handle("POST "+protocol.PathAskAgain, api.Serve(s.Handoff.AskAgain))
 	mux.Handle("POST "+protocol.PathResets, api.Serve(s.Handoff.Resets))
+	mux.Handle("POST "+protocol.PathProposeV1, api.ServeChange(s.tooOldToLead, s.propose))
 	mux.Handle("POST "+protocol.PathPropose, api.ServeChange(s.tooOldToLead, s.propose))
-	mux.Handle("POST "+protocol.PathPropose2, api.ServeChange(s.tooOldToLead, s.propose))
 	mux.Handle("POST "+protocol.PathProposeFenced, api.ServeChange(s.tooOldToLead, s.proposeFenced))
 	mux.Handle("POST "+protocol.PathEndDrains, api.ServeChange(s.tooOldToLead, s.Leader.EndDrains))
 	mux.Handle("POST "+protocol.PathForget, api.ServeChange(s.tooOldToLead, func(ctx context.Context, r protocol.ForgetRequest) (struct{}, error) {
@@ -115,7 +115,7 @@ func (s *Server) proposeFenced(ctx context.Context, c protocol.FencedCommand) (p
 }
 
 func (s *Server) readable(c cluster.Command) error {
-	if c.Version > cluster.CommandFormat {
+	if c.Version > cluster.NewestFormat {
 		return s.tooOldToLead(errors.New("the change needs a later release"))
 	}
 	return nil

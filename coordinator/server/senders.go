@@ -20,7 +20,7 @@ const (
 	sendersTime = 2 * time.Second
 )
 
-// senderWatch is a NetworkTest that sees the frames to this node's own MAC.
+// senderWatch is a Network that sees the frames to this node's own MAC.
 type senderWatch interface {
 	Senders(ctx context.Context, to []spec.Address) ([]spec.RelayUser, error)
 }
@@ -42,7 +42,7 @@ func (s *Server) askSenders(ctx context.Context, r api.SendersRequest) (found []
 
 // senders lists the hosts that send frames for a relayed address to this node's own MAC.
 func (s *Server) senders(ctx context.Context, _ struct{}) (all []api.Sender, _ error) {
-	watch, sees := s.NetworkTest.(senderWatch)
+	watch, sees := s.Network.(senderWatch)
 	addresses, _ := spec.Addresses(s.Handoff.Services()) // the cluster has accepted them
 	addresses = slices.DeleteFunc(addresses, func(a spec.Address) bool { return !a.Relay().On() || a.Single() })
 	if !sees || len(addresses) == 0 {

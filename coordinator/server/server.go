@@ -36,14 +36,14 @@ import (
 
 // A Server has the parts of a node that requests need. coordinator.Config says which may be nil.
 type Server struct {
-	Node        string
-	Witness     bool
-	Timing      protocol.Timing
-	Store       Store
-	Kernel      Kernel
-	NetworkTest NetworkTest
-	Keys        Keys
-	Inviter     interface {
+	Node    string
+	Witness bool
+	Timing  protocol.Timing
+	Store   Store
+	Kernel  Kernel
+	Network Network
+	Keys    Keys
+	Inviter interface {
 		Invite(api.InviteRequest) (api.Invitation, error)
 	}
 	Peers protocol.Peers
@@ -98,8 +98,8 @@ type Kernel interface {
 	services.Kernel
 }
 
-// A NetworkTest examines this node and the networks of its services.
-type NetworkTest interface {
+// A Network examines this node and the networks of its services.
+type Network interface {
 	Exchange(ctx context.Context, q spec.TestRequest) []spec.TestResult
 	Probe(services []spec.Service) []spec.Finding
 	WhoHas(iface string, address netip.Addr) (net.HardwareAddr, error)

@@ -26,7 +26,7 @@ func (s *Server) servicesIn(st *cluster.State) (api.Services, error) {
 	if _, member := st.Nodes[s.Node]; !member {
 		return api.Services{}, &api.RemoteError{Message: "this node is in no cluster yet", Hint: "`earshot status` says what it waits for"}
 	}
-	all := api.Services{Services: []cluster.Definition{}, InFile: []string{}, Interfaces: map[string]string{}, Reads: cluster.CommandFormat}
+	all := api.Services{Services: []cluster.Definition{}, InFile: []string{}, Interfaces: map[string]string{}, Reads: cluster.NewestFormat}
 	inEffect := st.InEffect()
 	for _, name := range st.ServiceNames() {
 		all.Services = append(all.Services, inEffect[name])

@@ -133,7 +133,7 @@ func (ws *writerChecker) follow(n *node, rs spec.Ruleset) {
 	ws.change(n, func(w *writerState) { w.holds = holds })
 }
 
-func (k kernelPort) ResetAllFlows(_ []spec.Service, buckets map[string]hashmode.Set) (map[string]int, error) {
+func (k kernelPort) ResetFlows(_ []spec.Service, buckets map[string]hashmode.Set) (map[string]int, error) {
 	ended := map[string]int{}
 	for service, some := range buckets {
 		n, err := k.resetFlows(service, some)

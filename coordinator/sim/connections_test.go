@@ -113,7 +113,7 @@ func (tm *trafficModel) excuseFor(n *node, f flow, by *node) excuse {
 		return activeFailed
 	case n.wiped.Load():
 		return diskLost
-	case sim.operator.mayDropFlows(n) || rules.state.Nodes[n.name].DropFlows || forgotten:
+	case sim.operator.mayDropFlows(n) || rules.state.Nodes[n.name].Cut || forgotten:
 		return toldToDrop
 	case n.limits.met(f, sim.drain):
 		return drainLimit

@@ -22,7 +22,7 @@ func TestADrainOfZeroEndsAtOnce(t *testing.T) {
 		n := sim.followers()[0]
 		sim.connect(hashmode.Range(0, webBuckets-1), time.Hour)
 		sim.takeOut(n)
-		sim.within(sim.timing.Lease/2, "the node serves no connection", func() bool { return sim.web(n).Heard().Empty() })
+		sim.within(sim.timing.Lease/2, "the node serves no connection", func() bool { return sim.web(n).Concerned().Empty() })
 	})
 }
 

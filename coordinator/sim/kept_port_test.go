@@ -39,7 +39,7 @@ func (a acceptance) diedIn(st *cluster.State) bool {
 // keep does with a packet that would be dropped what the rules of package nft do. The caller holds the lock.
 func (t *conntrackTable) keep(p packet) {
 	s, q := t.sets[p.service], t.kept
-	if q == nil || !t.keeps || s.Relay.Unicast || !s.Successor.Has(p.bucket) && !s.Heard().Has(p.bucket) || !p.tcp() && !s.RepeatUDP {
+	if q == nil || !t.keeps || s.Relay.Unicast || !s.Successor.Has(p.bucket) && !s.Concerned().Has(p.bucket) || !p.tcp() && !s.RepeatUDP {
 		return
 	}
 	kind := spec.KeptSYN

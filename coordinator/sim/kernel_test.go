@@ -327,7 +327,7 @@ func (k kernelPort) Barrier() error {
 
 func (k kernelPort) AddressConflicts() []spec.Conflict { return nil }
 
-func (k kernelPort) LeaseProblem() error { return nil }
+func (k kernelPort) LeaseIncident() error { return nil }
 
 func (k kernelPort) XDP() (bool, error) { return false, nil }
 

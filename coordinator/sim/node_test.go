@@ -188,13 +188,13 @@ func (n *node) start() {
 	kernel := coordinator.Kernel(kernelPort{p, n.kernel})
 	cfg.Wire, cfg.BeaconKey = &wirePort{process: p, news: make(chan struct{}, 1)}, []byte("key")
 	p.wire = cfg.Wire.(*wirePort)
-	cfg.Segment, cfg.NetworkTest, cfg.Handshakes = p.wire, p.wire, p.wire
+	cfg.Segment, cfg.Network, cfg.Handshakes = p.wire, p.wire, p.wire
 	// With a long lease, the looks at an empty queue would take most of a run's time.
 	if !n.witness && (sim.sendsPackets || sim.lease <= time.Second) {
 		cfg.Successor, cfg.KeepSYNs = keptPort{p}, 2000
 	}
 	if n.witness { // as cmd/earshot has it
-		cfg.Services, kernel, cfg.Wire, cfg.Segment, cfg.NetworkTest, cfg.Handshakes = nil, nil, nil, nil, nil, nil
+		cfg.Services, kernel, cfg.Wire, cfg.Segment, cfg.Network, cfg.Handshakes = nil, nil, nil, nil, nil, nil
 	}
 	p.agent = coordinator.New(cfg, storePort{p, p.store}, kernel, api.NewPeers(p.store.Client()), sim.log.logOf(n, sim.logLevel))
 	if n.proc != nil {

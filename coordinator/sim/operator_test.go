@@ -58,7 +58,7 @@ func (o *operator) command(careful bool) {
 	oneStays := sim.in() > 1+max(1, (len(nodes)-1)/2)
 	switch kind := sim.faultRandom.below(10); {
 	case kind < 3 && (!careful || oneStays) && sim.manager == "": // a manager would promote a node that is out
-		cmd.SetOut = &cluster.SetOut{Node: n.name, Out: true, DropFlows: sim.faultRandom.chance(0.3)}
+		cmd.SetOut = &cluster.SetOut{Node: n.name, Out: true, Cut: sim.faultRandom.chance(0.3)}
 		sets["out "+n.name] = "true"
 	case kind < 6:
 		cmd.SetOut = &cluster.SetOut{Node: n.name}
@@ -112,7 +112,7 @@ func (o *operator) propose(leader *node, cmd cluster.Command, sets map[string]st
 		return
 	}
 	o.sim.ports.disturb()
-	if cmd.SetOut != nil && cmd.SetOut.DropFlows {
+	if cmd.SetOut != nil && cmd.SetOut.Cut {
 		o.mu.Lock()
 		o.flowsDropped[cmd.SetOut.Node] = true
 		o.mu.Unlock()

@@ -25,7 +25,7 @@ const (
 )
 
 func (c Config) mode() mode {
-	if silent, _ := c.Node.Survives(); silent != "" {
+	if silent, _ := c.Node.ClaimsFor(); silent != "" {
 		if st := c.Store.State(); st.HasLastNode() && !st.OfTwo(c.Name) {
 			return asLastNode
 		}

@@ -25,9 +25,9 @@ type noClientsNode struct {
 	lonely, hears bool
 }
 
-func (n *noClientsNode) Survives() (string, time.Time) { return n.silent, n.since }
-func (n *noClientsNode) HearsNobody() bool             { return n.lonely }
-func (n *noClientsNode) Hears(string) bool             { return n.hears }
+func (n *noClientsNode) ClaimsFor() (string, time.Time) { return n.silent, n.since }
+func (n *noClientsNode) HearsNobody() bool              { return n.lonely }
+func (n *noClientsNode) Hears(string) bool              { return n.hears }
 
 // claimedStore serves by a claim that its log lacks.
 type claimedStore struct {

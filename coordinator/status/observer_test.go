@@ -73,7 +73,7 @@ func (*slowNode) Report() leader.NodeReport { return leader.NodeReport{} }
 
 func (*slowNode) Flows() (protocol.FlowsAnswer, error) { return protocol.FlowsAnswer{}, nil }
 
-func (*slowNode) Survives() (silent string, since time.Time) { return "", since }
+func (*slowNode) ClaimsFor() (silent string, since time.Time) { return "", since }
 
 func (n *slowNode) Repairs() uint64 {
 	n.mu.Lock()

@@ -47,7 +47,7 @@ type claimantNode struct {
 	hasLease bool
 }
 
-func (*claimantNode) Survives() (silent string, since time.Time) { return "b", since }
+func (*claimantNode) ClaimsFor() (silent string, since time.Time) { return "b", since }
 
 func (n *claimantNode) LeaseStatus(time.Time) (granted, answers bool, reason error) {
 	return false, n.hasLease, nil

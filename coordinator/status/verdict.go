@@ -43,7 +43,7 @@ func judge(v api.ServiceStatus, warnings []warning.Warning) api.Verdict {
 			continue
 		}
 		ofCheck := n.Cause == cause.Check.Row().Code || n.Cause == cause.Unchecked.Row().Code
-		if text := warning.Unfit(v.Name, n.Unfit).On(n.Name).Text; n.PassesFallback || suspect && ofCheck {
+		if text := warning.NotReady(v.Name, n.Unfit).On(n.Name).Text; n.PassesFallback || suspect && ofCheck {
 			doubt = cmp.Or(doubt, text)
 		} else {
 			unserved = unserved.Union(bucketsIn(n.Own))

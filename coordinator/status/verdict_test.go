@@ -92,7 +92,7 @@ func TestVerdicts(t *testing.T) {
 				h.State.Services[name] = v
 			}
 		}, "none 0-3 [no_owner no_entry]"},
-		{"a dead server is not in the log yet", says("a", warning.Unfit("web", "refused")), "some 0-1 [cannot_serve]"},
+		{"a dead server is not in the log yet", says("a", warning.NotReady("web", "refused")), "some 0-1 [cannot_serve]"},
 		{"a harmless warning", says("a", warning.DiskSlow.New("slow")), "all  [disk_slow]"},
 		{"an owner's fault may matter", says("a", warning.GatewaySilent.Of("eth0", "silent")), "unknown  [gateway_silent]"},
 		{"that of a node without buckets does not", says("c", warning.GatewaySilent.Of("eth0", "silent")), "all  [gateway_silent]"},

@@ -137,7 +137,7 @@ func withAgent(w *frameWay) *frameWay {
 		if err := rules(ctx, n); err != nil {
 			return err
 		}
-		w.beside(ctx, func(ctx context.Context) error { return w.plane.NetworkTest().Run(ctx, []string{frameDevice}) },
+		w.beside(ctx, func(ctx context.Context) error { return w.plane.Network().Run(ctx, []string{frameDevice}) },
 			func(ctx context.Context) error { return w.plane.Watch(ctx, func() {}) })
 		return nil
 	}

@@ -39,7 +39,7 @@ func isBusy(c sockets.Connection, quiet time.Duration) bool {
 }
 
 // ResetIdle ends the TCP connections in some buckets that are not [Table.Busy], and counts them by service. It leaves
-// out the same clients as [Table.ResetAll].
+// out the same clients as [Table.Reset].
 func (t *Table) ResetIdle(services []spec.Service, buckets map[string]hashmode.Set, quiet time.Duration) (map[string]int, error) {
 	vips, err := spec.ByAddress(services)
 	if err != nil {

@@ -16,7 +16,7 @@ import (
 // would stay for minutes after the flow has moved. If the bucket came back in that time, the other node would drain the
 // flow, this node would know it too, and both would serve it.
 //
-// Open TCP connections keep their entries: [Table.ResetAll] has already ended the connections that moved. Connections that
+// Open TCP connections keep their entries: [Table.Reset] has already ended the connections that moved. Connections that
 // ended less than VerdictTimeout ago keep theirs, too (see [Table.Has]). Half-open connections are ended if the kernel
 // can do that. Otherwise, this node would send the SYN-ACK again when the bucket comes back, to a client that another
 // node has accepted meanwhile.

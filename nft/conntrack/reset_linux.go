@@ -16,13 +16,13 @@ import (
 	"earshot/nft/spec"
 )
 
-// ResetAll ends the TCP connections that this node has in some buckets, and counts them by service. The client
+// Reset ends the TCP connections that this node has in some buckets, and counts them by service. The client
 // gets a reset at once, even if it only waits for a reply; the server gets an error. Connections stay if no other node
 // hears their client. services must be all services of the node. The error is an UnsupportedError if the kernel cannot
 // end connections.
 //
 // It lists the sockets once, and conntrack once for all services with several active nodes.
-func (t *Table) ResetAll(services []spec.Service, buckets map[string]hashmode.Set) (map[string]int, error) {
+func (t *Table) Reset(services []spec.Service, buckets map[string]hashmode.Set) (map[string]int, error) {
 	vips, err := spec.ByAddress(services)
 	if err != nil {
 		return nil, err
@@ -52,7 +52,7 @@ func (t *Table) ResetAll(services []spec.Service, buckets map[string]hashmode.Se
 	return ended, errors.Join(append(failed, err)...)
 }
 
-// resetShared is ResetAll for services with several active nodes. It looks at each connection once.
+// resetShared is Reset for services with several active nodes. It looks at each connection once.
 func (t *Table) resetShared(services []spec.Service, vips addresses, buckets map[string]hashmode.Set, open []sockets.ID) (map[string]int, error) {
 	var to []netip.Addr
 	for _, s := range services {

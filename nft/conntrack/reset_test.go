@@ -56,7 +56,7 @@ func TestHalfClosedConnectionsStopNoReset(t *testing.T) {
 	service := nfttest.Web(false, hashmode.Range(0, 15), hashmode.Set{}, hashmode.Set{})
 	service.Address = at.Addr()
 	service.Ports = []spec.Port{{Protocol: spec.TCP, Number: at.Port()}}
-	byService, err := f.table.ResetAll([]spec.Service{service}, map[string]hashmode.Set{service.Name: hashmode.Range(0, 15)})
+	byService, err := f.table.Reset([]spec.Service{service}, map[string]hashmode.Set{service.Name: hashmode.Range(0, 15)})
 	ended := byService[service.Name]
 	if errors.Is(err, errors.ErrUnsupported) && errors.Is(f.table.CanReset(), errors.ErrUnsupported) {
 		t.Skip(err)
@@ -94,7 +94,7 @@ func TestOneResetEndsAndCountsTheConnectionsOfSeveralServices(t *testing.T) {
 			defer server.Close()
 		}
 	}
-	ended, err := f.table.ResetAll(services, map[string]hashmode.Set{"one": hashmode.Range(0, 15), "two": hashmode.Range(0, 15)})
+	ended, err := f.table.Reset(services, map[string]hashmode.Set{"one": hashmode.Range(0, 15), "two": hashmode.Range(0, 15)})
 	if errors.Is(err, errors.ErrUnsupported) && errors.Is(f.table.CanReset(), errors.ErrUnsupported) {
 		t.Skip(err)
 	}

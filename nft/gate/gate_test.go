@@ -36,7 +36,7 @@ func openGate(t testing.TB, services ...spec.Service) *gate {
 func hearing(g *gate) {
 	var heard, successor []hashmode.Set
 	for _, s := range g.services {
-		heard, successor = append(heard, s.Heard()), append(successor, s.Successor)
+		heard, successor = append(heard, s.Concerned()), append(successor, s.Successor)
 	}
 	g.hear(heard, successor)
 	g.work()

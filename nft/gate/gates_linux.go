@@ -175,7 +175,7 @@ func (g *Gates) each(services []spec.Service, f func(gate *gate, heard, successo
 		}
 		var heard, successor []hashmode.Set
 		for _, s := range wanted[ifname] {
-			heard, successor = append(heard, s.Heard()), append(successor, s.Successor)
+			heard, successor = append(heard, s.Concerned()), append(successor, s.Successor)
 		}
 		f(gate, heard, successor)
 	}

@@ -134,7 +134,7 @@ type buckets struct {
 	heard   hashmode.Set // this node may have flows
 }
 
-func bucketsOf(s spec.Service) buckets { return buckets{s.Opening(), s.Heard().Minus(s.Fenced)} }
+func bucketsOf(s spec.Service) buckets { return buckets{s.Opening(), s.Concerned().Minus(s.Fenced)} }
 
 // within returns the buckets that are still the service's.
 func (b buckets) within(s spec.Service) buckets {
@@ -144,7 +144,7 @@ func (b buckets) within(s spec.Service) buckets {
 		}
 		return set.Intersect(limit)
 	}
-	return buckets{part(b.opening, s.Opening()), part(b.heard, s.Heard().Minus(s.Fenced))}
+	return buckets{part(b.opening, s.Opening()), part(b.heard, s.Concerned().Minus(s.Fenced))}
 }
 
 // sameBuckets reports whether packets to an address come into the same buckets under a ruleset as

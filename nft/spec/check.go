@@ -72,7 +72,7 @@ func (s Service) Check() error {
 }
 
 func (s Service) checkBuckets() error {
-	all := s.Heard()
+	all := s.Concerned()
 	if all.Len() != s.Own.Len()+s.TakenOver.Len()+s.Draining.Len()+s.TakingOver.Len() {
 		return fmt.Errorf("%w: a bucket is in two of own, inherit, drain and take", errInvalid)
 	}

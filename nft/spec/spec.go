@@ -106,8 +106,8 @@ type Service struct {
 // Opening returns the buckets in which flows may begin on this node.
 func (s Service) Opening() hashmode.Set { return hashmode.UnionOf(s.Own, s.TakenOver, s.TakingOver) }
 
-// Heard returns the buckets that concern this node. All others are foreign.
-func (s Service) Heard() hashmode.Set { return hashmode.UnionOf(s.Opening(), s.Draining) }
+// Concerned returns the buckets that concern this node. All others are foreign.
+func (s Service) Concerned() hashmode.Set { return hashmode.UnionOf(s.Opening(), s.Draining) }
 
 // Has reports whether the service has any port of a protocol.
 func (s Service) Has(protocol Protocol) bool {

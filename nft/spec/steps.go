@@ -58,7 +58,7 @@ func (rs Ruleset) Steps(before Ruleset) (steps []Ruleset) {
 
 // elements is about how many elements the sets of the service have.
 func (s Service) elements() int {
-	n := s.Own.Len() + 2*s.Heard().Len() + s.Successor.Len()
+	n := s.Own.Len() + 2*s.Concerned().Len() + s.Successor.Len()
 	for _, sole := range s.Relay.Sole {
 		n += sole.Len()
 	}

@@ -92,7 +92,7 @@ func TestASuccessorsBucketsMakeNoStepTooLarge(t *testing.T) {
 		for i, s := range now.Services {
 			if b := before.Services[i]; s.Hash != b.Hash {
 				for _, v := range []Service{b, s} {
-					elements += v.Own.Len() + 2*v.Heard().Len() + v.Successor.Len()
+					elements += v.Own.Len() + 2*v.Concerned().Len() + v.Successor.Len()
 				}
 			}
 		}

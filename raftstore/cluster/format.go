@@ -12,8 +12,8 @@ import (
 // Command.Format and State.Format, and must wait for an operator: the release before must read the rest.
 
 const (
-	// CommandFormat is the newest format of commands that this program reads.
-	CommandFormat = 11
+	// NewestFormat is the newest format of commands that this program reads.
+	NewestFormat = 11
 	// BaseFormat is what the previous release reads. A member that the state has with less is
 	// down, and must be upgraded before it starts.
 	BaseFormat = 11

@@ -64,7 +64,7 @@ func (g *commandGenerator) command(s *State) Command {
 	case 2:
 		return Command{Define: &Define{Definition: web(8), Seed: uint32(s.Index) + 1}}
 	case 3:
-		return Command{SetOut: &SetOut{Node: g.node(), Out: rapid.Bool().Draw(g.t, "out"), DropFlows: rapid.Bool().Draw(g.t, "cut")}}
+		return Command{SetOut: &SetOut{Node: g.node(), Out: rapid.Bool().Draw(g.t, "out"), Cut: rapid.Bool().Draw(g.t, "cut")}}
 	case 4:
 		return Command{Pin: &Pin{Service: "web", Buckets: g.buckets(), Node: g.node()}}
 	case 5:

@@ -14,7 +14,7 @@ func (s *State) MovesWhenIdle(service, owner string) bool {
 	}
 	n, known := s.Nodes[owner]
 	_, notReady := n.NotReady[service]
-	return known && !n.Failed && !n.DropFlows && !notReady
+	return known && !n.Failed && !n.Cut && !notReady
 }
 
 // HandOver moves buckets that their owner found idle, or whose drain time is over. The owner planned

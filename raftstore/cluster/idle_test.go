@@ -58,7 +58,7 @@ func TestAPinWaitsForAnIdleBucket(t *testing.T) {
 	if slot := mustApply(t, idle(t), pin).Services["web"].Map.At(7); slot.Owner != "a" || slot.Pin != "b" {
 		t.Errorf("the slot is %+v", slot)
 	}
-	now := mustApply(t, idle(t), Command{SetOut: &SetOut{Node: "a", Out: true, DropFlows: true}})
+	now := mustApply(t, idle(t), Command{SetOut: &SetOut{Node: "a", Out: true, Cut: true}})
 	assert.Equal(t, "b", mustApply(t, now, pin).Services["web"].Map.At(7).Owner, "the owner after out --now")
 }
 

@@ -26,8 +26,8 @@ type Node struct {
 	NoQueue bool `json:"no_queue,omitempty"`
 	// Out: the operator has taken the node out, so it gets no new flows.
 	Out bool `json:"out,omitempty"`
-	// DropFlows: a node that is out does not wait until its flows have ended.
-	DropFlows bool `json:"cut,omitempty"`
+	// Cut: a node that is out does not wait until its flows have ended.
+	Cut bool `json:"cut,omitempty"`
 	// Failed: a leader has declared the node dead and has not heard from it since.
 	Failed bool `json:"failed,omitempty"`
 	// Changed is the index at which the node last joined, was declared dead or came back. A lease

@@ -91,8 +91,8 @@ func (s *State) nodeSettings(c NodeSettings) (bool, error) {
 type SetOut struct {
 	Node string `json:"node"`
 	Out  bool   `json:"out"`
-	// DropFlows: the node does not wait until its flows have ended.
-	DropFlows bool `json:"cut,omitempty"`
+	// Cut: the node does not wait until its flows have ended.
+	Cut bool `json:"cut,omitempty"`
 }
 
 func (s *State) setOut(c SetOut) (bool, error) {
@@ -103,7 +103,7 @@ func (s *State) setOut(c SetOut) (bool, error) {
 	if n.Witness {
 		return false, fmt.Errorf("%s: %w", c.Node, ErrWitness)
 	}
-	n.Out, n.DropFlows = c.Out, c.Out && c.DropFlows
+	n.Out, n.Cut = c.Out, c.Out && c.Cut
 	if !c.Out { // the operator trusts it
 		n.OnProbation, n.Failures = false, nil
 	}

@@ -49,7 +49,7 @@ func TestNodeSettingsAreForOneDataDirectory(t *testing.T) {
 func TestLeasesInTheState(t *testing.T) {
 	lease := func(s *State) time.Duration { return s.Nodes["a"].Lease }
 	with := func(id string, lease time.Duration) Command {
-		return Command{Join: &Join{Name: "a", ServerID: id, Listen: "a:1", Weight: 1, Reads: CommandFormat, Lease: lease}}
+		return Command{Join: &Join{Name: "a", ServerID: id, Listen: "a:1", Weight: 1, Reads: NewestFormat, Lease: lease}}
 	}
 	s := replay(t, with("1", time.Second), with("1", 3*time.Second))
 	assert.Equal(t, 3*time.Second, lease(s), "longer")

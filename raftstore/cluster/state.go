@@ -111,7 +111,7 @@ func (s *State) WithIn(node string) *State {
 		return s
 	}
 	c := s.clone()
-	n.Out, n.DropFlows = false, false
+	n.Out, n.Cut = false, false
 	c.Nodes[node] = n
 	return c
 }
@@ -144,7 +144,7 @@ func (s *State) Recovered(survivor, id, address string) *State {
 	for name, n := range next.Nodes {
 		n.ServerID = ""
 		if name == survivor {
-			n.ServerID, n.Listen, n.Reads = id, address, CommandFormat
+			n.ServerID, n.Listen, n.Reads = id, address, NewestFormat
 		}
 		next.Nodes[name] = n
 	}

@@ -43,7 +43,7 @@ func TestAStandbyThatCannotServeSaysWhetherOneIsLeft(t *testing.T) {
 	for unfit, want := range map[string]string{"": "    n1 is active\n", "refused": "    n1 is active, and no standby can take db over\n"} {
 		s := withRoles(api.RoleActive, api.RoleStandby)
 		s.Services[0].Nodes[1].Unfit = unfit
-		s.Details = []api.Warning{warning.Unfit("db", "status is 503").On("n3")}
+		s.Details = []api.Warning{warning.NotReady("db", "status is 503").On("n3")}
 		testenv.Contains(t, Status(s, View{}), want)
 	}
 }

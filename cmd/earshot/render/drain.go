@@ -26,12 +26,12 @@ const (
 
 // DrainWatch shows how a node that is out loses its buckets and flows.
 type DrainWatch struct {
-	Node    string
-	Ask     func(context.Context) (api.Status, error)
-	W       io.Writer
-	Redraw  bool // on a terminal, a line replaces the one before
-	Dropped bool // flows are dropped, not waited for
-	Leaves  bool // the node goes on to leave the cluster, and must stay on for that
+	Node   string
+	Ask    func(context.Context) (api.Status, error)
+	W      io.Writer
+	Redraw bool // on a terminal, a line replaces the one before
+	Cut    bool // flows are dropped, not waited for
+	Leaves bool // the node goes on to leave the cluster, and must stay on for that
 	// Needed, if there is one, is asked when the node has drained. It says why clients still depend on the node.
 	Needed func(context.Context) error
 
@@ -124,7 +124,7 @@ func (d *DrainWatch) fate(s api.Status) string {
 		return "it is active for no service"
 	case d.most == 0:
 		return "it had no connections"
-	case d.Dropped:
+	case d.Cut:
 		return Plural(d.most, "connection") + " dropped"
 	case dropped > 0:
 		return fmt.Sprintf("%s finished, %d dropped at the drain timeout", Plural(max(d.most-dropped, 0), "connection"), dropped)

@@ -146,7 +146,7 @@ func TestDrainWatchReportsFinishedAndDroppedConnections(t *testing.T) {
 				return s, nil
 			}
 			var out bytes.Buffer
-			d := DrainWatch{Node: "n2", W: &out, Dropped: tc.cut, Ask: ask}
+			d := DrainWatch{Node: "n2", W: &out, Cut: tc.cut, Ask: ask}
 			if err := d.Run(t.Context()); err != nil || out.String() != tc.want {
 				t.Errorf("%s: %v, got\n%swant\n%s", name, err, out.String(), tc.want)
 			}

@@ -128,7 +128,7 @@ func (r *statusText) withCauses(warnings []warning.Warning) (all []warning.Warni
 	type reason struct{ node, why string }
 	services, at := map[reason][]string{}, map[reason]int{}
 	for _, w := range warnings {
-		why, isUnfit := strings.CutPrefix(w.Text, warning.Unfit(w.Subject, "").On(w.Node).Text)
+		why, isUnfit := strings.CutPrefix(w.Text, warning.NotReady(w.Subject, "").On(w.Node).Text)
 		if !isUnfit {
 			all = append(all, w)
 			continue
@@ -146,7 +146,7 @@ func (r *statusText) withCauses(warnings []warning.Warning) (all []warning.Warni
 			all = append(all, w)
 		}
 		services[k] = append(services[k], w.Subject)
-		all[at[k]].Text = warning.Unfit(warning.Some(services[k], 8), why).On(w.Node).Text
+		all[at[k]].Text = warning.NotReady(warning.Some(services[k], 8), why).On(w.Node).Text
 	}
 	return all
 }

@@ -95,7 +95,7 @@ func nodeIll() api.Status {
 	why := `status is 404, not 200-299`
 	s.Nodes[2].Problems = []string{"cannot serve web: " + why}
 	s.Services[1].Nodes[2].Unfit = why
-	warn(&s, warning.Unfit("web", why).On("n3"))
+	warn(&s, warning.NotReady("web", why).On("n3"))
 	return s
 }
 
@@ -270,7 +270,7 @@ func TestOneReasonForSeveralServicesIsOneFault(t *testing.T) {
 	for _, v := range s.Services {
 		v.Nodes[2] = api.ShareStatus{Name: "n3", Unfit: "eth1 has no carrier", Why: "it cannot serve: eth1 has no carrier"}
 		s.Nodes[2].Problems = append(s.Nodes[2].Problems, "cannot serve "+v.Name+": eth1 has no carrier")
-		warn(&s, warning.Unfit(v.Name, "eth1 has no carrier").On("n3"))
+		warn(&s, warning.NotReady(v.Name, "eth1 has no carrier").On("n3"))
 	}
 	if text := Status(s, View{}); strings.Count(text, "no carrier") != 1 || !strings.Contains(text, "! n3: cannot serve dns, web: eth1") {
 		t.Error(text)

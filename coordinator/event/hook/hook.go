@@ -47,11 +47,8 @@ type Config struct {
 
 // Hooks runs the programs.
 type Hooks struct {
-	// Patient reports whether a service has role_by, and for "" whether any has. The on_role of such a service starts
-	// and stops its server, and gets more time by default: see Limit. It may be nil.
-	Patient func(service string) bool
-
-	verdict      func() string // nil outside an agent
+	hasRoleBy    func(service string) bool // nil outside an agent
+	verdict      func() string             // nil outside an agent
 	pages        chan Page
 	pagingSet    chan struct{} // closed when a config has had on_warning or on_cleared
 	node, socket string
@@ -74,7 +71,7 @@ type queue struct {
 // New returns the hooks of a node. Programs find its agent at the socket.
 func New(node, socket string, runner *subprocess.Runner, a Agent, log *slog.Logger) *Hooks {
 	return &Hooks{
-		Patient: a.HasRoleBy, verdict: a.Verdict,
+		hasRoleBy: a.HasRoleBy, verdict: a.Verdict,
 		node: node, socket: socket, runner: runner, log: log, failed: failures{}, queues: map[event.Type]*queue{},
 		pages: make(chan Page), pagingSet: make(chan struct{}),
 	}
@@ -82,7 +79,8 @@ func New(node, socket string, runner *subprocess.Runner, a Agent, log *slog.Logg
 
 // Agent is what the hooks of an agent know of its cluster.
 type Agent struct {
-	// HasRoleBy becomes [Hooks.Patient].
+	// HasRoleBy reports whether a service has role_by, and for "" whether any has. The on_role of such a service starts
+	// and stops its server, and gets more time by default: see [Hooks.Limit].
 	HasRoleBy func(service string) bool
 	// Verdict says whether clients are served, in the words of the status. It asks no other node.
 	Verdict func() string

@@ -65,7 +65,7 @@ const serverTimeout = 90 * time.Second
 func (h *Hooks) Limit(service string) time.Duration {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	if h.config.Timeout == DefaultTimeout && !h.config.DefaultChosen && h.Patient != nil && h.Patient(service) {
+	if h.config.Timeout == DefaultTimeout && !h.config.DefaultChosen && h.hasRoleBy != nil && h.hasRoleBy(service) {
 		return serverTimeout
 	}
 	return h.config.Timeout

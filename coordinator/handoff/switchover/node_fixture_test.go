@@ -266,11 +266,11 @@ func stageOf(s spec.Service) string {
 	return "open"
 }
 
-func (k *recordingKernel) ResetAllFlows(services []spec.Service, buckets map[string]hashmode.Set) (map[string]int, error) {
+func (k *recordingKernel) ResetFlows(services []spec.Service, buckets map[string]hashmode.Set) (map[string]int, error) {
 	if buckets["db"].Has(0) {
 		k.fixture.note(dbInKernel, "reset")
 	}
-	return k.ModelKernel.ResetAllFlows(services, buckets)
+	return k.ModelKernel.ResetFlows(services, buckets)
 }
 
 // set reads or changes the fields.

@@ -98,7 +98,7 @@ func (in applyInput) initialState(service string) kernelState {
 		return kernelState{stage: serving, hasVIP: true}
 	}
 	for _, s := range in.installed.Ruleset.Services {
-		if s.Name == service && !s.Heard().Empty() {
+		if s.Name == service && !s.Concerned().Empty() {
 			return kernelState{stage: closed, hasVIP: true}
 		}
 	}

@@ -96,7 +96,7 @@ func (x *Exchange) newestMajority(leaderless bool) (asked time.Time) {
 // deferToLeader returns asked, or zero while the node's first lease must wait for its leader. A leader grants nothing
 // while it checks that no member has a newer history, and promises must not bypass that check (P40).
 func (x *Exchange) deferToLeader(asked time.Time) time.Time {
-	first := !x.Lease.Granted() && !x.Lease.Answers(time.Now())
+	first := !x.Lease.Granted() && !x.Lease.HasLease(time.Now())
 	if !first || x.HasLeader == nil || !x.HasLeader() {
 		return asked
 	}
@@ -146,7 +146,7 @@ func (x *Exchange) logServing(fenced, promised bool) {
 func (x *Exchange) header() header {
 	h := header{
 		Lease: x.Timing.Lease, Epoch: x.Store.State().Epoch, Pair: x.Store.Newest().Pair.Since,
-		Serves: x.Lease.Answers(time.Now()), Faulty: x.Faulty(),
+		Serves: x.Lease.HasLease(time.Now()), Faulty: x.Faulty(),
 	}
 	h.Index, h.Term = x.Store.Applied()
 	return h

@@ -159,7 +159,7 @@ func (c *claim) renew(now time.Time, begins bool) {
 	if begins {
 		c.failedAt = time.Time{} // the new claim will show whether the old fault is over
 		st := c.view.Load().state
-		c.Log.Debug("peer unreachable: taking over all buckets", "silent", Silent(st, c.Node))
+		c.Log.Debug("peer unreachable: taking over all buckets", "silent", ClaimedFor(st, c.Node))
 		served := asIfCommitted(st, c.Node)
 		c.mu.Lock()
 		defer c.mu.Unlock()

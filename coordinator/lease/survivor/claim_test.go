@@ -196,6 +196,6 @@ func TestAsIfCommittedDoesNotWriteToItsArgument(t *testing.T) {
 
 func TestSilentListsPeersOfClaimant(t *testing.T) {
 	for want, nodes := range map[string]action{"b": pairAndThirdNode, "b, c": threeNodes} {
-		runScenario(t, nil, nodes, func(a *fakeAgent) { assert.Equal(a.t, want, Silent(a.Newest(), "a")) })
+		runScenario(t, nil, nodes, func(a *fakeAgent) { assert.Equal(a.t, want, ClaimedFor(a.Newest(), "a")) })
 	}
 }

@@ -58,8 +58,8 @@ func readyForClaimed(st *cluster.State, node string) *cluster.State {
 	return &ready
 }
 
-// Silent names the members whose place a claim of the node takes, separated by commas.
-func Silent(st *cluster.State, node string) string {
+// ClaimedFor names the members whose place a claim of the node takes, separated by commas.
+func ClaimedFor(st *cluster.State, node string) string {
 	if st.OfTwo(node) {
 		return st.Other(node).Name
 	}

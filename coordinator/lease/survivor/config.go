@@ -89,8 +89,8 @@ type Wire interface {
 type Lease interface {
 	// Left is the rest of the lease that this process has put into the kernel.
 	Left(now time.Time) time.Duration
-	// Answers reports whether the kernel has a lease, also one that the previous process has left.
-	Answers(now time.Time) bool
+	// HasLease reports whether the kernel has a lease, also one that the previous process has left.
+	HasLease(now time.Time) bool
 	// BeginClaim keeps grants of a leader out of the kernel. It does nothing, and returns false, if
 	// the node has a lease or its agent ends.
 	BeginClaim() bool

@@ -249,7 +249,7 @@ func (a *fakeAgent) SetArmed(armed bool) error {
 
 func (a *fakeAgent) Left(now time.Time) time.Duration { return max(read(a, &a.leaseEnd).Sub(now), 0) }
 
-func (a *fakeAgent) Answers(now time.Time) bool {
+func (a *fakeAgent) HasLease(now time.Time) bool {
 	return a.Left(now) > 0 || now.Before(read(a, &a.restartEnd))
 }
 
@@ -495,7 +495,7 @@ func standingText(part []byte) string {
 }
 
 func (a *fakeAgent) SendStanding(to []spec.Address) error {
-	part := a.s.Standing(a.Answers(time.Now()))
+	part := a.s.Standing(a.HasLease(time.Now()))
 	own, _ := decodeStanding(part)
 	defer a.lock()()
 	return a.send(to, standingText(part), own.claims)

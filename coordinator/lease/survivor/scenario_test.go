@@ -61,8 +61,8 @@ var queries = map[string]func(*fakeAgent) any{
 	"LastNode":                 func(a *fakeAgent) any { return strconv.Quote(a.s.LastNode()) },
 	"Problem is reported":      func(a *fakeAgent) any { return a.s.Problem() != "" },
 	"peers in UnarmedWarnings": unheardPeers,
-	"Standing":                 func(a *fakeAgent) any { return standingText(a.s.Standing(a.Answers(time.Now()))) },
-	"kernel has lease":         func(a *fakeAgent) any { return a.Answers(time.Now()) },
+	"Standing":                 func(a *fakeAgent) any { return standingText(a.s.Standing(a.HasLease(time.Now()))) },
+	"kernel has lease":         func(a *fakeAgent) any { return a.HasLease(time.Now()) },
 	"Owed":                     func(a *fakeAgent) any { return owners(a.s.Owed()) },
 	"Serves": func(a *fakeAgent) any {
 		st, since := a.s.Serves()

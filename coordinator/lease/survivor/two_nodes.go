@@ -166,7 +166,7 @@ func (t *twoNodes) asMember(now time.Time) (m member, hears bool) {
 	elected := t.elected()
 	leads := !elected.IsZero()
 	m.leased = t.Lease.Left(now) > 0
-	m.serves = t.Lease.Answers(now)
+	m.serves = t.Lease.HasLease(now)
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	hears = t.monitor.beaconsPass(now)

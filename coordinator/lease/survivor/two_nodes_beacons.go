@@ -69,7 +69,7 @@ func (t *twoNodes) sendFails() bool {
 // beacon returns the next beacon, signed.
 func (t *twoNodes) beacon() []byte {
 	leads := t.Store.Leadership().Self
-	serves := t.Lease.Answers(time.Now())
+	serves := t.Lease.HasLease(time.Now())
 	holdsRoles := t.holdsRoles()
 	t.mu.Lock()
 	defer t.mu.Unlock()

@@ -53,7 +53,7 @@ func (p *peerMonitor) noteLink(now time.Time, serves, claims bool) (unplugged ti
 // judgeLapse reports a lapse once, and the time without a link. A lapse is reported more than a lease before the peer's
 // silence lets this node serve.
 func (t *twoNodes) judgeLapse(now time.Time) {
-	serves, left := t.Lease.Answers(now), t.Lease.Left(now)
+	serves, left := t.Lease.HasLease(now), t.Lease.Left(now)
 	t.mu.Lock()
 	t.monitor.noteLease(now, serves, left)
 	unplugged, isNews := t.monitor.noteLink(now, serves, t.claim.claims())

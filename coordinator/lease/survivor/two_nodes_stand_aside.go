@@ -87,7 +87,7 @@ func (t *twoNodes) fitnessFacts(now time.Time) fitnessFacts {
 	fit, unfit := t.fitness()
 	mayLeave := unfit && !t.holdsPrimary() // the peer would serve old data
 	failedOver := leads && t.view.Load().state.Other(t.Node).Failed
-	hasAll := t.Lease.Answers(now) && (t.claim.claims() || failedOver)
+	hasAll := t.Lease.HasLease(now) && (t.claim.claims() || failedOver)
 	return fitnessFacts{fit: fit, armed: armed, failsAll: mayLeave && hasAll, mayTakeOver: armed || leads}
 }
 

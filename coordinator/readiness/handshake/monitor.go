@@ -27,9 +27,9 @@ type Config struct {
 	// Addresses are the virtual IPs of a state, as this node has them.
 	Addresses func(*cluster.State) []spec.Address
 	Ready     Readiness
-	// Answers reports that the node has a lease. Alone reports that it is one of two nodes, and that its peer does not
+	// HasLease reports that the node has a lease. Alone reports that it is one of two nodes, and that its peer does not
 	// run.
-	Answers, Alone func() bool
+	HasLease, Alone func() bool
 	// Released counts the kept packets that the node has let pass (rule K4).
 	Released func() uint64
 	Peers    protocol.Peers
@@ -162,7 +162,7 @@ func (m *Monitor) step(ctx context.Context) (busy bool) {
 	now := time.Now()
 	// Without a lease, clients fail for a known reason. After a long pause of this process, conntrack may have
 	// forgotten the sampled flows. Either way the samples show nothing.
-	blind := !m.Answers() || now.Sub(m.stepped) > stalled
+	blind := !m.HasLease() || now.Sub(m.stepped) > stalled
 	m.stepped = now
 	if blind {
 		clear(m.samples)

@@ -32,7 +32,7 @@ func monitorOf(faults cause.Faults) *Monitor {
 	st := &cluster.State{}
 	m := New(Config{
 		Network: oneClient{}, Ready: oneClient{faults: faults}, State: func() *cluster.State { return st },
-		Answers: func() bool { return true }, Alone: func() bool { return false }, Released: func() uint64 { return 1 },
+		HasLease: func() bool { return true }, Alone: func() bool { return false }, Released: func() uint64 { return 1 },
 	})
 	m.state, m.stepped = st, time.Now()
 	m.survey.open = true // so that no step asks a peer

@@ -145,7 +145,7 @@ func (m *Monitor) testFrom(ctx context.Context, r route, peer cluster.Node, at s
 		test.To, test.Relay = entry.MAC, true
 	}
 	test.From = m.sourcePort()
-	leased := m.Answers()
+	leased := m.HasLease()
 	from := netip.AddrPortFrom(client.Addr, test.From)
 	if err := m.Network.ExpectHandshake(r.Address, from); err != nil {
 		return "", err
@@ -155,7 +155,7 @@ func (m *Monitor) testFrom(ctx context.Context, r route, peer cluster.Node, at s
 	} else {
 		err = m.Peers.Call(ctx, peer.Listen, TestPath, TestRequest{r.Addr, test}, &step)
 	}
-	if err == nil && !(leased && m.Answers()) {
+	if err == nil && !(leased && m.HasLease()) {
 		err = errNoLease
 	}
 	return step, err

@@ -73,7 +73,7 @@ func (m *Monitor) needsOwnMAC(p *path) bool {
 	if m.alone.unmapped != nil {
 		st = m.Logged()
 	}
-	if silence < cluster.DefaultGrace/2 || !m.Answers() || !mayBeSplit(st, m.Node, p.services) {
+	if silence < cluster.DefaultGrace/2 || !m.HasLease() || !mayBeSplit(st, m.Node, p.services) {
 		return false
 	}
 	notReady, _ := m.Ready.NotReady()

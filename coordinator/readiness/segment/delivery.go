@@ -44,7 +44,7 @@ func (d delivery) stall(now time.Time, pace pace) time.Duration {
 // watchDelivery takes one look at the delivery of segments. It does so only while the node hears a peer's beacons, and
 // either has no lease or has no living peer in its state.
 func (m *Monitor) watchDelivery(p *path) {
-	leased := m.Answers()
+	leased := m.HasLease()
 	hearsPeer := m.Bus.HearsAny(p.Addr)
 	m.mu.Lock()
 	wanted := hearsPeer && (!leased || len(m.peers) == 0)

@@ -16,7 +16,7 @@ import (
 // followLinks notes the networks in which all nodes may have lost their links. down are the targets without a link, and
 // tested are those with a path.
 func (m *Monitor) followLinks(down, tested []target) {
-	leased := m.Answers()
+	leased := m.HasLease()
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	targets := slices.Concat(down, tested)

@@ -18,16 +18,16 @@ import (
 
 // Config is what a Monitor works with.
 type Config struct {
-	Node    string
-	Lease   time.Duration
-	Bus     *beacon.Bus
-	Store   Store
-	Network Network
-	Kernel  Kernel
-	Ready   Readiness
-	Peers   protocol.Peers
-	Answers func() bool // whether this node has a lease
-	Decides func() bool // whether this node leads or claims
+	Node     string
+	Lease    time.Duration
+	Bus      *beacon.Bus
+	Store    Store
+	Network  Network
+	Kernel   Kernel
+	Ready    Readiness
+	Peers    protocol.Peers
+	HasLease func() bool // whether this node has a lease
+	Decides  func() bool // whether this node leads or claims
 	// Alone reports that the peers are gone, although no leader can say so.
 	Alone func() bool
 	// Claims reports that this node serves by a claim.

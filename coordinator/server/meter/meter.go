@@ -118,7 +118,7 @@ func (m *Meter) aboutNode(t *metrics.Text, st *cluster.State, now time.Time) {
 	t.Gauge("node_info", "The name and the role of the node.").Set(1, "node", m.Node, "role", role)
 	t.Gauge("answering", "1 while the node has a lease and serves its buckets.").SetBool(answers && !m.Witness)
 	t.Gauge("quorum", "1 while a leader with quorum grants leases to the node.").SetBool(granted)
-	silent, _ := m.Reporter.Node.Survives()
+	silent, _ := m.Reporter.Node.ClaimsFor()
 	t.Gauge("survivor", "1 while the node serves all buckets, because its only peer or most voters are unreachable.").SetBool(silent != "")
 	t.Gauge("leader", "1 while the node leads the cluster.").SetBool(m.Store.Leadership().Self)
 	t.Gauge("out", "1 while an operator has taken the node out.").SetBool(st.Nodes[m.Node].Out)
@@ -136,7 +136,7 @@ func (m *Meter) aboutLease(t *metrics.Text, now time.Time) {
 	t.Gauge("lease_seconds", "The configured lease.").SetTime(m.Timing.Lease)
 	t.Histogram("lease_remaining_ratio", "The part of the lease that was left at each renewal.", margins.Left)
 	t.Counter("lease_losses_total", "How often the lease ran out.").Set(float64(margins.Losses))
-	t.Counter("silent_seconds_total", "How long the node was without a lease after it had one.").SetTime(margins.Silent)
+	t.Counter("silent_seconds_total", "How long the node was without a lease after it had one.").SetTime(margins.WithoutLease)
 }
 
 func (m *Meter) aboutMachine(t *metrics.Text) {

@@ -20,8 +20,8 @@ func (m *Meter) Status(ctx context.Context) api.Status { return m.Reporter.Statu
 // Metrics returns this node's metrics in the text format of Prometheus.
 func (m *Meter) Metrics() []byte { return m.page(time.Now()) }
 
-// Answers returns nil if this node has a lease, else why it has none.
-func (m *Meter) Answers() error {
+// Health returns nil if this node has a lease, else why it has none.
+func (m *Meter) Health() error {
 	_, answers, reason := m.Reporter.Node.LeaseStatus(time.Now())
 	peer := m.Reporter.Node.LastNode()
 	switch {
@@ -37,7 +37,7 @@ func (m *Meter) Answers() error {
 
 // Ready returns nil if this node takes new clients of all services, else why not.
 func (m *Meter) Ready() error {
-	if err := m.Answers(); err != nil || m.Witness {
+	if err := m.Health(); err != nil || m.Witness {
 		return err
 	}
 	st := m.served()
@@ -46,7 +46,7 @@ func (m *Meter) Ready() error {
 	}
 	// The log also has a node that waits out its probation, the node's own checks are more recent.
 	reasons := map[string]string{}
-	if silent, _ := m.Reporter.Node.Survives(); silent == "" {
+	if silent, _ := m.Reporter.Node.ClaimsFor(); silent == "" {
 		maps.Copy(reasons, st.Nodes[m.Node].NotReady)
 	}
 	own, byCheck := m.Readiness.NotReady()

@@ -24,8 +24,8 @@ type Site interface {
 	Status(ctx context.Context) api.Status
 	// Metrics returns this node's metrics, as text for Prometheus.
 	Metrics() []byte
-	// Answers returns nil if the node does its part now, else why not.
-	Answers() error
+	// Health returns nil if the node does its part now, else why not.
+	Health() error
 	// Ready returns nil if the node takes new clients of all services, else why not.
 	Ready() error
 	// Names are further host names by which this node may be asked, in lower case.
@@ -73,7 +73,7 @@ func Pages(node string, site Site, page Page) http.Handler {
 	mux.HandleFunc("/{$}", p.home)
 	mux.HandleFunc("/status.json", p.statusJSON)
 	mux.HandleFunc("/metrics", p.metricsText)
-	mux.HandleFunc("/healthz", probe(site.Answers, "answers"))
+	mux.HandleFunc("/healthz", probe(site.Health, "answers"))
 	mux.HandleFunc("/readyz", probe(site.Ready, "ready"))
 	return p.guarded(mux)
 }

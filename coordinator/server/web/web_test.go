@@ -47,11 +47,11 @@ func (n *fakeNode) Metrics() []byte {
 	return []byte("earshot_answering 1\n")
 }
 
-func (n *fakeNode) Answers() error { return n.silent }
+func (n *fakeNode) Health() error { return n.silent }
 
 func (n *fakeNode) Names() []string { return []string{"n1.mgmt.example.org"} }
 
-func (n *fakeNode) Ready() error { return n.Answers() }
+func (n *fakeNode) Ready() error { return n.Health() }
 
 func (n *fakeNode) Exposed(netip.AddrPort) bool { return false }
 

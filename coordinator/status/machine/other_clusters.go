@@ -44,8 +44,8 @@ type OtherClusters struct {
 		SendGreeting(services []spec.Service, g spec.Greeting) error
 		Greetings() []spec.Greeting
 	}
-	Answers func() bool // the node serves clients
-	Decides func() bool // it leads or claims, so no other node knows better who is dead
+	HasLease func() bool // the node serves clients
+	Decides  func() bool // it leads or claims, so no other node knows better who is dead
 	// HearsNobody: it claims, and may be cut off. A node that receives nothing gives no client a second answer.
 	HearsNobody func() bool
 	Services    func() []spec.Service
@@ -82,7 +82,7 @@ func (s *OtherClusters) Run(ctx context.Context) error {
 // round hears and sends greetings once. It returns the time until the next round.
 func (s *OtherClusters) round(now time.Time) time.Duration {
 	greetings := s.Network.Greetings()
-	if !s.Answers() { // its state may be old
+	if !s.HasLease() { // its state may be old
 		return greetSoon
 	}
 	own := s.side()
@@ -158,7 +158,7 @@ func (s *OtherClusters) confirmed() []spec.Greeting {
 // that do.
 func (s *OtherClusters) At() map[netip.Addr][]spec.Greeting {
 	confirmed := s.confirmed()
-	if len(confirmed) == 0 || !s.Answers() {
+	if len(confirmed) == 0 || !s.HasLease() {
 		return nil
 	}
 	slices.SortFunc(confirmed, func(a, b spec.Greeting) int { return strings.Compare(a.Node+a.MAC, b.Node+b.MAC) })

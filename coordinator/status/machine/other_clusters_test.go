@@ -41,7 +41,7 @@ func (w *greetingWire) add(t *testing.T, members ...string) *greetingNode {
 	n.history.Define("web", 4)
 	n.OtherClusters = OtherClusters{
 		Node: members[0], Store: n, Network: n, Services: func() []spec.Service { return nil },
-		Answers: func() bool { return n.answers }, Decides: func() bool { return n.decides },
+		HasLease: func() bool { return n.answers }, Decides: func() bool { return n.decides },
 	}
 	w.nodes = append(w.nodes, n)
 	return n

@@ -20,7 +20,7 @@ func RedirectWarnings(st *cluster.State, node string) []warning.Warning {
 
 // kernelFaults is a kernel that reports its faults without waiting.
 type kernelFaults interface {
-	LeaseProblem() error
+	LeaseIncident() error
 	XDP() (works bool, problem error)
 	AddressConflicts() []spec.Conflict
 }
@@ -28,7 +28,7 @@ type kernelFaults interface {
 // KernelWarnings are the faults that the kernel reports.
 func KernelWarnings(kernel kernelFaults) []warning.Warning {
 	var all []warning.Warning
-	if err := kernel.LeaseProblem(); err != nil {
+	if err := kernel.LeaseIncident(); err != nil {
 		all = append(all, warning.LeaseMayStall.New("loading a large firewall on this node may cause a failover: %v", err))
 	}
 	if _, err := kernel.XDP(); err != nil {

@@ -47,7 +47,7 @@ func TestTheFirstLine(t *testing.T) {
 		return func(s *api.Status) { s.Cluster.Quorum, s.Cluster.Survivor = false, node }
 	}
 	clock, dead := since.Format(time.TimeOnly), warning.NodeFailed.New("")
-	unfit := func(node string) warning.Warning { return warning.Unfit("web", "refused").On(node) }
+	unfit := func(node string) warning.Warning { return warning.NotReady("web", "refused").On(node) }
 	for want, changes := range map[string][]statusChange{
 		"healthy: 3 nodes, all nodes serve, no fault known":              nil,
 		"healthy: 3 nodes, n2 and n3 are out, n1 serves, no fault known": {state(1, api.StateOut), state(2, api.StateDraining)},

@@ -159,8 +159,8 @@ func Join(texts []string, tags []Tag) (all []Warning) {
 	return all
 }
 
-// Unfit is the warning of a node that cannot serve a service.
-func Unfit(service, why string) Warning {
+// NotReady is the warning of a node that cannot serve a service.
+func NotReady(service, why string) Warning {
 	return CannotServe.Of(service, "cannot serve %s: %s", service, why)
 }
 

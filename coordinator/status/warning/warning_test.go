@@ -33,9 +33,9 @@ func TestWhichWarningsAreTheSame(t *testing.T) {
 		a, b Warning
 		same bool
 	}{
-		{a: Unfit("web1", "refused"), b: Unfit("web2", "refused"), same: false},
-		{a: Unfit("web", "refused").On("n1"), b: Unfit("web", "refused").On("n2"), same: false},
-		{a: Unfit("web", "refused"), b: Unfit("web", "timeout"), same: true},
+		{a: NotReady("web1", "refused"), b: NotReady("web2", "refused"), same: false},
+		{a: NotReady("web", "refused").On("n1"), b: NotReady("web", "refused").On("n2"), same: false},
+		{a: NotReady("web", "refused"), b: NotReady("web", "timeout"), same: true},
 		{a: DiskSlow.New("disk"), b: DiskFull.New("disk"), same: false},
 	} {
 		if same := tt.a.ID() == tt.b.ID(); same != tt.same {
@@ -46,7 +46,7 @@ func TestWhichWarningsAreTheSame(t *testing.T) {
 
 func TestWarningsTravelAsTextsAndTags(t *testing.T) {
 	newer := Kind{Code: "newer", About: Service, Severity: Critical, Clients: AllClients}
-	sent := []Warning{Unfit("web", "100%s"), newer.Of("web", "new")}
+	sent := []Warning{NotReady("web", "100%s"), newer.Of("web", "new")}
 	assert.Equal(t, sent, Join(Texts(sent), Tags(sent)))
 	assert.Equal(t, sent[:1], Join(Texts(sent), Tags(sent)[:1]), "a text without a tag")
 }
