@@ -102,5 +102,5 @@ func InVRF(ifname string) bool {
 	defer ns.Close()
 	defer links.Close()
 	link, err := links.LinkByName(ifname)
-	return err == nil && vrf.Of(links, link.Attrs().Index).Index != 0
+	return err == nil && vrf.VRFOf(links, link.Attrs().Index).Index != 0
 }

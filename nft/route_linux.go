@@ -27,7 +27,7 @@ func ProbeRoute(service string, vip netip.Prefix, iface string) []spec.Finding {
 		return nil // Probe names a missing interface
 	}
 	var in, what string
-	domain := vrf.Of(&netlink.Handle{}, link.Attrs().Index)
+	domain := vrf.VRFOf(&netlink.Handle{}, link.Attrs().Index)
 	if domain.Name != "" {
 		in = " vrf " + domain.Name
 	}

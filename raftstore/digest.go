@@ -92,13 +92,13 @@ func (s *Store) adopt(state *cluster.State) error {
 // serveState replies with this node's state, if it leads.
 func (s *Store) serveState(w http.ResponseWriter, _ *http.Request) {
 	if !s.Leadership().Self {
-		jsonhttp.Respond(w, http.StatusConflict, toRefusal(errNoLeader))
+		jsonhttp.RespondJSON(w, http.StatusConflict, toRefusal(errNoLeader))
 		return
 	}
 	data, err := s.State().Encode()
 	if err != nil {
-		jsonhttp.Respond(w, http.StatusConflict, toRefusal(err))
+		jsonhttp.RespondJSON(w, http.StatusConflict, toRefusal(err))
 		return
 	}
-	jsonhttp.Respond(w, http.StatusOK, json.RawMessage(data))
+	jsonhttp.RespondJSON(w, http.StatusOK, json.RawMessage(data))
 }

@@ -75,15 +75,15 @@ func (s *Store) serveGone(w http.ResponseWriter, r *http.Request) {
 		agent.AnnounceAgain()
 	}
 	if err := s.noteReportedLoss(w, r); err != nil {
-		jsonhttp.Respond(w, http.StatusConflict, toRefusal(err))
+		jsonhttp.RespondJSON(w, http.StatusConflict, toRefusal(err))
 		return
 	}
-	jsonhttp.Respond(w, http.StatusOK, struct{}{})
+	jsonhttp.RespondJSON(w, http.StatusOK, struct{}{})
 }
 
 func (s *Store) noteReportedLoss(w http.ResponseWriter, r *http.Request) error {
 	var q goneRequest
-	if err := jsonhttp.ReadRequest(w, r, &q); err != nil {
+	if err := jsonhttp.ReadJSONRequest(w, r, &q); err != nil {
 		return err
 	}
 	return s.noteLoss(q.Loss)

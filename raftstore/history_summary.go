@@ -159,15 +159,15 @@ func (s *Store) serveLog(w http.ResponseWriter, r *http.Request) {
 		err = ErrRolledBack
 	}
 	if err != nil {
-		jsonhttp.Respond(w, http.StatusConflict, toRefusal(err))
+		jsonhttp.RespondJSON(w, http.StatusConflict, toRefusal(err))
 		return
 	}
-	jsonhttp.Respond(w, http.StatusOK, own.summary)
+	jsonhttp.RespondJSON(w, http.StatusOK, own.summary)
 }
 
 func (s *Store) requestedHistory(w http.ResponseWriter, r *http.Request) (own history, err error) {
 	var q logRequest
-	if err := jsonhttp.ReadRequest(w, r, &q); err != nil {
+	if err := jsonhttp.ReadJSONRequest(w, r, &q); err != nil {
 		return own, err
 	}
 	s.checkCaller(q.Listen)

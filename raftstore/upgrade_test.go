@@ -23,7 +23,7 @@ func playRelease(t *testing.T, n *node, isPrevious bool) (signsOfLife *atomic.In
 	info := s.ownInfo()
 	info.RunsBeside = ""
 	mux := http.NewServeMux()
-	mux.HandleFunc("GET "+pathHello, func(w http.ResponseWriter, _ *http.Request) { jsonhttp.Respond(w, http.StatusOK, info) })
+	mux.HandleFunc("GET "+pathHello, func(w http.ResponseWriter, _ *http.Request) { jsonhttp.RespondJSON(w, http.StatusOK, info) })
 	if isPrevious {
 		mux.HandleFunc("POST "+pathOfPreviousRelease, func(http.ResponseWriter, *http.Request) { t.Error("the question has an effect") })
 	}

@@ -19,7 +19,7 @@ func Serve[Request, Answer any](f func(context.Context, Request) (Answer, error)
 	return func(w http.ResponseWriter, r *http.Request) {
 		var request Request
 		if r.Method == http.MethodPost {
-			if err := jsonhttp.ReadRequest(w, r, &request); err != nil {
+			if err := jsonhttp.ReadJSONRequest(w, r, &request); err != nil {
 				WriteError(w, unreadable(err))
 				return
 			}
@@ -29,7 +29,7 @@ func Serve[Request, Answer any](f func(context.Context, Request) (Answer, error)
 			WriteError(w, err)
 			return
 		}
-		jsonhttp.Respond(w, http.StatusOK, answer)
+		jsonhttp.RespondJSON(w, http.StatusOK, answer)
 	}
 }
 
@@ -64,5 +64,5 @@ func WriteError(w http.ResponseWriter, err error) {
 			StateDiffers: errors.Is(err, protocol.ErrStateDiffers),
 		}
 	}
-	jsonhttp.Respond(w, http.StatusConflict, remote)
+	jsonhttp.RespondJSON(w, http.StatusConflict, remote)
 }

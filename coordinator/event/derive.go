@@ -119,8 +119,8 @@ func (d *derivation) nodes() {
 			d.add(Event{Type: Join, Node: name, Reason: "with an empty disk"})
 		}
 		gone := Event{Type: Fail, Node: name, Reason: stoppedResponding}
-		if absence.Away(is) {
-			gone = Event{Type: Stop, Node: name, Reason: absence.Reason(is)}
+		if absence.IsAway(is) {
+			gone = Event{Type: Stop, Node: name, Reason: absence.AbsenceReason(is)}
 		}
 		d.addTurn(was.Failed, is.Failed, gone, Event{Type: Back, Node: name})
 		d.addTurn(was.Out, is.Out, Event{Type: Out, Node: name}, Event{Type: In, Node: name})
@@ -225,8 +225,8 @@ func (d *derivation) whyLost(service, node string) string {
 		return "the node was forgotten"
 	case d.rehashed(service):
 		return "the service's hash changed"
-	case absence.Away(n):
-		return absence.Reason(n)
+	case absence.IsAway(n):
+		return absence.AbsenceReason(n)
 	case n.Failed:
 		return "the node failed"
 	case n.Out:

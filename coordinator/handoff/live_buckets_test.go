@@ -32,7 +32,7 @@ func TestBucketsThatNoMapOfThisClusterHasOpenedWaitForTheirReleaseP13(t *testing
 		h.Pin("0", "a")
 		newest := h.State
 		h.State = cluster.NewState()
-		f.view = view.New(&growingLog{h.State, newest})
+		f.view = view.NewView(&growingLog{h.State, newest})
 		f.kernel.inherit(newest.Index, "web", 0)
 		f.start()
 		f.claim(newest)

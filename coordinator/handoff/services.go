@@ -40,7 +40,7 @@ func newShared(c Config, wakeQueue chan struct{}) *shared {
 		c.Work = func() {}
 	}
 	if c.View == nil {
-		c.View = view.New(appliedLog{c.Store})
+		c.View = view.NewView(appliedLog{c.Store})
 	}
 	s := &shared{
 		Config:        c,

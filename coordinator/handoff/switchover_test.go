@@ -54,7 +54,7 @@ func TestANodeThatStartsAloneGoesByItsClaimsStateO12(t *testing.T) {
 		applied, logged := f.store.State(), *f.store.State()
 		logged.Index++
 		log := &growingLog{applied, applied}
-		f.view = view.New(log)
+		f.view = view.NewView(log)
 		log.newest = &logged
 		f.start()
 		assert.True(f.t, f.shared.served() == applied, "no claim")

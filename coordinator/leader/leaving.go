@@ -66,7 +66,7 @@ func (v *voterManager) leave(now time.Time, servers []cluster.Server) (other clu
 	for _, name := range st.NodeNames() {
 		n := st.Nodes[name]
 		i := slices.IndexFunc(servers, func(s cluster.Server) bool { return s.ID == n.ServerID })
-		stays := !n.Failed && !n.Restarting() && absence.Reason(n) == ""
+		stays := !n.Failed && !n.Restarting() && absence.AbsenceReason(n) == ""
 		if i >= 0 && n.ServerID != own && follows[name] && stays {
 			return servers[i], true
 		}

@@ -20,7 +20,9 @@ type File struct {
 	Own      map[string]OwnKeys
 }
 
-func (f File) origins() origin.Files { return origin.Of(f.Services, nil, OwnChecks(f.Own)) }
+func (f File) origins() origin.FileServices {
+	return origin.NewFileServices(f.Services, nil, OwnChecks(f.Own))
+}
 
 // OwnChecks says, for each entry, whether it has a check.
 func OwnChecks(own map[string]OwnKeys) map[string]bool {

@@ -123,7 +123,7 @@ func (s *Server) Serve(ctx context.Context, control net.Listener) error {
 	s.began.Store(new(time.Now()))
 	server := &http.Server{
 		Handler: s.ControlAPI(), ReadHeaderTimeout: idleTime, IdleTimeout: idleTime,
-		ConnState: idle.New(maxIdle, 0).Note, ConnContext: WithConn,
+		ConnState: idle.NewIdleConns(maxIdle, 0).Note, ConnContext: WithConn,
 	}
 	defer server.Close()
 	defer context.AfterFunc(ctx, func() { server.Close() })()

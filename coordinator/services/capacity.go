@@ -18,11 +18,11 @@ func overCapacity(st *cluster.State, changes []cluster.ServiceChange) (_ api.App
 			want--
 		}
 	}
-	err := capacity.Check(len(st.Services), want)
+	err := capacity.CheckCapacity(len(st.Services), want)
 	if err == nil {
 		return api.ApplyPlan{}, false
 	}
 	p := planChanges(st, nil, nil)
-	p.Refused, p.Hint = err.Error(), capacity.Hint
+	p.Refused, p.Hint = err.Error(), capacity.CapacityHint
 	return p, true
 }

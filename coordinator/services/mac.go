@@ -33,7 +33,7 @@ func PlanUnicast(st *cluster.State, addresses []netip.Addr) api.ApplyPlan {
 		if !slices.Contains(addresses, v.Address.Addr()) {
 			continue
 		}
-		if stage, _ := migration.In(st, name); stage != migration.None {
+		if stage, _ := migration.MigrationIn(st, name); stage != migration.NoMigration {
 			return api.ApplyPlan{Refused: "a migration from or to keepalived is under way"}
 		}
 		wanted = append(wanted, sharedValue{v.Address.Addr(), cluster.KeyOf("mac_mode"), cluster.MACModeUnicast})

@@ -172,7 +172,7 @@ func (p firewallPort) Watch(ctx context.Context, changed func()) {
 	}
 }
 
-func (p firewallPort) Obstacles(_ context.Context, q obstacle.Query) (found []obstacle.Obstacle, cpu time.Duration, _ error) {
+func (p firewallPort) Obstacles(_ context.Context, q obstacle.FirewallQuery) (found []obstacle.Obstacle, cpu time.Duration, _ error) {
 	cpu = 20 * time.Millisecond
 	if !p.sleep(cpu) || !p.pass() {
 		return nil, 0, errGone
@@ -181,13 +181,13 @@ func (p firewallPort) Obstacles(_ context.Context, q obstacle.Query) (found []ob
 	p.node.facts.change(func(f *factValues) { f.read = &r })
 	for _, port := range q.Ports {
 		if r.all || r.db && isRole(port.Service) {
-			found = append(found, obstacle.Obstacle{Port: port, Kind: obstacle.Closed, By: "ufw", Cure: "open it", SparesOpen: true, Loading: r.loading})
+			found = append(found, obstacle.Obstacle{FirewallPort: port, Kind: obstacle.PortClosed, By: "ufw", Cure: "open it", SparesOpen: true, Loading: r.loading})
 		}
 	}
 	return found, cpu, nil
 }
 
-func (p firewallPort) HasServer(port obstacle.Port) (runs bool) {
+func (p firewallPort) HasServer(port obstacle.FirewallPort) (runs bool) {
 	n := p.node
 	n.sim.writers.change(n, func(me *writerState) { runs = me.started || !n.sim.roles() || !isRole(port.Service) })
 	return runs

@@ -120,7 +120,7 @@ func whyNone(n cluster.Node, service string, onProbation bool) string {
 	switch {
 	case n.Witness:
 		return "a witness serves no clients"
-	case absence.Away(n):
+	case absence.IsAway(n):
 		return "it is stopped"
 	case n.Failed:
 		return "it has failed"

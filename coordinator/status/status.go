@@ -62,7 +62,7 @@ func (f facts) node(name string) api.NodeStatus {
 		Version: known.Version, Problems: ownProblems(known), Losses: n.Failures[""], Queue: math.Round(known.RunQueue*100) / 100,
 		Foreign: int(known.Foreign.Rate), XDP: known.Foreign.XDP,
 	}
-	if absence.Reason(n) != "" { // the leader is about to forget them
+	if absence.AbsenceReason(n) != "" { // the leader is about to forget them
 		s.Losses = 0
 	}
 	if known.NoLease {
@@ -106,7 +106,7 @@ func (f facts) probation(node, service string) (until string, left int64) {
 // StateOf is the node's state in the words of the JSON.
 func StateOf(st *cluster.State, n cluster.Node) string {
 	switch {
-	case absence.Away(n):
+	case absence.IsAway(n):
 		return api.StateStopped
 	case n.Failed:
 		return api.StateFailed

@@ -138,7 +138,7 @@ func serviceWarnings(st *cluster.State, m mode) []warning.Warning {
 			all = append(all, noOwner(name, ownerless.Len(), v.Map.Len()))
 		}
 		all = append(append(all, nodesWarnings(st, v)...), standbyWarning(st, v)...)
-		closed := v.OneActive() && !active.May(st, v.Map.At(0).Owner, name)
+		closed := v.OneActive() && !active.MayBeActive(st, v.Map.At(0).Owner, name)
 		hasFault := func(n cluster.Node) bool { return n.Cause(name).Row().Fault }
 		switch {
 		case st.RejectsFlows(name) && v.OneActive():
@@ -164,7 +164,7 @@ func serviceWarnings(st *cluster.State, m mode) []warning.Warning {
 
 // nodesWarnings say where a service's `nodes` do not mean what they say.
 func nodesWarnings(st *cluster.State, v cluster.Service) (all []warning.Warning) {
-	if stage, _ := migration.In(st, v.Name); len(v.Nodes) == 0 || stage != migration.None {
+	if stage, _ := migration.MigrationIn(st, v.Name); len(v.Nodes) == 0 || stage != migration.NoMigration {
 		return nil
 	}
 	member := func(name string) bool { _, is := st.Nodes[name]; return is }

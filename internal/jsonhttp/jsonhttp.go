@@ -19,8 +19,8 @@ const (
 	bodyTime = 5 * time.Second
 )
 
-// NewRequest returns a request with a JSON body.
-func NewRequest(ctx context.Context, method, url string, body any) (*http.Request, error) {
+// NewJSONRequest returns a request with a JSON body.
+func NewJSONRequest(ctx context.Context, method, url string, body any) (*http.Request, error) {
 	data, err := json.Marshal(body)
 	if err != nil {
 		return nil, fmt.Errorf("encode request: %w", err)
@@ -28,23 +28,23 @@ func NewRequest(ctx context.Context, method, url string, body any) (*http.Reques
 	return http.NewRequestWithContext(ctx, method, url, bytes.NewReader(data))
 }
 
-// ReadRequest decodes the body of a request.
-func ReadRequest(w http.ResponseWriter, r *http.Request, into any) error {
+// ReadJSONRequest decodes the body of a request.
+func ReadJSONRequest(w http.ResponseWriter, r *http.Request, into any) error {
 	conn := http.NewResponseController(w) // a test's may have no deadlines
 	_ = conn.SetReadDeadline(time.Now().Add(bodyTime))
 	defer func() { _ = conn.SetReadDeadline(time.Time{}) }() // the response may take longer
 	return json.NewDecoder(http.MaxBytesReader(w, r.Body, maxRequest)).Decode(into)
 }
 
-// Respond writes a response with a JSON body.
-func Respond(w http.ResponseWriter, status int, body any) {
+// RespondJSON writes a response with a JSON body.
+func RespondJSON(w http.ResponseWriter, status int, body any) {
 	w.Header().Set("Content-Type", "application/json")
 	w.WriteHeader(status)
 	_ = json.NewEncoder(w).Encode(body) // it fails if the client is gone
 }
 
-// ReadResponse returns a decoder for at most limit bytes of a response, and the function that closes it.
-func ReadResponse(resp *http.Response, limit int64) (_ *json.Decoder, done func()) {
+// ReadJSONResponse returns a decoder for at most limit bytes of a response, and the function that closes it.
+func ReadJSONResponse(resp *http.Response, limit int64) (_ *json.Decoder, done func()) {
 	body := io.LimitReader(resp.Body, limit)
 	return json.NewDecoder(body), func() {
 		_, _ = io.Copy(io.Discard, body) // a connection can be used again only if the body was read to its end

@@ -8,18 +8,18 @@ import (
 	"earshot/raftstore/cluster"
 )
 
-// A Stage says how far the move of a service is.
-type Stage int
+// A MigrationStage says how far the move of a service is.
+type MigrationStage int
 
 // The stages.
 const (
-	None Stage = iota
-	// Pending: `init --from` has not committed. keepalived serves, or the cluster does for a test.
-	Pending
-	// Draining: `leave --to` draws the clients to the first node. The others can still take over.
-	Draining
-	// Withdrawn: the first node hands the address to its keepalived, and no other node may serve it.
-	Withdrawn
+	NoMigration MigrationStage = iota
+	// MigrationPending: `init --from` has not committed. keepalived serves, or the cluster does for a test.
+	MigrationPending
+	// MigrationDraining: `leave --to` draws the clients to the first node. The others can still take over.
+	MigrationDraining
+	// MigrationWithdrawn: the first node hands the address to its keepalived, and no other node may serve it.
+	MigrationWithdrawn
 )
 
 // The marks of Pending and Withdrawn.
@@ -34,36 +34,36 @@ func DrainingMark(first string) string {
 	return mark[:min(len(mark), 63)]
 }
 
-// Of reads the key `nodes`. first is the node on which a rollback has begun, or "".
-func Of(nodes []string) (_ Stage, first string) {
+// MigrationOf reads the key `nodes`. first is the node on which a rollback has begun, or "".
+func MigrationOf(nodes []string) (_ MigrationStage, first string) {
 	if slices.Contains(nodes, WithdrawnMark) {
 		for _, name := range nodes {
 			if name != WithdrawnMark {
-				return Withdrawn, name
+				return MigrationWithdrawn, name
 			}
 		}
-		return Withdrawn, ""
+		return MigrationWithdrawn, ""
 	}
 	for _, name := range nodes {
 		if slices.Contains(nodes, DrainingMark(name)) && DrainingMark(name) != name {
-			return Draining, name
+			return MigrationDraining, name
 		}
 	}
 	if slices.Contains(nodes, PendingMark) {
-		return Pending, ""
+		return MigrationPending, ""
 	}
-	return None, ""
+	return NoMigration, ""
 }
 
-// In is Of for a service of the cluster. The name of a member is no mark.
-func In(st *cluster.State, service string) (_ Stage, first string) {
-	stage, first := Of(st.Lead(service).Nodes)
-	if stage == None {
-		return None, ""
+// MigrationIn is Of for a service of the cluster. The name of a member is no mark.
+func MigrationIn(st *cluster.State, service string) (_ MigrationStage, first string) {
+	stage, first := MigrationOf(st.Lead(service).Nodes)
+	if stage == NoMigration {
+		return NoMigration, ""
 	}
-	mark := map[Stage]string{Pending: PendingMark, Draining: DrainingMark(first), Withdrawn: WithdrawnMark}[stage]
+	mark := map[MigrationStage]string{MigrationPending: PendingMark, MigrationDraining: DrainingMark(first), MigrationWithdrawn: WithdrawnMark}[stage]
 	if _, isMember := st.Nodes[mark]; isMember {
-		return None, ""
+		return NoMigration, ""
 	}
 	return stage, first
 }

@@ -15,16 +15,16 @@ const askLimit = 5 * time.Second
 // refuseTooMany refuses more services than a cluster can have, unless the node's cluster has as many already. It
 // reports whether it has refused.
 func (l *loader) refuseTooMany(c Config) bool {
-	if len(l.services) <= capacity.Services {
+	if len(l.services) <= capacity.MaxServices {
 		return false
 	}
 	stored := 0
 	if !l.elsewhere {
 		stored = storedServices(c)
 	}
-	err := capacity.Check(stored, len(l.services))
+	err := capacity.CheckCapacity(stored, len(l.services))
 	if err != nil {
-		l.advise(capacity.Hint, "services", "%v", err)
+		l.advise(capacity.CapacityHint, "services", "%v", err)
 	}
 	return err != nil
 }

@@ -36,15 +36,15 @@ func TestAFileMayHaveAsManyServicesAsItsCluster(t *testing.T) {
 			}
 		}
 	}
-	assertRefused(capacity.Services+1, true)
+	assertRefused(capacity.MaxServices+1, true)
 
 	agent, err := net.Listen("unix", socket)
 	require.NoError(t, err)
 	server := &http.Server{Handler: http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
-		_ = json.NewEncoder(w).Encode(api.Services{Services: make([]cluster.Definition, capacity.Services+1)})
+		_ = json.NewEncoder(w).Encode(api.Services{Services: make([]cluster.Definition, capacity.MaxServices+1)})
 	})}
 	go func() { _ = server.Serve(agent) }()
 	defer server.Close()
-	assertRefused(capacity.Services+1, false)
-	assertRefused(capacity.Services+2, true)
+	assertRefused(capacity.MaxServices+1, false)
+	assertRefused(capacity.MaxServices+2, true)
 }

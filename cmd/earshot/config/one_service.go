@@ -38,8 +38,8 @@ func ParseService(name string, lines []string) (_ cluster.Definition, warnings [
 	}
 	why := l.whyLocal(s)
 	if why != "" && len(l.problems) == 0 {
-		needed := entry.Needed{Service: name, Why: why, Lines: l.entryLines(s)}
-		return l.stored(s), nil, entry.Advise(hint.Misuse(needed), "run `earshot reload` there")
+		needed := entry.EntryNeeded{Service: name, Why: why, Lines: l.entryLines(s)}
+		return l.stored(s), nil, entry.AdviseEntry(hint.Misuse(needed), "run `earshot reload` there")
 	}
 	l.asCommand("service "+name, prefix)
 	for _, w := range l.warnings {

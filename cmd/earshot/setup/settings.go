@@ -91,7 +91,7 @@ func (m Machine) applySettings(d draft, choices []choice) (draft, error) {
 		return d, err
 	}
 	service, err = m.withSettings(service, d.settings)
-	if errors.As(err, new(entry.Needed)) {
+	if errors.As(err, new(entry.EntryNeeded)) {
 		return d, hint.Add(err, "run this command "+withoutCheck(d)+"; then `earshot service set "+d.name+" check+=...` says how to add it")
 	}
 	if err != nil {

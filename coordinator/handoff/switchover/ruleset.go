@@ -128,7 +128,7 @@ func (in applyInput) next(was kernelState, req request) kernelState {
 	case facts.claimHolds:
 		now.claimedAt = was.claimedAt
 	}
-	if !req.nodeClaims && active.Stops(v, in.node) {
+	if !req.nodeClaims && active.IsStopping(v, in.node) {
 		now.formerOwnerAt = in.state.Index
 	}
 	return now
@@ -145,7 +145,7 @@ func (in applyInput) nextStage(was stage, req request, facts roleFacts) stage {
 	case reset:
 		return released
 	case idle:
-		mayOpen := facts.claimed || !active.Waits(in.state, req.service)
+		mayOpen := facts.claimed || !active.AwaitsStop(in.state, req.service)
 		if req.wanted && mayOpen {
 			return serving
 		}

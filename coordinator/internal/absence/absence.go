@@ -12,8 +12,8 @@ import (
 	"earshot/raftstore/cluster"
 )
 
-// Reason is why the node is away on purpose, or is about to be. It is empty for any other node.
-func Reason(n cluster.Node) string {
+// AbsenceReason is why the node is away on purpose, or is about to be. It is empty for any other node.
+func AbsenceReason(n cluster.Node) string {
 	for service, why := range n.NotReady {
 		if n.Cause(service).Row().Planned {
 			return why
@@ -22,13 +22,13 @@ func Reason(n cluster.Node) string {
 	return ""
 }
 
-// Away reports whether the node is gone, and that was planned.
-func Away(n cluster.Node) bool { return n.Failed && Reason(n) != "" }
+// IsAway reports whether the node is gone, and that was planned.
+func IsAway(n cluster.Node) bool { return n.Failed && AbsenceReason(n) != "" }
 
-// Pardon returns the command that ends the probation of such a node and forgets its failures, as
+// PardonAbsence returns the command that ends the probation of such a node and forgets its failures, as
 // `earshot in` does. The state counts a planned absence like any other.
-func Pardon(n cluster.Node, term uint64) (c cluster.EndProbation, needed bool) {
-	if Reason(n) == "" {
+func PardonAbsence(n cluster.Node, term uint64) (c cluster.EndProbation, needed bool) {
+	if AbsenceReason(n) == "" {
 		return c, false
 	}
 	c = cluster.EndProbation{Node: n.Name, Term: term, Since: n.Changed, Trust: n.OnProbation}
@@ -38,8 +38,8 @@ func Pardon(n cluster.Node, term uint64) (c cluster.EndProbation, needed bool) {
 	return c, c.Trust || len(c.Forgive) > 0
 }
 
-// End returns the command that ends the node's planned absence. Its other reasons stay.
-func End(n cluster.Node) cluster.SetReadiness {
+// EndAbsence returns the command that ends the node's planned absence. Its other reasons stay.
+func EndAbsence(n cluster.Node) cluster.SetReadiness {
 	c := cluster.SetReadiness{Node: n.Name, NotReady: maps.Clone(n.NotReady), FallbackReady: maps.Clone(n.FallbackReady)}
 	maps.DeleteFunc(c.NotReady, func(service, _ string) bool { return n.Cause(service).Row().Planned })
 	maps.DeleteFunc(c.FallbackReady, func(service string, _ bool) bool { return n.Cause(service).Row().Planned })

@@ -9,15 +9,15 @@ import (
 	"earshot/raftstore/cluster"
 )
 
-// May reports whether the state lets a node serve if it owns the service's bucket. An owner that cannot serve must
+// MayBeActive reports whether the state lets a node serve if it owns the service's bucket. An owner that cannot serve must
 // close at once (O4). An owner that is only about to leave goes on until the role has moved.
-func May(st *cluster.State, node, service string) bool {
+func MayBeActive(st *cluster.State, node, service string) bool {
 	n := st.Nodes[node]
 	why := n.Cause(service)
 	switch lead := st.Lead(service); {
 	case lead.EarshotDecides(): // a failing owner stays until another node passes (O7)
 		return n.Name != "" && !n.Failed && n.Cause(lead.Name) != cause.Role
-	case lead.Name != service && lead.Name != "" && !May(st, node, lead.Name):
+	case lead.Name != service && lead.Name != "" && !MayBeActive(st, node, lead.Name):
 		return false
 	}
 	passes, checked := n.FallbackReady[service]
@@ -25,25 +25,25 @@ func May(st *cluster.State, node, service string) bool {
 	return n.Name != "" && !n.Failed && (why == cause.None || leaves) && !st.RejectsFlows(service)
 }
 
-// Node returns the active node. It is empty during a move, while no node can serve, and for any other kind of service.
-func Node(st *cluster.State, service string) string {
+// ActiveNode returns the active node. It is empty during a move, while no node can serve, and for any other kind of service.
+func ActiveNode(st *cluster.State, service string) string {
 	v := st.Services[service]
 	if !v.OneActive() {
 		return ""
 	}
-	if slot := v.Map.At(0); len(slot.FormerOwners) == 0 && May(st, slot.Owner, service) {
+	if slot := v.Map.At(0); len(slot.FormerOwners) == 0 && MayBeActive(st, slot.Owner, service) {
 		return slot.Owner
 	}
 	return ""
 }
 
-// Stops reports whether a node is a former owner, for whose stop the next active node waits.
-func Stops(v cluster.Service, node string) bool {
+// IsStopping reports whether a node is a former owner, for whose stop the next active node waits.
+func IsStopping(v cluster.Service, node string) bool {
 	return v.OneActive() && slices.Contains(v.Map.At(0).FormerOwners, node)
 }
 
-// Waits reports whether any service that shares this service's role has a node that has yet to stop (O10).
-func Waits(st *cluster.State, service string) bool {
+// AwaitsStop reports whether any service that shares this service's role has a node that has yet to stop (O10).
+func AwaitsStop(st *cluster.State, service string) bool {
 	return slices.ContainsFunc(st.Group(service), func(name string) bool {
 		return st.Services[name].Map.Any(func(slot cluster.Slot) bool { return len(slot.FormerOwners) > 0 })
 	})

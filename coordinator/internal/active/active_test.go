@@ -11,8 +11,8 @@ import (
 	"earshot/raftstore/cluster"
 )
 
-// role is a state in which the service admin follows db, and node a has both.
-func role(d cluster.Definition) *cluster.State {
+// stateWithRole is a state in which the service admin follows db, and node a has both.
+func stateWithRole(d cluster.Definition) *cluster.State {
 	st := cluster.NewState()
 	owned := coordtest.MapOf(cluster.Slot{Owner: "a"})
 	d.Name, d.Active = "db", cluster.ActiveOne
@@ -42,30 +42,30 @@ func TestWhoMayBeActiveO4O7(t *testing.T) {
 		"it stops, and fails":     {node: notReady(cause.StopText, fails), byDatabase: false, byEarshot: true},
 	} {
 		for roleBy, want := range map[string]bool{"database": c.byDatabase, "earshot": c.byEarshot} {
-			st := role(cluster.Definition{RoleBy: roleBy})
+			st := stateWithRole(cluster.Definition{RoleBy: roleBy})
 			st.Nodes["a"] = c.node
 			for service := range st.Services {
-				if active.May(st, "a", service) != want {
+				if active.MayBeActive(st, "a", service) != want {
 					t.Errorf("%s, role_by %s: may serve %s: %v", name, roleBy, service, !want)
 				}
 			}
 		}
 	}
-	st := role(cluster.Definition{Fallback: cluster.FallbackRefuse})
+	st := stateWithRole(cluster.Definition{Fallback: cluster.FallbackRefuse})
 	st.Nodes["a"] = notReady(cause.StopText, nil)
-	assert.False(t, active.May(st, "a", "db"), "a node may serve while the service refuses all clients")
+	assert.False(t, active.MayBeActive(st, "a", "db"), "a node may serve while the service refuses all clients")
 }
 
 func TestAllAddressesOfARoleWaitForAFormerOwnerO10(t *testing.T) {
-	st := role(cluster.Definition{})
-	assert.False(t, active.Waits(st, "db"), "db waits without a former owner")
+	st := stateWithRole(cluster.Definition{})
+	assert.False(t, active.AwaitsStop(st, "db"), "db waits without a former owner")
 	admin := st.Services["admin"]
 	admin.Map = coordtest.MapOf(cluster.Slot{Owner: "a", FormerOwners: []string{"b"}})
 	st.Services["admin"] = admin
-	assert.True(t, active.Waits(st, "db"), "db does not wait for the former owner of admin")
-	if !active.Stops(admin, "b") || active.Stops(admin, "a") {
+	assert.True(t, active.AwaitsStop(st, "db"), "db does not wait for the former owner of admin")
+	if !active.IsStopping(admin, "b") || active.IsStopping(admin, "a") {
 		t.Error("b must stop, and no other node")
 	}
 	admin.Active = ""
-	assert.False(t, active.Stops(admin, "b"), "b must stop although all nodes are active")
+	assert.False(t, active.IsStopping(admin, "b"), "b must stop although all nodes are active")
 }

@@ -13,8 +13,8 @@ import (
 	"earshot/raftstore/cluster"
 )
 
-// Log is this node's copy of the Raft log.
-type Log interface {
+// ViewLog is this node's copy of the Raft log.
+type ViewLog interface {
 	// State is the applied state.
 	State() *cluster.State
 	// Newest is the state after all commands in the log, committed or not.
@@ -25,12 +25,12 @@ type Log interface {
 
 // A View is the cluster as this node knows it.
 type View struct {
-	log   Log
+	log   ViewLog
 	floor atomic.Uint64
 }
 
-// New returns the View of a process that has just opened its log.
-func New(log Log) *View {
+// NewView returns the View of a process that has just opened its log.
+func NewView(log ViewLog) *View {
 	v := &View{log: log}
 	v.floor.Store(log.LastCommand())
 	return v

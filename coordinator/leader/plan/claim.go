@@ -12,7 +12,7 @@ import (
 // quorum. needed is false when the log agrees with the claim.
 func EnterClaim(st *cluster.State, claimant string, term uint64) (c cluster.Command, needed bool) {
 	n := st.Nodes[claimant]
-	pardon, unpardoned := absence.Pardon(n, term)
+	pardon, unpardoned := absence.PardonAbsence(n, term)
 	switch {
 	case n.Restarting(): // it serves by its claim, so its restart lease is over
 		c.RestartLease = &cluster.RestartLease{Node: claimant, Process: n.RestartProcess}
@@ -20,8 +20,8 @@ func EnterClaim(st *cluster.State, claimant string, term uint64) (c cluster.Comm
 		c.NodeBack = &cluster.NodeBack{Node: claimant, Term: term}
 	case unpardoned:
 		c.EndProbation = &pardon
-	case absence.Reason(n) != "": // it has started alone after a shutdown, and would get no bucket
-		end := absence.End(n)
+	case absence.AbsenceReason(n) != "": // it has started alone after a shutdown, and would get no bucket
+		end := absence.EndAbsence(n)
 		c.SetReadiness = &end
 	case st.ClaimEntered(claimant):
 		return c, false

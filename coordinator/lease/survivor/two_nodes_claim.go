@@ -151,7 +151,7 @@ func (t *twoNodes) problem() string {
 	v := t.view.Load()
 	now := time.Now()
 	other := v.state.Other(t.Node)
-	away := other.Failed || other.Restarting() || absence.Reason(other) != ""
+	away := other.Failed || other.Restarting() || absence.AbsenceReason(other) != ""
 	if !v.ofTwo || away || now.Sub(v.peerReturnedAt) < settleLeases*t.Timing.Lease {
 		return ""
 	}

@@ -15,10 +15,10 @@ import (
 )
 
 func closed(ports ...string) (all []obstacle.Obstacle) {
-	var q obstacle.Query
+	var q obstacle.FirewallQuery
 	q.Add("dns", netip.MustParseAddr("192.0.2.20"), "eth0", ports)
 	for _, p := range q.Ports {
-		all = append(all, obstacle.Obstacle{Port: p, Kind: obstacle.Closed, By: "ufw", Cure: "allow it"})
+		all = append(all, obstacle.Obstacle{FirewallPort: p, Kind: obstacle.PortClosed, By: "ufw", Cure: "allow it"})
 	}
 	return all
 }
@@ -56,7 +56,7 @@ func TestWhenAClosedPortMovesAShareF2F3(t *testing.T) {
 	untracked := func(port string, settled bool) func(*decisionInput) {
 		return func(s *decisionInput) {
 			f := fact{Obstacle: closed(port)[0], settled: settled}
-			f.Kind = obstacle.Untracked
+			f.Kind = obstacle.PortUntracked
 			s.facts = append(s.facts, f)
 		}
 	}
@@ -76,29 +76,31 @@ func TestWhenAClosedPortMovesAShareF2F3(t *testing.T) {
 		changes changes
 		want    string
 	}{
-		"the peer has it open":                 {nil, "yields failing"},
-		"a reload":                             {changes{func(s *decisionInput) { s.facts[0].settled = false }}, "failing"},
-		"no server":                            {changes{func(s *decisionInput) { s.facts[0].used = false }}, ""},
-		"the peer is not asked yet":            {changes{func(s *decisionInput) { s.peers = nil }}, "failing"},
-		"the peer is out":                      {changes{func(s *decisionInput) { s.state.Nodes["b"] = cluster.Node{Out: true} }}, "port_closed some failing"},
-		"watch_handshakes: false":              {changes{func(s *decisionInput) { s.mayMove = false }}, "port_closed some"},
-		"closed on both":                       {changes{alike}, "port_closed some"},
-		"all ports closed on both":             {changes{tcpToo, peerCloses("tcp/53", "udp/53")}, "port_closed all"},
-		"the peer closes another":              {changes{peerCloses("tcp/53")}, "port_closed some failing"},
-		"the peer closes fewer":                {changes{tcpToo, alike}, "yields failing"},
-		"both admit only nodes":                {changes{alike, admitsNodes}, "port_restricted maybe"},
-		"and a client comes":                   {changes{alike, admitsNodes, func(s *decisionInput) { s.facts[0].tried = true }}, "port_closed some"},
-		"a peer without a report":              {changes{unknown}, "port_closed some failing"},
-		"a peer without a report with clients": {changes{func(s *decisionInput) { s.peers["b"] = Report{serves: []obstacle.Port{s.facts[0].Port}} }}, "yields failing"},
-		"a restart after the yield":            {changes{unknown, yielded}, "yields failing"},
-		"the peer closes it after the yield":   {changes{alike, yielded}, "port_closed some"},
-		"the peer has the first port open":     {changes{tcpToo, peerCloses("tcp/53")}, "yields failing"},
-		"another service lacks its port":       {changes{tcpOfAnother, peerCloses("tcp/53")}, "port_closed some failing"},
-		"a third node has it open":             {changes{alike, third(Report{Read: true})}, "yields failing"},
-		"a third node cannot tell":             {changes{alike, third(Report{})}, "port_closed some"},
-		"it has no buckets":                    {changes{alike, noBuckets}, "port_restricted maybe"},
-		"NOTRACK closes no port":               {changes{untracked("tcp/53", false), peerCloses("tcp/53")}, "port_closed some failing"},
-		"NOTRACK on two ports":                 {changes{untracked("tcp/53", true), untracked("udp/53", true)}, "yields port_untracked none failing"},
+		"the peer has it open":      {nil, "yields failing"},
+		"a reload":                  {changes{func(s *decisionInput) { s.facts[0].settled = false }}, "failing"},
+		"no server":                 {changes{func(s *decisionInput) { s.facts[0].used = false }}, ""},
+		"the peer is not asked yet": {changes{func(s *decisionInput) { s.peers = nil }}, "failing"},
+		"the peer is out":           {changes{func(s *decisionInput) { s.state.Nodes["b"] = cluster.Node{Out: true} }}, "port_closed some failing"},
+		"watch_handshakes: false":   {changes{func(s *decisionInput) { s.mayMove = false }}, "port_closed some"},
+		"closed on both":            {changes{alike}, "port_closed some"},
+		"all ports closed on both":  {changes{tcpToo, peerCloses("tcp/53", "udp/53")}, "port_closed all"},
+		"the peer closes another":   {changes{peerCloses("tcp/53")}, "port_closed some failing"},
+		"the peer closes fewer":     {changes{tcpToo, alike}, "yields failing"},
+		"both admit only nodes":     {changes{alike, admitsNodes}, "port_restricted maybe"},
+		"and a client comes":        {changes{alike, admitsNodes, func(s *decisionInput) { s.facts[0].tried = true }}, "port_closed some"},
+		"a peer without a report":   {changes{unknown}, "port_closed some failing"},
+		"a peer without a report with clients": {changes{func(s *decisionInput) {
+			s.peers["b"] = Report{serves: []obstacle.FirewallPort{s.facts[0].FirewallPort}}
+		}}, "yields failing"},
+		"a restart after the yield":          {changes{unknown, yielded}, "yields failing"},
+		"the peer closes it after the yield": {changes{alike, yielded}, "port_closed some"},
+		"the peer has the first port open":   {changes{tcpToo, peerCloses("tcp/53")}, "yields failing"},
+		"another service lacks its port":     {changes{tcpOfAnother, peerCloses("tcp/53")}, "port_closed some failing"},
+		"a third node has it open":           {changes{alike, third(Report{Read: true})}, "yields failing"},
+		"a third node cannot tell":           {changes{alike, third(Report{})}, "port_closed some"},
+		"it has no buckets":                  {changes{alike, noBuckets}, "port_restricted maybe"},
+		"NOTRACK closes no port":             {changes{untracked("tcp/53", false), peerCloses("tcp/53")}, "port_closed some failing"},
+		"NOTRACK on two ports":               {changes{untracked("tcp/53", true), untracked("udp/53", true)}, "yields port_untracked none failing"},
 	} {
 		dns := cluster.Service{Definition: cluster.Definition{Ports: []string{"tcp/53", "udp/53"}}, Map: buckets}
 		s := decisionInput{

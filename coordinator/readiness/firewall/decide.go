@@ -51,7 +51,7 @@ func decide(s decisionInput) (o outcome) {
 		case f.used:
 			closed[f.Service] = append(closed[f.Service], f)
 			o.failing = o.failing || s.mayMove && f.harms() && !s.closedOnAllPeers(f)
-		case f.Kind == obstacle.Untracked && f.settled && !untracked[f.Service]:
+		case f.Kind == obstacle.PortUntracked && f.settled && !untracked[f.Service]:
 			untracked[f.Service] = true
 			o.warnings = append(o.warnings, warning.PortUntracked.Of(f.Service, "service %s: %s: %s", f.Service, f.What(), f.Cure))
 		}
@@ -78,7 +78,7 @@ func (s decisionInput) hasBetterPeer(f fact) bool {
 			continue
 		}
 		r := s.peers[name]
-		presumed := r.unreached || slices.Contains(r.serves, f.Port) || hasYielded(s.state, s.node, f.Service)
+		presumed := r.unreached || slices.Contains(r.serves, f.FirewallPort) || hasYielded(s.state, s.node, f.Service)
 		if !r.Read && presumed {
 			return true
 		}
@@ -92,7 +92,7 @@ func (s decisionInput) hasBetterPeer(f fact) bool {
 
 func (s decisionInput) closes(service, port string) bool {
 	return slices.ContainsFunc(s.facts, func(f fact) bool {
-		return f.Kind == obstacle.Closed && f.Service == service && f.Numbers.String() == port
+		return f.Kind == obstacle.PortClosed && f.Service == service && f.Numbers.String() == port
 	})
 }
 

@@ -48,7 +48,7 @@ type monitorFixture struct {
 	b            fakePeer
 	// What it has done.
 	notify   func() // nil while it does not watch
-	queries  []obstacle.Query
+	queries  []obstacle.FirewallQuery
 	called   map[string]bool // by address
 	yielded  cause.Faults
 	yields   int
@@ -158,7 +158,7 @@ func (f *monitorFixture) tells() string {
 }
 
 // reads lets time pass, and returns the queries since the last call.
-func (f *monitorFixture) reads(d time.Duration) (queries []obstacle.Query) {
+func (f *monitorFixture) reads(d time.Duration) (queries []obstacle.FirewallQuery) {
 	pass(d)
 	f.with(func() { queries, f.queries = f.queries, nil })
 	return queries
@@ -193,7 +193,7 @@ func (f *monitorFixture) Watch(ctx context.Context, changed func()) {
 	f.with(func() { f.notify = nil })
 }
 
-func (f *monitorFixture) Obstacles(ctx context.Context, q obstacle.Query) (found []obstacle.Obstacle, cpu time.Duration, err error) {
+func (f *monitorFixture) Obstacles(ctx context.Context, q obstacle.FirewallQuery) (found []obstacle.Obstacle, cpu time.Duration, err error) {
 	var takes time.Duration
 	f.with(func() {
 		f.queries = append(f.queries, q)
@@ -204,13 +204,13 @@ func (f *monitorFixture) Obstacles(ctx context.Context, q obstacle.Query) (found
 		return nil, 0, ctx.Err()
 	case <-time.After(takes):
 	}
-	return slices.DeleteFunc(found, func(o obstacle.Obstacle) bool { return !slices.Contains(q.Ports, o.Port) }), cpu, err
+	return slices.DeleteFunc(found, func(o obstacle.Obstacle) bool { return !slices.Contains(q.Ports, o.FirewallPort) }), cpu, err
 }
 
-func (f *monitorFixture) HasServer(p obstacle.Port) bool {
+func (f *monitorFixture) HasServer(p obstacle.FirewallPort) bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	return slices.ContainsFunc(f.servers, func(o obstacle.Obstacle) bool { return o.Port == p })
+	return slices.ContainsFunc(f.servers, func(o obstacle.Obstacle) bool { return o.FirewallPort == p })
 }
 
 func (f *monitorFixture) LastClient(service, port string) (came, served time.Time) {

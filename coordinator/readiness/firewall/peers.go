@@ -24,7 +24,7 @@ type Report struct {
 	Closed map[string][]string `json:"closed,omitempty"`
 
 	// serves are the ports at which the peer has served clients. They count if the peer cannot report its firewall.
-	serves []obstacle.Port
+	serves []obstacle.FirewallPort
 	// unreached: the peer has never answered. This node's firewall may drop the replies to its own requests, too.
 	unreached bool
 }
@@ -80,7 +80,7 @@ func (m *Monitor) ask(ctx context.Context, listen string, facts []fact) (r Repor
 	}
 	for _, f := range facts {
 		if m.Clients.ServedBy(ctx, listen, f.Service, f.Numbers.String()) {
-			r.serves = append(r.serves, f.Port)
+			r.serves = append(r.serves, f.FirewallPort)
 		}
 	}
 	return r, nil

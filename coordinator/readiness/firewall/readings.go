@@ -83,7 +83,9 @@ func (r *readings) note(began time.Time, cpu time.Duration, all []obstacle.Obsta
 	r.found = nil
 	for _, o := range all {
 		f := finding{Obstacle: o, since: began, settled: r.last.IsZero() && !o.Loading}
-		i := slices.IndexFunc(before, func(was finding) bool { return was.Port == o.Port && was.Kind == o.Kind && was.Loading == o.Loading })
+		i := slices.IndexFunc(before, func(was finding) bool {
+			return was.FirewallPort == o.FirewallPort && was.Kind == o.Kind && was.Loading == o.Loading
+		})
 		if i >= 0 {
 			f.since, f.idle, f.ofRole = before[i].since, before[i].idle, before[i].ofRole
 			f.settled = before[i].settled || f.lasted(began)
@@ -98,7 +100,7 @@ func (r *readings) note(began time.Time, cpu time.Duration, all []obstacle.Obsta
 }
 
 // queryOf has the ports that a node may have to serve.
-func queryOf(st *cluster.State, node string, addresses []spec.Address) (q obstacle.Query) {
+func queryOf(st *cluster.State, node string, addresses []spec.Address) (q obstacle.FirewallQuery) {
 	for _, a := range addresses {
 		for _, s := range a.Services {
 			v := st.Services[s.Name]
@@ -116,6 +118,6 @@ func queryOf(st *cluster.State, node string, addresses []spec.Address) (q obstac
 	return q
 }
 
-func sameQuery(a, b obstacle.Query) bool {
+func sameQuery(a, b obstacle.FirewallQuery) bool {
 	return slices.Equal(a.Ports, b.Ports) && slices.Equal(a.Nodes, b.Nodes)
 }

@@ -92,7 +92,7 @@ func (m *Monitor) ignoringGateway(at spec.Address) netip.Addr {
 	if !able || !gateway.IsValid() {
 		return netip.Addr{}
 	}
-	isActive := func() bool { return active.Node(m.State(), at.Services[0].Name) == m.Node && m.HasLease() }
+	isActive := func() bool { return active.ActiveNode(m.State(), at.Services[0].Name) == m.Node && m.HasLease() }
 	ignores, err := prober.GatewayIgnores(at, gateway, isActive)
 	if err != nil {
 		m.Log.Debug("cannot test the gateway from the virtual IP", "address", at.Addr, "error", err)

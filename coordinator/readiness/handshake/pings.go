@@ -72,7 +72,7 @@ func (m *Monitor) followPings(all []spec.Address) {
 		a.pings = nil
 	}
 	for _, n := range m.state.Nodes {
-		if n.Failed && !n.Witness && !absence.Away(n) { // it may serve alone, and get the replies (N9)
+		if n.Failed && !n.Witness && !absence.IsAway(n) { // it may serve alone, and get the replies (N9)
 			all = nil
 		}
 	}

@@ -136,7 +136,7 @@ func (s *Server) listen(address string, pages http.Handler) (serving, error) {
 	}
 	server := &http.Server{
 		Addr:    listener.Addr().String(),
-		Handler: pages, ConnState: idle.New(maxIdle, idleGrace).Note,
+		Handler: pages, ConnState: idle.NewIdleConns(maxIdle, idleGrace).Note,
 		ReadHeaderTimeout: headerTimeout, ReadTimeout: headerTimeout, WriteTimeout: answerTimeout,
 		MaxHeaderBytes: maxHeader, ErrorLog: slog.NewLogLogger(s.log.Handler(), slog.LevelDebug),
 	}

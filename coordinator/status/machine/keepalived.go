@@ -13,8 +13,8 @@ import (
 // addresses, and during a migration.
 func SharedWithKeepalived(st *cluster.State, addresses []netip.Addr) []netip.Addr {
 	isServed := func(v cluster.Service) bool {
-		stage, _ := migration.In(st, v.Name)
-		return stage == migration.None || stage == migration.Draining
+		stage, _ := migration.MigrationIn(st, v.Name)
+		return stage == migration.NoMigration || stage == migration.MigrationDraining
 	}
 	return slices.DeleteFunc(slices.Clone(addresses), func(a netip.Addr) bool { return !slices.ContainsFunc(st.At(a), isServed) })
 }

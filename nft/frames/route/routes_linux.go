@@ -50,7 +50,7 @@ func replyRoute(h *netlink.Handle, from spec.Address, index int) (*netlink.Route
 }
 
 func replyOptions(h *netlink.Handle, from spec.Address, index int) *netlink.RouteGetOptions {
-	return &netlink.RouteGetOptions{SrcAddr: replySource(h, from, index), OifIndex: vrf.Of(h, index).Index}
+	return &netlink.RouteGetOptions{SrcAddr: replySource(h, from, index), OifIndex: vrf.VRFOf(h, index).Index}
 }
 
 // routeTo returns nil if there is no route.

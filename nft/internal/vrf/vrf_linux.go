@@ -13,8 +13,8 @@ type VRF struct {
 	Table int
 }
 
-// Of returns the VRF of the interface with an index. It is the default VRF if the kernel reports none.
-func Of(h *netlink.Handle, index int) VRF {
+// VRFOf returns the VRF of the interface with an index. It is the default VRF if the kernel reports none.
+func VRFOf(h *netlink.Handle, index int) VRF {
 	if link, err := h.LinkByIndex(index); err == nil && link.Attrs().MasterIndex != 0 {
 		master, _ := h.LinkByIndex(link.Attrs().MasterIndex)
 		if v, ok := master.(*netlink.Vrf); ok {

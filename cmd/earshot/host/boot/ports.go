@@ -64,14 +64,14 @@ func (m machine) firewall(ctx context.Context) []spec.Finding {
 		}
 		foresee("", p.packets...)
 	}
-	q := obstacle.Query{Nodes: nodes}
+	q := obstacle.FirewallQuery{Nodes: nodes}
 	for _, d := range m.cfg.Services {
 		q.Add(d.Name, d.Address.Addr(), d.Interface, d.Ports)
 	}
-	closed := map[obstacle.Port]bool{}
+	closed := map[obstacle.FirewallPort]bool{}
 	for _, o := range rules.Obstacles(q) {
 		findings = append(findings, findingOf(o))
-		closed[o.Port] = closed[o.Port] || o.Kind == obstacle.Closed
+		closed[o.FirewallPort] = closed[o.FirewallPort] || o.Kind == obstacle.PortClosed
 	}
 	for _, p := range q.Ports {
 		if !closed[p] {
@@ -83,11 +83,11 @@ func (m machine) firewall(ctx context.Context) []spec.Finding {
 
 func findingOf(o obstacle.Obstacle) spec.Finding {
 	f := spec.Finding{Service: o.Service, Severity: spec.Warn, What: o.What(), Fix: o.Cure}
-	if o.Kind != obstacle.Closed {
+	if o.Kind != obstacle.PortClosed {
 		return f
 	}
 	f.What += ", so this node's clients get no answer"
-	if firewall.HasServer(o.Port) {
+	if firewall.HasServer(o.FirewallPort) {
 		f.Severity = spec.Fail
 	}
 	return f

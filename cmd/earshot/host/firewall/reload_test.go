@@ -11,7 +11,7 @@ import (
 
 // obstacleAt describes what closes a port.
 func obstacleAt(r Rules, port string) string {
-	q := obstacle.Query{Nodes: packet(port).NotFrom}
+	q := obstacle.FirewallQuery{Nodes: packet(port).NotFrom}
 	q.Add("web", packet(port).To, "eth0", []string{port})
 	for _, o := range r.Obstacles(q) {
 		return o.By + map[bool]string{true: " loads"}[o.Loading] + map[bool]string{true: " spares"}[o.SparesOpen] + ": " + o.Cure

@@ -43,7 +43,7 @@ func IsReader(args []string) bool { return len(args) == 2 && args[1] == readerAr
 
 // RunReader answers the query of a Watch, and returns the exit status.
 func RunReader(ctx context.Context, in io.Reader, out io.Writer) int {
-	var q obstacle.Query
+	var q obstacle.FirewallQuery
 	if err := json.NewDecoder(in).Decode(&q); err != nil {
 		return 1
 	}
@@ -85,7 +85,7 @@ func (w *Watch) Watch(ctx context.Context, changed func()) {
 }
 
 // Obstacles reads the rules. See [Rules.Obstacles].
-func (w *Watch) Obstacles(ctx context.Context, q obstacle.Query) (_ []obstacle.Obstacle, cpu time.Duration, _ error) {
+func (w *Watch) Obstacles(ctx context.Context, q obstacle.FirewallQuery) (_ []obstacle.Obstacle, cpu time.Duration, _ error) {
 	query, err := json.Marshal(q)
 	if err != nil {
 		return nil, 0, err
@@ -109,11 +109,11 @@ func (w *Watch) Obstacles(ctx context.Context, q obstacle.Query) (_ []obstacle.O
 }
 
 // HasServer is the function of that name.
-func (*Watch) HasServer(p obstacle.Port) bool { return HasServer(p) }
+func (*Watch) HasServer(p obstacle.FirewallPort) bool { return HasServer(p) }
 
 // HasServer reports whether a socket of this machine waits for the clients of a port. If not, they lose nothing by
 // the firewall.
-func HasServer(p obstacle.Port) bool {
+func HasServer(p obstacle.FirewallPort) bool {
 	all, _ := sockets.Listeners(p.Numbers.Protocol, 0) // then no server is known
 	return slices.ContainsFunc(all, func(l sockets.Listener) bool {
 		number := l.Address.Port()

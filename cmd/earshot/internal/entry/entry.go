@@ -11,21 +11,21 @@ import (
 	"earshot/coordinator/services/servicetext"
 )
 
-// Needed refuses a command that gives a service such a check.
-type Needed struct {
+// EntryNeeded refuses a command that gives a service such a check.
+type EntryNeeded struct {
 	Service string
 	Why     string   // the cluster does not store it
 	Lines   []string // the keys of the service, with that check
 	Adds    bool     // the entry has only that check, which counts beside the stored ones
 }
 
-func (n Needed) Error() string {
+func (n EntryNeeded) Error() string {
 	return fmt.Sprintf("service %s: check: the cluster cannot store it: %s", n.Service, n.Why)
 }
 
-// Advise gives a Needed the hint with the whole entry. then is the step after the edit. Other errors stay as they are.
-func Advise(err error, then string) error {
-	var n Needed
+// AdviseEntry gives a Needed the hint with the whole entry. then is the step after the edit. Other errors stay as they are.
+func AdviseEntry(err error, then string) error {
+	var n EntryNeeded
 	if !errors.As(err, &n) {
 		return err
 	}

@@ -46,8 +46,8 @@ type Cluster struct {
 	Node  string
 }
 
-func stageOf(d cluster.Definition) migration.Stage {
-	stage, _ := migration.Of(d.Nodes)
+func stageOf(d cluster.Definition) migration.MigrationStage {
+	stage, _ := migration.MigrationOf(d.Nodes)
 	return stage
 }
 
@@ -56,7 +56,7 @@ func Pending(nodes []string) bool { return slices.Contains(nodes, migration.Pend
 
 func isPending(d cluster.Definition) bool { return Pending(d.Nodes) }
 
-func isWithdrawn(d cluster.Definition) bool { return stageOf(d) == migration.Withdrawn }
+func isWithdrawn(d cluster.Definition) bool { return stageOf(d) == migration.MigrationWithdrawn }
 
 // marked is a valid value of `nodes`.
 func marked(mark string, nodes ...string) []string {

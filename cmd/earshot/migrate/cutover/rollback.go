@@ -30,7 +30,7 @@ type Shares struct {
 // SharesOf leaves out the marks and pins of an earlier rollback that has not ended.
 func SharesOf(services []cluster.Definition, s api.Status) (shares Shares) {
 	for _, d := range services {
-		if stageOf(d) != migration.None || d.Follows != "" {
+		if stageOf(d) != migration.NoMigration || d.Follows != "" {
 			continue
 		}
 		shares.Services = append(shares.Services, d)
@@ -47,8 +47,8 @@ func SharesOf(services []cluster.Definition, s api.Status) (shares Shares) {
 // addresses back does not count: the others have its clients.
 func (c Cluster) Precedes(services []cluster.Definition, s api.Status) string {
 	for _, d := range services {
-		stage, first := migration.Of(d.Nodes)
-		if first != "" && first != c.Node && (stage == migration.Withdrawn || !isGone(s, first)) {
+		stage, first := migration.MigrationOf(d.Nodes)
+		if first != "" && first != c.Node && (stage == migration.MigrationWithdrawn || !isGone(s, first)) {
 			return first
 		}
 	}
@@ -151,7 +151,7 @@ func (c Cluster) ExcludeOthers(ctx context.Context) error {
 }
 
 func (c Cluster) isFirst(d cluster.Definition) bool {
-	_, first := migration.Of(d.Nodes)
+	_, first := migration.MigrationOf(d.Nodes)
 	return first == c.Node
 }
 
@@ -297,7 +297,7 @@ func (c Cluster) AwaitEnd(ctx context.Context, first string, waits func()) error
 	for {
 		v, _ := c.look(ctx) // without a status, there is no quorum
 		hasEnded := isGone(v.Status, first)
-		hasMark := slices.ContainsFunc(v.defined, func(d cluster.Definition) bool { return stageOf(d) != migration.None })
+		hasMark := slices.ContainsFunc(v.defined, func(d cluster.Definition) bool { return stageOf(d) != migration.NoMigration })
 		switch {
 		case ctx.Err() != nil:
 			return ctx.Err()

@@ -15,7 +15,7 @@ import (
 )
 
 const (
-	mostServices = capacity.Services
+	mostServices = capacity.MaxServices
 	mostPorts    = 256 // ports and ranges of one service
 	mostChecks   = 32  // of one service
 	mostNodes    = 256 // in peers, and in a range of real servers

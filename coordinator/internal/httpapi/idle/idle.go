@@ -10,33 +10,33 @@ import (
 	"time"
 )
 
-// Conns closes the oldest idle connection when there are too many.
-type Conns struct {
+// IdleConns closes the oldest idle connection when there are too many.
+type IdleConns struct {
 	max   int
 	grace time.Duration
 	left  chan struct{} // a connection is not idle any more
 
 	mu    sync.Mutex
-	conns []conn // the oldest first
+	conns []idleConn // the oldest first
 }
 
-type conn struct {
+type idleConn struct {
 	net.Conn
 	since time.Time
 }
 
-// New allows max idle connections. None is closed before it has been idle for grace: until then the server
+// NewIdleConns allows max idle connections. None is closed before it has been idle for grace: until then the server
 // accepts no others, so a burst of good clients loses none.
-func New(max int, grace time.Duration) *Conns {
-	return &Conns{max: max, grace: grace, left: make(chan struct{}, 1)}
+func NewIdleConns(max int, grace time.Duration) *IdleConns {
+	return &IdleConns{max: max, grace: grace, left: make(chan struct{}, 1)}
 }
 
 // Note is the server's ConnState.
-func (s *Conns) Note(c net.Conn, state http.ConnState) {
+func (s *IdleConns) Note(c net.Conn, state http.ConnState) {
 	s.mu.Lock()
-	s.conns = slices.DeleteFunc(s.conns, func(other conn) bool { return other.Conn == c })
+	s.conns = slices.DeleteFunc(s.conns, func(other idleConn) bool { return other.Conn == c })
 	if state == http.StateNew || state == http.StateIdle {
-		s.conns = append(s.conns, conn{c, time.Now()})
+		s.conns = append(s.conns, idleConn{c, time.Now()})
 	}
 	s.mu.Unlock()
 	if state != http.StateNew {
@@ -57,7 +57,7 @@ func (s *Conns) Note(c net.Conn, state http.ConnState) {
 
 // evict closes the oldest connections while there are too many. If the oldest is still within its grace, evict returns
 // the rest of that time. Otherwise it returns 0.
-func (s *Conns) evict() time.Duration {
+func (s *IdleConns) evict() time.Duration {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for ; len(s.conns) > s.max; s.conns = s.conns[1:] {

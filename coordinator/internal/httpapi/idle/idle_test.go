@@ -25,7 +25,7 @@ func TestOldestIdleConnectionIsClosedAfterItsGrace(t *testing.T) {
 	const limit = 4
 	for _, grace := range []time.Duration{0, time.Second} {
 		synctest.Test(t, func(t *testing.T) {
-			s, began := New(limit, grace), time.Now()
+			s, began := NewIdleConns(limit, grace), time.Now()
 			conns := make([]fakeConn, limit+1)
 			for i := range conns {
 				s.Note(&conns[i], http.StateNew)
@@ -42,7 +42,7 @@ func TestOldestIdleConnectionIsClosedAfterItsGrace(t *testing.T) {
 
 func TestABurstOfGoodClientsLosesNone(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s, began := New(2, time.Second), time.Now()
+		s, began := NewIdleConns(2, time.Second), time.Now()
 		conns := make([]fakeConn, 20)
 		for i := range conns {
 			time.AfterFunc(time.Millisecond, func() { s.Note(&conns[i], http.StateActive) })
