@@ -37,7 +37,7 @@
 // the grant to the holder. Without heartbeats, the holder sends its request through leader.Client to the leader's
 // [Coordinator.PeerAPI], and the leader asks the voters. The first lease after an election goes that way.
 //
-// An operator's command, such as `earshot out`, goes from api.Client over the control socket to package handlers, and
+// An operator's command, such as `earshot out`, goes from api.Client over the control socket to package server, and
 // from there through leader.Client into the log.
 //
 // # The path of a failover

@@ -6,7 +6,6 @@ import (
 	"slices"
 	"time"
 
-	"earshot/coordinator/internal/absence"
 	"earshot/coordinator/leader/plan"
 	"earshot/coordinator/protocol"
 	"earshot/raftstore/cause"
@@ -113,8 +112,8 @@ func (c *Coordinator) awaitReason(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, stepTime)
 	defer cancel()
 	reasons, _ := c.node.ready.NotReady()
-	want := absence.AbsenceReason(cluster.Node{NotReady: reasons})
-	c.awaitWithQuorum(ctx, func() bool { return absence.AbsenceReason(c.node.store.State().Nodes[c.node.cfg.Node]) == want })
+	want := cluster.AbsenceReason(cluster.Node{NotReady: reasons})
+	c.awaitWithQuorum(ctx, func() bool { return cluster.AbsenceReason(c.node.store.State().Nodes[c.node.cfg.Node]) == want })
 }
 
 // awaitWithQuorum waits until something is done. It gives up when no leader has granted a lease for longer than

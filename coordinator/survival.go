@@ -5,7 +5,7 @@ import (
 	"slices"
 	"time"
 
-	"earshot/coordinator/internal/view"
+	"earshot/coordinator/handoff"
 	"earshot/coordinator/leader/plan"
 	"earshot/coordinator/lease/survivor"
 	"earshot/coordinator/protocol"
@@ -81,7 +81,7 @@ func (n *thisNode) withOwnReadiness(st *cluster.State) *cluster.State {
 // viewStore is the store with the view's state.
 type viewStore struct {
 	Store
-	view *view.View
+	view *handoff.View
 }
 
 func (s viewStore) State() *cluster.State { return s.view.State() }

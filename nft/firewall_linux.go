@@ -10,7 +10,6 @@ import (
 
 	"earshot/internal/grid"
 	"earshot/nft/conn"
-	"earshot/nft/internal/vrf"
 	"earshot/nft/iptables"
 	"earshot/nft/rules"
 )
@@ -102,5 +101,5 @@ func InVRF(ifname string) bool {
 	defer ns.Close()
 	defer links.Close()
 	link, err := links.LinkByName(ifname)
-	return err == nil && vrf.VRFOf(links, link.Attrs().Index).Index != 0
+	return err == nil && conn.VRFOf(links, link.Attrs().Index).Index != 0
 }

@@ -9,8 +9,8 @@ import (
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
 
+	"earshot/nft/conn"
 	"earshot/nft/frames/route"
-	"earshot/nft/internal/vrf"
 	"earshot/nft/spec"
 )
 
@@ -27,7 +27,7 @@ func ProbeRoute(service string, vip netip.Prefix, iface string) []spec.Finding {
 		return nil // Probe names a missing interface
 	}
 	var in, what string
-	domain := vrf.VRFOf(&netlink.Handle{}, link.Attrs().Index)
+	domain := conn.VRFOf(&netlink.Handle{}, link.Attrs().Index)
 	if domain.Name != "" {
 		in = " vrf " + domain.Name
 	}

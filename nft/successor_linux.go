@@ -4,8 +4,8 @@ import (
 	"fmt"
 	"net/netip"
 
+	"earshot/nft/conn"
 	"earshot/nft/conntrack/tcpreset"
-	"earshot/nft/internal/vrf"
 	"earshot/nft/queue"
 	"earshot/nft/spec"
 )
@@ -57,7 +57,7 @@ func (s Successor) wayBy(ifname string) way {
 	if err != nil {
 		return way{}
 	}
-	return way{link.Attrs().Index, vrf.VRFOf(s.plane.links, link.Attrs().Index).Index}
+	return way{link.Attrs().Index, conn.VRFOf(s.plane.links, link.Attrs().Index).Index}
 }
 
 // to names an interface only where the route needs one: replies may leave by another interface.

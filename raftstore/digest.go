@@ -9,8 +9,8 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"earshot/internal/jsonhttp"
 	"earshot/raftstore/cluster"
+	"earshot/raftstore/transport"
 )
 
 // A stateChecksum is the checksum of a state, which the states after it share until something changes.
@@ -92,13 +92,13 @@ func (s *Store) adopt(state *cluster.State) error {
 // serveState replies with this node's state, if it leads.
 func (s *Store) serveState(w http.ResponseWriter, _ *http.Request) {
 	if !s.Leadership().Self {
-		jsonhttp.RespondJSON(w, http.StatusConflict, toRefusal(errNoLeader))
+		transport.RespondJSON(w, http.StatusConflict, toRefusal(errNoLeader))
 		return
 	}
 	data, err := s.State().Encode()
 	if err != nil {
-		jsonhttp.RespondJSON(w, http.StatusConflict, toRefusal(err))
+		transport.RespondJSON(w, http.StatusConflict, toRefusal(err))
 		return
 	}
-	jsonhttp.RespondJSON(w, http.StatusOK, json.RawMessage(data))
+	transport.RespondJSON(w, http.StatusOK, json.RawMessage(data))
 }

@@ -7,7 +7,6 @@ import (
 	"slices"
 	"sync"
 
-	"earshot/internal/jsonhttp"
 	"earshot/raftstore/transport"
 )
 
@@ -75,15 +74,15 @@ func (s *Store) serveGone(w http.ResponseWriter, r *http.Request) {
 		agent.AnnounceAgain()
 	}
 	if err := s.noteReportedLoss(w, r); err != nil {
-		jsonhttp.RespondJSON(w, http.StatusConflict, toRefusal(err))
+		transport.RespondJSON(w, http.StatusConflict, toRefusal(err))
 		return
 	}
-	jsonhttp.RespondJSON(w, http.StatusOK, struct{}{})
+	transport.RespondJSON(w, http.StatusOK, struct{}{})
 }
 
 func (s *Store) noteReportedLoss(w http.ResponseWriter, r *http.Request) error {
 	var q goneRequest
-	if err := jsonhttp.ReadJSONRequest(w, r, &q); err != nil {
+	if err := transport.ReadJSONRequest(w, r, &q); err != nil {
 		return err
 	}
 	return s.noteLoss(q.Loss)

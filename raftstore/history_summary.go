@@ -11,8 +11,8 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"earshot/internal/jsonhttp"
 	"earshot/raftstore/cluster"
+	"earshot/raftstore/transport"
 )
 
 // pathLog has a node's summary.
@@ -159,15 +159,15 @@ func (s *Store) serveLog(w http.ResponseWriter, r *http.Request) {
 		err = ErrRolledBack
 	}
 	if err != nil {
-		jsonhttp.RespondJSON(w, http.StatusConflict, toRefusal(err))
+		transport.RespondJSON(w, http.StatusConflict, toRefusal(err))
 		return
 	}
-	jsonhttp.RespondJSON(w, http.StatusOK, own.summary)
+	transport.RespondJSON(w, http.StatusOK, own.summary)
 }
 
 func (s *Store) requestedHistory(w http.ResponseWriter, r *http.Request) (own history, err error) {
 	var q logRequest
-	if err := jsonhttp.ReadJSONRequest(w, r, &q); err != nil {
+	if err := transport.ReadJSONRequest(w, r, &q); err != nil {
 		return own, err
 	}
 	s.checkCaller(q.Listen)

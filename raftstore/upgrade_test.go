@@ -12,7 +12,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
-	"earshot/internal/jsonhttp"
+	"earshot/raftstore/transport"
 )
 
 // playRelease has a stopped node reply as the agent of a release does. It counts the requests outside /form/.
@@ -23,7 +23,7 @@ func playRelease(t *testing.T, n *node, isPrevious bool) (signsOfLife *atomic.In
 	info := s.ownInfo()
 	info.RunsBeside = ""
 	mux := http.NewServeMux()
-	mux.HandleFunc("GET "+pathHello, func(w http.ResponseWriter, _ *http.Request) { jsonhttp.RespondJSON(w, http.StatusOK, info) })
+	mux.HandleFunc("GET "+pathHello, func(w http.ResponseWriter, _ *http.Request) { transport.RespondJSON(w, http.StatusOK, info) })
 	if isPrevious {
 		mux.HandleFunc("POST "+pathOfPreviousRelease, func(http.ResponseWriter, *http.Request) { t.Error("the question has an effect") })
 	}

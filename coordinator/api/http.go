@@ -6,7 +6,7 @@ import (
 	"net/http"
 
 	"earshot/coordinator/protocol"
-	"earshot/internal/jsonhttp"
+	"earshot/raftstore/transport"
 )
 
 // httpPeers sends requests to other nodes' agents.
@@ -27,7 +27,7 @@ func (p httpPeers) Call(ctx context.Context, addr, path string, request, answer 
 
 // send makes a request with a JSON body.
 func send(ctx context.Context, client *http.Client, method, url string, body any) (*http.Response, error) {
-	r, err := jsonhttp.NewJSONRequest(ctx, method, url, body)
+	r, err := transport.NewJSONRequest(ctx, method, url, body)
 	if err != nil {
 		return nil, err
 	}
@@ -39,7 +39,7 @@ const maxAnswer = 16 << 20
 
 // decodeAnswer reads the JSON answer, or the error in its place, and closes the body.
 func decodeAnswer(resp *http.Response, answer any) error {
-	dec, done := jsonhttp.ReadJSONResponse(resp, maxAnswer)
+	dec, done := transport.ReadJSONResponse(resp, maxAnswer)
 	defer done()
 	if resp.StatusCode == http.StatusNotFound && resp.Request != nil {
 		return fmt.Errorf("the agent that was asked %w (it does not know %s)", protocol.ErrOldVersion, resp.Request.URL.Path)

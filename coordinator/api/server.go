@@ -10,8 +10,8 @@ import (
 
 	"earshot/coordinator/protocol"
 	"earshot/hashmode"
-	"earshot/internal/jsonhttp"
 	"earshot/raftstore/cluster"
+	"earshot/raftstore/transport"
 )
 
 // Serve answers a JSON request with what f makes of it.
@@ -19,7 +19,7 @@ func Serve[Request, Answer any](f func(context.Context, Request) (Answer, error)
 	return func(w http.ResponseWriter, r *http.Request) {
 		var request Request
 		if r.Method == http.MethodPost {
-			if err := jsonhttp.ReadJSONRequest(w, r, &request); err != nil {
+			if err := transport.ReadJSONRequest(w, r, &request); err != nil {
 				WriteError(w, unreadable(err))
 				return
 			}
@@ -29,7 +29,7 @@ func Serve[Request, Answer any](f func(context.Context, Request) (Answer, error)
 			WriteError(w, err)
 			return
 		}
-		jsonhttp.RespondJSON(w, http.StatusOK, answer)
+		transport.RespondJSON(w, http.StatusOK, answer)
 	}
 }
 
@@ -64,5 +64,5 @@ func WriteError(w http.ResponseWriter, err error) {
 			StateDiffers: errors.Is(err, protocol.ErrStateDiffers),
 		}
 	}
-	jsonhttp.RespondJSON(w, http.StatusConflict, remote)
+	transport.RespondJSON(w, http.StatusConflict, remote)
 }

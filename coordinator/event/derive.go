@@ -7,7 +7,6 @@ import (
 	"slices"
 	"strings"
 
-	"earshot/coordinator/internal/absence"
 	"earshot/coordinator/services/servicetext"
 	"earshot/coordinator/status/warning"
 	"earshot/hashmode"
@@ -119,8 +118,8 @@ func (d *derivation) nodes() {
 			d.add(Event{Type: Join, Node: name, Reason: "with an empty disk"})
 		}
 		gone := Event{Type: Fail, Node: name, Reason: stoppedResponding}
-		if absence.IsAway(is) {
-			gone = Event{Type: Stop, Node: name, Reason: absence.AbsenceReason(is)}
+		if cluster.IsAway(is) {
+			gone = Event{Type: Stop, Node: name, Reason: cluster.AbsenceReason(is)}
 		}
 		d.addTurn(was.Failed, is.Failed, gone, Event{Type: Back, Node: name})
 		d.addTurn(was.Out, is.Out, Event{Type: Out, Node: name}, Event{Type: In, Node: name})
@@ -225,8 +224,8 @@ func (d *derivation) whyLost(service, node string) string {
 		return "the node was forgotten"
 	case d.rehashed(service):
 		return "the service's hash changed"
-	case absence.IsAway(n):
-		return absence.AbsenceReason(n)
+	case cluster.IsAway(n):
+		return cluster.AbsenceReason(n)
 	case n.Failed:
 		return "the node failed"
 	case n.Out:

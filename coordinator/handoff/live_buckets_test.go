@@ -6,7 +6,6 @@ import (
 
 	"github.com/stretchr/testify/assert"
 
-	"earshot/coordinator/internal/view"
 	"earshot/internal/devtools/testenv"
 	"earshot/nft/spec"
 	"earshot/raftstore/cluster"
@@ -32,7 +31,7 @@ func TestBucketsThatNoMapOfThisClusterHasOpenedWaitForTheirReleaseP13(t *testing
 		h.Pin("0", "a")
 		newest := h.State
 		h.State = cluster.NewState()
-		f.view = view.NewView(&growingLog{h.State, newest})
+		f.view = NewView(&growingLog{h.State, newest})
 		f.kernel.inherit(newest.Index, "web", 0)
 		f.start()
 		f.claim(newest)

@@ -11,7 +11,6 @@ import (
 
 	"earshot/coordinator/handoff/successor"
 	"earshot/coordinator/handoff/switchover"
-	"earshot/coordinator/internal/view"
 	"earshot/coordinator/protocol"
 	"earshot/coordinator/readiness"
 	"earshot/coordinator/status/metrics"
@@ -31,9 +30,9 @@ type Config struct {
 	Store   Store
 	// Newest returns the state with all commands in this node's log, committed or not. If nil, the applied state counts.
 	Newest    func() *cluster.State
-	RoleHook  RoleHook   // may be nil
-	View      *view.View // nil: the applied state is taken for the whole log
-	Kernel    Kernel     // nil on a witness
+	RoleHook  RoleHook // may be nil
+	View      *View    // nil: the applied state is taken for the whole log
+	Kernel    Kernel   // nil on a witness
 	Peers     protocol.Peers
 	Board     *protocol.ProgressBoard // the progress of all nodes
 	Readiness *readiness.Node

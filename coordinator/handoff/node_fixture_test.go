@@ -13,7 +13,6 @@ import (
 	"github.com/stretchr/testify/assert"
 
 	"earshot/coordinator/coordtest"
-	"earshot/coordinator/internal/view"
 	"earshot/coordinator/protocol"
 	"earshot/coordinator/readiness"
 	"earshot/hashmode"
@@ -33,7 +32,7 @@ const (
 type nodeFixture struct {
 	*Node
 	t      *testing.T
-	view   *view.View // nil unless the log has more than is applied
+	view   *View // nil unless the log has more than is applied
 	store  *coordtest.Store
 	kernel *recordingKernel
 	hook   RoleHook         // may be nil

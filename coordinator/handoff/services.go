@@ -10,7 +10,6 @@ import (
 	"time"
 
 	"earshot/coordinator/handoff/successor"
-	"earshot/coordinator/internal/view"
 	"earshot/internal/oplog"
 	"earshot/nft/spec"
 	"earshot/raftstore/cluster"
@@ -40,7 +39,7 @@ func newShared(c Config, wakeQueue chan struct{}) *shared {
 		c.Work = func() {}
 	}
 	if c.View == nil {
-		c.View = view.NewView(appliedLog{c.Store})
+		c.View = NewView(appliedLog{c.Store})
 	}
 	s := &shared{
 		Config:        c,

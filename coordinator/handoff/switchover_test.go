@@ -10,7 +10,6 @@ import (
 	"github.com/stretchr/testify/assert"
 
 	"earshot/coordinator/coordtest"
-	"earshot/coordinator/internal/view"
 	"earshot/coordinator/protocol"
 	"earshot/hashmode"
 	"earshot/nft/spec"
@@ -54,7 +53,7 @@ func TestANodeThatStartsAloneGoesByItsClaimsStateO12(t *testing.T) {
 		applied, logged := f.store.State(), *f.store.State()
 		logged.Index++
 		log := &growingLog{applied, applied}
-		f.view = view.NewView(log)
+		f.view = NewView(log)
 		log.newest = &logged
 		f.start()
 		assert.True(f.t, f.shared.served() == applied, "no claim")

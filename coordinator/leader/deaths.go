@@ -5,7 +5,6 @@ import (
 	"errors"
 	"time"
 
-	"earshot/coordinator/internal/absence"
 	"earshot/coordinator/leader/plan"
 	"earshot/coordinator/protocol"
 	"earshot/raftstore/cluster"
@@ -23,7 +22,7 @@ func (l *Leader) commitDeaths(ctx context.Context, now time.Time) {
 	for _, d := range l.leases.declareDead(now, seen) {
 		l.lastDisruption = time.Now()
 		st := l.store.State()
-		switch why := absence.AbsenceReason(st.Nodes[d.node]); {
+		switch why := cluster.AbsenceReason(st.Nodes[d.node]); {
 		case d.again:
 		case why != "":
 			l.log.Debug("node has stopped", "node", d.node, "reason", why, "term", l.term)

@@ -155,7 +155,7 @@
 //
 // So a node that is shut down or stopped first reports that as the reason why it cannot serve. Its lease must still
 // expire, and the state has it as failed. But while the log has this reason, the leader forgives the node's failures,
-// ends its probation, and logs its death as a stop. See [absence.Pardon] and [Leader.commitReports].
+// ends its probation, and logs its death as a stop. See [cluster.PardonAbsence] and [Leader.commitReports].
 //
 // # P38: The next voters confirm the leader before the voters change
 //

@@ -7,7 +7,6 @@ import (
 	"slices"
 	"time"
 
-	"earshot/coordinator/internal/absence"
 	"earshot/coordinator/protocol"
 	"earshot/raftstore/cluster"
 )
@@ -66,7 +65,7 @@ func (v *voterManager) leave(now time.Time, servers []cluster.Server) (other clu
 	for _, name := range st.NodeNames() {
 		n := st.Nodes[name]
 		i := slices.IndexFunc(servers, func(s cluster.Server) bool { return s.ID == n.ServerID })
-		stays := !n.Failed && !n.Restarting() && absence.AbsenceReason(n) == ""
+		stays := !n.Failed && !n.Restarting() && cluster.AbsenceReason(n) == ""
 		if i >= 0 && n.ServerID != own && follows[name] && stays {
 			return servers[i], true
 		}

@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"net/netip"
 
-	"earshot/internal/platform"
 	"earshot/nft/spec"
 )
 
@@ -24,7 +23,7 @@ func IgnoredAddresses(reports []Report) (findings []Finding) {
 			f := Finding{
 				Severity: spec.Fail, Node: r.Node, Service: a.Service,
 				What: fmt.Sprintf("the gateway %s answers %s, but not %s, so clients are probably not served", a.Gateway, r.Node, a.Address),
-				Mend: platform.AllowAddress(a.Address),
+				Mend: AllowAddress(a.Address),
 			}
 			if a.ClientsCome {
 				f.Severity = spec.Warn

@@ -7,7 +7,6 @@ import (
 	"strings"
 	"time"
 
-	"earshot/internal/platform"
 	"earshot/nft/spec"
 )
 
@@ -247,7 +246,7 @@ func (n *network) checkGateways() {
 			n.add(Finding{
 				Severity: spec.Warn, // it may also filter pings
 				What:     fmt.Sprintf("the default gateway %s replies to the nodes, but not to the virtual IP, so clients behind it may not be served", g.Address),
-				Mend:     "remove a static ARP entry for it on the gateway, and " + platform.AllowAddress(n.nodes[0].Address),
+				Mend:     "remove a static ARP entry for it on the gateway, and " + AllowAddress(n.nodes[0].Address),
 			})
 		default:
 			n.add(Finding{
@@ -264,7 +263,7 @@ func (n *network) checkGateways() {
 // staticEntry is the other cure for a gateway that does not learn the cluster MAC.
 func (n *network) staticEntry() string {
 	vip := n.nodes[0].Address
-	return fmt.Sprintf("or see `earshot check --for VENDOR`, for an entry of %s at %s. If the ports filter addresses, first %s", vip, n.mac(), platform.AllowAddress(vip))
+	return fmt.Sprintf("or see `earshot check --for VENDOR`, for an entry of %s at %s. If the ports filter addresses, first %s", vip, n.mac(), AllowAddress(vip))
 }
 
 // dropsReplies reports that no node can tell a client the cluster MAC. A host that sends there has a static entry.
@@ -289,7 +288,7 @@ func (n *network) checkReplies() {
 		Severity: spec.Fail,
 		What:     fmt.Sprintf("the nodes' switch ports drop %s from %s at the cluster MAC, so clients without a static entry are not served", resolution(vip), vip),
 		Mend:     UnicastCommand(n.firstService()),
-		Note:     "if the ports filter addresses, first " + platform.AllowAddress(vip),
+		Note:     "if the ports filter addresses, first " + AllowAddress(vip),
 	})
 }
 

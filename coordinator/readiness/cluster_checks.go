@@ -7,7 +7,6 @@ import (
 	"slices"
 	"sync"
 
-	"earshot/coordinator/internal/origin"
 	"earshot/coordinator/readiness/health"
 	"earshot/hashmode"
 	"earshot/internal/supervisor"
@@ -27,7 +26,7 @@ type clusterChecks struct {
 
 	mu            sync.Mutex
 	file          File
-	origins       origin.FileServices
+	origins       FileServices
 	hasHook       bool
 	started       map[string]bool // the services whose servers the hook on_role has started
 	socketMissing map[string]bool // by service since that start: true if no socket was found, false if one was
@@ -107,8 +106,8 @@ func (c *clusterChecks) follow(st *cluster.State) {
 		switch from := c.origins.Counts(v.Definition).Checks; {
 		case !v.Allows(c.node):
 			c.excluded[name] = cause.Fault{Cause: cause.NotInNodes, Text: cause.NotInNodesText}
-		case from == origin.FromFile:
-		case from == origin.FromNowhere:
+		case from == FromFile:
+		case from == FromNowhere:
 			c.excluded[name] = cause.Fault{Cause: cause.NoCheck, Text: cause.LocalCheckText}
 		default:
 			err := supervisor.Do("health check", func() { c.read(st, v) })

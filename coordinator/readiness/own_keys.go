@@ -1,7 +1,6 @@
 package readiness
 
 import (
-	"earshot/coordinator/internal/origin"
 	"earshot/coordinator/readiness/health"
 	"earshot/raftstore/cluster"
 )
@@ -20,8 +19,8 @@ type File struct {
 	Own      map[string]OwnKeys
 }
 
-func (f File) origins() origin.FileServices {
-	return origin.NewFileServices(f.Services, nil, OwnChecks(f.Own))
+func (f File) origins() FileServices {
+	return NewFileServices(f.Services, nil, OwnChecks(f.Own))
 }
 
 // OwnChecks says, for each entry, whether it has a check.

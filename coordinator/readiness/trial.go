@@ -9,8 +9,7 @@ import (
 	"strings"
 	"time"
 
-	"earshot/coordinator/internal/active"
-	"earshot/coordinator/internal/origin"
+	"earshot/coordinator/leader/role"
 	"earshot/coordinator/protocol"
 	"earshot/coordinator/readiness/health"
 	"earshot/raftstore/cause"
@@ -55,18 +54,18 @@ func (n *Node) Try(ctx context.Context, d cluster.Definition, hasAddress bool) (
 	if d.Follows != "" {
 		by = n.cfg.Store.State().Services[lead]
 	}
-	standsBy := n.stored.startedByHook(by) && active.ActiveNode(n.cfg.Store.State(), lead) != n.cfg.Node
+	standsBy := n.stored.startedByHook(by) && role.ActiveNode(n.cfg.Store.State(), lead) != n.cfg.Node
 	n.stored.mu.Unlock()
-	t.OwnChecks = from.Checks == origin.FromFile && (from.InFile.LocalCheck != d.LocalCheck || !slices.Equal(from.InFile.Checks, d.Checks))
+	t.OwnChecks = from.Checks == FromFile && (from.InFile.LocalCheck != d.LocalCheck || !slices.Equal(from.InFile.Checks, d.Checks))
 	switch {
 	case t.Fails != "":
 	case standsBy && (d.Checked() || len(own.Checks) > 0):
 		t.Unknown, t.StandsBy = "its server runs only while it is active", true
-	case from.Checks == origin.FromFile:
+	case from.Checks == FromFile:
 		t.Fails, t.Unknown, t.NoServer = n.awaitVerdict(ctx, d.Name)
 		t.NoServer = t.NoServer || t.Fails != "" && from.InFile.LocalCheck && nothingListens(ctx, d)
 		t.WrongAnswer = t.Fails != "" && !t.NoServer
-	case from.Checks == origin.FromNowhere:
+	case from.Checks == FromNowhere:
 		t.Fails = cause.LocalCheckText
 	default:
 		t.Fails, t.Unknown, t.NoServer = n.tryStored(ctx, d, d.Checks, own.Checks, hasAddress)

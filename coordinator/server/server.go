@@ -17,7 +17,6 @@ import (
 	"earshot/coordinator/event"
 	"earshot/coordinator/event/hook"
 	"earshot/coordinator/handoff"
-	"earshot/coordinator/internal/httpapi/idle"
 	"earshot/coordinator/leader"
 	"earshot/coordinator/lease"
 	"earshot/coordinator/lease/survivor"
@@ -26,6 +25,7 @@ import (
 	"earshot/coordinator/readiness/clustermac"
 	"earshot/coordinator/readiness/handshake"
 	"earshot/coordinator/readiness/segment"
+	"earshot/coordinator/server/web"
 	"earshot/coordinator/services"
 	"earshot/coordinator/status"
 	"earshot/coordinator/status/machine"
@@ -123,7 +123,7 @@ func (s *Server) Serve(ctx context.Context, control net.Listener) error {
 	s.began.Store(new(time.Now()))
 	server := &http.Server{
 		Handler: s.ControlAPI(), ReadHeaderTimeout: idleTime, IdleTimeout: idleTime,
-		ConnState: idle.NewIdleConns(maxIdle, 0).Note, ConnContext: WithConn,
+		ConnState: web.NewIdleConns(maxIdle, 0).Note, ConnContext: WithConn,
 	}
 	defer server.Close()
 	defer context.AfterFunc(ctx, func() { server.Close() })()

@@ -2,7 +2,6 @@ package services
 
 import (
 	"earshot/coordinator/api"
-	"earshot/internal/capacity"
 	"earshot/raftstore/cluster"
 )
 
@@ -18,11 +17,11 @@ func overCapacity(st *cluster.State, changes []cluster.ServiceChange) (_ api.App
 			want--
 		}
 	}
-	err := capacity.CheckCapacity(len(st.Services), want)
+	err := cluster.CheckCapacity(len(st.Services), want)
 	if err == nil {
 		return api.ApplyPlan{}, false
 	}
 	p := planChanges(st, nil, nil)
-	p.Refused, p.Hint = err.Error(), capacity.CapacityHint
+	p.Refused, p.Hint = err.Error(), cluster.CapacityHint
 	return p, true
 }

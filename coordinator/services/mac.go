@@ -5,7 +5,6 @@ import (
 	"slices"
 
 	"earshot/coordinator/api"
-	"earshot/internal/migration"
 	"earshot/nft/spec"
 	"earshot/raftstore/cluster"
 )
@@ -33,7 +32,7 @@ func PlanUnicast(st *cluster.State, addresses []netip.Addr) api.ApplyPlan {
 		if !slices.Contains(addresses, v.Address.Addr()) {
 			continue
 		}
-		if stage, _ := migration.MigrationIn(st, name); stage != migration.NoMigration {
+		if stage, _ := cluster.MigrationIn(st, name); stage != cluster.NoMigration {
 			return api.ApplyPlan{Refused: "a migration from or to keepalived is under way"}
 		}
 		wanted = append(wanted, sharedValue{v.Address.Addr(), cluster.KeyOf("mac_mode"), cluster.MACModeUnicast})

@@ -11,7 +11,6 @@ import (
 
 	"earshot/coordinator"
 	"earshot/coordinator/status/warning"
-	"earshot/internal/obstacle"
 	"earshot/nft/spec"
 	"earshot/raftstore/cause"
 )
@@ -172,7 +171,7 @@ func (p firewallPort) Watch(ctx context.Context, changed func()) {
 	}
 }
 
-func (p firewallPort) Obstacles(_ context.Context, q obstacle.FirewallQuery) (found []obstacle.Obstacle, cpu time.Duration, _ error) {
+func (p firewallPort) Obstacles(_ context.Context, q spec.FirewallQuery) (found []spec.Obstacle, cpu time.Duration, _ error) {
 	cpu = 20 * time.Millisecond
 	if !p.sleep(cpu) || !p.pass() {
 		return nil, 0, errGone
@@ -181,13 +180,13 @@ func (p firewallPort) Obstacles(_ context.Context, q obstacle.FirewallQuery) (fo
 	p.node.facts.change(func(f *factValues) { f.read = &r })
 	for _, port := range q.Ports {
 		if r.all || r.db && isRole(port.Service) {
-			found = append(found, obstacle.Obstacle{FirewallPort: port, Kind: obstacle.PortClosed, By: "ufw", Cure: "open it", SparesOpen: true, Loading: r.loading})
+			found = append(found, spec.Obstacle{FirewallPort: port, Kind: spec.PortClosed, By: "ufw", Cure: "open it", SparesOpen: true, Loading: r.loading})
 		}
 	}
 	return found, cpu, nil
 }
 
-func (p firewallPort) HasServer(port obstacle.FirewallPort) (runs bool) {
+func (p firewallPort) HasServer(port spec.FirewallPort) (runs bool) {
 	n := p.node
 	n.sim.writers.change(n, func(me *writerState) { runs = me.started || !n.sim.roles() || !isRole(port.Service) })
 	return runs

@@ -5,7 +5,6 @@ import (
 	"slices"
 
 	"earshot/coordinator/api"
-	"earshot/coordinator/internal/active"
 	"earshot/coordinator/leader/role"
 	"earshot/coordinator/status/warning"
 	"earshot/raftstore/cluster"
@@ -16,7 +15,7 @@ func activeNode(st *cluster.State, v cluster.Service, m mode) string {
 	if m.fences(st, v) {
 		return ""
 	}
-	return active.ActiveNode(st, v.Name)
+	return role.ActiveNode(st, v.Name)
 }
 
 // withRoles gives the nodes of such a service their roles.
@@ -35,12 +34,12 @@ func (f facts) withRoles(v cluster.Service, s api.ServiceStatus) api.ServiceStat
 		switch n := f.state.Nodes[share.Name]; {
 		case n.Name == s.ActiveNode:
 			share.Role = api.RoleActive
-		case active.IsStopping(v, n.Name):
+		case role.IsStopping(v, n.Name):
 			share.Role = api.RoleStopping
 			share.StopFails = f.nodes[n.Name].Roles[lead].StopFails
 		case n.Out && v.RoleBy != "" && n.Name != slot.Owner:
 		case n.Failed || n.Witness || !v.Allows(n.Name):
-		case n.Name == slot.Owner && (starts || len(slot.FormerOwners) > 0) && active.MayBeActive(f.state, n.Name, v.Name):
+		case n.Name == slot.Owner && (starts || len(slot.FormerOwners) > 0) && role.MayBeActive(f.state, n.Name, v.Name):
 			share.Role = api.RoleStarting
 			share.Waiting = share.Own
 			share.Inherit = ""

@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"earshot/coordinator/event"
-	"earshot/coordinator/internal/absence"
 	"earshot/raftstore/cluster"
 )
 
@@ -25,7 +24,7 @@ const returnTime = 2 * time.Second
 // Node.Changed, because the node that stood still may see its death and its return at once.
 func (h hiccups) observe(now time.Time, st *cluster.State, v event.View, lease time.Duration) (events []event.Event) {
 	maps.DeleteFunc(h, func(name string, last lastServed) bool {
-		return st.Nodes[name].ServerID != last.node.ServerID || absence.AbsenceReason(st.Nodes[name]) != ""
+		return st.Nodes[name].ServerID != last.node.ServerID || cluster.AbsenceReason(st.Nodes[name]) != ""
 	})
 	for _, name := range st.NodeNames() {
 		n := st.Nodes[name] // another node is missed after a lease
@@ -33,7 +32,7 @@ func (h hiccups) observe(now time.Time, st *cluster.State, v event.View, lease t
 		if name == v.Self {
 			served = now
 		}
-		if n.Failed || absence.AbsenceReason(n) != "" || name == v.Self && !v.Lease {
+		if n.Failed || cluster.AbsenceReason(n) != "" || name == v.Self && !v.Lease {
 			continue
 		}
 		last, known := h[name]

@@ -5,7 +5,6 @@ import (
 
 	"earshot/coordinator/api"
 	"earshot/coordinator/status/warning"
-	"earshot/internal/migration"
 	"earshot/raftstore/cluster"
 )
 
@@ -13,19 +12,19 @@ import (
 
 // mayBeKeepalived reports that keepalived may have a service's address, so that a missing owner is no outage.
 func mayBeKeepalived(st *cluster.State, service string) bool {
-	stage, _ := migration.MigrationIn(st, service)
-	return stage == migration.MigrationPending || stage == migration.MigrationWithdrawn
+	stage, _ := cluster.MigrationIn(st, service)
+	return stage == cluster.MigrationPending || stage == cluster.MigrationWithdrawn
 }
 
 // withMigration says that a migration or a rollback is under way. While keepalived may serve, the advice of any other
 // warning would be wrong.
 func withMigration(s api.Status, st *cluster.State) api.Status {
 	switch stage, first := latestStage(st); stage {
-	case migration.MigrationPending:
+	case cluster.MigrationPending:
 		return withOnly(s, st, warning.Migrating.New("a migration from keepalived is under way"))
-	case migration.MigrationWithdrawn:
+	case cluster.MigrationWithdrawn:
 		return withOnly(s, st, warning.RollbackUnfinished.New("a rollback to keepalived is under way, without failover: run %s on each node", leaveCommand))
-	case migration.MigrationDraining:
+	case cluster.MigrationDraining:
 		w := warning.RollbackWaits.New("a rollback to keepalived is under way on %s", first)
 		s.Warnings = append(slices.Clone(s.Warnings), w.Text)
 		s.Details = append(slices.Clone(s.Details), w)
@@ -49,9 +48,9 @@ func withNextStep(s api.Status, next string) api.Status {
 }
 
 // latestStage is the furthest stage of any service. A command changes all of them at once.
-func latestStage(st *cluster.State) (latest migration.MigrationStage, first string) {
+func latestStage(st *cluster.State) (latest cluster.MigrationStage, first string) {
 	for name := range st.Services {
-		if stage, node := migration.MigrationIn(st, name); stage > latest {
+		if stage, node := cluster.MigrationIn(st, name); stage > latest {
 			latest, first = stage, node
 		}
 	}
@@ -63,9 +62,9 @@ func withOnly(s api.Status, st *cluster.State, w warning.Warning) api.Status {
 	s.Warnings, s.Details = []string{w.Text}, []warning.Warning{w}
 	s.Services = slices.Clone(s.Services)
 	for i, v := range s.Services {
-		stage, _ := migration.MigrationIn(st, v.Name)
+		stage, _ := cluster.MigrationIn(st, v.Name)
 		isUnassigned := bucketsIn(v.Ownerless).Len() == v.Buckets
-		if stage == migration.MigrationWithdrawn || stage == migration.MigrationPending && isUnassigned {
+		if stage == cluster.MigrationWithdrawn || stage == cluster.MigrationPending && isUnassigned {
 			s.Services[i].Verdict = api.Verdict{Served: api.ServedUnknown, Why: "keepalived may have the address"}
 		}
 	}

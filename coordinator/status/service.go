@@ -7,7 +7,6 @@ import (
 
 	"earshot/coordinator/api"
 	"earshot/coordinator/handoff"
-	"earshot/coordinator/internal/absence"
 	"earshot/hashmode"
 	"earshot/raftstore/cause"
 	"earshot/raftstore/cluster"
@@ -120,7 +119,7 @@ func whyNone(n cluster.Node, service string, onProbation bool) string {
 	switch {
 	case n.Witness:
 		return "a witness serves no clients"
-	case absence.IsAway(n):
+	case cluster.IsAway(n):
 		return "it is stopped"
 	case n.Failed:
 		return "it has failed"

@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"earshot/coordinator/api"
-	"earshot/coordinator/internal/absence"
 	"earshot/coordinator/leader"
 	"earshot/coordinator/protocol"
 	"earshot/coordinator/status/warning"
@@ -62,7 +61,7 @@ func (f facts) node(name string) api.NodeStatus {
 		Version: known.Version, Problems: ownProblems(known), Losses: n.Failures[""], Queue: math.Round(known.RunQueue*100) / 100,
 		Foreign: int(known.Foreign.Rate), XDP: known.Foreign.XDP,
 	}
-	if absence.AbsenceReason(n) != "" { // the leader is about to forget them
+	if cluster.AbsenceReason(n) != "" { // the leader is about to forget them
 		s.Losses = 0
 	}
 	if known.NoLease {
@@ -106,7 +105,7 @@ func (f facts) probation(node, service string) (until string, left int64) {
 // StateOf is the node's state in the words of the JSON.
 func StateOf(st *cluster.State, n cluster.Node) string {
 	switch {
-	case absence.IsAway(n):
+	case cluster.IsAway(n):
 		return api.StateStopped
 	case n.Failed:
 		return api.StateFailed

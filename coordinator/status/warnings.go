@@ -6,11 +6,10 @@ import (
 	"time"
 
 	"earshot/coordinator/api"
-	"earshot/coordinator/internal/active"
 	"earshot/coordinator/leader"
+	"earshot/coordinator/leader/role"
 	"earshot/coordinator/status/summary"
 	"earshot/coordinator/status/warning"
-	"earshot/internal/migration"
 	"earshot/raftstore/cluster"
 )
 
@@ -138,7 +137,7 @@ func serviceWarnings(st *cluster.State, m mode) []warning.Warning {
 			all = append(all, noOwner(name, ownerless.Len(), v.Map.Len()))
 		}
 		all = append(append(all, nodesWarnings(st, v)...), standbyWarning(st, v)...)
-		closed := v.OneActive() && !active.MayBeActive(st, v.Map.At(0).Owner, name)
+		closed := v.OneActive() && !role.MayBeActive(st, v.Map.At(0).Owner, name)
 		hasFault := func(n cluster.Node) bool { return n.Cause(name).Row().Fault }
 		switch {
 		case st.RejectsFlows(name) && v.OneActive():
@@ -164,7 +163,7 @@ func serviceWarnings(st *cluster.State, m mode) []warning.Warning {
 
 // nodesWarnings say where a service's `nodes` do not mean what they say.
 func nodesWarnings(st *cluster.State, v cluster.Service) (all []warning.Warning) {
-	if stage, _ := migration.MigrationIn(st, v.Name); len(v.Nodes) == 0 || stage != migration.NoMigration {
+	if stage, _ := cluster.MigrationIn(st, v.Name); len(v.Nodes) == 0 || stage != cluster.NoMigration {
 		return nil
 	}
 	member := func(name string) bool { _, is := st.Nodes[name]; return is }

@@ -13,7 +13,7 @@ import (
 	"earshot/e2e/bench/process"
 	"earshot/e2e/internal/site"
 	"earshot/e2e/lab"
-	"earshot/internal/capacity"
+	state "earshot/raftstore/cluster"
 )
 
 const (
@@ -31,7 +31,7 @@ type serviceMix struct {
 }
 
 func serviceMixes(rows rowFilter) (all []serviceMix) {
-	for _, n := range []int{10, 100, capacity.MaxServices - 1} { // a command adds one
+	for _, n := range []int{10, 100, state.MaxServices - 1} { // a command adds one
 		all = append(all, serviceMix{name: fmt.Sprint(n, " services"), addresses: n, services: n}, serviceMix{name: fmt.Sprint(n, " addresses, keepalived"), addresses: n, vrrp: true})
 	}
 	all = append(all, serviceMix{name: "140 services at one address", addresses: 1, services: 140},

@@ -11,7 +11,6 @@ import (
 	"earshot/internal/sockets"
 	"earshot/nft/conn"
 	"earshot/nft/conntrack/tcpreset"
-	"earshot/nft/internal/vrf"
 	"earshot/nft/spec"
 )
 
@@ -68,7 +67,7 @@ func (t *Table) abort(all []natFlow, ifname string, reset resetter) (ended int, 
 func (t *Table) sendResets(all []natFlow, ifname string, reset resetter) (ended int, err error) {
 	var domain int
 	if link, err := t.links.LinkByName(ifname); err == nil {
-		domain = vrf.VRFOf(t.links, link.Attrs().Index).Index
+		domain = conn.VRFOf(t.links, link.Attrs().Index).Index
 	}
 	var aborter *tcpreset.Aborter
 	err = t.ns.Do(func() (err error) {

@@ -9,7 +9,7 @@ import (
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
 
-	"earshot/nft/internal/vrf"
+	"earshot/nft/conn"
 	"earshot/nft/spec"
 )
 
@@ -50,7 +50,7 @@ const routeWait = 100 * time.Millisecond
 // reply. Until then it would forward or drop the packets. An interface that is down gets no route, so the wait has a
 // limit.
 func (s *Addresses) awaitRoute(index int, addr netip.Addr) {
-	in := &netlink.RouteGetOptions{OifIndex: vrf.VRFOf(s.links, index).Index}
+	in := &netlink.RouteGetOptions{OifIndex: conn.VRFOf(s.links, index).Index}
 	for deadline := time.Now().Add(routeWait); time.Now().Before(deadline); <-time.After(time.Millisecond) {
 		routes, err := s.links.RouteGetWithOptions(addr.AsSlice(), in)
 		if err == nil && len(routes) > 0 && routes[0].Type == unix.RTN_LOCAL {

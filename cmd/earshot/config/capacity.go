@@ -5,8 +5,8 @@ import (
 	"time"
 
 	"earshot/coordinator/api"
-	"earshot/internal/capacity"
 	"earshot/raftstore"
+	"earshot/raftstore/cluster"
 )
 
 // askLimit is how long the agent may take to list its services.
@@ -15,16 +15,16 @@ const askLimit = 5 * time.Second
 // refuseTooMany refuses more services than a cluster can have, unless the node's cluster has as many already. It
 // reports whether it has refused.
 func (l *loader) refuseTooMany(c Config) bool {
-	if len(l.services) <= capacity.MaxServices {
+	if len(l.services) <= cluster.MaxServices {
 		return false
 	}
 	stored := 0
 	if !l.elsewhere {
 		stored = storedServices(c)
 	}
-	err := capacity.CheckCapacity(stored, len(l.services))
+	err := cluster.CheckCapacity(stored, len(l.services))
 	if err != nil {
-		l.advise(capacity.CapacityHint, "services", "%v", err)
+		l.advise(cluster.CapacityHint, "services", "%v", err)
 	}
 	return err != nil
 }

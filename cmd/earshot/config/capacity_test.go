@@ -13,7 +13,6 @@ import (
 
 	"earshot/cmd/earshot/cmdtest"
 	"earshot/coordinator/api"
-	"earshot/internal/capacity"
 	"earshot/raftstore/cluster"
 )
 
@@ -36,15 +35,15 @@ func TestAFileMayHaveAsManyServicesAsItsCluster(t *testing.T) {
 			}
 		}
 	}
-	assertRefused(capacity.MaxServices+1, true)
+	assertRefused(cluster.MaxServices+1, true)
 
 	agent, err := net.Listen("unix", socket)
 	require.NoError(t, err)
 	server := &http.Server{Handler: http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
-		_ = json.NewEncoder(w).Encode(api.Services{Services: make([]cluster.Definition, capacity.MaxServices+1)})
+		_ = json.NewEncoder(w).Encode(api.Services{Services: make([]cluster.Definition, cluster.MaxServices+1)})
 	})}
 	go func() { _ = server.Serve(agent) }()
 	defer server.Close()
-	assertRefused(capacity.MaxServices+1, false)
-	assertRefused(capacity.MaxServices+2, true)
+	assertRefused(cluster.MaxServices+1, false)
+	assertRefused(cluster.MaxServices+2, true)
 }

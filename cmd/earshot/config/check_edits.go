@@ -8,7 +8,6 @@ import (
 
 	"earshot/cmd/earshot/config/typed"
 	"earshot/cmd/earshot/hint"
-	"earshot/cmd/earshot/internal/entry"
 	"earshot/coordinator/readiness"
 	"earshot/coordinator/readiness/health"
 	"earshot/coordinator/services/servicetext"
@@ -67,8 +66,8 @@ func editChecks(d cluster.Definition, key string, have []cluster.Check, setting 
 	case d.LocalCheck:
 		return nil, hint.Add(fmt.Errorf("service %s: its health checks are in each node's config file", d.Name), "change them there, and run `earshot reload`")
 	case adds && why != "":
-		needed := entry.EntryNeeded{Service: d.Name, Why: why, Lines: []string{key + ": " + servicetext.YAML(checkValues(specs))}, Adds: true}
-		return nil, entry.AdviseEntry(hint.Misuse(needed), "run `earshot reload` there")
+		needed := EntryNeeded{Service: d.Name, Why: why, Lines: []string{key + ": " + servicetext.YAML(checkValues(specs))}, Adds: true}
+		return nil, AdviseEntry(hint.Misuse(needed), "run `earshot reload` there")
 	}
 	have = slices.Clone(have)
 	for i, c := range readiness.StoredChecks(specs) {

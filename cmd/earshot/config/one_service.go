@@ -10,7 +10,6 @@ import (
 
 	"earshot/cmd/earshot/config/typed"
 	"earshot/cmd/earshot/hint"
-	"earshot/cmd/earshot/internal/entry"
 	"earshot/coordinator/api"
 	"earshot/coordinator/readiness"
 	"earshot/coordinator/readiness/health"
@@ -38,8 +37,8 @@ func ParseService(name string, lines []string) (_ cluster.Definition, warnings [
 	}
 	why := l.whyLocal(s)
 	if why != "" && len(l.problems) == 0 {
-		needed := entry.EntryNeeded{Service: name, Why: why, Lines: l.entryLines(s)}
-		return l.stored(s), nil, entry.AdviseEntry(hint.Misuse(needed), "run `earshot reload` there")
+		needed := EntryNeeded{Service: name, Why: why, Lines: l.entryLines(s)}
+		return l.stored(s), nil, AdviseEntry(hint.Misuse(needed), "run `earshot reload` there")
 	}
 	l.asCommand("service "+name, prefix)
 	for _, w := range l.warnings {

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"strings"
 
-	"earshot/internal/platform"
+	"earshot/coordinator/netcheck"
 	"earshot/raftstore/cluster"
 )
 
@@ -22,7 +22,7 @@ func (m Machine) adviseProxmox(services []cluster.Definition) {
 	if slices.ContainsFunc(concerned, func(d cluster.Definition) bool { return d.MACMode == cluster.MACModeUnicast }) {
 		harm = "only one node's clients are served"
 	}
-	m.note("if the nodes run on several Proxmox VE hosts with the firewall on, "+harm, platform.AllowInvalid)
+	m.note("if the nodes run on several Proxmox VE hosts with the firewall on, "+harm, netcheck.AllowInvalid)
 }
 
 // mayBeProxmox goes by the prefix of the MACs that Proxmox assigns. Its older guests look like any of QEMU.

@@ -9,8 +9,8 @@ import (
 	"earshot/cmd/earshot/host/firewall"
 	"earshot/coordinator/readiness/health"
 	"earshot/hashmode"
-	"earshot/internal/obstacle"
 	"earshot/nft"
+	"earshot/nft/spec"
 )
 
 // A server without privileges often listens on a high port, to which the firewall redirects its clients. This machine's
@@ -22,7 +22,7 @@ var ownFirewall = sync.OnceValue(func() firewall.Rules { return firewall.Read(co
 // redirected is the server at the port of this machine to which the firewall leads the clients of a virtual IP. A rule
 // for only some of them counts if the others would find no server.
 func (s server) redirected(vip netip.Addr) server {
-	client := firewall.FromClient(obstacle.FirewallPort{Address: vip, Interface: clientsInterface(vip), Numbers: s.port}, nil)
+	client := firewall.FromClient(spec.FirewallPort{Address: vip, Interface: clientsInterface(vip), Numbers: s.port}, nil)
 	for _, r := range ownFirewall().Redirects(client) {
 		to := r.To.Addr()
 		isHere := !to.IsValid() || to == vip || to.IsLoopback() || isLocal(to)

@@ -8,7 +8,6 @@ import (
 	"earshot/cmd/earshot/config"
 	"earshot/cmd/earshot/config/typed"
 	"earshot/cmd/earshot/hint"
-	"earshot/cmd/earshot/internal/entry"
 	"earshot/cmd/earshot/setup/stateful"
 	"earshot/coordinator/readiness/health"
 	"earshot/raftstore/cluster"
@@ -91,7 +90,7 @@ func (m Machine) applySettings(d draft, choices []choice) (draft, error) {
 		return d, err
 	}
 	service, err = m.withSettings(service, d.settings)
-	if errors.As(err, new(entry.EntryNeeded)) {
+	if errors.As(err, new(config.EntryNeeded)) {
 		return d, hint.Add(err, "run this command "+withoutCheck(d)+"; then `earshot service set "+d.name+" check+=...` says how to add it")
 	}
 	if err != nil {

@@ -10,7 +10,6 @@ import (
 	"earshot/coordinator/api"
 	"earshot/coordinator/netcheck"
 	wait "earshot/coordinator/protocol"
-	"earshot/internal/platform"
 	"earshot/nft/spec"
 	"earshot/raftstore/cluster"
 )
@@ -39,7 +38,7 @@ func (m Machine) tryUnicast(ctx context.Context, agent *api.Client, d draft, e a
 		}
 	}
 	m.warn(fmt.Sprintf("the gateway answers this machine, but not %s", d.address.Addr()),
-		"if clients behind it are not served, "+platform.AllowAddress(d.address.Addr())+", and run `earshot check`")
+		"if clients behind it are not served, "+netcheck.AllowAddress(d.address.Addr())+", and run `earshot check`")
 	if refused { // the cluster MAC would fail after that cure, too
 		m.sayUnicast(d)
 		return true

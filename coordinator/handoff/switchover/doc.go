@@ -66,7 +66,7 @@
 // A primary database is demoted, and no other node is ready. An ordinary service would stay on its last node, but a
 // demoted primary must take no write.
 //
-// So an owner that cannot serve closes its bucket, also if no other node can take it. See [active.May]. Where Earshot
+// So an owner that cannot serve closes its bucket, also if no other node can take it. See [role.MayBeActive]. Where Earshot
 // decides the role, O7 takes precedence.
 //
 // If only its network has failed, the owner keeps its connections until the role moves: a reset would reach no client,
@@ -100,7 +100,7 @@
 // writes at the same time.
 //
 // So the log entry that moves a service also moves its followers, and none of them opens while any of them has a former
-// owner. See [active.Waits]. The hook runs only for the lead. With `role_by: hook`, a follower's check costs the role
+// owner. See [role.AwaitsStop]. The hook runs only for the lead. With `role_by: hook`, a follower's check costs the role
 // only if it has passed on this node before, and a standby is left. Otherwise it only warns, because the next node
 // would have the same fault.
 //

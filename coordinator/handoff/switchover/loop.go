@@ -5,7 +5,7 @@ import (
 	"sync"
 	"time"
 
-	"earshot/coordinator/internal/active"
+	"earshot/coordinator/leader/role"
 	"earshot/coordinator/protocol"
 )
 
@@ -179,7 +179,7 @@ func (c *Controller) Resigned() bool {
 func (c *Controller) Changing() bool {
 	for _, v := range c.Store.State().Services {
 		moves := v.OneActive() && len(v.Map.At(0).FormerOwners) > 0
-		if moves && (v.Map.At(0).Owner == c.Node || active.IsStopping(v, c.Node)) {
+		if moves && (v.Map.At(0).Owner == c.Node || role.IsStopping(v, c.Node)) {
 			return true
 		}
 	}

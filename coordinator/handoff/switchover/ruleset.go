@@ -4,7 +4,7 @@ import (
 	"slices"
 	"time"
 
-	"earshot/coordinator/internal/active"
+	"earshot/coordinator/leader/role"
 	"earshot/coordinator/readiness"
 	"earshot/hashmode"
 	"earshot/nft/spec"
@@ -128,7 +128,7 @@ func (in applyInput) next(was kernelState, req request) kernelState {
 	case facts.claimHolds:
 		now.claimedAt = was.claimedAt
 	}
-	if !req.nodeClaims && active.IsStopping(v, in.node) {
+	if !req.nodeClaims && role.IsStopping(v, in.node) {
 		now.formerOwnerAt = in.state.Index
 	}
 	return now
@@ -145,7 +145,7 @@ func (in applyInput) nextStage(was stage, req request, facts roleFacts) stage {
 	case reset:
 		return released
 	case idle:
-		mayOpen := facts.claimed || !active.AwaitsStop(in.state, req.service)
+		mayOpen := facts.claimed || !role.AwaitsStop(in.state, req.service)
 		if req.wanted && mayOpen {
 			return serving
 		}

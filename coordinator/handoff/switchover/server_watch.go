@@ -4,7 +4,7 @@ import (
 	"cmp"
 	"time"
 
-	"earshot/coordinator/internal/active"
+	"earshot/coordinator/leader/role"
 	"earshot/coordinator/readiness/health"
 	"earshot/coordinator/status/warning"
 	"earshot/raftstore/cause"
@@ -123,7 +123,7 @@ func (h *hookRunner) countStandbys() (standbys, untried int) {
 // noteFailures remembers which nodes have given up the role. The log shows that only during their hold-down. The caller
 // holds the lock.
 func (r *serviceRole) noteFailures(service string, in applyInput) {
-	delete(r.failedOn, active.ActiveNode(in.state, service))
+	delete(r.failedOn, role.ActiveNode(in.state, service))
 	for name, n := range in.state.Nodes {
 		if n.Cause(service) == cause.Role {
 			r.failedOn[name] = true
@@ -158,7 +158,7 @@ func (c *Controller) Warnings() (all []warning.Warning) {
 		hasServer := r.hookStartsServer && !r.follows
 		mayRun := r.reached.active || r.stopFails
 		stops := hasServer && mayRun && !r.target.active
-		if next := active.ActiveNode(st, name); stops && next != "" && next != c.Node {
+		if next := role.ActiveNode(st, name); stops && next != "" && next != c.Node {
 			all = append(all, warning.StopPending.Of(name, "its server for %s has not stopped, although %s is active", name, next))
 		}
 	}

@@ -3,7 +3,7 @@ package plan
 import (
 	"slices"
 
-	"earshot/coordinator/internal/active"
+	"earshot/coordinator/leader/role"
 	"earshot/raftstore/cluster"
 )
 
@@ -26,7 +26,7 @@ func Awaited(st, had *cluster.State, node string, applied uint64) bool {
 				continue
 			}
 			// With one active node, clients wait for each step of a move.
-			if v.OneActive() && (run.MovedAt > applied || had == nil || active.ActiveNode(had, name) != active.ActiveNode(st, name)) {
+			if v.OneActive() && (run.MovedAt > applied || had == nil || role.ActiveNode(had, name) != role.ActiveNode(st, name)) {
 				return true
 			}
 			if members || v.Remapped > applied || run.MovedAt > applied && !plainHandoff(st, had, name, run, node) {

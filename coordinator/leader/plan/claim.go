@@ -3,7 +3,6 @@ package plan
 import (
 	"slices"
 
-	"earshot/coordinator/internal/absence"
 	"earshot/hashmode"
 	"earshot/raftstore/cluster"
 )
@@ -12,7 +11,7 @@ import (
 // quorum. needed is false when the log agrees with the claim.
 func EnterClaim(st *cluster.State, claimant string, term uint64) (c cluster.Command, needed bool) {
 	n := st.Nodes[claimant]
-	pardon, unpardoned := absence.PardonAbsence(n, term)
+	pardon, unpardoned := cluster.PardonAbsence(n, term)
 	switch {
 	case n.Restarting(): // it serves by its claim, so its restart lease is over
 		c.RestartLease = &cluster.RestartLease{Node: claimant, Process: n.RestartProcess}
@@ -20,8 +19,8 @@ func EnterClaim(st *cluster.State, claimant string, term uint64) (c cluster.Comm
 		c.NodeBack = &cluster.NodeBack{Node: claimant, Term: term}
 	case unpardoned:
 		c.EndProbation = &pardon
-	case absence.AbsenceReason(n) != "": // it has started alone after a shutdown, and would get no bucket
-		end := absence.EndAbsence(n)
+	case cluster.AbsenceReason(n) != "": // it has started alone after a shutdown, and would get no bucket
+		end := cluster.EndAbsence(n)
 		c.SetReadiness = &end
 	case st.ClaimEntered(claimant):
 		return c, false

@@ -3,7 +3,7 @@ package survivor
 import (
 	"time"
 
-	"earshot/coordinator/internal/absence"
+	"earshot/raftstore/cluster"
 )
 
 // This file has the takeoverRules of two nodes, and their side of the Survivor's queries.
@@ -151,7 +151,7 @@ func (t *twoNodes) problem() string {
 	v := t.view.Load()
 	now := time.Now()
 	other := v.state.Other(t.Node)
-	away := other.Failed || other.Restarting() || absence.AbsenceReason(other) != ""
+	away := other.Failed || other.Restarting() || cluster.AbsenceReason(other) != ""
 	if !v.ofTwo || away || now.Sub(v.peerReturnedAt) < settleLeases*t.Timing.Lease {
 		return ""
 	}

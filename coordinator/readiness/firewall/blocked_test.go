@@ -9,16 +9,16 @@ import (
 	"github.com/stretchr/testify/assert"
 
 	"earshot/coordinator/coordtest"
-	"earshot/internal/obstacle"
+	"earshot/nft/spec"
 	"earshot/raftstore/cause"
 	"earshot/raftstore/cluster"
 )
 
-func closed(ports ...string) (all []obstacle.Obstacle) {
-	var q obstacle.FirewallQuery
+func closed(ports ...string) (all []spec.Obstacle) {
+	var q spec.FirewallQuery
 	q.Add("dns", netip.MustParseAddr("192.0.2.20"), "eth0", ports)
 	for _, p := range q.Ports {
-		all = append(all, obstacle.Obstacle{FirewallPort: p, Kind: obstacle.PortClosed, By: "ufw", Cure: "allow it"})
+		all = append(all, spec.Obstacle{FirewallPort: p, Kind: spec.PortClosed, By: "ufw", Cure: "allow it"})
 	}
 	return all
 }
@@ -56,7 +56,7 @@ func TestWhenAClosedPortMovesAShareF2F3(t *testing.T) {
 	untracked := func(port string, settled bool) func(*decisionInput) {
 		return func(s *decisionInput) {
 			f := fact{Obstacle: closed(port)[0], settled: settled}
-			f.Kind = obstacle.PortUntracked
+			f.Kind = spec.PortUntracked
 			s.facts = append(s.facts, f)
 		}
 	}
@@ -90,7 +90,7 @@ func TestWhenAClosedPortMovesAShareF2F3(t *testing.T) {
 		"and a client comes":        {changes{alike, admitsNodes, func(s *decisionInput) { s.facts[0].tried = true }}, "port_closed some"},
 		"a peer without a report":   {changes{unknown}, "port_closed some failing"},
 		"a peer without a report with clients": {changes{func(s *decisionInput) {
-			s.peers["b"] = Report{serves: []obstacle.FirewallPort{s.facts[0].FirewallPort}}
+			s.peers["b"] = Report{serves: []spec.FirewallPort{s.facts[0].FirewallPort}}
 		}}, "yields failing"},
 		"a restart after the yield":          {changes{unknown, yielded}, "yields failing"},
 		"the peer closes it after the yield": {changes{alike, yielded}, "port_closed some"},

@@ -5,14 +5,14 @@ import (
 	"slices"
 
 	"earshot/coordinator/status/warning"
-	"earshot/internal/obstacle"
+	"earshot/nft/spec"
 	"earshot/raftstore/cause"
 	"earshot/raftstore/cluster"
 )
 
 // A fact is an obstacle, with what else is known of its port.
 type fact struct {
-	obstacle.Obstacle
+	spec.Obstacle
 	settled bool // it has lasted longer than a reload
 	used    bool // the port is closed, and has a server
 	tried   bool // a client has come since it is closed
@@ -51,7 +51,7 @@ func decide(s decisionInput) (o outcome) {
 		case f.used:
 			closed[f.Service] = append(closed[f.Service], f)
 			o.failing = o.failing || s.mayMove && f.harms() && !s.closedOnAllPeers(f)
-		case f.Kind == obstacle.PortUntracked && f.settled && !untracked[f.Service]:
+		case f.Kind == spec.PortUntracked && f.settled && !untracked[f.Service]:
 			untracked[f.Service] = true
 			o.warnings = append(o.warnings, warning.PortUntracked.Of(f.Service, "service %s: %s: %s", f.Service, f.What(), f.Cure))
 		}
@@ -92,7 +92,7 @@ func (s decisionInput) hasBetterPeer(f fact) bool {
 
 func (s decisionInput) closes(service, port string) bool {
 	return slices.ContainsFunc(s.facts, func(f fact) bool {
-		return f.Kind == obstacle.PortClosed && f.Service == service && f.Numbers.String() == port
+		return f.Kind == spec.PortClosed && f.Service == service && f.Numbers.String() == port
 	})
 }
 

@@ -17,7 +17,6 @@ import (
 	"github.com/stretchr/testify/assert"
 
 	"earshot/coordinator/coordtest"
-	"earshot/internal/obstacle"
 	"earshot/nft/spec"
 	"earshot/raftstore/cause"
 	"earshot/raftstore/cluster"
@@ -35,20 +34,20 @@ type monitorFixture struct {
 	// What the Monitor finds.
 	cluster      *cluster.State
 	ifname       string
-	obstacles    []obstacle.Obstacle
+	obstacles    []spec.Obstacle
 	readError    error
 	readTakes    time.Duration
 	readCPU      time.Duration
-	servers      []obstacle.Obstacle // at their ports
-	came, served time.Time           // the last clients of port 53
-	connected    bool                // clients use their connections to tcp/53
+	servers      []spec.Obstacle // at their ports
+	came, served time.Time       // the last clients of port 53
+	connected    bool            // clients use their connections to tcp/53
 	awaitsHook   bool
 	alone        bool
 	leaderless   bool
 	b            fakePeer
 	// What it has done.
 	notify   func() // nil while it does not watch
-	queries  []obstacle.FirewallQuery
+	queries  []spec.FirewallQuery
 	called   map[string]bool // by address
 	yielded  cause.Faults
 	yields   int
@@ -115,7 +114,7 @@ func pass(d time.Duration) {
 }
 
 // load gives the firewall new rules.
-func (f *monitorFixture) load(obstacles []obstacle.Obstacle) {
+func (f *monitorFixture) load(obstacles []spec.Obstacle) {
 	f.with(func() {
 		f.obstacles = obstacles
 		f.notify()
@@ -158,7 +157,7 @@ func (f *monitorFixture) tells() string {
 }
 
 // reads lets time pass, and returns the queries since the last call.
-func (f *monitorFixture) reads(d time.Duration) (queries []obstacle.FirewallQuery) {
+func (f *monitorFixture) reads(d time.Duration) (queries []spec.FirewallQuery) {
 	pass(d)
 	f.with(func() { queries, f.queries = f.queries, nil })
 	return queries
@@ -193,7 +192,7 @@ func (f *monitorFixture) Watch(ctx context.Context, changed func()) {
 	f.with(func() { f.notify = nil })
 }
 
-func (f *monitorFixture) Obstacles(ctx context.Context, q obstacle.FirewallQuery) (found []obstacle.Obstacle, cpu time.Duration, err error) {
+func (f *monitorFixture) Obstacles(ctx context.Context, q spec.FirewallQuery) (found []spec.Obstacle, cpu time.Duration, err error) {
 	var takes time.Duration
 	f.with(func() {
 		f.queries = append(f.queries, q)
@@ -204,13 +203,13 @@ func (f *monitorFixture) Obstacles(ctx context.Context, q obstacle.FirewallQuery
 		return nil, 0, ctx.Err()
 	case <-time.After(takes):
 	}
-	return slices.DeleteFunc(found, func(o obstacle.Obstacle) bool { return !slices.Contains(q.Ports, o.FirewallPort) }), cpu, err
+	return slices.DeleteFunc(found, func(o spec.Obstacle) bool { return !slices.Contains(q.Ports, o.FirewallPort) }), cpu, err
 }
 
-func (f *monitorFixture) HasServer(p obstacle.FirewallPort) bool {
+func (f *monitorFixture) HasServer(p spec.FirewallPort) bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	return slices.ContainsFunc(f.servers, func(o obstacle.Obstacle) bool { return o.FirewallPort == p })
+	return slices.ContainsFunc(f.servers, func(o spec.Obstacle) bool { return o.FirewallPort == p })
 }
 
 func (f *monitorFixture) LastClient(service, port string) (came, served time.Time) {

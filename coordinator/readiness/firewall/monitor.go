@@ -12,7 +12,6 @@ import (
 	"earshot/coordinator/readiness/handshake"
 	"earshot/coordinator/status/warning"
 	"earshot/internal/grid"
-	"earshot/internal/obstacle"
 	"earshot/internal/supervisor"
 	"earshot/nft/spec"
 	"earshot/raftstore/cause"
@@ -46,8 +45,8 @@ type Config struct {
 type Firewall interface {
 	// Watch calls changed whenever Obstacles may have another result, until ctx ends.
 	Watch(ctx context.Context, changed func())
-	Obstacles(ctx context.Context, q obstacle.FirewallQuery) (found []obstacle.Obstacle, cpu time.Duration, err error)
-	HasServer(p obstacle.FirewallPort) bool
+	Obstacles(ctx context.Context, q spec.FirewallQuery) (found []spec.Obstacle, cpu time.Duration, err error)
+	HasServer(p spec.FirewallPort) bool
 }
 
 // Clients is the watch over handshakes.
@@ -82,7 +81,7 @@ type Monitor struct {
 	// Only Run uses these.
 	state       *cluster.State
 	followed    time.Time
-	query       obstacle.FirewallQuery
+	query       spec.FirewallQuery
 	readings    readings
 	peerReports map[string]Report // the last of each peer
 	hadLeader   bool
@@ -207,7 +206,7 @@ func (m *Monitor) facts() (all []fact) {
 			continue
 		}
 		all = append(all, one)
-		if f.Kind == obstacle.PortClosed {
+		if f.Kind == spec.PortClosed {
 			report.Closed[f.Service] = append(report.Closed[f.Service], f.Numbers.String())
 		}
 	}
@@ -218,7 +217,7 @@ func (m *Monitor) facts() (all []fact) {
 // factOf weighs a finding against what clients have shown (F4). The finding does not hold if clients pass all the same.
 func (m *Monitor) factOf(f *finding) (_ fact, holds bool) {
 	yielded := hasYielded(m.state, m.Node, f.Service)
-	if f.Kind != obstacle.PortClosed {
+	if f.Kind != spec.PortClosed {
 		return fact{Obstacle: f.Obstacle, settled: f.settled}, true
 	}
 	var came, served time.Time
@@ -244,7 +243,7 @@ func (m *Monitor) factOf(f *finding) (_ fact, holds bool) {
 
 // isUsed reports whether clients lose by a closed port. The hook on_role may start a standby's server, or open its
 // port, so a standby is judged only when it is active. A node that has yielded then stays out until the port is open.
-func (m *Monitor) isUsed(p obstacle.FirewallPort) bool {
+func (m *Monitor) isUsed(p spec.FirewallPort) bool {
 	if m.AwaitsHook(p.Service) {
 		return m.published.Load().faults.Cause(p.Service) != cause.None
 	}

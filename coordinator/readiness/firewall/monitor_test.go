@@ -12,7 +12,7 @@ import (
 	"github.com/stretchr/testify/assert"
 
 	"earshot/coordinator/coordtest"
-	"earshot/internal/obstacle"
+	"earshot/nft/spec"
 	"earshot/raftstore/cause"
 	"earshot/raftstore/cluster"
 )
@@ -55,7 +55,7 @@ func TestANodeYieldsUntilItsFirewallIsRepairedF1F2(t *testing.T) {
 	})
 	withMonitor(t, "a reload beside a lasting NOTRACK", func(f *monitorFixture) {
 		f.obstacles = closed("udp/53")
-		f.obstacles[0].Kind = obstacle.PortUntracked
+		f.obstacles[0].Kind = spec.PortUntracked
 		f.start()
 		f.load(closed("tcp/53", "udp/53"))
 		pass(1400 * ms)
@@ -207,7 +207,7 @@ func TestWhatServersAndClientsSayOfAnObstacleF2F3(t *testing.T) {
 	standby := func(f *monitorFixture) { f.awaitsHook = true }
 	unwatched := func(f *monitorFixture) { f.Clients, f.b = nil, fakePeer{} }
 	forNodes := func(f *monitorFixture) { f.obstacles[0].AdmitsNodes, f.b = true, closesUDP }
-	untracked := func(f *monitorFixture) { f.obstacles[0].Kind = obstacle.PortUntracked }
+	untracked := func(f *monitorFixture) { f.obstacles[0].Kind = spec.PortUntracked }
 	type changes []func(*monitorFixture)
 	for name, c := range map[string]struct {
 		changes      changes
@@ -251,7 +251,7 @@ func TestANodeDoesNotYieldToAPeerThatIsGoneF2(t *testing.T) {
 func TestANodeWithAHookIsJudgedWhenItIsActiveF4(t *testing.T) {
 	for name, begin := range map[string]func(*monitorFixture, bool){
 		"the hook ends":     func(f *monitorFixture, on bool) { f.awaitsHook = !on },
-		"the server starts": func(f *monitorFixture, on bool) { f.servers = map[bool][]obstacle.Obstacle{true: closed("udp/53")}[on] },
+		"the server starts": func(f *monitorFixture, on bool) { f.servers = map[bool][]spec.Obstacle{true: closed("udp/53")}[on] },
 	} {
 		withMonitor(t, name, func(f *monitorFixture) {
 			f.obstacles = closed("udp/53")
@@ -413,9 +413,9 @@ func TestWhenTheFirewallIsReadF1(t *testing.T) {
 		f.cluster.Nodes["c"] = cluster.Node{Listen: "[fe80::3%eth0]:7440"}
 		f.cluster.Nodes["d"] = cluster.Node{Listen: "d.example:7440"}
 		f.start()
-		first := obstacle.FirewallQuery{Nodes: []netip.Addr{netip.MustParseAddr("192.0.2.1"), netip.MustParseAddr("192.0.2.2"), netip.MustParseAddr("fe80::3")}}
+		first := spec.FirewallQuery{Nodes: []netip.Addr{netip.MustParseAddr("192.0.2.1"), netip.MustParseAddr("192.0.2.2"), netip.MustParseAddr("fe80::3")}}
 		first.Add("dns", netip.MustParseAddr("192.0.2.20"), "eth0", []string{"tcp/53", "udp/53"})
-		assert.Equal(f.t, []obstacle.FirewallQuery{first}, f.reads(time.Minute), "the first minute")
+		assert.Equal(f.t, []spec.FirewallQuery{first}, f.reads(time.Minute), "the first minute")
 
 		f.commit(func(*cluster.State) {})
 		assert.Equal(f.t, 0, len(f.reads(2*time.Second)), "another entry in the log")

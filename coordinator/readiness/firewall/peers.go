@@ -10,7 +10,7 @@ import (
 
 	"earshot/coordinator/api"
 	"earshot/coordinator/protocol"
-	"earshot/internal/obstacle"
+	"earshot/nft/spec"
 )
 
 // Path is where an agent gives its Report.
@@ -24,7 +24,7 @@ type Report struct {
 	Closed map[string][]string `json:"closed,omitempty"`
 
 	// serves are the ports at which the peer has served clients. They count if the peer cannot report its firewall.
-	serves []obstacle.FirewallPort
+	serves []spec.FirewallPort
 	// unreached: the peer has never answered. This node's firewall may drop the replies to its own requests, too.
 	unreached bool
 }

@@ -6,7 +6,6 @@ import (
 
 	"earshot/coordinator/protocol"
 	"earshot/coordinator/readiness/handshake"
-	"earshot/internal/obstacle"
 	"earshot/nft/spec"
 	"earshot/raftstore/cluster"
 )
@@ -34,7 +33,7 @@ type readings struct {
 }
 
 type finding struct {
-	obstacle.Obstacle
+	spec.Obstacle
 	since   time.Time
 	settled bool
 	idle    bool // the port was not in use at the last look
@@ -78,7 +77,7 @@ func (r *readings) due(now time.Time, changed bool) bool {
 }
 
 // note records a reading. The first reading counts at once: a node that boots must not get clients that it would drop.
-func (r *readings) note(began time.Time, cpu time.Duration, all []obstacle.Obstacle, failed bool) {
+func (r *readings) note(began time.Time, cpu time.Duration, all []spec.Obstacle, failed bool) {
 	before := r.found
 	r.found = nil
 	for _, o := range all {
@@ -100,7 +99,7 @@ func (r *readings) note(began time.Time, cpu time.Duration, all []obstacle.Obsta
 }
 
 // queryOf has the ports that a node may have to serve.
-func queryOf(st *cluster.State, node string, addresses []spec.Address) (q obstacle.FirewallQuery) {
+func queryOf(st *cluster.State, node string, addresses []spec.Address) (q spec.FirewallQuery) {
 	for _, a := range addresses {
 		for _, s := range a.Services {
 			v := st.Services[s.Name]
@@ -118,6 +117,6 @@ func queryOf(st *cluster.State, node string, addresses []spec.Address) (q obstac
 	return q
 }
 
-func sameQuery(a, b obstacle.FirewallQuery) bool {
+func sameQuery(a, b spec.FirewallQuery) bool {
 	return slices.Equal(a.Ports, b.Ports) && slices.Equal(a.Nodes, b.Nodes)
 }

@@ -13,7 +13,6 @@ import (
 	"earshot/coordinator/netcheck"
 	"earshot/coordinator/readiness/clustermac"
 	"earshot/coordinator/status/warning"
-	"earshot/internal/platform"
 	"earshot/internal/supervisor"
 	"earshot/nft/spec"
 )
@@ -290,7 +289,7 @@ func (m *Monitor) Signs() (all []clustermac.Sign) {
 func (a *address) askerWarning(now time.Time, host netip.Addr) warning.Warning {
 	cure := fmt.Sprintf("it refuses the cluster MAC, or a switch port checks the MAC inside ARP: unless `earshot check` advises otherwise, run `%s`", netcheck.UnicastCommand(a.Services[0].Name))
 	if a.Relay().Unicast {
-		cure = "the replies do not reach it: " + platform.AllowAddress(a.Addr) + ", or exempt them from ARP inspection"
+		cure = "the replies do not reach it: " + netcheck.AllowAddress(a.Addr) + ", or exempt them from ARP inspection"
 	}
 	if host == a.gateway {
 		return warning.Unresolved.Of(a.Addr.String(), "the gateway %s keeps asking for %s, so %s", host, a.Addr, cure)

@@ -7,11 +7,10 @@ import (
 	"slices"
 	"time"
 
-	"earshot/coordinator/internal/active"
+	"earshot/coordinator/leader/role"
 	"earshot/coordinator/netcheck"
 	"earshot/coordinator/protocol"
 	"earshot/coordinator/status/warning"
-	"earshot/internal/platform"
 	"earshot/internal/supervisor"
 	"earshot/nft/spec"
 )
@@ -92,7 +91,7 @@ func (m *Monitor) ignoringGateway(at spec.Address) netip.Addr {
 	if !able || !gateway.IsValid() {
 		return netip.Addr{}
 	}
-	isActive := func() bool { return active.ActiveNode(m.State(), at.Services[0].Name) == m.Node && m.HasLease() }
+	isActive := func() bool { return role.ActiveNode(m.State(), at.Services[0].Name) == m.Node && m.HasLease() }
 	ignores, err := prober.GatewayIgnores(at, gateway, isActive)
 	if err != nil {
 		m.Log.Debug("cannot test the gateway from the virtual IP", "address", at.Addr, "error", err)
@@ -127,7 +126,7 @@ func (m *Monitor) TestGateways(ctx context.Context, only ...netip.Addr) (ignored
 func (a *address) hasClients(now time.Time) bool { return now.Sub(a.lastArrival()) < longestQuiet }
 
 func (a *address) ignoredWarning(now time.Time) warning.Warning {
-	w := warning.Unresolved.Of(a.Addr.String(), "the gateway %s answers this node, but not %s: %s", a.tests.gateway, a.Addr, platform.AllowAddress(a.Addr))
+	w := warning.Unresolved.Of(a.Addr.String(), "the gateway %s answers this node, but not %s: %s", a.tests.gateway, a.Addr, netcheck.AllowAddress(a.Addr))
 	if a.hasClients(now) { // the clients may have another way
 		w.Severity, w.Clients = warning.Warn, warning.MaybeClients
 	}

@@ -10,7 +10,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"earshot/coordinator/internal/active"
+	"earshot/coordinator/leader/role"
 	"earshot/coordinator/protocol"
 	"earshot/coordinator/status/warning"
 	"earshot/internal/grid"
@@ -289,7 +289,7 @@ func (m *Monitor) follow() {
 		a.Address = at
 		a.shared = false
 		addresses[at.Addr] = a
-		a.standsBy = at.Single() && active.ActiveNode(st, at.Services[0].Name) != m.Node
+		a.standsBy = at.Single() && role.ActiveNode(st, at.Services[0].Name) != m.Node
 		for _, v := range at.Services {
 			if !st.Services[v.Name].Allows(m.Node) || a.standsBy {
 				continue

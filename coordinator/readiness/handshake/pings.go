@@ -6,10 +6,10 @@ import (
 	"slices"
 	"time"
 
-	"earshot/coordinator/internal/absence"
 	"earshot/coordinator/protocol"
 	"earshot/internal/supervisor"
 	"earshot/nft/spec"
+	"earshot/raftstore/cluster"
 )
 
 // A switch between the router and the nodes may drop the cluster MAC, while the nodes still hear each other. That looks
@@ -72,7 +72,7 @@ func (m *Monitor) followPings(all []spec.Address) {
 		a.pings = nil
 	}
 	for _, n := range m.state.Nodes {
-		if n.Failed && !n.Witness && !absence.IsAway(n) { // it may serve alone, and get the replies (N9)
+		if n.Failed && !n.Witness && !cluster.IsAway(n) { // it may serve alone, and get the replies (N9)
 			all = nil
 		}
 	}

@@ -6,7 +6,6 @@ import (
 
 	"earshot/coordinator/netcheck"
 	"earshot/coordinator/status/warning"
-	"earshot/internal/platform"
 	"earshot/nft/spec"
 )
 
@@ -40,9 +39,9 @@ func causes(addr netip.Addr, at spec.Port, step spec.Step) string {
 		return "check that the firewall allows the port, and the route to a server in a container"
 	case step == spec.StepNoACK:
 		return fmt.Sprintf("check the routes and rules for replies from %s, source address filters, and stateful firewalls that see one direction (Proxmox VE: %s)",
-			addr, platform.AllowInvalid)
+			addr, netcheck.AllowInvalid)
 	}
-	return "check the firewalls of the node and its hypervisor, rp_filter, and the route back to the clients; behind a port filter, " + platform.AllowAddress(addr)
+	return "check the firewalls of the node and its hypervisor, rp_filter, and the route back to the clients; behind a port filter, " + netcheck.AllowAddress(addr)
 }
 
 func (f fault) warning(s *service, at spec.Port) warning.Warning {

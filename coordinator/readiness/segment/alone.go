@@ -5,7 +5,6 @@ import (
 	"slices"
 	"time"
 
-	"earshot/coordinator/internal/absence"
 	"earshot/raftstore/cluster"
 )
 
@@ -100,7 +99,7 @@ func (m *Monitor) needsOwnMAC(p *path) bool {
 func mayBeSplit(st *cluster.State, self string, services []string) bool {
 	for name, n := range st.Nodes {
 		rivals := func(s string) bool { return st.Services[s].Allows(name) && st.ClaimableBy(name, st.Services[s]) }
-		if name != self && !n.Witness && !absence.IsAway(n) && slices.ContainsFunc(services, rivals) {
+		if name != self && !n.Witness && !cluster.IsAway(n) && slices.ContainsFunc(services, rivals) {
 			return true
 		}
 	}

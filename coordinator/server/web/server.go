@@ -16,7 +16,6 @@ import (
 
 	"golang.org/x/net/netutil"
 
-	"earshot/coordinator/internal/httpapi/idle"
 	"earshot/coordinator/protocol"
 )
 
@@ -136,7 +135,7 @@ func (s *Server) listen(address string, pages http.Handler) (serving, error) {
 	}
 	server := &http.Server{
 		Addr:    listener.Addr().String(),
-		Handler: pages, ConnState: idle.NewIdleConns(maxIdle, idleGrace).Note,
+		Handler: pages, ConnState: NewIdleConns(maxIdle, idleGrace).Note,
 		ReadHeaderTimeout: headerTimeout, ReadTimeout: headerTimeout, WriteTimeout: answerTimeout,
 		MaxHeaderBytes: maxHeader, ErrorLog: slog.NewLogLogger(s.log.Handler(), slog.LevelDebug),
 	}

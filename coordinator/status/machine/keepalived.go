@@ -5,7 +5,6 @@ import (
 	"slices"
 
 	"earshot/coordinator/status/warning"
-	"earshot/internal/migration"
 	"earshot/raftstore/cluster"
 )
 
@@ -13,8 +12,8 @@ import (
 // addresses, and during a migration.
 func SharedWithKeepalived(st *cluster.State, addresses []netip.Addr) []netip.Addr {
 	isServed := func(v cluster.Service) bool {
-		stage, _ := migration.MigrationIn(st, v.Name)
-		return stage == migration.NoMigration || stage == migration.MigrationDraining
+		stage, _ := cluster.MigrationIn(st, v.Name)
+		return stage == cluster.NoMigration || stage == cluster.MigrationDraining
 	}
 	return slices.DeleteFunc(slices.Clone(addresses), func(a netip.Addr) bool { return !slices.ContainsFunc(st.At(a), isServed) })
 }

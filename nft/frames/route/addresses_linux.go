@@ -6,7 +6,7 @@ import (
 
 	"github.com/vishvananda/netlink"
 
-	"earshot/nft/internal/vrf"
+	"earshot/nft/conn"
 )
 
 // DefaultGateway returns the zero Addr if no default route leads through the interface.
@@ -15,7 +15,7 @@ func DefaultGateway(ifi *net.Interface, v6 bool) netip.Addr {
 	if v6 {
 		family = netlink.FAMILY_V6
 	}
-	defaults := &netlink.Route{LinkIndex: ifi.Index, Dst: nil, Table: vrf.VRFOf(&netlink.Handle{}, ifi.Index).Table}
+	defaults := &netlink.Route{LinkIndex: ifi.Index, Dst: nil, Table: conn.VRFOf(&netlink.Handle{}, ifi.Index).Table}
 	routes, _ := netlink.RouteListFiltered(family, defaults, netlink.RT_FILTER_OIF|netlink.RT_FILTER_DST|netlink.RT_FILTER_TABLE)
 	for _, r := range routes { // without routes there is no gateway
 		if addr, ok := netip.AddrFromSlice(r.Gw); ok {

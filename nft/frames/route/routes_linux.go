@@ -14,7 +14,7 @@ import (
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
 
-	"earshot/nft/internal/vrf"
+	"earshot/nft/conn"
 	"earshot/nft/spec"
 )
 
@@ -50,7 +50,7 @@ func replyRoute(h *netlink.Handle, from spec.Address, index int) (*netlink.Route
 }
 
 func replyOptions(h *netlink.Handle, from spec.Address, index int) *netlink.RouteGetOptions {
-	return &netlink.RouteGetOptions{SrcAddr: replySource(h, from, index), OifIndex: vrf.VRFOf(h, index).Index}
+	return &netlink.RouteGetOptions{SrcAddr: replySource(h, from, index), OifIndex: conn.VRFOf(h, index).Index}
 }
 
 // routeTo returns nil if there is no route.

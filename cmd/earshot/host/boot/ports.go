@@ -15,7 +15,6 @@ import (
 	"earshot/coordinator/api"
 	"earshot/coordinator/netcheck"
 	"earshot/hashmode"
-	"earshot/internal/obstacle"
 	"earshot/nft/spec"
 )
 
@@ -64,14 +63,14 @@ func (m machine) firewall(ctx context.Context) []spec.Finding {
 		}
 		foresee("", p.packets...)
 	}
-	q := obstacle.FirewallQuery{Nodes: nodes}
+	q := spec.FirewallQuery{Nodes: nodes}
 	for _, d := range m.cfg.Services {
 		q.Add(d.Name, d.Address.Addr(), d.Interface, d.Ports)
 	}
-	closed := map[obstacle.FirewallPort]bool{}
+	closed := map[spec.FirewallPort]bool{}
 	for _, o := range rules.Obstacles(q) {
 		findings = append(findings, findingOf(o))
-		closed[o.FirewallPort] = closed[o.FirewallPort] || o.Kind == obstacle.PortClosed
+		closed[o.FirewallPort] = closed[o.FirewallPort] || o.Kind == spec.PortClosed
 	}
 	for _, p := range q.Ports {
 		if !closed[p] {
@@ -81,9 +80,9 @@ func (m machine) firewall(ctx context.Context) []spec.Finding {
 	return findings
 }
 
-func findingOf(o obstacle.Obstacle) spec.Finding {
+func findingOf(o spec.Obstacle) spec.Finding {
 	f := spec.Finding{Service: o.Service, Severity: spec.Warn, What: o.What(), Fix: o.Cure}
-	if o.Kind != obstacle.PortClosed {
+	if o.Kind != spec.PortClosed {
 		return f
 	}
 	f.What += ", so this node's clients get no answer"

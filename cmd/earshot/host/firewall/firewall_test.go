@@ -11,7 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"earshot/hashmode"
-	"earshot/internal/obstacle"
+	"earshot/nft/spec"
 )
 
 func recorded(t *testing.T, name string) string {
@@ -170,7 +170,7 @@ func TestWhichRulesAreObstacles(t *testing.T) {
 		filter + "-A INPUT -p tcp -j ACCEPT\n-A INPUT -p udp --sport 123 --dport 123 -j ACCEPT":           "", // ntpd sends so
 		filter + "-A INPUT -p udp -j ACCEPT\n-A INPUT -p tcp ! --tcp-flags FIN,SYN,RST,ACK SYN -j ACCEPT": "closed tcp/80",
 	} {
-		q := obstacle.FirewallQuery{Nodes: packet("tcp/80").NotFrom}
+		q := spec.FirewallQuery{Nodes: packet("tcp/80").NotFrom}
 		q.Add("web", packet("tcp/80").To, "eth0", []string{"esp", "tcp/80", "udp/123"})
 		got := ""
 		for _, o := range (Rules{tables: parseIPTables("iptables", rules+"\nCOMMIT\n")}).Obstacles(q) {

@@ -4,26 +4,26 @@ import (
 	"net/netip"
 	"slices"
 
-	"earshot/internal/obstacle"
 	"earshot/nft"
+	"earshot/nft/spec"
 )
 
 // Obstacles finds the ports of services that the rules close or exempt from conntrack. The agent and `earshot check`
 // both go by it.
-func (r Rules) Obstacles(q obstacle.FirewallQuery) (all []obstacle.Obstacle) {
+func (r Rules) Obstacles(q spec.FirewallQuery) (all []spec.Obstacle) {
 	for _, port := range q.Ports {
 		client := FromClient(port, q.Nodes)
 		exemption, untracked := r.untracks(client)
 		if untracked {
-			all = append(all, obstacle.Obstacle{FirewallPort: port, Kind: obstacle.PortUntracked, By: exemption.By(), Cure: exemption.deleteNoTrack()})
+			all = append(all, spec.Obstacle{FirewallPort: port, Kind: spec.PortUntracked, By: exemption.By(), Cure: exemption.deleteNoTrack()})
 		}
 		block, closed := r.Blocks(client)
 		if !closed {
 			continue
 		}
 		admitsNodes := slices.ContainsFunc(q.Nodes, func(node netip.Addr) bool { return r.admits(node, client) })
-		all = append(all, obstacle.Obstacle{
-			FirewallPort: port, Kind: obstacle.PortClosed, By: block.By(), Cure: block.Cure(port.Numbers),
+		all = append(all, spec.Obstacle{
+			FirewallPort: port, Kind: spec.PortClosed, By: block.By(), Cure: block.Cure(port.Numbers),
 			AdmitsNodes: admitsNodes, SparesOpen: r.sparesOpen(client), Loading: block.loading,
 		})
 	}
@@ -31,7 +31,7 @@ func (r Rules) Obstacles(q obstacle.FirewallQuery) (all []obstacle.Obstacle) {
 }
 
 // FromClient is the packet of any host that is not one of the nodes.
-func FromClient(port obstacle.FirewallPort, nodes []netip.Addr) Packet {
+func FromClient(port spec.FirewallPort, nodes []netip.Addr) Packet {
 	p := Packet{From: netip.PrefixFrom(port.Address, 0).Masked(), NotFrom: nodes, To: port.Address, Ports: port.Numbers}
 	if !nft.InVRF(port.Interface) { // there, some hooks see the name of the VRF
 		p.Interface = port.Interface

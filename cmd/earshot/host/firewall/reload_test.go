@@ -6,12 +6,12 @@ import (
 
 	"github.com/stretchr/testify/assert"
 
-	"earshot/internal/obstacle"
+	"earshot/nft/spec"
 )
 
 // obstacleAt describes what closes a port.
 func obstacleAt(r Rules, port string) string {
-	q := obstacle.FirewallQuery{Nodes: packet(port).NotFrom}
+	q := spec.FirewallQuery{Nodes: packet(port).NotFrom}
 	q.Add("web", packet(port).To, "eth0", []string{port})
 	for _, o := range r.Obstacles(q) {
 		return o.By + map[bool]string{true: " loads"}[o.Loading] + map[bool]string{true: " spares"}[o.SparesOpen] + ": " + o.Cure

@@ -11,10 +11,10 @@ import (
 	"syscall"
 	"time"
 
-	"earshot/internal/obstacle"
 	"earshot/internal/sockets"
 	"earshot/internal/subprocess"
 	"earshot/nft"
+	"earshot/nft/spec"
 )
 
 // The agent has a child read the rules. A large firewall takes time and memory, and the agent has a high priority
@@ -30,7 +30,7 @@ const maxReading = 16 << 20
 const readerLimit = readLimit + 10*time.Second
 
 type reading struct {
-	Obstacles []obstacle.Obstacle
+	Obstacles []spec.Obstacle
 	// Unread are the sets whose elements do not count.
 	Unread []string
 	// Unlisted says why a listing did not end.
@@ -43,7 +43,7 @@ func IsReader(args []string) bool { return len(args) == 2 && args[1] == readerAr
 
 // RunReader answers the query of a Watch, and returns the exit status.
 func RunReader(ctx context.Context, in io.Reader, out io.Writer) int {
-	var q obstacle.FirewallQuery
+	var q spec.FirewallQuery
 	if err := json.NewDecoder(in).Decode(&q); err != nil {
 		return 1
 	}
@@ -85,7 +85,7 @@ func (w *Watch) Watch(ctx context.Context, changed func()) {
 }
 
 // Obstacles reads the rules. See [Rules.Obstacles].
-func (w *Watch) Obstacles(ctx context.Context, q obstacle.FirewallQuery) (_ []obstacle.Obstacle, cpu time.Duration, _ error) {
+func (w *Watch) Obstacles(ctx context.Context, q spec.FirewallQuery) (_ []spec.Obstacle, cpu time.Duration, _ error) {
 	query, err := json.Marshal(q)
 	if err != nil {
 		return nil, 0, err
@@ -109,11 +109,11 @@ func (w *Watch) Obstacles(ctx context.Context, q obstacle.FirewallQuery) (_ []ob
 }
 
 // HasServer is the function of that name.
-func (*Watch) HasServer(p obstacle.FirewallPort) bool { return HasServer(p) }
+func (*Watch) HasServer(p spec.FirewallPort) bool { return HasServer(p) }
 
 // HasServer reports whether a socket of this machine waits for the clients of a port. If not, they lose nothing by
 // the firewall.
-func HasServer(p obstacle.FirewallPort) bool {
+func HasServer(p spec.FirewallPort) bool {
 	all, _ := sockets.Listeners(p.Numbers.Protocol, 0) // then no server is known
 	return slices.ContainsFunc(all, func(l sockets.Listener) bool {
 		number := l.Address.Port()

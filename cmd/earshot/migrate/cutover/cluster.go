@@ -10,7 +10,6 @@ import (
 
 	"earshot/coordinator/api"
 	"earshot/coordinator/protocol"
-	"earshot/internal/migration"
 	"earshot/raftstore/cluster"
 )
 
@@ -46,17 +45,17 @@ type Cluster struct {
 	Node  string
 }
 
-func stageOf(d cluster.Definition) migration.MigrationStage {
-	stage, _ := migration.MigrationOf(d.Nodes)
+func stageOf(d cluster.Definition) cluster.MigrationStage {
+	stage, _ := cluster.MigrationOf(d.Nodes)
 	return stage
 }
 
 // Pending reports whether a service with these nodes is still being taken over.
-func Pending(nodes []string) bool { return slices.Contains(nodes, migration.PendingMark) }
+func Pending(nodes []string) bool { return slices.Contains(nodes, cluster.PendingMark) }
 
 func isPending(d cluster.Definition) bool { return Pending(d.Nodes) }
 
-func isWithdrawn(d cluster.Definition) bool { return stageOf(d) == migration.MigrationWithdrawn }
+func isWithdrawn(d cluster.Definition) bool { return stageOf(d) == cluster.MigrationWithdrawn }
 
 // marked is a valid value of `nodes`.
 func marked(mark string, nodes ...string) []string {

@@ -11,7 +11,6 @@ import (
 	"earshot/coordinator/api"
 	"earshot/coordinator/protocol"
 	"earshot/coordinator/status/summary"
-	"earshot/internal/migration"
 	"earshot/raftstore/cluster"
 )
 
@@ -30,7 +29,7 @@ type Shares struct {
 // SharesOf leaves out the marks and pins of an earlier rollback that has not ended.
 func SharesOf(services []cluster.Definition, s api.Status) (shares Shares) {
 	for _, d := range services {
-		if stageOf(d) != migration.NoMigration || d.Follows != "" {
+		if stageOf(d) != cluster.NoMigration || d.Follows != "" {
 			continue
 		}
 		shares.Services = append(shares.Services, d)
@@ -47,8 +46,8 @@ func SharesOf(services []cluster.Definition, s api.Status) (shares Shares) {
 // addresses back does not count: the others have its clients.
 func (c Cluster) Precedes(services []cluster.Definition, s api.Status) string {
 	for _, d := range services {
-		stage, first := migration.MigrationOf(d.Nodes)
-		if first != "" && first != c.Node && (stage == migration.MigrationWithdrawn || !isGone(s, first)) {
+		stage, first := cluster.MigrationOf(d.Nodes)
+		if first != "" && first != c.Node && (stage == cluster.MigrationWithdrawn || !isGone(s, first)) {
 			return first
 		}
 	}
@@ -74,7 +73,7 @@ func (c Cluster) BeginRollback(ctx context.Context) (first string, _ error) {
 		if !isWithdrawn(*d) {
 			standbys = slices.DeleteFunc(standbys, func(name string) bool { return !d.Allows(name) })
 		}
-		d.Nodes = marked(migration.DrainingMark(c.Node), append(standbys, c.Node)...)
+		d.Nodes = marked(cluster.DrainingMark(c.Node), append(standbys, c.Node)...)
 		return nil
 	})
 	if errors.Is(err, errFollows) {
@@ -129,7 +128,7 @@ func (c Cluster) ExcludeOthers(ctx context.Context) error {
 		if !c.isFirst(*d) {
 			return c.errNotFirst()
 		}
-		d.Nodes = marked(migration.WithdrawnMark, c.Node)
+		d.Nodes = marked(cluster.WithdrawnMark, c.Node)
 		if !d.OneActive() {
 			d.Drain = 0
 		}
@@ -151,7 +150,7 @@ func (c Cluster) ExcludeOthers(ctx context.Context) error {
 }
 
 func (c Cluster) isFirst(d cluster.Definition) bool {
-	_, first := migration.MigrationOf(d.Nodes)
+	_, first := cluster.MigrationOf(d.Nodes)
 	return first == c.Node
 }
 
@@ -297,7 +296,7 @@ func (c Cluster) AwaitEnd(ctx context.Context, first string, waits func()) error
 	for {
 		v, _ := c.look(ctx) // without a status, there is no quorum
 		hasEnded := isGone(v.Status, first)
-		hasMark := slices.ContainsFunc(v.defined, func(d cluster.Definition) bool { return stageOf(d) != migration.NoMigration })
+		hasMark := slices.ContainsFunc(v.defined, func(d cluster.Definition) bool { return stageOf(d) != cluster.NoMigration })
 		switch {
 		case ctx.Err() != nil:
 			return ctx.Err()

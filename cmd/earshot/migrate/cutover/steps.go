@@ -14,7 +14,6 @@ import (
 	"earshot/coordinator/protocol"
 	"earshot/coordinator/status/summary"
 	"earshot/hashmode"
-	"earshot/internal/migration"
 	"earshot/raftstore/cluster"
 )
 
@@ -39,7 +38,7 @@ func (c Cluster) DefineUnassigned(ctx context.Context, services []cluster.Defini
 		given := services[slices.IndexFunc(services, func(given cluster.Definition) bool { return given.Name == d.Name })]
 		d.Managed, d.LocalCheck = given.Managed, given.LocalCheck
 		if d.Follows == "" {
-			d.Nodes = marked(migration.PendingMark)
+			d.Nodes = marked(cluster.PendingMark)
 		}
 	}
 	return c.Agent.Apply(ctx, plan.Changes)
@@ -139,7 +138,7 @@ func (c Cluster) TakeAddresses(ctx context.Context, addresses []netip.Addr) erro
 	taken := map[string]cluster.Definition{} // the edit may run several times
 	err := c.advance(ctx, func(d *cluster.Definition) {
 		if slices.Contains(addresses, d.Address.Addr()) {
-			d.Nodes = marked(migration.PendingMark, c.Node)
+			d.Nodes = marked(cluster.PendingMark, c.Node)
 			taken[d.Name] = *d
 		}
 	})
@@ -200,7 +199,7 @@ func (c Cluster) Share(ctx context.Context, config []cluster.Definition) error {
 		if len(nodes) == 0 {
 			nodes = members
 		}
-		d.Nodes = marked(migration.PendingMark, slices.Concat(d.Nodes, nodes)...)
+		d.Nodes = marked(cluster.PendingMark, slices.Concat(d.Nodes, nodes)...)
 	})
 }
 
@@ -281,7 +280,7 @@ func (c Cluster) Withdraw(ctx context.Context) (committed bool) {
 			return ErrCommitted
 		}
 		if isPending(*d) {
-			d.Nodes = marked(migration.WithdrawnMark, v.owners(d.Name)...)
+			d.Nodes = marked(cluster.WithdrawnMark, v.owners(d.Name)...)
 		}
 		return nil
 	})

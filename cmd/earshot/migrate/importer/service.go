@@ -11,11 +11,11 @@ import (
 
 	"earshot/cmd/earshot/config/typed"
 	"earshot/hashmode"
-	"earshot/internal/capacity"
+	"earshot/raftstore/cluster"
 )
 
 const (
-	mostServices = capacity.MaxServices
+	mostServices = cluster.MaxServices
 	mostPorts    = 256 // ports and ranges of one service
 	mostChecks   = 32  // of one service
 	mostNodes    = 256 // in peers, and in a range of real servers

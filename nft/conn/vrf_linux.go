@@ -1,10 +1,11 @@
-// Package vrf finds the routing table in which the routes of an interface are.
-package vrf
+package conn
 
 import (
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
 )
+
+// This file finds the routing table in which the routes of an interface are.
 
 // A VRF is a routing domain. The default one has no name, and the index 0.
 type VRF struct {

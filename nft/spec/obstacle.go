@@ -1,5 +1,4 @@
-// Package obstacle has the plain values in which a node asks what its firewall does to the ports of its services.
-package obstacle
+package spec
 
 import (
 	"fmt"
@@ -7,6 +6,8 @@ import (
 
 	"earshot/hashmode"
 )
+
+// This file has the plain values in which a node asks what its firewall does to the ports of its services.
 
 // A FirewallQuery has the ports that must be open.
 type FirewallQuery struct {

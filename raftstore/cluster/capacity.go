@@ -1,7 +1,8 @@
-// Package capacity has the limit on the number of services. Commands, plans and the import share it.
-package capacity
+package cluster
 
 import "fmt"
+
+// This file has the limit on the number of services. Commands, plans and the import share it.
 
 // MaxServices is how many services a cluster can have. Each one has rules, sets and a packet socket on every node. With
 // 1,000, one transaction of rules outlasts a lease, each ARP frame passes all sockets, and the kernel lists the rules in

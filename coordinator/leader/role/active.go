@@ -1,6 +1,4 @@
-// Package active reads from the cluster's state which node serves a service with `active: one`. Its functions are pure.
-// Package switchover carries out the moves, and has the rules.
-package active
+package role
 
 import (
 	"slices"
@@ -8,6 +6,9 @@ import (
 	"earshot/raftstore/cause"
 	"earshot/raftstore/cluster"
 )
+
+// This file reads from the cluster's state which node serves a service with `active: one`. Its functions are pure.
+// Package switchover carries out the moves, and has the rules.
 
 // MayBeActive reports whether the state lets a node serve if it owns the service's bucket. An owner that cannot serve must
 // close at once (O4). An owner that is only about to leave goes on until the role has moved.

@@ -1,4 +1,4 @@
-package active_test
+package role_test
 
 import (
 	"testing"
@@ -6,7 +6,7 @@ import (
 	"github.com/stretchr/testify/assert"
 
 	"earshot/coordinator/coordtest"
-	"earshot/coordinator/internal/active"
+	"earshot/coordinator/leader/role"
 	"earshot/raftstore/cause"
 	"earshot/raftstore/cluster"
 )
@@ -45,7 +45,7 @@ func TestWhoMayBeActiveO4O7(t *testing.T) {
 			st := stateWithRole(cluster.Definition{RoleBy: roleBy})
 			st.Nodes["a"] = c.node
 			for service := range st.Services {
-				if active.MayBeActive(st, "a", service) != want {
+				if role.MayBeActive(st, "a", service) != want {
 					t.Errorf("%s, role_by %s: may serve %s: %v", name, roleBy, service, !want)
 				}
 			}
@@ -53,19 +53,19 @@ func TestWhoMayBeActiveO4O7(t *testing.T) {
 	}
 	st := stateWithRole(cluster.Definition{Fallback: cluster.FallbackRefuse})
 	st.Nodes["a"] = notReady(cause.StopText, nil)
-	assert.False(t, active.MayBeActive(st, "a", "db"), "a node may serve while the service refuses all clients")
+	assert.False(t, role.MayBeActive(st, "a", "db"), "a node may serve while the service refuses all clients")
 }
 
 func TestAllAddressesOfARoleWaitForAFormerOwnerO10(t *testing.T) {
 	st := stateWithRole(cluster.Definition{})
-	assert.False(t, active.AwaitsStop(st, "db"), "db waits without a former owner")
+	assert.False(t, role.AwaitsStop(st, "db"), "db waits without a former owner")
 	admin := st.Services["admin"]
 	admin.Map = coordtest.MapOf(cluster.Slot{Owner: "a", FormerOwners: []string{"b"}})
 	st.Services["admin"] = admin
-	assert.True(t, active.AwaitsStop(st, "db"), "db does not wait for the former owner of admin")
-	if !active.IsStopping(admin, "b") || active.IsStopping(admin, "a") {
+	assert.True(t, role.AwaitsStop(st, "db"), "db does not wait for the former owner of admin")
+	if !role.IsStopping(admin, "b") || role.IsStopping(admin, "a") {
 		t.Error("b must stop, and no other node")
 	}
 	admin.Active = ""
-	assert.False(t, active.IsStopping(admin, "b"), "b must stop although all nodes are active")
+	assert.False(t, role.IsStopping(admin, "b"), "b must stop although all nodes are active")
 }

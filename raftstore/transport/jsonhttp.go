@@ -1,6 +1,4 @@
-// Package jsonhttp has what the agent's APIs share: JSON bodies with limits. Each API keeps its own
-// form of errors.
-package jsonhttp
+package transport
 
 import (
 	"bytes"
@@ -11,6 +9,9 @@ import (
 	"net/http"
 	"time"
 )
+
+// This file has what the agent's APIs share: JSON bodies with limits. Each API keeps its own
+// form of errors.
 
 const (
 	// maxRequest is the longest body of a request, in bytes.

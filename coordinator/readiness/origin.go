@@ -1,7 +1,8 @@
-// Package origin says which definition of a service counts on a node: the cluster's, or the config file's.
-package origin
+package readiness
 
 import "earshot/raftstore/cluster"
+
+// This file says which definition of a service counts on a node: the cluster's, or the config file's.
 
 // CheckSource says where a node has the health checks of a service from. All other keys are the cluster's.
 type CheckSource int

@@ -1,6 +1,4 @@
-// Package entry says how to add a health check that the cluster does not store, such as a script: each node's config
-// file needs an entry for the service.
-package entry
+package config
 
 import (
 	"errors"
@@ -10,6 +8,9 @@ import (
 	"earshot/cmd/earshot/hint"
 	"earshot/coordinator/services/servicetext"
 )
+
+// This file says how to add a health check that the cluster does not store, such as a script: each node's config
+// file needs an entry for the service.
 
 // EntryNeeded refuses a command that gives a service such a check.
 type EntryNeeded struct {

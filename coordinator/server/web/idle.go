@@ -1,6 +1,4 @@
-// Package idle limits the connections of an HTTP server that send no request. Browsers open some in
-// advance, and programs forget to close theirs. They must not use up the agent's file descriptors.
-package idle
+package web
 
 import (
 	"net"
@@ -9,6 +7,9 @@ import (
 	"sync"
 	"time"
 )
+
+// This file limits the connections of an HTTP server that send no request. Browsers open some in
+// advance, and programs forget to close theirs. They must not use up the agent's file descriptors.
 
 // IdleConns closes the oldest idle connection when there are too many.
 type IdleConns struct {

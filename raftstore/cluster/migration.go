@@ -1,12 +1,11 @@
-// Package migration has the marks that show a move from keepalived, or back to it. The commands write them into the key
-// `nodes` of each service, as names that no machine has, and the status reads them. Package cutover has the steps.
-package migration
+package cluster
 
 import (
 	"slices"
-
-	"earshot/raftstore/cluster"
 )
+
+// This file has the marks that show a move from keepalived, or back to it. The commands write them into the key
+// `nodes` of each service, as names that no machine has, and the status reads them. Package cutover has the steps.
 
 // A MigrationStage says how far the move of a service is.
 type MigrationStage int
@@ -56,7 +55,7 @@ func MigrationOf(nodes []string) (_ MigrationStage, first string) {
 }
 
 // MigrationIn is Of for a service of the cluster. The name of a member is no mark.
-func MigrationIn(st *cluster.State, service string) (_ MigrationStage, first string) {
+func MigrationIn(st *State, service string) (_ MigrationStage, first string) {
 	stage, first := MigrationOf(st.Lead(service).Nodes)
 	if stage == NoMigration {
 		return NoMigration, ""

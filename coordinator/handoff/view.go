@@ -1,17 +1,18 @@
-// Package view gives the cluster's state to all parts that prepare, detect or report.
-//
-// The applied state is not good enough for them. After a start it is empty, and then passes through the whole log.
-// Without a leader it stays empty, because only a leader says what is committed. So a View never goes back behind a
-// floor: the end of the log at the start of the process, or the state of this node's last takeover.
-//
-// Parts that keep I1 do not use a View. They read the applied state or the log, as their rules say.
-package view
+package handoff
 
 import (
 	"sync/atomic"
 
 	"earshot/raftstore/cluster"
 )
+
+// This file gives the cluster's state to all parts that prepare, detect or report.
+//
+// The applied state is not good enough for them. After a start it is empty, and then passes through the whole log.
+// Without a leader it stays empty, because only a leader says what is committed. So a View never goes back behind a
+// floor: the end of the log at the start of the process, or the state of this node's last takeover.
+//
+// Parts that keep I1 do not use a View. They read the applied state or the log, as their rules say.
 
 // ViewLog is this node's copy of the Raft log.
 type ViewLog interface {

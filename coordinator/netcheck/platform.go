@@ -1,10 +1,11 @@
-// Package platform has the advice for hypervisors' networks, so that init, join, check and the status give the same.
-package platform
+package netcheck
 
 import (
 	"fmt"
 	"net/netip"
 )
+
+// This file has the advice for hypervisors' networks, so that init, join, check and the status give the same.
 
 // AllowInvalid lets a Proxmox host pass connections of which it sees only one direction.
 const AllowInvalid = "set `nf_conntrack_allow_invalid: 1` under [OPTIONS] in each host's /etc/pve/nodes/HOST/host.fw"
