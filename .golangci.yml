@@ -66,6 +66,18 @@ linters:
             - {pkg: github.com/spf13, desc: "cmd alone reads flags and files"}
             - {pkg: go.etcd.io/bbolt, desc: "raftstore alone has the database"}
             - {pkg: earshot/e2e, desc: "the product does not know its tests"}
+        protocol:
+          files: ["**/coordinator/leader/**", "**/coordinator/lease/**", "**/coordinator/protocol/**", "!$test"]
+          list-mode: lax
+          allow: [earshot/coordinator/leader, earshot/coordinator/lease, earshot/coordinator/protocol, earshot/coordinator/status/metrics, earshot/coordinator/status/warning]
+          deny:
+            - {pkg: earshot/coordinator, desc: "leases and maps depend on no part that detects, writes rules or reports"}
+        internal:
+          files: ["${config-path}/internal/**", "!**/devtools/**", "!$test"]
+          list-mode: lax
+          allow: [earshot/internal]
+          deny:
+            - {pkg: earshot/, desc: "these packages know no cluster"}
         health:
           files: ["**/coordinator/readiness/health/**", "!$test"]
           list-mode: lax
