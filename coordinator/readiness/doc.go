@@ -22,7 +22,7 @@
 //     [cause.Source], or a [cause.Ladder] if only clients can show the repair.
 //  2. Give it a sentence, and teach [cause.Of] that sentence, because the log and the peers get only the text. The
 //     previous release takes an unknown sentence for a lost link. Add the sentence to that package's testdata/released.txt.
-//  3. Write a package below this one. After each look it calls [Node.Report] with all its faults,
+//  3. Write a package below coordinator/readiness. After each look it calls [Node.Report] with all its faults,
 //     or [Node.HoldDown] for a cause with a ladder. It reports a fault only if a ready peer is better off, and
 //     otherwise warns: the last node must not give up. Each warning needs a row in coordinator/status/warning.
 //  4. Give it the methods of the monitor interface in coordinator/detectors.go, and add it to the list there. The list
