@@ -27,7 +27,6 @@ type askTask struct {
 	Target    netip.AddrPort
 	Sources   []netip.Addr  // one connection at a time from each
 	Keepalive bool          // otherwise each request gets a new connection
-	Upload    bool          // a request is uploadSize bytes for a sink
 	Warmup    time.Duration // not counted
 	Span      time.Duration // counted
 }
@@ -84,9 +83,6 @@ func (o askTask) run() answers {
 }
 
 func (o askTask) request() []byte {
-	if o.Upload {
-		return bytes.Repeat([]byte{'x'}, uploadSize)
-	}
 	return fmt.Appendf(nil, "GET / HTTP/1.1\r\nHost: %s\r\nConnection: %s\r\n\r\n",
 		o.Target, map[bool]string{true: "keep-alive", false: "close"}[o.Keepalive])
 }

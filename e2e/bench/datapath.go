@@ -13,7 +13,11 @@ import (
 	"earshot/hashmode"
 )
 
-const dataPathRounds = 15
+const (
+	dataPathRounds = 15
+	// dataPathLease is longer than the default, because the agents share their CPUs with the load.
+	dataPathLease = time.Second
+)
 
 // dataPathPart uses running agents, because the frames part can load only the rules of this source.
 func dataPathPart() part {
@@ -33,7 +37,7 @@ func measureDataPath(ctx context.Context, r *environment) (t table, err error) {
 	}
 	var sites []*cpuSite
 	for i, version := range []*environment{r, old} {
-		c, buildErr := version.clusterOf(nodes, growthLease, hashmode.SourceIPSourcePort, 2, "tcp/80")
+		c, buildErr := version.clusterOf(nodes, dataPathLease, hashmode.SourceIPSourcePort, 2, "tcp/80")
 		if buildErr != nil {
 			return t, buildErr
 		}
@@ -45,11 +49,9 @@ func measureDataPath(ctx context.Context, r *environment) (t table, err error) {
 		if err != nil {
 			return t, err
 		}
-		site := newCPUSite(c, []string{thisProgram, released}[i])
-		site.at = shared
-		sites = append(sites, site)
+		sites = append(sites, newCPUSite(c, []string{thisProgram, released}[i]))
 	}
-	requests := slices.DeleteFunc(workloads(), func(w workload) bool { return w.task.Upload })
+	requests := workloads()
 	err = errors.Join(lab.Wait(ctx, restFor), measureInTurn(ctx, sites, requests, dataPathRounds))
 	if err != nil {
 		return t, err
@@ -64,7 +66,7 @@ func measureDataPath(ctx context.Context, r *environment) (t table, err error) {
 	}
 	t.Rows = append(t.Rows, besideRelease("a foreign frame, ns", frames[0], frames[1]))
 	t.Notes = []string{
-		fmt.Sprintf("Each version has %d nodes with a lease of %v. They take turns, and ratios are calculated for each round.", nodes, growthLease),
+		fmt.Sprintf("Each version has %d nodes with a lease of %v. They take turns, and ratios are calculated for each round.", nodes, dataPathLease),
 		fmt.Sprintf("Requests: CPU time of the client, the bridge, the agents and the servers. Medians of %d rounds of %v.", dataPathRounds, cpuSpan),
 		fmt.Sprintf("A foreign frame: time in one node's kernel, minus that of a plain drop at netdev ingress. Medians of %d rounds of %d frames.", frameRounds, frameBurst),
 	}

@@ -40,7 +40,6 @@ type environment struct {
 	runs int
 	rows rowFilter
 
-	repeats int  // see options
 	release bool // see options
 }
 
@@ -60,18 +59,6 @@ func (r *environment) latestRelease() *environment {
 	old := *r
 	old.bin = bin
 	return &old
-}
-
-// versions returns this program, and with -release also the latest release.
-func (r *environment) versions() ([]*environment, error) {
-	if !r.release {
-		return []*environment{r}, nil
-	}
-	old := r.latestRelease()
-	if old == nil {
-		return nil, errNoRelease
-	}
-	return []*environment{r, old}, nil
 }
 
 var errNoRelease = errors.New(released + " cannot be built: the comparison needs a clone with Git's history")
@@ -97,6 +84,16 @@ func (r *environment) clusterOf(count int, lease time.Duration, mode hashmode.Mo
 		Services: map[string]lab.Service{service: {
 			Address: shared.String() + "/24", Interface: "eth1", Hash: string(mode),
 			Ports: ports, Buckets: buckets, MAC: clusterMAC,
+		}},
+	})
+}
+
+// macModeCluster builds a lab whose service has a mac_mode.
+func (r *environment) macModeCluster(macMode string, mode hashmode.Mode, clients int) (*cluster, error) {
+	return r.clusterIn(lab.Options{
+		Nodes: nodes, Clients: clients, Dir: r.dir, Lease: lease,
+		Services: map[string]lab.Service{service: {
+			Address: shared.String() + "/24", Interface: "eth1", Hash: string(mode), Buckets: buckets, MACMode: macMode,
 		}},
 	})
 }

@@ -86,8 +86,8 @@ func (w *frameWay) close() {
 
 // connect gives the node of a way its cable, its addresses and its rules.
 func (f *frameLab) connect(ctx context.Context, w *frameWay, cable string) error {
-	nodeMAC := frameMAC(1)
-	if err := f.senders.Do(func() error { return frameCable(cable, w.node, nodeMAC[:]) }); err != nil {
+	nodeMAC := net.HardwareAddr{2, 0xea, 9, 0, 0, 1}
+	if err := f.senders.Do(func() error { return frameCable(cable, w.node, nodeMAC) }); err != nil {
 		return err
 	}
 	if err := w.node.Do(func() error { return errors.Join(frameAddresses(), countAtInput()) }); err != nil {
@@ -125,7 +125,7 @@ func (f *frameLab) add(ctx context.Context, w *frameWay, cable string) (err erro
 // plug opens the socket for one kind of frames.
 func (f *frameLab) plug(w *frameWay, kind frameKind, cable string) error {
 	packets := packetsFor(w, kind)
-	if kind == knownFrames && w.sendsOn == 0 {
+	if kind == knownFrames {
 		if err := w.node.Do(func() error { return track(packets) }); err != nil {
 			return err
 		}
@@ -143,9 +143,6 @@ func (w *frameWay) openSocket(kind frameKind, cable string, packets []nfttest.Pa
 	if err != nil {
 		return err
 	}
-	if own := frameMAC(1); w.sendsOn > 0 {
-		mac = own[:]
-	}
 	var frames [][]byte
 	for _, p := range packets {
 		frames = append(frames, p.Frames(net.HardwareAddr{2, 0xea, 9, 0, 0, 2}, mac)...)
@@ -155,16 +152,12 @@ func (w *frameWay) openSocket(kind frameKind, cable string, packets []nfttest.Pa
 }
 
 // check sends each frame of a kind once. All own ones and no foreign one must reach the node's input
-// hook, unless the node sends them on.
+// hook.
 func (f *frameLab) check(w *frameWay, kind frameKind) error {
 	if err := w.renewLease(); err != nil {
 		return err
 	}
-	counted, each := w.counted, uint64(1)
-	if w.sendsOn > 0 {
-		counted, each = w.sent, w.sendsOn
-	}
-	before, err := counted()
+	before, err := w.counted()
 	if err != nil {
 		return err
 	}
@@ -173,12 +166,12 @@ func (f *frameLab) check(w *frameWay, kind frameKind) error {
 	}
 	want := uint64(0)
 	if kind != foreignFrames {
-		want = each * uint64(kind.clients())
+		want = uint64(kind.clients())
 	}
 	// The last frames may arrive after send has returned.
 	return lab.Poll(context.Background(), formLimit, func() error {
-		after, err := counted()
-		if got := after - before; err == nil && (got < want || got > want && w.sendsOn == 0) { // a node also sends frames of its own
+		after, err := w.counted()
+		if err == nil && after-before != want {
 			err = fmt.Errorf("%s: %d of %d %s frames came through, want %d", w.name, after-before, kind.clients(), kind, want)
 		}
 		return err

@@ -63,8 +63,6 @@ type frameWay struct {
 	// owns reports whether the node answers a client. Without it, all frames are of each kind.
 	owns  func(from, to netip.AddrPort) bool
 	kinds []frameKind // nil: all
-	// sendsOn is how many frames the node sends for each one, which comes to its own MAC.
-	sendsOn uint64
 
 	node  *lab.Namespace
 	plane *nft.Plane // of Earshot's ways
