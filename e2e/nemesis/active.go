@@ -63,8 +63,8 @@ func (o *oneActive) summarize(out io.Writer) {
 }
 
 // activeFaults are aimed at the active node.
-func activeFaults() []fault {
-	return []fault{
+func activeFaults() []faultKind {
+	return []faultKind{
 		{name: "active node loses power", weight: 4, inject: onActive((*injection).powerLoss)},
 		{name: "active node is isolated", weight: 4, inject: onActive((*injection).isolate)},
 		{name: "active node is paused", weight: 4, inject: onActive((*injection).pauseNode)},

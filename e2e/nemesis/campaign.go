@@ -217,7 +217,7 @@ func (c *campaign) run(ctx context.Context, count int) (err error) {
 	return nil
 }
 
-func (c *campaign) injectAll(ctx context.Context, all []fault, count int) error {
+func (c *campaign) injectAll(ctx context.Context, all []faultKind, count int) error {
 	for i := 0; (count == 0 || i < count) && ctx.Err() == nil; i++ {
 		if i > 0 && i%rotation == 0 {
 			if err := c.keepGoing(c.stopClients()); err != nil {
@@ -245,13 +245,13 @@ func (c *campaign) keepGoing(err error) error {
 }
 
 // pick chooses a random fault by weight.
-func (c *campaign) pick(all []fault) fault {
+func (c *campaign) pick(all []faultKind) faultKind {
 	total := 0
 	for _, f := range all {
 		total += f.weight
 	}
 	at := c.rand.IntN(total)
-	return all[slices.IndexFunc(all, func(f fault) bool {
+	return all[slices.IndexFunc(all, func(f faultKind) bool {
 		at -= f.weight
 		return at < 0
 	})]
@@ -259,7 +259,7 @@ func (c *campaign) pick(all []fault) fault {
 
 // inject injects one fault, waits until the cluster is complete, and checks the rules. A signal
 // does not interrupt it.
-func (c *campaign) inject(f fault) error {
+func (c *campaign) inject(f faultKind) error {
 	ctx := context.Background()
 	a := &injection{campaign: c, ctx: ctx}
 	if err := c.rest(ctx); err != nil {

@@ -12,8 +12,8 @@ import (
 )
 
 // diskFaults spoil the disk of one node, or those of all.
-func diskFaults() []fault {
-	var all []fault
+func diskFaults() []faultKind {
+	var all []faultKind
 	for _, kind := range []struct {
 		name  string
 		spoil func(*injection, *faultydisk.Disk) error
@@ -28,10 +28,10 @@ func diskFaults() []fault {
 		}},
 	} {
 		all = append(all,
-			fault{name: kind.name + " disk", weight: 2, inject: onNode(func(a *injection, n *lab.Node) error {
+			faultKind{name: kind.name + " disk", weight: 2, inject: onNode(func(a *injection, n *lab.Node) error {
 				return a.spoilDisks([]*lab.Node{n}, kind.spoil)
 			})},
-			fault{name: "all disks " + kind.name, weight: 2, inject: func(a *injection) error { return a.spoilDisks(a.Nodes, kind.spoil) }},
+			faultKind{name: "all disks " + kind.name, weight: 2, inject: func(a *injection) error { return a.spoilDisks(a.Nodes, kind.spoil) }},
 		)
 	}
 	return all

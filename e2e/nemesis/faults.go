@@ -11,9 +11,9 @@ import (
 	"earshot/e2e/lab"
 )
 
-// fault is one kind of fault. inject causes it, repairs it and notes what it did. It does not wait
+// faultKind is one kind of fault. inject causes it, repairs it and notes what it did. It does not wait
 // until the cluster is complete again.
-type fault struct {
+type faultKind struct {
 	name   string
 	weight int // how often it is chosen, relative to the others
 	// losesQuorum: the quorum may be lost, so buckets may be without a node until the repair, or until a claim is due.
@@ -26,8 +26,8 @@ type fault struct {
 }
 
 // faults are those of a cluster of so many nodes.
-func faults(nodes int) []fault {
-	all := []fault{
+func faults(nodes int) []faultKind {
+	all := []faultKind{
 		{name: "kill", weight: 4, inject: onNode((*injection).kill)},
 		{name: "pause", weight: 6, inject: onNode((*injection).pauseNode)},
 		{name: "pause leader", weight: 8, inject: (*injection).pauseLeader},
@@ -49,9 +49,9 @@ func faults(nodes int) []fault {
 		return append(all, pairFaults()...)
 	}
 	return append(all,
-		fault{name: "sever-all", weight: 3, inject: (*injection).severAll},
-		fault{name: "sever", weight: 3, inject: onNode((*injection).sever)},
-		fault{name: "scatter", weight: 2, losesQuorum: true, inject: (*injection).scatter},
+		faultKind{name: "sever-all", weight: 3, inject: (*injection).severAll},
+		faultKind{name: "sever", weight: 3, inject: onNode((*injection).sever)},
+		faultKind{name: "scatter", weight: 2, losesQuorum: true, inject: (*injection).scatter},
 	)
 }
 
@@ -67,8 +67,8 @@ func onNode(inject func(*injection, *lab.Node) error) func(*injection) error {
 }
 
 // choose returns the faults whose names contain the text.
-func choose(all []fault, text string) ([]fault, error) {
-	var chosen []fault
+func choose(all []faultKind, text string) ([]faultKind, error) {
+	var chosen []faultKind
 	for _, f := range all {
 		if strings.Contains(f.name, text) {
 			chosen = append(chosen, f)

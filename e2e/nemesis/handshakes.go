@@ -11,11 +11,11 @@ import (
 )
 
 // handshakeFaults fail a node's clients, or keep their frames away, while all beacons pass.
-func handshakeFaults() []fault {
+func handshakeFaults() []faultKind {
 	closed := func(verdict string) func(*injection) error {
 		return onNode(func(a *injection, n *lab.Node) error { return a.closePort(n, verdict) })
 	}
-	return []fault{
+	return []faultKind{
 		{name: "firewall drops clients", weight: 1, byHand: true, inject: closed("drop")},
 		{name: "firewall resets clients", weight: 1, byHand: true, inject: closed("reject with tcp reset")},
 		{name: "clients send to one node", weight: 1, byHand: true, inject: onNode((*injection).sendToOneNode)},

@@ -11,8 +11,8 @@ import (
 
 // lastNodeFaults take the majority away, or make a node believe so. Only a node that reaches no client may have a
 // lease beside the others, and no question may be answered twice.
-func lastNodeFaults(unicast bool) []fault {
-	all := []fault{
+func lastNodeFaults(unicast bool) []faultKind {
+	all := []faultKind{
 		{name: "last node: most stay off", weight: 12, losesQuorum: true, restartsAll: true, inject: (*injection).mostStayOff},
 		{name: "last node: most reboot", weight: 10, losesQuorum: true, restartsAll: true, inject: (*injection).mostReboot},
 		{name: "last node: most pause", weight: 10, losesQuorum: true, inject: (*injection).mostPause},
@@ -23,7 +23,7 @@ func lastNodeFaults(unicast bool) []fault {
 	if unicast { // there an isolated node hears no clients of the others, which is the exception of I1
 		return all
 	}
-	return append(all, fault{name: "last node: clients but no peer", weight: 8, byHand: true, inject: onNode((*injection).losePeers)})
+	return append(all, faultKind{name: "last node: clients but no peer", weight: 8, byHand: true, inject: onNode((*injection).losePeers)})
 }
 
 // claimBound is the bound of I2 if most nodes lose their power.

@@ -155,7 +155,7 @@ func TestChecksFindViolations(t *testing.T) {
 	for _, run := range c.clients { // the node answers only for the rest of its lease
 		require.NoError(t, run.Await(10, wholeLimit))
 	}
-	err := c.inject(fault{name: "usurp", inject: func(a *injection) error {
+	err := c.inject(faultKind{name: "usurp", inject: func(a *injection) error {
 		return errors.Join(answerInAllBuckets(a.Nodes[1]), a.wait(time.Second), a.Nodes[1].Resume())
 	}})
 	assert.ErrorIs(t, err, errViolation)
@@ -166,7 +166,7 @@ func TestChecksFindViolations(t *testing.T) {
 	require.NoError(t, c.startClients())
 	// All agents are paused, and this fault may not lose the quorum. It lasts long, because stalls
 	// of the machine raise the bound.
-	err = c.inject(fault{name: "silence", inject: func(a *injection) error {
+	err = c.inject(faultKind{name: "silence", inject: func(a *injection) error {
 		for _, n := range a.Nodes {
 			err = errors.Join(err, n.Pause())
 		}

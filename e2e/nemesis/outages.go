@@ -17,7 +17,7 @@ type outage struct {
 const agentStart = time.Second
 
 // repairBound is the bound of I2 from the repair of a lost quorum. A repair may meet a claim that is under way.
-func (o options) repairBound(f fault) time.Duration {
+func (o options) repairBound(f faultKind) time.Duration {
 	if f.restartsAll {
 		return o.claimBound() + agentStart
 	}

@@ -40,7 +40,7 @@ func TestAGapCountsFromTheEndOfItsOutage(t *testing.T) {
 
 func TestTheBoundsOfALostQuorumAtTheDefaultLease(t *testing.T) {
 	two, three := options{nodes: 2, lease: 300 * time.Millisecond}, options{nodes: 3, lease: 300 * time.Millisecond}
-	got := []time.Duration{three.claimBound(), three.repairBound(fault{}), three.repairBound(fault{restartsAll: true}), two.bootBound(), three.bootBound()}
+	got := []time.Duration{three.claimBound(), three.repairBound(faultKind{}), three.repairBound(faultKind{restartsAll: true}), two.bootBound(), three.bootBound()}
 	want := []time.Duration{2350 * time.Millisecond, 2350 * time.Millisecond, 3350 * time.Millisecond, 2 * time.Second, 3350 * time.Millisecond}
 	if !slices.Equal(got, want) {
 		t.Errorf("%v, want %v", got, want)
@@ -66,7 +66,7 @@ func TestChecksFindALongOutage(t *testing.T) {
 			return err
 		},
 	} {
-		err := c.inject(fault{name: name, losesQuorum: true, byHand: true, inject: inject})
+		err := c.inject(faultKind{name: name, losesQuorum: true, byHand: true, inject: inject})
 		assert.ErrorIs(t, err, errViolation, name)
 		assert.ErrorContains(t, err, "no node accepts new flows", name)
 		require.NoError(t, <-resumed)

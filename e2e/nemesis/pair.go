@@ -19,8 +19,8 @@ import (
 const agreeLimit = time.Second
 
 // pairFaults are the faults of two nodes, beside those of all clusters.
-func pairFaults() []fault {
-	return []fault{
+func pairFaults() []faultKind {
+	return []faultKind{
 		{name: "halves", weight: 8, inject: (*injection).halves},
 		{name: "all cables", weight: 4, inject: onNode((*injection).allCables)},
 		{name: "port opens late", weight: 6, byHand: true, inject: onNode((*injection).opensLate)},

@@ -13,8 +13,8 @@ import (
 const noticeLimit = 5 * time.Second
 
 // segmentFaults cut a node off from the clients while it keeps its carrier and its peers.
-func segmentFaults() []fault {
-	return []fault{
+func segmentFaults() []faultKind {
+	return []faultKind{
 		{name: "wrong VLAN", weight: 2, byHand: true, inject: onNode((*injection).wrongVLAN)},
 		{name: "cluster MAC filtered", weight: 2, byHand: true, inject: onNode((*injection).filterClusterMAC)},
 	}

@@ -10,13 +10,13 @@ import (
 )
 
 // unicastFaults are the faults of a cluster in mac_mode unicast, given those of other clusters.
-func unicastFaults(all []fault) []fault {
-	all = slices.DeleteFunc(all, func(f fault) bool { return f.name == "cluster MAC filtered" || f.name == "clients send to one node" })
+func unicastFaults(all []faultKind) []faultKind {
+	all = slices.DeleteFunc(all, func(f faultKind) bool { return f.name == "cluster MAC filtered" || f.name == "clients send to one node" })
 	return append(all,
-		fault{name: "entry loses power", weight: 3, inject: onEntry((*injection).powerLoss)},
-		fault{name: "entry restarts", weight: 2, inject: onEntry((*injection).cleanRestart)},
-		fault{name: "ports isolated", weight: 3, byHand: true, inject: onEntry((*injection).isolatePorts)},
-		fault{name: "new MAC", weight: 2, inject: onNode((*injection).newMAC)},
+		faultKind{name: "entry loses power", weight: 3, inject: onEntry((*injection).powerLoss)},
+		faultKind{name: "entry restarts", weight: 2, inject: onEntry((*injection).cleanRestart)},
+		faultKind{name: "ports isolated", weight: 3, byHand: true, inject: onEntry((*injection).isolatePorts)},
+		faultKind{name: "new MAC", weight: 2, inject: onNode((*injection).newMAC)},
 	)
 }
 
