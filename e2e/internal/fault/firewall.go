@@ -10,20 +10,20 @@ import (
 )
 
 // DropInput is a firewall that was flushed with the policy drop.
-func DropInput() Fault { return inFirewall("policy drop;") }
+func DropInput() Fault { return InFirewall("policy drop;") }
 
 // DropForeignInput is DropInput, but spares the loopback interface. So health checks pass.
-func DropForeignInput() Fault { return inFirewall("policy drop; iif lo accept;") }
+func DropForeignInput() Fault { return InFirewall("policy drop; iif lo accept;") }
 
 // KeepOnlyConnections is a firewall that passes open connections, but none between the agents.
 func KeepOnlyConnections() Fault {
-	return inFirewall("policy drop; tcp dport 7440 drop; tcp sport 7440 drop; ct state established accept; meta l4proto ipv6-icmp accept;")
+	return InFirewall("policy drop; tcp dport 7440 drop; tcp sport 7440 drop; ct state established accept; meta l4proto ipv6-icmp accept;")
 }
 
 // ClosePort is a firewall that lacks the service's port.
 func ClosePort(ctx context.Context, s *site.Site, nodes ...*lab.Node) (End, error) {
 	const rules = "iif lo accept; ct state established accept; tcp dport %[1]d drop; udp dport %[1]d drop;"
-	return inFirewall(fmt.Sprintf(rules, s.Port))(ctx, s, nodes...)
+	return InFirewall(fmt.Sprintf(rules, s.Port))(ctx, s, nodes...)
 }
 
 // ReloadFirewalld has the tables of firewalld in a reload, which pass only open connections.
@@ -52,8 +52,8 @@ func FlushConntrack() Fault {
 	return once(func(_ context.Context, _ *site.Site, n *lab.Node) error { return site.FlushConntrack(n) })
 }
 
-// inFirewall gives a node an input chain.
-func inFirewall(chain string) Fault {
+// InFirewall gives a node an input chain.
+func InFirewall(chain string) Fault {
 	return withRules("table inet fault { chain in { type filter hook input priority 0; "+chain+" }; }", "delete table inet fault")
 }
 

@@ -31,7 +31,7 @@ func Hypervisors(ctx context.Context, s *site.Site, nodes ...*lab.Node) (End, er
 // Ban is a node's firewall that drops some hosts, which keep trying.
 func Ban() Fault {
 	return withGuests(func([]*lab.Port) Fault {
-		return inFirewall(fmt.Sprintf("ip saddr 192.168.56.%d/29 drop;", firstGuest))
+		return InFirewall(fmt.Sprintf("ip saddr 192.168.56.%d/29 drop;", firstGuest))
 	})
 }
 
