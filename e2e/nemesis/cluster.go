@@ -9,6 +9,7 @@ import (
 
 	"earshot/coordinator/api"
 	"earshot/e2e/internal/faultydisk"
+	"earshot/e2e/internal/site"
 	"earshot/e2e/lab"
 	"earshot/e2e/load"
 	"earshot/hashmode"
@@ -49,6 +50,7 @@ type testCluster struct {
 	// Clients are those of the virtual IP. With -one, the lab has one more for each node.
 	Clients  []*lab.Client
 	one      *oneActive // nil without -one
+	site     *site.Site // only for package fault: it runs no servers
 	servers  *load.Servers
 	disks    map[string]*faultydisk.Disk
 	takenOut map[string]bool // nodes that the tool took out
@@ -83,6 +85,7 @@ func newTestCluster(o options) (*testCluster, error) {
 	}
 	servers := load.NewServers(load.Service{HTTP: []string{":80"}, UDP: []string{":7000"}})
 	f := &testCluster{Lab: l, Clients: l.Clients[:clients], servers: servers, disks: map[string]*faultydisk.Disk{}, takenOut: map[string]bool{}}
+	f.site = site.New(l, site.Options{Address: shared})
 	if o.one {
 		f.one = &oneActive{}
 		if err := f.one.setRoleHooks(l); err != nil {

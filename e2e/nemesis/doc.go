@@ -25,6 +25,9 @@
 // would answer each frame. That must be one node. The lease is longer than a busy machine stops, because
 // nobody answers without one.
 //
+// A fault that the matrix has too comes from e2e/internal/fault. The others need the agents' own segment, random steps,
+// a faulty disk or the servers of this tool.
+//
 // It does not trust the agents. Package kernelwatch reads from each node's kernel which buckets the
 // node has, and until when its lease lasts. A capture on the client's wire (load.Capture) finds
 // questions that two nodes answered, even if the client noticed nothing.

@@ -7,15 +7,13 @@ import (
 	"time"
 
 	"earshot/coordinator/api"
+	"earshot/e2e/internal/fault"
 	"earshot/e2e/kernelwatch"
 	"earshot/e2e/lab"
 )
 
 func (a *injection) kill(n *lab.Node) error {
-	if err := n.Kill(); err != nil {
-		return err
-	}
-	return errors.Join(a.last(time.Millisecond, 2*time.Second), n.Start())
+	return a.forRandomTime(fault.KillAgent(), time.Millisecond, 2*time.Second, n)
 }
 
 func (a *injection) pauseLeader() error {
@@ -29,11 +27,11 @@ func (a *injection) pauseLeader() error {
 }
 
 func (a *injection) pauseNode(n *lab.Node) error {
-	return errors.Join(n.Pause(), a.last(10*time.Millisecond, 5*time.Second), n.Resume())
+	return a.forRandomTime(fault.Stall(), 10*time.Millisecond, 5*time.Second, n)
 }
 
 func (a *injection) isolate(n *lab.Node) error {
-	return a.healAfter(a.Isolate(n), 3*time.Second)
+	return a.forRandomTime(fault.Isolate(), 30*time.Millisecond, 3*time.Second, n)
 }
 
 // healAfter keeps the network broken for a random time.
@@ -82,12 +80,13 @@ func (a *injection) severAll() (err error) {
 	return err
 }
 
-func (a *injection) linkDown(n *lab.Node) error        { return a.unplug(n.Cluster) }
-func (a *injection) serviceLinkDown(n *lab.Node) error { return a.unplug(n.Port) }
+// linkDown takes the carrier of the agents' own segment, which the sites of the matrix lack.
+func (a *injection) linkDown(n *lab.Node) error {
+	return errors.Join(n.Cluster.Unplug(), a.last(10*time.Millisecond, 3*time.Second), n.Cluster.Replug())
+}
 
-// unplug takes the carrier away for a random time.
-func (a *injection) unplug(p *lab.Port) error {
-	return errors.Join(p.Unplug(), a.last(10*time.Millisecond, 3*time.Second), p.Replug())
+func (a *injection) serviceLinkDown(n *lab.Node) error {
+	return a.forRandomTime(fault.Unplug(), 10*time.Millisecond, 3*time.Second, n)
 }
 
 func (a *injection) powerLoss(n *lab.Node) error {
@@ -96,10 +95,7 @@ func (a *injection) powerLoss(n *lab.Node) error {
 }
 
 func (a *injection) cleanRestart(n *lab.Node) error {
-	if err := n.Stop(); err != nil {
-		return err
-	}
-	return n.Start()
+	return a.during(fault.RestartAgent(), func() error { return nil }, n)
 }
 
 func (a *injection) outAndIn(n *lab.Node) error {
@@ -152,10 +148,7 @@ func (a *injection) moveByHand() error {
 }
 
 func (a *injection) killEverything() error {
-	if err := a.KillAll(); err != nil {
-		return err
-	}
-	return errors.Join(a.last(time.Millisecond, 2*time.Second), a.StartAll())
+	return a.forRandomTime(fault.KillAgent(), time.Millisecond, 2*time.Second, a.Nodes...)
 }
 
 // pauseEverything pauses all agents and resumes them in another order.
@@ -205,11 +198,7 @@ func (a *injection) starve() error {
 
 // scatter separates all nodes from each other.
 func (a *injection) scatter() error {
-	var errs []error
-	for _, n := range a.Nodes {
-		errs = append(errs, a.Isolate(n))
-	}
-	return a.healAfter(errors.Join(errs...), 3*time.Second)
+	return a.forRandomTime(fault.Isolate(), 30*time.Millisecond, 3*time.Second, a.Nodes...)
 }
 
 // pauseAndKill pauses the leader and kills another node. Then both come back.

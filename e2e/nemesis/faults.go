@@ -2,12 +2,14 @@ package main
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"math"
 	"slices"
 	"strings"
 	"time"
 
+	"earshot/e2e/internal/fault"
 	"earshot/e2e/lab"
 )
 
@@ -102,6 +104,17 @@ func (a *injection) last(least, most time.Duration) error {
 	d := a.randomTime(least, most)
 	a.note("for %v", d)
 	return a.wait(d)
+}
+
+// during keeps up a fault of the matrix until meanwhile returns.
+func (a *injection) during(f fault.Fault, meanwhile func() error, nodes ...*lab.Node) error {
+	end, err := f(a.ctx, a.site, nodes...)
+	return errors.Join(err, meanwhile(), end())
+}
+
+// forRandomTime keeps up a fault of the matrix for a random time.
+func (a *injection) forRandomTime(f fault.Fault, least, most time.Duration, nodes ...*lab.Node) error {
+	return a.during(f, func() error { return a.last(least, most) }, nodes...)
 }
 
 // randomTime returns a random time. Each order of magnitude is equally likely.

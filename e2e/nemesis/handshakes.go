@@ -3,9 +3,9 @@ package main
 import (
 	"errors"
 	"fmt"
-	"os/exec"
 	"time"
 
+	"earshot/e2e/internal/fault"
 	"earshot/e2e/kernelwatch"
 	"earshot/e2e/lab"
 )
@@ -24,8 +24,7 @@ func handshakeFaults() []faultKind {
 
 // closePort has a node's firewall refuse new connections. After a long time the node must have given up that service.
 func (a *injection) closePort(n *lab.Node, verdict string) error {
-	rules := "add table inet fault; add chain inet fault c { type filter hook input priority 0; }; " +
-		"add rule inet fault c tcp dport 80 tcp flags == syn " + verdict
+	firewall := fault.InFirewall("tcp dport 80 tcp flags == syn " + verdict + ";")
 	refuses := func(on bool) (err error) {
 		for _, w := range a.captures {
 			err = errors.Join(err, w.Refuses(n.Name, on))
@@ -33,7 +32,7 @@ func (a *injection) closePort(n *lab.Node, verdict string) error {
 		return err
 	}
 	from := a.monitor.Now()
-	err := errors.Join(refuses(true), a.run(n.Namespace, "nft", rules), a.staysUnfit(n, web), a.run(n.Namespace, "nft", "delete table inet fault"), refuses(false))
+	err := errors.Join(refuses(true), a.during(firewall, func() error { return a.staysUnfit(n, web) }, n), refuses(false))
 	if verdict != "drop" {
 		a.refusals = append(a.refusals, loss{kernelwatch.Interval{From: from, To: a.monitor.Now()}, n.Name})
 	}
@@ -47,18 +46,7 @@ func (a *injection) sendToOneNode(n *lab.Node) error {
 		return err
 	}
 	c, vip := a.Clients[0], s.Services[0].Address
-	err = a.run(c.Namespace, "ip", "neigh", "replace", vip, "lladdr", n.Port.MAC.String(), "nud", "permanent", "dev", c.Port.Device)
-	return errors.Join(err, a.last(700*time.Millisecond, 8*time.Second), a.run(c.Namespace, "ip", "neigh", "del", vip, "dev", c.Port.Device))
-}
-
-func (a *injection) run(in *lab.Namespace, program string, args ...string) error {
-	path, err := exec.LookPath(program)
-	if err != nil {
-		return err
-	}
-	r, err := in.Run(a.ctx, lab.Command{Path: path, Args: args})
-	if err == nil && r.Code != 0 {
-		err = fmt.Errorf("%s %q: %s", program, args, r.Stderr)
-	}
-	return err
+	entry := fmt.Sprintf("%s dev %s", vip, c.Port.Device)
+	err = lab.IP(a.ctx, c.Namespace, fmt.Sprintf("neigh replace %s lladdr %s nud permanent", entry, n.Port.MAC))
+	return errors.Join(err, a.last(700*time.Millisecond, 8*time.Second), lab.IP(a.ctx, c.Namespace, "neigh del "+entry))
 }

@@ -1,11 +1,11 @@
 package main
 
 import (
-	"errors"
 	"fmt"
 	"slices"
 	"time"
 
+	"earshot/e2e/internal/fault"
 	"earshot/e2e/lab"
 )
 
@@ -14,18 +14,15 @@ const noticeLimit = 5 * time.Second
 
 // segmentFaults cut a node off from the clients while it keeps its carrier and its peers.
 func segmentFaults() []faultKind {
-	return []faultKind{
-		{name: "wrong VLAN", weight: 2, byHand: true, inject: onNode((*injection).wrongVLAN)},
-		{name: "cluster MAC filtered", weight: 2, byHand: true, inject: onNode((*injection).filterClusterMAC)},
+	cutOff := func(f fault.Fault) func(*injection) error {
+		return onNode(func(a *injection, n *lab.Node) error {
+			return a.during(f, func() error { return a.staysUnfit(n, web, echo) }, n)
+		})
 	}
-}
-
-func (a *injection) wrongVLAN(n *lab.Node) error {
-	return errors.Join(a.CutOffClients(n), a.staysUnfit(n, web, echo), a.Heal())
-}
-
-func (a *injection) filterClusterMAC(n *lab.Node) error {
-	return errors.Join(n.Port.SetPort("multicast_flood", "0"), a.staysUnfit(n, web, echo), n.Port.SetPort("multicast_flood", "1"))
+	return []faultKind{
+		{name: "wrong VLAN", weight: 2, byHand: true, inject: cutOff(fault.BlockPort())},
+		{name: "cluster MAC filtered", weight: 2, byHand: true, inject: cutOff(fault.FilterClusterMAC())},
+	}
 }
 
 // staysUnfit lets the fault last. After a long one the node must have given up its buckets of the services.

@@ -11,7 +11,9 @@ import (
 
 // unicastFaults are the faults of a cluster in mac_mode unicast, given those of other clusters.
 func unicastFaults(all []faultKind) []faultKind {
-	all = slices.DeleteFunc(all, func(f faultKind) bool { return f.name == "cluster MAC filtered" || f.name == "clients send to one node" })
+	all = slices.DeleteFunc(all, func(f faultKind) bool {
+		return f.name == "cluster MAC filtered" || f.name == "clients send to one node"
+	})
 	return append(all,
 		faultKind{name: "entry loses power", weight: 3, inject: onEntry((*injection).powerLoss)},
 		faultKind{name: "entry restarts", weight: 2, inject: onEntry((*injection).cleanRestart)},

@@ -1,5 +1,5 @@
-// Package fault has what can happen to the nodes of a site. The duel and the matrix decide whom a fault hits, and for
-// how long. A site has one fault at a time.
+// Package fault has what can happen to the nodes of a site. The duel, the matrix and nemesis decide whom a fault hits,
+// and for how long. A site has one fault at a time.
 package fault
 
 import (
