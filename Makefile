@@ -78,5 +78,4 @@ uninstall: ## remove what install brought; config, key and state stay
 packages: bin ## build deb and rpm packages for amd64, arm64 and armhf (VERSION, ARCHS)
 	cmd/earshot/package/build $(VERSION) $(ARCHS)
 
-# The steps of make test, the other test tiers, and the benchmarks.
-include internal/devtools/tiers.mk
+include internal/devtools/tiers.mk internal/devtools/tools.mk
