@@ -18,7 +18,7 @@ build: bin ## make bin/earshot (the default)
 	$(GO) build -gcflags=all= -buildvcs=$(VCS) -o bin/earshot ./cmd/earshot
 
 test: ## run the unit tests and the main schedules of the simulation; as root also a drain and a failover: 3 minutes
-	@$(TESTRUN) $(TEST_STEPS)
+	@$(RUN) $(TEST_STEPS)
 
 demo: ## show three nodes and a client on this machine: under a minute
 	@$(GO) run ./e2e/demo
@@ -34,7 +34,7 @@ clean: ## remove bin/
 
 # Also under sudo, the directories belong to the checkout's owner, who can then replace root's files in them.
 bin:
-	@mkdir -p bin/man bin/here
+	@mkdir -p bin/man bin/here bin/test-logs
 	@test "$$(id -u)" != 0 || chown -Rf --reference=. bin || true
 
 PREFIX  ?= /usr/local

@@ -48,5 +48,5 @@ fuzz: ## fuzz all parsers for MINUTES=10 in all
 	  $(GO) test -vet=off -run='^$$' -fuzz="^$${target#*:}\$$" -fuzztime=$${each}s -fuzzminimizetime=2s $(TESTFLAGS) ./$${target%:*} || failed=1; \
 	done; exit $$failed
 
-bench: ## measure start, idle agents, frames, requests, failover and moves: over an hour
+bench: ## measure start, idle agents, frames, requests, failover and moves: about an hour
 	@$(GO) run ./e2e/bench

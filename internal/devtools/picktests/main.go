@@ -3,6 +3,7 @@
 //	picktests [-with MARK] [-without MARK] [-long] [-shard I/N] [-seed N] PACKAGE... [flags of go test]
 //
 // A mark is a function that the test itself calls, such as testenv.Slow. The whole name of a test is a mark, too.
+// A mark could skip its own test, but not the tests without it, and -long has no mark. So the source is read.
 // It is an error if no test is picked. Among the flags of go test, -run and -skip replace those of picktests.
 package main
 
