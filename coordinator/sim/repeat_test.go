@@ -42,7 +42,7 @@ func trace(t *testing.T, seed uint64) string {
 }
 
 // A seed gives the same run in another process, which has more threads, collects its garbage more often,
-// and runs the seeds at the same time. If this fails, see docs/internals/contributing.md.
+// and runs the seeds at the same time. If this fails, see go doc ./internal/devtools/seeded.
 func TestSeedsRepeat(t *testing.T) {
 	if _, ok := overlaySeed(); !ok {
 		t.Skip("seeds repeat only with the overlay: go run ./internal/devtools/seeded ./coordinator/sim")

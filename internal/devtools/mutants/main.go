@@ -1,9 +1,3 @@
-// Command mutants makes small changes in the code that the directory lists names, one at a time, and prints those
-// that no test notices:
-//
-//	mutants [-quick] [-v] [-run PATTERN] [-retry FILE] [PACKAGE...]
-//
-// It fails unless the lists have a reason for exactly those. See docs/internals/contributing.md.
 package main
 
 import (

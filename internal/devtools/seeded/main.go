@@ -1,10 +1,3 @@
-// Command seeded runs tests so that a seed decides all that happens in their testing/synctest bubbles:
-//
-//	seeded [-seed N] PACKAGE... [FLAG...]
-//	seeded -sweep FROM-TO PACKAGE... [FLAG...]
-//
-// It takes the flags of go test. It edits a few lines of Go's runtime with -overlay, for these test
-// binaries only. See docs/internals/contributing.md.
 package main
 
 import (
@@ -78,7 +71,7 @@ func run(ctx context.Context, out io.Writer, seed uint64, seeds string, args []s
 	case err != nil && seeds != "":
 		return fmt.Errorf("no sweep with %s, since seeds would not repeat: %w", j.GOVERSION, err)
 	case err != nil:
-		fmt.Fprintf(out, "seeded: the tests run without the overlay, and seeds do not repeat (%s: %v). See docs/internals/contributing.md\n", j.GOVERSION, err)
+		fmt.Fprintf(out, "seeded: the tests run without the overlay, and seeds do not repeat (%s: %v). See go doc ./internal/devtools/seeded\n", j.GOVERSION, err)
 	case seeds != "":
 		return j.sweep(ctx, seeds, dir)
 	}
