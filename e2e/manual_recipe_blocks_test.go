@@ -17,10 +17,10 @@ import (
 // recipeLimit is the time limit for a step that waits for a server's own timers.
 const recipeLimit = time.Minute
 
-// A recipeSection is the heading of a recipe whose test picks its blocks one by one.
+// A recipeSection is PAGE#HEADING of a recipe whose test picks its blocks one by one.
 type recipeSection string
 
-func (s recipeSection) path() string { return "../docs/recipes.md#" + string(s) }
+func (s recipeSection) path() string { return "../docs/" + string(s) }
 
 // namedFile matches the head of a block that is a whole file.
 var namedFile = regexp.MustCompile(`^(?:#!.*\n)?# \w+: (/\S+)\n`)

@@ -17,10 +17,10 @@ import (
 	"earshot/internal/devtools/testenv"
 )
 
-// A recipe is a section of docs/recipes.md, with what systemd and the package would do in the lab. The
+// A recipe is a section of a guide, with what systemd and the package would do in the lab. The
 // configs and the commands come from the page.
 type recipe struct {
-	heading string
+	heading string // PAGE#HEADING
 	long    bool
 	tools   []string
 	prepare string // a shell script that stands in for the package's own set-up
@@ -60,33 +60,33 @@ tar -c . | podman import --change "CMD [\"$(command -v nginx)\"]" - docker.io/li
 func recipes() map[string]recipe {
 	return map[string]recipe{
 		"nginx": {
-			heading: "nginx", tools: []string{"nginx"}, prepare: nginxPrepare, unit: nginxUnit, port: 80,
+			heading: "recipes.md#nginx", tools: []string{"nginx"}, prepare: nginxPrepare, unit: nginxUnit, port: 80,
 			clients: always(getsPage(80, "nginx")), log: "/var/log/nginx/error.log", noise: "[error]",
 		},
 		"haproxy": {
-			heading: "HAProxy", long: true, tools: []string{"haproxy"}, prepare: "mkdir -p /run/haproxy /var/lib/haproxy",
+			heading: "recipes.md#HAProxy", long: true, tools: []string{"haproxy"}, prepare: "mkdir -p /run/haproxy /var/lib/haproxy",
 			unit: "haproxy -db -f /etc/haproxy/haproxy.cfg", port: 80, clients: withBackends,
 		},
-		"dnsmasq": {heading: "Two DNS servers with dnsmasq", tools: []string{"dnsmasq"}, unit: dnsmasqUnit, port: 53, clients: always(resolves)},
+		"dnsmasq": {heading: "recipes.md#Two DNS servers with dnsmasq", tools: []string{"dnsmasq"}, unit: dnsmasqUnit, port: 53, clients: always(resolves)},
 		"unbound": {
-			heading: "Two DNS servers with Unbound", long: true, tools: []string{"unbound"}, prepare: unboundPrepare,
+			heading: "recipes.md#Two DNS servers with Unbound", long: true, tools: []string{"unbound"}, prepare: unboundPrepare,
 			unit: unboundUnit, port: 53, clients: always(resolves),
 		},
 		"postfix": {
-			heading: "Postfix", long: true, tools: []string{"postfix"},
+			heading: "recipes.md#Postfix", long: true, tools: []string{"postfix"},
 			prepare: "mkdir /var/spool/postfix; install -d -o postfix /var/lib/postfix; postconf myhostname=relay.example.org maillog_file=/var/log/mail.log; postfix check",
 			unit:    `"$(postconf -h daemon_directory)/master" -d`, port: 25,
 			clients: always(relaysMail), log: "/var/log/mail.log", noise: "lost connection", joinNoise: 1,
 		},
 		"syslog": {
-			heading: "Syslog", long: true, tools: []string{"rsyslogd"},
+			heading: "recipes.md#Syslog", long: true, tools: []string{"rsyslogd"},
 			// The kernel's log and /dev/log are those of the real machine.
 			prepare: "mkdir /var/spool/rsyslog; sed -i '/imuxsock\\|imklog/d' /etc/rsyslog.conf", unit: "rsyslogd -n -iNONE", port: 514,
 			clients: func(_ *testing.T, _ *lab.Lab, machines ...*machine) visit { return logsTo(machines...) },
 			log:     "/var/log/remote.log", noise: " ",
 		},
 		"container": {
-			heading: "A published container port", long: true, tools: []string{"podman", "crun", "nginx", "iptables-nft"},
+			heading: "recipes.md#A published container port", long: true, tools: []string{"podman", "crun", "nginx", "iptables-nft"},
 			prepare: containerPrepare, clients: always(getsPage(8080, "container")),
 		},
 	}
@@ -113,7 +113,7 @@ func withBackends(t *testing.T, l *lab.Lab, _ ...*machine) visit {
 func (r recipe) follow(t *testing.T, m *machine) (initCommand string) {
 	t.Helper()
 	m.sh(r.prepare)
-	for _, block := range guide.Blocks(guide.Read(t, "../docs/recipes.md#"+r.heading)) {
+	for _, block := range guide.Blocks(guide.Read(t, "../docs/"+r.heading)) {
 		if first, text, _ := strings.Cut(block.Text, "\n"); strings.HasPrefix(first, "# /") {
 			m.add(first[len("# "):], text)
 			continue
@@ -130,7 +130,7 @@ func (r recipe) follow(t *testing.T, m *machine) (initCommand string) {
 			}
 		}
 	}
-	require.NotEmpty(t, initCommand, "docs/recipes.md has no `earshot init` below %q", r.heading)
+	require.NotEmpty(t, initCommand, "%s has no `earshot init`", r.heading)
 	return initCommand
 }
 

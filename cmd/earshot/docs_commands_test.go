@@ -47,7 +47,7 @@ func TestEveryCommandOfTheGuidesHasATest(t *testing.T) {
 		case "sh":
 			return strings.Contains(code["../../e2e/manual_commands_test.go"], `"`+page+`":`)
 		}
-		return page == "recipes.md" && strings.Contains(code["../../e2e/manual_recipes_test.go"], `heading: "`+heading+`"`)
+		return strings.Contains(code["../../e2e/manual_recipes_test.go"], `heading: "`+page+"#"+heading+`"`)
 	}
 
 	for file, text := range pages(t) {

@@ -207,7 +207,7 @@ func TestUsersSeeNoNumberOfAFormat(t *testing.T) {
 
 // A renamed heading would otherwise show only in the long tests.
 func TestSectionsThatTestsFollowExist(t *testing.T) {
-	named := regexp.MustCompile(`(?:follow\("|docs/)([a-z-]+\.md(?:#[^"\n]+)?)"`)
+	named := regexp.MustCompile(`(?:follow\("|recipeSection\("|heading: "|docs/)([a-z-]+\.md(?:#[^"\n]+)?)"`)
 	for _, text := range sources(t) {
 		for _, m := range named.FindAllStringSubmatch(text, -1) {
 			guide.Read(t, "../../docs/"+m[1])
