@@ -49,7 +49,7 @@ func TestSetupSaysWhatItCannotSee(t *testing.T) {
 	testenv.Contains(t, m.sh(fmt.Sprintf("earshot init %s 53", serviceAddr)), "misses a dead upstream")
 	testenv.Contains(t, m.sh(fmt.Sprintf("earshot service add %s 1883 --dry-run", serviceAddr.Next())), "MQTT", "active=one")
 	testenv.Contains(t, m.sh("earshot service set dns ports=53,8080 --dry-run"), "no health check is added for tcp/8080")
-	recipe := regexp.MustCompile("earshot service set dns 'check\\+=[^`]*").FindString(m.read("../docs/recipes.md"))
+	recipe := regexp.MustCompile("earshot service set dns 'check\\+=[^`]*").FindString(m.read("../docs/dns.md"))
 	said, _ := m.try(recipe + " --dry-run")
 	testenv.Contains(t, said, "127.0.0.1:5335", "refused")
 	_, advice, _ := strings.Cut(m.sh("earshot service set dns ports=53,8080 --yes"), "to add one, run `")

@@ -175,7 +175,7 @@ func TestNoHintSendsWritesToAReplica(t *testing.T) {
 	n1.serveRedis("")
 	n2.serveRedis("--replicaof " + n1.Port.Addr.String() + " 6379")
 	refusal, _ := n1.try("earshot init " + serviceAddr.String() + " 6379")
-	testenv.Contains(t, refusal, `"Redis with Sentinel" in docs/recipes.md`)
+	testenv.Contains(t, refusal, `"Redis with Sentinel" in docs/databases.md`)
 	refusal, _ = n1.try("earshot init " + serviceAddr.String() + " 6379 'check={exec: redis-cli role, expect: /^master/}'")
 	testenv.Contains(t, refusal, "with role_by=database in place of the check")
 	said := n1.sh("earshot init " + serviceAddr.String() + " 6379 role_by=database")

@@ -155,7 +155,7 @@ func (c *kubeClient) get() error {
 // kubernetesCommands are the lines of the code blocks of the recipe.
 func kubernetesCommands(t *testing.T) (apiServer, ingress, reboot []string) {
 	t.Helper()
-	blocks := guide.Blocks(guide.Read(t, "../docs/recipes.md#Kubernetes"))
+	blocks := guide.Blocks(guide.Read(t, "../docs/containers.md#Kubernetes"))
 	if len(blocks) != 4 {
 		t.Fatalf("%d code blocks", len(blocks))
 	}

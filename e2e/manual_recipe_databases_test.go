@@ -121,7 +121,7 @@ func (m *machine) awaitChecks() {
 	})
 }
 
-const mariaDBRecipe = recipeSection("recipes.md#MariaDB with a replica")
+const mariaDBRecipe = recipeSection("databases.md#MariaDB with a replica")
 
 // mariaDBPair sets up a primary, its replica and a witness as the recipe says. Both servers get some lines of config.
 func mariaDBPair(t *testing.T, lines string) (l *lab.Lab, n1, n2, w *machine) {
@@ -136,7 +136,7 @@ func mariaDBPair(t *testing.T, lines string) (l *lab.Lab, n1, n2, w *machine) {
 	mariaDBRecipe.install(t, "sbin/db-role\n", n1, n2)
 	mariaDBRecipe.install(t, "sbin/db-promote\n", n1, n2)
 	mariaDBRecipe.install(t, "services:", n1, n2)
-	recipeSection("recipes.md#PostgreSQL with a standby").install(t, "role: witness", w)
+	recipeSection("databases.md#PostgreSQL with a standby").install(t, "role: witness", w)
 	n1.sh(promotion(t, ""))
 	n1.sql(appSchema + "; create user copier identified by 'secret'; grant replication slave on *.* to copier")
 	n2.replicate(n1)
@@ -246,7 +246,7 @@ func TestTheRecipeForGalera(t *testing.T) {
 	n1.sql(appSchema)
 	n2.startMariaDB("")
 	n3.startMariaDB("")
-	recipeSection("recipes.md#Galera").install(t, "services:", all...)
+	recipeSection("databases.md#Galera").install(t, "services:", all...)
 	startByFiles(all...)
 	awaitShares(t, "at the start", all...)
 	allServed(t, "at the start", clients, insertsRow)
@@ -298,7 +298,7 @@ func visitorOf(t *testing.T, m *machine, service string, host *lab.Client) (foun
 // follows the whole recipe.
 func TestTheRecipeForSentinelWaitsForTheData(t *testing.T) {
 	longTest(t)
-	const page = recipeSection("recipes.md#Redis with Sentinel")
+	const page = recipeSection("databases.md#Redis with Sentinel")
 	_, n1, n2, n3 := threeMachines(t, "redis-server")
 	user := regexp.MustCompile(`(?m)^user check .*\n`).FindString(guide.Read(t, page.path()))
 	for _, m := range []*machine{n1, n2, n3} {

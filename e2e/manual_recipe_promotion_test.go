@@ -230,7 +230,7 @@ func redisCounts(v visitor) error {
 // The old primary keeps the virtual IP for some seconds after Sentinel has promoted a replica.
 func TestTheRecipeForSentinelLosesNoWriteInASwitchover(t *testing.T) {
 	longTest(t)
-	const page = recipeSection("recipes.md#Redis with Sentinel")
+	const page = recipeSection("databases.md#Redis with Sentinel")
 	l, n1, n2, n3 := threeMachines(t, "redis-server")
 	client := visitorsOf(l)[0]
 	withoutPassword := regexp.MustCompile(`REDISCLI_AUTH=\w+ `)

@@ -62,7 +62,7 @@ func TestTheRecipeForNginxFindsADeadApplication(t *testing.T) {
 	n1.serveApplication()
 	stop := n2.serveApplication()
 	n2.join(n1.sh(initCommand))
-	n1.sh(regexp.MustCompile("earshot service set [^`]*").FindString(guide.Read(t, recipeSection("recipes.md#nginx").path())) + " --yes")
+	n1.sh(regexp.MustCompile("earshot service set [^`]*").FindString(guide.Read(t, recipeSection("web.md#nginx").path())) + " --yes")
 	awaitShares(t, "both applications run", n1, n2)
 	stop()
 	allServed(t, "the application on n2 has ended", visitorsOf(l), func(v visitor) error {
@@ -146,7 +146,7 @@ func getsSecureSite(roots string, issuedAfter time.Time) visit {
 // The third machine is the certificate authority. A directory of it stands in for the shared file system.
 func TestTheRecipeForCaddy(t *testing.T) {
 	longTest(t)
-	const page = recipeSection("recipes.md#Caddy")
+	const page = recipeSection("web.md#Caddy")
 	l, n1, n2, authority := threeMachines(t, "caddy", "pebble", "openssl", "curl", "nft")
 	roots, clients := authority.servePebble(), visitorsOf(l)
 	authority.sh("mkdir /var/lib/shared")

@@ -60,16 +60,16 @@ tar -c . | podman import --change "CMD [\"$(command -v nginx)\"]" - docker.io/li
 func recipes() map[string]recipe {
 	return map[string]recipe{
 		"nginx": {
-			heading: "recipes.md#nginx", tools: []string{"nginx"}, prepare: nginxPrepare, unit: nginxUnit, port: 80,
+			heading: "web.md#nginx", tools: []string{"nginx"}, prepare: nginxPrepare, unit: nginxUnit, port: 80,
 			clients: always(getsPage(80, "nginx")), log: "/var/log/nginx/error.log", noise: "[error]",
 		},
 		"haproxy": {
-			heading: "recipes.md#HAProxy", long: true, tools: []string{"haproxy"}, prepare: "mkdir -p /run/haproxy /var/lib/haproxy",
+			heading: "web.md#HAProxy", long: true, tools: []string{"haproxy"}, prepare: "mkdir -p /run/haproxy /var/lib/haproxy",
 			unit: "haproxy -db -f /etc/haproxy/haproxy.cfg", port: 80, clients: withBackends,
 		},
-		"dnsmasq": {heading: "recipes.md#Two DNS servers with dnsmasq", tools: []string{"dnsmasq"}, unit: dnsmasqUnit, port: 53, clients: always(resolves)},
+		"dnsmasq": {heading: "dns.md#Two DNS servers with dnsmasq", tools: []string{"dnsmasq"}, unit: dnsmasqUnit, port: 53, clients: always(resolves)},
 		"unbound": {
-			heading: "recipes.md#Two DNS servers with Unbound", long: true, tools: []string{"unbound"}, prepare: unboundPrepare,
+			heading: "dns.md#Two DNS servers with Unbound", long: true, tools: []string{"unbound"}, prepare: unboundPrepare,
 			unit: unboundUnit, port: 53, clients: always(resolves),
 		},
 		"postfix": {
@@ -86,7 +86,7 @@ func recipes() map[string]recipe {
 			log:     "/var/log/remote.log", noise: " ",
 		},
 		"container": {
-			heading: "recipes.md#A published container port", long: true, tools: []string{"podman", "crun", "nginx", "iptables-nft"},
+			heading: "containers.md#A published container port", long: true, tools: []string{"podman", "crun", "nginx", "iptables-nft"},
 			prepare: containerPrepare, clients: always(getsPage(8080, "container")),
 		},
 	}

@@ -20,7 +20,7 @@ import (
 )
 
 // ecmpRecipe is what these tests follow.
-const ecmpRecipe = "../docs/recipes.md#Scale out with ECMP"
+const ecmpRecipe = "../docs/scale.md#Scale out with ECMP"
 
 // routedAddr is a virtual IP outside the nodes' network.
 var routedAddr = netip.AddrFrom4([4]byte{10, 79, 0, 50})

@@ -15,16 +15,16 @@ var singledOut = map[string]struct {
 	commands int
 	tests    []string
 }{
-	"README.md#":                     {5, []string{"TestTheReadme", "TestMakeInstall", "TestMakeDemo"}}, // CI runs make test
-	"tutorial.md#Install":            {1, nil},                                                          // CI runs make packages
-	"recipes.md#Kubernetes":          {7, []string{"TestKubernetes"}},
-	"recipes.md#Scale out with ECMP": {3, []string{"TestECMPWithStaticRoutes"}},
+	"README.md#":                   {5, []string{"TestTheReadme", "TestMakeInstall", "TestMakeDemo"}}, // CI runs make test
+	"tutorial.md#Install":          {1, nil},                                                          // CI runs make packages
+	"containers.md#Kubernetes":     {7, []string{"TestKubernetes"}},
+	"scale.md#Scale out with ECMP": {3, []string{"TestECMPWithStaticRoutes"}},
 
 	"from-keepalived.md#Migrate":  {2, []string{"TestFromKeepalivedWithHAProxy"}},
 	"from-keepalived.md#Rollback": {2, []string{"TestFromKeepalivedWithHAProxy"}},
 
-	"recipes.md#Caddy":                  {2, []string{"TestTheRecipeForCaddy"}},
-	"recipes.md#MariaDB with a replica": {3, []string{"TestTheRecipeForMariaDB"}},
+	"web.md#Caddy":                        {2, []string{"TestTheRecipeForCaddy"}},
+	"databases.md#MariaDB with a replica": {3, []string{"TestTheRecipeForMariaDB"}},
 
 	"network.md#Interfaces":               {1, []string{"TestTheRoutesForRepliesCanBeStored"}},
 	"network.md#Firewalls of hypervisors": {2, nil}, // the page says that those for OpenStack are not tried

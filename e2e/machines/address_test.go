@@ -61,9 +61,9 @@ func TestAGatewayWithTunnelsAndRoutes(t *testing.T) {
 	})
 	l.Step("systemd-networkd leaves the route for BGP alone", func(t *testing.T) {
 		const file, route = "/etc/systemd/networkd.conf.d/earshot.conf", "ip route show table 7440 | grep blackhole"
-		n1.Write(file, documentedBlock(t, "recipes.md", file))
+		n1.Write(file, documentedBlock(t, "scale.md", file))
 		n1.Run("systemctl restart systemd-networkd")
-		n1.Append(Config, documentedBlock(t, "recipes.md", "on_lease"))
+		n1.Append(Config, documentedBlock(t, "scale.md", "on_lease"))
 		n1.Run("systemctl restart earshot")
 		n1.Await(route)
 		for _, command := range []string{"networkctl reconfigure " + Device, "systemctl restart systemd-networkd"} {

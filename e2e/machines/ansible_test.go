@@ -159,7 +159,7 @@ func TestTheAnsibleGuide(t *testing.T) {
 			changesNothing(patchPlaybook)
 		},
 	}
-	r.follow("recipes.md#Ansible")
+	r.follow("ansible.md")
 
 	l.Logf("nginx does not start again on the second node")
 	offerUpdate(nodes, 2, `[ "$(uname -n)" != n2 ] || echo broken >/etc/nginx/conf.d/broken.conf`)

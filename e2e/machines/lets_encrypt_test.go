@@ -51,7 +51,7 @@ func TestTheLetsEncryptGuide(t *testing.T) {
 	}
 
 	r := pageRunner{t: t, each: nodes}
-	r.follow("recipes.md#Let's Encrypt")
+	r.follow("web.md#Let's Encrypt")
 
 	// serves waits until the machine presents the certificate that it has last got, and returns that.
 	serves := func(m *Machine, address string) (serial string) {

@@ -63,7 +63,7 @@ func TestTheRecipeForHAProxyWithTLS(t *testing.T) {
 			other.Await("grep round /run/load.log")
 		},
 	}
-	r.follow("recipes.md#HAProxy with TLS and IPv6")
+	r.follow("web.md#HAProxy with TLS and IPv6")
 	n1.Run("earshot out --wait && systemctl restart haproxy && earshot in --wait")
 	other.Run("touch /run/stop")
 	other.Await("! systemctl is-active load")
@@ -88,7 +88,7 @@ func TestTheRecipeForADNSPair(t *testing.T) {
 	for _, m := range r.each {
 		m.Run("rm /etc/unbound/unbound.conf.d/root-auto-trust-anchor-file.conf") // the lab's zone has no signatures
 	}
-	r.follow("recipes.md#A DNS pair with an upstream")
+	r.follow("dns.md#A DNS pair with an upstream")
 	asked := 0
 	resolve := func(name func() string) {
 		t.Helper()

@@ -145,7 +145,7 @@ func TestTheRecipeForPostgreSQL(t *testing.T) {
 			}
 		},
 	}
-	r.follow("recipes.md#PostgreSQL with a standby")
+	r.follow("databases.md#PostgreSQL with a standby")
 
 	l.Logf("as a standby, the old primary can take over again")
 	awaitActive(n2) // the status warns while n1 is barred
@@ -208,7 +208,7 @@ func TestTheRecipeForSentinel(t *testing.T) {
 				m.Run("apt-get install -y redis-server redis-sentinel")
 			}
 			for _, m := range l.Nodes {
-				m.Append("/etc/redis/redis.conf", documentedBlock(t, "recipes.md", "user check on"))
+				m.Append("/etc/redis/redis.conf", documentedBlock(t, "databases.md", "user check on"))
 				runScript(m, sentinelSetup)
 			}
 		},
@@ -223,7 +223,7 @@ func TestTheRecipeForSentinel(t *testing.T) {
 			follows(n1, n2)
 		},
 	}
-	r.follow("recipes.md#Redis with Sentinel")
+	r.follow("databases.md#Redis with Sentinel")
 	n1.Run("grep -x key2 /root/keys.12 && redis-check-rdb /root/saved.rdb")
 
 	l.Logf("and back")
@@ -242,7 +242,7 @@ func TestTheRecipeForRedis(t *testing.T) {
 	t.Parallel()
 	l, r, n1, n2, w := recipeLab(t)
 	aptInstall(w, "redis-tools")
-	r.follow("recipes.md#Redis on one node at a time")
+	r.follow("active-one.md#Redis on one node at a time")
 	const cli = "timeout 3 redis-cli --no-auth-warning -a secret "
 	servedBy := func(active *Machine) {
 		t.Helper()
@@ -343,7 +343,7 @@ func TestTheRecipeForAFloatingIP(t *testing.T) {
 	t.Parallel()
 	l, r, n1, n2, _ := recipeLab(t)
 	p := startFakeProvider(t, l, r.each)
-	r.follow("recipes.md#A floating IP")
+	r.follow("active-one.md#A floating IP")
 	client := http.Client{Timeout: timeout, Transport: &http.Transport{DialContext: p.Far.Dial, DisableKeepAlives: true}}
 	servedBy := func(m *Machine) {
 		t.Helper()
@@ -382,7 +382,7 @@ func TestTheRecipeForAFloatingIP(t *testing.T) {
 func TestTheRecipeForAPair(t *testing.T) {
 	t.Parallel()
 	l, r, n1, n2, client := recipeLab(t)
-	r.follow("recipes.md#An active/passive pair")
+	r.follow("active-one.md#An active/passive pair")
 	servedBy := func(m *Machine) { client.Await("curl -sm 1 http://" + VIP + " | grep -x " + m.Name) }
 	healthy := func() {
 		for _, m := range r.each {
@@ -434,7 +434,7 @@ func TestTheRecipeForPatroni(t *testing.T) {
 			m.Await("curl -f localhost:8008/health")
 		}
 	}}
-	r.follow("recipes.md#Patroni")
+	r.follow("databases.md#Patroni")
 	query := func(host, sql string) string {
 		return "psql 'host=" + host + " user=postgres password=secret connect_timeout=2' -qAtc '" + sql + "'"
 	}

@@ -77,7 +77,7 @@ func (mig migration) sayService(ctx context.Context, d cluster.Definition) {
 	}
 	if server := findTargets(ctx, d.Address, d.Ports).stateful().server(); d.EarshotDecides() && server.Kind == stateful.Database {
 		mig.note("a replica of "+server.Name+" can become the active node, too",
-			fmt.Sprintf("let the address follow the primary, with role_by=database and a check that only the primary passes: see %q in docs/recipes.md", recipeFor(server)))
+			fmt.Sprintf("let the address follow the primary, with role_by=database and a check that only the primary passes: see %q in docs/databases.md", recipeFor(server)))
 	}
 	if login := findTargets(ctx, d.Address, nil).login(); login != "" && isShared(d) && d.MACMode == cluster.MACModeUnicast {
 		mig.sayReason(forLogins(login))

@@ -41,7 +41,7 @@ func (m Machine) refuseUndecided(d draft, service cluster.Definition) error {
 		if d.sharesAddress {
 			primary = primary[1:]
 		}
-		offer(fmt.Sprintf("only the primary, which a page tells, as Patroni's does; for a script, see %q in docs/recipes.md", recipeFor(server)), primary...)
+		offer(fmt.Sprintf("only the primary, which a page tells, as Patroni's does; for a script, see %q in docs/databases.md", recipeFor(server)), primary...)
 	}
 	if !d.sharesAddress && !t.listens { // a server that runs already may be a replica on the next node
 		offer("the one node on which the hook on_role starts the server", one, "role_by="+cluster.RoleByHook)

@@ -158,7 +158,7 @@ func (k *keepalived) floatingIP(l *line, tracked tracking, nodes []*line) {
 	k.floating = append(k.floating, &vip{
 		at: l, name: l.word(1), address: netip.IPv4Unspecified(), nodes: nodes, alone: true,
 		context: tracked.context, scripts: tracked.scripts, checks: k.checksFor(tracked, ""),
-		doubt: "A script seems to move a provider's address: see the recipe for a floating IP in docs/recipes.md. " + writeAddress,
+		doubt: "A script seems to move a provider's address: see the recipe for a floating IP in docs/active-one.md. " + writeAddress,
 	})
 }
 

@@ -77,7 +77,7 @@ func TestANeededStepIsATODO(t *testing.T) {
 		{name: "a script that starts the server", files: list(instance("notify_master /bin/up")), want: list("TODO: not imported: every node is active")},
 		{name: "a cloned server", files: list(clonedIP + "primitive w nginx\nclone all w\n"), want: list("TODO: not imported: start it")},
 		{name: "a director's config", files: list("n1 IPaddr::10.77.0.50 ldirectord\n"), want: list("TODO: Earshot replaces the director")},
-		{name: "a floating IP", files: list(floating), want: list("floating IP in docs/recipes.md", writeAddress, "active: one", inRoleHook), not: list("!")},
+		{name: "a floating IP", files: list(floating), want: list("floating IP in docs/active-one.md", writeAddress, "active: one", inRoleHook), not: list("!")},
 		{name: "a floating IP before HAProxy", files: list(floating, "listen w\n bind *:80\n server a 10.77.0.1\n server b 10.77.0.2\n"),
 			want: list("floating IP", "active: one", "keep HAProxy running"), not: list("!", "replaces HAProxy")},
 	})
