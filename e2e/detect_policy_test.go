@@ -22,7 +22,7 @@ import (
 	"earshot/internal/devtools/testenv"
 )
 
-// These tests have ordinary sites for the rows of "What moves clients" in docs/failover.md.
+// These tests have ordinary sites for the rows of "What moves clients" in docs/limits.md.
 
 // dnsmasqForPXE has a socket for each address, at the ports of DNS and TFTP.
 const dnsmasqForPXE = dnsmasqWithName + " --bind-dynamic --enable-tftp --tftp-root=/var/tmp"

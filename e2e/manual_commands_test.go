@@ -24,6 +24,8 @@ func TestTheCommandsOfTheManualRun(t *testing.T) {
 		"active-one.md":      "earshot service remove web --yes",
 		"troubleshooting.md": "",
 		"network.md":         "",
+		"quorum.md":          "",
+		"platforms.md":       "earshot service set web mac_mode=unicast --yes",
 		"monitoring.md":      "",
 	} {
 		t.Run(page, func(t *testing.T) {

@@ -26,8 +26,8 @@ var singledOut = map[string]struct {
 	"web.md#Caddy":                        {2, []string{"TestTheRecipeForCaddy"}},
 	"databases.md#MariaDB with a replica": {3, []string{"TestTheRecipeForMariaDB"}},
 
-	"network.md#Interfaces":               {1, []string{"TestTheRoutesForRepliesCanBeStored"}},
-	"network.md#Firewalls of hypervisors": {2, nil}, // the page says that those for OpenStack are not tried
+	"network.md#Interfaces":                 {1, []string{"TestTheRoutesForRepliesCanBeStored"}},
+	"platforms.md#Firewalls of hypervisors": {2, nil}, // the page says that those for OpenStack are not tried
 }
 
 // The tests that run the commands take minutes and need root. This one only looks whether they name each section.

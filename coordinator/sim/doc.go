@@ -20,7 +20,7 @@
 //   - I5: acknowledged commands are in every node's state when the cluster is at rest, and all
 //     states of one index are equal.
 //
-// docs/failover.md has the bounds of I2. Most are 4 L and 250 ms. It takes L and a little until the lease
+// docs/limits.md has the bounds of I2. Most are 4 L and 250 ms. It takes L and a little until the lease
 // has ended, as much again for the wait after an election whose beginning nobody knows (P6), and an
 // election (0.45 L until it begins; two rounds with split votes are counted in). 250 ms are for what
 // does not depend on the lease. A disk or a kernel that hangs is found by its effect first (P5, P10:

@@ -9,7 +9,7 @@ import (
 	"earshot/raftstore/cluster"
 )
 
-// This file has the exception of I1 and I8 for a node that has missed a change, which docs/failover.md states.
+// This file has the exception of I1 and I8 for a node that has missed a change, which docs/quorum.md states.
 
 // viewTracker knows the committed state, and what each node lacks of it. It takes no other lock, so any checker may
 // call it.

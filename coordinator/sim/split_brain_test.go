@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-// This file has the exception of I1 and I8 for a partition, which docs/failover.md states.
+// This file has the exception of I1 and I8 for a partition, which docs/quorum.md states.
 
 // maySplit reports whether two nodes may both serve these buckets: a claim can include them all, and the two are
 // partitioned, or were until a moment ago.

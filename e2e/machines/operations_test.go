@@ -81,7 +81,7 @@ func TestTheGuideToProxmox(t *testing.T) {
 	host := l.Nodes[2]
 	host.Run("ip link add vmbr0 type bridge")
 	r := pageRunner{t: t, machines: map[string]*Machine{"n1": l.Nodes[0], "n2": l.Nodes[1], "host": host}}
-	r.follow("network.md#Proxmox VE")
+	r.follow("platforms.md#Proxmox VE")
 	host.Run("ip -details link show vmbr0 | grep 'mcast_snooping 0'")
 	l.AwaitServed(l.Nodes[:2]...)
 }

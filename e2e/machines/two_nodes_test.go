@@ -16,7 +16,7 @@ import (
 	"earshot/internal/devtools/testenv"
 )
 
-// The promises of docs/failover.md. Restarts, upgrades and reboots are with those of three nodes.
+// The promises of docs/quorum.md. Restarts, upgrades and reboots are with those of three nodes.
 
 // nodePair is a cluster of two nodes.
 type nodePair struct {

@@ -38,7 +38,7 @@ type event struct {
 
 const hiccup = 2 * time.Second
 
-// The bounds of I2 at the default lease, from docs/failover.md.
+// The bounds of I2 at the default lease, from docs/limits.md.
 var (
 	ofAFailover = within(2350 * time.Millisecond)
 	ofASegment  = within(4450 * time.Millisecond)

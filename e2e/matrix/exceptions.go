@@ -8,7 +8,7 @@ import (
 // An exception stands for a kind of cell. It cites the rule whose comment has the limit.
 type exception struct {
 	rule, limit string
-	// isPolicy: no node can tell this cell from one that needs the opposite, and docs/failover.md has chosen. A release that has
+	// isPolicy: no node can tell this cell from one that needs the opposite, and docs/limits.md has chosen. A release that has
 	// chosen otherwise is no better.
 	isPolicy bool
 	symptoms []symptom

@@ -45,7 +45,7 @@
 //   - Of two nodes, each survives the other, and its segment may fall into halves. Then each node
 //     has to answer all of its clients. When the halves are joined, both may answer for a moment,
 //     and have to agree within a second. No fault keeps the nodes apart while clients reach both:
-//     then both answer, as docs/failover.md says.
+//     then both answer, as docs/quorum.md says.
 //   - With -last-node, a node whose ports are blocked may have a lease beside the others. Only the
 //     capture shows that it answers nobody.
 //   - Some faults take the quorum away on purpose. Their gaps count from the repair, or from the
