@@ -78,6 +78,10 @@
 //     After a death nobody waits for its release, and after a boot its kernel gets old maps from the log.
 //   - An agent that is about to end closes no bucket, because it could not report the release.
 //
+// Limit: a command may move a bucket again before its drain has ended, while a disk of its nodes is slow. New
+// connections in that bucket may then wait for that disk, and a node that lags for longer than L may be declared dead
+// (P5).
+//
 // # P24: New flows wait in a queue during a move
 //
 // Without this rule, nobody accepts a SYN between the release and the new owner's start, and the client waits a second.
@@ -102,6 +106,7 @@
 //   - While the new owner's agent restarts, the first datagrams of new UDP flows in draining buckets are lost. Only the
 //     two agents can tell a new flow from an old one. P34 covers a restart of the former owner's agent.
 //   - A client that reuses a source port within 10 s while its bucket moves may need a second SYN.
+//   - The first datagrams of new UDP flows in draining buckets are also lost while the former owner's link is cut.
 //
 // # A bucket that moves twice
 //
@@ -313,6 +318,10 @@
 //   - Without a gateway, a guest on the node's hypervisor passes for the clients, and the grace of an active node
 //     always runs. With unicast, or if the cut-off node keeps its lease, the grace then begins with the first client
 //     that sends.
+//   - With a management network, a switch may reboot that has the uplink and only some of the nodes. Those lose their
+//     carriers, and give up their connections after the grace, although no client reaches the others.
+//   - With a management network, a switch may reboot and take all carriers. If a standby's port opens more than a grace
+//     before the active node's, the role moves, also while the uplink is still down.
 //
 // # G4: A node that returns too late resets what it has lost
 //
@@ -347,6 +356,9 @@
 // still while the voter returns. And a fenced node is not asked about new connections. So both nodes answer a SYN that
 // the switch delays until after the yield on its way to the owner.
 //
+// The connections that a claimant has accepted for its peers' clients also break if its agent restarts twice before a
+// leader is back.
+//
 // # K8: Redirected local clients are reset when their target is gone
 //
 // With `local_clients: redirect`, a node that cannot serve sends its own programs to a peer's own address. Nobody takes
@@ -366,6 +378,9 @@
 // then removes the address. See [removals]. If another service stays at the address, the connections follow that
 // service's buckets: those that land on another node drain, and the others go on.
 //
+// Limit: if the address stays with `other_ports: closed`, a connection to the removed port lives only as long as
+// conntrack has it.
+//
 // # K11: Clients that conntrack has lost are tickled
 //
 // Somebody flushes conntrack. From then on, only a container's sockets know its idle clients. Without this rule, the
@@ -378,6 +393,12 @@
 // The node cannot restore the conntrack entries instead. A socket does not say at which address its client arrived, so
 // such an entry could break a connection to another address. A search ends after 5 s or 64 ports, and reads at most
 // 10,000 sockets of each container.
+//
+// Limits: a tickle fails behind a firewall that checks TCP windows. At the removal of a unicast service, it reaches
+// only the clients of the entry. The node sees no socket if the agent's container lacks the host's process ids, if
+// clients are masqueraded, or after the container's network is disconnected. If the server sends first after the flush,
+// the connection breaks as it does without Earshot, and once the server has closed its socket the node cannot tell the
+// client.
 //
 // # U1: Only a bucket with a sole owner is relayed to one node
 //

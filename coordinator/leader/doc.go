@@ -148,6 +148,9 @@
 // A node keeps its restart lease while the grants report that the quorum ends. Its next ordinary lease ends the
 // restart. In its last moment an agent closes no bucket, because it could not report the release.
 //
+// Limit: the network may lose the grant of a restart lease to an agent that is stopped. Its clients then fail over only
+// when `restart_lease` ends, and the status warns.
+//
 // # P35: A planned stop is no failure
 //
 // Without this rule, each reboot for maintenance counts as a failure, and doubles the probation in which the returning

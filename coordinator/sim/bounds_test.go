@@ -49,7 +49,7 @@ func (f fault) blocksTCP() bool {
 }
 
 // voterMayStandAside reports that the voter of two would start the server of db, and could take the port for closed
-// until it has read its firewall again. Its peer cannot claim db. docs/edge-cases.md has that limit.
+// until it has read its firewall again. Its peer cannot claim db. S21 has that limit.
 func (sim *simCluster) voterMayStandAside() bool {
 	voter := sim.leader()
 	isStandby := voter != nil && sim.serves(voter)&dbBucket == 0

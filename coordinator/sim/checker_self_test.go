@@ -4,7 +4,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
-	"slices"
+	"regexp"
 	"strings"
 	"testing"
 	"time"
@@ -67,10 +67,17 @@ func TestTheManualStatesEachExcuse(t *testing.T) {
 		require.NoError(t, err)
 		words = append(words, strings.Fields(string(text))...)
 	}
-	manual := strings.Join(slices.Concat(words, wordsOfPackageComments(t)), " ")
+	comments := strings.Join(wordsOfPackageComments(t), " ")
+	manual := strings.Join(words, " ") + " " + comments
 	for _, e := range excuses[noExcuse+1:] {
-		if e.manual == "" || !strings.Contains(manual, e.manual) {
-			t.Errorf("the excuse %q rests on %q, which the manual does not say", e.text, e.manual)
+		source, quote := manual, e.manual
+		if code := regexp.MustCompile(`^[A-Z]\d+: `).FindString(quote); code != "" {
+			_, source, _ = strings.Cut(comments, " # "+code)
+			source, _, _ = strings.Cut(source, " # ")
+			quote = quote[len(code):]
+		}
+		if quote == "" || !strings.Contains(source, quote) {
+			t.Errorf("the excuse %q rests on %q, which is not said there", e.text, e.manual)
 		}
 	}
 }

@@ -60,15 +60,16 @@ const (
 	excuseCount
 )
 
-// excuses has what a run prints for each, and the words with which the manual allows it.
+// excuses has what a run prints for each, and the words that allow it. After a code such as "G6: ", they
+// stand in the comment of that rule. Otherwise they stand in any package comment, or in the manual.
 var excuses = [excuseCount]struct{ text, manual string }{
 	splitBuckets: {
 		"I1: a claimant and another node open a bucket, in or just after a partition between them",
-		"each node serves the clients on its side",
+		"S13: after a partition, both nodes serve until the first beacon arrives",
 	},
 	splitFlow: {
 		"I1: two such nodes answer a flow",
-		"Both nodes answer each client at first",
+		"N9: Each takes over, both answer each SYN",
 	},
 	lateAfterYield: {
 		"I1: a SYN that a claimant has accepted reaches the owner only after the yield",
@@ -76,7 +77,7 @@ var excuses = [excuseCount]struct{ text, manual string }{
 	},
 	missedChange: {
 		"I1, I8: a claimant has missed a join, its removal or fence, and has not found the other node yet",
-		"When the others serve again, it yields as soon as it hears them. Until then both sides serve",
+		"S13: It yields as soon as it hears the others serve. Until then both sides serve",
 	},
 	cloneConnected: {
 		"I1, I8: a clone of one of two nodes has served alone, and has just been connected",
@@ -128,7 +129,7 @@ var excuses = [excuseCount]struct{ text, manual string }{
 	},
 	withoutGrace: {
 		"I3: its node lost the lease or the port, and the service has grace: 0s",
-		"`grace: 0s` resets them at the takeover",
+		"G1: With `grace: 0s`, a death is final",
 	},
 	graceOver: {
 		"I3: its node was away for longer than the grace",
@@ -136,7 +137,7 @@ var excuses = [excuseCount]struct{ text, manual string }{
 	},
 	slowNode: {
 		"I3: its node was too slow for a map, and stayed failed for the drain time",
-		"It stays `failed` until it is faster",
+		"P5: it stays failed, with a warning, until it is faster",
 	},
 	claimUnknown: {
 		"I3: it began in a claim, and a fault kept that from the log for over a lease",
@@ -144,7 +145,7 @@ var excuses = [excuseCount]struct{ text, manual string }{
 	},
 	claimForgotten: {
 		"I3: it began in a claim, and its agent has started twice before the log had that",
-		"Its agent restarts twice before a leader is back",
+		"G6: its agent restarts twice before a leader is back",
 	},
 	claimFenced: {
 		"I3: it began in a claim that a change to fence has ended",
@@ -160,11 +161,11 @@ var excuses = [excuseCount]struct{ text, manual string }{
 	},
 	udpClientsFailed: {
 		"I3: a UDP flow left a node whose route or firewall failed its clients",
-		"UDP flows move unless `on_fail` is `drain`",
+		"P31: it gives up all UDP flows while its check, firewall, route or handshakes fail",
 	},
 	udpUnprovenDetour: {
 		"I3: a UDP flow left a node whose second uplink no client had proven",
-		"The node gives up its share, unless a TCP client shows within seconds that replies arrive",
+		"N5: UDP and idle connections cannot show that replies arrive, so their node yields for a new detour",
 	},
 	udpIdleAtShutdown: {
 		"I3: an idle UDP flow left a node that shut down",
@@ -180,7 +181,7 @@ var excuses = [excuseCount]struct{ text, manual string }{
 	},
 	activeMoved: {
 		"I3: the log has moved the role, which is a cut (I8)",
-		"A switchover resets connections",
+		"O2: the old node resets all connections",
 	},
 	activeFailed: {
 		"I3: the active node keeps the role, but has had a fault of its own",
@@ -188,7 +189,7 @@ var excuses = [excuseCount]struct{ text, manual string }{
 	},
 	activeLapsed: {
 		"I3: amid several faults, the active node of two has lost its lease, and then its peer, without a grace",
-		"The active node cannot tell whether its peer had taken the role, and resets its connections",
+		"O11: The active node cannot tell whether its peer had taken the role, and resets its connections",
 	},
 	outcomeUnknown: {
 		"I5: a value at rest is from a command of unknown outcome",
@@ -200,7 +201,7 @@ var excuses = [excuseCount]struct{ text, manual string }{
 	},
 	splitWriters: {
 		"I8: two nodes are active for a service with survive, in or just after a partition",
-		"makes two active nodes",
+		"O5: that makes two writers",
 	},
 	splitRole: {
 		"R4: two servers of such a service run then",
@@ -220,15 +221,15 @@ var excuses = [excuseCount]struct{ text, manual string }{
 	},
 	writesByOldState: {
 		"O8: a primary lacks the writes of a claimant that had missed a change",
-		"The active node then lacks the writes that the other one has taken",
+		"S13: That node lacks the writes that the claimant has taken",
 	},
 	failoverMissed: {
 		"O8: a claimant that has missed a change lacks the writes of a failover",
-		"such a node lacks the writes of a failover that it has missed",
+		"S13: The claimant lacks the writes of a failover that it has missed",
 	},
 	connectionsAfterOldState: {
 		"I8: the active node goes on with its connections after a claim that had missed a change, or that fence has ended",
-		"Its old connections may go on",
+		"S13: The active node's old connections may go on",
 	},
 	primaryUnproven: {
 		"O8, I2: a primary needs move --force amid several faults, after several promotions, its own absence or a forget",
@@ -244,7 +245,7 @@ var excuses = [excuseCount]struct{ text, manual string }{
 	},
 	fenceUnwarned: {
 		"status: no fence_missed for a node that was declared dead after the change, and that the leader's agent has not heard",
-		"The status then lacks the warning `fence_missed`",
+		"S13: the status lacks the warning fence_missed",
 	},
 }
 

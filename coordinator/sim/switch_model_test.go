@@ -29,7 +29,7 @@ func (r switchReboot) begin(sim *simCluster) (open func()) {
 	if r.management { // a quorum stays, and may hear of the active node's fault before the others'
 		sim.ports.outvoteAll()
 	}
-	if r.carrier && r.management && len(r.together) > 0 { // the manual has this limit: see edge-cases.md
+	if r.carrier && r.management && len(r.together) > 0 { // a limit of G3: see "A grace runs only while clients can reach the node"
 		sim.ports.disturb()
 	}
 	var steps []func()

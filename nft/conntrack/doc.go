@@ -55,4 +55,8 @@
 //
 // The server comes first because its numbers cannot hit a later connection from the same port. The client's numbers
 // can, if this node has missed the end of the earlier connection.
+//
+// Limits: the probe of the client fails with `xdp`, behind a firewall that checks TCP windows, and if the client is
+// over 300 ms away. With one active node, the second reset follows only if the client's refusal arrives within 20 ms.
+// Of more than 127 connections, most have only about 1 ms for that.
 package conntrack

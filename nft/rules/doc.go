@@ -84,6 +84,10 @@
 // So without a queue, the former owner drops all incoming packets but TCP, and the new owner accepts them. See
 // [drainChain] and [inheritChain].
 //
+// Limits: without a queue, two nodes accept new flows for a moment if a bucket is moved back and forth within
+// milliseconds. And two nodes may serve one UDP flow if a node without a queue joins nodes that have one, just when an
+// agent with draining buckets stops.
+//
 // # P20: Fragments pass the first hook on every node
 //
 // Only the first fragment of a packet has ports. If the table netdev hashed fragments, they would go to different

@@ -66,6 +66,9 @@
 // agent is paused. If the dead node had replied to the SYN, the client rejects the second SYN-ACK, and the server
 // accepts nothing.
 //
+// Limit: with nf_conntrack_tcp_be_liberal, a successor may reset a connection that began in the last 4 L before a
+// hiccup. `keep_syns: 0` avoids that.
+//
 // # K5: The successor has a dead node's connections reset
 //
 // Without this rule, a client that only reads waits for hours, until its keepalive finds that the server is gone.
@@ -91,6 +94,10 @@
 //   - A client that gets no tickle is reset when it sends: with a grace, at its first retransmission after one lease.
 //   - One of two nodes cannot tell a dead peer from one that is cut off. Once it has heard clients and no peer, it
 //     resets their idle connections in both cases.
+//   - The successor hears only the client, so it takes a client's FIN for the end of a half-closed connection.
+//   - A node may die while another one still drains buckets that it had handed to it. The dead node's clients in those
+//     buckets get no reset until the drain ends.
+//   - A new hash, or the removal of the service, makes the successors forget all connections.
 //
 // # K6: Datagrams are kept only by choice
 //

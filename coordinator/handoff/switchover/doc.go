@@ -94,6 +94,10 @@
 //
 // Limit: if the next owner's agent restarts during that wait, its server starts without a grace.
 //
+// Of two nodes with `quorum_loss: survive`, the voter may be the active node. If its grace is shorter than L, a switch
+// reboot that takes its carrier can move the role. And if the agent of any active node crashes and returns within the
+// grace, the role still moves if that agent reaches the leader before its health check has passed.
+//
 // # O10: The virtual IPs of one role move together
 //
 // A database has one address for clients and one for administrators. If these moved one by one, two nodes would take
@@ -124,6 +128,9 @@
 // a node resets needlessly if its port opens more than a grace before its peer's port, or if its peer leads for the
 // grace without renewing its lease, and then falls silent. An agent that starts and claims before it has a map does not
 // know what the previous agent has served. So it also resets the connections of a role that the claim leaves out.
+//
+// With `grace: 0s`, the voter of two may be the standby, fail to renew leases, as on a disk that hangs, and then stop.
+// The active node cannot tell whether its peer had taken the role, and resets its connections.
 //
 // # O12: A claimed role outlasts the claim
 //
@@ -213,6 +220,8 @@
 // failed, too, and no standby is left to try.
 //
 // A node without the hook gets the role only while its server runs, or while no other node can serve.
+//
+// Limit: if all servers fail for some seconds, the warning failover_at_risk can outlast that, and run on_warning.
 //
 // # R8: A failed stop is repeated
 //

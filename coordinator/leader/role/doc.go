@@ -42,6 +42,9 @@
 // incumbent dies sooner after a replica's promotion, that replica takes over without the last writes. So does a node
 // whose check has never shown a replica, and that was promoted unseen.
 //
+// A primary that refuses its check for too many connections, while its node serves without a quorum, loses its clients
+// until the check passes.
+//
 // # The role table
 //
 // Checks and reports lag, so in each switchover two nodes seem to be primaries for a moment. So an answer is lasting

@@ -86,6 +86,9 @@
 //   - it counts no promise of a voter with a newer state ([request.counts]);
 //   - it takes no lease while it hears any peer with a newer state ([request.outdatedBy]).
 //
+// Limit: if all of three or more nodes boot while TCP between them is blocked, none knows how much of the log is
+// committed, so none serves.
+//
 // # Q6: A failover is better than a promise
 //
 // A node's firewall drops all input. Its beacons pass that firewall, so promises would keep it serving nobody, and

@@ -125,6 +125,8 @@
 //
 // A node that still holds a role from an earlier claim may also resume that claim beside a peer that only waits (O12).
 //
+// Limit: a node whose check fails claims only if its server is alive, and no other node had passed.
+//
 // # S9: A node that returns asks before it serves
 //
 // The voter reboots, and its peer claims. The voter comes back, is a majority by itself, and grants itself a lease.
@@ -175,6 +177,16 @@
 // apart, or if a sign of life has passed within T. With a stalled agent it takes up to a lease, and at least 150 ms for
 // each network. The peer takes its lease as soon as the claimant has yielded, so a SYN that is delivered late may get
 // two replies.
+//
+// A node that has missed a change claims by the cluster as it last knew it, also after its removal or a change to
+// `quorum_loss: fence`. It yields as soon as it hears the others serve. Until then both sides serve, which took up to
+// 0.3 s in the search of orders. For a service with one active node and for the status, that has these limits:
+//   - The claimant lacks the writes of a failover that it has missed.
+//   - The role may return to the cluster's own choice. That node lacks the writes that the claimant has taken, even if
+//     the two never served at the same time.
+//   - The active node's old connections may go on, also if a change to fence has ended the claim.
+//   - The other agents may restart, as after a power cut. If they have had no quorum since, or the node was declared
+//     dead only after the change, the status lacks the warning fence_missed.
 //
 // # S15: A silent agent is not a dead node
 //
@@ -277,6 +289,13 @@
 // Without TCP and without such a fault, the voter takes all new clients. With a grace, its peer keeps its connections
 // for up to `drain`.
 //
+// Limits, while TCP between the two nodes is blocked:
+//   - Each node may stand aside in turn because its server fails. If that takes longer than the grace, the connections
+//     of a service with one active node are reset, also if its role has not moved. The voter may report an outage while
+//     its peer serves, and `earshot move` there waits until TCP passes.
+//   - The voter may take over a service with fence, whose on_role opens its port in the firewall. The voter may take
+//     that port for closed, and stand aside. That service is then down until TCP passes.
+//
 // # S22: A node whose link loses many frames stands aside, too
 //
 // A bad cable loses half of the frames or more. If TCP between the two nodes uses that cable, it stops. So the voter
@@ -302,6 +321,9 @@
 //
 // Limits: nothing moves without a gateway, or with only UDP clients in the nodes' own network.
 // A loss in one direction is not noticed, nor one of 30 %. One of 40 % may take minutes.
+//
+// A node with a bad link may also keep its clients if only it can serve some service, or if it leads and there is a
+// management network. The status may not show that they fail. If both links are bad, the clients may move once in vain.
 //
 // # S23: The last two nodes of a larger cluster act as two nodes
 //
@@ -362,6 +384,9 @@
 //   - The claimant counts all other nodes as failed, also those that run and wait. Their status names the claimant.
 //   - It resets only the idle connections whose successor it was. Other clients of dead nodes are reset when they send.
 //   - `on_survived` does not run if the claimant's agent ends during the claim.
+//   - Without a gateway, a node that receives nothing claims. It serves no client, but the others report a split brain.
+//   - If the others die while a node's agent restarts, it serves only its own share until its restart lease ends. The
+//     other clients wait for up to 12 s.
 //
 // # L1: A last node claims only after a quiet period
 //

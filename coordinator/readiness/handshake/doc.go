@@ -100,6 +100,9 @@
 // Limit: a lossy network can fail two tests by chance. Within 15 s after a short fault that no client has followed, the
 // node then yields in vain. To wait for more evidence would delay the cure of a fault that has come back.
 //
+// A hypervisor may refuse the other nodes at only one node. If that node has no clients after its start while a peer
+// has some, it yields, and tries again after each hold-down.
+//
 // # H4: A port that falls quiet is tested
 //
 // A filter in front of the node drops all SYNs. Nothing is sampled, so no failure is seen.

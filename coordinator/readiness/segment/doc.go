@@ -62,6 +62,9 @@
 // repair. Such a peer is no better than a node whose route is only unproven (N5). It gets another try if clients fail by
 // that route, or if the route has changed since the server's failure.
 //
+// Limit: with role_by: hook and only UDP, a node whose route fails its clients takes over from a failed server. It
+// keeps the role, and the status only warns.
+//
 // # N5: A node yields if its default route harms clients
 //
 // A node loses its default route, or a VPN takes it. Requests from routed clients still arrive, and beacons pass, but
