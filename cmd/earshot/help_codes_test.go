@@ -12,19 +12,16 @@ import (
 	"earshot/coordinator/status/warning"
 )
 
-// The entries of docs/warnings.md come from the table. -update writes them.
+// The list of codes in docs/warnings.md comes from the table. -update writes them.
 func TestThePageOfWarningsIsCurrent(t *testing.T) {
 	const file, mark = "../../docs/warnings.md", "<!-- The rest is generated: go test ./cmd/earshot -run PageOfWarnings -update -->\n"
 	page, err := os.ReadFile(file)
 	require.NoError(t, err)
 	intro, _, _ := strings.Cut(string(page), mark)
-	want := intro + mark
+	want := intro + mark + "\n| code | severity | clients affected | meaning |\n| --- | --- | --- | --- |\n"
 	for _, k := range warning.Kinds() {
-		affected := ""
-		if k.Clients != warning.NoClients {
-			affected = fmt.Sprintf(" Clients affected: %s.", k.Clients)
-		}
-		want += fmt.Sprintf("\n### `%s`\n\nSeverity: %s.%s\n\n%s\n\n%s\n", k.Code, k.Severity, affected, k.Meaning, k.Remedy)
+		summary, _, _ := strings.Cut(k.Meaning, ". ")
+		want += fmt.Sprintf("| `%s` | %s | %s | %s |\n", k.Code, k.Severity, k.Clients, strings.TrimSuffix(summary, "."))
 	}
 	if *cmdtest.Updating {
 		require.NoError(t, os.WriteFile(file, []byte(want), 0o644))
