@@ -149,7 +149,8 @@
 // restart. In its last moment an agent closes no bucket, because it could not report the release.
 //
 // Limit: the network may lose the grant of a restart lease to an agent that is stopped. Its clients then fail over only
-// when `restart_lease` ends, and the status warns.
+// when `restart_lease` ends, and the status warns. Likewise, a crash of the machine during a restart goes unnoticed
+// until `restart_lease` ends.
 //
 // # P35: A planned stop is no failure
 //

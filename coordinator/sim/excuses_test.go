@@ -89,7 +89,7 @@ var excuses = [excuseCount]struct{ text, manual string }{
 	},
 	restartLost: {
 		"I2: that bound has up to restart_lease on top, because a node lost its disk in a restart",
-		"A crash of the machine would go unnoticed until `restart_lease` ends",
+		"P33: a crash of the machine during a restart goes unnoticed until `restart_lease` ends",
 	},
 	historyLost: {
 		"I2: no bound, because two nodes boot from older disks, or the majority is lost for good",
