@@ -102,8 +102,8 @@
 //
 // A run ends with its bursts, its changes of each kind, its CPU time, and the bursts for each second of that. It fails
 // if it has judged no flow. It also counts each excuse: a reason for which a checker let something pass
-// (excuses_test.go). Each quotes the words of the manual that allow it, and a test looks them up. A count that grows
-// after a change may hide a fault. Delete an excuse that no hunt and no test needs.
+// (excuses_test.go). Each quotes the words of the rule or the manual that allow it, and a test looks them up. A count that
+// grows after a change may hide a fault. Delete an excuse that no hunt and no test needs.
 //
 // The model decides whether a node has really failed: its machine went off, it lost its disk, or it lacked its lease or
 // port for longer than the grace. A connection that any other death breaks violates I3, and so does a UDP flow that
