@@ -94,7 +94,7 @@ func mappingOf(lines []string) (*yaml.Node, error) {
 			return nil, hint.Misusef("%s: the value is longer than %d KiB", key, maxValue>>10)
 		}
 		var doc yaml.Node
-		if err := yaml.Unmarshal(typed.Clean([]byte(text)), &doc); err != nil {
+		if err := yaml.Unmarshal([]byte(text), &doc); err != nil {
 			return nil, hint.Add(hint.Misusef("%s: cannot read %.80q", key, strings.TrimSpace(text)), "write the value as in the config file; quote it for the shell")
 		}
 		order, values[key] = append(slices.DeleteFunc(order, func(k string) bool { return k == key }), key), nil

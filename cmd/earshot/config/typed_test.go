@@ -1,7 +1,7 @@
 package config
 
 import (
-	"bytes"
+	"encoding/binary"
 	"fmt"
 	"os"
 	"reflect"
@@ -220,6 +220,14 @@ func TestMisspellings(t *testing.T) {
 	}
 }
 
+func inUTF16(order binary.AppendByteOrder, text string) string {
+	var data []byte
+	for _, unit := range utf16.Encode([]rune(text)) {
+		data = order.AppendUint16(data, unit)
+	}
+	return string(data)
+}
+
 // A file means the same however it was saved.
 func TestEncodingAndLayoutDoNotChangeAConfig(t *testing.T) {
 	cmdtest.ClearEnv(t)
@@ -228,26 +236,12 @@ func TestEncodingAndLayoutDoNotChangeAConfig(t *testing.T) {
 	require.NoError(t, err)
 	want := loaded(t, string(example))
 	replace := func(pairs ...string) func(string) string { return strings.NewReplacer(pairs...).Replace }
-	wide := func(mark bool, order ...int) func(string) string {
-		return func(text string) string {
-			var out bytes.Buffer
-			for _, unit := range utf16.Encode([]rune("\ufeff" + text)) {
-				if unit == 0xfeff && !mark {
-					continue
-				}
-				both := []byte{byte(unit), byte(unit >> 8)}
-				out.Write([]byte{both[order[0]], both[order[1]]})
-			}
-			return out.String()
-		}
-	}
 	for name, save := range map[string]func(string) string{
 		"Windows line ends":         replace("\n", "\r\n"),
 		"old Mac line ends":         replace("\n", "\r"),
 		"byte order mark":           func(s string) string { return "\ufeff" + s },
-		"UTF-16, little end first":  wide(true, 0, 1),
-		"UTF-16 without a mark":     wide(false, 0, 1),
-		"UTF-16, big end first":     wide(true, 1, 0),
+		"UTF-16, little end first":  func(s string) string { return inUTF16(binary.LittleEndian, "\ufeff"+s) },
+		"UTF-16, big end first":     func(s string) string { return inUTF16(binary.BigEndian, "\ufeff"+s) },
 		"spaces at the ends":        replace("\n", "  \t\n  \t\n"),
 		"no-break spaces at ends":   replace("eth1\n", "eth1\u00a0\n"),
 		"empty lines":               replace("\n", "\n\n"),
@@ -259,6 +253,7 @@ func TestEncodingAndLayoutDoNotChangeAConfig(t *testing.T) {
 		"marks of documents":        func(s string) string { return "---\n" + s + "\n...\n---\n" },
 		"an umlaut in a comment":    func(s string) string { return "# für n1\n" + s },
 		"Windows-1252 in comments":  func(s string) string { return strings.Replace(s, "eth1\n", "eth1 # f\xfcr n1\n", 1) + "# \x80" },
+		"a mark, and Windows-1252":  func(s string) string { return "\ufeff# f\xfcr n1\n" + s },
 		"a list in several lines":   replace("ports: [tcp/80, tcp/443]", "ports:\n    - tcp/80\n    - tcp/443"),
 		"quotes around each value":  replace("eth1:7440", `"eth1:7440"`, "192.168.56.20/24", `'192.168.56.20/24'`),
 		"spaces inside of brackets": replace("[", "[ ", "]", " ]"),
@@ -290,8 +285,13 @@ func TestNoYAML(t *testing.T) {
 		{old: "[a, b]", with: "[a, b", says: ":2: a bracket is not closed", hint: "close each [ with ]"},
 		{old: "interface: eth1", with: "check: tcp: 127.0.0.1:25", says: ":6: two keys in one line", hint: `write check: {tcp: "127.0.0.1:25"}`},
 		{old: "listen", with: "```yaml\nlisten", says: ":1: ``` is a mark of web pages", hint: "delete the lines with ```"},
-		{old: "interface: eth1", with: "check: {file: /run/f\xfcr}", says: ":6: byte 0xfc: this is not UTF-8, perhaps Windows-1252",
-			hint: "iconv -f WINDOWS-1252 -t UTF-8 "},
+		{old: "interface: eth1", with: "interface: eth1\n        check: {file: /run/f\xfcr}", says: ":7: services.web.check: has a character that is not UTF-8",
+			hint: "save the file as UTF-8"},
+		{old: "listen", with: "data_dir: /srv/f\xfcr\nlisten", says: ":1: data_dir: has a character that is not UTF-8", hint: "save the file as UTF-8"},
+		{old: "    web:", with: "    \xa0web:", says: ":4: services.\ufffdweb: has a character that is not UTF-8", hint: "save the file as UTF-8"},
+		{old: good, with: inUTF16(binary.LittleEndian, "\ufeff"+good) + "\n", says: ":7: column 1: has a character that is not UTF-8", hint: "save the file as UTF-8"},
+		{old: good, with: inUTF16(binary.LittleEndian, good), says: ":1: has zero bytes, so it is not text in UTF-8", hint: "save the file as UTF-8"},
+		{old: good, with: inUTF16(binary.BigEndian, "# n1\n"+good), says: ":1: has zero bytes, so it is not text in UTF-8", hint: "save the file as UTF-8"},
 		{old: "interface: eth1", with: "interface: \"eth1", says: ":6: found unexpected end of stream"},
 		{old: "interface: eth1", with: "interface: eth1\n        <<: {hash: sourceip}", says: ":7: services.web.<<: YAML merge keys are not supported",
 			hint: "write the keys themselves"},

@@ -6,7 +6,10 @@ import (
 	"fmt"
 	"io"
 	"regexp"
+	"slices"
 	"strconv"
+	"strings"
+	"unicode/utf8"
 
 	"go.yaml.in/yaml/v3"
 
@@ -115,6 +118,10 @@ func (l *loader) eachPair(n *yaml.Node, prefix string, normal func(string) strin
 			continue
 		}
 		l.lines[path] = key.Line
+		if hasInvalidByte(key) {
+			l.advise(typed.SaveAsUTF8, path, typed.HasInvalidByte)
+			continue
+		}
 		f(name, value)
 	}
 }
@@ -124,6 +131,8 @@ func (l *loader) readValue(path string, want kind, n *yaml.Node) {
 	switch {
 	case n.Tag == "!!null":
 		l.refuse(path, "has no value; give it one, or leave the key out")
+	case want != hooks && want != services && want != oneService && hasInvalidByte(n):
+		l.advise(typed.SaveAsUTF8+", and type that character again", path, typed.HasInvalidByte)
 	case want == checks:
 		l.fromFile(path, l.readChecks(path, n))
 	case want == services && n.Kind == yaml.SequenceNode:
@@ -149,6 +158,11 @@ func (l *loader) readValue(path string, want kind, n *yaml.Node) {
 	default:
 		l.fromFile(path, n.Value)
 	}
+}
+
+// hasInvalidByte reports whether a key or value has lost a character when its file was decoded.
+func hasInvalidByte(n *yaml.Node) bool {
+	return strings.ContainsRune(n.Value, utf8.RuneError) || slices.ContainsFunc(n.Content, hasInvalidByte)
 }
 
 // readServices reads the mapping of services, each under its name.

@@ -1,13 +1,10 @@
 package typed
 
 import (
-	"bytes"
 	"cmp"
-	"encoding/binary"
 	"fmt"
 	"regexp"
 	"strings"
-	"unicode/utf16"
 	"unicode/utf8"
 )
 
@@ -33,53 +30,14 @@ func invisible(r rune) string {
 	return ""
 }
 
-// Clean returns the text of a file in UTF-8, with the line ends of Unix and nothing in empty lines.
-func Clean(data []byte) []byte {
-	data = fromUTF16(data)
-	data = bytes.TrimPrefix(data, []byte("\ufeff"))
-	data = bytes.ReplaceAll(data, []byte("\r\n"), []byte("\n"))
-	data = bytes.ReplaceAll(data, []byte("\r"), []byte("\n"))
-	data = emptyLine.ReplaceAll(data, nil)
-	if !utf8.Valid(data) { // in a comment, another encoding changes nothing
-		data = comment.ReplaceAllFunc(data, func(line []byte) []byte { return bytes.ToValidUTF8(line, []byte("?")) })
-	}
-	return data
-}
-
-var (
-	emptyLine = regexp.MustCompile(`(?m)^[ \t]+$`)
-	comment   = regexp.MustCompile(`(?m)^([^\n"'#]*[ \t])?#.*$`)
-)
-
-// fromUTF16 decodes UTF-16, as some editors of Windows save it. Every second byte of its first letters
-// is zero, with or without a mark at the beginning.
-func fromUTF16(data []byte) []byte {
-	var order binary.ByteOrder
-	switch {
-	case len(data) < 2:
-		return data
-	case data[0] == 0xff && data[1] == 0xfe, data[0] != 0 && data[1] == 0:
-		order = binary.LittleEndian
-	case data[0] == 0xfe && data[1] == 0xff, data[0] == 0 && data[1] != 0:
-		order = binary.BigEndian
-	default:
-		return data
-	}
-	units := make([]uint16, len(data)/2)
-	for i := range units {
-		units[i] = order.Uint16(data[2*i:])
-	}
-	return []byte(string(utf16.Decode(units)))
-}
-
 // ExplainYAML looks for the usual causes why a file is no YAML. The parser notices most of them late,
 // and names other lines. It returns the first one, or nil. The data must be clean.
 func ExplainYAML(file string, data []byte) *Fault {
-	if fault := explainEncoding(file, data); fault != nil {
-		return fault
-	}
 	var l layout
 	for i, line := range strings.Split(string(data), "\n") {
+		if strings.Contains(line, "\x00") { // the parser names no line for that
+			return &Fault{Line: i + 1, Text: HasZeroBytes, Hint: SaveAsUTF8}
+		}
 		if l.skip(line) {
 			continue
 		}
@@ -91,22 +49,6 @@ func ExplainYAML(file string, data []byte) *Fault {
 			fault.Line = cmp.Or(fault.Line, i+1)
 			return fault
 		}
-	}
-	return nil
-}
-
-// explainEncoding finds a file that is not in UTF-8.
-func explainEncoding(file string, data []byte) *Fault {
-	for i := 0; i < len(data); {
-		r, size := utf8.DecodeRune(data[i:])
-		if r == utf8.RuneError && size == 1 {
-			return &Fault{
-				Line: bytes.Count(data[:i], []byte("\n")) + 1,
-				Text: fmt.Sprintf("byte 0x%02x: this is not UTF-8, perhaps Windows-1252", data[i]),
-				Hint: fmt.Sprintf("iconv -f WINDOWS-1252 -t UTF-8 %s > NEW", file),
-			}
-		}
-		i += size
 	}
 	return nil
 }
@@ -127,6 +69,9 @@ func explainLine(file, line string) *Fault {
 	column := 0
 	for _, r := range strings.SplitN(line, " #", 2)[0] {
 		column++
+		if r == utf8.RuneError {
+			return &Fault{Text: fmt.Sprintf("column %d: %s", column, HasInvalidByte), Hint: SaveAsUTF8}
+		}
 		if what := invisible(r); what != "" {
 			return &Fault{
 				Text: fmt.Sprintf("column %d: %s (%U), as copied from a web page", column, what, r),

@@ -27,7 +27,7 @@ func readCIB(d *draft, files []File) error {
 // elements is a statement, too.
 func readXML(root *line, f File) error {
 	decoder := xml.NewDecoder(strings.NewReader(f.Text))
-	// Import has decoded UTF-16, and the names that count are ASCII.
+	// The text is UTF-8 already, whichever encoding its first line declares.
 	decoder.CharsetReader = func(_ string, in io.Reader) (io.Reader, error) { return in, nil }
 	open := []*line{root}
 	for {

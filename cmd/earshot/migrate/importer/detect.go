@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"earshot/cmd/earshot/config/typed"
 	"earshot/cmd/earshot/hint"
 )
 
@@ -15,6 +16,9 @@ func (d *draft) sortByKind(files []File, as string) (map[string][]File, error) {
 	if as != "" {
 		if !slices.Contains(Kinds(), as) {
 			return nil, hint.Misusef("--as: unknown kind %q (use %s)", as, strings.Join(Kinds(), ", "))
+		}
+		if i := slices.IndexFunc(files, File.isBinary); i >= 0 {
+			return nil, files[i].binaryError()
 		}
 		if len(files) > 0 {
 			return map[string][]File{as: files}, nil
@@ -75,6 +79,12 @@ func sortBySigns(files []File) (byKind map[string][]File, unknown []File) {
 
 func (f File) isScript() bool { return strings.HasPrefix(f.Text, "#!") }
 
+func (f File) isBinary() bool { return strings.Contains(f.Text, "\x00") }
+
+func (f File) binaryError() error {
+	return hint.Add(hint.Misusef("%s: %s", clean(f.Name), typed.HasZeroBytes), typed.SaveAsUTF8)
+}
+
 var (
 	pcsCommand   = regexp.MustCompile(`(?m)^[ \t]*(sudo[ \t]+)?pcs\s`)
 	clusterMatch = regexp.MustCompile(`(?m)^[^#\n]*\s(-m|--match)\s+cluster\s`)
@@ -83,6 +93,8 @@ var (
 // unreadable is the error for a file that describes a cluster in a form that has no reader.
 func unreadable(f File) error {
 	switch {
+	case f.isBinary():
+		return f.binaryError()
 	case pcsCommand.MatchString(f.Text):
 		return hint.Add(hint.Misusef("%s: these are pcs commands, and no config", clean(f.Name)), "on a node of that cluster: pcs cluster cib | earshot import -")
 	case clusterMatch.MatchString(f.Text):
