@@ -2,13 +2,10 @@ package container
 
 import (
 	"context"
-	"fmt"
-	"os"
-	"strconv"
-	"strings"
 	"sync/atomic"
 	"time"
 
+	"github.com/prometheus/procfs"
 	"golang.org/x/sync/singleflight"
 
 	"earshot/internal/sockets"
@@ -16,8 +13,8 @@ import (
 
 // A census is the result of one pass over all processes.
 type census struct {
-	namespaces     []namespace       // all but the agent's own
-	proxies        []sockets.Process // in this namespace
+	namespaces     []namespace   // all but the agent's own
+	proxies        []procfs.Proc // in this namespace
 	began, expires time.Time
 }
 
@@ -70,10 +67,13 @@ func takeCensus() (c census) {
 	c.began = time.Now()
 	own := inodeOf("/proc/thread-self/net/" + markFile)
 	seen := map[uint64]bool{0: true, own: true}
-	for _, p := range processes() {
+	// They come in the order of their numbers, so a container's first process usually stands for it.
+	all, _ := procfs.AllProcs() // then no container is seen
+	for _, process := range all {
+		p := sockets.Process(process.PID)
 		id := inodeOf(p.Net(markFile))
-		if id == own && holders[programOf(p)].proxy {
-			c.proxies = append(c.proxies, p)
+		if id == own && holders[programOf(process)].proxy {
+			c.proxies = append(c.proxies, process)
 		}
 		if !seen[id] {
 			seen[id] = true
@@ -84,22 +84,7 @@ func takeCensus() (c census) {
 	return c
 }
 
-// processes come in the order of their numbers, so a container's first process usually stands for it.
-func processes() (all []sockets.Process) {
-	dir, err := os.Open("/proc")
-	if err != nil {
-		return nil
-	}
-	defer dir.Close()
-	names, _ := dir.Readdirnames(0)
-	for _, name := range names {
-		if pid, err := strconv.Atoi(name); err == nil {
-			all = append(all, sockets.Process(pid))
-		}
-	}
-	return all
-}
-
-func programOf(p sockets.Process) string {
-	return strings.TrimSpace(readFile(fmt.Sprintf("/proc/%d/comm", p)))
+func programOf(p procfs.Proc) string {
+	name, _ := p.Comm() // the process may have ended
+	return name
 }

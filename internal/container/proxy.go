@@ -1,11 +1,12 @@
 package container
 
 import (
-	"fmt"
 	"net/netip"
 	"slices"
 	"strconv"
 	"strings"
+
+	"github.com/prometheus/procfs"
 
 	"earshot/internal/sockets"
 )
@@ -43,7 +44,10 @@ func proxyTarget(c census, p Port) (to netip.AddrPort, found bool) {
 		if parse == nil || !p.sharesUser(process) {
 			continue
 		}
-		args := strings.Split(readFile(fmt.Sprintf("/proc/%d/cmdline", process)), "\x00")
+		args, _ := process.CmdLine()
+		if len(args) == 0 { // the process has ended
+			continue
+		}
 		to, found = parse(args, p)
 		if found {
 			return to, true
@@ -53,10 +57,10 @@ func proxyTarget(c census, p Port) (to netip.AddrPort, found bool) {
 }
 
 // sharesUser reports whether a process runs as the user who holds the port. Anybody can give a program a proxy's name.
-func (p Port) sharesUser(process sockets.Process) bool {
-	status := readFile(fmt.Sprintf("/proc/%d/status", process))
-	return slices.ContainsFunc(p.Own, func(l sockets.Listener) bool {
-		return l.Takes(p.At.Addr()) && strings.Contains(status, fmt.Sprintf("\nUid:\t%d\t", l.User()))
+func (p Port) sharesUser(process procfs.Proc) bool {
+	status, err := process.NewStatus()
+	return err == nil && slices.ContainsFunc(p.Own, func(l sockets.Listener) bool {
+		return l.Takes(p.At.Addr()) && status.UIDs[0] == uint64(l.User())
 	})
 }
 

@@ -8,7 +8,9 @@ import (
 	"syscall"
 	"testing"
 
+	"github.com/prometheus/procfs"
 	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"earshot/internal/sockets"
 )
@@ -46,14 +48,18 @@ func TestAProxyRunsAsTheUserOfThePort(t *testing.T) {
 		t.Skipf("no other user: %v", err)
 	}
 	defer func() { _, _ = child.Process.Kill(), child.Wait() }()
-	assert.False(t, ofRoot.sharesUser(sockets.Process(child.Process.Pid)), "another user's process counts")
+	process, err := procfs.NewProc(child.Process.Pid)
+	require.NoError(t, err)
+	assert.False(t, ofRoot.sharesUser(process), "another user's process counts")
 }
 
 func BenchmarkCensus(b *testing.B) {
 	for b.Loop() {
 		takeCensus()
 	}
-	b.ReportMetric(float64(len(processes())), "processes")
+	all, err := procfs.AllProcs()
+	require.NoError(b, err)
+	b.ReportMetric(float64(len(all)), "processes")
 }
 
 // BenchmarkIdleLook is what each attempt of a check costs. Run it in a network namespace of its own.

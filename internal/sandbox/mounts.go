@@ -4,6 +4,8 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+
+	"github.com/prometheus/procfs"
 )
 
 // mount is what a line of /proc/self/mountinfo says about the sandbox.
@@ -15,24 +17,19 @@ type mount struct {
 	hiddenBy string
 }
 
+// unescape reverts the kernel's escapes, which procfs leaves in a path.
 var unescape = strings.NewReplacer(`\040`, " ", `\011`, "\t", `\012`, "\n", `\134`, `\`)
 
-func parseMounts(table string) []mount {
+func mountsOf(table []*procfs.MountInfo) []mount {
 	var all []mount
-	for line := range strings.Lines(table) {
-		before, after, _ := strings.Cut(strings.TrimSpace(line), " - ")
-		own, system := strings.Split(before, " "), strings.Split(after, " ")
-		if len(own) < 6 || len(system) < 3 {
-			continue
-		}
-		root, m := own[3], mount{point: unescape.Replace(own[4])}
-		m.protected = readOnly(own[5]) && !readOnly(system[2])
+	for _, info := range table {
+		m := mount{point: unescape.Replace(info.MountPoint), protected: readOnly(info.Options) && !readOnly(info.SuperOptions)}
 		switch {
-		case strings.Contains(root, "/systemd-private-"):
+		case strings.Contains(info.Root, "/systemd-private-"):
 			m.hiddenBy = "PrivateTmp"
-		case strings.Contains(root, "/systemd/inaccessible/") && slices.Contains([]string{"/home", "/root", "/run/user"}, m.point):
+		case strings.Contains(info.Root, "/systemd/inaccessible/") && slices.Contains([]string{"/home", "/root", "/run/user"}, m.point):
 			m.hiddenBy = "ProtectHome"
-		case m.point == "/dev" && system[0] == "tmpfs" && m.protected:
+		case m.point == "/dev" && info.FSType == "tmpfs" && m.protected:
 			m.hiddenBy = "PrivateDevices"
 		}
 		all = append(all, m)
@@ -40,8 +37,10 @@ func parseMounts(table string) []mount {
 	return all
 }
 
-func readOnly(options string) bool {
-	return slices.ContainsFunc(strings.Split(options, ","), func(o string) bool { return o == "ro" || o == "emergency_ro" })
+func readOnly(options map[string]string) bool {
+	_, ordinary := options["ro"]
+	_, afterError := options["emergency_ro"]
+	return ordinary || afterError
 }
 
 // mountOf returns the mount that has a path. Of several at one place, the last one is on top.

@@ -14,6 +14,7 @@ import (
 	"strings"
 	"syscall"
 
+	"github.com/prometheus/procfs"
 	"golang.org/x/sys/unix"
 )
 
@@ -36,8 +37,8 @@ func own() limits {
 		return limits{}
 	}
 	overrides, _ := unix.PrctlRetInt(unix.PR_CAPBSET_READ, unix.CAP_DAC_OVERRIDE, 0, 0, 0)
-	table, _ := os.ReadFile("/proc/self/mountinfo") // without it, fewer failures are explained
-	return limits{mounts: parseMounts(string(table)), unprivileged: overrides == 0, noSetuid: true}
+	table, _ := procfs.GetMounts() // without it, fewer failures are explained
+	return limits{mounts: mountsOf(table), unprivileged: overrides == 0, noSetuid: true}
 }
 
 // Hint returns the way out if the sandbox has caused this error about a file, else "".

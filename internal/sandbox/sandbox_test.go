@@ -8,23 +8,21 @@ import (
 	"syscall"
 	"testing"
 
+	"github.com/prometheus/procfs"
 	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"earshot/internal/devtools/testenv"
 )
 
 // inUnit are the limits of the unit. The disk at /mnt/bad disk was remounted after an I/O error.
-func inUnit() limits {
-	return limits{unprivileged: true, noSetuid: true, mounts: parseMounts(`1 0 8:1 / / ro,relatime shared:1 - ext4 /dev/sda1 rw
-2 1 0:5 / /dev ro,nosuid - tmpfs tmpfs rw,size=4096k
-3 2 0:6 / /dev/shm rw,nosuid - tmpfs tmpfs rw
-4 1 0:7 / /run rw,nosuid - tmpfs tmpfs rw
-5 1 0:7 /systemd/inaccessible/dir /home ro,nosuid - tmpfs tmpfs rw
-6 1 0:8 / /tmp ro - tmpfs tmpfs rw
-7 6 0:8 /systemd-private-1-earshot.service-x/tmp /tmp rw - tmpfs tmpfs rw
-8 1 8:2 / /mnt/bad\040disk ro - ext4 /dev/sda2 ro
-9 1 8:3 / /mnt/worse ro - ext4 /dev/sda3 rw,emergency_ro
-`)}
+func inUnit(t *testing.T) limits {
+	t.Helper()
+	proc, err := procfs.NewFS("testdata/proc")
+	require.NoError(t, err)
+	table, err := proc.GetMounts()
+	require.NoError(t, err)
+	return limits{unprivileged: true, noSetuid: true, mounts: mountsOf(table)}
 }
 
 func TestErrorsAboutFiles(t *testing.T) {
@@ -48,7 +46,7 @@ func TestErrorsAboutFiles(t *testing.T) {
 
 		&net.OpError{Op: "listen", Net: "unix", Addr: &net.UnixAddr{Name: "/var/e/sock"}, Err: syscall.EROFS}: "ReadWritePaths=/var/e with",
 	} {
-		testenv.ContainsOrEmpty(t, inUnit().file(err), want, err)
+		testenv.ContainsOrEmpty(t, inUnit(t).file(err), want, err)
 		assert.Empty(t, limits{}.file(err), err)
 	}
 }
@@ -66,7 +64,7 @@ func TestFailuresOfPrograms(t *testing.T) {
 		{"/usr/bin/systemd-run --wait cat /etc/x", "Permission denied", ""},
 		{"/etc/passwd", "cannot start: permission denied", ""},
 	} {
-		testenv.ContainsOrEmpty(t, inUnit().program(strings.Fields(c.command), c.said), c.want, c)
+		testenv.ContainsOrEmpty(t, inUnit(t).program(strings.Fields(c.command), c.said), c.want, c)
 		assert.Empty(t, limits{}.program(strings.Fields(c.command), c.said), c)
 	}
 }

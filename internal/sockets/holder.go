@@ -5,7 +5,8 @@ import (
 	"fmt"
 	"io/fs"
 	"os"
-	"strconv"
+
+	"github.com/prometheus/procfs"
 )
 
 // mostFiles bounds the descriptors that Holds reads. A server opens its listeners early, and has one or two for each client.
@@ -34,14 +35,10 @@ func (l Listener) SharesProcess(other Listener) bool {
 	if l.Cgroup != other.Cgroup {
 		return false
 	}
-	entries, _ := os.ReadDir("/proc") // then no holder is seen
-	for _, entry := range entries {
-		id, err := strconv.Atoi(entry.Name())
-		if err != nil {
-			continue
-		}
-		if holds, _ := Process(id).Holds(l); holds {
-			both, _ := Process(id).Holds(other)
+	all, _ := procfs.AllProcs() // then no holder is seen
+	for _, p := range all {
+		if holds, _ := Process(p.PID).Holds(l); holds {
+			both, _ := Process(p.PID).Holds(other)
 			return both
 		}
 	}

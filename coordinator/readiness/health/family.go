@@ -3,10 +3,12 @@ package health
 import (
 	"bytes"
 	"crypto/rand"
-	"fmt"
 	"os"
+	"slices"
 	"strconv"
+	"strings"
 
+	"github.com/prometheus/procfs"
 	"golang.org/x/sys/unix"
 )
 
@@ -21,7 +23,7 @@ type processFamily struct {
 func newProcessFamily() processFamily {
 	f := processFamily{mark: "EARSHOT_CHECK=" + rand.Text()}
 	// "0.20 0.18 0.12 1/80 11206": the last is the newest process.
-	if load, err := readStart("/proc/loadavg"); err == nil {
+	if load, err := os.ReadFile("/proc/loadavg"); err == nil {
 		load = bytes.TrimSpace(load)
 		f.after, _ = strconv.Atoi(string(load[bytes.LastIndexByte(load, ' ')+1:]))
 	}
@@ -35,15 +37,14 @@ const mostRounds = 20
 // process IDs anew meanwhile.
 func (f processFamily) kill() {
 	for range mostRounds {
-		entries, err := os.ReadDir("/proc")
+		all, err := procfs.AllProcs()
 		if err != nil {
 			return
 		}
 		found := false
-		for _, e := range entries {
-			pid, err := strconv.Atoi(e.Name())
-			if err == nil && pid > f.after && f.has(pid) {
-				found = unix.Kill(pid, unix.SIGKILL) == nil || found
+		for _, p := range all {
+			if p.PID > f.after && f.has(p) {
+				found = unix.Kill(p.PID, unix.SIGKILL) == nil || found
 			}
 		}
 		if !found {
@@ -52,7 +53,7 @@ func (f processFamily) kill() {
 	}
 }
 
-func (f processFamily) has(pid int) bool {
-	environ, err := os.ReadFile(fmt.Sprintf("/proc/%d/environ", pid))
-	return err == nil && bytes.Contains(environ, []byte(f.mark))
+func (f processFamily) has(p procfs.Proc) bool {
+	environ, _ := p.Environ() // the process may have ended
+	return slices.ContainsFunc(environ, func(variable string) bool { return strings.Contains(variable, f.mark) })
 }

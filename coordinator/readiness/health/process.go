@@ -5,13 +5,14 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"io/fs"
 	"os"
 	"path/filepath"
 	"strconv"
 	"strings"
 	"sync/atomic"
+
+	"github.com/prometheus/procfs"
 
 	"earshot/internal/text/secret"
 )
@@ -68,19 +69,18 @@ func pidFileProbe(path string) probe {
 
 // processProbe checks whether a process runs that has this name, or whose program has it.
 func processProbe(name string) probe {
-	var last atomic.Int64 // the process found before; usually it still runs
+	var last atomic.Pointer[procfs.Proc] // the process found before; usually it still runs
 	return func(ctx context.Context) error {
-		if pid := int(last.Load()); pid > 0 && isCalled(pid, name) {
+		if p := last.Load(); p != nil && isCalled(*p, name) {
 			return nil
 		}
-		entries, err := os.ReadDir("/proc")
+		all, err := procfs.AllProcs()
 		if err != nil {
 			return fmt.Errorf("list processes: %w", err)
 		}
-		for _, e := range entries {
-			pid, err := strconv.Atoi(e.Name())
-			if err == nil && isCalled(pid, name) {
-				last.Store(int64(pid))
+		for _, p := range all {
+			if isCalled(p, name) {
+				last.Store(&p)
 				return nil
 			}
 			if ctx.Err() != nil {
@@ -94,8 +94,8 @@ func processProbe(name string) probe {
 // maxComm is the length at which the kernel cuts names of processes.
 const maxComm = 15
 
-func isCalled(pid int, name string) bool {
-	comm, err := processName(pid)
+func isCalled(p procfs.Proc, name string) bool {
+	comm, err := processName(p.PID)
 	if err != nil {
 		return false
 	}
@@ -103,20 +103,23 @@ func isCalled(pid int, name string) bool {
 		return true
 	}
 	// comm may be cut, and of a script it is the interpreter.
-	command, err := readStart(fmt.Sprintf("/proc/%d/cmdline", pid))
+	command, err := p.CmdLine()
 	if err != nil {
 		return false
 	}
-	program, _, _ := bytes.Cut(command, []byte{0})
-	base := filepath.Base(string(program))
+	var base string
+	if len(command) > 0 { // a thread of the kernel has none
+		base = filepath.Base(command[0])
+	}
 	// "nginx: master process" is nginx.
 	base, _, _ = strings.Cut(base, ":")
 	return base == name || len(name) > maxComm && comm == name[:maxComm]
 }
 
-// processName returns the name of a running process.
+// processName returns the name of a running process. It does not use procfs, whose 32-bit build cannot parse the
+// counters of a 64-bit kernel once they exceed 32 bits.
 func processName(pid int) (string, error) {
-	stat, err := readStart(fmt.Sprintf("/proc/%d/stat", pid))
+	stat, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", pid))
 	if err != nil {
 		return "", errNoProcess
 	}
@@ -129,19 +132,4 @@ func processName(pid int) (string, error) {
 		return "", errNoProcess
 	}
 	return string(stat[begin+1 : end]), nil
-}
-
-// readStart reads the first bytes of a file of /proc.
-func readStart(path string) ([]byte, error) {
-	f, err := os.Open(path)
-	if err != nil {
-		return nil, err
-	}
-	defer f.Close()
-	data := make([]byte, 4096)
-	n, err := f.Read(data)
-	if err != nil && !errors.Is(err, io.EOF) {
-		return nil, err
-	}
-	return data[:n], nil
 }
