@@ -7,6 +7,8 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+
+	"earshot/coordinator/services/servicetext"
 )
 
 // longestQuote is how many characters of the old config a note shows in one piece.
@@ -35,15 +37,8 @@ func printable(text string) string {
 	}, text)
 }
 
-var plain = regexp.MustCompile(`^[a-z][a-z0-9/_-]*[a-z0-9]$|^[0-9]+\.[0-9]+\.[0-9]+\.[0-9]+(/[0-9]+)?$|^(GET|HEAD|OPTIONS)$`)
-
-// quoted is a text as YAML has it.
-func quoted(text string) string {
-	if plain.MatchString(text) && !slices.Contains([]string{"true", "false", "yes", "no", "on", "off", "null"}, text) {
-		return text
-	}
-	return strconv.Quote(text) // YAML knows all of Go's escapes
-}
+// quoted is a text as YAML has it. It fits into one line, also between brackets.
+func quoted(text string) string { return servicetext.YAML(text) }
 
 // usual are the names of interfaces that listen takes without doubt. A number would be a port.
 var usual = regexp.MustCompile(`^[A-Za-z][A-Za-z0-9_.-]*$`)
