@@ -9,6 +9,7 @@ import (
 	"io"
 	"net"
 	"net/http"
+	"net/http/httptest"
 	"time"
 
 	"earshot/coordinator/api"
@@ -41,7 +42,7 @@ func (a apiPort) RoundTrip(r *http.Request) (*http.Response, error) {
 	if target == nil {
 		return nil, errUnreachable
 	}
-	serve := func(giveUp <-chan struct{}) (*responseRecorder, error) {
+	serve := func(giveUp <-chan struct{}) (*httptest.ResponseRecorder, error) {
 		return ask(target, r, body, giveUp)
 	}
 	if sim.network.doubles() {
@@ -66,15 +67,14 @@ func (a apiPort) RoundTrip(r *http.Request) (*http.Response, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &http.Response{
-		Status: http.StatusText(got.status), StatusCode: got.status, Proto: "HTTP/1.1", ProtoMajor: 1, ProtoMinor: 1,
-		Header: got.header, Body: io.NopCloser(&got.body), ContentLength: int64(got.body.Len()), Request: r,
-	}, nil
+	response := got.Result()
+	response.ContentLength, response.Request = int64(got.Body.Len()), r
+	return response, nil
 }
 
 // ask has the target's handler answer. If the caller gives up, the handler's context ends, as it does
 // when a connection breaks.
-func ask(target *node, r *http.Request, body []byte, giveUp <-chan struct{}) (*responseRecorder, error) {
+func ask(target *node, r *http.Request, body []byte, giveUp <-chan struct{}) (*httptest.ResponseRecorder, error) {
 	p := target.running()
 	if p == nil {
 		return nil, errUnreachable
@@ -93,10 +93,10 @@ func ask(target *node, r *http.Request, body []byte, giveUp <-chan struct{}) (*r
 		Method: r.Method, URL: r.URL, Header: r.Header, Host: r.Host, RequestURI: r.URL.RequestURI(),
 		Proto: "HTTP/1.1", ProtoMajor: 1, ProtoMinor: 1, Body: io.NopCloser(bytes.NewReader(body)), ContentLength: int64(len(body)),
 	}
-	done := make(chan *responseRecorder, 1)
+	done := make(chan *httptest.ResponseRecorder, 1)
 	go func() {
 		defer cancel()
-		got := &responseRecorder{status: http.StatusOK, header: http.Header{}}
+		got := httptest.NewRecorder()
 		h.ServeHTTP(got, q.WithContext(ctx))
 		p.pass()
 		done <- got
@@ -115,17 +115,6 @@ func ask(target *node, r *http.Request, body []byte, giveUp <-chan struct{}) (*r
 		return nil, errUnreachable
 	}
 }
-
-// responseRecorder is an http.ResponseWriter.
-type responseRecorder struct {
-	status int
-	header http.Header
-	body   bytes.Buffer
-}
-
-func (r *responseRecorder) Header() http.Header         { return r.header }
-func (r *responseRecorder) WriteHeader(status int)      { r.status = status }
-func (r *responseRecorder) Write(b []byte) (int, error) { return r.body.Write(b) }
 
 // controlSocket is the listener for an operator's commands.
 type controlSocket struct {

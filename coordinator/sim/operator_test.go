@@ -261,9 +261,9 @@ func (o *operator) forgetOnce(leader, n *node) (done bool) {
 		o.sim.log.fault("operator: forget %s through %s: %v", n.name, leader.name, err)
 		return false
 	}
-	text := got.body.String()
-	o.sim.log.fault("operator: forget %s through %s: %d %s", n.name, leader.name, got.status, text)
-	if got.status != http.StatusOK {
+	text := got.Body.String()
+	o.sim.log.fault("operator: forget %s through %s: %d %s", n.name, leader.name, got.Code, text)
+	if got.Code != http.StatusOK {
 		return strings.Contains(text, cluster.ErrUnknownNode.Error())
 	}
 	o.mu.Lock()

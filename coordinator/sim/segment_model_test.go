@@ -270,7 +270,7 @@ func (sim *simCluster) status(n *node) (s api.Status, ok bool) {
 	defer cancel()
 	r := &http.Request{Method: http.MethodPost, URL: &url.URL{Path: protocol.PathStatus}, Header: http.Header{}}
 	got, err := ask(n, r, []byte("{}"), ctx.Done())
-	return s, err == nil && got.status == http.StatusOK && json.Unmarshal(got.body.Bytes(), &s) == nil
+	return s, err == nil && got.Code == http.StatusOK && json.Unmarshal(got.Body.Bytes(), &s) == nil
 }
 
 // healthy reports whether `earshot status` prints that word.
