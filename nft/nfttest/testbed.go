@@ -8,13 +8,13 @@ import (
 	"regexp"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/stretchr/testify/require"
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
 
 	"earshot/hashmode"
+	"earshot/internal/devtools/testenv"
 	"earshot/nft/spec"
 )
 
@@ -147,17 +147,10 @@ func (w *Testbed) List() string {
 	return out
 }
 
-// Eventually polls until f holds, for a minute at most: the machine may be busy.
-func Eventually(t testing.TB, what string, f func() bool) {
+// Eventually is [testenv.Eventually].
+func Eventually(t testing.TB, what string, met func() bool) {
 	t.Helper()
-	const limit = time.Minute
-	deadline := time.Now().Add(limit)
-	for !f() {
-		if time.Now().After(deadline) {
-			t.Fatalf("not in %v: %s", limit, what)
-		}
-		<-time.After(time.Millisecond)
-	}
+	testenv.Eventually(t, what, met)
 }
 
 // Web is a service on tcp/80 and udp/80 of the virtual IP with 16 buckets.
