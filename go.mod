@@ -3,6 +3,7 @@ module earshot
 go 1.27.0
 
 require (
+	codeberg.org/miekg/dns v0.6.134
 	github.com/cilium/ebpf v0.22.0
 	github.com/coder/websocket v1.8.17
 	github.com/cpuguy83/go-md2man/v2 v2.0.7
@@ -18,7 +19,6 @@ require (
 	github.com/mdlayher/ndp v1.2.0
 	github.com/mdlayher/netlink v1.11.2
 	github.com/mdlayher/packet v1.2.0
-	github.com/miekg/dns v1.1.76
 	github.com/prometheus/client_golang v1.25.0
 	github.com/prometheus/client_model v0.6.3
 	github.com/prometheus/common v0.75.0

@@ -12,7 +12,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/miekg/dns"
+	"codeberg.org/miekg/dns"
 	"github.com/stretchr/testify/require"
 	"github.com/vishvananda/netlink"
 
@@ -59,9 +59,9 @@ func newDNSPair(t *testing.T) dnsPair {
 // queries asks once by UDP, from a new port.
 func queries(v visitor) error {
 	from := net.UDPAddrFromAddrPort(netip.AddrPortFrom(v.from, 0))
-	c := dns.Client{Timeout: time.Second, Dialer: &net.Dialer{LocalAddr: from}}
+	c := dns.Client{Transport: &dns.Transport{ReadTimeout: time.Second, Dialer: &net.Dialer{LocalAddr: from}}}
 	return v.host.Do(func() error {
-		_, _, err := c.Exchange(new(dns.Msg).SetQuestion("nas.home.arpa.", dns.TypeA), netip.AddrPortFrom(v.to, 53).String())
+		_, _, err := c.Exchange(context.Background(), dns.NewMsg("nas.home.arpa.", dns.TypeA), "udp", netip.AddrPortFrom(v.to, 53).String())
 		return err
 	})
 }

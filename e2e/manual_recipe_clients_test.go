@@ -16,7 +16,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/miekg/dns"
+	"codeberg.org/miekg/dns"
 
 	"earshot/e2e/lab"
 )
@@ -81,11 +81,8 @@ func getsPage(port uint16, text string) visit {
 // resolves asks for the name of the DNS recipes, by UDP and by TCP.
 func resolves(v visitor) error {
 	ask := func(conn net.Conn) error {
-		c := dns.Conn{Conn: conn}
-		if err := c.WriteMsg(new(dns.Msg).SetQuestion("nas.home.arpa.", dns.TypeA)); err != nil {
-			return err
-		}
-		answer, err := c.ReadMsg()
+		c := dns.Client{Transport: &dns.Transport{ReadTimeout: visitLimit}}
+		answer, _, err := c.ExchangeWithConn(context.Background(), dns.NewMsg("nas.home.arpa.", dns.TypeA), conn)
 		if err == nil && (len(answer.Answer) != 1 || !strings.HasSuffix(answer.Answer[0].String(), "192.168.56.5")) {
 			err = fmt.Errorf("the answer is %v", answer)
 		}

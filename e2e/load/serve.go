@@ -12,7 +12,6 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/miekg/dns"
 	"golang.org/x/sync/errgroup"
 
 	"earshot/e2e/lab"
@@ -111,12 +110,9 @@ func serve(s Service, parent io.Reader, out *json.Encoder) error {
 		context.AfterFunc(ctx, func() { ln.Close() })
 	}
 	for _, address := range s.DNS {
-		conn, err := net.ListenPacket("udp4", address)
-		if err != nil {
+		if err := startDNS(address, answerDNS(s.Name, &d)); err != nil {
 			return err
 		}
-		group.Go((&dns.Server{PacketConn: conn, Handler: answerDNS(s.Name, &d)}).ActivateAndServe)
-		context.AfterFunc(ctx, func() { _ = conn.Close() })
 	}
 	for _, address := range s.UDP {
 		conns, err := listenEcho(address)

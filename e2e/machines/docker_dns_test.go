@@ -3,6 +3,7 @@
 package machines
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"net"
@@ -12,7 +13,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/miekg/dns"
+	"codeberg.org/miekg/dns"
+	"codeberg.org/miekg/dns/dnsutil"
 	"github.com/stretchr/testify/require"
 )
 
@@ -20,12 +22,15 @@ import (
 func (l *Lab) serveSlowUpstream() {
 	conn, err := l.Wire.Clients[0].ListenPacket("udp", Gateway+":53")
 	require.NoError(l.t, err)
-	l.t.Cleanup(func() { conn.Close() })
-	answer := func(w dns.ResponseWriter, query *dns.Msg) {
+	answer := func(_ context.Context, w dns.ResponseWriter, query *dns.Msg) {
 		l.Lasts(3 * time.Second)
-		_ = w.WriteMsg(new(dns.Msg).SetReply(query)) // the client reports a loss
+		_, _ = dnsutil.SetReply(new(dns.Msg), query).WriteTo(w) // the client reports a loss
 	}
-	go func() { _ = dns.ActivateAndServe(nil, conn, dns.HandlerFunc(answer)) }() // it ends with the socket
+	started := make(chan struct{})
+	server := &dns.Server{PacketConn: conn, Handler: dns.HandlerFunc(answer), NotifyStartedFunc: func(context.Context) { close(started) }}
+	go func() { _ = server.ListenAndServe() }() // it cannot fail with an open socket
+	<-started
+	l.t.Cleanup(func() { server.Shutdown(context.Background()) })
 	l.Each(func(m *Machine) {
 		m.Write("/srv/image/etc/dnsmasq.conf", "server=/slow.test/"+Gateway+"\naddress=/localhost/127.0.0.1\nlocal=/node.test/\n")
 		m.importServer()
@@ -34,9 +39,9 @@ func (l *Lab) serveSlowUpstream() {
 
 // resolve sends one datagram from an address of the first client, and never repeats it.
 func (l *Lab) resolve(from netip.Addr, server, name string) error {
-	client := dns.Client{Dialer: &net.Dialer{LocalAddr: &net.UDPAddr{IP: from.AsSlice()}}, Timeout: 8 * time.Second}
+	client := dns.Client{Transport: &dns.Transport{Dialer: &net.Dialer{LocalAddr: &net.UDPAddr{IP: from.AsSlice()}}, ReadTimeout: 8 * time.Second}}
 	return l.Wire.Clients[0].Do(func() error {
-		reply, _, err := client.Exchange(new(dns.Msg).SetQuestion(name, dns.TypeA), net.JoinHostPort(server, "53"))
+		reply, _, err := client.Exchange(context.Background(), dns.NewMsg(name, dns.TypeA), "udp", net.JoinHostPort(server, "53"))
 		if err == nil && reply.Rcode != dns.RcodeSuccess {
 			return errors.New(dns.RcodeToString[reply.Rcode])
 		}

@@ -62,7 +62,7 @@ func dialFromLoopback(ctx context.Context, address string) (net.Conn, error) {
 	if deadline, ok := ctx.Deadline(); ok {
 		d.Timeout = min(d.Timeout, time.Until(deadline)/2)
 	}
-	return dialBy(ctx, d, address)
+	return dialBy(ctx, d, "tcp", address)
 }
 
 func loopbackFor(family netip.Addr) netip.Addr {

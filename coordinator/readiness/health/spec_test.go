@@ -36,6 +36,7 @@ func TestImpossibleSpecs(t *testing.T) {
 		{Spec{Kind: kindTCP, Target: "::1"}, "tcp", "not an address with a port"},
 		{Spec{Kind: kindDNS, Target: "127.0.0.1"}, "name", "missing"},
 		{Spec{Kind: kindDNS, Target: "127.0.0.1", Name: "a..b"}, "name", "not a domain name"},
+		{Spec{Kind: kindDNS, Target: "127.0.0.1", Name: `a\032b`}, "name", "has an escape"},
 		{Spec{Kind: kindDNS, Target: "127.0.0.1", Name: "a", Type: "address"}, "type", "not a type of record"},
 		{Spec{Kind: kindDNS, Target: "127.0.0.1", Name: "a", Transport: "tls"}, "transport", "use udp, tcp"},
 		{Spec{Kind: kindExec}, "exec", "names no program"},

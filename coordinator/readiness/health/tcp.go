@@ -14,11 +14,11 @@ func dialer() *net.Dialer { return &net.Dialer{Control: sockets.MarkCheck} }
 
 // dial opens a connection that ends with the context.
 func dial(ctx context.Context, address string) (net.Conn, error) {
-	return dialBy(ctx, dialer(), address)
+	return dialBy(ctx, dialer(), "tcp", address)
 }
 
-func dialBy(ctx context.Context, d *net.Dialer, address string) (net.Conn, error) {
-	conn, err := d.DialContext(ctx, "tcp", address)
+func dialBy(ctx context.Context, d *net.Dialer, network, address string) (net.Conn, error) {
+	conn, err := d.DialContext(ctx, network, address)
 	if err != nil {
 		return nil, plainNetError(ctx, err)
 	}

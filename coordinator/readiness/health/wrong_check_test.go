@@ -10,7 +10,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/miekg/dns"
+	"codeberg.org/miekg/dns"
 	"github.com/stretchr/testify/assert"
 )
 
@@ -82,8 +82,8 @@ func TestWhichAnswersOfAWebServerAreRejections(t *testing.T) {
 }
 
 func TestOnlyREFUSEDIsARejectionOfDNS(t *testing.T) {
-	for code, rejects := range map[int]bool{dns.RcodeRefused: true, dns.RcodeServerFailure: false, dns.RcodeNameError: false} {
-		answer := dnsQuery{}.judge(&dns.Msg{MsgHdr: dns.MsgHdr{Rcode: code}})
+	for code, rejects := range map[uint16]bool{dns.RcodeRefused: true, dns.RcodeServerFailure: false, dns.RcodeNameError: false} {
+		answer := dnsQuery{}.judge(&dns.Msg{Rcode: code})
 		assert.Equal(t, rejects, errors.As(answer, &rejection{}), "%v", answer)
 	}
 }
