@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"earshot/internal/supervisor"
+	"earshot/internal/text/words"
 )
 
 const (
@@ -81,7 +82,7 @@ func newEntry(e Event) entry {
 		e.Buckets = ""
 	}
 	if len(e.Reason) > maxText {
-		e.Reason = strings.ToValidUTF8(e.Reason[:maxText-len("…")], "") + "…"
+		e.Reason = words.Shorten(e.Reason, maxText-len("…"))
 	}
 	if e.Undo != nil && len(strings.Join(*e.Undo, " ")) > 2*maxText { // a part of it would be wrong
 		e.Undo = nil

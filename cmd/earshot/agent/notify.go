@@ -12,6 +12,7 @@ import (
 	"earshot/cmd/earshot/render"
 	"earshot/coordinator/api"
 	"earshot/internal/text/plain"
+	"earshot/internal/text/words"
 )
 
 // States for systemd: see sd_notify(3).
@@ -54,8 +55,7 @@ func sendState(socket, state string) error {
 
 // notifyStatus sets the line that `systemctl status` shows. A line break would begin another state.
 func notifyStatus(log *slog.Logger, text string) {
-	text = plain.Text(text)
-	notifySystemd(log, "STATUS="+strings.ToValidUTF8(text[:min(len(text), maxStatus)], ""))
+	notifySystemd(log, "STATUS="+words.Head(plain.Text(text), maxStatus))
 }
 
 // withHint is an error and its next step in one line.

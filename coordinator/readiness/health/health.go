@@ -14,6 +14,7 @@ import (
 	"earshot/internal/supervisor"
 	"earshot/internal/text/plain"
 	"earshot/internal/text/secret"
+	"earshot/internal/text/words"
 )
 
 // Bounds in bytes.
@@ -125,12 +126,5 @@ func plainNetError(ctx context.Context, err error) error {
 
 // shorten makes a reason one short line, without the secrets of URLs.
 func shorten(reason string) string {
-	line := []rune{}
-	for _, r := range plain.Text(secret.URLs(reason)) {
-		line = append(line, r)
-		if len(string(line)) > maxReason {
-			return string(line[:len(line)-1]) + "…"
-		}
-	}
-	return string(line)
+	return words.Shorten(plain.Text(secret.URLs(reason)), maxReason)
 }

@@ -9,22 +9,15 @@ import (
 	"strings"
 
 	"earshot/coordinator/services/servicetext"
+	"earshot/internal/text/words"
 )
 
-// longestQuote is how many characters of the old config a note shows in one piece.
+// longestQuote is how many bytes of the old config a note shows in one piece.
 const longestQuote = 160
 
 // clean makes a text of the old config fit into a comment: one line, and not endless.
 func clean(text string) string {
-	letters := 0
-	for i := range text {
-		letters++
-		if letters > longestQuote {
-			text = text[:i] + "…"
-			break
-		}
-	}
-	return strings.TrimSpace(printable(text))
+	return strings.TrimSpace(printable(words.Shorten(text, longestQuote)))
 }
 
 // printable makes blanks of what no line of YAML may have.
