@@ -8,6 +8,7 @@ import (
 
 	"earshot/coordinator/status"
 	"earshot/coordinator/status/warning"
+	"earshot/internal/text/words"
 	"earshot/raftstore/cause"
 	"earshot/raftstore/cluster"
 )
@@ -64,7 +65,7 @@ func (n *thisNode) checkWarning(service string, fault cause.Fault) warning.Warni
 	if len(measured.Failing) == 0 || slices.ContainsFunc(st.NodeNames(), passes) {
 		return warning.NotReady(service, fault.Text)
 	}
-	why := fault.Text + "; failing: " + warning.Some(measured.Failing, 3)
+	why := fault.Text + "; failing: " + words.Some(measured.Failing, 3)
 	passesWhileOut := func(name string) bool {
 		other := st.Nodes[name]
 		return other.Out && !other.Failed && !other.Witness && other.Cause(service) == cause.None

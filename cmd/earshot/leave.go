@@ -18,9 +18,9 @@ import (
 	"earshot/cmd/earshot/render"
 	"earshot/cmd/earshot/setup"
 	"earshot/coordinator/api"
-	"earshot/coordinator/netcheck"
 	"earshot/coordinator/protocol"
 	"earshot/internal/container"
+	"earshot/internal/text/words"
 )
 
 const (
@@ -141,7 +141,7 @@ func (l leaving) plan(ctx context.Context) (plan api.LeavePlan, err error) {
 			"name the agent's own config with --config")
 	}
 	fmt.Fprintf(l.stdout, "%s will leave the cluster, which goes on with %s. Its agent will be stopped, and its state in %s erased.\n",
-		plan.Node, netcheck.Names(plan.Others), l.cfg.DataDir)
+		plan.Node, words.Names(plan.Others), l.cfg.DataDir)
 	l.sayListed(ctx, l.agent, plan.Node)
 	if container.InImage() {
 		fmt.Fprintln(l.stdout, containerAdvice)

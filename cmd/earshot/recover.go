@@ -17,8 +17,8 @@ import (
 	"earshot/cmd/earshot/config"
 	"earshot/cmd/earshot/hint"
 	"earshot/coordinator"
-	"earshot/coordinator/netcheck"
 	"earshot/coordinator/protocol"
+	"earshot/internal/text/words"
 	"earshot/raftstore"
 	"earshot/raftstore/cluster"
 )
@@ -69,7 +69,7 @@ func (a *app) recover(cfg config.Config, yes bool, now time.Time, drop ...string
 	}
 	defer func() { err = errors.Join(err, r.Close()) }()
 	if up := a.running(r.State, cfg.Node); len(up) > 0 {
-		err := fmt.Errorf("nothing done: the old cluster would keep running, too, because agents run on %s", netcheck.Names(up))
+		err := fmt.Errorf("nothing done: the old cluster would keep running, too, because agents run on %s", words.Names(up))
 		return hint.Add(err, "start the agent of this node; if most voters are lost all the same, stop the other agents first")
 	}
 	backup := cfg.DataDir + ".before-recover-" + now.UTC().Format("20060102T150405Z")

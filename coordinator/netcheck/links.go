@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"earshot/internal/text/words"
 	"earshot/nft/spec"
 )
 
@@ -31,7 +32,7 @@ func checkLinks(reports []Report) []Finding {
 	for _, l := range broken {
 		f := Finding{
 			Severity: spec.Fail,
-			What:     fmt.Sprintf("%s cannot reach %s at %s: %s", Names(from[l]), l.To, l.Address, l.Error),
+			What:     fmt.Sprintf("%s cannot reach %s at %s: %s", words.Names(from[l]), l.To, l.Address, l.Error),
 			Mend:     "open TCP port " + l.Address[strings.LastIndexByte(l.Address, ':')+1:] + " on " + l.To + " for all nodes",
 			Note:     "a firewall on " + l.To + " or between the nodes, or the machine is off",
 		}

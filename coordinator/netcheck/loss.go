@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"earshot/coordinator/status/warning"
+	"earshot/internal/text/words"
 	"earshot/nft/spec"
 )
 
@@ -41,7 +42,7 @@ func (n *network) lossyPort() (_ warning.Warning, found bool) {
 	case len(suspects) == 1:
 		return warning.PortLossy.Of(suspects[0], "the link of %s %s: check its cable and switch port, and run `earshot out %[1]s` until then", suspects[0], effect), true
 	}
-	names := Names(slices.Compact(slices.Sorted(slices.Values(ends))))
+	names := words.Names(slices.Compact(slices.Sorted(slices.Values(ends))))
 	return warning.PortLossy.Of(names, "the network between %s %s: check their cables and switch ports, and the links between their switches", names, effect), true
 }
 

@@ -150,15 +150,6 @@ func unreached(node string, reports []Report) bool {
 	})
 }
 
-// Names lists names as a sentence does: "n1, n2 and n3".
-func Names(names []string) string {
-	last := len(names) - 1
-	if last < 1 {
-		return strings.Join(names, "")
-	}
-	return strings.Join(names[:last], ", ") + " and " + names[last]
-}
-
 func servicesOf(reports []Report) []string {
 	var names []string
 	for _, r := range reports {

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"earshot/internal/text/words"
 	"earshot/nft/spec"
 )
 
@@ -49,14 +50,14 @@ func (n *network) checkRelay() {
 		case len(r.relay.Misses) > 0:
 			n.add(Finding{
 				Severity: spec.Fail, Node: r.name,
-				What: fmt.Sprintf("receives no relayed frames from %s on %s", Names(r.relay.Misses), r.Interface),
+				What: fmt.Sprintf("receives no relayed frames from %s on %s", words.Names(r.relay.Misses), r.Interface),
 				Mend: "let the nodes' switch ports reach each other, with any source IP address and at full MTU",
 				Note: "check port isolation, VLANs, source address filters (IP source guard, port security) and the MTU of ports and nodes. Also, " + testFrameFilters +
 					", and must not track the services' connections: it sees only one direction of relayed ones",
 			})
 		case len(silent) > 0:
 			n.add(Finding{
-				Severity: spec.Warn, Node: r.name, What: "has no result yet for relayed frames from " + Names(silent),
+				Severity: spec.Warn, Node: r.name, What: "has no result yet for relayed frames from " + words.Names(silent),
 				Mend: "run `earshot check` again in a few seconds",
 			})
 		}

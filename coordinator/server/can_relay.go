@@ -12,6 +12,7 @@ import (
 	"earshot/coordinator/netcheck"
 	"earshot/coordinator/protocol"
 	"earshot/hashmode"
+	"earshot/internal/text/words"
 	"earshot/nft/spec"
 	"earshot/raftstore/cluster"
 )
@@ -84,7 +85,7 @@ func (s *Server) trySources(ctx context.Context, p api.ApplyPlan) api.ApplyPlan 
 		serving := slices.DeleteFunc(slices.Clone(e.Reports), func(r netcheck.Report) bool { return !c.Definition.Allows(r.Node) })
 		filtered := netcheck.SourceChecked(c.Service, serving)
 		if len(filtered) > 0 {
-			p.Refused = fmt.Sprintf("service %s: %s cannot relay: the network drops test frames with a foreign source address", c.Service, netcheck.Names(filtered))
+			p.Refused = fmt.Sprintf("service %s: %s cannot relay: the network drops test frames with a foreign source address", c.Service, words.Names(filtered))
 			p.Hint = "let the nodes' ports pass any source address, also for IP protocol 253; or " + oneActiveAt(peersByAddress(st)[c.Was.Address.Addr()])
 			break
 		}

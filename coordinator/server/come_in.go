@@ -8,9 +8,9 @@ import (
 	"time"
 
 	"earshot/coordinator/api"
-	"earshot/coordinator/netcheck"
 	"earshot/coordinator/protocol"
 	"earshot/coordinator/status"
+	"earshot/internal/text/words"
 	"earshot/raftstore/cluster"
 )
 
@@ -118,7 +118,7 @@ func (s *Server) notesAlone() []string {
 	st := s.Store.Newest()
 	served := st.ServedAloneBy(s.Node)
 	notes := []string{
-		fmt.Sprintf("there is no quorum: %s takes over %s if no other node serves", s.Node, netcheck.Names(served)),
+		fmt.Sprintf("there is no quorum: %s takes over %s if no other node serves", s.Node, words.Names(served)),
 		"the cluster records this when it has a quorum again; an `earshot out` that this node has missed wins",
 	}
 	notReady, _ := s.Ready.NotReady()

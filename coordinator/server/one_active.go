@@ -7,10 +7,10 @@ import (
 	"slices"
 	"strings"
 
-	"earshot/coordinator/netcheck"
 	"earshot/coordinator/readiness"
 	"earshot/coordinator/services/servicetext"
 	"earshot/internal/text/shell"
+	"earshot/internal/text/words"
 	"earshot/raftstore/cluster"
 )
 
@@ -59,7 +59,7 @@ func oneActiveAt(all []cluster.Definition) string {
 	}
 	if !mergeable {
 		return fmt.Sprintf("take one active node. Its address has one service, so merge %s into %s, with ports, nodes and health checks; then `earshot check` prints the command",
-			netcheck.Names(names), was.Name)
+			words.Names(names), was.Name)
 	}
 	var replaced bool
 	is.Checks, replaced = standbyChecks(is)
@@ -69,7 +69,7 @@ func oneActiveAt(all []cluster.Definition) string {
 		text += "; a partition of two nodes makes both active"
 	}
 	if len(names) > 0 {
-		text += fmt.Sprintf(". Such an address has one service, so %s takes the ports and health checks of %s", was.Name, netcheck.Names(names))
+		text += fmt.Sprintf(". Such an address has one service, so %s takes the ports and health checks of %s", was.Name, words.Names(names))
 	}
 	switch vip := was.Address.Addr(); {
 	case replaced:

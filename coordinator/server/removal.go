@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"earshot/coordinator/api"
-	"earshot/coordinator/netcheck"
 	"earshot/coordinator/protocol"
+	"earshot/internal/text/words"
 	"earshot/raftstore/cluster"
 )
 
@@ -152,7 +152,7 @@ func checkRemoval(st *cluster.State, servers []cluster.Server, node string) erro
 	slices.Sort(unserved)
 	if len(unserved) > 0 {
 		return refuse("`earshot status` says why the others cannot; fix that, or remove the service",
-			"no other node can serve %s", netcheck.Names(unserved))
+			"no other node can serve %s", words.Names(unserved))
 	}
 	voters := cluster.Voters(servers)
 	votes := func(n cluster.Node) bool {
@@ -166,7 +166,7 @@ func checkRemoval(st *cluster.State, servers []cluster.Server, node string) erro
 	}
 	if votes(self) && len(down) > 0 && len(voters)-1-len(down) < cluster.Majority(len(voters)) {
 		return refuse("start the missing nodes, or run `earshot forget NODE` for those that are permanently lost",
-			"the cluster would lose its quorum without %s", netcheck.Names(down))
+			"the cluster would lose its quorum without %s", words.Names(down))
 	}
 	return nil
 }

@@ -15,11 +15,11 @@ import (
 
 	"earshot/coordinator/api"
 	"earshot/coordinator/leader/plan"
-	"earshot/coordinator/netcheck"
 	"earshot/coordinator/protocol"
 	"earshot/coordinator/readiness"
 	"earshot/coordinator/services"
 	"earshot/internal/supervisor"
+	"earshot/internal/text/words"
 	"earshot/nft/spec"
 	"earshot/raftstore/cluster"
 )
@@ -125,7 +125,7 @@ func withTrials(st *cluster.State, shown api.ServiceChange, c cluster.ServiceCha
 	}
 	shown.Nobody = !slices.ContainsFunc(shown.Nodes, func(t api.Trial) bool { return t.Serves != api.TrialNo })
 	if len(ownChecks) > 0 && (c.Was == nil || c.Was.LocalCheck != c.Definition.LocalCheck || !slices.Equal(c.Was.Checks, c.Definition.Checks)) {
-		shown.Notes = append(shown.Notes, fmt.Sprintf("the health check has no effect on %s: the config file there has the service, and its check counts", netcheck.Names(ownChecks)))
+		shown.Notes = append(shown.Notes, fmt.Sprintf("the health check has no effect on %s: the config file there has the service, and its check counts", words.Names(ownChecks)))
 	}
 	return shown, nil
 }

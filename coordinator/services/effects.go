@@ -9,7 +9,7 @@ import (
 	"earshot/coordinator/api"
 	"earshot/coordinator/leader/plan"
 	"earshot/coordinator/services/cleartext"
-	"earshot/coordinator/status/warning"
+	"earshot/internal/text/words"
 	"earshot/raftstore/cluster"
 )
 
@@ -120,10 +120,10 @@ func addressNotes(st, after *cluster.State, addresses map[netip.Addr][]cluster.S
 		}
 	}
 	if len(with) > 0 && !v.Hash.SourcePort() {
-		notes = append(notes, "a client gets the same node as for "+warning.Some(with, 8))
+		notes = append(notes, "a client gets the same node as for "+words.Some(with, 8))
 	}
 	if len(apart) > 0 && !v.Hash.SourcePort() {
-		notes = append(notes, "a client may get another node than for "+warning.Some(apart, 8))
+		notes = append(notes, "a client may get another node than for "+words.Some(apart, 8))
 	}
 	if c.Was == nil && len(st.At(address)) == 0 && !v.Relay.On() {
 		for _, name := range st.ServiceNames() {

@@ -8,8 +8,8 @@ import (
 	"earshot/coordinator/api"
 	"earshot/coordinator/readiness/health"
 	"earshot/coordinator/services/servicetext"
-	"earshot/coordinator/status/warning"
 	"earshot/hashmode"
+	"earshot/internal/text/words"
 	"earshot/raftstore/cluster"
 )
 
@@ -26,7 +26,7 @@ func withPortNotes(p api.ApplyPlan, from source) api.ApplyPlan {
 	for i, c := range p.Effects {
 		ports := uncheckedPorts(c)
 		if len(ports) > 0 {
-			note := fmt.Sprintf("no health check is added for %s; %s", warning.Some(ports, 8), checkAdvice(*c.Definition, ports, from))
+			note := fmt.Sprintf("no health check is added for %s; %s", words.Some(ports, 8), checkAdvice(*c.Definition, ports, from))
 			p.Services[i].Notes = append(p.Services[i].Notes, note)
 		}
 	}

@@ -9,6 +9,7 @@ import (
 	"earshot/coordinator/leader"
 	"earshot/coordinator/protocol"
 	"earshot/coordinator/status/warning"
+	"earshot/internal/text/words"
 	"earshot/raftstore"
 	"earshot/raftstore/cluster"
 )
@@ -93,7 +94,7 @@ func (r Reporter) frozen(peers map[string]bool, o raftstore.Outlook, flows map[s
 	}
 	why := "the nodes keep serving their shares, but nothing can fail over or change"
 	if len(blocked) > 0 {
-		why += ": TCP is blocked " + warning.Some(blocked, 4)
+		why += ": TCP is blocked " + words.Some(blocked, 4)
 	}
 	s.Cluster.Frozen = true
 	if !o.Since.IsZero() {

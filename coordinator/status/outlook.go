@@ -8,9 +8,9 @@ import (
 	"time"
 
 	"earshot/coordinator/api"
-	"earshot/coordinator/netcheck"
 	"earshot/coordinator/status/summary"
 	"earshot/coordinator/status/warning"
+	"earshot/internal/text/words"
 	"earshot/raftstore"
 	"earshot/raftstore/cluster"
 	"earshot/raftstore/transport"
@@ -40,7 +40,7 @@ func explain(o raftstore.Outlook, servers []cluster.Server, nodes []api.NodeStat
 	case o.Refusal != nil && o.Final:
 		t = trouble(api.Refused, api.HintFor(o.Refusal), "the cluster does not let this node in: %v", o.Refusal)
 	case len(unable) > 0:
-		t = trouble(api.CutOff, "open TCP port "+portOf(o.Listen)+" on this machine, for all nodes", "%s cannot reach this node: %v", netcheck.Names(unable), reason)
+		t = trouble(api.CutOff, "open TCP port "+portOf(o.Listen)+" on this machine, for all nodes", "%s cannot reach this node: %v", words.Names(unable), reason)
 	case !o.Member:
 		t = explainFirstStart(o)
 	default:
@@ -159,7 +159,7 @@ func explainMember(o raftstore.Outlook, servers []cluster.Server, nodes []api.No
 			"this node's address has changed from %s to %s, and %s", o.Former, o.Listen, unreachable)
 	case noMajority && len(blocked) > 0:
 		t = trouble(api.NoQuorum, "open TCP port "+portOf(o.Listen)+" between the nodes, or repair the network of `listen`; start any node that is down",
-			"this node hears %s on the clients' network, but TCP does not reach %s", warning.Some(blocked, 8), who)
+			"this node hears %s on the clients' network, but TCP does not reach %s", words.Some(blocked, 8), who)
 	case noMajority:
 		// A witness sends no beacons, and neither does a node that has just started and has only services with `fence`.
 		t = trouble(api.NoQuorum, "start "+who+", or repair the network and open TCP port "+portOf(o.Listen), "%s", unreachable)

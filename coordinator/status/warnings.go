@@ -10,6 +10,7 @@ import (
 	"earshot/coordinator/leader/role"
 	"earshot/coordinator/status/summary"
 	"earshot/coordinator/status/warning"
+	"earshot/internal/text/words"
 	"earshot/raftstore/cluster"
 )
 
@@ -65,7 +66,7 @@ func failedWarning(s api.Status) []warning.Warning {
 	for _, at := range times {
 		phrases = append(phrases, downPhrase(since[at], at, s.Cluster.Survivor != ""))
 	}
-	w := warning.NodeFailed.New("%s", warning.Some(phrases, 8))
+	w := warning.NodeFailed.New("%s", words.Some(phrases, 8))
 	names := summary.Names(failed, "failed node")
 	switch {
 	case s.Cluster.Survivor != "": // `earshot forget` needs a quorum
@@ -80,7 +81,7 @@ func failedWarning(s api.Status) []warning.Warning {
 func downPhrase(nodes []string, since string, withoutQuorum bool) string {
 	phrase := nodes[0] + " is down"
 	if len(nodes) > 1 {
-		phrase = warning.Some(nodes, 8) + " are down"
+		phrase = words.Some(nodes, 8) + " are down"
 	}
 	if withoutQuorum {
 		phrase += " or unreachable"
@@ -168,7 +169,7 @@ func nodesWarnings(st *cluster.State, v cluster.Service) (all []warning.Warning)
 	}
 	member := func(name string) bool { _, is := st.Nodes[name]; return is }
 	if unknown := slices.DeleteFunc(slices.Clone(v.Nodes), member); len(unknown) > 0 {
-		all = append(all, warning.UnknownNodes.Of(v.Name, "service %s: the cluster has no node %s, which its `nodes` name", v.Name, warning.Some(unknown, 8)))
+		all = append(all, warning.UnknownNodes.Of(v.Name, "service %s: the cluster has no node %s, which its `nodes` name", v.Name, words.Some(unknown, 8)))
 	}
 	if slices.ContainsFunc(v.Nodes, func(name string) bool { return member(name) && st.Nodes[name].In() }) {
 		return all
@@ -177,7 +178,7 @@ func nodesWarnings(st *cluster.State, v cluster.Service) (all []warning.Warning)
 		return st.Nodes[name].Failed || !v.Map.Any(func(slot cluster.Slot) bool { return slot.Owner == name })
 	})
 	if len(serving) > 0 {
-		all = append(all, warning.OutsideNodes.Of(v.Name, "service %s: none of its nodes is in, so its clients stay on %s", v.Name, warning.Some(serving, 8)))
+		all = append(all, warning.OutsideNodes.Of(v.Name, "service %s: none of its nodes is in, so its clients stay on %s", v.Name, words.Some(serving, 8)))
 	}
 	return all
 }

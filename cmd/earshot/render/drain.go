@@ -11,9 +11,9 @@ import (
 
 	"earshot/cmd/earshot/hint"
 	"earshot/coordinator/api"
-	"earshot/coordinator/netcheck"
 	"earshot/hashmode"
 	"earshot/internal/text/plain"
+	"earshot/internal/text/words"
 	"earshot/raftstore/cause"
 )
 
@@ -287,5 +287,5 @@ func Delayed(s api.Status, service api.ServiceStatus, node string) string {
 	if stay.Empty() {
 		return ""
 	}
-	return fmt.Sprintf("%s keeps %s of the clients until %s has restarted", node, percent(stay.Len(), service.Buckets), netcheck.Names(names))
+	return fmt.Sprintf("%s keeps %s of the clients until %s has restarted", node, percent(stay.Len(), service.Buckets), words.Names(names))
 }

@@ -8,6 +8,7 @@ import (
 	"earshot/coordinator/api"
 	"earshot/coordinator/status/summary"
 	"earshot/coordinator/status/warning"
+	"earshot/internal/text/words"
 	"earshot/raftstore/cause"
 )
 
@@ -146,7 +147,7 @@ func (r *statusText) withCauses(warnings []warning.Warning) (all []warning.Warni
 			all = append(all, w)
 		}
 		services[k] = append(services[k], w.Subject)
-		all[at[k]].Text = warning.NotReady(warning.Some(services[k], 8), why).On(w.Node).Text
+		all[at[k]].Text = warning.NotReady(words.Some(services[k], 8), why).On(w.Node).Text
 	}
 	return all
 }

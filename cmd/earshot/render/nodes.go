@@ -8,7 +8,7 @@ import (
 
 	"earshot/coordinator/api"
 	"earshot/coordinator/status"
-	"earshot/coordinator/status/warning"
+	"earshot/internal/text/words"
 )
 
 // nodes writes the table of nodes.
@@ -64,7 +64,7 @@ func (r *statusText) foreign() {
 		}
 	}
 	if len(dropping) > 0 {
-		r.line("%s", r.paint(dim, "XDP drops the frames of other nodes' clients on "+warning.Some(dropping, 8)))
+		r.line("%s", r.paint(dim, "XDP drops the frames of other nodes' clients on "+words.Some(dropping, 8)))
 	}
 	if status.XDPSaves(busiest) >= worthXDP {
 		r.line("%s", r.paint(dim, busiest.Name+": "+status.XDPAdvice(busiest)))

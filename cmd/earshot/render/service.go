@@ -8,8 +8,8 @@ import (
 
 	"earshot/coordinator/api"
 	"earshot/coordinator/status/summary"
-	"earshot/coordinator/status/warning"
 	"earshot/hashmode"
+	"earshot/internal/text/words"
 )
 
 // share is a node's part of a service.
@@ -53,7 +53,7 @@ func (r *statusText) service(s api.ServiceStatus) {
 	shares := r.sharesOf(s)
 	ports := "every port"
 	if len(s.Ports) > 0 {
-		ports = strings.ReplaceAll(warning.Some(s.Ports, 4), ", ", " ")
+		ports = strings.ReplaceAll(words.Some(s.Ports, 4), ", ", " ")
 	}
 	if oneActive(s) {
 		r.roles(s, ports)

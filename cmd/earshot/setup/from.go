@@ -17,9 +17,9 @@ import (
 	"earshot/cmd/earshot/migrate/importer"
 	"earshot/cmd/earshot/migrate/keepalived"
 	"earshot/coordinator/api"
-	"earshot/coordinator/netcheck"
 	"earshot/coordinator/readiness/health"
 	"earshot/internal/text/shell"
+	"earshot/internal/text/words"
 	"earshot/raftstore/transport"
 )
 
@@ -224,7 +224,7 @@ func listed(addresses []netip.Addr) string {
 	for _, a := range addresses {
 		texts = append(texts, a.String())
 	}
-	return netcheck.Names(texts)
+	return words.Names(texts)
 }
 
 // countBackups says how many backups the master will wait for. They are silent in VRRP, so only the config or the operator knows.

@@ -8,9 +8,9 @@ import (
 
 	"earshot/cmd/earshot/config"
 	"earshot/cmd/earshot/host/boot"
-	"earshot/coordinator/netcheck"
 	"earshot/coordinator/readiness"
 	"earshot/coordinator/readiness/health"
+	"earshot/internal/text/words"
 	"earshot/raftstore/cluster"
 )
 
@@ -29,7 +29,7 @@ func (c changeover) conclude(ctx context.Context) {
 	for _, n := range s.Nodes {
 		nodes = append(nodes, n.Name)
 	}
-	fmt.Fprintf(c.Out, "\nEarshot serves %s on %s. Try it from a client behind your router.\n", listed(c.addresses()), netcheck.Names(nodes))
+	fmt.Fprintf(c.Out, "\nEarshot serves %s on %s. Try it from a client behind your router.\n", listed(c.addresses()), words.Names(nodes))
 	fmt.Fprintf(c.Out, "To go back to keepalived, run on each node, the master first:\n  %s\n", rollbackCommand(c.from.File))
 }
 

@@ -18,12 +18,12 @@ import (
 	"earshot/cmd/earshot/hint"
 	"earshot/cmd/earshot/host/boot"
 	"earshot/coordinator/api"
-	"earshot/coordinator/netcheck"
 	"earshot/coordinator/readiness/health"
 	"earshot/coordinator/services/servicetext"
 	"earshot/coordinator/status"
 	"earshot/hashmode"
 	"earshot/internal/text/shell"
+	"earshot/internal/text/words"
 	"earshot/raftstore/cause"
 	"earshot/raftstore/cluster"
 	"earshot/raftstore/transport"
@@ -286,7 +286,7 @@ func (m Machine) servicesHere(w Welcome, all []link, own netip.Addr) ([]service,
 	for _, s := range w.Services {
 		if !(cluster.Definition{Nodes: s.Nodes}).Allows(m.Node) {
 			nodes := servicetext.Values(cluster.Definition{Nodes: append(slices.Clone(s.Nodes), m.Node)})["nodes"]
-			m.say("service", "%s is for %s only; `%s` adds this node", s.Name, netcheck.Names(s.Nodes), setCommand(s.Name, "nodes="+shell.Quote(nodes)))
+			m.say("service", "%s is for %s only; `%s` adds this node", s.Name, words.Names(s.Nodes), setCommand(s.Name, "nodes="+shell.Quote(nodes)))
 			continue
 		}
 		at, err := m.placeFor(all, s, w.host(), own)

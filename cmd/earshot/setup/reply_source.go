@@ -11,8 +11,8 @@ import (
 	"time"
 
 	"earshot/cmd/earshot/host/boot"
-	"earshot/coordinator/netcheck"
 	"earshot/internal/container"
+	"earshot/internal/text/words"
 	"earshot/nft/spec"
 )
 
@@ -66,7 +66,7 @@ func neededAddresses(vip netip.Addr) string {
 	if own := addressBeside(vip); own.IsValid() {
 		all = append(all, "this node's own "+own.String())
 	}
-	return netcheck.Names(all)
+	return words.Names(all)
 }
 
 func bindCure(vip netip.Addr) string {

@@ -13,6 +13,7 @@ import (
 
 	"earshot/coordinator/event"
 	"earshot/coordinator/status/warning"
+	"earshot/internal/text/words"
 )
 
 const (
@@ -193,8 +194,8 @@ func (l line) events() (all []event.Event) {
 	}
 	for i, p := range parts {
 		e := l.Event
-		e.Service, e.Percent = warning.Some(names[i], namesShown), p.percent
-		e.From, e.Node = warning.Some(p.from, namesShown), warning.Some(p.to, namesShown)
+		e.Service, e.Percent = words.Some(names[i], namesShown), p.percent
+		e.From, e.Node = words.Some(p.from, namesShown), words.Some(p.to, namesShown)
 		all = append(all, e)
 	}
 	return all

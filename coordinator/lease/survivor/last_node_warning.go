@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"earshot/coordinator/status/warning"
+	"earshot/internal/text/words"
 	"earshot/raftstore/cluster"
 )
 
@@ -30,7 +31,7 @@ func (u *unarmedTimer) warnings(now time.Time, lease time.Duration, awaited []st
 		return nil
 	}
 	return []warning.Warning{warning.PeerUnheard.New("it gets no heartbeats from %s on the clients' network, so it would not take over as the last node: "+
-		"allow IP protocol 253, and run `earshot check`", warning.Some(awaited, 8))}
+		"allow IP protocol 253, and run `earshot check`", words.Some(awaited, 8))}
 }
 
 // awaitedPeers names the peers that this node has yet to hear before it may claim as the last one.

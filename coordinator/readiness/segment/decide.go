@@ -7,8 +7,8 @@ import (
 	"slices"
 	"time"
 
-	"earshot/coordinator/netcheck"
 	"earshot/coordinator/status/warning"
+	"earshot/internal/text/words"
 	"earshot/raftstore/cause"
 )
 
@@ -168,10 +168,10 @@ func (p *path) warnings(self observation, others []observation) []warning.Warnin
 		all = append(all, p.warning(warning.RelayLost, p.relayFault(missed)))
 	} else if len(missed) > 0 && p.Single() {
 		all = append(all, p.warning(warning.FramesLost, fmt.Sprintf("frames from %s have stopped arriving on %s, so clients may not reach every node: check the switch ports and their VLAN",
-			netcheck.Names(missed), p.Interface)))
+			words.Names(missed), p.Interface)))
 	} else if len(missed) > 0 {
 		all = append(all, p.warning(warning.FramesLost, fmt.Sprintf("frames from %s to the cluster MAC do not arrive on %s, so clients may not reach every node: run `earshot check`",
-			netcheck.Names(missed), p.Interface)))
+			words.Names(missed), p.Interface)))
 	}
 	return append(all, p.routeWarnings(others)...)
 }

@@ -6,8 +6,8 @@ import (
 	"slices"
 	"time"
 
-	"earshot/coordinator/netcheck"
 	"earshot/coordinator/protocol/beacon"
+	"earshot/internal/text/words"
 	"earshot/nft/spec"
 	"earshot/raftstore/cause"
 )
@@ -98,7 +98,7 @@ func (p *path) hearShort(now time.Time, node string, b beacon.Beacon) {
 
 func (p *path) relayFault(peers []string) string {
 	return fmt.Sprintf("relayed frames do not pass between its interface %s and %s: check port isolation, source address filters and MTU, and that firewalls pass IP protocol 253. "+
-		"If the filters must stay, `earshot check` prints the way out", p.Interface, netcheck.Names(peers))
+		"If the filters must stay, `earshot check` prints the way out", p.Interface, words.Names(peers))
 }
 
 // A Relayed is what the test knows of the frames that other nodes relay to this node.

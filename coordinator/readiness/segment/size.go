@@ -5,9 +5,9 @@ import (
 	"slices"
 	"time"
 
-	"earshot/coordinator/netcheck"
 	"earshot/coordinator/protocol/beacon"
 	"earshot/coordinator/status/warning"
+	"earshot/internal/text/words"
 	"earshot/raftstore/cause"
 )
 
@@ -141,7 +141,7 @@ func (m *Monitor) judgeSize(now time.Time, p *path) (faults cause.Faults, warnin
 	if len(suspects) > 0 {
 		warnings = append(warnings, p.warning(warning.LargeFramesLost, fmt.Sprintf(
 			"full-size frames from %s do not arrive on %s, so large requests or replies may hang: raise the MTU of the switch ports, or lower it on all nodes with `ip link set dev %s mtu SIZE`",
-			netcheck.Names(slices.Compact(suspects)), p.Interface, p.Interface)))
+			words.Names(slices.Compact(suspects)), p.Interface, p.Interface)))
 	}
 	return faults, warnings
 }

@@ -6,6 +6,7 @@ import (
 
 	"earshot/coordinator/protocol"
 	"earshot/coordinator/status/warning"
+	"earshot/internal/text/words"
 	"earshot/raftstore/cluster"
 )
 
@@ -24,7 +25,7 @@ func FenceWarnings(st *cluster.State, fencedSince map[string]uint64, progress pr
 	if len(nodes) == 0 {
 		return nil
 	}
-	some := func(names map[string]bool) string { return warning.Some(slices.Sorted(maps.Keys(names)), 8) }
+	some := func(names map[string]bool) string { return words.Some(slices.Sorted(maps.Keys(names)), 8) }
 	return []warning.Warning{
 		warning.FenceMissed.New("%s may still take over %s without a quorum, because of a missed change to quorum_loss: fence", some(nodes), some(services)),
 	}

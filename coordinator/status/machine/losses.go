@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"earshot/coordinator/status/warning"
+	"earshot/internal/text/words"
 	"earshot/raftstore"
 	"earshot/raftstore/cluster"
 )
@@ -42,7 +43,7 @@ func describeLoss(st *cluster.State, loss raftstore.Loss) string {
 		}
 	}
 	if len(taken) > 0 {
-		text += ". The cluster has taken along: " + warning.Some(taken, shownChanges)
+		text += ". The cluster has taken along: " + words.Some(taken, shownChanges)
 	}
 	return text
 }

@@ -10,7 +10,6 @@ import (
 	"time"
 
 	"earshot/coordinator/api"
-	"earshot/coordinator/netcheck"
 	"earshot/coordinator/status/warning"
 	"earshot/internal/text/words"
 )
@@ -183,7 +182,7 @@ func whoServes(s api.Status) string {
 	case len(names) == len(s.Nodes):
 		return strings.TrimSpace("all nodes serve " + about)
 	case len(names) == 2:
-		return strings.TrimSpace(netcheck.Names(names) + " serve " + about)
+		return strings.TrimSpace(words.Names(names) + " serve " + about)
 	}
 	return strings.TrimSpace(words.Plural(len(names), "node") + " serve " + about)
 }
@@ -257,7 +256,7 @@ func Names(names []string, thing string) string {
 	if len(names) > 3 {
 		return words.Plural(len(names), thing)
 	}
-	return netcheck.Names(names)
+	return words.Names(names)
 }
 
 // are says that some things are in a state.

@@ -163,11 +163,3 @@ func Join(texts []string, tags []Tag) (all []Warning) {
 func NotReady(service, why string) Warning {
 	return CannotServe.Of(service, "cannot serve %s: %s", service, why)
 }
-
-// Some joins names. It counts those beyond the first few.
-func Some(names []string, most int) string {
-	if len(names) <= most {
-		return strings.Join(names, ", ")
-	}
-	return fmt.Sprintf("%s and %d more", strings.Join(names[:most], ", "), len(names)-most)
-}

@@ -8,9 +8,9 @@ import (
 	"time"
 
 	"earshot/cmd/earshot/host/units"
-	"earshot/coordinator/netcheck"
 	"earshot/coordinator/protocol"
 	"earshot/internal/text/shell"
+	"earshot/internal/text/words"
 	"earshot/nft/spec"
 )
 
@@ -31,7 +31,7 @@ func (m machine) order(ctx context.Context, servers []units.Server) (findings []
 		return unknown(err)
 	}
 	if len(o.Done) > 0 {
-		names := netcheck.Names(o.Done)
+		names := words.Names(o.Done)
 		if i := slices.IndexFunc(servers, func(s units.Server) bool { return len(s.Units) == 0 }); i >= 0 {
 			names = fmt.Sprintf("the other services, because the unit of %s is unknown", servers[i].Port())
 		}
@@ -39,7 +39,7 @@ func (m machine) order(ctx context.Context, servers []units.Server) (findings []
 	}
 	if len(o.Missing) > 0 {
 		findings = append(findings, spec.Finding{
-			Severity: spec.Warn, What: "at shutdown the agent does not stop before " + netcheck.Names(o.Missing) + ", so a reboot fails clients",
+			Severity: spec.Warn, What: "at shutdown the agent does not stop before " + words.Names(o.Missing) + ", so a reboot fails clients",
 			Fix: addToUnit("order.conf", "[Unit]", "After="+strings.Join(o.Missing, " ")),
 		})
 	}

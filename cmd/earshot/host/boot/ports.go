@@ -13,8 +13,8 @@ import (
 	"earshot/cmd/earshot/hint"
 	"earshot/cmd/earshot/host/firewall"
 	"earshot/coordinator/api"
-	"earshot/coordinator/netcheck"
 	"earshot/hashmode"
+	"earshot/internal/text/words"
 	"earshot/nft/spec"
 )
 
@@ -104,7 +104,7 @@ func (p port) closed(rules firewall.Rules) (f spec.Finding, closed bool) {
 	case len(to) == 0:
 		return f, false
 	case p.used:
-		f.What += " from " + netcheck.Names(to) + ", and the nodes need that port"
+		f.What += " from " + words.Names(to) + ", and the nodes need that port"
 	default:
 		f.What += ", so no other node can join"
 	}
