@@ -81,7 +81,7 @@ linters:
         health:
           files: ["**/coordinator/readiness/health/**", "!$test"]
           list-mode: lax
-          allow: [earshot/internal/subprocess, earshot/internal/container, earshot/internal/text/plain, earshot/internal/sandbox, earshot/internal/text/secret, earshot/internal/sockets, earshot/internal/supervisor]
+          allow: [earshot/internal/subprocess, earshot/internal/container, earshot/internal/text, earshot/internal/sandbox, earshot/internal/sockets, earshot/internal/supervisor]
           deny:
             - {pkg: earshot/, desc: "health checks know no cluster"}
         cmd:

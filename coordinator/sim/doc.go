@@ -71,7 +71,7 @@
 //
 // Each burst also tests I2: its bound (docs/internals/protocol.md) counts from the last repair. Two nodes may serve one
 // bucket only if one of them claims, and either a fault is between these two, or the claimant has just begun and has
-// missed a change (docs/failover.md).
+// missed a change (docs/quorum.md).
 //
 // Bursts change the cluster, too, also one of two nodes (changes_test.go):
 //
@@ -126,7 +126,7 @@
 //   - `three`, `three-db`: power, to a depth of 5.
 //
 // That takes five minutes of CPU time. Each site ends with the number of orders that needed an excuse, and the longest
-// overlap after a missed change (docs/failover.md) outside a partition. With `-short`, as in CI, the search begins
+// overlap after a missed change (docs/quorum.md) outside a partition. With `-short`, as in CI, the search begins
 // after a missed change, and makes three steps of power. MINUTES ends it early, too, and TESTFLAGS=-sim.orders=false
 // leaves it out.
 //

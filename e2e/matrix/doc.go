@@ -56,7 +56,7 @@
 //     10 s, run no critical on_warning. A harmless event pages. A death runs no on_fail.
 //
 // An exception excuses one kind of cell, and cites the rule that has the limit (e2e/matrix/exceptions.go). It does not
-// excuse a regression, unless it stands for a row of the policy (docs/failover.md).
+// excuse a regression, unless it stands for a row of the policy (docs/limits.md).
 //
 // The matrix has these limits:
 //
