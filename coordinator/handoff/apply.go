@@ -157,7 +157,7 @@ func (a *applier) write(st *cluster.State, drained, want spec.Ruleset) error {
 		a.cleaner.died(drained)
 	}
 	a.cleaner.await(want, a.Timing.Lease/4)
-	changed := changedBuckets(a.last, want)
+	changed := changedBuckets(a.inKernel(), want)
 	a.writing.Store(int64(changed))
 	if !a.inSync && len(want.Services) > fewServices { // the leader must not take a comparison for a hung agent
 		a.writing.Store(int64(max(changed, ofAService*len(want.Services))))
@@ -189,6 +189,17 @@ func (a *applier) write(st *cluster.State, drained, want spec.Ruleset) error {
 	a.last, a.epoch = want, st.Epoch
 	a.inSync = true
 	return nil
+}
+
+// inKernel is the last ruleset, or none if another program has removed the tables since. Then all is written anew.
+func (a *applier) inKernel() spec.Ruleset {
+	if a.inSync {
+		return a.last
+	}
+	if _, found, err := a.Kernel.MapIndex(); err == nil && !found {
+		return spec.Ruleset{}
+	}
+	return a.last
 }
 
 // inheritedFlows returns the buckets whose flows the kernel has served since the previous agent ended.

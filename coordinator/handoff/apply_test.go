@@ -133,3 +133,27 @@ func TestANodeWarnsWhileItsKernelLacksTheMap(t *testing.T) {
 		}
 	})
 }
+
+func TestANodeWarnsDuringARepairAndNotDuringAComparison(t *testing.T) {
+	for _, flushed := range []bool{false, true} {
+		synctest.Test(t, func(t *testing.T) {
+			h := coordtest.NewHistory(t)
+			h.Join("a", 1)
+			h.Define("web", 4)
+			h.Replan()
+			kernel := &coordtest.ModelKernel{}
+			n := newNode("a", protocol.Timing{}, h, kernel, &fakeDeps{})
+			require.NoError(t, n.applier.apply())
+			synctest.Wait()
+			kernel.HasIndex = !flushed
+			n.applier.Kernel = slowKernel{kernel}
+			n.applier.resync()
+			go func() { assert.NoError(t, n.applier.apply()) }()
+
+			time.Sleep(2 * time.Second)
+			assert.Equal(t, flushed, len(n.Warnings()) > 0, "it warns; the ruleset was flushed: %v", flushed)
+			time.Sleep(2 * time.Second)
+			assert.Empty(t, n.Warnings(), "afterwards")
+		})
+	}
+}

@@ -85,7 +85,8 @@
 //   - A node that lags because of a slow disk: while clients wait for it (see [plan.Awaited]). A majority must also
 //     have committed an entry without it, or its death could not be committed either.
 //   - A node without a lease: once it can be declared dead (P6), but not while its grants wait for a map that it
-//     is writing, or are unused because of a claim.
+//     is writing, or are unused because of a claim. The cases above judge a write that does not end. So it is excused
+//     for as long as no other node has that map.
 //
 // A refused node whose kernel needs more than L/3 for a map would only be refused again. So it stays failed, with a
 // warning, until it is faster or no faster node can serve. The node measures that every 10 s, and each new leader gives
