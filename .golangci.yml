@@ -12,6 +12,7 @@ linters:
     - forbidigo
     - gochecknoinits
     - misspell
+    - modernize
     - nolintlint
     - unconvert
     - wastedassign

@@ -58,7 +58,7 @@ func heardAgain(t *testing.T, lost, told int) (err error) {
 		time.Sleep((startGrace + 3) * timing.Lease)
 		st := store.State()
 		assert.True(t, st.Nodes["b"].Failed, "b is not dead")
-		_, err = c.node.leader.Grant(ctx, protocol.Renewal{Node: "b", ServerID: "id-b", Process: 1, Progress: protocol.Progress{Applied: st.Index, Released: st.Index}})
+		_, err = c.node.leader.Grant(ctx, protocol.Renewal{Node: "b", ServerID: "id-b", Process: 1, Applied: st.Index, Released: st.Index})
 		cancel()
 		assert.NoError(t, <-done, "the end of Run")
 	})

@@ -78,7 +78,7 @@ func TestDampingIsReloaded(t *testing.T) {
 			require.NoError(t, err)
 		}
 		index := f.store.State().Index
-		_, err = f.leader.Grant(t.Context(), protocol.Renewal{Node: "b", ServerID: "id-b", Process: 1, Progress: protocol.Progress{Applied: index}})
+		_, err = f.leader.Grant(t.Context(), protocol.Renewal{Node: "b", ServerID: "id-b", Process: 1, Applied: index})
 		require.NoError(t, err)
 		heard := time.Now()
 		probation := func() time.Duration { return f.leader.Report()["b"].Probation[""].Sub(heard) }

@@ -75,7 +75,7 @@ func startClusterFrom(t *testing.T, h *coordtest.History, d plan.Damping, rate f
 	timing, err := protocol.NewTiming(300*time.Millisecond, 4*time.Millisecond, 10*time.Second)
 	require.NoError(t, err)
 	sc := &scriptedCluster{t: t, kernel: &coordtest.ModelKernel{}, rate: rate, timing: timing, damping: d, followers: map[string]*fakeFollower{}, Store: coordtest.NewLeader(h)}
-	sc.c = New(Config{Node: "a", Timing: timing, Settings: Settings{Damping: d}, Load: sc}, sc, sc.kernel, loadPeers{sc}, slog.New(slog.DiscardHandler))
+	sc.c = New(Config{Node: "a", Timing: timing, Damping: d, Load: sc}, sc, sc.kernel, loadPeers{sc}, slog.New(slog.DiscardHandler))
 	ctx, cancel := context.WithCancel(t.Context())
 	done := make(chan error, 1)
 	go func() { done <- sc.c.Run(ctx, coordtest.NewIdleListener(), func() {}) }()
@@ -132,7 +132,7 @@ func (sc *scriptedCluster) runFollower(ctx context.Context, name string) {
 		sc.mu.Lock()
 		follower := *sc.followers[name]
 		held := sc.Store.State().Index
-		r := protocol.Renewal{Node: name, ServerID: "id-" + name, Process: follower.process, Progress: protocol.Progress{Applied: held, Released: held}, NotReady: maps.Clone(follower.ill)}
+		r := protocol.Renewal{Node: name, ServerID: "id-" + name, Process: follower.process, Applied: held, Released: held, NotReady: maps.Clone(follower.ill)}
 		sc.mu.Unlock()
 		if !follower.alive {
 			continue

@@ -48,7 +48,7 @@ func TestWeightIsFollowed(t *testing.T) {
 		require.NoError(t, err)
 		store := coordtest.NewLeader(h)
 		w := &fakeWeight{weight: 4}
-		c := New(Config{Node: "a", Timing: timing, Settings: Settings{Weight: w.read}}, store, &coordtest.ModelKernel{}, coordtest.NoPeers{}, slog.New(slog.DiscardHandler))
+		c := New(Config{Node: "a", Timing: timing, Weight: w.read}, store, &coordtest.ModelKernel{}, coordtest.NoPeers{}, slog.New(slog.DiscardHandler))
 		ctx, cancel := context.WithCancel(t.Context())
 		done := make(chan error, 1)
 		go func() { done <- c.Run(ctx, coordtest.NewIdleListener(), func() {}) }()

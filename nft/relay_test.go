@@ -381,7 +381,7 @@ func TestRelayOnABridge(t *testing.T) {
 					}
 					require.NoError(t, err)
 				}
-				require.NoError(t, netlink.LinkAdd(&netlink.Bridge{LinkAttrs: netlink.LinkAttrs{Name: "br0", HardwareAddr: r.NodeMAC, Flags: net.FlagUp}}))
+				require.NoError(t, netlink.LinkAdd(&netlink.Bridge{Name: "br0", HardwareAddr: r.NodeMAC, Flags: net.FlagUp}))
 			})
 			r.link("eth1", func(l netlink.Link) error {
 				own, _ := netlink.ParseAddr(nfttest.NodeIP + "/24")
@@ -393,7 +393,7 @@ func TestRelayOnABridge(t *testing.T) {
 		})
 		changes := r.watch(r.p)
 		r.link("eth1", func(l netlink.Link) error {
-			return netlink.LinkSetMaster(l, &netlink.Bridge{LinkAttrs: netlink.LinkAttrs{Name: "br0"}})
+			return netlink.LinkSetMaster(l, &netlink.Bridge{Name: "br0"})
 		})
 		for !strings.Contains(r.rules(), "ingress_eth1") {
 			r.next(changes)

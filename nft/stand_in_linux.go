@@ -44,7 +44,7 @@ func NewStandIn(ifname string, address netip.Addr, life time.Duration) (*StandIn
 		return nil, err
 	}
 	s := &StandIn{
-		ns: ns, links: links, lo: &netlink.Device{LinkAttrs: netlink.LinkAttrs{Index: loopbackIndex, Name: "lo"}},
+		ns: ns, links: links, lo: &netlink.Device{Index: loopbackIndex, Name: "lo"},
 		service: spec.Service{Address: address, Interface: ifname, MAC: clients.HardwareAddr},
 	}
 	s.address = netlink.Addr{IPNet: netlink.NewIPNet(address.AsSlice()), Flags: unix.IFA_F_NOPREFIXROUTE, ValidLft: int(life / time.Second)}

@@ -89,7 +89,7 @@ func TestStealthNeedsTheInterface(t *testing.T) {
 	f.Node.Do(func() {
 		parent, err := netlink.LinkByName("eth1")
 		require.NoError(t, err)
-		require.NoError(t, netlink.LinkAdd(&netlink.Macvlan{LinkAttrs: netlink.LinkAttrs{Name: "mv1", ParentIndex: parent.Attrs().Index}, Mode: netlink.MACVLAN_MODE_BRIDGE}))
+		require.NoError(t, netlink.LinkAdd(&netlink.Macvlan{Name: "mv1", ParentIndex: parent.Attrs().Index, Mode: netlink.MACVLAN_MODE_BRIDGE}))
 	})
 	s := stealthy(other())
 	s.Interface = "mv1"

@@ -146,7 +146,7 @@ func TestChangingInterfacesAreNoReasonToGiveUp(t *testing.T) {
 		h, err := netlink.NewHandle()
 		require.NoError(t, err)
 		pair := func(name string) netlink.Link {
-			return &netlink.Veth{LinkAttrs: netlink.LinkAttrs{Name: name}, PeerName: name + "p"}
+			return &netlink.Veth{Name: name, PeerName: name + "p"}
 		}
 		for i := range 40 { // a list in several parts
 			require.NoError(t, h.LinkAdd(pair(fmt.Sprintf("many%d", i))))

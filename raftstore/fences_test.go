@@ -17,7 +17,7 @@ func stateWithWeb(index uint64, quorumLoss string) *cluster.State {
 	st := cluster.NewState()
 	st.Index = index
 	if quorumLoss != "" {
-		st.Services["web"] = cluster.Service{Definition: cluster.Definition{Name: "web", QuorumLoss: quorumLoss}}
+		st.Services["web"] = cluster.Service{Name: "web", QuorumLoss: quorumLoss}
 	}
 	return st
 }

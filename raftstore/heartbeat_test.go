@@ -76,8 +76,8 @@ func TestALateVoteMakesNoSecondLeaderOfATerm(t *testing.T) {
 	answer := make(chan raft.RPCResponse, 1)
 	peers.heartbeat(raft.RPC{
 		Command: &raft.AppendEntriesRequest{
-			RPCHeader: raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax, ID: []byte("c"), Addr: []byte("c")},
-			Term:      term + 1,
+			ProtocolVersion: raft.ProtocolVersionMax, ID: []byte("c"), Addr: []byte("c"),
+			Term: term + 1,
 		},
 		RespChan: answer,
 	})

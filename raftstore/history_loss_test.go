@@ -286,7 +286,7 @@ func TestALossOutlastsItsHistoryP41(t *testing.T) {
 
 func TestLostServicesAreNamedInOrderP41(t *testing.T) {
 	lost := cluster.NewState()
-	for _, name := range strings.Split("qwertyuiopasdfghjkl", "") {
+	for name := range strings.SplitSeq("qwertyuiopasdfghjkl", "") {
 		lost.Services[name] = serviceWith(t, "a", "")
 	}
 	got := lostChanges(lost, cluster.NewState())

@@ -65,7 +65,7 @@ func TestRotationRulesInAnyOrder(t *testing.T) {
 
 func TestNoStepWhileNodesKnowDifferentMembers(t *testing.T) {
 	k := keyState{key: transport.GenerateKey()}
-	answers := []keyAnswer{{keyReport: keyReport{Keys: k.ids(), Members: []string{"a", "b", "c"}}}}
+	answers := []keyAnswer{{Keys: k.ids(), Members: []string{"a", "b", "c"}}}
 	assert.ErrorIs(t, k.blockers([]string{"a", "b"}, answers), ErrMembersChange)
 }
 

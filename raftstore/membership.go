@@ -255,10 +255,8 @@ func (s *Store) logWaiting(asked, unreachable []string, err error) {
 func (s *Store) ownJoin() joinRequest {
 	rec := s.disk.record()
 	return joinRequest{
-		Join: cluster.Join{
-			Name: rec.Name, ServerID: rec.ServerID, Listen: s.addr(), Weight: s.ownWeight(),
-			Witness: s.options.Witness, Reads: cluster.NewestFormat, NoQueue: s.options.NoQueue, Lease: s.options.Lease,
-		},
+		Name: rec.Name, ServerID: rec.ServerID, Listen: s.addr(), Weight: s.ownWeight(),
+		Witness: s.options.Witness, Reads: cluster.NewestFormat, NoQueue: s.options.NoQueue, Lease: s.options.Lease,
 		Resumed: rec.Joined,
 	}
 }

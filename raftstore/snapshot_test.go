@@ -41,8 +41,8 @@ func TestALeaderThatVanishesWithinASnapshot(t *testing.T) {
 	sent := make(chan error, 1)
 	go func() {
 		sent <- sender.InstallSnapshot(raft.ServerID(behind.ServerID()), raft.ServerAddress(behind.addr()), &raft.InstallSnapshotRequest{
-			RPCHeader: raft.RPCHeader{ProtocolVersion: protocolVersion, ID: []byte(leader.ServerID()), Addr: []byte(leader.addr())},
-			Term:      leader.Term(), SnapshotVersion: snapshotVersion, Size: 2 << 20,
+			ProtocolVersion: protocolVersion, ID: []byte(leader.ServerID()), Addr: []byte(leader.addr()),
+			Term: leader.Term(), SnapshotVersion: snapshotVersion, Size: 2 << 20,
 			Configuration: raft.EncodeConfiguration(onlyServer(behind.ServerID(), behind.addr())),
 		}, &raft.InstallSnapshotResponse{}, half)
 	}()

@@ -91,7 +91,7 @@ func TestLinksOfTheInstalledManualLeadSomewhere(t *testing.T) {
 	checkLinks(t, readPages(t, dir+"/*.md"))
 
 	// Released programs print these names.
-	for _, name := range strings.Fields("active-one.md cli-json.md config.md network.md operations.md recipes.md upgrading.md earshot.example.yaml earshot.service") {
+	for name := range strings.FieldsSeq("active-one.md cli-json.md config.md network.md operations.md recipes.md upgrading.md earshot.example.yaml earshot.service") {
 		_, err := os.Stat(filepath.Join(dir, name))
 		assert.NoError(t, err)
 	}
@@ -310,7 +310,7 @@ func foldersOfTheTree(page string) map[string]bool {
 	all, parents := map[string]bool{}, []string{""}
 	for _, m := range regexp.MustCompile(`(?m)^( *)((?:\w+/ ?)+)(?: |$)`).FindAllStringSubmatch(page, -1) {
 		depth := len(m[1]) / 2
-		for _, name := range strings.Fields(m[2]) {
+		for name := range strings.FieldsSeq(m[2]) {
 			parents = append(parents[:depth+1], filepath.Join(parents[depth], name))
 			all[parents[depth+1]] = true
 		}

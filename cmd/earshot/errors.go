@@ -61,8 +61,7 @@ func explainFlag(_ *cobra.Command, err error) error {
 
 // report writes an error with its hint. Of a config it writes every fault.
 func report(w io.Writer, err error) {
-	var cfg *config.Error
-	if errors.As(err, &cfg) {
+	if cfg, ok := errors.AsType[*config.Error](err); ok {
 		for _, one := range cfg.Unwrap() {
 			reportOne(w, one)
 		}

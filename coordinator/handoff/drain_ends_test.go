@@ -23,7 +23,7 @@ func TestDrainEndsAreReportedWithTheirOwnRelease(t *testing.T) {
 		{Owner: "b", MovedAt: 20, FormerOwners: []string{"a"}},
 		{Owner: "a", MovedAt: 20},
 	}
-	v := cluster.Service{Definition: cluster.Definition{Name: "web"}, Map: coordtest.MapOf(slots...)}
+	v := cluster.Service{Name: "web", Map: coordtest.MapOf(slots...)}
 	e.add(v, hashmode.NewSet(0), drainEnd{seen: 12})
 	e.add(v, hashmode.NewSet(1), drainEnd{seen: 25})
 	st := &cluster.State{Services: map[string]cluster.Service{"web": v}}
@@ -76,7 +76,7 @@ func TestABucketThatComesBackAsItsDrainEndsIsCleanedUp(t *testing.T) {
 		"of other packets":          {stage: endCommitted, nextSlots: []cluster.Slot{{Owner: "a", MovedAt: 12, FormerOwners: []string{"b"}}}, remaps: 12},
 	} {
 		e := newDrainEnds()
-		v := cluster.Service{Definition: cluster.Definition{Name: "web"}, Map: coordtest.MapOf(slot)}
+		v := cluster.Service{Name: "web", Map: coordtest.MapOf(slot)}
 		st := &cluster.State{Services: map[string]cluster.Service{"web": v}}
 		e.add(v, hashmode.NewSet(0), drainEnd{seen: 11})
 		set := map[string]hashmode.Set{"web": hashmode.NewSet(0)}

@@ -25,7 +25,7 @@ func TestOnlyAPacketFromAfterTheFaultShowsAClientS17(t *testing.T) {
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			n := newNode("b", protocol.Timing{}, coordtest.NewHistory(t), &coordtest.ModelKernel{}, &fakeDeps{})
-			p := queuedPacket{QueuedPacket: spec.QueuedPacket{Service: "web"}, came: time.Now().Add(c.came), others: c.others}
+			p := queuedPacket{Service: "web", came: time.Now().Add(c.came), others: c.others}
 			n.Guard(false, true, false)
 			time.Sleep(time.Second)
 			n.Guard(true, true, false)

@@ -16,7 +16,7 @@ func TestWhenRedirectedClientsAreDueK8(t *testing.T) {
 		Services: map[string]cluster.Service{"web": web, "local": {}},
 		Nodes:    map[string]cluster.Node{"n1": {Listen: "192.0.2.1:7440"}},
 	}
-	r := redirects{shared: &shared{Config: Config{Node: "n1"}}, members: map[netip.Addr]bool{}}
+	r := redirects{shared: &shared{Node: "n1"}, members: map[netip.Addr]bool{}}
 	for second, step := range []struct {
 		name                string
 		failed, left, alone bool

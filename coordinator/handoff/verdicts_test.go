@@ -236,7 +236,7 @@ func TestWhichPacketsADeadNodeMayHaveAnsweredP24(t *testing.T) {
 func TestAPacketRemembersTheFirstStateWithAFormerOwnerP24(t *testing.T) {
 	_, first := oneActive(t, cluster.Slot{Owner: "a", FormerOwners: []string{"b"}})
 	_, later := oneActive(t, cluster.Slot{Owner: "a", FormerOwners: []string{"b", "c"}})
-	p := queuedPacket{QueuedPacket: spec.QueuedPacket{Service: "db"}}
+	p := queuedPacket{Service: "db"}
 	p.noteOthers(first, "a")
 	p.noteOthers(later, "a")
 	assert.Equal(t, []string{"b", "c"}, p.others, "others")

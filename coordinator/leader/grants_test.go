@@ -54,7 +54,7 @@ func (f *leaseTableFixture) pass(hundredths int) {
 
 // renewal is what a node that follows says.
 func (f *leaseTableFixture) renewal(node string) protocol.Renewal {
-	return protocol.Renewal{Node: node, ServerID: "id-" + node, Process: 1, Progress: protocol.Progress{Applied: f.history.State.Index, Released: f.history.State.Index}}
+	return protocol.Renewal{Node: node, ServerID: "id-" + node, Process: 1, Applied: f.history.State.Index, Released: f.history.State.Index}
 }
 
 func (f *leaseTableFixture) State() *cluster.State { return f.history.State }

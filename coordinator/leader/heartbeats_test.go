@@ -38,7 +38,7 @@ func (f *heartbeatFixture) request(confirms uint64) []byte {
 	n := f.store.State().Nodes["b"]
 	data, err := json.Marshal(protocol.Renewal{
 		Node: "b", ServerID: n.ServerID, Process: 1, Number: f.number, Lease: f.timing.Lease, Confirms: confirms,
-		Progress: protocol.Progress{Applied: f.store.State().Index},
+		Applied: f.store.State().Index,
 	})
 	require.NoError(f, err)
 	return data
@@ -112,7 +112,7 @@ func TestTheLeadersOwnLeaseWaitsForAHeartbeat(t *testing.T) {
 		f.Confirmed(coordtest.Term, f.serverOfB(), early, nil)
 		time.Sleep(time.Millisecond)
 		own := f.store.State().Nodes["a"].ServerID
-		f.Ask(coordtest.Term, protocol.Renewal{Node: "a", ServerID: own, Process: 1, Number: 7, Progress: protocol.Progress{Applied: f.store.State().Index}})
+		f.Ask(coordtest.Term, protocol.Renewal{Node: "a", ServerID: own, Process: 1, Number: 7, Applied: f.store.State().Index})
 		f.Confirmed(coordtest.Term, f.serverOfB(), early, nil) // it was under way
 		if g := f.GrantFor(own, coordtest.Term); g.Number > 0 {
 			t.Fatalf("granted without a majority: %+v", g)

@@ -64,7 +64,7 @@ func TestOnlyARefusedNodeStaysSlowP5(t *testing.T) {
 		{name: "slow once more", applied: 2, due: 3, slow: true},
 	} {
 		now = now.Add(time.Second)
-		g.observe(now, protocol.Renewal{Progress: protocol.Progress{Applied: step.applied}, SlowMaps: step.slow}, true, &cluster.State{Index: step.due})
+		g.observe(now, protocol.Renewal{Applied: step.applied, SlowMaps: step.slow}, true, &cluster.State{Index: step.due})
 		g.refuses(now, lagContext{lease: 300 * time.Millisecond})
 		assert.Equal(t, step.staysSlow, g.staysSlow(), "%s: stays slow", step.name)
 	}

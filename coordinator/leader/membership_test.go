@@ -31,7 +31,7 @@ func TestForgettingAndGrantingExcludeEachOtherP4(t *testing.T) {
 	_, err = l.declareDeadAgain(now, coordtest.Term, h.State, b)
 	require.ErrorIs(t, err, protocol.ErrMayLive, "condemned within the leader's grace")
 	later := now.Add(time.Second)
-	request := protocol.Renewal{Node: "b", ServerID: "id-b", Progress: protocol.Progress{Applied: h.State.Index, Released: h.State.Index}}
+	request := protocol.Renewal{Node: "b", ServerID: "id-b", Applied: h.State.Index, Released: h.State.Index}
 	grant := func(at time.Time) error {
 		_, err := l.grant(at, at, coordtest.Term, coordtest.NewStore(h), request)
 		return err
@@ -110,7 +110,7 @@ func TestRegistrarWaitsBeforeItMovesAVote(t *testing.T) {
 	l.leases.setReady(coordtest.Term)
 	step := func(after time.Duration) string {
 		now = now.Add(after)
-		r := protocol.Renewal{Node: "f", ServerID: "id-f", Progress: protocol.Progress{Applied: h.State.Index, Released: h.State.Index}}
+		r := protocol.Renewal{Node: "f", ServerID: "id-f", Applied: h.State.Index, Released: h.State.Index}
 		if _, err := l.leases.grant(now, now, coordtest.Term, store, r); err != nil && l.leases.ready {
 			t.Fatal(err)
 		}

@@ -28,7 +28,7 @@ func TestPausedLeaderSparesNodeWithShorterLease(t *testing.T) {
 			for end := time.Now().Add(d); time.Now().Before(end); time.Sleep(25 * time.Millisecond) {
 				for _, n := range heard {
 					index := store.State().Index
-					r := protocol.Renewal{Node: n, ServerID: "id-" + n, Process: 1, Progress: protocol.Progress{Applied: index, Released: index}}
+					r := protocol.Renewal{Node: n, ServerID: "id-" + n, Process: 1, Applied: index, Released: index}
 					_, err := l.leases.grant(time.Now(), time.Now(), coordtest.Term, store, r)
 					require.NoError(t, err)
 				}

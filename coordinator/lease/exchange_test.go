@@ -26,7 +26,7 @@ func withHeartbeats(t *testing.T, test func(f *holderFixture)) {
 }
 
 func grantOf(r protocol.Renewal) protocol.HeartbeatGrant {
-	return protocol.HeartbeatGrant{Process: r.Process, Number: r.Number, Grant: protocol.Grant{Bound: 7}}
+	return protocol.HeartbeatGrant{Process: r.Process, Number: r.Number, Bound: 7}
 }
 
 // A lease that a heartbeat brings also counts from when the node asked (P1).

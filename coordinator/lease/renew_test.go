@@ -16,7 +16,7 @@ import (
 
 func TestWhenANodeAsksItsLeader(t *testing.T) {
 	withHolder(t, "six times in a lease, and later after a heartbeat", func(t *testing.T, f *holderFixture) {
-		f.leaderReplies(leaderReply{Grant: protocol.Grant{Progress: protocol.ProgressOfAll{"b": {Applied: 3}}}})
+		f.leaderReplies(leaderReply{Progress: protocol.ProgressOfAll{"b": {Applied: 3}}})
 		f.start(t)
 		f.until(160 * ms)
 		assert.False(t, signalled(f.Renewed), "renewed by a heartbeat")
@@ -109,7 +109,7 @@ func TestWhatANodeReportsOfALostLease(t *testing.T) {
 			f.until(at + 900*ms)
 			assert.Equal(t, holderStatus{reason: refusal.err}, f.status(), "status without a lease")
 			assert.Equal(t, losses > 0, f.Granted(), "it has had one")
-			f.leaderReplies(leaderReply{Grant: protocol.Grant{Bound: 7}})
+			f.leaderReplies(leaderReply{Bound: 7})
 			f.until(at + time.Second)
 			assert.Equal(t, holderStatus{granted: true, answers: true}, f.status(), "status with one")
 			assert.Equal(t, losses, f.logged(LogLost), "losses")

@@ -123,7 +123,7 @@ func TestABarredNodeNamesTheNewerDataO8(t *testing.T) {
 		return func(f *roleFixture) { f.state.Index = tenure + entries }
 	}
 	webSurvives := func(f *roleFixture) {
-		f.state.Services["web"] = cluster.Service{Definition: cluster.Definition{QuorumLoss: cluster.QuorumLossSurvive}}
+		f.state.Services["web"] = cluster.Service{QuorumLoss: cluster.QuorumLossSurvive}
 	}
 	for name, c := range map[string]struct {
 		given       given

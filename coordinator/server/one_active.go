@@ -82,15 +82,16 @@ func oneActiveAt(all []cluster.Definition) string {
 
 // oneActiveCommand keeps the failover of two nodes, which active=one alone would end. One active node cannot have last_node.
 func oneActiveCommand(was, is cluster.Definition) string {
-	command := fmt.Sprintf("sudo earshot service set %s active=one role_by=%s", was.Name, cmp.Or(was.RoleBy, cluster.RoleByEarshot))
+	var command strings.Builder
+	fmt.Fprintf(&command, "sudo earshot service set %s active=one role_by=%s", was.Name, cmp.Or(was.RoleBy, cluster.RoleByEarshot))
 	if !was.NeedsQuorum() {
-		command += " quorum_loss=" + cluster.QuorumLossSurvive
+		command.WriteString(" quorum_loss=" + cluster.QuorumLossSurvive)
 	}
 	values := servicetext.Values(is)
 	for _, key := range servicetext.Changed(was, is) {
-		command += " " + key + "=" + shell.Quote(values[key])
+		command.WriteString(" " + key + "=" + shell.Quote(values[key]))
 	}
-	return command
+	return command.String()
 }
 
 // standbyChecks has a socket check in place of each one that connects to the virtual IP.

@@ -11,7 +11,7 @@ import (
 
 func TestASampleHasEachKindOfAddress(t *testing.T) {
 	at := func(last byte, iface string) cluster.Service {
-		return cluster.Service{Definition: cluster.Definition{Address: netip.PrefixFrom(netip.AddrFrom4([4]byte{10, 0, 0, last}), 24), Interface: iface}}
+		return cluster.Service{Address: netip.PrefixFrom(netip.AddrFrom4([4]byte{10, 0, 0, last}), 24), Interface: iface}
 	}
 	all := []cluster.Service{at(200, "eth2"), at(200, "eth2")}
 	for i := range byte(100) {

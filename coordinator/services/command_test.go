@@ -13,7 +13,7 @@ func TestASetOfServicesIsPlanned(t *testing.T) {
 	web := cluster.Definition{Name: "web", OnFail: cluster.OnFailCut, QuorumLoss: cluster.QuorumLossFence}
 	local := web
 	local.LocalCheck = true
-	st.Services["web"], st.Services["old"] = cluster.Service{Definition: local}, cluster.Service{Definition: cluster.Definition{Name: "old", Managed: true}}
+	st.Services["web"], st.Services["old"] = cluster.Service{Definition: local}, cluster.Service{Name: "old", Managed: true}
 	for prune, want := range map[bool]string{false: "dns new; [old]", true: "dns new; old removed; []"} {
 		p, err := PlanSet(st, api.ServiceSet{Services: []cluster.Definition{{Name: "dns"}, web}, Prune: prune}, nil)
 		got := ""

@@ -24,7 +24,7 @@ func TestOnFailOfAFileThatHasNone(t *testing.T) {
 	} {
 		st := cluster.NewState()
 		if tt.have != "" {
-			st.Services["web"] = cluster.Service{Definition: cluster.Definition{Name: "web", OnFail: tt.have}}
+			st.Services["web"] = cluster.Service{Name: "web", OnFail: tt.have}
 		}
 		file := []cluster.Definition{{Name: "web", OnFail: tt.inFile}}
 		if got, problems := filled(st, file)[0].OnFail, WarningsOf("", st, File{Services: file}); got != tt.want || (len(problems) > 0) != tt.differs {

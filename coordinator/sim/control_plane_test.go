@@ -88,10 +88,10 @@ func TestNodesServeWithoutTCPQ1Q6(t *testing.T) {
 		setting
 		dead int
 	}{
-		{setting: setting{nodes: 3}, dead: 0},
-		{setting: setting{nodes: 3, seed: 3}, dead: 0},
-		{setting: setting{nodes: 3, unicast: true}, dead: 1},
-		{setting: setting{nodes: 5, joined: true}, dead: 2},
+		{nodes: 3, dead: 0},
+		{nodes: 3, seed: 3, dead: 0},
+		{nodes: 3, unicast: true, dead: 1},
+		{nodes: 5, joined: true, dead: 2},
 	} {
 		t.Run(fmt.Sprintf("%d nodes, %d dead", c.nodes, c.dead), func(t *testing.T) {
 			surviving(t, c.setting, func(sim *simCluster) {

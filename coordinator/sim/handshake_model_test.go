@@ -158,7 +158,7 @@ func (p *wirePort) Sightings() (all []spec.Sighting) {
 				continue
 			}
 			s.serial++
-			seen := spec.Sighting{Flow: spec.Flow{Protocol: spec.TCP, Client: netip.AddrPortFrom(addr, s.serial), Server: server}, From: gatewayMAC}
+			seen := spec.Sighting{Protocol: spec.TCP, Client: netip.AddrPortFrom(addr, s.serial), Server: server, From: gatewayMAC}
 			if h.straysTo == p.node {
 				seen.To = [6]byte{2, 0, 0, 0, 0, byte(p.node.i)}
 			}
@@ -317,7 +317,7 @@ func (p *wirePort) TestHandshake(a spec.Address, test spec.HandshakeTest) (spec.
 	if admits && arrived > 0 {
 		sim.handshakes.change(func(h *handshakeModel) {
 			if !slices.ContainsFunc(h.blocked[to.i], func(b *blockage) bool { return b.unseen }) {
-				h.testSYNs[to.i] = append(h.testSYNs[to.i], spec.Sighting{Flow: spec.Flow{Protocol: spec.TCP, Server: netip.AddrPortFrom(a.Addr, test.Port)}, Test: true})
+				h.testSYNs[to.i] = append(h.testSYNs[to.i], spec.Sighting{Protocol: spec.TCP, Server: netip.AddrPortFrom(a.Addr, test.Port), Test: true})
 			}
 		})
 	}

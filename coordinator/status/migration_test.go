@@ -91,7 +91,7 @@ func TestStatusBlamesARunningKeepalivedForItsEffects(t *testing.T) {
 func TestStatusWithoutALeaderNamesTheWayBackDuringARollback(t *testing.T) {
 	for _, nodes := range [][]string{{"a", "b", "keepalived-on-a"}, {"a", "keepalived-again"}} {
 		st := cluster.NewState()
-		st.Services["web"] = cluster.Service{Definition: cluster.Definition{Name: "web", Nodes: nodes}}
+		st.Services["web"] = cluster.Service{Name: "web", Nodes: nodes}
 		s := withMigration(api.Status{Cluster: api.ClusterStatus{Trouble: &api.Trouble{Next: "earshot recover"}}}, st)
 		assert.Contains(t, s.Cluster.Trouble.Next, "earshot leave --to", "the next step with %v", nodes)
 	}

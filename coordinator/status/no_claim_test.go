@@ -34,7 +34,7 @@ func TestTheStatusSaysWhyANodeDoesNotTakeOver(t *testing.T) {
 			Nodes:    map[string]cluster.Node{"a": {}, "b": {Out: true}, "c": {}},
 			Services: map[string]cluster.Service{"web": {Definition: cluster.Definition{QuorumLoss: c.quorumLoss}}},
 		}
-		r := Reporter{Config: Config{Name: c.node, Node: &slowNode{}, Store: idleStore{st}, Survivor: fakeIsolation(c.isolated)}}
+		r := Reporter{Name: c.node, Node: &slowNode{}, Store: idleStore{st}, Survivor: fakeIsolation(c.isolated)}
 		got := r.withoutClaim(lost, c.peersRun)
 		if got.OthersMayServe != (c.isolated || c.peersRun) || got.Next != c.next || !strings.Contains(got.Why[len(got.Why)-1], c.why) {
 			t.Errorf("%s: %+v", name, got)

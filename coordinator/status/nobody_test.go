@@ -56,8 +56,8 @@ func claimOfA(t *testing.T) claimedStore {
 
 func TestAClaimantWithoutClientsSaysNothingOfTheOthers(t *testing.T) {
 	for hears, want := range map[bool]string{false: "a hears no peer and no client", true: "a hears no client, and too few nodes"} {
-		node := &noClientsNode{claimingNode: claimingNode{silent: "b, c"}, lonely: true, hears: hears}
-		r := Reporter{Config: Config{Name: "a", Node: node, Store: claimOfA(t), Progress: protocol.NewProgressBoard()}}
+		node := &noClientsNode{silent: "b, c", lonely: true, hears: hears}
+		r := Reporter{Name: "a", Node: node, Store: claimOfA(t), Progress: protocol.NewProgressBoard()}
 		s := r.Status(t.Context())
 		if len(s.Details) != 1 || !strings.HasPrefix(s.Details[0].Text, want) || strings.Contains(s.Details[0].Remedy, "recover") {
 			t.Errorf("warnings: %+v", s.Details)

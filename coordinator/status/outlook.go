@@ -91,7 +91,7 @@ func (r Reporter) allPeersAreIdle(st *cluster.State) bool {
 const orRecover = "; only if the missing nodes are gone for good: systemctl stop earshot && earshot recover && systemctl start earshot"
 
 func trouble(kind, next, format string, args ...any) diagnosis {
-	return diagnosis{Trouble: api.Trouble{Kind: kind, Next: next, Why: []string{fmt.Sprintf(format, args...)}}}
+	return diagnosis{Kind: kind, Next: next, Why: []string{fmt.Sprintf(format, args...)}}
 }
 
 // cutOff names the members that reply to this node but cannot reach it.

@@ -31,10 +31,9 @@ func TestANodeThatHasJustStartedNamesTheOthers(t *testing.T) {
 		require.NoError(t, err)
 		log := slog.New(slog.DiscardHandler)
 		none := leader.New(leader.Config{Name: "a", Timing: timing, Store: stateOnlyStore{state: cluster.NewState()}, Log: log})
-		r := Reporter{Config: Config{
+		r := Reporter{
 			Name: "a", Timing: timing, Node: &slowNode{}, Store: justStartedStore{idleStore{h.State}}, Progress: protocol.NewProgressBoard(),
-			Leader: none, Client: leader.NewClient(none, nil), Log: log,
-		}}
+			Leader: none, Client: leader.NewClient(none, nil), Log: log}
 		if s := r.Status(t.Context()); s.Cluster.Trouble == nil || len(s.Nodes) != 2 {
 			t.Errorf("%+v", s)
 		}
@@ -60,7 +59,7 @@ func TestASurvivorServesOnlyWithALease(t *testing.T) {
 	h.Change("web", func(d *cluster.Definition) { d.QuorumLoss = cluster.QuorumLossSurvive })
 	h.Replan()
 	for hasLease, want := range map[bool]string{true: api.ServedAll, false: api.ServedNone} {
-		r := Reporter{Config: Config{Name: "a", Node: &claimantNode{hasLease: hasLease}, Store: idleStore{h.State}, Progress: protocol.NewProgressBoard()}}
+		r := Reporter{Name: "a", Node: &claimantNode{hasLease: hasLease}, Store: idleStore{h.State}, Progress: protocol.NewProgressBoard()}
 		s := r.Status(t.Context())
 		if s.Cluster.Served != want || strings.Contains(s.Warnings[0], "a serves") != hasLease {
 			t.Errorf("lease %v: %s, %q", hasLease, s.Cluster.Served, s.Warnings)

@@ -122,12 +122,13 @@ func (r *environment) capacityOfHAProxy(ctx context.Context, count int, set func
 		return err
 	}
 	defer c.closeWith(&err)
-	config := "global\n  maxconn 4096\nlisten nodes\n  bind :80\n  balance leastconn\n  timeout connect 3s\n  timeout client 60s\n  timeout server 60s\n"
+	var config strings.Builder
+	config.WriteString("global\n  maxconn 4096\nlisten nodes\n  bind :80\n  balance leastconn\n  timeout connect 3s\n  timeout client 60s\n  timeout server 60s\n")
 	for _, n := range c.Nodes {
-		config += fmt.Sprintf("  server %s %s:%d\n", n.Name, n.Port.Addr, limitedPort)
+		fmt.Fprintf(&config, "  server %s %s:%d\n", n.Name, n.Port.Addr, limitedPort)
 	}
 	return withLimitedServers(c.Lab, func() error {
-		if err := startHAProxy(ctx, c.Clients[0], c.Clients[1], r.dir, config); err != nil {
+		if err := startHAProxy(ctx, c.Clients[0], c.Clients[1], r.dir, config.String()); err != nil {
 			return err
 		}
 		at := netip.AddrPortFrom(c.Clients[1].Port.Addr, 80)

@@ -348,13 +348,11 @@ func (c *cluster) taken() (all []process.Usage, err error) {
 // lastLeader is the newest leader in the first node's log. To ask for it would cost the agents something: for a
 // status, each of them counts its flows.
 func (c *cluster) lastLeader() string {
-	const event = "event=leader node="
-	log := c.Nodes[0].Log()
-	i := strings.LastIndex(log, event)
-	if i < 0 {
+	_, rest, found := strings.CutLast(c.Nodes[0].Log(), "event=leader node=")
+	if !found {
 		return ""
 	}
-	return strings.Fields(log[i+len(event):])[0]
+	return strings.Fields(rest)[0]
 }
 
 func (c *cluster) leaderNow(ctx context.Context) (string, error) {

@@ -10,6 +10,7 @@ import (
 	"net/netip"
 	"os"
 	"path/filepath"
+	"strings"
 	"time"
 
 	"earshot/coordinator/api"
@@ -200,14 +201,15 @@ func (m *proxyMover) start(ctx context.Context, l *lab.Lab) error {
 		return err
 	}
 	m.socket = filepath.Join(dir, "sock")
-	config := fmt.Sprintf(proxyConfig, m.socket)
+	var config strings.Builder
+	fmt.Fprintf(&config, proxyConfig, m.socket)
 	for _, port := range []int{80, talkPort} {
-		config += fmt.Sprintf("listen p%d\n  bind :%d\n  balance roundrobin\n", port, port)
+		fmt.Fprintf(&config, "listen p%d\n  bind :%d\n  balance roundrobin\n", port, port)
 		for _, n := range l.Nodes {
-			config += fmt.Sprintf("  server %s %s:%d\n", n.Name, n.Port.Addr, port)
+			fmt.Fprintf(&config, "  server %s %s:%d\n", n.Name, n.Port.Addr, port)
 		}
 	}
-	return startHAProxy(ctx, l.Clients[0], l.Clients[1], dir, config)
+	return startHAProxy(ctx, l.Clients[0], l.Clients[1], dir, config.String())
 }
 
 func (m *proxyMover) move(_ context.Context, node int, in bool) error {

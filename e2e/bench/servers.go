@@ -8,6 +8,7 @@ import (
 	"net/netip"
 	"os"
 	"path/filepath"
+	"strings"
 	"time"
 
 	"earshot/e2e/lab"
@@ -126,11 +127,12 @@ backend nodes
 
 // balance starts HAProxy on a host of its own, in front of all nodes.
 func (c *cluster) balance(ctx context.Context, host *lab.Client, dir string) error {
-	config := haproxyConfig
+	var config strings.Builder
+	config.WriteString(haproxyConfig)
 	for _, n := range c.Nodes {
-		config += fmt.Sprintf("  server %s %s:80\n", n.Name, n.Port.Addr)
+		fmt.Fprintf(&config, "  server %s %s:80\n", n.Name, n.Port.Addr)
 	}
-	return startHAProxy(ctx, c.Clients[0], host, dir, config)
+	return startHAProxy(ctx, c.Clients[0], host, dir, config.String())
 }
 
 // startHAProxy starts HAProxy on a host and waits until it listens at port 80.

@@ -52,7 +52,7 @@ type display struct {
 // newDisplay shows the demo in a file.
 func newDisplay(f *os.File) *display {
 	t := render.TerminalOf(f)
-	d := &display{w: f, screen: t.Color, palette: palette{color: t.Color, full: "#", empty: "."}}
+	d := &display{w: f, screen: t.Color, color: t.Color, full: "#", empty: "."}
 	if t.Unicode {
 		d.full, d.empty = "█", "░"
 	}

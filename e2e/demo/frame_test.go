@@ -16,7 +16,7 @@ import (
 // picture is a frame with everything in it.
 func picture() frame {
 	return frame{
-		step:    step{phase: phase{name: "earshot out n2"}, command: "earshot out n2", words: "Its buckets move."},
+		name: "earshot out n2", command: "earshot out n2", words: "Its buckets move.",
 		elapsed: 12 * time.Second,
 		nodes:   []nodeRow{{name: "n1", share: 1, rate: 300, open: 60}, {name: "n2", mark: "no power"}},
 		phases:  []phase{{name: "all three answer"}, {name: "earshot out n2"}},
@@ -64,7 +64,7 @@ func TestWordsFit(t *testing.T) {
 // Without a terminal there are no control sequences, and at most one line a second.
 func TestPlain(t *testing.T) {
 	var out bytes.Buffer
-	d := &display{w: &out, palette: palette{full: "#", empty: "."}}
+	d := &display{w: &out, full: "#", empty: "."}
 	d.announce(picture().step)
 	d.frame(picture())
 	d.frame(picture())
@@ -78,7 +78,7 @@ func TestPlain(t *testing.T) {
 // On the terminal a frame takes the place of the one before.
 func TestScreenIsRedrawn(t *testing.T) {
 	var out bytes.Buffer
-	d := &display{w: &out, screen: true, palette: palette{color: true, full: "#", empty: "."}}
+	d := &display{w: &out, screen: true, color: true, full: "#", empty: "."}
 	d.size = func() (int, int) { return 80, 40 }
 	d.frame(picture())
 	if strings.Contains(out.String(), "A") && strings.HasPrefix(out.String(), "\x1b[") {

@@ -53,12 +53,12 @@ func (s *presentation) steps() []step {
 	drained, leader := s.drained.Name, s.leaderNode.Name
 	return []step{
 		{
-			phase: phase{name: "all nodes answer", mustNotFail: true},
+			name: "all nodes answer", mustNotFail: true,
 			words: "Every node gets every packet. The client's address decides which one answers.",
 			do:    s.startClient, until: s.answering(s.Nodes...), lasts: 4 * time.Second,
 		},
 		{
-			phase: phase{name: drained + " has a hiccup", hitsOpen: true, mustNotFail: true},
+			name: drained + " has a hiccup", hitsOpen: true, mustNotFail: true,
 			marks: map[string]string{drained: "hiccup"},
 			words: fmt.Sprintf("%s freezes for %.0f s, as in a snapshot. Its open connections survive.", drained, hiccup.Seconds()),
 			do:    func() error { return standStill(s.drained) },
@@ -66,28 +66,28 @@ func (s *presentation) steps() []step {
 			until: s.answering(s.Nodes...), result: s.survivors, lasts: hiccup + settled,
 		},
 		{
-			phase:   phase{name: "earshot out " + drained, mustNotFail: true},
+			name: "earshot out " + drained, mustNotFail: true,
 			command: "earshot out " + drained, marks: map[string]string{drained: "out"},
 			words: "New connections go to the other nodes. Open ones stay until they end.",
 			do:    func() error { return s.command("out", drained) },
 			until: s.answersNothing(s.drained), result: s.lastAnswer, lasts: settled,
 		},
 		{
-			phase:   phase{name: "earshot in " + drained, mustNotFail: true},
+			name: "earshot in " + drained, mustNotFail: true,
 			command: "earshot in " + drained,
 			words:   drained + " gets a third of the new connections again.",
 			do:      func() error { return s.command("in", drained) },
 			until:   s.answering(s.Nodes...), result: s.firstAnswer(s.drained), lasts: settled,
 		},
 		{
-			phase: phase{name: leader + " loses power", hitsOpen: true},
+			name: leader + " loses power", hitsOpen: true,
 			marks: map[string]string{leader: "no power"},
 			words: leader + " leads the cluster: the worst case. Its open connections break.",
 			do:    func() error { return s.servers.CutPower(s.leaderNode) },
 			until: s.othersAnswer, result: s.outage, lasts: settled,
 		},
 		{
-			phase: phase{name: leader + " is back", mustNotFail: true},
+			name: leader + " is back", mustNotFail: true,
 			words: leader + " starts and joins the cluster. After some seconds it gets its third again.",
 			do:    func() error { return s.servers.RestorePower(s.leaderNode) },
 			until: s.answering(s.Nodes...), result: s.firstAnswer(s.leaderNode), lasts: settled - time.Second,

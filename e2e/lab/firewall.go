@@ -22,7 +22,7 @@ func (n *Namespace) Firewall(ports ...uint16) error {
 		policy := nftables.ChainPolicyDrop
 		input := conn.AddChain(&nftables.Chain{
 			Name: "filter_INPUT", Table: table, Type: nftables.ChainTypeFilter, Policy: &policy,
-			Hooknum: nftables.ChainHookInput, Priority: nftables.ChainPriorityRef(*nftables.ChainPriorityFilter + 10),
+			Hooknum: nftables.ChainHookInput, Priority: new(*nftables.ChainPriorityFilter + 10),
 		})
 		accept := func(exprs ...expr.Any) {
 			conn.AddRule(&nftables.Rule{Table: table, Chain: input, Exprs: append(exprs, &expr.Counter{}, &expr.Verdict{Kind: expr.VerdictAccept})})

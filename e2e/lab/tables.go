@@ -3,6 +3,7 @@ package lab
 import (
 	"context"
 	"fmt"
+	"strings"
 	"time"
 
 	"github.com/google/nftables"
@@ -125,18 +126,18 @@ func chainLines(conn *nftables.Conn) ([]string, error) {
 
 // ruleText writes a rule's expressions as the kernel encodes them, without the values of counters.
 func ruleText(r *nftables.Rule) string {
-	text := ""
+	var text strings.Builder
 	for _, e := range r.Exprs {
 		if _, ok := e.(*expr.Counter); ok {
-			text += " counter"
+			text.WriteString(" counter")
 			continue
 		}
 		encoded, err := expr.Marshal(byte(r.Table.Family), e)
 		if err != nil {
-			text += fmt.Sprintf(" %T: %v", e, err)
+			fmt.Fprintf(&text, " %T: %v", e, err)
 			continue
 		}
-		text += fmt.Sprintf(" %T %x", e, encoded)
+		fmt.Fprintf(&text, " %T %x", e, encoded)
 	}
-	return text
+	return text.String()
 }

@@ -70,16 +70,17 @@ func (l *Lab) writeFiles(settings []string) {
 	for _, m := range l.Nodes {
 		peers = append(peers, m.Addr)
 	}
-	config := fmt.Sprintf("listen: %s:7440\npeers: [%s]\nservices:\n  web:\n    address: %s/24\n    interface: %[1]s\n    ports: [tcp/80]\n",
-		Device, strings.Join(peers, ", "), VIP)
+	var config strings.Builder
+	config.WriteString(fmt.Sprintf("listen: %s:7440\npeers: [%s]\nservices:\n  web:\n    address: %s/24\n    interface: %[1]s\n    ports: [tcp/80]\n",
+		Device, strings.Join(peers, ", "), VIP))
 	for _, setting := range settings {
-		config += "    " + strings.Replace(setting, "=", ": ", 1) + "\n"
+		config.WriteString("    " + strings.Replace(setting, "=", ": ", 1) + "\n")
 	}
 	l.Nodes[0].Run("earshot keygen")
 	key := l.Nodes[0].Read("/etc/earshot/key")
 	l.Each(func(m *Machine) {
 		m.write("/etc/earshot/key", key, 0o600)
-		m.Write(Config, config)
+		m.Write(Config, config.String())
 		m.Write("/etc/systemd/system/earshot.service.d/override.conf", "[Unit]\nAfter=nginx.service\n")
 		m.Run("systemctl enable --now --no-block earshot")
 	})

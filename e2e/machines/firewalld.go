@@ -5,6 +5,7 @@ import (
 	_ "embed"
 	"fmt"
 	"path/filepath"
+	"strings"
 )
 
 //go:embed firewalld_layer.sh
@@ -20,9 +21,10 @@ func (m *Machine) InstallNewFirewalld() {
 	m.t().Helper()
 	debs, err := filepath.Glob(firewalldLayer() + "/*.deb")
 	m.must(err)
-	command := "dpkg --install --force-depends"
+	var command strings.Builder
+	command.WriteString("dpkg --install --force-depends")
 	for _, deb := range debs {
-		command += " " + m.Put(deb)
+		command.WriteString(" " + m.Put(deb))
 	}
-	m.Run(command)
+	m.Run(command.String())
 }

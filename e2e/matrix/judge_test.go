@@ -34,7 +34,7 @@ func newRecordBuilder(t *testing.T, name string) *recordBuilder {
 	t.Helper()
 	c, err := parseCell(name)
 	require.NoError(t, err)
-	p := &recordBuilder{cell: c, record: record{Cell: name, Serving: []string{"n1", "n2"}}}
+	p := &recordBuilder{cell: c, Cell: name, Serving: []string{"n1", "n2"}}
 	if c.Nodes == threeNodes {
 		p.Serving = append(p.Serving, "n3")
 	}

@@ -55,7 +55,7 @@ func (s *sessions) open(client int) {
 	if err != nil {
 		return
 	}
-	c := &connection{session: session{Node: node, Opened: opened}, client: client, socket: socket}
+	c := &connection{Node: node, Opened: opened, client: client, socket: socket}
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.all = append(s.all, c)

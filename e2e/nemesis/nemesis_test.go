@@ -79,7 +79,7 @@ func TestFaultsOfTheActiveNode(t *testing.T) {
 func TestSeparationsAllowTwoAnswers(t *testing.T) {
 	o := options{lease: 300 * time.Millisecond}
 	c := &campaign{o: o, stalls: &lab.StallDetector{}}
-	c.separations = []separation{{Interval: kernelwatch.Interval{From: time.Second, To: 2 * time.Second}}}
+	c.separations = []separation{{From: time.Second, To: 2 * time.Second}}
 	for both, want := range map[kernelwatch.Interval]bool{
 		{From: 1500 * time.Millisecond, To: 2*time.Second + o.yieldLimit()}:                    true,
 		{From: 1500 * time.Millisecond, To: 2*time.Second + o.yieldLimit() + time.Millisecond}: false,

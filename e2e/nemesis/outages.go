@@ -35,7 +35,7 @@ func (o options) bootBound() time.Duration {
 // beginOutage excuses gaps from this moment on, unless they are excused already.
 func (c *campaign) beginOutage(at kernelwatch.Moment) {
 	if !c.inOutage() {
-		c.outages = append(c.outages, outage{Interval: kernelwatch.Interval{From: at, To: kernelwatch.Never}})
+		c.outages = append(c.outages, outage{From: at, To: kernelwatch.Never})
 	}
 }
 

@@ -121,12 +121,10 @@ func environ(all []string) []string {
 // withoutName takes the name of a program out of an error. Run adds the one that its
 // caller knows.
 func withoutName(err error) error {
-	var lookup *exec.Error
-	if errors.As(err, &lookup) {
+	if lookup, ok := errors.AsType[*exec.Error](err); ok {
 		err = lookup.Err
 	}
-	var path *os.PathError
-	if errors.As(err, &path) {
+	if path, ok := errors.AsType[*os.PathError](err); ok {
 		err = path.Err
 	}
 	return err

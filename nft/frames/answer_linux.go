@@ -12,7 +12,6 @@ import (
 
 	"earshot/nft/conn"
 	"earshot/nft/frames/rawsock"
-	"earshot/nft/spec"
 )
 
 // arpTargetAt is the offset of the requested address in an ARP frame.
@@ -20,7 +19,7 @@ const arpTargetAt = 14 + 24
 
 // AnswerARP replies to requests for an IPv4 address with the interface's own MAC, until the result is closed.
 func AnswerARP(ns *conn.Namespace, ifname string, address netip.Addr) (io.Closer, error) {
-	p := prober{Address: spec.Address{Addr: address, Interface: ifname}}
+	p := prober{Addr: address, Interface: ifname}
 	err := ns.Do(func() (err error) {
 		p.ifi, err = net.InterfaceByName(ifname)
 		if err != nil {

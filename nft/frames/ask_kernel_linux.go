@@ -126,7 +126,7 @@ func (b *beacons) leaseProbe(a spec.Address) (*leaseProbe, error) {
 		q.last = time.Now()
 		return q, nil
 	}
-	q = &leaseProbe{prober: prober{Address: a}, last: time.Now()}
+	q = &leaseProbe{Address: a, last: time.Now()}
 	var err error
 	q.tap, err = rawsock.OpenTap(b.ns, a.Interface, protocolAbout(a.Addr), false, claimFilter(a.Addr), func(frame []byte) { b.hearKernel(q, frame) })
 	if err != nil {

@@ -51,7 +51,7 @@ func FuzzFrame(f *testing.F) {
 		}
 		_, _ = parseTest(frame)
 		for _, a := range addresses {
-			prober{Address: spec.Address{Addr: a, MAC: spec.DefaultMAC(a)}}.otherMAC(frame)
+			prober{Addr: a, MAC: spec.DefaultMAC(a)}.otherMAC(frame)
 		}
 	})
 }

@@ -56,7 +56,7 @@ func (s segment) pingGateway(ns *conn.Namespace, mac net.HardwareAddr) (pings bo
 		pings = answersPing(s.gateway, s.Interface)
 		return nil
 	})
-	p := prober{Address: spec.Address{Addr: s.gateway}, conn: s.conn, ifi: s.ifi}
+	p := prober{Addr: s.gateway, conn: s.conn, ifi: s.ifi}
 	for range 2 { // the first one may get lost while the gateway asks for the MAC
 		_ = p.ping(s.Addr, mac, rawsock.HopLimit)
 		<-time.After(testEvery)

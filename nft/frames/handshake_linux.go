@@ -46,7 +46,7 @@ func testClientOn(a spec.Address) (ifi *net.Interface, c spec.TestClient, err er
 	}
 	var all []netlink.Addr
 	err = route.WithHandle(func(h *netlink.Handle) error {
-		all, err = h.AddrList(&netlink.Device{LinkAttrs: netlink.LinkAttrs{Index: l.Index}}, netlink.FAMILY_ALL)
+		all, err = h.AddrList(&netlink.Device{Index: l.Index}, netlink.FAMILY_ALL)
 		return err
 	})
 	best := 0

@@ -15,12 +15,11 @@ import (
 
 	"earshot/nft/conn"
 	"earshot/nft/frames/rawsock"
-	"earshot/nft/spec"
 )
 
 // newEarlyProber returns a prober for a host that hears frames before the rules may drop them.
 func newEarlyProber(ns *conn.Namespace, ifname string, host netip.Addr, filter []bpf.Instruction) (prober, error) {
-	p := prober{Address: spec.Address{Addr: host}}
+	p := prober{Addr: host}
 	err := ns.Do(func() (err error) {
 		p.ifi, err = net.InterfaceByName(ifname)
 		if err != nil {

@@ -20,7 +20,7 @@ import (
 func remake(t *testing.T, node, client *nfttest.Namespace) {
 	t.Helper()
 	var err error
-	node.Do(func() { err = netlink.LinkDel(&netlink.Veth{LinkAttrs: netlink.LinkAttrs{Name: "eth1"}}) })
+	node.Do(func() { err = netlink.LinkDel(&netlink.Veth{Name: "eth1"}) })
 	require.NoError(t, err)
 	nfttest.Veth(node, "eth1", client, "c1")
 }

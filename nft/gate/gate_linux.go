@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"strings"
 	"time"
 
 	"github.com/cilium/ebpf"
@@ -134,11 +135,11 @@ func explain(err error) error {
 
 // structure is a text that changes if the program must.
 func structure(services []spec.Service) string {
-	text := ""
+	var text strings.Builder
 	for _, s := range services {
-		text += fmt.Sprintln(s.Name, s.Address, s.MAC, s.Hash, s.Ports, s.RepeatUDP)
+		fmt.Fprintln(&text, s.Name, s.Address, s.MAC, s.Hash, s.Ports, s.RepeatUDP)
 	}
-	return text
+	return text.String()
 }
 
 // hear lets frames of some buckets pass, by service, and drops the rest. In buckets of which this node is the

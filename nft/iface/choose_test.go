@@ -20,7 +20,7 @@ func TestWhichInterfaceANameStandsFor(t *testing.T) {
 		&netlink.Device{LinkAttrs: attrs(1, "eth0", 0, 0)}, &netlink.Vlan{LinkAttrs: attrs(2, "eth0.7", 0, 1)},
 		&netlink.Device{LinkAttrs: attrs(3, "eth1", 4, 0)}, &netlink.Bond{LinkAttrs: attrs(4, "bond0", 5, 0)}, &netlink.Bridge{LinkAttrs: attrs(5, "br0", 0, 0)},
 		&netlink.Device{LinkAttrs: attrs(6, "eth2", 7, 0)}, &netlink.Vrf{LinkAttrs: attrs(7, "blue", 0, 0)},
-		&netlink.Device{LinkAttrs: netlink.LinkAttrs{Index: 8, Name: "eth3"}},
+		&netlink.Device{Index: 8, Name: "eth3"},
 	}
 	for name, c := range map[string]struct {
 		named     spec.InterfaceName

@@ -196,7 +196,7 @@ func Veth(a *Namespace, nameA string, b *Namespace, nameB string) {
 	a.t.Helper()
 	a.Do(func() {
 		require.NoError(a.t, netlink.LinkAdd(&netlink.Veth{
-			LinkAttrs: netlink.LinkAttrs{Name: nameA}, PeerName: nameB, PeerNamespace: netlink.NsFd(b.Handle),
+			Name: nameA, PeerName: nameB, PeerNamespace: netlink.NsFd(b.Handle),
 		}))
 		require.NoError(a.t, up(nameA))
 	})

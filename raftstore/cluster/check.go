@@ -37,7 +37,8 @@ func (d Definition) Checked() bool { return len(d.Checks) > 0 || d.LocalCheck }
 
 // String has every field that is set, so two checks differ if their texts do.
 func (c Check) String() string {
-	text := c.Kind + " " + printable(c.Target)
+	var text strings.Builder
+	text.WriteString(c.Kind + " " + printable(c.Target))
 	for _, f := range []Field{
 		{"address", c.Address}, {"name", c.Name}, {"type", c.Type}, {"transport", c.Transport}, {"method", c.Method}, {"host", c.Host},
 		{"status", c.Status}, {"expect", c.Expect}, {"insecure", c.Insecure}, {"redirects", c.Redirects},
@@ -46,12 +47,12 @@ func (c Check) String() string {
 		switch f.Value {
 		case "", false, 0, time.Duration(0):
 		case true:
-			text += " " + f.Key
+			text.WriteString(" " + f.Key)
 		default:
-			text += fmt.Sprintf(" %s=%s", f.Key, printable(fmt.Sprint(f.Value)))
+			fmt.Fprintf(&text, " %s=%s", f.Key, printable(fmt.Sprint(f.Value)))
 		}
 	}
-	return text
+	return text.String()
 }
 
 // printable quotes a value that would break a line or steer a terminal.

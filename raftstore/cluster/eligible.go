@@ -48,7 +48,7 @@ const (
 
 // eligible returns the nodes of the best rank that any node has, and that rank.
 func (s *State) eligible(service string) (map[string]bool, int) {
-	for rank := serves; rank < unavailable; rank++ {
+	for rank := range unavailable {
 		if rank == failsChecks && s.awaitsCheck(service) {
 			break // the first node to fail must not get the clients of a node that is about to pass
 		}

@@ -20,7 +20,7 @@ func TestWhichServicesAClaimTakesO5S23(t *testing.T) {
 		{active: ActiveAll, quorumLoss: QuorumLossSurvive, claimableOfTwo: true, claimableOfThree: true},
 		{active: ActiveOne, quorumLoss: QuorumLossSurvive, claimableOfTwo: true, claimableOfThree: false},
 	} {
-		v := Service{Definition: Definition{Active: c.active, QuorumLoss: c.quorumLoss}}
+		v := Service{Active: c.active, QuorumLoss: c.quorumLoss}
 		assert.Equal(t, c.claimableOfTwo, two.Claimable(v), c.active+", "+c.quorumLoss+", two nodes")
 		assert.Equal(t, c.claimableOfThree, three(t).Claimable(v), c.active+", "+c.quorumLoss+", three nodes")
 	}

@@ -44,7 +44,7 @@ func TestALongElectionIsNotDisturbed(t *testing.T) {
 		e := electionBackoff{first: time.Second, timer: &timeoutRecorder{}}
 		refused := func() (ids []string) {
 			for _, id := range []string{"a", "b"} {
-				q := &raft.RequestPreVoteRequest{RPCHeader: raft.RPCHeader{ID: []byte(id)}, Term: 9}
+				q := &raft.RequestPreVoteRequest{ID: []byte(id), Term: 9}
 				answers := make(chan raft.RPCResponse, 1)
 				if e.refuse(raft.RPC{Command: q, RespChan: answers}) {
 					if a := (<-answers).Response.(*raft.RequestPreVoteResponse); a.Granted || a.Term != 9 {
@@ -59,13 +59,13 @@ func TestALongElectionIsNotDisturbed(t *testing.T) {
 			if got := refused(); got != nil {
 				t.Errorf("after %d elections %q are refused", term, got)
 			}
-			e.begin(&raft.RequestVoteRequest{RPCHeader: raft.RPCHeader{ID: []byte("b")}, Term: 1 + term})
+			e.begin(&raft.RequestVoteRequest{ID: []byte("b"), Term: 1 + term})
 		}
-		e.begin(&raft.RequestVoteRequest{RPCHeader: raft.RPCHeader{ID: []byte("a")}, Term: 3})
+		e.begin(&raft.RequestVoteRequest{ID: []byte("a"), Term: 3})
 		if got := refused(); !slices.Equal(got, []string{"b"}) {
 			t.Errorf("while a is being elected %q are refused", got)
 		}
-		e.begin(&raft.RequestVoteRequest{RPCHeader: raft.RPCHeader{ID: []byte("b")}, Term: 3})
+		e.begin(&raft.RequestVoteRequest{ID: []byte("b"), Term: 3})
 		if got := refused(); !slices.Equal(got, []string{"b"}) {
 			t.Errorf("while a and b are rivals %q are refused", got)
 		}

@@ -50,12 +50,12 @@ func beatOnce(t *testing.T, leader, follower Heartbeats) {
 	to.heartbeats = follower
 	to.Attach(r)
 	to.heartbeat = func(call raft.RPC) {
-		call.Respond(&raft.AppendEntriesResponse{RPCHeader: raft.RPCHeader{Addr: []byte("b:7440")}, Term: r.CurrentTerm(), Success: true}, nil)
+		call.Respond(&raft.AppendEntriesResponse{Addr: []byte("b:7440"), Term: r.CurrentTerm(), Success: true}, nil)
 	}
 	from := NewTransport(directNetwork{to: to}, time.Second)
 	from.heartbeats = leader
-	q := raft.AppendEntriesRequest{Term: r.CurrentTerm()}
-	q.Addr = []byte("a:7440")
+	q := raft.AppendEntriesRequest{Term: r.CurrentTerm(),
+		Addr: []byte("a:7440")}
 	*messageIn(&q) = q.Addr
 	var a raft.AppendEntriesResponse
 	if err := from.AppendEntries("b", "b:7440", &q, &a); err != nil || !a.Success {

@@ -154,8 +154,7 @@ func explain(address string, err error) error {
 // isWrongKey reports whether a handshake failed because the certificates have different
 // authorities. The side that was refused only gets an alert.
 func isWrongKey(err error) bool {
-	var unknown x509.UnknownAuthorityError
-	if errors.As(err, &unknown) {
+	if _, ok := errors.AsType[x509.UnknownAuthorityError](err); ok {
 		return true
 	}
 	var op *net.OpError

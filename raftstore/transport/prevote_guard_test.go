@@ -31,13 +31,13 @@ func TestPreVoteGuardBreaksTies(t *testing.T) {
 		t.Run(tc.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				p := newPreVoteGuard(lease)
-				own := p.ask("b", &raft.RequestPreVoteRequest{RPCHeader: raft.RPCHeader{ID: []byte(tc.self)}})
+				own := p.ask("b", &raft.RequestPreVoteRequest{ID: []byte(tc.self)})
 				if tc.answered {
 					p.answered("b", own, tc.granted)
 				}
 				time.Sleep(tc.after)
 				heard := make(chan raft.RPCResponse, 1)
-				late := p.refuse(raft.RPC{Command: &raft.RequestPreVoteRequest{RPCHeader: raft.RPCHeader{ID: []byte("b")}, Term: 7}, RespChan: heard})
+				late := p.refuse(raft.RPC{Command: &raft.RequestPreVoteRequest{ID: []byte("b"), Term: 7}, RespChan: heard})
 				if late != tc.refused || late != (len(heard) == 1) {
 					t.Fatalf("refused: %v, answers: %d", late, len(heard))
 				}
@@ -46,7 +46,7 @@ func TestPreVoteGuardBreaksTies(t *testing.T) {
 						t.Errorf("answered %+v", r)
 					}
 				}
-				if p.refuse(raft.RPC{Command: &raft.RequestVoteRequest{RPCHeader: raft.RPCHeader{ID: []byte("b")}}}) {
+				if p.refuse(raft.RPC{Command: &raft.RequestVoteRequest{ID: []byte("b")}}) {
 					t.Error("a vote is refused")
 				}
 			})

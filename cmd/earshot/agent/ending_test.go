@@ -32,8 +32,8 @@ func TestOnlySIGPWRAnnouncesAShutdown(t *testing.T) {
 func TestAContainerEndsAsItsServersDo(t *testing.T) {
 	on := func(ports ...uint16) (all []units.Socket) {
 		for _, port := range ports {
-			s := units.Socket{Protocol: "tcp"}
-			s.Address = netip.AddrPortFrom(netip.IPv4Unspecified(), port)
+			s := units.Socket{Protocol: "tcp",
+				Address: netip.AddrPortFrom(netip.IPv4Unspecified(), port)}
 			all = append(all, s)
 		}
 		return all

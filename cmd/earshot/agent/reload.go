@@ -48,8 +48,7 @@ type faultyFile struct{ error }
 // Unwrap also has the hints of all faults, in the form in which an answer carries them to a command.
 func (f faultyFile) Unwrap() []error {
 	faults := []error{f.error}
-	var all *config.Error
-	if errors.As(f.error, &all) {
+	if all, ok := errors.AsType[*config.Error](f.error); ok {
 		faults = all.Unwrap()
 	}
 	var hints []string

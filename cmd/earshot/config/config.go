@@ -130,8 +130,7 @@ func (l *loader) nodeConfig() (Config, error) {
 
 // missing is the error for a config file that cannot be read.
 func missing(file string, err error) error {
-	var path *os.PathError
-	if errors.As(err, &path) {
+	if path, ok := errors.AsType[*os.PathError](err); ok {
 		err = path.Err
 	}
 	p := problem{where: file, text: err.Error()}

@@ -14,7 +14,7 @@ import (
 func TestAKeywordOfKeepalivedLeadsToItsPage(t *testing.T) {
 	page, err := os.ReadFile("../../../docs/from-keepalived.md")
 	require.NoError(t, err)
-	for _, word := range strings.Fields(keepalivedWords) {
+	for word := range strings.FieldsSeq(keepalivedWords) {
 		if !strings.Contains(string(page), "`"+word+"`") {
 			t.Errorf("the page lacks %s", word)
 		}

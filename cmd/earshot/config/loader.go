@@ -138,8 +138,8 @@ func (l *loader) where(key string) string {
 	if line, ok := l.lines[key]; ok {
 		return fmt.Sprintf("%s:%d", l.file, line)
 	}
-	if i := strings.LastIndexByte(key, '.'); i >= 0 {
-		return l.where(key[:i])
+	if parent, _, found := strings.CutLast(key, "."); found {
+		return l.where(parent)
 	}
 	return l.file
 }

@@ -29,7 +29,7 @@ func ParseService(name string, lines []string) (_ cluster.Definition, warnings [
 	}
 	l := newLoader("")
 	l.isCommand = true
-	s, prefix := service{Definition: cluster.Definition{Name: name}}, serviceKey(name, "")
+	s, prefix := service{Name: name}, serviceKey(name, "")
 	readMapping(l, keys, serviceKeys(), prefix)
 	if len(l.problems) == 0 {
 		assign(l, &s, serviceKeys(), prefix)

@@ -30,7 +30,7 @@ func (v value) services(c *Config) {
 			l.readOwnKeys(c, name)
 			continue
 		}
-		s := service{Definition: cluster.Definition{Name: name}}
+		s := service{Name: name}
 		before := len(l.problems)
 		assign(l, &s, l.serviceKeys, serviceKey(name, ""))
 		s.guessRoleBy(c.StartedByRole(s.Definition))

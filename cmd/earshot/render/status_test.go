@@ -180,7 +180,7 @@ func nodeHeld() api.Status {
 
 func TestStatusText(t *testing.T) {
 	plain := View{}
-	pretty := View{Terminal: Terminal{Interactive: true, Color: true, Unicode: true}}
+	pretty := View{Interactive: true, Color: true, Unicode: true}
 	tests := []struct {
 		name   string
 		status api.Status

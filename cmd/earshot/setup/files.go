@@ -7,6 +7,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
 )
 
 // changes are steps that can be undone, the last one first.
@@ -16,8 +17,8 @@ type changes struct {
 }
 
 func (c *changes) undo() {
-	for i := len(c.steps) - 1; i >= 0; i-- {
-		c.steps[i]()
+	for _, undo := range slices.Backward(c.steps) {
+		undo()
 	}
 	c.steps = nil
 }

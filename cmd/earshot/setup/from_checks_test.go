@@ -96,7 +96,7 @@ func TestWithoutStoredKeepsAnEntryOnlyIfTheNodeNeedsIt(t *testing.T) {
 func TestCountBackupsNamesAMachineThatIsLeftOut(t *testing.T) {
 	for nodes, warns := range map[int]bool{1: true, 2: false} {
 		var out strings.Builder
-		mig := migration{Machine: Machine{Out: &out}, from: From{Nodes: nodes}, old: importer.Takeover{Machines: []netip.Addr{netip.MustParseAddr("192.0.2.12")}}}
+		mig := migration{Out: &out, from: From{Nodes: nodes}, old: importer.Takeover{Machines: []netip.Addr{netip.MustParseAddr("192.0.2.12")}}}
 		mig.countBackups()
 		if (strings.Contains(out.String(), "192.0.2.12") && strings.Contains(out.String(), "mask --now keepalived")) != warns {
 			t.Errorf("--nodes %d:\n%s", nodes, &out)

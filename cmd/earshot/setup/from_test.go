@@ -13,7 +13,6 @@ import (
 	"earshot/cmd/earshot/config"
 	"earshot/cmd/earshot/host/units"
 	"earshot/cmd/earshot/migrate/importer"
-	"earshot/internal/sockets"
 	"earshot/raftstore/cluster"
 )
 
@@ -24,7 +23,7 @@ func listeners(items string) listening {
 		words := strings.Fields(item)
 		at := netip.MustParseAddrPort(words[2])
 		l.programs[uint32(i)] = words[0]
-		l.sockets = append(l.sockets, units.Socket{Protocol: words[1], Listener: sockets.Listener{Address: at, Inode: uint32(i)}})
+		l.sockets = append(l.sockets, units.Socket{Protocol: words[1], Address: at, Inode: uint32(i)})
 		l.inUse[netip.AddrPortFrom(netip.MustParseAddr("10.0.0.20"), at.Port())] = len(words) > 3
 	}
 	return l

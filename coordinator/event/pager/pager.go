@@ -211,10 +211,8 @@ func (p *pager) page(t event.Type, w warning.Warning, s api.Status, now time.Tim
 	changed := line != p.lastLine
 	p.lastLine = line
 	return hook.Page{
-		Event: event.Event{
-			Type: t, Time: now, By: p.node, Epoch: s.Cluster.Epoch, Node: w.Node, Service: w.Service(),
-			Reason: w.Text, Code: w.Code, Severity: string(w.Severity), Subject: w.Subject,
-		},
+		Type: t, Time: now, By: p.node, Epoch: s.Cluster.Epoch, Node: w.Node, Service: w.Service(),
+		Reason: w.Text, Code: w.Code, Severity: string(w.Severity), Subject: w.Subject,
 		Verdict: s.Cluster.Served, Status: line.String(), StatusChanged: changed,
 	}
 }

@@ -32,7 +32,7 @@ func TestWhichRolesAClaimantSavesO12(t *testing.T) {
 		"the nodes are no pair": {roleSteps{claims, withSurvive, byHook, peerOwns, peerWitness}, nil},
 	} {
 		built := c.steps.build(t)
-		built.state.Services["web"] = cluster.Service{Definition: cluster.Definition{QuorumLoss: cluster.QuorumLossSurvive}}
+		built.state.Services["web"] = cluster.Service{QuorumLoss: cluster.QuorumLossSurvive}
 		open := kernelState{stage: serving, hasVIP: true, claimed: built.claim}
 		built.node.table.record(map[string]kernelState{"db": open, "admin": open}, built.input())
 		assert.Equal(t, c.want, built.node.ClaimedRoles(), name)

@@ -42,7 +42,7 @@ func TestAPlannedMoveWaitsUntilTheHookHasStoppedTheServerR4(t *testing.T) {
 			}
 			return c.succeeds
 		}), nil)
-		p := &serviceRole{kernelState: kernelState{stage: idle, allowed: true}, reached: hookRole{true, 1}, target: hookRole{false, 2}}
+		p := &serviceRole{stage: idle, allowed: true, reached: hookRole{true, 1}, target: hookRole{false, 2}}
 		p.stopWaived = c.forced
 		if !c.noRoleBy {
 			p.stopDelay = time.Second
@@ -69,7 +69,7 @@ func TestHowLongAServerRunsWithoutALeaseR6(t *testing.T) {
 		for _, node := range c.nodes {
 			st.Nodes[string(node)] = cluster.Node{}
 		}
-		v := cluster.Service{Definition: cluster.Definition{RoleBy: c.roleBy, Grace: c.grace}}
+		v := cluster.Service{RoleBy: c.roleBy, Grace: c.grace}
 		assert.Equal(t, c.want, stopDelayFor(st, v, 2*s), name)
 	}
 }

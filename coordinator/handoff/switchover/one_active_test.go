@@ -204,7 +204,7 @@ func TestAFormerOwnerReportsOnlyWhenAllHasStoppedR4(t *testing.T) {
 		"the hook is due":         {change: func(p *serviceRole) { p.target.generation++ }, stopped: false},
 		"the move is forced":      {change: func(p *serviceRole) { p.target.generation, p.stopWaived = 1, true }, stopped: true},
 	} {
-		p := &serviceRole{kernelState: kernelState{stage: idle}}
+		p := &serviceRole{stage: idle}
 		c.change(p)
 		assert.Equal(t, c.stopped, p.stopped(), name)
 	}

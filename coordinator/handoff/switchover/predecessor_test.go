@@ -112,7 +112,7 @@ func TestWhatAPredecessorAnswersO9R8(t *testing.T) {
 		"it lacks the map":      {role: &serviceRole{target: isActive, reached: isActive}, stopped: false, err: errNotStopping},
 		"its hook runs":         {role: &serviceRole{target: standby, reached: isActive}, stopped: false},
 		"that has ended":        {role: &serviceRole{target: standby, reached: standby}, stopped: true},
-		"the move is forced":    {role: &serviceRole{target: standby, serverState: serverState{stopWaived: true}}, stopped: true},
+		"the move is forced":    {role: &serviceRole{target: standby, stopWaived: true}, stopped: true},
 	} {
 		node := roleSteps{}.build(t).node
 		node.table.all["db"] = c.role

@@ -128,7 +128,7 @@ func (table *roleTable) get(service string) *serviceRole {
 	if table.all[service] == nil {
 		table.all[service] = &serviceRole{
 			wakeCut: make(chan struct{}, 1), wakeHook: make(chan struct{}, 1),
-			kernelState: kernelState{stage: reset, removed: true}, failedOn: map[string]bool{},
+			stage: reset, removed: true, failedOn: map[string]bool{},
 		}
 		protocol.Signal(table.wake)
 	}

@@ -60,7 +60,7 @@ func TestTheRoleFollowsTheKernelR3R6(t *testing.T) {
 
 func TestLeaseLossCountsFromItsBeginningR6(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		p := serviceRole{kernelState: kernelState{stopDelay: time.Minute}}
+		p := serviceRole{stopDelay: time.Minute}
 		p.loseLease()
 		time.Sleep(time.Second)
 		p.loseLease()
@@ -70,15 +70,15 @@ func TestLeaseLossCountsFromItsBeginningR6(t *testing.T) {
 
 func TestWhatARoleRemembersO2O11(t *testing.T) {
 	open, shut := kernelState{stage: serving, hasVIP: true}, kernelState{stage: closed}
-	fresh := serviceRole{kernelState: kernelState{stage: reset, removed: true}}
-	assert.Equal(t, reset, entering(serviceRole{kernelState: kernelState{stage: reset}}, shut, true).stage, "resets that end during the write")
+	fresh := serviceRole{stage: reset, removed: true}
+	assert.Equal(t, reset, entering(serviceRole{stage: reset}, shut, true).stage, "resets that end during the write")
 	assert.Equal(t, closed, entering(fresh, shut, true).stage, "a new role has reset nothing")
 	assert.True(t, entering(serviceRole{outdated: true}, open, true).outdated, "a cut that comes during the write")
 
 	inherited := entering(fresh, open, true)
 	assert.True(t, inherited.alreadyRuns, "the last process has started the server")
 	assert.False(t, entering(*inherited, shut, true).alreadyRuns, "until it is stopped")
-	assert.False(t, entering(serviceRole{kernelState: kernelState{stage: idle}}, open, true).alreadyRuns, "a standby has started no server")
+	assert.False(t, entering(serviceRole{stage: idle}, open, true).alreadyRuns, "a standby has started no server")
 	assert.False(t, entering(fresh, kernelState{stage: closed, stopDelay: time.Second}, false).alreadyRuns, "nor a closed role")
 }
 

@@ -11,7 +11,7 @@ import (
 
 func TestStagesOfARoleO1O2(t *testing.T) {
 	st := cluster.NewState()
-	st.Services["db"] = cluster.Service{Definition: cluster.Definition{Name: "db"}, Map: coordtest.MapOf(cluster.Slot{Owner: "a", MovedAt: 5})}
+	st.Services["db"] = cluster.Service{Name: "db", Map: coordtest.MapOf(cluster.Slot{Owner: "a", MovedAt: 5})}
 	st.Nodes["a"] = cluster.Node{Name: "a", Changed: 5}
 	open, shut := kernelState{stage: serving, hasVIP: true}, kernelState{stage: closed, hasVIP: true}
 	for name, c := range map[string]struct {

@@ -97,7 +97,7 @@ func TestBucketsMovedThisRoundStay(t *testing.T) {
 	h.Define("web", 8)
 	h.Replan()
 	h.Join("b", 1)
-	limiter, now := plan.MoveLimiter{Damping: plan.Damping{Round: time.Minute, MovesPerRound: 8}}, time.Now()
+	limiter, now := plan.MoveLimiter{Round: time.Minute, MovesPerRound: 8}, time.Now()
 	limiter.Spend(now, h.State, []cluster.Move{{Service: "web", Buckets: "0-5", To: "a"}})
 	moves := plan.Plan(h.State, nil, limiter.Budget(now))
 	require.Len(t, moves, 1)
@@ -126,7 +126,7 @@ func TestOnlyTheDefaultLimitGrowsWithTheMap(t *testing.T) {
 			h.Replan()
 		}
 		h.Join("b", 1)
-		limiter := plan.MoveLimiter{Damping: plan.Damping{Round: time.Second, MovesPerRound: 256, ScaleMoves: c.scales}}
+		limiter := plan.MoveLimiter{Round: time.Second, MovesPerRound: 256, ScaleMoves: c.scales}
 		rounds := 0
 		for now := time.Now(); h.counts("web")["b"] < c.buckets/2; now = now.Add(time.Minute) {
 			rounds++

@@ -27,7 +27,7 @@ func even() plan.MoveBudget { return plan.MoveBudget{Even: true} }
 
 // limited is a budget of so many moves.
 func limited(moves int) plan.MoveBudget {
-	l := plan.MoveLimiter{Damping: plan.Damping{MovesPerRound: moves}}
+	l := plan.MoveLimiter{MovesPerRound: moves}
 	return l.Budget(time.Time{})
 }
 

@@ -27,7 +27,7 @@ func mapOf(t *testing.T, slot cluster.Slot) (m cluster.Map) {
 
 // database returns a state of two nodes. a has had the service db since the index tenure.
 func database(t *testing.T, a, b cluster.Node) (*cluster.State, cluster.Service) {
-	v := cluster.Service{Definition: cluster.Definition{Name: "db", Active: cluster.ActiveOne, RoleBy: cluster.RoleByDatabase, Grace: time.Second}}
+	v := cluster.Service{Name: "db", Active: cluster.ActiveOne, RoleBy: cluster.RoleByDatabase, Grace: time.Second}
 	v.Map = mapOf(t, cluster.Slot{Owner: "a", MovedAt: tenure})
 	a.Name, a.Weight = "a", 1
 	b.Name, b.Weight = "b", 1

@@ -228,7 +228,7 @@ func (f *exchangeFixture) assertEqual(want, got any, what string) {
 
 // survive adds a service that needs no quorum. From then on, the newest state is a copy.
 func (f *exchangeFixture) survive() {
-	f.state.Services["web"] = cluster.Service{Definition: cluster.Definition{QuorumLoss: cluster.QuorumLossSurvive}}
+	f.state.Services["web"] = cluster.Service{QuorumLoss: cluster.QuorumLossSurvive}
 	f.store.newest = new(*f.state)
 	f.store.newest.Nodes = maps.Clone(f.state.Nodes)
 }

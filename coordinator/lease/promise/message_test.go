@@ -8,7 +8,7 @@ import (
 )
 
 func TestThePromisesOfALargeClusterFitIntoBeacons(t *testing.T) {
-	m := message{header: header{Request: 7, Serves: true}}
+	m := message{Request: 7, Serves: true}
 	for n := range uint64(256) {
 		m.promised = append(m.promised, n)
 	}

@@ -21,7 +21,7 @@ func (f *exchangeFixture) grantFor(bound uint64) {
 	ctx, cancel := context.WithCancel(f.t.Context())
 	go func() { f.assertEqual(nil, f.Lease.Run(ctx), "error") }()
 	f.Lease.Exchange(protocol.HeartbeatGrant{})
-	f.Lease.Exchange(protocol.HeartbeatGrant{Process: f.Lease.Process.Load(), Number: 1, Grant: protocol.Grant{Bound: bound}})
+	f.Lease.Exchange(protocol.HeartbeatGrant{Process: f.Lease.Process.Load(), Number: 1, Bound: bound})
 	synctest.Wait()
 	cancel()
 	synctest.Wait()

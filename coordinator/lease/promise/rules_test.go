@@ -116,7 +116,7 @@ func TestANodeThatStartsCountsNoVoterWithANewerStateQ5(t *testing.T) {
 		f.assertEqual(time.Duration(0), f.leaseLeft(), "lease")
 	})
 	withExchange(t, "a majority from backups", func(f *exchangeFixture) {
-		f.Hear("c", message{header: header{Epoch: 5, Lease: testLease}}.encode()[0])
+		f.Hear("c", message{Epoch: 5, Lease: testLease}.encode()[0])
 		f.answer(f.request(), "b", 4)
 		f.renew(true)
 		f.assertEqual(time.Duration(0), f.leaseLeft(), "lease beside the newer node")
@@ -220,7 +220,7 @@ func TestAPeerTellsTheEndOfAPairS23(t *testing.T) {
 	withExchange(t, "late news takes nothing back", func(f *exchangeFixture) {
 		f.state.Pair = cluster.Pair{Nodes: []string{"a", "b"}, Since: 6}
 		for i, since := range []uint64{6, 7, 6} {
-			f.Hear("c", message{header: header{Pair: since}}.encode()[0])
+			f.Hear("c", message{Pair: since}.encode()[0])
 			f.assertEqual(i > 0, f.PairEnded(f.state), "ended")
 		}
 		f.assertEqual(false, f.PairEnded(cluster.NewState()), "ended without a pair")

@@ -100,7 +100,7 @@ const latency = 100 * time.Microsecond
 func newFakeAgent(t *testing.T) *fakeAgent {
 	key := []byte("key")
 	a := &fakeAgent{
-		t: t, self: "a", other: "b", transcript: transcript{zero: time.Now(), states: map[string]string{}},
+		t: t, self: "a", other: "b", zero: time.Now(), states: map[string]string{},
 		fails: map[string]bool{}, takes: map[string]time.Duration{saveArmed: latency, callByTCP: latency},
 		history: coordtest.ShorterLease(t), servers: voters("id-b"), armed: true,
 		changed: make(chan struct{}, 1), held: make(chan struct{}, 1), news: make(chan struct{}, 1),

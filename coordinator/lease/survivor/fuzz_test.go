@@ -11,7 +11,7 @@ import (
 
 func FuzzBeacon(f *testing.F) {
 	key := []byte("key")
-	f.Add(beacon{process: 1, number: 2, flags: flags{fit: true}}.encode(key, "n1"))
+	f.Add(beacon{process: 1, number: 2, fit: true}.encode(key, "n1"))
 	f.Fuzz(func(t *testing.T, data []byte) {
 		if n := beaconSize; len(data) >= n {
 			data = append(data[:n:n], sign(data[:n], key, "n1")...)

@@ -24,9 +24,8 @@ type lastNodeFixture struct {
 }
 
 func newLastNodeFixture() *lastNodeFixture {
-	return &lastNodeFixture{lastNodeMonitor: lastNodeMonitor{
-		lease: L, interval: B, self: "b", peers: map[string]peerStatus{}, own: standing{ability: servesAll, index: 5},
-	}}
+	return &lastNodeFixture{
+		lease: L, interval: B, self: "b", peers: map[string]peerStatus{}, own: standing{ability: servesAll, index: 5}}
 }
 
 func (m *lastNodeFixture) now() time.Time { return tick(m.at) }

@@ -78,7 +78,7 @@ func TestReplayedBeaconsReportNoClientContactS5(t *testing.T) {
 	p.exchangeBeacons(time.Second)
 	p.hearsClients(true, 2*time.Second, func() {
 		for _, process := range []uint64{98, 99} {
-			p.a.hear(p.now, beacon{flags: flags{clientContact: contactNow}, process: process, number: 1}, true, time.Time{})
+			p.a.hear(p.now, beacon{clientContact: contactNow, process: process, number: 1}, true, time.Time{})
 		}
 	})
 	assert.Equal(t, contactNow, p.a.partition.clientContact)
@@ -129,7 +129,7 @@ func TestOwnContactInBeaconsS18(t *testing.T) {
 func TestClientContactLeavesReleasedFlagBitsAlone(t *testing.T) {
 	key := []byte("key")
 	for r := range contactNow + 1 {
-		m := beacon{flags: flags{claims: true, clientContact: r}}.encode(key, "a")
+		m := beacon{claims: true, clientContact: r}.encode(key, "a")
 		b, err := decode(m, key, "a")
 		assert.NoError(t, err)
 		assert.Equal(t, r, b.clientContact)

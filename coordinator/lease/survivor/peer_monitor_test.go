@@ -52,7 +52,7 @@ func (p *peerMonitorPair) exchangeBeacons(d time.Duration) {
 
 func TestBeaconIsSigned(t *testing.T) {
 	key := []byte("key")
-	b := beacon{process: 1 << 60, number: 7, heard: beaconID{8, 1 << 31}, flags: flags{serves: true, leads: true}}
+	b := beacon{process: 1 << 60, number: 7, heard: beaconID{8, 1 << 31}, serves: true, leads: true}
 	message := b.encode(key, "a")
 	got, err := decode(append(message, 0, 0, 0), key, "a")
 	assert.NoError(t, err)

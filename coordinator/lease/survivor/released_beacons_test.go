@@ -13,7 +13,7 @@ func TestReleasedBeaconsOfTwoNodes(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			b := beacon{
 				process: s.Process, number: s.Number, heard: beaconID{process: s.HeardProcess, number: s.HeardNumber},
-				flags: flags{serves: s.Answers, claims: s.Claims, leads: s.Leads, fit: s.Fit, cleanLink: s.CleanLink, clientContact: reaches[s.Reach]},
+				serves: s.Answers, claims: s.Claims, leads: s.Leads, fit: s.Fit, cleanLink: s.CleanLink, clientContact: reaches[s.Reach],
 			}
 			beacontest.CheckWritten(t, name, b.encode(key, s.Sender))
 			beacontest.CheckRead(t, name, b, func(data []byte) (beacon, bool) {

@@ -101,8 +101,8 @@ func TestBeaconsThatAcknowledgeNothingS5(t *testing.T) {
 	hear(beacon{process: 10, number: 3})
 	p.advance(B)
 	p.a.read = beaconID{} // as when the node meets its peer anew
-	hear(beacon{process: 10, number: 1, flags: flags{clientContact: contactNow}})
-	hear(beacon{process: 11, number: 1, flags: flags{clientContact: contactNow}})
+	hear(beacon{process: 10, number: 1, clientContact: contactNow})
+	hear(beacon{process: 11, number: 1, clientContact: contactNow})
 	assert.Equal(t, contactUnreported, p.a.peerClientContact(p.now), "in recordings")
 }
 
@@ -134,7 +134,7 @@ func TestUnacknowledgingBeaconCountsAfterEachRestartS5(t *testing.T) {
 	p := newPeerMonitorPair()
 	for range 2 {
 		p.b.process.Increment()
-		p.a.hear(p.now, beacon{process: uint64(p.b.process.Load()), flags: flags{claims: true}}, true, time.Time{})
+		p.a.hear(p.now, beacon{process: uint64(p.b.process.Load()), claims: true}, true, time.Time{})
 		assert.True(t, p.a.peerClaims(p.now), "its first beacon counts")
 		p.exchangeBeacons(time.Second)
 	}

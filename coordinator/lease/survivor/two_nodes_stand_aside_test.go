@@ -83,14 +83,14 @@ func TestOneServiceDecidesTheFitnessS21(t *testing.T) {
 		for _, odd := range names {
 			st, notReady := cluster.NewState(), map[string]string{}
 			for _, name := range names {
-				v := cluster.Service{Definition: cluster.Definition{Name: name}}
+				v := cluster.Service{Name: name}
 				c.kind(&v)
 				st.Services[name] = v
 				if (name == odd) != c.allFail {
 					notReady[name] = "its check fails"
 				}
 			}
-			st.Services["web"] = cluster.Service{Definition: cluster.Definition{QuorumLoss: cluster.QuorumLossSurvive}}
+			st.Services["web"] = cluster.Service{QuorumLoss: cluster.QuorumLossSurvive}
 			if c.allFail {
 				notReady["web"] = "its check fails"
 			}

@@ -14,7 +14,7 @@ func TestReleasedBeaconsOfTheSegmentTest(t *testing.T) {
 				key = shortKey(key)
 			}
 			b := Beacon{
-				Server: s.Server, Address: s.Address, Mark: Mark{Process: s.Process, Number: s.Number}, Route: s.Route,
+				Server: s.Server, Address: s.Address, Process: s.Process, Number: s.Number, Route: s.Route,
 				Size: Size{Full: s.Full, Gets: s.GetsFull, Sent: s.SentFull}, stalled: s.Stalled, reminders: s.Reminders,
 				promises: string(beacontest.Bytes(t, s.Promise)), standing: string(beacontest.Bytes(t, s.Standing)),
 			}

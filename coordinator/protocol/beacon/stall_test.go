@@ -30,25 +30,25 @@ func TestAStallCountsOnlyWhileThisNodeSendsG3(t *testing.T) {
 	}
 	sendFor(3 * time.Second)
 	assertStalls("nobody is heard", 3*time.Second, 0)
-	c.hear(now, Beacon{Mark: Mark{Process: uint64(now.UnixNano())}, Server: "b", stalled: time.Second})
+	c.hear(now, Beacon{Process: uint64(now.UnixNano()), Server: "b", stalled: time.Second})
 	assertStalls("the peer is deaf", 0, time.Second)
-	c.hear(now, Beacon{Mark: Mark{Process: uint64(now.UnixNano()), Number: 1}, Server: "b", stalled: time.Minute})
+	c.hear(now, Beacon{Process: uint64(now.UnixNano()), Number: 1, Server: "b", stalled: time.Minute})
 	assertStalls("it had nothing to hear", 0, 3*time.Second)
 	sendFor(2 * time.Second)
 	assertStalls("its word is old", 2*time.Second, 0)
 	now = now.Add(time.Minute)
-	c.hear(now, Beacon{Mark: Mark{Process: uint64(now.UnixNano())}, Server: "b", stalled: time.Minute})
+	c.hear(now, Beacon{Process: uint64(now.UnixNano()), Server: "b", stalled: time.Minute})
 	assertStalls("this agent stood still", 0, 0)
 	sendFor(pace.Interval)
 	assertStalls("it goes on", 0, pace.Interval)
-	c.hear(now, Beacon{Mark: Mark{Process: uint64(now.UnixNano())}, Server: "b"})
+	c.hear(now, Beacon{Process: uint64(now.UnixNano()), Server: "b"})
 	assertStalls("the peer hears again", 0, 0)
 }
 
 func TestStallFieldIsEncodedAfterReleasedBytesG3(t *testing.T) {
 	key := []byte("key")
 	for _, promises := range []string{"", "some"} {
-		b := Beacon{Mark: Mark{Process: 1}, Server: "a", promises: promises}
+		b := Beacon{Process: 1, Server: "a", promises: promises}
 		older := b.encode(key, nil)
 		b.stalled = 7 * time.Second
 		message := b.encode(key, nil)

@@ -25,8 +25,8 @@ func stateWith(mode string, since uint64) *cluster.State {
 	st := cluster.NewState()
 	st.Index, st.Nodes["n1"] = since, cluster.Node{Name: "n1"}
 	st.Services["web"] = cluster.Service{
-		Definition: cluster.Definition{Name: "web", Address: netip.PrefixFrom(vip, 24), MACMode: mode},
-		Relay:      cluster.Relay{Unicast: mode == cluster.MACModeUnicast, Since: since},
+		Name: "web", Address: netip.PrefixFrom(vip, 24), MACMode: mode,
+		Relay: cluster.Relay{Unicast: mode == cluster.MACModeUnicast, Since: since},
 	}
 	return st
 }

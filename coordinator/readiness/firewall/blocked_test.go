@@ -102,7 +102,7 @@ func TestWhenAClosedPortMovesAShareF2F3(t *testing.T) {
 		"NOTRACK closes no port":             {changes{untracked("tcp/53", false), peerCloses("tcp/53")}, "port_closed some failing"},
 		"NOTRACK on two ports":               {changes{untracked("tcp/53", true), untracked("udp/53", true)}, "yields port_untracked none failing"},
 	} {
-		dns := cluster.Service{Definition: cluster.Definition{Ports: []string{"tcp/53", "udp/53"}}, Map: buckets}
+		dns := cluster.Service{Ports: []string{"tcp/53", "udp/53"}, Map: buckets}
 		s := decisionInput{
 			state: &cluster.State{Nodes: map[string]cluster.Node{"a": {}, "b": {}}, Services: map[string]cluster.Service{"dns": dns}},
 			node:  "a", facts: []fact{{Obstacle: closed("udp/53")[0], settled: true, used: true}},

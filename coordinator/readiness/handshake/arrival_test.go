@@ -36,7 +36,7 @@ func TestAProbeTellsAWatcherFromAHostThatFailsH7(t *testing.T) {
 		{host: probeCountingNetwork{err: errors.ErrUnsupported}, othersCome: false, want: warning.Warn},
 		{host: probeCountingNetwork{err: errors.ErrUnsupported}, othersCome: true},
 	} {
-		a := &address{Address: spec.Address{Addr: vip, Services: []spec.Service{{Name: "web"}}}}
+		a := &address{Addr: vip, Services: []spec.Service{{Name: "web"}}}
 		m := New(Config{Network: &c.host})
 		m.addresses = map[netip.Addr]*address{vip: a}
 		var got warning.Severity

@@ -332,7 +332,7 @@ func TestReleasedSYNsAreNoSamplesH1(t *testing.T) {
 		released uint64
 		samples  int
 	}{{samples: 1}, {released: 12, samples: 1}, {released: 12, samples: 1}, {released: 12, samples: 2}} {
-		syn := spec.Sighting{Flow: spec.Flow{Protocol: spec.TCP, Client: client(1, i), Server: netip.AddrPortFrom(vip, 80)}}
+		syn := spec.Sighting{Protocol: spec.TCP, Client: client(1, i), Server: netip.AddrPortFrom(vip, 80)}
 		if r.leaveOut(all, all.noteSightings(time.Now(), []spec.Sighting{syn}), c.released); len(all) != c.samples {
 			t.Errorf("step %d: %d samples, want %d", i, len(all), c.samples)
 		}

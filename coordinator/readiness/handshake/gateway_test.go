@@ -38,7 +38,7 @@ func TestOnlyTheActiveNodeTestsTheGatewayH7(t *testing.T) {
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			gateway := &ignoringGateway{ignores: c.ignores}
-			a := &address{Address: spec.Address{Addr: vip, Services: []spec.Service{{Name: "web", Single: true}}}, standsBy: c.standsBy}
+			a := &address{Addr: vip, Services: []spec.Service{{Name: "web", Single: true}}, standsBy: c.standsBy}
 			m := New(Config{Network: gateway})
 			m.addresses = map[netip.Addr]*address{vip: a}
 			var got warning.Severity

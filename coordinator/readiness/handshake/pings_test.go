@@ -50,7 +50,7 @@ func TestLostPingsAreASignH9(t *testing.T) {
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			gateway := &changingGateway{first: c.first, later: c.later}
-			a := &address{Address: spec.Address{Addr: vip, Services: []spec.Service{{Name: "web"}}}}
+			a := &address{Addr: vip, Services: []spec.Service{{Name: "web"}}}
 			m := New(Config{Network: gateway})
 			m.state = &cluster.State{Nodes: map[string]cluster.Node{"b": {Failed: c.deadPeer}}}
 			m.addresses = map[netip.Addr]*address{vip: a}

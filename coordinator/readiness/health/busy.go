@@ -48,8 +48,7 @@ func (p *busyTolerance) judge(now time.Time, answer error, failing bool, look fu
 		return false, answer
 	}
 	w := look()
-	var queue stalledQueue
-	if errors.As(answer, &queue) {
+	if queue, ok := errors.AsType[stalledQueue](answer); ok {
 		if w.neglected || w.held == 0 {
 			return false, answer
 		}

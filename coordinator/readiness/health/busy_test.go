@@ -139,7 +139,7 @@ func TestOnlySocketsOfTheVirtualIPCount(t *testing.T) {
 		{"", "192.0.2.11 127.0.0.1", "192.0.2.11"},
 	} {
 		var all []Listener
-		for _, at := range strings.Fields(tt.sockets) {
+		for at := range strings.FieldsSeq(tt.sockets) {
 			all = append(all, Listener{Address: netip.AddrPortFrom(netip.MustParseAddr(at), 53)})
 		}
 		vip, _ := netip.ParseAddr(tt.vip)

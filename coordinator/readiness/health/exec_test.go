@@ -102,7 +102,7 @@ func readPids(t *testing.T, file string) []int {
 	text, err := os.ReadFile(file)
 	require.NoError(t, err)
 	var pids []int
-	for _, word := range strings.Fields(string(text)) {
+	for word := range strings.FieldsSeq(string(text)) {
 		pid, err := strconv.Atoi(word)
 		require.NoError(t, err)
 		pids = append(pids, pid)

@@ -84,8 +84,7 @@ func (q httpCheck) ask(ctx context.Context, client *http.Client, method string) 
 
 // plainHTTPError leaves out the URL, which is in the name of the check, and names of the library.
 func plainHTTPError(err error) error {
-	var wrapped *url.Error
-	if errors.As(err, &wrapped) {
+	if wrapped, ok := errors.AsType[*url.Error](err); ok {
 		err = wrapped.Err
 	}
 	if dead(err) || late(err) {

@@ -140,8 +140,7 @@ func (f programFailure) Unwrap() error { return f.error }
 // reasonOf words a failure for the status. If the agent's sandbox is the cause, it adds the way out.
 func reasonOf(answer error) string {
 	hint := sandbox.Hint(answer)
-	var program programFailure
-	if errors.As(answer, &program) {
+	if program, ok := errors.AsType[programFailure](answer); ok {
 		hint = sandbox.ProgramHint(program.args, program.output)
 	}
 	if hint == "" {

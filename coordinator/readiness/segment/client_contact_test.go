@@ -129,7 +129,7 @@ func (n *sharedProbeNetwork) Unwatch(spec.Address)                            { 
 func TestAReplyOfTheGatewayFromBeforeAFaultDoesNotCountN2(t *testing.T) {
 	network := &sharedProbeNetwork{state: spec.GatewayAnswers}
 	m := New(Config{Node: "a", Network: network})
-	p := &path{Address: spec.Address{Services: []spec.Service{{Single: true}}}}
+	p := &path{Services: []spec.Service{{Single: true}}}
 	deafPeer := []peer{{name: "b", report: Report{Paths: map[netip.Addr]PathReport{p.Addr: {}}}}}
 	m.watch(p, deafPeer, false)
 	if p.outside.gateway != spec.GatewayPending {

@@ -12,8 +12,8 @@ import (
 func TestTheSentenceOfEachFaultHasItsCause(t *testing.T) {
 	for _, p := range []*path{
 		{},
-		{Address: spec.Address{Addr: netip.IPv6Loopback()}},
-		{Address: spec.Address{Services: []spec.Service{{Single: true}}}},
+		{Addr: netip.IPv6Loopback()},
+		{Services: []spec.Service{{Single: true}}},
 		{route: route{ReplyRoute: spec.ReplyRoute{Way: spec.WayTunnel}}},
 	} {
 		faults := []cause.Fault{p.sizeFault()}

@@ -42,7 +42,7 @@ func TestContactWatchWithoutClientRecordsNoContactG3(t *testing.T) {
 
 func TestAClientOfAnotherServiceLetsAGraceRunG3(t *testing.T) {
 	at := func(addr, ifname string) *path {
-		return &path{Address: spec.Address{Addr: netip.MustParseAddr(addr), Interface: ifname}}
+		return &path{Addr: netip.MustParseAddr(addr), Interface: ifname}
 	}
 	busy, idle, elsewhere := at("192.0.2.20", "eth1"), at("192.0.2.21", "eth1"), at("198.51.100.20", "eth2")
 	m := New(Config{Node: "a"})

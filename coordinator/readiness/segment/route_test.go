@@ -42,7 +42,7 @@ func ownedBy(node string) *cluster.State {
 	return &cluster.State{Services: map[string]cluster.Service{"web": {Map: coordtest.MapOf(cluster.Slot{Owner: node})}}}
 }
 
-var directPeer = observation{PathReport: PathReport{Way: spec.WayDirect, Helps: true}}
+var directPeer = observation{Way: spec.WayDirect, Helps: true}
 
 // run takes the steps of some time, beside a peer with a direct route.
 func (f *routeFixture) run(d time.Duration) {

@@ -17,7 +17,7 @@ import (
 
 func TestARecordedBeaconProvesNothing(t *testing.T) {
 	p, start := &path{heard: map[string]lastHeard{}}, time.Unix(1000, 0)
-	p.hear(start, "n2", beacon.Beacon{Mark: beacon.Mark{Process: 2, Number: 5}}, paceOf(0))
+	p.hear(start, "n2", beacon.Beacon{Process: 2, Number: 5}, paceOf(0))
 	for _, old := range []beacon.Mark{{Process: 2, Number: 5}, {Process: 2, Number: 4}, {Process: 1, Number: 99}} {
 		if p.hear(start.Add(time.Second), "n2", beacon.Beacon{Mark: old}, paceOf(0)); !p.heard["n2"].at.Equal(start) {
 			t.Errorf("%v counts after {2 5}", old)
@@ -61,7 +61,7 @@ func TestEveryServiceHasOneTarget(t *testing.T) {
 	var addresses []spec.Address
 	for i := range 30 {
 		name, ifname := fmt.Sprint("s", i), fmt.Sprint("eth", i/20)
-		st.Services[name] = cluster.Service{Definition: cluster.Definition{Interface: ifname}}
+		st.Services[name] = cluster.Service{Interface: ifname}
 		addresses = append(addresses, spec.Address{
 			Addr: netip.AddrFrom4([4]byte{192, 0, 2, byte(i)}), Interface: "this node's own name",
 			MAC: net.HardwareAddr{1, 0, 0x5e, 0, 2, byte(i)}, Services: []spec.Service{{Name: name}},

@@ -24,7 +24,7 @@ func TestKeepalivedCountsOnlyWithAnAddressThatTheClusterServes(t *testing.T) {
 		{keepalived: vip, nodes: "keepalived-again a"},
 	} {
 		st := cluster.NewState()
-		st.Services["web"] = cluster.Service{Definition: cluster.Definition{Name: "web", Address: netip.PrefixFrom(vip, 24), Nodes: strings.Fields(c.nodes)}}
+		st.Services["web"] = cluster.Service{Name: "web", Address: netip.PrefixFrom(vip, 24), Nodes: strings.Fields(c.nodes)}
 		assert.Len(t, keepalivedWarnings(SharedWithKeepalived(st, []netip.Addr{c.keepalived})), c.warnings, "%+v", c)
 	}
 }

@@ -26,7 +26,7 @@ func TestUnevenLoadIsNotedAfterMinutes(t *testing.T) {
 		"by weight":   {rateA: 90, rateB: 10, weightA: 9, steps: 30},
 		"few clients": {rateA: 4, weightA: 1, steps: 30},
 	} {
-		v := cluster.Service{Definition: cluster.Definition{Name: "web", Hash: hashmode.SourceIP}}
+		v := cluster.Service{Name: "web", Hash: hashmode.SourceIP}
 		st := &cluster.State{
 			Nodes: map[string]cluster.Node{"a": {Name: "a", Weight: c.weightA}, "b": {Name: "b", Weight: 1}}, Services: map[string]cluster.Service{"web": v},
 		}

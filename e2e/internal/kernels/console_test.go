@@ -65,7 +65,7 @@ func TestSummaryOfAGuest(t *testing.T) {
 	} {
 		var out strings.Builder
 		r := &report{out: &out, began: time.Now()}
-		c := &console{boot: boot{tests: []test{{name: "TestA"}, {name: "TestA"}}}, report: r, progress: func() {}}
+		c := &console{tests: []test{{name: "TestA"}, {name: "TestA"}}, report: r, progress: func() {}}
 		for _, b := range []byte(strings.ReplaceAll(tt.console, "\n", "\r\n")) { // as from a serial port
 			_, err := c.Write([]byte{b})
 			require.NoError(t, err)

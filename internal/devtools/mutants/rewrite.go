@@ -36,7 +36,8 @@ type rewriter struct {
 
 func (r *rewriter) rewriteFile() string {
 	from := r.tree.Name.End()
-	text := r.between(r.tree.FileStart, from) + `; import "` + module + `internal/devtools/mutants/switches"`
+	var text strings.Builder
+	text.WriteString(r.between(r.tree.FileStart, from) + `; import "` + module + `internal/devtools/mutants/switches"`)
 	for _, declaration := range r.tree.Decls {
 		f, isFunction := declaration.(*ast.FuncDecl)
 		if !isFunction {
@@ -48,10 +49,10 @@ func (r *rewriter) rewriteFile() string {
 			continue
 		}
 		r.names = map[string]int{}
-		text += r.between(from, f.Body.Pos()) + r.rewrite(f.Body, f)
+		text.WriteString(r.between(from, f.Body.Pos()) + r.rewrite(f.Body, f))
 		from = f.End()
 	}
-	return text + r.between(from, r.tree.FileEnd)
+	return text.String() + r.between(from, r.tree.FileEnd)
 }
 
 func functionName(f *ast.FuncDecl) string {

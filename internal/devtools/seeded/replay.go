@@ -77,14 +77,15 @@ func replay(seed uint64, pkg string, flags, tests []string) string {
 		words = slices.DeleteFunc(words, selection.MatchString)
 		words = append(words, "-run", only(tests))
 	}
-	command := fmt.Sprintf("replay: go run ./internal/devtools/seeded -seed %d %s", seed, pkg)
+	var command strings.Builder
+	fmt.Fprintf(&command, "replay: go run ./internal/devtools/seeded -seed %d %s", seed, pkg)
 	for _, word := range words {
 		if !plainWord.MatchString(word) {
 			word = "'" + strings.ReplaceAll(word, "'", `'\''`) + "'"
 		}
-		command += " " + word
+		command.WriteString(" " + word)
 	}
-	return command
+	return command.String()
 }
 
 // only is the pattern of -run for these tests.

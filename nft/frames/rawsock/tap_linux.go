@@ -23,7 +23,7 @@ type Tap struct {
 
 // OpenTap listens on an interface. The tap gives frames to take one by one.
 func OpenTap(ns *conn.Namespace, ifname string, protocol int, resting bool, filter []bpf.Instruction, take func([]byte)) (*Tap, error) {
-	t := &Tap{Reader: Reader{take: take}, Protocol: protocol, resting: resting}
+	t := &Tap{take: take, Protocol: protocol, resting: resting}
 	err := ns.Do(func() (err error) {
 		t.Interface, err = net.InterfaceByName(ifname)
 		if err != nil {

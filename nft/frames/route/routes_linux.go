@@ -74,7 +74,7 @@ func replySource(h *netlink.Handle, from spec.Address, index int) net.IP {
 	if !from.Single() || from.Addr.Is6() {
 		return virtual
 	}
-	own, _ := h.AddrList(&netlink.Device{LinkAttrs: netlink.LinkAttrs{Index: index}}, netlink.FAMILY_V4) // without any, the kernel chooses
+	own, _ := h.AddrList(&netlink.Device{Index: index}, netlink.FAMILY_V4) // without any, the kernel chooses
 	var source net.IP
 	for _, a := range own {
 		if a.IP.Equal(virtual) {

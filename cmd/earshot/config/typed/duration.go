@@ -61,7 +61,7 @@ func units() map[string]string {
 		"ms": "ms msec msecs millisecond milliseconds", "s": "s sec secs second seconds",
 		"m": "m min mins minute minutes", "h": "h hr hrs hour hours", "d": "d day days",
 	} {
-		for _, name := range strings.Fields(names) {
+		for name := range strings.FieldsSeq(names) {
 			all[name] = unit
 		}
 	}

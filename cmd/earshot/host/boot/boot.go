@@ -40,7 +40,7 @@ func here(cfg config.Config) machine {
 	}
 	own, _ := os.Readlink("/proc/self/ns/net")
 	first, _ := os.Readlink("/proc/1/ns/net")
-	m := machine{Systemd: units.Systemd{Ctl: units.Ctl}, cfg: cfg, system: own == first}
+	m := machine{Ctl: units.Ctl, cfg: cfg, system: own == first}
 	m.sockets, _ = units.Sockets(cfg.Services) // setup.Inspect reports the error
 	return m
 }
@@ -92,9 +92,10 @@ func unknown(err error) []spec.Finding {
 // addToUnit is the command that adds lines to the agent's unit for good.
 func addToUnit(file string, lines ...string) string {
 	const folder = "/etc/systemd/system/" + units.Agent + ".d"
-	command := "sudo mkdir -p " + folder + " && printf '%s\\n'"
+	var command strings.Builder
+	command.WriteString("sudo mkdir -p " + folder + " && printf '%s\\n'")
 	for _, line := range lines {
-		command += " " + shell.Quote(line)
+		command.WriteString(" " + shell.Quote(line))
 	}
-	return command + " | sudo tee -a " + folder + "/" + file + " && sudo systemctl daemon-reload"
+	return command.String() + " | sudo tee -a " + folder + "/" + file + " && sudo systemctl daemon-reload"
 }

@@ -101,13 +101,13 @@ func TestAServerThatIsBoundToTheVirtualIP(t *testing.T) {
 		{vip: "192.0.2.1", files: files{v4: "1", "/etc/sysctl.d/a.conf": set, "/lib/sysctl.d/b.conf": "net.ipv4.ip_nonlocal_bind=0"}, want: "only until"},
 	} {
 		vip := netip.MustParseAddr(c.vip)
-		socket := units.Socket{Protocol: "tcp"}
-		socket.FreeBind = c.free
+		socket := units.Socket{Protocol: "tcp",
+			FreeBind: c.free}
 		if socket.Address = netip.AddrPortFrom(vip, 80); c.bound != "" {
 			socket.Address = netip.AddrPortFrom(netip.MustParseAddr(c.bound), 80)
 		}
 		m := machine{
-			Systemd: units.Systemd{Root: t.TempDir()}, system: true, sockets: []units.Socket{socket},
+			Root: t.TempDir(), system: true, sockets: []units.Socket{socket},
 			cfg: config.Config{Services: []cluster.Definition{{Address: netip.PrefixFrom(vip, 24)}}},
 		}
 		if c.byRole {

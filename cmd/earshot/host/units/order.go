@@ -101,15 +101,16 @@ func (s Systemd) ordered(agent string) (names []string) {
 
 // put writes the drop-in, and has systemd read it.
 func (s Systemd) put(ctx context.Context, agent string, names []string) error {
-	text := "# Written by the agent, which must stop before its servers. Changes are lost.\n[Unit]\n"
+	var text strings.Builder
+	text.WriteString("# Written by the agent, which must stop before its servers. Changes are lost.\n[Unit]\n")
 	for _, name := range names {
-		text += "After=" + name + "\n"
+		text.WriteString("After=" + name + "\n")
 	}
 	path := s.dropInOf(agent)
 	if err := os.MkdirAll(filepath.Dir(path), 0o755); err != nil {
 		return err
 	}
-	if err := os.WriteFile(path+".new", []byte(text), 0o644); err != nil {
+	if err := os.WriteFile(path+".new", []byte(text.String()), 0o644); err != nil {
 		return err
 	}
 	if err := os.Rename(path+".new", path); err != nil {

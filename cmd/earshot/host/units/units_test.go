@@ -22,7 +22,6 @@ import (
 	"github.com/stretchr/testify/require"
 	"golang.org/x/sys/unix"
 
-	"earshot/internal/sockets"
 	"earshot/raftstore/cluster"
 )
 
@@ -90,9 +89,7 @@ func (f *fakeSystemd) socket(port uint16, cgroup string) Socket {
 	f.write(f.mount+cgroup+"/cgroup.procs", "")
 	var st syscall.Stat_t
 	require.NoError(f.t, syscall.Stat(f.path(f.mount+cgroup), &st))
-	s := Socket{Protocol: "tcp", Listener: sockets.Listener{Cgroup: st.Ino}}
-	s.Address = netip.AddrPortFrom(netip.IPv4Unspecified(), port)
-	return s
+	return Socket{Protocol: "tcp", Cgroup: st.Ino, Address: netip.AddrPortFrom(netip.IPv4Unspecified(), port)}
 }
 
 // keep runs the agent's part until the test ends.
@@ -177,7 +174,7 @@ func TestAnUnknownServerMayBeAnyService(t *testing.T) {
 		f.write("/proc/1/cgroup", "1:name=systemd:/init.scope\n0::/\n")
 		f.write("/proc/self/cgroup", "2:cpu:/\n1:name=systemd:/system.slice/earshot.service\n0::/\n")
 		f.keep()
-		f.after(lookPause, func() { f.sockets = []Socket{{Protocol: "tcp", Listener: sockets.Listener{Cgroup: 1}}} }, "cron.service", 1)
+		f.after(lookPause, func() { f.sockets = []Socket{{Protocol: "tcp", Cgroup: 1}} }, "cron.service", 1)
 	})
 }
 

@@ -42,7 +42,7 @@ var notePlace = regexp.MustCompile(`^[ #]*#   \S+?:([0-9,-]+)  (.*)`)
 // word, or have a note or an error about the whole line or its block. "not needed" does not count.
 func accountsFor(all string, no int) bool {
 	reason := ""
-	for _, l := range strings.Split(all, "\n") {
+	for l := range strings.SplitSeq(all, "\n") {
 		place := notePlace.FindStringSubmatch(l)
 		if place == nil {
 			reason = l

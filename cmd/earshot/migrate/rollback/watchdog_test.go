@@ -221,7 +221,7 @@ func TestStandInAnnouncesIPv6MoreOften(t *testing.T) {
 	for vip, every := range map[netip.Addr]time.Duration{ipA: announceIPv4, netip.MustParseAddr("fd00::20"): announceIPv6} {
 		synctest.Test(t, func(t *testing.T) {
 			h := &fakeHost{began: time.Now(), takesAfter: takesAfter}
-			w := &watchdog{Changes: cutover.Changes{Services: []cluster.Definition{service(vip)}}, host: h}
+			w := &watchdog{Services: []cluster.Definition{service(vip)}, host: h}
 			standIns, err := w.standIn([]netip.Addr{vip})
 			assert.Equal(t, 1, h.announcements, "%s: announcements before the agent ends", vip)
 			require.NoError(t, errors.Join(err, w.startKeepalived(t.Context(), standIns)))
