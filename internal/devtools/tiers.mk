@@ -10,7 +10,7 @@ E2E_PARALLEL ?= $(if $(filter 1 2,$(shell nproc)),6,8)
 # Tools
 
 RUN       = internal/devtools/run-steps $(LOGS)/$@
-# A test that calls make must not inherit the --jobs of run-steps.
+# run-steps sets LOG. A test that calls make must not inherit its --jobs.
 REPORT    = MAKEFLAGS= bin/gotestsum --jsonfile=$(LOG).$@.json --format=pkgname-and-test-fails --format-icons=text \
               --format-hide-empty-pkg --ignore-non-json-output-lines --raw-command --
 # picktests is go test for the tests with or without a mark. With a seed, that decides all in a synctest bubble.
@@ -54,11 +54,12 @@ TIERS = test check unit integration race stories machines ci-cpu ci-labs ci-mach
 .PHONY: tests $(TIERS) ci-race-build
 $(TIERS): bin/gotestsum
 
-# The steps with a seed share what they compile, so one follows the other.
+# The steps of make test, whose recipe is in the Makefile. Those with a seed share what they compile, so they take turns.
 TEST_STEPS = 'quick-plain quick-bubbles' 'smoke-sim $(if $(filter 0,$(shell id -u)),smoke-labs,no-labs)'
 # These need only CPU time. A simulation uses one core, so it runs in shards.
 CPU_STEPS  = sim-shard-1 sim-shard-2 slow-bubbles slow-plain short-hunt short-orders
 
+# Both spellings work.
 tests: test
 
 check: ## run what is cheap and often fails: gofmt, vet, the linter, the exported names, the lists of mutants

@@ -8,7 +8,7 @@
 // The lists name the code that keeps I1, I5 and I8. Run `make mutants` for the packages that you have changed. CI only
 // checks its lists.
 //
-// It takes all of `lease`, `survivor`, `promise`, `role`, `view` and readiness/firewall, the files of coordinator and
+// It takes all of `lease`, `survivor`, `promise`, `role` and readiness/firewall, the files of coordinator and
 // raftstore that connect them, and the deciding functions of other packages. It changes:
 //
 //   - a condition: forces it, or drops an operand of && or ||.
