@@ -287,6 +287,7 @@ func TestNoYAML(t *testing.T) {
 		{old: "listen", with: "```yaml\nlisten", says: ":1: ``` is a mark of web pages", hint: "delete the lines with ```"},
 		{old: "interface: eth1", with: "interface: eth1\n        check: {file: /run/f\xfcr}", says: ":7: services.web.check: has a character that is not UTF-8",
 			hint: "save the file as UTF-8"},
+		{old: "listen", with: "node: n1\t# f\xfcr\n\tlisten", says: ":2: indented with a tab", hint: "expand -t 4"},
 		{old: "listen", with: "data_dir: /srv/f\xfcr\nlisten", says: ":1: data_dir: has a character that is not UTF-8", hint: "save the file as UTF-8"},
 		{old: "    web:", with: "    \xa0web:", says: ":4: services.\ufffdweb: has a character that is not UTF-8", hint: "save the file as UTF-8"},
 		{old: good, with: inUTF16(binary.LittleEndian, "\ufeff"+good) + "\n", says: ":7: column 1: has a character that is not UTF-8", hint: "save the file as UTF-8"},

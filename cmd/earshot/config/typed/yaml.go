@@ -57,6 +57,7 @@ var (
 	colonAlone = regexp.MustCompile(`^\s*(?:- +)?([A-Za-z_][\w-]*):([^\s:/].*)$`)
 	equalsSign = regexp.MustCompile(`^\s*([A-Za-z_][\w-]*)\s*=\s*(.*)$`)
 	twoKeys    = regexp.MustCompile(`^\s*([A-Za-z_][\w-]*): +([A-Za-z_][\w-]*): +([^#]*[^#\s])`)
+	comment    = regexp.MustCompile(`(^|[ \t])#`)
 	keyOnly    = regexp.MustCompile(`^\s*(?:- +)?[\w."'-]+:(\s|$)`)
 )
 
@@ -67,7 +68,7 @@ func explainLine(file, line string) *Fault {
 		return &Fault{Text: "indented with a tab; YAML takes spaces alone", Hint: fmt.Sprintf("expand -t 4 %s > NEW", file)}
 	}
 	column := 0
-	for _, r := range strings.SplitN(line, " #", 2)[0] {
+	for _, r := range comment.Split(line, 2)[0] {
 		column++
 		if r == utf8.RuneError {
 			return &Fault{Text: fmt.Sprintf("column %d: %s", column, HasInvalidByte), Hint: SaveAsUTF8}
