@@ -14,8 +14,8 @@
 //
 // # Files
 //
-//   - Grants: heartbeats.go and grant.go receive renewals, quorum.go confirms the leader, and lease_table.go decides.
-//     It uses sender.go, states.go, lag.go, slow_disks.go and restarts.go.
+//   - Grants: heartbeats.go receives renewals, quorum.go confirms the leader, and grant.go decides. It uses
+//     lease_table.go, sender.go, states.go, lag.go, slow_disks.go and restarts.go.
 //   - The loop: leader.go and term.go. Each step commits deaths (deaths.go, former_leases.go), what nodes report
 //     (node_reports.go, macs.go, probation.go, roles.go) and moves (moves.go, load_moves.go, load_survey.go).
 //     give_way.go steps down when a commit hangs.
