@@ -180,8 +180,8 @@ func TestNoHintSendsWritesToAReplica(t *testing.T) {
 	testenv.Contains(t, refusal, "with role_by=database in place of the check")
 	said := n1.sh("earshot init " + serviceAddr.String() + " 6379 role_by=database")
 	n2.join(said)
-	entry := n1.follow(said)
-	testenv.Contains(t, entry, "socket: tcp/6379", "banner: redis", "exec: /bin/true", "active: one")
+	testenv.Contains(t, n1.follow(said), "exec: /bin/true")
+	testenv.Contains(t, n1.sh("earshot service list"), "socket: tcp/6379", "banner: redis", "active: one") // they count beside that entry
 	if text, code := n1.try("earshot move db n2"); code == 0 {
 		t.Errorf("the replica is active before a check tells the primary:\n%s", text)
 	}
@@ -242,7 +242,8 @@ func TestLocalClientsAreNotLedPastAProxy(t *testing.T) {
 	said := n1.sh("earshot init " + vip + " 6379")
 	testenv.Contains(t, said+n2.join(said), "haproxy listens", "haproxy answers at "+vip)
 	testenv.NotContains(t, said, "redis-server")
-	testenv.Contains(t, n1.follow(said), "socket: tcp/6379", "banner: redis")
+	testenv.Contains(t, n1.follow(said), "exec: /bin/true")
+	testenv.Contains(t, n1.sh("earshot service list"), "socket: tcp/6379", "banner: redis") // they count beside that entry
 	awaitShares(t, "both pass", n1, n2)
 	proxy.stopServer()
 	awaitShares(t, "HAProxy has ended on n2", n1)
