@@ -66,11 +66,8 @@ func (a *app) carryOut(ctx context.Context, c *api.Client, plan api.ApplyPlan, f
 	if refusal != nil {
 		result.Refused = refusal.Error()
 	}
-	if r := servicetext.UndoAll(effectsOf(plan)); result.Applied && len(r.Lost) == 0 && r.Swapped == nil {
-		all := slices.Concat(r.Removals, r.Sets, r.Adds)
-		if len(all) > 0 {
-			result.Undo, result.UndoMore = all[0], all[1:]
-		}
+	if result.Applied && flags.json {
+		result.Undo, result.UndoMore = undoCommands(plan)
 	}
 	switch {
 	case flags.json:
@@ -79,6 +76,16 @@ func (a *app) carryOut(ctx context.Context, c *api.Client, plan api.ApplyPlan, f
 		fmt.Fprintln(a.stdout, "applied")
 	}
 	return result.Applied, refusal
+}
+
+// undoCommands has the commands that revert a plan, or none if commands cannot revert all of it.
+func undoCommands(plan api.ApplyPlan) (first []string, more [][]string) {
+	r := servicetext.UndoAll(effectsOf(plan))
+	all := slices.Concat(r.Removals, r.Sets, r.Adds)
+	if len(all) == 0 || len(r.Lost) > 0 || r.Swapped != nil {
+		return nil, nil
+	}
+	return all[0], all[1:]
 }
 
 func (a *app) applyPlan(ctx context.Context, c *api.Client, plan api.ApplyPlan, yes bool) error {
